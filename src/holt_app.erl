@@ -66,7 +66,7 @@ pause(Name) ->
 -spec resume(Name :: atom()) -> ok.
 resume(Name) ->
     %% Of a supervisor: it takes children again.
-    _ = holt_nif:children_tune(Name, weight, 1),
+    ok = holt_attributes:restore(Name),
     holt_replica:resume(Name).
 
 %% @private

@@ -26,8 +26,8 @@
     modules := [module()] | dynamic
 }.
 %% Its process; it waits to be started again; it has crashed too often for that; or it has been
-%% stopped, to go on elsewhere.
--type state() :: pid() | restarting | quarantined | moving.
+%% stopped, to go on elsewhere: on a member that was chosen, or where its line says.
+-type state() :: pid() | restarting | quarantined | {moving, holt_nif:member() | line}.
 -type options() :: #{ids := unique | generated, _ => _}.
 %% The words of supervisor and of Elixir's DynamicSupervisor.
 -type refusal() ::

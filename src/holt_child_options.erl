@@ -13,6 +13,7 @@
     %% Started with the supervisor, unless they are there.
     children := [holt_supervisor:child_spec()],
     distribution := holt_distribution:distribution(),
+    attributes := holt_cluster:new_attributes(),
     redistribution := active | passive,
     max_restarts := non_neg_integer(),
     max_seconds := pos_integer(),
@@ -103,6 +104,7 @@ defaults() ->
         ids => unique,
         children => [],
         distribution => uniform,
+        attributes => #{},
         redistribution => passive,
         max_restarts => 3,
         max_seconds => 5,
@@ -119,6 +121,8 @@ wrong(value_bytes_max, _) ->
     [{unknown_option, value_bytes_max}];
 wrong(distribution, bounded_load) ->
     [{option_not_available, distribution, bounded_load}];
+wrong(attributes, Attributes) when is_map(Attributes); is_list(Attributes) ->
+    [Cause || {error, Cause} <- [holt_attributes:parse(Attributes)]];
 wrong(Key, Value) ->
     case {expected(Key), is_good(Key, Value)} of
         {later, _} -> [{option_not_available, Key}];
@@ -183,6 +187,8 @@ expected(distribution_strategy) ->
 expected(distribution) ->
     "uniform, uniform_quorum, {static_quorum, Count}, uniform_random, local or a module with "
     "choose/2 and has_quorum/1";
+expected(attributes) ->
+    "a map of weight and labels";
 expected(redistribution) ->
     "active or passive";
 expected(process_redistribution) ->

@@ -49,6 +49,7 @@
     settings := atom(),
     ids := unique | generated,
     distribution := holt_distribution:distribution(),
+    attributes := holt_cluster:new_attributes(),
     redistribution := active | passive,
     max_restarts := non_neg_integer(),
     max_seconds := pos_integer(),
@@ -158,10 +159,12 @@ init(#{name := Name} = Config) ->
     {Actor, _} = holt_nif:version(Name),
     ok = holt_keepers:open(Name, self(), Leader, Actor),
     ok = holt_distribution:tune(Name),
-    ok = holt_quorum:start_link(Name, maps:get(distribution, Config)),
+    #{attributes := Attributes, distribution := Distribution} = Config,
+    ok = holt_attributes:begin_with(Name, Attributes),
+    ok = holt_quorum:start_link(Name, Distribution),
     _ = [
         ok = holt_nif:children_tune(Name, balance, 1)
-     || active <- [maps:get(redistribution, Config)]
+     || #{redistribution := active} <- [Config], not holt_distribution:is_module(Distribution)
     ],
     {ok, #data{name = Name, config = Config}, {continue, resume}}.
 
@@ -294,8 +297,14 @@ perform({stop, Id}, #data{name = Name} = Data) ->
     Data;
 perform({move, Id}, #data{name = Name} = Data) ->
     _ =
-        stop_here(Id, give, {shutdown, process_redistribution}, Data) orelse
-            holt_nif:child_give(Name, Id, 0),
+        case holt_attributes:takes_children(Name) andalso holt_keepers:find(Name, Id) of
+            {ok, Keeper} ->
+                %% It need not go where it could not run.
+                holt_keeper:cast(Keeper, balance);
+            _ ->
+                stop_here(Id, give, {shutdown, process_redistribution}, Data) orelse
+                    holt_placement:give(Name, Id, line)
+        end,
     Data.
 
 -spec stop_here(term(), holt_keeper:fate(), term(), #data{}) -> boolean().

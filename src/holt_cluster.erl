@@ -9,10 +9,12 @@
 
 %% Who takes part
 -export([members/1, members/2, set_members/2, join/2, leave/1, evict/2, await_ready/2]).
+-export([attributes/1, attributes/2]).
 %% How it is
 -export([peers/1, in_sync/1, info/0, info/1]).
 
 -export_type([member/0, member_info/0, peer_info/0, refused/0, named/0, ready_options/0]).
+-export_type([attributes/0, new_attributes/0]).
 
 %% The name of an instance, and a node that runs it.
 -type member() :: {Name :: atom(), node()}.
@@ -20,6 +22,12 @@
 %% A member as it may be written: the pair; a node, which has an @, for the instance of the
 %% same name there; another atom for an instance of that name on this node.
 -type named() :: member() | node() | atom().
+
+%% What a member of a supervisor says of itself.
+-type attributes() :: #{weight := non_neg_integer(), labels := map()}.
+-type new_attributes() ::
+    #{weight => non_neg_integer(), labels => map()}
+    | [{weight, non_neg_integer()} | {labels, map()}].
 
 -type ready_options() ::
     #{
@@ -203,7 +211,7 @@ leave(Instance) ->
     ok = holt_children:hand_over(Instance),
     Left = holt_replica:change_members(Instance, leave),
     %% For when it is back.
-    _ = holt_nif:children_tune(Instance, weight, 1),
+    ok = holt_attributes:restore(Instance),
     Left.
 
 %% @doc Forget a member that is absent, now and not after `forget_after_ms': it no longer
@@ -227,6 +235,27 @@ evict(Instance, Which) ->
         {false, true} -> ok;
         {false, false} -> {error, not_found}
     end.
+
+%% @doc What the members of a supervisor that are present say of themselves.  One that is drained
+%% weighs 0, and so does a daemon.
+-spec attributes(Supervisor :: atom()) -> #{member() => attributes()}.
+attributes(Supervisor) ->
+    ?ANSWER(holt_attributes:all(Supervisor), [Supervisor]).
+
+%% @doc Change what this member of a supervisor says of itself; what is not named stays.  It is in
+%% force here when this returns, and on the others a message later.
+%%
+%% <ul>
+%% <li>`weight' (1), from 0 to 4,294,967,295: its share of the children, beside those of the others.
+%%     With 0 it gives away what it has; with more, one that was drained takes children again.</li>
+%% <li>`labels' (`#{}'): a map of at most 1,000 bytes as `term_to_binary/1' has it, for a strategy
+%%     to read: {@link holt_distribution}.</li>
+%% </ul>
+%%
+%% Anything else raises `badarg', and so does an instance that is no supervisor.
+-spec attributes(Supervisor :: atom(), new_attributes()) -> ok.
+attributes(Supervisor, Attributes) ->
+    ?ANSWER(holt_attributes:set(Supervisor, Attributes), [Supervisor, Attributes]).
 
 %% @doc Wait until this member has found others, and holds their names.
 %%

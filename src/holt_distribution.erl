@@ -14,16 +14,17 @@
 %% <li>a module with this behaviour, or with that of `Holt.DistributionStrategy'.</li>
 %% </ul>
 %%
-%% It is asked when a child is started for the first time.  When its member goes the next one in
-%% line takes over, as with `uniform'.
+%% When its member is gone, or is drained, a child goes to the next one in line, as with `uniform';
+%% but a module is asked again, and with `redistribution => active' also when members change.  In
+%% any case members that cannot load the child's module are passed over.
 %%
 %% ```
 %%   -module(on_the_largest).
 %%   -behaviour(holt_distribution).
 %%
 %%   choose(#{id := _}, Members) ->
-%%       case [Member || #{member := {_, Node} = Member, state := present} <- Members,
-%%                       lists:prefix("large", atom_to_list(Node))] of
+%%       case [Member || #{member := Member, state := present,
+%%                         labels := #{size := large}} <- Members] of
 %%           [Member | _] -> {ok, Member};
 %%           [] -> {error, no_large_node}
 %%       end.
@@ -34,16 +35,26 @@
 %% Both functions run in the process that starts a child.  What they raise, or return that is none
 %% of the above, comes back as an error.  And twice a second each member asks `has_quorum/1' whether
 %% it may go on with what it runs: it stops all of that while the answer is `false'.
+%%
+%% A child that has run before waits while `choose/2' answers `{error, Reason}', and it is asked
+%% again twice a second.  If it fails, or takes five seconds, that is logged, and the next member in
+%% line gets the child.
 -module(holt_distribution).
 
--export([choose/4, tune/1, return/1, is_distribution/1, is_module/1, infos/3]).
+-export([choose/4, in_line/3, tune/1, return/1, is_distribution/1, is_module/1, infos/2]).
 
 -export_type([distribution/0, info/0]).
 
 -type distribution() ::
     uniform | uniform_quorum | {static_quorum, pos_integer()} | uniform_random | local | module().
-%% `leaving': it is there, and takes no children.
--type info() :: #{member := holt_nif:member(), state := present | leaving | absent}.
+%% `leaving': it is there, and takes no children, or not this one.  Weight and labels are those of
+%% {@link holt_cluster:attributes/2}; who is absent has 0 and none.
+-type info() :: #{
+    member := holt_nif:member(),
+    state := present | leaving | absent,
+    weight := non_neg_integer(),
+    labels := map()
+}.
 
 -callback choose(ChildSpec :: #{id := term(), _ => _}, [info()]) ->
     {ok, holt_nif:member()} | {error, Reason :: term()}.
@@ -55,9 +66,6 @@
 
 %% So long the others have to answer somebody who is back, in milliseconds.
 -define(RETURN_MS, 1000).
-
-%% As many members as there may be.
--define(LINE_MAX, 1024).
 
 %% @private
 %% @doc Can this be the option `distribution'?
@@ -130,11 +138,12 @@ choose(Name, Id, Child, Tried) ->
         {true, local} ->
             first([{Name, node()}] -- Tried);
         {true, uniform_random} ->
-            first(shuffled(line(Name, Id, Tried, ?LINE_MAX)));
+            %% The line of what nobody has drawn before: any member, by its weight.
+            in_line(Name, erlang:phash2(make_ref()), Tried);
         {true, _} ->
             case is_module(Distribution) of
                 true -> by_module(Distribution, Name, Id, Child, Tried);
-                false -> first(line(Name, place(Name, Id, Child), Tried, length(Tried) + 1))
+                false -> in_line(Name, place(Name, Id, Child), Tried)
             end
     end.
 
@@ -165,24 +174,29 @@ place(Name, Id, #{start := Start}) ->
             Id
     end.
 
--spec line(atom(), term(), [holt_nif:member()], pos_integer()) -> [holt_nif:member()].
-line(Name, Id, Tried, Max) ->
-    holt_nif:child_line(Name, Id, Max) -- Tried.
+%% @private
+%% @doc The first in line for this key, but for those.  Lines end after 16: then any other one.
+-spec in_line(Name :: atom(), Key :: term(), Tried :: [holt_nif:member()]) ->
+    {ok, holt_nif:member()} | {error, no_node_available}.
+in_line(Name, Key, Tried) ->
+    case holt_nif:child_line(Name, Key, length(Tried) + 1) of
+        {invalid, _} ->
+            first([]);
+        Line ->
+            case Line -- Tried of
+                [] -> first([M || #{member := M, state := present} <- infos(Name, Tried)]);
+                Left -> first(Left)
+            end
+    end.
 
 -spec first([holt_nif:member()]) -> {ok, holt_nif:member()} | {error, no_node_available}.
 first([Member | _]) -> {ok, Member};
 first([]) -> {error, no_node_available}.
 
-%% Different for each process and time, without a state that stays in the caller.
--spec shuffled([Member]) -> [Member] when Member :: holt_nif:member().
-shuffled(Members) ->
-    Salt = {self(), erlang:unique_integer()},
-    [Member || {_, Member} <- lists:sort([{erlang:phash2({Salt, M}), M} || M <- Members])].
-
 -spec by_module(module(), atom(), term(), holt_child:child(), [holt_nif:member()]) ->
     {ok, holt_nif:member()} | {error, term()}.
 by_module(Module, Name, Id, Child, Tried) ->
-    Infos = infos(Name, Id, Tried),
+    Infos = infos(Name, Tried),
     try
         holt_strategy:has_quorum(Module, Infos) andalso
             holt_strategy:choose(Module, Child#{id => Id}, Infos)
@@ -204,14 +218,10 @@ by_module(Module, Name, Id, Child, Tried) ->
 
 %% @private
 %% @doc What a module is told of the members.
--spec infos(Name :: atom(), Id :: term(), Tried :: [holt_nif:member()]) -> [info()].
-infos(Name, Id, Tried) ->
-    Takers = line(Name, Id, Tried, ?LINE_MAX),
-    Present = holt_nif:members(Name),
-    [
-        #{member => Member, state => state(Member, Takers, Present)}
-     || Member <- lists:usort(known(Name))
-    ].
+-spec infos(Name :: atom(), Tried :: [holt_nif:member()]) -> [info()].
+infos(Name, Tried) ->
+    Present = holt_attributes:all(Name),
+    [info(Member, Present, Tried) || Member <- lists:usort(known(Name))].
 
 %% Those in the list, also if they have never been seen; without one those that have been.
 -spec known(atom()) -> [holt_nif:member()].
@@ -222,11 +232,15 @@ known(Name) ->
         List -> List
     end.
 
--spec state(Member, [Member], [Member]) -> present | leaving | absent when
+-spec info(Member, #{Member => holt_cluster:attributes()}, Tried :: [Member]) -> info() when
     Member :: holt_nif:member().
-state(Member, Takers, Present) ->
-    case {lists:member(Member, Takers), lists:member(Member, Present)} of
-        {true, _} -> present;
-        {false, true} -> leaving;
-        {false, false} -> absent
+info(Member, Present, Tried) ->
+    case Present of
+        #{Member := #{weight := Weight} = Attributes} ->
+            case Weight > 0 andalso not lists:member(Member, Tried) of
+                true -> Attributes#{member => Member, state => present};
+                false -> Attributes#{member => Member, state => leaving}
+            end;
+        _ ->
+            #{member => Member, state => absent, weight => 0, labels => #{}}
     end.

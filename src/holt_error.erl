@@ -122,6 +122,7 @@ roles(holt_group, demonitor, _) -> [instance, choice];
 roles(holt_supervisor, which_children, _) -> [instance, choice];
 roles(holt_supervisor, wait_for_quorum, _) -> [instance, choice];
 roles(holt_supervisor, drain, _) -> [instance, options];
+roles(holt_cluster, attributes, _) -> [instance, options];
 roles(holt_ring, new, _) -> [key];
 roles(holt_ring, _, _) -> [instance, key, choice];
 roles(_, Function, Arity) -> roles(Function, Arity).

@@ -19,6 +19,8 @@
 %% <dt>It has crashed</dt><dd>and is started again, at once or after a while: `restarting'.</dd>
 %% <dt>It has crashed too often</dt><dd>and is `quarantined': until {@link
 %%     holt_supervisor:restart_child/2}, or its end.</dd>
+%% <dt>It belongs elsewhere</dt><dd>and is passed on, or waits for a member that can run it: {@link
+%%     holt_placement}.</dd>
 %% </dl>
 %%
 %% What else the function that starts a child leaves behind, processes that are linked to the
@@ -37,6 +39,9 @@
 %% The end of a child that is known to be dead is heard of by then.
 -define(EXIT_MS, 1000).
 
+%% After so long a child that waits for a member is looked at again.
+-define(PLACE_MS, 500).
+
 -record(data, {
     name :: atom(),
     id :: term(),
@@ -49,7 +54,7 @@
 }).
 
 %% Its process; or it is started again when the timer has run out, or is told to be.
--type state() :: pid() | {restarting, reference()} | quarantined.
+-type state() :: pid() | {restarting | waiting, reference()} | quarantined.
 -type started() :: {ok, pid()} | {ok, pid(), Info :: term()}.
 -type answer() ::
     {started, started(), holt_nif:seq()}
@@ -59,13 +64,13 @@
     %% Another member runs it.
     | exists
     | {error, term()}.
-%% What becomes of a child that is stopped: it has ended for good; another member goes on with it;
-%% what is known of it stays as it is.
--type fate() :: finish | give | leave.
+%% What becomes of a child that is stopped: it has ended for good; another member goes on with it,
+%% any or this one; what is known of it stays as it is.
+-type fate() :: finish | give | {give, holt_nif:member() | line} | leave.
 %% The change that says so; 0: there was nothing to be said.
 -type stopped() :: {ok, holt_nif:seq() | 0}.
 -type info() :: #{
-    state := running | restarting | quarantined,
+    state := running | restarting | waiting | quarantined,
     restarts := non_neg_integer(),
     reason := term()
 }.
@@ -114,9 +119,9 @@ call(Keeper, Request) ->
         exit:{_, {gen_server, call, _}} -> {error, not_found}
     end.
 
-%% @doc Have it do something, and wait for nothing: stop the child, or see whether its record
-%% says what is.
--spec cast(Keeper :: pid(), {stop, fate(), Reason :: term()} | look) -> ok.
+%% @doc Have it do something, and wait for nothing: stop the child, see whether its record
+%% says what is, or whether it belongs on another member by now.
+-spec cast(Keeper :: pid(), {stop, fate(), Reason :: term()} | look | balance) -> ok.
 cast(Keeper, Request) ->
     gen_server:cast(Keeper, Request).
 
@@ -168,7 +173,7 @@ by_record(From, Name, Id) ->
         {State, Child} ->
             Data = new(Name, Id, Child),
             _ = is_kept(State, Data) orelse finish(Data),
-            {_, Next} = attempt(Child, Data),
+            {_, Next} = place(State, Child, Data),
             gen_server:reply(From, ok),
             rest(Next);
         none ->
@@ -185,10 +190,56 @@ record(Name, Id) ->
 
 %% A temporary child is not started again; but one that was moved goes on.
 -spec is_kept(holt_child:state(), #data{}) -> boolean().
-is_kept(State, #data{name = Name, restart = temporary}) ->
-    State =:= moving orelse maps:get(restart_temporary_on_node_down, holt_children:config(Name));
+is_kept({moving, _}, _Data) ->
+    true;
+is_kept(_State, #data{name = Name, restart = temporary}) ->
+    maps:get(restart_temporary_on_node_down, holt_children:config(Name));
 is_kept(_State, _Data) ->
     true.
+
+%%--------------------------------------------------------------------
+%% Here or elsewhere
+
+%% It is ours, and runs nowhere.
+-spec place(holt_child:state(), holt_child:child(), #data{}) ->
+    {started() | {error, term()}, #data{}}.
+place(State, Child, #data{name = Name, id = Id} = Data) ->
+    case holt_placement:arrived(Name, Id, State, Child) of
+        here ->
+            attempt(Child, Data);
+        {ok, Member} ->
+            case holt_nif:child_may_move(Name, Id) of
+                true -> stop({give, Member}, shutdown, Data);
+                _ -> wait({moving, Member}, Child, Data)
+            end;
+        {error, Reason} ->
+            wait(Reason, Child, Data)
+    end.
+
+%% The record says so once: most members have to agree to what it says before the child may move.
+-spec wait(Reason, holt_child:child(), #data{}) -> {{error, Reason}, #data{}}.
+wait(Reason, Child, #data{name = Name, id = Id, child = Before} = Data) ->
+    ok = holt_keepers:says(Name, Id, ended),
+    Timer = erlang:start_timer(?PLACE_MS, self(), restart),
+    Waiting = Data#data{child = {waiting, Timer}, reason = Reason},
+    case Before of
+        {waiting, _} -> {{error, Reason}, Waiting};
+        _ -> {{error, Reason}, pause({moving, line}, Child, Waiting)}
+    end.
+
+%% It may stay, unless it belongs on another member.
+-spec balance(#data{}) -> no_return().
+balance(#data{name = Name, id = Id, child = State} = Data) ->
+    case [holt_placement:best(Name, Id, C) || is_pid(State), {_, C} <- [record(Name, Id)]] of
+        [{ok, Member}] ->
+            _ =
+                holt_nif:child_may_move(Name, Id) =:= true andalso
+                    stop({give, Member}, {shutdown, process_redistribution}, Data),
+            _ = erlang:send_after(?PLACE_MS, self(), {'$gen_cast', balance}),
+            rest(Data);
+        _ ->
+            rest(Data)
+    end.
 
 %%--------------------------------------------------------------------
 %% Waiting
@@ -213,13 +264,15 @@ loop(#data{name = Name, id = Id, child = Child} = Data) ->
         {'DOWN', _, process, {Name, _Node}, _Reason} ->
             _ = holt_keepers:has(Name, Id) orelse stop(leave, shutdown, Data),
             rest(Data);
-        {timeout, Timer, restart} when Child =:= {restarting, Timer} ->
+        {timeout, Timer, restart} when element(2, Child) =:= Timer ->
             {_, Next} = restart(Data),
             rest(Next);
         {'$gen_cast', {stop, Fate, Reason}} ->
             stop(Fate, Reason, Data);
         {'$gen_cast', look} ->
             look(Data);
+        {'$gen_cast', balance} ->
+            balance(Data);
         {'$gen_call', From, {stop, Fate, Reason}} ->
             stop(From, Fate, Reason, Data);
         {'$gen_call', From, restart} when not is_pid(Child) ->
@@ -251,14 +304,14 @@ answer(get_callback_module, _Data) ->
 answer(_Request, _Data) ->
     {error, unsupported}.
 
--spec state(state()) -> running | restarting | quarantined.
+-spec state(state()) -> running | restarting | waiting | quarantined.
 state(Pid) when is_pid(Pid) -> running;
-state({restarting, _}) -> restarting;
+state({State, _Timer}) -> State;
 state(quarantined) -> quarantined.
 
 -spec shown(state()) -> pid() | restarting | undefined.
 shown(Pid) when is_pid(Pid) -> Pid;
-shown({restarting, _}) -> restarting;
+shown({_State, _Timer}) -> restarting;
 shown(quarantined) -> undefined.
 
 %%--------------------------------------------------------------------
@@ -366,7 +419,7 @@ crashed(Reason, Child, #data{name = Name, id = Id, restarts = Restarts} = Data) 
             pause(quarantined, Child, Data#data{child = quarantined, reason = Reason})
     end.
 
--spec pause(restarting | quarantined, holt_child:child(), #data{}) -> #data{}.
+-spec pause(holt_child:state(), holt_child:child(), #data{}) -> #data{}.
 pause(State, Child, #data{name = Name, id = Id} = Data) ->
     case say(State, Child, Data) of
         exists -> leave(Name, Id);
@@ -375,8 +428,9 @@ pause(State, Child, #data{name = Name, id = Id} = Data) ->
     end.
 
 -spec restart(#data{}) -> {started() | {error, term()}, #data{}}.
-restart(#data{name = Name, id = Id} = Data) ->
+restart(#data{name = Name, id = Id, child = Now} = Data) ->
     case record(Name, Id) of
+        {State, Child} when element(1, Now) =:= waiting -> place(State, Child, Data);
         {_, Child} -> attempt(Child, Data);
         none -> leave(Name, Id)
     end.
@@ -423,7 +477,7 @@ look(#data{name = Name, id = Id, child = State} = Data) ->
     case holt_nif:child_get(Name, Id) of
         {here, Value, _, _, _, _, _} ->
             {Said, Child} = holt_child:decode(Value),
-            case is_pid(State) andalso Said =/= State andalso say(State, Child, Data) of
+            case say_again(State, Said, Child, Data) of
                 exists -> stop(leave, {shutdown, process_redistribution}, Data);
                 _ -> rest(Data)
             end;
@@ -434,6 +488,12 @@ look(#data{name = Name, id = Id, child = State} = Data) ->
         _ ->
             stop(leave, shutdown, Data)
     end.
+
+%% One that waits may have been given to us anew, and only our own word is ever confirmed.
+-spec say_again(state(), Said :: holt_child:state(), holt_child:child(), #data{}) -> term().
+say_again({waiting, _}, Said, Child, Data) -> say(Said, Child, Data);
+say_again(State, Said, Child, Data) ->
+    is_pid(State) andalso Said =/= State andalso say(State, Child, Data).
 
 -spec stop(fate(), Reason :: term(), #data{}) -> no_return().
 stop(Fate, Reason, #data{name = Name, id = Id} = Data) ->
@@ -496,10 +556,20 @@ settle(leave, _Data) ->
     {ok, 0};
 settle(finish, #data{name = Name, id = Id}) ->
     changed(holt_nif:child_end(Name, Id));
-settle(give, #data{name = Name, id = Id, restart = Restart} = Data) ->
-    %% Else it would not be started again.
-    _ = [say(moving, Child, Data) || Restart =:= temporary, {_, Child} <- [record(Name, Id)]],
-    changed(holt_nif:child_give(Name, Id, 0)).
+settle(give, #data{name = Name, id = Id} = Data) ->
+    case record(Name, Id) of
+        {_, Child} -> settle({give, holt_placement:leaving(Name, Id, Child)}, Data);
+        none -> changed(holt_placement:give(Name, Id, line))
+    end;
+settle({give, To}, #data{name = Name, id = Id, restart = Restart} = Data) ->
+    %% Else a temporary one would not be started again, and who was chosen would choose again.
+    _ = [
+        say({moving, To}, Child, Data)
+     || Restart =:= temporary orelse To =/= line,
+        {State, Child} <- [record(Name, Id)],
+        State =/= quarantined
+    ],
+    changed(holt_placement:give(Name, Id, To)).
 
 -spec changed({ok, holt_nif:seq()} | {error, term()} | holt_nif:invalid()) ->
     stopped() | {error, not_found}.

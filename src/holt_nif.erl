@@ -56,6 +56,8 @@
     child_run/4,
     child_end/2,
     child_give/3,
+    child_may_move/2,
+    children_members/1,
     child_get/2,
     child_line/3,
     children/2,
@@ -475,6 +477,15 @@ child_end(_Name, _Id) -> erlang:nif_error(not_loaded).
     {ok, seq()} | {error, not_found | exists} | invalid().
 child_give(_Name, _Id, _To) -> erlang:nif_error(not_loaded).
 
+%% @doc Is it ours, and so surely that we may give it away?
+-spec child_may_move(Name :: atom(), Id :: term()) -> boolean() | invalid().
+child_may_move(_Name, _Id) -> erlang:nif_error(not_loaded).
+
+%% @doc The members that are there, and what they say of themselves.
+-spec children_members(Name :: atom()) ->
+    [{member(), actor(), Weight :: non_neg_integer(), Labels :: binary()}] | invalid().
+children_members(_Name) -> erlang:nif_error(not_loaded).
+
 -spec child_get(Name :: atom(), Id :: term()) -> child() | none | invalid().
 child_get(_Name, _Id) -> erlang:nif_error(not_loaded).
 
@@ -510,9 +521,10 @@ children_next(_Name) -> erlang:nif_error(not_loaded).
 
 %% @doc `weight': this member's share, 0 for none. `quorum': members without which it runs
 %% nothing; 0 for none, 16#ffffffff for the majority. `balance', 0 or 1: whether children move
-%% to members that come.
--spec children_tune(Name :: atom(), weight | quorum | balance, non_neg_integer()) ->
-    ok | invalid().
+%% to members that come. `labels': bytes for all members to read.
+-spec children_tune
+    (Name :: atom(), weight | quorum | balance, non_neg_integer()) -> ok | invalid();
+    (Name :: atom(), labels, binary()) -> ok | invalid().
 children_tune(_Name, _What, _Number) -> erlang:nif_error(not_loaded).
 
 %%--------------------------------------------------------------------

@@ -1,7 +1,8 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Asks a module of the user, again and again, whether those who are there are enough: what
-%% runs has to stop when they are not ({@link holt_distribution}).
+%% runs has to stop when they are not ({@link holt_distribution}).  Where children follow the
+%% members, their keepers hear from here that these have changed.
 %%
 %% It does so in a process of its own.  What the module raises is logged, and changes nothing; if it
 %% hangs, nobody else does.
@@ -19,14 +20,21 @@
 start_link(Name, Distribution) ->
     _ =
         holt_distribution:is_module(Distribution) andalso
-            spawn_link(fun() -> go_on(Name, Distribution) end),
+            spawn_link(fun() -> go_on(Name, Distribution, #{}) end),
     ok.
 
--spec go_on(atom(), module()) -> no_return().
-go_on(Name, Module) ->
+-spec go_on(atom(), module(), Before :: map() | holt_nif:invalid()) -> no_return().
+go_on(Name, Module, Before) ->
     ok = look(Name, Module),
+    Members = holt_attributes:all(Name),
+    _ = [
+        holt_keeper:cast(Keeper, balance)
+     || Members =/= Before,
+        #{redistribution := active} <- [holt_children:config(Name)],
+        {_, Keeper, _} <- holt_keepers:all(Name)
+    ],
     receive
-    after ?LOOK_MS -> go_on(Name, Module)
+    after ?LOOK_MS -> go_on(Name, Module, Members)
     end.
 
 %% @doc Ask now.
@@ -44,7 +52,7 @@ look(Name, Module) ->
 -spec ask(atom(), module(), boolean()) -> boolean().
 ask(Name, Module, Before) ->
     try
-        holt_strategy:has_quorum(Module, holt_distribution:infos(Name, undefined, []))
+        holt_strategy:has_quorum(Module, holt_distribution:infos(Name, []))
     catch
         Class:Reason:Stack ->
             _ =

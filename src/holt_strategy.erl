@@ -65,11 +65,13 @@ is_hordes(Module) ->
 
 %% Some match the structure.
 -spec member(holt_distribution:info()) -> map().
-member(#{member := Member, state := State}) ->
+member(#{member := Member, state := State, weight := Weight, labels := Labels}) ->
     #{
         '__struct__' => 'Elixir.Holt.DynamicSupervisor.Member',
         name => Member,
-        status => status(State)
+        status => status(State),
+        weight => Weight,
+        labels => Labels
     }.
 
 -spec status(present | leaving | absent) -> alive | shutting_down | dead.

@@ -109,6 +109,8 @@
 %% <li>`shutdown' (`infinity'): how long the children may take to end, all together, when the
 %%     supervisor ends here, in milliseconds.</li>
 %% <li>`distribution' (`uniform'): see {@link holt_distribution}.</li>
+%% <li>`attributes' (`#{}'): weight and labels of this member, {@link
+%%     holt_cluster:attributes/2}.</li>
 %% <li>`redistribution': `passive', the default: a child stays where it is as long as its node is
 %%     there. `active': it moves to a member that comes and is before others in its line.</li>
 %% <li>`restart_temporary_on_node_down' (`false'): start temporary children of a lost node again,
@@ -485,7 +487,7 @@ said(_State, Value) -> element(1, holt_child:decode(Value)).
     running | restarting | quarantined | waiting | ended.
 state(ended, _) -> ended;
 state(absent, _) -> waiting;
-state(_, moving) -> waiting;
+state(_, {moving, _}) -> waiting;
 state(_, Pid) when is_pid(Pid) -> running;
 state(_, Said) -> Said.
 

@@ -32,6 +32,7 @@ groups() ->
             what_ends_as_its_node_stops_has_ended,
             supervisor_is_stopped_and_its_children_move,
             member_is_drained,
+            children_of_others_come_on_top_of_max_children,
             application_is_stopped_and_started,
             member_joins_and_nothing_moves,
             member_joins_and_children_move_to_it,
@@ -44,7 +45,13 @@ groups() ->
             member_leaves_and_is_back,
             who_is_not_in_the_list_runs_nothing,
             initial_children_run_once,
-            strategies_of_elixir_are_known
+            strategies_of_elixir_are_known,
+            members_have_their_share_by_weight,
+            children_go_where_their_code_is,
+            children_do_not_move_to_who_lacks_their_code,
+            strategy_is_asked_when_a_member_goes,
+            children_follow_labels,
+            strategy_that_fails_keeps_no_child_down
         ]},
         %% Nodes of their own, which do not outlive it.
         {own, [], [
@@ -181,6 +188,13 @@ member_is_drained(Config) ->
     _ = [start(B, Sup, spec({new, Id})) || Id <- lists:seq(1, 20)],
     ?assertEqual([A, C], on_nodes(A, Sup)),
     ?assertMatch({_, []}, seen(A, Witness)).
+
+children_of_others_come_on_top_of_max_children(Config) ->
+    Options = #{distribution => local, max_children => 1},
+    {Sup, [A, B, C] = Nodes} = start_everywhere(Config, Options),
+    _ = [start(Node, Sup, spec(Node)) || Node <- Nodes],
+    ok = call(C, holt_supervisor, stop, [Sup]),
+    await_running([A, B], Sup, 3).
 
 %% The supervisor's root is not of the application, and stays.
 application_is_stopped_and_started(Config) ->
@@ -364,6 +378,117 @@ choose_node(#{start := _}, Members) ->
 
 'has_quorum?'(Members) ->
     length(Members) =:= 3.
+
+%%--------------------------------------------------------------------
+%% Weights, labels, code
+
+members_have_their_share_by_weight(Config) ->
+    {Sup, [A, B, C] = Nodes} = start_everywhere(Config, #{attributes => #{labels => #{a => 1}}}),
+    say(B, Sup, #{weight => 9}, Nodes),
+    say(C, Sup, #{weight => 0}, Nodes),
+    Pids = start_many(A, Sup, 300),
+    ?assertEqual([A, B], on_nodes(A, Sup)),
+    %% 270, give or take 5.
+    ?assert(length([Pid || Pid <- Pids, node(Pid) =:= B]) > 230),
+    ok = call(B, application, stop, [holt]),
+    await_running_on([A, C], Sup, [A], 300),
+    ok = call(B, application, start, [holt]),
+    await_said(B, Sup, #{weight => 9, labels => #{a => 1}}, Nodes).
+
+children_go_where_their_code_is(Config) ->
+    {Sup, [A, B, C] = Nodes} = start_everywhere(Config, #{vector_interval_ms => 100}),
+    Witness = call(A, fun holt_witness:start/0),
+    _ = [load(Node, Sup) || Node <- [B, C]],
+    _ = [start(A, Sup, spec_of(Sup, Id, #{witness => Witness})) || Id <- lists:seq(1, ?COUNT)],
+    await_running_on(Nodes, Sup, [B, C], ?COUNT),
+    ok = call(C, holt_supervisor, stop, [Sup]),
+    await_running_on([A, B], Sup, [B], ?COUNT),
+    ok = call(B, holt_supervisor, stop, [Sup]),
+    await_waiting(A, Sup, 1, no_node_available),
+    ?assertEqual(ok, call(A, holt_supervisor, terminate_child, [Sup, 1])),
+    _ = start_sup(C, #{name => Sup, vector_interval_ms => 100}),
+    await_running_on([A, C], Sup, [C], ?COUNT - 1),
+    ?assertMatch({_, []}, seen(A, Witness)).
+
+children_do_not_move_to_who_lacks_their_code(Config) ->
+    [A, B, _] = nodes_of(Config),
+    Options = #{redistribution => active, vector_interval_ms => 100},
+    {Sup, _} = start_on([A], Config, Options),
+    load(A, Sup),
+    Bound = [start(A, Sup, spec_of(Sup, {bound, Id}, #{})) || Id <- lists:seq(1, ?COUNT)],
+    _ = start_many(A, Sup, ?COUNT),
+    _ = start_sup(B, Options#{name => Sup}),
+    holt_ct:wait_until(fun() -> on_nodes(A, Sup) =:= [A, B] end, 20000),
+    await_running([A, B], Sup, 2 * ?COUNT),
+    ?assertEqual([], Bound -- running(A, Sup)).
+
+strategy_is_asked_when_a_member_goes(Config) ->
+    {Sup, [A, B, C] = Nodes} = start_by_labels(Config, #{}),
+    _ = [say(Node, Sup, #{labels => #{takes => true}}, Nodes) || Node <- [B, C]],
+    _ = start_many(A, Sup, ?COUNT),
+    await_running_on(Nodes, Sup, [B, C], ?COUNT),
+    ok = call(B, holt_supervisor, drain, [Sup, #{}]),
+    await_running_on(Nodes, Sup, [C], ?COUNT),
+    call(C, fun() -> holt_ct:kill(whereis(Sup)) end),
+    await_waiting(A, Sup, 1, nobody_takes),
+    say(B, Sup, #{weight => 1}, [A, B]),
+    await_running_on([A, B], Sup, [B], ?COUNT),
+    await_once(Nodes, ?COUNT),
+    _ = start_sup(C, #{name => Sup}).
+
+children_follow_labels(Config) ->
+    {Sup, [A, B, C] = Nodes} = start_by_labels(Config, #{redistribution => active}),
+    Witness = call(A, fun holt_witness:start/0),
+    say(B, Sup, #{labels => #{takes => true}}, Nodes),
+    _ = start_many(A, Sup, ?COUNT, #{witness => Witness}),
+    say(B, Sup, #{labels => #{}}, Nodes),
+    say(C, Sup, #{labels => #{takes => true}}, Nodes),
+    await_running_on(Nodes, Sup, [C], ?COUNT),
+    ?assertEqual({2 * ?COUNT, []}, seen(A, Witness)).
+
+strategy_that_fails_keeps_no_child_down(Config) ->
+    {Sup, [A, B, C] = Nodes} = start_by_labels(Config, #{}),
+    say(C, Sup, #{labels => #{takes => true}}, Nodes),
+    _ = start_many(A, Sup, 10),
+    say(A, Sup, #{labels => #{takes => nonsense}}, Nodes),
+    ok = call(C, holt_supervisor, stop, [Sup]),
+    await_running([A, B], Sup, 10).
+
+start_by_labels(Config, Options) ->
+    start_everywhere(Config, Options#{
+        distribution => holt_ct_labels, vector_interval_ms => 100, replica_restart_ms => 200
+    }).
+
+say(Node, Sup, Attributes, Nodes) ->
+    ok = call(Node, holt_cluster, attributes, [Sup, Attributes]),
+    await_said(Node, Sup, Attributes, Nodes).
+
+await_said(Node, Sup, Attributes, Nodes) ->
+    Knows = fun(At) ->
+        Known = maps:get({Sup, Node}, call(At, holt_cluster, attributes, [Sup]), #{}),
+        maps:with(maps:keys(Attributes), Known) =:= Attributes
+    end,
+    holt_ct:wait_until(fun() -> lists:all(Knows, Nodes) end, 20000).
+
+await_waiting(Node, Sup, Id, Reason) ->
+    Waits = fun() ->
+        case call(Node, holt_supervisor, explain, [Sup, Id]) of
+            #{state := waiting, reason := Reason} -> true;
+            Other -> Other
+        end
+    end,
+    holt_ct:wait_until(Waits, 20000).
+
+%% A module that only some nodes have.
+load(Node, Module) ->
+    {ok, Tokens, _} = erl_scan:string("start_link(Options) -> holt_ct_child:start_link(Options)."),
+    {ok, Function} = erl_parse:parse_form(Tokens),
+    Forms = [{attribute, 1, module, Module}, {attribute, 1, export, [{start_link, 1}]}, Function],
+    {ok, Module, Code} = compile:forms(Forms),
+    {module, Module} = call(Node, code, load_binary, [Module, "", Code]).
+
+spec_of(Module, Id, Options) ->
+    #{id => Id, start => {Module, start_link, [Options#{id => Id}]}}.
 
 %%--------------------------------------------------------------------
 %% Nodes of their own

@@ -4,6 +4,7 @@
  *     children.c   records: read, written; what a change of one brings
  *     duties.c     what is to be done here
  *     vacancy.c    who is there, who is in line, and whose children are free
+ *     attributes.c what members say of themselves: weights, labels
  *     hearing.c    what was taken over waits until the others have been heard
  *     standing.c   claims that most members agree to are confirmed
  *
@@ -209,17 +210,20 @@ uint64_t holt__line_other(const struct holt_replica *replica, const uint8_t *id,
 bool holt__line_is_ours(const struct holt_replica *replica, const uint8_t *id,
                         size_t id_size);
 
+/* A vector tells how much somebody has of those who are gone. */
+void holt__vacancy_vector(struct holt_replica *replica,
+                          const struct holt_message *message,
+                          const struct holt_peer *peer);
+
+/*--------------------------------------------------------------------
+ * attributes.c */
+
 /* This entry is a member's weight; such a row has changed: true. */
 bool holt__is_weight(const struct holt_replica *replica,
                      const struct holt_map_row *map_row);
 bool holt__weight_changed(struct holt_replica *replica,
                           const struct holt_rows_change *change);
 uint32_t holt__weight_of(const struct holt_actor *actor);
-
-/* A vector tells how much somebody has of those who are gone. */
-void holt__vacancy_vector(struct holt_replica *replica,
-                          const struct holt_message *message,
-                          const struct holt_peer *peer);
 
 /*--------------------------------------------------------------------
  * hearing.c */

@@ -193,14 +193,23 @@ is_agreed(const struct holt_replica *replica, const struct holt_child *child)
           replica->mono_ms >= children->steady_ms);
 }
 
-/* Another one is to run what we run.  Not before we know what others weigh. */
+/* Not before we know what others weigh. */
+bool
+holt_child_may_move(const struct holt_replica *replica,
+                    const struct holt_child *child)
+{
+  const struct holt_children *const children = &replica->children;
+  return child->here && children->caught_up && !children->returning &&
+         is_agreed(replica, child);
+}
+
+/* Another one is to run what we run. */
 static bool
 is_to_move(const struct holt_replica *replica, const struct holt_child *child)
 {
   const struct holt_children *const children = &replica->children;
   const bool light = holt__weight_of(replica->self) == 0;
-  return (light || children->balance) && children->caught_up &&
-         !children->returning && is_agreed(replica, child) &&
+  return (light || children->balance) && holt_child_may_move(replica, child) &&
          !holt__line_is_ours(replica, child->id, child->id_size) &&
          holt__line_other(replica, child->id, child->id_size) != 0;
 }

@@ -19,29 +19,19 @@
 /*--------------------------------------------------------------------
  * Reading */
 
-static uint64_t
-read_be(const uint8_t *bytes, size_t size)
-{
-  uint64_t number = 0;
-  for (size_t i = 0; i < size; i++) {
-    number = number << 8 | bytes[i];
-  }
-  return number;
-}
-
 static struct holt_root
 read_root(const uint8_t *bytes)
 {
-  return (struct holt_root){ .actor = read_be(bytes, 8),
-                             .birth = read_be(bytes + 8, 6) };
+  return (struct holt_root){ .actor = holt_be_read(bytes, 8),
+                             .birth = holt_be_read(bytes + 8, 6) };
 }
 
 static struct holt_claim
 read_claim(const uint8_t *bytes)
 {
-  return (struct holt_claim){ .generation = (uint32_t)read_be(bytes, 4),
-                              .standing = (uint32_t)read_be(bytes + 4, 4),
-                              .owner = read_be(bytes + 8, 8) };
+  return (struct holt_claim){ .generation = (uint32_t)holt_be_read(bytes, 4),
+                              .standing = (uint32_t)holt_be_read(bytes + 4, 4),
+                              .owner = holt_be_read(bytes + 8, 8) };
 }
 
 bool
@@ -79,7 +69,7 @@ head_read(const uint8_t *bytes, size_t size, struct holt_map_row *map_row)
     if (size < at + COUNT_BYTES) {
       return 0;
     }
-    map_row->kill_count = (size_t)read_be(bytes + at, COUNT_BYTES);
+    map_row->kill_count = (size_t)holt_be_read(bytes + at, COUNT_BYTES);
     map_row->kills = bytes + at + COUNT_BYTES;
     at += COUNT_BYTES + map_row->kill_count * ROOT_BYTES;
   }
@@ -200,7 +190,7 @@ holt__envelope_kill_count(const struct holt_buf *out)
   if (out->size == 0 || (out->data[0] & FLAG_KILLS) == 0) {
     return 0;
   }
-  return (size_t)read_be(out->data + count_offset(out), COUNT_BYTES);
+  return (size_t)holt_be_read(out->data + count_offset(out), COUNT_BYTES);
 }
 
 void

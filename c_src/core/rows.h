@@ -172,6 +172,7 @@ struct holt_actor {
   bool there; /* and was there then. */
   bool weighs;
   uint32_t weight; /* If it weighs: else it has none of its own, which is 1. */
+  uint64_t weight_key;         /* What that entry is found by. */
   struct holt_vacancy vacancy; /* Since it is not there. */
   struct holt_peer_set told;   /* Since we lost it these have said how much */
   uint64_t told_most;          /* they have of it, at most so much; */

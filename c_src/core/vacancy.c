@@ -14,77 +14,12 @@
 
 #include "invariant.h"
 #include "state.h"
-
-/* Its weight as a term: a binary of four bytes. */
-#define WEIGHT_HEAD 0x83, 109, 0, 0, 0, 4
-#define WEIGHT_BYTES 10u
+#include "varint.h"
 
 void
 holt__vacancies_deinit(struct holt_replica *replica)
 {
   holt_buf_deinit(&replica->children.ring);
-}
-
-/*--------------------------------------------------------------------
- * Weights */
-
-bool
-holt__is_weight(const struct holt_replica *replica,
-                const struct holt_map_row *map_row)
-{
-  return holt_has_children(replica) && map_row->has_value &&
-         map_row->claim.generation == 0;
-}
-
-uint32_t
-holt__weight_of(const struct holt_actor *actor)
-{
-  return actor->weighs && !holt_mutant(WEIGHT_IGNORED) ? actor->weight : 1;
-}
-
-bool
-holt__weight_changed(struct holt_replica *replica,
-                     const struct holt_rows_change *change)
-{
-  const struct holt_rows *const rows = &replica->rows;
-  const struct holt_row *const row =
-    change->now != NULL ? change->now : change->before;
-  struct holt_map_row map_row;
-  holt__map_read(rows, row, &map_row);
-  if (!holt__is_weight(replica, &map_row)) {
-    return false;
-  }
-  struct holt_actor *const actor = holt_row_actor(rows, row);
-  const uint8_t *const at = map_row.value + WEIGHT_BYTES - 4;
-  actor->weighs = change->now != NULL && map_row.value_size == WEIGHT_BYTES;
-  actor->weight = !actor->weighs
-                    ? 1
-                    : (uint32_t)at[0] << 24 | (uint32_t)at[1] << 16 |
-                        (uint32_t)at[2] << 8 | at[3];
-  replica->children.ring_at_ms = 0;
-  return true;
-}
-
-int
-holt_children_weigh(struct holt_replica *replica, const struct holt_time *now,
-                    uint32_t weight)
-{
-  /* It stays when we are renamed, and so does what it was put under. */
-  uint64_t *const own = &replica->children.weight_key;
-  *own = *own != 0 ? *own : replica->self->id;
-  uint8_t key[HOLT_WEIGHT_KEY_BYTES] = { 0 };
-  for (unsigned i = 0; i < 8; i++) {
-    key[1 + i] = (uint8_t)(*own >> (56 - 8 * i));
-  }
-  const uint8_t value[WEIGHT_BYTES] = { WEIGHT_HEAD, (uint8_t)(weight >> 24),
-                                        (uint8_t)(weight >> 16),
-                                        (uint8_t)(weight >> 8),
-                                        (uint8_t)weight };
-  const struct holt_map_entry entry = { .key = key,
-                                        .key_size = sizeof key,
-                                        .value = value,
-                                        .value_size = sizeof value };
-  return holt__map_put(replica, now, &entry);
 }
 
 /*--------------------------------------------------------------------
@@ -117,16 +52,6 @@ put_names(const struct holt_replica *replica, struct holt_buf *names,
   return rv != 0 ? rv : names->error;
 }
 
-static uint64_t
-read_u64(const uint8_t *bytes)
-{
-  uint64_t word = 0;
-  for (unsigned i = 0; i < 8; i++) {
-    word = word << 8 | bytes[i];
-  }
-  return word;
-}
-
 #define NAME_HEAD 10u
 
 static void
@@ -137,7 +62,7 @@ members_of(const struct holt_replica *replica, const struct holt_buf *names,
     const uint8_t *const name = names->data + at + NAME_HEAD;
     const size_t size = (size_t)(name[-2] << 8 | name[-1]);
     const struct holt_actor *const actor =
-      holt_rows_actor(&replica->rows, read_u64(name - NAME_HEAD));
+      holt_rows_actor(&replica->rows, holt_be_read(name - NAME_HEAD, 8));
     *members = (struct holt_ring_member){ .name = name,
                                           .name_size = size,
                                           .weight = holt__weight_of(actor) };
@@ -219,9 +144,10 @@ static uint64_t
 actor_at(const struct holt_replica *replica, uint32_t place)
 {
   const struct holt_children *const children = &replica->children;
-  return read_u64(children->ring.data +
-                  (size_t)children->ring_count * HOLT_RING_SLOT_BYTES +
-                  (size_t)place * 8);
+  return holt_be_read(children->ring.data +
+                        (size_t)children->ring_count * HOLT_RING_SLOT_BYTES +
+                        (size_t)place * 8,
+                      8);
 }
 
 /*--------------------------------------------------------------------

@@ -178,4 +178,23 @@ holt_read_varint(struct holt_reader *reader)
   return holt__read_long_varint(reader);
 }
 
+/* A big-endian number of 1 to 8 bytes that are known to be there. */
+static inline uint64_t
+holt_be_read(const uint8_t *bytes, size_t size)
+{
+  uint64_t number = 0;
+  for (size_t i = 0; i < size; i++) {
+    number = number << 8 | bytes[i];
+  }
+  return number;
+}
+
+static inline void
+holt_be_write(uint8_t *bytes, size_t size, uint64_t number)
+{
+  for (size_t i = 0; i < size; i++) {
+    bytes[i] = (uint8_t)(number >> (8 * (size - 1 - i)));
+  }
+}
+
 #endif /* HOLT_CORE_VARINT_H */

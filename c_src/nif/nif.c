@@ -86,6 +86,8 @@ static ErlNifFunc functions[] = {
   { "child_give", 3, nif_child_give, 0 },
   { "child_get", 2, nif_child_get, 0 },
   { "child_line", 3, nif_child_line, 0 },
+  { "child_may_move", 2, nif_child_may_move, 0 },
+  { "children_members", 1, nif_children_members, 0 },
   { "children", 2, nif_children, 0 },
   { "children_count", 1, nif_children_count, 0 },
   { "children_tune", 3, nif_children_tune, 0 },

@@ -65,6 +65,7 @@
   XX(key_too_large)                                                            \
   XX(keys)                                                                     \
   XX(kills)                                                                    \
+  XX(labels)                                                                   \
   XX(lag_bytes)                                                                \
   XX(lag_ms)                                                                   \
   XX(left)                                                                     \

@@ -179,6 +179,29 @@ nif_child_get(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
                : answer;
 }
 
+/* child_may_move(Name, Id) -> boolean() | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_child_may_move(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  struct nif_call call;
+  ERL_NIF_TERM answer;
+  if (!nif_call_begin(&call, env, NIF_CHILDREN, argc, argv, "child_may_move",
+                      nif_child_may_move, &answer)) {
+    return answer;
+  }
+  if (!nif_read_lock(call.instance)) {
+    return nif_call_closed(&call);
+  }
+  const struct holt_replica *const replica = call.instance->replica;
+  struct holt_child child;
+  const bool may = holt_child_get(replica, holt_key_bytes(&call.key),
+                                  holt_key_size(&call.key), &child) &&
+                   holt_child_may_move(replica, &child);
+  nif_read_unlock(call.instance);
+  nif_call_end(&call);
+  return may ? nif_atoms.is_true : nif_atoms.is_false;
+}
+
 /* child_line(Name, Id, Max) -> [Member] | {invalid, Reason}. */
 ERL_NIF_TERM
 nif_child_line(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
@@ -281,17 +304,51 @@ nif_children_count(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
                           enif_make_uint64(env, here));
 }
 
+static void
+list_member(void *user, const struct holt_attributes *attributes)
+{
+  struct nif_list *const list = user;
+  ErlNifEnv *const env = list->env;
+  nif_list_add(list,
+               enif_make_tuple4(
+                 env, nif_member_term(env, attributes->member),
+                 enif_make_uint64(env, attributes->actor),
+                 enif_make_uint(env, attributes->weight),
+                 nif_binary(env, attributes->labels, attributes->labels_size)));
+}
+
+/* children_members(Name) ->
+ *     [{Member, Actor, Weight, LabelsBin}] | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_children_members(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  ERL_NIF_TERM answer;
+  struct nif_instance *const instance =
+    nif_read_begin_of(env, argv[0], NIF_CHILDREN, &answer);
+  if (instance == NULL) {
+    return answer;
+  }
+  struct nif_list list;
+  nif_list_init(&list, env, instance);
+  holt_children_members(instance->replica, list_member, &list);
+  nif_read_end(instance);
+  return list.list;
+}
+
 /*--------------------------------------------------------------------
  * This member */
 
 static int
 tune(struct nif_instance *instance, ERL_NIF_TERM what, unsigned number,
-     struct holt_time now)
+     const ErlNifBinary *labels, struct holt_time now)
 {
   struct holt_replica *const replica = instance->replica;
   int rv = 0;
   if (what == nif_atoms.weight) {
     rv = holt_children_weigh(replica, &now, number);
+  } else if (what == nif_atoms.labels) {
+    rv = holt_children_label(replica, &now, labels->data, labels->size);
   } else if (what == nif_atoms.quorum) {
     holt_children_quorum(replica, number);
   } else {
@@ -303,16 +360,22 @@ tune(struct nif_instance *instance, ERL_NIF_TERM what, unsigned number,
   return rv;
 }
 
-/* children_tune(Name, weight | quorum | balance, Number) ->
+/* children_tune(Name, weight | quorum | balance | labels, Number | Bin) ->
  *     ok | {invalid, Reason}. */
 ERL_NIF_TERM
 nif_children_tune(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
   (void)argc;
-  unsigned number;
-  if (enif_get_uint(env, argv[2], &number) == 0 ||
-      (argv[1] != nif_atoms.weight && argv[1] != nif_atoms.quorum &&
-       argv[1] != nif_atoms.balance)) {
+  unsigned number = 0;
+  ErlNifBinary labels = { .size = 0 };
+  const bool good =
+    argv[1] == nif_atoms.labels
+      ? enif_inspect_binary(env, argv[2], &labels) != 0 &&
+          labels.size <= HOLT_LABELS_BYTES_MAX
+      : enif_get_uint(env, argv[2], &number) != 0 &&
+          (argv[1] == nif_atoms.weight || argv[1] == nif_atoms.quorum ||
+           argv[1] == nif_atoms.balance);
+  if (!good) {
     return enif_make_badarg(env);
   }
   ERL_NIF_TERM answer;
@@ -323,7 +386,7 @@ nif_children_tune(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   }
   answer = nif_invalid(env, nif_atoms.no_instance);
   if (nif_lock(instance)) {
-    const int rv = tune(instance, argv[1], number, nif_now(env));
+    const int rv = tune(instance, argv[1], number, &labels, nif_now(env));
     ErlNifPid attendant;
     const bool tasks = nif_children_news(instance, &attendant);
     nif_unlock_wake(env, instance);

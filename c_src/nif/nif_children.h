@@ -24,6 +24,10 @@ ERL_NIF_TERM nif_children_tune(ErlNifEnv *env, int argc,
                                const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_children_quorate(ErlNifEnv *env, int argc,
                                   const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_child_may_move(ErlNifEnv *env, int argc,
+                                const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_children_members(ErlNifEnv *env, int argc,
+                                  const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_children_count(ErlNifEnv *env, int argc,
                                 const ERL_NIF_TERM argv[]);
 

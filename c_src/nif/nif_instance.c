@@ -15,7 +15,7 @@
 
 /* The layout of what an upgraded library finds. A library that does not know it
  * refuses to take over. */
-#define LAYOUT 10u
+#define LAYOUT 11u
 
 struct nif_library {
   uint32_t layout;

@@ -41,15 +41,17 @@ child_state(const struct holt_child *child, struct term_slice *pid)
   if (child->ended) {
     return "ended";
   }
-  if (!child->present || child->here || !read_said(child, &said) ||
-      term_is_atom(said, "moving")) {
+  if (!child->present || child->here || !read_said(child, &said)) {
     return "waiting";
   }
   if (term_is_pid(said, &process)) {
     *pid = said;
     return "running";
   }
-  return term_is_atom(said, "quarantined") ? "quarantined" : "restarting";
+  if (term_is_atom(said, "quarantined")) {
+    return "quarantined";
+  }
+  return term_is_atom(said, "restarting") ? "restarting" : "waiting";
 }
 
 void

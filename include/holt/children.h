@@ -112,6 +112,12 @@ HOLT_API int holt_child_give(struct holt_replica *replica,
                              const struct holt_time *now, const uint8_t *id,
                              size_t id_size, uint64_t to, uint64_t *seq);
 
+/* May the host give this child away for reasons of its own?  Not while it may
+ * have been taken in error from somebody who runs it: that is known a round of
+ * vectors after holt_child_run(), or, with most members away, after four. */
+HOLT_API bool holt_child_may_move(const struct holt_replica *replica,
+                                  const struct holt_child *child);
+
 /* Who is in line for a child with this id?  At most max members, and 16, the
  * first one first, whether it is known or not; returns how many.  It is as of
  * the last poll.  O(members). */
@@ -128,6 +134,30 @@ HOLT_API size_t holt_child_line(const struct holt_replica *replica,
  * HOLT_ERR_NOMEM. */
 HOLT_API int holt_children_weigh(struct holt_replica *replica,
                                  const struct holt_time *now, uint32_t weight);
+
+/* What else it says of itself, for the hosts of all members to read; nothing at
+ * first.  HOLT_ERR_TOO_LARGE, HOLT_ERR_NOMEM: nothing was changed. */
+#define HOLT_LABELS_BYTES_MAX 1024u
+HOLT_API int holt_children_label(struct holt_replica *replica,
+                                 const struct holt_time *now,
+                                 const uint8_t *labels, size_t labels_size);
+
+/* Pointers are good as those of struct holt_view. */
+struct holt_attributes {
+  const struct holt_member *member;
+  uint64_t actor;
+  uint32_t weight;
+  const uint8_t *labels;
+  size_t labels_size;
+};
+
+typedef void (*holt_attributes_fn)(void *user,
+                                   const struct holt_attributes *attributes);
+
+/* Visit each member that is there, this one too, with what it has said of
+ * itself.  O(members). */
+HOLT_API void holt_children_members(const struct holt_replica *replica,
+                                    holt_attributes_fn visit, void *user);
 
 /* It runs children only while so many members are present, itself included: 0,
  * as at first: always; HOLT_QUORUM_MAJORITY: more than half of those known. */

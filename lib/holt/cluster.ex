@@ -212,6 +212,26 @@ defmodule Holt.Cluster do
   @spec evict(instance :: atom(), node() | member()) :: :ok | {:error, :present | :not_found}
   defdelegate evict(instance, node), to: :holt_cluster
 
+  @doc """
+  What the members of a supervisor that are present say of themselves, see `attributes/2`.
+
+  One that is drained weighs 0, and so does a daemon.
+  """
+  @spec attributes(supervisor :: atom()) :: %{member() => :holt_cluster.attributes()}
+  defdelegate attributes(supervisor), to: :holt_cluster
+
+  @doc """
+  Change what this member of a supervisor says of itself; what is not named stays.
+
+    * `:weight` (1) - its share of the children, beside those of the others. With 0 it gives away
+      what it has; with more, one that was drained takes children again
+    * `:labels` (`%{}`) - a map of at most 1,000 bytes, for a `Holt.DistributionStrategy` to read
+
+  Anything else raises `ArgumentError`, and so does an instance that is no supervisor.
+  """
+  @spec attributes(supervisor :: atom(), :holt_cluster.new_attributes()) :: :ok
+  defdelegate attributes(supervisor, attributes), to: :holt_cluster
+
   @doc "The other members that are linked to this one, and how far each has come."
   @spec peers(instance :: atom()) :: [peer_info()]
   defdelegate peers(instance), to: :holt_cluster

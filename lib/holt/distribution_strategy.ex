@@ -20,8 +20,10 @@ defmodule Holt.DistributionStrategy do
 
       {Holt.DynamicSupervisor, name: MyApp.Workers, distribution: MyApp.OnLarge}
 
-  It is asked when a child is started for the first time, in the process that starts it. When its
-  member goes the next one in line takes over, as with `distribution: :uniform`.
+  It is asked when a child is started, when its member is gone or is drained, and, with
+  `redistribution: :active`, when members change. While it answers `{:error, reason}` a child that
+  has run before waits; if it raises, or takes five seconds, that child goes to the next member in
+  line, as with `distribution: :uniform`.
   """
 
   @typedoc "A module with this behaviour."

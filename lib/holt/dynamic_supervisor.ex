@@ -56,13 +56,16 @@ defmodule Holt.DynamicSupervisor do
 
       * `:name` - `{name, node}`
       * `:status` - `:alive`; `:shutting_down`: it is there, and takes no children; `:dead`
+      * `:weight`, `:labels` - what it says of itself, see `Holt.Cluster.attributes/2`
     """
     @enforce_keys [:name, :status]
-    defstruct [:name, :status]
+    defstruct [:name, :status, weight: 1, labels: %{}]
 
     @type t :: %__MODULE__{
             name: Holt.Cluster.member(),
-            status: :alive | :shutting_down | :dead
+            status: :alive | :shutting_down | :dead,
+            weight: non_neg_integer(),
+            labels: map()
           }
   end
 
@@ -132,6 +135,7 @@ defmodule Holt.DynamicSupervisor do
       `:uniform_quorum`: the same, while more than half of the members are present, and fewer
       stop what they run; `{:static_quorum, count}`: while so many are; `:uniform_random`;
       `:local`: where `start_child/2` was called; or a module, see `Holt.DistributionStrategy`
+    * `:attributes` - `:weight` and `:labels` of this member, see `Holt.Cluster.attributes/2`
     * `:redistribution` - `:passive`, the default: a child stays where it is as long as its node
       is there. `:active`: it moves to a member that comes and is nearer to it
     * `:restart_temporary_on_node_down` (`false`) - start temporary children of a lost node

@@ -8,7 +8,7 @@ defmodule Holt.UniformDistribution do
   @behaviour Holt.DistributionStrategy
 
   @doc """
-  The same of these members for the same child, whatever its id.
+  The same of these members for the same child, whatever its id; each has a share by its weight.
 
   One that comes or goes changes the answer for its own share only.
 
@@ -21,12 +21,13 @@ defmodule Holt.UniformDistribution do
   """
   @impl true
   def choose_node(child_spec, members) do
-    # Each member draws a number for each child, and the greatest one wins.
-    child = :erlang.phash2(Map.delete(child_spec, :id))
+    alive = Enum.filter(members, &(&1.status == :alive))
+    ring = :holt_ring.new(for member <- alive, do: {member.name, Map.get(member, :weight, 1)})
 
-    case Enum.filter(members, &(&1.status == :alive)) do
-      [] -> {:error, :no_alive_nodes}
-      alive -> {:ok, Enum.max_by(alive, &{:erlang.phash2({child, &1.name}), &1.name})}
+    # A specification may hold funs, which are no keys.
+    case :holt_ring.owner(ring, :erlang.phash2(Map.delete(child_spec, :id))) do
+      :undefined -> {:error, :no_alive_nodes}
+      name -> {:ok, Enum.find(alive, &(&1.name == name))}
     end
   end
 

@@ -1,0 +1,107 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc What the members of a supervisor say of themselves: {@link holt_cluster:attributes/2}.
+%%
+%% The native code has a weight for each, and bytes that it does not read.  These are what the user
+%% has said, the weight too: a member that is drained weighs 0, and gets its own weight back.
+-module(holt_attributes).
+
+-export([parse/1, set/2, begin_with/2, restore/1, all/1, takes_children/1]).
+
+%% HOLT_LABELS_BYTES_MAX of include/holt/children.h, less what stands around them.
+-define(LABELS_BYTES_MAX, 1000).
+-define(WEIGHT_MAX, 16#ffffffff).
+
+-type said() :: #{weight => non_neg_integer(), labels => map()}.
+
+%% @doc Check what a user says.
+-spec parse(term()) -> {ok, said()} | {error, holt_options:cause()}.
+parse(Attributes) ->
+    case holt_options:merge(Attributes, #{}) of
+        {ok, Said} ->
+            Wrong = [Cause || {Key, Value} <- maps:to_list(Said), Cause <- wrong(Key, Value)],
+            hd([{error, Cause} || Cause <- Wrong] ++ [{ok, Said}]);
+        {error, Cause} ->
+            {error, Cause}
+    end.
+
+-spec wrong(term(), term()) -> [holt_options:cause()].
+wrong(weight, Weight) when is_integer(Weight), Weight >= 0, Weight =< ?WEIGHT_MAX ->
+    [];
+wrong(weight, Other) ->
+    [{bad_option, weight, Other, lists:concat(["an integer from 0 to ", ?WEIGHT_MAX])}];
+wrong(labels, Labels) ->
+    Expected = lists:concat(["a map of at most ", ?LABELS_BYTES_MAX, " bytes"]),
+    IsGood = is_map(Labels) andalso byte_size(term_to_binary(Labels)) =< ?LABELS_BYTES_MAX,
+    [{bad_option, labels, Labels, Expected} || not IsGood];
+wrong(Key, _) ->
+    [{unknown_option, Key}].
+
+%% @doc Change those of this member; what is not named stays.
+-spec set(Name :: atom(), term()) -> ok | holt_nif:invalid() | {invalid, holt_options:cause()}.
+set(Name, Attributes) ->
+    case parse(Attributes) of
+        {ok, Said} ->
+            {_, Before} = own(Name),
+            #{weight := Weight, labels := Labels} = maps:merge(decode(Before), Said),
+            case holt_nif:children_tune(Name, labels, term_to_binary({Weight, Labels})) of
+                ok when is_map_key(weight, Said) -> holt_nif:children_tune(Name, weight, Weight);
+                Answer -> Answer
+            end;
+        {error, Cause} ->
+            {invalid, Cause}
+    end.
+
+%% @doc Those of the options, unless this member has some: they outlive a crash of its processes.
+-spec begin_with(Name :: atom(), holt_cluster:new_attributes()) -> ok.
+begin_with(Name, Attributes) ->
+    case own(Name) of
+        {_, <<>>} when Attributes =/= #{} -> ok = set(Name, Attributes);
+        _ -> ok
+    end.
+
+%% @doc If it is a supervisor, and was drained, it takes its share again.
+-spec restore(Name :: atom()) -> ok.
+restore(Name) ->
+    {_, Said} = own(Name),
+    _ = holt_nif:children_tune(Name, weight, maps:get(weight, decode(Said))),
+    ok.
+
+%% @doc Those of all members that are present.
+-spec all(Name :: atom()) ->
+    #{holt_nif:member() => holt_cluster:attributes()} | holt_nif:invalid().
+all(Name) ->
+    case holt_nif:children_members(Name) of
+        {invalid, Cause} ->
+            {invalid, Cause};
+        Members ->
+            maps:from_list([
+                {Member, (decode(Said))#{weight := Weight}}
+             || {Member, _Actor, Weight, Said} <- Members
+            ])
+    end.
+
+%% @doc Does this member weigh anything?
+-spec takes_children(Name :: atom()) -> boolean().
+takes_children(Name) ->
+    element(1, own(Name)) > 0.
+
+-spec own(atom()) -> {Weight :: non_neg_integer(), Said :: binary()}.
+own(Name) ->
+    Members = holt_nif:children_members(Name),
+    case is_list(Members) andalso lists:keyfind({Name, node()}, 1, Members) of
+        {_, _, Weight, Said} -> {Weight, Said};
+        false -> {0, <<>>}
+    end.
+
+%% They may be those of a peer.  Who says nonsense has said nothing.
+-spec decode(binary()) -> holt_cluster:attributes().
+decode(Said) ->
+    try
+        %% A pair, and so not compressed.
+        <<131, 104, 2, _/binary>> = Said,
+        {Weight, #{} = Labels} = binary_to_term(Said),
+        #{weight => Weight, labels => Labels}
+    catch
+        error:_ -> #{weight => 1, labels => #{}}
+    end.
