@@ -234,8 +234,13 @@ handle_info({'EXIT', Keeper, shutdown}, Data) ->
 handle_info({'EXIT', Keeper, _Killed}, Data) ->
     ok = bury(Keeper, Data, fun() -> ok end),
     {noreply, started(Keeper, Data)};
-handle_info({gone, Id}, Data) ->
+handle_info({gone, Id}, #data{name = Name} = Data) ->
+    %% The order to move it may have gone with its keeper: have all said again.
+    _ = holt_attributes:takes_children(Name) orelse self() ! review,
     {noreply, look(Id, Data)};
+handle_info(review, #data{name = Name} = Data) ->
+    _ = holt_nif:children_attend(Name),
+    {noreply, take(Data)};
 handle_info(_Message, Data) ->
     {noreply, Data}.
 

@@ -90,11 +90,16 @@ start(Name, Id, Child) ->
     end.
 
 %% @doc Start a child that this member is to run, by its record.  The calling process gets
-%% `{{started, Keeper}, ok}' when the first attempt is over.
+%% `{{started, Keeper}, ok}' when the first attempt is over, and is linked to the keeper.  That is
+%% in the table when this returns: who finds none there may give the child away.
 -spec take_over(Name :: atom(), Id :: term()) -> Keeper :: pid().
 take_over(Name, Id) ->
-    Keeper = spawn(?MODULE, init, [Name, Id, record]),
-    _ = Keeper ! {'$gen_call', {self(), {started, Keeper}}, start},
+    Keeper = spawn_link(?MODULE, init, [Name, Id, record]),
+    _ =
+        case holt_keepers:appoint(Name, Id, Keeper) of
+            true -> Keeper ! {'$gen_call', {self(), {started, Keeper}}, start};
+            false -> exit(Keeper, shutdown)
+        end,
     Keeper.
 
 %% @doc Ask a keeper, and wait as long as it takes.
@@ -131,11 +136,11 @@ cast(Keeper, Request) ->
 %% @private
 -spec init(Name :: atom(), Id :: term(), holt_child:child() | record) -> no_return().
 init(Name, Id, What) ->
-    _ = process_flag(trap_exit, true),
     receive
         {'$gen_call', From, start} ->
-            case holt_keepers:enter(Name, Id) of
-                ok when What =:= record -> by_record(From, Name, Id);
+            _ = process_flag(trap_exit, true),
+            case What =:= record orelse holt_keepers:enter(Name, Id) of
+                true -> by_record(From, Name, Id);
                 ok -> first(From, What, new(Name, Id, What));
                 Refused -> refuse(From, Refused)
             end
@@ -218,8 +223,7 @@ place(State, Child, #data{name = Name, id = Id} = Data) ->
 
 %% The record says so once: most members have to agree to what it says before the child may move.
 -spec wait(Reason, holt_child:child(), #data{}) -> {{error, Reason}, #data{}}.
-wait(Reason, Child, #data{name = Name, id = Id, child = Before} = Data) ->
-    ok = holt_keepers:says(Name, Id, ended),
+wait(Reason, Child, #data{child = Before} = Data) ->
     Timer = erlang:start_timer(?PLACE_MS, self(), restart),
     Waiting = Data#data{child = {waiting, Timer}, reason = Reason},
     case Before of
@@ -398,12 +402,12 @@ ended(Reason, #data{name = Name, id = Id, restart = Restart} = Data) ->
                 (IsRestarted orelse not holt_child:is_orderly(Reason)) andalso
                     report(child_terminated, Reason, Child, Data),
             _ = IsRestarted orelse finish(Data),
-            ok = holt_keepers:says(Name, Id, ended),
             rest(crashed(Reason, Child, Data))
     end.
 
 -spec crashed(Reason :: term(), holt_child:child(), #data{}) -> #data{}.
 crashed(Reason, Child, #data{name = Name, id = Id, restarts = Restarts} = Data) ->
+    ok = holt_keepers:says(Name, Id, ended),
     Now = erlang:monotonic_time(millisecond),
     case holt_restarts:next(Now, holt_children:config(Name), Restarts) of
         {again, Ms, Next} ->

@@ -22,7 +22,7 @@
 %% What is known of this member
 -export([is_ready/1, set_ready/1, has_quorum/1, set_quorum/2]).
 %% For keepers
--export([enter/2, enter/4, says/3, has/2, leave/2]).
+-export([enter/2, enter/4, appoint/3, says/3, has/2, leave/2]).
 %% Ending
 -export([hurry/3]).
 
@@ -200,6 +200,12 @@ enter(Name, Id, Keeper, Max) ->
         true -> ets:insert_new(Table, {Id, Keeper, starting});
         false -> full
     end.
+
+%% @doc This keeper has a child that has run before, however many there are; unless another one has.
+-spec appoint(Name :: atom(), Id :: term(), Keeper :: pid()) -> boolean().
+appoint(Name, Id, Keeper) ->
+    #{table := Table} = holt_children:config(Name),
+    ets:insert_new(Table, {Id, Keeper, ended}).
 
 -spec busy(atom(), term(), {ok, pid()} | error) ->
     ok | {busy, pid()} | {error, max_children | no_instance}.

@@ -251,10 +251,14 @@ obey(Name, Id, Order, {error, not_found}, Keeper) ->
 obey_kept(Name, Id, stop, Keeper) ->
     IsHurried = holt_keepers:hurry(Name, Id, Keeper),
     case holt_keeper:call(Keeper, {stop, finish, shutdown}) of
-        {ok, Seq} -> {done, ok, Seq};
-        %% It has never come to run.
-        {error, not_found} when IsHurried -> {done, ok, 0};
-        {error, not_found} -> {error, not_found}
+        {ok, Seq} ->
+            {done, ok, Seq};
+        {error, not_found} ->
+            %% The keeper was killed, or has left; the record may be there all the same.
+            case end_record(Name, Id) of
+                {error, not_found} when IsHurried -> {done, ok, 0};
+                Ended -> ended(Ended)
+            end
     end;
 obey_kept(Name, Id, delete, Keeper) ->
     case holt_keeper:call(Keeper, whereis) of
@@ -267,9 +271,17 @@ obey_kept(_Name, _Id, Order, Keeper) ->
 %% It is to run here, and does not yet; or nobody is there who would run it.
 -spec obey_record(atom(), term(), order()) -> term().
 obey_record(Name, Id, Order) when Order =:= stop; Order =:= delete ->
-    case holt_nif:child_end(Name, Id) of
-        {ok, Seq} -> {done, ok, Seq};
-        _ -> {error, not_found}
-    end;
+    ended(end_record(Name, Id));
 obey_record(_Name, _Id, _Order) ->
     {error, not_found}.
+
+%% A keeper may have come since we looked, and have started it.
+-spec end_record(atom(), term()) -> {ok, holt_nif:seq()} | {error, atom()} | holt_nif:invalid().
+end_record(Name, Id) ->
+    Ended = holt_nif:child_end(Name, Id),
+    _ = [holt_keeper:cast(Keeper, look) || {ok, Keeper} <- [holt_keepers:find(Name, Id)]],
+    Ended.
+
+-spec ended(term()) -> {done, ok, holt_nif:seq()} | {error, not_found}.
+ended({ok, Seq}) -> {done, ok, Seq};
+ended(_) -> {error, not_found}.

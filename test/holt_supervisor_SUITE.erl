@@ -33,6 +33,7 @@ all() ->
         same_id_at_the_same_time_starts_once,
         child_ends_in_its_time,
         child_that_is_being_started_is_stopped,
+        child_that_does_not_start_again_ends_for_good,
         max_children_is_never_exceeded,
         extra_arguments_come_first,
         distribution_by_a_module,
@@ -374,6 +375,29 @@ child_that_is_being_started_is_stopped(Config) ->
     ?assertEqual([], holt_ct_child:alive()),
     _ = [?assertMatch({ok, _}, holt_supervisor:start_child(Sup, spec(Id))) || Id <- [slow, hangs]].
 
+%% Its second start has failed, or hangs.
+child_that_does_not_start_again_ends_for_good(Config) ->
+    {Sup, _} = start(Config, #{backoff => #{initial => 60000, max => 60000}}),
+    lists:foreach(
+        fun({State, Again}) ->
+            Starts = atomics:new(1, []),
+            {ok, Pid} = start_fun(Sup, a, fun() ->
+                case atomics:add_get(Starts, 1, 1) of
+                    2 -> Again();
+                    _ -> holt_ct_child:start_link(#{id => a})
+                end
+            end),
+            true = exit(Pid, kill),
+            wait_until(fun() -> atomics:get(Starts, 1) =:= 2 end),
+            _ = State =:= hangs orelse await_state(Sup, a, State),
+            ?assertEqual(ok, holt_supervisor:terminate_child(Sup, a)),
+            ?assertEqual([], holt_supervisor:which_children(Sup)),
+            wait_until(fun() -> holt_keepers:all(Sup) =:= [] end),
+            wait_until(fun() -> holt_ct_child:alive() =:= [] end)
+        end,
+        [{restarting, fun() -> {error, no} end}, {hangs, fun() -> timer:sleep(infinity) end}]
+    ).
+
 max_children_is_never_exceeded(Config) ->
     {Sup, _} = start(Config, #{max_children => 10}),
     Self = self(),
@@ -591,6 +615,18 @@ wrong_use_raises_badarg(Config) ->
             end},
             {{2, "there is no option 'when'"}, fun() ->
                 holt_supervisor:drain(Sup, #{'when' => now})
+            end},
+            {{1, "holt_supervisor_suite_registry is not a supervisor"}, fun() ->
+                holt_cluster:attributes(Registry, #{weight => 2})
+            end},
+            {{2, "the option weight must be an integer from 0 to 4294967295, not -1"}, fun() ->
+                holt_cluster:attributes(Sup, #{weight => -1})
+            end},
+            {{2, "the option labels must be a map of at most 1000 bytes, not large"}, fun() ->
+                holt_cluster:attributes(Sup, [{labels, large}])
+            end},
+            {{1, "there is no option colour"}, fun() ->
+                holt_supervisor:start_link(#{name => x, attributes => #{colour => red}})
             end},
             {{1, "the option name is missing"}, fun() -> holt_supervisor:start_link(#{}) end},
             {{1, "there is no option keys"}, fun() ->

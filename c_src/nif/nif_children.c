@@ -523,7 +523,8 @@ nif_children_next(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
     }
     more = task.type != HOLT_TASK_NONE || task.more;
     instance->attendant_rests = !more;
-    nif_unlock(env, instance);
+    /* What was taken over waits for the others, who have to be told. */
+    nif_unlock_wake(env, instance);
   } while (more && count < CALL_TASKS && nif_turn_lasts(begin));
   nif_turn_end(env, begin);
   nif_instance_put(instance);
