@@ -8,6 +8,7 @@
 -export([run/1, start_timing/1, timed/1]).
 
 -define(NAMES, 100000).
+-define(FEW_PROCESSES, 100).
 -define(READERS, 8).
 %% What the writer does, in changes a second, and how often it looks at the clock for that.
 -define(CHANGES, 50000).
@@ -27,21 +28,21 @@
 -spec section(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
 section(Setup, Rounds) ->
     bench_rows:title("lookup while names come and go", "the time of a lookup, or its p99"),
-    writer(Setup, Rounds),
+    [writer(Setup, Processes, Rounds) || Processes <- [?NAMES, ?FEW_PROCESSES]],
     merge(Setup, Rounds).
 
 %% Many readers, and one who changes 50,000 rows a second beside them.
-writer(Setup, Rounds) ->
+writer(Setup, Processes, Rounds) ->
     Contenders = [holt, ets, ets_mixed],
     A = bench_nodes:start(Setup, "a", Contenders, []),
-    ok = bench_nodes:call(A, bench_lookup, prepare, [tuple, ?NAMES, ?NAMES]),
+    ok = bench_nodes:call(A, bench_lookup, prepare, [tuple, ?NAMES, Processes]),
     All = bench_rows:rounds(Rounds, Contenders, fun(Contender) ->
         bench_nodes:call(A, ?MODULE, run, [Contender])
     end),
     bench_nodes:stop(A),
     Others = bench_peers:titles([ets_mixed, ets]),
     Goals = #{ets_mixed => 1 / 1.5, ets => 1 / 1.5},
-    What = "8 readers and a writer, 50k changes/s",
+    What = ["8 readers and a writer, ", bench_rows:thousands(Processes), " processes"],
     bench_rows:row(What, time, holt, Others, Goals, bench_rows:part(time, All)),
     bench_rows:row("... changes/s", count, holt, Others, #{}, bench_rows:part(changes, All)).
 

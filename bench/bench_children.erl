@@ -8,35 +8,31 @@
 %% On the conductor
 -export([section/2]).
 %% On a node
--export([open/1, start/3, memory/2, starts_while/1, watch/3, watched/1, begun/0]).
+-export([open/1, start/3, alone/2, known/2, starts_while/1, watch/3, begun/0]).
 %% Of a child
 -export([child/1]).
 %% Of OTP's supervisor
 -export([init/1]).
 
 %% Processes that start children at the same time, and children started in a round.
--define(CALLERS, 64).
--define(FEW_CALLERS, 8).
--define(STARTS, 6400).
-%% The same of who is slow.
--define(SLOW_STARTS, 640).
+-define(CALLERS, 8).
+-define(MANY_CALLERS, 64).
+-define(STARTS, 9600).
 
 %% Some children, and ten times as many.
 -define(SOME, 3000).
 -define(MANY, 30000).
 
-%% Children of three nodes, one of which is killed.
--define(LOST, 9600).
--define(DEATHS, 1).
-%% Who has lost some is not waited for any longer.
--define(RESTART_NS, 10000000000).
+%% Children of three nodes, one of which is killed: as many for each caller.
+-define(LOST, 30016).
 
 %% Children that are listed over and over, and those that are started meanwhile.
--define(LISTED, 9600).
+-define(LISTED, 100000).
 -define(TIMED, 3000).
+-define(GRACE_NS, 1000000).
 
 %% Members look for others for so long.
--define(SETTLE_MS, 2000).
+-define(SETTLE_MS, 1200).
 
 -define(ROUNDS_MAX, 3).
 -define(OWN, bench_children_own).
@@ -51,29 +47,33 @@
 
 -spec section(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
 section(Setup, Rounds) ->
-    bench_rows:title("children", "the time for each, with 64 processes that start some"),
+    bench_rows:title("children", "the time for each, with 8 processes that start some"),
     Few = min(Rounds, ?ROUNDS_MAX),
     one_node(Setup, Few),
     sizes(Setup, Few),
-    three_nodes(Setup, Few),
+    [three_nodes(Setup, Callers, Few) || Callers <- [?CALLERS, ?MANY_CALLERS]],
     listed(Setup, Few),
-    lost(Setup, min(Rounds, ?DEATHS)).
+    lost(Setup, Few),
+    bench_rolling:row(Setup, Few).
 
 one_node(Setup, Rounds) ->
-    Others = [{otp, "supervisor"} | others([elixir])],
-    Contenders = [holt | [Other || {Other, _} <- Others]],
-    [A] = cluster(Setup, ["a"], Contenders),
-    Times = starts(A, Contenders, ?CALLERS, ?STARTS, Rounds),
-    bench_rows:row("start_child, one node", time, holt, Others, #{}, Times),
-    Memory = bench_rows:rounds(1, Contenders, fun(Contender) ->
-        bench_nodes:call(A, ?MODULE, memory, [Contender, ?STARTS])
+    Others = [{otp, "supervisor"} | others([elixir, horde])],
+    All = apart(Setup, ["a"], Others, Rounds, fun([A], Contender) ->
+        bench_nodes:call(A, ?MODULE, alone, [Contender, ?STARTS])
     end),
-    bench_rows:row("memory of a child and its process", bytes, holt, Others, #{}, Memory),
-    bench_nodes:stop(A).
+    Goals = #{elixir => 2, horde => 1 / 3},
+    bench_rows:row("start_child, one node", time, holt, Others, Goals, bench_rows:part(time, All)),
+    Memory = bench_rows:part(memory, All),
+    bench_rows:row("... memory of a child and its process", bytes, holt, Others, #{}, Memory).
 
-starts(Node, Contenders, Callers, Count, Rounds) ->
-    bench_rows:rounds(Rounds, Contenders, fun(Contender) ->
-        bench_nodes:call(Node, ?MODULE, start, [Contender, Callers, Count])
+%% Each has new nodes of its own in each round: Horde is never idle when it has children, and would
+%% slow down whoever is measured beside it.
+apart(Setup, Letters, Others, Rounds, Measure) ->
+    bench_rows:rounds(Rounds, [holt | [Other || {Other, _} <- Others]], fun(Contender) ->
+        Nodes = cluster(Setup, Letters, [Contender]),
+        Measured = Measure(Nodes, Contender),
+        lists:foreach(fun bench_nodes:stop/1, Nodes),
+        Measured
     end).
 
 sizes(Setup, Rounds) ->
@@ -85,61 +85,39 @@ sizes(Setup, Rounds) ->
     end),
     bench_rows:row("30k children", time, ?MANY, [{?SOME, "3k"}], #{?SOME => 1.2}, Times).
 
-%% Horde is never idle when it has some, and would slow down whoever is measured beside it.
-three_nodes(Setup, Rounds) ->
-    [
-        begin
-            [A | _] = Nodes = cluster(Setup, ["a", "b", "c"], [holt, Other]),
-            [
-                begin
-                    Times = starts(A, [holt, Other], Callers, Count, Rounds),
-                    What = io_lib:format("three nodes, ~b callers, ~b children", [Callers, Count]),
-                    bench_rows:row(What, time, holt, [Titled], #{Other => Goal}, Times)
-                end
-             || Callers <- [?CALLERS, ?FEW_CALLERS]
-            ],
-            lists:foreach(fun bench_nodes:stop/1, Nodes)
-        end
-     || {Other, Count, Goal} <- [{swarm, ?STARTS, 0.67}, {horde, ?SLOW_STARTS, 0.2}],
-        Titled <- others([Other])
-    ],
-    ok.
+three_nodes(Setup, Callers, Rounds) ->
+    Others = others([swarm, horde]),
+    Times = apart(Setup, ["a", "b", "c"], Others, Rounds, fun([A | _], Contender) ->
+        bench_nodes:call(A, ?MODULE, start, [Contender, Callers, ?STARTS])
+    end),
+    What = io_lib:format("start_child, three nodes, ~b callers", [Callers]),
+    bench_rows:row(What, time, holt, Others, #{swarm => 1 / 1.5, horde => 1 / 5}, Times).
 
 listed(Setup, Rounds) ->
     [A | _] = Nodes = cluster(Setup, ["a", "b", "c"], [holt]),
-    _ = bench_nodes:call(A, ?MODULE, start, [holt, ?CALLERS, ?LISTED]),
-    Times = bench_rows:rounds(Rounds, [listed, alone], fun(How) ->
-        bench_nodes:call(A, ?MODULE, starts_while, [How])
+    _ = bench_nodes:call(A, ?MODULE, start, [holt, ?MANY_CALLERS, ?LISTED]),
+    Times = bench_rows:rounds(Rounds, [listed, alone], fun
+        (listed) -> bench_nodes:call(A, ?MODULE, starts_while, [listed]);
+        (alone) -> bench_nodes:call(A, ?MODULE, starts_while, [alone]) + ?GRACE_NS
     end),
-    Alone = [{alone, "not listed"}],
-    bench_rows:row("p99 of a start, while 10k are listed", time, listed, Alone, #{}, Times),
+    What = "p99 of a start, while 100k are listed",
+    bench_rows:row(What, time, listed, [{alone, "not listed, and 1 ms"}], #{alone => 1}, Times),
     lists:foreach(fun bench_nodes:stop/1, Nodes).
 
-%% Each has a cluster of its own, since all would start their children again at the same time.
 lost(Setup, Rounds) ->
-    [
-        begin
-            Times = bench_rows:rounds(Rounds, [holt, Other], fun(Contender) ->
-                died(Setup, Contender, Count)
-            end),
-            What = io_lib:format("a third of ~b run again after a kill", [Count]),
-            bench_rows:row(What, time, holt, [Titled], #{}, Times)
-        end
-     || {Other, Count} <- [{swarm, ?LOST}, {horde, ?SLOW_STARTS}], Titled <- others([Other])
-    ],
-    ok.
+    Others = others([swarm, horde]),
+    Times = apart(Setup, ["a", "b", "c"], Others, Rounds, fun died/2),
+    What = "a third of 30k run again after a kill",
+    bench_rows:row(What, time, holt, Others, #{swarm => 1 / 3, horde => 1 / 8}, Times).
 
-died(Setup, Contender, Count) ->
-    [A, B, C] = cluster(Setup, ["a", "b", "c"], [Contender]),
-    _ = bench_nodes:call(A, ?MODULE, start, [Contender, ?CALLERS, Count]),
-    Names = [bench_nodes:name(Node) || Node <- [C, B]],
-    %% Some tell the others later.
+died([A, B, C], Contender) ->
+    _ = bench_nodes:call(A, ?MODULE, start, [Contender, ?MANY_CALLERS, ?LOST]),
+    [ok = bench_nodes:call(Node, ?MODULE, known, [Contender, ?LOST]) || Node <- [A, B]],
     ok = settle(),
-    Watcher = bench_nodes:call(A, ?MODULE, watch, Names ++ [Count]),
-    ok = bench_nodes:kill(C),
-    Ns = bench_nodes:call(A, ?MODULE, watched, [Watcher]),
-    [ok = bench_nodes:stop(Node) || Node <- [A, B]],
-    Ns.
+    Names = [bench_nodes:name(Node) || Node <- [C, B]],
+    Watcher = bench_nodes:call(A, ?MODULE, watch, Names ++ [?LOST]),
+    [] = os:cmd("kill -KILL " ++ bench_nodes:os_pid(C)),
+    bench_nodes:call(A, bench_death, watched, [Watcher]).
 
 others(Contenders) ->
     Called = #{elixir => "DynamicSupervisor"},
@@ -246,12 +224,26 @@ wait() ->
 begun() ->
     counters:get(persistent_term:get(?MODULE), 1).
 
-%% @doc Bytes of this node for each of so many more children.
--spec memory(contender(), Count :: pos_integer()) -> float().
-memory(Contender, Count) ->
+%% @doc Nanoseconds, and bytes of this node, for each of so many children.
+-spec alone(contender(), Count :: pos_integer()) -> #{time | memory => float()}.
+alone(Contender, Count) ->
     Before = total(),
-    _ = start(Contender, ?CALLERS, Count),
-    (total() - Before) / Count.
+    Time = start(Contender, ?CALLERS, Count),
+    #{time => Time, memory => (total() - Before) / Count}.
+
+%% @doc Wait until this node knows so many: some tell the others later.
+-spec known(holt | horde | swarm, Count :: pos_integer()) -> ok.
+known(Contender, Count) ->
+    bench_names:await(fun() -> count(Contender) end, Count).
+
+count(holt) ->
+    element(1, holt_nif:children_count(?OWN));
+count(swarm) ->
+    bench_peers:count(swarm);
+count(horde) ->
+    #{global_supervised_process_count := Count} =
+        gen_server:call(bench_horde_sup, get_telemetry, infinity),
+    Count.
 
 %% Who hibernates has done so by himself, and would need more afterwards.
 total() ->
@@ -285,41 +277,9 @@ list() ->
 %% run here and on the one that is left.
 -spec watch(Killed :: node(), Left :: node(), Count :: pos_integer()) -> pid().
 watch(Killed, Left, Count) ->
-    Lost = erpc:call(Killed, ?MODULE, begun, []),
-    Parent = self(),
-    Watcher = spawn(fun() ->
-        true = monitor_node(Killed, true),
-        Parent ! {self(), ready},
-        receive
-            {nodedown, Killed} -> ok
-        end,
-        Start = bench_names:now_ns(),
-        ok = await(Left, Count, Start + ?RESTART_NS),
-        Ns = bench_names:now_ns() - Start,
-        receive
-            {ask, Pid} -> Pid ! {self(), Ns}
-        end
-    end),
-    true = Lost > 0,
-    receive
-        {Watcher, ready} -> Watcher
-    end.
-
-await(Left, Count, Deadline) ->
-    Begun = begun() + erpc:call(Left, ?MODULE, begun, []),
-    case Begun >= Count orelse bench_names:now_ns() > Deadline of
-        true ->
-            ok;
-        false ->
-            receive
-            after 1 -> await(Left, Count, Deadline)
-            end
-    end.
-
-%% @doc What it has measured, in nanoseconds.
--spec watched(pid()) -> integer().
-watched(Watcher) ->
-    Watcher ! {ask, self()},
-    receive
-        {Watcher, Ns} -> Ns
-    end.
+    true = erpc:call(Killed, ?MODULE, begun, []) > 0,
+    AllRun = fun() -> begun() + erpc:call(Left, ?MODULE, begun, []) >= Count end,
+    bench_death:watch(Killed, fun(Down) ->
+        ok = bench_names:await(AllRun, true),
+        bench_names:now_ns() - Down
+    end).

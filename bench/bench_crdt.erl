@@ -18,8 +18,7 @@
 -define(DELTA, 'Elixir.DeltaCrdt').
 
 -define(ENTRIES, 100000).
-%% Who is slow is given fewer entries and rounds.
--define(FEW_ENTRIES, 5000).
+%% Who is slow is given fewer rounds.
 -define(FEW_ROUNDS, 3).
 
 %%--------------------------------------------------------------------
@@ -29,7 +28,7 @@
 section(Setup, Rounds) ->
     bench_rows:title("maps", "put and read on one node; put on A, until B has all of them"),
     rows(Setup, ets, ?ENTRIES, Rounds),
-    rows(Setup, delta_crdt, ?FEW_ENTRIES, ?FEW_ROUNDS).
+    rows(Setup, delta_crdt, ?ENTRIES, ?FEW_ROUNDS).
 
 rows(Setup, Other, Entries, Rounds) ->
     bench_nodes:with(Setup, ["a", "b"], [Other], fun([A, B], Contenders, Beside) ->
@@ -40,11 +39,14 @@ rows(Setup, Other, Entries, Rounds) ->
             meet(A, B, Contender, Entries)
         end),
         Count = bench_rows:thousands(Entries),
-        bench_rows:row([Count, ", until B has all"], time, holt, Beside, #{}, All),
+        Case = [Count, ", until B has all"],
+        bench_rows:row(Case, time, holt, Beside, #{delta_crdt => 1 / 10}, All),
         [
-            bench_rows:row(What, time, holt, Beside, #{}, bench_rows:part(Key, One))
-         || {What, Key} <- [
-                {"... put a new key", put}, {"... put over a value", again}, {"... get", get}
+            bench_rows:row(What, time, holt, Beside, Goals, bench_rows:part(Key, One))
+         || {What, Key, Goals} <- [
+                {"... put a new key", put, #{delta_crdt => 1 / 20}},
+                {"... put over a value", again, #{}},
+                {"... get", get, #{}}
             ]
         ]
     end).

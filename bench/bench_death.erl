@@ -6,7 +6,7 @@
 %% On the conductor
 -export([death/2, presence/2]).
 %% On a node
--export([fill/2, watch_gone/2, watch_trip/2, watch_cut/4, watched/1, start_echo/0]).
+-export([fill/2, watch/2, watch_gone/2, watch_trip/2, watch_cut/4, watched/1, start_echo/0]).
 
 %% How many names, and who else bears so many.
 -define(SIZES, [{10000, [pg, syn]}, {1000000, []}]).
@@ -130,6 +130,8 @@ watch_trip(Node, Other) ->
 watch_cut(Contender, Node, Names, Ms) ->
     watch(Node, fun(Down) -> least(Contender, Down + Ms * 1000000, Names, 0) end).
 
+%% @doc Measure, from the moment in which this node is told that Node is gone.
+-spec watch(node(), fun((DownNs :: integer()) -> term())) -> pid().
 watch(Node, Measure) ->
     Parent = self(),
     Watcher = spawn(fun() ->

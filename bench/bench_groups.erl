@@ -38,7 +38,8 @@ section(Setup, Rounds) ->
                     bench_nodes:call(A, ?MODULE, join_leave, [Contender, Members, Times])
                 end),
                 What = io_lib:format("join and leave, ~b members", [Members]),
-                bench_rows:row(What, time, holt, Beside, #{}, Each)
+                Goals = maps:from_list([{pg, 1 / 4} || Members >= 100000]),
+                bench_rows:row(What, time, holt, Beside, Goals, Each)
             end,
             ?GROUPS
         )
@@ -56,7 +57,7 @@ section(Setup, Rounds) ->
                 time,
                 holt,
                 [{pg, "get_members and !"}],
-                #{},
+                #{pg => 1 / 1.5},
                 bench_rows:part(Key, All)
             )
          || {What, Key} <- [{"the call", call}, {"until all have it", all}]

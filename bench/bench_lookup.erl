@@ -13,7 +13,6 @@
 -export([prepare/3, prepare_values/2, adopt/2, run/2]).
 
 -define(KEYS, bench_lookup_keys).
--define(PIDS, bench_lookup_pids).
 -define(LOOKUPS, 100000).
 -define(STRETCH, 1000).
 -define(FEW_PROCESSES, 100).
@@ -39,7 +38,7 @@ section(Setup, Rounds) ->
      || Size <- ?SIZES, Shape <- [tuple, binary], Processes <- [each, few]
     ],
     bench_rows:title("lookup of a value", "three small fields; ets by lookup"),
-    [values(Setup, Names, Rounds) || {Names, _, _} <- ?SIZES, Names =< 100000],
+    [values(Setup, N, Of, Rounds) || {N, _, _} <- ?SIZES, N =< 100000, Of <- [each, few]],
     bench_rows:title("lookup of remote processes", "names of another node"),
     remote(Setup, Rounds).
 
@@ -49,30 +48,25 @@ names(Setup, Shape, {Names, Goal, Rivals}, Processes, Rounds) ->
     Args = lists:append([["+P", "1500000"] || Names >= 1000000]),
     Contenders = [holt, ets | [Peer || {Peer, _} <- Peers]],
     A = bench_nodes:start(Setup, "a", Contenders, Args),
-    Owners =
-        case Processes of
-            each -> Names;
-            few -> ?FEW_PROCESSES
-        end,
+    {Owners, Of} = owners(Processes, Names),
     ok = bench_nodes:call(A, ?MODULE, prepare, [Shape, Names, Owners]),
-    Of =
-        case Processes of
-            each -> "a process each";
-            few -> io_lib:format("~b processes", [?FEW_PROCESSES])
-        end,
     What = [bench_rows:thousands(Names), " ", many(Shape), ", ", Of],
-    Others = [{ets_element, "ets"} | Peers],
+    Others = [{ets_element, "ets"}, {ets_alive, "ets, is_process_alive"} | Peers],
     rows(A, What, whereis, Others, #{ets_element => Goal}, Rounds),
     floor(A, Rounds),
     bench_nodes:stop(A).
 
+owners(each, Names) -> {Names, "a process each"};
+owners(few, _Names) -> {?FEW_PROCESSES, io_lib:format("~b processes", [?FEW_PROCESSES])}.
+
 many(tuple) -> "tuples";
 many(binary) -> "binaries".
 
-values(Setup, Names, Rounds) ->
+values(Setup, Names, Processes, Rounds) ->
+    {Owners, Of} = owners(Processes, Names),
     A = bench_nodes:start(Setup, "a", [holt, ets], []),
-    ok = bench_nodes:call(A, ?MODULE, prepare_values, [binary, Names]),
-    What = [bench_rows:thousands(Names), " binaries, a process each"],
+    ok = bench_nodes:call(A, ?MODULE, prepare_values, [Names, Owners]),
+    What = [bench_rows:thousands(Names), " binaries, ", Of],
     rows(A, What, lookup, [{ets_lookup, "ets"}], #{ets_lookup => ?VALUE_GOAL}, Rounds),
     bench_nodes:stop(A).
 
@@ -96,9 +90,13 @@ rows(A, What, Holt, Others, Goals, Rounds) ->
     bench_rows:row(What, time, Holt, Others, Goals, Net).
 
 %% What holt asks of each local process, because the name of a dead one is no name.
+%% Asked by itself, many answers wait for memory side by side; after a lookup each waits alone.
 floor(A, Rounds) ->
-    Alive = [Ns || #{alive := Ns} <- net(A, [alive], Rounds)],
-    bench_rows:note("floor: is_process_alive alone ~b ns", [round(bench_rows:median(Alive))]).
+    Net = net(A, [call, ets_element, ets_alive], Rounds),
+    bench_rows:note("floor: a call of the NIF ~b ns; to ask whether the process lives ~b ns", [
+        round(bench_rows:median([Ns || #{call := Ns} <- Net])),
+        max(0, round(bench_rows:median([B - E || #{ets_element := E, ets_alive := B} <- Net])))
+    ]).
 
 %% Without the time of the loop.  Nothing is measured as less than a nanosecond.
 net(A, Loops, Rounds) ->
@@ -121,15 +119,16 @@ prepare(Shape, N, Processes) ->
     [ok = bench_names:fill(Contender, Keys) || Contender <- bench_peers:started()],
     look_around(bench_peers:started(), Keys).
 
-%% @doc N local names with a value, a process for each.
--spec prepare_values(binary | tuple, N :: pos_integer()) -> ok.
-prepare_values(Shape, N) ->
-    ok = bench_names:own(N),
-    Keys = bench_names:keys(Shape, N),
+%% @doc N local names with a value, of so many processes.
+-spec prepare_values(N :: pos_integer(), Processes :: pos_integer()) -> ok.
+prepare_values(N, Processes) ->
+    ok = bench_names:own(Processes),
+    Keys = bench_names:keys(binary, N),
     Owners = bench_names:owners(),
     lists:foreach(
         fun(I) ->
-            {Key, Pid, Value} = {element(I, Keys), element(I, Owners), {I, <<"lobby">>, away}},
+            Pid = element(1 + I rem Processes, Owners),
+            {Key, Value} = {element(I, Keys), {I, <<"lobby">>, away}},
             yes = holt_registry:register_name({bench, Key, Value}, Pid),
             true = ets:insert(bench_ets, {Key, Pid, Value})
         end,
@@ -156,8 +155,7 @@ look_around(Contenders, Keys) ->
         fun({Key, Pid}) -> [Pid = bench_peers:find(Each, Key) || Each <- Contenders] end,
         lists:zip(tuple_to_list(Shuffled), Pids)
     ),
-    persistent_term:put(?KEYS, Shuffled),
-    persistent_term:put(?PIDS, list_to_tuple(Pids)).
+    persistent_term:put(?KEYS, Shuffled).
 
 %% @doc Nanoseconds per lookup of processes that look at the same time: by the clock, from the
 %% first to the last one's end, and as the median of short stretches.  Of one process alone the
@@ -168,7 +166,7 @@ run(Loop, Readers) ->
     Pids = [
         spawn_opt(
             fun() ->
-                Terms = terms(Loop),
+                Terms = persistent_term:get(?KEYS),
                 receive
                     go -> ok
                 end,
@@ -207,16 +205,14 @@ stretches(Loop, Left, From, Terms) ->
 lookups(tracker) -> 1000;
 lookups(_) -> ?LOOKUPS.
 
-terms(alive) -> persistent_term:get(?PIDS);
-terms(_) -> persistent_term:get(?KEYS).
-
 pass(empty, I, Last, Keys) -> empty(I, Last, Keys);
 pass(whereis, I, Last, Keys) -> whereis(I, Last, Keys);
 pass(lookup, I, Last, Keys) -> lookup(I, Last, Keys);
 pass(ets_element, I, Last, Keys) -> ets_element(I, Last, Keys);
 pass(ets_mixed, I, Last, Keys) -> ets_mixed(I, Last, Keys);
 pass(ets_lookup, I, Last, Keys) -> ets_lookup(I, Last, Keys);
-pass(alive, I, Last, Pids) -> alive(I, Last, Pids);
+pass(ets_alive, I, Last, Keys) -> ets_alive(I, Last, Keys);
+pass(call, I, Last, Keys) -> call(I, Last, Keys);
 pass(pg, I, Last, Keys) -> pg(I, Last, Keys);
 pass(global, I, Last, Keys) -> global(I, Last, Keys);
 pass(elixir, I, Last, Keys) -> elixir(I, Last, Keys);
@@ -242,7 +238,8 @@ pass(tracker, I, Last, Keys) -> tracker(I, Last, Keys).
 ?LOOP(ets_element, Key, ets:lookup_element(bench_ets, Key, 2)).
 ?LOOP(ets_mixed, Key, ets:lookup_element(bench_ets_mixed, Key, 2)).
 ?LOOP(ets_lookup, Key, ets:lookup(bench_ets, Key)).
-?LOOP(alive, Pid, is_process_alive(Pid)).
+?LOOP(ets_alive, Key, is_process_alive(ets:lookup_element(bench_ets, Key, 2))).
+?LOOP(call, _Key, holt_nif:is_open(nobody)).
 ?LOOP(pg, Key, pg:get_members(bench_pg, Key)).
 ?LOOP(global, Key, global:whereis_name(Key)).
 ?LOOP(elixir, Key, 'Elixir.Registry':whereis_name({bench_elixir, Key})).

@@ -31,7 +31,7 @@ start(Contenders) ->
 
 %% @doc Wait until something holds.
 -spec await(What, term()) -> ok when
-    What :: atom() | {finds, bench_peers:contender(), Key :: term()}.
+    What :: atom() | {finds, bench_peers:contender(), Key :: term()} | fun(() -> term()).
 await(What, Expected) ->
     await(What, Expected, now_ns() + ?DEADLINE_MS * 1000000).
 
@@ -46,6 +46,8 @@ await(What, Expected, Deadline) ->
             end
     end.
 
+look(Fun) when is_function(Fun) ->
+    Fun();
 look(members) ->
     lists:sort([Node || {bench, Node} <- holt_cluster:members(bench)]);
 look({finds, Contender, Key}) ->

@@ -81,6 +81,8 @@ title(What, How) ->
 
 %% @doc What was measured of holt beside each of the others.
 -spec row(iodata(), unit(), Holt :: term(), [other()], goals(), [round()]) -> ok.
+row(What, Unit, Holt, [], _Goals, Rounds) ->
+    io:format("~-44ts ~11s~n", [What, in(Unit, median([maps:get(Holt, R) || R <- Rounds]))]);
 row(What, Unit, Holt, Others, Goals, Rounds) ->
     _ = lists:foldl(
         fun({Who, _} = Other, Shown) ->
