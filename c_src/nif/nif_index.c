@@ -134,6 +134,7 @@ chunk_of(uint32_t number, uint32_t *first)
   return (shift << CHUNK_BITS) + (number >> shift);
 }
 
+/* NULL: its chunk has gone, which only those see who read without the lock. */
 static struct bucket *
 bucket_at(const struct pool *pool, uint32_t number)
 {
@@ -141,7 +142,7 @@ bucket_at(const struct pool *pool, uint32_t number)
   const unsigned chunk = chunk_of(number, &first);
   struct bucket *const buckets =
     atomic_load_explicit(&pool->chunks[chunk], memory_order_acquire);
-  return buckets + (number - first);
+  return buckets == NULL ? NULL : buckets + (number - first);
 }
 
 /* Have memory for a bucket. */
@@ -221,10 +222,11 @@ struct look {
 
 /* The word of a print in a bucket, or 0.  All slots are compared, because to
  * stop at the right one is to guess, and to guess wrong takes longer. */
-static uint64_t
+static inline uint64_t
 bucket_word(const struct bucket *bucket, uint64_t print, uint32_t place)
 {
   uint32_t found = 0;
+#pragma GCC unroll 6
   for (uint32_t i = 0; i < SLOTS; i++) {
     const uint64_t other =
       atomic_load_explicit(&bucket->prints[i], memory_order_acquire);
@@ -248,12 +250,13 @@ bucket_look(const struct nif_index *index, const struct bucket *bucket,
     if (look->name == 0) {
       look->name = bucket_word(bucket, print->print, print->place);
     }
-    if (whole || !IS_PID(look->name)) {
-      look->answer |= bucket_word(bucket, print->print ^ ANSWER, print->place);
+    if (!whole && IS_PID(look->name)) {
+      return;
     }
+    look->answer |= bucket_word(bucket, print->print ^ ANSWER, print->place);
     const uint32_t next =
       atomic_load_explicit(&bucket->chain, memory_order_acquire) >> CHAIN_SHIFT;
-    if (next == 0) {
+    if (next == 0 || (look->name != 0 && look->answer != 0)) {
       return;
     }
     bucket = bucket_at(&index->spills, next - 1);
@@ -282,6 +285,7 @@ index_look(const struct nif_index *index, const struct nif_print *print,
     if (bucket == NULL) {
       continue; /* The table has shrunk meanwhile. */
     }
+    __builtin_prefetch((const char *)bucket + BUCKET_BYTES / 2);
     const uint32_t version =
       atomic_load_explicit(&bucket->version, memory_order_acquire);
     if (version % 2 != 0) {
@@ -331,6 +335,11 @@ nif_index_find(const struct nif_index *index, const struct nif_print *print,
   struct look look;
   index_look(index, print, whole, &look);
   *answer = (ERL_NIF_TERM)(look.answer >> TERM_SHIFT & TERM_MASK);
+  if (*answer != 0) {
+    /* A list is an address: it comes while the caller asks for the process. */
+    __builtin_prefetch((const char *)*answer);
+    __builtin_prefetch((const char *)*answer + 64);
+  }
   *pid = look.name;
   return found_of(index, look.name);
 }
@@ -718,6 +727,7 @@ keep(struct nif_index *index, const struct nif_print *print,
   slot_add(index, bucket, &other, word);
   index->answers += index->slots - slots;
   bucket_end(bucket);
+  index_fit(index);
 }
 
 void

@@ -146,11 +146,18 @@ nif_invalid(ErlNifEnv *env, ERL_NIF_TERM reason)
  * Table */
 
 static _Atomic(struct nif_instance *) *
-slot_of(struct nif_library *library, ERL_NIF_TERM name)
+chain_of(struct nif_library *library, ERL_NIF_TERM name)
 {
   /* An atom's word is its number above a tag of six bits. */
-  _Atomic(struct nif_instance *) *link =
-    &library->table[(name >> 6) & (TABLE_SIZE - 1)];
+  return &library->table[(name >> 6) & (TABLE_SIZE - 1)];
+}
+
+/* Where it is, or would be.  The library is locked: else another instance may
+ * be there by the time that somebody looks. */
+static _Atomic(struct nif_instance *) *
+slot_of(struct nif_library *library, ERL_NIF_TERM name)
+{
+  _Atomic(struct nif_instance *) *link = chain_of(library, name);
   for (;;) {
     struct nif_instance *const instance = atomic_load(link);
     if (instance == NULL || instance->name == name) {
@@ -165,7 +172,12 @@ nif_instance_peek(ErlNifEnv *env, ERL_NIF_TERM name, struct nif_reader **reader)
 {
   struct nif_library *const library = library_of(env);
   *reader = nif_guard_begin(library->guard);
-  return *reader == NULL ? NULL : atomic_load(slot_of(library, name));
+  struct nif_instance *instance =
+    *reader == NULL ? NULL : atomic_load(chain_of(library, name));
+  while (instance != NULL && instance->name != name) {
+    instance = atomic_load(&instance->next);
+  }
+  return instance;
 }
 
 struct nif_instance *

@@ -139,8 +139,8 @@ put_binary(const struct plain *plain, uint8_t *at, const ErlNifBinary *binary)
 /*--------------------------------------------------------------------
  * Terms */
 
-static uint8_t *put_term(const struct plain *plain, uint8_t *at,
-                         ERL_NIF_TERM term, unsigned depth);
+static inline uint8_t *put_term(const struct plain *plain, uint8_t *at,
+                                ERL_NIF_TERM term, unsigned depth);
 
 static uint8_t *
 put_tuple(const struct plain *plain, uint8_t *at, const ERL_NIF_TERM *elements,
@@ -159,7 +159,8 @@ put_tuple(const struct plain *plain, uint8_t *at, const ERL_NIF_TERM *elements,
   return at;
 }
 
-static uint8_t *
+/* Inline, so that a tuple takes one call, and not one for each element. */
+__attribute__((always_inline)) static inline uint8_t *
 put_term(const struct plain *plain, uint8_t *at, ERL_NIF_TERM term,
          unsigned depth)
 {
@@ -185,13 +186,12 @@ put_term(const struct plain *plain, uint8_t *at, ERL_NIF_TERM term,
                                              : NULL;
 }
 
-bool
-nif_plain_key(ErlNifEnv *env, ERL_NIF_TERM term, struct holt_key *key)
+size_t
+nif_plain_key(ErlNifEnv *env, ERL_NIF_TERM term, uint8_t *bytes)
 {
-  uint8_t *const bytes = holt_key_room(key);
   const struct plain plain = { .env = env,
                                .end = bytes + HOLT_KEY_INLINE_BYTES,
                                .atoms = known_atoms };
   const uint8_t *const at = put_term(&plain, bytes, term, 0);
-  return at != NULL && holt_key_written(key, (size_t)(at - bytes));
+  return at == NULL ? 0 : (size_t)(at - bytes);
 }

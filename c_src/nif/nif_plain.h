@@ -22,8 +22,8 @@
 #include <erl_nif.h>
 #include <holt/key.h>
 
-/* Make the term the whole of an empty key.  False: it is not plain, or too
- * long, and the key is as empty as before: the builder tells. */
-bool nif_plain_key(ErlNifEnv *env, ERL_NIF_TERM term, struct holt_key *key);
+/* Write the term into HOLT_KEY_INLINE_BYTES bytes, and say how many it takes.
+ * 0: it is not plain, or too long: the builder tells. */
+size_t nif_plain_key(ErlNifEnv *env, ERL_NIF_TERM term, uint8_t *bytes);
 
 #endif /* HOLT_NIF_PLAIN_H */

@@ -6,6 +6,7 @@
 #include "nif_call.h"
 #include "nif_group.h"
 #include "nif_names.h"
+#include "nif_plain.h"
 
 /* Key, pid, value, `encoded'. */
 #define ENTRY_PARTS_MAX 4
@@ -78,38 +79,71 @@ keep(struct nif_call *call, const struct holt_view *view)
     enif_make_list1(env, enif_make_tuple_from_array(env, parts, 2)));
 }
 
-/* Look into the index, without a lock.  What is kept there is copied: all, or
- * the pid. */
-static enum nif_found
-peek(ErlNifEnv *env, const ERL_NIF_TERM argv[], bool pid_only, uint64_t *host,
-     ERL_NIF_TERM *answer)
+/* False: it is no key, or not one for this scheduler. */
+static bool
+print_of(ErlNifEnv *env, const struct nif_instance *instance, ERL_NIF_TERM term,
+         struct nif_print *print)
 {
-  *answer = 0;
-  enum nif_found found = NIF_FOUND_ASK;
+  uint8_t plain[HOLT_KEY_INLINE_BYTES];
+  const size_t size = nif_plain_key(env, term, plain);
+  if (size > 0) {
+    nif_index_print(instance->index, plain, size, print);
+    return size <= instance->tuning.key_bytes_max;
+  }
+  struct holt_mem mem;
+  struct holt_key key;
+  holt_mem_init(&mem, nif_resize, NULL, 0);
+  holt_key_init(&key, &mem, instance->tuning.key_bytes_max);
+  const bool good = nif_key_of(env, term, &key) == 0;
+  if (good) {
+    nif_index_print(instance->index, holt_key_bytes(&key), holt_key_size(&key),
+                    print);
+  }
+  holt_key_deinit(&key);
+  return good;
+}
+
+/* What the index says, as the answer of lookup/2 (whole) or of whereis/2. */
+static ERL_NIF_TERM
+index_answer(ErlNifEnv *env, const struct nif_index *index,
+             const struct nif_print *print, bool whole)
+{
+  uint64_t host;
+  ERL_NIF_TERM kept;
+  enum nif_found found = nif_index_find(index, print, whole, &host, &kept);
+  if (found == NIF_FOUND_LOCAL) {
+    ErlNifPid pid = nif_pid_of_host(host);
+    if (enif_is_process_alive(env, &pid) == 0) {
+      found = NIF_FOUND_NOBODY;
+    } else if (!whole) {
+      return enif_make_pid(env, &pid);
+    }
+  }
+  if (found == NIF_FOUND_NOBODY) {
+    return whole ? enif_make_list(env, 0) : nif_atoms.undefined;
+  }
+  return found == NIF_FOUND_ASK || kept == 0
+           ? 0
+           : enif_make_copy(env, whole ? kept : kept_pid(env, kept));
+}
+
+/* The answer by the index alone, without a lock.  0: ask the replica. */
+static ERL_NIF_TERM
+peek(ErlNifEnv *env, const ERL_NIF_TERM argv[], bool whole)
+{
+  ERL_NIF_TERM answer = 0;
+  struct nif_print print;
   struct nif_reader *reader;
   const struct nif_instance *const instance =
     nif_instance_peek(env, argv[0], &reader);
-  if (instance != NULL && instance->index != NULL) {
-    struct holt_mem mem;
-    struct holt_key key;
-    holt_mem_init(&mem, nif_resize, NULL, 0);
-    holt_key_init(&key, &mem, instance->tuning.key_bytes_max);
-    if (nif_key_of(env, argv[1], &key) == 0) {
-      struct nif_print print;
-      ERL_NIF_TERM kept;
-      nif_index_print(instance->index, holt_key_bytes(&key),
-                      holt_key_size(&key), &print);
-      found = nif_index_find(instance->index, &print, !pid_only, host, &kept);
-      if (kept != 0 && (found == NIF_FOUND_REMOTE || !pid_only)) {
-        *answer = enif_make_copy(env, pid_only ? kept_pid(env, kept) : kept);
-      }
-    }
-    holt_key_deinit(&key);
+  if (instance != NULL && instance->index != NULL &&
+      print_of(env, instance, argv[1], &print)) {
+    answer = index_answer(env, instance->index, &print, whole);
   }
   if (reader != NULL) {
     nif_guard_end(reader);
   }
-  return found;
+  return answer;
 }
 
 /* whereis(Name, Key) -> Pid | undefined | {invalid, Reason}. */
@@ -117,25 +151,9 @@ ERL_NIF_TERM
 nif_whereis(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
   struct nif_call call;
-  ERL_NIF_TERM answer;
-  uint64_t host;
-  switch (peek(env, argv, true, &host, &answer)) {
-  case NIF_FOUND_NOBODY:
-    return nif_atoms.undefined;
-  case NIF_FOUND_LOCAL: {
-    ErlNifPid pid = nif_pid_of_host(host);
-    return enif_is_process_alive(env, &pid) != 0 ? enif_make_pid(env, &pid)
-                                                 : nif_atoms.undefined;
-  }
-  case NIF_FOUND_REMOTE:
-    if (answer != 0) {
-      return answer;
-    }
-    break;
-  case NIF_FOUND_ASK:
-    break;
-  }
-  if (!begin_unique(&call, env, argc, argv, "whereis", nif_whereis, &answer)) {
+  ERL_NIF_TERM answer = peek(env, argv, false);
+  if (answer != 0 ||
+      !begin_unique(&call, env, argc, argv, "whereis", nif_whereis, &answer)) {
     return answer;
   }
   struct holt_view view;
@@ -210,35 +228,15 @@ nif_locate(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
     enif_make_uint64(env, found.birth), enif_make_uint64(env, found.seq));
 }
 
-/* [{Pid, Value}] or [] by the index alone. */
-static bool
-peek_entry(ErlNifEnv *env, const ERL_NIF_TERM argv[], ERL_NIF_TERM *answer)
-{
-  uint64_t host;
-  const enum nif_found found = peek(env, argv, false, &host, answer);
-  if (found == NIF_FOUND_LOCAL && *answer != 0) {
-    ErlNifPid pid = nif_pid_of_host(host);
-    if (enif_is_process_alive(env, &pid) != 0) {
-      return true;
-    }
-  } else if (found != NIF_FOUND_NOBODY) {
-    return *answer != 0;
-  }
-  *answer = enif_make_list(env, 0);
-  return true;
-}
-
 /* Many entries, or a heavy value, on a dirty scheduler. */
 static ERL_NIF_TERM
 lookup(ErlNifEnv *env, bool terms, const char *name, nif_fn fn, int argc,
        const ERL_NIF_TERM argv[])
 {
   struct nif_call call;
-  ERL_NIF_TERM answer;
-  if (terms && peek_entry(env, argv, &answer)) {
-    return answer;
-  }
-  if (!nif_call_begin(&call, env, NIF_NAMES, argc, argv, name, fn, &answer)) {
+  ERL_NIF_TERM answer = terms ? peek(env, argv, true) : 0;
+  if (answer != 0 ||
+      !nif_call_begin(&call, env, NIF_NAMES, argc, argv, name, fn, &answer)) {
     return answer;
   }
   if (call.instance->duplicate) {

@@ -271,7 +271,8 @@ step(struct walk *walk)
 int
 nif_key_of(ErlNifEnv *env, ERL_NIF_TERM term, struct holt_key *key)
 {
-  if (nif_plain_key(env, term, key)) {
+  const size_t size = nif_plain_key(env, term, holt_key_room(key));
+  if (size > 0 && holt_key_written(key, size)) {
     return 0;
   }
   struct walk walk;
