@@ -94,6 +94,11 @@ nif_turn_end(ErlNifEnv *env, ErlNifTime begin)
 void
 nif_call_end(struct nif_call *call)
 {
+  /* The VM counts it as one of the 4,000 steps of a turn: so many would take it
+   * milliseconds. */
+  if (nif_on_normal_scheduler()) {
+    (void)enif_consume_timeslice(call->env, 1);
+  }
   holt_key_deinit(&call->key);
   nif_instance_put(call->instance);
 }
@@ -203,12 +208,11 @@ nif_call_find_own(const struct nif_call *call, const ErlNifPid *pid,
     return nif_call_find(call, view) && view->local &&
            view->host == nif_host_of(pid) && nif_view_alive(call->env, view);
   }
-  struct nif_process process;
-  return nif_process_of(call->env, enif_make_pid(call->env, pid), &process) &&
-         holt_replica_member(call->instance->replica,
-                             holt_key_bytes(&call->key),
-                             holt_key_size(&call->key), process.process.id,
-                             process.process.serial, view) &&
+  struct nif_local process;
+  return nif_local_of(call->env, pid, &process) &&
+         holt_replica_member(
+           call->instance->replica, holt_key_bytes(&call->key),
+           holt_key_size(&call->key), process.id, process.serial, view) &&
          nif_view_alive(call->env, view);
 }
 

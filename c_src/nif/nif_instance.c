@@ -904,12 +904,10 @@ instance_owner_down(ErlNifEnv *env, void *object, ErlNifPid *pid,
 {
   (void)monitor;
   struct nif_instance *const instance = object;
-  struct nif_process process;
-  if (!nif_process_of(env, enif_make_pid(env, pid), &process) ||
-      !nif_lock(instance)) {
+  struct nif_local process;
+  if (!nif_local_of(env, pid, &process) || !nif_lock(instance)) {
     return;
   }
-  holt_replica_owner_dead(instance->replica, process.process.id,
-                          process.process.serial);
+  holt_replica_owner_dead(instance->replica, process.id, process.serial);
   nif_unlock_wake(env, instance);
 }

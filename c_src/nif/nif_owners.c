@@ -44,7 +44,7 @@ nif_owners_deinit(struct nif_owners *owners, struct holt_mem *mem)
 
 bool
 nif_owners_add(struct nif_instance *instance, const ErlNifPid *pid,
-               const struct holt_process *process)
+               const struct nif_local *process)
 {
   struct nif_owners *const owners = &instance->owners;
   struct nif_owners_chunk *chunk = owners->last;

@@ -28,6 +28,8 @@
 #include <holt/mem.h>
 #include <holt/replica.h>
 
+#include "nif_local.h"
+
 /* So many take some 0.2 ms. */
 #define NIF_OWNERS_BATCH 128u
 
@@ -46,7 +48,7 @@ void nif_owners_deinit(struct nif_owners *owners, struct holt_mem *mem);
 /* Note a process that the replica has just got to know; the replica process is
  * woken by whoever unlocks.  False: there is no memory. */
 bool nif_owners_add(struct nif_instance *instance, const ErlNifPid *pid,
-                    const struct holt_process *process);
+                    const struct nif_local *process);
 
 /* Watch some, as the replica process.  Returns in how many milliseconds there
  * may be more of them; UINT64_MAX: it will be woken. */

@@ -13,7 +13,7 @@
 struct claim {
   ErlNifBinary value;
   ErlNifPid pid;
-  struct nif_process process;
+  struct nif_local process;
   uint8_t flags;
   ErlNifUInt64 replaces_actor;
   ErlNifUInt64 replaces_birth;
@@ -30,7 +30,7 @@ struct claim {
  * of it. */
 static int
 claim_owner(ErlNifEnv *env, struct nif_instance *instance,
-            const struct holt_process *process, ErlNifPid *pid)
+            const struct nif_local *process, ErlNifPid *pid)
 {
   const int rv = holt_replica_owner_add(instance->replica, process->id,
                                         process->serial, nif_host_of(pid));
@@ -49,7 +49,7 @@ claim_owner(ErlNifEnv *env, struct nif_instance *instance,
 static int
 claim_row(struct nif_call *call, struct claim *claim)
 {
-  const struct holt_process *const process = &claim->process.process;
+  const struct nif_local *const process = &claim->process;
   const struct holt_time now = nif_now(call->env);
   const struct holt_registration registration = {
     .key = holt_key_bytes(&call->key),
@@ -83,7 +83,7 @@ static bool
 claimed_before(struct nif_call *call, struct claim *claim, int *rv)
 {
   struct nif_instance *const instance = call->instance;
-  const struct holt_process *const process = &claim->process.process;
+  const struct nif_local *const process = &claim->process;
   const ErlNifBinary *const value = &claim->value;
   struct holt_view view;
   if (!instance->group ||
@@ -119,7 +119,7 @@ claim_run(struct nif_call *call, struct claim *claim, struct holt_view *holder)
   if (claim->flags == 0 && !instance->quorate) {
     return HOLT_ERR_LIMIT;
   }
-  rv = claim_owner(call->env, instance, &claim->process.process, &claim->pid);
+  rv = claim_owner(call->env, instance, &claim->process, &claim->pid);
   if (rv != 0) {
     return rv;
   }
@@ -221,7 +221,7 @@ claim_call(struct claim *claim, ErlNifEnv *env, int argc,
     *answer = nif_invalid(env, nif_atoms.remote_pid);
     return false;
   }
-  if (!nif_process_of(env, argv[3], &claim->process)) {
+  if (!nif_local_of(env, &claim->pid, &claim->process)) {
     *answer = nif_invalid(env, nif_atoms.no_memory);
     return false;
   }
