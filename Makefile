@@ -5,6 +5,7 @@
 # on holt itself.  `make help` lists the targets.
 #
 #   V=1           show commands instead of one line per file
+#   JOBS          files compiled at a time; one for each processor
 #   CC, CFLAGS    the compiler, and options that come after ours
 #   ERL_ROOT      where Erlang/OTP is installed; asked of erl otherwise
 #
@@ -47,6 +48,12 @@ endif
 # Silent with `make -s`, as the hooks call it, until something is wrong.
 ifneq ($(findstring s,$(firstword -$(MAKEFLAGS))),)
 say = @:
+endif
+
+# Several goals are meant one after the other, and a make further up has its say.
+JOBS ?= $(shell getconf _NPROCESSORS_ONLN 2>/dev/null || echo 1)
+ifeq ($(MAKELEVEL)$(word 2,$(MAKECMDGOALS)),0)
+MAKEFLAGS += -j$(JOBS)
 endif
 
 #-----------------------------------------------------------------------------
@@ -343,7 +350,7 @@ examples:
 .PHONY: test
 test:
 	@tools/require test
-	@$(CLEAN_ENV) tools/run-tests
+	@$(CLEAN_ENV) JOBS=$(JOBS) tools/run-tests
 
 # What the driver runs, without running it.
 .PHONY: test-unit-native test-node-native test-sim-native test-corpus-native
@@ -360,7 +367,7 @@ test-sim-native: $(if $(SIM_SRC),$(NATIVE)/verify/test_sim)
 .PHONY: sanitize
 sanitize:
 	@tools/require sanitize
-	@$(CLEAN_ENV) tools/sanitize
+	@$(CLEAN_ENV) JOBS=$(JOBS) tools/sanitize
 
 # What it runs, without running it.
 .PHONY: sanitize-native
