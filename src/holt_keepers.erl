@@ -40,8 +40,11 @@
 %% @doc Make them, unless they are there; they belong to the calling process.
 -spec new(Name :: atom()) -> ok.
 new(Name) ->
-    Options = [named_table, public, {read_concurrency, true}, {write_concurrency, true}],
-    _ = [ets:new(Table, Options) || Table <- tables(Name), ets:whereis(Table) =:= undefined],
+    _ = [
+        ets:new(Table, [named_table, public, {Mostly, true}])
+     || {Table, Mostly} <- lists:zip(tables(Name), [write_concurrency, read_concurrency]),
+        ets:whereis(Table) =:= undefined
+    ],
     ok.
 
 %% @doc Have this process inherit them.

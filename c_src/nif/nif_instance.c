@@ -13,6 +13,10 @@
 
 #define TABLE_SIZE 256u
 
+/* Of a writer that finds the lock taken; a step is a cycle or two. */
+#define BACKOFF_STEPS_MIN 4096u
+#define BACKOFF_STEPS_MAX 65536u
+
 /* The layout of what an upgraded library finds. A library that does not know it
  * refuses to take over. */
 #define LAYOUT 11u
@@ -206,12 +210,30 @@ nif_instance_put(struct nif_instance *instance)
   enif_release_resource(instance);
 }
 
+/* A change takes a microsecond; to be put to sleep and woken takes ten, of who
+ * wakes, too.  And who tries again at once takes the tables out of the other's
+ * cache.  So he stays away, longer each time, while that one goes on. */
+static void
+writers_lock(ErlNifMutex *writers)
+{
+  for (unsigned steps = BACKOFF_STEPS_MIN; enif_mutex_trylock(writers) != 0;
+       steps *= 2) {
+    if (steps > BACKOFF_STEPS_MAX) {
+      enif_mutex_lock(writers);
+      return;
+    }
+    for (unsigned i = 0; i < steps; i++) {
+      __asm__ __volatile__("");
+    }
+  }
+}
+
 /* Writers wait for each other at the mutex, which is cheap to wait for, and one
  * at a time for the readers. */
 void
 nif_lock_anyway(struct nif_instance *instance)
 {
-  enif_mutex_lock(instance->writers);
+  writers_lock(instance->writers);
   enif_rwlock_rwlock(instance->lock);
 }
 

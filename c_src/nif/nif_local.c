@@ -5,7 +5,7 @@
 
 #include "nif_term.h"
 
-#define NUMBER_SHIFT 32u
+#define NUMBER_SHIFT 4u
 #define NUMBER_BITS 28u
 #define ID_BITS 15u
 
@@ -20,7 +20,7 @@ static _Atomic(enum layout) layout;
 static uint64_t
 number_of(const ErlNifPid *pid)
 {
-  return nif_host_of(pid) >> NUMBER_SHIFT;
+  return (uint32_t)nif_host_of(pid) >> NUMBER_SHIFT;
 }
 
 static struct nif_local
@@ -30,11 +30,12 @@ local_of(uint64_t number)
                              .serial = (uint32_t)(number >> ID_BITS) };
 }
 
-/* Is each bit where it is expected, in pids of the node of this process? */
+/* Is each bit where it is expected, in pids of the node of this process, and
+ * is there no pid with one more? */
 static bool
 is_known(ErlNifEnv *env, const struct holt_process *process)
 {
-  for (unsigned bit = 0; bit < NUMBER_BITS; bit++) {
+  for (unsigned bit = 0; bit <= NUMBER_BITS; bit++) {
     const uint64_t number = UINT64_C(1) << bit;
     const struct nif_local local = local_of(number);
     const struct holt_view view = { .node = process->node,
@@ -44,8 +45,9 @@ is_known(ErlNifEnv *env, const struct holt_process *process)
                                     .serial = local.serial };
     ERL_NIF_TERM term;
     ErlNifPid pid;
-    if (!nif_view_pid(env, &view, &term) ||
-        enif_get_local_pid(env, term, &pid) == 0 || number_of(&pid) != number) {
+    const bool made = nif_view_pid(env, &view, &term) &&
+                      enif_get_local_pid(env, term, &pid) != 0;
+    if (made ? number_of(&pid) != number : bit < NUMBER_BITS) {
       return false;
     }
   }
@@ -56,9 +58,8 @@ bool
 nif_local_of(ErlNifEnv *env, const ErlNifPid *pid, struct nif_local *out)
 {
   const enum layout tried = atomic_load_explicit(&layout, memory_order_relaxed);
-  const uint64_t number = number_of(pid);
-  *out = local_of(number);
-  if (tried == LAYOUT_KNOWN && number >> NUMBER_BITS == 0) {
+  *out = local_of(number_of(pid));
+  if (tried == LAYOUT_KNOWN) {
     return true;
   }
   struct nif_process asked;

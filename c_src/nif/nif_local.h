@@ -4,7 +4,7 @@
  * The VM tells them only by term_to_binary, which is a third of all that a
  * registration does.  In OTP 25 on 64 bits they stand in the pid's own word:
  *
- *     | 4 bits: 0 | 13 bits: serial | 15 bits: id | 32 bits: the VM's |
+ *     | 32 bits: the VM's | 13 bits: serial | 15 bits: id | 4 bits: tag |
  *
  * Nobody promises that, so it is tried first, with a pid for each of these
  * bits.  Where the VM has it otherwise, it is asked each time.

@@ -175,6 +175,12 @@ enif_mutex_lock(ErlNifMutex *mutex)
   pthread_mutex_lock((pthread_mutex_t *)mutex);
 }
 
+int
+enif_mutex_trylock(ErlNifMutex *mutex)
+{
+  return pthread_mutex_trylock((pthread_mutex_t *)mutex);
+}
+
 void
 enif_mutex_unlock(ErlNifMutex *mutex)
 {
