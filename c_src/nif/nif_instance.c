@@ -13,9 +13,9 @@
 
 #define TABLE_SIZE 256u
 
-/* Of a writer that finds the lock taken; a step is a cycle or two. */
-#define BACKOFF_STEPS_MIN 4096u
-#define BACKOFF_STEPS_MAX 65536u
+/* Of a writer that finds the lock taken; a step is 10 to 50 ns. */
+#define BACKOFF_STEPS_MIN 128u
+#define BACKOFF_STEPS_MAX 1024u
 
 /* The layout of what an upgraded library finds. A library that does not know it
  * refuses to take over. */
@@ -210,6 +210,17 @@ nif_instance_put(struct nif_instance *instance)
   enif_release_resource(instance);
 }
 
+/* Do nothing, and leave the core to its other thread, if it has one. */
+static void
+relax(void)
+{
+#if defined(__x86_64__) || defined(__i386__)
+  __asm__ __volatile__("pause");
+#elif defined(__aarch64__)
+  __asm__ __volatile__("isb");
+#endif
+}
+
 /* A change takes a microsecond; to be put to sleep and woken takes ten, of who
  * wakes, too.  And who tries again at once takes the tables out of the other's
  * cache.  So he stays away, longer each time, while that one goes on. */
@@ -223,7 +234,7 @@ writers_lock(ErlNifMutex *writers)
       return;
     }
     for (unsigned i = 0; i < steps; i++) {
-      __asm__ __volatile__("");
+      relax();
     }
   }
 }
