@@ -96,12 +96,13 @@ three_nodes(Setup, Callers, Rounds) ->
 listed(Setup, Rounds) ->
     [A | _] = Nodes = cluster(Setup, ["a", "b", "c"], [holt]),
     _ = bench_nodes:call(A, ?MODULE, start, [holt, ?MANY_CALLERS, ?LISTED]),
-    Times = bench_rows:rounds(Rounds, [listed, alone], fun
-        (listed) -> bench_nodes:call(A, ?MODULE, starts_while, [listed]);
-        (alone) -> bench_nodes:call(A, ?MODULE, starts_while, [alone]) + ?GRACE_NS
+    Times = bench_rows:rounds(Rounds, [listed, alone, busy], fun
+        (alone) -> bench_nodes:call(A, ?MODULE, starts_while, [alone]) + ?GRACE_NS;
+        (How) -> bench_nodes:call(A, ?MODULE, starts_while, [How])
     end),
     What = "p99 of a start, while 100k are listed",
-    bench_rows:row(What, time, listed, [{alone, "not listed, and 1 ms"}], #{alone => 1}, Times),
+    Others = [{alone, "not listed, and 1 ms"}, {busy, "any list is made"}],
+    bench_rows:row(What, time, listed, Others, #{alone => 1}, Times),
     lists:foreach(fun bench_nodes:stop/1, Nodes).
 
 lost(Setup, Rounds) ->
@@ -254,10 +255,11 @@ total() ->
     ],
     erlang:memory(total).
 
-%% @doc The 99th percentile of the time for a start, while somebody lists all children or not.
--spec starts_while(listed | alone) -> integer().
+%% @doc The 99th percentile of the time for a start, while somebody lists all children, makes as
+%% long a list without holt, or nobody does.
+-spec starts_while(listed | busy | alone) -> integer().
 starts_while(How) ->
-    Lister = spawn(fun() -> How =:= listed andalso list() end),
+    Lister = spawn(fun() -> list(How) end),
     Times = [
         begin
             Start = bench_names:now_ns(),
@@ -269,9 +271,14 @@ starts_while(How) ->
     true = exit(Lister, kill),
     bench_rows:percentile(99, lists:sort(Times)).
 
-list() ->
+list(alone) ->
+    ok;
+list(busy) ->
+    [_ | _] = [{Id, self(), worker, [?MODULE]} || Id <- lists:seq(1, ?LISTED)],
+    list(busy);
+list(listed) ->
     [_ | _] = holt_supervisor:which_children(?OWN),
-    list().
+    list(listed).
 
 %% @doc Measure, from the moment in which this node is told that one is gone, until all children
 %% run here and on the one that is left.

@@ -677,6 +677,8 @@ perform({send, Targets, Body, Changes}, Data) ->
         Data,
         Targets
     ),
+    %% The socket is written when this process gives way, and somebody may wait for a single name.
+    _ = Changes =:= 1 andalso erlang:yield(),
     ok = tell_batch(Changes, Targets, Body, Data),
     Sent;
 perform({news, _, _, _, _, _} = News, #data{name = Name} = Data) ->
