@@ -236,11 +236,8 @@ handle_info({'EXIT', Keeper, _Killed}, Data) ->
     {noreply, started(Keeper, Data)};
 handle_info({gone, Id}, #data{name = Name} = Data) ->
     %% The order to move it may have gone with its keeper: have all said again.
-    _ = holt_attributes:takes_children(Name) orelse self() ! review,
-    {noreply, look(Id, Data)};
-handle_info(review, #data{name = Name} = Data) ->
-    _ = holt_nif:children_attend(Name),
-    {noreply, take(Data)};
+    _ = holt_attributes:takes_children(Name) orelse holt_nif:children_attend(Name),
+    {noreply, take(look(Id, Data))};
 handle_info(_Message, Data) ->
     {noreply, Data}.
 
@@ -373,7 +370,7 @@ bury(Keeper, #data{name = Name}, Then) ->
         lists:foreach(
             fun({Id, _, Child}) ->
                 ok = await_end(Child),
-                ok = holt_keepers:leave(Name, Id),
+                ok = holt_keepers:leave(Name, Id, Keeper),
                 Self ! {gone, Id}
             end,
             holt_keepers:of_keeper(Name, Keeper)

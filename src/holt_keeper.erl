@@ -39,6 +39,9 @@
 %% The end of a child that is known to be dead is heard of by then.
 -define(EXIT_MS, 1000).
 
+%% How long beyond its `shutdown' an earlier process of the child is waited for.
+-define(FORMER_MS, 5000).
+
 %% After so long a child that waits for a member is looked at again.
 -define(PLACE_MS, 500).
 
@@ -178,12 +181,24 @@ by_record(From, Name, Id) ->
         {State, Child} ->
             Data = new(Name, Id, Child),
             _ = is_kept(State, Data) orelse finish(Data),
+            ok = await_former(State, Data),
             {_, Next} = place(State, Child, Data),
             gen_server:reply(From, ok),
             rest(Next);
         none ->
             leave(Name, Id)
     end.
+
+%% Of a root that was killed with all who would have waited for it, the child may still be ending.
+-spec await_former(holt_child:state(), #data{}) -> ok.
+await_former(Pid, #data{shutdown = Shutdown}) when node(Pid) =:= node() ->
+    Monitor = monitor(process, Pid),
+    receive
+        {'DOWN', Monitor, process, Pid, _} -> ok
+    after ?FORMER_MS + hd([Shutdown || is_integer(Shutdown)] ++ [0]) -> ok
+    end;
+await_former(_State, _Data) ->
+    ok.
 
 %% What the record says, if this member is to run the child.
 -spec record(atom(), term()) -> {holt_child:state(), holt_child:child()} | none.
@@ -262,12 +277,12 @@ loop(#data{name = Name, id = Id, child = Child} = Data) ->
             ended(Reason, Data);
         {'EXIT', _Other, _Reason} ->
             %% Most likely the process of holt_children: another one will be there soon, unless
-            %% the instance ends, too.
+            %% the instance ends, too.  Or it has ended, and this is the root of the next one.
             _ = monitor(process, Name),
-            rest(Data);
-        {'DOWN', _, process, {Name, _Node}, _Reason} ->
             _ = holt_keepers:has(Name, Id) orelse stop(leave, shutdown, Data),
             rest(Data);
+        {'DOWN', _, process, {Name, _Node}, _Reason} ->
+            stop(leave, shutdown, Data);
         {timeout, Timer, restart} when element(2, Child) =:= Timer ->
             {_, Next} = restart(Data),
             rest(Next);
@@ -380,7 +395,10 @@ say(State, Child, Data) ->
 -spec say(holt_child:state(), holt_child:child(), IsNew :: boolean(), #data{}) ->
     {ok, holt_nif:seq()} | exists | {error, term()}.
 say(State, Child, IsNew, #data{name = Name, id = Id}) ->
-    case holt_nif:child_run(Name, Id, holt_child:encode(State, Child), IsNew) of
+    Value = holt_child:encode(State, Child),
+    case holt_keepers:has(Name, Id) andalso holt_nif:child_run(Name, Id, Value, IsNew) of
+        %% We are left of an instance that has ended, and the next one has keepers of its own.
+        false -> exists;
         {ok, Seq} -> {ok, Seq};
         {error, exists} -> exists;
         %% It has ended while it was started again: as little ours as another one's.

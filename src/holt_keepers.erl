@@ -22,7 +22,7 @@
 %% What is known of this member
 -export([is_ready/1, set_ready/1, has_quorum/1, set_quorum/2]).
 %% For keepers
--export([enter/2, enter/4, appoint/3, says/3, has/2, leave/2]).
+-export([enter/2, enter/4, appoint/3, says/3, has/2, leave/2, leave/3]).
 %% Ending
 -export([hurry/3]).
 
@@ -231,18 +231,24 @@ settle_in(Name, Id, []) ->
 -spec says(Name :: atom(), Id :: term(), doing()) -> ok.
 says(Name, Id, Doing) ->
     #{table := Table} = holt_children:config(Name),
-    change(fun() -> ets:update_element(Table, Id, {3, Doing}) end).
+    change(fun() -> has(Name, Id) andalso ets:update_element(Table, Id, {3, Doing}) end).
 
 %% @doc Does the calling process keep this child, as far as the instance knows?
 -spec has(Name :: atom(), Id :: term()) -> boolean().
 has(Name, Id) ->
     find(Name, Id) =:= {ok, self()}.
 
-%% @doc Nobody keeps it any more.
+%% @doc The calling process does not keep it any more.
 -spec leave(Name :: atom(), Id :: term()) -> ok.
 leave(Name, Id) ->
+    leave(Name, Id, self()).
+
+%% @doc Nor does this one.  Another one may by now, of this instance or the next.
+-spec leave(Name :: atom(), Id :: term(), Keeper :: pid()) -> ok.
+leave(Name, Id, Keeper) ->
     #{table := Table} = holt_children:config(Name),
-    change(fun() -> ets:delete(Table, Id) end).
+    Rows = [Row || {_, Of, _} = Row <- rows(Name, Id), Of =:= Keeper],
+    change(fun() -> lists:all(fun(Row) -> ets:delete_object(Table, Row) end, Rows) end).
 
 %% Of an instance that has ended there is nothing to change.
 -spec change(fun(() -> boolean())) -> ok.

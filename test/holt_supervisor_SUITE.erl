@@ -40,6 +40,7 @@ all() ->
         children_outlive_the_process_that_sees_to_them,
         killed_keeper_is_replaced,
         children_end_with_the_supervisor,
+        no_child_outlives_the_root_whatever_is_killed_with_it,
         node_gets_a_name_and_children_stay,
         supervisor_of_a_module,
         tools_find_the_children,
@@ -482,9 +483,37 @@ killed_keeper_is_replaced(Config) ->
     %% It does not end at once when its parent is gone.
     {ok, Pid} = holt_supervisor:start_child(Sup, spec(a, #{end_ms => 100})),
     {ok, Keeper} = holt_keepers:find(Sup, a),
+    Attendant = whereis(holt_children:process_name(Sup)),
     ok = kill(Keeper),
     await_another(Sup, a, Pid),
+    ?assert(is_process_alive(Attendant)),
     ?assertMatch([_], holt_ct_child:alive()).
+
+%% And the next root is there at once.
+no_child_outlives_the_root_whatever_is_killed_with_it(Config) ->
+    {Sup, _} = start(Config),
+    Ids = lists:seq(1, 200),
+    Witness = holt_witness:start(),
+    Specs = [spec(Id, #{end_ms => 20, witness => Witness}) || Id <- Ids],
+    _ = [{ok, _} = holt_supervisor:start_child(Sup, Spec) || Spec <- Specs],
+    Keepers = fun() -> lists:sublist([Keeper || {_, Keeper, _} <- holt_keepers:all(Sup)], 5) end,
+    Attendant = fun() -> [whereis(holt_children:process_name(Sup))] end,
+    lists:foreach(
+        fun(Which) ->
+            Before = holt_ct_child:alive(),
+            true = unlink(whereis(Sup)),
+            true = erlang:suspend_process(whereis(Sup)),
+            _ = [ok = kill(Pid) || Pid <- Which() ++ [whereis(Sup)]],
+            _ = start(Config),
+            wait_until(fun() ->
+                Lives = lists:sort(holt_ct_child:lives()),
+                Kept = lists:sort([{Id, Pid} || {Id, _, Pid} <- holt_keepers:all(Sup)]),
+                Lives =:= Kept andalso length([Pid || {_, Pid} <- Lives] -- Before) =:= 200
+            end)
+        end,
+        lists:append(lists:duplicate(5, [Keepers, Attendant]))
+    ),
+    ?assertMatch({_, []}, holt_witness:seen(Witness)).
 
 children_end_with_the_supervisor(Config) ->
     lists:foreach(
