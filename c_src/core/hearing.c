@@ -11,8 +11,8 @@
  *     over       we have those versions: whoever ranks before us has said so
  *     run        it is looked at as it is now
  *
- * One that does not answer is not waited for any longer than the next in line
- * waits for us. */
+ * One that does not answer is waited for as long as a lost message takes to be
+ * missed and sent again: HOLT_LEVEL_INTERVALS of vectors. */
 #include "invariant.h"
 #include "state.h"
 
@@ -31,7 +31,7 @@ begin(struct holt_replica *replica)
 {
   struct holt_children *const children = &replica->children;
   children->hearing = replica->self->version;
-  children->hearing_end_ms = replica->mono_ms + holt__takeover_ms(replica);
+  children->hearing_end_ms = holt__level_at_ms(replica);
   for (struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
     peer->heard = false;
