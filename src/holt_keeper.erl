@@ -177,7 +177,7 @@ by_record(From, Name, Id) ->
     case record(Name, Id) of
         {quarantined, Child} ->
             gen_server:reply(From, ok),
-            rest(new(Name, Id, Child));
+            look(new(Name, Id, Child));
         {State, Child} ->
             Data = new(Name, Id, Child),
             _ = is_kept(State, Data) orelse finish(Data),
@@ -497,9 +497,11 @@ report(Error, Reason, Child, #data{name = Name, id = Id, child = State}) ->
 -spec look(#data{}) -> no_return().
 look(#data{name = Name, id = Id, child = State} = Data) ->
     case holt_nif:child_get(Name, Id) of
-        {here, Value, _, _, _, _, _} ->
+        {here, Value, _, _, _, _, IsConfirmed} ->
             {Said, Child} = holt_child:decode(Value),
-            case say_again(State, Said, Child, Data) of
+            Now = hd([State || is_pid(State)] ++ [Said]),
+            %% It may have been given to us: only our own word is confirmed, and lets it move on.
+            case (Now =/= Said orelse not IsConfirmed) andalso say(Now, Child, Data) of
                 exists -> stop(leave, {shutdown, process_redistribution}, Data);
                 _ -> rest(Data)
             end;
@@ -510,12 +512,6 @@ look(#data{name = Name, id = Id, child = State} = Data) ->
         _ ->
             stop(leave, shutdown, Data)
     end.
-
-%% One that waits may have been given to us anew, and only our own word is ever confirmed.
--spec say_again(state(), Said :: holt_child:state(), holt_child:child(), #data{}) -> term().
-say_again({waiting, _}, Said, Child, Data) -> say(Said, Child, Data);
-say_again(State, Said, Child, Data) ->
-    is_pid(State) andalso Said =/= State andalso say(State, Child, Data).
 
 -spec stop(fate(), Reason :: term(), #data{}) -> no_return().
 stop(Fate, Reason, #data{name = Name, id = Id} = Data) ->

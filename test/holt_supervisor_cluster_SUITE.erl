@@ -32,6 +32,7 @@ groups() ->
             what_ends_as_its_node_stops_has_ended,
             supervisor_is_stopped_and_its_children_move,
             member_is_drained,
+            quarantined_child_keeps_nobody_from_being_drained,
             children_of_others_come_on_top_of_max_children,
             application_is_stopped_and_started,
             member_joins_and_nothing_moves,
@@ -188,6 +189,19 @@ member_is_drained(Config) ->
     _ = [start(B, Sup, spec({new, Id})) || Id <- lists:seq(1, 20)],
     ?assertEqual([A, C], on_nodes(A, Sup)),
     ?assertMatch({_, []}, seen(A, Witness)).
+
+quarantined_child_keeps_nobody_from_being_drained(Config) ->
+    {Sup, [A | _]} = start_everywhere(Config, #{max_restarts => 0, vector_interval_ms => 100}),
+    Pid = start(A, Sup, spec(1)),
+    ok = holt_ct_child:exit(Pid, shutdown),
+    Explain = fun(Node) -> call(Node, holt_supervisor, explain, [Sup, 1]) end,
+    holt_ct:wait_until(fun() -> maps:get(state, Explain(A)) =:= quarantined end),
+    Drain = fun(Node) ->
+        ?assertEqual(ok, call(Node, holt_supervisor, drain, [Sup, #{timeout => 10000}])),
+        #{state := quarantined, member := {_, Next}} = Explain(Node),
+        Next
+    end,
+    Drain(Drain(node(Pid))).
 
 children_of_others_come_on_top_of_max_children(Config) ->
     Options = #{distribution => local, max_children => 1},

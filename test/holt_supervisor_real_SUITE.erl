@@ -145,7 +145,7 @@ trouble(cut, World) ->
 trouble(drain, World) ->
     Node = leaver(World),
     ok = note({trouble, holt_record:now_ns(), {drain, Node}}, World),
-    ok = holt_test:call(Node, holt_supervisor, drain, [?SUP, #{timeout => ?REST_MS}]),
+    ok = holt_test:call(Node, fun drain/0),
     ok = stop_sup(Node, World),
     start_sup(Node, World);
 trouble(stop, World) ->
@@ -159,6 +159,20 @@ trouble(crash, World) ->
     Node = kill_processes(fun() -> [whereis(?SUP)] end, World),
     ok = note({trouble, holt_record:now_ns(), {root, Node}}, World),
     start_sup(Node, World).
+
+%% On a node; or what is known of some that are left.
+drain() ->
+    case holt_supervisor:drain(?SUP, #{timeout => ?REST_MS}) of
+        ok ->
+            ok;
+        Error ->
+            Left = [
+                {holt_supervisor:explain(?SUP, Id), holt_keepers:find(?SUP, Id)}
+             || {Id, _, _, _} <- holt_supervisor:which_children(?SUP),
+                {here, _, _, _, _, _, _} <- [holt_nif:child_get(?SUP, Id)]
+            ],
+            {Error, lists:sublist(Left, 5)}
+    end.
 
 %% Who is to leave: what he alone has started, or has heard of the dead, would be lost with him, so
 %% all have met before, and know the same of them.
