@@ -249,12 +249,13 @@ wants_value(const struct holt_replica *replica, const struct holt_map_key *key,
 }
 
 /* Or has to kill this, that it has killed: it is there, or may be, elsewhere,
- * among the rows of another of the dead. */
+ * among the rows of another of the dead, or of one whom we do not know yet. */
 static bool
 wants_kill(const struct holt_replica *replica, const struct holt_map_key *key,
            const struct holt_root *root)
 {
   return (replica->map.ended > 1 ||
+          holt_rows_actor(&replica->rows, root->actor) == NULL ||
           !none_is(replica, key, root, is_not_there)) &&
          none_is(replica, key, root, is_not_killed_by_members);
 }
