@@ -196,9 +196,6 @@ void holt__vacancy_found(struct holt_replica *replica, uint64_t owner);
 bool holt__is_our_turn(struct holt_replica *replica, uint64_t owner,
                        const uint8_t *id, size_t id_size);
 
-/* By then we have had the time to hear all that there is now. */
-uint64_t holt__level_at_ms(const struct holt_replica *replica);
-
 /* So long the next in line waits, at least 1. */
 uint64_t holt__takeover_ms(const struct holt_replica *replica);
 

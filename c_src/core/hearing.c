@@ -12,7 +12,7 @@
  *     run        it is looked at as it is now
  *
  * One that does not answer is waited for as long as a lost message takes to be
- * missed and sent again: HOLT_LEVEL_INTERVALS of vectors. */
+ * missed and sent again: an interval of vectors, and takeover_ms for the ways. */
 #include "invariant.h"
 #include "state.h"
 
@@ -31,7 +31,9 @@ begin(struct holt_replica *replica)
 {
   struct holt_children *const children = &replica->children;
   children->hearing = replica->self->version;
-  children->hearing_end_ms = holt__level_at_ms(replica);
+  children->hearing_end_ms = replica->mono_ms +
+                             replica->tuning.vector_interval_ms +
+                             holt__takeover_ms(replica);
   for (struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
     peer->heard = false;

@@ -325,7 +325,7 @@ read_vector_item(struct holt_reader *reader, struct holt_vector_item *item)
   item->fingerprint = holt_read_u64be(reader);
   if ((flags & ~ITEM_FLAGS) != 0 ||
       (item->connected && (item->absent || item->ended)) ||
-      (item->partial && (!item->ended || item->version > 0)) ||
+      (item->partial && (item->connected || item->version > 0)) ||
       item->version > HOLT_SEQ_MAX || item->actor == 0) {
     holt_read_fail(reader, HOLT_ERR_MALFORMED);
   }

@@ -129,7 +129,7 @@ struct holt_vector_item {
   bool absent;        /* Nobody that the sender knows of reaches it: */
   uint64_t absent_ms; /* for so long, at least, as far as it has heard. */
   bool ended;         /* Of a map: it will not be back. */
-  bool partial;       /* Ended: the sender has some rows, and no version. */
+  bool partial;       /* The sender has some rows, and no version. */
   uint64_t version;   /* The sender's copy of it; 0: between two. */
   uint64_t fingerprint;
 };

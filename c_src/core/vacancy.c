@@ -89,8 +89,9 @@ lines_begin(struct holt_replica *replica)
   }
 }
 
-uint64_t
-holt__level_at_ms(const struct holt_replica *replica)
+/* We have had the time to hear all that there is. */
+static uint64_t
+level_at_ms(const struct holt_replica *replica)
 {
   return replica->mono_ms +
          HOLT_LEVEL_INTERVALS * replica->tuning.vector_interval_ms;
@@ -120,7 +121,7 @@ ring_make(struct holt_replica *replica)
     }
     children->ring_count = count;
     children->ring_at_ms = UINT64_MAX;
-    children->steady_ms = holt__level_at_ms(replica);
+    children->steady_ms = level_at_ms(replica);
     lines_begin(replica);
     holt__standing_anew(replica);
     holt__duties_look(replica, HOLT_SAY_NEWS);
@@ -243,7 +244,7 @@ holt__vacancy_found(struct holt_replica *replica, uint64_t owner)
   struct holt_vacancy *const vacancy = holt__vacancy_of(replica, owner);
   if (!vacancy->waits) {
     vacancy->since_ms = replica->mono_ms + holt__takeover_ms(replica);
-    vacancy->level_ms = holt__level_at_ms(replica);
+    vacancy->level_ms = level_at_ms(replica);
     vacancy->turns = 0;
     vacancy->waits = true;
   }
@@ -410,7 +411,7 @@ actor_look(struct holt_replica *replica, struct holt_actor *actor)
   actor->there = is_there(actor);
   actor->vacancy =
     (struct holt_vacancy){ .since_ms = replica->mono_ms + wait_ms,
-                           .level_ms = holt__level_at_ms(replica),
+                           .level_ms = level_at_ms(replica),
                            .waits = !actor->there };
   replica->children.ring_at_ms = 0;
 }

@@ -193,6 +193,14 @@ child_main(const struct sim_runs *world, const struct config *config,
   if (!config->replay && number_of("SIM_SCENARIOS", 1) != 0) {
     alarm(STORIES_SECONDS_MAX);
     world->stories(&report->passed, &report->failed, report->failure);
+    for (const uint64_t *seed = world->finders;
+         *seed != 0 && report->failed == 0; seed++) {
+      report->seed = *seed;
+      if (!world->play(*seed, false, report->total, report->failure)) {
+        exit(1);
+      }
+      report->passed++;
+    }
     alarm(0);
   }
   if (config->quick && report->failed > 0) {

@@ -436,33 +436,6 @@ map_gives_up(const struct map_world *world, const struct sim_copy *copy)
   return i < world->options.nodes && !holt_is_member(copy->actor);
 }
 
-/* It has been with others, and nobody is left who knows of it. */
-static bool
-is_unknown(const struct map_world *world, unsigned at)
-{
-  struct sim_copy copy;
-  for (unsigned i = 0; i < world->options.nodes; i++) {
-    if (i != at && map_is_up(world, i) &&
-        sim_core_copy_of(world->nodes[i].replica, world->nodes[at].actor,
-                         &copy)) {
-      return false;
-    }
-  }
-  return world->nodes[at].replica->met;
-}
-
-/* Who ends a round without such a member has as good as given it up. */
-static bool
-passes_over(const struct map_world *world, unsigned at)
-{
-  unsigned i = 0;
-  while (i < world->options.nodes &&
-         !(i != at && map_is_up(world, i) && is_unknown(world, i))) {
-    i++;
-  }
-  return i < world->options.nodes && world->nodes[at].replica->map.rounds > 0;
-}
-
 void
 map_look(struct map_world *world, unsigned at)
 {
@@ -470,7 +443,6 @@ map_look(struct map_world *world, unsigned at)
   const struct holt_actor *walk = NULL;
   struct sim_copy copy;
   unsigned looks = 0;
-  world->given_up = world->given_up || passes_over(world, at);
   while (!world->failed && sim_core_copy(node->replica, &walk, &copy)) {
     world->given_up = world->given_up || map_gives_up(world, &copy);
     const struct map_op *ops = NULL;

@@ -43,8 +43,15 @@ taken_over_waits_for_the_others(void)
     taken += hosts_get(&f, 2, child, &known) && known.here ? 1 : 0;
   }
   CU_ASSERT_EQUAL(taken, CHILDREN);
-  hosts_wait(&f, 2000); /* What was lost once would have come by now. */
-  CU_ASSERT_EQUAL(hosts_where(&f, 0), 0);
+  hosts_wait(&f, 1300); /* What was lost once would still come. */
+  for (unsigned child = 0; child < CHILDREN; child++) {
+    CU_ASSERT_EQUAL(hosts_where(&f, child), 0);
+  }
+  hosts_wait(&f, 3000);
+  for (unsigned child = 0; child < CHILDREN; child++) {
+    CU_ASSERT_NOT_EQUAL(hosts_where(&f, child), 0);
+  }
+  f.pair.filter = NULL;
   hosts_wait(&f, 3000);
   CU_ASSERT(hosts_all_once(&f, CHILDREN));
   hosts_deinit(&f);
