@@ -314,7 +314,7 @@ few_stop_when_a_module_says_so(Config) ->
 
 generated_children_are_where_their_like_are(Config) ->
     {Sup, [A | _] = Nodes} = start_everywhere(Config, #{ids => generated}),
-    Pids = [[start(Node, Sup, spec(Id)) || Node <- Nodes] || Id <- lists:seq(1, 20)],
+    Pids = [[start(Node, Sup, spec(Id)) || Node <- Nodes] || Id <- lists:seq(1, ?COUNT)],
     ?assertEqual([1], lists:usort([length(lists:usort([node(P) || P <- Like])) || Like <- Pids])),
     ?assertEqual(lists:sort(Nodes), on_nodes(A, Sup)).
 

@@ -7,7 +7,8 @@
 -export([serve/0, init/1]).
 
 -define(WAIT_MS, 30000).
--define(JOBS, 12).
+%% So many that each node gets some, whatever the nodes are called.
+-define(JOBS, 48).
 
 -spec main() -> no_return().
 main() ->

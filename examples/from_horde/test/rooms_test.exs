@@ -3,7 +3,9 @@ defmodule RoomsTest do
   use ExUnit.Case
 
   @wait_ms 30_000
-  @rooms for n <- 1..12, do: "room #{n}"
+  # So many that each node gets some, whatever the nodes are called.
+  @count 48
+  @rooms for n <- 1..@count, do: "room #{n}"
 
   setup do
     # Three nodes that see each other but for a moment; those of an application are connected by
@@ -44,7 +46,7 @@ defmodule RoomsTest do
 
   test "a node is killed, and its rooms open again elsewhere", %{nodes: [a, b, c]} do
     for name <- @rooms, do: {:ok, _} = call(a, Rooms.Room, :open, [name])
-    eventually(fn -> map_size(places(b)) == 12 and map_size(places(c)) == 12 end)
+    eventually(fn -> map_size(places(b)) == @count and map_size(places(c)) == @count end)
     assert places(b) |> Map.values() |> Enum.uniq() |> Enum.sort() == Enum.sort([a, b, c])
     for name <- @rooms, do: assert({1, _} = call(b, Rooms.Room, :enter, [name]))
 
@@ -54,13 +56,13 @@ defmodule RoomsTest do
     {_, lost} = {a, for({name, ^c} <- places(a), do: name)}
     assert lost != []
     :ok = Holt.Test.kill(c)
-    eventually(fn -> map_size(places(a)) == 12 and c not in Map.values(places(a)) end)
+    eventually(fn -> map_size(places(a)) == @count and c not in Map.values(places(a)) end)
     for name <- @rooms, do: assert({2, _} = call(a, Rooms.Room, :enter, [name]))
-    eventually(fn -> active(a) == 12 and active(b) == 12 end)
+    eventually(fn -> active(a) == @count and active(b) == @count end)
 
     # One that is stopped hands its rooms over before it ends.
     :ok = call(b, Application, :stop, [:rooms])
-    eventually(fn -> Map.values(places(a)) == List.duplicate(a, 12) end)
+    eventually(fn -> Map.values(places(a)) == List.duplicate(a, @count) end)
     assert {3, ^a} = call(a, Rooms.Room, :enter, [hd(@rooms)])
   end
 
