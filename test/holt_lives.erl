@@ -10,6 +10,7 @@
 %%   {died, Time, Id, Pid, Reason}          known to be dead
 %%   {killed, Begin, End, Node}             a node
 %%   {cut, Time, Node, Other}               they lose each other
+%%   {healed, Time}                         no cut is left
 %%   {joined, Begin, End, Node}             a member came, and nothing else was going on
 %%   {trouble, Time, What}                  for whoever reads it
 %%   {rest, Time, [{Id, Pid}]}              all that live, when nothing was in the way any more
@@ -21,7 +22,8 @@
 %% known to one more, if nobody was cut off: it survives one death. A process that ends by itself
 %% while there is another one of its id, or right after that, may be the one that was about to be
 %% stopped. Who asks for a child, and loses the member that is to run it, asks another one: then two
-%% may begin.
+%% may begin. And while a cut stands, a claim from beyond it may have reached one member of a side
+%% and not another: the one takes the child over anew, and it begins while the other's is stopped.
 %%
 %% Time is that of {@link holt_record:now_ns/0}.
 -module(holt_lives).
@@ -38,6 +40,7 @@
     | {died, ns(), id(), pid(), Reason :: term()}
     | {killed, ns(), ns(), node()}
     | {cut, ns(), node(), node()}
+    | {healed, ns()}
     | {joined, ns(), ns(), node()}
     | {trouble, ns(), atom()}
     | {rest, ns(), [{id(), pid()}]}.
@@ -64,6 +67,9 @@
     lives = #{} :: #{id() => #{pid() => ns() | infinity}},
     killed = [] :: [{ns(), ns(), node()}],
     cuts = [] :: [{ns(), node(), node()}],
+    healed = [] :: [ns()],
+    %% When these were stopped, because another member has the child.
+    yielded = #{} :: #{pid() => ns()},
     joined = [] :: [{ns(), ns(), node()}]
 }).
 
@@ -90,6 +96,11 @@ facts(Events) ->
     Nodes = #facts{
         killed = [{Begin, End, Node} || {killed, Begin, End, Node} <- Events],
         cuts = [{Time, Node, Other} || {cut, Time, Node, Other} <- Events],
+        healed = [Time || {healed, Time} <- Events],
+        yielded = maps:from_list([
+            {Pid, Time}
+         || {died, Time, _, Pid, {shutdown, process_redistribution}} <- Events
+        ]),
         joined = [{Begin, End, Node} || {joined, Begin, End, Node} <- Events]
     },
     lists:foldl(fun learn/2, Nodes, lists:keysort(2, Events)).
@@ -135,6 +146,13 @@ is_together(Node, Other, Time, #facts{killed = Killed, cuts = Cuts}) ->
     [] =:= [At || {Begin, _, At} <- Killed, lists:member(At, Both), Begin =< Time] andalso
         [] =:= [Cut || {Cut, A, B} <- Cuts, lists:sort([A, B]) =:= Both, Cut =< Time].
 
+%% A cut stands, and it is about to be stopped.
+yields_in_cut(Pid, Time, #facts{cuts = Cuts, healed = Healed, yielded = Yielded}) ->
+    Stands = fun({Cut, _, _}) ->
+        Cut =< Time andalso [H || H <- Healed, Cut < H, H < Time] =:= []
+    end,
+    lists:any(Stands, Cuts) andalso maps:get(Pid, Yielded, never) < Time + ?HEARD_NS.
+
 %% It was being asked for, and somebody has been lost.
 is_asked_again(Id, Time, #facts{started = Started, killed = Killed, cuts = Cuts}) ->
     Losses = [At || {At, _, _} <- Killed ++ Cuts, At =< Time],
@@ -158,7 +176,8 @@ judge({born, Time, Id, Pid, Others}, Facts, Before) ->
                 end,
                 maps:get(Id, Facts#facts.ended, [])
             ),
-    Wrong = [Other || Other <- Others, is_together(Node, node(Other), Time, Facts)],
+    Beside = [Other || Other <- Others, is_together(Node, node(Other), Time, Facts)],
+    Wrong = [One || One <- Beside, node(One) =:= Node orelse not yields_in_cut(One, Time, Facts)],
     [{twice, Id, Pid, Other} || Other <- Wrong, not is_asked_again(Id, Time, Facts)] ++
         [{risen, Id, Pid} || IsRisen] ++
         moved(Time, Id, Pid, Facts);

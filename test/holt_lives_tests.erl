@@ -49,6 +49,14 @@ good_record_passes_test() ->
     Known = maps:merge(Ended, maps:from_keys([moved, split, back, old], runs)),
     ?assertEqual({[], Known}, holt_lives:check(good(), before())).
 
+one_may_yield_late_only_while_a_cut_stands_test() ->
+    Beside = fun(Seconds) -> {born, Seconds * ?S, old, pid(d, 7), [pid(a, 8)]} end,
+    Yields = {died, 26 * ?S, old, pid(a, 8), {shutdown, process_redistribution}},
+    Check = fun(Events) -> element(1, holt_lives:check([Yields | Events] ++ good(), before())) end,
+    ?assertEqual([], Check([Beside(25)])),
+    ?assertMatch([{twice, old, _, _}], Check([Beside(21)])),
+    ?assertMatch([{twice, old, _, _}], Check([Beside(25), {healed, 24 * ?S}])).
+
 planted_violations_are_found_test_() ->
     [
         {atom_to_list(Name), fun() ->

@@ -178,7 +178,7 @@ drain() ->
 %% all have met before, and know the same of them.
 leaver(World) ->
     ok = holt_test:heal(),
-    ok = note({trouble, holt_record:now_ns(), over}, World),
+    ok = note({healed, holt_record:now_ns()}, World),
     ok = await_met(World),
     AreLevel = fun() ->
         Known = lists:usort(known_of_dead(World)),
@@ -405,7 +405,7 @@ story(Id, Events) ->
      || Event <- Events,
         element(1, Event) =/= rest,
         lists:member(Id, tuple_to_list(Event)) orelse
-            lists:member(element(1, Event), [killed, cut, joined, trouble])
+            lists:member(element(1, Event), [killed, cut, healed, joined, trouble])
     ].
 
 shuffled(List) ->
