@@ -20,10 +20,11 @@
 -spec bulk(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
 bulk(Setup, Rounds) ->
     bench_rows:title("bulk", "registered on A by one caller, until all others have all of them"),
-    Slow = [horde, global, swarm, tracker],
+    Slow = [global, swarm, tracker],
     bulk(Setup, ["a", "b"], ?NAMES, ?NAMES, [pg, syn], Rounds),
     bulk(Setup, ["a", "b"], ?NAMES, ?PROCESSES, [pg, syn], Rounds),
     bulk(Setup, ["a", "b", "c"], ?NAMES, ?NAMES, [pg, syn], Rounds),
+    bulk(Setup, ["a", "b"], ?NAMES, ?NAMES, [horde], ?FEW_ROUNDS),
     bulk(Setup, ["a", "b"], ?FEW_NAMES, ?FEW_NAMES, Slow, ?FEW_ROUNDS).
 
 bulk(Setup, Letters, Names, Processes, Others, Rounds) ->
