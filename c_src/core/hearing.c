@@ -12,7 +12,7 @@
  *     run        it is looked at as it is now
  *
  * One that does not answer is waited for as long as a lost message takes to be
- * missed and sent again: an interval of vectors, and takeover_ms for the ways. */
+ * missed and sent again: an interval of vectors, and takeover_ms. */
 #include "invariant.h"
 #include "state.h"
 

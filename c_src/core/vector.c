@@ -81,7 +81,7 @@ put_item(struct holt_replica *replica, const struct holt_actor *actor)
       absent ? replica->mono_ms - actor->presence.absent_since_ms : 0,
     .ended = !holt_is_member(actor) &&
              (!none || actor->gone || holt__is_partial(replica, actor)),
-    /* Also while more may come: kills of what we have are not to be forgotten. */
+    /* Also while more may come: kills of what we have have to stay. */
     .partial = holt__is_partial(replica, actor) ||
                (holt_is_map(replica) && absent && actor->dirty && !actor->gone),
     .version = none ? 0 : actor->version,

@@ -19,7 +19,7 @@ struct sim_runs {
   /* Stories with a known end: counts what passed and failed. */
   void (*stories)(uint64_t *passed, uint64_t *failed, char *failure);
 
-  /* Seeds that have found a defect once, up to a 0: played after the stories. */
+  /* Seeds that have found a defect, up to a 0: played after the stories. */
   uint64_t finders[8];
 
   /* One random run.  True: nothing was wrong; else failure says what.  What has

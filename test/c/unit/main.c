@@ -62,6 +62,7 @@
   XX(duties)                                                                   \
   XX(vacancy)                                                                  \
   XX(hearing)                                                                  \
+  XX(attributes)                                                               \
   XX(standing)                                                                 \
   XX(hostile)
 
