@@ -25,6 +25,8 @@
 
 %% Children of three nodes, one of which is killed: as many for each caller.
 -define(LOST, 30016).
+%% Who has lost some is not waited for any longer.
+-define(RESTART_NS, 15000000000).
 
 %% Children that are listed over and over, and those that are started meanwhile.
 -define(LISTED, 100000).
@@ -118,7 +120,13 @@ died([A, B, C], Contender) ->
     Names = [bench_nodes:name(Node) || Node <- [C, B]],
     Watcher = bench_nodes:call(A, ?MODULE, watch, Names ++ [?LOST]),
     [] = os:cmd("kill -KILL " ++ bench_nodes:os_pid(C)),
-    bench_nodes:call(A, bench_death, watched, [Watcher]).
+    {Ns, Missing} = bench_nodes:call(A, bench_death, watched, [Watcher]),
+    _ =
+        Missing > 0 andalso
+            bench_rows:note("~s: ~b did not run again after a kill; counted as ~s", [
+                Contender, Missing, bench_rows:in(time, Ns)
+            ]),
+    Ns.
 
 others(Contenders) ->
     Called = #{elixir => "DynamicSupervisor"},
@@ -285,8 +293,9 @@ list(listed) ->
 -spec watch(Killed :: node(), Left :: node(), Count :: pos_integer()) -> pid().
 watch(Killed, Left, Count) ->
     true = erpc:call(Killed, ?MODULE, begun, []) > 0,
-    AllRun = fun() -> begun() + erpc:call(Left, ?MODULE, begun, []) >= Count end,
+    Missing = fun() -> Count - begun() - erpc:call(Left, ?MODULE, begun, []) end,
     bench_death:watch(Killed, fun(Down) ->
-        ok = bench_names:await(AllRun, true),
-        bench_names:now_ns() - Down
+        IsOver = fun() -> Missing() =< 0 orelse bench_names:now_ns() > Down + ?RESTART_NS end,
+        ok = bench_names:await(IsOver, true),
+        {bench_names:now_ns() - Down, Missing()}
     end).
