@@ -279,6 +279,12 @@ inherit(struct holt_replica *replica, const struct holt_time *now,
       holt__envelope_kill(out, &root);
     }
   }
+  if (value && is_part(replica->map.from) && old.root.birth > 1) {
+    /* What it was put over comes again with the version of the others. */
+    const struct holt_root earlier = { .actor = old.root.actor,
+                                       .birth = old.root.birth - 1 };
+    holt__envelope_kill(out, &earlier);
+  }
   if (value && old.claim.generation > 0) {
     holt__envelope_claim(out, &old.claim);
   }

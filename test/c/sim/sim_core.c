@@ -136,7 +136,9 @@ sim_core_version(const struct holt_replica *replica)
 bool
 sim_core_puts_off(const struct holt_replica *replica)
 {
-  return replica->children.retry_ms != UINT64_MAX;
+  const struct holt_vacancy *const nobody = &replica->children.nobody;
+  return (nobody->waits && nobody->turns == 0) ||
+         replica->children.retry_ms != UINT64_MAX;
 }
 
 size_t
