@@ -298,28 +298,35 @@ three_nodes_orphan_is_adopted(Config) ->
     await_count(Nodes, Reg, 301),
     #{actor := Actor} = holt_ct:call(A, holt_cluster, info, [Reg]),
     Watchers = [holt_ct:watch(Node, {Reg, names(Node, Reg)}) || Node <- Nodes],
+    RootEnds = fun(Cause) ->
+        Monitor = monitor(process, Reg),
+        %% Who has answered has got the monitor.
+        _ = sys:get_state(Reg),
+        _ = Cause(),
+        receive
+            {'DOWN', Monitor, process, _, Why} -> Why
+        end
+    end,
     Ends = [
         fun() -> holt_ct:kill(whereis(Reg)) end,
         fun() ->
             %% A supervisor of its own, which crashes.
             {ok, Sup} = restarting_sup:start_link_specs([holt_registry:child_spec(Options)]),
             true = unlink(Sup),
-            Root = whereis(Reg),
-            holt_ct:kill(Sup),
-            killed = holt_ct:exit_of(Root),
-            ok
+            killed = RootEnds(fun() -> holt_ct:kill(Sup) end)
         end,
         fun() ->
             Self = self(),
-            spawn(fun() ->
-                {ok, Root} = holt_registry:start_link(Options),
-                Self ! {root, Root},
-                exit(crash)
+            Parent = spawn(fun() ->
+                {ok, _} = holt_registry:start_link(Options),
+                Self ! started,
+                receive
+                    Reason -> exit(Reason)
+                end
             end),
             receive
-                {root, Root} -> crash = holt_ct:exit_of(Root)
-            end,
-            ok
+                started -> crash = RootEnds(fun() -> Parent ! crash end)
+            end
         end
     ],
     holt_ct:call(A, fun() -> lists:foreach(fun(End) -> End() end, Ends) end),
