@@ -210,6 +210,10 @@ uint64_t holt__line_other(const struct holt_replica *replica, const uint8_t *id,
 bool holt__line_is_ours(const struct holt_replica *replica, const uint8_t *id,
                         size_t id_size);
 
+/* Of all whom we have lost lately we have what anybody here has.  Not while one
+ * is vouched for: he may say more at any time. */
+bool holt__lost_are_level(const struct holt_replica *replica);
+
 /* A vector tells how much somebody has of those who are gone. */
 void holt__vacancy_vector(struct holt_replica *replica,
                           const struct holt_message *message,

@@ -8,7 +8,9 @@
  *     take       our row says that it is ours now, and the child waits
  *     heard      each who is there has that row, and says which version his own
  *                rows were by then
- *     over       we have those versions: whoever ranks before us has said so
+ *     over       we have those versions: whoever ranks before us has said so;
+ *                and what others have of anybody whom we have lost: not only
+ *                its owner can have ended a child
  *     run        it is looked at as it is now
  *
  * One that does not answer is waited for as long as a lost message takes to be
@@ -58,7 +60,7 @@ holt__hearing_is_over(const struct holt_replica *replica)
       return false;
     }
   }
-  return true;
+  return holt__lost_are_level(replica) || holt_mutant(LOST_UNHEARD);
 }
 
 void

@@ -90,7 +90,8 @@
   XX(72, UNHEARD, "what is taken over runs before others have had their say")  \
   XX(73, PART_KEPT, "who alone has news of one who is away keeps them")        \
   XX(74, PASSED_ON, "what was taken over moves on before most agree")          \
-  XX(75, DEAF_RETURN, "who was with too few goes on before he has heard most")
+  XX(75, DEAF_RETURN, "who was with too few goes on before he has heard most") \
+  XX(76, LOST_UNHEARD, "of those who are lost only the owner has a say")
 
 /* True in the build of that mutant only. */
 #define holt_mutant(name) (HOLT_MUTANT == HOLT_MUTANT_##name)

@@ -317,6 +317,22 @@ all_have_told(const struct holt_replica *replica,
   return !actor->dirty && actor->version >= actor->told_most;
 }
 
+bool
+holt__lost_are_level(const struct holt_replica *replica)
+{
+  for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
+       actor = actor->next) {
+    const bool lost =
+      actor != replica->self && !holt_connected(actor) && !actor->gone;
+    const bool lately =
+      actor->there || replica->mono_ms < actor->vacancy.level_ms;
+    if (lost && lately && !all_have_told(replica, actor)) {
+      return false;
+    }
+  }
+  return true;
+}
+
 /* We have what those who are there had when they came: perhaps they have taken
  * over what seems to be free. */
 static bool

@@ -64,8 +64,11 @@ child_say(struct map_world *world, unsigned at, unsigned id,
                                       !has_strangers(world, at) };
   for (size_t i = 0; i < child->word_count; i++) {
     const struct child_word *const before = &child->words[i];
+    /* Nobody keeps an end for one whom he has given up, who may still have it. */
+    const bool forgotten =
+      world->given_up && before->saying == CHILD_SAID_ENDED;
     if (before->id == id && before->saying != CHILD_SAID_RUNS &&
-        (before->known >> at & 1) == 0) {
+        ((before->known >> at & 1) == 0 || forgotten)) {
       word.whole = false;
     }
   }

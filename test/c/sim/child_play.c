@@ -332,14 +332,16 @@ print(const void *of, double seconds)
          total->map.rests, total->weighs, total->joins, total->splits);
 }
 
-const struct sim_runs sim_children = { .name = "children",
-                                       .share = 0.25,
-                                       .seconds_min = 10,
-                                       .seconds_max = 30,
-                                       .runs_min = 2000,
-                                       .stories = child_stories,
-                                       .finders = { 984263285, 1848810749 },
-                                       .play = play_seed,
-                                       .print = print,
-                                       .total_size = sizeof(struct child_total),
-                                       .shrink = shrink_seed };
+const struct sim_runs sim_children = {
+  .name = "children",
+  .share = 0.25,
+  .seconds_min = 10,
+  .seconds_max = 30,
+  .runs_min = 2000,
+  .stories = child_stories,
+  .finders = { 984263285, 1848810749, 1815016749, 3348744820, 1150648595 },
+  .play = play_seed,
+  .print = print,
+  .total_size = sizeof(struct child_total),
+  .shrink = shrink_seed
+};

@@ -69,6 +69,20 @@ take_link(struct map_world *world, unsigned at, unsigned from, bool up)
   }
 }
 
+/* A host watches only a process that has greeted it. */
+static void
+take_process_down(struct map_world *world, unsigned at, unsigned from)
+{
+  struct map_node *const node = &world->nodes[at];
+  const struct holt_time now = map_time(world, at);
+  struct sim_receiver peer;
+  if (sim_core_receiver(node->replica, node->peers[from], &peer) &&
+      peer.actor != 0) {
+    holt_replica_peer_down(node->replica, node->peers[from], HOLT_DOWN_REPLICA,
+                           &now);
+  }
+}
+
 static void
 take_hello(struct map_world *world, unsigned at, unsigned from,
            const struct map_message *message)
@@ -142,7 +156,6 @@ map_take(struct map_world *world, unsigned at, unsigned from,
          struct map_message *message)
 {
   struct map_node *const node = &world->nodes[at];
-  const struct holt_time now = map_time(world, at);
   if (message->kind <= MAP_DOWN) {
     take_link(world, at, from, message->kind == MAP_UP);
   } else if (node->start_ms != 0 || !node->linked[from]) {
@@ -150,8 +163,7 @@ map_take(struct map_world *world, unsigned at, unsigned from,
   }
   map_twin_hear(&world->twin, at, &message->heard);
   if (message->kind == MAP_PROCESS_DOWN) {
-    holt_replica_peer_down(node->replica, node->peers[from], HOLT_DOWN_REPLICA,
-                           &now);
+    take_process_down(world, at, from);
   } else if (message->kind == MAP_WORD) {
     world->options.use->word(world, at, from, message->bytes, message->size);
   } else if (message->kind == MAP_HELLO) {

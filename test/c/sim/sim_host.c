@@ -159,10 +159,25 @@ accepts(const struct sim *sim, unsigned at, const struct sim_message *message)
           node->linked_connection[message->from] == message->connection);
 }
 
+/* The sender has just been forgotten, and some of its rows are still there.  It
+ * greets again: the next rest sees to it that the two have met. */
+static bool
+is_being_freed(const struct sim *sim, unsigned at,
+               const struct sim_message *hello)
+{
+  uint64_t actor;
+  uint64_t version;
+  struct sim_copy copy;
+  return sim_core_hello(hello->bytes, hello->size, &actor, &version) &&
+         sim_core_copy_of(sim->nodes[at].replica, actor, &copy) && copy.gone;
+}
+
 /* The answer to a hello is one of those that it may get. */
 static void
-check_hello(struct sim *sim, unsigned at, unsigned from, int rv)
+check_hello(struct sim *sim, unsigned at, const struct sim_message *hello,
+            int rv)
 {
+  const unsigned from = hello->from;
   const bool talk = sim_can_talk(sim, at, from);
   if (rv == HOLT_ERR_NOMEM) {
     return;
@@ -170,7 +185,8 @@ check_hello(struct sim *sim, unsigned at, unsigned from, int rv)
   if (talk ? rv == HOLT_ERR_VERSION : rv != HOLT_ERR_VERSION) {
     sim_fail(sim, "n%u %s n%u, a stranger's hello: %s", at,
              talk ? "refuses" : "takes", from, holt_error_name(rv));
-  } else if (rv == HOLT_ERR_STALE && sim->options.faithful) {
+  } else if (rv == HOLT_ERR_STALE && sim->options.faithful &&
+             !is_being_freed(sim, at, hello)) {
     sim_fail(sim, "n%u refuses a hello as stale", at);
   } else if (rv != 0 && rv != HOLT_ERR_STALE && rv != HOLT_ERR_VERSION) {
     sim_fail(sim, "n%u refuses a hello: %s", at, holt_error_name(rv));
@@ -198,7 +214,7 @@ on_hello(struct sim *sim, unsigned at, const struct sim_message *message)
       replica_down(sim, at, message->from); /* It had died meanwhile. */
     }
   }
-  check_hello(sim, at, message->from, rv);
+  check_hello(sim, at, message, rv);
 }
 
 /* Take a message up; its slices follow. */

@@ -20,7 +20,7 @@ struct sim_runs {
   void (*stories)(uint64_t *passed, uint64_t *failed, char *failure);
 
   /* Seeds that have found a defect, up to a 0: played after the stories. */
-  uint64_t finders[8];
+  uint64_t finders[16];
 
   /* One random run.  True: nothing was wrong; else failure says what.  What has
    * happened is added to the total. */

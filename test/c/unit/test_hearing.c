@@ -99,6 +99,39 @@ taken_in_error_is_not_passed_on(void)
   hosts_deinit(&f);
 }
 
+static bool
+loses_from_second(struct pair *pair, unsigned from, unsigned to,
+                  const struct holt_effect *effect)
+{
+  return from == 1 && to == 3 && loses_deltas(pair, from, to, effect);
+}
+
+/* End 1 ends the children of the dead end 0, and dies.  Only end 2 has heard
+ * it; end 3 is level with what is known of their owner. */
+static void
+end_between_two_deaths_holds(void)
+{
+  struct hosts f;
+  hosts_init(&f, 4, 4);
+  start_all(&f, 0);
+  f.idle[1] = f.idle[2] = f.idle[3] = true;
+  hosts_kill(&f, 0);
+  hosts_wait(&f, 100);
+  f.pair.filter = loses_from_second;
+  for (unsigned child = 0; child < CHILDREN; child++) {
+    CU_ASSERT_EQUAL(hosts_end(&f, 1, child), 0);
+  }
+  hosts_run(&f);
+  f.idle[2] = f.idle[3] = false;
+  hosts_kill(&f, 1);
+  hosts_run(&f);
+  hosts_wait(&f, 5000);
+  for (unsigned child = 0; child < CHILDREN; child++) {
+    CU_ASSERT_EQUAL(f.starts[child], 1);
+  }
+  hosts_deinit(&f);
+}
+
 void test_hearing_suite(void);
 
 void
@@ -107,4 +140,5 @@ test_hearing_suite(void)
   CU_pSuite suite = CU_add_suite("hearing", NULL, NULL);
   CU_ADD_TEST(suite, taken_over_waits_for_the_others);
   CU_ADD_TEST(suite, taken_in_error_is_not_passed_on);
+  CU_ADD_TEST(suite, end_between_two_deaths_holds);
 }

@@ -79,6 +79,11 @@ all_wait_for_the_first(void)
   hosts_wait(&f, 1000);
   f.pair.filter = loses_vectors;
   hosts_kill(&f, 0);
+  hosts_wait(&f, 500);
+  for (unsigned child = 0; child < 50; child++) {
+    struct holt_child known;
+    CU_ASSERT(hosts_get(&f, 1, child, &known) && !known.present);
+  }
   hosts_wait(&f, 10000);
   CU_ASSERT(hosts_all_once(&f, 50));
   CU_ASSERT_EQUAL(f.doubles, 0);
