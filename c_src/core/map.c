@@ -517,6 +517,23 @@ is_killed(const struct holt_map_key *key, const struct holt_root *root)
                                : holt__map_is_killed(key, root);
 }
 
+/* What we have inherited is killed, and the row that it came from may still be
+ * on its way to somebody.  He must not learn that ours has gone before he
+ * learns why, so ours becomes a kill, too. */
+static int
+pass_kill_on(struct holt_replica *replica, const struct holt_row *row,
+             const struct holt_map_row *own)
+{
+  struct holt_buf *const out = &replica->map.out;
+  struct holt_row_spec spec = { .birth = holt_row_birth(row),
+                                .stamp = row->stamp };
+  spec.key = holt_row_key(&replica->rows, row, &spec.key_size);
+  holt__envelope_begin(out, NULL);
+  (void)gather(replica, row, own);
+  const int rv = holt__envelope_end(out, NULL, 0);
+  return rv != 0 ? rv : holt__map_write(replica, NULL, &spec);
+}
+
 /* What the others have under the key of this row makes ours go. */
 static int
 settle_key(struct holt_replica *replica, uint32_t ref)
@@ -541,6 +558,8 @@ settle_key(struct holt_replica *replica, uint32_t ref)
     const bool killed = own.has_value && is_killed(&key, &own.root);
     if (killed && holt__child_stands(replica, &key, &own)) {
       rv = holt__child_insist(replica, row, &own);
+    } else if (killed && own.adopted && replica->map.ended > 0) {
+      rv = pass_kill_on(replica, row, &own);
     } else if (killed || (goes && holt_mutant(WAY_AT_ONCE))) {
       rv = holt__map_drop_value(replica, at);
     } else {
