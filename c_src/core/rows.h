@@ -159,7 +159,7 @@ struct holt_actor {
   uint64_t last_version;  /* From HOLT_FINAL on: all there will ever be. */
   uint64_t round_version; /* What all are to have, plus 1; 0: not in it. */
   bool listed;            /* In this round somebody still had rows of it. */
-  uint64_t seq_max;       /* The greatest seq of a row of it that came here. */
+  uint64_t seq_max;       /* Of its rows and deaths that came here, at most. */
   uint64_t offered;       /* The newest version that others had this round. */
   uint64_t elsewhere;     /* The newest that others who are there have. */
   bool retold;            /* What we have beyond that is told as ours. */

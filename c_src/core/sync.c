@@ -160,6 +160,13 @@ drop_wrong(struct holt_replica *replica, const struct holt_actor *actor,
   return true;
 }
 
+/* The copy of a map does not go back behind this. */
+static void
+note_seq(struct holt_actor *actor, uint64_t seq)
+{
+  actor->seq_max = seq > actor->seq_max ? seq : actor->seq_max;
+}
+
 /* Put a row that has come at its place; what it does to the view follows. */
 static int
 row_put(struct holt_replica *replica, struct holt_actor *actor,
@@ -185,7 +192,7 @@ row_put(struct holt_replica *replica, struct holt_actor *actor,
   }
   holt_clock_observe(&replica->clock, spec->stamp, now->mono_ms, now->wall_ms);
   if (holt_is_map(replica)) {
-    actor->seq_max = spec->seq > actor->seq_max ? spec->seq : actor->seq_max;
+    note_seq(actor, spec->seq);
     return holt__map_settle(replica, ref, gone, now); /* Or it comes again. */
   }
   if (actor->shown && replica->rows.kind == HOLT_KIND_UNIQUE &&
@@ -225,6 +232,7 @@ holt__items_take(struct holt_replica *replica, struct holt_actor *actor,
         *seq = item->row.seq;
       } else if (rv == 0) {
         (*deaths)++;
+        note_seq(actor, message->to); /* Its own is not told. */
       }
     }
     if (rv != 0 || batch.count == 0) {

@@ -436,6 +436,37 @@ map_gives_up(const struct map_world *world, const struct sim_copy *copy)
   return i < world->options.nodes && !holt_is_member(copy->actor);
 }
 
+/* Rows that were taken over are no operation, and one that is outranked changes
+ * nothing that is told: among many keys it could come and go unseen. */
+static void
+look_at_inherited(struct map_world *world, unsigned at,
+                  const struct sim_copy *copy)
+{
+  const struct holt_rows *const rows = &world->nodes[at].replica->rows;
+  struct map_life *life = world->twin.lives;
+  while (life != NULL && life->actor != copy->id) {
+    life = life->next;
+  }
+  for (uint32_t ref = copy->actor->rows_tail; life != NULL && ref != 0;) {
+    const struct holt_row *const row = holt_row_at(rows, ref);
+    if (life->looked[at] == copy->version ||
+        holt_row_seq(row) <= life->looked[at]) {
+      break;
+    }
+    struct holt_map_row map_row;
+    struct holt_view view;
+    holt__map_read(rows, row, &map_row);
+    if (map_row.adopted) {
+      view.key = holt_row_key(rows, row, &view.key_size);
+      map_check_key(world, at, map_key_number(&view));
+    }
+    ref = row->seq_prev;
+  }
+  if (life != NULL) {
+    life->looked[at] = copy->version;
+  }
+}
+
 void
 map_look(struct map_world *world, unsigned at)
 {
@@ -451,6 +482,7 @@ map_look(struct map_world *world, unsigned at)
     for (size_t i = 0; i < count && looks < LOOKS_MAX; i++, looks++) {
       map_check_key(world, at, ops[count - 1 - i].key);
     }
+    look_at_inherited(world, at, &copy);
   }
   if (world->failed) {
     return;

@@ -70,6 +70,7 @@ map_twin_begin(struct map_twin *twin, unsigned at, uint64_t actor)
   }
   for (struct map_life *life = twin->lives; life != NULL; life = life->next) {
     life->joined[at] = 0;
+    life->looked[at] = 0;
   }
   struct map_life *const life = grow(NULL, sizeof *life);
   *life = (struct map_life){ .next = twin->lives, .actor = actor };

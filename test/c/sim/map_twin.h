@@ -72,7 +72,8 @@ struct map_life {
   struct map_op *ops;
   size_t count;
   size_t capacity;
-  size_t joined[MAP_NODES_MAX]; /* So many of them each node knows. */
+  size_t joined[MAP_NODES_MAX];   /* So many of them each node knows. */
+  uint64_t looked[MAP_NODES_MAX]; /* Its version there, at the last look. */
 };
 
 struct map_twin {
