@@ -49,12 +49,31 @@ has_strangers(const struct map_world *world, unsigned at)
   return false;
 }
 
+/* Who says a word may not know of an earlier one that can undo it.  Where a
+ * child runs undoes nothing, unless it is of a later generation.  Nobody keeps
+ * an end for one whom he has given up, who may still have it. */
+static bool
+overlooks(const struct map_world *world, unsigned at,
+          const struct child_word *word, const struct child_word *before)
+{
+  if ((before->known >> at & 1) != 0) {
+    return world->given_up && before->saying == CHILD_SAID_ENDED;
+  }
+  return before->saying != CHILD_SAID_RUNS ||
+         before->generation > word->generation;
+}
+
 void
 child_say(struct map_world *world, unsigned at, unsigned id,
           enum child_saying saying, uint64_t seq)
 {
   struct child_world *const child = child_world_of(world);
+  struct holt_child record = { .generation = 0 };
+  uint8_t bytes[MAP_KEY_BYTES];
+  (void)holt_child_get(world->nodes[at].replica, bytes, map_key(id, bytes),
+                       &record);
   struct child_word word = { .saying = saying,
+                             .generation = record.generation,
                              .id = id,
                              .at_ms = world->now_ms,
                              .actor = world->nodes[at].actor,
@@ -64,11 +83,7 @@ child_say(struct map_world *world, unsigned at, unsigned id,
                                       !has_strangers(world, at) };
   for (size_t i = 0; i < child->word_count; i++) {
     const struct child_word *const before = &child->words[i];
-    /* Nobody keeps an end for one whom he has given up, who may still have it. */
-    const bool forgotten =
-      world->given_up && before->saying == CHILD_SAID_ENDED;
-    if (before->id == id && before->saying != CHILD_SAID_RUNS &&
-        ((before->known >> at & 1) == 0 || forgotten)) {
+    if (before->id == id && overlooks(world, at, &word, before)) {
       word.whole = false;
     }
   }
