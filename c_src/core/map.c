@@ -490,6 +490,9 @@ holt__map_gives_way(const struct holt_replica *replica,
   holt__map_read(&replica->rows, row, &own);
   const struct holt_map_key key = holt__map_key_of(&replica->rows, row);
   struct rival rival = { .replica = replica, .root = own.root };
+  if (own.has_value && holt__map_is_killed(&key, &own.root)) {
+    return own.root;
+  }
   if (!own.has_value || holt__is_weight(replica, &own) ||
       !holt__map_first(&key, &first, &read)) {
     return none;
@@ -534,6 +537,20 @@ pass_kill_on(struct holt_replica *replica, const struct holt_row *row,
   return rv != 0 ? rv : holt__map_write(replica, NULL, &spec);
 }
 
+/* Another value is read in the place of ours, which is killed.  Ours stays for
+ * a round: who heard that it has gone before he has the other would read
+ * nothing.  But not our claim to run a child, which we have lost. */
+static bool
+is_replaced(const struct holt_replica *replica, const struct holt_map_key *key,
+            const struct holt_map_row *own)
+{
+  struct holt_map_row first;
+  const struct holt_row *read;
+  return (own->claim.owner != replica->self->id ||
+          holt_claim_ended(&own->claim)) &&
+         holt__map_first(key, &first, &read) && !holt_mutant(REPLACED_AT_ONCE);
+}
+
 /* What the others have under the key of this row makes ours go. */
 static int
 settle_key(struct holt_replica *replica, uint32_t ref)
@@ -555,7 +572,8 @@ settle_key(struct holt_replica *replica, uint32_t ref)
     holt__map_read(rows, row, &own);
     const bool goes = (row->birth_flags & HOLT_ROW_WAITS) == 0 &&
                       holt__map_gives_way(replica, row).birth != 0;
-    const bool killed = own.has_value && is_killed(&key, &own.root);
+    const bool killed = own.has_value && is_killed(&key, &own.root) &&
+                        !is_replaced(replica, &key, &own);
     if (killed && holt__child_stands(replica, &key, &own)) {
       rv = holt__child_insist(replica, row, &own);
     } else if (killed && own.adopted && replica->map.ended > 0) {

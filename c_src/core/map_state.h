@@ -26,6 +26,9 @@
  *
  * While a member is away that is not forgotten, no round ends, and kills stay.
  *
+ * What is deleted its owner removes at once; what is replaced, after a round.
+ * Else a third member, who hears from a before he hears from b, reads nothing.
+ *
  * Two who put a key without having seen each other leave two rows, and the
  * newer one is read.  The owner of the other removes it, after a round in which
  * both were here.  All have both then, so whoever takes away the newer one
@@ -151,8 +154,8 @@ bool holt__map_is_held(const struct holt_replica *replica,
                        const struct holt_actor *but);
 
 /* What is read instead of our row, which is to go once all have both: a newer
- * put; or the same, which another has inherited, too, or whose it was.  Else
- * the birth is 0. */
+ * put; or the same, which another has inherited, too, or whose it was.  Of one
+ * that is killed, its own root.  Else the birth is 0. */
 struct holt_root holt__map_gives_way(const struct holt_replica *replica,
                                      const struct holt_row *row);
 

@@ -91,7 +91,8 @@
   XX(73, PART_KEPT, "who alone has news of one who is away keeps them")        \
   XX(74, PASSED_ON, "what was taken over moves on before most agree")          \
   XX(75, DEAF_RETURN, "who was with too few goes on before he has heard most") \
-  XX(76, LOST_UNHEARD, "of those who are lost only the owner has a say")
+  XX(76, LOST_UNHEARD, "of those who are lost only the owner has a say")       \
+  XX(77, REPLACED_AT_ONCE, "a value goes before all have the one put over it")
 
 /* True in the build of that mutant only. */
 #define holt_mutant(name) (HOLT_MUTANT == HOLT_MUTANT_##name)

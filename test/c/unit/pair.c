@@ -508,3 +508,11 @@ pair_loses_deltas(struct pair *pair, unsigned from, unsigned to,
   return effect->type == HOLT_EFFECT_SEND &&
          effect->bytes[0] == HOLT_PACKET_DELTA;
 }
+
+bool
+pair_loses_second_to_third(struct pair *pair, unsigned from, unsigned to,
+                           const struct holt_effect *effect)
+{
+  (void)pair;
+  return from == 1 && to == 2 && effect->bytes[0] == HOLT_PACKET_DELTA;
+}

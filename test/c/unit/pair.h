@@ -175,4 +175,8 @@ bool pair_has(const struct pair *pair, unsigned at, unsigned other);
 /* All ends hold the same rows of each other, and show them. */
 bool pair_equal(const struct pair *pair);
 
+/* A filter: what end 1 does is not heard at end 2. */
+bool pair_loses_second_to_third(struct pair *pair, unsigned from, unsigned to,
+                                const struct holt_effect *effect);
+
 #endif /* HOLT_TEST_PAIR_H */

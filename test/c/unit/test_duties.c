@@ -179,6 +179,30 @@ stop_of_what_is_forgotten(void)
   hosts_deinit(&f);
 }
 
+/* End 2 hears from who has given a child before it hears from who runs it. */
+static void
+moved_is_never_missing(void)
+{
+  struct hosts f;
+  struct holt_child known;
+  uint8_t id[64];
+  uint64_t seq;
+  hosts_init(&f, 3, 3);
+  CU_ASSERT_EQUAL(hosts_start(&f, 0, 7), 0);
+  CU_ASSERT_EQUAL(hosts_start(&f, 1, 8), 0);
+  hosts_wait(&f, 3000);
+  CU_ASSERT_FATAL(hosts_get(&f, 0, 8, &known));
+  f.pair.filter = pair_loses_second_to_third;
+  f.runs[0][7] = false;
+  CU_ASSERT_EQUAL(holt_child_give(f.pair.replica[0], &f.pair.now, id,
+                                  hosts_id(7, id), known.owner, &seq),
+                  0);
+  hosts_wait(&f, 100);
+  CU_ASSERT_EQUAL(hosts_where(&f, 7), 1u << 1);
+  CU_ASSERT(hosts_get(&f, 2, 7, &known) && known.present);
+  hosts_deinit(&f);
+}
+
 void test_duties_suite(void);
 
 void
@@ -191,4 +215,5 @@ test_duties_suite(void)
   CU_ADD_TEST(suite, members_that_come_get_a_share);
   CU_ADD_TEST(suite, budget_is_kept);
   CU_ADD_TEST(suite, stop_of_what_is_forgotten);
+  CU_ADD_TEST(suite, moved_is_never_missing);
 }

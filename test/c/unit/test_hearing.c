@@ -99,15 +99,8 @@ taken_in_error_is_not_passed_on(void)
   hosts_deinit(&f);
 }
 
-static bool
-loses_from_second(struct pair *pair, unsigned from, unsigned to,
-                  const struct holt_effect *effect)
-{
-  return from == 1 && to == 3 && loses_deltas(pair, from, to, effect);
-}
-
-/* End 1 ends the children of the dead end 0, and dies.  Only end 2 has heard
- * it; end 3 is level with what is known of their owner. */
+/* End 1 ends the children of the dead end 0, and dies.  Only end 3 has heard
+ * it; end 2 is level with what is known of their owner. */
 static void
 end_between_two_deaths_holds(void)
 {
@@ -117,7 +110,7 @@ end_between_two_deaths_holds(void)
   f.idle[1] = f.idle[2] = f.idle[3] = true;
   hosts_kill(&f, 0);
   hosts_wait(&f, 100);
-  f.pair.filter = loses_from_second;
+  f.pair.filter = pair_loses_second_to_third;
   for (unsigned child = 0; child < CHILDREN; child++) {
     CU_ASSERT_EQUAL(hosts_end(&f, 1, child), 0);
   }

@@ -25,6 +25,7 @@ entries_come_and_go(void)
   pair_run(&f.pair);
   CU_ASSERT(maps_all_read(&f, "k", "3"));
   CU_ASSERT(maps_all_read(&f, "empty", ""));
+  pair_wait(&f.pair, 5000);
   for (unsigned at = 0; at < 3; at++) {
     CU_ASSERT_EQUAL(holt_map_count(f.pair.replica[at]), 2);
     CU_ASSERT_EQUAL(maps_rows(&f, at), 2);
@@ -76,6 +77,26 @@ puts_win_over_deletes(void)
     CU_ASSERT_EQUAL(maps_rows(&f, at), 0);
     CU_ASSERT_EQUAL(holt_map_count(f.pair.replica[at]), 0);
   }
+  maps_deinit(&f);
+}
+
+/* End 2 hears from who had a key before it hears from who has put over that. */
+static void
+replaced_is_never_missing(void)
+{
+  struct maps f;
+  maps_init(&f, 3);
+  CU_ASSERT_EQUAL(maps_put(&f, 0, "k", "1"), 0);
+  pair_run(&f.pair);
+  f.pair.filter = pair_loses_second_to_third;
+  CU_ASSERT_EQUAL(maps_put(&f, 1, "k", "2"), 0);
+  pair_wait(&f.pair, 5000);
+  CU_ASSERT(maps_reads(&f, 0, "k", "2"));
+  CU_ASSERT(maps_reads(&f, 2, "k", "1"));
+  f.pair.filter = NULL;
+  pair_wait(&f.pair, 10000);
+  CU_ASSERT(maps_all_read(&f, "k", "2"));
+  CU_ASSERT_EQUAL(maps_rows(&f, 2), 1);
   maps_deinit(&f);
 }
 
@@ -198,6 +219,7 @@ test_map_suite(void)
   CU_pSuite suite = CU_add_suite("map", NULL, NULL);
   CU_ADD_TEST(suite, entries_come_and_go);
   CU_ADD_TEST(suite, puts_win_over_deletes);
+  CU_ADD_TEST(suite, replaced_is_never_missing);
   CU_ADD_TEST(suite, changes_are_those_of_what_is_read);
   CU_ADD_TEST(suite, puts_are_seen_in_one_step);
   CU_ADD_TEST(suite, nothing_is_lost_without_memory);
