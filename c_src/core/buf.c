@@ -104,10 +104,7 @@ static int
 buf_put_be(struct holt_buf *buf, uint64_t value, size_t size)
 {
   uint8_t bytes[8];
-  for (size_t i = size; i > 0; i--) {
-    bytes[i - 1] = (uint8_t)value;
-    value >>= 8;
-  }
+  holt_be_write(bytes, size, value);
   return holt_buf_put(buf, bytes, size);
 }
 

@@ -61,10 +61,20 @@ is_part(const struct holt_actor *actor)
 
 bool
 holt__heirs_know_gone(const struct holt_replica *replica,
-                      const struct holt_actor *actor, uint64_t birth)
+                      const struct holt_actor *actor,
+                      const struct holt_row_spec *spec)
 {
-  return actor->retold && birth <= actor->whole &&
-         holt_rows_born(&replica->rows, actor, birth) == 0;
+  if (!actor->goes_back) {
+    return false;
+  }
+  const uint32_t ref = holt_rows_born(&replica->rows, actor, spec->birth);
+  if (ref == 0) {
+    return spec->birth <= actor->whole;
+  }
+  const struct holt_row *const row = holt_row_at(&replica->rows, ref);
+  struct holt_map_row ours;
+  holt__map_read(&replica->rows, row, &ours);
+  return holt_row_seq(row) > spec->seq && !ours.has_value;
 }
 
 void
@@ -380,6 +390,7 @@ look_end(struct holt_replica *replica)
   wait_for_whole(replica, from);
   if (!missing) {
     from->retold = true;
+    from->goes_back = true;
     from->torn = true;
     from->version = 0; /* Any that others have will do. */
   }

@@ -65,6 +65,7 @@ holt__sight_absent(struct holt_replica *replica, struct holt_actor *actor,
   holt_links_clear(&actor->presence.ask);
   holt_links_clear(&actor->presence.asked);
   if (holt_present(actor)) {
+    holt__map_lost(replica, actor);
     hide(replica, actor, now_ms);
   }
 }
@@ -120,6 +121,7 @@ holt__sight_lost(struct holt_replica *replica, struct holt_actor *actor,
   holt__forwards_end(replica, NULL, actor);
   holt__askers_tell(replica, actor);
   actor->presence.alive_ms = actor->presence.link->heard_at_ms;
+  holt__map_lost(replica, actor);
   suspect(replica, actor, now_ms);
   if (holt_links_empty(&actor->presence.ask)) {
     hide(replica, actor, now_ms); /* There is nobody to ask. */

@@ -539,7 +539,8 @@ pass_kill_on(struct holt_replica *replica, const struct holt_row *row,
 
 /* Another value is read in the place of ours, which is killed.  Ours stays for
  * a round: who heard that it has gone before he has the other would read
- * nothing.  But not our claim to run a child, which we have lost. */
+ * nothing.  But not our claim to run a child, which we have lost; nor when who
+ * has killed it is out of reach, and might give us up and forget the kill. */
 static bool
 is_replaced(const struct holt_replica *replica, const struct holt_map_key *key,
             const struct holt_map_row *own)
@@ -548,7 +549,9 @@ is_replaced(const struct holt_replica *replica, const struct holt_map_key *key,
   const struct holt_row *read;
   return (own->claim.owner != replica->self->id ||
           holt_claim_ended(&own->claim)) &&
-         holt__map_first(key, &first, &read) && !holt_mutant(REPLACED_AT_ONCE);
+         holt__map_first(key, &first, &read) &&
+         holt_connected(holt_row_actor(&replica->rows, read)) &&
+         !holt_mutant(REPLACED_AT_ONCE);
 }
 
 /* What the others have under the key of this row makes ours go. */
@@ -601,6 +604,14 @@ holt__map_settle_key(void *user, uint32_t row)
   }
 }
 
+void
+holt__map_lost(struct holt_replica *replica, struct holt_actor *actor)
+{
+  if (holt_is_map(replica)) {
+    holt_rows_settle_all(&replica->rows, actor);
+  }
+}
+
 static bool
 is_not_born_so(void *user, const struct holt_row *row,
                const struct holt_map_row *map_row)
@@ -634,6 +645,8 @@ settle_gone(struct holt_replica *replica, uint32_t ref, bool gone,
   const struct holt_map_key key = holt__map_key_of(&replica->rows, row);
   struct holt_map_row map_row;
   holt__map_read(&replica->rows, row, &map_row);
+  /* An heir may have taken it away only because another one has it, too. */
+  gone = gone && !map_row.adopted;
   if (!map_row.has_value || !(gone || is_removed(replica, &key, &map_row)) ||
       holt__map_is_killed(&key, &map_row.root)) {
     return 0;

@@ -151,12 +151,8 @@ holt__map_kills(const struct holt_map_row *map_row,
 static void
 write_root(uint8_t bytes[ROOT_BYTES], const struct holt_root *root)
 {
-  for (unsigned i = 0; i < 8; i++) {
-    bytes[i] = (uint8_t)(root->actor >> (56 - 8 * i));
-  }
-  for (unsigned i = 0; i < 6; i++) {
-    bytes[8 + i] = (uint8_t)(root->birth >> (40 - 8 * i));
-  }
+  holt_be_write(bytes, 8, root->actor);
+  holt_be_write(bytes + 8, 6, root->birth);
 }
 
 static void

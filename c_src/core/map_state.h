@@ -127,6 +127,9 @@ int holt__map_settle(struct holt_replica *replica, uint32_t row, bool gone,
  * holt_rows_settle(). */
 void holt__map_settle_key(void *user, uint32_t row);
 
+/* A member is out of reach: what he has replaced of ours waits no longer. */
+void holt__map_lost(struct holt_replica *replica, struct holt_actor *actor);
+
 /* Put an entry of ours in the place of all that is under its key.  now may be
  * NULL if there is a stamp.  HOLT_ERR_LIMIT, HOLT_ERR_NOMEM. */
 int holt__map_put(struct holt_replica *replica, const struct holt_time *now,
@@ -210,10 +213,11 @@ bool holt__heirs_know_more(const struct holt_replica *replica,
 void holt__heirs_offered(struct holt_replica *replica, struct holt_actor *actor,
                          uint64_t version);
 
-/* A row of this birth comes from a version that others have, older than ours:
+/* This row comes from a version that others have, older than ours:
  * we know that it has been taken away since. */
 bool holt__heirs_know_gone(const struct holt_replica *replica,
-                           const struct holt_actor *actor, uint64_t birth);
+                           const struct holt_actor *actor,
+                           const struct holt_row_spec *spec);
 
 /* A vector tells of somebody's copy of another member; who is there has
  * changed, so more of them may come. */

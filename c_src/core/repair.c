@@ -561,6 +561,7 @@ sweep(struct holt_replica *replica, struct holt_repair *repair, size_t *budget)
   struct holt_walk *const walk = &repair->walk;
   if (!repair->sweeping) {
     repair->sweeping = true;
+    repair->actor->goes_back = false; /* What goes now may not have died. */
     holt_walk_stop(rows, walk);
     holt_walk_start(rows, walk, repair->actor->rows_head, HOLT_WALK_SEQ);
   }
@@ -589,6 +590,7 @@ adopt(struct holt_replica *replica, struct holt_repair *repair,
   actor->version = message->to;
   actor->whole = message->to;
   actor->retold = false;
+  actor->goes_back = false;
   actor->cursor = message->to;
   actor->as_of = message->to;
   actor->seq_max = message->to;

@@ -163,6 +163,7 @@ struct holt_actor {
   uint64_t offered;       /* The newest version that others had this round. */
   uint64_t elsewhere;     /* The newest that others who are there have. */
   bool retold;            /* What we have beyond that is told as ours. */
+  bool goes_back;         /* So rows may come that are older than ours. */
   uint64_t whole;         /* The version that we had last. */
   uint64_t partial_at_ms; /* Nobody else has all of it, then. */
   unsigned turn;          /* HOLT_FINAL: so many heirs have been waited for. */

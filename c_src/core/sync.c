@@ -181,7 +181,7 @@ row_put(struct holt_replica *replica, struct holt_actor *actor,
   if (rv != 0) {
     return rv;
   }
-  const bool gone = holt__heirs_know_gone(replica, actor, spec->birth);
+  const bool gone = holt__heirs_know_gone(replica, actor, spec);
   uint32_t ref;
   rv = holt_rows_put_at(&replica->rows, actor, spec, place, &ref);
   if (rv == HOLT_ERR_MALFORMED && drop_wrong(replica, actor, spec->birth)) {

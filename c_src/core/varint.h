@@ -103,18 +103,32 @@ holt_read_bytes(struct holt_reader *reader, size_t size)
   return bytes;
 }
 
+/* A big-endian number of 1 to 8 bytes that are known to be there. */
+static inline uint64_t
+holt_be_read(const uint8_t *bytes, size_t size)
+{
+  uint64_t number = 0;
+#pragma GCC unroll 8
+  for (size_t i = 0; i < size; i++) {
+    number = number << 8 | bytes[i];
+  }
+  return number;
+}
+
+static inline void
+holt_be_write(uint8_t *bytes, size_t size, uint64_t number)
+{
+  for (size_t i = 0; i < size; i++) {
+    bytes[i] = (uint8_t)(number >> (8 * (size - 1 - i)));
+  }
+}
+
 /* A big-endian number of size (1..8) bytes. */
 static inline uint64_t
 holt_read_be(struct holt_reader *reader, size_t size)
 {
   const uint8_t *const bytes = holt_read_bytes(reader, size);
-  uint64_t value = 0;
-  if (bytes != NULL) {
-    for (size_t i = 0; i < size; i++) {
-      value = value << 8 | bytes[i];
-    }
-  }
-  return value;
+  return bytes != NULL ? holt_be_read(bytes, size) : 0;
 }
 
 static inline uint8_t
@@ -176,25 +190,6 @@ holt_read_varint(struct holt_reader *reader)
     return *reader->at++;
   }
   return holt__read_long_varint(reader);
-}
-
-/* A big-endian number of 1 to 8 bytes that are known to be there. */
-static inline uint64_t
-holt_be_read(const uint8_t *bytes, size_t size)
-{
-  uint64_t number = 0;
-  for (size_t i = 0; i < size; i++) {
-    number = number << 8 | bytes[i];
-  }
-  return number;
-}
-
-static inline void
-holt_be_write(uint8_t *bytes, size_t size, uint64_t number)
-{
-  for (size_t i = 0; i < size; i++) {
-    bytes[i] = (uint8_t)(number >> (8 * (size - 1 - i)));
-  }
 }
 
 #endif /* HOLT_CORE_VARINT_H */

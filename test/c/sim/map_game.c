@@ -110,16 +110,17 @@ print(const void *of, double seconds)
          total->returned, total->repairs);
 }
 
-const struct sim_runs sim_maps = { .name = "maps",
-                                   .share = 0.125,
-                                   .seconds_min = 5,
-                                   .seconds_max = 5,
-                                   .runs_min = 1,
-                                   .stories = map_stories,
-                                   .finders = { 11015, 1531526928, 3869330341,
-                                                3963471126, 236665129,
-                                                1827876614 },
-                                   .play = play_seed,
-                                   .print = print,
-                                   .total_size = sizeof(struct map_total),
-                                   .shrink = shrink_seed };
+const struct sim_runs sim_maps = {
+  .name = "maps",
+  .share = 0.125,
+  .seconds_min = 5,
+  .seconds_max = 5,
+  .runs_min = 1,
+  .stories = map_stories,
+  .finders = { 11015, 1531526928, 3869330341, 3963471126, 236665129, 1827876614,
+               2001420843, 3749307777 },
+  .play = play_seed,
+  .print = print,
+  .total_size = sizeof(struct map_total),
+  .shrink = shrink_seed
+};

@@ -183,6 +183,7 @@ what_came_in_part_is_told(void)
   CU_ASSERT(count > 2 && count < 60);
   CU_ASSERT_EQUAL(holt_map_count(f.pair.replica[2]), count);
   CU_ASSERT(maps_reads(&f, 2, "k1", "new"));
+  CU_ASSERT(maps_all_read(&f, "gone", NULL));
   CU_ASSERT_EQUAL(pair_connect(&f.pair, 0, 1), 0);
   CU_ASSERT_EQUAL(pair_connect(&f.pair, 0, 2), 0);
   pair_wait(&f.pair, 20000);
