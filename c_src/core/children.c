@@ -361,6 +361,38 @@ holt__child_stands(const struct holt_replica *replica,
          holt__claim_outranks(&own->claim, &first.claim);
 }
 
+bool
+holt__child_runs_there(const struct holt_replica *replica,
+                       const struct holt_row *row,
+                       const struct holt_map_row *map_row)
+{
+  const struct holt_actor *const actor = holt_row_actor(&replica->rows, row);
+  return actor != replica->self && map_row->has_value &&
+         map_row->claim.owner == actor->id &&
+         holt__is_there(replica, actor->id);
+}
+
+static bool
+is_no_runner(void *user, const struct holt_row *row,
+             const struct holt_map_row *map_row)
+{
+  return !holt__child_runs_there(user, row, map_row) ||
+         holt_claim_ended(&map_row->claim);
+}
+
+bool
+holt__gift_is_disputed(struct holt_replica *replica,
+                       const struct holt_child *child)
+{
+  struct holt_map_key key;
+  struct holt_map_row first;
+  const struct holt_row *row;
+  return holt__map_key_find(replica, child->id, child->id_size, &key) &&
+         holt__map_first(&key, &first, &row) &&
+         first.root.actor != replica->self->id &&
+         !holt__map_each(&key, is_no_runner, replica);
+}
+
 int
 holt__child_insist(struct holt_replica *replica, const struct holt_row *row,
                    const struct holt_map_row *own)

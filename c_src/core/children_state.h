@@ -153,6 +153,16 @@ bool holt__child_stands(const struct holt_replica *replica,
 int holt__child_insist(struct holt_replica *replica, const struct holt_row *row,
                        const struct holt_map_row *own);
 
+/* By this row another member, who is there, claims the child for himself. */
+bool holt__child_runs_there(const struct holt_replica *replica,
+                            const struct holt_row *row,
+                            const struct holt_map_row *map_row);
+
+/* It has been given to us, and there is such a row: the giver may have taken it
+ * from one whom we reach, and he does not. */
+bool holt__gift_is_disputed(struct holt_replica *replica,
+                            const struct holt_child *child);
+
 /* Take over a child that is known, as it is.  As holt_child_run(). */
 int holt__child_take(struct holt_replica *replica, const struct holt_time *now,
                      const struct holt_child *child);

@@ -326,6 +326,11 @@ static enum holt_task_type
 duty_of(struct holt_replica *replica, const struct holt_time *now,
         const struct holt_child *child, enum holt_cause cause)
 {
+  if (child->here && replica->children.quorate &&
+      holt__gift_is_disputed(replica, child) &&
+      take_over(replica, now, child) == 0) {
+    return HOLT_TASK_NONE; /* There is a hearing. */
+  }
   if (child->here) {
     return duty_of_ours(replica, child, cause);
   }

@@ -134,11 +134,8 @@ is_no_rival(void *user, const struct holt_row *row,
             const struct holt_map_row *map_row)
 {
   const struct contest *const contest = user;
-  const struct holt_actor *const actor =
-    holt_row_actor(&contest->replica->rows, row);
-  return !map_row->has_value || map_row->claim.owner != actor->id ||
-         !holt__claim_outranks(&map_row->claim, contest->claim) ||
-         !holt__is_there(contest->replica, actor->id);
+  return !holt__child_runs_there(contest->replica, row, map_row) ||
+         !holt__claim_outranks(&map_row->claim, contest->claim);
 }
 
 /* HOLT_ERR_NOMEM. */
