@@ -227,7 +227,9 @@ is_not_killed_by_members(void *user, const struct holt_row *row,
   const struct look *const look = user;
   const struct holt_actor *const actor =
     holt_row_actor(&look->replica->rows, row);
+  /* What we have in part, of one who is away, others may never get. */
   return !holt__map_kills(map_row, look->root) || !holt_is_member(actor) ||
+         (actor->dirty && !holt_present(actor)) ||
          actor == look->replica->map.from;
 }
 

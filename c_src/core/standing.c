@@ -152,8 +152,8 @@ confirm(struct holt_replica *replica, const struct holt_row *row)
   }
   struct contest contest = { .replica = replica, .claim = &first.claim };
   if (!holt__map_each(&key, is_no_rival, &contest)) {
-    holt__standing_claimed(replica); /* Ask again. */
-    return 0;
+    /* As a new row it is asked about again. */
+    return holt__child_insist(replica, row, &first);
   }
   size_t size;
   const uint8_t *const id = holt_row_key(&replica->rows, row, &size);
