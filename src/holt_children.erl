@@ -41,6 +41,9 @@
 %% How long the others may take to hear that their children are theirs.
 -define(GOODBYE_MS, 5000).
 
+%% Where code is loaded at its first call, the first children that come would be down for so long.
+-define(KEEPER_MODULES, [holt_child, holt_keeper, holt_placement, holt_reports, holt_restarts]).
+
 %% What one supervisor has been told, for any process to read.
 -type config() :: #{
     name := atom(),
@@ -155,6 +158,7 @@ tidy(Name, Keeper) ->
 init(#{name := Name} = Config) ->
     %% Else the children would have no time to end.
     _ = process_flag(trap_exit, true),
+    _ = code:ensure_modules_loaded(?KEEPER_MODULES),
     {group_leader, Leader} = process_info(self(), group_leader),
     {Actor, _} = holt_nif:version(Name),
     ok = holt_keepers:open(Name, self(), Leader, Actor),
@@ -284,7 +288,16 @@ take(#data{name = Name} = Data) ->
 -spec set_timer(non_neg_integer(), #data{}) -> #data{}.
 set_timer(Ms, #data{timer = Timer} = Data) ->
     _ = erlang:cancel_timer(Timer, [{async, true}, {info, false}]),
-    Data#data{timer = erlang:start_timer(Ms, self(), tasks)}.
+    Data#data{timer = start_timer(Ms)}.
+
+%% A timer of 0 would wait for the clock's next millisecond.
+-spec start_timer(non_neg_integer()) -> reference().
+start_timer(0) ->
+    Timer = make_ref(),
+    self() ! {timeout, Timer, tasks},
+    Timer;
+start_timer(Ms) ->
+    erlang:start_timer(Ms, self(), tasks).
 
 -spec perform(holt_nif:task(), #data{}) -> #data{}.
 perform({run, Id}, Data) ->
