@@ -425,7 +425,7 @@ bench:
 	@$(MAKE) --no-print-directory all bench-native
 	@bench/run $(ROWS)
 
-## stalls     a million names: does a call of the NIF keep a scheduler for over 1 ms?
+## stalls     NAMES (a million): does a call of the NIF keep a scheduler for over 1 ms?
 .PHONY: stalls
 stalls:
 	@tools/require bench

@@ -11,14 +11,14 @@
 -export([listen/0, heard/0]).
 -export([fill/2, fill_one/0, look/2, update/2, scan/1, remove/2, copy/1, drop/1, evict/1]).
 
--define(NAMES, 1000000).
+-define(NAMES, list_to_integer(os:getenv("NAMES", "1000000"))).
 %% Those of one process, and among how many the others are shared.
--define(NAMES_OF_ONE, 100000).
+-define(NAMES_OF_ONE, (?NAMES div 10)).
 -define(OTHERS, (?NAMES - ?NAMES_OF_ONE)).
 -define(PROCESSES, 4000).
 %% Of the others, so many are updated, and so many go: tables become small.
--define(UPDATED, 200000).
--define(REMOVED, 800000).
+-define(UPDATED, (?NAMES div 5)).
+-define(REMOVED, (?NAMES - ?UPDATED)).
 %% Has no divisor in common with the number of others.
 -define(STRIDE, 611953).
 
@@ -238,7 +238,8 @@ update(Contender, Names) ->
 %% @doc Visit all names.
 -spec scan(bench_peers:contender()) -> ok.
 scan(holt) ->
-    ?NAMES = holt_registry:fold(bench, fun(_, Count) -> Count + 1 end, 0),
+    Names = ?NAMES,
+    Names = holt_registry:fold(bench, fun(_, Count) -> Count + 1 end, 0),
     _ = holt_cluster:info(bench),
     ok;
 scan(ets) ->
@@ -289,4 +290,5 @@ each(I, Fun) ->
 
 %% So many names of others, in an order that has nothing to do with that in which they came.
 scattered(Names, Fun) ->
-    each(Names, fun(I) -> Fun(1 + I * ?STRIDE rem ?OTHERS) end).
+    Others = ?OTHERS,
+    each(Names, fun(I) -> Fun(1 + I * ?STRIDE rem Others) end).
