@@ -236,13 +236,26 @@ has_item(struct holt_replica *replica, struct holt_actor *actor,
          item->version + 1 == actor->round_version;
 }
 
+/* A vector has to tell of each member.  And of the dead whose rows we offer, if
+ * it has room for them: its sender asks for those, and they must not be on the
+ * way to him while all others forget what has killed them. */
+static bool
+is_expected(const struct holt_actor *actor, const struct holt_vector *vector)
+{
+  const bool offered = !actor->gone && !actor->dirty && actor->version > 0;
+  const bool room = vector->count < HOLT_VECTOR_ITEMS_MAX;
+  return actor->round_version != 0 &&
+         (holt_is_member(actor) || (offered && room));
+}
+
 static size_t
-members_count(const struct holt_replica *replica)
+expected_count(const struct holt_replica *replica,
+               const struct holt_vector *vector)
 {
   size_t count = 0;
   for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    count += holt_is_member(actor) && actor->round_version != 0 ? 1 : 0;
+    count += is_expected(actor, vector) ? 1 : 0;
   }
   return count;
 }
@@ -267,7 +280,7 @@ holt__round_vector(struct holt_replica *replica,
     begin(replica);
   }
   bool level = true;
-  size_t members = 0;
+  size_t expected = 0;
   size_t offset = message->items_offset;
   for (size_t i = 0; i < message->u.vector.count; i++) {
     struct holt_vector_item item;
@@ -278,10 +291,11 @@ holt__round_vector(struct holt_replica *replica,
       level = level && is_past(replica, &item);
     } else {
       level = has_item(replica, actor, &item, peer->level) && level;
-      members += holt_is_member(actor) && actor->round_version != 0 ? 1 : 0;
+      expected += is_expected(actor, &message->u.vector) ? 1 : 0;
     }
   }
-  peer->level = level && members == members_count(replica);
+  peer->level =
+    level && expected == expected_count(replica, &message->u.vector);
   end_if_level(replica);
 }
 

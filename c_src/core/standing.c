@@ -145,7 +145,10 @@ confirm(struct holt_replica *replica, const struct holt_row *row)
   const struct holt_map_key key = holt__map_key_of(&replica->rows, row);
   struct holt_map_row first;
   const struct holt_row *read;
-  if (!holt__map_first(&key, &first, &read) || read != row ||
+  struct holt_map_row own; /* What is read may be an heir's copy of it. */
+  holt__map_read(&replica->rows, row, &own);
+  if (!own.has_value || !holt__map_first(&key, &first, &read) ||
+      !holt_root_equal(&first.root, &own.root) ||
       first.claim.owner != replica->self->id ||
       (first.claim.standing & (HOLT_CLAIM_ENDED | HOLT_CLAIM_CONFIRMED)) != 0) {
     return 0;

@@ -235,8 +235,11 @@ child_fate(const struct map_world *world, unsigned id)
     } else if (word->saying == CHILD_SAID_BEGUN && has_ended) {
       fate = counts ? CHILD_IS : CHILD_MAY_BE;
     } else if (!has_ended) {
-      /* Each word takes the place of those before: the last one counts. */
-      fate = word->known != 0 ? CHILD_IS : CHILD_MAY_BE;
+      /* Each word takes the place of those before: the last one counts.  Of
+       * two that began beside each other, though, either may have given way. */
+      const bool stands =
+        word->saying == CHILD_SAID_RUNS || word->whole || fate == CHILD_IS;
+      fate = word->known != 0 && stands ? CHILD_IS : CHILD_MAY_BE;
     } else if (fate == CHILD_IS && word->known == 0) {
       fate = CHILD_MAY_BE;
     }

@@ -205,14 +205,15 @@ is_no_heir(void *user, const struct holt_row *row,
 }
 
 /* It was never gone here: while its member was away another one told it as his
- * own, and has not heard yet that it has been taken away. */
+ * own, and has not heard yet that it has been taken away.  Or he has inherited
+ * it from one who lives. */
 static bool
 is_still_told(const struct map_world *world, unsigned at, unsigned key,
               struct map_put *put)
 {
   struct holt_map_key rows;
   uint8_t bytes[MAP_KEY_BYTES];
-  return (put->seen >> at & 1) != 0 &&
+  return ((put->seen >> at & 1) != 0 || world->given_up) &&
          holt__map_key_find(world->nodes[at].replica, bytes,
                             map_key(key, bytes), &rows) &&
          !holt__map_each(&rows, is_no_heir, put);
@@ -236,6 +237,26 @@ is_behind(const struct map_world *world, unsigned at, const struct map_put *put)
          copy.version < own.version;
 }
 
+/* Its member, which is there, has not removed it yet. */
+static bool
+is_kept(const struct map_world *world, const struct map_put *put)
+{
+  struct sim_copy own;
+  struct sim_row row;
+  uintptr_t at = 0;
+  const struct map_node *const node = &world->nodes[put->by];
+  if (!map_is_up(world, put->by) || node->actor != put->name.actor ||
+      !sim_core_copy_of(node->replica, node->actor, &own)) {
+    return false;
+  }
+  while (sim_core_row(node->replica, &own, &at, &row)) {
+    if (row.spec.seq == put->name.birth) {
+      return true;
+    }
+  }
+  return false;
+}
+
 /* What was gone may be seen again in two cases.  A member that was given up
  * while it was alive comes back with what it has: what somebody has seen all
  * the while, or until it took that away itself.  And of the last that a dead
@@ -248,7 +269,8 @@ may_return(const struct map_world *world, unsigned at,
   if (put->seen == 0 || world->given_up) {
     return put->seen != 0 ||
            (world->given_up &&
-            (is_under_way(world, at, put) || is_behind(world, at, put)));
+            (is_under_way(world, at, put) || is_behind(world, at, put) ||
+             is_kept(world, put)));
   }
   for (const struct map_life *life = world->twin.lives; life != NULL;
        life = life->next) {
