@@ -112,7 +112,7 @@ learn_words(struct map_world *world, unsigned at)
   const struct holt_actor *walk = NULL;
   struct sim_copy copy;
   while (sim_core_copy(world->nodes[at].replica, &walk, &copy)) {
-    world->given_up = world->given_up || map_gives_up(world, &copy);
+    world->given_up |= map_gives_up(world, &copy);
     for (size_t i = 0; i < child->word_count && !copy.dirty; i++) {
       struct child_word *const word = &child->words[i];
       if (word->actor == copy.id && word->seq <= copy.version) {

@@ -237,20 +237,28 @@ is_behind(const struct map_world *world, unsigned at, const struct map_put *put)
          copy.version < own.version;
 }
 
-/* Its member, which is there, has not removed it yet. */
 static bool
-is_kept(const struct map_world *world, const struct map_put *put)
+is_another(void *user, const struct holt_row *row,
+           const struct holt_map_row *map_row)
 {
-  struct sim_copy own;
-  struct sim_row row;
-  uintptr_t at = 0;
-  const struct map_node *const node = &world->nodes[put->by];
-  if (!map_is_up(world, put->by) || node->actor != put->name.actor ||
-      !sim_core_copy_of(node->replica, node->actor, &own)) {
-    return false;
-  }
-  while (sim_core_row(node->replica, &own, &at, &row)) {
-    if (row.spec.seq == put->name.birth) {
+  const struct holt_root *const root = user;
+  (void)row;
+  return !map_row->has_value || !holt_root_equal(root, &map_row->root);
+}
+
+/* One who was given up has a row of it, and nobody has kept a kill for him. */
+static bool
+is_kept(const struct map_world *world, unsigned key, const struct map_put *put)
+{
+  struct holt_root root = { .actor = put->name.actor,
+                            .birth = put->name.birth };
+  struct holt_map_key rows;
+  uint8_t bytes[MAP_KEY_BYTES];
+  for (unsigned i = 0; i < world->options.nodes; i++) {
+    if ((world->given_up >> i & 1) != 0 && map_is_up(world, i) &&
+        holt__map_key_find(world->nodes[i].replica, bytes, map_key(key, bytes),
+                           &rows) &&
+        !holt__map_each(&rows, is_another, &root)) {
       return true;
     }
   }
@@ -269,8 +277,7 @@ may_return(const struct map_world *world, unsigned at,
   if (put->seen == 0 || world->given_up) {
     return put->seen != 0 ||
            (world->given_up &&
-            (is_under_way(world, at, put) || is_behind(world, at, put) ||
-             is_kept(world, put)));
+            (is_under_way(world, at, put) || is_behind(world, at, put)));
   }
   for (const struct map_life *life = world->twin.lives; life != NULL;
        life = life->next) {
@@ -357,7 +364,8 @@ check_put(struct map_world *world, unsigned at, unsigned key,
 {
   const uint32_t bit = UINT32_C(1) << at;
   if (seen && (put->gone & bit) != 0 &&
-      (is_still_told(world, at, key, put) || may_return(world, at, put))) {
+      (is_still_told(world, at, key, put) || is_kept(world, key, put) ||
+       may_return(world, at, put))) {
     put->gone &= ~bit;
     world->total.returned++;
   }
@@ -446,7 +454,7 @@ map_reads(const struct map_world *world, unsigned at, unsigned key)
 /*--------------------------------------------------------------------
  * One node */
 
-bool
+uint32_t
 map_gives_up(const struct map_world *world, const struct sim_copy *copy)
 {
   unsigned i = 0;
@@ -455,7 +463,9 @@ map_gives_up(const struct map_world *world, const struct sim_copy *copy)
            world->nodes[i].goodbyes == 0)) {
     i++;
   }
-  return i < world->options.nodes && !holt_is_member(copy->actor);
+  return i < world->options.nodes && !holt_is_member(copy->actor)
+           ? UINT32_C(1) << i
+           : 0;
 }
 
 /* Rows that were taken over are no operation, and one that is outranked changes
@@ -497,7 +507,7 @@ map_look(struct map_world *world, unsigned at)
   struct sim_copy copy;
   unsigned looks = 0;
   while (!world->failed && sim_core_copy(node->replica, &walk, &copy)) {
-    world->given_up = world->given_up || map_gives_up(world, &copy);
+    world->given_up |= map_gives_up(world, &copy);
     const struct map_op *ops = NULL;
     const size_t count =
       map_twin_join(&world->twin, at, copy.id, copy.version, &ops);

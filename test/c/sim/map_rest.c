@@ -97,7 +97,7 @@ map_rest(struct map_world *world)
   if (!world->failed) {
     world->options.use->check(world);
   }
-  world->given_up = world->given_up && world->failed;
+  world->given_up = world->failed ? world->given_up : 0;
   world->total.rests++;
 }
 

@@ -181,7 +181,7 @@ struct map_world {
   struct map_wire wires[MAP_NODES_MAX][MAP_NODES_MAX]; /* [from][to] */
   struct map_twin twin;
   struct map_total total;
-  bool given_up; /* Since the last rest somebody was who is alive. */
+  uint32_t given_up; /* Since the last rest, while alive: a bit each. */
   bool tracing;
   bool failed;
   char failure[SIM_FAILURE_BYTES];
@@ -304,9 +304,10 @@ void map_told(void *user, const struct holt_change *change);
 /* After every call of a replica. */
 void map_look(struct map_world *world, unsigned at);
 
-/* The actor is taken for dead, and is alive. */
+/* The actor is taken for dead, and is alive: the bit of its node; else 0. */
 struct sim_copy;
-bool map_gives_up(const struct map_world *world, const struct sim_copy *copy);
+uint32_t map_gives_up(const struct map_world *world,
+                      const struct sim_copy *copy);
 
 /* One key, or all, as one node sees them; all that it says of them. */
 void map_check_key(struct map_world *world, unsigned at, unsigned key);
