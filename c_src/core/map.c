@@ -539,17 +539,14 @@ pass_kill_on(struct holt_replica *replica, const struct holt_row *row,
 
 /* Another value is read in the place of ours, which is killed.  Ours stays for
  * a round: who heard that it has gone before he has the other would read
- * nothing.  But not our claim to run a child, which we have lost; nor when who
- * has killed it is out of reach, and might give us up and forget the kill. */
+ * nothing.  But not when who has killed it is out of reach, and might give us
+ * up and forget the kill. */
 static bool
-is_replaced(const struct holt_replica *replica, const struct holt_map_key *key,
-            const struct holt_map_row *own)
+is_replaced(const struct holt_replica *replica, const struct holt_map_key *key)
 {
   struct holt_map_row first;
   const struct holt_row *read;
-  return (own->claim.owner != replica->self->id ||
-          holt_claim_ended(&own->claim)) &&
-         holt__map_first(key, &first, &read) &&
+  return holt__map_first(key, &first, &read) &&
          holt_connected(holt_row_actor(&replica->rows, read)) &&
          !holt_mutant(REPLACED_AT_ONCE);
 }
@@ -575,13 +572,13 @@ settle_key(struct holt_replica *replica, uint32_t ref)
     holt__map_read(rows, row, &own);
     const bool goes = (row->birth_flags & HOLT_ROW_WAITS) == 0 &&
                       holt__map_gives_way(replica, row).birth != 0;
-    const bool killed = own.has_value && is_killed(&key, &own.root) &&
-                        !is_replaced(replica, &key, &own);
+    const bool killed = own.has_value && is_killed(&key, &own.root);
+    const bool at_once = killed && !is_replaced(replica, &key);
     if (killed && holt__child_stands(replica, &key, &own)) {
       rv = holt__child_insist(replica, row, &own);
-    } else if (killed && own.adopted && replica->map.ended > 0) {
+    } else if (at_once && own.adopted && replica->map.ended > 0) {
       rv = pass_kill_on(replica, row, &own);
-    } else if (killed || (goes && holt_mutant(WAY_AT_ONCE))) {
+    } else if (at_once || (goes && holt_mutant(WAY_AT_ONCE))) {
       rv = holt__map_drop_value(replica, at);
     } else {
       rv = goes ? holt__killers_reserve(replica) : 0;
