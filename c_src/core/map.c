@@ -629,7 +629,7 @@ is_removed(const struct holt_replica *replica, const struct holt_map_key *key,
   const struct holt_actor *const from =
     heir->adopted ? holt_rows_actor(&replica->rows, heir->root.actor) : NULL;
   return from != NULL && holt_is_member(from) && from->ending == HOLT_LIVES &&
-         !from->dirty && !from->torn && from->version >= heir->root.birth &&
+         !from->torn && from->version >= heir->root.birth &&
          holt__map_each(key, is_not_born_so, &rival);
 }
 

@@ -115,7 +115,9 @@ learn_words(struct map_world *world, unsigned at)
     world->given_up |= map_gives_up(world, &copy);
     for (size_t i = 0; i < child->word_count && !copy.dirty; i++) {
       struct child_word *const word = &child->words[i];
-      if (word->actor == copy.id && word->seq <= copy.version) {
+      if (word->actor == copy.id && word->seq <= copy.version &&
+          (word->known >> at & 1) == 0) {
+        word->relayed_ms[at] = copy.connected ? 0 : world->now_ms;
         word->known |= UINT32_C(1) << at;
       }
     }
@@ -186,7 +188,9 @@ is_known(const struct map_world *world, unsigned at,
 {
   const struct child_world *const child = child_world_seen(world);
   for (unsigned i = 0; i < world->options.nodes; i++) {
-    const uint64_t together_ms = child->together_ms[at][i];
+    const uint64_t together_ms = child->together_ms[at][i] > word->relayed_ms[i]
+                                   ? child->together_ms[at][i]
+                                   : word->relayed_ms[i];
     const uint64_t since_ms =
       word->at_ms > together_ms && !is_last_word(world, word) ? word->at_ms
                                                               : together_ms;

@@ -75,6 +75,7 @@ struct child_word {
   uint64_t at_ms;
   uint64_t actor; /* Where it is written. */
   uint64_t seq;
+  uint64_t relayed_ms[MAP_NODES_MAX]; /* Who had it of a third one, when. */
   uint32_t generation;
   uint32_t known; /* By these nodes, for sure, a bit each. */
   bool whole;     /* Who said it knew of all before, and of who is there. */

@@ -118,7 +118,7 @@ const struct sim_runs sim_maps = {
   .runs_min = 1,
   .stories = map_stories,
   .finders = { 11015, 1531526928, 3869330341, 3963471126, 236665129, 1827876614,
-               2001420843, 3749307777, 2592739332, 2752229381 },
+               2001420843, 3749307777, 2592739332, 2752229381, 1930414413 },
   .play = play_seed,
   .print = print,
   .total_size = sizeof(struct map_total),
