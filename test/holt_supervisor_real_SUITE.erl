@@ -89,8 +89,11 @@ rounds(End, Clients, World, Before, Counts) ->
     {Known, _} = rest(World, Quiet),
     All = [Count | Counts],
     case erlang:monotonic_time(millisecond) < End of
-        true -> rounds(End, start_clients(Left, World), World, Known, All);
-        false -> ct:pal("~b rounds: ~p", [length(All), lists:foldl(fun sum/2, #{}, All)])
+        true ->
+            rounds(End, start_clients(Left, World), World, Known, All);
+        false ->
+            %% rebar3 shows what Common Test prints only after a failure.
+            io:format(user, "~n~b rounds: ~p~n", [length(All), lists:foldl(fun sum/2, #{}, All)])
     end.
 
 sum(One, Other) ->
