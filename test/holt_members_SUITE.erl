@@ -665,7 +665,7 @@ nonsense_is_dropped(Config) ->
                 {holt_members, nobody, {{Stamp, auto}, []}},
                 {holt_members, self(), {{Stamp, other}, []}},
                 {holt_members, self(), {{Stamp, list}, [nonsense]}},
-                {holt_members, self(), {{Stamp, list}, [{{Reg, B}, Stamp, maybe}]}},
+                {holt_members, self(), {{Stamp, list}, [{{Reg, B}, Stamp, 'maybe'}]}},
                 {holt_members, self(), {{Stamp, list}, [{{Reg, B}, Stamp, true} | improper]}},
                 {holt_members, self(), {{{-1, {Reg, B}}, list}, []}},
                 {holt_leave, self()},
