@@ -14,12 +14,20 @@
 -spec start(application:start_type(), term()) -> {ok, pid()} | {error, term()}.
 start(_Type, _Arguments) ->
     Later = [Key || Key <- later(), application:get_env(holt, Key) =/= undefined],
-    Wrong = [{Key, Value} || {Key, Value, false} <- settings()],
+    Wrong = [{bad_setting, Key, Value} || {Key, Value, false} <- settings()] ++ filter_errors(),
     case {Later, Wrong} of
         {[], []} -> start_sup();
         {[Key | _], _} -> {error, {setting_not_available, Key}};
-        {[], [{Key, Value} | _]} -> {error, {bad_setting, Key, Value}}
+        {[], [Reason | _]} -> {error, Reason}
     end.
+
+-spec filter_errors() -> [{bad_setting, atom(), term(), Expected :: string()}].
+filter_errors() ->
+    [
+        {bad_setting, Key, Value, holt_node_filter:expected()}
+     || {Key, Value} <- maps:to_list(holt_node_filter:settings()),
+        not holt_node_filter:is_patterns(Value)
+    ].
 
 %% What is set, and whether it may be.
 -spec settings() -> [{Key :: atom(), Value :: term(), IsRight :: boolean()}].
@@ -50,7 +58,7 @@ start_sup() ->
 %% Settings of the application that a later version will have: refused, not ignored.
 -spec later() -> [atom()].
 later() ->
-    [node_allow, node_deny, discovery, gossip, default].
+    [discovery, gossip, default].
 
 %% @private
 -spec prep_stop(State) -> State when State :: term().

@@ -157,14 +157,29 @@ set_members(Instance, Members) ->
 %%
 %% The other one may have another name, and be on this node or another one.  Where a member is
 %% not in a list yet because there is none, those that are present now are taken for it.
+%% Returns `{error, {excluded, Node}}' if `node_allow' or `node_deny' excludes either node.
 -spec join(Instance :: atom(), Other :: named()) ->
-    ok | {error, timeout | {no_instance | unreachable, node()}}.
+    ok | {error, timeout | {no_instance | unreachable | excluded, node()}}.
 join(Instance, Other) ->
     is_running(Instance) orelse ?BADARG(no_instance, [Instance, Other]),
     case holt_options:members(Instance, [Other]) of
         {ok, [{Instance, Node}]} when Node =:= node() -> ok;
-        {ok, [Member]} -> join_member(Instance, Member);
+        {ok, [Member]} -> join_admitted(Instance, Member);
         error -> ?BADARG(not_a_member, [Instance, Other])
+    end.
+
+-spec join_admitted(atom(), member()) ->
+    ok | {error, timeout | {no_instance | unreachable | excluded, node()}}.
+join_admitted(Instance, {_, Other} = Member) ->
+    Excluded = [
+        Node
+     || {ok, Members} <- [holt_members:load(Instance)],
+        Node <- [node(), Other],
+        not holt_members:admits(Node, Members)
+    ],
+    case Excluded of
+        [] -> join_member(Instance, Member);
+        [First | _] -> {error, {excluded, First}}
     end.
 
 -spec join_member(atom(), member()) ->

@@ -22,6 +22,8 @@
 %% The list
 -export([new/2, set/2, join/3, leave/1, merge/2, renamed/2, with_names/2]).
 -export([list/1, declared/1, is_member/2, on_node/2, has_left/1, is_out/1, export/1]).
+%% The node filter
+-export([with_filter/2, admits/2]).
 %% Of others
 -export([is_export/1, is_list/1]).
 %% The table
@@ -52,7 +54,9 @@
     mode :: {stamp(), auto | list},
     marks = #{} :: #{member() => {stamp(), IsIn :: boolean()}},
     %% When this member left an instance without a list.
-    left = undefined :: undefined | stamp()
+    left = undefined :: undefined | stamp(),
+    %% Local to this member: it is applied when the list is read, and never exported.
+    filter = holt_node_filter:new(#{}) :: holt_node_filter:filter()
 }).
 
 -opaque members() :: #members{}.
@@ -162,10 +166,10 @@ renamed({_, Node} = Self, #members{self = {_, Former}, marks = Marks} = Members)
 
 %% @doc The same for the instances whose names Fun makes of these.
 -spec with_names(fun((Name :: atom()) -> atom()), members()) -> members().
-with_names(Fun, #members{self = Self, mode = {Stamp, Mode}, marks = Marks, left = Left}) ->
+with_names(Fun, #members{self = Self, mode = {Stamp, Mode}, marks = Marks, left = Left} = Of) ->
     Member = fun({Name, Node}) -> {Fun(Name), Node} end,
     At = fun({Ms, By}) -> {Ms, Member(By)} end,
-    #members{
+    Of#members{
         self = Member(Self),
         mode = {At(Stamp), Mode},
         marks = maps:from_list([
@@ -181,15 +185,29 @@ with_names(Fun, #members{self = Self, mode = {Stamp, Mode}, marks = Marks, left 
 
 %% @doc Who may take part, as this member has it: one that is not in the list is alone.
 -spec list(members()) -> auto | [member()].
-list(#members{mode = {_, auto}, left = undefined}) ->
-    auto;
-list(#members{mode = {_, auto}, self = Self}) ->
-    [Self];
-list(#members{self = Self, marks = Marks}) ->
-    case Marks of
-        #{Self := {_, true}} -> lists:sort([Member || {Member, {_, true}} <- maps:to_list(Marks)]);
-        #{} -> [Self]
+list(#members{self = Self, mode = {_, Mode}, marks = Marks, filter = Filter} = Members) ->
+    case {is_out(Members), Mode} of
+        {true, _} ->
+            [Self];
+        {false, auto} ->
+            auto;
+        {false, list} ->
+            lists:sort([
+                Member
+             || {{_, Node} = Member, {_, true}} <- maps:to_list(Marks),
+                holt_node_filter:allows(Node, Filter)
+            ])
     end.
+
+%% @doc Sets the node filter.
+-spec with_filter(holt_node_filter:filter(), members()) -> members().
+with_filter(Filter, Members) ->
+    Members#members{filter = Filter}.
+
+%% @doc Returns whether both `Node' and this member's own node pass the node filter.
+-spec admits(node(), members()) -> boolean().
+admits(Node, #members{self = {_, Own}, filter = Filter}) ->
+    lists:all(fun(Each) -> holt_node_filter:allows(Each, Filter) end, lists:usort([Node, Own])).
 
 %% @doc How many may take part; 0: nobody has said.
 -spec declared(members()) -> non_neg_integer().
@@ -205,7 +223,7 @@ is_member(Self, #members{self = Self}) ->
     false;
 is_member({Name, Node} = Member, #members{self = {OwnName, OwnNode}} = Members) ->
     case list(Members) of
-        auto -> Name =:= OwnName andalso Node =/= OwnNode;
+        auto -> Name =:= OwnName andalso Node =/= OwnNode andalso admits(Node, Members);
         List -> lists:member(Member, List)
     end.
 
@@ -224,11 +242,15 @@ on_node(Node, #members{self = {Name, _}} = Members) ->
 has_left(#members{mode = {_, Mode}, left = Left}) ->
     Mode =:= auto andalso Left =/= undefined.
 
-%% @doc Has this member left, or is there a list without it?
+%% @doc Returns whether this member has left, is not in the list, or is excluded by its node filter.
 -spec is_out(members()) -> boolean().
-is_out(#members{mode = {_, auto}} = Members) ->
+is_out(#members{self = {_, Node}} = Members) ->
+    is_unlisted(Members) orelse not admits(Node, Members).
+
+-spec is_unlisted(members()) -> boolean().
+is_unlisted(#members{mode = {_, auto}} = Members) ->
     has_left(Members);
-is_out(#members{self = Self, marks = Marks}) ->
+is_unlisted(#members{self = Self, marks = Marks}) ->
     case Marks of
         #{Self := {_, IsIn}} -> not IsIn;
         #{} -> true

@@ -29,6 +29,7 @@
     quorum := none | majority | pos_integer(),
     %% A list has this member in it.
     members := auto | [holt_nif:member()],
+    node_filter := holt_node_filter:filter(),
     listeners := [listener()],
     %% Given at the start of a registry, for the map that has its data; and, of that map, whose
     %% data it has.
@@ -147,7 +148,7 @@ parse(Options, Unknown, Defaults) ->
     try
         Map = to_map(Options),
         Name = checked_name(Map),
-        Given = maps:remove(name, Map),
+        Given = maps:merge(holt_node_filter:settings(), maps:remove(name, Map)),
         _ = [refuse({unknown_option, Key}) || Key <- Unknown, is_map_key(Key, Given)],
         maps:foreach(fun check/2, Given),
         ok = check_together(Given),
@@ -159,6 +160,7 @@ parse(Options, Unknown, Defaults) ->
         {ok, Config#{
             name => Name,
             members := with_self(Members, Name),
+            node_filter => holt_node_filter:new(Given),
             listeners := listeners(Listeners),
             meta := pairs(Meta),
             native => maps:merge(Native, rules(Config))
@@ -203,7 +205,7 @@ of_meta(Name, #{name := Registry, native := Native} = Config) ->
 %% of changes and what data there were at first may be different by then.
 -spec native(config()) -> #{atom() => pos_integer()}.
 native(#{native := Native, orphan_ms := OrphanMs} = Config) ->
-    Free = [native, members, listeners, on_diffs, meta, children],
+    Free = [native, members, node_filter, listeners, on_diffs, meta, children],
     Hash = erlang:phash2(maps:without(Free, Config)),
     Native#{orphan_ms => OrphanMs, options_hash => Hash + 1}.
 
@@ -327,6 +329,8 @@ is_good(members, auto) ->
     true;
 is_good(members, List) ->
     members(name, List) =/= error;
+is_good(Key, Patterns) when Key =:= node_allow; Key =:= node_deny ->
+    holt_node_filter:is_patterns(Patterns);
 is_good(meta, Meta) when is_map(Meta) ->
     true;
 is_good(meta, List) ->
@@ -361,6 +365,8 @@ expected(quorum) ->
     lists:concat(["none, majority or an integer from 1 to ", ?QUORUM_MAX]);
 expected(members) ->
     "auto or a list of members: nodes, names on this node, {Name, Node}";
+expected(Key) when Key =:= node_allow; Key =:= node_deny ->
+    holt_node_filter:expected();
 expected(meta) ->
     "a map or a list of {Key, Value}";
 expected(on_diffs) ->
@@ -477,6 +483,8 @@ maximum(_) -> ?NUMBER_MAX.
 -spec kind(term()) -> form | number | native | later | useless | unknown.
 kind(keys) -> form;
 kind(members) -> form;
+kind(node_allow) -> form;
+kind(node_deny) -> form;
 kind(conflict) -> form;
 kind(conflict_exit) -> form;
 kind(owner_only) -> form;

@@ -14,6 +14,8 @@
 %% the same, a few times.  Those who hear nothing of it hear it in the next hello.
 -module(holt_roll).
 
+-include_lib("kernel/include/logger.hrl").
+
 -export([new/2, change/3, told/4, left/3, tick/2, refused/4, renamed/2, follow/2]).
 -export([members/1, present/1, greeting/1]).
 
@@ -49,7 +51,7 @@
 
 %% @doc What others have said is kept over a crash; what was said at the start may be new.
 -spec new(ok | adopted, holt_options:config()) -> roll().
-new(Opened, #{name := Name, members := Said, meta_of := none}) ->
+new(Opened, #{name := Name, members := Said, node_filter := Filter, meta_of := none}) ->
     New = holt_members:new({Name, node()}, Said),
     Members =
         case Opened =:= adopted andalso holt_members:load(Name) of
@@ -61,7 +63,8 @@ new(Opened, #{name := Name, members := Said, meta_of := none}) ->
             _ ->
                 New
         end,
-    keep(Members, #roll{name = Name, meta_of = none, members = New});
+    Roll = #roll{name = Name, meta_of = none, members = New},
+    log_exclusion(keep(holt_members:with_filter(Filter, Members), Roll));
 new(_Opened, #{name := Name, meta_of := Registry}) ->
     Members = holt_meta:members(Registry),
     keep(Members, #roll{name = Name, meta_of = Registry, members = Members}).
@@ -101,7 +104,19 @@ greeting(#roll{members = Members}) ->
 %% @doc This node has another name now.
 -spec renamed(holt_nif:member(), roll()) -> roll().
 renamed(Self, #roll{members = Members} = Roll) ->
-    keep(holt_members:renamed(Self, Members), Roll).
+    log_exclusion(keep(holt_members:renamed(Self, Members), Roll)).
+
+-spec log_exclusion(roll()) -> roll().
+log_exclusion(#roll{name = Name, meta_of = MetaOf, members = Members} = Roll) ->
+    _ =
+        MetaOf =:= none andalso not holt_members:admits(node(), Members) andalso
+            ?LOG_NOTICE(
+                "holt: instance ~p: node_allow or node_deny excludes this node (~p); "
+                "it has no peers and runs no children",
+                [Name, node()],
+                holt_log:meta(Name, #{})
+            ),
+    Roll.
 
 %%--------------------------------------------------------------------
 %% Changes
@@ -110,10 +125,17 @@ renamed(Self, #roll{members = Members} = Roll) ->
 -spec change(change() | term(), holt_links:links(), roll()) ->
     {holt_links:links(), roll()} | unknown.
 change(Change, Links, #roll{members = Members} = Roll) ->
-    case is_change(Change) of
+    case is_change(Change) andalso is_admitted(Change, Members) of
         true -> adopt(changed(Change, Members, Roll), Links, Roll);
         false -> unknown
     end.
+
+%% An excluded node cannot change the list by calling holt_cluster:join/2.
+-spec is_admitted(change(), holt_members:members()) -> boolean().
+is_admitted({merge, {{{_Ms, {_Name, Author}}, _Mode}, _Marks}}, Members) ->
+    holt_members:admits(Author, Members);
+is_admitted(_Local, _Members) ->
+    true.
 
 -spec is_change(term()) -> boolean().
 is_change({set, auto}) ->
@@ -176,6 +198,14 @@ known(Name) ->
 -spec told(pid(), holt_members:export(), holt_links:links(), roll()) ->
     {holt_links:links(), roll()}.
 told(Pid, Theirs, Links, #roll{members = Members} = Roll) ->
+    case holt_members:admits(node(Pid), Members) of
+        true -> merge(Pid, Theirs, Links, Roll);
+        false -> {Links, Roll}
+    end.
+
+-spec merge(pid(), holt_members:export(), holt_links:links(), roll()) ->
+    {holt_links:links(), roll()}.
+merge(Pid, Theirs, Links, #roll{members = Members} = Roll) ->
     {Left, Adopted} = adopt(holt_members:merge(Theirs, Members), Links, Roll),
     case holt_members:export(Adopted#roll.members) of
         Theirs ->
@@ -195,9 +225,14 @@ left(Pid, Links, Roll) ->
 
 %% @doc Somebody who may not take part has greeted us: it may not know.
 -spec refused(member(), pid(), holt_links:links(), roll()) -> holt_links:links().
-refused(Member, Pid, Links, Roll) ->
-    ok = tell(Pid, Links, Roll),
-    holt_links:refuse(not_a_member, Member, Links).
+refused(Member, Pid, Links, #roll{members = Members} = Roll) ->
+    case holt_members:admits(node(Pid), Members) of
+        true ->
+            ok = tell(Pid, Links, Roll),
+            holt_links:refuse(not_a_member, Member, Links);
+        false ->
+            holt_links:refuse(excluded_by_node_filter, Member, Links)
+    end.
 
 %%--------------------------------------------------------------------
 %% Telling

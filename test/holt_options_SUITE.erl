@@ -124,6 +124,7 @@ options_come_as_map_or_list(_Config) ->
         owner_only => false,
         quorum => none,
         members => auto,
+        node_filter => holt_node_filter:new(#{}),
         listeners => [],
         meta => [],
         meta_of => none,
@@ -226,7 +227,7 @@ settings_that_come_later_are_refused(_Config) ->
             ok = application:unset_env(holt, Key),
             ?assertEqual({error, {setting_not_available, Key}}, Answer)
         end
-     || Key <- [node_allow, node_deny, discovery, gossip, default]
+     || Key <- [discovery, gossip, default]
     ].
 
 %% As a user's module would have them.

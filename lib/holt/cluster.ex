@@ -144,7 +144,7 @@ defmodule Holt.Cluster do
       true
   """
   @spec join(instance :: atom(), member_like()) ::
-          :ok | {:error, :timeout | {:no_instance | :unreachable, node()}}
+          :ok | {:error, :timeout | {:no_instance | :unreachable | :excluded, node()}}
   defdelegate join(instance, other), to: :holt_cluster
 
   @doc """
