@@ -17,7 +17,7 @@
 %% that tests may run beside each other. They are spoken with through their standard input
 %% and output, not through distribution: {@link call/2} works however they are cut off. They
 %% have the code paths of this node, and holt started. The kernel's
-%% `prevent_overlapping_partitions' is off there.
+%% `prevent_overlapping_partitions' is off there unless the option of that name is set.
 %%
 %% Everything that was started is killed by {@link stop/0}, when the process that has called
 %% {@link start_cluster/2} ends (or the one that was named as `owner'), and when this node
@@ -32,7 +32,8 @@
 -module(holt_test).
 
 -export([start_cluster/1, start_cluster/2, stop/0, stop/1]).
--export([cut/2, cut_one_way/2, drop/3, heal/0, heal/1, heal/2]).
+-export([add_node/1, add_node/2, shutdown/1]).
+-export([partition/2, cut/2, cut_one_way/2, drop/3, heal/0, heal/1, heal/2]).
 -export([kill/1, restart/1, freeze/1, thaw/1, os_pid/1]).
 -export([await_in_sync/2, await_in_sync/3, isolated/1, isolated/2]).
 -export([call/2, call/4]).
@@ -57,6 +58,11 @@
     clock_offset_ms => [integer()],
     %% Applications to start on each node, besides holt.
     applications => [atom()],
+    %% A supervision tree for each node, started once the node is connected. It belongs to an
+    %% application, so {@link shutdown/1} stops it in order.
+    children => [supervisor:child_spec()],
+    %% The kernel parameter. OTP's default is true; here it is false, which partial netsplits need.
+    prevent_overlapping_partitions => boolean(),
     %% More arguments for `erl'.
     args => [string()],
     %% Links from each to each, which is the default; else the test makes them.
@@ -116,13 +122,19 @@ stop(Cluster) ->
 %%--------------------------------------------------------------------
 %% Cuts
 
+%% @doc Creates a netsplit: disconnects each node of `Left' from each node of `Right' until
+%% {@link heal/0}.
+-spec partition(Left :: [node(), ...], Right :: [node(), ...]) -> ok.
+partition(Left, Right) ->
+    ?RESULT(sides(Left, Right), [Left, Right]).
+
 %% @doc Cut two nodes from each other; those that have links with both keep them.
 %%
 %% The link is ended, and neither takes one from the other, until {@link heal/2}. Both have
 %% seen the end of it when this returns. Two daemons cannot be cut.
 -spec cut(node(), node()) -> ok.
 cut(Left, Right) ->
-    ?RESULT(pair({cut, Left, Right}, Left, Right), [Left, Right]).
+    ?RESULT(pair({partition, [Left], [Right]}, Left, Right), [Left, Right]).
 
 %% @doc What holt on `From' sends to holt on `To' does not arrive, and the link stays.
 %%
@@ -161,6 +173,32 @@ heal(Left, Right) ->
 
 %%--------------------------------------------------------------------
 %% Nodes
+
+%% @equiv add_node(Cluster, #{})
+-spec add_node(cluster()) -> node().
+add_node(Cluster) ->
+    ?RESULT(add(Cluster, #{}), [Cluster]).
+
+%% @doc Starts one more node, under a name that the cluster has never used, and returns the name.
+%%
+%% The node has the cluster's options and connects to every running node. `Options' may replace
+%% `applications', `args', `children' and `connect' for this node. With `connect => false' it boots
+%% alone, and {@link heal/0} connects it.
+-spec add_node(cluster(), options() | [{atom(), term()}]) -> node().
+add_node(Cluster, Options) ->
+    ?RESULT(add(Cluster, Options), [Cluster, Options]).
+
+%% @doc Sends SIGTERM to a node or daemon, or to several at once, and waits until they have exited.
+%%
+%% Applications stop in order, as in a deploy. Raises `{still_alive, Node}' after 60 seconds.
+-spec shutdown(node() | [node(), ...]) -> ok.
+shutdown(Node) when is_atom(Node) ->
+    ?RESULT(one({shutdown, [Node]}, Node), [Node]);
+shutdown(Nodes) ->
+    case cluster_of(Nodes) of
+        {ok, Pid} -> ?RESULT(holt_test_cluster:call(Pid, {shutdown, lists:usort(Nodes)}), [Nodes]);
+        {error, Text} -> ?WRONG(#{1 => Text}, [Nodes])
+    end.
 
 %% @doc Kill the operating system's process of a node or a daemon, and wait for its end.
 -spec kill(node()) -> ok.
@@ -273,6 +311,39 @@ wait_until(Fun, DeadlineMs) ->
 
 -type answer(Result) ::
     Result | {badarg, #{pos_integer() | general => string()}} | {failed, term()}.
+
+-spec add(cluster(), term()) -> answer(node()).
+add(#{cluster := Pid}, Options) when is_pid(Pid) ->
+    case holt_test_options:for_node(Options) of
+        {ok, Checked} -> holt_test_cluster:call(Pid, {add_node, Checked});
+        Wrong -> Wrong
+    end;
+add(_, _) ->
+    {badarg, #{1 => "not what start_cluster returned"}}.
+
+-spec sides([node()], [node()]) -> answer(ok).
+sides(Left, Right) ->
+    case {cluster_of(Left), cluster_of(Right)} of
+        {{error, Text}, _} ->
+            {badarg, #{1 => Text}};
+        {_, {error, Text}} ->
+            {badarg, #{2 => Text}};
+        _ ->
+            case Left -- Right of
+                Left -> pair({partition, Left, Right}, hd(Left), hd(Right));
+                _ -> {badarg, #{2 => "has a node of the other side; the sides must be disjoint"}}
+            end
+    end.
+
+-spec cluster_of(term()) -> {ok, pid()} | {error, string()}.
+cluster_of(Nodes) when length(Nodes) > 0 ->
+    Clusters = [Pid || Node <- Nodes, {Pid, _} <- [holt_test_server:find(Node)]],
+    case lists:usort(Clusters) of
+        [Cluster] when length(Clusters) =:= length(Nodes) -> {ok, Cluster};
+        _ -> {error, "not all of these nodes belong to one running holt_test cluster"}
+    end;
+cluster_of(_) ->
+    {error, "not a non-empty list of nodes"}.
 
 -spec pair(term(), node(), node()) -> answer(ok).
 pair(Request, Left, Right) ->

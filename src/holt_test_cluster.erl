@@ -43,11 +43,15 @@
     %% A node's: the process that speaks with it.
     control = undefined :: pid() | undefined | holt_test_daemon:daemon(),
     os_pid = "" :: string(),
-    clock_offset_ms = 0 :: integer()
+    clock_offset_ms = 0 :: integer(),
+    %% Overrides of the cluster's options.
+    options = #{} :: holt_test:options()
 }).
 
 -record(data, {
     options :: holt_test:options(),
+    %% All node names start with this.
+    prefix :: string(),
     cookie :: atom(),
     owner :: reference() | none,
     guard :: port(),
@@ -72,7 +76,7 @@
 %% @doc Start a cluster for this process.
 -spec start(term(), term(), pid()) -> answer(holt_test:cluster()).
 start(N, Options, Caller) ->
-    case check(N, Options) of
+    case holt_test_options:for_cluster(N, Options) of
         {ok, Checked} ->
             WithOwner = maps:merge(#{owner => Caller}, Checked),
             case gen_server:start(?MODULE, {N, WithOwner}, []) of
@@ -170,76 +174,6 @@ sync_state(_Node, Control, Instance, _Links) ->
     end.
 
 %%--------------------------------------------------------------------
-%% Options
-
--spec check(term(), term()) -> {ok, holt_test:options()} | {badarg, map()}.
-check(N, _Options) when not is_integer(N); N < 1 ->
-    {badarg, #{1 => "not a number of nodes, 1 or more"}};
-check(N, Options) ->
-    try
-        Map = to_map(Options),
-        maps:foreach(
-            fun(Key, Value) ->
-                is_valid(Key, Value, N) orelse
-                    throw({?MODULE, io_lib:format("the option ~tp => ~tP", [Key, Value, 10])})
-            end,
-            Map
-        ),
-        Instances = [instance(I) || I <- maps:get(instances, Map, [])],
-        {ok, Map#{instances => Instances}}
-    catch
-        throw:{?MODULE, What} ->
-            Text = ["wrong, or there is none such: ", What],
-            {badarg, #{2 => unicode:characters_to_list(Text)}}
-    end.
-
--spec to_map(term()) -> map().
-to_map(Map) when is_map(Map) ->
-    Map;
-to_map(List) when is_list(List) ->
-    maps:from_list([
-        case Pair of
-            {_, _} -> Pair;
-            _ -> throw({?MODULE, io_lib:format("~tP", [Pair, 10])})
-        end
-     || Pair <- List
-    ]);
-to_map(Other) ->
-    throw({?MODULE, io_lib:format("~tP", [Other, 10])}).
-
--spec is_valid(term(), term(), pos_integer()) -> boolean().
-is_valid(instances, List, _) ->
-    is_list(List);
-is_valid(holtd, Count, _) ->
-    is_integer(Count) andalso Count >= 0;
-is_valid(clock_offset_ms, List, N) ->
-    is_list(List) andalso length(List) =:= N andalso lists:all(fun is_integer/1, List);
-is_valid(applications, List, _) ->
-    is_list(List) andalso lists:all(fun is_atom/1, List);
-is_valid(args, List, _) ->
-    is_list(List) andalso lists:all(fun is_list/1, List);
-is_valid(connect, Value, _) ->
-    is_boolean(Value);
-is_valid(cookie, Value, _) ->
-    is_atom(Value);
-is_valid(owner, Value, _) ->
-    Value =:= none orelse (is_pid(Value) andalso node(Value) =:= node());
-is_valid(seed, Value, _) ->
-    is_integer(Value);
-is_valid(_, _, _) ->
-    false.
-
--spec instance(term()) -> holt_options:options().
-instance(Name) when is_atom(Name) ->
-    #{name => Name};
-instance(Options) ->
-    case holt_options:parse(Options) of
-        {ok, _} when is_list(Options) -> maps:from_list(proplists:unfold(Options));
-        {ok, _} -> Options;
-        {error, _} -> throw({?MODULE, io_lib:format("the instance ~tP", [Options, 10])})
-    end.
-
-%%--------------------------------------------------------------------
 %% gen_server callbacks
 
 %% @private
@@ -249,16 +183,15 @@ init({N, #{owner := Owner, instances := Instances} = Options}) ->
     %% What nodes say outlives the test that has started them.
     true = group_leader(whereis(init), self()),
     Name = unique(),
-    Host = host(),
-    Node = fun(Kind, I) -> list_to_atom(lists:concat([Name, Kind, I, "@", Host])) end,
-    Nodes = [Node("_", I) || I <- lists:seq(1, N)],
-    Daemons = [Node("_d", I) || I <- lists:seq(1, maps:get(holtd, Options, 0))],
+    Nodes = [node_name(Name, "_", I) || I <- lists:seq(1, N)],
+    Daemons = [node_name(Name, "_d", I) || I <- lists:seq(1, maps:get(holtd, Options, 0))],
     Clocks = maps:get(clock_offset_ms, Options, [0 || _ <- Nodes]),
     Members =
         [{A, #member{name = A, clock_offset_ms = Ms}} || {A, Ms} <- lists:zip(Nodes, Clocks)] ++
             [{Daemon, #member{name = Daemon}} || Daemon <- Daemons],
     Data = #data{
         options = Options,
+        prefix = Name,
         cookie = maps:get(cookie, Options, list_to_atom(Name)),
         owner = monitor_of(Owner),
         guard = open_guard(),
@@ -273,6 +206,7 @@ init({N, #{owner := Owner, instances := Instances} = Options}) ->
         ok = distribute(Booted),
         All = start_daemons(Booted),
         _ = maps:get(connect, Options, true) andalso connect_all(All),
+        lists:foreach(fun(Node) -> start_children(Node, All) end, Nodes),
         ok = publish(All),
         {ok, All}
     catch
@@ -343,9 +277,9 @@ handle(links, #data{nodes = Nodes, daemons = Daemons} = Data) ->
     Running = running(Nodes ++ Daemons, Data),
     Links = [{Name, control(Name, Data), linked(Name, Running, Data)} || Name <- Running],
     {{links, Links}, Data};
-handle({cut, Left, Right}, #data{cuts = Cuts} = Data) ->
-    Ends = ends(Left, Right, Data),
-    Cut = Data#data{cuts = lists:usort([pair(Left, Right) | Cuts])},
+handle({partition, Left, Right}, #data{cuts = Cuts} = Data) ->
+    Ends = [End || A <- Left, B <- Right, End <- ends(A, B, Data)],
+    Cut = Data#data{cuts = lists:usort([pair(A, B) || A <- Left, B <- Right] ++ Cuts)},
     ok = cut(Ends, Cut),
     {ok, Cut};
 handle({drop, From, To, Share}, #data{losses = Losses} = Data) ->
@@ -374,6 +308,23 @@ handle(heal, #data{members = Members} = Data) ->
 handle({kill, Name}, Data) ->
     _ = alive(Name, Data),
     {ok, end_member(Name, Data)};
+handle({shutdown, Names}, Data) ->
+    Members = [alive(Name, Data) || Name <- Names],
+    running(Names, Data) =:= Names orelse throw({badarg, #{1 => frozen()}}),
+    "" = os:cmd(lists:append(["kill -TERM" | [" " ++ M#member.os_pid || M <- Members]])),
+    {ok, lists:foldl(fun await_exit/2, Data, Members)};
+handle({add_node, Options}, #data{prefix = Prefix, nodes = Nodes, members = Members} = Data) ->
+    Name = node_name(Prefix, "_", length(Nodes) + 1),
+    Member = #member{name = Name, options = Options},
+    Added = Data#data{nodes = Nodes ++ [Name], members = Members#{Name => Member}},
+    Booted = boot([Name], ?BOOTS_MAX, Added),
+    try
+        ok = join(Name, Booted),
+        {Name, Booted}
+    catch
+        throw:{failed, _} = Failed -> {Failed, end_member(Name, Booted)};
+        _:Reason -> {{failed, Reason}, end_member(Name, Booted)}
+    end;
 handle({restart, Name}, Data) ->
     {ok, restart(Name, end_member(Name, Data))};
 handle({freeze, Name}, Data) ->
@@ -466,17 +417,25 @@ end_member(Name, Data) ->
     case member(Name, Data) of
         #member{state = dead} ->
             Data;
-        #member{control = Control, os_pid = OsPid} = Member when is_pid(Control) ->
+        #member{os_pid = OsPid} = Member ->
             _ = os:cmd("kill -KILL " ++ OsPid),
-            receive
-                {'EXIT', Control, _} -> ok
-            after ?CALL_MS -> exit({still_alive, Name})
-            end,
-            gone(Member, Data);
-        #member{control = Daemon} = Member ->
-            ok = holt_test_daemon:kill(Daemon),
-            gone(Member, Data)
+            await_exit(Member, Data)
     end.
+
+-spec await_exit(#member{}, #data{}) -> #data{}.
+await_exit(#member{name = Name, control = Control} = Member, Data) when is_pid(Control) ->
+    receive
+        {'EXIT', Control, _} -> gone(Member, Data)
+    after ?CALL_MS -> exit({still_alive, Name})
+    end;
+await_exit(#member{control = Daemon} = Member, Data) ->
+    _ = holt_test_daemon:exit_status(Daemon),
+    ok = holt_test_daemon:close(Daemon),
+    gone(Member, Data).
+
+-spec option(atom(), term(), node(), #data{}) -> term().
+option(Key, Default, Name, #data{options = Options} = Data) ->
+    maps:get(Key, (member(Name, Data))#member.options, maps:get(Key, Options, Default)).
 
 -spec signal(string(), running | frozen, #member{}, #data{}) -> #data{}.
 signal(Signal, State, #member{os_pid = OsPid} = Member, Data) ->
@@ -518,7 +477,8 @@ boot(Names, Tries, Data) ->
     boot(lists:reverse(Failed), Tries - 1, Started).
 
 -spec boot_one(node(), #data{}) -> pid().
-boot_one(Name, #data{options = Options, cookie = Cookie}) ->
+boot_one(Name, #data{cookie = Cookie} = Data) ->
+    Prevent = option(prevent_overlapping_partitions, false, Name, Data),
     [Short, Host] = string:split(atom_to_list(Name), "@"),
     Started = peer:start_link(#{
         name => Short,
@@ -528,11 +488,11 @@ boot_one(Name, #data{options = Options, cookie = Cookie}) ->
         wait_boot => {self(), Name},
         args =>
             ["-setcookie", atom_to_list(Cookie)] ++
-                ["-kernel", "prevent_overlapping_partitions", "false"] ++
+                ["-kernel", "prevent_overlapping_partitions", atom_to_list(Prevent)] ++
                 ["-kernel", "inet_dist_use_interface", "{127,0,0,1}"] ++
                 ["-kernel", "logger_level", logger_level()] ++
                 lists:append([["-pa", Path] || Path <- code_paths()]) ++
-                maps:get(args, Options, [])
+                option(args, [], Name, Data)
     }),
     case Started of
         {ok, Control} -> Control;
@@ -556,27 +516,49 @@ booted(Name, Control, Data) ->
 
 %% Whom it is cut from it refuses before anything else runs on it.
 -spec begin_work(node(), #data{}) -> #data{}.
-begin_work(Name, #data{options = Options, instances = Instances, members = Members} = Data) ->
+begin_work(Name, #data{instances = Instances, members = Members} = Data) ->
     %% The native code reads the environment when it is loaded.
     #member{clock_offset_ms = ClockMs} = member(Name, Data),
     ok = call_node(Name, application, load, [holt], Data),
     ok = call_node(Name, application, set_env, [holt, clock_offset_ms, ClockMs], Data),
-    _ = [refuse(Name, Other, Data) || Other <- maps:keys(Members), is_cut(Name, Other, Data)],
+    ok = cut([{Name, Other} || Other <- maps:keys(Members), is_cut(Name, Other, Data)], Data),
     ok = push_loss(Name, Data),
-    Apps = elixir() ++ [holt | maps:get(applications, Options, [])],
+    Apps = elixir() ++ [holt | option(applications, [], Name, Data)],
     ok = call_node(Name, holt_test_node, begin_work, [Apps, Instances], Data),
     Data.
 
 -spec restart(node(), #data{}) -> #data{}.
-restart(Name, #data{options = Options} = Data) ->
+restart(Name, Data) ->
     Again =
         case is_daemon(Name, Data) of
             true -> start_daemon(Name, Data);
             false -> begin_work(Name, boot([Name], ?BOOTS_MAX, Data))
         end,
     ok = publish(Again),
-    _ = maps:get(connect, Options, true) andalso connect_all(Again),
+    _ = option(connect, true, Name, Again) andalso connect_all(Again),
+    _ = is_daemon(Name, Again) orelse start_children(Name, Again),
     Again.
+
+%% Brings a node that has just booted into the cluster.
+-spec join(node(), #data{}) -> ok.
+join(Name, #data{nodes = Nodes, daemons = Daemons} = Data) ->
+    ok = distribute(begin_work(Name, Data)),
+    Others = linked(Name, running(Nodes ++ Daemons, Data), Data),
+    Ends = [End || option(connect, true, Name, Data), B <- Others, End <- ends(Name, B, Data)],
+    ok = connect_pair(Ends, Data),
+    ok = start_children(Name, Data),
+    publish(Data).
+
+-spec start_children(node(), #data{}) -> ok.
+start_children(Name, Data) ->
+    case call_node(Name, holt_test_app, launch, [option(children, [], Name, Data)], Data) of
+        ok -> ok;
+        {error, Reason} -> throw({failed, {children_not_started, Name, Reason}})
+    end.
+
+-spec node_name(string(), string(), pos_integer()) -> node().
+node_name(Prefix, Kind, Number) ->
+    list_to_atom(lists:concat([Prefix, Kind, Number, "@", host()])).
 
 %% Elixir is started where it is running here.
 -spec elixir() -> [elixir].
@@ -727,14 +709,17 @@ ends(Left, Right, Data) ->
 
 -spec cut([{node(), node()}], #data{}) -> ok.
 cut(Ends, Data) ->
+    %% All cookies change first, so that the connections close together and none comes back.
     _ = [refuse(At, Other, Data) || {At, Other} <- Ends],
-    %% What one end had begun while the other one did not refuse yet.
-    _ = [call_node(At, holt_test_node, are_gone, [[Other], ?LINK_MS], Data) || {At, Other} <- Ends],
-    ok.
+    maps:foreach(
+        fun(At, Others) -> call_node(At, holt_test_node, are_gone, [Others, ?LINK_MS], Data) end,
+        maps:groups_from_list(fun({At, _}) -> At end, fun({_, Other}) -> Other end, Ends)
+    ).
 
--spec refuse(node(), node(), #data{}) -> ok.
+-spec refuse(node(), node(), #data{}) -> true.
 refuse(At, Other, Data) ->
-    ok = call_node(At, holt_test_node, refuse, [Other, ?LINK_MS], Data).
+    Cookie = list_to_atom(lists:concat([refused_by_, At])),
+    true = call_node(At, erlang, set_cookie, [Other, Cookie], Data).
 
 -spec allow([{node(), node()}], #data{}) -> ok.
 allow(Ends, #data{cookie = Cookie} = Data) ->

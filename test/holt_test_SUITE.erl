@@ -20,6 +20,7 @@ all() ->
         isolated_on_this_node,
         isolated_on_a_cluster,
         cut_outlives_a_restart,
+        nodes_are_added_partitioned_and_shut_down,
         one_way_is_one_way,
         daemon_may_lose_and_be_deaf,
         shares_are_drawn,
@@ -307,3 +308,40 @@ register_on(Node, Registry, Key) ->
 
 await_name(Node, Registry, Key, Pid) ->
     holt_ct:await(Node, fun() -> holt_registry:whereis_name({Registry, Key}) =:= Pid end).
+
+%%--------------------------------------------------------------------
+%% Deploys
+
+nodes_are_added_partitioned_and_shut_down(Config) ->
+    Dir = proplists:get_value(priv_dir, Config),
+    Child = #{id => marker, start => {proc_lib, start_link, [?MODULE, mark_shutdown, [Dir]]}},
+    #{nodes := [A], daemons := [D]} = Cluster =
+        holt_test:start_cluster(1, #{holtd => 1, instances => [names], children => [Child]}),
+    Peers = fun(Node) -> lists:sort(holt_test:call(Node, erlang, nodes, [])) end,
+    B = holt_test:add_node(Cluster),
+    C = holt_test:add_node(Cluster, #{connect => false}),
+    ?assertEqual([[B], [A], []], lists:map(Peers, [A, B, C])),
+    ok = holt_test:heal(),
+    ok = holt_test:await_in_sync(names, ?SYNC_MS),
+    ok = holt_test:partition([A], [B, C]),
+    ?assertEqual([[], [C], [B]], lists:map(Peers, [A, B, C])),
+
+    Broken = #{children => [#{id => broken, start => {erlang, exit, [broken]}}]},
+    ?assertError({children_not_started, _, _}, holt_test:add_node(Cluster, Broken)),
+    [{2, _}] = holt_ct:badarg(fun() -> holt_test:add_node(Cluster, #{holtd => 1}) end),
+    [{2, _}] = holt_ct:badarg(fun() -> holt_test:add_node(Cluster, #{children => [x]}) end),
+    [{2, _}] = holt_ct:badarg(fun() -> holt_test:partition([A, B], [B]) end),
+    [{1, _}] = holt_ct:badarg(fun() -> holt_test:shutdown([A, a@b]) end),
+
+    ok = holt_test:kill(C),
+    ok = holt_test:shutdown([A, B, D]),
+    ?assertEqual([A, B], [N || N <- [A, B, C], filelib:is_file(filename:join(Dir, N))]),
+    [{1, _}] = holt_ct:badarg(fun() -> holt_test:shutdown(A) end).
+
+mark_shutdown(Dir) ->
+    _ = process_flag(trap_exit, true),
+    proc_lib:init_ack({ok, self()}),
+    receive
+        {'EXIT', _, shutdown} -> ok = file:write_file(filename:join(Dir, node()), <<>>)
+    end,
+    exit(shutdown).

@@ -45,6 +45,10 @@ defmodule Holt.Test do
     * `:clock_offset_ms` - by how much holt takes the wall clock of each node to be wrong,
       one number for each
     * `:applications` - to start on each node, besides holt
+    * `:children` - a supervision tree for each node, as for `Supervisor.start_link/2`, started
+      once the node is connected. It belongs to an application, so `shutdown/1` stops it in order
+    * `:prevent_overlapping_partitions` - the kernel parameter. OTP's default is `true`; here it
+      is `false`, which partial netsplits need
     * `:args` - more arguments for `erl`, as charlists
     * `:connect` - `false`: the test makes the links
     * `:cookie` - of the cluster; one that nobody knows
@@ -55,7 +59,29 @@ defmodule Holt.Test do
 
   @doc "Starts `n` nodes, each connected with each; this node is none of them."
   @spec start_cluster(n :: pos_integer(), options()) :: cluster()
-  def start_cluster(n, options \\ []), do: :holt_test.start_cluster(n, options)
+  def start_cluster(n, options \\ []), do: :holt_test.start_cluster(n, child_specs(options))
+
+  @doc """
+  Starts one more node, under a name that the cluster has never used, and returns the name.
+
+  The node has the cluster's options and connects to every running node. `options` may replace
+  `:applications`, `:args`, `:children` and `:connect` for this node. With `connect: false` it
+  boots alone, and `heal/0` connects it.
+  """
+  @spec add_node(cluster(), options()) :: node()
+  def add_node(cluster, options \\ []), do: :holt_test.add_node(cluster, child_specs(options))
+
+  @doc """
+  Sends SIGTERM to a node or daemon, or to several at once, and waits until they have exited.
+
+  Applications stop in order, as in a deploy. Raises after 60 seconds.
+  """
+  @spec shutdown(node() | [node(), ...]) :: :ok
+  defdelegate shutdown(nodes), to: :holt_test
+
+  @doc "Creates a netsplit: disconnects each node of `left` from each of `right` until `heal/0`."
+  @spec partition([node(), ...], [node(), ...]) :: :ok
+  defdelegate partition(left, right), to: :holt_test
 
   @doc "Kills the nodes and daemons of the calling process. There may be none."
   @spec stop :: :ok
@@ -146,4 +172,17 @@ defmodule Holt.Test do
   @doc "Calls a function there, in a process that ends with it."
   @spec call(node(), module(), atom(), [term()]) :: term()
   defdelegate call(node, module, function, arguments), to: :holt_test
+
+  @spec child_specs(options()) :: options()
+  defp child_specs(options) when is_list(options) or is_map(options) do
+    Enum.map(options, fn
+      {:children, children} when is_list(children) ->
+        {:children, Enum.map(children, &Supervisor.child_spec(&1, []))}
+
+      other ->
+        other
+    end)
+  end
+
+  defp child_specs(other), do: other
 end
