@@ -136,7 +136,7 @@ bind(Id, Pid, Greeting, #links{peers = Peers} = Links) ->
             }}
     end.
 
-%% What a hello says of its sender: docs/wire.md.
+%% What a hello says of its sender: docs/internals/wire.md.
 -spec greeting(binary()) -> none | {holt_nif:actor(), non_neg_integer()}.
 greeting(<<16#48, _Min, _Max, Bytes/binary>>) ->
     {NameSize, Name} = number(Bytes),

@@ -98,7 +98,7 @@ is_lost(Node, Way, Rules) ->
     end.
 
 %% The session in a hello stands behind the member's name and node, the actor and the
-%% creation: docs/wire.md.  Names of members are longer than 127 bytes in no test.
+%% creation: docs/internals/wire.md.  Names of members are longer than 127 bytes in no test.
 -spec learn(binary(), node(), rules()) -> rules().
 learn(Bytes, Node, #{from := From} = Rules) when is_map_key(Node, From) ->
     case Bytes of

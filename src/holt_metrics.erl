@@ -7,7 +7,7 @@
 %% '''
 %%
 %% A counter grows from 0 when the instance starts.  A daemon tells the same by the same names
-%% (`holt metrics').  docs/observability.md has all of them.
+%% (`holt metrics').  docs/reference/observability.md has all of them.
 -module(holt_metrics).
 
 -export([collect/0, text/0]).

@@ -6,7 +6,7 @@
 %% out as terms, values as binaries made by `term_to_binary/1' (empty: none); where the
 %% caller asks for terms, small ones are decoded.
 %% Each call takes less than a millisecond or reschedules itself; the comments
-%% in `c_src/nif' say what each one returns, docs/architecture.md who calls it.
+%% in `c_src/nif' say what each one returns, docs/internals/architecture.md who calls it.
 %% Wrong use comes back as `{invalid, Reason}', and {@link holt_registry} turns
 %% it into an exception that names the argument.
 -module(holt_nif).

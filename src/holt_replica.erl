@@ -59,7 +59,7 @@
 %% Polls in a row before the mailbox has its turn.
 -define(POLLS_MAX, 16).
 
-%% What the body of a delta begins with: docs/wire.md.
+%% What the body of a delta begins with: docs/internals/wire.md.
 -define(DELTA, 1).
 
 -type identity() :: {node(), Creation :: non_neg_integer()}.

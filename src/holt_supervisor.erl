@@ -25,7 +25,7 @@
 %% All members know all children, so {@link which_children/1} and the like ask nobody.  Where a
 %% supervisor is asked for, its name, `{Name, Node}' or the pid of its root process will do.  Wrong
 %% use raises `badarg', and the shell says what was wrong.  {@link holt_cluster} tells of members,
-%% and how they are; docs/supervising.md what is promised when some are lost.
+%% and how they are; docs/guides/supervisor.md what is promised when some are lost.
 -module(holt_supervisor).
 
 -include("holt_badarg.hrl").
@@ -248,7 +248,7 @@ which_children(Sup, Timeout) ->
 count_children(Sup) ->
     ?ANSWER(on(Sup, count_children, [], fun count/1), [Sup]).
 
-%% @doc Where is this child, and why?  See docs/supervising.md.
+%% @doc Where is this child, and why?  See docs/guides/supervisor.md.
 -spec explain(supervisor(), pid() | Id :: term()) -> explanation() | {error, not_found}.
 explain(Sup, Child) ->
     Explain = fun(Name) -> do_explain(Name, Child) end,

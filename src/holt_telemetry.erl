@@ -6,7 +6,7 @@
 %% '''
 %%
 %% They come through the library `telemetry' where that is there, or to a function of yours, by
-%% the application's setting `telemetry'.  docs/observability.md names each of them, with its
+%% the application's setting `telemetry'.  docs/reference/observability.md lists each with its
 %% measurements and metadata.
 %%
 %% Handlers run in a process of their own, one for each instance, and no name waits for them: while

@@ -28,7 +28,7 @@
 %% started, or that a process has by which it was started in turn; else for the only one
 %% that there is.
 %%
-%% docs/users_testing.md has more, and says what is simulated.
+%% docs/guides/testing.md has more, and says what is simulated.
 -module(holt_test).
 
 -export([start_cluster/1, start_cluster/2, stop/0, stop/1]).

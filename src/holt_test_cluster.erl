@@ -30,7 +30,7 @@
 %% A name may be taken for as long as epmd needs to see that its holder is gone.
 -define(BOOTS_MAX, 5).
 
-%% What a daemon takes of the options of an instance: docs/cnode.md.
+%% What a daemon takes of the options of an instance: docs/reference/holtd.md.
 -define(DAEMON_OPTIONS, [
     keys, vector_interval_ms, replica_restart_ms, probe_ms, vouch_ms, flap_ms_max,
     forget_after_ms, clock_bound_ms, window_bytes, message_bytes_max, key_bytes_max,

@@ -199,7 +199,7 @@ handle_info(Message, Data) ->
 keep(Message, #data{messages = Messages} = Data) ->
     Data#data{messages = [Message | Messages]}.
 
-%% As docs/events.md says it.
+%% As docs/guides/events.md says it.
 replay(#{type := unregistered, key := Key}, _Reg, Rows) ->
     maps:remove(Key, Rows);
 replay(#{type := member_down, member := {_, Node}}, _Reg, Rows) ->

@@ -124,7 +124,7 @@ uninstall(Node) ->
 
 page() ->
     Root = filename:dirname(filename:dirname(?FILE)),
-    {ok, Page} = file:read_file(filename:join([Root, "docs", "observability.md"])),
+    {ok, Page} = file:read_file(filename:join([Root, "docs", "reference", "observability.md"])),
     unicode:characters_to_list(Page).
 
 %% @doc The rows of the table whose first column is called so.

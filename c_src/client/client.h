@@ -6,7 +6,7 @@
  *     answer = client_call(&client);          good until the next request
  *
  * Whatever goes wrong ends the program, with a line on standard error and the
- * exit code that docs/cnode.md names.
+ * exit code that docs/reference/holtd.md names.
  *
  * Threads: none.
  */

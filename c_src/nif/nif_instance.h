@@ -26,7 +26,8 @@
  *          resources allocated after load has returned; open is the only place
  *          that allocates one.
  * Threads: lock guards the replica: shared for reading, alone for all else, and
- *          then behind writers (docs/decisions/0007). The library's lock guards
+ *          then behind writers (docs/internals/nif.md).
+ *          The library's lock guards
  *          the table; whoever needs both takes it first. A replica process that
  *          is killed on a dirty scheduler is dead at once but runs on: what it
  *          does there it does as long as no other process has its place, which

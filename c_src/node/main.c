@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* holtd: a member of instances that runs no Erlang.  docs/cnode.md. */
+/* holtd: a member of instances that runs no Erlang. docs/reference/holtd.md. */
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>

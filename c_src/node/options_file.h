@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The configuration file, read by libconfuse.  docs/cnode.md shows one. */
+/* The configuration file, read by libconfuse: docs/reference/holtd.md. */
 #ifndef HOLT_NODE_OPTIONS_FILE_H
 #define HOLT_NODE_OPTIONS_FILE_H
 

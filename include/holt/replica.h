@@ -35,8 +35,8 @@
  *          all others need it alone.
  *
  * The data is a delta-state CRDT (Almeida, Shoker, Baquero: Delta state
- * replicated data types, 2016) with one writer per row; docs/architecture.md
- * tells the way of a name through it, docs/wire.md the bytes.
+ * replicated data types, 2016) with one writer per row. See
+ * docs/internals/architecture.md and docs/internals/wire.md.
  */
 #ifndef HOLT_REPLICA_H
 #define HOLT_REPLICA_H
@@ -711,7 +711,8 @@ HOLT_API void holt_replica_peers(
   void (*visit)(void *user, const struct holt_peer_info *peer), void *user);
 
 /* All peers that are up have what we have, of every member that is connected,
- * at their last word: see the digest in docs/wire.md.  False while a peer is
+ * at their last word (the digest in docs/internals/wire.md).
+ * False while a peer is
  * missing. */
 HOLT_API bool holt_replica_in_sync(const struct holt_replica *replica);
 

@@ -34,7 +34,7 @@ defmodule Holt.Crdt do
 
   `DeltaCrdt.start_link(DeltaCrdt.AWLWWMap, options)` is `start_link/1`, with a name; the others
   have the names that they have there. `put/3` and `delete/2` return `:ok`. Nodes that run a map of
-  the same name are neighbours without being told. See docs/crdt.md.
+  the same name are neighbours without being told. See docs/guides/maps.md.
   """
 
   @typedoc "The name of a map, or the pid of its root process on this node."

@@ -29,7 +29,7 @@ defmodule Holt.DynamicSupervisor do
   Each child is alone: one that takes long to start, or to end, or that crashes over and over
   delays and stops no other. Where a supervisor is asked for, its name, `{name, node}` or the pid of
   its root process will do. Wrong use raises `ArgumentError`, which says what was wrong. What
-  differs from Horde is told in docs/migrate-from-horde.md.
+  differs from Horde is told in docs/guides/migrate-from-horde.md.
 
   ## A module of your own
 

@@ -34,7 +34,7 @@ defmodule Holt.Group do
   `Holt.Registry.select/2`, take it, too. Wrong use raises `ArgumentError`, which says what was
   wrong.
 
-  docs/groups.md is the guide, by tasks.
+  docs/guides/groups.md is the guide, by tasks.
 
   ## A module of your own
 

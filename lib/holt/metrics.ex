@@ -8,7 +8,7 @@ defmodule Holt.Metrics do
       end
 
   A counter grows from 0 when the instance starts. A daemon tells the same by the same names
-  (`holt metrics`). docs/observability.md has all of them.
+  (`holt metrics`). docs/reference/observability.md has all of them.
   """
 
   @typedoc """

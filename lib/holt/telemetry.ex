@@ -10,7 +10,7 @@ defmodule Holt.Telemetry do
 
       config :holt, telemetry: &MyApp.Alarms.handle_event/3
 
-  docs/observability.md names each event, with its measurements and metadata.
+  docs/reference/observability.md names each event, with its measurements and metadata.
 
   Handlers run in a process of their own, one for each instance, and no name waits for them: while
   one takes its time events are left out, and that is told.

@@ -6,8 +6,7 @@ defmodule Holt.CompatTest do
   import ExUnit.CaptureLog
 
   @root Path.expand("../..", __DIR__)
-  @pages ~w(compat.md registry.md groups.md crdt.md migrate-from-syn.md migrate-from-pg.md
-            migrate-from-horde.md supervising.md)
+  @pages ["compat.md" | for(page <- File.ls!("#{@root}/docs/guides"), do: "guides/#{page}")]
 
   defp page(name), do: File.read!(Path.join([@root, "docs", name]))
 

@@ -58,7 +58,7 @@ defmodule Holt.GuideTest do
       flunk("#{page}:#{line}: #{Exception.format(:error, error, __STACKTRACE__)}")
   end
 
-  for page <- ["registry.md", "groups.md", "crdt.md", "supervising.md"] do
+  for page <- ~w(guides/registry.md guides/groups.md guides/maps.md guides/supervisor.md) do
     @tag :capture_log
     test "docs/#{page}, in Elixir" do
       ExUnit.CaptureIO.capture_io(fn -> run_elixir(unquote(page)) end)
