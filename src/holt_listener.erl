@@ -283,6 +283,9 @@ tell_unregistered(Key, {Pid, Value}, Reason, #data{name = Name} = Data) ->
 
 %% Elixir's Registry does not tell of values.
 -spec tell_updated(term(), row(), row(), reason(), #data{}) -> #data{}.
+tell_updated(_Key, Row, Row, _Reason, Data) ->
+    %% A value that changed and changed back reaches a peer as one update.
+    Data;
 tell_updated(Key, {Pid, Former}, {Pid, Value}, Reason, #data{name = Name} = Data) ->
     Why = syn_reason(updated, Reason, Name),
     Called = callback(updated, [Name, Key, Pid, Value, Why], Data),

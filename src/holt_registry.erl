@@ -34,7 +34,8 @@
 -export([register_name/2, unregister_name/1, whereis_name/1, send/2]).
 %% Giving and taking names
 -export([register/2, register/3, register/4, standby/2, standby/3, give_away/3]).
--export([unregister/2, unregister_keys/2, unregister_match/3, unregister_match/4]).
+-export([unregister/2, unregister_key/2, unregister_keys/2]).
+-export([unregister_match/3, unregister_match/4]).
 -export([update_value/3, update_value/4]).
 %% Reading one name
 -export([lookup/2, is_registered/2, values/3, keys/2, match/3, match/4, count_match/3]).
@@ -320,6 +321,14 @@ give_away(Registry, Key, Pid) ->
 unregister(Registry, Key) ->
     ?ANSWER(holt_write:unregister(Registry, Key), [Registry, Key]).
 
+%% @doc Unregister exactly one key, even if it is a list.
+%%
+%% In Erlang this is the same as {@link unregister/2}.  It matches Elixir's
+%% `Holt.Registry.unregister_key/2'.
+-spec unregister_key(registry(), key()) -> ok | {error, not_owner | failure()}.
+unregister_key(Registry, Key) ->
+    ?ANSWER(holt_write:unregister(Registry, Key), [Registry, Key]).
+
 %% @doc Take several names away, each by itself.  (A list given to {@link unregister/2} is one
 %% key: a string, say.)
 -spec unregister_keys(registry(), [key()]) -> ok | {error, [{key(), not_owner | failure()}]}.
@@ -350,7 +359,8 @@ unregister_match(Registry, Key, Pattern, Guards) ->
 %% @doc Change the value of a name of the calling process; `error' when it has no such
 %% name.
 %%
-%% The fun runs here, and again if somebody changed the value meanwhile.
+%% The fun runs in the caller, and again if another process changed the value meanwhile.
+%% If it returns the value unchanged, nothing is written and there is no event.
 -spec update_value(registry(), key(), fun((Old) -> New)) -> {New, Old} | error when
     Old :: value(), New :: value().
 update_value(Registry, Key, Fun) when is_function(Fun, 1) ->

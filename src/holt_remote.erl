@@ -305,11 +305,11 @@ update(Name, Key, Pid, Fun) ->
             error;
         {invalid, Cause} ->
             {invalid, Cause};
-        {Binary, Token} ->
+        {Binary, _Token} = Fetched ->
             Old = holt_registry:decode(Binary),
             try Fun(Old) of
                 New ->
-                    case holt_nif:update(Name, Key, Pid, Token, holt_registry:encode(New)) of
+                    case store(Name, Key, Pid, Fetched, holt_registry:encode(New)) of
                         ok -> {ok, New, Old};
                         changed -> update(Name, Key, Pid, Fun);
                         none -> error;
@@ -320,3 +320,14 @@ update(Name, Key, Pid, Fun) ->
                 Class:Reason:Stack -> {raised, Class, Reason, Stack}
             end
     end.
+
+%% An unchanged value is not written: it causes neither a delta nor an event.
+-spec store(atom(), term(), pid(), {binary(), Token :: term()}, binary()) ->
+    ok | changed | none | {error, term()} | holt_nif:invalid().
+store(Name, Key, Pid, {Value, _Token} = Fetched, Value) ->
+    case holt_nif:fetch(Name, Key, Pid) of
+        Fetched -> ok;
+        _ -> changed
+    end;
+store(Name, Key, Pid, {_Old, Token}, Value) ->
+    holt_nif:update(Name, Key, Pid, Token, Value).

@@ -292,11 +292,16 @@ unregister_here(Name, Key) ->
         Answer -> Answer
     end.
 
-%% By the member that has the name; it may have gone on to another one meanwhile.
+%% Ask the member that has the name, and follow its redirects until the deadline.  Two members
+%% can redirect to each other until their removals are replicated, so pause every few hops.
 -spec unregister_at(atom(), node(), term(), integer(), non_neg_integer()) ->
     ok | {error, not_owner | failure()} | invalid().
-unregister_at(_Name, Node, _Key, _Deadline, 0) ->
-    {error, {unreachable, Node}};
+unregister_at(Name, Node, Key, Deadline, 0) ->
+    timer:sleep(1),
+    case left(Deadline) of
+        0 -> {error, {unreachable, Node}};
+        _ -> unregister_at(Name, Node, Key, Deadline, ?HOPS_MAX)
+    end;
 unregister_at(Name, Node, Key, Deadline, Hops) ->
     case holt_remote:unregister_at(Name, Node, Key, self(), left(Deadline)) of
         {_, Actor, Seq} ->

@@ -21,6 +21,10 @@ all() ->
         barrier_is_passed_by_all_names,
         late_acknowledgement_is_a_timeout,
         value_is_changed_where_it_is,
+        unchanged_value_is_no_update,
+        contended_name_is_unregistered,
+        unregister_outlasts_stale_redirects,
+        list_is_unregistered_as_one_key,
         name_is_given_from_node_to_node,
         standby_elsewhere_takes_over,
         standby_takes_over_from_a_lost_node,
@@ -472,6 +476,89 @@ instance_stops_while_it_is_asked(Config) ->
      || Node <- [A, C]
     ],
     await_count([A, C], Reg, 0).
+
+unchanged_value_is_no_update(Config) ->
+    [A, B, _] = nodes_of(Config),
+    Name = unchanged_value_is_no_update_callbacks,
+    [_, Callbacks, _] = [holt_ct_events:listen(Node, Name) || Node <- nodes_of(Config)],
+    {Reg, Nodes} = start(Config, #{listeners => holt_ct_events}),
+    Pid = at(A, fun() -> holt_ct:register(Reg, key, 1, []) end),
+    await_name(Nodes, Reg, key, Pid),
+    Subscriber = holt_ct_events:follow(A, Reg, all, #{initial => false}),
+    Set = fun(Node, Value) ->
+        at(Node, fun() -> holt_registry:update_value(Reg, key, Pid, fun(_) -> Value end) end)
+    end,
+    ?assertEqual([{1, 1}, {1, 1}, {1.0, 1}], [Set(A, 1), Set(B, 1), Set(B, 1.0)]),
+    holt_ct_events:await_events(Subscriber, [{updated, user, key, {Pid, 1.0}, {Pid, 1}}]),
+    %% A change and its reversal leave A in one delta.
+    ok = holt_ct:call(A, sys, suspend, [holt_replica:process_name(Reg)]),
+    [{2, 1.0}, {1.0, 2}] = [Set(A, 2), Set(A, 1.0)],
+    ok = holt_ct:call(A, sys, resume, [holt_replica:process_name(Reg)]),
+    await_agreement(Nodes, Reg),
+    {3, 1.0} = Set(A, 3),
+    holt_ct:wait_until(fun() ->
+        Seen = [{Old, New} || {updated, key, _, Old, New, _} <- holt_ct_events:messages(Callbacks)],
+        Seen =:= [{1, 1.0}, {1.0, 3}] orelse Seen
+    end).
+
+contended_name_is_unregistered(Config) ->
+    {Reg, [A | _] = Nodes} = start(Config, #{conflict_exit => none}),
+    Contend = fun() ->
+        lists:usort([
+            begin
+                _ = holt_registry:register(Reg, key, N),
+                ok = holt_registry:sync_barrier(Reg, 10000),
+                holt_registry:unregister(Reg, key)
+            end
+         || N <- lists:seq(1, 500)
+        ])
+    end,
+    Callers = lists:append(lists:duplicate(4, Nodes)),
+    ?assertEqual([{ok, [ok]}], lists:usort(at(A, fun() -> erpc:multicall(Callers, Contend) end))),
+    await_count(Nodes, Reg, 0).
+
+%% A proxy in front of A's replica answers as a member whose view lags: "B has the name".
+unregister_outlasts_stale_redirects(Config) ->
+    {Reg, [A, B, _] = Nodes} = start(Config, #{}),
+    Pid = at(A, fun() -> holt_ct:register(Reg, key, 1, []) end),
+    await_name(Nodes, Reg, key, Pid),
+    at(A, fun() ->
+        Name = holt_replica:process_name(Reg),
+        Replica = whereis(Name),
+        true = unregister(Name),
+        true = register(Name, spawn(fun() -> redirect(20, B, Name, Replica) end))
+    end),
+    ?assertEqual(ok, holt_ct:call(B, holt_registry, unregister, [Reg, key])),
+    ?assertEqual([], holt_ct:call(B, holt_registry, lookup, [Reg, key])).
+
+redirect(Count, Node, Name, Replica) ->
+    receive
+        {'$gen_call', _, {unregister, _, _}} = Request when Count =:= 0 ->
+            true = unregister(Name),
+            true = register(Name, Replica),
+            Replica ! Request,
+            %% The caller monitors this process until the replica has answered.
+            holt_ct:exit_of(Replica);
+        {'$gen_call', From, {unregister, _, _}} ->
+            gen_server:reply(From, {remote, Node}),
+            redirect(Count - 1, Node, Name, Replica);
+        Other ->
+            Replica ! Other,
+            redirect(Count, Node, Name, Replica)
+    end.
+
+list_is_unregistered_as_one_key(Config) ->
+    {Reg, [A, B, _] = Nodes} = start(Config, #{}),
+    Lobby = at(A, fun() -> holt_ct:register(Reg, lobby, 1, []) end),
+    _ = at(A, fun() -> holt_ct:register(Reg, [lobby, ann], 2, []) end),
+    await_count(Nodes, Reg, 2),
+    at(B, fun() ->
+        ok = holt_registry:unregister_key(Reg, [lobby, ann]),
+        ok = holt_registry:unregister_key(Reg, [lobby, ann]),
+        ok = holt_registry:unregister(Reg, [lobby, ann]),
+        ok = holt_registry:unregister_name({Reg, [lobby, ann]}),
+        ?assertEqual([{lobby, Lobby, 1}], holt_registry:to_list(Reg))
+    end).
 
 %%--------------------------------------------------------------------
 %% Helpers

@@ -252,7 +252,7 @@ defmodule Holt.Registry do
       [:a, :b, :c]
 
   What is not a list of pairs is one name, without a value, and the answer is `{:ok, self()}`,
-  as in Horde 0.2.
+  as in Horde 0.2. If a key can be `[]` or a list of pairs, use `register/3`.
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.RegisterOne)
       iex> Holt.Registry.register(Doc.RegisterOne, "one") == {:ok, self()}
@@ -274,7 +274,9 @@ defmodule Holt.Registry do
   defp pairs?(rest), do: rest == []
 
   @doc """
-  Take away a name, or each of a list of names.
+  Unregisters a key, or each key of a list.
+
+  If your keys can be lists, use `unregister_key/2` or `unregister_keys/2` instead.
 
   With unique keys it is taken from whoever has it; its process lives on and keeps its other
   names. A name of another node is removed there; then this waits until it is gone here, too.
@@ -289,7 +291,8 @@ defmodule Holt.Registry do
       iex> Holt.Registry.keys(Doc.Unregister, self())
       []
 
-  A list that is itself a name, as a charlist may be, is that name.
+  A list counts as one key only while it is registered. Otherwise each element is unregistered,
+  so a second `unregister(registry, ["lobby", "ann"])` removes `"lobby"` from any process.
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.UnregisterAll)
       iex> {:ok, _} = Holt.Registry.register(Doc.UnregisterAll, [{:a, 1}, {:b, 2}, {'a b', 3}])
@@ -311,6 +314,35 @@ defmodule Holt.Registry do
   end
 
   def unregister(registry, key), do: :holt_registry.unregister(registry, key)
+
+  @doc """
+  Unregisters exactly one key, even if it is a list. Otherwise the same as `unregister/2`.
+
+      iex> {:ok, _} = Holt.Registry.start_link(name: Doc.UnregisterKey)
+      iex> {:ok, _} = Holt.Registry.register(Doc.UnregisterKey, "lobby", nil)
+      iex> {:ok, _} = Holt.Registry.register(Doc.UnregisterKey, ["lobby", "ann"], nil)
+      iex> :ok = Holt.Registry.unregister_key(Doc.UnregisterKey, ["lobby", "ann"])
+      iex> :ok = Holt.Registry.unregister_key(Doc.UnregisterKey, ["lobby", "ann"])
+      iex> Holt.Registry.keys(Doc.UnregisterKey, self())
+      ["lobby"]
+  """
+  @spec unregister_key(registry(), key()) :: :ok | {:error, elsewhere() | :not_owner}
+  defdelegate unregister_key(registry, key), to: :holt_registry
+
+  @doc """
+  Unregisters each key of a list, even if the list is itself a registered key.
+
+  Returns `:ok`, or the keys that could not be unregistered, each with its reason.
+
+      iex> {:ok, _} = Holt.Registry.start_link(name: Doc.UnregisterKeys)
+      iex> {:ok, _} = Holt.Registry.register(Doc.UnregisterKeys, [{:a, 1}, {[:a, :b], 2}])
+      iex> :ok = Holt.Registry.unregister_keys(Doc.UnregisterKeys, [:a, :b])
+      iex> Holt.Registry.keys(Doc.UnregisterKeys, self())
+      [[:a, :b]]
+  """
+  @spec unregister_keys(registry(), [key()]) ::
+          :ok | {:error, [{key(), elsewhere() | :not_owner}]}
+  defdelegate unregister_keys(registry, keys), to: :holt_registry
 
   @doc """
   Take those entries of the caller's away whose value matches; see `match/4`.
