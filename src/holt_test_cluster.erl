@@ -280,7 +280,7 @@ handle(links, #data{nodes = Nodes, daemons = Daemons} = Data) ->
 handle({partition, Left, Right}, #data{cuts = Cuts} = Data) ->
     Ends = [End || A <- Left, B <- Right, End <- ends(A, B, Data)],
     Cut = Data#data{cuts = lists:usort([pair(A, B) || A <- Left, B <- Right] ++ Cuts)},
-    ok = cut(Ends, Cut),
+    ok = without_global(lists:usort([At || {At, _} <- Ends]), fun() -> cut(Ends, Cut) end, Cut),
     {ok, Cut};
 handle({drop, From, To, Share}, #data{losses = Losses} = Data) ->
     _ = ends(From, To, Data),
@@ -715,6 +715,18 @@ cut(Ends, Data) ->
         fun(At, Others) -> call_node(At, holt_test_node, are_gone, [Others, ?LINK_MS], Data) end,
         maps:groups_from_list(fun({At, _}) -> At end, fun({_, Other}) -> Other end, Ends)
     ).
+
+%% With prevent_overlapping_partitions, global would report the first lost connection over those
+%% that are still open, and so split the other side too. No message crosses a real netsplit.
+-spec without_global([node()], fun(() -> ok), #data{}) -> ok.
+without_global(Nodes, Fun, Data) ->
+    Preventing = [At || At <- Nodes, option(prevent_overlapping_partitions, false, At, Data)],
+    _ = [ok = call_node(At, sys, suspend, [global_name_server], Data) || At <- Preventing],
+    try
+        Fun()
+    after
+        _ = [ok = call_node(At, sys, resume, [global_name_server], Data) || At <- Preventing]
+    end.
 
 -spec refuse(node(), node(), #data{}) -> true.
 refuse(At, Other, Data) ->
