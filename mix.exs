@@ -31,6 +31,7 @@ defmodule Mix.Tasks.Compile.HoltMake do
   @impl true
   def clean do
     File.rm(Path.join(__DIR__, "priv/holt_nif.so"))
+    File.rm_rf(Path.join(__DIR__, "_build/native/release"))
     :ok
   end
 end
@@ -73,8 +74,7 @@ defmodule Holt.MixProject do
     [
       licenses: Enum.map(@properties[:licenses], &to_string/1),
       links: Map.new(@properties[:links], fn {name, url} -> {to_string(name), to_string(url)} end),
-      files: ~w(c_src include lib src priv/.gitignore Makefile mix.exs rebar.config
-           README.md CHANGELOG.md LICENSE)
+      files: Enum.map(@properties[:files], &to_string/1)
     ]
   end
 end

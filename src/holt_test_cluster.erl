@@ -350,7 +350,11 @@ handle({add_instance, Name, Options, Caller}, #data{nodes = Nodes} = Data) ->
 -spec remove_instance(atom(), #data{}) -> #data{}.
 remove_instance(Name, #data{nodes = Nodes, instances = Instances} = Data) ->
     _ = [
-        catch call_node(Node, holt_test_node, stop_instance, [Name], Data)
+        try
+            call_node(Node, holt_test_node, stop_instance, [Name], Data)
+        catch
+            _:_ -> ok
+        end
      || Node <- running(Nodes, Data)
     ],
     Data#data{instances = [O || O <- Instances, holt_options:name(O) =/= {ok, Name}]}.

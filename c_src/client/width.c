@@ -6,6 +6,9 @@
 #include <stdint.h>
 #include <string.h>
 #include <wchar.h>
+#ifdef __APPLE__
+#include <xlocale.h>
+#endif
 
 /* What the C library knows of characters, whatever the user's locale is.  Where
  * it has no such locale each character counts as one column. */
