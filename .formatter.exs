@@ -3,7 +3,7 @@
     "mix.exs",
     ".formatter.exs",
     "lib/**/*.ex",
-    "test/elixir/**/*.{ex,exs}",
+    "{bench,test,tools}/**/*.{ex,exs}",
     "examples/**/*.{ex,exs}"
   ],
   line_length: 100

@@ -8,6 +8,8 @@
 #   JOBS          files compiled at a time; one for each processor
 #   CC, CFLAGS    the compiler, and options that come after ours
 #   ERL_ROOT      where Erlang/OTP is installed; asked of erl otherwise
+#   ERTS_INCLUDE_DIR, ERL_EI_INCLUDE_DIR, ERL_EI_LIBDIR
+#                 for cross builds: the target's erl_nif.h, ei.h and libei.a
 #
 # Objects are in _build/native, one tree per kind of build:
 #
@@ -30,6 +32,9 @@ EBIN   := _build/default/lib/holt/ebin
 NIF    := priv/holt_nif.so
 HOLTD  := priv/holtd
 CLIENT := priv/holt
+
+# tools/build-tests overrides this and NIF to keep one NIF per OTP release.
+NIF_TREE := release
 
 CFLAGS ?= -g
 REBAR3 ?= rebar3
@@ -83,7 +88,7 @@ ELIXIR_SRC := $(shell test -d lib && find lib -name '*.ex' | LC_ALL=C sort)
 ELIXIRC := $(shell command -v elixirc 2>/dev/null)
 
 # The daemon and its command line need libraries that the NIF does not.
-has_header = $(shell echo '\#include <$1>' | $(CC) -E -x c - >/dev/null 2>&1 && echo $1)
+has_header = $(shell $(CC) $(CFLAGS) -E -include $1 -x c /dev/null >/dev/null 2>&1 && echo $1)
 NODE_HEADERS := uv.h md5.h confuse.h jansson.h
 NODE_MISSING := $(filter-out $(foreach h,$(NODE_HEADERS),$(call has_header,$h)),$(NODE_HEADERS))
 VERSION := $(shell sed -n 's/.*{vsn, *"\([^"]*\)"}.*/\1/p' src/holt.app.src)
@@ -96,33 +101,42 @@ WARNINGS := -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wmissing-prototypes 
 
 BASE_FLAGS := -std=c11 -fPIC -fvisibility=hidden -fno-common $(WARNINGS) -Iinclude
 
+# rebar3 tells its hooks which OTP it runs on, which may not be the one on PATH.
+ifdef ERLANG_ROOT_DIR
+ERL_ROOT ?= $(ERLANG_ROOT_DIR)
+endif
 # Evaluated once, and only when something needs it.
 ERL_ROOT ?= $(eval ERL_ROOT := $$(shell erl -noshell -eval \
   'io:put_chars(code:root_dir()), halt().'))$(ERL_ROOT)
+ERTS_INCLUDE_DIR   ?= $(ERL_ROOT)/usr/include
+ERL_EI_INCLUDE_DIR ?= $(ERL_ROOT)/usr/include
+ERL_EI_LIBDIR      ?= $(ERL_ROOT)/usr/lib
+
+quote = '$(subst ','\'',$1)'
+ERTS_FLAGS = -isystem $(call quote,$(ERTS_INCLUDE_DIR))
+EI_FLAGS   = -isystem $(call quote,$(ERL_EI_INCLUDE_DIR))
 
 # What a folder's files may include: the arrow nif -> core <- node is enforced by
 # the compiler first, and by tools/tidy for what the compiler cannot see.
 FOLDER_FLAGS = $(strip \
   $(if $(filter c_src/core/%,$1),-Ic_src/core) \
-  $(if $(filter c_src/nif/%,$1),-D_GNU_SOURCE -Ic_src/nif \
-    -isystem $(ERL_ROOT)/usr/include) \
+  $(if $(filter c_src/nif/%,$1),-D_GNU_SOURCE -Ic_src/nif $(ERTS_FLAGS)) \
   $(if $(filter c_src/node/%,$1),-Ic_src/node $(NODE_FLAGS)) \
-  $(if $(filter c_src/client/%,$1),-Ic_src/client $(NODE_FLAGS) -pthread \
-    -isystem $(ERL_ROOT)/usr/include) \
+  $(if $(filter c_src/client/%,$1),-Ic_src/client $(NODE_FLAGS) -pthread $(EI_FLAGS)) \
   $(if $(filter test/c/node/% test/c/fuzz/%,$1),-Ic_src/node $(NODE_FLAGS)) \
-  $(if $(filter test/c/node/%,$1),-Ic_src/client -isystem $(ERL_ROOT)/usr/include) \
+  $(if $(filter test/c/node/%,$1),-Ic_src/client $(EI_FLAGS)) \
   $(if $(filter test/c/fuzz/%,$1),-Itest/c/unit) \
-  $(if $(filter test/c/timed/%,$1),-D_GNU_SOURCE -isystem $(ERL_ROOT)/usr/include) \
-  $(if $(filter test/c/nif/%,$1),-D_GNU_SOURCE -pthread -Ic_src/nif \
-    -isystem $(ERL_ROOT)/usr/include) \
+  $(if $(filter test/c/timed/%,$1),-D_GNU_SOURCE $(ERTS_FLAGS)) \
+  $(if $(filter test/c/nif/%,$1),-D_GNU_SOURCE -pthread -Ic_src/nif $(ERTS_FLAGS)) \
   $(if $(filter test/c/%,$1),-Ic_src/core -Itest/c/lib -I$(dir $1)) \
   $(if $(filter bench/%,$1),-D_POSIX_C_SOURCE=200809L -Ibench))
 
 NODE_FLAGS  := -D_GNU_SOURCE -DHOLT_VERSION='"$(VERSION)"'
 NODE_LIBS   := -luv -lmd -lconfuse
-CLIENT_LIBS = -L$(ERL_ROOT)/usr/lib -lei -ljansson -pthread -lm
+CLIENT_LIBS = -L$(call quote,$(ERL_EI_LIBDIR)) -lei -ljansson -pthread -lm
 
 release_FLAGS := -O2
+$(NIF_TREE)_FLAGS := $(release_FLAGS)
 verify_FLAGS  := -O2 -DHOLT_VERIFY
 asan_FLAGS    := -O1 -DHOLT_VERIFY -fno-omit-frame-pointer \
                  -fsanitize=address,undefined -fno-sanitize-recover=all
@@ -139,7 +153,7 @@ $(NATIVE)/fuzz/% $(NATIVE)/cover/%: override CC := $(FUZZ_CC)
 
 # A library that has been upgraded stays where it is: what it has opened calls
 # its functions.  A bundle of macOS is not unloaded in any case.
-ifeq ($(shell uname -s),Darwin)
+ifneq ($(findstring -apple-,$(shell $(CC) $(CFLAGS) -dumpmachine 2>/dev/null)),)
 NIF_LDFLAGS := -bundle -undefined dynamic_lookup
 else
 NIF_LDFLAGS := -shared -Wl,-z,nodelete
@@ -151,11 +165,11 @@ objects = $(patsubst %.c,$(NATIVE)/$1/%.o,$2)
 #-----------------------------------------------------------------------------
 # Native code
 
-## native     the NIF, priv/holt_nif.so (all that a dependency needs)
+## native        Build the NIF, priv/holt_nif.so (all that a dependency needs)
 .PHONY: native
 native: $(NIF)
 
-$(NIF): $(call objects,release,$(NIF_SRC)) $(NATIVE)/libholt.a
+$(NIF): $(call objects,$(NIF_TREE),$(NIF_SRC)) $(NATIVE)/libholt.a
 	$(say) LD $@
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(NIF_LDFLAGS) $(LDFLAGS) -o $@.new $^
@@ -167,9 +181,29 @@ $(NATIVE)/libholt.a: $(call objects,release,$(CORE_SRC))
 	@rm -f $@
 	$(Q)$(AR) rcs $@ $^
 
+# Each tree records the compiler and the OTP headers that built it. A record is
+# rewritten only when it differs, so switching either one rebuilds what depends on it.
+record = mkdir -p $(@D) && now=$$($1) && { [ "$$now" = "$$(cat $@ 2>/dev/null)" ] || \
+  printf '%s\n' "$$now" >$@; }
+
+.PHONY: FORCE
+.PRECIOUS: $(NATIVE)/%/compiler.id
+$(NATIVE)/%/compiler.id: FORCE
+	@$(call record,echo $(call quote,$(CC) $(CFLAGS) $(LDFLAGS)) && $(CC) -dumpmachine)
+
+$(NATIVE)/%/erts.id: FORCE
+	@test -f $(call quote,$(ERTS_INCLUDE_DIR))/erl_nif.h || { \
+	  echo "holt: no erl_nif.h in" $(call quote,$(ERTS_INCLUDE_DIR)). \
+	    "Install OTP's headers (Debian: erlang-dev) or set ERTS_INCLUDE_DIR." >&2; exit 1; }
+	@$(call record,cat $(call quote,$(ERTS_INCLUDE_DIR))/erl_*.h | cksum)
+
+USES_OTP := $(NIF_SRC) $(CLIENT_SRC) $(TEST_NIF_SRC) $(TEST_NODE_SRC) $(TIMED_SRC)
+
 # One set of rules per tree: objects, and the programs made of them.
 define tree
-$(NATIVE)/$1/%.o: %.c Makefile
+$(call objects,$1,$(USES_OTP)): $(NATIVE)/$1/erts.id
+
+$(NATIVE)/$1/%.o: %.c Makefile $(NATIVE)/$1/compiler.id
 	$$(say) CC $$<
 	@mkdir -p $$(@D)
 	$$(Q)$$(CC) $(BASE_FLAGS) $$($1_FLAGS) $$(call FOLDER_FLAGS,$$<) $$(CFLAGS) \
@@ -201,7 +235,8 @@ $(NATIVE)/$1/test_sim: $(call objects,$1,$(CORE_SRC) $(LIB_SRC) $(SIM_SRC))
 	$$(say) LD $$@
 	$$(Q)$$(CC) $$($1_FLAGS) $$(LDFLAGS) -o $$@ $$^
 endef
-$(foreach kind,release verify asan tsan fuzz cover timed,$(eval $(call tree,$(kind))))
+$(foreach kind,$(sort release $(NIF_TREE)) verify asan tsan fuzz cover timed,\
+  $(eval $(call tree,$(kind))))
 
 # An application around the NIF with a watch, for nodes of its own.
 TIMED := $(CURDIR)/$(NATIVE)/timed/holt
@@ -215,7 +250,7 @@ $(TIMED)/priv/holt_nif.so: $(call objects,timed,$(CORE_SRC) $(NIF_SRC) $(TIMED_S
 NIF_FAULTS := $(shell sed -n 's/^  XX.\([0-9]*\), \([a-z]*\), .*/\2:\1/p' c_src/nif/nif_fault.h)
 
 define fault
-$(NATIVE)/fault/$2/$1/%.o: %.c Makefile
+$(NATIVE)/fault/$2/$1/%.o: %.c Makefile $(NATIVE)/$2/compiler.id $(NATIVE)/$2/erts.id
 	$$(say) CC "$$< (fault $1)"
 	@mkdir -p $$(@D)
 	$$(Q)$$(CC) $(BASE_FLAGS) $$($2_FLAGS) $$(call FOLDER_FLAGS,$$<) $$(CFLAGS) \
@@ -251,7 +286,7 @@ FUZZ_TARGETS := $(FUZZ_CORE) $(if $(NODE_MISSING),,$(FUZZ_NODE))
 $(foreach kind,asan fuzz cover,$(foreach name,$(FUZZ_CORE) $(FUZZ_NODE),\
   $(eval $(call fuzz_target,$(kind),$(name)))))
 
-## node       the daemon priv/holtd and the command line priv/holt
+## node          Build the daemon priv/holtd and its command line priv/holt
 .PHONY: node
 ifeq ($(NODE_MISSING),)
 node: $(HOLTD) $(CLIENT)
@@ -269,7 +304,7 @@ $(CLIENT): $(NATIVE)/release/holt
 	@mkdir -p $(@D)
 	@cp $< $@.new && mv -f $@.new $@
 
-## install-node  holtd and holt into DESTDIR/PREFIX/bin (PREFIX: /usr/local)
+## install-node  Install holtd and holt into DESTDIR/PREFIX/bin (PREFIX=/usr/local)
 PREFIX ?= /usr/local
 .PHONY: install-node
 install-node: $(HOLTD) $(CLIENT)
@@ -286,21 +321,10 @@ $(NATIVE)/bench/%: $(NATIVE)/release/bench/%.o $(NATIVE)/libholt.a
 bench-native: $(patsubst bench/%.c,$(NATIVE)/bench/%,$(BENCH_SRC))
 	@:
 
-# A missing erl_nif.h is the most common mistake; say it in words, once.
-$(call objects,release,$(NIF_SRC)) $(patsubst %.c,$(CHECK)/%.o,$(NIF_SRC) $(TEST_NIF_SRC)): \
-  | $(NATIVE)/erl-headers
-
-$(NATIVE)/erl-headers:
-	@test -f "$(ERL_ROOT)/usr/include/erl_nif.h" || { \
-	  echo "holt: no erl_nif.h in '$(ERL_ROOT)/usr/include'." \
-	    "On Debian it is in the package erlang-dev." >&2; exit 1; }
-	@mkdir -p $(@D)
-	@touch $@
-
 #-----------------------------------------------------------------------------
 # Erlang and Elixir
 
-## all        the NIF, the Erlang modules; the Elixir ones and the daemon where possible
+## all           Build the NIF and Erlang modules, plus Elixir and holtd if possible
 .PHONY: all
 all: native erlang elixir node
 
@@ -309,7 +333,7 @@ erlang: native
 	$(say) REBAR3 compile
 	$(Q)$(CLEAN_ENV) QUIET=1 $(REBAR3) compile
 
-## elixir     the Elixir modules, beside the Erlang ones
+## elixir        Build the Elixir modules next to the Erlang ones
 .PHONY: elixir
 elixir: erlang $(if $(and $(ELIXIRC),$(ELIXIR_SRC)),$(EBIN)/.elixir)
 ifeq ($(ELIXIRC),)
@@ -317,40 +341,53 @@ ifeq ($(ELIXIRC),)
 endif
 
 # All of them at once: there are few, and elixirc knows their order.
-$(EBIN)/.elixir: $(ELIXIR_SRC) $(wildcard src/*.erl) | erlang
+$(EBIN)/.elixir: $(ELIXIR_SRC) $(wildcard src/*.erl) $(NATIVE)/release/erts.id | erlang
 	$(say) ELIXIR "$(words $(ELIXIR_SRC)) files"
 	@rm -f $(EBIN)/Elixir.*.beam
 	$(Q)elixirc $(ELIXIRC_FLAGS) --ignore-module-conflict -pa $(EBIN) -o $(EBIN) \
 	  $(ELIXIR_SRC)
 	@touch $@
 
-## docs       the Erlang documentation, in _build/doc
+## docs          Build the Erlang API reference in _build/doc
 .PHONY: docs
 docs: all
 	$(Q)$(CLEAN_ENV) $(REBAR3) edoc
 
+## package       Build the source package in _build/package
+.PHONY: package
+package:
+	@tools/package _build/package
+
 #-----------------------------------------------------------------------------
 # Trying it, testing it
 
-## demo       three nodes and a C-node on this machine, some names, a crash
+## demo          Run a demo cluster on this machine
 .PHONY: demo
 demo:
 	@tools/require demo
 	@$(MAKE) --no-print-directory all
 	@examples/demo/run
 
-## examples   runs all of examples/, each a small program or project
+## examples      Run every program in examples/
 .PHONY: examples
 examples:
 	@tools/require demo
 	@$(MAKE) --no-print-directory all
 	@$(CLEAN_ENV) examples/run
 
-## test       every test; ONLY="unit ct" some stages, SEED=n replays a random one
+## test          Run the quick tests
+##                 ONLY="unit holt_ring_SUITE[:case] ring_test[:line]" selects tests
+##                 OTP=28 uses that release (needs micromamba); SEED=n sets the seed
 .PHONY: test
 test:
 	@tools/require test
-	@$(CLEAN_ENV) JOBS=$(JOBS) tools/run-tests
+	@$(CLEAN_ENV) JOBS=$(JOBS) tools/run-tests quick
+
+## test-all      Run the quick and the slow tests; same options
+.PHONY: test-all
+test-all:
+	@tools/require test
+	@$(CLEAN_ENV) JOBS=$(JOBS) tools/run-tests all
 
 # What the driver runs, without running it.
 .PHONY: test-unit-native test-node-native test-sim-native test-corpus-native
@@ -363,7 +400,7 @@ test-node-native: $(if $(TEST_NODE_SRC),$(NATIVE)/asan/test_node)
 test-sim-native: $(if $(SIM_SRC),$(NATIVE)/verify/test_sim)
 	@:
 
-## sanitize   C tests, NIF and daemon under sanitizers and valgrind; ONLY="..." some
+## sanitize      Test the C code under sanitizers and valgrind (ONLY=nif-tsan)
 .PHONY: sanitize
 sanitize:
 	@tools/require sanitize
@@ -380,16 +417,17 @@ sanitize-native: $(addprefix $(NATIVE)/,asan/test_unit asan/test_sim asan/test_n
 sanitize-has-node:
 	@echo $(if $(NODE_MISSING),,yes)
 
-## soak       new random seeds for MINUTES (10) minutes, then real nodes: names, children
+## soak          Run the randomized tests with new seeds (MINUTES=10 per part)
 .PHONY: soak
 soak:
 	@tools/require test
 	@$(MAKE) --no-print-directory all test-sim-native
 	@SIM_NEW=1 SIM_SECONDS=$$(( $${MINUTES:-10} * 60 )) $(NATIVE)/verify/test_sim
+	@SEED=$${SEED:-$$(date +%s)} $(CLEAN_ENV) JOBS=$(JOBS) tools/run-tests unit node prop
 	@HOLT_SOAK=$$(( $${MINUTES:-10} * 60 )) $(CLEAN_ENV) $(REBAR3) ct --suite test/holt_real_SUITE
 	@HOLT_SOAK=$$(( $${MINUTES:-10} * 18 )) $(CLEAN_ENV) $(REBAR3) ct --suite test/holt_supervisor_real_SUITE
 
-## fuzz       libFuzzer for MINUTES (2) on each target; TARGETS="rows key" some
+## fuzz          Fuzz the parsers with libFuzzer (MINUTES=2 each, TARGETS="rows key")
 TARGETS ?= $(FUZZ_TARGETS)
 .PHONY: fuzz
 fuzz:
@@ -407,25 +445,25 @@ fuzz-keep: $(addprefix $(NATIVE)/fuzz/fuzz_,$(TARGETS)) $(addprefix $(NATIVE)/as
 fuzz-cover: $(addprefix $(NATIVE)/cover/fuzz_,$(TARGETS))
 	@tools/fuzz cover $(TARGETS)
 
-## mutants    faults planted one at a time: do the tests notice?  MUTANTS="3 17" some
+## mutants       Check that the tests catch planted bugs (MUTANTS="3 17")
 .PHONY: mutants
 mutants: $(NATIVE)/verify/test_sim $(NATIVE)/verify/test_unit
 	@tools/mutants
 
-## model      the protocol as models: spin looks at all their states.  MODELS="stream" some
+## model         Model-check the protocol with spin (MODELS=stream)
 .PHONY: model
 model:
 	@tools/require model
 	@tools/model
 
-## bench      the benchmarks; ROWS=lookup,join some sections, JSON=file and CHART=file too
+## bench         Run the benchmarks (ROWS=lookup,join JSON=file CHART=file)
 .PHONY: bench
 bench:
 	@tools/require bench
 	@$(MAKE) --no-print-directory all bench-native
 	@bench/run $(ROWS)
 
-## stalls     NAMES (a million): does a call of the NIF keep a scheduler for over 1 ms?
+## stalls        Look for NIF calls that hold a scheduler over 1 ms (NAMES=1000000)
 .PHONY: stalls
 stalls:
 	@tools/require bench
@@ -437,7 +475,7 @@ stalls:
 #-----------------------------------------------------------------------------
 # Checking it
 
-## check      warnings as errors (gcc, clang), dialyzer, xref, tidy
+## check         Run all static checks: gcc and clang warnings, Dialyzer, xref, tidy, lint
 .PHONY: check
 check:
 	@tools/require check
@@ -448,12 +486,25 @@ check:
 	done
 	@$(MAKE) --no-print-directory check-beam
 	@$(MAKE) --no-print-directory tidy
+	@JOBS=$(JOBS) tools/lint
 
+## lint          Run clang-tidy, shellcheck and the Erlang linter (FILES="a.c b.erl")
+.PHONY: lint
+lint:
+	@tools/require check
+	@JOBS=$(JOBS) tools/lint $(FILES)
+
+# tools/lint decides which files these run on.
+clang-tidy/%: FORCE
+	$(Q)clang-tidy --quiet $* -- -x c -std=c11 -Iinclude -DHOLT_VERIFY -fno-caret-diagnostics \
+	  $(call FOLDER_FLAGS,$*)
 
 .PHONY: check-c
 check-c: $(patsubst %.c,$(CHECK)/%.o,$(CORE_SRC) $(NIF_SRC) $(LIB_SRC) $(UNIT_SRC) $(SIM_SRC) \
   $(TEST_NIF_SRC) $(TIMED_SRC) $(BENCH_SRC) $(FUZZ_CORE_SRC) \
   $(if $(NODE_MISSING),,$(NODE_SRC) $(CLIENT_SRC) $(TEST_NODE_SRC) $(FUZZ_NODE_SRC)))
+
+$(patsubst %.c,$(CHECK)/%.o,$(USES_OTP)): $(CHECK)/erts.id
 
 # With optimisation, because half of the warnings come from it.
 $(CHECK)/%.o: %.c Makefile
@@ -470,12 +521,12 @@ check-beam: native
 	  elixirc --warnings-as-errors -pa _build/check/lib/holt/ebin \
 	    -o _build/check/elixir $(ELIXIR_SRC); fi
 
-## tidy       layering, purity, formatting, lengths
+## tidy          Check layering, formatting, and line and function lengths
 .PHONY: tidy
 tidy: $(if $(CORE_SRC),$(NATIVE)/libholt.a)
 	@tools/tidy $(NATIVE)/libholt.a
 
-## format     put C and Elixir into the form that tidy wants
+## format        Format the C and Elixir sources
 .PHONY: format
 format:
 	clang-format -i $$(find include c_src test/c bench examples -name '*.[ch]' 2>/dev/null)
@@ -484,7 +535,7 @@ format:
 #-----------------------------------------------------------------------------
 # Housekeeping
 
-## clean      remove everything that was built
+## clean         Remove all build output
 .PHONY: clean
 clean: clean-native
 	@rm -rf _build
@@ -493,9 +544,9 @@ clean: clean-native
 clean-native:
 	@rm -rf $(NATIVE) $(NIF) $(HOLTD) $(CLIENT)
 
-## help       this list
+## help          Show this list
 .PHONY: help
 help:
-	@sed -n 's/^## /  make /p' $(firstword $(MAKEFILE_LIST))
+	@sed -n -e 's/^##  /        /p' -e 's/^## /  make /p' $(firstword $(MAKEFILE_LIST))
 
 -include $(shell test -d $(NATIVE) && find $(NATIVE) -name '*.d')
