@@ -137,7 +137,7 @@ set_neighbours(Map, Neighbours) ->
 %% Every later {@link get/2} on this node finds it, that of others a moment later.
 -spec put(map_name(), key(), value()) -> ok.
 put(Map, Key, Value) ->
-    case holt_nif:put(name(Map), Key, holt_registry:encode(Value)) of
+    case holt_nif:put(name(Map), Key, holt_value:encode(Value)) of
         ok -> ok;
         {_, Cause} -> ?BADARG(Cause, [Map, Key, Value])
     end.

@@ -22,6 +22,7 @@
     holt_options:cause()
     | no_instance
     | fun_in_key
+    | record_in_key
     | key_too_large
     | key_too_deep
     | duplicate_keys
@@ -179,6 +180,7 @@ role(not_a_supervisor) -> instance;
 role(not_a_map) -> instance;
 role(not_a_ring) -> instance;
 role(fun_in_key) -> key;
+role(record_in_key) -> key;
 role(key_too_large) -> key;
 role(key_too_deep) -> key;
 role(not_a_list) -> key;
@@ -275,6 +277,8 @@ text(not_a_supervisor, Arguments) ->
     io_lib:format("~ts is not a supervisor", [instance(Arguments)]);
 text(fun_in_key, _) ->
     "a key cannot hold a fun";
+text(record_in_key, _) ->
+    "a key or child id cannot hold a native record; use a tuple or a map";
 text(fun_in_id, _) ->
     "a child's id cannot hold a fun";
 text(key_too_deep, _) ->

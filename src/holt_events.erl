@@ -157,7 +157,7 @@ start_link(#{name := Name} = Config) ->
 %% @doc The registered name of an instance's events process.
 -spec process_name(Name :: atom()) -> atom().
 process_name(Name) ->
-    list_to_atom("holt:" ++ atom_to_list(Name)).
+    holt_atom:derive("holt:", Name, "").
 
 %% @doc The instance has ended: so have its subscriptions.
 -spec forget(Name :: atom()) -> ok.

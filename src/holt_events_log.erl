@@ -12,7 +12,7 @@
 -module(holt_events_log).
 
 -export([open/1, actor/1, head/1, read/2, read/3, read_to/3, rows/3]).
--export([event/1, initial/1, missed/0, of_group/1, batch_max/0]).
+-export([event/2, initial/2, missed/0, of_group/1, batch_max/0]).
 
 -export_type([chunk/0, place/0]).
 
@@ -130,7 +130,7 @@ names(Name, Filter, Cursor) ->
     {[row()], pos_integer() | done} | holt_nif:invalid().
 entries(Name, {key, Key}, 0) ->
     case holt_read:entry(Name, Key) of
-        {ok, Value} -> {[{Key, undefined, holt_registry:encode(Value)}], done};
+        {ok, Value} -> {[{Key, undefined, holt_value:encode(Value)}], done};
         error -> {[], done};
         Invalid -> Invalid
     end;
@@ -147,20 +147,20 @@ entries(Name, Filter, Cursor) ->
 %% Events
 
 %% @doc What is told of a change.
--spec event(holt_nif:change()) -> holt_events:event().
-event({unregistered, _Reason, Key, undefined, Binary, none}) ->
-    #{type => deleted, key => Key, previous => holt_registry:decode(Binary)};
-event({_Type, _Reason, Key, undefined, Binary, Before}) ->
-    Put = #{type => put, key => Key, value => holt_registry:decode(Binary)},
+-spec event(Name :: atom(), holt_nif:change()) -> holt_events:event().
+event(Name, {unregistered, _Reason, Key, undefined, Binary, none}) ->
+    #{type => deleted, key => Key, previous => holt_value:decode(Name, Binary)};
+event(Name, {_Type, _Reason, Key, undefined, Binary, Before}) ->
+    Put = #{type => put, key => Key, value => holt_value:decode(Name, Binary)},
     case Before of
-        {undefined, Former} -> Put#{previous => holt_registry:decode(Former)};
+        {undefined, Former} -> Put#{previous => holt_value:decode(Name, Former)};
         none -> Put
     end;
-event({Type, Reason, Key, Pid, Binary, Before}) ->
-    Value = holt_registry:decode(Binary),
+event(Name, {Type, Reason, Key, Pid, Binary, Before}) ->
+    Value = holt_value:decode(Name, Binary),
     Previous =
         case Before of
-            {Former, FormerBinary} -> {Former, holt_registry:decode(FormerBinary)};
+            {Former, FormerBinary} -> {Former, holt_value:decode(Name, FormerBinary)};
             none when Type =:= unregistered -> {Pid, Value};
             none -> undefined
         end,
@@ -172,15 +172,15 @@ event({Type, Reason, Key, Pid, Binary, Before}) ->
         previous => Previous,
         reason => Reason
     };
-event({Type, Member, _Actor, Count}) ->
+event(_Name, {Type, Member, _Actor, Count}) ->
     #{type => Type, member => Member, count => Count}.
 
 %% @doc What is told of a row that there was already.
--spec initial(row()) -> holt_events:event().
-initial({Key, undefined, Binary}) ->
-    #{type => put, key => Key, value => holt_registry:decode(Binary), initial => true};
-initial({Key, Pid, Binary}) ->
-    Value = holt_registry:decode(Binary),
+-spec initial(Name :: atom(), row()) -> holt_events:event().
+initial(Name, {Key, undefined, Binary}) ->
+    #{type => put, key => Key, value => holt_value:decode(Name, Binary), initial => true};
+initial(Name, {Key, Pid, Binary}) ->
+    Value = holt_value:decode(Name, Binary),
     #{type => registered, key => Key, pid => Pid, value => Value, initial => true}.
 
 %% @doc What is told instead of what cannot be told.

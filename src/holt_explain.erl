@@ -77,7 +77,7 @@ add_owner([Owner | Others], Siblings, Base) ->
 -spec row(holt_nif:explained()) -> row().
 row(#{value := Value, stamp := Stamp} = Row) ->
     (maps:without([seq, winner], Row))#{
-        value := holt_registry:decode(Value),
+        value := holt_value:decode(Value),
         time => time(Stamp bsr ?COUNTER_BITS)
     }.
 

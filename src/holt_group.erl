@@ -148,7 +148,7 @@ join(Scope, Group, PidOrPids, Meta) ->
 -spec join_all(scope(), group(), pid() | [pid()] | term(), meta()) ->
     ok | {error, refusal() | [{pid(), refusal()}]} | {invalid, holt_error:cause()}.
 join_all(Scope, Group, PidOrPids, Meta) ->
-    Value = holt_registry:encode(Meta),
+    Value = holt_value:encode(Meta),
     each(PidOrPids, fun(Pid) -> holt_write:join(Scope, Group, Value, Pid) end).
 
 %% @doc Take a process of any node, or several, out of a group.

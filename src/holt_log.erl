@@ -30,7 +30,7 @@
 -define(FILTER, holt_log).
 
 %% Of these there are few, whatever comes in.
--type topic() :: conflicts | members | refusals | messages | callbacks.
+-type topic() :: conflicts | members | refusals | messages | callbacks | values | stalls.
 
 %% @doc Make the table; it belongs to the calling process.
 -spec new_table() -> ok.

@@ -33,7 +33,7 @@
 
 -define(TABLE, holt_members).
 
--define(TALLY_SIZE, 3).
+-define(TALLY_SIZE, 4).
 
 %% More than that nobody believes.
 -define(MARKS_MAX, 4096).
@@ -337,7 +337,7 @@ store(Name, Members) ->
         error:badarg -> ok
     end.
 
-%% @doc What the replica processes of an instance have counted: {@link holt_contest}.
+%% @doc Return the counters of an instance, used by {@link holt_contest} and {@link holt_value}.
 -spec tally(Name :: atom()) -> counters:counters_ref().
 tally(Name) ->
     New = counters:new(?TALLY_SIZE, []),

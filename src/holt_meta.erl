@@ -42,7 +42,7 @@
 %% @doc The name of the map that has the data of a registry.
 -spec name(Registry :: atom()) -> atom().
 name(Registry) ->
-    list_to_atom(atom_to_list(Registry) ++ ?SUFFIX).
+    holt_atom:derive("", Registry, ?SUFFIX).
 
 %%--------------------------------------------------------------------
 %% For holt_registry
@@ -59,7 +59,7 @@ get(_Registry, _Key) ->
 -spec put(Registry :: atom(), Key :: term(), Value :: term()) -> ok | {error, term()} | invalid().
 put(Registry, Key, Value) when is_atom(Registry) ->
     Deadline = erlang:monotonic_time(millisecond) + ?ABSENT_MAX_MS,
-    put(Registry, Key, holt_registry:encode(Value), Deadline);
+    put(Registry, Key, holt_value:encode(Value), Deadline);
 put(_Registry, _Key, _Value) ->
     {invalid, no_instance}.
 
@@ -161,7 +161,7 @@ give(ok, #{name := Name, meta := Given, meta_of := Registry}) when Registry =/= 
     Refused = [
         {Key, Cause}
      || {Key, Value} <- Given,
-        {_, Cause} <- [holt_nif:put(Name, Key, holt_registry:encode(Value), ?GIVEN_AGE_MS)]
+        {_, Cause} <- [holt_nif:put(Name, Key, holt_value:encode(Value), ?GIVEN_AGE_MS)]
     ],
     case Refused of
         [] -> ok;

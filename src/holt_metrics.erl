@@ -73,7 +73,8 @@ metrics() ->
             {events_queued, gauge, messages, <<"Messages that wait for the events process">>},
             {contests, counter, names, <<"Names that a conflict function has decided about">>},
             {contests_failed, counter, names, <<"Names for which it has failed">>},
-            {losers_killed, counter, processes, <<"Processes killed after they had lost a name">>}
+            {losers_killed, counter, processes, <<"Processes killed after they had lost a name">>},
+            {undecodable_reads, counter, values, <<"Reads of values that this VM cannot decode">>}
         ].
 
 -spec samples(atom()) -> [{Metric :: atom(), Labels :: map(), integer()}].
@@ -84,10 +85,11 @@ samples(Name) ->
             [];
         Native ->
             Events = {events_queued, none, queued(holt_events:process_name(Name))},
+            Reads = {undecodable_reads, none, holt_value:undecodable_reads(Name)},
             Counts = [{Metric, none, N} || {Metric, N} <- maps:to_list(holt_contest:counts(Name))],
             [
                 {Metric, labels(Name, About), Value}
-             || {Metric, About, Value} <- Native ++ [Events | Counts]
+             || {Metric, About, Value} <- Native ++ [Events, Reads | Counts]
             ]
     end.
 

@@ -119,7 +119,7 @@ look_up(Id, #waiters{name = Name, all = All} = Waiters) ->
     #{Id := #waiter{key = Key}} = All,
     case holt_nif:lookup(Name, Key) of
         [] -> Waiters;
-        [{Pid, Value} | _] -> answer(Id, {Pid, holt_registry:decode(Value)}, Waiters);
+        [{Pid, Value} | _] -> answer(Id, {Pid, holt_value:decode(Name, Value)}, Waiters);
         {invalid, Cause} -> answer(Id, {invalid, Cause}, Waiters)
     end.
 

@@ -3,7 +3,7 @@
 %% @doc The native code's functions, one clause each.
 %%
 %% Instances live behind these calls, keyed by their name. Keys go in and come
-%% out as terms, values as binaries made by `term_to_binary/1' (empty: none); where the
+%% out as terms, values as binaries made by {@link holt_value} (empty: none); where the
 %% caller asks for terms, small ones are decoded.
 %% Each call takes less than a millisecond or reschedules itself; the comments
 %% in `c_src/nif' say what each one returns, docs/internals/architecture.md who calls it.
@@ -49,6 +49,8 @@
     metrics/0,
     samples/2
 ]).
+%% Values: called by holt_value.
+-export([check_value/1]).
 %% Entries of a map: called by any process.
 -export([put/3, put/4, get/2, delete/2, size/1, pairs/3]).
 %% Records of children: called by any process.
@@ -126,6 +128,7 @@
     {invalid,
         no_instance
         | fun_in_key
+        | record_in_key
         | key_too_large
         | key_too_deep
         | duplicate_keys
@@ -397,6 +400,10 @@ owner_only(_Name) -> erlang:nif_error(not_loaded).
 %% @doc Has a process a key once, however often it is registered?
 -spec is_scope(Name :: atom()) -> boolean() | invalid().
 is_scope(_Name) -> erlang:nif_error(not_loaded).
+
+%% @doc Check an encoded value as a peer does.  `negative_zero': valid, and it may contain -0.0.
+-spec check_value(binary()) -> ok | negative_zero | error.
+check_value(_Bytes) -> erlang:nif_error(not_loaded).
 
 -spec info(Name :: atom()) -> map() | invalid().
 info(_Name) -> erlang:nif_error(not_loaded).

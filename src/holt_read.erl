@@ -35,7 +35,7 @@
 -spec lookup(atom(), Key :: term()) -> [{pid(), Value :: term()}] | invalid().
 lookup(Name, Key) ->
     case holt_nif:read(Name, Key) of
-        {mixed, Found} -> decode(Found);
+        {mixed, Found} -> decode(Name, Found);
         Other -> Other
     end.
 
@@ -44,7 +44,7 @@ lookup(Name, Key) ->
     [{pid(), Value :: term()}] | invalid().
 some(Name, Key, Whose, Max) ->
     case holt_nif:entries(Name, Key, Whose, Max) of
-        {mixed, Found} -> decode(Found);
+        {mixed, Found} -> decode(Name, Found);
         Other -> Other
     end.
 
@@ -52,7 +52,7 @@ some(Name, Key, Whose, Max) ->
 -spec one(atom(), Key :: term(), pid()) -> [{pid(), Value :: term()}] | invalid().
 one(Name, Key, Pid) ->
     case holt_nif:entry(Name, Key, Pid) of
-        {mixed, Found} -> decode(Found);
+        {mixed, Found} -> decode(Name, Found);
         Other -> Other
     end.
 
@@ -122,7 +122,7 @@ entry(Name, Key) ->
     case holt_nif:get(Name, Key) of
         {Value} -> {ok, Value};
         none -> error;
-        {Binary, encoded} -> {ok, holt_registry:decode(Binary)};
+        {Binary, encoded} -> {ok, holt_value:decode(Name, Binary)};
         {invalid, Cause} -> {invalid, Cause}
     end.
 
@@ -141,25 +141,24 @@ fold_pairs(Name, Fun, Acc) ->
 %% Internal
 
 %% Slice by slice, as the native code gives them from a cursor on.
--type next() ::
-    fun((Cursor :: non_neg_integer()) ->
-        {[tuple()] | {mixed, [tuple()]}, pos_integer() | done} | invalid()).
+-type next() :: fun((Cursor :: non_neg_integer()) -> slice([tuple()])).
+-type slice(Entries) :: {Entries, pos_integer() | done} | invalid().
 
 -spec names(atom(), holt_nif:filter()) -> next().
 names(Name, Filter) ->
-    fun(Cursor) -> holt_nif:next(Name, Cursor, Filter) end.
+    fun(Cursor) -> decoded(Name, holt_nif:next(Name, Cursor, Filter)) end.
 
 -spec of_map(atom()) -> next().
 of_map(Name) ->
-    fun(Cursor) -> holt_nif:pairs(Name, Cursor, terms) end.
+    fun(Cursor) -> decoded(Name, holt_nif:pairs(Name, Cursor, terms)) end.
 
 -spec slices(next(), fun(([tuple()], Acc) -> Acc), Acc, non_neg_integer()) ->
     {ok, Acc} | invalid().
 slices(Next, Fun, Acc, Cursor) ->
     case Next(Cursor) of
         {invalid, Cause} -> {invalid, Cause};
-        {Slice, done} -> {ok, Fun(decoded(Slice), Acc)};
-        {Slice, More} -> slices(Next, Fun, Fun(decoded(Slice), Acc), More)
+        {Slice, done} -> {ok, Fun(Slice, Acc)};
+        {Slice, More} -> slices(Next, Fun, Fun(Slice, Acc), More)
     end.
 
 -spec run(atom(), term(), fun(([term()], Acc) -> Acc), Acc) -> Acc | invalid().
@@ -220,18 +219,18 @@ spec(Terms) ->
 answer({ok, Result}) -> Result;
 answer(Invalid) -> Invalid.
 
--spec decoded([tuple()] | {mixed, [tuple()]}) -> [tuple()].
-decoded({mixed, Entries}) -> decode(Entries);
-decoded(Entries) -> Entries.
+-spec decoded(atom(), slice([term()] | {mixed, [tuple()]})) -> slice([term()]).
+decoded(Name, {{mixed, Entries}, Next}) -> {decode(Name, Entries), Next};
+decoded(_Name, Slice) -> Slice.
 
--spec decode([tuple()]) -> [tuple()].
-decode([{Key, Pid, Binary, encoded} | Rest]) ->
-    [{Key, Pid, holt_registry:decode(Binary)} | decode(Rest)];
-decode([{PidOrKey, Binary, encoded} | Rest]) when is_binary(Binary) ->
-    [{PidOrKey, holt_registry:decode(Binary)} | decode(Rest)];
-decode([Entry | Rest]) ->
-    [Entry | decode(Rest)];
-decode([]) ->
+-spec decode(atom(), [tuple()]) -> [tuple()].
+decode(Name, [{Key, Pid, Binary, encoded} | Rest]) ->
+    [{Key, Pid, holt_value:decode(Name, Binary)} | decode(Name, Rest)];
+decode(Name, [{PidOrKey, Binary, encoded} | Rest]) when is_binary(Binary) ->
+    [{PidOrKey, holt_value:decode(Name, Binary)} | decode(Name, Rest)];
+decode(Name, [Entry | Rest]) ->
+    [Entry | decode(Name, Rest)];
+decode(_Name, []) ->
     [].
 
 -spec compile(term()) -> {ok, ets:comp_match_spec()} | {error, Words :: string()}.

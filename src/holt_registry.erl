@@ -22,8 +22,9 @@
 %% with the reason `{shutdown, {name_conflict, {Key, Value}, Registry, Winner}}'; one
 %% that traps exits and stays is killed after `conflict_grace_ms'.
 %%
-%% Keys are any terms without funs, compared as by `=:='.  Wrong use raises `badarg',
-%% and the shell says what was wrong.
+%% Keys are any terms without funs or native records, compared as by `=:='.  Values are any
+%% terms; a node whose OTP release cannot decode one reads it as `{holt_encoded, Bytes}'.
+%% Wrong use raises `badarg', and the shell says what was wrong.
 -module(holt_registry).
 
 -include("holt_badarg.hrl").
@@ -53,7 +54,7 @@
 -export_type([registry/0, key/0, value/0, name/0, options/0, register_options/0]).
 
 -type registry() :: atom().
-%% Any term without funs.
+%% Any term without funs or native records.
 -type key() :: term().
 -type value() :: term().
 %% What stands behind `{via, holt_registry, ...}'.
@@ -607,13 +608,11 @@ explain(Registry, Key, Form) ->
 
 %% @private
 -spec encode(value()) -> binary().
-encode(undefined) -> <<>>;
-encode(Value) -> term_to_binary(Value).
+encode(Value) -> holt_value:encode(Value).
 
 %% @private
 -spec decode(binary()) -> value().
-decode(<<>>) -> undefined;
-decode(Binary) -> binary_to_term(Binary).
+decode(Binary) -> holt_value:decode(Binary).
 
 %%--------------------------------------------------------------------
 %% Internal

@@ -132,7 +132,7 @@ await_at(Name, Where, What, {Node, Actor, Seq}, TimeoutMs) ->
 %% @doc The registered name of a member's replica process.
 -spec process_name(Name :: atom()) -> atom().
 process_name(Name) ->
-    list_to_atom("holt." ++ atom_to_list(Name)).
+    holt_atom:derive("holt.", Name, "").
 
 %% @doc Ask the member on a node; of several the one that has this key, if one has it.
 -spec call(Name :: atom(), {node(), Key :: term()}, request(), timeout_ms()) ->
@@ -228,7 +228,8 @@ holders(Name, Key, Members) ->
 serve({claim, Key, Value, Pid, How}, From, Name) when
     is_binary(Value), is_pid(Pid), ?IS_CLAIM(How)
 ->
-    reply(From, holt_nif:claim(Name, Key, Value, Pid, How));
+    %% The caller may run a release that does not wrap values.
+    reply(From, holt_nif:claim(Name, Key, holt_value:wrap(Value), Pid, How));
 serve({unregister, Key, Caller}, From, Name) when is_pid(Caller) ->
     reply(From, unregister(Name, Key, Caller));
 serve({update, Key, Pid, Fun}, From, Name) when node(Pid) =:= node(), is_function(Fun, 1) ->
@@ -306,10 +307,10 @@ update(Name, Key, Pid, Fun) ->
         {invalid, Cause} ->
             {invalid, Cause};
         {Binary, _Token} = Fetched ->
-            Old = holt_registry:decode(Binary),
+            Old = holt_value:decode(Name, Binary),
             try Fun(Old) of
                 New ->
-                    case store(Name, Key, Pid, Fetched, holt_registry:encode(New)) of
+                    case store(Name, Key, Pid, Fetched, holt_value:encode(New)) of
                         ok -> {ok, New, Old};
                         changed -> update(Name, Key, Pid, Fun);
                         none -> error;

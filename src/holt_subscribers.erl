@@ -239,7 +239,8 @@ mark(IsDirty, #subscribers{name = Name, epoch = Epoch, next = Next} = Subscriber
 -spec tell([holt_nif:change()], To :: holt_events_log:place(), subscribers()) -> subscribers().
 tell(Changes, To, Subscribers) ->
     #subscribers{routes = Routes} = Dirty = dirty(Subscribers),
-    {Common, All, Others} = holt_routes:collect(Changes, fun holt_events_log:event/1, Routes),
+    Event = fun(Change) -> holt_events_log:event(Subscribers#subscribers.name, Change) end,
+    {Common, All, Others} = holt_routes:collect(Changes, Event, Routes),
     Next = advance(To, Dirty),
     ToAll = lists:foldl(fun(Id, Acc) -> send(Id, Common, Acc) end, Next, All),
     lists:foldl(fun({Id, Events}, Acc) -> send(Id, Events, Acc) end, ToAll, Others).

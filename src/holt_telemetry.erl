@@ -117,7 +117,7 @@ start_link(#{name := Name} = Config) ->
 %% @private
 -spec process_name(Name :: atom()) -> atom().
 process_name(Name) ->
-    list_to_atom("holt/" ++ atom_to_list(Name)).
+    holt_atom:derive("holt/", Name, "").
 
 %%--------------------------------------------------------------------
 %% gen_server callbacks

@@ -157,7 +157,8 @@ resume(Id, {Epoch, From}, Name, Subscribers) ->
             case holt_events_log:read(Name, From, Next - From) of
                 {[_ | _] = Changes, To} when To =< Next ->
                     Filter = holt_subscribers:filter(Id, Subscribers),
-                    Events = holt_routes:select(Changes, fun holt_events_log:event/1, Filter),
+                    Event = fun(Change) -> holt_events_log:event(Name, Change) end,
+                    Events = holt_routes:select(Changes, Event, Filter),
                     Sent = holt_subscribers:send_at(Id, Events, To, Subscribers),
                     resume(Id, {Epoch, To}, Name, Sent);
                 _ ->
@@ -265,7 +266,7 @@ tell_slice(Id, Rows, Next, Head, #telling{name = Name, subscribers = Subscribers
     {_, From} = holt_subscribers:position(Subscribers),
     {Chunks, Changed} = holt_events_log:read_to(Name, From, Head),
     Events = [
-        holt_events_log:initial(Row)
+        holt_events_log:initial(Name, Row)
      || {Key, _, _} = Row <- Rows, not is_map_key(Key, Changed)
     ],
     Told = holt_subscribers:rows_told(Id, Events, Next, Subscribers),

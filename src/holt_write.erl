@@ -379,7 +379,7 @@ unregister_match(Name, Key, Pattern, Guards) ->
         {invalid, Cause} ->
             {invalid, Cause};
         Entries ->
-            Given = [{Birth, holt_registry:decode(Value)} || {Value, Birth, _} <- Entries],
+            Given = [{Birth, holt_value:decode(Name, Value)} || {Value, Birth, _} <- Entries],
             case holt_read:matching(Given, Pattern, Guards) of
                 {invalid, Cause} ->
                     {invalid, Cause};

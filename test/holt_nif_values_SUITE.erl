@@ -45,8 +45,8 @@ odd_values_are_left(Config) ->
             ?assertEqual({mixed, [{Self, Binary, encoded}]}, holt_nif:read(Name, key)),
             Left = {mixed, [{key, Self, Binary, encoded}]},
             ?assertEqual({Left, done}, holt_nif:next(Name, 0, terms)),
-            ?assertError(badarg, holt_read:lookup(Name, key)),
-            ?assertError(badarg, holt_read:list(Name, terms))
+            ?assertEqual([{Self, {holt_encoded, Binary}}], holt_read:lookup(Name, key)),
+            ?assertEqual([{key, Self, {holt_encoded, Binary}}], holt_read:list(Name, terms))
         end
      || Binary <- no_terms()
     ],
@@ -89,15 +89,13 @@ changed_value(Name, Binaries, State) ->
 
 compare_decoded(Name, Changed) ->
     put_value(Name, Changed),
-    Expected = attempt(fun() -> [{self(), binary_to_term(Changed)}] end),
-    ?assertEqual(Expected, attempt(fun() -> holt_read:lookup(Name, key) end), {changed, Changed}).
-
-attempt(Fun) ->
-    try
-        Fun()
-    catch
-        error:badarg -> badarg
-    end.
+    Expected =
+        try
+            binary_to_term(Changed)
+        catch
+            error:badarg -> {holt_encoded, Changed}
+        end,
+    ?assertEqual([{self(), Expected}], holt_read:lookup(Name, key), {changed, Changed}).
 
 put_value(Name, Binary) ->
     {_, Token} = holt_nif:fetch(Name, key, self()),

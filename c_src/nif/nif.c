@@ -13,6 +13,7 @@
 #include "nif_names.h"
 #include "nif_replica.h"
 #include "nif_ring.h"
+#include "nif_value.h"
 
 static int
 load(ErlNifEnv *env, void **priv_data, ERL_NIF_TERM info)
@@ -121,6 +122,7 @@ static ErlNifFunc functions[] = {
   { "samples", 2, nif_samples, 0 },
   { "in_sync", 1, nif_in_sync, 0 },
   { "owner_only", 1, nif_owner_only, 0 },
+  { "check_value", 1, nif_check_value, 0 },
   { "is_scope", 1, nif_is_scope, 0 },
 };
 

@@ -79,6 +79,7 @@
   XX(mixed)                                                                    \
   XX(more)                                                                     \
   XX(move)                                                                     \
+  XX(negative_zero)                                                            \
   XX(new)                                                                      \
   XX(news)                                                                     \
   XX(no_instance)                                                              \
@@ -106,6 +107,7 @@
   XX(protocol)                                                                 \
   XX(quorum)                                                                   \
   XX(reached)                                                                  \
+  XX(record_in_key)                                                            \
   XX(refused)                                                                  \
   XX(registered)                                                               \
   XX(remote)                                                                   \

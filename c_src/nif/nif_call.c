@@ -20,6 +20,8 @@ nif_key_refused(ErlNifEnv *env, int error)
   switch (error) {
   case HOLT_ERR_UNSUPPORTED:
     return nif_invalid(env, nif_atoms.fun_in_key);
+  case NIF_UNKNOWN_TYPE:
+    return nif_invalid(env, nif_atoms.record_in_key);
   case HOLT_ERR_TOO_DEEP:
     return nif_invalid(env, nif_atoms.key_too_deep);
   case HOLT_ERR_TOO_LARGE:

@@ -12,6 +12,7 @@
 #define ETF_VERSION 131u
 #define ETF_COMPRESSED 80u
 #define ETF_NEW_PID 88u
+#define ETF_LARGE_TUPLE 105u
 #define ETF_BINARY 109u
 #define ETF_ATOM_UTF8 118u
 #define ETF_SMALL_ATOM_UTF8 119u
@@ -102,31 +103,16 @@ push_atom(struct walk *walk, ERL_NIF_TERM term)
 }
 
 static int
-push_bitstring(struct walk *walk, ERL_NIF_TERM term)
+push_number(struct walk *walk, ERL_NIF_TERM term)
 {
-  ErlNifBinary binary;
-  if (enif_inspect_binary(walk->env, term, &binary) == 0) {
-    return push_etf_of_any_size(walk, term);
+  ErlNifSInt64 integer;
+  if (enif_get_int64(walk->env, term, &integer) != 0) {
+    return holt_key_int(walk->key, integer);
   }
-  return holt_key_binary(walk->key, binary.data, binary.size);
-}
-
-static int
-push_integer(struct walk *walk, ERL_NIF_TERM term)
-{
-  ErlNifSInt64 value;
-  if (enif_get_int64(walk->env, term, &value) == 0) {
-    return push_etf_of_any_size(walk, term);
-  }
-  return holt_key_int(walk->key, value);
-}
-
-static int
-push_float(struct walk *walk, ERL_NIF_TERM term)
-{
-  double value = 0.0;
-  (void)enif_get_double(walk->env, term, &value);
-  return holt_key_float(walk->key, value);
+  double real;
+  return enif_get_double(walk->env, term, &real) != 0
+           ? holt_key_float(walk->key, real)
+           : push_etf_of_any_size(walk, term);
 }
 
 /* The core refuses what is nested deeper than its limit, so a frame is always
@@ -189,31 +175,41 @@ push_map(struct walk *walk, ERL_NIF_TERM term)
   return rv;
 }
 
+/* Not a switch on enif_term_type(): on OTP 29 that aborts the VM when given a
+ * native record.  The predicates are safe for any term. */
 static int
 push(struct walk *walk, ERL_NIF_TERM term)
 {
-  switch (enif_term_type(walk->env, term)) {
-  case ERL_NIF_TERM_TYPE_ATOM:
+  ErlNifEnv *const env = walk->env;
+  if (enif_is_number(env, term) != 0) {
+    return push_number(walk, term);
+  }
+  if (enif_is_atom(env, term) != 0) {
     return push_atom(walk, term);
-  case ERL_NIF_TERM_TYPE_BITSTRING:
-    return push_bitstring(walk, term);
-  case ERL_NIF_TERM_TYPE_INTEGER:
-    return push_integer(walk, term);
-  case ERL_NIF_TERM_TYPE_FLOAT:
-    return push_float(walk, term);
-  case ERL_NIF_TERM_TYPE_TUPLE:
+  }
+  if (enif_is_tuple(env, term) != 0) {
     return push_tuple(walk, term);
-  case ERL_NIF_TERM_TYPE_LIST:
+  }
+  if (enif_is_list(env, term) != 0) {
     return push_list(walk, term);
-  case ERL_NIF_TERM_TYPE_MAP:
+  }
+  if (enif_is_map(env, term) != 0) {
     return push_map(walk, term);
-  case ERL_NIF_TERM_TYPE_PID:
-  case ERL_NIF_TERM_TYPE_PORT:
-  case ERL_NIF_TERM_TYPE_REFERENCE:
+  }
+  ErlNifBinary binary;
+  if (enif_inspect_binary(env, term, &binary) != 0) {
+    return holt_key_binary(walk->key, binary.data, binary.size);
+  }
+  if (enif_is_pid(env, term) != 0 || enif_is_port(env, term) != 0 ||
+      enif_is_ref(env, term) != 0) {
     return push_etf(walk, term); /* A node's name and a few words. */
-  default:
+  }
+  if (enif_is_fun(env, term) != 0) {
     return HOLT_ERR_UNSUPPORTED;
   }
+  /* A bitstring, or a type whose tag the core does not know. */
+  const int rv = push_etf_of_any_size(walk, term);
+  return rv == HOLT_ERR_MALFORMED ? NIF_UNKNOWN_TYPE : rv;
 }
 
 static void
@@ -341,6 +337,11 @@ nif_value_of(ErlNifEnv *env, const uint8_t *bytes, size_t size,
   if (nif_value_is_binary(bytes, size)) {
     *term = nif_binary(env, bytes + 6, size - 6);
     return true;
+  }
+  /* The wrapper of holt_value, which decodes it. */
+  static const uint8_t wrapper[] = { ETF_VERSION, ETF_LARGE_TUPLE, 0, 0, 0, 2 };
+  if (size >= sizeof wrapper && memcmp(bytes, wrapper, sizeof wrapper) == 0) {
+    return false;
   }
   if (bytes[0] == ETF_VERSION && nif_build(env, bytes + 1, size - 1, term)) {
     return true;

@@ -22,10 +22,13 @@
  * known before it is encoded, and this is not a dirty scheduler. */
 #define NIF_NEEDS_DIRTY 2
 
+/* The key holds a term of a type without a canonical form: a native record. */
+#define NIF_UNKNOWN_TYPE 3
+
 /* enif's allocator in the core's shape. */
 void *nif_resize(void *user, void *ptr, size_t old_size, size_t new_size);
 
-/* Push the term into an empty key.  0, NIF_NEEDS_DIRTY, or a HOLT_ERR_*. */
+/* Push the term into an empty key.  0, one of the two above, or a HOLT_ERR_*. */
 int nif_key_of(ErlNifEnv *env, ERL_NIF_TERM term, struct holt_key *key);
 
 /* The term of canonical bytes, or of what follows the version byte. */

@@ -599,6 +599,43 @@ enif_term_type(ErlNifEnv *env, ERL_NIF_TERM term)
   return types[box->kind];
 }
 
+int
+enif_is_number(ErlNifEnv *env, ERL_NIF_TERM term)
+{
+  return enif_term_type(env, term) == ERL_NIF_TERM_TYPE_INTEGER ||
+         enif_term_type(env, term) == ERL_NIF_TERM_TYPE_FLOAT;
+}
+
+int
+enif_is_tuple(ErlNifEnv *env, ERL_NIF_TERM term)
+{
+  return enif_term_type(env, term) == ERL_NIF_TERM_TYPE_TUPLE;
+}
+
+int
+enif_is_list(ErlNifEnv *env, ERL_NIF_TERM term)
+{
+  return enif_term_type(env, term) == ERL_NIF_TERM_TYPE_LIST;
+}
+
+int
+enif_is_port(ErlNifEnv *env, ERL_NIF_TERM term)
+{
+  return enif_term_type(env, term) == ERL_NIF_TERM_TYPE_PORT;
+}
+
+int
+enif_is_ref(ErlNifEnv *env, ERL_NIF_TERM term)
+{
+  return enif_term_type(env, term) == ERL_NIF_TERM_TYPE_REFERENCE;
+}
+
+int
+enif_is_fun(ErlNifEnv *env, ERL_NIF_TERM term)
+{
+  return enif_term_type(env, term) == ERL_NIF_TERM_TYPE_FUN;
+}
+
 /*--------------------------------------------------------------------
  * To the external format */
 

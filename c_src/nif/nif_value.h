@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The check that peers apply to a value, made before it is written. */
+#ifndef HOLT_NIF_VALUE_H
+#define HOLT_NIF_VALUE_H
+
+#include <erl_nif.h>
+
+/* check_value(Bytes) -> ok | negative_zero | error. */
+ERL_NIF_TERM nif_check_value(ErlNifEnv *env, int argc,
+                             const ERL_NIF_TERM argv[]);
+
+#endif /* HOLT_NIF_VALUE_H */
