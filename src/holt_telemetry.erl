@@ -54,7 +54,8 @@
     %% The subscription to changes, and whether there is one.
     ref = make_ref() :: reference(),
     is_following = false :: boolean(),
-    refusals = none :: holt_refusals:refusals()
+    refusals = none :: holt_refusals:refusals(),
+    stalls = #{} :: holt_stalls:stalls()
 }).
 
 %%--------------------------------------------------------------------
@@ -127,6 +128,7 @@ process_name(Name) ->
 -spec init(holt_options:config()) -> {ok, #data{}}.
 init(#{name := Name, keys := Keys}) ->
     _ = erlang:send_after(?LOOK_MS, self(), look),
+    _ = erlang:send_after(holt_stalls:interval_ms(), self(), check_stalls),
     Kind =
         case Keys of
             group -> groups;
@@ -160,6 +162,9 @@ handle_info({holt, Ref, _Token, Changes}, #data{ref = Ref} = Data) ->
 handle_info(look, Data) ->
     _ = erlang:send_after(?LOOK_MS, self(), look),
     {noreply, look(Data)};
+handle_info(check_stalls, #data{name = Name, stalls = Stalls} = Data) ->
+    _ = erlang:send_after(holt_stalls:interval_ms(), self(), check_stalls),
+    {noreply, Data#data{stalls = holt_stalls:check(Name, Stalls)}};
 handle_info(_Message, Data) ->
     {noreply, Data}.
 
