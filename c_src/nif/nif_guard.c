@@ -9,7 +9,6 @@
 #include <erl_nif.h>
 
 #ifdef __linux__
-#include <linux/membarrier.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 #endif
@@ -50,40 +49,42 @@ static _Atomic(uint64_t) guards;
 /*--------------------------------------------------------------------
  * The order of memory */
 
-#ifdef __linux__
+/* A reader stores its count and then loads a pointer; a reclaimer stores the
+ * pointer and then loads the count.  At least one of them must see the other's
+ * store, which takes a full fence on both sides.  membarrier(2) lets the
+ * reclaimer pay for both. */
+
+/* Of <linux/membarrier.h>, which needs the kernel's headers. */
+#define PRIVATE_EXPEDITED 8
+#define REGISTER_PRIVATE_EXPEDITED 16
+
+/* Builds with HOLT_VERIFY do without, so that the tests run both paths. */
 static bool
 barrier_everywhere(int command)
 {
-  return syscall(__NR_membarrier, command, 0, 0) == 0;
-}
-
-static bool
-barriers_are_needed(void)
-{
-  return !barrier_everywhere(MEMBARRIER_CMD_REGISTER_PRIVATE_EXPEDITED);
-}
-
-/* Whatever any thread has written before is seen from now on. */
-static void
-barrier_for_all(const struct nif_guard *guard)
-{
-  if (!guard->barrier) {
-    (void)barrier_everywhere(MEMBARRIER_CMD_PRIVATE_EXPEDITED);
-  }
-}
+#if defined(SYS_membarrier) && !defined(HOLT_VERIFY)
+  return syscall(SYS_membarrier, command, 0, 0) == 0;
 #else
-static bool
-barriers_are_needed(void)
-{
-  return true;
+  (void)command;
+  return false;
+#endif
 }
 
+/* atomic_thread_fence(memory_order_seq_cst), which gcc does not support under
+ * ThreadSanitizer. */
 static void
+full_fence(void)
+{
+  __sync_synchronize();
+}
+
+/* False: the system call failed, and nothing may be freed yet. */
+static bool
 barrier_for_all(const struct nif_guard *guard)
 {
-  (void)guard;
+  full_fence();
+  return guard->barrier || barrier_everywhere(PRIVATE_EXPEDITED);
 }
-#endif
 
 /*--------------------------------------------------------------------
  * Guards */
@@ -97,7 +98,7 @@ nif_guard_new(void)
   }
   memset(guard, 0, sizeof *guard);
   guard->id = atomic_fetch_add(&guards, 1) + 1;
-  guard->barrier = barriers_are_needed();
+  guard->barrier = !barrier_everywhere(REGISTER_PRIVATE_EXPEDITED);
   guard->lock = enif_mutex_create("holt_guard");
   if (guard->lock == NULL) {
     enif_free(guard);
@@ -181,12 +182,13 @@ nif_guard_begin(struct nif_guard *guard)
     mine.guard = guard->id;
   }
   struct nif_reader *const reader = mine.reader;
+  const uint64_t count =
+    atomic_load_explicit(&reader->count, memory_order_relaxed);
+  /* Release: a reclaimer takes any new count as the end of the last read. */
+  atomic_store_explicit(&reader->count, count + 1, memory_order_release);
   if (reader->barrier) {
-    (void)atomic_fetch_add(&reader->count, 1);
+    full_fence();
   } else {
-    const uint64_t count =
-      atomic_load_explicit(&reader->count, memory_order_relaxed);
-    atomic_store_explicit(&reader->count, count + 1, memory_order_relaxed);
     atomic_signal_fence(memory_order_seq_cst);
   }
   return reader;
@@ -207,7 +209,6 @@ nif_guard_end(struct nif_reader *reader)
 static void
 readers_note(struct nif_guard *guard)
 {
-  barrier_for_all(guard);
   struct nif_reader *reader = atomic_load(&guard->readers);
   for (; reader != NULL; reader = reader->next) {
     reader->seen = atomic_load(&reader->count);
@@ -251,7 +252,8 @@ nif_guard_reclaim(struct nif_guard *guard)
     gone = guard->waiting;
     guard->waiting = NULL;
   }
-  if (guard->waiting == NULL && guard->fresh != NULL) {
+  if (guard->waiting == NULL && guard->fresh != NULL &&
+      barrier_for_all(guard)) {
     guard->waiting = guard->fresh;
     guard->fresh = NULL;
     readers_note(guard);

@@ -273,6 +273,21 @@ bucket_of(uint32_t place, uint32_t buckets)
   return number < buckets ? number : number & (size - 1);
 }
 
+/* Whether the table still has this size and this bucket.  The size alone is not
+ * enough: the table may have shrunk and grown again into a new chunk.  The
+ * guard keeps the address of the old chunk from being reused. */
+static inline bool
+is_current(const struct nif_index *index, uint32_t buckets, uint32_t number,
+           const struct bucket *bucket)
+{
+  return atomic_load_explicit(&index->buckets, memory_order_acquire) ==
+           buckets &&
+         bucket_at(&index->table, number) == bucket;
+}
+
+/* The bucket is checked twice.  Before it is read: a new chunk is published
+ * with uninitialised buckets.  And between the two reads of its version: only
+ * then is it known to have been the name's bucket while it had this content. */
 static void
 index_look(const struct nif_index *index, const struct nif_print *print,
            bool whole, struct look *look)
@@ -280,10 +295,10 @@ index_look(const struct nif_index *index, const struct nif_print *print,
   for (unsigned i = 0; i < LOOKS_MAX; i++) {
     const uint32_t buckets =
       atomic_load_explicit(&index->buckets, memory_order_acquire);
-    const struct bucket *const bucket =
-      bucket_at(&index->table, bucket_of(print->place, buckets));
-    if (bucket == NULL) {
-      continue; /* The table has shrunk meanwhile. */
+    const uint32_t number = bucket_of(print->place, buckets);
+    const struct bucket *const bucket = bucket_at(&index->table, number);
+    if (bucket == NULL || !is_current(index, buckets, number, bucket)) {
+      continue;
     }
     __builtin_prefetch((const char *)bucket + BUCKET_BYTES / 2);
     const uint32_t version =
@@ -292,10 +307,9 @@ index_look(const struct nif_index *index, const struct nif_print *print,
       continue;
     }
     bucket_look(index, bucket, print, whole, look);
-    if (atomic_load_explicit(&bucket->version, memory_order_relaxed) ==
-          version &&
-        atomic_load_explicit(&index->buckets, memory_order_relaxed) ==
-          buckets) {
+    if (is_current(index, buckets, number, bucket) &&
+        atomic_load_explicit(&bucket->version, memory_order_relaxed) ==
+          version) {
       return;
     }
   }
