@@ -89,7 +89,7 @@ ELIXIRC := $(shell command -v elixirc 2>/dev/null)
 
 # The daemon and its command line need libraries that the NIF does not.
 has_header = $(shell $(CC) $(CFLAGS) -E -include $1 -x c /dev/null >/dev/null 2>&1 && echo $1)
-NODE_HEADERS := uv.h md5.h confuse.h jansson.h
+NODE_HEADERS := uv.h md5.h confuse.h jansson.h openssl/hmac.h
 NODE_MISSING := $(filter-out $(foreach h,$(NODE_HEADERS),$(call has_header,$h)),$(NODE_HEADERS))
 VERSION := $(shell sed -n 's/.*{vsn, *"\([^"]*\)"}.*/\1/p' src/holt.app.src)
 
@@ -132,7 +132,7 @@ FOLDER_FLAGS = $(strip \
   $(if $(filter bench/%,$1),-D_POSIX_C_SOURCE=200809L -Ibench))
 
 NODE_FLAGS  := -D_GNU_SOURCE -DHOLT_VERSION='"$(VERSION)"'
-NODE_LIBS   := -luv -lmd -lconfuse
+NODE_LIBS   := -luv -lmd -lconfuse -lcrypto
 CLIENT_LIBS = -L$(call quote,$(ERL_EI_LIBDIR)) -lei -ljansson -pthread -lm
 
 release_FLAGS := -O2
@@ -386,7 +386,7 @@ test:
 ## test-all      Run the quick and the slow tests; same options
 .PHONY: test-all
 test-all:
-	@tools/require test
+	@tools/require test-all
 	@$(CLEAN_ENV) JOBS=$(JOBS) tools/run-tests all
 
 # What the driver runs, without running it.
@@ -423,7 +423,8 @@ soak:
 	@tools/require test
 	@$(MAKE) --no-print-directory all test-sim-native
 	@SIM_NEW=1 SIM_SECONDS=$$(( $${MINUTES:-10} * 60 )) $(NATIVE)/verify/test_sim
-	@SEED=$${SEED:-$$(date +%s)} $(CLEAN_ENV) JOBS=$(JOBS) tools/run-tests unit node prop
+	@SEED=$${SEED:-$$(date +%s)} $(CLEAN_ENV) JOBS=$(JOBS) tools/run-tests \
+	  unit node prop eunit ct daemon
 	@HOLT_SOAK=$$(( $${MINUTES:-10} * 60 )) $(CLEAN_ENV) $(REBAR3) ct --suite test/holt_real_SUITE
 	@HOLT_SOAK=$$(( $${MINUTES:-10} * 18 )) $(CLEAN_ENV) $(REBAR3) ct --suite test/holt_supervisor_real_SUITE
 
