@@ -276,7 +276,7 @@ await_children(Nodes, Sup, Ids) ->
     ).
 
 alive() ->
-    [maps:get(id, gen_server:call(Pid, options)) || Pid <- holt_ct_child:alive()].
+    [Id || {Id, _Pid} <- holt_ct_child:lives()].
 
 await_meta(Node, Reg, Key) ->
     call(Node, fun() ->

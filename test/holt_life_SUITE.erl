@@ -385,7 +385,7 @@ start(Reg) ->
     start(#{name => Reg}).
 
 seed() ->
-    Seed = erlang:unique_integer([positive]) + erlang:system_time(),
+    Seed = rand:uniform(1 bsl 32),
     _ = rand:seed(exsss, Seed),
     ct:pal("seed ~b", [Seed]),
     Seed.

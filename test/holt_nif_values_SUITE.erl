@@ -65,7 +65,7 @@ odd_values_are_left(Config) ->
 %% Values with one byte changed are what binary_to_term/1 says, too.
 changed_values(Config) ->
     Name = open(Config, #{}),
-    Seed = erlang:system_time(),
+    Seed = rand:uniform(1 bsl 32),
     ct:pal("seed ~b", [Seed]),
     State = rand:seed(exsss, Seed),
     {ok, _, _} = holt_nif:claim(Name, key, <<>>, self(), new),

@@ -101,7 +101,7 @@ many_keys_test() ->
 
 %% Whatever there is: the same as asking every filter for every change.
 random_test() ->
-    Seed = erlang:unique_integer([positive]),
+    Seed = list_to_integer(os:getenv("SEED", "1")),
     _ = rand:seed(exsss, Seed),
     [?assertEqual({Seed, true}, {Seed, random_case()}) || _ <- lists:seq(1, 300)].
 

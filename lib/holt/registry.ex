@@ -295,8 +295,8 @@ defmodule Holt.Registry do
   so a second `unregister(registry, ["lobby", "ann"])` removes `"lobby"` from any process.
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.UnregisterAll)
-      iex> {:ok, _} = Holt.Registry.register(Doc.UnregisterAll, [{:a, 1}, {:b, 2}, {'a b', 3}])
-      iex> :ok = Holt.Registry.unregister(Doc.UnregisterAll, 'a b')
+      iex> {:ok, _} = Holt.Registry.register(Doc.UnregisterAll, [{:a, 1}, {:b, 2}, {~c"a b", 3}])
+      iex> :ok = Holt.Registry.unregister(Doc.UnregisterAll, ~c"a b")
       iex> :ok = Holt.Registry.unregister(Doc.UnregisterAll, [:a, :b])
       iex> Holt.Registry.count(Doc.UnregisterAll)
       0

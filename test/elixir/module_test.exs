@@ -120,10 +120,10 @@ defmodule Holt.ModuleTest do
     end
 
     test "a charlist is a name, a list of pairs are names", %{registry: registry} do
-      assert Holt.Registry.register(registry, 'hello') == {:ok, self()}
-      assert Holt.Registry.lookup(registry, 'hello') == [{self(), nil}]
-      assert {:ok, _} = Holt.Registry.register(registry, [{'world', 1}])
-      assert Holt.Registry.lookup(registry, 'world') == [{self(), 1}]
+      assert Holt.Registry.register(registry, ~c"hello") == {:ok, self()}
+      assert Holt.Registry.lookup(registry, ~c"hello") == [{self(), nil}]
+      assert {:ok, _} = Holt.Registry.register(registry, [{~c"world", 1}])
+      assert Holt.Registry.lookup(registry, ~c"world") == [{self(), 1}]
       assert {:ok, _} = Holt.Registry.register(registry, [])
       assert Holt.Registry.register(registry, [{:a, 1}, :b]) == {:ok, self()}
       assert Holt.Registry.lookup(registry, [{:a, 1}, :b]) == [{self(), nil}]

@@ -278,7 +278,7 @@ defmodule Holt.RegistryTest do
 
     test "by prefix, and one after the other", %{registry: registry} do
       names = for n <- 1..3000, do: {"user:#{n}", n}
-      {:ok, _} = Holt.Registry.register(registry, [{:"user:1", 0}, {'user:1', 0} | names])
+      {:ok, _} = Holt.Registry.register(registry, [{:"user:1", 0}, {~c"user:1", 0} | names])
       assert length(Holt.Registry.prefix(registry, "user:")) == 3000
       assert length(Holt.Registry.prefix(registry, "user:2")) == 1111
       assert Holt.Registry.prefix(registry, "user:3000") == [{"user:3000", self(), 3000}]

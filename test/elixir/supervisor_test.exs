@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.SupervisorTest do
   # Supervisors on one node: `use`, the shapes that those know who come from Horde, wrong use.
-  use ExUnit.Case, async: true
+  # Not async: capture_log/1 also captures what concurrent tests log.
+  use ExUnit.Case
 
   import ExUnit.CaptureLog
 
