@@ -58,6 +58,8 @@
     clock_offset_ms => [integer()],
     %% Applications to start on each node, besides holt.
     applications => [atom()],
+    %% The application environment of each node, as in a sys.config.
+    env => [{atom(), [{atom(), term()}]}],
     %% A supervision tree for each node, started once the node is connected. It belongs to an
     %% application, so {@link shutdown/1} stops it in order.
     children => [supervisor:child_spec()],
@@ -182,8 +184,8 @@ add_node(Cluster) ->
 %% @doc Starts one more node, under a name that the cluster has never used, and returns the name.
 %%
 %% The node has the cluster's options and connects to every running node. `Options' may replace
-%% `applications', `args', `children' and `connect' for this node. With `connect => false' it boots
-%% alone, and {@link heal/0} connects it.
+%% `applications', `args', `children', `connect' and `env' for this node. With `connect => false'
+%% it boots alone, and {@link heal/0} connects it.
 -spec add_node(cluster(), options() | [{atom(), term()}]) -> node().
 add_node(Cluster, Options) ->
     ?RESULT(add(Cluster, Options), [Cluster, Options]).

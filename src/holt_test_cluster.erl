@@ -523,6 +523,8 @@ booted(Name, Control, Data) ->
 begin_work(Name, #data{instances = Instances, members = Members} = Data) ->
     %% The native code reads the environment when it is loaded.
     #member{clock_offset_ms = ClockMs} = member(Name, Data),
+    Env = option(env, [], Name, Data),
+    ok = call_node(Name, application, set_env, [Env, [{persistent, true}]], Data),
     ok = call_node(Name, application, load, [holt], Data),
     ok = call_node(Name, application, set_env, [holt, clock_offset_ms, ClockMs], Data),
     ok = cut([{Name, Other} || Other <- maps:keys(Members), is_cut(Name, Other, Data)], Data),

@@ -32,7 +32,8 @@ node_rules() ->
             fun(Specs) -> supervisor:check_childspecs(Specs) =:= ok end,
             "a list of child specifications with distinct ids"
         },
-        connect => {fun is_boolean/1, "true or false"}
+        connect => {fun is_boolean/1, "true or false"},
+        env => {list_of(fun is_env/1), "a list of {Application, [{Key, Value}]}"}
     }.
 
 -spec cluster_rules(pos_integer()) -> rules().
@@ -82,6 +83,12 @@ check_one(Other, Rules) ->
 -spec badarg(io:format(), [term()]) -> result().
 badarg(Format, Arguments) ->
     {badarg, #{2 => lists:flatten(io_lib:format(Format, Arguments))}}.
+
+-spec is_env(term()) -> boolean().
+is_env({App, Pairs}) when is_atom(App), is_list(Pairs) ->
+    [Pair || {Key, _} = Pair <- Pairs, is_atom(Key)] =:= Pairs;
+is_env(_) ->
+    false.
 
 -spec is_instance(term()) -> boolean().
 is_instance(Instance) ->

@@ -45,6 +45,8 @@ defmodule Holt.Test do
     * `:clock_offset_ms` - by how much holt takes the wall clock of each node to be wrong,
       one number for each
     * `:applications` - to start on each node, besides holt
+    * `:env` - the application environment of each node, which does not read your Mix
+      configuration: for example `[holt: Application.get_all_env(:holt)]`
     * `:children` - a supervision tree for each node, as for `Supervisor.start_link/2`, started
       once the node is connected. It belongs to an application, so `shutdown/1` stops it in order
     * `:prevent_overlapping_partitions` - the kernel parameter. OTP's default is `true`; here it
@@ -65,8 +67,8 @@ defmodule Holt.Test do
   Starts one more node, under a name that the cluster has never used, and returns the name.
 
   The node has the cluster's options and connects to every running node. `options` may replace
-  `:applications`, `:args`, `:children` and `:connect` for this node. With `connect: false` it
-  boots alone, and `heal/0` connects it.
+  `:applications`, `:args`, `:children`, `:connect` and `:env` for this node. With
+  `connect: false` it boots alone, and `heal/0` connects it.
   """
   @spec add_node(cluster(), options()) :: node()
   def add_node(cluster, options \\ []), do: :holt_test.add_node(cluster, child_specs(options))
