@@ -6,11 +6,11 @@
 -module(bench_children).
 
 %% On the conductor
--export([section/2]).
+-export([section/2, named/2, previous/2, apart/5]).
 %% On a node
 -export([open/1, start/3, alone/2, known/2, starts_while/1, watch/3, begun/0]).
 %% Of a child
--export([child/1]).
+-export([child/1, count_start/0]).
 %% Of OTP's supervisor
 -export([init/1]).
 
@@ -39,10 +39,14 @@
 -define(ROUNDS_MAX, 3).
 -define(OWN, bench_children_own).
 -define(HORDE, 'Elixir.Horde.DynamicSupervisor').
+-define(HORDE_NAMES, 'Elixir.Horde.Registry').
 -define(DYNAMIC, 'Elixir.DynamicSupervisor').
 -define(SWARM, 'Elixir.Swarm').
 
--type contender() :: holt | otp | elixir | horde | swarm.
+-type contender() ::
+    holt | otp | elixir | horde | swarm
+    %% These start a bench_worker: one that names itself, has no name, or is named by the library.
+    | {named, holt | horde} | {unnamed, holt} | {registered, holt | swarm}.
 
 %%--------------------------------------------------------------------
 %% On the conductor
@@ -56,11 +60,55 @@ section(Setup, Rounds) ->
     [three_nodes(Setup, Callers, Few) || Callers <- [?CALLERS, ?MANY_CALLERS]],
     listed(Setup, Few),
     lost(Setup, Few),
-    bench_rolling:row(Setup, Few).
+    bench_rolling:row(Setup, Few),
+    named(Setup, Few).
+
+%% @doc Measures gen_servers that name themselves with a via tuple.
+-spec named(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
+named(Setup, Rounds) ->
+    bench_rows:title("named", "9,600 children with via names on three nodes"),
+    Holt = {named, holt},
+    Others = [{{unnamed, holt}, "holt, unnamed"} | [{{named, H}, T} || {H, T} <- others([horde])]],
+    Contenders = [Holt | [Other || {Other, _} <- Others]],
+    All = apart(Setup, ["a", "b", "c"], Contenders, min(Rounds, ?ROUNDS_MAX), fun(Nodes, Who) ->
+        start_and_kill(Nodes, Who, ?CALLERS, ?STARTS)
+    end),
+    Row = fun(What, Key) ->
+        bench_rows:row(What, time, Holt, Others, #{}, bench_rows:part(Key, All))
+    end,
+    Row("start_child, 8 callers", start),
+    Row("failover of a third after a kill", failover).
+
+%% @doc Compares unnamed children with the build of holt whose ebin directory is `HOLT_PREVIOUS'.
+-spec previous(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
+previous(Setup, Rounds) ->
+    Ebin = os:getenv("HOLT_PREVIOUS", ""),
+    filelib:is_regular(filename:join(Ebin, "holt.app")) orelse
+        error({"HOLT_PREVIOUS must be the ebin directory of a build of holt", Ebin}),
+    bench_rows:title("previous", "unnamed children, beside another build of holt"),
+    Setups = #{holt => Setup, previous => Setup#{ebin := Ebin}},
+    All = bench_rows:rounds(Rounds, [holt, previous], fun(Build) ->
+        Once = fun(Letters, Measure) ->
+            [#{holt := Measured}] = apart(map_get(Build, Setups), Letters, [holt], 1, Measure),
+            Measured
+        end,
+        Start = fun([A | _], _) -> bench_nodes:call(A, ?MODULE, start, [holt, ?CALLERS, ?MANY]) end,
+        Kill = fun(Nodes, _) -> start_and_kill(Nodes, holt, ?MANY_CALLERS, ?LOST) end,
+        Three = ["a", "b", "c"],
+        (Once(Three, Kill))#{one => Once(["a"], Start), three => Once(Three, Start)}
+    end),
+    Row = fun(What, Key) ->
+        Others = [{previous, "previous build"}],
+        bench_rows:row(What, time, holt, Others, #{previous => 1.1}, bench_rows:part(Key, All))
+    end,
+    Row("start_child, one node", one),
+    Row("start_child, three nodes, 8 callers", three),
+    Row("start_child, three nodes, 64 callers", start),
+    Row("failover of a third of 30k after a kill", failover).
 
 one_node(Setup, Rounds) ->
     Others = [{otp, "supervisor"} | others([elixir, horde])],
-    All = apart(Setup, ["a"], Others, Rounds, fun([A], Contender) ->
+    All = apart(Setup, ["a"], with_holt(Others), Rounds, fun([A], Contender) ->
         bench_nodes:call(A, ?MODULE, alone, [Contender, ?STARTS])
     end),
     Goals = #{elixir => 2, horde => 1 / 3},
@@ -70,13 +118,18 @@ one_node(Setup, Rounds) ->
 
 %% Each has new nodes of its own in each round: Horde is never idle when it has children, and would
 %% slow down whoever is measured beside it.
-apart(Setup, Letters, Others, Rounds, Measure) ->
-    bench_rows:rounds(Rounds, [holt | [Other || {Other, _} <- Others]], fun(Contender) ->
+-spec apart(bench_nodes:setup(), [string()], [contender()], pos_integer(), Measure) -> [map()] when
+    Measure :: fun(([bench_nodes:bench_node()], contender()) -> term()).
+apart(Setup, Letters, Contenders, Rounds, Measure) ->
+    bench_rows:rounds(Rounds, Contenders, fun(Contender) ->
         Nodes = cluster(Setup, Letters, [Contender]),
         Measured = Measure(Nodes, Contender),
         lists:foreach(fun bench_nodes:stop/1, Nodes),
         Measured
     end).
+
+with_holt(Others) ->
+    [holt | [Other || {Other, _} <- Others]].
 
 sizes(Setup, Rounds) ->
     Times = bench_rows:rounds(Rounds, [?MANY, ?SOME], fun(Count) ->
@@ -89,7 +142,7 @@ sizes(Setup, Rounds) ->
 
 three_nodes(Setup, Callers, Rounds) ->
     Others = others([swarm, horde]),
-    Times = apart(Setup, ["a", "b", "c"], Others, Rounds, fun([A | _], Contender) ->
+    Times = apart(Setup, ["a", "b", "c"], with_holt(Others), Rounds, fun([A | _], Contender) ->
         bench_nodes:call(A, ?MODULE, start, [Contender, Callers, ?STARTS])
     end),
     What = io_lib:format("start_child, three nodes, ~b callers", [Callers]),
@@ -109,32 +162,39 @@ listed(Setup, Rounds) ->
 
 lost(Setup, Rounds) ->
     Others = others([swarm, horde]),
-    Times = apart(Setup, ["a", "b", "c"], Others, Rounds, fun died/2),
+    Times = apart(Setup, ["a", "b", "c"], with_holt(Others), Rounds, fun died/2),
     What = "a third of 30k run again after a kill",
     bench_rows:row(What, time, holt, Others, #{swarm => 1 / 3, horde => 1 / 8}, Times).
 
-died([A, B, C], Contender) ->
-    _ = bench_nodes:call(A, ?MODULE, start, [Contender, ?MANY_CALLERS, ?LOST]),
-    [ok = bench_nodes:call(Node, ?MODULE, known, [Contender, ?LOST]) || Node <- [A, B]],
+died(Nodes, Contender) ->
+    maps:get(failover, start_and_kill(Nodes, Contender, ?MANY_CALLERS, ?LOST)).
+
+start_and_kill([A, B, C], Contender, Callers, Count) ->
+    Start = bench_nodes:call(A, ?MODULE, start, [Contender, Callers, Count]),
+    [ok = bench_nodes:call(Node, ?MODULE, known, [library(Contender), Count]) || Node <- [A, B]],
     ok = settle(),
     Names = [bench_nodes:name(Node) || Node <- [C, B]],
-    Watcher = bench_nodes:call(A, ?MODULE, watch, Names ++ [?LOST]),
+    Watcher = bench_nodes:call(A, ?MODULE, watch, Names ++ [Count]),
     [] = os:cmd("kill -KILL " ++ bench_nodes:os_pid(C)),
     {Ns, Missing} = bench_nodes:call(A, bench_death, watched, [Watcher]),
     _ =
         Missing > 0 andalso
-            bench_rows:note("~s: ~b did not run again after a kill; counted as ~s", [
+            bench_rows:note("~w: ~b did not run again after a kill; counted as ~s", [
                 Contender, Missing, bench_rows:in(time, Ns)
             ]),
-    Ns.
+    #{start => Start, failover => Ns}.
+
+library({_, Library}) -> Library;
+library(Library) -> Library.
 
 others(Contenders) ->
     Called = #{elixir => "DynamicSupervisor"},
     [{Other, maps:get(Other, Called, Title)} || {Other, Title} <- bench_peers:beside(Contenders)].
 
 %% Connected nodes on which these have supervisors that know each other.
+-spec cluster(bench_nodes:setup(), [string()], [contender()]) -> [bench_nodes:bench_node()].
 cluster(Setup, Letters, Contenders) ->
-    Known = [Contender || Contender <- Contenders, Contender =/= otp],
+    Known = [library(Contender) || Contender <- Contenders, Contender =/= otp],
     Nodes = [bench_nodes:start(Setup, Letter, Known, []) || Letter <- Letters],
     ok = bench_nodes:connect(Nodes),
     [ok = bench_nodes:call(Node, ?MODULE, open, [Contenders]) || Node <- Nodes],
@@ -155,7 +215,7 @@ open(Contenders) ->
     ok = persistent_term:put(?MODULE, counters:new(1, [write_concurrency])),
     Parent = self(),
     Holder = spawn(fun() ->
-        lists:foreach(fun open_one/1, Contenders),
+        lists:foreach(fun(Contender) -> open_one(library(Contender)) end, Contenders),
         Parent ! {self(), ready},
         receive
             never -> ok
@@ -187,7 +247,7 @@ start(Contender, Callers, Count) ->
     Started = [spawn_monitor(Some) || _ <- lists:seq(1, Callers)],
     [
         receive
-            {'DOWN', Monitor, process, Pid, normal} -> ok
+            {'DOWN', Monitor, process, Pid, Reason} -> normal = Reason
         end
      || {Pid, Monitor} <- Started
     ],
@@ -203,7 +263,21 @@ start_one(holt) -> holt_supervisor:start_child(?OWN, spec());
 start_one(otp) -> supervisor:start_child(bench_otp_sup, [number()]);
 start_one(elixir) -> ?DYNAMIC:start_child(bench_elixir_sup, spec());
 start_one(horde) -> ?HORDE:start_child(bench_horde_sup, spec());
-start_one(swarm) -> ?SWARM:register_name(number(), ?MODULE, child, [number()]).
+start_one(swarm) -> ?SWARM:register_name(number(), ?MODULE, child, [number()]);
+start_one({unnamed, holt}) -> holt_supervisor:start_child(?OWN, worker([]));
+start_one({named, holt}) -> holt_supervisor:start_child(?OWN, worker(holt_registry, bench));
+start_one({named, horde}) -> ?HORDE:start_child(bench_horde_sup, worker(?HORDE_NAMES, bench_horde));
+start_one({registered, holt}) -> holt:register_name(name(), bench_worker, start_link, []);
+start_one({registered, swarm}) -> ?SWARM:register_name(name(), bench_worker, start_link, []).
+
+worker(Module, Registry) ->
+    worker([{via, Module, {Registry, name()}}]).
+
+worker(Arguments) ->
+    #{id => number(), start => {bench_worker, start_link, Arguments}}.
+
+name() ->
+    {user, number()}.
 
 %% Horde chooses the node by what is to be started, and not by the id.
 spec() ->
@@ -220,8 +294,13 @@ init([]) ->
 %% @private
 -spec child(Number :: integer()) -> {ok, pid()}.
 child(_Number) ->
-    ok = counters:add(persistent_term:get(?MODULE), 1, 1),
+    ok = count_start(),
     {ok, spawn_link(fun wait/0)}.
+
+%% @private
+-spec count_start() -> ok.
+count_start() ->
+    counters:add(persistent_term:get(?MODULE), 1, 1).
 
 wait() ->
     receive
