@@ -63,13 +63,11 @@ later() ->
 %% @private
 -spec prep_stop(State) -> State when State :: term().
 prep_stop(State) ->
-    ok = each_instance(fun pause/1),
+    %% A child may write to any instance while it stops.
+    ok = each_instance(fun holt_children:hand_over/1),
+    ok = each_instance(fun holt_causal:flush/1),
+    ok = each_instance(fun holt_replica:pause/1),
     State.
-
--spec pause(Name :: atom()) -> ok.
-pause(Name) ->
-    ok = holt_children:hand_over(Name),
-    holt_replica:pause(Name).
 
 -spec resume(Name :: atom()) -> ok.
 resume(Name) ->

@@ -12,8 +12,9 @@
 -module(holt_child).
 
 -export([new/2, encode/2, decode/1, is_restarted/2, is_orderly/1, reported/3, is_proper/1]).
+-export([read/2, move/1, mentions/2]).
 
--export_type([child/0, state/0, restart/0, shutdown/0, options/0, refusal/0]).
+-export_type([child/0, state/0, move/0, restart/0, shutdown/0, options/0, refusal/0]).
 
 -type restart() :: permanent | transient | temporary.
 -type shutdown() :: brutal_kill | timeout().
@@ -27,7 +28,13 @@
 }.
 %% Its process; it waits to be started again; it has crashed too often for that; or it has been
 %% stopped, to go on elsewhere: on a member that was chosen, or where its line says.
--type state() :: pid() | restarting | quarantined | {moving, holt_nif:member() | line}.
+-type state() :: pid() | restarting | quarantined | {moving, holt_nif:member() | line | move()}.
+%% What the next process of a child needs.  Earlier releases read it as `{moving, line}'.
+-type move() :: #{
+    to => holt_nif:member() | line,
+    %% What its predecessors wrote to other instances.
+    versions => holt_causal:versions()
+}.
 -type options() :: #{ids := unique | generated, _ => _}.
 %% The words of supervisor and of Elixir's DynamicSupervisor.
 -type refusal() ::
@@ -177,8 +184,32 @@ decode(Value) ->
         modules => Modules
     }}.
 
+%% @doc Reads the record of a child that has not ended, and where its owner is.
+-spec read(Name :: atom(), Id :: term()) -> {here | present | absent, state(), child()} | none.
+read(Name, Id) ->
+    case holt_nif:child_get(Name, Id) of
+        {Owner, Value, _, _, _, _, _} when Owner =/= ended ->
+            {State, Child} = decode(Value),
+            {Owner, State, Child};
+        _ ->
+            none
+    end.
+
+%% @doc Returns the move that a child in this state is part of.
+-spec move(state()) -> move().
+move({moving, #{} = Move}) -> Move;
+move({moving, To}) -> #{to => To};
+move(_State) -> #{}.
+
 %%--------------------------------------------------------------------
 %% Ends
+
+%% @doc Returns whether an exit reason has a part for which `Test' holds.
+-spec mentions(Reason :: term(), Test :: fun((term()) -> boolean())) -> boolean().
+mentions([Head | Tail], Test) -> mentions(Head, Test) orelse mentions(Tail, Test);
+mentions(Term, Test) when is_tuple(Term) -> Test(Term) orelse mentions(tuple_to_list(Term), Test);
+mentions(Map, Test) when is_map(Map) -> mentions(maps:values(Map), Test);
+mentions(Term, Test) -> Test(Term).
 
 %% @doc Is a child with this restart type to be started again after it has ended so?
 -spec is_restarted(restart(), Reason :: term()) -> boolean().

@@ -17,6 +17,7 @@
     redistribution := active | passive,
     max_restarts := non_neg_integer(),
     max_seconds := pos_integer(),
+    quarantine_ms := pos_integer() | infinity,
     backoff := #{initial := pos_integer(), max := pos_integer(), factor := number()},
     max_children := non_neg_integer() | infinity,
     extra_arguments := [term()],
@@ -108,6 +109,7 @@ defaults() ->
         redistribution => passive,
         max_restarts => 3,
         max_seconds => 5,
+        quarantine_ms => 5000,
         backoff => #{initial => 100, max => 30000, factor => 2},
         max_children => infinity,
         extra_arguments => [],
@@ -155,6 +157,8 @@ is_good(max_restarts, Count) ->
     is_integer(Count) andalso Count >= 0;
 is_good(max_seconds, Seconds) ->
     is_between(1, ?SECONDS_MAX, Seconds);
+is_good(quarantine_ms, Ms) ->
+    Ms =:= infinity orelse is_between(1, ?MS_MAX, Ms);
 is_good(max_children, Count) ->
     Count =:= infinity orelse is_integer(Count) andalso Count >= 0;
 is_good(shutdown, Ms) ->
@@ -205,6 +209,8 @@ expected(max_restarts) ->
     "an integer from 0 on";
 expected(max_seconds) ->
     lists:concat(["an integer from 1 to ", ?SECONDS_MAX]);
+expected(quarantine_ms) ->
+    "milliseconds from 1 on or infinity";
 expected(max_children) ->
     "an integer from 0 on or infinity";
 expected(shutdown) ->

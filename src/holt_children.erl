@@ -24,6 +24,10 @@
 -export([enter/2, tidy/2]).
 %% gen_server callbacks
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+-export([code_change/3, format_status/2]).
+
+%% Only format_status/2 can give supervisor:get_callback_module/1 what it looks for.
+-compile(nowarn_deprecated_callback).
 
 -export_type([config/0]).
 
@@ -38,17 +42,26 @@
 %% How long a child may take to end whose keeper was killed.
 -define(ORPHAN_MS, 5000).
 
-%% How long the others may take to hear that their children are theirs.
--define(GOODBYE_MS, 5000).
+%% A child that is asked to move while it starts gets so long to finish its start: it may already
+%% have taken its saved state out of a map.
+-define(GRACE_MS, 1000).
+
+%% How long a hand-over may take, and how often it checks that a member can still take children.
+-define(HAND_OVER_MS, 60000).
+-define(RECHECK_MS, 100).
 
 %% Where code is loaded at its first call, the first children that come would be down for so long.
--define(KEEPER_MODULES, [holt_child, holt_keeper, holt_placement, holt_reports, holt_restarts]).
+-define(KEEPER_MODULES, [
+    holt_causal, holt_child, holt_child_process, holt_keeper, holt_lineage, holt_placement,
+    holt_reports, holt_restarts
+]).
 
 %% What one supervisor has been told, for any process to read.
 -type config() :: #{
     name := atom(),
     %% Tables: {@link holt_keepers}.
     table := atom(),
+    pids := atom(),
     settings := atom(),
     ids := unique | generated,
     distribution := holt_distribution:distribution(),
@@ -56,6 +69,7 @@
     redistribution := active | passive,
     max_restarts := non_neg_integer(),
     max_seconds := pos_integer(),
+    quarantine_ms := pos_integer() | infinity,
     backoff := #{initial := pos_integer(), max := pos_integer(), factor := number()},
     max_children := non_neg_integer() | infinity,
     extra_arguments := [term()],
@@ -80,7 +94,12 @@
 -spec start_link(holt_options:config()) -> {ok, pid()} | {error, term()}.
 start_link(#{name := Name, children := Options}) ->
     Process = process_name(Name),
-    Config = Options#{name => Name, table => Process, settings => suffixed(Process, ".settings")},
+    Config = Options#{
+        name => Name,
+        table => Process,
+        pids => suffixed(Process, ".pids"),
+        settings => suffixed(Process, ".settings")
+    },
     %% The same again changes nothing; another one costs every process a look.
     ok = persistent_term:put({?MODULE, Name}, Config),
     ok = holt_keepers:new(Name),
@@ -120,12 +139,15 @@ find_config(Name) ->
 %% its children.  Else they would start them before they have ended here.
 -spec hand_over(Name :: atom()) -> ok.
 hand_over(Name) ->
-    case {holt_nif:children_count(Name), holt_nif:members(Name)} of
-        {{_Known, Here}, [_, _ | _]} when is_integer(Here) ->
-            _ = holt_supervisor:drain(Name, #{}),
-            ok;
-        _ ->
-            ok
+    hand_over(Name, ?HAND_OVER_MS).
+
+-spec hand_over(atom(), LeftMs :: integer()) -> ok.
+hand_over(Name, LeftMs) ->
+    Takers = lists:delete({Name, node()}, holt_placement:takers(Name)),
+    CanMove = Takers =/= [] andalso holt_nif:children_quorate(Name) =:= true andalso LeftMs > 0,
+    case CanMove andalso holt_supervisor:drain(Name, #{timeout => ?RECHECK_MS}) of
+        {error, {left, _}} -> hand_over(Name, LeftMs - ?RECHECK_MS);
+        _ -> ok
     end.
 
 %%--------------------------------------------------------------------
@@ -194,23 +216,28 @@ handle_call(which_children, _From, #data{name = Name} = Data) ->
         {Id, Pid, Type, Modules}
      || {Id, _, Pid} <- holt_keepers:all(Name),
         is_pid(Pid),
-        #{type := Type, modules := Modules} <- [child(Name, Id)]
+        {here, _, #{type := Type, modules := Modules}} <- [holt_child:read(Name, Id)]
     ],
     {reply, Children, Data};
 handle_call(count_children, _From, #data{name = Name} = Data) ->
-    Count = length(holt_keepers:all(Name)),
-    {reply, [{specs, Count}, {active, Count}, {supervisors, 0}, {workers, Count}], Data};
+    All = holt_keepers:all(Name),
+    Count = length(All),
+    Active = length([Pid || {_, _, Pid} <- All, is_pid(Pid)]),
+    {reply, [{specs, Count}, {active, Active}, {supervisors, 0}, {workers, Count}], Data};
 handle_call(get_callback_module, _From, Data) ->
     {reply, ?MODULE, Data};
 handle_call(_Request, _From, Data) ->
     {reply, {error, unsupported}, Data}.
 
--spec child(atom(), term()) -> holt_child:child() | none.
-child(Name, Id) ->
-    case holt_nif:child_get(Name, Id) of
-        {here, Value, _, _, _, _, _} -> element(2, holt_child:decode(Value));
-        _ -> none
-    end.
+%% @private
+-spec code_change(term(), #data{}, term()) -> {ok, #data{}}.
+code_change(_OldVersion, Data, _Extra) ->
+    {ok, Data}.
+
+%% @private
+-spec format_status(normal | terminate, [term()]) -> [tuple()].
+format_status(_When, [_Dictionary, Data]) ->
+    [{data, [{"State", Data}]}, {supervisor, [{"Callback", ?MODULE}]}].
 
 %% @private
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
@@ -229,6 +256,9 @@ handle_info(tune, #data{name = Name} = Data) ->
     {noreply, Data};
 handle_info({{started, Keeper}, ok}, Data) ->
     {noreply, started(Keeper, Data)};
+handle_info({hurry, Id, Keeper}, #data{name = Name} = Data) ->
+    _ = holt_keepers:hurry(Name, Id, Keeper),
+    {noreply, Data};
 handle_info({slow, Keeper}, Data) ->
     {noreply, started(Keeper, Data)};
 handle_info({'EXIT', Keeper, {shutdown, {left, Id}}}, Data) ->
@@ -254,9 +284,7 @@ terminate(Reason, #data{name = Name, config = Config}) ->
     case Reason of
         shutdown ->
             _ = holt_nif:children_tune(Name, weight, 0),
-            ok = stop_all(give, Config),
-            _ = holt_replica:barrier(Name, ?GOODBYE_MS),
-            ok;
+            stop_all(give, Config);
         {root, _} ->
             stop_all(leave, Config);
         killed ->
@@ -303,35 +331,27 @@ start_timer(Ms) ->
 perform({run, Id}, Data) ->
     look(Id, Data);
 perform({stop, Id}, #data{name = Name} = Data) ->
-    Reason =
-        case holt_nif:child_get(Name, Id) of
-            {present, _, _, _, _, _, _} -> {shutdown, process_redistribution};
-            _ -> shutdown
-        end,
-    _ = stop_here(Id, leave, Reason, Data),
+    _ = [
+        begin
+            ok = holt_keeper:cast(Keeper, dismiss),
+            holt_keepers:hurry(Name, Id, Keeper)
+        end
+     || {ok, Keeper} <- [holt_keepers:find(Name, Id)]
+    ],
     Data;
 perform({move, Id}, #data{name = Name} = Data) ->
     _ =
-        case holt_attributes:takes_children(Name) andalso holt_keepers:find(Name, Id) of
-            {ok, Keeper} ->
+        case {holt_keepers:find(Name, Id), holt_attributes:takes_children(Name)} of
+            {{ok, Keeper}, true} ->
                 %% It need not go where it could not run.
                 holt_keeper:cast(Keeper, balance);
-            _ ->
-                stop_here(Id, give, {shutdown, process_redistribution}, Data) orelse
-                    holt_placement:give(Name, Id, line)
+            {{ok, Keeper}, false} ->
+                ok = holt_keeper:cast(Keeper, {stop, give, {shutdown, process_redistribution}}),
+                erlang:send_after(?GRACE_MS, self(), {hurry, Id, Keeper});
+            {error, _} ->
+                holt_placement:give(Name, Id, line)
         end,
     Data.
-
--spec stop_here(term(), holt_keeper:fate(), term(), #data{}) -> boolean().
-stop_here(Id, Fate, Reason, #data{name = Name}) ->
-    case holt_keepers:find(Name, Id) of
-        {ok, Keeper} ->
-            ok = holt_keeper:cast(Keeper, {stop, Fate, Reason}),
-            _ = holt_keepers:hurry(Name, Id, Keeper),
-            true;
-        error ->
-            false
-    end.
 
 %% Does it run here, if it is to?
 -spec look(term(), #data{}) -> #data{}.
@@ -415,11 +435,11 @@ stop_all(Fate, #{name := Name, shutdown := Ms}) ->
     Keepers = maps:from_list([
         begin
             ok = holt_keeper:cast(Keeper, {stop, Fate, shutdown}),
-            _ = holt_keepers:hurry(Name, Id, Keeper),
             {monitor(process, Keeper), Keeper}
         end
-     || {Id, Keeper, _} <- holt_keepers:all(Name)
+     || {_, Keeper, _} <- holt_keepers:all(Name)
     ]),
+    _ = erlang:send_after(min(Ms, ?GRACE_MS), self(), hurry),
     Timer = [erlang:start_timer(Ms, self(), stop) || Ms =/= infinity],
     await_keepers(Keepers, Timer, Name).
 
@@ -430,10 +450,13 @@ await_keepers(Keepers, Timer, Name) ->
     receive
         {'DOWN', Monitor, process, _, _} ->
             await_keepers(maps:remove(Monitor, Keepers), Timer, Name);
-        {'EXIT', _, _} ->
-            %% Of the same ones: left in the mailbox they would be looked at again and again.
+        hurry ->
+            _ = [holt_keepers:hurry(Name, Id, Keeper) || {Id, Keeper, _} <- holt_keepers:all(Name)],
             await_keepers(Keepers, Timer, Name);
         {timeout, Ref, stop} when [Ref] =:= Timer ->
             _ = [exit(Pid, kill) || {_, _, Pid} <- holt_keepers:all(Name), is_pid(Pid)],
+            await_keepers(Keepers, Timer, Name);
+        _Other ->
+            %% Left in the mailbox, it would be scanned again for each keeper.
             await_keepers(Keepers, Timer, Name)
     end.

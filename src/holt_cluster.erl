@@ -224,6 +224,7 @@ join_back(Instance, {_, Node} = Member) ->
 leave(Instance) ->
     is_running(Instance) orelse ?BADARG(no_instance, [Instance]),
     ok = holt_children:hand_over(Instance),
+    ok = holt_causal:flush(Instance),
     Left = holt_replica:change_members(Instance, leave),
     %% For when it is back.
     ok = holt_attributes:restore(Instance),

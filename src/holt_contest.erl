@@ -16,12 +16,16 @@
 %%   contest, again --> the verdict is told again
 %% '''
 %%
+%% Under either rule, two copies of one supervised child both keep their registration until their
+%% supervisor has stopped one of them ({@link holt_dispute}).  For that, the native code reports a
+%% registration that loses by rank (`outranked') instead of removing it.
+%%
 %% A loser gets an exit signal, and is killed if it is there after the grace time.
 -module(holt_contest).
 
 -include_lib("kernel/include/logger.hrl").
 
--export([new/2, conflict/3, grace/2, contest/3, down/3, lose/3, last/2, counts/1]).
+-export([new/2, outranked/3, conflict/3, grace/2, contest/3, down/3, lose/3, last/2, counts/1]).
 %% For spawn_monitor/3
 -export([finish/1]).
 
@@ -104,6 +108,23 @@ counts(Name) ->
 %%--------------------------------------------------------------------
 %% Conflicts
 
+%% @doc Takes the name from a local process whose rival ranks higher, unless the two are copies of
+%% one child.  The native code reports them again every second.
+-spec outranked(Name :: atom(), Own :: holt_nif:rival(), Winner :: holt_nif:rival()) -> ok.
+outranked(Name, #{pid := Pid, key := Key, birth := Birth}, #{pid := Rival} = Winner) ->
+    #{actor := Actor, birth := WinnerBirth} = Winner,
+    Child = holt_lineage:child_of(Pid),
+    Resolve = fun() ->
+        holt_dispute:are_copies(Child, Name, Key, Rival) orelse
+            holt_nif:lose(Name, Birth, Actor, WinnerBirth, exit)
+    end,
+    _ =
+        case Child of
+            none -> Resolve();
+            _ -> spawn(Resolve)
+        end,
+    ok.
+
 %% @doc A process of this node has lost a name, or, `Replaced', it was given to another one.
 -spec conflict(conflict(), Replaced :: boolean(), contests()) -> contests().
 conflict(_Conflict, true, Contests) ->
@@ -116,6 +137,7 @@ conflict({Loser, Key, Binary, Winner}, false, #contests{} = Contests) ->
         none ->
             ok;
         _ ->
+            ok = holt_lineage:lost(Loser, {Name, Key, Winner}, wrap(Exit, Conflict), GraceMs),
             %% Who watches hears of it first.
             ok = holt_events:exit_after(Name, Loser, wrap(Exit, Conflict)),
             _ = erlang:send_after(GraceMs, self(), {holt_grace, Loser}),
@@ -224,7 +246,14 @@ tidy(_Now, Contests) ->
 -spec decide(pair(), #contest{}, contests()) -> contests().
 decide(Pair, #contest{own = Own, other = Other} = Contest, #contests{} = Contests) ->
     #contests{name = Name, rule = Rule} = Contests,
-    run(Pair, Contest, ?DECIDE_MS, fun() -> judge(Rule, Name, Own, Other) end, Contests).
+    {#{pid := Pid, key := Key}, #{pid := Rival}} = {Own, Other},
+    Decide = fun() ->
+        case holt_dispute:are_copies(holt_lineage:child_of(Pid), Name, Key, Rival) of
+            true -> undecided;
+            false -> judge(Rule, Name, Own, Other)
+        end
+    end,
+    run(Pair, Contest, ?DECIDE_MS, Decide, Contests).
 
 -spec judge(term(), atom(), holt_nif:rival(), holt_nif:rival()) -> {verdict, verdict(), term()}.
 judge({Module, Function}, Name, #{key := Key, pid := Own} = OwnRival, #{pid := Other} = Rival) ->

@@ -22,7 +22,7 @@
 
 -export([start_link/1, process_name/1, ask/4]).
 %% gen_server callbacks
--export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2, code_change/3]).
 
 %% After so long it is tried again to send to a member that takes nothing now, in milliseconds.
 -define(BUSY_MS, 20).
@@ -35,7 +35,10 @@
 -type answer() ::
     {Answer :: term(), holt_nif:actor(), Version :: non_neg_integer()} | holt_nif:invalid().
 -type item() ::
-    {order, reference(), Id :: term(), holt_orders:order()} | {answer, reference(), answer()}.
+    {order, reference(), Id :: term(), holt_orders:order()}
+    | {answer, reference(), answer()}
+    %% What the sender had written to its other instances when it answered.
+    | {versions, holt_causal:versions()}.
 
 -record(data, {
     name :: atom(),
@@ -45,9 +48,7 @@
     rested = false :: boolean(),
     %% Who waits for an answer of a member whose courier is watched.
     asked = #{} :: #{member() => #{reference() => gen_server:from()}},
-    monitors = #{} :: #{reference() => member()},
-    %% Answers that wait until this node sees what they tell of.
-    unseen = gen_server:reqids_new() :: gen_server:request_id_collection()
+    monitors = #{} :: #{reference() => member()}
 }).
 
 %%--------------------------------------------------------------------
@@ -109,8 +110,10 @@ handle_info(timeout, #data{boxes = Boxes} = Data) ->
 handle_info({holt_orders, {Name, Node} = Member, Items}, Data) when
     is_atom(Name), is_atom(Node), length(Items) > 0
 ->
-    Opened = lists:foldl(fun(Item, Acc) -> open(Item, Member, Acc) end, {[], Data}, Items),
-    go_on(see(Member, Opened));
+    Open = fun(Item, Acc) -> open(Item, Member, Acc) end,
+    {Answered, Next} = lists:foldl(Open, {[], Data}, Items),
+    ok = see(Data#data.name, Node, Answered, proplists:get_value(versions, Items, #{})),
+    go_on(Next);
 handle_info({done, Member, Ref, Answer}, Data) ->
     go_on(put({answer, Ref, Answer}, Member, Data));
 handle_info({again, Member, Items}, #data{boxes = Boxes} = Data) ->
@@ -120,15 +123,13 @@ handle_info({'DOWN', Monitor, process, _, Reason}, #data{monitors = Monitors} = 
     is_map_key(Monitor, Monitors)
 ->
     go_on(gone(Monitor, Reason, Data));
-handle_info(Message, #data{unseen = Unseen} = Data) ->
-    case gen_server:check_response(Message, Unseen, true) of
-        %% If the replica process has crashed, whoever asked looks by himself.
-        {_, Answered, Left} ->
-            ok = answer(Answered),
-            go_on(Data#data{unseen = Left});
-        _ ->
-            go_on(Data)
-    end.
+handle_info(_Message, Data) ->
+    go_on(Data).
+
+%% @private
+-spec code_change(term(), #data{}, term()) -> {ok, #data{}}.
+code_change(_OldVersion, Data, _Extra) ->
+    {ok, Data}.
 
 %% Whatever else has come is looked at first.
 -spec go_on(#data{}) -> {noreply, #data{}, timeout()}.
@@ -145,7 +146,8 @@ put(Item, Member, #data{boxes = Boxes} = Data) ->
 %% Whoever is not there any more is missed by who has asked him.
 -spec send(member(), [item()], #data{}) -> #data{}.
 send({Peer, Node} = Member, Items, #data{name = Name} = Data) ->
-    Message = {holt_orders, {Name, node()}, lists:reverse(Items)},
+    Versions = [{versions, holt_causal:versions(Name)} || lists:keymember(answer, 1, Items)],
+    Message = {holt_orders, {Name, node()}, Versions ++ lists:reverse(Items)},
     case erlang:send({process_name(Peer), Node}, Message, [noconnect, nosuspend]) of
         nosuspend ->
             _ = erlang:send_after(?BUSY_MS, self(), {again, Member, Items}),
@@ -199,18 +201,22 @@ open(_Unknown, _Member, Opened) ->
 
 %% Whoever is told that something was done is to find it done.  The last change is seen after all
 %% others.
--spec see(member(), {[{gen_server:from(), {ok, answer()}}], #data{}}) -> #data{}.
-see({_, Node}, {Answered, #data{name = Name, unseen = Unseen} = Data}) ->
+-spec see(atom(), node(), [{gen_server:from(), {ok, answer()}}], Versions :: term()) -> ok.
+see(Name, Node, Answered, Versions) ->
     Changes = [{Actor, Seq} || {_, {ok, {{done, _, Seq}, Actor, _}}} <- Answered],
     {Actor, Seq} = lists:max([{0, 0} | Changes]),
-    case Changes =:= [] orelse holt_nif:reached(Name, Actor, Seq) =:= true of
-        true ->
-            ok = answer(Answered),
-            Data;
-        false ->
-            Request = {await, {seen, Node, Actor, Seq}, ?FOREVER_MS},
-            Replica = holt_replica:process_name(Name),
-            Data#data{unseen = gen_server:send_request(Replica, Request, Answered, Unseen)}
+    IsSeen = Changes =:= [] orelse holt_nif:reached(Name, Actor, Seq) =:= true,
+    case holt_causal:pending(Versions) of
+        Pending when IsSeen, map_size(Pending) =:= 0 ->
+            answer(Answered);
+        Pending ->
+            _ = spawn_link(fun() ->
+                %% If the replica process has crashed, each caller checks for itself.
+                _ = IsSeen orelse holt_replica:await(Name, Node, Actor, Seq, ?FOREVER_MS),
+                ok = holt_causal:await(Pending),
+                answer(Answered)
+            end),
+            ok
     end.
 
 -spec answer([{gen_server:from(), {ok, answer()} | holt_remote:failure()}]) -> ok.

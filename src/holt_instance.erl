@@ -24,6 +24,10 @@
 -export([start_meta/1, want_meta/1]).
 %% gen_server callbacks
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+-export([code_change/3, format_status/2]).
+
+%% Only format_status/2 can give supervisor:get_callback_module/1 what it looks for.
+-compile(nowarn_deprecated_callback).
 
 %% How long a replica process may take to end, in milliseconds.
 -define(END_MS, 5000).
@@ -178,7 +182,14 @@ init(#{name := Name, orphan_ms := OrphanMs} = Config) ->
 
 %% @private
 %% What tools ask a supervisor.
--spec handle_call(term(), gen_server:from(), #data{}) -> {reply, term(), #data{}}.
+-spec handle_call(term(), gen_server:from(), #data{}) ->
+    {reply, term(), #data{}} | {noreply, #data{}}.
+handle_call(Request, From, #data{config = #{name := Name, keys := children}} = Data) when
+    Request =:= which_children; Request =:= count_children
+->
+    %% There may be a million children.
+    _ = spawn(fun() -> gen_server:reply(From, describe(Request, Name)) end),
+    {noreply, Data};
 handle_call(which_children, _From, #data{ids = Ids, children = Children} = Data) ->
     Answer = [
         {Id, maps:get(Id, Children, restarting), type_of(Id), [module_of(Id)]}
@@ -244,8 +255,25 @@ terminate(Reason, #data{config = #{name := Name}, ids = Ids, ending = Ending} = 
     _ = End =:= shutdown andalso holt_events:forget(Name),
     ok.
 
+%% @private
+-spec code_change(term(), #data{}, term()) -> {ok, #data{}}.
+code_change(_OldVersion, Data, _Extra) ->
+    {ok, Data}.
+
+%% @private
+-spec format_status(normal | terminate, [term()]) -> [tuple()].
+format_status(_When, [_Dictionary, Data]) ->
+    [{data, [{"State", Data}]}, {supervisor, [{"Callback", ?MODULE}]}].
+
 %%--------------------------------------------------------------------
 %% Internal
+
+-spec describe(which_children | count_children, Supervisor :: atom()) -> [tuple()].
+describe(which_children, Name) ->
+    holt_supervisor:which_children(Name);
+describe(count_children, Name) ->
+    Counts = holt_supervisor:count_children(Name),
+    [{Key, maps:get(Key, Counts)} || Key <- [specs, active, supervisors, workers]].
 
 %% What an instance begins with.
 -spec ids(holt_options:config()) -> [id()].
@@ -337,10 +365,15 @@ pause(Id, Data) ->
 
 %% Those of a supervisor have the time that they are given.
 -spec end_child(id(), term(), #data{}) -> ok.
+end_child(meta, shutdown, #data{children = #{meta := Pid}}) ->
+    %% It flushes its writes, within a deadline of its own.
+    true = exit(Pid, shutdown),
+    await_children(Pid);
 end_child(children, Reason, #data{children = #{children := Pid}}) ->
     true = exit(Pid, hd([shutdown || Reason =:= shutdown] ++ [{root, Reason}])),
     await_children(Pid);
-end_child(Id, Reason, #data{children = Children}) ->
+end_child(Id, Reason, #data{config = #{name := Name}, children = Children}) ->
+    _ = {Id, Reason} =:= {replica, shutdown} andalso holt_causal:flush(Name),
     case Children of
         #{Id := Pid} ->
             Monitor = erlang:monitor(process, Pid),

@@ -17,8 +17,10 @@
 %% <dl>
 %% <dt>The child runs</dt><dd>The keeper waits for its end, or to be told to stop it.</dd>
 %% <dt>It has crashed</dt><dd>and is started again, at once or after a while: `restarting'.</dd>
-%% <dt>It has crashed too often</dt><dd>and is `quarantined': until {@link
-%%     holt_supervisor:restart_child/2}, or its end.</dd>
+%% <dt>It has crashed too often</dt><dd>and is `quarantined': for `quarantine_ms', or until {@link
+%%     holt_supervisor:restart_child/2}.</dd>
+%% <dt>Its name is taken</dt><dd>and it waits for the name, or is dropped as a duplicate: {@link
+%%     holt_dispute}.</dd>
 %% <dt>It belongs elsewhere</dt><dd>and is passed on, or waits for a member that can run it: {@link
 %%     holt_placement}.</dd>
 %% </dl>
@@ -30,14 +32,20 @@
 -export([start/3, take_over/2, call/2, cast/2]).
 %% For spawn
 -export([init/3, loop/1]).
+%% For sys
+-export([system_continue/3, system_terminate/4, system_code_change/4, format_status/2]).
 
 -export_type([answer/0, started/0, fate/0, stopped/0, info/0]).
 
 %% Who spawns a keeper speaks to it at once, or has been killed.
 -define(CALL_MS, 10000).
 
-%% The end of a child that is known to be dead is heard of by then.
--define(EXIT_MS, 1000).
+%% An exit that follows the loss of a name within the registry's grace time and this margin is not
+%% the child's own.  The margin lets a supervisor escalate the loss of a grandchild.
+-define(LOST_MS, 5000).
+
+%% A child that moves again within this time takes along the versions of its previous move.
+-define(INHERIT_MS, 5000).
 
 %% How long beyond its `shutdown' an earlier process of the child is waited for.
 -define(FORMER_MS, 5000).
@@ -53,12 +61,23 @@
     shutdown :: holt_child:shutdown(),
     restarts = holt_restarts:new() :: holt_restarts:restarts(),
     %% Why it does not run.
-    reason = none :: term()
+    reason = none :: term(),
+    %% The move that brought it here, and when it arrived.
+    move = #{} :: holt_child:move(),
+    arrived_ms = 0 :: integer(),
+    %% A name that it has lost, and until when its exit is blamed on that.
+    lost = none :: none | {holt_lineage:refusal(), UntilMs :: integer()},
+    %% The record of a temporary child: see revive/2.
+    backup = none :: none | {Generation :: pos_integer(), Value :: binary()}
 }).
 
 %% Its process; or it is started again when the timer has run out, or is told to be.
--type state() :: pid() | {restarting | waiting, reference()} | quarantined.
--type started() :: {ok, pid()} | {ok, pid(), Info :: term()}.
+-type state() ::
+    pid()
+    | {restarting | waiting | quarantined, reference()}
+    | {blocked, reference(), holt_dispute:dispute(), WaitedMs :: pos_integer()}
+    | quarantined.
+-type started() :: holt_child_process:started().
 -type answer() ::
     {started, started(), holt_nif:seq()}
     | ignore
@@ -112,14 +131,12 @@ take_over(Name, Id) ->
 %% <li>`restart': start it again, if it does not run.</li>
 %% <li>`whereis': its process, once it has been started.</li>
 %% <li>`info': how it is.</li>
-%% <li>`whose': which child it keeps.</li>
 %% </ul>
 -spec call
     (Keeper :: pid(), {stop, fate(), Reason :: term()}) -> stopped() | {error, not_found};
     (Keeper :: pid(), restart) -> started() | {error, running | not_found | term()};
     (Keeper :: pid(), whereis) -> {ok, pid()} | {error, not_running | not_found};
-    (Keeper :: pid(), info) -> info() | {error, not_found};
-    (Keeper :: pid(), whose) -> {Name :: atom(), Id :: term(), state()} | {error, not_found}.
+    (Keeper :: pid(), info) -> info() | {error, not_found}.
 call(Keeper, Request) ->
     try
         gen_server:call(Keeper, Request, infinity)
@@ -128,8 +145,9 @@ call(Keeper, Request) ->
     end.
 
 %% @doc Have it do something, and wait for nothing: stop the child, see whether its record
-%% says what is, or whether it belongs on another member by now.
--spec cast(Keeper :: pid(), {stop, fate(), Reason :: term()} | look | balance) -> ok.
+%% says what is, or whether it belongs on another member by now.  `dismiss': stop the child unless
+%% this member is still to run it.
+-spec cast(Keeper :: pid(), {stop, fate(), Reason :: term()} | look | dismiss | balance) -> ok.
 cast(Keeper, Request) ->
     gen_server:cast(Keeper, Request).
 
@@ -161,7 +179,8 @@ first(From, Child, #data{name = Name, id = Id} = Data) ->
         {started, Started, Seq, Running} ->
             gen_server:reply(From, {started, Started, Seq}),
             rest(Running);
-        Refused ->
+        {failed, Refused, Dispute} ->
+            _ = holt_dispute:await_stale(Dispute) andalso first(From, Child, Data),
             ok = holt_keepers:leave(Name, Id),
             refuse(From, Refused)
     end.
@@ -174,19 +193,32 @@ refuse(From, Answer) ->
 %% It has run before, on this node or another one.
 -spec by_record(gen_server:from(), atom(), term()) -> no_return().
 by_record(From, Name, Id) ->
+    #{quarantine_ms := QuarantineMs} = holt_children:config(Name),
     case record(Name, Id) of
-        {quarantined, Child} ->
+        {quarantined, Child} when QuarantineMs =:= infinity ->
             gen_server:reply(From, ok),
             look(new(Name, Id, Child));
         {State, Child} ->
-            Data = new(Name, Id, Child),
+            Move = holt_child:move(State),
+            Data = (new(Name, Id, Child))#data{move = Move, arrived_ms = now_ms()},
             _ = is_kept(State, Data) orelse finish(Data),
             ok = await_former(State, Data),
+            ok = obey_stop(Data),
             {_, Next} = place(State, Child, Data),
             gen_server:reply(From, ok),
             rest(Next);
         none ->
             leave(Name, Id)
+    end.
+
+%% A child that has been asked to stop in the meantime is not started first.
+-spec obey_stop(#data{}) -> ok.
+obey_stop(#data{name = Name, id = Id} = Data) ->
+    receive
+        {'$gen_cast', {stop, Fate, Reason}} -> stop(Fate, Reason, Data);
+        {'$gen_cast', dismiss} -> leave(Name, Id);
+        {'$gen_call', From, {stop, Fate, Reason}} -> stop(From, Fate, Reason, Data)
+    after 0 -> ok
     end.
 
 %% Of a root that was killed with all who would have waited for it, the child may still be ending.
@@ -197,20 +229,24 @@ await_former(Pid, #data{shutdown = Shutdown}) when node(Pid) =:= node() ->
         {'DOWN', Monitor, process, Pid, _} -> ok
     after ?FORMER_MS + hd([Shutdown || is_integer(Shutdown)] ++ [0]) -> ok
     end;
+await_former(Pid, _Data) when is_pid(Pid) ->
+    holt_causal:await_release(Pid);
+await_former(_State, #data{move = #{versions := Versions}}) ->
+    holt_causal:await(Versions);
 await_former(_State, _Data) ->
     ok.
 
 %% What the record says, if this member is to run the child.
 -spec record(atom(), term()) -> {holt_child:state(), holt_child:child()} | none.
 record(Name, Id) ->
-    case holt_nif:child_get(Name, Id) of
-        {here, Value, _, _, _, _, _} -> holt_child:decode(Value);
+    case holt_child:read(Name, Id) of
+        {here, State, Child} -> {State, Child};
         _ -> none
     end.
 
 %% A temporary child is not started again; but one that was moved goes on.
 -spec is_kept(holt_child:state(), #data{}) -> boolean().
-is_kept({moving, _}, _Data) ->
+is_kept(State, _Data) when not is_pid(State) ->
     true;
 is_kept(_State, #data{name = Name, restart = temporary}) ->
     maps:get(restart_temporary_on_node_down, holt_children:config(Name));
@@ -243,7 +279,15 @@ wait(Reason, Child, #data{child = Before} = Data) ->
     Waiting = Data#data{child = {waiting, Timer}, reason = Reason},
     case Before of
         {waiting, _} -> {{error, Reason}, Waiting};
-        _ -> {{error, Reason}, pause({moving, line}, Child, Waiting)}
+        _ -> {{error, Reason}, pause(moving(line, Data#data.move), Child, Waiting)}
+    end.
+
+%% Without anything to carry, the record has the form that earlier releases read in full.
+-spec moving(holt_nif:member() | line, holt_child:move()) -> holt_child:state().
+moving(To, Move) ->
+    case maps:filter(fun(Key, Value) -> Key =/= to andalso Value =/= #{} end, Move) of
+        Carried when map_size(Carried) =:= 0 -> {moving, To};
+        Carried -> {moving, Carried#{to => To}}
     end.
 
 %% It may stay, unless it belongs on another member.
@@ -274,7 +318,7 @@ rest(Data) ->
 loop(#data{name = Name, id = Id, child = Child} = Data) ->
     receive
         {'EXIT', Child, Reason} ->
-            ended(Reason, Data);
+            ended(Reason, take_lost(Data));
         {'EXIT', _Other, _Reason} ->
             %% Most likely the process of holt_children: another one will be there soon, unless
             %% the instance ends, too.  Or it has ended, and this is the root of the next one.
@@ -284,8 +328,15 @@ loop(#data{name = Name, id = Id, child = Child} = Data) ->
         {'DOWN', _, process, {Name, _Node}, _Reason} ->
             stop(leave, shutdown, Data);
         {timeout, Timer, restart} when element(2, Child) =:= Timer ->
-            {_, Next} = restart(Data),
-            rest(Next);
+            rest(retry(Data));
+        {name_lost, Loser, Refusal, Reason, GraceMs} ->
+            %% A supervisor ignores an exit signal from any process but its parent.
+            _ = [exit(Child, Reason) || Loser =:= Child, #{type := supervisor} <- spec(Data)],
+            rest(lost(Refusal, GraceMs, Data));
+        {system, From, Request} ->
+            sys:handle_system_msg(Request, From, self(), ?MODULE, [], Data);
+        {'$gen_cast', dismiss} ->
+            dismiss(Data);
         {'$gen_cast', {stop, Fate, Reason}} ->
             stop(Fate, Reason, Data);
         {'$gen_cast', look} ->
@@ -305,12 +356,40 @@ loop(#data{name = Name, id = Id, child = Child} = Data) ->
             rest(Data)
     end.
 
+%% @private
+-spec system_continue(pid(), [sys:dbg_opt()], #data{}) -> no_return().
+system_continue(_Parent, _Debug, Data) ->
+    rest(Data).
+
+%% @private
+-spec system_terminate(term(), pid(), [sys:dbg_opt()], #data{}) -> no_return().
+system_terminate(_Reason, _Parent, _Debug, Data) ->
+    stop(leave, shutdown, Data).
+
+%% @private
+-spec system_code_change(#data{}, module(), term(), term()) -> {ok, #data{}}.
+system_code_change(Data, _Module, _OldVersion, _Extra) ->
+    {ok, Data}.
+
+%% @private
+-spec format_status(normal | terminate, [term()]) -> [tuple()].
+format_status(_When, [_Dictionary, _SysState, _Parent, _Debug, #data{} = Data]) ->
+    State = (answer(info, Data))#{supervisor => Data#data.name, id => Data#data.id},
+    [{data, [{"State", State}]}, {supervisor, [{"Callback", ?MODULE}]}].
+
+-spec spec(#data{}) -> [holt_child:child()].
+spec(#data{name = Name, id = Id}) ->
+    [Child || {_, Child} <- [record(Name, Id)]].
+
+-spec now_ms() -> integer().
+now_ms() ->
+    erlang:monotonic_time(millisecond).
+
 %% The questions of tools to a supervisor are answered, too.
 -spec answer(term(), #data{}) -> term().
 answer(whereis, #data{child = Pid}) when is_pid(Pid) -> {ok, Pid};
 answer(whereis, _Data) -> {error, not_running};
 answer(restart, _Data) -> {error, running};
-answer(whose, #data{name = Name, id = Id, child = Child}) -> {Name, Id, Child};
 answer(info, #data{child = Child, restarts = Restarts, reason = Reason}) ->
     #{state => state(Child), restarts => holt_restarts:count(Restarts), reason => Reason};
 answer(which_children, #data{id = Id, child = Child}) ->
@@ -326,65 +405,68 @@ answer(_Request, _Data) ->
 -spec state(state()) -> running | restarting | waiting | quarantined.
 state(Pid) when is_pid(Pid) -> running;
 state({State, _Timer}) -> State;
+state({blocked, _, _, _}) -> waiting;
 state(quarantined) -> quarantined.
 
 -spec shown(state()) -> pid() | restarting | undefined.
 shown(Pid) when is_pid(Pid) -> Pid;
-shown({_State, _Timer}) -> restarting;
-shown(quarantined) -> undefined.
+shown(State) when State =:= quarantined; element(1, State) =:= quarantined -> undefined;
+shown(_State) -> restarting.
 
 %%--------------------------------------------------------------------
 %% Starting
 
 %% Whatever the function does: who has asked hears of it.
 -spec run(holt_child:child(), IsNew :: boolean(), #data{}) ->
-    {started, started(), holt_nif:seq(), #data{}} | ignore | exists | {error, term()}.
+    {started, started(), holt_nif:seq(), #data{}}
+    | {failed, ignore | exists | {error, term()}, holt_dispute:dispute() | none}.
 run(Child, IsNew, #data{name = Name, id = Id} = Data) ->
-    #{start := {Module, Function, Arguments}} = Child,
-    #{extra_arguments := Extra} = holt_children:config(Name),
-    _ = put('$ancestors', [Name]),
-    Result = start_process(Module, Function, Extra ++ Arguments),
-    %% And whatever else is there by now.
-    _ = erase(),
-    case Result of
+    Held = held(Data),
+    ok = holt_lineage:begin_start(Name, Id),
+    case holt_child_process:start(Child, holt_children:config(Name)) of
         {Pid, Started} when is_pid(Pid) ->
+            ok = holt_keepers:says(Name, Id, Pid),
+            _ = holt_lineage:end_start(),
+            Running = Data#data{child = Pid, reason = none, lost = none},
             case say(Pid, Child, IsNew, Data) of
                 {ok, Seq} ->
-                    ok = holt_keepers:says(Name, Id, Pid),
                     ok = holt_reports:started(Name, fun() ->
                         holt_child:reported(Id, Pid, Child)
                     end),
-                    {started, Started, Seq, Data#data{child = Pid, reason = none}};
+                    {started, Started, Seq, with_backup(Running)};
                 Refused ->
-                    _ = end_process(shutdown, leave, Data#data{child = Pid}),
-                    Refused
+                    _ = end_process(shutdown, leave, Running),
+                    {failed, Refused, none}
             end;
         Refused ->
-            Refused
+            Refusals = holt_lineage:end_start() ++ Held ++ held(take_lost(Data)),
+            {failed, Refused, holt_dispute:blame(Refused, Refusals)}
     end.
 
-%% What it may return is that of a supervisor's child; all else is an error, in the words of
-%% Elixir's DynamicSupervisor.
--spec start_process(module(), atom(), [term()]) ->
-    {pid(), started()} | ignore | {error, term()}.
-start_process(Module, Function, Arguments) ->
-    try apply(Module, Function, Arguments) of
-        {ok, Pid} = Started when is_pid(Pid), Pid =/= self() -> linked(Pid, Started);
-        {ok, Pid, _Info} = Started when is_pid(Pid), Pid =/= self() -> linked(Pid, Started);
-        ignore -> ignore;
-        {error, Reason} -> {error, Reason};
-        Other -> {error, {bad_return, {Module, Function, Other}}}
-    catch
-        exit:Reason -> {error, Reason};
-        error:Reason:Stack -> {error, {Reason, Stack}};
-        throw:Thrown:Stack -> {error, {{nocatch, Thrown}, Stack}}
+%% The name that the child has lost, if another process still holds it.
+-spec held(#data{}) -> [holt_lineage:refusal()].
+held(#data{lost = {{Registry, Key, _}, _}}) ->
+    [{Registry, Key, Holder} || Holder <- [holt_nif:whereis(Registry, Key)], is_pid(Holder)];
+held(_Data) ->
+    [].
+
+-spec lost(holt_lineage:refusal(), GraceMs :: pos_integer(), #data{}) -> #data{}.
+lost(Refusal, GraceMs, Data) ->
+    Data#data{lost = {Refusal, now_ms() + GraceMs + ?LOST_MS}}.
+
+-spec take_lost(#data{}) -> #data{}.
+take_lost(Data) ->
+    receive
+        {name_lost, _, Refusal, _, GraceMs} -> take_lost(lost(Refusal, GraceMs, Data))
+    after 0 -> Data
     end.
 
-%% A function that has only started it, and linked nobody, would leave us without word of its end.
--spec linked(pid(), started()) -> {pid(), started()}.
-linked(Pid, Started) ->
-    true = link(Pid),
-    {Pid, Started}.
+-spec with_backup(#data{}) -> #data{}.
+with_backup(#data{name = Name, id = Id, child = Pid} = Data) ->
+    case is_pid(Pid) andalso not is_kept(Pid, Data) andalso holt_nif:child_get(Name, Id) of
+        {here, Value, _, _, Generation, _, _} -> Data#data{backup = {Generation, Value}};
+        _ -> Data
+    end.
 
 %% Have the record say so.
 -spec say(holt_child:state(), holt_child:child(), #data{}) ->
@@ -416,12 +498,25 @@ ended(Reason, #data{name = Name, id = Id, restart = Restart} = Data) ->
         {_, none} ->
             leave(Name, Id);
         {IsRestarted, {_, Child}} ->
+            _ = is_own_exit(Data) orelse rest(resume(Reason, Child, Data)),
             _ =
                 (IsRestarted orelse not holt_child:is_orderly(Reason)) andalso
                     report(child_terminated, Reason, Child, Data),
             _ = IsRestarted orelse finish(Data),
             rest(crashed(Reason, Child, Data))
     end.
+
+%% Nothing that holt does to a process counts as its own exit.
+-spec is_own_exit(#data{}) -> boolean().
+is_own_exit(#data{lost = {_Refusal, UntilMs}}) -> now_ms() > UntilMs;
+is_own_exit(_Data) -> true.
+
+%% Starts the child again whatever its restart type, without counting a crash.
+-spec resume(Reason :: term(), holt_child:child(), #data{}) -> #data{}.
+resume(Reason, Child, #data{name = Name, id = Id} = Data) ->
+    ok = holt_keepers:says(Name, Id, ended),
+    Timer = erlang:start_timer(0, self(), restart),
+    pause(restarting, Child, Data#data{child = {restarting, Timer}, reason = Reason}).
 
 -spec crashed(Reason :: term(), holt_child:child(), #data{}) -> #data{}.
 crashed(Reason, Child, #data{name = Name, id = Id, restarts = Restarts} = Data) ->
@@ -437,9 +532,51 @@ crashed(Reason, Child, #data{name = Name, id = Id, restarts = Restarts} = Data) 
                 _ -> pause(restarting, Child, Waiting)
             end;
         too_often ->
-            ok = holt_reports:given_up(Name, Id),
-            pause(quarantined, Child, Data#data{child = quarantined, reason = Reason})
+            #{quarantine_ms := Ms} = holt_children:config(Name),
+            ok = holt_reports:given_up(Name, Id, Ms),
+            pause(quarantined, Child, Data#data{child = quarantine(Ms), reason = Reason})
     end.
+
+-spec quarantine(pos_integer() | infinity) -> state().
+quarantine(infinity) ->
+    quarantined;
+quarantine(Ms) ->
+    {quarantined, erlang:start_timer(holt_restarts:quarantine_ms(Ms), self(), restart)}.
+
+%% A stale name is free within milliseconds, so the waits begin short.  Only a long one is logged.
+-spec block(holt_dispute:dispute(), holt_child:child(), #data{}) -> #data{}.
+block({Refusal, _} = Dispute, Child, #data{name = Name, id = Id, child = Before} = Data) ->
+    Blocked = fun(Ms) ->
+        Timer = erlang:start_timer(Ms, self(), restart),
+        Data#data{child = {blocked, Timer, Dispute, Ms}, reason = {name_taken, Refusal}}
+    end,
+    ok = holt_keepers:says(Name, Id, ended),
+    case Before of
+        {blocked, _, _, Ms} when 2 * Ms < ?PLACE_MS ->
+            Blocked(2 * Ms);
+        {blocked, _, _, Ms} ->
+            _ = Ms =:= ?PLACE_MS orelse holt_reports:name_taken(Name, Id, Refusal),
+            Blocked(?PLACE_MS);
+        _ ->
+            pause(moving(line, Data#data.move), Child, Blocked(4))
+    end.
+
+%% The timer of a child that does not run has expired.
+-spec retry(#data{}) -> #data{}.
+retry(#data{name = Name, id = Id, child = {blocked, _, {Refusal, _} = Dispute, _}} = Data) ->
+    case [{holt_dispute:judge(Dispute, {Name, Id}, Child), Child} || Child <- spec(Data)] of
+        [{wait, Child}] ->
+            block(Dispute, Child, Data);
+        [{duplicate, _}] ->
+            ok = holt_reports:duplicate(Name, Id, Refusal),
+            finish(Data);
+        _ ->
+            element(2, restart(Data))
+    end;
+retry(#data{child = {quarantined, _}} = Data) ->
+    element(2, restart(Data#data{restarts = holt_restarts:new()}));
+retry(Data) ->
+    element(2, restart(Data)).
 
 -spec pause(holt_child:state(), holt_child:child(), #data{}) -> #data{}.
 pause(State, Child, #data{name = Name, id = Id} = Data) ->
@@ -464,11 +601,14 @@ attempt(Child, #data{name = Name, id = Id} = Data) ->
     case run(Child, false, Data) of
         {started, Started, _Seq, Running} ->
             {Started, Running};
-        ignore ->
-            finish(Data);
-        exists ->
+        {failed, exists, _} ->
             leave(Name, Id);
-        {error, Reason} ->
+        {failed, _, {{_, _, Holder}, _} = Dispute} ->
+            {{error, {already_started, Holder}}, block(Dispute, Child, Data)};
+        {failed, ignore, none} ->
+            _ = holt_keepers:is_hurried(Name, Id) orelse finish(Data),
+            {{error, killed}, resume(killed, Child, Data)};
+        {failed, {error, Reason}, none} ->
             %% One that is stopped on its way is no failure.
             _ =
                 Reason =/= killed andalso
@@ -510,8 +650,35 @@ look(#data{name = Name, id = Id, child = State} = Data) ->
         {absent, _, _, _, _, _, _} ->
             rest(Data);
         _ ->
+            dismiss(Data)
+    end.
+
+-spec dismiss(#data{}) -> no_return().
+dismiss(#data{name = Name, id = Id} = Data) ->
+    case {holt_nif:child_get(Name, Id), holt_nif:children_quorate(Name)} of
+        {{here, _, _, _, _, _, _}, true} ->
+            look(Data);
+        {{present, _, _, _, _, _, _}, _} ->
+            stop(leave, {shutdown, process_redistribution}, Data);
+        {Record, IsQuorate} ->
+            _ = IsQuorate =:= true andalso revive(Record, Data),
             stop(leave, shutdown, Data)
     end.
+
+%% A member that takes over a temporary child presumes it dead and ends its record.  If that was a
+%% netsplit, the child still runs here and gets a new record.  A user who terminates the child of an
+%% unreachable member leaves that member as the owner.
+-spec revive(holt_nif:child() | none | holt_nif:invalid(), #data{}) -> false.
+revive({ended, _, _, Owner, Generation, _, _}, #data{backup = {Generation, Value}} = Data) ->
+    #data{name = Name, child = Pid} = Data,
+    {_, Child} = holt_child:decode(Value),
+    {Self, _} = holt_nif:version(Name),
+    case is_pid(Pid) andalso Owner =/= Self andalso say(Pid, Child, true, Data) of
+        {ok, _} -> rest(with_backup(Data));
+        _ -> false
+    end;
+revive(_Record, _Data) ->
+    false.
 
 -spec stop(fate(), Reason :: term(), #data{}) -> no_return().
 stop(Fate, Reason, #data{name = Name, id = Id} = Data) ->
@@ -533,44 +700,23 @@ end_process(_Reason, Fate, #data{child = Child}) when not is_pid(Child) ->
     Fate;
 end_process(Reason, Fate, #data{child = Pid, name = Name, id = Id} = Data) ->
     #data{shutdown = Shutdown, restart = Restart} = Data,
-    Monitor = monitor(process, Pid),
-    {First, Ms} =
-        case Shutdown of
-            brutal_kill -> {kill, infinity};
-            _ -> {Reason, Shutdown}
-        end,
-    true = exit(Pid, First),
-    Told = await_end(Monitor, Ms, Data),
+    Result = holt_child_process:stop(Pid, Reason, Shutdown, {Name, Id}),
     ok = holt_keepers:says(Name, Id, ended),
-    case Told =:= noproc andalso not holt_child:is_restarted(Restart, own_reason(Pid)) of
-        true -> finish;
-        false -> Fate
-    end.
-
--spec await_end(Monitor :: reference(), timeout(), #data{}) -> Reason :: term().
-await_end(Monitor, Ms, #data{child = Pid, shutdown = Shutdown, name = Name, id = Id}) ->
-    receive
-        {'DOWN', Monitor, process, Pid, Reason} -> Reason
-    after Ms ->
-        true = exit(Pid, kill),
-        receive
-            {'DOWN', Monitor, process, Pid, _} -> ok
-        end,
-        Offender = [{pid, Pid}, {id, Id}, {shutdown, Shutdown}],
-        ok = holt_reports:failed(Name, shutdown_error, killed, Offender),
-        killed
-    end.
-
-%% It is linked, unless it did not want to be.
--spec own_reason(pid()) -> term().
-own_reason(Pid) ->
-    receive
-        {'EXIT', Pid, Reason} -> Reason
-    after ?EXIT_MS -> noproc
+    ok = holt_causal:release_names(Pid),
+    case Result of
+        {exited, Own} ->
+            case is_own_exit(take_lost(Data)) andalso not holt_child:is_restarted(Restart, Own) of
+                true -> finish;
+                false -> Fate
+            end;
+        stopped ->
+            Fate
     end.
 
 -spec settle(fate(), #data{}) -> stopped() | {error, not_found}.
-settle(leave, _Data) ->
+settle(leave, #data{child = State} = Data) ->
+    %% The record must not go on naming a process that holt has stopped.
+    _ = [say({moving, line}, Child, Data) || is_pid(State), Child <- spec(Data)],
     {ok, 0};
 settle(finish, #data{name = Name, id = Id}) ->
     changed(holt_nif:child_end(Name, Id));
@@ -580,14 +726,35 @@ settle(give, #data{name = Name, id = Id} = Data) ->
         none -> changed(holt_placement:give(Name, Id, line))
     end;
 settle({give, To}, #data{name = Name, id = Id, restart = Restart} = Data) ->
-    %% Else a temporary one would not be started again, and who was chosen would choose again.
+    #{quarantine_ms := QuarantineMs} = holt_children:config(Name),
+    Move = departure(Data),
+    Moving = moving(To, Move),
     _ = [
-        say({moving, To}, Child, Data)
-     || Restart =:= temporary orelse To =/= line,
+        say_moving(Moving, Child, Data)
+     || Restart =:= temporary orelse Moving =/= {moving, line},
         {State, Child} <- [record(Name, Id)],
-        State =/= quarantined
+        {State, QuarantineMs} =/= {quarantined, infinity}
     ],
     changed(holt_placement:give(Name, Id, To)).
+
+-spec departure(#data{}) -> holt_child:move().
+departure(#data{name = Name, move = Move, arrived_ms = ArrivedMs}) ->
+    Own = holt_causal:versions(Name),
+    case {Move, now_ms() - ArrivedMs < ?INHERIT_MS} of
+        {#{versions := #{} = Inherited}, true} -> Move#{versions := maps:merge(Inherited, Own)};
+        _ -> Move#{versions => Own}
+    end.
+
+%% If the record has no room for the versions, the sender waits for them instead of the receiver.
+-spec say_moving(holt_child:state(), holt_child:child(), #data{}) -> ok.
+say_moving(Moving, Child, Data) ->
+    case {say(Moving, Child, Data), Moving} of
+        {{error, {too_large, _, _}}, {moving, #{to := To, versions := Versions} = Move}} ->
+            _ = [holt_replica:barrier(Name, ?FORMER_MS) || {Name, _, _} <- maps:values(Versions)],
+            say_moving(moving(To, maps:remove(versions, Move)), Child, Data);
+        _ ->
+            ok
+    end.
 
 -spec changed({ok, holt_nif:seq()} | {error, term()} | holt_nif:invalid()) ->
     stopped() | {error, not_found}.

@@ -4,6 +4,7 @@
 %%
 %% ```
 %%   holt.my_sup.children           id --> its keeper, and its process or what it does instead
+%%   holt.my_sup.children.pids      the latest process of a child --> its id and its keeper
 %%   holt.my_sup.children.settings  what a keeper has to know when it begins
 %% '''
 %%
@@ -18,18 +19,19 @@
 %% The tables
 -export([new/1, bequeath/2, open/4, close/1]).
 %% Asking
--export([find/2, child_of/2, all/1, of_keeper/2, new_id/1]).
+-export([find/2, child_of/2, has_any/1, all/1, of_keeper/2, new_id/1]).
 %% What is known of this member
 -export([is_ready/1, set_ready/1, has_quorum/1, set_quorum/2]).
 %% For keepers
 -export([enter/2, enter/4, appoint/3, says/3, has/2, leave/2, leave/3]).
 %% Ending
--export([hurry/3]).
+-export([hurry/3, is_hurried/2]).
 
 -export_type([doing/0]).
 
 %% What is there instead of a process.
--type doing() :: pid() | starting | ended.
+-type doing() :: pid() | starting | hurried | ended.
+-type row() :: {Id :: term(), Keeper :: pid(), doing(), Latest :: pid() | none}.
 -type settings() ::
     {settings, Process :: pid(), Leader :: pid(), holt_nif:actor(), IsReady :: boolean(),
         HasQuorum :: boolean()}.
@@ -40,9 +42,10 @@
 %% @doc Make them, unless they are there; they belong to the calling process.
 -spec new(Name :: atom()) -> ok.
 new(Name) ->
+    Access = [write_concurrency, write_concurrency, read_concurrency],
     _ = [
         ets:new(Table, [named_table, public, {Mostly, true}])
-     || {Table, Mostly} <- lists:zip(tables(Name), [write_concurrency, read_concurrency]),
+     || {Table, Mostly} <- lists:zip(tables(Name), Access),
         ets:whereis(Table) =:= undefined
     ],
     ok.
@@ -55,22 +58,22 @@ bequeath(Name, Heir) ->
 %% @doc The calling process sees to the children from now on.
 -spec open(Name :: atom(), Process :: pid(), Leader :: pid(), holt_nif:actor()) -> ok.
 open(Name, Process, Leader, Actor) ->
-    [_, Settings] = tables(Name),
+    [_, _, Settings] = tables(Name),
     true = ets:insert(Settings, {settings, Process, Leader, Actor, false, true}),
     ok.
 
 %% @doc No child is started here any more.
 -spec close(Name :: atom()) -> ok.
 close(Name) ->
-    [_, Settings] = tables(Name),
+    [_, _, Settings] = tables(Name),
     true = ets:delete(Settings, settings),
     ok.
 
 %% The names are made once: {@link holt_children:config/1}.
 -spec tables(atom()) -> [atom()].
 tables(Name) ->
-    #{table := Table, settings := Settings} = holt_children:config(Name),
-    [Table, Settings].
+    #{table := Table, pids := Pids, settings := Settings} = holt_children:config(Name),
+    [Table, Pids, Settings].
 
 %%--------------------------------------------------------------------
 %% Asking
@@ -79,12 +82,12 @@ tables(Name) ->
 -spec find(Name :: atom(), Id :: term()) -> {ok, Keeper :: pid()} | error.
 find(Name, Id) ->
     case rows(Name, Id) of
-        [{_, Keeper, _}] -> {ok, Keeper};
+        [{_, Keeper, _, _}] -> {ok, Keeper};
         [] -> error
     end.
 
 %% A table ends with its instance.
--spec rows(atom(), term()) -> [{term(), pid(), doing()}].
+-spec rows(atom(), term()) -> [row()].
 rows(Name, Id) ->
     #{table := Table} = holt_children:config(Name),
     try
@@ -93,41 +96,34 @@ rows(Name, Id) ->
         error:badarg -> []
     end.
 
-%% @doc Which child is this process of this node?  Its keeper knows, who has started it or is
-%% linked to it: that takes some time, and no memory.
--spec child_of(Name :: atom(), pid()) -> {ok, Id :: term()} | error.
+%% @doc Finds the child whose latest process this is.  The process may have crashed.
+-spec child_of(Name :: atom(), pid()) -> {ok, Id :: term(), Keeper :: pid()} | error.
 child_of(Name, Pid) ->
-    case process_info(Pid, [parent, links]) of
-        [{parent, Parent}, {links, Links}] -> child_of(Name, Pid, [Parent | Links]);
-        undefined -> error
+    try ets:lookup(maps:get(pids, holt_children:config(Name)), Pid) of
+        [{_, Id, Keeper}] -> {ok, Id, Keeper};
+        [] -> error
+    catch
+        error:badarg -> error
     end.
 
--spec child_of(atom(), pid(), [term()]) -> {ok, term()} | error.
-child_of(_Name, _Pid, []) ->
-    error;
-child_of(Name, Pid, [Other | Others]) ->
-    case is_keeper(Other) andalso holt_keeper:call(Other, whose) of
-        {Name, Id, Pid} -> {ok, Id};
-        _ -> child_of(Name, Pid, Others)
+%% @doc Returns whether this instance is a supervisor with children on this node.
+-spec has_any(Name :: atom()) -> boolean().
+has_any(Name) ->
+    case holt_children:find_config(Name) of
+        {ok, #{table := Table}} -> not lists:member(ets:info(Table, size), [0, undefined]);
+        error -> false
     end.
-
--spec is_keeper(term()) -> boolean().
-is_keeper(Pid) when is_pid(Pid), node(Pid) =:= node() ->
-    process_info(Pid, initial_call) =:= {initial_call, {holt_keeper, init, 3}};
-is_keeper(_) ->
-    false.
 
 %% @doc All of them.
 -spec all(Name :: atom()) -> [{Id :: term(), Keeper :: pid(), doing()}].
 all(Name) ->
-    #{table := Table} = holt_children:config(Name),
-    ets:tab2list(Table).
+    of_keeper(Name, '_').
 
 %% @doc The child of this keeper, as far as it is still there.
--spec of_keeper(Name :: atom(), Keeper :: pid()) -> [{Id :: term(), pid(), doing()}].
+-spec of_keeper(Name :: atom(), Keeper :: pid() | '_') -> [{Id :: term(), pid(), doing()}].
 of_keeper(Name, Keeper) ->
     #{table := Table} = holt_children:config(Name),
-    ets:match_object(Table, {'_', Keeper, '_'}).
+    [{Id, Of, Doing} || {Id, Of, Doing, _} <- ets:match_object(Table, {'_', Keeper, '_', '_'})].
 
 %% @doc Has this member met the others, as far as they are there?
 -spec is_ready(Name :: atom()) -> boolean().
@@ -182,7 +178,7 @@ enter(Name, Id) ->
     #{table := Table, max_children := Max} = holt_children:config(Name),
     try
         case Max of
-            infinity -> ets:insert_new(Table, {Id, self(), starting});
+            infinity -> ets:insert_new(Table, {Id, self(), starting, none});
             _ -> holt_children:enter(Name, Id)
         end
     of
@@ -200,7 +196,7 @@ enter(Name, Id) ->
 enter(Name, Id, Keeper, Max) ->
     #{table := Table} = holt_children:config(Name),
     case ets:info(Table, size) < Max of
-        true -> ets:insert_new(Table, {Id, Keeper, starting});
+        true -> ets:insert_new(Table, {Id, Keeper, starting, none});
         false -> full
     end.
 
@@ -208,7 +204,7 @@ enter(Name, Id, Keeper, Max) ->
 -spec appoint(Name :: atom(), Id :: term(), Keeper :: pid()) -> boolean().
 appoint(Name, Id, Keeper) ->
     #{table := Table} = holt_children:config(Name),
-    ets:insert_new(Table, {Id, Keeper, ended}).
+    ets:insert_new(Table, {Id, Keeper, ended, none}).
 
 -spec busy(atom(), term(), {ok, pid()} | error) ->
     ok | {busy, pid()} | {error, max_children | no_instance}.
@@ -230,8 +226,20 @@ settle_in(Name, Id, []) ->
 %% @doc What the child of the calling keeper does.
 -spec says(Name :: atom(), Id :: term(), doing()) -> ok.
 says(Name, Id, Doing) ->
-    #{table := Table} = holt_children:config(Name),
-    change(fun() -> has(Name, Id) andalso ets:update_element(Table, Id, {3, Doing}) end).
+    #{table := Table, pids := Pids} = holt_children:config(Name),
+    Self = self(),
+    change(fun() ->
+        case ets:lookup(Table, Id) of
+            [{_, Self, _, Latest}] when is_pid(Doing) ->
+                true = Latest =:= none orelse ets:delete(Pids, Latest),
+                true = ets:insert(Table, {Id, Self, Doing, Doing}),
+                ets:insert(Pids, {Doing, Id, Self});
+            [{_, Self, _, _}] ->
+                ets:update_element(Table, Id, {3, Doing});
+            _ ->
+                false
+        end
+    end).
 
 %% @doc Does the calling process keep this child, as far as the instance knows?
 -spec has(Name :: atom(), Id :: term()) -> boolean().
@@ -246,9 +254,16 @@ leave(Name, Id) ->
 %% @doc Nor does this one.  Another one may by now, of this instance or the next.
 -spec leave(Name :: atom(), Id :: term(), Keeper :: pid()) -> ok.
 leave(Name, Id, Keeper) ->
-    #{table := Table} = holt_children:config(Name),
-    Rows = [Row || {_, Of, _} = Row <- rows(Name, Id), Of =:= Keeper],
-    change(fun() -> lists:all(fun(Row) -> ets:delete_object(Table, Row) end, Rows) end).
+    #{table := Table, pids := Pids} = holt_children:config(Name),
+    case rows(Name, Id) of
+        [{_, Keeper, _, Latest} = Row] ->
+            ok = change(fun() -> ets:delete(Pids, Latest) end),
+            ok = change(fun() -> ets:delete_object(Table, Row) end),
+            %% hurry/3 may have changed the row in between.
+            leave(Name, Id, Keeper);
+        _ ->
+            ok
+    end.
 
 %% Of an instance that has ended there is nothing to change.
 -spec change(fun(() -> boolean())) -> ok.
@@ -263,11 +278,18 @@ change(Fun) ->
 %%--------------------------------------------------------------------
 %% Ending
 
+%% @doc Returns whether {@link hurry/3} has interrupted the current start of this child.
+-spec is_hurried(Name :: atom(), Id :: term()) -> boolean().
+is_hurried(Name, Id) ->
+    lists:keymember(hurried, 3, rows(Name, Id)).
+
 %% @doc A child is to be stopped: if it is still being started, that ends now, and this is true.
 -spec hurry(Name :: atom(), Id :: term(), Keeper :: pid()) -> boolean().
 hurry(Name, Id, Keeper) ->
     case rows(Name, Id) of
-        [{_, Keeper, starting}] ->
+        [{_, Keeper, Doing, _}] when Doing =:= starting; Doing =:= hurried ->
+            #{table := Table} = holt_children:config(Name),
+            ok = change(fun() -> ets:update_element(Table, Id, {3, hurried}) end),
             Process = whereis(holt_children:process_name(Name)),
             Begun =
                 case process_info(Keeper, links) of

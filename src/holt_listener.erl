@@ -23,6 +23,7 @@
 -export([start_link/1]).
 %% gen_server callbacks
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+-export([code_change/3]).
 
 %% A key's row: who has it, with which value.  Duplicate keys have several.
 -type row() :: {pid(), Value :: term()}.
@@ -68,6 +69,11 @@ init(#{name := Name, keys := Keys, listeners := Listeners}) ->
 -spec handle_call(term(), gen_server:from(), #data{}) -> {reply, term(), #data{}}.
 handle_call(_Request, _From, Data) ->
     {reply, {error, unsupported}, Data}.
+
+%% @private
+-spec code_change(term(), State, term()) -> {ok, State}.
+code_change(_OldVersion, State, _Extra) ->
+    {ok, State}.
 
 %% @private
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}}.

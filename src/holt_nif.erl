@@ -17,6 +17,7 @@
     claim/5,
     unregister/3,
     drop/2,
+    reap/2,
     whereis/2,
     lookup/2,
     read/2,
@@ -91,6 +92,7 @@
     poll/1,
     declare/2,
     evict/2,
+    defer_conflicts/1,
     lose/5
 ]).
 
@@ -160,6 +162,8 @@
         Replaced :: boolean()}
     %% Policy 16#0201: somebody outside decides, and says it with {@link lose/5}.
     | {contest, Own :: rival(), Other :: rival()}
+    %% See {@link defer_conflicts/1}.
+    | {outranked, Own :: rival(), Winner :: rival()}
     | {news, news(), member(), Names :: non_neg_integer(), Changes :: non_neg_integer(),
         TookMs :: non_neg_integer()}.
 %% What has become of a member.  The last two numbers are those of a repair: what has come,
@@ -271,6 +275,10 @@ unregister(_Name, _Key, _Caller) -> erlang:nif_error(not_loaded).
 %% @doc Take a registration of this node away, whoever asks.
 -spec drop(Name :: atom(), birth()) -> {ok, actor(), seq()} | none | invalid().
 drop(_Name, _Birth) -> erlang:nif_error(not_loaded).
+
+%% @doc Removes a slice of the names of dead local processes, among them this one.
+-spec reap(Name :: atom(), Dead :: pid()) -> more | done.
+reap(_Name, _Dead) -> erlang:nif_error(not_loaded).
 
 -spec whereis(Name :: atom(), Key :: term()) -> pid() | undefined | invalid().
 whereis(_Name, _Key) -> erlang:nif_error(not_loaded).
@@ -637,6 +645,11 @@ declare(_Name, _Count) -> erlang:nif_error(not_loaded).
 %% @doc Forget a member that is absent.
 -spec evict(Name :: atom(), member()) -> ok | {error, present | not_found} | invalid().
 evict(_Name, _Member) -> erlang:nif_error(not_loaded).
+
+%% @doc Keeps a local registration that loses by rank until {@link lose/5}, and reports it as
+%% `outranked'.
+-spec defer_conflicts(Name :: atom()) -> ok | invalid().
+defer_conflicts(_Name) -> erlang:nif_error(not_loaded).
 
 %% @doc The verdict of a contest: a registration of this node gives way to another one; `exit':
 %% as in a conflict, or it becomes a standby.

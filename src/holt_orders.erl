@@ -12,7 +12,7 @@
 %% held by this member and one more, if there is one.
 -module(holt_orders).
 
--export([start/3, give/3, give_at/4, obey/3, is_order/1]).
+-export([start/3, give/3, give_at/4, obey/3, is_order/1, await_ready/1]).
 
 -export_type([order/0]).
 
@@ -32,6 +32,8 @@
 %% each time.
 -define(TRIES_MAX, 8).
 -define(PAUSE_MS, 50).
+
+-define(RELAY_MS, 5000).
 
 %% The longest wait that a timer takes: as long as it lasts.
 -define(FOREVER_MS, 16#ffffffff).
@@ -53,7 +55,7 @@ await_ready(Name) ->
         true ->
             ok;
         false ->
-            _ = holt_replica:await_ready(Name, #{settle => default}, ?FOREVER_MS),
+            _ = holt_replica:await_ready(Name, #{settle => unless_complete}, ?FOREVER_MS),
             holt_keepers:set_ready(Name)
     end.
 
@@ -183,9 +185,12 @@ ask({_, Node} = Member, Name, Id, Order) ->
             IsHere = fun() -> holt_nif:reached(Name, Actor, Seq) =:= true end,
             _ = IsHere() orelse holt_replica:await(Name, Node, Actor, Seq, ?FOREVER_MS),
             case IsHere() of
-                true -> Answer;
-                %% It was lost before we had heard what it has done, and maybe nobody has.
-                false -> {error, {unreachable, Node}}
+                true ->
+                    _ = holt_remote:is_linked(Node) orelse await_relayed(Name, Member),
+                    Answer;
+                false ->
+                    %% It was lost before we had heard what it has done, and maybe nobody has.
+                    {error, {unreachable, Node}}
             end;
         {ok, {Answer, _, _}} ->
             Answer;
@@ -194,6 +199,14 @@ ask({_, Node} = Member, Name, Id, Order) ->
             {error, {no_instance, Node}};
         {error, Reason} ->
             {error, Reason}
+    end.
+
+%% The answer came through another member's courier, which waited for its own replicas only.
+-spec await_relayed(atom(), holt_nif:member()) -> ok.
+await_relayed(Name, Member) ->
+    case holt_remote:call_member(Name, Member, versions, ?RELAY_MS) of
+        {ok, Versions} -> holt_causal:await(Versions);
+        {error, _} -> ok
     end.
 
 -spec await_ack(atom(), holt_nif:seq() | 0) -> ok.
@@ -226,7 +239,7 @@ obey(Name, Id, {start, Child}) ->
     end;
 obey(Name, _Id, {process, Pid, Order}) ->
     case holt_keepers:child_of(Name, Pid) of
-        {ok, Id} -> obey(Name, Id, Order);
+        {ok, Id, _Keeper} -> obey(Name, Id, Order);
         error -> {error, not_found}
     end;
 obey(_Name, Id, id) ->

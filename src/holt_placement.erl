@@ -17,7 +17,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([arrived/4, leaving/3, best/3, give/3]).
+-export([arrived/4, leaving/3, best/3, give/3, takers/1]).
 %% For other nodes
 -export([has_code/1]).
 
@@ -30,7 +30,8 @@
 %% @doc It has become ours, and its record says this.
 -spec arrived(Name :: atom(), Id :: term(), holt_child:state(), holt_child:child()) -> place().
 arrived(Name, Id, State, #{start := {Module, _, _}} = Child) ->
-    IsChosen = State =:= {moving, {Name, node()}} orelse not has_strategy(Name),
+    To = maps:get(to, holt_child:move(State), line),
+    IsChosen = To =:= {Name, node()} orelse not has_strategy(Name),
     case IsChosen andalso has_code(Module) of
         true -> here;
         false -> best(Name, Id, Child)
@@ -61,6 +62,12 @@ best(Name, Id, #{start := {Module, _, _}} = Child, Unable) ->
         {error, Reason} ->
             {error, Reason}
     end.
+
+%% @doc Returns the members that are present and take children.
+-spec takers(Name :: atom()) -> [holt_nif:member()].
+takers(Name) ->
+    Members = holt_nif:children_members(Name),
+    [Member || is_list(Members), {Member, _, Weight, _} <- Members, Weight > 0].
 
 %% @doc It does not run here, and is that member's from now on.
 -spec give(Name :: atom(), Id :: term(), holt_nif:member() | line) ->

@@ -28,6 +28,7 @@
 -module(holt_registry).
 
 -include("holt_badarg.hrl").
+-include("holt_lineage.hrl").
 
 %% Instances
 -export([start_link/1, start_link/3, child_spec/1, stop/1, stop/2, stop/3]).
@@ -178,7 +179,7 @@ register_name(Name, Pid) when is_pid(Pid) ->
             case register_for(Registry, Key, encode(Value), Pid) of
                 ok -> yes;
                 {error, {too_large, _, _} = Cause} -> ?BADARG(Cause, [Name, Pid]);
-                {error, _} -> no;
+                {error, Reason} -> refused(Registry, Key, Reason, no);
                 {invalid, Cause} -> ?BADARG(Cause, [Name, Pid])
             end;
         error ->
@@ -202,7 +203,9 @@ unregister_name(Name) ->
 %% @doc Who has this name?  Of a registry with unique keys.
 -spec whereis_name(name()) -> pid() | undefined.
 whereis_name({Registry, Key} = Name) ->
-    ?ANSWER(holt_nif:whereis(Registry, Key), [Name]);
+    Holder = ?ANSWER(holt_nif:whereis(Registry, Key), [Name]),
+    _ = get(?STARTING) =:= undefined orelse holt_lineage:found(Registry, Key, Holder),
+    Holder;
 whereis_name({Registry, Key, _Value}) ->
     whereis_name({Registry, Key});
 whereis_name(Name) ->
@@ -241,7 +244,7 @@ register(Registry, Key, Value) ->
     case holt_nif:register(Registry, Key, encode(Value), self()) of
         {ok, Replica} -> {ok, Replica};
         {error, not_alive} -> exit(kill);
-        {error, Reason} -> {error, Reason};
+        {error, Reason} -> refused(Registry, Key, Reason, {error, Reason});
         {invalid, Cause} -> ?BADARG(Cause, [Registry, Key, Value])
     end.
 
@@ -263,7 +266,7 @@ register(Registry, Key, Value, Options) ->
         {ok, Checked} ->
             case holt_write:register(Registry, Key, encode(Value), Checked) of
                 ok -> {ok, replica(Registry)};
-                {error, Reason} -> {error, Reason};
+                {error, Reason} -> refused(Registry, Key, Reason, {error, Reason});
                 {invalid, Cause} -> ?BADARG(Cause, [Registry, Key, Value, Options])
             end;
         {invalid, Cause} ->
@@ -398,7 +401,9 @@ update_value(Registry, Key, Pid, Fun) ->
 %% @doc Who has this name, and with which value?  Where keys are duplicate, all who do.
 -spec lookup(registry(), key()) -> [{pid(), value()}].
 lookup(Registry, Key) ->
-    ?ANSWER(holt_read:lookup(Registry, Key), [Registry, Key]).
+    Entries = ?ANSWER(holt_read:lookup(Registry, Key), [Registry, Key]),
+    _ = get(?STARTING) =:= undefined orelse found(Registry, Key, Entries),
+    Entries.
 
 %% @doc Does anybody have this name?
 -spec is_registered(registry(), key()) -> boolean().
@@ -616,6 +621,19 @@ decode(Binary) -> holt_value:decode(Binary).
 
 %%--------------------------------------------------------------------
 %% Internal
+
+-spec found(registry(), key(), [{pid(), value()}]) -> ok.
+found(Registry, Key, Entries) ->
+    case {Entries, holt_nif:whereis(Registry, Key)} of
+        {_, {invalid, _}} -> ok;
+        {[{Holder, _}], _} -> holt_lineage:found(Registry, Key, Holder);
+        _ -> holt_lineage:found(Registry, Key, undefined)
+    end.
+
+-spec refused(registry(), key(), Reason :: term(), Result) -> Result.
+refused(Registry, Key, Reason, Result) ->
+    ok = holt_lineage:refused(Registry, Key, Reason),
+    Result.
 
 -spec split(term()) -> {registry(), key(), value()} | error.
 split({Registry, Key}) -> {Registry, Key, undefined};

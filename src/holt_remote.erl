@@ -17,7 +17,7 @@
 %% Names of other members
 -export([register_at/7, unregister_at/5, update_at/6, await_at/5]).
 %% Asking
--export([call_member/4, process_name/1, is_linked/1, vouchers/2]).
+-export([call/4, call_member/4, process_name/1, is_linked/1, vouchers/2]).
 %% Answering
 -export([serve/3, reply/2, update/4, obey/3]).
 
@@ -47,6 +47,8 @@
         exit | standby}
     | {await, holt_waiters:condition(), timeout_ms()}
     | {order, Id :: term(), holt_orders:order()}
+    | {describe, pid()}
+    | versions
     | offer
     | {members, {merge, holt_members:export()}}
     | {relay, holt_nif:member(), request(), timeout_ms()}.
@@ -243,6 +245,10 @@ serve({lose, Key, Birth, {Actor, WinnerBirth} = Winner, How}, From, Name) when
     ?IS_UINT64(Birth), ?IS_UINT64(Actor), ?IS_UINT64(WinnerBirth), ?IS_LOSS(How)
 ->
     reply(From, holt_contest:lose(Name, Key, {Birth, Winner, How}));
+serve({describe, Pid}, From, _Name) when is_pid(Pid) ->
+    aside(From, fun() -> holt_dispute:describe(Pid) end);
+serve(versions, From, Name) ->
+    reply(From, holt_causal:versions(Name));
 serve({relay, {_, Node} = Member, Request, TimeoutMs}, From, Name) when
     ?IS_MEMBER(Member), ?IS_UINT64(TimeoutMs), element(1, Request) =/= relay
 ->

@@ -25,7 +25,7 @@
 %% API
 -export([start_link/1, process_name/1, pause/1, resume/1, close/1]).
 %% Waiting
--export([await/5, await_acks/4, await_children/3, barrier/2]).
+-export([await/5, await_acks/4, await_children/3, barrier/2, wait/3]).
 %% Members
 -export([change_members/2, offer/1, await_ready/3]).
 %% Members that distribution does not reach
@@ -41,6 +41,7 @@
     handle_cast/2,
     handle_info/2,
     terminate/2,
+    code_change/3,
     format_status/1
 ]).
 
@@ -79,6 +80,8 @@
     %% When somebody was met last, and after how long that is long ago, in milliseconds.
     met_at = erlang:monotonic_time(millisecond) :: integer(),
     settle_ms :: pos_integer(),
+    %% When this process started or a node last connected.
+    connected_at = erlang:monotonic_time(millisecond) :: integer(),
     %% The next poll that nothing asks for: its timer, and when in milliseconds of the
     %% monotonic clock.
     timer = undefined :: undefined | {reference(), integer()},
@@ -166,6 +169,7 @@ barrier(Name, TimeoutMs) ->
         {_Actor, Seq} -> await_acks(Name, Seq, all, TimeoutMs)
     end.
 
+%% @doc Waits until a condition holds.
 -spec wait(atom(), holt_waiters:condition(), holt_remote:timeout_ms()) ->
     ok | {error, timeout | no_instance}.
 wait(Name, Condition, TimeoutMs) ->
@@ -247,6 +251,7 @@ init(#{name := Name, settle_ms := SettleMs} = Config) ->
         Opened when Opened =:= ok; Opened =:= adopted ->
             case holt_meta:give(Opened, Config) of
                 ok ->
+                    _ = holt_nif:defer_conflicts(Name),
                     ok = net_kernel:monitor_nodes(true, [{node_type, all}]),
                     Data = #data{
                         name = Name,
@@ -397,7 +402,8 @@ handle_message({holt_silent, Member}, #data{links = Links} = Data) ->
 handle_message(holt_tick, #data{links = Links, roll = Roll} = Data) ->
     {noreply, work(Data#data{roll = holt_roll:tick(Links, Roll)})};
 handle_message({nodeup, Node, _Info}, Data) ->
-    {noreply, work(meet_in_time(Node, Data))};
+    Connected = Data#data{connected_at = erlang:monotonic_time(millisecond)},
+    {noreply, work(meet_in_time(Node, Connected))};
 handle_message({holt_meet, Node}, Data) ->
     case lists:member(Node, nodes(connected)) of
         true -> {noreply, work(meet(Node, Data))};
@@ -438,6 +444,11 @@ terminate(Reason, #data{name = Name} = Data) ->
         false ->
             ok
     end.
+
+%% @private
+-spec code_change(term(), #data{}, term()) -> {ok, #data{}}.
+code_change(_OldVersion, Data, _Extra) ->
+    {ok, Data}.
 
 %% @private
 -spec format_status(gen_server:format_status()) -> gen_server:format_status().
@@ -697,6 +708,9 @@ perform({hello, Id, Bytes}, #data{links = Links, meta_of = MetaOf} = Data) ->
 perform({conflict, Loser, Key, Value, Winner, Replaced}, #data{contests = Contests} = Data) ->
     Conflict = {Loser, Key, Value, Winner},
     Data#data{contests = holt_contest:conflict(Conflict, Replaced, Contests)};
+perform({outranked, Own, Winner}, #data{name = Name} = Data) ->
+    ok = holt_contest:outranked(Name, Own, Winner),
+    Data;
 perform({contest, Own, Other}, #data{contests = Contests} = Data) ->
     Data#data{contests = holt_contest:contest(Own, Other, Contests)}.
 
@@ -753,6 +767,7 @@ surroundings(#data{name = Name, links = Links, roll = Roll} = Data) ->
         greeted => fun() -> holt_links:greeted(Links) end,
         declared => fun() -> holt_members:declared(holt_roll:members(Roll)) end,
         settle_ms => Data#data.settle_ms,
+        connected_at => Data#data.connected_at,
         met_at => Data#data.met_at
     }.
 

@@ -5,7 +5,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([failed/4, given_up/2, started/2]).
+-export([failed/4, given_up/3, name_taken/3, duplicate/3, started/2]).
 
 -type offender() :: [{atom(), term()}].
 
@@ -40,11 +40,36 @@ failed(Name, Error, Reason, Offender) ->
     ).
 
 %% @doc It has crashed too often.  Of a supervisor of OTP this would be the end.
--spec given_up(Name :: atom(), Id :: term()) -> ok.
-given_up(Name, Id) ->
-    ?LOG_ERROR(
-        "holt: supervisor ~ts: its child ~ts has crashed too often, and waits for restart_child/2",
-        [holt_error:show(Name, 10), holt_error:show(Id, infinity)],
+-spec given_up(Name :: atom(), Id :: term(), QuarantineMs :: timeout()) -> ok.
+given_up(Name, Id, infinity) ->
+    log(error, Name, Id, "has crashed too often, and waits for restart_child/2", []);
+given_up(Name, Id, Ms) ->
+    log(error, Name, Id, "has crashed too often, and is quarantined for ~ts ms", [Ms]).
+
+%% @doc Logs that a child cannot start until a name is free.
+-spec name_taken(Name :: atom(), Id :: term(), holt_lineage:refusal()) -> ok.
+name_taken(Name, Id, {Registry, Key, Holder}) ->
+    Text = "waits for the name ~ts in ~ts, which is held by ~ts",
+    limited(notice, Name, Id, Text, [Key, Registry, Holder]).
+
+%% @doc Logs that a child's record is dropped in favour of another child.
+-spec duplicate(Name :: atom(), Id :: term(), holt_lineage:refusal()) -> ok.
+duplicate(Name, Id, {Registry, Key, Holder}) ->
+    Text = "is dropped as a duplicate: the name ~ts in ~ts is held by another child, ~ts",
+    limited(notice, Name, Id, Text, [Key, Registry, Holder]).
+
+-spec limited(logger:level(), atom(), term(), string(), [term()]) -> ok.
+limited(Level, Name, Id, Text, Terms) ->
+    _ = holt_log:may_say(Name, conflicts) andalso log(Level, Name, Id, Text, Terms),
+    ok.
+
+-spec log(logger:level(), atom(), term(), string(), [term()]) -> ok.
+log(Level, Name, Id, Text, Terms) ->
+    Shown = [holt_error:show(Term, 20) || Term <- Terms],
+    ?LOG(
+        Level,
+        "holt: supervisor ~ts: its child ~ts " ++ Text,
+        [holt_error:show(Name, 10), holt_error:show(Id, infinity) | Shown],
         holt_log:meta(Name, #{})
     ).
 

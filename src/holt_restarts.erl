@@ -4,14 +4,14 @@
 %%
 %% ```
 %%   crash    1st       2nd          3rd                  4th, within the same period
-%%            at once   initial      initial * factor     too often: it waits for somebody
+%%            at once   initial      initial * factor     too often: it is quarantined
 %% '''
 %%
 %% Each delay is somewhat random, so that what has crashed together does not come back together.
 %% They begin anew when a child has not crashed for a period.
 -module(holt_restarts).
 
--export([new/0, next/3, count/1]).
+-export([new/0, next/3, quarantine_ms/1, count/1]).
 
 -export_type([restarts/0, limits/0]).
 
@@ -55,7 +55,15 @@ later(Now, Row, Recent, Backoff) ->
 delay(0, _Backoff, _Now) ->
     0;
 delay(Row, #{initial := Initial, max := Max, factor := Factor}, Now) ->
-    Most = min(Max, round(Initial * math:pow(Factor, Row - 1))),
+    jitter(min(Max, round(Initial * math:pow(Factor, Row - 1))), Now).
+
+%% @doc Returns how long a child stays quarantined this time.
+-spec quarantine_ms(Most :: pos_integer()) -> non_neg_integer().
+quarantine_ms(Most) ->
+    jitter(Most, erlang:monotonic_time()).
+
+-spec jitter(non_neg_integer(), integer()) -> non_neg_integer().
+jitter(Most, Now) ->
     %% The random numbers of a process would take more memory than all else that it keeps.
     Most - erlang:phash2({self(), Now}, Most div 4 + 1).
 

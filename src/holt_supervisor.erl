@@ -94,14 +94,16 @@
 %% <li>`strategy': `one_for_one'. There is no other one.</li>
 %% <li>`ids': `unique', the default: of each id there is one child in the cluster. `generated': the
 %%     same specification may be started many times, each child gets an id of its own, and is
-%%     known by its pid. All of them start on the same node, as with Horde, unless
-%%     `redistribution' is `active'.</li>
+%%     known by its pid. Equal specifications start on the same node, as with Horde; with
+%%     `redistribution => active', those that take no name spread over all nodes.</li>
 %% <li>`children' (`[]'): specifications of children that are always to be there. Every node says
 %%     the same, and the cluster has each once. This returns when they run; if one fails to start,
 %%     `{error, {shutdown, {failed_to_start_child, Id, Reason}}}'. Where there is no quorum yet they
 %%     come later. One that has ended for good by then is started again.</li>
 %% <li>`max_restarts' (3) and `max_seconds' (5): a child that crashes more often within that time is
-%%     not started again until {@link restart_child/2}. Each child counts for itself.</li>
+%%     quarantined. Each child counts for itself.</li>
+%% <li>`quarantine_ms' (5,000): a quarantined child is started again after 75 to 100 % of this time,
+%%     or when it moves. With `infinity' it stays down until {@link restart_child/2}.</li>
 %% <li>`backoff': `#{initial => 100, factor => 2, max => 30000}', in milliseconds. After the first
 %%     crash a child is started again at once, after the next one `initial' later, and so on.</li>
 %% <li>`max_children' (`infinity'): on this node. Children of lost nodes come on top.</li>
@@ -175,6 +177,7 @@ stop(Sup, Reason, Timeout) ->
 %%
 %% It returns what the function that starts the child does, after that, and when one more member
 %% knows of it, if there is one: so the child is not forgotten when its node dies a moment later.
+%% By then the caller's node sees what the child wrote to any holt instance during its start.
 %% There is no timeout: a child may take as long as it likes, and nobody else waits for it.
 %%
 %% <ul>
@@ -191,14 +194,16 @@ stop(Sup, Reason, Timeout) ->
 %% </ul>
 %%
 %% Right after its own start a supervisor waits for `settle_ms' whether there are others: one that
-%% does not know them yet would start what runs there.
+%% does not know them yet would start what runs there.  It does not wait once all members of a
+%% `members' list are present.
 -spec start_child(supervisor(), child_spec()) -> started() | ignore | {error, term()}.
 start_child(Sup, Spec) ->
     ?ANSWER(on(Sup, start_child, [Spec], fun(Name) -> do_start(Name, Spec) end), [Sup, Spec]).
 
 %% @doc Stop a child for good, wherever it runs.  Its id may be started again.
 %%
-%% It is told `shutdown', and has the time of its specification to end.
+%% It is told `shutdown', and has the time of its specification to end.  When this returns, its
+%% names are gone on the caller's node.  A child that is restarting is found by its last pid.
 -spec terminate_child(supervisor(), pid() | Id :: term()) -> ok | {error, not_found}.
 terminate_child(Sup, Child) ->
     Terminate = fun(Name) -> give(Name, Child, stop) end,
@@ -326,18 +331,10 @@ do_start(Name, Spec) ->
             case {Ids, holt_child:new(Spec, Config)} of
                 {_, {error, Reason}} -> {error, Reason};
                 {unique, {ok, Id, Child}} -> holt_orders:start(Name, Id, Child);
-                {generated, {ok, _, Child}} -> start_generated(Name, Child)
+                {generated, {ok, _, Child}} -> holt_generated:start(Name, Child, Config)
             end;
         error ->
             {invalid, no_instance}
-    end.
-
--spec start_generated(atom(), holt_child:child()) ->
-    started() | ignore | {error, term()} | holt_nif:invalid().
-start_generated(Name, Child) ->
-    case holt_keepers:new_id(Name) of
-        {ok, Id} -> holt_orders:start(Name, Id, Child);
-        error -> {invalid, no_instance}
     end.
 
 %% Only the node of a process knows which child it is.

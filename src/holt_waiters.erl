@@ -19,6 +19,9 @@
 -type condition() ::
     %% What an actor wrote up to this change is seen here, or nothing of its node any more.
     {seen, node(), holt_nif:actor(), Seq :: non_neg_integer()}
+    %% The same for an actor that need not be a peer: an unknown one is waited for only while a
+    %% first greeting may be on its way.
+    | {reached, node(), holt_nif:actor(), Seq :: non_neg_integer()}
     %% What we wrote up to this change is held by all members that are present, or, we
     %% included, by the majority of those that there are.
     %% One: by somebody else, if there is anybody.
@@ -28,9 +31,12 @@
     | drained
     | {ready, ready()}.
 %% All that is said has to hold: so many members are present, and their names are seen here;
-%% so many that they are a majority; nobody has come for so long.
+%% so many that they are a majority; nobody has come for so long.  `unless_complete' is the
+%% default time, or none once every listed member is present.
 -type ready() :: #{
-    members => pos_integer(), quorum => majority, settle => default | non_neg_integer()
+    members => pos_integer(),
+    quorum => majority,
+    settle => default | unless_complete | non_neg_integer()
 }.
 
 %% What the replica process knows beside the native code.
@@ -45,7 +51,9 @@
     %% The default of `settle', in milliseconds.
     settle_ms := non_neg_integer(),
     %% When somebody was met last, in milliseconds of the monotonic clock.
-    met_at := integer()
+    met_at := integer(),
+    %% When the replica process started or a node last connected.
+    connected_at := integer()
 }.
 
 -record(waiter, {
@@ -56,7 +64,7 @@
 }).
 
 %% Who waits for the same actor, or for the same others.
--type line() :: {node(), holt_nif:actor()} | all | quorum | one.
+-type line() :: {seen | reached, node(), holt_nif:actor()} | all | quorum | one.
 
 -record(waiters, {
     lines = #{} :: #{line() => gb_sets:set({Seq :: non_neg_integer(), #waiter{}})},
@@ -72,7 +80,7 @@ new() ->
 
 %% @doc Can one wait for this?  Who asks may be anything.
 -spec is_condition(term()) -> boolean().
-is_condition({seen, Node, Actor, Seq}) ->
+is_condition({Kind, Node, Actor, Seq}) when Kind =:= seen; Kind =:= reached ->
     is_atom(Node) andalso is_uint64(Actor) andalso is_uint64(Seq);
 is_condition({acked, Seq, Whom}) ->
     is_uint64(Seq) andalso lists:member(Whom, [all, quorum, one]);
@@ -81,7 +89,7 @@ is_condition({ready, Ready}) when is_map(Ready) ->
         fun
             ({members, Count}) -> is_uint64(Count);
             ({quorum, Quorum}) -> Quorum =:= majority;
-            ({settle, Ms}) -> Ms =:= default orelse is_uint64(Ms);
+            ({settle, Ms}) -> Ms =:= default orelse Ms =:= unless_complete orelse is_uint64(Ms);
             (_) -> false
         end,
         maps:to_list(Ready)
@@ -106,7 +114,7 @@ add(From, Condition, Deadline, Now, Surroundings, Waiters) ->
     end.
 
 -spec line(condition()) -> {line(), Seq :: non_neg_integer()} | none.
-line({seen, Node, Actor, Seq}) -> {{Node, Actor}, Seq};
+line({Kind, Node, Actor, Seq}) -> {{Kind, Node, Actor}, Seq};
 line({acked, Seq, Whom}) -> {Whom, Seq};
 line(_) -> none.
 
@@ -180,6 +188,12 @@ is_met({seen, Node, Actor, Seq}, _Now, #{name := Name, nodes := Nodes}) ->
         absent -> not lists:member(Node, Nodes());
         _ -> true
     end;
+is_met({reached, Node, Actor, Seq}, Now, #{name := Name, nodes := Nodes} = Surroundings) ->
+    #{connected_at := ConnectedAt, settle_ms := SettleMs} = Surroundings,
+    case holt_nif:reached(Name, Actor, Seq) of
+        absent -> ConnectedAt + SettleMs =< Now orelse not lists:member(Node, Nodes());
+        Reached -> Reached =/= false
+    end;
 is_met({acked, Seq, all}, _Now, #{name := Name}) ->
     case holt_nif:acks(Name, Seq) of
         {Members, Acked} when is_integer(Members) -> Acked >= Members;
@@ -235,12 +249,16 @@ is_ready(members, Count, _Now, Actors, _) ->
     shown(Actors) >= Count;
 is_ready(quorum, majority, _Now, Actors, Surroundings) ->
     shown(Actors) >= majority(Surroundings);
+is_ready(settle, unless_complete, Now, Actors, #{declared := Declared} = Surroundings) ->
+    Listed = Declared(),
+    (Listed > 0 andalso shown(Actors) >= Listed) orelse
+        is_ready(settle, default, Now, Actors, Surroundings);
 is_ready(settle, Settle, Now, Actors, #{met_at := MetAt} = Surroundings) ->
     Hidden = [Actor || #{sight := Sight, shown := false} = Actor <- Actors, Sight =/= absent],
     MetAt + settle_ms(Settle, Surroundings) =< Now andalso Hidden =:= [].
 
--spec settle_ms(default | non_neg_integer(), surroundings()) -> non_neg_integer().
-settle_ms(default, #{settle_ms := Ms}) -> Ms;
+-spec settle_ms(atom() | non_neg_integer(), surroundings()) -> non_neg_integer().
+settle_ms(Default, #{settle_ms := Ms}) when is_atom(Default) -> Ms;
 settle_ms(Ms, _) -> Ms.
 
 %% Members whose names are seen here.

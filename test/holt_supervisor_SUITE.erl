@@ -29,6 +29,11 @@ all() ->
         crash_loop_is_quarantined_alone,
         restarts_are_later_each_time,
         quarantined_child_is_released_or_deleted,
+        quarantine_expires,
+        restarting_child_is_terminated_by_its_last_pid,
+        complete_member_list_needs_no_settling,
+        own_ignore_is_final_after_a_call_by_name,
+        child_waits_for_a_name_that_no_child_holds,
         slow_start_delays_nobody,
         same_id_at_the_same_time_starts_once,
         child_ends_in_its_time,
@@ -303,6 +308,65 @@ quarantined_child_is_released_or_deleted(Config) ->
     ok = atomics:put(Flag, 1, 1),
     {ok, Pid} = holt_supervisor:restart_child(Sup, a),
     ?assertMatch([{a, Pid, worker, _}], holt_supervisor:which_children(Sup)).
+
+quarantine_expires(Config) ->
+    {Sup, _} = start(Config, #{max_restarts => 0, quarantine_ms => 50}),
+    {ok, Pid} = holt_supervisor:start_child(Sup, spec(a)),
+    ok = kill(Pid),
+    await_another(Sup, a, Pid).
+
+restarting_child_is_terminated_by_its_last_pid(Config) ->
+    {Sup, _} = start(Config, #{ids => generated, backoff => #{initial => 30000}}),
+    Pid = start_then(Sup, fun() -> {error, down} end),
+    ok = kill(Pid),
+    await_state(Sup, Pid, restarting),
+    ?assertEqual(ok, holt_supervisor:terminate_child(Sup, Pid)),
+    ?assertEqual([], holt_supervisor:which_children(Sup)),
+    ?assertEqual(error, holt_keepers:child_of(Sup, Pid)).
+
+complete_member_list_needs_no_settling(Config) ->
+    {Sup, _} = start(Config, #{members => [node()], settle_ms => 3600000}),
+    ?assertMatch({ok, _}, holt_supervisor:start_child(Sup, spec(a))).
+
+own_ignore_is_final_after_a_call_by_name(Config) ->
+    {Sup, _} = start(Config),
+    {ok, _} = holt_registry:start_link(#{name => settings}),
+    Name = {via, holt_registry, {settings, server}},
+    {ok, Server} = gen_server:start(Name, holt_ct_child, #{id => ignore}, []),
+    ok = kill(start_then(Sup, fun() -> maps:get(id, gen_server:call(Name, options)) end)),
+    wait_until(fun() -> holt_supervisor:which_children(Sup) =:= [] end),
+    ok = kill(Server),
+    ok = holt_registry:stop(settings).
+
+child_waits_for_a_name_that_no_child_holds(Config) ->
+    {Sup, _} = start(Config),
+    {ok, _} = holt_registry:start_link(#{name => taken}),
+    {ok, _} = holt_registry:register(taken, name, none),
+    Pid = start_then(Sup, fun() ->
+        Name = {via, holt_registry, {taken, name}},
+        case gen_server:start_link(Name, holt_ct_child, #{id => a}, []) of
+            {error, {already_started, _}} -> ignore;
+            Started -> Started
+        end
+    end),
+    ok = kill(Pid),
+    await_state(Sup, a, waiting),
+    Self = self(),
+    ?assertMatch(#{reason := {name_taken, {taken, name, Self}}}, holt_supervisor:explain(Sup, a)),
+    ok = holt_registry:unregister(taken, name),
+    await_another(Sup, a, Pid),
+    ok = holt_registry:stop(taken).
+
+%% Starts the child a, whose later starts run Again.
+start_then(Sup, Again) ->
+    Starts = atomics:new(1, []),
+    {ok, Pid} = start_fun(Sup, a, fun() ->
+        case atomics:add_get(Starts, 1, 1) of
+            1 -> holt_ct_child:start_link(#{id => a});
+            _ -> Again()
+        end
+    end),
+    Pid.
 
 slow_start_delays_nobody(Config) ->
     {Sup, _} = start(Config),
@@ -593,14 +657,31 @@ init(Answer) ->
 tools_find_the_children(Config) ->
     {Sup, Root} = start(Config),
     {ok, Pid} = holt_supervisor:start_child(Sup, spec(a)),
-    Parts = supervisor:which_children(Root),
-    {children, Process, supervisor, _} = lists:keyfind(children, 1, Parts),
+    ?assertEqual([{a, Pid, worker, [holt_ct_child]}], supervisor:which_children(Root)),
+    ?assertEqual(
+        [{specs, 1}, {active, 1}, {supervisors, 0}, {workers, 1}], supervisor:count_children(Root)
+    ),
+    Process = whereis(holt_children:process_name(Sup)),
     ?assertEqual([{a, Pid, worker, [holt_ct_child]}], supervisor:which_children(Process)),
     {dictionary, Entries} = process_info(Pid, dictionary),
     {_, [Keeper, Sup]} = lists:keyfind('$ancestors', 1, Entries),
     ?assertEqual([{a, Pid, worker, dynamic}], supervisor:which_children(Keeper)),
     ?assertMatch([{specs, 1}, {active, 1} | _], supervisor:count_children(Keeper)),
-    ?assertEqual(group_leader(), element(2, process_info(Keeper, group_leader))).
+    ?assertEqual(group_leader(), element(2, process_info(Keeper, group_leader))),
+    ?assertEqual(
+        [holt_instance, holt_children, holt_keeper],
+        [supervisor:get_callback_module(Parent) || Parent <- [Root, Process, Keeper]]
+    ),
+    {links, Parts} = process_info(Root, links),
+    lists:foreach(
+        fun(Part) ->
+            ok = sys:suspend(Part),
+            ?assertEqual(ok, sys:change_code(Part, holt_instance, "0", [])),
+            ok = sys:resume(Part)
+        end,
+        [Root, Keeper, holt_janitor, holt_publisher_1 | Parts -- [self()]]
+    ),
+    ?assertEqual(ok, holt_supervisor:terminate_child(Sup, Pid)).
 
 nothing_is_left_in_the_caller(Config) ->
     {Sup, _} = start(Config),

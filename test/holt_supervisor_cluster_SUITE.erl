@@ -191,7 +191,8 @@ member_is_drained(Config) ->
     ?assertMatch({_, []}, seen(A, Witness)).
 
 quarantined_child_keeps_nobody_from_being_drained(Config) ->
-    {Sup, [A | _]} = start_everywhere(Config, #{max_restarts => 0, vector_interval_ms => 100}),
+    Options = #{max_restarts => 0, quarantine_ms => infinity, vector_interval_ms => 100},
+    {Sup, [A | _]} = start_everywhere(Config, Options),
     Pid = start(A, Sup, spec(1)),
     ok = holt_ct_child:exit(Pid, shutdown),
     Explain = fun(Node) -> call(Node, holt_supervisor, explain, [Sup, 1]) end,

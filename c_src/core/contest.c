@@ -16,6 +16,9 @@
  *                          ^                                           |
  *                          '----------- after a second ----------------'
  *
+ * If the host defers conflicts, a row that loses by rank is handed out in the
+ * same way instead of being removed.
+ *
  * An entry is the birth of a row, and what has become of that is seen when its
  * time comes.  A row has a mark for each list, and is in neither twice. */
 #include <string.h>
@@ -71,7 +74,7 @@ void
 holt__contest_look(struct holt_replica *replica, uint32_t row)
 {
   struct holt_rows *const rows = &replica->rows;
-  if (replica->self->rule != HOLT_RULE_CUSTOM ||
+  if ((replica->self->rule != HOLT_RULE_CUSTOM && !replica->defers) ||
       rows->kind != HOLT_KIND_UNIQUE) {
     return;
   }
@@ -95,9 +98,15 @@ holt__contest_look(struct holt_replica *replica, uint32_t row)
 /*--------------------------------------------------------------------
  * Who is in contest */
 
-bool
-holt__decided_by_rank(const struct holt_replica *replica, uint32_t own,
-                      uint32_t winner)
+void
+holt_replica_defer_conflicts(struct holt_replica *replica)
+{
+  replica->defers = true;
+}
+
+static bool
+decided_by_rank(const struct holt_replica *replica, uint32_t own,
+                uint32_t winner)
 {
   const struct holt_rows *const rows = &replica->rows;
   const struct holt_row *const row = holt_row_at(rows, winner);
@@ -105,6 +114,16 @@ holt__decided_by_rank(const struct holt_replica *replica, uint32_t own,
          replica->self->rule != HOLT_RULE_CUSTOM ||
          holt_row_actor(rows, row)->rule != HOLT_RULE_CUSTOM ||
          holt_row_replaces(rows, row, holt_row_at(rows, own));
+}
+
+bool
+holt__loses_at_once(const struct holt_replica *replica, uint32_t own,
+                    uint32_t winner)
+{
+  const struct holt_rows *const rows = &replica->rows;
+  return replica->defers ? holt_row_replaces(rows, holt_row_at(rows, winner),
+                                             holt_row_at(rows, own))
+                         : decided_by_rank(replica, own, winner);
 }
 
 /* It claims the name that our row has, or would have. */
@@ -125,7 +144,7 @@ rival_of(const struct holt_replica *replica, uint32_t own)
 {
   const struct holt_rows *const rows = &replica->rows;
   const struct holt_row *const row = holt_row_at(rows, own);
-  if (!holt__row_listed(row)) {
+  if (!holt__row_listed(row) || replica->self->rule != HOLT_RULE_CUSTOM) {
     return 0;
   }
   const uint32_t entry = holt__cell_at(rows, row->link[HOLT_LINK_CELL])->entry;
@@ -151,11 +170,11 @@ rival_of(const struct holt_replica *replica, uint32_t own)
 
 /* True: the effect is this contest. */
 static bool
-hand_out(struct holt_replica *replica, uint32_t own, uint32_t rival,
+hand_out(struct holt_replica *replica, uint32_t winner, uint32_t loser,
          struct holt_effect *effect)
 {
   struct holt_conflict *out;
-  if (holt__conflict_new(replica, rival, own, true, &out) != 0) {
+  if (holt__conflict_new(replica, loser, winner, true, &out) != 0) {
     return false;
   }
   holt__conflict_free(replica, replica->conflict_out);
@@ -177,7 +196,7 @@ gives_way(struct holt_replica *replica, uint32_t own)
                             ? holt_rows_winner_beside(rows, own)
                             : 0;
   return winner != 0 && winner != own &&
-         holt__decided_by_rank(replica, own, winner) &&
+         holt__loses_at_once(replica, own, winner) &&
          holt__conflict_lose(replica, own, winner) == 0;
 }
 
@@ -198,14 +217,18 @@ look_at(struct holt_replica *replica, struct holt_contest *contest,
     forget(replica, contest);
     return false;
   }
-  const uint32_t rival =
-    holt_row_visible(rows, row) ? rival_of(replica, own) : 0;
-  if (rival == 0) {
+  const bool visible = holt_row_visible(rows, row);
+  const uint32_t winner = holt_rows_winner_beside(rows, own);
+  const bool outranked = replica->defers && visible && winner != own &&
+                         decided_by_rank(replica, own, winner);
+  const uint32_t rival = visible ? rival_of(replica, own) : 0;
+  if (rival == 0 && !outranked) {
     forget(replica, contest);
     return false;
   }
-  const bool handed = holt_rows_winner_beside(rows, own) == own &&
-                      hand_out(replica, own, rival, effect);
+  const bool handed =
+    outranked ? hand_out(replica, winner, own, effect)
+              : winner == own && hand_out(replica, own, rival, effect);
   if ((row->birth_flags & HOLT_ROW_LATER) != 0 || holt_mutant(CONTEST_ONCE)) {
     forget(replica, contest);
   } else {

@@ -678,6 +678,14 @@ free_dead_owners(struct holt_replica *replica, size_t *budget)
   }
 }
 
+bool
+holt_replica_reap(struct holt_replica *replica)
+{
+  size_t budget = HOLT_SLICE_ROWS;
+  free_dead_owners(replica, &budget);
+  return replica->dead_owners != 0;
+}
+
 static void
 free_gone_actors(struct holt_replica *replica, size_t *budget)
 {

@@ -421,6 +421,7 @@ struct holt_replica {
   bool gone_actors;      /* Some wait to be freed. */
   bool news;             /* There may be some: news.c. */
   bool quiet;            /* poll has said NONE. */
+  bool defers;           /* See holt_replica_defer_conflicts(). */
   int goodbye;           /* 0, or what all are to be told. */
 
   struct holt_buf out;
@@ -548,8 +549,8 @@ bool holt__is_at_home(const struct holt_actor *actor,
 void holt__contest_look(struct holt_replica *replica, uint32_t row);
 
 /* Nobody outside has to say who of the two is to have the key. */
-bool holt__decided_by_rank(const struct holt_replica *replica, uint32_t own,
-                           uint32_t winner);
+bool holt__loses_at_once(const struct holt_replica *replica, uint32_t own,
+                         uint32_t winner);
 
 /* The next contest that is to be decided; when there will be one. */
 bool holt__contest_send(struct holt_replica *replica,

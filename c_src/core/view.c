@@ -547,7 +547,7 @@ holt__key_settle(struct holt_replica *replica, uint32_t row)
     }
     holt_walk_next(rows, &walk);
     if (own != winner && holt_row_visible(rows, at) &&
-        holt__decided_by_rank(replica, own, winner)) {
+        holt__loses_at_once(replica, own, winner)) {
       all = holt__conflict_lose(replica, own, winner) == 0 && all;
     }
   }

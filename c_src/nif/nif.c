@@ -11,6 +11,7 @@
 #include "nif_map.h"
 #include "nif_metrics.h"
 #include "nif_names.h"
+#include "nif_owners.h"
 #include "nif_replica.h"
 #include "nif_ring.h"
 #include "nif_value.h"
@@ -107,6 +108,8 @@ static ErlNifFunc functions[] = {
   { "declare", 2, nif_declare, 0 },
   { "evict", 2, nif_evict, 0 },
   { "lose", 5, nif_lose, 0 },
+  { "defer_conflicts", 1, nif_defer_conflicts, 0 },
+  { "reap", 2, nif_reap, 0 },
   { "count_node", 2, nif_count_node, 0 },
   { "explain", 2, nif_explain, 0 },
   { "acks", 2, nif_acks, 0 },

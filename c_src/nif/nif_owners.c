@@ -3,6 +3,8 @@
 
 #include <stddef.h>
 
+#include "nif_atoms.h"
+#include "nif_call.h"
 #include "nif_fault.h"
 #include "nif_instance.h"
 
@@ -116,4 +118,35 @@ nif_owners_watch(ErlNifEnv *env, struct nif_instance *instance)
     nif_unlock(env, instance);
   }
   return more ? 0 : any ? GATHER_MS : UINT64_MAX;
+}
+
+/* reap(Name, DeadPid) -> more | done. */
+ERL_NIF_TERM
+nif_reap(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  ErlNifPid pid;
+  struct nif_local process;
+  if (enif_get_local_pid(env, argv[1], &pid) == 0 ||
+      !nif_local_of(env, &pid, &process)) {
+    return nif_atoms.done;
+  }
+  struct nif_instance *const instance = nif_instance_get(env, argv[0]);
+  if (instance == NULL) {
+    return nif_atoms.done;
+  }
+  bool more = false;
+  if (instance->kind == NIF_NAMES) {
+    const ErlNifTime begin = nif_turn_begin();
+    /* Its descendants may have died before they were monitored. */
+    more = nif_owners_watch(env, instance) == 0;
+    if (nif_lock(instance)) {
+      holt_replica_owner_dead(instance->replica, process.id, process.serial);
+      more = holt_replica_reap(instance->replica) || more;
+      nif_unlock_wake(env, instance);
+    }
+    nif_turn_end(env, begin);
+  }
+  nif_instance_put(instance);
+  return more ? nif_atoms.more : nif_atoms.done;
 }

@@ -54,4 +54,7 @@ bool nif_owners_add(struct nif_instance *instance, const ErlNifPid *pid,
  * may be more of them; UINT64_MAX: it will be woken. */
 uint64_t nif_owners_watch(ErlNifEnv *env, struct nif_instance *instance);
 
+/* holt_nif:reap/2.  It takes the lock itself. */
+ERL_NIF_TERM nif_reap(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
+
 #endif /* HOLT_NIF_OWNERS_H */

@@ -420,11 +420,18 @@ term_of_contest(ErlNifEnv *env, const struct nif_instance *instance,
 {
   ERL_NIF_TERM own;
   ERL_NIF_TERM other;
-  if (!term_of_rival(env, instance, &effect->winner, true, &own) ||
-      !term_of_rival(env, instance, &effect->loser, false, &other)) {
+  const bool outranked = effect->loser.local;
+  if (!term_of_rival(env, instance,
+                     outranked ? &effect->loser : &effect->winner, true,
+                     &own) ||
+      !term_of_rival(env, instance,
+                     outranked ? &effect->winner : &effect->loser, false,
+                     &other)) {
     return false;
   }
-  *term = enif_make_tuple3(env, nif_atoms.contest, own, other);
+  *term = enif_make_tuple3(
+    env, outranked ? enif_make_atom(env, "outranked") : nif_atoms.contest, own,
+    other);
   return true;
 }
 
@@ -515,6 +522,21 @@ nif_poll(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 
 /*--------------------------------------------------------------------
  * Contests */
+
+/* defer_conflicts(Name) -> ok | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_defer_conflicts(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  struct nif_instance *const instance = get_locked(env, argv[0]);
+  if (instance == NULL) {
+    return nif_invalid(env, nif_atoms.no_instance);
+  }
+  holt_replica_defer_conflicts(instance->replica);
+  nif_unlock(env, instance);
+  nif_instance_put(instance);
+  return nif_atoms.ok;
+}
 
 /* lose(Name, Birth, WinnerActor, WinnerBirth, exit | standby) ->
  *     ok | none | {invalid, Reason}. */

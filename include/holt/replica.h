@@ -188,6 +188,10 @@ HOLT_API bool holt_replica_owner_forget(struct holt_replica *replica,
 HOLT_API void holt_replica_owner_dead(struct holt_replica *replica, uint32_t id,
                                       uint32_t serial);
 
+/* Removes one slice of the names of dead processes without waiting for poll.
+ * Returns true if more are left. */
+HOLT_API bool holt_replica_reap(struct holt_replica *replica);
+
 /* A registration waits behind all others of its key that do not, for ever. */
 #define HOLT_REGISTER_STANDBY 0x02u
 
@@ -444,6 +448,11 @@ HOLT_API void holt_replica_mirror(struct holt_replica *replica,
  *                      | lose(own 7, winner 9)|
  *
  * Meanwhile the name is found where rank has put it. */
+
+/* From now on a local row that loses by rank, under any unique policy, stays
+ * until the host calls holt_replica_lose().  The host gets HOLT_EFFECT_CONTEST
+ * with loser.local set.  If the winner goes first, the row has the name again. */
+HOLT_API void holt_replica_defer_conflicts(struct holt_replica *replica);
 
 /* Our row of this birth gives way to the row of winner_actor that was born at
  * winner_birth, if both are there, under one unique key: it is removed as after

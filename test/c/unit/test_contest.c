@@ -57,10 +57,10 @@ judge(struct pair *pair, unsigned at, const struct holt_effect *effect)
 /* So many ends that have met, and then registered "x" apart, one after the
  * other: the last one has it by rank. */
 static void
-fixture_init(struct fixture *f, unsigned ends, unsigned best)
+fixture_with(struct fixture *f, uint64_t policy, unsigned ends, unsigned best)
 {
   memset(f, 0, sizeof *f);
-  pair_begin(&f->pair, &f->heap, HOLT_POLICY_UNIQUE_CUSTOM, ends, 0);
+  pair_begin(&f->pair, &f->heap, policy, ends, 0);
   f->best = best;
   f->pair.judge = judge;
   f->pair.user = f;
@@ -77,6 +77,12 @@ fixture_init(struct fixture *f, unsigned ends, unsigned best)
       pair_register_as(&f->pair, at, "x", at + 1, 0, 0, 0, &f->births[at]), 0);
     pair_wait(&f->pair, 20);
   }
+}
+
+static void
+fixture_init(struct fixture *f, unsigned ends, unsigned best)
+{
+  fixture_with(f, HOLT_POLICY_UNIQUE_CUSTOM, ends, best);
 }
 
 static void
@@ -352,6 +358,49 @@ contests_wait_for_memory(void)
   }
 }
 
+static void
+note_outranked(struct pair *pair, unsigned at, const struct holt_effect *effect)
+{
+  struct fixture *const f = pair->user;
+  CU_ASSERT_EQUAL(at, 0);
+  CU_ASSERT(effect->loser.local);
+  CU_ASSERT_EQUAL(effect->loser.birth, f->births[0]);
+  CU_ASSERT_EQUAL(effect->winner.actor, 11);
+}
+
+/* The outranked row stays until its host gives it up, and has the name again if
+ * the winner goes first. */
+static void
+deferred_conflicts_wait_for_the_host(void)
+{
+  for (unsigned survivor = 0; survivor < 2; survivor++) {
+    struct fixture f;
+    fixture_with(&f, HOLT_POLICY_UNIQUE_KEEP_NEWEST, 2, 0);
+    f.pair.judge = note_outranked;
+    holt_replica_defer_conflicts(f.pair.replica[0]);
+    holt_replica_defer_conflicts(f.pair.replica[1]);
+    meet(&f);
+    pair_wait(&f.pair, 2500);
+    CU_ASSERT(f.pair.contests[0] >= 2);
+    CU_ASSERT_EQUAL(conflicts(&f), 0);
+    CU_ASSERT_EQUAL(pair_holder(&f.pair, 0, "x"), 11);
+    if (survivor == 0) {
+      holt_replica_owner_dead(f.pair.replica[1], 2, 0);
+      CU_ASSERT_FALSE(holt_replica_reap(f.pair.replica[1]));
+      CU_ASSERT(holt_replica_reached(f.pair.replica[1], 11, f.births[1] + 1));
+    } else {
+      CU_ASSERT_EQUAL(holt_replica_lose(f.pair.replica[0], &f.pair.now,
+                                        f.births[0], 11, f.births[1], false),
+                      0);
+    }
+    pair_wait(&f.pair, 1500);
+    CU_ASSERT_EQUAL(conflicts(&f), survivor);
+    CU_ASSERT_EQUAL(pair_holder(&f.pair, 0, "x"), 10 + survivor);
+    CU_ASSERT_EQUAL(pair_holder(&f.pair, 1, "x"), 10 + survivor);
+    fixture_deinit(&f);
+  }
+}
+
 void test_contest_suite(void);
 
 void
@@ -366,4 +415,5 @@ test_contest_suite(void)
   CU_ADD_TEST(suite, given_names_go_when_the_contest_is_over);
   CU_ADD_TEST(suite, other_rules_are_not_contested);
   CU_ADD_TEST(suite, contests_wait_for_memory);
+  CU_ADD_TEST(suite, deferred_conflicts_wait_for_the_host);
 }

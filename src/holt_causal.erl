@@ -1,0 +1,166 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Causal order across instances.
+%%
+%% Each instance replicates on its own, so a supervisor's reply or hand-over can overtake what the
+%% child wrote to a registry or a map.  Such a message therefore carries the sender's versions of
+%% its other instances, and the receiver waits until its own replicas have reached them.
+%%
+%% Every wait has a deadline.  A missed deadline is logged, and the caller goes on.
+-module(holt_causal).
+
+-include_lib("kernel/include/logger.hrl").
+
+-export([versions/1, pending/1, await/1, release_names/1, await_release/1, flush/1]).
+
+-export_type([versions/0]).
+
+-type versions() :: #{holt_nif:actor() => {Instance :: atom(), node(), holt_nif:seq()}}.
+
+-define(WAIT_MS, 5000).
+-define(POLL_MS_MAX, 50).
+
+%% Other processes may keep exiting, so the removal of dead processes' names needs a bound.
+-define(REAPS_MAX, 10000).
+
+%% @doc Returns what this node has written to all instances but `Except'.
+-spec versions(Except :: atom()) -> versions().
+versions(Except) ->
+    maps:from_list([
+        {Actor, {Name, node(), Seq}}
+     || Name <- instances(),
+        Name =/= Except,
+        {Actor, Seq} <- [holt_nif:version(Name)],
+        is_integer(Seq),
+        Seq > 0
+    ]).
+
+%% @doc Returns the versions that this node has yet to reach.  They come from a peer: malformed
+%% entries are left out, and so are instances that do not run here.
+-spec pending(versions() | term()) -> versions().
+pending(Versions) when is_map(Versions) -> maps:filter(fun is_pending/2, Versions);
+pending(_Malformed) -> #{}.
+
+-spec is_pending(term(), term()) -> boolean().
+is_pending(Actor, {Name, Node, Seq}) when is_atom(Name) ->
+    holt_waiters:is_condition({reached, Node, Actor, Seq}) andalso
+        case holt_nif:reached(Name, Actor, Seq) of
+            {invalid, _} -> registries_of_meta(Name) =/= [];
+            Reached -> Reached =/= true
+        end;
+is_pending(_Actor, _Malformed) ->
+    false.
+
+%% A registry starts the map for its metadata on first use.
+-spec registries_of_meta(atom()) -> [atom()].
+registries_of_meta(Map) ->
+    Text = atom_to_list(Map),
+    [
+        Name
+     || Name <- instances(), lists:prefix(atom_to_list(Name), Text), holt_meta:name(Name) =:= Map
+    ].
+
+%% @doc Waits until this node has reached these versions.
+-spec await(versions() | term()) -> ok.
+await(Versions) ->
+    Deadline = now_ms() + ?WAIT_MS,
+    maps:foreach(fun(Actor, Version) -> await(Actor, Version, Deadline) end, pending(Versions)).
+
+-spec await(holt_nif:actor(), {atom(), node(), holt_nif:seq()}, integer()) -> ok.
+await(Actor, {Name, Node, Seq}, Deadline) ->
+    _ = [holt_instance:start_meta(R) || not holt_nif:is_open(Name), R <- registries_of_meta(Name)],
+    case holt_replica:wait(Name, {reached, Node, Actor, Seq}, max(1, Deadline - now_ms())) of
+        {error, timeout} -> late(Name, Node);
+        _ -> ok
+    end.
+
+%% @doc Removes the names of a local process that has exited, so that {@link versions/1} covers
+%% their removal.  The replica processes would remove them a moment later.
+-spec release_names(pid()) -> ok.
+release_names(Pid) when node(Pid) =:= node() ->
+    lists:foreach(fun(Name) -> reap(Name, Pid, ?REAPS_MAX) end, instances());
+release_names(_Remote) ->
+    ok.
+
+-spec reap(atom(), pid(), non_neg_integer()) -> ok.
+reap(Name, Pid, Left) ->
+    case holt_nif:reap(Name, Pid) of
+        more when Left > 0 -> reap(Name, Pid, Left - 1);
+        _ -> ok
+    end.
+
+%% @doc Waits, before a failover, until the registries have noticed the loss too: they show no name
+%% of the child's former process, and none of its node if that is unreachable.
+-spec await_release(Former :: pid()) -> ok.
+await_release(Former) ->
+    await_release(instances(), Former, 1, now_ms() + ?WAIT_MS).
+
+-spec await_release([atom()], pid(), pos_integer(), integer()) -> ok.
+await_release([], _Former, _PollMs, _Deadline) ->
+    ok;
+await_release([Name | Rest] = Names, Former, PollMs, Deadline) ->
+    case shows(Name, Former) andalso Deadline - now_ms() of
+        false ->
+            await_release(Rest, Former, PollMs, Deadline);
+        Left when Left =< 0 ->
+            late(Name, node(Former));
+        _ ->
+            timer:sleep(PollMs),
+            await_release(Names, Former, min(2 * PollMs, ?POLL_MS_MAX), Deadline)
+    end.
+
+-spec shows(atom(), pid()) -> boolean().
+shows(Name, Pid) ->
+    Count = holt_nif:count_node(Name, node(Pid)),
+    is_integer(Count) andalso Count > 0 andalso
+        (not holt_remote:is_linked(node(Pid)) orelse holt_nif:keys(Name, Pid) =/= []).
+
+%% @doc Waits, before a map or a supervisor stops, until its peers have acknowledged its writes.
+%% The names of a registry end with it, so there is nothing to flush.
+-spec flush(Name :: atom()) -> ok.
+flush(Name) ->
+    case has_lasting_data(Name) andalso holt_replica:barrier(Name, ?WAIT_MS) of
+        {error, timeout} ->
+            _ = [
+                ?LOG_WARNING(
+                    "holt: instance ~p stops, but only ~b of ~b peers acknowledged its last writes "
+                    "within ~b ms; writes that reached no peer are lost",
+                    [Name, Acked, Peers, ?WAIT_MS],
+                    holt_log:meta(Name, #{})
+                )
+             || {_, Seq} <- [holt_nif:version(Name)],
+                is_integer(Seq),
+                {Peers, Acked} <- [holt_nif:acks(Name, Seq)],
+                is_integer(Acked)
+            ],
+            ok;
+        _ ->
+            ok
+    end.
+
+-spec has_lasting_data(atom()) -> boolean().
+has_lasting_data(Name) ->
+    case holt_nif:children(Name, 0) of
+        {invalid, _} -> is_integer(holt_nif:size(Name));
+        Records -> Records =/= {[], done}
+    end.
+
+-spec late(atom(), node()) -> ok.
+late(Name, Node) ->
+    _ =
+        holt_log:may_say(Name, members) andalso
+            ?LOG_WARNING(
+                "holt: instance ~p did not catch up with ~p within ~b ms; "
+                "a child or its caller may read stale entries",
+                [Name, Node, ?WAIT_MS],
+                holt_log:meta(Name, #{node => Node})
+            ),
+    ok.
+
+-spec instances() -> [atom()].
+instances() ->
+    [Name || {Name, _OrphanMs} <- holt_nif:instances()].
+
+-spec now_ms() -> integer().
+now_ms() ->
+    erlang:monotonic_time(millisecond).

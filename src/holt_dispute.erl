@@ -1,0 +1,148 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Decides what it means for a supervised child that another process has its name.
+%%
+%% Two copies of one child are the supervisor's conflict, not the registry's: the registry keeps
+%% both registrations until the supervisor has stopped one copy ({@link are_copies/4}).
+%%
+%% A child that cannot start because its name is taken waits for the name.  Its record is dropped
+%% only if the holder is another child that goes on running ({@link judge/3}).
+-module(holt_dispute).
+
+-export([are_copies/4, blame/2, judge/3, await_stale/1]).
+%% For other members
+-export([describe/1]).
+
+-export_type([dispute/0]).
+
+%% `exclusive': the start function gave up in favour of the holder.
+-type dispute() :: {holt_lineage:refusal(), exclusive | failed}.
+-type description() ::
+    dead
+    | unsupervised
+    | #{
+        supervisor := atom(),
+        id := term(),
+        role := child | descendant | starting,
+        %% Present if the child runs and its member owns it: its process, and a hash of its start.
+        runs => {pid(), non_neg_integer()}
+    }.
+
+-define(ASK_MS, 2000).
+-define(SETTLED_MS, 100).
+
+%% @doc Returns whether the registry has to leave this conflict to a supervisor.  That is also the
+%% answer while the rival is dead or cannot be asked; the registry asks again every second.
+-spec are_copies(holt_lineage:child() | none, Registry :: atom(), Key :: term(), Rival :: pid()) ->
+    boolean().
+are_copies(none, _Registry, _Key, _Rival) ->
+    false;
+are_copies(#{supervisor := Name, id := Id}, Registry, Key, Rival) ->
+    case ask({Registry, Key, Rival}) of
+        #{supervisor := Other, id := Id} -> is_peer(Name, {Other, node(Rival)});
+        Description -> Description =:= dead orelse Description =:= unreachable
+    end.
+
+-spec is_peer(atom(), holt_nif:member()) -> boolean().
+is_peer(Name, Member) ->
+    case holt_members:load(Name) of
+        {ok, Members} -> Member =/= {Name, node()} andalso holt_members:is_member(Member, Members);
+        _ -> false
+    end.
+
+%% @doc Returns the taken name that explains a failed start, if one does.
+-spec blame(ignore | {error, term()}, [holt_lineage:refusal()]) -> dispute() | none.
+blame(_Result, []) ->
+    none;
+blame(ignore, [Refusal | _]) ->
+    {Refusal, exclusive};
+blame({error, {already_started, Holder}}, [{_, _, Holder} = Refusal | _]) ->
+    {Refusal, exclusive};
+blame({error, Reason} = Result, [{_, _, Holder} = Refusal | Refusals]) ->
+    case is_pid(Holder) andalso holt_child:mentions(Reason, fun(Term) -> Term =:= Holder end) of
+        true -> {Refusal, failed};
+        false -> blame(Result, Refusals)
+    end.
+
+%% @doc Decides about a child that does not run because of this dispute.
+-spec judge(dispute(), {Supervisor :: atom(), Id :: term()}, holt_child:child()) ->
+    retry | wait | duplicate.
+judge({{Registry, Key, Holder} = Refusal, How}, {Name, Id}, Child) ->
+    case is_pid(Holder) andalso holt_nif:whereis(Registry, Key) =:= Holder andalso ask(Refusal) of
+        false ->
+            retry;
+        #{supervisor := Other, id := OtherId, role := Role, runs := {Pid, Hash}} ->
+            IsShared = Other =:= Name orelse is_peer(Name, {Other, node(Pid)}),
+            IsDuplicate =
+                ({How, Role} =:= {exclusive, child} orelse Hash =:= hash(Child)) andalso
+                    is_settled(Name) andalso
+                    (not IsShared orelse (OtherId =/= Id andalso is_recorded(Name, OtherId, Pid))),
+            case IsDuplicate of
+                true -> duplicate;
+                false -> wait
+            end;
+        _ ->
+            wait
+    end.
+
+%% The two sides of a netsplit could each drop the duplicate that the other side keeps.  So only a
+%% member that is caught up with the majority drops one.
+-spec is_settled(atom()) -> boolean().
+is_settled(Name) ->
+    Ready = #{quorum => majority, settle => default},
+    {Known, Present} = holt_nif:census(Name),
+    is_integer(Known) andalso 2 * Present > Known andalso
+        holt_replica:await_ready(Name, Ready, ?SETTLED_MS) =:= ok.
+
+-spec is_recorded(atom(), term(), pid()) -> boolean().
+is_recorded(Name, Id, Pid) ->
+    case holt_child:read(Name, Id) of
+        {Owner, Pid, _Child} -> Owner =/= absent;
+        _ -> false
+    end.
+
+%% @doc Returns whether the name was held by a process that has exited on another node, and is free
+%% now.  Waits for its removal to arrive.
+-spec await_stale(dispute() | none) -> boolean().
+await_stale({{Registry, Key, Holder} = Refusal, _How}) when node(Holder) =/= node() ->
+    ask(Refusal) =:= dead andalso holt_causal:await_release(Holder) =:= ok andalso
+        holt_nif:whereis(Registry, Key) =/= Holder;
+await_stale(_Dispute) ->
+    false.
+
+%% A member of an earlier release does not know the question.
+-spec ask({atom(), term(), pid()}) -> description() | unreachable.
+ask({_Registry, _Key, Pid}) when node(Pid) =:= node() ->
+    describe(Pid);
+ask({Registry, Key, Pid}) ->
+    case holt_remote:call(Registry, {node(Pid), Key}, {describe, Pid}, ?ASK_MS) of
+        {ok, Description} when is_map(Description); Description =:= dead -> Description;
+        {ok, _} -> unsupervised;
+        {error, _} -> unreachable
+    end.
+
+%% @doc Describes a process of this node.
+-spec describe(pid()) -> description().
+describe(Pid) ->
+    try
+        Child = holt_lineage:child_of(Pid),
+        is_process_alive(Pid) andalso Child
+    of
+        false ->
+            dead;
+        none ->
+            unsupervised;
+        #{supervisor := Name, id := Id} = Found ->
+            Description = maps:remove(keeper, Found),
+            case holt_child:read(Name, Id) of
+                {here, Runs, Spec} when is_pid(Runs) -> Description#{runs => {Runs, hash(Spec)}};
+                _ -> Description
+            end
+    catch
+        %% A pid of an earlier incarnation of this node.
+        error:badarg -> dead
+    end.
+
+-spec hash(holt_child:child()) -> non_neg_integer().
+hash(#{start := Start}) ->
+    erlang:phash2(Start, 1 bsl 32).

@@ -1,0 +1,88 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Starts the children of a supervisor with generated ids.
+%%
+%% Equal specifications start on the same member.  If several nodes start one named child at once,
+%% that member's registry then refuses all starts but the first.
+%%
+%% With passive redistribution, {@link holt_distribution} places a child by its start function.
+%% That does not work if the arguments hold a fun, and active redistribution would move the child to
+%% the owner of its id.  In these cases the id is drawn so that its owner is the member in question.
+%% Once such a specification has started without taking a name, further copies spread evenly.
+-module(holt_generated).
+
+-export([start/3]).
+
+%% A draw succeeds with the probability of the member's share.
+-define(DRAWS_MAX, 10000).
+
+%% Unnamed specifications are remembered in so many slots, by hash.
+-define(SLOTS, 1024).
+
+%% @doc Starts a child under a new id.
+-spec start(Name :: atom(), holt_child:child(), holt_children:config()) ->
+    holt_keeper:started() | ignore | {error, term()} | holt_nif:invalid().
+start(Name, #{start := Start} = Child, Config) ->
+    case is_placed_by_id(Name, Start, Config) of
+        true -> start_by_hash(Name, Child, erlang:phash2(Start), Config);
+        false -> start_as(holt_keepers:new_id(Name), Name, Child)
+    end.
+
+-spec is_placed_by_id(atom(), term(), holt_children:config()) -> boolean().
+is_placed_by_id(_Name, _Start, #{redistribution := active}) -> true;
+is_placed_by_id(Name, Start, _Config) -> not is_list(holt_nif:child_line(Name, Start, 0)).
+
+-spec start_by_hash(atom(), holt_child:child(), non_neg_integer(), holt_children:config()) ->
+    holt_keeper:started() | ignore | {error, term()} | holt_nif:invalid().
+start_by_hash(Name, Child, Hash, #{settings := Table}) ->
+    Unnamed = {{unnamed, Hash rem ?SLOTS}, Hash},
+    case cache(fun() -> ets:match_object(Table, Unnamed) =/= [] end) of
+        true ->
+            start_as(holt_keepers:new_id(Name), Name, Child);
+        false ->
+            ok = holt_orders:await_ready(Name),
+            Id = draw(Name, holt_nif:child_line(Name, Hash, 1), ?DRAWS_MAX),
+            Result = start_as(Id, Name, Child),
+            _ = is_unnamed(Result) andalso cache(fun() -> ets:insert(Table, Unnamed) end),
+            Result
+    end.
+
+%% The table ends with the supervisor.
+-spec cache(fun(() -> boolean())) -> boolean().
+cache(Access) ->
+    try
+        Access()
+    catch
+        error:badarg -> false
+    end.
+
+-spec draw(atom(), Owner :: [holt_nif:member()] | holt_nif:invalid(), non_neg_integer()) ->
+    {ok, binary()} | error.
+draw(Name, Owner, Left) ->
+    case holt_keepers:new_id(Name) of
+        {ok, Id} when Left > 0 ->
+            case holt_nif:child_line(Name, Id, 1) of
+                Owner -> {ok, Id};
+                _ -> draw(Name, Owner, Left - 1)
+            end;
+        Last ->
+            Last
+    end.
+
+-spec start_as({ok, binary()} | error, atom(), holt_child:child()) ->
+    holt_keeper:started() | ignore | {error, term()} | holt_nif:invalid().
+start_as({ok, Id}, Name, Child) -> holt_orders:start(Name, Id, Child);
+start_as(error, _Name, _Child) -> {invalid, no_instance}.
+
+-spec is_unnamed(Result :: term()) -> boolean().
+is_unnamed(Started) when element(1, Started) =:= ok ->
+    Pid = element(2, Started),
+    [] =:=
+        [
+            Key
+         || {Registry, _} <- holt_nif:instances(),
+            [Key | _] <- [holt_nif:keys(Registry, Pid)],
+            holt_nif:whereis(Registry, Key) =:= Pid
+        ];
+is_unnamed(_Failed) ->
+    false.

@@ -1,0 +1,145 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Finds the supervised child that a local process belongs to, and reports to its keeper what
+%% the registries did to it.
+%%
+%% A process belongs to a child if it is that child or was spawned, at any depth, by it.  The keeper
+%% needs these reports to tell a child's own exit or `ignore' from one that a registry caused.
+-module(holt_lineage).
+
+-include("holt_lineage.hrl").
+
+-export([child_of/1]).
+%% For keepers
+-export([begin_start/2, end_start/0]).
+%% For registries
+-export([found/3, refused/3, lost/4]).
+
+-export_type([child/0, refusal/0]).
+
+-type child() :: #{
+    supervisor := atom(),
+    id := term(),
+    keeper := pid(),
+    %% The process is the child, is below it, or is part of a start that is still under way.
+    role := child | descendant | starting
+}.
+%% A name that a starting child could not have.  There is no holder if the registry has no quorum.
+-type refusal() :: {Registry :: atom(), Key :: term(), Holder :: pid() | undefined}.
+
+-define(FOUND, '$holt_found').
+-define(DEPTH_MAX, 32).
+
+%% @doc Returns the child that a process of this node belongs to.  It never waits for a keeper.
+-spec child_of(pid()) -> child() | none.
+child_of(Pid) ->
+    case [Name || {Name, _} <- holt_nif:instances(), holt_keepers:has_any(Name)] of
+        [] -> none;
+        Supervisors -> climb(Pid, child, Supervisors, ?DEPTH_MAX)
+    end.
+
+-spec climb(pid() | undefined, child | descendant, [atom()], non_neg_integer()) -> child() | none.
+climb(Pid, Role, Supervisors, Depth) when node(Pid) =:= node(), Depth > 0 ->
+    case indexed(Pid, Role, Supervisors) of
+        none ->
+            case process_info(Pid, [initial_call, parent]) of
+                [{_, {holt_keeper, init, 3}}, _] ->
+                    starting(Pid);
+                [_, {parent, Parent}] ->
+                    case climb(Parent, descendant, Supervisors, Depth - 1) of
+                        %% Its start may have finished in the meantime.
+                        none -> indexed(Pid, Role, Supervisors);
+                        Child -> Child
+                    end;
+                undefined ->
+                    none
+            end;
+        Child ->
+            Child
+    end;
+climb(_Pid, _Role, _Supervisors, _Depth) ->
+    none.
+
+-spec indexed(pid(), child | descendant, [atom()]) -> child() | none.
+indexed(_Pid, _Role, []) ->
+    none;
+indexed(Pid, Role, [Name | Supervisors]) ->
+    case holt_keepers:child_of(Name, Pid) of
+        {ok, Id, Keeper} -> #{supervisor => Name, id => Id, keeper => Keeper, role => Role};
+        error -> indexed(Pid, Role, Supervisors)
+    end.
+
+-spec starting(Keeper :: pid()) -> child() | none.
+starting(Keeper) ->
+    Dictionary = [Entries || {dictionary, Entries} <- [process_info(Keeper, dictionary)]],
+    case lists:keyfind(?STARTING, 1, lists:append(Dictionary)) of
+        {_, {Name, Id}} -> #{supervisor => Name, id => Id, keeper => Keeper, role => starting};
+        false -> none
+    end.
+
+%%--------------------------------------------------------------------
+%% For keepers
+
+%% @doc Marks the calling keeper as running the start function of this child.
+-spec begin_start(Supervisor :: atom(), Id :: term()) -> ok.
+begin_start(Name, Id) ->
+    _ = put('$ancestors', [Name]),
+    _ = put(?STARTING, {Name, Id}),
+    ok.
+
+%% @doc Returns the names that were taken during the start, the latest first, and clears the
+%% keeper's process dictionary.
+-spec end_start() -> [refusal()].
+end_start() ->
+    refusals([Refusal || {?FOUND, {_, _, Holder} = Refusal} <- erase(), is_pid(Holder)]).
+
+-spec refusals([refusal()]) -> [refusal()].
+refusals(Refusals) ->
+    receive
+        {name_refused, Refusal} -> refusals([Refusal | Refusals])
+    after 0 -> Refusals
+    end.
+
+%%--------------------------------------------------------------------
+%% For registries
+
+%% @doc Notes a lookup made by a start function.  `gen_server:start_link/4' gives up on a taken name
+%% after this lookup, without trying to register it.
+-spec found(Registry :: atom(), Key :: term(), pid() | undefined) -> ok.
+found(Registry, Key, Holder) ->
+    _ = (is_pid(Holder) andalso is_sending()) orelse put(?FOUND, {Registry, Key, Holder}),
+    ok.
+
+%% A start function that calls a named server does not want that server's name.
+-spec is_sending() -> boolean().
+is_sending() ->
+    {current_stacktrace, Stack} = process_info(self(), current_stacktrace),
+    Callers = [{gen, do_for_proc}, {'Elixir.GenServer', call}],
+    lists:any(fun({M, F, _, _}) -> lists:member({M, F}, Callers) end, Stack).
+
+%% @doc Reports that a registry refused a name to the calling process.
+-spec refused(Registry :: atom(), Key :: term(), Reason :: term()) -> ok.
+refused(Registry, Key, {already_registered, Holder}) when Holder =/= self() ->
+    refused({Registry, Key, Holder});
+refused(Registry, Key, no_quorum) ->
+    refused({Registry, Key, undefined});
+refused(_Registry, _Key, _Reason) ->
+    ok.
+
+-spec refused(refusal()) -> ok.
+refused(Refusal) ->
+    _ = [
+        Keeper ! {name_refused, Refusal}
+     || #{role := starting, keeper := Keeper} <- [child_of(self())]
+    ],
+    ok.
+
+%% @doc Reports that `Loser' has lost a name.  It is about to get the exit signal `Reason', and is
+%% killed after `GraceMs'.
+-spec lost(Loser :: pid(), refusal(), Reason :: term(), GraceMs :: pos_integer()) -> ok.
+lost(Loser, Refusal, Reason, GraceMs) ->
+    _ = [
+        Keeper ! {name_lost, Loser, Refusal, Reason, GraceMs}
+     || #{keeper := Keeper} <- [child_of(Loser)]
+    ],
+    ok.
