@@ -73,6 +73,7 @@ UNIT_SRC := $(sort $(wildcard test/c/unit/*.c))
 SIM_SRC  := $(sort $(wildcard test/c/sim/*.c))
 TEST_NODE_SRC := $(sort $(wildcard test/c/node/*.c))
 TEST_NIF_SRC := $(sort $(wildcard test/c/nif/*.c))
+RACES_SRC := test/c/races/races.c
 TIMED_SRC := test/c/timed/timed.c
 BENCH_SRC := $(sort $(wildcard bench/*.c))
 
@@ -128,6 +129,7 @@ FOLDER_FLAGS = $(strip \
   $(if $(filter test/c/fuzz/%,$1),-Itest/c/unit) \
   $(if $(filter test/c/timed/%,$1),-D_GNU_SOURCE $(ERTS_FLAGS)) \
   $(if $(filter test/c/nif/%,$1),-D_GNU_SOURCE -pthread -Ic_src/nif $(ERTS_FLAGS)) \
+  $(if $(filter test/c/races/%,$1),-Ic_src/nif -Itest/c/nif $(ERTS_FLAGS)) \
   $(if $(filter test/c/%,$1),-Ic_src/core -Itest/c/lib -I$(dir $1)) \
   $(if $(filter bench/%,$1),-D_POSIX_C_SOURCE=200809L -Ibench))
 
@@ -197,7 +199,7 @@ $(NATIVE)/%/erts.id: FORCE
 	    "Install OTP's headers (Debian: erlang-dev) or set ERTS_INCLUDE_DIR." >&2; exit 1; }
 	@$(call record,cat $(call quote,$(ERTS_INCLUDE_DIR))/erl_*.h | cksum)
 
-USES_OTP := $(NIF_SRC) $(CLIENT_SRC) $(TEST_NIF_SRC) $(TEST_NODE_SRC) $(TIMED_SRC)
+USES_OTP := $(NIF_SRC) $(CLIENT_SRC) $(TEST_NIF_SRC) $(RACES_SRC) $(TEST_NODE_SRC) $(TIMED_SRC)
 
 # One set of rules per tree: objects, and the programs made of them.
 define tree
@@ -245,6 +247,21 @@ $(TIMED)/priv/holt_nif.so: $(call objects,timed,$(CORE_SRC) $(NIF_SRC) $(TIMED_S
 	$(say) LD $@
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(NIF_LDFLAGS) $(LDFLAGS) -o $@ $^
+
+# The lock-free parts of the NIF, with a hook before each atomic load.
+PREEMPTED_SRC := c_src/nif/nif_index.c c_src/nif/nif_instance.c
+
+$(NATIVE)/races/%.o: %.c Makefile $(NATIVE)/asan/compiler.id $(NATIVE)/asan/erts.id
+	$(say) CC "$< (races)"
+	@mkdir -p $(@D)
+	$(Q)$(CC) $(BASE_FLAGS) $(asan_FLAGS) $(call FOLDER_FLAGS,$<) $(CFLAGS) \
+	  -include test/c/races/preempt.h -MMD -MP -c -o $@ $<
+
+$(NATIVE)/races/test_races: $(call objects,races,$(PREEMPTED_SRC)) \
+  $(call objects,asan,$(CORE_SRC) $(filter-out $(PREEMPTED_SRC),$(NIF_SRC)) $(RACES_SRC) \
+    $(addprefix test/c/nif/,fake_enif.c fake_term.c user.c))
+	$(say) LD $@
+	$(Q)$(CC) $(asan_FLAGS) $(LDFLAGS) -o $@ $^ -pthread
 
 # The NIF with one fault each; all else is that of its sanitizer's tree.
 NIF_FAULTS := $(shell sed -n 's/^  XX.\([0-9]*\), \([a-z]*\), .*/\2:\1/p' c_src/nif/nif_fault.h)
@@ -390,7 +407,9 @@ test-all:
 	@$(CLEAN_ENV) JOBS=$(JOBS) tools/run-tests all
 
 # What the driver runs, without running it.
-.PHONY: test-unit-native test-node-native test-sim-native test-corpus-native
+.PHONY: test-unit-native test-node-native test-sim-native test-corpus-native test-races-native
+test-races-native: $(NATIVE)/races/test_races
+	@:
 test-corpus-native: $(addprefix $(NATIVE)/asan/fuzz_,$(FUZZ_TARGETS))
 	@:
 test-unit-native: $(if $(UNIT_SRC),$(NATIVE)/asan/test_unit)
@@ -502,7 +521,7 @@ clang-tidy/%: FORCE
 
 .PHONY: check-c
 check-c: $(patsubst %.c,$(CHECK)/%.o,$(CORE_SRC) $(NIF_SRC) $(LIB_SRC) $(UNIT_SRC) $(SIM_SRC) \
-  $(TEST_NIF_SRC) $(TIMED_SRC) $(BENCH_SRC) $(FUZZ_CORE_SRC) \
+  $(TEST_NIF_SRC) $(RACES_SRC) $(TIMED_SRC) $(BENCH_SRC) $(FUZZ_CORE_SRC) \
   $(if $(NODE_MISSING),,$(NODE_SRC) $(CLIENT_SRC) $(TEST_NODE_SRC) $(FUZZ_NODE_SRC)))
 
 $(patsubst %.c,$(CHECK)/%.o,$(USES_OTP)): $(CHECK)/erts.id
