@@ -101,25 +101,26 @@ begin(struct inbox *inbox, struct term_slice header, struct term_slice body,
   return rv;
 }
 
-void
+int
 inbox_take(struct inbox *inbox, struct term_slice header,
            struct term_slice body, const struct holt_time *now, size_t budget)
 {
   if (inbox->head != NULL) {
-    (void)copy(inbox, header, body);
-    return;
+    return copy(inbox, header, body) == NULL ? HOLT_ERR_BUSY : 0;
   }
   struct holt_message *message = NULL;
-  if (begin(inbox, header, body, now, budget, &message) != HOLT_MORE) {
-    return;
+  const int rv = begin(inbox, header, body, now, budget, &message);
+  if (rv != HOLT_MORE) {
+    return rv;
   }
   struct inbox_letter *const letter = copy(inbox, header, body);
   if (letter == NULL) {
     holt_message_close(message); /* As if the rest had been lost. */
-    return;
+    return HOLT_ERR_BUSY;
   }
   holt_message_move(message, letter->bytes + letter->header_size);
   inbox->message = message;
+  return 0;
 }
 
 bool

@@ -38,10 +38,11 @@ void inbox_init(struct inbox *inbox, struct holt_replica *replica,
                 size_t bytes_max);
 void inbox_deinit(struct inbox *inbox);
 
-/* A message came in.  What is wrong with it is counted by the replica. */
-void inbox_take(struct inbox *inbox, struct term_slice header,
-                struct term_slice body, const struct holt_time *now,
-                size_t budget);
+/* A message came in.  What is wrong with it is counted by the replica.
+ * Returns the error if it was refused at once, else 0. */
+int inbox_take(struct inbox *inbox, struct term_slice header,
+               struct term_slice body, const struct holt_time *now,
+               size_t budget);
 
 /* Apply about budget rows of what waits.  True: something still waits. */
 bool inbox_work(struct inbox *inbox, const struct holt_time *now,

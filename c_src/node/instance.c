@@ -35,6 +35,7 @@ struct link {
   uint8_t *pid; /* Its replica process, a term; NULL before its hello. */
   size_t pid_size;
   uint64_t monitor; /* That watches it. */
+  uint64_t invalid; /* Messages refused for their content. */
 };
 
 struct instance {
@@ -309,6 +310,25 @@ link_refused(struct instance *instance, struct link *link, int error)
                 dist_peer_node(link->node), holt_error_text(error));
   }
   link->refused = true;
+}
+
+/* A refused delta is sent again and again, and holds up all later ones.  Log
+ * the 4th refusal, the 8th, the 16th and so on. */
+static void
+log_stall(struct instance *instance, const struct dist_peer *node, int error)
+{
+  if (error != HOLT_ERR_MALFORMED && error != HOLT_ERR_TOO_DEEP &&
+      error != HOLT_ERR_TOO_LARGE) {
+    return;
+  }
+  struct link *const link = link_of(instance, node);
+  if (link != NULL && ++link->invalid >= 4 &&
+      (link->invalid & (link->invalid - 1)) == 0) {
+    log_error("%s: replication from %s is stalled: its messages keep being "
+              "refused (%s); upgrade holt on that node, or remove the entry "
+              "that it cannot replicate",
+              instance->name, dist_peer_node(node), holt_error_name(error));
+  }
 }
 
 /* Neither of us is kept out by the list. */
@@ -629,7 +649,9 @@ instance_message(struct instance *instance, const struct dist_message *message)
          term_read_binary(&reader, &body) && term_read_end(&reader);
     if (ok) {
       const struct holt_time time = instance_now(instance);
-      inbox_take(&instance->inbox, header, body, &time, INSTANCE_SLICE_ROWS);
+      const int rv =
+        inbox_take(&instance->inbox, header, body, &time, INSTANCE_SLICE_ROWS);
+      log_stall(instance, message->peer, rv);
     }
   } else if (ok && arity >= HELLO_ARITY &&
              term_read_atom_is(&reader, "holt_hello")) {
