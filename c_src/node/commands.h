@@ -51,6 +51,7 @@
 #include <stdint.h>
 
 #include "dist.h"
+#include "gossip.h"
 #include "instance.h"
 #include "lookup.h"
 #include "watch.h"
@@ -60,6 +61,7 @@ struct commands {
   uv_loop_t *loop;
   struct turn *turn;
   struct dist *dist;
+  const struct gossip *gossip; /* NULL while it is off. */
   struct lookups lookups;
   struct watches watches;
   struct holt_mem *mem;

@@ -182,6 +182,17 @@ dialler_want(struct dialler *dialler, struct term_slice node, bool always)
 }
 
 void
+dialler_retry_now(struct dialler *dialler, const char *node)
+{
+  struct wanted *const wanted = *find(dialler, node, strlen(node));
+  if (wanted != NULL) {
+    wanted->backoff_ms = BACKOFF_MS_MIN;
+    wanted->due_ms = now_ms(dialler);
+    schedule(dialler);
+  }
+}
+
+void
 dialler_start(struct dialler *dialler)
 {
   dialler->started = true;

@@ -38,6 +38,9 @@ int dialler_new(struct dialler **out, uv_loop_t *loop, struct dist *dist,
  * that are none, and our own, are ignored. */
 void dialler_want(struct dialler *dialler, struct term_slice node, bool always);
 
+/* Resets the backoff of a wanted node that has announced its return. */
+void dialler_retry_now(struct dialler *dialler, const char *node);
+
 void dialler_start(struct dialler *dialler);
 
 /* What became of it. */

@@ -11,8 +11,32 @@
 struct measure {
   struct term_writer *writer;
   const char *instance;
+  const char *source; /* The label of a discovery metric, or NULL. */
   uint32_t count;
 };
+
+/* As holt_discovery_metrics has it. */
+static const struct holt_metric packets_metric = {
+  "discovery_packets", HOLT_METRIC_COUNTER, "packets",
+  "Packets sent, accepted and dropped"
+};
+
+static void
+measure_gossip(struct measure *measure, const struct gossip *gossip,
+               holt_sample_fn put)
+{
+  measure->instance = "holt_discovery";
+  measure->source = "holt_gossip";
+  for (enum gossip_result result = 0; result < GOSSIP_RESULTS; result++) {
+    const struct holt_sample sample = {
+      .metric = &packets_metric,
+      .value = (int64_t)gossip_count(gossip, result),
+      .label = "result",
+      .label_value = gossip_result_name(result),
+    };
+    put(measure, &sample);
+  }
+}
 
 static void
 measure_all(struct measure *measure, const struct commands *commands,
@@ -40,13 +64,18 @@ kind_of(const struct holt_metric *metric)
  * Terms */
 
 static void
-put_labels(struct term_writer *writer, const char *instance,
+put_labels(struct term_writer *writer, const struct measure *measure,
            const struct holt_sample *sample)
 {
   const struct holt_member *const member = sample->member;
-  term_put_map(writer, member != NULL ? 3 : sample->label != NULL ? 2 : 1);
+  const uint32_t count = member != NULL ? 3 : sample->label != NULL ? 2 : 1;
+  term_put_map(writer, measure->source != NULL ? count + 1 : count);
+  if (measure->source != NULL) {
+    term_put_atom(writer, "source");
+    term_put_atom(writer, measure->source);
+  }
   term_put_atom(writer, "name");
-  term_put_atom(writer, instance);
+  term_put_atom(writer, measure->instance);
   if (member != NULL) {
     term_put_atom(writer, "member_name");
     term_put_atom_bytes(writer, member->name, member->name_size);
@@ -74,7 +103,7 @@ put_sample(void *user, const struct holt_sample *sample)
   term_put_atom(writer, "help");
   term_put_text(writer, metric->help);
   term_put_atom(writer, "labels");
-  put_labels(writer, measure->instance, sample);
+  put_labels(writer, measure, sample);
   term_put_atom(writer, "value");
   term_put_int(writer, sample->value);
   measure->count++;
@@ -88,6 +117,9 @@ measure_put(struct term_writer *writer, const struct commands *commands)
   const struct holt_metric *metric;
   for (size_t i = 0; (metric = holt_metric(i)) != NULL; i++) {
     measure_all(&measure, commands, metric, put_sample);
+  }
+  if (commands->gossip != NULL) {
+    measure_gossip(&measure, commands->gossip, put_sample);
   }
   term_close_list(writer, opened, measure.count);
 }
@@ -150,6 +182,9 @@ write_sample(void *user, const struct holt_sample *sample)
     write_label(writer, sample->label, sample->label_value,
                 strlen(sample->label_value));
   }
+  if (measure->source != NULL) {
+    write_label(writer, ",source", measure->source, strlen(measure->source));
+  }
   write_text(writer, value);
 }
 
@@ -177,6 +212,10 @@ measure_put_text(struct term_writer *writer, const struct commands *commands)
   for (size_t i = 0; (metric = holt_metric(i)) != NULL; i++) {
     write_head(&text, metric);
     measure_all(&measure, commands, metric, write_sample);
+  }
+  if (commands->gossip != NULL) {
+    write_head(&text, &packets_metric);
+    measure_gossip(&measure, commands->gossip, write_sample);
   }
   if (text.error != 0) {
     commands_put_error(writer, holt_error_name(text.error),

@@ -8,6 +8,7 @@
 #include "commands.h"
 #include "dialler.h"
 #include "dist.h"
+#include "gossip.h"
 #include "handshake.h"
 #include "instance.h"
 #include "log.h"
@@ -30,6 +31,7 @@ struct node {
   struct holt_mem mem;
   struct dist *dist;
   struct dialler *dialler;
+  struct gossip *gossip; /* NULL while it is off. */
   struct instance *instances[OPTIONS_INSTANCES_MAX];
   size_t instances_count;
   struct commands commands;
@@ -101,6 +103,17 @@ on_node_seen(void *user, struct term_slice name)
   struct node *const node = user;
   if (!node->leaving) {
     dialler_want(node->dialler, name, false);
+  }
+}
+
+static void
+on_gossip_heard(void *user, const char *name, bool is_new)
+{
+  struct node *const node = user;
+  on_node_seen(node, term_slice(name, strlen(name)));
+  if (is_new) {
+    log_info("gossip found %s", name);
+    dialler_retry_now(node->dialler, name);
   }
 }
 
@@ -198,6 +211,14 @@ on_registered(void *user, uint32_t creation)
     return;
   }
   dialler_start(node->dialler);
+  if (node->options->gossip.enabled) {
+    node->gossip =
+      gossip_start(node->loop, node->options, on_gossip_heard, node);
+    node->commands.gossip = node->gossip;
+    if (node->gossip == NULL) {
+      on_failed(node, "cannot start gossip: no memory, or no HMAC-SHA-256");
+    }
+  }
 }
 
 static const struct dist_handlers dist_handlers = {
@@ -294,6 +315,10 @@ node_start(struct node **out, uv_loop_t *loop, const struct options *options,
     log_warning("cookie file %s can be read by others than its owner",
                 options->cookie_file);
   }
+  if (options->gossip.secret_exposed) {
+    log_warning("gossip secret file %s is accessible to other users",
+                options->gossip.secret_file);
+  }
   const int rv = start(node);
   if (rv != 0) {
     log_error("cannot start: %s", holt_error_text(rv));
@@ -359,6 +384,7 @@ node_stop(struct node *node)
   for (size_t i = 0; i < node->instances_count; i++) {
     instance_stop(node->instances[i], NULL, NULL);
   }
+  gossip_stop(node->gossip);
   dialler_delete(node->dialler);
   dist_stop(node->dist, NULL, NULL);
   close_handles(node);

@@ -4,6 +4,7 @@
  *     options ---> node ---> turn            pieces of work
  *                   |  \---> dist            connections
  *                   |  \---> dialler         who to connect to
+ *                   |  \---> gossip          discovery, if enabled
  *                   |  \---> instance ...    what is held; process 2, 3...
  *                   \------> commands        what is asked; process 1
  *

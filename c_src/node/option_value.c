@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "option_value.h"
+#include "gossip_socket.h"
 #include "policy.h"
 
 #include <ctype.h>
@@ -207,12 +208,14 @@ option_check(enum option_id option, const char *value)
   size_t size;
   long port;
   enum log_level level;
+  union gossip_address address;
   switch (option) {
   case OPTION_NAME:
     return is_node(value, true) ? NULL : "a node name looks like holtd@host";
   case OPTION_PEER:
     return is_node(value, false) ? NULL : "a node name looks like a@host";
   case OPTION_COOKIE_FILE:
+  case OPTION_GOSSIP_SECRET_FILE:
     return *value != '\0' ? NULL : "the name of a file is not empty";
   case OPTION_LISTEN:
     return split_listen(value, &from, &size, &port)
@@ -235,6 +238,27 @@ option_check(enum option_id option, const char *value)
                                    ", as on the other members";
   case OPTION_OPTION:
     return check_pair(value);
+  case OPTION_GOSSIP_ADDRESS:
+    return gossip_address_parse(&address, value, 0)
+             ? NULL
+             : "a gossip address must be an IPv4 or IPv6 address";
+  case OPTION_GOSSIP_PORT:
+    return number_of(value, 1, UINT16_MAX) > 0
+             ? NULL
+             : "the gossip port must be from 1 to 65535";
+  case OPTION_GOSSIP_INTERFACE:
+    return is_host(value)
+             ? NULL
+             : "the gossip interface must be a name or an IP address";
+  case OPTION_GOSSIP_TTL:
+    return number_of(value, 0, UINT8_MAX) >= 0
+             ? NULL
+             : "the gossip ttl must be from 0 to 255";
+  case OPTION_GOSSIP_INTERVAL_MS:
+    return number_of(value, 100, 60000) > 0
+             ? NULL
+             : "the gossip interval must be from 100 to 60000 ms";
+  case OPTION_GOSSIP:
   case OPTION_SNAME:
     break;
   }
@@ -324,25 +348,26 @@ set_pair(struct options *options, const char *pair)
 }
 
 static const char *
-add_peer(struct options *options, const char *value)
+append(char ***list, size_t *count, const char *value)
 {
-  char **const peers =
-    realloc(options->peers, (options->peers_count + 1) * sizeof *peers);
-  if (peers == NULL) {
+  char **const longer = realloc(*list, (*count + 1) * sizeof *longer);
+  if (longer == NULL) {
     return no_memory;
   }
-  options->peers = peers;
-  peers[options->peers_count] = strdup(value);
-  if (peers[options->peers_count] == NULL) {
+  *list = longer;
+  longer[*count] = strdup(value);
+  if (longer[*count] == NULL) {
     return no_memory;
   }
-  options->peers_count++;
+  (*count)++;
   return NULL;
 }
 
 const char *
 option_set(struct options *options, enum option_id option, const char *value)
 {
+  struct options_gossip *const gossip = &options->gossip;
+  gossip->enabled = gossip->enabled || option >= OPTION_GOSSIP;
   switch (option) {
   case OPTION_NAME:
     return replace(&options->name, value, strlen(value)) ? NULL : no_memory;
@@ -364,12 +389,30 @@ option_set(struct options *options, enum option_id option, const char *value)
   case OPTION_INSTANCE:
     return add_instance(options, value);
   case OPTION_PEER:
-    return add_peer(options, value);
+    return append(&options->peers, &options->peers_count, value);
   case OPTION_KEYS:
     options->instances[options->instances_count - 1].policy = policy_of(value);
     break;
   case OPTION_OPTION:
     return set_pair(options, value);
+  case OPTION_GOSSIP:
+    break;
+  case OPTION_GOSSIP_ADDRESS:
+    return append(&gossip->addresses, &gossip->addresses_count, value);
+  case OPTION_GOSSIP_PORT:
+    gossip->port = (uint16_t)number_of(value, 0, UINT16_MAX);
+    break;
+  case OPTION_GOSSIP_INTERFACE:
+    return replace(&gossip->interface, value, strlen(value)) ? NULL : no_memory;
+  case OPTION_GOSSIP_TTL:
+    gossip->ttl = (uint8_t)number_of(value, 0, UINT8_MAX);
+    break;
+  case OPTION_GOSSIP_INTERVAL_MS:
+    gossip->interval_ms = (uint16_t)number_of(value, 0, UINT16_MAX);
+    break;
+  case OPTION_GOSSIP_SECRET_FILE:
+    return replace(&gossip->secret_file, value, strlen(value)) ? NULL
+                                                               : no_memory;
   }
   return NULL;
 }

@@ -21,7 +21,14 @@ enum option_id {
   OPTION_INSTANCE,
   OPTION_KEYS,   /* Of an instance. */
   OPTION_OPTION, /* NAME=VALUE of an instance of the command line. */
-  OPTION_PEER
+  OPTION_PEER,
+  OPTION_GOSSIP, /* This and all that follow enable gossip. */
+  OPTION_GOSSIP_ADDRESS,
+  OPTION_GOSSIP_PORT,
+  OPTION_GOSSIP_INTERFACE,
+  OPTION_GOSSIP_TTL,
+  OPTION_GOSSIP_INTERVAL_MS,
+  OPTION_GOSSIP_SECRET_FILE
 };
 
 /* NULL, or what is wrong with the value. */

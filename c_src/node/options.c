@@ -15,6 +15,10 @@
 
 #define COOKIE_BYTES_MAX 255u
 
+/* The defaults of holt_gossip. */
+#define GOSSIP_GROUP "239.255.72.76"
+#define GOSSIP_PORT 24369
+
 enum {
   FLAG_CONFIG = 256,
   FLAG_HELP,
@@ -36,6 +40,17 @@ static const struct option flags[] = {
   { "instance", required_argument, NULL, FLAG_OPTION + OPTION_INSTANCE },
   { "option", required_argument, NULL, FLAG_OPTION + OPTION_OPTION },
   { "peer", required_argument, NULL, FLAG_OPTION + OPTION_PEER },
+  { "gossip", no_argument, NULL, FLAG_OPTION + OPTION_GOSSIP },
+  { "gossip-address", required_argument, NULL,
+    FLAG_OPTION + OPTION_GOSSIP_ADDRESS },
+  { "gossip-port", required_argument, NULL, FLAG_OPTION + OPTION_GOSSIP_PORT },
+  { "gossip-interface", required_argument, NULL,
+    FLAG_OPTION + OPTION_GOSSIP_INTERFACE },
+  { "gossip-ttl", required_argument, NULL, FLAG_OPTION + OPTION_GOSSIP_TTL },
+  { "gossip-interval-ms", required_argument, NULL,
+    FLAG_OPTION + OPTION_GOSSIP_INTERVAL_MS },
+  { "gossip-secret-file", required_argument, NULL,
+    FLAG_OPTION + OPTION_GOSSIP_SECRET_FILE },
   { NULL, 0, NULL, 0 },
 };
 
@@ -56,42 +71,54 @@ static const char usage[] =
   "  --listen ADDR[:PORT] listen address (default: all IPv4, any port)\n"
   "  --net-ticktime-s N   the cluster's net_ticktime (default: 60)\n"
   "  --log-level LEVEL    error, warning, info or debug (default: info)\n"
-  "  --version, --help\n";
+  "  --version, --help\n"
+  "\n"
+  "Discovery by UDP gossip; each of these flags turns it on:\n"
+  "  --gossip                  use the defaults\n"
+  "  --gossip-address ADDR     multicast, broadcast or unicast address; may\n"
+  "                            be repeated (default: " GOSSIP_GROUP ")\n"
+  "  --gossip-port N           UDP port (default: 24369)\n"
+  "  --gossip-interface IF     interface name or address (default: by route)\n"
+  "  --gossip-ttl N            multicast hop limit (default: 1)\n"
+  "  --gossip-interval-ms N    time between announcements (default: 1000)\n"
+  "  --gossip-secret-file FILE file whose first line is the secret\n"
+  "                            (default: the cookie)\n";
 
 /*--------------------------------------------------------------------
- * Cookie */
+ * Cookie and gossip secret */
 
 static bool
-cookie_complain(const char *path, const char *what)
+secret_complain(const char *kind, const char *path, const char *what)
 {
-  fprintf(stderr, "holtd: cookie file %s: %s\n", path, what);
+  fprintf(stderr, "holtd: %s file %s: %s\n", kind, path, what);
   return false;
 }
 
 /* The first line of the file. */
 static bool
-cookie_read(struct options *options)
+secret_read(const char *kind, const char *path, char **secret, bool *exposed)
 {
-  const char *const path = options->cookie_file;
   FILE *const file = fopen(path, "re");
   if (file == NULL) {
-    return cookie_complain(path, strerror(errno));
+    return secret_complain(kind, path, strerror(errno));
   }
   char line[COOKIE_BYTES_MAX + 2];
   const bool got = fgets(line, sizeof line, file) != NULL;
   struct stat status;
-  options->cookie_exposed = fstat(fileno(file), &status) == 0 &&
-                            (status.st_mode & (S_IRWXG | S_IRWXO)) != 0;
+  *exposed = fstat(fileno(file), &status) == 0 &&
+             (status.st_mode & (S_IRWXG | S_IRWXO)) != 0;
   (void)fclose(file);
   const size_t size = got ? strcspn(line, "\r\n") : 0;
   if (size == 0) {
-    return cookie_complain(path, "its first line is empty");
+    return secret_complain(kind, path, "its first line is empty");
   }
   if (size > COOKIE_BYTES_MAX) {
-    return cookie_complain(path, "a cookie has at most 255 bytes");
+    fprintf(stderr, "holtd: %s file %s: a %s has at most 255 bytes\n", kind,
+            path, kind);
+    return false;
   }
-  options->cookie = strndup(line, size);
-  return options->cookie != NULL || cookie_complain(path, "out of memory");
+  *secret = strndup(line, size);
+  return *secret != NULL || secret_complain(kind, path, "out of memory");
 }
 
 /*--------------------------------------------------------------------
@@ -154,6 +181,20 @@ name_fits(const struct options *options)
 }
 
 static bool
+gossip_complete(struct options *options)
+{
+  struct options_gossip *const gossip = &options->gossip;
+  if (gossip->addresses_count == 0 &&
+      option_set(options, OPTION_GOSSIP_ADDRESS, GOSSIP_GROUP) != NULL) {
+    fputs("holtd: out of memory\n", stderr);
+    return false;
+  }
+  return gossip->secret_file == NULL ||
+         secret_read("gossip secret", gossip->secret_file, &gossip->secret,
+                     &gossip->secret_exposed);
+}
+
+static bool
 complete(struct options *options)
 {
   if (!name_complete(options) || !name_fits(options)) {
@@ -167,7 +208,9 @@ complete(struct options *options)
     fputs("holtd: nothing to hold: say --instance NAME\n", stderr);
     return false;
   }
-  return cookie_read(options);
+  return secret_read("cookie", options->cookie_file, &options->cookie,
+                     &options->cookie_exposed) &&
+         (!options->gossip.enabled || gossip_complete(options));
 }
 
 /*--------------------------------------------------------------------
@@ -237,8 +280,11 @@ walk(struct options *options, int argc, char **argv, bool file_only)
 enum options_result
 options_read(struct options *options, int argc, char **argv)
 {
-  *options =
-    (struct options){ .ticktime_ms = 60000, .log_level = LOG_LEVEL_INFO };
+  *options = (struct options){
+    .ticktime_ms = 60000,
+    .log_level = LOG_LEVEL_INFO,
+    .gossip = { .port = GOSSIP_PORT, .ttl = 1, .interval_ms = 1000 },
+  };
   enum options_result result = walk(options, argc, argv, true);
   if (result == OPTIONS_RUN) {
     options->instances_of_file = options->instances_count;
@@ -259,6 +305,13 @@ options_deinit(struct options *options)
   for (size_t i = 0; i < options->peers_count; i++) {
     free(options->peers[i]);
   }
+  for (size_t i = 0; i < options->gossip.addresses_count; i++) {
+    free(options->gossip.addresses[i]);
+  }
+  free(options->gossip.addresses);
+  free(options->gossip.interface);
+  free(options->gossip.secret_file);
+  free(options->gossip.secret);
   free(options->instances);
   free(options->peers);
   free(options->name);

@@ -43,6 +43,19 @@ struct options_instance {
   struct holt_tuning tuning;
 };
 
+struct options_gossip {
+  bool enabled;
+  char **addresses; /* Numeric; the default group if none was given. */
+  size_t addresses_count;
+  char *interface; /* A name or an address; NULL: the routing table decides. */
+  char *secret_file;
+  char *secret; /* NULL: the cookie. */
+  bool secret_exposed;
+  uint8_t ttl;
+  uint16_t port;
+  uint16_t interval_ms;
+};
+
 /* Read-only for everyone but options.c. */
 struct options {
   char *name;           /* holtd@host, complete. */
@@ -59,6 +72,7 @@ struct options {
   size_t instances_of_file; /* The first so many. */
   char **peers;             /* Nodes to dial from the start. */
   size_t peers_count;
+  struct options_gossip gossip;
 };
 
 enum options_result {

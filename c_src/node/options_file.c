@@ -22,6 +22,11 @@ static const struct file_option texts[] = {
   { "cookie_file", OPTION_COOKIE_FILE },
   { "listen", OPTION_LISTEN },
   { "log_level", OPTION_LOG_LEVEL },
+  { "gossip_port", OPTION_GOSSIP_PORT },
+  { "gossip_interface", OPTION_GOSSIP_INTERFACE },
+  { "gossip_ttl", OPTION_GOSSIP_TTL },
+  { "gossip_interval_ms", OPTION_GOSSIP_INTERVAL_MS },
+  { "gossip_secret_file", OPTION_GOSSIP_SECRET_FILE },
 };
 #define TEXTS (sizeof texts / sizeof texts[0])
 
@@ -67,6 +72,15 @@ check_peer(cfg_t *cfg, cfg_opt_t *opt)
   const unsigned count = cfg_opt_size(opt);
   return count == 0 ? 0
                     : check(cfg, OPTION_PEER, cfg_opt_getnstr(opt, count - 1));
+}
+
+static int
+check_gossip_address(cfg_t *cfg, cfg_opt_t *opt)
+{
+  const unsigned count = cfg_opt_size(opt);
+  return count == 0
+           ? 0
+           : check(cfg, OPTION_GOSSIP_ADDRESS, cfg_opt_getnstr(opt, count - 1));
 }
 
 static int
@@ -122,6 +136,13 @@ file_new(void)
     CFG_STR("log_level", NULL, CFGF_NODEFAULT),
     CFG_INT("net_ticktime_s", 0, CFGF_NODEFAULT),
     CFG_STR_LIST("peers", NULL, CFGF_NODEFAULT),
+    CFG_BOOL("gossip", cfg_false, CFGF_NODEFAULT),
+    CFG_STR_LIST("gossip_addresses", NULL, CFGF_NODEFAULT),
+    CFG_STR("gossip_port", NULL, CFGF_NODEFAULT),
+    CFG_STR("gossip_interface", NULL, CFGF_NODEFAULT),
+    CFG_STR("gossip_ttl", NULL, CFGF_NODEFAULT),
+    CFG_STR("gossip_interval_ms", NULL, CFGF_NODEFAULT),
+    CFG_STR("gossip_secret_file", NULL, CFGF_NODEFAULT),
     CFG_SEC("instance", tunings, CFGF_MULTI | CFGF_TITLE | CFGF_NO_TITLE_DUPES),
     CFG_END(),
   };
@@ -134,6 +155,7 @@ file_new(void)
     (void)cfg_set_validate_func(cfg, texts[i].name, check_text);
   }
   (void)cfg_set_validate_func(cfg, "peers", check_peer);
+  (void)cfg_set_validate_func(cfg, "gossip_addresses", check_gossip_address);
   (void)cfg_set_validate_func(cfg, "net_ticktime_s", check_ticktime);
   (void)cfg_set_validate_func(cfg, "instance", check_instance);
   (void)cfg_set_validate_func(cfg, "instance|keys", check_keys);
@@ -186,6 +208,14 @@ take(struct options *options, cfg_t *cfg)
   }
   for (unsigned i = 0; i < cfg_size(cfg, "peers") && wrong == NULL; i++) {
     wrong = option_set(options, OPTION_PEER, cfg_getnstr(cfg, "peers", i));
+  }
+  for (unsigned i = 0; i < cfg_size(cfg, "gossip_addresses") && wrong == NULL;
+       i++) {
+    wrong = option_set(options, OPTION_GOSSIP_ADDRESS,
+                       cfg_getnstr(cfg, "gossip_addresses", i));
+  }
+  if (cfg_size(cfg, "gossip") > 0) {
+    options->gossip.enabled = cfg_getbool(cfg, "gossip") == cfg_true;
   }
   for (unsigned i = 0; i < cfg_size(cfg, "instance") && wrong == NULL; i++) {
     wrong = take_instance(options, cfg_getnsec(cfg, "instance", i));

@@ -32,6 +32,9 @@ fuzz_seeds(fuzz_seed seed)
     "instance a { vector_interval_ms = 1 replica_restart_ms = 2 probe_ms = 3\n"
     "vouch_ms = 4 flap_ms_max = 5 forget_after_ms = 6 clock_bound_ms = 7\n"
     "window_bytes = 8 message_bytes_max = 9 key_bytes_max = 10 keys = unique}",
+    "gossip = true gossip_addresses = { 239.1.1.1, \"ff02::1\" }\n"
+    "gossip_port = 9 gossip_ttl = 0 gossip_interval_ms = 100\n"
+    "gossip_interface = eth0 gossip_secret_file = x\n",
     "instance a { }\ninstance a { }\n",
     "name = \"${HOME}\\x41\\101\\n\"\n",
     "instance \"Elixir.A\" { probe_ms = 0x10 }\nsname = off // end",

@@ -21,6 +21,7 @@
   XX(dist)                                                                     \
   XX(faults)                                                                   \
   XX(turn)                                                                     \
+  XX(gossip_senders)                                                           \
   XX(roll)                                                                     \
   XX(instance)                                                                 \
   XX(groups)                                                                   \
