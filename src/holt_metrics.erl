@@ -33,7 +33,8 @@
 collect() ->
     Names = lists:sort([Name || {Name, _OrphanMs} <- holt_nif:instances()]),
     Samples = maps:groups_from_list(
-        fun({Metric, _, _}) -> Metric end, lists:append([samples(Name) || Name <- Names])
+        fun({Metric, _, _}) -> Metric end,
+        lists:append([samples(Name) || Name <- Names]) ++ holt_discovery_metrics:samples()
     ),
     [
         #{
@@ -75,7 +76,7 @@ metrics() ->
             {contests_failed, counter, names, <<"Names for which it has failed">>},
             {losers_killed, counter, processes, <<"Processes killed after they had lost a name">>},
             {undecodable_reads, counter, values, <<"Reads of values that this VM cannot decode">>}
-        ].
+        ] ++ holt_discovery_metrics:metrics().
 
 -spec samples(atom()) -> [{Metric :: atom(), Labels :: map(), integer()}].
 samples(Name) ->
