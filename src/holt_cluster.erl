@@ -233,19 +233,28 @@ leave(Instance) ->
 %% @doc Forget a member that is absent, now and not after `forget_after_ms': it no longer
 %% counts where a majority is asked for.  A node stands for all members on it.
 %%
-%% If it comes back it is a member again.  Every node forgets for itself.
--spec evict(Instance :: atom(), node() | member()) -> ok | {error, present | not_found}.
+%% If it comes back it is a member again.  Every node forgets the member's data for itself; its
+%% vote is released on all connected nodes.
+%%
+%% `absent' evicts every absent member and voter. It restores the quorum after half or more of the
+%% voters have crashed. If they are only partitioned, both sides then have a quorum.
+-spec evict(Instance :: atom(), node() | member() | absent) -> ok | {error, present | not_found}.
 evict(Instance, Which) ->
     Members =
         case {holt_nif:info(Instance), Which} of
             {{invalid, Cause}, _} -> ?BADARG(Cause, [Instance, Which]);
             {_, {Name, Node}} when is_atom(Name), is_atom(Node) -> [Which];
+            {#{actors := Actors}, absent} ->
+                Present = [M || #{member := M, sight := Sight} <- Actors, Sight =/= absent],
+                [absent | lists:usort([M || #{member := M} <- Actors]) -- Present];
             {#{actors := Actors}, Node} when is_atom(Node) ->
-                lists:usort([Member || #{member := {_, At} = Member} <- Actors, At =:= Node]);
+                %% A voter that died before this member joined is not among the actors.
+                Known = [Member || #{member := {_, At} = Member} <- Actors, At =:= Node],
+                lists:usort([{Instance, Node} | Known]);
             _ -> ?BADARG(not_a_member, [Instance, Which])
         end,
     Answers = [holt_nif:evict(Instance, Member) || Member <- Members],
-    ok = holt_meta:evict(Instance, Members),
+    ok = holt_meta:evict(Instance, Members -- [absent]),
     case {lists:member({error, present}, Answers), lists:member(ok, Answers)} of
         {true, _} -> {error, present};
         {false, true} -> ok;

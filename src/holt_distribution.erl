@@ -6,7 +6,7 @@
 %% <ul>
 %% <li>`uniform': each member gets its share, and where a child is follows from its id and the
 %%     members that are there.</li>
-%% <li>`uniform_quorum': the same, while more than half of the members that are known are present;
+%% <li>`uniform_quorum': the same, while more than half of the voters are present;
 %%     a member that sees fewer starts nothing, and stops what it runs.</li>
 %% <li>`{static_quorum, N}': the same with at least N members, this one included.</li>
 %% <li>`uniform_random': any.</li>
@@ -49,9 +49,12 @@
     uniform | uniform_quorum | {static_quorum, pos_integer()} | uniform_random | local | module().
 %% `leaving': it is there, and takes no children, or not this one.  Weight and labels are those of
 %% {@link holt_cluster:attributes/2}; who is absent has 0 and none.
+%% `voter': the member counts towards a majority. Without a member list, absent members are included
+%% only while they are voters; the node of one that this member has never met is `undefined'.
 -type info() :: #{
     member := holt_nif:member(),
     state := present | leaving | absent,
+    voter => boolean(),
     weight := non_neg_integer(),
     labels := map()
 }.
@@ -221,18 +224,26 @@ by_module(Module, Name, Id, Child, Tried) ->
 -spec infos(Name :: atom(), Tried :: [holt_nif:member()]) -> [info()].
 infos(Name, Tried) ->
     Present = holt_attributes:all(Name),
-    [info(Member, Present, Tried) || Member <- lists:usort(known(Name))].
+    {Voters, Others} = voters_and_others(Name, maps:keys(Present)),
+    Members = lists:sort([{M, true} || M <- Voters] ++ [{M, false} || M <- Others]),
+    [(info(Member, Present, Tried))#{voter => IsVoter} || {Member, IsVoter} <- Members].
 
-%% Those in the list, also if they have never been seen; without one those that have been.
--spec known(atom()) -> [holt_nif:member()].
-known(Name) ->
+%% With a list, all listed members vote, even those never seen.
+-spec voters_and_others(atom(), Present :: Members) -> {Members, Members} when
+    Members :: [holt_nif:member()].
+voters_and_others(Name, Present) ->
     {ok, Members} = holt_members:load(Name),
     case holt_members:list(Members) of
-        auto -> [Member || #{member := Member} <- maps:get(actors, holt_nif:info(Name))];
-        List -> List
+        auto ->
+            {Count, Incarnations, _} = holt_nif:voters(Name),
+            Named = lists:usort(Incarnations),
+            Unnamed = lists:duplicate(max(0, Count - length(Named)), {Name, undefined}),
+            {Named ++ Unnamed, Present -- Named};
+        List ->
+            {lists:usort(List), []}
     end.
 
--spec info(Member, #{Member => holt_cluster:attributes()}, Tried :: [Member]) -> info() when
+-spec info(Member, #{Member => holt_cluster:attributes()}, Tried :: [Member]) -> map() when
     Member :: holt_nif:member().
 info(Member, Present, Tried) ->
     case Present of

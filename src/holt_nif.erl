@@ -41,6 +41,8 @@
     members/1,
     reached/3,
     acks/2,
+    majority_acked/2,
+    voters/1,
     census/1,
     in_sync/1,
     owner_only/1,
@@ -393,9 +395,18 @@ version(_Name) -> erlang:nif_error(not_loaded).
     {Members :: non_neg_integer(), Acked :: non_neg_integer()} | invalid().
 acks(_Name, _Seq) -> erlang:nif_error(not_loaded).
 
-%% @doc How many members have been seen, this one included, and not said goodbye; and how many
-%% of them are present.
--spec census(Name :: atom()) -> {Known :: pos_integer(), Present :: pos_integer()} | invalid().
+%% @doc Returns whether a majority of the voters holds what this member wrote up to `Seq'.
+-spec majority_acked(Name :: atom(), Seq :: non_neg_integer()) -> boolean() | invalid().
+majority_acked(_Name, _Seq) -> erlang:nif_error(not_loaded).
+
+%% @doc Returns the number of voters, those known by name (once per incarnation; the others are
+%% absent), and whether a present member is about to get a vote.
+-spec voters(Name :: atom()) -> {non_neg_integer(), [member()], Admitting :: boolean()} | invalid().
+voters(_Name) -> erlang:nif_error(not_loaded).
+
+%% @doc Counts the voters. This side has the majority if `2 * Present > Voters'.
+-spec census(Name :: atom()) ->
+    {Voters :: non_neg_integer(), Present :: non_neg_integer()} | invalid().
 census(_Name) -> erlang:nif_error(not_loaded).
 
 -spec in_sync(Name :: atom()) -> boolean() | invalid().
@@ -643,7 +654,7 @@ poll(_Name) -> erlang:nif_error(not_loaded).
 declare(_Name, _Count) -> erlang:nif_error(not_loaded).
 
 %% @doc Forget a member that is absent.
--spec evict(Name :: atom(), member()) -> ok | {error, present | not_found} | invalid().
+-spec evict(Name :: atom(), member() | absent) -> ok | {error, present | not_found} | invalid().
 evict(_Name, _Member) -> erlang:nif_error(not_loaded).
 
 %% @doc Keeps a local registration that loses by rank until {@link lose/5}, and reports it as

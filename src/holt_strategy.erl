@@ -65,11 +65,12 @@ is_hordes(Module) ->
 
 %% Some match the structure.
 -spec member(holt_distribution:info()) -> map().
-member(#{member := Member, state := State, weight := Weight, labels := Labels}) ->
+member(#{member := Member, state := State, weight := Weight, labels := Labels} = Info) ->
     #{
         '__struct__' => 'Elixir.Holt.DynamicSupervisor.Member',
         name => Member,
         status => status(State),
+        voter => maps:get(voter, Info, nil),
         weight => Weight,
         labels => Labels
     }.

@@ -211,14 +211,16 @@ is_met(drained, _Now, #{name := Name}) ->
         {_Known, Here} when is_integer(Here) -> Here =:= 0;
         _ -> false
     end;
-is_met({acked, Seq, quorum}, _Now, #{name := Name} = Surroundings) ->
-    case holt_nif:acks(Name, Seq) of
-        {Members, Acked} when is_integer(Members) -> Acked + 1 >= majority(Surroundings);
+is_met({acked, Seq, quorum}, _Now, #{name := Name, declared := Declared}) ->
+    case {Declared(), holt_nif:acks(Name, Seq)} of
+        {0, _} -> holt_nif:majority_acked(Name, Seq) =:= true;
+        {Count, {Members, Acked}} when is_integer(Members) -> 2 * (Acked + 1) > Count;
         _ -> false
     end;
 is_met({ready, Ready}, Now, #{name := Name, greeted := Greeted} = Surroundings) ->
-    case holt_nif:info(Name) of
-        #{actors := All} ->
+    %% A deploy stops the next node once this one is ready, so it needs its vote by then.
+    case {holt_nif:info(Name), holt_nif:voters(Name)} of
+        {#{actors := All}, {_, _, false}} ->
             Actors = seen(Name, All, Greeted()),
             maps:fold(
                 fun(What, Value, IsMet) ->
@@ -247,8 +249,13 @@ seen(Name, Actors, Greeted) ->
 -spec is_ready(atom(), term(), integer(), [map()], surroundings()) -> boolean().
 is_ready(members, Count, _Now, Actors, _) ->
     shown(Actors) >= Count;
-is_ready(quorum, majority, _Now, Actors, Surroundings) ->
-    shown(Actors) >= majority(Surroundings);
+is_ready(quorum, majority, _Now, Actors, #{name := Name, declared := Declared}) ->
+    case {Declared(), holt_nif:voters(Name)} of
+        {0, {Count, Voters, _}} ->
+            2 * shown([A || #{member := M} = A <- Actors, lists:member(M, Voters)]) > Count;
+        {Count, _} ->
+            2 * shown(Actors) > Count
+    end;
 is_ready(settle, unless_complete, Now, Actors, #{declared := Declared} = Surroundings) ->
     Listed = Declared(),
     (Listed > 0 andalso shown(Actors) >= Listed) orelse
@@ -265,10 +272,3 @@ settle_ms(Ms, _) -> Ms.
 -spec shown([map()]) -> non_neg_integer().
 shown(Actors) ->
     length(lists:usort([Member || #{member := Member, shown := true} <- Actors])).
-
--spec majority(surroundings()) -> pos_integer().
-majority(#{name := Name, declared := Declared}) ->
-    case {Declared(), holt_nif:census(Name)} of
-        {0, {Known, _Present}} when is_integer(Known) -> Known div 2 + 1;
-        {Count, _} -> Count div 2 + 1
-    end.

@@ -81,14 +81,25 @@ actor_hash_of(void *user, uint32_t ref)
   return actor_hash(user, ((struct holt_rows *)user)->slots[ref - 1]->id);
 }
 
+static uint64_t
+member_hash(const struct holt_hash_seed *seed, const struct holt_member *member)
+{
+  const uint64_t name = holt_hash_bytes(seed, member->name, member->name_size);
+  const uint64_t node = holt_hash_bytes(seed, member->node, member->node_size);
+  return holt_hash_mix2(seed, name, node);
+}
+
+uint64_t
+holt__member_hash(const struct holt_member *member)
+{
+  static const struct holt_hash_seed seed = { .k0 = 0, .k1 = 0 };
+  return member_hash(&seed, member);
+}
+
 static uint32_t
 life_hash(const struct holt_rows *rows, const struct holt_member *member)
 {
-  const uint64_t name =
-    holt_hash_bytes(&rows->seed, member->name, member->name_size);
-  const uint64_t node =
-    holt_hash_bytes(&rows->seed, member->node, member->node_size);
-  return (uint32_t)holt_hash_mix2(&rows->seed, name, node);
+  return (uint32_t)member_hash(&rows->seed, member);
 }
 
 static uint32_t *
@@ -234,6 +245,7 @@ holt_rows_actor_add(struct holt_rows *rows, uint64_t id,
   actor->id = id;
   actor->creation = creation;
   actor->slot = slot;
+  actor->name_hash = holt__member_hash(member);
   actor->shown = rows->kind == HOLT_KIND_MAP; /* There for good. */
   actor->next = rows->actor_list;
   rows->actor_list = actor;
@@ -287,6 +299,7 @@ holt_rows_actor_rename(struct holt_rows *rows, struct holt_actor *actor,
   holt_index_remove(&rows->lives, actor->slot + 1);
   holt__member_free(rows->mem, &actor->member);
   actor->member = copy;
+  actor->name_hash = holt__member_hash(&copy);
   holt_index_insert(&rows->lives, actor->slot + 1, life_hash(rows, &copy));
   actor->creation = creation;
   return 0;

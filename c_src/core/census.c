@@ -72,6 +72,19 @@ holt_replica_acks(const struct holt_replica *replica, uint64_t seq,
   }
 }
 
+static bool
+has_acked(const struct holt_replica *replica, const struct holt_actor *actor,
+          uint64_t seq)
+{
+  return actor == replica->self || acked_by(actor) >= seq;
+}
+
+bool
+holt_replica_majority_acked(const struct holt_replica *replica, uint64_t seq)
+{
+  return holt__is_majority(replica, has_acked, seq);
+}
+
 size_t
 holt_replica_count_node(const struct holt_replica *replica, const uint8_t *node,
                         size_t node_size)
@@ -108,5 +121,6 @@ holt_replica_evict(struct holt_replica *replica,
       holt__actor_end(replica, actor);
     }
   }
-  return known ? 0 : HOLT_ERR_NOT_FOUND;
+  const bool voted = holt__voter_release(replica, holt__member_hash(member));
+  return known || voted ? 0 : HOLT_ERR_NOT_FOUND;
 }

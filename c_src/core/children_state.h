@@ -103,7 +103,8 @@ struct holt_children {
   struct holt_vacancy nobody; /* Of children that no known actor runs. */
   uint64_t vectors;           /* So many have come. */
   bool caught_up;             /* We have what those who are there had. */
-  uint64_t most_since_ms;     /* Most members are there; UINT64_MAX: not. */
+  bool minority;              /* No majority of the voters is present. */
+  uint64_t forgets_since_ms;  /* holt__may_forget_voters(), or UINT64_MAX. */
   uint64_t steady_ms;         /* Nobody has come or gone for a while, then. */
 
   /* hearing.c */

@@ -189,8 +189,7 @@ is_agreed(const struct holt_replica *replica, const struct holt_child *child)
 {
   const struct holt_children *const children = &replica->children;
   return child->confirmed || holt_mutant(PASSED_ON) ||
-         (children->most_since_ms == UINT64_MAX &&
-          replica->mono_ms >= children->steady_ms);
+         (children->minority && replica->mono_ms >= children->steady_ms);
 }
 
 /* Not before we know what others weigh. */

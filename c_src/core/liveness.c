@@ -164,6 +164,7 @@ holt__decide(struct holt_replica *replica, struct holt_actor *actor,
     }
     replica->news = replica->news || presence->sight != HOLT_SIGHT_VOUCHED;
     presence->sight = HOLT_SIGHT_VOUCHED;
+    presence->unreported = false; /* The voucher passes its voter set on. */
     check_follow(replica, actor, now_ms);
     holt__follow(replica, actor, now_ms);
     holt__actor_show(replica, actor, now);
@@ -287,17 +288,31 @@ holt__liveness_busy(struct holt_replica *replica, struct holt_peer *peer)
 
 /* Where there are children, it has to have been away for so long from most of
  * the members.  Else a few who are cut off would be most of those they know,
- * and their claims confirmed. */
+ * and their claims confirmed.  For an actor that was gone before this replica
+ * joined the inherited age counts, once peers have had time to correct it: no
+ * member of a cluster that deploys often lives for forget_after_ms. */
 static uint64_t
 forget_ms(const struct holt_replica *replica, const struct holt_actor *actor)
 {
-  const uint64_t after_ms = replica->tuning.forget_after_ms;
-  const uint64_t most_ms = replica->children.most_since_ms;
-  const uint64_t away_ms = actor->presence.absent_since_ms;
-  return most_ms == UINT64_MAX
-           ? UINT64_MAX
-           : (most_ms > away_ms ? most_ms : away_ms) +
-               (holt_mutant(FORGET_EARLY) ? after_ms / 2 : after_ms);
+  const uint64_t after_ms =
+    replica->tuning.forget_after_ms / (holt_mutant(FORGET_EARLY) ? 2 : 1);
+  /* An inherited age may reach back beyond the start of the local clock. */
+  const uint64_t age_ms = replica->mono_ms - actor->presence.absent_since_ms;
+  const uint64_t aged_ms =
+    replica->mono_ms + after_ms - holt_earlier(age_ms, after_ms);
+  const uint64_t since_ms = replica->children.forgets_since_ms;
+  if (!holt_has_children(replica)) {
+    return aged_ms;
+  }
+  if (since_ms == UINT64_MAX) {
+    return UINT64_MAX;
+  }
+  const uint64_t wait_ms =
+    actor->relayed && !holt_mutant(JOINER_WAITS)
+      ? holt_earlier(after_ms,
+                     HOLT_SILENT_INTERVALS * replica->tuning.vector_interval_ms)
+      : after_ms;
+  return since_ms + wait_ms > aged_ms ? since_ms + wait_ms : aged_ms;
 }
 
 void
@@ -320,6 +335,7 @@ holt__liveness_expire(struct holt_replica *replica, const struct holt_time *now)
     }
     if (!holt_present(actor) && now_ms >= forget_ms(replica, actor)) {
       holt__actor_end(replica, actor);
+      holt__voter_forgotten(replica, actor);
     } else if (!actor->shown && now_ms >= actor->presence.hold_ms) {
       holt__actor_show(replica, actor, now);
     }

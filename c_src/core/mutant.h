@@ -92,7 +92,21 @@
   XX(74, PASSED_ON, "what was taken over moves on before most agree")          \
   XX(75, DEAF_RETURN, "who was with too few goes on before he has heard most") \
   XX(76, LOST_UNHEARD, "of those who are lost only the owner has a say")       \
-  XX(77, REPLACED_AT_ONCE, "a value goes before all have the one put over it")
+  XX(77, REPLACED_AT_ONCE, "a value goes before all have the one put over it") \
+  XX(78, AGE_RESET, "a joiner resets the absence age of a dead member")        \
+  XX(79, JOINER_WAITS, "a new supervisor ignores an inherited age")            \
+  XX(80, ALL_VOTE, "every known member counts as a voter")                     \
+  XX(81, MINORITY_ADMITS, "a minority changes the voter set")                  \
+  XX(82, BOTH_HALVES, "either half of the voters admits newcomers")            \
+  XX(83, VOTE_ASSUMED, "a connected voter is assumed to agree")                \
+  XX(84, PROPOSAL_UNCOUNTED, "a quorum ignores the proposed voter set")        \
+  XX(85, PROPOSAL_REPLACED, "a new ballot drops the accepted proposal")        \
+  XX(86, UNREPORTED_VOTES, "a returning voter counts before it reports")       \
+  XX(87, NEVER_SHRINKS, "only a newcomer removes an absent voter")             \
+  XX(88, LEAVES_UNPAIRED, "a leaving voter releases only its own vote")        \
+  XX(89, MINORITY_FORGETS, "a minority releases forgotten voters")             \
+  XX(90, ADMITS_UNSEEN, "newcomers get votes before voters meet them")         \
+  XX(91, YOUNGER_WINS, "the voter set of the younger cluster holds")
 
 /* True in the build of that mutant only. */
 #define holt_mutant(name) (HOLT_MUTANT == HOLT_MUTANT_##name)

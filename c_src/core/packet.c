@@ -502,6 +502,9 @@ open_body(struct holt_message *message)
   case HOLT_PACKET_REACHED:
     open_reached(&message->u.reached, &reader);
     break;
+  case HOLT_PACKET_VOTERS:
+    holt__voters_open(message, &reader);
+    break;
   default:
     return HOLT_ERR_UNSUPPORTED;
   }

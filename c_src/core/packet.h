@@ -14,6 +14,7 @@
  *     probe    are you there?
  *     echo     I am
  *     reached  how far another has come with the receiver's rows
+ *     voters   the sender's voter set and ballots (protocol 2)
  *
  * A hello travels alone.  The others are a header, made for one receiver, and
  * a body that names actors by id and stands by itself, so that it is encoded
@@ -64,7 +65,11 @@
 /* The protocols spoken here; a hello names the range its sender can speak, and
  * the highest common one is used. */
 #define HOLT_PROTOCOL_MIN 1u
-#define HOLT_PROTOCOL_MAX 1u
+#define HOLT_PROTOCOL_MAX 2u
+
+/* The first protocol with the voters packet, and the largest set in one. */
+#define HOLT_PROTOCOL_VOTERS 2u
+#define HOLT_VOTERS_MAX 255u
 
 /* The latest stamp: of HOLT_CLOCK_WALL_MS_MAX. */
 #define HOLT_STAMP_MAX ((UINT64_C(1) << 63) - 1)
@@ -88,7 +93,8 @@ enum holt_packet_kind {
   HOLT_PACKET_VOUCH = 9,
   HOLT_PACKET_PROBE = 10,
   HOLT_PACKET_ECHO = 11,
-  HOLT_PACKET_REACHED = 12
+  HOLT_PACKET_REACHED = 12,
+  HOLT_PACKET_VOTERS = 13
 };
 
 struct holt_hello {
@@ -201,6 +207,51 @@ struct holt_bye {
   uint64_t actor; /* The sender's. */
   enum holt_goodbye goodbye;
 };
+
+/* Why a vote no longer counts. */
+#define HOLT_VOTER_LEFT 0x01u   /* The voter has stopped or was evicted. */
+#define HOLT_VOTER_PAIRED 0x02u /* It was absent when another voter left. */
+
+struct holt_voter {
+  uint64_t name;    /* holt__member_hash(): a restart keeps the vote. */
+  uint64_t actor;   /* The incarnation that was admitted, */
+  uint64_t since;   /* and the epoch that admitted it. */
+  uint8_t released; /* HOLT_VOTER_ flags. */
+};
+
+struct holt_ballot {
+  uint64_t round; /* 0: no ballot. */
+  uint64_t owner; /* An actor. */
+};
+
+static inline bool
+holt_ballot_after(struct holt_ballot left, struct holt_ballot right)
+{
+  return left.round != right.round ? left.round > right.round
+                                   : left.owner > right.owner;
+}
+
+/* A position in the history of a cluster's voter sets. */
+struct holt_term {
+  uint64_t founded_ms; /* By the founder's wall clock. */
+  uint64_t founder;    /* An actor. */
+  uint64_t epoch;      /* Numbers the sets; 0: there is none yet. */
+  struct holt_ballot promised;
+  struct holt_ballot accepted;
+};
+
+/* The current voters follow, then the proposed ones. */
+struct holt_voters {
+  struct holt_term term;
+  uint64_t view; /* Sum of the names of the members present at the sender. */
+  bool ask;      /* The receiver is to reply with its own state. */
+  size_t current_count;
+  size_t next_count;
+};
+
+int holt_voters_encode(struct holt_buf *out, const struct holt_voters *head,
+                       const struct holt_voter *current,
+                       const struct holt_voter *next);
 
 int holt_hello_encode(struct holt_buf *out, const struct holt_hello *hello);
 
@@ -357,6 +408,7 @@ struct holt_message {
     struct holt_vouch vouch;
     struct holt_probe probe; /* Or an echo. */
     struct holt_reached reached;
+    struct holt_voters voters;
   } u;
   size_t items_offset; /* The first item of a vector, an ask, a vouch. */
 
@@ -417,11 +469,17 @@ uint64_t holt_message_ask(const struct holt_message *message, size_t *offset);
 void holt_message_vouch(const struct holt_message *message, size_t *offset,
                         struct holt_vouch_item *item);
 
+/* Copies both sets of a voters packet. */
+void holt_message_voters(const struct holt_message *message,
+                         struct holt_voter *current, struct holt_voter *next);
+
 /*--------------------------------------------------------------------
- * Between packet.c and delta.c */
+ * Between packet.c, delta.c and voters_packet.c */
 
 int holt__delta_open(struct holt_message *message, struct holt_reader *reader);
 int holt__repair_open(struct holt_message *message, struct holt_reader *reader);
+void holt__voters_open(struct holt_message *message,
+                       struct holt_reader *reader);
 void holt__put_atom(struct holt_buf *out, const uint8_t *bytes, size_t size);
 void holt__read_atom(struct holt_reader *reader, const uint8_t **bytes,
                      uint16_t *size);

@@ -187,6 +187,7 @@ holt__apply_bye(struct holt_replica *replica, const struct holt_bye *bye,
   }
   if (bye->goodbye == HOLT_GOODBYE_ENDED) {
     holt__actor_end(replica, actor);
+    holt__voter_goodbye(replica, actor);
     holt__peers_changed(replica, now_ms);
   } else {
     actor->presence.paused = true;
@@ -201,6 +202,9 @@ void
 holt_replica_goodbye(struct holt_replica *replica, enum holt_goodbye goodbye)
 {
   replica->goodbye = (int)goodbye;
+  if (goodbye == HOLT_GOODBYE_ENDED) {
+    holt__voters_resign(replica);
+  }
   for (struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
     peer->goodbye_due = peer->up;
@@ -214,6 +218,7 @@ holt_replica_resume(struct holt_replica *replica, const struct holt_time *now)
   while (replica->peers != NULL) {
     holt__peer_drop(replica, replica->peers, now->mono_ms);
   }
+  holt__reconfig_changed(replica);
 }
 
 /* A new session of ours on this link: whatever is under way is void. */
@@ -408,6 +413,7 @@ session_remote(struct holt_replica *replica, struct holt_peer *peer,
     const bool ours = hello->have_actor == replica->self->id;
     links_end(replica, peer);
     holt__liveness_session(replica, peer);
+    holt__reconfig_session(peer, actor);
     holt__heirs_hold(replica);
     holt__peer_rewind(replica, peer, ours ? hello->have_cursor : 0);
     peer->said = hello->version;

@@ -170,6 +170,18 @@ holt__repair_ask(struct holt_replica *replica, struct holt_peer *peer,
   replica->repairs = repair;
 }
 
+void
+holt__repair_ask_unknown(struct holt_replica *replica, struct holt_peer *peer,
+                         const struct holt_vector_item *item, uint64_t now_ms)
+{
+  holt__repair_ask(replica, peer, item->actor, item->version, now_ms);
+  struct holt_repair *const repair = repair_find(replica, item->actor);
+  if (repair != NULL && repair->peer == peer && !holt_mutant(AGE_RESET)) {
+    repair->absent_ms =
+      holt_earlier(item->absent_ms, replica->tuning.forget_after_ms);
+  }
+}
+
 /*--------------------------------------------------------------------
  * Requests */
 
@@ -354,10 +366,11 @@ holt__has_successor(const struct holt_replica *replica,
 
 /* The actor of a first piece, which says who it is if we do not know. */
 static int
-piece_actor(struct holt_replica *replica, struct holt_peer *peer,
+piece_actor(struct holt_replica *replica, const struct holt_repair *repair,
             const struct holt_message *message, uint64_t now_ms,
             struct holt_actor **out)
 {
+  struct holt_peer *const peer = repair->peer;
   *out = holt_rows_actor(&replica->rows, message->actor);
   if (*out != NULL) {
     return (*out)->gone ? HOLT_ERR_STALE : 0;
@@ -377,7 +390,7 @@ piece_actor(struct holt_replica *replica, struct holt_peer *peer,
                                      message->identity.creation, out);
   if (rv == 0) {
     (*out)->rule = (enum holt_rule)message->identity.rule;
-    (*out)->presence.absent_since_ms = now_ms;
+    (*out)->presence.absent_since_ms = now_ms - repair->absent_ms;
     (*out)->relayed = true;
     (*out)->stalls = peer->stalls;
     if (past) {
@@ -406,7 +419,7 @@ first_piece(struct holt_replica *replica, struct holt_repair *repair,
             const struct holt_message *message, uint64_t now_ms)
 {
   struct holt_actor *actor;
-  const int rv = piece_actor(replica, repair->peer, message, now_ms, &actor);
+  const int rv = piece_actor(replica, repair, message, now_ms, &actor);
   if (rv != 0) {
     give_up(replica, repair, now_ms);
     return rv;

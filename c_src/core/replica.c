@@ -123,6 +123,7 @@ holt_replica_new(struct holt_replica **out, const struct holt_config *config,
   replica->self->rule = (enum holt_rule)(config->policy >> 8 & 0xffu);
   replica->self->presence.sight = HOLT_SIGHT_CONNECTED;
   holt_rows_show(&replica->rows, replica->self, true);
+  holt__reconfig_init(replica);
   *out = replica;
   return 0;
 }
@@ -189,6 +190,7 @@ holt_replica_rename(struct holt_replica *replica, uint64_t actor,
   holt_rows_show(&replica->rows, replica->self, true);
   if (rv == 0) {
     peers_drop_all(replica, now->mono_ms);
+    holt__reconfig_init(replica);
     holt__children_renamed(replica);
   }
   return rv;

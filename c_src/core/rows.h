@@ -112,6 +112,7 @@ struct holt_actor {
   uint64_t id;
   uint64_t fingerprint; /* Sum over the rows, independent of their order. */
   struct holt_member member; /* Owned: one block, the name, then the node. */
+  uint64_t name_hash;        /* holt__member_hash() of it. */
   uint32_t slot;     /* Small, unique among the actors there are; survives a
                       * change of identity. */
   uint32_t creation; /* Of the node: part of its pids. */
@@ -611,6 +612,9 @@ void holt_walk_leap(const struct holt_rows *rows, struct holt_walk *walk);
 /* A copy in one block.  HOLT_ERR_NOMEM. */
 int holt__member_copy(struct holt_mem *mem, const struct holt_member *source,
                       struct holt_member *target);
+
+/* Identifies a member in voter sets; the same on every node. */
+uint64_t holt__member_hash(const struct holt_member *member);
 void holt__member_free(struct holt_mem *mem, struct holt_member *member);
 bool holt_member_equal(const struct holt_member *left,
                        const struct holt_member *right);

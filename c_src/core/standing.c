@@ -94,17 +94,19 @@ holt__standing_vector(struct holt_replica *replica,
 }
 
 static bool
+has_agreed(const struct holt_replica *replica, const struct holt_actor *actor,
+           uint64_t unused)
+{
+  (void)unused;
+  const struct holt_peer *const peer = holt_way(actor);
+  return actor == replica->self || (peer != NULL && peer->agrees);
+}
+
+static bool
 most_agree(const struct holt_replica *replica)
 {
-  struct holt_census census;
-  size_t count = 1;
-  holt_replica_census(replica, &census);
-  for (const struct holt_peer *peer = replica->peers; peer != NULL;
-       peer = peer->next) {
-    count += peer->up && peer->agrees ? 1 : 0;
-  }
   return holt_mutant(SELF_CONFIRMED) ||
-         (replica->met && 2 * count > census.known);
+         (replica->met && holt__is_majority(replica, has_agreed, 0));
 }
 
 static bool

@@ -21,6 +21,7 @@
  *     forward.c   streams of others, passed on to those who cannot hear them
  *     follow.c    streams of those whom we cannot hear, through another
  *
+ *     voters.h    majorities: voters.c, seating.c, reconfig.c
  *     map_state.h what else there is for maps: map.c, rounds.c, heirs.c
  *     children_state.h  and for children: children.c, duties.c, vacancy.c,
  *                       standing.c
@@ -64,6 +65,7 @@
 #include "mutant.h"
 #include "packet.h"
 #include "rows.h"
+#include "voters.h"
 
 /* Messages under way to one peer that are told apart; more are lumped. */
 #define HOLT_INFLIGHT_MAX 32u
@@ -166,7 +168,8 @@ enum holt_last {
   LAST_FOLLOW,  /* A word about what we follow: last_actor. */
   LAST_FORWARD, /* A delta of another's stream. */
   LAST_FORWARD_LOST,
-  LAST_REACHED
+  LAST_REACHED,
+  LAST_VOTERS
 };
 
 /* A repair that is not to be had here. */
@@ -230,6 +233,12 @@ struct holt_peer {
   uint64_t echo_number;  /* Of the last probe that has come back. */
   bool echo_due;
   uint64_t echo_owed; /* The number that is to go back. */
+
+  /* Agreement on the voters: reconfig.c. */
+  bool voters_due;
+  bool voters_ask;        /* The next message asks for a reply. */
+  uint64_t voters_digest; /* Of its last reported state; 0: none yet. */
+  uint64_t voters_view;
 
   /* Our stream to it. */
   bool lost;       /* It needs a repair before it can be streamed to. */
@@ -336,6 +345,7 @@ struct holt_repair {
   struct holt_peer *peer;
   uint64_t actor_id;
   struct holt_actor *actor; /* NULL until it is known. */
+  uint64_t absent_ms;       /* Of an unknown actor, as the peer reported it. */
   uint64_t token;
   uint64_t base;
   uint64_t after;   /* All rows up to there are in. */
@@ -428,6 +438,7 @@ struct holt_replica {
   struct holt_buf live; /* A live set in the making. */
   struct holt_target targets[HOLT_PEERS_MAX];
   struct holt_counters counters;
+  struct holt_voting voting;
 };
 
 static inline bool
@@ -842,6 +853,12 @@ void holt__serve_death(void *user, const struct holt_actor *actor, uint64_t seq,
  * one runs already or there are too many.  actor may be unknown: NULL. */
 void holt__repair_ask(struct holt_replica *replica, struct holt_peer *peer,
                       uint64_t actor_id, uint64_t version, uint64_t now_ms);
+
+/* The same for an unknown actor, which inherits the item's absence age. */
+void holt__repair_ask_unknown(struct holt_replica *replica,
+                              struct holt_peer *peer,
+                              const struct holt_vector_item *item,
+                              uint64_t now_ms);
 int holt__repair_apply(struct holt_replica *replica,
                        struct holt_message *message, struct holt_peer *peer,
                        const struct holt_time *now, size_t *budget);

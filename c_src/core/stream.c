@@ -412,7 +412,10 @@ serve(struct holt_replica *replica, struct holt_peer *peer,
     return false;
   }
   if (replica->goodbye != 0) {
-    return peer->goodbye_due && send_goodbye(replica, peer, effect, now_ms);
+    return peer->goodbye_due &&
+           (peer->voters_due
+              ? holt__reconfig_send(replica, peer, effect, now_ms)
+              : send_goodbye(replica, peer, effect, now_ms));
   }
   greet(replica, peer, now_ms);
   if (peer->hello_due && now_ms >= peer->hello_at_ms &&
@@ -421,6 +424,9 @@ serve(struct holt_replica *replica, struct holt_peer *peer,
   }
   if (!peer->up) {
     return false;
+  }
+  if (peer->voters_due) {
+    return holt__reconfig_send(replica, peer, effect, now_ms);
   }
   return holt__liveness_send(replica, peer, effect, now_ms) ||
          (peer->ack_due && send_ack(replica, peer, effect, now_ms)) ||
@@ -502,7 +508,7 @@ until(uint64_t deadline_ms, uint64_t now_ms)
 static bool
 wants_now(const struct holt_replica *replica, const struct holt_peer *peer)
 {
-  return holt__liveness_wants(peer) || peer->ack_due ||
+  return holt__liveness_wants(peer) || peer->voters_due || peer->ack_due ||
          wants_delta(replica, peer) || holt__repair_wants(replica, peer) ||
          holt__serve_wants(replica, peer) || holt__follow_wants(peer) ||
          holt__forward_wants(peer);
@@ -554,6 +560,7 @@ timeout_ms(const struct holt_replica *replica, uint64_t now_ms)
   timeout = holt_earlier(timeout, until(holt__repairs_due_ms(replica), now_ms));
   timeout = holt_earlier(timeout, until(holt__contest_due_ms(replica), now_ms));
   timeout = holt_earlier(timeout, until(holt__rounds_due_ms(replica), now_ms));
+  timeout = holt_earlier(timeout, until(replica->voting.due_ms, now_ms));
   return holt_earlier(timeout, until(replica->memory_at_ms, now_ms));
 }
 
@@ -569,6 +576,7 @@ holt_replica_poll(struct holt_replica *replica, const struct holt_time *now,
 
   give_up_missing(replica, now_ms);
   holt__liveness_expire(replica, now);
+  holt__reconfig_poll(replica, now);
   holt__serves_expire(replica, now_ms);
   holt__repairs_expire(replica, now_ms);
   if (holt__news_tell(replica, effect)) {
@@ -642,6 +650,9 @@ holt_replica_peer_busy(struct holt_replica *replica, uint32_t id,
     break;
   case LAST_VECTOR:
     peer->vector_at_ms = now->mono_ms;
+    break;
+  case LAST_VOTERS:
+    peer->voters_due = true;
     break;
   case LAST_LOST:
     peer->lost_at_ms = now->mono_ms;

@@ -398,6 +398,8 @@ apply_one(struct holt_replica *replica, struct holt_message *message,
   case HOLT_PACKET_PROBE:
   case HOLT_PACKET_ECHO:
     return holt__liveness_apply(replica, message, peer, now);
+  case HOLT_PACKET_VOTERS:
+    return holt__reconfig_apply(replica, message, peer);
   case HOLT_PACKET_REACHED:
     return holt__reached_apply(replica, peer, &message->u.reached);
   }

@@ -439,9 +439,11 @@ has_quorum(const struct holt_replica *replica, uint32_t quorum)
   if (quorum == 0) {
     return true;
   }
+  if (quorum == HOLT_QUORUM_MAJORITY) {
+    return holt__has_majority(replica);
+  }
   holt_replica_census(replica, &census);
-  return quorum == HOLT_QUORUM_MAJORITY ? 2 * census.present > census.known
-                                        : census.present >= quorum;
+  return census.present >= quorum;
 }
 
 /* Whoever has too few with him runs nothing.  When there are enough again
@@ -479,13 +481,14 @@ holt__vacancies_look(struct holt_replica *replica, const struct holt_time *now)
   if (now->mono_ms >= children->ring_at_ms) {
     ring_make(replica);
   }
-  if (!has_quorum(replica, HOLT_QUORUM_MAJORITY)) {
-    children->most_since_ms = UINT64_MAX;
-  } else if (children->most_since_ms == UINT64_MAX) {
-    children->most_since_ms = now->mono_ms;
+  children->minority = !holt__has_majority(replica);
+  if (children->minority && !holt__may_forget_voters(replica)) {
+    children->forgets_since_ms = UINT64_MAX;
+  } else if (children->forgets_since_ms == UINT64_MAX) {
+    children->forgets_since_ms = now->mono_ms;
   }
   look_at_quorum(replica);
-  if ((children->returning || children->most_since_ms == UINT64_MAX) &&
+  if ((children->returning || children->minority) &&
       now->mono_ms < children->steady_ms) {
     children->retry_ms = holt_earlier(children->retry_ms, children->steady_ms);
   }

@@ -136,6 +136,7 @@ holt__vector_send(struct holt_replica *replica, struct holt_peer *peer,
     return false;
   }
   peer->vector_at_ms = now->mono_ms + replica->tuning.vector_interval_ms;
+  holt__reconfig_retry(replica, peer);
   return true;
 }
 
@@ -216,7 +217,7 @@ apply_item(struct holt_replica *replica, struct holt_peer *peer,
       item->connected || (holt_is_map(replica) && item->version > 0);
     if (wanted && item->actor != peer->actor &&
         !tells_too_early(replica, peer)) {
-      holt__repair_ask(replica, peer, item->actor, item->version, now_ms);
+      holt__repair_ask_unknown(replica, peer, item, now_ms);
     }
     return;
   }

@@ -113,6 +113,8 @@ static ErlNifFunc functions[] = {
   { "count_node", 2, nif_count_node, 0 },
   { "explain", 2, nif_explain, 0 },
   { "acks", 2, nif_acks, 0 },
+  { "majority_acked", 2, nif_majority_acked, 0 },
+  { "voters", 1, nif_voters, 0 },
   { "census", 1, nif_census, 0 },
   { "watch", 1, nif_watch, 0 },
   { "changes", 3, nif_changes, 0 },

@@ -306,7 +306,53 @@ nif_acks(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return answer;
 }
 
-/* census(Name) -> {Known, Present} | {invalid, no_instance}. */
+/* majority_acked(Name, Seq) -> boolean() | {invalid, no_instance}. */
+ERL_NIF_TERM
+nif_majority_acked(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  ErlNifUInt64 seq;
+  if (enif_get_uint64(env, argv[1], &seq) == 0) {
+    return enif_make_badarg(env);
+  }
+  struct nif_instance *const instance = nif_read_begin(env, argv[0]);
+  if (instance == NULL) {
+    return nif_invalid(env, nif_atoms.no_instance);
+  }
+  const bool acked = holt_replica_majority_acked(instance->replica, seq);
+  nif_read_end(instance);
+  return acked ? nif_atoms.is_true : nif_atoms.is_false;
+}
+
+static void
+gather_voter(void *user, const struct holt_member *member)
+{
+  struct gathered *const gathered = user;
+  gathered->members = enif_make_list_cell(
+    gathered->env, nif_member_term(gathered->env, member), gathered->members);
+}
+
+/* voters(Name) -> {Count, [Member], Admitting} | {invalid, no_instance}. */
+ERL_NIF_TERM
+nif_voters(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  struct nif_instance *const instance = nif_read_begin(env, argv[0]);
+  if (instance == NULL) {
+    return nif_invalid(env, nif_atoms.no_instance);
+  }
+  struct holt_census votes;
+  struct gathered gathered = { .env = env, .members = enif_make_list(env, 0) };
+  holt_replica_votes(instance->replica, &votes);
+  holt_replica_voters(instance->replica, gather_voter, &gathered);
+  const bool admitting = holt_replica_admitting(instance->replica);
+  nif_read_end(instance);
+  return enif_make_tuple3(env, enif_make_uint64(env, votes.known),
+                          gathered.members,
+                          admitting ? nif_atoms.is_true : nif_atoms.is_false);
+}
+
+/* census(Name) -> {Voters, Present} | {invalid, no_instance}. */
 ERL_NIF_TERM
 nif_census(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
@@ -316,7 +362,7 @@ nif_census(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
     return nif_invalid(env, nif_atoms.no_instance);
   }
   struct holt_census census;
-  holt_replica_census(instance->replica, &census);
+  holt_replica_votes(instance->replica, &census);
   const ERL_NIF_TERM answer =
     enif_make_tuple2(env, enif_make_uint64(env, census.known),
                      enif_make_uint64(env, census.present));

@@ -19,7 +19,7 @@
 
 /* The layout of what an upgraded library finds. A library that does not know it
  * refuses to take over. */
-#define LAYOUT 12u
+#define LAYOUT 13u
 
 struct nif_library {
   uint32_t layout;
@@ -544,7 +544,11 @@ nif_quorum_look(struct nif_instance *instance)
   instance->quorate = true;
   if (instance->quorum > 0) {
     struct holt_census census;
-    holt_replica_census(instance->replica, &census);
+    if (instance->quorum == NIF_MAJORITY && instance->declared == 0) {
+      holt_replica_votes(instance->replica, &census);
+    } else {
+      holt_replica_census(instance->replica, &census);
+    }
     const uint64_t all =
       instance->declared > 0 ? instance->declared : census.known;
     instance->quorate = instance->quorum == NIF_MAJORITY

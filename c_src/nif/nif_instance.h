@@ -52,7 +52,7 @@
 /* Rows freed by one sweep. */
 #define NIF_SWEEP_ROWS 256u
 
-/* A quorum that is more than half of the members that are known. */
+/* A quorum that is more than half of the voters, or of a list. */
 #define NIF_MAJORITY UINT32_MAX
 
 /* What an instance holds, and so which functions are for it. */
@@ -80,7 +80,7 @@ struct nif_instance {
   bool duplicate;    /* Keys are. */
   bool group;        /* And a process has a key once. */
   bool owner_only;   /* Nobody else may unregister. */
-  uint64_t quorum;   /* Members present; NIF_MAJORITY of those known. */
+  uint64_t quorum;   /* Members present; or NIF_MAJORITY. */
   uint64_t declared; /* Members in a list; 0: there is none. */
   bool quorate;      /* They are, at the last look. */
   uint64_t actor;    /* Who the replica is. */

@@ -181,21 +181,27 @@ nif_declare(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return nif_atoms.ok;
 }
 
-/* evict(Name, Member) ->
+/* evict(Name, Member | absent) ->
  *     ok | {error, present | not_found} | {invalid, Reason}. */
 ERL_NIF_TERM
 nif_evict(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
   (void)argc;
   struct member_bytes bytes;
-  if (!member_of(env, argv[1], &bytes)) {
+  const bool all = argv[1] == nif_atoms.absent;
+  if (!all && !member_of(env, argv[1], &bytes)) {
     return enif_make_badarg(env);
   }
   struct nif_instance *const instance = get_locked(env, argv[0]);
   if (instance == NULL) {
     return nif_invalid(env, nif_atoms.no_instance);
   }
-  const int rv = holt_replica_evict(instance->replica, &bytes.member);
+  int rv = 0;
+  if (all) {
+    holt_replica_release_absent(instance->replica);
+  } else {
+    rv = holt_replica_evict(instance->replica, &bytes.member);
+  }
   put_locked(env, instance);
   if (rv == 0) {
     return nif_atoms.ok;
@@ -494,7 +500,7 @@ nif_poll(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
       effects = enif_make_list_cell(env, term, effects);
     }
     sent = effect.type == HOLT_EFFECT_HELLO || effect.type == HOLT_EFFECT_SEND;
-    if (count == 0) {
+    if (count == 0 || effect.type == HOLT_EFFECT_NONE) {
       nif_quorum_look(instance);
     }
     tasks = effect.type == HOLT_EFFECT_NONE &&

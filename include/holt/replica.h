@@ -735,6 +735,30 @@ struct holt_census {
 HOLT_API void holt_replica_census(const struct holt_replica *replica,
                                   struct holt_census *census);
 
+/* Counts the voters, and those of them that are present.  This side has the
+ * majority if 2 * present > known.  A member gains or loses its vote with the
+ * agreement of a majority of the voters; it also loses it by a goodbye or an
+ * eviction.  This replica need not be a voter. */
+HOLT_API void holt_replica_votes(const struct holt_replica *replica,
+                                 struct holt_census *votes);
+
+/* Visits the voters known by name, once per incarnation.  Voters that are
+ * counted above but not visited are absent. */
+HOLT_API void holt_replica_voters(
+  const struct holt_replica *replica,
+  void (*visit)(void *user, const struct holt_member *member), void *user);
+
+/* Whether a present member is about to get a vote. */
+HOLT_API bool holt_replica_admitting(const struct holt_replica *replica);
+
+/* Whether a majority of the voters holds what this replica wrote at seq. */
+HOLT_API bool holt_replica_majority_acked(const struct holt_replica *replica,
+                                          uint64_t seq);
+
+/* Releases the votes of all absent voters, which gives this side the majority.
+ * If they are alive, two sides may have it. */
+HOLT_API void holt_replica_release_absent(struct holt_replica *replica);
+
 /* Members that are present, but ourselves; and how many of them are known to
  * hold what we wrote at seq. */
 struct holt_acks {

@@ -207,9 +207,13 @@ defmodule Holt.Cluster do
   Forget a member that is absent now, and not after `:forget_after_ms`.
 
   It no longer counts where a majority is asked for. If it comes back it is a member again.
-  A node stands for all members on it, and every node forgets for itself.
+  A node stands for all members on it, and every node forgets the member's data for itself.
+
+  `:absent` evicts every absent member and voter. It restores the quorum after half or more of the
+  voters have crashed. If they are only partitioned, both sides then have a quorum.
   """
-  @spec evict(instance :: atom(), node() | member()) :: :ok | {:error, :present | :not_found}
+  @spec evict(instance :: atom(), node() | member() | :absent) ::
+          :ok | {:error, :present | :not_found}
   defdelegate evict(instance, node), to: :holt_cluster
 
   @doc """

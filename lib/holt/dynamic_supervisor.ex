@@ -57,13 +57,15 @@ defmodule Holt.DynamicSupervisor do
       * `:name` - `{name, node}`
       * `:status` - `:alive`; `:shutting_down`: it is there, and takes no children; `:dead`
       * `:weight`, `:labels` - what it says of itself, see `Holt.Cluster.attributes/2`
+      * `:voter` - whether it counts towards a majority
     """
     @enforce_keys [:name, :status]
-    defstruct [:name, :status, weight: 1, labels: %{}]
+    defstruct [:name, :status, :voter, weight: 1, labels: %{}]
 
     @type t :: %__MODULE__{
             name: Holt.Cluster.member(),
             status: :alive | :shutting_down | :dead,
+            voter: boolean() | nil,
             weight: non_neg_integer(),
             labels: map()
           }

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.UniformQuorumDistribution do
   @moduledoc """
-  Each member has its share, while more than half of them are present; fewer start nothing, and stop
-  what they run: `distribution: :uniform_quorum`.
+  Each member has its share, while more than half of the voters are present; fewer start nothing,
+  and stop what they run: `distribution: :uniform_quorum`.
 
   The functions are for strategies of your own, see `Holt.DistributionStrategy`.
   """
@@ -19,7 +19,10 @@ defmodule Holt.UniformQuorumDistribution do
   end
 
   @doc """
-  Are more than half of the members alive, of those that have not said that they end?
+  Returns whether more than half of the voters are present.
+
+  For members without a `:voter` field, returns whether more than half are alive, not counting those
+  that are shutting down.
 
       iex> members = for node <- [:a@host, :b@host], do: %{name: {MySup, node}, status: :alive}
       iex> Holt.UniformQuorumDistribution.has_quorum?(members)
@@ -27,10 +30,17 @@ defmodule Holt.UniformQuorumDistribution do
       iex> [first, second] = members
       iex> Holt.UniformQuorumDistribution.has_quorum?([%{first | status: :dead}, second])
       false
+      iex> voters = [%{status: :alive, voter: true}, %{status: :dead, voter: true}]
+      iex> Holt.UniformQuorumDistribution.has_quorum?([%{status: :alive, voter: false} | voters])
+      false
   """
   @impl true
   def has_quorum?(members) do
-    staying = Enum.reject(members, &(&1.status == :shutting_down))
-    2 * Enum.count(staying, &(&1.status == :alive)) > length(staying)
+    voters = Enum.filter(members, &voter?/1)
+    2 * Enum.count(voters, &(&1.status in [:alive, :shutting_down])) > length(voters)
   end
+
+  @spec voter?(map()) :: boolean()
+  defp voter?(%{voter: voter}) when is_boolean(voter), do: voter
+  defp voter?(member), do: member.status != :shutting_down
 end

@@ -129,6 +129,15 @@ encode_vouch(struct holt_buf *out, const struct holt_message *message)
 }
 
 static int
+encode_voters(struct holt_buf *out, const struct holt_message *message)
+{
+  struct holt_voter current[HOLT_VOTERS_MAX];
+  struct holt_voter next[HOLT_VOTERS_MAX];
+  holt_message_voters(message, current, next);
+  return holt_voters_encode(out, &message->u.voters, current, next);
+}
+
+static int
 encode(struct holt_buf *out, struct holt_message *message)
 {
   switch (message->kind) {
@@ -153,6 +162,8 @@ encode(struct holt_buf *out, struct holt_message *message)
   case HOLT_PACKET_PROBE:
   case HOLT_PACKET_ECHO:
     return holt_probe_encode(out, message->kind, &message->u.probe);
+  case HOLT_PACKET_VOTERS:
+    return encode_voters(out, message);
   case HOLT_PACKET_REACHED:
     return holt_reached_encode(out, &message->u.reached);
   }

@@ -95,8 +95,8 @@ see_nothing(void *context, uint32_t key, ERL_NIF_TERM pid)
 static void
 use(struct user *user, const ErlNifPid *owner)
 {
-  static const char *const questions[] = { "info", "head", "watch", "census",
-                                           "members" };
+  static const char *const questions[] = { "info",   "head",   "watch",
+                                           "census", "voters", "members" };
   ERL_NIF_TERM pid;
   uint64_t count;
   size_t keys;
@@ -113,7 +113,7 @@ use(struct user *user, const ErlNifPid *owner)
     (void)fake_call(user->env, "instances", 0, NULL);
     break;
   case 3:
-    (void)user_ask(user, questions[user_random(user, 5)]);
+    (void)user_ask(user, questions[user_random(user, 6)]);
     break;
   case 4:
     (void)user_unregister(user, key);

@@ -173,7 +173,7 @@ check_quorum(struct map_world *world, unsigned at)
 {
   struct child_host *const host = &child_world_of(world)->hosts[at];
   struct holt_census census;
-  holt_replica_census(world->nodes[at].replica, &census);
+  holt_replica_votes(world->nodes[at].replica, &census);
   if (!child_is_well(world, at) || 2 * reach(world, at) > census.known) {
     host->lone_ms = 0;
     return;

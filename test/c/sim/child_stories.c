@@ -322,6 +322,10 @@ a_minority_runs_nothing(struct map_world *world)
   expect(world, count_all(world) == IDS, "three run all");
   (void)map_kill(world, 2);
   wait(world);
+  expect(world, count_at(world, 0) + count_at(world, 1) == 0, "two run none");
+  expect(world, count_all(world) == IDS, "two of the three voters run all");
+  (void)map_cut(world, 3, 4);
+  wait(world);
   expect(world, count_all(world) == 0, "nobody runs any");
   heal(world);
   expect(world, count_all(world) == IDS, "each runs again");

@@ -3,7 +3,7 @@
  * (child_world.h) and names (sim.h), then random runs for a while, from seed 1
  * on: who sees one fail that did not knows that the change did it.
  *
- *     SIM_WORLD=maps   this one only; or children, or names
+ *     SIM_WORLD=maps   this one only; or children, names or quorum
  *     SIM_NEW=1        random runs that nobody has seen, to find what is left
  *     SEED=n           one random run, from this seed, of names if not said
  *     RUNS=n           so many random runs of each
@@ -192,7 +192,9 @@ child_main(const struct sim_runs *world, const struct config *config,
 {
   if (!config->replay && number_of("SIM_SCENARIOS", 1) != 0) {
     alarm(STORIES_SECONDS_MAX);
-    world->stories(&report->passed, &report->failed, report->failure);
+    if (world->stories != NULL) {
+      world->stories(&report->passed, &report->failed, report->failure);
+    }
     for (const uint64_t *seed = world->finders;
          *seed != 0 && report->failed == 0; seed++) {
       report->seed = *seed;
@@ -219,7 +221,9 @@ on_failed_run(const struct sim_runs *world, const struct config *config,
   printf("caught by seed %" PRIu64 " of %s after %" PRIu64 " seeds: %s\n",
          report->seed, world->name, report->runs, report->failure);
   if (config->shrink) {
-    world->shrink(report->seed, SHRINK_SECONDS_MAX);
+    if (world->shrink != NULL) {
+      world->shrink(report->seed, SHRINK_SECONDS_MAX);
+    }
     fprintf(stderr,
             "replay it with: make test ONLY=sim SIM_WORLD=%s SEED=%" PRIu64
             "\n",
@@ -266,8 +270,8 @@ play_here(const struct sim_runs *world, const struct config *config,
 int
 main(void)
 {
-  static const struct sim_runs *const worlds[] = { &sim_maps, &sim_children,
-                                                   &sim_names };
+  static const struct sim_runs *const worlds[] = { &sim_quorum, &sim_maps,
+                                                   &sim_children, &sim_names };
   const char *wanted = getenv("SIM_WORLD");
   if (wanted == NULL && number_of("SEED", 0) != 0) {
     wanted = sim_names.name;

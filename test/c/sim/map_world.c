@@ -214,7 +214,10 @@ map_start(struct map_world *world, unsigned at)
                              .wall_base_ms =
                                UINT64_C(1700000000000) + map_below(world, 6000),
                              .actor = prng_next(&world->prng) | 1 };
-  const int size = snprintf(node->name, sizeof node->name, "n%u@map", at);
+  const int size = world->options.fresh_names
+                     ? snprintf(node->name, sizeof node->name,
+                                "n%u-%" PRIu32 "@map", at, creation)
+                     : snprintf(node->name, sizeof node->name, "n%u@map", at);
   node->member = (struct holt_member){ .name = (const uint8_t *)"map",
                                        .name_size = 3,
                                        .node = (const uint8_t *)node->name,

@@ -110,7 +110,7 @@ extern const struct map_use map_entries; /* map_work.c */
 
 struct map_node {
   struct map_world *world;
-  char name[8];
+  char name[32];
   struct holt_member member;
   struct heap heap;
   struct holt_replica *replica; /* NULL: the node is down. */
@@ -147,6 +147,7 @@ struct map_options {
   struct child_options children;
   unsigned nodes;
   unsigned keys;
+  bool fresh_names; /* A node that starts again has a new name. */
   uint64_t delay_max_ms;
   size_t value_bytes_max;
   size_t budget_max;       /* Of a slice of a message. */

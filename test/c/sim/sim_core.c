@@ -380,6 +380,8 @@ sim_core_kind(uint8_t kind)
     return "probe";
   case HOLT_PACKET_ECHO:
     return "echo";
+  case HOLT_PACKET_VOTERS:
+    return "voters";
   case HOLT_PACKET_REACHED:
     return "reached";
   default:

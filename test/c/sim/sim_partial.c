@@ -183,6 +183,7 @@ voucher_dies(struct sim *sim, uint8_t kind, unsigned from, unsigned to,
   sim_link_cut(sim, 0, 1);
   if (changes) {
     run_until(sim, 1000, sight(sim, 0, 1) == HOLT_SIGHT_VOUCHED);
+    keeps_seeing(sim, 0, 1, 1, 100); /* Or the repair may carry the write. */
     sim->watch.hits = 0;
     sim_expect(sim, sim_register(sim, 1, 0, 2) == 0, "n1 registers another");
   }

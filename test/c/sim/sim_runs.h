@@ -16,7 +16,7 @@ struct sim_runs {
   double seconds_max;
   uint64_t runs_min;
 
-  /* Stories with a known end: counts what passed and failed. */
+  /* Stories with a known end: counts what passed and failed.  Or NULL. */
   void (*stories)(uint64_t *passed, uint64_t *failed, char *failure);
 
   /* Seeds that have found a defect, up to a 0: played after the stories. */
@@ -28,12 +28,13 @@ struct sim_runs {
   void (*print)(const void *total, double seconds);
   size_t total_size;
 
-  /* Cut the run of a seed down, and print what is left. */
+  /* Cut the run of a seed down, and print what is left.  Or NULL. */
   void (*shrink)(uint64_t seed, unsigned seconds_max);
 };
 
 extern const struct sim_runs sim_names;    /* sim_shrink.c */
 extern const struct sim_runs sim_maps;     /* map_game.c */
 extern const struct sim_runs sim_children; /* child_play.c */
+extern const struct sim_runs sim_quorum;   /* quorum_game.c */
 
 #endif /* HOLT_TEST_SIM_RUNS_H */

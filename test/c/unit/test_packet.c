@@ -156,6 +156,21 @@ put_vouch(struct holt_buf *body)
 }
 
 static void
+put_voters(struct holt_buf *body)
+{
+  const struct holt_voter voters[] = { { 5, 77, 1, 0 },
+                                       { 6, 78, 300, HOLT_VOTER_LEFT } };
+  const struct holt_voters head = {
+    .term = { 1000, 77, 300, { 2, 78 }, { 1, 77 } },
+    .view = 11,
+    .ask = true,
+    .current_count = 2,
+    .next_count = 1
+  };
+  (void)holt_voters_encode(body, &head, voters, voters);
+}
+
+static void
 put_body(struct holt_buf *body, enum holt_packet_kind kind)
 {
   holt_buf_clear(body);
@@ -192,6 +207,9 @@ put_body(struct holt_buf *body, enum holt_packet_kind kind)
   case HOLT_PACKET_GOODBYE:
     (void)holt_bye_encode(
       body, &(struct holt_bye){ .actor = 77, .goodbye = HOLT_GOODBYE_PAUSED });
+    break;
+  case HOLT_PACKET_VOTERS:
+    put_voters(body);
     break;
   case HOLT_PACKET_ASK:
     put_ask(body);
@@ -299,6 +317,21 @@ check_repair(struct holt_message *message)
 }
 
 static void
+check_voters(const struct holt_message *message)
+{
+  const struct holt_voters *const head = &message->u.voters;
+  const struct holt_term term = { 1000, 77, 300, { 2, 78 }, { 1, 77 } };
+  CU_ASSERT_EQUAL(memcmp(&head->term, &term, sizeof term), 0);
+  CU_ASSERT(head->ask && head->view == 11);
+  CU_ASSERT_FATAL(head->current_count == 2 && head->next_count == 1);
+  struct holt_voter current[2];
+  struct holt_voter next;
+  holt_message_voters(message, current, &next);
+  CU_ASSERT(current[1].since == 300 && current[1].released == HOLT_VOTER_LEFT);
+  CU_ASSERT(next.name == 5 && next.actor == 77);
+}
+
+static void
 check_body(struct holt_message *message)
 {
   switch (message->kind) {
@@ -337,6 +370,9 @@ check_body(struct holt_message *message)
     CU_ASSERT_EQUAL(message->u.bye.actor, 77);
     CU_ASSERT_EQUAL(message->u.bye.goodbye, HOLT_GOODBYE_PAUSED);
     break;
+  case HOLT_PACKET_VOTERS:
+    check_voters(message);
+    break;
   case HOLT_PACKET_ASK: {
     size_t offset = message->items_offset;
     CU_ASSERT_EQUAL(message->u.ask.token, 8);
@@ -365,7 +401,7 @@ each_kind_round_trips(void)
 {
   struct sample sample;
   sample_init(&sample);
-  for (unsigned kind = HOLT_PACKET_DELTA; kind <= HOLT_PACKET_REACHED; kind++) {
+  for (unsigned kind = HOLT_PACKET_DELTA; kind <= HOLT_PACKET_VOTERS; kind++) {
     put_body(&sample.body, (enum holt_packet_kind)kind);
     CU_ASSERT_EQUAL(sample.body.error, 0);
     struct holt_message *message;
@@ -395,7 +431,7 @@ each_truncation_is_refused(void)
   struct sample sample;
   sample_init(&sample);
   struct holt_message *message;
-  for (unsigned kind = HOLT_PACKET_DELTA; kind <= HOLT_PACKET_REACHED; kind++) {
+  for (unsigned kind = HOLT_PACKET_DELTA; kind <= HOLT_PACKET_VOTERS; kind++) {
     put_body(&sample.body, (enum holt_packet_kind)kind);
     for (size_t size = 0; size < sample.body.size; size++) {
       /* A block of its own, so that a byte too far is seen. */
@@ -476,7 +512,7 @@ each_mutation_does_no_harm(void)
   sample_init(&sample);
   unsigned taken = 0;
   bool good = true;
-  for (unsigned kind = HOLT_PACKET_DELTA; kind <= HOLT_PACKET_REACHED; kind++) {
+  for (unsigned kind = HOLT_PACKET_DELTA; kind <= HOLT_PACKET_VOTERS; kind++) {
     put_body(&sample.body, (enum holt_packet_kind)kind);
     uint8_t *const bytes = malloc(sample.body.size);
     memcpy(bytes, sample.body.data, sample.body.size);
@@ -560,7 +596,8 @@ foreign_messages_are_refused(void)
   struct holt_message *message;
   for (unsigned version = 0; version < 4; version++) {
     sample.header[0] = (uint8_t)version;
-    CU_ASSERT_EQUAL(open_body(&sample), version == 1 ? 0 : HOLT_ERR_VERSION);
+    CU_ASSERT_EQUAL(open_body(&sample),
+                    version == 1 || version == 2 ? 0 : HOLT_ERR_VERSION);
   }
   sample.header[0] = 1;
   for (size_t size = 0; size < HOLT_HEADER_BYTES; size++) {
@@ -569,7 +606,7 @@ foreign_messages_are_refused(void)
                     HOLT_ERR_MALFORMED);
   }
   for (unsigned kind = 0; kind < 256; kind++) {
-    if (kind < HOLT_PACKET_DELTA || kind > HOLT_PACKET_REACHED) {
+    if (kind < HOLT_PACKET_DELTA || kind > HOLT_PACKET_VOTERS) {
       const uint8_t unknown = (uint8_t)kind;
       CU_ASSERT_EQUAL(sample_open(&sample, &unknown, 1, &message),
                       HOLT_ERR_UNSUPPORTED);
@@ -655,7 +692,7 @@ wrong_hellos_are_refused(void)
   CU_ASSERT_EQUAL(holt_hello_encode(&sample.body, &hello_full), 0);
   const uint8_t ranges[][2] = { { 1, 1 },
                                 { 0, 1 },
-                                { 2, 3 },
+                                { 3, 4 },
                                 { 0, 0 },
                                 { 3, 1 } };
   const int expected[] = { 0, 0, HOLT_ERR_VERSION, HOLT_ERR_VERSION,
@@ -667,7 +704,7 @@ wrong_hellos_are_refused(void)
       holt_hello_decode(sample.body.data, sample.body.size, &read),
       expected[i]);
   }
-  CU_ASSERT_EQUAL(holt_hello_decode((const uint8_t *)"H\x02\x03", 3, &read),
+  CU_ASSERT_EQUAL(holt_hello_decode((const uint8_t *)"H\x03\x04", 3, &read),
                   HOLT_ERR_VERSION);
   for (unsigned i = 0; i < 4; i++) {
     struct holt_hello hello = hello_full;

@@ -126,7 +126,7 @@ wrong_hellos_are_refused(void)
   hello.policy = 2; /* Another kind. */
   CU_ASSERT_EQUAL(greet(&f, &hello), HOLT_ERR_POLICY);
   hello_of(&hello, 11);
-  hello.version_min = hello.version_max = 2;
+  hello.version_min = hello.version_max = HOLT_PROTOCOL_MAX + 1;
   CU_ASSERT_EQUAL(greet(&f, &hello), HOLT_ERR_VERSION);
   hello_of(&hello, 10);
   CU_ASSERT_EQUAL(greet(&f, &hello), HOLT_ERR_MALFORMED);
