@@ -712,6 +712,72 @@ skip_token(struct holt_etf_reader *reader, struct holt_etf_token *token)
   return 0;
 }
 
+static bool
+is_ascii(const uint8_t *bytes, size_t size)
+{
+  uint8_t bits = 0;
+  for (size_t i = 0; i < size; i++) {
+    bits |= bytes[i];
+  }
+  return bits < 0x80;
+}
+
+/* The size of a valid token of the commonest kinds, or 0 for any other.  Every
+ * value is checked by its writer and by each peer, and this is several times
+ * faster than filling in a token. */
+static uint64_t
+common_token(const uint8_t *at, size_t left, uint64_t *children)
+{
+  if (left < 5) {
+    return 0;
+  }
+  const uint64_t word = (uint64_t)at[1] << 24 | (uint64_t)at[2] << 16 |
+                        (uint64_t)at[3] << 8 | at[4];
+  switch (at[0]) {
+  case HOLT_TAG_NIL:
+    return 1;
+  case HOLT_TAG_SMALL_INTEGER:
+    return 2;
+  case HOLT_TAG_INTEGER:
+    return 5;
+  case HOLT_TAG_BINARY:
+    return 5 + word;
+  case HOLT_TAG_ATOM:
+    return at[1] == 0 ? 3u + at[2] : 0;
+  case HOLT_TAG_SMALL_ATOM_UTF8:
+    return 2u + at[1] <= left && is_ascii(at + 2, at[1]) ? 2u + at[1] : 0;
+  case HOLT_TAG_SMALL_TUPLE:
+    *children = at[1];
+    return 2;
+  case HOLT_TAG_LIST:
+    *children = word + 1;
+    return 5;
+  case HOLT_TAG_MAP:
+    *children = word * 2;
+    return 5;
+  default:
+    return 0;
+  }
+}
+
+/* Step over common tokens, but not over the last that is due, nor over one that
+ * leaves too few bytes.  Returns how many terms are due then. */
+static uint64_t
+skip_common(struct holt_etf_reader *reader, uint64_t due)
+{
+  for (;;) {
+    const size_t left = (size_t)(reader->end - reader->at);
+    uint64_t children = 0;
+    const uint64_t size = common_token(reader->at, left, &children);
+    const uint64_t after = due + children - 1;
+    if (size == 0 || after == 0 || size + after > left) {
+      return due;
+    }
+    reader->at += size;
+    due = after;
+  }
+}
+
 int
 holt_etf_skip(struct holt_etf_reader *reader)
 {
@@ -720,6 +786,7 @@ holt_etf_skip(struct holt_etf_reader *reader)
   struct holt_etf_reader in = *reader;
 
   for (uint64_t due = 1; due > 0;) {
+    due = skip_common(&in, due);
     struct holt_etf_token token;
     int rv = skip_token(&in, &token);
     if (rv != 0) {
