@@ -6,11 +6,12 @@
 
 #include <stdatomic.h>
 
-void preempt(void);
+/* Returns its argument, which is so evaluated before the writer runs. */
+const void *preempt(const void *object);
 
 #undef atomic_load
 #undef atomic_load_explicit
-#define atomic_load(object) (preempt(), *(object))
+#define atomic_load(object) (*(__typeof__(object))preempt(object))
 #define atomic_load_explicit(object, order) atomic_load(object)
 
 #endif /* HOLT_TEST_PREEMPT_H */

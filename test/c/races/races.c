@@ -9,7 +9,12 @@
 
 #define FIRST_LOADS 8u
 #define SECOND_LOADS 20u
-#define KEYS 40u
+
+/* One lookup for each value of the hash's low bits, and so for each bucket. */
+#define PLACES 32u
+
+/* The first key of the other names. */
+#define OTHERS 0x10000u
 
 /* The word of a local pid ends in two set bits. */
 #define PID 0x13u
@@ -21,12 +26,12 @@ static struct {
   unsigned writes;
 } schedule;
 
-void
-preempt(void)
+const void *
+preempt(const void *object)
 {
   void (*const write)(unsigned) = schedule.write;
   if (write == NULL) {
-    return;
+    return object;
   }
   schedule.write = NULL;
   for (unsigned step = 0; step < 2; step++) {
@@ -37,6 +42,7 @@ preempt(void)
   }
   schedule.loads++;
   schedule.write = write;
+  return object;
 }
 
 static unsigned passed;
@@ -92,10 +98,10 @@ static void
 set_others(uint32_t count)
 {
   while (others < count) {
-    add_name(KEYS + others++);
+    add_name(OTHERS + others++);
   }
   while (others > count) {
-    const uint32_t key = KEYS + --others;
+    const uint32_t key = OTHERS + --others;
     mirror.nobody(mirror.user, (const uint8_t *)&key, sizeof key);
   }
 }
@@ -111,18 +117,22 @@ static void
 find_names(void)
 {
   static const uint64_t seed[2] = { 1, 2 };
-  for (uint32_t key = 0; key < KEYS; key++) {
+  for (uint32_t place = 0; place < PLACES; place++) {
     struct nif_guard *const guard = nif_guard_new();
     struct nif_index *const index = nif_index_new(guard, seed);
     nif_index_mirror(index, &mirror);
+    struct nif_print print;
+    uint32_t key = 0;
+    do {
+      key++;
+      nif_index_print(index, (const uint8_t *)&key, sizeof key, &print);
+    } while (print.place % PLACES != place);
     add_name(key);
     others = 0;
     set_others(resize->start);
 
-    struct nif_print print;
     uint64_t pid = 0;
     ERL_NIF_TERM answer = 0;
-    nif_index_print(index, (const uint8_t *)&key, sizeof key, &print);
     schedule.loads = 0;
     schedule.write = resize_index;
     const enum nif_found found =
