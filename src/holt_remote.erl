@@ -315,6 +315,9 @@ update(Name, Key, Pid, Fun) ->
         {Binary, _Token} = Fetched ->
             Old = holt_value:decode(Name, Binary),
             try Fun(Old) of
+                {holt_encoded, _} = Old ->
+                    %% Writing the placeholder would replace the value that it stands for.
+                    {ok, Old, Old};
                 New ->
                     case store(Name, Key, Pid, Fetched, holt_value:encode(New)) of
                         ok -> {ok, New, Old};
