@@ -469,18 +469,33 @@ format_status(Status) ->
 meet_all(Nodes, Data) ->
     lists:foldl(fun meet_in_time/2, meet(node(), Data), Nodes).
 
-%% A hidden node that takes part says so as soon as there is a link.  Others come to ask
-%% one thing and go, as erl_call does, and do not bear to be spoken to: they get some time.
+%% A hidden member greets first, so other hidden nodes, mostly short-lived tools, can wait.
 -spec meet_in_time(node(), #data{}) -> #data{}.
 meet_in_time(Node, Data) ->
     %% To a node that is itself hidden all the others seem to be.
     case lists:member(Node, nodes(hidden)) andalso init:get_argument(hidden) =:= error of
         true ->
-            _ = erlang:send_after(?HIDDEN_MS, self(), {holt_meet, Node}),
+            Replica = self(),
+            _ = spawn(fun() -> meet_hidden(Node, Replica) end),
             Data;
         false ->
             meet(Node, Data)
     end.
+
+%% erl_call, which a rebar3 release uses for `eval' and `rpc', takes any message for its
+%% reply and must never be greeted. Unlike a VM or holtd it does not support monitors by
+%% name, so this monitor sends it nothing and fires only when it disconnects.
+-spec meet_hidden(node(), pid()) -> term().
+meet_hidden(Node, Replica) ->
+    timer:sleep(?HIDDEN_MS),
+    holt_remote:is_linked(Node) andalso
+        begin
+            Monitor = monitor(process, {holt_no_such_process, Node}),
+            receive
+                {'DOWN', Monitor, process, _, noproc} -> Replica ! {holt_meet, Node};
+                {'DOWN', Monitor, process, _, _} -> ok
+            end
+        end.
 
 -spec meet(node(), #data{}) -> #data{}.
 meet(Node, #data{links = Links, roll = Roll} = Data) ->

@@ -79,7 +79,9 @@ erl_call_is_left_alone(Config) ->
                     ?assertEqual(Name, string:trim(Output, both, "'\n"))
                 end,
                 lists:seq(1, 20)
-            )
+            ),
+            Slow = ["-sname", Name, "-c", ?COOKIE, "-a", "timer sleep [2500]"],
+            ?assertEqual({0, "ok"}, holt_daemon:command(ErlCall, Slow))
     end.
 
 application_stops_and_starts(Config) ->
