@@ -28,7 +28,7 @@
 /* enif's allocator in the core's shape. */
 void *nif_resize(void *user, void *ptr, size_t old_size, size_t new_size);
 
-/* Push the term into an empty key.  0, one of the two above, or a HOLT_ERR_*. */
+/* Push the term into an empty key.  0, one of the above, or a HOLT_ERR_*. */
 int nif_key_of(ErlNifEnv *env, ERL_NIF_TERM term, struct holt_key *key);
 
 /* The term of canonical bytes, or of what follows the version byte. */
