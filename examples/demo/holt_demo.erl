@@ -19,21 +19,16 @@
 %% a, and a tells it of the others.
 -module(holt_demo).
 
+-include("holt_demo.hrl").
+
 -export([main/1]).
+
+-import(holt_demo_cluster, [start_node/3, call/4, connect/2, disconnect/2, await_all/6, on/2]).
+-import(holt_demo_cluster, [start_epmd/2, note_pid/2]).
+-import(holt_demo_report, [say/2, tell/2, measured/2, check/3, unexpected/3, timed/1, now_ms/0]).
 
 -define(NAMES_EACH, 1000).
 -define(NAMES, (3 * ?NAMES_EACH)).
-
-%% Nothing here takes a second, unless something is wrong.
--define(DEADLINE_MS, 10000).
-
--record(node, {
-    peer :: pid(),
-    name :: node(),
-    os_pid :: string(),
-    %% The first of its names; the others follow.
-    first :: pos_integer()
-}).
 
 -record(daemon, {port :: port(), name :: node(), os_pid :: string()}).
 
@@ -43,7 +38,7 @@ main([Work, Ebin, Holtd]) ->
     Start = now_ms(),
     try
         story(Work, Ebin, Holtd),
-        io:format("~nAll of it as it should be, in ~.1f s.~n", [(now_ms() - Start) / 1000]),
+        io:format("~nAll checks passed in ~.1f s.~n", [(now_ms() - Start) / 1000]),
         halt(0)
     catch
         throw:{unexpected, What, Expected, Instead} ->
@@ -52,12 +47,12 @@ main([Work, Ebin, Holtd]) ->
             ),
             halt(1);
         Class:Reason:Stack ->
-            io:format("~nFAILED: the demo itself: ~tp~n~tp~n", [{Class, Reason}, Stack]),
+            io:format("~nFAILED: the demo crashed: ~tp~n~tp~n", [{Class, Reason}, Stack]),
             halt(1)
     end.
 
 story(Work, Ebin, Holtd) ->
-    io:format("holt: three nodes and a C-node, ~b names, cuts, a fight, a kill -9~n", [?NAMES]),
+    io:format("holt demo: three nodes and a C-node, with netsplits, crashes and a deploy~n"),
     Setup = setup(Work, Ebin, Holtd),
     {A, B, C} = start_nodes(Setup),
     register_names([A, B, C]),
@@ -71,7 +66,7 @@ story(Work, Ebin, Holtd) ->
     C2 = return(A, B, C, Daemon, Setup),
     Daemon2 = restart_daemon([A, B, C2], Daemon, Setup),
     stop_daemon(Daemon2),
-    stop_nodes([A, B, C2]).
+    stop_nodes(holt_demo_deploy:run([A, B, C2], Setup)).
 
 %%--------------------------------------------------------------------
 %% 1. Three nodes
@@ -88,50 +83,14 @@ start_nodes(Setup) ->
         parallel(fun({Letter, First}) -> start_node(Setup, Letter, First) end, Places)
     end),
     [tell("~s, OS process ~s", [Name, Pid]) || #node{name = Name, os_pid = Pid} <- [A, B, C]],
-    measured("all three up", Ms),
+    measured("all three nodes are up", Ms),
     {Join, _} = timed(fun() ->
         connect(A, [B, C]),
         connect(B, [C]),
         await_members([A, B, C], undefined)
     end),
-    measured("connected, and each sees the other two registries", Join),
+    measured("the nodes are connected and the registries have found each other", Join),
     {A, B, C}.
-
-start_node(#{unique := Unique, port := Port, ebin := Ebin, work := Work}, Letter, First) ->
-    {ok, Peer, Name} = peer:start(#{
-        name => list_to_atom(Letter ++ "_" ++ Unique),
-        host => "127.0.0.1",
-        longnames => true,
-        connection => standard_io,
-        peer_down => continue,
-        shutdown => close,
-        wait_boot => ?DEADLINE_MS,
-        env => [{"ERL_EPMD_PORT", integer_to_list(Port)}],
-        args => ["-pa", Ebin, Work, "-setcookie", Unique, "-start_epmd", "false"] ++
-            kernel_arguments()
-    }),
-    OsPid = peer:call(Peer, os, getpid, []),
-    note_pid(Work, OsPid),
-    ok = peer:call(Peer, holt_demo_app, start, [], ?DEADLINE_MS),
-    #node{peer = Peer, name = Name, os_pid = OsPid, first = First}.
-
-%% Loopback only, and no link but those that the story asks for: with the prevention of
-%% overlapping partitions Erlang would cut more links than we do.
-kernel_arguments() ->
-    [
-        "-kernel",
-        "inet_dist_use_interface",
-        "{127,0,0,1}",
-        "-kernel",
-        "dist_auto_connect",
-        "never",
-        "-kernel",
-        "prevent_overlapping_partitions",
-        "false",
-        "-kernel",
-        "logger_level",
-        "error"
-    ].
 
 await_members(Nodes, Daemon) ->
     Daemons = [{demo, Name} || #daemon{name = Name} <- [Daemon]],
@@ -148,13 +107,13 @@ register_names(Nodes) ->
     Took = parallel(fun(Node) -> call(Node, holt_demo_node, fill, [keys(Node)]) end, Nodes),
     {Ms, _} = timed(fun() -> await_count(Nodes, ?NAMES) end),
     [
-        measured([Letter, ": all started and registered"], Us / 1000)
+        measured([Letter, ": all processes are started and registered"], Us / 1000)
      || {Letter, Us} <- lists:zip("abc", Took)
     ],
-    measured(io_lib:format("then, until every node counts ~b names", [?NAMES]), Ms).
+    measured(io_lib:format("from then until every node sees all ~b names", [?NAMES]), Ms).
 
 find_names([A | _] = Nodes) ->
-    say("Every node finds all names, and calls all of them.", []),
+    say("Every node looks up every name and calls the process.", []),
     Expected = maps:from_list([{Name, ?NAMES_EACH} || #node{name = Name} <- Nodes]),
     Keys = keys(1, ?NAMES),
     Lookups = [call(Node, holt_demo_node, lookup_ns, [Keys]) || Node <- Nodes],
@@ -163,35 +122,35 @@ find_names([A | _] = Nodes) ->
     end),
     [check("which node's processes answered", Expected, Answer) || Answer <- Answers],
     tell("a lookup takes ~.2f us", [lists:sum(Lookups) / length(Lookups) / 1000]),
-    measured(io_lib:format("~b calls, two of three to another node", [3 * ?NAMES]), Ms),
-    say("A name is given once: {counter, 1} belongs to a, so b may not start it.", []),
+    measured(io_lib:format("~b calls, two thirds of them to another node", [3 * ?NAMES]), Ms),
+    say("Names are unique: {counter, 1} runs on node a, so node b cannot start it.", []),
     Holder = whereis_name(A, {counter, 1}),
     Again = call(lists:nth(2, Nodes), holt_demo_app, start_counter, [{counter, 1}]),
     check("starting a second {counter, 1}", {error, {already_started, Holder}}, Again),
-    tell("b is told {error, {already_started, Pid}}, and Pid is the one on ~s", [node(Holder)]).
+    tell("b gets {error, {already_started, Pid}}, with Pid on ~s", [node(Holder)]).
 
 %%--------------------------------------------------------------------
 %% 3. A cut, and two of one name
 
 fight(#node{name = AName} = A, #node{name = BName} = B, C) ->
-    say("b is cut off from a and c.", []),
+    say("Netsplit: node b is disconnected from a and c.", []),
     {CutMs, _} = timed(fun() ->
         disconnect(B, [A, C]),
         await_count([A, C], ?NAMES - ?NAMES_EACH),
         await_count([B], ?NAMES_EACH)
     end),
-    measured("a and c have forgotten b's names, b theirs; no process has died", CutMs),
+    measured("each side sees only its own names; no process has exited", CutMs),
 
-    say("While they are apart, a and b both start the process named 'leader'.", []),
+    say("During the netsplit, a and b each start a process named 'leader'.", []),
     {ok, APid} = call(A, holt_demo_app, start_counter, [leader, {born_on, a}]),
     await_leader([C], APid),
     await_later(B, [A, B, C]),
     {ok, BPid} = call(B, holt_demo_app, start_counter, [leader, {born_on, b}]),
     check("the leader as a sees it", APid, whereis_name(A, leader)),
     check("the leader as b sees it", BPid, whereis_name(B, leader)),
-    tell("a and c find the one on a, b finds its own: there are two", []),
+    tell("there are now two leaders, one on each side", []),
 
-    say("They meet again. Every node picks the same one, the newer: b's.", []),
+    say("The netsplit heals. Every node keeps the newer registration, which is b's.", []),
     Watcher = call(A, holt_demo_node, watch_exit, [APid]),
     {MeetMs, _} = timed(fun() ->
         connect(B, [A, C]),
@@ -204,10 +163,10 @@ fight(#node{name = AName} = A, #node{name = BName} = B, C) ->
     check("the exit reason of the process that lost", Reason, Exit),
     tell("the process on a exits with the reason", []),
     tell("  {shutdown, {name_conflict, {leader, {born_on, a}}, demo, Pid}}", []),
-    tell("where Pid is the one on ~s", [node(BPid)]),
+    tell("where Pid is the winner on ~s", [node(BPid)]),
     Lookup = call(C, holt_registry, lookup, [demo, leader]),
     check("the leader as c looks it up", [{BPid, {born_on, b}}], Lookup),
-    check_owners("the counters after the cut", [A, B, C], #{
+    check_owners("the counters after the netsplit", [A, B, C], #{
         AName => ?NAMES_EACH, BName => ?NAMES_EACH, C#node.name => ?NAMES_EACH
     }).
 
@@ -225,7 +184,7 @@ await_leader(Nodes, Pid) ->
 %% 4. kill -9
 
 kill(A, B, #node{name = CName, os_pid = OsPid} = C) ->
-    say("kill -9 ~s: c is gone without a word.", [OsPid]),
+    say("Node c crashes (kill -9 ~s).", [OsPid]),
     Left = ?NAMES + 1 - ?NAMES_EACH,
     Watchers = [{N, call(N, holt_demo_node, watch_down, [CName, Left])} || N <- [A, B]],
     %% The same clock for all OS processes of one machine.
@@ -234,10 +193,10 @@ kill(A, B, #node{name = CName, os_pid = OsPid} = C) ->
     lists:foreach(
         fun({Letter, {Node, Watcher}}) ->
             {ok, {NodeDown, Gone}} = call(Node, holt_demo_node, watched, [Watcher]),
-            measured([Letter, ": nodedown, since the kill was ordered"], (NodeDown - Kill) / 1000),
+            measured([Letter, ": from the kill until nodedown"], (NodeDown - Kill) / 1000),
             %% Whoever only looks may see it before the other process has read its clock.
             measured(
-                [Letter, ": its 1,000 names gone, since nodedown"],
+                [Letter, ": from nodedown until c's 1,000 names are removed"],
                 max(0, Gone - NodeDown) / 1000
             ),
             Count = call(Node, holt_demo_node, count, []),
@@ -250,7 +209,7 @@ kill(A, B, #node{name = CName, os_pid = OsPid} = C) ->
     check_owners("the counters after the death of c", [A, B], #{
         A#node.name => ?NAMES_EACH, B#node.name => ?NAMES_EACH, undefined => ?NAMES_EACH
     }),
-    tell("the other ~b names are where they were", [Left]).
+    tell("the other ~b names are unaffected", [Left]).
 
 %%--------------------------------------------------------------------
 %% 5. A cut that is none
@@ -258,19 +217,19 @@ kill(A, B, #node{name = CName, os_pid = OsPid} = C) ->
 lose_each_other(_A, _B, undefined) ->
     ok;
 lose_each_other(A, #node{name = BName} = B, #daemon{name = Daemon}) ->
-    say("a and b lose each other. The C-node, which reaches both, says so.", []),
+    say("Partial netsplit: a and b are disconnected, but the C-node still reaches both.", []),
     Watcher = call(A, holt_demo_node, watch_names, [keys(B)]),
     {CutMs, _} = timed(fun() ->
         disconnect(A, [B]),
         await_contact([A], BName, {vouched, {demo, Daemon}})
     end),
-    measured("cut a from b: all 1,000 names of b still found on a,", CutMs),
-    tell("  vouched for by ~s", [Daemon]),
+    measured("node a still sees all 1,000 names of b", CutMs),
+    tell("  because ~s confirms that b is alive", [Daemon]),
     {NewMs, _} = timed(fun() ->
         {ok, Pid} = call(B, holt_demo_app, start_counter, [during_the_cut]),
         await_all("a new name", [A], holt_registry, whereis_name, [{demo, during_the_cut}], Pid)
     end),
-    measured("a name that b gives meanwhile is found on a, passed on by the C-node", NewMs),
+    measured("a new name on b reaches node a through the C-node", NewMs),
     {HealMs, _} = timed(fun() ->
         connect(A, [B]),
         await_contact([A], BName, {direct, undefined})
@@ -278,42 +237,42 @@ lose_each_other(A, #node{name = BName} = B, #daemon{name = Daemon}) ->
     {ok, {Lookups, Missed}} = call(A, holt_demo_node, watched_names, [Watcher]),
     check("names of b that were missing on a", 0, Missed),
     measured(
-        io_lib:format("healed; of ~b lookups of b's names on a none has failed", [Lookups]), HealMs
+        io_lib:format("reconnected; none of ~b lookups failed meanwhile", [Lookups]), HealMs
     ),
     ok = call(B, holt_registry, unregister, [demo, during_the_cut]),
     await_all("the name is free", [A], holt_registry, whereis_name, [{demo, during_the_cut}],
         undefined).
 
 await_contact(Nodes, Of, Expected) ->
-    await_all("how it knows of b", Nodes, holt_demo_node, contact, [Of], Expected).
+    await_all("the route to b", Nodes, holt_demo_node, contact, [Of], Expected).
 
 %%--------------------------------------------------------------------
 %% 6. The one that was killed comes back
 
 return(A, B, C, Daemon, Setup) ->
-    say("c starts again under its own name.", []),
+    say("Node c restarts under the same name.", []),
     {Ms, C2} = timed(fun() -> start_node(Setup, "c", C#node.first) end),
     check("the name of the node that came back", C#node.name, C2#node.name),
     check("whether it is the same OS process", false, C#node.os_pid =:= C2#node.os_pid),
-    measured("up", Ms),
+    measured("c is up", Ms),
     Nodes = [A, B, C2],
     {Join, _} = timed(fun() ->
         connect(C2, [A, B]),
         await_members(Nodes, Daemon),
         await_count(Nodes, ?NAMES + 1 - ?NAMES_EACH)
     end),
-    measured("connected; it sees the others' names, and nobody sees its old ones", Join),
-    check_owners("the counters before c registers anew", Nodes, #{
+    measured("c sees the other nodes' names; its old names stay removed", Join),
+    check_owners("the counters before c registers again", Nodes, #{
         A#node.name => ?NAMES_EACH, B#node.name => ?NAMES_EACH, undefined => ?NAMES_EACH
     }),
     {Fill, _} = timed(fun() ->
         _ = call(C2, holt_demo_node, fill, [keys(C2)]),
         await_count(Nodes, ?NAMES + 1)
     end),
-    measured("its 1,000 processes started, registered and seen by all", Fill),
+    measured("1,000 new processes on c are visible on every node", Fill),
     Answers = [call(Node, holt_demo_node, call_all, [keys(C2)]) || Node <- Nodes],
-    [check("who answers for c", #{C2#node.name => ?NAMES_EACH}, Each) || Each <- Answers],
-    tell("each of them answers, called from every node: no ghosts", []),
+    [check("the node that answers for c's names", #{C2#node.name => ?NAMES_EACH}, Each) || Each <- Answers],
+    tell("each of them answers a call from every node", []),
     C2.
 
 %%--------------------------------------------------------------------
@@ -322,14 +281,14 @@ return(A, B, C, Daemon, Setup) ->
 start_daemon(Nodes, #{holtd := Holtd} = Setup) ->
     case filelib:is_regular(Holtd) of
         true ->
-            say("A fourth member: holtd, a node in C, is told of a and finds the others.", []),
+            say("The C-node holtd joins. It is given node a's name and discovers b and c.", []),
             {Ms, Daemon} = timed(fun() -> run_daemon(Nodes, Setup) end),
             tell("~s, OS process ~s", [Daemon#daemon.name, Daemon#daemon.os_pid]),
-            measured("started, connected to all three, a member for each of them", Ms),
+            measured("holtd is up and is a member of the registry", Ms),
             same_answers(Nodes, Daemon),
             Daemon;
         false ->
-            say("The C-node is not built (make node): it is left out.", []),
+            say("Skipping the C-node, which is not built. 'make node' builds it.", []),
             undefined
     end.
 
@@ -371,25 +330,25 @@ same_answers([A | _] = Nodes, #daemon{name = Name} = Daemon) ->
     await_daemon(A, Daemon),
     {Ms, Answers} = timed(fun() -> call(A, holt_demo_node, daemon_answers, [Name, Keys]) end),
     [
-        check(on("who has which name", Node), call(Each, holt_demo_node, answers, [Keys]), Answers)
+        check(on("the registered pids", Node), call(Each, holt_demo_node, answers, [Keys]), Answers)
      || #node{name = Node} = Each <- Nodes
     ],
     measured(
-        io_lib:format("the C-node, asked for ~b names, answers as every node does", [length(Keys)]),
+        io_lib:format("~b lookups on the C-node match the Erlang nodes", [length(Keys)]),
         Ms
     ).
 
 restart_daemon(_Nodes, undefined, _Setup) ->
     undefined;
 restart_daemon([A | _] = Nodes, #daemon{os_pid = OsPid} = Daemon, Setup) ->
-    say("kill -9 ~s: the C-node is gone, and nobody misses a name.", [OsPid]),
+    say("The C-node crashes (kill -9 ~s). No name is lost.", [OsPid]),
     end_daemon("KILL", Daemon),
     await_members(Nodes, undefined),
     check("the names without the C-node", ?NAMES + 1, call(A, holt_demo_node, count, [])),
-    say("Meanwhile a starts 500 more; the C-node starts again, and catches up.", []),
+    say("Node a starts 500 more processes. The C-node restarts and catches up.", []),
     _ = call(A, holt_demo_node, fill, [keys(?NAMES + 1, 500)]),
     {Ms, Daemon2} = timed(fun() -> run_daemon(Nodes, Setup) end),
-    measured(io_lib:format("started, a member for all, with ~b names", [?NAMES + 501]), Ms),
+    measured(io_lib:format("holtd is up and has all ~b names", [?NAMES + 501]), Ms),
     same_answers(Nodes, Daemon2),
     Daemon2.
 
@@ -402,7 +361,7 @@ end_daemon(Signal, #daemon{port = Port, os_pid = OsPid}) ->
     [] = os:cmd("kill -" ++ Signal ++ " " ++ OsPid),
     receive
         {Port, {exit_status, Status}} -> Status
-    after ?DEADLINE_MS -> unexpected("the end of the C-node", exited, running)
+    after ?DEADLINE_MS -> unexpected("the C-node after the signal", exited, running)
     end.
 
 stop_nodes(Nodes) ->
@@ -410,9 +369,6 @@ stop_nodes(Nodes) ->
 
 %%--------------------------------------------------------------------
 %% Nodes
-
-call(#node{peer = Peer}, M, F, A) ->
-    peer:call(Peer, M, F, A, 3 * ?DEADLINE_MS).
 
 whereis_name(Node, Key) ->
     call(Node, holt_registry, whereis_name, [{demo, Key}]).
@@ -423,35 +379,8 @@ keys(#node{first = First}) ->
 keys(First, Count) ->
     [{counter, N} || N <- lists:seq(First, First + Count - 1)].
 
-connect(From, Nodes) ->
-    lists:foreach(
-        fun(#node{name = Name}) ->
-            check("connecting", true, call(From, net_kernel, connect_node, [Name]))
-        end,
-        Nodes
-    ).
-
-disconnect(From, Nodes) ->
-    lists:foreach(
-        fun(#node{name = Name}) ->
-            check("disconnecting", true, call(From, erlang, disconnect_node, [Name]))
-        end,
-        Nodes
-    ).
-
 await_count(Nodes, Count) ->
     await_all("the number of names", Nodes, holt_demo_node, count, [], Count).
-
-await_all(What, Nodes, M, F, A, Expected) ->
-    lists:foreach(
-        fun(#node{name = Name} = Node) ->
-            case call(Node, holt_demo_node, await, [M, F, A, Expected, ?DEADLINE_MS]) of
-                ok -> ok;
-                {instead, Other} -> unexpected(on(What, Name), Expected, Other)
-            end
-        end,
-        Nodes
-    ).
 
 check_owners(What, Nodes, Expected) ->
     lists:foreach(
@@ -461,77 +390,6 @@ check_owners(What, Nodes, Expected) ->
         end,
         Nodes
     ).
-
-on(What, Name) ->
-    io_lib:format("~s, on ~s", [What, Name]).
-
-%% An epmd of our own, so that nobody else's is touched, and none is left behind.
-start_epmd(_Work, 0) ->
-    unexpected("starting epmd on a free port", started, nothing);
-start_epmd(Work, Tries) ->
-    {ok, Socket} = gen_tcp:listen(0, [{ip, {127, 0, 0, 1}}]),
-    {ok, Number} = inet:port(Socket),
-    ok = gen_tcp:close(Socket),
-    Port = open_port({spawn_executable, os:find_executable("epmd")}, [
-        {args, ["-address", "127.0.0.1", "-port", integer_to_list(Number)]},
-        exit_status
-    ]),
-    {os_pid, OsPid} = erlang:port_info(Port, os_pid),
-    note_pid(Work, integer_to_list(OsPid)),
-    case await_epmd(Port, Number, now_ms() + ?DEADLINE_MS) of
-        ok -> Number;
-        error -> start_epmd(Work, Tries - 1)
-    end.
-
-await_epmd(Port, Number, Deadline) ->
-    case gen_tcp:connect({127, 0, 0, 1}, Number, [binary, {active, false}], ?DEADLINE_MS) of
-        {ok, Socket} ->
-            %% It is asked for names, because it complains about callers who say nothing.
-            ok = gen_tcp:send(Socket, <<1:16, $n>>),
-            {ok, <<Number:32, _/binary>>} = gen_tcp:recv(Socket, 0, ?DEADLINE_MS),
-            gen_tcp:close(Socket);
-        {error, _} ->
-            receive
-                {Port, {exit_status, _}} -> error
-            after 5 ->
-                case now_ms() > Deadline of
-                    true -> error;
-                    false -> await_epmd(Port, Number, Deadline)
-                end
-            end
-    end.
-
-%% The script ends what is listed here, whatever happens to us.
-note_pid(Work, OsPid) ->
-    ok = file:write_file(filename:join(Work, "pids"), [OsPid, $\n], [append]).
-
-%%--------------------------------------------------------------------
-%% Telling and checking
-
-say(Format, Arguments) ->
-    io:format("~n" ++ Format ++ "~n", Arguments).
-
-tell(Format, Arguments) ->
-    io:format("    " ++ Format ++ "~n", Arguments).
-
-measured(What, Ms) ->
-    io:format("    ~-68ts ~9.2f ms~n", [What, Ms * 1.0]).
-
-check(_What, Expected, Expected) ->
-    ok;
-check(What, Expected, Instead) ->
-    unexpected(What, Expected, Instead).
-
-unexpected(What, Expected, Instead) ->
-    throw({unexpected, What, Expected, Instead}).
-
-timed(Fun) ->
-    Start = erlang:monotonic_time(microsecond),
-    Result = Fun(),
-    {(erlang:monotonic_time(microsecond) - Start) / 1000, Result}.
-
-now_ms() ->
-    erlang:monotonic_time(millisecond).
 
 %% Like lists:map/2, all at once; what one of them throws or raises is raised here.
 parallel(Fun, List) ->

@@ -4,6 +4,8 @@
 %% ```
 %%   holt_demo_sup -+- demo                 the registry
 %%                  +- holt_demo_counters   the processes that have names in it
+%%                  +- demo_saved           a map, for the state of carts that move
+%%                  +- demo_carts           the distributed supervisor of the carts
 %% '''
 -module(holt_demo_app).
 
@@ -53,7 +55,9 @@ init(top) ->
         type => supervisor,
         start => {supervisor, start_link, [{local, holt_demo_counters}, ?MODULE, counters]}
     },
-    {ok, {#{strategy => rest_for_one}, [Registry, Counters]}};
+    Saved = holt_crdt:child_spec(#{name => demo_saved}),
+    Carts = holt_supervisor:child_spec(#{name => demo_carts}),
+    {ok, {#{strategy => rest_for_one}, [Registry, Counters, Saved, Carts]}};
 init(counters) ->
     %% Temporary: who has lost its name to another node is not started again here.
     Counter = #{
