@@ -14,12 +14,21 @@
 -spec start(application:start_type(), term()) -> {ok, pid()} | {error, term()}.
 start(_Type, _Arguments) ->
     Later = [Key || Key <- later(), application:get_env(holt, Key) =/= undefined],
-    Wrong = [{bad_setting, Key, Value} || {Key, Value, false} <- settings()] ++ filter_errors(),
+    Wrong =
+        [{bad_setting, Key, Value} || {Key, Value, false} <- settings()] ++
+            filter_errors() ++ default_errors(),
     case {Later, Wrong} of
         {[], []} -> start_sup();
         {[Key | _], _} -> {error, {setting_not_available, Key}};
         {[], [Reason | _]} -> {error, Reason}
     end.
+
+-spec default_errors() -> [{bad_setting, default, term(), holt_options:cause()}].
+default_errors() ->
+    [
+        {bad_setting, default, application:get_env(holt, default, true), Cause}
+     || {error, Cause} <- [holt_names_options:of_default()]
+    ].
 
 -spec filter_errors() -> [{bad_setting, atom(), term(), Expected :: string()}].
 filter_errors() ->
@@ -34,7 +43,9 @@ filter_errors() ->
 settings() ->
     Telemetry = application:get_env(holt, telemetry, auto),
     ShowLog = show_log(),
+    Debug = application:get_env(holt, debug, false),
     [
+        {debug, Debug, is_boolean(Debug)},
         {telemetry, Telemetry, holt_handlers:is_setting(Telemetry)},
         {show_log, ShowLog, is_boolean(ShowLog)}
     ].
@@ -58,11 +69,12 @@ start_sup() ->
 %% Settings of the application that a later version will have: refused, not ignored.
 -spec later() -> [atom()].
 later() ->
-    [discovery, gossip, default].
+    [discovery, gossip].
 
 %% @private
 -spec prep_stop(State) -> State when State :: term().
 prep_stop(State) ->
+    _ = whereis(holt_sup) =/= undefined andalso supervisor:terminate_child(holt_sup, holt_default),
     %% A child may write to any instance while it stops.
     ok = each_instance(fun holt_children:hand_over/1),
     ok = each_instance(fun holt_causal:flush/1),

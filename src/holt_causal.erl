@@ -18,7 +18,6 @@
 -type versions() :: #{holt_nif:actor() => {Instance :: atom(), node(), holt_nif:seq()}}.
 
 -define(WAIT_MS, 5000).
--define(POLL_MS_MAX, 50).
 
 %% Other processes may keep exiting, so the removal of dead processes' names needs a bound.
 -define(REAPS_MAX, 10000).
@@ -63,13 +62,13 @@ registries_of_meta(Map) ->
 %% @doc Waits until this node has reached these versions.
 -spec await(versions() | term()) -> ok.
 await(Versions) ->
-    Deadline = now_ms() + ?WAIT_MS,
+    Deadline = holt_deadline:new(?WAIT_MS),
     maps:foreach(fun(Actor, Version) -> await(Actor, Version, Deadline) end, pending(Versions)).
 
 -spec await(holt_nif:actor(), {atom(), node(), holt_nif:seq()}, integer()) -> ok.
 await(Actor, {Name, Node, Seq}, Deadline) ->
     _ = [holt_instance:start_meta(R) || not holt_nif:is_open(Name), R <- registries_of_meta(Name)],
-    case holt_replica:wait(Name, {reached, Node, Actor, Seq}, max(1, Deadline - now_ms())) of
+    case holt_replica:wait(Name, {reached, Node, Actor, Seq}, holt_deadline:left(Deadline)) of
         {error, timeout} -> late(Name, Node);
         _ -> ok
     end.
@@ -93,21 +92,11 @@ reap(Name, Pid, Left) ->
 %% of the child's former process, and none of its node if that is unreachable.
 -spec await_release(Former :: pid()) -> ok.
 await_release(Former) ->
-    await_release(instances(), Former, 1, now_ms() + ?WAIT_MS).
-
--spec await_release([atom()], pid(), pos_integer(), integer()) -> ok.
-await_release([], _Former, _PollMs, _Deadline) ->
-    ok;
-await_release([Name | Rest] = Names, Former, PollMs, Deadline) ->
-    case shows(Name, Former) andalso Deadline - now_ms() of
-        false ->
-            await_release(Rest, Former, PollMs, Deadline);
-        Left when Left =< 0 ->
-            late(Name, node(Former));
-        _ ->
-            timer:sleep(PollMs),
-            await_release(Names, Former, min(2 * PollMs, ?POLL_MS_MAX), Deadline)
-    end.
+    Showing = fun() -> [Name || Name <- instances(), shows(Name, Former)] end,
+    Try = fun() -> Showing() =:= [] orelse again end,
+    IsReleased = holt_deadline:poll(Try, holt_deadline:new(?WAIT_MS), false),
+    _ = [late(Name, node(Former)) || not IsReleased, Name <- Showing()],
+    ok.
 
 -spec shows(atom(), pid()) -> boolean().
 shows(Name, Pid) ->
@@ -160,7 +149,3 @@ late(Name, Node) ->
 -spec instances() -> [atom()].
 instances() ->
     [Name || {Name, _OrphanMs} <- holt_nif:instances()].
-
--spec now_ms() -> integer().
-now_ms() ->
-    erlang:monotonic_time(millisecond).

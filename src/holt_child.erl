@@ -12,7 +12,7 @@
 -module(holt_child).
 
 -export([new/2, encode/2, decode/1, is_restarted/2, is_orderly/1, reported/3, is_proper/1]).
--export([read/2, move/1, mentions/2]).
+-export([read/2, fold/3, seen/2, move/1, mentions/2]).
 
 -export_type([child/0, state/0, move/0, restart/0, shutdown/0, options/0, refusal/0]).
 
@@ -24,7 +24,9 @@
     restart := restart(),
     shutdown := shutdown(),
     type := worker | supervisor,
-    modules := [module()] | dynamic
+    modules := [module()] | dynamic,
+    %% Of a named process: see holt_named.
+    groups => [term()]
 }.
 %% Its process; it waits to be started again; it has crashed too often for that; or it has been
 %% stopped, to go on elsewhere: on a member that was chosen, or where its line says.
@@ -33,7 +35,11 @@
 -type move() :: #{
     to => holt_nif:member() | line,
     %% What its predecessors wrote to other instances.
-    versions => holt_causal:versions()
+    versions => holt_causal:versions(),
+    %% What its predecessor handed over, encoded.
+    state => binary(),
+    %% It moves on request, and active redistribution is not to bring it back.
+    pinned => true
 }.
 -type options() :: #{ids := unique | generated, _ => _}.
 %% The words of supervisor and of Elixir's DynamicSupervisor.
@@ -155,6 +161,10 @@ default_modules(_) -> [].
 -spec encode(state(), child()) -> binary().
 encode(State, #{start := {Module, Function, Arguments}} = Child) ->
     case Child of
+        #{groups := [_ | _] = Groups} ->
+            #{restart := Restart, shutdown := Shutdown, type := Type, modules := Modules} = Child,
+            More = {Restart, Shutdown, Type, Modules},
+            term_to_binary({State, Module, Function, Arguments, More, Groups});
         #{
             restart := permanent,
             shutdown := ?SHUTDOWN_MS,
@@ -170,12 +180,15 @@ encode(State, #{start := {Module, Function, Arguments}} = Child) ->
 %% @doc What a record says.
 -spec decode(binary()) -> {state(), child()}.
 decode(Value) ->
-    {State, Module, Function, Arguments, More} =
-        case binary_to_term(Value) of
-            {S, M, F, A} -> {S, M, F, A, {permanent, ?SHUTDOWN_MS, worker, [M]}};
-            Whole -> Whole
-        end,
-    {Restart, Shutdown, Type, Modules} = More,
+    from_fields(binary_to_term(Value)).
+
+-spec from_fields(tuple()) -> {state(), child()}.
+from_fields({State, Module, Function, Arguments}) ->
+    from_fields({State, Module, Function, Arguments, {permanent, ?SHUTDOWN_MS, worker, [Module]}});
+from_fields({State, Module, Function, Arguments, More, Groups}) ->
+    {State, Child} = from_fields({State, Module, Function, Arguments, More}),
+    {State, Child#{groups => Groups}};
+from_fields({State, Module, Function, Arguments, {Restart, Shutdown, Type, Modules}}) ->
     {State, #{
         start => {Module, Function, Arguments},
         restart => Restart,
@@ -193,6 +206,46 @@ read(Name, Id) ->
             {Owner, State, Child};
         _ ->
             none
+    end.
+
+%% @doc Folds over the records of the children that have not ended.
+-spec fold(
+    atom(), fun((Id :: term(), holt_nif:child_state(), Value :: binary(), Acc) -> Acc), Acc
+) -> Acc | holt_nif:invalid().
+fold(Name, Fun, Acc) ->
+    case holt_nif:children_quorate(Name) of
+        {invalid, Cause} -> {invalid, Cause};
+        IsQuorate ->
+            Each = fun(Id, State, Value, A) -> Fun(Id, seen(State, IsQuorate), Value, A) end,
+            fold(Name, Each, Acc, 0)
+    end.
+
+%% @doc Without a quorum nothing runs here, whatever the records say.
+-spec seen(holt_nif:child_state(), boolean()) -> holt_nif:child_state().
+seen(here, false) -> absent;
+seen(State, _) -> State.
+
+-spec fold(atom(), fun((term(), holt_nif:child_state(), binary(), Acc) -> Acc), Acc, Cursor) ->
+    Acc | holt_nif:invalid()
+when
+    Cursor :: non_neg_integer().
+fold(Name, Fun, Acc, Cursor) ->
+    case holt_nif:children(Name, Cursor) of
+        {invalid, Cause} ->
+            {invalid, Cause};
+        {Slice, Next} ->
+            More = lists:foldl(
+                fun
+                    ({_, ended, _}, A) -> A;
+                    ({Id, State, Value}, A) -> Fun(Id, State, Value, A)
+                end,
+                Acc,
+                Slice
+            ),
+            case Next of
+                done -> More;
+                _ -> fold(Name, Fun, More, Next)
+            end
     end.
 
 %% @doc Returns the move that a child in this state is part of.

@@ -3,7 +3,7 @@
 %% @doc What may be said to the start of a supervisor, beside what {@link holt_options} knows.
 -module(holt_child_options).
 
--export([parse/1, parse/2]).
+-export([parse/1, parse/2, is_own/1]).
 
 -export_type([options/0]).
 
@@ -22,6 +22,13 @@
     max_children := non_neg_integer() | infinity,
     extra_arguments := [term()],
     shutdown := timeout(),
+    handoff := boolean(),
+    handoff_tag := atom(),
+    handoff_ms := pos_integer(),
+    debug := boolean(),
+    spec_bytes_max := pos_integer(),
+    %% Set if the supervisor is part of a holt_names instance.
+    names := none | holt_named:settings(),
     restart_temporary_on_node_down := boolean()
 }.
 
@@ -52,6 +59,11 @@ parse(First, Second) ->
         {error, Cause} ->
             {error, Cause}
     end.
+
+%% @doc Returns whether only a supervisor takes this option.
+-spec is_own(term()) -> boolean().
+is_own(Key) ->
+    expected(Key) =/= unknown orelse Key =:= takeover_ms orelse Key =:= proxy_message_ttl.
 
 %% A record is a value to the native code.
 -spec sort(term(), term(), {map(), map()}) -> {map(), map()}.
@@ -114,6 +126,12 @@ defaults() ->
         max_children => infinity,
         extra_arguments => [],
         shutdown => infinity,
+        handoff => false,
+        handoff_tag => holt,
+        handoff_ms => 5000,
+        debug => application:get_env(holt, debug, false) =:= true,
+        spec_bytes_max => 1048576,
+        names => none,
         restart_temporary_on_node_down => false
     }.
 
@@ -151,7 +169,11 @@ is_good(backoff, Backoff) when is_map(Backoff) ->
     lists:all(fun is_good_backoff/1, maps:to_list(Backoff));
 is_good(extra_arguments, Arguments) ->
     holt_child:is_proper(Arguments);
-is_good(restart_temporary_on_node_down, Flag) ->
+is_good(handoff_tag, Tag) ->
+    is_atom(Tag);
+is_good(handoff_ms, Ms) ->
+    is_between(1, ?MS_MAX, Ms);
+is_good(Key, Flag) when Key =:= restart_temporary_on_node_down; Key =:= handoff; Key =:= debug ->
     is_boolean(Flag);
 is_good(max_restarts, Count) ->
     is_integer(Count) andalso Count >= 0;
@@ -218,7 +240,13 @@ expected(shutdown) ->
 expected(spec_bytes_max) ->
     lists:concat(["an integer from 1 to ", ?SPEC_BYTES_LIMIT]);
 expected(handoff) ->
-    later;
+    "true or false";
+expected(debug) ->
+    "true or false";
+expected(handoff_tag) ->
+    "holt, swarm, distable or a module";
+expected(handoff_ms) ->
+    "milliseconds from 1 on";
 expected(placement) ->
     later;
 expected(_) ->

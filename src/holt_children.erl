@@ -52,8 +52,9 @@
 
 %% Where code is loaded at its first call, the first children that come would be down for so long.
 -define(KEEPER_MODULES, [
-    holt_causal, holt_child, holt_child_process, holt_keeper, holt_lineage, holt_placement,
-    holt_reports, holt_restarts
+    holt_causal, holt_child, holt_child_process, holt_deadline, holt_handoff, holt_keeper,
+    holt_keeper_move, holt_keeper_record, holt_keeper_start, holt_lineage, holt_named,
+    holt_placement, holt_reports, holt_restarts
 ]).
 
 %% What one supervisor has been told, for any process to read.
@@ -74,6 +75,14 @@
     max_children := non_neg_integer() | infinity,
     extra_arguments := [term()],
     shutdown := timeout(),
+    handoff := boolean(),
+    handoff_tag := atom(),
+    handoff_ms := pos_integer(),
+    debug := boolean(),
+    spec_bytes_max := pos_integer(),
+    %% Set if the supervisor is part of a holt_names instance.
+    names := none | holt_named:settings(),
+    children := [holt_supervisor:child_spec()],
     restart_temporary_on_node_down := boolean()
 }.
 

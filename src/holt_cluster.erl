@@ -147,10 +147,15 @@ members(Instance, Which) ->
 set_members(Instance, Members) ->
     is_running(Instance) orelse ?BADARG(no_instance, [Instance, Members]),
     case Members =:= auto orelse holt_options:members(Instance, Members) of
-        true -> holt_replica:change_members(Instance, {set, auto});
-        {ok, List} -> holt_replica:change_members(Instance, {set, List});
+        true -> set_in_parts(Instance, auto);
+        {ok, List} -> set_in_parts(Instance, List);
         error -> ?BADARG(not_members, [Instance, Members])
     end.
+
+-spec set_in_parts(atom(), auto | [member()]) -> ok | {error, timeout | no_instance}.
+set_in_parts(Instance, Members) ->
+    Set = fun(Part, Theirs) -> holt_replica:change_members(Part, {set, Theirs}) end,
+    holt_parts:each(Instance, Members, Set).
 
 %% @doc Make one of two instances, each with all its members: from now on they have one list,
 %% and the same names.
@@ -178,7 +183,7 @@ join_admitted(Instance, {_, Other} = Member) ->
         not holt_members:admits(Node, Members)
     ],
     case Excluded of
-        [] -> join_member(Instance, Member);
+        [] -> holt_parts:each(Instance, [Member], fun(Part, [Peer]) -> join_member(Part, Peer) end);
         [First | _] -> {error, {excluded, First}}
     end.
 
@@ -223,6 +228,10 @@ join_back(Instance, {_, Node} = Member) ->
 -spec leave(Instance :: atom()) -> ok | {error, timeout | no_instance}.
 leave(Instance) ->
     is_running(Instance) orelse ?BADARG(no_instance, [Instance]),
+    holt_parts:each(Instance, [], fun(Part, []) -> leave_part(Part) end).
+
+-spec leave_part(atom()) -> ok | {error, timeout | no_instance}.
+leave_part(Instance) ->
     ok = holt_children:hand_over(Instance),
     ok = holt_causal:flush(Instance),
     Left = holt_replica:change_members(Instance, leave),
@@ -254,6 +263,10 @@ evict(Instance, Which) ->
             _ -> ?BADARG(not_a_member, [Instance, Which])
         end,
     Answers = [holt_nif:evict(Instance, Member) || Member <- Members],
+    _ = [
+        evict(Part, hd([Which || is_atom(Which)] ++ holt_parts:members(Members -- [absent], Id)))
+     || {Id, Part} <- holt_parts:all(Instance)
+    ],
     ok = holt_meta:evict(Instance, Members -- [absent]),
     case {lists:member({error, present}, Answers), lists:member(ok, Answers)} of
         {true, _} -> {error, present};
@@ -291,8 +304,13 @@ attributes(Supervisor, Attributes) ->
 await_ready(Instance, Options) ->
     is_running(Instance) orelse ?BADARG(no_instance, [Instance, Options]),
     case ready(Options) of
-        {invalid, Cause} -> ?BADARG(Cause, [Instance, Options]);
-        {Ready, TimeoutMs} -> holt_replica:await_ready(Instance, Ready, TimeoutMs)
+        {invalid, Cause} ->
+            ?BADARG(Cause, [Instance, Options]);
+        {Ready, TimeoutMs} ->
+            Deadline = holt_deadline:new(TimeoutMs),
+            holt_parts:each(Instance, [], fun(Part, []) ->
+                holt_replica:await_ready(Part, Ready, holt_deadline:left(Deadline))
+            end)
     end.
 
 %%--------------------------------------------------------------------

@@ -36,6 +36,9 @@
     | no_such_name
     | not_a_name
     | not_a_pid
+    | not_a_via_name
+    | not_plan_or_run
+    | {not_a_start, term()}
     | not_a_fun
     | not_a_fold
     | not_a_callback
@@ -123,6 +126,15 @@ roles(holt_group, demonitor, _) -> [instance, choice];
 roles(holt_supervisor, which_children, _) -> [instance, choice];
 roles(holt_supervisor, wait_for_quorum, _) -> [instance, choice];
 roles(holt_supervisor, drain, _) -> [instance, options];
+roles(_, move, _) -> [instance, key, choice];
+roles(_, rebalance, _) -> [instance, choice, options];
+roles(holt_names, start_link, _) -> [options];
+roles(holt_names, register_name, 3) -> [instance, key, pid];
+roles(holt_names, Function, _) when Function =:= join; Function =:= leave -> [instance, key, pid];
+roles(holt_names, unregister_name, _) -> [instance, key, options];
+roles(holt_names, register, 4) -> [instance, key, function, options];
+roles(holt_names, _, 4) -> [instance, key, request, choice];
+roles(holt_names, _, _) -> [instance, key, function, atom, arguments, choice];
 roles(holt_cluster, attributes, _) -> [instance, options];
 roles(holt_ring, new, _) -> [key];
 roles(holt_ring, _, _) -> [instance, key, choice];
@@ -189,6 +201,9 @@ role(not_for_a_ring) -> key;
 role(remote_pid) -> pid;
 role(not_a_pid) -> pid;
 role(not_pids) -> pid;
+role(not_a_via_name) -> instance;
+role(not_plan_or_run) -> choice;
+role({not_a_start, _}) -> function;
 role(not_a_fun) -> function;
 role(not_a_fold) -> function;
 role(not_a_callback) -> function;
@@ -246,11 +261,14 @@ index(Role, Roles) ->
 kind(holt_crdt) -> "map";
 kind(holt_group) -> "scope of groups";
 kind(holt_supervisor) -> "supervisor";
+kind(holt_names) -> "instance";
 kind(holt_ring) -> "ring";
 kind(_) -> "registry".
 
 -spec text(cause() | unknown | not_groups | fun_in_id, Kind :: string(), [term()] | arity()) ->
     unicode:chardata().
+text(no_instance, _Kind, [holt_default | _]) ->
+    "the default instance does not run: start the application holt, without default => false";
 text(no_instance, Kind, Arguments) ->
     io_lib:format("no ~s named ~ts on this node", [Kind, instance(Arguments)]);
 text(key_too_large, "ring", _) ->
@@ -287,6 +305,12 @@ text(duplicate_keys, _) ->
     "the keys of this registry are duplicate: none of them has a single holder";
 text(remote_pid, _) ->
     "a process of another node";
+text(not_a_via_name, _) ->
+    "not of the form {Instance, Name}";
+text(not_plan_or_run, _) ->
+    "neither plan nor run";
+text({not_a_start, Start}, _) ->
+    io_lib:format("expected a module, a function and a list of arguments, not ~ts", [show(Start)]);
 text(not_a_pid, _) ->
     "not a pid";
 text(not_pids, _) ->

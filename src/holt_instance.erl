@@ -21,7 +21,7 @@
 
 %% API
 -export([start_link/1, start_link/4, child_spec/2, root/1, member/2, stop/3]).
--export([start_meta/1, want_meta/1]).
+-export([start_nested/1, start_meta/1, want_meta/1]).
 %% gen_server callbacks
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export([code_change/3, format_status/2]).
@@ -39,7 +39,8 @@
 %% So long pauses another process that has crashed as often.
 -define(PAUSE_MS, 1000).
 
--type id() :: replica | events | telemetry | listener | diffs | children | courier | meta.
+-type id() ::
+    replica | events | telemetry | listener | diffs | children | courier | meta | holt_parts:id().
 
 -record(data, {
     config :: holt_options:config(),
@@ -68,6 +69,23 @@ start_link(#{name := Name} = Config) ->
                 {error, Reason} -> {error, Reason};
                 ignore -> {error, ignore}
             end
+    end.
+
+%% @doc Starts an instance below the calling root.  The one below a root that was killed may still
+%% be stopping.
+-spec start_nested(holt_options:config()) -> {ok, pid()} | {error, term()}.
+start_nested(Config) ->
+    case start_link(Config) of
+        {error, {already_started, Former}} ->
+            Monitor = erlang:monitor(process, Former),
+            receive
+                {'DOWN', Monitor, process, Former, _} -> start_link(Config)
+            after ?END_MS ->
+                true = erlang:demonitor(Monitor, [flush]),
+                {error, {already_started, Former}}
+            end;
+        Started ->
+            Started
     end.
 
 %% @doc Start one with the options that `Module:init(Argument)' puts over these; Parse checks both.
@@ -177,6 +195,7 @@ init(#{name := Name, orphan_ms := OrphanMs} = Config) ->
     ok = await_predecessor(whereis(holt_events:process_name(Name))),
     ok = await_predecessor(whereis(holt_telemetry:process_name(Name))),
     ok = await_children(whereis(holt_children:process_name(Name))),
+    ok = holt_parts:publish(Config),
     Ids = ids(Config),
     start_children(Ids, #data{config = Config, ids = Ids}).
 
@@ -282,7 +301,8 @@ ids(#{listeners := Listeners, on_diffs := OnDiffs, children := Children} = Confi
         [listener || Listeners =/= []] ++
         [diffs || OnDiffs =/= none] ++
         [Id || Children =/= none, Id <- [children, courier]] ++
-        [meta || has_meta(Config)].
+        [meta || has_meta(Config)] ++
+        [Id || is_map_key(parts, Config), Id <- [groups, processes]].
 
 %% Given at the start, or left by an earlier root that has crashed.
 -spec has_meta(holt_options:config()) -> boolean().
@@ -295,9 +315,11 @@ has_meta(#{name := Name, meta := Meta}) ->
 add_meta(#data{config = #{keys := Keys}}) when Keys =:= map; Keys =:= children ->
     {error, no_registry};
 add_meta(#data{ids = Ids} = Data) ->
+    %% Named processes may write metadata while they stop.
+    Parts = [Id || Id <- Ids, Id =:= groups orelse Id =:= processes],
     case lists:member(meta, Ids) of
         true -> {ok, Data};
-        false -> start_child(meta, Data#data{ids = Ids ++ [meta]})
+        false -> start_child(meta, Data#data{ids = (Ids -- Parts) ++ [meta | Parts]})
     end.
 
 -spec module_of(id()) -> module().
@@ -308,10 +330,11 @@ module_of(listener) -> holt_listener;
 module_of(diffs) -> holt_diffs;
 module_of(children) -> holt_children;
 module_of(courier) -> holt_courier;
-module_of(meta) -> ?MODULE.
+module_of(_Nested) -> ?MODULE.
 
 -spec type_of(id()) -> worker | supervisor.
 type_of(children) -> supervisor;
+type_of(processes) -> supervisor;
 type_of(_) -> worker.
 
 -spec start_children([id()], #data{}) -> {ok, #data{}} | {stop, term()}.
@@ -334,7 +357,8 @@ start_child(Id, #data{config = Config, children = Children} = Data) ->
             diffs -> holt_diffs:start_link(Config);
             children -> holt_children:start_link(Config);
             courier -> holt_courier:start_link(Config);
-            meta -> holt_meta:start_link(Config)
+            meta -> holt_meta:start_link(Config);
+            Part -> start_nested(map_get(Part, map_get(parts, Config)))
         end,
     case Started of
         {ok, Pid} -> {ok, Data#data{children = Children#{Id => Pid}}};
@@ -365,6 +389,9 @@ pause(Id, Data) ->
 
 %% Those of a supervisor have the time that they are given.
 -spec end_child(id(), term(), #data{}) -> ok.
+end_child(processes, Reason, #data{children = #{processes := Pid}}) ->
+    true = exit(Pid, Reason),
+    await_children(Pid);
 end_child(meta, shutdown, #data{children = #{meta := Pid}}) ->
     %% It flushes its writes, within a deadline of its own.
     true = exit(Pid, shutdown),

@@ -32,9 +32,6 @@
 %% to all that somebody has put, and a later start has the word over an earlier one.
 -define(GIVEN_AGE_MS, 50 * 365 * 86400000).
 
-%% How long an earlier root may take to end.
--define(END_MS, 5000).
-
 -define(SUFFIX, ".meta").
 
 -type invalid() :: {invalid, holt_error:cause()}.
@@ -138,19 +135,7 @@ evict(Registry, Members) ->
 %% The root of an earlier one, of a registry whose root was killed, may still be about to end.
 -spec start_link(holt_options:config()) -> {ok, pid()} | {error, term()}.
 start_link(#{name := Registry} = Config) ->
-    Options = holt_options:of_meta(name(Registry), Config),
-    case holt_instance:start_link(Options) of
-        {error, {already_started, Former}} ->
-            Monitor = erlang:monitor(process, Former),
-            receive
-                {'DOWN', Monitor, process, Former, _} -> holt_instance:start_link(Options)
-            after ?END_MS ->
-                true = erlang:demonitor(Monitor, [flush]),
-                {error, {already_started, Former}}
-            end;
-        Started ->
-            Started
-    end.
+    holt_instance:start_nested(holt_options:of_meta(name(Registry), Config)).
 
 %%--------------------------------------------------------------------
 %% For the replica processes

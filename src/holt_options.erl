@@ -38,6 +38,8 @@
     on_diffs := none | on_diffs(),
     %% Of a supervisor: {@link holt_child_options}.
     children := none | holt_child_options:options(),
+    %% Of a holt_names instance: the instances that its root supervises.
+    parts => #{holt_parts:id() => config()},
     settle_ms := pos_integer(),
     orphan_ms := pos_integer(),
     subscriber_messages_max := pos_integer(),
@@ -194,7 +196,7 @@ parse_scope(First, Second) ->
 -spec of_meta(Name :: atom(), config()) -> config().
 of_meta(Name, #{name := Registry, native := Native} = Config) ->
     OfMap = (maps:with(?OF_NAMES, defaults()))#{keys := map},
-    maps:merge(Config, (maps:remove(meta, OfMap))#{
+    maps:merge(maps:remove(parts, Config), (maps:remove(meta, OfMap))#{
         name => Name,
         meta_of => Registry,
         native => maps:merge(maps:without([policy, owner_only, quorum], Native), rules(OfMap))
@@ -205,7 +207,7 @@ of_meta(Name, #{name := Registry, native := Native} = Config) ->
 %% of changes and what data there were at first may be different by then.
 -spec native(config()) -> #{atom() => pos_integer()}.
 native(#{native := Native, orphan_ms := OrphanMs} = Config) ->
-    Free = [native, members, node_filter, listeners, on_diffs, meta, children],
+    Free = [native, members, node_filter, listeners, on_diffs, meta, children, parts],
     Hash = erlang:phash2(maps:without(Free, Config)),
     Native#{orphan_ms => OrphanMs, options_hash => Hash + 1}.
 

@@ -12,7 +12,7 @@
 %% held by this member and one more, if there is one.
 -module(holt_orders).
 
--export([start/3, give/3, give_at/4, obey/3, is_order/1, await_ready/1]).
+-export([start/3, give/3, give_pid/3, obey/3, is_order/1, await_ready/1]).
 
 -export_type([order/0]).
 
@@ -22,6 +22,12 @@
     | delete
     | restart
     | info
+    %% End the record, and let the process live on.
+    | release
+    | holt_moves:request()
+    | {groups, holt_named:change()}
+    %% The state of a copy that has lost against this one.
+    | {resolve, binary()}
     %% Which is it?
     | id
     %% The same of the child that is this process of the member.
@@ -55,6 +61,7 @@ await_ready(Name) ->
         true ->
             ok;
         false ->
+            ok = holt_discovery:await_peers(),
             _ = holt_replica:await_ready(Name, #{settle => unless_complete}, ?FOREVER_MS),
             holt_keepers:set_ready(Name)
     end.
@@ -99,20 +106,28 @@ start_at(Member, Name, Id, Child, Tried, Try) ->
         ->
             %% It has just ended, or not quite begun.
             again(Name, Id, Child, Tried, Try);
+        {error, no_instance} when Try < ?TRIES_MAX ->
+            %% It is stopping its children, and takes no new ones.
+            again(Name, Id, Child, Tried, Try);
         exists when Try < ?TRIES_MAX ->
             %% Another member was faster, and we are about to hear of it.
             again(Name, Id, Child, Tried, Try);
         exists ->
             {error, already_present};
-        {error, {undef, [{_, _, _, _} | _]}} = Error ->
-            %% The code may be elsewhere: a node of another release.
-            case holt_distribution:choose(Name, Id, Child, [Member | Tried]) of
-                {ok, Other} -> start_at(Other, Name, Id, Child, [Member | Tried], Try);
-                {error, _} -> Error
-            end;
         Answer ->
-            Answer
+            Skip = [Member | Tried],
+            case is_unable(Name, Answer) andalso holt_distribution:choose(Name, Id, Child, Skip) of
+                {ok, Other} -> start_at(Other, Name, Id, Child, Skip, Try);
+                _ -> Answer
+            end
     end.
+
+%% The member runs another release; or the application whose supervisor is to start a named process
+%% has not started there yet, or has stopped.
+-spec is_unable(atom(), Answer :: term()) -> boolean().
+is_unable(_Name, {error, {undef, [{_, _, _, _} | _]}}) -> true;
+is_unable(Name, {error, {noproc, _}}) -> map_get(names, holt_children:config(Name)) =/= none;
+is_unable(_Name, _Answer) -> false.
 
 %%--------------------------------------------------------------------
 %% All else
@@ -158,7 +173,14 @@ give(Name, Id, Order, None, Try) ->
 member(_Name, {present, _, {_, _} = Member, _, _, _, _}) -> Member;
 member(Name, _Child) -> {Name, node()}.
 
-%% @doc The same of the child that is this process, on the node of which there are these members.
+%% @doc The same for the child that is this process.
+-spec give_pid(Name :: atom(), pid(), order()) -> term().
+give_pid(Name, Pid, Order) ->
+    case holt_nif:members(Name) of
+        {invalid, Cause} -> {invalid, Cause};
+        Members -> give_at([M || {_, Node} = M <- Members, Node =:= node(Pid)], Name, Pid, Order)
+    end.
+
 -spec give_at([holt_nif:member()], Name :: atom(), pid(), order()) -> term().
 give_at([], _Name, _Pid, _Order) ->
     {error, not_found};
@@ -224,9 +246,17 @@ await_ack(Name, Seq) ->
 is_order({start, #{start := {_, _, _}, restart := _, shutdown := _, type := _, modules := _}}) ->
     true;
 is_order({process, Pid, Order}) ->
-    is_pid(Pid) andalso is_atom(Order) andalso is_order(Order);
+    is_pid(Pid) andalso (is_atom(Order) orelse is_change(Order)) andalso is_order(Order);
+is_order({move, {Name, Node}, State}) ->
+    is_atom(Name) andalso is_atom(Node) andalso (State =:= ask orelse is_binary(State));
+is_order({resolve, State}) ->
+    is_binary(State);
 is_order(Order) ->
-    lists:member(Order, [stop, delete, restart, info, id]).
+    is_change(Order) orelse lists:member(Order, [stop, delete, restart, info, id, release]).
+
+-spec is_change(term()) -> boolean().
+is_change({groups, {Action, _Group}}) -> Action =:= join orelse Action =:= leave;
+is_change(_) -> false.
 
 %% @doc Do it on this node.  `done': the change of that number says so.
 -spec obey(Name :: atom(), Id :: term(), order()) ->
@@ -279,12 +309,20 @@ obey_kept(Name, Id, delete, Keeper) ->
         {error, _} -> obey_kept(Name, Id, stop, Keeper)
     end;
 obey_kept(_Name, _Id, Order, Keeper) ->
-    holt_keeper:call(Keeper, Order).
+    case holt_keeper:call(Keeper, Order) of
+        {ok, Seq} when is_integer(Seq) -> {done, ok, Seq};
+        Answer -> Answer
+    end.
 
 %% It is to run here, and does not yet; or nobody is there who would run it.
 -spec obey_record(atom(), term(), order()) -> term().
-obey_record(Name, Id, Order) when Order =:= stop; Order =:= delete ->
+obey_record(Name, Id, Order) when Order =:= stop; Order =:= delete; Order =:= release ->
     ended(end_record(Name, Id));
+obey_record(Name, Id, Order) when element(1, Order) =:= move; element(1, Order) =:= resolve ->
+    case holt_child:read(Name, Id) of
+        none -> {error, not_found};
+        _ -> again
+    end;
 obey_record(_Name, _Id, _Order) ->
     {error, not_found}.
 

@@ -17,7 +17,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([arrived/4, leaving/3, best/3, give/3, takers/1]).
+-export([arrived/4, leaving/3, best/3, give/3, takers/1, has_code/2]).
 %% For other nodes
 -export([has_code/1]).
 

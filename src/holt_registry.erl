@@ -174,6 +174,7 @@ stop(Registry, Reason, Timeout) ->
 %% does not answer.
 -spec register_name(name(), pid()) -> yes | no.
 register_name(Name, Pid) when is_pid(Pid) ->
+    ok = holt_handoff:preload(),
     case split(Name) of
         {Registry, Key, Value} ->
             case register_for(Registry, Key, encode(Value), Pid) of
@@ -241,6 +242,7 @@ send(Name, Message) ->
 %% that ask for it give `undefined' in its place.
 -spec register(registry(), key(), value()) -> {ok, Replica :: pid()} | {error, refusal()}.
 register(Registry, Key, Value) ->
+    ok = holt_handoff:preload(),
     case holt_nif:register(Registry, Key, encode(Value), self()) of
         {ok, Replica} -> {ok, Replica};
         {error, not_alive} -> exit(kill);
@@ -262,6 +264,7 @@ register(Registry, Key, Value) ->
 -spec register(registry(), key(), value(), register_options()) ->
     {ok, Replica :: pid() | undefined} | {error, refusal() | timeout | failure()}.
 register(Registry, Key, Value, Options) ->
+    ok = holt_handoff:preload(),
     case holt_write:options(Options) of
         {ok, Checked} ->
             case holt_write:register(Registry, Key, encode(Value), Checked) of

@@ -6,6 +6,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([failed/4, given_up/3, name_taken/3, duplicate/3, started/2]).
+-export([handoff_failed/4, debug/4]).
 
 -type offender() :: [{atom(), term()}].
 
@@ -57,6 +58,19 @@ name_taken(Name, Id, {Registry, Key, Holder}) ->
 duplicate(Name, Id, {Registry, Key, Holder}) ->
     Text = "is dropped as a duplicate: the name ~ts in ~ts is held by another child, ~ts",
     limited(notice, Name, Id, Text, [Key, Registry, Holder]).
+
+%% @doc Logs that a process has not handed over its state, and what becomes of it.
+-spec handoff_failed(Name :: atom(), Id :: term(), stays | stops, Reason :: term()) -> ok.
+handoff_failed(Name, Id, stays, Reason) ->
+    limited(warning, Name, Id, "stays on this node, because its handoff failed: ~ts", [Reason]);
+handoff_failed(Name, Id, stops, Reason) ->
+    limited(warning, Name, Id, "stops without handing over its state: ~ts", [Reason]).
+
+%% @doc Logs a step in a child's life if the option `debug' is on.
+-spec debug(Name :: atom(), Id :: term(), string(), [term()]) -> ok.
+debug(Name, Id, Text, Terms) ->
+    _ = map_get(debug, holt_children:config(Name)) andalso log(notice, Name, Id, Text, Terms),
+    ok.
 
 -spec limited(logger:level(), atom(), term(), string(), [term()]) -> ok.
 limited(Level, Name, Id, Text, Terms) ->

@@ -26,5 +26,6 @@ init([]) ->
     ok = holt_events_table:new(),
     ok = holt_log:new_table(),
     Janitor = #{id => holt_janitor, start => {holt_janitor, start_link, []}},
-    Children = [Janitor | holt_publisher:child_specs()],
+    Default = [holt_names:child_spec(All) || {ok, All} <- [holt_names_options:of_default()]],
+    Children = [Janitor | holt_publisher:child_specs()] ++ Default,
     {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.

@@ -35,10 +35,12 @@
 %% Children
 -export([start_child/2, terminate_child/2, delete_child/2, restart_child/2]).
 -export([which_children/1, which_children/2, count_children/1, explain/2]).
+%% Moving children
+-export([move/3, rebalance/2, rebalance/3]).
 %% This member
 -export([wait_for_quorum/2, drain/2]).
 
--export_type([supervisor/0, options/0, child_spec/0, child/0, explanation/0]).
+-export_type([supervisor/0, options/0, child_spec/0, child/0, explanation/0, rebalanced/0]).
 
 %% Its name on this node, or on another one; or the pid of its root process.
 -type supervisor() :: atom() | {Name :: atom(), node()} | pid().
@@ -71,6 +73,8 @@
     restarts => non_neg_integer(),
     reason => term()
 }.
+%% The plan, or the report of a run.
+-type rebalanced() :: {ok, [holt_moves:step()] | holt_moves:report()}.
 -type started() :: {ok, pid()} | {ok, pid(), Info :: term()}.
 
 %% How long who asks for the root's name waits.
@@ -115,6 +119,10 @@
 %%     holt_cluster:attributes/2}.</li>
 %% <li>`redistribution': `passive', the default: a child stays where it is as long as its node is
 %%     there. `active': it moves to a member that comes and is before others in its line.</li>
+%% <li>`handoff' (`false'): a child that moves is asked for its state: see {@link move/3}.</li>
+%% <li>`handoff_tag' (`holt'): `holt', `swarm', `distable' or a module; selects the messages.</li>
+%% <li>`handoff_ms' (5,000): how long a child may take to answer.</li>
+%% <li>`debug' (the application's `debug', or `false'): log each start, move and stop.</li>
 %% <li>`restart_temporary_on_node_down' (`false'): start temporary children of a lost node again,
 %%     too.</li>
 %% <li>`takeover_ms' (1,000): when a member is gone and the first in line for a child does not start
@@ -256,8 +264,59 @@ count_children(Sup) ->
 %% @doc Where is this child, and why?  See docs/guides/supervisor.md.
 -spec explain(supervisor(), pid() | Id :: term()) -> explanation() | {error, not_found}.
 explain(Sup, Child) ->
-    Explain = fun(Name) -> do_explain(Name, Child) end,
+    Explain = fun(Name) -> by_id(Name, Child, fun(Id) -> do_explain(Name, Id) end) end,
     ?ANSWER(on(Sup, explain, [Child], Explain), [Sup, Child]).
+
+%%--------------------------------------------------------------------
+%% Moving children
+
+%% @doc Moves a child to a node, and returns its new process.
+%%
+%% With the option `handoff', a child that moves for any reason gets these messages:
+%%
+%% <ol>
+%% <li>The call `{Tag, begin_handoff}'. It replies `{resume, State}', `restart' to move without
+%%     state, or `ignore' to stay. A process that crashes on the call moves without state.</li>
+%% <li>`{Tag, die}', and the exit signal a second later if it still runs.</li>
+%% <li>Its successor gets the cast `{Tag, end_handoff, State}' (a call for `distable') before any
+%%     request by name.</li>
+%% </ol>
+%%
+%% When a netsplit heals, the copy that loses gets the first two, and the other copy gets the cast
+%% `{Tag, resolve_conflict, State}'.
+%%
+%% If `handoff_tag' is a module, the child gets `{Module, begin_handoff, From, Ref}' and sends
+%% `{Ref, handoff_state, State}' or, to move without state, `{Ref, ignore}' to `From'.  Its
+%% successor gets `{Module, end_handoff, State}'.  There is no `die' and no `resolve_conflict'.
+%%
+%% After these errors the child still runs where it was: `ignored', `handoff_timeout',
+%% `{bad_handoff_reply, Reply}', `{too_large, Bytes, Max}' (state and specification share
+%% `spec_bytes_max'), `{no_node_available, Node}', `{no_code, Node}' and `calling_self'.  A member
+%% that stops or is drained moves such a child without its state.  After `{start_failed, Reason}'
+%% the target keeps the state and tries again.  If the target is lost once the old process has
+%% stopped, another member starts the child with the state.  The call gives up with `timeout' after
+%% `handoff_ms' and 30 seconds.
+%%
+%% Active redistribution leaves a moved child in place until the members change.
+-spec move(supervisor(), pid() | Id :: term(), node()) -> {ok, pid()} | {error, holt_moves:error()}.
+move(Sup, Child, Node) ->
+    Move = fun(Name) -> by_id(Name, Child, fun(Id) -> holt_moves:move(Name, Id, Node) end) end,
+    ?ANSWER(on(Sup, move, [Child, Node], Move), [Sup, Child, Node]).
+
+%% @equiv rebalance(Sup, Mode, #{})
+-spec rebalance(supervisor(), plan | run) -> rebalanced().
+rebalance(Sup, Mode) ->
+    rebalance(Sup, Mode, #{}).
+
+%% @doc Plans or runs the moves that bring all running children to where `distribution' puts them.
+%%
+%% `plan' returns `{ok, [{Id, FromNode, ToNode}]}'.  `run' waits for the moves, and returns
+%% `{ok, #{moved => Steps, failed => [{Step, Reason}]}}'.  Options: `max_moves' (`infinity'), and
+%% `rate', the moves begun per second (100, or `infinity').
+-spec rebalance(supervisor(), plan | run, options()) -> rebalanced().
+rebalance(Sup, Mode, Options) ->
+    Rebalance = fun(Name) -> holt_moves:rebalance(Name, Mode, Options) end,
+    ?ANSWER(on(Sup, rebalance, [Mode, Options], Rebalance), [Sup, Mode, Options]).
 
 %%--------------------------------------------------------------------
 %% This member
@@ -340,13 +399,7 @@ do_start(Name, Spec) ->
 %% Only the node of a process knows which child it is.
 -spec give(atom(), pid() | term(), holt_orders:order()) -> term().
 give(Name, Pid, Order) when is_pid(Pid) ->
-    case holt_nif:members(Name) of
-        {invalid, Cause} ->
-            {invalid, Cause};
-        Members ->
-            There = [Member || {_, Node} = Member <- Members, Node =:= node(Pid)],
-            holt_orders:give_at(There, Name, Pid, Order)
-    end;
+    holt_orders:give_pid(Name, Pid, Order);
 give(Name, Id, Order) ->
     holt_orders:give(Name, Id, Order).
 
@@ -355,7 +408,8 @@ give(Name, Id, Order) ->
 
 -spec children(atom()) -> [child()] | holt_nif:invalid().
 children(Name) ->
-    fold(Name, fun(Id, State, Value, List) -> [child(Name, Id, State, Value) | List] end, []).
+    Add = fun(Id, State, Value, List) -> [child(Name, Id, State, Value) | List] end,
+    holt_child:fold(Name, Add, []).
 
 -spec with_missing(atom()) -> {[child()], [node()]} | holt_nif:invalid().
 with_missing(Name) ->
@@ -367,7 +421,7 @@ with_missing(Name) ->
             end,
         {[child(Name, Id, State, Value) | Children], More}
     end,
-    case fold(Name, Add, {[], #{}}) of
+    case holt_child:fold(Name, Add, {[], #{}}) of
         {invalid, Cause} -> {invalid, Cause};
         {Children, Missing} -> {Children, maps:keys(Missing)}
     end.
@@ -386,47 +440,7 @@ count(Name) ->
             specs := Specs + 1, active := Active + length([Pid || is_pid(Pid)]), Kind := Count + 1
         }
     end,
-    fold(Name, Add, #{specs => 0, active => 0, supervisors => 0, workers => 0}).
-
-%% Those that have not ended.
--spec fold(
-    atom(), fun((Id :: term(), holt_nif:child_state(), Value :: binary(), Acc) -> Acc), Acc
-) -> Acc | holt_nif:invalid().
-fold(Name, Fun, Acc) ->
-    case holt_nif:children_quorate(Name) of
-        {invalid, Cause} -> {invalid, Cause};
-        IsQuorate ->
-            Each = fun(Id, State, Value, A) -> Fun(Id, seen(State, IsQuorate), Value, A) end,
-            fold(Name, Each, Acc, 0)
-    end.
-
-%% Without a quorum nothing runs here, whatever the records say.
--spec seen(holt_nif:child_state(), boolean()) -> holt_nif:child_state().
-seen(here, false) -> absent;
-seen(State, _) -> State.
-
--spec fold(atom(), fun((term(), holt_nif:child_state(), binary(), Acc) -> Acc), Acc, Cursor) ->
-    Acc | holt_nif:invalid()
-when
-    Cursor :: non_neg_integer().
-fold(Name, Fun, Acc, Cursor) ->
-    case holt_nif:children(Name, Cursor) of
-        {invalid, Cause} ->
-            {invalid, Cause};
-        {Slice, Next} ->
-            More = lists:foldl(
-                fun
-                    ({_, ended, _}, A) -> A;
-                    ({Id, State, Value}, A) -> Fun(Id, State, Value, A)
-                end,
-                Acc,
-                Slice
-            ),
-            case Next of
-                done -> More;
-                _ -> fold(Name, Fun, More, Next)
-            end
-    end.
+    holt_child:fold(Name, Add, #{specs => 0, active => 0, supervisors => 0, workers => 0}).
 
 -spec child(atom(), term(), holt_nif:child_state(), binary()) -> child().
 child(Name, Id, State, Value) ->
@@ -445,13 +459,16 @@ child(Name, Id, State, Value) ->
         {#{ids := generated}, _} -> {undefined, Shown, Type, Modules}
     end.
 
--spec do_explain(atom(), pid() | term()) ->
-    explanation() | {error, not_found} | holt_nif:invalid().
-do_explain(Name, Pid) when is_pid(Pid) ->
+-spec by_id(atom(), pid() | term(), fun((Id :: term()) -> term())) -> term().
+by_id(Name, Pid, Do) when is_pid(Pid) ->
     case give(Name, Pid, id) of
-        {ok, Id} -> do_explain(Name, Id);
+        {ok, Id} -> Do(Id);
         Error -> Error
     end;
+by_id(_Name, Id, Do) ->
+    Do(Id).
+
+-spec do_explain(atom(), term()) -> explanation() | {error, not_found} | holt_nif:invalid().
 do_explain(Name, Id) ->
     case holt_nif:child_get(Name, Id) of
         {invalid, Cause} ->
@@ -459,7 +476,7 @@ do_explain(Name, Id) ->
         none ->
             {error, not_found};
         {Known, Value, Member, _Actor, Generation, Epoch, IsConfirmed} ->
-            State = seen(Known, holt_nif:children_quorate(Name)),
+            State = holt_child:seen(Known, holt_nif:children_quorate(Name)),
             Said = said(State, Value),
             Explanation = #{
                 supervisor => Name,

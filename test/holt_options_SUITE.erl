@@ -227,7 +227,7 @@ settings_that_come_later_are_refused(_Config) ->
             ok = application:unset_env(holt, Key),
             ?assertEqual({error, {setting_not_available, Key}}, Answer)
         end
-     || Key <- [discovery, gossip, default]
+     || Key <- [discovery, gossip]
     ].
 
 %% As a user's module would have them.

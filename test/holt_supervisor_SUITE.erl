@@ -742,7 +742,7 @@ wrong_use_raises_badarg(Config) ->
             {{1, "there is no option keys"}, fun() ->
                 holt_supervisor:start_link(#{name => x, keys => unique})
             end},
-            {{1, "the option handoff is not available in this version"}, fun() ->
+            {{1, "the option handoff must be true or false, not #{}"}, fun() ->
                 holt_supervisor:start_link([{name, x}, {handoff, #{}}])
             end},
             {

@@ -126,7 +126,11 @@ defmodule Holt.DynamicSupervisor do
     * `:members` - `:auto`, the default: all connected nodes that run this supervisor; or a list
       of members, see `Holt.Cluster.set_members/3`
     * `:max_restarts` (3), `:max_seconds` (5) - a child that crashes more often within that time
-      is not started again until `restart_child/2`. Each child counts for itself
+      is quarantined. Each child counts for itself
+    * `:quarantine_ms` (5,000) - a quarantined child is started again after 75 to 100 % of this
+      time, or when it moves. With `:infinity` it stays down until `restart_child/2`
+    * `:handoff` (`false`), `:handoff_tag` (`:holt`), `:handoff_ms` (5,000) - see `move/3`
+    * `:debug` (`false`) - log each start, move and stop of a child
     * `:backoff` - `%{initial: 100, factor: 2, max: 30_000}`, in milliseconds: after the first
       crash a child is started again at once, after the next one `:initial` later, and so on
     * `:max_children` (`:infinity`) - on this node; children of lost nodes come on top
@@ -298,6 +302,33 @@ defmodule Holt.DynamicSupervisor do
   """
   @spec explain(supervisor(), pid()) :: :holt_supervisor.explanation() | {:error, :not_found}
   defdelegate explain(supervisor, pid), to: :holt_supervisor
+
+  @doc """
+  Moves a child to a node, and returns its new process.
+
+  With `handoff: true`, a child that moves for any reason takes its state along:
+
+      def handle_call({:holt, :begin_handoff}, _from, state), do: {:reply, {:resume, state}, state}
+      def handle_info({:holt, :die}, state), do: {:stop, :shutdown, state}
+      def handle_cast({:holt, :end_handoff, state}, _initial), do: {:noreply, state}
+      def handle_cast({:holt, :resolve_conflict, other}, state), do: {:noreply, merge(state, other)}
+
+  It may also reply `:restart`, to move without state, or `:ignore`, to stay. `:resolve_conflict`
+  brings the state of the copy that is stopped when a netsplit heals. `:holt_supervisor.move/3`
+  lists the errors and the messages of the other values of `:handoff_tag`.
+  """
+  @spec move(supervisor(), pid(), node()) :: {:ok, pid()} | {:error, term()}
+  defdelegate move(supervisor, pid, node), to: :holt_supervisor
+
+  @doc """
+  Plans or runs the moves that bring all running children to where `:distribution` puts them.
+
+  `:plan` returns `{:ok, [{id, from, to}]}`. `:run` waits for the moves, and returns
+  `{:ok, %{moved: steps, failed: [{step, reason}]}}`. Options: `:max_moves` (`:infinity`), and
+  `:rate`, the moves begun per second (100, or `:infinity`).
+  """
+  @spec rebalance(supervisor(), :plan | :run, keyword()) :: :holt_supervisor.rebalanced()
+  defdelegate rebalance(supervisor, mode, options \\ []), to: :holt_supervisor
 
   ## This member
 

@@ -200,6 +200,14 @@ defmodule Holt.Supervisor do
           :holt_supervisor.explanation() | {:error, :not_found}
   defdelegate explain(supervisor, id), to: :holt_supervisor
 
+  @doc "Moves a child to a node. See `Holt.DynamicSupervisor.move/3`."
+  @spec move(supervisor(), id :: term() | pid(), node()) :: {:ok, pid()} | {:error, term()}
+  defdelegate move(supervisor, id, node), to: :holt_supervisor
+
+  @doc "Plans or runs a rebalance. See `Holt.DynamicSupervisor.rebalance/3`."
+  @spec rebalance(supervisor(), :plan | :run, keyword()) :: :holt_supervisor.rebalanced()
+  defdelegate rebalance(supervisor, mode, options \\ []), to: :holt_supervisor
+
   ## This member
 
   @doc "Wait until enough members are present; see `Holt.DynamicSupervisor.wait_for_quorum/2`."

@@ -3,6 +3,8 @@ defmodule Holt.DocTest do
   # The examples in the documentation of the modules, run as they stand there.
   use ExUnit.Case, async: true
 
+  doctest Holt
+  doctest Holt.Names
   doctest Holt.Registry
   doctest Holt.Cluster
   doctest Holt.Group

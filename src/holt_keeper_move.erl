@@ -1,0 +1,140 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Decides whether a keeper's running child stays: moves, and the outcome of a netsplit.
+%% Runs in the process of {@link holt_keeper}.
+-module(holt_keeper_move).
+
+-include("holt_keeper.hrl").
+
+-export([arrive/2, balance/1, dismiss/1, look/1, move/3]).
+
+-import(holt_keeper_record, [now_ms/0, say/3, say/4, spec/1, with_backup/1]).
+-import(holt_keeper_stop, [stop/3, stop/4, take_state/2]).
+
+%% Notes the move that has brought the child here.
+-spec arrive(holt_child:move(), #data{}) -> #data{}.
+arrive(#{pinned := _} = Move, Data) -> pin(arrive(maps:remove(pinned, Move), Data));
+arrive(Move, Data) -> Data#data{move = Move, arrived_ms = now_ms()}.
+
+%% Active redistribution leaves the child where it is until the members change.
+-spec pin(#data{}) -> #data{}.
+pin(#data{name = Name} = Data) ->
+    Data#data{pinned = erlang:phash2(holt_attributes:all(Name))}.
+
+%% Moves the child if it belongs on another member.
+-spec balance(#data{}) -> #data{}.
+balance(#data{name = Name, id = Id, child = State, pinned = Pinned} = Data) ->
+    IsFree = is_pid(State) andalso (Pinned =:= none orelse pin(Data) =/= Data),
+    Best = [holt_placement:best(Name, Id, Child) || IsFree, Child <- spec(Data)],
+    case {Best, holt_nif:child_may_move(Name, Id)} of
+        {[{ok, Member}], true} ->
+            {error, Why} = depart(none, Member, ask, Data),
+            _ = Why =:= ignored orelse holt_reports:handoff_failed(Name, Id, stays, Why),
+            pin(Data);
+        {[{ok, _}], _} ->
+            _ = erlang:send_after(?PLACE_MS, self(), {'$gen_cast', balance}),
+            Data;
+        _ ->
+            Data
+    end.
+
+%% Moves the child on request.  Returns only if the child stays.  One that was taken over may still
+%% run on its former member, so it moves only once the takeover is confirmed.
+-spec move(gen_server:from() | none, holt_moves:request(), #data{}) ->
+    {ok, 0} | again | {error, holt_moves:error()}.
+move(_From, {move, {Name, Node}, _}, #data{name = Name}) when Node =:= node() ->
+    {ok, 0};
+move(From, {move, {_, Node} = Member, State}, #data{name = Name, id = Id, move = Move} = Data) ->
+    MayMove = From =:= none orelse is_map_key(to, Move) orelse holt_nif:child_may_move(Name, Id),
+    Modules = [Module || MayMove =:= true, #{start := {Module, _, _}} <- spec(Data)],
+    case [holt_placement:has_code(Node, Module) || Module <- Modules] of
+        [true] -> depart(From, Member, State, Data#data{move = Move#{pinned => true}});
+        [false] -> {error, {no_code, Node}};
+        [] -> again
+    end.
+
+%% Returns only if the move fails, and then the process still runs.
+-spec depart(gen_server:from() | none, holt_nif:member(), ask | binary(), #data{}) ->
+    {error, holt_moves:error()}.
+depart(From, {_, Node} = Member, State, #data{name = Name, child = Pid} = Data) ->
+    case take_state(State, Data) of
+        {ok, Ready} ->
+            IsRunning = is_pid(Pid) andalso node(Pid) =:= node() andalso is_process_alive(Pid),
+            case {lists:member(Member, holt_placement:takers(Name)), IsRunning} of
+                {false, true} -> {error, {no_node_available, Node}};
+                _ -> stop(From, {give, Member}, {shutdown, process_redistribution}, Ready)
+            end;
+        Refused ->
+            Refused
+    end.
+
+%% Compares the record with the process: a netsplit may have changed the record.
+-spec look(#data{}) -> #data{}.
+look(#data{name = Name, id = Id, child = State} = Data) ->
+    case holt_nif:child_get(Name, Id) of
+        {here, Value, _, _, _, _, IsConfirmed} ->
+            {Said, Child} = holt_child:decode(Value),
+            Now = hd([State || is_pid(State)] ++ [Said]),
+            %% It may have been given to us: only our own word is confirmed, and lets it move on.
+            case (Now =/= Said orelse not IsConfirmed) andalso say(Now, Child, Data) of
+                exists -> concede(Data);
+                _ -> Data
+            end;
+        {absent, _, _, _, _, _, _} ->
+            Data;
+        _ ->
+            dismiss(Data)
+    end.
+
+%% Stops the child, unless this member is still to run it.
+-spec dismiss(#data{}) -> #data{}.
+dismiss(#data{name = Name, id = Id} = Data) ->
+    case {holt_nif:child_get(Name, Id), holt_nif:children_quorate(Name)} of
+        {{here, _, _, _, _, _, _}, true} ->
+            look(Data);
+        {{present, _, _, _, _, _, _}, _} ->
+            concede(Data);
+        {Record, IsQuorate} ->
+            IsRevived = IsQuorate =:= true andalso revive(Record, Data),
+            _ = IsRevived orelse stop(leave, shutdown, Data),
+            with_backup(Data)
+    end.
+
+%% Another member runs the child.  Its copy gets the state of this one, which is then stopped.
+-spec concede(#data{}) -> no_return().
+concede(#data{name = Name, id = Id} = Data) ->
+    #{handoff_ms := Ms} = Config = holt_children:config(Name),
+    {Result, Asked} =
+        case holt_handoff:resolves_conflicts(Config) andalso take_state(ask, Data) of
+            {ok, #data{move = #{state := Bytes}} = Ready} -> {resolve(Name, Id, Bytes, Ms), Ready};
+            {ok, Ready} -> {ok, Ready};
+            {error, Why} when Why =/= ignored -> {Why, Data};
+            _ -> {ok, Data}
+        end,
+    _ = Result =:= ok orelse holt_reports:handoff_failed(Name, Id, stops, Result),
+    stop(leave, {shutdown, process_redistribution}, Asked).
+
+%% The other copy may not have started yet.
+-spec resolve(atom(), term(), Packed :: binary(), pos_integer()) -> ok | term().
+resolve(Name, Id, Packed, Ms) ->
+    Send = fun() -> holt_orders:give(Name, Id, {resolve, Packed}) end,
+    Retry = fun() -> holt_deadline:poll(Send, holt_deadline:new(Ms), timeout) end,
+    case holt_deadline:within(Retry, Ms) of
+        {ok, Result} -> Result;
+        timeout -> timeout
+    end.
+
+%% A member that takes over a temporary child presumes it dead and ends its record.  If that was a
+%% netsplit, the child still runs here and gets a new record.  A user who terminates the child of an
+%% unreachable member leaves that member as the owner.
+-spec revive(holt_nif:child() | none | holt_nif:invalid(), #data{}) -> boolean().
+revive({ended, _, _, Owner, Generation, _, _}, #data{backup = {Generation, Value}} = Data) ->
+    #data{name = Name, child = Pid} = Data,
+    {_, Child} = holt_child:decode(Value),
+    {Self, _} = holt_nif:version(Name),
+    case is_pid(Pid) andalso Owner =/= Self andalso say(Pid, Child, true, Data) of
+        {ok, _} -> true;
+        _ -> false
+    end;
+revive(_Record, _Data) ->
+    false.

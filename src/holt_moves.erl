@@ -1,0 +1,199 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Moves of children on request: one child, or all that are not where they belong.
+-module(holt_moves).
+
+-export([move/3, hand_off/3, rebalance/3]).
+
+-export_type([request/0, error/0, step/0, report/0]).
+
+%% The target, and the state if the caller supplies it.
+-type request() :: {move, holt_nif:member(), ask | binary()}.
+-type error() ::
+    not_found
+    | not_running
+    | calling_self
+    | timeout
+    | no_node_available
+    | {no_node_available | no_code | no_instance | unreachable, node()}
+    | {start_failed, Reason :: term()}
+    | holt_handoff:refusal().
+-type step() :: {Id :: term(), From :: node(), To :: node()}.
+-type report() :: #{moved := [step()], failed := [{step(), error()}]}.
+-type result() :: {ok, pid()} | {error, error()} | {invalid, holt_error:cause()}.
+
+%% For the stop and the start, beyond `handoff_ms'.
+-define(MOVE_MS, 30000).
+
+%% Moves of one rebalance that are under way at a time.
+-define(MOVING_MAX, 512).
+
+-define(DEFAULTS, #{max_moves => infinity, rate => 100}).
+
+%% @doc Moves a child to a node, and waits until it runs again.
+-spec move(Name :: atom(), Id :: term(), node() | term()) -> result().
+move(Name, Id, Node) when is_atom(Node) ->
+    with_child(Name, Id, fun
+        (State, _Child) when State =:= self() ->
+            {error, calling_self};
+        (_State, _Child) ->
+            case lists:keyfind(Node, 2, holt_placement:takers(Name)) of
+                false -> {error, {no_node_available, Node}};
+                Member -> order(Name, Id, {move, Member, ask})
+            end
+    end);
+move(_Name, _Id, _Node) ->
+    {invalid, not_a_node}.
+
+%% @doc Moves a child to another member with this state.  The child itself may be the caller, even
+%% in `terminate/2'; it does not wait for the move.
+-spec hand_off(Name :: atom(), Id :: term(), State :: term()) ->
+    ok | {error, error()} | {invalid, holt_error:cause()}.
+hand_off(Name, Id, State) ->
+    with_child(Name, Id, fun
+        (Pid, Child) when is_pid(Pid) ->
+            Sources = [M || {_, Node} = M <- holt_placement:takers(Name), Node =:= node(Pid)],
+            Packed = holt_handoff:pack(State, Child, holt_children:config(Name)),
+            case {Packed, home(Name, Id, Child, Sources)} of
+                {{ok, Bytes}, {ok, Member}} -> hand_off(Name, Id, Pid, {move, Member, Bytes});
+                {{ok, _}, _} -> {error, no_node_available};
+                {TooLarge, _} -> TooLarge
+            end;
+        (_State, _Child) ->
+            {error, not_running}
+    end).
+
+-spec hand_off(atom(), term(), pid(), request()) -> ok | result().
+hand_off(Name, Id, Pid, Request) ->
+    case Pid =:= self() andalso holt_keepers:find(Name, Id) of
+        {ok, Keeper} ->
+            holt_keeper:cast(Keeper, Request);
+        _ ->
+            case order(Name, Id, Request) of
+                {ok, _} -> ok;
+                Error -> Error
+            end
+    end.
+
+-spec with_child(atom(), term(), fun((holt_child:state(), holt_child:child()) -> ok | result())) ->
+    ok | result().
+with_child(Name, Id, Do) ->
+    case {holt_nif:child_line(Name, Id, 0), holt_child:read(Name, Id)} of
+        {{invalid, Cause}, _} -> {invalid, Cause};
+        {_, none} -> {error, not_found};
+        {_, {_, State, Child}} -> Do(State, Child)
+    end.
+
+-spec order(atom(), term(), request()) -> result().
+order(Name, Id, Request) ->
+    #{handoff_ms := HandoffMs} = holt_children:config(Name),
+    Ms = min(HandoffMs + ?MOVE_MS, holt_write:timeout_ms(infinity)),
+    Poll = fun(Try) -> holt_deadline:poll(Try, holt_deadline:new(Ms), {error, timeout}) end,
+    Move = fun() ->
+        case Poll(fun() -> holt_orders:give(Name, Id, Request) end) of
+            ok -> Poll(fun() -> arrival(Name, Id) end);
+            Error -> Error
+        end
+    end,
+    case holt_deadline:within(Move, Ms) of
+        {ok, Result} -> Result;
+        timeout -> {error, timeout}
+    end.
+
+%% The answer of the new owner also makes the child's names visible here.
+-spec arrival(atom(), term()) -> result() | again.
+arrival(Name, Id) ->
+    case holt_child:read(Name, Id) of
+        none ->
+            {error, not_found};
+        {Owner, State, _} when Owner =:= absent; element(1, State) =:= moving ->
+            again;
+        {_, State, _} ->
+            case holt_orders:give(Name, Id, info) of
+                _ when is_pid(State) -> {ok, State};
+                #{state := Now, reason := Reason} when Now =/= running ->
+                    {error, {start_failed, Reason}};
+                _ -> again
+            end
+    end.
+
+%% `local' and `uniform_random' give a child no particular place, so its id decides.
+-spec home(atom(), term(), holt_child:child(), Excluded :: [holt_nif:member()]) ->
+    {ok, holt_nif:member()} | {error, term()}.
+home(Name, Id, Child, Excluded) ->
+    case holt_children:config(Name) of
+        #{distribution := Free} when Free =:= local; Free =:= uniform_random ->
+            holt_distribution:in_line(Name, Id, Excluded);
+        _ ->
+            holt_distribution:choose(Name, Id, Child, Excluded)
+    end.
+
+%%--------------------------------------------------------------------
+%% Rebalancing
+
+%% @doc Plans or runs the moves that bring all running children to where they belong.
+-spec rebalance(Name :: atom(), plan | run | term(), Options :: term()) ->
+    {ok, [step()] | report()} | {invalid, holt_error:cause()}.
+rebalance(Name, Mode, Options) when Mode =:= plan; Mode =:= run ->
+    case options(Options) of
+        {ok, #{max_moves := Max, rate := Rate}} ->
+            case plan(Name, Max) of
+                {invalid, Cause} -> {invalid, Cause};
+                Steps when Mode =:= plan -> {ok, Steps};
+                Steps -> {ok, run(Name, Steps, Rate)}
+            end;
+        {error, Cause} ->
+            {invalid, Cause}
+    end;
+rebalance(_Name, _Mode, _Options) ->
+    {invalid, not_plan_or_run}.
+
+-spec options(term()) -> {ok, map()} | {error, holt_options:cause()}.
+options(Options) ->
+    case holt_options:merge(Options, ?DEFAULTS) of
+        {ok, All} ->
+            Wrong = [{error, Why} || {Key, Value} <- maps:to_list(All), Why <- wrong(Key, Value)],
+            hd(Wrong ++ [{ok, All}]);
+        Error ->
+            Error
+    end.
+
+-spec wrong(term(), term()) -> [holt_options:cause()].
+wrong(Key, _) when not is_map_key(Key, ?DEFAULTS) -> [{unknown_option, Key}];
+wrong(_Key, Value) when Value =:= infinity; is_integer(Value), Value > 0 -> [];
+wrong(Key, Value) -> [{bad_option, Key, Value, "an integer from 1 on or infinity"}].
+
+-spec plan(atom(), pos_integer() | infinity) -> [step()] | holt_nif:invalid().
+plan(Name, Max) ->
+    Add = fun(Id, Owner, Value, Steps) ->
+        {Pid, Child} = holt_child:decode(Value),
+        case Owner =/= absent andalso is_pid(Pid) andalso home(Name, Id, Child, []) of
+            {ok, {_, To}} when To =/= node(Pid) -> [{Id, node(Pid), To} | Steps];
+            _ -> Steps
+        end
+    end,
+    case holt_child:fold(Name, Add, []) of
+        Steps when length(Steps) > Max -> lists:sublist(Steps, Max);
+        Result -> Result
+    end.
+
+-spec run(atom(), [step()], pos_integer() | infinity) -> report().
+run(Name, Steps, Rate) ->
+    Began = holt_deadline:new(0),
+    Begin = fun({Count, {Id, _, To} = Step}, {Moving, Report}) ->
+        {Fewer, Next} = collect(Moving, ?MOVING_MAX - 1, Report),
+        _ = Rate =:= infinity orelse timer:sleep(holt_deadline:left(Began + Count * 1000 div Rate)),
+        {erpc:send_request(node(), ?MODULE, move, [Name, Id, To], Step, Fewer), Next}
+    end,
+    Empty = {erpc:reqids_new(), #{moved => [], failed => []}},
+    {Moving, Report} = lists:foldl(Begin, Empty, lists:enumerate(0, Steps)),
+    element(2, collect(Moving, 0, Report)).
+
+-spec collect(Moving, Max :: non_neg_integer(), report()) -> {Moving, report()} when
+    Moving :: erpc:request_id_collection().
+collect(Moving, Max, #{moved := Moved, failed := Failed} = Report) ->
+    case erpc:reqids_size(Moving) > Max andalso erpc:receive_response(Moving, infinity, true) of
+        false -> {Moving, Report};
+        {{ok, _}, Step, Left} -> collect(Left, Max, Report#{moved := [Step | Moved]});
+        {{_, Why}, Step, Left} -> collect(Left, Max, Report#{failed := [{Step, Why} | Failed]})
+    end.

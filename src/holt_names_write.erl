@@ -1,0 +1,181 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Changes the names and groups of a {@link holt_names} instance.
+%%
+%% A name with a start function is a child of the instance's supervisor, and changes go through its
+%% keeper.  A name that was registered for a pid is a plain entry of the registry.
+-module(holt_names_write).
+
+-export([start/4, register/3, unregister/3, change_groups/4]).
+
+-type invalid() :: {invalid, holt_error:cause()}.
+
+%% How long a caller waits for a process of the same name that is moving or restarting.
+-define(PRESENT_MS, 10000).
+
+%% How long a process waits for its own keeper, which may be waiting for that process.
+-define(OWN_KEEPER_MS, 200).
+
+%% @doc Starts a process under a name.
+-spec start(holt_named:settings(), Name :: term(), Start :: term(), Options :: term()) ->
+    {ok, pid()} | {error, term()} | {exit, timeout} | invalid().
+start(#{restart := Restart} = Settings, Name, Start, Options) ->
+    Defaults = #{restart => Restart, shutdown => 5000, timeout => infinity},
+    with_options(Options, Defaults, fun(#{timeout := Timeout} = All) ->
+        Spec = All#{id => Name, start => Start},
+        case {holt_child:new(Spec, #{ids => unique}), holt_write:timeout_ms(Timeout)} of
+            {_, error} ->
+                {invalid, not_a_timeout};
+            {{ok, _, Child}, _} ->
+                case holt_deadline:within(fun() -> start(Settings, Name, Child) end, Timeout) of
+                    {ok, Result} -> Result;
+                    timeout -> {exit, timeout}
+                end;
+            {{error, {invalid_restart_type, Type}}, _} ->
+                {invalid, {bad_option, restart, Type, "temporary, transient or permanent"}};
+            {{error, {invalid_shutdown, Ms}}, _} ->
+                {invalid, {bad_option, shutdown, Ms, "milliseconds, infinity or brutal_kill"}};
+            {{error, _}, _} ->
+                {invalid, {not_a_start, Start}}
+        end
+    end).
+
+-spec with_options(term(), Defaults :: map(), fun((map()) -> term())) -> term().
+with_options(Options, Defaults, Do) ->
+    case holt_options:merge(Options, Defaults) of
+        {ok, All} when map_size(All) =:= map_size(Defaults) -> Do(All);
+        {ok, All} -> {invalid, {unknown_option, hd(maps:keys(All) -- maps:keys(Defaults))}};
+        {error, Cause} -> {invalid, Cause}
+    end.
+
+-spec start(holt_named:settings(), term(), holt_child:child()) ->
+    {ok, pid()} | {error, term()} | invalid().
+start(#{registry := Registry, supervisor := Sup, start_ms := StartMs}, Name, Child) ->
+    Began = holt_deadline:new(0),
+    Try = fun() ->
+        case holt_nif:whereis(Registry, Name) of
+            undefined -> with_quorum(started(holt_orders:start(Sup, Name, Child)), Sup);
+            Pid when is_pid(Pid) -> {error, {already_registered, Pid}};
+            Invalid -> Invalid
+        end
+    end,
+    Result = holt_deadline:poll(Try, Began + ?PRESENT_MS, {error, not_running}),
+    case Result =:= {error, killed} andalso holt_deadline:new(0) - Began >= StartMs of
+        true -> {error, start_timeout};
+        false -> Result
+    end.
+
+%% Below the quorum there is no point in waiting for a process that has a record.
+-spec with_quorum(Result, Supervisor :: atom()) -> Result | {error, no_node_available}.
+with_quorum(Result, Sup) ->
+    case Result =:= again andalso holt_nif:children_quorate(Sup) =:= false of
+        true -> {error, no_node_available};
+        false -> Result
+    end.
+
+-spec started(term()) -> {ok, pid()} | {error, term()} | invalid() | again.
+started({ok, Pid, _Info}) -> {ok, Pid};
+started(ignore) -> {error, {invalid_return, ignore}};
+started({error, {bad_return, {_, _, Value}}}) -> {error, {invalid_return, Value}};
+started({error, {start_function, Reason}}) -> {error, Reason};
+%% The name is about to show here, or that process has exited and the record is about to say so.
+started({error, {already_started, _}}) -> again;
+started({error, already_present}) -> again;
+started({error, no_quorum}) -> {error, no_node_available};
+started(Result) -> Result.
+
+%% @doc Registers a running process.  The name of a process that is moving is not free.
+-spec register(holt_named:settings(), Name :: term(), pid() | term()) -> yes | no | invalid().
+register(#{registry := Registry, supervisor := Sup}, Name, Pid) when is_pid(Pid) ->
+    case {own_role(Sup, Name), holt_child:read(Sup, Name)} of
+        {starting, _} ->
+            %% A start function names its process by a via tuple; the keeper will register it.
+            yes;
+        {_, none} ->
+            {ok, Options} = holt_write:options(#{pid => Pid}),
+            case holt_write:register(Registry, Name, <<>>, Options) of
+                ok ->
+                    yes;
+                {error, Reason} ->
+                    ok = holt_lineage:refused(Registry, Name, Reason),
+                    no;
+                Invalid ->
+                    Invalid
+            end;
+        _ ->
+            no
+    end;
+register(_Settings, _Name, _Pid) ->
+    {invalid, not_a_pid}.
+
+%% What the caller is to the child of this name.
+-spec own_role(atom(), term()) -> child | descendant | starting | none.
+own_role(Sup, Name) ->
+    case holt_keepers:find(Sup, Name) =/= error andalso holt_lineage:child_of(self()) of
+        #{supervisor := Sup, id := Name, role := Role} -> Role;
+        _ -> none
+    end.
+
+%% @doc Removes a name.
+-spec unregister(holt_named:settings(), Name :: term(), Options :: term()) ->
+    ok | {error, term()} | invalid().
+unregister(Settings, Name, Options) ->
+    with_options(Options, #{stop => false}, fun
+        (#{stop := true}) -> remove(Settings, Name, stop);
+        (#{stop := false}) -> remove(Settings, Name, release);
+        (#{stop := Other}) -> {invalid, {bad_option, stop, Other, "true or false"}}
+    end).
+
+-spec remove(holt_named:settings(), term(), stop | release) -> ok | {error, term()} | invalid().
+remove(#{registry := Registry, supervisor := Sup}, Name, Order) ->
+    Give = fun() -> holt_orders:give(Sup, Name, Order) end,
+    Try = fun() ->
+        case {holt_read:lookup(Registry, Name), holt_child:read(Sup, Name)} of
+            {{invalid, Cause}, _} -> {invalid, Cause};
+            {[], none} -> ok;
+            {[{_, Value}], _} when not is_pid(Value) -> holt_write:unregister(Registry, Name);
+            %% The name has arrived before the record, or has outlasted it.
+            {[_], none} -> again;
+            _ -> removed(Give())
+        end
+    end,
+    case own_role(Sup, Name) of
+        starting ->
+            %% gen_server unregisters a via name when init/1 fails.
+            ok;
+        child ->
+            _ = holt_deadline:within(Give, ?OWN_KEEPER_MS),
+            ok;
+        _ ->
+            holt_deadline:poll(Try, holt_deadline:new(?PRESENT_MS), {error, timeout})
+    end.
+
+-spec removed(ok | {error, term()} | invalid()) -> ok | {error, term()} | invalid() | again.
+removed({error, not_found}) -> again;
+removed(Result) -> Result.
+
+%% @doc Has a process join or leave a group.  For a child, the change also goes into its record.
+-spec change_groups(holt_named:settings(), join | leave, Group :: term(), pid() | term()) ->
+    ok | {error, term()} | invalid().
+change_groups(#{groups := Scope, supervisor := Sup}, Action, Group, Pid) when Pid =:= self() ->
+    %% The keeper may be waiting for the caller, so the caller does not wait for the keeper.
+    Result = holt_named:change_groups(Scope, Action, Group, Pid),
+    _ = [
+        holt_keeper:cast(Keeper, {groups, {Action, Group}})
+     || Result =:= ok, {ok, _, Keeper} <- [holt_keepers:child_of(Sup, Pid)]
+    ],
+    Result;
+change_groups(#{groups := Scope, supervisor := Sup}, Action, Group, Pid) when is_pid(Pid) ->
+    Order = {groups, {Action, Group}},
+    case is_boolean(holt_nif:has(Scope, Group, Pid)) andalso holt_orders:give_pid(Sup, Pid, id) of
+        {ok, Id} ->
+            %% The record may not have arrived here yet, and the process may move in the meantime.
+            case holt_orders:give_pid(Sup, Pid, Order) of
+                {error, not_found} -> holt_orders:give(Sup, Id, Order);
+                Result -> Result
+            end;
+        _ ->
+            holt_named:change_groups(Scope, Action, Group, Pid)
+    end;
+change_groups(_Settings, _Action, _Group, _Pid) ->
+    {invalid, not_a_pid}.
