@@ -346,7 +346,9 @@ in_sync(Instance) ->
 info() ->
     _ = application:load(holt),
     {ok, Version} = application:get_key(holt, vsn),
-    Instances = [Instance || {Instance, _OrphanMs} <- holt_nif:instances()],
+    %% Callers iterate over this list and expect only the instances that they have started.
+    Default = [holt_default | [Part || {_, Part} <- holt_parts:all(holt_default)]],
+    Instances = [Instance || {Instance, _OrphanMs} <- holt_nif:instances()] -- Default,
     #{node => node(), version => Version, instances => lists:sort(Instances)}.
 
 %% @doc What this node's copy of an instance holds, in numbers.

@@ -309,7 +309,7 @@ pause_and_measure(Workers, Holders) ->
         end
      || Worker <- Workers
     ],
-    holt_ct:wait_until(fun() -> holt_nif:instances() =:= [] andalso swept() end),
+    holt_ct:wait_until(fun() -> map_get(instances, holt_cluster:info()) =:= [] andalso swept() end),
     %% Processes that are about to end, memory that is about to be freed.
     Measure = fun() -> measure(Workers ++ Holders) end,
     Measured = settled(Measure, Measure(), 50),

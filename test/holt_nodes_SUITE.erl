@@ -491,7 +491,8 @@ overlapping_partitions_are_warned_of_once(_Config) ->
         end)
     end,
     Warnings = fun(Args) ->
-        Kernel = ["-kernel", "logger_level", "warning" | Args],
+        %% The default instance would meet its peer before the counter is there.
+        Kernel = ["-holt", "default", "false", "-kernel", "logger_level", "warning" | Args],
         with_nodes(2, Kernel, fun([A, _] = Nodes) ->
             Counter = holt_ct:call(A, fun() -> start_counter() end),
             Count = fun() -> holt_ct:call(A, fun() -> ask(Counter, count) end) end,

@@ -109,7 +109,7 @@ defmodule Holt.SupervisorTest do
     end
 
     test "a child that crashes over and over is left alone", context do
-      sup = dynamic(context, max_restarts: 0)
+      sup = dynamic(context, max_restarts: 0, quarantine_ms: :infinity)
       {:ok, calm} = Holt.DynamicSupervisor.start_child(sup, agent())
       {:ok, pid} = Holt.DynamicSupervisor.start_child(sup, agent(1))
 
