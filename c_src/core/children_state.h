@@ -117,6 +117,7 @@ struct holt_children {
   uint64_t asked;     /* All up to there are being asked about, or 0; */
   uint64_t agreed;    /* and most agree up to there. */
   uint64_t looked_to; /* Our rows up to there have been looked at. */
+  uint64_t urgent;    /* Claims up to there do not wait for periodic vectors. */
   struct holt_walk walk;
 };
 
@@ -261,6 +262,10 @@ void holt__hearing_ack(const struct holt_replica *replica,
  * since others are there now. */
 void holt__standing_claimed(struct holt_replica *replica);
 void holt__standing_anew(struct holt_replica *replica);
+
+/* Whether the peer is to be asked for its vector now. */
+bool holt__standing_wants(const struct holt_replica *replica,
+                          const struct holt_peer *peer);
 
 /* A vector tells what somebody has. */
 void holt__standing_vector(struct holt_replica *replica,

@@ -106,7 +106,8 @@
   XX(88, LEAVES_UNPAIRED, "a leaving voter releases only its own vote")        \
   XX(89, MINORITY_FORGETS, "a minority releases forgotten voters")             \
   XX(90, ADMITS_UNSEEN, "newcomers get votes before voters meet them")         \
-  XX(91, YOUNGER_WINS, "the voter set of the younger cluster holds")
+  XX(91, YOUNGER_WINS, "the voter set of the younger cluster holds")           \
+  XX(92, CONFIRMED_LATE, "confirmation waits for the periodic vector")
 
 /* True in the build of that mutant only. */
 #define holt_mutant(name) (HOLT_MUTANT == HOLT_MUTANT_##name)

@@ -428,6 +428,8 @@ holt__reconfig_send(struct holt_replica *replica, struct holt_peer *peer,
   const struct holt_voters head = { .term = voting->term,
                                     .view = voting->view,
                                     .ask = peer->voters_ask,
+                                    .ask_vector =
+                                      holt__standing_wants(replica, peer),
                                     .current_count = voting->current.count,
                                     .next_count = voting->next.count };
   holt_buf_clear(&replica->out);
@@ -438,6 +440,9 @@ holt__reconfig_send(struct holt_replica *replica, struct holt_peer *peer,
   }
   peer->voters_due = false;
   peer->voters_ask = false;
+  if (head.ask_vector) {
+    peer->vector_asked = peer->cursor;
+  }
   return true;
 }
 
@@ -507,6 +512,9 @@ holt__reconfig_apply(struct holt_replica *replica,
   peer->voters_digest = state_digest(&head->term, &current, &next);
   peer->voters_view = head->view;
   peer->voters_due = peer->voters_due || head->ask;
+  if (head->ask_vector) {
+    peer->vector_at_ms = replica->mono_ms;
+  }
   voting->due_ms = 0;
   struct holt_actor *const actor = holt_rows_actor(&replica->rows, peer->actor);
   if (actor != NULL) {

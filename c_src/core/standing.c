@@ -22,6 +22,7 @@ void
 holt__standing_claimed(struct holt_replica *replica)
 {
   replica->children.claimed = replica->self->version;
+  replica->children.urgent = replica->self->version;
 }
 
 void
@@ -51,7 +52,21 @@ ask(struct holt_replica *replica)
   for (struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
     peer->agrees = false;
+    peer->vector_asked = 0;
   }
+}
+
+/* The request follows the claims on the link, so a takeover is confirmed in one
+ * round trip.  A netsplit that heals right after it must not undo it. */
+bool
+holt__standing_wants(const struct holt_replica *replica,
+                     const struct holt_peer *peer)
+{
+  const uint64_t asked = replica->children.asked;
+  return asked != 0 && replica->children.urgent > replica->children.agreed &&
+         !peer->agrees && peer->cursor >= asked &&
+         peer->cursor > peer->vector_asked &&
+         peer->protocol >= HOLT_PROTOCOL_VOTERS && !holt_mutant(CONFIRMED_LATE);
 }
 
 void
@@ -157,8 +172,11 @@ confirm(struct holt_replica *replica, const struct holt_row *row)
   }
   struct contest contest = { .replica = replica, .claim = &first.claim };
   if (!holt__map_each(&key, is_no_rival, &contest)) {
-    /* As a new row it is asked about again. */
-    return holt__child_insist(replica, row, &first);
+    /* As a new row it is asked about again, but not at once: that would spin. */
+    const uint64_t urgent = replica->children.urgent;
+    const int rv = holt__child_insist(replica, row, &first);
+    replica->children.urgent = urgent;
+    return rv;
   }
   size_t size;
   const uint8_t *const id = holt_row_key(&replica->rows, row, &size);

@@ -215,9 +215,10 @@ struct holt_peer {
   uint32_t vector_slot; /* Where the next vector begins, if one is not enough */
   uint64_t lost_at_ms;
   uint64_t busy_until_ms;
-  uint64_t heard_at_ms; /* The last message of this session. */
-  bool level;           /* It has all that the round is about: rounds.c. */
-  bool agrees;          /* It has the claims that are to be confirmed. */
+  uint64_t heard_at_ms;  /* The last message of this session. */
+  bool level;            /* It has all that the round is about: rounds.c. */
+  bool agrees;           /* It has the claims that are to be confirmed. */
+  uint64_t vector_asked; /* The cursor at the last request for its vector. */
   uint64_t missing_since_ms;
 
   /* Who reaches whom: liveness.c. */

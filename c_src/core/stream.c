@@ -425,7 +425,7 @@ serve(struct holt_replica *replica, struct holt_peer *peer,
   if (!peer->up) {
     return false;
   }
-  if (peer->voters_due) {
+  if (peer->voters_due || holt__standing_wants(replica, peer)) {
     return holt__reconfig_send(replica, peer, effect, now_ms);
   }
   return holt__liveness_send(replica, peer, effect, now_ms) ||
@@ -508,8 +508,9 @@ until(uint64_t deadline_ms, uint64_t now_ms)
 static bool
 wants_now(const struct holt_replica *replica, const struct holt_peer *peer)
 {
-  return holt__liveness_wants(peer) || peer->voters_due || peer->ack_due ||
-         wants_delta(replica, peer) || holt__repair_wants(replica, peer) ||
+  return holt__liveness_wants(peer) || holt__standing_wants(replica, peer) ||
+         peer->voters_due || peer->ack_due || wants_delta(replica, peer) ||
+         holt__repair_wants(replica, peer) ||
          holt__serve_wants(replica, peer) || holt__follow_wants(peer) ||
          holt__forward_wants(peer);
 }
@@ -653,6 +654,7 @@ holt_replica_peer_busy(struct holt_replica *replica, uint32_t id,
     break;
   case LAST_VOTERS:
     peer->voters_due = true;
+    peer->vector_asked = 0;
     break;
   case LAST_LOST:
     peer->lost_at_ms = now->mono_ms;

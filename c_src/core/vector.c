@@ -212,9 +212,11 @@ apply_item(struct holt_replica *replica, struct holt_peer *peer,
   }
   if (actor == NULL) {
     /* Only who hears it itself knows that it is not of the past; whose entries
-     * stay all the same, in a map. */
+     * stay all the same, in a map.  An absent member that never wrote is part
+     * of a map's digest too. */
+    const bool away = item->absent && !item->ended && !item->partial;
     const bool wanted =
-      item->connected || (holt_is_map(replica) && item->version > 0);
+      item->connected || (holt_is_map(replica) && (item->version > 0 || away));
     if (wanted && item->actor != peer->actor &&
         !tells_too_early(replica, peer)) {
       holt__repair_ask_unknown(replica, peer, item, now_ms);

@@ -8,6 +8,7 @@
 #include "packet.h"
 
 #define VOTERS_ASK 0x01u
+#define VOTERS_ASK_VECTOR 0x02u
 
 static void
 put_ballot(struct holt_buf *out, struct holt_ballot ballot)
@@ -33,7 +34,8 @@ holt_voters_encode(struct holt_buf *out, const struct holt_voters *head,
                    const struct holt_voter *next)
 {
   holt_buf_put_u8(out, HOLT_PACKET_VOTERS);
-  holt_buf_put_u8(out, head->ask ? VOTERS_ASK : 0);
+  holt_buf_put_u8(out, (uint8_t)((head->ask ? VOTERS_ASK : 0) |
+                                 (head->ask_vector ? VOTERS_ASK_VECTOR : 0)));
   holt_buf_put_varint(out, head->term.founded_ms);
   holt_buf_put_u64be(out, head->term.founder);
   holt_buf_put_varint(out, head->term.epoch);
@@ -102,6 +104,7 @@ holt__voters_open(struct holt_message *message, struct holt_reader *reader)
   struct holt_term *const term = &head->term;
   const uint8_t flags = holt_read_u8(reader);
   head->ask = (flags & VOTERS_ASK) != 0;
+  head->ask_vector = (flags & VOTERS_ASK_VECTOR) != 0;
   term->founded_ms = holt_read_varint(reader);
   term->founder = holt_read_u64be(reader);
   term->epoch = holt_read_varint(reader);
@@ -110,7 +113,8 @@ holt__voters_open(struct holt_message *message, struct holt_reader *reader)
   head->view = holt_read_u64be(reader);
   head->current_count = read_count(reader);
   head->next_count = read_count(reader);
-  if ((flags & ~VOTERS_ASK) != 0 || term->epoch > HOLT_SEQ_MAX ||
+  if ((flags & ~(VOTERS_ASK | VOTERS_ASK_VECTOR)) != 0 ||
+      term->epoch > HOLT_SEQ_MAX ||
       (term->epoch == 0) != (head->current_count == 0) ||
       (term->epoch == 0 && term->promised.round > 0) ||
       (term->accepted.round == 0) != (head->next_count == 0) ||

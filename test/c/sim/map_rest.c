@@ -151,17 +151,20 @@ rest_without(struct map_world *world)
 }
 
 /* Those who are down are forgotten soon; where there are children, by a
- * majority only. */
+ * majority of the voters only. */
 static bool
 forgets(const struct map_world *world)
 {
-  unsigned up = 0;
+  bool majority = true;
   for (unsigned i = 0; i < world->options.nodes; i++) {
-    up += map_is_up(world, i) ? 1 : 0;
+    if (map_is_up(world, i)) {
+      struct holt_census votes;
+      holt_replica_votes(world->nodes[i].replica, &votes);
+      majority = majority && 2 * votes.present > votes.known;
+    }
   }
   return world->options.tuning.forget_after_ms <= 10000 &&
-         (world->options.use->policy != HOLT_POLICY_CHILDREN ||
-          2 * up > world->options.nodes);
+         (world->options.use->policy != HOLT_POLICY_CHILDREN || majority);
 }
 
 void

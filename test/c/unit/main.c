@@ -64,6 +64,10 @@
   XX(hearing)                                                                  \
   XX(attributes)                                                               \
   XX(standing)                                                                 \
+  XX(voters)                                                                   \
+  XX(voters_packet)                                                            \
+  XX(seating)                                                                  \
+  XX(reconfig)                                                                 \
   XX(hostile)
 
 #define SUITE_DECLARE(noun) void test_##noun##_suite(void);

@@ -3,7 +3,7 @@
 
 #include "hosts.h"
 
-/* What has been taken over is confirmed, when most members agree. */
+/* What has been taken over is confirmed, as soon as most members agree. */
 static void
 claims_are_confirmed(void)
 {
@@ -17,7 +17,7 @@ claims_are_confirmed(void)
   CU_ASSERT_TRUE_FATAL(hosts_get(&f, 1, 7, &child));
   CU_ASSERT_EQUAL(child.epoch, 2);
   CU_ASSERT(child.owner == 11 || child.owner == 12);
-  CU_ASSERT(!child.confirmed);
+  CU_ASSERT(child.confirmed);
   hosts_wait(&f, 5000);
   CU_ASSERT_TRUE_FATAL(hosts_get(&f, 1, 7, &child));
   CU_ASSERT(child.confirmed);

@@ -1,0 +1,115 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Majorities and forgetting on real nodes that are replaced under new names.
+-module(holt_voters_SUITE).
+
+-behaviour(holt_distribution).
+
+-include_lib("stdlib/include/assert.hrl").
+
+-compile([export_all, nowarn_export_all]).
+
+-import(holt_test, [call/4]).
+-import(holt_ct, [wait_until/1]).
+
+all() ->
+    [
+        joiners_inherit_the_absence_age,
+        replacements_keep_the_majority,
+        newcomers_give_a_minority_no_quorum
+    ].
+
+end_per_testcase(_Case, _Config) ->
+    holt_test:stop().
+
+%% A member joins and leaves over and over, much faster than `forget_after_ms'.
+joiners_inherit_the_absence_age(_Config) ->
+    Map = child(holt_crdt, #{name => map, forget_after_ms => 3000, vector_interval_ms => 100}),
+    #{nodes := [A, Dead, Joiner]} = holt_test:start_cluster(3),
+    Start = fun(Node) -> {ok, _} = call(Node, supervisor, start_child, [kernel_sup, Map]) end,
+    lists:foreach(Start, [A, Dead]),
+    [ok = call(Dead, holt_crdt, put, [map, Key, 1]) || Key <- [deleted, kept]],
+    wait_until(fun() -> call(A, holt_crdt, count, [map]) =:= 2 end),
+    ok = holt_test:kill(Dead),
+    ok = call(A, holt_crdt, delete, [map, deleted]),
+    ?assertMatch(#{kills := 1}, call(A, holt_cluster, info, [map])),
+    wait_until(fun() ->
+        Start(Joiner),
+        wait_until(fun() -> call(Joiner, holt_crdt, to_list, [map]) =:= [{kept, 1}] end),
+        ok = holt_test:await_in_sync(map, 10000),
+        ok = call(Joiner, supervisor, terminate_child, [kernel_sup, map]),
+        ok = call(Joiner, supervisor, delete_child, [kernel_sup, map]),
+        Known = call(A, holt_cluster, members, [map, all]),
+        not lists:member({map, Dead}, [Member || #{member := Member} <- Known])
+    end),
+    wait_until(fun() -> maps:get(kills, call(A, holt_cluster, info, [map])) =:= 0 end).
+
+replacements_keep_the_majority(_Config) ->
+    #{nodes := First} = Cluster = start_cluster(),
+    Replace = fun(_, [Old | Rest]) ->
+        ok = holt_test:kill(Old),
+        New = holt_test:add_node(Cluster),
+        await_ready(New),
+        [?assertMatch({ok, _}, register_synced(Node, guarded, 5000)) || Node <- [New | Rest]],
+        Rest ++ [New]
+    end,
+    [Last | Others] = Nodes = lists:foldl(Replace, First, lists:seq(1, 4)),
+    Voters = lists:sort([{Node, present, true} || Node <- Nodes]),
+    wait_until(fun() -> shown_to_strategy(Last) =:= Voters end),
+    ok = holt_test:shutdown(Others),
+    wait_until(fun() -> shown_to_strategy(Last) =:= [{Last, present, true}] end),
+    ?assertMatch({ok, _}, register_synced(Last, guarded, 5000)).
+
+newcomers_give_a_minority_no_quorum(_Config) ->
+    #{nodes := [A | Dead]} = Cluster = start_cluster(),
+    lists:foreach(fun holt_test:kill/1, Dead),
+    [New | _] = Nodes = [holt_test:add_node(Cluster), holt_test:add_node(Cluster), A],
+    Shown = [{absent, true}, {absent, true}, {present, false}, {present, false}, {present, true}],
+    [
+        begin
+            [ok = ready(Node, Name, #{members => 3}) || Name <- [guarded, plain]],
+            ?assertEqual({error, no_quorum}, register_synced(Node, guarded, 100)),
+            ?assertEqual({error, timeout}, register_synced(Node, plain, 100)),
+            {error, timeout} = ready(Node, plain, #{quorum => majority, timeout => 100}),
+            wait_until(fun() ->
+                lists:sort([{S, Voter} || {_, S, Voter} <- shown_to_strategy(Node)]) =:= Shown
+            end)
+        end
+     || Node <- Nodes
+    ],
+    [ok = call(New, holt_cluster, evict, [Name, absent]) || Name <- [guarded, sup]],
+    [ok = call(A, holt_cluster, evict, [plain, Node]) || Node <- Dead],
+    lists:foreach(fun await_ready/1, Nodes),
+    ?assertMatch({ok, _}, register_synced(A, guarded, 5000)).
+
+%% A strategy that reports what it is shown.
+choose(_Spec, Members) -> {error, {shown, Members}}.
+
+has_quorum(_Members) -> true.
+
+shown_to_strategy(Node) ->
+    Spec = #{id => child, start => {gen_event, start_link, []}},
+    {error, {shown, Members}} = call(Node, holt_supervisor, start_child, [sup, Spec]),
+    [{At, State, Voter} || #{member := {_, At}, state := State, voter := Voter} <- Members].
+
+start_cluster() ->
+    Children = [
+        child(holt_registry, #{name => guarded, quorum => majority}),
+        child(holt_registry, #{name => plain}),
+        child(holt_supervisor, #{name => sup, distribution => ?MODULE})
+    ],
+    #{nodes := Nodes} = Cluster = holt_test:start_cluster(3, #{children => Children}),
+    lists:foreach(fun await_ready/1, Nodes),
+    Cluster.
+
+child(Module, #{name := Name} = Options) ->
+    #{id => Name, start => {Module, start_link, [Options]}, type => supervisor}.
+
+await_ready(Node) ->
+    [ok = ready(Node, Name, #{members => 3, quorum => majority}) || Name <- [guarded, plain, sup]].
+
+ready(Node, Name, Options) ->
+    call(Node, holt_cluster, await_ready, [Name, Options]).
+
+register_synced(Node, Name, Timeout) ->
+    Options = #{sync => quorum, timeout => Timeout},
+    call(Node, holt_registry, register, [Name, erlang:unique_integer(), value, Options]).
