@@ -610,14 +610,22 @@ commands_answer(struct commands *commands, const struct dist_message *message)
   if (!term_read_tuple(&reader, 3) ||
       !(term_read_atom_is(&reader, "$gen_call") ||
         term_read_atom_is(&reader, "system")) ||
-      !term_read_term(&reader, &call.from) ||
-      !term_read_term(&reader, &request) || !term_read_end(&reader)) {
+      !term_read_term(&reader, &call.from)) {
+    return false;
+  }
+  const bool readable = term_read_term(&reader, &request);
+  if (readable && !term_read_end(&reader)) {
     return false;
   }
   struct term_writer writer;
   term_writer_init(&writer, commands->mem, LOOKUP_BYTES_MAX);
   call.writer = &writer;
-  answer(&call, request);
+  if (readable) {
+    answer(&call, request);
+  } else {
+    commands_put_error(&writer, "bad_key",
+                       "a request cannot hold a native record or a fun");
+  }
   const struct caller caller = { .peer = message->peer,
                                  .process = commands->process,
                                  .from = call.from };

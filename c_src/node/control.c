@@ -10,6 +10,9 @@
 /* Bytes of the length before a frame. */
 #define LENGTH_BYTES 4u
 
+/* The tag of a native record, since OTP 29. */
+#define TAG_RECORD 67u
+
 enum payload {
   NOTHING,
   MESSAGE,
@@ -120,22 +123,47 @@ set_element(struct control *control, char letter, struct term_slice term)
   case 'i':
     control->id = term;
     return has_type(term, HOLT_ETF_INTEGER) || has_type(term, HOLT_ETF_BIG);
-  case 'x':
-    control->reason = term;
-    return true;
   default:
     return true;
   }
 }
 
+/* Whether a term that fails the check holds a native record, or a fun, which
+ * may hold anything. */
 static bool
-read_payload(struct holt_etf_reader *reader, struct term_slice *payload)
+is_beyond_parser(struct holt_etf_reader reader)
+{
+  struct holt_etf_token token;
+  while (holt_etf_next(&reader, &token) == 0) {
+    if (token.type == HOLT_ETF_FUN) {
+      return true;
+    }
+  }
+  return reader.at != reader.end && *reader.at == TAG_RECORD;
+}
+
+/* Read a message or a reason: the last term of a frame. */
+static bool
+read_last(struct holt_etf_reader *reader, struct term_slice *term,
+          bool *unchecked)
+{
+  if (term_read_term(reader, term)) {
+    return true;
+  }
+  *term = term_slice(reader->at, (size_t)(reader->end - reader->at));
+  *unchecked = is_beyond_parser(*reader);
+  return false;
+}
+
+static bool
+read_payload(struct holt_etf_reader *reader, struct term_slice *payload,
+             bool *unchecked)
 {
   if (reader->at == reader->end || *reader->at != TERM_VERSION) {
     return false;
   }
   reader->at++;
-  return term_read_term(reader, payload);
+  return read_last(reader, payload, unchecked);
 }
 
 /* The number of the operation, and how many elements its tuple has. */
@@ -181,14 +209,18 @@ control_read(struct term_slice frame, struct control *control)
   control->op = (enum control_op)form->op;
   for (const char *letter = form->elements; *letter != 0; letter++) {
     struct term_slice term;
-    if (!term_read_term(&reader, &term) ||
-        !set_element(control, *letter, term)) {
+    const bool ok =
+      *letter == 'x'
+        ? read_last(&reader, &control->reason, &control->unchecked)
+        : term_read_term(&reader, &term) && set_element(control, *letter, term);
+    if (!ok) {
       return HOLT_ERR_MALFORMED;
     }
   }
   struct term_slice *const payload =
     form->payload == REASON ? &control->reason : &control->payload;
-  if (form->payload != NOTHING && !read_payload(&reader, payload)) {
+  if (form->payload != NOTHING &&
+      !read_payload(&reader, payload, &control->unchecked)) {
     return HOLT_ERR_MALFORMED;
   }
   return term_read_end(&reader) ? 0 : HOLT_ERR_MALFORMED;

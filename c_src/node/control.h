@@ -56,13 +56,19 @@ struct control {
   struct term_slice id;      /* Of UNLINK_ID: an integer. */
   struct term_slice reason;  /* Any term. */
   struct term_slice payload; /* The message: any term. */
+  bool unchecked;            /* See control_read(). */
 };
 
 /* Read a frame that is not empty (an empty one is a tick).
  *
  * HOLT_ERR_MALFORMED     not a control message of the right form.
  * HOLT_ERR_UNSUPPORTED   an operation, or a kind of frame, that we did not
- *                        offer; number is set. */
+ *                        offer; number is set.
+ *
+ * A message or an exit reason is a user's term, and may hold what the parser
+ * does not know: a native record, deeply nested funs.  Then the error is
+ * HOLT_ERR_MALFORMED, but unchecked is set and *control is valid, with the rest
+ * of the frame as the payload or reason. */
 int control_read(struct term_slice frame, struct control *control);
 
 /* Begin a frame in an empty writer: room for its length, then the tuple of op

@@ -75,7 +75,7 @@ struct dist_message {
   uint32_t serial;           /* ... */
   struct term_slice from;    /* The sender's pid, if it was told, else empty.
                               * Claimed, not proven. */
-  struct term_slice payload; /* One term, known to be well-formed. */
+  struct term_slice payload; /* One term; may be unchecked (control.h). */
 };
 
 /* Each may be NULL, and nothing is known then. */

@@ -209,7 +209,7 @@ signal_frame(struct dist_peer *peer, struct term_slice frame)
 {
   struct control control;
   const int rv = control_read(frame, &control);
-  if (rv != 0) {
+  if (rv != 0 && !control.unchecked) {
     on_broken(peer, &control, rv);
     return;
   }
