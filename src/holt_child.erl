@@ -12,6 +12,7 @@
 -module(holt_child).
 
 -export([new/2, encode/2, decode/1, is_restarted/2, is_orderly/1, reported/3, is_proper/1]).
+-export([pack/1, unpack/1, is_packed/1]).
 -export([read/2, fold/3, seen/2, move/1, mentions/2]).
 
 -export_type([child/0, state/0, move/0, restart/0, shutdown/0, options/0, refusal/0]).
@@ -20,7 +21,8 @@
 -type shutdown() :: brutal_kill | timeout().
 %% A specification with nothing left out but the id.
 -type child() :: #{
-    start := {module(), atom(), [term()]},
+    %% The arguments are encoded in transit and on a node that cannot decode them: pack/1.
+    start := {module(), atom(), [term()] | holt_value:encoded()},
     restart := restart(),
     shutdown := shutdown(),
     type := worker | supervisor,
@@ -159,12 +161,14 @@ default_modules(_) -> [].
 
 %% @doc The value of the record of a child in this state.
 -spec encode(state(), child()) -> binary().
-encode(State, #{start := {Module, Function, Arguments}} = Child) ->
+encode(State, Child) ->
+    #{start := {Module, Function, Arguments}} = pack(Child),
     case Child of
         #{groups := [_ | _] = Groups} ->
             #{restart := Restart, shutdown := Shutdown, type := Type, modules := Modules} = Child,
             More = {Restart, Shutdown, Type, Modules},
-            term_to_binary({State, Module, Function, Arguments, More, Groups});
+            Encoded = [holt_value:encode(Group) || Group <- Groups],
+            term_to_binary({State, Module, Function, Arguments, More, Encoded});
         #{
             restart := permanent,
             shutdown := ?SHUTDOWN_MS,
@@ -180,14 +184,15 @@ encode(State, #{start := {Module, Function, Arguments}} = Child) ->
 %% @doc What a record says.
 -spec decode(binary()) -> {state(), child()}.
 decode(Value) ->
-    from_fields(binary_to_term(Value)).
+    {State, Child} = from_fields(fields(Value)),
+    {State, unpack(Child)}.
 
 -spec from_fields(tuple()) -> {state(), child()}.
 from_fields({State, Module, Function, Arguments}) ->
     from_fields({State, Module, Function, Arguments, {permanent, ?SHUTDOWN_MS, worker, [Module]}});
 from_fields({State, Module, Function, Arguments, More, Groups}) ->
     {State, Child} = from_fields({State, Module, Function, Arguments, More}),
-    {State, Child#{groups => Groups}};
+    {State, Child#{groups => [holt_value:decode(Group) || Group <- Groups]}};
 from_fields({State, Module, Function, Arguments, {Restart, Shutdown, Type, Modules}}) ->
     {State, #{
         start => {Module, Function, Arguments},
@@ -196,6 +201,56 @@ from_fields({State, Module, Function, Arguments, {Restart, Shutdown, Type, Modul
         type => Type,
         modules => Modules
     }}.
+
+%% A release without pack/1 may have written arguments that this VM cannot decode.  The fields
+%% around them are then read one by one, and the arguments stay encoded.
+-spec fields(binary()) -> tuple().
+fields(Value) ->
+    try
+        binary_to_term(Value)
+    catch
+        error:badarg ->
+            <<131, 104, Arity, Fields/binary>> = Value,
+            {Head, Rest} = lists:mapfoldl(fun field/2, Fields, [state, module, function]),
+            list_to_tuple(Head ++ last_fields(Arity, Rest))
+    end.
+
+-spec field(atom(), binary()) -> {term(), Rest :: binary()}.
+field(_Which, Bytes) ->
+    {Term, Used} = binary_to_term(<<131, Bytes/binary>>, [used]),
+    {Term, element(2, split_binary(Bytes, Used - 1))}.
+
+-spec last_fields(4 | 5, binary()) -> [term()].
+last_fields(4, Arguments) ->
+    [{holt_encoded, <<131, Arguments/binary>>}];
+last_fields(5, Bytes) ->
+    %% The last tuple of four that begins with a restart type: an atom of nine letters.
+    {At, _} = lists:last(binary:matches(Bytes, [<<104, 4, 119, 9>>, <<104, 4, 100, 9:16>>])),
+    {Arguments, More} = split_binary(Bytes, At),
+    last_fields(4, Arguments) ++ [binary_to_term(<<131, More/binary>>)].
+
+%% @doc Encode the arguments unless they are portable ({@link holt_value}).  Any member can
+%% receive, list and pass on the result, even one that cannot start the child.
+-spec pack(child()) -> child().
+pack(#{start := {Module, Function, Arguments}} = Child) ->
+    Bytes = term_to_binary(Arguments),
+    case is_packed(Child) orelse holt_value:is_portable(Bytes) of
+        true -> Child;
+        false -> Child#{start := {Module, Function, {holt_encoded, Bytes}}}
+    end.
+
+%% @doc Reverse {@link pack/1}, if this VM can decode the arguments.
+-spec unpack(child()) -> child().
+unpack(#{start := {Module, Function, {holt_encoded, Bytes}}} = Child) ->
+    {_, Arguments} = holt_value:open(Bytes),
+    Child#{start := {Module, Function, Arguments}};
+unpack(Child) ->
+    Child.
+
+%% @doc Return whether the arguments are encoded, so that the child cannot be started as it is.
+-spec is_packed(child()) -> boolean().
+is_packed(#{start := {_, _, Arguments}}) ->
+    not is_list(Arguments).
 
 %% @doc Reads the record of a child that has not ended, and where its owner is.
 -spec read(Name :: atom(), Id :: term()) -> {here | present | absent, state(), child()} | none.

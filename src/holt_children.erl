@@ -106,8 +106,8 @@ start_link(#{name := Name, children := Options}) ->
     Config = Options#{
         name => Name,
         table => Process,
-        pids => suffixed(Process, ".pids"),
-        settings => suffixed(Process, ".settings")
+        pids => holt_atom:derive("holt.", Name, ".children.pids"),
+        settings => holt_atom:derive("holt.", Name, ".children.settings")
     },
     %% The same again changes nothing; another one costs every process a look.
     ok = persistent_term:put({?MODULE, Name}, Config),
@@ -125,11 +125,7 @@ start_link(#{name := Name, children := Options}) ->
 %% @doc The registered name of this process.
 -spec process_name(Name :: atom()) -> atom().
 process_name(Name) ->
-    suffixed(holt_replica:process_name(Name), ".children").
-
--spec suffixed(atom(), string()) -> atom().
-suffixed(Name, Suffix) ->
-    list_to_atom(atom_to_list(Name) ++ Suffix).
+    holt_atom:derive("holt.", Name, ".children").
 
 %% @doc What a supervisor of this node was started with.
 -spec config(Name :: atom()) -> config().

@@ -62,7 +62,7 @@ start_link(#{name := Name}) ->
 %% @doc Its registered name, the same on every node.
 -spec process_name(Name :: atom()) -> atom().
 process_name(Name) ->
-    list_to_atom(atom_to_list(holt_remote:process_name(Name)) ++ ".courier").
+    holt_atom:derive("holt.", Name, ".courier").
 
 %% @doc Have a member to whose node there is a link do this, and wait as long as it takes.  What it
 %% has done is seen here then.

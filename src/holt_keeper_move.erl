@@ -46,8 +46,8 @@ move(_From, {move, {Name, Node}, _}, #data{name = Name}) when Node =:= node() ->
     {ok, 0};
 move(From, {move, {_, Node} = Member, State}, #data{name = Name, id = Id, move = Move} = Data) ->
     MayMove = From =:= none orelse is_map_key(to, Move) orelse holt_nif:child_may_move(Name, Id),
-    Modules = [Module || MayMove =:= true, #{start := {Module, _, _}} <- spec(Data)],
-    case [holt_placement:has_code(Node, Module) || Module <- Modules] of
+    Specs = [Child || MayMove =:= true, Child <- spec(Data)],
+    case [holt_placement:can_run(Node, Child) || Child <- Specs] of
         [true] -> depart(From, Member, State, Data#data{move = Move#{pinned => true}});
         [false] -> {error, {no_code, Node}};
         [] -> again

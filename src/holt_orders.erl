@@ -100,7 +100,7 @@ again(Name, Id, Child, Tried, Try) ->
     holt_nif:member(), atom(), term(), holt_child:child(), [holt_nif:member()], pos_integer()
 ) -> started() | ignore | {error, term()} | holt_nif:invalid().
 start_at(Member, Name, Id, Child, Tried, Try) ->
-    case ask(Member, Name, Id, {start, Child}) of
+    case ask_to_start(Member, Name, Id, holt_child:pack(Child)) of
         {error, {Reason, _}} when
             Try < ?TRIES_MAX andalso (Reason =:= no_instance orelse Reason =:= unreachable)
         ->
@@ -122,10 +122,18 @@ start_at(Member, Name, Id, Child, Tried, Try) ->
             end
     end.
 
+-spec ask_to_start(holt_nif:member(), atom(), term(), Packed :: holt_child:child()) -> term().
+ask_to_start({_, Node} = Member, Name, Id, Packed) ->
+    case holt_placement:can_decode(Node, Packed) of
+        true -> ask(Member, Name, Id, {start, Packed});
+        false -> {error, undecodable_arguments}
+    end.
+
 %% The member runs another release; or the application whose supervisor is to start a named process
 %% has not started there yet, or has stopped.
 -spec is_unable(atom(), Answer :: term()) -> boolean().
 is_unable(_Name, {error, {undef, [{_, _, _, _} | _]}}) -> true;
+is_unable(_Name, {error, undecodable_arguments}) -> true;
 is_unable(Name, {error, {noproc, _}}) -> map_get(names, holt_children:config(Name)) =/= none;
 is_unable(_Name, _Answer) -> false.
 
@@ -262,7 +270,7 @@ is_change(_) -> false.
 -spec obey(Name :: atom(), Id :: term(), order()) ->
     {done, Answer :: term(), holt_nif:seq() | 0} | term().
 obey(Name, Id, {start, Child}) ->
-    case holt_keeper:start(Name, Id, Child) of
+    case holt_keeper:start(Name, Id, holt_child:unpack(Child)) of
         {started, Started, Seq} -> {done, Started, Seq};
         {busy, Keeper} -> obey(Name, Id, {start, Child}, holt_keeper:call(Keeper, whereis), Keeper);
         Answer -> Answer

@@ -17,9 +17,9 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([arrived/4, leaving/3, best/3, give/3, takers/1, has_code/2]).
+-export([arrived/4, leaving/3, best/3, give/3, takers/1, can_run/2, can_decode/2]).
 %% For other nodes
--export([has_code/1]).
+-export([has_code/1, can_decode/1]).
 
 %% The time of a strategy to choose, and of a node to say whether it has a module.
 -define(CHOOSE_MS, 5000).
@@ -32,7 +32,7 @@
 arrived(Name, Id, State, #{start := {Module, _, _}} = Child) ->
     To = maps:get(to, holt_child:move(State), line),
     IsChosen = To =:= {Name, node()} orelse not has_strategy(Name),
-    case IsChosen andalso has_code(Module) of
+    case IsChosen andalso has_code(Module) andalso can_decode(Child) of
         true -> here;
         false -> best(Name, Id, Child)
     end.
@@ -51,10 +51,10 @@ best(Name, Id, Child) ->
     best(Name, Id, Child, []).
 
 -spec best(atom(), term(), holt_child:child(), Unable :: [holt_nif:member()]) -> place().
-best(Name, Id, #{start := {Module, _, _}} = Child, Unable) ->
+best(Name, Id, Child, Unable) ->
     case choose(Name, Id, Child, Unable) of
         {ok, {_, Node} = Member} ->
-            case has_code(Node, Module) of
+            case can_run(Node, Child) of
                 true when Member =:= {Name, node()} -> here;
                 true -> {ok, Member};
                 false -> best(Name, Id, Child, [Member | Unable])
@@ -128,6 +128,11 @@ ask_strategy(Name, Id, Child, Unable) ->
 %%--------------------------------------------------------------------
 %% Code
 
+%% @doc Return whether a node has the child's module and can decode its arguments.
+-spec can_run(node(), holt_child:child()) -> boolean().
+can_run(Node, #{start := {Module, _, _}} = Child) ->
+    has_code(Node, Module) andalso can_decode(Node, holt_child:pack(Child)).
+
 %% @doc Can this node load the module?
 -spec has_code(module()) -> boolean().
 has_code(Module) ->
@@ -140,5 +145,22 @@ has_code(Node, Module) ->
         not holt_remote:is_linked(Node) orelse
             erpc:call(Node, ?MODULE, has_code, [Module], ?CODE_MS) =/= false
     catch
+        error:_ -> true
+    end.
+
+%% @doc Return whether this VM can decode the arguments of the child.
+-spec can_decode(holt_child:child()) -> boolean().
+can_decode(Child) ->
+    not holt_child:is_packed(holt_child:unpack(Child)).
+
+%% @doc Ask a node the same about a result of {@link holt_child:pack/1}.  A node that does not
+%% answer counts as able, and a release without {@link can_decode/1} as unable.
+-spec can_decode(node(), holt_child:child()) -> boolean().
+can_decode(Node, Child) ->
+    try
+        not holt_child:is_packed(Child) orelse not holt_remote:is_linked(Node) orelse
+            erpc:call(Node, ?MODULE, can_decode, [Child], ?CODE_MS) =/= false
+    catch
+        error:{exception, undef, _} -> false;
         error:_ -> true
     end.
