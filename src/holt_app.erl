@@ -13,14 +13,13 @@
 %% @private
 -spec start(application:start_type(), term()) -> {ok, pid()} | {error, term()}.
 start(_Type, _Arguments) ->
-    Later = [Key || Key <- later(), application:get_env(holt, Key) =/= undefined],
     Wrong =
         [{bad_setting, Key, Value} || {Key, Value, false} <- settings()] ++
             filter_errors() ++ default_errors(),
-    case {Later, Wrong} of
-        {[], []} -> start_sup();
-        {[Key | _], _} -> {error, {setting_not_available, Key}};
-        {[], [Reason | _]} -> {error, Reason}
+    case {Wrong, holt_discovery_options:sources()} of
+        {[], {ok, Sources}} -> start_sup(Sources);
+        {[], {error, Reason}} -> {error, Reason};
+        {[Reason | _], _} -> {error, Reason}
     end.
 
 -spec default_errors() -> [{bad_setting, default, term(), holt_options:cause()}].
@@ -54,9 +53,9 @@ settings() ->
 show_log() ->
     application:get_env(holt, show_log, true).
 
--spec start_sup() -> {ok, pid()} | {error, term()}.
-start_sup() ->
-    case holt_sup:start_link() of
+-spec start_sup([holt_discovery_options:source()]) -> {ok, pid()} | {error, term()}.
+start_sup(Sources) ->
+    case holt_sup:start_link(Sources) of
         {ok, Pid} ->
             _ = [ok = holt_log:show() || show_log()],
             %% What an earlier run of the application has left.
@@ -65,11 +64,6 @@ start_sup() ->
         {error, Reason} ->
             {error, Reason}
     end.
-
-%% Settings of the application that a later version will have: refused, not ignored.
--spec later() -> [atom()].
-later() ->
-    [discovery, gossip].
 
 %% @private
 -spec prep_stop(State) -> State when State :: term().

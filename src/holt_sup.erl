@@ -6,26 +6,28 @@
 
 -behaviour(supervisor).
 
--export([start_link/0]).
+-export([start_link/1]).
 -export([init/1]).
 
 %% @doc Start the supervisor of the application.
--spec start_link() -> {ok, pid()} | {error, term()}.
-start_link() ->
-    case supervisor:start_link({local, ?MODULE}, ?MODULE, []) of
+-spec start_link([holt_discovery_options:source()]) -> {ok, pid()} | {error, term()}.
+start_link(Sources) ->
+    case supervisor:start_link({local, ?MODULE}, ?MODULE, Sources) of
         {ok, Pid} -> {ok, Pid};
         {error, Reason} -> {error, Reason};
         ignore -> {error, ignore}
     end.
 
 %% @private
--spec init([]) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
-init([]) ->
+-spec init([holt_discovery_options:source()]) ->
+    {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
+init(Sources) ->
     ok = holt_janitor:new_table(),
     ok = holt_members:new_table(),
     ok = holt_events_table:new(),
     ok = holt_log:new_table(),
     Janitor = #{id => holt_janitor, start => {holt_janitor, start_link, []}},
+    Discovery = holt_discovery_sup:child_specs(Sources),
     Default = [holt_names:child_spec(All) || {ok, All} <- [holt_names_options:of_default()]],
-    Children = [Janitor | holt_publisher:child_specs()] ++ Default,
+    Children = [Janitor | holt_publisher:child_specs()] ++ Discovery ++ Default,
     {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.

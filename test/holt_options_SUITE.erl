@@ -13,8 +13,7 @@ all() ->
         options_come_as_map_or_list,
         options_reach_the_native_code_as_numbers,
         a_listener_has_any_of_the_callbacks,
-        members_are_read_as_horde_reads_them,
-        settings_that_come_later_are_refused
+        members_are_read_as_horde_reads_them
     ].
 
 init_per_suite(Config) ->
@@ -217,18 +216,6 @@ members_are_read_as_horde_reads_them(_Config) ->
     {ok, #{listeners := Listeners}} =
         holt_options:parse(#{name => reg, listeners => ?MODULE}),
     ?assertEqual([{module, ?MODULE}], Listeners).
-
-%% Of the application: what would be ignored keeps it from starting.
-settings_that_come_later_are_refused(_Config) ->
-    [
-        begin
-            ok = application:set_env(holt, Key, []),
-            Answer = holt_app:start(normal, []),
-            ok = application:unset_env(holt, Key),
-            ?assertEqual({error, {setting_not_available, Key}}, Answer)
-        end
-     || Key <- [discovery, gossip]
-    ].
 
 %% As a user's module would have them.
 decide(_Registry, _Key, _One, _Other) -> both.
