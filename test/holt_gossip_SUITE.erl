@@ -51,15 +51,36 @@ cluster_forms_in_3_s_and_heals_in_5_s(Config) ->
     [Own | Hosts] = hosts(6),
     Ticks = ["-kernel", "net_ticktime", "4"],
     Nodes = [start_node(Host, "app", [{gossip, true}], Ticks) || Host <- Hosts],
-    lists:foreach(fun start/1, Nodes),
+    Instances = [
+        Module:child_spec(#{name => Name})
+     || {Module, Name} <- [{holt_registry, reg}, {holt_crdt, map}, {holt_supervisor, sup}]
+    ],
+    [holt_ct_netns:start_holt(Node, Instances) || Node <- Nodes],
     daemon(Own, ["--gossip", "--net-ticktime-s", "4"], Config),
     await_members(Nodes, 6, 3000),
+    Ids = lists:seq(1, 20),
+    [{ok, _} = call(hd(Nodes), fun() -> start_named_child(Id) end) || Id <- Ids],
     {Minority, Majority} = lists:split(2, Nodes),
     holt_ct_netns:partition(lists:sublist(Hosts, 2)),
     await_members(Minority, 2, 30000),
     await_members(Majority, 4, 30000),
+    ok = call(hd(Minority), fun() -> holt_crdt:put(map, key, value) end),
     holt_ct_netns:heal(Hosts),
-    await_members(Nodes, 6, 5000).
+    await_members(Nodes, 6, 5000),
+    View = fun() ->
+        {holt_crdt:get(map, key), [holt_registry:whereis_name({reg, Id}) || Id <- Ids]}
+    end,
+    Agree = fun() ->
+        case lists:usort([call(Node, View) || Node <- Nodes]) of
+            [{{ok, value}, Pids}] -> lists:all(fun is_pid/1, Pids) orelse Pids;
+            Views -> Views
+        end
+    end,
+    holt_ct:wait_until(Agree, ?DEADLINE_MS).
+
+start_named_child(Id) ->
+    Start = {gen_event, start_link, [{via, holt_registry, {reg, Id}}]},
+    holt_supervisor:start_child(sup, #{id => Id, start => Start}).
 
 nodes_share_a_port_on_a_host_without_network(Config) ->
     [Host] = hosts(1),
