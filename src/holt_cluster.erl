@@ -340,16 +340,28 @@ in_sync(Instance) ->
         InSync -> InSync
     end.
 
-%% @doc What this node runs: `node', its name; `version', that of holt; `instances', the names
-%% of those that are here, those that wait for their root to be started again included.
--spec info() -> #{node := node(), version := string(), instances := [atom()]}.
+%% @doc Returns this node's name, holt's version, the local instances (including those that await
+%% a restart), and the state of discovery: which source found which node, and why a connection
+%% failed.
+-spec info() ->
+    #{
+        node := node(),
+        version := string(),
+        instances := [atom()],
+        discovery := holt_discovery:info()
+    }.
 info() ->
     _ = application:load(holt),
     {ok, Version} = application:get_key(holt, vsn),
     %% Callers iterate over this list and expect only the instances that they have started.
     Default = [holt_default | [Part || {_, Part} <- holt_parts:all(holt_default)]],
     Instances = [Instance || {Instance, _OrphanMs} <- holt_nif:instances()] -- Default,
-    #{node => node(), version => Version, instances => lists:sort(Instances)}.
+    #{
+        node => node(),
+        version => Version,
+        instances => lists:sort(Instances),
+        discovery => holt_discovery:info()
+    }.
 
 %% @doc What this node's copy of an instance holds, in numbers.
 %%

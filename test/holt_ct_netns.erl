@@ -148,7 +148,7 @@ call({_Node, Peer}, Fun) ->
     peer:call(Peer, erlang, apply, [Fun, []], 60000).
 
 discovery(Node) ->
-    call(Node, fun holt_discovery:info/0).
+    maps:get(discovery, call(Node, fun holt_cluster:info/0)).
 
 %% @doc Waits until these nodes are connected to each other and to no other visible node.
 await_mesh(Nodes, DeadlineMs) ->

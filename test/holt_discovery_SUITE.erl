@@ -197,7 +197,7 @@ validate(Key, Value) ->
     end.
 
 info(Node) ->
-    call(Node, holt_discovery, info, []).
+    maps:get(discovery, call(Node, holt_cluster, info, [])).
 
 await_status(Node, Other, Status) ->
     holt_ct:wait_until(fun() ->

@@ -252,14 +252,20 @@ defmodule Holt.Cluster do
   defdelegate in_sync(instance), to: :holt_cluster
 
   @doc """
-  What this node runs: `:node`, its name; `:version`, that of holt; `:instances`, the names of
-  those that are here, those that wait for their root to be started again included.
+  Returns this node's name, holt's version, the local instances (including those that await a
+  restart), and the state of `Holt.Discovery`: which source found which node, and why a connection
+  failed.
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Info)
       iex> Doc.Info in Holt.Cluster.info().instances
       true
   """
-  @spec info() :: %{node: node(), version: charlist(), instances: [atom()]}
+  @spec info() :: %{
+          node: node(),
+          version: charlist(),
+          instances: [atom()],
+          discovery: :holt_discovery.info()
+        }
   defdelegate info(), to: :holt_cluster
 
   @doc """

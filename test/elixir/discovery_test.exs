@@ -29,7 +29,7 @@ defmodule Holt.DiscoveryTest do
     :ok = Holt.Test.call(a, :application, :start, [:holt])
     :ok = Holt.Test.call(a, Holt.Discovery, :await_peers, [])
 
-    assert Holt.Test.call(a, :holt_discovery, :info, []).nodes == %{
+    assert Holt.Test.call(a, Holt.Cluster, :info, []).discovery.nodes == %{
              b => %{found_by: [Source, :holt_discovery_static], status: :connected},
              c => %{found_by: [Source], status: :excluded}
            }
