@@ -605,7 +605,8 @@ daemon_tells_the_same_numbers(Config) ->
     holt_ct_daemon:await_count(A, Daemon, Reg, 12),
     Theirs = holt_ct_daemon:ask(A, Daemon, metrics),
     holt_ct:await(A, fun() -> length(holt_cluster:peers(Reg)) =:= 3 end),
-    Ours = holt_ct:call(A, holt_metrics, collect, []),
+    All = holt_ct:call(A, holt_metrics, collect, []),
+    Ours = [S || #{labels := #{name := Of}} = S <- All, Of =:= Reg],
     Metrics = fun(Samples) -> lists:usort([maps:without([value, labels], S) || S <- Samples]) end,
     Labels = fun(Samples) ->
         lists:usort([{Name, lists:sort(maps:keys(L))} || #{name := Name, labels := L} <- Samples])
