@@ -292,7 +292,7 @@ find_or_start(#{registry := Registry} = Parts, Name, Start, Timeout) ->
 
 -spec list(holt_named:settings()) -> [{name(), pid()}] | invalid().
 list(#{registry := Registry}) ->
-    valid(holt_read:list(Registry, bare), fun(All) -> [{Name, Pid} || {Name, Pid, _} <- All] end).
+    valid(holt_read:list(Registry, terms), fun(All) -> [{Name, Pid} || {Name, Pid, _} <- All] end).
 
 -spec do_call(holt_named:settings(), name(), term(), term()) -> {reply | exit, term()} | invalid().
 do_call(Parts, Name, Request, Timeout) ->
