@@ -71,6 +71,8 @@ to_nodes(Basename, Type, Records) ->
         {ok, Node} <- [holt_node_name:to_atom(Name)]
     ].
 
+%% The spec of inet_res:getbyname/3 in OTP 25 omits the SRV records that it returns.
+-dialyzer({no_fail_call, host/2}).
 -spec host(a | aaaa | srv, tuple()) -> unicode:chardata().
 host(srv, {_Priority, _Weight, _Port, Target}) ->
     case net_kernel:longnames() of
