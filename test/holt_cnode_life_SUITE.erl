@@ -143,6 +143,9 @@ daemon_stops_for_a_moment(Config) ->
     Daemon = start_daemon(Config, ["--peer", peer_name(A)]),
     Members = members([A, B], Reg, [Daemon]),
     await_members(A, Daemon, Reg, Members),
+    %% Joining takes one repair if the daemon hears of B from A before it reaches B.
+    holt_ct_daemon:await_sync(A, Daemon, Reg),
+    #{repairs := Repairs} = ask(A, Daemon, {info, Reg}),
     ok = holt_daemon:freeze(Daemon),
     _ = [register_many(Node, Reg, 20000) || Node <- [A, B]],
     %% The nodes do not wait for it.
@@ -152,7 +155,7 @@ daemon_stops_for_a_moment(Config) ->
     ],
     ok = holt_daemon:thaw(Daemon),
     await_count(A, Daemon, Reg, 40000),
-    #{repairs := 0, gaps := 0} = ask(A, Daemon, {info, Reg}),
+    #{repairs := Repairs, gaps := 0} = ask(A, Daemon, {info, Reg}),
     #{loop := Loop} = ask(A, Daemon, info),
     ct:pal("~p", [Loop]),
     holt_daemon:stop(Daemon).
