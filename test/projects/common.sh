@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # For the fresh projects: an empty folder with a copy of holt in it, as somebody
-# would clone it, uncommitted work included.  Sourced by rebar3/run and mix/run.
+# would clone it, uncommitted work included.  Sourced by each */run.
 #
 #   $work   the folder; it goes when the script ends
 #   $holt   the copy, a git repository of one commit on branch main
@@ -27,6 +27,8 @@ GIT_CONFIG_NOSYSTEM=1
 export HOME HEX_OFFLINE http_proxy https_proxy GIT_CONFIG_NOSYSTEM
 unset REBAR_BASE_DIR REBAR_PROFILE MIX_ENV MIX_TARGET MIX_BUILD_PATH MIX_BUILD_ROOT ERL_LIBS
 unset XDG_CONFIG_HOME XDG_CACHE_HOME MIX_XDG HEX_HOME MIX_HOME ERL_FLAGS ERL_AFLAGS ERL_ZFLAGS
+# Other stages run at the same time, so idle schedulers must not spin.
+export ERL_FLAGS='+sbwt none +sbwtdcpu none +sbwtdio none'
 mkdir -p "$HOME" "$holt"
 
 copy() {
@@ -64,7 +66,6 @@ check() {
 finish() {
   echo "$passed passed, $failed failed"
   [ "$failed" -eq 0 ]
-  exit
 }
 
 # The block of a file, the README if none is given, that a comment <!-- snippet: NAME -->
@@ -78,8 +79,6 @@ snippet() { # name [file]
     marked && !/^[ ]*$/ { marked = 0 }
   ' "$holt/${2:-README.md}"
 }
-
-has_snippet() { [ -f "$holt/README.md" ] && [ -n "$(snippet "$1")" ]; }
 
 copy || {
   echo 'could not copy the project'
