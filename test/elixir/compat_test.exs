@@ -6,12 +6,13 @@ defmodule Holt.CompatTest do
   import ExUnit.CaptureLog
 
   @root Path.expand("../..", __DIR__)
-  @pages ["compat.md" | for(page <- File.ls!("#{@root}/docs/guides"), do: "guides/#{page}")]
+  @docs Path.join(@root, "docs")
+  @pages for path <- Path.wildcard("#{@docs}/**/*.md"), do: Path.relative_to(path, @docs)
 
-  defp page(name), do: File.read!(Path.join([@root, "docs", name]))
+  defp page(name), do: File.read!(Path.join(@docs, name))
 
   test "every function that is named there is exported" do
-    modules = "holt_(?:registry|group|supervisor|crdt|cluster|ring)|Holt\\.(?:\\w+)"
+    modules = "holt\\w*|Holt\\.(?:\\w+)"
     functions = Regex.compile!("\\b(" <> modules <> ")[:.](\\w+)\\/(\\d)")
 
     for page <- @pages,
@@ -25,7 +26,7 @@ defmodule Holt.CompatTest do
   end
 
   test "every test that is named there exists" do
-    text = page("compat.md")
+    text = Enum.map_join(@pages, &page/1)
 
     for [name, suite, test] <- Regex.scan(~r/`(holt_\w+_SUITE):(\w+)`/, text) do
       source = File.read!(Path.join([@root, "test", "#{suite}.erl"]))

@@ -1,39 +1,86 @@
 # SPDX-License-Identifier: Apache-2.0
+Code.require_file("manual_helper.exs", __DIR__)
+
 defmodule Holt.GuideTest do
-  # The code in the guides, run as it stands there: the blocks of a language one after the
-  # other, with the variables of those before.
-  # Not beside other tests: the names of its registries are those of other examples.
+  # Runs the manual's code. The unmarked blocks of a page and language share their variables.
+  # Not async: the instance names also occur in doctests.
   use ExUnit.Case
 
-  @docs Path.expand("../../docs", __DIR__)
+  import Holt.Eventually
+  import Holt.Manual
 
-  # {line of the fence, code}
-  defp blocks(page, language) do
-    lines = Path.join(@docs, page) |> File.read!() |> String.split("\n") |> Enum.with_index(1)
+  @run_by_projects ~w(mix_dep rebar_dep erlang exunit eunit ct)
+  @run_here ~w(elixir start before after)
 
-    {blocks, _} =
-      Enum.reduce(lines, {[], nil}, fn
-        {"```" <> ^language, line}, {done, nil} -> {done, {line, []}}
-        {"```", _}, {done, {line, code}} -> {[{line, Enum.reverse(code)} | done], nil}
-        {text, _}, {done, {line, code}} -> {done, {line, [text | code]}}
-        _, state -> state
+  for page <- pages(),
+      {language, blocks} <- Enum.group_by(blocks(page, nil), & &1.language) do
+    test "#{page}, in #{language}" do
+      running = Holt.Cluster.info().instances
+      on_exit(fn -> eventually(fn -> Holt.Cluster.info().instances -- running == [] end, 30_000) end)
+
+      ExUnit.CaptureIO.capture_io(fn ->
+        Enum.reduce(unquote(Macro.escape(blocks)), [], &run(&1, &2, unquote(page)))
       end)
-
-    for {line, code} <- Enum.reverse(blocks), do: {line, Enum.join(code, "\n")}
+    end
   end
 
-  defp run_elixir(page) do
-    Enum.reduce(blocks(page, "elixir"), [], fn {line, code}, binding ->
-      {_, binding} = Code.eval_string(code, binding, file: page, line: line + 1)
-      binding
-    end)
+  test "every marked block has a test that runs it" do
+    markers = for page <- pages(), block <- blocks(page), block.marker, do: block.marker
+    assert MapSet.new(markers) == MapSet.new(@run_by_projects ++ @run_here)
   end
 
-  defp run_erlang(page) do
-    Enum.reduce(blocks(page, "erlang"), [], fn {line, code}, bindings ->
-      {:ok, tokens, _} = :erl_scan.string(String.to_charlist(code), line + 1)
-      Enum.reduce(forms(tokens), bindings, &eval(&1, &2, page))
-    end)
+  test "the README's worker fails over between two nodes" do
+    %{nodes: [a, b] = nodes} =
+      Holt.Test.start_cluster(2,
+        connect: false,
+        applications: [:elixir],
+        prevent_overlapping_partitions: true
+      )
+
+    for node <- nodes do
+      {:ok, _} = Holt.Test.call(node, Agent, :start, [Map, :new, [], [name: :shell]])
+      assert {:ok, _} = paste(node, session("elixir", nodes))
+    end
+
+    assert paste(a, session("start", nodes)) == true
+    await_shown_result(b, session("before", nodes))
+    :ok = Holt.Test.kill(a)
+    await_shown_result(b, session("after", nodes))
+  end
+
+  defp session(marker, [a, b]) do
+    [%{code: code}] = blocks("README.md", marker)
+    code |> String.replace(":a@localhost", inspect(a)) |> String.replace(":b@localhost", inspect(b))
+  end
+
+  # A reader takes a moment to switch terminals; the test retries instead.
+  defp await_shown_result(node, code) do
+    [_, shown] = String.split(code, "#=>")
+    eventually(fn -> inspect(paste(node, code)) == String.trim(shown) end, 20_000)
+  end
+
+  # Evaluates in a long-lived process, as IEx does, so that linked processes survive.
+  defp paste(node, code) do
+    shell = """
+    Agent.get(:shell, fn _ ->
+      try do
+        code |> Code.eval_string() |> elem(0)
+      catch
+        :exit, reason -> {:exit, reason}
+      end
+    end, :infinity)
+    """
+
+    node |> Holt.Test.call(Code, :eval_string, [shell, [code: code]]) |> elem(0)
+  end
+
+  defp run(%{language: "elixir", code: code, line: line}, binding, page) do
+    code |> Code.eval_string(binding, file: page, line: line) |> elem(1)
+  end
+
+  defp run(%{language: "erlang", code: code, line: line}, bindings, page) do
+    {:ok, tokens, _} = :erl_scan.string(String.to_charlist(code), line)
+    Enum.reduce(forms(tokens), bindings, &eval(&1, &2, page))
   end
 
   defp forms(tokens) do
@@ -56,17 +103,5 @@ defmodule Holt.GuideTest do
     error ->
       line = :erl_scan.line(first)
       flunk("#{page}:#{line}: #{Exception.format(:error, error, __STACKTRACE__)}")
-  end
-
-  for page <- ~w(guides/registry.md guides/groups.md guides/maps.md guides/supervisor.md) do
-    @tag :capture_log
-    test "docs/#{page}, in Elixir" do
-      ExUnit.CaptureIO.capture_io(fn -> run_elixir(unquote(page)) end)
-    end
-
-    @tag :capture_log
-    test "docs/#{page}, in Erlang" do
-      ExUnit.CaptureIO.capture_io(fn -> run_erlang(unquote(page)) end)
-    end
   end
 end

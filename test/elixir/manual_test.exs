@@ -1,0 +1,106 @@
+# SPDX-License-Identifier: Apache-2.0
+Code.require_file("manual_helper.exs", __DIR__)
+
+defmodule Holt.ManualTest do
+  # Checks the manual's links, and its reference pages against the code.
+  use ExUnit.Case
+
+  import Holt.Manual
+
+  @options "docs/reference/options.md"
+
+  test "no link or anchor is dead" do
+    assert [] == for(page <- pages(), link <- links(page), dead?(page, link), do: {page, link})
+  end
+
+  test "the link check detects missing files and anchors" do
+    refute dead?(@options, "../../README.md#install")
+    assert dead?(@options, "../../README.md#no-such-heading")
+    assert dead?(@options, "#install")
+    assert dead?(@options, "README.md")
+  end
+
+  test "the README links to every page" do
+    assert files("docs/**/*.md") -- links("README.md") == []
+  end
+
+  test "every page that a source file cites exists" do
+    sources = sources("{src,lib,c_src,include,test,bench}/**/*.{erl,ex,exs,c,h}")
+    cited = captures(~r/\b(docs\/[\w\/-]+\.md)/, sources)
+    assert @options in cited
+    assert Enum.reject(cited, &File.exists?(path(&1))) == []
+  end
+
+  test "the reference lists every instance option" do
+    # On a separate node: an ignored option is logged only once, and another test expects that.
+    %{nodes: [node]} = Holt.Test.start_cluster(1)
+    options = for atom <- atoms(), option?(node, atom), do: to_string(atom)
+    assert ~w(probe_ms on_diffs max_restarts) -- options == []
+    assert options -- row_names(read(@options)) == []
+  end
+
+  test "the reference lists every application setting" do
+    settings = captures(~r/get_env\(holt, ([a-z_]+)/, sources("src/**/*.erl"))
+    assert "show_log" in settings
+    assert settings -- row_names(section(@options, "Application settings")) == []
+  end
+
+  test "the reference and --help list every command-line flag" do
+    for file <- ~w(c_src/client/holt.c c_src/node/options.c) do
+      flags = captures(~r/\{ "([a-z-]+)", \w+_argument/, read(file))
+      assert "cookie-file" in flags
+
+      for text <- [read("docs/reference/holtd.md"), read(file)] do
+        assert flags -- captures(~r/--([a-z-]+)/, text) == []
+      end
+    end
+  end
+
+  test "the log messages in the troubleshooting guide occur in the source" do
+    source = String.replace(sources("{src,c_src/node}/**/*.{erl,c}"), ~r/"\s+"/, "")
+    messages = row_names(section("docs/guides/troubleshooting.md", "Log messages"))
+    assert messages != []
+    assert Enum.reject(messages, &String.contains?(source, &1)) == []
+  end
+
+  defp sources(glob), do: Enum.map_join(files(glob), &read/1)
+  defp captures(regex, text), do: for([_, found] <- Regex.scan(regex, text), uniq: true, do: found)
+  defp links(page), do: captures(~r/\]\((?!https?:)([^)\s]+)\)/, prose(page))
+
+  defp dead?(page, link) do
+    [file | anchor] = String.split(link, "#")
+    target = if file == "", do: page, else: Path.join(Path.dirname(page), file)
+    not File.exists?(path(target)) or Enum.any?(anchor, &(&1 not in anchors(target)))
+  end
+
+  defp anchors(page) do
+    for heading <- captures(~r/^#+ (.*)$/m, prose(page)) do
+      heading |> String.downcase() |> String.replace(~r/[^\w -]/u, "") |> String.replace(" ", "-")
+    end
+  end
+
+  defp section(page, heading) do
+    read(page) |> String.split("\n## ") |> Enum.find(&String.starts_with?(&1, heading))
+  end
+
+  # The code spans in the first column of each table.
+  defp row_names(text), do: captures(~r/`([^`]+)`/, Enum.join(captures(~r/^\|([^|]*)\|/m, text)))
+
+  # Every option is an atom in some module, so trying them all needs no second list of options.
+  defp atoms do
+    for module <- Application.spec(:holt, :modules),
+        {:ok, {_, atoms: atoms}} = :beam_lib.chunks(:code.which(module), [:atoms]),
+        {_, atom} <- atoms,
+        uniq: true,
+        do: atom
+  end
+
+  defp option?(node, key) do
+    parsers = [holt_options: :parse, holt_options: :parse_map, holt_child_options: :parse]
+
+    Enum.any?(parsers, fn {module, parse} ->
+      result = Holt.Test.call(node, module, parse, [[{key, make_ref()}, name: :probe]])
+      result != {:error, {:unknown_option, key}}
+    end)
+  end
+end
