@@ -10,7 +10,7 @@ defmodule Holt.GuideTest do
   import Holt.Manual
 
   @run_by_projects ~w(mix_dep rebar_dep erlang exunit eunit ct)
-  @run_here ~w(elixir start before after)
+  @run_here ~w(elixir start before after config)
 
   for page <- pages(),
       {language, blocks} <- Enum.group_by(blocks(page, nil), & &1.language) do
@@ -30,22 +30,62 @@ defmodule Holt.GuideTest do
   end
 
   test "the README's worker fails over between two nodes" do
-    %{nodes: [a, b] = nodes} =
-      Holt.Test.start_cluster(2,
-        connect: false,
-        applications: [:elixir],
-        prevent_overlapping_partitions: true
-      )
-
-    for node <- nodes do
-      {:ok, _} = Holt.Test.call(node, Agent, :start, [Map, :new, [], [name: :shell]])
-      assert {:ok, _} = paste(node, session("elixir", nodes))
-    end
-
+    %{nodes: [a, b] = nodes} = start_shells(connect: false)
+    for node <- nodes, do: assert({:ok, _} = paste(node, session("elixir", nodes)))
     assert paste(a, session("start", nodes)) == true
     await_shown_result(b, session("before", nodes))
     :ok = Holt.Test.kill(a)
     await_shown_result(b, session("after", nodes))
+  end
+
+  test "the names guide's counter keeps its state when it moves" do
+    %{nodes: [a, _] = nodes} = start_shells([])
+    [counter, use | _] = blocks("docs/guides/names.md")
+    for node <- nodes, do: paste(node, counter.code)
+    assert paste(a, use.code) == 2
+
+    [target] = nodes -- [node(Holt.Test.call(a, Holt, :whereis_name, [:visits]))]
+    assert {:ok, pid} = Holt.Test.call(a, Holt, :move, [:visits, target])
+    assert node(pid) == target
+    assert Holt.Test.call(a, Holt, :call, [:visits, :increment]) == 3
+  end
+
+  test "the supervisor guide's cart keeps its items when its node is killed" do
+    %{nodes: [a, _] = nodes} = start_shells([])
+    [tree, cart, use | _] = blocks("docs/guides/supervisor.md")
+    for node <- nodes, block <- [cart, tree], do: paste(node, block.code)
+    assert paste(a, use.code) == [:tea]
+    :ok = Holt.Test.await_in_sync(Shop.State, 20_000)
+
+    [{pid, _}] = Holt.Test.call(a, Holt.Registry, :lookup, [Shop.Registry, 7])
+    [survivor] = nodes -- [node(pid)]
+    :ok = Holt.Test.kill(node(pid))
+    await_shown_result(survivor, "Shop.Cart.add(7, :milk) #=> [:milk, :tea]")
+  end
+
+  # Validated but not started: discovery would send packets off this machine.
+  test "the configuration examples are valid" do
+    %{nodes: [node]} = Holt.Test.start_cluster(1)
+    System.put_env("GOSSIP_SECRET", "only for this test")
+
+    for page <- pages(), %{code: code} <- blocks(page, "config") do
+      assert [holt: settings] = Config.Reader.eval!(page, "import Config\n" <> code)
+      assert Keyword.keys(settings) -- [:gossip, :discovery, :default, :node_deny] == []
+      :ok = Holt.Test.call(node, :application, :set_env, [[holt: settings]])
+      assert {:ok, _} = Holt.Test.call(node, :holt_discovery_options, :sources, [])
+      assert {:ok, _} = Holt.Test.call(node, :holt_names_options, :of_default, [])
+    end
+  end
+
+  defp start_shells(options) do
+    defaults = [applications: [:elixir], prevent_overlapping_partitions: true]
+    cluster = Holt.Test.start_cluster(2, options ++ defaults)
+
+    for node <- cluster.nodes do
+      {:ok, _} = Holt.Test.call(node, Agent, :start, [Map, :new, [], [name: :shell]])
+    end
+
+    cluster
   end
 
   defp session(marker, [a, b]) do

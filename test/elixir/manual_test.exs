@@ -35,8 +35,16 @@ defmodule Holt.ManualTest do
     # On a separate node: an ignored option is logged only once, and another test expects that.
     %{nodes: [node]} = Holt.Test.start_cluster(1)
     options = for atom <- atoms(), option?(node, atom), do: to_string(atom)
-    assert ~w(probe_ms on_diffs max_restarts) -- options == []
+    assert ~w(probe_ms on_diffs max_restarts start_ms) -- options == []
     assert options -- row_names(read(@options)) == []
+  end
+
+  test "the reference lists every discovery option" do
+    for source <- [:holt_gossip, :holt_discovery_dns, :holt_discovery_static] do
+      assert {:error, {:probe, :unknown_option, expected}} = source.validate(%{probe: 1})
+      assert "one of " <> options = to_string(expected)
+      assert String.split(options, ", ") -- row_names(section(@options, "Discovery")) == []
+    end
   end
 
   test "the reference lists every application setting" do
@@ -96,7 +104,7 @@ defmodule Holt.ManualTest do
   end
 
   defp option?(node, key) do
-    parsers = [holt_options: :parse, holt_options: :parse_map, holt_child_options: :parse]
+    parsers = [holt_options: :parse, holt_options: :parse_map, holt_child_options: :parse, holt_names_options: :parse]
 
     Enum.any?(parsers, fn {module, parse} ->
       result = Holt.Test.call(node, module, parse, [[{key, make_ref()}, name: :probe]])
