@@ -734,7 +734,7 @@ defmodule Holt.Registry do
     * `:from` - the token of the last message that was worked through: go on behind it
     * `:initial` - `false`: without the names that are there
 
-  See docs/events.md.
+  See docs/guides/events.md.
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Subscribe)
       iex> ref = Holt.Registry.subscribe(Doc.Subscribe, {:key, "hello"})

@@ -29,7 +29,7 @@ defmodule Holt.CompatTest do
     text = Enum.map_join(@pages, &page/1)
 
     for [name, suite, test] <- Regex.scan(~r/`(holt_\w+_SUITE):(\w+)`/, text) do
-      source = File.read!(Path.join([@root, "test", "#{suite}.erl"]))
+      source = Enum.map_join(Path.wildcard("#{@root}/test/**/#{suite}.erl"), &File.read!/1)
       assert source =~ ~r/^#{test}\(/m, "there is no #{name}"
     end
 
@@ -45,7 +45,7 @@ defmodule Holt.CompatTest do
 
   test "every row is there once" do
     rows = for [_, row] <- Regex.scan(~r/^\| (\d+) \|/m, page("compat.md")), do: row
-    expected = Enum.concat([1..117, 120..129])
+    expected = Enum.to_list(1..129)
     assert Enum.map(rows, &String.to_integer/1) == expected
   end
 

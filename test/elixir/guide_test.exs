@@ -16,6 +16,7 @@ defmodule Holt.GuideTest do
       {language, blocks} <- Enum.group_by(blocks(page, nil), & &1.language) do
     test "#{page}, in #{language}" do
       running = Holt.Cluster.info().instances
+
       on_exit(fn -> eventually(fn -> Holt.Cluster.info().instances -- running == [] end, 30_000) end)
 
       ExUnit.CaptureIO.capture_io(fn ->

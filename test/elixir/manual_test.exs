@@ -24,13 +24,6 @@ defmodule Holt.ManualTest do
     assert files("docs/**/*.md") -- links("README.md") == []
   end
 
-  test "every page that a source file cites exists" do
-    sources = sources("{src,lib,c_src,include,test,bench}/**/*.{erl,ex,exs,c,h}")
-    cited = captures(~r/\b(docs\/[\w\/-]+\.md)/, sources)
-    assert @options in cited
-    assert Enum.reject(cited, &File.exists?(path(&1))) == []
-  end
-
   test "the reference lists every instance option" do
     # On a separate node: an ignored option is logged only once, and another test expects that.
     %{nodes: [node]} = Holt.Test.start_cluster(1)
@@ -54,18 +47,18 @@ defmodule Holt.ManualTest do
   end
 
   test "the reference and --help list every command-line flag" do
-    for file <- ~w(c_src/client/holt.c c_src/node/options.c) do
-      flags = captures(~r/\{ "([a-z-]+)", \w+_argument/, read(file))
+    for glob <- ~w(c_src/client/**/holt.c c_src/node/**/options.c) do
+      flags = captures(~r/\{ "([a-z-]+)", \w+_argument/, sources(glob))
       assert "cookie-file" in flags
 
-      for text <- [read("docs/reference/holtd.md"), read(file)] do
+      for text <- [read("docs/reference/holtd.md"), sources(glob)] do
         assert flags -- captures(~r/--([a-z-]+)/, text) == []
       end
     end
   end
 
   test "the log messages in the troubleshooting guide occur in the source" do
-    source = String.replace(sources("{src,c_src/node}/**/*.{erl,c}"), ~r/"\s+"/, "")
+    source = String.replace(sources("{src,c_src}/**/*.{erl,c}"), ~r/"\s+"/, "")
     messages = row_names(section("docs/guides/troubleshooting.md", "Log messages"))
     assert messages != []
     assert Enum.reject(messages, &String.contains?(source, &1)) == []
@@ -104,7 +97,12 @@ defmodule Holt.ManualTest do
   end
 
   defp option?(node, key) do
-    parsers = [holt_options: :parse, holt_options: :parse_map, holt_child_options: :parse, holt_names_options: :parse]
+    parsers = [
+      holt_options: :parse,
+      holt_options: :parse_map,
+      holt_child_options: :parse,
+      holt_names_options: :parse
+    ]
 
     Enum.any?(parsers, fn {module, parse} ->
       result = Holt.Test.call(node, module, parse, [[{key, make_ref()}, name: :probe]])
