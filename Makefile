@@ -64,18 +64,20 @@ endif
 #-----------------------------------------------------------------------------
 # Sources
 
-CORE_SRC := $(sort $(wildcard c_src/core/*.c))
-NIF_SRC  := $(sort $(wildcard c_src/nif/*.c))
-NODE_SRC := $(sort $(wildcard c_src/node/*.c))
-CLIENT_SRC := $(sort $(wildcard c_src/client/*.c))
-LIB_SRC  := $(sort $(wildcard test/c/lib/*.c))
-UNIT_SRC := $(sort $(wildcard test/c/unit/*.c))
-SIM_SRC  := $(sort $(wildcard test/c/sim/*.c))
-TEST_NODE_SRC := $(sort $(wildcard test/c/node/*.c))
-TEST_NIF_SRC := $(sort $(wildcard test/c/nif/*.c))
+sources = $(sort $(wildcard $1/*.c $1/*/*.c))
+
+CORE_SRC := $(call sources,c_src/core)
+NIF_SRC  := $(call sources,c_src/nif)
+NODE_SRC := $(call sources,c_src/node)
+CLIENT_SRC := $(call sources,c_src/client)
+LIB_SRC  := $(call sources,test/c/lib)
+UNIT_SRC := $(call sources,test/c/unit)
+SIM_SRC  := $(call sources,test/c/sim)
+TEST_NODE_SRC := $(call sources,test/c/node)
+TEST_NIF_SRC := $(call sources,test/c/nif)
 RACES_SRC := test/c/races/races.c
 TIMED_SRC := test/c/timed/timed.c
-BENCH_SRC := $(sort $(wildcard bench/*.c))
+BENCH_SRC := $(call sources,bench/core)
 
 # What there is to fuzz: test/c/fuzz/fuzz_NAME.c.  The second line is of the
 # daemon's.
@@ -130,8 +132,8 @@ FOLDER_FLAGS = $(strip \
   $(if $(filter test/c/timed/%,$1),-D_GNU_SOURCE $(ERTS_FLAGS)) \
   $(if $(filter test/c/nif/%,$1),-D_GNU_SOURCE -pthread -Ic_src/nif $(ERTS_FLAGS)) \
   $(if $(filter test/c/races/%,$1),-Ic_src/nif -Itest/c/nif $(ERTS_FLAGS)) \
-  $(if $(filter test/c/%,$1),-Ic_src/core -Itest/c/lib -I$(dir $1)) \
-  $(if $(filter bench/%,$1),-D_POSIX_C_SOURCE=200809L -Ibench))
+  $(if $(filter test/c/%,$1),-Ic_src/core -Itest/c/lib -Itest/c/$(word 3,$(subst /, ,$1))) \
+  $(if $(filter bench/%,$1),-D_POSIX_C_SOURCE=200809L -Ibench/core))
 
 NODE_FLAGS  := -D_GNU_SOURCE -DHOLT_VERSION='"$(VERSION)"'
 NODE_LIBS   := -luv -lmd -lconfuse -lcrypto
@@ -282,7 +284,7 @@ $(foreach pair,$(NIF_FAULTS),$(eval $(call fault,$(word 2,$(subst :, ,$(pair))),
 
 # A target of fuzzing: with libFuzzer, or with replay.c.
 NODE_PARTS := $(filter-out c_src/node/main.c,$(NODE_SRC))
-fuzz_packet_SRC   := test/c/unit/pair.c
+fuzz_packet_SRC   := test/c/unit/support/pair.c
 fuzz_packet_LIBS  := -lcunit
 fuzz_rows_SRC     := test/c/fuzz/rows_model.c test/c/fuzz/rows_walks.c
 fuzz_commands_SRC := test/c/fuzz/deaf.c test/c/fuzz/controls.c \
@@ -329,13 +331,13 @@ install-node: $(HOLTD) $(CLIENT)
 	install $(HOLTD) $(CLIENT) $(DESTDIR)$(PREFIX)/bin
 
 # The microbenchmarks: one program per file, from what ships.
-$(NATIVE)/bench/%: $(NATIVE)/release/bench/%.o $(NATIVE)/libholt.a
+$(NATIVE)/bench/%: $(NATIVE)/release/bench/core/%.o $(NATIVE)/libholt.a
 	$(say) LD $@
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(LDFLAGS) -o $@ $^
 
 .PHONY: bench-native
-bench-native: $(patsubst bench/%.c,$(NATIVE)/bench/%,$(BENCH_SRC))
+bench-native: $(patsubst bench/core/%.c,$(NATIVE)/bench/%,$(BENCH_SRC))
 	@:
 
 #-----------------------------------------------------------------------------

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <string.h>
 
-#include "invariant.h"
+#include "base/invariant.h"
 #include "state.h"
 
 void

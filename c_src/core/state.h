@@ -58,14 +58,14 @@
 #include <holt/clock.h>
 #include <holt/replica.h>
 
-#include "buf.h"
-#include "children_state.h"
-#include "deaths.h"
-#include "map_state.h"
-#include "mutant.h"
-#include "packet.h"
-#include "rows.h"
-#include "voters.h"
+#include "base/buf.h"
+#include "base/mutant.h"
+#include "children/children_state.h"
+#include "map/map_state.h"
+#include "store/deaths.h"
+#include "store/rows.h"
+#include "sync/voters.h"
+#include "wire/packet.h"
 
 /* Messages under way to one peer that are told apart; more are lumped. */
 #define HOLT_INFLIGHT_MAX 32u

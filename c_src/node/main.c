@@ -6,9 +6,9 @@
 
 #include <uv.h>
 
-#include "log.h"
+#include "base/log.h"
+#include "config/options.h"
 #include "node.h"
-#include "options.h"
 
 /* Exit codes, as documented. */
 enum {

@@ -5,15 +5,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "commands.h"
-#include "dialler.h"
-#include "dist.h"
-#include "gossip.h"
-#include "handshake.h"
-#include "instance.h"
-#include "log.h"
-#include "memory.h"
-#include "turn.h"
+#include "api/commands.h"
+#include "base/log.h"
+#include "base/memory.h"
+#include "base/turn.h"
+#include "discovery/dialler.h"
+#include "discovery/gossip.h"
+#include "dist/dist.h"
+#include "dist/handshake.h"
+#include "instance/instance.h"
 
 /* How often it is looked whether all has been said and written. */
 #define LEAVE_LOOK_MS 5u

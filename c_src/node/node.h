@@ -23,7 +23,7 @@
 
 #include <uv.h>
 
-#include "options.h"
+#include "config/options.h"
 
 struct node;
 

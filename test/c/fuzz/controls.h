@@ -5,7 +5,7 @@
 
 #include <stdint.h>
 
-#include "term.h"
+#include "base/term.h"
 
 #define CONTROLS_COUNT 18u
 

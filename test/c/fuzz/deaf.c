@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "dist_state.h"
+#include "dist/dist_state.h"
 #include "fuzz.h"
 
 enum {

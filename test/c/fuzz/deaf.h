@@ -17,8 +17,8 @@
 
 #include <stdint.h>
 
-#include "connection.h"
-#include "term.h"
+#include "base/term.h"
+#include "dist/connection.h"
 
 /* Begin anew, with the same time and chance as ever. */
 void deaf_reset(void);

@@ -9,19 +9,19 @@
  *
  * What the daemon sends is always a whole control message; a call gets one
  * answer, while the caller is there; and nothing works for ever. */
-#include "commands.h"
+#include "api/commands.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "control.h"
+#include "base/log.h"
 #include "controls.h"
 #include "deaf.h"
-#include "dist_state.h"
+#include "dist/control.h"
+#include "dist/dist_state.h"
 #include "fuzz.h"
-#include "instance.h"
-#include "log.h"
-#include "packet.h"
+#include "instance/instance.h"
+#include "wire/packet.h"
 
 #define US "us@a"
 #define PEER "peer@b"

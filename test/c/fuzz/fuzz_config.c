@@ -2,9 +2,9 @@
 /* The configuration file of the daemon, as it is. */
 #include <string.h>
 
+#include "config/options_file.h"
 #include "fuzz.h"
 #include "given.h"
-#include "options_file.h"
 
 void
 fuzz_one(const uint8_t *bytes, size_t size)

@@ -9,9 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "control.h"
 #include "controls.h"
-#include "frame.h"
+#include "dist/control.h"
+#include "dist/frame.h"
 #include "fuzz.h"
 
 static bool

@@ -6,9 +6,9 @@
 
 #include <openssl/hmac.h>
 
+#include "discovery/gossip_senders.h"
+#include "dist/handshake.h"
 #include "fuzz.h"
-#include "gossip_senders.h"
-#include "handshake.h"
 
 #define NOW_US UINT64_C(1800000000000000)
 

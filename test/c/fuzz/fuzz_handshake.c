@@ -7,7 +7,7 @@
  *             say, as it is; the same with one byte changed
  *
  * Without the cookie nobody comes up. */
-#include "handshake.h"
+#include "dist/handshake.h"
 
 #include <string.h>
 

@@ -4,7 +4,7 @@
  *
  *     head    0: bytes of a set, behind a first seq; 1: gaps between seqs
  */
-#include "liveset.h"
+#include "wire/liveset.h"
 
 #include <stdlib.h>
 #include <string.h>

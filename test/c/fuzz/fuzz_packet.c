@@ -10,14 +10,14 @@
  * is the same each time.  Whatever is taken, the stores of all three are whole
  * after each step, and nobody talks for ever.  What one of them says costs
  * nobody the copy of another, with whom all went well. */
-#include "packet.h"
+#include "wire/packet.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "fuzz.h"
-#include "pair.h"
 #include "store.h"
+#include "support/pair.h"
 
 enum {
   ENDS = 3,

@@ -4,7 +4,7 @@
  * Skipping a term is reading all of its tokens; whoever says no leaves the
  * reader where it was; each token written again by the writer is read as the
  * same. */
-#include "term.h"
+#include "base/term.h"
 
 #include <string.h>
 

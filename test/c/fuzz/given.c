@@ -8,8 +8,8 @@
 
 #include <holt/key.h>
 
+#include "dist/handshake.h"
 #include "fuzz.h"
-#include "handshake.h"
 
 static FILE *kept_stderr;
 static FILE *kept_stdout;

@@ -6,7 +6,7 @@
 
 #include <stddef.h>
 
-#include "options.h"
+#include "config/options.h"
 
 /* The name of a file in memory with this content.  There are two. */
 const char *given_file(unsigned number, const void *bytes, size_t size);

@@ -14,7 +14,7 @@
 #define HOLT_FUZZ_ROWS_MODEL_H
 
 #include "fuzz.h"
-#include "rows.h"
+#include "store/rows.h"
 #include "twin.h"
 
 enum {

@@ -8,7 +8,7 @@
 #ifndef HOLT_FUZZ_STORE_H
 #define HOLT_FUZZ_STORE_H
 
-#include "rows.h"
+#include "store/rows.h"
 
 void store_check(const struct holt_rows *rows);
 

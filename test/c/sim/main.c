@@ -22,7 +22,7 @@
  * Ends with "N passed, N failed". */
 #define _GNU_SOURCE
 
-#include "sim.h"
+#include "registry/sim.h"
 #include "sim_runs.h"
 
 #include <inttypes.h>

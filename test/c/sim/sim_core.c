@@ -72,7 +72,7 @@ sim_core_row(const struct holt_replica *replica, const struct sim_copy *copy,
   return true;
 }
 
-/* As c_src/core/rows.h tells it. */
+/* As c_src/core/store/rows.h tells it. */
 bool
 sim_core_outranks(const struct sim_rank *left, const struct sim_rank *right)
 {

@@ -6,9 +6,9 @@
 #ifndef HOLT_TEST_SIM_CORE_H
 #define HOLT_TEST_SIM_CORE_H
 
-#include "packet.h"
-#include "sim.h"
+#include "registry/sim.h"
 #include "state.h"
+#include "wire/packet.h"
 
 struct sim_copy {
   const struct holt_actor *actor;

@@ -6,8 +6,8 @@
 #include <holt/metrics.h>
 
 #include "heap.h"
-#include "maps.h"
-#include "pair.h"
+#include "support/maps.h"
+#include "support/pair.h"
 
 struct fixture {
   struct heap heap;

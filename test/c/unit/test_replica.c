@@ -7,7 +7,7 @@
 #include <CUnit/CUnit.h>
 
 #include "heap.h"
-#include "pair.h"
+#include "support/pair.h"
 
 struct fixture {
   struct heap heap;

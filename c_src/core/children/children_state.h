@@ -1,0 +1,280 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Children: what their files have between them, and tell of each other.
+ *
+ *     children.c   records: read, written; what a change of one brings
+ *     duties.c     what is to be done here
+ *     vacancy.c    who is there, who is in line, and whose children are free
+ *     attributes.c what members say of themselves: weights, labels
+ *     hearing.c    what was taken over waits until the others have been heard
+ *     standing.c   claims that most members agree to are confirmed
+ *
+ * A record is an entry of a map with a claim (map_row.h).  Who takes a child
+ * over, or gives it away, puts an entry in the place of the one there is, as in
+ * any map, and so kills that.  But a map kills what was seen, and here who is
+ * cut off sees what he should not replace:
+ *
+ *     a, alone                         b, c: most of the members
+ *     y runs at c, confirmed           y runs at c, confirmed
+ *     c is gone: y runs at a
+ *            --- they meet ----------> killed: y runs at a
+ *     y runs at c, confirmed <-------- c: I run it, and rank before that
+ *
+ * So whoever runs a child and sees his claim killed by one of a lower rank
+ * insists: he writes it anew.  As ranks are in order, nobody insists against
+ * him.
+ *
+ * All that is to be done follows from the records and from who is there.  A
+ * change of a record puts its id into a queue; a change of who is there has all
+ * records looked at, in slices, and those that call for something are put into
+ * the same queue.  What is taken out is looked at as it is by then.
+ */
+#ifndef HOLT_CORE_CHILDREN_STATE_H
+#define HOLT_CORE_CHILDREN_STATE_H
+
+#include <holt/children.h>
+#include <holt/ring.h>
+
+#include "base/buf.h"
+#include "store/rows.h"
+#include "wire/map_row.h"
+#include "wire/packet.h"
+
+/* So many stand in line for a child one after the other; then all others. */
+#define HOLT_LINE_MAX 16u
+
+/* Who is there may have more of one who is gone than we have.  After so many
+ * intervals we take over with what there is. */
+#define HOLT_LEVEL_INTERVALS 4u
+
+/* Why an id is in the queue. */
+enum holt_cause {
+  HOLT_CAUSE_DUE,    /* There is something to be done. */
+  HOLT_CAUSE_ASKED,  /* Or not: what is to be so is to be said. */
+  HOLT_CAUSE_CHANGED /* Likewise; it has become ours just now, or is no more. */
+};
+
+/* An id in a queue. */
+struct holt_notice {
+  struct holt_notice *next;
+  uint64_t seq; /* Of our row, if it was taken over. */
+  size_t size;
+  size_t capacity;
+  enum holt_cause cause;
+  uint8_t id[];
+};
+
+struct holt_notices {
+  struct holt_notice *first;
+  struct holt_notice **end;
+};
+
+/* Of which records is to be said what is to be so? */
+enum holt_saying {
+  HOLT_SAY_NEWS, /* Of those where it has changed. */
+  HOLT_SAY_OURS, /* Of all that we are to run. */
+  HOLT_SAY_ALL
+};
+
+struct holt_children {
+  size_t known; /* That have not ended; */
+  size_t here;  /* and are to run here. */
+  uint32_t quorum;
+  bool balance;
+  bool hushed; /* The host is telling us what it does. */
+
+  /* duties.c */
+  struct holt_notices notices;
+  struct holt_notice *spare; /* For the next one. */
+  struct holt_notice *out;   /* The last one handed out. */
+  bool quorate;              /* As we saw last. */
+  bool returning; /* It is so again; what the others did is yet to come. */
+  bool looking;   /* At all records; */
+  enum holt_saying saying; /* for that. */
+  uint64_t cursor;
+  bool again; /* When that is done, or now; */
+  enum holt_saying again_saying;
+  uint64_t retry_ms; /* Or then. */
+
+  /* vacancy.c */
+  uint64_t ring_at_ms;  /* It is to be made anew then. */
+  struct holt_buf ring; /* Slots, then the actor of each. */
+  uint32_t ring_count;
+  uint64_t weight_key;        /* What our own weight is found by, or 0. */
+  struct holt_vacancy nobody; /* Of children that no known actor runs. */
+  uint64_t vectors;           /* So many have come. */
+  bool caught_up;             /* We have what those who are there had. */
+  bool minority;              /* No majority of the voters is present. */
+  uint64_t forgets_since_ms;  /* holt__may_forget_voters(), or UINT64_MAX. */
+  uint64_t steady_ms;         /* Nobody has come or gone for a while, then. */
+
+  /* hearing.c */
+  struct holt_notices taken; /* These wait. */
+  uint64_t hearing;          /* Our rows up to there are being heard, or 0; */
+  uint64_t hearing_end_ms;   /* no longer than that. */
+
+  /* standing.c */
+  uint64_t claimed;   /* Our newest claim that is not confirmed. */
+  uint64_t asked;     /* All up to there are being asked about, or 0; */
+  uint64_t agreed;    /* and most agree up to there. */
+  uint64_t looked_to; /* Our rows up to there have been looked at. */
+  uint64_t urgent;    /* Claims up to there do not wait for periodic vectors. */
+  struct holt_walk walk;
+};
+
+struct holt_replica;
+struct holt_peer;
+struct holt_map_key;
+
+/*--------------------------------------------------------------------
+ * children.c */
+
+void holt__children_init(struct holt_replica *replica);
+void holt__children_deinit(struct holt_replica *replica);
+
+/* We are another actor now, who runs nothing yet. */
+void holt__children_renamed(struct holt_replica *replica);
+
+/* May this row come, from another member?  There is memory for what it brings.
+ * HOLT_ERR_MALFORMED, HOLT_ERR_NOMEM. */
+int holt__child_check(struct holt_replica *replica,
+                      const struct holt_row_spec *spec);
+
+/* What is read under the key of a row was this, and is that now; NULL:
+ * nothing. */
+void holt__child_changed(struct holt_replica *replica,
+                         const struct holt_row *row,
+                         const struct holt_map_row *before,
+                         const struct holt_map_row *now);
+
+/* Our row has been killed by a claim that ranks below it, or is no more: we
+ * insist.
+ * HOLT_ERR_LIMIT, HOLT_ERR_NOMEM. */
+bool holt__child_stands(const struct holt_replica *replica,
+                        const struct holt_map_key *key,
+                        const struct holt_map_row *own);
+int holt__child_insist(struct holt_replica *replica, const struct holt_row *row,
+                       const struct holt_map_row *own);
+
+/* By this row another member, who is there, claims the child for himself. */
+bool holt__child_runs_there(const struct holt_replica *replica,
+                            const struct holt_row *row,
+                            const struct holt_map_row *map_row);
+
+/* It has been given to us, and there is such a row: the giver may have taken it
+ * from one whom we reach, and he does not. */
+bool holt__gift_is_disputed(struct holt_replica *replica,
+                            const struct holt_child *child);
+
+/* Take over a child that is known, as it is.  As holt_child_run(). */
+int holt__child_take(struct holt_replica *replica, const struct holt_time *now,
+                     const struct holt_child *child);
+
+/*--------------------------------------------------------------------
+ * duties.c */
+
+/* Room for one more id of this size.  HOLT_ERR_NOMEM.  Then it is added. */
+int holt__notice_reserve(struct holt_replica *replica, size_t size);
+void holt__notice_add(struct holt_replica *replica, const uint8_t *id,
+                      size_t size, enum holt_cause cause);
+
+/* The same for a child that we have just taken over: it waits for a hearing.
+ * Then it is for all to see. */
+void holt__notice_hold(struct holt_replica *replica, const uint8_t *id,
+                       size_t size);
+void holt__notices_release(struct holt_replica *replica, uint64_t seq);
+
+/* Look at all records (again). */
+void holt__duties_look(struct holt_replica *replica, enum holt_saying saying);
+bool holt__duties_wait(const struct holt_replica *replica);
+void holt__duties_deinit(struct holt_replica *replica);
+
+/*--------------------------------------------------------------------
+ * vacancy.c */
+
+/* See who is there, and what follows. */
+void holt__vacancies_look(struct holt_replica *replica,
+                          const struct holt_time *now);
+void holt__vacancies_deinit(struct holt_replica *replica);
+
+/* Who runs this child is there; else the vacancy it is part of. */
+bool holt__is_there(const struct holt_replica *replica, uint64_t owner);
+struct holt_vacancy *holt__vacancy_of(struct holt_replica *replica,
+                                      uint64_t owner);
+
+/* A child of somebody who is not there has come. */
+void holt__vacancy_found(struct holt_replica *replica, uint64_t owner);
+
+/* It is our turn to take over a child of this owner, who is not there. */
+bool holt__is_our_turn(struct holt_replica *replica, uint64_t owner,
+                       const uint8_t *id, size_t id_size);
+
+/* So long the next in line waits, at least 1. */
+uint64_t holt__takeover_ms(const struct holt_replica *replica);
+
+/* When there is something to see, or UINT64_MAX. */
+uint64_t holt__vacancies_due_ms(const struct holt_replica *replica);
+
+/* The first in line but for us, or 0. */
+uint64_t holt__line_other(const struct holt_replica *replica, const uint8_t *id,
+                          size_t id_size);
+
+/* We are the first in line. */
+bool holt__line_is_ours(const struct holt_replica *replica, const uint8_t *id,
+                        size_t id_size);
+
+/* Of all whom we have lost lately we have what anybody here has.  Not while one
+ * is vouched for: he may say more at any time. */
+bool holt__lost_are_level(const struct holt_replica *replica);
+
+/* A vector tells how much somebody has of those who are gone. */
+void holt__vacancy_vector(struct holt_replica *replica,
+                          const struct holt_message *message,
+                          const struct holt_peer *peer);
+
+/*--------------------------------------------------------------------
+ * attributes.c */
+
+/* This entry is a member's weight; such a row has changed: true. */
+bool holt__is_weight(const struct holt_replica *replica,
+                     const struct holt_map_row *map_row);
+bool holt__weight_changed(struct holt_replica *replica,
+                          const struct holt_rows_change *change);
+uint32_t holt__weight_of(const struct holt_actor *actor);
+
+/*--------------------------------------------------------------------
+ * hearing.c */
+
+/* Begin or end one, if it is time. */
+void holt__hearing_look(struct holt_replica *replica);
+bool holt__hearing_is_over(const struct holt_replica *replica);
+
+/* When it ends at the latest, or UINT64_MAX. */
+uint64_t holt__hearing_due_ms(const struct holt_replica *replica);
+
+/* A peer has acknowledged rows of ours. */
+void holt__hearing_ack(const struct holt_replica *replica,
+                       struct holt_peer *peer);
+
+/*--------------------------------------------------------------------
+ * standing.c */
+
+/* We have written a claim that is not confirmed; ask about all of them anew,
+ * since others are there now. */
+void holt__standing_claimed(struct holt_replica *replica);
+void holt__standing_anew(struct holt_replica *replica);
+
+/* Whether the peer is to be asked for its vector now. */
+bool holt__standing_wants(const struct holt_replica *replica,
+                          const struct holt_peer *peer);
+
+/* A vector tells what somebody has. */
+void holt__standing_vector(struct holt_replica *replica,
+                           const struct holt_message *message,
+                           struct holt_peer *peer);
+
+/* Confirm some claims; is there something to be done. */
+void holt__standing_poll(struct holt_replica *replica, size_t *budget);
+bool holt__standing_waits(const struct holt_replica *replica);
+void holt__standing_deinit(struct holt_replica *replica);
+
+#endif /* HOLT_CORE_CHILDREN_STATE_H */

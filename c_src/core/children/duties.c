@@ -1,0 +1,418 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What is to be done here: children_state.h tells the story.
+ *
+ * What was to be said when an id came into the queue does not matter any more
+ * when it comes out.  So nothing has to be taken back, and an id that comes
+ * twice does no harm.
+ *
+ * A change of a record that is ours, or was, has to be told whatever happens:
+ * the record may be gone before anybody looks at all of them.  So no change is
+ * made without room in the queue for its id. */
+#include <string.h>
+
+#include "base/invariant.h"
+#include "state.h"
+
+/*--------------------------------------------------------------------
+ * The queue */
+
+static void
+notice_free(struct holt_replica *replica, struct holt_notice *notice)
+{
+  if (notice != NULL) {
+    holt_mem_free(replica->mem, notice, sizeof *notice + notice->capacity);
+  }
+}
+
+int
+holt__notice_reserve(struct holt_replica *replica, size_t size)
+{
+  struct holt_children *const children = &replica->children;
+  if (children->spare != NULL && children->spare->capacity >= size) {
+    return 0;
+  }
+  struct holt_notice *const notice =
+    holt_mem_zalloc(replica->mem, sizeof *notice + size);
+  if (notice == NULL) {
+    return HOLT_ERR_NOMEM;
+  }
+  notice->capacity = size;
+  notice_free(replica, children->spare);
+  children->spare = notice;
+  return 0;
+}
+
+static void
+append(struct holt_notices *queue, struct holt_notice *notice)
+{
+  notice->next = NULL;
+  *queue->end = notice;
+  queue->end = &notice->next;
+}
+
+static struct holt_notice *
+take_first(struct holt_notices *queue)
+{
+  struct holt_notice *const notice = queue->first;
+  if (notice != NULL) {
+    queue->first = notice->next;
+    queue->end = queue->first == NULL ? &queue->first : queue->end;
+  }
+  return notice;
+}
+
+static void
+enqueue(struct holt_replica *replica, struct holt_notices *queue,
+        const uint8_t *id, size_t size, enum holt_cause cause)
+{
+  struct holt_children *const children = &replica->children;
+  if (holt__notice_reserve(replica, size) != 0) {
+    /* Rows that go need no memory.  They hardly ever change who runs what. */
+    holt__duties_look(replica, HOLT_SAY_ALL);
+    return;
+  }
+  struct holt_notice *const notice = children->spare;
+  children->spare = NULL;
+  notice->cause = cause;
+  notice->seq = replica->self->version;
+  notice->size = size;
+  memcpy(notice->id, id, size);
+  append(queue, notice);
+}
+
+void
+holt__notice_add(struct holt_replica *replica, const uint8_t *id, size_t size,
+                 enum holt_cause cause)
+{
+  enqueue(replica, &replica->children.notices, id, size, cause);
+}
+
+void
+holt__notice_hold(struct holt_replica *replica, const uint8_t *id, size_t size)
+{
+  enqueue(replica, &replica->children.taken, id, size, HOLT_CAUSE_CHANGED);
+}
+
+void
+holt__notices_release(struct holt_replica *replica, uint64_t seq)
+{
+  struct holt_children *const children = &replica->children;
+  while (children->taken.first != NULL && children->taken.first->seq <= seq) {
+    append(&children->notices, take_first(&children->taken));
+  }
+}
+
+/* The next one, which is kept until the one after it is asked for. */
+static const struct holt_notice *
+notice_next(struct holt_replica *replica)
+{
+  struct holt_children *const children = &replica->children;
+  notice_free(replica, children->out);
+  children->out = take_first(&children->notices);
+  return children->out;
+}
+
+void
+holt__duties_deinit(struct holt_replica *replica)
+{
+  holt__notices_release(replica, UINT64_MAX);
+  while (notice_next(replica) != NULL) {
+  }
+  notice_free(replica, replica->children.spare);
+  replica->children.spare = NULL;
+}
+
+/*--------------------------------------------------------------------
+ * All records */
+
+void
+holt__duties_look(struct holt_replica *replica, enum holt_saying saying)
+{
+  struct holt_children *const children = &replica->children;
+  children->again = true;
+  if (saying > children->again_saying) {
+    children->again_saying = saying;
+  }
+}
+
+bool
+holt__duties_wait(const struct holt_replica *replica)
+{
+  const struct holt_children *const children = &replica->children;
+  return children->notices.first != NULL || children->looking ||
+         children->again || holt__hearing_is_over(replica);
+}
+
+void
+holt_children_review(struct holt_replica *replica)
+{
+  holt__duties_look(replica, HOLT_SAY_OURS);
+}
+
+static void
+look_begin(struct holt_replica *replica)
+{
+  struct holt_children *const children = &replica->children;
+  children->looking = true;
+  children->cursor = 0;
+  children->saying = children->again_saying;
+  children->again = false;
+  children->again_saying = HOLT_SAY_NEWS;
+  children->nobody.found = false;
+  for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
+       actor = actor->next) {
+    actor->vacancy.found = false;
+  }
+}
+
+/* Whose children have all been taken over leaves none. */
+static void
+look_end(struct holt_replica *replica)
+{
+  struct holt_children *const children = &replica->children;
+  children->looking = false;
+  if (children->again) {
+    return;
+  }
+  children->nobody.waits = children->nobody.found;
+  for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
+       actor = actor->next) {
+    actor->vacancy.waits = !actor->there && actor->vacancy.found;
+  }
+}
+
+/* What we have taken over is passed on when most have agreed to that, or, with
+ * most away, when nobody else comes: it might start beside one who is just not
+ * back yet, from whom it was taken in error. */
+static bool
+is_agreed(const struct holt_replica *replica, const struct holt_child *child)
+{
+  const struct holt_children *const children = &replica->children;
+  return child->confirmed || holt_mutant(PASSED_ON) ||
+         (children->minority && replica->mono_ms >= children->steady_ms);
+}
+
+/* Not before we know what others weigh. */
+bool
+holt_child_may_move(const struct holt_replica *replica,
+                    const struct holt_child *child)
+{
+  const struct holt_children *const children = &replica->children;
+  return child->here && children->caught_up && !children->returning &&
+         is_agreed(replica, child);
+}
+
+/* Another one is to run what we run. */
+static bool
+is_to_move(const struct holt_replica *replica, const struct holt_child *child)
+{
+  const struct holt_children *const children = &replica->children;
+  const bool light = holt__weight_of(replica->self) == 0;
+  return (light || children->balance) && holt_child_may_move(replica, child) &&
+         !holt__line_is_ours(replica, child->id, child->id_size) &&
+         holt__line_other(replica, child->id, child->id_size) != 0;
+}
+
+static void
+look_later(struct holt_replica *replica, uint64_t wait_ms)
+{
+  uint64_t *const retry_ms = &replica->children.retry_ms;
+  *retry_ms = holt_earlier(*retry_ms, replica->mono_ms + wait_ms);
+}
+
+struct look {
+  struct holt_replica *replica;
+  size_t seen;
+  bool failed;
+};
+
+/* Does this record call for something? */
+static bool
+look_visit(void *user, const struct holt_view *view)
+{
+  struct look *const look = user;
+  struct holt_replica *const replica = look->replica;
+  const enum holt_saying saying = replica->children.saying;
+  struct holt_child child;
+  holt_child_of_view(replica, view, &child);
+  look->seen++;
+  bool calls = saying == HOLT_SAY_ALL;
+  if (child.here) {
+    calls = saying != HOLT_SAY_NEWS || is_to_move(replica, &child);
+  } else if (!child.ended && !child.present) {
+    holt__vacancy_found(replica, child.owner);
+    calls = calls || (replica->children.quorate &&
+                      holt__is_our_turn(replica, child.owner, view->key,
+                                        view->key_size));
+  }
+  if (calls && holt__notice_reserve(replica, view->key_size) != 0) {
+    look->failed = true;
+  } else if (calls) {
+    holt__notice_add(replica, view->key, view->key_size,
+                     saying == HOLT_SAY_NEWS ? HOLT_CAUSE_DUE
+                                             : HOLT_CAUSE_ASKED);
+  }
+  return true;
+}
+
+/* The next few records.  False: there is no memory for that now. */
+static bool
+look_on(struct holt_replica *replica, size_t *budget)
+{
+  struct holt_children *const children = &replica->children;
+  struct look look = { .replica = replica };
+  const uint64_t cursor =
+    holt_map_scan(replica, children->cursor, look_visit, &look);
+  *budget -= look.seen + 1 < *budget ? look.seen + 1 : *budget;
+  if (look.failed) {
+    children->looking = false;
+    if (children->saying > children->again_saying) {
+      children->again_saying = children->saying;
+    }
+    look_later(replica, HOLT_BUSY_MS);
+    return false;
+  }
+  children->cursor = cursor;
+  if (cursor == 0) {
+    look_end(replica);
+  }
+  return true;
+}
+
+/*--------------------------------------------------------------------
+ * One record */
+
+/* One that has just become ours does not move on at once: while not all know
+ * the weights of all it might go round for ever. */
+static enum holt_task_type
+duty_of_ours(struct holt_replica *replica, const struct holt_child *child,
+             enum holt_cause cause)
+{
+  if (!replica->children.quorate) {
+    return HOLT_TASK_STOP;
+  }
+  if (replica->children.returning) {
+    return HOLT_TASK_NONE; /* It is said later. */
+  }
+  if (is_to_move(replica, child)) {
+    if (cause != HOLT_CAUSE_CHANGED) {
+      return HOLT_TASK_MOVE;
+    }
+    look_later(replica, holt__takeover_ms(replica));
+  }
+  return cause != HOLT_CAUSE_DUE ? HOLT_TASK_RUN : HOLT_TASK_NONE;
+}
+
+/* It comes again, as ours. */
+static int
+take_over(struct holt_replica *replica, const struct holt_time *now,
+          const struct holt_child *child)
+{
+  int rv = holt__notice_reserve(replica, child->id_size);
+  if (rv == 0) {
+    replica->children.hushed = true;
+    rv = holt__child_take(replica, now, child);
+    replica->children.hushed = false;
+  }
+  if (rv == 0) {
+    holt__notice_hold(replica, child->id, child->id_size);
+  }
+  return rv;
+}
+
+/* What is to be done about a child as it is now. */
+static enum holt_task_type
+duty_of(struct holt_replica *replica, const struct holt_time *now,
+        const struct holt_child *child, enum holt_cause cause)
+{
+  if (child->here && replica->children.quorate &&
+      holt__gift_is_disputed(replica, child) &&
+      take_over(replica, now, child) == 0) {
+    return HOLT_TASK_NONE; /* There is a hearing. */
+  }
+  if (child->here) {
+    return duty_of_ours(replica, child, cause);
+  }
+  if (!child->ended && !child->present && replica->children.quorate &&
+      holt__is_our_turn(replica, child->owner, child->id, child->id_size)) {
+    if (take_over(replica, now, child) == 0) {
+      return HOLT_TASK_NONE;
+    }
+    look_later(replica, HOLT_BUSY_MS);
+  }
+  return cause != HOLT_CAUSE_DUE ? HOLT_TASK_STOP : HOLT_TASK_NONE;
+}
+
+static bool
+look_at(struct holt_replica *replica, const struct holt_time *now,
+        const struct holt_notice *notice, struct holt_task *task)
+{
+  const uint8_t *const id = notice->id;
+  if (!holt_child_get(replica, id, notice->size, &task->child)) {
+    task->child = (struct holt_child){ .ended = true };
+  }
+  task->type = duty_of(replica, now, &task->child, notice->cause);
+  if (task->type == HOLT_TASK_MOVE && holt_mutant(GIVEN_EARLY)) {
+    uint64_t seq;
+    (void)holt_child_give(replica, now, id, notice->size, 0, &seq);
+  }
+  /* It may have been written anew. */
+  if (task->type != HOLT_TASK_NONE &&
+      !holt_child_get(replica, id, notice->size, &task->child)) {
+    task->child = (struct holt_child){ .id = id, .id_size = notice->size };
+  }
+  return task->type != HOLT_TASK_NONE;
+}
+
+/*--------------------------------------------------------------------
+ * Next */
+
+static uint64_t
+timeout_ms(const struct holt_replica *replica)
+{
+  const struct holt_children *const children = &replica->children;
+  const uint64_t now_ms = replica->mono_ms;
+  const uint64_t at_ms = holt_earlier(
+    holt_earlier(holt__vacancies_due_ms(replica), children->retry_ms),
+    holt__hearing_due_ms(replica));
+  return at_ms == UINT64_MAX ? at_ms : at_ms > now_ms ? at_ms - now_ms : 0;
+}
+
+void
+holt_children_next(struct holt_replica *replica, const struct holt_time *now,
+                   size_t budget, struct holt_task *task)
+{
+  struct holt_children *const children = &replica->children;
+  *task =
+    (struct holt_task){ .type = HOLT_TASK_NONE, .timeout_ms = UINT64_MAX };
+  if (replica->goodbye != 0) {
+    return; /* Others take over. */
+  }
+  holt__vacancies_look(replica, now);
+  if (now->mono_ms >= children->retry_ms) {
+    children->retry_ms = UINT64_MAX;
+    holt__duties_look(replica, HOLT_SAY_NEWS);
+  }
+  holt__hearing_look(replica);
+  while (budget > 0) {
+    const struct holt_notice *const notice = notice_next(replica);
+    if (notice != NULL) {
+      budget--;
+      if (look_at(replica, now, notice, task)) {
+        return;
+      }
+    } else if (children->looking) {
+      if (!look_on(replica, &budget)) {
+        break;
+      }
+    } else if (children->again) {
+      look_begin(replica);
+    } else {
+      break;
+    }
+  }
+  holt__hearing_look(replica);
+  const bool left = budget == 0 || children->notices.first != NULL;
+  task->more = left && holt__duties_wait(replica);
+  task->timeout_ms = task->more ? 0 : timeout_ms(replica);
+}

@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What has been taken over is not run before the others have had their say.
+ *
+ * Two members may take the same child over: while they see other members, each
+ * is the first in line by what he sees.  And who seemed to run it, and is gone,
+ * may have had it by a claim that somebody has since put right.
+ *
+ *     take       our row says that it is ours now, and the child waits
+ *     heard      each who is there has that row, and says which version his own
+ *                rows were by then
+ *     over       we have those versions: whoever ranks before us has said so;
+ *                and what others have of anybody whom we have lost: not only
+ *                its owner can have ended a child
+ *     run        it is looked at as it is now
+ *
+ * One that does not answer is waited for as long as a lost message takes to be
+ * missed and sent again: an interval of vectors, and takeover_ms. */
+#include "base/invariant.h"
+#include "state.h"
+
+void
+holt__hearing_ack(const struct holt_replica *replica, struct holt_peer *peer)
+{
+  const uint64_t hearing = replica->children.hearing;
+  if (hearing != 0 && !peer->heard && peer->acked >= hearing) {
+    peer->heard = true;
+    peer->had = peer->said;
+  }
+}
+
+static void
+begin(struct holt_replica *replica)
+{
+  struct holt_children *const children = &replica->children;
+  children->hearing = replica->self->version;
+  children->hearing_end_ms = replica->mono_ms +
+                             replica->tuning.vector_interval_ms +
+                             holt__takeover_ms(replica);
+  for (struct holt_peer *peer = replica->peers; peer != NULL;
+       peer = peer->next) {
+    peer->heard = false;
+    holt__hearing_ack(replica, peer);
+  }
+}
+
+bool
+holt__hearing_is_over(const struct holt_replica *replica)
+{
+  const struct holt_children *const children = &replica->children;
+  if (children->hearing == 0 || holt_mutant(UNHEARD) ||
+      replica->mono_ms >= children->hearing_end_ms) {
+    return children->hearing != 0;
+  }
+  for (const struct holt_peer *peer = replica->peers; peer != NULL;
+       peer = peer->next) {
+    const struct holt_actor *const actor =
+      holt_rows_actor(&replica->rows, peer->actor);
+    if ((peer->up || peer->missing) && actor != NULL &&
+        (!peer->heard || actor->dirty || actor->version < peer->had)) {
+      return false;
+    }
+  }
+  return holt__lost_are_level(replica) || holt_mutant(LOST_UNHEARD);
+}
+
+void
+holt__hearing_look(struct holt_replica *replica)
+{
+  struct holt_children *const children = &replica->children;
+  while (children->taken.first != NULL) {
+    if (children->hearing == 0) {
+      begin(replica);
+    }
+    if (!holt__hearing_is_over(replica)) {
+      return;
+    }
+    holt__notices_release(replica, children->hearing);
+    children->hearing = 0;
+  }
+}
+
+uint64_t
+holt__hearing_due_ms(const struct holt_replica *replica)
+{
+  return replica->children.hearing == 0 ? UINT64_MAX
+                                        : replica->children.hearing_end_ms;
+}

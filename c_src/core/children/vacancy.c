@@ -1,0 +1,522 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Whose children are free, and who is in line for them.
+ *
+ * One who is gone leaves a *vacancy*: all records that name him.  It opens when
+ * we have all that anybody here knows of him, or a child that had ended would
+ * come back; then to one more of those in line each takeover_ms:
+ *
+ *     suspect    absent    level          + takeover_ms
+ *        |---------|---------|-------------------|-----------
+ *          nobody     nobody    the first in line   the second, too
+ *
+ * Who stands in line, and where, is said by a ring of those who are there. */
+#include <holt/key.h>
+
+#include "base/invariant.h"
+#include "base/varint.h"
+#include "state.h"
+
+void
+holt__vacancies_deinit(struct holt_replica *replica)
+{
+  holt_buf_deinit(&replica->children.ring);
+}
+
+/*--------------------------------------------------------------------
+ * The ring */
+
+/* Of each who is there: the actor, and the member's name as it is in Erlang,
+ * {Name, Node}, with its size. */
+static int
+put_names(const struct holt_replica *replica, struct holt_buf *names,
+          uint32_t *count)
+{
+  struct holt_key key;
+  holt_key_init(&key, replica->mem, HOLT_KEY_BYTES_LIMIT);
+  for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
+       actor = actor->next) {
+    if (actor->there) {
+      const struct holt_member *const member = &actor->member;
+      holt_key_reset(&key);
+      (void)holt_key_tuple(&key, 2);
+      (void)holt_key_atom(&key, member->name, member->name_size);
+      (void)holt_key_atom(&key, member->node, member->node_size);
+      (void)holt_buf_put_u64be(names, actor->id);
+      (void)holt_buf_put_u16be(names, (uint16_t)holt_key_size(&key));
+      (void)holt_buf_put(names, holt_key_bytes(&key), holt_key_size(&key));
+      ++*count;
+    }
+  }
+  const int rv = key.error;
+  holt_key_deinit(&key);
+  return rv != 0 ? rv : names->error;
+}
+
+#define NAME_HEAD 10u
+
+static void
+members_of(const struct holt_replica *replica, const struct holt_buf *names,
+           struct holt_ring_member *members)
+{
+  for (size_t at = 0; at < names->size; members++) {
+    const uint8_t *const name = names->data + at + NAME_HEAD;
+    const size_t size = (size_t)(name[-2] << 8 | name[-1]);
+    const struct holt_actor *const actor =
+      holt_rows_actor(&replica->rows, holt_be_read(name - NAME_HEAD, 8));
+    *members = (struct holt_ring_member){ .name = name,
+                                          .name_size = size,
+                                          .weight = holt__weight_of(actor) };
+    at += NAME_HEAD + size;
+  }
+}
+
+static void
+line_begin(struct holt_vacancy *vacancy, uint64_t now_ms)
+{
+  vacancy->turns = 0;
+  vacancy->since_ms = vacancy->since_ms > now_ms ? vacancy->since_ms : now_ms;
+}
+
+/* Others stand in line now, or nobody could take over so far: the first one
+ * begins, and not all who have had to wait. */
+static void
+lines_begin(struct holt_replica *replica)
+{
+  line_begin(&replica->children.nobody, replica->mono_ms);
+  for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
+       actor = actor->next) {
+    line_begin(&actor->vacancy, replica->mono_ms);
+  }
+}
+
+/* We have had the time to hear all that there is. */
+static uint64_t
+level_at_ms(const struct holt_replica *replica)
+{
+  return replica->mono_ms +
+         HOLT_LEVEL_INTERVALS * replica->tuning.vector_interval_ms;
+}
+
+/* Without memory the old one stands for a while. */
+static void
+ring_make(struct holt_replica *replica)
+{
+  struct holt_children *const children = &replica->children;
+  struct holt_buf names;
+  uint32_t count = 0;
+  children->ring_at_ms = replica->mono_ms + HOLT_BUSY_MS;
+  holt_buf_init(&names, replica->mem, 0);
+  int rv = put_names(replica, &names, &count);
+  struct holt_ring_member *const members =
+    rv == 0 ? holt_mem_zalloc(replica->mem, count * sizeof *members) : NULL;
+  const size_t slots = count * HOLT_RING_SLOT_BYTES;
+  struct holt_buf *const ring = &children->ring;
+  if (members != NULL && holt_buf_reserve(ring, slots + 8 * count) == 0) {
+    members_of(replica, &names, members);
+    holt_buf_clear(ring);
+    ring->size = slots;
+    holt_ring_build(members, count, ring->data);
+    for (uint32_t i = 0; i < count; i++) {
+      (void)holt_buf_put(ring, members[i].name - NAME_HEAD, 8);
+    }
+    children->ring_count = count;
+    children->ring_at_ms = UINT64_MAX;
+    children->steady_ms = level_at_ms(replica);
+    lines_begin(replica);
+    holt__standing_anew(replica);
+    holt__duties_look(replica, HOLT_SAY_NEWS);
+  }
+  ring->error = 0;
+  if (members != NULL) {
+    holt_mem_free(replica->mem, members, count * sizeof *members);
+  }
+  holt_buf_deinit(&names);
+}
+
+static struct holt_ring
+ring_of(const struct holt_replica *replica)
+{
+  return (struct holt_ring){ .slots = replica->children.ring.data,
+                             .count = replica->children.ring_count };
+}
+
+static uint64_t
+actor_at(const struct holt_replica *replica, uint32_t place)
+{
+  const struct holt_children *const children = &replica->children;
+  return holt_be_read(children->ring.data +
+                        (size_t)children->ring_count * HOLT_RING_SLOT_BYTES +
+                        (size_t)place * 8,
+                      8);
+}
+
+/*--------------------------------------------------------------------
+ * Lines */
+
+size_t
+holt_child_line(const struct holt_replica *replica, const uint8_t *id,
+                size_t id_size, const struct holt_member **members, size_t max)
+{
+  struct holt_ring_claim line[HOLT_LINE_MAX];
+  const struct holt_ring ring = ring_of(replica);
+  const uint32_t count =
+    holt_ring_owners(&ring, id, id_size, line,
+                     max < HOLT_LINE_MAX ? (uint32_t)max : HOLT_LINE_MAX);
+  size_t known = 0;
+  for (uint32_t i = 0; i < count; i++) {
+    const struct holt_actor *const actor =
+      holt_rows_actor(&replica->rows, actor_at(replica, line[i].member));
+    if (actor != NULL) {
+      members[known++] = &actor->member;
+    }
+  }
+  return known;
+}
+
+/* We are among the first so many. */
+static bool
+is_among(const struct holt_replica *replica, const uint8_t *id, size_t id_size,
+         uint64_t first)
+{
+  struct holt_ring_claim line[HOLT_LINE_MAX];
+  const struct holt_ring ring = ring_of(replica);
+  const uint32_t max = first < HOLT_LINE_MAX ? (uint32_t)first : HOLT_LINE_MAX;
+  const uint32_t count = holt_ring_owners(&ring, id, id_size, line, max);
+  for (uint32_t i = 0; i < count; i++) {
+    if (actor_at(replica, line[i].member) == replica->self->id) {
+      return true;
+    }
+  }
+  return first > HOLT_LINE_MAX;
+}
+
+bool
+holt__line_is_ours(const struct holt_replica *replica, const uint8_t *id,
+                   size_t id_size)
+{
+  return is_among(replica, id, id_size, 1);
+}
+
+uint64_t
+holt__line_other(const struct holt_replica *replica, const uint8_t *id,
+                 size_t id_size)
+{
+  struct holt_ring_claim line[2];
+  const struct holt_ring ring = ring_of(replica);
+  const uint32_t count = holt_ring_owners(&ring, id, id_size, line, 2);
+  for (uint32_t i = 0; i < count; i++) {
+    const uint64_t actor = actor_at(replica, line[i].member);
+    if (actor != replica->self->id) {
+      return actor;
+    }
+  }
+  return 0;
+}
+
+/*--------------------------------------------------------------------
+ * Who is there */
+
+static bool
+is_there(const struct holt_actor *actor)
+{
+  return holt_is_member(actor) && holt_present(actor);
+}
+
+bool
+holt__is_there(const struct holt_replica *replica, uint64_t owner)
+{
+  const struct holt_actor *const actor = holt_rows_actor(&replica->rows, owner);
+  return actor != NULL && is_there(actor);
+}
+
+struct holt_vacancy *
+holt__vacancy_of(struct holt_replica *replica, uint64_t owner)
+{
+  struct holt_actor *const actor = holt_rows_actor(&replica->rows, owner);
+  return actor == NULL ? &replica->children.nobody : &actor->vacancy;
+}
+
+/* Who was cut off, and is gone by now, may have taken it from somebody who runs
+ * it and has not had the time to insist.  So the line begins anew, later. */
+void
+holt__vacancy_found(struct holt_replica *replica, uint64_t owner)
+{
+  struct holt_vacancy *const vacancy = holt__vacancy_of(replica, owner);
+  if (!vacancy->waits) {
+    vacancy->since_ms = replica->mono_ms + holt__takeover_ms(replica);
+    vacancy->level_ms = level_at_ms(replica);
+    vacancy->turns = 0;
+    vacancy->waits = true;
+  }
+  vacancy->found = true;
+}
+
+/* Whom we do not know may be there all the same, and be seen in a moment. */
+bool
+holt__is_our_turn(struct holt_replica *replica, uint64_t owner,
+                  const uint8_t *id, size_t id_size)
+{
+  const struct holt_vacancy *const vacancy = holt__vacancy_of(replica, owner);
+  const bool strange = vacancy == &replica->children.nobody && owner != 0;
+  const uint64_t turns =
+    vacancy->turns - (strange && vacancy->turns > 0 ? 1 : 0);
+  if (holt_mutant(TAKEN_EARLY)) {
+    return holt__weight_of(replica->self) > 0;
+  }
+  return turns > 0 && holt__weight_of(replica->self) > 0 &&
+         is_among(replica, id, id_size, turns);
+}
+
+/*--------------------------------------------------------------------
+ * Being level */
+
+/* Who is there has not told us of a newer version, since we lost this one. */
+void
+holt__vacancy_vector(struct holt_replica *replica,
+                     const struct holt_message *message,
+                     const struct holt_peer *peer)
+{
+  const uint64_t vector = ++replica->children.vectors;
+  size_t offset = message->items_offset;
+  for (size_t i = 0; i < message->u.vector.count; i++) {
+    struct holt_vector_item item;
+    holt_message_vector(message, &offset, &item);
+    struct holt_actor *const actor =
+      holt_rows_actor(&replica->rows, item.actor);
+    if (actor == NULL) {
+      continue;
+    }
+    actor->vector = vector;
+    if (item.connected) {
+      holt_links_remove(&actor->told, peer); /* There may be more. */
+    } else if (actor->presence.sight <= HOLT_SIGHT_SUSPECT) {
+      holt_links_add(&actor->told, peer);
+      actor->told_most =
+        item.version > actor->told_most ? item.version : actor->told_most;
+    }
+  }
+  for (struct holt_actor *actor = replica->rows.actor_list;
+       actor != NULL && message->u.vector.count < HOLT_VECTOR_ITEMS_MAX;
+       actor = actor->next) {
+    if (actor->vector != vector) {
+      holt_links_add(&actor->told, peer); /* It has never heard of it. */
+    }
+  }
+}
+
+static bool
+all_have_told(const struct holt_replica *replica,
+              const struct holt_actor *actor)
+{
+  for (const struct holt_peer *peer = replica->peers; peer != NULL;
+       peer = peer->next) {
+    if (peer->up && !holt_links_has(&actor->told, peer)) {
+      return false;
+    }
+  }
+  return !actor->dirty && actor->version >= actor->told_most;
+}
+
+bool
+holt__lost_are_level(const struct holt_replica *replica)
+{
+  for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
+       actor = actor->next) {
+    const bool lost =
+      actor != replica->self && !holt_connected(actor) && !actor->gone;
+    const bool lately =
+      actor->there || replica->mono_ms < actor->vacancy.level_ms;
+    if (lost && lately && !all_have_told(replica, actor)) {
+      return false;
+    }
+  }
+  return true;
+}
+
+/* We have what those who are there had when they came: perhaps they have taken
+ * over what seems to be free. */
+static bool
+has_caught_up(const struct holt_replica *replica)
+{
+  for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
+       actor = actor->next) {
+    if (actor != replica->self && holt_connected(actor) &&
+        (actor->torn || actor->version < actor->wanted_version)) {
+      return false;
+    }
+  }
+  return true;
+}
+
+/*--------------------------------------------------------------------
+ * Turns */
+
+uint64_t
+holt__takeover_ms(const struct holt_replica *replica)
+{
+  const uint64_t tuned_ms = replica->tuning.takeover_ms;
+  return tuned_ms > 0 ? tuned_ms : 1;
+}
+
+/* More of those in line may take over what there is: look for it. */
+static void
+vacancy_look(struct holt_replica *replica, struct holt_vacancy *vacancy,
+             const struct holt_actor *actor)
+{
+  const uint64_t now_ms = replica->mono_ms;
+  if (!vacancy->waits || now_ms < vacancy->since_ms) {
+    return;
+  }
+  const bool level = replica->children.caught_up &&
+                     (actor == NULL || all_have_told(replica, actor));
+  const bool open = vacancy->turns > 0 || level ||
+                    now_ms >= vacancy->level_ms || holt_mutant(UNLEVEL);
+  const uint64_t turns =
+    1 + (now_ms - vacancy->since_ms) / holt__takeover_ms(replica);
+  if (open && vacancy->turns == 0) {
+    line_begin(vacancy, now_ms); /* Nobody could take over so far. */
+    vacancy->turns = 1;
+    holt__duties_look(replica, HOLT_SAY_NEWS);
+  } else if (open && turns > vacancy->turns) {
+    vacancy->turns = turns;
+    holt__duties_look(replica, HOLT_SAY_NEWS);
+  }
+}
+
+static uint64_t
+due_ms(const struct holt_replica *replica, const struct holt_vacancy *vacancy)
+{
+  if (!vacancy->waits) {
+    return UINT64_MAX;
+  }
+  if (vacancy->turns > 0) {
+    return vacancy->since_ms + vacancy->turns * holt__takeover_ms(replica);
+  }
+  return replica->mono_ms < vacancy->since_ms ? vacancy->since_ms
+                                              : vacancy->level_ms;
+}
+
+uint64_t
+holt__vacancies_due_ms(const struct holt_replica *replica)
+{
+  uint64_t at_ms = holt_earlier(replica->children.ring_at_ms,
+                                due_ms(replica, &replica->children.nobody));
+  for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
+       actor = actor->next) {
+    if (!actor->there) {
+      at_ms = holt_earlier(at_ms, due_ms(replica, &actor->vacancy));
+    }
+  }
+  return at_ms;
+}
+
+/* One has come or gone.  One that has been away for as long as we know of it
+ * may only not have been asked yet. */
+static void
+actor_look(struct holt_replica *replica, struct holt_actor *actor)
+{
+  if (actor->presence.sight > HOLT_SIGHT_SUSPECT) {
+    holt_links_clear(&actor->told);
+    actor->told_most = 0;
+  }
+  if (actor->known && actor->there == is_there(actor)) {
+    return;
+  }
+  const uint64_t wait_ms = actor->known ? 0 : holt__takeover_ms(replica);
+  actor->known = true;
+  actor->there = is_there(actor);
+  actor->vacancy =
+    (struct holt_vacancy){ .since_ms = replica->mono_ms + wait_ms,
+                           .level_ms = level_at_ms(replica),
+                           .waits = !actor->there };
+  replica->children.ring_at_ms = 0;
+}
+
+static bool
+has_quorum(const struct holt_replica *replica, uint32_t quorum)
+{
+  struct holt_census census;
+  if (quorum == 0) {
+    return true;
+  }
+  if (quorum == HOLT_QUORUM_MAJORITY) {
+    return holt__has_majority(replica);
+  }
+  holt_replica_census(replica, &census);
+  return census.present >= quorum;
+}
+
+/* Whoever has too few with him runs nothing.  When there are enough again
+ * others may run what was his: he begins when most have said what they know, or
+ * nobody else has come for a while. */
+static void
+look_at_quorum(struct holt_replica *replica)
+{
+  struct holt_children *const children = &replica->children;
+  const bool quorate = has_quorum(replica, children->quorum);
+  if (quorate != children->quorate) {
+    children->quorate = quorate;
+    children->returning =
+      quorate && replica->self->version > 0 && !holt_mutant(DEAF_RETURN);
+    lines_begin(replica);
+    holt__standing_claimed(replica); /* All are asked. */
+    holt__duties_look(replica, HOLT_SAY_OURS);
+  }
+  if (children->returning &&
+      (children->agreed > 0 || replica->mono_ms >= children->steady_ms)) {
+    children->returning = false;
+    holt__duties_look(replica, HOLT_SAY_OURS);
+  }
+}
+
+void
+holt__vacancies_look(struct holt_replica *replica, const struct holt_time *now)
+{
+  struct holt_children *const children = &replica->children;
+  replica->mono_ms = now->mono_ms;
+  for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
+       actor = actor->next) {
+    actor_look(replica, actor);
+  }
+  if (now->mono_ms >= children->ring_at_ms) {
+    ring_make(replica);
+  }
+  children->minority = !holt__has_majority(replica);
+  if (children->minority && !holt__may_forget_voters(replica)) {
+    children->forgets_since_ms = UINT64_MAX;
+  } else if (children->forgets_since_ms == UINT64_MAX) {
+    children->forgets_since_ms = now->mono_ms;
+  }
+  look_at_quorum(replica);
+  if ((children->returning || children->minority) &&
+      now->mono_ms < children->steady_ms) {
+    children->retry_ms = holt_earlier(children->retry_ms, children->steady_ms);
+  }
+  const bool caught_up = has_caught_up(replica);
+  if (caught_up && !children->caught_up) {
+    holt__duties_look(replica, HOLT_SAY_NEWS); /* Some may have to move. */
+  }
+  children->caught_up = caught_up;
+  vacancy_look(replica, &children->nobody, NULL);
+  for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
+       actor = actor->next) {
+    if (!actor->there) {
+      vacancy_look(replica, &actor->vacancy, actor);
+    }
+  }
+}
+
+/*--------------------------------------------------------------------
+ * Quorum */
+
+void
+holt_children_quorum(struct holt_replica *replica, uint32_t quorum)
+{
+  replica->children.quorum = quorum;
+}
+
+bool
+holt_children_has_quorum(const struct holt_replica *replica)
+{
+  return has_quorum(replica, replica->children.quorum);
+}

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "base/policy.h"
+
+#include <stddef.h>
+#include <string.h>
+
+#include <holt/children.h>
+
+/* The rule for conflicts is that of the members that register, which we never
+ * do. */
+static const struct {
+  const char *name;
+  uint64_t policy;
+} policies[] = {
+  { "unique", HOLT_POLICY_UNIQUE_KEEP_NEWEST },
+  { "duplicate", HOLT_POLICY_DUPLICATE },
+  { "group", HOLT_POLICY_GROUP },
+  { "map", HOLT_POLICY_MAP },
+  { "children", HOLT_POLICY_CHILDREN },
+};
+
+#define POLICIES (sizeof policies / sizeof policies[0])
+
+uint64_t
+policy_of(const char *name)
+{
+  for (size_t i = 0; i < POLICIES; i++) {
+    if (strcmp(policies[i].name, name) == 0) {
+      return policies[i].policy;
+    }
+  }
+  return 0;
+}
+
+const char *
+policy_name(uint64_t policy)
+{
+  size_t i = 0;
+  while (i + 1 < POLICIES && policies[i].policy != policy) {
+    i++;
+  }
+  return policies[i].name;
+}

@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <string.h>
+
+#include <CUnit/CUnit.h>
+
+#include "support/sides.h"
+
+/* Makes end 0 look like a node of protocol 1, and the others to it. */
+static bool
+downgrades_first(struct pair *pair, unsigned from, unsigned to,
+                 const struct holt_effect *effect)
+{
+  if ((from == 0 || to == 0) && effect->type == HOLT_EFFECT_HELLO) {
+    pair->bytes[2] = 1;
+  } else if (from == 0 || to == 0) {
+    CU_ASSERT(pair->header[0] == 1 && pair->bytes[0] != HOLT_PACKET_VOTERS);
+  }
+  return false;
+}
+
+/* Loses what an end says once it has accepted a proposal. */
+static bool
+loses_proposals(struct pair *pair, unsigned from, unsigned to,
+                const struct holt_effect *effect)
+{
+  (void)to;
+  return effect->bytes[0] == HOLT_PACKET_VOTERS &&
+         pair->replica[from]->voting.next.count > 0;
+}
+
+static unsigned
+proposer(const struct maps *f)
+{
+  unsigned at = 0;
+  while (at < 2 && f->pair.replica[at]->voting.next.count == 0) {
+    at++;
+  }
+  CU_ASSERT_EQUAL(f->pair.replica[at]->voting.next.count, 5);
+  return at;
+}
+
+static void
+minority_admits_nobody(void)
+{
+  struct maps f;
+  sides_begin(&f, HOLT_POLICY_UNIQUE_KEEP_NEWEST, 3);
+  sides_set(&f, "aabbb", 10000);
+  CU_ASSERT(sides_quorate(&f, "yynnn"));
+  sides_set(&f, "aaaaa", 100);
+  CU_ASSERT(sides_votes(&f, 4, 5, 5));
+  maps_deinit(&f);
+}
+
+static void
+older_cluster_keeps_its_voters(void)
+{
+  struct maps f;
+  sides_begin(&f, HOLT_POLICY_UNIQUE_KEEP_NEWEST, 3);
+  sides_set(&f, "aabcc", 100);
+  CU_ASSERT(sides_votes(&f, 4, 2, 2));
+  sides_set(&f, "aabbb", 100);
+  CU_ASSERT(sides_quorate(&f, "yynnn"));
+  maps_deinit(&f);
+}
+
+static void
+one_half_admits_newcomers(void)
+{
+  struct maps f;
+  sides_begin(&f, HOLT_POLICY_UNIQUE_KEEP_NEWEST, 3);
+  sides_set(&f, "aaaax", 100);
+  holt_replica_goodbye(f.pair.replica[0], HOLT_GOODBYE_ENDED);
+  holt_replica_goodbye(f.pair.replica[1], HOLT_GOODBYE_ENDED);
+  pair_wait(&f.pair, 100);
+  holt_replica_delete(f.pair.replica[0]);
+  CU_ASSERT_EQUAL_FATAL(pair_replica_new(&f.pair, 0, 99), 0);
+  memset(f.pair.peer[0], 0, sizeof f.pair.peer[0]);
+  sides_set(&f, "axabb", 2000);
+  CU_ASSERT(sides_votes(&f, 2, 1, 2));
+  CU_ASSERT(sides_votes(&f, 3, 2, 2));
+  maps_deinit(&f);
+}
+
+static void
+newcomers_wait_until_the_voters_see_them(void)
+{
+  struct maps f;
+  sides_begin(&f, HOLT_POLICY_UNIQUE_KEEP_NEWEST, 3);
+  for (unsigned at = 0; at < 2; at++) {
+    CU_ASSERT_EQUAL(pair_connect(&f.pair, at, 3), 0);
+  }
+  pair_run(&f.pair);
+  CU_ASSERT(holt_replica_admitting(f.pair.replica[3]));
+  CU_ASSERT(sides_votes(&f, 2, 3, 3));
+  pair_wait(&f.pair, 2000);
+  CU_ASSERT(sides_votes(&f, 2, 4, 4));
+  maps_deinit(&f);
+}
+
+static void
+interrupted_proposal_counts_and_is_completed(void)
+{
+  struct maps f;
+  sides_begin(&f, HOLT_POLICY_UNIQUE_KEEP_NEWEST, 3);
+  f.pair.filter = loses_proposals;
+  sides_set(&f, "aaaaa", 100);
+  const unsigned at = proposer(&f);
+  char sides[] = "aaabb";
+  sides[(at + 1) % 3] = 'b';
+  sides_set(&f, sides, 3000);
+  CU_ASSERT(sides_votes(&f, at, 2, 5));
+  f.pair.filter = NULL;
+  pair_wait(&f.pair, 10000);
+  CU_ASSERT(sides_votes(&f, at, 2, 5));
+  sides_set(&f, "aaaaa", 3000);
+  CU_ASSERT(sides_quorate(&f, "yyyyy"));
+  maps_deinit(&f);
+}
+
+static void
+protocol_1_peers_have_votes(void)
+{
+  struct maps f;
+  sides_begin(&f, HOLT_POLICY_UNIQUE_KEEP_NEWEST, 0);
+  f.pair.filter = downgrades_first;
+  sides_set(&f, "aaaxy", 1000);
+  CU_ASSERT(sides_votes(&f, 1, 3, 3));
+  sides_set(&f, "aaxay", 100);
+  CU_ASSERT(sides_votes(&f, 3, 3, 3));
+  sides_set(&f, "xayaa", 100);
+  CU_ASSERT(sides_votes(&f, 4, 3, 3));
+  maps_deinit(&f);
+}
+
+void test_reconfig_suite(void);
+
+void
+test_reconfig_suite(void)
+{
+  CU_pSuite suite = CU_add_suite("reconfig", NULL, NULL);
+  CU_ADD_TEST(suite, minority_admits_nobody);
+  CU_ADD_TEST(suite, older_cluster_keeps_its_voters);
+  CU_ADD_TEST(suite, one_half_admits_newcomers);
+  CU_ADD_TEST(suite, newcomers_wait_until_the_voters_see_them);
+  CU_ADD_TEST(suite, interrupted_proposal_counts_and_is_completed);
+  CU_ADD_TEST(suite, protocol_1_peers_have_votes);
+}
