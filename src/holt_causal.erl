@@ -67,7 +67,7 @@ await(Versions) ->
 
 -spec await(holt_nif:actor(), {atom(), node(), holt_nif:seq()}, integer()) -> ok.
 await(Actor, {Name, Node, Seq}, Deadline) ->
-    _ = [holt_instance:start_meta(R) || not holt_nif:is_open(Name), R <- registries_of_meta(Name)],
+    _ = [holt_meta:start_meta(R) || not holt_nif:is_open(Name), R <- registries_of_meta(Name)],
     case holt_replica:wait(Name, {reached, Node, Actor, Seq}, holt_deadline:left(Deadline)) of
         {error, timeout} -> late(Name, Node);
         _ -> ok

@@ -11,7 +11,7 @@
 %% most children a process and a function with its arguments.
 -module(holt_child).
 
--export([new/2, encode/2, decode/1, is_restarted/2, is_orderly/1, reported/3, is_proper/1]).
+-export([new/2, encode/2, decode/1, is_restarted/2, reported/3, is_proper/1]).
 -export([pack/1, unpack/1, is_packed/1]).
 -export([read/2, fold/3, seen/2, move/1, mentions/2]).
 
@@ -323,14 +323,7 @@ mentions(Term, Test) -> Test(Term).
 -spec is_restarted(restart(), Reason :: term()) -> boolean().
 is_restarted(permanent, _) -> true;
 is_restarted(temporary, _) -> false;
-is_restarted(transient, Reason) -> not is_orderly(Reason).
-
-%% @doc Is this how a process ends that has done its work, or was told to end?
--spec is_orderly(Reason :: term()) -> boolean().
-is_orderly(normal) -> true;
-is_orderly(shutdown) -> true;
-is_orderly({shutdown, _}) -> true;
-is_orderly(_) -> false.
+is_restarted(transient, Reason) -> not holt_error:is_orderly(Reason).
 
 %% @doc As the reports of a supervisor have it.
 -spec reported(Id :: term(), pid() | undefined, child()) -> [{atom(), term()}].

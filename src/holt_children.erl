@@ -150,8 +150,9 @@ hand_over(Name) ->
 hand_over(Name, LeftMs) ->
     Takers = lists:delete({Name, node()}, holt_placement:takers(Name)),
     CanMove = Takers =/= [] andalso holt_nif:children_quorate(Name) =:= true andalso LeftMs > 0,
-    case CanMove andalso holt_supervisor:drain(Name, #{timeout => ?RECHECK_MS}) of
-        {error, {left, _}} -> hand_over(Name, LeftMs - ?RECHECK_MS);
+    _ = CanMove andalso holt_nif:children_tune(Name, weight, 0),
+    case CanMove andalso holt_replica:wait(Name, {kind, drained}, ?RECHECK_MS) of
+        {error, timeout} -> hand_over(Name, LeftMs - ?RECHECK_MS);
         _ -> ok
     end.
 

@@ -117,7 +117,7 @@
 members(Instance) ->
     case holt_nif:members(Instance) of
         {invalid, Cause} -> ?BADARG(Cause, [Instance]);
-        Present -> lists:sort(listed(Instance, Present))
+        Present -> lists:sort(holt_status:listed(Instance, Present))
     end.
 
 %% @doc All members that this node knows, also those that are not here now.
@@ -125,14 +125,7 @@ members(Instance) ->
 %% Absent ones are forgotten after `forget_after_ms', and those that are in the list never.
 -spec members(Instance :: atom(), all) -> [member_info()].
 members(Instance, all) ->
-    case holt_nif:info(Instance) of
-        {invalid, Cause} ->
-            ?BADARG(Cause, [Instance, all]);
-        #{actors := Actors} ->
-            Known = [member_info(Actor) || Actor <- Actors],
-            Seen = [Member || #{member := Member} <- Known],
-            sort(Known ++ [never_seen(Member) || Member <- listed(Instance, []) -- Seen])
-    end;
+    ?ANSWER(holt_status:members(Instance), [Instance, all]);
 members(Instance, Which) ->
     ?BADARG(not_all, [Instance, Which]).
 
@@ -319,13 +312,7 @@ await_ready(Instance, Options) ->
 %% @doc The other members that are linked to this one, and how far each has come.
 -spec peers(Instance :: atom()) -> [peer_info()].
 peers(Instance) ->
-    case holt_nif:info(Instance) of
-        {invalid, Cause} ->
-            ?BADARG(Cause, [Instance]);
-        #{peers := Peers} ->
-            %% The others are nodes that may run the instance, and have not said so.
-            sort([peer_info(Peer) || #{protocol := Protocol} = Peer <- Peers, Protocol > 0])
-    end.
+    ?ANSWER(holt_status:peers(Instance), [Instance]).
 
 %% @doc Do all members hold the same names, as far as this node has heard?
 %%
@@ -413,25 +400,12 @@ info(Instance) ->
 is_running(Instance) ->
     is_atom(Instance) andalso holt_nif:is_open(Instance).
 
-%% Who is in the list, or, where there is none, these.
--spec listed(atom(), [member()]) -> [member()].
-listed(Instance, Present) ->
-    case holt_members:load(Instance) of
-        {ok, Members} ->
-            case holt_members:list(Members) of
-                auto -> Present;
-                List -> List
-            end;
-        error ->
-            Present
-    end.
-
 -spec ready(term()) ->
     {holt_waiters:ready(), holt_remote:timeout_ms()} | {invalid, holt_error:cause()}.
 ready(Options) when is_map(Options) ->
     {Timeout, Ready} = maps:take(timeout, maps:merge(#{timeout => ?READY_MS}, Options)),
     Wrong = [Option || {Key, Value} = Option <- maps:to_list(Ready), not is_ready(Key, Value)],
-    case {Wrong, holt_write:timeout_ms(Timeout)} of
+    case {Wrong, holt_deadline:timeout_ms(Timeout)} of
         {[{Key, Value} | _], _} -> {invalid, {bad_ready_option, Key, Value}};
         {[], error} -> {invalid, {bad_ready_option, timeout, Timeout}};
         {[], Ms} when map_size(Ready) =:= 0 -> {#{settle => default}, Ms};
@@ -448,61 +422,3 @@ is_ready(members, Count) -> is_integer(Count) andalso Count >= 1;
 is_ready(quorum, Quorum) -> Quorum =:= majority;
 is_ready(settle, Ms) -> is_integer(Ms) andalso Ms >= 0 andalso Ms =< ?TIMEOUT_MS_MAX;
 is_ready(_, _) -> false.
-
--spec never_seen(member()) -> member_info().
-never_seen(Member) ->
-    #{
-        member => Member,
-        actor => 0,
-        state => absent,
-        contact => none,
-        voucher => undefined,
-        absent_ms => 0,
-        shown => false,
-        names => 0,
-        version => 0
-    }.
-
--spec member_info(map()) -> member_info().
-member_info(#{sight := Sight, paused := Paused, rows := Names} = Actor) ->
-    {State, Contact} = state(Sight, Paused),
-    (maps:with([member, actor, voucher, absent_ms, shown, version], Actor))#{
-        state => State, contact => Contact, names => Names
-    }.
-
--spec state(Sight, boolean()) ->
-    {present | suspect | absent | paused, self | direct | vouched | none}
-when
-    Sight :: self | connected | vouched | suspect | absent.
-state(self, _) -> {present, self};
-state(connected, _) -> {present, direct};
-state(vouched, _) -> {present, vouched};
-state(suspect, _) -> {suspect, none};
-state(absent, true) -> {paused, none};
-state(absent, false) -> {absent, none}.
-
--spec peer_info(map()) -> peer_info().
-peer_info(#{acked := Acked, version := Version} = Peer) ->
-    State =
-        case Peer of
-            #{up := false} -> connecting;
-            #{busy := true} -> busy;
-            #{} -> up
-        end,
-    Keys = [
-        member,
-        acked,
-        version,
-        lag_ms,
-        lag_bytes,
-        in_flight_bytes,
-        protocol,
-        clock_ms,
-        in_sync,
-        refused
-    ],
-    (maps:with(Keys, Peer))#{state => State, lag => Version - Acked}.
-
--spec sort([#{member := member(), _ => _}]) -> [#{member := member(), _ => _}].
-sort(Infos) ->
-    lists:sort(fun(#{member := Left}, #{member := Right}) -> Left =< Right end, Infos).

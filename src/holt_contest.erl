@@ -26,6 +26,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([new/2, outranked/3, conflict/3, grace/2, contest/3, down/3, lose/3, last/2, counts/1]).
+-export([last_conflict/2]).
 %% For spawn_monitor/3
 -export([finish/1]).
 
@@ -91,14 +92,14 @@ new(Name, #{conflict := Rule, conflict_exit := Exit, conflict_grace_ms := GraceM
         rule = Rule,
         exit = Exit,
         grace_ms = GraceMs,
-        tally = holt_members:tally(Name)
+        tally = holt_log:tally(Name)
     }.
 
 %% @doc How often a function has decided, and failed to, and how many losers were killed, since
 %% the instance was started.
 -spec counts(Name :: atom()) -> #{contests | contests_failed | losers_killed => integer()}.
 counts(Name) ->
-    Tally = holt_members:tally(Name),
+    Tally = holt_log:tally(Name),
     #{
         contests => counters:get(Tally, ?CONTESTS),
         contests_failed => counters:get(Tally, ?CONTESTS_FAILED),
@@ -131,7 +132,7 @@ conflict(_Conflict, true, Contests) ->
     Contests;
 conflict({Loser, Key, Binary, Winner}, false, #contests{} = Contests) ->
     #contests{name = Name, exit = Exit, grace_ms = GraceMs} = Contests,
-    Value = holt_registry:decode(Binary),
+    Value = holt_value:decode(Binary),
     Conflict = {name_conflict, {Key, Value}, Name, Winner},
     case Exit of
         none ->
@@ -172,6 +173,15 @@ grace(Loser, #contests{grace_ms = GraceMs} = Contests) when
     end;
 grace(_Loser, Contests) ->
     Contests.
+
+%% @doc The last conflict about a name in which a process of this node has lost it, if it is
+%% remembered: the last 1,000 are.
+-spec last_conflict(Name :: atom(), Key :: term()) -> none | last().
+last_conflict(Name, Key) ->
+    case holt_replica:ask(Name, {last_conflict, Key}, 5000) of
+        {ok, Answer} -> Answer;
+        {error, _} -> none
+    end.
 
 %% @doc The last conflict about this name, if it is remembered.
 -spec last(Key :: term(), contests()) -> none | last().
@@ -276,7 +286,7 @@ is_older(#{stamp := Stamp, actor := Actor}, #{stamp := Other, actor := OtherActo
 
 -spec claimant(holt_nif:rival()) -> {pid(), Value :: term(), Stamp :: non_neg_integer()}.
 claimant(#{pid := Pid, value := Value, stamp := Stamp}) ->
-    {Pid, holt_registry:decode(Value), Stamp}.
+    {Pid, holt_value:decode(Value), Stamp}.
 
 %% Do what the verdict says, as far as it is not done.
 -spec follow(pair(), #contest{}, contests()) -> contests().
@@ -314,8 +324,8 @@ run(Pair, Contest, LimitMs, Fun, #contests{pairs = Pairs, running = Running} = C
 finish(Fun) ->
     exit(Fun()).
 
-%% @doc A process has ended; false: none of ours.
--spec down(reference(), Reason :: term(), contests()) -> contests() | false.
+%% @doc Handles the exit of a monitored process.
+-spec down(reference(), Reason :: term(), contests()) -> contests().
 down(Monitor, Reason, #contests{running = Running, pairs = Pairs} = Contests) ->
     case maps:take(Monitor, Running) of
         {Pair, Rest} ->
@@ -327,7 +337,7 @@ down(Monitor, Reason, #contests{running = Running, pairs = Pairs} = Contests) ->
                 Contests#contests{running = Rest}
             );
         error ->
-            false
+            Contests
     end.
 
 -spec ended(pair(), #contest{}, term(), contests()) -> contests().

@@ -31,7 +31,6 @@
 -define(FOREVER_MS, 16#ffffffff).
 
 -type member() :: holt_nif:member().
-%% `obey' of {@link holt_remote}.
 -type answer() ::
     {Answer :: term(), holt_nif:actor(), Version :: non_neg_integer()} | holt_nif:invalid().
 -type item() ::
@@ -184,9 +183,8 @@ gone(Monitor, Reason, #data{boxes = Boxes, asked = Asked, monitors = Monitors} =
     Answered :: [{gen_server:from(), answer()}].
 open({order, Ref, Id, Order}, Member, {Answered, #data{name = Name} = Data}) ->
     Self = self(),
-    _ =
-        holt_orders:is_order(Order) andalso
-            spawn(fun() -> Self ! {done, Member, Ref, holt_remote:obey(Name, Id, Order)} end),
+    Obey = fun() -> holt_remote:with_version(holt_orders:obey(Name, Id, Order), Name) end,
+    _ = holt_orders:is_order(Order) andalso spawn(fun() -> Self ! {done, Member, Ref, Obey()} end),
     {Answered, Data};
 open({answer, Ref, Answer}, Member, {Answered, #data{asked = Asked} = Data}) ->
     case Asked of

@@ -3,7 +3,7 @@
 %% @doc Waiting with a deadline.
 -module(holt_deadline).
 
--export([new/1, left/1, poll/3, within/2]).
+-export([timeout_ms/1, new/1, left/1, poll/3, within/2]).
 
 -export_type([deadline/0]).
 
@@ -11,6 +11,15 @@
 -type deadline() :: integer().
 
 -define(POLL_MS_MAX, 20).
+
+%% The longest time that a timer takes.
+-define(INFINITY_MS, 16#ffffffff).
+
+%% @doc Checks a user's timeout, and returns it in milliseconds.
+-spec timeout_ms(term()) -> non_neg_integer() | error.
+timeout_ms(infinity) -> ?INFINITY_MS;
+timeout_ms(Ms) when is_integer(Ms), Ms >= 0, Ms =< ?INFINITY_MS -> Ms;
+timeout_ms(_) -> error.
 
 %% @doc Returns the deadline so many milliseconds from now.
 -spec new(non_neg_integer()) -> deadline().

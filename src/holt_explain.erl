@@ -88,7 +88,7 @@ time(Ms) ->
 
 -spec last_conflict(atom(), term()) -> none | map().
 last_conflict(Name, Key) ->
-    case holt_replica:last_conflict(Name, Key) of
+    case holt_contest:last_conflict(Name, Key) of
         none -> none;
         #{at_ms := AtMs} = Last -> (maps:remove(at_ms, Last))#{time => time(AtMs)}
     end.

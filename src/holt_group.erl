@@ -304,7 +304,7 @@ multi_call(Scope, Group, Request) ->
     {Replies :: [{pid(), Reply :: term()}], BadPids :: [pid()]}.
 multi_call(Scope, Group, Request, Timeout) ->
     Call = fun() ->
-        case holt_write:timeout_ms(Timeout) of
+        case holt_deadline:timeout_ms(Timeout) of
             error -> {invalid, not_a_timeout};
             Ms -> holt_multi_call:call(Scope, Group, Request, Ms)
         end

@@ -18,10 +18,11 @@
 -module(holt_instance).
 
 -behaviour(gen_server).
+-behaviour(holt_janitor).
 
 %% API
 -export([start_link/1, start_link/4, child_spec/2, root/1, member/2, stop/3]).
--export([start_nested/1, start_meta/1, want_meta/1]).
+-export([close_all/1]).
 %% gen_server callbacks
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export([code_change/3, format_status/2]).
@@ -71,7 +72,7 @@ start_link(#{name := Name} = Config) ->
             end
     end.
 
-%% @doc Starts an instance below the calling root.  The one below a root that was killed may still
+%% Starts an instance below the calling root.  The one below a root that was killed may still
 %% be stopping.
 -spec start_nested(holt_options:config()) -> {ok, pid()} | {error, term()}.
 start_nested(Config) ->
@@ -151,7 +152,7 @@ member(Root, Timeout) ->
 -spec stop(Name :: atom(), Reason :: term(), timeout()) ->
     ok | {invalid, no_instance | not_a_timeout}.
 stop(Name, Reason, Timeout) ->
-    case {holt_write:timeout_ms(Timeout), is_atom(Name) andalso holt_nif:is_open(Name)} of
+    case {holt_deadline:timeout_ms(Timeout), is_atom(Name) andalso holt_nif:is_open(Name)} of
         {error, _} -> {invalid, not_a_timeout};
         {_, true} -> stop(root(Name), Name, Reason, Timeout);
         _ -> {invalid, no_instance}
@@ -159,27 +160,26 @@ stop(Name, Reason, Timeout) ->
 
 -spec stop(Root :: pid() | undefined, atom(), term(), timeout()) -> ok | {invalid, no_instance}.
 stop(undefined, Name, _Reason, _Timeout) ->
-    case holt_janitor:end_orphan(Name) of
-        true -> ok;
-        false -> {invalid, no_instance}
+    case whereis(holt_janitor) =/= undefined andalso {ended, holt_janitor:end_orphan(Name)} of
+        {ended, true} -> ok;
+        {ended, false} -> {invalid, no_instance};
+        %% The application is stopped; its next start frees the memory.
+        false -> close_all(Name)
     end;
 stop(Root, _Name, Reason, Timeout) ->
     ok = gen_server:cast(Root, ending),
     gen_server:stop(Root, Reason, Timeout).
 
-%% @doc Have the map with the data of a registry started, if it is not there.
--spec start_meta(Registry :: atom()) -> ok | {error, no_instance | term()}.
-start_meta(Registry) ->
-    try
-        gen_server:call(Registry, start_meta, infinity)
-    catch
-        exit:_ -> {error, no_instance}
+%% A registry takes along its data, whose root may still be about to end.
+-spec close_all(atom()) -> ok.
+close_all(Name) ->
+    ok = holt_replica:close(Name),
+    ok = holt_events:forget(Name),
+    Meta = holt_meta:name(Name),
+    case holt_nif:is_open(Meta) of
+        true -> close_all(Meta);
+        false -> ok
     end.
-
-%% @doc The same, without waiting for it.
--spec want_meta(Registry :: atom()) -> ok.
-want_meta(Registry) ->
-    gen_server:cast(Registry, start_meta).
 
 %%--------------------------------------------------------------------
 %% gen_server callbacks
@@ -263,7 +263,7 @@ handle_info(_Message, Data) ->
 -spec terminate(term(), #data{}) -> ok.
 terminate(Reason, #data{config = #{name := Name}, ids = Ids, ending = Ending} = Data) ->
     End =
-        case Ending orelse is_orderly(Reason) of
+        case Ending orelse holt_error:is_orderly(Reason) of
             true -> shutdown;
             false -> Reason
         end,
@@ -322,6 +322,14 @@ add_meta(#data{ids = Ids} = Data) ->
         false -> start_child(meta, Data#data{ids = (Ids -- Parts) ++ [meta | Parts]})
     end.
 
+-spec kind(holt_options:config()) -> module().
+kind(#{keys := map}) -> holt_map_kind;
+kind(#{keys := children}) -> holt_supervisor_kind;
+kind(#{}) -> holt_registry_kind.
+
+-spec part(holt_parts:id(), holt_options:config()) -> holt_options:config().
+part(Id, #{parts := Parts}) -> map_get(Id, Parts).
+
 -spec module_of(id()) -> module().
 module_of(replica) -> holt_replica;
 module_of(events) -> holt_events;
@@ -347,18 +355,13 @@ start_children([Id | Ids], Data) ->
     end.
 
 -spec start_child(id(), #data{}) -> {ok, #data{}} | {error, term()}.
-start_child(Id, #data{config = Config, children = Children} = Data) ->
+start_child(Id, #data{config = #{name := Name} = Config, children = Children} = Data) ->
     Started =
         case Id of
-            replica -> holt_replica:start_link(Config);
-            events -> holt_events:start_link(Config);
-            telemetry -> holt_telemetry:start_link(Config);
-            listener -> holt_listener:start_link(Config);
-            diffs -> holt_diffs:start_link(Config);
-            children -> holt_children:start_link(Config);
-            courier -> holt_courier:start_link(Config);
-            meta -> holt_meta:start_link(Config);
-            Part -> start_nested(map_get(Part, map_get(parts, Config)))
+            replica -> holt_replica:start_link(kind(Config), Config);
+            meta -> start_nested(holt_options:of_meta(holt_meta:name(Name), Config));
+            _ when Id =:= groups; Id =:= processes -> start_nested(part(Id, Config));
+            _ -> (module_of(Id)):start_link(Config)
         end,
     case Started of
         {ok, Pid} -> {ok, Data#data{children = Children#{Id => Pid}}};
@@ -437,9 +440,3 @@ await_end(Pid, Monitor) ->
             {'DOWN', Monitor, process, Pid, _} -> ok
         end
     end.
-
--spec is_orderly(term()) -> boolean().
-is_orderly(normal) -> true;
-is_orderly(shutdown) -> true;
-is_orderly({shutdown, _}) -> true;
-is_orderly(_) -> false.

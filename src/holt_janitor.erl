@@ -23,7 +23,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 %% API
--export([start_link/0, new_table/0, watch/3, end_orphan/1, sweep/0, peer_met/0]).
+-export([start_link/1, new_table/0, watch/3, end_orphan/1, sweep/0, peer_met/0]).
 %% gen_server callbacks
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 -export([code_change/3]).
@@ -33,7 +33,11 @@
 %% Whether this node was told about overlapping partitions.
 -define(WARNED, {?MODULE, warned_of_overlaps}).
 
+-callback root(Name :: atom()) -> pid() | undefined.
+-callback close_all(Name :: atom()) -> ok.
+
 -record(data, {
+    owner :: module(),
     %% The roots that are watched, by monitor.
     roots = #{} :: #{reference() => atom()},
     %% The orphans, each with the timer of its end.
@@ -45,10 +49,10 @@
 %%--------------------------------------------------------------------
 %% API
 
-%% @doc Start the janitor.
--spec start_link() -> {ok, pid()} | ignore | {error, term()}.
-start_link() ->
-    gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
+%% @doc Starts the janitor.  `Owner' is the module of the root processes.
+-spec start_link(Owner :: module()) -> {ok, pid()} | ignore | {error, term()}.
+start_link(Owner) ->
+    gen_server:start_link({local, ?MODULE}, ?MODULE, Owner, []).
 
 %% @doc Make the table of roots; it belongs to the calling process.
 -spec new_table() -> ok.
@@ -64,13 +68,7 @@ watch(Name, Root, OrphanMs) ->
 %% @doc End an orphan before its time.  False: there is none of this name.
 -spec end_orphan(Name :: atom()) -> boolean().
 end_orphan(Name) ->
-    case whereis(?MODULE) of
-        undefined ->
-            %% Nobody can start it again, and what is left is swept later.
-            ok =:= close_all(Name);
-        Janitor ->
-            gen_server:call(Janitor, {end_orphan, Name}, infinity)
-    end.
+    gen_server:call(?MODULE, {end_orphan, Name}, infinity).
 
 %% @doc An instance was closed: free its memory soon.
 -spec sweep() -> ok.
@@ -86,16 +84,16 @@ peer_met() ->
 %% gen_server callbacks
 
 %% @private
--spec init([]) -> {ok, #data{}}.
-init([]) ->
+-spec init(module()) -> {ok, #data{}}.
+init(Owner) ->
     %% What an earlier janitor left undone, or earlier runs of the application.
     lists:foreach(
         fun({Name, OrphanMs}) ->
-            ets:insert_new(?TABLE, {Name, holt_instance:root(Name), OrphanMs})
+            ets:insert_new(?TABLE, {Name, Owner:root(Name), OrphanMs})
         end,
         holt_nif:instances()
     ),
-    Data = lists:foldl(fun monitor_root/2, #data{}, ets:tab2list(?TABLE)),
+    Data = lists:foldl(fun monitor_root/2, #data{owner = Owner}, ets:tab2list(?TABLE)),
     {ok, start_sweep(Data)}.
 
 %% @private
@@ -107,9 +105,9 @@ handle_call({watch, Name, Root, OrphanMs}, _From, Data) ->
     Entry = {Name, Root, OrphanMs},
     true = ets:insert(?TABLE, Entry),
     {reply, ok, monitor_root(Entry, forget(Name, Data))};
-handle_call({end_orphan, Name}, _From, Data) ->
+handle_call({end_orphan, Name}, _From, #data{owner = Owner} = Data) ->
     %% The root may be gone without a word of it having come here.
-    case {holt_instance:root(Name), holt_nif:is_open(Name)} of
+    case {Owner:root(Name), holt_nif:is_open(Name)} of
         {undefined, true} -> {reply, true, close(Name, forget(Name, Data))};
         _ -> {reply, false, Data}
     end.
@@ -178,21 +176,10 @@ root_down(Name, #data{orphans = Orphans} = Data) ->
     end.
 
 -spec close(atom(), #data{}) -> #data{}.
-close(Name, Data) ->
+close(Name, #data{owner = Owner} = Data) ->
     true = ets:delete(?TABLE, Name),
-    ok = close_all(Name),
+    ok = Owner:close_all(Name),
     Data.
-
-%% A registry takes along its data, whose root may still be about to end.
--spec close_all(atom()) -> ok.
-close_all(Name) ->
-    ok = holt_replica:close(Name),
-    ok = holt_events:forget(Name),
-    Meta = holt_meta:name(Name),
-    case holt_nif:is_open(Meta) of
-        true -> close_all(Meta);
-        false -> ok
-    end.
 
 %% Whatever was planned for an earlier root of this name is off.
 -spec forget(atom(), #data{}) -> #data{}.

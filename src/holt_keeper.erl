@@ -312,10 +312,10 @@ format_status(_When, [_Dictionary, _SysState, _Parent, _Debug, #data{} = Data]) 
 answer(whereis, #data{child = Pid}) when is_pid(Pid) -> {ok, Pid};
 answer(whereis, _Data) -> {error, not_running};
 answer(restart, _Data) -> {error, running};
-answer({groups, {Action, Group} = Change}, #data{name = Name, child = Pid} = Data) ->
+answer({groups, Change}, #data{name = Name, child = Pid} = Data) ->
     Recorded = record_groups(Change, Data),
     _ = [
-        holt_named:change_groups(Scope, Action, Group, Pid)
+        holt_named:apply_change(Scope, Change, Pid)
      || is_pid(Pid),
         {ok, _} <- [Recorded],
         #{names := #{groups := Scope}} <- [holt_children:config(Name)]

@@ -108,7 +108,7 @@ ended(Reason, #data{name = Name, id = Id, restart = Restart} = Data) ->
         {own, [Child]} ->
             IsRestarted = holt_child:is_restarted(Restart, Reason),
             _ =
-                (IsRestarted orelse not holt_child:is_orderly(Reason)) andalso
+                (IsRestarted orelse not holt_error:is_orderly(Reason)) andalso
                     report(child_terminated, Reason, Child, Data),
             _ = IsRestarted orelse finish(Data),
             crashed(Reason, Child, Data)

@@ -93,7 +93,7 @@ take_state(ask, #data{name = Name, id = Id, child = Pid} = Data) ->
             end;
         {exited, Reason} ->
             %% A process that does not know the request crashes on it.
-            {ok, Data#data{asked = Reason =/= noproc andalso not holt_child:is_orderly(Reason)}};
+            {ok, Data#data{asked = Reason =/= noproc andalso not holt_error:is_orderly(Reason)}};
         Refused ->
             Refused
     end;

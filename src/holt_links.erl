@@ -190,7 +190,7 @@ unbind(Id, #links{peers = Peers, monitors = Monitors} = Links) ->
 down(Monitor, Reason, #links{name = Name, monitors = Monitors} = Links) ->
     case Monitors of
         #{Monitor := Id} ->
-            case Reason =:= noconnection orelse is_orderly(Reason) of
+            case Reason =:= noconnection orelse holt_error:is_orderly(Reason) of
                 true ->
                     part_id(Id, Links);
                 false ->
@@ -224,12 +224,6 @@ forget(Id, Links) ->
 -spec alone(links()) -> links().
 alone(#links{peers = Peers} = Links) ->
     (lists:foldl(fun unbind/2, Links, maps:keys(Peers)))#links{peers = #{}, ids = #{}}.
-
--spec is_orderly(term()) -> boolean().
-is_orderly(normal) -> true;
-is_orderly(shutdown) -> true;
-is_orderly({shutdown, _}) -> true;
-is_orderly(_) -> false.
 
 %%--------------------------------------------------------------------
 %% Messages

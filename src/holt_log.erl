@@ -16,10 +16,12 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([new_table/0, may_say/2, meta/0, meta/2]).
+-export([new_table/0, may_say/2, meta/0, meta/2, tally/1, forget/1]).
 -export([show/0, unshow/0]).
 
 -define(TABLE, holt_log).
+
+-define(TALLY_SIZE, 4).
 
 %% Lines about one topic in a period, and how long that is.
 -define(LINES_MAX, 10).
@@ -48,6 +50,26 @@ may_say(Name, Topic) ->
     end.
 
 %% Two processes that begin a period at once may both have its first lines.
+%% @doc Returns the fault counters of an instance that the native code does not keep.
+-spec tally(Name :: atom()) -> counters:counters_ref().
+tally(Name) ->
+    New = counters:new(?TALLY_SIZE, []),
+    try
+        _ = ets:insert_new(?TABLE, {{Name, tally}, New}),
+        ets:lookup_element(?TABLE, {Name, tally}, 2)
+    catch
+        error:badarg -> New
+    end.
+
+%% @doc Deletes the counters of an instance that has ended.
+-spec forget(Name :: atom()) -> true.
+forget(Name) ->
+    try
+        ets:delete(?TABLE, {Name, tally})
+    catch
+        error:badarg -> true
+    end.
+
 -spec count(atom(), topic(), integer()) -> boolean().
 count(Name, Topic, Now) ->
     Key = {Name, Topic},

@@ -20,7 +20,7 @@
 %% For holt_cluster
 -export([evict/2]).
 %% For the root process
--export([name/1, start_link/1]).
+-export([name/1, start_meta/1]).
 %% For the replica processes of the registry and of the map
 -export([give/2, members/1, members_changed/1, tell/3, call/3, is_wanted/1]).
 
@@ -101,7 +101,7 @@ if_registry(Registry, Answer) ->
 %% The registry may be an orphan: then its root is started again, or it ends.
 -spec start(atom(), integer()) -> ok | {error, term()} | invalid().
 start(Registry, Deadline) ->
-    case holt_instance:start_meta(Registry) of
+    case start_meta(Registry) of
         {error, no_instance} ->
             case erlang:monotonic_time(millisecond) < Deadline of
                 true ->
@@ -130,12 +130,14 @@ evict(Registry, Members) ->
 %%--------------------------------------------------------------------
 %% For the root process
 
-%% @doc Start the map of a registry with these options.
-%%
-%% The root of an earlier one, of a registry whose root was killed, may still be about to end.
--spec start_link(holt_options:config()) -> {ok, pid()} | {error, term()}.
-start_link(#{name := Registry} = Config) ->
-    holt_instance:start_nested(holt_options:of_meta(name(Registry), Config)).
+%% @doc Have the map with the data of a registry started, if it is not there.
+-spec start_meta(Registry :: atom()) -> ok | {error, no_instance | term()}.
+start_meta(Registry) ->
+    try
+        gen_server:call(Registry, start_meta, infinity)
+    catch
+        exit:_ -> {error, no_instance}
+    end.
 
 %%--------------------------------------------------------------------
 %% For the replica processes
@@ -197,5 +199,5 @@ call(Registry, {Name, Node}, Links) ->
 %% @doc Another member has a map for this registry.
 -spec is_wanted(Registry :: atom()) -> ok.
 is_wanted(Registry) ->
-    _ = holt_nif:is_open(name(Registry)) orelse holt_instance:want_meta(Registry),
+    _ = holt_nif:is_open(name(Registry)) orelse gen_server:cast(Registry, start_meta),
     ok.

@@ -87,7 +87,7 @@ with_child(Name, Id, Do) ->
 -spec order(atom(), term(), request()) -> result().
 order(Name, Id, Request) ->
     #{handoff_ms := HandoffMs} = holt_children:config(Name),
-    Ms = min(HandoffMs + ?MOVE_MS, holt_write:timeout_ms(infinity)),
+    Ms = min(HandoffMs + ?MOVE_MS, holt_deadline:timeout_ms(infinity)),
     Poll = fun(Try) -> holt_deadline:poll(Try, holt_deadline:new(Ms), {error, timeout}) end,
     Move = fun() ->
         case Poll(fun() -> holt_orders:give(Name, Id, Request) end) of

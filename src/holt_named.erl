@@ -7,7 +7,7 @@
 %% groups, and the keeper joins them before the name becomes visible.
 -module(holt_named).
 
--export([start/3, attach/4, detach/3, change_groups/4, with_group/2]).
+-export([start/3, attach/4, detach/3, apply_change/3, with_group/2]).
 
 -export_type([settings/0, change/0]).
 
@@ -54,7 +54,7 @@ attach(_Id, _Pid, Child, #{names := none}) ->
     {ok, Child};
 attach(Id, Pid, Child, #{names := #{registry := Registry, groups := Scope}}) ->
     Joined = [{join, Group} || Group <- groups(Scope, Pid)],
-    _ = [holt_nif:claim(Scope, Group, <<>>, Pid, new) || Group <- maps:get(groups, Child, [])],
+    _ = [apply_change(Scope, {join, Group}, Pid) || Group <- maps:get(groups, Child, [])],
     case holt_nif:claim(Registry, Id, term_to_binary(self()), Pid, new) of
         %% The keeper is about to get the exit signal of a process that is dead already.
         {_, Reason} when Reason =/= not_alive -> refused(Registry, Id, Reason);
@@ -83,16 +83,10 @@ detach(Id, Pid, #{names := #{registry := Registry, groups := Scope}}) ->
 groups(Scope, Pid) ->
     [Group || Groups <- [holt_nif:keys(Scope, Pid)], is_list(Groups), Group <- Groups].
 
-%% @doc Has a process of any node join or leave a group.
--spec change_groups(Scope :: atom(), join | leave, Group :: term(), pid()) ->
-    ok | {error, term()} | {invalid, holt_error:cause()}.
-change_groups(Scope, join, Group, Pid) ->
-    holt_write:join(Scope, Group, <<>>, Pid);
-change_groups(Scope, leave, Group, Pid) ->
-    case holt_write:leave(Scope, Group, Pid) of
-        error -> ok;
-        Result -> Result
-    end.
+%% @doc Has the child's process join or leave a group.
+-spec apply_change(Scope :: atom(), change(), pid()) -> term().
+apply_change(Scope, {join, Group}, Pid) -> holt_nif:claim(Scope, Group, <<>>, Pid, new);
+apply_change(Scope, {leave, Group}, Pid) -> holt_nif:unregister(Scope, Group, Pid).
 
 %% @doc Applies a change to the groups in a child's record.
 -spec with_group(change(), holt_child:child()) -> holt_child:child().

@@ -317,7 +317,7 @@ do_multi_call(#{groups := Scope}, Group, Request, Timeout) ->
 
 -spec timeout_ms(term()) -> non_neg_integer() | invalid().
 timeout_ms(Timeout) ->
-    case holt_write:timeout_ms(Timeout) of
+    case holt_deadline:timeout_ms(Timeout) of
         error -> {invalid, not_a_timeout};
         Ms -> Ms
     end.

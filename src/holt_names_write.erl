@@ -23,7 +23,7 @@ start(#{restart := Restart} = Settings, Name, Start, Options) ->
     Defaults = #{restart => Restart, shutdown => 5000, timeout => infinity},
     with_options(Options, Defaults, fun(#{timeout := Timeout} = All) ->
         Spec = All#{id => Name, start => Start},
-        case {holt_child:new(Spec, #{ids => unique}), holt_write:timeout_ms(Timeout)} of
+        case {holt_child:new(Spec, #{ids => unique}), holt_deadline:timeout_ms(Timeout)} of
             {_, error} ->
                 {invalid, not_a_timeout};
             {{ok, _, Child}, _} ->
@@ -159,7 +159,7 @@ removed(Result) -> Result.
     ok | {error, term()} | invalid().
 change_groups(#{groups := Scope, supervisor := Sup}, Action, Group, Pid) when Pid =:= self() ->
     %% The keeper may be waiting for the caller, so the caller does not wait for the keeper.
-    Result = holt_named:change_groups(Scope, Action, Group, Pid),
+    Result = change_scope(Scope, Action, Group, Pid),
     _ = [
         holt_keeper:cast(Keeper, {groups, {Action, Group}})
      || Result =:= ok, {ok, _, Keeper} <- [holt_keepers:child_of(Sup, Pid)]
@@ -175,7 +175,18 @@ change_groups(#{groups := Scope, supervisor := Sup}, Action, Group, Pid) when is
                 Result -> Result
             end;
         _ ->
-            holt_named:change_groups(Scope, Action, Group, Pid)
+            change_scope(Scope, Action, Group, Pid)
     end;
 change_groups(_Settings, _Action, _Group, _Pid) ->
     {invalid, not_a_pid}.
+
+%% Has a process of any node join or leave a group.
+-spec change_scope(Scope :: atom(), join | leave, Group :: term(), pid()) ->
+    ok | {error, term()} | {invalid, holt_error:cause()}.
+change_scope(Scope, join, Group, Pid) ->
+    holt_write:join(Scope, Group, <<>>, Pid);
+change_scope(Scope, leave, Group, Pid) ->
+    case holt_write:leave(Scope, Group, Pid) of
+        error -> ok;
+        Result -> Result
+    end.

@@ -209,18 +209,15 @@ ask({Name, Node}, Name, Id, Order) when Node =:= node() ->
             Answer
     end;
 ask({_, Node} = Member, Name, Id, Order) ->
-    case holt_remote:call_member(Name, Member, {order, Id, Order}, ?FOREVER_MS) of
+    case send(Member, Name, Id, Order) of
         {ok, {{done, Answer, Seq}, Actor, _}} ->
             %% By a link it nearly always is here already.
             IsHere = fun() -> holt_nif:reached(Name, Actor, Seq) =:= true end,
             _ = IsHere() orelse holt_replica:await(Name, Node, Actor, Seq, ?FOREVER_MS),
             case IsHere() of
-                true ->
-                    _ = holt_remote:is_linked(Node) orelse await_relayed(Name, Member),
-                    Answer;
-                false ->
-                    %% It was lost before we had heard what it has done, and maybe nobody has.
-                    {error, {unreachable, Node}}
+                true -> Answer;
+                %% It was lost before we had heard what it has done, and maybe nobody has.
+                false -> {error, {unreachable, Node}}
             end;
         {ok, {Answer, _, _}} ->
             Answer;
@@ -231,12 +228,17 @@ ask({_, Node} = Member, Name, Id, Order) ->
             {error, Reason}
     end.
 
-%% The answer came through another member's courier, which waited for its own replicas only.
--spec await_relayed(atom(), holt_nif:member()) -> ok.
-await_relayed(Name, Member) ->
-    case holt_remote:call_member(Name, Member, versions, ?RELAY_MS) of
-        {ok, Versions} -> holt_causal:await(Versions);
-        {error, _} -> ok
+%% The courier of a member that relays an order waits for its own replicas only.
+-spec send(holt_nif:member(), atom(), term(), order()) -> {ok, term()} | holt_remote:failure().
+send({_, Node} = Member, Name, Id, Order) ->
+    case holt_remote:is_linked(Node) of
+        true ->
+            holt_courier:ask(Name, Member, Id, Order);
+        false ->
+            Answer = holt_remote:relay(Name, Member, {order, Id, Order}, ?FOREVER_MS),
+            {_, Versions} = holt_remote:relay(Name, Member, versions, ?RELAY_MS),
+            ok = holt_causal:await(Versions),
+            Answer
     end.
 
 -spec await_ack(atom(), holt_nif:seq() | 0) -> ok.

@@ -583,7 +583,7 @@ unsubscribe(Registry, Ref) ->
 %% @doc Wait until all members that are present hold what this node has registered by now.
 -spec sync_barrier(registry(), timeout()) -> ok | {error, timeout}.
 sync_barrier(Registry, Timeout) ->
-    case holt_write:timeout_ms(Timeout) of
+    case holt_deadline:timeout_ms(Timeout) of
         error -> ?BADARG(not_a_timeout, [Registry, Timeout]);
         Ms -> ?ANSWER(holt_write:barrier(Registry, Ms), [Registry, Timeout])
     end.

@@ -10,7 +10,7 @@
 %%   nodeup, nodedown, hello, data, 'DOWN' --> holt_nif --> poll --> effects
 %%                                                 |
 %%   holt_wake, timer -----------------------------+      hello, send  --> peers
-%%                                                        conflict     --> exit(Loser)
+%%                                                        others       --> holt_kind
 %% '''
 %%
 %% No name depends on this process: killed, it is started again and finds the instance
@@ -23,15 +23,13 @@
 -include_lib("kernel/include/logger.hrl").
 
 %% API
--export([start_link/1, process_name/1, pause/1, resume/1, close/1]).
+-export([start_link/2, ask/3, process_name/1, pause/1, resume/1, close/1]).
 %% Waiting
--export([await/5, await_acks/4, await_children/3, barrier/2, wait/3]).
+-export([await/5, await_acks/4, barrier/2, wait/3]).
 %% Members
 -export([change_members/2, offer/1, await_ready/3]).
 %% Members that distribution does not reach
 -export([take_delta/2, merge/2]).
-%% Looking inside
--export([last_conflict/2]).
 %% For sys:replace_state/2
 -export([reload_loss/1]).
 %% gen_server callbacks
@@ -69,9 +67,9 @@
     name :: atom(),
     %% The node as the native code knows it.
     identity :: identity(),
-    %% Of a map: the registry whose data it has.
-    meta_of :: none | atom(),
-    contests :: holt_contest:contests(),
+    %% The module of its kind, and that module's state.
+    kind :: module(),
+    kind_state :: term(),
     links :: holt_links:links(),
     roll :: holt_roll:roll(),
     waiters = holt_waiters:new() :: holt_waiters:waiters(),
@@ -93,9 +91,9 @@
 %% API
 
 %% @doc Start the replica process of an instance.
--spec start_link(holt_options:config()) -> {ok, pid()} | ignore | {error, term()}.
-start_link(#{name := Name} = Config) ->
-    gen_server:start_link({local, process_name(Name)}, ?MODULE, Config, []).
+-spec start_link(Kind :: module(), holt_options:config()) -> {ok, pid()} | ignore | {error, term()}.
+start_link(Kind, #{name := Name} = Config) ->
+    gen_server:start_link({local, process_name(Name)}, ?MODULE, {Kind, Config}, []).
 
 %% @doc The registered name of an instance's replica process, the same on every node.
 -spec process_name(Name :: atom()) -> atom().
@@ -131,6 +129,7 @@ reload_loss(#data{links = Links} = Data) ->
 close(Name) ->
     _ = holt_nif:close(Name),
     ok = holt_members:delete(Name),
+    true = holt_log:forget(Name),
     holt_janitor:sweep().
 
 %%--------------------------------------------------------------------
@@ -152,13 +151,6 @@ await(Name, Node, Actor, Seq, TimeoutMs) ->
 ) -> ok | {error, timeout | no_instance}.
 await_acks(Name, Seq, Whom, TimeoutMs) ->
     wait(Name, {acked, Seq, Whom}, TimeoutMs).
-
-%% @doc Return when enough members are present for this one to run children, or when it has given
-%% away those that it had.
--spec await_children(Name :: atom(), quorate | drained, holt_remote:timeout_ms()) ->
-    ok | {error, timeout | no_instance}.
-await_children(Name, Condition, TimeoutMs) ->
-    wait(Name, Condition, TimeoutMs).
 
 %% @doc Return when all that this member has written by now is held by all that are present.
 -spec barrier(Name :: atom(), holt_remote:timeout_ms()) ->
@@ -227,39 +219,25 @@ merge(Name, Delta) ->
     ask(Name, {merge, Delta}, infinity).
 
 %%--------------------------------------------------------------------
-%% Looking inside
-
-%% @doc The last conflict about a name in which a process of this node has lost it, if it is
-%% remembered: the last 1,000 are.
--spec last_conflict(Name :: atom(), Key :: term()) ->
-    none | holt_contest:last().
-last_conflict(Name, Key) ->
-    case ask(Name, {last_conflict, Key}, 5000) of
-        {ok, Answer} -> Answer;
-        {error, _} -> none
-    end.
-
-%%--------------------------------------------------------------------
 %% gen_server callbacks
 
 %% @private
--spec init(holt_options:config()) -> {ok, #data{}} | {stop, term()}.
-init(#{name := Name, settle_ms := SettleMs} = Config) ->
+-spec init({module(), holt_options:config()}) -> {ok, #data{}} | {stop, term()}.
+init({Kind, #{name := Name, settle_ms := SettleMs} = Config}) ->
     %% Else a stop would leave no time to close the instance.
     _ = process_flag(trap_exit, true),
     case holt_nif:open(Name, holt_options:native(Config)) of
         Opened when Opened =:= ok; Opened =:= adopted ->
-            case holt_meta:give(Opened, Config) of
-                ok ->
-                    _ = holt_nif:defer_conflicts(Name),
+            case Kind:init(Opened, Config) of
+                {ok, State} ->
                     ok = net_kernel:monitor_nodes(true, [{node_type, all}]),
                     Data = #data{
                         name = Name,
                         identity = identity(),
-                        meta_of = maps:get(meta_of, Config),
-                        contests = holt_contest:new(Name, Config),
+                        kind = Kind,
+                        kind_state = State,
                         links = holt_links:new(Name),
-                        roll = holt_roll:new(Opened, Config),
+                        roll = holt_roll:new(Kind, Opened, Config),
                         settle_ms = SettleMs
                     },
                     {ok, work(begin_with(Opened, Data))};
@@ -283,9 +261,6 @@ handle_call({await, Condition, TimeoutMs} = Request, From, #data{waiters = Waite
         false ->
             refuse(Request, From, Data)
     end;
-handle_call({last_conflict, Key}, From, #data{contests = Contests} = Data) ->
-    holt_remote:reply(From, holt_contest:last(Key, Contests)),
-    {noreply, Data};
 handle_call({members, Change} = Request, From, #data{links = Links, roll = Roll} = Data) ->
     case holt_roll:change(Change, Links, Roll) of
         unknown ->
@@ -311,11 +286,22 @@ handle_call(offer, From, #data{roll = Roll} = Data) ->
     Export = holt_members:export(holt_roll:members(Roll)),
     holt_remote:reply(From, {holt_roll:present(Roll), Export}),
     {noreply, Data};
-handle_call(Request, From, #data{name = Name} = Data) ->
-    case holt_remote:serve(Request, From, Name) of
-        ok -> {noreply, work(Data)};
-        aside -> {noreply, Data};
-        unknown -> refuse(Request, From, Data)
+handle_call(Request, From, #data{kind = Kind, kind_state = State} = Data) ->
+    case Kind:handle({call, Request, From}, State) of
+        {ok, Next} ->
+            {noreply, work(Data#data{kind_state = Next})};
+        unknown ->
+            case holt_remote:serve(Request, From) of
+                ok -> {noreply, Data};
+                unknown -> refuse(Request, From, Data)
+            end
+    end.
+
+-spec notify(holt_kind:event(), #data{}) -> #data{}.
+notify(Event, #data{kind = Kind, kind_state = State} = Data) ->
+    case Kind:handle(Event, State) of
+        {ok, Next} -> Data#data{kind_state = Next};
+        unknown -> Data
     end.
 
 -spec refuse(term(), gen_server:from(), #data{}) -> {noreply, #data{}}.
@@ -384,13 +370,6 @@ handle_message({holt_leave, Pid}, #data{links = Links, roll = Roll} = Data) when
     {noreply, work(Data#data{links = Left, roll = Next})};
 handle_message(holt_follow, #data{links = Links, roll = Roll} = Data) ->
     {noreply, work(enrolled(holt_roll:follow(Links, Roll), Data))};
-handle_message({holt_meta, Name, Pid}, #data{roll = Roll} = Data) when
-    is_atom(Name), is_pid(Pid)
-->
-    _ =
-        holt_members:is_member({Name, node(Pid)}, holt_roll:members(Roll)) andalso
-            holt_meta:is_wanted(Data#data.name),
-    {noreply, Data};
 handle_message({holt_silent, Member}, #data{links = Links} = Data) ->
     case holt_links:silent(Member, Links) of
         {gone, Left} ->
@@ -412,23 +391,16 @@ handle_message({holt_meet, Node}, Data) ->
 handle_message({nodedown, Node, _Info}, #data{links = Links} = Data) ->
     Gone = [Member || {_, At} = Member <- holt_links:members(Links), At =:= Node],
     {noreply, work(Data#data{links = lists:foldl(fun holt_links:part/2, Links, Gone)})};
-handle_message({'DOWN', Monitor, process, _Pid, Reason}, #data{links = Links} = Data) ->
+handle_message({'DOWN', Monitor, process, _Pid, Reason} = Down, #data{links = Links} = Data) ->
     case holt_links:down(Monitor, Reason, Links) of
-        false ->
-            case holt_contest:down(Monitor, Reason, Data#data.contests) of
-                false -> {noreply, Data};
-                Contests -> {noreply, work(Data#data{contests = Contests})}
-            end;
-        Left ->
-            {noreply, work(Data#data{links = Left})}
+        false -> {noreply, work(notify({info, Down}, Data))};
+        Left -> {noreply, work(Data#data{links = Left})}
     end;
-handle_message({holt_grace, Loser}, #data{contests = Contests} = Data) when is_pid(Loser) ->
-    {noreply, Data#data{contests = holt_contest:grace(Loser, Contests)}};
-handle_message({holt_overdue, Decider}, Data) when is_pid(Decider) ->
-    true = exit(Decider, kill),
-    {noreply, Data};
-handle_message(Message, Data) ->
-    {noreply, drop(Message, Data)}.
+handle_message(Message, #data{kind = Kind, kind_state = State} = Data) ->
+    case Kind:handle({info, Message}, State) of
+        {ok, Next} -> {noreply, Data#data{kind_state = Next}};
+        unknown -> {noreply, drop(Message, Data)}
+    end.
 
 %% @private
 %% An instance ends when its process ends in order, as its root told it to: its peers are
@@ -436,7 +408,7 @@ handle_message(Message, Data) ->
 %% crash they wait for its successor.
 -spec terminate(term(), #data{}) -> ok.
 terminate(Reason, #data{name = Name} = Data) ->
-    case is_orderly(Reason) of
+    case holt_error:is_orderly(Reason) of
         true ->
             _ = holt_nif:goodbye(Name, ended),
             ok = say_goodbye(?GOODBYES_MAX, Data),
@@ -503,7 +475,7 @@ meet(Node, #data{links = Links, roll = Roll} = Data) ->
     Data#data{links = lists:foldl(fun holt_links:meet/2, Links, Members)}.
 
 -spec hello({Name :: atom(), pid()}, binary(), #data{}) -> #data{}.
-hello({Name, Pid}, Bytes, #data{links = Links, roll = Roll, meta_of = MetaOf} = Data) ->
+hello({Name, Pid}, Bytes, #data{links = Links, roll = Roll} = Data) ->
     {_, Node} = Member = {Name, node(Pid)},
     IsMember = holt_members:is_member(Member, holt_roll:members(Roll)),
     case {holt_remote:is_linked(Node), IsMember} of
@@ -513,8 +485,8 @@ hello({Name, Pid}, Bytes, #data{links = Links, roll = Roll, meta_of = MetaOf} = 
         {true, true} ->
             case holt_links:hello(Member, Pid, Bytes, Links) of
                 {true, Met} ->
-                    _ = MetaOf =:= none andalso holt_meta:tell(Data#data.name, Pid, Met),
-                    Data#data{links = Met, met_at = erlang:monotonic_time(millisecond)};
+                    Now = erlang:monotonic_time(millisecond),
+                    notify({met, Pid, Met}, Data#data{links = Met, met_at = Now});
                 {false, Same} ->
                     Data#data{links = Same}
             end;
@@ -568,12 +540,6 @@ enrolled({Links, Roll}, #data{roll = Roll} = Data) ->
     Data#data{links = Links};
 enrolled({Links, Roll}, Data) ->
     meet_all(nodes(connected), Data#data{links = Links, roll = Roll}).
-
--spec is_orderly(term()) -> boolean().
-is_orderly(normal) -> true;
-is_orderly(shutdown) -> true;
-is_orderly({shutdown, _}) -> true;
-is_orderly(_) -> false.
 
 %% Distribution was started or stopped: the same names on a node with another name.
 -spec renode(#data{}) -> #data{}.
@@ -710,24 +676,18 @@ perform({send, Targets, Body, Changes}, Data) ->
 perform({news, _, _, _, _, _} = News, #data{name = Name} = Data) ->
     ok = holt_news:tell(Name, News),
     Data;
-perform({hello, Id, Bytes}, #data{links = Links, meta_of = MetaOf} = Data) ->
+perform({hello, Id, Bytes}, #data{links = Links} = Data) ->
     case {holt_links:pid(Id, Links), holt_links:member(Id, Links)} of
         {carried, _} ->
             put(Id, {hello, Bytes}, Data);
         {_, {PeerName, Node} = Member} ->
-            _ = MetaOf =/= none andalso holt_meta:call(MetaOf, Member, Links),
-            send(Id, {process_name(PeerName), Node}, greeting(Bytes, Data), Data);
+            Next = notify({greeting, Member, Links}, Data),
+            send(Id, {process_name(PeerName), Node}, greeting(Bytes, Next), Next);
         {_, undefined} ->
             Data
     end;
-perform({conflict, Loser, Key, Value, Winner, Replaced}, #data{contests = Contests} = Data) ->
-    Conflict = {Loser, Key, Value, Winner},
-    Data#data{contests = holt_contest:conflict(Conflict, Replaced, Contests)};
-perform({outranked, Own, Winner}, #data{name = Name} = Data) ->
-    ok = holt_contest:outranked(Name, Own, Winner),
-    Data;
-perform({contest, Own, Other}, #data{contests = Contests} = Data) ->
-    Data#data{contests = holt_contest:contest(Own, Other, Contests)}.
+perform(Effect, Data) ->
+    notify({effect, Effect}, Data).
 
 -spec tell_batch(non_neg_integer(), [term()], binary(), #data{}) -> ok.
 tell_batch(0, _Targets, _Body, _Data) ->
@@ -778,6 +738,7 @@ wait_on(Now, Around, #data{waiters = Waiters} = Data) ->
 surroundings(#data{name = Name, links = Links, roll = Roll} = Data) ->
     #{
         name => Name,
+        kind => Data#data.kind,
         nodes => fun() -> [Node || {_, Node} <- holt_links:members(Links)] end,
         greeted => fun() -> holt_links:greeted(Links) end,
         declared => fun() -> holt_members:declared(holt_roll:members(Roll)) end,

@@ -16,7 +16,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([new/2, change/3, told/4, left/3, tick/2, refused/4, renamed/2, follow/2]).
+-export([new/3, change/3, told/4, left/3, tick/2, refused/4, renamed/2, follow/2]).
 -export([members/1, present/1, greeting/1]).
 
 -export_type([roll/0, change/0]).
@@ -37,8 +37,9 @@
 
 -record(roll, {
     name :: atom(),
-    %% The registry whose members these are, too: {@link holt_meta}.
-    meta_of :: none | atom(),
+    kind :: module(),
+    %% Reads the members of the instance that this one follows.
+    follows :: none | {module(), atom(), [term()]},
     members :: holt_members:members(),
     untold = #{} :: #{pid() => TriesLeft :: pos_integer()},
     %% Those who may not take part any more, until they are forgotten.
@@ -50,8 +51,12 @@
 -opaque roll() :: #roll{}.
 
 %% @doc What others have said is kept over a crash; what was said at the start may be new.
--spec new(ok | adopted, holt_options:config()) -> roll().
-new(Opened, #{name := Name, members := Said, node_filter := Filter, meta_of := none}) ->
+-spec new(Kind :: module(), ok | adopted, holt_options:config()) -> roll().
+new(Kind, Opened, Config) ->
+    new(Kind, Opened, Config, holt_kind:optional(Kind, follows, [Config], none)).
+
+-spec new(module(), ok | adopted, holt_options:config(), none | tuple()) -> roll().
+new(Kind, Opened, #{name := Name, members := Said, node_filter := Filter}, none) ->
     New = holt_members:new({Name, node()}, Said),
     Members =
         case Opened =:= adopted andalso holt_members:load(Name) of
@@ -63,23 +68,18 @@ new(Opened, #{name := Name, members := Said, node_filter := Filter, meta_of := n
             _ ->
                 New
         end,
-    Roll = #roll{name = Name, meta_of = none, members = New},
+    Roll = #roll{name = Name, kind = Kind, follows = none, members = New},
     log_exclusion(keep(holt_members:with_filter(Filter, Members), Roll));
-new(_Opened, #{name := Name, meta_of := Registry}) ->
-    Members = holt_meta:members(Registry),
-    keep(Members, #roll{name = Name, meta_of = Registry, members = Members}).
+new(Kind, _Opened, #{name := Name}, {M, F, A} = Follows) ->
+    Members = apply(M, F, A),
+    keep(Members, #roll{name = Name, kind = Kind, follows = Follows, members = Members}).
 
 %% For whoever asks, for the next replica process, and for the map that has the same members.
 -spec keep(holt_members:members(), roll()) -> roll().
-keep(Members, #roll{name = Name, meta_of = MetaOf, members = Before} = Roll) ->
+keep(Members, #roll{name = Name, kind = Kind, members = Before} = Roll) ->
     _ = holt_nif:declare(Name, holt_members:declared(Members)),
     ok = holt_members:store(Name, Members),
-    ok =
-        case holt_members:is_out(Before) andalso not holt_members:is_out(Members) of
-            true -> holt_distribution:return(Name);
-            false -> holt_distribution:tune(Name)
-        end,
-    _ = MetaOf =:= none andalso holt_meta:members_changed(Name),
+    ok = holt_kind:optional(Kind, members_changed, [Name, Before, Members], ok),
     Roll#roll{members = Members}.
 
 %% @doc The list.
@@ -107,9 +107,9 @@ renamed(Self, #roll{members = Members} = Roll) ->
     log_exclusion(keep(holt_members:renamed(Self, Members), Roll)).
 
 -spec log_exclusion(roll()) -> roll().
-log_exclusion(#roll{name = Name, meta_of = MetaOf, members = Members} = Roll) ->
+log_exclusion(#roll{name = Name, follows = Follows, members = Members} = Roll) ->
     _ =
-        MetaOf =:= none andalso not holt_members:admits(node(), Members) andalso
+        Follows =:= none andalso not holt_members:admits(node(), Members) andalso
             ?LOG_NOTICE(
                 "holt: instance ~p: node_allow or node_deny excludes this node (~p); "
                 "it has no peers and runs no children",
@@ -161,12 +161,12 @@ changed({merge, Theirs}, Members, _Roll) ->
 changed(leave, Members, _Roll) ->
     holt_members:leave(Members).
 
-%% @doc The registry whose members these are has others now.
+%% @doc Adopts the members of the instance that this one follows.
 -spec follow(holt_links:links(), roll()) -> {holt_links:links(), roll()}.
-follow(Links, #roll{meta_of = none} = Roll) ->
+follow(Links, #roll{follows = none} = Roll) ->
     {Links, Roll};
-follow(Links, #roll{meta_of = Registry} = Roll) ->
-    adopt(holt_meta:members(Registry), Links, Roll).
+follow(Links, #roll{follows = {M, F, A}} = Roll) ->
+    adopt(apply(M, F, A), Links, Roll).
 
 %% All are told, also those who are out now; then they are strangers.
 -spec adopt(holt_members:members(), holt_links:links(), roll()) -> {holt_links:links(), roll()}.

@@ -26,7 +26,7 @@ init(Sources) ->
     ok = holt_members:new_table(),
     ok = holt_events_table:new(),
     ok = holt_log:new_table(),
-    Janitor = #{id => holt_janitor, start => {holt_janitor, start_link, []}},
+    Janitor = #{id => holt_janitor, start => {holt_janitor, start_link, [holt_instance]}},
     Discovery = holt_discovery_sup:child_specs(Sources),
     Default = [holt_names:child_spec(All) || {ok, All} <- [holt_names_options:of_default()]],
     Children = [Janitor | holt_publisher:child_specs()] ++ Discovery ++ Default,

@@ -244,7 +244,7 @@ which_children(Sup) ->
 -spec which_children(supervisor(), timeout()) -> {[child()], Missing :: [node()]}.
 which_children(Sup, Timeout) ->
     Children =
-        case holt_write:timeout_ms(Timeout) of
+        case holt_deadline:timeout_ms(Timeout) of
             error -> {invalid, not_a_timeout};
             _ -> on(Sup, which_children, [Timeout], fun with_missing/1, Timeout)
         end,
@@ -521,13 +521,13 @@ told(_State, _Name, _Id) ->
 -spec await(atom(), quorate | drained, term()) ->
     ok | {error, timeout} | holt_nif:invalid() | {invalid, not_a_timeout}.
 await(Name, Condition, Timeout) ->
-    case {holt_nif:children_count(Name), holt_write:timeout_ms(Timeout)} of
+    case {holt_nif:children_count(Name), holt_deadline:timeout_ms(Timeout)} of
         {{invalid, Cause}, _} ->
             {invalid, Cause};
         {_, error} ->
             {invalid, not_a_timeout};
         {_, Ms} ->
-            case holt_replica:await_children(Name, Condition, Ms) of
+            case holt_replica:wait(Name, {kind, Condition}, Ms) of
                 {error, no_instance} -> {invalid, no_instance};
                 Answer -> Answer
             end

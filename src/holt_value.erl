@@ -23,7 +23,7 @@
 %% Followed by the size and the bytes.  nif_value_of() recognises the tuple header.
 -define(WRAPPER, 131, 105, 2:32, 119, 12, "holt_encoded", 109).
 
-%% Index in holt_members:tally/1.
+%% Index in holt_log:tally/1.
 -define(UNDECODABLE_READS, 4).
 
 %% @doc Encode any term as bytes that every peer accepts.
@@ -64,7 +64,7 @@ decode(Name, Stored) ->
         {ok, Value} ->
             Value;
         {error, Encoded} ->
-            ok = counters:add(holt_members:tally(Name), ?UNDECODABLE_READS, 1),
+            ok = counters:add(holt_log:tally(Name), ?UNDECODABLE_READS, 1),
             _ =
                 holt_log:may_say(Name, values) andalso
                     ?LOG_WARNING(
@@ -79,7 +79,7 @@ decode(Name, Stored) ->
 %% @doc Return how often {@link decode/2} has failed since the instance started.
 -spec undecodable_reads(Name :: atom()) -> integer().
 undecodable_reads(Name) ->
-    counters:get(holt_members:tally(Name), ?UNDECODABLE_READS).
+    counters:get(holt_log:tally(Name), ?UNDECODABLE_READS).
 
 -spec unwrap(binary()) -> {ok, term()} | {error, encoded()}.
 unwrap(<<>>) -> {ok, undefined};

@@ -26,9 +26,8 @@
     %% included, by the majority of those that there are.
     %% One: by somebody else, if there is anybody.
     | {acked, Seq :: non_neg_integer(), all | quorum | one}
-    %% Of a supervisor: enough members are present; this one is to run nothing any more.
-    | quorate
-    | drained
+    %% See holt_kind.
+    | {kind, atom()}
     | {ready, ready()}.
 %% All that is said has to hold: so many members are present, and their names are seen here;
 %% so many that they are a majority; nobody has come for so long.  `unless_complete' is the
@@ -42,6 +41,7 @@
 %% What the replica process knows beside the native code.
 -type surroundings() :: #{
     name := atom(),
+    kind := module(),
     %% The nodes of its peers.
     nodes := fun(() -> [node()]),
     %% Their actors, and how far each was when it said so last.
@@ -94,8 +94,10 @@ is_condition({ready, Ready}) when is_map(Ready) ->
         end,
         maps:to_list(Ready)
     );
-is_condition(Condition) ->
-    Condition =:= quorate orelse Condition =:= drained.
+is_condition({kind, Condition}) ->
+    is_atom(Condition);
+is_condition(_) ->
+    false.
 
 -spec is_uint64(term()) -> boolean().
 is_uint64(Number) ->
@@ -204,13 +206,8 @@ is_met({acked, Seq, one}, _Now, #{name := Name}) ->
         {Members, Acked} when is_integer(Members) -> Acked >= min(1, Members);
         _ -> false
     end;
-is_met(quorate, _Now, #{name := Name}) ->
-    holt_nif:children_quorate(Name) =:= true;
-is_met(drained, _Now, #{name := Name}) ->
-    case holt_nif:children_count(Name) of
-        {_Known, Here} when is_integer(Here) -> Here =:= 0;
-        _ -> false
-    end;
+is_met({kind, Condition}, _Now, #{name := Name, kind := Kind}) ->
+    holt_kind:optional(Kind, holds, [Name, Condition], false);
 is_met({acked, Seq, quorum}, _Now, #{name := Name, declared := Declared}) ->
     case {Declared(), holt_nif:acks(Name, Seq)} of
         {0, _} -> holt_nif:majority_acked(Name, Seq) =:= true;

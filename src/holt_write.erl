@@ -27,9 +27,10 @@
     update_member/4,
     give_away/3,
     standby/3,
-    barrier/2,
-    timeout_ms/1
+    barrier/2
 ]).
+
+-import(holt_deadline, [left/1, timeout_ms/1]).
 
 -export_type([options/0, failure/0, refusal/0]).
 
@@ -48,8 +49,6 @@
 -define(REMOTE_MS, 5000).
 %% How often to follow a name that moves on while we ask for it.
 -define(HOPS_MAX, 4).
-%% As long as a timer can be.
--define(INFINITY_MS, 16#ffffffff).
 
 %%--------------------------------------------------------------------
 %% Registering
@@ -78,12 +77,6 @@ is_option(sync, Sync) -> lists:member(Sync, [none, quorum, all]);
 is_option(timeout, Timeout) -> timeout_ms(Timeout) =/= error;
 is_option(_, _) -> false.
 
-%% @doc A timeout as everything here takes it.
--spec timeout_ms(term()) -> timeout_ms() | error.
-timeout_ms(infinity) -> ?INFINITY_MS;
-timeout_ms(Ms) when is_integer(Ms), Ms >= 0, Ms =< ?INFINITY_MS -> Ms;
-timeout_ms(_) -> error.
-
 %% @doc Register a name for a process of any node.
 -spec register(atom(), Key :: term(), Value :: binary(), options()) ->
     ok | {error, refusal() | timeout | failure()} | invalid().
@@ -97,7 +90,7 @@ register(Name, Key, Value, #{pid := Pid} = Options) ->
 -spec register_for(atom(), term(), binary(), options()) ->
     ok | {error, refusal() | timeout | failure()} | invalid().
 register_for(Name, Key, Value, #{pid := Pid, sync := Sync, timeout := TimeoutMs}) ->
-    Deadline = deadline(TimeoutMs),
+    Deadline = holt_deadline:new(TimeoutMs),
     case claim(Name, Key, Value, Pid, new, Deadline) of
         {ok, _Actor, _Seq} when Sync =:= none ->
             ok;
@@ -105,7 +98,7 @@ register_for(Name, Key, Value, #{pid := Pid, sync := Sync, timeout := TimeoutMs}
             waited(Name, holt_replica:await_acks(Name, Seq, Sync, left(Deadline)));
         {ok, Actor, Seq} ->
             Node = node(Pid),
-            holt_remote:await_at(
+            holt_requests:await_at(
                 Name, {Node, Key}, Sync, {Node, Actor, Seq}, left(Deadline)
             );
         Refused ->
@@ -118,7 +111,7 @@ register_for(Name, Key, Value, #{pid := Pid, sync := Sync, timeout := TimeoutMs}
 join(Name, Key, Value, Pid) ->
     case may(Name, Pid) of
         true ->
-            case claim(Name, Key, Value, Pid, new, deadline(?REMOTE_MS)) of
+            case claim(Name, Key, Value, Pid, new, holt_deadline:new(?REMOTE_MS)) of
                 {ok, _Actor, _Seq} -> ok;
                 Refused -> Refused
             end;
@@ -186,7 +179,7 @@ unique(Name, Key) ->
 -spec give_away(atom(), Key :: term(), pid()) ->
     ok | {error, not_found | not_owner | changed | refusal() | failure()} | invalid().
 give_away(Name, Key, Pid) ->
-    give_away(Name, Key, Pid, deadline(?REMOTE_MS), ?HOPS_MAX).
+    give_away(Name, Key, Pid, holt_deadline:new(?REMOTE_MS), ?HOPS_MAX).
 
 -spec give_away(atom(), term(), pid(), integer(), non_neg_integer()) ->
     ok | {error, not_found | not_owner | changed | refusal() | failure()} | invalid().
@@ -226,7 +219,7 @@ give_away(Name, Key, Pid, Deadline, Hops) ->
 await_row(_Name, _Key, Node, _Row, _Deadline) when Node =:= node() ->
     ok;
 await_row(Name, Key, Node, Row, Deadline) ->
-    _ = holt_remote:await_at(Name, {Node, Key}, seen, Row, left(Deadline)),
+    _ = holt_requests:await_at(Name, {Node, Key}, seen, Row, left(Deadline)),
     ok.
 
 %% @doc May the caller make or change a name of this process?  Where only the owner may,
@@ -254,7 +247,7 @@ claim(Name, Key, Value, Pid, How, Deadline) ->
         [Cause] ->
             {invalid, Cause};
         [] ->
-            case holt_remote:register_at(Name, Node, Key, Value, Pid, How, left(Deadline)) of
+            case holt_requests:register_at(Name, Node, Key, Value, Pid, How, left(Deadline)) of
                 {ok, Actor, Seq} ->
                     case await(Name, Node, Actor, Seq, Deadline) of
                         ok -> {ok, Actor, Seq};
@@ -278,7 +271,7 @@ refused(Refused) -> Refused.
 -spec unregister(atom(), Key :: term()) -> ok | {error, not_owner | failure()} | invalid().
 unregister(Name, Key) ->
     case unregister_here(Name, Key) of
-        {remote, Node} -> unregister_at(Name, Node, Key, deadline(?REMOTE_MS), ?HOPS_MAX);
+        {remote, Node} -> unregister_at(Name, Node, Key, holt_deadline:new(?REMOTE_MS), ?HOPS_MAX);
         Answer -> Answer
     end.
 
@@ -303,7 +296,7 @@ unregister_at(Name, Node, Key, Deadline, 0) ->
         _ -> unregister_at(Name, Node, Key, Deadline, ?HOPS_MAX)
     end;
 unregister_at(Name, Node, Key, Deadline, Hops) ->
-    case holt_remote:unregister_at(Name, Node, Key, self(), left(Deadline)) of
+    case holt_requests:unregister_at(Name, Node, Key, self(), left(Deadline)) of
         {_, Actor, Seq} ->
             await(Name, Node, Actor, Seq, Deadline);
         {remote, Other} when Other =:= node() ->
@@ -362,8 +355,8 @@ leave(Name, Key, Pid) ->
 
 -spec leave_at(atom(), node(), term(), pid()) -> ok | error | {error, failure()} | invalid().
 leave_at(Name, Node, Key, Pid) ->
-    Deadline = deadline(?REMOTE_MS),
-    case holt_remote:unregister_at(Name, Node, Key, Pid, left(Deadline)) of
+    Deadline = holt_deadline:new(?REMOTE_MS),
+    case holt_requests:unregister_at(Name, Node, Key, Pid, left(Deadline)) of
         {ok, Actor, Seq} -> await(Name, Node, Actor, Seq, Deadline);
         {none, _, _} -> error;
         %% A process of an earlier life of its node.
@@ -409,7 +402,7 @@ update(Name, Key, Pid, Fun) ->
 update_member(Name, Key, Pid, Fun) ->
     case may(Name, Pid) of
         true ->
-            case node(Pid) =:= node() andalso holt_remote:update(Name, Key, Pid, Fun) of
+            case node(Pid) =:= node() andalso holt_requests:update(Name, Key, Pid, Fun) of
                 false -> update_at(Name, Key, Pid, Fun);
                 error -> update_beside(Name, Key, Pid, Fun);
                 Answer -> updated(Answer)
@@ -433,8 +426,8 @@ update_beside(Name, Key, Pid, Fun) ->
     {ok, term(), term()} | error | {error, failure()} | invalid().
 update_at(Name, Key, Pid, Fun) ->
     Node = node(Pid),
-    Deadline = deadline(?REMOTE_MS),
-    case holt_remote:update_at(Name, Node, Key, Pid, Fun, left(Deadline)) of
+    Deadline = holt_deadline:new(?REMOTE_MS),
+    case holt_requests:update_at(Name, Node, Key, Pid, Fun, left(Deadline)) of
         {{ok, New, Old}, Actor, Seq} ->
             case await(Name, Node, Actor, Seq, Deadline) of
                 ok -> {ok, New, Old};
@@ -444,7 +437,7 @@ update_at(Name, Key, Pid, Fun) ->
             updated(Refused)
     end.
 
--spec updated(holt_remote:updated() | holt_remote:failure()) ->
+-spec updated(holt_requests:updated() | holt_remote:failure()) ->
     {ok, term(), term()} | error | {error, failure()} | invalid().
 updated({raised, Class, Reason, Stack}) -> erlang:raise(Class, Reason, Stack);
 updated({error, {too_large, _, _} = Cause}) -> {invalid, Cause};
@@ -476,11 +469,3 @@ waited(Name, {error, no_instance}) ->
     end;
 waited(_Name, Answer) ->
     Answer.
-
--spec deadline(timeout_ms()) -> integer().
-deadline(TimeoutMs) ->
-    erlang:monotonic_time(millisecond) + TimeoutMs.
-
--spec left(integer()) -> timeout_ms().
-left(Deadline) ->
-    max(0, Deadline - erlang:monotonic_time(millisecond)).

@@ -177,7 +177,7 @@ given_away_is_no_conflict(Config) ->
     ok = holt_ct:call(A, holt_registry, give_away, [Reg, key, Other]),
     await_name(Nodes, Reg, key, Other),
     ?assert(holt_ct:call(A, erlang, is_process_alive, [Pid])),
-    ?assertEqual(none, holt_ct:call(A, holt_replica, last_conflict, [Reg, key])).
+    ?assertEqual(none, holt_ct:call(A, holt_contest, last_conflict, [Reg, key])).
 
 %% A supervisor takes {shutdown, _} of a transient child for its end.
 transient_child_is_not_restarted(Config) ->

@@ -1,0 +1,57 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc A registry or a scope of groups in its replica process.
+-module(holt_registry_kind).
+
+-behaviour(holt_kind).
+
+-export([init/2, handle/2, members_changed/3]).
+
+-type state() :: {Name :: atom(), holt_contest:contests()}.
+
+-spec init(ok | adopted, holt_options:config()) -> {ok, state()}.
+init(_Opened, #{name := Name} = Config) ->
+    _ = holt_nif:defer_conflicts(Name),
+    {ok, {Name, holt_contest:new(Name, Config)}}.
+
+-spec handle(holt_kind:event(), state()) -> {ok, state()} | unknown.
+handle(Event, {Name, Contests} = State) ->
+    case handle(Event, Name, Contests) of
+        ok -> {ok, State};
+        {ok, Next} -> {ok, {Name, Next}};
+        unknown -> unknown
+    end.
+
+-spec handle(holt_kind:event(), atom(), holt_contest:contests()) ->
+    ok | {ok, holt_contest:contests()} | unknown.
+handle({call, {last_conflict, Key}, From}, _Name, Contests) ->
+    holt_remote:reply(From, holt_contest:last(Key, Contests));
+handle({call, Request, From}, Name, _Contests) ->
+    holt_requests:serve(Request, From, Name);
+handle({effect, {conflict, Loser, Key, Value, Winner, Replaced}}, _Name, Contests) ->
+    {ok, holt_contest:conflict({Loser, Key, Value, Winner}, Replaced, Contests)};
+handle({effect, {outranked, Own, Winner}}, Name, _Contests) ->
+    holt_contest:outranked(Name, Own, Winner);
+handle({effect, {contest, Own, Other}}, _Name, Contests) ->
+    {ok, holt_contest:contest(Own, Other, Contests)};
+handle({info, {'DOWN', Monitor, process, _Pid, Reason}}, _Name, Contests) ->
+    {ok, holt_contest:down(Monitor, Reason, Contests)};
+handle({info, {holt_grace, Loser}}, _Name, Contests) when is_pid(Loser) ->
+    {ok, holt_contest:grace(Loser, Contests)};
+handle({info, {holt_overdue, Decider}}, _Name, _Contests) when is_pid(Decider) ->
+    true = exit(Decider, kill),
+    ok;
+handle({info, {holt_meta, Peer, Pid}}, Name, _Contests) when is_atom(Peer), is_pid(Pid) ->
+    _ = [
+        holt_meta:is_wanted(Name)
+     || {ok, All} <- [holt_members:load(Name)], holt_members:is_member({Peer, node(Pid)}, All)
+    ],
+    ok;
+handle({met, Replica, Links}, Name, _Contests) ->
+    holt_meta:tell(Name, Replica, Links);
+handle(_Event, _Name, _Contests) ->
+    unknown.
+
+-spec members_changed(Name :: atom(), holt_members:members(), holt_members:members()) -> ok.
+members_changed(Name, _Before, _Members) ->
+    holt_meta:members_changed(Name).

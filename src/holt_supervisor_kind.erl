@@ -1,0 +1,36 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc A supervisor in its replica process.
+-module(holt_supervisor_kind).
+
+-behaviour(holt_kind).
+
+-export([init/2, handle/2, members_changed/3, holds/2]).
+
+-spec init(ok | adopted, holt_options:config()) -> {ok, Name :: atom()}.
+init(_Opened, #{name := Name}) ->
+    {ok, Name}.
+
+-spec handle(holt_kind:event(), Name :: atom()) -> {ok, atom()} | unknown.
+handle({call, versions, From}, Name) ->
+    {holt_remote:reply(From, holt_causal:versions(Name)), Name};
+handle({call, {relay, {Peer, Node} = Member, {order, Id, Order}, _}, From}, Name) when
+    is_atom(Peer), is_atom(Node)
+->
+    Ask = fun() -> holt_courier:ask(Name, Member, Id, Order) end,
+    {holt_remote:pass_on(From, Node, Ask), Name};
+handle(_Event, _Name) ->
+    unknown.
+
+-spec members_changed(Name :: atom(), holt_members:members(), holt_members:members()) -> ok.
+members_changed(Name, Before, Members) ->
+    case holt_members:is_out(Before) andalso not holt_members:is_out(Members) of
+        true -> holt_distribution:return(Name);
+        false -> holt_distribution:tune(Name)
+    end.
+
+%% `quorate': enough members are present.  `drained': this member owns no child.
+-spec holds(Name :: atom(), atom()) -> boolean().
+holds(Name, quorate) -> holt_nif:children_quorate(Name) =:= true;
+holds(Name, drained) -> element(2, holt_nif:children_count(Name)) =:= 0;
+holds(_Name, _Unknown) -> false.
