@@ -360,7 +360,7 @@ ifeq ($(ELIXIRC),)
 endif
 
 # All of them at once: there are few, and elixirc knows their order.
-$(EBIN)/.elixir: $(ELIXIR_SRC) $(wildcard src/*.erl) $(NATIVE)/release/erts.id | erlang
+$(EBIN)/.elixir: $(ELIXIR_SRC) $(wildcard src/*.erl src/*/*.erl) $(NATIVE)/release/erts.id | erlang
 	$(say) ELIXIR "$(words $(ELIXIR_SRC)) files"
 	@rm -f $(EBIN)/Elixir.*.beam
 	$(Q)elixirc $(ELIXIRC_FLAGS) --ignore-module-conflict -pa $(EBIN) -o $(EBIN) \
@@ -491,7 +491,7 @@ stalls:
 	@tools/require bench
 	@$(MAKE) --no-print-directory all bench-native $(TIMED)/priv/holt_nif.so
 	@mkdir -p $(TIMED)/ebin && cp $(EBIN)/holt*.app $(EBIN)/holt*.beam $(TIMED)/ebin
-	@erlc -DNIF_TIMED -o $(TIMED)/ebin src/holt_nif.erl
+	@erlc -DNIF_TIMED -o $(TIMED)/ebin src/base/holt_nif.erl
 	@EBIN=$(TIMED)/ebin bench/run stalls
 
 #-----------------------------------------------------------------------------

@@ -28,7 +28,7 @@
 -module(holt_registry).
 
 -include("holt_badarg.hrl").
--include("holt_lineage.hrl").
+-include("supervisor/holt_lineage.hrl").
 
 %% Instances
 -export([start_link/1, start_link/3, child_spec/1, stop/1, stop/2, stop/3]).

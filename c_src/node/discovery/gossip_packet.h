@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Encodes and authenticates gossip packets.  docs/internals/wire.md has the
- * format, and src/holt_gossip_packet.erl is the Erlang implementation. */
+ * format, and holt_gossip_packet.erl is the Erlang implementation. */
 #ifndef HOLT_NODE_GOSSIP_PACKET_H
 #define HOLT_NODE_GOSSIP_PACKET_H
 

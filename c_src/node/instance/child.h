@@ -7,7 +7,7 @@
  *
  *     a: x is for d --> d: weight 0: x is for b --> b: starts x
  *
- * The value of a record is that of the Erlang hosts (src/holt_child.erl):
+ * The value of a record is that of the Erlang hosts (holt_child.erl):
  * {State, Module, Function, Arguments}, and perhaps more.
  */
 #ifndef HOLT_NODE_CHILD_H
