@@ -448,6 +448,14 @@ soak:
 	  unit node prop eunit ct daemon
 	@HOLT_SOAK=$$(( $${MINUTES:-10} * 60 )) $(CLEAN_ENV) $(REBAR3) ct --suite test/holt_real_SUITE
 	@HOLT_SOAK=$$(( $${MINUTES:-10} * 18 )) $(CLEAN_ENV) $(REBAR3) ct --suite test/holt_supervisor_real_SUITE
+	@$(MAKE) --no-print-directory soak-deploys
+
+## soak-deploys  Run named children through REPLACEMENTS=200 new nodes and NETSPLITS=50
+.PHONY: soak-deploys
+soak-deploys:
+	@tools/require test
+	@SEED=$${SEED:-$$(date +%s)} REPLACEMENTS=$${REPLACEMENTS:-200} NETSPLITS=$${NETSPLITS:-50} \
+	  STAGE_SECONDS_MAX=0 $(CLEAN_ENV) JOBS=$(JOBS) tools/run-tests holt_named_soak_SUITE
 
 ## fuzz          Fuzz the parsers with libFuzzer (MINUTES=2 each, TARGETS="rows key")
 TARGETS ?= $(FUZZ_TARGETS)

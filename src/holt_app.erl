@@ -10,6 +10,8 @@
 
 -export([start/2, prep_stop/1, stop/1]).
 
+-define(RESUME_MS, 5000).
+
 %% @private
 -spec start(application:start_type(), term()) -> {ok, pid()} | {error, term()}.
 start(_Type, _Arguments) ->
@@ -77,9 +79,22 @@ prep_stop(State) ->
 
 -spec resume(Name :: atom()) -> ok.
 resume(Name) ->
-    %% Of a supervisor: it takes children again.
-    ok = holt_attributes:restore(Name),
-    holt_replica:resume(Name).
+    Members = holt_nif:children_members(Name),
+    IsDrained = is_list(Members) andalso not holt_attributes:takes_children(Name),
+    Peers = [Peer || IsDrained, {{_, Node} = Peer, _} <- sights(Name), holt_remote:is_linked(Node)],
+    ok = holt_replica:resume(Name),
+    %% Until it has met its peers again, a supervisor takes them for lost.  With its weight it would
+    %% start all their children.
+    AreMet = fun() ->
+        Met = [Peer || {Peer, Sight} <- sights(Name), Sight =:= self orelse Sight =:= connected],
+        lists:usort(Peers) -- Met =:= [] orelse again
+    end,
+    _ = holt_deadline:poll(AreMet, holt_deadline:new(?RESUME_MS), false),
+    holt_attributes:restore(Name).
+
+-spec sights(Name :: atom()) -> [{holt_nif:member(), Sight :: atom()}].
+sights(Name) ->
+    [{M, S} || #{actors := All} <- [holt_nif:info(Name)], #{member := M, sight := S} <- All].
 
 %% @private
 -spec stop(term()) -> ok.

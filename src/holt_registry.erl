@@ -116,7 +116,7 @@
 %% <li>`subscriber_messages_max' (500): who has more messages in its mailbox is told nothing
 %%     more of what it has subscribed to, until it has at most half as many.</li>
 %% </ul>
-%% Others are refused; docs/operations.md says more of all of them.
+%% Others are refused; docs/reference/options.md says more of all of them.
 %%
 %% The pid is that of the root process, registered as `name': linking to it or stopping it
 %% acts on the whole registry on this node.  It ends with `normal', `shutdown' or

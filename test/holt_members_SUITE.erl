@@ -183,6 +183,8 @@ dead_of_another_member_on_the_same_node_are_not_found(Config) ->
     Other = other(Reg),
     _ = [holt_ct:start_registry(A, #{name => Name}) || Name <- [Reg, Other]],
     _ = holt_ct:start_registry(B, #{name => Reg}),
+    %% The join lists the members that are present.
+    ok = holt_ct:call(A, holt_cluster, await_ready, [Reg, #{members => 2}]),
     ok = holt_ct:call(A, holt_cluster, join, [Reg, Other]),
     Pid = register_names(A, Other, other, 1),
     Key = {other, 1},

@@ -220,6 +220,10 @@ application_is_stopped_and_started(Config) ->
     ok = call(C, application, stop, [holt]),
     await_running([A, B], Sup, ?COUNT),
     await_once(Nodes, ?COUNT),
+    %% The peers answer late, and C must not take over their children in the meantime.
+    Replica = holt_replica:process_name(Sup),
+    _ = [ok = call(Node, sys, suspend, [Replica]) || Node <- [A, B]],
+    _ = [call(Node, timer, apply_after, [500, sys, resume, [Replica]]) || Node <- [A, B]],
     ok = call(C, application, start, [holt]),
     await_running(Nodes, Sup, ?COUNT),
     _ = [start(A, Sup, spec({new, Id})) || Id <- lists:seq(1, ?COUNT)],

@@ -332,7 +332,9 @@ take(Message, #data{identity = Identity} = Data) ->
 -spec handle_message(term(), #data{}) -> {noreply, #data{}}.
 handle_message(holt_wake, Data) ->
     {noreply, work(Data)};
-handle_message(holt_resume, Data) ->
+handle_message(holt_resume, #data{name = Name, roll = Roll} = Data) ->
+    %% The table of members ended with the application.
+    ok = holt_members:store(Name, holt_roll:members(Roll)),
     {noreply, work(meet_all(nodes(connected), alone(Data)))};
 handle_message({timeout, Timer, poll}, #data{timer = {Timer, _}} = Data) ->
     {noreply, work(Data#data{timer = undefined})};
