@@ -151,6 +151,10 @@ joiners_inherit_the_absence_age(void)
   CU_ASSERT_EQUAL(holt_children_weigh(f.pair.replica[0], &f.pair.now, 1), 0);
   pair_wait(&f.pair, 100);
   sides_set(&f, "xaayz", 10000);
+  /* A joiner is in the minority until it has met a second voter. */
+  CU_ASSERT_EQUAL(pair_connect(&f.pair, 1, 3), 0);
+  CU_ASSERT_EQUAL(pair_connect(&f.pair, 1, 4), 0);
+  pair_run(&f.pair);
   sides_set(&f, "xaaaa", 3000);
   holt_replica_goodbye(f.pair.replica[1], HOLT_GOODBYE_ENDED);
   holt_replica_goodbye(f.pair.replica[2], HOLT_GOODBYE_ENDED);
