@@ -172,7 +172,7 @@ confirm(struct holt_replica *replica, const struct holt_row *row)
   }
   struct contest contest = { .replica = replica, .claim = &first.claim };
   if (!holt__map_each(&key, is_no_rival, &contest)) {
-    /* As a new row it is asked about again, but not at once: that would spin. */
+    /* As a new row it is asked about again; doing so at once would spin. */
     const uint64_t urgent = replica->children.urgent;
     const int rv = holt__child_insist(replica, row, &first);
     replica->children.urgent = urgent;

@@ -349,7 +349,7 @@ watch_members(struct holt_replica *replica)
   for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
     if (holt_present(actor)) {
-      view += actor->name_hash;
+      view += actor->presence.unreported ? 0 : actor->name_hash;
       links += actor->name_hash * (2 * (uint64_t)actor->presence.sight +
                                    (holt_way(actor) != NULL ? 2 : 1));
     }

@@ -243,7 +243,7 @@ struct holt_term {
 /* The current voters follow, then the proposed ones. */
 struct holt_voters {
   struct holt_term term;
-  uint64_t view;   /* Sum of the names of the members present at the sender. */
+  uint64_t view;   /* Sum of the names of the present members that reported. */
   bool ask;        /* The receiver is to reply with its own state. */
   bool ask_vector; /* The receiver is to send its vector now. */
   size_t current_count;

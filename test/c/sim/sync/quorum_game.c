@@ -222,6 +222,13 @@ add_ready_node(struct game *game)
 }
 
 static void
+maybe_pause(struct game *game)
+{
+  const uint64_t pauses = below(game, 2);
+  map_run(&game->world, pauses * below(game, NOTICE_MS));
+}
+
+static void
 replace(struct game *game)
 {
   const unsigned size = count_side(game, 0);
@@ -231,10 +238,10 @@ replace(struct game *game)
   const bool graceful = size + new_first <= 2 || below(game, 3) == 0;
   if (new_first) {
     add_ready_node(game);
-    map_run(&game->world, below(game, 2) * below(game, NOTICE_MS));
+    maybe_pause(game);
   }
   stop(game, old, graceful);
-  map_run(&game->world, below(game, 2) * below(game, NOTICE_MS));
+  maybe_pause(game);
   if (!new_first) {
     add_ready_node(game);
   }
@@ -417,6 +424,7 @@ const struct sim_runs sim_quorum = { .name = "quorum",
                                      .seconds_min = 3,
                                      .seconds_max = 15,
                                      .runs_min = 1000,
+                                     .finders = { 2098842020 },
                                      .play = play,
                                      .print = print,
                                      .total_size = sizeof(struct total) };

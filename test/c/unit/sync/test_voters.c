@@ -152,8 +152,10 @@ joiners_inherit_the_absence_age(void)
   pair_wait(&f.pair, 100);
   sides_set(&f, "xaayz", 10000);
   /* A joiner is in the minority until it has met a second voter. */
-  CU_ASSERT_EQUAL(pair_connect(&f.pair, 1, 3), 0);
-  CU_ASSERT_EQUAL(pair_connect(&f.pair, 1, 4), 0);
+  for (unsigned at = 3; at < 5; at++) {
+    holt_children_quorum(f.pair.replica[at], HOLT_QUORUM_MAJORITY);
+    CU_ASSERT_EQUAL(pair_connect(&f.pair, 1, at), 0);
+  }
   pair_run(&f.pair);
   sides_set(&f, "xaaaa", 3000);
   holt_replica_goodbye(f.pair.replica[1], HOLT_GOODBYE_ENDED);
