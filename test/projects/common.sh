@@ -80,6 +80,9 @@ snippet() { # name [file]
   ' "$holt/${2:-README.md}"
 }
 
+# The README's dependency line, pointing at the copy.
+dependency() { snippet "$1" | sed "s|/path/to/holt|$holt|"; }
+
 copy || {
   echo 'could not copy the project'
   echo '0 passed, 1 failed'
