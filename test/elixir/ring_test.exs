@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.RingTest do
-  # Holt.Ring is holt_ring with other words; test/holt_ring_SUITE.erl has the rest.
+  # Holt.Ring is holt_ring with other words; holt_ring_SUITE has the rest.
   use ExUnit.Case, async: true
 
   alias Holt.Ring

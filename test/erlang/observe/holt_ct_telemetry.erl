@@ -123,7 +123,7 @@ uninstall(Node) ->
 %% The page
 
 page() ->
-    Root = filename:dirname(filename:dirname(?FILE)),
+    Root = filename:join(filename:dirname(?FILE), "../../.."),
     {ok, Page} = file:read_file(filename:join([Root, "docs", "reference", "observability.md"])),
     unicode:characters_to_list(Page).
 
