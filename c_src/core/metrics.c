@@ -5,7 +5,9 @@
 
 #include <holt/children.h>
 
-#include "state.h"
+#include "replica.h"
+#include "sync/forward.h"
+#include "sync/repair.h"
 
 /* One metric of one replica, on its way to who wants its samples. */
 struct reading {
@@ -77,7 +79,7 @@ read_queued(const struct reading *reading)
 static void
 read_untold(const struct reading *reading)
 {
-  tell(reading, reading->replica->conflict_count);
+  tell(reading, holt_registry_of(reading->replica)->conflict_count);
 }
 
 static void
@@ -103,7 +105,7 @@ read_relayed(const struct reading *reading)
   uint64_t bytes = 0;
   for (const struct holt_actor *actor = reading->replica->rows.actor_list;
        actor != NULL; actor = actor->next) {
-    const struct holt_relay *const relay = actor->presence.relay;
+    const struct holt_relay *const relay = holt_presence_of(actor)->relay;
     bytes += relay != NULL ? relay->bytes : 0;
   }
   tell(reading, bytes);
@@ -219,7 +221,7 @@ read_members(const struct reading *reading)
   uint64_t counts[STATES] = { 0 };
   const struct holt_actor *actor = NULL;
   while ((actor = next_told(reading->replica, actor)) != NULL) {
-    const struct holt_presence *const presence = &actor->presence;
+    const struct holt_presence *const presence = holt_presence_of(actor);
     if (holt_present(actor)) {
       counts[presence->sight == HOLT_SIGHT_SUSPECT ? SUSPECT : PRESENT]++;
     } else {

@@ -7,26 +7,26 @@
  */
 #include <string.h>
 
-#include "base/invariant.h"
+#include "base/mutant.h"
 #include "base/varint.h"
-#include "state.h"
+#include "children/children_state.h"
 
 #define SIZE_AT 2u
 #define WEIGHT_AT 6u
 #define LABELS_AT 10u
 
 bool
-holt__is_weight(const struct holt_replica *replica,
-                const struct holt_map_row *map_row)
+holt__is_weight(const struct holt_map_row *map_row)
 {
-  return holt_has_children(replica) && map_row->has_value &&
-         map_row->claim.generation == 0;
+  return map_row->has_value && map_row->claim.generation == 0;
 }
 
 uint32_t
 holt__weight_of(const struct holt_actor *actor)
 {
-  return actor->weighs && !holt_mutant(WEIGHT_IGNORED) ? actor->weight : 1;
+  return holt_children_actor(actor)->weighs && !holt_mutant(WEIGHT_IGNORED)
+           ? holt_children_actor(actor)->weight
+           : 1;
 }
 
 static bool
@@ -44,17 +44,20 @@ holt__weight_changed(struct holt_replica *replica,
     change->now != NULL ? change->now : change->before;
   struct holt_map_row map_row;
   holt__map_read(rows, row, &map_row);
-  if (!holt__is_weight(replica, &map_row)) {
+  if (!holt__is_weight(&map_row)) {
     return false;
   }
   struct holt_actor *const actor = holt_row_actor(rows, row);
-  actor->weighs = change->now != NULL && is_good_size(map_row.value_size);
-  if (actor->weighs) {
+  holt_children_actor(actor)->weighs =
+    change->now != NULL && is_good_size(map_row.value_size);
+  if (holt_children_actor(actor)->weighs) {
     size_t size;
-    actor->weight = (uint32_t)holt_be_read(map_row.value + WEIGHT_AT, 4);
-    actor->weight_key = holt_be_read(holt_row_key(rows, row, &size) + 1, 8);
+    holt_children_actor(actor)->weight =
+      (uint32_t)holt_be_read(map_row.value + WEIGHT_AT, 4);
+    holt_children_actor(actor)->weight_key =
+      holt_be_read(holt_row_key(rows, row, &size) + 1, 8);
   }
-  replica->children.ring_at_ms = 0;
+  holt_children_of(replica)->ring_at_ms = 0;
   return true;
 }
 
@@ -74,8 +77,9 @@ attributes_of(const struct holt_replica *replica,
                                         .weight = holt__weight_of(actor) };
   uint8_t key[HOLT_WEIGHT_KEY_BYTES];
   struct holt_view view;
-  key_of(actor->weight_key, key);
-  if (actor->weighs && holt_map_get(replica, key, sizeof key, &view) &&
+  key_of(holt_children_actor(actor)->weight_key, key);
+  if (holt_children_actor(actor)->weighs &&
+      holt_map_get(replica, key, sizeof key, &view) &&
       is_good_size(view.value_size)) {
     attributes.labels = view.value + LABELS_AT;
     attributes.labels_size = view.value_size - LABELS_AT;
@@ -101,7 +105,7 @@ put(struct holt_replica *replica, const struct holt_time *now, uint32_t weight,
     const uint8_t *labels, size_t labels_size)
 {
   /* It stays when we are renamed, and so does what it was put under. */
-  uint64_t *const own = &replica->children.weight_key;
+  uint64_t *const own = &holt_children_of(replica)->weight_key;
   *own = *own != 0 ? *own : replica->self->id;
   uint8_t key[HOLT_WEIGHT_KEY_BYTES];
   uint8_t value[LABELS_AT + HOLT_LABELS_BYTES_MAX] = { 131, 109 };

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Records of children: who runs what.  children_state.h tells the story. */
-#include "state.h"
+#include "base/mutant.h"
+#include "children/children_state.h"
 #include "store/rows_state.h"
 
 void
 holt__children_init(struct holt_replica *replica)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   children->notices.end = &children->notices.first;
   children->taken.end = &children->taken.first;
+  replica->forgets_by_majority = holt_has_children(replica);
   children->quorate = true;
   children->ring_at_ms = 0;
   children->retry_ms = UINT64_MAX;
@@ -19,16 +21,17 @@ void
 holt__children_deinit(struct holt_replica *replica)
 {
   holt__duties_deinit(replica);
-  holt__vacancies_deinit(replica);
-  holt__standing_deinit(replica);
+  holt_buf_deinit(&holt_children_of(replica)->ring);
+  holt_walk_stop(&replica->rows, &holt_children_of(replica)->walk);
 }
 
 void
 holt__children_renamed(struct holt_replica *replica)
 {
-  replica->children.here = 0;
-  replica->children.ring_at_ms = 0;
-  replica->children.hearing_end_ms = 0; /* Nobody acknowledges those rows. */
+  struct holt_children *const children = holt_children_of(replica);
+  children->here = 0;
+  children->ring_at_ms = 0;
+  children->hearing_end_ms = 0; /* Nobody acknowledges those rows. */
   holt__vacancy_found(replica, 0);
   holt__duties_look(replica, HOLT_SAY_NEWS);
 }
@@ -88,52 +91,34 @@ void
 holt_children_count(const struct holt_replica *replica, size_t *known,
                     size_t *here)
 {
-  *known = replica->children.known;
-  *here = replica->children.here;
+  *known = holt_children_of(replica)->known;
+  *here = holt_children_of(replica)->here;
 }
 
 void
 holt_children_balance(struct holt_replica *replica, bool active)
 {
-  replica->children.balance = active;
+  holt_children_of(replica)->balance = active;
   holt__duties_look(replica, HOLT_SAY_NEWS);
 }
 
 /*--------------------------------------------------------------------
  * Changes */
 
-int
-holt__child_check(struct holt_replica *replica,
-                  const struct holt_row_spec *spec)
-{
-  const bool weight = holt__is_weight_key(spec->key, spec->key_size);
-  if (!holt_has_children(replica)) {
-    return weight || holt__has_claim(spec->value, spec->value_size)
-             ? HOLT_ERR_MALFORMED
-             : 0;
-  }
-  if (holt__has_value(spec->value, spec->value_size) &&
-      weight == holt__has_claim(spec->value, spec->value_size)) {
-    return HOLT_ERR_MALFORMED;
-  }
-  return holt__notice_reserve(replica, spec->key_size);
-}
-
 /* The host does what it tells us of; unless it should not. */
 static bool
 is_known_to_host(const struct holt_replica *replica, bool ours)
 {
-  const struct holt_children *const children = &replica->children;
+  const struct holt_children *const children = holt_children_of(replica);
   return children->hushed &&
          !(ours && (!children->quorate || holt__weight_of(replica->self) == 0));
 }
 
-void
-holt__child_changed(struct holt_replica *replica, const struct holt_row *row,
-                    const struct holt_map_row *before,
-                    const struct holt_map_row *now)
+static void
+child_changed(struct holt_replica *replica, const struct holt_row *row,
+              const struct holt_map_row *before, const struct holt_map_row *now)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   const bool lived = before != NULL && !holt_claim_ended(&before->claim);
   const bool lives = now != NULL && !holt_claim_ended(&now->claim);
   const bool was = lived && before->claim.owner == replica->self->id;
@@ -278,9 +263,9 @@ holt_child_run(struct holt_replica *replica, const struct holt_time *now,
                                     .id_size = id_size,
                                     .value = value,
                                     .value_size = value_size };
-  replica->children.hushed = true;
+  holt_children_of(replica)->hushed = true;
   const int rv = run(replica, now, &child, anew);
-  replica->children.hushed = false;
+  holt_children_of(replica)->hushed = false;
   *seq = replica->self->version;
   return rv;
 }
@@ -301,9 +286,9 @@ put_hushed(struct holt_replica *replica, const struct holt_time *now,
            const struct holt_child *child, const struct holt_claim *claim,
            uint64_t *seq)
 {
-  replica->children.hushed = true;
+  holt_children_of(replica)->hushed = true;
   const int rv = put(replica, now, child, claim, 0);
-  replica->children.hushed = false;
+  holt_children_of(replica)->hushed = false;
   *seq = replica->self->version;
   return rv;
 }
@@ -344,10 +329,10 @@ holt_child_give(struct holt_replica *replica, const struct holt_time *now,
 /*--------------------------------------------------------------------
  * Insisting */
 
-bool
-holt__child_stands(const struct holt_replica *replica,
-                   const struct holt_map_key *key,
-                   const struct holt_map_row *own)
+/* Whether a local claim outranks the one that has superseded it. */
+static bool
+child_stands(const struct holt_replica *replica, const struct holt_map_key *key,
+             const struct holt_map_row *own)
 {
   struct holt_map_row first;
   const struct holt_row *row;
@@ -402,3 +387,76 @@ holt__child_insist(struct holt_replica *replica, const struct holt_row *row,
   child.id = holt_row_key(&replica->rows, row, &child.id_size);
   return put(replica, NULL, &child, &own->claim, own->stamp);
 }
+
+/*--------------------------------------------------------------------
+ * The interface to replication and the map */
+
+/* An entry with a value is either a weight or a claim. */
+static int
+row_received(struct holt_replica *replica, struct holt_actor *actor,
+             const struct holt_row_spec *spec,
+             const struct holt_row_place *place, const struct holt_time *now)
+{
+  if (holt__has_value(spec->value, spec->value_size) &&
+      holt__is_weight_key(spec->key, spec->key_size) ==
+        holt__has_claim(spec->value, spec->value_size)) {
+    return HOLT_ERR_MALFORMED;
+  }
+  return holt__map_receive(replica, actor, spec, place, now);
+}
+
+static void
+on_event(struct holt_replica *replica, enum holt_sync_event event,
+         struct holt_actor *actor, struct holt_peer *peer)
+{
+  holt__heirs_event(replica, event, actor, peer);
+  if (event == HOLT_PEER_SESSION) {
+    holt_children_peer(peer)->heard = false;
+  } else if (event == HOLT_PEER_ACKED) {
+    holt__hearing_ack(replica, peer);
+  } else if (event == HOLT_PEER_DROPPED) {
+    for (actor = replica->rows.actor_list; actor != NULL; actor = actor->next) {
+      holt_links_remove(&holt_children_actor(actor)->told, peer);
+    }
+  }
+}
+
+static void
+on_vector(struct holt_replica *replica, const struct holt_message *message,
+          struct holt_peer *peer)
+{
+  holt__round_vector(replica, message, peer);
+  holt__vacancy_vector(replica, message, peer);
+  holt__standing_vector(replica, message, peer);
+}
+
+static bool
+release(struct holt_replica *replica, const struct holt_actor *actor)
+{
+  const bool released = holt__heirs_forget(replica, actor);
+  if (released && holt_children_actor(actor)->vacancy.waits) {
+    holt__vacancy_found(replica, 0); /* Nobody knows the owner now. */
+  }
+  return released;
+}
+
+static const struct holt_map_hooks map_hooks = {
+  .reserve = holt__notice_reserve,
+  .changed = child_changed,
+  .is_internal = holt__is_weight,
+  .internal_changed = holt__weight_changed,
+  .survives = child_stands,
+  .rewrite = holt__child_insist,
+};
+
+const struct holt_kind_ops holt__children_kind = {
+  .row_received = row_received,
+  .event = on_event,
+  .wants_vector = holt__standing_wants,
+  .vector = on_vector,
+  .copy_listed = holt__heirs_told,
+  .is_outdated = holt__heirs_know_more,
+  .is_partial = holt__is_partial,
+  .release = release,
+  .extension = &map_hooks,
+};

@@ -34,10 +34,7 @@
 #include <holt/children.h>
 #include <holt/ring.h>
 
-#include "base/buf.h"
-#include "store/rows.h"
-#include "wire/map_row.h"
-#include "wire/packet.h"
+#include "map/map_state.h"
 
 /* So many stand in line for a child one after the other; then all others. */
 #define HOLT_LINE_MAX 16u
@@ -75,6 +72,36 @@ enum holt_saying {
   HOLT_SAY_ALL
 };
 
+/* Children whose owner is not there. */
+struct holt_vacancy {
+  uint64_t since_ms; /* The first in line is the next. */
+  uint64_t level_ms; /* By then we have all of him that is to be had. */
+  uint64_t turns;    /* So many of those in line may take them over. */
+  bool waits;        /* Perhaps there are some. */
+  bool found;        /* This time there were. */
+};
+
+struct holt_children_actor {
+  struct holt_map_actor map;
+  bool known; /* It has been looked at, */
+  bool there; /* and was there then. */
+  bool weighs;
+  uint32_t weight; /* If it weighs: else it has none of its own, which is 1. */
+  uint64_t weight_key;         /* What that entry is found by. */
+  struct holt_vacancy vacancy; /* Since it is not there. */
+  struct holt_peer_set told;   /* Since we lost it these have said how much */
+  uint64_t told_most;          /* they have of it, at most so much; */
+  uint64_t vector;             /* and this vector tells of it. */
+  uint64_t heard; /* Who agrees with us had so much of it when he did. */
+};
+
+struct holt_children_peer {
+  struct holt_map_peer map;
+  bool agrees;  /* It has the claims that are to be confirmed. */
+  bool heard;   /* It has acknowledged the takeovers, */
+  uint64_t had; /* and was then at this version. */
+};
+
 struct holt_children {
   size_t known; /* That have not ended; */
   size_t here;  /* and are to run here. */
@@ -104,7 +131,6 @@ struct holt_children {
   uint64_t vectors;           /* So many have come. */
   bool caught_up;             /* We have what those who are there had. */
   bool minority;              /* No majority of the voters is present. */
-  uint64_t forgets_since_ms;  /* holt__may_forget_voters(), or UINT64_MAX. */
   uint64_t steady_ms;         /* Nobody has come or gone for a while, then. */
 
   /* hearing.c */
@@ -121,9 +147,31 @@ struct holt_children {
   struct holt_walk walk;
 };
 
-struct holt_replica;
-struct holt_peer;
-struct holt_map_key;
+static inline bool
+holt_has_children(const struct holt_replica *replica)
+{
+  return replica->kind == HOLT_KIND_CHILDREN;
+}
+
+static inline struct holt_children *
+holt_children_of(const struct holt_replica *replica)
+{
+  return replica->kind_state[HOLT_KIND_CHILDREN];
+}
+
+static inline struct holt_children_actor *
+holt_children_actor(const struct holt_actor *actor)
+{
+  return holt_kind_actor(actor);
+}
+
+static inline struct holt_children_peer *
+holt_children_peer(const struct holt_peer *peer)
+{
+  return holt_kind_peer(peer);
+}
+
+extern const struct holt_kind_ops holt__children_kind;
 
 /*--------------------------------------------------------------------
  * children.c */
@@ -134,24 +182,7 @@ void holt__children_deinit(struct holt_replica *replica);
 /* We are another actor now, who runs nothing yet. */
 void holt__children_renamed(struct holt_replica *replica);
 
-/* May this row come, from another member?  There is memory for what it brings.
- * HOLT_ERR_MALFORMED, HOLT_ERR_NOMEM. */
-int holt__child_check(struct holt_replica *replica,
-                      const struct holt_row_spec *spec);
-
-/* What is read under the key of a row was this, and is that now; NULL:
- * nothing. */
-void holt__child_changed(struct holt_replica *replica,
-                         const struct holt_row *row,
-                         const struct holt_map_row *before,
-                         const struct holt_map_row *now);
-
-/* Our row has been killed by a claim that ranks below it, or is no more: we
- * insist.
- * HOLT_ERR_LIMIT, HOLT_ERR_NOMEM. */
-bool holt__child_stands(const struct holt_replica *replica,
-                        const struct holt_map_key *key,
-                        const struct holt_map_row *own);
+/* Writes a local claim again.  HOLT_ERR_LIMIT, HOLT_ERR_NOMEM. */
 int holt__child_insist(struct holt_replica *replica, const struct holt_row *row,
                        const struct holt_map_row *own);
 
@@ -194,7 +225,6 @@ void holt__duties_deinit(struct holt_replica *replica);
 /* See who is there, and what follows. */
 void holt__vacancies_look(struct holt_replica *replica,
                           const struct holt_time *now);
-void holt__vacancies_deinit(struct holt_replica *replica);
 
 /* Who runs this child is there; else the vacancy it is part of. */
 bool holt__is_there(const struct holt_replica *replica, uint64_t owner);
@@ -235,8 +265,7 @@ void holt__vacancy_vector(struct holt_replica *replica,
  * attributes.c */
 
 /* This entry is a member's weight; such a row has changed: true. */
-bool holt__is_weight(const struct holt_replica *replica,
-                     const struct holt_map_row *map_row);
+bool holt__is_weight(const struct holt_map_row *map_row);
 bool holt__weight_changed(struct holt_replica *replica,
                           const struct holt_rows_change *change);
 uint32_t holt__weight_of(const struct holt_actor *actor);
@@ -275,6 +304,5 @@ void holt__standing_vector(struct holt_replica *replica,
 /* Confirm some claims; is there something to be done. */
 void holt__standing_poll(struct holt_replica *replica, size_t *budget);
 bool holt__standing_waits(const struct holt_replica *replica);
-void holt__standing_deinit(struct holt_replica *replica);
 
 #endif /* HOLT_CORE_CHILDREN_STATE_H */

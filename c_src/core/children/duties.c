@@ -10,8 +10,8 @@
  * made without room in the queue for its id. */
 #include <string.h>
 
-#include "base/invariant.h"
-#include "state.h"
+#include "base/mutant.h"
+#include "children/children_state.h"
 
 /*--------------------------------------------------------------------
  * The queue */
@@ -27,7 +27,7 @@ notice_free(struct holt_replica *replica, struct holt_notice *notice)
 int
 holt__notice_reserve(struct holt_replica *replica, size_t size)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   if (children->spare != NULL && children->spare->capacity >= size) {
     return 0;
   }
@@ -65,7 +65,7 @@ static void
 enqueue(struct holt_replica *replica, struct holt_notices *queue,
         const uint8_t *id, size_t size, enum holt_cause cause)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   if (holt__notice_reserve(replica, size) != 0) {
     /* Rows that go need no memory.  They hardly ever change who runs what. */
     holt__duties_look(replica, HOLT_SAY_ALL);
@@ -84,19 +84,20 @@ void
 holt__notice_add(struct holt_replica *replica, const uint8_t *id, size_t size,
                  enum holt_cause cause)
 {
-  enqueue(replica, &replica->children.notices, id, size, cause);
+  enqueue(replica, &holt_children_of(replica)->notices, id, size, cause);
 }
 
 void
 holt__notice_hold(struct holt_replica *replica, const uint8_t *id, size_t size)
 {
-  enqueue(replica, &replica->children.taken, id, size, HOLT_CAUSE_CHANGED);
+  enqueue(replica, &holt_children_of(replica)->taken, id, size,
+          HOLT_CAUSE_CHANGED);
 }
 
 void
 holt__notices_release(struct holt_replica *replica, uint64_t seq)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   while (children->taken.first != NULL && children->taken.first->seq <= seq) {
     append(&children->notices, take_first(&children->taken));
   }
@@ -106,7 +107,7 @@ holt__notices_release(struct holt_replica *replica, uint64_t seq)
 static const struct holt_notice *
 notice_next(struct holt_replica *replica)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   notice_free(replica, children->out);
   children->out = take_first(&children->notices);
   return children->out;
@@ -118,8 +119,8 @@ holt__duties_deinit(struct holt_replica *replica)
   holt__notices_release(replica, UINT64_MAX);
   while (notice_next(replica) != NULL) {
   }
-  notice_free(replica, replica->children.spare);
-  replica->children.spare = NULL;
+  notice_free(replica, holt_children_of(replica)->spare);
+  holt_children_of(replica)->spare = NULL;
 }
 
 /*--------------------------------------------------------------------
@@ -128,7 +129,7 @@ holt__duties_deinit(struct holt_replica *replica)
 void
 holt__duties_look(struct holt_replica *replica, enum holt_saying saying)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   children->again = true;
   if (saying > children->again_saying) {
     children->again_saying = saying;
@@ -138,7 +139,7 @@ holt__duties_look(struct holt_replica *replica, enum holt_saying saying)
 bool
 holt__duties_wait(const struct holt_replica *replica)
 {
-  const struct holt_children *const children = &replica->children;
+  const struct holt_children *const children = holt_children_of(replica);
   return children->notices.first != NULL || children->looking ||
          children->again || holt__hearing_is_over(replica);
 }
@@ -152,7 +153,7 @@ holt_children_review(struct holt_replica *replica)
 static void
 look_begin(struct holt_replica *replica)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   children->looking = true;
   children->cursor = 0;
   children->saying = children->again_saying;
@@ -161,7 +162,7 @@ look_begin(struct holt_replica *replica)
   children->nobody.found = false;
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    actor->vacancy.found = false;
+    holt_children_actor(actor)->vacancy.found = false;
   }
 }
 
@@ -169,7 +170,7 @@ look_begin(struct holt_replica *replica)
 static void
 look_end(struct holt_replica *replica)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   children->looking = false;
   if (children->again) {
     return;
@@ -177,7 +178,9 @@ look_end(struct holt_replica *replica)
   children->nobody.waits = children->nobody.found;
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    actor->vacancy.waits = !actor->there && actor->vacancy.found;
+    holt_children_actor(actor)->vacancy.waits =
+      !holt_children_actor(actor)->there &&
+      holt_children_actor(actor)->vacancy.found;
   }
 }
 
@@ -187,7 +190,7 @@ look_end(struct holt_replica *replica)
 static bool
 is_agreed(const struct holt_replica *replica, const struct holt_child *child)
 {
-  const struct holt_children *const children = &replica->children;
+  const struct holt_children *const children = holt_children_of(replica);
   return child->confirmed || holt_mutant(PASSED_ON) ||
          (children->minority && replica->mono_ms >= children->steady_ms);
 }
@@ -197,7 +200,7 @@ bool
 holt_child_may_move(const struct holt_replica *replica,
                     const struct holt_child *child)
 {
-  const struct holt_children *const children = &replica->children;
+  const struct holt_children *const children = holt_children_of(replica);
   return child->here && children->caught_up && !children->returning &&
          is_agreed(replica, child);
 }
@@ -206,7 +209,7 @@ holt_child_may_move(const struct holt_replica *replica,
 static bool
 is_to_move(const struct holt_replica *replica, const struct holt_child *child)
 {
-  const struct holt_children *const children = &replica->children;
+  const struct holt_children *const children = holt_children_of(replica);
   const bool light = holt__weight_of(replica->self) == 0;
   return (light || children->balance) && holt_child_may_move(replica, child) &&
          !holt__line_is_ours(replica, child->id, child->id_size) &&
@@ -216,7 +219,7 @@ is_to_move(const struct holt_replica *replica, const struct holt_child *child)
 static void
 look_later(struct holt_replica *replica, uint64_t wait_ms)
 {
-  uint64_t *const retry_ms = &replica->children.retry_ms;
+  uint64_t *const retry_ms = &holt_children_of(replica)->retry_ms;
   *retry_ms = holt_earlier(*retry_ms, replica->mono_ms + wait_ms);
 }
 
@@ -232,7 +235,7 @@ look_visit(void *user, const struct holt_view *view)
 {
   struct look *const look = user;
   struct holt_replica *const replica = look->replica;
-  const enum holt_saying saying = replica->children.saying;
+  const enum holt_saying saying = holt_children_of(replica)->saying;
   struct holt_child child;
   holt_child_of_view(replica, view, &child);
   look->seen++;
@@ -241,7 +244,7 @@ look_visit(void *user, const struct holt_view *view)
     calls = saying != HOLT_SAY_NEWS || is_to_move(replica, &child);
   } else if (!child.ended && !child.present) {
     holt__vacancy_found(replica, child.owner);
-    calls = calls || (replica->children.quorate &&
+    calls = calls || (holt_children_of(replica)->quorate &&
                       holt__is_our_turn(replica, child.owner, view->key,
                                         view->key_size));
   }
@@ -259,7 +262,7 @@ look_visit(void *user, const struct holt_view *view)
 static bool
 look_on(struct holt_replica *replica, size_t *budget)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   struct look look = { .replica = replica };
   const uint64_t cursor =
     holt_map_scan(replica, children->cursor, look_visit, &look);
@@ -288,10 +291,10 @@ static enum holt_task_type
 duty_of_ours(struct holt_replica *replica, const struct holt_child *child,
              enum holt_cause cause)
 {
-  if (!replica->children.quorate) {
+  if (!holt_children_of(replica)->quorate) {
     return HOLT_TASK_STOP;
   }
-  if (replica->children.returning) {
+  if (holt_children_of(replica)->returning) {
     return HOLT_TASK_NONE; /* It is said later. */
   }
   if (is_to_move(replica, child)) {
@@ -310,9 +313,9 @@ take_over(struct holt_replica *replica, const struct holt_time *now,
 {
   int rv = holt__notice_reserve(replica, child->id_size);
   if (rv == 0) {
-    replica->children.hushed = true;
+    holt_children_of(replica)->hushed = true;
     rv = holt__child_take(replica, now, child);
-    replica->children.hushed = false;
+    holt_children_of(replica)->hushed = false;
   }
   if (rv == 0) {
     holt__notice_hold(replica, child->id, child->id_size);
@@ -325,7 +328,7 @@ static enum holt_task_type
 duty_of(struct holt_replica *replica, const struct holt_time *now,
         const struct holt_child *child, enum holt_cause cause)
 {
-  if (child->here && replica->children.quorate &&
+  if (child->here && holt_children_of(replica)->quorate &&
       holt__gift_is_disputed(replica, child) &&
       take_over(replica, now, child) == 0) {
     return HOLT_TASK_NONE; /* There is a hearing. */
@@ -333,7 +336,7 @@ duty_of(struct holt_replica *replica, const struct holt_time *now,
   if (child->here) {
     return duty_of_ours(replica, child, cause);
   }
-  if (!child->ended && !child->present && replica->children.quorate &&
+  if (!child->ended && !child->present && holt_children_of(replica)->quorate &&
       holt__is_our_turn(replica, child->owner, child->id, child->id_size)) {
     if (take_over(replica, now, child) == 0) {
       return HOLT_TASK_NONE;
@@ -370,19 +373,19 @@ look_at(struct holt_replica *replica, const struct holt_time *now,
 static uint64_t
 timeout_ms(const struct holt_replica *replica)
 {
-  const struct holt_children *const children = &replica->children;
+  const struct holt_children *const children = holt_children_of(replica);
   const uint64_t now_ms = replica->mono_ms;
   const uint64_t at_ms = holt_earlier(
     holt_earlier(holt__vacancies_due_ms(replica), children->retry_ms),
     holt__hearing_due_ms(replica));
-  return at_ms == UINT64_MAX ? at_ms : at_ms > now_ms ? at_ms - now_ms : 0;
+  return at_ms == UINT64_MAX ? at_ms : holt_until(at_ms, now_ms);
 }
 
 void
 holt_children_next(struct holt_replica *replica, const struct holt_time *now,
                    size_t budget, struct holt_task *task)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   *task =
     (struct holt_task){ .type = HOLT_TASK_NONE, .timeout_ms = UINT64_MAX };
   if (replica->goodbye != 0) {

@@ -15,30 +15,31 @@
  *
  * One that does not answer is waited for as long as a lost message takes to be
  * missed and sent again: an interval of vectors, and takeover_ms. */
-#include "base/invariant.h"
-#include "state.h"
+#include "base/mutant.h"
+#include "children/children_state.h"
 
 void
 holt__hearing_ack(const struct holt_replica *replica, struct holt_peer *peer)
 {
-  const uint64_t hearing = replica->children.hearing;
-  if (hearing != 0 && !peer->heard && peer->acked >= hearing) {
-    peer->heard = true;
-    peer->had = peer->said;
+  const uint64_t hearing = holt_children_of(replica)->hearing;
+  if (hearing != 0 && !holt_children_peer(peer)->heard &&
+      peer->acked >= hearing) {
+    holt_children_peer(peer)->heard = true;
+    holt_children_peer(peer)->had = peer->said;
   }
 }
 
 static void
 begin(struct holt_replica *replica)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   children->hearing = replica->self->version;
   children->hearing_end_ms = replica->mono_ms +
                              replica->tuning.vector_interval_ms +
                              holt__takeover_ms(replica);
   for (struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
-    peer->heard = false;
+    holt_children_peer(peer)->heard = false;
     holt__hearing_ack(replica, peer);
   }
 }
@@ -46,7 +47,7 @@ begin(struct holt_replica *replica)
 bool
 holt__hearing_is_over(const struct holt_replica *replica)
 {
-  const struct holt_children *const children = &replica->children;
+  const struct holt_children *const children = holt_children_of(replica);
   if (children->hearing == 0 || holt_mutant(UNHEARD) ||
       replica->mono_ms >= children->hearing_end_ms) {
     return children->hearing != 0;
@@ -56,7 +57,8 @@ holt__hearing_is_over(const struct holt_replica *replica)
     const struct holt_actor *const actor =
       holt_rows_actor(&replica->rows, peer->actor);
     if ((peer->up || peer->missing) && actor != NULL &&
-        (!peer->heard || actor->dirty || actor->version < peer->had)) {
+        (!holt_children_peer(peer)->heard || actor->dirty ||
+         actor->version < holt_children_peer(peer)->had)) {
       return false;
     }
   }
@@ -66,7 +68,7 @@ holt__hearing_is_over(const struct holt_replica *replica)
 void
 holt__hearing_look(struct holt_replica *replica)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   while (children->taken.first != NULL) {
     if (children->hearing == 0) {
       begin(replica);
@@ -82,6 +84,7 @@ holt__hearing_look(struct holt_replica *replica)
 uint64_t
 holt__hearing_due_ms(const struct holt_replica *replica)
 {
-  return replica->children.hearing == 0 ? UINT64_MAX
-                                        : replica->children.hearing_end_ms;
+  return holt_children_of(replica)->hearing == 0
+           ? UINT64_MAX
+           : holt_children_of(replica)->hearing_end_ms;
 }

@@ -15,20 +15,14 @@
  * Two claims that exclude each other have no such majority each, since the two
  * would have a member in common.  And what has been taken from one who is there
  * after all is not confirmed before he has had his say (children_state.h). */
-#include "base/invariant.h"
-#include "state.h"
+#include "base/mutant.h"
+#include "children/children_state.h"
 
 void
 holt__standing_claimed(struct holt_replica *replica)
 {
-  replica->children.claimed = replica->self->version;
-  replica->children.urgent = replica->self->version;
-}
-
-void
-holt__standing_deinit(struct holt_replica *replica)
-{
-  holt_walk_stop(&replica->rows, &replica->children.walk);
+  holt_children_of(replica)->claimed = replica->self->version;
+  holt_children_of(replica)->urgent = replica->self->version;
 }
 
 /*--------------------------------------------------------------------
@@ -44,14 +38,14 @@ sees_more(const struct holt_vector_item *item, const struct holt_actor *actor)
 static void
 ask(struct holt_replica *replica)
 {
-  replica->children.asked = replica->self->version;
+  holt_children_of(replica)->asked = replica->self->version;
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    actor->heard = 0;
+    holt_children_actor(actor)->heard = 0;
   }
   for (struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
-    peer->agrees = false;
+    holt_children_peer(peer)->agrees = false;
     peer->vector_asked = 0;
   }
 }
@@ -62,9 +56,10 @@ bool
 holt__standing_wants(const struct holt_replica *replica,
                      const struct holt_peer *peer)
 {
-  const uint64_t asked = replica->children.asked;
-  return asked != 0 && replica->children.urgent > replica->children.agreed &&
-         !peer->agrees && peer->cursor >= asked &&
+  const struct holt_children *const children = holt_children_of(replica);
+  const uint64_t asked = children->asked;
+  return asked != 0 && children->urgent > children->agreed &&
+         !holt_children_peer(peer)->agrees && peer->cursor >= asked &&
          peer->cursor > peer->vector_asked &&
          peer->protocol >= HOLT_PROTOCOL_VOTERS && !holt_mutant(CONFIRMED_LATE);
 }
@@ -72,7 +67,7 @@ holt__standing_wants(const struct holt_replica *replica,
 void
 holt__standing_anew(struct holt_replica *replica)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   children->asked = 0;
   children->agreed = 0;
   children->looked_to = 0;
@@ -84,9 +79,9 @@ holt__standing_vector(struct holt_replica *replica,
                       const struct holt_message *message,
                       struct holt_peer *peer)
 {
-  const uint64_t asked = replica->children.asked;
+  const uint64_t asked = holt_children_of(replica)->asked;
   bool has_us = false;
-  if (asked == 0 || peer->agrees) {
+  if (asked == 0 || holt_children_peer(peer)->agrees) {
     return;
   }
   bool agrees = true;
@@ -101,11 +96,11 @@ holt__standing_vector(struct holt_replica *replica,
     } else if (actor == replica->self) {
       agrees = agrees && item.version >= asked;
       has_us = true;
-    } else if (item.version > actor->heard) {
-      actor->heard = item.version;
+    } else if (item.version > holt_children_actor(actor)->heard) {
+      holt_children_actor(actor)->heard = item.version;
     }
   }
-  peer->agrees = agrees && has_us;
+  holt_children_peer(peer)->agrees = agrees && has_us;
 }
 
 static bool
@@ -114,7 +109,8 @@ has_agreed(const struct holt_replica *replica, const struct holt_actor *actor,
 {
   (void)unused;
   const struct holt_peer *const peer = holt_way(actor);
-  return actor == replica->self || (peer != NULL && peer->agrees);
+  return actor == replica->self ||
+         (peer != NULL && holt_children_peer(peer)->agrees);
 }
 
 static bool
@@ -129,7 +125,7 @@ have_heard(const struct holt_replica *replica)
 {
   for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    if (!actor->gone && actor->version < actor->heard) {
+    if (!actor->gone && actor->version < holt_children_actor(actor)->heard) {
       return false;
     }
   }
@@ -173,9 +169,9 @@ confirm(struct holt_replica *replica, const struct holt_row *row)
   struct contest contest = { .replica = replica, .claim = &first.claim };
   if (!holt__map_each(&key, is_no_rival, &contest)) {
     /* As a new row it is asked about again; doing so at once would spin. */
-    const uint64_t urgent = replica->children.urgent;
+    const uint64_t urgent = holt_children_of(replica)->urgent;
     const int rv = holt__child_insist(replica, row, &first);
-    replica->children.urgent = urgent;
+    holt_children_of(replica)->urgent = urgent;
     return rv;
   }
   size_t size;
@@ -193,7 +189,7 @@ confirm(struct holt_replica *replica, const struct holt_row *row)
 static bool
 confirm_some(struct holt_replica *replica, size_t *budget)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   size_t steps = HOLT_SLICE_STEPS;
   if (!holt_walk_seek(&replica->rows, &children->walk, replica->self,
                       children->looked_to, &steps)) {
@@ -222,13 +218,14 @@ confirm_some(struct holt_replica *replica, size_t *budget)
 bool
 holt__standing_waits(const struct holt_replica *replica)
 {
-  return replica->children.looked_to < replica->children.agreed;
+  return holt_children_of(replica)->looked_to <
+         holt_children_of(replica)->agreed;
 }
 
 void
 holt__standing_poll(struct holt_replica *replica, size_t *budget)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   if (children->asked == 0 && children->claimed > children->agreed) {
     ask(replica); /* Who is alone agrees with himself, at once. */
   }

@@ -12,15 +12,9 @@
  * Who stands in line, and where, is said by a ring of those who are there. */
 #include <holt/key.h>
 
-#include "base/invariant.h"
+#include "base/mutant.h"
 #include "base/varint.h"
-#include "state.h"
-
-void
-holt__vacancies_deinit(struct holt_replica *replica)
-{
-  holt_buf_deinit(&replica->children.ring);
-}
+#include "children/children_state.h"
 
 /*--------------------------------------------------------------------
  * The ring */
@@ -35,7 +29,7 @@ put_names(const struct holt_replica *replica, struct holt_buf *names,
   holt_key_init(&key, replica->mem, HOLT_KEY_BYTES_LIMIT);
   for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    if (actor->there) {
+    if (holt_children_actor(actor)->there) {
       const struct holt_member *const member = &actor->member;
       holt_key_reset(&key);
       (void)holt_key_tuple(&key, 2);
@@ -82,10 +76,10 @@ line_begin(struct holt_vacancy *vacancy, uint64_t now_ms)
 static void
 lines_begin(struct holt_replica *replica)
 {
-  line_begin(&replica->children.nobody, replica->mono_ms);
+  line_begin(&holt_children_of(replica)->nobody, replica->mono_ms);
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    line_begin(&actor->vacancy, replica->mono_ms);
+    line_begin(&holt_children_actor(actor)->vacancy, replica->mono_ms);
   }
 }
 
@@ -101,7 +95,7 @@ level_at_ms(const struct holt_replica *replica)
 static void
 ring_make(struct holt_replica *replica)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   struct holt_buf names;
   uint32_t count = 0;
   children->ring_at_ms = replica->mono_ms + HOLT_BUSY_MS;
@@ -136,14 +130,14 @@ ring_make(struct holt_replica *replica)
 static struct holt_ring
 ring_of(const struct holt_replica *replica)
 {
-  return (struct holt_ring){ .slots = replica->children.ring.data,
-                             .count = replica->children.ring_count };
+  return (struct holt_ring){ .slots = holt_children_of(replica)->ring.data,
+                             .count = holt_children_of(replica)->ring_count };
 }
 
 static uint64_t
 actor_at(const struct holt_replica *replica, uint32_t place)
 {
-  const struct holt_children *const children = &replica->children;
+  const struct holt_children *const children = holt_children_of(replica);
   return holt_be_read(children->ring.data +
                         (size_t)children->ring_count * HOLT_RING_SLOT_BYTES +
                         (size_t)place * 8,
@@ -233,7 +227,8 @@ struct holt_vacancy *
 holt__vacancy_of(struct holt_replica *replica, uint64_t owner)
 {
   struct holt_actor *const actor = holt_rows_actor(&replica->rows, owner);
-  return actor == NULL ? &replica->children.nobody : &actor->vacancy;
+  return actor == NULL ? &holt_children_of(replica)->nobody
+                       : &holt_children_actor(actor)->vacancy;
 }
 
 /* Who was cut off, and is gone by now, may have taken it from somebody who runs
@@ -257,7 +252,8 @@ holt__is_our_turn(struct holt_replica *replica, uint64_t owner,
                   const uint8_t *id, size_t id_size)
 {
   const struct holt_vacancy *const vacancy = holt__vacancy_of(replica, owner);
-  const bool strange = vacancy == &replica->children.nobody && owner != 0;
+  const bool strange =
+    vacancy == &holt_children_of(replica)->nobody && owner != 0;
   const uint64_t turns =
     vacancy->turns - (strange && vacancy->turns > 0 ? 1 : 0);
   if (holt_mutant(TAKEN_EARLY)) {
@@ -276,7 +272,7 @@ holt__vacancy_vector(struct holt_replica *replica,
                      const struct holt_message *message,
                      const struct holt_peer *peer)
 {
-  const uint64_t vector = ++replica->children.vectors;
+  const uint64_t vector = ++holt_children_of(replica)->vectors;
   size_t offset = message->items_offset;
   for (size_t i = 0; i < message->u.vector.count; i++) {
     struct holt_vector_item item;
@@ -286,20 +282,24 @@ holt__vacancy_vector(struct holt_replica *replica,
     if (actor == NULL) {
       continue;
     }
-    actor->vector = vector;
+    holt_children_actor(actor)->vector = vector;
     if (item.connected) {
-      holt_links_remove(&actor->told, peer); /* There may be more. */
-    } else if (actor->presence.sight <= HOLT_SIGHT_SUSPECT) {
-      holt_links_add(&actor->told, peer);
-      actor->told_most =
-        item.version > actor->told_most ? item.version : actor->told_most;
+      holt_links_remove(&holt_children_actor(actor)->told,
+                        peer); /* There may be more. */
+    } else if (holt_presence_of(actor)->sight <= HOLT_SIGHT_SUSPECT) {
+      holt_links_add(&holt_children_actor(actor)->told, peer);
+      holt_children_actor(actor)->told_most =
+        item.version > holt_children_actor(actor)->told_most
+          ? item.version
+          : holt_children_actor(actor)->told_most;
     }
   }
   for (struct holt_actor *actor = replica->rows.actor_list;
        actor != NULL && message->u.vector.count < HOLT_VECTOR_ITEMS_MAX;
        actor = actor->next) {
-    if (actor->vector != vector) {
-      holt_links_add(&actor->told, peer); /* It has never heard of it. */
+    if (holt_children_actor(actor)->vector != vector) {
+      holt_links_add(&holt_children_actor(actor)->told,
+                     peer); /* It has never heard of it. */
     }
   }
 }
@@ -310,11 +310,12 @@ all_have_told(const struct holt_replica *replica,
 {
   for (const struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
-    if (peer->up && !holt_links_has(&actor->told, peer)) {
+    if (peer->up && !holt_links_has(&holt_children_actor(actor)->told, peer)) {
       return false;
     }
   }
-  return !actor->dirty && actor->version >= actor->told_most;
+  return !actor->dirty &&
+         actor->version >= holt_children_actor(actor)->told_most;
 }
 
 bool
@@ -325,7 +326,8 @@ holt__lost_are_level(const struct holt_replica *replica)
     const bool lost =
       actor != replica->self && !holt_connected(actor) && !actor->gone;
     const bool lately =
-      actor->there || replica->mono_ms < actor->vacancy.level_ms;
+      holt_children_actor(actor)->there ||
+      replica->mono_ms < holt_children_actor(actor)->vacancy.level_ms;
     if (lost && lately && !all_have_told(replica, actor)) {
       return false;
     }
@@ -367,7 +369,7 @@ vacancy_look(struct holt_replica *replica, struct holt_vacancy *vacancy,
   if (!vacancy->waits || now_ms < vacancy->since_ms) {
     return;
   }
-  const bool level = replica->children.caught_up &&
+  const bool level = holt_children_of(replica)->caught_up &&
                      (actor == NULL || all_have_told(replica, actor));
   const bool open = vacancy->turns > 0 || level ||
                     now_ms >= vacancy->level_ms || holt_mutant(UNLEVEL);
@@ -399,12 +401,14 @@ due_ms(const struct holt_replica *replica, const struct holt_vacancy *vacancy)
 uint64_t
 holt__vacancies_due_ms(const struct holt_replica *replica)
 {
-  uint64_t at_ms = holt_earlier(replica->children.ring_at_ms,
-                                due_ms(replica, &replica->children.nobody));
+  uint64_t at_ms =
+    holt_earlier(holt_children_of(replica)->ring_at_ms,
+                 due_ms(replica, &holt_children_of(replica)->nobody));
   for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    if (!actor->there) {
-      at_ms = holt_earlier(at_ms, due_ms(replica, &actor->vacancy));
+    if (!holt_children_actor(actor)->there) {
+      at_ms = holt_earlier(
+        at_ms, due_ms(replica, &holt_children_actor(actor)->vacancy));
     }
   }
   return at_ms;
@@ -415,21 +419,22 @@ holt__vacancies_due_ms(const struct holt_replica *replica)
 static void
 actor_look(struct holt_replica *replica, struct holt_actor *actor)
 {
-  if (actor->presence.sight > HOLT_SIGHT_SUSPECT) {
-    holt_links_clear(&actor->told);
-    actor->told_most = 0;
+  struct holt_children_actor *const state = holt_children_actor(actor);
+  if (holt_presence_of(actor)->sight > HOLT_SIGHT_SUSPECT) {
+    holt_links_clear(&state->told);
+    state->told_most = 0;
   }
-  if (actor->known && actor->there == is_there(actor)) {
+  if (state->known && state->there == is_there(actor)) {
     return;
   }
-  const uint64_t wait_ms = actor->known ? 0 : holt__takeover_ms(replica);
-  actor->known = true;
-  actor->there = is_there(actor);
-  actor->vacancy =
+  const uint64_t wait_ms = state->known ? 0 : holt__takeover_ms(replica);
+  state->known = true;
+  state->there = is_there(actor);
+  state->vacancy =
     (struct holt_vacancy){ .since_ms = replica->mono_ms + wait_ms,
                            .level_ms = level_at_ms(replica),
-                           .waits = !actor->there };
-  replica->children.ring_at_ms = 0;
+                           .waits = !state->there };
+  holt_children_of(replica)->ring_at_ms = 0;
 }
 
 static bool
@@ -452,7 +457,7 @@ has_quorum(const struct holt_replica *replica, uint32_t quorum)
 static void
 look_at_quorum(struct holt_replica *replica)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   const bool quorate = has_quorum(replica, children->quorum);
   if (quorate != children->quorate) {
     children->quorate = quorate;
@@ -472,7 +477,7 @@ look_at_quorum(struct holt_replica *replica)
 void
 holt__vacancies_look(struct holt_replica *replica, const struct holt_time *now)
 {
-  struct holt_children *const children = &replica->children;
+  struct holt_children *const children = holt_children_of(replica);
   replica->mono_ms = now->mono_ms;
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
@@ -483,9 +488,9 @@ holt__vacancies_look(struct holt_replica *replica, const struct holt_time *now)
   }
   children->minority = !holt__has_majority(replica);
   if (children->minority && !holt__may_forget_voters(replica)) {
-    children->forgets_since_ms = UINT64_MAX;
-  } else if (children->forgets_since_ms == UINT64_MAX) {
-    children->forgets_since_ms = now->mono_ms;
+    replica->forgets_since_ms = UINT64_MAX;
+  } else if (replica->forgets_since_ms == UINT64_MAX) {
+    replica->forgets_since_ms = now->mono_ms;
   }
   look_at_quorum(replica);
   if ((children->returning || children->minority) &&
@@ -500,8 +505,8 @@ holt__vacancies_look(struct holt_replica *replica, const struct holt_time *now)
   vacancy_look(replica, &children->nobody, NULL);
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    if (!actor->there) {
-      vacancy_look(replica, &actor->vacancy, actor);
+    if (!holt_children_actor(actor)->there) {
+      vacancy_look(replica, &holt_children_actor(actor)->vacancy, actor);
     }
   }
 }
@@ -512,11 +517,12 @@ holt__vacancies_look(struct holt_replica *replica, const struct holt_time *now)
 void
 holt_children_quorum(struct holt_replica *replica, uint32_t quorum)
 {
-  replica->children.quorum = quorum;
+  holt_children_of(replica)->quorum = quorum;
+  replica->needs_quorum = quorum != 0;
 }
 
 bool
 holt_children_has_quorum(const struct holt_replica *replica)
 {
-  return has_quorum(replica, replica->children.quorum);
+  return has_quorum(replica, holt_children_of(replica)->quorum);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Entries: put, taken away, read; and rows of ours that others have killed. */
-#include "state.h"
+#include "base/mutant.h"
+#include "map/map_state.h"
 #include "store/rows_state.h"
 
 /* Rows of a map have no process; in the store they are those of this one. */
@@ -8,18 +9,32 @@
 #define NOBODY_SERIAL 0u
 #define NOBODY_HOST 1u
 
+static const struct holt_map_hooks *
+hooks(const struct holt_replica *replica)
+{
+  return holt_kind(replica)->extension;
+}
+
+bool
+holt__map_is_internal(const struct holt_replica *replica,
+                      const struct holt_map_row *map_row)
+{
+  return hooks(replica) != NULL && hooks(replica)->is_internal(map_row);
+}
+
 void
 holt__map_init(struct holt_replica *replica)
 {
-  holt_buf_init(&replica->map.out, replica->mem, 0);
+  holt_buf_init(&holt_map_of(replica)->out, replica->mem, 0);
+  replica->keeps_rows = true;
   replica->rows.on_change = holt__map_changed;
 }
 
 void
 holt__map_deinit(struct holt_replica *replica)
 {
-  holt_walk_stop(&replica->rows, &replica->map.walk);
-  holt_buf_deinit(&replica->map.out);
+  holt_walk_stop(&replica->rows, &holt_map_of(replica)->walk);
+  holt_buf_deinit(&holt_map_of(replica)->out);
   holt__killers_deinit(replica);
 }
 
@@ -41,7 +56,7 @@ gather(void *user, const struct holt_row *row,
        const struct holt_map_row *map_row)
 {
   struct holt_replica *const replica = user;
-  struct holt_buf *const out = &replica->map.out;
+  struct holt_buf *const out = &holt_map_of(replica)->out;
   const bool own = is_own(replica, row);
   if (map_row->has_value && (!own || map_row->adopted)) {
     const struct holt_root dot = { .actor =
@@ -64,7 +79,7 @@ int
 holt__map_write(struct holt_replica *replica, const struct holt_time *now,
                 struct holt_row_spec *spec)
 {
-  const struct holt_buf *const out = &replica->map.out;
+  const struct holt_buf *const out = &holt_map_of(replica)->out;
   const bool waits = holt__envelope_waits(out);
   uint32_t local = holt_rows_local(&replica->rows, NOBODY_ID, NOBODY_SERIAL);
   int rv = local != 0 ? 0
@@ -73,8 +88,8 @@ holt__map_write(struct holt_replica *replica, const struct holt_time *now,
   if (rv == 0 && waits) {
     rv = holt__killers_reserve(replica);
   }
-  if (rv == 0 && holt_has_children(replica)) {
-    rv = holt__notice_reserve(replica, spec->key_size);
+  if (rv == 0 && hooks(replica) != NULL) {
+    rv = hooks(replica)->reserve(replica, spec->key_size);
   }
   if (rv != 0) {
     return rv;
@@ -166,7 +181,7 @@ holt__map_put(struct holt_replica *replica, const struct holt_time *now,
               const struct holt_map_entry *entry)
 {
   static const uint8_t empty[1];
-  struct holt_buf *const out = &replica->map.out;
+  struct holt_buf *const out = &holt_map_of(replica)->out;
   struct holt_map_key rows;
   const bool had =
     holt__map_key_find(replica, entry->key, entry->key_size, &rows);
@@ -206,7 +221,7 @@ int
 holt_map_delete(struct holt_replica *replica, const struct holt_time *now,
                 const uint8_t *key, size_t key_size)
 {
-  struct holt_buf *const out = &replica->map.out;
+  struct holt_buf *const out = &holt_map_of(replica)->out;
   struct holt_map_key rows;
   struct holt_map_row first;
   const struct holt_row *row;
@@ -235,7 +250,7 @@ static void
 view_of(const struct holt_replica *replica, const struct holt_row *row,
         const struct holt_map_row *map_row, struct holt_view *view)
 {
-  holt__view_of(replica, row, view);
+  holt_row_view(&replica->rows, row, view);
   view->actor = map_row->root.actor;
   view->birth = map_row->root.birth;
   view->value = map_row->value;
@@ -262,7 +277,7 @@ holt_map_get(const struct holt_replica *replica, const uint8_t *key,
 size_t
 holt_map_count(const struct holt_replica *replica)
 {
-  return replica->map.count;
+  return holt_map_of(replica)->count;
 }
 
 struct scan {
@@ -281,7 +296,7 @@ scan_visit(void *user, uint32_t ref)
   struct holt_map_row first;
   const struct holt_row *row;
   if (!holt__map_first(&key, &first, &row) ||
-      holt__is_weight(scan->replica, &first)) {
+      holt__map_is_internal(scan->replica, &first)) {
     return true;
   }
   struct holt_view view;
@@ -300,7 +315,7 @@ holt_map_scan(const struct holt_replica *replica, uint64_t cursor,
 void
 holt_map_info(const struct holt_replica *replica, struct holt_map_info *info)
 {
-  const struct holt_map *const map = &replica->map;
+  const struct holt_map *const map = holt_map_of(replica);
   *info = (struct holt_map_info){ .kills = map->killers.count,
                                   .ended = map->ended,
                                   .rounds = map->rounds,
@@ -335,7 +350,8 @@ holt__map_changed(void *user, const struct holt_rows_change *from)
   }
   const struct holt_row *const stored =
     from->now != NULL ? from->now : from->before;
-  if (holt_has_children(replica) && holt__weight_changed(replica, from)) {
+  if (hooks(replica) != NULL &&
+      hooks(replica)->internal_changed(replica, from)) {
     return;
   }
   const struct holt_map_key as_is = holt__map_key_of(&replica->rows, stored);
@@ -351,15 +367,15 @@ holt__map_changed(void *user, const struct holt_rows_change *from)
     read_as(replica, goes ? &as_is : &other, stored, &before, &change.before);
   const bool has =
     read_as(replica, goes ? &other : &as_is, stored, &now, &change.now);
-  replica->map.count += has ? 1 : 0;
-  replica->map.count -= change.had ? 1 : 0;
+  holt_map_of(replica)->count += has ? 1 : 0;
+  holt_map_of(replica)->count -= change.had ? 1 : 0;
   if ((!has && !change.had) ||
       (has && change.had && holt_root_equal(&before.root, &now.root))) {
     return;
   }
-  if (holt_has_children(replica)) {
-    holt__child_changed(replica, stored, change.had ? &before : NULL,
-                        has ? &now : NULL);
+  if (hooks(replica) != NULL) {
+    hooks(replica)->changed(replica, stored, change.had ? &before : NULL,
+                            has ? &now : NULL);
   }
   if (replica->watch == NULL) {
     return;
@@ -381,7 +397,7 @@ rewrite(struct holt_replica *replica, uint32_t ref,
 {
   struct holt_rows *const rows = &replica->rows;
   const struct holt_row *const row = holt_row_at(rows, ref);
-  struct holt_buf *const out = &replica->map.out;
+  struct holt_buf *const out = &holt_map_of(replica)->out;
   holt__envelope_begin(out, map_row->adopted && claim != NULL ? &map_row->root
                                                               : NULL);
   for (size_t i = 0; i < map_row->kill_count; i++) {
@@ -493,7 +509,7 @@ holt__map_gives_way(const struct holt_replica *replica,
   if (own.has_value && holt__map_is_killed(&key, &own.root)) {
     return own.root;
   }
-  if (!own.has_value || holt__is_weight(replica, &own) ||
+  if (!own.has_value || holt__map_is_internal(replica, &own) ||
       !holt__map_first(&key, &first, &read)) {
     return none;
   }
@@ -527,7 +543,7 @@ static int
 pass_kill_on(struct holt_replica *replica, const struct holt_row *row,
              const struct holt_map_row *own)
 {
-  struct holt_buf *const out = &replica->map.out;
+  struct holt_buf *const out = &holt_map_of(replica)->out;
   struct holt_row_spec spec = { .birth = holt_row_birth(row),
                                 .stamp = row->stamp };
   spec.key = holt_row_key(&replica->rows, row, &spec.key_size);
@@ -574,9 +590,10 @@ settle_key(struct holt_replica *replica, uint32_t ref)
                       holt__map_gives_way(replica, row).birth != 0;
     const bool killed = own.has_value && is_killed(&key, &own.root);
     const bool at_once = killed && !is_replaced(replica, &key);
-    if (killed && holt__child_stands(replica, &key, &own)) {
-      rv = holt__child_insist(replica, row, &own);
-    } else if (at_once && own.adopted && replica->map.ended > 0) {
+    if (killed && hooks(replica) != NULL &&
+        hooks(replica)->survives(replica, &key, &own)) {
+      rv = hooks(replica)->rewrite(replica, row, &own);
+    } else if (at_once && own.adopted && holt_map_of(replica)->ended > 0) {
       rv = pass_kill_on(replica, row, &own);
     } else if (at_once || (goes && holt_mutant(WAY_AT_ONCE))) {
       rv = holt__map_drop_value(replica, at);
@@ -601,14 +618,6 @@ holt__map_settle_key(void *user, uint32_t row)
   }
 }
 
-void
-holt__map_lost(struct holt_replica *replica, struct holt_actor *actor)
-{
-  if (holt_is_map(replica)) {
-    holt_rows_settle_all(&replica->rows, actor);
-  }
-}
-
 static bool
 is_not_born_so(void *user, const struct holt_row *row,
                const struct holt_map_row *map_row)
@@ -628,8 +637,8 @@ is_removed(const struct holt_replica *replica, const struct holt_map_key *key,
   struct rival rival = { .replica = replica, .root = heir->root };
   const struct holt_actor *const from =
     heir->adopted ? holt_rows_actor(&replica->rows, heir->root.actor) : NULL;
-  return from != NULL && holt_is_member(from) && from->ending == HOLT_LIVES &&
-         !from->torn && from->version >= heir->root.birth &&
+  return from != NULL && holt_is_member(from) && !from->torn &&
+         from->version >= heir->root.birth &&
          holt__map_each(key, is_not_born_so, &rival);
 }
 
@@ -648,7 +657,7 @@ settle_gone(struct holt_replica *replica, uint32_t ref, bool gone,
       holt__map_is_killed(&key, &map_row.root)) {
     return 0;
   }
-  struct holt_buf *const out = &replica->map.out;
+  struct holt_buf *const out = &holt_map_of(replica)->out;
   holt__envelope_begin(out, NULL);
   holt__envelope_kill(out, &map_row.root);
   const int rv = holt__envelope_end(out, NULL, 0);
@@ -658,9 +667,42 @@ settle_gone(struct holt_replica *replica, uint32_t ref, bool gone,
 }
 
 int
-holt__map_settle(struct holt_replica *replica, uint32_t ref, bool gone,
-                 const struct holt_time *now)
+holt__map_receive(struct holt_replica *replica, struct holt_actor *actor,
+                  const struct holt_row_spec *spec,
+                  const struct holt_row_place *place,
+                  const struct holt_time *now)
 {
-  const int rv = settle_gone(replica, ref, gone, now);
+  if (!holt_is_envelope(spec->value, spec->value_size)) {
+    return HOLT_ERR_MALFORMED;
+  }
+  const bool gone = holt__heirs_know_gone(replica, actor, spec);
+  uint32_t ref;
+  int rv = hooks(replica) != NULL
+             ? hooks(replica)->reserve(replica, spec->key_size)
+             : 0;
+  rv = rv != 0 ? rv : holt__row_store(replica, actor, spec, place, now, &ref);
+  rv = rv != 0 ? rv : settle_gone(replica, ref, gone, now);
   return rv != 0 ? rv : settle_key(replica, ref);
 }
+
+static int
+row_received(struct holt_replica *replica, struct holt_actor *actor,
+             const struct holt_row_spec *spec,
+             const struct holt_row_place *place, const struct holt_time *now)
+{
+  if (holt__is_weight_key(spec->key, spec->key_size) ||
+      holt__has_claim(spec->value, spec->value_size)) {
+    return HOLT_ERR_MALFORMED;
+  }
+  return holt__map_receive(replica, actor, spec, place, now);
+}
+
+const struct holt_kind_ops holt__map_kind = {
+  .row_received = row_received,
+  .event = holt__heirs_event,
+  .vector = holt__round_vector,
+  .copy_listed = holt__heirs_told,
+  .is_outdated = holt__heirs_know_more,
+  .is_partial = holt__is_partial,
+  .release = holt__heirs_forget,
+};

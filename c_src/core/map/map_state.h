@@ -43,7 +43,7 @@
  *
  * If it will not be back, because it has started anew, has said so, was evicted
  * or forgotten, there is nobody left to remove them; so they are inherited, in
- * steps with a round between them, each in rows.h:
+ * steps with a round between them, see enum holt_ending:
  *
  *     ENDED      all get the same rows of it: the last there will ever be
  *     FINAL      the heir, the least of those present, writes each that is seen
@@ -64,10 +64,35 @@
 
 #include <holt/map.h>
 
-#include "base/buf.h"
-#include "store/rows.h"
+#include "sync/kind.h"
 #include "wire/map_row.h"
-#include "wire/packet.h"
+
+/* What becomes of the rows of a map's member that will not be back. */
+enum holt_ending {
+  HOLT_LIVES,     /* Or may come back. */
+  HOLT_ENDED,     /* All are to have the same rows of it. */
+  HOLT_FINAL,     /* They have, and an heir takes them over. */
+  HOLT_INHERITED, /* All are to have what was taken over. */
+  HOLT_OVER       /* They go; remembered until nobody has any. */
+};
+
+struct holt_map_actor {
+  enum holt_ending ending;
+  uint64_t ending_round;  /* The next step is after this round. */
+  uint64_t last_version;  /* From HOLT_FINAL on: all there will ever be. */
+  uint64_t round_version; /* What all are to have, plus 1; 0: not in it. */
+  bool listed;            /* In this round somebody still had rows of it. */
+  uint64_t offered;       /* The newest version that others had this round. */
+  uint64_t elsewhere;     /* The newest that others who are there have. */
+  bool retold;            /* What we have beyond that is told as ours. */
+  bool goes_back;         /* So rows may come that are older than ours. */
+  uint64_t partial_at_ms; /* Nobody else has all of it, then. */
+  unsigned turn;          /* HOLT_FINAL: so many heirs have been waited for. */
+};
+
+struct holt_map_peer {
+  bool level; /* It has all that the round is about: rounds.c. */
+};
 
 /* The rows of ours that kill: a queue, in blocks, so that it grows without a
  * pause. */
@@ -109,8 +134,55 @@ struct holt_map_entry {
   uint64_t stamp;                 /* 0: now. */
 };
 
-struct holt_replica;
-struct holt_peer;
+/* Implemented by a kind that is built on the map: holt_kind_ops.extension. */
+struct holt_map_hooks {
+  /* Reserves the memory that `changed` needs.  HOLT_ERR_NOMEM. */
+  int (*reserve)(struct holt_replica *replica, size_t key_size);
+
+  /* The visible entry of the row's key has changed; NULL stands for none. */
+  void (*changed)(struct holt_replica *replica, const struct holt_row *row,
+                  const struct holt_map_row *before,
+                  const struct holt_map_row *now);
+
+  /* Internal entries are not listed, counted or adopted.  internal_changed
+   * returns false if the change concerns an ordinary entry. */
+  bool (*is_internal)(const struct holt_map_row *map_row);
+  bool (*internal_changed)(struct holt_replica *replica,
+                           const struct holt_rows_change *change);
+
+  /* Whether a local entry outranks its tombstone; if so, rewrite is called. */
+  bool (*survives)(const struct holt_replica *replica,
+                   const struct holt_map_key *key,
+                   const struct holt_map_row *own);
+  int (*rewrite)(struct holt_replica *replica, const struct holt_row *row,
+                 const struct holt_map_row *own);
+};
+
+static inline bool
+holt_is_map(const struct holt_replica *replica)
+{
+  return replica->rows.kind == HOLT_KIND_MAP;
+}
+
+static inline struct holt_map *
+holt_map_of(const struct holt_replica *replica)
+{
+  return replica->kind_state[HOLT_KIND_MAP];
+}
+
+static inline struct holt_map_actor *
+holt_map_actor(const struct holt_actor *actor)
+{
+  return holt_kind_actor(actor);
+}
+
+static inline struct holt_map_peer *
+holt_map_peer(const struct holt_peer *peer)
+{
+  return holt_kind_peer(peer);
+}
+
+extern const struct holt_kind_ops holt__map_kind;
 
 /*--------------------------------------------------------------------
  * map.c */
@@ -118,17 +190,19 @@ struct holt_peer;
 void holt__map_init(struct holt_replica *replica);
 void holt__map_deinit(struct holt_replica *replica);
 
-/* A row of another member has come: what it kills of ours goes.  Or we know
- * that this one is gone.  HOLT_ERR_NOMEM: call again. */
-int holt__map_settle(struct holt_replica *replica, uint32_t row, bool gone,
-                     const struct holt_time *now);
+bool holt__map_is_internal(const struct holt_replica *replica,
+                           const struct holt_map_row *map_row);
 
-/* The same for the key of a row, where somebody has come back; for
+/* Stores a peer's row, and removes the local entries that it supersedes.
+ * HOLT_ERR_MALFORMED, HOLT_ERR_NOMEM. */
+int holt__map_receive(struct holt_replica *replica, struct holt_actor *actor,
+                      const struct holt_row_spec *spec,
+                      const struct holt_row_place *place,
+                      const struct holt_time *now);
+
+/* Settles the key of a row, where somebody has come back; for
  * holt_rows_settle(). */
 void holt__map_settle_key(void *user, uint32_t row);
-
-/* A member is out of reach: what he has replaced of ours waits no longer. */
-void holt__map_lost(struct holt_replica *replica, struct holt_actor *actor);
 
 /* Put an entry of ours in the place of all that is under its key.  now may be
  * NULL if there is a stamp.  HOLT_ERR_LIMIT, HOLT_ERR_NOMEM. */
@@ -196,9 +270,9 @@ uint64_t holt__rounds_due_ms(const struct holt_replica *replica);
 /*--------------------------------------------------------------------
  * heirs.c */
 
-/* The member will not be back; or it is, after all. */
-void holt__heirs_ended(struct holt_replica *replica, struct holt_actor *actor);
-void holt__heirs_lives(struct holt_replica *replica, struct holt_actor *actor);
+/* Implements holt_kind_ops.event. */
+void holt__heirs_event(struct holt_replica *replica, enum holt_sync_event event,
+                       struct holt_actor *actor, struct holt_peer *peer);
 
 /* It is gone, its rows are freed: is nothing to be known of it any more? */
 bool holt__heirs_forget(struct holt_replica *replica,
@@ -206,8 +280,7 @@ bool holt__heirs_forget(struct holt_replica *replica,
 
 /* We have seen more of a member than this version of somebody else's copy: in a
  * map nobody goes back, before that has been told anew. */
-bool holt__heirs_know_more(const struct holt_replica *replica,
-                           const struct holt_actor *actor, uint64_t version);
+bool holt__heirs_know_more(const struct holt_actor *actor, uint64_t version);
 
 /* A vector tells of somebody's copy of a member that will not be back. */
 void holt__heirs_offered(struct holt_replica *replica, struct holt_actor *actor,
@@ -219,11 +292,9 @@ bool holt__heirs_know_gone(const struct holt_replica *replica,
                            const struct holt_actor *actor,
                            const struct holt_row_spec *spec);
 
-/* A vector tells of somebody's copy of another member; who is there has
- * changed, so more of them may come. */
+/* A vector tells of somebody's copy of another member. */
 void holt__heirs_told(struct holt_replica *replica, struct holt_actor *actor,
                       uint64_t version);
-void holt__heirs_hold(struct holt_replica *replica);
 
 /* A round has ended: the next step. */
 void holt__heirs_round(struct holt_replica *replica);

@@ -15,7 +15,8 @@
  * under their key: erased too early, who had not heard of the end would start
  * the child again. */
 #include "base/invariant.h"
-#include "state.h"
+#include "base/mutant.h"
+#include "map/map_state.h"
 #include "store/rows_state.h"
 
 /* In one block. */
@@ -42,7 +43,7 @@ struct holt_killers_block {
 int
 holt__killers_reserve(struct holt_replica *replica)
 {
-  struct holt_killers *const killers = &replica->map.killers;
+  struct holt_killers *const killers = &holt_map_of(replica)->killers;
   const bool has_room =
     killers->last != NULL && killers->last->end < KILLERS_BLOCK;
   if (!has_room && killers->spare == NULL) {
@@ -75,7 +76,7 @@ push(struct holt_killers *killers, const struct holt_killer *killer)
 static struct holt_killer
 pop(struct holt_replica *replica)
 {
-  struct holt_killers *const killers = &replica->map.killers;
+  struct holt_killers *const killers = &holt_map_of(replica)->killers;
   struct holt_killers_block *const block = killers->first;
   const struct holt_killer killer = block->killers[block->start++];
   killers->count--;
@@ -99,15 +100,15 @@ holt__killers_add(struct holt_replica *replica, uint32_t ref)
   if ((row->birth_flags & HOLT_ROW_WAITS) == 0) {
     const struct holt_killer killer = { .birth = holt_row_birth(row) };
     row->birth_flags |= HOLT_ROW_WAITS;
-    push(&replica->map.killers, &killer);
+    push(&holt_map_of(replica)->killers, &killer);
   }
-  replica->map.news = true;
+  holt_map_of(replica)->news = true;
 }
 
 void
 holt__killers_deinit(struct holt_replica *replica)
 {
-  struct holt_killers *const killers = &replica->map.killers;
+  struct holt_killers *const killers = &holt_map_of(replica)->killers;
   while (killers->first != NULL) {
     struct holt_killers_block *const block = killers->first;
     killers->first = block->next;
@@ -133,22 +134,22 @@ holt__is_partial(const struct holt_replica *replica,
                  const struct holt_actor *actor)
 {
   return actor->dirty && !actor->gone && !holt_is_member(actor) &&
-         replica->mono_ms >= actor->partial_at_ms;
+         replica->mono_ms >= holt_map_actor(actor)->partial_at_ms;
 }
 
 static void
 begin(struct holt_replica *replica)
 {
-  replica->map.running = true;
+  holt_map_of(replica)->running = true;
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    actor->round_version = actor->gone ? 0 : actor->version + 1;
-    actor->listed = false;
-    actor->offered = 0;
+    holt_map_actor(actor)->round_version = actor->gone ? 0 : actor->version + 1;
+    holt_map_actor(actor)->listed = false;
+    holt_map_actor(actor)->offered = 0;
   }
   for (struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
-    peer->level = false;
+    holt_map_peer(peer)->level = false;
   }
 }
 
@@ -159,8 +160,8 @@ has_moved(const struct holt_replica *replica)
   for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
     const bool comes = actor->dirty && !holt__is_partial(replica, actor);
-    if (!actor->gone && actor->ending != HOLT_LIVES &&
-        (comes || actor->version + 1 != actor->round_version)) {
+    if (!actor->gone && actor->ended &&
+        (comes || actor->version + 1 != holt_map_actor(actor)->round_version)) {
       return true;
     }
   }
@@ -174,7 +175,7 @@ are_level(const struct holt_replica *replica)
        actor = actor->next) {
     const struct holt_peer *const peer = holt_way(actor);
     if (actor != replica->self && holt_is_member(actor) &&
-        (peer == NULL || !peer->level)) {
+        (peer == NULL || !holt_map_peer(peer)->level)) {
       return false;
     }
   }
@@ -188,7 +189,7 @@ has_caught_up(const struct holt_replica *replica)
 {
   for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    if (actor->ending == HOLT_LIVES && actor->version < actor->offered) {
+    if (!actor->ended && actor->version < holt_map_actor(actor)->offered) {
       return holt_mutant(ROUND_DEAF);
     }
   }
@@ -198,7 +199,7 @@ has_caught_up(const struct holt_replica *replica)
 static void
 end_if_level(struct holt_replica *replica)
 {
-  struct holt_map *const map = &replica->map;
+  struct holt_map *const map = holt_map_of(replica);
   if (map->running && has_moved(replica)) {
     begin(replica);
   }
@@ -218,22 +219,23 @@ static bool
 has_item(struct holt_replica *replica, struct holt_actor *actor,
          const struct holt_vector_item *item, bool was_level)
 {
+  struct holt_map_actor *const state = holt_map_actor(actor);
   if (item->version > 0 || !item->ended || item->partial) {
-    actor->listed = true;
+    state->listed = true;
   }
   if (actor->gone) {
     return true;
   }
-  if (actor->ending == HOLT_LIVES) {
-    if (!was_level && item->version > actor->offered) {
-      actor->offered = item->version;
+  if (!actor->ended) {
+    if (!was_level && item->version > state->offered) {
+      state->offered = item->version;
     }
-    return item->version + 1 >= actor->round_version;
+    return item->version + 1 >= state->round_version;
   }
   holt__heirs_offered(replica, actor, item->version);
   return (item->ended && item->version == 0) ||
          holt__is_partial(replica, actor) ||
-         item->version + 1 == actor->round_version;
+         item->version + 1 == state->round_version;
 }
 
 /* A vector has to tell of each member.  And of the dead whose rows we offer, if
@@ -244,7 +246,7 @@ is_expected(const struct holt_actor *actor, const struct holt_vector *vector)
 {
   const bool offered = !actor->gone && !actor->dirty && actor->version > 0;
   const bool room = vector->count < HOLT_VECTOR_ITEMS_MAX;
-  return actor->round_version != 0 &&
+  return holt_map_actor(actor)->round_version != 0 &&
          (holt_is_member(actor) || (offered && room));
 }
 
@@ -266,14 +268,15 @@ expected_count(const struct holt_replica *replica,
 static bool
 is_past(const struct holt_replica *replica, const struct holt_vector_item *item)
 {
-  return item->version == 0 && (!item->partial || replica->map.ended > 0);
+  return item->version == 0 &&
+         (!item->partial || holt_map_of(replica)->ended > 0);
 }
 
 void
 holt__round_vector(struct holt_replica *replica,
                    const struct holt_message *message, struct holt_peer *peer)
 {
-  if (!replica->map.running) {
+  if (!holt_map_of(replica)->running) {
     return;
   }
   if (has_moved(replica)) {
@@ -290,11 +293,12 @@ holt__round_vector(struct holt_replica *replica,
     if (actor == NULL) {
       level = level && is_past(replica, &item);
     } else {
-      level = has_item(replica, actor, &item, peer->level) && level;
+      level =
+        has_item(replica, actor, &item, holt_map_peer(peer)->level) && level;
       expected += is_expected(actor, &message->u.vector) ? 1 : 0;
     }
   }
-  peer->level =
+  holt_map_peer(peer)->level =
     level && expected == expected_count(replica, &message->u.vector);
   end_if_level(replica);
 }
@@ -322,7 +326,8 @@ has_victims(const struct holt_replica *replica, const struct holt_row *row)
   const struct holt_map_key key = holt__map_key_of(&replica->rows, row);
   struct holt_map_row killer;
   holt__map_read(&replica->rows, row, &killer);
-  const bool inherited = replica->map.ended > 0 && !holt_mutant(DEAD_ARE_PAST);
+  const bool inherited =
+    holt_map_of(replica)->ended > 0 && !holt_mutant(DEAD_ARE_PAST);
   return inherited || !holt__map_each(&key, is_no_victim, &killer);
 }
 
@@ -337,10 +342,10 @@ is_early(const struct holt_replica *replica, struct holt_killer *killer,
       killer->seq != holt_row_seq(row)) {
     killer->seq = holt_row_seq(row);
     killer->to = *to;
-    killer->round = waits ? 0 : holt__round_next(&replica->map);
+    killer->round = waits ? 0 : holt__round_next(holt_map_of(replica));
     return true;
   }
-  return replica->map.rounds < killer->round;
+  return holt_map_of(replica)->rounds < killer->round;
 }
 
 /* False: it need not be looked at any more. */
@@ -375,7 +380,7 @@ look_at(struct holt_replica *replica, struct holt_killer *killer)
 static void
 look_at_some(struct holt_replica *replica, size_t *budget)
 {
-  struct holt_map *const map = &replica->map;
+  struct holt_map *const map = holt_map_of(replica);
   for (; map->unlooked > 0 && *budget > 0; --*budget) {
     if (holt__killers_reserve(replica) != 0) {
       map->unlooked = 0; /* After the next round, then. */
@@ -408,14 +413,15 @@ wants_round(const struct holt_map *map)
 bool
 holt__rounds_wait(const struct holt_replica *replica)
 {
-  return replica->map.news || looks(&replica->map);
+  return holt_map_of(replica)->news || looks(holt_map_of(replica));
 }
 
 uint64_t
 holt__rounds_due_ms(const struct holt_replica *replica)
 {
-  const uint64_t due_ms =
-    wants_round(&replica->map) ? replica->map.round_at_ms : UINT64_MAX;
+  const uint64_t due_ms = wants_round(holt_map_of(replica))
+                            ? holt_map_of(replica)->round_at_ms
+                            : UINT64_MAX;
   return holt_earlier(due_ms, holt__heirs_due_ms(replica));
 }
 
@@ -423,7 +429,7 @@ void
 holt__rounds_poll(struct holt_replica *replica, const struct holt_time *now,
                   size_t *budget)
 {
-  struct holt_map *const map = &replica->map;
+  struct holt_map *const map = holt_map_of(replica);
   map->news = false;
   look_at_some(replica, budget);
   map->inheriting = map->inheriting || holt__heirs_wait(replica);

@@ -23,8 +23,8 @@
  * time comes.  A row has a mark for each list, and is in neither twice. */
 #include <string.h>
 
-#include "base/invariant.h"
-#include "state.h"
+#include "base/mutant.h"
+#include "registry/registry_state.h"
 #include "store/rows_state.h"
 
 /*--------------------------------------------------------------------
@@ -62,11 +62,12 @@ forget(struct holt_replica *replica, struct holt_contest *contest)
 void
 holt__contests_deinit(struct holt_replica *replica)
 {
-  while (replica->soon.first != NULL) {
-    forget(replica, pop(&replica->soon));
+  struct holt_registry *const registry = holt_registry_of(replica);
+  while (registry->soon.first != NULL) {
+    forget(replica, pop(&registry->soon));
   }
-  while (replica->later.first != NULL) {
-    forget(replica, pop(&replica->later));
+  while (registry->later.first != NULL) {
+    forget(replica, pop(&registry->later));
   }
 }
 
@@ -74,7 +75,8 @@ void
 holt__contest_look(struct holt_replica *replica, uint32_t row)
 {
   struct holt_rows *const rows = &replica->rows;
-  if ((replica->self->rule != HOLT_RULE_CUSTOM && !replica->defers) ||
+  if ((replica->self->rule != HOLT_RULE_CUSTOM &&
+       !holt_registry_of(replica)->defers) ||
       rows->kind != HOLT_KIND_UNIQUE) {
     return;
   }
@@ -92,7 +94,7 @@ holt__contest_look(struct holt_replica *replica, uint32_t row)
   *contest =
     (struct holt_contest){ .birth = holt_row_birth(holt_row_at(rows, own)) };
   holt_row_at(rows, own)->birth_flags |= HOLT_ROW_SOON;
-  push(&replica->soon, contest);
+  push(&holt_registry_of(replica)->soon, contest);
 }
 
 /*--------------------------------------------------------------------
@@ -101,7 +103,7 @@ holt__contest_look(struct holt_replica *replica, uint32_t row)
 void
 holt_replica_defer_conflicts(struct holt_replica *replica)
 {
-  replica->defers = true;
+  holt_registry_of(replica)->defers = true;
 }
 
 static bool
@@ -121,9 +123,10 @@ holt__loses_at_once(const struct holt_replica *replica, uint32_t own,
                     uint32_t winner)
 {
   const struct holt_rows *const rows = &replica->rows;
-  return replica->defers ? holt_row_replaces(rows, holt_row_at(rows, winner),
-                                             holt_row_at(rows, own))
-                         : decided_by_rank(replica, own, winner);
+  return holt_registry_of(replica)->defers
+           ? holt_row_replaces(rows, holt_row_at(rows, winner),
+                               holt_row_at(rows, own))
+           : decided_by_rank(replica, own, winner);
 }
 
 /* It claims the name that our row has, or would have. */
@@ -177,8 +180,8 @@ hand_out(struct holt_replica *replica, uint32_t winner, uint32_t loser,
   if (holt__conflict_new(replica, loser, winner, true, &out) != 0) {
     return false;
   }
-  holt__conflict_free(replica, replica->conflict_out);
-  replica->conflict_out = out;
+  holt__conflict_free(replica, holt_registry_of(replica)->conflict_out);
+  holt_registry_of(replica)->conflict_out = out;
   effect->type = HOLT_EFFECT_CONTEST;
   effect->loser = out->loser;
   effect->winner = out->winner;
@@ -219,8 +222,8 @@ look_at(struct holt_replica *replica, struct holt_contest *contest,
   }
   const bool visible = holt_row_visible(rows, row);
   const uint32_t winner = holt_rows_winner_beside(rows, own);
-  const bool outranked = replica->defers && visible && winner != own &&
-                         decided_by_rank(replica, own, winner);
+  const bool outranked = holt_registry_of(replica)->defers && visible &&
+                         winner != own && decided_by_rank(replica, own, winner);
   const uint32_t rival = visible ? rival_of(replica, own) : 0;
   if (rival == 0 && !outranked) {
     forget(replica, contest);
@@ -234,7 +237,7 @@ look_at(struct holt_replica *replica, struct holt_contest *contest,
   } else {
     row->birth_flags |= HOLT_ROW_LATER;
     contest->due_ms = now_ms + HOLT_CONTEST_MS;
-    push(&replica->later, contest);
+    push(&holt_registry_of(replica)->later, contest);
   }
   return handed;
 }
@@ -243,18 +246,19 @@ bool
 holt__contest_send(struct holt_replica *replica, struct holt_effect *effect,
                    uint64_t now_ms)
 {
+  struct holt_registry *const registry = holt_registry_of(replica);
   if (replica->goodbye != 0) {
     return false;
   }
   for (unsigned i = 0; i < HOLT_SLICE_ROWS; i++) {
-    if (replica->soon.first != NULL) {
-      if (look_at(replica, pop(&replica->soon), HOLT_ROW_SOON, effect,
+    if (registry->soon.first != NULL) {
+      if (look_at(replica, pop(&registry->soon), HOLT_ROW_SOON, effect,
                   now_ms)) {
         return true;
       }
-    } else if (replica->later.first != NULL &&
-               replica->later.first->due_ms <= now_ms) {
-      if (look_at(replica, pop(&replica->later), HOLT_ROW_LATER, effect,
+    } else if (registry->later.first != NULL &&
+               registry->later.first->due_ms <= now_ms) {
+      if (look_at(replica, pop(&registry->later), HOLT_ROW_LATER, effect,
                   now_ms)) {
         return true;
       }
@@ -268,14 +272,15 @@ holt__contest_send(struct holt_replica *replica, struct holt_effect *effect,
 uint64_t
 holt__contest_due_ms(const struct holt_replica *replica)
 {
+  const struct holt_registry *const registry = holt_registry_of(replica);
   if (replica->goodbye != 0) {
     return UINT64_MAX;
   }
-  if (replica->soon.first != NULL) {
+  if (registry->soon.first != NULL) {
     return 0;
   }
-  return replica->later.first == NULL ? UINT64_MAX
-                                      : replica->later.first->due_ms;
+  return registry->later.first == NULL ? UINT64_MAX
+                                       : registry->later.first->due_ms;
 }
 
 /*--------------------------------------------------------------------

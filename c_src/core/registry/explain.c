@@ -4,7 +4,7 @@
  * Who asks has a list of few rows, and a key may have many.  But each cell is
  * in order already: none is looked at further than the list is long, or than
  * its rows rank. */
-#include "state.h"
+#include "registry/registry_state.h"
 #include "store/rows_state.h"
 
 /* The rows that rank first so far. */
@@ -75,7 +75,7 @@ holt_replica_explain(const struct holt_replica *replica, const uint8_t *key,
   for (size_t i = 0; i < ranking.count; i++) {
     const struct holt_row *const row = holt_row_at(rows, ranking.refs[i]);
     struct holt_explained *const out = &explained[i];
-    holt__view_of(replica, row, &out->view);
+    holt_row_view(&replica->rows, row, &out->view);
     out->member = holt_row_actor(rows, row)->member;
     out->visible = holt_row_visible(rows, row);
     out->winner = unique ? ranking.refs[i] == winner : out->visible;

@@ -5,7 +5,7 @@
  * of this node, or to know where they are.  So nothing here looks at a row that
  * it does not hand out: each actor's are in a cell of their own, which is
  * counted, and left out as a whole where its actor is not seen. */
-#include "state.h"
+#include "registry/registry_state.h"
 #include "store/rows_state.h"
 
 /* The rows of one actor under a key: the first, and how many. */
@@ -54,7 +54,7 @@ part_visit(const struct holt_replica *replica, const struct part *part,
     ref = holt__row_listed(row) ? row->link[HOLT_LINK_NEXT] : 0;
     if (holt_row_visible(rows, row)) {
       struct holt_view view;
-      holt__view_of(replica, row, &view);
+      holt_row_view(&replica->rows, row, &view);
       if (!visit(user, &view)) {
         return false;
       }
@@ -116,7 +116,7 @@ holt_replica_member_afar(const struct holt_replica *replica, const uint8_t *key,
       const uint32_t ref = holt_rows_member(rows, key, key_size, actor,
                                             process->id, process->serial);
       if (ref != 0) {
-        holt__view_of(replica, holt_row_at(rows, ref), view);
+        holt_row_view(&replica->rows, holt_row_at(rows, ref), view);
         return true;
       }
     }

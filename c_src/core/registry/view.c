@@ -4,32 +4,8 @@
 
 #include "base/invariant.h"
 #include "base/key_form.h"
-#include "state.h"
-
-void
-holt__view_of(const struct holt_replica *replica, const struct holt_row *row,
-              struct holt_view *view)
-{
-  const struct holt_rows *const rows = &replica->rows;
-  const struct holt_actor *const actor = holt_row_actor(rows, row);
-  const struct holt_local *const local = holt_row_local(rows, row);
-  *view =
-    (struct holt_view){ .actor = actor->id,
-                        .seq = holt_row_seq(row),
-                        .birth = holt_row_birth(row),
-                        .stamp = row->stamp,
-                        .standby = (row->birth_flags & HOLT_ROW_STANDBY) != 0,
-                        .early = (row->birth_flags & HOLT_ROW_EARLY) != 0,
-                        .local = local != NULL,
-                        .host = local != NULL ? local->host : 0,
-                        .node = actor->member.node,
-                        .node_size = actor->member.node_size,
-                        .creation = actor->creation,
-                        .id = row->id,
-                        .serial = local != NULL ? local->serial : row->serial };
-  view->key = holt_row_key(rows, row, &view->key_size);
-  view->value = holt_row_value(rows, row, &view->value_size);
-}
+#include "base/mutant.h"
+#include "registry/registry_state.h"
 
 bool
 holt_replica_find(const struct holt_replica *replica, const uint8_t *key,
@@ -39,7 +15,7 @@ holt_replica_find(const struct holt_replica *replica, const uint8_t *key,
   if (row == 0) {
     return false;
   }
-  holt__view_of(replica, holt_row_at(&replica->rows, row), view);
+  holt_row_view(&replica->rows, holt_row_at(&replica->rows, row), view);
   return true;
 }
 
@@ -59,7 +35,7 @@ holt_replica_member(const struct holt_replica *replica, const uint8_t *key,
   if (holt_row_local(&replica->rows, row)->dead) {
     return false;
   }
-  holt__view_of(replica, row, view);
+  holt_row_view(&replica->rows, row, view);
   return true;
 }
 
@@ -115,7 +91,7 @@ scan_visit(void *user, uint32_t ref)
   const struct holt_rows *const rows = &scan->replica->rows;
   const struct holt_row *const row = holt_row_at(rows, ref);
   struct holt_view view;
-  holt__view_of(scan->replica, row, &view);
+  holt_row_view(&scan->replica->rows, row, &view);
   if (rows->kind == HOLT_KIND_DUPLICATE &&
       holt_rows_count_key(rows, view.key, view.key_size, NULL) == 0) {
     return true;
@@ -141,7 +117,7 @@ entry_visit(void *user, uint32_t ref)
     return true;
   }
   struct holt_view view;
-  holt__view_of(scan->replica, row, &view);
+  holt_row_view(&scan->replica->rows, row, &view);
   return scan->visit(scan->user, &view);
 }
 
@@ -167,8 +143,8 @@ prefix_visit(void *user, uint32_t ref)
 {
   const struct prefix_scan *const scan = user;
   struct holt_view view;
-  holt__view_of(scan->scan.replica, holt_row_at(&scan->scan.replica->rows, ref),
-                &view);
+  holt_row_view(&scan->scan.replica->rows,
+                holt_row_at(&scan->scan.replica->rows, ref), &view);
   (void)scan->scan.visit(scan->scan.user, &view);
 }
 
@@ -370,7 +346,7 @@ holt_tour_next(const struct holt_replica *replica, struct holt_tour *tour,
     holt_walk_next(&replica->rows, walk);
     if (tour_shows(replica, walk, ref)) {
       struct holt_view view;
-      holt__view_of(replica, holt_row_at(&replica->rows, ref), &view);
+      holt_row_view(&replica->rows, holt_row_at(&replica->rows, ref), &view);
       if (!visit(user, &view)) {
         return false;
       }
@@ -438,8 +414,8 @@ holt__conflict_new(struct holt_replica *replica, uint32_t loser,
   const struct holt_rows *const rows = &replica->rows;
   struct holt_view lost;
   struct holt_view won;
-  holt__view_of(replica, holt_row_at(rows, loser), &lost);
-  holt__view_of(replica, holt_row_at(rows, winner), &won);
+  holt_row_view(&replica->rows, holt_row_at(rows, loser), &lost);
+  holt_row_view(&replica->rows, holt_row_at(rows, winner), &won);
   if (!whole) {
     won.key = NULL;
     won.key_size = 0;
@@ -475,6 +451,7 @@ holt__conflict_new(struct holt_replica *replica, uint32_t loser,
 int
 holt__conflict_lose(struct holt_replica *replica, uint32_t own, uint32_t winner)
 {
+  struct holt_registry *const registry = holt_registry_of(replica);
   struct holt_conflict *conflict;
   if (holt__conflict_new(replica, own, winner, false, &conflict) != 0) {
     return HOLT_ERR_NOMEM;
@@ -486,9 +463,9 @@ holt__conflict_lose(struct holt_replica *replica, uint32_t own, uint32_t winner)
     holt__own_remove(replica, own, why);
     return 0;
   }
-  *replica->conflicts_end = conflict;
-  replica->conflicts_end = &conflict->next;
-  replica->conflict_count++;
+  *registry->conflicts_end = conflict;
+  registry->conflicts_end = &conflict->next;
+  registry->conflict_count++;
   replica->counters.conflicts += conflict->replaced ? 0 : 1;
   const struct holt_row *const row = holt_row_at(&replica->rows, winner);
   if (holt_row_actor(&replica->rows, row)->rule != replica->self->rule) {
@@ -496,6 +473,44 @@ holt__conflict_lose(struct holt_replica *replica, uint32_t own, uint32_t winner)
   }
   holt__own_remove(replica, own, why);
   return 0;
+}
+
+bool
+holt__conflict_send(struct holt_replica *replica, struct holt_effect *effect)
+{
+  struct holt_registry *const registry = holt_registry_of(replica);
+  struct holt_conflict *const conflict = registry->conflicts;
+  if (registry->conflict_out != NULL) {
+    holt__conflict_free(replica, registry->conflict_out);
+    registry->conflict_out = NULL;
+  }
+  if (conflict == NULL) {
+    return false;
+  }
+  registry->conflicts = conflict->next;
+  registry->conflict_count--;
+  if (registry->conflicts == NULL) {
+    registry->conflicts_end = &registry->conflicts;
+  }
+  registry->conflict_out = conflict;
+  effect->type = HOLT_EFFECT_CONFLICT;
+  effect->loser = conflict->loser;
+  effect->winner = conflict->winner;
+  effect->replaced = conflict->replaced;
+  effect->member = conflict->member;
+  return true;
+}
+
+void
+holt__conflicts_deinit(struct holt_replica *replica)
+{
+  struct holt_registry *const registry = holt_registry_of(replica);
+  while (registry->conflicts != NULL) {
+    struct holt_conflict *const conflict = registry->conflicts;
+    registry->conflicts = conflict->next;
+    holt__conflict_free(replica, conflict);
+  }
+  holt__conflict_free(replica, registry->conflict_out);
 }
 
 /* Our standby that this holder was registered to take the place of, or 0. */
@@ -571,11 +586,11 @@ change_rows(const struct holt_replica *replica,
             const struct holt_rows_change *from, struct holt_change *change)
 {
   if (from->now != NULL) {
-    holt__view_of(replica, from->now, &change->now);
+    holt_row_view(&replica->rows, from->now, &change->now);
   }
   change->had = from->before != NULL;
   if (change->had) {
-    holt__view_of(replica, from->before, &change->before);
+    holt_row_view(&replica->rows, from->before, &change->before);
   }
   if (from->type == HOLT_CHANGE_UPDATED) {
     change->before.key = change->now.key;
@@ -603,7 +618,7 @@ holt_replica_watch(struct holt_replica *replica, holt_change_fn watch,
 {
   replica->watch = watch;
   replica->watch_user = user;
-  if (!holt_is_map(replica)) {
+  if (replica->rows.kind != HOLT_KIND_MAP) {
     replica->rows.on_change = watch == NULL ? NULL : on_change;
   }
 }

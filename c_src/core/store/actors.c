@@ -128,7 +128,7 @@ holt__actors_deinit(struct holt_rows *rows)
     struct holt_actor *const actor = rows->actor_list;
     rows->actor_list = actor->next;
     holt__member_free(rows->mem, &actor->member);
-    holt_mem_free(rows->mem, actor, sizeof *actor);
+    holt_mem_free(rows->mem, actor, sizeof *actor + rows->actor_extra);
   }
   holt_mem_free(rows->mem, rows->slots,
                 rows->slot_capacity * sizeof(struct holt_actor *));
@@ -232,13 +232,14 @@ holt_rows_actor_add(struct holt_rows *rows, uint64_t id,
   if (rv != 0) {
     return rv;
   }
-  struct holt_actor *const actor = holt_mem_zalloc(rows->mem, sizeof *actor);
+  struct holt_actor *const actor =
+    holt_mem_zalloc(rows->mem, sizeof *actor + rows->actor_extra);
   if (actor == NULL) {
     return HOLT_ERR_NOMEM;
   }
   rv = holt__member_copy(rows->mem, member, &actor->member);
   if (rv != 0) {
-    holt_mem_free(rows->mem, actor, sizeof *actor);
+    holt_mem_free(rows->mem, actor, sizeof *actor + rows->actor_extra);
     return rv;
   }
 
@@ -278,7 +279,7 @@ holt_rows_actor_remove(struct holt_rows *rows, struct holt_actor *actor)
   holt_index_remove(&rows->lives, actor->slot + 1);
   rows->slots[actor->slot] = NULL;
   holt__member_free(rows->mem, &actor->member);
-  holt_mem_free(rows->mem, actor, sizeof *actor);
+  holt_mem_free(rows->mem, actor, sizeof *actor + rows->actor_extra);
 }
 
 int

@@ -159,6 +159,30 @@ row_serial(const struct holt_rows *rows, const struct holt_row *row)
 }
 
 void
+holt_row_view(const struct holt_rows *rows, const struct holt_row *row,
+              struct holt_view *view)
+{
+  const struct holt_actor *const actor = holt_row_actor(rows, row);
+  const struct holt_local *const local = holt_row_local(rows, row);
+  *view =
+    (struct holt_view){ .actor = actor->id,
+                        .seq = holt_row_seq(row),
+                        .birth = holt_row_birth(row),
+                        .stamp = row->stamp,
+                        .standby = (row->birth_flags & HOLT_ROW_STANDBY) != 0,
+                        .early = (row->birth_flags & HOLT_ROW_EARLY) != 0,
+                        .local = local != NULL,
+                        .host = local != NULL ? local->host : 0,
+                        .node = actor->member.node,
+                        .node_size = actor->member.node_size,
+                        .creation = actor->creation,
+                        .id = row->id,
+                        .serial = local != NULL ? local->serial : row->serial };
+  view->key = holt_row_key(rows, row, &view->key_size);
+  view->value = holt_row_value(rows, row, &view->value_size);
+}
+
+void
 holt_row_spec_of(const struct holt_rows *rows, const struct holt_row *row,
                  struct holt_row_spec *spec)
 {

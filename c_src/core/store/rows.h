@@ -55,12 +55,12 @@
 #include <holt/mem.h>
 #include <holt/member.h>
 #include <holt/mirror.h>
+#include <holt/replica.h>
 
 #include "base/hash.h"
 #include "base/index.h"
 #include "base/prefetch.h"
 #include "base/slab.h"
-#include "sync/presence.h"
 
 /* The most actors one store lists, those of dead nodes included.  Bounds what
  * peers that keep changing their identity can make us keep. */
@@ -83,29 +83,13 @@ enum holt_kind {
   HOLT_KIND_MAP = 3, /* As duplicate, and rows that no process has: map.c. */
   HOLT_KIND_CHILDREN = 4 /* To the store a map: children.c. */
 };
+#define HOLT_KINDS (HOLT_KIND_CHILDREN + 1)
+
 enum holt_rule {
   HOLT_RULE_NEWEST = 0,
   HOLT_RULE_OLDEST = 1,
   HOLT_RULE_CUSTOM = 2, /* As NEWEST, until somebody has decided. */
   HOLT_RULE_MAX = HOLT_RULE_CUSTOM
-};
-
-/* What becomes of the rows of a map's member that will not be back. */
-enum holt_ending {
-  HOLT_LIVES,     /* Or may come back. */
-  HOLT_ENDED,     /* All are to have the same rows of it. */
-  HOLT_FINAL,     /* They have, and an heir takes them over. */
-  HOLT_INHERITED, /* All are to have what was taken over. */
-  HOLT_OVER       /* They go; remembered until nobody has any. */
-};
-
-/* Children whose owner is not there: children_state.h. */
-struct holt_vacancy {
-  uint64_t since_ms; /* The first in line is the next. */
-  uint64_t level_ms; /* By then we have all of him that is to be had. */
-  uint64_t turns;    /* So many of those in line may take them over. */
-  bool waits;        /* Perhaps there are some. */
-  bool found;        /* This time there were. */
 };
 
 struct holt_actor {
@@ -133,17 +117,19 @@ struct holt_actor {
   uint64_t birth_max;      /* The greatest birth of a row there has been. */
   struct holt_actor *next; /* In the store's list of actors. */
 
-  /* The rest is for the files of state.h; the store sets it to 0. */
-  struct holt_presence presence;
+  /* Progress of the local copy.  The store zeroes it; replication sets it. */
   uint64_t version; /* The fixed set that the rows are, when not dirty. */
   uint64_t cursor;  /* How far its stream has been applied, >= version. */
   uint64_t wanted_version; /* What it had when it came; shown from then. */
   uint64_t told_version;   /* What it had at its last word. */
+  uint64_t seq_max;        /* Of its rows and deaths that came here, at most. */
+  uint64_t whole;          /* The version that we had last. */
   uint64_t nacked_at_ms;
   uint64_t as_of;     /* What the newest message in it showed. */
   bool dirty;         /* Between two fixed sets: not a version. */
   bool torn;          /* Not to be had by streaming any more: needs a repair. */
   bool gone;          /* For ever; its rows are freed in slices. */
+  bool ended;         /* Will not return, but its rows are still kept. */
   bool relayed;       /* Only others have told of it. */
   bool served;        /* A repair of it is being served: note its deaths. */
   uint8_t unfinished; /* Epochs begun since a repair was complete. */
@@ -153,33 +139,6 @@ struct holt_actor {
   bool repaired;             /* That is to be told: news.c. */
   uint64_t repaired_changes; /* So much came, */
   uint64_t repaired_ms;      /* and it took so long. */
-
-  /* Of a map: rounds.c, heirs.c. */
-  enum holt_ending ending;
-  uint64_t ending_round;  /* The next step is after this round. */
-  uint64_t last_version;  /* From HOLT_FINAL on: all there will ever be. */
-  uint64_t round_version; /* What all are to have, plus 1; 0: not in it. */
-  bool listed;            /* In this round somebody still had rows of it. */
-  uint64_t seq_max;       /* Of its rows and deaths that came here, at most. */
-  uint64_t offered;       /* The newest version that others had this round. */
-  uint64_t elsewhere;     /* The newest that others who are there have. */
-  bool retold;            /* What we have beyond that is told as ours. */
-  bool goes_back;         /* So rows may come that are older than ours. */
-  uint64_t whole;         /* The version that we had last. */
-  uint64_t partial_at_ms; /* Nobody else has all of it, then. */
-  unsigned turn;          /* HOLT_FINAL: so many heirs have been waited for. */
-
-  /* Where there are children: vacancy.c, standing.c. */
-  bool known; /* It has been looked at, */
-  bool there; /* and was there then. */
-  bool weighs;
-  uint32_t weight; /* If it weighs: else it has none of its own, which is 1. */
-  uint64_t weight_key;         /* What that entry is found by. */
-  struct holt_vacancy vacancy; /* Since it is not there. */
-  struct holt_peer_set told;   /* Since we lost it these have said how much */
-  uint64_t told_most;          /* they have of it, at most so much; */
-  uint64_t vector;             /* and this vector tells of it. */
-  uint64_t heard; /* Who agrees with us had so much of it when he did. */
 };
 
 /* A local process. */
@@ -189,7 +148,7 @@ struct holt_local {
   uint32_t serial;
   uint32_t rows; /* In order of birth, as a ring: the first. */
   uint32_t by_pid;
-  uint32_t next_dead; /* For replica.c. */
+  uint32_t next_dead; /* For own.c. */
   uint32_t row_count;
   bool dead; /* Known to be gone; its rows go in slices. */
 };
@@ -273,6 +232,7 @@ struct holt_rows {
   size_t slot_capacity;
   struct holt_actor *actor_list;
   size_t actor_count;
+  size_t actor_extra; /* Zeroed bytes after each actor, for upper layers. */
   struct holt_walk *walks[HOLT_WALK_KINDS]; /* By what they are over. */
   size_t excess;   /* Rows shown beyond one per key, as last counted. */
   size_t settling; /* Actors whose cells wait: holt_rows_settle(). */
@@ -350,6 +310,10 @@ struct holt_local *holt_row_local(const struct holt_rows *rows,
 /* All of it: what holt_rows_put() would take to write it. */
 void holt_row_spec_of(const struct holt_rows *rows, const struct holt_row *row,
                       struct holt_row_spec *spec);
+
+/* Fills in the public description of a row. */
+void holt_row_view(const struct holt_rows *rows, const struct holt_row *row,
+                   struct holt_view *view);
 
 /* Of another epoch: not confirmed by the repair that runs. */
 bool holt_row_stale(const struct holt_rows *rows, const struct holt_row *row);

@@ -14,7 +14,6 @@
  *
  * A few vouches are kept for each actor, and asked for again in time; when one
  * is withdrawn the others stand. */
-#include "base/invariant.h"
 #include "base/mutant.h"
 #include "sync/liveness.h"
 
@@ -39,7 +38,7 @@ is_good(const struct holt_replica *replica, const struct holt_vouch_kept *vouch,
 static struct holt_vouch_kept *
 vouch_of(struct holt_actor *actor, uint32_t peer)
 {
-  struct holt_vouch_kept *const vouches = actor->presence.vouches;
+  struct holt_vouch_kept *const vouches = holt_presence_of(actor)->vouches;
   for (unsigned i = 0; i < HOLT_VOUCHES_MAX; i++) {
     if (vouches[i].peer == peer) {
       return &vouches[i];
@@ -54,7 +53,7 @@ holt__vouched(const struct holt_replica *replica,
 {
   bool any = false;
   for (unsigned i = 0; i < HOLT_VOUCHES_MAX; i++) {
-    any = any || is_good(replica, &actor->presence.vouches[i], now_ms);
+    any = any || is_good(replica, &holt_presence_of(actor)->vouches[i], now_ms);
   }
   return any;
 }
@@ -81,7 +80,7 @@ vouch_keep(struct holt_replica *replica, struct holt_actor *actor,
     place = vouch_of(actor, 0);
   }
   for (unsigned i = 0; i < HOLT_VOUCHES_MAX && place == NULL; i++) {
-    struct holt_vouch_kept *const other = &actor->presence.vouches[i];
+    struct holt_vouch_kept *const other = &holt_presence_of(actor)->vouches[i];
     place = is_good(replica, other, replica->mono_ms) ? NULL : other;
   }
   if (place == NULL) {
@@ -91,8 +90,8 @@ vouch_keep(struct holt_replica *replica, struct holt_actor *actor,
     *place = *vouch;
     replica->counters.vouches++;
   }
-  if (actor->presence.alive_ms < vouch->seen_ms) {
-    actor->presence.alive_ms = vouch->seen_ms;
+  if (holt_presence_of(actor)->alive_ms < vouch->seen_ms) {
+    holt_presence_of(actor)->alive_ms = vouch->seen_ms;
   }
 }
 
@@ -102,8 +101,8 @@ holt__vouches_clear(struct holt_actor *actor)
 {
   unsigned count = 0;
   for (unsigned i = 0; i < HOLT_VOUCHES_MAX; i++) {
-    count += actor->presence.vouches[i].peer != 0 ? 1 : 0;
-    actor->presence.vouches[i].peer = 0;
+    count += holt_presence_of(actor)->vouches[i].peer != 0 ? 1 : 0;
+    holt_presence_of(actor)->vouches[i].peer = 0;
   }
   return count;
 }
@@ -129,7 +128,8 @@ holt__voucher(const struct holt_replica *replica,
   struct holt_peer *voucher = NULL;
   uint64_t best_hash = 0;
   for (unsigned i = 0; i < HOLT_VOUCHES_MAX; i++) {
-    const struct holt_vouch_kept *const vouch = &actor->presence.vouches[i];
+    const struct holt_vouch_kept *const vouch =
+      &holt_presence_of(actor)->vouches[i];
     struct holt_peer *const peer = holt__peer_by_id(replica, vouch->peer);
     if (!is_good(replica, vouch, now_ms) || peer == NULL || !peer->up ||
         (actor->avoid_peer == peer->id && now_ms < actor->avoid_until_ms)) {
@@ -155,8 +155,8 @@ holt__voucher(const struct holt_replica *replica,
 void
 holt__liveness_ask(struct holt_actor *actor, struct holt_peer *peer)
 {
-  holt_links_remove(&actor->presence.asked, peer);
-  holt_links_add(&actor->presence.ask, peer);
+  holt_links_remove(&holt_presence_of(actor)->asked, peer);
+  holt_links_add(&holt_presence_of(actor)->ask, peer);
   peer->ask_due = true;
 }
 
@@ -184,7 +184,7 @@ void
 holt__ask_all(struct holt_replica *replica, struct holt_actor *actor,
               uint64_t now_ms)
 {
-  struct holt_presence *const presence = &actor->presence;
+  struct holt_presence *const presence = holt_presence_of(actor);
   presence->asked_ms = now_ms;
   holt_links_clear(&presence->asked);
   for (struct holt_peer *peer = replica->peers; peer != NULL;
@@ -202,7 +202,7 @@ holt__ask_send(struct holt_replica *replica, struct holt_peer *peer,
   size_t count = 0;
   for (const struct holt_actor *actor = replica->rows.actor_list;
        actor != NULL && count < HOLT_ASK_ITEMS_MAX; actor = actor->next) {
-    count += holt_links_has(&actor->presence.ask, peer) ? 1 : 0;
+    count += holt_links_has(&holt_presence_of(actor)->ask, peer) ? 1 : 0;
   }
   if (count == 0) {
     peer->ask_due = false;
@@ -215,7 +215,7 @@ holt__ask_send(struct holt_replica *replica, struct holt_peer *peer,
   size_t left = count;
   for (const struct holt_actor *actor = replica->rows.actor_list; left > 0;
        actor = actor->next) {
-    if (holt_links_has(&actor->presence.ask, peer)) {
+    if (holt_links_has(&holt_presence_of(actor)->ask, peer)) {
       (void)holt_ask_item_encode(&replica->out, actor->id);
       left--;
     }
@@ -225,10 +225,10 @@ holt__ask_send(struct holt_replica *replica, struct holt_peer *peer,
   }
   for (struct holt_actor *actor = replica->rows.actor_list; count > 0;
        actor = actor->next) {
-    if (holt_links_has(&actor->presence.ask, peer)) {
-      holt_links_remove(&actor->presence.ask, peer);
-      holt_links_add(&actor->presence.asked, peer);
-      actor->presence.asked_ms = now_ms;
+    if (holt_links_has(&holt_presence_of(actor)->ask, peer)) {
+      holt_links_remove(&holt_presence_of(actor)->ask, peer);
+      holt_links_add(&holt_presence_of(actor)->asked, peer);
+      holt_presence_of(actor)->asked_ms = now_ms;
       replica->counters.asks++;
       count--;
     }
@@ -243,7 +243,7 @@ holt__ask_undo(struct holt_replica *replica, struct holt_peer *peer)
 {
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    if (holt_links_has(&actor->presence.asked, peer)) {
+    if (holt_links_has(&holt_presence_of(actor)->asked, peer)) {
       holt__liveness_ask(actor, peer);
     }
   }
@@ -259,7 +259,7 @@ take_yes(struct holt_replica *replica, struct holt_peer *peer,
          struct holt_actor *actor, const struct holt_vouch_item *item,
          uint64_t asked_ms)
 {
-  const struct holt_presence *const presence = &actor->presence;
+  const struct holt_presence *const presence = holt_presence_of(actor);
   const uint64_t seen_ms =
     asked_ms - (item->age_ms < asked_ms ? item->age_ms : asked_ms);
   if (!holt_connected(actor) &&
@@ -277,7 +277,7 @@ static void
 take_pause(struct holt_replica *replica, struct holt_actor *actor,
            const struct holt_vouch_item *item)
 {
-  struct holt_presence *const presence = &actor->presence;
+  struct holt_presence *const presence = holt_presence_of(actor);
   const uint64_t now_ms = replica->mono_ms;
   const uint64_t paused_ms =
     now_ms - (item->age_ms < now_ms ? item->age_ms : now_ms);
@@ -309,7 +309,7 @@ take_word(struct holt_replica *replica, struct holt_peer *peer,
     take_pause(replica, actor, item);
     break;
   }
-  holt_links_remove(&actor->presence.asked, peer);
+  holt_links_remove(&holt_presence_of(actor)->asked, peer);
 }
 
 /* An answer that is whole says no to all that the peer has been asked for and
@@ -320,7 +320,7 @@ take_rest(struct holt_replica *replica, struct holt_peer *peer, bool whole,
 {
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    struct holt_presence *const presence = &actor->presence;
+    struct holt_presence *const presence = holt_presence_of(actor);
     if (whole && !presence->listed && holt_links_has(&presence->asked, peer)) {
       holt__vouch_withdraw(replica, actor, peer);
       holt_links_remove(&presence->asked, peer);
@@ -347,12 +347,12 @@ holt__vouch_take(struct holt_replica *replica,
     struct holt_actor *const actor =
       holt_rows_actor(&replica->rows, item.actor);
     if (actor == NULL || actor->gone ||
-        !(holt_links_has(&actor->presence.asked, peer) ||
+        !(holt_links_has(&holt_presence_of(actor)->asked, peer) ||
           vouch_of(actor, peer->id) != NULL)) {
       rv = HOLT_ERR_STALE; /* Nobody has asked for that. */
       continue;
     }
-    actor->presence.listed = true;
+    holt_presence_of(actor)->listed = true;
     take_word(replica, peer, actor, &item, holt_token_ms(vouch->token));
     holt__decide(replica, actor, now);
   }
@@ -384,11 +384,11 @@ share_age(const struct holt_replica *replica,
           uint64_t now_ms)
 {
   const uint64_t slack_ms = replica->tuning.forget_after_ms / 8;
-  const uint64_t ours_ms = now_ms - actor->presence.absent_since_ms;
+  const uint64_t ours_ms = now_ms - holt_presence_of(actor)->absent_since_ms;
   const uint64_t age_ms = item->absent ? item->absent_ms : 0;
   if (age_ms < ours_ms && ours_ms - age_ms > slack_ms &&
       !holt_mutant(AGE_UNSHARED)) {
-    actor->presence.absent_since_ms = now_ms - age_ms;
+    holt_presence_of(actor)->absent_since_ms = now_ms - age_ms;
   }
 }
 
@@ -397,7 +397,7 @@ holt__liveness_vector(struct holt_replica *replica, struct holt_peer *peer,
                       const struct holt_vector_item *item,
                       struct holt_actor *actor, uint64_t now_ms)
 {
-  struct holt_presence *const presence = &actor->presence;
+  struct holt_presence *const presence = holt_presence_of(actor);
   if (!item->connected) {
     holt__vouch_withdraw(replica, actor, peer);
   } else {
@@ -426,7 +426,7 @@ void
 holt__vouches_renew(struct holt_replica *replica, struct holt_actor *actor,
                     uint64_t now_ms)
 {
-  struct holt_presence *const presence = &actor->presence;
+  struct holt_presence *const presence = holt_presence_of(actor);
   for (unsigned i = 0; i < HOLT_VOUCHES_MAX; i++) {
     struct holt_vouch_kept *const vouch = &presence->vouches[i];
     struct holt_peer *const peer = holt__peer_by_id(replica, vouch->peer);
@@ -445,7 +445,7 @@ uint64_t
 holt__vouches_due_ms(const struct holt_replica *replica,
                      const struct holt_actor *actor)
 {
-  const struct holt_presence *const presence = &actor->presence;
+  const struct holt_presence *const presence = holt_presence_of(actor);
   uint64_t due_ms = UINT64_MAX;
   for (unsigned i = 0; i < HOLT_VOUCHES_MAX; i++) {
     const struct holt_vouch_kept *const vouch = &presence->vouches[i];

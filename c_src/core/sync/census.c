@@ -8,7 +8,8 @@
 #include <string.h>
 
 #include "base/mutant.h"
-#include "state.h"
+#include "sync/liveness.h"
+#include "sync/repair.h"
 
 /* It counts for its member: a life that is there, or the first of those that
  * are not.  Only that one looks at all the others. */
@@ -53,7 +54,7 @@ acked_by(const struct holt_actor *actor)
 {
   const struct holt_peer *const peer = holt_way(actor);
   const uint64_t acked = peer != NULL ? peer->acked : 0;
-  const uint64_t reached = actor->presence.reached;
+  const uint64_t reached = holt_presence_of(actor)->reached;
   return acked > reached ? acked : reached;
 }
 
@@ -123,4 +124,62 @@ holt_replica_evict(struct holt_replica *replica,
   }
   const bool voted = holt__voter_release(replica, holt__member_hash(member));
   return known || voted ? 0 : HOLT_ERR_NOT_FOUND;
+}
+
+bool
+holt_replica_reached(const struct holt_replica *replica, uint64_t id,
+                     uint64_t seq)
+{
+  const struct holt_actor *const actor = holt_rows_actor(&replica->rows, id);
+  /* Not the cursor: between two versions what was written before it may have
+   * moved on beyond it, and what has died may still be in sight. */
+  return actor != NULL && actor->shown && actor->version >= seq;
+}
+
+/* How many changes of an actor have not come here: by its last word, or by what
+ * its newest message showed. */
+static uint64_t
+behind_of(const struct holt_actor *actor)
+{
+  const uint64_t known =
+    actor->as_of > actor->told_version ? actor->as_of : actor->told_version;
+  return known > actor->cursor ? known - actor->cursor : 0;
+}
+
+void
+holt_replica_actors(const struct holt_replica *replica,
+                    void (*visit)(void *user,
+                                  const struct holt_actor_info *actor),
+                    void *user)
+{
+  for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
+       actor = actor->next) {
+    if (holt_is_member(actor)) {
+      const struct holt_presence *const presence = holt_presence_of(actor);
+      const struct holt_peer *const voucher =
+        holt__peer_by_id(replica, presence->follow);
+      const struct holt_actor_info info = {
+        .actor = actor->id,
+        .member = actor->member,
+        .version = actor->version,
+        .cursor = actor->cursor,
+        .behind = behind_of(actor),
+        .fingerprint = actor->fingerprint,
+        .rows = actor->row_count,
+        .processes = actor->pid_count,
+        .self = actor == replica->self,
+        .sight = presence->sight,
+        .voucher = voucher != NULL ? &voucher->member : NULL,
+        .absent_ms = holt_present(actor)
+                       ? 0
+                       : replica->mono_ms - presence->absent_since_ms,
+        .reached = presence->reached,
+        .shown = actor->shown,
+        .paused = presence->paused,
+        .dirty = actor->dirty,
+        .repairing = holt__repair_of(replica, actor) != NULL
+      };
+      visit(user, &info);
+    }
+  }
 }

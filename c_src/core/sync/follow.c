@@ -22,7 +22,9 @@
  *     X is there itself          its own stream
  *
  * forward.c is P's side of it. */
-#include "state.h"
+#include "sync/forward.h"
+#include "sync/liveness.h"
+#include "sync/repair.h"
 
 /*--------------------------------------------------------------------
  * Begin and end */
@@ -31,7 +33,7 @@ void
 holt__follow(struct holt_replica *replica, struct holt_actor *actor,
              uint64_t now_ms)
 {
-  struct holt_presence *const presence = &actor->presence;
+  struct holt_presence *const presence = holt_presence_of(actor);
   if (presence->sight != HOLT_SIGHT_VOUCHED || presence->follow != 0 ||
       actor->gone || holt__repair_of(replica, actor) != NULL) {
     return;
@@ -71,7 +73,7 @@ void
 holt__follow_refuse(struct holt_actor *actor, struct holt_peer *peer)
 {
   if (peer->actor != actor->id) {
-    actor->presence.follow_stop = peer->id;
+    holt_presence_of(actor)->follow_stop = peer->id;
     peer->follow_due = true;
   }
 }
@@ -79,7 +81,7 @@ holt__follow_refuse(struct holt_actor *actor, struct holt_peer *peer)
 void
 holt__follow_stop(struct holt_replica *replica, struct holt_actor *actor)
 {
-  struct holt_presence *const presence = &actor->presence;
+  struct holt_presence *const presence = holt_presence_of(actor);
   if (presence->follow == 0) {
     return;
   }
@@ -97,7 +99,7 @@ holt__follow_drop(struct holt_replica *replica, const struct holt_peer *peer)
 {
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    struct holt_presence *const presence = &actor->presence;
+    struct holt_presence *const presence = holt_presence_of(actor);
     presence->follow = presence->follow == peer->id ? 0 : presence->follow;
     presence->follow_stop =
       presence->follow_stop == peer->id ? 0 : presence->follow_stop;
@@ -110,7 +112,7 @@ holt__follow_drop(struct holt_replica *replica, const struct holt_peer *peer)
 void
 holt__follow_ack(struct holt_actor *actor, struct holt_peer *peer, bool gap)
 {
-  struct holt_presence *const presence = &actor->presence;
+  struct holt_presence *const presence = holt_presence_of(actor);
   presence->follow_ack_due = true;
   presence->follow_ack_gap = presence->follow_ack_gap || gap;
   peer->follow_due = true;
@@ -120,7 +122,7 @@ void
 holt__follow_fail(struct holt_replica *replica, struct holt_actor *actor,
                   uint64_t now_ms)
 {
-  actor->avoid_peer = actor->presence.follow;
+  actor->avoid_peer = holt_presence_of(actor)->follow;
   actor->avoid_until_ms =
     now_ms + HOLT_STALL_INTERVALS * replica->tuning.vector_interval_ms;
   replica->counters.stalls++;
@@ -132,7 +134,7 @@ void
 holt__follow_vector(struct holt_replica *replica, struct holt_actor *actor,
                     uint64_t version, uint64_t now_ms)
 {
-  struct holt_presence *const presence = &actor->presence;
+  struct holt_presence *const presence = holt_presence_of(actor);
   const uint64_t interval_ms = replica->tuning.vector_interval_ms;
   struct holt_peer *const peer = holt__peer_by_id(replica, presence->follow);
   const bool behind =
@@ -178,8 +180,8 @@ holt__reached_apply(struct holt_replica *replica, const struct holt_peer *peer,
   if (reached->cursor > replica->self->version) {
     return HOLT_ERR_MALFORMED;
   }
-  if (reached->cursor > actor->presence.reached) {
-    actor->presence.reached = reached->cursor;
+  if (reached->cursor > holt_presence_of(actor)->reached) {
+    holt_presence_of(actor)->reached = reached->cursor;
   }
   return 0;
 }
@@ -193,15 +195,15 @@ send_word(struct holt_replica *replica, struct holt_peer *peer,
           struct holt_effect *effect, uint64_t now_ms)
 {
   struct holt_actor *actor = replica->rows.actor_list;
-  while (actor != NULL && actor->presence.follow_stop != peer->id &&
-         !(actor->presence.follow_ack_due && holt_follows(actor, peer) &&
-           !actor->torn)) {
+  while (actor != NULL && holt_presence_of(actor)->follow_stop != peer->id &&
+         !(holt_presence_of(actor)->follow_ack_due &&
+           holt_follows(actor, peer) && !actor->torn)) {
     actor = actor->next;
   }
   if (actor == NULL) {
     return false;
   }
-  struct holt_presence *const presence = &actor->presence;
+  struct holt_presence *const presence = holt_presence_of(actor);
   const bool stop = presence->follow_stop == peer->id;
   const struct holt_ack ack = { .actor = actor->id,
                                 .cursor = actor->cursor,
@@ -251,7 +253,7 @@ holt__follow_busy(struct holt_replica *replica, struct holt_peer *peer)
     holt_rows_actor(&replica->rows, peer->last_actor);
   if (actor != NULL && peer->last_stop) {
     holt__follow_refuse(actor, peer);
-  } else if (actor != NULL && actor->presence.follow == peer->id) {
+  } else if (actor != NULL && holt_presence_of(actor)->follow == peer->id) {
     holt__follow_ack(actor, peer, peer->last_gap);
   }
 }

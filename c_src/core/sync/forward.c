@@ -28,7 +28,9 @@
 #include <string.h>
 
 #include "base/invariant.h"
-#include "state.h"
+#include "base/mutant.h"
+#include "sync/forward.h"
+#include "sync/repair.h"
 
 /*--------------------------------------------------------------------
  * Followers */
@@ -224,7 +226,7 @@ void
 holt__forward_delta(struct holt_replica *replica, struct holt_actor *actor,
                     const struct holt_message *message)
 {
-  struct holt_relay *const relay = actor->presence.relay;
+  struct holt_relay *const relay = holt_presence_of(actor)->relay;
   if (relay == NULL) {
     return;
   }
@@ -244,7 +246,7 @@ holt__forward_delta(struct holt_replica *replica, struct holt_actor *actor,
 void
 holt__forward_jump(struct holt_replica *replica, struct holt_actor *actor)
 {
-  struct holt_relay *const relay = actor->presence.relay;
+  struct holt_relay *const relay = holt_presence_of(actor)->relay;
   if (relay != NULL && relay->end != actor->version) {
     if (!holt_mutant(FORWARD_JUMP)) {
       relay_jump(replica, relay);
@@ -265,7 +267,7 @@ relay_new(struct holt_replica *replica, struct holt_actor *actor)
   }
   relay->actor = actor;
   relay->tail = &relay->head;
-  actor->presence.relay = relay;
+  holt_presence_of(actor)->relay = relay;
   return 0;
 }
 
@@ -278,7 +280,7 @@ relay_delete(struct holt_replica *replica, struct holt_relay *relay)
   while (relay->head != NULL) {
     relay_drop(replica, relay);
   }
-  relay->actor->presence.relay = NULL;
+  holt_presence_of(relay->actor)->relay = NULL;
   holt_mem_free(replica->mem, relay, sizeof *relay);
 }
 
@@ -286,10 +288,11 @@ static int
 follower_new(struct holt_replica *replica, struct holt_peer *peer,
              struct holt_actor *actor, struct holt_follower **out)
 {
-  if (actor->presence.relay == NULL && relay_new(replica, actor) != 0) {
+  if (holt_presence_of(actor)->relay == NULL &&
+      relay_new(replica, actor) != 0) {
     return HOLT_ERR_NOMEM;
   }
-  struct holt_relay *const relay = actor->presence.relay;
+  struct holt_relay *const relay = holt_presence_of(actor)->relay;
   struct holt_follower *const follower =
     holt_mem_zalloc(replica->mem, sizeof *follower);
   if (follower == NULL) {
@@ -403,8 +406,8 @@ holt__forwards_end(struct holt_replica *replica, const struct holt_peer *peer,
                    const struct holt_actor *actor)
 {
   if (peer == NULL) {
-    while (actor->presence.relay != NULL) {
-      follower_delete(replica, actor->presence.relay->followers);
+    while (holt_presence_of(actor)->relay != NULL) {
+      follower_delete(replica, holt_presence_of(actor)->relay->followers);
     }
     return;
   }
@@ -520,8 +523,8 @@ followers_of(const struct holt_replica *replica, const struct holt_peer *peer)
 {
   const struct holt_actor *const actor =
     holt_rows_actor(&replica->rows, peer->actor);
-  return actor != NULL && actor->presence.relay != NULL
-           ? actor->presence.relay->followers
+  return actor != NULL && holt_presence_of(actor)->relay != NULL
+           ? holt_presence_of(actor)->relay->followers
            : NULL;
 }
 

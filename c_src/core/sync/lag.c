@@ -15,7 +15,7 @@
  * exact but for that.
  *
  * Cost:    a few words for each peer, a few comparisons at each poll. */
-#include "state.h"
+#include "sync/sync.h"
 
 static void
 mark(const struct holt_replica *replica, struct holt_lag *lag, uint64_t now_ms)

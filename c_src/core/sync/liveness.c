@@ -6,6 +6,10 @@
  * vouch for; vouch.c answers those who ask us. */
 #include "sync/liveness.h"
 #include "base/invariant.h"
+#include "base/mutant.h"
+#include "sync/forward.h"
+#include "sync/kind.h"
+#include "sync/repair.h"
 
 /* Returns are not held back before the second loss in a row. */
 #define FLAPS_FREE 1u
@@ -17,7 +21,7 @@
 static void
 suspect(struct holt_replica *replica, struct holt_actor *actor, uint64_t now_ms)
 {
-  struct holt_presence *const presence = &actor->presence;
+  struct holt_presence *const presence = holt_presence_of(actor);
   replica->undecided = true;
   replica->news = true;
   presence->sight = HOLT_SIGHT_SUSPECT;
@@ -33,7 +37,7 @@ suspect(struct holt_replica *replica, struct holt_actor *actor, uint64_t now_ms)
 static void
 hide(struct holt_replica *replica, struct holt_actor *actor, uint64_t now_ms)
 {
-  struct holt_presence *const presence = &actor->presence;
+  struct holt_presence *const presence = holt_presence_of(actor);
   replica->news = true;
   presence->sight = HOLT_SIGHT_ABSENT;
   presence->link = NULL;
@@ -48,10 +52,10 @@ hide(struct holt_replica *replica, struct holt_actor *actor, uint64_t now_ms)
       presence->flaps++;
     }
   }
-  if (actor->shown && !holt_is_map(replica)) {
+  if (actor->shown && !replica->keeps_rows) {
     holt_rows_show(&replica->rows, actor, false);
   }
-  holt__heirs_hold(replica);
+  holt_kind_event(replica, HOLT_ACTOR_ABSENT, actor, NULL);
 }
 
 void
@@ -62,10 +66,10 @@ holt__sight_absent(struct holt_replica *replica, struct holt_actor *actor,
   holt__askers_tell(replica, actor);
   holt__follow_stop(replica, actor);
   (void)holt__vouches_clear(actor);
-  holt_links_clear(&actor->presence.ask);
-  holt_links_clear(&actor->presence.asked);
+  holt_links_clear(&holt_presence_of(actor)->ask);
+  holt_links_clear(&holt_presence_of(actor)->asked);
   if (holt_present(actor)) {
-    holt__map_lost(replica, actor);
+    holt_kind_event(replica, HOLT_ACTOR_LOST, actor, NULL);
     hide(replica, actor, now_ms);
   }
 }
@@ -75,9 +79,9 @@ static void
 come_back(struct holt_replica *replica, struct holt_actor *actor,
           uint64_t now_ms)
 {
-  struct holt_presence *const presence = &actor->presence;
+  struct holt_presence *const presence = holt_presence_of(actor);
   const uint64_t max_ms = replica->tuning.flap_ms_max;
-  holt__heirs_lives(replica, actor);
+  holt_kind_event(replica, HOLT_ACTOR_ALIVE, actor, NULL);
   presence->paused = false;
   if (now_ms - presence->absent_since_ms >= max_ms) {
     presence->flaps = 0;
@@ -95,7 +99,7 @@ void
 holt__sight_found(struct holt_replica *replica, struct holt_actor *actor,
                   struct holt_peer *peer, uint64_t now_ms)
 {
-  struct holt_presence *const presence = &actor->presence;
+  struct holt_presence *const presence = holt_presence_of(actor);
   if (!holt_mutant(FOLLOW_KEPT)) {
     holt__follow_stop(replica, actor);
   }
@@ -120,10 +124,11 @@ holt__sight_lost(struct holt_replica *replica, struct holt_actor *actor,
 
   holt__forwards_end(replica, NULL, actor);
   holt__askers_tell(replica, actor);
-  actor->presence.alive_ms = actor->presence.link->heard_at_ms;
-  holt__map_lost(replica, actor);
+  holt_presence_of(actor)->alive_ms =
+    holt_presence_of(actor)->link->heard_at_ms;
+  holt_kind_event(replica, HOLT_ACTOR_LOST, actor, NULL);
   suspect(replica, actor, now_ms);
-  if (holt_links_empty(&actor->presence.ask)) {
+  if (holt_links_empty(&holt_presence_of(actor)->ask)) {
     hide(replica, actor, now_ms); /* There is nobody to ask. */
   }
 }
@@ -136,7 +141,7 @@ static void
 check_follow(struct holt_replica *replica, struct holt_actor *actor,
              uint64_t now_ms)
 {
-  const uint32_t follow = actor->presence.follow;
+  const uint32_t follow = holt_presence_of(actor)->follow;
   const struct holt_peer *const peer = holt__peer_by_id(replica, follow);
   if (follow != 0 &&
       (peer == NULL || !holt__vouches(replica, actor, peer, now_ms))) {
@@ -149,7 +154,7 @@ void
 holt__decide(struct holt_replica *replica, struct holt_actor *actor,
              const struct holt_time *now)
 {
-  struct holt_presence *const presence = &actor->presence;
+  struct holt_presence *const presence = holt_presence_of(actor);
   const uint64_t now_ms = now->mono_ms;
   if (actor == replica->self || !holt_is_member(actor) ||
       holt_connected(actor)) {
@@ -192,7 +197,7 @@ holt__liveness_session(struct holt_replica *replica, struct holt_peer *peer)
 {
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    struct holt_presence *const presence = &actor->presence;
+    struct holt_presence *const presence = holt_presence_of(actor);
     holt_links_remove(&presence->askers, peer);
     holt_links_remove(&presence->answered, peer);
     if (holt_links_has(&presence->asked, peer)) {
@@ -206,7 +211,8 @@ holt__liveness_session(struct holt_replica *replica, struct holt_peer *peer)
   /* Its last echo may have been another life's. */
   const struct holt_actor *const actor =
     holt_rows_actor(&replica->rows, peer->actor);
-  peer->probe_due = actor != NULL && !holt_links_empty(&actor->presence.askers);
+  peer->probe_due =
+    actor != NULL && !holt_links_empty(&holt_presence_of(actor)->askers);
   peer->echoed = false;
   peer->echo_number = peer->probe_number; /* Nothing is under way. */
 }
@@ -217,8 +223,7 @@ holt__liveness_drop(struct holt_replica *replica, struct holt_peer *peer)
   holt__liveness_session(replica, peer);
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    holt_links_remove(&actor->presence.ask, peer);
-    holt_links_remove(&actor->told, peer);
+    holt_links_remove(&holt_presence_of(actor)->ask, peer);
     if (!holt_mutant(VOUCHER_GONE)) {
       holt__vouch_withdraw(replica, actor, peer);
     }
@@ -286,7 +291,7 @@ holt__liveness_busy(struct holt_replica *replica, struct holt_peer *peer)
 /*--------------------------------------------------------------------
  * What time brings */
 
-/* Where there are children, it has to have been away for so long from most of
+/* With forgets_by_majority, it has to have been away for so long from most of
  * the members.  Else a few who are cut off would be most of those they know,
  * and their claims confirmed.  For an actor that was gone before this replica
  * joined the inherited age counts, once peers have had time to correct it: no
@@ -297,11 +302,12 @@ forget_ms(const struct holt_replica *replica, const struct holt_actor *actor)
   const uint64_t after_ms =
     replica->tuning.forget_after_ms / (holt_mutant(FORGET_EARLY) ? 2 : 1);
   /* An inherited age may reach back beyond the start of the local clock. */
-  const uint64_t age_ms = replica->mono_ms - actor->presence.absent_since_ms;
+  const uint64_t age_ms =
+    replica->mono_ms - holt_presence_of(actor)->absent_since_ms;
   const uint64_t aged_ms =
     replica->mono_ms + after_ms - holt_earlier(age_ms, after_ms);
-  const uint64_t since_ms = replica->children.forgets_since_ms;
-  if (!holt_has_children(replica)) {
+  const uint64_t since_ms = replica->forgets_since_ms;
+  if (!replica->forgets_by_majority) {
     return aged_ms;
   }
   if (since_ms == UINT64_MAX) {
@@ -330,13 +336,13 @@ holt__liveness_expire(struct holt_replica *replica, const struct holt_time *now)
       continue;
     }
     holt__decide(replica, actor, now);
-    if (actor->presence.sight == HOLT_SIGHT_VOUCHED) {
+    if (holt_presence_of(actor)->sight == HOLT_SIGHT_VOUCHED) {
       holt__vouches_renew(replica, actor, now_ms);
     }
     if (!holt_present(actor) && now_ms >= forget_ms(replica, actor)) {
       holt__actor_end(replica, actor);
       holt__voter_forgotten(replica, actor);
-    } else if (!actor->shown && now_ms >= actor->presence.hold_ms) {
+    } else if (!actor->shown && now_ms >= holt_presence_of(actor)->hold_ms) {
       holt__actor_show(replica, actor, now);
     }
   }
@@ -348,7 +354,7 @@ holt__liveness_due_ms(const struct holt_replica *replica)
   uint64_t due_ms = UINT64_MAX;
   for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    const struct holt_presence *const presence = &actor->presence;
+    const struct holt_presence *const presence = holt_presence_of(actor);
     if (actor == replica->self || !holt_is_member(actor)) {
       continue;
     }
@@ -371,4 +377,86 @@ holt__liveness_due_ms(const struct holt_replica *replica)
     }
   }
   return due_ms;
+}
+
+/*--------------------------------------------------------------------
+ * Actors that are seen, and that are not */
+
+/* We have caught up with a first peer: from now on what we register is not
+ * EARLY, and a clock that ran ahead alone falls back. */
+static void
+first_met(struct holt_replica *replica, const struct holt_time *now)
+{
+  if (!replica->met) {
+    replica->met = true;
+    holt_clock_settle(&replica->clock, now->mono_ms, now->wall_ms);
+  }
+}
+
+void
+holt__actor_show(struct holt_replica *replica, struct holt_actor *actor,
+                 const struct holt_time *now)
+{
+  const bool caught_up =
+    !actor->dirty && actor->version >= actor->wanted_version;
+  /* It is there now; not one that was, and may have moved on since. */
+  const bool sure = holt_presence_of(actor)->sight == HOLT_SIGHT_VOUCHED ||
+                    holt_way(actor) != NULL;
+  if (!sure || actor->gone) {
+    return;
+  }
+  if (caught_up && holt_connected(actor)) {
+    first_met(replica, now);
+  }
+  /* What we hold of it is all it had when it came, so no ghosts come back with
+   * it; or nothing yet, and its rows come in as they come. */
+  const bool fresh = actor->cursor == 0 && actor->row_count == 0;
+  if (!actor->shown && now->mono_ms >= holt_presence_of(actor)->hold_ms &&
+      (fresh || caught_up || holt_mutant(GHOSTS))) {
+    holt_rows_show(&replica->rows, actor, true);
+    holt_presence_of(actor)->shown_at_ms = now->mono_ms;
+  }
+}
+
+void
+holt__actor_end(struct holt_replica *replica, struct holt_actor *actor)
+{
+  holt_assert(actor != replica->self);
+
+  holt__sight_absent(replica, actor, replica->mono_ms);
+  holt__forwards_end(replica, NULL, actor);
+  if (replica->keeps_rows && !holt_mutant(HEIRLESS)) {
+    holt_kind_event(replica, HOLT_ACTOR_ENDED, actor, NULL);
+    return;
+  }
+  holt__serves_end(replica, NULL, actor);
+  holt__repairs_end(replica, NULL, actor);
+  actor->gone = true;
+  replica->gone_actors = true;
+}
+
+void
+holt__free_gone_actors(struct holt_replica *replica, size_t *budget)
+{
+  struct holt_actor *next = replica->rows.actor_list;
+  while (replica->gone_actors && *budget > 0) {
+    struct holt_actor *const actor = next;
+    if (actor == NULL) {
+      replica->gone_actors = false;
+      return;
+    }
+    next = actor->next;
+    if (actor->gone) {
+      while (actor->rows_head != 0 && *budget > 0) {
+        holt_rows_remove(&replica->rows, actor->rows_head, HOLT_REASON_MEMBER);
+        (*budget)--;
+      }
+      if (actor->rows_head == 0 &&
+          (!replica->keeps_rows ||
+           holt_kind(replica)->release(replica, actor))) {
+        holt_rows_actor_remove(&replica->rows, actor);
+        *budget -= *budget > 0 ? 1 : 0;
+      }
+    }
+  }
 }

@@ -4,12 +4,12 @@
  * There is no queue: each actor remembers what was said of it last, and poll
  * compares that with what is.  So whatever peers do, no more waits to be said
  * than there are actors. */
-#include "state.h"
+#include "sync/sync.h"
 
 static enum holt_news
 news_of(const struct holt_actor *actor)
 {
-  const struct holt_presence *const presence = &actor->presence;
+  const struct holt_presence *const presence = holt_presence_of(actor);
   const enum holt_news said = presence->said;
   const bool away = said == HOLT_NEWS_NONE || said == HOLT_NEWS_ABSENT ||
                     said == HOLT_NEWS_PAUSED || said == HOLT_NEWS_LEFT;
@@ -31,13 +31,12 @@ news_of(const struct holt_actor *actor)
 bool
 holt__news_tell(struct holt_replica *replica, struct holt_effect *effect)
 {
-  for (struct holt_actor *actor = replica->news ? replica->rows.actor_list
-                                                : NULL;
-       actor != NULL; actor = actor->next) {
+  for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
+       actor = actor->next) {
     enum holt_news news =
       actor == replica->self ? HOLT_NEWS_NONE : news_of(actor);
     if (news != HOLT_NEWS_NONE) {
-      actor->presence.said = news;
+      holt_presence_of(actor)->said = news;
     } else if (actor->repaired) {
       news = HOLT_NEWS_REPAIRED;
       actor->repaired = false;

@@ -16,7 +16,37 @@
 #include <string.h>
 
 #include "base/invariant.h"
-#include "state.h"
+#include "base/mutant.h"
+#include "sync/forward.h"
+#include "sync/kind.h"
+#include "sync/liveness.h"
+#include "sync/repair.h"
+
+/* Vigna's splitmix64: sessions have to differ, not to be secret. */
+uint64_t
+holt__random(struct holt_replica *replica)
+{
+  uint64_t word;
+  do {
+    replica->entropy += UINT64_C(0x9e3779b97f4a7c15);
+    word = replica->entropy;
+    word = (word ^ word >> 30) * UINT64_C(0xbf58476d1ce4e5b9);
+    word = (word ^ word >> 27) * UINT64_C(0x94d049bb133111eb);
+    word ^= word >> 31;
+  } while (word == 0);
+  return word;
+}
+
+void
+holt__refuse(struct holt_replica *replica, struct holt_peer *peer, int error)
+{
+  holt_assert(error < 0 && error > -HOLT_ERRORS_MAX);
+
+  replica->counters.refused[-error]++;
+  if (peer != NULL) {
+    peer->refused[-error]++;
+  }
+}
 
 struct holt_peer *
 holt__peer_by_id(const struct holt_replica *replica, uint32_t id)
@@ -67,13 +97,14 @@ peer_add(struct holt_replica *replica, const struct holt_member *member,
   if (replica->peer_count >= HOLT_PEERS_MAX) {
     return HOLT_ERR_LIMIT;
   }
-  struct holt_peer *const peer = holt_mem_zalloc(replica->mem, sizeof *peer);
+  struct holt_peer *const peer =
+    holt_mem_zalloc(replica->mem, sizeof *peer + replica->peer_extra);
   if (peer == NULL) {
     return HOLT_ERR_NOMEM;
   }
   const int rv = holt__member_copy(replica->mem, member, &peer->member);
   if (rv != 0) {
-    holt_mem_free(replica->mem, peer, sizeof *peer);
+    holt_mem_free(replica->mem, peer, sizeof *peer + replica->peer_extra);
     return rv;
   }
   peer->id = replica->next_peer++;
@@ -117,6 +148,7 @@ holt__peer_drop(struct holt_replica *replica, struct holt_peer *peer,
     actor_lost(replica, peer->actor, now_ms);
   }
   holt__liveness_drop(replica, peer);
+  holt_kind_event(replica, HOLT_PEER_DROPPED, NULL, peer);
   holt_links_remove(&replica->peer_slots, peer);
   struct holt_peer **link = &replica->peers;
   while (*link != peer) {
@@ -126,7 +158,15 @@ holt__peer_drop(struct holt_replica *replica, struct holt_peer *peer,
   replica->peer_count--;
   holt_walk_stop(&replica->rows, &peer->walk);
   holt__member_free(replica->mem, &peer->member);
-  holt_mem_free(replica->mem, peer, sizeof *peer);
+  holt_mem_free(replica->mem, peer, sizeof *peer + replica->peer_extra);
+}
+
+void
+holt__peers_drop(struct holt_replica *replica, uint64_t now_ms)
+{
+  while (replica->peers != NULL) {
+    holt__peer_drop(replica, replica->peers, now_ms);
+  }
 }
 
 void
@@ -190,7 +230,7 @@ holt__apply_bye(struct holt_replica *replica, const struct holt_bye *bye,
     holt__voter_goodbye(replica, actor);
     holt__peers_changed(replica, now_ms);
   } else {
-    actor->presence.paused = true;
+    holt_presence_of(actor)->paused = true;
     holt__sight_absent(replica, actor, now_ms);
     holt__peers_changed(replica, now_ms);
   }
@@ -215,9 +255,7 @@ void
 holt_replica_resume(struct holt_replica *replica, const struct holt_time *now)
 {
   replica->goodbye = 0;
-  while (replica->peers != NULL) {
-    holt__peer_drop(replica, replica->peers, now->mono_ms);
-  }
+  holt__peers_drop(replica, now->mono_ms);
   holt__reconfig_changed(replica);
 }
 
@@ -349,7 +387,7 @@ hello_actor(struct holt_replica *replica, const struct holt_hello *hello,
     }
   } else if (actor->gone || !is_the_same(actor, hello)) {
     if (actor->gone) {
-      holt__heirs_lives(replica, actor);
+      holt_kind_event(replica, HOLT_ACTOR_ALIVE, actor, NULL);
     }
     if (actor->relayed && !actor->gone) {
       holt__actor_end(replica, actor); /* Who told us of it was wrong. */
@@ -414,10 +452,9 @@ session_remote(struct holt_replica *replica, struct holt_peer *peer,
     links_end(replica, peer);
     holt__liveness_session(replica, peer);
     holt__reconfig_session(peer, actor);
-    holt__heirs_hold(replica);
+    holt_kind_event(replica, HOLT_PEER_SESSION, NULL, peer);
     holt__peer_rewind(replica, peer, ours ? hello->have_cursor : 0);
     peer->said = hello->version;
-    peer->heard = false;
     peer->lost = peer->lost || (ours && hello->have_torn);
     peer->unclean = ours && hello->have_dirty && !peer->lost &&
                     peer->cursor == replica->self->version;

@@ -36,7 +36,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <holt/replica.h>
+#include "store/rows.h"
 
 struct holt_peer;
 struct holt_relay;
@@ -91,5 +91,31 @@ struct holt_presence {
   bool follow_ack_gap;
   uint64_t reached; /* How far it has come with our rows, as others say. */
 };
+
+/* Presence is the first part of an actor's extra bytes. */
+static inline struct holt_presence *
+holt_presence_of(const struct holt_actor *actor)
+{
+  return (struct holt_presence *)(actor + 1);
+}
+
+/* It is a member, here or away; not one that will not be back. */
+static inline bool
+holt_is_member(const struct holt_actor *actor)
+{
+  return !actor->gone && !actor->ended;
+}
+
+static inline bool
+holt_connected(const struct holt_actor *actor)
+{
+  return holt_presence_of(actor)->sight == HOLT_SIGHT_CONNECTED;
+}
+
+static inline bool
+holt_present(const struct holt_actor *actor)
+{
+  return holt_presence_of(actor)->sight != HOLT_SIGHT_ABSENT;
+}
 
 #endif /* HOLT_CORE_PRESENCE_H */

@@ -15,7 +15,8 @@
  *
  * Clusters that formed separately share no history.  When they meet, the voter
  * set of the older one holds and the other's members are newcomers. */
-#include "state.h"
+#include "base/mutant.h"
+#include "sync/kind.h"
 
 /* Each failed ballot lengthens the wait for the next, up to this factor. */
 #define BACKOFF_MAX 16u
@@ -349,9 +350,10 @@ watch_members(struct holt_replica *replica)
   for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
     if (holt_present(actor)) {
-      view += actor->presence.unreported ? 0 : actor->name_hash;
-      links += actor->name_hash * (2 * (uint64_t)actor->presence.sight +
-                                   (holt_way(actor) != NULL ? 2 : 1));
+      view += holt_presence_of(actor)->unreported ? 0 : actor->name_hash;
+      links +=
+        actor->name_hash * (2 * (uint64_t)holt_presence_of(actor)->sight +
+                            (holt_way(actor) != NULL ? 2 : 1));
     }
   }
   if (links != voting->links) {
@@ -390,7 +392,7 @@ holt_replica_admitting(const struct holt_replica *replica)
 {
   for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    if (holt_way(actor) != NULL && actor->presence.unreported) {
+    if (holt_way(actor) != NULL && holt_presence_of(actor)->unreported) {
       return true;
     }
   }
@@ -407,7 +409,7 @@ holt__reconfig_session(struct holt_peer *peer, struct holt_actor *actor)
   peer->voters_digest = 0;
   peer->voters_due = takes_part(peer);
   if (!holt_present(actor)) {
-    actor->presence.unreported = takes_part(peer);
+    holt_presence_of(actor)->unreported = takes_part(peer);
   }
 }
 
@@ -429,7 +431,7 @@ holt__reconfig_send(struct holt_replica *replica, struct holt_peer *peer,
                                     .view = voting->view,
                                     .ask = peer->voters_ask,
                                     .ask_vector =
-                                      holt__standing_wants(replica, peer),
+                                      holt_kind_wants_vector(replica, peer),
                                     .current_count = voting->current.count,
                                     .next_count = voting->next.count };
   holt_buf_clear(&replica->out);
@@ -518,7 +520,7 @@ holt__reconfig_apply(struct holt_replica *replica,
   voting->due_ms = 0;
   struct holt_actor *const actor = holt_rows_actor(&replica->rows, peer->actor);
   if (actor != NULL) {
-    actor->presence.unreported = false;
+    holt_presence_of(actor)->unreported = false;
   }
   if (peer->voters_digest == voting->digest ||
       is_older_cluster(&voting->term, &head->term)) {

@@ -26,9 +26,11 @@
  * rows stay, and those that come are added to them. */
 #include <string.h>
 
-#include "base/invariant.h"
 #include "base/mutant.h"
-#include "state.h"
+#include "sync/forward.h"
+#include "sync/kind.h"
+#include "sync/liveness.h"
+#include "sync/repair.h"
 
 /* Epochs that may pass without one being completed, before the rows of all are
  * made rows of the last: there are 256. */
@@ -104,8 +106,8 @@ leave(struct holt_replica *replica, struct holt_repair *repair,
     const bool itself = repair->peer->actor == actor->id;
     actor->avoid_until_ms =
       now_ms + (itself ? 1u : intervals) * replica->tuning.vector_interval_ms;
-    if (actor->presence.follow == repair->peer->id) {
-      actor->presence.follow = 0;
+    if (holt_presence_of(actor)->follow == repair->peer->id) {
+      holt_presence_of(actor)->follow = 0;
     }
   }
   repair_free(replica, repair);
@@ -146,7 +148,8 @@ holt__repair_ask(struct holt_replica *replica, struct holt_peer *peer,
   if (actor != NULL &&
       (actor == replica->self || actor->gone ||
        (holt_connected(actor) && !itself) ||
-       (!itself && holt__heirs_know_more(replica, actor, version)) ||
+       (!itself && replica->keeps_rows &&
+        holt_kind(replica)->is_outdated(actor, version)) ||
        (actor->avoid_peer == peer->id && now_ms < actor->avoid_until_ms))) {
     return;
   }
@@ -382,7 +385,7 @@ piece_actor(struct holt_replica *replica, const struct holt_repair *repair,
     return HOLT_ERR_LIMIT; /* The rest is for those who come themselves. */
   }
   const bool past = holt__has_successor(replica, &message->identity.member);
-  if (past && !holt_is_map(replica)) {
+  if (past && !replica->keeps_rows) {
     return HOLT_ERR_STALE;
   }
   const int rv = holt_rows_actor_add(&replica->rows, message->actor,
@@ -390,7 +393,7 @@ piece_actor(struct holt_replica *replica, const struct holt_repair *repair,
                                      message->identity.creation, out);
   if (rv == 0) {
     (*out)->rule = (enum holt_rule)message->identity.rule;
-    (*out)->presence.absent_since_ms = now_ms - repair->absent_ms;
+    holt_presence_of(*out)->absent_since_ms = now_ms - repair->absent_ms;
     (*out)->relayed = true;
     (*out)->stalls = peer->stalls;
     if (past) {
@@ -444,7 +447,7 @@ first_piece(struct holt_replica *replica, struct holt_repair *repair,
   actor->dirty = true;
   actor->version = repair->base;
   actor->cursor = repair->base;
-  holt__heirs_hold(replica);
+  holt_kind_event(replica, HOLT_REPAIR_BEGUN, actor, NULL);
   replica->counters.repairs++;
   return 0;
 }
@@ -574,7 +577,7 @@ sweep(struct holt_replica *replica, struct holt_repair *repair, size_t *budget)
   struct holt_walk *const walk = &repair->walk;
   if (!repair->sweeping) {
     repair->sweeping = true;
-    repair->actor->goes_back = false; /* What goes now may not have died. */
+    holt_kind_event(replica, HOLT_REPAIR_SWEEPING, repair->actor, NULL);
     holt_walk_stop(rows, walk);
     holt_walk_start(rows, walk, repair->actor->rows_head, HOLT_WALK_SEQ);
   }
@@ -602,8 +605,6 @@ adopt(struct holt_replica *replica, struct holt_repair *repair,
   struct holt_peer *const peer = repair->peer;
   actor->version = message->to;
   actor->whole = message->to;
-  actor->retold = false;
-  actor->goes_back = false;
   actor->cursor = message->to;
   actor->as_of = message->to;
   actor->seq_max = message->to;
@@ -616,6 +617,7 @@ adopt(struct holt_replica *replica, struct holt_repair *repair,
   actor->repaired_changes = repair->changes;
   actor->repaired_ms = now->mono_ms - repair->since_ms;
   replica->news = true;
+  holt_kind_event(replica, HOLT_REPAIR_DONE, actor, NULL);
   if (peer->actor == actor->id) {
     /* It ends the repair, and the stream goes on from here. */
     peer->ack_due = true;
@@ -623,7 +625,7 @@ adopt(struct holt_replica *replica, struct holt_repair *repair,
     holt__forward_jump(replica, actor);
   } else if (holt_follows(actor, peer)) {
     holt__follow_ack(actor, peer, true); /* As does this. */
-    actor->presence.follow_behind_ms = 0;
+    holt_presence_of(actor)->follow_behind_ms = 0;
   } else {
     tell_over(peer, repair->actor_id, repair->token);
   }

@@ -15,7 +15,8 @@
  * would survive no additional failure. */
 #include <string.h>
 
-#include "state.h"
+#include "base/mutant.h"
+#include "sync/sync.h"
 
 #define VOTERS_KEPT_MIN 3u
 
@@ -60,7 +61,7 @@ static bool
 is_newcomer(const struct holt_replica *replica, const struct holt_actor *actor)
 {
   const bool reachable = actor == replica->self || holt_way(actor) != NULL ||
-                         actor->presence.sight == HOLT_SIGHT_VOUCHED;
+                         holt_presence_of(actor)->sight == HOLT_SIGHT_VOUCHED;
   return reachable && holt_is_member(actor) &&
          !holt__has_vote(&replica->voting.current, actor->name_hash) &&
          !is_leaving(replica, actor);

@@ -25,8 +25,9 @@
  * Who has a version, and asks for what came after it, says so by `after`.  When
  * it is the very version that we have, the walk begins there, and there is no
  * live set: who is at the same place as we are gets one empty piece. */
-#include "base/invariant.h"
-#include "state.h"
+#include "base/mutant.h"
+#include "sync/forward.h"
+#include "sync/repair.h"
 
 static struct holt_serve *
 serve_find(const struct holt_replica *replica, const struct holt_peer *peer,

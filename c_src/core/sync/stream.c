@@ -3,7 +3,11 @@
 #include <string.h>
 
 #include "base/invariant.h"
-#include "state.h"
+#include "base/mutant.h"
+#include "sync/forward.h"
+#include "sync/kind.h"
+#include "sync/liveness.h"
+#include "sync/repair.h"
 
 /*--------------------------------------------------------------------
  * Our rows beyond a peer's cursor */
@@ -425,7 +429,7 @@ serve(struct holt_replica *replica, struct holt_peer *peer,
   if (!peer->up) {
     return false;
   }
-  if (peer->voters_due || holt__standing_wants(replica, peer)) {
+  if (peer->voters_due || holt_kind_wants_vector(replica, peer)) {
     return holt__reconfig_send(replica, peer, effect, now_ms);
   }
   return holt__liveness_send(replica, peer, effect, now_ms) ||
@@ -441,31 +445,6 @@ serve(struct holt_replica *replica, struct holt_peer *peer,
 /*--------------------------------------------------------------------
  * Poll */
 
-static bool
-hand_out_conflict(struct holt_replica *replica, struct holt_effect *effect)
-{
-  struct holt_conflict *const conflict = replica->conflicts;
-  if (replica->conflict_out != NULL) {
-    holt__conflict_free(replica, replica->conflict_out);
-    replica->conflict_out = NULL;
-  }
-  if (conflict == NULL) {
-    return false;
-  }
-  replica->conflicts = conflict->next;
-  replica->conflict_count--;
-  if (replica->conflicts == NULL) {
-    replica->conflicts_end = &replica->conflicts;
-  }
-  replica->conflict_out = conflict;
-  effect->type = HOLT_EFFECT_CONFLICT;
-  effect->loser = conflict->loser;
-  effect->winner = conflict->winner;
-  effect->replaced = conflict->replaced;
-  effect->member = conflict->member;
-  return true;
-}
-
 static void
 give_up_missing(struct holt_replica *replica, uint64_t now_ms)
 {
@@ -480,9 +459,23 @@ give_up_missing(struct holt_replica *replica, uint64_t now_ms)
   }
 }
 
-static bool
-serve_peers(struct holt_replica *replica, struct holt_effect *effect,
-            const struct holt_time *now)
+void
+holt__sync_expire(struct holt_replica *replica, const struct holt_time *now)
+{
+  const uint64_t now_ms = now->mono_ms;
+  replica->mono_ms = now_ms;
+  replica->seek_steps = HOLT_SLICE_STEPS;
+
+  give_up_missing(replica, now_ms);
+  holt__liveness_expire(replica, now);
+  holt__reconfig_poll(replica, now);
+  holt__serves_expire(replica, now_ms);
+  holt__repairs_expire(replica, now_ms);
+}
+
+bool
+holt__sync_send(struct holt_replica *replica, struct holt_effect *effect,
+                const struct holt_time *now)
 {
   /* The list is by descending id: those below the last turn first. */
   for (int round = 0; round < 2; round++) {
@@ -498,17 +491,11 @@ serve_peers(struct holt_replica *replica, struct holt_effect *effect,
   return false;
 }
 
-static uint64_t
-until(uint64_t deadline_ms, uint64_t now_ms)
-{
-  return deadline_ms > now_ms ? deadline_ms - now_ms : 0;
-}
-
 /* Something for this peer waits for nothing but a poll. */
 static bool
 wants_now(const struct holt_replica *replica, const struct holt_peer *peer)
 {
-  return holt__liveness_wants(peer) || holt__standing_wants(replica, peer) ||
+  return holt__liveness_wants(peer) || holt_kind_wants_vector(replica, peer) ||
          peer->voters_due || peer->ack_due || wants_delta(replica, peer) ||
          holt__repair_wants(replica, peer) ||
          holt__serve_wants(replica, peer) || holt__follow_wants(peer) ||
@@ -524,31 +511,31 @@ peer_timeout_ms(const struct holt_replica *replica,
     due = peer->goodbye_due ? 0 : UINT64_MAX;
   } else {
     if (!peer->confirmed || peer->hello_due) {
-      due = holt_earlier(due, until(peer->hello_at_ms, now_ms));
+      due = holt_earlier(due, holt_until(peer->hello_at_ms, now_ms));
     }
     if (peer->up) {
-      due = holt_earlier(due, until(peer->vector_at_ms, now_ms));
-      due = holt_earlier(due, until(lost_at(replica, peer), now_ms));
-      due = holt_earlier(due, until(holt__forward_due_ms(peer), now_ms));
+      due = holt_earlier(due, holt_until(peer->vector_at_ms, now_ms));
+      due = holt_earlier(due, holt_until(lost_at(replica, peer), now_ms));
+      due = holt_earlier(due, holt_until(holt__forward_due_ms(peer), now_ms));
       if (peer->confirmed) {
-        due = holt_earlier(due, until(silent_at(replica, peer), now_ms));
+        due = holt_earlier(due, holt_until(silent_at(replica, peer), now_ms));
       }
       due = wants_now(replica, peer) ? 0 : due;
     }
   }
   if (peer->busy) {
-    due = until(peer->busy_until_ms, now_ms);
+    due = holt_until(peer->busy_until_ms, now_ms);
   }
   if (peer->missing) {
-    due = holt_earlier(
-      due, until(peer->missing_since_ms + replica->tuning.replica_restart_ms,
-                 now_ms));
+    due = holt_earlier(due, holt_until(peer->missing_since_ms +
+                                         replica->tuning.replica_restart_ms,
+                                       now_ms));
   }
   return due;
 }
 
-static uint64_t
-timeout_ms(const struct holt_replica *replica, uint64_t now_ms)
+uint64_t
+holt__sync_timeout_ms(const struct holt_replica *replica, uint64_t now_ms)
 {
   uint64_t timeout = replica->tuning.forget_after_ms;
   for (const struct holt_peer *peer = replica->peers; peer != NULL;
@@ -556,53 +543,19 @@ timeout_ms(const struct holt_replica *replica, uint64_t now_ms)
     timeout = holt_earlier(timeout, peer_timeout_ms(replica, peer, now_ms));
   }
   timeout =
-    holt_earlier(timeout, until(holt__liveness_due_ms(replica), now_ms));
-  timeout = holt_earlier(timeout, until(holt__serves_due_ms(replica), now_ms));
-  timeout = holt_earlier(timeout, until(holt__repairs_due_ms(replica), now_ms));
-  timeout = holt_earlier(timeout, until(holt__contest_due_ms(replica), now_ms));
-  timeout = holt_earlier(timeout, until(holt__rounds_due_ms(replica), now_ms));
-  timeout = holt_earlier(timeout, until(replica->voting.due_ms, now_ms));
-  return holt_earlier(timeout, until(replica->memory_at_ms, now_ms));
-}
-
-void
-holt_replica_poll(struct holt_replica *replica, const struct holt_time *now,
-                  struct holt_effect *effect)
-{
-  const uint64_t now_ms = now->mono_ms;
-  *effect = (struct holt_effect){ .type = HOLT_EFFECT_NONE };
-  replica->quiet = false;
-  replica->mono_ms = now_ms;
-  replica->seek_steps = HOLT_SLICE_STEPS;
-
-  give_up_missing(replica, now_ms);
-  holt__liveness_expire(replica, now);
-  holt__reconfig_poll(replica, now);
-  holt__serves_expire(replica, now_ms);
-  holt__repairs_expire(replica, now_ms);
-  if (holt__news_tell(replica, effect)) {
-    return; /* Before those who have gone are freed. */
-  }
-  const bool more = holt__background(replica, now);
-  /* A row may give way while contests are looked at. */
-  if (holt__contest_send(replica, effect, now_ms) ||
-      hand_out_conflict(replica, effect) || serve_peers(replica, effect, now)) {
-    return;
-  }
-  effect->timeout_ms = more ? 0 : timeout_ms(replica, now_ms);
-  replica->quiet = effect->timeout_ms > 0;
-  replica->undecided = replica->undecided || !replica->quiet;
+    holt_earlier(timeout, holt_until(holt__liveness_due_ms(replica), now_ms));
+  timeout =
+    holt_earlier(timeout, holt_until(holt__serves_due_ms(replica), now_ms));
+  timeout =
+    holt_earlier(timeout, holt_until(holt__repairs_due_ms(replica), now_ms));
+  timeout = holt_earlier(timeout, holt_until(replica->voting.due_ms, now_ms));
+  return holt_earlier(timeout, holt_until(replica->memory_at_ms, now_ms));
 }
 
 bool
-holt_replica_wake(struct holt_replica *replica)
+holt__sync_wants(const struct holt_replica *replica)
 {
-  if (!replica->quiet) {
-    return false;
-  }
-  bool work = replica->conflicts != NULL || replica->news ||
-              holt__contest_due_ms(replica) == 0 ||
-              holt__duties_wait(replica) || holt__background_waits(replica);
+  bool work = false;
   for (const struct holt_peer *peer = replica->peers; peer != NULL && !work;
        peer = peer->next) {
     work = !peer->busy &&
@@ -610,7 +563,6 @@ holt_replica_wake(struct holt_replica *replica)
               ? peer->goodbye_due
               : peer->hello_due || (peer->up && wants_now(replica, peer)));
   }
-  replica->quiet = !work;
   return work;
 }
 

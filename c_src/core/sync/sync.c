@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What arrives from peers. */
-#include "base/invariant.h"
-#include "state.h"
+#include "base/mutant.h"
+#include "sync/forward.h"
+#include "sync/kind.h"
+#include "sync/liveness.h"
+#include "sync/repair.h"
 
 /* The peer whose session both ends of the header name, or NULL. */
 static struct holt_peer *
@@ -139,8 +142,9 @@ batch_read(const struct holt_replica *replica, const struct holt_actor *actor,
 static void
 row_remove(struct holt_replica *replica, uint32_t ref, enum holt_reason why)
 {
-  if (holt_row_shared(&replica->rows, holt_row_at(&replica->rows, ref))) {
-    holt__contest_look(replica, ref); /* The next one, perhaps. */
+  if (holt_row_shared(&replica->rows, holt_row_at(&replica->rows, ref)) &&
+      holt_kind(replica)->row_leaving != NULL) {
+    holt_kind(replica)->row_leaving(replica, ref);
   }
   holt_rows_remove(&replica->rows, ref, why);
 }
@@ -160,46 +164,29 @@ drop_wrong(struct holt_replica *replica, const struct holt_actor *actor,
   return true;
 }
 
-/* The copy of a map does not go back behind this. */
+/* With keeps_rows, the copy does not go back behind this. */
 static void
 note_seq(struct holt_actor *actor, uint64_t seq)
 {
   actor->seq_max = seq > actor->seq_max ? seq : actor->seq_max;
 }
 
-/* Put a row that has come at its place; what it does to the view follows. */
-static int
-row_put(struct holt_replica *replica, struct holt_actor *actor,
-        const struct holt_row_spec *spec, const struct holt_row_place *place,
-        const struct holt_time *now)
+int
+holt__row_store(struct holt_replica *replica, struct holt_actor *actor,
+                const struct holt_row_spec *spec,
+                const struct holt_row_place *place, const struct holt_time *now,
+                uint32_t *ref)
 {
-  const bool is_entry = holt_is_envelope(spec->value, spec->value_size);
-  if (is_entry != holt_is_map(replica)) {
-    return HOLT_ERR_MALFORMED;
-  }
-  int rv = holt__child_check(replica, spec);
-  if (rv != 0) {
-    return rv;
-  }
-  const bool gone = holt__heirs_know_gone(replica, actor, spec);
-  uint32_t ref;
-  rv = holt_rows_put_at(&replica->rows, actor, spec, place, &ref);
+  int rv = holt_rows_put_at(&replica->rows, actor, spec, place, ref);
   if (rv == HOLT_ERR_MALFORMED && drop_wrong(replica, actor, spec->birth)) {
-    rv = holt_rows_put_at(&replica->rows, actor, spec, place, &ref);
+    rv = holt_rows_put_at(&replica->rows, actor, spec, place, ref);
   }
-  if (rv != 0) {
-    return rv;
-  }
-  holt_clock_observe(&replica->clock, spec->stamp, now->mono_ms, now->wall_ms);
-  if (holt_is_map(replica)) {
+  if (rv == 0) {
+    holt_clock_observe(&replica->clock, spec->stamp, now->mono_ms,
+                       now->wall_ms);
     note_seq(actor, spec->seq);
-    return holt__map_settle(replica, ref, gone, now); /* Or it comes again. */
   }
-  if (actor->shown && replica->rows.kind == HOLT_KIND_UNIQUE &&
-      holt_row_shared(&replica->rows, holt_row_at(&replica->rows, ref))) {
-    holt__key_settle(replica, ref);
-  }
-  return 0;
+  return rv;
 }
 
 static int
@@ -208,7 +195,8 @@ item_take(struct holt_replica *replica, struct holt_actor *actor,
           const struct holt_row_place *place, const struct holt_time *now)
 {
   if (item->type == HOLT_ITEM_ROW) {
-    return row_put(replica, actor, &item->row, place, now);
+    return holt_kind(replica)->row_received(replica, actor, &item->row, place,
+                                            now);
   }
   const uint32_t row = holt_rows_born(&replica->rows, actor, item->birth);
   if (row != 0) {
@@ -260,7 +248,7 @@ delta_end(struct holt_replica *replica, struct holt_peer *peer,
   if (peer->actor == actor->id || holt_mutant(FORWARD_AGAIN)) {
     holt__forward_delta(replica, actor, message);
   } else {
-    actor->presence.follow_behind_ms = 0;
+    holt_presence_of(actor)->follow_behind_ms = 0;
   }
 }
 
@@ -338,7 +326,7 @@ apply_ack(struct holt_replica *replica, const struct holt_ack *ack,
     holt__window_acked(&peer->window, ack->cursor);
   }
   peer->said = ack->version;
-  holt__hearing_ack(replica, peer);
+  holt_kind_event(replica, HOLT_PEER_ACKED, NULL, peer);
   holt__lag_look(replica, peer, replica->mono_ms);
   /* A message that ended half way may have brought all rows but not said that
    * they are all. */

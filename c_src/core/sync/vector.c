@@ -9,8 +9,11 @@
  * Equal versions mean equal rows.  The fingerprint checks it, but for the bytes
  * of keys and values: where it differs somebody's memory is wrong, and a copy
  * that differs from its actor is had anew from that. */
-#include "base/invariant.h"
-#include "state.h"
+#include "base/mutant.h"
+#include "sync/forward.h"
+#include "sync/kind.h"
+#include "sync/liveness.h"
+#include "sync/repair.h"
 
 static const struct holt_hash_seed digest_seed = {
   .k0 = UINT64_C(0x686f6c742d766563),
@@ -25,7 +28,7 @@ holt__digest(const struct holt_replica *replica)
   uint64_t digest = 1;
   for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    if (actor->gone || !(holt_present(actor) || holt_is_map(replica))) {
+    if (actor->gone || !(holt_present(actor) || replica->keeps_rows)) {
       continue;
     }
     if (actor->dirty) {
@@ -63,7 +66,7 @@ holt_replica_in_sync(const struct holt_replica *replica)
 static bool
 told(const struct holt_replica *replica, const struct holt_actor *actor)
 {
-  return actor != replica->self && (!actor->gone || holt_is_map(replica));
+  return actor != replica->self && (!actor->gone || replica->keeps_rows);
 }
 
 static int
@@ -73,17 +76,18 @@ put_item(struct holt_replica *replica, const struct holt_actor *actor)
    * reaches it, and for how long nobody has. */
   const bool none = actor->dirty || actor->gone;
   const bool absent = !holt_present(actor);
+  const bool partial =
+    replica->keeps_rows && holt_kind(replica)->is_partial(replica, actor);
   const struct holt_vector_item item = {
     .actor = actor->id,
     .connected = holt_connected(actor),
     .absent = absent,
     .absent_ms =
-      absent ? replica->mono_ms - actor->presence.absent_since_ms : 0,
-    .ended = !holt_is_member(actor) &&
-             (!none || actor->gone || holt__is_partial(replica, actor)),
+      absent ? replica->mono_ms - holt_presence_of(actor)->absent_since_ms : 0,
+    .ended = !holt_is_member(actor) && (!none || actor->gone || partial),
     /* Also while more may come: kills of what we have have to stay. */
-    .partial = holt__is_partial(replica, actor) ||
-               (holt_is_map(replica) && absent && actor->dirty && !actor->gone),
+    .partial = partial ||
+               (replica->keeps_rows && absent && actor->dirty && !actor->gone),
     .version = none ? 0 : actor->version,
     .fingerprint = none ? 0 : actor->fingerprint
   };
@@ -182,7 +186,7 @@ item_ending(struct holt_replica *replica, const struct holt_vector_item *item,
     holt__actor_end(replica, actor);
   } else if (item->connected && !holt_is_member(actor) &&
              !holt__has_successor(replica, &actor->member)) {
-    holt__heirs_lives(replica, actor);
+    holt_kind_event(replica, HOLT_ACTOR_ALIVE, actor, NULL);
   }
 }
 
@@ -195,7 +199,7 @@ tells_too_early(const struct holt_replica *replica,
 {
   const struct holt_actor *const actor =
     holt_rows_actor(&replica->rows, peer->actor);
-  return holt_is_map(replica) && !holt_mutant(VICTIMS_FIRST) &&
+  return replica->keeps_rows && !holt_mutant(VICTIMS_FIRST) &&
          (actor == NULL || actor->torn ||
           actor->version < actor->wanted_version);
 }
@@ -216,21 +220,21 @@ apply_item(struct holt_replica *replica, struct holt_peer *peer,
      * of a map's digest too. */
     const bool away = item->absent && !item->ended && !item->partial;
     const bool wanted =
-      item->connected || (holt_is_map(replica) && (item->version > 0 || away));
+      item->connected || (replica->keeps_rows && (item->version > 0 || away));
     if (wanted && item->actor != peer->actor &&
         !tells_too_early(replica, peer)) {
       holt__repair_ask_unknown(replica, peer, item, now_ms);
     }
     return;
   }
-  if (holt_is_map(replica)) {
+  if (replica->keeps_rows) {
     item_ending(replica, item, actor);
   }
   if (actor->gone) {
     return;
   }
-  if (item->actor != peer->actor && holt_is_map(replica)) {
-    holt__heirs_told(replica, actor, item->version);
+  if (item->actor != peer->actor && replica->keeps_rows) {
+    holt_kind(replica)->copy_listed(replica, actor, item->version);
   }
   if (item->actor != peer->actor && !holt_connected(actor)) {
     holt__liveness_vector(replica, peer, item, actor, now_ms);
@@ -240,7 +244,7 @@ apply_item(struct holt_replica *replica, struct holt_peer *peer,
     diverged(replica, peer, actor, now_ms);
   } else if (item->actor == peer->actor) {
     own_item(replica, peer, vector, item, actor, now_ms);
-  } else if (actor->presence.follow != 0) {
+  } else if (holt_presence_of(actor)->follow != 0) {
     holt__follow_vector(replica, actor, item->version, now_ms);
   } else if (!holt_connected(actor) &&
              (item->version > actor->version ||
@@ -265,12 +269,8 @@ holt__vector_apply(struct holt_replica *replica,
     holt_message_vector(message, &offset, &item);
     apply_item(replica, peer, vector, &item, now->mono_ms);
   }
-  if (holt_is_map(replica)) {
-    holt__round_vector(replica, message, peer);
-  }
-  if (holt_has_children(replica)) {
-    holt__vacancy_vector(replica, message, peer);
-    holt__standing_vector(replica, message, peer);
+  if (replica->keeps_rows) {
+    holt_kind(replica)->vector(replica, message, peer);
   }
   return 0;
 }

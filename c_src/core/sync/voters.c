@@ -4,7 +4,8 @@
  * Releasing needs no agreement: a member that has stopped is on neither side of
  * a netsplit, so two sides cannot both hold a majority of the remaining votes,
  * whichever departures each has heard of. */
-#include "state.h"
+#include "base/mutant.h"
+#include "sync/sync.h"
 
 size_t
 holt__voter_find(const struct holt_voter_set *set, uint64_t name)
@@ -105,8 +106,8 @@ has_reported(const struct holt_replica *replica, const struct holt_actor *actor,
              uint64_t unused)
 {
   (void)unused;
-  return !actor->presence.unreported || replica->voting.term.epoch == 0 ||
-         holt_mutant(UNREPORTED_VOTES);
+  return !holt_presence_of(actor)->unreported ||
+         replica->voting.term.epoch == 0 || holt_mutant(UNREPORTED_VOTES);
 }
 
 bool
@@ -205,7 +206,7 @@ holt__may_forget_voters(const struct holt_replica *replica)
   }
   struct holt_census members;
   holt_replica_census(replica, &members);
-  return holt_has_children(replica) && replica->children.quorum == 0 &&
+  return replica->forgets_by_majority && !replica->needs_quorum &&
          2 * members.present > votes.known;
 }
 

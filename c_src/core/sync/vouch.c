@@ -9,7 +9,7 @@
  * What we are not connected to we say no to, by leaving it out of an answer
  * that is whole: so we need not remember what we do not know, whoever asks, and
  * when an actor is really gone the answers of all are there at once. */
-#include "base/invariant.h"
+#include "base/mutant.h"
 #include "sync/liveness.h"
 
 void
@@ -17,7 +17,7 @@ holt__askers_tell(struct holt_replica *replica, const struct holt_actor *actor)
 {
   for (struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
-    if (holt_links_has(&actor->presence.askers, peer)) {
+    if (holt_links_has(&holt_presence_of(actor)->askers, peer)) {
       peer->vouch_due = true;
     }
   }
@@ -51,7 +51,7 @@ static void
 take_question(struct holt_replica *replica, struct holt_peer *peer,
               struct holt_actor *actor, uint64_t now_ms)
 {
-  struct holt_presence *const presence = &actor->presence;
+  struct holt_presence *const presence = holt_presence_of(actor);
   holt__vouch_withdraw(replica, actor, peer); /* Nor does the peer reach it. */
   const bool known = (holt_connected(actor) && presence->link != peer) ||
                      presence->paused ||
@@ -114,7 +114,7 @@ word_about(const struct holt_actor *actor)
     return HOLT_WORD_YES;
   }
   if (!holt_connected(actor)) {
-    return actor->presence.paused ? HOLT_WORD_PAUSED : HOLT_WORD_NO;
+    return holt_presence_of(actor)->paused ? HOLT_WORD_PAUSED : HOLT_WORD_NO;
   }
   return way != NULL && way->echoed ? HOLT_WORD_YES : HOLT_WORD_WAIT;
 }
@@ -124,7 +124,7 @@ static bool
 is_told(const struct holt_peer *peer, const struct holt_actor *actor,
         enum holt_word *word)
 {
-  if (!holt_links_has(&actor->presence.askers, peer)) {
+  if (!holt_links_has(&holt_presence_of(actor)->askers, peer)) {
     return false;
   }
   *word = word_about(actor);
@@ -138,7 +138,7 @@ put_word(struct holt_replica *replica, const struct holt_actor *actor,
   const struct holt_peer *const way = holt_way(actor);
   uint64_t age_ms = 0;
   if (word == HOLT_WORD_PAUSED) {
-    age_ms = now_ms - actor->presence.went_ms;
+    age_ms = now_ms - holt_presence_of(actor)->went_ms;
   } else if (word == HOLT_WORD_YES && way != NULL && !holt_mutant(UNPROBED) &&
              !holt_mutant(ECHO_OLD)) {
     age_ms = now_ms - holt_token_ms(way->echo_number);
@@ -184,7 +184,7 @@ holt__vouch_send(struct holt_replica *replica, struct holt_peer *peer,
   }
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    struct holt_presence *const presence = &actor->presence;
+    struct holt_presence *const presence = holt_presence_of(actor);
     holt_links_remove(&presence->answered, peer);
     if (said > 0 && is_told(peer, actor, &word)) {
       said--;
@@ -205,7 +205,7 @@ holt__vouch_undo(struct holt_replica *replica, struct holt_peer *peer)
 {
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    struct holt_presence *const presence = &actor->presence;
+    struct holt_presence *const presence = holt_presence_of(actor);
     if (holt_links_has(&presence->answered, peer)) {
       holt_links_remove(&presence->answered, peer);
       holt_links_add(&presence->askers, peer);

@@ -35,18 +35,6 @@ struct call {
   uint64_t watch;                /* Begun by it; 0: none. */
 };
 
-void
-commands_put_error(struct term_writer *writer, const char *what,
-                   const char *text)
-{
-  term_writer_clear(writer);
-  term_put_tuple(writer, 2);
-  term_put_atom(writer, "error");
-  term_put_tuple(writer, 2);
-  term_put_atom(writer, what);
-  term_put_text(writer, text);
-}
-
 static void
 put_unknown(struct call *call)
 {
@@ -578,27 +566,6 @@ answer(struct call *call, struct term_slice request)
   if (is_for(call, command)) {
     command->answer(call);
   }
-}
-
-bool
-commands_reply(const struct caller *caller, struct term_writer *answer)
-{
-  const int error = answer->error;
-  if (error != 0) {
-    term_writer_deinit(answer);
-    commands_put_error(answer, holt_error_name(error),
-                       error == HOLT_ERR_TOO_LARGE
-                         ? "the answer would have more than 32 MiB: ask for "
-                           "some of it, with a limit, or in pages"
-                         : holt_error_text(error));
-  }
-  const int rv =
-    dist_reply_taken(caller->peer, caller->process, caller->from, answer);
-  if (rv != 0) {
-    log_debug("a caller on %s gets no answer: %s", dist_peer_node(caller->peer),
-              holt_error_text(rv));
-  }
-  return rv == 0 && error == 0;
 }
 
 bool

@@ -51,6 +51,7 @@
 #include <stdint.h>
 
 #include "api/lookup.h"
+#include "api/reply.h"
 #include "api/watch.h"
 #include "discovery/gossip.h"
 #include "dist/dist.h"
@@ -86,20 +87,5 @@ void commands_close(struct commands *commands);
 /* Answer a message to the process.  False: it was no call, nobody waits. */
 bool commands_answer(struct commands *commands,
                      const struct dist_message *message);
-
-/* Somebody who waits for an answer. */
-struct caller {
-  struct dist_peer *peer;
-  uint32_t process;       /* Of ours, that answers. */
-  struct term_slice from; /* As of the call: a term. */
-};
-
-/* Send what was written, or what went wrong with that.  True: the former.  The
- * writer may be empty after this. */
-bool commands_reply(const struct caller *caller, struct term_writer *answer);
-
-/* {error, {What, Text}}, in place of what was written. */
-void commands_put_error(struct term_writer *writer, const char *what,
-                        const char *text);
 
 #endif /* HOLT_NODE_COMMANDS_H */

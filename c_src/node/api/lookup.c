@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "api/commands.h"
+#include "api/reply.h"
 
 #define BINARY_TAG 109u
 #define BINARY_HEAD_BYTES 5u

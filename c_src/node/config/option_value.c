@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "config/option_value.h"
+#include "base/address.h"
 #include "base/policy.h"
-#include "discovery/gossip_socket.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -208,7 +208,7 @@ option_check(enum option_id option, const char *value)
   size_t size;
   long port;
   enum log_level level;
-  union gossip_address address;
+  union address address;
   switch (option) {
   case OPTION_NAME:
     return is_node(value, true) ? NULL : "a node name looks like holtd@host";
@@ -239,7 +239,7 @@ option_check(enum option_id option, const char *value)
   case OPTION_OPTION:
     return check_pair(value);
   case OPTION_GOSSIP_ADDRESS:
-    return gossip_address_parse(&address, value, 0)
+    return address_parse(&address, value, 0)
              ? NULL
              : "a gossip address must be an IPv4 or IPv6 address";
   case OPTION_GOSSIP_PORT:

@@ -149,8 +149,8 @@ static int
 send_to(struct gossip *gossip, const char *address, bool query)
 {
   const struct options_gossip *const options = &gossip->options->gossip;
-  union gossip_address to;
-  (void)gossip_address_parse(&to, address, options->port);
+  union address to;
+  (void)address_parse(&to, address, options->port);
   const bool ipv6 = to.any.sa_family == AF_INET6;
   uv_udp_t *const listener = ipv6 ? &gossip->ipv6 : &gossip->ipv4;
   const int rv = ensure_listening(listener, ipv6, options->port);

@@ -19,15 +19,6 @@ struct route {
   uint8_t ttl;
 };
 
-bool
-gossip_address_parse(union gossip_address *address, const char *text,
-                     uint16_t port)
-{
-  return uv_ip4_addr(text, port, &address->v4) == 0 ||
-         (strchr(text, '%') == NULL &&
-          uv_ip6_addr(text, port, &address->v6) == 0);
-}
-
 static int
 descriptor(const uv_udp_t *handle)
 {
@@ -39,8 +30,8 @@ descriptor(const uv_udp_t *handle)
 int
 gossip_socket_bind(uv_udp_t *listener, bool ipv6, uint16_t port)
 {
-  union gossip_address any;
-  (void)gossip_address_parse(&any, ipv6 ? "::" : "0.0.0.0", port);
+  union address any;
+  (void)address_parse(&any, ipv6 ? "::" : "0.0.0.0", port);
   const int rv = uv_udp_bind(listener, &any.any,
                              UV_UDP_REUSEADDR | (ipv6 ? UV_UDP_IPV6ONLY : 0u));
 #if defined(IP_MULTICAST_ALL) && defined(IPV6_MULTICAST_ALL)
@@ -53,8 +44,7 @@ gossip_socket_bind(uv_udp_t *listener, bool ipv6, uint16_t port)
 }
 
 static bool
-is_same_host(const union gossip_address *left,
-             const union gossip_address *right)
+is_same_host(const union address *left, const union address *right)
 {
   return left->any.sa_family == right->any.sa_family &&
          (left->any.sa_family == AF_INET
@@ -66,8 +56,8 @@ is_same_host(const union gossip_address *left,
 static bool
 find_interface(struct route *route, const char *wanted, bool ipv6)
 {
-  union gossip_address address;
-  const bool by_address = gossip_address_parse(&address, wanted, 0);
+  union address address;
+  const bool by_address = address_parse(&address, wanted, 0);
   struct ifaddrs *all;
   if (getifaddrs(&all) != 0) {
     return false;
@@ -75,7 +65,7 @@ find_interface(struct route *route, const char *wanted, bool ipv6)
   bool found = false;
   for (const struct ifaddrs *at = all; at != NULL && !found;
        at = at->ifa_next) {
-    const union gossip_address *const own = (const void *)at->ifa_addr;
+    const union address *const own = (const void *)at->ifa_addr;
     found = own != NULL && (ipv6 || own->any.sa_family == AF_INET) &&
             (by_address ? is_same_host(&address, own)
                         : strcmp(wanted, at->ifa_name) == 0);
@@ -90,15 +80,14 @@ find_interface(struct route *route, const char *wanted, bool ipv6)
 }
 
 static bool
-is_ipv4_group(const union gossip_address *address)
+is_ipv4_group(const union address *address)
 {
   return address->any.sa_family == AF_INET &&
          IN_MULTICAST(ntohl(address->v4.sin_addr.s_addr));
 }
 
 static bool
-send_ipv4(int fd, const struct route *route, union gossip_address to,
-          uv_buf_t packet)
+send_ipv4(int fd, const struct route *route, union address to, uv_buf_t packet)
 {
   if (is_ipv4_group(&to)) {
     const struct ip_mreq group = { to.v4.sin_addr, route->address };
@@ -106,7 +95,7 @@ send_ipv4(int fd, const struct route *route, union gossip_address to,
     (void)SET(route->listener, IPPROTO_IP, IP_ADD_MEMBERSHIP, group);
   }
   const int on = 1;
-  union gossip_address from = to;
+  union address from = to;
   from.v4.sin_addr = route->address;
   from.v4.sin_port = 0;
   return bind(fd, &from.any, sizeof from.v4) == 0 &&
@@ -118,8 +107,7 @@ send_ipv4(int fd, const struct route *route, union gossip_address to,
 }
 
 static bool
-send_ipv6(int fd, const struct route *route, union gossip_address to,
-          uv_buf_t packet)
+send_ipv6(int fd, const struct route *route, union address to, uv_buf_t packet)
 {
   if (IN6_IS_ADDR_MULTICAST(&to.v6.sin6_addr)) {
     const struct ipv6_mreq group = { to.v6.sin6_addr, route->index };
@@ -135,7 +123,7 @@ send_ipv6(int fd, const struct route *route, union gossip_address to,
 }
 
 static int
-send_by(const struct route *route, union gossip_address to, uv_buf_t packet)
+send_by(const struct route *route, union address to, uv_buf_t packet)
 {
   const int fd = socket(to.any.sa_family, SOCK_DGRAM, 0);
   if (fd < 0) {
@@ -151,8 +139,8 @@ send_by(const struct route *route, union gossip_address to, uv_buf_t packet)
 
 int
 gossip_socket_send(const uv_udp_t *listener,
-                   const struct options_gossip *options,
-                   union gossip_address to, uv_buf_t packet)
+                   const struct options_gossip *options, union address to,
+                   uv_buf_t packet)
 {
   struct route route = { .listener = descriptor(listener),
                          .ttl = options->ttl };

@@ -16,13 +16,13 @@ copy_fill(const struct holt_replica *replica, const struct holt_actor *actor,
                              .row_count = actor->row_count,
                              .creation = actor->creation,
                              .self = actor == replica->self,
-                             .sight = actor->presence.sight,
+                             .sight = holt_presence_of(actor)->sight,
                              .connected = holt_connected(actor),
                              .present = holt_present(actor),
-                             .paused = actor->presence.paused,
+                             .paused = holt_presence_of(actor)->paused,
                              .gone = actor->gone,
-                             .follow = actor->presence.follow,
-                             .reached = actor->presence.reached,
+                             .follow = holt_presence_of(actor)->follow,
+                             .reached = holt_presence_of(actor)->reached,
                              .shown = actor->shown,
                              .dirty = actor->dirty || actor->gone,
                              .torn = actor->torn || actor->gone,
@@ -136,9 +136,9 @@ sim_core_version(const struct holt_replica *replica)
 bool
 sim_core_puts_off(const struct holt_replica *replica)
 {
-  const struct holt_vacancy *const nobody = &replica->children.nobody;
+  const struct holt_vacancy *const nobody = &holt_children_of(replica)->nobody;
   return (nobody->waits && nobody->turns == 0) ||
-         replica->children.retry_ms != UINT64_MAX;
+         holt_children_of(replica)->retry_ms != UINT64_MAX;
 }
 
 size_t
@@ -156,7 +156,8 @@ sim_core_peers(const struct holt_replica *replica)
 bool
 sim_core_busy(const struct holt_replica *replica)
 {
-  return holt__background_waits(replica) || replica->conflicts != NULL;
+  return holt__background_waits(replica) ||
+         holt_registry_of(replica)->conflicts != NULL;
 }
 
 bool
@@ -172,7 +173,8 @@ sim_core_greets(const struct holt_replica *replica)
 bool
 sim_core_contested(const struct holt_replica *replica)
 {
-  return replica->soon.first != NULL || replica->later.first != NULL;
+  return holt_registry_of(replica)->soon.first != NULL ||
+         holt_registry_of(replica)->later.first != NULL;
 }
 
 bool
@@ -282,7 +284,7 @@ sim_core_vouch(const struct sim_copy *copy, unsigned number,
                struct sim_vouch *vouch)
 {
   const struct holt_vouch_kept *const kept =
-    &copy->actor->presence.vouches[number];
+    &holt_presence_of(copy->actor)->vouches[number];
   *vouch = (struct sim_vouch){ .peer = kept->peer,
                                .seen_ms = kept->seen_ms,
                                .version = kept->version };

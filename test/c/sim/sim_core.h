@@ -7,7 +7,10 @@
 #define HOLT_TEST_SIM_CORE_H
 
 #include "registry/sim.h"
-#include "state.h"
+#include "replica.h"
+#include "sync/forward.h"
+#include "sync/liveness.h"
+#include "sync/repair.h"
 #include "wire/packet.h"
 
 struct sim_copy {

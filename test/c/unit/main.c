@@ -37,6 +37,8 @@
   XX(walks)                                                                    \
   XX(packet)                                                                   \
   XX(delta)                                                                    \
+  XX(own)                                                                      \
+  XX(names)                                                                    \
   XX(replica)                                                                  \
   XX(view)                                                                     \
   XX(contest)                                                                  \

@@ -26,125 +26,6 @@ fixture_deinit(struct fixture *f)
   pair_end(&f->pair, &f->heap);
 }
 
-/* What each refusal of register says. */
-static void
-register_says_what_is_wrong(void)
-{
-  struct fixture f;
-  fixture_init(&f);
-  struct holt_replica *const r = f.pair.replica[0];
-  uint8_t key[64];
-  struct holt_registration x = { .key = key,
-                                 .key_size = pair_key("x", key),
-                                 .id = 1 };
-  CU_ASSERT_EQUAL(holt_replica_register(r, &f.pair.now, &x, NULL),
-                  HOLT_ERR_NOT_FOUND);
-  CU_ASSERT_EQUAL(holt_replica_owner_add(r, 1, 0, 5), 0);
-  CU_ASSERT_EQUAL(holt_replica_owner_add(r, 1, 0, 5), HOLT_ERR_EXISTS);
-  x.value = key;
-  x.value_size = f.pair.tuning.value_bytes_max + 1;
-  CU_ASSERT_EQUAL(holt_replica_register(r, &f.pair.now, &x, NULL),
-                  HOLT_ERR_TOO_LARGE);
-  x.value_size = 0;
-  x.flags = HOLT_REGISTER_REPLACES;
-  x.replaces_actor = 10;
-  x.replaces_birth = 1;
-  CU_ASSERT_EQUAL(holt_replica_register(r, &f.pair.now, &x, NULL),
-                  HOLT_ERR_NOT_FOUND);
-  x.flags = 0;
-  uint64_t birth = 0;
-  CU_ASSERT_EQUAL(holt_replica_register(r, &f.pair.now, &x, &birth), 0);
-  CU_ASSERT_EQUAL(birth, 1);
-  CU_ASSERT_EQUAL(holt_replica_register(r, &f.pair.now, &x, NULL),
-                  HOLT_ERR_EXISTS);
-  x.flags = HOLT_REGISTER_REPLACES;
-  x.replaces_birth = 2;
-  CU_ASSERT_EQUAL(holt_replica_register(r, &f.pair.now, &x, NULL),
-                  HOLT_ERR_EXISTS);
-  x.flags = 0;
-  holt_replica_owner_dead(r, 1, 0);
-  holt_replica_owner_dead(r, 1, 0);
-  holt_replica_owner_dead(r, 99, 0);
-  CU_ASSERT_EQUAL(holt_replica_owner_add(r, 1, 0, 5), HOLT_ERR_DEAD);
-  CU_ASSERT_EQUAL(holt_replica_register(r, &f.pair.now, &x, NULL),
-                  HOLT_ERR_DEAD);
-  CU_ASSERT_EQUAL(r->self->version, 1);
-  fixture_deinit(&f);
-}
-
-/* What each refusal of update and unregister says; a birth stays, a seq does
- * not. */
-static void
-update_and_unregister_say_what_is_wrong(void)
-{
-  struct fixture f;
-  fixture_init(&f);
-  struct holt_replica *const r = f.pair.replica[0];
-  uint8_t bytes[8] = { 0 };
-  uint64_t seq = 1;
-  CU_ASSERT_EQUAL(holt_replica_unregister(r, 1, &seq), HOLT_ERR_NOT_FOUND);
-  CU_ASSERT_EQUAL(holt_replica_update(r, 1, &seq, NULL, 0), HOLT_ERR_NOT_FOUND);
-  CU_ASSERT_EQUAL(pair_register(&f.pair, 0, "x", 1), 0);
-  seq = 2;
-  CU_ASSERT_EQUAL(holt_replica_update(r, 1, &seq, NULL, 0), HOLT_ERR_STALE);
-  seq = 1;
-  CU_ASSERT_EQUAL(
-    holt_replica_update(r, 1, &seq, bytes, f.pair.tuning.value_bytes_max + 1),
-    HOLT_ERR_TOO_LARGE);
-  CU_ASSERT_EQUAL(holt_replica_update(r, 1, &seq, NULL, 0), 0);
-  CU_ASSERT_EQUAL(seq, 2);
-  struct holt_view view;
-  CU_ASSERT(pair_find(&f.pair, 0, "x", &view));
-  CU_ASSERT_EQUAL(view.seq, 2);
-  CU_ASSERT_EQUAL(view.birth, 1);
-  CU_ASSERT(view.local);
-  CU_ASSERT_EQUAL(view.host, 1001);
-  CU_ASSERT_EQUAL(holt_replica_unregister(r, 2, &seq), HOLT_ERR_NOT_FOUND);
-  CU_ASSERT_EQUAL(holt_replica_unregister(r, 1, &seq), 0);
-  CU_ASSERT_EQUAL(seq, 3);
-  CU_ASSERT(!pair_find(&f.pair, 0, "x", &view));
-
-  CU_ASSERT_EQUAL(pair_register(&f.pair, 0, "y", 2), 0);
-  holt_replica_owner_dead(r, 2, 0);
-  seq = 4;
-  CU_ASSERT_EQUAL(holt_replica_update(r, 4, &seq, NULL, 0), HOLT_ERR_NOT_FOUND);
-  CU_ASSERT_EQUAL(holt_replica_unregister(r, 4, &seq), HOLT_ERR_NOT_FOUND);
-  fixture_deinit(&f);
-}
-
-/* A name of a dead process is free at once; the rows go in slices. */
-static void
-dead_names_are_taken_over(void)
-{
-  struct fixture f;
-  fixture_init(&f);
-  struct holt_replica *const r = f.pair.replica[0];
-  for (unsigned i = 0; i < 300; i++) {
-    char text[8];
-    (void)snprintf(text, sizeof text, "%u", i);
-    CU_ASSERT_EQUAL(pair_register(&f.pair, 0, text, 1), 0);
-  }
-  holt_replica_owner_dead(r, 1, 0);
-  CU_ASSERT_EQUAL(pair_holder(&f.pair, 0, "7"), 0);
-  CU_ASSERT_EQUAL(pair_register(&f.pair, 0, "7", 2), 0);
-  CU_ASSERT_EQUAL(pair_holder(&f.pair, 0, "7"), 10);
-  CU_ASSERT(holt_replica_wake(r));
-  CU_ASSERT(!holt_replica_wake(r));
-  struct holt_effect effect;
-  unsigned polls = 0;
-  do {
-    holt_replica_poll(r, &f.pair.now, &effect);
-    polls++;
-  } while (effect.timeout_ms == 0 && polls < 100);
-  CU_ASSERT(polls >= 3);
-  CU_ASSERT_EQUAL(holt_replica_count(r), 1);
-  CU_ASSERT_EQUAL(holt_replica_owner_add(r, 1, 0, 5), 0);
-  CU_ASSERT(holt_replica_owner_forget(r, 1, 0));
-  CU_ASSERT(!holt_replica_owner_forget(r, 2, 0));
-  CU_ASSERT_EQUAL(pair_holder(&f.pair, 0, "7"), 10);
-  fixture_deinit(&f);
-}
-
 static bool
 count_views(void *user, const struct holt_view *view)
 {
@@ -348,9 +229,6 @@ void
 test_replica_suite(void)
 {
   CU_pSuite suite = CU_add_suite("replica", NULL, NULL);
-  CU_ADD_TEST(suite, register_says_what_is_wrong);
-  CU_ADD_TEST(suite, update_and_unregister_say_what_is_wrong);
-  CU_ADD_TEST(suite, dead_names_are_taken_over);
   CU_ADD_TEST(suite, scan_visits_each_name);
   CU_ADD_TEST(suite, tour_survives_changes);
   CU_ADD_TEST(suite, rename_keeps_names);

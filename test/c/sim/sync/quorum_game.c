@@ -13,8 +13,8 @@
 #include <string.h>
 
 #include "map/map_world.h"
+#include "replica.h"
 #include "sim_runs.h"
-#include "state.h"
 
 #define NODES MAP_NODES_MAX
 #define NOTICE_MS 300u /* A lost link has been noticed by then. */

@@ -4,7 +4,7 @@
 
 #include <CUnit/CUnit.h>
 
-#include "state.h"
+#include "replica.h"
 #include "support/maps.h"
 
 /* What a member wrote outlives it, can be taken away, and is inherited once it

@@ -43,7 +43,7 @@ cut_deinit(struct cut *f)
 enum holt_sight
 cut_sight(const struct cut *f, unsigned at, unsigned of)
 {
-  return pair_copy(&f->pair, at, of)->presence.sight;
+  return holt_presence_of(pair_copy(&f->pair, at, of))->sight;
 }
 
 bool

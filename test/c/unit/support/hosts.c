@@ -7,7 +7,7 @@
 
 #include <CUnit/CUnit.h>
 
-#include "state.h"
+#include "replica.h"
 
 /* More than any test gives to do without time passing. */
 #define TASKS_MAX 100000u

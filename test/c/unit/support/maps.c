@@ -5,7 +5,7 @@
 
 #include <CUnit/CUnit.h>
 
-#include "state.h"
+#include "replica.h"
 
 void
 maps_init(struct maps *maps, unsigned ends)

@@ -24,7 +24,10 @@
 #include <holt/replica.h>
 
 #include "heap.h"
-#include "state.h"
+#include "replica.h"
+#include "sync/forward.h"
+#include "sync/liveness.h"
+#include "sync/repair.h"
 
 #define PAIR_ENDS 5u
 #define PAIR_KINDS 16u

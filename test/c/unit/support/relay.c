@@ -86,7 +86,7 @@ relay_wait(struct relay *f, unsigned intervals)
 unsigned
 relay_voucher(const struct relay *f)
 {
-  const uint32_t follow = pair_copy(&f->pair, A, C)->presence.follow;
+  const uint32_t follow = holt_presence_of(pair_copy(&f->pair, A, C))->follow;
   unsigned at = 1;
   while (at < f->pair.ends &&
          (at == C || follow == 0 || f->pair.peer[A][at] != follow)) {
@@ -106,7 +106,7 @@ relay_chosen(const struct relay *f)
 struct holt_relay *
 relay_of(const struct relay *f, unsigned at)
 {
-  return pair_copy(&f->pair, at, C)->presence.relay;
+  return holt_presence_of(pair_copy(&f->pair, at, C))->relay;
 }
 
 struct holt_follower *

@@ -87,7 +87,7 @@ own_stream_ends_the_forwarded_one(void)
   CU_ASSERT_EQUAL(pair_connect(&f.pair, A, C), 0);
   pair_run(&f.pair);
   CU_ASSERT_EQUAL(relay_voucher(&f), PAIR_ENDS);
-  CU_ASSERT_EQUAL(pair_copy(&f.pair, A, C)->presence.follow, 0);
+  CU_ASSERT_EQUAL(holt_presence_of(pair_copy(&f.pair, A, C))->follow, 0);
   CU_ASSERT_PTR_NULL(relay_of(&f, B));
   CU_ASSERT_PTR_NULL(pair_peer(&f.pair, B, A)->followers);
   memset(f.forwarded, 0, sizeof f.forwarded);
@@ -216,13 +216,13 @@ strange_streams_are_refused(void)
   CU_ASSERT_EQUAL(relay_say(&f, other, A, &body), HOLT_ERR_STALE);
   struct holt_actor *const copy = pair_copy(&f.pair, A, C);
   CU_ASSERT_EQUAL(copy->cursor, 10);
-  CU_ASSERT_EQUAL(copy->presence.follow_stop, f.pair.peer[A][other]);
+  CU_ASSERT_EQUAL(holt_presence_of(copy)->follow_stop, f.pair.peer[A][other]);
   pair_run(&f.pair);
-  CU_ASSERT_EQUAL(copy->presence.follow_stop, 0);
+  CU_ASSERT_EQUAL(holt_presence_of(copy)->follow_stop, 0);
   holt_buf_init(&body, &f.heap.mem, 0);
   (void)holt_lost_encode(&body, &(struct holt_lost){ .actor = 12, .base = 5 });
   CU_ASSERT_EQUAL(relay_say(&f, other, A, &body), HOLT_ERR_STALE);
-  CU_ASSERT_EQUAL(copy->presence.follow_stop, f.pair.peer[A][other]);
+  CU_ASSERT_EQUAL(holt_presence_of(copy)->follow_stop, f.pair.peer[A][other]);
   pair_run(&f.pair);
   const struct holt_reached reached[] = { { .actor = 12, .cursor = 1 },
                                           { .actor = 10, .cursor = 0 },

@@ -112,14 +112,15 @@ acks_are_passed_back(void)
   for (unsigned i = 0; i < 5; i++) {
     CU_ASSERT_EQUAL(relay_write(&f, i), 0);
     pair_run(&f.pair);
-    CU_ASSERT_EQUAL(pair_copy(&f.pair, C, A)->presence.reached, 11 + i);
+    CU_ASSERT_EQUAL(holt_presence_of(pair_copy(&f.pair, C, A))->reached,
+                    11 + i);
   }
   CU_ASSERT_EQUAL(f.pair.sent[HOLT_PACKET_REACHED], 6);
   /* A busy link is told later. */
   CU_ASSERT_EQUAL(relay_write(&f, 5), 0);
   f.pair.busy_every = 2;
   pair_wait(&f.pair, 500);
-  CU_ASSERT_EQUAL(pair_copy(&f.pair, C, A)->presence.reached, 16);
+  CU_ASSERT_EQUAL(holt_presence_of(pair_copy(&f.pair, C, A))->reached, 16);
   relay_deinit(&f);
 }
 
@@ -327,7 +328,7 @@ goodbye_ends_it(void)
     while (pair_step(&f.pair, C)) {
     }
     CU_ASSERT(pair_copy(&f.pair, B, C) == NULL ||
-              pair_copy(&f.pair, B, C)->presence.relay == NULL);
+              holt_presence_of(pair_copy(&f.pair, B, C))->relay == NULL);
     CU_ASSERT_PTR_NULL(pair_peer(&f.pair, B, A)->followers);
     CU_ASSERT_EQUAL(relay_next(&f, B, HOLT_PACKET_DELTA).type,
                     HOLT_EFFECT_NONE);
@@ -344,7 +345,8 @@ nothing_is_forwarded_twice(void)
   pair_disconnect(&f.pair, D, C);
   pair_disconnect(&f.pair, D, B);
   pair_run(&f.pair);
-  CU_ASSERT_EQUAL(pair_copy(&f.pair, D, C)->presence.sight, HOLT_SIGHT_ABSENT);
+  CU_ASSERT_EQUAL(holt_presence_of(pair_copy(&f.pair, D, C))->sight,
+                  HOLT_SIGHT_ABSENT);
   const struct holt_request request = { .actor = 12,
                                         .token = 5,
                                         .base = 10,

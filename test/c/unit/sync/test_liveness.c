@@ -151,16 +151,16 @@ pauses_are_passed_on(void)
   holt_replica_goodbye(f.pair.replica[2], HOLT_GOODBYE_PAUSED);
   pair_run(&f.pair);
   CU_ASSERT_EQUAL(cut_sight(&f, 1, 2), HOLT_SIGHT_ABSENT);
-  CU_ASSERT(pair_copy(&f.pair, 1, 2)->presence.paused);
+  CU_ASSERT(holt_presence_of(pair_copy(&f.pair, 1, 2))->paused);
   pair_wait(&f.pair, 1100);
   CU_ASSERT_EQUAL(cut_sight(&f, 0, 2), HOLT_SIGHT_ABSENT);
-  CU_ASSERT(pair_copy(&f.pair, 0, 2)->presence.paused);
+  CU_ASSERT(holt_presence_of(pair_copy(&f.pair, 0, 2))->paused);
   const struct holt_time now = pair_time(&f.pair, 2);
   holt_replica_resume(f.pair.replica[2], &now);
   CU_ASSERT_EQUAL(pair_connect(&f.pair, 1, 2), 0);
   pair_wait(&f.pair, 100);
   CU_ASSERT_EQUAL(cut_sight(&f, 0, 2), HOLT_SIGHT_VOUCHED);
-  CU_ASSERT(!pair_copy(&f.pair, 0, 2)->presence.paused);
+  CU_ASSERT(!holt_presence_of(pair_copy(&f.pair, 0, 2))->paused);
   CU_ASSERT(cut_found(&f, 0));
   cut_deinit(&f);
 }
@@ -174,7 +174,7 @@ old_pauses_are_no_news(void)
   cut_init(&f, 4);
   holt_replica_goodbye(f.pair.replica[2], HOLT_GOODBYE_PAUSED);
   pair_run(&f.pair);
-  CU_ASSERT(pair_copy(&f.pair, 1, 2)->presence.paused);
+  CU_ASSERT(holt_presence_of(pair_copy(&f.pair, 1, 2))->paused);
   pair_disconnect(&f.pair, 1, 3);
   pair_wait(&f.pair, 50);
   const struct holt_time now = pair_time(&f.pair, 2);
@@ -184,7 +184,7 @@ old_pauses_are_no_news(void)
   f.mute = 1u << HOLT_PACKET_VECTOR; /* They would tell of the return. */
   pair_wait(&f.pair, 50);
   CU_ASSERT(cut_found(&f, 0));
-  CU_ASSERT(pair_copy(&f.pair, 1, 2)->presence.paused);
+  CU_ASSERT(holt_presence_of(pair_copy(&f.pair, 1, 2))->paused);
   pair_disconnect(&f.pair, 0, 2);
   pair_run(&f.pair);
   CU_ASSERT_EQUAL(cut_sight(&f, 0, 2), HOLT_SIGHT_VOUCHED);

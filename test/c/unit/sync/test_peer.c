@@ -308,7 +308,7 @@ paused_member_comes_back(void)
   pair_run(&f.pair);
   CU_ASSERT_EQUAL(pair_holder(&f.pair, 1, "name 7"), 0);
   CU_ASSERT_EQUAL(pair_copy(&f.pair, 1, 0)->row_count, 30);
-  CU_ASSERT(pair_copy(&f.pair, 1, 0)->presence.paused);
+  CU_ASSERT(holt_presence_of(pair_copy(&f.pair, 1, 0))->paused);
   CU_ASSERT(!holt_connected(pair_copy(&f.pair, 1, 0)));
   /* Still known to the one who paused. */
   CU_ASSERT_EQUAL(pair_holder(&f.pair, 0, "name 7"), 10);
@@ -319,7 +319,7 @@ paused_member_comes_back(void)
   CU_ASSERT_EQUAL(pair_link(&f.pair), 0);
   pair_run(&f.pair);
   CU_ASSERT_EQUAL(pair_holder(&f.pair, 1, "name 7"), 10);
-  CU_ASSERT(!pair_copy(&f.pair, 1, 0)->presence.paused);
+  CU_ASSERT(!holt_presence_of(pair_copy(&f.pair, 1, 0))->paused);
   CU_ASSERT_EQUAL(f.pair.sent[HOLT_PACKET_DELTA], deltas);
   CU_ASSERT(pair_equal(&f.pair));
   fixture_deinit(&f);

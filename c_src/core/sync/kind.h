@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The interface between replication and a kind of instance.
+ *
+ * A replica stores the number of its kind, not a pointer to the functions, so
+ * after a hot upgrade of the NIF the new code finds the new functions. */
+#ifndef HOLT_CORE_KIND_H
+#define HOLT_CORE_KIND_H
+
+#include "sync/sync.h"
+
+enum holt_sync_event {
+  HOLT_ACTOR_LOST,   /* It is no longer reached directly. */
+  HOLT_ACTOR_ABSENT, /* No member reaches it. */
+  HOLT_ACTOR_ENDED, /* It will not return; the kind sets `ended`, then `gone`. */
+  HOLT_ACTOR_ALIVE, /* It has returned. */
+  HOLT_REPAIR_BEGUN,
+  HOLT_REPAIR_SWEEPING, /* Stale rows are about to be removed. */
+  HOLT_REPAIR_DONE,
+  HOLT_PEER_SESSION, /* A new session has begun. */
+  HOLT_PEER_ACKED,
+  HOLT_PEER_DROPPED
+};
+
+struct holt_kind_ops {
+  /* Validates a received row, calls holt__row_store(), and resolves conflicts.
+   * After HOLT_ERR_NOMEM the row is sent again. */
+  int (*row_received)(struct holt_replica *replica, struct holt_actor *actor,
+                      const struct holt_row_spec *spec,
+                      const struct holt_row_place *place,
+                      const struct holt_time *now);
+
+  /* Optional: a peer's row, whose key has other rows, is about to go. */
+  void (*row_leaving)(struct holt_replica *replica, uint32_t row);
+
+  /* Optional: peer is set for HOLT_PEER_ events, actor for the others. */
+  void (*event)(struct holt_replica *replica, enum holt_sync_event event,
+                struct holt_actor *actor, struct holt_peer *peer);
+
+  /* Optional: whether to request the peer's version vector now. */
+  bool (*wants_vector)(const struct holt_replica *replica,
+                       const struct holt_peer *peer);
+
+  /* The next five are called only if replica->keeps_rows is set. */
+
+  /* A vector lists a copy of a third member; the whole vector is applied. */
+  void (*copy_listed)(struct holt_replica *replica, struct holt_actor *actor,
+                      uint64_t version);
+  void (*vector)(struct holt_replica *replica,
+                 const struct holt_message *message, struct holt_peer *peer);
+
+  /* Whether a repair to this version would lose changes. */
+  bool (*is_outdated)(const struct holt_actor *actor, uint64_t version);
+
+  /* Whether the local copy is incomplete, and no member can complete it. */
+  bool (*is_partial)(const struct holt_replica *replica,
+                     const struct holt_actor *actor);
+
+  /* The actor is gone and has no rows.  Returns true to have it freed. */
+  bool (*release)(struct holt_replica *replica, const struct holt_actor *actor);
+
+  /* Hooks for the kind that this one is built on, or NULL. */
+  const void *extension;
+};
+
+/* Defined in replica.c.  This is the only reference that points up. */
+extern const struct holt_kind_ops *const holt__kinds[HOLT_KINDS];
+
+static inline const struct holt_kind_ops *
+holt_kind(const struct holt_replica *replica)
+{
+  return holt__kinds[replica->kind];
+}
+
+static inline void
+holt_kind_event(struct holt_replica *replica, enum holt_sync_event event,
+                struct holt_actor *actor, struct holt_peer *peer)
+{
+  if (holt_kind(replica)->event != NULL) {
+    holt_kind(replica)->event(replica, event, actor, peer);
+  }
+}
+
+static inline bool
+holt_kind_wants_vector(const struct holt_replica *replica,
+                       const struct holt_peer *peer)
+{
+  return holt_kind(replica)->wants_vector != NULL &&
+         holt_kind(replica)->wants_vector(replica, peer);
+}
+
+/* The kind's own state for an actor and for a peer, initially zero. */
+static inline void *
+holt_kind_actor(const struct holt_actor *actor)
+{
+  return holt_presence_of(actor) + 1;
+}
+
+static inline void *
+holt_kind_peer(const struct holt_peer *peer)
+{
+  return (void *)(peer + 1);
+}
+
+#endif /* HOLT_CORE_KIND_H */
