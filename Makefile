@@ -554,7 +554,7 @@ check-beam: native
 
 ## tidy          Check layering, formatting, and line and function lengths
 .PHONY: tidy
-tidy: $(if $(CORE_SRC),$(NATIVE)/libholt.a)
+tidy: $(NATIVE)/libholt.a $(if $(NODE_MISSING),,$(call objects,release,$(NODE_SRC)))
 	@tools/tidy $(NATIVE)/libholt.a
 
 ## format        Format the C and Elixir sources
