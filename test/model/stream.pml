@@ -140,7 +140,7 @@ byte serves;
 #define HAS(set, seq) (((set) >> (seq)) & 1)
 #define ADD(set, seq) set = (set) | (1 << (seq))
 
-/* The actor: replica.c; its link with R: struct holt_peer. */
+/* The actor: own.c; its link with R: struct holt_peer. */
 byte life;
 byte version;
 int live;           /* Its rows. */

@@ -30,7 +30,7 @@ inline log_death()
   fi
 }
 
-/* replica.c: register, update, remove. */
+/* names.c: register, update, remove. */
 inline born()
 {
   version++;

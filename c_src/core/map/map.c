@@ -681,7 +681,11 @@ holt__map_receive(struct holt_replica *replica, struct holt_actor *actor,
              ? hooks(replica)->reserve(replica, spec->key_size)
              : 0;
   rv = rv != 0 ? rv : holt__row_store(replica, actor, spec, place, now, &ref);
-  rv = rv != 0 ? rv : settle_gone(replica, ref, gone, now);
+  if (rv != 0) {
+    return rv;
+  }
+  holt_note_seq(actor, spec->seq);
+  rv = settle_gone(replica, ref, gone, now);
   return rv != 0 ? rv : settle_key(replica, ref);
 }
 

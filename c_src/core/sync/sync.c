@@ -164,13 +164,6 @@ drop_wrong(struct holt_replica *replica, const struct holt_actor *actor,
   return true;
 }
 
-/* With keeps_rows, the copy does not go back behind this. */
-static void
-note_seq(struct holt_actor *actor, uint64_t seq)
-{
-  actor->seq_max = seq > actor->seq_max ? seq : actor->seq_max;
-}
-
 int
 holt__row_store(struct holt_replica *replica, struct holt_actor *actor,
                 const struct holt_row_spec *spec,
@@ -184,7 +177,6 @@ holt__row_store(struct holt_replica *replica, struct holt_actor *actor,
   if (rv == 0) {
     holt_clock_observe(&replica->clock, spec->stamp, now->mono_ms,
                        now->wall_ms);
-    note_seq(actor, spec->seq);
   }
   return rv;
 }
@@ -220,7 +212,7 @@ holt__items_take(struct holt_replica *replica, struct holt_actor *actor,
         *seq = item->row.seq;
       } else if (rv == 0) {
         (*deaths)++;
-        note_seq(actor, message->to); /* Its own is not told. */
+        holt_note_seq(actor, message->to); /* Its own is not told. */
       }
     }
     if (rv != 0 || batch.count == 0) {

@@ -130,6 +130,13 @@ holt_until(uint64_t deadline_ms, uint64_t now_ms)
   return deadline_ms > now_ms ? deadline_ms - now_ms : 0;
 }
 
+/* With keeps_rows, no repair takes the copy back behind this seq. */
+static inline void
+holt_note_seq(struct holt_actor *actor, uint64_t seq)
+{
+  actor->seq_max = seq > actor->seq_max ? seq : actor->seq_max;
+}
+
 /* own.c */
 
 /* A row of ours, new or changed, is in. */
