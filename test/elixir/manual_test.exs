@@ -24,6 +24,21 @@ defmodule Holt.ManualTest do
     assert files("docs/**/*.md") -- links("README.md") == []
   end
 
+  test "every page that a source file cites exists" do
+    sources = sources("{src,lib,c_src,include,test,bench}/**/*.{erl,ex,exs,c,h}")
+    cited = captures(~r/\b(docs\/[\w\/-]+\.md)/, sources)
+    assert @options in cited
+    assert Enum.reject(cited, &File.exists?(path(&1))) == []
+  end
+
+  test "every source path that a page cites exists" do
+    text = Enum.map_join(pages(), &prose/1)
+    cited = captures(~r/`((?:c_src|include|src|test|tools)\/[a-z_\/.*-]*)`/, text)
+    assert "include/holt/replica.h" in cited
+    # test/support is a folder of the reader's project.
+    assert Enum.filter(cited -- ["test/support"], &(files(&1) == [])) == []
+  end
+
   test "the reference lists every instance option" do
     # On a separate node: an ignored option is logged only once, and another test expects that.
     %{nodes: [node]} = Holt.Test.start_cluster(1)
