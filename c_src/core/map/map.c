@@ -628,8 +628,20 @@ is_not_born_so(void *user, const struct holt_row *row,
          !holt_root_equal(&map_row->root, &rival->root);
 }
 
+static bool
+is_no_later_tombstone(void *user, const struct holt_row *row,
+                      const struct holt_map_row *map_row)
+{
+  const struct rival *const rival = user;
+  return map_row->has_value ||
+         holt_row_actor(&rival->replica->rows, row)->id != rival->root.actor ||
+         holt_row_birth(row) > rival->root.birth ||
+         holt_row_seq(row) <= rival->root.birth;
+}
+
 /* Somebody has inherited from one who lives, perhaps us, what that one has
- * removed: we have all that it had done by then, and not this. */
+ * removed: we have all that it had done by then, and not this.  In a copy
+ * between two versions, the tombstone written over the put shows the same. */
 static bool
 is_removed(const struct holt_replica *replica, const struct holt_map_key *key,
            const struct holt_map_row *heir)
@@ -637,8 +649,9 @@ is_removed(const struct holt_replica *replica, const struct holt_map_key *key,
   struct rival rival = { .replica = replica, .root = heir->root };
   const struct holt_actor *const from =
     heir->adopted ? holt_rows_actor(&replica->rows, heir->root.actor) : NULL;
-  return from != NULL && holt_is_member(from) && !from->torn &&
-         from->version >= heir->root.birth &&
+  return from != NULL && holt_is_member(from) &&
+         ((!from->torn && from->version >= heir->root.birth) ||
+          !holt__map_each(key, is_no_later_tombstone, &rival)) &&
          holt__map_each(key, is_not_born_so, &rival);
 }
 

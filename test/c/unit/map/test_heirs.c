@@ -348,6 +348,51 @@ nothing_is_inherited_from_the_living(void)
   maps_deinit(&f);
 }
 
+/* Delivers the first row of an end, under "k", to end 1. */
+static void
+send_envelope(struct maps *f, unsigned from, const struct holt_buf *envelope,
+              uint64_t seq, uint64_t version)
+{
+  uint8_t key[64];
+  const struct holt_row_spec row = { .seq = seq,
+                                     .birth = 1,
+                                     .stamp = 1,
+                                     .key = key,
+                                     .key_size = pair_key("k", key),
+                                     .value = envelope->data,
+                                     .value_size = envelope->size };
+  struct holt_buf body;
+  struct holt_delta_writer writer;
+  holt_buf_init(&body, &f->heap.mem, 0);
+  holt_delta_begin(&writer, &body, 10 + from, 0);
+  holt_delta_row(&writer, &row);
+  CU_ASSERT_EQUAL(holt_delta_end(&writer, seq, version), 0);
+  CU_ASSERT_EQUAL(pair_apply_from(&f->pair, from, 1, body.data, body.size), 0);
+  holt_buf_deinit(&body);
+}
+
+/* End 1 has seen end 2 delete its first put, but has not caught up with end 2
+ * when an adopted copy of that put arrives from end 0. */
+static void
+adopted_copy_stays_deleted_while_catching_up(void)
+{
+  static const uint8_t value[] = { 131, 97, 5 };
+  struct maps f;
+  struct holt_buf envelope;
+  maps_init(&f, 3);
+  holt_buf_init(&envelope, &f.heap.mem, 0);
+  holt__envelope_begin(&envelope, NULL);
+  holt__envelope_kill(&envelope, &(struct holt_root){ 99, 1 });
+  CU_ASSERT_EQUAL(holt__envelope_end(&envelope, NULL, 0), 0);
+  send_envelope(&f, 2, &envelope, 2, 3);
+  holt__envelope_begin(&envelope, &(struct holt_root){ 12, 1 });
+  CU_ASSERT_EQUAL(holt__envelope_end(&envelope, value, sizeof value), 0);
+  send_envelope(&f, 0, &envelope, 1, 1);
+  CU_ASSERT_EQUAL(holt_map_count(f.pair.replica[1]), 0);
+  holt_buf_deinit(&envelope);
+  maps_deinit(&f);
+}
+
 void test_heirs_suite(void);
 
 void
@@ -363,4 +408,5 @@ test_heirs_suite(void)
   CU_ADD_TEST(suite, given_up_member_returns);
   CU_ADD_TEST(suite, newcomer_reads_nothing_deleted);
   CU_ADD_TEST(suite, nothing_is_inherited_from_the_living);
+  CU_ADD_TEST(suite, adopted_copy_stays_deleted_while_catching_up);
 }
