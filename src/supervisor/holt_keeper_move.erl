@@ -74,6 +74,7 @@ look(#data{name = Name, id = Id, child = State} = Data) ->
     case holt_nif:child_get(Name, Id) of
         {here, Value, _, _, _, _, IsConfirmed} ->
             {Said, Child} = holt_child:decode(Value),
+            _ = is_pid(State) andalso carries_state(Said) andalso concede(Data),
             Now = hd([State || is_pid(State)] ++ [Said]),
             %% It may have been given to us: only our own word is confirmed, and lets it move on.
             case (Now =/= Said orelse not IsConfirmed) andalso say(Now, Child, Data) of
@@ -86,6 +87,12 @@ look(#data{name = Name, id = Id, child = State} = Data) ->
             dismiss(Data)
     end.
 
+%% A move that carries a state, or the versions of a saved one, comes from another copy.  That copy
+%% has won, and was moved here before this one had been stopped.
+-spec carries_state(holt_child:state()) -> boolean().
+carries_state(Said) ->
+    maps:with([state, versions], holt_child:move(Said)) =/= #{}.
+
 %% Stops the child, unless this member is still to run it.
 -spec dismiss(#data{}) -> #data{}.
 dismiss(#data{name = Name, id = Id} = Data) ->
@@ -94,34 +101,59 @@ dismiss(#data{name = Name, id = Id} = Data) ->
             look(Data);
         {{present, _, _, _, _, _, _}, _} ->
             concede(Data);
+        %% While a netsplit heals, the winner's record may arrive before its member is visible.
+        {{absent, _, _, _, _, _, _}, true} ->
+            concede(Data);
         {Record, IsQuorate} ->
             IsRevived = IsQuorate =:= true andalso revive(Record, Data),
             _ = IsRevived orelse stop(leave, shutdown, Data),
             with_backup(Data)
     end.
 
-%% Another member runs the child.  Its copy gets the state of this one, which is then stopped.
+%% Another copy of the child has won.  It gets the state of this one, which is then stopped.
 -spec concede(#data{}) -> no_return().
-concede(#data{name = Name, id = Id} = Data) ->
-    #{handoff_ms := Ms} = Config = holt_children:config(Name),
-    {Result, Asked} =
+concede(#data{name = Name, id = Id, move = Move} = Data) ->
+    Config = holt_children:config(Name),
+    Asked =
         case holt_handoff:resolves_conflicts(Config) andalso take_state(ask, Data) of
-            {ok, #data{move = #{state := Bytes}} = Ready} -> {resolve(Name, Id, Bytes, Ms), Ready};
-            {ok, Ready} -> {ok, Ready};
-            {error, Why} when Why =/= ignored -> {Why, Data};
-            _ -> {ok, Data}
+            {ok, #data{move = #{state := Packed}} = Ready} ->
+                await_delivery(spawn(fun() -> resolve(Id, Packed, Config) end)),
+                Ready#data{move = maps:remove(state, Move)};
+            {ok, Ready} ->
+                Ready;
+            {error, Why} when Why =/= ignored ->
+                ok = holt_reports:handoff_failed(Name, Id, stops, Why),
+                Data;
+            _ ->
+                Data
         end,
-    _ = Result =:= ok orelse holt_reports:handoff_failed(Name, Id, stops, Result),
     stop(leave, {shutdown, process_redistribution}, Asked).
 
+%% If the winner is moving to this member, the state comes back here.  The sender then retries
+%% until the next keeper has started the winner.
+-spec await_delivery(Sender :: pid()) -> ok.
+await_delivery(Sender) ->
+    Monitor = monitor(process, Sender),
+    receive
+        {'DOWN', Monitor, process, Sender, _} -> ok;
+        {'$gen_call', From, {resolve, _}} -> gen_server:reply(From, again)
+    end.
+
 %% The other copy may not have started yet.
--spec resolve(atom(), term(), Packed :: binary(), pos_integer()) -> ok | term().
-resolve(Name, Id, Packed, Ms) ->
-    Send = fun() -> holt_orders:give(Name, Id, {resolve, Packed}) end,
+-spec resolve(term(), Packed :: binary(), holt_children:config()) -> ok.
+resolve(Id, Packed, #{name := Name, handoff_ms := Ms}) ->
+    Send = fun() ->
+        Answer = holt_orders:give(Name, Id, {resolve, Packed}),
+        case {Answer, holt_child:read(Name, Id)} of
+            {{error, not_found}, {_Where, _State, _Child}} -> again;
+            _ -> Answer
+        end
+    end,
     Retry = fun() -> holt_deadline:poll(Send, holt_deadline:new(Ms), timeout) end,
     case holt_deadline:within(Retry, Ms) of
-        {ok, Result} -> Result;
-        timeout -> timeout
+        {ok, ok} -> ok;
+        {ok, Why} -> holt_reports:handoff_failed(Name, Id, stops, Why);
+        timeout -> holt_reports:handoff_failed(Name, Id, stops, timeout)
     end.
 
 %% A member that takes over a temporary child presumes it dead and ends its record.  If that was a

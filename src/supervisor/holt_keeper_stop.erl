@@ -9,7 +9,7 @@
 -export([cause/2, end_process/3, finish/1, lost/3, release/2, stop/3, stop/4]).
 -export([take_lost/1, take_state/2]).
 
--import(holt_keeper_record, [moving/2, now_ms/0, record/2, record_groups/2, say/3, spec/1]).
+-import(holt_keeper_record, [moving/2, now_ms/0, record/2, record_groups/2, say/3]).
 
 %% An exit that follows the loss of a name within the registry's grace time and this margin is not
 %% the child's own.  The margin lets a supervisor escalate the loss of a grandchild.
@@ -147,8 +147,12 @@ end_process(Reason, Fate, #data{child = Pid, name = Name, id = Id} = Data) ->
 -spec settle(holt_keeper:fate(), #data{}) -> holt_keeper:stopped() | {error, not_found}.
 settle(leave, #data{name = Name, id = Id, child = State, move = Move} = Data) ->
     ok = holt_reports:debug(Name, Id, "is stopped on this node", []),
-    %% The record must not go on naming a process that holt has stopped.
-    _ = [say(moving(line, Move), Child, Data) || State =/= quarantined, Child <- spec(Data)],
+    %% The record must not go on naming a process that holt has stopped.  A move that has
+    %% arrived meanwhile names none, and keeps what it carries.
+    _ = [
+        say(moving(line, Move), Child, Data)
+     || State =/= quarantined, {Said, Child} <- [record(Name, Id)], holt_child:move(Said) =:= #{}
+    ],
     {ok, 0};
 settle(finish, #data{name = Name, id = Id}) ->
     ok = holt_reports:debug(Name, Id, "has ended", []),

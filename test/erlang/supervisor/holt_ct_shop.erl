@@ -122,17 +122,23 @@ handle_call({set, Value}, _From, State) ->
 handle_call({checkpoint, Value}, _From, #state{key = Key} = State) ->
     ok = holt_crdt:put(shop_saved, Key, {checkpoint, Value}),
     {reply, ok, State#state{value = Value, unsaved = false}};
+handle_call({holt, begin_handoff}, _From, State) ->
+    {reply, {resume, State#state.value}, State};
 handle_call(finish, _From, State) ->
     {stop, normal, ok, State}.
 
-handle_cast(_Message, State) ->
-    {noreply, State}.
+handle_cast({holt, end_handoff, Value}, State) ->
+    {noreply, State#state{value = Value}};
+handle_cast({holt, resolve_conflict, Other}, #state{value = Value} = State) ->
+    {noreply, State#state{value = Value ++ Other}}.
 
 handle_info(timeout, State) ->
     case persistent_term:get(?MODULE, up) of
         up -> {noreply, State, 100};
         down -> {stop, no_database, State}
     end;
+handle_info({holt, die}, State) ->
+    {stop, shutdown, State};
 %% The usual answer to a name conflict in code written for Horde.
 handle_info({'EXIT', _, _}, State) ->
     {stop, normal, State}.

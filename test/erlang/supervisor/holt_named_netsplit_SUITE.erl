@@ -9,6 +9,7 @@
 
 -import(holt_ct_deploy, [start/2, start/3, keys/2, keys/3, usual_kinds/0, all_kinds/0, fill/2]).
 -import(holt_ct_deploy, [await_running/2, await_in_sync/1, settle/2, changed/2, on_each/2]).
+-import(holt_ct_deploy, [call_all/3]).
 
 all() ->
     [
@@ -19,6 +20,8 @@ all() ->
         every_conflict_option,
         even_split,
         active_redistribution,
+        saved_state_moves_back_after_a_heal,
+        both_states_merge_while_children_move_back,
         one_connection_fails,
         ended_children_stay_ended,
         nodes_boot_alone,
@@ -96,6 +99,31 @@ survives(Cluster, Size) ->
     _ = fill(Cluster, Keys),
     _ = split(Cluster, Size, Keys),
     heal(Cluster, Keys).
+
+%% Active redistribution returns children to a node that may still run their losing copies.
+saved_state_moves_back_after_a_heal(_Config) ->
+    #{nodes := [_ | Majority]} = Cluster = start(3, #{supervisor => #{redistribution => active}}),
+    Keys = keys([{saving, ignore}], 300),
+    _ = fill(Cluster, Keys),
+    _ = split(Cluster, 1, Keys),
+    _ = call_all(#{nodes => Majority}, Keys, {set, majority}),
+    _ = heal(Cluster, Keys),
+    ?assertEqual(#{majority => 300}, call_all(Cluster, Keys, get)).
+
+both_states_merge_while_children_move_back(_Config) ->
+    Cluster = start(3, #{supervisor => #{redistribution => active, handoff => true}}),
+    #{nodes := [A | Majority]} = Cluster,
+    Keys = keys([ignore], 300),
+    _ = fill(Cluster, Keys),
+    _ = split(Cluster, 1, Keys),
+    _ = call_all(#{nodes => Majority}, Keys, {set, [majority]}),
+    _ = call_all(#{nodes => [A]}, Keys, {set, [minority]}),
+    _ = heal(Cluster, Keys),
+    %% resolve_conflict is a cast, which may arrive after the winner has moved.
+    holt_ct:wait_until(fun() ->
+        States = call_all(Cluster, Keys, get),
+        States =:= #{[majority, minority] => 300} orelse States
+    end).
 
 %% OTP's global answers by closing other connections too, in an order that varies.
 one_connection_fails(_Config) ->
