@@ -451,7 +451,7 @@ HOLT_API void holt_replica_mirror(struct holt_replica *replica,
 
 /* From now on a local row that loses by rank, under any unique policy, stays
  * until the host calls holt_replica_lose().  The host gets HOLT_EFFECT_CONTEST
- * with loser.local set.  If the winner goes first, the row has the name again. */
+ * with loser.local set.  If the winner goes first, the row regains the name. */
 HOLT_API void holt_replica_defer_conflicts(struct holt_replica *replica);
 
 /* Our row of this birth gives way to the row of winner_actor that was born at

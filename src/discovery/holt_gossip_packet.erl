@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Encodes and authenticates gossip packets. docs/internals/wire.md has the format, and
-%% c_src/node/gossip_packet.c is the daemon's implementation.
+%% c_src/node/discovery/gossip_packet.c is the daemon's implementation.
 -module(holt_gossip_packet).
 
 -export([key/1, encode/2, decode/2, bytes_max/0]).

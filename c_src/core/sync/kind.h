@@ -11,8 +11,8 @@
 enum holt_sync_event {
   HOLT_ACTOR_LOST,   /* It is no longer reached directly. */
   HOLT_ACTOR_ABSENT, /* No member reaches it. */
-  HOLT_ACTOR_ENDED, /* It will not return; the kind sets `ended`, then `gone`. */
-  HOLT_ACTOR_ALIVE, /* It has returned. */
+  HOLT_ACTOR_ENDED,  /* For good; the kind sets `ended`, later `gone`. */
+  HOLT_ACTOR_ALIVE,  /* It has returned. */
   HOLT_REPAIR_BEGUN,
   HOLT_REPAIR_SWEEPING, /* Stale rows are about to be removed. */
   HOLT_REPAIR_DONE,

@@ -182,13 +182,12 @@ holt__row_store(struct holt_replica *replica, struct holt_actor *actor,
 }
 
 static int
-item_take(struct holt_replica *replica, struct holt_actor *actor,
-          const struct holt_delta_item *item,
+item_take(struct holt_replica *replica, const struct holt_kind_ops *kind,
+          struct holt_actor *actor, const struct holt_delta_item *item,
           const struct holt_row_place *place, const struct holt_time *now)
 {
   if (item->type == HOLT_ITEM_ROW) {
-    return holt_kind(replica)->row_received(replica, actor, &item->row, place,
-                                            now);
+    return kind->row_received(replica, actor, &item->row, place, now);
   }
   const uint32_t row = holt_rows_born(&replica->rows, actor, item->birth);
   if (row != 0) {
@@ -202,12 +201,13 @@ holt__items_take(struct holt_replica *replica, struct holt_actor *actor,
                  struct holt_message *message, uint64_t *seq, uint64_t *deaths,
                  const struct holt_time *now, size_t *budget)
 {
+  const struct holt_kind_ops *const kind = holt_kind(replica);
   while (*budget > 0) {
     struct holt_batch batch;
     int rv = batch_read(replica, actor, message, *budget, &batch);
     for (size_t i = 0; i < batch.count && rv == 0; i++) {
       const struct holt_delta_item *const item = &batch.items[i];
-      rv = item_take(replica, actor, item, &batch.places[i], now);
+      rv = item_take(replica, kind, actor, item, &batch.places[i], now);
       if (rv == 0 && item->type == HOLT_ITEM_ROW) {
         *seq = item->row.seq;
       } else if (rv == 0) {

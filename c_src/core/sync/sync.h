@@ -144,7 +144,7 @@ void holt__own_put(struct holt_replica *replica,
                    const struct holt_row_spec *spec);
 
 /* Remove a row of our own: it takes a seq and is noted in the deaths. */
-void holt__own_remove(struct holt_replica *replica, uint32_t row,
+void holt__own_remove(struct holt_replica *replica, uint32_t ref,
                       enum holt_reason why);
 
 /* Removes the rows of dead local processes, within the budget. */

@@ -1,6 +1,6 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc Rings as Erlang has them.  What shares members get, and which keys move, is tested where it
-%% is decided: test/c/unit/test_ring.c.
+%% is decided: test/c/unit/placement/test_ring.c.
 -module(holt_ring_SUITE).
 
 -include_lib("stdlib/include/assert.hrl").
