@@ -17,7 +17,8 @@ defmodule Holt.GuideTest do
     test "#{page}, in #{language}" do
       running = Holt.Cluster.info().instances
 
-      on_exit(fn -> eventually(fn -> Holt.Cluster.info().instances -- running == [] end, 30_000) end)
+      stopped? = fn -> Holt.Cluster.info().instances -- running == [] end
+      on_exit(fn -> eventually(stopped?, 30_000) end)
 
       ExUnit.CaptureIO.capture_io(fn ->
         Enum.reduce(unquote(Macro.escape(blocks)), [], &run(&1, &2, unquote(page)))
