@@ -359,6 +359,28 @@ send_to_name(const char *name, struct term_slice payload)
   term_writer_deinit(&writer);
 }
 
+/* One whole term is answered. So is a term that holtd cannot parse but a newer
+ * VM might: one with a fun or a native record. Anything else is a broken frame
+ * and closes the connection. */
+static bool
+is_answered(struct term_slice request)
+{
+  const uint8_t record_tag = 67;
+  struct holt_etf_reader whole;
+  holt_etf_init(&whole, request.bytes, request.size);
+  struct holt_etf_reader reader = whole;
+  if (holt_etf_skip(&reader) == 0) {
+    return reader.at == reader.end;
+  }
+  struct holt_etf_token token;
+  for (reader = whole; holt_etf_next(&reader, &token) == 0;) {
+    if (token.type == HOLT_ETF_FUN) {
+      return true;
+    }
+  }
+  return reader.at != reader.end && *reader.at == record_tag;
+}
+
 static void
 call(struct term_slice request)
 {
@@ -374,9 +396,7 @@ call(struct term_slice request)
   send_to_name("holtd", term_writer_slice(&writer));
   term_writer_deinit(&writer);
   run();
-  /* Other bytes than one term are broken frames, and end the connection. */
-  FUZZ_CHECK(world->answers ==
-             (holt_etf_check(request.bytes, request.size) == 0 ? 1u : 0u));
+  FUZZ_CHECK(world->answers == (is_answered(request) ? 1u : 0u));
 }
 
 static void
