@@ -231,6 +231,7 @@ defmodule Holt do
   @doc """
   Moves a process to another node, where its successor gets `state`. The process may call this
   itself, also while it terminates; then the call does not wait for the move.
+  `state` replaces the process's own state, and so the effect of any call that it still handles.
   """
   @spec handoff(name(), term()) :: :ok | {:error, term()}
   defdelegate handoff(name, state), to: :holt

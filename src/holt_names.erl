@@ -210,6 +210,7 @@ multi_call(Instance, Group, Request, Timeout) ->
 
 %% @doc Moves a process to another node, where its successor gets `State'. The process may call this
 %% itself, also while it terminates; then the call does not wait for the move.
+%% `State' replaces the process's own state, and so the effect of any call that it still handles.
 -spec handoff(instance(), name(), State :: term()) -> ok | {error, term()}.
 handoff(Instance, Name, State) ->
     ?WITH_PARTS(

@@ -271,7 +271,10 @@ return(A, B, C, Daemon, Setup) ->
     end),
     measured("1,000 new processes on c are visible on every node", Fill),
     Answers = [call(Node, holt_demo_node, call_all, [keys(C2)]) || Node <- Nodes],
-    [check("the node that answers for c's names", #{C2#node.name => ?NAMES_EACH}, Each) || Each <- Answers],
+    [
+        check("the node that answers for c's names", #{C2#node.name => ?NAMES_EACH}, Each)
+     || Each <- Answers
+    ],
     tell("each of them answers a call from every node", []),
     C2.
 

@@ -111,9 +111,19 @@ register(_Settings, _Name, _Pid) ->
 %% What the caller is to the child of this name.
 -spec own_role(atom(), term()) -> child | descendant | starting | none.
 own_role(Sup, Name) ->
-    case holt_keepers:find(Sup, Name) =/= error andalso holt_lineage:child_of(self()) of
-        #{supervisor := Sup, id := Name, role := Role} -> Role;
-        _ -> none
+    case [{Pid, holt_lineage:child_of(self())} || {ok, Pid} <- [holt_keepers:find(Sup, Name)]] of
+        [{Keeper, #{keeper := Keeper, role := Role}}] -> Role;
+        [{Keeper, _}] -> hd([starting || is_started_for(Keeper)] ++ [none]);
+        [] -> none
+    end.
+
+%% The keeper is calling the local supervisor that has spawned the caller.
+-spec is_started_for(Keeper :: pid()) -> boolean().
+is_started_for(Keeper) ->
+    {parent, Parent} = process_info(self(), parent),
+    case process_info(Keeper, monitors) of
+        {monitors, Monitors} -> lists:member({process, Parent}, Monitors);
+        undefined -> false
     end.
 
 %% @doc Removes a name.
@@ -141,7 +151,12 @@ remove(#{registry := Registry, supervisor := Sup}, Name, Order) ->
     end,
     case own_role(Sup, Name) of
         starting ->
-            %% gen_server unregisters a via name when init/1 fails.
+            %% Only if the start succeeds: gen_server unregisters a via name when init/1 fails.
+            Started = {ok, self()},
+            _ = [
+                spawn(fun() -> holt_keeper:call(Keeper, whereis) =:= Started andalso Give() end)
+             || {ok, Keeper} <- [holt_keepers:find(Sup, Name)]
+            ],
             ok;
         child ->
             _ = holt_deadline:within(Give, ?OWN_KEEPER_MS),

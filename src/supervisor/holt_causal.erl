@@ -67,7 +67,9 @@ await(Versions) ->
 
 -spec await(holt_nif:actor(), {atom(), node(), holt_nif:seq()}, integer()) -> ok.
 await(Actor, {Name, Node, Seq}, Deadline) ->
-    _ = [holt_meta:start_meta(R) || not holt_nif:is_open(Name), R <- registries_of_meta(Name)],
+    %% The registry's root may be stopping, and waiting for the caller.
+    Start = fun() -> lists:map(fun holt_meta:start_meta/1, registries_of_meta(Name)) end,
+    _ = holt_nif:is_open(Name) orelse holt_deadline:within(Start, holt_deadline:left(Deadline)),
     case holt_replica:wait(Name, {reached, Node, Actor, Seq}, holt_deadline:left(Deadline)) of
         {error, timeout} -> late(Name, Node);
         _ -> ok

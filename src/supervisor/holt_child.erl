@@ -41,7 +41,9 @@
     %% What its predecessor handed over, encoded.
     state => binary(),
     %% It moves on request, and active redistribution is not to bring it back.
-    pinned => true
+    pinned => true,
+    %% The target has tried to start it.
+    failed => true
 }.
 -type options() :: #{ids := unique | generated, _ => _}.
 %% The words of supervisor and of Elixir's DynamicSupervisor.

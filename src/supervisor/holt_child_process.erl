@@ -43,6 +43,8 @@ stop(Pid, _Reason, brutal_kill, Child) ->
     stop(Pid, kill, infinity, Child);
 stop(Pid, Reason, Shutdown, {Name, Id}) ->
     Monitor = monitor(process, Pid),
+    _ = Reason =/= kill andalso is_foreign(Pid) andalso
+        (Pid ! {system, {self(), Monitor}, {terminate, Reason}}),
     true = exit(Pid, Reason),
     receive
         {'DOWN', Monitor, process, Pid, noproc} -> {exited, own_reason(Pid)};
@@ -55,6 +57,14 @@ stop(Pid, Reason, Shutdown, {Name, Id}) ->
         Offender = [{pid, Pid}, {id, Id}, {shutdown, Shutdown}],
         ok = holt_reports:failed(Name, shutdown_error, killed, Offender),
         stopped
+    end.
+
+%% An OTP process that traps exits obeys the exit signal of its parent only.
+-spec is_foreign(pid()) -> boolean().
+is_foreign(Pid) ->
+    case node(Pid) =:= node() andalso process_info(Pid, [parent, trap_exit, initial_call]) of
+        [{parent, Parent}, {trap_exit, true}, {_, {proc_lib, _, _}}] -> Parent =/= self();
+        _ -> false
     end.
 
 %% The process may have unlinked itself.

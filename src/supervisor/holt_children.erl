@@ -265,6 +265,9 @@ handle_info({{started, Keeper}, ok}, Data) ->
 handle_info({hurry, Id, Keeper}, #data{name = Name} = Data) ->
     _ = holt_keepers:hurry(Name, Id, Keeper),
     {noreply, Data};
+handle_info({expired, Id, Keeper}, #data{name = Name} = Data) ->
+    _ = holt_keepers:interrupt(Name, Id, Keeper),
+    {noreply, Data};
 handle_info({slow, Keeper}, Data) ->
     {noreply, started(Keeper, Data)};
 handle_info({'EXIT', Keeper, {shutdown, {left, Id}}}, Data) ->
@@ -456,6 +459,9 @@ await_keepers(Keepers, Timer, Name) ->
     receive
         {'DOWN', Monitor, process, _, _} ->
             await_keepers(maps:remove(Monitor, Keepers), Timer, Name);
+        {expired, Id, Keeper} ->
+            _ = holt_keepers:interrupt(Name, Id, Keeper),
+            await_keepers(Keepers, Timer, Name);
         hurry ->
             _ = [holt_keepers:hurry(Name, Id, Keeper) || {Id, Keeper, _} <- holt_keepers:all(Name)],
             await_keepers(Keepers, Timer, Name);

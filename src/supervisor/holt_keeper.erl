@@ -270,6 +270,9 @@ loop(#data{name = Name, id = Id, child = Child} = Data) ->
         {'$gen_call', From, {move, _, _} = Request} ->
             gen_server:reply(From, move(From, Request, Data)),
             rest(Data);
+        {'$gen_call', From, {resolve, Packed}} when is_pid(Child) ->
+            gen_server:reply(From, holt_handoff:resolve(Child, Packed, holt_children:config(Name))),
+            rest(Data#data{given_ms = holt_keeper_record:now_ms()});
         {'$gen_call', From, release} ->
             release(From, Data);
         {'$gen_call', From, {stop, Fate, Reason}} ->
@@ -321,8 +324,6 @@ answer({groups, Change}, #data{name = Name, child = Pid} = Data) ->
         #{names := #{groups := Scope}} <- [holt_children:config(Name)]
     ],
     Recorded;
-answer({resolve, Packed}, #data{name = Name, child = Pid}) when is_pid(Pid) ->
-    holt_handoff:resolve(Pid, Packed, holt_children:config(Name));
 answer({resolve, _}, _Data) ->
     again;
 answer(info, #data{child = Child, restarts = Restarts, reason = Reason}) ->

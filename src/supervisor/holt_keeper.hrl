@@ -23,6 +23,8 @@
     lost = none :: none | {holt_lineage:refusal(), UntilMs :: integer()},
     %% The process has been asked to hand over, so its next exit is not its own.
     asked = false :: boolean(),
+    %% When the process was last given a state.
+    given_ms = none :: none | integer(),
     %% A hash of the members at the time of a move on request, or of a refusal to move.
     pinned = none :: none | non_neg_integer(),
     %% The record of a temporary child, which the other side of a netsplit ends.

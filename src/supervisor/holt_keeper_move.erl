@@ -14,7 +14,7 @@
 %% Notes the move that has brought the child here.
 -spec arrive(holt_child:move(), #data{}) -> #data{}.
 arrive(#{pinned := _} = Move, Data) -> pin(arrive(maps:remove(pinned, Move), Data));
-arrive(Move, Data) -> Data#data{move = Move, arrived_ms = now_ms()}.
+arrive(Move, Data) -> Data#data{move = maps:remove(failed, Move), arrived_ms = now_ms()}.
 
 %% Active redistribution leaves the child where it is until the members change.
 -spec pin(#data{}) -> #data{}.
@@ -26,7 +26,13 @@ pin(#data{name = Name} = Data) ->
 balance(#data{name = Name, id = Id, child = State, pinned = Pinned} = Data) ->
     IsFree = is_pid(State) andalso (Pinned =:= none orelse pin(Data) =/= Data),
     Best = [holt_placement:best(Name, Id, Child) || IsFree, Child <- spec(Data)],
-    case {Best, holt_nif:child_may_move(Name, Id)} of
+    Booting = [
+        Node
+     || {ok, {_, Node}} <- Best,
+        Child <- spec(Data),
+        holt_named:is_booting(Node, Child, holt_children:config(Name))
+    ],
+    case {Best, Booting =:= [] andalso holt_nif:child_may_move(Name, Id)} of
         {[{ok, Member}], true} ->
             {error, Why} = depart(none, Member, ask, Data),
             _ = Why =:= ignored orelse holt_reports:handoff_failed(Name, Id, stays, Why),

@@ -8,7 +8,8 @@
 
 -export([ended/2, place/3, restart/1, retry/1, run/3]).
 
--import(holt_keeper_record, [leave/2, moving/2, record/2, say/3, say/4, spec/1, with_backup/1]).
+-import(holt_keeper_record, [leave/2, moving/2, now_ms/0, record/2, spec/1]).
+-import(holt_keeper_record, [say/3, say/4, with_backup/1]).
 -import(holt_keeper_stop, [cause/2, end_process/3, finish/1, stop/3, take_lost/1]).
 
 %% Starts a child that this member owns, passes it on, or has it wait for a member.
@@ -73,8 +74,13 @@ launch(Child, #data{name = Name, id = Id, move = Move} = Data) ->
         {Pid, Started} when is_pid(Pid) ->
             ok = holt_keepers:says(Name, Id, Pid),
             ok = holt_handoff:deliver(Pid),
-            Delivered = maps:remove(state, Move),
-            Running = Data#data{child = Pid, reason = none, lost = none, move = Delivered},
+            Running = Data#data{
+                child = Pid,
+                reason = none,
+                lost = none,
+                move = maps:remove(state, Move),
+                given_ms = hd([now_ms() || is_map_key(state, Move)] ++ [none])
+            },
             case holt_named:attach(Id, Pid, Child, Config) of
                 {ok, Attached} ->
                     {Started, Attached, Running};
@@ -105,8 +111,8 @@ ended(Reason, #data{name = Name, id = Id, restart = Restart} = Data) ->
             stop(give, shutdown, Data#data{child = quarantined});
         {holt, [Child]} ->
             resume(Reason, Child, Data);
-        {own, [Child]} ->
-            IsRestarted = holt_child:is_restarted(Restart, Reason),
+        {Cause, [Child]} ->
+            IsRestarted = Cause =:= excused orelse holt_child:is_restarted(Restart, Reason),
             _ =
                 (IsRestarted orelse not holt_error:is_orderly(Reason)) andalso
                     report(child_terminated, Reason, Child, Data),
@@ -182,6 +188,9 @@ retry(Data) ->
     element(2, restart(Data)).
 
 -spec pause(holt_child:state(), holt_child:child(), #data{}) -> #data{}.
+pause(State, Child, #data{move = #{state := _} = Move} = Data) when is_atom(State) ->
+    %% The handed-over state stays in the record until a process has it.
+    pause(moving(line, Move#{failed => true}), Child, Data);
 pause(State, Child, #data{name = Name, id = Id} = Data) ->
     case say(State, Child, Data) of
         exists -> leave(Name, Id);

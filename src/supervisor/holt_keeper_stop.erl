@@ -15,6 +15,9 @@
 %% the child's own.  The margin lets a supervisor escalate the loss of a grandchild.
 -define(LOST_MS, 5000).
 
+%% A crash so soon after a process was given a state is blamed on that state.
+-define(STATE_MS, 1000).
+
 %% A child that moves again within this time takes along the versions of its previous move.
 -define(INHERIT_MS, 5000).
 
@@ -30,18 +33,20 @@ take_lost(Data) ->
     end.
 
 %% Says what made the process exit.  Nothing that holt does to a process counts as its own exit.
-%% Nor does the shutdown of the node: a named process may run under a supervisor of the user's
-%% application, which stops before holt does.
--spec cause(Reason :: term(), #data{}) -> own | holt | node_stops.
-cause(Reason, #data{name = Name, lost = Lost, asked = IsAsked}) ->
+%% Named processes may run before the user's application has started and after it has stopped, so
+%% a crash while the node boots or shuts down is not their own either.
+-spec cause(Reason :: term(), #data{}) -> own | holt | excused | node_stops.
+cause(Reason, #data{name = Name, lost = Lost, asked = IsAsked, given_ms = GivenMs}) ->
     #{handoff := Handoff, names := Names} = Config = holt_children:config(Name),
-    IsOurs =
-        IsAsked orelse (Lost =/= none andalso now_ms() =< element(2, Lost)) orelse
-            (Handoff andalso holt_handoff:caused(Reason, Config)),
-    MayBeStopping = Names =/= none andalso (Reason =:= shutdown orelse Reason =:= killed),
-    case MayBeStopping andalso init:get_status() of
+    IsCrash = not holt_error:is_orderly(Reason),
+    IsOurs = IsAsked orelse (Lost =/= none andalso now_ms() =< element(2, Lost)),
+    IsOnState = GivenMs =/= none andalso now_ms() - GivenMs < ?STATE_MS andalso Reason =/= killed,
+    IsOnHandoff = IsOnState orelse (Handoff andalso holt_handoff:caused(Reason, Config)),
+    case Names =/= none andalso (IsCrash orelse Reason =:= shutdown) andalso init:get_status() of
         {stopping, _} -> node_stops;
         _ when IsOurs -> holt;
+        {starting, Progress} when Progress =/= started -> excused;
+        _ when IsCrash, IsOnHandoff -> excused;
         _ -> own
     end.
 
@@ -54,11 +59,21 @@ stop(Fate, Reason, Data) ->
 -spec stop(gen_server:from() | none, holt_keeper:fate(), Reason :: term(), #data{}) -> no_return().
 stop(From, Fate, Reason, #data{name = Name, id = Id} = Data) ->
     Ready = prepare(Fate, Data),
+    _ = Fate =:= finish orelse Fate =:= leave orelse obey_removal(Ready),
     Final = end_process(Reason, Fate, Ready),
     Settled = settle(Final, last_requests(Ready)),
     ok = holt_keepers:leave(Name, Id),
     _ = From =:= none orelse gen_server:reply(From, Settled),
     exit({shutdown, {left, Id}}).
+
+%% The process may have unregistered itself while it was asked for its state.
+-spec obey_removal(#data{}) -> ok.
+obey_removal(Data) ->
+    receive
+        {'$gen_call', From, release} -> release(From, Data);
+        {'$gen_call', From, {stop, finish, Why}} -> stop(From, finish, Why, Data)
+    after 0 -> ok
+    end.
 
 %% A member that stops or is drained gives its children away even if they do not hand over.
 -spec prepare(holt_keeper:fate(), #data{}) -> #data{}.

@@ -25,9 +25,12 @@
 %% For keepers
 -export([enter/2, enter/4, appoint/3, says/3, has/2, leave/2, leave/3]).
 %% Ending
--export([hurry/3, is_hurried/2]).
+-export([hurry/3, interrupt/3, is_hurried/2]).
 
 -export_type([doing/0]).
+
+%% How long a start function may go on once the processes that it has linked to are killed.
+-define(INTERRUPT_MS, 1000).
 
 %% What is there instead of a process.
 -type doing() :: pid() | starting | hurried | ended.
@@ -283,9 +286,19 @@ change(Fun) ->
 is_hurried(Name, Id) ->
     lists:keymember(hurried, 3, rows(Name, Id)).
 
-%% @doc A child is to be stopped: if it is still being started, that ends now, and this is true.
+%% @doc Interrupts the start of a child that is to be stopped, and returns whether it did.  A named
+%% child may be starting under a local supervisor, which would complete the start and leave a
+%% process without a keeper; so only `start_ms' interrupts it.
 -spec hurry(Name :: atom(), Id :: term(), Keeper :: pid()) -> boolean().
 hurry(Name, Id, Keeper) ->
+    case holt_children:config(Name) of
+        #{names := #{start_ms := Ms}} when Ms =/= infinity -> false;
+        _ -> interrupt(Name, Id, Keeper)
+    end.
+
+%% @doc Ends a start function that is still running, and returns whether there was one.
+-spec interrupt(Name :: atom(), Id :: term(), Keeper :: pid()) -> boolean().
+interrupt(Name, Id, Keeper) ->
     case rows(Name, Id) of
         [{_, Keeper, Doing, _}] when Doing =:= starting; Doing =:= hurried ->
             #{table := Table} = holt_children:config(Name),
@@ -303,6 +316,10 @@ hurry(Name, Id, Keeper) ->
                     _ -> Begun
                 end,
             lists:foreach(fun(Pid) -> exit(Pid, kill) end, Ended),
+            _ = spawn(fun() ->
+                timer:sleep(?INTERRUPT_MS),
+                [exit(Keeper, kill) || {_, Of, hurried, _} <- rows(Name, Id), Of =:= Keeper]
+            end),
             true;
         _ ->
             false

@@ -106,7 +106,9 @@ arrival(Name, Id) ->
     case holt_child:read(Name, Id) of
         none ->
             {error, not_found};
-        {Owner, State, _} when Owner =:= absent; element(1, State) =:= moving ->
+        {absent, _, _} ->
+            again;
+        {_, {moving, Move}, _} when not is_map(Move); not is_map_key(failed, Move) ->
             again;
         {_, State, _} ->
             case holt_orders:give(Name, Id, info) of

@@ -7,7 +7,9 @@
 %% groups, and the keeper joins them before the name becomes visible.
 -module(holt_named).
 
--export([start/3, attach/4, detach/3, apply_change/3, with_group/2]).
+-export([start/3, attach/4, detach/3, apply_change/3, with_group/2, is_booting/3]).
+%% For other nodes
+-export([has_started/1]).
 
 -export_type([settings/0, change/0]).
 
@@ -20,6 +22,28 @@
 }.
 -type change() :: {join | leave, Group :: term()}.
 
+-define(ASK_MS, 1000).
+
+%% @doc Returns whether a node has yet to start the application of a named child.  The default
+%% instance is a member before the user's application runs.
+-spec is_booting(node(), holt_child:child(), holt_children:config()) -> boolean().
+is_booting(_Node, _Child, #{names := none}) ->
+    false;
+is_booting(Node, #{start := {Module, _, _}}, _Config) ->
+    try
+        Needed = [App || {ok, App} <- [application:get_application(Module)], has_started([App])],
+        holt_remote:is_linked(Node) andalso
+            not erpc:call(Node, ?MODULE, has_started, [Needed], ?ASK_MS)
+    catch
+        _:_ -> true
+    end.
+
+%% @doc Returns whether this node has run its boot script and runs these applications.
+-spec has_started([atom()]) -> boolean().
+has_started(Applications) ->
+    IsRunning = fun(App) -> lists:keymember(App, 1, application:which_applications(?ASK_MS)) end,
+    element(2, init:get_status()) =:= started andalso lists:all(IsRunning, Applications).
+
 %% @doc Runs the start function of any child.  That of a named child runs only if the name is free,
 %% is interrupted after `start_ms', and may return a bare pid.
 -spec start(Id :: term(), holt_child:child(), holt_children:config()) ->
@@ -31,7 +55,7 @@ start(Id, Child, #{names := #{registry := Registry, start_ms := Ms}, table := Pr
         Holder when is_pid(Holder) ->
             refused(Registry, Id, {already_registered, Holder});
         _ ->
-            Timer = [erlang:send_after(Ms, Process, {hurry, Id, self()}) || Ms =/= infinity],
+            Timer = [erlang:send_after(Ms, Process, {expired, Id, self()}) || Ms =/= infinity],
             Result = holt_child_process:start(Child, Config),
             _ = [erlang:cancel_timer(Ref, [{async, true}, {info, false}]) || Ref <- Timer],
             case Result of

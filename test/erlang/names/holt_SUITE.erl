@@ -118,6 +118,8 @@ failing_start_functions_leave_nothing(_Config) ->
     ?assertEqual(Taken, Start(fun() -> Taken end)),
     ?assertEqual({error, start_timeout}, Start(fun() -> timer:sleep(infinity) end)),
     ?assertExit({timeout, _}, holt_names:register_name(hasty, a, timer, sleep, [infinity], 10)),
+    Hang = fun() -> is_pid(spawn_link(timer, sleep, [infinity])) andalso timer:sleep(infinity) end,
+    ?assertEqual({error, start_timeout}, Start(Hang)),
     {ok, Pid} = Start(fun() -> holt_ct_mover:start_link(#{name => a}) end),
     ?assertEqual([{a, Pid}], holt_names:registered(hasty)),
     holt_names:stop(hasty).

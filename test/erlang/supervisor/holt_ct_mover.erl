@@ -8,7 +8,9 @@
 -export([hold/1, await_held/0, release/0, alive/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
-%% Options: name; reply, the answer to begin_handoff; stubborn; in_init and in_terminate, funs.
+%% Options: name; via; reply, the answer to begin_handoff; stubborn; in_init and in_terminate, funs.
+start_link(#{via := Via} = Options) ->
+    start_link(Via, Options);
 start_link(Options) ->
     gen_server:start_link(?MODULE, Options, []).
 
@@ -109,4 +111,5 @@ terminate(_Reason, #{count := Count} = State) ->
 
 resume(How, Count, #{seen := Seen} = State) ->
     step(end_handoff),
+    true = is_integer(Count),
     State#{count := Count, seen := Seen ++ [How]}.

@@ -20,6 +20,9 @@ all() ->
         uncooperative_processes_move,
         deploy_keeps_state_and_groups,
         processes_under_a_local_supervisor_survive_sigterm,
+        local_supervisor_may_start_slowly_and_by_via_name,
+        state_outlives_a_target_that_cannot_start,
+        processes_wait_for_the_application_of_a_new_node,
         rebalance_plans_and_runs_at_a_rate,
         supervised_child_has_its_state_before_a_via_call,
         heal_gives_the_winner_the_state_of_the_loser,
@@ -102,7 +105,11 @@ uncooperative_processes_move(_Config) ->
     ?assertEqual(0, Count(a, #{reply => restart})),
     ?assertEqual(0, Count(b, #{reply => fun() -> exit(unknown_request) end})),
     ?assertEqual(1, Count(c, #{stubborn => true, shutdown => 100})),
-    at_rest(Nodes, [a, b, c]).
+    %% The successor crashes on this state, and starts again without it.
+    {_, _} = on(A, move, [d, other(Nodes, start(A, d, #{reply => {resume, outdated}}))]),
+    Leave = fun() -> holt:unregister_name(e, #{stop => true}) =:= ok andalso restart end,
+    {error, not_found} = on(A, move, [e, other(Nodes, start(A, e, #{reply => Leave}))]),
+    at_rest(Nodes, [a, b, c, d]).
 
 deploy_keeps_state_and_groups(_Config) ->
     #{nodes := [A, B]} = Cluster = cluster(2, #{}),
@@ -125,11 +132,66 @@ processes_under_a_local_supervisor_survive_sigterm(_Config) ->
     _ = start(A, plain, #{by => start_supervised}),
     HandOff = fun(Count) -> holt:handoff(saves, Count) end,
     _ = start(A, saves, #{by => start_supervised, in_terminate => HandOff}),
+    %% It crashes when the application that it depends on stops.
+    Link = fun() -> process_flag(trap_exit, false) andalso spawn_link(fun crash_with_movers/0) end,
+    _ = start(A, needy, #{in_init => Link}),
     _ = start(A, given, #{by => start_supervised}),
     ok = on(B, handoff, [given, 7]),
     ok = holt_test:shutdown(A),
-    at_rest([B], [plain, saves, given]),
+    at_rest([B], [plain, saves, needy, given]),
     ?assertEqual([0, 1, 7], [on(B, call, [Name, count]) || Name <- [plain, saves, given]]).
+
+crash_with_movers() ->
+    Monitor = monitor(process, movers),
+    receive
+        {'DOWN', Monitor, process, _, _} -> exit(no_database)
+    end.
+
+local_supervisor_may_start_slowly_and_by_via_name(_Config) ->
+    #{nodes := [A, B] = Nodes} = cluster(2, #{distribution => local, redistribution => passive}),
+    Note = fun(Count) -> persistent_term:put(terminated, Count) end,
+    _ = start(A, a, #{by => start_supervised, via => {via, holt, a}, in_terminate => Note}),
+    ok = call(B, holt_ct_mover, hold, [init]),
+    _ = call(A, erlang, spawn, [holt, move, [a, B]]),
+    ok = call(B, holt_ct_mover, await_held, []),
+    Sup = on(B, supervisor, []),
+    {error, {left, 1}} = call(B, holt_supervisor, drain, [Sup, #{timeout => 2000}]),
+    ok = call(B, holt_ct_mover, release, []),
+    ok = on(B, drain, []),
+    at_rest(Nodes, [a]),
+    ?assertEqual(2, on(A, call, [a, increment])),
+    ok = on(B, unregister_name, [a, #{stop => true}]),
+    ?assertEqual(2, call(A, persistent_term, get, [terminated])).
+
+state_outlives_a_target_that_cannot_start(_Config) ->
+    #{nodes := [A, B]} = cluster(2, #{distribution => local, redistribution => passive}),
+    _ = start(A, a, #{in_init => fun() -> node() =:= A orelse exit(not_here) end}),
+    ?assertEqual({error, {start_failed, not_here}}, on(A, move, [a, B])),
+    ok = holt_test:kill(B),
+    at_rest([A], [a]),
+    ?assertEqual(1, on(A, call, [a, count])).
+
+%% The processes of a module outside the application show that redistribution is under way.
+processes_wait_for_the_application_of_a_new_node(_Config) ->
+    #{nodes := [A]} = Cluster = cluster(1, #{}),
+    Boot = fun() ->
+        ok = application:load({application, shop, [{modules, [holt_ct_mover]}]}),
+        application:start(shop)
+    end,
+    ok = call(A, Boot),
+    _ = [start(A, Name) || Name <- names(40)],
+    Free = [erlang, apply, [fun holt_ct_mover:start_link/1, [#{name => free}]]],
+    _ = [{ok, _} = on(A, register_name, [{free, N} | Free]) || N <- names(40)],
+    B = holt_test:add_node(Cluster),
+    ready([A, B]),
+    Unmoved = fun() -> lists:usort([is_integer(N) || {N, _, _} <- plan(A)]) end,
+    holt_ct:wait_until(fun() -> Unmoved() =:= [true] end, 30000),
+    ?assertEqual([], [N || {N, _} <- call(B, holt_ct_mover, alive, []), N =/= free]),
+    ok = call(B, Boot),
+    holt_ct:wait_until(fun() -> plan(A) =:= [] end, 30000).
+
+plan(Node) ->
+    element(2, on(Node, rebalance, [plan])).
 
 rebalance_plans_and_runs_at_a_rate(_Config) ->
     #{nodes := [A, B]} = cluster(2, #{distribution => local, redistribution => passive}),
