@@ -164,7 +164,14 @@ default_modules(_) -> [].
 %% @doc The value of the record of a child in this state.
 -spec encode(state(), child()) -> binary().
 encode(State, Child) ->
-    #{start := {Module, Function, Arguments}} = pack(Child),
+    Value = to_binary(State, Child),
+    case holt_value:is_portable(Value) of
+        true -> Value;
+        false -> to_binary(State, pack(Child))
+    end.
+
+-spec to_binary(state(), child()) -> binary().
+to_binary(State, #{start := {Module, Function, Arguments}} = Child) ->
     case Child of
         #{groups := [_ | _] = Groups} ->
             #{restart := Restart, shutdown := Shutdown, type := Type, modules := Modules} = Child,

@@ -50,6 +50,9 @@
 %% Who spawns a keeper speaks to it at once, or has been killed.
 -define(CALL_MS, 10000).
 
+%% Room for a start without a garbage collection.  Hibernation gives it back.
+-define(HEAP, {min_heap_size, 610}).
+
 %% A keeper that has forwarded a call waits so long for the next one before it hibernates.
 -define(IDLE_MS, 1000).
 
@@ -85,12 +88,16 @@
 %% @doc Start a child that is new, and wait until it runs.
 -spec start(Name :: atom(), Id :: term(), holt_child:child()) -> answer().
 start(Name, Id, Child) ->
-    Keeper = spawn(?MODULE, init, [Name, Id, Child]),
-    try
-        gen_server:call(Keeper, start, infinity)
-    catch
-        %% The function that starts the child has killed it.
-        exit:{Reason, {gen_server, call, _}} -> {error, Reason}
+    Ref = make_ref(),
+    Arguments = [Name, Id, {{self(), Ref}, Child}],
+    {_, Monitor} = spawn_opt(?MODULE, init, Arguments, [{monitor, [{tag, Ref}]}, ?HEAP]),
+    receive
+        {Ref, Answer} ->
+            true = demonitor(Monitor, [flush]),
+            Answer;
+        {Ref, Monitor, process, _, Reason} ->
+            %% The function that starts the child has killed it.
+            {error, Reason}
     end.
 
 %% @doc Start a child that this member is to run, by its record.  The calling process gets
@@ -98,7 +105,7 @@ start(Name, Id, Child) ->
 %% in the table when this returns: who finds none there may give the child away.
 -spec take_over(Name :: atom(), Id :: term()) -> Keeper :: pid().
 take_over(Name, Id) ->
-    Keeper = spawn_link(?MODULE, init, [Name, Id, record]),
+    Keeper = spawn_opt(?MODULE, init, [Name, Id, record], [link, ?HEAP]),
     _ =
         case holt_keepers:appoint(Name, Id, Keeper) of
             true -> Keeper ! {'$gen_call', {self(), {started, Keeper}}, start};
@@ -136,16 +143,19 @@ cast(Keeper, Request) ->
 %% Beginning
 
 %% @private
--spec init(Name :: atom(), Id :: term(), holt_child:child() | record) -> no_return().
-init(Name, Id, What) ->
+-spec init(Name :: atom(), Id :: term(), {gen_server:from(), holt_child:child()} | record) ->
+    no_return().
+init(Name, Id, {From, Child}) ->
+    _ = process_flag(trap_exit, true),
+    case holt_keepers:enter(Name, Id) of
+        ok -> first(From, Child, new(Name, Id, Child));
+        Refused -> refuse(From, Refused)
+    end;
+init(Name, Id, record) ->
     receive
         {'$gen_call', From, start} ->
             _ = process_flag(trap_exit, true),
-            case What =:= record orelse holt_keepers:enter(Name, Id) of
-                true -> by_record(From, Name, Id);
-                ok -> first(From, What, new(Name, Id, What));
-                Refused -> refuse(From, Refused)
-            end
+            by_record(From, Name, Id)
     after ?CALL_MS -> exit(shutdown)
     end.
 
