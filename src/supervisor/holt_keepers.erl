@@ -45,10 +45,11 @@
 %% @doc Make them, unless they are there; they belong to the calling process.
 -spec new(Name :: atom()) -> ok.
 new(Name) ->
-    Access = [write_concurrency, write_concurrency, read_concurrency],
+    %% New pids are neighbours in an ordered set, which saves the cache misses of a hash table.
+    Access = [{set, write_concurrency}, {ordered_set, write_concurrency}, {set, read_concurrency}],
     _ = [
-        ets:new(Table, [named_table, public, {Mostly, true}])
-     || {Table, Mostly} <- lists:zip(tables(Name), Access),
+        ets:new(Table, [named_table, public, Type, {Mostly, true}])
+     || {Table, {Type, Mostly}} <- lists:zip(tables(Name), Access),
         ets:whereis(Table) =:= undefined
     ],
     ok.
@@ -235,7 +236,7 @@ says(Name, Id, Doing) ->
         case ets:lookup(Table, Id) of
             [{_, Self, _, Latest}] when is_pid(Doing) ->
                 true = Latest =:= none orelse ets:delete(Pids, Latest),
-                true = ets:insert(Table, {Id, Self, Doing, Doing}),
+                true = ets:update_element(Table, Id, [{3, Doing}, {4, Doing}]),
                 ets:insert(Pids, {Doing, Id, Self});
             [{_, Self, _, _}] ->
                 ets:update_element(Table, Id, {3, Doing});

@@ -100,7 +100,7 @@ again(Name, Id, Child, Tried, Try) ->
     holt_nif:member(), atom(), term(), holt_child:child(), [holt_nif:member()], pos_integer()
 ) -> started() | ignore | {error, term()} | holt_nif:invalid().
 start_at(Member, Name, Id, Child, Tried, Try) ->
-    case ask_to_start(Member, Name, Id, holt_child:pack(Child)) of
+    case ask_to_start(Member, Name, Id, Child) of
         {error, {Reason, _}} when
             Try < ?TRIES_MAX andalso (Reason =:= no_instance orelse Reason =:= unreachable)
         ->
@@ -122,8 +122,11 @@ start_at(Member, Name, Id, Child, Tried, Try) ->
             end
     end.
 
--spec ask_to_start(holt_nif:member(), atom(), term(), Packed :: holt_child:child()) -> term().
-ask_to_start({_, Node} = Member, Name, Id, Packed) ->
+-spec ask_to_start(holt_nif:member(), atom(), term(), holt_child:child()) -> term().
+ask_to_start({_, Node} = Member, Name, Id, Child) when Node =:= node() ->
+    ask(Member, Name, Id, {start, Child});
+ask_to_start({_, Node} = Member, Name, Id, Child) ->
+    Packed = holt_child:pack(Child),
     case holt_placement:can_decode(Node, Packed) of
         true -> ask(Member, Name, Id, {start, Packed});
         false -> {error, undecodable_arguments}
