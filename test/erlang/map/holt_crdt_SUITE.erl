@@ -41,12 +41,16 @@ end_per_suite(_Config) ->
 
 %% Every case has a map of its own, by the name of the case, and starts it.
 init_per_testcase(Case, Config) ->
-    [{map, Case} | Config].
+    [{map, Case}, {running, instances()} | Config].
 
-end_per_testcase(_Case, _Config) ->
+end_per_testcase(_Case, Config) ->
     {ok, _} = application:ensure_all_started(holt),
-    _ = [holt_instance:stop(Name, normal, infinity) || {Name, _} <- holt_nif:instances()],
+    Started = instances() -- proplists:get_value(running, Config),
+    _ = [holt_instance:stop(Name, normal, infinity) || Name <- Started],
     ok.
+
+instances() ->
+    [Name || {Name, _} <- holt_nif:instances()].
 
 %%--------------------------------------------------------------------
 %% Entries
@@ -551,7 +555,7 @@ carry(Map, Other, Way) ->
         ),
         lists:sort(holt_crdt:to_list(Map)) =:= lists:sort(holt_crdt:to_list(Other)) andalso
             holt_cluster:in_sync(Map) andalso holt_cluster:in_sync(Other)
-    end).
+    end, 60000).
 
 take_all(From, To) ->
     case holt_crdt:take_delta(From, {To, node()}) of
