@@ -338,9 +338,8 @@ daemon_hears_goodbyes(Config) ->
 
 %% The same that the nodes say of themselves.
 daemon_tells_of_peers(Config) ->
-    {Reg, [A, B] = Nodes} = start_everywhere(Config),
+    {Reg, [A, B] = Nodes, Daemon} = holt_ct_daemon:start_without_relay(Config),
     Name = atom_to_list(Reg),
-    Daemon = start_daemon(Config, ["--peer", peer_name(A)]),
     _ = [register_many(Node, Reg, 10) || Node <- Nodes],
     await_count(A, Daemon, Reg, 20),
     await_sync(A, Daemon, Reg),
@@ -408,7 +407,7 @@ daemon_tells_of_peers(Config) ->
         "\tin_sync\trefused",
         Head
     ),
-    Up = "\tup\t0\t0\t0\t0\t0\t0\t1\t-?[0-9]+\ttrue\t#{}$",
+    Up = "\tup\t0\t0\t0\t0\t0\t0\t2\t-?[0-9]+\ttrue\t#{}$",
     ?assertMatch({match, _}, re:run(hd(PeerLines), Up)),
     ?assertEqual({0, "true\n"}, Holt(["in_sync", Name])),
     ?assertEqual({0, "true\n"}, Holt(["--json", "in_sync", Name])),

@@ -11,7 +11,7 @@
 -import(holt_ct_cluster, [no_overlap/0, start_everywhere/1, stop_registry/2]).
 -import(holt_ct_daemon, [
     start_daemon/2, start_daemon/3, start_daemon/4, daemon_name/0, peer_name/1, ask/3,
-    same_answers/3, await_count/4, await_members/4, members/3, register_many/3
+    same_answers/3, await_count/4, members/3, register_many/3
 ]).
 
 -define(COOKIE, "holt_ct").
@@ -139,13 +139,7 @@ replica_is_killed(Config) ->
 
 %% Too short for anybody to drop it, long enough for its window and buffers to fill.
 daemon_stops_for_a_moment(Config) ->
-    {Reg, [A, B]} = start_everywhere(Config),
-    Daemon = start_daemon(Config, ["--peer", peer_name(A)]),
-    Members = members([A, B], Reg, [Daemon]),
-    await_members(A, Daemon, Reg, Members),
-    %% Joining takes one repair if the daemon hears of B from A before it reaches B.
-    holt_ct_daemon:await_sync(A, Daemon, Reg),
-    #{repairs := Repairs} = ask(A, Daemon, {info, Reg}),
+    {Reg, [A, B], Daemon} = holt_ct_daemon:start_without_relay(Config),
     ok = holt_daemon:freeze(Daemon),
     _ = [register_many(Node, Reg, 20000) || Node <- [A, B]],
     %% The nodes do not wait for it.
@@ -155,7 +149,7 @@ daemon_stops_for_a_moment(Config) ->
     ],
     ok = holt_daemon:thaw(Daemon),
     await_count(A, Daemon, Reg, 40000),
-    #{repairs := Repairs, gaps := 0} = ask(A, Daemon, {info, Reg}),
+    #{repairs := 0, gaps := 0} = ask(A, Daemon, {info, Reg}),
     #{loop := Loop} = ask(A, Daemon, info),
     ct:pal("~p", [Loop]),
     holt_daemon:stop(Daemon).

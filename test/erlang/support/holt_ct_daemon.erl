@@ -8,7 +8,7 @@
 -export([init_suite/1, init_group/2, end_group/2, init_case/2, end_case/2]).
 %% Daemons
 -export([start_daemon/2, start_daemon/3, start_daemon/4, daemon_name/0, host/0, peer_name/1]).
--export([ask/3, list/4, holt/3, same_answers/3]).
+-export([start_without_relay/1, ask/3, list/4, holt/3, same_answers/3]).
 -export([await_answer/4, await_count/4, await_sync/3, await_members/4]).
 %% Nodes
 -export([members/3, register_many/3, register_keys/2]).
@@ -83,6 +83,24 @@ start_daemon(Name, Config, Args, Options) ->
         ],
         Options
     ).
+
+%% @doc Starts the registry on both nodes and a daemon that meets each of them directly.
+%%
+%% A daemon that first hears of B from A fetches B's rows through A, which counts a repair and
+%% stale messages. Tests of those counters prevent it: A is suspended until the daemon knows B.
+start_without_relay(Config) ->
+    Reg = proplists:get_value(registry, Config),
+    [A, B] = Nodes = holt_ct_cluster:nodes_of(Config),
+    _ = holt_ct:start_registry(A, #{name => Reg}),
+    Daemon = start_daemon(Config, ["--peer", peer_name(A), "--peer", peer_name(B)]),
+    Members = members([A], Reg, [Daemon]),
+    await_members(A, Daemon, Reg, Members),
+    ok = holt_ct:call(A, sys, suspend, [holt_replica:process_name(Reg)]),
+    _ = holt_ct:start_registry(B, #{name => Reg}),
+    await_members(A, Daemon, Reg, lists:sort([{Reg, B} | Members])),
+    ok = holt_ct:call(A, sys, resume, [holt_replica:process_name(Reg)]),
+    _ = members(Nodes, Reg, [Daemon]),
+    {Reg, Nodes, Daemon}.
 
 %% @doc A name that no other daemon has.
 -spec daemon_name() -> string().
