@@ -360,6 +360,8 @@ child_waits_for_a_name_that_no_child_holds(Config) ->
 %% Starts the child a, whose later starts run Again.
 start_then(Sup, Again) ->
     Starts = atomics:new(1, []),
+    %% A child spec is stored serialized, which does not keep the counter from being collected.
+    put(Starts, keep),
     {ok, Pid} = start_fun(Sup, a, fun() ->
         case atomics:add_get(Starts, 1, 1) of
             1 -> holt_ct_child:start_link(#{id => a});
