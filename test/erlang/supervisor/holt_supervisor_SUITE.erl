@@ -260,7 +260,7 @@ large_specifications_are_refused(Config) ->
 crash_loop_is_quarantined_alone(Config) ->
     {Sup, _} = start(Config, #{backoff => #{initial => 5}}),
     {ok, Quiet} = holt_supervisor:start_child(Sup, spec(quiet)),
-    Starts = counters:new(1, []),
+    Starts = keep(counters:new(1, [])),
     {ok, _} = start_fun(Sup, loop, fun() ->
         counters:add(Starts, 1, 1),
         {ok, spawn_link(fun() -> exit(crash) end)}
@@ -291,7 +291,7 @@ restarts_are_later_each_time(Config) ->
 
 quarantined_child_is_released_or_deleted(Config) ->
     {Sup, _} = start(Config, #{max_restarts => 0}),
-    Flag = atomics:new(1, []),
+    Flag = keep(atomics:new(1, [])),
     _ = [
         {ok, _} = start_fun(Sup, Id, fun() ->
             case atomics:get(Flag, 1) of
@@ -359,9 +359,7 @@ child_waits_for_a_name_that_no_child_holds(Config) ->
 
 %% Starts the child a, whose later starts run Again.
 start_then(Sup, Again) ->
-    Starts = atomics:new(1, []),
-    %% A child spec is stored serialized, which does not keep the counter from being collected.
-    put(Starts, keep),
+    Starts = keep(atomics:new(1, [])),
     {ok, Pid} = start_fun(Sup, a, fun() ->
         case atomics:add_get(Starts, 1, 1) of
             1 -> holt_ct_child:start_link(#{id => a});
@@ -447,7 +445,7 @@ child_that_does_not_start_again_ends_for_good(Config) ->
     {Sup, _} = start(Config, #{backoff => #{initial => 60000, max => 60000}}),
     lists:foreach(
         fun({State, Again}) ->
-            Starts = atomics:new(1, []),
+            Starts = keep(atomics:new(1, [])),
             {ok, Pid} = start_fun(Sup, a, fun() ->
                 case atomics:add_get(Starts, 1, 1) of
                     2 -> Again();
@@ -789,6 +787,11 @@ await_another(Sup, Id, Former) ->
             Other -> {not_yet, Other}
         end
     end).
+
+%% A child spec is stored serialized, which does not keep a counter from being collected.
+keep(Counter) ->
+    put(Counter, keep),
+    Counter.
 
 messages() ->
     receive
