@@ -190,10 +190,17 @@ step(N, Observer, #{unregister_shared := Any} = Options, [_ | _] = Holders) when
     {Key, _} = Holder = pick(Holders),
     _ = (Any orelse element(1, Key) =:= own) andalso unregister(Observer, Options, Key),
     lists:delete(Holder, Holders);
-step(N, Observer, _Options, [_ | _] = Holders) when N =< 50 ->
-    {_, Pid} = Holder = pick(Holders),
-    event(Observer, {dying, holt_record:now_ns(), Pid}),
-    true = exit(Pid, kill),
+step(N, Observer, #{registry := Registry}, [_ | _] = Holders) when N =< 50 ->
+    {Key, Pid} = Holder = pick(Holders),
+    Now = holt_record:now_ns(),
+    %% Killing the loser of a conflict could overtake the exit signal that the record needs.
+    case has_lost(Registry, Key, Pid) of
+        true ->
+            ok;
+        false ->
+            event(Observer, {dying, Now, Pid}),
+            true = exit(Pid, kill)
+    end,
     lists:delete(Holder, Holders);
 step(_, Observer, #{registry := Registry}, Holders) ->
     Key = key(),
@@ -204,6 +211,13 @@ step(_, Observer, #{registry := Registry}, Holders) ->
         error:badarg -> ok
     end,
     Holders.
+
+has_lost(Registry, Key, Pid) ->
+    try
+        holt_registry:whereis_name({Registry, Key}) =/= Pid
+    catch
+        error:badarg -> false
+    end.
 
 unregister(Observer, #{registry := Registry}, Key) ->
     Begin = holt_record:now_ns(),
