@@ -2,6 +2,7 @@
 #include <CUnit/CUnit.h>
 
 #include "support/hosts.h"
+#include "support/maps.h"
 
 #define CHILDREN 50u
 
@@ -102,7 +103,7 @@ taken_in_error_is_not_passed_on(void)
 /* End 1 ends the children of the dead end 0, and dies.  Only end 3 has heard
  * it; end 2 is level with what is known of their owner. */
 static void
-end_between_two_deaths_holds(void)
+end_between_two_deaths(bool late)
 {
   struct hosts f;
   hosts_init(&f, 4, 4);
@@ -117,12 +118,25 @@ end_between_two_deaths_holds(void)
   hosts_run(&f);
   f.idle[2] = f.idle[3] = false;
   hosts_kill(&f, 1);
+  if (late) {
+    f.pair.filter = maps_lose_vectors;
+    hosts_wait(&f, 500);
+    f.pair.filter = NULL;
+  }
   hosts_run(&f);
   hosts_wait(&f, 5000);
   for (unsigned child = 0; child < CHILDREN; child++) {
     CU_ASSERT_EQUAL(f.starts[child], 1);
   }
   hosts_deinit(&f);
+}
+
+/* It also holds if end 2 learns late what end 3 has. */
+static void
+end_between_two_deaths_holds(void)
+{
+  end_between_two_deaths(false);
+  end_between_two_deaths(true);
 }
 
 void test_hearing_suite(void);
