@@ -94,11 +94,18 @@ reap(Name, Pid, Left) ->
 %% of the child's former process, and none of its node if that is unreachable.
 -spec await_release(Former :: pid()) -> ok.
 await_release(Former) ->
-    Showing = fun() -> [Name || Name <- instances(), shows(Name, Former)] end,
-    Try = fun() -> Showing() =:= [] orelse again end,
-    IsReleased = holt_deadline:poll(Try, holt_deadline:new(?WAIT_MS), false),
-    _ = [late(Name, node(Former)) || not IsReleased, Name <- Showing()],
-    ok.
+    case [Name || Name <- instances(), shows(Name, Former)] of
+        [] ->
+            ok;
+        Showing ->
+            Deadline = holt_deadline:new(?WAIT_MS),
+            lists:foreach(fun(Name) -> await_release(Name, Former, Deadline) end, Showing)
+    end.
+
+-spec await_release(atom(), pid(), holt_deadline:deadline()) -> true | ok.
+await_release(Name, Former, Deadline) ->
+    Try = fun() -> not shows(Name, Former) orelse again end,
+    holt_deadline:poll(Try, Deadline, false) orelse late(Name, node(Former)).
 
 -spec shows(atom(), pid()) -> boolean().
 shows(Name, Pid) ->

@@ -33,7 +33,7 @@
 
 %% Children of others that are being started here at a time, for each scheduler; and after how long
 %% one that is still busy with it counts no more.
--define(STARTING_MAX, 16).
+-define(STARTING_MAX, 64).
 -define(STARTING_MS, 100).
 
 %% After a change this process waits so long for more of them.
@@ -54,7 +54,7 @@
 -define(KEEPER_MODULES, [
     holt_causal, holt_child, holt_child_process, holt_deadline, holt_handoff, holt_keeper,
     holt_keeper_move, holt_keeper_record, holt_keeper_start, holt_lineage, holt_named,
-    holt_placement, holt_reports, holt_restarts
+    holt_placement, holt_reports, holt_restarts, holt_value
 ]).
 
 %% What one supervisor has been told, for any process to read.
@@ -63,6 +63,7 @@
     %% Tables: {@link holt_keepers}.
     table := atom(),
     pids := atom(),
+    courier := atom(),
     settings := atom(),
     ids := unique | generated,
     distribution := holt_distribution:distribution(),
@@ -92,6 +93,7 @@
     %% Keepers that start a child of others; and those for which there was no room.  They are ours
     %% by then: as long as nobody says so the next in line would start them.
     starting = #{} :: #{pid() => true},
+    is_watching = false :: boolean(),
     waiting = queue:new() :: queue:queue(Id :: term()),
     timer = make_ref() :: reference()
 }).
@@ -106,6 +108,7 @@ start_link(#{name := Name, children := Options}) ->
     Config = Options#{
         name => Name,
         table => Process,
+        courier => holt_courier:process_name(Name),
         pids => holt_atom:derive("holt.", Name, ".children.pids"),
         settings => holt_atom:derive("holt.", Name, ".children.settings")
     },
@@ -268,8 +271,9 @@ handle_info({hurry, Id, Keeper}, #data{name = Name} = Data) ->
 handle_info({expired, Id, Keeper}, #data{name = Name} = Data) ->
     _ = holt_keepers:interrupt(Name, Id, Keeper),
     {noreply, Data};
-handle_info({slow, Keeper}, Data) ->
-    {noreply, started(Keeper, Data)};
+handle_info({slow, Keepers}, #data{starting = Starting} = Data) ->
+    Left = Data#data{starting = maps:without(Keepers, Starting), is_watching = false},
+    {noreply, watch_slow(look_on(Left))};
 handle_info({'EXIT', Keeper, {shutdown, {left, Id}}}, Data) ->
     {noreply, started(Keeper, look(Id, Data))};
 handle_info({'EXIT', Keeper, shutdown}, Data) ->
@@ -364,23 +368,36 @@ perform({move, Id}, #data{name = Name} = Data) ->
 
 %% Does it run here, if it is to?
 -spec look(term(), #data{}) -> #data{}.
-look(Id, #data{name = Name, starting = Starting, waiting = Waiting} = Data) ->
-    IsQuorate = holt_nif:children_quorate(Name),
-    case {holt_keepers:find(Name, Id), holt_nif:child_get(Name, Id)} of
+look(Id, #data{name = Name, waiting = Waiting} = Data) ->
+    case {holt_keepers:find(Name, Id), has_room(Data)} of
         {{ok, Keeper}, _} ->
             ok = holt_keeper:cast(Keeper, look),
             Data;
-        {error, {here, _, _, _, _, _, _}} when IsQuorate ->
-            case has_room(Data) of
-                true ->
-                    Keeper = holt_keeper:take_over(Name, Id),
-                    _ = erlang:send_after(?STARTING_MS, self(), {slow, Keeper}),
-                    Data#data{starting = Starting#{Keeper => true}};
-                false ->
-                    Data#data{waiting = queue:in(Id, Waiting)}
-            end;
+        {error, true} ->
+            take_over(Id, Data);
+        {error, false} ->
+            Data#data{waiting = queue:in(Id, Waiting)}
+    end.
+
+-spec take_over(term(), #data{}) -> #data{}.
+take_over(Id, #data{name = Name, starting = Starting} = Data) ->
+    case holt_nif:children_quorate(Name) =:= true andalso holt_nif:child_get(Name, Id) of
+        {here, _, _, _, _, _, _} ->
+            Keeper = holt_keeper:take_over(Name, Id),
+            watch_slow(Data#data{starting = Starting#{Keeper => true}});
         _ ->
             Data
+    end.
+
+%% One timer serves all keepers that are starting, and only while they take up all the room.
+-spec watch_slow(#data{}) -> #data{}.
+watch_slow(#data{starting = Starting, is_watching = IsWatching} = Data) ->
+    case IsWatching orelse has_room(Data) of
+        true ->
+            Data;
+        false ->
+            _ = erlang:send_after(?STARTING_MS, self(), {slow, maps:keys(Starting)}),
+            Data#data{is_watching = true}
     end.
 
 -spec has_room(#data{}) -> boolean().

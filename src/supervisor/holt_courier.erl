@@ -47,7 +47,10 @@
     rested = false :: boolean(),
     %% Who waits for an answer of a member whose courier is watched.
     asked = #{} :: #{member() => #{reference() => gen_server:from()}},
-    monitors = #{} :: #{reference() => member()}
+    monitors = #{} :: #{reference() => member()},
+    replica :: atom(),
+    %% Answers that wait until this node sees what they tell of.
+    unseen = gen_server:reqids_new() :: gen_server:request_id_collection()
 }).
 
 %%--------------------------------------------------------------------
@@ -69,7 +72,8 @@ process_name(Name) ->
     {ok, answer()} | holt_remote:failure().
 ask(Name, {_, Node} = Member, Id, Order) ->
     try
-        gen_server:call(process_name(Name), {ask, Member, Id, Order}, infinity)
+        #{courier := Courier} = holt_children:config(Name),
+        gen_server:call(Courier, {ask, Member, Id, Order}, infinity)
     catch
         exit:_ -> {error, {unreachable, Node}}
     end.
@@ -80,7 +84,7 @@ ask(Name, {_, Node} = Member, Id, Order) ->
 %% @private
 -spec init(atom()) -> {ok, #data{}}.
 init(Name) ->
-    {ok, #data{name = Name}}.
+    {ok, #data{name = Name, replica = holt_replica:process_name(Name)}}.
 
 %% @private
 -spec handle_call(term(), gen_server:from(), #data{}) -> {noreply, #data{}, timeout()}.
@@ -111,8 +115,7 @@ handle_info({holt_orders, {Name, Node} = Member, Items}, Data) when
 ->
     Open = fun(Item, Acc) -> open(Item, Member, Acc) end,
     {Answered, Next} = lists:foldl(Open, {[], Data}, Items),
-    ok = see(Data#data.name, Node, Answered, proplists:get_value(versions, Items, #{})),
-    go_on(Next);
+    go_on(see(Node, Answered, proplists:get_value(versions, Items, #{}), Next));
 handle_info({done, Member, Ref, Answer}, Data) ->
     go_on(put({answer, Ref, Answer}, Member, Data));
 handle_info({again, Member, Items}, #data{boxes = Boxes} = Data) ->
@@ -122,8 +125,15 @@ handle_info({'DOWN', Monitor, process, _, Reason}, #data{monitors = Monitors} = 
     is_map_key(Monitor, Monitors)
 ->
     go_on(gone(Monitor, Reason, Data));
-handle_info(_Message, Data) ->
-    go_on(Data).
+handle_info(Message, #data{unseen = Unseen} = Data) ->
+    case gen_server:check_response(Message, Unseen, true) of
+        %% If the replica process has crashed, each caller checks for itself.
+        {_, {Answered, Versions}, Left} ->
+            ok = answer_after(Versions, Answered),
+            go_on(Data#data{unseen = Left});
+        _ ->
+            go_on(Data)
+    end.
 
 %% @private
 -spec code_change(term(), #data{}, term()) -> {ok, #data{}}.
@@ -145,9 +155,15 @@ put(Item, Member, #data{boxes = Boxes} = Data) ->
 %% Whoever is not there any more is missed by who has asked him.
 -spec send(member(), [item()], #data{}) -> #data{}.
 send({Peer, Node} = Member, Items, #data{name = Name} = Data) ->
-    Versions = [{versions, holt_causal:versions(Name)} || lists:keymember(answer, 1, Items)],
+    Courier =
+        case Peer of
+            Name -> map_get(courier, holt_children:config(Name));
+            _ -> process_name(Peer)
+        end,
+    Written = lists:keymember(answer, 1, Items) andalso holt_causal:versions(Name),
+    Versions = [{versions, Written} || is_map(Written), map_size(Written) > 0],
     Message = {holt_orders, {Name, node()}, Versions ++ lists:reverse(Items)},
-    case erlang:send({process_name(Peer), Node}, Message, [noconnect, nosuspend]) of
+    case erlang:send({Courier, Node}, Message, [noconnect, nosuspend]) of
         nosuspend ->
             _ = erlang:send_after(?BUSY_MS, self(), {again, Member, Items}),
             Data;
@@ -199,18 +215,28 @@ open(_Unknown, _Member, Opened) ->
 
 %% Whoever is told that something was done is to find it done.  The last change is seen after all
 %% others.
--spec see(atom(), node(), [{gen_server:from(), {ok, answer()}}], Versions :: term()) -> ok.
-see(Name, Node, Answered, Versions) ->
+-spec see(node(), [{gen_server:from(), {ok, answer()}}], Versions :: term(), #data{}) -> #data{}.
+see(Node, Answered, Versions, #data{name = Name, replica = Replica, unseen = Unseen} = Data) ->
     Changes = [{Actor, Seq} || {_, {ok, {{done, _, Seq}, Actor, _}}} <- Answered],
     {Actor, Seq} = lists:max([{0, 0} | Changes]),
-    IsSeen = Changes =:= [] orelse holt_nif:reached(Name, Actor, Seq) =:= true,
+    case Changes =:= [] orelse holt_nif:reached(Name, Actor, Seq) =:= true of
+        true ->
+            ok = answer_after(Versions, Answered),
+            Data;
+        false ->
+            Request = {await, {seen, Node, Actor, Seq}, ?FOREVER_MS},
+            Label = {Answered, Versions},
+            Data#data{unseen = gen_server:send_request(Replica, Request, Label, Unseen)}
+    end.
+
+%% The other instances have usually caught up by the time the supervisor has.
+-spec answer_after(Versions :: term(), [{gen_server:from(), {ok, answer()}}]) -> ok.
+answer_after(Versions, Answered) ->
     case holt_causal:pending(Versions) of
-        Pending when IsSeen, map_size(Pending) =:= 0 ->
+        Pending when map_size(Pending) =:= 0 ->
             answer(Answered);
         Pending ->
             _ = spawn_link(fun() ->
-                %% If the replica process has crashed, each caller checks for itself.
-                _ = IsSeen orelse holt_replica:await(Name, Node, Actor, Seq, ?FOREVER_MS),
                 ok = holt_causal:await(Pending),
                 answer(Answered)
             end),
