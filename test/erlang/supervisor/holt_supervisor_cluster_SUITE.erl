@@ -545,7 +545,7 @@ first_in_line_has_all_at_once(Config) ->
         Options = #{name => Sup, takeover_ms => 500},
         _ = start_sup(C, Options),
         Witness = call(A, fun holt_witness:start/0),
-        Count = 16 * ?COUNT,
+        Count = 40 * ?COUNT,
         call(C, fun() ->
             Specs = [spec(Id, #{init_ms => 90, witness => Witness}) || Id <- lists:seq(1, Count)],
             Starters = [
