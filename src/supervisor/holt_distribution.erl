@@ -134,7 +134,7 @@ quorum(Distribution, Members) ->
     Name :: atom(), Id :: term(), holt_child:child(), Tried :: [holt_nif:member()]
 ) -> {ok, holt_nif:member()} | {error, term()}.
 choose(Name, Id, Child, Tried) ->
-    #{distribution := Distribution} = holt_children:config(Name),
+    #{distribution := Distribution} = Config = holt_children:config(Name),
     case {is_quorate(Name, Distribution), Distribution} of
         {false, _} ->
             {error, no_quorum};
@@ -146,7 +146,7 @@ choose(Name, Id, Child, Tried) ->
         {true, _} ->
             case is_module(Distribution) of
                 true -> by_module(Distribution, Name, Id, Child, Tried);
-                false -> in_line(Name, place(Name, Id, Child), Tried)
+                false -> place(Config, Id, Child, Tried)
             end
     end.
 
@@ -164,18 +164,17 @@ is_quorate(Name, Distribution) ->
 %% start it at once, by a name, have it on one node, where the second start fails and nobody has to
 %% be killed.  So it is with Horde.  A child that is to move to whoever is first in its line has to
 %% begin there.
--spec place(atom(), Id :: term(), holt_child:child()) -> term().
-place(Name, Id, #{start := Start}) ->
-    case holt_children:config(Name) of
-        #{ids := generated, redistribution := passive} ->
-            %% There may be funs in it, or too much.
-            case holt_nif:child_line(Name, Start, 0) of
-                {invalid, _} -> Id;
-                _ -> Start
-            end;
-        _ ->
-            Id
-    end.
+-spec place(holt_children:config(), Id :: term(), holt_child:child(), [holt_nif:member()]) ->
+    {ok, holt_nif:member()} | {error, no_node_available}.
+place(#{name := Name, ids := generated, redistribution := passive}, Id, #{start := Start}, Tried) ->
+    %% There may be funs in it, or too much.
+    case holt_nif:child_line(Name, Start, 1) of
+        {invalid, _} -> in_line(Name, Id, Tried);
+        [Member] when Tried =:= [] -> {ok, Member};
+        _ -> in_line(Name, Start, Tried)
+    end;
+place(#{name := Name}, Id, _Child, Tried) ->
+    in_line(Name, Id, Tried).
 
 %% @private
 %% @doc The first in line for this key, but for those.  Lines end after 16: then any other one.

@@ -50,10 +50,7 @@ run(Child, IsNew, #data{name = Name, id = Id} = Data) ->
             _ = holt_lineage:end_start(),
             case say(Pid, Attached, IsNew, Data) of
                 {ok, Seq} ->
-                    ok = holt_reports:started(Name, fun() ->
-                        holt_child:reported(Id, Pid, Child)
-                    end),
-                    ok = holt_reports:debug(Name, Id, "runs as ~ts", [Pid]),
+                    ok = holt_reports:started(Name, Id, Pid, Child),
                     {started, Started, Seq, with_backup(Running)};
                 Refused ->
                     _ = end_process(shutdown, leave, Running),

@@ -232,7 +232,7 @@ settle_in(Name, Id, []) ->
 says(Name, Id, Doing) ->
     #{table := Table, pids := Pids} = holt_children:config(Name),
     Self = self(),
-    change(fun() ->
+    try
         case ets:lookup(Table, Id) of
             [{_, Self, _, Latest}] when is_pid(Doing) ->
                 true = Latest =:= none orelse ets:delete(Pids, Latest),
@@ -243,12 +243,21 @@ says(Name, Id, Doing) ->
             _ ->
                 false
         end
-    end).
+    of
+        _ -> ok
+    catch
+        error:badarg -> ok
+    end.
 
 %% @doc Does the calling process keep this child, as far as the instance knows?
 -spec has(Name :: atom(), Id :: term()) -> boolean().
 has(Name, Id) ->
-    find(Name, Id) =:= {ok, self()}.
+    #{table := Table} = holt_children:config(Name),
+    try
+        ets:lookup_element(Table, Id, 2) =:= self()
+    catch
+        error:badarg -> false
+    end.
 
 %% @doc The calling process does not keep it any more.
 -spec leave(Name :: atom(), Id :: term()) -> ok.

@@ -5,7 +5,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([failed/4, given_up/3, name_taken/3, duplicate/3, started/2]).
+-export([failed/4, given_up/3, name_taken/3, duplicate/3, started/4]).
 -export([handoff_failed/4, debug/4]).
 
 -type offender() :: [{atom(), term()}].
@@ -88,14 +88,17 @@ log(Level, Name, Id, Text, Terms) ->
     ).
 
 %% @doc It runs.  Elixir shows all that is of level `info', but for reports of this domain.
--spec started(Name :: atom(), fun(() -> offender())) -> ok.
-started(Name, Offender) ->
+-spec started(Name :: atom(), Id :: term(), pid(), holt_child:child()) -> ok.
+started(Name, Id, Pid, Child) ->
+    ok = debug(Name, Id, "runs as ~ts", [Pid]),
     _ =
         logger:allow(info, ?MODULE) andalso
             ?LOG_INFO(
                 #{
                     label => {supervisor, progress},
-                    report => [{supervisor, {local, Name}}, {started, Offender()}]
+                    report => [
+                        {supervisor, {local, Name}}, {started, holt_child:reported(Id, Pid, Child)}
+                    ]
                 },
                 ?META([otp, sasl, holt], "PROGRESS REPORT", info_report, progress, Name)
             ),
