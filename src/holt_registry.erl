@@ -243,7 +243,7 @@ send(Name, Message) ->
 -spec register(registry(), key(), value()) -> {ok, Replica :: pid()} | {error, refusal()}.
 register(Registry, Key, Value) ->
     ok = holt_handoff:preload(),
-    case holt_nif:register(Registry, Key, encode(Value), self()) of
+    case register_local(Registry, Key, encode(Value), self()) of
         {ok, Replica} -> {ok, Replica};
         {error, not_alive} -> exit(kill);
         {error, Reason} -> refused(Registry, Key, Reason, {error, Reason});
@@ -625,6 +625,17 @@ decode(Binary) -> holt_value:decode(Binary).
 %%--------------------------------------------------------------------
 %% Internal
 
+-spec register_local(registry(), key(), binary(), pid()) ->
+    {ok, Replica :: pid()} | holt_nif:refusal() | holt_nif:invalid().
+register_local(Registry, Key, Value, Pid) ->
+    case holt_nif:register(Registry, Key, Value, Pid) of
+        {error, no_quorum} ->
+            Again = fun() -> holt_nif:register(Registry, Key, Value, Pid) end,
+            holt_write:await_votes(Registry, Again);
+        Result ->
+            Result
+    end.
+
 -spec found(registry(), key(), [{pid(), value()}]) -> ok.
 found(Registry, Key, Entries) ->
     case {Entries, holt_nif:whereis(Registry, Key)} of
@@ -650,7 +661,7 @@ replica(Registry) ->
 -spec register_for(registry(), key(), binary(), pid()) ->
     ok | {error, term()} | {invalid, holt_error:cause()}.
 register_for(Registry, Key, Value, Pid) ->
-    case holt_nif:register(Registry, Key, Value, Pid) of
+    case register_local(Registry, Key, Value, Pid) of
         {ok, _} ->
             ok;
         {invalid, remote_pid} ->

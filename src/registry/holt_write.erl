@@ -16,6 +16,7 @@
 -export([
     options/1,
     may/2,
+    await_votes/2,
     register/4,
     join/4,
     each/4,
@@ -44,6 +45,10 @@
     | not_owner
     | no_quorum.
 -type invalid() :: {invalid, holt_error:cause()}.
+
+%% How long a registration waits for the voters of a forming cluster, and how often.
+-define(VOTES_MS, 1000).
+-define(VOTES_TRIES, 3).
 
 %% How long to wait for another node, in milliseconds.
 -define(REMOTE_MS, 5000).
@@ -91,7 +96,7 @@ register(Name, Key, Value, #{pid := Pid} = Options) ->
     ok | {error, refusal() | timeout | failure()} | invalid().
 register_for(Name, Key, Value, #{pid := Pid, sync := Sync, timeout := TimeoutMs}) ->
     Deadline = holt_deadline:new(TimeoutMs),
-    case claim(Name, Key, Value, Pid, new, Deadline) of
+    case await_votes(Name, fun() -> claim(Name, Key, Value, Pid, new, Deadline) end) of
         {ok, _Actor, _Seq} when Sync =:= none ->
             ok;
         {ok, _Actor, Seq} when node(Pid) =:= node() ->
@@ -111,7 +116,8 @@ register_for(Name, Key, Value, #{pid := Pid, sync := Sync, timeout := TimeoutMs}
 join(Name, Key, Value, Pid) ->
     case may(Name, Pid) of
         true ->
-            case claim(Name, Key, Value, Pid, new, holt_deadline:new(?REMOTE_MS)) of
+            Deadline = holt_deadline:new(?REMOTE_MS),
+            case await_votes(Name, fun() -> claim(Name, Key, Value, Pid, new, Deadline) end) of
                 {ok, _Actor, _Seq} -> ok;
                 Refused -> Refused
             end;
@@ -119,6 +125,31 @@ join(Name, Key, Value, Pid) ->
             {error, not_owner};
         Invalid ->
             Invalid
+    end.
+
+%% @doc Registers, and tries again if only the votes are missing.  While a cluster forms, a member
+%% learns of voters a round trip before it counts them.  A known minority does not wait.
+-spec await_votes(atom(), Register :: fun(() -> Result)) -> Result.
+await_votes(Name, Register) ->
+    await_votes(Name, Register, ?VOTES_TRIES).
+
+-spec await_votes(atom(), fun(() -> Result), non_neg_integer()) -> Result.
+await_votes(Name, Register, Tries) ->
+    Result = Register(),
+    MayForm = Result =:= {error, no_quorum} andalso Tries > 0 andalso reaches_most(Name),
+    case MayForm andalso holt_replica:await_ready(Name, #{quorum => majority}, ?VOTES_MS) of
+        ok -> await_votes(Name, Register, Tries - 1);
+        _ -> Result
+    end.
+
+-spec reaches_most(atom()) -> boolean().
+reaches_most(Name) ->
+    case {holt_members:load(Name), holt_nif:info(Name)} of
+        {{ok, Members}, #{actors := Actors}} ->
+            Absent = [Actor || #{sight := absent} = Actor <- Actors],
+            holt_members:list(Members) =:= auto andalso 2 * length(Absent) < length(Actors);
+        _ ->
+            false
     end.
 
 %% @doc Do something with each item, each of which stands for a key: which of the keys were

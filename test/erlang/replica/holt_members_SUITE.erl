@@ -43,6 +43,7 @@ groups() ->
             ready_when_all_are_here,
             ready_alone,
             minority_refuses,
+            forming_cluster_refuses_nothing,
             list_decides_what_a_majority_is,
             sync_waits_for_all,
             voucher_carries_requests,
@@ -564,6 +565,23 @@ minority_refuses(Config) ->
     ?assertEqual(ok, holt_ct:call(C, holt_registry, unregister, [Reg, {C, 1}])),
     _ = [ok = holt_test:heal(C, Node) || Node <- [A, B]],
     holt_ct:await(C, fun() -> element(1, holt_registry:register(Reg, later, 0)) =:= ok end).
+
+forming_cluster_refuses_nothing(Config) ->
+    Reg = registry(Config),
+    Nodes = nodes_of(Config),
+    Boot = fun() ->
+        {ok, Root} = holt_registry:start_link(#{name => Reg, quorum => majority}),
+        true = unlink(Root),
+        Register = fun() -> erlang:yield() andalso holt_registry:register(Reg, make_ref(), 0) end,
+        lists:usort([Why || _ <- lists:seq(1, 1000), {error, Why} <- [Register()]])
+    end,
+    lists:foreach(
+        fun(_) ->
+            ?assertEqual([{ok, []} || _ <- Nodes], erpc:multicall(Nodes, Boot, 60000)),
+            [ok = holt_ct:call(Node, holt_registry, stop, [Reg]) || Node <- Nodes]
+        end,
+        lists:seq(1, 5)
+    ).
 
 %% Two that have never met the third are no minority by what they have seen, but by what they
 %% have been told; and the other way round.
