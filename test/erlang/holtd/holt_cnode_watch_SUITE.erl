@@ -152,6 +152,7 @@ entries_of_duplicate_keys(Config) ->
         holt_ct:call(Node, fun() -> holt_ct:register(Reg, Key, Value, []) end)
     end,
     One = Join(A, <<"room/1">>, x),
+    await_count(A, Daemon, Reg, 1),
     Two = Join(B, <<"room/1">>, y),
     Three = Join(B, <<"hall">>, z),
     await_count(A, Daemon, Reg, 3),
