@@ -68,8 +68,8 @@ sources = $(sort $(wildcard $1/*.c $1/*/*.c))
 
 CORE_SRC := $(call sources,c_src/core)
 NIF_SRC  := $(call sources,c_src/nif)
-NODE_SRC := $(call sources,c_src/node)
-CLIENT_SRC := $(call sources,c_src/client)
+NODE_SRC := $(call sources,c_src/node) $(call sources,c_src/common)
+CLIENT_SRC := $(call sources,c_src/client) $(call sources,c_src/common)
 LIB_SRC  := $(call sources,test/c/lib)
 UNIT_SRC := $(call sources,test/c/unit)
 SIM_SRC  := $(call sources,test/c/sim)
@@ -124,6 +124,7 @@ EI_FLAGS   = -isystem $(call quote,$(ERL_EI_INCLUDE_DIR))
 FOLDER_FLAGS = $(strip \
   $(if $(filter c_src/core/%,$1),-Ic_src/core) \
   $(if $(filter c_src/nif/%,$1),-D_GNU_SOURCE -Ic_src/nif $(ERTS_FLAGS)) \
+  $(if $(filter c_src/common/%,$1),$(NODE_FLAGS)) \
   $(if $(filter c_src/node/%,$1),-Ic_src/node $(NODE_FLAGS)) \
   $(if $(filter c_src/client/%,$1),-Ic_src/client $(NODE_FLAGS) -pthread $(EI_FLAGS)) \
   $(if $(filter test/c/node/% test/c/fuzz/%,$1),-Ic_src/node $(NODE_FLAGS)) \
@@ -135,9 +136,9 @@ FOLDER_FLAGS = $(strip \
   $(if $(filter test/c/%,$1),-Ic_src/core -Itest/c/lib -Itest/c/$(word 3,$(subst /, ,$1))) \
   $(if $(filter bench/%,$1),-D_POSIX_C_SOURCE=200809L -Ibench/core))
 
-NODE_FLAGS  := -D_GNU_SOURCE -DHOLT_VERSION='"$(VERSION)"'
-NODE_LIBS   := -luv -lmd -lconfuse -lcrypto
-CLIENT_LIBS = -L$(call quote,$(ERL_EI_LIBDIR)) -lei -ljansson -pthread -lm
+NODE_FLAGS  := -Ic_src/common -D_GNU_SOURCE -DHOLT_VERSION='"$(VERSION)"'
+NODE_LIBS   := -luv -lmd -lconfuse -lssl -lcrypto
+CLIENT_LIBS = -L$(call quote,$(ERL_EI_LIBDIR)) -lei -ljansson -lssl -lcrypto -pthread -lm
 
 release_FLAGS := -O2
 $(NIF_TREE)_FLAGS := $(release_FLAGS)

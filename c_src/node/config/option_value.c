@@ -214,6 +214,20 @@ option_check(enum option_id option, const char *value)
     return is_node(value, true) ? NULL : "a node name looks like holtd@host";
   case OPTION_PEER:
     return is_node(value, false) ? NULL : "a node name looks like a@host";
+  case OPTION_DIST_PORT:
+    return number_of(value, 1, UINT16_MAX) > 0
+             ? NULL
+             : "the port must be from 1 to 65535";
+  case OPTION_TLS_SERVER_NAME:
+    return is_host(value) ? NULL : "expected a host name, or disable";
+  case OPTION_SNAPSHOT_INTERVAL_MS:
+    return number_of(value, 10, 86400000) > 0
+             ? NULL
+             : "the snapshot interval must be from 10 to 86400000 ms";
+  case OPTION_TLS_CERT_FILE:
+  case OPTION_TLS_KEY_FILE:
+  case OPTION_TLS_CA_FILE:
+  case OPTION_DATA_DIR:
   case OPTION_COOKIE_FILE:
   case OPTION_GOSSIP_SECRET_FILE:
     return *value != '\0' ? NULL : "the name of a file is not empty";
@@ -363,6 +377,12 @@ append(char ***list, size_t *count, const char *value)
   return NULL;
 }
 
+static const char *
+set_text(char **text, const char *value)
+{
+  return replace(text, value, strlen(value)) ? NULL : no_memory;
+}
+
 const char *
 option_set(struct options *options, enum option_id option, const char *value)
 {
@@ -370,13 +390,12 @@ option_set(struct options *options, enum option_id option, const char *value)
   gossip->enabled = gossip->enabled || option >= OPTION_GOSSIP;
   switch (option) {
   case OPTION_NAME:
-    return replace(&options->name, value, strlen(value)) ? NULL : no_memory;
+    return set_text(&options->name, value);
   case OPTION_SNAME:
     options->short_names = true;
     break;
   case OPTION_COOKIE_FILE:
-    return replace(&options->cookie_file, value, strlen(value)) ? NULL
-                                                                : no_memory;
+    return set_text(&options->cookie_file, value);
   case OPTION_LISTEN:
     return set_listen(options, value);
   case OPTION_NET_TICKTIME_S:
@@ -392,9 +411,26 @@ option_set(struct options *options, enum option_id option, const char *value)
     return append(&options->peers, &options->peers_count, value);
   case OPTION_KEYS:
     options->instances[options->instances_count - 1].policy = policy_of(value);
+    options->instances[options->instances_count - 1].policy_given = true;
     break;
   case OPTION_OPTION:
     return set_pair(options, value);
+  case OPTION_DIST_PORT:
+    options->dist_port = (uint16_t)number_of(value, 1, UINT16_MAX);
+    break;
+  case OPTION_TLS_CERT_FILE:
+    return set_text(&options->tls.cert_file, value);
+  case OPTION_TLS_KEY_FILE:
+    return set_text(&options->tls.key_file, value);
+  case OPTION_TLS_CA_FILE:
+    return set_text(&options->tls.ca_file, value);
+  case OPTION_TLS_SERVER_NAME:
+    return set_text(&options->tls.server_name, value);
+  case OPTION_DATA_DIR:
+    return set_text(&options->data_dir, value);
+  case OPTION_SNAPSHOT_INTERVAL_MS:
+    options->snapshot_interval_ms = (uint32_t)number_of(value, 1, INT32_MAX);
+    break;
   case OPTION_GOSSIP:
     break;
   case OPTION_GOSSIP_ADDRESS:
@@ -403,7 +439,7 @@ option_set(struct options *options, enum option_id option, const char *value)
     gossip->port = (uint16_t)number_of(value, 0, UINT16_MAX);
     break;
   case OPTION_GOSSIP_INTERFACE:
-    return replace(&gossip->interface, value, strlen(value)) ? NULL : no_memory;
+    return set_text(&gossip->interface, value);
   case OPTION_GOSSIP_TTL:
     gossip->ttl = (uint8_t)number_of(value, 0, UINT8_MAX);
     break;
@@ -411,8 +447,7 @@ option_set(struct options *options, enum option_id option, const char *value)
     gossip->interval_ms = (uint16_t)number_of(value, 0, UINT16_MAX);
     break;
   case OPTION_GOSSIP_SECRET_FILE:
-    return replace(&gossip->secret_file, value, strlen(value)) ? NULL
-                                                               : no_memory;
+    return set_text(&gossip->secret_file, value);
   }
   return NULL;
 }

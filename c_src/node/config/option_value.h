@@ -22,6 +22,13 @@ enum option_id {
   OPTION_KEYS,   /* Of an instance. */
   OPTION_OPTION, /* NAME=VALUE of an instance of the command line. */
   OPTION_PEER,
+  OPTION_DIST_PORT,
+  OPTION_TLS_CERT_FILE,
+  OPTION_TLS_KEY_FILE,
+  OPTION_TLS_CA_FILE,
+  OPTION_TLS_SERVER_NAME,
+  OPTION_DATA_DIR,
+  OPTION_SNAPSHOT_INTERVAL_MS,
   OPTION_GOSSIP, /* This and all that follow enable gossip. */
   OPTION_GOSSIP_ADDRESS,
   OPTION_GOSSIP_PORT,

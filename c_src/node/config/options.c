@@ -1,19 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "config/options.h"
 
-#include <errno.h>
 #include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include <uv.h>
 
 #include "config/option_value.h"
 #include "config/options_file.h"
-
-#define COOKIE_BYTES_MAX 255u
+#include "secret.h"
 
 /* The defaults of holt_gossip. */
 #define GOSSIP_GROUP "239.255.72.76"
@@ -40,6 +37,17 @@ static const struct option flags[] = {
   { "instance", required_argument, NULL, FLAG_OPTION + OPTION_INSTANCE },
   { "option", required_argument, NULL, FLAG_OPTION + OPTION_OPTION },
   { "peer", required_argument, NULL, FLAG_OPTION + OPTION_PEER },
+  { "dist-port", required_argument, NULL, FLAG_OPTION + OPTION_DIST_PORT },
+  { "tls-cert-file", required_argument, NULL,
+    FLAG_OPTION + OPTION_TLS_CERT_FILE },
+  { "tls-key-file", required_argument, NULL,
+    FLAG_OPTION + OPTION_TLS_KEY_FILE },
+  { "tls-ca-file", required_argument, NULL, FLAG_OPTION + OPTION_TLS_CA_FILE },
+  { "tls-server-name", required_argument, NULL,
+    FLAG_OPTION + OPTION_TLS_SERVER_NAME },
+  { "data-dir", required_argument, NULL, FLAG_OPTION + OPTION_DATA_DIR },
+  { "snapshot-interval-ms", required_argument, NULL,
+    FLAG_OPTION + OPTION_SNAPSHOT_INTERVAL_MS },
   { "gossip", no_argument, NULL, FLAG_OPTION + OPTION_GOSSIP },
   { "gossip-address", required_argument, NULL,
     FLAG_OPTION + OPTION_GOSSIP_ADDRESS },
@@ -55,7 +63,7 @@ static const struct option flags[] = {
 };
 
 static const char usage[] =
-  "usage: holtd [--config FILE] --cookie-file FILE --instance NAME ...\n"
+  "usage: holtd [--config FILE] --instance NAME ...\n"
   "\n"
   "Joins an Erlang cluster as a hidden node and holds a replica of each\n"
   "instance.\n"
@@ -64,14 +72,27 @@ static const char usage[] =
   "  --name NAME[@HOST]   node name (default: holtd on this host)\n"
   "  --sname              use short node names\n"
   "  --cookie-file FILE   file whose first line is the cluster's cookie\n"
+  "                       (default: $RELEASE_COOKIE, then ~/.erlang.cookie)\n"
   "  --instance NAME      instance to replicate; may be repeated\n"
   "  --option NAME=VALUE  option of the preceding --instance, such as\n"
   "                       keys=map or keys=children; may be repeated\n"
   "  --peer NODE          node to stay connected to; may be repeated\n"
   "  --listen ADDR[:PORT] listen address (default: all IPv4, any port)\n"
+  "  --dist-port N        do not use epmd: every node listens on this port\n"
   "  --net-ticktime-s N   the cluster's net_ticktime (default: 60)\n"
   "  --log-level LEVEL    error, warning, info or debug (default: info)\n"
   "  --version, --help\n"
+  "\n"
+  "TLS, for clusters with -proto_dist inet_tls:\n"
+  "  --tls-cert-file FILE      this node's certificate (PEM)\n"
+  "  --tls-key-file FILE       its key (default: the certificate file)\n"
+  "  --tls-ca-file FILE        CA certificates that peers are verified with\n"
+  "  --tls-server-name NAME    name expected in a dialled peer's certificate\n"
+  "                            (default: its host), or disable\n"
+  "\n"
+  "Snapshots of maps and supervisors:\n"
+  "  --data-dir DIR            where to keep them (default: none are kept)\n"
+  "  --snapshot-interval-ms N  time between snapshots (default: 5000)\n"
   "\n"
   "Discovery by UDP gossip; each of these flags turns it on:\n"
   "  --gossip                  use the defaults\n"
@@ -88,37 +109,61 @@ static const char usage[] =
  * Cookie and gossip secret */
 
 static bool
-secret_complain(const char *kind, const char *path, const char *what)
+copy(char **to, const char *text)
 {
-  fprintf(stderr, "holtd: %s file %s: %s\n", kind, path, what);
+  free(*to);
+  *to = strdup(text);
+  if (*to == NULL) {
+    fputs("holtd: out of memory\n", stderr);
+  }
+  return *to != NULL;
+}
+
+static bool
+cookie_read(struct options *options)
+{
+  struct secret secret;
+  const char *const wrong = secret_cookie(&secret, options->cookie_file);
+  if (wrong == NULL) {
+    options->cookie_exposed = secret.exposed;
+    return copy(&options->cookie, secret.text) &&
+           copy(&options->cookie_file, secret.source);
+  }
+  if (options->cookie_file != NULL) {
+    fprintf(stderr, "holtd: cookie file %s: %s\n", secret.source, wrong);
+  } else {
+    fprintf(
+      stderr,
+      "holtd: no cookie in %s: %s; use --cookie-file or set RELEASE_COOKIE\n",
+      secret.source, wrong);
+  }
   return false;
 }
 
-/* The first line of the file. */
 static bool
-secret_read(const char *kind, const char *path, char **secret, bool *exposed)
+gossip_secret_read(struct options_gossip *gossip)
 {
-  FILE *const file = fopen(path, "re");
-  if (file == NULL) {
-    return secret_complain(kind, path, strerror(errno));
-  }
-  char line[COOKIE_BYTES_MAX + 2];
-  const bool got = fgets(line, sizeof line, file) != NULL;
-  struct stat status;
-  *exposed = fstat(fileno(file), &status) == 0 &&
-             (status.st_mode & (S_IRWXG | S_IRWXO)) != 0;
-  (void)fclose(file);
-  const size_t size = got ? strcspn(line, "\r\n") : 0;
-  if (size == 0) {
-    return secret_complain(kind, path, "its first line is empty");
-  }
-  if (size > COOKIE_BYTES_MAX) {
-    fprintf(stderr, "holtd: %s file %s: a %s has at most 255 bytes\n", kind,
-            path, kind);
+  struct secret secret;
+  const char *const wrong = secret_from_file(&secret, gossip->secret_file);
+  if (wrong != NULL) {
+    fprintf(stderr, "holtd: gossip secret file %s: %s\n", secret.source, wrong);
     return false;
   }
-  *secret = strndup(line, size);
-  return *secret != NULL || secret_complain(kind, path, "out of memory");
+  gossip->secret_exposed = secret.exposed;
+  return copy(&gossip->secret, secret.text);
+}
+
+static bool
+tls_check(const struct tls_settings *tls)
+{
+  char error[TLS_ERROR_BYTES];
+  SSL_CTX *const context = tls_context_new(tls, error);
+  if (context == NULL) {
+    fprintf(stderr, "holtd: %s\n", error);
+    return false;
+  }
+  SSL_CTX_free(context);
+  return true;
 }
 
 /*--------------------------------------------------------------------
@@ -189,9 +234,7 @@ gossip_complete(struct options *options)
     fputs("holtd: out of memory\n", stderr);
     return false;
   }
-  return gossip->secret_file == NULL ||
-         secret_read("gossip secret", gossip->secret_file, &gossip->secret,
-                     &gossip->secret_exposed);
+  return gossip->secret_file == NULL || gossip_secret_read(gossip);
 }
 
 static bool
@@ -200,16 +243,12 @@ complete(struct options *options)
   if (!name_complete(options) || !name_fits(options)) {
     return false;
   }
-  if (options->cookie_file == NULL) {
-    fputs("holtd: --cookie-file is missing\n", stderr);
-    return false;
-  }
   if (options->instances_count == 0) {
     fputs("holtd: nothing to hold: say --instance NAME\n", stderr);
     return false;
   }
-  return secret_read("cookie", options->cookie_file, &options->cookie,
-                     &options->cookie_exposed) &&
+  return cookie_read(options) &&
+         (!tls_is_enabled(&options->tls) || tls_check(&options->tls)) &&
          (!options->gossip.enabled || gossip_complete(options));
 }
 
@@ -282,6 +321,7 @@ options_read(struct options *options, int argc, char **argv)
 {
   *options = (struct options){
     .ticktime_ms = 60000,
+    .snapshot_interval_ms = 5000,
     .log_level = LOG_LEVEL_INFO,
     .gossip = { .port = GOSSIP_PORT, .ttl = 1, .interval_ms = 1000 },
   };
@@ -317,6 +357,11 @@ options_deinit(struct options *options)
   free(options->name);
   free(options->cookie_file);
   free(options->cookie);
+  free(options->tls.cert_file);
+  free(options->tls.key_file);
+  free(options->tls.ca_file);
+  free(options->tls.server_name);
+  free(options->data_dir);
   free(options->listen_address);
   *options = (struct options){ .name = NULL };
 }

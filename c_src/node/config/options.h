@@ -33,13 +33,15 @@
 #include <holt/replica.h>
 
 #include "base/log.h"
+#include "tls.h"
 
 /* The most instances one daemon holds. */
 #define OPTIONS_INSTANCES_MAX 256u
 
 struct options_instance {
   char *name;
-  uint64_t policy; /* HOLT_POLICY_ */
+  uint64_t policy;   /* HOLT_POLICY_ */
+  bool policy_given; /* Otherwise it is learned from peers. */
   struct holt_tuning tuning;
 };
 
@@ -66,6 +68,10 @@ struct options {
   char *listen_address; /* A number of an interface; NULL: all of them. */
   uint16_t listen_port; /* 0: any. */
   uint32_t ticktime_ms; /* The cluster's net_ticktime. */
+  uint16_t dist_port;   /* The port of every node; 0: use epmd. */
+  struct tls_settings tls;
+  char *data_dir; /* NULL: no snapshots. */
+  uint32_t snapshot_interval_ms;
   enum log_level log_level;
   struct options_instance *instances;
   size_t instances_count;

@@ -623,7 +623,7 @@ options_are_checked(Config) ->
     Cookie = ["--cookie-file", proplists:get_value(cookie_file, Config)],
     Instance = ["--instance", "x"],
     Wrong = [
-        {"--cookie-file is missing", Instance ++ ["--sname"]},
+        {"--tls-ca-file is missing", Cookie ++ Instance ++ ["--sname", "--tls-cert-file", "x"]},
         {"nothing to hold", Cookie ++ ["--sname"]},
         {"--name a b: a node name looks like", ["--name", "a b"]},
         {"a long name has a dot", ["--name", "a@b"] ++ Cookie ++ Instance},
