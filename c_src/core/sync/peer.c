@@ -444,6 +444,8 @@ session_remote(struct holt_replica *replica, struct holt_peer *peer,
     peer->ended = false;
     peer->vector_at_ms = now_ms + replica->tuning.vector_interval_ms;
     peer->ack_due = false;
+    peer->summary_received = 0;
+    peer->needs_full_vector = false;
     /* What a broken peer once claimed must not keep the new one's out. */
     if (actor->as_of > hello->version) {
       actor->as_of = hello->version;

@@ -109,6 +109,12 @@ struct holt_peer {
   uint64_t digest;         /* At its last word. */
   uint64_t refused[HOLT_ERRORS_MAX];
 
+  /* Abbreviated vectors: vector.c. */
+  uint64_t summary_sent;
+  uint64_t summary_received;
+  bool abbreviated;       /* The last vector sent was. */
+  bool needs_full_vector; /* Its last vector could not be expanded. */
+
   /* What is due. */
   bool hello_due;
   bool ack_due;

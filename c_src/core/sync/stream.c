@@ -239,6 +239,7 @@ send_ack(struct holt_replica *replica, struct holt_peer *peer,
   const struct holt_ack ack = { .actor = actor->id,
                                 .cursor = actor->cursor,
                                 .version = replica->self->version,
+                                .full_vector = peer->needs_full_vector,
                                 .gap = peer->ack_gap,
                                 .dirty = actor->dirty };
   holt_buf_clear(&replica->out);

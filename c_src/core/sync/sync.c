@@ -305,6 +305,10 @@ apply_ack(struct holt_replica *replica, const struct holt_ack *ack,
   if (ack->cursor > replica->self->version) {
     return HOLT_ERR_MALFORMED;
   }
+  if (ack->full_vector && peer->abbreviated) {
+    peer->summary_sent = 0;
+    peer->vector_at_ms = replica->mono_ms;
+  }
   if (peer->lost && !ack->gap) {
     return 0;
   }

@@ -8,7 +8,12 @@
  *
  * Equal versions mean equal rows.  The fingerprint checks it, but for the bytes
  * of keys and values: where it differs somebody's memory is wrong, and a copy
- * that differs from its actor is had anew from that. */
+ * that differs from its actor is had anew from that.
+ *
+ * When idle, peers would list the same connected members to each other.  A
+ * vector then carries a hash of those items, the summary, and the receiver
+ * rebuilds them from its own state.  If that state has changed meanwhile, the
+ * receiver's ack requests the full vector. */
 #include "base/mutant.h"
 #include "sync/forward.h"
 #include "sync/kind.h"
@@ -69,8 +74,8 @@ told(const struct holt_replica *replica, const struct holt_actor *actor)
   return actor != replica->self && (!actor->gone || replica->keeps_rows);
 }
 
-static int
-put_item(struct holt_replica *replica, const struct holt_actor *actor)
+static struct holt_vector_item
+item_of(const struct holt_replica *replica, const struct holt_actor *actor)
 {
   /* Between two versions there is nothing to be had of it, but it is told who
    * reaches it, and for how long nobody has. */
@@ -78,7 +83,7 @@ put_item(struct holt_replica *replica, const struct holt_actor *actor)
   const bool absent = !holt_present(actor);
   const bool partial =
     replica->keeps_rows && holt_kind(replica)->is_partial(replica, actor);
-  const struct holt_vector_item item = {
+  return (struct holt_vector_item){
     .actor = actor->id,
     .connected = holt_connected(actor),
     .absent = absent,
@@ -91,33 +96,66 @@ put_item(struct holt_replica *replica, const struct holt_actor *actor)
     .version = none ? 0 : actor->version,
     .fingerprint = none ? 0 : actor->fingerprint
   };
-  return holt_vector_item_encode(&replica->out, &item);
 }
 
-/* The actors from peer->vector_slot on, in turn, as many as there is room
- * for. */
-static size_t
-items_count(const struct holt_replica *replica)
+static bool
+is_summarized(const struct holt_vector_item *item)
 {
-  size_t count = 0;
+  return item->connected && !item->absent && !item->ended && !item->partial;
+}
+
+/* A summary is the sum of these, so the order of items does not matter. */
+static uint64_t
+item_hash(const struct holt_vector_item *item)
+{
+  const uint64_t state =
+    holt_hash_mix2(&digest_seed, item->version, item->fingerprint);
+  return is_summarized(item) ? holt_hash_mix2(&digest_seed, item->actor, state)
+                             : 0;
+}
+
+struct tally {
+  uint64_t summary;
+  size_t others;     /* Items besides the local actor's, */
+  size_t summarized; /* and how many of them the summary covers. */
+};
+
+static struct tally
+tally_items(const struct holt_replica *replica)
+{
+  const struct holt_vector_item own = item_of(replica, replica->self);
+  struct tally tally = { .summary = item_hash(&own) };
   for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    count += told(replica, actor) ? 1 : 0;
+    if (told(replica, actor)) {
+      const struct holt_vector_item item = item_of(replica, actor);
+      tally.summary += item_hash(&item);
+      tally.others++;
+      tally.summarized += is_summarized(&item) ? 1 : 0;
+    }
   }
-  return count < HOLT_VECTOR_ITEMS_MAX - 1 ? count : HOLT_VECTOR_ITEMS_MAX - 1;
+  return tally;
 }
 
+/* The local actor, then the others in turn from peer->vector_slot on. */
 static void
-put_items(struct holt_replica *replica, struct holt_peer *peer, size_t count)
+put_items(struct holt_replica *replica, struct holt_peer *peer,
+          const struct holt_vector *vector)
 {
   const struct holt_rows *const rows = &replica->rows;
+  struct holt_vector_item item = item_of(replica, replica->self);
+  (void)holt_vector_item_encode(&replica->out, &item);
   uint32_t slot = peer->vector_slot;
-  while (count > 0) {
+  for (size_t count = 1; count < vector->count;) {
     slot = slot + 1 < rows->slot_capacity ? slot + 1 : 0;
     const struct holt_actor *const actor = rows->slots[slot];
-    if (actor != NULL && told(replica, actor)) {
-      (void)put_item(replica, actor);
-      count--;
+    if (actor == NULL || !told(replica, actor)) {
+      continue;
+    }
+    item = item_of(replica, actor);
+    if (vector->summary == 0 || !is_summarized(&item)) {
+      (void)holt_vector_item_encode(&replica->out, &item);
+      count++;
     }
   }
   peer->vector_slot = slot;
@@ -127,15 +165,25 @@ bool
 holt__vector_send(struct holt_replica *replica, struct holt_peer *peer,
                   struct holt_effect *effect, const struct holt_time *now)
 {
-  const size_t count = items_count(replica);
-  const struct holt_vector vector = { .wall_ms = now->wall_ms,
-                                      .digest = holt__digest(replica),
-                                      .sent = peer->lost ? 0 : peer->cursor,
-                                      .count = count + 1 };
+  const struct tally tally = tally_items(replica);
+  const bool fits = tally.others < HOLT_VECTOR_ITEMS_MAX;
+  struct holt_vector vector = { .wall_ms = now->wall_ms,
+                                .digest = holt__digest(replica),
+                                .sent = peer->lost ? 0 : peer->cursor,
+                                .count = fits ? tally.others + 1
+                                              : HOLT_VECTOR_ITEMS_MAX };
+  peer->abbreviated = peer->protocol >= HOLT_PROTOCOL_SUMMARY && fits &&
+                      tally.summary != 0 &&
+                      tally.summary == peer->summary_sent &&
+                      tally.summary == peer->summary_received;
+  peer->summary_sent = tally.summary;
+  if (peer->abbreviated) {
+    vector.summary = tally.summary;
+    vector.count -= tally.summarized;
+  }
   holt_buf_clear(&replica->out);
   (void)holt_vector_encode(&replica->out, &vector);
-  (void)put_item(replica, replica->self);
-  put_items(replica, peer, count);
+  put_items(replica, peer, &vector);
   if (!holt__send(replica, peer, effect, LAST_VECTOR, now->mono_ms)) {
     return false;
   }
@@ -255,22 +303,72 @@ apply_item(struct holt_replica *replica, struct holt_peer *peer,
   }
 }
 
+static void
+apply_full(struct holt_replica *replica, const struct holt_message *message,
+           struct holt_peer *peer, uint64_t now_ms)
+{
+  const struct holt_vector *const vector = &message->u.vector;
+  size_t offset = message->items_offset;
+  peer->needs_full_vector = false;
+  peer->summary_received = 0;
+  for (size_t i = 0; i < vector->count; i++) {
+    struct holt_vector_item item;
+    holt_message_vector(message, &offset, &item);
+    peer->summary_received += item_hash(&item);
+    apply_item(replica, peer, vector, &item, now_ms);
+  }
+  if (replica->keeps_rows) {
+    holt_kind(replica)->vector(replica, message, peer);
+  }
+}
+
+/* Rebuilds and applies the vector that the peer abbreviated. */
+static int
+apply_expanded(struct holt_replica *replica, const struct holt_message *message,
+               struct holt_peer *peer, uint64_t now_ms)
+{
+  struct holt_message full = { .header = message->header,
+                               .kind = message->kind,
+                               .u = message->u };
+  struct holt_buf items;
+  holt_buf_init(&items, replica->mem, 0);
+  (void)holt_buf_put(&items, message->body + message->items_offset,
+                     message->body_size - message->items_offset);
+  for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
+       actor = actor->next) {
+    if (actor == replica->self ||
+        (told(replica, actor) && actor->id != peer->actor)) {
+      const struct holt_vector_item item = item_of(replica, actor);
+      if (is_summarized(&item)) {
+        (void)holt_vector_item_encode(&items, &item);
+        full.u.vector.count++;
+      }
+    }
+  }
+  const int rv = items.error;
+  if (rv == 0) {
+    full.body = items.data;
+    full.body_size = items.size;
+    apply_full(replica, &full, peer, now_ms);
+  }
+  holt_buf_deinit(&items);
+  return rv;
+}
+
 int
 holt__vector_apply(struct holt_replica *replica,
                    const struct holt_message *message, struct holt_peer *peer,
                    const struct holt_time *now)
 {
   const struct holt_vector *const vector = &message->u.vector;
-  size_t offset = message->items_offset;
   holt__peer_clock(replica, peer, vector->wall_ms, now);
   peer->digest = vector->digest;
-  for (size_t i = 0; i < vector->count; i++) {
-    struct holt_vector_item item;
-    holt_message_vector(message, &offset, &item);
-    apply_item(replica, peer, vector, &item, now->mono_ms);
-  }
-  if (replica->keeps_rows) {
-    holt_kind(replica)->vector(replica, message, peer);
+  if (vector->summary == 0) {
+    apply_full(replica, message, peer, now->mono_ms);
+  } else if (vector->summary != tally_items(replica).summary ||
+             apply_expanded(replica, message, peer, now->mono_ms) != 0) {
+    peer->summary_received = vector->summary;
+    peer->needs_full_vector = peer->protocol >= HOLT_PROTOCOL_SUMMARY;
   }
   return 0;
 }

@@ -14,6 +14,7 @@
 #define ACK_GAP 0x01u
 #define ACK_DIRTY 0x02u
 #define ACK_STOP 0x04u
+#define ACK_FULL_VECTOR 0x08u
 #define ITEM_CONNECTED 0x01u
 #define ITEM_ABSENT 0x02u
 #define ITEM_ENDED 0x04u
@@ -166,7 +167,8 @@ holt_ack_encode(struct holt_buf *out, const struct holt_ack *ack)
   holt_buf_put_varint(out, ack->version);
   holt_buf_put_u8(out, (uint8_t)((ack->gap ? ACK_GAP : 0) |
                                  (ack->dirty ? ACK_DIRTY : 0) |
-                                 (ack->stop ? ACK_STOP : 0)));
+                                 (ack->stop ? ACK_STOP : 0) |
+                                 (ack->full_vector ? ACK_FULL_VECTOR : 0)));
   return out->error;
 }
 
@@ -179,6 +181,10 @@ holt_vector_encode(struct holt_buf *out, const struct holt_vector *vector)
   holt_buf_put_varint(out, vector->wall_ms);
   holt_buf_put_u64be(out, vector->digest);
   holt_buf_put_varint(out, vector->sent);
+  if (vector->summary != 0) {
+    holt_buf_put_varint(out, 0);
+    holt_buf_put_u64be(out, vector->summary);
+  }
   holt_buf_put_varint(out, vector->count);
   return out->error;
 }
@@ -297,8 +303,9 @@ holt_reached_encode(struct holt_buf *out, const struct holt_reached *reached)
  * Opening */
 
 static void
-open_ack(struct holt_ack *ack, struct holt_reader *reader)
+open_ack(struct holt_message *message, struct holt_reader *reader)
 {
+  struct holt_ack *const ack = &message->u.ack;
   ack->actor = holt_read_u64be(reader);
   ack->cursor = holt_read_varint(reader);
   ack->version = holt_read_varint(reader);
@@ -306,7 +313,9 @@ open_ack(struct holt_ack *ack, struct holt_reader *reader)
   ack->gap = (flags & ACK_GAP) != 0;
   ack->dirty = (flags & ACK_DIRTY) != 0;
   ack->stop = (flags & ACK_STOP) != 0;
-  if ((flags & ~(ACK_GAP | ACK_DIRTY | ACK_STOP)) != 0) {
+  ack->full_vector = (flags & ACK_FULL_VECTOR) != 0;
+  if ((flags & ~(ACK_GAP | ACK_DIRTY | ACK_STOP | ACK_FULL_VECTOR)) != 0 ||
+      (ack->full_vector && message->header.version < HOLT_PROTOCOL_SUMMARY)) {
     holt_read_fail(reader, HOLT_ERR_MALFORMED);
   }
 }
@@ -353,6 +362,13 @@ open_vector(struct holt_message *message, struct holt_reader *reader)
   vector->digest = holt_read_u64be(reader);
   vector->sent = holt_read_varint(reader);
   vector->count = open_count(message, reader, HOLT_VECTOR_ITEMS_MAX);
+  if (vector->count == 0 && message->header.version >= HOLT_PROTOCOL_SUMMARY) {
+    vector->summary = holt_read_u64be(reader);
+    vector->count = open_count(message, reader, HOLT_VECTOR_ITEMS_MAX);
+    if (vector->summary == 0) {
+      holt_read_fail(reader, HOLT_ERR_MALFORMED);
+    }
+  }
   for (size_t i = 0; i < vector->count && reader->error == 0; i++) {
     struct holt_vector_item item;
     read_vector_item(reader, &item);
@@ -475,7 +491,7 @@ open_body(struct holt_message *message)
   case HOLT_PACKET_REPAIR:
     return holt__repair_open(message, &reader);
   case HOLT_PACKET_ACK:
-    open_ack(&message->u.ack, &reader);
+    open_ack(message, &reader);
     break;
   case HOLT_PACKET_VECTOR:
     open_vector(message, &reader);

@@ -71,6 +71,9 @@
 #define HOLT_PROTOCOL_VOTERS 2u
 #define HOLT_VOTERS_MAX 255u
 
+/* The first protocol with abbreviated vectors. */
+#define HOLT_PROTOCOL_SUMMARY 2u
+
 /* The latest stamp: of HOLT_CLOCK_WALL_MS_MAX. */
 #define HOLT_STAMP_MAX ((UINT64_C(1) << 63) - 1)
 
@@ -127,6 +130,7 @@ struct holt_ack {
   bool gap;         /* Something between cursor and what came is missing. */
   bool dirty;       /* The copy is not a version, even if the cursor is one. */
   bool stop;        /* Nothing of it is to be forwarded any more. */
+  bool full_vector; /* The receiver is to resend its vector unabbreviated. */
 };
 
 struct holt_vector_item {
@@ -144,6 +148,7 @@ struct holt_vector {
   uint64_t wall_ms; /* The sender's clock. */
   uint64_t digest;  /* Of what it holds of all connected; 0: in between. */
   uint64_t sent;    /* How far its stream to this receiver has been sent. */
+  uint64_t summary; /* Unless 0, replaces the items of connected peers. */
   size_t count;     /* The items follow; the sender's own is the first. */
 };
 

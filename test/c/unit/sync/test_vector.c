@@ -285,6 +285,56 @@ long_vectors_take_turns(void)
   fixture_deinit(&f);
 }
 
+static size_t
+idle_vector_bytes(unsigned ends, uint64_t policy, uint8_t protocol)
+{
+  struct fixture f;
+  pair_begin(&f.pair, &f.heap, policy, ends, ends);
+  pair_wait(&f.pair, 10 * f.pair.tuning.vector_interval_ms);
+  for (unsigned at = 0; at < ends; at++) {
+    for (struct holt_peer *peer = f.pair.replica[at]->peers; peer != NULL;
+         peer = peer->next) {
+      peer->protocol = protocol;
+    }
+  }
+  f.pair.bytes_sent[HOLT_PACKET_VECTOR] = 0;
+  pair_wait(&f.pair, f.pair.tuning.vector_interval_ms);
+  const size_t bytes = f.pair.bytes_sent[HOLT_PACKET_VECTOR];
+  CU_ASSERT(bytes > 0 && all_in_sync(&f));
+  CU_ASSERT_EQUAL(f.pair.refused, 0);
+  fixture_deinit(&f);
+  return bytes / ends / (ends - 1);
+}
+
+static void
+idle_vectors_grow_only_in_protocol_1(void)
+{
+  const uint64_t policies[] = { HOLT_POLICY_UNIQUE_KEEP_NEWEST, HOLT_POLICY_MAP,
+                                HOLT_POLICY_CHILDREN };
+  for (size_t i = 0; i < 3; i++) {
+    CU_ASSERT_EQUAL(idle_vector_bytes(4, policies[i], 2),
+                    idle_vector_bytes(2, policies[i], 2));
+    CU_ASSERT_EQUAL(idle_vector_bytes(4, policies[i], 1),
+                    idle_vector_bytes(2, policies[i], 1) + 36);
+  }
+}
+
+static void
+a_summary_that_differs_is_resent_in_full_at_once(void)
+{
+  struct fixture f;
+  fixture_init(&f, 3);
+  pair_wait(&f.pair, 3 * f.pair.tuning.vector_interval_ms);
+  pair_copy(&f.pair, 1, 2)->fingerprint ^= 1;
+  f.pair.sent[HOLT_PACKET_VECTOR] = 0;
+  pair_peer(&f.pair, 0, 1)->vector_at_ms = f.pair.now.mono_ms;
+  pair_run(&f.pair);
+  CU_ASSERT_EQUAL(f.pair.sent[HOLT_PACKET_VECTOR], 2);
+  CU_ASSERT_EQUAL(pair_counters(&f.pair, 1).diverged, 1);
+  pair_copy(&f.pair, 1, 2)->fingerprint ^= 1;
+  fixture_deinit(&f);
+}
+
 void test_vector_suite(void);
 
 void
@@ -299,4 +349,6 @@ test_vector_suite(void)
   CU_ADD_TEST(suite, changes_of_connectivity_are_told_soon);
   CU_ADD_TEST(suite, vectors_tell_all);
   CU_ADD_TEST(suite, long_vectors_take_turns);
+  CU_ADD_TEST(suite, idle_vectors_grow_only_in_protocol_1);
+  CU_ADD_TEST(suite, a_summary_that_differs_is_resent_in_full_at_once);
 }
