@@ -34,6 +34,7 @@ static const char usage[] =
   "                       list its owner and fallback owners\n"
   "  peers INST           show the replication state of each peer\n"
   "  in_sync INST         check whether all members hold the same data\n"
+  "  health [INST]        check that a BEAM node runs each instance\n"
   "  status               print a summary of each instance\n"
   "  top [INST]           show member activity live; press q to quit\n"
   "  metrics              print all metrics in Prometheus format\n"
@@ -57,8 +58,8 @@ static const char usage[] =
   "  --once               top: measure one interval, print it and exit\n"
   "  --version, --help\n"
   "\n"
-  "Exit status: 0 success, 1 not found or not in sync, 2 usage error,\n"
-  "3 daemon unreachable, 4 request refused.\n";
+  "Exit status: 0 success, 1 not found, not in sync or not ready,\n"
+  "2 usage error, 3 daemon unreachable, 4 request refused.\n";
 
 /*--------------------------------------------------------------------
  * Command line */
@@ -84,6 +85,7 @@ static const struct command commands[] = {
   { "ring", 1, 2, true, run_ring },
   { "peers", 1, 1, false, run_peers },
   { "in_sync", 1, 1, false, run_in_sync },
+  { "health", 0, 1, false, run_health },
   { "status", 0, 0, false, run_status },
   { "top", 0, 1, false, run_top },
   { "metrics", 0, 0, false, run_metrics },

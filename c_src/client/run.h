@@ -27,6 +27,9 @@ int run_status(struct client *client);
 int run_metrics(struct client *client);
 int run_info(struct client *client);
 
+/* health.c */
+int run_health(struct client *client);
+
 /* ring.c */
 int run_ring(struct client *client);
 

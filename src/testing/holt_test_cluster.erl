@@ -162,7 +162,9 @@ sync_state(Node, daemon, Instance, Links) ->
         {{error, {no_instance, _}}, _} ->
             no_instance;
         {IsInSync, Peers} when is_boolean(IsInSync), is_list(Peers) ->
-            {IsInSync, lists:sort([Up || #{member := {_, Up}, state := up} <- Peers]), 0};
+            Up = lists:sort([Peer || #{member := {_, Peer}, state := up} <- Peers]),
+            %% A daemon without peers is never in sync, but it has nothing to wait for.
+            {IsInSync orelse Up =:= [], Up, 0};
         Other ->
             Other
     end;

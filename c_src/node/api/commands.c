@@ -7,6 +7,7 @@
 #include <holt/map.h>
 
 #include "api/describe.h"
+#include "api/health.h"
 #include "api/measure.h"
 #include "api/page.h"
 #include "base/log.h"
@@ -20,7 +21,8 @@ static const char known[] =
   "#{limit, node}}, {group_count, Scope}, {group_count, Scope, Group}, "
   "{group_count, Scope, Group, Node}, {watch, Inst, all | {key, Key} | "
   "{prefix, Binary}}, {unwatch, Ref}, {members, Inst}, {members, Inst, all}, "
-  "{peers, Inst}, {in_sync, Inst}, {info, Inst}, metrics, metrics_text, status "
+  "{peers, Inst}, {in_sync, Inst}, {health, Inst}, {info, Inst}, health, "
+  "metrics, metrics_text, status "
   "and info";
 
 /* A command, on its way to its answer. */
@@ -427,13 +429,19 @@ static void
 answer_in_sync(struct call *call)
 {
   term_put_bool(call->writer,
-                holt_replica_in_sync(instance_replica(call->instance)));
+                health_of(call->commands, call->instance).in_sync);
+}
+
+static void
+answer_health(struct call *call)
+{
+  health_put(call->writer, call->commands, call->instance);
 }
 
 static void
 answer_instance_info(struct call *call)
 {
-  describe_instance(call->writer, call->instance);
+  describe_instance(call->writer, call->commands, call->instance);
 }
 
 /*--------------------------------------------------------------------
@@ -465,6 +473,7 @@ static const struct command commands_known[] = {
   { "members", 3, OF_ALL, answer_members_which },
   { "peers", 2, OF_ALL, answer_peers },
   { "in_sync", 2, OF_ALL, answer_in_sync },
+  { "health", 2, OF_ALL, answer_health },
   { "info", 2, OF_ALL, answer_instance_info },
   { "groups", 2, OF_NAMES, answer_groups },
   { "groups", 3, OF_NAMES, answer_groups_page },
@@ -496,6 +505,7 @@ answer_about_all(struct call *call, struct term_slice request)
     void (*put)(struct term_writer *writer, const struct commands *commands);
   } of_all[] = { { "info", describe_node },
                  { "status", describe_status },
+                 { "health", health_put_all },
                  { "metrics", measure_put },
                  { "metrics_text", measure_put_text } };
   for (size_t i = 0; i < sizeof of_all / sizeof of_all[0]; i++) {

@@ -19,7 +19,8 @@
  *     {members, Inst}           [{Name, node()}]
  *     {members, Inst, all}      [map()], as holt_cluster:members/2
  *     {peers, Inst}             [map()], as holt_cluster:peers/1
- *     {in_sync, Inst}           boolean(), as holt_cluster:in_sync/1
+ *     {in_sync, Inst}           boolean(), false without a peer
+ *     health, {health, Inst}    [map()], see health.h
  *     {info, Inst}              map(), as holt_cluster:info/1
  *     metrics                   [map()], as holt_metrics:collect/0
  *     metrics_text              binary(), as holt_metrics:text/0

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "api/health.h"
 #include "instance/child.h"
 
 /* The next in line for a child that are told. */
@@ -418,7 +419,8 @@ put_map_info(struct shelf *map, const struct holt_replica *replica)
 }
 
 void
-describe_instance(struct term_writer *writer, struct instance *instance)
+describe_instance(struct term_writer *writer, const struct commands *commands,
+                  struct instance *instance)
 {
   const struct holt_replica *const replica = instance_replica(instance);
   const struct holt_time now = instance_now(instance);
@@ -440,7 +442,7 @@ describe_instance(struct term_writer *writer, struct instance *instance)
   close_list(&peers);
   put_key(&map, "refused");
   put_refused(writer, counters.refused);
-  put_bool(&map, "in_sync", holt_replica_in_sync(replica));
+  put_bool(&map, "in_sync", health_of(commands, instance).in_sync);
   put_counters(&map, &counters);
   if (instance_kind(instance) != INSTANCE_NAMES) {
     put_map_info(&map, replica);
@@ -487,7 +489,8 @@ tally_peer(void *user, const struct holt_peer_info *peer)
 }
 
 static void
-put_status(struct term_writer *writer, struct instance *instance)
+put_status(struct term_writer *writer, const struct commands *commands,
+           struct instance *instance)
 {
   const struct holt_replica *const replica = instance_replica(instance);
   const struct holt_time now = instance_now(instance);
@@ -503,7 +506,7 @@ put_status(struct term_writer *writer, struct instance *instance)
   struct shelf map = open_map(writer);
   put_atom(&map, "instance", instance_name(instance));
   put_atom(&map, "keys", instance_keys(instance));
-  put_bool(&map, "in_sync", holt_replica_in_sync(replica));
+  put_bool(&map, "in_sync", health_of(commands, instance).in_sync);
   put_number(&map, "names", instance_count(instance));
   put_number(&map, "members", tally.members);
   put_number(&map, "vouched", tally.vouched);
@@ -522,7 +525,7 @@ describe_status(struct term_writer *writer, const struct commands *commands)
 {
   struct shelf list = open_list(writer);
   for (size_t i = 0; i < commands->instances_count; i++) {
-    put_status(writer, commands->instances[i]);
+    put_status(writer, commands, commands->instances[i]);
     list.count++;
   }
   close_list(&list);
@@ -598,7 +601,7 @@ describe_node(struct term_writer *writer, const struct commands *commands)
   struct shelf instances = open_map(writer);
   for (size_t i = 0; i < commands->instances_count; i++) {
     put_key(&instances, instance_name(commands->instances[i]));
-    describe_instance(writer, commands->instances[i]);
+    describe_instance(writer, commands, commands->instances[i]);
   }
   close_map(&instances);
   close_map(&map);

@@ -29,7 +29,9 @@ void describe_key(struct term_writer *writer, struct instance *instance,
 void describe_child(struct term_writer *writer, struct instance *instance,
                     const uint8_t *id, size_t id_size);
 
-void describe_instance(struct term_writer *writer, struct instance *instance);
+void describe_instance(struct term_writer *writer,
+                       const struct commands *commands,
+                       struct instance *instance);
 
 /* [map()]: each instance in a few words and numbers. */
 void describe_status(struct term_writer *writer,

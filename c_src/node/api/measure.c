@@ -7,12 +7,20 @@
 
 #include <holt/metrics.h>
 
+#include "api/health.h"
+
 /* The samples of one instance, on their way to a writer. */
 struct measure {
   struct term_writer *writer;
   const char *instance;
   const char *source; /* The label of a discovery metric, or NULL. */
   uint32_t count;
+  bool seconds; /* Convert milliseconds. */
+};
+
+static const struct holt_metric ready_metric = {
+  "ready", HOLT_METRIC_GAUGE, "boolean",
+  "1 if the instance is replicating from a BEAM node"
 };
 
 /* As holt_discovery_metrics has it. */
@@ -50,7 +58,16 @@ measure_all(struct measure *measure, const struct commands *commands,
       .queued = instance_queued(instance),
     };
     measure->instance = instance_name(instance);
-    holt_metric_read(metric, &source, put, measure);
+    if (metric == &ready_metric || strcmp(metric->name, "in_sync") == 0) {
+      const struct health health = health_of(commands, instance);
+      const struct holt_sample sample = {
+        .metric = metric,
+        .value = metric == &ready_metric ? health.ready : health.in_sync,
+      };
+      put(measure, &sample);
+    } else {
+      holt_metric_read(metric, &source, put, measure);
+    }
   }
 }
 
@@ -154,12 +171,25 @@ write_label(struct term_writer *writer, const char *name, const void *value,
   write_text(writer, "\"");
 }
 
+static bool
+is_converted(const struct measure *measure, const struct holt_metric *metric)
+{
+  const char *const suffix = strrchr(metric->name, '_');
+  return measure->seconds && suffix != NULL && strcmp(suffix, "_ms") == 0;
+}
+
 /* Counters end in _total there. */
 static void
-write_name(struct term_writer *writer, const struct holt_metric *metric)
+write_name(const struct measure *measure, const struct holt_metric *metric)
 {
+  struct term_writer *const writer = measure->writer;
   write_text(writer, "holt_");
-  write_text(writer, metric->name);
+  if (is_converted(measure, metric)) {
+    term_put_raw(writer, metric->name, strlen(metric->name) - strlen("ms"));
+    write_text(writer, "seconds");
+  } else {
+    write_text(writer, metric->name);
+  }
   write_text(writer, metric->kind == HOLT_METRIC_COUNTER ? "_total" : "");
 }
 
@@ -170,8 +200,13 @@ write_sample(void *user, const struct holt_sample *sample)
   struct term_writer *const writer = measure->writer;
   const struct holt_member *const member = sample->member;
   char value[32];
-  (void)snprintf(value, sizeof value, "} %" PRId64 "\n", sample->value);
-  write_name(writer, sample->metric);
+  if (is_converted(measure, sample->metric)) {
+    (void)snprintf(value, sizeof value, "} %.15g\n",
+                   (double)sample->value / 1000);
+  } else {
+    (void)snprintf(value, sizeof value, "} %" PRId64 "\n", sample->value);
+  }
+  write_name(measure, sample->metric);
   write_text(writer, "{");
   write_label(writer, "name", measure->instance, strlen(measure->instance));
   if (member != NULL) {
@@ -189,17 +224,41 @@ write_sample(void *user, const struct holt_sample *sample)
 }
 
 static void
-write_head(struct term_writer *writer, const struct holt_metric *metric)
+write_head(const struct measure *measure, const struct holt_metric *metric)
 {
+  struct term_writer *const writer = measure->writer;
   write_text(writer, "# HELP ");
-  write_name(writer, metric);
+  write_name(measure, metric);
   write_text(writer, " ");
   write_text(writer, metric->help);
   write_text(writer, "\n# TYPE ");
-  write_name(writer, metric);
+  write_name(measure, metric);
   write_text(writer, " ");
   write_text(writer, kind_of(metric));
   write_text(writer, "\n");
+}
+
+static void
+write_all(struct measure *measure, const struct commands *commands)
+{
+  const struct holt_metric *metric;
+  for (size_t i = 0; (metric = holt_metric(i)) != NULL; i++) {
+    write_head(measure, metric);
+    measure_all(measure, commands, metric, write_sample);
+  }
+  if (commands->gossip != NULL) {
+    write_head(measure, &packets_metric);
+    measure_gossip(measure, commands->gossip, write_sample);
+  }
+}
+
+void
+measure_write_scrape(struct term_writer *text, const struct commands *commands)
+{
+  struct measure measure = { .writer = text, .seconds = true };
+  write_head(&measure, &ready_metric);
+  measure_all(&measure, commands, &ready_metric, write_sample);
+  write_all(&measure, commands);
 }
 
 void
@@ -208,15 +267,7 @@ measure_put_text(struct term_writer *writer, const struct commands *commands)
   struct term_writer text;
   term_writer_init(&text, commands->mem, LOOKUP_BYTES_MAX);
   struct measure measure = { .writer = &text };
-  const struct holt_metric *metric;
-  for (size_t i = 0; (metric = holt_metric(i)) != NULL; i++) {
-    write_head(&text, metric);
-    measure_all(&measure, commands, metric, write_sample);
-  }
-  if (commands->gossip != NULL) {
-    write_head(&text, &packets_metric);
-    measure_gossip(&measure, commands->gossip, write_sample);
-  }
+  write_all(&measure, commands);
   if (text.error != 0) {
     commands_put_error(writer, holt_error_name(text.error),
                        holt_error_text(text.error));

@@ -22,4 +22,9 @@ void measure_put(struct term_writer *writer, const struct commands *commands);
 void measure_put_text(struct term_writer *writer,
                       const struct commands *commands);
 
+/* Appends the plain text for /metrics. It adds holt_ready and, as Prometheus
+ * conventions require, gives times in seconds. */
+void measure_write_scrape(struct term_writer *text,
+                          const struct commands *commands);
+
 #endif /* HOLT_NODE_MEASURE_H */
