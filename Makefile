@@ -488,21 +488,29 @@ model:
 	@tools/require model
 	@tools/model
 
-## bench         Run the benchmarks (ROWS=lookup,join JSON=file CHART=file)
+# With OTP=28, the benchmarks use that toolchain and the tests' build for it.
+BENCH_BUILD = $(if $(OTP),$(CLEAN_ENV) JOBS=$(JOBS) tools/build-tests $(OTP),\
+  $(MAKE) --no-print-directory all)
+BENCH_EBIN = $(CURDIR)/$(if $(OTP),_build/otp-$(OTP)/lib/holt/ebin,$(EBIN))
+BENCH_TOOLS = $(if $(OTP),tools/toolchain $(OTP))
+
+## bench         Run the headline benchmarks (ROWS=all, ROWS=lookup,join, OTP=28)
 .PHONY: bench
 bench:
 	@tools/require bench
-	@$(MAKE) --no-print-directory all bench-native
-	@bench/run $(ROWS)
+	+@$(BENCH_BUILD)
+	@$(MAKE) --no-print-directory bench-native
+	@EBIN=$(BENCH_EBIN) $(BENCH_TOOLS) bench/run $(ROWS)
 
 ## stalls        Look for NIF calls that hold a scheduler over 1 ms (NAMES=1000000)
 .PHONY: stalls
 stalls:
 	@tools/require bench
-	@$(MAKE) --no-print-directory all bench-native $(TIMED)/priv/holt_nif.so
-	@mkdir -p $(TIMED)/ebin && cp $(EBIN)/holt*.app $(EBIN)/holt*.beam $(TIMED)/ebin
-	@erlc -DNIF_TIMED -o $(TIMED)/ebin src/base/holt_nif.erl
-	@EBIN=$(TIMED)/ebin bench/run stalls
+	+@$(BENCH_BUILD)
+	@$(BENCH_TOOLS) $(MAKE) --no-print-directory bench-native $(TIMED)/priv/holt_nif.so
+	@mkdir -p $(TIMED)/ebin && cp $(BENCH_EBIN)/holt*.app $(BENCH_EBIN)/holt*.beam $(TIMED)/ebin
+	@$(BENCH_TOOLS) erlc -DNIF_TIMED -o $(TIMED)/ebin src/base/holt_nif.erl
+	@EBIN=$(TIMED)/ebin $(BENCH_TOOLS) bench/run stalls
 
 #-----------------------------------------------------------------------------
 # Checking it

@@ -36,6 +36,7 @@ main([Work, Ebin, Commit, Rounds | Sections]) ->
 report(Run) ->
     Rows = bench_rows:all(),
     [ok = bench_report:json(File, Run, Rows) || File <- file_of("JSON")],
+    [ok = bench_report:markdown(File, described(Run), Rows) || File <- file_of("MARKDOWN")],
     [ok = bench_report:chart(File, described(Run), Rows) || File <- file_of("CHART")],
     ok.
 
@@ -43,6 +44,9 @@ file_of(Variable) ->
     [File || File <- [os:getenv(Variable, "")], File =/= ""].
 
 section(lookup, Setup, Rounds) -> bench_lookup:section(Setup, Rounds);
+section(via, Setup, Rounds) -> bench_via:section(Setup, Rounds);
+section(scale, Setup, Rounds) -> bench_scale:section(Setup, Rounds);
+section(millions, Setup, Rounds) -> bench_millions:section(Setup, Rounds);
 section(busy, Setup, Rounds) -> bench_busy:section(Setup, Rounds);
 section(register, Setup, Rounds) -> bench_register:section(Setup, Rounds);
 section(visible, Setup, Rounds) -> bench_visible:section(Setup, Rounds);

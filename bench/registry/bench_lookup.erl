@@ -21,8 +21,8 @@
 %% Who is looked at with how many names, and holt's time beside that of ets that is meant.
 -define(SIZES, [
     {1000, 0.5, [pg, global, elixir, syn, gproc, horde, swarm, tracker]},
-    {100000, 0.35, [pg, elixir, syn, gproc]},
-    {1000000, 0.25, []}
+    {100000, 0.35, [pg, elixir, syn, gproc]}
+    | bench_rows:if_full([{1000000, 0.25, []}])
 ]).
 -define(REMOTE_GOAL, 0.6).
 -define(VALUE_GOAL, 0.8).
@@ -32,13 +32,16 @@
 
 -spec section(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
 section(Setup, Rounds) ->
+    Shares = [each | bench_rows:if_full([few])],
     bench_rows:title("lookup", "by whereis_name; ets by lookup_element"),
     [
         names(Setup, Shape, Size, Processes, Rounds)
-     || Size <- ?SIZES, Shape <- [tuple, binary], Processes <- [each, few]
+     || Size <- ?SIZES,
+        Shape <- [tuple | bench_rows:if_full([binary])],
+        Processes <- Shares
     ],
     bench_rows:title("lookup of a value", "three small fields; ets by lookup"),
-    [values(Setup, N, Of, Rounds) || {N, _, _} <- ?SIZES, N =< 100000, Of <- [each, few]],
+    [values(Setup, N, Of, Rounds) || {N, _, _} <- ?SIZES, N =< 100000, Of <- Shares],
     bench_rows:title("lookup of remote processes", "names of another node"),
     remote(Setup, Rounds).
 
@@ -52,7 +55,7 @@ names(Setup, Shape, {Names, Goal, Rivals}, Processes, Rounds) ->
     ok = bench_nodes:call(A, ?MODULE, prepare, [Shape, Names, Owners]),
     What = [bench_rows:thousands(Names), " ", many(Shape), ", ", Of],
     Others = [{ets_element, "ets"}, {ets_alive, "ets, is_process_alive"} | Peers],
-    rows(A, What, whereis, Others, #{ets_element => Goal}, Rounds),
+    rows(A, What, whereis, Others, #{ets_element => Goal, pg => 0.7}, Rounds),
     floor(A, Rounds),
     bench_nodes:stop(A).
 

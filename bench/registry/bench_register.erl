@@ -17,24 +17,32 @@
 
 -spec section(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
 section(Setup, Rounds) ->
-    bench_rows:title("register and unregister", "without another node, the time of a name"),
+    bench_rows:title("register and unregister", "time per name on one node"),
     Fast = [pg, syn, gproc, ets],
     Slow = [horde, global, swarm, tracker],
-    [rows(Setup, Callers, ?NAMES, Fast, Rounds) || Callers <- [1, 8]],
-    [rows(Setup, Callers, ?FEW_NAMES, Slow, ?FEW_ROUNDS) || Callers <- [1, 8]],
+    rows(Setup, [1, 8], ?NAMES, Fast, Rounds),
+    rows(Setup, [1 | bench_rows:if_full([8])], ?FEW_NAMES, Slow, ?FEW_ROUNDS),
     [own_rows(Setup, Callers, Rounds) || Callers <- [1, 8]],
     ok.
 
-rows(Setup, Callers, Names, Others, Rounds) ->
+rows(Setup, CallerCounts, Names, Others, Rounds) ->
     bench_nodes:with(Setup, ["a"], Others, fun([A], Contenders, Beside) ->
-        Times = bench_rows:rounds(Rounds, Contenders, fun(Contender) ->
-            bench_nodes:call(A, ?MODULE, run, [Contender, Callers, Names])
+        Cases = [{Who, Callers} || Who <- Contenders, Callers <- CallerCounts],
+        Times = bench_rows:rounds(Rounds, Cases, fun({Who, Callers}) ->
+            bench_nodes:call(A, ?MODULE, run, [Who, Callers, Names])
         end),
-        What = [bench_rows:thousands(Names), " names, a process each", callers(Callers)],
-        bench_rows:row(What, time, holt, Beside, goals(Callers), bench_rows:part(both, Times)),
-        bench_rows:row("... register", time, holt, Beside, #{}, bench_rows:part(add, Times)),
-        bench_rows:row("... unregister", time, holt, Beside, #{}, bench_rows:part(remove, Times))
+        [show(Callers, Names, Beside, Times) || Callers <- CallerCounts]
     end).
+
+show(Callers, Names, Beside, Times) ->
+    One = [{{holt, 1}, "holt, one caller"} || Callers > 1],
+    Others = [{{Who, Callers}, Title} || {Who, Title} <- Beside] ++ One,
+    Both = [bench_rows:thousands(Names), " names, a process each", callers(Callers)],
+    Parts = bench_rows:if_full([{"... register", add, #{}}, {"... unregister", remove, #{}}]),
+    [
+        bench_rows:row(What, time, {holt, Callers}, Others, Goals, bench_rows:part(Key, Times))
+     || {What, Key, Goals} <- [{Both, both, goals(Callers)} | Parts]
+    ].
 
 %% Elixir's Registry lets a process register itself only.
 own_rows(Setup, Callers, Rounds) ->
@@ -42,15 +50,15 @@ own_rows(Setup, Callers, Rounds) ->
         Times = bench_rows:rounds(Rounds, Contenders, fun(Contender) ->
             bench_nodes:call(A, ?MODULE, run_own, [Contender, Callers, ?NAMES])
         end),
-        What = ["a name of its own, and away with it", callers(Callers)],
+        What = ["a process names itself", callers(Callers)],
         bench_rows:row(What, time, holt, Beside, #{}, Times)
     end).
 
 callers(1) -> "";
 callers(Callers) -> io_lib:format(", ~b callers", [Callers]).
 
-goals(1) -> #{pg => 1 / 6, horde => 1 / 20};
-goals(8) -> #{pg => 1 / 8, syn => 1 / 8, horde => 1 / 20}.
+goals(1) -> #{{pg, 1} => 1 / 6, {horde, 1} => 1 / 20};
+goals(8) -> #{{pg, 8} => 0.15, {syn, 8} => 1 / 8, {horde, 8} => 1 / 20, {holt, 1} => 1}.
 
 %%--------------------------------------------------------------------
 %% On a node

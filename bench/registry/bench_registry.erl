@@ -38,7 +38,7 @@ section(Setup, Rounds) ->
                 Unit,
                 holt,
                 Beside,
-                #{},
+                #{elixir => 1},
                 bench_rows:rounds(Rounds, Contenders, fun(Contender) ->
                     bench_nodes:call(A, ?MODULE, run, [Call, Contender])
                 end)
@@ -58,11 +58,11 @@ section(Setup, Rounds) ->
             ]
         ]
     end),
-    bench_rows:title("subscribers", "10,000 names registered on A by one caller, subscribers on B"),
-    subscribers(Setup, Rounds).
+    lists:foreach(fun(Each) -> subscribers(Setup, Each) end, bench_rows:if_full([Rounds])).
 
 %% What those who watch other names on B cost, and one who watches these.
 subscribers(Setup, Rounds) ->
+    bench_rows:title("subscribers", "10,000 names registered on A by one caller, subscribers on B"),
     Nodes = [A, B] = [bench_nodes:start(Setup, Letter, [holt], []) || Letter <- ["a", "b"]],
     bench_nodes:connect(Nodes),
     Keys = bench_names:keys(binary, ?WATCHED_NAMES),

@@ -21,7 +21,8 @@
 -spec section(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
 section(Setup, Rounds) ->
     bench_rows:title("visible on a second node", "one name at a time"),
-    rows(Setup, [pg, syn], ?SAMPLES, Rounds, [{50, return}, {99, return}, {50, call}, {99, call}]),
+    Rows = [{50, call}, {99, call} | bench_rows:if_full([{50, return}, {99, return}])],
+    rows(Setup, [pg, syn], ?SAMPLES, Rounds, Rows),
     rows(Setup, [global, horde, swarm, tracker], ?FEW_SAMPLES, ?FEW_ROUNDS, [{50, call}]).
 
 rows(Setup, Others, Samples, Rounds, Rows) ->
@@ -42,6 +43,7 @@ row(Percent, From, Samples, Beside, Times) ->
 
 goals(50, return) -> #{message => 2};
 goals(99, return) -> #{message => 4};
+goals(50, call) -> #{pg => 1};
 goals(_, call) -> #{}.
 
 at(Percent, From, Pairs) ->

@@ -22,10 +22,17 @@ bulk(Setup, Rounds) ->
     bench_rows:title("bulk", "registered on A by one caller, until all others have all of them"),
     Slow = [global, swarm, tracker],
     bulk(Setup, ["a", "b"], ?NAMES, ?NAMES, [pg, syn], Rounds),
-    bulk(Setup, ["a", "b"], ?NAMES, ?PROCESSES, [pg, syn], Rounds),
-    bulk(Setup, ["a", "b", "c"], ?NAMES, ?NAMES, [pg, syn], Rounds),
-    bulk(Setup, ["a", "b"], ?NAMES, ?NAMES, [horde], ?FEW_ROUNDS),
-    bulk(Setup, ["a", "b"], ?FEW_NAMES, ?FEW_NAMES, Slow, ?FEW_ROUNDS).
+    lists:foreach(
+        fun({Letters, Names, Processes, Others, Count}) ->
+            bulk(Setup, Letters, Names, Processes, Others, Count)
+        end,
+        bench_rows:if_full([
+            {["a", "b"], ?NAMES, ?PROCESSES, [pg, syn], Rounds},
+            {["a", "b", "c"], ?NAMES, ?NAMES, [pg, syn], Rounds},
+            {["a", "b"], ?NAMES, ?NAMES, [horde], ?FEW_ROUNDS},
+            {["a", "b"], ?FEW_NAMES, ?FEW_NAMES, Slow, ?FEW_ROUNDS}
+        ])
+    ).
 
 bulk(Setup, Letters, Names, Processes, Others, Rounds) ->
     bench_nodes:with(Setup, Letters, Others, fun(Nodes, Contenders, Beside) ->

@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc Does a call of the NIF keep a scheduler for more than a millisecond, with a million names?
 %%
-%% For `make stalls', whose nodes have a NIF that watches its own calls.  Beside it tables of ets do
+%% For `make stalls', whose nodes have a NIF that watches its own calls.  With `FULL=1', ETS does
 %% comparable work, for what the machine and the VM make of that.
 -module(bench_stalls).
 
@@ -37,7 +37,7 @@
 %% @doc `missed': there were such calls.
 -spec section(bench_nodes:setup()) -> ok | missed.
 section(Setup) ->
-    Ets = control(Setup),
+    Ets = [io_lib:format("; with ets ~b times", [control(S)]) || S <- bench_rows:if_full([Setup])],
     Steps = holt(Setup),
     Holt = lists:sum([Schedules || {_, Schedules, _} <- Steps]),
     Timings = lists:sort(maps:to_list(lists:foldl(fun add/2, #{}, Steps))),
@@ -51,7 +51,7 @@ section(Setup) ->
         ])
      || {Call, {{Calls, _, Longest, Long, Disturbed}, When}} <- Timings
     ],
-    io:format("~nkept a scheduler for over ~b ms: ~b times; with ets ~b times~n", [
+    io:format("~nkept a scheduler for over ~b ms: ~b times~s~n", [
         ?LONG_SCHEDULE_MS, Holt, Ets
     ]),
     case [called(Call) || {Call, {Timing, _}} <- Timings, is_long(Timing)] of

@@ -19,7 +19,7 @@
 
 -spec section(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
 section(Setup, Rounds) ->
-    bench_rows:title("ring", "the owner of a key; a ring of so many nodes, made anew"),
+    bench_rows:title("ring", "finding the owner of a key, and building the ring"),
     Libring = bench_peers:beside([libring]),
     A = bench_nodes:start(Setup, "a", [holt], []),
     [rows(A, Nodes, Libring, Rounds) || Nodes <- [3, 16, 128, 1000]],
@@ -30,9 +30,11 @@ rows(A, Nodes, Libring, Rounds) ->
     All = bench_rows:rounds(Rounds, Contenders, fun(Contender) ->
         bench_nodes:call(A, ?MODULE, run, [Contender, Nodes])
     end),
-    Beside = [{hash, "phash2, without a ring"} | Libring],
+    Beside = Libring ++ bench_rows:if_full([{hash, "phash2, without a ring"}]),
     Count = integer_to_list(Nodes),
-    bench_rows:row([Count, " nodes, owner"], time, holt, Beside, #{}, bench_rows:part(owner, All)),
+    Goals = #{libring => maps:get(Nodes, #{1000 => 1.5}, 1)},
+    What = [Count, " nodes, owner"],
+    bench_rows:row(What, time, holt, Beside, Goals, bench_rows:part(owner, All)),
     bench_rows:row("... new", time, holt, Libring, #{}, bench_rows:part(new, All)).
 
 %%--------------------------------------------------------------------

@@ -42,7 +42,7 @@ titles(Contenders) ->
 -spec version(contender()) -> string() | none.
 version(Contender) ->
     App = app(Contender),
-    Ebins = [code:lib_dir(kernel, ebin), code:lib_dir(stdlib, ebin) | paths()],
+    Ebins = [filename:join(code:lib_dir(Otp), "ebin") || Otp <- [kernel, stdlib]] ++ paths(),
     case file:path_consult(Ebins, atom_to_list(App) ++ ".app") of
         {ok, [{application, App, Keys}], _} -> proplists:get_value(vsn, Keys);
         {error, _} -> none

@@ -1,11 +1,11 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc The rows of a run in other forms: as JSON for programs, as a chart for people.
+%% @doc The rows of a run in other forms: as JSON for programs, as tables and a chart for people.
 %%
 %% The chart has a line for each row that has a goal, and on it a dot for each of those whom holt
 %% was measured beside: where it stands says how many times as much they take.
 -module(bench_report).
 
--export([json/3, chart/3]).
+-export([json/3, markdown/3, chart/3]).
 
 -define(WIDTH, 860).
 -define(LEFT, 330).
@@ -39,6 +39,38 @@ escaped($") -> "\\\"";
 escaped($\\) -> "\\\\";
 escaped(Char) when Char < 32 -> io_lib:format("\\u~4.16.0b", [Char]);
 escaped(Char) -> <<Char/utf8>>.
+
+%%--------------------------------------------------------------------
+%% Markdown
+
+%% @doc Writes the description of a run and a table for each section.
+-spec markdown(file:filename(), [iodata()], [bench_rows:result()]) -> ok.
+markdown(File, Texts, Rows) ->
+    Tables = [
+        [
+            ["\n### ", string:titlecase(Title), "\n\n", string:titlecase(How), ".\n\n"],
+            "| Workload | holt | Against | Its cost | Ratio | Goal |\n|---|---|---|---|---|---|\n",
+            [table_rows(Line) || [#{section := S} | _] = Line <- lines(Rows), S =:= Title]
+        ]
+     || {Title, How} <- unique([{S, H} || #{section := S, method := H} <- Rows])
+    ],
+    Text = [[["- ", Each, "\n"] || Each <- Texts], Tables],
+    ok = file:write_file(File, unicode:characters_to_binary(Text)).
+
+-spec table_rows([bench_rows:result(), ...]) -> unicode:chardata().
+table_rows([#{row := What, unit := Unit, holt := #{median := Holt}} = First | Rest]) ->
+    [
+        ["| ", What, " | ", bench_rows:in(Unit, Holt), comparison(First)]
+        | [["| |", comparison(Row)] || Row <- Rest]
+    ].
+
+-spec comparison(bench_rows:result()) -> unicode:chardata().
+comparison(#{beside := Beside, unit := Unit, other := #{median := Other}} = Row) ->
+    #{ratio := #{median := Median, least := Least, most := Most}} = Row,
+    Ratio = io_lib:format("~s (~s–~s) ", [bench_rows:ratio(R) || R <- [Median, Least, Most]]),
+    Goal = [[bench_rows:ratio(G), [", missed" || Median > G], " "] || #{goal := G} <- [Row]],
+    Cost = bench_rows:in(Unit, Other),
+    [" | ", Beside, " | ", Cost, " | ", [Ratio || Other >= 1], "| ", Goal, "|\n"].
 
 %%--------------------------------------------------------------------
 %% The chart

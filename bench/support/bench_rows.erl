@@ -7,7 +7,7 @@
 %% are kept, for whoever wants to write them elsewhere.
 -module(bench_rows).
 
--export([start/0, all/0]).
+-export([start/0, all/0, if_full/1]).
 -export([rounds/3, part/2, title/2, row/6, note/2]).
 -export([median/1, percentile/2, thousands/1, in/2, ratio/1]).
 
@@ -26,6 +26,7 @@
 -type figure() :: #{median := number(), least := number(), most := number()}.
 -type result() :: #{
     section := string(),
+    method := string(),
     row := string(),
     unit := unit(),
     holt := figure(),
@@ -43,6 +44,11 @@
 start() ->
     ?MODULE = ets:new(?MODULE, [named_table, ordered_set]),
     ok.
+
+%% @doc Returns the variants of a workload if `FULL=1' asks for them, else none.
+-spec if_full([Variant]) -> [Variant].
+if_full(Variants) ->
+    [Variant || os:getenv("FULL") =:= "1", Variant <- Variants].
 
 %% @doc All rows so far.
 -spec all() -> [result()].
@@ -74,7 +80,7 @@ part(Key, Rounds) ->
 
 -spec title(string(), string()) -> ok.
 title(What, How) ->
-    true = ets:insert(?MODULE, {title, What}),
+    true = ets:insert(?MODULE, {title, {What, How}}),
     io:format("~n~s: ~s~n~-44s ~11s  ~-24s ~11s  ~7s ~-18s ~s~n", [
         What, How, "", "holt", "beside", "", "ratio", "(spread)", "goal"
     ]).
@@ -100,9 +106,10 @@ row(What, Unit, Holt, Others, Goals, Rounds) ->
 result(What, Unit, Holt, {Who, Called}, Goal, Rounds) ->
     Of = fun(Key) -> [maps:get(Key, Round) || Round <- Rounds] end,
     Ratios = [maps:get(Holt, Round) / max(1, maps:get(Who, Round)) || Round <- Rounds],
-    [{title, Section}] = ets:lookup(?MODULE, title),
+    [{title, {Section, How}}] = ets:lookup(?MODULE, title),
     maps:from_list([
         {section, Section},
+        {method, How},
         {row, lists:flatten(io_lib:format("~ts", [What]))},
         {unit, Unit},
         {holt, figure(Of(Holt))},

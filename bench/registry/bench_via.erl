@@ -1,0 +1,101 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Measures `gen_server:call/2' by via tuple against a call by pid, to random servers.
+-module(bench_via).
+
+-behaviour(gen_server).
+
+%% On the conductor
+-export([section/2]).
+%% On a node
+-export([start_servers/0, prepare/1, run/2]).
+-export([init/1, handle_call/3, handle_cast/2]).
+
+-define(SERVERS, 100000).
+%% The contenders take turns after this many calls, so that all meet the same conditions.
+-define(STRETCH, 200).
+
+-spec section(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
+section(Setup, Rounds) ->
+    bench_rows:title("via", "gen_server:call to one of 100,000 servers"),
+    bench_nodes:with(Setup, ["a", "b"], [elixir, syn, horde], fun([A, B], Contenders, Beside) ->
+        ok = bench_nodes:call(A, ?MODULE, start_servers, []),
+        ok = bench_nodes:call(A, ?MODULE, prepare, [Contenders]),
+        ok = bench_nodes:call(B, ?MODULE, prepare, [Contenders -- [elixir]]),
+        row("local call", A, Beside, 100, Rounds),
+        row("remote call", B, lists:keydelete(elixir, 1, Beside), 15, Rounds)
+    end).
+
+-spec row(string(), bench_nodes:bench_node(), [bench_rows:other()], Count, Count) -> ok when
+    Count :: pos_integer().
+row(What, Node, Beside, Turns, Rounds) ->
+    Contenders = [holt, pid | [Who || {Who, _} <- Beside]],
+    Times = [
+        bench_nodes:call(Node, ?MODULE, run, [Contenders, Turns])
+     || _ <- lists:seq(1, Rounds)
+    ],
+    Goals = #{pid => 1.15, elixir => 1, syn => 1, horde => 1},
+    bench_rows:row(What, time, holt, [{pid, "a call by pid"} | Beside], Goals, Times).
+
+%% @doc Starts the servers, each with a name in every library.
+-spec start_servers() -> ok.
+start_servers() ->
+    lists:foreach(
+        fun(Key) -> {ok, _} = gen_server:start(?MODULE, Key, []) end,
+        tuple_to_list(bench_names:keys(tuple, ?SERVERS))
+    ).
+
+%% @doc Waits for all names and checks that the libraries agree on them.
+-spec prepare([bench_peers:contender()]) -> ok.
+prepare(Contenders) ->
+    [ok = bench_names:await(Who, ?SERVERS) || Who <- Contenders],
+    Servers = [
+        begin
+            [Pid] = lists:usort([bench_peers:find(Who, Key) || Who <- Contenders]),
+            {Key, Pid}
+        end
+     || Key <- tuple_to_list(bench_names:keys(tuple, ?SERVERS))
+    ],
+    persistent_term:put(?MODULE, list_to_tuple(Servers)).
+
+%% @doc Returns each contender's nanoseconds per call, as the median of its turns.
+-spec run([atom()], Turns :: pos_integer()) -> bench_rows:round().
+run(Contenders, Turns) ->
+    All = bench_rows:rounds(Turns, Contenders, fun stretch/1),
+    maps:from_list([
+        {Who, bench_rows:median([map_get(Who, Turn) || Turn <- All])}
+     || Who <- Contenders
+    ]).
+
+-spec stretch(atom()) -> float().
+stretch(Who) ->
+    Servers = persistent_term:get(?MODULE),
+    Names = [
+        name(Who, {user, Id}, Pid)
+     || _ <- lists:seq(1, ?STRETCH), {{_, Id}, Pid} <- [element(rand:uniform(?SERVERS), Servers)]
+    ],
+    Start = bench_names:now_ns(),
+    lists:foreach(fun(Name) -> pong = gen_server:call(Name, ping) end, Names),
+    (bench_names:now_ns() - Start) / ?STRETCH.
+
+-spec name(atom(), term(), pid()) -> gen_server:server_ref().
+name(pid, _, Pid) -> Pid;
+name(holt, Key, _) -> {via, holt_registry, {bench, Key}};
+name(syn, Key, _) -> {via, syn, {bench, Key}};
+name(elixir, Key, _) -> {via, 'Elixir.Registry', {bench_elixir, Key}};
+name(horde, Key, _) -> {via, 'Elixir.Horde.Registry', {bench_horde, Key}}.
+
+%% @private
+-spec init(term()) -> {ok, none}.
+init(Key) ->
+    [ok = bench_peers:add(Who, Key, self()) || Who <- bench_peers:started()],
+    {ok, none}.
+
+%% @private
+-spec handle_call(ping, gen_server:from(), none) -> {reply, pong, none}.
+handle_call(ping, _From, State) ->
+    {reply, pong, State}.
+
+%% @private
+-spec handle_cast(term(), none) -> {noreply, none}.
+handle_cast(_Message, State) ->
+    {noreply, State}.

@@ -1,0 +1,115 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Measures a join, idle cost and a crash in a cluster of 32 nodes.
+%%
+%% Each library gets its own cluster, so that all traffic and CPU time are its own.
+-module(bench_scale).
+
+%% On the conductor
+-export([section/2]).
+%% On a node
+-export([fill/1, connect/1, usage/0]).
+
+-define(NODES, 32).
+-define(FEW_NODES, 4).
+-define(NAMES_EACH, 1000).
+-define(ROUNDS_MAX, 3).
+-define(SETTLE_MS, 3000).
+-define(IDLE_S, 2).
+%% Spinning schedulers would take the CPUs from the other nodes.
+-define(ARGS, [
+    "+S", "1", "+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none", "-connect_all", "false"
+]).
+
+-type cluster() :: [bench_nodes:bench_node()].
+-type figures() :: #{atom() => number()}.
+
+-spec section(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
+section(Setup, AllRounds) ->
+    bench_rows:title("scale", "32 nodes with 1,000 names each"),
+    Rounds = min(AllRounds, ?ROUNDS_MAX),
+    Beside = bench_peers:beside([pg, syn]),
+    Runs = [
+        {few, measure(Setup, holt, ?FEW_NODES, Rounds)}
+        | [{Who, measure(Setup, Who, ?NODES, Rounds)} || Who <- [holt | [W || {W, _} <- Beside]]]
+    ],
+    All = [
+        maps:from_list([{Who, lists:nth(Round, Run)} || {Who, Run} <- Runs])
+     || Round <- lists:seq(1, Rounds)
+    ],
+    Row = fun(What, Unit, Key, Others) ->
+        bench_rows:row(What, Unit, holt, Others, #{few => 1.2}, bench_rows:part(Key, All))
+    end,
+    Row("a node joins, until all have all names", time, join, Beside),
+    Row("a node is killed, until none has its names", time, crash, Beside),
+    Row("idle bytes per peer and second", bytes, sent, [{few, "holt, 4 nodes"} | Beside]),
+    Row("idle CPU time per node and second", time, cpu, Beside).
+
+-spec measure(bench_nodes:setup(), bench_peers:contender(), Count, Count) -> [figures()] when
+    Count :: pos_integer().
+measure(Setup, Who, Size, Rounds) ->
+    Grow = fun(_, Nodes) -> join(start(Setup, Who), Nodes) end,
+    [Last | Rest] = Cluster = lists:foldl(Grow, [], lists:seq(1, Size)),
+    _ = converged(Cluster, Who),
+    timer:sleep(?SETTLE_MS),
+    Idle = [idle(Cluster) || _ <- lists:seq(1, Rounds)],
+    Replace = fun(Figures, Old) ->
+        New = start(Setup, Who),
+        Killed = bench_names:now_ns(),
+        ok = bench_nodes:kill(Old),
+        Crash = converged(Rest, Who) - Killed,
+        timer:sleep(500),
+        Connected = bench_names:now_ns(),
+        {Figures#{crash => Crash, join => converged(join(New, Rest), Who) - Connected}, New}
+    end,
+    {All, Newest} = lists:mapfoldl(Replace, Last, Idle),
+    lists:foreach(fun bench_nodes:kill/1, [Newest | Rest]),
+    All.
+
+-spec start(bench_nodes:setup(), bench_peers:contender()) -> bench_nodes:bench_node().
+start(Setup, Who) ->
+    Name = "n" ++ integer_to_list(erlang:unique_integer([positive])),
+    Node = bench_nodes:start(Setup, Name, [Who], ?ARGS),
+    ok = bench_nodes:call(Node, ?MODULE, fill, [Who]),
+    Node.
+
+-spec join(bench_nodes:bench_node(), cluster()) -> cluster().
+join(New, Cluster) ->
+    ok = bench_nodes:call(New, ?MODULE, connect, [[bench_nodes:name(Node) || Node <- Cluster]]),
+    [New | Cluster].
+
+%% Returns the time at which the last node had exactly the names of this cluster.
+-spec converged(cluster(), bench_peers:contender()) -> integer().
+converged(Cluster, Who) ->
+    Names = length(Cluster) * ?NAMES_EACH,
+    lists:max([bench_nodes:call(Node, bench_bulk, filled, [Who, Names]) || Node <- Cluster]).
+
+-spec idle(cluster()) -> figures().
+idle(Cluster) ->
+    Usage = fun() -> [bench_nodes:call(Node, ?MODULE, usage, []) || Node <- Cluster] end,
+    Before = Usage(),
+    timer:sleep(?IDLE_S * 1000),
+    {Bytes, Cpu} = lists:unzip([
+        {(B1 - B0) / (T1 - T0), (C1 - C0) / (T1 - T0)}
+     || {{T0, B0, C0}, {T1, B1, C1}} <- lists:zip(Before, Usage())
+    ]),
+    Size = length(Cluster),
+    #{sent => lists:sum(Bytes) / Size / (Size - 1), cpu => lists:sum(Cpu) / Size}.
+
+-spec fill(bench_peers:contender()) -> ok.
+fill(Who) ->
+    ok = bench_names:own(?NAMES_EACH),
+    bench_names:fill(Who, list_to_tuple([{node(), I} || I <- lists:seq(1, ?NAMES_EACH)])).
+
+-spec connect([node()]) -> ok.
+connect(Nodes) ->
+    lists:foreach(fun(Node) -> true = net_kernel:connect_node(Node) end, Nodes).
+
+%% @doc Returns the clock in seconds, the bytes sent to other nodes, and user CPU nanoseconds.
+-spec usage() -> {float(), non_neg_integer(), non_neg_integer()}.
+usage() ->
+    Sent = [
+        Bytes
+     || {_, Port} <- erlang:system_info(dist_ctrl),
+        {ok, [{_, Bytes}]} <- [inet:getstat(Port, [send_oct])]
+    ],
+    {bench_names:now_ns() / 1.0e9, lists:sum(Sent), element(1, statistics(runtime)) * 1000000}.
