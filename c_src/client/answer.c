@@ -134,7 +134,7 @@ tell_term(const struct client *client, struct holt_etf_reader *reader,
           char after)
 {
   struct text text = { .bytes = NULL };
-  if (!syntax_show(reader, &text)) {
+  if (!syntax_show(reader, client->syntax, &text)) {
     answer_unexpected(client);
   }
   (void)fwrite(text.bytes, 1, text.size, stdout);
@@ -151,7 +151,8 @@ json_put_pid(const struct client *client, json_t *object,
   if (holt_etf_next(&ahead, &token) != 0 || token.type != HOLT_ETF_PID) {
     answer_unexpected(client);
   }
-  client_must(json_object_set_new(object, "pid", json_text_of(reader)) == 0);
+  client_must(json_object_set_new(object, "pid",
+                                  json_text_of(reader, client->syntax)) == 0);
   client_must(json_object_set_new(
                 object, "node",
                 json_stringn((const char *)token.node, token.node_size)) == 0);
@@ -205,9 +206,11 @@ tell_table(const struct client *client, struct holt_etf_reader *reader)
 }
 
 static void
-json_put_text(json_t *object, const char *name, struct holt_etf_reader *reader)
+json_put_text(const struct client *client, json_t *object, const char *name,
+              struct holt_etf_reader *reader)
 {
-  client_must(json_object_set_new(object, name, json_text_of(reader)) == 0);
+  client_must(json_object_set_new(object, name,
+                                  json_text_of(reader, client->syntax)) == 0);
 }
 
 json_t *
@@ -217,14 +220,14 @@ json_of_holder(const struct client *client, struct holt_etf_reader *reader,
   json_t *const object = json_object();
   answer_tuple(client, reader, 2);
   json_put_pid(client, object, reader);
-  json_put_text(object, value, reader);
+  json_put_text(client, object, value, reader);
   return object;
 }
 
 static json_t *
-json_of_child(struct holt_etf_reader *reader)
+json_of_child(const struct client *client, struct holt_etf_reader *reader)
 {
-  json_t *const id = json_text_of(reader);
+  json_t *const id = json_text_of(reader, client->syntax);
   json_t *const state = json_of(reader);
   json_t *const node = json_of(reader);
   json_t *const pid = json_of(reader);
@@ -237,14 +240,14 @@ json_of_entry(const struct client *client, struct holt_etf_reader *reader)
 {
   const uint32_t arity = answer_arity(client, reader);
   if (arity == 4) {
-    return json_of_child(reader);
+    return json_of_child(client, reader);
   }
   json_t *const object = json_object();
-  json_put_text(object, "key", reader);
+  json_put_text(client, object, "key", reader);
   if (arity == 3) {
     json_put_pid(client, object, reader);
   }
-  json_put_text(object, "value", reader);
+  json_put_text(client, object, "value", reader);
   return object;
 }
 
@@ -271,7 +274,7 @@ json_of_row(const struct client *client, struct holt_etf_reader *reader)
   for (uint32_t i = 0; i < pairs; i++) {
     const char *const own = users_own(reader);
     if (own != NULL) {
-      json_put_text(object, own, reader);
+      json_put_text(client, object, own, reader);
       value = own;
     } else if (answer_is_atom(reader, "pid")) {
       held = true;
@@ -281,7 +284,7 @@ json_of_row(const struct client *client, struct holt_etf_reader *reader)
         json_put_pid(client, object, reader);
       }
     } else if (!held && answer_is_atom(reader, "previous")) {
-      json_put_text(object, "previous", reader);
+      json_put_text(client, object, "previous", reader);
     } else if (answer_is_atom(reader, "previous")) {
       json_t *const previous = answer_is_atom(reader, "undefined")
                                  ? json_null()

@@ -10,6 +10,7 @@
 #include "answer.h"
 #include "screen.h"
 #include "syntax.h"
+#include "text/report.h"
 
 void
 client_fail(int status, const char *format, ...)
@@ -17,9 +18,7 @@ client_fail(int status, const char *format, ...)
   va_list arguments;
   screen_leave(); /* Or nobody would see it. */
   va_start(arguments, format);
-  fputs("holt: ", stderr);
-  (void)vfprintf(stderr, format, arguments);
-  fputc('\n', stderr);
+  report_v("holt", format, arguments);
   va_end(arguments);
   exit(status);
 }

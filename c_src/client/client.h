@@ -19,6 +19,7 @@
 #include <holt/etf.h>
 
 #include "ask.h"
+#include "text/syntax_show.h"
 
 enum {
   EXIT_FOUND = 0,
@@ -34,6 +35,7 @@ struct client {
   char cookie[258];
   unsigned timeout_ms;
   bool json;
+  enum syntax syntax;
   bool all;
   const char *prefix;
   const char *key;

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* holt: asks a daemon what it holds.  docs/reference/holtd.md. */
 #include <ctype.h>
-#include <getopt.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "run.h"
+#include "text/flags.h"
 
 #define TIMEOUT_MS 5000u
 #define INTERVAL_MS 1000u
@@ -183,7 +183,7 @@ take_flag(struct client *client, int flag, const char *value)
     fputs(usage, stdout);
     exit(EXIT_FOUND);
   default:
-    client_fail(EXIT_USAGE, "holt --help lists the options");
+    exit(EXIT_USAGE);
   }
 }
 
@@ -209,7 +209,7 @@ main(int argc, char **argv)
                            .interval_ms = INTERVAL_MS };
   shield_numbers(argc, argv);
   int flag;
-  while ((flag = getopt_long(argc, argv, "", flags, NULL)) != -1) {
+  while ((flag = flags_next("holt", argc, argv, flags)) != -1) {
     take_flag(&client, flag, optarg);
   }
   const struct command *command = NULL;

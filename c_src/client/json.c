@@ -10,11 +10,11 @@
 static json_t *make(struct holt_etf_reader *reader, unsigned depth);
 
 json_t *
-json_text_of(struct holt_etf_reader *reader)
+json_text_of(struct holt_etf_reader *reader, enum syntax syntax)
 {
   struct text text = { .bytes = NULL };
   json_t *json = NULL;
-  if (syntax_show(reader, &text)) {
+  if (syntax_show(reader, syntax, &text)) {
     json = json_stringn(text.bytes, text.size);
   }
   text_deinit(&text);
@@ -123,7 +123,7 @@ make(struct holt_etf_reader *reader, unsigned depth)
   struct holt_etf_reader ahead = *reader;
   json_t *const json = depth < DEPTH_MAX ? make_known(&ahead, depth + 1) : NULL;
   if (json == NULL) {
-    return json_text_of(reader);
+    return json_text_of(reader, SYNTAX_ERLANG);
   }
   *reader = ahead;
   return json;

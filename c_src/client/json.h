@@ -12,12 +12,12 @@
 
 #include <jansson.h>
 
-#include <holt/etf.h>
+#include "text/syntax_show.h"
 
 /* The reader's next term; NULL: it is malformed, or memory ran out. */
 json_t *json_of(struct holt_etf_reader *reader);
 
-/* The same as a string in Erlang's syntax. */
-json_t *json_text_of(struct holt_etf_reader *reader);
+/* The same as a string in the given syntax. */
+json_t *json_text_of(struct holt_etf_reader *reader, enum syntax syntax);
 
 #endif /* HOLT_CLIENT_JSON_H */

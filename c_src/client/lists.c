@@ -102,7 +102,7 @@ static json_t *
 json_of_group(const struct client *client, struct holt_etf_reader *reader)
 {
   answer_tuple(client, reader, 2);
-  json_t *const group = json_text_of(reader);
+  json_t *const group = json_text_of(reader, client->syntax);
   json_t *const count = json_of(reader);
   return json_pack("{s:o,s:o}", "group", group, "count", count);
 }

@@ -58,7 +58,7 @@ run_get(struct client *client)
     (void)answer_is_atom(&answer, "ok");
   }
   if (client->json) {
-    json_t *const value = found ? json_text_of(&answer) : NULL;
+    json_t *const value = found ? json_text_of(&answer, client->syntax) : NULL;
     tell_json(found ? json_pack("{s:o}", "value", value) : json_null());
   } else if (found) {
     tell_term(client, &answer, '\n');

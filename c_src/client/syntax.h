@@ -22,7 +22,7 @@
 
 #include <ei.h>
 
-#include <holt/etf.h>
+#include "text/syntax_show.h"
 
 /* How deep containers may be nested in what is read, and are shown. */
 #define SYNTAX_DEPTH_MAX 64u
@@ -30,28 +30,5 @@
 /* Append one term to out, in external term format without the version byte.
  * NULL, or what is wrong; *at is then where. */
 const char *syntax_read(const char *text, ei_x_buff *out, const char **at);
-
-/* Text that grows.  Zeroed it is empty; bytes is NUL-terminated once it is
- * not.  When memory runs out the program ends. */
-struct text {
-  char *bytes;
-  size_t size;
-  size_t capacity;
-};
-
-void text_put(struct text *text, const char *bytes, size_t size);
-void text_puts(struct text *text, const char *string);
-void text_deinit(struct text *text);
-
-/* As strcmp(): by bytes, and the shorter one first. */
-int text_compare(const struct text *left, const struct text *right);
-
-/* Show the reader's next term and step over it.  False: it is malformed. */
-bool syntax_show(struct holt_etf_reader *reader, struct text *text);
-
-/* Show an atom, quoted if it must be; its name, for people only, unquoted.
- * What would steer a terminal is escaped in either case. */
-void syntax_show_atom(const uint8_t *name, size_t size, struct text *text);
-void syntax_show_name(const uint8_t *name, size_t size, struct text *text);
 
 #endif /* HOLT_CLIENT_SYNTAX_H */

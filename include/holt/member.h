@@ -10,6 +10,7 @@
 #ifndef HOLT_MEMBER_H
 #define HOLT_MEMBER_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #ifdef __cplusplus
@@ -25,6 +26,14 @@ struct holt_member {
   uint16_t name_size;
   uint16_t node_size;
 };
+
+/* Returns whether an actor belongs to holtd, which runs no processes.  holtd
+ * picks even actor ids and BEAM nodes pick odd ones. */
+static inline bool
+holt_actor_is_daemon(uint64_t actor)
+{
+  return actor % 2 == 0;
+}
 
 #ifdef __cplusplus
 }

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "config/options.h"
 
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +10,8 @@
 #include "config/option_value.h"
 #include "config/options_file.h"
 #include "secret.h"
+#include "text/flags.h"
+#include "text/report.h"
 
 /* The defaults of holt_gossip. */
 #define GOSSIP_GROUP "239.255.72.76"
@@ -130,7 +131,7 @@ cookie_read(struct options *options)
            copy(&options->cookie_file, secret.source);
   }
   if (options->cookie_file != NULL) {
-    fprintf(stderr, "holtd: cookie file %s: %s\n", secret.source, wrong);
+    report("holtd", "cookie file %s: %s", secret.source, wrong);
   } else {
     fprintf(
       stderr,
@@ -146,7 +147,7 @@ gossip_secret_read(struct options_gossip *gossip)
   struct secret secret;
   const char *const wrong = secret_from_file(&secret, gossip->secret_file);
   if (wrong != NULL) {
-    fprintf(stderr, "holtd: gossip secret file %s: %s\n", secret.source, wrong);
+    report("holtd", "gossip secret file %s: %s", secret.source, wrong);
     return false;
   }
   gossip->secret_exposed = secret.exposed;
@@ -159,7 +160,7 @@ tls_check(const struct tls_settings *tls)
   char error[TLS_ERROR_BYTES];
   SSL_CTX *const context = tls_context_new(tls, error);
   if (context == NULL) {
-    fprintf(stderr, "holtd: %s\n", error);
+    report("holtd", "%s", error);
     return false;
   }
   SSL_CTX_free(context);
@@ -172,7 +173,7 @@ tls_check(const struct tls_settings *tls)
 static bool
 name_complain(const char *name, const char *what)
 {
-  fprintf(stderr, "holtd: --name %s: %s\n", name, what);
+  report("holtd", "--name %s: %s", name, what);
   return false;
 }
 
@@ -281,7 +282,7 @@ take_flag(struct options *options, int flag, const char *value, bool file_only)
     wrong = option_set(options, option, text);
   }
   if (wrong != NULL) {
-    fprintf(stderr, "holtd: --%s %s: %s\n", flag_name(flag), text, wrong);
+    report("holtd", "--%s %s: %s", flag_name(flag), text, wrong);
   }
   return wrong == NULL;
 }
@@ -292,10 +293,9 @@ walk(struct options *options, int argc, char **argv, bool file_only)
 {
   optind = 1;
   int flag;
-  while ((flag = getopt_long(argc, argv, "", flags, NULL)) != -1) {
+  while ((flag = flags_next("holtd", argc, argv, flags)) != -1) {
     switch (flag) {
     case '?':
-      fputs("holtd --help lists the options\n", stderr);
       return OPTIONS_WRONG;
     case FLAG_HELP:
       fputs(usage, stdout);
@@ -310,7 +310,7 @@ walk(struct options *options, int argc, char **argv, bool file_only)
     }
   }
   if (optind < argc) {
-    fprintf(stderr, "holtd: \"%s\" is no option\n", argv[optind]);
+    report("holtd", "\"%s\" is no option", argv[optind]);
     return OPTIONS_WRONG;
   }
   return OPTIONS_RUN;

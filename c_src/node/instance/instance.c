@@ -107,7 +107,7 @@ replica_make(struct instance *instance)
   const struct holt_config config = {
     .mem = &instance->mem,
     .member = member_of(instance, dist_name(instance->dist)),
-    .actor = random[0] | 1u,
+    .actor = (random[0] | 1u) << 1, /* See holt_actor_is_daemon(). */
     .creation = dist_creation(instance->dist),
     .hash_seed = { random[1], random[2] },
     .entropy = random[3],

@@ -33,7 +33,8 @@ names_do_not_steer(void)
              "a\\x{202e}b");
   check_name("a\xff"
              "b\xc3",
-             "a\\x{80}b\\x{3}");
+             "a\\x{ff}b\\x{c3}");
+  check_name("\xc3\x1b[2J", "\\x{c3}\\x1b[2J");
 }
 
 /* What is shown of a term can be read again, and is the same then. */
@@ -49,7 +50,7 @@ check_again(const char *written, const char *shown)
   CU_ASSERT_EQUAL_FATAL(ei_x_new(&again), 0);
   CU_ASSERT_PTR_NULL(syntax_read(written, &term, &at));
   holt_etf_init(&reader, (const uint8_t *)term.buff, (size_t)term.index);
-  CU_ASSERT(syntax_show(&reader, &text));
+  CU_ASSERT(syntax_show(&reader, SYNTAX_ERLANG, &text));
   CU_ASSERT_STRING_EQUAL(text.bytes, shown);
   CU_ASSERT_PTR_NULL(syntax_read(text.bytes, &again, &at));
   CU_ASSERT(term.index == again.index &&
