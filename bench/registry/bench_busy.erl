@@ -140,7 +140,7 @@ turn(Contender, Keys, Buckets, From) ->
     time(Contender, Keys, Buckets, From, ?TURN),
     receive
         {tell, Who} -> Who ! {self(), p99(Buckets)}
-    after 0 -> turn(Contender, Keys, Buckets, 1 + (From + ?TURN) rem (tuple_size(Keys) - ?TURN))
+    after 0 -> turn(Contender, Keys, Buckets, rand:uniform(tuple_size(Keys) - ?TURN))
     end.
 
 time(_Contender, _Keys, _Buckets, _I, 0) ->
