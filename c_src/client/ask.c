@@ -15,14 +15,46 @@
 /* The byte before a term. */
 #define TERM_VERSION 131u
 
-static const char no_memory[] = "out of memory";
 static const char lost[] = "the connection was lost";
 
-bool
-ask_open(struct ask *ask, const char *node, const char *cookie,
-         unsigned timeout_ms, const char **why)
+/* Checks the outcome of the handshake, of which ei reports no details. */
+static bool
+check_handshake(struct ask *ask, const char *node, const struct secret *cookie)
 {
-  *ask = (struct ask){ .timeout_ms = timeout_ms, .socket = -1 };
+  struct transport *const transport = &ask->transport;
+  char found[256];
+  const bool named = transport_peer_name(transport, found, sizeof found);
+  if (named && strncmp(found, node, strcspn(node, "@") + 1) != 0) {
+    TRANSPORT_ERROR(transport,
+                    "the node on that port is %s; check --node and --dist-port",
+                    found);
+  } else if (ask->socket >= 0) {
+    return true;
+  } else if (transport->timed_out) {
+    TRANSPORT_ERROR(transport, "it did not answer in time");
+  } else if (named) {
+    ask->wrong_cookie = true;
+    TRANSPORT_ERROR(transport,
+                    "it rejected the cookie from %.400s; give the daemon's "
+                    "cookie with --cookie-file",
+                    cookie->source);
+  } else if (transport->error[0] == '\0') {
+    TRANSPORT_ERROR(
+      transport, "it closed the connection; %s",
+      transport->ssl != NULL
+        ? "check that it uses TLS and accepts --tls-cert-file"
+        : "if it uses TLS, give --tls-cert-file and --tls-ca-file");
+  }
+  return false;
+}
+
+bool
+ask_open(struct ask *ask, const char *node, const struct route *route,
+         const struct secret *cookie, unsigned timeout_ms)
+{
+  *ask = (struct ask){ .timeout_ms = timeout_ms,
+                       .socket = -1,
+                       .transport.socket = -1 };
   uint64_t random = 0;
   char alive[32];
   char self[MAXNODELEN + 1];
@@ -33,26 +65,23 @@ ask_open(struct ask *ask, const char *node, const char *cookie,
   const int size = snprintf(self, sizeof self, "%s@%s", alive, host);
   (void)ei_init();
   if (size >= (int)sizeof self || strlen(node) > MAXNODELEN ||
-      ei_connect_xinit(&ask->node, host, alive, self, &address, cookie,
-                       (unsigned)(random & 0x7fffffffU)) < 0) {
-    *why = "the name of the node is too long";
+      ei_connect_xinit_ussi(&ask->node, host, alive, self, &address,
+                            cookie->text, (unsigned)(random & 0x7fffffffU),
+                            &transport_callbacks, sizeof transport_callbacks,
+                            &ask->transport) < 0) {
+    TRANSPORT_ERROR(&ask->transport, "the name of the node is too long");
     return false;
   }
   if (ei_x_new(&ask->request) != 0 || ei_x_new(&ask->reply) != 0) {
-    *why = no_memory;
+    TRANSPORT_ERROR(&ask->transport, "out of memory");
     return false;
   }
-  char name[MAXNODELEN + 1];
-  (void)snprintf(name, sizeof name, "%s", node);
-  ask->socket = ei_connect_tmo(&ask->node, name, timeout_ms);
-  if (ask->socket < 0) {
-    *why = erl_errno == EHOSTUNREACH ? "its host cannot be reached"
-           : erl_errno == ETIMEDOUT  ? "it did not answer in time"
-                                     : "it is not running, or has another "
-                                       "cookie";
+  if (!transport_open(&ask->transport, route, node, timeout_ms)) {
     return false;
   }
-  return true;
+  /* The transport ignores this address and port. */
+  ask->socket = ei_xconnect_host_port_tmo(&ask->node, &address, 1, timeout_ms);
+  return check_handshake(ask, node, cookie);
 }
 
 void
@@ -60,7 +89,9 @@ ask_close(struct ask *ask)
 {
   if (ask->socket >= 0) {
     (void)ei_close_connection(ask->socket);
+    ask->socket = -1;
   }
+  transport_close(&ask->transport);
   (void)ei_x_free(&ask->request);
   (void)ei_x_free(&ask->reply);
 }
@@ -130,8 +161,11 @@ ask_next(struct ask *ask, uint64_t until_ms, struct holt_etf_reader *answer,
     return ASK_NOTHING;
   }
   /* Ticks are answered within. */
-  const int got = ei_xreceive_msg_tmo(ask->socket, &message, &ask->reply,
-                                      (unsigned)(until_ms - now_ms));
+  int got;
+  do {
+    got = ei_xreceive_msg_tmo(ask->socket, &message, &ask->reply,
+                              (unsigned)(until_ms - now_ms));
+  } while (got == ERL_TICK && transport_has_input(&ask->transport));
   if (got == ERL_ERROR) {
     *why = lost;
     return erl_errno == ETIMEDOUT ? ASK_NOTHING : ASK_LOST;

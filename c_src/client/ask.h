@@ -17,17 +17,22 @@
 
 #include <holt/etf.h>
 
+#include "secret.h"
+#include "transport.h"
+
 struct ask {
   ei_cnode node;
   ei_x_buff request; /* Being written: what is called. */
   ei_x_buff reply;
   unsigned timeout_ms;
   int socket; /* Or -1. */
+  bool wrong_cookie;
+  struct transport transport;
 };
 
-/* Connect.  False: *why says what stood in the way. */
-bool ask_open(struct ask *ask, const char *node, const char *cookie,
-              unsigned timeout_ms, const char **why);
+/* Connects.  On failure, ask->transport.error says why. */
+bool ask_open(struct ask *ask, const char *node, const struct route *route,
+              const struct secret *cookie, unsigned timeout_ms);
 void ask_close(struct ask *ask);
 
 /* Begin a request: one term has to be appended to ask->request. */

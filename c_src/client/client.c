@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "answer.h"
 #include "screen.h"
@@ -39,66 +38,6 @@ client_must(bool ok)
 {
   if (!ok) {
     client_fail(EXIT_FAILURE, "out of memory");
-  }
-}
-
-/*--------------------------------------------------------------------
- * Connecting */
-
-static void
-read_cookie(const char *path, char *cookie, size_t size)
-{
-  char home_path[4096];
-  if (path == NULL) {
-    const char *const home = getenv("HOME");
-    (void)snprintf(home_path, sizeof home_path, "%s/.erlang.cookie",
-                   home != NULL ? home : "");
-    path = home_path;
-  }
-  FILE *const file = fopen(path, "re");
-  if (file == NULL || fgets(cookie, (int)size, file) == NULL) {
-    client_fail(EXIT_USAGE, "cannot read a cookie from %s", path);
-  }
-  cookie[strcspn(cookie, "\r\n")] = '\0';
-  (void)fclose(file);
-}
-
-static void
-default_node(char *node, size_t size)
-{
-  char host[256] = "localhost";
-  (void)gethostname(host, sizeof host - 1);
-  (void)snprintf(node, size, "holtd@%s", host);
-}
-
-bool
-client_connect_again(struct client *client, unsigned timeout_ms,
-                     const char **why)
-{
-  const bool ok =
-    ask_open(&client->ask, client->node, client->cookie, timeout_ms, why);
-  client->ask.timeout_ms = client->timeout_ms;
-  return ok;
-}
-
-void
-client_connect(struct client *client)
-{
-  static char node[MAXNODELEN + 1];
-  const char *why = "";
-  if (client->node == NULL) {
-    client->node = getenv("HOLT_NODE");
-  }
-  if (client->node == NULL) {
-    default_node(node, sizeof node);
-    client->node = node;
-  }
-  if (strchr(client->node, '@') == NULL) {
-    client_fail(EXIT_USAGE, "%s: a node looks like holtd@host", client->node);
-  }
-  read_cookie(client->cookie_file, client->cookie, sizeof client->cookie);
-  if (!client_connect_again(client, client->timeout_ms, &why)) {
-    client_fail(EXIT_UNREACHABLE, "%s: %s", client->node, why);
   }
 }
 

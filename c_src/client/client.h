@@ -32,7 +32,9 @@ enum {
 struct client {
   const char *node;
   const char *cookie_file;
-  char cookie[258];
+  struct secret cookie;
+  char *dist_port;
+  struct route route;
   unsigned timeout_ms;
   bool json;
   enum syntax syntax;

@@ -45,7 +45,13 @@ static const char usage[] =
   "Options:\n"
   "  --node NODE          daemon to query (default: $HOLT_NODE, then holtd\n"
   "                       on this host)\n"
-  "  --cookie-file FILE   cookie file (default: ~/.erlang.cookie)\n"
+  "  --cookie-file FILE   cookie file (default: $RELEASE_COOKIE, then\n"
+  "                       ~/.erlang.cookie)\n"
+  "  --dist-port N        the daemon's port (default: $HOLT_DIST_PORT, then\n"
+  "                       ask epmd)\n"
+  "  --tls-cert-file FILE, --tls-key-file FILE, --tls-ca-file FILE,\n"
+  "  --tls-server-name NAME\n"
+  "                       as for holtd (default: $HOLT_TLS_CERT_FILE etc.)\n"
   "  --timeout-ms N       timeout (default: 5000)\n"
   "  --json               print JSON\n"
   "  --all                members: include absent members\n"
@@ -95,6 +101,11 @@ static const struct command commands[] = {
 enum {
   FLAG_NODE = 256,
   FLAG_COOKIE_FILE,
+  FLAG_DIST_PORT,
+  FLAG_TLS_CERT_FILE,
+  FLAG_TLS_KEY_FILE,
+  FLAG_TLS_CA_FILE,
+  FLAG_TLS_SERVER_NAME,
   FLAG_TIMEOUT_MS,
   FLAG_JSON,
   FLAG_ALL,
@@ -111,6 +122,11 @@ enum {
 static const struct option flags[] = {
   { "node", required_argument, NULL, FLAG_NODE },
   { "cookie-file", required_argument, NULL, FLAG_COOKIE_FILE },
+  { "dist-port", required_argument, NULL, FLAG_DIST_PORT },
+  { "tls-cert-file", required_argument, NULL, FLAG_TLS_CERT_FILE },
+  { "tls-key-file", required_argument, NULL, FLAG_TLS_KEY_FILE },
+  { "tls-ca-file", required_argument, NULL, FLAG_TLS_CA_FILE },
+  { "tls-server-name", required_argument, NULL, FLAG_TLS_SERVER_NAME },
   { "timeout-ms", required_argument, NULL, FLAG_TIMEOUT_MS },
   { "json", no_argument, NULL, FLAG_JSON },
   { "all", no_argument, NULL, FLAG_ALL },
@@ -139,7 +155,7 @@ number(const char *text, uint64_t min, uint64_t max)
 }
 
 static void
-take_flag(struct client *client, int flag, const char *value)
+take_flag(struct client *client, int flag, char *value)
 {
   switch (flag) {
   case FLAG_NODE:
@@ -147,6 +163,21 @@ take_flag(struct client *client, int flag, const char *value)
     break;
   case FLAG_COOKIE_FILE:
     client->cookie_file = value;
+    break;
+  case FLAG_DIST_PORT:
+    client->dist_port = value;
+    break;
+  case FLAG_TLS_CERT_FILE:
+    client->route.tls.cert_file = value;
+    break;
+  case FLAG_TLS_KEY_FILE:
+    client->route.tls.key_file = value;
+    break;
+  case FLAG_TLS_CA_FILE:
+    client->route.tls.ca_file = value;
+    break;
+  case FLAG_TLS_SERVER_NAME:
+    client->route.tls.server_name = value;
     break;
   case FLAG_TIMEOUT_MS:
     client->timeout_ms = (unsigned)number(value, 0, 3600000);

@@ -172,6 +172,13 @@ on_failed(void *user, const char *reason)
   node_stop(node);
 }
 
+static void
+on_typed(void *user, struct instance *instance)
+{
+  struct node *const node = user;
+  watches_rebind(&node->commands.watches, instance);
+}
+
 static bool
 make_instances(struct node *node)
 {
@@ -182,10 +189,11 @@ make_instances(struct node *node)
       .turn = &node->turn,
       .dist = node->dist,
       .name = from->name,
-      .policy = from->policy,
+      .policy = from->policy_given ? from->policy : 0,
       .tuning = from->tuning,
       .process = INSTANCES_PROCESS + (uint32_t)i,
       .node_seen = on_node_seen,
+      .typed = on_typed,
       .user = node,
     };
     if (instance_new(&node->instances[i], &config) != 0) {
@@ -258,8 +266,13 @@ start(struct node *node)
   config.cookie = options->cookie;
   if (options->listen_address != NULL) {
     config.listen_address = options->listen_address;
+  } else if (strchr(options->name, ':') != NULL) {
+    config.listen_address = "::";
   }
-  config.listen_port = options->listen_port;
+  config.listen_port =
+    options->listen_port != 0 ? options->listen_port : options->dist_port;
+  config.fixed_port = options->dist_port;
+  config.tls = tls_is_enabled(&options->tls) ? &options->tls : NULL;
   config.epmd_port = epmd_port(config.epmd_port);
   config.ticktime_ms = options->ticktime_ms;
   config.handlers = &dist_handlers;

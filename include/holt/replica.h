@@ -502,6 +502,9 @@ HOLT_API int holt_replica_hello(struct holt_replica *replica,
                                 const uint8_t *bytes, size_t size,
                                 const struct holt_time *now, uint32_t *peer);
 
+/* Returns the policy that a hello announces, or 0 if it cannot be read. */
+HOLT_API uint64_t holt_hello_policy(const uint8_t *bytes, size_t size);
+
 /* Say to all peers that this member is gone for good, or is hidden until it
  * says otherwise.  poll hands the news out, and nothing else from now on; once
  * it says NONE, and that nothing is due, all have been told.  Who goes on

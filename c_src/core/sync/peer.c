@@ -521,6 +521,13 @@ hello_accept(struct holt_replica *replica, const struct holt_member *member,
   return 0;
 }
 
+uint64_t
+holt_hello_policy(const uint8_t *bytes, size_t size)
+{
+  struct holt_hello hello;
+  return holt_hello_decode(bytes, size, &hello) == 0 ? hello.policy : 0;
+}
+
 int
 holt_replica_hello(struct holt_replica *replica,
                    const struct holt_member *member, const uint8_t *bytes,

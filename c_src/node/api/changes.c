@@ -209,13 +209,7 @@ int
 changes_init(struct changes *changes, const struct instance *instance,
              struct holt_mem *mem, void (*news)(void *user), void *user)
 {
-  const bool map = instance_kind(instance) == INSTANCE_MAP;
-  const bool groups = instance_is_group(instance);
   *changes = (struct changes){ .mem = mem,
-                               .replica = instance_replica(instance),
-                               .words = map      ? &of_maps
-                                        : groups ? &of_groups
-                                                 : &of_names,
                                .first = 1,
                                .next = 1,
                                .news = news,
@@ -225,8 +219,20 @@ changes_init(struct changes *changes, const struct instance *instance,
     return HOLT_ERR_NOMEM;
   }
   term_writer_init(&changes->writer, mem, 0);
-  changes_resume(changes);
+  changes_bind(changes, instance);
   return 0;
+}
+
+void
+changes_bind(struct changes *changes, const struct instance *instance)
+{
+  const bool map = instance_kind(instance) == INSTANCE_MAP;
+  const bool groups = instance_is_group(instance);
+  changes->replica = instance_replica(instance);
+  changes->words = map ? &of_maps : groups ? &of_groups : &of_names;
+  if (instance_kind(instance) != INSTANCE_CHILDREN) {
+    changes_resume(changes);
+  }
 }
 
 void

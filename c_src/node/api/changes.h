@@ -79,6 +79,9 @@ int changes_init(struct changes *changes, const struct instance *instance,
                  struct holt_mem *mem, void (*news)(void *user), void *user);
 void changes_deinit(struct changes *changes);
 
+/* Subscribes to the current replica of the instance. */
+void changes_bind(struct changes *changes, const struct instance *instance);
+
 /* Write down nothing for now, what there is stays; and go on. */
 void changes_pause(struct changes *changes);
 void changes_resume(struct changes *changes);

@@ -526,7 +526,11 @@ is_for(struct call *call, const struct command *command)
   if ((command->of & kind) != 0) {
     return true;
   }
-  if (command->of == OF_MAPS) {
+  if (!instance_is_typed(call->instance)) {
+    commands_put_error(call->writer, "not_a_map",
+                       "no peer has announced the type of that instance yet; "
+                       "wait, or give holtd --option keys=map");
+  } else if (command->of == OF_MAPS) {
     commands_put_error(call->writer, "not_a_map",
                        "that instance is not a map: it has no entries");
   } else if (kind == INSTANCE_MAP) {

@@ -265,6 +265,15 @@ feed_find(const struct watches *watches, const struct instance *instance)
   return NULL;
 }
 
+void
+watches_rebind(struct watches *watches, const struct instance *instance)
+{
+  struct feed *const feed = feed_find(watches, instance);
+  if (feed != NULL) {
+    changes_bind(&feed->changes, instance);
+  }
+}
+
 static struct feed *
 feed_new(struct watches *watches, struct instance *instance)
 {

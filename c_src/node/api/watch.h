@@ -98,6 +98,9 @@ void watch_stop(struct watches *watches, const struct dist_peer *peer,
 void watches_monitor_down(struct watches *watches, const struct dist_peer *peer,
                           uint64_t monitor);
 
+/* Moves the watches of an instance to its new replica. */
+void watches_rebind(struct watches *watches, const struct instance *instance);
+
 /* End those of a peer that is lost. */
 void watches_forget(struct watches *watches, const struct dist_peer *peer);
 

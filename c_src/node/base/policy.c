@@ -41,3 +41,13 @@ policy_name(uint64_t policy)
   }
   return policies[i].name;
 }
+
+uint64_t
+policy_matching(uint64_t theirs)
+{
+  if (theirs == HOLT_POLICY_UNIQUE_KEEP_OLDEST ||
+      theirs == HOLT_POLICY_UNIQUE_CUSTOM) {
+    return HOLT_POLICY_UNIQUE_KEEP_NEWEST;
+  }
+  return policy_of(policy_name(theirs)) == theirs ? theirs : 0;
+}

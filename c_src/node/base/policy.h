@@ -16,4 +16,7 @@ uint64_t policy_of(const char *name);
 /* The name of a policy that policy_of() has given. */
 const char *policy_name(uint64_t policy);
 
+/* Returns the daemon's policy for a peer's policy, or 0 if it is unknown. */
+uint64_t policy_matching(uint64_t theirs);
+
 #endif /* HOLT_NODE_POLICY_H */

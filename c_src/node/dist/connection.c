@@ -22,6 +22,7 @@ connection_host_init(struct connection_host *host, uv_loop_t *loop,
 void
 connection_host_deinit(struct connection_host *host)
 {
+  tls_identity_deinit(&host->tls);
   if (host->area != NULL) {
     holt_mem_free(host->mem, host->area, CONNECTION_READ_BYTES);
     host->area = NULL;
@@ -77,9 +78,21 @@ on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
     connection->rest != NULL ||
     (turn_is_over(connection->host->turn) && !connection->passed_over);
   connection->passed_over = waits;
-  *buf = waits
-           ? uv_buf_init(NULL, 0)
-           : uv_buf_init((char *)connection->host->area, CONNECTION_READ_BYTES);
+  _Static_assert((size_t)CONNECTION_READ_BYTES >= 2 * TLS_STREAM_BYTES,
+                 "the plaintext must fit");
+  const unsigned size =
+    connection->tls.ssl != NULL ? TLS_STREAM_BYTES : CONNECTION_READ_BYTES;
+  *buf = waits ? uv_buf_init(NULL, 0)
+               : uv_buf_init((char *)connection->host->area, size);
+}
+
+/* Returns whether a refused length is the start of a TLS record. */
+static bool
+looks_like_tls(const struct frame_reader *in)
+{
+  return in->prefix == 2 && in->prefix_bytes[1] == SSL3_VERSION_MAJOR &&
+         (in->prefix_bytes[0] == SSL3_RT_HANDSHAKE ||
+          in->prefix_bytes[0] == SSL3_RT_ALERT);
 }
 
 /* Hand out frames until the input is used up, or the turn is over. */
@@ -91,6 +104,12 @@ read_frames(struct connection *connection, struct term_slice *input)
     struct term_slice frame;
     const int rv = frame_reader_next(&connection->in, input, &frame);
     if (rv == 0) {
+      return;
+    }
+    if (rv < 0 && looks_like_tls(&connection->in)) {
+      connection->tls_failed = true;
+      lose(connection,
+           "it uses TLS; give holtd --tls-cert-file and --tls-ca-file");
       return;
     }
     if (rv < 0) {
@@ -124,6 +143,9 @@ hand_out_rest(struct turn_job *job)
   read_frames(connection, &input);
   if (connection->closing || input.size == 0) {
     rest_free(connection);
+    if (connection->ending != NULL) {
+      lose(connection, connection->ending);
+    }
     return false;
   }
   connection->rest_at = connection->rest_size - input.size;
@@ -147,29 +169,57 @@ keep_rest(struct connection *connection, struct term_slice input)
 }
 
 static void
+receive(struct connection *connection, uint8_t *bytes, size_t size)
+{
+  connection->in_ms = uv_now(connection->host->loop);
+  connection->host->bytes_in += size;
+  if (connection->tls.ssl != NULL) {
+    connection->ending = tls_stream_decrypt(&connection->tls, bytes, &size);
+    connection->tls_failed = connection->tls.error[0] != '\0';
+    connection_flush(connection); /* Handshake messages and alerts. */
+  }
+  struct term_slice input = term_slice(bytes, size);
+  read_frames(connection, &input);
+  if (!connection->closing && input.size > 0) {
+    keep_rest(connection, input);
+  } else if (connection->ending != NULL) {
+    lose(connection, connection->ending);
+  }
+}
+
+static void
 on_read(uv_stream_t *stream, ssize_t size, const uv_buf_t *buf)
 {
   struct connection *connection = stream->data;
   if (size == UV_ENOBUFS) {
     return; /* Not in this turn. */
   }
-  if (size < 0) {
+  if (size < 0 && tls_stream_is_unanswered(&connection->tls)) {
+    lose(connection, TLS_STREAM_UNANSWERED);
+  } else if (size < 0) {
     lose(connection,
          size == UV_EOF ? "connection closed" : uv_strerror((int)size));
   } else if (size > 0) {
-    connection->in_ms = uv_now(connection->host->loop);
-    connection->host->bytes_in += (uint64_t)size;
-    struct term_slice input = term_slice(buf->base, (size_t)size);
-    read_frames(connection, &input);
-    if (!connection->closing && input.size > 0) {
-      keep_rest(connection, input);
-    }
+    receive(connection, (uint8_t *)buf->base, (size_t)size);
   }
 }
 
 static int
 start(struct connection *connection)
 {
+  struct connection_host *const host = connection->host;
+  if (host->tls.settings != NULL &&
+      !tls_stream_init(&connection->tls, &host->tls, host->mem,
+                       connection->called_host)) {
+    return UV_EPROTO;
+  }
+  struct sockaddr_storage address;
+  int size = sizeof address;
+  if (uv_tcp_getpeername(&connection->tcp, (struct sockaddr *)&address,
+                         &size) == 0) {
+    (void)uv_ip_name((struct sockaddr *)&address, connection->address,
+                     sizeof connection->address);
+  }
   /* Messages are gathered here, not in the kernel. */
   uv_tcp_nodelay(&connection->tcp, 1);
   return uv_read_start((uv_stream_t *)&connection->tcp, on_alloc, on_read);
@@ -257,10 +307,32 @@ connection_take(struct connection *connection, struct term_slice head,
   return rv;
 }
 
+/* Returns the outbox that feeds the socket. */
+static struct outbox *
+wire(struct connection *connection)
+{
+  return connection->tls.ssl != NULL ? &connection->tls.records
+                                     : &connection->out;
+}
+
+/* Refills that outbox, and returns whether it has anything. */
+static bool
+fill_wire(struct connection *connection)
+{
+  int fd = -1;
+  if (connection->tls.ssl != NULL &&
+      !tls_stream_encrypt(&connection->tls, &connection->out) &&
+      uv_fileno((uv_handle_t *)&connection->tcp, &fd) == 0) {
+    /* Handlers may not run during a send, so the next read reports the loss. */
+    (void)shutdown(fd, SHUT_RDWR);
+  }
+  return wire(connection)->size > 0;
+}
+
 static void
 written(struct connection *connection, size_t size)
 {
-  outbox_written(&connection->out, size);
+  outbox_written(wire(connection), size);
   connection->host->bytes_out += size;
   connection->progress_ms = uv_now(connection->host->loop);
 }
@@ -283,10 +355,10 @@ on_write(uv_write_t *write, int status)
 
 /* The pieces that are written next, as libuv wants them; their size. */
 static size_t
-pieces_of(const struct connection *connection, uv_buf_t *bufs, unsigned *count)
+pieces_of(struct connection *connection, uv_buf_t *bufs, unsigned *count)
 {
   struct term_slice pieces[CONNECTION_PIECES];
-  const size_t found = outbox_peek(&connection->out, pieces, CONNECTION_PIECES);
+  const size_t found = outbox_peek(wire(connection), pieces, CONNECTION_PIECES);
   size_t size = 0;
   *count = 0;
   while (*count < found && size < CONNECTION_WRITE_BYTES) {
@@ -307,7 +379,7 @@ connection_flush(struct connection *connection)
 {
   list_remove(&connection->dirty);
   uv_stream_t *const stream = (uv_stream_t *)&connection->tcp;
-  if (connection->closing || connection->writing || connection->out.size == 0) {
+  if (connection->closing || connection->writing || !fill_wire(connection)) {
     return;
   }
   uv_buf_t bufs[CONNECTION_PIECES];
@@ -317,7 +389,7 @@ connection_flush(struct connection *connection)
   if (rv > 0) {
     written(connection, (size_t)rv);
   }
-  if (connection->out.size == 0) {
+  if (!fill_wire(connection)) {
     return;
   }
   connection->write_size = pieces_of(connection, bufs, &count);
@@ -356,7 +428,7 @@ connection_unsent(const struct connection *connection)
       ioctl(fd, TIOCOUTQ, &queued) != 0 || queued < 0) {
     queued = 0;
   }
-  return connection->out.size + (size_t)queued;
+  return connection->out.size + connection->tls.records.size + (size_t)queued;
 }
 
 void
@@ -385,6 +457,7 @@ on_closed(uv_handle_t *handle)
   rest_free(connection);
   frame_reader_deinit(&connection->in);
   outbox_deinit(&connection->out);
+  tls_stream_deinit(&connection->tls);
   connection->host->closed(connection);
 }
 

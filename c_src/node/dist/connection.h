@@ -39,6 +39,7 @@
 #include "base/turn.h"
 #include "dist/frame.h"
 #include "dist/outbox.h"
+#include "dist/tls_stream.h"
 
 /* Read at most this much at a time. */
 #define CONNECTION_READ_BYTES (256u * 1024u)
@@ -62,6 +63,7 @@ struct connection_host {
   uint64_t bytes_in;
   uint64_t bytes_out;
   uint8_t *area; /* Of CONNECTION_READ_BYTES. */
+  struct tls_identity tls;
 
   /* A call has succeeded: the other side is there. */
   void (*connected)(struct connection *connection);
@@ -89,6 +91,11 @@ struct connection {
   size_t write_size;
   struct frame_reader in;
   struct outbox out;
+  struct tls_stream tls;
+  const char *called_host; /* Borrowed; NULL if the connection was accepted. */
+  char address[INET6_ADDRSTRLEN]; /* Of the peer, for the log. */
+  bool tls_failed;      /* The cause of the loss is a TLS error or mismatch. */
+  const char *ending;   /* Why it is lost once the rest is handed out. */
   bool passed_over;     /* It was not read in the last turn. */
   struct turn_job more; /* Hands out the rest. */
   uint8_t *rest;        /* Owned: of what was read; NULL: nothing. */

@@ -106,6 +106,17 @@ dial_peer_lost(struct dial *dial, const char *reason)
   }
 }
 
+static const char *
+timeout_reason(const struct dial *dial)
+{
+  if (dial->peer != NULL &&
+      tls_stream_is_unanswered(&dial->peer->connection.tls)) {
+    return TLS_STREAM_UNANSWERED;
+  }
+  return dial->yielded ? "it called us, and did not succeed"
+                       : "it took too long";
+}
+
 void
 dial_sweep(struct dist *dist, uint64_t now_ms)
 {
@@ -115,8 +126,7 @@ dial_sweep(struct dist *dist, uint64_t now_ms)
     if (dial->failure != NULL) {
       fail(dial, dial->failure);
     } else if (dial->started && now_ms > dial->deadline_ms) {
-      fail(dial, dial->yielded ? "it called us, and did not succeed"
-                               : "it took too long");
+      fail(dial, timeout_reason(dial));
     }
     if (dist->stopping) {
       return;
@@ -154,6 +164,7 @@ on_found(struct epmd_lookup *lookup, uint16_t port, const char *reason)
   dial->peer = peer;
   peer->handshake.name_size = strlen(dial->node);
   memcpy(peer->handshake.name, dial->node, peer->handshake.name_size + 1);
+  peer->connection.called_host = strchr(peer->handshake.name, '@') + 1;
   dist->counters.dialled++;
   const int rv =
     connection_call(&peer->connection, (const struct sockaddr *)&dial->address);
@@ -174,6 +185,10 @@ static void
 look_up(struct dial *dial)
 {
   struct dist *dist = dial->dist;
+  if (dist->config.fixed_port != 0) {
+    on_found(&dial->lookup, dist->config.fixed_port, NULL);
+    return;
+  }
   const char *at = strchr(dial->node, '@');
   ((struct sockaddr_in *)&dial->address)->sin_port =
     htons(dist->config.epmd_port);

@@ -77,6 +77,15 @@ on_registered(struct epmd *epmd, uint32_t creation)
   }
 }
 
+/* Without epmd a node picks its own creation; 0 to 3 are reserved. */
+static void
+register_alone(struct dist *dist)
+{
+  uint32_t creation = (uint32_t)uv_hrtime();
+  (void)uv_random(NULL, NULL, &creation, sizeof creation, 0, NULL);
+  on_registered(&dist->epmd, creation | 4u);
+}
+
 static void
 on_refused(struct epmd *epmd)
 {
@@ -148,6 +157,10 @@ static void
 on_timer(uv_timer_t *timer)
 {
   struct dist *dist = timer->data;
+  if (dist->config.fixed_port != 0 && dist->self.creation == 0) {
+    register_alone(dist);
+    return;
+  }
   const uint64_t now_ms = uv_now(dist->config.loop);
   /* When we have slept (stopped, swapped out) the others had no chance to be
    * heard: that time does not count. */
@@ -239,6 +252,8 @@ dist_new(const struct dist_config *config)
   memcpy(dist->cookie, config->cookie, strlen(config->cookie));
   dist->self.name = dist->name;
   dist->self.cookie = dist->cookie;
+  dist->self.long_lengths = config->tls != NULL;
+  dist->host.tls.settings = config->tls;
   dist->host.connected = peer_on_connected;
   dist->host.frame = peer_on_frame;
   dist->host.lost = peer_on_lost;
@@ -279,9 +294,12 @@ dist_start(struct dist **out, const struct dist_config *config)
   }
   const uint64_t interval_ms = sweep_interval_ms(config);
   dist->sweep_ms = uv_now(config->loop);
-  uv_timer_start(&dist->timer, on_timer, interval_ms, interval_ms);
+  uv_timer_start(&dist->timer, on_timer,
+                 config->fixed_port != 0 ? 0 : interval_ms, interval_ms);
   uv_prepare_start(&dist->prepare, on_prepare);
-  start_epmd(dist);
+  if (config->fixed_port == 0) {
+    start_epmd(dist);
+  }
   *out = dist;
   return 0;
 }

@@ -62,6 +62,7 @@
 #include "base/turn.h"
 
 struct dist;
+struct tls_settings;
 
 /* A connection that is up.  One per node. */
 struct dist_peer;
@@ -110,23 +111,25 @@ struct dist_handlers {
 
 /* dist_config_init() sets the defaults named here; the rest must be given. */
 struct dist_config {
-  uv_loop_t *loop;               /* Outlives the dist. */
-  struct turn *turn;             /* Of that loop; outlives the dist. */
-  struct holt_mem *mem;          /* Outlives the dist. */
-  const char *name;              /* alive@host; copied. */
-  const char *cookie;            /* Copied. */
-  const char *listen_address;    /* "0.0.0.0"; IPv4, or IPv6: "::".  Its
+  uv_loop_t *loop;                /* Outlives the dist. */
+  struct turn *turn;              /* Of that loop; outlives the dist. */
+  struct holt_mem *mem;           /* Outlives the dist. */
+  const char *name;               /* alive@host; copied. */
+  const char *cookie;             /* Copied. */
+  const char *listen_address;     /* "0.0.0.0"; IPv4, or IPv6: "::".  Its
                                   * family is used for dialling, too. */
-  uint16_t listen_port;          /* 0: any. */
-  uint16_t epmd_port;            /* 4369 */
-  uint32_t ticktime_ms;          /* 60,000: the cluster's net_ticktime. */
-  uint32_t handshake_timeout_ms; /* 7,000: of a handshake, of a dial. */
-  unsigned handshakes_max;       /* 256, but at most a quarter of our
+  uint16_t listen_port;           /* 0: any. */
+  uint16_t epmd_port;             /* 4369 */
+  uint16_t fixed_port;            /* Of all peers; 0: use epmd. */
+  const struct tls_settings *tls; /* NULL: none.  Outlives the dist. */
+  uint32_t ticktime_ms;           /* 60,000: the cluster's net_ticktime. */
+  uint32_t handshake_timeout_ms;  /* 7,000: of a handshake, of a dial. */
+  unsigned handshakes_max;        /* 256, but at most a quarter of our
                                   * descriptors: callers; then the oldest that
                                   * is silent has to go. */
-  size_t frame_bytes_max;        /* 64 MiB: more is a broken peer. */
-  size_t queue_soft_bytes;       /* 16 MiB: then sending is BUSY. */
-  size_t queue_hard_bytes;       /* 64 MiB: then the peer is dropped. */
+  size_t frame_bytes_max;         /* 64 MiB: more is a broken peer. */
+  size_t queue_soft_bytes;        /* 16 MiB: then sending is BUSY. */
+  size_t queue_hard_bytes;        /* 64 MiB: then the peer is dropped. */
   const struct dist_handlers *handlers; /* Outlives the dist. */
   void *user;                           /* Handed to each handler. */
 };

@@ -75,10 +75,21 @@ digest_is(const struct handshake *handshake, const uint8_t *bytes)
 }
 
 static void
-put_status(struct term_writer *out, const char *status)
+put_length(const struct handshake *handshake, struct term_writer *out,
+           size_t size)
+{
+  if (handshake->self->long_lengths) {
+    term_put_u16(out, 0);
+  }
+  term_put_u16(out, (uint16_t)size);
+}
+
+static void
+put_status(const struct handshake *handshake, struct term_writer *out,
+           const char *status)
 {
   const size_t size = strlen(status);
-  term_put_u16(out, (uint16_t)(1 + size));
+  put_length(handshake, out, 1 + size);
   term_put_u8(out, 's');
   term_put_raw(out, status, size);
 }
@@ -88,7 +99,7 @@ put_name(const struct handshake *handshake, struct term_writer *out)
 {
   const struct handshake_self *self = handshake->self;
   const size_t size = strlen(self->name);
-  term_put_u16(out, (uint16_t)(15 + size));
+  put_length(handshake, out, 15 + size);
   term_put_u8(out, 'N');
   term_put_u64(out, HANDSHAKE_FLAGS);
   term_put_u32(out, self->creation);
@@ -101,7 +112,7 @@ put_challenge(const struct handshake *handshake, struct term_writer *out)
 {
   const struct handshake_self *self = handshake->self;
   const size_t size = strlen(self->name);
-  term_put_u16(out, (uint16_t)(19 + size));
+  put_length(handshake, out, 19 + size);
   term_put_u8(out, 'N');
   term_put_u64(out, HANDSHAKE_FLAGS);
   term_put_u32(out, handshake->challenge);
@@ -220,19 +231,19 @@ handshake_decide(struct handshake *handshake, enum handshake_decision decision,
 
   switch (decision) {
   case HANDSHAKE_OK:
-    put_status(out, "ok");
+    put_status(handshake, out, "ok");
     break;
   case HANDSHAKE_OK_SIMULTANEOUS:
-    put_status(out, "ok_simultaneous");
+    put_status(handshake, out, "ok_simultaneous");
     break;
   case HANDSHAKE_SAY_ALIVE:
-    put_status(out, "alive");
+    put_status(handshake, out, "alive");
     return go_on(handshake, HANDSHAKE_INSIST_DUE);
   case HANDSHAKE_NOK:
-    put_status(out, "nok");
+    put_status(handshake, out, "nok");
     return end(handshake, HANDSHAKE_YIELD);
   case HANDSHAKE_NOT_ALLOWED:
-    put_status(out, "not_allowed");
+    put_status(handshake, out, "not_allowed");
     return refuse(handshake, "it is not allowed to be here");
   }
   put_challenge(handshake, out);
@@ -263,7 +274,7 @@ read_reply(struct handshake *handshake, const uint8_t *bytes, size_t size,
   }
   uint8_t answer[HANDSHAKE_DIGEST_BYTES];
   digest(handshake->self, load_u32(bytes + 1), answer);
-  term_put_u16(out, 1 + sizeof answer);
+  put_length(handshake, out, 1 + sizeof answer);
   term_put_u8(out, 'a');
   term_put_raw(out, answer, sizeof answer);
   return end(handshake, HANDSHAKE_UP);
@@ -298,7 +309,7 @@ handshake_insist(struct handshake *handshake, bool insist,
 {
   assert(handshake->state == HANDSHAKE_ALIVE_DUE);
 
-  put_status(out, insist ? "true" : "false");
+  put_status(handshake, out, insist ? "true" : "false");
   if (!insist) {
     return end(handshake, HANDSHAKE_YIELD);
   }
@@ -324,7 +335,7 @@ read_challenge(struct handshake *handshake, const uint8_t *bytes, size_t size,
   }
   uint8_t answer[HANDSHAKE_DIGEST_BYTES];
   digest(handshake->self, load_u32(bytes + 9), answer);
-  term_put_u16(out, 5 + sizeof answer);
+  put_length(handshake, out, 5 + sizeof answer);
   term_put_u8(out, 'r');
   term_put_u32(out, handshake->challenge);
   term_put_raw(out, answer, sizeof answer);

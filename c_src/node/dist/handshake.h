@@ -82,6 +82,7 @@ struct handshake_self {
   const char *name;
   const char *cookie;
   uint32_t creation;
+  bool long_lengths; /* Four bytes, as in inet_tls_dist, instead of two. */
 };
 
 enum handshake_state {

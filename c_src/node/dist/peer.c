@@ -46,7 +46,8 @@ peer_new(struct dist *dist, struct dial *dial)
   peer->dial = dial;
   peer->since_ms = uv_now(dist->config.loop);
   list_init(&peer->monitors);
-  connection_init(&peer->connection, &dist->host, PREFIX_SHAKING,
+  connection_init(&peer->connection, &dist->host,
+                  dist->self.long_lengths ? PREFIX_UP : PREFIX_SHAKING,
                   HANDSHAKE_PACKET_MAX);
   /* A caller's handshake starts anew when it is connected. */
   handshake_init_called(&peer->handshake, &dist->self, challenge);
@@ -125,11 +126,21 @@ peer_drop(struct dist_peer *peer, const char *reason)
   }
 }
 
+static void
+log_refusal(const struct dist_peer *peer)
+{
+  log_warning("no connection with %s at %s: %s", peer_label(peer),
+              peer->connection.address, peer->handshake.reason);
+}
+
 void
 peer_on_lost(struct connection *connection, const char *reason)
 {
   struct dist_peer *peer = peer_of(connection);
-  if (peer->handshake.state == HANDSHAKE_ACK_DUE) {
+  if (connection->tls_failed && !peer->told_up) {
+    peer->handshake.reason = reason;
+    log_refusal(peer);
+  } else if (peer->handshake.state == HANDSHAKE_ACK_DUE) {
     /* It does not say so, but our answer is all that it can have disliked. */
     peer->handshake.reason = "it hung up on our answer: wrong cookie?";
     log_warning("no connection with %s: %s", peer_label(peer),
@@ -234,24 +245,6 @@ decide(struct dist_peer *peer)
   }
   dial_yield(dial);
   return HANDSHAKE_OK_SIMULTANEOUS;
-}
-
-static void
-log_refusal(const struct dist_peer *peer)
-{
-  struct sockaddr_storage address;
-  char host[64] = "?";
-  int size = sizeof address;
-  if (uv_tcp_getpeername(&peer->connection.tcp, (struct sockaddr *)&address,
-                         &size) == 0) {
-    if (address.ss_family == AF_INET6) {
-      uv_ip6_name((struct sockaddr_in6 *)&address, host, sizeof host);
-    } else {
-      uv_ip4_name((struct sockaddr_in *)&address, host, sizeof host);
-    }
-  }
-  log_warning("no connection with %s at %s: %s", peer_label(peer), host,
-              peer->handshake.reason);
 }
 
 /* Carry on with what a step of the handshake has led to. */

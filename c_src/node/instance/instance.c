@@ -44,6 +44,7 @@ struct instance {
   struct turn_job job; /* Wanted when there is work. */
   bool leaving;        /* Goodbye: nothing but that is said any more. */
   bool quiet;          /* The replica has no more to say for now. */
+  bool is_typed;
   uint64_t policy;
   struct dist *dist;
   uint32_t process;
@@ -60,6 +61,7 @@ struct instance {
   size_t links_count;
   size_t links_capacity;
   void (*node_seen)(void *user, struct term_slice node);
+  void (*typed)(void *user, struct instance *instance);
   void *user;
   void (*stopped)(void *user);
   void *stopped_user;
@@ -97,8 +99,17 @@ member_of(const struct instance *instance, const char *node)
                                .node_size = (uint16_t)strlen(node) };
 }
 
+static void
+replica_free(struct holt_replica *replica)
+{
+  while (!holt_replica_drain(replica, DRAIN_ROWS)) {
+  }
+  holt_replica_delete(replica);
+}
+
+/* Creates the replica, replacing the one without a type if there is one. */
 static int
-replica_make(struct instance *instance)
+replica_make(struct instance *instance, uint64_t policy)
 {
   uint64_t random[4];
   if (uv_random(NULL, NULL, random, sizeof random, 0, NULL) != 0) {
@@ -111,20 +122,30 @@ replica_make(struct instance *instance)
     .creation = dist_creation(instance->dist),
     .hash_seed = { random[1], random[2] },
     .entropy = random[3],
-    .policy = instance->policy,
+    .policy = policy,
     .tuning = instance->tuning,
   };
   const struct holt_time time = instance_now(instance);
-  return holt_replica_new(&instance->replica, &config, &time);
-}
-
-/* Said before it meets anybody who might give it some.  False: no memory. */
-static bool
-takes_no_children(struct instance *instance)
-{
-  const struct holt_time time = instance_now(instance);
-  return instance_kind(instance) != INSTANCE_CHILDREN ||
-         holt_children_weigh(instance->replica, &time, 0) == 0;
+  struct holt_replica *replica;
+  const int rv = holt_replica_new(&replica, &config, &time);
+  if (rv != 0) {
+    return rv;
+  }
+  /* The weight must be 0 before a peer can assign children to this member. */
+  if (policy == HOLT_POLICY_CHILDREN &&
+      holt_children_weigh(replica, &time, 0) != 0) {
+    replica_free(replica);
+    return HOLT_ERR_NOMEM;
+  }
+  if (instance->replica != NULL) {
+    inbox_deinit(&instance->inbox);
+    replica_free(instance->replica);
+  }
+  instance->replica = replica;
+  instance->policy = policy;
+  inbox_init(&instance->inbox, replica, &instance->tuning,
+             &instance->message_mem, INSTANCE_QUEUE_BYTES_MAX);
+  return 0;
 }
 
 static void
@@ -132,9 +153,7 @@ instance_free(struct instance *instance)
 {
   if (instance->replica != NULL) {
     inbox_deinit(&instance->inbox);
-    while (!holt_replica_drain(instance->replica, DRAIN_ROWS)) {
-    }
-    holt_replica_delete(instance->replica);
+    replica_free(instance->replica);
   }
   roll_deinit(&instance->roll);
   holt_mem_free(&instance->mem, instance->links,
@@ -159,7 +178,8 @@ instance_new(struct instance **out, const struct instance_config *config)
   roll_init(&instance->roll, &instance->mem);
   instance->dist = config->dist;
   instance->turn = config->turn;
-  instance->policy = config->policy;
+  instance->is_typed = config->policy != 0;
+  instance->typed = config->typed;
   instance->process = config->process;
   instance->tuning = config->tuning;
   instance->node_seen = config->node_seen;
@@ -176,16 +196,12 @@ instance_new(struct instance **out, const struct instance_config *config)
   (void)snprintf(instance->process_name, instance->process_name_size,
                  PROCESS_PREFIX "%s", config->name);
   instance->name = instance->process_name + strlen(PROCESS_PREFIX);
-  const int rv = replica_make(instance);
+  const int rv =
+    replica_make(instance, instance->is_typed ? config->policy
+                                              : HOLT_POLICY_UNIQUE_KEEP_NEWEST);
   if (rv != 0) {
     instance_free(instance);
     return rv;
-  }
-  inbox_init(&instance->inbox, instance->replica, &instance->tuning,
-             &instance->message_mem, INSTANCE_QUEUE_BYTES_MAX);
-  if (!takes_no_children(instance)) {
-    instance_free(instance);
-    return HOLT_ERR_NOMEM;
   }
   (void)uv_timer_init(config->loop, &instance->timer);
   instance->timer.data = instance;
@@ -341,10 +357,32 @@ may_meet(const struct instance *instance, const struct dist_peer *node)
   return roll_has(&instance->roll, &self) && roll_has(&instance->roll, &other);
 }
 
+/* A hello states the type, so an instance without one asks the peer to greet it
+ * first: {holt_meet, Node}. */
+static void
+request_hello(struct instance *instance, const struct link *link)
+{
+  struct term_writer writer;
+  term_writer_init(&writer, &instance->message_mem, 0);
+  term_put_tuple(&writer, 2);
+  term_put_atom(&writer, "holt_meet");
+  term_put_atom(&writer, dist_name(instance->dist));
+  if (writer.error == 0) {
+    const struct term_slice payload = term_writer_slice(&writer);
+    (void)dist_send_to_name(link->node, instance->process,
+                            instance->process_name, &payload, 1);
+  }
+  term_writer_deinit(&writer);
+}
+
 static void
 meet(struct instance *instance, struct link *link)
 {
   if (instance->leaving || !may_meet(instance, link->node)) {
+    return;
+  }
+  if (!instance->is_typed) {
+    request_hello(instance, link);
     return;
   }
   const struct holt_time time = instance_now(instance);
@@ -596,6 +634,35 @@ read_hello(struct instance *instance, const struct dist_peer *peer,
   return ok && term_read_end(reader);
 }
 
+static void
+learn_type(struct instance *instance, const struct link *from, uint64_t policy)
+{
+  if (instance->leaving || replica_make(instance, policy) != 0) {
+    return; /* Hellos are repeated. */
+  }
+  instance->is_typed = true;
+  log_info("%s: keys=%s, as on %s", instance->name, policy_name(policy),
+           dist_peer_node(from->node));
+  instance->typed(instance->user, instance);
+  for (size_t i = 0; i < instance->links_count; i++) {
+    meet(instance, &instance->links[i]);
+  }
+}
+
+static void
+log_type_mismatch(const struct instance *instance, struct link *link,
+                  uint64_t theirs)
+{
+  if (!link->refused) {
+    log_warning("%s: type mismatch with %s (keys=%s here, keys=%s there); use "
+                "--option keys=%s",
+                instance->name, dist_peer_node(link->node),
+                instance_keys(instance), policy_name(theirs),
+                policy_name(theirs));
+  }
+  link->refused = true;
+}
+
 static bool
 take_hello(struct instance *instance, struct dist_peer *peer,
            struct holt_etf_reader *reader, uint32_t more)
@@ -618,6 +685,14 @@ take_hello(struct instance *instance, struct dist_peer *peer,
   if (link == NULL) {
     return true;
   }
+  const uint64_t theirs =
+    policy_matching(holt_hello_policy(hello.bytes.bytes, hello.bytes.size));
+  if (!instance->is_typed && theirs != 0) {
+    learn_type(instance, link, theirs);
+    if (!instance->is_typed) {
+      return true;
+    }
+  }
   const struct holt_time time = instance_now(instance);
   const struct holt_member member = member_of(instance, dist_peer_node(peer));
   inbox_finish(&instance->inbox, &time);
@@ -630,6 +705,8 @@ take_hello(struct instance *instance, struct dist_peer *peer,
     link->known = true;
     link->refused = false;
     link_bind(instance, link, hello.pid);
+  } else if (rv == HOLT_ERR_POLICY && theirs != 0) {
+    log_type_mismatch(instance, link, theirs);
   } else {
     link_refused(instance, link, rv);
   }
@@ -877,6 +954,12 @@ instance_replica(const struct instance *instance)
 }
 
 bool
+instance_is_typed(const struct instance *instance)
+{
+  return instance->is_typed;
+}
+
+bool
 instance_is_unique(const struct instance *instance)
 {
   return (instance->policy & 0xffu) == (HOLT_POLICY_UNIQUE_KEEP_NEWEST & 0xffu);
@@ -921,7 +1004,7 @@ instance_count(const struct instance *instance)
 const char *
 instance_keys(const struct instance *instance)
 {
-  return policy_name(instance->policy);
+  return instance->is_typed ? policy_name(instance->policy) : "unknown";
 }
 
 struct holt_mem *

@@ -48,11 +48,13 @@ struct instance_config {
   struct dist *dist;         /* Registered. */
   struct turn *turn;         /* Of that loop. */
   const char *name;          /* Copied. */
-  uint64_t policy;           /* HOLT_POLICY_ */
+  uint64_t policy;           /* HOLT_POLICY_; 0: learn it from a peer. */
   struct holt_tuning tuning; /* Checked by nobody: the core takes any. */
   uint32_t process;          /* Id of the process that it is to others. */
   /* A member has told us of a node that runs this instance. */
   void (*node_seen)(void *user, struct term_slice node);
+  /* The type has been learned, and instance_replica() has changed. */
+  void (*typed)(void *user, struct instance *instance);
   void *user;
 };
 
@@ -89,6 +91,8 @@ bool instance_message(struct instance *instance,
 /* To look inside.  Tours may be started on it, and have to be stopped before
  * instance_stop(). */
 struct holt_replica *instance_replica(const struct instance *instance);
+/* Until its type is known, an instance is an empty registry without peers. */
+bool instance_is_typed(const struct instance *instance);
 bool instance_is_unique(const struct instance *instance);
 bool instance_is_group(const struct instance *instance);
 /* What it holds. */

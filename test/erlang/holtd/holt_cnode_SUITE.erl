@@ -448,7 +448,7 @@ daemon_refuses_another_kind(Config) ->
     ]),
     _ = register_many(A, Reg, 10),
     Daemon = holt_test_daemon:start(["--config", File, "--name", daemon_name()], #{}),
-    _ = holt_daemon:await_line("cannot sync with .*policies", Daemon),
+    _ = holt_daemon:await_line("type mismatch .*keys=duplicate here, keys=unique there", Daemon),
     holt_ct:wait_until(fun() ->
         case catch ask(A, Daemon, {info, Reg}) of
             #{refused := #{policy := Count}} -> Count > 0;
