@@ -9,7 +9,7 @@
 
 %% Who takes part
 -export([members/1, members/2, set_members/2, join/2, leave/1, evict/2, await_ready/2]).
--export([attributes/1, attributes/2]).
+-export([beam_members/1, attributes/1, attributes/2]).
 %% How it is
 -export([peers/1, in_sync/1, info/0, info/1]).
 
@@ -128,6 +128,24 @@ members(Instance, all) ->
     ?ANSWER(holt_status:members(Instance), [Instance, all]);
 members(Instance, Which) ->
     ?BADARG(not_all, [Instance, Which]).
+
+%% @doc Returns the present members that can run processes, which leaves out `holtd'.
+%%
+%% `holt_ring:new(holt_cluster:beam_members(Instance))' is the ring that `holt ring' shows.
+-spec beam_members(Instance :: atom()) -> [member()].
+beam_members(Instance) ->
+    case holt_nif:info(Instance) of
+        {invalid, Cause} ->
+            ?BADARG(Cause, [Instance]);
+        #{actors := Actors} ->
+            %% A daemon's actor is even: include/holt/member.h.
+            lists:usort([
+                Member
+             || #{member := Member, actor := Actor, sight := Sight} <- Actors,
+                Sight =/= absent,
+                Actor rem 2 =:= 1
+            ])
+    end.
 
 %% @doc Have these members and no others, this node's own among them or not.
 %%

@@ -15,7 +15,7 @@
 %% Members and keys are any terms that hold no fun, compared as by `=:='.  A ring is a value:
 %% nothing runs behind it, it is kept, sent, stored and compared like any other term, and two are
 %% equal that have the same members with the same weights.  It knows nothing of nodes that come and
-%% go; those of an instance are {@link holt_cluster:members/1}.
+%% go; those of an instance are {@link holt_cluster:beam_members/1}.
 %%
 %% Who chooses the keys can choose their owner, too: do not leave that to strangers where it
 %% matters.

@@ -35,6 +35,13 @@ answer_is_tuple(struct holt_etf_reader *reader, uint32_t arity)
   return true;
 }
 
+bool
+answer_is_error(struct holt_etf_reader answer, const char *reason)
+{
+  return answer_is_tuple(&answer, 2) && answer_is_atom(&answer, "error") &&
+         answer_is_tuple(&answer, 2) && answer_is_atom(&answer, reason);
+}
+
 void
 answer_unexpected(const struct client *client)
 {
@@ -121,25 +128,63 @@ answer_find(const struct holt_etf_reader *map, const char *key,
  * Telling */
 
 void
+print_escaped(const void *bytes, size_t size, enum text_escape escape)
+{
+  struct text text = { .bytes = NULL };
+  text_put_escaped(&text, bytes, size, escape);
+  (void)fwrite(text.bytes, 1, text.size, stdout);
+  text_deinit(&text);
+}
+
+void
+print_json(json_t *json)
+{
+  char *const bytes = json_dumps(json, JSON_ENCODE_ANY | JSON_COMPACT);
+  client_must(bytes != NULL);
+  print_escaped(bytes, strlen(bytes), TEXT_JSON);
+  free(bytes);
+  json_decref(json);
+}
+
+void
+print_json_element(json_t *json, uint64_t index)
+{
+  fputs(index > 0 ? "," : "", stdout);
+  print_json(json);
+}
+
+void
 tell_json(json_t *json)
 {
-  client_must(json != NULL &&
-              json_dumpf(json, stdout, JSON_ENCODE_ANY | JSON_COMPACT) == 0);
+  print_json(json);
   putchar('\n');
-  json_decref(json);
+}
+
+static void
+print_term(const struct client *client, struct holt_etf_reader *reader,
+           enum syntax syntax, char after)
+{
+  struct text text = { .bytes = NULL };
+  if (!syntax_show(reader, syntax, &text)) {
+    answer_unexpected(client);
+  }
+  (void)fwrite(text.bytes, 1, text.size, stdout);
+  putchar(after);
+  text_deinit(&text);
 }
 
 void
 tell_term(const struct client *client, struct holt_etf_reader *reader,
           char after)
 {
-  struct text text = { .bytes = NULL };
-  if (!syntax_show(reader, client->syntax, &text)) {
-    answer_unexpected(client);
-  }
-  (void)fwrite(text.bytes, 1, text.size, stdout);
-  putchar(after);
-  text_deinit(&text);
+  print_term(client, reader, client->syntax, after);
+}
+
+void
+print_label(const struct client *client, struct holt_etf_reader *reader,
+            char after)
+{
+  print_term(client, reader, SYNTAX_ERLANG, after);
 }
 
 void
@@ -175,7 +220,7 @@ tell_map(const struct client *client, struct holt_etf_reader *reader, bool keys)
   for (uint32_t i = 0; i < pairs; i++) {
     const char after = i + 1 < pairs ? '\t' : '\n';
     if (keys) {
-      tell_term(client, reader, after);
+      print_label(client, reader, after);
     }
     if (holt_etf_skip(reader) != 0) {
       answer_unexpected(client);
@@ -239,8 +284,11 @@ json_t *
 json_of_entry(const struct client *client, struct holt_etf_reader *reader)
 {
   const uint32_t arity = answer_arity(client, reader);
-  if (arity == 4) {
-    return json_of_child(client, reader);
+  if (arity >= 4) {
+    json_t *const child = json_of_child(client, reader);
+    client_must(arity == 4 ||
+                json_object_set_new(child, "module", json_of(reader)) == 0);
+    return child;
   }
   json_t *const object = json_object();
   json_put_text(client, object, "key", reader);

@@ -21,6 +21,9 @@
 bool answer_is_atom(struct holt_etf_reader *reader, const char *name);
 bool answer_is_tuple(struct holt_etf_reader *reader, uint32_t arity);
 
+/* Returns whether the answer is {error, {Reason, _}}. */
+bool answer_is_error(struct holt_etf_reader answer, const char *reason);
+
 /* The head of a tuple of this arity; of any, which it returns. */
 void answer_tuple(const struct client *client, struct holt_etf_reader *reader,
                   uint32_t arity);
@@ -51,6 +54,10 @@ __attribute__((noreturn)) void answer_unexpected(const struct client *client);
 void tell_term(const struct client *client, struct holt_etf_reader *reader,
                char after);
 
+/* Like tell_term(), for a heading, which is the same in both syntaxes. */
+void print_label(const struct client *client, struct holt_etf_reader *reader,
+                 char after);
+
 /* A tuple, as a line of its elements. */
 void tell_elements(const struct client *client, struct holt_etf_reader *reader);
 
@@ -64,12 +71,20 @@ void tell_table(const struct client *client, struct holt_etf_reader *reader);
 /* A line.  Takes the value. */
 void tell_json(json_t *json);
 
+/* The same without the line end. */
+void print_json(json_t *json);
+
+/* Prints an element of an array that is too long to build in memory. */
+void print_json_element(json_t *json, uint64_t index);
+
+void print_escaped(const void *bytes, size_t size, enum text_escape escape);
+
 /* A pid as an object's "pid" and "node". */
 void json_put_pid(const struct client *client, json_t *object,
                   struct holt_etf_reader *reader);
 
 /* {Pid, Value}, which gets this name; {Key, Pid, Value}, {Key, Value} or {Id,
- * State, Node, Pid}; a map that tells of a registration, an entry, or of who is
+ * State, Node, Pid[, Module]}; a map that tells of a registration, an entry, or of who is
  * in a group. */
 json_t *json_of_holder(const struct client *client,
                        struct holt_etf_reader *reader, const char *value);

@@ -80,16 +80,17 @@ void
 client_put_key(struct client *client, const char *text)
 {
   const char *at;
-  client_must(syntax_read(text, &client->ask.request, &at) == NULL);
+  client_must(syntax_read(text, client->syntax, &client->ask.request, &at) ==
+              NULL);
 }
 
 void
-client_check_key(const char *text)
+client_check_key(const struct client *client, const char *text)
 {
   ei_x_buff scratch;
   const char *at;
   client_must(ei_x_new(&scratch) == 0);
-  const char *const wrong = syntax_read(text, &scratch, &at);
+  const char *const wrong = syntax_read(text, client->syntax, &scratch, &at);
   if (wrong != NULL) {
     client_fail(EXIT_USAGE, "the key, at \"%s\": %s", at, wrong);
   }
@@ -134,13 +135,20 @@ client_check(const struct client *client, const struct holt_etf_reader *answer)
 }
 
 struct holt_etf_reader
-client_call(struct client *client)
+client_try(struct client *client)
 {
   struct holt_etf_reader answer = { .at = NULL };
   const char *why = "";
   if (!ask_call(&client->ask, &answer, &why)) {
     client_fail(EXIT_UNREACHABLE, "%s: %s", client->node, why);
   }
+  return answer;
+}
+
+struct holt_etf_reader
+client_call(struct client *client)
+{
+  const struct holt_etf_reader answer = client_try(client);
   client_check(client, &answer);
   return answer;
 }

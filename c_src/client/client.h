@@ -39,6 +39,7 @@ struct client {
   bool json;
   enum syntax syntax;
   bool all;
+  bool modules;
   const char *prefix;
   const char *key;
   uint64_t limit; /* 0: all. */
@@ -77,7 +78,7 @@ void client_begin_info(struct client *client);
 
 /* Append a key as it was written, which has been checked. */
 void client_put_key(struct client *client, const char *text);
-void client_check_key(const char *text);
+void client_check_key(const struct client *client, const char *text);
 
 /* Append a binary, an atom that is a node. */
 void client_put_text(struct client *client, const char *text);
@@ -90,5 +91,8 @@ void client_check(const struct client *client,
 
 /* Send the request, and read the answer. */
 struct holt_etf_reader client_call(struct client *client);
+
+/* Like client_call(), but returns a refusal instead of exiting. */
+struct holt_etf_reader client_try(struct client *client);
 
 #endif /* HOLT_CLIENT_CLIENT_H */

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* holt: asks a daemon what it holds.  docs/reference/holtd.md. */
 #include <ctype.h>
+#include <inttypes.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "run.h"
+#include "spelling.h"
 #include "text/flags.h"
 
 #define TIMEOUT_MS 5000u
@@ -16,7 +18,7 @@
 static const char usage[] =
   "usage: holt [options] COMMAND\n"
   "\n"
-  "Queries a running holtd. INST is the name of an instance.\n"
+  "Queries a running holtd. INST is an instance: my_registry, MyApp.Registry.\n"
   "\n"
   "Commands:\n"
   "  whereis INST KEY     print the pid registered under KEY\n"
@@ -40,7 +42,7 @@ static const char usage[] =
   "  metrics              print all metrics in Prometheus format\n"
   "  info [INST]          print statistics of the daemon or of one instance\n"
   "\n"
-  "KEY and GROUP are Erlang terms: '{user, 7}', '<<\"lobby\">>'.\n"
+  "KEY and GROUP are Erlang or Elixir terms: '{user, 7}', '%{id: 1}'.\n"
   "\n"
   "Options:\n"
   "  --node NODE          daemon to query (default: $HOLT_NODE, then holtd\n"
@@ -54,6 +56,8 @@ static const char usage[] =
   "                       as for holtd (default: $HOLT_TLS_CERT_FILE etc.)\n"
   "  --timeout-ms N       timeout (default: 5000)\n"
   "  --json               print JSON\n"
+  "  --elixir             read and print Elixir terms: \"text\" is a binary\n"
+  "  --modules            list: add each child's module, also in a pipe\n"
   "  --all                members: include absent members\n"
   "  --prefix TEXT        list, groups, watch: binary keys with this prefix\n"
   "  --key KEY            watch: only this key\n"
@@ -108,6 +112,8 @@ enum {
   FLAG_TLS_SERVER_NAME,
   FLAG_TIMEOUT_MS,
   FLAG_JSON,
+  FLAG_ELIXIR,
+  FLAG_MODULES,
   FLAG_ALL,
   FLAG_PREFIX,
   FLAG_KEY,
@@ -129,6 +135,8 @@ static const struct option flags[] = {
   { "tls-server-name", required_argument, NULL, FLAG_TLS_SERVER_NAME },
   { "timeout-ms", required_argument, NULL, FLAG_TIMEOUT_MS },
   { "json", no_argument, NULL, FLAG_JSON },
+  { "elixir", no_argument, NULL, FLAG_ELIXIR },
+  { "modules", no_argument, NULL, FLAG_MODULES },
   { "all", no_argument, NULL, FLAG_ALL },
   { "prefix", required_argument, NULL, FLAG_PREFIX },
   { "key", required_argument, NULL, FLAG_KEY },
@@ -143,13 +151,15 @@ static const struct option flags[] = {
 };
 
 static uint64_t
-number(const char *text, uint64_t min, uint64_t max)
+number(const char *flag, const char *text, uint64_t min, uint64_t max)
 {
   char *end;
   const unsigned long long value = strtoull(text, &end, 10);
   if (isdigit((unsigned char)*text) == 0 || *end != '\0' || value < min ||
       value > max) {
-    client_fail(EXIT_USAGE, "%s: not a number that fits here", text);
+    client_fail(EXIT_USAGE,
+                "--%s %s: expected an integer from %" PRIu64 " to %" PRIu64,
+                flag, text, min, max);
   }
   return value;
 }
@@ -180,7 +190,13 @@ take_flag(struct client *client, int flag, char *value)
     client->route.tls.server_name = value;
     break;
   case FLAG_TIMEOUT_MS:
-    client->timeout_ms = (unsigned)number(value, 0, 3600000);
+    client->timeout_ms = (unsigned)number("timeout-ms", value, 0, 3600000);
+    break;
+  case FLAG_ELIXIR:
+    client->syntax = SYNTAX_ELIXIR;
+    break;
+  case FLAG_MODULES:
+    client->modules = true;
     break;
   case FLAG_ALL:
     client->all = true;
@@ -193,16 +209,16 @@ take_flag(struct client *client, int flag, char *value)
     break;
   case FLAG_KEY:
     client->key = value;
-    client_check_key(value);
     break;
   case FLAG_LIMIT:
-    client->limit = number(value, 0, UINT32_MAX);
+    client->limit = number("limit", value, 0, UINT32_MAX);
     break;
   case FLAG_FROM:
-    client->from = number(value, 0, UINT64_MAX);
+    client->from = number("from", value, 0, UINT64_MAX);
     break;
   case FLAG_INTERVAL_MS:
-    client->interval_ms = number(value, INTERVAL_MS_MIN, 3600000);
+    client->interval_ms =
+      number("interval-ms", value, INTERVAL_MS_MIN, 3600000);
     break;
   case FLAG_ONCE:
     client->once = true;
@@ -266,12 +282,22 @@ main(int argc, char **argv)
                 command->name, client.arguments[command->arguments_max]);
   }
   if (command->has_key && client.arguments_count > 1) {
-    client_check_key(client.arguments[1]);
+    client_check_key(&client, client.arguments[1]);
+  }
+  if (client.key != NULL) {
+    client_check_key(&client, client.key);
   }
   client_connect(&client);
+  if (client.arguments_count > 0) {
+    spelling_resolve_instance(&client);
+  }
   const int status = command->run(&client);
+  if (status == EXIT_NOTHING && command->has_key &&
+      client.arguments_count > 1) {
+    spelling_hint_key(&client, command->name);
+  }
   ask_close(&client.ask);
-  if (fflush(stdout) != 0) {
+  if (fflush(stdout) != 0 || ferror(stdout) != 0) {
     client_fail(EXIT_FAILURE, "cannot write the answer");
   }
   return status;

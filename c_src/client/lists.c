@@ -2,6 +2,7 @@
 /* Lists, page by page: all that there is, all groups; and who is in one. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "answer.h"
 #include "json.h"
@@ -18,19 +19,31 @@ put_option(struct client *client, const char *name, uint64_t value)
               ei_x_encode_ulonglong(request, value) == 0);
 }
 
-static void
-put_page(struct client *client, const char *command, uint64_t limit)
+static struct holt_etf_reader
+ask_page(struct client *client, const char *command, uint64_t limit)
 {
   ei_x_buff *const request = &client->ask.request;
+  const int pairs =
+    2 + (client->prefix != NULL ? 1 : 0) + (client->modules ? 1 : 0);
   client_begin(client, command, 3);
-  client_must(ei_x_encode_map_header(request, client->prefix != NULL ? 3 : 2) ==
-              0);
+  client_must(ei_x_encode_map_header(request, pairs) == 0);
   put_option(client, "limit", limit);
   put_option(client, "from", client->from);
   if (client->prefix != NULL) {
     client_must(ei_x_encode_atom(request, "prefix") == 0);
     client_put_text(client, client->prefix);
   }
+  if (client->modules) {
+    client_must(ei_x_encode_atom(request, "modules") == 0 &&
+                ei_x_encode_atom(request, "true") == 0);
+  }
+  const struct holt_etf_reader answer = client_try(client);
+  if (client->modules && answer_is_error(answer, "bad_option")) {
+    client->modules = false; /* holtd 0.1.0 does not know the option. */
+    return ask_page(client, command, limit);
+  }
+  client_check(client, &answer);
+  return answer;
 }
 
 /* What there are pages of. */
@@ -43,15 +56,14 @@ struct pages {
 
 static void
 tell_page(const struct client *client, const struct pages *pages,
-          struct holt_etf_reader *answer, uint32_t count, json_t *array)
+          struct holt_etf_reader *answer, uint32_t count, uint64_t before)
 {
   struct holt_etf_token tail;
   for (uint32_t i = 0; i < count; i++) {
-    if (array == NULL) {
+    if (!client->json) {
       tell_elements(client, answer);
     } else {
-      client_must(
-        json_array_append_new(array, pages->json_of(client, answer)) == 0);
+      print_json_element(pages->json_of(client, answer), before + i);
     }
   }
   if (count > 0 && holt_etf_next(answer, &tail) != 0) {
@@ -62,25 +74,29 @@ tell_page(const struct client *client, const struct pages *pages,
 static int
 tell_pages(struct client *client, const struct pages *pages)
 {
-  json_t *const array = client->json ? json_array() : NULL;
+  bool opened = false;
   uint64_t told = 0;
   bool more = true;
   while (more && (client->limit == 0 || told < client->limit)) {
     const uint64_t left =
       client->limit == 0 ? PAGE_LIMIT : client->limit - told;
-    put_page(client, pages->command, left < PAGE_LIMIT ? left : PAGE_LIMIT);
-    struct holt_etf_reader answer = client_call(client);
+    struct holt_etf_reader answer =
+      ask_page(client, pages->command, left < PAGE_LIMIT ? left : PAGE_LIMIT);
+    if (client->json && !opened) {
+      printf("{\"%s\":[", pages->json);
+      opened = true;
+    }
     answer_tuple(client, &answer, 2);
     const uint32_t count = answer_list(client, &answer);
-    tell_page(client, pages, &answer, count, array);
+    tell_page(client, pages, &answer, count, told);
     told += count;
     more = !answer_is_atom(&answer, "done");
     client->from = more ? answer_number(client, &answer) : 0;
   }
-  if (array != NULL) {
-    json_t *const next =
-      more ? json_integer((json_int_t)client->from) : json_null();
-    tell_json(json_pack("{s:o,s:o}", pages->json, array, "next", next));
+  if (client->json) {
+    fputs("],\"next\":", stdout);
+    print_json(more ? json_integer((json_int_t)client->from) : json_null());
+    puts("}");
   } else if (more) {
     client_note("more: --from %" PRIu64, client->from);
   }
@@ -91,6 +107,9 @@ int
 run_list(struct client *client)
 {
   static const struct pages names = { "list", "entries", json_of_entry };
+  /* Scripts rely on plain output having four columns. */
+  client->modules |= client->json || client->syntax == SYNTAX_ELIXIR ||
+                     isatty(STDOUT_FILENO) != 0;
   return tell_pages(client, &names);
 }
 
@@ -145,21 +164,19 @@ tell_members(struct client *client)
     put_option(client, "limit", client->limit);
   }
   struct holt_etf_reader answer = client_call(client);
-  json_t *const array = client->json ? json_array() : NULL;
+  fputs(client->json ? "{\"members\":[" : "", stdout);
   const uint32_t told = answer_list(client, &answer);
   for (uint32_t i = 0; i < told; i++) {
-    if (array == NULL) {
+    if (!client->json) {
       tell_member(client, &answer);
     } else {
-      json_t *const member = json_of_holder(client, &answer, "meta");
-      client_must(json_array_append_new(array, member) == 0);
+      print_json_element(json_of_holder(client, &answer, "meta"), i);
     }
   }
   const uint64_t count =
     client->limit > 0 && told == client->limit ? count_members(client) : told;
-  if (array != NULL) {
-    tell_json(
-      json_pack("{s:o,s:I}", "members", array, "count", (json_int_t)count));
+  if (client->json) {
+    printf("],\"count\":%" PRIu64 "}\n", count);
   } else if (count > told) {
     client_note("%" PRIu32 " of %" PRIu64 " members", told, count);
   }

@@ -56,7 +56,7 @@ run_metrics(struct client *client)
     tell_json(json_of(&answer));
   } else if (holt_etf_next(&answer, &text) == 0 &&
              text.type == HOLT_ETF_BINARY) {
-    (void)fwrite(text.bytes, 1, text.size, stdout);
+    print_escaped(text.bytes, text.size, TEXT_PROMETHEUS);
   } else {
     answer_unexpected(client);
   }
@@ -115,7 +115,7 @@ run_info(struct client *client)
   }
   const uint32_t pairs = answer_map(client, &answer);
   for (uint32_t i = 0; i < pairs; i++) {
-    tell_term(client, &answer, '\t');
+    print_label(client, &answer, '\t');
     tell_term(client, &answer, '\n');
   }
   return EXIT_FOUND;

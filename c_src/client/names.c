@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Names: who has one; and what stands under a key of a map. */
+#include <stdio.h>
+
 #include "answer.h"
 #include "json.h"
 #include "run.h"
@@ -29,19 +31,16 @@ run_lookup(struct client *client)
   client_begin(client, "lookup", 3);
   client_put_key(client, client->arguments[1]);
   struct holt_etf_reader answer = client_call(client);
-  json_t *const array = client->json ? json_array() : NULL;
   const uint32_t count = answer_list(client, &answer);
+  fputs(client->json ? "[" : "", stdout);
   for (uint32_t i = 0; i < count; i++) {
-    if (array != NULL) {
-      json_t *const holder = json_of_holder(client, &answer, "value");
-      client_must(json_array_append_new(array, holder) == 0);
+    if (client->json) {
+      print_json_element(json_of_holder(client, &answer, "value"), i);
     } else {
       tell_elements(client, &answer);
     }
   }
-  if (array != NULL) {
-    tell_json(array);
-  }
+  fputs(client->json ? "]\n" : "", stdout);
   return count > 0 ? EXIT_FOUND : EXIT_NOTHING;
 }
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include <holt/key.h>
+#include <holt/member.h>
 #include <holt/ring.h>
 
 #include "answer.h"
@@ -11,32 +12,61 @@
 #include "run.h"
 #include "syntax.h"
 
-/* The members that are there, each of weight 1.  Their names are canonical
+/* The BEAM members that are present, each of weight 1.  Their names are canonical
  * bytes in the answer, and good until the next request. */
 struct members {
   struct holt_ring_member *list;
   uint32_t count;
 };
 
+static struct holt_etf_reader
+field(const struct client *client, const struct holt_etf_reader *map,
+      const char *key)
+{
+  struct holt_etf_reader value;
+  if (!answer_find(map, key, &value)) {
+    answer_unexpected(client);
+  }
+  return value;
+}
+
+/* The queried daemon is recognised as `self`, even if it is release 0.1.0. */
+static bool
+owns_keys(const struct client *client, const struct holt_etf_reader *member)
+{
+  struct holt_etf_reader state = field(client, member, "state");
+  struct holt_etf_reader contact = field(client, member, "contact");
+  struct holt_etf_reader actor = field(client, member, "actor");
+  return (answer_is_atom(&state, "present") ||
+          answer_is_atom(&state, "suspect")) &&
+         !answer_is_atom(&contact, "self") &&
+         !holt_actor_is_daemon(answer_number(client, &actor));
+}
+
 static struct members
 ask_members(struct client *client)
 {
-  client_begin(client, "members", 2);
+  client_begin(client, "members", 3);
+  client_must(ei_x_encode_atom(&client->ask.request, "all") == 0);
   struct holt_etf_reader answer = client_call(client);
-  struct members members = { .count = answer_list(client, &answer) };
-  members.list = calloc(members.count + 1, sizeof *members.list);
+  const uint32_t count = answer_list(client, &answer);
+  struct members members = { .list = calloc(count + 1, sizeof *members.list) };
   client_must(members.list != NULL);
-  for (uint32_t i = 0; i < members.count; i++) {
-    const uint8_t *const name = answer.at;
-    if (holt_etf_skip(&answer) != 0 ||
-        holt_key_check(name, (size_t)(answer.at - name)) != 0) {
+  for (uint32_t i = 0; i < count; i++) {
+    struct holt_etf_reader member = field(client, &answer, "member");
+    const bool wanted = owns_keys(client, &answer);
+    const uint8_t *const name = member.at;
+    if (holt_etf_skip(&answer) != 0 || holt_etf_skip(&member) != 0 ||
+        holt_key_check(name, (size_t)(member.at - name)) != 0) {
       answer_unexpected(client);
     }
-    members.list[i] = (struct holt_ring_member){
-      .name = name,
-      .name_size = (size_t)(answer.at - name),
-      .weight = 1,
-    };
+    if (wanted) {
+      members.list[members.count++] = (struct holt_ring_member){
+        .name = name,
+        .name_size = (size_t)(member.at - name),
+        .weight = 1,
+      };
+    }
   }
   return members;
 }
@@ -80,14 +110,15 @@ resize(void *user, void *block, size_t old_size, size_t new_size)
 
 /* Who stands in line for the key: so many, the owner first. */
 static uint32_t
-line_up(const struct members *members, const char *text,
+line_up(const struct client *client, const struct members *members,
         struct holt_ring_claim *owners, uint32_t owners_max)
 {
   uint8_t *const slots = malloc((members->count + 1) * HOLT_RING_SLOT_BYTES);
   ei_x_buff written;
   const char *at;
-  client_must(slots != NULL && ei_x_new(&written) == 0 &&
-              syntax_read(text, &written, &at) == NULL);
+  client_must(
+    slots != NULL && ei_x_new(&written) == 0 &&
+    syntax_read(client->arguments[1], client->syntax, &written, &at) == NULL);
   struct holt_mem mem;
   struct holt_key key;
   holt_mem_init(&mem, resize, NULL, 0);
@@ -116,7 +147,7 @@ tell_owners(const struct client *client, const struct members *members,
                          : members->count;
   struct holt_ring_claim *const owners = calloc(max + 1, sizeof *owners);
   client_must(owners != NULL);
-  const uint32_t count = line_up(members, client->arguments[1], owners, max);
+  const uint32_t count = line_up(client, members, owners, max);
   for (uint32_t i = 0; i < count; i++) {
     tell_member(client, &members->list[owners[i].member], 0, array);
   }

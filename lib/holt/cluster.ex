@@ -106,6 +106,17 @@ defmodule Holt.Cluster do
   defdelegate members(instance, all), to: :holt_cluster
 
   @doc """
+  Returns the present members that can run processes, which leaves out `holtd`.
+
+      iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Beams)
+      iex> ring = Holt.Ring.new(Holt.Cluster.beam_members(Doc.Beams))
+      iex> Holt.Ring.owner(ring, "anna") == {Doc.Beams, node()}
+      true
+  """
+  @spec beam_members(instance :: atom()) :: [member()]
+  defdelegate beam_members(instance), to: :holt_cluster
+
+  @doc """
   Say who the members are: these and nobody else.
 
   `members/1` answers so when this returns; the other members are told, and of two such lists

@@ -18,9 +18,9 @@ defmodule Holt.Ring do
 
   Members and keys are any terms without functions, compared as by `===/2`. A ring is a value:
   nothing runs behind it, it is kept, sent, stored and compared like any other term. It knows
-  nothing of nodes that come and go; those of an instance are `Holt.Cluster.members/1`:
+  nothing of nodes that come and go; those of an instance are `Holt.Cluster.beam_members/1`:
 
-      Holt.Ring.new(Holt.Cluster.members(MyApp.Registry))
+      Holt.Ring.new(Holt.Cluster.beam_members(MyApp.Registry))
 
   Who chooses the keys can choose their owner, too: do not leave that to strangers where it
   matters.

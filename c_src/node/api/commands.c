@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "api/commands.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include <holt/key.h>
@@ -11,6 +12,7 @@
 #include "api/measure.h"
 #include "api/page.h"
 #include "base/log.h"
+#include "text/text.h"
 
 static const char known[] =
   "known are {whereis, Inst, Key}, {lookup, Inst, Key}, {explain, Inst, Key}, "
@@ -61,7 +63,14 @@ read_key(struct call *call, struct holt_key *key)
   (void)holt_key_etf(key, term.bytes, term.size);
   const int rv = holt_key_finish(key);
   if (rv != 0) {
-    commands_put_error(call->writer, "bad_key", holt_error_text(rv));
+    char too_large[128];
+    (void)snprintf(too_large, sizeof too_large,
+                   "the encoded key exceeds key_bytes_max, which is %zu; raise "
+                   "it with holtd's --option",
+                   instance_key_bytes_max(call->instance));
+    commands_put_error(call->writer, "bad_key",
+                       rv == HOLT_ERR_TOO_LARGE ? too_large
+                                                : holt_error_text(rv));
     holt_key_deinit(key);
   }
   return rv == 0;
@@ -196,9 +205,10 @@ answer_page(struct call *call, bool groups)
                                         .turn = call->commands->turn,
                                         .groups = groups };
   if (!page_put(call->writer, &request, &call->reader)) {
-    commands_put_error(call->writer, "bad_option",
-                       "options are prefix (a binary), limit (1 to 10000) and "
-                       "from (what the page before gave)");
+    commands_put_error(
+      call->writer, "bad_option",
+      "options are prefix (a binary), limit (1 to 10000), "
+      "modules (a boolean) and from (what the page before gave)");
   }
 }
 
@@ -496,6 +506,26 @@ instance_named(const struct commands *commands, struct term_slice name)
   return NULL;
 }
 
+static void
+put_no_instance(struct call *call, struct term_slice name)
+{
+  const struct commands *const commands = call->commands;
+  const bool is_alias =
+    name.size > 0 && name.bytes[0] >= 'A' && name.bytes[0] <= 'Z' &&
+    (name.size < 7 || memcmp(name.bytes, "Elixir.", 7) != 0);
+  struct text text = { .bytes = NULL };
+  text_puts(&text, "this node does not hold that instance, only ");
+  for (size_t i = 0; i < commands->instances_count; i++) {
+    text_puts(&text, i > 0 ? ", " : "");
+    text_puts(&text, instance_name(commands->instances[i]));
+  }
+  text_puts(&text, "; start holtd with --instance ");
+  text_puts(&text, is_alias ? "Elixir." : "");
+  text_put_escaped(&text, name.bytes, name.size, TEXT_ERLANG);
+  commands_put_error(call->writer, "no_instance", text.bytes);
+  text_deinit(&text);
+}
+
 /* What is asked about all instances at once.  False: it is something else. */
 static bool
 answer_about_all(struct call *call, struct term_slice request)
@@ -573,8 +603,7 @@ answer(struct call *call, struct term_slice request)
   }
   call->instance = instance_named(call->commands, name);
   if (call->instance == NULL) {
-    commands_put_error(call->writer, "no_instance",
-                       "this node does not hold that instance");
+    put_no_instance(call, name);
     return;
   }
   if (is_for(call, command)) {

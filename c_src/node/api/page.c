@@ -10,6 +10,7 @@ struct page {
   struct term_slice prefix; /* Empty: every key. */
   uint64_t limit;
   uint64_t from;
+  bool modules;
   uint32_t count;
   size_t visits;
 };
@@ -25,6 +26,9 @@ read_options(struct holt_etf_reader *reader, struct page *page)
     } else if (term_read_atom_is(reader, "limit")) {
       ok = term_read_uint(reader, &page->limit) && page->limit > 0 &&
            page->limit <= PAGE_LIMIT_MAX;
+    } else if (term_read_atom_is(reader, "modules")) {
+      page->modules = term_read_atom_is(reader, "true");
+      ok = page->modules || term_read_atom_is(reader, "false");
     } else {
       ok = term_read_atom_is(reader, "from") &&
            term_read_uint(reader, &page->from);
@@ -71,7 +75,7 @@ put_child(void *user, const struct holt_view *view)
   struct holt_child child;
   holt_child_of_view(page->replica, view, &child);
   if (is_wanted(page, view) && !child.ended) {
-    child_put(page->writer, &child);
+    child_put(page->writer, &child, page->modules);
     page->count++;
   }
   return true;

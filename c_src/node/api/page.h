@@ -8,7 +8,8 @@
  *
  * Options are `limit' (entries of this page, about), `prefix' (a binary: only
  * binary keys that begin with it) and `from' (Next of the page before).  What
- * is there all the time is on one page exactly.
+ * is there all the time is on one page exactly.  With `modules' set to true,
+ * a child has its module as a fifth element.
  *
  * Cost:    PAGE_VISITS are looked at, fewer when the turn is over: a page may
  *          be short, or empty, and still have a next one.

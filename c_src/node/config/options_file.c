@@ -3,13 +3,15 @@
 
 #include <confuse.h>
 #include <errno.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "config/option_value.h"
+#include "config/source.h"
+#include "text/report.h"
 
 struct file_option {
   const char *name;
@@ -40,12 +42,12 @@ static const struct file_option texts[] = {
 __attribute__((format(printf, 2, 0))) static void
 complain(cfg_t *cfg, const char *format, va_list arguments)
 {
-  fputs("holtd: ", stderr);
+  char place[PATH_MAX + 32] = "holtd";
   if (cfg != NULL && cfg->filename != NULL) {
-    fprintf(stderr, "%s:%d: ", cfg->filename, cfg->line);
+    (void)snprintf(place, sizeof place, "holtd: %s:%d", cfg->filename,
+                   cfg->line);
   }
-  (void)vfprintf(stderr, format, arguments);
-  fputc('\n', stderr);
+  report_v(place, format, arguments);
 }
 
 /*--------------------------------------------------------------------
@@ -237,41 +239,37 @@ take(struct options *options, cfg_t *cfg)
   return wrong;
 }
 
-/* The library opens one, cannot read it, and ends the program. */
 static bool
-is_folder(const char *path)
+parse(struct options *options, cfg_t *cfg, const struct text *text)
 {
-  char *const expanded = cfg_tilde_expand(path);
-  struct stat status;
-  const bool folder =
-    expanded != NULL && stat(expanded, &status) == 0 && S_ISDIR(status.st_mode);
-  free(expanded);
-  return folder;
+  FILE *const file = fmemopen(text->bytes, text->size, "r");
+  if (file == NULL) {
+    report("holtd", "%s: %s", cfg->filename, strerror(errno));
+    return false;
+  }
+  const bool parsed = cfg_parse_fp(cfg, file) == CFG_SUCCESS;
+  (void)fclose(file);
+  const char *const wrong = parsed ? take(options, cfg) : NULL;
+  if (wrong != NULL) {
+    report("holtd", "%s: %s", cfg->filename, wrong);
+  }
+  return parsed && wrong == NULL;
 }
 
 bool
 options_file_read(struct options *options, const char *path)
 {
-  if (is_folder(path)) {
-    fprintf(stderr, "holtd: %s: %s\n", path, strerror(EISDIR));
-    return false;
-  }
-  cfg_t *const cfg = file_new();
+  char *const expanded = cfg_tilde_expand(path);
+  cfg_t *const cfg = expanded != NULL ? file_new() : NULL;
   if (cfg == NULL) {
-    fputs("holtd: out of memory\n", stderr);
+    free(expanded);
+    report("holtd", "out of memory");
     return false;
   }
-  const int parsed = cfg_parse(cfg, path);
-  bool ok = parsed == CFG_SUCCESS;
-  if (parsed == CFG_FILE_ERROR) {
-    fprintf(stderr, "holtd: %s: %s\n", path, strerror(errno));
-  } else if (ok) {
-    const char *const wrong = take(options, cfg);
-    if (wrong != NULL) {
-      fprintf(stderr, "holtd: %s: %s\n", path, wrong);
-      ok = false;
-    }
-  }
+  struct text text = { .bytes = NULL };
+  cfg->filename = expanded; /* cfg_free() frees it. */
+  const bool ok = source_load(expanded, &text) && parse(options, cfg, &text);
+  text_deinit(&text);
   (void)cfg_free(cfg);
   return ok;
 }

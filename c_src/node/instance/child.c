@@ -19,9 +19,10 @@ child_pass_on(struct holt_replica *replica, const struct holt_time *now,
   return task.type != HOLT_TASK_NONE || task.more;
 }
 
-/* What the value of a record begins with.  False: it is not of that form. */
+/* Reads an element of the record's value.  Returns false if there is none. */
 static bool
-read_said(const struct holt_child *child, struct term_slice *said)
+read_element(const struct holt_child *child, uint32_t index,
+             struct term_slice *element)
 {
   if (child->value_size < 2) {
     return false;
@@ -29,7 +30,11 @@ read_said(const struct holt_child *child, struct term_slice *said)
   struct holt_etf_reader reader =
     term_reader(term_slice(child->value + 1, child->value_size - 1));
   uint32_t arity;
-  return term_read_tuple_any(&reader, &arity) && term_read_term(&reader, said);
+  bool ok = term_read_tuple_any(&reader, &arity) && index < arity;
+  for (uint32_t i = 0; ok && i <= index; i++) {
+    ok = term_read_term(&reader, element);
+  }
+  return ok;
 }
 
 const char *
@@ -41,7 +46,7 @@ child_state(const struct holt_child *child, struct term_slice *pid)
   if (child->ended) {
     return "ended";
   }
-  if (!child->present || child->here || !read_said(child, &said)) {
+  if (!child->present || child->here || !read_element(child, 0, &said)) {
     return "waiting";
   }
   if (term_is_pid(said, &process)) {
@@ -65,10 +70,12 @@ child_put_pid(struct term_writer *writer, struct term_slice pid)
 }
 
 void
-child_put(struct term_writer *writer, const struct holt_child *child)
+child_put(struct term_writer *writer, const struct holt_child *child,
+          bool with_module)
 {
   struct term_slice pid;
-  term_put_tuple(writer, 4);
+  struct term_slice module;
+  term_put_tuple(writer, with_module ? 5 : 4);
   term_put_raw(writer, child->id, child->id_size);
   term_put_atom(writer, child_state(child, &pid));
   if (child->member != NULL) {
@@ -77,4 +84,9 @@ child_put(struct term_writer *writer, const struct holt_child *child)
     term_put_atom(writer, "undefined");
   }
   child_put_pid(writer, pid);
+  if (with_module && read_element(child, 1, &module)) {
+    term_put_slice(writer, module);
+  } else if (with_module) {
+    term_put_atom(writer, "undefined");
+  }
 }

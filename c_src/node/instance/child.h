@@ -36,7 +36,8 @@ const char *child_state(const struct holt_child *child, struct term_slice *pid);
 /* The process, or `undefined'. */
 void child_put_pid(struct term_writer *writer, struct term_slice pid);
 
-/* {Id, State, Node | undefined, Pid | undefined}. */
-void child_put(struct term_writer *writer, const struct holt_child *child);
+/* {Id, State, Node | undefined, Pid | undefined[, Module]}. */
+void child_put(struct term_writer *writer, const struct holt_child *child,
+               bool with_module);
 
 #endif /* HOLT_NODE_CHILD_H */

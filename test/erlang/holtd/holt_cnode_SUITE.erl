@@ -537,8 +537,10 @@ term(Text) ->
 command_line_has_the_ring_of_the_nodes(Config) ->
     {Reg, [A, B]} = start_everywhere(Config),
     Daemon = start_daemon(Config, ["--peer", peer_name(A)]),
-    Members = members([A, B], Reg, [Daemon]),
-    ok = await_members(A, Daemon, Reg, Members),
+    Second = start_daemon(Config, ["--peer", peer_name(A)]),
+    ok = await_members(A, Daemon, Reg, members([A, B], Reg, [Daemon, Second])),
+    Members = holt_ct:call(B, holt_cluster, beam_members, [Reg]),
+    ?assertEqual(lists:sort([{Reg, A}, {Reg, B}]), Members),
     Holt = fun(Args) -> holt(Config, Daemon, ["ring", atom_to_list(Reg) | Args]) end,
     Ring = holt_ring:new(Members),
     Text = fun(Format, Arguments) -> lists:flatten(io_lib:format(Format, Arguments)) end,
@@ -558,14 +560,15 @@ command_line_has_the_ring_of_the_nodes(Config) ->
     ],
     {0, Shares} = Holt([]),
     ?assertEqual(
-        [Line(Member, "\t33.3 %") || Member <- Members],
+        [Line(Member, "\t50.0 %") || Member <- Members],
         lists:sort(string:lexemes(Shares, "\n"))
     ),
     {0, Json} = Holt(["--json"]),
-    ?assertMatch([_, _, _, _], string:split(Json, "\"share\":0.333", all)),
+    ?assertMatch([_, _, _], string:split(Json, "\"share\":0.5", all)),
     {0, One} = Holt(["--json", "--limit", "1", "7"]),
     {Reg, Node} = holt_ring:owner(Ring, 7),
     ?assertEqual(Text("[{\"name\":\"~ts\",\"node\":\"~ts\"}]~n", [Reg, Node]), One),
+    ok = holt_daemon:stop(Second),
     holt_daemon:stop(Daemon).
 
 command_line_answers(Config) ->

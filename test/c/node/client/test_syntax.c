@@ -48,11 +48,11 @@ check_again(const char *written, const char *shown)
   struct holt_etf_reader reader;
   CU_ASSERT_EQUAL_FATAL(ei_x_new(&term), 0);
   CU_ASSERT_EQUAL_FATAL(ei_x_new(&again), 0);
-  CU_ASSERT_PTR_NULL(syntax_read(written, &term, &at));
+  CU_ASSERT_PTR_NULL(syntax_read(written, SYNTAX_ERLANG, &term, &at));
   holt_etf_init(&reader, (const uint8_t *)term.buff, (size_t)term.index);
   CU_ASSERT(syntax_show(&reader, SYNTAX_ERLANG, &text));
   CU_ASSERT_STRING_EQUAL(text.bytes, shown);
-  CU_ASSERT_PTR_NULL(syntax_read(text.bytes, &again, &at));
+  CU_ASSERT_PTR_NULL(syntax_read(text.bytes, SYNTAX_ERLANG, &again, &at));
   CU_ASSERT(term.index == again.index &&
             memcmp(term.buff, again.buff, (size_t)term.index) == 0);
   text_deinit(&text);
@@ -69,6 +69,61 @@ hidden_characters_are_shown(void)
   check_again("{\"a\\\"b\", 'c\\'d', [1 | x]}", "{\"a\\\"b\",'c\\'d',[1|x]}");
 }
 
+/* Returns false if the text is not a term. */
+static bool
+translate(const char *text, enum syntax from, enum syntax to, struct text *out)
+{
+  const char *at;
+  ei_x_buff term;
+  struct holt_etf_reader reader;
+  CU_ASSERT_EQUAL_FATAL(ei_x_new(&term), 0);
+  const bool ok = syntax_read(text, from, &term, &at) == NULL;
+  CU_ASSERT(at >= text && at <= text + strlen(text));
+  holt_etf_init(&reader, (const uint8_t *)term.buff, (size_t)term.index);
+  CU_ASSERT(!ok || (syntax_show(&reader, to, out) && reader.at == reader.end));
+  (void)ei_x_free(&term);
+  return ok;
+}
+
+static bool
+check_translation(const char *text, enum syntax syntax)
+{
+  struct text erlang = { .bytes = NULL };
+  struct text elixir = { .bytes = NULL };
+  struct text again = { .bytes = NULL };
+  const bool valid = translate(text, syntax, SYNTAX_ERLANG, &erlang);
+  CU_ASSERT(!valid ||
+            (translate(erlang.bytes, SYNTAX_ERLANG, SYNTAX_ELIXIR, &elixir) &&
+             translate(elixir.bytes, SYNTAX_ELIXIR, SYNTAX_ERLANG, &again) &&
+             text_compare(&erlang, &again) == 0));
+  text_deinit(&erlang);
+  text_deinit(&elixir);
+  text_deinit(&again);
+  return valid;
+}
+
+/* Replaces each byte of a term with every other, including the terminator. */
+static void
+mistyped_terms_are_refused_or_survive_translation(void)
+{
+  static const char *const terms[] = {
+    "{:a?, \"b\\u00e9\\xff\", c: [?d, 0x1F | ~c\"#e\"]}",
+    "%A.B{a: %{\"b\": -1.5, :\"\" => <<1::size(2)>>}}",
+    "#{'Elixir.A' => [{a, $b}], <<\"c\"/utf8, 1:2>> => \"\\x{9b}\"}",
+  };
+  for (size_t i = 0; i < sizeof terms / sizeof terms[0]; i++) {
+    CU_ASSERT(check_translation(terms[i], SYNTAX_ERLANG));
+    for (size_t n = 0; n < strlen(terms[i]) * 256; n++) {
+      struct text text = { .bytes = NULL };
+      text_puts(&text, terms[i]);
+      text.bytes[n / 256] = (char)(n % 256);
+      (void)check_translation(text.bytes, SYNTAX_ERLANG);
+      (void)check_translation(text.bytes, SYNTAX_ELIXIR);
+      text_deinit(&text);
+    }
+  }
+}
+
 void test_syntax_suite(void);
 
 void
@@ -76,5 +131,6 @@ test_syntax_suite(void)
 {
   CU_pSuite suite = CU_add_suite("syntax", NULL, NULL);
   CU_ADD_TEST(suite, names_do_not_steer);
+  CU_ADD_TEST(suite, mistyped_terms_are_refused_or_survive_translation);
   CU_ADD_TEST(suite, hidden_characters_are_shown);
 }

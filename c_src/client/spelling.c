@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "spelling.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "answer.h"
+#include "syntax.h"
+#include "text/report.h"
+
+static bool
+is_held(struct client *client)
+{
+  client_begin(client, "count", 2);
+  return !answer_is_error(client_try(client), "no_instance");
+}
+
+void
+spelling_resolve_instance(struct client *client)
+{
+  static char name[HOLT_ETF_ATOM_CHARS_MAX + 1];
+  char *const typed = client->arguments[0];
+  const size_t size = strlen(typed);
+  int length = 0;
+  if (*typed >= 'A' && *typed <= 'Z') {
+    length = snprintf(name, sizeof name, "Elixir.%s", typed);
+  } else if (*typed == ':' && size > 3 && typed[1] == '"' &&
+             typed[size - 1] == '"') {
+    length = snprintf(name, sizeof name, "%.*s", (int)size - 3, typed + 2);
+  } else if (*typed == ':') {
+    length = snprintf(name, sizeof name, "%s", typed + 1);
+  }
+  if (length > 0 && length < (int)sizeof name && !is_held(client)) {
+    client->arguments[0] = name;
+    client->arguments[0] = is_held(client) ? name : typed;
+  }
+}
+
+/* Repeats the request with a key in Elixir syntax. */
+static bool
+exists(struct client *client, const char *request, const char *key)
+{
+  struct holt_etf_reader answer;
+  struct holt_etf_token token;
+  const char *ignored;
+  client_begin(client, request, 3);
+  if (syntax_read(key, SYNTAX_ELIXIR, &client->ask.request, &ignored) != NULL ||
+      !ask_call(&client->ask, &answer, &ignored) ||
+      holt_etf_next(&answer, &token) != 0) {
+    return false;
+  }
+  return token.type == HOLT_ETF_PID || token.type == HOLT_ETF_LIST ||
+         (token.type == HOLT_ETF_INTEGER && token.integer > 0) ||
+         (token.type == HOLT_ETF_TUPLE && answer_is_atom(&answer, "ok"));
+}
+
+static void
+print_hint(const char *key)
+{
+  ei_x_buff term;
+  struct holt_etf_reader reader;
+  struct text erlang = { .bytes = NULL };
+  const char *at;
+  client_must(ei_x_new(&term) == 0 &&
+              syntax_read(key, SYNTAX_ELIXIR, &term, &at) == NULL);
+  holt_etf_init(&reader, (const uint8_t *)term.buff, (size_t)term.index);
+  client_must(syntax_show(&reader, SYNTAX_ERLANG, &erlang));
+  (void)fflush(stdout);
+  report("holt",
+         "not found, but the binary key exists: write '%s' or --elixir '%s'",
+         erlang.bytes, key);
+  text_deinit(&erlang);
+  (void)ei_x_free(&term);
+}
+
+void
+spelling_hint_key(struct client *client, const char *command)
+{
+  const char *const typed = client->arguments[1];
+  const char *const request =
+    strcmp(command, "groups") == 0 ? "group_count" : command;
+  struct text key = { .bytes = NULL };
+  if (strchr(typed, '"') == NULL) {
+    text_put_quoted(&key, (const uint8_t *)typed, strlen(typed), TEXT_ELIXIR,
+                    '"');
+  } else if (client->syntax == SYNTAX_ERLANG) {
+    text_puts(&key, typed);
+  }
+  if (key.size > 0 && exists(client, request, key.bytes)) {
+    print_hint(key.bytes);
+  }
+  text_deinit(&key);
+}

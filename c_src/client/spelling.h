@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Asks the daemon about the other things that an argument could mean. */
+#ifndef HOLT_CLIENT_SPELLING_H
+#define HOLT_CLIENT_SPELLING_H
+
+#include "client.h"
+
+/* Replaces the first argument, if it is written like MyApp.Registry or :name,
+ * with the atom's name, unless the daemon holds an instance named as written. */
+void spelling_resolve_instance(struct client *client);
+
+/* After a command has not found its key, prints a hint if the key exists with
+ * binaries for strings, or with the quotes that a shell has removed. */
+void spelling_hint_key(struct client *client, const char *command);
+
+#endif /* HOLT_CLIENT_SPELLING_H */
