@@ -311,7 +311,7 @@ read_quoted_atom(struct parser *parser)
   long code;
   const char quote = *parser->at++;
   while ((code = quoted_next(parser, quote)) >= 0) {
-    if (size > HOLT_ETF_ATOM_BYTES_MAX) {
+    if (size + 4 > sizeof name) {
       fail(parser, "an atom has at most 255 characters");
       return;
     }

@@ -141,7 +141,7 @@ show_atom(const uint8_t *name, size_t size, bool latin1, enum syntax syntax,
   struct holt_etf_token atom = { .type = HOLT_ETF_ATOM,
                                  .bytes = name,
                                  .size = size };
-  if (latin1 && size > 0 && size <= HOLT_ETF_ATOM_BYTES_MAX) {
+  if (latin1 && size > 0 && size <= sizeof utf8 / 2) {
     atom.bytes = utf8;
     atom.size = 0;
     for (size_t i = 0; i < size; i++) {

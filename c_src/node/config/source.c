@@ -105,11 +105,48 @@ scan_token(char *at, const char **wrong)
   return variable_size(at) > 0 ? variable_size(at) : word_size(at);
 }
 
+static bool
+is_text(const char *token)
+{
+  return strchr("={}()+,*", *token) == NULL;
+}
+
+static bool
+is_instance(const char *token)
+{
+  return starts(token, "instance") && word_size(token) == strlen("instance");
+}
+
+/* Takes three consecutive tokens and returns the one that ends an incomplete
+ * setting, or NULL.  The library would blame the next setting's line. */
+static const char *
+incomplete(const char *first, const char *second, const char *third,
+           const char **wrong)
+{
+  *wrong = "a value is missing after =";
+  if (*first == '=' && *third == '=') {
+    return first;
+  }
+  if (*second == '\0' ||
+      memchr(second, '\n', (size_t)(third - second)) == NULL) {
+    return NULL;
+  }
+  if (*second == '=' && (*third == '}' || is_instance(third))) {
+    return second;
+  }
+  *wrong = "this line is incomplete; add \"= VALUE\", a comma or {";
+  return *first != '=' && is_text(second) && !is_instance(second) &&
+             is_text(third)
+           ? second
+           : NULL;
+}
+
 /* Returns NULL, or the position of an error. */
 static const char *
 scan(char *at, const char **wrong)
 {
   const char *opened = NULL;
+  const char *last[2] = { "", "" };
   size_t depth = 0;
   while (*at != '\0') {
     if (*at == '{') {
@@ -120,6 +157,14 @@ scan(char *at, const char **wrong)
     const size_t size = scan_token(at, wrong);
     if (size == 0) {
       return at;
+    }
+    if (strchr(" \t\n", *at) == NULL) {
+      const char *const error = incomplete(last[0], last[1], at, wrong);
+      if (error != NULL) {
+        return error;
+      }
+      last[0] = last[1];
+      last[1] = at;
     }
     at += size;
   }

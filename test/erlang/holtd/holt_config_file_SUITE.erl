@@ -25,6 +25,16 @@ typos_have_their_line(Config) ->
         N <- lists:seq(0, length(lines())),
         {Before, After} <- [lists:split(N, lines())]
     ],
+    [
+        refused(Config, Text, 1, "a value is missing")
+     || Text <- ["name =\n# a\nsname = true", "name =\ninstance a {}", "instance a { keys =\n}"]
+    ],
+    [
+        refused(Config, Text, 1, "incomplete")
+     || Text <- ["sname\n\nname = a", "peers = { a@b\nc@d }", "instance a\nkeys = map }"]
+    ],
+    Spread = "name\n=\na\ninstance\nb\n{\n}\npeers\n+=\n{\na@b\n,\nc@d\n}",
+    ?assertMatch({0, _}, holtd(write(Config, Spread))),
     refused(Config, "/* a\n b */\npeers = { # c\n a@b, // d\n e\n}\n", 5, "a node name").
 
 unfinished_files_are_refused(Config) ->
