@@ -45,7 +45,7 @@ call(Scope, Group, Request, TimeoutMs) ->
 
 -spec ask(atom(), [part()], term(), term(), non_neg_integer()) -> {answers(), Failed :: [part()]}.
 ask(Scope, Parts, Group, Request, TimeoutMs) ->
-    Deadline = erlang:monotonic_time(millisecond) + TimeoutMs + ?WAY_MS,
+    Deadline = holt_deadline:new(min(TimeoutMs + ?WAY_MS, ?TIMER_MS_MAX)),
     Ref = alias(),
     %% The others have their own work to do meanwhile.
     Others = [{Name, Node} || {Name, Node} <- Parts],
@@ -92,12 +92,8 @@ gather(Asked, Ref, Deadline, {Replies, Bad} = Answers) ->
             Lost = [Member || {_, At} = Member <- maps:keys(Asked), At =:= Node],
             {All, Silent} = gather(maps:without(Lost, Asked), Ref, Deadline, Answers),
             {All, Lost ++ Silent}
-    after left(Deadline) -> {Answers, maps:keys(Asked)}
+    after holt_deadline:left(Deadline) -> {Answers, maps:keys(Asked)}
     end.
-
--spec left(integer()) -> non_neg_integer().
-left(Deadline) ->
-    min(max(0, Deadline - erlang:monotonic_time(millisecond)), ?TIMER_MS_MAX).
 
 -spec flush(reference()) -> ok.
 flush(Ref) ->

@@ -45,6 +45,10 @@
     | not_owner
     | no_quorum.
 -type invalid() :: {invalid, holt_error:cause()}.
+-type claimed() ::
+    {ok, holt_nif:actor(), holt_nif:seq()}
+    | {error, refusal() | not_found | changed | unsupported | failure()}
+    | invalid().
 
 %% How long a registration waits for the voters of a forming cluster, and how often.
 -define(VOTES_MS, 1000).
@@ -96,7 +100,7 @@ register(Name, Key, Value, #{pid := Pid} = Options) ->
     ok | {error, refusal() | timeout | failure()} | invalid().
 register_for(Name, Key, Value, #{pid := Pid, sync := Sync, timeout := TimeoutMs}) ->
     Deadline = holt_deadline:new(TimeoutMs),
-    case await_votes(Name, fun() -> claim(Name, Key, Value, Pid, new, Deadline) end) of
+    case claim(Name, Key, Value, Pid, new, Deadline) of
         {ok, _Actor, _Seq} when Sync =:= none ->
             ok;
         {ok, _Actor, Seq} when node(Pid) =:= node() ->
@@ -116,8 +120,7 @@ register_for(Name, Key, Value, #{pid := Pid, sync := Sync, timeout := TimeoutMs}
 join(Name, Key, Value, Pid) ->
     case may(Name, Pid) of
         true ->
-            Deadline = holt_deadline:new(?REMOTE_MS),
-            case await_votes(Name, fun() -> claim(Name, Key, Value, Pid, new, Deadline) end) of
+            case claim(Name, Key, Value, Pid, new, holt_deadline:new(?REMOTE_MS)) of
                 {ok, _Actor, _Seq} -> ok;
                 Refused -> Refused
             end;
@@ -131,14 +134,16 @@ join(Name, Key, Value, Pid) ->
 %% learns of voters a round trip before it counts them.  A known minority does not wait.
 -spec await_votes(atom(), Register :: fun(() -> Result)) -> Result.
 await_votes(Name, Register) ->
-    await_votes(Name, Register, ?VOTES_TRIES).
+    await_votes(Name, Register, holt_deadline:new(?REMOTE_MS), ?VOTES_TRIES).
 
--spec await_votes(atom(), fun(() -> Result), non_neg_integer()) -> Result.
-await_votes(Name, Register, Tries) ->
+-spec await_votes(atom(), fun(() -> Result), holt_deadline:deadline(), non_neg_integer()) -> Result.
+await_votes(Name, Register, Deadline, Tries) ->
     Result = Register(),
-    MayForm = Result =:= {error, no_quorum} andalso Tries > 0 andalso reaches_most(Name),
-    case MayForm andalso holt_replica:await_ready(Name, #{quorum => majority}, ?VOTES_MS) of
-        ok -> await_votes(Name, Register, Tries - 1);
+    Ready =
+        Result =:= {error, no_quorum} andalso Tries > 0 andalso reaches_most(Name) andalso
+            holt_replica:await_ready(Name, #{quorum => majority}, min(?VOTES_MS, left(Deadline))),
+    case Ready of
+        ok -> await_votes(Name, Register, Deadline, Tries - 1);
         _ -> Result
     end.
 
@@ -265,13 +270,15 @@ may(Name, _Holder) ->
     end.
 
 %% Registered by the member of the process, and seen here.
--spec claim(atom(), term(), binary(), pid(), holt_nif:claimed(), integer()) ->
-    {ok, holt_nif:actor(), holt_nif:seq()}
-    | {error, refusal() | not_found | changed | unsupported | failure()}
-    | invalid().
-claim(Name, Key, Value, Pid, How, _Deadline) when node(Pid) =:= node() ->
-    refused(holt_nif:claim(Name, Key, Value, Pid, How));
+-spec claim(atom(), term(), binary(), pid(), holt_nif:claimed(), integer()) -> claimed().
 claim(Name, Key, Value, Pid, How, Deadline) ->
+    Claim = fun() -> claim_once(Name, Key, Value, Pid, How, Deadline) end,
+    await_votes(Name, Claim, Deadline, ?VOTES_TRIES).
+
+-spec claim_once(atom(), term(), binary(), pid(), holt_nif:claimed(), integer()) -> claimed().
+claim_once(Name, Key, Value, Pid, How, _Deadline) when node(Pid) =:= node() ->
+    refused(holt_nif:claim(Name, Key, Value, Pid, How));
+claim_once(Name, Key, Value, Pid, How, Deadline) ->
     Node = node(Pid),
     %% What is wrong here is not asked for there.
     case wrong(Name, Key) of

@@ -44,6 +44,7 @@ groups() ->
             ready_alone,
             minority_refuses,
             forming_cluster_refuses_nothing,
+            waiting_for_votes_respects_the_timeout,
             list_decides_what_a_majority_is,
             sync_waits_for_all,
             voucher_carries_requests,
@@ -582,6 +583,21 @@ forming_cluster_refuses_nothing(Config) ->
         end,
         lists:seq(1, 5)
     ).
+
+%% A reaches two of three members, but the newcomer cannot get a vote without B.
+waiting_for_votes_respects_the_timeout(Config) ->
+    Reg = registry(Config),
+    [A, B, C, _] = nodes_of(Config),
+    Options = #{name => Reg, quorum => majority},
+    _ = [holt_ct:start_registry(Node, Options) || Node <- [A, B]],
+    _ = [holt_ct:await(N, fun() -> element(1, holt_nif:voters(Reg)) =:= 2 end) || N <- [A, B]],
+    ok = holt_test:partition([A, C], [B]),
+    _ = holt_ct:start_registry(C, Options),
+    holt_ct:await(A, fun() -> holt_cluster:members(Reg) =:= [{Reg, A}, {Reg, C}] end),
+    Register = [holt_registry, register, [Reg, key, 0, #{timeout => 50}]],
+    {Times, Results} = lists:unzip([holt_ct:call(A, timer, tc, Register) || _ <- lists:seq(1, 5)]),
+    ?assertEqual([{error, no_quorum}], lists:usort(Results)),
+    ?assertMatch(Us when  Us < 1000000, lists:min(Times)).
 
 %% Two that have never met the third are no minority by what they have seen, but by what they
 %% have been told; and the other way round.
