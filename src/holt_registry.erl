@@ -374,6 +374,8 @@ update_value(Registry, Key, Fun) when is_function(Fun, 1) ->
     case holt_write:update(Registry, Key, self(), Fun) of
         {ok, New, Old} -> {New, Old};
         error -> error;
+        %% Another member on this node has the name, and is stopping or restarting.
+        {error, _} -> error;
         {invalid, Cause} -> ?BADARG(Cause, [Registry, Key, Fun])
     end;
 update_value(Registry, Key, Fun) ->

@@ -451,13 +451,16 @@ update_member(Name, Key, Pid, Fun) ->
             {invalid, Cause}
     end.
 
-%% Another member on this node may have registered it.
+%% Another member on this node may have registered it.  If this member has it, the process got the
+%% name after the update had missed it.
 -spec update_beside(atom(), term(), pid(), fun((term()) -> term())) ->
     {ok, term(), term()} | error | {error, failure()} | invalid().
 update_beside(Name, Key, Pid, Fun) ->
-    case holt_nif:whereis(Name, Key) of
-        Pid -> update_at(Name, Key, Pid, Fun);
-        _ -> error
+    case {holt_nif:locate(Name, Key), holt_nif:version(Name)} of
+        {{Pid, _, Actor, _, _}, {Own, _}} when is_integer(Own), Actor =/= Own ->
+            update_at(Name, Key, Pid, Fun);
+        _ ->
+            error
     end.
 
 -spec update_at(atom(), term(), pid(), fun((term()) -> term())) ->

@@ -26,6 +26,8 @@ all() ->
         dying_processes_leave_nothing,
         terminating_process_may_do_anything,
         waiting_for_an_instance_that_stops,
+        update_races_with_a_new_holder,
+        update_finds_the_other_member_down,
         stopped_and_started_under_load,
         application_stopped_and_started_under_load
     ].
@@ -182,6 +184,33 @@ waiting_for_an_instance_that_stops(_Config) ->
         Waits
     ).
 
+%% The caller gets the name in the middle of its update, while no replica process runs.
+update_races_with_a_new_holder(_Config) ->
+    start(#{name => Reg = ?FUNCTION_NAME, orphan_ms => 600000}),
+    holt_ct:kill(whereis(Reg)),
+    Self = self(),
+    Toggler = spawn(fun Toggle() ->
+        yes = holt_registry:register_name({Reg, key, 0}, Self),
+        ok = holt_registry:unregister(Reg, key),
+        Toggle()
+    end),
+    Update = fun() -> holt_registry:update_value(Reg, key, Self, fun(Value) -> Value end) end,
+    Results = lists:usort([Update() || _ <- lists:seq(1, 200000)]),
+    holt_ct:kill(Toggler),
+    ok = holt_registry:stop(Reg),
+    ?assertEqual([], Results -- [error, {0, 0}]).
+
+update_finds_the_other_member_down(_Config) ->
+    Options = #{members => [left, right], orphan_ms => 600000, replica_restart_ms => 600000},
+    _ = [start(Options#{name => Name}) || Name <- [left, right]],
+    {ok, _} = holt_registry:register(right, key, 0),
+    {_, 0} = holt_registry:await(left, key, 10000),
+    Replica = whereis(holt_replica:process_name(right)),
+    holt_ct:kill(whereis(right)),
+    _ = holt_ct:exit_of(Replica),
+    ?assertEqual(error, holt_registry:update_value(left, key, fun(_) -> 1 end)),
+    [ok = holt_registry:stop(Name) || Name <- [left, right]].
+
 %% What users do goes on; what is left in the end is what was there in the beginning.
 stopped_and_started_under_load(Config) ->
     Reg = ?FUNCTION_NAME,
@@ -204,10 +233,15 @@ stopped_and_started_under_load(Config) ->
             _ -> ok = holt_registry:stop(Reg)
         end
     end,
+    %% The processes of a killed root exit only after they have logged their crash reports.
+    Run = fun(Count) ->
+        Killed = [Parts || Parts <- lists:map(Round, lists:seq(1, Count)), is_list(Parts)],
+        lists:foreach(fun holt_ct:exit_of/1, lists:append(Killed))
+    end,
     describe(Reg),
-    lists:foreach(Round, lists:seq(1, ?ROUNDS_WARM)),
+    Run(?ROUNDS_WARM),
     Before = pause_and_measure(Workers, [Holder]),
-    lists:foreach(Round, lists:seq(1, Rounds)),
+    Run(Rounds),
     After = pause_and_measure(Workers, [Holder]),
     ct:pal("~b rounds, seed ~b: ~p, then ~p", [Rounds, Seed, Before, After]),
     #{bytes := BytesBefore} = Before,
@@ -228,8 +262,10 @@ describe(Reg) ->
 
 %% An orphan: the next one of its name may adopt it, so it is stopped in order then.
 kill_and_stop(Reg) ->
+    Parts = [Pid || {_, Pid, _, _} <- supervisor:which_children(Reg)],
     holt_ct:kill(whereis(Reg)),
-    ok = holt_registry:stop(Reg).
+    ok = holt_registry:stop(Reg),
+    Parts.
 
 application_stopped_and_started_under_load(_Config) ->
     Reg = ?FUNCTION_NAME,
