@@ -11,7 +11,7 @@
 -spec tell(Name :: atom(), holt_nif:effect()) -> ok.
 tell(Name, {news, repaired, Member, Names, Changes, TookMs}) ->
     _ =
-        holt_log:may_say(Name, members) andalso
+        may_log(Name, Names) andalso
             ?LOG_INFO(
                 "holt: instance ~p: the copy of ~p was repaired in ~b ms, with ~b changes",
                 [Name, Member, TookMs, Changes],
@@ -20,10 +20,23 @@ tell(Name, {news, repaired, Member, Names, Changes, TookMs}) ->
     Measurements = #{count => 1, names => Names, changes => Changes, took_ms => TookMs},
     holt_bell:tell(Name, [holt, member, repaired], Measurements, of_member(Member));
 tell(Name, {news, What, Member, Names, _, _}) ->
-    _ = holt_log:may_say(Name, members) andalso say(What, Name, Member, Names),
+    _ = may_log(Name, Names) andalso say(What, Name, Member, Names),
     {Event, Metadata} = event(What),
     Measurements = #{count => 1, names => Names},
     holt_bell:tell(Name, Event, Measurements, maps:merge(of_member(Member), Metadata)).
+
+%% The default instance runs on every node, also in applications that never use it.
+-spec may_log(atom(), Names :: non_neg_integer()) -> boolean().
+may_log(Name, Names) ->
+    IsSilent =
+        case Name of
+            holt_default -> {Names, holt_nif:count(Name)} =:= {0, 0};
+            'holt_default.groups' -> {Names, holt_nif:count(Name)} =:= {0, 0};
+            %% Its children have names, so the registry logs the same events.
+            'holt_default.processes' -> true;
+            _ -> false
+        end,
+    not IsSilent andalso holt_log:may_say(Name, members).
 
 -spec of_member(holt_nif:member()) -> map().
 of_member({_, Node} = Member) ->

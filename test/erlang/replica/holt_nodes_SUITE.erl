@@ -18,6 +18,7 @@ all() ->
         node_is_killed_and_its_names_vanish,
         node_comes_back_under_its_name,
         node_stops_in_order,
+        default_instance_logs_only_when_used,
         two_holders_meet,
         link_is_cut_and_heals,
         distribution_starts_after_the_instance,
@@ -516,6 +517,30 @@ overlapping_partitions_are_warned_of_once(_Config) ->
     ?assertEqual(1, Warnings(IsOn)),
     ?assertEqual(0, Warnings(["-connect_all", "false" | IsOn])),
     ?assertEqual(0, Warnings(no_overlap())).
+
+default_instance_logs_only_when_used(Config) ->
+    File = filename:join(proplists:get_value(priv_dir, Config), "default.log"),
+    Parts = [holt_default, 'holt_default.groups', 'holt_default.processes'],
+    with_nodes(3, no_overlap(), fun([A, B, C] = Nodes) ->
+        ok = holt_ct:await_ready(Nodes, holt_default),
+        Handler = [file, logger_std_h, #{config => #{file => File}}],
+        ok = holt_ct:call(A, logger, add_handler, Handler),
+        ok = holt_ct:call(A, logger, set_primary_config, [level, info]),
+        LogAfterKill = fun(Node) ->
+            ok = holt_test:kill(Node),
+            holt_ct:await(A, fun() ->
+                not lists:keymember(Node, 2, lists:flatmap(fun holt_cluster:members/1, Parts))
+            end),
+            _ = [holt_ct:call(A, sys, get_state, [holt_replica:process_name(P)]) || P <- Parts],
+            ok = holt_ct:call(A, logger_std_h, filesync, [file]),
+            {ok, Log} = file:read_file(File),
+            Log
+        end,
+        ?assertEqual(nomatch, string:find(LogAfterKill(C), "holt_default")),
+        yes = holt_ct:call(B, fun() -> holt:register_name(name, holt_ct:start()) end),
+        await_count([A], holt_default, 1),
+        ?assertMatch([_], binary:matches(LogAfterKill(B), <<"nobody reaches">>))
+    end).
 
 start_counter() ->
     Counter = spawn(fun() -> count_warnings(0) end),

@@ -16,6 +16,7 @@
 %% Nodes
 -export([start_nodes/2, start_strangers/2, start_unnamed/1, stop_nodes/1]).
 -export([call/2, call/4, connect/1, disconnect/2, refuse/2, start_registry/2, await/2]).
+-export([await_ready/2, await_equal/2]).
 %% Watchers
 -export([watch/2, missed/1, exit_watch/2, exit_reason/2]).
 %% gen_server callbacks
@@ -41,6 +42,14 @@ wait_until(Fun) ->
 -spec wait_until(fun(() -> term()), DeadlineMs :: non_neg_integer()) -> ok.
 wait_until(Fun, DeadlineMs) ->
     holt_test:wait_until(Fun, erlang:monotonic_time(millisecond) + DeadlineMs).
+
+%% @doc Waits until the fun returns `Expected'.
+-spec await_equal(Expected :: term(), fun(() -> term())) -> ok.
+await_equal(Expected, Fun) ->
+    wait_until(fun() ->
+        Found = Fun(),
+        Found =:= Expected orelse #{expected => Expected, found => Found}
+    end).
 
 %% @doc Wait for the end of a process and return its reason.
 -spec exit_of(pid()) -> term().
@@ -293,6 +302,17 @@ start_registry(Node, Options) ->
         true = unlink(Root),
         Root
     end).
+
+%% @doc Waits until these members have their votes and a direct session with each other.
+-spec await_ready([node()], Instance :: atom()) -> ok.
+await_ready(Nodes, Name) ->
+    Await = fun() ->
+        ok = holt_cluster:await_ready(Name, #{members => length(Nodes), timeout => 30000}),
+        await_equal([node()], fun() ->
+            Nodes -- [Node || #{member := {_, Node}, state := up} <- holt_cluster:peers(Name)]
+        end)
+    end,
+    lists:foreach(fun(Node) -> call(Node, Await) end, Nodes).
 
 %% @doc Wait on a node until the fun says true there.
 -spec await(test_node(), fun(() -> term())) -> ok.
