@@ -439,25 +439,18 @@ sanitize-native: $(addprefix $(NATIVE)/,asan/test_unit asan/test_sim asan/test_n
 sanitize-has-node:
 	@echo $(if $(NODE_MISSING),,yes)
 
-RUN_SOAK = SEED=$${SEED:-$$(date +%s)} STAGE_SECONDS_MAX=0 $(CLEAN_ENV) JOBS=$(JOBS) tools/run-tests
-
-## soak          Run the randomized tests with new seeds (MINUTES=10 per part)
+## soak          Run the randomized tests with new seeds, for about MINUTES=10
 .PHONY: soak
 soak:
 	@tools/require test
-	@$(MAKE) --no-print-directory all test-sim-native
-	@SIM_NEW=1 SIM_SECONDS=$$(( $${MINUTES:-10} * 60 )) $(NATIVE)/verify/test_sim
-	@$(RUN_SOAK) unit node prop eunit ct daemon
-	@HOLT_SOAK=$$(( $${MINUTES:-10} * 60 )) $(RUN_SOAK) holt_real_SUITE
-	@HOLT_SOAK=$$(( $${MINUTES:-10} * 18 )) $(RUN_SOAK) holt_supervisor_real_SUITE
-	@$(MAKE) --no-print-directory soak-deploys
+	@$(CLEAN_ENV) JOBS=$(JOBS) tools/soak
 
 ## soak-deploys  Run named children through REPLACEMENTS=200 new nodes and NETSPLITS=50
 .PHONY: soak-deploys
 soak-deploys:
 	@tools/require test
-	@REPLACEMENTS=$${REPLACEMENTS:-200} NETSPLITS=$${NETSPLITS:-50} \
-	  $(RUN_SOAK) holt_named_soak_SUITE
+	@REPLACEMENTS=$${REPLACEMENTS:-200} NETSPLITS=$${NETSPLITS:-50} SEED=$${SEED:-$$(date +%s)} \
+	  STAGE_SECONDS_MAX=0 $(CLEAN_ENV) JOBS=$(JOBS) tools/run-tests holt_named_soak_SUITE
 
 ## fuzz          Fuzz the parsers with libFuzzer (MINUTES=2 each, TARGETS="rows key")
 TARGETS ?= $(FUZZ_TARGETS)

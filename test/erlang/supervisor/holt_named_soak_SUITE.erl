@@ -3,7 +3,7 @@
 %% order. After each step every child runs once, holds its name and has its state.
 %%
 %% `REPLACEMENTS', `NETSPLITS' and `SEED' in the environment set the size and the order. The
-%% defaults are a short run for `make test'; `make soak' runs the full size.
+%% defaults are a short run for `make test'; `HOLT_SOAK' ends a run after that many seconds.
 -module(holt_named_soak_SUITE).
 
 -include_lib("stdlib/include/assert.hrl").
@@ -30,14 +30,26 @@ setting(Name, Default) ->
 nothing_is_lost_or_doubled(_Config) ->
     Seed = setting("SEED", 1),
     _ = rand:seed(exsss, Seed),
+    End = erlang:monotonic_time(second) + setting("HOLT_SOAK", 1 bsl 32),
     Kills = replacements() div 4,
     Counts = [{shutdown, replacements() - Kills}, {kill, Kills}, {netsplit, netsplits()}],
     Steps = shuffle([Step || {Step, Count} <- Counts, _ <- lists:seq(1, Count)]),
     io:format(user, "~nSEED=~b, ~b children, steps: ~w~n", [Seed, length(all_keys()), Counts]),
     Cluster = holt_ct_deploy:start(4, #{}),
     _ = holt_ct_deploy:fill(Cluster, all_keys()),
-    _ = holt_ct_deploy:settle(lists:foldl(fun step/2, Cluster, lists:enumerate(Steps)), all_keys()),
-    io:format(user, "~b steps: no child lost, doubled or without its state~n", [length(Steps)]).
+    {Last, Left} = run(lists:enumerate(Steps), Cluster, End),
+    _ = holt_ct_deploy:settle(Last, all_keys()),
+    Done = [length(Steps) - length(Left), length(Steps)],
+    io:format(user, "~b of ~b steps: no child lost, doubled or without its state~n", Done).
+
+run([], Cluster, _End) ->
+    {Cluster, []};
+run([Step | Steps], Cluster, End) ->
+    Next = step(Step, Cluster),
+    case erlang:monotonic_time(second) < End of
+        true -> run(Steps, Next, End);
+        false -> {Next, Steps}
+    end.
 
 all_keys() ->
     saving_keys() ++ keys(holt_ct_deploy:usual_kinds(), 30).
