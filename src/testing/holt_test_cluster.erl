@@ -117,9 +117,10 @@ await_in_sync(Pid, Instance, TimeoutMs) ->
             Wrong
     end.
 
--spec await_in_sync_loop(atom(), [{node(), pid() | daemon, [node()]}], integer(), term()) ->
-    answer(ok).
-await_in_sync_loop(Instance, Links, Deadline, Former) ->
+-spec await_in_sync_loop(
+    atom(), {[{node(), pid() | daemon, [node()]}], Dead :: [node()]}, integer(), term()
+) -> answer(ok).
+await_in_sync_loop(Instance, {Links, Dead}, Deadline, Former) ->
     States = [{Node, sync_state(Node, Control, Instance, Links)} || {Node, Control, _} <- Links],
     Held = [Node || {Node, State} <- States, State =/= no_instance],
     Wanted = fun(Node) ->
@@ -128,7 +129,7 @@ await_in_sync_loop(Instance, Links, Deadline, Former) ->
     end,
     Late = [
         {Node, State}
-     || {Node, State} <- States, State =/= no_instance, not is_in_sync(State, Wanted(Node))
+     || {Node, State} <- States, State =/= no_instance, not is_in_sync(State, Wanted(Node), Dead)
     ],
     Now = {Late, States},
     IsLate = erlang:monotonic_time(millisecond) >= Deadline,
@@ -143,12 +144,12 @@ await_in_sync_loop(Instance, Links, Deadline, Former) ->
             receive
             after 20 -> ok
             end,
-            await_in_sync_loop(Instance, Links, Deadline, Now)
+            await_in_sync_loop(Instance, {Links, Dead}, Deadline, Now)
     end.
 
--spec is_in_sync(term(), [node()]) -> boolean().
-is_in_sync({true, Up, _Version}, Wanted) -> Wanted -- Up =:= [];
-is_in_sync(_, _) -> false.
+-spec is_in_sync(term(), Wanted :: [node()], Dead :: [node()]) -> boolean().
+is_in_sync({true, Up, _Version}, Wanted, Dead) -> Wanted -- Up =:= [] andalso Up -- Dead =:= Up;
+is_in_sync(_, _, _) -> false.
 
 -spec sync_state(node(), pid() | daemon, atom(), [{node(), pid() | daemon, [node()]}]) -> term().
 sync_state(Node, daemon, Instance, Links) ->
@@ -278,7 +279,8 @@ handle(cluster, #data{nodes = Nodes, daemons = Daemons} = Data) ->
 handle(links, #data{nodes = Nodes, daemons = Daemons} = Data) ->
     Running = running(Nodes ++ Daemons, Data),
     Links = [{Name, control(Name, Data), linked(Name, Running, Data)} || Name <- Running],
-    {{links, Links}, Data};
+    Dead = [Name || #member{name = Name, state = dead} <- maps:values(Data#data.members)],
+    {{links, {Links, Dead}}, Data};
 handle({partition, Left, Right}, #data{cuts = Cuts} = Data) ->
     Ends = [End || A <- Left, B <- Right, End <- ends(A, B, Data)],
     Cut = Data#data{cuts = lists:usort([pair(A, B) || A <- Left, B <- Right] ++ Cuts)},

@@ -131,7 +131,9 @@ sync_state(Instance) ->
     try
         #{version := Version} = holt_cluster:info(Instance),
         Up = [Node || #{member := {_, Node}, state := up} <- holt_cluster:peers(Instance)],
-        {holt_cluster:in_sync(Instance), lists:sort(Up), Version}
+        %% The members can agree while all of them still show the names of a lost node.
+        Suspects = [Member || #{state := suspect} = Member <- holt_cluster:members(Instance, all)],
+        {holt_cluster:in_sync(Instance) andalso Suspects =:= [], lists:sort(Up), Version}
     catch
         error:badarg -> no_instance
     end.

@@ -22,6 +22,7 @@ all() ->
         cut_outlives_a_restart,
         nodes_are_added_partitioned_and_shut_down,
         one_way_is_one_way,
+        suspect_member_is_not_in_sync,
         daemon_may_lose_and_be_deaf,
         shares_are_drawn,
         clocks_are_shifted
@@ -236,6 +237,19 @@ cut_outlives_a_restart(_Config) ->
     ok = holt_test:heal(),
     ?assertEqual([B, C, D], cluster_nodes(A, [B, C, D])),
     ok = holt_test:await_in_sync(names, ?SYNC_MS).
+
+%% The frozen node does not answer the probes, so the killed one stays suspect.
+suspect_member_is_not_in_sync(_Config) ->
+    Options = #{instances => [#{name => names, probe_ms => 2000}]},
+    #{nodes := [A, Frozen, Killed]} = holt_test:start_cluster(3, Options),
+    _ = register_on(Killed, names, key),
+    ok = holt_test:await_in_sync(names, ?SYNC_MS),
+    ok = holt_test:freeze(Frozen),
+    ok = holt_test:kill(Killed),
+    ?assertError({not_in_time, _}, holt_test:await_in_sync(names, 200)),
+    ok = holt_test:thaw(Frozen),
+    ok = holt_test:await_in_sync(names, ?SYNC_MS),
+    ?assertEqual([], holt_test:call(A, holt_registry, lookup, [names, key])).
 
 cluster_nodes(At, Of) ->
     Connected = holt_test:call(At, erlang, nodes, [connected]),
