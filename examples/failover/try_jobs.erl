@@ -24,6 +24,8 @@ main() ->
 run() ->
     #{nodes := [A, B, _] = Nodes} = holt_test:start_cluster(3),
     [ok = holt_test:call(Node, ?MODULE, serve, []) || Node <- Nodes],
+    Ready = [jobs, #{members => 3, timeout => ?WAIT_MS}],
+    [ok = holt_test:call(Node, holt_cluster, await_ready, Ready) || Node <- Nodes],
 
     %% Asked for on one node, and again on another one.
     Pids = [Pid || Job <- lists:seq(1, ?JOBS), {ok, Pid} <- [on(A, start, [Job])]],
@@ -35,9 +37,12 @@ run() ->
     {Lost, [Next | _]} = on(A, where, [1]),
     [Other | _] = Nodes -- [Lost],
     Kept = [Pid || Pid <- Pids, node(Pid) =/= Lost],
+    ok = holt_test:await_in_sync(jobs, ?WAIT_MS),
     ok = holt_test:kill(Lost),
     Left = Nodes -- [Lost],
-    await(fun() -> [length(on(Node, all, [])) || Node <- Left] =:= [?JOBS, ?JOBS] end),
+    %% Until a node has noticed the loss, it still lists the jobs of the lost one.
+    Running = fun(Node) -> length([Pid || {_, Pid} <- on(Node, all, []), node(Pid) =/= Lost]) end,
+    await(fun() -> lists:map(Running, Left) =:= [?JOBS, ?JOBS] end),
     {Next, _} = on(Other, where, [1]),
     [] = Kept -- [Pid || {_, Pid} <- on(Other, all, [])],
     io:format("a node was killed, and its ~b jobs run on the others~n", [?JOBS - length(Kept)]),

@@ -56,7 +56,7 @@ defmodule FirstVersionTest do
     :ok = Holt.Tracker.leave_hordes(supervisor_2)
     eventually(fn -> is_pid(Holt.Registry.lookup(name)) end)
     assert {_, _} = GenServer.call(name, :next)
-    assert Holt.Supervisor.count_children(supervisor_1).active == 1
+    eventually(fn -> Holt.Supervisor.count_children(supervisor_1).active == 1 end)
     :ok = Holt.Supervisor.terminate_child(supervisor_1, :gen_server)
     assert Holt.Registry.lookup(name) == :undefined
   end

@@ -50,8 +50,9 @@ defmodule RoomsTest do
     assert places(b) |> Map.values() |> Enum.uniq() |> Enum.sort() == Enum.sort([a, b, c])
     for name <- @rooms, do: assert({1, _} = call(b, Rooms.Room, :enter, [name]))
 
-    for node <- [a, b],
-        do: eventually(fn -> call(node, Holt.Registry, :meta, [Rooms.Registry, hd(@rooms)]) end)
+    for node <- [a, b], name <- @rooms do
+      eventually(fn -> call(node, Holt.Registry, :meta, [Rooms.Registry, name]) == {:ok, 1} end)
+    end
 
     {_, lost} = {a, for({name, ^c} <- places(a), do: name)}
     assert lost != []
@@ -71,6 +72,7 @@ defmodule RoomsTest do
     answers = Task.await_many(tasks, @wait_ms)
     assert Enum.any?(answers, &match?({:ok, _}, &1))
     eventually(fn -> for(node <- nodes, do: active(node)) == [1, 1, 1] end)
+    :ok = Holt.Test.await_in_sync(Rooms.Registry, @wait_ms)
     assert {1, _} = call(c, Rooms.Room, :enter, ["all"])
     assert call(a, Rooms.Room, :close, ["all"]) == :ok
     eventually(fn -> for(node <- nodes, do: active(node)) == [0, 0, 0] end)
