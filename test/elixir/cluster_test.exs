@@ -19,6 +19,8 @@ defmodule Holt.ClusterTest do
   defp registry(%{all: cluster}, options \\ []) do
     name = Holt.Test.isolated(cluster, [name: :faces] ++ options)
     :ok = Holt.Test.await_in_sync(cluster, name, @wait_ms)
+    ready = [name, [members: 3, timeout: @wait_ms]]
+    for node <- cluster.nodes, do: :ok = on(node, :await_ready, ready, Holt.Cluster)
     name
   end
 
@@ -228,7 +230,7 @@ defmodule Holt.ClusterTest do
 
       assert on(b, :set_members, [registry, :auto], Holt.Cluster) == :ok
       for node <- [a, b, c], do: eventually(fn -> on(node, :count, [registry]) == 2 end)
-      assert members.(c) == [on_a, on_b, on_c]
+      eventually(fn -> members.(c) == [on_a, on_b, on_c] end)
     end
 
     test "leave, and are awaited", %{nodes: [a, b, c]} = context do

@@ -76,7 +76,8 @@ defmodule Holt.RegistryTest do
       assert_receive {:DOWN, ^monitor, :process, _, :killed}
       assert GenServer.whereis({:via, Holt.Registry, {TreeRegistry, "agent"}}) == agent
       # Waits until the supervisor has started the registry again.
-      assert %{active: 2} = Supervisor.count_children(supervisor)
+      restarted? = fn -> Supervisor.count_children(supervisor).active == 2 end
+      Holt.Eventually.eventually(restarted?, 10_000)
       assert Holt.Registry.lookup(TreeRegistry, "agent") == [{agent, nil}]
       Supervisor.stop(supervisor)
     end

@@ -355,6 +355,7 @@ slow_subscriber_has_missed_something(Config) ->
     _ = [
         begin
             {N, _} = holt_registry:update_value(Reg, key, fun(_) -> N end),
+            _ = N rem 500 =:= 0 andalso token(Quick),
             N rem 5 =:= 0 andalso tell_now(Reg)
         end
      || N <- lists:seq(1, Count)
@@ -589,6 +590,8 @@ listeners_see_the_loser_exit_last(Config) ->
     true = erlang:register(last_listener, self()),
     Follower = holt_registry:subscribe(Reg, all),
     Loser = holt_ct:register(Reg, key, 1, []),
+    %% Two changes in quick succession would reach the subscriber as one message.
+    tell_now(Reg),
     Monitor = monitor(process, Loser),
     Winner = holt_ct:start(),
     ok = holt_registry:give_away(Reg, key, Winner),
@@ -670,9 +673,8 @@ callbacks_that_raise_hurt_nobody(Config) ->
     One = holt_ct:register(Reg, bad, raise, []),
     Two = holt_ct:register(Reg, good, 2, []),
     holt_ct:wait_until(fun() -> messages(Callbacks) =:= [{registered, good, Two, 2, normal}] end),
-    ?assertEqual(
-        [{register, Reg, bad, One, raise}, {register, Reg, good, Two, 2}], messages(Beside)
-    ),
+    Expected = [{register, Reg, bad, One, raise}, {register, Reg, good, Two, 2}],
+    holt_ct:await_equal(Expected, fun() -> messages(Beside) end),
     ?assertEqual(Listener, listener(Reg)),
     _ = [stop(Pid) || Pid <- [Callbacks, Beside]],
     _ = [exit(Pid, kill) || Pid <- [One, Two]],
@@ -705,6 +707,7 @@ events_process_is_killed(Config) ->
     Register = fun(Key) -> yes = holt_registry:register_name({Reg, Key}, Pid) end,
     Register(1),
     await_events(hd(Followers), [{registered, user, 1, {Pid, undefined}, undefined}]),
+    _ = sys:get_state(holt_events:process_name(Reg)),
     ok = sys:suspend(whereis(Reg)),
     ok = holt_ct:kill(whereis(holt_events:process_name(Reg))),
     Register(2),
@@ -725,7 +728,7 @@ events_process_is_killed_over_and_over(Config) ->
     _ = [
         begin
             holt_ct:wait_until(fun() -> is_pid(whereis(holt_events:process_name(Reg))) end),
-            exit(whereis(holt_events:process_name(Reg)), kill),
+            holt_ct:kill(whereis(holt_events:process_name(Reg))),
             sys:get_state(hd(Followers))
         end
      || _ <- lists:seq(1, 15)

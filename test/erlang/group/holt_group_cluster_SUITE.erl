@@ -387,8 +387,7 @@ cut_is_bridged_by_who_reaches_both(Config) ->
     %% In sight for as long as C says so, which may take a moment to be known.
     holt_ct:wait_until(fun() ->
         at(A, fun() ->
-            #{actors := Actors} = holt_cluster:info(Scope),
-            [vouched || #{member := {_, Node}, sight := vouched} <- Actors, Node =:= B] =/= []
+            holt_remote:vouchers(Scope, {Scope, B}) =/= []
         end)
     end),
     at(A, fun() -> [{ok, 1} = holt_group:publish(Scope, room, N) || N <- lists:seq(1, 50)] end),
@@ -523,10 +522,7 @@ start(Config) ->
     Scope = registry(Config),
     Nodes = nodes_of(Config),
     _ = [start_scope(Node, Scope) || Node <- Nodes],
-    [
-        holt_ct:await(Node, fun() -> length(holt_cluster:members(Scope)) =:= length(Nodes) end)
-     || Node <- Nodes
-    ],
+    ok = holt_ct:await_ready(Nodes, Scope),
     {Scope, Nodes}.
 
 start_scope(Node, Scope) ->

@@ -61,6 +61,7 @@ groups_are_those_of_the_nodes(Config) ->
     OfA = join(A, Scope, Rooms, 3, #{nick => "ann"}),
     _ = join(B, Scope, tl(Rooms), 2, undefined),
     await_count(A, Daemon, Scope, 3 * 6 + 2 * 5),
+    holt_ct_cluster:await_count([A], Scope, 3 * 6 + 2 * 5),
     Same = fun(Function, Arguments, Request) ->
         Theirs = holt_ct:call(A, holt_group, Function, [Scope | Arguments]),
         ?assertEqual({Arguments, sorted(Theirs)}, {Arguments, sorted(ask(A, Daemon, Request))})

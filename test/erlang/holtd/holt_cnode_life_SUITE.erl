@@ -87,6 +87,7 @@ erl_call_is_left_alone(Config) ->
 application_stops_and_starts(Config) ->
     {Reg, [A, B]} = start_everywhere(Config),
     Daemon = start_daemon(Config, ["--peer", peer_name(A)]),
+    _ = members([A, B], Reg, [Daemon]),
     _ = [register_many(Node, Reg, 100) || Node <- [A, B]],
     await_count(A, Daemon, Reg, 200),
     lists:foreach(
@@ -111,6 +112,7 @@ application_stops_and_starts(Config) ->
 instance_ends_and_begins_again(Config) ->
     {Reg, [A, B]} = start_everywhere(Config),
     Daemon = start_daemon(Config, ["--peer", peer_name(A)]),
+    _ = members([A, B], Reg, [Daemon]),
     _ = register_many(A, Reg, 30),
     _ = register_many(B, Reg, 30),
     await_count(A, Daemon, Reg, 60),
@@ -128,6 +130,7 @@ instance_ends_and_begins_again(Config) ->
 replica_is_killed(Config) ->
     {Reg, [A, B]} = start_everywhere(Config),
     Daemon = start_daemon(Config, ["--peer", peer_name(A)]),
+    _ = members([A, B], Reg, [Daemon]),
     _ = register_many(B, Reg, 100),
     await_count(A, Daemon, Reg, 100),
     holt_ct:call(B, fun() -> holt_ct:kill(whereis(holt_replica:process_name(Reg))) end),

@@ -67,6 +67,7 @@ prefixes_are_those_of_the_nodes(Config) ->
     _ = holt_ct:call(A, fun() -> register_keys(Reg, Keys) end),
     _ = holt_ct:call(B, fun() -> register_keys(Reg, [<<"a">>, <<"b/1">>, <<"ä/1"/utf8>>, a]) end),
     await_count(A, Daemon, Reg, 3004),
+    holt_ct_cluster:await_count([A], Reg, 3004),
     [
         ?assertEqual(
             lists:sort(holt_ct:call(A, holt_registry, prefix, [Reg, Prefix])),
@@ -99,6 +100,7 @@ processes_of_a_node_are_counted(Config) ->
     Owner = register_many(A, Reg, 70),
     _ = register_many(B, Reg, 30),
     await_count(A, Daemon, Reg, 100),
+    holt_ct_cluster:await_count([A], Reg, 100),
     Counts = fun() ->
         Daemons = [ask(A, Daemon, {count, Reg, Node}) || Node <- Nodes ++ ['no@where']],
         Theirs = [
@@ -123,6 +125,7 @@ rows_are_explained(Config) ->
     Daemon = start_daemon(Config, ["--peer", peer_name(A)]),
     Pid = holt_ct:call(B, fun() -> holt_ct:register(Reg, {user, 7}, #{a => 1}, []) end),
     await_count(A, Daemon, Reg, 1),
+    holt_ct_cluster:await_count([A], Reg, 1),
     Theirs = holt_ct:call(A, holt_nif, explain, [Reg, {user, 7}]),
     Ours = ask(A, Daemon, {explain, Reg, {user, 7}}),
     ?assertMatch(
@@ -219,11 +222,9 @@ changes_tell_what_was(Config) ->
         Unregistered
     ),
     Next = holt_ct:call(B, fun() -> holt_ct:register(Reg, {user, 7}, v3, []) end),
+    ?assertMatch([#{type := registered, pid := Next}], heard(Ref, 1)),
     holt_ct:call(B, holt_ct, kill, [Next]),
-    ?assertMatch(
-        [#{type := registered, pid := Next}, #{type := unregistered, pid := Next, reason := down}],
-        heard(Ref, 2)
-    ),
+    ?assertMatch([#{type := unregistered, pid := Next, reason := down}], heard(Ref, 1)),
     holt_daemon:stop(Daemon).
 
 filters_let_through_what_is_wanted(Config) ->
@@ -255,7 +256,7 @@ filters_let_through_what_is_wanted(Config) ->
 
 members_come_and_go_as_one(Config) ->
     {Reg, [A, B]} = start_everywhere(Config),
-    Daemon = start_daemon(Config, ["--peer", peer_name(A)]),
+    Daemon = start_met(Config, Reg, [A, B], []),
     _ = register_many(B, Reg, 2000),
     await_count(A, Daemon, Reg, 2000),
     All = watch(A, Daemon, Reg, all),
@@ -292,7 +293,11 @@ shadows_equal_the_view(Config) ->
         end)
      || Node <- Nodes
     ],
-    [holt_ct:call(node(Pid), holt_ct, kill, [Pid]) || Pid <- lists:sublist(Pids, 5)],
+    %% Some may have lost a conflict and exited already.
+    [
+        holt_ct:call(node(Pid), fun() -> exit(Pid, kill) andalso holt_ct:exit_of(Pid) end)
+     || Pid <- lists:sublist(Pids, 5)
+    ],
     View = await_same(Nodes, Daemon, Reg),
     Shadow = follow(Ref, #{}, maps:from_list([{K, {P, V}} || {K, P, V} <- View])),
     ?assertEqual(lists:sort(View), lists:sort([{K, P, V} || {K, {P, V}} <- maps:to_list(Shadow)])),

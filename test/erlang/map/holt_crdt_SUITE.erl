@@ -482,7 +482,7 @@ deltas_are_carried(Config) ->
     carry(Map, Other, fun(Deltas) -> Deltas end),
     ?assertEqual([{a, 3}], holt_crdt:to_list(Map)),
     %% A new life of the replica process: whoever takes begins anew.
-    holt_ct:kill(whereis(holt_replica:process_name(Map))),
+    holt_observer:kill_registered(holt_replica:process_name(Map)),
     ok = holt_crdt:put(Map, c, 1),
     carry(Map, Other, fun(Deltas) -> Deltas end),
     ?assertEqual([{a, 3}, {c, 1}], lists:sort(holt_crdt:to_list(Other))).

@@ -111,6 +111,7 @@ puts_at_each_start_leave_one(Config) ->
     lists:foreach(
         fun(Start) ->
             call(A, fun() -> ok = holt_crdt:stop(Map) end),
+            call(A, fun holt_ct_cluster:tick/0),
             _ = start_map(A, #{name => Map}),
             call(A, fun() -> ok = holt_crdt:put(Map, key, Start) end)
         end,

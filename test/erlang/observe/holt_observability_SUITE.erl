@@ -459,7 +459,7 @@ conflicts_are_told(Config) ->
     [A, B, _] = nodes_of(Config),
     ok = listen(B, ?KEEP),
     %% Neither had met anybody: the older one stays.
-    {Older, Newer} = holt_ct_cluster:two_holders(A, B, #{name => Reg}, []),
+    {Older, Newer, _} = holt_ct_cluster:two_holders(A, B, #{name => Reg}, []),
     {_, #{count := 1}, Metadata} = await(B, Reg, is([holt, name, conflict])),
     ?assertEqual(
         #{name => Reg, key => key, value => newer, lost => Newer, won => Older}, Metadata
@@ -527,7 +527,8 @@ lag_is_measured(Config) ->
     #{lag := 10, lag_ms := LagMs, lag_bytes := Bytes} = Of(B),
     Passed = erlang:monotonic_time(millisecond) - Before,
     ct:pal("~b ms of ~b, ~b bytes", [LagMs, Passed, Bytes]),
-    ?assert(LagMs =< Passed),
+    %% Both clocks round down to milliseconds.
+    ?assert(LagMs =< Passed + 1),
     ?assert(Bytes > 100),
     holt_ct:wait_until(fun() ->
         Peer = Of(C),

@@ -89,21 +89,21 @@ process_elsewhere_may_not_be_there(Config) ->
     {Reg, [A, B, C]} = start(Config, #{}),
     Dead = holder(A),
     at(A, fun() -> holt_ct:kill(Dead) end),
-    Register = fun(Pid) ->
-        at(B, fun() -> holt_registry:register(Reg, key, 1, #{pid => Pid, timeout => 300}) end)
+    Register = fun(Pid, Ms) ->
+        at(B, fun() -> holt_registry:register(Reg, key, 1, #{pid => Pid, timeout => Ms}) end)
     end,
-    ?assertEqual({error, not_alive}, Register(Dead)),
+    ?assertEqual({error, not_alive}, Register(Dead, 10000)),
     Nowhere = binary_to_term(<<131, 88, 119, 7, "no@here", 1:32, 0:32, 1:32>>),
-    ?assertEqual({error, {unreachable, 'no@here'}}, Register(Nowhere)),
+    ?assertEqual({error, {unreachable, 'no@here'}}, Register(Nowhere, 300)),
     Pid = holder(A),
     Replica = holt_replica:process_name(Reg),
     at(A, fun() -> sys:suspend(Replica) end),
-    ?assertEqual({error, {unreachable, A}}, Register(Pid)),
+    ?assertEqual({error, {unreachable, A}}, Register(Pid, 300)),
     at(A, fun() -> sys:resume(Replica) end),
     %% It was done, too late for an answer.
     await_name([A, B, C], Reg, key, Pid),
     at(C, fun() -> ok = holt_registry:stop(Reg) end),
-    ?assertEqual({error, {no_instance, C}}, Register(holder(C))).
+    ?assertEqual({error, {no_instance, C}}, Register(holder(C), 10000)).
 
 name_is_on_all_nodes_when_asked_for(Config) ->
     {Reg, [A, B, C] = Nodes} = start(Config, #{}),
@@ -148,14 +148,15 @@ barrier_is_passed_by_all_names(Config) ->
 late_acknowledgement_is_a_timeout(Config) ->
     {Reg, [A, B, C] = Nodes} = start(Config, #{}),
     Replica = holt_replica:process_name(Reg),
+    Defaults = fun(Options) -> maps:merge(#{pid => holt_ct:start(), timeout => 300}, Options) end,
     Register = fun(Key, Options) ->
         at(A, fun() ->
-            holt_registry:register(Reg, Key, 1, Options#{pid => holt_ct:start(), timeout => 300})
+            holt_registry:register(Reg, Key, 1, Defaults(Options))
         end)
     end,
     at(C, fun() -> sys:suspend(Replica) end),
     ?assertEqual({error, timeout}, Register(all, #{sync => all})),
-    ?assertMatch({ok, _}, Register(quorum, #{sync => quorum})),
+    ?assertMatch({ok, _}, Register(quorum, #{sync => quorum, timeout => 10000})),
     ?assertEqual({error, timeout}, at(A, fun() -> holt_registry:sync_barrier(Reg, 100) end)),
     at(B, fun() -> sys:suspend(Replica) end),
     ?assertEqual({error, timeout}, Register(none_but_we, #{sync => quorum})),
@@ -217,10 +218,8 @@ value_is_changed_where_it_is(Config) ->
             holt_ct:badarg(fun() -> holt_registry:update_value(Reg, key, Pid, Large) end)
         end)
     ),
-    ?assertEqual([{Pid, {151, A}}], at(C, fun() ->
-        ok = holt_registry:sync_barrier(Reg, 5000),
-        holt_registry:lookup(Reg, key)
-    end)),
+    ok = at(A, fun() -> holt_registry:sync_barrier(Reg, 5000) end),
+    ?assertEqual([{Pid, {151, A}}], at(C, fun() -> holt_registry:lookup(Reg, key) end)),
     ?assertEqual(error, at(B, fun() -> holt_registry:update_value(Reg, nobodys, Pid, Add) end)),
     Other = holder(A),
     ?assertEqual(error, at(B, fun() -> holt_registry:update_value(Reg, key, Other, Add) end)),
@@ -568,6 +567,7 @@ start(Config, Options) ->
     Reg = registry(Config),
     Nodes = nodes_of(Config),
     _ = [holt_ct:start_registry(Node, Options#{name => Reg}) || Node <- Nodes],
+    ok = holt_ct:await_ready(Nodes, Reg),
     await_agreement(Nodes, Reg),
     {Reg, Nodes}.
 

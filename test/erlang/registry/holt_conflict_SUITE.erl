@@ -153,7 +153,7 @@ loser_that_stays_is_killed(Config) ->
     {Older, Newer} = two_watched(Case, #{conflict_grace_ms => 200}, [trap_exit]),
     ?assertEqual(killed, reason(A, Older)),
     await_name([A, B], Reg, key, pid(Newer)),
-    ?assertMatch(#{losers_killed := 1}, holt_ct:call(A, holt_cluster, info, [Reg])).
+    await_counters(A, Reg, #{losers_killed => 1}).
 
 %% Nobody told it to go.
 loser_that_stays_may_stay(Config) ->
@@ -223,9 +223,7 @@ function_keeps_the_older(Config) ->
     ),
     await_name([A, B], Reg, key, pid(Older)),
     ?assertEqual(1, calls(Nodes)),
-    ?assertMatch(
-        #{contests := 1, contests_failed := 0}, holt_ct:call(B, holt_cluster, info, [Reg])
-    ),
+    await_counters(B, Reg, #{contests => 1, contests_failed => 0}),
     await_agreement([A, B], Reg).
 
 function_keeps_the_newer(Config) ->
@@ -296,9 +294,7 @@ fails(Config, Function) ->
     ),
     await_name([A, B], Reg, key, pid(Newer)),
     ?assertEqual(1, calls(Nodes)),
-    ?assertMatch(
-        #{contests := 1, contests_failed := 1}, holt_ct:call(B, holt_cluster, info, [Reg])
-    ).
+    await_counters(B, Reg, #{contests => 1, contests_failed => 1}).
 
 %% A and C do not speak with each other; B carries the verdict.
 function_decides_beyond_a_cut(Config) ->
@@ -306,6 +302,7 @@ function_decides_beyond_a_cut(Config) ->
     _ = [holt_ct:start_registry(Node, Options) || Node <- Nodes],
     _ = [holt_ct:call(Node, fun() -> holt_ct:register(Reg, node(), 0, []) end) || Node <- Nodes],
     await_count(Nodes, Reg, 3),
+    ok = holt_ct:await_ready(Nodes, Reg),
     ok = holt_test:cut(A, C),
     [
         holt_ct:await(At, fun() ->
@@ -499,6 +496,11 @@ together(Reg, Nodes) ->
 
 watched(Node, Pid) ->
     {Pid, holt_ct:exit_watch(Node, Pid)}.
+
+await_counters(Node, Reg, Expected) ->
+    holt_ct:await_equal(Expected, fun() ->
+        maps:with(maps:keys(Expected), holt_ct:call(Node, holt_cluster, info, [Reg]))
+    end).
 
 pid({Pid, _Watcher}) ->
     Pid.

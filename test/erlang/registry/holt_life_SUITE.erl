@@ -195,10 +195,17 @@ update_races_with_a_new_holder(_Config) ->
         Toggle()
     end),
     Update = fun() -> holt_registry:update_value(Reg, key, Self, fun(Value) -> Value end) end,
-    Results = lists:usort([Update() || _ <- lists:seq(1, 200000)]),
+    Timer = erlang:start_timer(500, Self, stop),
+    Results = results_until(Timer, Update, []),
     holt_ct:kill(Toggler),
     ok = holt_registry:stop(Reg),
     ?assertEqual([], Results -- [error, {0, 0}]).
+
+results_until(Timer, Fun, Results) ->
+    receive
+        {timeout, Timer, _} -> Results
+    after 0 -> results_until(Timer, Fun, ordsets:add_element(Fun(), Results))
+    end.
 
 update_finds_the_other_member_down(_Config) ->
     Options = #{members => [left, right], orphan_ms => 600000, replica_restart_ms => 600000},

@@ -546,9 +546,12 @@ root_ends_with_its_parent(_Config) ->
             {Parent, started} -> ok
         end,
         {ok, _} = holt_registry:register(child, key, Reason),
-        Root = whereis(child),
+        Watcher = monitor(process, child),
+        _ = sys:get_state(child),
         Parent ! {stop, Reason},
-        ?assertEqual(Reason, holt_ct:exit_of(Root)),
+        receive
+            {'DOWN', Watcher, process, _, Why} -> ?assertEqual(Reason, Why)
+        end,
         holt_nif:count(child)
     end,
     Gone = {invalid, no_instance},

@@ -155,7 +155,11 @@ three_nodes_do_not_mix_instances(Config) ->
     await_name(Nodes, Reg, key, One).
 
 three_nodes_one_stops_its_instance(Config) ->
-    {Reg, [A, B, C] = Nodes} = start_everywhere(Config),
+    Reg = registry(Config),
+    [A, B, C] = Nodes = nodes_of(Config),
+    %% Only the goodbye can remove the names in time.
+    _ = [holt_ct:start_registry(N, #{name => Reg, replica_restart_ms => 600000}) || N <- Nodes],
+    ok = holt_ct:await_ready(Nodes, Reg),
     [OfA, OfB, OfC] = [
         holt_ct:call(Node, fun() -> holt_ct:register(Reg, {of_node, node()}, 1, []) end)
      || Node <- Nodes
@@ -163,7 +167,7 @@ three_nodes_one_stops_its_instance(Config) ->
     await_count(Nodes, Reg, 3),
     holt_ct:call(B, fun() -> ok = holt_registry:stop(Reg) end),
     everywhere([A, C], fun() ->
-        holt_ct:wait_until(fun() -> holt_registry:count(Reg) =:= 2 end, 1000),
+        holt_ct:wait_until(fun() -> holt_registry:count(Reg) =:= 2 end),
         [OfA] = [P || {{of_node, _}, P, _} <- holt_registry:to_list(Reg), P =:= OfA],
         [] = [P || {_, P, _} <- holt_registry:to_list(Reg), P =:= OfB],
         [OfC] = [P || {_, P, _} <- holt_registry:to_list(Reg), P =:= OfC],
@@ -293,6 +297,7 @@ three_nodes_orphan_is_adopted(Config) ->
     [A | _] = Nodes = nodes_of(Config),
     Options = #{name => Reg, replica_restart_ms => 600000, orphan_ms => 600000},
     _ = [holt_ct:start_registry(Node, Options) || Node <- Nodes],
+    ok = holt_ct:await_ready(Nodes, Reg),
     _ = [register_many(Node, Reg, 100) || Node <- Nodes],
     Pid = holt_ct:call(A, fun() -> holt_ct:register(Reg, mortal, 0, []) end),
     await_count(Nodes, Reg, 301),
@@ -355,6 +360,7 @@ three_nodes_orphan_is_given_up(Config) ->
     [A, B, C] = Nodes = nodes_of(Config),
     Options = #{name => Reg, replica_restart_ms => 100, orphan_ms => 200},
     _ = [holt_ct:start_registry(Node, Options) || Node <- Nodes],
+    ok = holt_ct:await_ready(Nodes, Reg),
     _ = [register_many(Node, Reg, 100) || Node <- Nodes],
     await_count(Nodes, Reg, 300),
     holt_ct:call(A, fun() -> holt_ct:kill(whereis(Reg)) end),
@@ -387,11 +393,12 @@ three_nodes_tree_is_shut_down(Config) ->
         true = unlink(Sup),
         Sup
     end),
+    ok = holt_ct:await_ready(Nodes, Reg),
     _ = [register_many(Node, Reg, 100) || Node <- Nodes],
     await_count(Nodes, Reg, 300),
     holt_ct:call(A, fun() -> ok = gen_server:stop(Sup) end),
     everywhere(Others, fun() ->
-        holt_ct:wait_until(fun() -> holt_registry:count(Reg) =:= 200 end, 1000)
+        holt_ct:wait_until(fun() -> holt_registry:count(Reg) =:= 200 end)
     end),
     ?assertEqual({invalid, no_instance}, holt_ct:call(A, holt_nif, count, [Reg])),
     %% It has said so itself: nothing of it is kept for its return.
@@ -407,6 +414,7 @@ three_nodes_application_is_stopped(Config) ->
     [A, B, C] = Nodes = nodes_of(Config),
     Options = #{name => Reg, replica_restart_ms => 600000, orphan_ms => 600000},
     _ = [holt_ct:start_registry(Node, Options) || Node <- Nodes],
+    ok = holt_ct:await_ready(Nodes, Reg),
     _ = [register_many(Node, Reg, 100) || Node <- Nodes],
     Pid = holt_ct:call(B, fun() -> holt_ct:register(Reg, mortal, 0, []) end),
     await_count(Nodes, Reg, 301),
@@ -421,7 +429,7 @@ three_nodes_application_is_stopped(Config) ->
     Round = fun(N) ->
         ok = holt_ct:call(B, application, stop, [holt]),
         everywhere([A, C], fun() ->
-            holt_ct:wait_until(fun() -> holt_registry:count(Reg) =:= 200 + N - 1 end, 1000),
+            holt_ct:wait_until(fun() -> holt_registry:count(Reg) =:= 200 + N - 1 end),
             paused = State(),
             undefined = holt_registry:whereis_name({Reg, mortal}),
             2 = length(holt_cluster:members(Reg)),
@@ -458,6 +466,7 @@ three_nodes_know_how_far_they_are(Config) ->
     [A, B, C] = Nodes = nodes_of(Config),
     Options = #{name => Reg, vector_interval_ms => 50, replica_restart_ms => 600000},
     _ = [holt_ct:start_registry(Node, Options) || Node <- Nodes],
+    ok = holt_ct:await_ready(Nodes, Reg),
     _ = [register_many(Node, Reg, 100) || Node <- Nodes],
     InSync = fun() ->
         everywhere(Nodes, fun() ->
@@ -580,9 +589,9 @@ three_nodes_loser_that_stays_is_killed(Config) ->
     [A, B | _] = nodes_of(Config),
     Options = #{name => Reg, conflict_grace_ms => 100},
     %% Neither had met the other when it registered: the older keeps the name.
-    {Older, Newer} = two_holders(A, B, Options, [trap_exit]),
+    {Older, _Newer, Watcher} = two_holders(A, B, Options, [trap_exit]),
     await_name([A, B], Reg, key, Older),
-    ?assertEqual(killed, holt_ct:call(B, fun() -> holt_ct:exit_of(Newer) end)),
+    ?assertEqual(killed, holt_ct:exit_reason(B, Watcher)),
     ?assert(holt_ct:call(A, fun() -> is_process_alive(Older) end)).
 
 %%--------------------------------------------------------------------
@@ -647,6 +656,8 @@ three_nodes_peer_sends_garbage(Config) ->
             {nodedown, a, b, c}
         ],
         _ = [Target ! Message || Message <- Hellos ++ Datas ++ Others],
+        %% The answer comes after all of them have been handled.
+        none = gen_server:call(Target, {last_conflict, key}, 30000),
         ok
     end),
     holt_ct:call(A, fun() ->

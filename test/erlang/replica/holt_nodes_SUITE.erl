@@ -44,6 +44,7 @@ node_is_killed_and_its_names_vanish(Config) ->
         _ = [holt_ct:start_registry(Node, #{name => Reg}) || Node <- Nodes],
         _ = [register_many(Node, Reg, 1000) || Node <- Nodes],
         await_count(Nodes, Reg, 3000),
+        ok = holt_ct:await_ready(Nodes, Reg),
         Self = self(),
         %% As soon as a node knows of it, not some time later.
         Watch = fun() ->
@@ -137,22 +138,12 @@ two_holders_meet(Config) ->
          || Node <- Nodes
         ],
         [OfA, OfB, OfC] = Holders,
-        Self = self(),
-        _ = [
-            spawn_link(fun() ->
-                Self ! {Pid, holt_ct:call(Node, fun() -> holt_ct:exit_of(Pid) end)}
-            end)
-         || {Node, Pid} <- [{B, OfB}, {C, OfC}]
-        ],
+        Watchers = [{Pid, holt_ct:exit_watch(node(Pid), Pid)} || Pid <- [OfB, OfC]],
         holt_ct:connect(Nodes),
-        Reasons = [
-            receive
-                {Pid, Reason} -> {Pid, Reason}
-            end
-         || Pid <- [OfB, OfC]
-        ],
+        Reasons = [{Pid, holt_ct:exit_reason(node(Pid), Watcher)} || {Pid, Watcher} <- Watchers],
         await_name(Nodes, Reg, {the, key}, OfA),
         await_agreement(Nodes, Reg),
+        await_count(Nodes, Reg, 5),
         _ = [
             begin
                 {Pid, {shutdown, {name_conflict, {{the, key}, Node}, Reg, Winner}}} =
@@ -183,6 +174,7 @@ link_is_cut_and_heals(Config) ->
         await_count([C], Reg, 100),
         Older = holt_ct:call(A, fun() -> holt_ct:register(Reg, key, old, []) end),
         _ = [register_many(Node, Reg, 150) || Node <- Nodes],
+        holt_ct:call(A, fun holt_ct_cluster:tick/0),
         Newer = holt_ct:call(C, fun() -> holt_ct:register(Reg, key, new, []) end),
         await_name([A, B], Reg, key, Older),
         holt_ct:connect(Nodes),

@@ -212,6 +212,7 @@ silence_is_suspect_then_absent(Config) ->
     [A, P, X] = Nodes = nodes_of(Config),
     Options = #{name => Reg, probe_ms => 1500, vouch_ms => 4000, replica_restart_ms => 600000},
     _ = [holt_ct:start_registry(Node, Options) || Node <- Nodes],
+    ok = holt_ct:await_ready(Nodes, Reg),
     Names = register_names(X, Reg, ?NAMES),
     await_count(Nodes, Reg, ?NAMES),
     Watcher = holt_ct:watch(A, {Reg, Names}),
@@ -248,6 +249,7 @@ replicas_are_killed(Config) ->
     Reg = registry(Config),
     [A, P, X] = Nodes = nodes_of(Config),
     _ = [holt_ct:start_registry(Node, #{name => Reg}) || Node <- Nodes],
+    ok = holt_ct:await_ready(Nodes, Reg),
     Names = register_names(X, Reg, ?NAMES),
     await_count(Nodes, Reg, ?NAMES),
     Watcher = holt_ct:watch(A, {Reg, Names}),
@@ -366,8 +368,7 @@ daemon_alone_vouches(Config) ->
     DaemonNode = holt_test_daemon:node_of(Daemon),
     Voucher = {Reg, DaemonNode},
     Ask = fun(Request) -> holt_ct:call(A, gen_server, call, [{holtd, DaemonNode}, Request]) end,
-    holt_ct:await(A, fun() -> length(holt_cluster:members(Reg)) =:= 3 end),
-    holt_ct:await(X, fun() -> length(holt_cluster:members(Reg)) =:= 3 end),
+    _ = holt_ct_daemon:members([A, X], Reg, [Daemon]),
     holt_ct:wait_until(fun() -> Ask({count, Reg}) =:= ?NAMES end),
     Watcher = holt_ct:watch(A, {Reg, Names}),
     ok = holt_test:cut(A, X),
@@ -390,10 +391,10 @@ daemon_alone_vouches(Config) ->
     At = erlang:system_time(millisecond),
     ok = holt_daemon:freeze(Daemon),
     await_info(A, Reg, X, #{state => absent, shown => false}),
+    {Missed, _} = holt_ct:missed(Frozen),
     ok = holt_daemon:thaw(Daemon),
     await_info(A, Reg, X, #{state => present, contact => vouched, shown => true}),
     await_count([A], Reg, ?NAMES),
-    {Missed, _} = holt_ct:missed(Frozen),
     FirstMs = lists:min(maps:values(Missed)) - At,
     ct:pal("voucher frozen: hidden after ~b ms", [FirstMs]),
     ?assert(FirstMs < 2000 + 500 + 1000),
@@ -423,7 +424,7 @@ daemon_is_vouched_to(Config) ->
     end,
     [holt_ct:await(N, fun() -> length(holt_cluster:members(Reg)) =:= 4 end) || N <- [A, P, X]],
     holt_ct:wait_until(fun() -> Ask({count, Reg}) =:= ?NAMES end),
-    #{contact := direct} = Of(X),
+    holt_ct:await_equal(direct, fun() -> map_get(contact, Of(X)) end),
     holt_ct:call(X, fun() ->
         true = erlang:set_cookie(DaemonNode, refused_by_x),
         true = erlang:disconnect_node(DaemonNode)
@@ -454,6 +455,7 @@ node_is_killed_while_vouched_for(Config) ->
     with_nodes(3, fun([A, P, X] = Nodes) ->
         Reg = registry(Config),
         _ = [holt_ct:start_registry(Node, #{name => Reg}) || Node <- Nodes],
+        ok = holt_ct:await_ready(Nodes, Reg),
         Names = register_names(X, Reg, ?NAMES),
         await_count(Nodes, Reg, ?NAMES),
         part_until_vouched(A, X, Reg),
@@ -479,6 +481,7 @@ node_is_frozen_while_vouched_for(Config) ->
     with_nodes(3, fun([A, P, X] = Nodes) ->
         Reg = registry(Config),
         _ = [holt_ct:start_registry(Node, #{name => Reg}) || Node <- Nodes],
+        ok = holt_ct:await_ready(Nodes, Reg),
         Names = register_names(X, Reg, ?NAMES),
         await_count(Nodes, Reg, ?NAMES),
         _ = part_until_vouched(A, X, Reg),
@@ -503,6 +506,7 @@ voucher_is_killed(Config) ->
     with_nodes(4, fun([A, _, _, X] = Nodes) ->
         Reg = registry(Config),
         _ = [holt_ct:start_registry(Node, #{name => Reg}) || Node <- Nodes],
+        ok = holt_ct:await_ready(Nodes, Reg),
         Names = register_names(X, Reg, ?NAMES),
         await_count(Nodes, Reg, ?NAMES),
         Watcher = holt_ct:watch(A, {Reg, Names}),
@@ -527,6 +531,7 @@ vouches_are_first_hand(Config) ->
     with_nodes(4, fun([A, P, Q, X] = Nodes) ->
         Reg = registry(Config),
         _ = [holt_ct:start_registry(Node, #{name => Reg}) || Node <- Nodes],
+        ok = holt_ct:await_ready(Nodes, Reg),
         _ = register_names(X, Reg, ?NAMES),
         await_count(Nodes, Reg, ?NAMES),
         Q1 = {Reg, Q},

@@ -239,7 +239,7 @@ a_frozen_node_costs_nobody(Config) ->
         ok = holt_test:freeze(C),
         rounds(100, fun(_) ->
             Times = [churn(A, B, Reg) || _ <- lists:seq(1, 5)],
-            ct:pal("ms for ~b changes: ~w, before: ~w", [?CHURN * 2, Times, Before]),
+            ct:pal("CPU ms for ~b changes: ~w, before: ~w", [?CHURN * 2, Times, Before]),
             %% Whatever else the machine does: one of five is as fast.
             ?assert(lists:min(Times) < 2 * lists:max(Before)),
             ?assert(memory(A, Reg) - Memory < ?FROZEN_BYTES_MAX)
@@ -255,7 +255,7 @@ a_frozen_node_costs_nobody(Config) ->
 
 %% Names come and go on a node until another one has seen all of that: in so many milliseconds.
 churn(At, Other, Reg) ->
-    Begin = erlang:monotonic_time(millisecond),
+    Begin = cpu_ms([At, Other]),
     Last = holt_test:call(At, fun() ->
         Keys = [{churn, N} || N <- lists:seq(1, ?CHURN)],
         _ = [{ok, _} = holt_registry:register(Reg, Key, <<"value">>) || Key <- Keys],
@@ -264,7 +264,11 @@ churn(At, Other, Reg) ->
         {Actor, Version}
     end),
     holt_ct:await(Other, fun() -> has_come(Reg, Last) end),
-    erlang:monotonic_time(millisecond) - Begin.
+    cpu_ms([At, Other]) - Begin.
+
+%% Wall time would measure the suites that run beside this one.
+cpu_ms(Nodes) ->
+    lists:sum([element(1, holt_test:call(Node, erlang, statistics, [runtime])) || Node <- Nodes]).
 
 has_come(Reg, {Actor, Version}) ->
     #{actors := Actors} = holt_cluster:info(Reg),

@@ -244,8 +244,9 @@ heal_gives_the_winner_the_state_of_the_loser(_Config) ->
     _ = [on(Node, call, [Name, increment]) || Node <- [A, C], Name <- names(20)],
     ok = holt_test:heal(),
     at_rest(Nodes, [both | names(20)]),
-    ?assertEqual(2, on(B, call, [both, count])),
-    ?assertEqual([3], lists:usort([on(B, call, [Name, count]) || Name <- names(20)])).
+    %% If the winner is moving, the state reaches it after the loser has exited.
+    holt_ct:await_equal(2, fun() -> on(B, call, [both, count]) end),
+    holt_ct:await_equal([3], fun() -> lists:usort([on(B, call, [N, count]) || N <- names(20)]) end).
 
 static_quorum_stops_and_restarts_processes(_Config) ->
     #{nodes := [A, B, C] = Nodes} = cluster(3, #{distribution => {static_quorum, 2}}),

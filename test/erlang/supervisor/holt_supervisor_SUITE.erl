@@ -27,6 +27,7 @@ all() ->
         child_that_is_not_linked_is_kept_all_the_same,
         large_specifications_are_refused,
         crash_loop_is_quarantined_alone,
+        first_restart_has_no_backoff,
         restarts_are_later_each_time,
         quarantined_child_is_released_or_deleted,
         quarantine_expires,
@@ -283,11 +284,16 @@ restarts_are_later_each_time(Config) ->
         {ok, spawn_link(fun() -> exit(crash) end)}
     end),
     await_state(Sup, loop, quarantined),
-    [First, Second | Later] = [At || {started, At} <- messages()],
-    ?assert(Second - First < 50),
+    [_First, Second | Later] = [At || {started, At} <- messages()],
     Pauses = [To - From || {From, To} <- lists:zip([Second | lists:droplast(Later)], Later)],
     [A, B, C] = Pauses,
     ?assert(A >= 37 andalso B >= 75 andalso C >= 150).
+
+first_restart_has_no_backoff(Config) ->
+    {Sup, _} = start(Config, #{backoff => #{initial => 60000, max => 60000}}),
+    {ok, Pid} = holt_supervisor:start_child(Sup, spec(a)),
+    ok = holt_ct:kill(Pid),
+    await_another(Sup, a, Pid).
 
 quarantined_child_is_released_or_deleted(Config) ->
     {Sup, _} = start(Config, #{max_restarts => 0}),

@@ -104,6 +104,7 @@ any_node_may_be_asked(Config) ->
     ?assertEqual({error, not_found}, call(C, holt_supervisor, terminate_child, [Sup, Second])),
     await_running(Nodes, Sup, 0),
     ?assertMatch({ok, _}, call(A, holt_supervisor, start_child, [{Sup, C}, spec(1)])),
+    await_running(Nodes, Sup, 1),
     ?assertMatch([_], call(A, holt_supervisor, which_children, [{Sup, B}])).
 
 the_same_child_from_everywhere_starts_once(Config) ->
@@ -225,6 +226,7 @@ application_is_stopped_and_started(Config) ->
     _ = [ok = call(Node, sys, suspend, [Replica]) || Node <- [A, B]],
     _ = [call(Node, timer, apply_after, [500, sys, resume, [Replica]]) || Node <- [A, B]],
     ok = call(C, application, start, [holt]),
+    await_said(C, Sup, #{weight => 1}, Nodes),
     await_running(Nodes, Sup, ?COUNT),
     _ = [start(A, Sup, spec({new, Id})) || Id <- lists:seq(1, ?COUNT)],
     ?assertEqual(lists:sort(Nodes), on_nodes(A, Sup)),
@@ -240,7 +242,7 @@ member_joins_and_nothing_moves(Config) ->
     await_running([B, C], Sup, ?COUNT),
     _ = start_sup(A, #{name => Sup}),
     await_running([A, B, C], Sup, ?COUNT),
-    ok = call(A, holt_cluster, await_ready, [Sup, #{members => 3}]),
+    ok = holt_ct:await_ready([A, B, C], Sup),
     %% From now on it gets its share.
     New = [start(B, Sup, spec({new, Id})) || Id <- lists:seq(1, ?COUNT)],
     ?assertEqual(lists:sort([A, B, C]), lists:usort([node(Pid) || Pid <- New])),
@@ -251,6 +253,7 @@ member_joins_and_children_move_to_it(Config) ->
     Sup = proplists:get_value(sup, Config),
     Options = #{name => Sup, redistribution => active},
     _ = [start_sup(Node, Options) || Node <- [B, C]],
+    ok = holt_ct:await_ready([B, C], Sup),
     Witness = call(B, fun holt_witness:start/0),
     _ = start_many(B, Sup, ?COUNT, #{witness => Witness}),
     await_running([B, C], Sup, ?COUNT),
@@ -299,7 +302,7 @@ few_stop_without_a_quorum(Config) ->
     holt_ct:wait_until(fun() -> alive(C) =:= 0 end, 20000),
     ?assertEqual({error, no_quorum}, call(C, holt_supervisor, start_child, [Sup, spec(new)])),
     ?assertEqual({error, timeout}, call(C, holt_supervisor, wait_for_quorum, [Sup, 10])),
-    ?assertEqual([], running(C, Sup)),
+    holt_ct:await_equal([], fun() -> running(C, Sup) end),
     _ = [ok = holt_test:heal(C, Node) || Node <- [A, B]],
     ?assertEqual(ok, call(C, holt_supervisor, wait_for_quorum, [Sup, 10000])),
     await_once(Nodes, ?COUNT).
@@ -516,6 +519,7 @@ node_is_killed_and_its_children_run_elsewhere(Config) ->
     Sup = proplists:get_value(sup, Config),
     with_nodes(3, no_overlap(), fun([A, B, C] = Nodes) ->
         _ = [start_sup(Node, #{name => Sup}) || Node <- Nodes],
+        ok = holt_ct:await_ready(Nodes, Sup),
         Witness = call(A, fun holt_witness:start/0),
         Pids = start_many(A, Sup, ?COUNT, #{witness => Witness}),
         Temporary = [
@@ -556,6 +560,7 @@ first_in_line_has_all_at_once(Config) ->
         end),
         _ = [start_sup(Node, Options) || Node <- [A, B]],
         await_running(Nodes, Sup, Count),
+        ok = holt_ct:await_ready(Nodes, Sup),
         ok = holt_test:kill(C),
         await_running_on([A, B], Sup, [A, B], Count),
         ?assertEqual({2 * Count, []}, seen(A, Witness))
@@ -578,7 +583,7 @@ start_everywhere(Config, Options) ->
 start_on(Nodes, Config, Options) ->
     Sup = proplists:get_value(sup, Config),
     _ = [start_sup(Node, Options#{name => Sup}) || Node <- Nodes],
-    _ = [ok = call(N, holt_cluster, await_ready, [Sup, #{members => length(Nodes)}]) || N <- Nodes],
+    ok = holt_ct:await_ready(Nodes, Sup),
     {Sup, Nodes}.
 
 stop(Sup) ->

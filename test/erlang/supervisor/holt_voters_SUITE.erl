@@ -76,6 +76,9 @@ newcomers_give_a_minority_no_quorum(_Config) ->
         end
      || Node <- Nodes
     ],
+    %% With most members present, a registration waits for votes, but only for its own timeout.
+    Refuse = fun() -> {error, no_quorum} = register_synced(A, guarded, 10) end,
+    ?assertMatch({Us, _} when Us < 1000000, lists:min([timer:tc(Refuse) || _ <- lists:seq(1, 5)])),
     [ok = call(New, holt_cluster, evict, [Name, absent]) || Name <- [guarded, sup]],
     [ok = call(A, holt_cluster, evict, [plain, Node]) || Node <- Dead],
     lists:foreach(fun await_ready/1, Nodes),

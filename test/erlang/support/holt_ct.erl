@@ -229,10 +229,11 @@ refuse(At, Other) ->
     {test_node(), pid()}.
 watch(Node, {Registry, Names}) ->
     Watcher = call(Node, fun() ->
+        Missed = look(Registry, Names, #{}),
         spawn(fun() ->
             %% Only with what others leave: the nodes share few processors.
             _ = process_flag(priority, low),
-            watch_loop(Registry, Names, #{}, 0)
+            watch_loop(Registry, Names, Missed, 1)
         end)
     end),
     {Node, Watcher}.
@@ -281,15 +282,16 @@ exit_reason(Node, Watcher) ->
         end
     end).
 
+%% The first and the last round do not depend on the watcher getting processor time in between.
 watch_loop(Registry, Names, Missed, Rounds) ->
     receive
-        {stop, From} -> From ! {self(), Missed, Rounds}
-    after 0 ->
-        New = [Key || {Key, Pid} <- Names, holt_registry:whereis_name({Registry, Key}) =/= Pid],
-        Now = erlang:system_time(millisecond),
-        All = maps:merge(maps:from_keys(New, Now), Missed),
-        watch_loop(Registry, Names, All, Rounds + 1)
+        {stop, From} -> From ! {self(), look(Registry, Names, Missed), Rounds + 1}
+    after 0 -> watch_loop(Registry, Names, look(Registry, Names, Missed), Rounds + 1)
     end.
+
+look(Registry, Names, Missed) ->
+    New = [Key || {Key, Pid} <- Names, holt_registry:whereis_name({Registry, Key}) =/= Pid],
+    maps:merge(maps:from_keys(New, erlang:system_time(millisecond)), Missed).
 
 %%--------------------------------------------------------------------
 %% Registries

@@ -39,12 +39,13 @@ with_nodes(Count, Args, Fun) ->
         holt_ct:stop_nodes(Nodes)
     end.
 
-%% @doc Start the case's registry on all nodes.
+%% @doc Start the case's registry on all nodes, and wait until they have met.
 -spec start_everywhere(config()) -> {atom(), [holt_ct:test_node()]}.
 start_everywhere(Config) ->
     Reg = registry(Config),
     Nodes = nodes_of(Config),
     _ = [holt_ct:start_registry(Node, #{name => Reg}) || Node <- Nodes],
+    ok = holt_ct:await_ready(Nodes, Reg),
     {Reg, Nodes}.
 
 %% @doc Stop it on a node, if it is there; the application may have been stopped.
@@ -129,7 +130,7 @@ agreed_list(Nodes, Reg) ->
 %% @doc Two processes with the name `key' on two connected nodes: B's instance does not hear
 %% of A's before it has registered, because the replica process of A is held.
 -spec two_holders(holt_ct:test_node(), holt_ct:test_node(), map(), [trap_exit]) ->
-    {Older :: pid(), Newer :: pid()}.
+    {Older :: pid(), Newer :: pid(), ExitWatcherOfNewer :: pid()}.
 two_holders(A, B, #{name := Reg} = Options, Flags) ->
     _ = holt_ct:start_registry(A, Options),
     Older = holt_ct:call(A, fun() ->
@@ -140,8 +141,9 @@ two_holders(A, B, #{name := Reg} = Options, Flags) ->
     end),
     _ = holt_ct:start_registry(B, Options),
     Newer = holt_ct:call(B, fun() -> holt_ct:register(Reg, key, newer, Flags) end),
+    Watcher = holt_ct:exit_watch(B, Newer),
     holt_ct:call(A, fun() -> ok = sys:resume(holt_replica:process_name(Reg)) end),
-    {Older, Newer}.
+    {Older, Newer, Watcher}.
 
 %% @doc What is registered from now on is newer, on all nodes of this machine.
 -spec tick() -> ok.

@@ -212,16 +212,16 @@ holt(Config, Daemon, Args) ->
 -spec members([holt_ct:test_node()], atom(), [holt_test_daemon:daemon()]) ->
     [holt_cluster:member()].
 members(Nodes, Reg, Daemons) ->
-    Members = lists:sort(
-        [{Reg, Node} || Node <- Nodes] ++
-            [{Reg, holt_test_daemon:node_of(Daemon)} || Daemon <- Daemons]
-    ),
+    Names = lists:map(fun holt_test_daemon:node_of/1, Daemons),
+    Members = lists:sort([{Reg, Node} || Node <- Nodes ++ Names]),
     [
         holt_ct:call(Node, fun() ->
             holt_ct:wait_until(
                 fun() ->
                     Now = holt_cluster:members(Reg),
-                    Now =:= Members orelse Now
+                    %% Until a daemon has its own session, it is only known through others.
+                    Up = [N || #{member := {_, N}, state := up} <- holt_cluster:peers(Reg)],
+                    {Now, Names -- Up} =:= {Members, []} orelse {Now, Up}
                 end,
                 30000
             )
