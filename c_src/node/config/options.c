@@ -133,10 +133,9 @@ cookie_read(struct options *options)
   if (options->cookie_file != NULL) {
     report("holtd", "cookie file %s: %s", secret.source, wrong);
   } else {
-    fprintf(
-      stderr,
-      "holtd: no cookie in %s: %s; use --cookie-file or set RELEASE_COOKIE\n",
-      secret.source, wrong);
+    report("holtd",
+           "no cookie in %s: %s; use --cookie-file or set RELEASE_COOKIE",
+           secret.source, wrong);
   }
   return false;
 }

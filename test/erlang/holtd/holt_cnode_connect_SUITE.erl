@@ -111,7 +111,8 @@ bad_tls_files(Config) ->
             {"holt", ["--node", "d@127.0.0.1", "status"]}
         ],
         {Flag, File} <- [
-            {"--tls-cert-file", "missing"}, {"--tls-key-file", "ca.key"}, {"--tls-ca-file", "ca.key"}
+            {"--tls-cert-file", "missing"}, {"--tls-key-file", "ca.key"},
+            {"--tls-ca-file", "ca.key"}
         ]
     ].
 
