@@ -84,8 +84,8 @@ void json_put_pid(const struct client *client, json_t *object,
                   struct holt_etf_reader *reader);
 
 /* {Pid, Value}, which gets this name; {Key, Pid, Value}, {Key, Value} or {Id,
- * State, Node, Pid[, Module]}; a map that tells of a registration, an entry, or of who is
- * in a group. */
+ * State, Node, Pid[, Module]}; a map that describes a registration, an entry or
+ * a group member. */
 json_t *json_of_holder(const struct client *client,
                        struct holt_etf_reader *reader, const char *value);
 json_t *json_of_entry(const struct client *client,

@@ -12,7 +12,7 @@
 #include "run.h"
 #include "syntax.h"
 
-/* The BEAM members that are present, each of weight 1.  Their names are canonical
+/* The present BEAM members, each of weight 1.  Their names are canonical
  * bytes in the answer, and good until the next request. */
 struct members {
   struct holt_ring_member *list;

@@ -6,7 +6,7 @@
 #include "client.h"
 
 /* Replaces the first argument, if it is written like MyApp.Registry or :name,
- * with the atom's name, unless the daemon holds an instance named as written. */
+ * with the atom's name, unless the daemon holds one named as written. */
 void spelling_resolve_instance(struct client *client);
 
 /* After a command has not found its key, prints a hint if the key exists with

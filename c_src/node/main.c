@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <string.h>
 
 #include <uv.h>
 
@@ -52,6 +53,20 @@ on_signal(uv_signal_t *signal, int number)
   node_leave(daemon->node);
 }
 
+/* 'MyApp.Registry' is a valid Erlang name, but rarely the intended one. */
+static void
+warn_of_aliases(const struct options *options)
+{
+  for (size_t i = 0; i < options->instances_count; i++) {
+    const char *const name = options->instances[i].name;
+    if (*name >= 'A' && *name <= 'Z' && strncmp(name, "Elixir.", 7) != 0) {
+      log_warning("instance %s names an Erlang atom; for the Elixir module, "
+                  "write Elixir.%s",
+                  name, name);
+    }
+  }
+}
+
 static int
 run(const struct options *options)
 {
@@ -93,6 +108,7 @@ main(int argc, char **argv)
   switch (options_read(&options, argc, argv)) {
   case OPTIONS_RUN:
     log_level_set(options.log_level);
+    warn_of_aliases(&options);
     status = run(&options);
     if (status == EXIT_OK) {
       log_info("stopped");

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A growing string, and escaping of characters that would control a terminal. */
+/* A growing string, and escaping of characters that control a terminal. */
 #ifndef HOLT_TEXT_TEXT_H
 #define HOLT_TEXT_TEXT_H
 
@@ -29,7 +29,7 @@ enum text_escape {
   TEXT_PROMETHEUS /* Keeps line ends and doubles an escape's backslash. */
 };
 
-/* Appends UTF-8, escaping invalid bytes and control and invisible characters. */
+/* Appends UTF-8, escaping invalid bytes and unprintable characters. */
 void text_put_escaped(struct text *text, const uint8_t *bytes, size_t size,
                       enum text_escape escape);
 

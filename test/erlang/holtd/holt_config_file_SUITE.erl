@@ -7,7 +7,12 @@
 -compile([export_all, nowarn_export_all]).
 
 all() ->
-    [typos_have_their_line, unfinished_files_are_refused, every_form_is_read_alike].
+    [
+        typos_have_their_line,
+        unfinished_files_are_refused,
+        every_form_is_read_alike,
+        a_missing_elixir_prefix_is_logged
+    ].
 
 init_per_suite(Config) ->
     holt_ct_daemon:init_suite(Config).
@@ -63,6 +68,14 @@ every_form_is_read_alike(Config) ->
         end,
         forms()
     ).
+
+a_missing_elixir_prefix_is_logged(Config) ->
+    File = write(Config, "instance Elixir.A {} instance B.C {}"),
+    Daemon = holt_ct_daemon:start_daemon(Config, ["--config", File]),
+    _ = holt_daemon:port_of(Daemon),
+    Line = holt_daemon:await_line("names an Erlang atom", Daemon),
+    ?assert(lists:suffix("write Elixir.B.C", Line), Line),
+    holt_test_daemon:kill(Daemon).
 
 lines() ->
     [
