@@ -151,12 +151,9 @@ daemon_is_pinged_and_monitored(Config) ->
         true = is_map(gen_server:call({holtd, Node}, info)),
         Pid
     end),
-    Waiter = spawn_monitor(fun() -> exit(holt_ct:call(B, holt_ct, exit_of, [Watcher])) end),
+    Waiter = holt_ct:exit_watch(B, Watcher),
     ok = holt_daemon:stop(Daemon),
-    {Pid, Ref} = Waiter,
-    receive
-        {'DOWN', Ref, process, Pid, Reason} -> ?assertEqual({saw, noconnection}, Reason)
-    end.
+    ?assertEqual({saw, noconnection}, holt_ct:exit_reason(B, Waiter)).
 
 %% Readable, and never silence.
 daemon_answers_what_it_does_not_know(Config) ->
@@ -304,6 +301,7 @@ daemon_says_goodbye(Config) ->
 daemon_hears_goodbyes(Config) ->
     {Reg, [A, B] = Nodes} = start_everywhere(Config),
     Daemon = start_daemon(Config, ["--peer", peer_name(A)]),
+    _ = members([A, B], Reg, [Daemon]),
     _ = register_many(B, Reg, 10),
     await_count(A, Daemon, Reg, 10),
     State = fun() ->
@@ -575,6 +573,7 @@ command_line_answers(Config) ->
     {Reg, [A, B]} = start_everywhere(Config),
     Name = atom_to_list(Reg),
     Daemon = start_daemon(Config, ["--peer", peer_name(A)]),
+    _ = members([A, B], Reg, [Daemon]),
     Pid = holt_ct:call(B, fun() -> holt_ct:register(Reg, {user, 7}, "v", []) end),
     await_count(A, Daemon, Reg, 1),
     Shown = shown(Pid),
