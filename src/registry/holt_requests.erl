@@ -164,6 +164,7 @@ update(Name, Key, Pid, Fun) ->
 store(Name, Key, Pid, {Value, _Token} = Fetched, Value) ->
     case holt_nif:fetch(Name, Key, Pid) of
         Fetched -> ok;
+        none -> none;
         _ -> changed
     end;
 store(Name, Key, Pid, {_Old, Token}, Value) ->

@@ -187,8 +187,6 @@ waiting_for_an_instance_that_stops(_Config) ->
 %% The caller gets the name in the middle of its update, while no replica process runs.
 update_races_with_a_new_holder(_Config) ->
     start(#{name => Reg = ?FUNCTION_NAME, orphan_ms => 600000}),
-    %% With a name of its own, the caller is not monitored anew for each registration.
-    {ok, _} = holt_registry:register(Reg, other, 0),
     holt_ct:kill(whereis(Reg)),
     Self = self(),
     Toggler = spawn(fun Toggle() ->
