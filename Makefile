@@ -92,7 +92,7 @@ ELIXIRC := $(shell command -v elixirc 2>/dev/null)
 
 # The daemon and its command line need libraries that the NIF does not.
 has_header = $(shell $(CC) $(CFLAGS) -E -include $1 -x c /dev/null >/dev/null 2>&1 && echo $1)
-NODE_HEADERS := uv.h md5.h confuse.h jansson.h openssl/hmac.h
+NODE_HEADERS := uv.h md5.h confuse.h jansson.h microhttpd.h openssl/hmac.h
 NODE_MISSING := $(filter-out $(foreach h,$(NODE_HEADERS),$(call has_header,$h)),$(NODE_HEADERS))
 VERSION := $(shell sed -n 's/.*{vsn, *"\([^"]*\)"}.*/\1/p' src/holt.app.src)
 
@@ -137,7 +137,7 @@ FOLDER_FLAGS = $(strip \
   $(if $(filter bench/%,$1),-D_POSIX_C_SOURCE=200809L -Ibench/core))
 
 NODE_FLAGS  := -Ic_src/common -D_GNU_SOURCE -DHOLT_VERSION='"$(VERSION)"'
-NODE_LIBS   := -luv -lmd -lconfuse -lssl -lcrypto
+NODE_LIBS   := -luv -lmd -lconfuse -lmicrohttpd -lssl -lcrypto
 CLIENT_LIBS = -L$(call quote,$(ERL_EI_LIBDIR)) -lei -ljansson -lssl -lcrypto -pthread -lm
 
 release_FLAGS := -O2
@@ -324,12 +324,14 @@ $(CLIENT): $(NATIVE)/release/holt
 	@mkdir -p $(@D)
 	@cp $< $@.new && mv -f $@.new $@
 
-## install-node  Install holtd and holt into DESTDIR/PREFIX/bin (PREFIX=/usr/local)
+## install-node  Install holtd, holt and a systemd unit into DESTDIR/PREFIX (PREFIX=/usr/local)
 PREFIX ?= /usr/local
 .PHONY: install-node
 install-node: $(HOLTD) $(CLIENT)
-	install -d $(DESTDIR)$(PREFIX)/bin
+	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/systemd/system
 	install $(HOLTD) $(CLIENT) $(DESTDIR)$(PREFIX)/bin
+	sed 's|=/usr/local/|=$(PREFIX)/|' examples/c_node/holtd.service \
+	  >$(DESTDIR)$(PREFIX)/lib/systemd/system/holtd.service
 
 # The microbenchmarks: one program per file, from what ships.
 $(NATIVE)/bench/%: $(NATIVE)/release/bench/core/%.o $(NATIVE)/libholt.a

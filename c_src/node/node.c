@@ -13,6 +13,7 @@
 #include "discovery/gossip.h"
 #include "dist/dist.h"
 #include "dist/handshake.h"
+#include "http/server.h"
 #include "instance/instance.h"
 
 /* How often it is looked whether all has been said and written. */
@@ -35,6 +36,7 @@ struct node {
   struct instance *instances[OPTIONS_INSTANCES_MAX];
   size_t instances_count;
   struct commands commands;
+  struct http_server *http; /* NULL while it is off. */
   bool leaving;
   bool stopping;
   const struct node_handlers *handlers;
@@ -301,9 +303,20 @@ start(struct node *node)
   return 0;
 }
 
+static bool
+start_http(struct node *node)
+{
+  if (node->options->http.any.sa_family == AF_UNSPEC) {
+    return true;
+  }
+  node->http = http_start(node->loop, &node->commands, &node->options->http);
+  return node->http != NULL;
+}
+
 static void
 close_handles(struct node *node)
 {
+  http_stop(node->http);
   turn_close(&node->turn);
   uv_close((uv_handle_t *)&node->leave, NULL);
 }
@@ -332,9 +345,12 @@ node_start(struct node **out, uv_loop_t *loop, const struct options *options,
     log_warning("gossip secret file %s is accessible to other users",
                 options->gossip.secret_file);
   }
-  const int rv = start(node);
+  const bool http_ok = start_http(node);
+  const int rv = http_ok ? start(node) : HOLT_ERR_EXISTS;
   if (rv != 0) {
-    log_error("cannot start: %s", holt_error_text(rv));
+    if (http_ok) {
+      log_error("cannot start: %s", holt_error_text(rv));
+    }
     node->stopping = true;
     node->leaving = true;
     close_handles(node);

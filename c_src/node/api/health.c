@@ -22,7 +22,8 @@ health_is_daemon(const struct commands *commands,
 {
   const struct dist_peer *const peer = dist_peer_by_node(
     commands->dist, actor->member.node, actor->member.node_size);
-  return actor->self ||
+  /* The actor id does not identify a daemon of version 0.1.0. */
+  return holt_actor_is_daemon(actor->actor) ||
          (peer != NULL && (dist_peer_flags(peer) & FLAG_SPAWN) == 0);
 }
 
@@ -34,7 +35,8 @@ survey_actor(void *user, const struct holt_actor_info *actor)
     actor->sight == HOLT_SIGHT_CONNECTED || actor->sight == HOLT_SIGHT_VOUCHED;
   if (reachable && !health_is_daemon(survey->commands, actor)) {
     survey->running = true;
-    survey->copying |= !actor->shown && (actor->behind > 0 || actor->repairing);
+    survey->copying |= (!actor->shown || actor->version == 0) &&
+                       (actor->behind > 0 || actor->dirty || actor->repairing);
   }
 }
 

@@ -22,7 +22,7 @@ struct health health_of(const struct commands *commands,
 /* Whether the daemon has started and all its instances are ready. */
 bool health_all_ready(const struct commands *commands);
 
-/* Whether the member is this daemon or a directly connected one. */
+/* Whether the member is a holtd. */
 bool health_is_daemon(const struct commands *commands,
                       const struct holt_actor_info *actor);
 

@@ -156,6 +156,34 @@ split_listen(const char *value, size_t *address_from, size_t *address_size,
   return *port >= 0;
 }
 
+/* [ADDRESS:]PORT, on the loopback address unless another is given. */
+static bool
+parse_http(const char *value, union address *address)
+{
+  size_t from = 0;
+  size_t size = 0;
+  char host[INET6_ADDRSTRLEN] = "";
+  long port = number_of(value, 0, UINT16_MAX);
+  if (port < 0 &&
+      (!split_listen(value, &from, &size, &port) ||
+       strchr(value + from + size, ':') == NULL || size >= sizeof host)) {
+    return false;
+  }
+  memcpy(host, value + from, size);
+  const bool loopback = size == 0 || strcmp(host, "localhost") == 0;
+  return address_parse(address, loopback ? "127.0.0.1" : host, (uint16_t)port);
+}
+
+static const char *
+check_http(const char *value)
+{
+  union address address;
+  return parse_http(value, &address)
+           ? NULL
+           : "expected a port, or an IP address and a port: 9106, 0.0.0.0:9106 "
+             "or [::1]:9106";
+}
+
 static const char *
 check_instance(const char *value)
 {
@@ -201,6 +229,36 @@ check_pair(const char *pair)
   return number_of(value, 1, (long)tuning->max) > 0 ? NULL : tuning->wanted;
 }
 
+static const char *
+check_gossip(enum option_id option, const char *value)
+{
+  union address address;
+  switch (option) {
+  case OPTION_GOSSIP_ADDRESS:
+    return address_parse(&address, value, 0)
+             ? NULL
+             : "a gossip address must be an IPv4 or IPv6 address";
+  case OPTION_GOSSIP_PORT:
+    return number_of(value, 1, UINT16_MAX) > 0
+             ? NULL
+             : "the gossip port must be from 1 to 65535";
+  case OPTION_GOSSIP_INTERFACE:
+    return is_host(value)
+             ? NULL
+             : "the gossip interface must be a name or an IP address";
+  case OPTION_GOSSIP_TTL:
+    return number_of(value, 0, UINT8_MAX) >= 0
+             ? NULL
+             : "the gossip ttl must be from 0 to 255";
+  case OPTION_GOSSIP_INTERVAL_MS:
+    return number_of(value, 100, 60000) > 0
+             ? NULL
+             : "the gossip interval must be from 100 to 60000 ms";
+  default:
+    return NULL;
+  }
+}
+
 const char *
 option_check(enum option_id option, const char *value)
 {
@@ -208,7 +266,6 @@ option_check(enum option_id option, const char *value)
   size_t size;
   long port;
   enum log_level level;
-  union address address;
   switch (option) {
   case OPTION_NAME:
     return is_node(value, true) ? NULL : "a node name looks like holtd@host";
@@ -236,6 +293,8 @@ option_check(enum option_id option, const char *value)
              ? NULL
              : "an address looks like 127.0.0.1, 127.0.0.1:9100, [::1]:9100 "
                "or :9100";
+  case OPTION_HTTP:
+    return check_http(value);
   case OPTION_NET_TICKTIME_S:
     return number_of(value, TICKTIME_S_MIN, TICKTIME_S_MAX) > 0
              ? NULL
@@ -253,25 +312,11 @@ option_check(enum option_id option, const char *value)
   case OPTION_OPTION:
     return check_pair(value);
   case OPTION_GOSSIP_ADDRESS:
-    return address_parse(&address, value, 0)
-             ? NULL
-             : "a gossip address must be an IPv4 or IPv6 address";
   case OPTION_GOSSIP_PORT:
-    return number_of(value, 1, UINT16_MAX) > 0
-             ? NULL
-             : "the gossip port must be from 1 to 65535";
   case OPTION_GOSSIP_INTERFACE:
-    return is_host(value)
-             ? NULL
-             : "the gossip interface must be a name or an IP address";
   case OPTION_GOSSIP_TTL:
-    return number_of(value, 0, UINT8_MAX) >= 0
-             ? NULL
-             : "the gossip ttl must be from 0 to 255";
   case OPTION_GOSSIP_INTERVAL_MS:
-    return number_of(value, 100, 60000) > 0
-             ? NULL
-             : "the gossip interval must be from 100 to 60000 ms";
+    return check_gossip(option, value);
   case OPTION_GOSSIP:
   case OPTION_SNAME:
     break;
@@ -398,6 +443,9 @@ option_set(struct options *options, enum option_id option, const char *value)
     return set_text(&options->cookie_file, value);
   case OPTION_LISTEN:
     return set_listen(options, value);
+  case OPTION_HTTP:
+    (void)parse_http(value, &options->http);
+    break;
   case OPTION_NET_TICKTIME_S:
     options->ticktime_ms =
       (uint32_t)number_of(value, TICKTIME_S_MIN, TICKTIME_S_MAX) * 1000u;

@@ -32,6 +32,7 @@ static const struct option flags[] = {
   { "sname", no_argument, NULL, FLAG_OPTION + OPTION_SNAME },
   { "cookie-file", required_argument, NULL, FLAG_OPTION + OPTION_COOKIE_FILE },
   { "listen", required_argument, NULL, FLAG_OPTION + OPTION_LISTEN },
+  { "http", required_argument, NULL, FLAG_OPTION + OPTION_HTTP },
   { "net-ticktime-s", required_argument, NULL,
     FLAG_OPTION + OPTION_NET_TICKTIME_S },
   { "log-level", required_argument, NULL, FLAG_OPTION + OPTION_LOG_LEVEL },
@@ -80,6 +81,8 @@ static const char usage[] =
   "  --peer NODE          node to stay connected to; may be repeated\n"
   "  --listen ADDR[:PORT] listen address (default: all IPv4, any port)\n"
   "  --dist-port N        do not use epmd: every node listens on this port\n"
+  "  --http [ADDR:]PORT   serve a status page, /metrics, /health and /ready\n"
+  "                       (default: off; a port alone means 127.0.0.1)\n"
   "  --net-ticktime-s N   the cluster's net_ticktime (default: 60)\n"
   "  --log-level LEVEL    error, warning, info or debug (default: info)\n"
   "  --version, --help\n"

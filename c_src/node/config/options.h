@@ -32,6 +32,7 @@
 
 #include <holt/replica.h>
 
+#include "base/address.h"
 #include "base/log.h"
 #include "tls.h"
 
@@ -72,6 +73,7 @@ struct options {
   struct tls_settings tls;
   char *data_dir; /* NULL: no snapshots. */
   uint32_t snapshot_interval_ms;
+  union address http; /* AF_UNSPEC: no HTTP server. */
   enum log_level log_level;
   struct options_instance *instances;
   size_t instances_count;

@@ -19,7 +19,7 @@ take(struct look *look, struct pair *pair, uint64_t at_ms)
 {
   struct term_writer writer;
   term_writer_init(&writer, &pair->b.heap.mem, 0);
-  describe_instance(&writer, pair->b.instance);
+  describe_instance(&writer, &pair->b.commands, pair->b.instance);
   CU_ASSERT_EQUAL(writer.error, 0);
   const struct holt_etf_reader answer = term_reader(term_writer_slice(&writer));
   look_read(look, &nobody, &answer, false, at_ms);
