@@ -95,6 +95,13 @@ read_running(const struct reading *reading)
        serve = serve->next) {
     served++;
   }
+  for (const struct holt_actor *actor = reading->replica->rows.actor_list;
+       actor != NULL; actor = actor->next) {
+    const struct holt_progress progress =
+      holt__progress(reading->replica, actor);
+    asked += progress.pulling ? 1 : 0;
+    served += progress.pushing ? 1 : 0;
+  }
   tell_label(reading, "role", "asked", asked);
   tell_label(reading, "role", "served", served);
 }
@@ -131,38 +138,11 @@ tell_of_map(const struct reading *reading, uint64_t value)
   }
 }
 
-static struct holt_map_info
-map_info(const struct reading *reading)
-{
-  struct holt_map_info info = { .kills = 0 };
-  if (holt_is_map(reading->replica)) {
-    holt_map_info(reading->replica, &info);
-  }
-  return info;
-}
-
+/* These metrics stay so that existing dashboards and alerts keep working. */
 static void
-read_kills(const struct reading *reading)
+read_retired(const struct reading *reading)
 {
-  tell_of_map(reading, map_info(reading).kills);
-}
-
-static void
-read_ended(const struct reading *reading)
-{
-  tell_of_map(reading, map_info(reading).ended);
-}
-
-static void
-read_rounds(const struct reading *reading)
-{
-  tell_of_map(reading, map_info(reading).rounds);
-}
-
-static void
-read_adopted(const struct reading *reading)
-{
-  tell_of_map(reading, map_info(reading).adopted);
+  tell_of_map(reading, 0);
 }
 
 static void
@@ -234,15 +214,9 @@ read_members(const struct reading *reading)
 }
 
 static uint64_t
-names_of(const struct holt_actor *actor)
+names_of(const struct holt_replica *replica, const struct holt_actor *actor)
 {
-  return actor->row_count;
-}
-
-static uint64_t
-version_of(const struct holt_actor *actor)
-{
-  return actor->version;
+  return holt__progress(replica, actor).entries;
 }
 
 /*--------------------------------------------------------------------
@@ -251,7 +225,8 @@ version_of(const struct holt_actor *actor)
 static uint64_t
 lag_of(const struct reading *reading, const struct holt_peer *peer)
 {
-  return reading->replica->self->version - peer->acked;
+  return holt__version(reading->replica, reading->replica->self) -
+         holt__acked(reading->replica, peer);
 }
 
 static uint64_t
@@ -269,8 +244,7 @@ lag_bytes_of(const struct reading *reading, const struct holt_peer *peer)
 static uint64_t
 in_flight_of(const struct reading *reading, const struct holt_peer *peer)
 {
-  (void)reading;
-  return peer->window.bytes;
+  return holt__inflight(reading->replica, peer);
 }
 
 static uint64_t
@@ -287,7 +261,8 @@ clock_of(const struct reading *reading, const struct holt_peer *peer)
 struct entry {
   struct holt_metric metric;
   void (*read)(const struct reading *reading);
-  uint64_t (*of_member)(const struct holt_actor *actor);
+  uint64_t (*of_member)(const struct holt_replica *replica,
+                        const struct holt_actor *actor);
   uint64_t (*of_link)(const struct reading *reading,
                       const struct holt_peer *peer);
   size_t counter; /* Its place in struct holt_counters. */
@@ -318,7 +293,7 @@ static const struct entry entries[] = {
   { GAUGE("member_names", "names", "Names that a member has registered"),
     .of_member = names_of },
   { GAUGE("member_version", "changes", "Changes of a member, as known here"),
-    .of_member = version_of },
+    .of_member = holt__version },
   { GAUGE("lag", "changes", "Changes that a member has not acknowledged"),
     .of_link = lag_of },
   { GAUGE("lag_ms", "ms", "Age of the oldest change not acknowledged"),
@@ -330,16 +305,14 @@ static const struct entry entries[] = {
     .of_link = in_flight_of },
   { GAUGE("clock_ms", "ms", "The clock of a member less ours"),
     .of_link = clock_of },
-  { GAUGE("kills", "entries", "Entries taken away here, until all know"),
-    .read = read_kills },
-  { GAUGE("ended", "members", "Members that will not be back, with entries"),
-    .read = read_ended },
+  { GAUGE("kills", "entries", "Deprecated: always 0"), .read = read_retired },
+  { GAUGE("ended", "members", "Deprecated: always 0"), .read = read_retired },
   { .metric = { "rounds", HOLT_METRIC_COUNTER, "rounds",
-                "Times that all members were found to be level" },
-    .read = read_rounds },
+                "Deprecated: always 0" },
+    .read = read_retired },
   { .metric = { "adopted", HOLT_METRIC_COUNTER, "entries",
-                "Entries taken over from members that will not be back" },
-    .read = read_adopted },
+                "Deprecated: always 0" },
+    .read = read_retired },
   { GAUGE("children", "children", "Children that are to run on this node"),
     .read = read_children },
   { .metric = { "refused", HOLT_METRIC_COUNTER, "messages",
@@ -383,7 +356,8 @@ read_each_member(const struct reading *reading, const struct entry *entry)
 {
   const struct holt_actor *actor = NULL;
   while ((actor = next_told(reading->replica, actor)) != NULL) {
-    tell_member(reading, &actor->member, entry->of_member(actor));
+    tell_member(reading, &actor->member,
+                entry->of_member(reading->replica, actor));
   }
 }
 

@@ -76,9 +76,9 @@ kinds_init(struct layers *layers)
   /* The state of children begins with that of the map. */
   replica->rows.actor_extra =
     sizeof(struct holt_presence) + sizeof(struct holt_children_actor);
-  replica->peer_extra = sizeof(struct holt_children_peer);
   layers->registry.conflicts_end = &layers->registry.conflicts;
   if (holt_is_map(replica)) {
+    replica->peer_extra = sizeof(struct holt_children_peer);
     holt__map_init(replica);
     holt__children_init(replica);
   }
@@ -148,7 +148,7 @@ holt_replica_drain(struct holt_replica *replica, size_t budget)
       holt_rows_remove(&replica->rows, actor->rows_head, HOLT_REASON_MEMBER);
     }
   }
-  return true;
+  return !holt_is_map(replica) || holt__map_drain(replica, budget);
 }
 
 void
@@ -181,6 +181,7 @@ holt_replica_rename(struct holt_replica *replica, uint64_t actor,
   if (rv == 0) {
     holt__peers_drop(replica, now->mono_ms);
     holt__reconfig_init(replica);
+    holt__map_renamed(replica);
     holt__children_renamed(replica);
   }
   return rv;
@@ -210,7 +211,7 @@ holt__background_waits(const struct holt_replica *replica)
   return replica->dead_owners != 0 || replica->gone_actors ||
          replica->rows.settling > 0 ||
          (holt_is_map(replica) &&
-          (holt__rounds_wait(replica) || holt__standing_waits(replica)));
+          (holt_map_of(replica)->work || holt__standing_waits(replica)));
 }
 
 /* Does one slice of background work.  Returns true if more is left. */
@@ -224,15 +225,13 @@ background(struct holt_replica *replica, const struct holt_time *now)
   size_t budget = HOLT_SLICE_ROWS;
   holt__free_dead_owners(replica, &budget);
   (void)holt_rows_settle(&replica->rows, &budget,
-                         holt_is_map(replica) ? holt__map_settle_key
-                         : replica->kind == HOLT_KIND_UNIQUE ? settle
-                                                             : NULL,
+                         replica->kind == HOLT_KIND_UNIQUE ? settle : NULL,
                          replica);
   if (replica->gone_actors) {
     holt__free_gone_actors(replica, &budget);
   }
   if (holt_is_map(replica)) {
-    holt__rounds_poll(replica, now, &budget);
+    holt__map_poll(replica, now, &budget);
   }
   if (holt_has_children(replica)) {
     holt__vacancies_look(replica, now);
@@ -244,7 +243,7 @@ background(struct holt_replica *replica, const struct holt_time *now)
 static uint64_t
 timeout_ms(const struct holt_replica *replica, uint64_t now_ms)
 {
-  const uint64_t due_ms = holt_is_map(replica) ? holt__rounds_due_ms(replica)
+  const uint64_t due_ms = holt_is_map(replica) ? holt__map_due_ms(replica)
                                                : holt__contest_due_ms(replica);
   return holt_earlier(holt__sync_timeout_ms(replica, now_ms),
                       holt_until(due_ms, now_ms));

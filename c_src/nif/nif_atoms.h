@@ -124,6 +124,7 @@
   XX(self)                                                                     \
   XX(send)                                                                     \
   XX(seq)                                                                      \
+  XX(caught_up)                                                                \
   XX(shown)                                                                    \
   XX(sight)                                                                    \
   XX(stamp)                                                                    \

@@ -107,6 +107,7 @@ gather_actor(void *user, const struct holt_actor_info *actor)
   put_number(env, &map, nif_atoms.absent_ms, actor->absent_ms);
   put_number(env, &map, nif_atoms.reached, actor->reached);
   put_bool(env, &map, nif_atoms.shown, actor->shown);
+  put_bool(env, &map, nif_atoms.caught_up, actor->caught_up);
   put_bool(env, &map, nif_atoms.paused, actor->paused);
   put_bool(env, &map, nif_atoms.repairing, actor->repairing);
   gathered->actors = enif_make_list_cell(env, map, gathered->actors);

@@ -11,17 +11,15 @@
  *
  * A record says
  *     who runs the child: an actor, which is one life of a member; or nobody;
- *     its generation: how often it had ended for good, and was started again;
- *     its epoch:      how often it has changed hands in this generation;
- *     whether it has ended for good, so that nobody is to start it;
+ *     its epoch: how often it has changed owners;
  *     whether most members have agreed to that: it is *confirmed*;
  *     and what the host has to say: a child specification, a pid.
  *
  * Who is cut off from the others takes over all that they run, and so do they.
  * When they meet again there are several records of a child, and all members
- * read the same one: that of the latest generation; ended rather than running;
- * confirmed rather than not; of the latest epoch; the one that was first; the
- * greater actor.  So a few who were alone evict nobody.
+ * read the same one: the one with the latest confirmation; a confirmed one;
+ * the latest epoch; the oldest.  A termination removes them all.
+ * So a few who were alone evict nobody.
  *
  * Who is in line for a child follows from its id and the members that are there
  * (holt/ring.h).  The k-th of them, from 0, takes over who has been without an
@@ -38,13 +36,13 @@
  *     MOVE     stops it if it runs here; then holt_child_give()
  *
  * A replica of this kind (HOLT_POLICY_CHILDREN) is made, met, polled and
- * deleted as any other (holt/replica.h), watched, counted and scanned as a map;
- * children that have ended are there until all know.  While most members that
+ * deleted as any other (holt/replica.h), watched, counted and scanned as a map.
+ *  While most members that
  * it knows are away it forgets none of them: holt_replica_evict() does.
  *
  * Cost:    O(members) for a child when its place is looked for; when a member
  *          goes or comes all records are looked at once, in slices.
- * Memory:  as an entry of a map, and 16 bytes.
+ * Memory:  as two entries of a map, and 38 bytes.
  * Threads: as in holt/replica.h.
  */
 #ifndef HOLT_CHILDREN_H
@@ -64,16 +62,15 @@ struct holt_child {
   size_t value_size;
   uint64_t owner; /* The actor that is to run it, or 0: nobody yet. */
   const struct holt_member *member; /* Whose actor that is; or NULL. */
-  uint32_t generation;              /* From 1. */
+  uint32_t generation;              /* Deprecated: always 1. */
   uint32_t epoch;                   /* From 1. */
-  bool ended;
+  bool ended; /* Deprecated: an ended child has no record. */
   bool confirmed;
   bool here;    /* We are to run it. */
   bool present; /* Its owner is there, as far as we know. */
 };
 
-/* What is known of this child?  False: nothing, or no more; one that has ended
- * is known until all members know of that. */
+/* What is known of this child?  False: nothing, or it has ended. */
 HOLT_API bool holt_child_get(const struct holt_replica *replica,
                              const uint8_t *id, size_t id_size,
                              struct holt_child *child);
@@ -97,7 +94,7 @@ HOLT_API int holt_child_run(struct holt_replica *replica,
                             size_t value_size, bool anew, uint64_t *seq);
 
 /* It has ended, here or where nobody is any more, and is not to be started
- * again.  Once all members know, nothing is known of it.
+ * again.  Its record is removed.
  *
  * HOLT_ERR_NOT_FOUND  it is not known, or has ended already.
  * HOLT_ERR_EXISTS     somebody else runs it, who is there: ask him.

@@ -1,29 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Maps: data of their own, that no process has.
- *
- * What becomes of an entry when the node that wrote it is gone?  A name goes
- * with its process; an entry stays.  So a replica with HOLT_POLICY_MAP shows
- * the rows of all members, those that are not there included, and the members
- * that are left take over the rows of one that will not be back.
+/* Maps: an add-wins, last-write-wins map whose entries outlive their writers.
  *
  *     a   put(k, 1) ------- put(k, 2) ------>  2 replaces 1, and not 3
- *     b        put(k, 3) ------- delete(k) -->  takes away 3, and not 2
+ *     b        put(k, 3) ------- delete(k) -->  removes 3, and not 2
  *
- * An add-wins last-write-wins map: a put replaces what its member sees under
- * the key, a delete takes that away, and neither touches what was put elsewhere
- * without their having seen it.  Of several entries that are left under a key
- * the newest is read, and the others go once all have them.  Whatever order
- * messages come in, replicas that have the same rows read the same.
+ * A put or a delete removes the entries that its member has seen under the key,
+ * and no others.  Of concurrent entries the newest is read.  Every member
+ * applies writes in causal order, and a removed entry never returns.
  *
- * A replica of this kind is made, met, polled and deleted as any other
- * (holt/replica.h); of the functions there, those about names and processes are
- * not for it.
+ * Create, connect, poll and delete a replica with HOLT_POLICY_MAP like any other
+ * (holt/replica.h).  The functions about names and processes do not apply.
  *
- * Cost:    O(1), but for keys that several members have put just now.
- * Memory:  as a registration, and a byte; 14 bytes for each entry of another
- *          member that was replaced or taken away, until all members know.
- * Threads: as in holt/replica.h.
- */
+ * Cost:    O(1).
+ * Memory:  about 56 bytes an entry, besides key and value, and 31 bytes for each
+ *          incarnation that ever wrote.  A key holds at most 32 concurrent
+ *          entries; beyond that the newest 16 stay.
+ * Threads: as in holt/replica.h. */
 #ifndef HOLT_MAP_H
 #define HOLT_MAP_H
 
@@ -38,21 +30,20 @@ extern "C" {
  * refuse anything else.
  *
  * HOLT_ERR_TOO_LARGE  the value is over value_bytes_max.
- * HOLT_ERR_LIMIT      more than a thousand members have put the key just now.
- * HOLT_ERR_NOMEM      nothing was changed, as with the other two. */
+ * HOLT_ERR_NOMEM      out of memory.  After an error nothing has changed. */
 HOLT_API int holt_map_put(struct holt_replica *replica,
                           const struct holt_time *now, const uint8_t *key,
                           size_t key_size, const uint8_t *value,
                           size_t value_size);
 
 /* Take away what is seen under a key.  HOLT_ERR_NOT_FOUND: nothing is.
- * HOLT_ERR_LIMIT, HOLT_ERR_NOMEM. */
+ * HOLT_ERR_NOMEM. */
 HOLT_API int holt_map_delete(struct holt_replica *replica,
                              const struct holt_time *now, const uint8_t *key,
                              size_t key_size);
 
 /* What is under this key?  False: nothing.  Of the view, key, value, stamp, and
- * actor and birth, which name the put for ever, whoever has its row now. */
+ * actor and birth, which name the put for ever. */
 HOLT_API bool holt_map_get(const struct holt_replica *replica,
                            const uint8_t *key, size_t key_size,
                            struct holt_view *view);
@@ -76,15 +67,36 @@ HOLT_API uint64_t holt_map_scan(const struct holt_replica *replica,
  *
  * with views as of holt_map_get(). */
 
-/* What a map keeps besides its entries, for who looks inside. */
+/* A hash of the whole state.  Every write changes it.  O(1). */
+HOLT_API uint64_t holt_map_digest(const struct holt_replica *replica);
+
+/* Saves the state of this instant in chunks, while the replica stays in use.
+ * Call holt_map_save_end() after a successful begin, also to abort.
+ *
+ * begin  HOLT_ERR_BUSY: try again after a poll.  HOLT_ERR_POLICY: a registry.
+ * next   HOLT_MORE, or 0 for the last chunk; HOLT_ERR_NOMEM ends the save.  The
+ *        bytes are valid until the next of these calls. */
+HOLT_API int holt_map_save_begin(struct holt_replica *replica);
+HOLT_API int holt_map_save_next(struct holt_replica *replica,
+                                const uint8_t **bytes, size_t *size);
+HOLT_API void holt_map_save_end(struct holt_replica *replica);
+
+/* Takes saved chunks in order, before the replica has peers (HOLT_ERR_BUSY).
+ * Returns HOLT_MORE until the last chunk, which merges them all in O(entries).
+ * Any other error discards the chunks so far.  However old the chunks are, they
+ * restore no entry on a member that has seen its removal. */
+HOLT_API int holt_map_load(struct holt_replica *replica,
+                           const struct holt_time *now, const uint8_t *bytes,
+                           size_t size);
+
+/* Deprecated: a map has no tombstones and adopts nothing, so all are 0. */
 struct holt_map_info {
-  size_t kills; /* Entries of others taken away here, and our own that others
-                 * are read instead of, until all know. */
-  size_t
-    ended; /* Members that will not be back, and whose rows are still here. */
-  uint64_t rounds;  /* How often all were found to be level. */
-  uint64_t adopted; /* Rows of the dead taken over by this member. */
+  size_t kills;
+  size_t ended;
+  uint64_t rounds;
+  uint64_t adopted;
 };
+
 HOLT_API void holt_map_info(const struct holt_replica *replica,
                             struct holt_map_info *info);
 

@@ -647,6 +647,7 @@ struct holt_actor_info {
   bool paused;    /* It has said that it will be back. */
   bool dirty;     /* Between two versions. */
   bool repairing; /* A repair of it runs here. */
+  bool caught_up; /* This replica has all that it had when they met. */
 };
 
 #define HOLT_ERRORS_MAX 16

@@ -742,7 +742,6 @@ surroundings(#data{name = Name, links = Links, roll = Roll} = Data) ->
         name => Name,
         kind => Data#data.kind,
         nodes => fun() -> [Node || {_, Node} <- holt_links:members(Links)] end,
-        greeted => fun() -> holt_links:greeted(Links) end,
         declared => fun() -> holt_members:declared(holt_roll:members(Roll)) end,
         settle_ms => Data#data.settle_ms,
         connected_at => Data#data.connected_at,

@@ -44,8 +44,6 @@
     kind := module(),
     %% The nodes of its peers.
     nodes := fun(() -> [node()]),
-    %% Their actors, and how far each was when it said so last.
-    greeted := fun(() -> [{holt_nif:actor(), Version :: non_neg_integer()}]),
     %% How many members were declared; 0 where nobody did.
     declared := fun(() -> non_neg_integer()),
     %% The default of `settle', in milliseconds.
@@ -214,11 +212,11 @@ is_met({acked, Seq, quorum}, _Now, #{name := Name, declared := Declared}) ->
         {Count, {Members, Acked}} when is_integer(Members) -> 2 * (Acked + 1) > Count;
         _ -> false
     end;
-is_met({ready, Ready}, Now, #{name := Name, greeted := Greeted} = Surroundings) ->
+is_met({ready, Ready}, Now, #{name := Name} = Surroundings) ->
     %% A deploy stops the next node once this one is ready, so it needs its vote by then.
     case {holt_nif:info(Name), holt_nif:voters(Name)} of
         {#{actors := All}, {_, _, false}} ->
-            Actors = seen(Name, All, Greeted()),
+            Actors = [A#{shown := S andalso C} || #{shown := S, caught_up := C} = A <- All],
             maps:fold(
                 fun(What, Value, IsMet) ->
                     IsMet andalso is_ready(What, Value, Now, Actors, Surroundings)
@@ -229,19 +227,6 @@ is_met({ready, Ready}, Now, #{name := Name, greeted := Greeted} = Surroundings) 
         _ ->
             false
     end.
-
-%% The names of one that has just been met come one after the other: not all of them are seen
-%% before we are as far as it was.
--spec seen(atom(), [map()], [{holt_nif:actor(), non_neg_integer()}]) -> [map()].
-seen(Name, Actors, Greeted) ->
-    Behind = [
-        Actor
-     || {Actor, Version} <- Greeted, Version > 0, holt_nif:reached(Name, Actor, Version) =/= true
-    ],
-    [
-        Info#{shown := Shown andalso not lists:member(Actor, Behind)}
-     || #{actor := Actor, shown := Shown} = Info <- Actors
-    ].
 
 -spec is_ready(atom(), term(), integer(), [map()], surroundings()) -> boolean().
 is_ready(members, Count, _Now, Actors, _) ->

@@ -63,23 +63,23 @@
   XX(45, WHY_UNSAID, "a death does not say why")                               \
   XX(46, STRANGER_HURRIED, "who answers late about a stranger is not awaited") \
   XX(47, PAUSE_ANEW, "a pause of long ago hides who has been alive since")     \
-  XX(48, KILL_EARLY, "a kill is forgotten while its victim is still there")    \
-  XX(49, PUT_LOST, "a kill takes along what it has not seen")                  \
-  XX(50, ADOPTED_TWICE, "several inherit the same row, and keep it")           \
-  XX(51, ADOPTED_LIVES, "what was inherited cannot be killed")                 \
-  XX(52, KILL_NOT_INHERITED, "who puts anew forgets what it had killed")       \
-  XX(53, HEIRLESS, "the rows of the dead go before they are inherited")        \
-  XX(54, PUT_ANEW, "a put is another row, and the old one goes before it")     \
-  XX(55, WAY_AT_ONCE, "who gives way does not wait until all have the other")  \
-  XX(56, DEAD_ARE_PAST, "a kill does not wait for rows of the dead")           \
-  XX(57, COPY_GOES_BACK, "what came last of the dead is dropped")              \
-  XX(58, ROUND_DEAF, "a round ends before what others did before it is here")  \
-  XX(59, VICTIMS_FIRST, "who is new hears of entries before their kills")      \
+  XX(48, CONTEXT_IGNORED, "the join adds a dot that was removed")              \
+  XX(49, REMOVE_WINS, "a removal takes concurrent entries along")              \
+  XX(50, NOT_CAUSAL, "a delta does not wait for its dependencies")             \
+  XX(51, HALF_MERGED, "an abandoned snapshot is merged")                       \
+  XX(52, NOT_DOOMED, "a snapshot removes nothing")                             \
+  XX(53, UNPINNED, "a snapshot misses entries removed while it is read")       \
+  XX(54, FUZZY_CONTEXT, "a snapshot reads the current context")                \
+  XX(55, REMOVALS_FIRST, "a merge removes an entry before it adds one")        \
+  XX(56, SERVED_MERGING, "a snapshot is opened during a merge")                \
+  XX(57, HEADS_LOST, "writes do not depend on a merged snapshot")              \
+  XX(58, ANY_ANCHOR, "concurrent starts merge into any anchor")                \
+  XX(59, OLD_START_WINS, "a terminated copy evicts its successor")             \
   XX(60, EPOCH_KEPT, "what a repair cut short has confirmed stays confirmed")  \
   XX(61, UNLEVEL, "children are taken over before all is known of them")       \
   XX(62, NOT_LATER, "who takes a child over does not say that he is later")    \
   XX(63, TAKEN_EARLY, "all in line take a child over at once")                 \
-  XX(64, END_FORGOTTEN, "the end of a child is forgotten before all know")     \
+  XX(64, TAKEOVER_WINS, "a concurrent takeover survives a termination")        \
   XX(65, EVICTED, "who was alone takes children from most members")            \
   XX(66, WEIGHT_IGNORED, "a member without weight is given children")          \
   XX(67, DUTY_LOST, "nobody is told that a child is (not) his any more")       \
@@ -88,11 +88,11 @@
   XX(70, GIVEN_EARLY, "a child is given away before it has stopped")           \
   XX(71, RISEN, "who is late starts a child that has ended meanwhile")         \
   XX(72, UNHEARD, "what is taken over runs before others have had their say")  \
-  XX(73, PART_KEPT, "who alone has news of one who is away keeps them")        \
+  XX(73, NOT_RELAYED, "deltas are not relayed around a broken link")           \
   XX(74, PASSED_ON, "what was taken over moves on before most agree")          \
   XX(75, DEAF_RETURN, "who was with too few goes on before he has heard most") \
   XX(76, LOST_UNHEARD, "of those who are lost only the owner has a say")       \
-  XX(77, REPLACED_AT_ONCE, "a value goes before all have the one put over it") \
+  XX(77, UNPRUNED, "the siblings of a key grow without a bound")               \
   XX(78, AGE_RESET, "a joiner resets the absence age of a dead member")        \
   XX(79, JOINER_WAITS, "a new supervisor ignores an inherited age")            \
   XX(80, ALL_VOTE, "every known member counts as a voter")                     \

@@ -2,7 +2,6 @@
 /* Records of children: who runs what.  children_state.h tells the story. */
 #include "base/mutant.h"
 #include "children/children_state.h"
-#include "store/rows_state.h"
 
 void
 holt__children_init(struct holt_replica *replica)
@@ -22,7 +21,6 @@ holt__children_deinit(struct holt_replica *replica)
 {
   holt__duties_deinit(replica);
   holt_buf_deinit(&holt_children_of(replica)->ring);
-  holt_walk_stop(&replica->rows, &holt_children_of(replica)->walk);
 }
 
 void
@@ -31,7 +29,12 @@ holt__children_renamed(struct holt_replica *replica)
   struct holt_children *const children = holt_children_of(replica);
   children->here = 0;
   children->ring_at_ms = 0;
-  children->hearing_end_ms = 0; /* Nobody acknowledges those rows. */
+  /* The new origin counts its writes from 1. */
+  children->hearing = 0;
+  children->claimed = 0;
+  children->urgent = 0;
+  holt__notices_release(replica, UINT64_MAX);
+  holt__standing_anew(replica);
   holt__vacancy_found(replica, 0);
   holt__duties_look(replica, HOLT_SAY_NEWS);
 }
@@ -42,7 +45,7 @@ holt__children_renamed(struct holt_replica *replica)
 static bool
 is_ours(const struct holt_replica *replica, const struct holt_claim *claim)
 {
-  return !holt_claim_ended(claim) && claim->owner == replica->self->id;
+  return claim->owner == replica->self->id;
 }
 
 /* But for id and value. */
@@ -53,11 +56,9 @@ child_of(const struct holt_replica *replica, const struct holt_claim *claim)
     holt_rows_actor(&replica->rows, claim->owner);
   return (struct holt_child){ .owner = claim->owner,
                               .member = actor != NULL ? &actor->member : NULL,
-                              .generation = claim->generation,
-                              .epoch = claim->standing & HOLT_CLAIM_EPOCH,
-                              .ended = holt_claim_ended(claim),
-                              .confirmed =
-                                (claim->standing & HOLT_CLAIM_CONFIRMED) != 0,
+                              .generation = 1,
+                              .epoch = claim->epoch,
+                              .confirmed = holt_claim_is_confirmed(claim),
                               .here = is_ours(replica, claim),
                               .present =
                                 holt__is_there(replica, claim->owner) };
@@ -67,7 +68,8 @@ void
 holt_child_of_view(const struct holt_replica *replica,
                    const struct holt_view *view, struct holt_child *child)
 {
-  const struct holt_claim claim = holt__claim_before(view->value);
+  const struct holt_claim claim =
+    holt_claim_read(view->value - HOLT_CLAIM_BYTES);
   *child = child_of(replica, &claim);
   child->id = view->key;
   child->id_size = view->key_size;
@@ -91,7 +93,7 @@ void
 holt_children_count(const struct holt_replica *replica, size_t *known,
                     size_t *here)
 {
-  *known = holt_children_of(replica)->known;
+  *known = holt_has_children(replica) ? holt_map_count(replica) : 0;
   *here = holt_children_of(replica)->here;
 }
 
@@ -111,33 +113,46 @@ is_known_to_host(const struct holt_replica *replica, bool ours)
 {
   const struct holt_children *const children = holt_children_of(replica);
   return children->hushed &&
-         !(ours && (!children->quorate || holt__weight_of(replica->self) == 0));
+         !(ours && (!children->quorate ||
+                    holt__weight_of(replica, replica->self) == 0));
+}
+
+/* The owner has written this claim itself; otherwise it was given the child. */
+static bool
+is_by_owner(const struct holt_replica *replica,
+            const struct holt_map_entry *entry)
+{
+  return holt_entry_dot(holt_entries_of(replica), entry).origin ==
+         holt_claim_of(entry).owner;
 }
 
 static void
-child_changed(struct holt_replica *replica, const struct holt_row *row,
-              const struct holt_map_row *before, const struct holt_map_row *now)
+child_changed(struct holt_replica *replica, const struct holt_map_entry *before,
+              const struct holt_map_entry *now)
 {
   struct holt_children *const children = holt_children_of(replica);
-  const bool lived = before != NULL && !holt_claim_ended(&before->claim);
-  const bool lives = now != NULL && !holt_claim_ended(&now->claim);
-  const bool was = lived && before->claim.owner == replica->self->id;
-  const bool is = lives && now->claim.owner == replica->self->id;
-  children->known += lives ? 1 : 0;
-  children->known -= lived ? 1 : 0;
+  const struct holt_claim claim =
+    now != NULL ? holt_claim_of(now) : (struct holt_claim){ .owner = 0 };
+  const bool was =
+    before != NULL && holt_claim_of(before).owner == replica->self->id;
+  const bool is = now != NULL && is_ours(replica, &claim);
   children->here += is ? 1 : 0;
   children->here -= was ? 1 : 0;
+
   /* Somebody may give us what we run: then the host has to say so again. */
-  const bool given = is && now->root.actor != replica->self->id;
+  const bool given = is && !is_by_owner(replica, now);
   if ((was != is || given) && !is_known_to_host(replica, is) &&
       !holt_mutant(DUTY_LOST)) {
-    size_t size;
-    const uint8_t *const id = holt_row_key(&replica->rows, row, &size);
-    holt__notice_add(replica, id, size, HOLT_CAUSE_CHANGED);
+    const struct holt_map_entry *const entry = is ? now : before;
+    holt__notice_add(replica, entry->bytes, entry->key_size,
+                     HOLT_CAUSE_CHANGED);
   }
-  if (lives && !is && !holt__is_there(replica, now->claim.owner)) {
-    holt__vacancy_found(replica, now->claim.owner);
-    if (holt__vacancy_of(replica, now->claim.owner)->turns > 0) {
+  if (is && !given && !holt_claim_is_confirmed(&claim)) {
+    holt__standing_claimed(replica);
+  }
+  if (now != NULL && !is && !holt__is_there(replica, claim.owner)) {
+    holt__vacancy_found(replica, claim.owner);
+    if (holt__vacancy_of(replica, claim.owner)->turns > 0) {
       holt__duties_look(replica, HOLT_SAY_NEWS);
     }
   }
@@ -147,77 +162,72 @@ child_changed(struct holt_replica *replica, const struct holt_row *row,
  * Writing */
 
 static int
-put(struct holt_replica *replica, const struct holt_time *now,
+put(struct holt_replica *replica, const struct holt_siblings *siblings,
     const struct holt_child *child, const struct holt_claim *claim,
     uint64_t stamp)
 {
-  const struct holt_map_entry entry = { .key = child->id,
+  const struct holt_payload payload = { .type = HOLT_ENTRY_CLAIM,
+                                        .stamp = stamp,
+                                        .key = child->id,
                                         .key_size = child->id_size,
                                         .value = child->value,
-                                        .value_size = child->value_size,
-                                        .claim = claim,
-                                        .stamp = stamp };
-  const int rv = holt__map_put(replica, now, &entry);
-  if (rv == 0 && is_ours(replica, claim) &&
-      (claim->standing & HOLT_CLAIM_CONFIRMED) == 0) {
-    holt__standing_claimed(replica);
-  }
-  return rv;
+                                        .value_size = child->value_size };
+  uint8_t bytes[HOLT_CLAIM_BYTES];
+  holt_claim_write(bytes, claim);
+  return holt__map_write(replica, siblings, &payload, bytes);
 }
 
-struct search {
-  uint32_t generation;
-  uint32_t epoch;
-};
-
-static bool
-epoch_visit(void *user, const struct holt_row *row,
-            const struct holt_map_row *map_row)
+static uint64_t
+tick(struct holt_replica *replica, const struct holt_time *now)
 {
-  struct search *const search = user;
-  const uint32_t epoch = map_row->claim.standing & HOLT_CLAIM_EPOCH;
-  (void)row;
-  if (map_row->claim.generation == search->generation &&
-      epoch > search->epoch) {
-    search->epoch = epoch;
-  }
-  return true;
+  return holt_clock_tick(&replica->clock, now->mono_ms, now->wall_ms);
 }
 
-/* The claim of who runs a child next, in the same generation: later than all
- * there are, those that are not read among them. */
-static struct holt_claim
-next_claim(const struct holt_replica *replica, const struct holt_child *child,
-           uint64_t owner)
+/* Changes a known child's owner, with an epoch beyond those of all siblings. */
+static int
+assign(struct holt_replica *replica, const struct holt_time *now,
+       const struct holt_child *child, uint64_t owner)
 {
-  struct search search = { .generation = child->generation };
-  struct holt_map_key key;
-  if (holt__map_key_find(replica, child->id, child->id_size, &key)) {
-    (void)holt__map_each(&key, epoch_visit, &search);
+  struct holt_siblings siblings;
+  holt__map_find(replica, child->id, child->id_size, &siblings);
+  struct holt_claim claim = holt_claim_of(holt__map_winner(replica, &siblings));
+  if (claim.former == 0 && !is_ours(replica, &claim)) {
+    claim.former = claim.owner;
   }
-  const bool last = search.epoch == HOLT_CLAIM_EPOCH || holt_mutant(NOT_LATER);
-  return (struct holt_claim){ .generation = child->generation,
-                              .standing = search.epoch + (last ? 0 : 1),
-                              .owner = owner };
+  for (size_t i = 0; i < siblings.count; i++) {
+    const struct holt_map_entry *const entry =
+      holt_entry_at(holt_entries_of(replica), siblings.visible[i]);
+    if (entry->type == HOLT_ENTRY_CLAIM &&
+        holt_claim_of(entry).epoch > claim.epoch) {
+      claim.epoch = holt_claim_of(entry).epoch;
+    }
+  }
+  claim.epoch += claim.epoch == UINT32_MAX || holt_mutant(NOT_LATER) ? 0 : 1;
+  claim.owner = owner;
+  return put(replica, &siblings, child, &claim, tick(replica, now));
 }
 
 int
 holt__child_take(struct holt_replica *replica, const struct holt_time *now,
                  const struct holt_child *child)
 {
-  const struct holt_claim claim = next_claim(replica, child, replica->self->id);
-  return put(replica, now, child, &claim, 0);
+  return assign(replica, now, child, replica->self->id);
 }
 
-/* A child begins with this: where nobody has been met who could know better it
- * is not confirmed yet. */
-static struct holt_claim
-first_claim(const struct holt_replica *replica, uint32_t generation)
+int
+holt__child_reclaim(struct holt_replica *replica,
+                    const struct holt_siblings *siblings,
+                    const struct holt_claim *claim)
 {
-  return (struct holt_claim){ .generation = generation,
-                              .standing =
-                                1 | (replica->met ? HOLT_CLAIM_CONFIRMED : 0),
-                              .owner = replica->self->id };
+  const struct holt_map_entry *const entry =
+    holt__map_winner(replica, siblings);
+  const struct holt_child child = {
+    .id = entry->bytes,
+    .id_size = entry->key_size,
+    .value = entry->bytes + entry->key_size + HOLT_CLAIM_HEAD,
+    .value_size = entry->value_size - HOLT_CLAIM_HEAD
+  };
+  return put(replica, siblings, &child, claim, entry->stamp);
 }
 
 /* The host says that it runs here. */
@@ -225,30 +235,26 @@ static int
 run(struct holt_replica *replica, const struct holt_time *now,
     const struct holt_child *child, bool anew)
 {
-  struct holt_view view;
-  const bool known = holt_map_get(replica, child->id, child->id_size, &view);
-  struct holt_claim claim = { .generation = 0 };
-  if (known) {
-    claim = holt__claim_before(view.value);
+  struct holt_siblings siblings;
+  holt__map_find(replica, child->id, child->id_size, &siblings);
+  const struct holt_map_entry *const record =
+    holt__map_winner(replica, &siblings);
+  if (record == NULL) {
+    /* A member that has met no other cannot know that the child is new. */
+    const struct holt_claim first = { .owner = replica->self->id,
+                                      .epoch = 1,
+                                      .basis = replica->met ? 1 : 0 };
+    return anew || holt_mutant(RISEN)
+             ? put(replica, &siblings, child, &first, tick(replica, now))
+             : HOLT_ERR_NOT_FOUND;
   }
-  const bool gone = !known || holt_claim_ended(&claim);
-  if (gone && !anew && !holt_mutant(RISEN)) {
-    return HOLT_ERR_NOT_FOUND;
-  }
-  if (gone) {
-    const uint32_t next = claim.generation + 1;
-    claim = first_claim(replica, next > 0 ? next : claim.generation);
-    return put(replica, now, child, &claim, 0);
-  }
+  const struct holt_claim claim = holt_claim_of(record);
   if (is_ours(replica, &claim)) {
-    return put(replica, now, child, &claim, view.stamp);
+    return put(replica, &siblings, child, &claim, record->stamp);
   }
-  if (holt__is_there(replica, claim.owner)) {
-    return HOLT_ERR_EXISTS;
-  }
-  struct holt_child taken = *child;
-  taken.generation = claim.generation;
-  return holt__child_take(replica, now, &taken);
+  return holt__is_there(replica, claim.owner)
+           ? HOLT_ERR_EXISTS
+           : holt__child_take(replica, now, child);
 }
 
 int
@@ -266,7 +272,7 @@ holt_child_run(struct holt_replica *replica, const struct holt_time *now,
   holt_children_of(replica)->hushed = true;
   const int rv = run(replica, now, &child, anew);
   holt_children_of(replica)->hushed = false;
-  *seq = replica->self->version;
+  *seq = holt_map_written(replica);
   return rv;
 }
 
@@ -275,22 +281,10 @@ static int
 find_free(const struct holt_replica *replica, const uint8_t *id, size_t id_size,
           struct holt_child *child)
 {
-  if (!holt_child_get(replica, id, id_size, child) || child->ended) {
+  if (!holt_child_get(replica, id, id_size, child)) {
     return HOLT_ERR_NOT_FOUND;
   }
   return !child->here && child->present ? HOLT_ERR_EXISTS : 0;
-}
-
-static int
-put_hushed(struct holt_replica *replica, const struct holt_time *now,
-           const struct holt_child *child, const struct holt_claim *claim,
-           uint64_t *seq)
-{
-  holt_children_of(replica)->hushed = true;
-  const int rv = put(replica, now, child, claim, 0);
-  holt_children_of(replica)->hushed = false;
-  *seq = replica->self->version;
-  return rv;
 }
 
 int
@@ -298,18 +292,14 @@ holt_child_end(struct holt_replica *replica, const struct holt_time *now,
                const uint8_t *id, size_t id_size, uint64_t *seq)
 {
   struct holt_child child;
-  const int rv = find_free(replica, id, id_size, &child);
-  if (rv != 0) {
-    return rv;
+  int rv = find_free(replica, id, id_size, &child);
+  if (rv == 0) {
+    holt_children_of(replica)->hushed = true;
+    rv = holt_map_delete(replica, now, id, id_size);
+    holt_children_of(replica)->hushed = false;
+    *seq = holt_map_written(replica);
   }
-  if (holt_mutant(END_FORGOTTEN)) {
-    *seq = replica->self->version + 1;
-    return holt_map_delete(replica, now, id, id_size);
-  }
-  child.value_size = 0; /* Nobody needs it any more. */
-  struct holt_claim claim = next_claim(replica, &child, child.owner);
-  claim.standing |= HOLT_CLAIM_ENDED;
-  return put_hushed(replica, now, &child, &claim, seq);
+  return rv;
 }
 
 int
@@ -317,106 +307,89 @@ holt_child_give(struct holt_replica *replica, const struct holt_time *now,
                 const uint8_t *id, size_t id_size, uint64_t to, uint64_t *seq)
 {
   struct holt_child child;
-  const int rv = find_free(replica, id, id_size, &child);
-  if (rv != 0) {
-    return rv;
+  int rv = find_free(replica, id, id_size, &child);
+  if (rv == 0) {
+    holt_children_of(replica)->hushed = true;
+    rv = assign(replica, now, &child,
+                to != 0 ? to : holt__line_other(replica, id, id_size));
+    holt_children_of(replica)->hushed = false;
+    *seq = holt_map_written(replica);
   }
-  const struct holt_claim claim = next_claim(
-    replica, &child, to != 0 ? to : holt__line_other(replica, id, id_size));
-  return put_hushed(replica, now, &child, &claim, seq);
+  return rv;
 }
 
 /*--------------------------------------------------------------------
- * Insisting */
+ * Rival claims */
 
-/* Whether a local claim outranks the one that has superseded it. */
+/* Of equal ranks the oldest wins, then the one that its owner wrote. */
 static bool
-child_stands(const struct holt_replica *replica, const struct holt_map_key *key,
-             const struct holt_map_row *own)
+outranks(const struct holt_replica *replica, const struct holt_map_entry *left,
+         const struct holt_map_entry *right)
 {
-  struct holt_map_row first;
-  const struct holt_row *row;
-  if (own->claim.generation == 0 || !is_ours(replica, &own->claim) ||
-      holt_mutant(EVICTED)) {
-    return false;
+  const struct holt_claim one = holt_claim_of(left);
+  const struct holt_claim other = holt_claim_of(right);
+  if (holt_claim_outranks(&one, &other) || holt_claim_outranks(&other, &one)) {
+    return holt_claim_outranks(&one, &other);
   }
-  /* Or who has killed it has given way since, and what he gave way to is yet to
-   * come.  It is not that the child has ended: that would be read. */
-  return !holt__map_first(key, &first, &row) ||
-         holt__claim_outranks(&own->claim, &first.claim);
+  if (left->stamp != right->stamp) {
+    return left->stamp < right->stamp;
+  }
+  if (one.owner != other.owner) {
+    return one.owner > other.owner;
+  }
+  return is_by_owner(replica, left) != is_by_owner(replica, right)
+           ? is_by_owner(replica, left)
+           : holt__map_is_newer(replica, left, right);
 }
 
-bool
-holt__child_runs_there(const struct holt_replica *replica,
-                       const struct holt_row *row,
-                       const struct holt_map_row *map_row)
-{
-  const struct holt_actor *const actor = holt_row_actor(&replica->rows, row);
-  return actor != replica->self && map_row->has_value &&
-         map_row->claim.owner == actor->id &&
-         holt__is_there(replica, actor->id);
-}
-
+/* An owner clears away the claims that it has beaten, and restores its own if a
+ * lower one has replaced it. */
 static bool
-is_no_runner(void *user, const struct holt_row *row,
-             const struct holt_map_row *map_row)
+reasserts(const struct holt_replica *replica,
+          const struct holt_map_entry *entry,
+          const struct holt_map_entry *winner)
 {
-  return !holt__child_runs_there(user, row, map_row) ||
-         holt_claim_ended(&map_row->claim);
+  const struct holt_claim own = holt_claim_of(entry);
+  const struct holt_claim other = holt_claim_of(winner);
+  return is_ours(replica, &own) && is_by_owner(replica, entry) &&
+         (entry == winner ||
+          (holt_claim_outranks(&own, &other) && !holt_mutant(EVICTED)));
 }
 
 bool
 holt__gift_is_disputed(struct holt_replica *replica,
                        const struct holt_child *child)
 {
-  struct holt_map_key key;
-  struct holt_map_row first;
-  const struct holt_row *row;
-  return holt__map_key_find(replica, child->id, child->id_size, &key) &&
-         holt__map_first(&key, &first, &row) &&
-         first.root.actor != replica->self->id &&
-         !holt__map_each(&key, is_no_runner, replica);
-}
-
-int
-holt__child_insist(struct holt_replica *replica, const struct holt_row *row,
-                   const struct holt_map_row *own)
-{
-  struct holt_child child = { .value = own->value,
-                              .value_size = own->value_size };
-  child.id = holt_row_key(&replica->rows, row, &child.id_size);
-  return put(replica, NULL, &child, &own->claim, own->stamp);
+  struct holt_siblings siblings;
+  holt__map_find(replica, child->id, child->id_size, &siblings);
+  const struct holt_map_entry *const record =
+    holt__map_winner(replica, &siblings);
+  return record != NULL && !is_by_owner(replica, record) &&
+         (siblings.count > 2 || holt_claim_of(record).former != 0);
 }
 
 /*--------------------------------------------------------------------
  * The interface to replication and the map */
 
-/* An entry with a value is either a weight or a claim. */
-static int
-row_received(struct holt_replica *replica, struct holt_actor *actor,
-             const struct holt_row_spec *spec,
-             const struct holt_row_place *place, const struct holt_time *now)
-{
-  if (holt__has_value(spec->value, spec->value_size) &&
-      holt__is_weight_key(spec->key, spec->key_size) ==
-        holt__has_claim(spec->value, spec->value_size)) {
-    return HOLT_ERR_MALFORMED;
-  }
-  return holt__map_receive(replica, actor, spec, place, now);
-}
-
 static void
 on_event(struct holt_replica *replica, enum holt_sync_event event,
          struct holt_actor *actor, struct holt_peer *peer)
 {
-  holt__heirs_event(replica, event, actor, peer);
+  holt__map_event(replica, event, actor, peer);
   if (event == HOLT_PEER_SESSION) {
-    holt_children_peer(peer)->heard = false;
-  } else if (event == HOLT_PEER_ACKED) {
-    holt__hearing_ack(replica, peer);
+    holt_children_peer(peer)->lost_at = 1;
+    holt_children_peer(peer)->agreed_at = 0;
+    peer->vector_asked = false;
   } else if (event == HOLT_PEER_DROPPED) {
     for (actor = replica->rows.actor_list; actor != NULL; actor = actor->next) {
       holt_links_remove(&holt_children_actor(actor)->told, peer);
+    }
+  } else if (event == HOLT_ACTOR_FREED &&
+             (holt_children_actor(actor)->vacancy.waits ||
+              holt_children_actor(actor)->there)) {
+    holt__vacancy_found(replica, 0); /* Nobody knows the owner now. */
+    if (holt_children_actor(actor)->there) {
+      holt_children_of(replica)->ring_at_ms = 0;
     }
   }
 }
@@ -425,38 +398,22 @@ static void
 on_vector(struct holt_replica *replica, const struct holt_message *message,
           struct holt_peer *peer)
 {
-  holt__round_vector(replica, message, peer);
   holt__vacancy_vector(replica, message, peer);
   holt__standing_vector(replica, message, peer);
 }
 
-static bool
-release(struct holt_replica *replica, const struct holt_actor *actor)
-{
-  const bool released = holt__heirs_forget(replica, actor);
-  if (released && holt_children_actor(actor)->vacancy.waits) {
-    holt__vacancy_found(replica, 0); /* Nobody knows the owner now. */
-  }
-  return released;
-}
-
 static const struct holt_map_hooks map_hooks = {
+  .outranks = outranks,
   .reserve = holt__notice_reserve,
   .changed = child_changed,
-  .is_internal = holt__is_weight,
-  .internal_changed = holt__weight_changed,
-  .survives = child_stands,
-  .rewrite = holt__child_insist,
+  .reasserts = reasserts,
 };
 
 const struct holt_kind_ops holt__children_kind = {
-  .row_received = row_received,
+  .row_received = holt__attributes_received,
   .event = on_event,
   .wants_vector = holt__standing_wants,
   .vector = on_vector,
-  .copy_listed = holt__heirs_told,
-  .is_outdated = holt__heirs_know_more,
-  .is_partial = holt__is_partial,
-  .release = release,
+  .channel = &holt__map_channel,
   .extension = &map_hooks,
 };

@@ -8,20 +8,14 @@
  *     hearing.c    what was taken over waits until the others have been heard
  *     standing.c   claims that most members agree to are confirmed
  *
- * A record is an entry of a map with a claim (map_row.h).  Who takes a child
- * over, or gives it away, puts an entry in the place of the one there is, as in
- * any map, and so kills that.  But a map kills what was seen, and here who is
- * cut off sees what he should not replace:
+ * A record is two entries of the map under the child's id.  The start creates an
+ * anchor, and the claim (claim.h) that names it holds the owner and the host's
+ * value.  A takeover or a move overwrites the claim.  Termination removes the
+ * anchor, and with it every claim, concurrent ones included (map/join.h).
  *
- *     a, alone                         b, c: most of the members
- *     y runs at c, confirmed           y runs at c, confirmed
- *     c is gone: y runs at a
- *            --- they meet ----------> killed: y runs at a
- *     y runs at c, confirmed <-------- c: I run it, and rank before that
- *
- * So whoever runs a child and sees his claim killed by one of a lower rank
- * insists: he writes it anew.  As ranks are in order, nobody insists against
- * him.
+ * A member in a minority overwrites claims whose owners still run the child.
+ * When the netsplit heals, such an owner sees its confirmed claim replaced by
+ * one of lower rank, and writes its own again.
  *
  * All that is to be done follows from the records and from who is there.  A
  * change of a record puts its id into a queue; a change of who is there has all
@@ -34,6 +28,7 @@
 #include <holt/children.h>
 #include <holt/ring.h>
 
+#include "children/claim.h"
 #include "map/map_state.h"
 
 /* So many stand in line for a child one after the other; then all others. */
@@ -83,28 +78,23 @@ struct holt_vacancy {
 
 struct holt_children_actor {
   struct holt_map_actor map;
-  bool known; /* It has been looked at, */
-  bool there; /* and was there then. */
-  bool weighs;
-  uint32_t weight; /* If it weighs: else it has none of its own, which is 1. */
-  uint64_t weight_key;         /* What that entry is found by. */
+  bool known;                  /* It has been looked at, */
+  bool there;                  /* and was there then. */
   struct holt_vacancy vacancy; /* Since it is not there. */
-  struct holt_peer_set told;   /* Since we lost it these have said how much */
-  uint64_t told_most;          /* they have of it, at most so much; */
-  uint64_t vector;             /* and this vector tells of it. */
-  uint64_t heard; /* Who agrees with us had so much of it when he did. */
+  struct holt_peer_set told;   /* Peers that have lost it too. */
+  uint64_t vector;             /* The last vector that listed it. */
 };
 
+/* A status follows each vector.  These are numbers of such statuses, for
+ * comparing with holt_map_peer.synced. */
 struct holt_children_peer {
   struct holt_map_peer map;
-  bool agrees;  /* It has the claims that are to be confirmed. */
-  bool heard;   /* It has acknowledged the takeovers, */
-  uint64_t had; /* and was then at this version. */
+  uint64_t lost_at;   /* It last reported the loss of a member. */
+  uint64_t agreed_at; /* It saw no member that this one does not; or 0. */
 };
 
 struct holt_children {
-  size_t known; /* That have not ended; */
-  size_t here;  /* and are to run here. */
+  size_t here; /* Children that are to run on this member. */
   uint32_t quorum;
   bool balance;
   bool hushed; /* The host is telling us what it does. */
@@ -126,7 +116,6 @@ struct holt_children {
   uint64_t ring_at_ms;  /* It is to be made anew then. */
   struct holt_buf ring; /* Slots, then the actor of each. */
   uint32_t ring_count;
-  uint64_t weight_key;        /* What our own weight is found by, or 0. */
   struct holt_vacancy nobody; /* Of children that no known actor runs. */
   uint64_t vectors;           /* So many have come. */
   bool caught_up;             /* We have what those who are there had. */
@@ -144,7 +133,7 @@ struct holt_children {
   uint64_t agreed;    /* and most agree up to there. */
   uint64_t looked_to; /* Our rows up to there have been looked at. */
   uint64_t urgent;    /* Claims up to there do not wait for periodic vectors. */
-  struct holt_walk walk;
+  uint64_t asked_offset; /* The end of the log when `asked` was set. */
 };
 
 static inline bool
@@ -182,17 +171,13 @@ void holt__children_deinit(struct holt_replica *replica);
 /* We are another actor now, who runs nothing yet. */
 void holt__children_renamed(struct holt_replica *replica);
 
-/* Writes a local claim again.  HOLT_ERR_LIMIT, HOLT_ERR_NOMEM. */
-int holt__child_insist(struct holt_replica *replica, const struct holt_row *row,
-                       const struct holt_map_row *own);
+/* Writes the winning record again, with this claim.  HOLT_ERR_NOMEM. */
+int holt__child_reclaim(struct holt_replica *replica,
+                        const struct holt_siblings *siblings,
+                        const struct holt_claim *claim);
 
-/* By this row another member, who is there, claims the child for himself. */
-bool holt__child_runs_there(const struct holt_replica *replica,
-                            const struct holt_row *row,
-                            const struct holt_map_row *map_row);
-
-/* It has been given to us, and there is such a row: the giver may have taken it
- * from one whom we reach, and he does not. */
+/* Whether a child that was given to this member may still run elsewhere: the
+ * giver may have taken it over from a member that it could not reach. */
 bool holt__gift_is_disputed(struct holt_replica *replica,
                             const struct holt_child *child);
 
@@ -264,11 +249,14 @@ void holt__vacancy_vector(struct holt_replica *replica,
 /*--------------------------------------------------------------------
  * attributes.c */
 
-/* This entry is a member's weight; such a row has changed: true. */
-bool holt__is_weight(const struct holt_map_row *map_row);
-bool holt__weight_changed(struct holt_replica *replica,
-                          const struct holt_rows_change *change);
-uint32_t holt__weight_of(const struct holt_actor *actor);
+/* Implements holt_kind_ops.row_received. */
+int holt__attributes_received(struct holt_replica *replica,
+                              struct holt_actor *actor,
+                              const struct holt_row_spec *spec,
+                              const struct holt_row_place *place,
+                              const struct holt_time *now);
+uint32_t holt__weight_of(const struct holt_replica *replica,
+                         const struct holt_actor *actor);
 
 /*--------------------------------------------------------------------
  * hearing.c */
@@ -279,10 +267,6 @@ bool holt__hearing_is_over(const struct holt_replica *replica);
 
 /* When it ends at the latest, or UINT64_MAX. */
 uint64_t holt__hearing_due_ms(const struct holt_replica *replica);
-
-/* A peer has acknowledged rows of ours. */
-void holt__hearing_ack(const struct holt_replica *replica,
-                       struct holt_peer *peer);
 
 /*--------------------------------------------------------------------
  * standing.c */

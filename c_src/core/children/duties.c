@@ -74,7 +74,7 @@ enqueue(struct holt_replica *replica, struct holt_notices *queue,
   struct holt_notice *const notice = children->spare;
   children->spare = NULL;
   notice->cause = cause;
-  notice->seq = replica->self->version;
+  notice->seq = holt_map_written(replica);
   notice->size = size;
   memcpy(notice->id, id, size);
   append(queue, notice);
@@ -210,7 +210,7 @@ static bool
 is_to_move(const struct holt_replica *replica, const struct holt_child *child)
 {
   const struct holt_children *const children = holt_children_of(replica);
-  const bool light = holt__weight_of(replica->self) == 0;
+  const bool light = holt__weight_of(replica, replica->self) == 0;
   return (light || children->balance) && holt_child_may_move(replica, child) &&
          !holt__line_is_ours(replica, child->id, child->id_size) &&
          holt__line_other(replica, child->id, child->id_size) != 0;
@@ -242,7 +242,7 @@ look_visit(void *user, const struct holt_view *view)
   bool calls = saying == HOLT_SAY_ALL;
   if (child.here) {
     calls = saying != HOLT_SAY_NEWS || is_to_move(replica, &child);
-  } else if (!child.ended && !child.present) {
+  } else if (!child.present) {
     holt__vacancy_found(replica, child.owner);
     calls = calls || (holt_children_of(replica)->quorate &&
                       holt__is_our_turn(replica, child.owner, view->key,
@@ -354,6 +354,7 @@ look_at(struct holt_replica *replica, const struct holt_time *now,
   if (!holt_child_get(replica, id, notice->size, &task->child)) {
     task->child = (struct holt_child){ .ended = true };
   }
+  task->child.id = id; /* A takeover frees the record's own copy. */
   task->type = duty_of(replica, now, &task->child, notice->cause);
   if (task->type == HOLT_TASK_MOVE && holt_mutant(GIVEN_EARLY)) {
     uint64_t seq;

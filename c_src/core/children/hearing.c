@@ -5,10 +5,9 @@
  * is the first in line by what he sees.  And who seemed to run it, and is gone,
  * may have had it by a claim that somebody has since put right.
  *
- *     take       our row says that it is ours now, and the child waits
- *     heard      each who is there has that row, and says which version his own
- *                rows were by then
- *     over       we have those versions: whoever ranks before us has said so;
+ *     take       the local claim names this member, and the child waits
+ *     heard      each peer has applied that claim, and has sent its frontier
+ *     over       this member has all of that, so it knows of any better claim,
  *                and what others have of anybody whom we have lost: not only
  *                its owner can have ended a child
  *     run        it is looked at as it is now
@@ -18,30 +17,14 @@
 #include "base/mutant.h"
 #include "children/children_state.h"
 
-void
-holt__hearing_ack(const struct holt_replica *replica, struct holt_peer *peer)
-{
-  const uint64_t hearing = holt_children_of(replica)->hearing;
-  if (hearing != 0 && !holt_children_peer(peer)->heard &&
-      peer->acked >= hearing) {
-    holt_children_peer(peer)->heard = true;
-    holt_children_peer(peer)->had = peer->said;
-  }
-}
-
 static void
 begin(struct holt_replica *replica)
 {
   struct holt_children *const children = holt_children_of(replica);
-  children->hearing = replica->self->version;
+  children->hearing = holt_map_written(replica);
   children->hearing_end_ms = replica->mono_ms +
                              replica->tuning.vector_interval_ms +
                              holt__takeover_ms(replica);
-  for (struct holt_peer *peer = replica->peers; peer != NULL;
-       peer = peer->next) {
-    holt_children_peer(peer)->heard = false;
-    holt__hearing_ack(replica, peer);
-  }
 }
 
 bool
@@ -57,8 +40,7 @@ holt__hearing_is_over(const struct holt_replica *replica)
     const struct holt_actor *const actor =
       holt_rows_actor(&replica->rows, peer->actor);
     if ((peer->up || peer->missing) && actor != NULL &&
-        (!holt_children_peer(peer)->heard || actor->dirty ||
-         actor->version < holt_children_peer(peer)->had)) {
+        holt_map_peer(peer)->synced_applied < children->hearing) {
       return false;
     }
   }

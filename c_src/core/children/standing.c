@@ -3,14 +3,12 @@
  * meanwhile ranks before them.
  *
  * A member agrees when it has the claim, sees nobody whom we do not see, and we
- * have all that it had then: if it knows of a better claim, so do we.  An
- * acknowledgement says nothing of that, so vectors are asked, as in rounds
- * (rounds.c):
+ * have all that it had then: if it knows of a better claim, so do we.  Its
+ * vector says which members it sees, and the status that follows says the rest:
  *
- *     ask        note our version: all claims up to there are meant
- *     vector     who has that agrees; note what he has of all members
- *     most agree, and we have all that was noted: claims up to there that are
- *                still read are written anew, as confirmed
+ *     ask        note the last local write: all claims up to there are meant
+ *     agree      a peer's vector and a later status have come and are covered
+ *     confirm    with a majority, the claims that still win are written again
  *
  * Two claims that exclude each other have no such majority each, since the two
  * would have a member in common.  And what has been taken from one who is there
@@ -21,32 +19,22 @@
 void
 holt__standing_claimed(struct holt_replica *replica)
 {
-  holt_children_of(replica)->claimed = replica->self->version;
-  holt_children_of(replica)->urgent = replica->self->version;
+  holt_children_of(replica)->claimed = holt_map_written(replica);
+  holt_children_of(replica)->urgent = holt_map_written(replica);
 }
 
 /*--------------------------------------------------------------------
  * Asking */
 
-/* Somebody is seen there whom we do not see. */
-static bool
-sees_more(const struct holt_vector_item *item, const struct holt_actor *actor)
-{
-  return item->connected && !(holt_is_member(actor) && holt_present(actor));
-}
-
 static void
 ask(struct holt_replica *replica)
 {
-  holt_children_of(replica)->asked = replica->self->version;
-  for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
-       actor = actor->next) {
-    holt_children_actor(actor)->heard = 0;
-  }
+  holt_children_of(replica)->asked = holt_map_written(replica);
+  holt_children_of(replica)->asked_offset = holt_map_of(replica)->log.end;
   for (struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
-    holt_children_peer(peer)->agrees = false;
-    peer->vector_asked = 0;
+    holt_children_peer(peer)->agreed_at = 0;
+    peer->vector_asked = false;
   }
 }
 
@@ -59,9 +47,9 @@ holt__standing_wants(const struct holt_replica *replica,
   const struct holt_children *const children = holt_children_of(replica);
   const uint64_t asked = children->asked;
   return asked != 0 && children->urgent > children->agreed &&
-         !holt_children_peer(peer)->agrees && peer->cursor >= asked &&
-         peer->cursor > peer->vector_asked &&
-         peer->protocol >= HOLT_PROTOCOL_VOTERS && !holt_mutant(CONFIRMED_LATE);
+         holt_children_peer(peer)->agreed_at == 0 && !peer->vector_asked &&
+         holt_map_peer(peer)->sent >= children->asked_offset &&
+         !holt_mutant(CONFIRMED_LATE);
 }
 
 void
@@ -71,7 +59,7 @@ holt__standing_anew(struct holt_replica *replica)
   children->asked = 0;
   children->agreed = 0;
   children->looked_to = 0;
-  holt_walk_stop(&replica->rows, &children->walk);
+  holt_entries_of(replica)->cursors[HOLT_CURSOR_CLAIMS] = 0;
 }
 
 void
@@ -79,137 +67,112 @@ holt__standing_vector(struct holt_replica *replica,
                       const struct holt_message *message,
                       struct holt_peer *peer)
 {
-  const uint64_t asked = holt_children_of(replica)->asked;
-  bool has_us = false;
-  if (asked == 0 || holt_children_peer(peer)->agrees) {
+  if (holt_children_of(replica)->asked == 0 ||
+      holt_children_peer(peer)->agreed_at != 0) {
     return;
   }
-  bool agrees = true;
   size_t offset = message->items_offset;
   for (size_t i = 0; i < message->u.vector.count; i++) {
     struct holt_vector_item item;
     holt_message_vector(message, &offset, &item);
-    struct holt_actor *const actor =
-      holt_rows_actor(&replica->rows, item.actor);
-    if (actor == NULL || sees_more(&item, actor)) {
-      agrees = agrees && item.version == 0 && !item.connected;
-    } else if (actor == replica->self) {
-      agrees = agrees && item.version >= asked;
-      has_us = true;
-    } else if (item.version > holt_children_actor(actor)->heard) {
-      holt_children_actor(actor)->heard = item.version;
+    if (item.connected && !holt__is_there(replica, item.actor)) {
+      return;
     }
   }
-  holt_children_peer(peer)->agrees = agrees && has_us;
+  holt_children_peer(peer)->agreed_at = holt_map_peer(peer)->reports + 1;
 }
 
 static bool
 has_agreed(const struct holt_replica *replica, const struct holt_actor *actor,
-           uint64_t unused)
+           uint64_t asked)
 {
-  (void)unused;
   const struct holt_peer *const peer = holt_way(actor);
-  return actor == replica->self ||
-         (peer != NULL && holt_children_peer(peer)->agrees);
+  const struct holt_children_peer *const state =
+    peer == NULL ? NULL : holt_children_peer(peer);
+  return actor == replica->self || (state != NULL && state->agreed_at != 0 &&
+                                    state->map.synced >= state->agreed_at &&
+                                    state->map.synced_applied >= asked);
 }
 
 static bool
 most_agree(const struct holt_replica *replica)
 {
   return holt_mutant(SELF_CONFIRMED) ||
-         (replica->met && holt__is_majority(replica, has_agreed, 0));
-}
-
-static bool
-have_heard(const struct holt_replica *replica)
-{
-  for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
-       actor = actor->next) {
-    if (!actor->gone && actor->version < holt_children_actor(actor)->heard) {
-      return false;
-    }
-  }
-  return true;
+         (replica->met && holt__is_majority(replica, has_agreed,
+                                            holt_children_of(replica)->asked));
 }
 
 /*--------------------------------------------------------------------
  * Confirming */
 
-struct contest {
-  const struct holt_replica *replica;
-  const struct holt_claim *claim;
-};
-
-/* Who wrote this row runs the child by a claim that ranks before ours, and is
- * there: he has not heard of ours yet, or we have not heard that he insists. */
+/* Whether the displaced owner is present, and may yet restore its claim in
+ * answer to the local write with this seq. */
 static bool
-is_no_rival(void *user, const struct holt_row *row,
-            const struct holt_map_row *map_row)
+may_object(const struct holt_replica *replica, uint64_t former, uint64_t seq)
 {
-  const struct contest *const contest = user;
-  return !holt__child_runs_there(contest->replica, row, map_row) ||
-         !holt__claim_outranks(&map_row->claim, contest->claim);
+  if (former == replica->self->id || !holt__is_there(replica, former)) {
+    return false;
+  }
+  const struct holt_actor *const actor =
+    holt_rows_actor(&replica->rows, former);
+  const struct holt_map_actor *const reported = holt_map_actor(actor);
+  return holt_way(actor) != NULL
+           ? holt_map_peer(holt_way(actor))->synced_applied < seq
+           : reported->applied < seq ||
+               holt__version(replica, actor) < reported->written;
 }
 
 /* HOLT_ERR_NOMEM. */
 static int
-confirm(struct holt_replica *replica, const struct holt_row *row)
+confirm(struct holt_replica *replica, const struct holt_map_entry *entry)
 {
-  const struct holt_map_key key = holt__map_key_of(&replica->rows, row);
-  struct holt_map_row first;
-  const struct holt_row *read;
-  struct holt_map_row own; /* What is read may be an heir's copy of it. */
-  holt__map_read(&replica->rows, row, &own);
-  if (!own.has_value || !holt__map_first(&key, &first, &read) ||
-      !holt_root_equal(&first.root, &own.root) ||
-      first.claim.owner != replica->self->id ||
-      (first.claim.standing & (HOLT_CLAIM_ENDED | HOLT_CLAIM_CONFIRMED)) != 0) {
+  struct holt_claim claim = holt_claim_of(entry);
+  if (claim.owner != replica->self->id || holt_claim_is_confirmed(&claim)) {
     return 0;
   }
-  struct contest contest = { .replica = replica, .claim = &first.claim };
-  if (!holt__map_each(&key, is_no_rival, &contest)) {
-    /* As a new row it is asked about again; doing so at once would spin. */
+  struct holt_siblings siblings;
+  holt_entries_find(holt_entries_of(replica), entry->bytes, entry->key_size,
+                    entry->hash, &siblings);
+  if (holt__map_winner(replica, &siblings) != entry) {
+    return 0;
+  }
+  if (may_object(replica, claim.former, entry->seq)) {
+    /* As a new write it is asked about again; doing so at once would spin. */
     const uint64_t urgent = holt_children_of(replica)->urgent;
-    const int rv = holt__child_insist(replica, row, &first);
+    const int rv = holt__child_reclaim(replica, &siblings, &claim);
     holt_children_of(replica)->urgent = urgent;
     return rv;
   }
-  size_t size;
-  const uint8_t *const id = holt_row_key(&replica->rows, row, &size);
-  int rv = holt__notice_reserve(replica, size);
-  if (rv == 0) {
-    holt__notice_add(replica, id, size, HOLT_CAUSE_DUE); /* It may move. */
-    first.claim.standing |= HOLT_CLAIM_CONFIRMED;
-    rv = holt__child_insist(replica, row, &first);
+  if (holt__notice_reserve(replica, entry->key_size) != 0) {
+    return HOLT_ERR_NOMEM;
   }
-  return rv;
+  /* A confirmed child may move. */
+  holt__notice_add(replica, entry->bytes, entry->key_size, HOLT_CAUSE_DUE);
+  claim.basis = claim.epoch;
+  claim.former = 0;
+  return holt__child_reclaim(replica, &siblings, &claim);
 }
 
-/* Look at our rows up to there.  True: that is done. */
+/* Visits the local claims up to `agreed`.  True: that is done. */
 static bool
 confirm_some(struct holt_replica *replica, size_t *budget)
 {
   struct holt_children *const children = holt_children_of(replica);
-  size_t steps = HOLT_SLICE_STEPS;
-  if (!holt_walk_seek(&replica->rows, &children->walk, replica->self,
-                      children->looked_to, &steps)) {
-    return false;
-  }
+  struct holt_entries *const entries = holt_entries_of(replica);
   for (; *budget > 0; --*budget) {
-    const uint32_t at = children->walk.at;
-    const struct holt_row *const row =
-      at == 0 ? NULL : holt_row_at(&replica->rows, at);
-    if (row == NULL || holt_row_seq(row) > children->agreed) {
+    const uint32_t ref =
+      holt_entry_after(entries, holt_map_of(replica)->self, HOLT_CURSOR_CLAIMS);
+    const struct holt_map_entry *const entry =
+      ref == 0 ? NULL : holt_entry_at(entries, ref);
+    if (entry == NULL || entry->seq > children->agreed) {
       return true;
     }
-    const uint64_t seq = holt_row_seq(row);
-    if (confirm(replica, row) != 0) {
+    const uint32_t before = entries->cursors[HOLT_CURSOR_CLAIMS];
+    entries->cursors[HOLT_CURSOR_CLAIMS] = ref;
+    if (entry->type == HOLT_ENTRY_CLAIM && confirm(replica, entry) != 0) {
+      entries->cursors[HOLT_CURSOR_CLAIMS] = before;
       children->agreed = children->looked_to; /* Ask again, and try again. */
       return false;
-    }
-    children->looked_to = seq;
-    if (children->walk.at == at && holt_row_seq(row) == seq) {
-      holt_walk_next(&replica->rows, &children->walk);
     }
   }
   return false;
@@ -229,7 +192,7 @@ holt__standing_poll(struct holt_replica *replica, size_t *budget)
   if (children->asked == 0 && children->claimed > children->agreed) {
     ask(replica); /* Who is alone agrees with himself, at once. */
   }
-  if (children->asked != 0 && most_agree(replica) && have_heard(replica)) {
+  if (children->asked != 0 && most_agree(replica)) {
     children->agreed = children->asked;
     children->asked = 0;
     if (children->returning) {

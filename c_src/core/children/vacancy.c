@@ -57,9 +57,10 @@ members_of(const struct holt_replica *replica, const struct holt_buf *names,
     const size_t size = (size_t)(name[-2] << 8 | name[-1]);
     const struct holt_actor *const actor =
       holt_rows_actor(&replica->rows, holt_be_read(name - NAME_HEAD, 8));
-    *members = (struct holt_ring_member){ .name = name,
-                                          .name_size = size,
-                                          .weight = holt__weight_of(actor) };
+    *members =
+      (struct holt_ring_member){ .name = name,
+                                 .name_size = size,
+                                 .weight = holt__weight_of(replica, actor) };
     at += NAME_HEAD + size;
   }
 }
@@ -257,16 +258,26 @@ holt__is_our_turn(struct holt_replica *replica, uint64_t owner,
   const uint64_t turns =
     vacancy->turns - (strange && vacancy->turns > 0 ? 1 : 0);
   if (holt_mutant(TAKEN_EARLY)) {
-    return holt__weight_of(replica->self) > 0;
+    return holt__weight_of(replica, replica->self) > 0;
   }
-  return turns > 0 && holt__weight_of(replica->self) > 0 &&
+  return turns > 0 && holt__weight_of(replica, replica->self) > 0 &&
          is_among(replica, id, id_size, turns);
 }
 
 /*--------------------------------------------------------------------
  * Being level */
 
-/* Who is there has not told us of a newer version, since we lost this one. */
+/* The peer gets nothing more from this actor, so its next status covers all
+ * that it will ever have from it. */
+static void
+note_lost(const struct holt_actor *actor, const struct holt_peer *peer)
+{
+  if (!holt_links_has(&holt_children_actor(actor)->told, peer)) {
+    holt_links_add(&holt_children_actor(actor)->told, peer);
+    holt_children_peer(peer)->lost_at = holt_map_peer(peer)->reports + 1;
+  }
+}
+
 void
 holt__vacancy_vector(struct holt_replica *replica,
                      const struct holt_message *message,
@@ -287,19 +298,14 @@ holt__vacancy_vector(struct holt_replica *replica,
       holt_links_remove(&holt_children_actor(actor)->told,
                         peer); /* There may be more. */
     } else if (holt_presence_of(actor)->sight <= HOLT_SIGHT_SUSPECT) {
-      holt_links_add(&holt_children_actor(actor)->told, peer);
-      holt_children_actor(actor)->told_most =
-        item.version > holt_children_actor(actor)->told_most
-          ? item.version
-          : holt_children_actor(actor)->told_most;
+      note_lost(actor, peer);
     }
   }
   for (struct holt_actor *actor = replica->rows.actor_list;
        actor != NULL && message->u.vector.count < HOLT_VECTOR_ITEMS_MAX;
        actor = actor->next) {
     if (holt_children_actor(actor)->vector != vector) {
-      holt_links_add(&holt_children_actor(actor)->told,
-                     peer); /* It has never heard of it. */
+      note_lost(actor, peer); /* It has never heard of it. */
     }
   }
 }
@@ -310,12 +316,13 @@ all_have_told(const struct holt_replica *replica,
 {
   for (const struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
-    if (peer->up && !holt_links_has(&holt_children_actor(actor)->told, peer)) {
+    if (peer->up &&
+        (!holt_links_has(&holt_children_actor(actor)->told, peer) ||
+         holt_map_peer(peer)->synced < holt_children_peer(peer)->lost_at)) {
       return false;
     }
   }
-  return !actor->dirty &&
-         actor->version >= holt_children_actor(actor)->told_most;
+  return !holt_map_is_merging(holt_map_of(replica));
 }
 
 bool
@@ -343,7 +350,9 @@ has_caught_up(const struct holt_replica *replica)
   for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
     if (actor != replica->self && holt_connected(actor) &&
-        (actor->torn || actor->version < actor->wanted_version)) {
+        (actor->torn || actor->version < actor->wanted_version ||
+         (holt_way(actor) != NULL &&
+          holt_map_peer(holt_way(actor))->synced == 0))) {
       return false;
     }
   }
@@ -422,7 +431,6 @@ actor_look(struct holt_replica *replica, struct holt_actor *actor)
   struct holt_children_actor *const state = holt_children_actor(actor);
   if (holt_presence_of(actor)->sight > HOLT_SIGHT_SUSPECT) {
     holt_links_clear(&state->told);
-    state->told_most = 0;
   }
   if (state->known && state->there == is_there(actor)) {
     return;
@@ -462,7 +470,7 @@ look_at_quorum(struct holt_replica *replica)
   if (quorate != children->quorate) {
     children->quorate = quorate;
     children->returning =
-      quorate && replica->self->version > 0 && !holt_mutant(DEAF_RETURN);
+      quorate && holt_map_written(replica) > 0 && !holt_mutant(DEAF_RETURN);
     lines_begin(replica);
     holt__standing_claimed(replica); /* All are asked. */
     holt__duties_look(replica, HOLT_SAY_OURS);

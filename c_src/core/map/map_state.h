@@ -1,161 +1,192 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Maps: what their three files have between them, and tell of each other.
+/* The map: an observed-remove map with causal delivery.
  *
- *     map.c      put, delete, get; rows that others have killed
- *     rounds.c   do all have what we had?  then kills have done their work
- *     heirs.c    the rows of members that will not be back
+ * A replica's state is its live entries and its causal context.  It changes in
+ * two ways, and both end in holt_join() on one key at a time:
  *
- * A member writes its own rows and nobody else's, in a map as anywhere.  So who
- * replaces or takes away another's entry writes a row that kills it, and the
- * owner, who sees that, removes the entry:
+ *     delta      One write, streamed by its writer.  It names the dots that it
+ *                depends on, and waits until the receiver has them.
+ *     snapshot   A peer's whole state at one instant, less the entries that the
+ *                receiver has seen.  It fills any gap: a join, a netsplit, a
+ *                log overflow, a dead writer.  Nothing of it is applied before
+ *                the last chunk, so a sender that dies leaves no trace.
  *
- *     a                                b
- *     put k = 1 ---------------------> 1
- *     1                                put k = 2: a row that kills 1
- *     1, 2 kills 1 <------------------ 1, 2 kills 1           all read 2
- *     removes 1 ---------------------> 2 kills 1
+ * Membership plays no part in this, and a member's death changes no entry.
  *
- * When may a kill be forgotten?  Not when its victim is gone here: another
- * member may still have that, and would show it again.  A *round* answers it.
- * It notes which versions of all members we have, and is over when each of the
- * others has said in a vector that it has them, too:
- *
- *     the victim     a round begins:      vectors:
- *     is gone here   we have a 17, b 40   so have all others
- *     -------------------------------------------------> it is gone everywhere
- *
- * While a member is away that is not forgotten, no round ends, and kills stay.
- *
- * What is deleted its owner removes at once; what is replaced, after a round.
- * Else a third member, who hears from a before he hears from b, reads nothing.
- *
- * Two who put a key without having seen each other leave two rows, and the
- * newer one is read.  The owner of the other removes it, after a round in which
- * both were here.  All have both then, so whoever takes away the newer one
- * takes away the other, too; and who had done so before he had both is known
- * here, since a round also waits for all that the others had done when they had
- * what it is about.
- *
- * The rows of a member that is away are seen as ever.  Was it telling somebody
- * of news when it went, who has them in part, and alone?  Then he tells of them
- * as his own, and goes back to the version that the others have.  So all read
- * the same, and when it is back what he told gives way.
- *
- * If it will not be back, because it has started anew, has said so, was evicted
- * or forgotten, there is nobody left to remove them; so they are inherited, in
- * steps with a round between them, see enum holt_ending:
- *
- *     ENDED      all get the same rows of it: the last there will ever be
- *     FINAL      the heir, the least of those present, writes each that is seen
- *                as its own, with the root of the old one, by which it is known
- *                to be the same and is killed with it
- *     INHERITED  all get those
- *     OVER       everybody frees the old rows, and waits for who lists any
- *
- * The last that a member sent may have come in part, and to some only.  Such a
- * copy is no version, and nobody goes back from it to an older one: who has it
- * writes what the heir has not seen, when his turn comes.
- *
- * Should two inherit at once, one of them gives way, after a round.  Should the
- * dead come back after all, it kills what it has removed itself meanwhile.
- */
+ *     join.c      the join            outbox.c    the log of deltas to send
+ *     context.c   the causal context  inbox.c     deltas that wait
+ *     entries.c   the dot store       status.c    acknowledgements
+ *     frontier.c  the newest dots     pull.c      requesting a snapshot
+ *     update.c    changing one key    push.c      sending a snapshot
+ *     map.c       the public API      snapshot.c  encoding a snapshot
+ *     save.c      snapshots on disk   merge.c     applying a snapshot
+ *     channel.c   the interface to replication */
 #ifndef HOLT_CORE_MAP_STATE_H
 #define HOLT_CORE_MAP_STATE_H
 
 #include <holt/map.h>
 
+#include "base/queue.h"
+#include "map/entries.h"
 #include "sync/kind.h"
-#include "wire/map_row.h"
 
-/* What becomes of the rows of a map's member that will not be back. */
-enum holt_ending {
-  HOLT_LIVES,     /* Or may come back. */
-  HOLT_ENDED,     /* All are to have the same rows of it. */
-  HOLT_FINAL,     /* They have, and an heir takes them over. */
-  HOLT_INHERITED, /* All are to have what was taken over. */
-  HOLT_OVER       /* They go; remembered until nobody has any. */
+/* A peer that is further behind gets a snapshot.  Verifying builds overflow
+ * sooner. */
+#ifdef HOLT_VERIFY
+#define HOLT_LOG_BYTES_MAX 32768u
+#else
+#define HOLT_LOG_BYTES_MAX 4194304u
+#endif
+
+/* A key with more than twice this many siblings keeps the newest this many. */
+#define HOLT_SIBLINGS_KEPT 16u
+
+/* One unit of a budget applies one entry, copies this many bytes, or passes
+ * over this many entries. */
+#define HOLT_UNIT_BYTES 2048u
+#define HOLT_UNIT_STEPS 16u
+
+struct holt_snapshot {
+  enum {
+    HOLT_SNAPSHOT_FREE,
+    HOLT_SNAPSHOT_OPEN,
+    HOLT_SNAPSHOT_CLOSED
+  } state;
+  bool failed;                /* `before` is incomplete for lack of memory. */
+  struct holt_context before; /* Heads, and origins that have advanced since. */
+  uint32_t origins;           /* How many there were. */
+  uint32_t origin;            /* The one being read; 0: none yet. */
+  uint64_t last;              /* Its last seq in the snapshot, */
+  uint64_t known;             /* the last that the receiver has seen, */
+  uint64_t read;              /* and the last that has been encoded. */
+  uint64_t offset;
+  size_t pinned;
 };
 
-struct holt_map_actor {
-  enum holt_ending ending;
-  uint64_t ending_round;  /* The next step is after this round. */
-  uint64_t last_version;  /* From HOLT_FINAL on: all there will ever be. */
-  uint64_t round_version; /* What all are to have, plus 1; 0: not in it. */
-  bool listed;            /* In this round somebody still had rows of it. */
-  uint64_t offered;       /* The newest version that others had this round. */
-  uint64_t elsewhere;     /* The newest that others who are there have. */
-  bool retold;            /* What we have beyond that is told as ours. */
-  bool goes_back;         /* So rows may come that are older than ours. */
-  uint64_t partial_at_ms; /* Nobody else has all of it, then. */
-  unsigned turn;          /* HOLT_FINAL: so many heirs have been waited for. */
+enum holt_merge_phase {
+  HOLT_MERGE_IDLE,
+  HOLT_MERGE_STAGING,
+  HOLT_MERGE_DISCARDING,
+  HOLT_MERGE_MARKING,
+  HOLT_MERGE_JOINING,
+  HOLT_MERGE_ADVANCING
+};
+
+struct holt_merge {
+  enum holt_merge_phase phase;
+  uint64_t offset; /* Bytes staged. */
+  uint32_t first;  /* Staged items, linked by `next`. */
+  uint32_t last;
+  uint32_t origin;  /* The item of the origin being staged, or joined. */
+  uint64_t seq;     /* Its last dot staged. */
+  uint32_t origins; /* The items of the origins that have been marked. */
+  uint64_t changes; /* Entries marked. */
+};
+
+struct holt_pull {
+  struct holt_peer *peer; /* NULL: none is running. */
+  uint64_t actor;         /* The peer's, until the merge ends. */
+  uint64_t token;
+  uint64_t since_ms;
+  uint64_t moved_ms;
+  uint64_t due_ms;         /* When to begin or abandon one. */
+  struct holt_dot blocker; /* The peer's, when the pull began, */
+  uint64_t reports;        /* and its statuses until then. */
+  unsigned stalls;         /* In a row. */
+  bool request_due;
+};
+
+struct holt_push {
+  bool wanted; /* The last chunk has not been encoded yet. */
+  bool unsent; /* The link has not taken `chunk` yet. */
+  struct holt_snapshot *snapshot;
+  uint64_t token;
+  uint64_t acked;
+  uint64_t expires_ms; /* 0: there is no push. */
+  struct holt_context known;
+  struct holt_buf chunk;
+};
+
+/* A status whose frontier the local context does not cover yet. */
+struct holt_report {
+  uint64_t number; /* 0: none. */
+  uint64_t applied;
+  bool flushed;
+  struct holt_queue frontier; /* The dots that are left to check. */
 };
 
 struct holt_map_peer {
-  bool level; /* It has all that the round is about: rounds.c. */
+  /* outbox.c: offsets in the local log. */
+  uint64_t sent;
+  uint64_t sent_before;
+  uint64_t consumed;
+
+  /* inbox.c */
+  struct holt_queue inbox;
+  uint64_t received;       /* The offset in the peer's log. */
+  struct holt_dot blocker; /* The first delta waits for this dot. */
+
+  /* status.c */
+  bool status_due;
+  bool diverged;
+  uint64_t digest;
+  uint64_t reports; /* Statuses received in this session. */
+  struct holt_report oldest;
+  struct holt_report newest;
+  uint64_t synced; /* This replica has all that the peer had at that status, */
+  uint64_t synced_applied; /* which included the local dots up to here. */
+
+  /* pull.c */
+  struct holt_dot stuck_at; /* An origin that has not advanced beyond this */
+  uint64_t stuck_ms;        /* since then, though the peer has more. */
+  uint64_t retry_ms;
+
+  struct holt_push push;
 };
 
-/* The rows of ours that kill: a queue, in blocks, so that it grows without a
- * pause. */
-struct holt_killers {
-  struct holt_killers_block *first;
-  struct holt_killers_block *last;
-  struct holt_killers_block *spare; /* For the next that is needed, or NULL. */
-  size_t count;
+/* What a member has reported, directly or through a relay. */
+struct holt_map_actor {
+  uint64_t applied; /* Of the local dots. */
+  uint64_t written;
 };
 
 struct holt_map {
-  struct holt_buf out; /* A value in the making. */
-  size_t count;        /* Keys that are read. */
-
-  /* rounds.c */
-  struct holt_killers killers;
-  uint64_t rounds;      /* That have ended. */
-  bool running;         /* One more has begun. */
-  uint64_t round_at_ms; /* The next one begins then. */
-  bool news;            /* Poll is to look when that is. */
-  size_t unlooked;      /* Killers to be looked at since the last one. */
-
-  /* heirs.c */
-  size_t ended;            /* Members that will not be back. */
-  bool inheriting;         /* They are to be looked at since the last round. */
-  struct holt_actor *from; /* Whose rows are being looked at. */
-  struct holt_walk walk;
-  size_t missing; /* So many of them are not inherited yet. */
-  uint64_t adopted;
+  struct holt_entries entries;
+  size_t count;  /* Keys. */
+  uint32_t self; /* The local origin; 0 until it is needed. */
+  struct holt_buf frontier;
+  struct holt_buf scratch;
+  struct holt_queue log;
+  bool work;          /* A poll has something to do. */
+  uint64_t memory_ms; /* Work that ran out of memory resumes then; or 0. */
+  struct holt_merge merge;
+  struct holt_pull pull;
+  struct holt_snapshot snapshots[HOLT_SNAPSHOTS_MAX];
+  unsigned open_snapshots;
+  struct holt_snapshot *saving;
+  struct holt_buf saved;
+  uint32_t drained; /* Origins that holt__map_drain() has emptied. */
 };
 
-/* What is put under a key. */
-struct holt_map_entry {
-  const uint8_t *key; /* Borrowed, as is value; they may be another row's. */
-  const uint8_t *value;
-  size_t key_size;
-  size_t value_size;
-  const struct holt_claim *claim; /* NULL: none. */
-  uint64_t stamp;                 /* 0: now. */
-};
-
-/* Implemented by a kind that is built on the map: holt_kind_ops.extension. */
+/* Implemented by a kind whose entries are claims: holt_kind_ops.extension. */
 struct holt_map_hooks {
+  bool (*outranks)(const struct holt_replica *replica,
+                   const struct holt_map_entry *left,
+                   const struct holt_map_entry *right);
+
   /* Reserves the memory that `changed` needs.  HOLT_ERR_NOMEM. */
   int (*reserve)(struct holt_replica *replica, size_t key_size);
 
-  /* The visible entry of the row's key has changed; NULL stands for none. */
-  void (*changed)(struct holt_replica *replica, const struct holt_row *row,
-                  const struct holt_map_row *before,
-                  const struct holt_map_row *now);
+  /* A key's winning entry has changed; NULL stands for none. */
+  void (*changed)(struct holt_replica *replica,
+                  const struct holt_map_entry *before,
+                  const struct holt_map_entry *now);
 
-  /* Internal entries are not listed, counted or adopted.  internal_changed
-   * returns false if the change concerns an ordinary entry. */
-  bool (*is_internal)(const struct holt_map_row *map_row);
-  bool (*internal_changed)(struct holt_replica *replica,
-                           const struct holt_rows_change *change);
-
-  /* Whether a local entry outranks its tombstone; if so, rewrite is called. */
-  bool (*survives)(const struct holt_replica *replica,
-                   const struct holt_map_key *key,
-                   const struct holt_map_row *own);
-  int (*rewrite)(struct holt_replica *replica, const struct holt_row *row,
-                 const struct holt_map_row *own);
+  /* Whether to write this entry again, over all its siblings, after a peer's
+   * change.  It is either the winner, or the former winner, now replaced. */
+  bool (*reasserts)(const struct holt_replica *replica,
+                    const struct holt_map_entry *entry,
+                    const struct holt_map_entry *winner);
 };
 
 static inline bool
@@ -170,6 +201,18 @@ holt_map_of(const struct holt_replica *replica)
   return replica->kind_state[HOLT_KIND_MAP];
 }
 
+static inline struct holt_entries *
+holt_entries_of(const struct holt_replica *replica)
+{
+  return &holt_map_of(replica)->entries;
+}
+
+static inline const struct holt_map_hooks *
+holt_map_hooks(const struct holt_replica *replica)
+{
+  return holt_kind(replica)->extension;
+}
+
 static inline struct holt_map_actor *
 holt_map_actor(const struct holt_actor *actor)
 {
@@ -182,128 +225,192 @@ holt_map_peer(const struct holt_peer *peer)
   return holt_kind_peer(peer);
 }
 
-extern const struct holt_kind_ops holt__map_kind;
+/* The seq of the last local write. */
+static inline uint64_t
+holt_map_written(const struct holt_replica *replica)
+{
+  const struct holt_map *const map = holt_map_of(replica);
+  return map->self == 0
+           ? 0
+           : holt_context_last(&map->entries.context, map->self).seq;
+}
 
-/*--------------------------------------------------------------------
- * map.c */
+/* During a merge the context does not describe the entries.  Reads and local
+ * writes go on; peers' deltas, statuses and new snapshots wait. */
+static inline bool
+holt_map_is_merging(const struct holt_map *map)
+{
+  return map->merge.phase >= HOLT_MERGE_MARKING;
+}
+
+static inline void
+holt_spend(size_t *budget, size_t units)
+{
+  *budget -= units < *budget ? units : *budget;
+}
+
+/* map.c */
+
+void holt__map_find(const struct holt_replica *replica, const uint8_t *key,
+                    size_t key_size, struct holt_siblings *siblings);
+
+/* The sibling that reads return, or NULL. */
+const struct holt_map_entry *holt__map_winner(
+  const struct holt_replica *replica, const struct holt_siblings *siblings);
+void holt__map_view(const struct holt_replica *replica,
+                    const struct holt_map_entry *entry, struct holt_view *view);
+
+/* Orders by timestamp, then by dot. */
+bool holt__map_is_newer(const struct holt_replica *replica,
+                        const struct holt_map_entry *left,
+                        const struct holt_map_entry *right);
+
+/* update.c.  After HOLT_ERR_NOMEM no entry has changed. */
+
+/* Replaces the siblings with an entry, or with none for HOLT_ENTRY_NONE.  For
+ * HOLT_ENTRY_CLAIM, claim has the HOLT_CLAIM_BYTES that precede the value. */
+int holt__map_write(struct holt_replica *replica,
+                    const struct holt_siblings *siblings,
+                    const struct holt_payload *payload, const uint8_t *claim);
+
+/* Applies a peer's delta, whose dependencies are met; relay also logs it. */
+int holt__map_apply_delta(struct holt_replica *replica,
+                          const struct holt_map_delta *delta, bool relay);
+
+/* Applies the staged and doomed entries of this entry's key. */
+int holt__map_apply_marks(struct holt_replica *replica,
+                          const struct holt_map_entry *entry);
+
+/* Makes room for one more dot in the frontier. */
+int holt__map_reserve_head(struct holt_replica *replica);
+
+/* frontier.c */
+
+size_t holt__frontier_size(const struct holt_map *map);
+struct holt_dot holt__frontier_dot(const struct holt_map *map, size_t index);
+int holt__frontier_reserve(struct holt_map *map);
+void holt__frontier_add(struct holt_map *map, uint32_t origin, uint64_t seq);
+void holt__frontier_clear(struct holt_map *map);
+
+/* A later dot depends on this one, so it leaves the frontier. */
+void holt__frontier_cover(struct holt_map *map, struct holt_dot dot);
+
+/* Encodes all dots but that of the origin `except`. */
+void holt__frontier_write(const struct holt_map *map, struct holt_buf *out,
+                          uint64_t except);
+
+/* snapshot.c */
+
+bool holt__snapshot_may_open(const struct holt_map *map);
+struct holt_snapshot *holt__snapshot_open(struct holt_replica *replica);
+void holt__snapshot_close(struct holt_map *map, struct holt_snapshot *snapshot);
+
+/* Encodes the next chunk, without the entries in `known`, which may be NULL.
+ * HOLT_MORE; 0 for the last chunk; HOLT_ERR_NOMEM, which is final. */
+int holt__snapshot_read(struct holt_replica *replica,
+                        struct holt_snapshot *snapshot,
+                        const struct holt_context *known, uint64_t token,
+                        struct holt_buf *out);
+
+/* Frees what closed snapshots have pinned. */
+void holt__snapshots_poll(struct holt_map *map, size_t *budget);
+
+/* Change the state, and preserve what open snapshots still need of it. */
+void holt__map_advance(struct holt_map *map, uint32_t origin, uint64_t seq);
+void holt__map_remove(struct holt_map *map, uint32_t ref);
+
+/* merge.c */
+
+/* Stages a chunk; after the last one the merge begins.  HOLT_MORE: call again.
+ * After an error the caller discards the snapshot. */
+int holt__merge_stage(struct holt_replica *replica,
+                      struct holt_message *message, const struct holt_time *now,
+                      size_t *budget);
+void holt__merge_discard(struct holt_map *map);
+
+/* Continues merging or discarding.  After HOLT_ERR_NOMEM it can be resumed. */
+int holt__merge_poll(struct holt_replica *replica, size_t *budget);
+
+/* Whether the entries in a packet suit this kind of instance. */
+static inline bool
+holt_map_accepts(const struct holt_replica *replica,
+                 const struct holt_map_packet *packet)
+{
+  const unsigned foreign = holt_map_hooks(replica) != NULL
+                             ? 1u << HOLT_ENTRY_VALUE
+                             : 1u << HOLT_ENTRY_ANCHOR | 1u << HOLT_ENTRY_CLAIM;
+  return (packet->types & foreign) == 0;
+}
+
+/* outbox.c */
+
+/* Cannot fail: without memory the peers get a snapshot instead. */
+void holt__outbox_append(struct holt_replica *replica,
+                         const struct holt_map_delta *delta);
+void holt__outbox_trim(struct holt_replica *replica);
+bool holt__outbox_wants(const struct holt_replica *replica,
+                        const struct holt_peer *peer);
+bool holt__outbox_send(struct holt_replica *replica, struct holt_peer *peer,
+                       struct holt_effect *effect);
+
+/* inbox.c */
+
+int holt__inbox_add(struct holt_replica *replica, struct holt_peer *peer,
+                    const struct holt_message *message);
+
+/* Applies deltas until one has to wait.  HOLT_ERR_NOMEM: that one stays. */
+int holt__inbox_apply(struct holt_replica *replica, struct holt_peer *peer,
+                      const struct holt_time *now, size_t *budget);
+
+/* status.c */
+
+void holt__status_announce(struct holt_replica *replica);
+bool holt__status_send(struct holt_replica *replica, struct holt_peer *peer,
+                       struct holt_effect *effect);
+int holt__status_apply(struct holt_replica *replica, struct holt_peer *peer,
+                       const struct holt_message *message);
+void holt__status_forget(struct holt_replica *replica, struct holt_peer *peer);
+
+/* Updates `synced`.  Returns a dot that only the peer has, or no dot. */
+struct holt_dot holt__status_missing(struct holt_replica *replica,
+                                     struct holt_peer *peer,
+                                     const struct holt_time *now);
+
+/* pull.c */
+
+void holt__pull_poll(struct holt_replica *replica, const struct holt_time *now);
+bool holt__pull_send(struct holt_replica *replica, struct holt_peer *peer,
+                     struct holt_effect *effect);
+int holt__pull_apply(struct holt_replica *replica, const struct holt_peer *peer,
+                     struct holt_message *message, const struct holt_time *now,
+                     size_t *budget);
+void holt__pull_abandon(struct holt_replica *replica);
+
+/* push.c */
+
+int holt__push_request(struct holt_replica *replica, struct holt_peer *peer,
+                       const struct holt_message *message);
+bool holt__push_wants(const struct holt_replica *replica,
+                      const struct holt_peer *peer);
+bool holt__push_send(struct holt_replica *replica, struct holt_peer *peer,
+                     struct holt_effect *effect);
+void holt__push_end(struct holt_replica *replica, struct holt_peer *peer);
+
+/* channel.c */
+
+extern const struct holt_kind_ops holt__map_kind;
+extern const struct holt_channel holt__map_channel;
 
 void holt__map_init(struct holt_replica *replica);
 void holt__map_deinit(struct holt_replica *replica);
 
-bool holt__map_is_internal(const struct holt_replica *replica,
-                           const struct holt_map_row *map_row);
-
-/* Stores a peer's row, and removes the local entries that it supersedes.
- * HOLT_ERR_MALFORMED, HOLT_ERR_NOMEM. */
-int holt__map_receive(struct holt_replica *replica, struct holt_actor *actor,
-                      const struct holt_row_spec *spec,
-                      const struct holt_row_place *place,
-                      const struct holt_time *now);
-
-/* Settles the key of a row, where somebody has come back; for
- * holt_rows_settle(). */
-void holt__map_settle_key(void *user, uint32_t row);
-
-/* Put an entry of ours in the place of all that is under its key.  now may be
- * NULL if there is a stamp.  HOLT_ERR_LIMIT, HOLT_ERR_NOMEM. */
-int holt__map_put(struct holt_replica *replica, const struct holt_time *now,
-                  const struct holt_map_entry *entry);
-
-/* Put a row of ours with the value in map->out.  The caller says the key; the
- * stamp, or 0: now; and the birth of the row it is written over, or 0: none.
- * It is noted if it waits for a round.  HOLT_ERR_NOMEM. */
-int holt__map_write(struct holt_replica *replica, const struct holt_time *now,
-                    struct holt_row_spec *spec);
-
-/* Our row is to have no value any more.  What it has killed stays killed.
- * HOLT_ERR_NOMEM. */
-int holt__map_drop_value(struct holt_replica *replica, uint32_t row);
-
-/* The rows of a key, if there are any. */
-bool holt__map_key_find(const struct holt_replica *replica, const uint8_t *key,
-                        size_t key_size, struct holt_map_key *found);
-
-/* Some member has a row with this root and a value, other than this one, which
- * may be NULL. */
-bool holt__map_is_held(const struct holt_replica *replica,
-                       const struct holt_map_key *key,
-                       const struct holt_root *root,
-                       const struct holt_actor *but);
-
-/* What is read instead of our row, which is to go once all have both: a newer
- * put; or the same, which another has inherited, too, or whose it was.  Of one
- * that is killed, its own root.  Else the birth is 0. */
-struct holt_root holt__map_gives_way(const struct holt_replica *replica,
-                                     const struct holt_row *row);
-
-/* For struct holt_rows. */
-void holt__map_changed(void *user, const struct holt_rows_change *change);
-
-/*--------------------------------------------------------------------
- * rounds.c */
-
-/* Room for one more killer.  HOLT_ERR_NOMEM.  Then it is added. */
-int holt__killers_reserve(struct holt_replica *replica);
-void holt__killers_add(struct holt_replica *replica, uint32_t row);
-void holt__killers_deinit(struct holt_replica *replica);
-
-/* Our copy of one that will not be back is no version, and nobody has had all
- * of it for a while: the last thing it sent did not come whole. */
-bool holt__is_partial(const struct holt_replica *replica,
-                      const struct holt_actor *actor);
-
-/* The round that will end after all that has happened so far. */
-uint64_t holt__round_next(const struct holt_map *map);
-
-/* A vector has come: does the peer have what this round is about? */
-void holt__round_vector(struct holt_replica *replica,
-                        const struct holt_message *message,
-                        struct holt_peer *peer);
-
-/* Begin and end rounds, look at what waited for one, and take off the budget
- * what that takes; is there more; when is there. */
-void holt__rounds_poll(struct holt_replica *replica,
-                       const struct holt_time *now, size_t *budget);
-bool holt__rounds_wait(const struct holt_replica *replica);
-uint64_t holt__rounds_due_ms(const struct holt_replica *replica);
-
-/*--------------------------------------------------------------------
- * heirs.c */
-
-/* Implements holt_kind_ops.event. */
-void holt__heirs_event(struct holt_replica *replica, enum holt_sync_event event,
-                       struct holt_actor *actor, struct holt_peer *peer);
-
-/* It is gone, its rows are freed: is nothing to be known of it any more? */
-bool holt__heirs_forget(struct holt_replica *replica,
-                        const struct holt_actor *actor);
-
-/* We have seen more of a member than this version of somebody else's copy: in a
- * map nobody goes back, before that has been told anew. */
-bool holt__heirs_know_more(const struct holt_actor *actor, uint64_t version);
-
-/* A vector tells of somebody's copy of a member that will not be back. */
-void holt__heirs_offered(struct holt_replica *replica, struct holt_actor *actor,
-                         uint64_t version);
-
-/* This row comes from a version that others have, older than ours:
- * we know that it has been taken away since. */
-bool holt__heirs_know_gone(const struct holt_replica *replica,
-                           const struct holt_actor *actor,
-                           const struct holt_row_spec *spec);
-
-/* A vector tells of somebody's copy of another member. */
-void holt__heirs_told(struct holt_replica *replica, struct holt_actor *actor,
-                      uint64_t version);
-
-/* A round has ended: the next step. */
-void holt__heirs_round(struct holt_replica *replica);
-
-/* Take over some rows.  False: nothing is left to do before the next round, or
- * before it is time; is there something now? */
-bool holt__heirs_poll(struct holt_replica *replica, const struct holt_time *now,
-                      size_t *budget);
-bool holt__heirs_wait(const struct holt_replica *replica);
-uint64_t holt__heirs_due_ms(const struct holt_replica *replica);
+/* Frees up to budget entries before deinit.  True: none is left. */
+bool holt__map_drain(struct holt_replica *replica, size_t budget);
+void holt__map_renamed(struct holt_replica *replica);
+void holt__map_event(struct holt_replica *replica, enum holt_sync_event event,
+                     struct holt_actor *actor, struct holt_peer *peer);
+void holt__map_poll(struct holt_replica *replica, const struct holt_time *now,
+                    size_t *budget);
+uint64_t holt__map_due_ms(const struct holt_replica *replica);
 
 #endif /* HOLT_CORE_MAP_STATE_H */

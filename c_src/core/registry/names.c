@@ -2,7 +2,6 @@
 /* Writes to the registry: local registrations, and those of peers. */
 #include "base/mutant.h"
 #include "registry/registry_state.h"
-#include "wire/map_row.h"
 
 /* The processes of our rows of this key that hold it, or held it, are known to
  * be dead: make an end of those rows now. */
@@ -261,9 +260,6 @@ row_received(struct holt_replica *replica, struct holt_actor *actor,
              const struct holt_row_spec *spec,
              const struct holt_row_place *place, const struct holt_time *now)
 {
-  if (holt_is_envelope(spec->value, spec->value_size)) {
-    return HOLT_ERR_MALFORMED;
-  }
   uint32_t ref;
   const int rv = holt__row_store(replica, actor, spec, place, now, &ref);
   if (rv == 0 && actor->shown && replica->rows.kind == HOLT_KIND_UNIQUE &&

@@ -451,8 +451,7 @@ row_agrees(const struct holt_rows *rows, const struct holt_row *row,
   size_t key_size;
   const uint8_t *const key = holt_row_key(rows, row, &key_size);
   if (key_size != spec->key_size || memcmp(key, spec->key, key_size) != 0 ||
-      holt__row_flags(row) != spec->flags ||
-      (row->stamp != spec->stamp && rows->kind != HOLT_KIND_MAP)) {
+      holt__row_flags(row) != spec->flags || row->stamp != spec->stamp) {
     return false;
   }
   uint64_t actor;
@@ -470,7 +469,6 @@ put_exchanged(struct holt_rows *rows, struct holt_actor *actor,
   const struct holt_row before = *row;
   actor->fingerprint -= row_fingerprint(rows, row);
   row->value = put->value;
-  row->stamp = spec->stamp;
   seq_unlink(rows, actor, put->row);
   if (!holt_mutant(OLD_SEQ)) {
     row_set_seq(row, actor, spec);

@@ -80,7 +80,7 @@
 enum holt_kind {
   HOLT_KIND_UNIQUE = 1,
   HOLT_KIND_DUPLICATE = 2,
-  HOLT_KIND_MAP = 3, /* As duplicate, and rows that no process has: map.c. */
+  HOLT_KIND_MAP = 3,     /* Rows hold only the attributes of members. */
   HOLT_KIND_CHILDREN = 4 /* To the store a map: children.c. */
 };
 #define HOLT_KINDS (HOLT_KIND_CHILDREN + 1)
@@ -122,14 +122,12 @@ struct holt_actor {
   uint64_t cursor;  /* How far its stream has been applied, >= version. */
   uint64_t wanted_version; /* What it had when it came; shown from then. */
   uint64_t told_version;   /* What it had at its last word. */
-  uint64_t seq_max;        /* Of its rows and deaths that came here, at most. */
-  uint64_t whole;          /* The version that we had last. */
   uint64_t nacked_at_ms;
   uint64_t as_of;     /* What the newest message in it showed. */
   bool dirty;         /* Between two fixed sets: not a version. */
   bool torn;          /* Not to be had by streaming any more: needs a repair. */
   bool gone;          /* For ever; its rows are freed in slices. */
-  bool ended;         /* Will not return, but its rows are still kept. */
+  bool ended;         /* Will not return; kept until peers know that. */
   bool relayed;       /* Only others have told of it. */
   bool served;        /* A repair of it is being served: note its deaths. */
   uint8_t unfinished; /* Epochs begun since a repair was complete. */
@@ -157,7 +155,7 @@ struct holt_local {
 struct holt_row {
   uint64_t seq_actor;   /* seq << 16 | slot */
   uint64_t birth_flags; /* birth << 16 | epoch << 8 | flags */
-  uint64_t stamp;       /* Of the registration; changes in maps only. */
+  uint64_t stamp;       /* Of the registration. */
   uint32_t id;
   uint32_t serial; /* Of a local row: its holt_local. */
   uint32_t seq_prev, seq_next;

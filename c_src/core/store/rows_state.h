@@ -109,10 +109,6 @@ struct holt_member_link {
 #define HOLT_ROW_SOON 0x40u
 #define HOLT_ROW_LATER 0x20u
 
-/* Or two of rounds.c: what the row kills has gone everywhere; it is waited for
- * that. */
-#define HOLT_ROW_DONE HOLT_ROW_SOON
-#define HOLT_ROW_WAITS HOLT_ROW_LATER
 #define HOLT_ROW_MARKS (HOLT_ROW_LISTED | HOLT_ROW_SOON | HOLT_ROW_LATER)
 
 /* The parts of a put that can fail, made before anything is changed. */

@@ -8,8 +8,52 @@
 #include <string.h>
 
 #include "base/mutant.h"
+#include "sync/kind.h"
 #include "sync/liveness.h"
 #include "sync/repair.h"
+
+uint64_t
+holt__version(const struct holt_replica *replica,
+              const struct holt_actor *actor)
+{
+  return holt_channel(replica) != NULL
+           ? holt_channel(replica)->version(replica, actor->id)
+           : actor->version;
+}
+
+uint64_t
+holt__acked(const struct holt_replica *replica, const struct holt_peer *peer)
+{
+  if (holt_channel(replica) == NULL) {
+    return peer->acked;
+  }
+  const struct holt_actor *const actor =
+    holt_rows_actor(&replica->rows, peer->actor);
+  return actor == NULL ? 0 : holt_channel(replica)->acked(actor);
+}
+
+size_t
+holt__inflight(const struct holt_replica *replica, const struct holt_peer *peer)
+{
+  const struct holt_actor *const actor =
+    holt_rows_actor(&replica->rows, peer->actor);
+  return peer->window.bytes +
+         (actor == NULL ? 0 : holt__progress(replica, actor).inflight_bytes);
+}
+
+struct holt_progress
+holt__progress(const struct holt_replica *replica,
+               const struct holt_actor *actor)
+{
+  if (holt_channel(replica) != NULL) {
+    return holt_channel(replica)->progress(replica, actor);
+  }
+  return (struct holt_progress){ .written = actor->as_of > actor->told_version
+                                              ? actor->as_of
+                                              : actor->told_version,
+                                 .entries = actor->row_count,
+                                 .caught_up = true };
+}
 
 /* It counts for its member: a life that is there, or the first of those that
  * are not.  Only that one looks at all the others. */
@@ -58,6 +102,18 @@ acked_by(const struct holt_actor *actor)
   return acked > reached ? acked : reached;
 }
 
+/* With a channel, a barrier also covers the member's attributes in its rows. */
+static bool
+has_acked(const struct holt_replica *replica, const struct holt_actor *actor,
+          uint64_t seq)
+{
+  const struct holt_channel *const channel = holt_channel(replica);
+  return actor == replica->self ||
+         (channel == NULL ? acked_by(actor) >= seq
+                          : channel->acked(actor) >= seq &&
+                              acked_by(actor) >= replica->self->version);
+}
+
 void
 holt_replica_acks(const struct holt_replica *replica, uint64_t seq,
                   struct holt_acks *acks)
@@ -68,16 +124,9 @@ holt_replica_acks(const struct holt_replica *replica, uint64_t seq,
     if (actor != replica->self && holt_is_member(actor) &&
         holt_present(actor)) {
       acks->members++;
-      acks->acked += acked_by(actor) >= seq ? 1 : 0;
+      acks->acked += has_acked(replica, actor, seq) ? 1 : 0;
     }
   }
-}
-
-static bool
-has_acked(const struct holt_replica *replica, const struct holt_actor *actor,
-          uint64_t seq)
-{
-  return actor == replica->self || acked_by(actor) >= seq;
 }
 
 bool
@@ -95,7 +144,7 @@ holt_replica_count_node(const struct holt_replica *replica, const uint8_t *node,
        actor = actor->next) {
     if (actor->shown && actor->member.node_size == node_size &&
         memcmp(actor->member.node, node, node_size) == 0) {
-      count += actor->row_count;
+      count += holt__progress(replica, actor).entries;
     }
   }
   return count;
@@ -130,20 +179,13 @@ bool
 holt_replica_reached(const struct holt_replica *replica, uint64_t id,
                      uint64_t seq)
 {
+  if (holt_channel(replica) != NULL && seq > 0) {
+    return holt_channel(replica)->version(replica, id) >= seq;
+  }
   const struct holt_actor *const actor = holt_rows_actor(&replica->rows, id);
   /* Not the cursor: between two versions what was written before it may have
    * moved on beyond it, and what has died may still be in sight. */
   return actor != NULL && actor->shown && actor->version >= seq;
-}
-
-/* How many changes of an actor have not come here: by its last word, or by what
- * its newest message showed. */
-static uint64_t
-behind_of(const struct holt_actor *actor)
-{
-  const uint64_t known =
-    actor->as_of > actor->told_version ? actor->as_of : actor->told_version;
-  return known > actor->cursor ? known - actor->cursor : 0;
 }
 
 void
@@ -158,14 +200,18 @@ holt_replica_actors(const struct holt_replica *replica,
       const struct holt_presence *const presence = holt_presence_of(actor);
       const struct holt_peer *const voucher =
         holt__peer_by_id(replica, presence->follow);
+      const struct holt_progress progress = holt__progress(replica, actor);
+      const uint64_t version = holt__version(replica, actor);
+      const uint64_t cursor =
+        holt_channel(replica) != NULL ? version : actor->cursor;
       const struct holt_actor_info info = {
         .actor = actor->id,
         .member = actor->member,
-        .version = actor->version,
-        .cursor = actor->cursor,
-        .behind = behind_of(actor),
+        .version = version,
+        .cursor = cursor,
+        .behind = holt_until(progress.written, cursor),
         .fingerprint = actor->fingerprint,
-        .rows = actor->row_count,
+        .rows = progress.entries,
         .processes = actor->pid_count,
         .self = actor == replica->self,
         .sight = presence->sight,
@@ -175,9 +221,11 @@ holt_replica_actors(const struct holt_replica *replica,
                        : replica->mono_ms - presence->absent_since_ms,
         .reached = presence->reached,
         .shown = actor->shown,
+        .caught_up = holt_present(actor) && progress.caught_up &&
+                     actor->version >= actor->wanted_version,
         .paused = presence->paused,
         .dirty = actor->dirty,
-        .repairing = holt__repair_of(replica, actor) != NULL
+        .repairing = progress.pulling || holt__repair_of(replica, actor) != NULL
       };
       visit(user, &info);
     }

@@ -32,6 +32,8 @@ struct holt_follower {
   bool unclean;     /* It may have all and not know: say so. */
   bool reached_due; /* The actor is to be told how far it has come. */
   uint64_t reached;
+  uint64_t applied; /* In a map, its last receipt: struct holt_receipt. */
+  uint64_t written;
   uint64_t cursor; /* Sent so far. */
   uint64_t acked;
   uint64_t lost_base; /* From where on it could go on, after all. */

@@ -9,16 +9,33 @@
 #include "sync/sync.h"
 
 enum holt_sync_event {
-  HOLT_ACTOR_LOST,   /* It is no longer reached directly. */
-  HOLT_ACTOR_ABSENT, /* No member reaches it. */
-  HOLT_ACTOR_ENDED,  /* For good; the kind sets `ended`, later `gone`. */
-  HOLT_ACTOR_ALIVE,  /* It has returned. */
-  HOLT_REPAIR_BEGUN,
-  HOLT_REPAIR_SWEEPING, /* Stale rows are about to be removed. */
-  HOLT_REPAIR_DONE,
+  HOLT_ACTOR_FREED,  /* It is about to be forgotten. */
   HOLT_PEER_SESSION, /* A new session has begun. */
-  HOLT_PEER_ACKED,
+  HOLT_PEER_VECTOR_SENT,
   HOLT_PEER_DROPPED
+};
+
+/* For a kind that keeps its data outside the rows and replicates it with its
+ * own packets, over the same sessions. */
+struct holt_channel {
+  /* As holt_replica_apply(). */
+  int (*apply)(struct holt_replica *replica, struct holt_message *message,
+               struct holt_peer *peer, const struct holt_time *now,
+               size_t budget);
+
+  /* Whether a packet is due; produces it; the link did not take it. */
+  bool (*wants)(const struct holt_replica *replica,
+                const struct holt_peer *peer);
+  bool (*send)(struct holt_replica *replica, struct holt_peer *peer,
+               struct holt_effect *effect);
+  void (*undo)(struct holt_replica *replica, struct holt_peer *peer);
+
+  /* See census.c in sync.h. */
+  uint64_t (*version)(const struct holt_replica *replica, uint64_t actor);
+  uint64_t (*acked)(const struct holt_actor *actor);
+  struct holt_progress (*progress)(const struct holt_replica *replica,
+                                   const struct holt_actor *actor);
+  uint64_t (*digest)(const struct holt_replica *replica);
 };
 
 struct holt_kind_ops {
@@ -40,23 +57,11 @@ struct holt_kind_ops {
   bool (*wants_vector)(const struct holt_replica *replica,
                        const struct holt_peer *peer);
 
-  /* The next five are called only if replica->keeps_rows is set. */
-
-  /* A vector lists a copy of a third member; the whole vector is applied. */
-  void (*copy_listed)(struct holt_replica *replica, struct holt_actor *actor,
-                      uint64_t version);
+  /* Optional: a version vector has been applied. */
   void (*vector)(struct holt_replica *replica,
                  const struct holt_message *message, struct holt_peer *peer);
 
-  /* Whether a repair to this version would lose changes. */
-  bool (*is_outdated)(const struct holt_actor *actor, uint64_t version);
-
-  /* Whether the local copy is incomplete, and no member can complete it. */
-  bool (*is_partial)(const struct holt_replica *replica,
-                     const struct holt_actor *actor);
-
-  /* The actor is gone and has no rows.  Returns true to have it freed. */
-  bool (*release)(struct holt_replica *replica, const struct holt_actor *actor);
+  const struct holt_channel *channel; /* Or NULL. */
 
   /* Hooks for the kind that this one is built on, or NULL. */
   const void *extension;
@@ -69,6 +74,12 @@ static inline const struct holt_kind_ops *
 holt_kind(const struct holt_replica *replica)
 {
   return holt__kinds[replica->kind];
+}
+
+static inline const struct holt_channel *
+holt_channel(const struct holt_replica *replica)
+{
+  return holt_kind(replica)->channel;
 }
 
 static inline void

@@ -20,7 +20,7 @@
 static void
 mark(const struct holt_replica *replica, struct holt_lag *lag, uint64_t now_ms)
 {
-  lag->mark_seq = replica->self->version;
+  lag->mark_seq = holt__version(replica, replica->self);
   lag->mark_ms = now_ms;
   lag->mark_bytes = replica->bytes_put;
 }
@@ -31,8 +31,9 @@ holt__lag_look(const struct holt_replica *replica, struct holt_peer *peer,
 {
   struct holt_lag *const lag = &peer->lag;
   const bool was_behind = lag->behind;
-  lag->behind = peer->acked < replica->self->version;
-  if (lag->behind && was_behind && peer->acked < lag->mark_seq) {
+  lag->behind =
+    holt__acked(replica, peer) < holt__version(replica, replica->self);
+  if (lag->behind && was_behind && holt__acked(replica, peer) < lag->mark_seq) {
     return;
   }
   /* A change after a pause is noticed at once, whenever the pause began. */
@@ -52,7 +53,7 @@ uint64_t
 holt__lag_bytes(const struct holt_replica *replica,
                 const struct holt_peer *peer)
 {
-  return peer->acked < replica->self->version
+  return holt__acked(replica, peer) < holt__version(replica, replica->self)
            ? replica->bytes_put - peer->lag.since_bytes
            : 0;
 }

@@ -52,10 +52,9 @@ hide(struct holt_replica *replica, struct holt_actor *actor, uint64_t now_ms)
       presence->flaps++;
     }
   }
-  if (actor->shown && !replica->keeps_rows) {
+  if (actor->shown && !replica->shares_departures) {
     holt_rows_show(&replica->rows, actor, false);
   }
-  holt_kind_event(replica, HOLT_ACTOR_ABSENT, actor, NULL);
 }
 
 void
@@ -69,7 +68,6 @@ holt__sight_absent(struct holt_replica *replica, struct holt_actor *actor,
   holt_links_clear(&holt_presence_of(actor)->ask);
   holt_links_clear(&holt_presence_of(actor)->asked);
   if (holt_present(actor)) {
-    holt_kind_event(replica, HOLT_ACTOR_LOST, actor, NULL);
     hide(replica, actor, now_ms);
   }
 }
@@ -81,7 +79,7 @@ come_back(struct holt_replica *replica, struct holt_actor *actor,
 {
   struct holt_presence *const presence = holt_presence_of(actor);
   const uint64_t max_ms = replica->tuning.flap_ms_max;
-  holt_kind_event(replica, HOLT_ACTOR_ALIVE, actor, NULL);
+  actor->ended = false;
   presence->paused = false;
   if (now_ms - presence->absent_since_ms >= max_ms) {
     presence->flaps = 0;
@@ -126,7 +124,6 @@ holt__sight_lost(struct holt_replica *replica, struct holt_actor *actor,
   holt__askers_tell(replica, actor);
   holt_presence_of(actor)->alive_ms =
     holt_presence_of(actor)->link->heard_at_ms;
-  holt_kind_event(replica, HOLT_ACTOR_LOST, actor, NULL);
   suspect(replica, actor, now_ms);
   if (holt_links_empty(&holt_presence_of(actor)->ask)) {
     hide(replica, actor, now_ms); /* There is nobody to ask. */
@@ -321,6 +318,35 @@ forget_ms(const struct holt_replica *replica, const struct holt_actor *actor)
   return since_ms + wait_ms > aged_ms ? since_ms + wait_ms : aged_ms;
 }
 
+static void
+release(struct holt_replica *replica, struct holt_actor *actor)
+{
+  holt__serves_end(replica, NULL, actor);
+  holt__repairs_end(replica, NULL, actor);
+  actor->gone = true;
+  replica->gone_actors = true;
+}
+
+/* No entry depends on a departed member, so forgetting one early is safe.  The
+ * list has the newest actors first. */
+static void
+release_departed(struct holt_replica *replica)
+{
+  const uint64_t kept_ms =
+    HOLT_ENDED_INTERVALS * replica->tuning.vector_interval_ms;
+  size_t departed = 0;
+  for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
+       actor = actor->next) {
+    if (!actor->gone && !holt_present(actor) &&
+        (++departed > HOLT_DEPARTED_MAX ||
+         (actor->ended &&
+          replica->mono_ms >= holt_presence_of(actor)->ended_ms + kept_ms))) {
+      holt__sight_absent(replica, actor, replica->mono_ms);
+      release(replica, actor);
+    }
+  }
+}
+
 void
 holt__liveness_expire(struct holt_replica *replica, const struct holt_time *now)
 {
@@ -330,6 +356,9 @@ holt__liveness_expire(struct holt_replica *replica, const struct holt_time *now)
   }
   replica->decided_ms = now_ms;
   replica->undecided = false;
+  if (replica->shares_departures) {
+    release_departed(replica);
+  }
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
     if (actor == replica->self || !holt_is_member(actor)) {
@@ -405,7 +434,8 @@ holt__actor_show(struct holt_replica *replica, struct holt_actor *actor,
   if (!sure || actor->gone) {
     return;
   }
-  if (caught_up && holt_connected(actor)) {
+  if (caught_up && holt_connected(actor) &&
+      holt__progress(replica, actor).caught_up) {
     first_met(replica, now);
   }
   /* What we hold of it is all it had when it came, so no ghosts come back with
@@ -425,14 +455,12 @@ holt__actor_end(struct holt_replica *replica, struct holt_actor *actor)
 
   holt__sight_absent(replica, actor, replica->mono_ms);
   holt__forwards_end(replica, NULL, actor);
-  if (replica->keeps_rows && !holt_mutant(HEIRLESS)) {
-    holt_kind_event(replica, HOLT_ACTOR_ENDED, actor, NULL);
-    return;
+  if (!replica->shares_departures) {
+    release(replica, actor);
+  } else if (!actor->ended) {
+    actor->ended = true;
+    holt_presence_of(actor)->ended_ms = replica->mono_ms;
   }
-  holt__serves_end(replica, NULL, actor);
-  holt__repairs_end(replica, NULL, actor);
-  actor->gone = true;
-  replica->gone_actors = true;
 }
 
 void
@@ -451,9 +479,8 @@ holt__free_gone_actors(struct holt_replica *replica, size_t *budget)
         holt_rows_remove(&replica->rows, actor->rows_head, HOLT_REASON_MEMBER);
         (*budget)--;
       }
-      if (actor->rows_head == 0 &&
-          (!replica->keeps_rows ||
-           holt_kind(replica)->release(replica, actor))) {
+      if (actor->rows_head == 0) {
+        holt_kind_event(replica, HOLT_ACTOR_FREED, actor, NULL);
         holt_rows_actor_remove(&replica->rows, actor);
         *budget -= *budget > 0 ? 1 : 0;
       }

@@ -5,6 +5,11 @@
 
 #include "sync/sync.h"
 
+/* With shares_departures: an ended member is listed in vectors for this many
+ * intervals, and at most this many absent or ended members are remembered. */
+#define HOLT_ENDED_INTERVALS 8u
+#define HOLT_DEPARTED_MAX 512u
+
 /* An echo answers those who ask within this share of probe_ms, too. */
 #define HOLT_ECHO_SHARE 2u
 

@@ -49,7 +49,7 @@ holt__news_tell(struct holt_replica *replica, struct holt_effect *effect)
     effect->news = news;
     effect->actor = actor->id;
     effect->member = actor->member;
-    effect->names = actor->row_count;
+    effect->names = holt__progress(replica, actor).entries;
     return true;
   }
   replica->news = false;

@@ -386,9 +386,6 @@ hello_actor(struct holt_replica *replica, const struct holt_hello *hello,
       return rv;
     }
   } else if (actor->gone || !is_the_same(actor, hello)) {
-    if (actor->gone) {
-      holt_kind_event(replica, HOLT_ACTOR_ALIVE, actor, NULL);
-    }
     if (actor->relayed && !actor->gone) {
       holt__actor_end(replica, actor); /* Who told us of it was wrong. */
     }
@@ -456,7 +453,6 @@ session_remote(struct holt_replica *replica, struct holt_peer *peer,
     holt__reconfig_session(peer, actor);
     holt_kind_event(replica, HOLT_PEER_SESSION, NULL, peer);
     holt__peer_rewind(replica, peer, ours ? hello->have_cursor : 0);
-    peer->said = hello->version;
     peer->lost = peer->lost || (ours && hello->have_torn);
     peer->unclean = ours && hello->have_dirty && !peer->lost &&
                     peer->cursor == replica->self->version;
@@ -479,6 +475,10 @@ hello_check(const struct holt_replica *replica,
     return HOLT_ERR_MALFORMED;
   }
   const uint64_t kinds = (hello->policy ^ replica->policy) & 0xffu;
+  if (kinds == 0 && holt_channel(replica) != NULL &&
+      hello->version_max < HOLT_PROTOCOL_MAP) {
+    return HOLT_ERR_VERSION;
+  }
   return kinds != 0 || hello->policy >> 8 > HOLT_RULE_MAX ? HOLT_ERR_POLICY : 0;
 }
 
@@ -552,25 +552,26 @@ holt_replica_peers(const struct holt_replica *replica,
                    void *user)
 {
   const uint64_t digest = holt__digest(replica);
-  const uint64_t version = replica->self->version;
+  const uint64_t version = holt__version(replica, replica->self);
   for (const struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
-    struct holt_peer_info info = { .peer = peer->id,
-                                   .member = peer->member,
-                                   .up = peer->up,
-                                   .busy = peer->busy,
-                                   .protocol = peer->protocol,
-                                   .version = version,
-                                   .cursor = peer->cursor,
-                                   .acked = peer->acked,
-                                   .lag_ms = holt__lag_ms(peer, now->mono_ms),
-                                   .lag_bytes = holt__lag_bytes(replica, peer),
-                                   .inflight_bytes = peer->window.bytes,
-                                   .in_sync = peer->up && !peer->lost &&
-                                              digest != 0 &&
-                                              peer->digest == digest &&
-                                              peer->acked == version,
-                                   .clock_ms = peer->clock_ms };
+    const uint64_t acked = holt__acked(replica, peer);
+    struct holt_peer_info info = {
+      .peer = peer->id,
+      .member = peer->member,
+      .up = peer->up,
+      .busy = peer->busy,
+      .protocol = peer->protocol,
+      .version = version,
+      .cursor = holt_channel(replica) != NULL ? acked : peer->cursor,
+      .acked = acked,
+      .lag_ms = holt__lag_ms(peer, now->mono_ms),
+      .lag_bytes = holt__lag_bytes(replica, peer),
+      .inflight_bytes = holt__inflight(replica, peer),
+      .in_sync = peer->up && !peer->lost && digest != 0 &&
+                 peer->digest == digest && acked == version,
+      .clock_ms = peer->clock_ms
+    };
     memcpy(info.refused, peer->refused, sizeof info.refused);
     visit(user, &info);
   }

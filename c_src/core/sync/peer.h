@@ -80,7 +80,11 @@ enum holt_last {
   LAST_FORWARD, /* A delta of another's stream. */
   LAST_FORWARD_LOST,
   LAST_REACHED,
-  LAST_VOTERS
+  LAST_VOTERS,
+  LAST_MAP_DELTAS,
+  LAST_MAP_STATUS,
+  LAST_MAP_PULL,
+  LAST_MAP_CHUNK
 };
 
 /* A repair that is not to be had here. */
@@ -132,8 +136,8 @@ struct holt_peer {
   uint32_t vector_slot; /* Where the next vector begins, if one is not enough */
   uint64_t lost_at_ms;
   uint64_t busy_until_ms;
-  uint64_t heard_at_ms;  /* The last message of this session. */
-  uint64_t vector_asked; /* The cursor at the last request for its vector. */
+  uint64_t heard_at_ms; /* The last message of this session. */
+  bool vector_asked;    /* Its vector has been requested. */
   uint64_t missing_since_ms;
 
   /* Who reaches whom: liveness.c. */
@@ -161,7 +165,6 @@ struct holt_peer {
   bool unclean;    /* It has all of it, and does not know that it has. */
   uint64_t cursor; /* Sent so far. */
   uint64_t acked;
-  uint64_t said; /* What its own rows were then. */
   struct holt_lag lag;
   struct holt_walk walk; /* The first row beyond the cursor, when active. */
   struct holt_window window;

@@ -443,7 +443,7 @@ holt__reconfig_send(struct holt_replica *replica, struct holt_peer *peer,
   peer->voters_due = false;
   peer->voters_ask = false;
   if (head.ask_vector) {
-    peer->vector_asked = peer->cursor;
+    peer->vector_asked = true;
   }
   return true;
 }

@@ -28,7 +28,6 @@
 
 #include "base/mutant.h"
 #include "sync/forward.h"
-#include "sync/kind.h"
 #include "sync/liveness.h"
 #include "sync/repair.h"
 
@@ -148,8 +147,6 @@ holt__repair_ask(struct holt_replica *replica, struct holt_peer *peer,
   if (actor != NULL &&
       (actor == replica->self || actor->gone ||
        (holt_connected(actor) && !itself) ||
-       (!itself && replica->keeps_rows &&
-        holt_kind(replica)->is_outdated(actor, version)) ||
        (actor->avoid_peer == peer->id && now_ms < actor->avoid_until_ms))) {
     return;
   }
@@ -385,7 +382,7 @@ piece_actor(struct holt_replica *replica, const struct holt_repair *repair,
     return HOLT_ERR_LIMIT; /* The rest is for those who come themselves. */
   }
   const bool past = holt__has_successor(replica, &message->identity.member);
-  if (past && !replica->keeps_rows) {
+  if (past && !replica->shares_departures) {
     return HOLT_ERR_STALE;
   }
   const int rv = holt_rows_actor_add(&replica->rows, message->actor,
@@ -397,7 +394,7 @@ piece_actor(struct holt_replica *replica, const struct holt_repair *repair,
     (*out)->relayed = true;
     (*out)->stalls = peer->stalls;
     if (past) {
-      holt__actor_end(replica, *out); /* Its entries are still there. */
+      holt__actor_end(replica, *out); /* Peers have yet to learn that. */
     } else {
       holt__liveness_ask(*out, peer);
     }
@@ -447,7 +444,6 @@ first_piece(struct holt_replica *replica, struct holt_repair *repair,
   actor->dirty = true;
   actor->version = repair->base;
   actor->cursor = repair->base;
-  holt_kind_event(replica, HOLT_REPAIR_BEGUN, actor, NULL);
   replica->counters.repairs++;
   return 0;
 }
@@ -577,7 +573,6 @@ sweep(struct holt_replica *replica, struct holt_repair *repair, size_t *budget)
   struct holt_walk *const walk = &repair->walk;
   if (!repair->sweeping) {
     repair->sweeping = true;
-    holt_kind_event(replica, HOLT_REPAIR_SWEEPING, repair->actor, NULL);
     holt_walk_stop(rows, walk);
     holt_walk_start(rows, walk, repair->actor->rows_head, HOLT_WALK_SEQ);
   }
@@ -604,10 +599,8 @@ adopt(struct holt_replica *replica, struct holt_repair *repair,
   struct holt_actor *const actor = repair->actor;
   struct holt_peer *const peer = repair->peer;
   actor->version = message->to;
-  actor->whole = message->to;
   actor->cursor = message->to;
   actor->as_of = message->to;
-  actor->seq_max = message->to;
   actor->dirty = false;
   actor->torn = false;
   actor->stalls = 0;
@@ -617,7 +610,6 @@ adopt(struct holt_replica *replica, struct holt_repair *repair,
   actor->repaired_changes = repair->changes;
   actor->repaired_ms = now->mono_ms - repair->since_ms;
   replica->news = true;
-  holt_kind_event(replica, HOLT_REPAIR_DONE, actor, NULL);
   if (peer->actor == actor->id) {
     /* It ends the repair, and the stream goes on from here. */
     peer->ack_due = true;

@@ -196,7 +196,8 @@ send_hello(struct holt_replica *replica, struct holt_peer *peer,
 {
   const struct holt_actor *const theirs = actor_of(replica, peer);
   const struct holt_hello hello = {
-    .version_min = HOLT_PROTOCOL_MIN,
+    .version_min =
+      holt_channel(replica) != NULL ? HOLT_PROTOCOL_MAP : HOLT_PROTOCOL_MIN,
     .version_max = HOLT_PROTOCOL_MAX,
     .member = replica->self->member,
     .actor = replica->self->id,
@@ -440,7 +441,9 @@ serve(struct holt_replica *replica, struct holt_peer *peer,
          (now_ms >= lost_at(replica, peer) &&
           send_lost(replica, peer, effect, now_ms)) ||
          holt__repair_send(replica, peer, effect, now_ms) ||
-         send_rows(replica, peer, effect, now_ms);
+         send_rows(replica, peer, effect, now_ms) ||
+         (holt_channel(replica) != NULL &&
+          holt_channel(replica)->send(replica, peer, effect));
 }
 
 /*--------------------------------------------------------------------
@@ -500,7 +503,9 @@ wants_now(const struct holt_replica *replica, const struct holt_peer *peer)
          peer->voters_due || peer->ack_due || wants_delta(replica, peer) ||
          holt__repair_wants(replica, peer) ||
          holt__serve_wants(replica, peer) || holt__follow_wants(peer) ||
-         holt__forward_wants(peer);
+         holt__forward_wants(peer) ||
+         (holt_channel(replica) != NULL &&
+          holt_channel(replica)->wants(replica, peer));
 }
 
 static uint64_t
@@ -607,7 +612,7 @@ holt_replica_peer_busy(struct holt_replica *replica, uint32_t id,
     break;
   case LAST_VOTERS:
     peer->voters_due = true;
-    peer->vector_asked = 0;
+    peer->vector_asked = false;
     break;
   case LAST_LOST:
     peer->lost_at_ms = now->mono_ms;
@@ -635,6 +640,12 @@ holt_replica_peer_busy(struct holt_replica *replica, uint32_t id,
   case LAST_PROBE:
   case LAST_ECHO:
     holt__liveness_busy(replica, peer);
+    break;
+  case LAST_MAP_DELTAS:
+  case LAST_MAP_STATUS:
+  case LAST_MAP_PULL:
+  case LAST_MAP_CHUNK:
+    holt_channel(replica)->undo(replica, peer);
     break;
   case LAST_FOLLOW:
     holt__follow_busy(replica, peer);

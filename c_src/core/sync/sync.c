@@ -212,7 +212,6 @@ holt__items_take(struct holt_replica *replica, struct holt_actor *actor,
         *seq = item->row.seq;
       } else if (rv == 0) {
         (*deaths)++;
-        holt_note_seq(actor, message->to); /* Its own is not told. */
       }
     }
     if (rv != 0 || batch.count == 0) {
@@ -232,7 +231,6 @@ delta_end(struct holt_replica *replica, struct holt_peer *peer,
   actor->cursor = message->to;
   if (message->clean) {
     actor->version = message->to;
-    actor->whole = message->to;
     actor->dirty = false;
     holt__actor_show(replica, actor, now);
   }
@@ -321,8 +319,6 @@ apply_ack(struct holt_replica *replica, const struct holt_ack *ack,
     peer->acked = ack->cursor;
     holt__window_acked(&peer->window, ack->cursor);
   }
-  peer->said = ack->version;
-  holt_kind_event(replica, HOLT_PEER_ACKED, NULL, peer);
   holt__lag_look(replica, peer, replica->mono_ms);
   /* A message that ended half way may have brought all rows but not said that
    * they are all. */
@@ -382,6 +378,14 @@ apply_one(struct holt_replica *replica, struct holt_message *message,
   case HOLT_PACKET_PROBE:
   case HOLT_PACKET_ECHO:
     return holt__liveness_apply(replica, message, peer, now);
+  case HOLT_PACKET_MAP_DELTAS:
+  case HOLT_PACKET_MAP_STATUS:
+  case HOLT_PACKET_MAP_PULL:
+  case HOLT_PACKET_MAP_CHUNK:
+    return holt_channel(replica) == NULL
+             ? HOLT_ERR_UNSUPPORTED
+             : holt_channel(replica)->apply(replica, message, peer, now,
+                                            budget);
   case HOLT_PACKET_VOTERS:
     return holt__reconfig_apply(replica, message, peer);
   case HOLT_PACKET_REACHED:

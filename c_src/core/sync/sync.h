@@ -94,7 +94,7 @@ struct holt_replica {
   enum holt_kind kind;
   void *kind_state[HOLT_KINDS];
   size_t peer_extra;         /* Zeroed bytes after each peer. */
-  bool keeps_rows;           /* Rows stay visible when their actor is gone. */
+  bool shares_departures;    /* Vectors spread absent and ended members. */
   bool forgets_by_majority;  /* Absence counts only on the majority side, */
   uint64_t forgets_since_ms; /* from this time; UINT64_MAX: not now. */
   bool needs_quorum;         /* The instance stops working without a quorum. */
@@ -128,13 +128,6 @@ static inline uint64_t
 holt_until(uint64_t deadline_ms, uint64_t now_ms)
 {
   return deadline_ms > now_ms ? deadline_ms - now_ms : 0;
-}
-
-/* With keeps_rows, no repair takes the copy back behind this seq. */
-static inline void
-holt_note_seq(struct holt_actor *actor, uint64_t seq)
-{
-  actor->seq_max = seq > actor->seq_max ? seq : actor->seq_max;
 }
 
 /* own.c */
@@ -210,6 +203,30 @@ int holt__vector_apply(struct holt_replica *replica,
                        const struct holt_message *message,
                        struct holt_peer *peer, const struct holt_time *now);
 uint64_t holt__digest(const struct holt_replica *replica);
+
+/* census.c: these answer for the kind's channel if it has one, else for rows. */
+
+/* How many of an actor's changes are applied here. */
+uint64_t holt__version(const struct holt_replica *replica,
+                       const struct holt_actor *actor);
+
+/* How many local changes a peer has acknowledged; bytes that it has not. */
+uint64_t holt__acked(const struct holt_replica *replica,
+                     const struct holt_peer *peer);
+size_t holt__inflight(const struct holt_replica *replica,
+                      const struct holt_peer *peer);
+
+struct holt_progress {
+  uint64_t written; /* The actor's version, as it last reported. */
+  size_t entries;
+  size_t inflight_bytes;
+  bool caught_up; /* This replica has what the actor had when they met. */
+  bool pulling;   /* A snapshot is coming from it, */
+  bool pushing;   /* or going to it. */
+};
+
+struct holt_progress holt__progress(const struct holt_replica *replica,
+                                    const struct holt_actor *actor);
 
 /* news.c */
 

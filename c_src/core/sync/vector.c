@@ -14,7 +14,6 @@
  * vector then carries a hash of those items, the summary, and the receiver
  * rebuilds them from its own state.  If that state has changed meanwhile, the
  * receiver's ack requests the full vector. */
-#include "base/mutant.h"
 #include "sync/forward.h"
 #include "sync/kind.h"
 #include "sync/liveness.h"
@@ -30,10 +29,12 @@ static const struct holt_hash_seed digest_seed = {
 uint64_t
 holt__digest(const struct holt_replica *replica)
 {
-  uint64_t digest = 1;
+  uint64_t digest =
+    1 + (holt_channel(replica) != NULL ? holt_channel(replica)->digest(replica)
+                                       : 0);
   for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    if (actor->gone || !(holt_present(actor) || replica->keeps_rows)) {
+    if (actor->gone || !holt_present(actor)) {
       continue;
     }
     if (actor->dirty) {
@@ -57,7 +58,9 @@ holt_replica_in_sync(const struct holt_replica *replica)
        peer = peer->next) {
     const bool waits = peer->missing && !peer->up;
     if (waits || (peer->up && (peer->digest != digest || peer->lost ||
-                               peer->acked != replica->self->version))) {
+                               peer->acked != replica->self->version ||
+                               holt__acked(replica, peer) !=
+                                 holt__version(replica, replica->self)))) {
       return false;
     }
   }
@@ -67,11 +70,10 @@ holt_replica_in_sync(const struct holt_replica *replica)
 /*--------------------------------------------------------------------
  * Sending */
 
-/* That a member of a map is over is told to those who do not know yet. */
 static bool
 told(const struct holt_replica *replica, const struct holt_actor *actor)
 {
-  return actor != replica->self && (!actor->gone || replica->keeps_rows);
+  return actor != replica->self && !actor->gone;
 }
 
 static struct holt_vector_item
@@ -79,20 +81,15 @@ item_of(const struct holt_replica *replica, const struct holt_actor *actor)
 {
   /* Between two versions there is nothing to be had of it, but it is told who
    * reaches it, and for how long nobody has. */
-  const bool none = actor->dirty || actor->gone;
+  const bool none = actor->dirty;
   const bool absent = !holt_present(actor);
-  const bool partial =
-    replica->keeps_rows && holt_kind(replica)->is_partial(replica, actor);
   return (struct holt_vector_item){
     .actor = actor->id,
     .connected = holt_connected(actor),
     .absent = absent,
     .absent_ms =
       absent ? replica->mono_ms - holt_presence_of(actor)->absent_since_ms : 0,
-    .ended = !holt_is_member(actor) && (!none || actor->gone || partial),
-    /* Also while more may come: kills of what we have have to stay. */
-    .partial = partial ||
-               (replica->keeps_rows && absent && actor->dirty && !actor->gone),
+    .ended = actor->ended,
     .version = none ? 0 : actor->version,
     .fingerprint = none ? 0 : actor->fingerprint
   };
@@ -189,6 +186,7 @@ holt__vector_send(struct holt_replica *replica, struct holt_peer *peer,
   }
   peer->vector_at_ms = now->mono_ms + replica->tuning.vector_interval_ms;
   holt__reconfig_retry(replica, peer);
+  holt_kind_event(replica, HOLT_PEER_VECTOR_SENT, NULL, peer);
   return true;
 }
 
@@ -234,22 +232,8 @@ item_ending(struct holt_replica *replica, const struct holt_vector_item *item,
     holt__actor_end(replica, actor);
   } else if (item->connected && !holt_is_member(actor) &&
              !holt__has_successor(replica, &actor->member)) {
-    holt_kind_event(replica, HOLT_ACTOR_ALIVE, actor, NULL);
+    actor->ended = false;
   }
-}
-
-/* Does the peer tell us of entries of others, in a map, before we know what it
- * has killed of them?  That is in its own rows, which go first: else who comes
- * back, or is new, would read for a while what was deleted long ago. */
-static bool
-tells_too_early(const struct holt_replica *replica,
-                const struct holt_peer *peer)
-{
-  const struct holt_actor *const actor =
-    holt_rows_actor(&replica->rows, peer->actor);
-  return replica->keeps_rows && !holt_mutant(VICTIMS_FIRST) &&
-         (actor == NULL || actor->torn ||
-          actor->version < actor->wanted_version);
 }
 
 /* We hear an actor itself, or others tell us of it. */
@@ -263,26 +247,20 @@ apply_item(struct holt_replica *replica, struct holt_peer *peer,
     return; /* It cannot know more of us than we do. */
   }
   if (actor == NULL) {
-    /* Only who hears it itself knows that it is not of the past; whose entries
-     * stay all the same, in a map.  An absent member that never wrote is part
-     * of a map's digest too. */
-    const bool away = item->absent && !item->ended && !item->partial;
-    const bool wanted =
-      item->connected || (replica->keeps_rows && (item->version > 0 || away));
-    if (wanted && item->actor != peer->actor &&
-        !tells_too_early(replica, peer)) {
+    /* An actor that nobody reaches may be a past incarnation. */
+    const bool away =
+      replica->shares_departures && item->absent && !item->ended &&
+      replica->rows.actor_count < replica->peer_count + HOLT_DEPARTED_MAX / 2;
+    if ((item->connected || away) && item->actor != peer->actor) {
       holt__repair_ask_unknown(replica, peer, item, now_ms);
     }
     return;
   }
-  if (replica->keeps_rows) {
+  if (replica->shares_departures) {
     item_ending(replica, item, actor);
   }
   if (actor->gone) {
     return;
-  }
-  if (item->actor != peer->actor && replica->keeps_rows) {
-    holt_kind(replica)->copy_listed(replica, actor, item->version);
   }
   if (item->actor != peer->actor && !holt_connected(actor)) {
     holt__liveness_vector(replica, peer, item, actor, now_ms);
@@ -294,11 +272,9 @@ apply_item(struct holt_replica *replica, struct holt_peer *peer,
     own_item(replica, peer, vector, item, actor, now_ms);
   } else if (holt_presence_of(actor)->follow != 0) {
     holt__follow_vector(replica, actor, item->version, now_ms);
-  } else if (!holt_connected(actor) &&
-             (item->version > actor->version ||
-              (actor->dirty && item->version > 0 &&
-               item->version == actor->version)) &&
-             !tells_too_early(replica, peer)) {
+  } else if (!holt_connected(actor) && (item->version > actor->version ||
+                                        (actor->dirty && item->version > 0 &&
+                                         item->version == actor->version))) {
     holt__repair_ask(replica, peer, item->actor, item->version, now_ms);
   }
 }
@@ -317,7 +293,7 @@ apply_full(struct holt_replica *replica, const struct holt_message *message,
     peer->summary_received += item_hash(&item);
     apply_item(replica, peer, vector, &item, now_ms);
   }
-  if (replica->keeps_rows) {
+  if (holt_kind(replica)->vector != NULL) {
     holt_kind(replica)->vector(replica, message, peer);
   }
 }

@@ -8,7 +8,6 @@
 
 #include "base/invariant.h"
 #include "base/mutant.h"
-#include "wire/map_row.h"
 #include "wire/packet.h"
 
 #define ITEM_END 0x00u
@@ -502,28 +501,20 @@ items_rewind(struct holt_message *message, size_t offset)
   holt_buf_clear(&message->keys);
 }
 
-static int
-check_row(const struct holt_row_spec *row)
+int
+holt__row_check(const struct holt_row_spec *row)
 {
-  size_t head = 0;
-  int rv = 0;
-  if (row->value_size > 0 && row->value[0] != ETF_VERSION) {
-    rv = holt_envelope_check(row->value, row->value_size, &head);
-  }
-  if (rv == 0 && row->value_size - head > HOLT_VALUE_BYTES_LIMIT) {
+  if (row->value_size > HOLT_VALUE_BYTES_LIMIT ||
+      row->key_size > HOLT_KEY_BYTES_LIMIT) {
     return HOLT_ERR_TOO_LARGE;
   }
-  if (rv == 0 && row->value_size > head) {
-    rv = row->value[head] == ETF_VERSION
-           ? holt_etf_check(row->value + head + 1, row->value_size - head - 1)
+  int rv = 0;
+  if (row->value_size > 0) {
+    rv = row->value[0] == ETF_VERSION
+           ? holt_etf_check(row->value + 1, row->value_size - 1)
            : HOLT_ERR_MALFORMED;
   }
-  if (rv != 0) {
-    return rv;
-  }
-  return head > 0 && holt__is_weight_key(row->key, row->key_size)
-           ? 0
-           : holt_key_check(row->key, row->key_size);
+  return rv != 0 ? rv : holt_key_check(row->key, row->key_size);
 }
 
 /* The range that stands behind the items. */
@@ -555,7 +546,7 @@ items_check(struct holt_message *message, size_t offset,
   do {
     int rv = holt_message_next(message, &item);
     if (rv == 0 && item.type == HOLT_ITEM_ROW) {
-      rv = check_row(&item.row);
+      rv = holt__row_check(&item.row);
       /* A large message is one large row. */
       if (rv == 0 && ++rows > 1 &&
           message->body_size > HOLT_MESSAGE_BYTES_LIMIT) {

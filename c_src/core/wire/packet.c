@@ -518,6 +518,12 @@ open_body(struct holt_message *message)
   case HOLT_PACKET_REACHED:
     open_reached(&message->u.reached, &reader);
     break;
+  case HOLT_PACKET_MAP_DELTAS:
+  case HOLT_PACKET_MAP_STATUS:
+  case HOLT_PACKET_MAP_PULL:
+  case HOLT_PACKET_MAP_CHUNK:
+    holt__map_packet_open(message, &reader);
+    break;
   case HOLT_PACKET_VOTERS:
     holt__voters_open(message, &reader);
     break;

@@ -61,6 +61,7 @@
 #include "base/varint.h"
 #include "store/rows.h"
 #include "wire/liveset.h"
+#include "wire/map_packet.h"
 
 /* The protocols spoken here; a hello names the range its sender can speak, and
  * the highest common one is used. */
@@ -73,6 +74,9 @@
 
 /* The first protocol with abbreviated vectors. */
 #define HOLT_PROTOCOL_SUMMARY 2u
+
+/* Maps and supervisors need this protocol: see map_packet.h. */
+#define HOLT_PROTOCOL_MAP 2u
 
 /* The latest stamp: of HOLT_CLOCK_WALL_MS_MAX. */
 #define HOLT_STAMP_MAX ((UINT64_C(1) << 63) - 1)
@@ -97,7 +101,11 @@ enum holt_packet_kind {
   HOLT_PACKET_PROBE = 10,
   HOLT_PACKET_ECHO = 11,
   HOLT_PACKET_REACHED = 12,
-  HOLT_PACKET_VOTERS = 13
+  HOLT_PACKET_VOTERS = 13,
+  HOLT_PACKET_MAP_DELTAS = 14,
+  HOLT_PACKET_MAP_STATUS = 15,
+  HOLT_PACKET_MAP_PULL = 16,
+  HOLT_PACKET_MAP_CHUNK = 17
 };
 
 struct holt_hello {
@@ -415,6 +423,7 @@ struct holt_message {
     struct holt_probe probe; /* Or an echo. */
     struct holt_reached reached;
     struct holt_voters voters;
+    struct holt_map_packet map;
   } u;
   size_t items_offset; /* The first item of a vector, an ask, a vouch. */
 
@@ -475,17 +484,31 @@ uint64_t holt_message_ask(const struct holt_message *message, size_t *offset);
 void holt_message_vouch(const struct holt_message *message, size_t *offset,
                         struct holt_vouch_item *item);
 
+/* The bytes after a packet's fixed fields. */
+static inline struct holt_reader
+holt_message_items(const struct holt_message *message)
+{
+  return (struct holt_reader){ .at = message->body + message->items_offset,
+                               .end = message->body + message->body_size };
+}
+
 /* Copies both sets of a voters packet. */
 void holt_message_voters(const struct holt_message *message,
                          struct holt_voter *current, struct holt_voter *next);
 
 /*--------------------------------------------------------------------
- * Between packet.c, delta.c and voters_packet.c */
+ * Between the files of this folder */
 
 int holt__delta_open(struct holt_message *message, struct holt_reader *reader);
 int holt__repair_open(struct holt_message *message, struct holt_reader *reader);
 void holt__voters_open(struct holt_message *message,
                        struct holt_reader *reader);
+void holt__map_packet_open(struct holt_message *message,
+                           struct holt_reader *reader);
+
+/* Validates a key and a value. */
+int holt__row_check(const struct holt_row_spec *row);
+
 void holt__put_atom(struct holt_buf *out, const uint8_t *bytes, size_t size);
 void holt__read_atom(struct holt_reader *reader, const uint8_t **bytes,
                      uint16_t *size);

@@ -128,9 +128,14 @@ sim_core_rank(const struct sim *sim, const struct holt_view *view)
 uint64_t
 sim_core_version(const struct holt_replica *replica)
 {
-  return replica->self->cursor == replica->self->version
-           ? replica->self->version
-           : UINT64_MAX;
+  return holt__version(replica, replica->self);
+}
+
+bool
+sim_core_transfers(const struct holt_replica *replica)
+{
+  const struct holt_map *const map = holt_map_of(replica);
+  return map->merge.phase != HOLT_MERGE_IDLE || map->open_snapshots > 0;
 }
 
 bool
@@ -382,6 +387,14 @@ sim_core_kind(uint8_t kind)
     return "probe";
   case HOLT_PACKET_ECHO:
     return "echo";
+  case HOLT_PACKET_MAP_DELTAS:
+    return "deltas";
+  case HOLT_PACKET_MAP_STATUS:
+    return "status";
+  case HOLT_PACKET_MAP_PULL:
+    return "pull";
+  case HOLT_PACKET_MAP_CHUNK:
+    return "chunk";
   case HOLT_PACKET_VOTERS:
     return "voters";
   case HOLT_PACKET_REACHED:

@@ -111,6 +111,9 @@ size_t sim_core_peers(const struct holt_replica *replica);
 /* It has work left that poll does in slices. */
 bool sim_core_busy(const struct holt_replica *replica);
 
+/* Maps: it is sending, receiving or discarding a snapshot. */
+bool sim_core_transfers(const struct holt_replica *replica);
+
 /* Children: it has put something off, and comes back to that by itself. */
 bool sim_core_puts_off(const struct holt_replica *replica);
 

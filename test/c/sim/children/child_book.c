@@ -1,22 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What has been said, and who knows it for sure; since when all has been well.
  *
- * A replica takes the word that a child runs, or has ended, and writes it.  Who
- * has a whole copy of its actor up to there knows it:
- *
- *     n0  "7 has ended" ----------> n1 has n0 up to 12: it knows
- *         at 12 of its rows           n0 is gone: somebody is left who knows
- *
- * If nobody is left who knows, it may be lost; if somebody is, it counts.  Who
- * heard of it in other ways, by a row that was taken over, say, is not noted,
- * so at times more is allowed than could happen.  Rests begin a new page. */
+ * The book records each start and each end of a child, and which earlier ones its
+ * node knew.  A node knows a word once its context has the word's dot.  It must
+ * have no record if each start that it knows was seen by an end that it knows,
+ * and must have one if a start has seen all those ends.  Rests drop the words
+ * that no longer matter. */
 #include <stdlib.h>
 
 #include "children/child_world.h"
 #include "sim_core.h"
-
-/* What is said on a new page: by nobody, to all. */
-#define SETTLED UINT64_MAX
 
 static void
 word_add(struct child_world *child, const struct child_word *word)
@@ -32,60 +25,23 @@ word_add(struct child_world *child, const struct child_word *word)
   child->words[child->word_count++] = *word;
 }
 
-/* Somebody is there whom this node has not met.  He may have heard of a child
- * by one who is gone, and nobody waits for a stranger before he forgets an end.
- */
-static bool
-has_strangers(const struct map_world *world, unsigned at)
-{
-  for (unsigned i = 0; i < world->options.nodes; i++) {
-    struct sim_copy copy;
-    if (map_is_up(world, i) &&
-        !sim_core_copy_of(world->nodes[at].replica, world->nodes[i].actor,
-                          &copy)) {
-      return true;
-    }
-  }
-  return false;
-}
-
-/* Who says a word may not know of an earlier one that can undo it.  Where a
- * child runs undoes nothing, unless it is of a later generation.  Nobody keeps
- * an end for one whom he has given up, who may still have it. */
-static bool
-overlooks(const struct map_world *world, unsigned at,
-          const struct child_word *word, const struct child_word *before)
-{
-  if ((before->known >> at & 1) != 0) {
-    return world->given_up && before->saying == CHILD_SAID_ENDED;
-  }
-  return before->saying != CHILD_SAID_RUNS ||
-         before->generation > word->generation;
-}
-
 void
 child_say(struct map_world *world, unsigned at, unsigned id,
           enum child_saying saying, uint64_t seq)
 {
   struct child_world *const child = child_world_of(world);
-  struct holt_child record = { .generation = 0 };
-  uint8_t bytes[MAP_KEY_BYTES];
-  (void)holt_child_get(world->nodes[at].replica, bytes, map_key(id, bytes),
-                       &record);
-  struct child_word word = { .saying = saying,
-                             .generation = record.generation,
-                             .id = id,
-                             .at_ms = world->now_ms,
-                             .actor = world->nodes[at].actor,
-                             .seq = seq,
-                             .known = UINT32_C(1) << at,
-                             .whole = saying != CHILD_SAID_ENDED ||
-                                      !has_strangers(world, at) };
+  const struct child_word word = { .saying = saying,
+                                   .id = id,
+                                   .at_ms = world->now_ms,
+                                   .actor = world->nodes[at].actor,
+                                   .seq = seq,
+                                   .known = UINT32_C(1) << at,
+                                   .saw = malloc(child->word_count + 1) };
+  if (word.saw == NULL) {
+    abort();
+  }
   for (size_t i = 0; i < child->word_count; i++) {
-    const struct child_word *const before = &child->words[i];
-    if (before->id == id && overlooks(world, at, &word, before)) {
-      word.whole = false;
-    }
+    word.saw[i] = (child->words[i].known >> at & 1) != 0;
   }
   child->lives[id] += saying == CHILD_SAID_BEGUN ? 1 : 0;
   word_add(child, &word);
@@ -109,17 +65,29 @@ static void
 learn_words(struct map_world *world, unsigned at)
 {
   struct child_world *const child = child_world_of(world);
-  const struct holt_actor *walk = NULL;
-  struct sim_copy copy;
-  while (sim_core_copy(world->nodes[at].replica, &walk, &copy)) {
-    world->given_up |= map_gives_up(world, &copy);
-    for (size_t i = 0; i < child->word_count && !copy.dirty; i++) {
-      struct child_word *const word = &child->words[i];
-      if (word->actor == copy.id && word->seq <= copy.version &&
-          (word->known >> at & 1) == 0) {
-        word->relayed_ms[at] = copy.connected ? 0 : world->now_ms;
-        word->known |= UINT32_C(1) << at;
-      }
+  struct map_node *const node = &world->nodes[at];
+  if (!map_has_changed(node) ||
+      holt_map_is_merging(holt_map_of(node->replica))) {
+    return;
+  }
+  for (size_t i = 0; i < child->word_count; i++) {
+    struct child_word *const word = &child->words[i];
+    struct sim_copy copy;
+    if ((word->known >> at & 1) == 0 &&
+        holt_replica_reached(node->replica, word->actor, word->seq)) {
+      const bool direct =
+        sim_core_copy_of(node->replica, word->actor, &copy) && copy.connected;
+      word->relayed_ms[at] = direct ? 0 : world->now_ms;
+      word->known |= UINT32_C(1) << at;
+    }
+  }
+  for (unsigned id = 0; id < world->options.keys; id++) {
+    struct holt_child record;
+    const bool found = child_get(world, at, id, &record);
+    const enum child_fate fate = child_fate(world, at, id);
+    if (fate != CHILD_MAY_BE && found != (fate == CHILD_IS)) {
+      map_fail(world, "child %u %s at n%u", id, found ? "is back" : "is lost",
+               at);
     }
   }
 }
@@ -202,76 +170,95 @@ is_known(const struct map_world *world, unsigned at,
   return false;
 }
 
+static bool
+is_about(const struct child_word *word, unsigned id, enum child_saying saying)
+{
+  return word->id == id && word->saying == saying;
+}
+
 bool
 child_has_ended(const struct map_world *world, unsigned at, unsigned id)
 {
   const struct child_world *const child = child_world_seen(world);
-  bool ended = false;
-  for (size_t i = 0; i < child->word_count && !world->given_up; i++) {
-    const struct child_word *const word = &child->words[i];
-    if (word->id == id && word->saying == CHILD_SAID_BEGUN) {
-      ended = false;
-    } else if (word->id == id && word->saying == CHILD_SAID_ENDED) {
-      ended = ended || (word->whole && is_known(world, at, word));
+  for (size_t i = 0; i < child->word_count; i++) {
+    bool ended = !is_about(&child->words[i], id, CHILD_SAID_BEGUN);
+    for (size_t j = i + 1; j < child->word_count && !ended; j++) {
+      const struct child_word *const end = &child->words[j];
+      ended = is_about(end, id, CHILD_SAID_ENDED) && end->saw[i] &&
+              is_known(world, at, end);
+    }
+    if (!ended) {
+      return false;
     }
   }
-  return ended;
+  return true;
+}
+
+static enum child_fate
+fate_of_start(const struct child_world *child, unsigned at, size_t index)
+{
+  const struct child_word *const start = &child->words[index];
+  enum child_fate fate = CHILD_IS;
+  for (size_t i = child->word_count; i-- > 0;) {
+    const struct child_word *const end = &child->words[i];
+    if (!is_about(end, start->id, CHILD_SAID_ENDED) ||
+        (end->known >> at & 1) == 0) {
+      continue;
+    }
+    if (i > index && end->saw[index]) {
+      return CHILD_IS_NOT;
+    }
+    fate = i < index && start->saw[i] ? fate : CHILD_MAY_BE;
+  }
+  return fate;
 }
 
 enum child_fate
-child_fate(const struct map_world *world, unsigned id)
+child_fate(const struct map_world *world, unsigned at, unsigned id)
 {
   const struct child_world *const child = child_world_seen(world);
   enum child_fate fate = CHILD_IS_NOT;
-  bool has_ended = false;
-  for (size_t i = 0; i < child->word_count; i++) {
-    const struct child_word *const word = &child->words[i];
-    const bool counts = word->whole && word->known != 0;
-    if (word->id != id) {
-      continue;
-    }
-    if (word->saying == CHILD_SAID_ENDED) {
-      /* Once it has, each further end may only be heard, too. */
-      if (!has_ended || fate != CHILD_IS_NOT) {
-        fate = counts && !world->given_up ? CHILD_IS_NOT : CHILD_MAY_BE;
-      }
-      has_ended = true;
-    } else if (word->saying == CHILD_SAID_BEGUN && has_ended) {
-      fate = counts ? CHILD_IS : CHILD_MAY_BE;
-    } else if (!has_ended) {
-      /* Each word takes the place of those before: the last one counts.  Of
-       * two that began beside each other, though, either may have given way. */
-      const bool stands =
-        word->saying == CHILD_SAID_RUNS || word->whole || fate == CHILD_IS;
-      fate = word->known != 0 && stands ? CHILD_IS : CHILD_MAY_BE;
-    } else if (fate == CHILD_IS && word->known == 0) {
-      fate = CHILD_MAY_BE;
+  for (size_t i = child->word_count; i-- > 0 && fate != CHILD_IS;) {
+    if (is_about(&child->words[i], id, CHILD_SAID_BEGUN) &&
+        (child->words[i].known >> at & 1) != 0) {
+      const enum child_fate its = fate_of_start(child, at, i);
+      fate = its > fate ? its : fate;
     }
   }
   return fate;
 }
 
 void
-child_settle(struct map_world *world)
+child_words_clear(struct map_world *world)
 {
   struct child_world *const child = child_world_of(world);
+  while (child->word_count > 0) {
+    free(child->words[--child->word_count].saw);
+  }
+}
+
+/* Each record counts as a start that every node knows. */
+void
+child_settle(struct map_world *world)
+{
   uint32_t up = 0;
   unsigned at = 0;
   for (unsigned i = 0; i < world->options.nodes; i++) {
     up |= map_is_up(world, i) ? UINT32_C(1) << i : 0;
     at = map_is_up(world, i) ? i : at;
   }
-  child->word_count = 0;
-  for (unsigned id = 0; id < world->options.keys; id++) {
-    struct holt_child record;
-    if (up != 0 && child_get(world, at, id, &record)) {
+  child_words_clear(world);
+  for (unsigned id = 0; id < world->options.keys && up != 0; id++) {
+    uint8_t key[MAP_KEY_BYTES];
+    struct holt_view view;
+    if (holt_map_get(world->nodes[at].replica, key, map_key(id, key), &view)) {
       const struct child_word word = { .saying = CHILD_SAID_BEGUN,
                                        .id = id,
                                        .at_ms = world->now_ms,
-                                       .actor = SETTLED,
-                                       .known = up,
-                                       .whole = true };
-      word_add(child, &word);
+                                       .actor = view.actor,
+                                       .seq = view.seq,
+                                       .known = up };
+      word_add(child_world_of(world), &word);
     }
   }
 }

@@ -13,6 +13,17 @@ process_at(const struct map_world *world, unsigned at, unsigned id)
   return &child_world_seen(world)->hosts[at].processes[id];
 }
 
+bool
+child_has_majority(const struct map_world *world)
+{
+  for (unsigned i = 0; i < world->options.nodes; i++) {
+    if (map_is_up(world, i) && !holt__has_majority(world->nodes[i].replica)) {
+      return false;
+    }
+  }
+  return true;
+}
+
 /* Somebody who is there may run children. */
 static bool
 is_anybody(const struct map_world *world)
@@ -23,10 +34,11 @@ is_anybody(const struct map_world *world)
     !(map_is_up(world, i) && child_world_seen(world)->hosts[i].weight > 0)) {
     i++;
   }
-  return i < world->options.nodes;
+  return i < world->options.nodes &&
+         (world->options.children.quorum == 0 || child_has_majority(world));
 }
 
-/* Nobody is there who could agree to a claim. */
+/* Too few are there to agree to a claim. */
 static bool
 is_alone(const struct map_world *world)
 {
@@ -34,7 +46,7 @@ is_alone(const struct map_world *world)
   for (unsigned i = 0; i < world->options.nodes; i++) {
     up += map_is_up(world, i) ? 1 : 0;
   }
-  return up < 2;
+  return up < 2 || !child_has_majority(world);
 }
 
 int
@@ -286,17 +298,12 @@ check_child(struct map_world *world, unsigned id)
     first = record;
     any = true;
   }
-  const enum child_fate fate = child_fate(world, id);
-  if (any && fate != CHILD_MAY_BE && found != (fate == CHILD_IS)) {
-    map_fail(world, "child %u %s", id, found ? "is back" : "is lost");
-  }
   return found ? 1 : 0;
 }
 
-/* Members have a row for their weight, too, where they have said one. */
+/* A child has an anchor and a claim.  Its owner clears away any rivals. */
 static void
-check_counts(struct map_world *world, unsigned at, size_t children,
-             size_t weights)
+check_counts(struct map_world *world, unsigned at, size_t children)
 {
   size_t here = 0;
   for (unsigned id = 0; id < world->options.keys; id++) {
@@ -310,7 +317,7 @@ check_counts(struct map_world *world, unsigned at, size_t children,
     map_fail(world, "n%u counts %zu children, %zu its own; not %zu, %zu", at,
              counted, counted_here, children, here);
   }
-  if (rows < children || rows > children + weights) {
+  if (rows < 2 * children || (rows > 2 * children && is_anybody(world))) {
     map_fail(world, "n%u has %zu rows for %zu children", at, rows, children);
   }
 }
@@ -319,13 +326,11 @@ void
 child_check(struct map_world *world)
 {
   size_t children = 0;
-  size_t weights = 0;
   for (unsigned id = 0; id < world->options.keys && !world->failed; id++) {
     children += check_child(world, id);
   }
   for (unsigned i = 0; i < world->options.nodes; i++) {
     const struct child_host *const host = &child_world_of(world)->hosts[i];
-    weights += map_is_up(world, i) && host->weighed_ms > 0 ? 1 : 0;
     for (unsigned id = 0; id < world->options.keys; id++) {
       if (host->weight == 0 && is_anybody(world) &&
           child_is_alive(&host->processes[id])) {
@@ -335,7 +340,7 @@ child_check(struct map_world *world)
   }
   for (unsigned i = 0; i < world->options.nodes && !world->failed; i++) {
     if (map_is_up(world, i)) {
-      check_counts(world, i, children, weights);
+      check_counts(world, i, children);
     }
   }
   if (!world->failed) {

@@ -163,7 +163,9 @@ process_says(struct map_world *world, unsigned at, unsigned id)
             rv == 0 ? "ok" : holt_error_name(rv));
   if (rv == 0) {
     stage_set(world, process, CHILD_RUNNING, MAP_NEVER);
-    child_say(world, at, id, begins ? CHILD_SAID_BEGUN : CHILD_SAID_RUNS, seq);
+    if (begins) {
+      child_say(world, at, id, CHILD_SAID_BEGUN, seq);
+    }
     child_check_run(world, at, id);
     process->asked = false;
     process->in_place = true;
@@ -196,7 +198,9 @@ process_leaves(struct map_world *world, unsigned at, unsigned id)
             rv == 0 ? "ok" : holt_error_name(rv));
   stage_set(world, process, CHILD_NONE, 0);
   if (rv == 0) {
-    child_say(world, at, id, gives ? CHILD_SAID_RUNS : CHILD_SAID_ENDED, seq);
+    if (!gives) {
+      child_say(world, at, id, CHILD_SAID_ENDED, seq);
+    }
     child_world_of(world)->total.moved += gives ? 1 : 0;
     child_world_of(world)->total.ended += gives ? 0 : 1;
   } else if (rv == HOLT_ERR_NOMEM) {

@@ -183,7 +183,8 @@ come_back(struct map_world *world, const struct map_step *step)
     most |= map_is_up(world, at) ? UINT64_C(1) << at : 0;
     count += map_is_up(world, at) ? 1 : 0;
   }
-  if (world->failed || world->options.children.balance || count == up) {
+  if (world->failed || world->options.children.balance || count == up ||
+      !child_has_majority(world)) {
     return;
   }
   struct seen before;
@@ -283,6 +284,7 @@ end(struct map_world *world, void *total)
 {
   struct child_world *const child = child_world_of(world);
   map_world_deinit(world);
+  child_words_clear(world);
   free(child->words);
   child->words = NULL;
   if (total != NULL) {

@@ -65,7 +65,6 @@ struct child_host {
 /* Something that a replica was told, and took. */
 enum child_saying {
   CHILD_SAID_BEGUN, /* It runs, and has not been known, or had ended. */
-  CHILD_SAID_RUNS,  /* It runs here now, or is to run elsewhere. */
   CHILD_SAID_ENDED  /* For good. */
 };
 
@@ -76,9 +75,8 @@ struct child_word {
   uint64_t actor; /* Where it is written. */
   uint64_t seq;
   uint64_t relayed_ms[MAP_NODES_MAX]; /* Who had it of a third one, when. */
-  uint32_t generation;
   uint32_t known; /* By these nodes, for sure, a bit each. */
-  bool whole;     /* Who said it knew of all before, and of who is there. */
+  bool *saw;      /* Which of the earlier words its node knew. */
 };
 
 struct child_total {
@@ -171,6 +169,8 @@ void child_learn(struct map_world *world, unsigned at);
 /* The node begins, or ends: it knows nothing. */
 void child_forget(struct map_world *world, unsigned at);
 
+void child_words_clear(struct map_world *world);
+
 /* All is at rest, and agreed upon: begin a new page. */
 void child_settle(struct map_world *world);
 
@@ -178,13 +178,14 @@ void child_settle(struct map_world *world);
  * has been together with it for long. */
 bool child_has_ended(const struct map_world *world, unsigned at, unsigned id);
 
-/* Whether it is to run, at rest. */
+/* Whether a node must have its record, by the words that the node knows. */
 enum child_fate {
   CHILD_IS_NOT,
-  CHILD_MAY_BE, /* Who knew is gone, or did not know of others. */
+  CHILD_MAY_BE, /* A start was concurrent with an end. */
   CHILD_IS
 };
-enum child_fate child_fate(const struct map_world *world, unsigned id);
+enum child_fate child_fate(const struct map_world *world, unsigned at,
+                           unsigned id);
 
 /* It is up, does what it ought to, and gets what it needs. */
 bool child_is_well(const struct map_world *world, unsigned at);
@@ -211,6 +212,9 @@ void child_look(struct map_world *world, unsigned at);
 /* For struct map_use. */
 bool child_waits(const struct map_world *world, char *why, size_t why_size);
 void child_check(struct map_world *world);
+
+/* Every node that is up sees a majority of the voters. */
+bool child_has_majority(const struct map_world *world);
 
 /* Where it runs: the node, or CHILD_NOBODY. */
 int child_where(const struct map_world *world, unsigned id);

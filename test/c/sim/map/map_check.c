@@ -8,9 +8,6 @@
 #include "map/map_world.h"
 #include "sim_core.h"
 
-/* Entries under one key: more than the nodes can have put beside each other. */
-#define SEEN_MAX 256u
-
 /* Of the keys that a node gets to know something of in one call, so many are
  * looked at. */
 #define LOOKS_MAX 32u
@@ -23,11 +20,15 @@ map_key(unsigned number, uint8_t bytes[MAP_KEY_BYTES])
 {
   /* A binary, as holt/key.h has it. */
   char text[MAP_KEY_BYTES - 5];
-  const int size = snprintf(text, sizeof text, "%u", number);
+  size_t size = 0;
+  do {
+    text[sizeof text - ++size] = (char)('0' + number % 10);
+    number /= 10;
+  } while (number > 0);
   const uint8_t head[5] = { 109, 0, 0, 0, (uint8_t)size };
   memcpy(bytes, head, sizeof head);
-  memcpy(bytes + sizeof head, text, (size_t)size);
-  return sizeof head + (size_t)size;
+  memcpy(bytes + sizeof head, text + sizeof text - size, size);
+  return sizeof head + size;
 }
 
 unsigned
@@ -71,6 +72,38 @@ name_of(const struct holt_view *view)
 /*--------------------------------------------------------------------
  * Whoever watches */
 
+static struct map_put *
+put_named(const struct map_world *world, unsigned key,
+          const struct map_name *name)
+{
+  struct map_put *put = world->twin.puts[key];
+  while (put != NULL && !name_equal(&put->name, name)) {
+    put = put->next;
+  }
+  return put;
+}
+
+/* Judges every change that a reader could observe, however briefly. */
+static void
+check_change(struct map_node *node, unsigned key, const struct map_name *before,
+             const struct map_name *now)
+{
+  struct map_world *const world = node->world;
+  const unsigned at = (unsigned)(node - world->nodes);
+  const struct map_put *const old = put_named(world, key, before);
+  struct map_put *const put = put_named(world, key, now);
+  if (now->birth == 0) {
+    if (old == NULL || !map_twin_may_know(&world->twin, at, &old->deleted)) {
+      map_fail(world, "n%u misses %u, which nobody deleted", at, key);
+    }
+  } else if (put == NULL || (put->gone >> at & 1) != 0) {
+    map_fail(world, "n%u shows a removed entry under %u", at, key);
+  } else {
+    put->had |= UINT32_C(1) << at;
+    map_twin_shown(put, at);
+  }
+}
+
 void
 map_told(void *user, const struct holt_change *change)
 {
@@ -88,6 +121,9 @@ map_told(void *user, const struct holt_change *change)
       !name_equal(told, &before) || name_equal(&before, &now)) {
     map_fail(node->world, "%s is told nonsense of %u", node->name, key);
   }
+  if (!node->writing) {
+    check_change(node, key, &before, &now);
+  }
   node->told_count += has ? 1 : 0;
   node->told_count -= change->had ? 1 : 0;
   *told = now;
@@ -97,11 +133,9 @@ map_told(void *user, const struct holt_change *change)
 /*--------------------------------------------------------------------
  * One key */
 
-/* The entries under a key that a node has, and that are not taken away: each
- * once, though two members may have a row of it while it is taken over. */
+/* The concurrent entries that a node has under a key. */
 struct seen {
-  struct holt_map_key key;
-  struct map_name names[SEEN_MAX];
+  struct map_name names[HOLT_SIBLINGS_MAX];
   unsigned count;
 };
 
@@ -115,179 +149,19 @@ seen_has(const struct seen *seen, const struct map_name *name)
   return i < seen->count;
 }
 
-static bool
-seen_add(void *user, const struct holt_row *row,
-         const struct holt_map_row *map_row)
-{
-  struct seen *const seen = user;
-  const struct map_name name = { .actor = map_row->root.actor,
-                                 .birth = map_row->root.birth };
-  (void)row;
-  if (map_row->has_value && !holt__map_is_killed(&seen->key, &map_row->root) &&
-      !seen_has(seen, &name) && seen->count < SEEN_MAX) {
-    seen->names[seen->count++] = name;
-  }
-  return true;
-}
-
 static void
 seen_find(const struct holt_replica *replica, unsigned number,
           struct seen *seen)
 {
+  const struct holt_entries *const entries = holt_entries_of(replica);
   uint8_t bytes[MAP_KEY_BYTES];
-  const uint32_t row =
-    holt_rows_first(&replica->rows, bytes, map_key(number, bytes));
-  seen->count = 0;
-  if (row != 0) {
-    seen->key =
-      holt__map_key_of(&replica->rows, holt_row_at(&replica->rows, row));
-    (void)holt__map_each(&seen->key, seen_add, seen);
+  struct holt_siblings siblings;
+  holt__map_find(replica, bytes, map_key(number, bytes), &siblings);
+  for (seen->count = 0; seen->count < siblings.count; seen->count++) {
+    const struct holt_dot dot = holt_entry_dot(
+      entries, holt_entry_at(entries, siblings.visible[seen->count]));
+    seen->names[seen->count] = (struct map_name){ dot.origin, dot.seq };
   }
-}
-
-/* Somebody who is there has this operation for sure: he has done it himself, or
- * has all that its actor had done by then, and not only a part of what followed
- * when that ended. */
-static bool
-is_firm(const struct map_world *world, const struct map_life *life, size_t op)
-{
-  for (unsigned i = 0; i < world->options.nodes; i++) {
-    struct sim_copy copy;
-    if (map_is_up(world, i) &&
-        (world->twin.now[i] == life ||
-         (life->joined[i] > op &&
-          !(sim_core_copy_of(world->nodes[i].replica, life->actor, &copy) &&
-            copy.actor->dirty)))) {
-      return true;
-    }
-  }
-  return false;
-}
-
-static bool
-takes(const struct map_op *op, const struct map_put *put)
-{
-  size_t i = 0;
-  while (i < op->taken_count && op->taken[i] != put) {
-    i++;
-  }
-  return i < op->taken_count;
-}
-
-/* Somebody has taken it away, and the node has not come to know that yet: what
- * was said before may still be under way to it. */
-static bool
-is_under_way(const struct map_world *world, unsigned at,
-             const struct map_put *put)
-{
-  for (const struct map_life *life = world->twin.lives; life != NULL;
-       life = life->next) {
-    size_t i = life == world->twin.now[at] ? life->count : life->joined[at];
-    for (; i < life->count; i++) {
-      if (takes(&life->ops[i], put)) {
-        return true;
-      }
-    }
-  }
-  return false;
-}
-
-static bool
-is_no_heir(void *user, const struct holt_row *row,
-           const struct holt_map_row *map_row)
-{
-  const struct map_put *const put = user;
-  const struct map_name name = { .actor = map_row->root.actor,
-                                 .birth = map_row->root.birth };
-  (void)row;
-  return !map_row->has_value || !map_row->adopted ||
-         !name_equal(&put->name, &name);
-}
-
-/* It was never gone here: while its member was away another one told it as his
- * own, and has not heard yet that it has been taken away.  Or he has inherited
- * it from one who lives. */
-static bool
-is_still_told(const struct map_world *world, unsigned at, unsigned key,
-              struct map_put *put)
-{
-  struct holt_map_key rows;
-  uint8_t bytes[MAP_KEY_BYTES];
-  return ((put->seen >> at & 1) != 0 || world->given_up) &&
-         holt__map_key_find(world->nodes[at].replica, bytes,
-                            map_key(key, bytes), &rows) &&
-         !holt__map_each(&rows, is_no_heir, put);
-}
-
-/* Its member, which is there, has done more than has come here: that it has
- * removed what others had taken away, it may be. */
-static bool
-is_behind(const struct map_world *world, unsigned at, const struct map_put *put)
-{
-  struct sim_copy copy;
-  struct sim_copy own;
-  unsigned i = 0;
-  while (i < world->options.nodes &&
-         !(map_is_up(world, i) && world->nodes[i].actor == put->name.actor)) {
-    i++;
-  }
-  return i < world->options.nodes &&
-         sim_core_copy_of(world->nodes[i].replica, put->name.actor, &own) &&
-         sim_core_copy_of(world->nodes[at].replica, put->name.actor, &copy) &&
-         copy.version < own.version;
-}
-
-static bool
-is_another(void *user, const struct holt_row *row,
-           const struct holt_map_row *map_row)
-{
-  const struct holt_root *const root = user;
-  (void)row;
-  return !map_row->has_value || !holt_root_equal(root, &map_row->root);
-}
-
-/* One who was given up has a row of it, and nobody has kept a kill for him. */
-static bool
-is_kept(const struct map_world *world, unsigned key, const struct map_put *put)
-{
-  struct holt_root root = { .actor = put->name.actor,
-                            .birth = put->name.birth };
-  struct holt_map_key rows;
-  uint8_t bytes[MAP_KEY_BYTES];
-  for (unsigned i = 0; i < world->options.nodes; i++) {
-    if ((world->given_up >> i & 1) != 0 && map_is_up(world, i) &&
-        holt__map_key_find(world->nodes[i].replica, bytes, map_key(key, bytes),
-                           &rows) &&
-        !holt__map_each(&rows, is_another, &root)) {
-      return true;
-    }
-  }
-  return false;
-}
-
-/* What was gone may be seen again in two cases.  A member that was given up
- * while it was alive comes back with what it has: what somebody has seen all
- * the while, or until it took that away itself.  And of the last that a dead
- * member did, what it had taken away may be there after all, if only some had
- * heard of that. */
-static bool
-may_return(const struct map_world *world, unsigned at,
-           const struct map_put *put)
-{
-  if (put->seen == 0 || world->given_up) {
-    return put->seen != 0 ||
-           (world->given_up &&
-            (is_under_way(world, at, put) || is_behind(world, at, put)));
-  }
-  for (const struct map_life *life = world->twin.lives; life != NULL;
-       life = life->next) {
-    for (size_t i = 0; i < life->count; i++) {
-      if (takes(&life->ops[i], put) && is_firm(world, life, i)) {
-        return false;
-      }
-    }
-  }
-  return true;
 }
 
 /* The put that a node reads under a key, or NULL. */
@@ -296,96 +170,54 @@ read_put(const struct map_world *world, unsigned at, unsigned key)
 {
   uint8_t bytes[MAP_KEY_BYTES];
   struct holt_view view;
-  const struct map_put *put = NULL;
-  if (holt_map_get(world->nodes[at].replica, bytes, map_key(key, bytes),
-                   &view)) {
-    const struct map_name name = name_of(&view);
-    put = world->twin.puts[key];
-    while (put != NULL && !name_equal(&put->name, &name)) {
-      put = put->next;
-    }
+  if (!holt_map_get(world->nodes[at].replica, bytes, map_key(key, bytes),
+                    &view)) {
+    return NULL;
   }
-  return put;
+  const struct map_name name = name_of(&view);
+  return put_named(world, key, &name);
 }
 
-/* Since it was looked at last, too. */
+/* The documented bound on concurrent entries: 16 newer ones are there. */
 static bool
-has_had(const struct map_world *world, unsigned at, unsigned key,
-        const struct map_put *put)
+may_be_pruned(const struct map_world *world, unsigned key,
+              const struct map_put *put, const struct seen *seen)
 {
-  struct seen seen;
-  if (((put->had | put->gone) >> at & 1) != 0) {
-    return true;
+  unsigned newer = 0;
+  for (unsigned i = 0; i < seen->count; i++) {
+    const struct map_put *const other = put_named(world, key, &seen->names[i]);
+    newer += other != NULL && map_twin_newer(other, put) ? 1 : 0;
   }
-  seen_find(world->nodes[at].replica, key, &seen);
-  return seen_has(&seen, &put->name);
+  return newer >= 16;
 }
 
+/* Returns whether the node has the put. */
 static bool
-is_taken(const struct map_put *put)
-{
-  unsigned i = 0;
-  while (i < MAP_NODES_MAX && put->taken.of[i] == 0) {
-    i++;
-  }
-  return i < MAP_NODES_MAX;
-}
-
-/* What is outranked goes by itself.  Not before all members that its node knows
- * and that have the newer one have had it, too, or who deletes that would take
- * away what he has not seen; and not while somebody reads it, but for one that
- * the rest of its delete has yet to come to. */
-static bool
-is_outranked(const struct map_world *world, unsigned at, unsigned key,
-             const struct map_put *put)
-{
-  const struct map_put *const newest = read_put(world, at, key);
-  if (newest == NULL || !map_twin_newer(newest, put)) {
-    return false;
-  }
-  for (unsigned i = 0; i < world->options.nodes; i++) {
-    struct sim_copy copy;
-    if (i != at && map_is_up(world, i) &&
-        sim_core_copy_of(world->nodes[at].replica, world->nodes[i].actor,
-                         &copy) &&
-        holt_is_member(copy.actor) &&
-        ((has_had(world, i, key, newest) && !has_had(world, i, key, put)) ||
-         (read_put(world, i, key) == put && !is_taken(put)))) {
-      return false;
-    }
-  }
-  return true;
-}
-
-/* The node sees a put, or does not. */
-static void
 check_put(struct map_world *world, unsigned at, unsigned key,
-          struct map_put *put, bool seen)
+          struct map_put *put, const struct seen *seen)
 {
   const uint32_t bit = UINT32_C(1) << at;
-  if (seen && (put->gone & bit) != 0 &&
-      (is_still_told(world, at, key, put) || is_kept(world, key, put) ||
-       may_return(world, at, put))) {
-    put->gone &= ~bit;
-    world->total.returned++;
-  }
-  put->seen = seen ? put->seen | bit : put->seen & ~bit;
-  if (seen && (put->gone & bit) != 0) {
+  const bool has = seen_has(seen, &put->name);
+  if (has && (put->gone & bit) != 0) {
     map_fail(world, "n%u sees %" PRIu64 " again, which was gone from %u", at,
              put->number, key);
-  } else if (seen) {
+  } else if (has) {
     put->had |= bit;
+    map_twin_shown(put, at);
   } else if (map_twin_sees(put, at)) {
     put->gone |= bit;
-    if (!put->outranked && is_outranked(world, at, key, put)) {
-      put->outranked = true;
-      world->total.outranked++;
+    if (!put->pruned && may_be_pruned(world, key, put, seen)) {
+      put->pruned = true;
+      world->total.pruned++;
     }
-    if (!put->outranked && !map_twin_may_lose(&world->twin, at, put)) {
+    if (!put->pruned &&
+        !(holt_map_is_merging(holt_map_of(world->nodes[at].replica)) &&
+          map_twin_may_know(&world->twin, at, &put->taken))) {
       map_fail(world, "n%u has lost %" PRIu64 ", put under %u", at, put->number,
                key);
     }
   }
+  return has;
 }
 
 static bool
@@ -430,8 +262,7 @@ map_check_key(struct map_world *world, unsigned at, unsigned key)
   unsigned count = 0;
   for (struct map_put *put = world->twin.puts[key]; put != NULL;
        put = put->next) {
-    const bool is_seen = seen_has(&seen, &put->name);
-    check_put(world, at, key, put, is_seen);
+    const bool is_seen = check_put(world, at, key, put, &seen);
     count += is_seen ? 1 : 0;
     if (is_seen && (newest == NULL || map_twin_newer(put, newest))) {
       newest = put;
@@ -454,48 +285,41 @@ map_reads(const struct map_world *world, unsigned at, unsigned key)
 /*--------------------------------------------------------------------
  * One node */
 
-uint32_t
-map_gives_up(const struct map_world *world, const struct sim_copy *copy)
+bool
+map_has_changed(struct map_node *node)
 {
-  unsigned i = 0;
-  while (i < world->options.nodes &&
-         !(map_is_up(world, i) && world->nodes[i].actor == copy->id &&
-           world->nodes[i].goodbyes == 0)) {
-    i++;
-  }
-  return i < world->options.nodes && !holt_is_member(copy->actor)
-           ? UINT32_C(1) << i
-           : 0;
+  const uint64_t before = node->digest;
+  node->digest = holt_map_digest(node->replica) +
+                 (holt_map_is_merging(holt_map_of(node->replica)) ? 1 : 0);
+  return node->digest != before;
 }
 
-/* Rows that were taken over are no operation, and one that is outranked changes
- * nothing that is told: among many keys it could come and go unseen. */
+/* The node has learned the operations that its context now covers. */
 static void
-look_at_inherited(struct map_world *world, unsigned at,
-                  const struct sim_copy *copy)
+learn(struct map_world *world, unsigned at)
 {
-  const struct holt_rows *const rows = &world->nodes[at].replica->rows;
-  struct map_life *life = world->twin.lives;
-  while (life != NULL && life->actor != copy->id) {
-    life = life->next;
-  }
-  for (uint32_t ref = copy->actor->rows_tail; life != NULL && ref != 0;) {
-    const struct holt_row *const row = holt_row_at(rows, ref);
-    if (life->looked[at] == copy->version ||
-        holt_row_seq(row) <= life->looked[at]) {
-      break;
+  const struct holt_replica *const replica = world->nodes[at].replica;
+  unsigned keys[LOOKS_MAX];
+  unsigned looks = 0;
+  for (struct map_life *life = world->twin.lives; life != NULL;
+       life = life->next) {
+    const struct map_op *ops = NULL;
+    const uint64_t version =
+      holt_context_seq(&holt_entries_of(replica)->context, life->actor);
+    for (size_t i = map_twin_join(&world->twin, at, life, version, &ops); i > 0;
+         i--) {
+      const struct map_name *const cause = &ops[i - 1].cause;
+      if (cause->birth != 0 &&
+          !holt_replica_reached(replica, cause->actor, cause->birth)) {
+        map_fail(world, "n%u has a write, but not its cause", at);
+      }
+      if (looks < LOOKS_MAX) {
+        keys[looks++] = ops[i - 1].key;
+      }
     }
-    struct holt_map_row map_row;
-    struct holt_view view;
-    holt__map_read(rows, row, &map_row);
-    if (map_row.adopted) {
-      view.key = holt_row_key(rows, row, &view.key_size);
-      map_check_key(world, at, map_key_number(&view));
-    }
-    ref = row->seq_prev;
   }
-  if (life != NULL) {
-    life->looked[at] = copy->version;
+  while (looks > 0) {
+    map_check_key(world, at, keys[--looks]);
   }
 }
 
@@ -503,18 +327,11 @@ void
 map_look(struct map_world *world, unsigned at)
 {
   struct map_node *const node = &world->nodes[at];
-  const struct holt_actor *walk = NULL;
-  struct sim_copy copy;
-  unsigned looks = 0;
-  while (!world->failed && sim_core_copy(node->replica, &walk, &copy)) {
-    world->given_up |= map_gives_up(world, &copy);
-    const struct map_op *ops = NULL;
-    const size_t count =
-      map_twin_join(&world->twin, at, copy.id, copy.version, &ops);
-    for (size_t i = 0; i < count && looks < LOOKS_MAX; i++, looks++) {
-      map_check_key(world, at, ops[count - 1 - i].key);
-    }
-    look_at_inherited(world, at, &copy);
+  if (!map_has_changed(node)) {
+    return;
+  }
+  if (!holt_map_is_merging(holt_map_of(node->replica))) {
+    learn(world, at);
   }
   if (world->failed) {
     return;
@@ -566,7 +383,7 @@ map_check_node(struct map_world *world, unsigned at)
 /*--------------------------------------------------------------------
  * All of them, at rest */
 
-/* All see the same under this key, one entry at most; how many. */
+/* All have the same entries under this key; returns how many. */
 static size_t
 check_equal(struct map_world *world, unsigned key)
 {
@@ -584,7 +401,7 @@ check_equal(struct map_world *world, unsigned key)
                put->number, key);
     }
   }
-  if (count > 1) {
+  if (count > 32) {
     map_fail(world, "%zu entries are left under %u", count, key);
   }
   return count;

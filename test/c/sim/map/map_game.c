@@ -103,11 +103,8 @@ print(const void *of, double seconds)
          " changes told\n",
          total->runs, (double)total->runs / (seconds > 0 ? seconds : 1),
          total->events, total->puts, total->deletes, total->changes);
-  printf("%" PRIu64 " rests, %" PRIu64 " entries outranked, "
-         "%" PRIu64 " rounds, %" PRIu64 " rows taken over, %" PRIu64
-         " entries came back, %" PRIu64 " repairs\n",
-         total->rests, total->outranked, total->rounds, total->adopted,
-         total->returned, total->repairs);
+  printf("%" PRIu64 " rests, %" PRIu64 " entries pruned, %" PRIu64 " repairs\n",
+         total->rests, total->pruned, total->repairs);
 }
 
 const struct sim_runs sim_maps = {

@@ -90,8 +90,11 @@ take_hello(struct map_world *world, unsigned at, unsigned from,
   struct map_node *const node = &world->nodes[at];
   const struct holt_time now = map_time(world, at);
   uint32_t peer;
-  const int rv = holt_replica_hello(node->replica, &world->nodes[from].member,
-                                    message->bytes, message->size, &now, &peer);
+  struct holt_member sender = world->nodes[from].member;
+  sender.node = (const uint8_t *)message->sender;
+  sender.node_size = (uint16_t)strlen(message->sender);
+  const int rv = holt_replica_hello(node->replica, &sender, message->bytes,
+                                    message->size, &now, &peer);
   map_trace(world, "n%u <- n%u hello: %s", at, from,
             rv == 0 ? "ok" : holt_error_name(rv));
   if (rv == 0) {

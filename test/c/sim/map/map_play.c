@@ -31,6 +31,7 @@ draw_options(struct prng *prng, struct map_options *options, bool big)
   options->value_bytes_max = prng_below(prng, 2) * prng_below(prng, 100);
   options->budget_max = prng_chance(prng, 1, 2) && !big ? 3 : 300;
   options->meddle_percent = (unsigned)prng_below(prng, 2) * 20;
+  options->fresh_names = prng_chance(prng, 3, 4);
   options->busy_percent = prng_chance(prng, 1, 3) ? 20 : 0;
   options->nomem_permille = prng_chance(prng, 1, 4) && !big ? 20 : 0;
   tuning->vector_interval_ms = 50 + prng_below(prng, 500);

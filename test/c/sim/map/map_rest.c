@@ -6,27 +6,27 @@
 #include "map/map_world.h"
 #include "sim_core.h"
 
-/* Kills have done their work, the dead have heirs, nobody is waited for, and
- * all have the same. */
+/* All have the same state, and see exactly the nodes that are up. */
 static bool
 is_at_rest(const struct map_world *world, char *why, size_t why_size)
 {
+  size_t up = 0;
+  for (unsigned i = 0; i < world->options.nodes; i++) {
+    up += map_is_up(world, i) ? 1 : 0;
+  }
   for (unsigned i = 0; i < world->options.nodes; i++) {
     const struct holt_replica *const replica = world->nodes[i].replica;
     if (replica == NULL) {
       continue;
     }
-    struct holt_map_info info;
     struct holt_census census;
-    holt_map_info(replica, &info);
     holt_replica_census(replica, &census);
     const bool in_sync = holt_replica_in_sync(replica);
-    if (info.kills > 0 || info.ended > 0 || census.known > census.present ||
-        !in_sync) {
-      (void)snprintf(why, why_size,
-                     "n%u has %zu kills, %zu ended members, %zu away%s", i,
-                     info.kills, info.ended, census.known - census.present,
-                     in_sync ? "" : ", and is not in sync");
+    const bool transfers = sim_core_transfers(replica);
+    if (census.present != up || !in_sync || transfers) {
+      (void)snprintf(why, why_size, "n%u sees %zu of %zu nodes%s%s", i,
+                     census.present, up, in_sync ? "" : ", is not in sync",
+                     transfers ? ", has a snapshot open" : "");
       return false;
     }
   }
@@ -67,13 +67,7 @@ versions(const struct map_world *world)
 size_t
 map_rows(const struct map_world *world, unsigned at)
 {
-  const struct holt_actor *walk = NULL;
-  struct sim_copy copy;
-  size_t rows = 0;
-  while (sim_core_copy(world->nodes[at].replica, &walk, &copy)) {
-    rows += copy.row_count;
-  }
-  return rows;
+  return holt_entries_of(world->nodes[at].replica)->slab.block_count;
 }
 
 void
@@ -97,74 +91,7 @@ map_rest(struct map_world *world)
   if (!world->failed) {
     world->options.use->check(world);
   }
-  world->given_up = world->failed ? world->given_up : 0;
   world->total.rests++;
-}
-
-/* Does this node read the same under the key as the first that is up? */
-static bool
-reads_alike(const struct map_world *world, unsigned first, unsigned at,
-            unsigned key)
-{
-  uint8_t bytes[MAP_KEY_BYTES];
-  const size_t size = map_key(key, bytes);
-  struct holt_view left;
-  struct holt_view right;
-  const bool found =
-    holt_map_get(world->nodes[first].replica, bytes, size, &left);
-  return found == holt_map_get(world->nodes[at].replica, bytes, size, &right) &&
-         (!found ||
-          (left.stamp == right.stamp && left.value_size == right.value_size &&
-           memcmp(left.value, right.value, left.value_size) == 0));
-}
-
-static bool
-all_read_alike(const struct map_world *world, char *why, size_t why_size)
-{
-  unsigned first = 0;
-  while (first < world->options.nodes && !map_is_up(world, first)) {
-    first++;
-  }
-  for (unsigned i = first; i < world->options.nodes; i++) {
-    for (unsigned key = 0; key < world->options.keys; key++) {
-      if (map_is_up(world, i) && !reads_alike(world, first, i, key)) {
-        (void)snprintf(why, why_size, "n%u and n%u, under %u", first, i, key);
-        return false;
-      }
-    }
-  }
-  return true;
-}
-
-/* Whoever is away, those who are there agree on what it has left. */
-static void
-rest_without(struct map_world *world)
-{
-  const uint64_t until_ms = world->now_ms + rest_bound_ms(world);
-  char why[100] = "";
-  while (!world->failed && !all_read_alike(world, why, sizeof why)) {
-    map_run(world, 10);
-    if (world->now_ms > until_ms) {
-      map_fail(world, "what is read differs for good: %s", why);
-    }
-  }
-}
-
-/* Those who are down are forgotten soon; where there are children, by a
- * majority of the voters only. */
-static bool
-forgets(const struct map_world *world)
-{
-  bool majority = true;
-  for (unsigned i = 0; i < world->options.nodes; i++) {
-    if (map_is_up(world, i)) {
-      struct holt_census votes;
-      holt_replica_votes(world->nodes[i].replica, &votes);
-      majority = majority && 2 * votes.present > votes.known;
-    }
-  }
-  return world->options.tuning.forget_after_ms <= 10000 &&
-         (world->options.use->policy != HOLT_POLICY_CHILDREN || majority);
 }
 
 void
@@ -183,11 +110,6 @@ map_rest_well(struct map_world *world)
   for (unsigned i = 0; i < 100 && !world->failed; i++) {
     map_heal_all(world);
     map_run(world, 10);
-  }
-  if (!forgets(world)) {
-    map_run(world, 2 * before.tuning.replica_restart_ms);
-    rest_without(world);
-    map_evict_all(world);
   }
   map_rest(world);
   world->options = before;

@@ -68,7 +68,7 @@ heal(struct map_world *world)
 /*--------------------------------------------------------------------
  * Puts and deletes */
 
-/* Neither has seen the other: the newer one is read, and the older one goes. */
+/* Neither has seen the other: the newer one is read. */
 static void
 two_puts_apart(struct map_world *world)
 {
@@ -78,14 +78,13 @@ two_puts_apart(struct map_world *world)
   put(world, 1, 0);
   heal(world);
   expect_reads(world, 0, 1);
-  expect(world, world->total.outranked == 1, "one has gone");
   take(world, 2, 0);
   map_rest(world);
   expect_reads(world, 0, NOBODY);
 }
 
 /* A program puts something at each start, before its node has met the others:
- * one entry is left of that. */
+ * the entries of that key stay bounded. */
 static void
 put_at_each_start(struct map_world *world)
 {
@@ -99,7 +98,7 @@ put_at_each_start(struct map_world *world)
   }
   map_rest(world);
   expect_reads(world, 0, 1);
-  expect(world, world->total.outranked == 49, "all others have gone");
+  expect(world, map_rows(world, 0) <= 32, "the oldest have gone");
 }
 
 /* The delete takes away what it has seen, and the put stays. */

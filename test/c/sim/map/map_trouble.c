@@ -84,8 +84,9 @@ play_trim(struct map_world *world, const struct map_step *step)
 {
   struct holt_replica *const replica = world->nodes[step->at].replica;
   if (replica != NULL) {
-    sim_core_trim_deaths(replica,
-                         (size_t)step->number % (sim_core_deaths(replica) + 1));
+    struct holt_queue *const log = &holt_map_of(replica)->log;
+    holt_queue_drop(log, replica->mem,
+                    log->start + step->number % (holt_queue_size(log) + 1));
   }
 }
 
@@ -115,7 +116,7 @@ const struct map_deed map_troubles[MAP_TROUBLES] = {
   { "freeze", 5, 40, play_freeze },
   { "clock", 5, 40, play_clock },
   { "short-of-memory", 4, 25, play_short },
-  { "forget-deaths", 10, 50, play_trim },
+  { "overflow-log", 10, 50, play_trim },
   { "evict", 6, 40, play_evict },
   { "rest", 3, 50, play_rest },
 };

@@ -65,17 +65,16 @@ map_twin_begin(struct map_twin *twin, unsigned at, uint64_t actor)
     for (struct map_put *put = twin->puts[i]; put != NULL; put = put->next) {
       put->had &= others;
       put->gone &= others;
-      put->seen &= others;
     }
   }
   for (struct map_life *life = twin->lives; life != NULL; life = life->next) {
     life->joined[at] = 0;
-    life->looked[at] = 0;
   }
   struct map_life *const life = grow(NULL, sizeof *life);
   *life = (struct map_life){ .next = twin->lives, .actor = actor };
   twin->lives = life;
   twin->now[at] = life;
+  twin->learned[at] = (struct map_name){ .birth = 0 };
   twin->heard[at] = (struct map_heard){ .of = { 0 } };
 }
 
@@ -83,11 +82,6 @@ void
 map_twin_end(struct map_twin *twin, unsigned at)
 {
   twin->now[at] = NULL;
-  for (unsigned i = 0; i < twin->keys; i++) {
-    for (struct map_put *put = twin->puts[i]; put != NULL; put = put->next) {
-      put->seen &= ~(UINT32_C(1) << at);
-    }
-  }
 }
 
 void
@@ -113,19 +107,46 @@ op_new(struct map_life *life)
   return &life->ops[life->count++];
 }
 
+static void
+mark_deleted(struct map_put *put, unsigned at, uint64_t op)
+{
+  if (put->deleted.of[at] == 0) {
+    put->deleted.of[at] = op;
+    for (size_t i = 0; i < put->over_count; i++) {
+      mark_deleted(put->over[i], at, op);
+    }
+  }
+}
+
+void
+map_twin_shown(struct map_put *put, unsigned at)
+{
+  for (size_t i = 0; i < put->over_count; i++) {
+    if ((put->over[i]->gone >> at & 1) == 0) {
+      put->over[i]->gone |= UINT32_C(1) << at;
+      map_twin_shown(put->over[i], at);
+    }
+  }
+}
+
 void
 map_twin_write(struct map_twin *twin, unsigned at, uint64_t version,
                unsigned key, const struct map_put *put)
 {
   const uint32_t bit = UINT32_C(1) << at;
   struct map_op *const op = op_new(twin->now[at]);
-  *op = (struct map_op){ .version = version, .key = key };
+  *op = (struct map_op){ .version = version,
+                         .key = key,
+                         .cause = twin->learned[at] };
   twin->heard[at].of[at] = ++twin->ops;
   for (struct map_put *old = twin->puts[key]; old != NULL; old = old->next) {
     if (map_twin_sees(old, at)) {
       op->taken = grow(op->taken, (op->taken_count + 1) * sizeof *op->taken);
       op->taken[op->taken_count++] = old;
       old->gone |= bit;
+      if (put == NULL) {
+        mark_deleted(old, at, twin->ops);
+      }
       if (old->taken.of[at] == 0) {
         old->taken.of[at] = twin->ops;
       }
@@ -135,34 +156,31 @@ map_twin_write(struct map_twin *twin, unsigned at, uint64_t version,
     op->put = grow(NULL, sizeof *op->put);
     *op->put = *put;
     op->put->had = bit;
-    op->put->seen = bit;
+    op->put->over = op->taken;
+    op->put->over_count = op->taken_count;
     op->put->next = twin->puts[key];
     twin->puts[key] = op->put;
   }
 }
 
 size_t
-map_twin_join(struct map_twin *twin, unsigned at, uint64_t actor,
+map_twin_join(struct map_twin *twin, unsigned at, struct map_life *life,
               uint64_t version, const struct map_op **ops)
 {
   const uint32_t bit = UINT32_C(1) << at;
-  struct map_life *life = twin->lives;
-  while (life != NULL && life->actor != actor) {
-    life = life->next;
-  }
-  if (life == NULL || life == twin->now[at]) {
+  if (life == twin->now[at]) {
     return 0;
   }
   const size_t before = life->joined[at];
   size_t next = before;
   for (; next < life->count && life->ops[next].version <= version; next++) {
     const struct map_op *const op = &life->ops[next];
+    twin->learned[at] = (struct map_name){ life->actor, op->version };
     for (size_t i = 0; i < op->taken_count; i++) {
       op->taken[i]->gone |= bit;
     }
     if (op->put != NULL) {
       op->put->had |= bit;
-      op->put->seen |= bit; /* As far as nobody has looked. */
     }
   }
   life->joined[at] = next;
@@ -171,11 +189,11 @@ map_twin_join(struct map_twin *twin, unsigned at, uint64_t actor,
 }
 
 bool
-map_twin_may_lose(const struct map_twin *twin, unsigned at,
-                  const struct map_put *put)
+map_twin_may_know(const struct map_twin *twin, unsigned at,
+                  const struct map_heard *ops)
 {
   for (unsigned i = 0; i < MAP_NODES_MAX; i++) {
-    if (put->taken.of[i] != 0 && put->taken.of[i] <= twin->heard[at].of[i]) {
+    if (ops->of[i] != 0 && ops->of[i] <= twin->heard[at].of[i]) {
       return true;
     }
   }

@@ -5,7 +5,7 @@
  * each put is an element of its own, for ever, and an operation takes away the
  * elements that its node saw under the key, and no others (Bieniusa, Zawirski,
  * Preguica, Shapiro, Baquero, Duarte: An optimized conflict-free replicated
- * set, 2012).  Nothing is ever forgotten, no row is ever taken over.
+ * set, 2012).  Nothing is ever forgotten.
  *
  *     n0   put 1 ------- put 2 takes {1} ------------------> 2, 3
  *     n1   put 1 has come ---- put 3 takes {1} --- delete takes {3}: nothing
@@ -14,15 +14,12 @@
  * are for ever, so what a node ought to see is what it has had less what is
  * gone.  It gets to know operations as it gets the deltas of those who made
  * them (Almeida, Shoker, Baquero: Delta state replicated data types, 2016):
- * when its copy of an actor has come to a version, it knows all that the actor
- * had done by then.
+ * when its context has a version of an actor, it knows all that the actor had
+ * done by then, and must know all that the actor knew.
  *
- * News travels other ways, too: who lost an element says so, who takes over the
- * rows of the dead has seen what they did.  So what a node no longer sees may
- * be gone if word of an operation that has taken it may have come there, along
- * any chain of messages; if none can have, it is lost, and that is a failure.
- * What only the dead knew is nowhere, then, puts and deletes alike.
- */
+ * During a merge keys change before the context does.  An element may vanish
+ * then only if some chain of messages can have brought the operation that took
+ * it.  What only dead nodes knew is lost, puts and deletes alike. */
 #ifndef HOLT_TEST_MAP_TWIN_H
 #define HOLT_TEST_MAP_TWIN_H
 
@@ -52,9 +49,11 @@ struct map_put {
   size_t value_size;
   uint32_t had;           /* By these nodes, a bit each. */
   uint32_t gone;          /* For these. */
-  uint32_t seen;          /* By these, when they were looked at last. */
   struct map_heard taken; /* The first operation of each that took it; or 0. */
-  bool outranked;         /* All had it beside a newer one, so it may go. */
+  struct map_heard deleted; /* The same for deletes of it or its successors. */
+  struct map_put **over;    /* What it replaced; owned by its operation. */
+  size_t over_count;
+  bool pruned; /* Its key had too many concurrent puts. */
 };
 
 struct map_op {
@@ -63,6 +62,7 @@ struct map_op {
   struct map_put *put; /* NULL: a delete. */
   struct map_put **taken;
   size_t taken_count;
+  struct map_name cause; /* The last operation that its node had learned. */
 };
 
 /* An actor, and what it has done. */
@@ -72,8 +72,7 @@ struct map_life {
   struct map_op *ops;
   size_t count;
   size_t capacity;
-  size_t joined[MAP_NODES_MAX];   /* So many of them each node knows. */
-  uint64_t looked[MAP_NODES_MAX]; /* Its version there, at the last look. */
+  size_t joined[MAP_NODES_MAX]; /* So many of them each node knows. */
 };
 
 struct map_twin {
@@ -84,6 +83,7 @@ struct map_twin {
   struct map_life *now[MAP_NODES_MAX]; /* Of each node; NULL: it is no more. */
   uint64_t ops;                        /* The number of the last one. */
   struct map_heard heard[MAP_NODES_MAX];
+  struct map_name learned[MAP_NODES_MAX];
 };
 
 void map_twin_init(struct map_twin *twin, unsigned keys);
@@ -100,7 +100,7 @@ void map_twin_write(struct map_twin *twin, unsigned at, uint64_t version,
 
 /* The node's copy of an actor has come to this version.  Returns how many
  * operations it gets to know by that, and where they are. */
-size_t map_twin_join(struct map_twin *twin, unsigned at, uint64_t actor,
+size_t map_twin_join(struct map_twin *twin, unsigned at, struct map_life *life,
                      uint64_t version, const struct map_op **ops);
 
 /* All is at rest: what nobody sees will not be seen again. */
@@ -116,9 +116,12 @@ map_twin_sees(const struct map_put *put, unsigned at)
   return ((put->had & ~put->gone) >> at & 1) != 0;
 }
 
-/* The node does not see it any more: is that possible? */
-bool map_twin_may_lose(const struct map_twin *twin, unsigned at,
-                       const struct map_put *put);
+/* Whether news of any of these operations can have reached the node. */
+bool map_twin_may_know(const struct map_twin *twin, unsigned at,
+                       const struct map_heard *ops);
+
+/* The node shows this put, so all that it replaced is gone there. */
+void map_twin_shown(struct map_put *put, unsigned at);
 
 /* The newer of two puts is read; of equal stamps the one with the greater name,
  * so that all choose the same. */

@@ -24,8 +24,10 @@ map_put(struct map_world *world, unsigned at, unsigned key)
   const struct holt_time now = map_time(world, at);
   map_check_key(world, at, key);
   map_memory_arm(world, at);
+  world->nodes[at].writing = true;
   const int rv =
     holt_map_put(replica, &now, bytes, size, value, put.value_size);
+  world->nodes[at].writing = false;
   free(value);
   if (rv == 0) {
     struct holt_view view;
@@ -60,7 +62,9 @@ map_delete(struct map_world *world, unsigned at, unsigned key)
   map_check_key(world, at, key);
   const bool there = map_reads(world, at, key) >= 0;
   map_memory_arm(world, at);
+  world->nodes[at].writing = true;
   const int rv = holt_map_delete(replica, &now, bytes, size);
+  world->nodes[at].writing = false;
   if (rv == 0) {
     map_trace(world, "n%u deletes %u", at, key);
     map_twin_write(&world->twin, at, sim_core_version(replica), key, NULL);

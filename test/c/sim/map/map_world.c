@@ -106,6 +106,7 @@ message_new(const struct map_world *world, unsigned from, enum map_kind kind,
   *message = (struct map_message){ .kind = kind,
                                    .heard = world->twin.heard[from],
                                    .size = size };
+  memcpy(message->sender, world->nodes[from].name, sizeof message->sender);
   return message;
 }
 
@@ -251,12 +252,8 @@ map_kill(struct map_world *world, unsigned at)
     return false;
   }
   map_trace(world, "n%u is gone", at);
-  struct holt_map_info info;
   struct holt_counters counters;
-  holt_map_info(node->replica, &info);
   holt_replica_counters(node->replica, &counters);
-  world->total.rounds += info.rounds;
-  world->total.adopted += info.adopted;
   world->total.repairs += counters.repairs;
   holt_replica_watch(node->replica, NULL, NULL);
   while (!holt_replica_drain(node->replica, 1 + map_below(world, 2000))) {
@@ -285,17 +282,6 @@ map_evict(struct map_world *world, unsigned at, unsigned other)
       holt_replica_evict(replica, &world->nodes[other].member) == 0) {
     map_trace(world, "n%u evicts n%u", at, other);
     map_touched(world, at);
-  }
-}
-
-void
-map_evict_all(struct map_world *world)
-{
-  for (unsigned i = 0; i < world->options.nodes; i++) {
-    for (unsigned j = 0; j < world->options.nodes && !map_is_up(world, i);
-         j++) {
-      map_evict(world, j, i);
-    }
   }
 }
 

@@ -62,6 +62,7 @@ enum map_kind {
 struct map_message {
   struct map_message *next;
   enum map_kind kind;
+  char sender[32]; /* Of a hello: the node may have another name by now. */
   uint64_t at_ms;
   struct map_heard heard; /* By the sender, when it was sent. */
   uint8_t header[HOLT_HEADER_BYTES];
@@ -130,6 +131,8 @@ struct map_node {
   struct map_name *told; /* By key: what it has been told is there. */
   size_t told_count;
   size_t scanned;
+  uint64_t digest;  /* When it was last checked. */
+  bool writing;     /* The twin has yet to record the current change. */
   unsigned look_at; /* The key that is checked next. */
 };
 
@@ -163,13 +166,10 @@ struct map_total {
   uint64_t events;
   uint64_t puts;
   uint64_t deletes;
-  uint64_t changes;   /* Told. */
-  uint64_t outranked; /* Puts that went because of a newer one. */
+  uint64_t changes; /* Told. */
+  uint64_t pruned;  /* Puts that went because of 16 newer ones. */
   uint64_t rests;
-  uint64_t rounds;
-  uint64_t adopted;
   uint64_t repairs;
-  uint64_t returned; /* Entries that came back, as some may. */
 };
 
 struct map_world {
@@ -182,7 +182,6 @@ struct map_world {
   struct map_wire wires[MAP_NODES_MAX][MAP_NODES_MAX]; /* [from][to] */
   struct map_twin twin;
   struct map_total total;
-  uint32_t given_up; /* Since the last rest, while alive: a bit each. */
   bool tracing;
   bool failed;
   char failure[SIM_FAILURE_BYTES];
@@ -225,9 +224,8 @@ bool map_partition(struct map_world *world, uint64_t side);
 bool map_kill(struct map_world *world, unsigned at);
 bool map_start(struct map_world *world, unsigned at);
 
-/* This node gives another one up, if that is away; all give up who is down. */
+/* This node gives another one up, if that is away. */
 void map_evict(struct map_world *world, unsigned at, unsigned other);
-void map_evict_all(struct map_world *world);
 
 /* Send something; false: the link took nothing. */
 bool map_send(struct map_world *world, unsigned from, unsigned to,
@@ -276,11 +274,10 @@ void map_greet(struct map_world *world, unsigned at);
  * left. */
 void map_rest(struct map_world *world);
 
-/* The same, after an end of all troubles: all are connected, and those that are
- * down are given up, or have been up again before. */
+/* The same, after an end of all troubles: all are connected.  Nobody is evicted. */
 void map_rest_well(struct map_world *world);
 
-/* Rows that a node has, of all members. */
+/* Entries that a node has allocated, in any state. */
 size_t map_rows(const struct map_world *world, unsigned at);
 
 /*--------------------------------------------------------------------
@@ -305,10 +302,8 @@ void map_told(void *user, const struct holt_change *change);
 /* After every call of a replica. */
 void map_look(struct map_world *world, unsigned at);
 
-/* The actor is taken for dead, and is alive: the bit of its node; else 0. */
-struct sim_copy;
-uint32_t map_gives_up(const struct map_world *world,
-                      const struct sim_copy *copy);
+/* Whether its state differs from that at the last call. */
+bool map_has_changed(struct map_node *node);
 
 /* One key, or all, as one node sees them; all that it says of them. */
 void map_check_key(struct map_world *world, unsigned at, unsigned key);
