@@ -33,6 +33,7 @@ holt__children_renamed(struct holt_replica *replica)
   children->hearing = 0;
   children->claimed = 0;
   children->urgent = 0;
+  children->returned = 0;
   holt__notices_release(replica, UINT64_MAX);
   holt__standing_anew(replica);
   holt__vacancy_found(replica, 0);
@@ -365,7 +366,8 @@ holt__gift_is_disputed(struct holt_replica *replica,
   const struct holt_map_entry *const record =
     holt__map_winner(replica, &siblings);
   return record != NULL && !is_by_owner(replica, record) &&
-         (siblings.count > 2 || holt_claim_of(record).former != 0);
+         (holt__map_is_contested(replica, &siblings) ||
+          holt_claim_of(record).former != 0);
 }
 
 /*--------------------------------------------------------------------

@@ -104,8 +104,9 @@ struct holt_children {
   struct holt_notice *spare; /* For the next one. */
   struct holt_notice *out;   /* The last one handed out. */
   bool quorate;              /* As we saw last. */
-  bool returning; /* It is so again; what the others did is yet to come. */
-  bool looking;   /* At all records; */
+  bool returning;    /* It is so again; what the others did is yet to come. */
+  uint64_t returned; /* The last local write at that time. */
+  bool looking;      /* At all records; */
   enum holt_saying saying; /* for that. */
   uint64_t cursor;
   bool again; /* When that is done, or now; */
@@ -264,6 +265,9 @@ uint32_t holt__weight_of(const struct holt_replica *replica,
 /* Begin or end one, if it is time. */
 void holt__hearing_look(struct holt_replica *replica);
 bool holt__hearing_is_over(const struct holt_replica *replica);
+
+/* Every peer has the local writes up to seq, and its answer to them is here. */
+bool holt__all_have_answered(const struct holt_replica *replica, uint64_t seq);
 
 /* When it ends at the latest, or UINT64_MAX. */
 uint64_t holt__hearing_due_ms(const struct holt_replica *replica);

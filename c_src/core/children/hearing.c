@@ -28,6 +28,19 @@ begin(struct holt_replica *replica)
 }
 
 bool
+holt__all_have_answered(const struct holt_replica *replica, uint64_t seq)
+{
+  for (const struct holt_peer *peer = replica->peers; peer != NULL;
+       peer = peer->next) {
+    if ((peer->up || peer->missing) &&
+        holt_map_peer(peer)->synced_applied < seq) {
+      return false;
+    }
+  }
+  return true;
+}
+
+bool
 holt__hearing_is_over(const struct holt_replica *replica)
 {
   const struct holt_children *const children = holt_children_of(replica);
@@ -35,16 +48,8 @@ holt__hearing_is_over(const struct holt_replica *replica)
       replica->mono_ms >= children->hearing_end_ms) {
     return children->hearing != 0;
   }
-  for (const struct holt_peer *peer = replica->peers; peer != NULL;
-       peer = peer->next) {
-    const struct holt_actor *const actor =
-      holt_rows_actor(&replica->rows, peer->actor);
-    if ((peer->up || peer->missing) && actor != NULL &&
-        holt_map_peer(peer)->synced_applied < children->hearing) {
-      return false;
-    }
-  }
-  return holt__lost_are_level(replica) || holt_mutant(LOST_UNHEARD);
+  return holt__all_have_answered(replica, children->hearing) &&
+         (holt__lost_are_level(replica) || holt_mutant(LOST_UNHEARD));
 }
 
 void

@@ -469,6 +469,7 @@ look_at_quorum(struct holt_replica *replica)
   const bool quorate = has_quorum(replica, children->quorum);
   if (quorate != children->quorate) {
     children->quorate = quorate;
+    children->returned = holt_map_written(replica);
     children->returning =
       quorate && holt_map_written(replica) > 0 && !holt_mutant(DEAF_RETURN);
     lines_begin(replica);
@@ -476,7 +477,9 @@ look_at_quorum(struct holt_replica *replica)
     holt__duties_look(replica, HOLT_SAY_OURS);
   }
   if (children->returning &&
-      (children->agreed > 0 || replica->mono_ms >= children->steady_ms)) {
+      ((children->agreed > 0 &&
+        holt__all_have_answered(replica, children->returned)) ||
+       replica->mono_ms >= children->steady_ms)) {
     children->returning = false;
     holt__duties_look(replica, HOLT_SAY_OURS);
   }

@@ -45,6 +45,19 @@ holt__map_winner(const struct holt_replica *replica,
   return winner;
 }
 
+bool
+holt__map_is_contested(const struct holt_replica *replica,
+                       const struct holt_siblings *siblings)
+{
+  size_t values = 0;
+  for (size_t i = 0; i < siblings->count; i++) {
+    const struct holt_map_entry *const entry =
+      holt_entry_at(holt_entries_of(replica), siblings->visible[i]);
+    values += entry->type != HOLT_ENTRY_ANCHOR ? 1 : 0;
+  }
+  return values > 1;
+}
+
 void
 holt__map_view(const struct holt_replica *replica,
                const struct holt_map_entry *entry, struct holt_view *view)

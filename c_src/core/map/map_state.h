@@ -260,6 +260,10 @@ const struct holt_map_entry *holt__map_winner(
 void holt__map_view(const struct holt_replica *replica,
                     const struct holt_map_entry *entry, struct holt_view *view);
 
+/* Whether more than one sibling has a value. */
+bool holt__map_is_contested(const struct holt_replica *replica,
+                            const struct holt_siblings *siblings);
+
 /* Orders by timestamp, then by dot. */
 bool holt__map_is_newer(const struct holt_replica *replica,
                         const struct holt_map_entry *left,

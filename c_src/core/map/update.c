@@ -212,8 +212,22 @@ publish(struct holt_replica *replica, struct update *update,
   update_commit(replica, update);
 }
 
-/* Concurrent starts of a child merge into the oldest.  All members agree on
- * that order, so they cannot remove each other's anchors. */
+static bool
+is_crowded(const struct holt_siblings *siblings)
+{
+  return siblings->count > (size_t)2 * HOLT_SIBLINGS_KEPT &&
+         !holt_mutant(UNPRUNED);
+}
+
+static void
+set_anchor(struct holt_map_entry *claim, struct holt_dot anchor)
+{
+  holt_be_write(claim->bytes + claim->key_size, 8, anchor.origin);
+  holt_be_write(claim->bytes + claim->key_size + 8, 6, anchor.seq);
+}
+
+/* Too many concurrent starts of a child merge into the oldest.  All members
+ * agree on that order, so they cannot remove each other's anchors. */
 static const struct holt_map_entry *
 oldest_anchor(const struct holt_replica *replica,
               const struct holt_siblings *siblings)
@@ -231,8 +245,8 @@ oldest_anchor(const struct holt_replica *replica,
   return oldest;
 }
 
-/* Writes the new entry over all siblings.  A claim keeps the oldest anchor, or
- * gets the new one if there is none. */
+/* Writes the new entry over all siblings but anchors.  Those stay until the
+ * child ends, because a concurrent claim may depend on any of them. */
 static void
 overwrite(struct holt_replica *replica, const struct holt_siblings *siblings,
           uint32_t ref, uint32_t new_anchor)
@@ -245,18 +259,18 @@ overwrite(struct holt_replica *replica, const struct holt_siblings *siblings,
   update_begin(&update, siblings);
   update_add(entries, &update, new_anchor, map->self, seq);
   update_add(entries, &update, ref, map->self, seq + update.added_count);
+  const bool crowded = is_crowded(siblings);
   const struct holt_map_entry *const anchor =
     new_anchor != 0 ? holt_entry_at(entries, new_anchor)
-                    : oldest_anchor(replica, siblings);
+    : crowded       ? oldest_anchor(replica, siblings)
+                    : NULL;
   if (anchor != NULL && entry->type == HOLT_ENTRY_CLAIM) {
-    uint8_t *const value = entry->bytes + entry->key_size;
-    holt_be_write(value, 8, holt_entry_dot(entries, anchor).origin);
-    holt_be_write(value + 8, 6, anchor->seq);
+    set_anchor(entry, holt_entry_dot(entries, anchor));
   }
   for (size_t i = 0; i < siblings->count; i++) {
     const struct holt_map_entry *const old =
       holt_entry_at(entries, siblings->visible[i]);
-    if (old != anchor) {
+    if (old->type != HOLT_ENTRY_ANCHOR || (crowded && old != anchor)) {
       update.removed[update.removed_count++] = holt_entry_dot(entries, old);
     }
   }
@@ -306,7 +320,9 @@ holt__map_write(struct holt_replica *replica,
     prune(replica, siblings, 0);
     return 0;
   }
-  const bool anchored = claim != NULL && siblings->count == 0;
+  const struct holt_map_entry *const record =
+    claim != NULL ? holt__map_winner(replica, siblings) : NULL;
+  const bool anchored = claim != NULL && record == NULL;
   const uint32_t anchor =
     anchored ? anchor_new(entries, payload, siblings->hash) : 0;
   const uint32_t ref = anchored && anchor == 0
@@ -321,6 +337,9 @@ holt__map_write(struct holt_replica *replica,
     memcpy(holt_entry_at(entries, ref)->bytes + payload->key_size +
              HOLT_ANCHOR_BYTES,
            claim, HOLT_CLAIM_BYTES);
+  }
+  if (record != NULL) {
+    set_anchor(holt_entry_at(entries, ref), holt_entry_anchor(record));
   }
   overwrite(replica, siblings, ref, anchor);
   return 0;
@@ -343,13 +362,6 @@ holt__map_reserve_head(struct holt_replica *replica)
 
 /*--------------------------------------------------------------------
  * Changes from peers */
-
-static bool
-is_crowded(const struct holt_siblings *siblings)
-{
-  return siblings->count > (size_t)2 * HOLT_SIBLINGS_KEPT &&
-         !holt_mutant(UNPRUNED);
-}
 
 /* The claim that this member is to write again after the update, or NULL. */
 static const struct holt_map_entry *
@@ -376,7 +388,8 @@ reasserted(const struct holt_replica *replica, const struct update *update)
       }
     }
   }
-  const bool contested = update->after.count > 2 || former != winner;
+  const bool contested =
+    holt__map_is_contested(replica, &update->after) || former != winner;
   return is_crowded(&update->after) ||
              (contested && hooks->reasserts(replica, winner, winner))
            ? winner

@@ -11,6 +11,7 @@
  *                      a quarter of children
  *     SHRINK=0         a run that fails is not cut down
  *     SIM_SCENARIOS=0  no scenarios
+ *     SIM_TRACE=name   trace this scenario of maps or children
  *     SIM_QUICK=1      stop at the first failure, whatever it is, and say in
  *                      one line what it was
  *

@@ -290,7 +290,7 @@ check_child(struct map_world *world, unsigned id)
       map_fail(world, "n%u reads something else of child %u", i, id);
       return 0;
     }
-    if (record.here &&
+    if (record.here && is_anybody(world) &&
         child_number(&record) != process_at(world, i, id)->number) {
       map_fail(world, "of child %u another process is known", id);
     }
@@ -301,7 +301,7 @@ check_child(struct map_world *world, unsigned id)
   return found ? 1 : 0;
 }
 
-/* A child has an anchor and a claim.  Its owner clears away any rivals. */
+/* A child has one claim, because its owner clears away any rivals. */
 static void
 check_counts(struct map_world *world, unsigned at, size_t children)
 {
@@ -309,7 +309,12 @@ check_counts(struct map_world *world, unsigned at, size_t children)
   for (unsigned id = 0; id < world->options.keys; id++) {
     here += process_at(world, at, id)->stage == CHILD_RUNNING ? 1 : 0;
   }
-  const size_t rows = map_rows(world, at);
+  const struct holt_entries *const entries =
+    holt_entries_of(world->nodes[at].replica);
+  size_t rows = 0;
+  for (uint32_t origin = 1; origin <= entries->context.count; origin++) {
+    rows += holt_origin_at(&entries->context, origin)->count;
+  }
   size_t counted = 0;
   size_t counted_here = 0;
   holt_children_count(world->nodes[at].replica, &counted, &counted_here);
@@ -317,7 +322,8 @@ check_counts(struct map_world *world, unsigned at, size_t children)
     map_fail(world, "n%u counts %zu children, %zu its own; not %zu, %zu", at,
              counted, counted_here, children, here);
   }
-  if (rows < 2 * children || (rows > 2 * children && is_anybody(world))) {
+  if (rows < children || (rows > children && is_anybody(world)) ||
+      map_rows(world, at) != entries->index.count) {
     map_fail(world, "n%u has %zu rows for %zu children", at, rows, children);
   }
 }

@@ -51,11 +51,24 @@ map_acts(const struct map_world *world, unsigned at)
 /*--------------------------------------------------------------------
  * Messages */
 
+/* A link to the node's former name may have ended while no process watched. */
+static void
+set_peer(struct map_node *node, unsigned from, uint32_t peer,
+         const struct holt_time *now)
+{
+  if (node->peers[from] != peer) {
+    holt_replica_peer_down(node->replica, node->peers[from], HOLT_DOWN_LINK,
+                           now);
+  }
+  node->peers[from] = peer;
+}
+
 static void
 take_link(struct map_world *world, unsigned at, unsigned from, bool up)
 {
   struct map_node *const node = &world->nodes[at];
   const struct holt_time now = map_time(world, at);
+  uint32_t peer;
   node->linked[from] = up;
   if (node->start_ms != 0) {
     return; /* Its process will look. */
@@ -64,8 +77,10 @@ take_link(struct map_world *world, unsigned at, unsigned from, bool up)
     holt_replica_peer_down(node->replica, node->peers[from], HOLT_DOWN_LINK,
                            &now);
   } else if (holt_replica_peer_up(node->replica, &world->nodes[from].member,
-                                  &now, &node->peers[from]) != 0) {
+                                  &now, &peer) != 0) {
     abort(); /* Memory is granted here. */
+  } else {
+    set_peer(node, from, peer, &now);
   }
 }
 
@@ -98,7 +113,7 @@ take_hello(struct map_world *world, unsigned at, unsigned from,
   map_trace(world, "n%u <- n%u hello: %s", at, from,
             rv == 0 ? "ok" : holt_error_name(rv));
   if (rv == 0) {
-    node->peers[from] = peer;
+    set_peer(node, from, peer, &now);
   } else if (rv != HOLT_ERR_NOMEM && rv != HOLT_ERR_STALE) {
     map_fail(world, "n%u refuses a hello: %s", at, holt_error_name(rv));
   }

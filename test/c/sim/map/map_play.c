@@ -5,6 +5,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define DEEDS_MAX 40u
@@ -153,6 +154,7 @@ static bool
 story_play(const struct map_game *game, const struct map_story *story,
            char *failure)
 {
+  const char *const traced = getenv("SIM_TRACE");
   struct map_options options;
   map_options_init(&options);
   options.use = game->use;
@@ -162,7 +164,8 @@ story_play(const struct map_game *game, const struct map_story *story,
   }
   /* In case it aborts. */
   (void)snprintf(failure, SIM_FAILURE_BYTES, "%s", story->name);
-  struct map_world *const world = game->begin(1, &options, false);
+  struct map_world *const world = game->begin(
+    1, &options, traced != NULL && strcmp(traced, story->name) == 0);
   map_run(world, 1000);
   story->play(world);
   game->end(world, NULL);

@@ -23,7 +23,11 @@ is_at_rest(const struct map_world *world, char *why, size_t why_size)
     holt_replica_census(replica, &census);
     const bool in_sync = holt_replica_in_sync(replica);
     const bool transfers = sim_core_transfers(replica);
-    if (census.present != up || !in_sync || transfers) {
+    /* Forgetting a voter can restore a majority, so it has to come first. */
+    const bool forgets = world->options.tuning.forget_after_ms < 100000 &&
+                         replica->forgets_since_ms != UINT64_MAX &&
+                         census.known > up;
+    if (census.present != up || forgets || !in_sync || transfers) {
       (void)snprintf(why, why_size, "n%u sees %zu of %zu nodes%s%s", i,
                      census.present, up, in_sync ? "" : ", is not in sync",
                      transfers ? ", has a snapshot open" : "");

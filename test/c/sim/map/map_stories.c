@@ -223,7 +223,7 @@ two_sides_inherit(struct map_world *world)
 }
 
 /* One that was given up comes back, with what it has.  What it has done to that
- * meanwhile stands; what others have taken away of it is there again. */
+ * meanwhile stands; what others have deleted stays deleted. */
 static void
 given_up_returns(struct map_world *world)
 {
@@ -241,13 +241,12 @@ given_up_returns(struct map_world *world)
   heal(world);
   expect_reads(world, 0, NOBODY);
   expect_reads(world, 1, 2);
-  expect_reads(world, 2, 2);
+  expect_reads(world, 2, NOBODY);
   expect_reads(world, 3, 2);
   expect_reads(world, 4, 2);
 }
 
-/* It deletes them while what it said before is still under way: who had given
- * it up sees them once more, and then no more. */
+/* It deletes them while what it said before is still under way. */
 static void
 given_up_deletes_on_return(struct map_world *world)
 {
