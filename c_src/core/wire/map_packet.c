@@ -182,11 +182,13 @@ holt_map_delta_read(struct holt_reader *reader, struct holt_map_delta *delta)
   delta->removes.bytes = read_sized(reader, &delta->removes.size);
   payload_read(reader, first, &delta->payload);
   const enum holt_entry_type type = delta->payload.type;
-  require(reader, first <= DELTA_BITS &&
-                    size == left - holt_read_left(reader) &&
-                    delta->dot.seq > (delta->anchored ? 1u : 0u) &&
-                    type != HOLT_ENTRY_ANCHOR &&
-                    (!delta->anchored || type == HOLT_ENTRY_CLAIM));
+  require(reader,
+          first <= DELTA_BITS &&
+            ((first & DELTA_RELAYED) != 0) == (delta->dot.origin != 0) &&
+            size == left - holt_read_left(reader) &&
+            delta->dot.seq > (delta->anchored ? 1u : 0u) &&
+            type != HOLT_ENTRY_ANCHOR &&
+            (!delta->anchored || type == HOLT_ENTRY_CLAIM));
 }
 
 /*--------------------------------------------------------------------

@@ -138,6 +138,34 @@ encode_voters(struct holt_buf *out, const struct holt_message *message)
 }
 
 static int
+encode_map(struct holt_buf *out, const struct holt_message *message)
+{
+  struct holt_reader reader = holt_message_items(message);
+  holt_map_packet_write(out, message->kind, &message->u.map);
+  for (size_t i = 0; i < message->u.map.receipts; i++) {
+    struct holt_receipt receipt;
+    holt_receipt_read(&reader, &receipt);
+    holt_receipt_write(out, &receipt);
+  }
+  while (holt_read_left(&reader) > 0) {
+    if (message->kind == HOLT_PACKET_MAP_DELTAS) {
+      struct holt_map_delta delta;
+      holt_map_delta_read(&reader, &delta);
+      FUZZ_CHECK(holt_buf_reserve(out, holt_map_delta_size(&delta)) == 0);
+      holt_map_delta_write(out->data + out->size, &delta);
+      out->size += holt_map_delta_size(&delta);
+    } else if (message->kind == HOLT_PACKET_MAP_CHUNK) {
+      struct holt_chunk_item item;
+      holt_chunk_item_read(&reader, &item);
+      holt_chunk_item_write(out, &item);
+    } else {
+      holt_dot_write(out, holt_dot_read(&reader));
+    }
+  }
+  return out->error;
+}
+
+static int
 encode(struct holt_buf *out, struct holt_message *message)
 {
   switch (message->kind) {
@@ -166,6 +194,11 @@ encode(struct holt_buf *out, struct holt_message *message)
     return encode_voters(out, message);
   case HOLT_PACKET_REACHED:
     return holt_reached_encode(out, &message->u.reached);
+  case HOLT_PACKET_MAP_DELTAS:
+  case HOLT_PACKET_MAP_STATUS:
+  case HOLT_PACKET_MAP_PULL:
+  case HOLT_PACKET_MAP_CHUNK:
+    return encode_map(out, message);
   }
   abort();
 }

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs every unit test of the core.
+/* Runs every unit test of the core, or the suites named as arguments.
  *
  * One suite per source file: test_<noun>.c defines test_<noun>_suite(), which
  * registers its cases with CUnit.  A new file adds its noun to the list below
  * and nothing else.
  */
+#include <stdbool.h>
 #include <stdio.h>
+#include <string.h>
 
 #include <CUnit/Basic.h>
 
@@ -57,9 +59,7 @@
   XX(forward)                                                                  \
   XX(follow)                                                                   \
   XX(map)                                                                      \
-  XX(map_row)                                                                  \
-  XX(rounds)                                                                   \
-  XX(heirs)                                                                    \
+  XX(channel)                                                                  \
   XX(children)                                                                 \
   XX(duties)                                                                   \
   XX(vacancy)                                                                  \
@@ -76,14 +76,28 @@
 SUITES(SUITE_DECLARE)
 #undef SUITE_DECLARE
 
+static bool
+is_selected(const char *suite, int argc, char **argv)
+{
+  for (int i = 1; i < argc; i++) {
+    if (strcmp(argv[i], suite) == 0) {
+      return true;
+    }
+  }
+  return argc == 1;
+}
+
 int
-main(void)
+main(int argc, char **argv)
 {
   if (CU_initialize_registry() != CUE_SUCCESS) {
     fprintf(stderr, "CUnit: %s\n", CU_get_error_msg());
     return 2;
   }
-#define SUITE_ADD(noun) test_##noun##_suite();
+#define SUITE_ADD(noun)                                                        \
+  if (is_selected(#noun, argc, argv)) {                                        \
+    test_##noun##_suite();                                                     \
+  }
   SUITES(SUITE_ADD)
 #undef SUITE_ADD
   if (CU_get_error() != CUE_SUCCESS) {

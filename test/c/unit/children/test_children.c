@@ -29,9 +29,6 @@ child_lives_and_ends(void)
   CU_ASSERT_EQUAL(hosts_end(&f, 0, 7), 0);
   CU_ASSERT_EQUAL(hosts_end(&f, 0, 7), HOLT_ERR_NOT_FOUND);
   hosts_run(&f);
-  CU_ASSERT_TRUE_FATAL(hosts_get(&f, 2, 7, &child));
-  CU_ASSERT(child.ended && !child.here);
-  hosts_wait(&f, 10000);
   for (unsigned at = 0; at < 3; at++) {
     CU_ASSERT_FALSE(hosts_get(&f, at, 7, &child));
     CU_ASSERT_EQUAL(holt_map_count(f.pair.replica[at]), 0);
@@ -40,8 +37,8 @@ child_lives_and_ends(void)
   hosts_deinit(&f);
 }
 
-/* Who starts one that has ended begins the next generation, which ranks before
- * all that anybody may still say of the last one. */
+/* A child that is terminated and started again beats a concurrent takeover of
+ * its first start. */
 static void
 child_begins_anew(void)
 {
@@ -62,7 +59,6 @@ child_begins_anew(void)
   hosts_wait(&f, 20000);
   for (unsigned at = 0; at < 3; at++) {
     CU_ASSERT_TRUE_FATAL(hosts_get(&f, at, 7, &child));
-    CU_ASSERT_EQUAL(child.generation, 2);
     CU_ASSERT_EQUAL(child.owner, 11);
   }
   CU_ASSERT_EQUAL(hosts_where(&f, 7), 2);

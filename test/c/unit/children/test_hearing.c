@@ -22,7 +22,7 @@ loses_deltas(struct pair *pair, unsigned from, unsigned to,
   (void)pair;
   (void)from;
   (void)to;
-  return effect->bytes[0] == HOLT_PACKET_DELTA;
+  return pair_has_changes(effect);
 }
 
 /* Who takes children over says so first.  Is he not heard he goes on alone, but
@@ -64,7 +64,7 @@ loses_for_last(struct pair *pair, unsigned from, unsigned to,
                const struct holt_effect *effect)
 {
   (void)pair;
-  return from == 2 && to == 3 && effect->bytes[0] == HOLT_PACKET_DELTA;
+  return from == 2 && to == 3 && pair_has_changes(effect);
 }
 
 /* Ends 0 and 1 take over from ends 2 and 3, who are there.  Whoever of these is

@@ -96,7 +96,7 @@ loses_for_last(struct pair *pair, unsigned from, unsigned to,
                const struct holt_effect *effect)
 {
   (void)pair;
-  return from == 0 && to == 2 && effect->bytes[0] == HOLT_PACKET_DELTA;
+  return from == 0 && to == 2 && pair_has_changes(effect);
 }
 
 /* One who has not heard that a child had ended asks the others what they know

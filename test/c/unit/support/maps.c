@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "support/maps.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include <CUnit/CUnit.h>
@@ -87,24 +88,77 @@ maps_all_read(struct maps *maps, const char *text, const char *value)
   return all;
 }
 
-struct holt_map_info
-maps_info(const struct maps *maps, unsigned at)
+void
+maps_write_range(struct maps *maps, unsigned at, unsigned from, unsigned to,
+                 const char *value)
 {
-  struct holt_map_info of;
-  holt_map_info(maps->pair.replica[at], &of);
-  return of;
+  for (unsigned i = from; i < to; i++) {
+    char key[16];
+    (void)snprintf(key, sizeof key, "k%u", i);
+    CU_ASSERT_EQUAL(value != NULL ? maps_put(maps, at, key, value)
+                                  : maps_delete(maps, at, key),
+                    0);
+  }
 }
 
-/* All rows that one end has, of whichever member. */
-size_t
-maps_rows(const struct maps *maps, unsigned at)
+unsigned
+maps_count_range(struct maps *maps, unsigned at, unsigned from, unsigned to,
+                 const char *value)
 {
-  size_t count = 0;
-  for (const struct holt_actor *actor = maps->pair.replica[at]->rows.actor_list;
-       actor != NULL; actor = actor->next) {
-    count += actor->row_count;
+  unsigned count = 0;
+  for (unsigned i = from; i < to; i++) {
+    char key[16];
+    (void)snprintf(key, sizeof key, "k%u", i);
+    count += maps_reads(maps, at, key, value) ? 1 : 0;
   }
   return count;
+}
+
+size_t
+maps_stored(const struct maps *maps, unsigned at)
+{
+  const struct holt_entries *const entries =
+    holt_entries_of(maps->pair.replica[at]);
+  size_t count = 0;
+  for (uint32_t origin = 1; origin <= entries->context.count; origin++) {
+    for (uint32_t ref = holt_origin_at(&entries->context, origin)->first;
+         ref != 0; ref = holt_entry_at(entries, ref)->next) {
+      count++;
+    }
+  }
+  return count;
+}
+
+bool
+maps_converged(const struct maps *maps, size_t keys)
+{
+  const struct holt_replica *first = NULL;
+  for (unsigned at = 0; at < maps->pair.ends; at++) {
+    const struct holt_replica *const replica = maps->pair.replica[at];
+    first = first == NULL ? replica : first;
+    if (replica != NULL &&
+        (holt_map_count(replica) != keys || maps_stored(maps, at) != keys ||
+         holt_map_digest(replica) != holt_map_digest(first))) {
+      return false;
+    }
+  }
+  return true;
+}
+
+static void
+count_change(void *user, const struct holt_change *change)
+{
+  struct maps_changes *const changes = user;
+  changes->added += change->type == HOLT_CHANGE_REGISTERED ? 1 : 0;
+  changes->updated += change->type == HOLT_CHANGE_UPDATED ? 1 : 0;
+  changes->removed += change->type == HOLT_CHANGE_UNREGISTERED ? 1 : 0;
+}
+
+void
+maps_watch(struct maps *maps, unsigned at, struct maps_changes *changes)
+{
+  *changes = (struct maps_changes){ .added = 0 };
+  holt_replica_watch(maps->pair.replica[at], count_change, changes);
 }
 
 bool

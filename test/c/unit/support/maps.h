@@ -6,6 +6,7 @@
 #include <holt/map.h>
 
 #include "heap.h"
+#include "map/map_state.h"
 #include "support/pair.h"
 
 struct maps {
@@ -30,10 +31,27 @@ bool maps_all_read(struct maps *maps, const char *key, const char *value);
 /* The text that a view has as its value, until the next call. */
 const char *maps_text(const struct holt_view *view);
 
-struct holt_map_info maps_info(const struct maps *maps, unsigned at);
+/* Puts the keys "k<from>" up to before "k<to>"; deletes them if value is NULL. */
+void maps_write_range(struct maps *maps, unsigned at, unsigned from,
+                      unsigned to, const char *value);
 
-/* All rows that one end has, of whichever member. */
-size_t maps_rows(const struct maps *maps, unsigned at);
+/* How many of those keys have this value. */
+unsigned maps_count_range(struct maps *maps, unsigned at, unsigned from,
+                          unsigned to, const char *value);
+
+/* The entries that one end stores, siblings and pinned ones included. */
+size_t maps_stored(const struct maps *maps, unsigned at);
+
+/* All ends have the same state, with this many keys and one entry for each. */
+bool maps_converged(const struct maps *maps, size_t keys);
+
+/* Counts one end's change notifications by type. */
+struct maps_changes {
+  unsigned added;
+  unsigned updated;
+  unsigned removed;
+};
+void maps_watch(struct maps *maps, unsigned at, struct maps_changes *changes);
 
 /* A filter: end 2 hears no vectors, so that all takes longer there. */
 bool maps_lose_vectors(struct pair *pair, unsigned from, unsigned to,

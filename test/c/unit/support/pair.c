@@ -499,14 +499,22 @@ pair_repairs(const struct pair *pair, unsigned at)
 }
 
 bool
+pair_has_changes(const struct holt_effect *effect)
+{
+  return effect->type == HOLT_EFFECT_SEND &&
+         (effect->bytes[0] == HOLT_PACKET_DELTA ||
+          effect->bytes[0] == HOLT_PACKET_MAP_DELTAS ||
+          effect->bytes[0] == HOLT_PACKET_MAP_CHUNK);
+}
+
+bool
 pair_loses_deltas(struct pair *pair, unsigned from, unsigned to,
                   const struct holt_effect *effect)
 {
   (void)pair;
   (void)from;
   (void)to;
-  return effect->type == HOLT_EFFECT_SEND &&
-         effect->bytes[0] == HOLT_PACKET_DELTA;
+  return pair_has_changes(effect);
 }
 
 bool
@@ -514,5 +522,5 @@ pair_loses_second_to_third(struct pair *pair, unsigned from, unsigned to,
                            const struct holt_effect *effect)
 {
   (void)pair;
-  return from == 1 && to == 2 && effect->bytes[0] == HOLT_PACKET_DELTA;
+  return from == 1 && to == 2 && pair_has_changes(effect);
 }

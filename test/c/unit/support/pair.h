@@ -30,7 +30,7 @@
 #include "sync/repair.h"
 
 #define PAIR_ENDS 5u
-#define PAIR_KINDS 16u
+#define PAIR_KINDS 32u
 #define PAIR_BYTES_MAX 140000u
 
 struct pair;
@@ -38,6 +38,9 @@ struct pair;
 /* What becomes of a message: true, it is lost on the way. */
 typedef bool (*pair_filter)(struct pair *pair, unsigned from, unsigned to,
                             const struct holt_effect *effect);
+
+/* Whether a packet carries rows or map entries. */
+bool pair_has_changes(const struct holt_effect *effect);
 
 /* One for all tests that want it: deltas are lost. */
 bool pair_loses_deltas(struct pair *pair, unsigned from, unsigned to,

@@ -661,22 +661,15 @@ large_messages_are_one_row(void)
   sample_deinit(&sample);
 }
 
-/* The limit is that of the user's value, as where it is put, whatever stands
- * before it in a map: what was put there must not be refused here. */
+/* A peer accepts the largest value that can be registered. */
 static void
 limit_is_that_of_the_users_value(void)
 {
   struct sample sample;
   sample_init(&sample);
-  /* An entry that takes away another: 17 bytes, then the term. */
-  enum {
-    ENVELOPE = 17
-  };
-  static const uint8_t envelope[ENVELOPE] = { 5, 0, 1, [10] = 10, [16] = 1 };
   const size_t size_max = HOLT_VALUE_BYTES_LIMIT;
-  uint8_t *const value = calloc(1, ENVELOPE + size_max + 1);
+  uint8_t *const value = calloc(1, size_max + 1);
   CU_ASSERT_PTR_NOT_NULL_FATAL(value);
-  memcpy(value, envelope, ENVELOPE);
   uint8_t key[64];
   struct holt_row_spec row = { .seq = 1,
                                .birth = 1,
@@ -690,18 +683,16 @@ limit_is_that_of_the_users_value(void)
                               (uint8_t)(text >> 16),
                               (uint8_t)(text >> 8),
                               (uint8_t)text };
-    memcpy(value + ENVELOPE, head, sizeof head);
-    for (size_t before = 0; before <= ENVELOPE; before += ENVELOPE) {
-      struct holt_delta_writer writer;
-      row.value = value + ENVELOPE - before;
-      row.value_size = before + size;
-      holt_buf_clear(&sample.body);
-      holt_delta_begin(&writer, &sample.body, 10, 0);
-      holt_delta_row(&writer, &row);
-      CU_ASSERT_EQUAL(holt_delta_end(&writer, 1, 1), 0);
-      CU_ASSERT_EQUAL(open_body(&sample),
-                      size == size_max ? 0 : HOLT_ERR_TOO_LARGE);
-    }
+    memcpy(value, head, sizeof head);
+    struct holt_delta_writer writer;
+    row.value = value;
+    row.value_size = size;
+    holt_buf_clear(&sample.body);
+    holt_delta_begin(&writer, &sample.body, 10, 0);
+    holt_delta_row(&writer, &row);
+    CU_ASSERT_EQUAL(holt_delta_end(&writer, 1, 1), 0);
+    CU_ASSERT_EQUAL(open_body(&sample),
+                    size == size_max ? 0 : HOLT_ERR_TOO_LARGE);
   }
   free(value);
   sample_deinit(&sample);

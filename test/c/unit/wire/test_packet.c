@@ -225,6 +225,8 @@ put_body(struct holt_buf *body, enum holt_packet_kind kind)
     (void)holt_reached_encode(
       body, &(struct holt_reached){ .actor = 77, .cursor = HOLT_SEQ_MAX });
     break;
+  default:
+    CU_FAIL("test_map_packet.c covers this kind");
   }
 }
 
@@ -392,6 +394,8 @@ check_body(struct holt_message *message)
     CU_ASSERT_EQUAL(message->u.reached.actor, 77);
     CU_ASSERT_EQUAL(message->u.reached.cursor, HOLT_SEQ_MAX);
     break;
+  default:
+    CU_FAIL("test_map_packet.c covers this kind");
   }
 }
 
@@ -606,7 +610,7 @@ foreign_messages_are_refused(void)
                     HOLT_ERR_MALFORMED);
   }
   for (unsigned kind = 0; kind < 256; kind++) {
-    if (kind < HOLT_PACKET_DELTA || kind > HOLT_PACKET_VOTERS) {
+    if (kind < HOLT_PACKET_DELTA || kind > HOLT_PACKET_MAP_CHUNK) {
       const uint8_t unknown = (uint8_t)kind;
       CU_ASSERT_EQUAL(sample_open(&sample, &unknown, 1, &message),
                       HOLT_ERR_UNSUPPORTED);
