@@ -127,6 +127,16 @@ is_by_owner(const struct holt_replica *replica,
          holt_claim_of(entry).owner;
 }
 
+/* Whether the child is taken from a present member, which may not know yet. */
+static bool
+displaces(const struct holt_replica *replica,
+          const struct holt_map_entry *before, const struct holt_map_entry *now)
+{
+  const uint64_t owner = holt_claim_of(before).owner;
+  return owner != holt_entry_dot(holt_entries_of(replica), now).origin &&
+         holt__is_there(replica, owner);
+}
+
 static void
 child_changed(struct holt_replica *replica, const struct holt_map_entry *before,
               const struct holt_map_entry *now)
@@ -147,6 +157,12 @@ child_changed(struct holt_replica *replica, const struct holt_map_entry *before,
     const struct holt_map_entry *const entry = is ? now : before;
     holt__notice_add(replica, entry->bytes, entry->key_size,
                      HOLT_CAUSE_CHANGED);
+  }
+  if (before != NULL && now != NULL && !was &&
+      displaces(replica, before, now)) {
+    children->disputed_ms =
+      replica->mono_ms +
+      HOLT_LEVEL_INTERVALS * replica->tuning.vector_interval_ms;
   }
   if (is && !given && !holt_claim_is_confirmed(&claim)) {
     holt__standing_claimed(replica);
@@ -367,7 +383,8 @@ holt__gift_is_disputed(struct holt_replica *replica,
     holt__map_winner(replica, &siblings);
   return record != NULL && !is_by_owner(replica, record) &&
          (holt__map_is_contested(replica, &siblings) ||
-          holt_claim_of(record).former != 0);
+          holt_claim_of(record).former != 0 ||
+          replica->mono_ms < holt_children_of(replica)->disputed_ms);
 }
 
 /*--------------------------------------------------------------------

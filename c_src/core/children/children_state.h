@@ -128,6 +128,8 @@ struct holt_children {
   uint64_t hearing;          /* Our rows up to there are being heard, or 0; */
   uint64_t hearing_end_ms;   /* no longer than that. */
 
+  uint64_t disputed_ms; /* Until then a child given to this member waits too. */
+
   /* standing.c */
   uint64_t claimed;   /* Our newest claim that is not confirmed. */
   uint64_t asked;     /* All up to there are being asked about, or 0; */
