@@ -151,7 +151,8 @@ wants_status(const struct holt_map *map, const struct holt_peer *peer)
 static bool
 wants_pull(const struct holt_map *map, const struct holt_peer *peer)
 {
-  return map->pull.peer == peer && map->pull.request_due;
+  return (map->pull.peer == peer && map->pull.request_due) ||
+         holt_map_peer(peer)->pulled != 0;
 }
 
 static bool
@@ -184,9 +185,9 @@ undo(struct holt_replica *replica, struct holt_peer *peer)
     state->sent = state->sent_before;
   } else if (peer->last == LAST_MAP_PULL) {
     holt_map_of(replica)->pull.request_due = true;
-  } else if (peer->last == LAST_MAP_CHUNK) {
-    state->push.unsent =
-      state->push.chunk.size > 0 && state->push.chunk.error == 0;
+  } else if (peer->last == LAST_MAP_CHUNK &&
+             state->push.previous >= state->push.chunks.start) {
+    state->push.next = state->push.previous;
   } else {
     state->status_due = true;
   }

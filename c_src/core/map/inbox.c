@@ -24,7 +24,9 @@ holt__inbox_add(struct holt_replica *replica, struct holt_peer *peer,
     return HOLT_ERR_NOMEM;
   }
   memcpy(at, deltas.at, size);
-  state->received = message->u.map.offset + size;
+  if (message->u.map.offset + size > state->received) {
+    state->received = message->u.map.offset + size;
+  }
   return 0;
 }
 

@@ -89,22 +89,26 @@ struct holt_pull {
   uint64_t token;
   uint64_t since_ms;
   uint64_t moved_ms;
+  uint64_t resend_ms;      /* When to ask for a retransmission. */
+  uint64_t gap_at;         /* The offset, plus 1, of the last gap reported. */
   uint64_t due_ms;         /* When to begin or abandon one. */
   struct holt_dot blocker; /* The peer's, when the pull began, */
   uint64_t reports;        /* and its statuses until then. */
   unsigned stalls;         /* In a row. */
   bool request_due;
+  bool resend; /* The request asks for one. */
 };
 
 struct holt_push {
   bool wanted; /* The last chunk has not been encoded yet. */
-  bool unsent; /* The link has not taken `chunk` yet. */
   struct holt_snapshot *snapshot;
   uint64_t token;
   uint64_t acked;
   uint64_t expires_ms; /* 0: there is no push. */
   struct holt_context known;
-  struct holt_buf chunk;
+  struct holt_queue chunks; /* Unacknowledged, each preceded by its size. */
+  uint64_t next;            /* The offset there of the next one to send. */
+  uint64_t previous;
 };
 
 /* A status whose frontier the local context does not cover yet. */
@@ -140,6 +144,7 @@ struct holt_map_peer {
   struct holt_dot stuck_at; /* An origin that has not advanced beyond this */
   uint64_t stuck_ms;        /* since then, though the peer has more. */
   uint64_t retry_ms;
+  uint64_t pulled; /* The token of a complete pull, until the peer is told. */
 
   struct holt_push push;
 };

@@ -12,6 +12,12 @@
 #define REQUEST_STEPS 65536u
 #define REQUEST_DOTS 2048u
 
+static uint64_t
+patience_ms(const struct holt_replica *replica)
+{
+  return holt_earlier(PATIENCE_MS, replica->tuning.vector_interval_ms);
+}
+
 /* The link on which an origin's deltas arrive, or NULL. */
 static const struct holt_peer *
 source_of(const struct holt_replica *replica, uint64_t origin)
@@ -50,8 +56,7 @@ needed_ms(struct holt_replica *replica, struct holt_peer *peer,
   if (source == NULL || (source == peer && (queued || state->oldest.flushed))) {
     return 0;
   }
-  return state->stuck_ms +
-         holt_earlier(PATIENCE_MS, replica->tuning.vector_interval_ms);
+  return state->stuck_ms + patience_ms(replica);
 }
 
 static uint64_t
@@ -80,15 +85,17 @@ begin(struct holt_replica *replica, struct holt_peer *peer)
 {
   struct holt_map *const map = holt_map_of(replica);
   map->merge = (struct holt_merge){ .phase = HOLT_MERGE_STAGING };
-  map->pull = (struct holt_pull){ .peer = peer,
-                                  .actor = peer->actor,
-                                  .token = map->pull.token + 1,
-                                  .since_ms = replica->mono_ms,
-                                  .moved_ms = replica->mono_ms,
-                                  .stalls = map->pull.stalls,
-                                  .request_due = true,
-                                  .blocker = holt_map_peer(peer)->blocker,
-                                  .reports = holt_map_peer(peer)->reports };
+  map->pull =
+    (struct holt_pull){ .peer = peer,
+                        .actor = peer->actor,
+                        .token = map->pull.token + 1,
+                        .since_ms = replica->mono_ms,
+                        .moved_ms = replica->mono_ms,
+                        .resend_ms = replica->mono_ms + patience_ms(replica),
+                        .stalls = map->pull.stalls,
+                        .request_due = true,
+                        .blocker = holt_map_peer(peer)->blocker,
+                        .reports = holt_map_peer(peer)->reports };
   holt_map_peer(peer)->diverged = false;
   holt_map_peer(peer)->retry_ms = replica->mono_ms;
   replica->counters.repairs++;
@@ -154,6 +161,11 @@ holt__pull_poll(struct holt_replica *replica, const struct holt_time *now)
     pull->stalls += pull->stalls < HOLT_STRANGER_DOUBLINGS_MAX ? 1 : 0;
     holt__pull_abandon(replica);
   }
+  if (pull->peer != NULL && now->mono_ms >= pull->resend_ms) {
+    pull->request_due = true;
+    pull->resend = true;
+    pull->resend_ms = now->mono_ms + (now->mono_ms - pull->moved_ms) + 1;
+  }
   struct holt_peer *first = NULL;
   uint64_t first_ms = UINT64_MAX;
   for (struct holt_peer *peer = replica->peers; peer != NULL;
@@ -174,7 +186,9 @@ holt__pull_poll(struct holt_replica *replica, const struct holt_time *now)
       begin(replica, first);
     }
   }
-  pull->due_ms = pull->peer != NULL ? stalls_ms(replica) : pull->due_ms;
+  pull->due_ms = pull->peer != NULL
+                   ? holt_earlier(pull->resend_ms, stalls_ms(replica))
+                   : pull->due_ms;
 }
 
 static void
@@ -196,16 +210,27 @@ holt__pull_send(struct holt_replica *replica, struct holt_peer *peer,
                 struct holt_effect *effect)
 {
   struct holt_map *const map = holt_map_of(replica);
-  const struct holt_map_packet request = { .token = map->pull.token,
-                                           .offset = map->merge.offset };
+  const uint64_t pulled = holt_map_peer(peer)->pulled;
+  struct holt_map_packet request = { .token = pulled, .offset = INT64_MAX };
+  if (pulled == 0) {
+    request = (struct holt_map_packet){ .token = map->pull.token,
+                                        .offset = map->merge.offset,
+                                        .last = map->pull.resend };
+  }
   holt_buf_clear(&replica->out);
   holt_map_packet_write(&replica->out, HOLT_PACKET_MAP_PULL, &request);
   if (request.offset == 0) {
     write_known(&map->entries.context, &replica->out);
   }
-  map->pull.request_due =
-    !holt__send(replica, peer, effect, LAST_MAP_PULL, replica->mono_ms);
-  return !map->pull.request_due;
+  if (!holt__send(replica, peer, effect, LAST_MAP_PULL, replica->mono_ms)) {
+    return false;
+  }
+  if (pulled == 0) {
+    map->pull.request_due = false;
+    map->pull.resend = false;
+  }
+  holt_map_peer(peer)->pulled = 0;
+  return true;
 }
 
 int
@@ -221,13 +246,23 @@ holt__pull_apply(struct holt_replica *replica, const struct holt_peer *peer,
     return 0;
   }
   const int rv = holt__merge_stage(replica, message, now, budget);
+  if (rv == HOLT_ERR_GAP) {
+    replica->counters.gaps++;
+    if (map->pull.gap_at != map->merge.offset + 1) {
+      map->pull.gap_at = map->merge.offset + 1;
+      map->pull.request_due = true;
+      map->pull.resend = true;
+    }
+    return 0;
+  }
   map->pull.moved_ms = now->mono_ms;
+  map->pull.resend_ms = now->mono_ms + patience_ms(replica);
   map->pull.request_due = true;
   if (rv < 0) {
     holt__pull_abandon(replica);
   } else if (holt_map_is_merging(map)) {
     map->pull.peer = NULL;
+    holt_map_peer(peer)->pulled = map->pull.token;
   }
-  replica->counters.gaps += rv == HOLT_ERR_GAP ? 1 : 0;
-  return rv == HOLT_ERR_GAP ? 0 : rv;
+  return rv;
 }

@@ -168,8 +168,10 @@ holt__status_apply(struct holt_replica *replica, struct holt_peer *peer,
     state->consumed = holt_earlier(status->consumed, state->sent);
   }
   /* Skipped or lost deltas count as consumed, which reopens the window. */
-  state->status_due = state->status_due || status->offset != state->received;
-  state->received = status->offset;
+  if (status->offset > state->received) {
+    state->received = status->offset;
+    state->status_due = true;
+  }
   state->digest = status->digest;
   const bool same =
     status->digest == map->entries.context.digest && !holt_map_is_merging(map);

@@ -85,7 +85,7 @@ struct holt_receipt {
 struct holt_map_packet {
   uint64_t token;  /* pull, chunk: names the transfer. */
   uint64_t offset; /* Bytes of the log or snapshot sent; pull: received. */
-  bool last;       /* status, chunk: the sender has nothing more to send. */
+  bool last;       /* Nothing more is to be sent; pull: resend from offset. */
   unsigned types;  /* Decoded: a bit for each holt_entry_type inside. */
 
   /* status */

@@ -142,6 +142,12 @@ bool
 sim_core_puts_off(const struct holt_replica *replica)
 {
   const struct holt_vacancy *const nobody = &holt_children_of(replica)->nobody;
+  for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
+       actor = actor->next) {
+    if (actor->ended && holt_children_actor(actor)->vacancy.waits) {
+      return true; /* Its children become nobody's when it is forgotten. */
+    }
+  }
   return (nobody->waits && nobody->turns == 0) ||
          holt_children_of(replica)->retry_ms != UINT64_MAX;
 }

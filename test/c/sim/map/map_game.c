@@ -52,6 +52,8 @@ static void
 draw(struct prng *prng, struct map_options *options, bool big)
 {
   options->keys = 1 + (unsigned)prng_below(prng, big ? 5000 : 8);
+  /* A user may carry a map's packets over any transport. */
+  options->loss_percent = prng_chance(prng, 1, 4) ? 10 : 0;
 }
 
 static struct map_world *

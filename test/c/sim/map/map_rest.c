@@ -103,6 +103,7 @@ map_rest_well(struct map_world *world)
 {
   const struct map_options before = world->options;
   world->options.busy_percent = 0;
+  world->options.loss_percent = 0;
   world->options.nomem_permille = 0;
   world->options.meddle_percent = 0;
   world->options.children.fail_percent = 0;

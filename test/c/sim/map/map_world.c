@@ -128,9 +128,22 @@ map_send(struct map_world *world, unsigned from, unsigned to,
   if (size > 0) {
     memcpy(message->bytes, bytes, size);
   }
-  wire_put(world, from, to,
-           world->now_ms + map_below(world, world->options.delay_max_ms + 1),
-           message);
+  const unsigned loss = kind == MAP_PACKET ? world->options.loss_percent : 0;
+  struct map_wire *const wire = &world->wires[from][to];
+  if (map_percent(world, loss)) {
+    free(message);
+  } else if (wire->first != NULL && map_percent(world, loss)) {
+    message->at_ms = wire->first->at_ms;
+    message->next = wire->first;
+    wire->first = message;
+  } else {
+    wire_put(world, from, to,
+             world->now_ms + map_below(world, world->options.delay_max_ms + 1),
+             message);
+  }
+  if (map_percent(world, loss)) {
+    (void)map_send(world, from, to, kind, header, bytes, size);
+  }
   return true;
 }
 

@@ -156,6 +156,7 @@ struct map_options {
   size_t budget_max;       /* Of a slice of a message. */
   unsigned meddle_percent; /* Something is written between two slices. */
   unsigned busy_percent;
+  unsigned loss_percent;   /* Packets are lost, repeated or reordered. */
   unsigned nomem_permille; /* Of calls in which a request is refused. */
   struct holt_tuning tuning;
 };
