@@ -34,17 +34,25 @@ uint64_t holt_hash_bytes(const struct holt_hash_seed *seed, const void *bytes,
 void holt_hash_wide(const struct holt_hash_seed *seed, const void *bytes,
                     size_t size, uint64_t hash[2]);
 
+/* holt__hash_mix() without its last step, which leaves these bits alone. */
+#define HOLT_HASH_MIX_TOP (~UINT64_C(0) << 33)
+
+static inline uint64_t
+holt__hash_mix_top(uint64_t word)
+{
+  word ^= word >> 30;
+  word *= UINT64_C(0xbf58476d1ce4e5b9);
+  word ^= word >> 27;
+  return word * UINT64_C(0x94d049bb133111eb);
+}
+
 /* The finaliser of MurmurHash3 with constants that mix better on sequences
  * (Stafford's variant 13); bijective, because each step can be undone. */
 static inline uint64_t
 holt__hash_mix(uint64_t word)
 {
-  word ^= word >> 30;
-  word *= UINT64_C(0xbf58476d1ce4e5b9);
-  word ^= word >> 27;
-  word *= UINT64_C(0x94d049bb133111eb);
-  word ^= word >> 31;
-  return word;
+  word = holt__hash_mix_top(word);
+  return word ^ word >> 31;
 }
 
 /* One word spread over 64 bits.  Not for words that others may choose. */

@@ -267,11 +267,20 @@ holt_ring_owner(const struct holt_ring *ring, const void *key, size_t key_size)
   }
   const uint64_t hash = holt_hash_bytes(&key_seed, key, key_size);
   struct holt_ring_claim owner = claim_of(ring, 0, hash);
-  for (uint32_t i = 1; i < ring->count; i++) {
-    const struct holt_ring_claim claim = claim_of(ring, i, hash);
-    /* Nobody weighs more than those before, so a worse draw has lost. */
-    if (claim.draw > owner.draw && outranks(&claim, &owner)) {
-      owner = claim;
+  /* Weights descend, so a worse draw has lost.  Its top bits nearly always
+   * show that. */
+  const struct holt_ring copy = *ring;
+  uint64_t least = owner.draw & HOLT_HASH_MIX_TOP;
+#pragma GCC unroll 4
+  for (uint32_t i = 1; i < copy.count; i++) {
+    if (__builtin_expect(
+          holt__hash_mix_top(hash ^ slot_seed(&copy, i)) >= least, 0)) {
+      const struct holt_ring_claim claim = claim_of(&copy, i, hash);
+      if (claim.draw > owner.draw &&
+          (claim.weight == owner.weight || outranks(&claim, &owner))) {
+        owner = claim;
+        least = claim.draw & HOLT_HASH_MIX_TOP;
+      }
     }
   }
   return owner.member;
