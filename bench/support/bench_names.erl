@@ -19,14 +19,15 @@
 -spec start([bench_peers:contender()]) -> ok.
 start(Contenders) ->
     Parent = self(),
-    Holder = spawn(fun() ->
+    {Holder, Monitor} = spawn_monitor(fun() ->
         ok = bench_peers:start(Contenders),
         Parent ! {self(), started},
         keep({})
     end),
     true = register(bench_holder, Holder),
     receive
-        {Holder, started} -> ok
+        {Holder, started} -> ok;
+        {'DOWN', Monitor, process, _, Reason} -> error(Reason)
     end.
 
 %% @doc Wait until something holds.
@@ -185,9 +186,9 @@ keep(Owners) ->
             [exit(Pid, kill) || Pid <- Pids],
             [
                 receive
-                    {'DOWN', Monitor, process, _, _} -> ok
+                    {'DOWN', _, process, _, _} -> ok
                 end
-             || Monitor <- Monitors
+             || _ <- Monitors
             ],
             From ! {Ref, ok},
             keep({})

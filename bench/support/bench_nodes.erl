@@ -64,7 +64,7 @@ start(Setup, Letter, Contenders, More) ->
             ["-setcookie", Unique, "-start_epmd", "false"] ++
             ["-kernel", "inet_dist_use_interface", "{127,0,0,1}"] ++
             ["-kernel", "prevent_overlapping_partitions", "false"] ++
-            ["-kernel", "logger_level", "error" | More]
+            ["-logger", "level", "error", "-kernel", "logger_level", "error" | More]
     }),
     OsPid = peer:call(Peer, os, getpid, []),
     note_pid(Work, OsPid),

@@ -7,10 +7,30 @@
 #include "bench_world.h"
 
 #define NAMES_EACH 100u
-#define IDLE_S 2u
-#define SETTLE_MS 3000u
+#define STEP_MS 100u
+#define IDLE_S 1u
+#define SETTLE_MS 1500u
 
 static struct bench_world world;
+
+/* Unlike bench_wait(), lets each member finish before the next one runs:
+ * taking turns would evict its state from the CPU's cache at every message. */
+static void
+advance(uint64_t duration_ms)
+{
+  for (uint64_t passed_ms = 0; passed_ms < duration_ms; passed_ms += STEP_MS) {
+    world.now.mono_ms += STEP_MS;
+    world.now.wall_ms += STEP_MS;
+    for (bool busy = true; busy;) {
+      busy = false;
+      for (size_t i = 0; i < world.count; i++) {
+        while (bench_step(&world, i)) {
+          busy = true;
+        }
+      }
+    }
+  }
+}
 
 /* Checks that the first members agree on exactly their own names.  Returns
  * their mean CPU milliseconds since the last reset. */
@@ -41,11 +61,11 @@ simulate(size_t members, const struct bench_name *names)
       bench_link(&world, i, j);
     }
   }
-  bench_wait(&world, SETTLE_MS);
+  advance(SETTLE_MS);
   printf("| %zu | %.2f ms ", members, converged_ms(members));
 
   bench_reset(&world);
-  bench_wait(&world, UINT64_C(1000) * IDLE_S);
+  advance(UINT64_C(1000) * IDLE_S);
   printf("| %zu B | %.2f ms ",
          bench_sent(&world) / IDLE_S / members / (members - 1),
          converged_ms(members) / IDLE_S);
@@ -55,7 +75,7 @@ simulate(size_t members, const struct bench_name *names)
   for (size_t i = 0; i < members - 1; i++) {
     (void)bench_down(&world, i, members - 1);
   }
-  bench_wait(&world, 100);
+  advance(STEP_MS);
   printf("| %.2f ms |\n", converged_ms(members - 1));
   bench_close(&world);
 }
