@@ -428,8 +428,12 @@ tour_run(const struct nif_list *list, struct nif_instance *instance,
 {
   const bool normal = nif_on_normal_scheduler();
   bool more = true;
-  for (size_t seen = 0; more && !(normal && seen >= CALL_NAMES);
-       seen += SLICE_NAMES) {
+  const ErlNifTime begin = nif_turn_begin();
+  for (size_t seen = 0; more; seen += SLICE_NAMES) {
+    if (normal && seen >= CALL_NAMES &&
+        (seen >= TOUR_NAMES || !nif_turn_lasts(begin))) {
+      break;
+    }
     if (!nif_fault(UNLOCKED_WALK)) {
       nif_lock_anyway(instance);
     }
@@ -441,6 +445,7 @@ tour_run(const struct nif_list *list, struct nif_instance *instance,
   nif_lock_anyway(instance);
   holt_tour_stop(instance->replica, tour);
   nif_unlock(list->env, instance);
+  nif_turn_end(list->env, begin);
   return more || list->heavy ? NIF_NEEDS_DIRTY : 0;
 }
 

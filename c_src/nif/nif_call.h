@@ -32,6 +32,10 @@
 #define CALL_NAMES 512u
 #define CALL_VALUE_BYTES 262144u
 
+/* A tour visits up to this many names on a normal scheduler, those beyond
+ * CALL_NAMES only while its turn lasts. */
+#define TOUR_NAMES 1024u
+
 /* The bytes of values of which such a call makes terms.  To make some costs ten
  * times as much as to copy them, or more: atoms are looked up, the keys of maps
  * sorted.  A binary only counts as above. */

@@ -91,7 +91,7 @@ nif_rows_answer(struct nif_call *call, const struct nif_rows_wanted *wanted,
   int rv = 0;
   if (!list_few(call, wanted, &visit, &count, &rv)) {
     const size_t expected = count < wanted->max ? count : wanted->max;
-    if (expected > CALL_NAMES && nif_on_normal_scheduler()) {
+    if (expected >= TOUR_NAMES && nif_on_normal_scheduler()) {
       nif_call_end(call);
       return nif_go_dirty(call->env, name, fn, argc, argv);
     }

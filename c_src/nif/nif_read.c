@@ -460,7 +460,7 @@ list_key(void *user, const struct holt_view *view)
 
 /* keys(Name, Pid) -> [Key] | {invalid, Reason}.
  *
- * A process with more than CALL_NAMES names is served on a dirty scheduler,
+ * A process with more than TOUR_NAMES names is served on a dirty scheduler,
  * because the list alone takes longer to make than a normal one allows. */
 ERL_NIF_TERM
 nif_keys(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
@@ -494,6 +494,11 @@ struct scan {
   bool bare;           /* Nobody looks at the values. */
   bool terms;          /* Somebody does. */
   ErlNifBinary prefix; /* Of a key that is a binary. */
+
+  /* Entries of local processes that are not yet known to be alive. */
+  size_t pending;
+  ErlNifPid pids[SLICE_NAMES];
+  ERL_NIF_TERM entries[SLICE_NAMES];
 };
 
 /* all | terms | bare | keys | {prefix | terms, Bin}. */
@@ -516,6 +521,43 @@ filter_of(ErlNifEnv *env, ERL_NIF_TERM term, struct scan *scan)
   return scan->all || scan->keys;
 }
 
+/* Each liveness check misses the cache twice.  In a loop of their own, the
+ * processor overlaps several of them. */
+static void
+list_pending(struct scan *scan)
+{
+  struct nif_list *const list = &scan->base.list;
+  int alive[SLICE_NAMES];
+  const size_t count = scan->pending;
+  for (size_t i = 0; i < count; i++) {
+    alive[i] = enif_is_process_alive(list->env, &scan->pids[i]);
+  }
+  for (size_t i = 0; i < count; i++) {
+    if (alive[i] != 0) {
+      nif_list_add(list, scan->entries[i]);
+    }
+  }
+  scan->pending = 0;
+}
+
+static void
+list_if_alive(struct scan *scan, const struct holt_view *view,
+              ERL_NIF_TERM entry)
+{
+  if (!view->local) {
+    if (scan->base.list.instance->duplicate) {
+      list_pending(scan); /* The entries of a key keep their order. */
+    }
+    nif_list_add(&scan->base.list, entry);
+    return;
+  }
+  scan->pids[scan->pending] = nif_pid_of_host(view->host);
+  scan->entries[scan->pending++] = entry;
+  if (scan->pending == SLICE_NAMES) {
+    list_pending(scan);
+  }
+}
+
 static bool
 list_name(void *user, const struct holt_view *view)
 {
@@ -523,7 +565,7 @@ list_name(void *user, const struct holt_view *view)
   struct nif_list *const list = &scan->base.list;
   ErlNifEnv *const env = list->env;
   ERL_NIF_TERM parts[ENTRY_PARTS_MAX];
-  if (!nif_view_found(env, list->instance, view)) {
+  if (!view->local && !nif_view_found(env, list->instance, view)) {
     return true;
   }
   if (!scan->bare && nif_too_heavy(view->value_size)) {
@@ -536,10 +578,10 @@ list_name(void *user, const struct holt_view *view)
   }
   if (scan->bare) {
     parts[2] = nif_atoms.undefined;
-    nif_list_add(list, enif_make_tuple_from_array(env, parts, 3));
+    list_if_alive(scan, view, enif_make_tuple_from_array(env, parts, 3));
     return true;
   }
-  nif_list_add(list, nif_entry(env, &list->values, view, parts, 2));
+  list_if_alive(scan, view, nif_entry(env, &list->values, view, parts, 2));
   list->bytes += view->value_size;
   return true;
 }
@@ -565,9 +607,11 @@ scan_step(struct nif_scan *base, uint64_t cursor)
   }
   const uint8_t *const prefix =
     scan->prefix.size == 0 ? (const uint8_t *)"" : scan->prefix.data;
-  return holt_replica_scan_prefix(
+  const uint64_t next = holt_replica_scan_prefix(
     base->list.instance->replica, cursor, scan->all ? NULL : prefix,
     scan->all ? 0 : scan->prefix.size, list_name, scan);
+  list_pending(scan);
+  return next;
 }
 
 /* next(Name, Cursor, all | terms | bare | keys | {prefix | terms, Bin}) ->

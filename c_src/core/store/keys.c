@@ -434,7 +434,9 @@ row_prefetch(const struct holt_rows *rows, uint32_t key_ref)
       holt_prefetch(holt_slab_at(&rows->slab, row->value));
     }
     if (holt_row_actor(rows, row)->local) {
-      holt_prefetch(holt_local_at(rows, row->serial));
+      const struct holt_local *const local = holt_local_at(rows, row->serial);
+      holt_prefetch(&local->host);
+      holt_prefetch(&local->dead);
     }
   }
 }

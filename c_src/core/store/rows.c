@@ -164,8 +164,13 @@ holt_row_view(const struct holt_rows *rows, const struct holt_row *row,
 {
   const struct holt_actor *const actor = holt_row_actor(rows, row);
   const struct holt_local *const local = holt_row_local(rows, row);
+  /* With a field left out, gcc would first clear the whole struct, slowly. */
   *view =
-    (struct holt_view){ .actor = actor->id,
+    (struct holt_view){ .key = NULL,
+                        .key_size = 0,
+                        .value = NULL,
+                        .value_size = 0,
+                        .actor = actor->id,
                         .seq = holt_row_seq(row),
                         .birth = holt_row_birth(row),
                         .stamp = row->stamp,
