@@ -47,6 +47,7 @@
 
 -record(links, {
     name :: atom(),
+    keys :: atom(),
     peers = #{} :: #{holt_nif:peer() => #peer{}},
     ids = #{} :: #{member() => holt_nif:peer()},
     monitors = #{} :: #{reference() => holt_nif:peer()},
@@ -59,9 +60,9 @@
 -opaque links() :: #links{}.
 
 %% @doc No links yet.
--spec new(Name :: atom()) -> links().
-new(Name) ->
-    #links{name = Name, loss = holt_loss:load()}.
+-spec new(holt_options:config()) -> links().
+new(#{name := Name, keys := Keys}) ->
+    #links{name = Name, keys = Keys, loss = holt_loss:load()}.
 
 %% @doc Greet a member: there is a link to its node.
 %%
@@ -79,6 +80,7 @@ meet(Member, #links{name = Name, ids = Ids} = Links) ->
 hello(Member, Pid, Bytes, #links{name = Name} = Links) ->
     case holt_nif:hello(Name, Member, Bytes) of
         Id when is_integer(Id) -> bind(Id, Pid, greeting(Bytes), know(Id, Member, Links));
+        {refused, policy} -> {false, refuse(policy, mismatch(Bytes, Links), Member, Links)};
         Refused -> {false, know(Refused, Member, Links)}
     end.
 
@@ -99,22 +101,39 @@ know({_, Reason}, Member, Links) ->
 
 %% @doc Say that somebody cannot take part, unless that was said.
 -spec refuse(Reason :: atom(), member(), links()) -> links().
-refuse(Reason, Member, #links{name = Name, noticed = Noticed} = Links) ->
+refuse(Reason, Member, Links) ->
+    refuse(Reason, "", Member, Links).
+
+-spec refuse(Reason :: atom(), Advice :: io_lib:chars(), member(), links()) -> links().
+refuse(Reason, Advice, Member, #links{name = Name, noticed = Noticed} = Links) ->
     case Noticed of
         #{Member := Reason} ->
             Links;
         #{} when map_size(Noticed) >= ?NOTICED_MAX ->
-            refuse(Reason, Member, Links#links{noticed = #{}});
+            refuse(Reason, Advice, Member, Links#links{noticed = #{}});
         #{} ->
             _ =
                 holt_log:may_say(Name, refusals) andalso
                     ?LOG_NOTICE(
-                        "holt: instance ~p cannot sync with ~p: ~p",
-                        [Name, Member, Reason],
+                        "holt: instance ~p cannot sync with ~p: ~p~s",
+                        [Name, Member, Reason, Advice],
                         holt_log:meta(Name, #{member => Member, reason => Reason})
                     ),
             Links#links{noticed = Noticed#{Member => Reason}}
     end.
+
+-spec mismatch(Hello :: binary(), links()) -> io_lib:chars().
+mismatch(Bytes, #links{keys = Keys}) ->
+    Types = #{1 => unique, 2 => 'duplicate or group', 3 => map, 4 => children},
+    Theirs =
+        case read_hello(Bytes) of
+            {_, Policy, _} -> maps:get(Policy band 16#ff, Types, unknown);
+            none -> unknown
+        end,
+    io_lib:format(
+        " (type ~s here, ~s there); start both with the same module and keys option, or rename one",
+        [Keys, Theirs]
+    ).
 
 %% The process behind a peer.
 -spec bind(holt_nif:peer(), pid(), Greeting, links()) -> {boolean(), links()} when
@@ -138,15 +157,22 @@ bind(Id, Pid, Greeting, #links{peers = Peers} = Links) ->
 
 %% What a hello says of its sender: docs/internals/wire.md.
 -spec greeting(binary()) -> none | {holt_nif:actor(), non_neg_integer()}.
-greeting(<<16#48, _Min, _Max, Bytes/binary>>) ->
+greeting(Bytes) ->
+    case read_hello(Bytes) of
+        {Actor, _Policy, Version} -> {Actor, Version};
+        none -> none
+    end.
+
+-spec read_hello(binary()) -> none | {holt_nif:actor(), non_neg_integer(), non_neg_integer()}.
+read_hello(<<16#48, _Min, _Max, Bytes/binary>>) ->
     {NameSize, Name} = number(Bytes),
     <<_:NameSize/binary, NodeBytes/binary>> = Name,
     {NodeSize, Node} = number(NodeBytes),
-    <<_:NodeSize/binary, Actor:64, _Creation:32, _Session:64, _Known:64, _Policy:64,
+    <<_:NodeSize/binary, Actor:64, _Creation:32, _Session:64, _Known:64, Policy:64,
         WallMs/binary>> = Node,
     {_, Version} = number(WallMs),
-    {Actor, element(1, number(Version))};
-greeting(_Later) ->
+    {Actor, Policy, element(1, number(Version))};
+read_hello(_Later) ->
     none.
 
 %% The native code has found it to be well made.

@@ -236,7 +236,7 @@ init({Kind, #{name := Name, settle_ms := SettleMs} = Config}) ->
                         identity = identity(),
                         kind = Kind,
                         kind_state = State,
-                        links = holt_links:new(Name),
+                        links = holt_links:new(Config),
                         roll = holt_roll:new(Kind, Opened, Config),
                         settle_ms = SettleMs
                     },
