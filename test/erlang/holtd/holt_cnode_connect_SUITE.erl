@@ -18,7 +18,7 @@ all() ->
     ].
 
 init_per_suite(Config) ->
-    Hosts = "IP:127.0.0.1,IP:127.0.0.2,DNS:127.0.0.1,DNS:127.0.0.3",
+    Hosts = "IP:127.0.0.1,IP:127.0.0.2,IP:127.0.0.3,DNS:127.0.0.1,DNS:127.0.0.3",
     [certificate(Ca, [], Config) || Ca <- ["ca", "other_ca"]],
     [
         certificate(Name, [
