@@ -142,8 +142,8 @@ is_shutdown(Ms) when is_integer(Ms) -> Ms >= 0;
 is_shutdown(Shutdown) -> Shutdown =:= brutal_kill orelse Shutdown =:= infinity.
 
 -spec are_modules(term()) -> boolean().
-are_modules(dynamic) -> true;
-are_modules(Modules) -> is_proper(Modules) andalso lists:all(fun is_atom/1, Modules).
+are_modules([Module | Rest]) when is_atom(Module), is_list(Rest) -> are_modules(Rest);
+are_modules(Modules) -> Modules =:= [] orelse Modules =:= dynamic.
 
 %% @doc Is this a list?
 -spec is_proper(term()) -> boolean().

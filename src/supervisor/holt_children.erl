@@ -60,11 +60,12 @@
 %% What one supervisor has been told, for any process to read.
 -type config() :: #{
     name := atom(),
-    %% Tables: {@link holt_keepers}.
-    table := atom(),
-    pids := atom(),
+    process := atom(),
     courier := atom(),
-    settings := atom(),
+    %% Tables: {@link holt_keepers}.
+    table := ets:tid(),
+    pids := ets:tid(),
+    settings := ets:tid(),
     ids := unique | generated,
     distribution := holt_distribution:distribution(),
     attributes := holt_cluster:new_attributes(),
@@ -105,16 +106,10 @@
 -spec start_link(holt_options:config()) -> {ok, pid()} | {error, term()}.
 start_link(#{name := Name, children := Options}) ->
     Process = process_name(Name),
-    Config = Options#{
-        name => Name,
-        table => Process,
-        courier => holt_courier:process_name(Name),
-        pids => holt_atom:derive("holt.", Name, ".children.pids"),
-        settings => holt_atom:derive("holt.", Name, ".children.settings")
-    },
-    %% The same again changes nothing; another one costs every process a look.
+    Names = #{name => Name, process => Process, courier => holt_courier:process_name(Name)},
+    Config = maps:merge(maps:merge(Options, Names), holt_keepers:new(Name)),
+    %% New tables or options replace the term, which makes the VM scan every process once.
     ok = persistent_term:put({?MODULE, Name}, Config),
-    ok = holt_keepers:new(Name),
     case gen_server:start_link({local, Process}, ?MODULE, Config, []) of
         {ok, Pid} ->
             ok = holt_keepers:bequeath(Name, Pid),

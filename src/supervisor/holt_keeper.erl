@@ -50,9 +50,6 @@
 %% Who spawns a keeper speaks to it at once, or has been killed.
 -define(CALL_MS, 10000).
 
-%% Room for a start without a garbage collection.  Hibernation gives it back.
--define(HEAP, {min_heap_size, 610}).
-
 %% A keeper that has forwarded a call waits so long for the next one before it hibernates.
 -define(IDLE_MS, 1000).
 
@@ -90,7 +87,7 @@
 start(Name, Id, Child) ->
     Ref = make_ref(),
     Arguments = [Name, Id, {{self(), Ref}, Child}],
-    {_, Monitor} = spawn_opt(?MODULE, init, Arguments, [{monitor, [{tag, Ref}]}, ?HEAP]),
+    {_, Monitor} = spawn_opt(?MODULE, init, Arguments, [{monitor, [{tag, Ref}]}]),
     receive
         {Ref, Answer} ->
             true = demonitor(Monitor, [flush]),
@@ -105,7 +102,7 @@ start(Name, Id, Child) ->
 %% in the table when this returns: who finds none there may give the child away.
 -spec take_over(Name :: atom(), Id :: term()) -> Keeper :: pid().
 take_over(Name, Id) ->
-    Keeper = spawn_opt(?MODULE, init, [Name, Id, record], [link, ?HEAP]),
+    Keeper = spawn_link(?MODULE, init, [Name, Id, record]),
     _ =
         case holt_keepers:appoint(Name, Id, Keeper) of
             true -> Keeper ! {'$gen_call', {self(), {started, Keeper}}, start};

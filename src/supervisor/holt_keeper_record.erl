@@ -7,7 +7,7 @@
 -include("holt_keeper.hrl").
 
 -export([is_kept/2, leave/2, moving/2, now_ms/0, record/2, record_groups/2, say/3, say/4]).
--export([spec/1, with_backup/1]).
+-export([spec/1, with_backup/1, write/4]).
 
 %% What the record says, if this member is to run the child.
 -spec record(atom(), term()) -> {holt_child:state(), holt_child:child()} | none.
@@ -57,11 +57,18 @@ say(State, Child, Data) ->
 
 -spec say(holt_child:state(), holt_child:child(), IsNew :: boolean(), #data{}) ->
     {ok, holt_nif:seq()} | exists | {error, term()}.
-say(State, Child, IsNew, #data{name = Name, id = Id}) ->
-    Value = holt_child:encode(State, Child),
-    case holt_keepers:has(Name, Id) andalso holt_nif:child_run(Name, Id, Value, IsNew) of
-        %% We are left of an instance that has ended, and the next one has keepers of its own.
-        false -> exists;
+say(State, Child, IsNew, #data{name = Name, id = Id} = Data) ->
+    case holt_keepers:has(Name, Id) of
+        true -> write(State, Child, IsNew, Data);
+        %% The keeper's instance has ended, and the next one has keepers of its own.
+        false -> exists
+    end.
+
+%% The same for a keeper that has just found itself in the table.
+-spec write(holt_child:state(), holt_child:child(), IsNew :: boolean(), #data{}) ->
+    {ok, holt_nif:seq()} | exists | {error, term()}.
+write(State, Child, IsNew, #data{name = Name, id = Id}) ->
+    case holt_nif:child_run(Name, Id, holt_child:encode(State, Child), IsNew) of
         {ok, Seq} -> {ok, Seq};
         {error, exists} -> exists;
         %% It has ended while it was started again: as little ours as another one's.

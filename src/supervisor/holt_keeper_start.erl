@@ -9,7 +9,7 @@
 -export([ended/2, place/3, restart/1, retry/1, run/3]).
 
 -import(holt_keeper_record, [leave/2, moving/2, now_ms/0, record/2, spec/1]).
--import(holt_keeper_record, [say/3, say/4, with_backup/1]).
+-import(holt_keeper_record, [say/3, with_backup/1, write/4]).
 -import(holt_keeper_stop, [cause/2, end_process/3, finish/1, stop/3, take_lost/1]).
 
 %% Starts a child that this member owns, passes it on, or has it wait for a member.
@@ -45,12 +45,13 @@ wait(Reason, Child, #data{child = Before} = Data) ->
 run(Child, IsNew, #data{name = Name, id = Id} = Data) ->
     Held = held(Data),
     ok = holt_lineage:begin_start(Name, Id),
-    case launch(Child, Data) of
+    Config = holt_children:config(Name),
+    case launch(Child, Config, Data) of
         {Started, Attached, #data{child = Pid} = Running} ->
             _ = holt_lineage:end_start(),
-            case say(Pid, Attached, IsNew, Data) of
+            case write(Pid, Attached, IsNew, Data) of
                 {ok, Seq} ->
-                    ok = holt_reports:started(Name, Id, Pid, Child),
+                    ok = holt_reports:started(Config, Id, Pid, Child),
                     {started, Started, Seq, with_backup(Running)};
                 Refused ->
                     _ = end_process(shutdown, leave, Running),
@@ -62,14 +63,13 @@ run(Child, IsNew, #data{name = Name, id = Id} = Data) ->
     end.
 
 %% Starts the process, and gives it the state of its predecessor before it gets its name.
--spec launch(holt_child:child(), #data{}) ->
-    {holt_keeper:started(), holt_child:child(), #data{}} | ignore | {error, term()}.
-launch(Child, #data{name = Name, id = Id, move = Move} = Data) ->
-    Config = holt_children:config(Name),
+-spec launch(holt_child:child(), holt_children:config(), #data{}) ->
+    {holt_keeper:started(), holt_child:child(), #data{}} | ignore | exists | {error, term()}.
+launch(Child, Config, #data{id = Id, move = Move} = Data) ->
     ok = holt_handoff:offer(Move, Config),
     case holt_named:start(Id, Child, Config) of
         {Pid, Started} when is_pid(Pid) ->
-            ok = holt_keepers:says(Name, Id, Pid),
+            IsKeeper = holt_keepers:runs(Config, Id, Pid),
             ok = holt_handoff:deliver(Pid),
             Running = Data#data{
                 child = Pid,
@@ -78,9 +78,12 @@ launch(Child, #data{name = Name, id = Id, move = Move} = Data) ->
                 move = maps:remove(state, Move),
                 given_ms = hd([now_ms() || is_map_key(state, Move)] ++ [none])
             },
-            case holt_named:attach(Id, Pid, Child, Config) of
+            case IsKeeper andalso holt_named:attach(Id, Pid, Child, Config) of
                 {ok, Attached} ->
                     {Started, Attached, Running};
+                false ->
+                    _ = end_process(shutdown, leave, Running),
+                    exists;
                 Refused ->
                     _ = end_process(shutdown, leave, Running),
                     Refused

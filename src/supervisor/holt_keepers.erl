@@ -23,7 +23,7 @@
 %% What is known of this member
 -export([is_ready/1, set_ready/1, has_quorum/1, set_quorum/2]).
 %% For keepers
--export([enter/2, enter/4, appoint/3, says/3, has/2, leave/2, leave/3]).
+-export([enter/2, enter/4, appoint/3, runs/3, says/3, has/2, leave/2, leave/3]).
 %% Ending
 -export([hurry/3, interrupt/3, is_hurried/2]).
 
@@ -42,17 +42,23 @@
 %%--------------------------------------------------------------------
 %% The tables
 
-%% @doc Make them, unless they are there; they belong to the calling process.
--spec new(Name :: atom()) -> ok.
+%% @doc Returns the tables, and creates missing ones for the calling process.  Access by identifier
+%% saves the lock that access by name takes.
+-spec new(Name :: atom()) -> #{table := ets:tid(), pids := ets:tid(), settings := ets:tid()}.
 new(Name) ->
-    %% New pids are neighbours in an ordered set, which saves the cache misses of a hash table.
-    Access = [{set, write_concurrency}, {ordered_set, write_concurrency}, {set, read_concurrency}],
-    _ = [
-        ets:new(Table, [named_table, public, Type, {Mostly, true}])
-     || {Table, {Type, Mostly}} <- lists:zip(tables(Name), Access),
-        ets:whereis(Table) =:= undefined
-    ],
-    ok.
+    #{
+        table => table(Name, ".children", [{write_concurrency, true}]),
+        pids => table(Name, ".children.pids", [ordered_set]),
+        settings => table(Name, ".children.settings", [{read_concurrency, true}])
+    }.
+
+-spec table(atom(), string(), [atom() | tuple()]) -> ets:tid().
+table(Name, Suffix, Options) ->
+    Table = holt_atom:derive("holt.", Name, Suffix),
+    case ets:whereis(Table) of
+        undefined -> ets:whereis(ets:new(Table, [named_table, public | Options]));
+        Existing -> Existing
+    end.
 
 %% @doc Have this process inherit them.
 -spec bequeath(Name :: atom(), pid()) -> ok.
@@ -73,8 +79,7 @@ close(Name) ->
     true = ets:delete(Settings, settings),
     ok.
 
-%% The names are made once: {@link holt_children:config/1}.
--spec tables(atom()) -> [atom()].
+-spec tables(atom()) -> [ets:tid()].
 tables(Name) ->
     #{table := Table, pids := Pids, settings := Settings} = holt_children:config(Name),
     [Table, Pids, Settings].
@@ -130,16 +135,16 @@ of_keeper(Name, Keeper) ->
     [{Id, Of, Doing} || {Id, Of, Doing, _} <- ets:match_object(Table, {'_', Keeper, '_', '_'})].
 
 %% @doc Has this member met the others, as far as they are there?
--spec is_ready(Name :: atom()) -> boolean().
-is_ready(Name) ->
-    case settings(Name) of
-        [{_, _, _, _, IsReady, _}] -> IsReady;
-        [] -> false
+-spec is_ready(holt_children:config()) -> boolean().
+is_ready(#{settings := Settings}) ->
+    try
+        ets:lookup_element(Settings, settings, 5)
+    catch
+        error:badarg -> false
     end.
 
--spec settings(atom()) -> [settings()].
-settings(Name) ->
-    #{settings := Settings} = holt_children:config(Name),
+-spec settings(holt_children:config()) -> [settings()].
+settings(#{settings := Settings}) ->
     try
         ets:lookup(Settings, settings)
     catch
@@ -154,7 +159,7 @@ set_ready(Name) ->
 %% @doc Has the user's module said that enough members are there?  Until it is asked they are.
 -spec has_quorum(Name :: atom()) -> boolean().
 has_quorum(Name) ->
-    case settings(Name) of
+    case settings(holt_children:config(Name)) of
         [{_, _, _, _, _, HasQuorum}] -> HasQuorum;
         [] -> true
     end.
@@ -167,7 +172,7 @@ set_quorum(Name, HasQuorum) ->
 %% @doc An id that nobody else has, for a child that has none of its own.
 -spec new_id(Name :: atom()) -> {ok, binary()} | error.
 new_id(Name) ->
-    case settings(Name) of
+    case settings(holt_children:config(Name)) of
         [{_, _, _, Actor, _, _}] -> {ok, <<Actor:64, (erlang:unique_integer([positive])):64>>};
         [] -> error
     end.
@@ -179,14 +184,14 @@ new_id(Name) ->
 -spec enter(Name :: atom(), Id :: term()) ->
     ok | {busy, Keeper :: pid()} | {error, max_children | no_instance}.
 enter(Name, Id) ->
-    #{table := Table, max_children := Max} = holt_children:config(Name),
+    #{table := Table, max_children := Max} = Config = holt_children:config(Name),
     try
         case Max of
             infinity -> ets:insert_new(Table, {Id, self(), starting, none});
             _ -> holt_children:enter(Name, Id)
         end
     of
-        true -> settle_in(Name, Id, settings(Name));
+        true -> settle_in(Name, Id, settings(Config));
         false -> busy(Name, Id, find(Name, Id));
         full -> {error, max_children}
     catch
@@ -227,27 +232,27 @@ settle_in(Name, Id, []) ->
     ok = leave(Name, Id),
     {error, no_instance}.
 
-%% @doc What the child of the calling keeper does.
--spec says(Name :: atom(), Id :: term(), doing()) -> ok.
-says(Name, Id, Doing) ->
-    #{table := Table, pids := Pids} = holt_children:config(Name),
-    Self = self(),
+%% @doc Enters the new process of the calling keeper's child.  Returns the result of {@link has/2}.
+-spec runs(holt_children:config(), Id :: term(), pid()) -> boolean().
+runs(#{table := Table, pids := Pids}, Id, Pid) ->
     try
-        case ets:lookup(Table, Id) of
-            [{_, Self, _, Latest}] when is_pid(Doing) ->
-                true = Latest =:= none orelse ets:delete(Pids, Latest),
-                true = ets:update_element(Table, Id, [{3, Doing}, {4, Doing}]),
-                ets:insert(Pids, {Doing, Id, Self});
-            [{_, Self, _, _}] ->
-                ets:update_element(Table, Id, {3, Doing});
-            _ ->
-                false
-        end
-    of
-        _ -> ok
+        [{_, Keeper, _, Latest}] = ets:lookup(Table, Id),
+        Keeper =:= self() andalso
+            (Latest =:= none orelse ets:delete(Pids, Latest)) andalso
+            ets:update_element(Table, Id, [{3, Pid}, {4, Pid}]) andalso
+            ets:insert(Pids, {Pid, Id, Keeper})
     catch
-        error:badarg -> ok
+        error:_NoTableOrRow -> false
     end.
+
+%% @doc Notes that the calling keeper's child has no process.
+-spec says(Name :: atom(), Id :: term(), starting | ended) -> ok.
+says(Name, Id, Doing) ->
+    #{table := Table} = holt_children:config(Name),
+    change(fun() ->
+        ets:lookup_element(Table, Id, 2) =:= self() andalso
+            ets:update_element(Table, Id, {3, Doing})
+    end).
 
 %% @doc Does the calling process keep this child, as far as the instance knows?
 -spec has(Name :: atom(), Id :: term()) -> boolean().

@@ -57,7 +57,8 @@ start(Name, Id, Child) ->
 %% since the last try.
 -spec await_ready(atom()) -> ok.
 await_ready(Name) ->
-    case holt_children:find_config(Name) =:= error orelse holt_keepers:is_ready(Name) of
+    Found = holt_children:find_config(Name),
+    case Found =:= error orelse holt_keepers:is_ready(element(2, Found)) of
         true ->
             ok;
         false ->

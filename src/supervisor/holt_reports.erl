@@ -88,9 +88,9 @@ log(Level, Name, Id, Text, Terms) ->
     ).
 
 %% @doc It runs.  Elixir shows all that is of level `info', but for reports of this domain.
--spec started(Name :: atom(), Id :: term(), pid(), holt_child:child()) -> ok.
-started(Name, Id, Pid, Child) ->
-    ok = debug(Name, Id, "runs as ~ts", [Pid]),
+-spec started(holt_children:config(), Id :: term(), pid(), holt_child:child()) -> ok.
+started(#{name := Name, debug := Debug}, Id, Pid, Child) ->
+    _ = Debug andalso log(notice, Name, Id, "runs as ~ts", [Pid]),
     _ =
         logger:allow(info, ?MODULE) andalso
             ?LOG_INFO(
