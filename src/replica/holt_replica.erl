@@ -58,6 +58,9 @@
 %% Polls in a row before the mailbox has its turn.
 -define(POLLS_MAX, 16).
 
+%% A message of this size is acknowledged at once, to keep its sender's window open.
+-define(BULK_BYTES, 4096).
+
 %% What the body of a delta begins with: docs/internals/wire.md.
 -define(DELTA, 1).
 
@@ -83,6 +86,8 @@
     %% The next poll that nothing asks for: its timer, and when in milliseconds of the
     %% monotonic clock.
     timer = undefined :: undefined | {reference(), integer()},
+    %% Whether `holt_work' is in the mailbox.
+    is_due = false :: boolean(),
     %% Messages nobody of this version sends.
     dropped = 0 :: non_neg_integer()
 }).
@@ -331,7 +336,9 @@ take(Message, #data{identity = Identity} = Data) ->
 
 -spec handle_message(term(), #data{}) -> {noreply, #data{}}.
 handle_message(holt_wake, Data) ->
-    {noreply, work(Data)};
+    {noreply, work_soon(Data)};
+handle_message(holt_work, Data) ->
+    {noreply, work(Data#data{is_due = false})};
 handle_message(holt_resume, #data{name = Name, roll = Roll} = Data) ->
     %% The table of members ended with the application.
     ok = holt_members:store(Name, holt_roll:members(Roll)),
@@ -345,8 +352,11 @@ handle_message({holt_data, Header, Body}, #data{name = Name} = Data) when
 ->
     %% What was refused has been counted.
     _ = deliver(Name, Header, Body, 0),
-    _ = is_delta(Body) andalso erlang:yield(),
-    {noreply, work(Data)};
+    _ = not Data#data.is_due andalso is_delta(Body) andalso erlang:yield(),
+    case byte_size(Body) < ?BULK_BYTES of
+        true -> {noreply, work_soon(Data)};
+        false -> {noreply, work(Data)}
+    end;
 handle_message({holt_nodes, _Nodes}, Data) ->
     %% For members that do not hear of other nodes by themselves.
     {noreply, Data};
@@ -608,6 +618,19 @@ deliver(Name, Header, Body, Offset) ->
 is_delta(<<?DELTA, _/binary>>) -> true;
 is_delta(_) -> false.
 
+%% One poll serves all messages that are in the mailbox now, so their acknowledgements are merged.
+-spec work_soon(#data{}) -> #data{}.
+work_soon(#data{is_due = true} = Data) ->
+    Data;
+work_soon(Data) ->
+    case process_info(self(), message_queue_len) of
+        {_, 0} ->
+            work(Data);
+        _ ->
+            self() ! holt_work,
+            Data#data{is_due = true}
+    end.
+
 -spec work(#data{}) -> #data{}.
 work(Data) ->
     answer_waiters(poll(?POLLS_MAX, Data)).
@@ -723,9 +746,14 @@ put(Id, Message, #data{name = Name, links = Links} = Data) ->
 
 -spec answer_waiters(#data{}) -> #data{}.
 answer_waiters(#data{waiters = Waiters} = Data) ->
-    Now = erlang:monotonic_time(millisecond),
-    Around = surroundings(Data),
-    wait_on(Now, Around, Data#data{waiters = holt_waiters:answer(Now, Around, Waiters)}).
+    case holt_waiters:count(Waiters) of
+        0 ->
+            Data;
+        _ ->
+            Now = erlang:monotonic_time(millisecond),
+            Around = surroundings(Data),
+            wait_on(Now, Around, Data#data{waiters = holt_waiters:answer(Now, Around, Waiters)})
+    end.
 
 %% For those who are left.
 -spec wait_on(integer(), holt_waiters:surroundings(), #data{}) -> #data{}.
@@ -735,7 +763,7 @@ wait_on(Now, Around, #data{waiters = Waiters} = Data) ->
         _ -> Data
     end.
 
-%% This is asked for after each message, and most of it is hardly ever needed.
+%% The fields that few conditions need are computed on demand.
 -spec surroundings(#data{}) -> holt_waiters:surroundings().
 surroundings(#data{name = Name, links = Links, roll = Roll} = Data) ->
     #{
