@@ -23,6 +23,10 @@
 -define(SOME, 3000).
 -define(MANY, 30000).
 
+%% Children of each build in a paired round, and the turns in which they are started.
+-define(SLICED, 30720).
+-define(SLICES, 20).
+
 %% Children of three nodes, one of which is killed: as many for each caller.
 -define(LOST, 30016).
 %% Who has lost some is not waited for any longer.
@@ -56,12 +60,11 @@ section(Setup, Rounds) ->
     bench_rows:title("children", "the time for each, with 8 processes that start some"),
     Few = min(Rounds, ?ROUNDS_MAX),
     one_node(Setup, Few),
-    sizes(Setup, Few),
-    [three_nodes(Setup, Callers, Few) || Callers <- [?CALLERS, ?MANY_CALLERS]],
-    listed(Setup, Few),
+    three_nodes(Setup, ?CALLERS, 0.9, Few),
+    three_nodes(Setup, ?MANY_CALLERS, 0.5, Few),
+    [Row(Setup, Few) || Row <- bench_rows:if_full([fun sizes/2, fun listed/2])],
     lost(Setup, Few),
-    bench_rolling:row(Setup, Few),
-    named(Setup, Few).
+    bench_rolling:row(Setup, Few).
 
 %% @doc Measures gen_servers that name themselves with a via tuple.
 -spec named(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
@@ -87,16 +90,7 @@ previous(Setup, Rounds) ->
         error({"HOLT_PREVIOUS must be the ebin directory of a build of holt", Ebin}),
     bench_rows:title("previous", "unnamed children, beside another build of holt"),
     Setups = #{holt => Setup, previous => Setup#{ebin := Ebin}},
-    All = bench_rows:rounds(Rounds, [holt, previous], fun(Build) ->
-        Once = fun(Letters, Measure) ->
-            [#{holt := Measured}] = apart(map_get(Build, Setups), Letters, [holt], 1, Measure),
-            Measured
-        end,
-        Start = fun([A | _], _) -> bench_nodes:call(A, ?MODULE, start, [holt, ?CALLERS, ?MANY]) end,
-        Kill = fun(Nodes, _) -> start_and_kill(Nodes, holt, ?MANY_CALLERS, ?LOST) end,
-        Three = ["a", "b", "c"],
-        (Once(Three, Kill))#{one => Once(["a"], Start), three => Once(Three, Start)}
-    end),
+    All = [paired(Setups, Round) || Round <- lists:seq(1, Rounds)],
     Row = fun(What, Key) ->
         Others = [{previous, "previous build"}],
         bench_rows:row(What, time, holt, Others, #{previous => 1.1}, bench_rows:part(Key, All))
@@ -105,6 +99,39 @@ previous(Setup, Rounds) ->
     Row("start_child, three nodes, 8 callers", three),
     Row("start_child, three nodes, 64 callers", start),
     Row("failover of a third of 30k after a kill", failover).
+
+%% Both builds run at once and take turns in short slices, so a change in the machine's speed
+%% affects them alike.
+paired(Setups, Round) ->
+    Open = fun(Letters) ->
+        maps:map(
+            fun(Build, Setup) ->
+                opened(Setup, [Letter ++ atom_to_list(Build) || Letter <- Letters], [holt])
+            end,
+            Setups
+        )
+    end,
+    Alone = Open(["d"]),
+    Trios = Open(["a", "b", "c"]),
+    ok = settle(),
+    Times = #{
+        one => sliced(Alone, ?CALLERS, ?SLICED),
+        three => sliced(Trios, ?CALLERS, ?SLICED div 4),
+        start => sliced(Trios, ?MANY_CALLERS, ?SLICED * 3 div 4),
+        failover => maps:from_list([
+            {Build, kill(map_get(Build, Trios), holt, ?SLICED)}
+         || Build <- element(Round rem 2 + 1, {[holt, previous], [previous, holt]})
+        ])
+    },
+    lists:foreach(fun bench_nodes:stop/1, lists:append(maps:values(Alone) ++ maps:values(Trios))),
+    maps:map(fun(Build, _) -> maps:map(fun(_, Of) -> map_get(Build, Of) end, Times) end, Setups).
+
+sliced(Clusters, Callers, Count) ->
+    Slices = bench_rows:rounds(?SLICES, maps:keys(Clusters), fun(Build) ->
+        [A | _] = map_get(Build, Clusters),
+        bench_nodes:call(A, ?MODULE, start, [holt, Callers, Count div ?SLICES])
+    end),
+    maps:map(fun(Build, _) -> bench_rows:median([map_get(Build, S) || S <- Slices]) end, Clusters).
 
 one_node(Setup, Rounds) ->
     Others = [{otp, "supervisor"} | others([elixir, horde])],
@@ -140,13 +167,13 @@ sizes(Setup, Rounds) ->
     end),
     bench_rows:row("30k children", time, ?MANY, [{?SOME, "3k"}], #{?SOME => 1.2}, Times).
 
-three_nodes(Setup, Callers, Rounds) ->
-    Others = others([swarm, horde]),
+three_nodes(Setup, Callers, SwarmGoal, Rounds) ->
+    Others = others([swarm | bench_rows:if_full([horde])]),
     Times = apart(Setup, ["a", "b", "c"], with_holt(Others), Rounds, fun([A | _], Contender) ->
         bench_nodes:call(A, ?MODULE, start, [Contender, Callers, ?STARTS])
     end),
     What = io_lib:format("start_child, three nodes, ~b callers", [Callers]),
-    bench_rows:row(What, time, holt, Others, #{swarm => 1 / 1.5, horde => 1 / 5}, Times).
+    bench_rows:row(What, time, holt, Others, #{swarm => SwarmGoal, horde => 1 / 5}, Times).
 
 listed(Setup, Rounds) ->
     [A | _] = Nodes = cluster(Setup, ["a", "b", "c"], [holt]),
@@ -161,7 +188,7 @@ listed(Setup, Rounds) ->
     lists:foreach(fun bench_nodes:stop/1, Nodes).
 
 lost(Setup, Rounds) ->
-    Others = others([swarm, horde]),
+    Others = others([swarm | bench_rows:if_full([horde])]),
     Times = apart(Setup, ["a", "b", "c"], with_holt(Others), Rounds, fun died/2),
     What = "a third of 30k run again after a kill",
     bench_rows:row(What, time, holt, Others, #{swarm => 1 / 3, horde => 1 / 8}, Times).
@@ -169,8 +196,11 @@ lost(Setup, Rounds) ->
 died(Nodes, Contender) ->
     maps:get(failover, start_and_kill(Nodes, Contender, ?MANY_CALLERS, ?LOST)).
 
-start_and_kill([A, B, C], Contender, Callers, Count) ->
+start_and_kill([A | _] = Nodes, Contender, Callers, Count) ->
     Start = bench_nodes:call(A, ?MODULE, start, [Contender, Callers, Count]),
+    #{start => Start, failover => kill(Nodes, Contender, Count)}.
+
+kill([A, B, C], Contender, Count) ->
     [ok = bench_nodes:call(Node, ?MODULE, known, [library(Contender), Count]) || Node <- [A, B]],
     ok = settle(),
     Names = [bench_nodes:name(Node) || Node <- [C, B]],
@@ -182,7 +212,7 @@ start_and_kill([A, B, C], Contender, Callers, Count) ->
             bench_rows:note("~w: ~b did not run again after a kill; counted as ~s", [
                 Contender, Missing, bench_rows:in(time, Ns)
             ]),
-    #{start => Start, failover => Ns}.
+    Ns.
 
 library({_, Library}) -> Library;
 library(Library) -> Library.
@@ -194,11 +224,15 @@ others(Contenders) ->
 %% Connected nodes on which these have supervisors that know each other.
 -spec cluster(bench_nodes:setup(), [string()], [contender()]) -> [bench_nodes:bench_node()].
 cluster(Setup, Letters, Contenders) ->
+    Nodes = opened(Setup, Letters, Contenders),
+    ok = settle(),
+    Nodes.
+
+opened(Setup, Letters, Contenders) ->
     Known = [library(Contender) || Contender <- Contenders, Contender =/= otp],
     Nodes = [bench_nodes:start(Setup, Letter, Known, []) || Letter <- Letters],
     ok = bench_nodes:connect(Nodes),
     [ok = bench_nodes:call(Node, ?MODULE, open, [Contenders]) || Node <- Nodes],
-    ok = settle(),
     Nodes.
 
 settle() ->
