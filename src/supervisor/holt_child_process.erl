@@ -42,9 +42,10 @@ linked(Pid, Started) ->
 stop(Pid, _Reason, brutal_kill, Child) ->
     stop(Pid, kill, infinity, Child);
 stop(Pid, Reason, Shutdown, {Name, Id}) ->
+    %% An exit after the monitor counts as caused by the signal, so nothing may wait between them.
+    IsForeign = Reason =/= kill andalso is_foreign(Pid),
     Monitor = monitor(process, Pid),
-    _ = Reason =/= kill andalso is_foreign(Pid) andalso
-        (Pid ! {system, {self(), Monitor}, {terminate, Reason}}),
+    _ = IsForeign andalso (Pid ! {system, {self(), Monitor}, {terminate, Reason}}),
     true = exit(Pid, Reason),
     receive
         {'DOWN', Monitor, process, Pid, noproc} -> {exited, own_reason(Pid)};
