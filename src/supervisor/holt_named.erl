@@ -50,7 +50,8 @@ has_started(Applications) ->
     {pid(), holt_child_process:started()} | ignore | {error, term()}.
 start(_Id, Child, #{names := none} = Config) ->
     holt_child_process:start(Child, Config);
-start(Id, Child, #{names := #{registry := Registry, start_ms := Ms}, process := Process} = Config) ->
+start(Id, Child, Config) ->
+    #{names := #{registry := Registry, start_ms := Ms}, process := Process} = Config,
     case holt_nif:whereis(Registry, Id) of
         Holder when is_pid(Holder) ->
             refused(Registry, Id, {already_registered, Holder});
