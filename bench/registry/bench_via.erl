@@ -7,25 +7,30 @@
 %% On the conductor
 -export([section/2]).
 %% On a node
--export([start_servers/0, prepare/1, run/2]).
+-export([start_servers/1, prepare/2, run/2]).
 -export([init/1, handle_call/3, handle_cast/2]).
 
--define(SERVERS, 100000).
 %% The contenders take turns after this many calls, so that all meet the same conditions.
 -define(STRETCH, 200).
 
 -spec section(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
 section(Setup, Rounds) ->
-    bench_rows:title("via", "gen_server:call to one of 100,000 servers"),
-    bench_nodes:with(Setup, ["a", "b"], [elixir, syn, horde], fun([A, B], Contenders, Beside) ->
-        ok = bench_nodes:call(A, ?MODULE, start_servers, []),
-        ok = bench_nodes:call(A, ?MODULE, prepare, [Contenders]),
-        ok = bench_nodes:call(B, ?MODULE, prepare, [Contenders -- [elixir]]),
-        row("local call", A, Beside, 100, Rounds),
-        row("remote call", B, lists:keydelete(elixir, 1, Beside), 15, Rounds)
+    bench_rows:title("via", "a gen_server call to a random server"),
+    rows(Setup, 100000, [elixir, syn | bench_rows:if_full([horde])], Rounds),
+    rows(Setup, 10000, [horde], Rounds).
+
+-spec rows(bench_nodes:setup(), pos_integer(), [bench_peers:contender()], pos_integer()) -> ok.
+rows(Setup, Servers, Others, Rounds) ->
+    bench_nodes:with(Setup, ["a", "b"], Others, fun([A, B], Contenders, Beside) ->
+        ok = bench_nodes:call(A, ?MODULE, start_servers, [Servers]),
+        ok = bench_nodes:call(A, ?MODULE, prepare, [Servers, Contenders]),
+        ok = bench_nodes:call(B, ?MODULE, prepare, [Servers, Contenders -- [elixir]]),
+        Count = bench_rows:thousands(Servers),
+        row([Count, " local servers"], A, Beside, 100, Rounds),
+        row([Count, " remote servers"], B, lists:keydelete(elixir, 1, Beside), 15, Rounds)
     end).
 
--spec row(string(), bench_nodes:bench_node(), [bench_rows:other()], Count, Count) -> ok when
+-spec row(iodata(), bench_nodes:bench_node(), [bench_rows:other()], Count, Count) -> ok when
     Count :: pos_integer().
 row(What, Node, Beside, Turns, Rounds) ->
     Contenders = [holt, pid | [Who || {Who, _} <- Beside]],
@@ -37,23 +42,23 @@ row(What, Node, Beside, Turns, Rounds) ->
     bench_rows:row(What, time, holt, [{pid, "a call by pid"} | Beside], Goals, Times).
 
 %% @doc Starts the servers, each with a name in every library.
--spec start_servers() -> ok.
-start_servers() ->
+-spec start_servers(pos_integer()) -> ok.
+start_servers(Count) ->
     lists:foreach(
         fun(Key) -> {ok, _} = gen_server:start(?MODULE, Key, []) end,
-        tuple_to_list(bench_names:keys(tuple, ?SERVERS))
+        tuple_to_list(bench_names:keys(tuple, Count))
     ).
 
 %% @doc Waits for all names and checks that the libraries agree on them.
--spec prepare([bench_peers:contender()]) -> ok.
-prepare(Contenders) ->
-    [ok = bench_names:await(Who, ?SERVERS) || Who <- Contenders],
+-spec prepare(pos_integer(), [bench_peers:contender()]) -> ok.
+prepare(Count, Contenders) ->
+    [ok = bench_names:await(Who, Count) || Who <- Contenders],
     Servers = [
         begin
             [Pid] = lists:usort([bench_peers:find(Who, Key) || Who <- Contenders]),
             {Key, Pid}
         end
-     || Key <- tuple_to_list(bench_names:keys(tuple, ?SERVERS))
+     || Key <- tuple_to_list(bench_names:keys(tuple, Count))
     ],
     persistent_term:put(?MODULE, list_to_tuple(Servers)).
 
@@ -69,9 +74,10 @@ run(Contenders, Turns) ->
 -spec stretch(atom()) -> float().
 stretch(Who) ->
     Servers = persistent_term:get(?MODULE),
+    Count = tuple_size(Servers),
     Names = [
         name(Who, {user, Id}, Pid)
-     || _ <- lists:seq(1, ?STRETCH), {{_, Id}, Pid} <- [element(rand:uniform(?SERVERS), Servers)]
+     || _ <- lists:seq(1, ?STRETCH), {{_, Id}, Pid} <- [element(rand:uniform(Count), Servers)]
     ],
     Start = bench_names:now_ns(),
     lists:foreach(fun(Name) -> pong = gen_server:call(Name, ping) end, Names),

@@ -13,22 +13,29 @@
 
 static struct bench_world world;
 
-/* Unlike bench_wait(), lets each member finish before the next one runs:
+/* Unlike bench_run(), lets each member finish before the next one runs:
  * taking turns would evict its state from the CPU's cache at every message. */
+static void
+run(void)
+{
+  for (bool busy = true; busy;) {
+    busy = false;
+    for (size_t i = 0; i < world.count; i++) {
+      while (bench_step(&world, i)) {
+        busy = true;
+      }
+    }
+  }
+}
+
 static void
 advance(uint64_t duration_ms)
 {
+  run();
   for (uint64_t passed_ms = 0; passed_ms < duration_ms; passed_ms += STEP_MS) {
     world.now.mono_ms += STEP_MS;
     world.now.wall_ms += STEP_MS;
-    for (bool busy = true; busy;) {
-      busy = false;
-      for (size_t i = 0; i < world.count; i++) {
-        while (bench_step(&world, i)) {
-          busy = true;
-        }
-      }
-    }
+    run();
   }
 }
 
