@@ -23,7 +23,7 @@ holt_prefetch(const void *address)
 {
 #ifdef __GNUC__
   __builtin_prefetch(address);
-  /* Without a side effect, gcc drops calls of a function that only prefetches. */
+  /* Otherwise gcc drops calls of a function that only prefetches. */
   __asm__ volatile("");
 #else
   (void)address;
