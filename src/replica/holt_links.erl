@@ -45,6 +45,7 @@
 
 -record(links, {
     name :: atom(),
+    keys :: atom(),
     peers = #{} :: #{holt_nif:peer() => #peer{}},
     ids = #{} :: #{member() => holt_nif:peer()},
     monitors = #{} :: #{reference() => holt_nif:peer()},
@@ -57,9 +58,9 @@
 -opaque links() :: #links{}.
 
 %% @doc No links yet.
--spec new(Name :: atom()) -> links().
-new(Name) ->
-    #links{name = Name, loss = holt_loss:load()}.
+-spec new(holt_options:config()) -> links().
+new(#{name := Name, keys := Keys}) ->
+    #links{name = Name, keys = Keys, loss = holt_loss:load()}.
 
 %% @doc Greet a member: there is a link to its node.
 %%
@@ -77,6 +78,7 @@ meet(Member, #links{name = Name, ids = Ids} = Links) ->
 hello(Member, Pid, Bytes, #links{name = Name} = Links) ->
     case holt_nif:hello(Name, Member, Bytes) of
         Id when is_integer(Id) -> bind(Id, Pid, know(Id, Member, Links));
+        {refused, policy} -> {false, refuse(policy, mismatch(Bytes, Links), Member, Links)};
         Refused -> {false, know(Refused, Member, Links)}
     end.
 
@@ -97,22 +99,35 @@ know({_, Reason}, Member, Links) ->
 
 %% @doc Say that somebody cannot take part, unless that was said.
 -spec refuse(Reason :: atom(), member(), links()) -> links().
-refuse(Reason, Member, #links{name = Name, noticed = Noticed} = Links) ->
+refuse(Reason, Member, Links) ->
+    refuse(Reason, "", Member, Links).
+
+-spec refuse(Reason :: atom(), Advice :: io_lib:chars(), member(), links()) -> links().
+refuse(Reason, Advice, Member, #links{name = Name, noticed = Noticed} = Links) ->
     case Noticed of
         #{Member := Reason} ->
             Links;
         #{} when map_size(Noticed) >= ?NOTICED_MAX ->
-            refuse(Reason, Member, Links#links{noticed = #{}});
+            refuse(Reason, Advice, Member, Links#links{noticed = #{}});
         #{} ->
             _ =
                 holt_log:may_say(Name, refusals) andalso
                     ?LOG_NOTICE(
-                        "holt: instance ~p cannot sync with ~p: ~p",
-                        [Name, Member, Reason],
+                        "holt: instance ~p cannot sync with ~p: ~p~s",
+                        [Name, Member, Reason, Advice],
                         holt_log:meta(Name, #{member => Member, reason => Reason})
                     ),
             Links#links{noticed = Noticed#{Member => Reason}}
     end.
+
+-spec mismatch(Hello :: binary(), links()) -> io_lib:chars().
+mismatch(Bytes, #links{keys = Keys}) ->
+    Types = #{1 => unique, 2 => 'duplicate or group', 3 => map, 4 => children},
+    Theirs = maps:get(policy(Bytes) band 16#ff, Types, unknown),
+    io_lib:format(
+        " (type ~s here, ~s there); start both with the same module and keys option, or rename one",
+        [Keys, Theirs]
+    ).
 
 %% The process behind a peer.
 -spec bind(holt_nif:peer(), pid(), links()) -> {boolean(), links()}.
@@ -132,6 +147,23 @@ bind(Id, Pid, #links{peers = Peers} = Links) ->
                 monitors = Monitors#{Monitor => Id}
             }}
     end.
+
+%% What a hello says of its sender: docs/internals/wire.md.
+-spec policy(Hello :: binary()) -> non_neg_integer().
+policy(<<16#48, _Min, _Max, Bytes/binary>>) ->
+    {NameSize, Name} = number(Bytes),
+    <<_:NameSize/binary, NodeBytes/binary>> = Name,
+    {NodeSize, Node} = number(NodeBytes),
+    <<_:NodeSize/binary, _Actor:64, _Creation:32, _Sessions:128, Policy:64, _/binary>> = Node,
+    Policy.
+
+%% The native code has found it to be well made.
+-spec number(binary()) -> {non_neg_integer(), binary()}.
+number(<<0:1, Low:7, Rest/binary>>) ->
+    {Low, Rest};
+number(<<1:1, Low:7, Rest/binary>>) ->
+    {High, More} = number(Rest),
+    {High bsl 7 bor Low, More}.
 
 %% Tell hidden nodes of a new member: nobody else tells them which nodes there are.  One
 %% that is too busy to hear it is told by the others.
