@@ -73,6 +73,9 @@ holt__map_event(struct holt_replica *replica, enum holt_sync_event event,
     } else if (map->pull.actor == peer->actor) {
       map->pull.reports = 0;
     }
+    if (map->pull.peer == NULL) {
+      holt__merge_discard(map); /* An unfinished holt_map_load(). */
+    }
     holt__push_end(replica, peer);
     holt__status_forget(replica, peer);
     holt_queue_drop(&state->inbox, replica->mem, state->inbox.end);

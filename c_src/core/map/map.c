@@ -26,19 +26,26 @@ holt__map_is_newer(const struct holt_replica *replica,
                               holt_entry_dot(entries, right));
 }
 
+bool
+holt__map_outranks(const struct holt_replica *replica,
+                   const struct holt_map_entry *left,
+                   const struct holt_map_entry *right)
+{
+  return left->type == HOLT_ENTRY_CLAIM
+           ? holt_map_hooks(replica)->outranks(replica, left, right)
+           : holt__map_is_newer(replica, left, right);
+}
+
 const struct holt_map_entry *
 holt__map_winner(const struct holt_replica *replica,
                  const struct holt_siblings *siblings)
 {
-  const struct holt_map_hooks *const hooks = holt_map_hooks(replica);
   const struct holt_map_entry *winner = NULL;
   for (size_t i = 0; i < siblings->count; i++) {
     const struct holt_map_entry *const entry =
       holt_entry_at(holt_entries_of(replica), siblings->visible[i]);
     if (entry->type != HOLT_ENTRY_ANCHOR &&
-        (winner == NULL ||
-         (hooks != NULL ? hooks->outranks(replica, entry, winner)
-                        : holt__map_is_newer(replica, entry, winner)))) {
+        (winner == NULL || holt__map_outranks(replica, entry, winner))) {
       winner = entry;
     }
   }

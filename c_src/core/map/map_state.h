@@ -38,7 +38,7 @@
 #define HOLT_LOG_BYTES_MAX 4194304u
 #endif
 
-/* A key with more than twice this many siblings keeps the newest this many. */
+/* A key with more than twice this many siblings keeps the best this many. */
 #define HOLT_SIBLINGS_KEPT 16u
 
 /* One unit of a budget applies one entry, copies this many bytes, or passes
@@ -274,6 +274,11 @@ bool holt__map_is_newer(const struct holt_replica *replica,
                         const struct holt_map_entry *left,
                         const struct holt_map_entry *right);
 
+/* Orders siblings of one type: claims by rank, others as above. */
+bool holt__map_outranks(const struct holt_replica *replica,
+                        const struct holt_map_entry *left,
+                        const struct holt_map_entry *right);
+
 /* update.c.  After HOLT_ERR_NOMEM no entry has changed. */
 
 /* Replaces the siblings with an entry, or with none for HOLT_ENTRY_NONE.  For
@@ -290,8 +295,8 @@ int holt__map_apply_delta(struct holt_replica *replica,
 int holt__map_apply_marks(struct holt_replica *replica,
                           const struct holt_map_entry *entry);
 
-/* Makes room for one more dot in the frontier. */
-int holt__map_reserve_head(struct holt_replica *replica);
+/* Makes room in the frontier for a dot of this origin. */
+int holt__map_reserve_head(struct holt_replica *replica, uint32_t origin);
 
 /* frontier.c */
 

@@ -217,7 +217,7 @@ mark(struct holt_replica *replica)
   const bool unseen =
     item_end(item) > holt_context_last(&entries->context, item->origin).seq;
   if (item->tag == HOLT_CHUNK_HEAD && unseen && !holt_mutant(HEADS_LOST)) {
-    if (holt__map_reserve_head(replica) != 0) {
+    if (holt__map_reserve_head(replica, item->origin) != 0) {
       return HOLT_ERR_NOMEM;
     }
     holt__frontier_add(map, item->origin, item_end(item));

@@ -192,11 +192,13 @@ holt__pull_poll(struct holt_replica *replica, const struct holt_time *now)
 }
 
 static void
-write_known(const struct holt_context *context, struct holt_buf *out)
+write_known(const struct holt_entries *entries, struct holt_buf *out)
 {
+  const struct holt_context *const context = &entries->context;
+  const uint64_t most = holt_earlier(entries->index.count, REQUEST_DOTS);
   uint32_t origin = context->count;
-  for (size_t count = 0; origin > 0 && count < REQUEST_DOTS &&
-                         context->count - origin < REQUEST_STEPS;
+  for (size_t count = 0;
+       origin > 0 && count < most && context->count - origin < REQUEST_STEPS;
        origin--) {
     if (holt_origin_at(context, origin)->first != 0) {
       holt_dot_write(out, holt_context_last(context, origin));
@@ -220,7 +222,7 @@ holt__pull_send(struct holt_replica *replica, struct holt_peer *peer,
   holt_buf_clear(&replica->out);
   holt_map_packet_write(&replica->out, HOLT_PACKET_MAP_PULL, &request);
   if (request.offset == 0) {
-    write_known(&map->entries.context, &replica->out);
+    write_known(&map->entries, &replica->out);
   }
   if (!holt__send(replica, peer, effect, LAST_MAP_PULL, replica->mono_ms)) {
     return false;

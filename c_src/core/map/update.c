@@ -219,6 +219,22 @@ is_crowded(const struct holt_siblings *siblings)
          !holt_mutant(UNPRUNED);
 }
 
+/* Merging anchors takes a new claim from every member that sees them.  Too many
+ * claims are only pruned, or those answers would crowd the key again. */
+static bool
+has_excess_anchors(const struct holt_entries *entries,
+                   const struct holt_siblings *siblings)
+{
+  size_t anchors = 0;
+  for (size_t i = 0; i < siblings->count && is_crowded(siblings); i++) {
+    if (holt_entry_at(entries, siblings->visible[i])->type ==
+        HOLT_ENTRY_ANCHOR) {
+      anchors++;
+    }
+  }
+  return anchors > HOLT_SIBLINGS_KEPT;
+}
+
 static void
 set_anchor(struct holt_map_entry *claim, struct holt_dot anchor)
 {
@@ -278,7 +294,7 @@ overwrite(struct holt_replica *replica, const struct holt_siblings *siblings,
   publish(replica, &update, &payload);
 }
 
-/* Removes all siblings but the newest `kept`. */
+/* Removes all siblings but the best `kept` of each type. */
 static void
 prune(struct holt_replica *replica, const struct holt_siblings *siblings,
       size_t kept)
@@ -290,14 +306,16 @@ prune(struct holt_replica *replica, const struct holt_siblings *siblings,
   for (size_t i = 0; i < siblings->count; i++) {
     const struct holt_map_entry *const entry =
       holt_entry_at(entries, siblings->visible[i]);
-    size_t newer = 0;
-    for (size_t j = 0; j < siblings->count && newer < kept; j++) {
-      newer += holt__map_is_newer(
-                 replica, holt_entry_at(entries, siblings->visible[j]), entry)
-                 ? 1
-                 : 0;
+    size_t better = 0;
+    for (size_t j = 0; j < siblings->count && better < kept; j++) {
+      const struct holt_map_entry *const other =
+        holt_entry_at(entries, siblings->visible[j]);
+      if (other->type == entry->type &&
+          holt__map_outranks(replica, other, entry)) {
+        better++;
+      }
     }
-    if (newer == kept) {
+    if (better == kept) {
       update.removed[update.removed_count++] = holt_entry_dot(entries, entry);
     }
     payload.key = entry->bytes;
@@ -345,13 +363,17 @@ holt__map_write(struct holt_replica *replica,
   return 0;
 }
 
-/* Any write, even an empty one, becomes the only head. */
+/* Any write, even an empty one, becomes the only head.  On other members it is
+ * one more, so only a new origin prompts it: otherwise members behind a relay
+ * could answer each other for ever. */
 int
-holt__map_reserve_head(struct holt_replica *replica)
+holt__map_reserve_head(struct holt_replica *replica, uint32_t origin)
 {
   static const struct holt_siblings none;
   struct holt_map *const map = holt_map_of(replica);
-  if (holt__frontier_size(map) > FRONTIER_MIN + 2 * replica->peer_count) {
+  const bool is_new = holt_context_last(&map->entries.context, origin).seq == 0;
+  const size_t peers = is_new ? replica->peer_count : HOLT_PEERS_MAX;
+  if (holt__frontier_size(map) > FRONTIER_MIN + 2 * peers) {
     if (reserve_origin(replica) != 0) {
       return HOLT_ERR_NOMEM;
     }
@@ -390,7 +412,7 @@ reasserted(const struct holt_replica *replica, const struct update *update)
   }
   const bool contested =
     holt__map_is_contested(replica, &update->after) || former != winner;
-  return is_crowded(&update->after) ||
+  return has_excess_anchors(entries, &update->after) ||
              (contested && hooks->reasserts(replica, winner, winner))
            ? winner
            : NULL;
@@ -465,7 +487,7 @@ holt__map_apply_delta(struct holt_replica *replica,
   holt__map_find(replica, delta->payload.key, delta->payload.key_size,
                  &siblings);
   update_begin(&update, &siblings);
-  if (origin == 0 || holt__map_reserve_head(replica) != 0 ||
+  if (origin == 0 || holt__map_reserve_head(replica, origin) != 0 ||
       !decode(&map->entries, delta, origin, &update) ||
       remote_prepare(replica, &update, delta->payload.key_size, &reply) != 0) {
     for (size_t i = 0; i < update.added_count; i++) {
