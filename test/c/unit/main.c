@@ -60,6 +60,21 @@
   XX(follow)                                                                   \
   XX(map)                                                                      \
   XX(channel)                                                                  \
+  XX(queue)                                                                    \
+  XX(join)                                                                     \
+  XX(context)                                                                  \
+  XX(entries)                                                                  \
+  XX(frontier)                                                                 \
+  XX(update)                                                                   \
+  XX(snapshot)                                                                 \
+  XX(merge)                                                                    \
+  XX(save)                                                                     \
+  XX(pull)                                                                     \
+  XX(push)                                                                     \
+  XX(outbox)                                                                   \
+  XX(inbox)                                                                    \
+  XX(status)                                                                   \
+  XX(map_packet)                                                               \
   XX(children)                                                                 \
   XX(duties)                                                                   \
   XX(vacancy)                                                                  \

@@ -15,6 +15,15 @@ maps_init(struct maps *maps, unsigned ends)
 }
 
 void
+maps_init_apart(struct maps *maps, unsigned ends)
+{
+  pair_begin(&maps->pair, &maps->heap, HOLT_POLICY_MAP, ends, 0);
+  for (unsigned at = 0; at < ends; at++) {
+    maps->pair.replica[at]->tuning.message_bytes_max = 200;
+  }
+}
+
+void
 maps_deinit(struct maps *maps)
 {
   pair_end(&maps->pair, &maps->heap);

@@ -16,6 +16,9 @@ struct maps {
 
 /* So many ends, which have met. */
 void maps_init(struct maps *maps, unsigned ends);
+
+/* Ends that have not met, and whose packets hold only a few entries. */
+void maps_init_apart(struct maps *maps, unsigned ends);
 void maps_deinit(struct maps *maps);
 
 /* At one end; values are texts of at most 57 bytes. */
