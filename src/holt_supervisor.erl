@@ -477,7 +477,7 @@ do_explain(Name, Id) ->
             {error, not_found};
         {Known, Value, Member, _Actor, Generation, Epoch, IsConfirmed} ->
             State = holt_child:seen(Known, holt_nif:children_quorate(Name)),
-            Said = said(State, Value),
+            {Said, _} = holt_child:decode(Value),
             Explanation = #{
                 supervisor => Name,
                 id => Id,
@@ -492,14 +492,8 @@ do_explain(Name, Id) ->
             maps:merge(Explanation, told(State, Name, Id))
     end.
 
-%% Of one that has ended nothing is kept but that.
--spec said(holt_nif:child_state(), binary()) -> holt_child:state() | ended.
-said(ended, _Value) -> ended;
-said(_State, Value) -> element(1, holt_child:decode(Value)).
-
--spec state(holt_nif:child_state(), holt_child:state() | ended) ->
-    running | restarting | quarantined | waiting | ended.
-state(ended, _) -> ended;
+-spec state(holt_nif:child_state(), holt_child:state()) ->
+    running | restarting | quarantined | waiting.
 state(absent, _) -> waiting;
 state(_, {moving, _}) -> waiting;
 state(_, Pid) when is_pid(Pid) -> running;

@@ -131,9 +131,6 @@ nif_child_give(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 static ERL_NIF_TERM
 term_of_state(const struct holt_child *child)
 {
-  if (child->ended) {
-    return nif_atoms.ended;
-  }
   if (child->here) {
     return nif_atoms.here;
   }
@@ -153,7 +150,7 @@ term_of_child(ErlNifEnv *env, const struct holt_child *child)
 }
 
 /* child_get(Name, Id) ->
- *     {here | present | absent | ended, ValueBin, Member | undefined, Actor,
+ *     {here | present | absent, ValueBin, Member | undefined, Actor,
  *      Generation, Epoch, IsConfirmed} | none | {invalid, Reason}. */
 ERL_NIF_TERM
 nif_child_get(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])

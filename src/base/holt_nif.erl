@@ -216,9 +216,8 @@
 -type sample() ::
     {Metric :: atom(), none | {member, member()} | {Label :: atom(), Value :: atom()}, integer()}.
 
-%% `here': we are to run it; `present', `absent': another member, which is there or not;
-%% `ended': nobody is.
--type child_state() :: here | present | absent | ended.
+%% `here': we are to run it; `present', `absent': another member, which is there or not.
+-type child_state() :: here | present | absent.
 -type child() ::
     {child_state(), Value :: binary(), member() | undefined, actor() | 0,
         Generation :: pos_integer(), Epoch :: pos_integer(), IsConfirmed :: boolean()}.

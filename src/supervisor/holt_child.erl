@@ -261,18 +261,18 @@ unpack(Child) ->
 is_packed(#{start := {_, _, Arguments}}) ->
     not is_list(Arguments).
 
-%% @doc Reads the record of a child that has not ended, and where its owner is.
+%% @doc Reads the record of a child, and where its owner is.
 -spec read(Name :: atom(), Id :: term()) -> {here | present | absent, state(), child()} | none.
 read(Name, Id) ->
     case holt_nif:child_get(Name, Id) of
-        {Owner, Value, _, _, _, _, _} when Owner =/= ended ->
+        {Owner, Value, _, _, _, _, _} ->
             {State, Child} = decode(Value),
             {Owner, State, Child};
         _ ->
             none
     end.
 
-%% @doc Folds over the records of the children that have not ended.
+%% @doc Folds over the records of all children.
 -spec fold(
     atom(), fun((Id :: term(), holt_nif:child_state(), Value :: binary(), Acc) -> Acc), Acc
 ) -> Acc | holt_nif:invalid().
@@ -299,12 +299,7 @@ fold(Name, Fun, Acc, Cursor) ->
             {invalid, Cause};
         {Slice, Next} ->
             More = lists:foldl(
-                fun
-                    ({_, ended, _}, A) -> A;
-                    ({Id, State, Value}, A) -> Fun(Id, State, Value, A)
-                end,
-                Acc,
-                Slice
+                fun({Id, State, Value}, A) -> Fun(Id, State, Value, A) end, Acc, Slice
             ),
             case Next of
                 done -> More;

@@ -132,7 +132,7 @@ call(Keeper, Request) ->
 %% says what is, or whether it belongs on another member by now.  `dismiss': stop the child unless
 %% this member is still to run it.
 -spec cast(Keeper :: pid(), Request) -> ok when
-    Request :: {stop, fate(), Reason :: term()} | look | dismiss | balance | holt_orders:order().
+    Request :: {stop, fate(), term()} | look | ended | dismiss | balance | holt_orders:order().
 cast(Keeper, Request) ->
     gen_server:cast(Keeper, Request).
 
@@ -261,6 +261,8 @@ loop(#data{name = Name, id = Id, child = Child} = Data) ->
             rest(dismiss(Data));
         {'$gen_cast', {stop, Fate, Reason}} ->
             stop(Fate, Reason, Data);
+        {'$gen_cast', ended} ->
+            rest(look(Data#data{backup = none}));
         {'$gen_cast', look} ->
             rest(look(Data));
         {'$gen_cast', balance} ->

@@ -28,5 +28,5 @@
     %% A hash of the members at the time of a move on request, or of a refusal to move.
     pinned = none :: none | non_neg_integer(),
     %% The record of a temporary child, which the other side of a netsplit ends.
-    backup = none :: none | {Generation :: pos_integer(), Value :: binary()}
+    backup = none :: none | binary()
 }).

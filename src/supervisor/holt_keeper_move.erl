@@ -163,14 +163,11 @@ resolve(Id, Packed, #{name := Name, handoff_ms := Ms}) ->
     end.
 
 %% A member that takes over a temporary child presumes it dead and ends its record.  If that was a
-%% netsplit, the child still runs here and gets a new record.  A user who terminates the child of an
-%% unreachable member leaves that member as the owner.
+%% netsplit, the child still runs here and gets a new record.
 -spec revive(holt_nif:child() | none | holt_nif:invalid(), #data{}) -> boolean().
-revive({ended, _, _, Owner, Generation, _, _}, #data{backup = {Generation, Value}} = Data) ->
-    #data{name = Name, child = Pid} = Data,
+revive(none, #data{child = Pid, backup = Value} = Data) when is_pid(Pid), is_binary(Value) ->
     {_, Child} = holt_child:decode(Value),
-    {Self, _} = holt_nif:version(Name),
-    case is_pid(Pid) andalso Owner =/= Self andalso say(Pid, Child, true, Data) of
+    case say(Pid, Child, true, Data) of
         {ok, _} -> true;
         _ -> false
     end;

@@ -26,7 +26,7 @@ is_kept(_State, #data{name = Name, restart = temporary}) ->
 is_kept(_State, _Data) ->
     true.
 
-%% Without anything to carry, the record has the form that earlier releases read in full.
+%% Without anything to carry, the short form saves a write.
 -spec moving(holt_nif:member() | line, holt_child:move()) -> holt_child:state().
 moving(To, Move) ->
     case maps:filter(fun(Key, Value) -> Key =/= to andalso Value =/= #{} end, Move) of
@@ -45,7 +45,7 @@ now_ms() ->
 -spec with_backup(#data{}) -> #data{}.
 with_backup(#data{name = Name, id = Id, child = Pid} = Data) ->
     case is_pid(Pid) andalso not is_kept(Pid, Data) andalso holt_nif:child_get(Name, Id) of
-        {here, Value, _, _, Generation, _, _} -> Data#data{backup = {Generation, Value}};
+        {here, Value, _, _, _, _, _} -> Data#data{backup = Value};
         _ -> Data
     end.
 

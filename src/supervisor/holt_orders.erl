@@ -77,7 +77,7 @@ start(Name, Id, Child, Tried, Try) ->
         {absent, _, _, _, _, _, _} when Try < ?TRIES_MAX ->
             %% Somebody is about to take it over.
             again(Name, Id, Child, Tried, Try);
-        {State, Value, _, _, _, _, _} when State =/= ended ->
+        {_, Value, _, _, _, _, _} ->
             {error, existing(element(1, holt_child:decode(Value)))};
         _ ->
             case holt_distribution:choose(Name, Id, Child, Tried) of
@@ -158,7 +158,7 @@ give(Name, Id, Order, None, Try) ->
         {invalid, Cause} ->
             {invalid, Cause};
         Child ->
-            IsKnown = Child =/= none andalso element(1, Child) =/= ended,
+            IsKnown = Child =/= none,
             Again = fun(Then) ->
                 receive
                 after ?PAUSE_MS * Try -> give(Name, Id, Order, Then, Try + 1)
@@ -331,7 +331,10 @@ obey_kept(_Name, _Id, Order, Keeper) ->
 %% It is to run here, and does not yet; or nobody is there who would run it.
 -spec obey_record(atom(), term(), order()) -> term().
 obey_record(Name, Id, Order) when Order =:= stop; Order =:= delete; Order =:= release ->
-    ended(end_record(Name, Id));
+    case is_presumed_dead(Name, Id) of
+        true -> {error, not_found};
+        false -> ended(end_record(Name, Id))
+    end;
 obey_record(Name, Id, Order) when element(1, Order) =:= move; element(1, Order) =:= resolve ->
     case holt_child:read(Name, Id) of
         none -> {error, not_found};
@@ -340,11 +343,22 @@ obey_record(Name, Id, Order) when element(1, Order) =:= move; element(1, Order) 
 obey_record(_Name, _Id, _Order) ->
     {error, not_found}.
 
+%% A temporary child is presumed to have died with its member.  If it has not, it gets a new record
+%% after the netsplit, so a termination must not report success.
+-spec is_presumed_dead(atom(), term()) -> boolean().
+is_presumed_dead(Name, Id) ->
+    case holt_child:read(Name, Id) of
+        {_, Pid, #{restart := temporary}} when is_pid(Pid), node(Pid) =/= node() ->
+            not maps:get(restart_temporary_on_node_down, holt_children:config(Name));
+        _ ->
+            false
+    end.
+
 %% A keeper may have come since we looked, and have started it.
 -spec end_record(atom(), term()) -> {ok, holt_nif:seq()} | {error, atom()} | holt_nif:invalid().
 end_record(Name, Id) ->
     Ended = holt_nif:child_end(Name, Id),
-    _ = [holt_keeper:cast(Keeper, look) || {ok, Keeper} <- [holt_keepers:find(Name, Id)]],
+    _ = [holt_keeper:cast(Keeper, ended) || {ok, Keeper} <- [holt_keepers:find(Name, Id)]],
     Ended.
 
 -spec ended(term()) -> {done, ok, holt_nif:seq()} | {error, not_found}.

@@ -392,11 +392,11 @@ holt_children_next(struct holt_replica *replica, const struct holt_time *now,
   if (replica->goodbye != 0) {
     return; /* Others take over. */
   }
-  holt__vacancies_look(replica, now);
   if (now->mono_ms >= children->retry_ms) {
     children->retry_ms = UINT64_MAX;
     holt__duties_look(replica, HOLT_SAY_NEWS);
   }
+  holt__vacancies_look(replica, now);
   holt__hearing_look(replica);
   while (budget > 0) {
     const struct holt_notice *const notice = notice_next(replica);

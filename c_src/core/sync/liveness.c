@@ -332,15 +332,13 @@ release(struct holt_replica *replica, struct holt_actor *actor)
 static void
 release_departed(struct holt_replica *replica)
 {
-  const uint64_t kept_ms =
-    HOLT_ENDED_INTERVALS * replica->tuning.vector_interval_ms;
   size_t departed = 0;
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
     if (!actor->gone && !holt_present(actor) &&
         (++departed > HOLT_DEPARTED_MAX ||
          (actor->ended &&
-          replica->mono_ms >= holt_presence_of(actor)->ended_ms + kept_ms))) {
+          replica->mono_ms >= holt_presence_of(actor)->release_ms))) {
       holt__sight_absent(replica, actor, replica->mono_ms);
       release(replica, actor);
     }
@@ -384,6 +382,9 @@ holt__liveness_due_ms(const struct holt_replica *replica)
   for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
     const struct holt_presence *const presence = holt_presence_of(actor);
+    if (actor->ended && !actor->gone) {
+      due_ms = holt_earlier(due_ms, presence->release_ms);
+    }
     if (actor == replica->self || !holt_is_member(actor)) {
       continue;
     }
@@ -459,7 +460,9 @@ holt__actor_end(struct holt_replica *replica, struct holt_actor *actor)
     release(replica, actor);
   } else if (!actor->ended) {
     actor->ended = true;
-    holt_presence_of(actor)->ended_ms = replica->mono_ms;
+    holt_presence_of(actor)->release_ms =
+      replica->mono_ms +
+      HOLT_ENDED_INTERVALS * replica->tuning.vector_interval_ms;
   }
 }
 

@@ -70,7 +70,7 @@ struct holt_presence {
   uint64_t alive_ms;           /* It was then, by our word or a voucher's. */
   uint64_t shown_at_ms;        /* When it was shown last. */
   uint64_t hold_ms;            /* Not to be shown again before. */
-  uint64_t ended_ms;           /* When it was found to have ended. */
+  uint64_t release_ms;         /* It has ended, and is forgotten then. */
   uint8_t flaps;               /* How often it went soon after it was shown. */
   struct holt_peer_set ask;    /* To be asked whether they reach it. */
   struct holt_peer_set asked;  /* Their answer is awaited. */

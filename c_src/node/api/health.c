@@ -35,8 +35,7 @@ survey_actor(void *user, const struct holt_actor_info *actor)
     actor->sight == HOLT_SIGHT_CONNECTED || actor->sight == HOLT_SIGHT_VOUCHED;
   if (reachable && !health_is_daemon(survey->commands, actor)) {
     survey->running = true;
-    survey->copying |= (!actor->shown || actor->version == 0) &&
-                       (actor->behind > 0 || actor->dirty || actor->repairing);
+    survey->copying |= !actor->caught_up;
   }
 }
 

@@ -67,14 +67,13 @@ put_pair(void *user, const struct holt_view *view)
   return true;
 }
 
-/* Of those that have ended nothing is left to tell. */
 static bool
 put_child(void *user, const struct holt_view *view)
 {
   struct page *const page = user;
   struct holt_child child;
   holt_child_of_view(page->replica, view, &child);
-  if (is_wanted(page, view) && !child.ended) {
+  if (is_wanted(page, view)) {
     child_put(page->writer, &child, page->modules);
     page->count++;
   }

@@ -43,9 +43,6 @@ child_state(const struct holt_child *child, struct term_slice *pid)
   struct term_slice said;
   struct term_pid process;
   *pid = term_slice(NULL, 0);
-  if (child->ended) {
-    return "ended";
-  }
   if (!child->present || child->here || !read_element(child, 0, &said)) {
     return "waiting";
   }

@@ -23,7 +23,7 @@ groups() ->
         {shared, [], [
             three_nodes_put_and_delete,
             three_nodes_put_the_same_key,
-            puts_at_each_start_leave_one,
+            the_put_of_the_last_start_wins,
             put_beside_a_delete_stays,
             neighbour_is_added_under_load,
             neighbours_of_other_names,
@@ -106,7 +106,7 @@ three_nodes_put_the_same_key(Config) ->
     ).
 
 %% A program puts something at each start, before its map has met the others.
-puts_at_each_start_leave_one(Config) ->
+the_put_of_the_last_start_wins(Config) ->
     {Map, [A | _] = Nodes} = start_everywhere(Config),
     lists:foreach(
         fun(Start) ->
@@ -119,9 +119,8 @@ puts_at_each_start_leave_one(Config) ->
     ),
     await_value(Nodes, Map, key, {ok, 20}),
     await_rest(Nodes, Map),
-    Infos = [call(Node, holt_cluster, info, [Map]) || Node <- Nodes],
-    ?assertEqual([1, 1, 1], [lists:sum([N || #{rows := N} <- As]) || #{actors := As} <- Infos]),
-    await_value(Nodes, Map, key, {ok, 20}).
+    ok = call(A, holt_crdt, delete, [Map, key]),
+    await_list(Nodes, Map, []).
 
 %% The link is held, so neither has seen what the other did.
 put_beside_a_delete_stays(Config) ->
@@ -345,8 +344,7 @@ await(Nodes, Expected, Fun) ->
         )
     end).
 
-%% Nothing is left to be said: all hold the same, nothing is kept of what was taken away, and
-%% the dead have left nothing behind.
+%% All nodes know exactly these members, at the same versions.
 await_rest(Nodes, Map) ->
     holt_ct:wait_until(
         fun() ->
@@ -355,9 +353,7 @@ await_rest(Nodes, Map) ->
                 lists:sort([{Actor, Version} || #{actor := Actor, version := Version} <- Actors])
              || #{actors := Actors} <- Infos
             ],
-            Kills = lists:sum([N || #{kills := N} <- Infos]),
-            length(lists:usort(Held)) =:= 1 andalso length(hd(Held)) =:= length(Nodes) andalso
-                Kills =:= 0 orelse {Held, Kills}
+            length(lists:usort(Held)) =:= 1 andalso length(hd(Held)) =:= length(Nodes) orelse Held
         end,
         30000
     ).

@@ -31,7 +31,6 @@ joiners_inherit_the_absence_age(_Config) ->
     wait_until(fun() -> call(A, holt_crdt, count, [map]) =:= 2 end),
     ok = holt_test:kill(Dead),
     ok = call(A, holt_crdt, delete, [map, deleted]),
-    ?assertMatch(#{kills := 1}, call(A, holt_cluster, info, [map])),
     wait_until(fun() ->
         Start(Joiner),
         wait_until(fun() -> call(Joiner, holt_crdt, to_list, [map]) =:= [{kept, 1}] end),
@@ -40,8 +39,7 @@ joiners_inherit_the_absence_age(_Config) ->
         ok = call(Joiner, supervisor, delete_child, [kernel_sup, map]),
         Known = call(A, holt_cluster, members, [map, all]),
         not lists:member({map, Dead}, [Member || #{member := Member} <- Known])
-    end),
-    wait_until(fun() -> maps:get(kills, call(A, holt_cluster, info, [map])) =:= 0 end).
+    end).
 
 replacements_keep_the_majority(_Config) ->
     #{nodes := First} = Cluster = start_cluster(),

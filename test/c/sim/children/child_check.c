@@ -143,7 +143,9 @@ child_check_run(struct map_world *world, unsigned at, unsigned id)
   if (process->in_place) {
     return;
   }
+  /* A start that lost to a concurrent one runs again if that one has ended. */
   if (!process->asked &&
+      world->now_ms > child->asked_ms[id] + child_bound_ms(world) &&
       process->started_ms > child->trouble_ms + child_bound_ms(world) &&
       process->life == child->lives[id] && process->epoch >= record.epoch) {
     map_fail(world, "n%u has started child %u twice in epoch %u", at, id,
