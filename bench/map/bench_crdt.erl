@@ -28,7 +28,7 @@
 section(Setup, Rounds) ->
     bench_rows:title("maps", "put and read on one node; put on A, until B has all of them"),
     rows(Setup, ets, ?ENTRIES, Rounds),
-    rows(Setup, delta_crdt, ?ENTRIES, ?FEW_ROUNDS).
+    rows(Setup, delta_crdt, hd(bench_rows:if_full([?ENTRIES]) ++ [?ENTRIES div 10]), ?FEW_ROUNDS).
 
 rows(Setup, Other, Entries, Rounds) ->
     bench_nodes:with(Setup, ["a", "b"], [Other], fun([A, B], Contenders, Beside) ->

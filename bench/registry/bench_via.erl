@@ -11,7 +11,7 @@
 -export([init/1, handle_call/3, handle_cast/2]).
 
 %% The contenders take turns after this many calls, so that all meet the same conditions.
--define(STRETCH, 200).
+-define(STRETCH, 25).
 
 -spec section(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
 section(Setup, Rounds) ->
@@ -26,8 +26,8 @@ rows(Setup, Servers, Others, Rounds) ->
         ok = bench_nodes:call(A, ?MODULE, prepare, [Servers, Contenders]),
         ok = bench_nodes:call(B, ?MODULE, prepare, [Servers, Contenders -- [elixir]]),
         Count = bench_rows:thousands(Servers),
-        row([Count, " local servers"], A, Beside, 100, Rounds),
-        row([Count, " remote servers"], B, lists:keydelete(elixir, 1, Beside), 15, Rounds)
+        row([Count, " local servers"], A, Beside, 800, Rounds),
+        row([Count, " remote servers"], B, lists:keydelete(elixir, 1, Beside), 120, Rounds)
     end).
 
 -spec row(iodata(), bench_nodes:bench_node(), [bench_rows:other()], Count, Count) -> ok when

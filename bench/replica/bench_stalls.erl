@@ -29,6 +29,9 @@
 -define(SURELY_NS, 5000000).
 -define(HALTS_APART_NS, 1000000000).
 
+%% Unless `FULL=1', each node looks up at most this many names.
+-define(LOOKUPS_MAX, 1000000).
+
 -define(SLICE, 500).
 
 %%--------------------------------------------------------------------
@@ -220,7 +223,7 @@ fill_one() ->
 
 -spec look(bench_peers:contender(), pos_integer()) -> ok.
 look(Contender, Names) ->
-    each(Names, fun(I) ->
+    each(hd(bench_rows:if_full([Names]) ++ [min(Names, ?LOOKUPS_MAX)]), fun(I) ->
         true = is_pid(bench_peers:find(Contender, {user, I})),
         Contender =:= holt andalso ([_] = holt_registry:lookup(bench, {user, I}))
     end).
