@@ -33,7 +33,7 @@
 %% Its process; it waits to be started again; it has crashed too often for that; or it has been
 %% stopped, to go on elsewhere: on a member that was chosen, or where its line says.
 -type state() :: pid() | restarting | quarantined | {moving, holt_nif:member() | line | move()}.
-%% What the next process of a child needs.  Earlier releases read it as `{moving, line}'.
+%% What the next process of a child needs.
 -type move() :: #{
     to => holt_nif:member() | line,
     %% What its predecessors wrote to other instances.

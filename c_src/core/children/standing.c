@@ -30,6 +30,7 @@ static void
 ask(struct holt_replica *replica)
 {
   holt_children_of(replica)->asked = holt_map_written(replica);
+  holt_children_of(replica)->asked_vectors = holt_children_of(replica)->vectors;
   holt_children_of(replica)->asked_offset = holt_map_of(replica)->log.end;
   for (struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
@@ -137,7 +138,7 @@ confirm(struct holt_replica *replica, const struct holt_map_entry *entry)
     return 0;
   }
   if (may_object(replica, claim.former, entry->seq)) {
-    /* As a new write it is asked about again; doing so at once would spin. */
+    /* As a new write it is asked about again, after the next vector. */
     const uint64_t urgent = holt_children_of(replica)->urgent;
     const int rv = holt__child_reclaim(replica, &siblings, &claim);
     holt_children_of(replica)->urgent = urgent;
@@ -189,7 +190,9 @@ void
 holt__standing_poll(struct holt_replica *replica, size_t *budget)
 {
   struct holt_children *const children = holt_children_of(replica);
-  if (children->asked == 0 && children->claimed > children->agreed) {
+  if (children->asked == 0 && children->claimed > children->agreed &&
+      (children->urgent > children->agreed ||
+       children->vectors != children->asked_vectors)) {
     ask(replica); /* Who is alone agrees with himself, at once. */
   }
   if (children->asked != 0 && most_agree(replica)) {

@@ -16,6 +16,10 @@ holt__inbox_add(struct holt_replica *replica, struct holt_peer *peer,
   if (size == 0 || !holt_map_accepts(replica, &message->u.map)) {
     return HOLT_ERR_MALFORMED;
   }
+  if (message->u.map.offset + size <= state->received) {
+    replica->counters.duplicates++;
+    return 0;
+  }
   if (holt_queue_size(&state->inbox) > HOLT_LOG_BYTES_MAX) {
     return HOLT_ERR_LIMIT;
   }
@@ -24,9 +28,7 @@ holt__inbox_add(struct holt_replica *replica, struct holt_peer *peer,
     return HOLT_ERR_NOMEM;
   }
   memcpy(at, deltas.at, size);
-  if (message->u.map.offset + size > state->received) {
-    state->received = message->u.map.offset + size;
-  }
+  state->received = message->u.map.offset + size;
   return 0;
 }
 

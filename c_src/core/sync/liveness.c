@@ -462,7 +462,8 @@ holt__actor_end(struct holt_replica *replica, struct holt_actor *actor)
     actor->ended = true;
     holt_presence_of(actor)->release_ms =
       replica->mono_ms +
-      HOLT_ENDED_INTERVALS * replica->tuning.vector_interval_ms;
+      HOLT_ENDED_INTERVALS * replica->tuning.vector_interval_ms +
+      4 * replica->tuning.probe_ms;
   }
 }
 

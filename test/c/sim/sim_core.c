@@ -135,7 +135,8 @@ bool
 sim_core_transfers(const struct holt_replica *replica)
 {
   const struct holt_map *const map = holt_map_of(replica);
-  return map->merge.phase != HOLT_MERGE_IDLE || map->open_snapshots > 0;
+  return map->merge.phase != HOLT_MERGE_IDLE || map->open_snapshots > 0 ||
+         replica->repairs != NULL;
 }
 
 bool
@@ -148,7 +149,8 @@ sim_core_puts_off(const struct holt_replica *replica)
       return true; /* Its children become nobody's when it is forgotten. */
     }
   }
-  return (nobody->waits && nobody->turns == 0) ||
+  return replica->voting.due_ms != UINT64_MAX ||
+         (nobody->waits && nobody->turns == 0) ||
          holt_children_of(replica)->retry_ms != UINT64_MAX;
 }
 

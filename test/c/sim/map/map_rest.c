@@ -6,11 +6,25 @@
 #include "map/map_world.h"
 #include "sim_core.h"
 
+/* A checksum of the members that a replica knows, absent ones included. */
+static uint64_t
+members_of(const struct holt_replica *replica)
+{
+  const struct holt_actor *walk = NULL;
+  struct sim_copy copy;
+  uint64_t sum = 0;
+  while (sim_core_copy(replica, &walk, &copy)) {
+    sum += holt_is_member(copy.actor) ? copy.id : 0;
+  }
+  return sum;
+}
+
 /* All have the same state, and see exactly the nodes that are up. */
 static bool
 is_at_rest(const struct map_world *world, char *why, size_t why_size)
 {
   size_t up = 0;
+  uint64_t members = 0;
   for (unsigned i = 0; i < world->options.nodes; i++) {
     up += map_is_up(world, i) ? 1 : 0;
   }
@@ -19,9 +33,11 @@ is_at_rest(const struct map_world *world, char *why, size_t why_size)
     if (replica == NULL) {
       continue;
     }
+    members = members != 0 ? members : members_of(replica);
     struct holt_census census;
     holt_replica_census(replica, &census);
-    const bool in_sync = holt_replica_in_sync(replica);
+    const bool in_sync =
+      holt_replica_in_sync(replica) && members_of(replica) == members;
     const bool transfers = sim_core_transfers(replica);
     /* Forgetting a voter can restore a majority, so it has to come first. */
     const bool forgets = world->options.tuning.forget_after_ms < 100000 &&
@@ -87,10 +103,11 @@ map_rest(struct map_world *world)
     }
   }
   const uint64_t before = versions(world);
+  (void)snprintf(why, sizeof why, "something is written");
   map_run(world, 5 * world->options.tuning.vector_interval_ms);
   if (!world->failed &&
       (versions(world) != before || !is_at_rest(world, why, sizeof why))) {
-    map_fail(world, "at rest something is still written");
+    map_fail(world, "the rest ends: %s", why);
   }
   if (!world->failed) {
     world->options.use->check(world);
