@@ -82,7 +82,7 @@ BENCH_SRC := $(call sources,bench/core)
 # What there is to fuzz: test/c/fuzz/fuzz_NAME.c.  The second line is of the
 # daemon's.
 FUZZ_CORE := key liveset packet rows
-FUZZ_NODE := commands config frames gossip handshake options terms
+FUZZ_NODE := commands config frames gossip handshake options snapshot terms
 FUZZ_CORE_SRC := $(patsubst %,test/c/fuzz/%.c,fuzz replay store rows_model rows_walks \
   $(addprefix fuzz_,$(FUZZ_CORE)))
 FUZZ_NODE_SRC := $(patsubst %,test/c/fuzz/%.c,controls deaf given $(addprefix fuzz_,$(FUZZ_NODE)))
@@ -291,7 +291,7 @@ fuzz_rows_SRC     := test/c/fuzz/rows_model.c test/c/fuzz/rows_walks.c
 fuzz_commands_SRC := test/c/fuzz/deaf.c test/c/fuzz/controls.c \
   $(filter-out %/connection.c %/listen.c %/epmd.c,$(NODE_PARTS))
 $(foreach name,config options,$(eval fuzz_$(name)_SRC := $(NODE_PARTS) test/c/fuzz/given.c))
-$(foreach name,gossip handshake terms,$(eval fuzz_$(name)_SRC := $(NODE_PARTS)))
+$(foreach name,gossip handshake snapshot terms,$(eval fuzz_$(name)_SRC := $(NODE_PARTS)))
 fuzz_frames_SRC   := $(NODE_PARTS) test/c/fuzz/controls.c
 $(foreach name,$(FUZZ_NODE),$(eval fuzz_$(name)_LIBS := $(NODE_LIBS)))
 
@@ -393,7 +393,7 @@ demo:
 ## examples      Run every program in examples/
 .PHONY: examples
 examples:
-	@tools/require demo
+	@tools/require examples
 	@$(MAKE) --no-print-directory all
 	@$(CLEAN_ENV) examples/run
 

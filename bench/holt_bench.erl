@@ -63,6 +63,7 @@ section(names, Setup, Rounds) -> bench_registered:section(Setup, Rounds);
 section(moves, Setup, Rounds) -> bench_moves:section(Setup, Rounds);
 section(crdt, Setup, Rounds) -> bench_crdt:section(Setup, Rounds);
 section(ring, Setup, Rounds) -> bench_ring:section(Setup, Rounds);
+section(snapshots, Setup, Rounds) -> bench_snapshot:section(Setup, Rounds);
 section(cnode, Setup, Rounds) -> bench_cnode:section(Setup, Rounds);
 section(stalls, Setup, _Rounds) -> bench_stalls:section(Setup).
 

@@ -6,7 +6,7 @@
 -module(bench_cnode).
 
 %% On the conductor
--export([section/2]).
+-export([section/2, start_daemon/3, stop_daemon/1]).
 %% On a node
 -export([serve/0, ask/3, await_count/2]).
 
@@ -93,7 +93,7 @@ start(Setup, A, Contender) ->
     Node =
         case Contender of
             holtd ->
-                start_daemon(Setup, bench_nodes:name(A));
+                start_daemon(Setup, bench_nodes:name(A), []);
             beam ->
                 B = bench_nodes:start(Setup, "b", [holt], []),
                 ok = bench_nodes:call(B, ?MODULE, serve, []),
@@ -118,14 +118,14 @@ program_of(beam) -> erl_call.
 %% Programs
 
 %% It connects to this node.
--spec start_daemon(bench_nodes:setup(), node()) -> {daemon(), node(), OsPid :: string()}.
-start_daemon(#{unique := Unique, work := Work} = Setup, Peer) ->
+-spec start_daemon(bench_nodes:setup(), node(), [string()]) -> {daemon(), node(), string()}.
+start_daemon(#{unique := Unique, work := Work} = Setup, Peer, Flags) ->
     ok = file:write_file(cookie_file(Setup), [Unique, $\n]),
     Name = "h_" ++ Unique ++ "@127.0.0.1",
     Port = open_port({spawn_executable, program(Setup, "holtd")}, [
         {args, [
             "--name", Name, "--cookie-file", cookie_file(Setup), "--listen", "127.0.0.1",
-            "--instance", "bench", "--log-level", "error", "--peer", atom_to_list(Peer)
+            "--instance", "bench", "--log-level", "error", "--peer", atom_to_list(Peer) | Flags
         ]},
         {env, env(Setup)},
         exit_status

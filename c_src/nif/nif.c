@@ -82,6 +82,7 @@ static ErlNifFunc functions[] = {
   { "get", 2, nif_get, 0 },
   { "delete", 2, nif_delete, 0 },
   { "size", 1, nif_size, 0 },
+  { "restoring", 1, nif_restoring, 0 },
   { "pairs", 3, nif_pairs, 0 },
   { "child_run", 4, nif_child_run, 0 },
   { "child_end", 2, nif_child_end, 0 },

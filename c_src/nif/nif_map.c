@@ -134,6 +134,32 @@ nif_size(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return nif_number_of(env, argv[0], NIF_MAP, holt_map_count);
 }
 
+static void
+count_if_restoring(void *user, const struct holt_actor_info *actor)
+{
+  size_t *const count = user;
+  if (holt_actor_is_daemon(actor->actor) &&
+      actor->sight == HOLT_SIGHT_CONNECTED && !actor->caught_up) {
+    (*count)++;
+  }
+}
+
+static size_t
+count_restoring(const struct holt_replica *replica)
+{
+  size_t count = 0;
+  holt_replica_actors(replica, count_if_restoring, &count);
+  return count;
+}
+
+/* restoring(Name) -> Daemons | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_restoring(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  return nif_number_of(env, argv[0], NIF_MAP, count_restoring);
+}
+
 static bool
 list_pair(void *user, const struct holt_view *view)
 {

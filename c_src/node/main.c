@@ -103,6 +103,7 @@ int
 main(int argc, char **argv)
 {
   (void)signal(SIGPIPE, SIG_IGN);
+  (void)signal(SIGXFSZ, SIG_IGN); /* A file size limit is a write error. */
   struct options options;
   int status = EXIT_OK;
   switch (options_read(&options, argc, argv)) {

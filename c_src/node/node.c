@@ -15,6 +15,7 @@
 #include "dist/handshake.h"
 #include "http/server.h"
 #include "instance/instance.h"
+#include "snapshot/snapshots.h"
 
 /* How often it is looked whether all has been said and written. */
 #define LEAVE_LOOK_MS 5u
@@ -35,6 +36,7 @@ struct node {
   struct gossip *gossip; /* NULL while it is off. */
   struct instance *instances[OPTIONS_INSTANCES_MAX];
   size_t instances_count;
+  struct snapshots *snapshots; /* NULL without a data directory. */
   struct commands commands;
   struct http_server *http; /* NULL while it is off. */
   bool leaving;
@@ -184,6 +186,13 @@ on_typed(void *user, struct instance *instance)
 static bool
 make_instances(struct node *node)
 {
+  if (node->options->data_dir != NULL) {
+    node->snapshots = snapshots_open(node->loop, &node->turn, node->options);
+    node->commands.snapshots = node->snapshots;
+    if (node->snapshots == NULL) {
+      return false;
+    }
+  }
   for (size_t i = 0; i < node->options->instances_count; i++) {
     const struct options_instance *const from = &node->options->instances[i];
     const struct instance_config config = {
@@ -198,7 +207,12 @@ make_instances(struct node *node)
       .typed = on_typed,
       .user = node,
     };
-    if (instance_new(&node->instances[i], &config) != 0) {
+    if (node->snapshots != NULL) {
+      if (!snapshots_restore(node->snapshots, &node->instances[i], config)) {
+        return false;
+      }
+    } else if (instance_new(&node->instances[i], &config) != 0) {
+      log_error("%s: out of memory", from->name);
       return false;
     }
     node->instances_count++;
@@ -217,7 +231,7 @@ on_registered(void *user, uint32_t creation)
     return;
   }
   if (!make_instances(node)) {
-    on_failed(node, holt_error_text(HOLT_ERR_NOMEM));
+    on_failed(node, "cannot start the instances");
     return;
   }
   dialler_start(node->dialler);
@@ -374,6 +388,9 @@ static void
 on_leave(uv_timer_t *timer)
 {
   struct node *const node = timer->data;
+  if (node->snapshots != NULL && snapshots_are_pending(node->snapshots)) {
+    return;
+  }
   const bool left = has_left(node);
   if (!left && uv_now(node->loop) < node->leave_ends_ms) {
     return;
@@ -381,6 +398,9 @@ on_leave(uv_timer_t *timer)
   if (!left) {
     log_warning("some did not read what we had to say within %u ms",
                 NODE_LEAVE_MS);
+  }
+  if (node->snapshots != NULL && snapshots_are_failing(node->snapshots)) {
+    on_failed(node, "stopping without a final snapshot");
   }
   node_stop(node);
 }
@@ -398,6 +418,9 @@ node_leave(struct node *node)
     const size_t told = instance_goodbye(node->instances[i]);
     log_info("%s: goodbye to %zu", instance_name(node->instances[i]), told);
   }
+  if (node->snapshots != NULL) {
+    snapshots_finish(node->snapshots);
+  }
   (void)uv_timer_start(&node->leave, on_leave, 0, LEAVE_LOOK_MS);
 }
 
@@ -410,6 +433,7 @@ node_stop(struct node *node)
   node->stopping = true;
   node->leaving = true;
   commands_close(&node->commands);
+  snapshots_stop(node->snapshots);
   for (size_t i = 0; i < node->instances_count; i++) {
     instance_stop(node->instances[i], NULL, NULL);
   }
@@ -423,5 +447,8 @@ node_stop(struct node *node)
 void
 node_delete(struct node *node)
 {
+  if (node != NULL) {
+    snapshots_delete(node->snapshots);
+  }
   free(node);
 }

@@ -6,6 +6,7 @@
  *                   |  \---> dialler         who to connect to
  *                   |  \---> gossip          discovery, if enabled
  *                   |  \---> instance ...    what is held; process 2, 3...
+ *                   |  \---> snapshots       the data directory, if given
  *                   \------> commands        what is asked; process 1
  *
  * Nothing is decided here: what dist brings is handed to whom it concerns.

@@ -26,6 +26,8 @@
     %% included, by the majority of those that there are.
     %% One: by somebody else, if there is anybody.
     | {acked, Seq :: non_neg_integer(), all | quorum | one}
+    %% A map has the entries that the connected daemons had when they joined.
+    | restored
     %% See holt_kind.
     | {kind, atom()}
     | {ready, ready()}.
@@ -62,7 +64,7 @@
 }).
 
 %% Who waits for the same actor, or for the same others.
--type line() :: {seen | reached, node(), holt_nif:actor()} | all | quorum | one.
+-type line() :: {seen | reached, node(), holt_nif:actor()} | all | quorum | one | restored.
 
 -record(waiters, {
     lines = #{} :: #{line() => gb_sets:set({Seq :: non_neg_integer(), #waiter{}})},
@@ -94,8 +96,8 @@ is_condition({ready, Ready}) when is_map(Ready) ->
     );
 is_condition({kind, Condition}) ->
     is_atom(Condition);
-is_condition(_) ->
-    false.
+is_condition(Condition) ->
+    Condition =:= restored.
 
 -spec is_uint64(term()) -> boolean().
 is_uint64(Number) ->
@@ -116,6 +118,7 @@ add(From, Condition, Deadline, Now, Surroundings, Waiters) ->
 -spec line(condition()) -> {line(), Seq :: non_neg_integer()} | none.
 line({Kind, Node, Actor, Seq}) -> {{Kind, Node, Actor}, Seq};
 line({acked, Seq, Whom}) -> {Whom, Seq};
+line(restored) -> {restored, 0};
 line(_) -> none.
 
 -spec stand({line(), non_neg_integer()} | none, #waiter{}, waiters()) -> waiters().
@@ -204,6 +207,8 @@ is_met({acked, Seq, one}, _Now, #{name := Name}) ->
         {Members, Acked} when is_integer(Members) -> Acked >= min(1, Members);
         _ -> false
     end;
+is_met(restored, _Now, #{name := Name}) ->
+    holt_nif:restoring(Name) =:= 0;
 is_met({kind, Condition}, _Now, #{name := Name, kind := Kind}) ->
     holt_kind:optional(Kind, holds, [Name, Condition], false);
 is_met({acked, Seq, quorum}, _Now, #{name := Name, declared := Declared}) ->

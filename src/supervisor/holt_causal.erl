@@ -12,12 +12,14 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([versions/1, pending/1, await/1, release_names/1, await_release/1, flush/1]).
+-export([await_restored/0]).
 
 -export_type([versions/0]).
 
 -type versions() :: #{holt_nif:actor() => {Instance :: atom(), node(), holt_nif:seq()}}.
 
 -define(WAIT_MS, 5000).
+-define(RESTORE_MS, 30000).
 
 %% Other processes may keep exiting, so the removal of dead processes' names needs a bound.
 -define(REAPS_MAX, 10000).
@@ -74,6 +76,24 @@ await(Actor, {Name, Node, Seq}, Deadline) ->
         {error, timeout} -> late(Name, Node);
         _ -> ok
     end.
+
+%% @doc Waits until the local maps have the entries of the connected daemons.  After a full restart,
+%% a child would otherwise find no state in a map, and overwrite the saved one.
+-spec await_restored() -> ok.
+await_restored() ->
+    _ = [
+        ?LOG_WARNING(
+            "holt: map ~p did not catch up with holtd within ~b ms; a child may miss entries",
+            [Name, ?RESTORE_MS],
+            holt_log:meta(Name, #{})
+        )
+     || Name <- instances(),
+        Daemons <- [holt_nif:restoring(Name)],
+        is_integer(Daemons) andalso Daemons > 0,
+        holt_replica:wait(Name, restored, ?RESTORE_MS) =:= {error, timeout},
+        holt_log:may_say(Name, members)
+    ],
+    ok.
 
 %% @doc Removes the names of a local process that has exited, so that {@link versions/1} covers
 %% their removal.  The replica processes would remove them a moment later.

@@ -190,6 +190,7 @@ by_record(From, Name, Id) ->
             Data = arrive(holt_child:move(State), new(Name, Id, Child)),
             _ = is_kept(State, Data) orelse finish(Data),
             ok = await_former(State, Data),
+            ok = holt_causal:await_restored(),
             ok = obey_stop(Data),
             {_, Next} = place(State, Child, Data),
             gen_server:reply(From, ok),

@@ -63,7 +63,8 @@ struct commands {
   uv_loop_t *loop;
   struct turn *turn;
   struct dist *dist;
-  const struct gossip *gossip; /* NULL while it is off. */
+  const struct gossip *gossip;       /* NULL while it is off. */
+  const struct snapshots *snapshots; /* Likewise. */
   struct lookups lookups;
   struct watches watches;
   struct holt_mem *mem;

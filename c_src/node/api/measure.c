@@ -8,6 +8,7 @@
 #include <holt/metrics.h>
 
 #include "api/health.h"
+#include "snapshot/snapshots.h"
 
 /* The samples of one instance, on their way to a writer. */
 struct measure {
@@ -21,6 +22,11 @@ struct measure {
 static const struct holt_metric ready_metric = {
   "ready", HOLT_METRIC_GAUGE, "boolean",
   "1 if the instance is replicating from a BEAM node"
+};
+
+static const struct holt_metric age_metric = {
+  "snapshot_age_ms", HOLT_METRIC_GAUGE, "ms",
+  "Time since the snapshot on disk was last current"
 };
 
 /* As holt_discovery_metrics has it. */
@@ -63,6 +69,12 @@ measure_all(struct measure *measure, const struct commands *commands,
       const struct holt_sample sample = {
         .metric = metric,
         .value = metric == &ready_metric ? health.ready : health.in_sync,
+      };
+      put(measure, &sample);
+    } else if (metric == &age_metric) {
+      const struct holt_sample sample = {
+        .metric = metric,
+        .value = (int64_t)snapshots_age_ms(commands->snapshots, i),
       };
       put(measure, &sample);
     } else {
@@ -134,6 +146,9 @@ measure_put(struct term_writer *writer, const struct commands *commands)
   const struct holt_metric *metric;
   for (size_t i = 0; (metric = holt_metric(i)) != NULL; i++) {
     measure_all(&measure, commands, metric, put_sample);
+  }
+  if (commands->snapshots != NULL) {
+    measure_all(&measure, commands, &age_metric, put_sample);
   }
   if (commands->gossip != NULL) {
     measure_gossip(&measure, commands->gossip, put_sample);
@@ -245,6 +260,10 @@ write_all(struct measure *measure, const struct commands *commands)
   for (size_t i = 0; (metric = holt_metric(i)) != NULL; i++) {
     write_head(measure, metric);
     measure_all(measure, commands, metric, write_sample);
+  }
+  if (commands->snapshots != NULL) {
+    write_head(measure, &age_metric);
+    measure_all(measure, commands, &age_metric, write_sample);
   }
   if (commands->gossip != NULL) {
     write_head(measure, &packets_metric);

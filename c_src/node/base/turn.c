@@ -60,6 +60,13 @@ turn_init(struct turn *turn, uv_loop_t *loop)
 }
 
 void
+turn_restart(struct turn *turn)
+{
+  uv_update_time(turn->prepare.loop);
+  turn->processor_us = processor_us();
+}
+
+void
 turn_close(struct turn *turn)
 {
   uv_close((uv_handle_t *)&turn->prepare, NULL);

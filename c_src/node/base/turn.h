@@ -58,6 +58,9 @@ struct turn {
 
 void turn_init(struct turn *turn, uv_loop_t *loop);
 
+/* Updates the clock after blocking start-up work, which counts as no turn. */
+void turn_restart(struct turn *turn);
+
 /* Nothing is run any more; the loop has to close the handles. */
 void turn_close(struct turn *turn);
 

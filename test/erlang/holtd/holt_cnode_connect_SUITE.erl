@@ -26,7 +26,9 @@ init_per_suite(Config) ->
             "-addext", "basicConstraints=CA:FALSE", "-addext", "subjectAltName=" ++ Names
         ], Config)
      || {Name, Ca, Names} <- [
-            {"node", "ca", Hosts}, {"shared", "ca", "DNS:app.test"}, {"foreign", "other_ca", Hosts}
+            {"node", "ca", Hosts},
+            {"shared", "ca", "DNS:app.test,DNS:127.0.0.9"},
+            {"foreign", "other_ca", Hosts}
         ]
     ],
     holt_ct_daemon:init_suite(Config).
@@ -77,7 +79,7 @@ tls_refusals(Config) ->
     holt_daemon:await_line("give the peer a client certificate", Daemon),
     [
         ?assertMatch({0, _}, holt(Daemon, ["status", "--tls-server-name", Name | Tls]))
-     || Name <- ["app.test", "disable"]
+     || Name <- ["app.test", "127.0.0.9", "disable"]
     ],
     Plain = daemon("127.0.0.1", []),
     expect(3, "check that it uses TLS", holt(Plain, ["status" | Tls])),
