@@ -22,6 +22,7 @@ all() ->
         application_not_started_is_said,
         fifty_processes_one_name,
         dead_process_leaves_no_name,
+        scans_omit_dead_processes,
         successor_takes_the_name_at_once,
         supervisor_restarts_a_thousand_times,
         process_with_a_thousand_names_dies,
@@ -389,6 +390,18 @@ dead_process_leaves_no_name(Config) ->
         lists:seq(1, 500)
     ),
     holt_ct:wait_until(fun() -> holt_registry:count(Reg) =:= 0 end).
+
+scans_omit_dead_processes(Config) ->
+    Reg = registry(Config),
+    %% While the replica is suspended it sets no monitors, so the rows of the dead stay.
+    ok = sys:suspend(holt_replica:process_name(Reg)),
+    Entries = [{N, holt_ct:register(Reg, N, N, []), N} || N <- lists:seq(1, 1000)],
+    {Dead, Alive} = lists:split(400, Entries),
+    [holt_ct:kill(Pid) || {_, Pid, _} <- Dead],
+    ?assertEqual(Alive, lists:sort(holt_registry:to_list(Reg))),
+    ?assertEqual(600, holt_registry:count_select(Reg, [{{'_', '_', '_'}, [], [true]}])),
+    ok = sys:resume(holt_replica:process_name(Reg)),
+    lists:foreach(fun({_, Pid, _}) -> holt_ct:kill(Pid) end, Alive).
 
 successor_takes_the_name_at_once(Config) ->
     Reg = registry(Config),
