@@ -45,11 +45,11 @@ section(Setup) ->
     Holt = lists:sum([Schedules || {_, Schedules, _} <- Steps]),
     Timings = lists:sort(maps:to_list(lists:foldl(fun add/2, #{}, Steps))),
     io:format("~nthe NIF on normal schedulers, ~b names, processor time~n", [?NAMES]),
-    io:format("~-16s ~10s ~12s ~10s ~10s  ~s~n", [
+    io:format("~-22s ~10s ~12s ~10s ~10s  ~s~n", [
         "function", "calls", "longest", "over 1 ms", "disturbed", "longest when"
     ]),
     [
-        io:format("~-16s ~10b ~9b us ~10b ~10b  ~s~n", [
+        io:format("~-22s ~10b ~9b us ~10b ~10b  ~s~n", [
             called(Call), Calls, Longest div 1000, Long, Disturbed, When
         ])
      || {Call, {{Calls, _, Longest, Long, Disturbed}, When}} <- Timings

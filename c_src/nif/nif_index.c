@@ -21,6 +21,9 @@
 /* Answers in one environment. */
 #define BLOCK_ANSWERS 256u
 
+/* Answers that one change of a name evicts at most. */
+#define EVICT_ANSWERS 8u
+
 /* What the print of an answer differs in from that of its name. */
 #define ANSWER UINT64_C(0x9e3779b97f4a7c14)
 
@@ -81,6 +84,7 @@ struct block {
   struct block *next;
   ErlNifEnv *env;
   unsigned count;
+  unsigned evicted;
   struct kept kept[BLOCK_ANSWERS];
 };
 
@@ -667,18 +671,24 @@ answer_forget(struct nif_index *index, struct bucket *bucket,
   }
 }
 
-/* Free the oldest block.  Its answers are made anew when they are asked for. */
+/* Evicts a few answers of the oldest block, and frees it after the last one.
+ * They are rebuilt when they are next looked up. */
 static void
-block_drop(struct nif_index *index)
+block_evict(struct nif_index *index)
 {
   struct block *const block = index->oldest;
-  for (unsigned i = 0; i < block->count; i++) {
+  for (unsigned n = 0; n < EVICT_ANSWERS && block->evicted < block->count;
+       n++) {
+    const unsigned i = block->evicted++;
+    index->made--;
     struct bucket *const bucket = bucket_for(index, &block->kept[i].print);
     bucket_begin(bucket);
     answer_forget(index, bucket, &block->kept[i].print, block->kept[i].word);
     bucket_end(bucket);
   }
-  index->made -= block->count;
+  if (block->evicted < block->count) {
+    return;
+  }
   index->bytes -= sizeof *block;
   index->oldest = block->next;
   if (index->oldest == NULL) {
@@ -706,6 +716,7 @@ block_open(struct nif_index *index)
   }
   block->next = NULL;
   block->count = 0;
+  block->evicted = 0;
   index->bytes += sizeof *block;
   *(index->newest == NULL ? &index->oldest : &index->newest->next) = block;
   index->newest = block;
@@ -781,7 +792,7 @@ name_set(struct nif_index *index, const uint8_t *key, size_t key_size,
   bucket_end(bucket);
   index_fit(index);
   if (index->made > 2 * index->answers + BLOCK_ANSWERS) {
-    block_drop(index);
+    block_evict(index);
   }
 }
 
