@@ -96,8 +96,12 @@ map_rest(struct map_world *world)
   const uint64_t until_ms = world->now_ms + rest_bound_ms(world);
   char why[100] = "";
   map_trace(world, "rest");
-  while (!world->failed && !is_at_rest(world, why, sizeof why)) {
+  /* A ballot on the voters shows in no state until its round trips are over. */
+  const uint64_t ballot_ms = 10 * world->options.delay_max_ms + 10;
+  uint64_t busy_ms = world->now_ms;
+  while (!world->failed && world->now_ms <= busy_ms + ballot_ms) {
     map_run(world, 10);
+    busy_ms = is_at_rest(world, why, sizeof why) ? busy_ms : world->now_ms;
     if (world->now_ms > until_ms) {
       map_fail(world, "no rest: %s", why);
     }
