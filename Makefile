@@ -81,7 +81,7 @@ BENCH_SRC := $(call sources,bench/core)
 
 # What there is to fuzz: test/c/fuzz/fuzz_NAME.c.  The second line is of the
 # daemon's.
-FUZZ_CORE := key liveset packet rows
+FUZZ_CORE := key liveset map packet rows
 FUZZ_NODE := commands config frames gossip handshake options snapshot terms
 FUZZ_CORE_SRC := $(patsubst %,test/c/fuzz/%.c,fuzz replay store rows_model rows_walks \
   $(addprefix fuzz_,$(FUZZ_CORE)))
@@ -285,6 +285,8 @@ $(foreach pair,$(NIF_FAULTS),$(eval $(call fault,$(word 2,$(subst :, ,$(pair))),
 
 # A target of fuzzing: with libFuzzer, or with replay.c.
 NODE_PARTS := $(filter-out c_src/node/main.c,$(NODE_SRC))
+fuzz_map_SRC      := test/c/unit/support/pair.c
+fuzz_map_LIBS     := -lcunit
 fuzz_packet_SRC   := test/c/unit/support/pair.c
 fuzz_packet_LIBS  := -lcunit
 fuzz_rows_SRC     := test/c/fuzz/rows_model.c test/c/fuzz/rows_walks.c
