@@ -73,7 +73,7 @@ holt__map_event(struct holt_replica *replica, enum holt_sync_event event,
     } else if (map->pull.actor == peer->actor) {
       map->pull.reports = 0;
     }
-    if (map->pull.peer == NULL) {
+    if (map->pull.actor == 0) {
       holt__merge_discard(map); /* An unfinished holt_map_load(). */
     }
     holt__push_end(replica, peer);

@@ -103,7 +103,8 @@ survivors_agree_on_half_a_burst(void)
   maps_deinit(&f);
 }
 
-/* Both sides delete during a netsplit.  The majority evicts the minority, and is then replaced. */
+/* Both sides delete during a netsplit.  The majority evicts the minority, and
+ * is then replaced. */
 static void
 evicted_member_restores_nothing(void)
 {

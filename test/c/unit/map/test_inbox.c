@@ -67,20 +67,25 @@ deltas_are_relayed_around_a_broken_link(void)
   maps_deinit(&f);
 }
 
-/* Gives end 0 a put that end 1 never sent. */
+/* Gives end 0 a put that end 1 never applied, as the next of its empty log. */
 static int
 send_put(struct maps *f, uint64_t origin, uint64_t seq)
 {
   uint8_t key[64];
-  uint8_t packet[128] = { HOLT_PACKET_MAP_DELTAS, 0, 0 };
+  uint8_t packet[128] = { HOLT_PACKET_MAP_DELTAS, 0 };
+  struct holt_queue *const log = &holt_map_of(f->pair.replica[1])->log;
+  uint8_t *const at = holt_varint_put(packet + 2, log->end);
   const struct holt_map_delta delta = { .dot = { origin, seq },
                                         .payload = { .type = HOLT_ENTRY_VALUE,
                                                      .key = key,
                                                      .key_size =
                                                        pair_key("k", key) } };
-  holt_map_delta_write(packet + 3, &delta);
-  return pair_apply_from(&f->pair, 1, 0, packet,
-                         3 + holt_map_delta_size(&delta));
+  const size_t size = holt_map_delta_size(&delta);
+  holt_map_delta_write(at, &delta);
+  log->end += size;
+  log->start = log->end;
+  holt_map_peer(pair_peer(&f->pair, 1, 0))->sent = log->end;
+  return pair_apply_from(&f->pair, 1, 0, packet, (size_t)(at - packet) + size);
 }
 
 static void

@@ -62,7 +62,7 @@ merged_starts_keep_the_child(void)
   mesh_deinit(&mesh);
 }
 
-/* If every member answered a crowded key with a claim, it would stay crowded. */
+/* If all members answered a crowded key with a claim, it would stay crowded. */
 static void
 large_cluster_settles_after_concurrent_starts(void)
 {

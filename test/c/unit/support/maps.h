@@ -34,7 +34,7 @@ bool maps_all_read(struct maps *maps, const char *key, const char *value);
 /* The text that a view has as its value, until the next call. */
 const char *maps_text(const struct holt_view *view);
 
-/* Puts the keys "k<from>" up to before "k<to>"; deletes them if value is NULL. */
+/* Puts the keys "k<from>" to "k<to - 1>"; deletes them if value is NULL. */
 void maps_write_range(struct maps *maps, unsigned at, unsigned from,
                       unsigned to, const char *value);
 
