@@ -297,6 +297,7 @@ main(int argc, char **argv)
     spelling_hint_key(&client, command->name);
   }
   ask_close(&client.ask);
+  SSL_CTX_free(client.route.context);
   if (fflush(stdout) != 0 || ferror(stdout) != 0) {
     client_fail(EXIT_FAILURE, "cannot write the answer");
   }

@@ -37,7 +37,7 @@ enum {
   CREATION = 7
 };
 
-static const struct handshake_self peer_self = { PEER, "cookie", 18 };
+static const struct handshake_self peer_self = { PEER, "cookie", 18, false };
 static const char *const names[INSTANCES] = { "names", "groups" };
 static const uint64_t policies[INSTANCES] = { HOLT_POLICY_UNIQUE_KEEP_NEWEST,
                                               HOLT_POLICY_DUPLICATE };

@@ -17,9 +17,10 @@ enum {
   PACKETS_MAX = 12
 };
 
-static const struct handshake_self us = { "us@a", "cookie", 17 };
-static const struct handshake_self friend = { "other@b", "cookie", 18 };
-static const struct handshake_self stranger = { "other@b", "cookies", 18 };
+static const struct handshake_self us = { "us@a", "cookie", 17, false };
+static const struct handshake_self friend = { "other@b", "cookie", 18, false };
+static const struct handshake_self stranger = { "other@b", "cookies", 18,
+                                                false };
 
 struct ends {
   struct fuzz_input input;

@@ -10,8 +10,8 @@
 #include "hex.h"
 #include "prng.h"
 
-static const struct handshake_self alice = { "alice@a", "cookie", 17 };
-static const struct handshake_self bob = { "bob@b", "cookie", 18 };
+static const struct handshake_self alice = { "alice@a", "cookie", 17, false };
+static const struct handshake_self bob = { "bob@b", "cookie", 18, false };
 
 /* Two ends, and what each has written for the other. */
 struct pair {
@@ -119,7 +119,7 @@ all_goes_well(void)
 static void
 wrong_cookie_is_refused_by_the_called(void)
 {
-  static const struct handshake_self eve = { "alice@a", "crumbs", 17 };
+  static const struct handshake_self eve = { "alice@a", "crumbs", 17, false };
   struct pair pair;
   pair_init(&pair, &eve, &bob);
   to_called(&pair);
@@ -273,7 +273,7 @@ names_that_will_not(void)
 static void
 another_node_answers(void)
 {
-  static const struct handshake_self carol = { "carol@b", "cookie", 3 };
+  static const struct handshake_self carol = { "carol@b", "cookie", 3, false };
   struct pair pair;
   pair_init(&pair, &alice, &bob);
   pair.called.self = &carol;

@@ -538,7 +538,7 @@ bool
 net_shake(struct net *net, int socket, const char *name, const char *cookie,
           const char *other)
 {
-  const struct handshake_self self = { name, cookie, 77 };
+  const struct handshake_self self = { name, cookie, 77, false };
   struct heap heap;
   heap_init(&heap);
   struct term_writer out;
@@ -558,7 +558,7 @@ bool
 net_answer(struct net *net, int socket, const char *name, const char *cookie,
            enum handshake_decision decision)
 {
-  const struct handshake_self self = { name, cookie, 77 };
+  const struct handshake_self self = { name, cookie, 77, false };
   struct heap heap;
   heap_init(&heap);
   struct term_writer out;
