@@ -8,11 +8,11 @@
  * and no others.  Of concurrent entries the newest is read.  Every member
  * applies writes in causal order, and a removed entry never returns.
  *
- * Create, connect, poll and delete a replica with HOLT_POLICY_MAP like any other
- * (holt/replica.h).  The functions about names and processes do not apply.
+ * Create, connect, poll and delete a replica with HOLT_POLICY_MAP like any
+ * other (holt/replica.h).  The functions about names do not apply.
  *
  * Cost:    O(1).
- * Memory:  about 56 bytes an entry, besides key and value, and 31 bytes for each
+ * Memory:  about 56 bytes an entry, besides key and value, and 31 for each
  *          incarnation that ever wrote.  A key holds at most 32 concurrent
  *          entries; beyond that the newest 16 stay.
  * Threads: as in holt/replica.h. */

@@ -16,7 +16,7 @@ struct holt_queue {
   uint64_t end;
 };
 
-/* Appends size contiguous bytes for the caller to fill.  NULL: out of memory. */
+/* Appends size contiguous bytes for the caller to fill.  NULL: no memory. */
 uint8_t *holt_queue_push(struct holt_queue *queue, struct holt_mem *mem,
                          size_t size);
 

@@ -8,7 +8,7 @@
  *     hearing.c    what was taken over waits until the others have been heard
  *     standing.c   claims that most members agree to are confirmed
  *
- * A record is two entries of the map under the child's id.  The start creates an
+ * A record is two entries of the map under the child's id.  A start creates an
  * anchor, and the claim (claim.h) that names it holds the owner and the host's
  * value.  A takeover or a move overwrites the claim.  Termination removes the
  * anchor, and with it every claim, concurrent ones included (map/join.h).

@@ -172,27 +172,34 @@ confirm_some(struct holt_replica *replica, size_t *budget)
     entries->cursors[HOLT_CURSOR_CLAIMS] = ref;
     if (entry->type == HOLT_ENTRY_CLAIM && confirm(replica, entry) != 0) {
       entries->cursors[HOLT_CURSOR_CLAIMS] = before;
-      children->agreed = children->looked_to; /* Ask again, and try again. */
+      children->agreed = children->looked_to;
+      children->urgent = 0; /* Ask again after the next vector. */
       return false;
     }
   }
   return false;
 }
 
+static bool
+wants_to_ask(const struct holt_children *children)
+{
+  return children->asked == 0 && children->claimed > children->agreed &&
+         (children->urgent > children->agreed ||
+          children->vectors != children->asked_vectors);
+}
+
 bool
 holt__standing_waits(const struct holt_replica *replica)
 {
-  return holt_children_of(replica)->looked_to <
-         holt_children_of(replica)->agreed;
+  const struct holt_children *const children = holt_children_of(replica);
+  return children->looked_to < children->agreed || wants_to_ask(children);
 }
 
 void
 holt__standing_poll(struct holt_replica *replica, size_t *budget)
 {
   struct holt_children *const children = holt_children_of(replica);
-  if (children->asked == 0 && children->claimed > children->agreed &&
-      (children->urgent > children->agreed ||
-       children->vectors != children->asked_vectors)) {
+  if (wants_to_ask(children)) {
     ask(replica); /* Who is alone agrees with himself, at once. */
   }
   if (children->asked != 0 && most_agree(replica)) {
@@ -202,7 +209,7 @@ holt__standing_poll(struct holt_replica *replica, size_t *budget)
       holt__duties_look(replica, HOLT_SAY_NEWS);
     }
   }
-  if (holt__standing_waits(replica) && confirm_some(replica, budget)) {
+  if (children->looked_to < children->agreed && confirm_some(replica, budget)) {
     children->looked_to = children->agreed;
   }
 }

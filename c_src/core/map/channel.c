@@ -66,6 +66,8 @@ holt__map_event(struct holt_replica *replica, enum holt_sync_event event,
   struct holt_map *const map = holt_map_of(replica);
   if (event == HOLT_PEER_VECTOR_SENT) {
     holt_map_peer(peer)->status_due = true;
+  } else if (event == HOLT_PEER_UNREADABLE && map->pull.peer == peer) {
+    holt__pull_abandon(replica); /* The same chunk would be refused again. */
   } else if (event == HOLT_PEER_SESSION || event == HOLT_PEER_DROPPED) {
     struct holt_map_peer *const state = holt_map_peer(peer);
     if (map->pull.peer == peer) {

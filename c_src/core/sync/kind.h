@@ -12,6 +12,7 @@ enum holt_sync_event {
   HOLT_ACTOR_FREED,  /* It is about to be forgotten. */
   HOLT_PEER_SESSION, /* A new session has begun. */
   HOLT_PEER_VECTOR_SENT,
+  HOLT_PEER_UNREADABLE, /* It has sent an invalid packet. */
   HOLT_PEER_DROPPED
 };
 

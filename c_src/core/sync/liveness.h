@@ -6,7 +6,8 @@
 #include "sync/sync.h"
 
 /* With shares_departures: an ended member is listed in vectors for this many
- * intervals and a few round trips, and at most this many absent or ended members are remembered. */
+ * intervals and a few round trips, and at most this many absent or ended
+ * members are remembered. */
 #define HOLT_ENDED_INTERVALS 8u
 #define HOLT_DEPARTED_MAX 512u
 

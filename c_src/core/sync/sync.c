@@ -26,7 +26,11 @@ holt_replica_refused(struct holt_replica *replica, const uint8_t *bytes,
   struct holt_header header;
   const bool known =
     bytes != NULL && holt_header_decode(bytes, size, &header) == 0;
-  holt__refuse(replica, known ? peer_of(replica, &header) : NULL, error);
+  struct holt_peer *const peer = known ? peer_of(replica, &header) : NULL;
+  holt__refuse(replica, peer, error);
+  if (peer != NULL && error != HOLT_ERR_NOMEM) {
+    holt_kind_event(replica, HOLT_PEER_UNREADABLE, NULL, peer);
+  }
 }
 
 /* The peer is told how far we have come with a stream: its own, or that of an

@@ -204,7 +204,7 @@ int holt__vector_apply(struct holt_replica *replica,
                        struct holt_peer *peer, const struct holt_time *now);
 uint64_t holt__digest(const struct holt_replica *replica);
 
-/* census.c: these answer for the kind's channel if it has one, else for rows. */
+/* census.c: these cover the kind's channel if it has one, else for rows. */
 
 /* How many of an actor's changes are applied here. */
 uint64_t holt__version(const struct holt_replica *replica,

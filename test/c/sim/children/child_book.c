@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What has been said, and who knows it for sure; since when all has been well.
  *
- * The book records each start and each end of a child, and which earlier ones its
+ * The book records each start and end of a child, and which earlier ones its
  * node knew.  A node knows a word once its context has the word's dot.  It must
  * have no record if each start that it knows was seen by an end that it knows,
  * and must have one if a start has seen all those ends.  Rests drop the words

@@ -275,7 +275,7 @@ void map_greet(struct map_world *world, unsigned at);
  * left. */
 void map_rest(struct map_world *world);
 
-/* The same, after an end of all troubles: all are connected.  Nobody is evicted. */
+/* The same, after all troubles end: all are connected.  Nobody is evicted. */
 void map_rest_well(struct map_world *world);
 
 /* Entries that a node has allocated, in any state. */
