@@ -332,7 +332,10 @@ handle({add_node, Options}, #data{prefix = Prefix, nodes = Nodes, members = Memb
 handle({restart, Name}, Data) ->
     {ok, restart(Name, end_member(Name, Data))};
 handle({freeze, Name}, Data) ->
-    {ok, signal("STOP", frozen, alive(Name, Data), Data)};
+    #member{os_pid = OsPid} = Member = alive(Name, Data),
+    Frozen = signal("STOP", frozen, Member, Data),
+    _ = holt_deadline:poll(fun() -> has_stopped(OsPid) end, holt_deadline:new(?CALL_MS), false),
+    {ok, Frozen};
 handle({thaw, Name}, Data) ->
     {ok, signal("CONT", running, alive(Name, Data), Data)};
 handle({os_pid, Name}, Data) ->
@@ -449,6 +452,17 @@ option(Key, Default, Name, #data{options = Options} = Data) ->
 signal(Signal, State, #member{os_pid = OsPid} = Member, Data) ->
     "" = os:cmd("kill -" ++ Signal ++ " " ++ OsPid),
     put_member(Member#member{state = State}, Data).
+
+%% A VM's threads run on until one of them has taken the signal.  Only Linux shows their states.
+-spec has_stopped(string()) -> true | again.
+has_stopped(OsPid) ->
+    Running = [
+        File
+     || File <- filelib:wildcard("/proc/" ++ OsPid ++ "/task/*/stat"),
+        {ok, Stat} <- [file:read_file(File)],
+        re:run(Stat, "\\) [RSD] ") =/= nomatch
+    ],
+    Running =:= [] orelse again.
 
 -spec call_node(node(), module(), atom(), [term()], #data{}) -> term().
 call_node(Name, Module, Function, Arguments, Data) ->

@@ -168,6 +168,12 @@ child_changed(struct holt_replica *replica, const struct holt_map_entry *before,
     holt__standing_claimed(replica);
   }
   if (now != NULL && !is && !holt__is_there(replica, claim.owner)) {
+    /* An unreachable member that takes a child away is alive.  Its vacancy
+ * starts over, or the two would take the child in turns without a pause. */
+    if (before != NULL && is_by_owner(replica, now) &&
+        displaces(replica, before, now)) {
+      holt__vacancy_of(replica, claim.owner)->waits = false;
+    }
     holt__vacancy_found(replica, claim.owner);
     if (holt__vacancy_of(replica, claim.owner)->turns > 0) {
       holt__duties_look(replica, HOLT_SAY_NEWS);

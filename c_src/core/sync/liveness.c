@@ -327,6 +327,22 @@ release(struct holt_replica *replica, struct holt_actor *actor)
   replica->gone_actors = true;
 }
 
+/* Only a whole copy is served, and joiners learn of an absent member that way.
+ * Its rows are mere attributes, which it sends again if it returns. */
+static void
+drop_partial_copy(struct holt_replica *replica, struct holt_actor *actor)
+{
+  holt__serves_end(replica, NULL, actor);
+  while (actor->rows_head != 0) {
+    holt_rows_remove(&replica->rows, actor->rows_head, HOLT_REASON_MEMBER);
+  }
+  actor->version = 0;
+  actor->cursor = 0;
+  actor->as_of = 0;
+  actor->dirty = false;
+  actor->torn = false;
+}
+
 /* No entry depends on a departed member, so forgetting one early is safe.  The
  * list has the newest actors first. */
 static void
@@ -335,6 +351,10 @@ release_departed(struct holt_replica *replica)
   size_t departed = 0;
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
+    if (actor->dirty && !holt_present(actor) &&
+        holt__repair_of(replica, actor) == NULL) {
+      drop_partial_copy(replica, actor);
+    }
     if (!actor->gone && !holt_present(actor) &&
         (++departed > HOLT_DEPARTED_MAX ||
          (actor->ended &&

@@ -188,7 +188,11 @@ check_quorum(struct map_world *world, unsigned at)
   struct child_host *const host = &child_world_of(world)->hosts[at];
   struct holt_census census;
   holt_replica_votes(world->nodes[at].replica, &census);
-  if (!child_is_well(world, at) || 2 * reach(world, at) > census.known) {
+  /* An eviction can make a majority of a node that has only just died. */
+  const bool evicted = census.known < host->voters;
+  host->voters = census.known;
+  if (evicted || !child_is_well(world, at) ||
+      2 * reach(world, at) > census.known) {
     host->lone_ms = 0;
     return;
   }

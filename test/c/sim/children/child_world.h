@@ -59,6 +59,7 @@ struct child_host {
   bool away;       /* It has said goodbye; begins anew when it is back. */
   uint32_t weight;
   uint64_t weighed_ms; /* When it has said so; 0: never. */
+  size_t voters;       /* At the last check. */
   uint64_t lone_ms;    /* Since when it has had no majority, or 0. */
 };
 
