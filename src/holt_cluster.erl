@@ -1,7 +1,8 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc Who takes part in an instance, and how it is.
 %%
-%% What is read here is what this node knows; no call but {@link join/2} asks another node.
+%% What is read here is what this node knows; only {@link join/2} and {@link await_import/1} ask
+%% other nodes.
 %% An instance that this node does not run raises `badarg'.
 -module(holt_cluster).
 
@@ -9,7 +10,7 @@
 
 %% Who takes part
 -export([members/1, members/2, set_members/2, join/2, leave/1, evict/2, await_ready/2]).
--export([beam_members/1, attributes/1, attributes/2]).
+-export([beam_members/1, attributes/1, attributes/2, await_import/1]).
 %% How it is
 -export([peers/1, in_sync/1, info/0, info/1]).
 
@@ -324,6 +325,19 @@ await_ready(Instance, Options) ->
             end)
     end.
 
+%% @doc Waits until this node has imported the map entries, registry metadata and child
+%% specifications that connected nodes of holt 0.1.0 hold now, for all its instances.
+%%
+%% The import runs by itself.  Call this on an upgraded node before stopping the last old one: see
+%% docs/guides/upgrading.md.  Without old nodes it returns `ok'.  `refused' lists the keys that
+%% exceed the instance's size limits.
+-spec await_import(timeout()) -> ok | {error, timeout | {refused, atom(), Keys :: [term()]}}.
+await_import(Timeout) ->
+    case holt_deadline:timeout_ms(Timeout) of
+        error -> ?BADARG(not_a_timeout, [Timeout]);
+        Ms -> holt_upgrade:await(Ms)
+    end.
+
 %%--------------------------------------------------------------------
 %% How it is
 
@@ -396,10 +410,7 @@ info() ->
 %%     here; all of theirs is fetched again.</li>
 %% <li>`diverged': how often a peer told of an equal version with unequal names; a copy
 %%     that differs from what its own member says is fetched again.</li>
-%% <li>`kills', of a map: entries of other members that were replaced or deleted here, and own
-%%     ones older than what is read, until all have heard of it. `ended': members that will
-%%     not be back, and whose entries are being taken over; `adopted': entries that were, by
-%%     this one. `rounds': how often all members were found to know the same.</li>
+%% <li>`kills', `ended', `adopted', `rounds', of a map: deprecated, always 0.</li>
 %% <li>`stamps_refused', `stamps_capped': stamps of others beyond `clock_bound_ms', and
 %%     our own that were held back to it.</li>
 %% <li>`messages_sent', `bytes_sent' and the like: see {@link holt_metrics}.</li>

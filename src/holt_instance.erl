@@ -41,7 +41,8 @@
 -define(PAUSE_MS, 1000).
 
 -type id() ::
-    replica | events | telemetry | listener | diffs | children | courier | meta | holt_parts:id().
+    replica | events | telemetry | listener | diffs | children | courier | meta | import
+    | holt_parts:id().
 
 -record(data, {
     config :: holt_options:config(),
@@ -196,6 +197,7 @@ init(#{name := Name, orphan_ms := OrphanMs} = Config) ->
     ok = await_predecessor(whereis(holt_telemetry:process_name(Name))),
     ok = await_children(whereis(holt_children:process_name(Name))),
     ok = holt_parts:publish(Config),
+    ok = holt_legacy:publish(Name, [], true),
     Ids = ids(Config),
     start_children(Ids, #data{config = Config, ids = Ids}).
 
@@ -241,6 +243,17 @@ handle_cast(start_meta, Data) ->
         %% Who wants it says so again.
         {error, _} -> {noreply, Data}
     end;
+handle_cast({import, Member}, #data{config = #{name := Name, keys := Keys}, ids = Ids} = Data) when
+    Keys =:= map; Keys =:= children
+->
+    With = Data#data{ids = Ids ++ [import]},
+    Started =
+        case lists:member(import, Ids) orelse start_child(import, With) of
+            {ok, Added} -> Added;
+            _ -> Data
+        end,
+    ok = holt_import:found(Name, Member),
+    {noreply, Started};
 handle_cast(_Message, Data) ->
     {noreply, Data}.
 
@@ -338,6 +351,7 @@ module_of(listener) -> holt_listener;
 module_of(diffs) -> holt_diffs;
 module_of(children) -> holt_children;
 module_of(courier) -> holt_courier;
+module_of(import) -> holt_import;
 module_of(_Nested) -> ?MODULE.
 
 -spec type_of(id()) -> worker | supervisor.

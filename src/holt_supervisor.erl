@@ -58,14 +58,15 @@
     id := term(),
     %% `quarantined': it has crashed too often; {@link restart_child/2}. `waiting': its member is
     %% gone, has given it away, or has no quorum, and the next one in line is about to start it.
-    %% `ended': for good, and not all members know that yet.
+    %% `ended': deprecated, and never reported.
     state := running | restarting | quarantined | waiting | ended,
     pid := pid() | undefined,
     %% Who is to run it, and who would be next, the first one first.
     member := holt_nif:member() | undefined,
     next := [holt_nif:member()],
-    %% How often it had ended for good and was started again; and how often it has moved since.
+    %% Deprecated: always 1.
     generation := pos_integer(),
+    %% Counts changes of owner, from 1.
     epoch := pos_integer(),
     %% Whether a majority of the members has agreed that it runs there.
     confirmed := boolean(),
@@ -214,20 +215,20 @@ start_child(Sup, Spec) ->
 %% names are gone on the caller's node.  A child that is restarting is found by its last pid.
 -spec terminate_child(supervisor(), pid() | Id :: term()) -> ok | {error, not_found}.
 terminate_child(Sup, Child) ->
-    Terminate = fun(Name) -> give(Name, Child, stop) end,
+    Terminate = fun(Name) -> give(Name, terminate_child, Child, stop) end,
     ?ANSWER(on(Sup, terminate_child, [Child], Terminate), [Sup, Child]).
 
 %% @doc The same for a child that does not run.
 -spec delete_child(supervisor(), Id :: term()) -> ok | {error, running | not_found}.
 delete_child(Sup, Id) ->
-    Delete = fun(Name) -> give(Name, Id, delete) end,
+    Delete = fun(Name) -> give(Name, delete_child, Id, delete) end,
     ?ANSWER(on(Sup, delete_child, [Id], Delete), [Sup, Id]).
 
 %% @doc Start a child again that has crashed: at once, and also if it had crashed too often.
 -spec restart_child(supervisor(), Id :: term()) ->
     started() | {error, running | not_found | term()}.
 restart_child(Sup, Id) ->
-    Restart = fun(Name) -> give(Name, Id, restart) end,
+    Restart = fun(Name) -> give(Name, restart_child, Id, restart) end,
     ?ANSWER(on(Sup, restart_child, [Id], Restart), [Sup, Id]).
 
 %% @doc All children of all members, in no order.
@@ -236,17 +237,18 @@ restart_child(Sup, Id) ->
 %% often.
 -spec which_children(supervisor()) -> [child()].
 which_children(Sup) ->
-    ?ANSWER(on(Sup, which_children, [], fun children/1), [Sup]).
+    ?ANSWER(on(Sup, which_children, [], with_old(which_children, fun children/1)), [Sup]).
 
 %% @doc The same, with the nodes whose children are about to be started elsewhere.
 %%
 %% It waits for nobody; the timeout, in milliseconds, is for a supervisor of another node.
 -spec which_children(supervisor(), timeout()) -> {[child()], Missing :: [node()]}.
 which_children(Sup, Timeout) ->
+    List = with_old(which_children, fun with_missing/1),
     Children =
         case holt_deadline:timeout_ms(Timeout) of
             error -> {invalid, not_a_timeout};
-            _ -> on(Sup, which_children, [Timeout], fun with_missing/1, Timeout)
+            _ -> on(Sup, which_children, [Timeout], List, Timeout)
         end,
     ?ANSWER(Children, [Sup, Timeout]).
 
@@ -259,12 +261,15 @@ which_children(Sup, Timeout) ->
     workers := non_neg_integer()
 }.
 count_children(Sup) ->
-    ?ANSWER(on(Sup, count_children, [], fun count/1), [Sup]).
+    ?ANSWER(on(Sup, count_children, [], with_old(count_children, fun count/1)), [Sup]).
 
 %% @doc Where is this child, and why?  See docs/guides/supervisor.md.
 -spec explain(supervisor(), pid() | Id :: term()) -> explanation() | {error, not_found}.
 explain(Sup, Child) ->
-    Explain = fun(Name) -> by_id(Name, Child, fun(Id) -> do_explain(Name, Id) end) end,
+    Explain = fun(Name) ->
+        Local = fun() -> by_id(Name, Child, fun(Id) -> do_explain(Name, Id) end) end,
+        holt_upgrade:forward(Name, explain, Child, Local)
+    end,
     ?ANSWER(on(Sup, explain, [Child], Explain), [Sup, Child]).
 
 %%--------------------------------------------------------------------
@@ -386,15 +391,26 @@ do_stop(Name, Reason, Timeout) ->
 -spec do_start(atom(), term()) -> started() | ignore | {error, term()} | holt_nif:invalid().
 do_start(Name, Spec) ->
     case holt_children:find_config(Name) of
-        {ok, #{ids := Ids} = Config} ->
-            case {Ids, holt_child:new(Spec, Config)} of
-                {_, {error, Reason}} -> {error, Reason};
-                {unique, {ok, Id, Child}} -> holt_orders:start(Name, Id, Child);
-                {generated, {ok, _, Child}} -> holt_generated:start(Name, Child, Config)
+        {ok, Config} ->
+            case holt_child:new(Spec, Config) of
+                {ok, Id, Child} ->
+                    Local = fun() -> start_here(Name, Id, Child, Config) end,
+                    holt_upgrade:start_child(Name, Id, Child, Local);
+                {error, Reason} ->
+                    {error, Reason}
             end;
         error ->
             {invalid, no_instance}
     end.
+
+-spec start_here(atom(), term(), holt_child:child(), holt_children:config()) ->
+    started() | ignore | {error, term()} | holt_nif:invalid().
+start_here(Name, Id, Child, #{ids := unique}) -> holt_orders:start(Name, Id, Child);
+start_here(Name, _Id, Child, Config) -> holt_generated:start(Name, Child, Config).
+
+-spec give(atom(), Function :: atom(), pid() | term(), holt_orders:order()) -> term().
+give(Name, Function, Child, Order) ->
+    holt_upgrade:forward(Name, Function, Child, fun() -> give(Name, Child, Order) end).
 
 %% Only the node of a process knows which child it is.
 -spec give(atom(), pid() | term(), holt_orders:order()) -> term().
@@ -405,6 +421,10 @@ give(Name, Id, Order) ->
 
 %%--------------------------------------------------------------------
 %% Reading
+
+-spec with_old(which_children | count_children, Read) -> Read when Read :: fun((atom()) -> term()).
+with_old(Function, Read) ->
+    fun(Name) -> holt_upgrade:gather(Name, Function, Read) end.
 
 -spec children(atom()) -> [child()] | holt_nif:invalid().
 children(Name) ->

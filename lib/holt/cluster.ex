@@ -215,6 +215,20 @@ defmodule Holt.Cluster do
   defdelegate await_ready(instance, options), to: :holt_cluster
 
   @doc """
+  Waits until this node has imported the map entries, registry metadata and child specifications
+  that connected nodes of holt 0.1.0 hold now, for all its instances.
+
+  The import runs by itself. Call this on an upgraded node before stopping the last old one.
+  Without old nodes it returns `:ok`. `:refused` lists the keys that exceed the instance's size
+  limits.
+
+      iex> Holt.Cluster.await_import(30_000)
+      :ok
+  """
+  @spec await_import(timeout()) :: :ok | {:error, :timeout | {:refused, atom(), [term()]}}
+  defdelegate await_import(timeout), to: :holt_cluster
+
+  @doc """
   Forget a member that is absent now, and not after `:forget_after_ms`.
 
   It no longer counts where a majority is asked for. If it comes back it is a member again.
@@ -307,10 +321,7 @@ defmodule Holt.Cluster do
       here; all of theirs is fetched again
     * `:diverged` - how often a peer told of an equal version with unequal names; a copy
       that differs from what its own member says is fetched again
-    * `:kills`, of a map - entries of other members that were replaced or deleted here, until
-      all have heard of it; `:ended` - members that will not be back, and whose entries are
-      being taken over; `:adopted` - entries that were, by this one; `:rounds` - how often all
-      members were found to know the same
+    * `:kills`, `:ended`, `:adopted`, `:rounds`, of a map - deprecated, always 0
     * `:stamps_refused`, `:stamps_capped` - stamps of others beyond `:clock_bound_ms`, and
       our own that were held back to it
     * `:messages_sent`, `:bytes_sent` and the like - see `Holt.Metrics`

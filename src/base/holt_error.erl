@@ -174,6 +174,7 @@ roles(members, _) -> [instance, choice];
 roles(set_members, _) -> [instance, choice];
 roles(join, _) -> [instance, choice];
 roles(evict, _) -> [instance, choice];
+roles(await_import, _) -> [choice];
 roles(await_ready, _) -> [instance, choice];
 roles(select, _) -> [instance, choice];
 roles(count_select, _) -> [instance, choice];

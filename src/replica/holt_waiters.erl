@@ -221,12 +221,15 @@ is_met({ready, Ready}, Now, #{name := Name} = Surroundings) ->
     %% A deploy stops the next node once this one is ready, so it needs its vote by then.
     case {holt_nif:info(Name), holt_nif:voters(Name)} of
         {#{actors := All}, {_, _, false}} ->
-            Actors = [A#{shown := S andalso C} || #{shown := S, caught_up := C} = A <- All],
+            {Old, IsImported} = holt_legacy:status(Name),
+            Actors =
+                [A#{shown := S andalso C} || #{shown := S, caught_up := C} = A <- All] ++
+                    [#{member => M, sight => present, shown => IsImported} || M <- Old],
             maps:fold(
                 fun(What, Value, IsMet) ->
                     IsMet andalso is_ready(What, Value, Now, Actors, Surroundings)
                 end,
-                true,
+                IsImported,
                 Ready
             );
         _ ->

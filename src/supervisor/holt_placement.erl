@@ -154,13 +154,12 @@ can_decode(Child) ->
     not holt_child:is_packed(holt_child:unpack(Child)).
 
 %% @doc Ask a node the same about a result of {@link holt_child:pack/1}.  A node that does not
-%% answer counts as able, and a release without {@link can_decode/1} as unable.
+%% answer counts as able.
 -spec can_decode(node(), holt_child:child()) -> boolean().
 can_decode(Node, Child) ->
     try
         not holt_child:is_packed(Child) orelse not holt_remote:is_linked(Node) orelse
             erpc:call(Node, ?MODULE, can_decode, [Child], ?CODE_MS) =/= false
     catch
-        error:{exception, undef, _} -> false;
         error:_ -> true
     end.

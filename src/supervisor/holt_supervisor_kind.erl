@@ -19,8 +19,8 @@ handle({call, {relay, {Peer, Node} = Member, {order, Id, Order}, _}, From}, Name
 ->
     Ask = fun() -> holt_courier:ask(Name, Member, Id, Order) end,
     {holt_remote:pass_on(From, Node, Ask), Name};
-handle(_Event, _Name) ->
-    unknown.
+handle(Event, Name) ->
+    holt_legacy:handle(Event, Name, Name).
 
 -spec members_changed(Name :: atom(), holt_members:members(), holt_members:members()) -> ok.
 members_changed(Name, Before, Members) ->

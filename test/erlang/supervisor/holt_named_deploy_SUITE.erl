@@ -1,8 +1,6 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc Named, supervised children on real nodes: deploys under new node names lose neither a
 %% child nor its saved state.
-%%
-%% With `HOLT_PREVIOUS' set to the ebin directory of an earlier release, also upgrades from it.
 -module(holt_named_deploy_SUITE).
 
 -include_lib("stdlib/include/assert.hrl").
@@ -27,7 +25,7 @@ all() ->
         saved_state_follows_active_redistribution,
         shutdown_flushes_the_map,
         last_node_beside_holtd_stops
-    ] ++ [rolling_upgrade || os:getenv("HOLT_PREVIOUS") =/= false].
+    ].
 
 suite() ->
     [{timetrap, {minutes, 3}}].
@@ -132,25 +130,3 @@ start_holtd(Peer, Config) ->
     Ready = #{members => 2, timeout => 30000},
     ok = holt_test:call(Peer, holt_cluster, await_ready, [shop_workers, Ready]),
     holt_test_daemon:node_of(Daemon).
-
-%% An old node may still delete a moved child that returns ignore, so only `error' is used.
-rolling_upgrade(_Config) ->
-    Ebin = os:getenv("HOLT_PREVIOUS"),
-    Load = lists:flatten(io_lib:format("code:add_patha(~p)", [Ebin])),
-    #{nodes := [First | _] = Old} = Cluster = start(3, ?QUORUM, #{args => ["-eval", Load]}),
-    ?assertEqual(Ebin, filename:dirname(holt_test:call(First, code, which, [holt_nif]))),
-    Step = fun(Node, {#{nodes := Nodes}, Keys}) ->
-        All = Nodes ++ [holt_test:add_node(Cluster, #{args => []})],
-        ok = holt_ct_deploy:await_ready(Cluster#{nodes := All}),
-        Added = holt_ct_deploy:on_each(All, fun add_ten_and_terminate_ten/0),
-        ok = holt_test:shutdown(Node),
-        Next = Cluster#{nodes := All -- [Node]},
-        {Next, maps:keys(settle(Next, lists:append([Keys | Added])))}
-    end,
-    lists:foldl(Step, {Cluster, []}, Old).
-
-add_ten_and_terminate_ten() ->
-    Keys = [{shop_names, error, {node(), erlang:unique_integer()}} || _ <- lists:seq(1, 20)],
-    {Kept, Ended} = lists:split(10, [{Key, {ok, _} = holt_ct_shop:add(Key)} || Key <- Keys]),
-    [ok = holt_supervisor:terminate_child(shop_workers, Pid) || {_, {ok, Pid}} <- Ended],
-    [Key || {Key, _} <- Kept].

@@ -1,0 +1,58 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Detects members that run release 0.1.0, with which maps and supervisors cannot replicate.
+%% {@link holt_import} imports their data, and publishes its progress here.
+-module(holt_legacy).
+
+-export([handle/3, found/2, is_old/1, publish/3, status/1]).
+
+-define(ASK_MS, 5000).
+
+%% @doc Handles an event of a map's or supervisor's replica process.  An old member ignores our
+%% hello and repeats its own only rarely, so each hello comes with a request that it rejects.
+-spec handle(holt_kind:event(), Name :: atom(), State) -> {ok, State} | unknown.
+handle({greeting, {_, Node} = Member, Links}, _Name, State) ->
+    Request = {'$gen_call', {self(), {?MODULE, Member}}, protocol},
+    _ = lists:member(Node, nodes()) andalso holt_links:send(replica(Member), Request, Links),
+    {ok, State};
+handle({info, {{?MODULE, {Peer, Node}}, Reply}}, Name, State) when is_atom(Peer), is_atom(Node) ->
+    _ = is_integer(Reply) orelse found(Name, {Peer, Node}),
+    {ok, State};
+handle(_Event, _Name, _State) ->
+    unknown.
+
+%% @doc Has the instance's root start an import from this member.
+-spec found(Name :: atom(), holt_nif:member()) -> ok.
+found(Name, Member) ->
+    gen_server:cast(Name, {import, Member}).
+
+%% @doc Asks a member whether it is old.  Exits if it runs and does not answer.
+-spec is_old(holt_nif:member()) -> boolean().
+is_old({_, Node} = Member) ->
+    try
+        holt_remote:is_linked(Node) andalso
+            gen_server:call(replica(Member), protocol, ?ASK_MS) =:= {error, unsupported_request}
+    catch
+        exit:{Reason, _} when Reason =/= timeout -> false
+    end.
+
+-spec replica(holt_nif:member()) -> {atom(), node()}.
+replica({Name, Node}) ->
+    {holt_remote:process_name(Name), Node}.
+
+%% @doc Sets what {@link status/1} returns.
+-spec publish(Name :: atom(), [holt_nif:member()], IsImported :: boolean()) -> ok.
+publish(Name, Members, IsImported) ->
+    Before = status(Name),
+    _ =
+        case Members of
+            [] -> persistent_term:erase({?MODULE, Name});
+            _ -> persistent_term:put({?MODULE, Name}, {Members, IsImported})
+        end,
+    _ = status(Name) =/= Before andalso (replica({Name, node()}) ! holt_wake),
+    ok.
+
+%% @doc Returns the old members of an instance, and whether their data has arrived.
+-spec status(Name :: atom()) -> {[holt_nif:member()], IsImported :: boolean()}.
+status(Name) ->
+    persistent_term:get({?MODULE, Name}, {[], true}).
