@@ -3,7 +3,7 @@
 %% @doc Follows the members of a map or supervisor that run release 0.1.0 until all have gone.
 %%
 %% Each new member that meets an old one starts this process.  The one that holds the old members
-%% ({@link holt_import_source:hold/2}) is the leader.  It polls one of them, reads once more when
+%% ({@link holt_import_hold}) is the leader.  It polls one of them, reads once more when
 %% any of them stops, and takes over the children after the last.  The others keep a copy of its
 %% merge base, so that one can succeed it.  The base outlives the import, because old members may
 %% return from a netsplit.
@@ -15,6 +15,8 @@
 
 -export([start_link/1, found/2, sync/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, format_status/1]).
+
+-import(holt_import_source, [attempt/1]).
 
 -define(POLL_MS, 50).
 -define(FLUSH_MS, 1000).
@@ -33,7 +35,7 @@
     base = #{} :: holt_import_merge:base(),
     view = {[], []} :: {[holt_nif:actor()], [member()]},
     %% Of the leader.  The first member is the source, and the cursors are in its log and ours.
-    held = [] :: [{member(), Holder :: pid()}],
+    held = [] :: [{member(), holt_import_hold:hold()}],
     followers = [] :: [pid()],
     theirs = none :: holt_import_source:cursor(),
     ours = none :: holt_import_source:cursor()
@@ -62,7 +64,7 @@ sync(Name, Deadline) ->
                     {error, _} -> again;
                     _ -> {ok, Refused}
                 end;
-            again ->
+            _NotYet ->
                 again
         catch
             exit:{noproc, _} -> {ok, []};
@@ -84,10 +86,11 @@ init(#{name := Name} = Config) ->
     {ok, publish(#data{name = Name, config = Config})}.
 
 %% @private
--spec handle_call(sync | {stopping, member()}, gen_server:from(), #data{}) ->
+-spec handle_call(sync | held | {stopping, member()}, gen_server:from(), #data{}) ->
     {reply, term(), #data{}} | {noreply, #data{}}.
 handle_call(sync, From, #data{leader = {Leader, _}} = Data) ->
-    _ = spawn(fun() -> gen_server:reply(From, ask(Leader, sync)) end),
+    Ask = fun() -> gen_server:call(Leader, sync, ?SYNC_MS) end,
+    _ = spawn(fun() -> gen_server:reply(From, attempt(Ask)) end),
     {noreply, Data};
 handle_call(sync, _From, #data{name = Name} = Data) ->
     case step(Data) of
@@ -97,8 +100,9 @@ handle_call(sync, _From, #data{name = Name} = Data) ->
         {again, Next} ->
             {reply, again, Next}
     end;
+handle_call(held, _From, Data) ->
+    {reply, Data#data.held, Data};
 handle_call({stopping, Member}, From, Data) ->
-    _ = attempt(fun() -> holt_import_source:call(Member, holt_replica, barrier, [?FLUSH_MS]) end),
     {_, #data{view = {Actors, Seen}} = Read} = read(Data),
     gen_server:reply(From, ok),
     {noreply, poll(drop(Member, Read#data{view = {Actors, Seen -- [Member]}}))}.
@@ -161,7 +165,7 @@ add({_, Node} = Member, #data{name = Name, old = Old, config = Config} = Data) -
 
 -spec drop(member(), #data{}) -> #data{}.
 drop(Member, #data{old = Old, held = Held} = Data) ->
-    _ = [exit(Holder, kill) || {M, Holder} <- Held, M =:= Member],
+    _ = [holt_import_hold:release(Hold) || {M, Hold} <- Held, M =:= Member],
     Left = Data#data{
         old = maps:filter(fun(_, M) -> M =/= Member end, Old),
         held = lists:keydelete(Member, 1, Held)
@@ -175,43 +179,16 @@ drop(Member, #data{old = Old, held = Held} = Data) ->
 -spec hold([member()], #data{}) -> #data{}.
 hold([], Data) ->
     Data;
-hold([Member | Members], #data{held = Held} = Data) ->
-    Self = self(),
-    Holder = proc_lib:start(erlang, apply, [fun start_holder/2, [Self, Member]]),
-    case attempt(fun() -> holt_import_source:hold(Member, Holder) end) of
-        ok ->
-            hold(Members, Data#data{held = Held ++ [{Member, Holder}]});
-        {taken, Rival} ->
-            true = exit(Holder, kill),
-            ok = send(Rival, {follow, Self}),
-            resign(Data);
-        {failed, _} ->
-            true = exit(Holder, kill),
-            Data
-    end.
-
--spec start_holder(pid(), member()) -> term().
-start_holder(Importer, Member) ->
-    _ = process_flag(trap_exit, true),
-    _ = monitor(process, Importer),
-    ok = proc_lib:init_ack(self()),
-    holder(Importer, Member).
-
--spec holder(pid(), member()) -> term().
-holder(Importer, Member) ->
-    receive
-        {follow, _} = Request ->
-            Importer ! Request,
-            holder(Importer, Member);
-        {'EXIT', _Root, _} ->
-            ask(Importer, {stopping, Member});
-        {'DOWN', _, process, Importer, _} ->
-            ok
+hold([Member | Members], #data{held = Held, config = #{keys := Type}} = Data) ->
+    case holt_import_hold:take(Member, Type) of
+        {ok, Hold} -> hold(Members, Data#data{held = Held ++ [{Member, Hold}]});
+        taken -> resign(Data);
+        failed -> Data
     end.
 
 -spec resign(#data{}) -> #data{}.
 resign(#data{held = Held, followers = Followers} = Data) ->
-    _ = [exit(Holder, kill) || {_, Holder} <- Held],
+    _ = [holt_import_hold:release(Hold) || {_, Hold} <- Held],
     _ = [send(Pid, {resigned, self()}) || Pid <- Followers],
     Data#data{held = [], followers = [], theirs = none, ours = none}.
 
@@ -335,22 +312,6 @@ publish(#data{old = Old, leader = {_, _}} = Data) when Old =:= #{} ->
 publish(#data{name = Name, old = Old, view = {_, Seen}} = Data) ->
     ok = holt_legacy:publish(Name, lists:sort(maps:values(Old)), Seen =/= []),
     Data.
-
--spec attempt(fun(() -> Result)) -> Result | {failed, term()}.
-attempt(Fun) ->
-    try
-        Fun()
-    catch
-        _:Reason -> {failed, Reason}
-    end.
-
--spec ask(pid(), term()) -> term().
-ask(Importer, Request) ->
-    try
-        gen_server:call(Importer, Request, ?SYNC_MS)
-    catch
-        exit:_ -> again
-    end.
 
 -spec send(pid(), term()) -> ok.
 send(Pid, Message) ->

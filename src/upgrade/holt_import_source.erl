@@ -4,7 +4,7 @@
 %% internals, which cannot change.  Its functions raise if the member stops or does not answer.
 -module(holt_import_source).
 
--export([root/2, hold/2, watch/1, head/1, log/2, read/3, view/1, given/1, call/4]).
+-export([root/2, watch/1, head/1, log/2, read/3, view/1, given/1, call/4, rpc/4, attempt/1]).
 
 -export_type([changes/0, cursor/0]).
 
@@ -15,16 +15,6 @@
 
 -define(CALL_MS, 3000).
 -define(BATCH, 500).
-
-%% Replaces the root's child `listener', which maps and supervisors do not use, if it is Expected.
-%% It is evaluated on the old node, which has none of our code.
--define(SWAP,
-    "sys:replace_state(Name, fun({data, Config, [replica | Ids], Children, Restarts, Ending}) ->"
-    "    Expected = maps:get(listener, Children, none),"
-    "    All = [replica, listener | Ids -- [listener]],"
-    "    {data, Config, All, maps:put(listener, Holder, Children), Restarts, Ending}"
-    "end), ok."
-).
 
 %% @doc Returns the root of an old member that is of this instance's type and admits it.
 -spec root(member(), holt_options:config()) -> pid() | undefined.
@@ -38,29 +28,6 @@ root({_, Node} = Member, #{name := Name, keys := Keys}) ->
         call(Member, holt_instance, root, [])
     catch
         error:Reason when Reason =/= {erpc, timeout} -> undefined
-    end.
-
-%% @doc Makes `Holder' a child of the member's root, unless a live holder is there.  A root that
-%% stops signals its holder after its children have stopped and before its data is freed, and waits
-%% five seconds for it to exit.
--spec hold(member(), Holder :: pid()) -> ok | {taken, pid()}.
-hold({Name, Node} = Member, Holder) ->
-    {data, _, _, Children, _, _} = call(Member, sys, get_state, []),
-    Current = maps:get(listener, Children, none),
-    IsTaken =
-        is_pid(Current) andalso
-            lists:member(node(Current), rpc(Node, erlang, nodes, [connected])) andalso
-            rpc(Node, rpc, call, [node(Current), erlang, is_process_alive, [Current]]) =:= true,
-    case IsTaken of
-        true ->
-            {taken, Current};
-        false ->
-            ok = watch(Member),
-            {ok, Tokens, _} = erl_scan:string(?SWAP),
-            {ok, Forms} = erl_parse:parse_exprs(Tokens),
-            Bindings = [{'Expected', Current}, {'Holder', Holder}, {'Name', Name}],
-            {value, ok, _} = rpc(Node, erl_eval, exprs, [Forms, Bindings]),
-            ok
     end.
 
 %% @doc Turns on the change log of a member, old or new.  It stays on after a first subscription.
@@ -142,10 +109,20 @@ given(Member) ->
 call({Name, Node}, Module, Function, Arguments) ->
     rpc(Node, Module, Function, [Name | Arguments]).
 
+%% @doc Calls a function on a connected node.
 -spec rpc(node(), module(), atom(), [term()]) -> term().
 rpc(Node, Module, Function, Arguments) ->
     holt_remote:is_linked(Node) orelse error({erpc, noconnection}),
     case erpc:call(Node, Module, Function, Arguments, ?CALL_MS) of
         {invalid, Cause} -> error(Cause);
         Result -> Result
+    end.
+
+%% @doc Runs a function that calls an old node, and returns what it raises.
+-spec attempt(fun(() -> Result)) -> Result | {failed, term()}.
+attempt(Fun) ->
+    try
+        Fun()
+    catch
+        _:Reason -> {failed, Reason}
     end.

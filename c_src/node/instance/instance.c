@@ -322,8 +322,11 @@ static void
 link_refused(struct instance *instance, struct link *link, int error)
 {
   if (!link->refused) {
-    log_warning("%s cannot sync with %s: %s", instance->name,
-                dist_peer_node(link->node), holt_error_text(error));
+    log_warning("%s cannot sync with %s: %s%s", instance->name,
+                dist_peer_node(link->node), holt_error_text(error),
+                error == HOLT_ERR_VERSION
+                  ? "; upgrade the older side (docs/guides/upgrading.md)"
+                  : "");
   }
   link->refused = true;
 }

@@ -1,15 +1,12 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc Upgrades real nodes from release 0.1.0, which tools/build-released builds.
-%%
-%% That release can lose a named child that returns `ignore', or its saved state, when it moves
-%% between two old nodes.  Such children are therefore started once a single old node is left.
 -module(holt_import_SUITE).
 
 -include_lib("stdlib/include/assert.hrl").
 
 -compile([export_all, nowarn_export_all]).
 
--import(holt_ct_deploy, [add_node/1, replace/2, keys/2, call_all/3, await_once/2, settle/2]).
+-import(holt_ct_deploy, [add_node/1, keys/2, call_all/3, await_once/2, settle/2]).
 -import(holt_test, [call/2, call/4]).
 
 -define(UNIQUE, #{supervisor => #{ids => unique}}).
@@ -43,23 +40,23 @@ rolling_deploy(_Config) ->
     Entries = maps:from_list([{none, undefined} | [{N, {N}} || N <- lists:seq(1, 3000)]]),
     ok = write(First, Entries),
     ok = call(First, holt_registry, put_meta, [shop_names, region, north]),
-    Step = fun(_, {Before, Keys}) ->
+    Saving = keys([{saving, Kind} || Kind <- holt_ct_deploy:usual_kinds()], 100),
+    Others = keys([ignore, temporary, in_init, supervisor, {nested, ignore}], 20),
+    Step = fun(Number, {Before, Keys}) ->
         #{nodes := [Oldest | Rest] = All} = add_node(Before),
-        ok = await_entries(All, Entries),
+        ok = await_entries([lists:last(All)], Entries),
         Added = holt_ct_deploy:on_each(All, fun start_ten_and_terminate_five/0),
+        _ = call_all(Before, Saving, {set, Number}),
         ok = holt_test:shutdown(Oldest),
         After = Before#{nodes := Rest},
-        {After, maps:keys(await_once(After, lists:append([Keys | Added])))}
+        Running = await_once(After, lists:append([Keys | Added])),
+        ?assertEqual(#{Number => length(Saving)}, call_all(After, Saving, get)),
+        {After, maps:keys(Running)}
     end,
-    {#{nodes := [Last | _]} = Mixed, Plain} = lists:foldl(Step, {Old, []}, [1, 2]),
-    Saving = keys([{saving, Kind} || Kind <- holt_ct_deploy:usual_kinds()], 50),
-    Late = Saving ++ keys([temporary, in_init, supervisor, {nested, ignore}], 5),
-    _ = start_children(Last, Late),
-    _ = call_all(Mixed, Saving, {set, kept}),
-    #{nodes := Nodes} = New = replace(Mixed, shutdown),
-    Pids = maps:values(settle(New, Plain ++ Late)),
+    Started = maps:keys(await_once(Old, start_children(First, Saving ++ Others))),
+    {#{nodes := Nodes} = New, Kept} = lists:foldl(Step, {Old, Started}, [1, 2, 3]),
+    Pids = maps:values(settle(New, Kept)),
     ?assertEqual(lists:sort(Nodes), lists:usort([node(Pid) || Pid <- Pids])),
-    ?assertEqual(#{kept => length(Saving)}, call_all(New, Saving, get)),
     ok = await_entries(Nodes, Entries),
     [?assertEqual({ok, north}, call(N, holt_registry, meta, [shop_names, region])) || N <- Nodes].
 
