@@ -79,8 +79,14 @@ hello(Member, Pid, Bytes, #links{name = Name} = Links) ->
     case holt_nif:hello(Name, Member, Bytes) of
         Id when is_integer(Id) -> bind(Id, Pid, know(Id, Member, Links));
         {refused, policy} -> {false, refuse(policy, mismatch(Bytes, Links), Member, Links)};
+        {refused, version} -> {false, refuse_version(Member, Links)};
         Refused -> {false, know(Refused, Member, Links)}
     end.
+
+-spec refuse_version(member(), links()) -> links().
+refuse_version(Member, #links{name = Name} = Links) ->
+    ok = holt_legacy:found(Name, Member),
+    refuse(version, "; upgrade the older side (docs/guides/upgrading.md)", Member, Links).
 
 -spec know(holt_nif:peer() | {refused | invalid, atom()}, member(), links()) -> links().
 know(Id, Member, #links{ids = Ids} = Links) when is_integer(Id) ->

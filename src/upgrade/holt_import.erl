@@ -29,6 +29,8 @@
     config :: holt_options:config(),
     %% The old members, by the monitors of their roots.
     old = #{} :: #{reference() => member()},
+    %% Members that have not said whether they are old.
+    silent = [] :: [member()],
     leader = none :: none | {pid(), reference()},
     timer = make_ref() :: reference(),
     %% Shared with the followers.  The view is that of the source at the last read.
@@ -88,6 +90,8 @@ init(#{name := Name} = Config) ->
 %% @private
 -spec handle_call(sync | held | {stopping, member()}, gen_server:from(), #data{}) ->
     {reply, term(), #data{}} | {noreply, #data{}}.
+handle_call(sync, _From, #data{silent = [_ | _] = Silent} = Data) ->
+    {reply, again, lists:foldl(fun add/2, Data#data{silent = []}, Silent)};
 handle_call(sync, From, #data{leader = {Leader, _}} = Data) ->
     Ask = fun() -> gen_server:call(Leader, sync, ?SYNC_MS) end,
     _ = spawn(fun() -> gen_server:reply(From, attempt(Ask)) end),
@@ -159,6 +163,8 @@ add({_, Node} = Member, #data{name = Name, old = Old, config = Config} = Data) -
                 holt_log:meta(Name, #{member => Member})
             ),
             schedule(0, publish(Data#data{old = Old#{monitor(process, Root) => Member}}));
+        {failed, _} ->
+            Data#data{silent = lists:usort([Member | Data#data.silent])};
         _ ->
             Data
     end.

@@ -21,8 +21,9 @@
 root({_, Node} = Member, #{name := Name, keys := Keys}) ->
     Count = map_get(Keys, #{map => size, children => children_count}),
     try
-        true = holt_legacy:is_old(Member),
+        %% This fails at once for holtd, which serves no rpc.
         _ = call(Member, holt_nif, Count, []),
+        true = holt_legacy:is_old(Member),
         {ok, Members} = call(Member, holt_members, load, []),
         true = rpc(Node, holt_members, is_member, [{Name, node()}, Members]),
         call(Member, holt_instance, root, [])

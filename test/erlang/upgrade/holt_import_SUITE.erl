@@ -20,7 +20,8 @@ all() ->
         new_writes_survive_a_second_import,
         netsplit_heals,
         minority_takes_over_nothing,
-        instances_start_late
+        instances_start_late,
+        mismatch_is_logged
     ].
 
 suite() ->
@@ -183,6 +184,32 @@ instances_start_late(_Config) ->
     ok = call(Old, holt_crdt, put, [small, large, <<0:2000/unit:8>>]),
     ?assertEqual({error, {refused, small, [large]}}, await_import(New)),
     ?assertError(badarg, holt_cluster:await_import(soon)).
+
+mismatch_is_logged(Config) ->
+    #{nodes := [Old]} = Cluster = start_old(1, #{}),
+    [Log, Cookie] = [filename:join(proplists:get_value(priv_dir, Config), F) || F <- [log, cookie]],
+    New = holt_test:add_node(Cluster, #{args => [], connect => false}),
+    ok = call(New, logger, add_handler, [file, logger_std_h, #{config => #{file => Log}}]),
+    ok = call(New, logger, set_primary_config, [level, notice]),
+    ok = holt_test:heal(Cluster),
+    Read = fun() ->
+        _ = call(New, logger_std_h, filesync, [file]),
+        element(2, file:read_file(Log))
+    end,
+    await_text(Read, "version; upgrade the older side"),
+    await_text(Read, "runs holt 0.1.0; upgrade that node"),
+    ok = file:write_file(Cookie, atom_to_list(call(Old, erlang, get_cookie, []))),
+    ok = file:change_mode(Cookie, 8#600),
+    Arguments =
+        ["--name", "d_" ++ atom_to_list(Old), "--sname", "--cookie-file", Cookie] ++
+            ["--listen", "127.0.0.1", "--peer", atom_to_list(Old)] ++
+            ["--instance", "shop_saved", "--option", "keys=map"],
+    Daemon = holt_test_daemon:start(Arguments, #{}),
+    await_text(fun() -> holt_test_daemon:lines(Daemon) end, "; upgrade the older side"),
+    holt_test_daemon:close(Daemon).
+
+await_text(Read, Text) ->
+    holt_ct:wait_until(fun() -> string:find(Read(), Text) =/= nomatch orelse Read() end).
 
 %%--------------------------------------------------------------------
 %% Helpers
