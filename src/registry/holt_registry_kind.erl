@@ -11,7 +11,7 @@
 
 -spec init(ok | adopted, holt_options:config()) -> {ok, state()}.
 init(_Opened, #{name := Name} = Config) ->
-    _ = holt_nif:defer_conflicts(Name),
+    ok = holt_lineage:defer_conflicts(Name),
     {ok, {Name, holt_contest:new(Name, Config)}}.
 
 -spec handle(holt_kind:event(), state()) -> {ok, state()} | unknown.

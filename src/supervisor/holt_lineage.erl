@@ -13,7 +13,7 @@
 %% For keepers
 -export([begin_start/2, end_start/0]).
 %% For registries
--export([found/3, refused/3, lost/4]).
+-export([defer_conflicts/1, found/3, refused/3, lost/4]).
 
 -export_type([child/0, refusal/0]).
 
@@ -28,6 +28,7 @@
 -type refusal() :: {Registry :: atom(), Key :: term(), Holder :: pid() | undefined}.
 
 -define(FOUND, '$holt_found').
+-define(DEFERRING, '$holt_deferring').
 -define(DEPTH_MAX, 32).
 
 %% @doc Returns the child that a process of this node belongs to.  It never waits for a keeper.
@@ -83,8 +84,22 @@ starting(Keeper) ->
 %% @doc Marks the calling keeper as running the start function of this child.
 -spec begin_start(Supervisor :: atom(), Id :: term()) -> ok.
 begin_start(Name, Id) ->
+    _ = persistent_term:get(?DEFERRING, none) =:= all orelse defer_everywhere(),
     _ = put('$ancestors', [Name]),
     _ = put(?STARTING, {Name, Id}),
+    ok.
+
+-spec defer_everywhere() -> ok.
+defer_everywhere() ->
+    persistent_term:put(?DEFERRING, some),
+    lists:foreach(fun({Name, _}) -> defer_conflicts(Name) end, holt_nif:instances()),
+    persistent_term:put(?DEFERRING, all).
+
+%% @doc From this node's first child on, the registry asks {@link holt_dispute} before a process
+%% loses its name.  Until then it loses the name in the step that shows the winner.
+-spec defer_conflicts(Registry :: atom()) -> ok.
+defer_conflicts(Registry) ->
+    _ = persistent_term:get(?DEFERRING, none) =:= none orelse holt_nif:defer_conflicts(Registry),
     ok.
 
 %% @doc Returns the names that were taken during the start, the latest first, and clears the
