@@ -311,7 +311,7 @@ hostile_member(Config) ->
             <<8, 7:64, 16#ff, 16#ff, 16#7f>>,
             <<9, 7:64, 0, 16#ff, 16#ff, 16#7f>>
         ]},
-        {unsupported, [<<0>>, <<14, Actor:64>>, <<255>>]},
+        {unsupported, [<<0>>, <<18, Actor:64>>, <<255>>]},
         {too_large, [{bytes, 20 bsl 20}]},
         %% In form, and about somebody else, or nothing that there is.
         {stale, [

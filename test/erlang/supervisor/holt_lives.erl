@@ -65,6 +65,7 @@
     ended = #{} :: #{id() => [{sure | unsure, ns(), node()}]},
     %% Those that were alive when one was born, and when they died.
     lives = #{} :: #{id() => #{pid() => ns() | infinity}},
+    born = #{} :: #{id() => [ns()]},
     killed = [] :: [{ns(), ns(), node()}],
     cuts = [] :: [{ns(), node(), node()}],
     healed = [] :: [ns()],
@@ -96,6 +97,7 @@ facts(Events) ->
     Nodes = #facts{
         killed = [{Begin, End, Node} || {killed, Begin, End, Node} <- Events],
         cuts = [{Time, Node, Other} || {cut, Time, Node, Other} <- Events],
+        born = by_id([{Id, Time} || {born, Time, Id, _, _} <- Events]),
         healed = [Time || {healed, Time} <- Events],
         yielded = maps:from_list([
             {Pid, Time}
@@ -108,7 +110,8 @@ facts(Events) ->
 learn({started, Begin, End, Node, Id}, #facts{started = All} = Facts) ->
     Facts#facts{started = add(Id, {answered(End, Node, Facts), Begin, End}, All)};
 learn({stopped, _, End, Node, Id}, #facts{ended = All} = Facts) ->
-    Facts#facts{ended = add(Id, {answered(End, Node, Facts), End, Node}, All)};
+    Sure = sure(answered(End, Node, Facts) =:= sure andalso not may_miss_a_start(Id, End, Facts)),
+    Facts#facts{ended = add(Id, {Sure, End, Node}, All)};
 learn({born, _, Id, Pid, Others}, #facts{lives = Lives} = Facts) ->
     Alive = maps:from_keys([Pid | Others], infinity),
     Facts#facts{lives = Lives#{Id => maps:merge(maps:get(Id, Lives, #{}), Alive)}};
@@ -121,6 +124,18 @@ learn({died, Time, Id, Pid, Reason}, #facts{ended = Ends, lives = Lives} = Facts
     Facts#facts{ended = hd(Ended ++ [Ends]), lives = Lives#{Id => All#{Pid => Time}}};
 learn(_, Facts) ->
     Facts.
+
+%% A start that was retried across a netsplit has made two records.  A termination removes only
+%% those that it has seen, so the other may survive unless the netsplit had healed before.
+may_miss_a_start(Id, Time, #facts{born = Born, cuts = Cuts, healed = Healed} = Facts) ->
+    Starts = [
+        At
+     || At <- maps:get(Id, Born, []),
+        {_, Begin, End} <- maps:get(Id, Facts#facts.started, []),
+        Begin =< At andalso At =< End
+    ],
+    length(Starts) > 1 andalso [Cut || {Cut, _, _} <- Cuts, Cut =< lists:max(Starts)] =/= [] andalso
+        [At || At <- Healed, At > lists:min(Starts), At + ?HEARD_NS < Time] =:= [].
 
 is_recent(infinity, _Time) -> true;
 is_recent(End, Time) -> End + ?HEARD_NS > Time.

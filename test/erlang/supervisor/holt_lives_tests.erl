@@ -143,6 +143,23 @@ no_answer_is_no_promise_test() ->
      || {What, Before} <- [{started, #{}}, {stopped, #{x => runs}}], Alive <- [Lives, []]
     ].
 
+a_termination_misses_only_a_start_beyond_a_netsplit_test() ->
+    Check = fun(SecondBirth, Healed) ->
+        Events = [
+            {started, ?S, 4 * ?S, b, x},
+            {born, ?S, x, pid(a, 1), []},
+            {cut, 2 * ?S, a, b},
+            {born, SecondBirth * ?S, x, pid(b, 1), [pid(a, 1)]},
+            {stopped, 10 * ?S, 11 * ?S, a, x},
+            {healed, Healed * ?S},
+            {rest, 30 * ?S, [{x, pid(b, 1)}]}
+        ],
+        element(1, holt_lives:check(Events, #{}))
+    end,
+    ?assertEqual([], Check(3, 20)),
+    ?assertMatch([{risen, x, _}], Check(3, 5)),
+    ?assertMatch([{risen, x, _}], Check(5, 20)).
+
 counts_test() ->
     ?assertEqual(
         #{births => 8, deaths => 5, kills => 1, moves => 1, longest_gap_ms => 1000},
