@@ -134,25 +134,34 @@ nif_size(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return nif_number_of(env, argv[0], NIF_MAP, holt_map_count);
 }
 
+struct sources {
+  size_t synced;
+  size_t pending;
+  size_t pending_daemons;
+};
+
 static void
-count_if_restoring(void *user, const struct holt_actor_info *actor)
+count_source(void *user, const struct holt_actor_info *actor)
 {
-  size_t *const count = user;
-  if (holt_actor_is_daemon(actor->actor) &&
-      actor->sight == HOLT_SIGHT_CONNECTED && !actor->caught_up) {
-    (*count)++;
+  struct sources *const sources = user;
+  if (!actor->self && actor->caught_up) {
+    sources->synced++;
+  } else if (!actor->self && actor->sight == HOLT_SIGHT_CONNECTED) {
+    sources->pending++;
+    sources->pending_daemons += holt_actor_is_daemon(actor->actor) ? 1 : 0;
   }
 }
 
+/* A joiner needs its first copy from any member; a daemon may have more. */
 static size_t
 count_restoring(const struct holt_replica *replica)
 {
-  size_t count = 0;
-  holt_replica_actors(replica, count_if_restoring, &count);
-  return count;
+  struct sources sources = { .synced = 0 };
+  holt_replica_actors(replica, count_source, &sources);
+  return sources.synced == 0 ? sources.pending : sources.pending_daemons;
 }
 
-/* restoring(Name) -> Daemons | {invalid, Reason}. */
+/* restoring(Name) -> Members | {invalid, Reason}. */
 ERL_NIF_TERM
 nif_restoring(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {

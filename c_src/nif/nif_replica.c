@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "nif_replica.h"
 
+#include <holt/map.h>
+
 #include <string.h>
 
 #include "nif_atoms.h"
@@ -179,6 +181,21 @@ nif_declare(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   nif_unlock(env, instance);
   nif_instance_put(instance);
   return nif_atoms.ok;
+}
+
+/* fence(Name) -> boolean() | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_fence(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  struct nif_instance *const instance = get_locked(env, argv[0]);
+  if (instance == NULL) {
+    return nif_invalid(env, nif_atoms.no_instance);
+  }
+  const int rv = holt_map_fence(instance->replica);
+  nif_unlock_wake(env, instance);
+  nif_instance_put(instance);
+  return rv == HOLT_ERR_NOT_FOUND ? nif_atoms.is_false : nif_atoms.is_true;
 }
 
 /* evict(Name, Member | absent) ->

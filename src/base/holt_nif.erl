@@ -55,7 +55,7 @@
 %% Values: called by holt_value.
 -export([check_value/1]).
 %% Entries of a map: called by any process.
--export([put/3, put/4, get/2, delete/2, size/1, restoring/1, pairs/3]).
+-export([put/3, put/4, get/2, delete/2, size/1, restoring/1, fence/1, pairs/3]).
 %% Records of children: called by any process.
 -export([
     child_run/4,
@@ -473,9 +473,14 @@ delete(_Name, _Key) -> erlang:nif_error(not_loaded).
 -spec size(Name :: atom()) -> non_neg_integer() | invalid().
 size(_Name) -> erlang:nif_error(not_loaded).
 
-%% @doc Counts the connected daemons whose initial entries this map has yet to receive.
+%% @doc Counts the members whose initial entries this map has yet to receive.
 -spec restoring(Name :: atom()) -> non_neg_integer() | invalid().
 restoring(_Name) -> erlang:nif_error(not_loaded).
+
+%% @doc Makes the next barrier cover the entries of other writers too.  False for a registry, and
+%% for an instance that has never held an entry.
+-spec fence(Name :: atom()) -> boolean() | invalid().
+fence(_Name) -> erlang:nif_error(not_loaded).
 
 %% @doc Some of the entries, perhaps none, and where to go on; begin at 0.
 -spec pairs(Name :: atom(), Cursor :: non_neg_integer(), all | terms) ->

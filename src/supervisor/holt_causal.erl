@@ -77,19 +77,19 @@ await(Actor, {Name, Node, Seq}, Deadline) ->
         _ -> ok
     end.
 
-%% @doc Waits until the local maps have the entries of the connected daemons.  After a full restart,
-%% a child would otherwise find no state in a map, and overwrite the saved one.
+%% @doc Waits until the local maps have a first copy, and the entries of the connected daemons.
+%% A child would otherwise find no state in a map, and overwrite the saved one.
 -spec await_restored() -> ok.
 await_restored() ->
     _ = [
         ?LOG_WARNING(
-            "holt: map ~p did not catch up with holtd within ~b ms; a child may miss entries",
+            "holt: map ~p did not get its entries within ~b ms; a child may miss entries",
             [Name, ?RESTORE_MS],
             holt_log:meta(Name, #{})
         )
      || Name <- instances(),
-        Daemons <- [holt_nif:restoring(Name)],
-        is_integer(Daemons) andalso Daemons > 0,
+        Sources <- [holt_nif:restoring(Name)],
+        is_integer(Sources) andalso Sources > 0,
         holt_replica:wait(Name, restored, ?RESTORE_MS) =:= {error, timeout},
         holt_log:may_say(Name, members)
     ],
@@ -133,11 +133,11 @@ shows(Name, Pid) ->
     is_integer(Count) andalso Count > 0 andalso
         (not holt_remote:is_linked(node(Pid)) orelse holt_nif:keys(Name, Pid) =/= []).
 
-%% @doc Waits, before a map or a supervisor stops, until its peers have acknowledged its writes.
+%% @doc Waits, before a map or a supervisor stops, until its peers have all its entries.
 %% The names of a registry end with it, so there is nothing to flush.
 -spec flush(Name :: atom()) -> ok.
 flush(Name) ->
-    case has_lasting_data(Name) andalso holt_replica:barrier(Name, ?WAIT_MS) of
+    case holt_nif:fence(Name) =:= true andalso holt_replica:barrier(Name, ?WAIT_MS) of
         {error, timeout} ->
             _ = [
                 ?LOG_WARNING(
@@ -154,13 +154,6 @@ flush(Name) ->
             ok;
         _ ->
             ok
-    end.
-
--spec has_lasting_data(atom()) -> boolean().
-has_lasting_data(Name) ->
-    case holt_nif:children(Name, 0) of
-        {invalid, _} -> is_integer(holt_nif:size(Name));
-        Records -> Records =/= {[], done}
     end.
 
 -spec late(atom(), node()) -> ok.

@@ -94,11 +94,13 @@ scan(Member, children, Cursor, Entries) ->
     Pairs = [{Id, Value} || {Id, State, Value} <- Records, State =/= ended],
     scan(Member, children, Next, maps:merge(Entries, maps:from_list(Pairs))).
 
-%% @doc Returns the incarnations that a member knows, and the members that it sees.
+%% @doc Returns the incarnations that a member knows, and the members that it sees, less daemons.
 -spec view(member()) -> {[holt_nif:actor()], [member()]}.
-view(Member) ->
+view({_, Node} = Member) ->
     #{actors := Actors} = call(Member, holt_nif, info, []),
-    {[Actor || #{actor := Actor} <- Actors], call(Member, holt_nif, members, [])}.
+    Hidden = rpc(Node, erlang, nodes, [hidden]),
+    Seen = [M || {_, At} = M <- call(Member, holt_nif, members, []), not lists:member(At, Hidden)],
+    {[Actor || #{actor := Actor} <- Actors], Seen}.
 
 %% @doc Returns the `meta' option that a member was started with.
 -spec given(member()) -> [{term(), term()}].

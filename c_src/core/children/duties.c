@@ -405,6 +405,7 @@ holt_children_next(struct holt_replica *replica, const struct holt_time *now,
       if (look_at(replica, now, notice, task)) {
         return;
       }
+      holt_spend(&budget, task->child.value_size / HOLT_UNIT_BYTES);
     } else if (children->looking) {
       if (!look_on(replica, &budget)) {
         break;

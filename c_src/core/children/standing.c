@@ -160,7 +160,7 @@ confirm_some(struct holt_replica *replica, size_t *budget)
 {
   struct holt_children *const children = holt_children_of(replica);
   struct holt_entries *const entries = holt_entries_of(replica);
-  for (; *budget > 0; --*budget) {
+  while (*budget > 0) {
     const uint32_t ref =
       holt_entry_after(entries, holt_map_of(replica)->self, HOLT_CURSOR_CLAIMS);
     const struct holt_map_entry *const entry =
@@ -168,6 +168,7 @@ confirm_some(struct holt_replica *replica, size_t *budget)
     if (entry == NULL || entry->seq > children->agreed) {
       return true;
     }
+    holt_spend(budget, 1 + entry->value_size / HOLT_UNIT_BYTES);
     const uint32_t before = entries->cursors[HOLT_CURSOR_CLAIMS];
     entries->cursors[HOLT_CURSOR_CLAIMS] = ref;
     if (entry->type == HOLT_ENTRY_CLAIM && confirm(replica, entry) != 0) {

@@ -215,6 +215,18 @@ acked(const struct holt_actor *actor)
   return holt_map_actor(actor)->applied;
 }
 
+static bool
+has_caught_up(const struct holt_replica *replica,
+              const struct holt_actor *actor)
+{
+  const struct holt_peer *const source =
+    holt_way(actor) != NULL
+      ? holt_way(actor)
+      : holt__peer_by_id(replica, holt_presence_of(actor)->follow);
+  return source != NULL ? holt_map_peer(source)->synced > 0
+                        : actor == replica->self || holt_map_actor(actor)->met;
+}
+
 static struct holt_progress
 progress(const struct holt_replica *replica, const struct holt_actor *actor)
 {
@@ -229,7 +241,7 @@ progress(const struct holt_replica *replica, const struct holt_actor *actor)
       origin == 0 ? 0 : holt_origin_at(&map->entries.context, origin)->count,
     .inflight_bytes =
       state == NULL ? 0 : (size_t)(state->sent - state->consumed),
-    .caught_up = state == NULL || state->synced > 0,
+    .caught_up = has_caught_up(replica, actor),
     .pulling = map->pull.actor == actor->id,
     .pushing = state != NULL && state->push.wanted
   };

@@ -181,6 +181,21 @@ holt_map_scan(const struct holt_replica *replica, uint64_t cursor,
   return cursor < HOLT_INDEX_SCAN_END ? cursor : 0;
 }
 
+int
+holt_map_fence(struct holt_replica *replica)
+{
+  static const struct holt_siblings none;
+  static const struct holt_payload empty;
+  const struct holt_map *const map = holt_map_of(replica);
+  const size_t heads = holt__frontier_size(map);
+  if (heads == 0) {
+    return HOLT_ERR_NOT_FOUND;
+  }
+  const bool covered =
+    heads == 1 && holt__frontier_dot(map, 0).origin == replica->self->id;
+  return covered ? 0 : holt__map_write(replica, &none, &empty, NULL);
+}
+
 uint64_t
 holt_map_digest(const struct holt_replica *replica)
 {

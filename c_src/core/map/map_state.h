@@ -153,6 +153,7 @@ struct holt_map_peer {
 struct holt_map_actor {
   uint64_t applied; /* Of the local dots. */
   uint64_t written;
+  bool met; /* This replica has once had all that it had. */
 };
 
 struct holt_map {

@@ -94,8 +94,8 @@ note_progress(const struct holt_replica *replica,
     holt_rows_actor(&replica->rows, receipt->actor);
   if (reader != NULL && receipt->applied >= holt_map_actor(reader)->applied &&
       receipt->applied <= holt_map_written(replica)) {
-    *holt_map_actor(reader) =
-      (struct holt_map_actor){ receipt->applied, receipt->written };
+    holt_map_actor(reader)->applied = receipt->applied;
+    holt_map_actor(reader)->written = receipt->written;
   }
 }
 
@@ -220,6 +220,7 @@ holt__status_missing(struct holt_replica *replica, struct holt_peer *peer,
     state->oldest = state->newest;
     state->newest = (struct holt_report){ .number = 0 };
     if (met != NULL) {
+      holt_map_actor(met)->met = true;
       holt__actor_show(replica, met, now);
     }
   }

@@ -15,6 +15,7 @@ all() ->
         nothing_returns_after_forgetting,
         a_joiner_sees_no_deleted_entry,
         finished_children_leave_no_memory,
+        a_reader_hands_over_what_it_holds,
         a_key_outlives_many_restarts
     ].
 
@@ -104,6 +105,18 @@ finished_children_leave_no_memory(_Config) ->
     Before = Memory(),
     [call(A, fun() -> Job(Id) end) || Id <- lists:seq(101, 1100)],
     await(true, fun() -> Memory() - Before < 1000 * 20 end).
+
+%% The only holder has written nothing, and stops while a joiner is still copying.
+a_reader_hands_over_what_it_holds(_Config) ->
+    #{nodes := [Writer, Reader, Joiner]} = holt_test:start_cluster(3),
+    [start(Node, holt_crdt, #{name => map, window_bytes => 65536}) || Node <- [Writer, Reader]],
+    call(Writer, fun() -> [ok = holt_crdt:put(map, Key, Key) || Key <- lists:seq(1, 50000)] end),
+    await(50000, fun() -> call(Reader, holt_crdt, count, [map]) end),
+    stop(Writer, map),
+    start(Joiner, holt_crdt, #{name => map}),
+    await(true, fun() -> lists:member({map, Joiner}, call(Reader, holt_nif, members, [map])) end),
+    stop(Reader, map),
+    ?assertEqual(50000, call(Joiner, holt_crdt, count, [map])).
 
 a_key_outlives_many_restarts(_Config) ->
     #{nodes := [Node]} = holt_test:start_cluster(1),
