@@ -67,9 +67,9 @@ HOLT_API uint64_t holt_map_scan(const struct holt_replica *replica,
  *
  * with views as of holt_map_get(). */
 
-/* Makes this member's last write depend on all that it has, by an empty write
- * if need be.  A peer that acknowledges it has every entry, also those of other
- * writers.  HOLT_ERR_NOT_FOUND: there has been no write.  HOLT_ERR_NOMEM. */
+/* Writes an empty delta if a peer may lack something.  A peer that acknowledges
+ * this member's last write then has every entry, also those of other writers.
+ * HOLT_ERR_NOT_FOUND: there has never been a write.  HOLT_ERR_NOMEM. */
 HOLT_API int holt_map_fence(struct holt_replica *replica);
 
 /* A hash of the whole state.  Every write changes it.  O(1). */

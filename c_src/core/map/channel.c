@@ -102,7 +102,10 @@ holt__map_poll(struct holt_replica *replica, const struct holt_time *now,
   for (struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
     starved = holt__inbox_apply(replica, peer, now, budget) != 0 || starved;
-    if (now->mono_ms >= holt_map_peer(peer)->push.expires_ms) {
+    const struct holt_map_peer *const state = holt_map_peer(peer);
+    if (!peer->up ||
+        (now->mono_ms >= state->push.expires_ms &&
+         state->reports >= state->push.reports + HOLT_IGNORED_REPORTS)) {
       holt__push_end(replica, peer);
     }
   }

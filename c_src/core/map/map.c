@@ -187,12 +187,15 @@ holt_map_fence(struct holt_replica *replica)
   static const struct holt_siblings none;
   static const struct holt_payload empty;
   const struct holt_map *const map = holt_map_of(replica);
-  const size_t heads = holt__frontier_size(map);
-  if (heads == 0) {
+  if (holt__frontier_size(map) == 0) {
     return HOLT_ERR_NOT_FOUND;
   }
-  const bool covered =
-    heads == 1 && holt__frontier_dot(map, 0).origin == replica->self->id;
+  bool covered = !holt_map_is_merging(map);
+  for (const struct holt_peer *peer = replica->peers; peer != NULL;
+       peer = peer->next) {
+    covered = covered && (!peer->up || holt_map_peer(peer)->digest ==
+                                         map->entries.context.digest);
+  }
   return covered ? 0 : holt__map_write(replica, &none, &empty, NULL);
 }
 

@@ -38,6 +38,10 @@
 #define HOLT_LOG_BYTES_MAX 4194304u
 #endif
 
+/* A transfer has ended on the other side if that sends this many statuses and
+ * nothing for the transfer.  Time alone would punish a slow link. */
+#define HOLT_IGNORED_REPORTS 16u
+
 /* A key with more than twice this many siblings keeps the best this many. */
 #define HOLT_SIBLINGS_KEPT 16u
 
@@ -89,6 +93,7 @@ struct holt_pull {
   uint64_t token;
   uint64_t since_ms;
   uint64_t moved_ms;
+  uint64_t moved_reports;  /* The peer's statuses until then. */
   uint64_t resend_ms;      /* When to ask for a retransmission. */
   uint64_t gap_at;         /* The offset, plus 1, of the last gap reported. */
   uint64_t due_ms;         /* When to begin or abandon one. */
@@ -104,6 +109,7 @@ struct holt_push {
   struct holt_snapshot *snapshot;
   uint64_t token;
   uint64_t acked;
+  uint64_t reports;    /* The peer's statuses until its last request. */
   uint64_t expires_ms; /* 0: there is no push. */
   struct holt_context known;
   struct holt_queue chunks; /* Unacknowledged, each preceded by its size. */
@@ -144,7 +150,7 @@ struct holt_map_peer {
   struct holt_dot stuck_at; /* An origin that has not advanced beyond this */
   uint64_t stuck_ms;        /* since then, though the peer has more. */
   uint64_t retry_ms;
-  uint64_t pulled; /* The token of a complete pull, until the peer is told. */
+  uint64_t pulled; /* The token of an ended pull, until the peer is told. */
 
   struct holt_push push;
 };

@@ -74,6 +74,7 @@ holt__pull_abandon(struct holt_replica *replica)
   struct holt_map *const map = holt_map_of(replica);
   holt_map_peer(map->pull.peer)->retry_ms =
     replica->mono_ms + replica->tuning.vector_interval_ms;
+  holt_map_peer(map->pull.peer)->pulled = map->pull.token;
   map->pull.peer = NULL;
   map->pull.actor = 0;
   map->work = true;
@@ -91,6 +92,7 @@ begin(struct holt_replica *replica, struct holt_peer *peer)
                         .token = map->pull.token + 1,
                         .since_ms = replica->mono_ms,
                         .moved_ms = replica->mono_ms,
+                        .moved_reports = holt_map_peer(peer)->reports,
                         .resend_ms = replica->mono_ms + patience_ms(replica),
                         .stalls = map->pull.stalls,
                         .request_due = true,
@@ -143,6 +145,30 @@ merged(struct holt_replica *replica, const struct holt_time *now)
   }
 }
 
+/* Abandoning a transfer loses its progress, so a slow one goes on unless
+ * another peer could take its place. */
+static void
+watch(struct holt_replica *replica, bool has_alternative)
+{
+  struct holt_pull *const pull = &holt_map_of(replica)->pull;
+  const uint64_t now_ms = replica->mono_ms;
+  const bool ignored =
+    holt_map_peer(pull->peer)->reports >=
+    pull->moved_reports + ((uint64_t)HOLT_STALL_INTERVALS << pull->stalls);
+  if (now_ms >= stalls_ms(replica) && (has_alternative || ignored)) {
+    replica->counters.stalls++;
+    pull->stalls += pull->stalls < HOLT_STALL_DOUBLINGS_MAX ? 1 : 0;
+    holt__pull_abandon(replica);
+  } else if (now_ms >= pull->resend_ms) {
+    pull->request_due = true;
+    pull->resend = true;
+    pull->resend_ms =
+      now_ms + 1 +
+      holt_earlier(now_ms - pull->moved_ms,
+                   HOLT_STALL_INTERVALS * replica->tuning.vector_interval_ms);
+  }
+}
+
 void
 holt__pull_poll(struct holt_replica *replica, const struct holt_time *now)
 {
@@ -156,15 +182,6 @@ holt__pull_poll(struct holt_replica *replica, const struct holt_time *now)
     merged(replica, now);
   } else if (pull->peer != NULL && !pull->peer->up) {
     holt__pull_abandon(replica);
-  } else if (pull->peer != NULL && now->mono_ms >= stalls_ms(replica)) {
-    replica->counters.stalls++;
-    pull->stalls += pull->stalls < HOLT_STRANGER_DOUBLINGS_MAX ? 1 : 0;
-    holt__pull_abandon(replica);
-  }
-  if (pull->peer != NULL && now->mono_ms >= pull->resend_ms) {
-    pull->request_due = true;
-    pull->resend = true;
-    pull->resend_ms = now->mono_ms + (now->mono_ms - pull->moved_ms) + 1;
   }
   struct holt_peer *first = NULL;
   uint64_t first_ms = UINT64_MAX;
@@ -174,10 +191,13 @@ holt__pull_poll(struct holt_replica *replica, const struct holt_time *now)
       peer->up ? needed_ms(replica, peer, now) : UINT64_MAX;
     const uint64_t retry_ms = holt_map_peer(peer)->retry_ms;
     const uint64_t at_ms = needed > retry_ms ? needed : retry_ms;
-    if (at_ms < first_ms) {
+    if (at_ms < first_ms && peer != pull->peer) {
       first = peer;
       first_ms = at_ms;
     }
+  }
+  if (pull->peer != NULL) {
+    watch(replica, first_ms <= now->mono_ms);
   }
   if (first != NULL && map->merge.phase == HOLT_MERGE_IDLE &&
       replica->goodbye == 0) {
@@ -186,9 +206,7 @@ holt__pull_poll(struct holt_replica *replica, const struct holt_time *now)
       begin(replica, first);
     }
   }
-  pull->due_ms = pull->peer != NULL
-                   ? holt_earlier(pull->resend_ms, stalls_ms(replica))
-                   : pull->due_ms;
+  pull->due_ms = pull->peer != NULL ? pull->resend_ms : pull->due_ms;
 }
 
 static void
@@ -258,6 +276,7 @@ holt__pull_apply(struct holt_replica *replica, const struct holt_peer *peer,
     return 0;
   }
   map->pull.moved_ms = now->mono_ms;
+  map->pull.moved_reports = holt_map_peer(peer)->reports;
   map->pull.resend_ms = now->mono_ms + patience_ms(replica);
   map->pull.request_due = true;
   if (rv < 0) {

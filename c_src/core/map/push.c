@@ -57,7 +57,6 @@ acknowledge(struct holt_replica *replica, struct holt_push *push,
       break;
     }
     push->acked += size;
-    push->expires_ms = expiry_ms(replica);
     holt_queue_drop(chunks, replica->mem, chunks->start + SIZE_BYTES + size);
   }
   if (request->last || push->next < chunks->start) {
@@ -73,12 +72,18 @@ holt__push_request(struct holt_replica *replica, struct holt_peer *peer,
   struct holt_push *const push = &holt_map_peer(peer)->push;
   if (request->token == push->token && push->expires_ms != 0) {
     acknowledge(replica, push, request);
+    push->reports = holt_map_peer(peer)->reports;
+    push->expires_ms = expiry_ms(replica);
+    if (request->offset == INT64_MAX) {
+      holt__push_end(replica, peer);
+    }
   }
   if (request->offset > 0 || request->token <= push->token) {
     return 0;
   }
   holt__push_end(replica, peer);
   *push = (struct holt_push){ .wanted = true,
+                              .reports = holt_map_peer(peer)->reports,
                               .token = request->token,
                               .expires_ms = expiry_ms(replica) };
   holt_context_init(&push->known, replica->mem, replica->rows.seed);

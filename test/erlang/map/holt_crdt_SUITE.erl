@@ -29,6 +29,7 @@ all() ->
         deltas_are_carried,
         deltas_get_lost_and_come_twice,
         deltas_that_nobody_takes_cost_nothing,
+        deltas_are_carried_slowly,
         deltas_that_are_none_are_refused
     ].
 
@@ -510,6 +511,18 @@ deltas_that_nobody_takes_cost_nothing(Config) ->
     ?assert(Bytes < 1000000),
     carry(Map, Other, fun(Deltas) -> Deltas end),
     ?assertEqual(50000, holt_crdt:count(Other)).
+
+%% Each trip takes longer than any timeout of the two maps.
+deltas_are_carried_slowly(_Config) ->
+    Options = #{members => [], vector_interval_ms => 10, probe_ms => 10},
+    [{ok, _} = holt_crdt:start_link(Options#{name => Name}) || Name <- [slow_a, slow_b]],
+    _ = [ok = holt_crdt:put(slow_a, N, N) || N <- lists:seq(1, 10000)],
+    carry(slow_a, slow_b, fun(Deltas) ->
+        timer:sleep(150),
+        Deltas
+    end),
+    ?assertEqual(10000, holt_crdt:count(slow_b)),
+    [ok = holt_crdt:stop(Name) || Name <- [slow_a, slow_b]].
 
 deltas_that_are_none_are_refused(Config) ->
     {Map, Other} = start_two(Config),
