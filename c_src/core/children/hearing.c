@@ -45,7 +45,7 @@ holt__hearing_is_over(const struct holt_replica *replica)
 {
   const struct holt_children *const children = holt_children_of(replica);
   if (children->hearing == 0 || holt_mutant(UNHEARD) ||
-      replica->mono_ms >= children->hearing_end_ms) {
+      replica->mono_ms >= holt__hearing_due_ms(replica)) {
     return children->hearing != 0;
   }
   return holt__all_have_answered(replica, children->hearing) &&
@@ -68,10 +68,21 @@ holt__hearing_look(struct holt_replica *replica)
   }
 }
 
+/* Writes that a peer has reported, and that are not here yet, may include a
+ * rival claim.  They get longer than a silent peer does. */
 uint64_t
 holt__hearing_due_ms(const struct holt_replica *replica)
 {
-  return holt_children_of(replica)->hearing == 0
-           ? UINT64_MAX
-           : holt_children_of(replica)->hearing_end_ms;
+  const struct holt_children *const children = holt_children_of(replica);
+  if (children->hearing == 0) {
+    return UINT64_MAX;
+  }
+  for (const struct holt_peer *peer = replica->peers; peer != NULL;
+       peer = peer->next) {
+    if (peer->up && holt_map_peer(peer)->oldest.number != 0) {
+      return children->hearing_end_ms +
+             HOLT_LEVEL_INTERVALS * replica->tuning.vector_interval_ms;
+    }
+  }
+  return children->hearing_end_ms;
 }

@@ -147,7 +147,9 @@ holt__push_send(struct holt_replica *replica, struct holt_peer *peer,
     holt_buf_clear(&replica->out);
     (void)holt_buf_put(&replica->out, chunk, size);
   } else if (!encode(replica, push)) {
-    holt__push_end(replica, peer); /* The peer times out and asks again. */
+    /* If nothing has been sent, the repeated request may start over. */
+    push->token -= push->chunks.end == 0 ? 1 : 0;
+    holt__push_end(replica, peer);
     return false;
   }
   if (!holt__send(replica, peer, effect, LAST_MAP_CHUNK, replica->mono_ms)) {
