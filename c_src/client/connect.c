@@ -24,7 +24,7 @@ find_node(struct client *client)
     client->node = getenv("HOLT_NODE");
   }
   if (client->node == NULL) {
-    char host[256] = "localhost";
+    char host[sizeof node - (sizeof "holtd@" - 1)] = "localhost";
     (void)gethostname(host, sizeof host - 1);
     (void)snprintf(node, sizeof node, "holtd@%s", host);
     client->node = node;
