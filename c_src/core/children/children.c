@@ -30,11 +30,10 @@ holt__children_renamed(struct holt_replica *replica)
   children->here = 0;
   children->ring_at_ms = 0;
   /* The new origin counts its writes from 1. */
-  children->hearing = 0;
   children->claimed = 0;
   children->urgent = 0;
   children->returned = 0;
-  holt__notices_release(replica, UINT64_MAX);
+  holt__notices_release(replica, UINT64_MAX, 0);
   holt__standing_anew(replica);
   holt__vacancy_found(replica, 0);
   holt__duties_look(replica, HOLT_SAY_NEWS);
@@ -169,7 +168,7 @@ child_changed(struct holt_replica *replica, const struct holt_map_entry *before,
   }
   if (now != NULL && !is && !holt__is_there(replica, claim.owner)) {
     /* An unreachable member that takes a child away is alive.  Its vacancy
- * starts over, or the two would take the child in turns without a pause. */
+     * starts over, or the two would take the child in turns without a pause. */
     if (before != NULL && is_by_owner(replica, now) &&
         displaces(replica, before, now)) {
       holt__vacancy_of(replica, claim.owner)->waits = false;

@@ -48,7 +48,8 @@ enum holt_cause {
 /* An id in a queue. */
 struct holt_notice {
   struct holt_notice *next;
-  uint64_t seq; /* Of our row, if it was taken over. */
+  uint64_t seq;      /* Of our row, if it was taken over. */
+  uint64_t since_ms; /* When it was queued. */
   size_t size;
   size_t capacity;
   enum holt_cause cause;
@@ -125,8 +126,6 @@ struct holt_children {
 
   /* hearing.c */
   struct holt_notices taken; /* These wait. */
-  uint64_t hearing;          /* Our rows up to there are being heard, or 0; */
-  uint64_t hearing_end_ms;   /* no longer than that. */
 
   uint64_t disputed_ms; /* Until then a child given to this member waits too. */
 
@@ -201,7 +200,10 @@ void holt__notice_add(struct holt_replica *replica, const uint8_t *id,
  * Then it is for all to see. */
 void holt__notice_hold(struct holt_replica *replica, const uint8_t *id,
                        size_t size);
-void holt__notices_release(struct holt_replica *replica, uint64_t seq);
+
+/* Releases the held children claimed up to seq, or at least hold_ms ago. */
+void holt__notices_release(struct holt_replica *replica, uint64_t seq,
+                           uint64_t hold_ms);
 
 /* Look at all records (again). */
 void holt__duties_look(struct holt_replica *replica, enum holt_saying saying);
@@ -265,14 +267,14 @@ uint32_t holt__weight_of(const struct holt_replica *replica,
 /*--------------------------------------------------------------------
  * hearing.c */
 
-/* Begin or end one, if it is time. */
+/* Releases the children whose wait is over; tells whether there are any. */
 void holt__hearing_look(struct holt_replica *replica);
 bool holt__hearing_is_over(const struct holt_replica *replica);
 
-/* Every peer has the local writes up to seq, and its answer to them is here. */
-bool holt__all_have_answered(const struct holt_replica *replica, uint64_t seq);
+/* The last local write that every peer has applied and answered. */
+uint64_t holt__answered_by_all(const struct holt_replica *replica);
 
-/* When it ends at the latest, or UINT64_MAX. */
+/* When the oldest held child is released at the latest, or UINT64_MAX. */
 uint64_t holt__hearing_due_ms(const struct holt_replica *replica);
 
 /*--------------------------------------------------------------------

@@ -75,6 +75,7 @@ enqueue(struct holt_replica *replica, struct holt_notices *queue,
   children->spare = NULL;
   notice->cause = cause;
   notice->seq = holt_map_written(replica);
+  notice->since_ms = replica->mono_ms;
   notice->size = size;
   memcpy(notice->id, id, size);
   append(queue, notice);
@@ -95,10 +96,13 @@ holt__notice_hold(struct holt_replica *replica, const uint8_t *id, size_t size)
 }
 
 void
-holt__notices_release(struct holt_replica *replica, uint64_t seq)
+holt__notices_release(struct holt_replica *replica, uint64_t seq,
+                      uint64_t hold_ms)
 {
   struct holt_children *const children = holt_children_of(replica);
-  while (children->taken.first != NULL && children->taken.first->seq <= seq) {
+  while (children->taken.first != NULL &&
+         (children->taken.first->seq <= seq ||
+          children->taken.first->since_ms + hold_ms <= replica->mono_ms)) {
     append(&children->notices, take_first(&children->taken));
   }
 }
@@ -116,7 +120,7 @@ notice_next(struct holt_replica *replica)
 void
 holt__duties_deinit(struct holt_replica *replica)
 {
-  holt__notices_release(replica, UINT64_MAX);
+  holt__notices_release(replica, UINT64_MAX, 0);
   while (notice_next(replica) != NULL) {
   }
   notice_free(replica, holt_children_of(replica)->spare);

@@ -12,77 +12,73 @@
  *                its owner can have ended a child
  *     run        it is looked at as it is now
  *
- * One that does not answer is waited for as long as a lost message takes to be
- * missed and sent again: an interval of vectors, and takeover_ms. */
+ * Each claim has its own deadline, so it never waits behind an earlier one. */
 #include "base/mutant.h"
 #include "children/children_state.h"
 
-static void
-begin(struct holt_replica *replica)
+uint64_t
+holt__answered_by_all(const struct holt_replica *replica)
 {
-  struct holt_children *const children = holt_children_of(replica);
-  children->hearing = holt_map_written(replica);
-  children->hearing_end_ms = replica->mono_ms +
-                             replica->tuning.vector_interval_ms +
-                             holt__takeover_ms(replica);
-}
-
-bool
-holt__all_have_answered(const struct holt_replica *replica, uint64_t seq)
-{
+  uint64_t seq = UINT64_MAX;
   for (const struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
-    if ((peer->up || peer->missing) &&
-        holt_map_peer(peer)->synced_applied < seq) {
-      return false;
+    if (peer->up || peer->missing) {
+      seq = holt_earlier(seq, holt_map_peer(peer)->synced_applied);
     }
   }
-  return true;
+  return seq;
+}
+
+/* Local claims up to this seq have been heard. */
+static uint64_t
+heard(const struct holt_replica *replica)
+{
+  if (holt_mutant(UNHEARD)) {
+    return UINT64_MAX;
+  }
+  return holt__lost_are_level(replica) || holt_mutant(LOST_UNHEARD)
+           ? holt__answered_by_all(replica)
+           : 0;
+}
+
+/* A silent peer gets the time to miss a lost message and answer again.  Writes
+ * that a peer has reported, and that are not here yet, get longer: they may
+ * include a rival claim. */
+static uint64_t
+hold_ms(const struct holt_replica *replica)
+{
+  uint64_t intervals = 1;
+  for (const struct holt_peer *peer = replica->peers; peer != NULL;
+       peer = peer->next) {
+    if (peer->up && holt_map_peer(peer)->oldest.number != 0) {
+      intervals = 1 + HOLT_LEVEL_INTERVALS;
+    }
+  }
+  return intervals * replica->tuning.vector_interval_ms +
+         holt__takeover_ms(replica);
+}
+
+uint64_t
+holt__hearing_due_ms(const struct holt_replica *replica)
+{
+  const struct holt_notice *const oldest =
+    holt_children_of(replica)->taken.first;
+  return oldest == NULL ? UINT64_MAX : oldest->since_ms + hold_ms(replica);
 }
 
 bool
 holt__hearing_is_over(const struct holt_replica *replica)
 {
-  const struct holt_children *const children = holt_children_of(replica);
-  if (children->hearing == 0 || holt_mutant(UNHEARD) ||
-      replica->mono_ms >= holt__hearing_due_ms(replica)) {
-    return children->hearing != 0;
-  }
-  return holt__all_have_answered(replica, children->hearing) &&
-         (holt__lost_are_level(replica) || holt_mutant(LOST_UNHEARD));
+  const struct holt_notice *const oldest =
+    holt_children_of(replica)->taken.first;
+  return oldest != NULL && (oldest->seq <= heard(replica) ||
+                            replica->mono_ms >= holt__hearing_due_ms(replica));
 }
 
 void
 holt__hearing_look(struct holt_replica *replica)
 {
-  struct holt_children *const children = holt_children_of(replica);
-  while (children->taken.first != NULL) {
-    if (children->hearing == 0) {
-      begin(replica);
-    }
-    if (!holt__hearing_is_over(replica)) {
-      return;
-    }
-    holt__notices_release(replica, children->hearing);
-    children->hearing = 0;
+  if (holt_children_of(replica)->taken.first != NULL) {
+    holt__notices_release(replica, heard(replica), hold_ms(replica));
   }
-}
-
-/* Writes that a peer has reported, and that are not here yet, may include a
- * rival claim.  They get longer than a silent peer does. */
-uint64_t
-holt__hearing_due_ms(const struct holt_replica *replica)
-{
-  const struct holt_children *const children = holt_children_of(replica);
-  if (children->hearing == 0) {
-    return UINT64_MAX;
-  }
-  for (const struct holt_peer *peer = replica->peers; peer != NULL;
-       peer = peer->next) {
-    if (peer->up && holt_map_peer(peer)->oldest.number != 0) {
-      return children->hearing_end_ms +
-             HOLT_LEVEL_INTERVALS * replica->tuning.vector_interval_ms;
-    }
-  }
-  return children->hearing_end_ms;
 }

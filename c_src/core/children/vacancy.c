@@ -478,7 +478,7 @@ look_at_quorum(struct holt_replica *replica)
   }
   if (children->returning &&
       ((children->agreed > 0 &&
-        holt__all_have_answered(replica, children->returned)) ||
+        holt__answered_by_all(replica) >= children->returned) ||
        replica->mono_ms >= children->steady_ms)) {
     children->returning = false;
     holt__duties_look(replica, HOLT_SAY_OURS);

@@ -15,46 +15,55 @@ start_all(struct hosts *hosts, unsigned at)
   hosts_wait(hosts, 3000);
 }
 
-static bool
-loses_deltas(struct pair *pair, unsigned from, unsigned to,
-             const struct holt_effect *effect)
+/* The survivors claim a dead member's children, but the claims reach no peer.
+ * They hold every child for held_ms, and then start it anyway. */
+static void
+expect_held(struct hosts *f, uint64_t held_ms)
 {
-  (void)pair;
-  (void)from;
-  (void)to;
-  return pair_has_changes(effect);
+  start_all(f, 0);
+  f->pair.filter = pair_loses_deltas;
+  hosts_kill(f, 0);
+  hosts_wait(f, 500);
+  unsigned taken = 0;
+  for (unsigned child = 0; child < CHILDREN; child++) {
+    struct holt_child known;
+    CU_ASSERT_EQUAL(hosts_where(f, child), 0);
+    taken += hosts_get(f, 1, child, &known) && known.here ? 1 : 0;
+    taken += hosts_get(f, 2, child, &known) && known.here ? 1 : 0;
+  }
+  CU_ASSERT_EQUAL(taken, CHILDREN);
+  hosts_wait(f, held_ms - 700);
+  for (unsigned child = 0; child < CHILDREN; child++) {
+    CU_ASSERT_EQUAL(hosts_where(f, child), 0);
+  }
+  hosts_wait(f, 400);
+  for (unsigned child = 0; child < CHILDREN; child++) {
+    CU_ASSERT_NOT_EQUAL(hosts_where(f, child), 0);
+  }
+  f->pair.filter = NULL;
+  hosts_wait(f, 3000);
+  CU_ASSERT(hosts_all_once(f, CHILDREN));
 }
 
-/* Who takes children over says so first.  Is he not heard he goes on alone, but
- * not at once. */
+/* End 2 takes no children, so it has no writes to report. */
 static void
 taken_over_waits_for_the_others(void)
 {
   struct hosts f;
   hosts_init(&f, 3, 3);
-  start_all(&f, 0);
-  f.pair.filter = loses_deltas;
-  hosts_kill(&f, 0);
-  hosts_wait(&f, 500);
-  unsigned taken = 0;
-  for (unsigned child = 0; child < CHILDREN; child++) {
-    struct holt_child known;
-    CU_ASSERT_EQUAL(hosts_where(&f, child), 0);
-    taken += hosts_get(&f, 1, child, &known) && known.here ? 1 : 0;
-    taken += hosts_get(&f, 2, child, &known) && known.here ? 1 : 0;
-  }
-  CU_ASSERT_EQUAL(taken, CHILDREN);
-  hosts_wait(&f, 1300); /* What was lost once would still come. */
-  for (unsigned child = 0; child < CHILDREN; child++) {
-    CU_ASSERT_EQUAL(hosts_where(&f, child), 0);
-  }
-  hosts_wait(&f, 3000);
-  for (unsigned child = 0; child < CHILDREN; child++) {
-    CU_ASSERT_NOT_EQUAL(hosts_where(&f, child), 0);
-  }
-  f.pair.filter = NULL;
-  hosts_wait(&f, 3000);
-  CU_ASSERT(hosts_all_once(&f, CHILDREN));
+  CU_ASSERT_EQUAL(holt_children_weigh(f.pair.replica[2], &f.pair.now, 0), 0);
+  expect_held(&f, 2000);
+  hosts_deinit(&f);
+}
+
+/* Each end reports claims that do not arrive.  They may be rivals, so they get
+ * four more vector intervals. */
+static void
+takeover_waits_longer_for_reported_writes(void)
+{
+  struct hosts f;
+  hosts_init(&f, 3, 3);
+  expect_held(&f, 6000);
   hosts_deinit(&f);
 }
 
@@ -146,6 +155,7 @@ test_hearing_suite(void)
 {
   CU_pSuite suite = CU_add_suite("hearing", NULL, NULL);
   CU_ADD_TEST(suite, taken_over_waits_for_the_others);
+  CU_ADD_TEST(suite, takeover_waits_longer_for_reported_writes);
   CU_ADD_TEST(suite, taken_in_error_is_not_passed_on);
   CU_ADD_TEST(suite, end_between_two_deaths_holds);
 }
