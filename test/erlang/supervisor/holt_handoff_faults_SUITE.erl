@@ -71,15 +71,14 @@ isolate(Node, Nodes) ->
 
 at_each_step(Counts, Fault) ->
     #{nodes := First} = Cluster = cluster(3, #{handoff_ms => 30000, flap_ms_max => 1}),
-    Play = fun(Step, Survivors) ->
+    Play = fun({Step, Count}, Survivors) ->
         Nodes = Survivors ++ [holt_test:add_node(Cluster) || length(Survivors) < 3],
         ready(Nodes),
-        interrupt(Step, Fault, Nodes)
+        interrupt(Step, Count, Fault, Nodes)
     end,
-    {Found, _} = lists:mapfoldl(Play, First, [begin_handoff, die, init, end_handoff]),
-    ?assertEqual(Counts, Found).
+    lists:foldl(Play, First, lists:zip([begin_handoff, die, init, end_handoff], Counts)).
 
-interrupt(Step, Fault, Nodes) ->
+interrupt(Step, Count, Fault, Nodes) ->
     Pid = start(hd(Nodes), Step),
     at_rest(Nodes, [Step]),
     {Source, Target} = {node(Pid), other(Nodes, Pid)},
@@ -101,7 +100,10 @@ interrupt(Step, Fault, Nodes) ->
     _ = [at_rest(Side, [Step]) || Side <- Sides],
     ok = holt_test:heal(),
     at_rest(Survivors, [Step]),
-    Count = on(hd(Survivors), call, [Step, count]),
+    %% A winner that moves to the loser's node gets resolve_conflict after it has started there.
+    Read = fun() -> on(hd(Survivors), call, [Step, count]) end,
+    holt_ct:wait_until(fun() -> Read() >= Count orelse {Step, Read()} end, 30000),
+    ?assertEqual({Step, Count}, {Step, Read()}),
     ok = on(hd(Survivors), unregister_name, [Step, #{stop => true}]),
     at_rest(Survivors, []),
-    {Count, Survivors}.
+    Survivors.
