@@ -348,18 +348,32 @@ perform({stop, Id}, #data{name = Name} = Data) ->
     ],
     Data;
 perform({move, Id}, #data{name = Name} = Data) ->
-    _ =
-        case {holt_keepers:find(Name, Id), holt_attributes:takes_children(Name)} of
-            {{ok, Keeper}, true} ->
-                %% It need not go where it could not run.
-                holt_keeper:cast(Keeper, balance);
-            {{ok, Keeper}, false} ->
-                ok = holt_keeper:cast(Keeper, {stop, give, {shutdown, process_redistribution}}),
-                erlang:send_after(?GRACE_MS, self(), {hurry, Id, Keeper});
-            {error, _} ->
-                holt_placement:give(Name, Id, line)
-        end,
-    Data.
+    case {holt_keepers:find(Name, Id), holt_attributes:takes_children(Name)} of
+        {{ok, Keeper}, true} ->
+            %% It need not go where it could not run.
+            ok = holt_keeper:cast(Keeper, balance),
+            Data;
+        {{ok, Keeper}, false} ->
+            ok = holt_keeper:cast(Keeper, {stop, give, {shutdown, process_redistribution}}),
+            _ = erlang:send_after(?GRACE_MS, self(), {hurry, Id, Keeper}),
+            Data;
+        {error, TakesChildren} ->
+            case TakesChildren andalso is_requested_here(Name, Id) of
+                true ->
+                    look(Id, Data);
+                false ->
+                    _ = holt_placement:give(Name, Id, line),
+                    Data
+            end
+    end.
+
+%% A move on request overrides redistribution, even before the child has started.
+-spec is_requested_here(atom(), term()) -> boolean().
+is_requested_here(Name, Id) ->
+    case holt_child:read(Name, Id) of
+        {here, {moving, #{pinned := _, to := To}}, _} -> To =:= {Name, node()};
+        _ -> false
+    end.
 
 %% Does it run here, if it is to?
 -spec look(term(), #data{}) -> #data{}.
