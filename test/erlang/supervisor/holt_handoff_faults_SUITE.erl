@@ -18,6 +18,7 @@ all() ->
         target_is_killed_at_each_step,
         source_is_partitioned_at_each_step,
         target_is_partitioned_at_each_step,
+        moves_reach_their_target_after_a_netsplit,
         five_nodes_boot_at_once
     ].
 
@@ -41,6 +42,24 @@ source_is_partitioned_at_each_step(_Config) ->
 
 target_is_partitioned_at_each_step(_Config) ->
     at_each_step([1, 1, 2, 1], fun(_Source, Target, Nodes) -> isolate(Target, Nodes) end).
+
+%% After a heal a target holds each child until its peers agree.  Active redistribution must not
+%% send the child home meanwhile.
+moves_reach_their_target_after_a_netsplit(_Config) ->
+    #{nodes := [First | Others] = Nodes} = cluster(3, #{flap_ms_max => 1}),
+    Names = lists:seq(1, 20),
+    _ = [start(First, Name) || Name <- Names],
+    at_rest(Nodes, Names),
+    _ = isolate(First, Nodes),
+    _ = [at_rest(Side, Names) || Side <- [[First], Others]],
+    ok = holt_test:heal(),
+    at_rest(Nodes, Names),
+    Moves = [{Name, Target} || _ <- lists:seq(1, 10), Target <- Nodes, Name <- Names],
+    Move = fun({Name, Target}) ->
+        {ok, Pid} = holt:move(Name, Target),
+        node(Pid) =/= Target
+    end,
+    ?assertEqual([], call(First, lists, filter, [Move, Moves])).
 
 five_nodes_boot_at_once(_Config) ->
     #{nodes := Nodes} = holt_test:start_cluster(5, #{env => [{holt, [{default, false}]}]}),
