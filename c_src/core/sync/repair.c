@@ -99,6 +99,9 @@ leave(struct holt_replica *replica, struct holt_repair *repair,
 {
   struct holt_actor *const actor =
     holt_rows_actor(&replica->rows, repair->actor_id);
+  /* Only one peer is avoided at a time.  After two failures in a row, the next
+   * vouch starts the retry, or two refusing peers would be asked in a loop. */
+  const bool retries_now = actor != NULL && now_ms >= actor->avoid_until_ms;
   if (actor != NULL) {
     actor->avoid_peer = repair->peer->id;
     /* Nobody else is asked while it is there itself. */
@@ -110,7 +113,7 @@ leave(struct holt_replica *replica, struct holt_repair *repair,
     }
   }
   repair_free(replica, repair);
-  if (actor != NULL) {
+  if (retries_now) {
     holt__follow(replica, actor, now_ms);
   }
 }

@@ -167,6 +167,25 @@ stalled_voucher_is_left(void)
   relay_deinit(&f);
 }
 
+/* B and D have incomplete copies of C, so both refuse to serve it. */
+static void
+refusing_vouchers_are_not_asked_in_a_loop(void)
+{
+  struct relay f;
+  relay_cut(&f, 4, 10, 1);
+  pair_copy(&f.pair, B, C)->dirty = true;
+  pair_copy(&f.pair, D, C)->dirty = true;
+  pair_run(&f.pair);
+  CU_ASSERT_EQUAL(relay_voucher(&f), PAIR_ENDS);
+  CU_ASSERT(f.pieces <= 4);
+  pair_copy(&f.pair, B, C)->dirty = false;
+  pair_copy(&f.pair, D, C)->dirty = false;
+  relay_wait(&f, 3);
+  CU_ASSERT(pair_has(&f.pair, A, C));
+  CU_ASSERT_NOT_EQUAL(relay_voucher(&f), PAIR_ENDS);
+  relay_deinit(&f);
+}
+
 /* A is ahead of who vouches: it waits for it to come, instead of going back;
  * but not for ever. */
 static void
@@ -388,6 +407,7 @@ test_follow_suite(void)
   CU_ADD_TEST(suite, voucher_that_loses_the_actor_is_left);
   CU_ADD_TEST(suite, lost_voucher_has_a_successor);
   CU_ADD_TEST(suite, stalled_voucher_is_left);
+  CU_ADD_TEST(suite, refusing_vouchers_are_not_asked_in_a_loop);
   CU_ADD_TEST(suite, older_voucher_is_waited_for);
   CU_ADD_TEST(suite, strange_streams_are_refused);
   CU_ADD_TEST(suite, contradicting_voucher_is_left);
