@@ -16,7 +16,12 @@
 /* Buckets come in chunks, of which eight double the table: so no more than an
  * eighth is there for nothing. */
 #define CHUNK_BITS 3u
-#define CHUNKS 200u
+
+/* Chunks stop growing at 4 MiB, because unmapping a larger one can hold a
+ * scheduler for over 1 ms.  All chunks together take over 100 million names;
+ * beyond that, chains get longer. */
+#define CHUNK_SHIFT_MAX 15u
+#define CHUNKS 1024u
 
 /* Answers in one environment. */
 #define BLOCK_ANSWERS 256u
@@ -117,12 +122,18 @@ memory_free(struct nif_retired *retired)
   enif_free(retired);
 }
 
+static unsigned
+capped(unsigned shift)
+{
+  return shift < CHUNK_SHIFT_MAX ? shift : CHUNK_SHIFT_MAX;
+}
+
 /* The buckets of a chunk. */
 static uint32_t
 chunk_size(unsigned chunk)
 {
   const unsigned doublings = chunk >> CHUNK_BITS;
-  return doublings == 0 ? 1 : 1u << (doublings - 1);
+  return doublings == 0 ? 1 : 1u << capped(doublings - 1);
 }
 
 /* Which chunk has a bucket, and the first bucket of that. */
@@ -133,7 +144,8 @@ chunk_of(uint32_t number, uint32_t *first)
     *first = number;
     return number;
   }
-  const unsigned shift = 31u - CHUNK_BITS - (unsigned)__builtin_clz(number);
+  const unsigned shift =
+    capped(31u - CHUNK_BITS - (unsigned)__builtin_clz(number));
   *first = number >> shift << shift;
   return (shift << CHUNK_BITS) + (number >> shift);
 }

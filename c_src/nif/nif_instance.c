@@ -19,7 +19,7 @@
 
 /* The layout of what an upgraded library finds. A library that does not know it
  * refuses to take over. */
-#define LAYOUT 15u
+#define LAYOUT 16u
 
 struct nif_library {
   uint32_t layout;

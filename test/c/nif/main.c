@@ -15,6 +15,7 @@
 
 #define SCENARIOS(XX)                                                          \
   XX(keys)                                                                     \
+  XX(index)                                                                    \
   XX(rings)                                                                    \
   XX(names)                                                                    \
   XX(deaths)                                                                   \
