@@ -32,6 +32,7 @@ holt__children_renamed(struct holt_replica *replica)
   /* The new origin counts its writes from 1. */
   children->claimed = 0;
   children->urgent = 0;
+  children->original = 0;
   children->returned = 0;
   holt__notices_release(replica, UINT64_MAX, 0);
   holt__standing_anew(replica);

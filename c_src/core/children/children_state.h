@@ -135,6 +135,7 @@ struct holt_children {
   uint64_t agreed;    /* and most agree up to there. */
   uint64_t looked_to; /* Our rows up to there have been looked at. */
   uint64_t urgent;    /* Claims up to there do not wait for periodic vectors. */
+  uint64_t original;  /* Later unconfirmed claims only repeat earlier ones. */
   uint64_t asked_offset;  /* The end of the log when `asked` was set, */
   uint64_t asked_vectors; /* and `vectors` then. */
 };

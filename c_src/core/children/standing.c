@@ -21,6 +21,7 @@ holt__standing_claimed(struct holt_replica *replica)
 {
   holt_children_of(replica)->claimed = holt_map_written(replica);
   holt_children_of(replica)->urgent = holt_map_written(replica);
+  holt_children_of(replica)->original = holt_map_written(replica);
 }
 
 /*--------------------------------------------------------------------
@@ -137,11 +138,15 @@ confirm(struct holt_replica *replica, const struct holt_map_entry *entry)
   if (holt__map_winner(replica, &siblings) != entry) {
     return 0;
   }
-  if (may_object(replica, claim.former, entry->seq)) {
-    /* As a new write it is asked about again, after the next vector. */
+  const uint64_t original = holt_children_of(replica)->original;
+  if (may_object(replica, claim.former, holt_earlier(entry->seq, original))) {
+    /* As a new write it is asked about again, after the next vector.  The
+     * displaced owner need not apply the repeat: if it lags behind the
+     * majority, it would never catch up with the newest one. */
     const uint64_t urgent = holt_children_of(replica)->urgent;
     const int rv = holt__child_reclaim(replica, &siblings, &claim);
     holt_children_of(replica)->urgent = urgent;
+    holt_children_of(replica)->original = original;
     return rv;
   }
   if (holt__notice_reserve(replica, entry->key_size) != 0) {

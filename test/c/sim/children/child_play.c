@@ -343,7 +343,7 @@ const struct sim_runs sim_children = {
   .stories = child_stories,
   .finders = { 984263285, 1848810749, 1815016749, 3348744820, 1150648595,
                2002307090, 3460191120, 927523220, 1919974399, 2141220879, 500,
-               2125561, 11088, 1034157 },
+               2125561, 11088, 1034157, 1609884553 },
   .play = play_seed,
   .print = print,
   .total_size = sizeof(struct child_total),
