@@ -1,8 +1,8 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc The rows of a run in other forms: as JSON for programs, as tables and a chart for people.
 %%
-%% The chart has a line for each row that has a goal, and on it a dot for each of those whom holt
-%% was measured beside: where it stands says how many times as much they take.
+%% The chart has a line for each workload with a goal against another library, and a dot for each
+%% library's cost relative to holt's.
 -module(bench_report).
 
 -export([json/3, markdown/3, chart/3]).
@@ -12,6 +12,8 @@
 -define(TOP, 64).
 -define(STEP, 20).
 -define(TINY, 1.0e-6).
+%% Baselines, such as a bare message, appear only in the tables.
+-define(CHARTED, [ets, pg, global, elixir, syn, gproc, horde, swarm, tracker, delta_crdt, libring]).
 
 %%--------------------------------------------------------------------
 %% JSON
@@ -77,7 +79,9 @@ comparison(#{beside := Beside, unit := Unit, other := #{median := Other}} = Row)
 
 %% @doc Draw it, and under it these lines, which say where it was measured.
 -spec chart(file:filename(), [iodata()], [bench_rows:result()]) -> ok.
-chart(File, Texts, Rows) ->
+chart(File, Texts, All) ->
+    Libraries = [Title || {_, Title} <- bench_peers:titles(?CHARTED)],
+    Rows = [Row || #{beside := Beside} = Row <- All, lists:member(Beside, Libraries)],
     case [Line || Line <- lines(Rows), lists:any(fun(Row) -> is_map_key(goal, Row) end, Line)] of
         [] -> ok;
         Lines -> draw(File, Texts, Lines)
@@ -100,7 +104,7 @@ draw(File, Texts, Lines) ->
         Body,
         [
             text(10, Bottom + I * ?STEP, "note", Text)
-         || {I, Text} <- lists:enumerate(["A dot: so many times as much as holt." | Texts])
+         || {I, Text} <- lists:enumerate(["Dots right of the line cost more than holt." | Texts])
         ],
         "</svg>\n"
     ]).
