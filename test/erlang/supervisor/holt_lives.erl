@@ -6,6 +6,7 @@
 %%   {started, Begin, End, Node, Id}        start_child was called there, and has said that it runs;
 %%   {stopped, Begin, End, Node, Id}        terminate_child likewise; End is infinity if it said
 %%                                          anything else, or nothing
+%%   {begins, Time, Id, Pid}                its own reading of the clock; `born' can be much later
 %%   {born, Time, Id, Pid, Others}          it begins, while these processes of its id are alive
 %%   {died, Time, Id, Pid, Reason}          known to be dead
 %%   {killed, Begin, End, Node}             a node
@@ -36,6 +37,7 @@
 -type id() :: term().
 -type event() ::
     {started | stopped, ns(), ns() | infinity, node(), id()}
+    | {begins, ns(), id(), pid()}
     | {born, ns(), id(), pid(), [pid()]}
     | {died, ns(), id(), pid(), Reason :: term()}
     | {killed, ns(), ns(), node()}
@@ -66,6 +68,7 @@
     %% Those that were alive when one was born, and when they died.
     lives = #{} :: #{id() => #{pid() => ns() | infinity}},
     born = #{} :: #{id() => [ns()]},
+    began = #{} :: #{pid() => ns()},
     killed = [] :: [{ns(), ns(), node()}],
     cuts = [] :: [{ns(), node(), node()}],
     healed = [] :: [ns()],
@@ -98,6 +101,7 @@ facts(Events) ->
         killed = [{Begin, End, Node} || {killed, Begin, End, Node} <- Events],
         cuts = [{Time, Node, Other} || {cut, Time, Node, Other} <- Events],
         born = by_id([{Id, Time} || {born, Time, Id, _, _} <- Events]),
+        began = maps:from_list([{Pid, Time} || {begins, Time, _, Pid} <- Events]),
         healed = [Time || {healed, Time} <- Events],
         yielded = maps:from_list([
             {Pid, Time}
@@ -182,12 +186,13 @@ is_asked_again(Id, Time, #facts{started = Started, killed = Killed, cuts = Cuts}
 
 judge({born, Time, Id, Pid, Others}, Facts, Before) ->
     Node = node(Pid),
+    Began = maps:get(Pid, Facts#facts.began, Time),
     IsRisen =
         maps:get(Id, Before, runs) =:= ended orelse
             lists:any(
                 fun({Sure, End, Knows}) ->
-                    Sure =:= sure andalso End + ?HEARD_NS < Time andalso
-                        is_together(Knows, Node, Time, Facts)
+                    Sure =:= sure andalso End + ?HEARD_NS < Began andalso
+                        is_together(Knows, Node, Began, Facts)
                 end,
                 maps:get(Id, Facts#facts.ended, [])
             ),

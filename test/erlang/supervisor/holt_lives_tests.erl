@@ -160,6 +160,20 @@ a_termination_misses_only_a_start_beyond_a_netsplit_test() ->
     ?assertMatch([{risen, x, _}], Check(3, 5)),
     ?assertMatch([{risen, x, _}], Check(5, 20)).
 
+a_birth_is_judged_by_when_the_child_began_test() ->
+    Check = fun(Began) ->
+        Events = [
+            {begins, Began * ?S, x, pid(a, 1)},
+            {born, 9 * ?S, x, pid(a, 1), []},
+            {stopped, 2 * ?S, 3 * ?S, a, x},
+            {died, 10 * ?S, x, pid(a, 1), noproc},
+            {rest, 30 * ?S, []}
+        ],
+        element(1, holt_lives:check(Events, #{x => runs}))
+    end,
+    ?assertEqual([], Check(1)),
+    ?assertMatch([{risen, x, _}], Check(8)).
+
 counts_test() ->
     ?assertEqual(
         #{births => 8, deaths => 5, kills => 1, moves => 1, longest_gap_ms => 1000},

@@ -32,6 +32,7 @@ start() ->
 %% @doc The calling process is a child, and about to begin.
 -spec born(Witness :: pid(), Id :: term()) -> ok.
 born(Witness, Id) ->
+    ok = note(Witness, {begins, holt_record:now_ns(), Id, self()}),
     gen_server:call(Witness, {born, Id, self()}, infinity).
 
 %% @doc Something that somebody else knows.
