@@ -148,6 +148,46 @@ end_between_two_deaths_holds(void)
   end_between_two_deaths(true);
 }
 
+static bool
+loses_for_second(struct pair *pair, unsigned from, unsigned to,
+                 const struct holt_effect *effect)
+{
+  (void)pair;
+  (void)from;
+  return to == 1 && pair_has_changes(effect);
+}
+
+/* End 3 has applied end 2's claims, but still has a link to end 1, which end 2
+ * has lost.  A termination can yet arrive that way, so end 2 starts nothing. */
+static void
+takeover_waits_for_a_member_that_a_peer_still_reaches(void)
+{
+  struct hosts f;
+  hosts_init(&f, 4, 4);
+  start_all(&f, 0);
+  f.idle[1] = f.idle[2] = f.idle[3] = true;
+  hosts_kill(&f, 0);
+  hosts_wait(&f, 100);
+  pair_disconnect(&f.pair, 1, 2);
+  f.pair.filter = loses_for_second;
+  f.idle[2] = false;
+  hosts_wait(&f, 200);
+  unsigned taken = 0;
+  for (unsigned child = 0; child < CHILDREN; child++) {
+    struct holt_child known;
+    taken += hosts_get(&f, 3, child, &known) && known.present ? 1 : 0;
+    CU_ASSERT_EQUAL(hosts_end(&f, 1, child), 0);
+  }
+  CU_ASSERT(taken > 0);
+  f.pair.filter = NULL;
+  f.idle[1] = f.idle[3] = false;
+  hosts_wait(&f, 5000);
+  for (unsigned child = 0; child < CHILDREN; child++) {
+    CU_ASSERT_EQUAL(f.starts[child], 1);
+  }
+  hosts_deinit(&f);
+}
+
 void test_hearing_suite(void);
 
 void
@@ -158,4 +198,5 @@ test_hearing_suite(void)
   CU_ADD_TEST(suite, takeover_waits_longer_for_reported_writes);
   CU_ADD_TEST(suite, taken_in_error_is_not_passed_on);
   CU_ADD_TEST(suite, end_between_two_deaths_holds);
+  CU_ADD_TEST(suite, takeover_waits_for_a_member_that_a_peer_still_reaches);
 }
