@@ -158,7 +158,8 @@ $(NATIVE)/fuzz/% $(NATIVE)/cover/%: override CC := $(FUZZ_CC)
 
 # A library that has been upgraded stays where it is: what it has opened calls
 # its functions.  A bundle of macOS is not unloaded in any case.
-ifneq ($(findstring -apple-,$(shell $(CC) $(CFLAGS) -dumpmachine 2>/dev/null)),)
+# The compiler's target decides, not the host.
+ifeq ($(shell echo __APPLE__ | $(CC) $(CFLAGS) -E -P -x c - 2>/dev/null),1)
 NIF_LDFLAGS := -bundle -undefined dynamic_lookup
 else
 NIF_LDFLAGS := -shared -Wl,-z,nodelete
@@ -207,6 +208,7 @@ USES_OTP := $(NIF_SRC) $(CLIENT_SRC) $(TEST_NIF_SRC) $(RACES_SRC) $(TEST_NODE_SR
 # One set of rules per tree: objects, and the programs made of them.
 define tree
 $(call objects,$1,$(USES_OTP)): $(NATIVE)/$1/erts.id
+$(call objects,$1,$(NODE_SRC) $(CLIENT_SRC)): src/holt.app.src
 
 $(NATIVE)/$1/%.o: %.c Makefile $(NATIVE)/$1/compiler.id
 	$$(say) CC $$<

@@ -1,13 +1,25 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.ReleasedApiTest do
-  # Everything that version 0.1.0 made public must still exist. The lists in test/released
-  # describe that version: a later release adds lines to them, and no change removes one.
+  # Everything that a release made public must still exist. test/released has one directory per
+  # release, which lists what that release added. No change removes a line.
   use ExUnit.Case, async: true
 
   @root Path.expand("../..", __DIR__)
 
   test "Erlang and Elixir functions, macros and callbacks exist" do
     assert Enum.reject(released("beam.txt"), &exists?/1) == []
+  end
+
+  test "the changelog begins with this version, and each earlier one has its lists" do
+    changelog = File.read!(Path.join(@root, "CHANGELOG.md"))
+    [current | earlier] = for [_, version] <- Regex.scan(~r/^## (\S+)/m, changelog), do: version
+
+    assert current == to_string(Application.spec(:holt, :vsn))
+    assert Enum.sort(earlier) == Enum.sort(File.ls!(Path.join(@root, "test/released")))
+
+    for program <- ["holt", "holtd"] do
+      assert run(program, ["--version"]) == {"#{program} #{current}\n", 0}
+    end
   end
 
   test "behaviours require no new callback" do
@@ -64,7 +76,9 @@ defmodule Holt.ReleasedApiTest do
 
   defp released(file) do
     [_ | _] =
-      Path.join([@root, "test/released", file]) |> File.stream!() |> Enum.map(&String.split/1)
+      for path <- Path.wildcard(Path.join([@root, "test/released/*", file])),
+          line <- File.stream!(path),
+          do: String.split(line)
   end
 
   defp exists?([kind, module, name, arity]) do
