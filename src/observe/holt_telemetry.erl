@@ -47,8 +47,8 @@
 
 -record(data, {
     name :: atom(),
-    %% What changes are of.
-    kind :: kind(),
+    %% A supervisor has none: its entries are internal records.
+    kind :: kind() | none,
     bell :: holt_bell:bell(),
     setting = false :: holt_handlers:setting(),
     wanted = [] :: [event()],
@@ -130,14 +130,15 @@ process_name(Name) ->
 init(#{name := Name, keys := Keys}) ->
     _ = erlang:send_after(?LOOK_MS, self(), look),
     _ = erlang:send_after(holt_stalls:interval_ms(), self(), check_stalls),
-    Kind =
-        case Keys of
-            group -> groups;
-            map -> entries;
-            _ -> names
-        end,
     Bell = holt_bell:new(Name, process_name(Name)),
-    {ok, look(#data{name = Name, kind = Kind, bell = Bell})}.
+    {ok, look(#data{name = Name, kind = kind(Keys), bell = Bell})}.
+
+-spec kind(holt_options:keys() | map | children) -> kind() | none.
+kind(unique) -> names;
+kind(duplicate) -> names;
+kind(group) -> groups;
+kind(map) -> entries;
+kind(children) -> none.
 
 %% @private
 -spec handle_call(term(), gen_server:from(), #data{}) -> {reply, term(), #data{}}.
@@ -188,6 +189,8 @@ look(#data{bell = Bell} = Data) ->
 
 %% Who follows says so again: nothing happens then, unless it was forgotten.
 -spec follow(#data{}) -> #data{}.
+follow(#data{kind = none} = Data) ->
+    Data;
 follow(#data{name = Name, kind = Kind, ref = Ref, is_following = IsFollowing} = Data) ->
     case {wants(changes(Kind), Data), IsFollowing} of
         {true, _} ->

@@ -39,6 +39,8 @@ groups() ->
         %% Three nodes for all of them; each case has a registry of its own.
         {shared, [], [
             members_are_told,
+            every_instance_type_reports_members,
+            crash_of_a_holt_process_is_detected,
             repairs_are_told,
             conflicts_are_told,
             batches_are_told,
@@ -442,6 +444,58 @@ members_are_told(Config) ->
     ok = holt_ct:call(C, holt_registry, stop, [Reg]),
     {_, _, #{reason := left}} = await(A, Reg, Is(absent)),
     ok.
+
+%% With a handler for every event, writes to each type of instance leave its telemetry running.
+every_instance_type_reports_members(Config) ->
+    [A, B, _] = nodes_of(Config),
+    ok = listen(A, ?KEEP),
+    Start = {gen_event, start_link, []},
+    Child = fun(N) -> #{id => N, start => Start} end,
+    Types = [
+        {holt_registry, #{keys => unique}, fun(I, N) -> holt_registry:register(I, N, N) end},
+        {holt_registry, #{keys => duplicate}, fun(I, N) -> holt_registry:register(I, N, N) end},
+        {holt_registry, #{}, fun(I, N) -> holt_registry:put_meta(I, N, N) end},
+        {holt_group, #{}, fun(I, N) -> holt_group:join(I, N, self()) end},
+        {holt_crdt, #{}, fun(I, N) -> holt_crdt:put(I, N, N) end},
+        {holt_supervisor, #{}, fun(I, N) -> holt_supervisor:start_child(I, Child(N)) end},
+        {holt_names, #{}, fun(I, N) -> holt_names:register(I, N, Start, []) end}
+    ],
+    lists:foreach(
+        fun({Index, {Module, Options, Write}}) ->
+            Name = list_to_atom(lists:concat([Module, "_", Index])),
+            Boot = fun() -> unlink(element(2, Module:start_link(Options#{name => Name}))) end,
+            holt_ct_cluster:everywhere([A, B], Boot),
+            ok = holt_ct:await_ready([A, B], Name),
+            Find = fun() -> whereis(holt_telemetry:process_name(Name)) end,
+            Telemetry = holt_ct:call(A, Find),
+            _ = holt_ct:call(A, fun() -> [Write(Name, N) || N <- lists:seq(1, 10)] end),
+            ok = holt_ct:call(B, Module, stop, [Name]),
+            _ = await(A, Name, fun({Event, _, _}) -> Event =:= [holt, member, absent] end),
+            ?assertEqual({Name, Telemetry}, {Name, holt_ct:call(A, Find)}),
+            ok = holt_ct:call(A, Module, stop, [Name])
+        end,
+        lists:enumerate(Types)
+    ).
+
+crash_of_a_holt_process_is_detected(Config) ->
+    Reg = registry(Config),
+    holt_ct_cluster:with_nodes(1, [], fun([Node]) ->
+        ?assertEqual(
+            {ok, {holt_ct_watch, handle_event}},
+            holt_ct:call(Node, application, get_env, [holt, telemetry])
+        ),
+        _ = holt_ct:start_registry(Node, #{name => Reg}),
+        Stop = fun(Process) ->
+            fun() -> holt_ct:call(Node, gen_server, stop, [Process, planted, infinity]) end
+        end,
+        Other = holt_ct:call(Node, fun holt_ct:start/0),
+        ?assertEqual(<<>>, holt_ct_watch:take_crashes(Node, Stop(Other))),
+        Crashes = holt_ct_watch:take_crashes(Node, Stop(holt_telemetry:process_name(Reg))),
+        ?assertMatch(<<"FAIL  crash of holt_telemetry on ", _/binary>>, Crashes),
+        ok = holt_ct:call(Node, logger, set_primary_config, [level, none]),
+        Silenced = holt_ct_watch:take_crashes(Node, Stop(holt_events:process_name(Reg))),
+        ?assertMatch(<<"FAIL  crash of holt_events on ", _/binary>>, Silenced)
+    end).
 
 %% A process restart of a member that has forgotten which names have gone.
 repairs_are_told(Config) ->
