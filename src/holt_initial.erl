@@ -67,7 +67,7 @@ wait(Name, Specs) ->
             after ?PAUSE_MS -> wait(Name, Rest)
             end;
         {failed, Spec, Reason, Rest} ->
-            Shown = [holt_error:show(Term, 30) || Term <- [Name, id(Spec), Reason]],
+            Shown = [holt_log:instance(Name) | [holt_error:show(T, 30) || T <- [id(Spec), Reason]]],
             Text = "holt: supervisor ~ts: its child ~ts could not be started: ~ts",
             ?LOG_ERROR(Text, Shown, holt_log:meta(Name, #{})),
             wait(Name, Rest)

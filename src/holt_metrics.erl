@@ -3,7 +3,7 @@
 %%
 %% ```
 %%   [#{name := names, kind := gauge, unit := names, labels := #{name := my_registry},
-%%      value := 12047, help := <<"Names in sight">>} | _] = holt_metrics:collect().
+%%      value := 12047} | _] = holt_metrics:collect().
 %% '''
 %%
 %% A counter grows from 0 when the instance starts.  A daemon tells the same by the same names
@@ -71,10 +71,10 @@ text() ->
 metrics() ->
     holt_nif:metrics() ++
         [
-            {events_queued, gauge, messages, <<"Messages that wait for the events process">>},
-            {contests, counter, names, <<"Names that a conflict function has decided about">>},
-            {contests_failed, counter, names, <<"Names for which it has failed">>},
-            {losers_killed, counter, processes, <<"Processes killed after they had lost a name">>},
+            {events_queued, gauge, messages, <<"Mailbox length of the events process">>},
+            {contests, counter, names, <<"Name conflicts resolved by a custom function">>},
+            {contests_failed, counter, names, <<"Failed calls of the conflict function">>},
+            {losers_killed, counter, processes, <<"Conflict losers killed after the grace time">>},
             {undecodable_reads, counter, values, <<"Reads of values that this VM cannot decode">>}
         ] ++ holt_discovery_metrics:metrics().
 

@@ -34,19 +34,19 @@ extern "C" {
 /* XX(cause, code, name, text).  The cause becomes HOLT_ERR_<cause>. */
 #define HOLT_ERROR_MAP(XX)                                                     \
   XX(NOMEM, -1, "nomem", "out of memory")                                      \
-  XX(LIMIT, -2, "limit", "a stated limit would be passed")                     \
-  XX(MALFORMED, -3, "malformed", "the bytes break the format")                 \
-  XX(UNSUPPORTED, -4, "unsupported", "this kind of term is refused")           \
-  XX(TOO_LARGE, -5, "too_large", "larger than allowed")                        \
-  XX(TOO_DEEP, -6, "too_deep", "nested deeper than allowed")                   \
-  XX(EXISTS, -7, "exists", "it exists already")                                \
-  XX(NOT_FOUND, -8, "not_found", "there is no such thing")                     \
-  XX(STALE, -9, "stale", "it belongs to the past")                             \
-  XX(GAP, -10, "gap", "something before it is missing")                        \
-  XX(VERSION, -11, "version", "another version of the protocol")               \
-  XX(POLICY, -12, "policy", "the policies of the two sides differ")            \
-  XX(DEAD, -13, "dead", "the process or its actor is gone")                    \
-  XX(BUSY, -14, "busy", "not now, try again later")
+  XX(LIMIT, -2, "limit", "a limit would be exceeded")                          \
+  XX(MALFORMED, -3, "malformed", "malformed data")                             \
+  XX(UNSUPPORTED, -4, "unsupported", "unsupported term type")                  \
+  XX(TOO_LARGE, -5, "too_large", "size limit exceeded")                        \
+  XX(TOO_DEEP, -6, "too_deep", "nesting limit exceeded")                       \
+  XX(EXISTS, -7, "exists", "already exists")                                   \
+  XX(NOT_FOUND, -8, "not_found", "not found")                                  \
+  XX(STALE, -9, "stale", "from an earlier session or version")                 \
+  XX(GAP, -10, "gap", "an earlier message is missing")                         \
+  XX(VERSION, -11, "version", "incompatible protocol version")                 \
+  XX(POLICY, -12, "policy", "the instance types differ")                       \
+  XX(DEAD, -13, "dead", "the process or its member has exited")                \
+  XX(BUSY, -14, "busy", "busy; try again later")
 
 enum holt_error {
 #define HOLT__ERROR_CODE(cause, code, name, text) HOLT_ERR_##cause = (code),

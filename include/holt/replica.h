@@ -674,36 +674,35 @@ struct holt_peer_info {
 /* What has happened since the replica was made: XX(name, unit, help).  Each is
  * a metric, too (metrics.h), and has its name and its meaning from here. */
 #define HOLT_COUNTERS(XX)                                                      \
-  XX(messages_sent, "messages", "Messages sent to other members")              \
-  XX(bytes_sent, "bytes", "Bytes of the messages sent, headers aside")         \
-  XX(messages_busy, "messages", "Messages sent that a link did not take")      \
-  XX(messages_received, "messages",                                            \
-     "Messages that have come from other members")                             \
-  XX(bytes_received, "bytes",                                                  \
-     "Bytes of the messages that have come, headers aside")                    \
-  XX(batches_sent, "messages", "Messages sent that bring changes made here")   \
-  XX(changes_sent, "changes",                                                  \
-     "Changes in the batches sent, for each receiver")                         \
-  XX(changes_received, "changes", "Changes of other members that have come")   \
-  XX(gaps, "messages", "Messages that came before their time")                 \
-  XX(duplicates, "messages", "Messages that came again")                       \
-  XX(repairs, "repairs", "Repairs begun of the copy of a member's names")      \
-  XX(repairs_served, "repairs", "Repairs of copies that others have")          \
-  XX(stalls, "repairs", "Repairs given up because nothing came")               \
-  XX(diverged, "messages", "Reports of equal versions with unequal names")     \
-  XX(backwards, "members", "Members back with less than was known of them")    \
-  XX(asks, "messages", "Questions sent about members lost here")               \
-  XX(probes, "messages", "Probes sent for others who have lost a member")      \
-  XX(vouches, "messages", "Answers that a member lost here is reached")        \
-  XX(vouches_lapsed, "messages", "Answers of that kind withdrawn or run out")  \
-  XX(forwarded, "messages", "Changes of other members passed on, in messages") \
-  XX(forwarded_bytes, "bytes", "Bytes of the changes passed on")               \
-  XX(flaps, "members", "Members back that were made to wait")                  \
-  XX(conflicts, "names", "Names that processes of this node have lost")        \
-  XX(mixed_rules, "names", "Names lost to a member that has another rule")     \
-  XX(stamps_refused, "stamps",                                                 \
-     "Stamps of others beyond the bound of the clock")                         \
-  XX(stamps_capped, "stamps", "Own stamps held back to the bound of the clock")
+  XX(messages_sent, "messages", "Messages sent to peers")                      \
+  XX(bytes_sent, "bytes", "Bytes sent to peers, without headers")              \
+  XX(messages_busy, "messages", "Sends deferred by a busy connection")         \
+  XX(messages_received, "messages", "Messages received from peers")            \
+  XX(bytes_received, "bytes", "Bytes received from peers, without headers")    \
+  XX(batches_sent, "messages", "Deltas sent with local changes")               \
+  XX(changes_sent, "changes", "Local changes sent, counted per receiver")      \
+  XX(changes_received, "changes", "Changes received from peers")               \
+  XX(gaps, "messages", "Deltas that arrived after a missing one")              \
+  XX(duplicates, "messages", "Deltas that arrived twice")                      \
+  XX(repairs, "repairs", "Anti-entropy repairs requested")                     \
+  XX(repairs_served, "repairs", "Anti-entropy repairs served to peers")        \
+  XX(stalls, "repairs", "Repairs that timed out and were retried")             \
+  XX(diverged, "messages",                                                     \
+     "Reports of equal versions with different fingerprints")                  \
+  XX(backwards, "members", "Members that returned with an older version")      \
+  XX(asks, "messages", "Indirect probes requested for disconnected members")   \
+  XX(probes, "messages", "Probes sent on behalf of other members")             \
+  XX(vouches, "messages", "Indirect liveness confirmations received")          \
+  XX(vouches_lapsed, "messages",                                               \
+     "Indirect liveness confirmations withdrawn or expired")                   \
+  XX(forwarded, "messages", "Deltas relayed for other members")                \
+  XX(forwarded_bytes, "bytes", "Bytes relayed for other members")              \
+  XX(flaps, "members", "Member returns delayed by flap damping")               \
+  XX(conflicts, "names", "Name conflicts lost by local processes")             \
+  XX(mixed_rules, "names",                                                     \
+     "Name conflicts lost to a member with a different conflict option")       \
+  XX(stamps_refused, "stamps", "Peer timestamps beyond clock_bound_ms")        \
+  XX(stamps_capped, "stamps", "Local timestamps capped at clock_bound_ms")
 
 struct holt_counters {
   uint64_t refused[HOLT_ERRORS_MAX]; /* Of what others sent, by -error. */

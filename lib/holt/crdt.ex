@@ -225,8 +225,8 @@ defmodule Holt.Crdt do
 
   def fold(_map, _acc, other) do
     raise ArgumentError,
-          "the 3rd argument has to be a function of {key, value} and what it returned before, " <>
-            "not #{inspect(other)}"
+          "the 3rd argument must be a function of {key, value} and an accumulator, " <>
+            "got: #{inspect(other)}"
   end
 
   ## Watching

@@ -36,7 +36,7 @@ defmodule Holt.Metrics do
       ...>   for %{name: :names, labels: %{name: Doc.Metrics}} = sample <- Holt.Metrics.collect(),
       ...>       do: sample
       iex> {sample.value, sample.kind, sample.help}
-      {1, :gauge, "Names in sight"}
+      {1, :gauge, "Visible registrations, entries or children"}
   """
   @spec collect() :: [sample()]
   defdelegate collect(), to: :holt_metrics

@@ -640,8 +640,8 @@ defmodule Holt.Registry do
 
   def fold(_registry, _acc, other) do
     raise ArgumentError,
-          "the 3rd argument has to be a function of {key, pid, value} and what it returned " <>
-            "before, not #{inspect(other)}"
+          "the 3rd argument must be a function of {key, pid, value} and an accumulator, " <>
+            "got: #{inspect(other)}"
   end
 
   @doc """

@@ -27,8 +27,8 @@ call(Callback, Arguments, Name) ->
             _ =
                 holt_log:may_say(Name, callbacks) andalso
                     ?LOG_ERROR(
-                        "holt: instance ~p: a callback has raised: ~p ~p:~0tP~n~0tP",
-                        [Name, Callback, Class, Reason, 12, Stack, 30],
+                        "holt: instance ~ts: the callback ~0p raised ~p:~0tP~n~0tP",
+                        [holt_log:instance(Name), Callback, Class, Reason, 12, Stack, 30],
                         holt_log:meta(Name, #{callback => Callback})
                     ),
             ok

@@ -14,7 +14,7 @@
 %% '''
 -module(holt_error).
 
--export([info/1, format_error/2, show/2, is_orderly/1]).
+-export([info/1, format_error/2, show/2, name/1, is_orderly/1]).
 
 -export_type([cause/0]).
 
@@ -83,7 +83,27 @@ info(Cause) ->
 format_error(_Reason, [{Module, Function, Arguments, Info} | _]) ->
     #{cause := Cause} = proplists:get_value(error_info, Info, #{cause => unknown}),
     Position = position(role(Cause), roles(Module, Function, arity(Arguments))),
-    #{Position => text(in_words_of(Module, Cause), kind(Module), Arguments)}.
+    Text = text(in_words_of(Module, Cause), kind(Module), Arguments),
+    #{Position => with_value(Text, Position, Arguments)}.
+
+%% A text that says what the argument is not also shows what it is.
+-spec with_value(unicode:chardata(), pos_integer() | general, [term()] | arity()) ->
+    unicode:chardata().
+with_value(Text, Position, Arguments) when is_integer(Position), Position =< length(Arguments) ->
+    case string:prefix(Text, "not ") =/= nomatch orelse string:prefix(Text, "neither ") of
+        nomatch -> Text;
+        _ -> io_lib:format("~ts (got ~ts)", [Text, show(lists:nth(Position, Arguments))])
+    end;
+with_value(Text, _Position, _Arguments) ->
+    Text.
+
+%% @doc Returns the name of an instance as its user wrote it.
+-spec name(atom()) -> unicode:chardata().
+name(Name) ->
+    case atom_to_list(Name) of
+        "Elixir." ++ Alias -> Alias;
+        _ -> show(Name)
+    end.
 
 %% @doc A term on one line, cut short, as its users write it: where Elixir runs, in Elixir.
 -spec show(term(), Limit :: pos_integer() | infinity) -> unicode:chardata().
@@ -260,7 +280,7 @@ index(Role, Roles) ->
 %% What the functions of a module are about.
 -spec kind(module()) -> string().
 kind(holt_crdt) -> "map";
-kind(holt_group) -> "scope of groups";
+kind(holt_group) -> "group scope";
 kind(holt_supervisor) -> "supervisor";
 kind(holt_names) -> "instance";
 kind(holt_ring) -> "ring";
@@ -273,9 +293,11 @@ text(no_instance, _Kind, [holt_default | _]) ->
 text(no_instance, Kind, Arguments) ->
     io_lib:format("no ~s named ~ts on this node", [Kind, instance(Arguments)]);
 text(key_too_large, "ring", _) ->
-    "it takes more than 65535 bytes";
+    "it takes more than 65535 bytes when encoded; use a smaller term";
 text(key_too_large, Kind, _) ->
-    io_lib:format("the key takes more bytes than the ~s's key_bytes_max", [Kind]);
+    io_lib:format(
+        "the encoded key exceeds the ~s's key_bytes_max; shorten it or raise the limit", [Kind]
+    );
 text({too_large, Bytes, Max}, Kind, _) ->
     io_lib:format(
         "the value takes ~b bytes, more than the ~s's value_bytes_max of ~b", [Bytes, Kind, Max]
@@ -289,7 +311,7 @@ text(Cause, _, Arguments) ->
 
 -spec text(cause() | unknown | not_groups | fun_in_id, [term()] | arity()) -> unicode:chardata().
 text(not_a_scope, Arguments) ->
-    io_lib:format("~ts is a registry of names, not a scope of groups", [instance(Arguments)]);
+    io_lib:format("~ts is a registry, not a group scope", [instance(Arguments)]);
 text(not_a_map, Arguments) ->
     io_lib:format("~ts is not a map", [instance(Arguments)]);
 text(not_a_supervisor, Arguments) ->
@@ -301,11 +323,11 @@ text(record_in_key, _) ->
 text(fun_in_id, _) ->
     "a child's id cannot hold a fun";
 text(key_too_deep, _) ->
-    "the key is nested too deep";
+    "the key is nested more than 64 levels deep";
 text(duplicate_keys, _) ->
-    "the keys of this registry are duplicate: none of them has a single holder";
+    "this function needs unique keys, but the registry has duplicate keys";
 text(remote_pid, _) ->
-    "a process of another node";
+    "not a local pid";
 text(not_a_via_name, _) ->
     "not of the form {Instance, Name}";
 text(not_plan_or_run, _) ->
@@ -331,21 +353,21 @@ text(not_a_binary, _) ->
 text(not_a_timeout, _) ->
     "neither milliseconds, at most 4294967295, nor infinity";
 text(not_a_filter, _) ->
-    "neither all nor {key, Key} nor {prefix, Binary}";
+    "not a filter: all, {key, Key} or {prefix, Binary}";
 text(not_groups, _) ->
-    "neither all nor {group, Group} nor {prefix, Binary}";
+    "not a filter: all, {group, Group} or {prefix, Binary}";
 text(not_a_monitor, _) ->
-    "not what monitor or monitor_scope has returned";
+    "not a reference from monitor or monitor_scope";
 text(not_a_reference, _) ->
-    "not what subscribe has returned";
+    "not a reference from subscribe";
 text(not_a_list, _) ->
     "not a list of keys";
 text(not_pairs, _) ->
     "not a list of {Key, Value}";
 text(not_text, _) ->
-    "neither left out nor the atom text";
+    "not the atom text, which is the only format";
 text(bad_dispatch_options, _) ->
-    "the only option is parallel, true or false";
+    "not a valid option list; only parallel (true or false) is accepted";
 text({bad_register_option, pid, Value}, _) ->
     io_lib:format("the option pid must be a pid, not ~ts", [show(Value)]);
 text({bad_register_option, sync, Value}, _) ->
@@ -357,13 +379,13 @@ text({bad_register_option, Key, _}, _) ->
 text({bad_register_option, Options}, _) ->
     text({not_options, Options}, []);
 text({bad_pattern, Words}, _) ->
-    ["not a valid pattern of a match specification", because(Words)];
+    ["invalid match pattern", because(Words)];
 text({bad_guards, Words}, _) ->
-    ["not valid guards of a match specification", because(Words)];
+    ["invalid match guards", because(Words)];
 text({bad_spec, Words}, _) ->
     ["invalid match specification", because(Words)];
 text({bad_members_option, limit, Value}, _) ->
-    io_lib:format("the option limit must be a number from 0 on or infinity, not ~ts", [
+    io_lib:format("the option limit must be an integer >= 0 or infinity, not ~ts", [
         show(Value)
     ]);
 text({bad_members_option, local, Value}, _) ->
@@ -373,27 +395,27 @@ text({bad_members_option, Key, _}, _) ->
 text({bad_members_option, Cause}, _) ->
     text(Cause, []);
 text(not_all, _) ->
-    "neither left out nor the atom all";
+    "not the atom all, which is the only selection";
 text(not_members, _) ->
-    "neither auto nor a list of members: nodes, names on this node, {Name, Node}";
+    "neither auto nor a list of nodes, local instance names or {Name, Node}";
 text(not_a_member, _) ->
-    "not a member: a node, a name on this node, {Name, Node}";
+    "not a node, a local instance name or {Name, Node}";
 text(not_neighbours, _) ->
-    "not a list of neighbours: nodes, names on this node, {Name, Node}, pids of maps";
+    "not a list of nodes, local map names, {Name, Node} or pids of maps";
 text(not_another_map, _) ->
-    "not {Name, Node} of another map";
+    "not the {Name, Node} of another map";
 text(not_a_ring, _) ->
-    "not a ring, or one of another version";
+    "not a ring from this version of holt_ring:new/1";
 text(not_for_a_ring, _) ->
-    "not a list of members, or of {Member, Weight} with weights from 0 to 4294967295";
+    "not a list of members or {Member, Weight} pairs with weights from 0 to 4294967295";
 text(not_a_weight, _) ->
     "not a weight: an integer from 0 to 4294967295";
 text(not_a_number, _) ->
-    "not a number from 0 on";
+    "not a number of members: an integer >= 0";
 text(too_many_puts, _) ->
-    "more than a thousand members have put this key at the same time";
+    "the key has more than 1000 concurrent values";
 text({bad_ready_option, members, Value}, _) ->
-    io_lib:format("the option members must be a number from 1 on, not ~ts", [show(Value)]);
+    io_lib:format("the option members must be an integer >= 1, not ~ts", [show(Value)]);
 text({bad_ready_option, quorum, Value}, _) ->
     io_lib:format("the option quorum must be majority, not ~ts", [show(Value)]);
 text({bad_ready_option, settle, Value}, _) ->
@@ -407,7 +429,7 @@ text({bad_ready_option, Options}, _) ->
 text(not_a_name, _) ->
     "not of the form {Registry, Key} or {Registry, Key, Value}";
 text(no_such_name, _) ->
-    "nobody has this name";
+    "no process is registered under this name";
 text(no_memory, _) ->
     "out of memory";
 text(no_name, _) ->
@@ -429,11 +451,11 @@ text({options_exclude, Key, Other, Value}, _) ->
 text({bad_option, Key, Value, Expected}, _) ->
     io_lib:format("the option ~tp must be ~ts, not ~ts", [Key, Expected, show(Value)]);
 text({not_an_option, Term}, _) ->
-    io_lib:format("not an option: ~ts", [show(Term)]);
+    io_lib:format("expected a {Key, Value} option, got ~ts", [show(Term)]);
 text({not_options, _}, _) ->
     "neither a map nor a list of options";
 text(_, _) ->
-    "wrong use".
+    "invalid argument".
 
 -spec because(string()) -> string().
 because("") -> "";
@@ -444,10 +466,7 @@ because(Words) -> ": " ++ Words.
 instance([Name | _]) when is_tuple(Name), tuple_size(Name) > 1 ->
     instance([element(1, Name)]);
 instance([Name | _]) when is_atom(Name) ->
-    case atom_to_list(Name) of
-        "Elixir." ++ Alias -> Alias;
-        _ -> show(Name)
-    end;
+    name(Name);
 instance([Term | _]) ->
     show(Term);
 instance(_) ->

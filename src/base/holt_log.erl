@@ -17,6 +17,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([new_table/0, may_say/2, meta/0, meta/2, tally/1, forget/1]).
+-export([instance/1, member/2]).
 -export([show/0, unshow/0]).
 
 -define(TABLE, holt_log).
@@ -80,8 +81,8 @@ count(Name, Topic, Now) ->
             true = ets:insert(?TABLE, {Key, Now, 1}),
             _ = [
                 ?LOG_NOTICE(
-                    "holt: instance ~p: ~b more lines about ~p were left out",
-                    [Name, Lines - ?LINES_MAX, Topic],
+                    "holt: instance ~ts: suppressed ~b further messages about ~p",
+                    [instance(Name), Lines - ?LINES_MAX, Topic],
                     meta(Name, #{})
                 )
              || {_, _, Lines} <- Former, Lines > ?LINES_MAX
@@ -98,6 +99,26 @@ meta() ->
 -spec meta(Name :: atom(), #{atom() => term()}) -> logger:metadata().
 meta(Name, More) ->
     More#{domain => [holt], instance => Name}.
+
+%% @doc Returns an instance's name for a message. An instance that holt started as a part of
+%% another is named after that one: `MyApp.Names (supervisor)'.
+-spec instance(Name :: atom()) -> unicode:chardata().
+instance(Name) ->
+    Parts = #{"processes" => "supervisor", "groups" => "groups", "meta" => "metadata"},
+    case string:split(atom_to_list(Name), ".", trailing) of
+        [Whole, Part] when is_map_key(Part, Parts) ->
+            case [Open || {Open, _} <- holt_nif:instances(), atom_to_list(Open) =:= Whole] of
+                [Parent] -> [instance(Parent), " (", map_get(Part, Parts), ")"];
+                [] -> holt_error:name(Name)
+            end;
+        _ ->
+            holt_error:name(Name)
+    end.
+
+%% @doc Returns a member of instance `Name' for a message: its node, and its name if that differs.
+-spec member(Name :: atom(), holt_nif:member()) -> unicode:chardata().
+member(Name, {Name, Node}) -> atom_to_list(Node);
+member(_Name, {Other, Node}) -> [instance(Other), " on ", atom_to_list(Node)].
 
 %%--------------------------------------------------------------------
 %% The default handler

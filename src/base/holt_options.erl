@@ -366,16 +366,16 @@ expected(owner_only) ->
 expected(quorum) ->
     lists:concat(["none, majority or an integer from 1 to ", ?QUORUM_MAX]);
 expected(members) ->
-    "auto or a list of members: nodes, names on this node, {Name, Node}";
+    "auto or a list of nodes, local instance names or {Name, Node}";
 expected(Key) when Key =:= node_allow; Key =:= node_deny ->
     holt_node_filter:expected();
 expected(meta) ->
     "a map or a list of {Key, Value}";
 expected(on_diffs) ->
     "a fun of one argument or {Module, Function, Arguments} of an exported function, which "
-    "gets one argument more";
+    "takes the changes as its last argument";
 expected(listeners) ->
-    "names of processes in a list, or a module with callbacks".
+    "a list of process names, or a module that exports a listener callback".
 
 %% Without conflicts there is nothing to say of them.
 -spec check_together(map()) -> ok.
@@ -461,7 +461,7 @@ say_useless(Options) ->
             case kind(Key) =:= useless andalso not persistent_term:get(Said, false) of
                 true ->
                     ok = persistent_term:put(Said, true),
-                    Text = "holt: the option ~p means nothing to holt",
+                    Text = "holt: the option ~p has no effect in holt and is ignored",
                     ?LOG_NOTICE(Text, [Key], holt_log:meta());
                 false ->
                     ok

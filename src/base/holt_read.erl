@@ -212,7 +212,7 @@ spec(Terms) ->
                     {invalid, {bad_spec, Words}}
             end;
         false ->
-            {invalid, {bad_spec, "its clauses are not {{Key, Pid, Value}, Guards, Body}"}}
+            {invalid, {bad_spec, "each clause must be {{Key, Pid, Value}, Guards, Body}"}}
     end.
 
 -spec answer({ok, Result} | invalid()) -> Result | invalid().

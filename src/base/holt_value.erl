@@ -68,9 +68,9 @@ decode(Name, Stored) ->
             _ =
                 holt_log:may_say(Name, values) andalso
                     ?LOG_WARNING(
-                        "holt: instance ~p: OTP ~s cannot decode a value, which reads as "
+                        "holt: instance ~ts: OTP ~s cannot decode a value, which reads as "
                         "{holt_encoded, Bytes} on this node; run the OTP release of its writer",
-                        [Name, erlang:system_info(otp_release)],
+                        [holt_log:instance(Name), erlang:system_info(otp_release)],
                         holt_log:meta(Name, #{})
                     ),
             Encoded

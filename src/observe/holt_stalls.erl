@@ -63,15 +63,15 @@ is_stalled(from, #{refused := Before}, #{refused := Now}) ->
 -spec log(atom(), direction(), map()) -> ok.
 log(Name, to, #{member := Member, version := Version, acked := Acked}) ->
     ?LOG_ERROR(
-        "holt: instance ~p: replication to ~0p is stalled with ~b changes unacknowledged; "
+        "holt: instance ~ts: replication to ~ts is stalled with ~b changes unacknowledged; "
         "the peer refuses them or is not responding: check its log",
-        [Name, Member, Version - Acked],
+        [holt_log:instance(Name), holt_log:member(Name, Member), Version - Acked],
         holt_log:meta(Name, #{member => Member, stalled => to})
     );
 log(Name, from, #{member := Member, refused := Refused}) ->
     ?LOG_ERROR(
-        "holt: instance ~p: replication from ~0p is stalled: its messages keep being refused "
+        "holt: instance ~ts: replication from ~ts is stalled: its messages keep being refused "
         "(~0p); upgrade holt on that node, or remove the entry that it cannot replicate",
-        [Name, Member, maps:with(?INVALID, Refused)],
+        [holt_log:instance(Name), holt_log:member(Name, Member), maps:with(?INVALID, Refused)],
         holt_log:meta(Name, #{member => Member, stalled => from})
     ).

@@ -231,8 +231,8 @@ call(Event, Measurements, Metadata, #data{name = Name, setting = Setting}) ->
             _ =
                 holt_log:may_say(Name, callbacks) andalso
                     ?LOG_ERROR(
-                        "holt: instance ~p: who was told of ~p has raised ~p:~0tP~n~0tP",
-                        [Name, Event, Class, Reason, 12, Stack, 30],
+                        "holt: instance ~ts: the telemetry handler for ~0p raised ~p:~0tP~n~0tP",
+                        [holt_log:instance(Name), Event, Class, Reason, 12, Stack, 30],
                         holt_log:meta(Name, #{event => Event})
                     ),
             ok

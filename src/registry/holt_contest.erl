@@ -149,7 +149,8 @@ conflict({Loser, Key, Binary, Winner}, false, #contests{} = Contests) ->
     },
     Metadata = #{key => Key, value => Value, lost => Loser, won => Winner},
     ok = holt_bell:tell(Name, [holt, name, conflict], #{count => 1}, Metadata),
-    ok = say("~p has lost the name ~0tP to ~p", [Loser, Key, 12, Winner], Metadata, Contests),
+    Text = "name conflict: ~p has lost the name ~ts to ~p on ~ts",
+    ok = say(Text, [Loser, holt_error:show(Key, 12), Winner, node(Winner)], Metadata, Contests),
     remember(Key, Last, Contests).
 
 -spec wrap(wrapped | bare, term()) -> term().
@@ -165,7 +166,7 @@ grace(Loser, #contests{grace_ms = GraceMs} = Contests) when
         true ->
             true = exit(Loser, kill),
             ok = counters:add(Contests#contests.tally, ?LOSERS_KILLED, 1),
-            Text = "~p was killed, ~b ms after it had lost a name",
+            Text = "killed ~p, which was still running ~b ms after losing a name conflict",
             ok = say(Text, [Loser, GraceMs], #{killed => Loser}, Contests),
             Contests;
         false ->
@@ -375,8 +376,8 @@ blame(said, _Contest, Contests) ->
 blame(What, #contest{own = #{key := Key}}, #contests{rule = Rule} = Contests) ->
     ok = counters:add(Contests#contests.tally, ?CONTESTS_FAILED, 1),
     ok = say(
-        "the conflict function ~0p failed, the newest keeps the name ~0tP: ~0tP",
-        [Rule, Key, 12, What, 12],
+        "the conflict function ~0p failed, so the newest registration keeps the name ~ts: ~0tP",
+        [Rule, holt_error:show(Key, 12), What, 12],
         #{key => Key, conflict => Rule},
         Contests
     ),
@@ -414,8 +415,8 @@ lose(Name, Key, {Birth, {Actor, WinnerBirth}, How}) ->
 
 -spec say(string(), [term()], map(), contests()) -> ok.
 say(Format, Arguments, Meta, #contests{name = Name}) ->
-    Text = "holt: instance ~p: " ++ Format,
+    Text = "holt: instance ~ts: " ++ Format,
     _ =
         holt_log:may_say(Name, conflicts) andalso
-            ?LOG_NOTICE(Text, [Name | Arguments], holt_log:meta(Name, Meta)),
+            ?LOG_NOTICE(Text, [holt_log:instance(Name) | Arguments], holt_log:meta(Name, Meta)),
     ok.

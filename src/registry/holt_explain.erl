@@ -107,13 +107,13 @@ text(#{registry := Name, key := Key, owner := Owner} = Explanation) ->
     unicode:characters_to_binary([
         [holt_error:show(Key, infinity), " in ", holt_error:show(Name, infinity), "\n"],
         case Owner of
-            undefined -> "  nobody has it\n";
+            undefined -> "  not registered\n";
             _ -> [line("owner", Owner, Explanation), rank(Explanation)]
         end,
         [sibling(Row) || Row <- maps:get(siblings, Explanation)],
         conflict(maps:get(last_conflict, Explanation)),
         [
-            io_lib:format("  ~ts lacks ~b of our changes~n", [member(Member), Lag])
+            io_lib:format("  ~ts has not acknowledged ~b local changes~n", [member(Member), Lag])
          || {Member, Lag} <- lists:sort(maps:to_list(maps:get(lag, Explanation))), Lag > 0
         ]
     ]).
@@ -132,10 +132,10 @@ rank(#{actor := Actor, birth := Birth, stamp := Stamp}) ->
 sibling(#{pid := Pid} = Row) ->
     Role =
         case Row of
-            #{visible := false} -> "hidden, its member is away:";
+            #{visible := false} -> "hidden (its member is absent):";
             #{standby := true} -> "standby";
-            #{early := true} -> "behind it, given before its node had met another:";
-            _ -> "behind it"
+            #{early := true} -> "outranked (registered before its node had synchronized):";
+            _ -> "outranked"
         end,
     [line(Role, Pid, Row), rank(Row)].
 

@@ -211,9 +211,10 @@ warn_of_overlaps() ->
         true ->
             ok = persistent_term:put(?WARNED, true),
             ?LOG_WARNING(
-                "holt: the kernel's prevent_overlapping_partitions is on: where two nodes lose "
-                "each other, Erlang cuts links that still work, and names go that could stay. "
-                "Start all nodes with -kernel prevent_overlapping_partitions false",
+                "holt: the kernel's prevent_overlapping_partitions is on: when two nodes "
+                "disconnect, OTP also closes healthy connections, which hides more names and "
+                "causes more failovers than necessary. Unless you rely on global, start all "
+                "nodes with -kernel prevent_overlapping_partitions false",
                 [],
                 holt_log:meta()
             );

@@ -106,7 +106,15 @@ know({_, Reason}, Member, Links) ->
 %% @doc Say that somebody cannot take part, unless that was said.
 -spec refuse(Reason :: atom(), member(), links()) -> links().
 refuse(Reason, Member, Links) ->
-    refuse(Reason, "", Member, Links).
+    refuse(Reason, advice(Reason), Member, Links).
+
+-spec advice(Reason :: atom()) -> string().
+advice(not_a_member) -> "; it is not in the member list, so add it or stop the instance there";
+advice(excluded_by_node_filter) -> "; node_allow or node_deny excludes its node or this one";
+advice(limit) -> "; the limit on the number of members is reached";
+advice(nomem) -> "; this node is out of memory";
+advice(stale) -> "; its handshake belongs to an earlier session";
+advice(_) -> "; its handshake is invalid".
 
 -spec refuse(Reason :: atom(), Advice :: io_lib:chars(), member(), links()) -> links().
 refuse(Reason, Advice, Member, #links{name = Name, noticed = Noticed} = Links) ->
@@ -119,8 +127,8 @@ refuse(Reason, Advice, Member, #links{name = Name, noticed = Noticed} = Links) -
             _ =
                 holt_log:may_say(Name, refusals) andalso
                     ?LOG_NOTICE(
-                        "holt: instance ~p cannot sync with ~p: ~p~s",
-                        [Name, Member, Reason, Advice],
+                        "holt: instance ~ts cannot sync with ~ts: ~p~s",
+                        [holt_log:instance(Name), holt_log:member(Name, Member), Reason, Advice],
                         holt_log:meta(Name, #{member => Member, reason => Reason})
                     ),
             Links#links{noticed = Noticed#{Member => Reason}}

@@ -13,8 +13,8 @@ tell(Name, {news, repaired, Member, Names, Changes, TookMs}) ->
     _ =
         may_log(Name, Names) andalso
             ?LOG_INFO(
-                "holt: instance ~p: the copy of ~p was repaired in ~b ms, with ~b changes",
-                [Name, Member, TookMs, Changes],
+                "holt: instance ~ts: resynchronized the entries of ~ts in ~b ms (~b changes)",
+                [holt_log:instance(Name), holt_log:member(Name, Member), TookMs, Changes],
                 holt_log:meta(Name, #{member => Member})
             ),
     Measurements = #{count => 1, names => Names, changes => Changes, took_ms => TookMs},
@@ -53,20 +53,28 @@ event(What) -> {[holt, member, absent], #{reason => What}}.
 -spec say(holt_nif:news(), atom(), holt_nif:member(), non_neg_integer()) -> ok.
 say(absent, Name, Member, Names) ->
     ?LOG_NOTICE(
-        "holt: instance ~p: nobody reaches ~p any more, its names are hidden: ~b",
-        [Name, Member, Names],
+        "holt: instance ~ts: ~ts is unreachable from all connected members; ~s",
+        [holt_log:instance(Name), holt_log:member(Name, Member), consequence(Name, Names)],
         holt_log:meta(Name, #{member => Member})
     );
 say(What, Name, Member, _Names) ->
     ?LOG_INFO(
-        "holt: instance ~p: ~p ~s",
-        [Name, Member, words(What)],
+        "holt: instance ~ts: ~ts ~s",
+        [holt_log:instance(Name), holt_log:member(Name, Member), words(What)],
         holt_log:meta(Name, #{member => Member})
     ).
 
+-spec consequence(atom(), Names :: non_neg_integer()) -> io_lib:chars().
+consequence(Name, Names) ->
+    case holt_nif:count(Name) of
+        {invalid, a_map} -> "the entries that it wrote remain";
+        {invalid, a_supervisor} -> "its children fail over, subject to the quorum";
+        _ -> io_lib:format("its names are hidden (~b)", [Names])
+    end.
+
 -spec words(holt_nif:news()) -> string().
-words(up) -> "takes part";
-words(suspect) -> "was lost, the others are asked";
-words(back) -> "is back";
-words(paused) -> "pauses";
-words(left) -> "has left".
+words(up) -> "joined";
+words(suspect) -> "disconnected; asking the other members to probe it";
+words(back) -> "is reachable again";
+words(paused) -> "paused because its holt application stopped";
+words(left) -> "left".

@@ -780,12 +780,12 @@ surroundings(#data{name = Name, links = Links, roll = Roll} = Data) ->
 %% Messages
 
 -spec drop(term(), #data{}) -> #data{}.
-drop(_Message, #data{dropped = Dropped, name = Name} = Data) ->
+drop(Message, #data{dropped = Dropped, name = Name} = Data) ->
     _ =
         Dropped =:= 0 andalso holt_log:may_say(Name, messages) andalso
             ?LOG_NOTICE(
-                "holt: instance ~p dropped a message it does not know",
-                [Name],
+                "holt: instance ~ts: the replica process ignored an unexpected message: ~ts",
+                [holt_log:instance(Name), holt_error:show(Message, 10)],
                 holt_log:meta(Name, #{})
             ),
     Data#data{dropped = Dropped + 1}.

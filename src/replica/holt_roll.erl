@@ -111,9 +111,9 @@ log_exclusion(#roll{name = Name, follows = Follows, members = Members} = Roll) -
     _ =
         Follows =:= none andalso not holt_members:admits(node(), Members) andalso
             ?LOG_NOTICE(
-                "holt: instance ~p: node_allow or node_deny excludes this node (~p); "
+                "holt: instance ~ts: node_allow or node_deny excludes this node (~ts); "
                 "it has no peers and runs no children",
-                [Name, node()],
+                [holt_log:instance(Name), node()],
                 holt_log:meta(Name, #{})
             ),
     Roll.

@@ -47,7 +47,7 @@ own(#{names := Names, in_sync := InSync}, Members) ->
             1 -> "in sync";
             0 -> "not in sync"
         end,
-    text("~s; ~b names, ~b of them ours", [Sync, Names, Own]).
+    text("~s; ~b names, ~b local", [Sync, Names, Own]).
 
 -spec others([holt_cluster:member_info()], [holt_cluster:peer_info()]) -> [string()].
 others(Members, Peers) ->
@@ -58,16 +58,17 @@ other(#{member := {_, Node} = Member, state := State, names := Names} = Info, Pe
     What = text("~s: ~s, ~b names", [Node, state(State, Info), Names]),
     case [Peer || #{member := Other} = Peer <- Peers, Other =:= Member] of
         [#{lag := 0}] ->
-            What ++ "; has all of ours";
+            What ++ "; up to date";
         [#{lag := Lag, lag_ms := Ms}] ->
-            What ++ text("; lacks ~b changes, for ~b ms", [Lag, Ms]);
+            What ++ text("; ~b changes behind for ~b ms", [Lag, Ms]);
         [] ->
             What
     end.
 
 -spec state(atom(), holt_cluster:member_info()) -> string().
-state(present, #{contact := vouched, voucher := {_, Node}}) -> text("present, by ~s", [Node]);
-state(present, #{contact := vouched}) -> "present, by others";
+state(present, #{contact := vouched, voucher := {_, Node}}) ->
+    text("present, relayed by ~s", [Node]);
+state(present, #{contact := vouched}) -> "present, confirmed by other members";
 state(absent, #{absent_ms := Ms}) -> text("absent for ~b s", [Ms div 1000]);
 state(State, _) -> atom_to_list(State).
 

@@ -261,7 +261,7 @@ await_in_sync(Instance, TimeoutMs) ->
 await_in_sync(#{cluster := Pid} = Cluster, Instance, TimeoutMs) when is_pid(Pid) ->
     ?RESULT(await({ok, [Pid]}, Instance, TimeoutMs, 2), [Cluster, Instance, TimeoutMs]);
 await_in_sync(Cluster, Instance, TimeoutMs) ->
-    ?WRONG(#{1 => "not what start_cluster returned"}, [Cluster, Instance, TimeoutMs]).
+    ?WRONG(#{1 => "not a cluster from start_cluster"}, [Cluster, Instance, TimeoutMs]).
 
 %% @doc A registry that only the calling process knows: its name begins with this one and is
 %% new. It ends with the calling process.
@@ -278,7 +278,7 @@ isolated(NameOrOptions) ->
 isolated(#{cluster := Pid} = Cluster, NameOrOptions) when is_pid(Pid) ->
     ?RESULT(isolate(NameOrOptions, 2, fun() -> {ok, [Pid]} end), [Cluster, NameOrOptions]);
 isolated(Cluster, NameOrOptions) ->
-    ?WRONG(#{1 => "not what start_cluster returned"}, [Cluster, NameOrOptions]).
+    ?WRONG(#{1 => "not a cluster from start_cluster"}, [Cluster, NameOrOptions]).
 
 %%--------------------------------------------------------------------
 %% Errors
@@ -321,7 +321,7 @@ add(#{cluster := Pid}, Options) when is_pid(Pid) ->
         Wrong -> Wrong
     end;
 add(_, _) ->
-    {badarg, #{1 => "not what start_cluster returned"}}.
+    {badarg, #{1 => "not a cluster from start_cluster"}}.
 
 -spec sides([node()], [node()]) -> answer(ok).
 sides(Left, Right) ->
@@ -352,9 +352,9 @@ pair(Request, Left, Right) ->
     case {holt_test_server:find(Left), holt_test_server:find(Right)} of
         {undefined, _} -> {badarg, #{1 => unknown()}};
         {_, undefined} -> {badarg, #{2 => unknown()}};
-        {_, _} when Left =:= Right -> {badarg, #{2 => "the same node as the other one"}};
+        {_, _} when Left =:= Right -> {badarg, #{2 => "the same node as the first argument"}};
         {{Pid, _}, {Pid, _}} -> holt_test_cluster:call(Pid, Request);
-        {_, _} -> {badarg, #{2 => "of another cluster than the other one"}}
+        {_, _} -> {badarg, #{2 => "not in the same cluster as the first argument"}}
     end.
 
 -spec one(term(), node()) -> answer(term()).
@@ -366,7 +366,7 @@ one(Request, Node) ->
 
 -spec unknown() -> string().
 unknown() ->
-    "no node of a cluster that holt_test has started, and that has not been stopped".
+    "not a node of a running holt_test cluster".
 
 -spec run(node(), module(), atom(), [term()]) ->
     {result, term()} | {badarg, #{pos_integer() => string()}}.
@@ -375,12 +375,12 @@ run(Node, Module, Function, Arguments) ->
         undefined ->
             {badarg, #{1 => unknown()}};
         {_, daemon} ->
-            {badarg, #{1 => "a daemon; it runs no Erlang"}};
+            {badarg, #{1 => "a holtd daemon, which cannot run Erlang code"}};
         {_, Control} ->
             try
                 {result, peer:call(Control, Module, Function, Arguments, ?CALL_MS)}
             catch
-                exit:{noproc, _} -> {badarg, #{1 => "the node does not run"}}
+                exit:{noproc, _} -> {badarg, #{1 => "the node is down; call restart/1"}}
             end
     end.
 
@@ -393,7 +393,7 @@ each(Fun) ->
 
 -spec each(cluster(), fun((pid()) -> answer(ok))) -> answer(ok).
 each(#{cluster := Pid}, Fun) when is_pid(Pid) -> Fun(Pid);
-each(_, _) -> {badarg, #{1 => "not what start_cluster returned"}}.
+each(_, _) -> {badarg, #{1 => "not a cluster from start_cluster"}}.
 
 -spec each_of([pid()], fun((pid()) -> answer(ok))) -> answer(ok).
 each_of([], _Fun) ->
@@ -410,7 +410,7 @@ await(_, Instance, _, Position) when not is_atom(Instance) ->
 await(_, _, TimeoutMs, Position) when not is_integer(TimeoutMs); TimeoutMs < 0 ->
     {badarg, #{Position + 1 => "not a time in milliseconds"}};
 await({ok, []}, _, _, _) ->
-    {badarg, #{general => "there is no cluster"}};
+    {badarg, #{general => "no cluster is running; call start_cluster/2"}};
 await({ok, Pids}, Instance, TimeoutMs, _) ->
     each_of(Pids, fun(Pid) -> holt_test_cluster:await_in_sync(Pid, Instance, TimeoutMs) end);
 await(Wrong, _, _, _) ->
@@ -422,7 +422,7 @@ mine() ->
     Clusters = holt_test_server:clusters(),
     case own(family(), Clusters) of
         [] when length(Clusters) > 1 ->
-            Text = "this process has started no cluster, and there are several: say which",
+            Text = "several clusters are running, none started by this process; pass the cluster",
             {badarg, #{general => Text}};
         [] ->
             {ok, [Pid || {Pid, _} <- Clusters]};
@@ -479,7 +479,7 @@ isolate(Options, Position, Where) ->
             Unique = unique(Name),
             start_isolated(Unique, rename(Unique, Options), Where());
         {error, _} ->
-            {badarg, #{Position => "neither the name of a registry nor options of one"}}
+            {badarg, #{Position => "neither a registry name nor valid registry options"}}
     end.
 
 -spec start_isolated(atom(), holt_options:options(), {ok, [pid()]}) -> answer(atom()).

@@ -382,11 +382,11 @@ alive(Name, Data) ->
 
 -spec dead() -> string().
 dead() ->
-    "a node that does not run; restart/1 starts it again".
+    "the node is down; call restart/1".
 
 -spec frozen() -> string().
 frozen() ->
-    "a node that is frozen; thaw/1 lets it go on".
+    "the node is frozen; call thaw/1".
 
 -spec is_daemon(node(), #data{}) -> boolean().
 is_daemon(Name, #data{daemons = Daemons}) ->
@@ -727,7 +727,7 @@ ends(Left, Right, Data) ->
         Both
     ),
     case [{At, Other} || {_, At, Other} <- Both, not is_daemon(At, Data)] of
-        [] -> throw({badarg, #{2 => "a daemon, as the other one is: nobody can be told"}});
+        [] -> throw({badarg, #{2 => "both are daemons; at least one must be a BEAM node"}});
         Ends -> Ends
     end.
 

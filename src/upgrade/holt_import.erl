@@ -157,9 +157,9 @@ add({_, Node} = Member, #data{name = Name, old = Old, config = Config} = Data) -
     case lists:member(Member, maps:values(Old)) orelse attempt(Find) of
         Root when is_pid(Root) ->
             ?LOG_NOTICE(
-                "holt: instance ~p imports from ~p, which runs holt 0.1.0; upgrade that node, and "
-                "call holt_cluster:await_import/1 here before stopping the last old one",
-                [Name, Node],
+                "holt: instance ~ts imports from ~ts, which runs holt 0.1.0; upgrade that node, "
+                "and call holt_cluster:await_import/1 here before stopping the last old one",
+                [holt_log:instance(Name), Node],
                 holt_log:meta(Name, #{member => Member})
             ),
             schedule(0, publish(Data#data{old = Old#{monitor(process, Root) => Member}}));
@@ -236,8 +236,8 @@ read(#data{name = Name, held = [{Source, _} | _]} = Data) ->
             _ =
                 holt_log:may_say(Name, stalls) andalso
                     ?LOG_WARNING(
-                        "holt: instance ~p cannot read from ~p, and will retry: ~0tP",
-                        [Name, Source, Reason, 20],
+                        "holt: instance ~ts cannot read from ~ts, and will retry: ~0tP",
+                        [holt_log:instance(Name), holt_log:member(Name, Source), Reason, 20],
                         holt_log:meta(Name, #{member => Source})
                     ),
             {again, Data}

@@ -118,8 +118,8 @@ checked({_, Reason}, Done, Name, Key) when Done =/= deleted ->
     _ =
         holt_log:may_say(Name, values) andalso
             ?LOG_ERROR(
-                "holt: instance ~p cannot import ~0tP: ~p; use the size limits of the old nodes",
-                [Name, Key, 10, Reason],
+                "holt: instance ~ts cannot import ~ts: ~p; use the size limits of the old nodes",
+                [holt_log:instance(Name), holt_error:show(Key, 10), Reason],
                 holt_log:meta(Name, #{})
             ),
     refused;

@@ -67,7 +67,7 @@ defmodule Holt.CrdtTest do
       assert Exception.message(error) =~ "* #{nth} argument: #{text}"
     end
 
-    assert_raise ArgumentError, ~r/^the 3rd argument has to be a function/, fn ->
+    assert_raise ArgumentError, ~r/^the 3rd argument must be a function/, fn ->
       Holt.Crdt.fold(CrdtTest.Wrong, fn _, acc -> acc end, 0)
     end
   end

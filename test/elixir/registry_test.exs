@@ -118,7 +118,7 @@ defmodule Holt.RegistryTest do
       {:ok, _} = Holt.Registry.register(registry, :me, nil)
       assert Holt.Registry.send({registry, :me}, :hello) == self()
       assert_receive :hello
-      assert message(fn -> Holt.Registry.send({registry, :nobody}, :hello) end) =~ "nobody has"
+      assert message(fn -> Holt.Registry.send({registry, :nobody}, :hello) end) =~ "no process is"
     end
 
     test "the functions behind it", %{registry: registry} do
@@ -361,7 +361,7 @@ defmodule Holt.RegistryTest do
             {1, "no registry named Nowhere on this node", fn -> Holt.Cluster.in_sync(Nowhere) end},
             {2, "a key cannot hold a fun",
              fn -> Holt.Registry.register(registry, fn -> 1 end, 1) end},
-            {2, "not a pid", fn -> Holt.Registry.keys(registry, :me) end},
+            {2, "not a pid (got :me)", fn -> Holt.Registry.keys(registry, :me) end},
             {3, "not a fun of one argument",
              fn -> Holt.Registry.update_value(registry, :mine, 7) end},
             {1, "the option name is missing", fn -> Holt.Registry.start_link(keys: :unique) end},
@@ -373,7 +373,7 @@ defmodule Holt.RegistryTest do
              fn -> Holt.Registry.start_link(name: X, keys: Foo.Bar) end},
             {1, "the option name must be an atom, not \"X\"",
              fn -> Holt.Registry.start_link(name: "X") end},
-            {3, "neither left out nor the atom text",
+            {3, "not the atom text, which is the only format",
              fn -> Holt.Registry.explain(registry, :mine, :json) end},
             {1, "the option quorum => strict is not available in this version",
              fn -> Holt.Registry.start_link(name: X, quorum: :strict) end}
@@ -382,7 +382,7 @@ defmodule Holt.RegistryTest do
         assert message(use) =~ "* #{nth} argument: #{text}"
       end
 
-      assert_raise ArgumentError, ~r/^the 3rd argument has to be a function/, fn ->
+      assert_raise ArgumentError, ~r/^the 3rd argument must be a function/, fn ->
         Holt.Registry.fold(registry, fn _, acc -> acc end, 0)
       end
     end

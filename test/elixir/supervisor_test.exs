@@ -162,7 +162,7 @@ defmodule Holt.SupervisorTest do
       # Another test may have been the first.
       :persistent_term.erase({:holt_options, :said, :proxy_message_ttl})
       log = capture_log(fn -> send(self(), dynamic(context, options)) end)
-      assert log =~ "the option :proxy_message_ttl means nothing to holt"
+      assert log =~ "the option :proxy_message_ttl has no effect in holt and is ignored"
       assert_received sup
       assert Holt.DynamicSupervisor.wait_for_quorum(sup, 5_000) == :ok
       assert {:ok, _} = Holt.DynamicSupervisor.start_child(sup, agent())

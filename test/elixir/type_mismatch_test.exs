@@ -13,7 +13,7 @@ defmodule Holt.TypeMismatchTest do
     assert text =~ "(type unique here, map there); start both with the same module"
   end
 
-  def log(%{meta: %{reason: :policy}, msg: {format, [name | _] = arguments}}, %{config: test}) do
+  def log(%{meta: %{reason: :policy, instance: name}, msg: {format, arguments}}, %{config: test}) do
     send(test, {:refused, name, to_string(:io_lib.format(format, arguments))})
   end
 

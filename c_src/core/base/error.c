@@ -29,6 +29,6 @@ holt_error_text(int error)
     HOLT_ERROR_MAP(ERROR_TEXT)
 #undef ERROR_TEXT
   default:
-    return "an error unknown to this version";
+    return "unknown error code";
   }
 }

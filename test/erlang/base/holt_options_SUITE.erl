@@ -64,7 +64,7 @@ wrong_options_say_what_is_wrong(_Config) ->
             {#{name => reg, colour => red}, "there is no option colour"},
             {#{name => reg, "name" => red}, "there is no option \"name\""},
             {[{name, reg}, verbose], "there is no option verbose"},
-            {[{name, reg}, 7], "not an option: 7"},
+            {[{name, reg}, 7], "expected a {Key, Value} option, got 7"},
             {[{name, reg} | tail], "neither a map nor a list of options"},
             {reg, "neither a map nor a list of options"},
             {#{name => reg, quorum => strict},
@@ -106,9 +106,9 @@ bad_forms() ->
         {owner_only, "true or false", [1, yes]},
         {meta, "a map or a list of {Key, Value}", [1, [a], [{a, 1} | b], {a, 1}]},
         {quorum, "none, majority or an integer from 1 to 65535", [0, all, -1, 65536, 1.0]},
-        {members, "auto or a list of members: nodes, names on this node, {Name, Node}",
+        {members, "auto or a list of nodes, local instance names or {Name, Node}",
             [some, [1], [a | b], [{a, b}], [{a, 'b@c', d}]]},
-        {listeners, "names of processes in a list, or a module with callbacks",
+        {listeners, "a list of process names, or a module that exports a listener callback",
             [7, lists, [1], [a | b], [{module, lists}], no_module]}
     ].
 

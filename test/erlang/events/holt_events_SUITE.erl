@@ -846,7 +846,7 @@ wrong_use_says_what_is_wrong(Config) ->
     Wrong = fun(Function, Arguments) ->
         holt_ct:badarg(fun() -> apply(holt_registry, Function, Arguments) end)
     end,
-    NotAFilter = "neither all nor {key, Key} nor {prefix, Binary}",
+    NotAFilter = "not a filter: all, {key, Key} or {prefix, Binary}",
     _ = [
         ?assertEqual([{2, NotAFilter}], Wrong(subscribe, [Reg, Filter]))
      || Filter <- [none, {prefix, "a"}, {prefix, <<1:3>>}, {key}, {prefix, <<>>, <<>>}, {a, <<>>}]
@@ -862,7 +862,7 @@ wrong_use_says_what_is_wrong(Config) ->
         ]
     ],
     ?assertEqual([{1, no_registry("x")}], Wrong(unsubscribe, ["x", make_ref()])),
-    ?assertEqual([{2, "not what subscribe has returned"}], Wrong(unsubscribe, [Reg, 1])),
+    ?assertEqual([{2, "not a reference from subscribe"}], Wrong(unsubscribe, [Reg, 1])),
     ?assertEqual(
         [{3, "there is no option since"}], Wrong(subscribe, [Reg, all, #{since => 1}])
     ),

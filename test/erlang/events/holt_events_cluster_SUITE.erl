@@ -120,7 +120,10 @@ name_of_another_node_is_awaited(Config) ->
     spawn_link(fun() ->
         Self ! holt_ct:call(A, fun() -> holt_registry:await(Reg, key, 10000) end)
     end),
-    holt_ct:await(A, fun() -> ets:info(holt_subscriptions, size) =:= 1 end),
+    holt_ct:await(A, fun() ->
+        #{waiters := Count} = holt_telling:describe(sys:get_state(holt_events:process_name(Reg))),
+        Count =:= 1
+    end),
     Pid = holt_ct:call(B, fun() -> holt_ct:register(Reg, key, 7, []) end),
     receive
         Answer -> ?assertEqual({Pid, 7}, Answer)

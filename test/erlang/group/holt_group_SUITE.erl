@@ -695,9 +695,9 @@ wrong_use_says_what_is_wrong(Config) ->
     ],
     [
         begin
-            Is({1, "no scope of groups named nobody on this node"}, Function, [nobody | Arguments]),
+            Is({1, "no group scope named nobody on this node"}, Function, [nobody | Arguments]),
             Is(
-                {1, "names_of_this_case is a registry of names, not a scope of groups"},
+                {1, "names_of_this_case is a registry, not a group scope"},
                 Function,
                 [Registry | Arguments]
             )
@@ -716,7 +716,7 @@ wrong_use_says_what_is_wrong(Config) ->
     Is({3, "not the name of a node"}, count, [Scope, room, "node"]),
     Is({3, "there is no option far"}, members, [Scope, room, #{far => true}]),
     Is(
-        {3, "the option limit must be a number from 0 on or infinity, not -1"},
+        {3, "the option limit must be an integer >= 0 or infinity, not -1"},
         members,
         [Scope, room, #{limit => -1}]
     ),
@@ -729,9 +729,9 @@ wrong_use_says_what_is_wrong(Config) ->
         multi_call,
         [Scope, room, hello, -1]
     ),
-    Is({2, "neither all nor {group, Group} nor {prefix, Binary}"}, subscribe, [Scope, room]),
-    Is({2, "not what monitor or monitor_scope has returned"}, demonitor, [Scope, room]),
-    Is({2, "not what subscribe has returned"}, unsubscribe, [Scope, room]),
+    Is({2, "not a filter: all, {group, Group} or {prefix, Binary}"}, subscribe, [Scope, room]),
+    Is({2, "not a reference from monitor or monitor_scope"}, demonitor, [Scope, room]),
+    Is({2, "not a reference from subscribe"}, unsubscribe, [Scope, room]),
     Is({1, "there is no option keys"}, start_link, [#{name => new, keys => unique}]),
     Is({1, "the option name is missing"}, start_link, [#{}]),
     ok = holt_registry:stop(Registry),

@@ -237,15 +237,14 @@ wrong_use_says_what_is_wrong(Config) ->
         {2, NoKey, fun() -> holt_crdt:get(Map, Fun, 1) end},
         {2, NoKey, fun() -> holt_crdt:delete(Map, #{Fun => 1}) end},
         {2, NoKey, fun() -> holt_crdt:subscribe(Map, {key, Fun}) end},
-        {2, "the key is nested too deep", fun() -> holt_crdt:put(Map, Deep, 1) end},
-        {2, "the key takes more bytes than the map's key_bytes_max", fun() ->
-            holt_crdt:put(Map, Large, 1)
-        end},
+        {2, "the key is nested more than 64 levels deep", fun() -> holt_crdt:put(Map, Deep, 1) end},
+        {2, "the encoded key exceeds the map's key_bytes_max; shorten it or raise the limit",
+            fun() -> holt_crdt:put(Map, Large, 1) end},
         {3, "the value takes 1006 bytes, more than the map's value_bytes_max of 1000", fun() ->
             holt_crdt:put(Map, key, Large)
         end},
         {2, "not a fun of two arguments", fun() -> holt_crdt:fold(Map, Fun, 1) end},
-        {2, "neither all nor {key, Key} nor {prefix, Binary}", fun() ->
+        {2, "not a filter: all, {key, Key} or {prefix, Binary}", fun() ->
             holt_crdt:subscribe(Map, {prefix, a})
         end},
         {3, "there is no option what", fun() -> holt_crdt:subscribe(Map, all, #{what => 1}) end}
@@ -254,7 +253,7 @@ wrong_use_says_what_is_wrong(Config) ->
         ?assertEqual({N, [{At, Text}]}, {N, holt_ct:badarg(Wrong)})
      || {N, {At, Text, Wrong}} <- lists:enumerate(Cases)
     ],
-    NoList = "not a list of neighbours: nodes, names on this node, {Name, Node}, pids of maps",
+    NoList = "not a list of nodes, local map names, {Name, Node} or pids of maps",
     Set = fun(Neighbours) -> fun() -> holt_crdt:set_neighbours(Map, Neighbours) end end,
     _ = [
         ?assertEqual([{2, NoList}], holt_ct:badarg(Set(Wrong)))
@@ -280,7 +279,7 @@ options_are_checked(Config) ->
     ?assertEqual([{1, NoOption(on_diffs)}], holt_ct:badarg(OfRegistry)),
     NotOnDiffs =
         "the option on_diffs must be a fun of one argument or {Module, Function, Arguments} of an "
-        "exported function, which gets one argument more, not ",
+        "exported function, which takes the changes as its last argument, not ",
     ?assertEqual(NotOnDiffs ++ "1", Start(#{name => Map, on_diffs => 1})),
     NoFunction = {lists, reverse, [1, 2]},
     ?assertEqual(
@@ -544,8 +543,10 @@ deltas_that_are_none_are_refused(Config) ->
     ],
     ?assertEqual(Replica, whereis(holt_replica:process_name(Map))),
     Wrong = [
-        {"not {Name, Node} of another map", fun() -> holt_crdt:take_delta(Map, Other) end},
-        {"not {Name, Node} of another map", fun() -> holt_crdt:take_delta(Map, {Map, node()}) end},
+        {"not the {Name, Node} of another map", fun() -> holt_crdt:take_delta(Map, Other) end},
+        {"not the {Name, Node} of another map", fun() ->
+            holt_crdt:take_delta(Map, {Map, node()})
+        end},
         {"not a binary", fun() -> holt_crdt:merge(Map, {ok, Hello}) end}
     ],
     _ = [?assertEqual([{2, Text}], holt_ct:badarg(Fun)) || {Text, Fun} <- Wrong],

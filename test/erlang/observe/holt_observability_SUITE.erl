@@ -32,6 +32,7 @@ groups() ->
             handler_that_blocks_hurts_nobody,
             settings_are_checked,
             log_is_seen,
+            log_names_instances_as_written,
             log_of_others_is_left_alone,
             numbers_and_text_are_the_same,
             refusals_are_told_apart
@@ -403,6 +404,17 @@ dedup([Same, Same | Rest]) -> dedup([Same | Rest]);
 dedup([First | Rest]) -> [First | dedup(Rest)];
 dedup([]) -> [].
 
+log_names_instances_as_written(_Config) ->
+    {ok, _} = holt_names:start_link(#{name => 'Elixir.My.Names'}),
+    {ok, _} = holt_crdt:start_link(#{name => 'own.groups'}),
+    Shown = fun(Name) -> unicode:characters_to_list(holt_log:instance(Name)) end,
+    ?assertEqual("My.Names", Shown('Elixir.My.Names')),
+    ?assertEqual("My.Names (supervisor)", Shown(holt_names:supervisor('Elixir.My.Names'))),
+    ?assertEqual("My.Names (groups)", Shown('Elixir.My.Names.groups')),
+    ?assertEqual("'own.groups'", Shown('own.groups')),
+    ok = holt_crdt:stop('own.groups'),
+    ok = holt_names:stop('Elixir.My.Names').
+
 refusals_are_told_apart(_Config) ->
     Info = fun(All, Peers) ->
         Links = [#{peer => Id, member => M, refused => R} || {Id, M, R} <- Peers],
@@ -477,24 +489,24 @@ every_instance_type_reports_members(Config) ->
         lists:enumerate(Types)
     ).
 
-crash_of_a_holt_process_is_detected(Config) ->
-    Reg = registry(Config),
+crash_of_a_holt_process_is_detected(_Config) ->
     holt_ct_cluster:with_nodes(1, [], fun([Node]) ->
         ?assertEqual(
             {ok, {holt_ct_watch, handle_event}},
             holt_ct:call(Node, application, get_env, [holt, telemetry])
         ),
-        _ = holt_ct:start_registry(Node, #{name => Reg}),
-        Stop = fun(Process) ->
-            fun() -> holt_ct:call(Node, gen_server, stop, [Process, planted, infinity]) end
+        Crash = fun(Process) ->
+            Break = fun() ->
+                _ = sys:replace_state(Process, fun(_) -> broken end),
+                ?assertExit({{function_clause, _}, _}, gen_server:call(Process, look))
+            end,
+            holt_ct_watch:take_crashes(Node, fun() -> holt_ct:call(Node, Break) end)
         end,
-        Other = holt_ct:call(Node, fun holt_ct:start/0),
-        ?assertEqual(<<>>, holt_ct_watch:take_crashes(Node, Stop(Other))),
-        Crashes = holt_ct_watch:take_crashes(Node, Stop(holt_telemetry:process_name(Reg))),
-        ?assertMatch(<<"FAIL  crash of holt_telemetry on ", _/binary>>, Crashes),
+        _ = [holt_ct:start_registry(Node, #{name => Name}) || Name <- [loud, silent]],
+        ?assertEqual(<<>>, Crash(holt_ct:call(Node, fun holt_ct:start/0))),
+        ?assertMatch(<<"FAIL  crash of holt_telemetry", _/binary>>, Crash('holt/loud')),
         ok = holt_ct:call(Node, logger, set_primary_config, [level, none]),
-        Silenced = holt_ct_watch:take_crashes(Node, Stop(holt_events:process_name(Reg))),
-        ?assertMatch(<<"FAIL  crash of holt_events on ", _/binary>>, Silenced)
+        ?assertMatch(<<"FAIL  crash of holt_telemetry", _/binary>>, Crash('holt/silent'))
     end).
 
 %% A process restart of a member that has forgotten which names have gone.
@@ -605,8 +617,8 @@ status_is_in_words(Config) ->
         end)
     end,
     #{summary := Summary, queues := Queues, members := Members, peers := Peers} = Status(),
-    ?assertEqual("in sync; 5 names, 3 of them ours", hd(Summary)),
-    ?assert(lists:member(atom_to_list(B) ++ ": present, 2 names; has all of ours", Summary)),
+    ?assertEqual("in sync; 5 names, 3 local", hd(Summary)),
+    ?assert(lists:member(atom_to_list(B) ++ ": present, 2 names; up to date", Summary)),
     ?assertMatch(#{messages := _, waiters := 0, conflicts_untold := 0}, Queues),
     ?assertEqual({3, 2}, {length(Members), length(Peers)}),
     ok.

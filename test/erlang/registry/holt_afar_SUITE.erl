@@ -426,7 +426,7 @@ name_is_explained_from_afar(Config) ->
         end)
     end),
     Text = at(A, fun() -> unicode:characters_to_list(holt_registry:explain(Reg, key, text)) end),
-    ?assertMatch([_ | _], string:find(Text, "lacks 10 of our changes"), Text),
+    ?assertMatch([_ | _], string:find(Text, "has not acknowledged 10 local changes"), Text),
     at(B, fun() -> sys:resume(Replica) end).
 
 %% Whoever asks meanwhile gets an answer.

@@ -620,7 +620,7 @@ name_is_explained(Config) ->
         },
         holt_registry:explain(Reg, key)
     ),
-    ?assertMatch({_, [_ | _]}, {nobody, string:find(text(Reg, key), "nobody has it")}),
+    ?assertMatch({_, [_ | _]}, {nobody, string:find(text(Reg, key), "not registered")}),
     {ok, _} = holt_registry:register(Reg, key, #{my => "value"}),
     Standby = holt_ct:start(),
     ok = holt_ct:do(Standby, fun() -> holt_registry:standby(Reg, key, waits) end),
@@ -675,9 +675,9 @@ wrong_use_says_what_is_wrong(Config) ->
     Same = fun(Value) -> Value end,
     Self = self(),
     Unbound = [{'>', '$2', 1}],
-    Duplicate = "the keys of this registry are duplicate: none of them has a single holder",
+    Duplicate = "this function needs unique keys, but the registry has duplicate keys",
     NotASpec =
-        "invalid match specification: its clauses are not {{Key, Pid, Value}, Guards, Body}",
+        "invalid match specification: each clause must be {{Key, Pid, Value}, Guards, Body}",
     NotATimeout = "neither milliseconds, at most 4294967295, nor infinity",
     {ok, _} = holt_registry:register(Reg, key, 1),
     {ok, _} = holt_registry:register(Dup, key, 1),
@@ -717,16 +717,16 @@ wrong_use_says_what_is_wrong(Config) ->
         {4, "not a fun of one argument", fun() ->
             holt_registry:update_value(Reg, key, Self, 7)
         end},
-        {3, "not a valid pattern of a match specification: Variable found in map key.", fun() ->
+        {3, "invalid match pattern: Variable found in map key.", fun() ->
             holt_registry:match(Reg, key, #{'$1' => 1})
         end},
-        {4, "not valid guards of a match specification: Variable $2 is unbound.", fun() ->
+        {4, "invalid match guards: Variable $2 is unbound.", fun() ->
             holt_registry:match(Reg, key, '$1', Unbound)
         end},
-        {4, "not valid guards of a match specification: Match expression is not a list.", fun() ->
+        {4, "invalid match guards: Match expression is not a list.", fun() ->
             holt_registry:count_match(Reg, key, '$1', guards)
         end},
-        {4, "not valid guards of a match specification: Variable $2 is unbound.", fun() ->
+        {4, "invalid match guards: Variable $2 is unbound.", fun() ->
             holt_registry:unregister_match(Reg, key, '$1', Unbound)
         end},
         {2, NotASpec, fun() -> holt_registry:select(Reg, spec) end},
@@ -739,10 +739,10 @@ wrong_use_says_what_is_wrong(Config) ->
         {3, "neither a fun of one argument nor {Module, Function, Arguments}", fun() ->
             holt_registry:dispatch(Reg, key, Fun)
         end},
-        {4, "the only option is parallel, true or false", fun() ->
+        {4, "not a valid option list; only parallel (true or false) is accepted", fun() ->
             holt_registry:dispatch(Reg, key, Same, [{parallel, 3}])
         end},
-        {4, "the only option is parallel, true or false", fun() ->
+        {4, "not a valid option list; only parallel (true or false) is accepted", fun() ->
             holt_registry:dispatch(Reg, key, Same, [fast])
         end},
         {2, "not a fun of two arguments", fun() -> holt_registry:fold(Reg, Same, 0) end},
@@ -751,14 +751,18 @@ wrong_use_says_what_is_wrong(Config) ->
         {2, NotATimeout, fun() -> holt_registry:sync_barrier(Reg, soon) end},
         {3, NotATimeout, fun() -> holt_registry:stop(Reg, normal, soon) end},
         {2, NotATimeout, fun() -> holt_registry:sync_barrier(Reg, -1) end},
-        {3, "neither left out nor the atom text", fun() -> holt_registry:explain(Reg, key, x) end},
+        {3, "not the atom text, which is the only format", fun() ->
+            holt_registry:explain(Reg, key, x)
+        end},
         {1, Duplicate, fun() -> holt_registry:whereis_name({Dup, key}) end},
         {1, Duplicate, fun() -> holt_registry:update_value(Dup, key, Same) end},
         {1, Duplicate, fun() -> holt_registry:update_value(Dup, key, Self, Same) end},
         {1, Duplicate, fun() -> holt_registry:standby(Dup, key) end},
         {1, Duplicate, fun() -> holt_registry:standby(Dup, other, 1) end},
         {1, Duplicate, fun() -> holt_registry:give_away(Dup, key, Self) end},
-        {1, "nobody has this name", fun() -> holt_registry:send({Dup, nobodys}, hello) end}
+        {1, "no process is registered under this name", fun() ->
+            holt_registry:send({Dup, nobodys}, hello)
+        end}
     ],
     _ = [?assertEqual([{At, Text}], holt_ct:badarg(Use)) || {At, Text, Use} <- Cases],
     ?assertEqual([{key, self(), 1}], holt_registry:to_list(Reg)),

@@ -225,7 +225,8 @@ wrong_use_says_what_is_wrong(Config) ->
     Fun = fun() -> ok end,
     NoInstance = "no registry named nowhere on this node",
     FunInKey = "a key cannot hold a fun",
-    TooLarge = "the key takes more bytes than the registry's key_bytes_max",
+    TooLarge =
+        "the encoded key exceeds the registry's key_bytes_max; shorten it or raise the limit",
     NotAName = "not of the form {Registry, Key} or {Registry, Key, Value}",
     Large = binary:copy(<<"x">>, 9000),
     Deep = lists:foldl(fun(_, Key) -> {Key} end, key, lists:seq(1, 4000)),
@@ -257,7 +258,9 @@ wrong_use_says_what_is_wrong(Config) ->
         {1, NoInstance, fun() -> holt_cluster:in_sync(nowhere) end},
         {1, NoInstance, fun() -> holt_cluster:info(nowhere) end},
         {1, "no registry named \"text\" on this node", fun() -> holt_cluster:peers("text") end},
-        {2, "neither left out nor the atom all", fun() -> holt_cluster:members(Reg, some) end},
+        {2, "not the atom all, which is the only selection", fun() ->
+            holt_cluster:members(Reg, some)
+        end},
         {1, "no registry named \"text\" on this node", fun() ->
             holt_registry:lookup("text", key)
         end},
@@ -281,12 +284,16 @@ wrong_use_says_what_is_wrong(Config) ->
         {2, TooLarge, fun() -> holt_registry:register(Reg, Large, 1) end},
         {2, TooLarge, fun() -> holt_registry:lookup(Reg, Large) end},
         {1, TooLarge, fun() -> holt_registry:register_name({Reg, Large}, self()) end},
-        {2, "the key is nested too deep", fun() -> holt_registry:lookup(Reg, Deep) end},
+        {2, "the key is nested more than 64 levels deep", fun() ->
+            holt_registry:lookup(Reg, Deep)
+        end},
         {1, NotAName, fun() -> holt_registry:register_name(Reg, self()) end},
         {1, NotAName, fun() -> holt_registry:unregister_name({Reg}) end},
         {1, NotAName, fun() -> holt_registry:whereis_name({Reg, 1, 2, 3}) end},
         {1, NotAName, fun() -> holt_registry:send(Reg, hello) end},
-        {1, "nobody has this name", fun() -> holt_registry:send({Reg, nobodys}, hello) end},
+        {1, "no process is registered under this name", fun() ->
+            holt_registry:send({Reg, nobodys}, hello)
+        end},
         {2, "not a pid", fun() -> holt_registry:register_name({Reg, key}, not_a_pid) end},
         {2, "not a pid", fun() -> holt_registry:keys(Reg, not_a_pid) end},
         {3, "not a fun of one argument", fun() -> holt_registry:update_value(Reg, mine, 7) end},
@@ -801,7 +808,7 @@ status_is_readable(Config) ->
     Text = lists:flatten(io_lib:format("~p", [sys:get_status(Replica)])),
     _ = [
         ?assertMatch({Word, [_ | _]}, {Word, string:find(Text, Word)})
-     || Word <- ["in sync; 1 names, 1 of them ours", "members", "peers", "queues", "dropped => 0"]
+     || Word <- ["in sync; 1 names, 1 local", "members", "peers", "queues", "dropped => 0"]
     ],
     ?assertMatch(
         #{

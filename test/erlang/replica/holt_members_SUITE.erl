@@ -735,13 +735,13 @@ wrong_use_is_told(Config) ->
             ]
         ],
         Members = [
-            {2, "neither auto nor a list of members: nodes, names on this node, {Name, Node}"}
+            {2, "neither auto nor a list of nodes, local instance names or {Name, Node}"}
         ],
         [
             ?assertEqual(Members, holt_ct:badarg(fun() -> holt_cluster:set_members(Reg, List) end))
          || List <- [all, ["a@b"], [{a, b, c}], [a | b], #{}]
         ],
-        Member = [{2, "not a member: a node, a name on this node, {Name, Node}"}],
+        Member = [{2, "not a node, a local instance name or {Name, Node}"}],
         ?assertEqual(Member, holt_ct:badarg(fun() -> holt_cluster:join(Reg, "a") end)),
         ?assertEqual(Member, holt_ct:badarg(fun() -> holt_cluster:evict(Reg, "a") end)),
         [
@@ -750,8 +750,8 @@ wrong_use_is_told(Config) ->
             )
          || {Text, Options} <- [
                 {"neither a map nor a list of options", all},
-                {"the option members must be a number from 1 on, not true", [members]},
-                {"the option members must be a number from 1 on, not 0", #{members => 0}},
+                {"the option members must be an integer >= 1, not true", [members]},
+                {"the option members must be an integer >= 1, not 0", #{members => 0}},
                 {"the option quorum must be majority, not 1", #{quorum => 1}},
                 {"the option settle must be milliseconds, not -1", #{settle => -1}},
                 {"the option timeout must be milliseconds or infinity, not forever", #{

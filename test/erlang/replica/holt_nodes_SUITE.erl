@@ -531,7 +531,7 @@ default_instance_logs_only_when_used(Config) ->
         ?assertEqual(nomatch, string:find(LogAfterKill(C), "holt_default")),
         yes = holt_ct:call(B, fun() -> holt:register_name(name, holt_ct:start()) end),
         await_count([A], holt_default, 1),
-        ?assertMatch([_], binary:matches(LogAfterKill(B), <<"nobody reaches">>))
+        ?assertMatch([_], binary:matches(LogAfterKill(B), <<"is unreachable from">>))
     end).
 
 start_counter() ->

@@ -80,10 +80,23 @@ badarg(Fun) ->
         {no_error, Fun()}
     catch
         error:badarg:Stack ->
-            [{_, _, _, Info} | _] = Stack,
+            [{_, _, Arguments, Info} | _] = Stack,
             #{module := Module} = proplists:get_value(error_info, Info),
             Words = Module:format_error(badarg, Stack),
-            [{At, unicode:characters_to_list(Text)} || {At, Text} <- maps:to_list(Words)]
+            [
+                {At, without_value(unicode:characters_to_list(Text), At, Arguments)}
+             || {At, Text} <- maps:to_list(Words)
+            ]
+    end.
+
+%% A text that ends with a value must show the argument that it is about.
+without_value(Text, At, Arguments) ->
+    case string:split(Text, " (got ") of
+        [Start, Value] ->
+            Value = unicode:characters_to_list([holt_error:show(lists:nth(At, Arguments), 10), $)]),
+            Start;
+        [_] ->
+            Text
     end.
 
 %%--------------------------------------------------------------------

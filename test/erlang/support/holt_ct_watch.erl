@@ -79,18 +79,22 @@ crashed(undefined, _) ->
     ok;
 crashed({supervisor, Module, Arity}, Crash) ->
     crashed({Module, init, Arity}, Crash);
-crashed(Start, {Reason, _} = Crash) ->
+crashed(Start, Crash) ->
     Module = element(1, Start),
     _ =
-        not is_injected(Reason) andalso is_holt(Module) andalso is_current_build() andalso
+        is_own_fault(Crash) andalso is_holt(Module) andalso is_current_build() andalso
             record(["crash of ", atom_to_list(Module)], Crash),
     ok.
 
-%% Tests kill holt's processes on purpose, and the processes linked to them exit too.
--spec is_injected(term()) -> boolean().
-is_injected(killed) -> true;
-is_injected({replica_crashed, killed}) -> true;
-is_injected(_) -> false.
+%% Tests kill and stop holt's processes and their parents on purpose, and pass invalid options.
+%% A process that exits for those reasons has not crashed itself.
+-spec is_own_fault({Reason :: term(), Stack :: term()}) -> boolean().
+is_own_fault({Reason, _}) when Reason =:= killed; Reason =:= {replica_crashed, killed} ->
+    false;
+is_own_fault({_, [{gen_server, Function, _, _} | _]}) ->
+    not lists:member(Function, [decode_msg, system_terminate, init_it]);
+is_own_fault({_, Stack}) ->
+    Stack =/= [].
 
 -spec is_holt(module()) -> boolean().
 is_holt(Module) ->
