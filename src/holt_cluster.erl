@@ -1,10 +1,17 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc Who takes part in an instance, and how it is.
+%% @doc Manages and inspects the members of an instance.
 %%
-%% What is read here is what this node knows; only {@link join/2} and {@link await_import/1} ask
-%% other nodes.
-%% An instance that this node does not run raises `badarg'.
+%% An instance is a registry, group scope, map or supervisor, and a member is one node's part of it.
+%% By default, every connected node that runs an instance of the same name is a member. The
+%% `members' option or {@link set_members/2} restricts the instance to a list.
+%%
+%% Read functions return this node's view and contact no other node. A function raises `badarg' if
+%% an argument is invalid or the instance is not running on this node.
+%%
+%% See the clustering guide (docs/guides/clustering.md).
 -module(holt_cluster).
+
+-compile({parse_transform, holt_doc}).
 
 -include("holt_badarg.hrl").
 
@@ -17,22 +24,25 @@
 -export_type([member/0, member_info/0, peer_info/0, refused/0, named/0, ready_options/0]).
 -export_type([attributes/0, new_attributes/0]).
 
-%% The name of an instance, and a node that runs it.
 -type member() :: {Name :: atom(), node()}.
+%% One node's part of an instance: the instance's name there, and the node.
 
-%% A member as it may be written: the pair; a node, which has an @, for the instance of the
-%% same name there; another atom for an instance of that name on this node.
 -type named() :: member() | node() | atom().
+%% A member, or an abbreviation for one. A node name means the instance of the same name on that
+%% node. An atom without `@' means the instance of that name on this node.
 
-%% What a member of a supervisor says of itself.
 -type attributes() :: #{weight := non_neg_integer(), labels := map()}.
+%% The placement attributes of a supervisor's member; see {@link attributes/2}.
+
 -type new_attributes() ::
     #{weight => non_neg_integer(), labels => map()}
     | [{weight, non_neg_integer()} | {labels, map()}].
+%% The attributes to change; see {@link attributes/2}.
 
 -type ready_options() ::
     #{
-        %% So many members are present, this one included, and their names are found here.
+%% See {@link await_ready/2}.
+
         members => pos_integer(),
         %% A majority of the members is, and theirs are: of the list, or, where there is none,
         %% of those that are known.
@@ -45,14 +55,26 @@
     }
     | [{members | quorum | settle | timeout, term()}].
 
-%% How often what was refused, by kind, those that have occurred: `malformed', `too_large',
-%% `too_deep', `unsupported', `stale', `version', `policy', `limit', `nomem'.
 -type refused() :: #{Kind :: atom() => pos_integer()}.
+%% Counts of refused messages by kind, such as `malformed', `too_large' or `version'.
 
-%% One actor of a member: a member that was ended and started again is another one.
 -type member_info() :: #{
     member := member(),
-    %% 0: in the list, and never seen.
+%% The state of one incarnation of a member.
+%%
+%% <ul>
+%% <li>`state': `present'; `suspect' while other members probe it after a disconnect; `absent' if
+%%     none reaches it; or `paused' while its holt application is stopped.</li>
+%% <li>`contact': `self', `direct', `vouched' if only other members reach it, or `none'.</li>
+%% <li>`voucher': the member that relays its changes, or `undefined'.</li>
+%% <li>`actor': the id of the incarnation, or 0 for a listed member that was never seen.</li>
+%% <li>`absent_ms': a lower bound on how long it has been absent, or 0.</li>
+%% <li>`shown': whether its names are visible. A returning member's are hidden until they are up to
+%%     date.</li>
+%% <li>`names': the number of its entries, visible or not.</li>
+%% <li>`version': the sequence number of its last change that this node has applied.</li>
+%% </ul>
+
     actor := non_neg_integer(),
     %% `present': it is there.  `suspect': we have just lost it, and ask the others; nothing
     %% changes meanwhile.  `paused': the application holt is stopped there, and its names are
@@ -73,11 +95,24 @@
     version := non_neg_integer()
 }.
 
-%% A member that we have been greeted by, over a link that we think is there.
 -type peer_info() :: #{
     member := member(),
-    %% `busy': its link takes no more for the moment.  `connecting': there is no session,
-    %% because its replica process is missing.
+%% The replication state of a directly connected member.
+%%
+%% <ul>
+%% <li>`state': `up'; `busy' if the connection is congested; or `connecting' if there is no
+%%     session.</li>
+%% <li>`version', `acked': the sequence numbers of the last local change, and of the last one that
+%%     the peer has acknowledged.</li>
+%% <li>`lag', `lag_ms', `lag_bytes': the number of unacknowledged changes, the age of the oldest,
+%%     and an upper bound on their size.</li>
+%% <li>`in_flight_bytes': the bytes sent but not acknowledged.</li>
+%% <li>`protocol': the wire protocol version in use.</li>
+%% <li>`clock_ms': the peer's clock minus the local clock, at its last report.</li>
+%% <li>`in_sync': whether it last reported the same data as this node holds.</li>
+%% <li>`refused': counts of its refused messages, by kind.</li>
+%% </ul>
+
     state := up | busy | connecting,
     %% How many of our changes it has not acknowledged; for how long the oldest of them has
     %% waited, in milliseconds, as far as the link goes back; and the bytes of keys and values in
@@ -108,12 +143,16 @@
 %%--------------------------------------------------------------------
 %% Who takes part
 
-%% @doc The members, this node's own included.
+%% @doc Returns the sorted members of an instance, including this node's.
 %%
-%% With `members => auto' those that are present: to which this node is connected, for which
-%% others vouch, and, for the moment that it takes to ask them, those that were just lost.  With
-%% a list, of `start_link', {@link set_members/2} or {@link join/2}, all that are in it, present
-%% or not.
+%% With `members => auto', these are the present and suspect members. With a member list, they are
+%% the listed ones, whether present or not.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_members}).
+%%   2> holt_cluster:members(doc_members) =:= [{doc_members, node()}].
+%%   true
+%% '''
 -spec members(Instance :: atom()) -> [member()].
 members(Instance) ->
     case holt_nif:members(Instance) of
@@ -121,9 +160,17 @@ members(Instance) ->
         Present -> lists:sort(holt_status:listed(Instance, Present))
     end.
 
-%% @doc All members that this node knows, also those that are not here now.
+%% @doc Returns a {@link member_info()} for every known member, including absent ones.
 %%
-%% Absent ones are forgotten after `forget_after_ms', and those that are in the list never.
+%% The second argument must be `all'. An absent member that is not in a member list is forgotten
+%% after `forget_after_ms', or by {@link evict/2}.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_all_members}).
+%%   2> [#{state := State, contact := Contact}] = holt_cluster:members(doc_all_members, all).
+%%   3> {State, Contact}.
+%%   {present, self}
+%% '''
 -spec members(Instance :: atom(), all) -> [member_info()].
 members(Instance, all) ->
     ?ANSWER(holt_status:members(Instance), [Instance, all]);
@@ -148,13 +195,21 @@ beam_members(Instance) ->
             ])
     end.
 
-%% @doc Have these members and no others, this node's own among them or not.
+%% @doc Replaces the member list of an instance on all its members. `auto' removes the list.
 %%
-%% {@link members/1} says so when this returns.  All members that can be reached are told, and
-%% those that cannot when they are again; of two lists that were set at the same time the later
-%% one counts, everywhere.  A member that is not in the list keeps its own names, alone, and the
-%% others lose sight of them.  `auto': whoever runs the instance, by the same name on any
-%% connected node.
+%% The change applies locally at once and spreads to the other members. Concurrent changes merge per
+%% member, and the last write wins. A removed member keeps its own names and continues alone.
+%%
+%% Returns `ok', `{error, timeout}' if the local replica does not respond, or `{error, no_instance}'
+%% if it stops during the call.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_set_members}).
+%%   2> holt_cluster:set_members(doc_set_members, [doc_set_members, doc_other_member]).
+%%   ok
+%%   3> [Name || {Name, _} <- holt_cluster:members(doc_set_members)].
+%%   [doc_other_member, doc_set_members]
+%% '''
 -spec set_members(Instance :: atom(), auto | [named()]) -> ok | {error, timeout | no_instance}.
 set_members(Instance, Members) ->
     is_running(Instance) orelse ?BADARG(no_instance, [Instance, Members]),
@@ -169,12 +224,23 @@ set_in_parts(Instance, Members) ->
     Set = fun(Part, Theirs) -> holt_replica:change_members(Part, {set, Theirs}) end,
     holt_parts:each(Instance, Members, Set).
 
-%% @doc Make one of two instances, each with all its members: from now on they have one list,
-%% and the same names.
+%% @doc Merges two instances, so that they share their members and data.
 %%
-%% The other one may have another name, and be on this node or another one.  Where a member is
-%% not in a list yet because there is none, those that are present now are taken for it.
-%% Returns `{error, {excluded, Node}}' if `node_allow' or `node_deny' excludes either node.
+%% The other instance may have a different name, and may be on this node. The result has a member
+%% list, so later nodes must join explicitly.
+%%
+%% Returns `ok', or `{error, Reason}' with `{no_instance, Node}', `{unreachable, Node}', `timeout',
+%% or `{excluded, Node}' if a node filter excludes either node.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_join_left}).
+%%   2> {ok, _} = holt_registry:start_link(#{name => doc_join_right}).
+%%   3> {ok, _} = holt_registry:register(doc_join_left, <<"hello">>, world).
+%%   4> holt_cluster:join(doc_join_left, doc_join_right).
+%%   ok
+%%   5> holt_registry:await(doc_join_right, <<"hello">>, 5000) =:= {self(), world}.
+%%   true
+%% '''
 -spec join(Instance :: atom(), Other :: named()) ->
     ok | {error, timeout | {no_instance | unreachable | excluded, node()}}.
 join(Instance, Other) ->
@@ -232,11 +298,17 @@ join_back(Instance, {_, Node} = Member) ->
             {error, timeout}
     end.
 
-%% @doc Take part no more: this member goes on alone, with its own names, and the others lose
-%% sight of them and forget it.
+%% @doc Detaches this node's member from the instance.
 %%
-%% Of a supervisor the children here go to the others before; it runs none then.  It is back after
-%% {@link join/2} or {@link set_members/2} on this or another member.
+%% The member keeps its own names and continues alone, and the others forget it. A supervisor first
+%% moves its children to the other members. Use {@link join/2} or {@link set_members/2} to return.
+%% The results are those of {@link set_members/2}.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_leaver}).
+%%   2> holt_cluster:leave(doc_leaver).
+%%   ok
+%% '''
 -spec leave(Instance :: atom()) -> ok | {error, timeout | no_instance}.
 leave(Instance) ->
     is_running(Instance) orelse ?BADARG(no_instance, [Instance]),
@@ -251,14 +323,21 @@ leave_part(Instance) ->
     ok = holt_attributes:restore(Instance),
     Left.
 
-%% @doc Forget a member that is absent, now and not after `forget_after_ms': it no longer
-%% counts where a majority is asked for.  A node stands for all members on it.
+%% @doc Forgets an absent member without waiting for `forget_after_ms'.
 %%
-%% If it comes back it is a member again.  Every node forgets the member's data for itself; its
-%% vote is released on all connected nodes.
+%% The argument is a member, a node for all its members, or `absent' for every absent member and
+%% voter. Returns `ok', `{error, present}' if the member is not absent, or `{error, not_found}'. An
+%% evicted member that returns becomes a member again.
 %%
-%% `absent' evicts every absent member and voter. It restores the quorum after half or more of the
-%% voters have crashed. If they are only partitioned, both sides then have a quorum.
+%% The member's vote is released on all connected nodes, which restores the quorum after half or
+%% more of the voters have crashed. Evict only nodes that are dead: if they are merely partitioned,
+%% both sides then have a quorum. Hidden names are freed only on the calling node.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_evict}).
+%%   2> holt_cluster:evict(doc_evict, node()).
+%%   {error, present}
+%% '''
 -spec evict(Instance :: atom(), node() | member() | absent) -> ok | {error, present | not_found}.
 evict(Instance, Which) ->
     Members =
@@ -286,32 +365,59 @@ evict(Instance, Which) ->
         {false, false} -> {error, not_found}
     end.
 
-%% @doc What the members of a supervisor that are present say of themselves.  One that is drained
-%% weighs 0, and so does a daemon.
+%% @doc Returns a map from each present member of a supervisor to its attributes; see
+%% {@link attributes/2}.
+%%
+%% A drained member and a `holtd' have weight 0.
 -spec attributes(Supervisor :: atom()) -> #{member() => attributes()}.
 attributes(Supervisor) ->
     ?ANSWER(holt_attributes:all(Supervisor), [Supervisor]).
 
-%% @doc Change what this member of a supervisor says of itself; what is not named stays.  It is in
-%% force here when this returns, and on the others a message later.
+%% @doc Changes the placement attributes of this node's member of a supervisor, and returns `ok'.
+%%
+%% Attributes that are not given keep their values. An invalid attribute raises `badarg'.
 %%
 %% <ul>
-%% <li>`weight' (1), from 0 to 4,294,967,295: its share of the children, beside those of the others.
-%%     With 0 it gives away what it has; with more, one that was drained takes children again.</li>
-%% <li>`labels' (`#{}'): a map of at most 1,000 bytes as `term_to_binary/1' has it, for a strategy
-%%     to read: {@link holt_distribution}.</li>
+%% <li>`weight': the member's relative share of the children, from 0. Defaults to 1. Weight 0 moves
+%%     its children away, and a positive weight lets a drained member take children again.</li>
+%% <li>`labels': a map of at most 1,000 encoded bytes, which a {@link holt_distribution} can
+%%     read.</li>
 %% </ul>
 %%
-%% Anything else raises `badarg', and so does an instance that is no supervisor.
+%% ```
+%%   1> {ok, _} = holt_supervisor:start_link(#{name => doc_weighted}).
+%%   2> ok = holt_cluster:attributes(doc_weighted, #{weight => 3}).
+%%   3> holt_cluster:attributes(doc_weighted) =:=
+%%          #{{doc_weighted, node()} => #{weight => 3, labels => #{}}}.
+%%   true
+%% '''
 -spec attributes(Supervisor :: atom(), new_attributes()) -> ok.
 attributes(Supervisor, Attributes) ->
     ?ANSWER(holt_attributes:set(Supervisor, Attributes), [Supervisor, Attributes]).
 
-%% @doc Wait until this member has found others, and holds their names.
+%% @doc Waits until this node's member has synchronized with the cluster.
 %%
-%% All that the options ask for has to be true at once; without any it is `settle'.  With
-%% `members => 1' or when no other member is there, it is soon true: who wants more has to say
-%% so.
+%% Returns `ok' once all given conditions hold, `{error, timeout}', or `{error, no_instance}' if the
+%% instance stops. Without a condition, it uses `settle' with the instance's `settle_ms', which also
+%% succeeds on a node that is alone.
+%%
+%% == Options ==
+%%
+%% <ul>
+%% <li>`members': the number of members, including this one, that must be present and
+%%     synchronized.</li>
+%% <li>`quorum': `majority' to wait for a majority of the member list or, without a list, of the
+%%     voters.</li>
+%% <li>`settle': milliseconds during which no member has joined, with all present members
+%%     synchronized.</li>
+%% <li>`timeout': the longest wait in milliseconds, or `infinity'. Defaults to 5,000.</li>
+%% </ul>
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_await_ready}).
+%%   2> holt_cluster:await_ready(doc_await_ready, #{members => 1}).
+%%   ok
+%% '''
 -spec await_ready(Instance :: atom(), ready_options()) -> ok | {error, timeout | no_instance}.
 await_ready(Instance, Options) ->
     is_running(Instance) orelse ?BADARG(no_instance, [Instance, Options]),
@@ -341,17 +447,28 @@ await_import(Timeout) ->
 %%--------------------------------------------------------------------
 %% How it is
 
-%% @doc The other members that are linked to this one, and how far each has come.
+%% @doc Returns a {@link peer_info()} for each other member that is directly connected.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_peers}).
+%%   2> holt_cluster:peers(doc_peers).
+%%   []
+%% '''
 -spec peers(Instance :: atom()) -> [peer_info()].
 peers(Instance) ->
     ?ANSWER(holt_status:peers(Instance), [Instance]).
 
-%% @doc Do all members hold the same names, as far as this node has heard?
+%% @doc Returns `true' if every peer has acknowledged all local changes and last reported the same
+%% data.
 %%
-%% True when each peer has acknowledged all our changes, and held at its last word what we
-%% hold now; with no peer it is true.  False while a peer is missing.  Members compare what
-%% they hold every `vector_interval_ms', so after a change it takes about as long to become
-%% true again.
+%% It is `true' without peers, and `false' while a peer has no session. Members report every
+%% `vector_interval_ms', so it can stay `false' for that long after a change.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_in_sync}).
+%%   2> holt_cluster:in_sync(doc_in_sync).
+%%   true
+%% '''
 -spec in_sync(Instance :: atom()) -> boolean().
 in_sync(Instance) ->
     case holt_nif:in_sync(Instance) of
@@ -382,39 +499,28 @@ info() ->
         discovery => holt_discovery:info()
     }.
 
-%% @doc What this node's copy of an instance holds, in numbers.
+%% @doc Returns a map of statistics about the local replica of an instance.
 %%
 %% <ul>
-%% <li>`member', `actor', `creation', `version': who we are, and our last change.</li>
-%% <li>`count': names in sight. `memory_bytes': native memory of this copy.</li>
-%% <li>`actors': the writers we know of. Copies with equal `actor' and `version' hold the
-%%     same names and have the same `fingerprint'.</li>
-%% <li>`peers': the links, those to nodes that have not answered included. `in_sync': see
+%% <li>`member', `actor', `creation', `version': this member, its incarnation, the node's creation,
+%%     and the sequence number of its last change.</li>
+%% <li>`count', `memory_bytes': the visible entries and the native memory in use.</li>
+%% <li>`actors': the known writers. Two replicas with the same `actor' and `version' have the same
+%%     `fingerprint'.</li>
+%% <li>`peers', `in_sync': the connections, including those without a handshake yet; see
 %%     {@link in_sync/1}.</li>
-%% <li>`refused': what others sent in a form that is not allowed, by kind.</li>
-%% <li>`conflicts': names that processes of this node have lost. `mixed_rules': conflicts
-%%     between members that have other rules for them.</li>
-%% <li>`contests': names that a function of `conflict' has given to one of two, here;
-%%     `contests_failed': and those for which it failed. `losers_killed': processes that had
-%%     lost a name and did not end in `conflict_grace_ms'.</li>
-%% <li>`asks': questions whether somebody reaches a member that we have lost. `probes':
-%%     sent to find out for others. `vouches': that others gave us; `vouches_lapsed': and
-%%     did not renew, or withdrew.</li>
-%% <li>`forwarded', `forwarded_bytes': changes of others that were passed on to those who
-%%     do not hear them. `flaps': members that came and went, and were made to wait before
-%%     they were shown again.</li>
-%% <li>`gaps', `duplicates': messages that came before their time, or again.</li>
-%% <li>`repairs', `repairs_served', `stalls': copies asked for anew, copies given to
-%%     others, and repairs given up, and begun again, because they did not get on.</li>
-%% <li>`backwards': members that came back with less of their own names than was known
-%%     here; all of theirs is fetched again.</li>
-%% <li>`diverged': how often a peer told of an equal version with unequal names; a copy
-%%     that differs from what its own member says is fetched again.</li>
-%% <li>`kills', `ended', `adopted', `rounds', of a map: deprecated, always 0.</li>
-%% <li>`stamps_refused', `stamps_capped': stamps of others beyond `clock_bound_ms', and
-%%     our own that were held back to it.</li>
-%% <li>`messages_sent', `bytes_sent' and the like: see {@link holt_metrics}.</li>
+%% <li>`refused': counts of refused messages, by kind.</li>
 %% </ul>
+%%
+%% The other keys are counters such as `conflicts', `repairs' and `messages_sent', which the metrics
+%% reference (docs/reference/observability.md) defines.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_statistics}).
+%%   2> #{count := Count, conflicts := Conflicts} = holt_cluster:info(doc_statistics).
+%%   3> {Count, Conflicts}.
+%%   {0, 0}
+%% '''
 -spec info(Instance :: atom()) -> #{atom() => term()}.
 info(Instance) ->
     case holt_nif:info(Instance) of

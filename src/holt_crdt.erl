@@ -1,32 +1,27 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc A map that a cluster shares: data of your own, which no process has.
+%% @doc A replicated, eventually consistent key-value map.
 %%
-%% A map is started on each node that takes part, under the same name, and there are as many as
-%% you like:
+%% Start a map under the same name on every node. Each member holds all entries in memory, so reads
+%% and writes run in the caller and keep working during a netsplit. An entry outlives the node that
+%% wrote it, and is lost only with the last member.
+%%
+%% The map is an add-wins, last-write-wins CRDT. Of concurrent writes to a key, the latest wins, and
+%% a write survives a concurrent delete. There are no transactions.
+%%
+%% A function raises `badarg' if an argument is invalid, a key or value exceeds the size limits, or
+%% the map is not running on this node. Use {@link holt_cluster} to manage the members.
+%%
+%% See the maps guide (docs/guides/maps.md), which also compares it with DeltaCrdt.
 %%
 %% ```
-%%   {ok, _} = holt_crdt:start_link(#{name => my_flags}),
-%%   ok = holt_crdt:put(my_flags, new_checkout, true),
-%%   {ok, true} = holt_crdt:get(my_flags, new_checkout),
-%%   ok = holt_crdt:delete(my_flags, new_checkout).
+%%   1> {ok, _} = holt_crdt:start_link(#{name => my_flags}).
+%%   2> ok = holt_crdt:put(my_flags, new_checkout, true).
+%%   3> holt_crdt:get(my_flags, new_checkout).
+%%   {ok, true}
 %% '''
-%%
-%% Reading and putting work on this node's copy, in the calling process; the other members have
-%% what was put a moment later.  No call waits for another node, and each goes on while the nodes
-%% are cut off from each other; when they meet again all come to have the same:
-%%
-%% <ul>
-%% <li>of several values put under a key at the same time, the one that was put last;</li>
-%% <li>what was put beside a {@link delete/2} that had not seen it.</li>
-%% </ul>
-%%
-%% Entries stay when the node that has put them goes, as long as another member has them.  They
-%% are in memory only: with the last member they are gone.
-%%
-%% Keys are any terms without funs, compared as by `=:='; values are any terms.  Where a map is
-%% asked for, the pid of its root process on this node will do.  Wrong use raises `badarg', and the
-%% shell says what was wrong.  {@link holt_cluster} tells of members, and how they are.
 -module(holt_crdt).
+
+-compile({parse_transform, holt_doc}).
 
 -include("holt_badarg.hrl").
 
@@ -41,14 +36,20 @@
 
 -export_type([map_name/0, key/0, value/0, options/0, diff/0]).
 
-%% Or the pid of its root process on this node.
 -type map_name() :: atom() | pid().
-%% Any term without funs.
+%% The name of a map, or the pid of its root process on this node.
+
 -type key() :: term().
+%% Any term without functions or native records. Keys are compared with `=:='.
+
 -type value() :: term().
-%% `name' is needed; what else there is: {@link start_link/1}.
--type options() :: holt_options:options().
--type diff() :: holt_diffs:diff().
+%% Any term.
+
+-type options() :: #{atom() => term()} | [{atom(), term()} | atom()].
+%% A map or proplist; see {@link start_link/1}.
+
+-type diff() :: {put, key(), value()} | {delete, key()}.
+%% A change, as passed to the `on_diffs' callback.
 
 %% How long a neighbour may take to say its name.
 -define(NAME_MS, 5000).
@@ -56,26 +57,34 @@
 %%--------------------------------------------------------------------
 %% Instances
 
-%% @doc Start a map on this node and link to it.
+%% @doc Starts a map on this node and links it to the caller.
 %%
-%% Options, as map, proplist or keyword list:
+%% Returns `{ok, Pid}', or `{error, {already_started, Pid}}' if the name is in use. The pid is the
+%% map's root process. If it crashes, the local replica is kept for `orphan_ms' and a restart within
+%% that time takes it over.
+%%
+%% == Options ==
+%%
 %% <ul>
-%% <li>`name': an atom, needed. The same on every node that takes part.</li>
-%% <li>`members': `auto', the default: all connected nodes that run this map; or a list of
-%%     nodes, of names on this node, of `{Name, Node}', to which this one is added.</li>
-%% <li>`on_diffs': a fun, or `{Module, Function, Arguments}', that is called with a list of
-%%     changes, `[{put, Key, Value} | {delete, Key}]'; it comes behind the arguments. It is told
-%%     all that is there, and then what changes on whatever node, in order. It runs in a process
-%%     of its own; what it raises is logged.</li>
-%% <li>`settle_ms', `orphan_ms', `replica_restart_ms', `probe_ms', `vouch_ms', `flap_ms_max',
-%%     `forget_after_ms', `clock_bound_ms', `vector_interval_ms', `window_bytes',
-%%     `message_bytes_max', `key_bytes_max', `value_bytes_max', `subscriber_messages_max': as of
-%%     a registry, {@link holt_registry:start_link/1}.</li>
+%% <li>`name': the map's name, an atom. Required.</li>
+%% <li>`members': `auto' (default) for every connected node that runs the map, or a list as for
+%%     {@link holt_cluster:set_members/2}.</li>
+%% <li>`on_diffs': a function that is called with a list of {@link diff()}: first the existing
+%%     entries, then each batch of changes from any node, in order. For
+%%     `{Module, Function, Arguments}', the list is appended to the arguments. It runs in its own
+%%     process, and exceptions are logged.</li>
 %% </ul>
 %%
-%% The pid is that of the root process, registered as `name'.  When it ends with `normal',
-%% `shutdown' or `{shutdown, _}' the map ends here, and the other members keep what it had.  When
-%% it crashes the map waits for `orphan_ms', and goes on when it is started again by then.
+%% The option reference (docs/reference/options.md) adds the options common to all instances, and
+%% those of DeltaCrdt that are ignored. An unknown or invalid option raises `badarg'.
+%%
+%% ```
+%%   1> Me = self().
+%%   2> {ok, _} = holt_crdt:start_link(#{name => doc_on_diffs, on_diffs => fun(X) -> Me ! X end}).
+%%   3> holt_crdt:put(doc_on_diffs, <<"hello">>, world).
+%%   4> receive Diffs -> Diffs end.
+%%   [{put, <<"hello">>, world}]
+%% '''
 -spec start_link(options()) ->
     {ok, pid()} | {error, {already_started, pid()} | {not_started, holt} | term()}.
 start_link(Options) ->
@@ -84,12 +93,14 @@ start_link(Options) ->
         {error, Cause} -> ?BADARG(Cause, [Options])
     end.
 
-%% @doc How a supervisor starts this map.
+%% @doc Returns a specification to start a map under a supervisor.
+%%
+%% See {@link start_link/1} for the options.
 -spec child_spec(options()) -> supervisor:child_spec().
 child_spec(Options) ->
     holt_instance:child_spec(?MODULE, Options).
 
-%%% @equiv stop(Map, normal, infinity)
+%% @equiv stop(Map, normal, infinity)
 -spec stop(map_name()) -> ok.
 stop(Map) ->
     ?ANSWER(do_stop(name(Map), normal, infinity), [Map]).
@@ -99,21 +110,33 @@ stop(Map) ->
 stop(Map, Reason) ->
     ?ANSWER(do_stop(name(Map), Reason, infinity), [Map, Reason]).
 
-%% @doc Stop the map on this node.  The other members keep what was put here.
+%% @doc Stops the map on this node and returns `ok'. The other members keep the entries written
+%% here.
 -spec stop(map_name(), Reason :: term(), timeout()) -> ok.
 stop(Map, Reason, Timeout) ->
     ?ANSWER(do_stop(name(Map), Reason, Timeout), [Map, Reason, Timeout]).
 
-%% @doc Make one of this map and others: from now on all have the same entries.
+%% @doc Joins this map with other maps, so that all replicate the same entries.
 %%
-%% A neighbour is a node, for the map of the same name there; the name of another map on this
-%% node; `{Name, Node}'; or the pid of the root process of a map, on whatever node.  This map may
-%% be among them.  Once is enough, for both directions, and those who are neighbours already stay:
-%% to part with one see {@link holt_cluster:set_members/2}.  With `[]' this map goes on alone, with
-%% what it has.
+%% A neighbour is a node (the map of the same name there), the name of another local map,
+%% `{Name, Node}', or the pid of a map's root process. Call this on one side only. Neighbours
+%% accumulate; use {@link holt_cluster:set_members/2} to remove one. With `[]', this map leaves and
+%% keeps its entries.
 %%
-%% One that is not there yet becomes a neighbour when it is.  holt connects no nodes: to that of a
-%% neighbour there has to be a link.  Errors are about pids, whose names are not known.
+%% A neighbour that is not running yet joins once it has started and its node is connected. Returns
+%% `ok', `{error, timeout}', or for a pid that cannot be resolved to a map,
+%% `{error, {no_instance, Node}}' or `{error, {unreachable, Node}}'.
+%%
+%% ```
+%%   1> {ok, One} = holt_crdt:start_link(#{name => doc_one}).
+%%   2> {ok, Other} = holt_crdt:start_link(#{name => doc_other}).
+%%   3> holt_crdt:set_neighbours(One, [Other]).
+%%   ok
+%%   4> holt_crdt:put(One, <<"hello">>, world).
+%%   5> Ref = holt_crdt:subscribe(Other, {key, <<"hello">>}).
+%%   6> receive {holt, Ref, _, [#{value := Value}]} -> Value end.
+%%   world
+%% '''
 -spec set_neighbours(map_name(), [holt_cluster:named() | pid()]) ->
     ok | {error, timeout | {no_instance | unreachable, node()}}.
 set_neighbours(Map, Neighbours) ->
@@ -132,9 +155,15 @@ set_neighbours(Map, Neighbours) ->
 %%--------------------------------------------------------------------
 %% Entries
 
-%% @doc Put a value under a key, in the place of what is there.
+%% @doc Stores `Value' under `Key', replacing any previous value, and returns `ok'.
 %%
-%% Every later {@link get/2} on this node finds it, that of others a moment later.
+%% The write is visible on this node at once, and on other members shortly after.
+%%
+%% ```
+%%   1> {ok, _} = holt_crdt:start_link(#{name => doc_put}).
+%%   2> holt_crdt:put(doc_put, hello, world).
+%%   ok
+%% '''
 -spec put(map_name(), key(), value()) -> ok.
 put(Map, Key, Value) ->
     case holt_nif:put(name(Map), Key, holt_value:encode(Value)) of
@@ -142,12 +171,27 @@ put(Map, Key, Value) ->
         {_, Cause} -> ?BADARG(Cause, [Map, Key, Value])
     end.
 
-%% @doc The value of a key, as from `maps:find/2'.
+%% @doc Returns `{ok, Value}' for `Key' in the local replica, or `error' if there is none.
+%%
+%% ```
+%%   1> {ok, _} = holt_crdt:start_link(#{name => doc_fetch}).
+%%   2> holt_crdt:put(doc_fetch, <<"hello">>, undefined).
+%%   3> holt_crdt:get(doc_fetch, <<"hello">>).
+%%   {ok, undefined}
+%%   4> holt_crdt:get(doc_fetch, <<"goodbye">>).
+%%   error
+%% '''
 -spec get(map_name(), key()) -> {ok, value()} | error.
 get(Map, Key) ->
     ?ANSWER(holt_read:entry(name(Map), Key), [Map, Key]).
 
-%% @doc The value of a key, or a default if there is none, as from `maps:get/3'.
+%% @doc Returns the value under `Key' in the local replica, or `Default'.
+%%
+%% ```
+%%   1> {ok, _} = holt_crdt:start_link(#{name => doc_get}).
+%%   2> holt_crdt:get(doc_get, hello, missing).
+%%   missing
+%% '''
 -spec get(map_name(), key(), Default) -> value() | Default when Default :: term().
 get(Map, Key, Default) ->
     case holt_read:entry(name(Map), Key) of
@@ -156,7 +200,15 @@ get(Map, Key, Default) ->
         {invalid, Cause} -> ?BADARG(Cause, [Map, Key, Default])
     end.
 
-%% @doc Take a key away, if it is there.  What another node puts under it at the same time stays.
+%% @doc Deletes `Key', if present, and returns `ok'. A concurrent write on another node survives.
+%%
+%% ```
+%%   1> {ok, _} = holt_crdt:start_link(#{name => doc_delete}).
+%%   2> ok = holt_crdt:put(doc_delete, hello, world).
+%%   3> ok = holt_crdt:delete(doc_delete, hello).
+%%   4> holt_crdt:get(doc_delete, hello).
+%%   error
+%% '''
 -spec delete(map_name(), key()) -> ok.
 delete(Map, Key) ->
     case holt_nif:delete(name(Map), Key) of
@@ -164,18 +216,41 @@ delete(Map, Key) ->
         _ -> ok
     end.
 
-%% @doc How many keys are there?
+%% @doc Returns the number of keys.
+%%
+%% ```
+%%   1> {ok, _} = holt_crdt:start_link(#{name => doc_count_keys}).
+%%   2> holt_crdt:count(doc_count_keys).
+%%   0
+%% '''
 -spec count(map_name()) -> non_neg_integer().
 count(Map) ->
     ?ANSWER(holt_nif:size(name(Map)), [Map]).
 
-%% @doc All entries, in no order.  What comes or goes meanwhile may be there or not.
+%% @doc Returns all `{Key, Value}' entries in no particular order.
+%%
+%% The result is not a snapshot: concurrent changes may or may not appear.
+%%
+%% ```
+%%   1> {ok, _} = holt_crdt:start_link(#{name => doc_entry_list}).
+%%   2> holt_crdt:put(doc_entry_list, <<"hello">>, world).
+%%   3> holt_crdt:to_list(doc_entry_list).
+%%   [{<<"hello">>, world}]
+%% '''
 -spec to_list(map_name()) -> [{key(), value()}].
 to_list(Map) ->
     ?ANSWER(holt_read:pairs(name(Map)), [Map]).
 
-%% @doc Fold over all entries, `{Key, Value}', in no order, without a copy of all of them.  What
-%% comes or goes meanwhile may be there or not.
+%% @doc Folds `Fun' over all `{Key, Value}' entries and returns the final accumulator.
+%%
+%% Entries are read in batches, in no particular order. Concurrent changes may or may not appear.
+%%
+%% ```
+%%   1> {ok, _} = holt_crdt:start_link(#{name => doc_fold_entries}).
+%%   2> [holt_crdt:put(doc_fold_entries, N, N) || N <- lists:seq(1, 10)].
+%%   3> holt_crdt:fold(doc_fold_entries, fun({_, Value}, Sum) -> Sum + Value end, 0).
+%%   55
+%% '''
 -spec fold(map_name(), fun(({key(), value()}, Acc) -> Acc), Acc) -> Acc.
 fold(Map, Fun, Acc) when is_function(Fun, 2) ->
     case holt_read:fold_pairs(name(Map), Fun, Acc) of
@@ -193,22 +268,34 @@ fold(Map, Fun, Acc) ->
 subscribe(Map, What) ->
     ?ANSWER(holt_events:subscribe(name(Map), entries, What, #{}), [Map, What]).
 
-%% @doc Be told of changes: of all keys, of one, or of those that are binaries and begin so.
+%% @doc Subscribes the calling process to changes of entries, and returns a reference.
 %%
-%% The calling process gets `{holt, Ref, Token, Events}', as from {@link
-%% holt_registry:subscribe/3}, which has the same options.  Events are
+%% The second argument selects the keys: `all', `{key, Key}' or `{prefix, Binary}'. The options are
+%% those of {@link holt_registry:subscribe/3}. The caller receives `{holt, Ref, Token, Events}',
+%% where `Events' is a list of maps, oldest first. Their `type' is one of:
+%%
 %% <ul>
-%% <li>`#{type := put, key, value}', with `previous', the value before, if there was one, or with
-%%     `initial => true' if it was there at the beginning;</li>
-%% <li>`#{type := deleted, key, previous}';</li>
-%% <li>`#{type := missed}': more has changed than could be told; read the map, and go on.</li>
+%% <li>`put': has `key' and `value', and `previous' if a value was replaced. An entry that existed
+%%     before the subscription is marked `initial => true'.</li>
+%% <li>`deleted': has `key' and `previous'.</li>
+%% <li>`missed': events were dropped. Reread the map.</li>
 %% </ul>
+%%
+%% ```
+%%   1> {ok, _} = holt_crdt:start_link(#{name => doc_subscribe_keys}).
+%%   2> Ref = holt_crdt:subscribe(doc_subscribe_keys, all).
+%%   3> holt_crdt:put(doc_subscribe_keys, <<"hello">>, world).
+%%   4> receive {holt, Ref, _, Events} -> Events end.
+%%   [#{type => put, key => <<"hello">>, value => world}]
+%%   5> holt_crdt:unsubscribe(doc_subscribe_keys, Ref).
+%%   ok
+%% '''
 -spec subscribe(map_name(), all | {key, key()} | {prefix, binary()}, map() | list()) ->
     reference().
 subscribe(Map, What, Options) ->
     ?ANSWER(holt_events:subscribe(name(Map), entries, What, Options), [Map, What, Options]).
 
-%% @doc No longer.  Messages that are on their way are taken out of the mailbox.
+%% @doc Cancels a subscription, removes its messages from the caller's mailbox and returns `ok'.
 -spec unsubscribe(map_name(), reference()) -> ok.
 unsubscribe(Map, Ref) ->
     ?ANSWER(holt_events:unsubscribe(name(Map), Ref), [Map, Ref]).
@@ -216,15 +303,22 @@ unsubscribe(Map, Ref) ->
 %%--------------------------------------------------------------------
 %% Without Erlang distribution
 
-%% @doc What is to be brought to a map that distribution does not reach; `none': nothing, by now.
+%% @doc Returns the next delta for a neighbour that you reach over your own transport.
 %%
-%% Whoever has a way to a neighbour, by HTTP, a queue or a serial line, can carry the two maps to
-%% the same entries: take deltas here and {@link merge/2} them there, and the other way round, until
-%% both sides have none.  They may get lost, come twice or in another order.
+%% Returns `{ok, Delta}', or `none' if there is nothing to send. The neighbour is the `{Name, Node}'
+%% of the other map. Pass each delta to {@link merge/2} there, and do the same in the other
+%% direction, until both sides return `none'. Deltas may be lost, duplicated or reordered.
 %%
-%% The neighbour is `{Name, Node}', its name and node as they are over there.  From then on it is a
-%% member that is reached this way alone, until nothing has come from it for a minute; then the next
-%% delta, either way, makes it one again.
+%% The neighbour becomes a member that is reached only in this way. After a minute without a delta
+%% from it, it counts as absent until the next one.
+%%
+%% ```
+%%   1> {ok, _} = holt_crdt:start_link(#{name => doc_here}).
+%%   2> {ok, _} = holt_crdt:start_link(#{name => doc_there}).
+%%   3> {ok, Delta} = holt_crdt:take_delta(doc_here, {doc_there, node()}).
+%%   4> holt_crdt:merge(doc_there, Delta).
+%%   ok
+%% '''
 -spec take_delta(map_name(), Neighbour :: {Name :: atom(), node()}) ->
     {ok, Delta :: binary()} | none.
 take_delta(Map, {Name, Node} = Neighbour) when is_atom(Name), is_atom(Node) ->
@@ -243,11 +337,17 @@ take_delta(Map, {Name, Node} = Neighbour) when is_atom(Name), is_atom(Node) ->
 take_delta(Map, Neighbour) ->
     ?BADARG(not_another_map, [Map, Neighbour]).
 
-%% @doc Take in what {@link take_delta/2} gave for this map elsewhere.
+%% @doc Applies a delta that {@link take_delta/2} produced for this map.
 %%
-%% Any number of times, and in any order.  What is refused does no harm: `stale' is from before the
-%% other side began anew, `not_for_us' is for another map, `malformed' is no delta.  A delta says by
-%% itself from whom it is: let in whom you trust.
+%% Returns `ok', or `{error, Reason}' without changing the map. Common reasons are `stale' (from an
+%% earlier session), `not_for_us' (for another map), `malformed' and `version'. Deltas are not
+%% signed, so the transport must authenticate the sender.
+%%
+%% ```
+%%   1> {ok, _} = holt_crdt:start_link(#{name => doc_merge}).
+%%   2> holt_crdt:merge(doc_merge, <<"not a delta">>).
+%%   {error, malformed}
+%% '''
 -spec merge(map_name(), Delta :: binary()) -> ok | {error, Reason :: atom()}.
 merge(Map, Delta) when is_binary(Delta) ->
     Name = name(Map),

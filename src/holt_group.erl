@@ -1,28 +1,31 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc Groups of processes, the same on every node of a cluster.
+%% @doc Distributed process groups with per-process metadata.
 %%
-%% A scope of groups is started on each node that takes part, under the same name.  A process is
-%% in as many groups as it likes, in each of them once, with metadata that all nodes see:
+%% Groups live in a scope. Start the scope under the same name on every node. A process can be in
+%% any number of groups, at most once in each. A group exists while it has members. A process leaves
+%% all groups when it exits, and is hidden while its node is unreachable.
+%%
+%% Each node holds a full replica, so reads and local joins run in the caller and send no message. A
+%% change is visible on the caller's node when the call returns, and on other nodes shortly after.
+%%
+%% A scope is a kind of registry, so {@link holt_cluster} and the read functions of
+%% {@link holt_registry} accept it. A function raises `badarg' if an argument is invalid or the
+%% scope is not running on this node.
+%%
+%% See the groups guide (docs/guides/groups.md).
 %%
 %% ```
-%%   {ok, _} = holt_group:start_link(#{name => chat}),
-%%   ok = holt_group:join(chat, "room 7", self(), #{nick => "ann"}),
-%%   [{Pid, #{nick := "ann"}}] = holt_group:members(chat, "room 7"),
-%%   {ok, 1} = holt_group:publish(chat, "room 7", hello).
+%%   1> {ok, _} = holt_group:start_link(#{name => my_chat}).
+%%   2> holt_group:join(my_chat, <<"room 7">>, self(), #{nick => <<"ann">>}).
+%%   ok
+%%   3> holt_group:members(my_chat, <<"room 7">>) =:= [{self(), #{nick => <<"ann">>}}].
+%%   true
+%%   4> holt_group:publish(my_chat, <<"room 7">>, hello).
+%%   {ok, 1}
 %% '''
-%%
-%% A group is there as long as somebody is in it: nobody makes one or takes it away.  Who ends
-%% has left all of its groups, and whoever was on a node that is lost has, too.
-%%
-%% Reading, and joining with a process of this node, work on this node's copy, in the calling
-%% process: no call waits for another node.  `ok' means that every later look on this node sees
-%% it; the other nodes see it a moment later.  What a call costs does not depend on how large the
-%% group is, but for what it returns or sends.
-%%
-%% Groups are any terms without funs, compared as by `=:='.  A scope is an instance like a
-%% registry with duplicate keys: `holt_cluster' and the reading functions of `holt_registry', as
-%% `select/2', take it, too.  Wrong use raises `badarg', and the shell says what was wrong.
 -module(holt_group).
+
+-compile({parse_transform, holt_doc}).
 
 -include("holt_badarg.hrl").
 
@@ -42,17 +45,33 @@
 -export_type([scope/0, group/0, meta/0, options/0, refusal/0]).
 
 -type scope() :: atom().
-%% Any term without funs.
+%% The name of a scope.
+
 -type group() :: term().
+%% Any term without functions or native records. Groups are compared with `=:='.
+
 -type meta() :: term().
-%% Those of a registry, but for `keys' and what is about conflicts.
--type options() :: holt_options:options().
+%% The metadata of a group member: any term.
+
+-type options() :: #{atom() => term()} | [{atom(), term()} | atom()].
+%% A map or proplist; see {@link start_link/1}.
+
 -type refusal() ::
     not_alive
     | not_owner
     | no_quorum
     | {too_large, Bytes :: non_neg_integer(), Max :: pos_integer()}
-    | holt_write:failure().
+    | {no_instance | unreachable, node()}.
+%% The reason why a process could not join.
+%%
+%% <ul>
+%% <li>`not_alive': the process has exited.</li>
+%% <li>`not_owner': the scope has `owner_only => true' and the caller is another process.</li>
+%% <li>`no_quorum': fewer nodes are present than the `quorum' option requires.</li>
+%% <li>`{too_large, Bytes, Max}': the metadata exceeds `value_bytes_max'.</li>
+%% <li>`{no_instance, Node}': the scope is not running on the process's node.</li>
+%% <li>`{unreachable, Node}': that node did not reply in time. The process may have joined.</li>
+%% </ul>
 
 %% How long members have for the answer to a call, in milliseconds.
 -define(CALL_MS, 5000).
@@ -76,11 +95,16 @@
 %%--------------------------------------------------------------------
 %% Scopes
 
-%% @doc Start a scope of groups on this node and link to it.
+%% @doc Starts a scope on this node and links it to the caller.
 %%
-%% Options are those of {@link holt_registry:start_link/1}, of which `name' is needed; there are
-%% no `keys', and nothing to be in conflict about.  The pid is that of the root process,
-%% registered as `name'; what its end means is told there, too.
+%% The options and results are those of {@link holt_registry:start_link/1}, except `keys' and the
+%% three conflict options. `name' is required.
+%%
+%% ```
+%%   1> {ok, Root} = holt_group:start_link(#{name => doc_group_start}).
+%%   2> whereis(doc_group_start) =:= Root.
+%%   true
+%% '''
 -spec start_link(options()) ->
     {ok, pid()} | {error, {already_started, pid()} | {not_started, holt} | term()}.
 start_link(Options) ->
@@ -89,10 +113,10 @@ start_link(Options) ->
         {error, Cause} -> ?BADARG(Cause, [Options])
     end.
 
-%% @doc Start a scope with the options that the `init/1' of a module has the last word on.
+%% @doc Starts a scope with options computed by `Module'.
 %%
-%% `Module:init(Argument)' returns `{ok, Options}', which are put over those given here, or
-%% `ignore'.
+%% Calls the module's `init/1' with `Argument'. If it returns `{ok, Overrides}', they are merged
+%% over `Options' and passed to {@link start_link/1}. If it returns `ignore', so does this function.
 -spec start_link(module(), Argument :: term(), options()) ->
     {ok, pid()} | ignore | {error, {already_started, pid()} | {not_started, holt} | term()}.
 start_link(Module, Argument, Options) ->
@@ -102,7 +126,9 @@ start_link(Module, Argument, Options) ->
         Started -> Started
     end.
 
-%% @doc How a supervisor starts this scope.
+%% @doc Returns a specification to start a scope under a supervisor.
+%%
+%% See {@link start_link/1} for the options.
 -spec child_spec(options()) -> supervisor:child_spec().
 child_spec(Options) ->
     (holt_registry:child_spec(Options))#{start => {?MODULE, start_link, [Options]}}.
@@ -117,8 +143,9 @@ stop(Scope) ->
 stop(Scope, Reason) ->
     ?IN(Scope, holt_instance:stop(Scope, Reason, infinity), [Scope, Reason]).
 
-%% @doc Stop the scope on this node.  Its processes here are in no group any more, on all nodes;
-%% they live on.
+%% @doc Stops the scope on this node and returns `ok'.
+%%
+%% This node's processes leave all groups of the scope and keep running.
 -spec stop(scope(), Reason :: term(), timeout()) -> ok.
 stop(Scope, Reason, Timeout) ->
     ?IN(Scope, holt_instance:stop(Scope, Reason, Timeout), [Scope, Reason, Timeout]).
@@ -132,14 +159,29 @@ stop(Scope, Reason, Timeout) ->
 join(Scope, Group, PidOrPids) ->
     ?IN(Scope, join_all(Scope, Group, PidOrPids, undefined), [Scope, Group, PidOrPids]).
 
-%% @doc Put a process of any node, or several, into a group, with metadata.
+%% @doc Adds a process, or a list of processes, to `Group' with the metadata `Meta'.
 %%
-%% One that is in the group already has these metadata from now on.  Of several each is looked at
-%% by itself: those that could join have, and the others are listed with the reason.
+%% The processes may be on any node. Joining again replaces the metadata. For a remote process, the
+%% call returns once the change is visible on both nodes.
 %%
-%% A process of another node joins there, and is seen here when this returns.  `no_instance': that
-%% node does not run this scope.  `unreachable': it, or the way back, did not answer in time; the
-%% process may have joined.
+%% Returns `ok', or `{error, Reason}' with a {@link refusal()}. For a list, the error is
+%% `{error, [{Pid, Reason}]}' and the other processes have joined.
+%%
+%% ```
+%%   1> {ok, _} = holt_group:start_link(#{name => doc_join}).
+%%   2> holt_group:join(doc_join, <<"room">>, self(), first).
+%%   ok
+%%   3> holt_group:join(doc_join, <<"room">>, self(), second).
+%%   ok
+%%   4> holt_group:members(doc_join, <<"room">>) =:= [{self(), second}].
+%%   true
+%%   5> {Dead, Ref} = spawn_monitor(fun() -> ok end).
+%%   6> receive {'DOWN', Ref, process, Dead, _} -> ok end.
+%%   7> holt_group:join(doc_join, <<"room">>, Dead).
+%%   {error, not_alive}
+%%   8> holt_group:join(doc_join, <<"room">>, [self(), Dead]) =:= {error, [{Dead, not_alive}]}.
+%%   true
+%% '''
 -spec join(scope(), group(), pid() | [pid()], meta()) ->
     ok | {error, refusal() | [{pid(), refusal()}]}.
 join(Scope, Group, PidOrPids, Meta) ->
@@ -151,22 +193,44 @@ join_all(Scope, Group, PidOrPids, Meta) ->
     Value = holt_value:encode(Meta),
     each(PidOrPids, fun(Pid) -> holt_write:join(Scope, Group, Value, Pid) end).
 
-%% @doc Take a process of any node, or several, out of a group.
+%% @doc Removes a process, or a list of processes, from `Group'.
 %%
-%% Of several each is looked at by itself, and those that could not leave are listed with the
-%% reason.
+%% Returns `ok', or `{error, Reason}' with `not_in_group', `not_owner', `{no_instance, Node}' or
+%% `{unreachable, Node}'. For a list, the error is `{error, [{Pid, Reason}]}' and the other
+%% processes have left.
+%%
+%% ```
+%%   1> {ok, _} = holt_group:start_link(#{name => doc_leave}).
+%%   2> ok = holt_group:join(doc_leave, <<"room">>, self()).
+%%   3> holt_group:leave(doc_leave, <<"room">>, self()).
+%%   ok
+%%   4> holt_group:leave(doc_leave, <<"room">>, self()).
+%%   {error, not_in_group}
+%% '''
 -spec leave(scope(), group(), pid() | [pid()]) ->
     ok | {error, Reason | [{pid(), Reason}]}
 when
-    Reason :: not_in_group | not_owner | holt_write:failure().
+    Reason :: not_in_group | not_owner | {no_instance | unreachable, node()}.
 leave(Scope, Group, PidOrPids) ->
     Leave = fun(Pid) -> in_group(holt_write:leave(Scope, Group, Pid)) end,
     ?IN(Scope, each(PidOrPids, Leave), [Scope, Group, PidOrPids]).
 
-%% @doc Change the metadata of a process of any node.
+%% @doc Updates the metadata of `Pid' in `Group' with `Fun'.
 %%
-%% The fun gets those it has and runs on the node of the process, and again if somebody changed
-%% them meanwhile.  What it raises is raised here, and nothing changes.
+%% `Fun' runs on the node of `Pid', and runs again if the metadata changed concurrently. If it
+%% raises, nothing changes and the exception is raised in the caller.
+%%
+%% Returns `{ok, {Pid, NewMeta}}', `{error, not_in_group}' if the process is dead or not in the
+%% group, or an error with a {@link refusal()}.
+%%
+%% ```
+%%   1> {ok, _} = holt_group:start_link(#{name => doc_update_member}).
+%%   2> ok = holt_group:join(doc_update_member, room, self(), 1).
+%%   3> {ok, {_, Meta}} =
+%%          holt_group:update_member(doc_update_member, room, self(), fun(N) -> N + 1 end).
+%%   4> Meta.
+%%   2
+%% '''
 -spec update_member(scope(), group(), pid(), fun((meta()) -> meta())) ->
     {ok, {pid(), meta()}} | {error, not_in_group | refusal()}.
 update_member(Scope, Group, Pid, Fun) when is_pid(Pid), is_function(Fun, 1) ->
@@ -190,18 +254,32 @@ update(Scope, Group, Pid, Fun) ->
 %%--------------------------------------------------------------------
 %% Who is there?
 
-%% @doc Who is in this group, and with which metadata?  In no order.
+%% @doc Returns the `{Pid, Meta}' pairs of `Group' in no particular order, or `[]'.
 -spec members(scope(), group()) -> [{pid(), meta()}].
 members(Scope, Group) ->
     ?IN(Scope, holt_read:lookup(Scope, Group), [Scope, Group]).
 
-%% @doc Some of those who are in this group.
+%% @doc Returns the `{Pid, Meta}' pairs of `Group' in no particular order, or `[]'.
+%%
+%% The cost depends on the size of the result, not of the group.
+%%
+%% == Options ==
 %%
 %% <ul>
-%% <li>`limit': so many at most; `infinity', the default.  Which ones is not said.</li>
-%% <li>`local' (false): only processes of this node.</li>
+%% <li>`limit': the maximum number of pairs, chosen arbitrarily. Defaults to `infinity'.</li>
+%% <li>`local': if `true', returns only processes on this node. Defaults to `false'.</li>
 %% </ul>
-%% That costs what is returned, however large the group is.
+%%
+%% ```
+%%   1> {ok, _} = holt_group:start_link(#{name => doc_members}).
+%%   2> Workers = [element(2, gen_event:start_link()) || _ <- lists:seq(1, 5)].
+%%   3> ok = holt_group:join(doc_members, <<"room">>, Workers, worker).
+%%   4> length(holt_group:members(doc_members, <<"room">>)).
+%%   5
+%%   5> [{_, worker}, {_, worker}] = holt_group:members(doc_members, <<"room">>, #{limit => 2}).
+%%   6> holt_group:members(doc_members, <<"hall">>).
+%%   []
+%% '''
 -spec members(scope(), group(), #{limit => non_neg_integer() | infinity, local => boolean()}) ->
     [{pid(), meta()}].
 members(Scope, Group, Options) ->
@@ -232,7 +310,16 @@ is_option(_, _) -> false.
 limit(#{limit := Limit}) when is_integer(Limit) -> min(Limit, 16#ffffffff);
 limit(_) -> 16#ffffffff.
 
-%% @doc Is this process, of any node, in this group, and with which metadata?
+%% @doc Returns `{Pid, Meta}' if `Pid' is in `Group', or `undefined'.
+%%
+%% ```
+%%   1> {ok, _} = holt_group:start_link(#{name => doc_member}).
+%%   2> holt_group:member(doc_member, <<"room">>, self()).
+%%   undefined
+%%   3> ok = holt_group:join(doc_member, <<"room">>, self(), meta).
+%%   4> holt_group:member(doc_member, <<"room">>, self()) =:= {self(), meta}.
+%%   true
+%% '''
 -spec member(scope(), group(), pid()) -> {pid(), meta()} | undefined.
 member(Scope, Group, Pid) when is_pid(Pid) ->
     case ?IN(Scope, holt_read:one(Scope, Group, Pid), [Scope, Group, Pid]) of
@@ -242,31 +329,58 @@ member(Scope, Group, Pid) when is_pid(Pid) ->
 member(Scope, Group, Pid) ->
     ?BADARG(not_a_pid, [Scope, Group, Pid]).
 
-%% @doc Is this process, of any node, in this group?
+%% @doc Returns `true' if `Pid' is in `Group'.
+%%
+%% ```
+%%   1> {ok, _} = holt_group:start_link(#{name => doc_is_member}).
+%%   2> holt_group:is_member(doc_is_member, <<"room">>, self()).
+%%   false
+%% '''
 -spec is_member(scope(), group(), pid()) -> boolean().
 is_member(Scope, Group, Pid) when is_pid(Pid) ->
     ?IN(Scope, holt_nif:has(Scope, Group, Pid), [Scope, Group, Pid]);
 is_member(Scope, Group, Pid) ->
     ?BADARG(not_a_pid, [Scope, Group, Pid]).
 
-%% @doc How many groups are there?
+%% @doc Returns the number of groups in the scope.
+%%
+%% ```
+%%   1> {ok, _} = holt_group:start_link(#{name => doc_group_count}).
+%%   2> ok = holt_group:join(doc_group_count, <<"room">>, self()).
+%%   3> ok = holt_group:join(doc_group_count, <<"hall">>, self()).
+%%   4> holt_group:count(doc_group_count).
+%%   2
+%%   5> holt_group:count(doc_group_count, <<"hall">>).
+%%   1
+%%   6> holt_group:count(doc_group_count, <<"hall">>, node()).
+%%   1
+%% '''
 -spec count(scope()) -> non_neg_integer().
 count(Scope) ->
     ?IN(Scope, holt_nif:count_keys(Scope), [Scope]).
 
-%% @doc How many processes are in this group?
+%% @doc Returns the number of processes in `Group'.
 -spec count(scope(), group()) -> non_neg_integer().
 count(Scope, Group) ->
     ?IN(Scope, holt_nif:count_key(Scope, Group), [Scope, Group]).
 
-%% @doc How many processes of this node are in this group?
+%% @doc Returns the number of processes in `Group' that run on `Node'.
 -spec count(scope(), group(), node()) -> non_neg_integer().
 count(Scope, Group, Node) when is_atom(Node) ->
     ?IN(Scope, holt_nif:count_key(Scope, Group, Node), [Scope, Group, Node]);
 count(Scope, Group, Node) ->
     ?BADARG(not_a_node, [Scope, Group, Node]).
 
-%% @doc All groups, in no order.  Those that come or go meanwhile may be there or not.
+%% @doc Returns all groups that have members, in no particular order.
+%%
+%% Concurrent changes may or may not appear.
+%%
+%% ```
+%%   1> {ok, _} = holt_group:start_link(#{name => doc_groups}).
+%%   2> [holt_group:join(doc_groups, Room, self()) || Room <- [1, 2, 3]].
+%%   3> lists:sort(holt_group:groups(doc_groups)).
+%%   [1, 2, 3]
+%% '''
 -spec groups(scope()) -> [group()].
 groups(Scope) ->
     ?IN(Scope, holt_read:list(Scope, keys), [Scope]).
@@ -274,16 +388,33 @@ groups(Scope) ->
 %%--------------------------------------------------------------------
 %% Messages
 
-%% @doc Send a message to all members, the caller included if it is one; how many there are.
+%% @doc Sends `Message' to every process in `Group', including the caller if it is a member.
 %%
-%% One message goes to each node, and is handed out there.  What one process publishes reaches
-%% each member in the order in which it was published; a message that it sends to a member of
-%% another node itself may overtake that.  As with `!', nobody says whether it has arrived.
+%% Returns `{ok, Count}' with the number of members known locally. One message travels to each node
+%% and is delivered there. Delivery is not acknowledged.
+%%
+%% While connections stay up, each member receives one sender's messages in order. A direct send to
+%% a remote member can overtake an earlier published message.
+%%
+%% ```
+%%   1> {ok, _} = holt_group:start_link(#{name => doc_publish}).
+%%   2> ok = holt_group:join(doc_publish, <<"room">>, self()).
+%%   3> holt_group:publish(doc_publish, <<"room">>, {says, <<"hello">>}).
+%%   {ok, 1}
+%%   4> receive {says, Words} -> Words end.
+%%   <<"hello">>
+%% '''
 -spec publish(scope(), group(), Message :: term()) -> {ok, non_neg_integer()}.
 publish(Scope, Group, Message) ->
     ?IN(Scope, holt_publisher:publish(Scope, Group, Message), [Scope, Group, Message]).
 
-%% @doc Send a message to the members on this node; how many there are.
+%% @doc Sends `Message' to the processes in `Group' on this node, and returns `{ok, Count}'.
+%%
+%% ```
+%%   1> {ok, _} = holt_group:start_link(#{name => doc_publish_local}).
+%%   2> holt_group:publish_local(doc_publish_local, <<"room">>, hello).
+%%   {ok, 0}
+%% '''
 -spec publish_local(scope(), group(), Message :: term()) -> {ok, non_neg_integer()}.
 publish_local(Scope, Group, Message) ->
     ?IN(Scope, holt_publisher:publish_here(Scope, Group, Message), [Scope, Group, Message]).
@@ -295,11 +426,18 @@ multi_call(Scope, Group, Request) ->
     Call = fun() -> holt_multi_call:call(Scope, Group, Request, ?CALL_MS) end,
     ?IN(Scope, Call(), [Scope, Group, Request]).
 
-%% @doc Ask all members, as `gen_server:call/3' does, and wait for their answers together.
+%% @doc Calls every process in `Group' concurrently, as `gen_server:call/3' does, and collects the
+%% replies.
 %%
-%% Members that have ended or do not answer in so many milliseconds are in `BadPids', as are
-%% those of a node that does not answer for half a second more, and the caller, if it is a
-%% member.  No answer that is late or comes twice gets into the caller's mailbox.
+%% Returns `{[{Pid, Reply}], BadPids}'. `BadPids' lists the members that exited or did not reply
+%% within `Timeout' milliseconds, and the caller if it is a member. An unresponsive node adds up to
+%% half a second. Late replies are discarded.
+%%
+%% ```
+%%   1> {ok, _} = holt_group:start_link(#{name => doc_multi_call}).
+%%   2> holt_group:multi_call(doc_multi_call, empty_room, ping, 1000).
+%%   {[], []}
+%% '''
 -spec multi_call(scope(), group(), Request :: term(), timeout()) ->
     {Replies :: [{pid(), Reply :: term()}], BadPids :: [pid()]}.
 multi_call(Scope, Group, Request, Timeout) ->
@@ -314,23 +452,34 @@ multi_call(Scope, Group, Request, Timeout) ->
 %%--------------------------------------------------------------------
 %% Watching
 
-%% @doc Be told who joins and leaves a group, as `pg' does; who is in it now.
+%% @doc Monitors the membership of `Group', and returns a reference and the current members.
 %%
-%% The messages are `{Ref, join, Group, [Pid]}' and `{Ref, leave, Group, [Pid]}', for each process
-%% once, also when a node is lost with many of them.  {@link subscribe/3} tells more, and of a lost
-%% node in one message.
+%% As with OTP's `pg', the caller receives `{Ref, join, Group, Pids}' and
+%% `{Ref, leave, Group, Pids}'. Use {@link subscribe/3} to get metadata and reasons too.
+%%
+%% ```
+%%   1> {ok, _} = holt_group:start_link(#{name => doc_monitor}).
+%%   2> {Ref, []} = holt_group:monitor(doc_monitor, <<"room">>).
+%%   3> ok = holt_group:join(doc_monitor, <<"room">>, self()).
+%%   4> receive {Ref, join, <<"room">>, Pids} -> Pids =:= [self()] end.
+%%   true
+%%   5> holt_group:demonitor(doc_monitor, Ref).
+%%   ok
+%% '''
 -spec monitor(scope(), group()) -> {reference(), [pid()]}.
 monitor(Scope, Group) ->
     {Ref, Groups} = ?IN(Scope, holt_group_monitor:start(Scope, {key, Group}), [Scope, Group]),
     {Ref, maps:get(Group, Groups, [])}.
 
-%% @doc The same of all groups.
+%% @doc Monitors all groups as {@link monitor/2} does, and returns a reference and a map of the
+%% current members.
 -spec monitor_scope(scope()) -> {reference(), #{group() => [pid()]}}.
 monitor_scope(Scope) ->
     ?IN(Scope, holt_group_monitor:start(Scope, all), [Scope]).
 
-%% @doc No longer.  Messages that are on their way are taken out of the mailbox.  `false': there
-%% is no such monitor, any more.
+%% @doc Cancels a monitor and removes its messages from the caller's mailbox.
+%%
+%% Returns `ok', or `false' if there is no such monitor.
 -spec demonitor(scope(), reference()) -> ok | false.
 demonitor(Scope, Ref) when is_atom(Scope), is_reference(Ref) ->
     holt_group_monitor:stop(Scope, Ref);
@@ -342,12 +491,20 @@ demonitor(Scope, Ref) ->
 subscribe(Scope, What) ->
     ?IN(Scope, holt_events:subscribe(Scope, groups, filter(What), #{}), [Scope, What]).
 
-%% @doc Be told of changes: of all groups, of one, or of those that are binaries and begin so.
+%% @doc Subscribes the calling process to changes of groups, and returns a reference.
 %%
-%% The messages are those of {@link holt_registry:subscribe/3}, `{holt, Ref, Token, Events}', but
-%% an event of a process is
+%% The second argument selects the groups: `all', `{group, Group}' or `{prefix, Binary}'. The
+%% options and messages are those of {@link holt_registry:subscribe/3}, except that the event types
+%% are `joined', `updated' and `left', with `group' and `meta' in place of `key' and `value'.
+%%
 %% ```
-%%   #{type := joined | updated | left, group, pid, meta, previous, reason}
+%%   1> {ok, _} = holt_group:start_link(#{name => doc_group_subscribe}).
+%%   2> Ref = holt_group:subscribe(doc_group_subscribe, {group, <<"room">>}).
+%%   3> ok = holt_group:join(doc_group_subscribe, <<"room">>, self(), <<"ann">>).
+%%   4> receive {holt, Ref, _, [#{type := Type, meta := Meta}]} -> {Type, Meta} end.
+%%   {joined, <<"ann">>}
+%%   5> holt_group:unsubscribe(doc_group_subscribe, Ref).
+%%   ok
 %% '''
 -spec subscribe(scope(), all | {group, group()} | {prefix, binary()}, map() | list()) ->
     reference().
@@ -355,7 +512,7 @@ subscribe(Scope, What, Options) ->
     Subscribe = fun() -> holt_events:subscribe(Scope, groups, filter(What), Options) end,
     ?IN(Scope, Subscribe(), [Scope, What, Options]).
 
-%% @doc No longer.  Messages that are on their way are taken out of the mailbox.
+%% @doc Cancels a subscription, removes its messages from the caller's mailbox and returns `ok'.
 -spec unsubscribe(scope(), reference()) -> ok.
 unsubscribe(Scope, Ref) ->
     case holt_events:unsubscribe(Scope, Ref) of

@@ -1,21 +1,16 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc All instances of this node in numbers: for Prometheus, or for whatever you collect with.
+%% @doc Collects the metrics of all instances on this node, as terms or for Prometheus.
 %%
-%% ```
-%%   [#{name := names, kind := gauge, unit := names, labels := #{name := my_registry},
-%%      value := 12047} | _] = holt_metrics:collect().
-%% '''
-%%
-%% A counter grows from 0 when the instance starts.  A daemon tells the same by the same names
-%% (`holt metrics').  docs/reference/observability.md has all of them.
+%% Counters start at 0 with their instance. For a `holtd', the command `holt metrics' prints the
+%% same metrics. The metrics reference (docs/reference/observability.md) lists them.
 -module(holt_metrics).
+
+-compile({parse_transform, holt_doc}).
 
 -export([collect/0, text/0]).
 
 -export_type([sample/0]).
 
-%% `help' says what is counted.  Labels: `name', that of the instance; then nothing, or
-%% `member_name' and `member_node', whom the number is about, or what else tells it from others.
 -type sample() :: #{
     name := atom(),
     kind := counter | gauge,
@@ -24,11 +19,22 @@
     labels := #{name := atom(), atom() => atom()},
     value := integer()
 }.
+%% One value of a metric.
+%%
+%% The label `name' identifies the instance. Per-member samples add `member_name' and `member_node',
+%% and some metrics add a label such as `state' or `kind'.
 
 %% Name, kind, unit, help.
 -type metric() :: {atom(), counter | gauge, atom(), binary()}.
 
-%% @doc All numbers, those of one metric together.
+%% @doc Returns the current samples of all instances, grouped by metric.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_metrics}).
+%%   2> [V || #{name := names, labels := #{name := doc_metrics},
+%%          value := V} <- holt_metrics:collect()].
+%%   [0]
+%% '''
 -spec collect() -> [sample()].
 collect() ->
     Names = lists:sort([Name || {Name, _OrphanMs} <- holt_nif:instances()]),
@@ -48,10 +54,10 @@ collect() ->
      || {Metric, Kind, Unit, Help} <- metrics(), {_, Labels, Value} <- maps:get(Metric, Samples, [])
     ].
 
-%% @doc The same as text, as Prometheus reads it.
+%% @doc Returns the samples of {@link collect/0} in the Prometheus text format.
 %%
-%% Names begin with `holt_', those of counters end in `_total'.  Answer a request for `/metrics'
-%% with it, as `text/plain; version=0.0.4'.
+%% Metric names have the prefix `holt_', and counters the suffix `_total'. Serve the result as
+%% `text/plain; version=0.0.4'.
 -spec text() -> unicode:unicode_binary().
 text() ->
     {Lines, _} = lists:mapfoldl(

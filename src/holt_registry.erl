@@ -1,31 +1,44 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc Names for processes, the same on every node of a cluster.
+%% @doc A distributed, eventually consistent process registry.
 %%
-%% A registry is started on each node that takes part, under the same name, and there
-%% are as many registries as you like:
+%% Start a registry under the same name on every node. Each node holds a full replica, so lookups
+%% and local registrations run in the caller and send no message. A change is visible on the
+%% caller's node when the call returns, and on other nodes shortly after. A name is removed when its
+%% process exits, and hidden while its node is unreachable.
+%%
+%% == Using a via tuple ==
+%%
+%% `{via, holt_registry, {Registry, Key}}' works wherever OTP accepts a process name. The form
+%% `{Registry, Key, Value}' also stores a value.
 %%
 %% ```
-%%   {ok, _} = holt_registry:start_link(#{name => my_registry}),
-%%   {ok, Pid} = gen_server:start_link({via, holt_registry, {my_registry, "agent 7"}}, m, [], []),
-%%   Pid = holt_registry:whereis_name({my_registry, "agent 7"}),
-%%   answer = gen_server:call({via, holt_registry, {my_registry, "agent 7"}}, question).
+%%   1> {ok, _} = holt_registry:start_link(#{name => my_registry}).
+%%   2> {ok, Pid} = gen_event:start_link({via, holt_registry, {my_registry, {room, 7}}}).
+%%   3> holt_registry:whereis_name({my_registry, {room, 7}}) =:= Pid.
+%%   true
 %% '''
 %%
-%% Reading and registering work on this node's copy, in the calling process: no call
-%% waits for another node.  `ok' means that every later lookup on this node sees it;
-%% the other nodes see it a moment later.  A name goes with its process, and the names
-%% of a node with the node.
+%% == Name conflicts ==
 %%
-%% When two nodes have given a name to two processes, which can happen before they hear
-%% of each other, all nodes choose the same one, the newer; but a name that was given
-%% before its node had met any other gives way.  The other process exits
-%% with the reason `{shutdown, {name_conflict, {Key, Value}, Registry, Winner}}'; one
-%% that traps exits and stays is killed after `conflict_grace_ms'.
+%% Two nodes can register the same key during a netsplit, or within one network delay of each other.
+%% All nodes then pick the same winner. By default that is the newer registration, unless its node
+%% had not yet synchronized with any peer. The loser receives the exit signal `{shutdown,
+%% {name_conflict, {Key, Value}, Registry, Winner}}', so a `transient' child is not restarted. With
+%% `keys => duplicate', a key holds any number of entries and there are no conflicts.
 %%
-%% Keys are any terms without funs or native records, compared as by `=:='.  Values are any
-%% terms; a node whose OTP release cannot decode one reads it as `{holt_encoded, Bytes}'.
-%% Wrong use raises `badarg', and the shell says what was wrong.
+%% == Errors ==
+%%
+%% A function raises `badarg' if an argument is invalid or the registry is not running on this node.
+%% An operation on a remote process is forwarded to its node and can return
+%% `{error, {no_instance, Node}}' if the registry is not running there, or
+%% `{error, {unreachable, Node}}' if there is no reply within 5 seconds. In the second case it may
+%% still take effect.
+%%
+%% See the registry guide (docs/guides/registry.md) for more, and the compatibility table
+%% (docs/compat.md) for differences from other registries.
 -module(holt_registry).
+
+-compile({parse_transform, holt_doc}).
 
 -include("holt_badarg.hrl").
 -include("supervisor/holt_lineage.hrl").
@@ -55,77 +68,83 @@
 -export_type([registry/0, key/0, value/0, name/0, options/0, register_options/0]).
 
 -type registry() :: atom().
-%% Any term without funs or native records.
+%% The name of a registry.
+
 -type key() :: term().
+%% Any term without functions or native records. Keys are compared with `=:='.
+
 -type value() :: term().
-%% What stands behind `{via, holt_registry, ...}'.
+%% Any term. A node whose OTP release cannot decode a value reads it as `{holt_encoded, Bytes}'.
+
 -type name() :: {registry(), key()} | {registry(), key(), value()}.
-%% `name' is needed; what else there is: {@link start_link/1}.
--type options() :: holt_options:options().
-%% As map or list: {@link register/4}.
+%% The last element of a via tuple.
+
+-type options() :: #{atom() => term()} | [{atom(), term()} | atom()].
+%% A map or proplist; see {@link start_link/1}.
+
 -type register_options() ::
     #{pid => pid(), sync => none | quorum | all, timeout => timeout()} | [{atom(), term()}].
--type refusal() :: holt_write:refusal().
-%% Of a change that another node has to make.
--type failure() :: holt_write:failure().
+%% See {@link register/4}.
+
+-type refusal() ::
+    {already_registered, pid()}
+    | {too_large, Bytes :: non_neg_integer(), Max :: pos_integer()}
+    | not_alive
+    | not_owner
+    | no_quorum.
+%% The reason why a registration was refused; see {@link register/3}.
+
+-type failure() :: {no_instance | unreachable, node()}.
+%% The failure of an operation that was forwarded to another node.
 
 %%--------------------------------------------------------------------
 %% Instances
 
-%% @doc Start a registry on this node and link to it.
+%% @doc Starts a registry on this node and links it to the caller.
 %%
-%% Options, as map, proplist or keyword list:
+%% Returns `{ok, Pid}', or `{error, {already_started, Pid}}' if the name is in use. The pid is the
+%% registry's root process. If it exits with `normal', `shutdown' or `{shutdown, _}', this node's
+%% names are removed from the cluster. After any other exit they are kept for `orphan_ms', and a
+%% restart with the same options within that time takes them over.
+%%
+%% == Options ==
+%%
 %% <ul>
-%% <li>`name': an atom, needed. The same on every node that takes part.</li>
-%% <li>`keys': `unique', the default, or `duplicate': any number of processes have a key, and
-%%     a process may have it several times; or `group', a scope of {@link holt_group}: a process
-%%     has a key once.</li>
-%% <li>`members': `auto', the default: all connected nodes that run this registry; or a list
-%%     of nodes, of names on this node, of `{Name, Node}', to which this one is added.</li>
-%% <li>`conflict': who keeps a name that two nodes have given: `keep_newest', the default,
-%%     `keep_oldest', or `{Module, Function}', which is asked.</li>
-%% <li>`conflict_exit': how the other process exits: `wrapped', the default, with
-%%     `{shutdown, {name_conflict, ...}}'; `bare', without `shutdown'; `none', not at all.</li>
-%% <li>`owner_only' (false): only a process itself may take a name, give it back, give it away
-%%     and change its value; others get `{error, not_owner}'.</li>
-%% <li>`quorum': names are given while so many members are present, else `{error, no_quorum}':
-%%     `none', the default, `majority' or a number.</li>
-%% <li>`listeners': names of processes, which get `{register, Registry, Key, Pid, Value}' and
-%%     `{unregister, Registry, Key, Pid}', or a module with callbacks.</li>
-%% <li>`meta': data of the registry itself, as a map or a list of `{Key, Value}': see
-%%     {@link put_meta/3}. They give way to what has been put since, on any node.</li>
-%% <li>`settle_ms' (1,000): without peers, ready after this.</li>
-%% <li>`conflict_grace_ms' (5,000): a process that has lost its name and traps exits is
-%%     killed after this.</li>
-%% <li>`orphan_ms' (10,000): how long the names wait after the root process has crashed,
-%%     until the registry is started again.</li>
-%% <li>`replica_restart_ms' (2,000): how long other nodes wait for a crashed replica
-%%     process before they hide its names.</li>
-%% <li>`probe_ms' (500): silence of a member that is asked whether it reaches another one
-%%     counts as a no.</li>
-%% <li>`vouch_ms' (2,000): its yes is good for so long, unless it is renewed.</li>
-%% <li>`flap_ms_max' (30,000): the longest that a member which comes and goes is made to
-%%     wait before its names are shown again.</li>
-%% <li>`forget_after_ms' (86,400,000): absent members are forgotten after this.</li>
-%% <li>`clock_bound_ms' (5,000): how far ahead another node's clock is believed.</li>
-%% <li>`vector_interval_ms' (1,000): how often members compare what they hold.</li>
-%% <li>`window_bytes' (262,144): unacknowledged bytes per member.</li>
-%% <li>`message_bytes_max' (65,536; at most 262,144): size of a message.</li>
-%% <li>`key_bytes_max' (8,192; at most 65,535), `value_bytes_max' (1,048,576; at most
-%%     16,777,216): larger ones are refused on this node.</li>
-%% <li>`subscriber_messages_max' (500): who has more messages in its mailbox is told nothing
-%%     more of what it has subscribed to, until it has at most half as many.</li>
+%% <li>`name': the registry's name, an atom. Required, and the same on every node.</li>
+%% <li>`keys': `unique' (default), `duplicate', or `group' for a {@link holt_group} scope.</li>
+%% <li>`members': `auto' (default) for every connected node that runs the registry, or a list as for
+%%     {@link holt_cluster:set_members/2}.</li>
+%% <li>`node_allow', `node_deny': filters for the nodes that may be members. They default to the
+%%     application settings.</li>
+%% <li>`conflict': the winner of a name conflict: `keep_newest' (default), `keep_oldest', or
+%%     `{Module, Function}' for a custom resolver.</li>
+%% <li>`conflict_exit': the loser's exit signal: `wrapped' (default) in `{shutdown, _}', `bare', or
+%%     `none' to leave it running without the name.</li>
+%% <li>`conflict_grace_ms': the time before a loser that traps exits is killed. Defaults to
+%%     5,000.</li>
+%% <li>`owner_only': if `true', only a process itself may change its registrations; other callers
+%%     get `{error, not_owner}'. Defaults to `false'.</li>
+%% <li>`quorum': the members that must be present to register a name: `none' (default), `majority'
+%%     or a number.</li>
+%% <li>`listeners': names of local processes that receive `{register, Registry, Key, Pid, Value}'
+%%     and `{unregister, Registry, Key, Pid}' for all nodes, or a module with syn's callbacks.</li>
+%% <li>`meta': default metadata, as a map or a list of pairs; see {@link put_meta/3}.</li>
+%% <li>`settle_ms': how long a starting member waits for peers. Defaults to 1,000.</li>
+%% <li>`orphan_ms': how long names survive a crash of the root process. Defaults to 10,000.</li>
+%% <li>`key_bytes_max', `value_bytes_max': limits on the encoded size of a key and a value. They
+%%     default to 8,192 and 1,048,576.</li>
 %% </ul>
-%% Others are refused; docs/reference/options.md says more of all of them.
 %%
-%% The pid is that of the root process, registered as `name': linking to it or stopping it
-%% acts on the whole registry on this node.  It ends with `normal', `shutdown' or
-%% `{shutdown, _}', and the registry ends here: its names go, on all nodes.  It ends
-%% otherwise, because it was killed or its parent has crashed, and the registry waits for
-%% `orphan_ms': names are still found and given on this node, and seen by other nodes for
-%% `replica_restart_ms'; started again by then with the same options, it goes on as if
-%% nothing had been, names, values and all.  Started later or with other options, it
-%% begins without names.
+%% The option reference (docs/reference/options.md) adds the options that tune replication and
+%% failure detection, and those of other libraries that are ignored. An unknown or invalid option
+%% raises `badarg'.
+%%
+%% ```
+%%   1> {ok, Root} = holt_registry:start_link(#{name => doc_start, keys => duplicate}).
+%%   2> {error, {already_started, Root}} = holt_registry:start_link(#{name => doc_start}).
+%%   3> whereis(doc_start) =:= Root.
+%%   true
+%% '''
 -spec start_link(options()) ->
     {ok, pid()} | {error, {already_started, pid()} | {not_started, holt} | term()}.
 start_link(Options) ->
@@ -134,10 +153,10 @@ start_link(Options) ->
         {error, Cause} -> ?BADARG(Cause, [Options])
     end.
 
-%% @doc Start a registry with the options that the `init/1' of a module has the last word on.
+%% @doc Starts a registry with options computed by `Module'.
 %%
-%% `Module:init(Argument)' returns `{ok, Options}', which are put over those given here, or
-%% `ignore'.
+%% Calls the module's `init/1' with `Argument'. If it returns `{ok, Overrides}', they are merged
+%% over `Options' and passed to {@link start_link/1}. If it returns `ignore', so does this function.
 -spec start_link(module(), Argument :: term(), options()) ->
     {ok, pid()} | ignore | {error, {already_started, pid()} | {not_started, holt} | term()}.
 start_link(Module, Argument, Options) ->
@@ -146,12 +165,14 @@ start_link(Module, Argument, Options) ->
         holt_instance:start_link(Module, Argument, Options, Parse), [Module, Argument, Options]
     ).
 
-%% @doc How a supervisor starts this registry.
+%% @doc Returns a specification to start a registry under a supervisor.
+%%
+%% See {@link start_link/1} for the options.
 -spec child_spec(options()) -> supervisor:child_spec().
 child_spec(Options) ->
     holt_instance:child_spec(?MODULE, Options).
 
-%%% @equiv stop(Registry, normal, infinity)
+%% @equiv stop(Registry, normal, infinity)
 -spec stop(registry()) -> ok.
 stop(Registry) ->
     ?ANSWER(holt_instance:stop(Registry, normal, infinity), [Registry]).
@@ -161,8 +182,15 @@ stop(Registry) ->
 stop(Registry, Reason) ->
     ?ANSWER(holt_instance:stop(Registry, Reason, infinity), [Registry, Reason]).
 
-%% @doc Stop the registry on this node, also one that waits for its root to come back.  Its
-%% names here go, on all nodes; the processes live on.
+%% @doc Stops the registry on this node and returns `ok'.
+%%
+%% This node's names are removed from the cluster. Their processes keep running.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_stop}).
+%%   2> holt_registry:stop(doc_stop).
+%%   ok
+%% '''
 -spec stop(registry(), Reason :: term(), timeout()) -> ok.
 stop(Registry, Reason, Timeout) ->
     ?ANSWER(holt_instance:stop(Registry, Reason, Timeout), [Registry, Reason, Timeout]).
@@ -170,8 +198,10 @@ stop(Registry, Reason, Timeout) ->
 %%--------------------------------------------------------------------
 %% Via
 
-%% @doc Give a name to a process.  `no': it is taken, or the process is dead, or its node
-%% does not answer.
+%% @doc Registers `Pid' under a via name. OTP calls this when a process starts.
+%%
+%% Returns `yes', or `no' if the name is taken, the process is dead, there is no quorum or the
+%% process's node does not reply.
 -spec register_name(name(), pid()) -> yes | no.
 register_name(Name, Pid) when is_pid(Pid) ->
     ok = holt_handoff:preload(),
@@ -189,11 +219,10 @@ register_name(Name, Pid) when is_pid(Pid) ->
 register_name(Name, Pid) ->
     ?BADARG(not_a_pid, [Name, Pid]).
 
-%% @doc Give the calling process's name back; another's is left alone.
+%% @doc Unregisters a via name if the caller holds it or is a standby for it.
 %%
-%% OTP calls this when the `init' of a process fails.  By then the process may have lost
-%% its name to another one, which must keep it.  {@link unregister/2} takes a name from
-%% whoever has it.
+%% OTP calls this when a process fails to start. By then another process may hold the name, and
+%% keeps it. Use {@link unregister/2} to remove any process's name.
 -spec unregister_name(name()) -> ok | {error, not_owner}.
 unregister_name(Name) ->
     case split(Name) of
@@ -201,7 +230,8 @@ unregister_name(Name) ->
         error -> ?BADARG(not_a_name, [Name])
     end.
 
-%% @doc Who has this name?  Of a registry with unique keys.
+%% @doc Returns the pid registered under a via name, or `undefined'. The registry must have unique
+%% keys.
 -spec whereis_name(name()) -> pid() | undefined.
 whereis_name({Registry, Key} = Name) ->
     Holder = ?ANSWER(holt_nif:whereis(Registry, Key), [Name]),
@@ -212,8 +242,9 @@ whereis_name({Registry, Key, _Value}) ->
 whereis_name(Name) ->
     ?BADARG(not_a_name, [Name]).
 
-%% @doc Send a message to whoever has this name, where keys are duplicate, to all entries, and
-%% return the pid, or one of them; raises `badarg' when nobody has it.
+%% @doc Sends `Message' to every process registered under a via name, and returns one of the pids.
+%%
+%% Raises `badarg' if the name is not registered.
 -spec send(name(), Message :: term()) -> pid().
 send(Name, Message) ->
     case split(Name) of
@@ -234,12 +265,24 @@ send(Name, Message) ->
 %%--------------------------------------------------------------------
 %% Giving and taking names
 
-%% @doc Give a name to the calling process; where keys are duplicate, one more entry.
+%% @doc Registers the calling process under `Key' with `Value'.
 %%
-%% `ok' means: visible to every later lookup on this node.  `already_registered' is also
-%% the answer when the caller itself has the name.  The pid is that of the process that
-%% carries changes to other nodes; while it is started again, the forms of this function
-%% that ask for it give `undefined' in its place.
+%% Returns `{ok, Replica}', where `Replica' is the pid of the local replica process. With duplicate
+%% keys, every call adds an entry. The errors are:
+%%
+%% <ul>
+%% <li>`{already_registered, Pid}': the key is unique and taken, possibly by the caller.</li>
+%% <li>`no_quorum': fewer members are present than the `quorum' option requires.</li>
+%% <li>`{too_large, Bytes, Max}': the value exceeds `value_bytes_max'.</li>
+%% </ul>
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_register}).
+%%   2> {ok, _} = holt_registry:register(doc_register, <<"hello">>, world).
+%%   3> {error, {already_registered, Pid}} = holt_registry:register(doc_register, <<"hello">>, 1).
+%%   4> Pid =:= self().
+%%   true
+%% '''
 -spec register(registry(), key(), value()) -> {ok, Replica :: pid()} | {error, refusal()}.
 register(Registry, Key, Value) ->
     ok = holt_handoff:preload(),
@@ -250,17 +293,29 @@ register(Registry, Key, Value) ->
         {invalid, Cause} -> ?BADARG(Cause, [Registry, Key, Value])
     end.
 
-%% @doc Give a name to a process of any node, and wait until others know it.
+%% @doc Registers a local or remote process under `Key', and optionally waits for replication.
+%%
+%% For a remote process, the call returns once the name is visible on both nodes. Besides the errors
+%% of {@link register/3}, it can return `not_alive', `not_owner', `{no_instance, Node}',
+%% `{unreachable, Node}' and `timeout'. After `{error, timeout}' the name is still registered.
+%%
+%% == Options ==
 %%
 %% <ul>
-%% <li>`pid': whose name it will be; by default the caller's.  A dead one: `not_alive'.</li>
-%% <li>`sync': `all', wait until all members that are present hold it; `quorum', until a
-%%     majority of those known do; `none', the default.</li>
-%% <li>`timeout' (5,000): for how long, in milliseconds.  After `{error, timeout}' the name is
-%%     registered, and the others will hear of it.</li>
+%% <li>`pid': the process to register. Defaults to the caller.</li>
+%% <li>`sync': `none' (default), `all' to wait until every present member has the name, or `quorum'
+%%     to wait for as many as the `quorum' option requires, by default a majority.</li>
+%% <li>`timeout': how long to wait for other nodes, in milliseconds. Defaults to 5,000.</li>
 %% </ul>
-%% A name of another node's process is seen there, and here, when this returns.
-%% `unreachable': that node, or the way back, did not answer in time; it may be registered.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_register_for}).
+%%   2> {ok, Worker} = gen_event:start_link().
+%%   3> {ok, _} = holt_registry:register(doc_register_for, worker, undefined,
+%%          #{pid => Worker, sync => all}).
+%%   4> holt_registry:whereis_name({doc_register_for, worker}) =:= Worker.
+%%   true
+%% '''
 -spec register(registry(), key(), value(), register_options()) ->
     {ok, Replica :: pid() | undefined} | {error, refusal() | timeout | failure()}.
 register(Registry, Key, Value, Options) ->
@@ -276,8 +331,21 @@ register(Registry, Key, Value, Options) ->
             ?BADARG(Cause, [Registry, Key, Value, Options])
     end.
 
-%% @doc Give names to the calling process, each by itself: those that can be had are its own
-%% afterwards, the others are listed with the reason.
+%% @doc Registers the calling process under each key of a list of `{Key, Value}' pairs.
+%%
+%% Returns `{ok, Replica}' if all succeed. Otherwise returns `{error, [{Key, Reason}]}' with the
+%% reasons of {@link register/3}; the other keys stay registered.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_register_all}).
+%%   2> {ok, _} = holt_registry:register(doc_register_all, [{a, 1}, {b, 2}]).
+%%   3> {error, [{b, {already_registered, Pid}}]} =
+%%          holt_registry:register(doc_register_all, [{b, 3}, {c, 4}]).
+%%   4> Pid =:= self().
+%%   true
+%%   5> lists:sort(holt_registry:keys(doc_register_all, self())).
+%%   [a, b, c]
+%% '''
 -spec register(registry(), [{key(), value()}]) ->
     {ok, Replica :: pid() | undefined} | {error, [{key(), refusal()}]}.
 register(Registry, Names) ->
@@ -295,23 +363,48 @@ register(Registry, Names) ->
 standby(Registry, Key) ->
     ?ANSWER(holt_write:standby(Registry, Key, encode(undefined)), [Registry, Key]).
 
-%% @doc Have the calling process take over a name, with this value, when whoever has it has
-%% it no more; when nobody has it, now.
+%% @doc Makes the calling process a standby for `Key': it gets the name, with `Value', when the
+%% holder goes.
 %%
-%% Of several that wait, the one who came first is next.  Unregistering the name takes it
-%% from its holder alone; the standby's own way out is {@link unregister_name/1}.
+%% If the key is free, the caller gets it at once. Of several standbys, the oldest is first. A
+%% standby receives no message when it takes over; use {@link subscribe/3} for that.
+%%
+%% Returns `ok', or an error as for {@link register/3}. {@link unregister/2} removes only the
+%% holder. To withdraw, the standby calls {@link unregister_name/1}.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_standby}).
+%%   2> {ok, Worker} = gen_event:start().
+%%   3> {ok, _} = holt_registry:register(doc_standby, leader, undefined, #{pid => Worker}).
+%%   4> holt_registry:standby(doc_standby, leader, second).
+%%   ok
+%%   5> holt_registry:whereis_name({doc_standby, leader}) =:= Worker.
+%%   true
+%%   6> gen_event:stop(Worker).
+%%   7> holt_registry:lookup(doc_standby, leader) =:= [{self(), second}].
+%%   true
+%% '''
 -spec standby(registry(), key(), value()) -> ok | {error, refusal()}.
 standby(Registry, Key, Value) ->
     ?ANSWER(holt_write:standby(Registry, Key, encode(Value)), [Registry, Key, Value]).
 
-%% @doc Give a name, with its value, to another process, of any node, in one step: on the
-%% nodes of both nobody finds it free meanwhile.
+%% @doc Transfers the name `Key' and its value to `Pid', which may be on any node.
 %%
-%% A third node may hear of the old owner's end before it hears of the new one, and find the
-%% name free for a moment.
+%% The previous holder keeps running. The name is never free on the nodes of the two processes, but
+%% a third node may briefly see no holder.
 %%
-%% Whoever has it, unless `owner_only'.  `not_found': nobody has it.  `changed': it went from
-%% hand to hand while we tried.
+%% Returns `ok', or `{error, Reason}' with `not_found' if the key is not registered, `changed' if it
+%% changed hands during the call, or a reason of {@link register/4}.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_give_away}).
+%%   2> {ok, _} = holt_registry:register(doc_give_away, leader, since_monday).
+%%   3> {ok, Worker} = gen_event:start_link().
+%%   4> holt_registry:give_away(doc_give_away, leader, Worker).
+%%   ok
+%%   5> holt_registry:lookup(doc_give_away, leader) =:= [{Worker, since_monday}].
+%%   true
+%% '''
 -spec give_away(registry(), key(), pid()) ->
     ok | {error, not_found | not_owner | changed | refusal() | failure()}.
 give_away(Registry, Key, Pid) when is_pid(Pid) ->
@@ -319,25 +412,37 @@ give_away(Registry, Key, Pid) when is_pid(Pid) ->
 give_away(Registry, Key, Pid) ->
     ?BADARG(not_a_pid, [Registry, Key, Pid]).
 
-%% @doc Take a name away from whoever has it; where keys are duplicate, the calling process's
-%% entries.  The process lives on and keeps its other names.
+%% @doc Unregisters `Key'.
 %%
-%% A name of another node is removed there; then this waits until it is gone here, too.
-%% `unreachable': that node, or the way back, did not answer in time; the name may go yet.
+%% With unique keys, the name is removed from whichever process holds it, and that process keeps
+%% running. For a remote holder, the call returns once the removal is visible locally. With
+%% duplicate keys, only the caller's entries are removed.
+%%
+%% Returns `ok', also for an unknown key, or `{error, not_owner}' if `owner_only' forbids it.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_unregister}).
+%%   2> {ok, _} = holt_registry:register(doc_unregister, <<"hello">>, world).
+%%   3> holt_registry:unregister(doc_unregister, <<"hello">>).
+%%   ok
+%%   4> holt_registry:unregister(doc_unregister, <<"hello">>).
+%%   ok
+%%   5> holt_registry:keys(doc_unregister, self()).
+%%   []
+%% '''
 -spec unregister(registry(), key()) -> ok | {error, not_owner | failure()}.
 unregister(Registry, Key) ->
     ?ANSWER(holt_write:unregister(Registry, Key), [Registry, Key]).
 
-%% @doc Unregister exactly one key, even if it is a list.
-%%
-%% In Erlang this is the same as {@link unregister/2}.  It matches Elixir's
-%% `Holt.Registry.unregister_key/2'.
+%% @doc Unregisters exactly one key. This is the same as {@link unregister/2}, and mirrors the
+%% Elixir API.
 -spec unregister_key(registry(), key()) -> ok | {error, not_owner | failure()}.
 unregister_key(Registry, Key) ->
     ?ANSWER(holt_write:unregister(Registry, Key), [Registry, Key]).
 
-%% @doc Take several names away, each by itself.  (A list given to {@link unregister/2} is one
-%% key: a string, say.)
+%% @doc Unregisters each key of a list, as {@link unregister/2} does.
+%%
+%% Returns `ok', or `{error, [{Key, Reason}]}' for the keys that failed.
 -spec unregister_keys(registry(), [key()]) -> ok | {error, [{key(), not_owner | failure()}]}.
 unregister_keys(Registry, Keys) ->
     Unregister = fun(Key) -> unregister(Registry, Key) end,
@@ -354,8 +459,20 @@ unregister_match(Registry, Key, Pattern) ->
         holt_write:unregister_match(Registry, Key, Pattern, []), [Registry, Key, Pattern]
     ).
 
-%% @doc Take from the calling process those of its entries of a key whose values match a
-%% pattern and guards of match specifications.
+%% @doc Unregisters the caller's entries under `Key' whose value matches `Pattern' and `Guards'.
+%%
+%% Returns `ok'. See {@link match/4} for the patterns.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_unregister_match, keys => duplicate}).
+%%   2> {ok, _} = holt_registry:register(doc_unregister_match, <<"hello">>, world).
+%%   3> {ok, _} = holt_registry:register(doc_unregister_match, <<"hello">>, {old, 1}).
+%%   4> {ok, _} = holt_registry:register(doc_unregister_match, <<"hello">>, {old, 2}).
+%%   5> holt_registry:unregister_match(doc_unregister_match, <<"hello">>, {old, '_'}).
+%%   ok
+%%   6> holt_registry:values(doc_unregister_match, <<"hello">>, self()).
+%%   [world]
+%% '''
 -spec unregister_match(registry(), key(), Pattern :: term(), Guards :: [term()]) -> ok.
 unregister_match(Registry, Key, Pattern, Guards) ->
     ?ANSWER(
@@ -363,11 +480,22 @@ unregister_match(Registry, Key, Pattern, Guards) ->
         [Registry, Key, Pattern, Guards]
     ).
 
-%% @doc Change the value of a name of the calling process; `error' when it has no such
-%% name.
+%% @doc Updates the value that the calling process has registered under `Key'.
 %%
-%% The fun runs in the caller, and again if another process changed the value meanwhile.
-%% If it returns the value unchanged, nothing is written and there is no event.
+%% Returns `{NewValue, OldValue}', or `error' if the caller does not hold the key. The registry must
+%% have unique keys.
+%%
+%% `Fun' runs in the caller, and runs again if the value changed concurrently. If it returns the
+%% same value, nothing is written and no event is sent.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_update}).
+%%   2> {ok, _} = holt_registry:register(doc_update, <<"hello">>, 1).
+%%   3> holt_registry:update_value(doc_update, <<"hello">>, fun(X) -> X + 1 end).
+%%   {2, 1}
+%%   4> holt_registry:update_value(doc_update, <<"nobody">>, fun(X) -> X + 1 end).
+%%   error
+%% '''
 -spec update_value(registry(), key(), fun((Old) -> New)) -> {New, Old} | error when
     Old :: value(), New :: value().
 update_value(Registry, Key, Fun) when is_function(Fun, 1) ->
@@ -381,10 +509,19 @@ update_value(Registry, Key, Fun) when is_function(Fun, 1) ->
 update_value(Registry, Key, Fun) ->
     ?BADARG(not_a_fun, [Registry, Key, Fun]).
 
-%% @doc Change the value of a name of any process; `error' when it has no such name.
+%% @doc Updates the value that `Pid', which may be on any node, has registered under `Key'.
 %%
-%% The fun runs on the node of the process, and again if somebody changed the value
-%% meanwhile.  What it raises is raised here, and nothing changes.
+%% `Fun' runs on the node of `Pid'. If it raises, the value is unchanged and the exception is raised
+%% in the caller. The results are those of {@link update_value/3}, plus `{error, not_owner}' and the
+%% errors of remote operations.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_update_of}).
+%%   2> {ok, Worker} = gen_event:start_link().
+%%   3> {ok, _} = holt_registry:register(doc_update_of, <<"hello">>, 1, #{pid => Worker}).
+%%   4> holt_registry:update_value(doc_update_of, <<"hello">>, Worker, fun(X) -> X + 1 end).
+%%   {2, 1}
+%% '''
 -spec update_value(registry(), key(), pid(), fun((Old) -> New)) ->
     {New, Old} | error | {error, not_owner | failure()}
 when
@@ -403,19 +540,47 @@ update_value(Registry, Key, Pid, Fun) ->
 %%--------------------------------------------------------------------
 %% Reading one name
 
-%% @doc Who has this name, and with which value?  Where keys are duplicate, all who do.
+%% @doc Returns the `{Pid, Value}' pairs registered under `Key' in the local replica, or `[]'.
+%%
+%% With unique keys there is at most one. The result never contains a dead local process, but may
+%% contain a remote process that has just exited.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_lookup}).
+%%   2> holt_registry:lookup(doc_lookup, <<"hello">>).
+%%   []
+%%   3> {ok, _} = holt_registry:register(doc_lookup, <<"hello">>, world).
+%%   4> holt_registry:lookup(doc_lookup, <<"hello">>) =:= [{self(), world}].
+%%   true
+%% '''
 -spec lookup(registry(), key()) -> [{pid(), value()}].
 lookup(Registry, Key) ->
     Entries = ?ANSWER(holt_read:lookup(Registry, Key), [Registry, Key]),
     _ = get(?STARTING) =:= undefined orelse found(Registry, Key, Entries),
     Entries.
 
-%% @doc Does anybody have this name?
+%% @doc Returns `true' if any process is registered under `Key'.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_is_registered}).
+%%   2> holt_registry:is_registered(doc_is_registered, <<"hello">>).
+%%   false
+%% '''
 -spec is_registered(registry(), key()) -> boolean().
 is_registered(Registry, Key) ->
     ?ANSWER(holders(Registry, Key), [Registry, Key]) =/= [].
 
-%% @doc The values with which this process has a name: none or one, where keys are unique.
+%% @doc Returns the values that `Pid' has registered under `Key', or `[]'.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_values, keys => duplicate}).
+%%   2> {ok, _} = holt_registry:register(doc_values, <<"hello">>, 1).
+%%   3> {ok, _} = holt_registry:register(doc_values, <<"hello">>, 2).
+%%   4> lists:sort(holt_registry:values(doc_values, <<"hello">>, self())).
+%%   [1, 2]
+%%   5> holt_registry:values(doc_values, <<"nobody">>, self()).
+%%   []
+%% '''
 -spec values(registry(), key(), pid()) -> [value()].
 values(Registry, Key, Pid) when is_pid(Pid) ->
     Entries = ?ANSWER(holt_read:lookup(Registry, Key), [Registry, Key, Pid]),
@@ -423,8 +588,16 @@ values(Registry, Key, Pid) when is_pid(Pid) ->
 values(Registry, Key, Pid) ->
     ?BADARG(not_a_pid, [Registry, Key, Pid]).
 
-%% @doc The names of a process, of this node or another one; where keys are duplicate, each
-%% as often as it has it.
+%% @doc Returns the keys of `Pid', which may be on any node, in no particular order.
+%%
+%% With duplicate keys, a key appears once per entry.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_keys}).
+%%   2> {ok, _} = holt_registry:register(doc_keys, <<"hello">>, world).
+%%   3> holt_registry:keys(doc_keys, self()).
+%%   [<<"hello">>]
+%% '''
 -spec keys(registry(), pid()) -> [key()].
 keys(Registry, Pid) when is_pid(Pid) ->
     ?ANSWER(holt_nif:keys(Registry, Pid), [Registry, Pid]);
@@ -436,8 +609,19 @@ keys(Registry, Pid) ->
 match(Registry, Key, Pattern) ->
     ?ANSWER(holt_read:match(Registry, Key, Pattern, []), [Registry, Key, Pattern]).
 
-%% @doc Who has this name with a value that matches?  Pattern and guards are those of match
-%% specifications: `'_'' matches anything, `'$1'' too, and can be used in guards.
+%% @doc Returns the `{Pid, Value}' pairs under `Key' whose value matches `Pattern' and `Guards'.
+%%
+%% Both are written as in an ETS match specification: the atom `_' matches anything, and the atoms
+%% `$1', `$2' and so on bind variables for the guards. An invalid pattern or guard raises `badarg'.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_match}).
+%%   2> {ok, _} = holt_registry:register(doc_match, <<"hello">>, {1, atom, 1}).
+%%   3> holt_registry:match(doc_match, <<"hello">>, {1, '_', 1}) =:= [{self(), {1, atom, 1}}].
+%%   true
+%%   4> holt_registry:match(doc_match, <<"hello">>, {'$1', '_', '$1'}, [{'>', '$1', 1}]).
+%%   []
+%% '''
 -spec match(registry(), key(), Pattern :: term(), Guards :: [term()]) -> [{pid(), value()}].
 match(Registry, Key, Pattern, Guards) ->
     ?ANSWER(
@@ -449,7 +633,14 @@ match(Registry, Key, Pattern, Guards) ->
 count_match(Registry, Key, Pattern) ->
     ?ANSWER(holt_read:count_match(Registry, Key, Pattern, []), [Registry, Key, Pattern]).
 
-%% @doc How many have this name with a value that matches?
+%% @doc Returns the number of entries that {@link match/4} would return.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_count_match}).
+%%   2> {ok, _} = holt_registry:register(doc_count_match, <<"hello">>, {1, atom}).
+%%   3> holt_registry:count_match(doc_count_match, <<"hello">>, {'$1', '_'}, [{'==', '$1', 1}]).
+%%   1
+%% '''
 -spec count_match(registry(), key(), Pattern :: term(), Guards :: [term()]) ->
     non_neg_integer().
 count_match(Registry, Key, Pattern, Guards) ->
@@ -463,11 +654,21 @@ count_match(Registry, Key, Pattern, Guards) ->
 dispatch(Registry, Key, Callback) ->
     ?ANSWER(call_back(Registry, Key, Callback), [Registry, Key, Callback]).
 
-%% @doc Call a fun, or a function with more arguments, here with all who have this name, if
-%% anybody does.
+%% @doc Calls a function with the `{Pid, Value}' pairs registered under `Key', and returns `ok'.
 %%
-%% The option `parallel' of Elixir's registry is accepted: there are no partitions to go
-%% through in parallel.
+%% The function runs in the caller, and is not called if there are no entries. For
+%% `{Module, Function, Arguments}', the entries are prepended to the arguments. The option
+%% `parallel' of Elixir's registry is accepted and ignored.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_dispatch, keys => duplicate}).
+%%   2> {ok, _} = holt_registry:register(doc_dispatch, <<"news">>, short).
+%%   3> holt_registry:dispatch(doc_dispatch, <<"news">>, fun(Entries) ->
+%%          [Pid ! {Form, <<"it rains">>} || {Pid, Form} <- Entries] end).
+%%   ok
+%%   4> receive Message -> Message end.
+%%   {short, <<"it rains">>}
+%% '''
 -spec dispatch(registry(), key(), Callback, [{parallel, boolean()}]) -> ok when
     Callback :: fun(([{pid(), value()}]) -> term()) | {module(), Function :: atom(), [term()]}.
 dispatch(Registry, Key, Callback, Options) ->
@@ -481,25 +682,56 @@ dispatch(Registry, Key, Callback, Options) ->
 %%--------------------------------------------------------------------
 %% Reading many names
 
-%% @doc How many names are there?  Where keys are duplicate, how many entries?
+%% @doc Returns the number of visible entries in the cluster, without scanning.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_count}).
+%%   2> {ok, _} = holt_registry:register(doc_count, [{a, 1}, {b, 2}]).
+%%   3> holt_registry:count(doc_count).
+%%   2
+%% '''
 -spec count(registry()) -> non_neg_integer().
 count(Registry) ->
     ?ANSWER(holt_nif:count(Registry), [Registry]).
 
-%% @doc How many of them are of processes of this node?
+%% @doc Returns the number of entries whose process runs on `Node'.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_count_node}).
+%%   2> {ok, _} = holt_registry:register(doc_count_node, a, 1).
+%%   3> holt_registry:count(doc_count_node, node()).
+%%   1
+%% '''
 -spec count(registry(), node()) -> non_neg_integer().
 count(Registry, Node) when is_atom(Node) ->
     ?ANSWER(holt_nif:count_node(Registry, Node), [Registry, Node]);
 count(Registry, Node) ->
     ?BADARG(not_a_node, [Registry, Node]).
 
-%% @doc All names, in no order.  Names that come or go meanwhile may be there or not.
+%% @doc Returns all `{Key, Pid, Value}' entries in no particular order.
+%%
+%% The result is not a snapshot: concurrent changes may or may not appear.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_to_list}).
+%%   2> {ok, _} = holt_registry:register(doc_to_list, <<"hello">>, world).
+%%   3> holt_registry:to_list(doc_to_list) =:= [{<<"hello">>, self(), world}].
+%%   true
+%% '''
 -spec to_list(registry()) -> [{key(), pid(), value()}].
 to_list(Registry) ->
     ?ANSWER(holt_read:list(Registry, terms), [Registry]).
 
-%% @doc Fold over all names, `{Key, Pid, Value}', in no order, without a copy of all of them.
-%% Names that come or go meanwhile may be there or not.
+%% @doc Folds `Fun' over all `{Key, Pid, Value}' entries and returns the final accumulator.
+%%
+%% Entries are read in batches, in no particular order. Concurrent changes may or may not appear.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_fold}).
+%%   2> {ok, _} = holt_registry:register(doc_fold, [{a, 1}, {b, 2}]).
+%%   3> holt_registry:fold(doc_fold, fun({_, _, Value}, Sum) -> Sum + Value end, 0).
+%%   3
+%% '''
 -spec fold(registry(), fun(({key(), pid(), value()}, Acc) -> Acc), Acc) -> Acc.
 fold(Registry, Fun, Acc) when is_function(Fun, 2) ->
     case holt_read:fold(Registry, terms, Fun, Acc) of
@@ -509,22 +741,51 @@ fold(Registry, Fun, Acc) when is_function(Fun, 2) ->
 fold(Registry, Fun, Acc) ->
     ?BADARG(not_a_fold, [Registry, Fun, Acc]).
 
-%% @doc The names of which the key is a binary that begins so, in no order.
+%% @doc Returns the `{Key, Pid, Value}' entries whose key is a binary that starts with `Prefix'.
+%%
+%% This compares keys in native code and is much faster than {@link select/2}.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_prefix}).
+%%   2> {ok, _} = holt_registry:register(doc_prefix,
+%%          [{<<"user:1">>, undefined}, {<<"page:1">>, undefined}]).
+%%   3> holt_registry:prefix(doc_prefix, <<"user:">>) =:= [{<<"user:1">>, self(), undefined}].
+%%   true
+%% '''
 -spec prefix(registry(), binary()) -> [{binary(), pid(), value()}].
 prefix(Registry, Prefix) when is_binary(Prefix) ->
     ?ANSWER(holt_read:list(Registry, {terms, Prefix}), [Registry, Prefix]);
 prefix(Registry, Prefix) ->
     ?BADARG(not_a_binary, [Registry, Prefix]).
 
-%% @doc What a match specification of clauses `{{Key, Pid, Value}, Guards, Body}' says of all
-%% names, in no order.
+%% @doc Runs an ETS match specification over all `{Key, Pid, Value}' entries and returns the
+%% results.
 %%
-%% One that names its keys, without variables, looks at those alone.
+%% A specification whose keys contain no variables reads only those keys. Any other scans the
+%% registry, and may or may not see concurrent changes. An invalid specification raises `badarg'.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_select}).
+%%   2> {ok, _} = holt_registry:register(doc_select, {user, 1}, sleeps).
+%%   3> {ok, _} = holt_registry:register(doc_select, {user, 2}, works).
+%%   4> {ok, _} = holt_registry:register(doc_select, other, works).
+%%   5> holt_registry:select(doc_select, [{{{user, '$1'}, '_', works}, [], ['$1']}]).
+%%   [2]
+%% '''
 -spec select(registry(), ets:match_spec()) -> [term()].
 select(Registry, Spec) ->
     ?ANSWER(holt_read:select(Registry, Spec), [Registry, Spec]).
 
-%% @doc Of how many names does a match specification say `true'?
+%% @doc Returns the number of entries for which a match specification returns `true'. See
+%% {@link select/2}.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_count_select}).
+%%   2> {ok, _} = holt_registry:register(doc_count_select, [{a, 1}, {b, 2}, {c, 3}]).
+%%   3> Spec = [{{'_', '_', '$1'}, [{'>', '$1', 1}], [true]}].
+%%   4> holt_registry:count_select(doc_count_select, Spec).
+%%   2
+%% '''
 -spec count_select(registry(), ets:match_spec()) -> non_neg_integer().
 count_select(Registry, Spec) ->
     ?ANSWER(holt_read:count_select(Registry, Spec), [Registry, Spec]).
@@ -532,27 +793,49 @@ count_select(Registry, Spec) ->
 %%--------------------------------------------------------------------
 %% Data of the registry itself
 
-%% @doc What has been put under this key for the registry as a whole?
+%% @doc Reads the registry's metadata under `Key'. Returns `{ok, Value}', or `error' if there is
+%% none.
 %%
-%% Data are read on this node and found on all members, a moment after they were put.
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_meta,
+%%          meta => [{custom_key, <<"custom_value">>}]}).
+%%   2> holt_registry:meta(doc_meta, custom_key).
+%%   {ok, <<"custom_value">>}
+%%   3> holt_registry:meta(doc_meta, unknown_key).
+%%   error
+%% '''
 -spec meta(registry(), key()) -> {ok, value()} | error.
 meta(Registry, Key) ->
     ?ANSWER(holt_meta:get(Registry, Key), [Registry, Key]).
 
-%% @doc Put data of the registry itself, for all its members.
+%% @doc Stores `Value' under `Key' in the registry's metadata, which is replicated to all members.
 %%
-%% They belong to no process and stay when a node goes, as long as there is another member.  Of
-%% two that are put at the same time all members have the later one.  What is in the option
-%% `meta' is put at the start of the registry, and gives way to what this function has put before
-%% or puts later; of two starts with other data the later one counts.
+%% Metadata belongs to no process and outlives the node that wrote it. Of concurrent writes, the
+%% last wins. The `meta' option supplies defaults, which never overwrite a value stored by this
+%% function.
 %%
-%% The first data start a map (`holt_crdt') beside the registry, on each member.  `not_started':
-%% that cannot be done while the application holt is stopped.
+%% Returns `ok', or `{error, {not_started, holt}}' if the application is stopped.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_put_meta}).
+%%   2> holt_registry:put_meta(doc_put_meta, custom_key, <<"custom_value">>).
+%%   ok
+%%   3> holt_registry:meta(doc_put_meta, custom_key).
+%%   {ok, <<"custom_value">>}
+%% '''
 -spec put_meta(registry(), key(), value()) -> ok | {error, {not_started, holt}}.
 put_meta(Registry, Key, Value) ->
     ?ANSWER(holt_meta:put(Registry, Key, Value), [Registry, Key, Value]).
 
-%% @doc Take data of the registry itself away, on all members.
+%% @doc Deletes `Key' from the registry's metadata on all members, and returns `ok'.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_delete_meta, meta => [{custom_key, 1}]}).
+%%   2> holt_registry:delete_meta(doc_delete_meta, custom_key).
+%%   ok
+%%   3> holt_registry:meta(doc_delete_meta, custom_key).
+%%   error
+%% '''
 -spec delete_meta(registry(), key()) -> ok.
 delete_meta(Registry, Key) ->
     ?ANSWER(holt_meta:delete(Registry, Key), [Registry, Key]).
@@ -560,7 +843,19 @@ delete_meta(Registry, Key) ->
 %%--------------------------------------------------------------------
 %% Waiting and watching
 
-%% @doc Wait until somebody has this name.
+%% @doc Waits until a process is registered under `Key', and returns `{Pid, Value}'.
+%%
+%% Returns `{error, timeout}' after `Timeout' milliseconds, which may be `infinity'. It does not
+%% poll, and leaves no message in the caller's mailbox.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_await}).
+%%   2> holt_registry:await(doc_await, leader, 0).
+%%   {error, timeout}
+%%   3> {ok, _} = holt_registry:register(doc_await, leader, 1).
+%%   4> holt_registry:await(doc_await, leader, 5000) =:= {self(), 1}.
+%%   true
+%% '''
 -spec await(registry(), key(), timeout()) -> {pid(), value()} | {error, timeout}.
 await(Registry, Key, Timeout) ->
     ?ANSWER(holt_events:await(Registry, Key, Timeout), [Registry, Key, Timeout]).
@@ -570,19 +865,60 @@ await(Registry, Key, Timeout) ->
 subscribe(Registry, What) ->
     ?ANSWER(holt_events:subscribe(Registry, names, What, #{}), [Registry, What]).
 
-%% @doc Be told of changes: of all names, of one, or of those whose key is a binary that
-%% begins so.
+%% @doc Subscribes the calling process to changes of names, and returns a reference.
+%%
+%% The second argument selects the names: `all', `{key, Key}' or `{prefix, Binary}'. The caller
+%% receives `{holt, Ref, Token, Events}', where `Events' is a list of maps, oldest first. Their
+%% `type' is one of:
+%%
+%% <ul>
+%% <li>`registered', `updated', `unregistered': a name changed. The map also has `key', `pid',
+%%     `value', `previous' (the former `{Pid, Value}' or `undefined') and `reason' (`user', `down',
+%%     `conflict', `given_away', `member' or `unknown').</li>
+%% <li>`member_down', `member_up': all `count' names of `member' became hidden or visible. No events
+%%     follow for the individual names.</li>
+%% <li>`missed': events were dropped, for example because the subscriber was slow. Reread the
+%%     registry.</li>
+%% </ul>
+%%
+%% == Options ==
+%%
+%% <ul>
+%% <li>`initial': if `true' (default), existing names are sent too, marked `initial => true'.</li>
+%% <li>`from': the `Token' of the last message processed, to resume after it.</li>
+%% </ul>
+%%
+%% See the subscription guide (docs/guides/events.md).
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_subscribe}).
+%%   2> Ref = holt_registry:subscribe(doc_subscribe, {key, <<"hello">>}).
+%%   3> {ok, _} = holt_registry:register(doc_subscribe, <<"hello">>, world).
+%%   4> receive {holt, Ref, _, [#{type := Type, key := Key, value := Value}]} ->
+%%          {Type, Key, Value} end.
+%%   {registered, <<"hello">>, world}
+%%   5> holt_registry:unsubscribe(doc_subscribe, Ref).
+%%   ok
+%% '''
 -spec subscribe(registry(), all | {key, key()} | {prefix, binary()}, map() | list()) ->
     reference().
 subscribe(Registry, What, Options) ->
     ?ANSWER(holt_events:subscribe(Registry, names, What, Options), [Registry, What, Options]).
 
-%% @doc No longer.  Messages that are on their way are taken out of the mailbox.
+%% @doc Cancels a subscription, removes its messages from the caller's mailbox and returns `ok'.
 -spec unsubscribe(registry(), reference()) -> ok.
 unsubscribe(Registry, Ref) ->
     ?ANSWER(holt_events:unsubscribe(Registry, Ref), [Registry, Ref]).
 
-%% @doc Wait until all members that are present hold what this node has registered by now.
+%% @doc Waits until every present member has all earlier writes of this node.
+%%
+%% Returns `ok', or `{error, timeout}' after `Timeout' milliseconds.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_sync_barrier}).
+%%   2> holt_registry:sync_barrier(doc_sync_barrier, 5000).
+%%   ok
+%% '''
 -spec sync_barrier(registry(), timeout()) -> ok | {error, timeout}.
 sync_barrier(Registry, Timeout) ->
     case holt_deadline:timeout_ms(Timeout) of
@@ -590,23 +926,30 @@ sync_barrier(Registry, Timeout) ->
         Ms -> ?ANSWER(holt_write:barrier(Registry, Ms), [Registry, Timeout])
     end.
 
-%% @doc Why does this process have this name?
+%% @doc Returns a map that describes the state of `Key' on this node, for debugging.
 %%
 %% <ul>
-%% <li>`owner', `value', `member', `actor', `birth', `stamp', `time': who has it, since when
-%%     by the clock that decides conflicts, and by UTC; `owner' is `undefined', and there is
-%%     nothing else of these, when nobody has it. Where keys are duplicate, of the first.</li>
-%% <li>`siblings': the other rows of the key in order of rank, each with the same and
-%%     `standby', `early', `visible': the next one takes over when the owner goes.</li>
-%% <li>`last_conflict': the last one about this name that a process of this node has lost, or
-%%     `none'.</li>
-%% <li>`lag': for each peer, how many changes of this node it has not acknowledged.</li>
+%% <li>`owner': the holder's pid, or `undefined'. With duplicate keys, the first entry's.</li>
+%% <li>`value', `member', `time': the holder's value, its member, and the UTC time of
+%%     registration.</li>
+%% <li>`actor', `birth', `stamp': the incarnation, sequence number and timestamp that rank it.</li>
+%% <li>`siblings': the other claims, in the order in which they would take over.</li>
+%% <li>`last_conflict': the last conflict that a local process lost for the key, or `none'.</li>
+%% <li>`lag': per peer, the number of local changes that it has not acknowledged.</li>
 %% </ul>
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_explain}).
+%%   2> {ok, _} = holt_registry:register(doc_explain, <<"hello">>, world).
+%%   3> #{value := Value, siblings := []} = holt_registry:explain(doc_explain, <<"hello">>).
+%%   4> Value.
+%%   world
+%% '''
 -spec explain(registry(), key()) -> holt_explain:explanation().
 explain(Registry, Key) ->
     ?ANSWER(holt_explain:explain(Registry, Key), [Registry, Key]).
 
-%% @doc The same for a human reader.
+%% @doc Returns the result of {@link explain/2} as readable text. The third argument must be `text'.
 -spec explain(registry(), key(), text) -> iodata().
 explain(Registry, Key, text = Form) ->
     holt_explain:text(?ANSWER(holt_explain:explain(Registry, Key), [Registry, Key, Form]));

@@ -1,28 +1,25 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc On which member does a key belong?
+%% @doc Consistent hashing of keys to weighted members.
+%%
+%% Rings with the same members and weights give the same answers on every node, in whatever order
+%% they were built. A member's share of the keys is proportional to its weight. Adding or removing a
+%% member moves only the keys that it gains or loses.
+%%
+%% A ring is an immutable term that you can store, send and compare. It does not follow the cluster;
+%% build one from {@link holt_cluster:beam_members/1} to hash over an instance's members. A lookup
+%% takes time linear in the number of members.
+%%
+%% The hash is not keyed, so a client that chooses keys can choose their owner. An invalid argument
+%% raises `badarg'.
 %%
 %% ```
-%%   Ring = holt_ring:new(['a@host', 'b@host', {'c@host', 3}]),
-%%   holt_ring:owner(Ring, {user, 7})          %% 'c@host', with three of five keys
-%%   holt_ring:owners(Ring, {user, 7}, 2)      %% and who owns it when that one is gone
+%%   1> Ring = holt_ring:new([a@host, b@host, {c@host, 3}]).
+%%   2> holt_ring:owner(Ring, {user, 7}).
+%%   c@host
 %% '''
-%%
-%% Whoever has a ring of the same members with the same weights gets the same answers, on every
-%% node, whatever order they came in.  When a member comes it takes its share of the keys from the
-%% others, when it goes its share falls to them, and no other key moves.  A member owns as many
-%% keys as its weight is of the sum of all weights.
-%%
-%% Members and keys are any terms that hold no fun, compared as by `=:='.  A ring is a value:
-%% nothing runs behind it, it is kept, sent, stored and compared like any other term, and two are
-%% equal that have the same members with the same weights.  It knows nothing of nodes that come and
-%% go; those of an instance are {@link holt_cluster:beam_members/1}.
-%%
-%% Who chooses the keys can choose their owner, too: do not leave that to strangers where it
-%% matters.
-%%
-%% Cost: `owner/2' O(members), 2 ns for each; `new/1', `add/3' and `remove/2' make a new ring.  How
-%% it is done: `include/holt/ring.h'.
 -module(holt_ring).
+
+-compile({parse_transform, holt_doc}).
 
 -include("holt_badarg.hrl").
 
@@ -38,12 +35,16 @@
 }).
 
 -opaque ring() :: #ring{}.
-%% Any term without funs.
+%% A ring.
+
 -type member() :: term().
-%% Any term without funs.
+%% Any term without functions. Members are compared with `=:='.
+
 -type key() :: term().
-%% From 0, with which a member owns nothing, to 4294967295.
+%% Any term without functions.
+
 -type weight() :: non_neg_integer().
+%% An integer from 0 to 4,294,967,295. A member of weight 0 owns no keys.
 
 -define(WEIGHT_MAX, 16#ffffffff).
 -define(IS_WEIGHT(Weight), is_integer(Weight) andalso Weight >= 0 andalso Weight =< ?WEIGHT_MAX).
@@ -53,11 +54,15 @@
 new() ->
     new([]).
 
-%% @doc A ring of these members.
+%% @doc Returns a ring of the given members or `{Member, Weight}' pairs.
 %%
-%% A member without a weight weighs 1.  A pair of anything and a number is a member with its
-%% weight; for a member that is itself such a pair give its weight, too, or use {@link add/2}.  Of
-%% one who is there twice the last weight counts.
+%% The default weight is 1, and a repeated member gets its last weight. A pair that ends in a number
+%% is always read as a member and its weight, so give such a member an explicit weight.
+%%
+%% ```
+%%   1> holt_ring:members(holt_ring:new([{a, 3}])).
+%%   [{a, 3}]
+%% '''
 -spec new([member() | {member(), weight()}]) -> ring().
 new(Members) ->
     ?ANSWER(build_list(Members, #{}), [Members]).
@@ -79,7 +84,12 @@ build_list(_, _) ->
 add(Ring, Member) ->
     ?ANSWER(put_member(Ring, Member, 1), [Ring, Member]).
 
-%% @doc The ring with this member, too; with this weight, if it was there.
+%% @doc Adds `Member' to the ring, or changes its weight.
+%%
+%% ```
+%%   1> holt_ring:members(holt_ring:add(holt_ring:new([a]), a, 2)).
+%%   [{a, 2}]
+%% '''
 -spec add(ring(), member(), weight()) -> ring().
 add(Ring, Member, Weight) ->
     ?ANSWER(put_member(Ring, Member, Weight), [Ring, Member, Weight]).
@@ -92,14 +102,26 @@ put_member(#ring{version = 1}, _, _) ->
 put_member(_, _, _) ->
     {invalid, not_a_ring}.
 
-%% @doc The ring without this member; the same, if it was not there.
+%% @doc Removes `Member' from the ring, if present.
+%%
+%% ```
+%%   1> holt_ring:members(holt_ring:remove(holt_ring:new([a, b]), a)).
+%%   [{b, 1}]
+%% '''
 -spec remove(ring(), member()) -> ring().
 remove(#ring{version = 1} = Ring, Member) ->
     ?ANSWER(build(maps:remove(Member, weights(Ring))), [Ring, Member]);
 remove(Ring, Member) ->
     ?BADARG(not_a_ring, [Ring, Member]).
 
-%% @doc The member that owns this key; `undefined' if none has any weight.
+%% @doc Returns the member that owns `Key', or `undefined' if no member has a positive weight.
+%%
+%% ```
+%%   1> holt_ring:owner(holt_ring:new([a, {b, 0}]), <<"key">>).
+%%   a
+%%   2> holt_ring:owner(holt_ring:new(), <<"key">>).
+%%   undefined
+%% '''
 -spec owner(ring(), key()) -> member() | undefined.
 owner(#ring{version = 1, members = Members, slots = Slots} = Ring, Key) ->
     case holt_nif:owner(Members, Slots, Key) of
@@ -110,8 +132,15 @@ owner(#ring{version = 1, members = Members, slots = Slots} = Ring, Key) ->
 owner(Ring, Key) ->
     ?BADARG(not_a_ring, [Ring, Key]).
 
-%% @doc The first members in line for this key, each once: the owner, who would own it without that
-%% one, and so on.  Fewer than asked for, if fewer have any weight.
+%% @doc Returns up to `Max' distinct members for `Key': its owner, then the fallback owners in
+%% order.
+%%
+%% Members of weight 0 are left out.
+%%
+%% ```
+%%   1> holt_ring:owners(holt_ring:new([a@host, b@host, {c@host, 3}]), {user, 7}, 2).
+%%   [c@host, a@host]
+%% '''
 -spec owners(ring(), key(), Max :: non_neg_integer()) -> [member()].
 owners(#ring{version = 1, members = Members, slots = Slots} = Ring, Key, Max) when
     is_integer(Max), Max >= 0
@@ -123,7 +152,7 @@ owners(#ring{version = 1} = Ring, Key, Max) ->
 owners(Ring, Key, Max) ->
     ?BADARG(not_a_ring, [Ring, Key, Max]).
 
-%% @doc All members with their weights: what {@link new/1} makes the same ring of.
+%% @doc Returns the `{Member, Weight}' pairs, from which {@link new/1} builds the same ring.
 -spec members(ring()) -> [{member(), weight()}].
 members(#ring{version = 1, members = Members, slots = Slots}) ->
     lists:zip(tuple_to_list(Members), [Weight || <<_:64, Weight:32/little>> <= Slots]);

@@ -1,44 +1,43 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.Cluster do
   @moduledoc """
-  Who takes part in an instance, and how it is.
+  Manages and inspects the members of an instance.
 
-  What is read here is what this node knows; no call but `join/2` asks another node. An
-  instance that this node does not run raises `ArgumentError`.
+  An instance is a registry, group scope, map or supervisor, and a member is one node's part of it.
+  By default, every connected node that runs an instance of the same name is a member. The
+  `:members` option or `set_members/3` restricts the instance to a list.
 
-  An instance with `members: :auto`, the default, has as members the connected nodes that run
-  an instance of its name. One that is given a list, at its start or by `set_members/3`, has
-  exactly those. A node that does not run the instance never gets its data.
+  Read functions return this node's view and contact no other node. A function raises
+  `ArgumentError` if an argument is invalid or the instance is not running on this node.
+
+  See the [clustering guide](docs/guides/clustering.md).
   """
 
-  @typedoc "The name of an instance, and a node that runs it."
+  @typedoc "One node's part of an instance: the instance's name there, and the node."
   @type member :: {name :: atom(), node()}
 
   @typedoc """
-  A member as you may write it: `:"name@host"` is the instance of the same name on that node,
-  an atom without `@` an instance of that name on this node.
+  A member, or an abbreviation for one. A node name means the instance of the same name on that
+  node. An atom without `@` means the instance of that name on this node.
   """
   @type member_like :: member() | atom()
 
-  @typedoc "What Horde also takes for an instance: the pid of its root process."
+  @typedoc "A member, or as in Horde, the pid of an instance's root process."
   @type horde :: member_like() | pid()
 
   @typedoc """
-  One actor of a member: a member that was ended and started again is another one.
+  The state of one incarnation of a member.
 
-    * `:actor` - 0: in the list, and never seen
-    * `:state` - `:present`: it is there. `:suspect`: we have just lost it, and ask the
-      others; nothing changes meanwhile. `:paused`: the application holt is stopped there,
-      and its names are hidden until it is back. `:absent`: nobody who is connected to us
-      reaches it, and its names are hidden
-    * `:contact` - how we know. `:direct`: we are connected to it. `:vouched`: others are,
-      who say so
-    * `:voucher` - the member that passes its names on to us, while it does
-    * `:absent_ms` - for how long it has been absent, at least; else 0
-    * `:shown` - its names are found here. False for one that is back, until we have caught
-      up with it
-    * `:names` - how many names it has, hidden or not
-    * `:version` - the last of its changes that we hold
+    * `:state` - `:present`; `:suspect` while other members probe it after a disconnect; `:absent`
+      if none reaches it; or `:paused` while its holt application is stopped.
+    * `:contact` - `:self`, `:direct`, `:vouched` if only other members reach it, or `:none`.
+    * `:voucher` - the member that relays its changes, or `:undefined`.
+    * `:actor` - the id of the incarnation, or 0 for a listed member that was never seen.
+    * `:absent_ms` - a lower bound on how long it has been absent, or 0.
+    * `:shown` - whether its names are visible. A returning member's are hidden until they are up to
+      date.
+    * `:names` - the number of its entries, visible or not.
+    * `:version` - the sequence number of its last change that this node has applied.
   """
   @type member_info :: %{
           member: member(),
@@ -53,20 +52,19 @@ defmodule Holt.Cluster do
         }
 
   @typedoc """
-  A member that we have been greeted by, over a link that we think is there.
+  The replication state of a directly connected member.
 
-    * `:state` - `:busy`: its link takes no more for the moment. `:connecting`: there is no
-      session, because its replica process is missing
-    * `:lag` - how many of our changes it has not acknowledged: `:version` less `:acked`
-    * `:acked`, `:version` - the last of our changes that it has acknowledged, and the last
-      there is
-    * `:lag_ms` - for how long the oldest of them has waited, as far as the link goes back;
-      `:lag_bytes` - of their keys and values, at most
-    * `:in_flight_bytes` - sent and not acknowledged
-    * `:protocol` - version of the protocol that is spoken with it
-    * `:clock_ms` - its clock less ours, in milliseconds, when it said so last
-    * `:in_sync` - whether it held what we hold now, when it said so last
-    * `:refused` - how often what it sent was refused, by kind; kinds that have occurred
+    * `:state` - `:up`; `:busy` if the connection is congested; or `:connecting` if there is no
+      session.
+    * `:version`, `:acked` - the sequence numbers of the last local change, and of the last one that
+      the peer has acknowledged.
+    * `:lag`, `:lag_ms`, `:lag_bytes` - the number of unacknowledged changes, the age of the oldest,
+      and an upper bound on their size.
+    * `:in_flight_bytes` - the bytes sent but not acknowledged.
+    * `:protocol` - the wire protocol version in use.
+    * `:clock_ms` - the peer's clock minus the local clock, at its last report.
+    * `:in_sync` - whether it last reported the same data as this node holds.
+    * `:refused` - counts of its refused messages, by kind.
   """
   @type peer_info :: %{
           member: member(),
@@ -84,11 +82,12 @@ defmodule Holt.Cluster do
         }
 
   @doc """
-  The members, this node's own included.
+  Returns the sorted members of an instance, including this node's.
 
-  With `members: :auto` those that are present: to which this node is connected, for which
-  others vouch that they are, and, for the moment that it takes to ask them, those that were
-  just lost. With a list exactly those of the list, whether they are there or not.
+  With `members: :auto`, these are the present and suspect members. With a member list, they are the
+  listed ones, whether present or not.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Members)
       iex> Holt.Cluster.members(Doc.Members) == [{Doc.Members, node()}]
@@ -98,9 +97,17 @@ defmodule Holt.Cluster do
   defdelegate members(instance), to: :holt_cluster
 
   @doc """
-  All members that this node knows, also those that are not here now.
+  Returns a `t:member_info/0` for every known member, including absent ones.
 
-  Absent ones are forgotten after `:forget_after_ms`, or by `evict/2`.
+  The second argument must be `:all`. An absent member that is not in a member list is forgotten
+  after `:forget_after_ms`, or by `evict/2`.
+
+  ## Examples
+
+      iex> {:ok, _} = Holt.Registry.start_link(name: Doc.AllMembers)
+      iex> [%{state: state, contact: contact}] = Holt.Cluster.members(Doc.AllMembers, :all)
+      iex> {state, contact}
+      {:present, :self}
   """
   @spec members(instance :: atom(), :all) :: [member_info()]
   defdelegate members(instance, all), to: :holt_cluster
@@ -117,23 +124,22 @@ defmodule Holt.Cluster do
   defdelegate beam_members(instance), to: :holt_cluster
 
   @doc """
-  Say who the members are: these and nobody else.
+  Replaces the member list of an instance on all its members. `:auto` removes the list.
 
-  `members/1` answers so when this returns; the other members are told, and of two such lists
-  the later one counts. A member that is not in it keeps its own names and is alone. `:auto`
-  in place of the list: whoever is connected and runs the instance.
+  The change applies locally at once and spreads to the other members. Concurrent changes merge per
+  member, and the last write wins. A removed member keeps its own names and continues alone.
 
-  Nothing is waited for, so the timeout, which is there for those who come from Horde, means
-  nothing.
+  Returns `:ok`, `{:error, :timeout}` if the local replica does not respond, or
+  `{:error, :no_instance}` if it stops during the call. The third argument exists for compatibility
+  with Horde and is ignored.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.SetMembers)
-      iex> Holt.Cluster.set_members(Doc.SetMembers, [Doc.SetMembers, :"app@db1.example.org"])
+      iex> Holt.Cluster.set_members(Doc.SetMembers, [Doc.SetMembers, Doc.OtherMember])
       :ok
-      iex> Holt.Cluster.members(Doc.SetMembers) == [
-      ...>   {Doc.SetMembers, :"app@db1.example.org"},
-      ...>   {Doc.SetMembers, node()}
-      ...> ]
-      true
+      iex> for {name, _node} <- Holt.Cluster.members(Doc.SetMembers), do: name
+      [Doc.OtherMember, Doc.SetMembers]
   """
   @spec set_members(instance :: atom(), [member_like()] | :auto, timeout()) ::
           :ok | {:error, :timeout | :no_instance}
@@ -142,9 +148,15 @@ defmodule Holt.Cluster do
   end
 
   @doc """
-  Put two clusters of instances together: the members of both are the members of each.
+  Merges two instances, so that they share their members and data.
 
-  The instances may have different names, and both may be on this node.
+  The other instance may have a different name, and may be on this node. The result has a member
+  list, so later nodes must join explicitly.
+
+  Returns `:ok`, or `{:error, reason}` with `{:no_instance, node}`, `{:unreachable, node}`,
+  `:timeout`, or `{:excluded, node}` if a node filter excludes either node.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.JoinLeft)
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.JoinRight)
@@ -158,9 +170,7 @@ defmodule Holt.Cluster do
           :ok | {:error, :timeout | {:no_instance | :unreachable | :excluded, node()}}
   defdelegate join(instance, other), to: :holt_cluster
 
-  @doc """
-  As Horde has it: `true`, or `false` when the other one cannot be reached.
-  """
+  @doc "Merges two instances as `join/2` does, and returns whether it succeeded, as in Horde 0.2."
   @spec join_hordes(instance :: horde(), other :: horde(), timeout()) :: boolean()
   def join_hordes(instance, other, timeout \\ 5_000) do
     case member(other, timeout) do
@@ -183,28 +193,42 @@ defmodule Holt.Cluster do
   defp name(instance), do: instance
 
   @doc """
-  End being a member: the others are told, and the instance goes on alone, with its own names.
+  Detaches this node's member from the instance.
+
+  The member keeps its own names and continues alone, and the others forget it. A supervisor first
+  moves its children to the other members. Use `join/2` or `set_members/3` to return. The results
+  are those of `set_members/3`.
+
+  ## Examples
+
+      iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Leaver)
+      iex> Holt.Cluster.leave(Doc.Leaver)
+      :ok
   """
   @spec leave(instance :: atom()) :: :ok | {:error, :timeout | :no_instance}
   defdelegate leave(instance), to: :holt_cluster
 
-  @doc "Same as `leave/1`, as Horde calls it."
+  @doc "Detaches this node's member as `leave/1` does. This is its name in Horde 0.2."
   @spec leave_hordes(instance :: horde()) :: :ok | {:error, :timeout | :no_instance}
   def leave_hordes(instance), do: instance |> name() |> leave()
 
   @doc """
-  Wait until the instance is ready for use.
+  Waits until this node's member has synchronized with the cluster.
 
-    * `:members` - so many members are present, this one included, and their names are found
-      here
-    * `:quorum` - `:majority` of the members is, and theirs are: of the list, or, where there
-      is none, of those that are known
-    * `:settle` - for so many milliseconds nobody new has come, and the names of all that are
-      present are found here
-    * `:timeout` (5,000) - for so long at most, in milliseconds
+  Returns `:ok` once all given conditions hold, `{:error, :timeout}`, or `{:error, :no_instance}` if
+  the instance stops. Without a condition, it uses `:settle` with the instance's `:settle_ms`, which
+  also succeeds on a node that is alone.
 
-  All that is asked for has to be true at once. Without any it is `:settle`, with the
-  `:settle_ms` of the instance.
+  ## Options
+
+    * `:members` - the number of members, including this one, that must be present and synchronized.
+    * `:quorum` - `:majority` to wait for a majority of the member list or, without a list, of the
+      voters.
+    * `:settle` - milliseconds during which no member has joined, with all present members
+      synchronized.
+    * `:timeout` - the longest wait in milliseconds, or `:infinity`. Defaults to 5,000.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.AwaitReady)
       iex> Holt.Cluster.await_ready(Doc.AwaitReady, members: 1)
@@ -229,49 +253,77 @@ defmodule Holt.Cluster do
   defdelegate await_import(timeout), to: :holt_cluster
 
   @doc """
-  Forget a member that is absent now, and not after `:forget_after_ms`.
+  Forgets an absent member without waiting for `:forget_after_ms`.
 
-  It no longer counts where a majority is asked for. If it comes back it is a member again.
-  A node stands for all members on it, and every node forgets the member's data for itself.
+  The argument is a member, a node for all its members, or `:absent` for every absent member and
+  voter. Returns `:ok`, `{:error, :present}` if the member is not absent, or `{:error, :not_found}`.
+  An evicted member that returns becomes a member again.
 
-  `:absent` evicts every absent member and voter. It restores the quorum after half or more of the
-  voters have crashed. If they are only partitioned, both sides then have a quorum.
+  The member's vote is released on all connected nodes, which restores the quorum after half or more
+  of the voters have crashed. Evict only nodes that are dead: if they are merely partitioned, both
+  sides then have a quorum. Hidden names are freed only on the calling node.
+
+  ## Examples
+
+      iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Evict)
+      iex> Holt.Cluster.evict(Doc.Evict, node())
+      {:error, :present}
   """
   @spec evict(instance :: atom(), node() | member() | :absent) ::
           :ok | {:error, :present | :not_found}
   defdelegate evict(instance, node), to: :holt_cluster
 
   @doc """
-  What the members of a supervisor that are present say of themselves, see `attributes/2`.
+  Returns a map from each present member of a supervisor to its attributes; see `attributes/2`.
 
-  One that is drained weighs 0, and so does a daemon.
+  A drained member and a `holtd` have weight 0.
   """
   @spec attributes(supervisor :: atom()) :: %{member() => :holt_cluster.attributes()}
   defdelegate attributes(supervisor), to: :holt_cluster
 
   @doc """
-  Change what this member of a supervisor says of itself; what is not named stays.
+  Changes the placement attributes of this node's member of a supervisor, and returns `:ok`.
 
-    * `:weight` (1) - its share of the children, beside those of the others. With 0 it gives away
-      what it has; with more, one that was drained takes children again
-    * `:labels` (`%{}`) - a map of at most 1,000 bytes, for a `Holt.DistributionStrategy` to read
+  Attributes that are not given keep their values. An invalid attribute raises `ArgumentError`.
 
-  Anything else raises `ArgumentError`, and so does an instance that is no supervisor.
+    * `:weight` - the member's relative share of the children, from 0. Defaults to 1. Weight 0 moves
+      its children away, and a positive weight lets a drained member take children again.
+    * `:labels` - a map of at most 1,000 encoded bytes, which a `Holt.DistributionStrategy` can
+      read.
+
+  ## Examples
+
+      iex> {:ok, _} = Holt.Supervisor.start_link(name: Doc.Weighted)
+      iex> :ok = Holt.Cluster.attributes(Doc.Weighted, weight: 3)
+      iex> Holt.Cluster.attributes(Doc.Weighted) == %{{Doc.Weighted, node()} => %{weight: 3, labels: %{}}}
+      true
   """
   @spec attributes(supervisor :: atom(), :holt_cluster.new_attributes()) :: :ok
   defdelegate attributes(supervisor, attributes), to: :holt_cluster
 
-  @doc "The other members that are linked to this one, and how far each has come."
+  @doc """
+  Returns a `t:peer_info/0` for each other member that is directly connected.
+
+  ## Examples
+
+      iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Peers)
+      iex> Holt.Cluster.peers(Doc.Peers)
+      []
+  """
   @spec peers(instance :: atom()) :: [peer_info()]
   defdelegate peers(instance), to: :holt_cluster
 
   @doc """
-  Do all members hold the same names, as far as this node has heard?
+  Returns `true` if every peer has acknowledged all local changes and last reported the same data.
 
-  True when each peer has acknowledged all our changes, and held at its last word what we
-  hold now; with no peer it is true. False while a peer is missing. Members compare what
-  they hold every `:vector_interval_ms`, so after a change it takes about as long to become
-  true again.
+  It is `true` without peers, and `false` while a peer has no session. Members report every
+  `:vector_interval_ms`, so it can stay `false` for that long after a change.
+
+  ## Examples
+
+      iex> {:ok, _} = Holt.Registry.start_link(name: Doc.InSync)
+      iex> Holt.Cluster.in_sync(Doc.InSync)
+      true
   """
   @spec in_sync(instance :: atom()) :: boolean()
   defdelegate in_sync(instance), to: :holt_cluster
@@ -294,37 +346,26 @@ defmodule Holt.Cluster do
   defdelegate info(), to: :holt_cluster
 
   @doc """
-  What this node's copy of an instance holds, in numbers.
+  Returns a map of statistics about the local replica of an instance.
 
-    * `:member`, `:actor`, `:creation`, `:version` - who we are, and our last change
-    * `:count` - names in sight; `:memory_bytes` - native memory of this copy
-    * `:actors` - the writers we know of. Copies with equal `:actor` and `:version` hold the
-      same names and have the same `:fingerprint`
-    * `:peers` - the links, those to nodes that have not answered included; `:in_sync` - see
-      `in_sync/1`
-    * `:refused` - what others sent in a form that is not allowed, by kind
-    * `:conflicts` - names that processes of this node have lost; `:mixed_rules` - conflicts
-      between members that have other rules for them
-    * `:contests` - names that a function of `:conflict` has given to one of two, here;
-      `:contests_failed` - and those for which it failed; `:losers_killed` - processes that
-      had lost a name and did not end in `:conflict_grace_ms`
-    * `:asks` - questions whether somebody reaches a member that we have lost; `:probes` -
-      sent to find out for others; `:vouches` - that others gave us; `:vouches_lapsed` - and
-      did not renew, or withdrew
-    * `:forwarded`, `:forwarded_bytes` - changes of others that were passed on to those who
-      do not hear them; `:flaps` - members that came and went, and were made to wait before
-      they were shown again
-    * `:gaps`, `:duplicates` - messages that came before their time, or again
-    * `:repairs`, `:repairs_served`, `:stalls` - copies asked for anew, copies given to
-      others, and repairs given up, and begun again, because they did not get on
-    * `:backwards` - members that came back with less of their own names than was known
-      here; all of theirs is fetched again
-    * `:diverged` - how often a peer told of an equal version with unequal names; a copy
-      that differs from what its own member says is fetched again
-    * `:kills`, `:ended`, `:adopted`, `:rounds`, of a map - deprecated, always 0
-    * `:stamps_refused`, `:stamps_capped` - stamps of others beyond `:clock_bound_ms`, and
-      our own that were held back to it
-    * `:messages_sent`, `:bytes_sent` and the like - see `Holt.Metrics`
+    * `:member`, `:actor`, `:creation`, `:version` - this member, its incarnation, the node's
+      creation, and the sequence number of its last change.
+    * `:count`, `:memory_bytes` - the visible entries and the native memory in use.
+    * `:actors` - the known writers. Two replicas with the same `:actor` and `:version` have the
+      same `:fingerprint`.
+    * `:peers`, `:in_sync` - the connections, including those without a handshake yet; see
+      `in_sync/1`.
+    * `:refused` - counts of refused messages, by kind.
+
+  The other keys are counters such as `:conflicts`, `:repairs` and `:messages_sent`, which the
+  [metrics reference](docs/reference/observability.md#metrics) defines.
+
+  ## Examples
+
+      iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Statistics)
+      iex> %{count: count, conflicts: conflicts} = Holt.Cluster.info(Doc.Statistics)
+      iex> {count, conflicts}
+      {0, 0}
   """
   @spec info(instance :: atom()) :: %{atom() => term()}
   defdelegate info(instance), to: :holt_cluster

@@ -1,58 +1,50 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.Crdt do
   @moduledoc """
-  A map that a cluster shares: data of your own, which no process has.
+  A replicated, eventually consistent key-value map.
 
-  It is part of the supervision tree of each node that takes part, under the same name:
+  Start a map under the same name on every node. Each member holds all entries in memory, so reads
+  and writes run in the caller and keep working during a netsplit. An entry outlives the node that
+  wrote it, and is lost only with the last member.
 
       children = [
         {Holt.Crdt, name: MyApp.Flags}
       ]
 
-  Reading and putting work on this node's copy, in the calling process; the other members have
-  what was put a moment later:
+  The map is an add-wins, last-write-wins CRDT. Of concurrent writes to a key, the latest wins, and
+  a write survives a concurrent delete. There are no transactions.
+
+  A function raises `ArgumentError` if an argument is invalid, a key or value exceeds the size
+  limits, or the map is not running on this node. Use `Holt.Cluster` to manage the members.
+
+  See the [maps guide](docs/guides/maps.md), which also compares it with DeltaCrdt.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Crdt.start_link(name: MyApp.Flags)
       iex> Holt.Crdt.put(MyApp.Flags, :new_checkout, true)
       iex> Holt.Crdt.get(MyApp.Flags, :new_checkout)
       true
-
-  No call waits for another node, and each goes on while the nodes are cut off from each other.
-  When they meet again all come to have the same:
-
-    * of several values put under a key at the same time, the one that was put last
-    * what was put beside a `delete/2` that had not seen it
-
-  Entries stay when the node that has put them goes, as long as another member has them. They are
-  in memory only: with the last member they are gone.
-
-  Keys are any terms without functions, compared as by `===/2`; values are any terms. Where a map
-  is asked for, the pid of its root process on this node will do. Wrong use raises
-  `ArgumentError`, which says what was wrong. `Holt.Cluster` tells of members, and how they are.
-
-  ## Coming from DeltaCrdt
-
-  `DeltaCrdt.start_link(DeltaCrdt.AWLWWMap, options)` is `start_link/1`, with a name; the others
-  have the names that they have there. `put/3` and `delete/2` return `:ok`. Nodes that run a map of
-  the same name are neighbours without being told. See docs/guides/maps.md.
   """
 
   @typedoc "The name of a map, or the pid of its root process on this node."
   @type name :: atom() | pid()
 
-  @typedoc "Any term without functions."
+  @typedoc "Any term without functions or native records. Keys are compared with `===/2`."
   @type key :: term()
 
   @typedoc "Any term."
   @type value :: term()
 
-  @typedoc "A change, as `:on_diffs` is told."
+  @typedoc "A change, as passed to the `:on_diffs` callback."
   @type diff :: {:put, key(), value()} | {:delete, key()}
 
   @doc """
-  How a supervisor starts a map; for the options see `start_link/1`.
+  Returns a specification to start a map under a supervisor.
 
-  `Holt.Crdt` alone in a list of children is a map that is called `Holt.Crdt`.
+  See `start_link/1` for the options. Without options, the map is named `Holt.Crdt`.
+
+  ## Examples
 
       iex> Holt.Crdt.child_spec(name: MyApp.Flags)
       %{
@@ -69,52 +61,54 @@ defmodule Holt.Crdt do
   end
 
   @doc """
-  Start a map on this node and link to it.
+  Starts a map on this node and links it to the caller.
 
-  Options, as keyword list or map:
+  Returns `{:ok, pid}`, or `{:error, {:already_started, pid}}` if the name is in use. The pid is the
+  map's root process. If it crashes, the local replica is kept for `:orphan_ms` and a restart within
+  that time takes it over.
 
-    * `:name` - an atom, needed; the same on every node that takes part
-    * `:members` - `:auto`, the default: all connected nodes that run this map; or a list of
-      members, see `Holt.Cluster.set_members/3`
-    * `:on_diffs` - a function, or `{module, function, arguments}`, that is called with a list of
-      changes, `[{:put, key, value} | {:delete, key}]`; it comes behind the arguments. It is told
-      all that is there, and then what changes on whatever node, in order. It runs in a process of
-      its own; what it raises is logged
-    * `:settle_ms`, `:orphan_ms`, `:replica_restart_ms`, `:probe_ms`, `:vouch_ms`, `:flap_ms_max`,
-      `:forget_after_ms`, `:clock_bound_ms`, `:vector_interval_ms`, `:window_bytes`,
-      `:message_bytes_max`, `:key_bytes_max`, `:value_bytes_max`, `:subscriber_messages_max` - as of
-      a registry, `Holt.Registry.start_link/1`
+  ## Options
 
-  Others are refused, but for those of DeltaCrdt that mean nothing here.
+    * `:name` - the map's name, an atom. Required.
+    * `:members` - `:auto` (default) for every connected node that runs the map, or a list as for
+      `Holt.Cluster.set_members/3`.
+    * `:on_diffs` - a function that is called with a list of `t:diff/0`: first the existing entries,
+      then each batch of changes from any node, in order. For `{module, function, arguments}`, the
+      list is appended to the arguments. It runs in its own process, and exceptions are logged.
 
-  The pid is that of the root process, registered as `:name`. When it ends with `:normal`,
-  `:shutdown` or `{:shutdown, _}` the map ends here, and the other members keep what it had. When
-  it crashes the map waits for `:orphan_ms`, and goes on when it is started again by then.
+  The [option reference](docs/reference/options.md) adds the options common to all instances, and
+  those of DeltaCrdt that are ignored. An unknown or invalid option raises `ArgumentError`.
 
-      iex> test = self()
-      iex> told = fn diffs -> send(test, diffs) end
-      iex> {:ok, _} = Holt.Crdt.start_link(name: Doc.OnDiffs, on_diffs: told)
-      iex> Holt.Crdt.put(Doc.OnDiffs, "CRDT", "is magic!")
+  ## Examples
+
+      iex> me = self()
+      iex> {:ok, _} = Holt.Crdt.start_link(name: Doc.OnDiffs, on_diffs: &send(me, &1))
+      iex> Holt.Crdt.put(Doc.OnDiffs, "hello", :world)
       iex> receive do diffs -> diffs end
-      [{:put, "CRDT", "is magic!"}]
+      [{:put, "hello", :world}]
   """
   @spec start_link(:holt_crdt.options()) :: Supervisor.on_start()
   defdelegate start_link(options), to: :holt_crdt
 
-  @doc "Stop the map on this node. The other members keep what was put here."
+  @doc """
+  Stops the map on this node and returns `:ok`. The other members keep the entries written here.
+  """
   @spec stop(name(), reason :: term(), timeout()) :: :ok
   defdelegate stop(map, reason \\ :normal, timeout \\ :infinity), to: :holt_crdt
 
   @doc """
-  Make one of this map and others: from now on all have the same entries.
+  Joins this map with other maps, so that all replicate the same entries.
 
-  A neighbour is a node, for the map of the same name there; the name of another map on this node;
-  `{name, node}`; or the pid of the root process of a map, on whatever node. Once is enough, for
-  both directions, and those who are neighbours already stay: to part with one see
-  `Holt.Cluster.set_members/3`. With `[]` this map goes on alone, with what it has.
+  A neighbour is a node (the map of the same name there), the name of another local map,
+  `{name, node}`, or the pid of a map's root process. Call this on one side only. Neighbours
+  accumulate; use `Holt.Cluster.set_members/3` to remove one. With `[]`, this map leaves and keeps
+  its entries.
 
-  One that is not there yet becomes a neighbour when it is. holt connects no nodes: to that of a
-  neighbour there has to be a link. Errors are about pids, whose names are not known.
+  A neighbour that is not running yet joins once it has started and its node is connected. Returns
+  `:ok`, `{:error, :timeout}`, or for a pid that cannot be resolved to a map,
+  `{:error, {:no_instance, node}}` or `{:error, {:unreachable, node}}`.
+
+  ## Examples
 
       iex> {:ok, one} = Holt.Crdt.start_link(name: Doc.One)
       iex> {:ok, other} = Holt.Crdt.start_link(name: Doc.Other)
@@ -132,9 +126,11 @@ defmodule Holt.Crdt do
   ## Entries
 
   @doc """
-  Put a value under a key, in the place of what is there.
+  Stores `value` under `key`, replacing any previous value, and returns `:ok`.
 
-  Every later `get/3` on this node finds it, that of others a moment later.
+  The write is visible on this node at once, and on other members shortly after.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Crdt.start_link(name: Doc.Put)
       iex> Holt.Crdt.put(Doc.Put, "hello", :world)
@@ -146,7 +142,9 @@ defmodule Holt.Crdt do
   defdelegate put(map, key, value), to: :holt_crdt
 
   @doc """
-  The value of a key, or a default if there is none, as from `Map.get/3`.
+  Returns the value under `key` in the local replica, or `default`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Crdt.start_link(name: Doc.Get)
       iex> Holt.Crdt.get(Doc.Get, "hello")
@@ -158,7 +156,9 @@ defmodule Holt.Crdt do
   defdelegate get(map, key, default \\ nil), to: :holt_crdt
 
   @doc """
-  The value of a key, as from `Map.fetch/2`.
+  Returns `{:ok, value}` for `key` in the local replica, or `:error` if there is none.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Crdt.start_link(name: Doc.Fetch)
       iex> Holt.Crdt.put(Doc.Fetch, "hello", nil)
@@ -171,7 +171,9 @@ defmodule Holt.Crdt do
   defdelegate fetch(map, key), to: :holt_crdt, as: :get
 
   @doc """
-  Take a key away, if it is there. What another node puts under it at the same time stays.
+  Deletes `key`, if present, and returns `:ok`. A concurrent write on another node survives.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Crdt.start_link(name: Doc.Delete)
       iex> Holt.Crdt.put(Doc.Delete, "hello", :world)
@@ -184,7 +186,9 @@ defmodule Holt.Crdt do
   defdelegate delete(map, key), to: :holt_crdt
 
   @doc """
-  How many keys are there?
+  Returns the number of keys.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Crdt.start_link(name: Doc.CountKeys)
       iex> Holt.Crdt.count(Doc.CountKeys)
@@ -194,9 +198,11 @@ defmodule Holt.Crdt do
   defdelegate count(map), to: :holt_crdt
 
   @doc """
-  All entries, as a map of Elixir.
+  Returns all entries as a map.
 
-  The entries are read in slices: what comes or goes meanwhile may be there or not.
+  The result is not a snapshot: concurrent changes may or may not appear.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Crdt.start_link(name: Doc.ToMap)
       iex> Holt.Crdt.put(Doc.ToMap, "CRDT", "is magic!")
@@ -206,14 +212,27 @@ defmodule Holt.Crdt do
   @spec to_map(name()) :: %{key() => value()}
   def to_map(map), do: map |> :holt_crdt.to_list() |> Map.new()
 
-  @doc "All entries, in no order, as `{key, value}`."
+  @doc """
+  Returns all `{key, value}` entries in no particular order.
+
+  The result is not a snapshot: concurrent changes may or may not appear.
+
+  ## Examples
+
+      iex> {:ok, _} = Holt.Crdt.start_link(name: Doc.EntryList)
+      iex> Holt.Crdt.put(Doc.EntryList, "hello", :world)
+      iex> Holt.Crdt.to_list(Doc.EntryList)
+      [{"hello", :world}]
+  """
   @spec to_list(name()) :: [{key(), value()}]
   defdelegate to_list(map), to: :holt_crdt
 
   @doc """
-  Calls a function with each `{key, value}` and what it returned before.
+  Folds `fun` over all `{key, value}` entries and returns the final accumulator.
 
-  The entries are read in slices and never copied as a whole.
+  Entries are read in batches, in no particular order. Concurrent changes may or may not appear.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Crdt.start_link(name: Doc.FoldEntries)
       iex> for n <- 1..10, do: Holt.Crdt.put(Doc.FoldEntries, n, n)
@@ -232,16 +251,18 @@ defmodule Holt.Crdt do
   ## Watching
 
   @doc """
-  Tell the calling process what happens to all keys, to one, or to those with a prefix.
+  Subscribes the calling process to changes of entries, and returns a reference.
 
-  It gets `{:holt, ref, token, events}`, in order, with `events` a list of maps:
+  The second argument selects the keys: `:all`, `{:key, key}` or `{:prefix, binary}`. The options
+  are those of `Holt.Registry.subscribe/3`. The caller receives `{:holt, ref, token, events}`, where
+  `events` is a list of maps, oldest first. Their `:type` is one of:
 
-    * `%{type: :put, key: key, value: value}`, with `:previous`, the value before, if there was
-      one, or with `initial: true` if it was there at the beginning
-    * `%{type: :deleted, key: key, previous: value}`
-    * `%{type: :missed}`: more has changed than could be told. Read the map, and go on
+    * `:put` - has `:key` and `:value`, and `:previous` if a value was replaced. An entry that
+      existed before the subscription is marked `initial: true`.
+    * `:deleted` - has `:key` and `:previous`.
+    * `:missed` - events were dropped. Reread the map.
 
-  The options are those of `Holt.Registry.subscribe/3`.
+  ## Examples
 
       iex> {:ok, _} = Holt.Crdt.start_link(name: Doc.SubscribeKeys)
       iex> ref = Holt.Crdt.subscribe(Doc.SubscribeKeys, :all)
@@ -255,22 +276,23 @@ defmodule Holt.Crdt do
           reference()
   defdelegate subscribe(map, what, options \\ []), to: :holt_crdt
 
-  @doc "End a subscription of the calling process; no message of it comes after this."
+  @doc "Cancels a subscription, removes its messages from the caller's mailbox and returns `:ok`."
   @spec unsubscribe(name(), reference()) :: :ok
   defdelegate unsubscribe(map, ref), to: :holt_crdt
 
   ## Without Erlang distribution
 
   @doc """
-  What is to be brought to a map that distribution does not reach; `:none`: nothing, by now.
+  Returns the next delta for a neighbour that you reach over your own transport.
 
-  Whoever has a way to a neighbour, by HTTP, a queue or a serial line, can carry the two maps to the
-  same entries: take deltas here and `merge/2` them there, and the other way round, until both sides
-  have none. They may get lost, come twice or in another order.
+  Returns `{:ok, delta}`, or `:none` if there is nothing to send. The neighbour is the
+  `{name, node}` of the other map. Pass each delta to `merge/2` there, and do the same in the other
+  direction, until both sides return `:none`. Deltas may be lost, duplicated or reordered.
 
-  The neighbour is `{name, node}`, as they are over there. From then on it is a member that is
-  reached this way alone, until nothing has come from it for a minute; then the next delta, either
-  way, makes it one again.
+  The neighbour becomes a member that is reached only in this way. After a minute without a delta
+  from it, it counts as absent until the next one.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Crdt.start_link(name: Doc.Here)
       iex> {:ok, _} = Holt.Crdt.start_link(name: Doc.There)
@@ -283,11 +305,17 @@ defmodule Holt.Crdt do
   defdelegate take_delta(map, neighbour), to: :holt_crdt
 
   @doc """
-  Take in what `take_delta/2` gave for this map elsewhere.
+  Applies a delta that `take_delta/2` produced for this map.
 
-  Any number of times, and in any order. What is refused does no harm: `:stale` is from before the
-  other side began anew, `:not_for_us` is for another map, `:malformed` is no delta. A delta says by
-  itself from whom it is: let in whom you trust.
+  Returns `:ok`, or `{:error, reason}` without changing the map. Common reasons are `:stale` (from
+  an earlier session), `:not_for_us` (for another map), `:malformed` and `:version`. Deltas are not
+  signed, so the transport must authenticate the sender.
+
+  ## Examples
+
+      iex> {:ok, _} = Holt.Crdt.start_link(name: Doc.Merge)
+      iex> Holt.Crdt.merge(Doc.Merge, "not a delta")
+      {:error, :malformed}
   """
   @spec merge(name(), delta :: binary()) :: :ok | {:error, reason :: atom()}
   defdelegate merge(map, delta), to: :holt_crdt

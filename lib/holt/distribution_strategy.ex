@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.DistributionStrategy do
   @moduledoc """
-  A module of your own that says on which member a child runs.
+  A behaviour for choosing the member that runs a child.
 
       defmodule MyApp.OnLarge do
         @behaviour Holt.DistributionStrategy
@@ -20,30 +20,31 @@ defmodule Holt.DistributionStrategy do
 
       {Holt.DynamicSupervisor, name: MyApp.Workers, distribution: MyApp.OnLarge}
 
-  It is asked when a child is started, when its member is gone or is drained, and, with
-  `redistribution: :active`, when members change. While it answers `{:error, reason}` a child that
-  has run before waits; if it raises, or takes five seconds, that child goes to the next member in
-  line, as with `distribution: :uniform`.
+  The strategy is consulted when a child starts, when its member is lost or drained, and with
+  `redistribution: :active`, when the members change. An existing child waits while the strategy
+  returns `{:error, reason}`. If the strategy raises or takes over five seconds, that is logged and
+  the child is placed as with `distribution: :uniform`.
   """
 
-  @typedoc "A module with this behaviour."
+  @typedoc "A module that implements this behaviour."
   @type t :: module()
 
+  @typedoc "A member of the supervisor."
   @type member :: Holt.DynamicSupervisor.Member.t()
 
   @doc """
-  The member that is to start this child, one that is `:alive`.
+  Returns `{:ok, member}` with an `:alive` member that should run the child.
 
-  What else is returned is the answer of `Holt.DynamicSupervisor.start_child/2`.
+  For a new child, `{:error, reason}` becomes the result of `Holt.DynamicSupervisor.start_child/2`.
   """
   @callback choose_node(Supervisor.child_spec(), [member()]) ::
               {:ok, member()} | {:error, reason :: term()}
 
   @doc """
-  Are these members enough for children to run?
+  Returns whether children may run with these members.
 
-  It is asked before a child is started, and twice a second: what runs on a member stops while the
-  answer there is no.
+  It is called before a child starts, and twice a second on every member. A member stops its
+  children while the result is `false`.
   """
   @callback has_quorum?([member()]) :: boolean()
 end

@@ -1,17 +1,29 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.Group do
   @moduledoc """
-  Groups of processes, the same on every node of a cluster.
+  Distributed process groups with per-process metadata.
 
-  A scope of groups is part of the supervision tree of each node that takes part, under the
-  same name:
+  Groups live in a scope. Start the scope under the same name on every node. A process can be in any
+  number of groups, at most once in each. A group exists while it has members. A process leaves all
+  groups when it exits, and is hidden while its node is unreachable.
 
       children = [
         {Holt.Group, name: MyApp.Chat}
       ]
 
-  A process is in as many groups as it likes, in each of them once, with metadata that all
-  nodes see:
+  Each node holds a full replica, so reads and local joins run in the caller and send no message. A
+  change is visible on the caller's node when the call returns, and on other nodes shortly after.
+
+  A scope is a kind of registry, so `Holt.Cluster` and the read functions of `Holt.Registry` accept
+  it. A function raises `ArgumentError` if an argument is invalid or the scope is not running on
+  this node.
+
+  `use Holt.Group` defines an overridable `child_spec/1` for a module that calls `start_link/3`, as
+  `use Holt.Registry` does.
+
+  See the [groups guide](docs/guides/groups.md).
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Group.start_link(name: MyApp.Chat)
       iex> Holt.Group.join(MyApp.Chat, "room 7", self(), %{nick: "ann"})
@@ -20,55 +32,26 @@ defmodule Holt.Group do
       true
       iex> Holt.Group.publish(MyApp.Chat, "room 7", :hello)
       {:ok, 1}
-
-  A group is there as long as somebody is in it: nobody makes one or takes it away. Who ends has
-  left all of its groups, and whoever was on a node that is lost has, too.
-
-  Reading, and joining with a process of this node, work on this node's copy, in the calling
-  process: no call waits for another node. `:ok` means that every later look on this node sees
-  it; the other nodes see it a moment later. What a call costs does not depend on how large the
-  group is, but for what it returns or sends.
-
-  Groups are any terms without functions, compared as by `===/2`. A scope is an instance like a
-  registry with duplicate keys: `Holt.Cluster` and the reading functions of `Holt.Registry`, as
-  `Holt.Registry.select/2`, take it, too. Wrong use raises `ArgumentError`, which says what was
-  wrong.
-
-  docs/guides/groups.md is the guide, by tasks.
-
-  ## A module of your own
-
-      defmodule MyApp.Rooms do
-        use Holt.Group, restart: :transient
-
-        def start_link(_argument), do: Holt.Group.start_link(__MODULE__, [], name: __MODULE__)
-
-        @impl true
-        def init(_argument), do: {:ok, members: :auto}
-      end
-
-  `use Holt.Group` defines `child_spec/1`, which may be overridden; what is written behind it
-  goes into that specification. `init/1` returns `{:ok, options}`, or `:ignore`.
   """
 
   @typedoc "The name of a scope."
   @type scope :: atom()
 
-  @typedoc "Any term without functions."
+  @typedoc "Any term without functions or native records. Groups are compared with `===/2`."
   @type group :: term()
 
-  @typedoc "Any term."
+  @typedoc "The metadata of a group member: any term."
   @type meta :: term()
 
   @typedoc """
-  Why a process could not join.
+  The reason why a process could not join.
 
-    * `:not_alive` - it has ended
-    * `:not_owner` - in a scope with `owner_only: true` only the process itself may
-    * `:no_quorum` - too few members of the scope are present; see the option `quorum`
-    * `{:too_large, bytes, max}` - its metadata
-    * `{:no_instance, node}`, `{:unreachable, node}` - its node does not run the scope, or does
-      not answer
+    * `:not_alive` - the process has exited.
+    * `:not_owner` - the scope has `owner_only: true` and the caller is another process.
+    * `:no_quorum` - fewer nodes are present than the `:quorum` option requires.
+    * `{:too_large, bytes, max}` - the metadata exceeds `:value_bytes_max`.
+    * `{:no_instance, node}` - the scope is not running on the process's node.
+    * `{:unreachable, node}` - that node did not reply in time. The process may have joined.
   """
   @type refusal ::
           :not_alive
@@ -77,18 +60,18 @@ defmodule Holt.Group do
           | {:too_large, bytes :: non_neg_integer(), max :: pos_integer()}
           | {:no_instance | :unreachable, node()}
 
-  @doc """
-  The options of a scope that is started by `start_link/3`.
-  """
+  @doc "Returns the options of a scope started with `start_link/3`, or `:ignore`."
   @callback init(argument :: term()) :: {:ok, :holt_group.options()} | :ignore
 
   @doc false
   defmacro __using__(options), do: Holt.Use.start(__MODULE__, options)
 
   @doc """
-  How a supervisor starts a scope; for the options see `start_link/1`.
+  Returns a specification to start a scope under a supervisor.
 
-  `Holt.Group` alone in a list of children is a scope that is called `Holt.Group`.
+  See `start_link/1` for the options. Without options, the scope is named `Holt.Group`.
+
+  ## Examples
 
       iex> Holt.Group.child_spec(name: MyApp.Chat)
       %{
@@ -105,11 +88,12 @@ defmodule Holt.Group do
   end
 
   @doc """
-  Start a scope on this node and link to it.
+  Starts a scope on this node and links it to the caller.
 
-  Options are those of `Holt.Registry.start_link/1`, as keyword list or map, of which `:name` is
-  needed; there are no `:keys`, and nothing to be in conflict about. The pid is that of the root
-  process, registered as `:name`; what its end means is told there, too.
+  The options and results are those of `Holt.Registry.start_link/1`, except `:keys` and the three
+  conflict options. `:name` is required.
+
+  ## Examples
 
       iex> {:ok, root} = Holt.Group.start_link(name: Doc.GroupStart)
       iex> Process.whereis(Doc.GroupStart) == root
@@ -119,17 +103,18 @@ defmodule Holt.Group do
   defdelegate start_link(options), to: :holt_group
 
   @doc """
-  Start a scope whose options come from `module.init(argument)`.
+  Starts a scope with options computed by `module`.
 
-  `init/1` has the last word: what it returns is put over the options that are given here,
-  which is usually the `:name`.
+  Calls the module's `init/1` with `argument`. If it returns `{:ok, overrides}`, they are merged
+  over `options` and passed to `start_link/1`. If it returns `:ignore`, so does this function.
   """
   @spec start_link(module(), argument :: term(), :holt_group.options()) :: Supervisor.on_start()
   defdelegate start_link(module, argument, options \\ []), to: :holt_group
 
   @doc """
-  Stop the scope on this node. Its processes here are in no group any more, on all nodes; they
-  live on.
+  Stops the scope on this node and returns `:ok`.
+
+  This node's processes leave all groups of the scope and keep running.
   """
   @spec stop(scope(), reason :: term(), timeout()) :: :ok
   defdelegate stop(scope, reason \\ :normal, timeout \\ :infinity), to: :holt_group
@@ -137,11 +122,15 @@ defmodule Holt.Group do
   ## Joining and leaving
 
   @doc """
-  Put a process of any node, or several, into a group, with metadata.
+  Adds a process, or a list of processes, to `group` with the metadata `meta`.
 
-  One that is in the group already has these metadata from now on. Of several each is looked at
-  by itself: those that could join have, and the others are listed with the reason. A process of
-  another node joins there, and is seen here when this returns.
+  The processes may be on any node. Joining again replaces the metadata. For a remote process, the
+  call returns once the change is visible on both nodes.
+
+  Returns `:ok`, or `{:error, reason}` with a `t:refusal/0`. For a list, the error is
+  `{:error, [{pid, reason}]}` and the other processes have joined.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Group.start_link(name: Doc.Join)
       iex> Holt.Group.join(Doc.Join, "room", self(), :first)
@@ -162,7 +151,13 @@ defmodule Holt.Group do
   defdelegate join(scope, group, pid_or_pids, meta \\ nil), to: :holt_group
 
   @doc """
-  Take a process of any node, or several, out of a group.
+  Removes a process, or a list of processes, from `group`.
+
+  Returns `:ok`, or `{:error, reason}` with `:not_in_group`, `:not_owner`, `{:no_instance, node}` or
+  `{:unreachable, node}`. For a list, the error is `{:error, [{pid, reason}]}` and the other
+  processes have left.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Group.start_link(name: Doc.Leave)
       iex> :ok = Holt.Group.join(Doc.Leave, "room", self())
@@ -176,10 +171,15 @@ defmodule Holt.Group do
   defdelegate leave(scope, group, pid_or_pids), to: :holt_group
 
   @doc """
-  Change the metadata of a process of any node.
+  Updates the metadata of `pid` in `group` with `fun`.
 
-  The function gets those it has and runs on the node of the process, and again if somebody
-  changed them meanwhile. What it raises is raised here, and nothing changes.
+  `fun` runs on the node of `pid`, and runs again if the metadata changed concurrently. If it
+  raises, nothing changes and the exception is raised in the caller.
+
+  Returns `{:ok, {pid, new_meta}}`, `{:error, :not_in_group}` if the process is dead or not in the
+  group, or an error with a `t:refusal/0`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Group.start_link(name: Doc.UpdateMember)
       iex> :ok = Holt.Group.join(Doc.UpdateMember, "room", self(), %{typing: false})
@@ -197,12 +197,16 @@ defmodule Holt.Group do
   ## Who is there?
 
   @doc """
-  Who is in this group, and with which metadata? In no order.
+  Returns the `{pid, meta}` pairs of `group` in no particular order, or `[]`.
 
-    * `:limit` - so many at most; `:infinity`, the default. Which ones is not said
-    * `:local` - `true`: only processes of this node
+  The cost depends on the size of the result, not of the group.
 
-  With these it costs what is returned, however large the group is.
+  ## Options
+
+    * `:limit` - the maximum number of pairs, chosen arbitrarily. Defaults to `:infinity`.
+    * `:local` - if `true`, returns only processes on this node. Defaults to `false`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Group.start_link(name: Doc.Members)
       iex> agents = for _ <- 1..5, do: elem(Agent.start_link(fn -> 0 end), 1)
@@ -219,7 +223,9 @@ defmodule Holt.Group do
   def members(scope, group, options), do: :holt_group.members(scope, group, options)
 
   @doc """
-  Is this process, of any node, in this group, and with which metadata?
+  Returns `{pid, meta}` if `pid` is in `group`, or `nil`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Group.start_link(name: Doc.Member)
       iex> Holt.Group.member(Doc.Member, "room", self())
@@ -234,7 +240,9 @@ defmodule Holt.Group do
   end
 
   @doc """
-  Is this process, of any node, in this group?
+  Returns `true` if `pid` is in `group`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Group.start_link(name: Doc.IsMember)
       iex> Holt.Group.is_member(Doc.IsMember, "room", self())
@@ -244,7 +252,9 @@ defmodule Holt.Group do
   defdelegate is_member(scope, group, pid), to: :holt_group
 
   @doc """
-  How many groups are there?
+  Returns the number of groups in the scope.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Group.start_link(name: Doc.GroupCount)
       iex> :ok = Holt.Group.join(Doc.GroupCount, "room", self())
@@ -259,16 +269,20 @@ defmodule Holt.Group do
   @spec count(scope()) :: non_neg_integer()
   defdelegate count(scope), to: :holt_group
 
-  @doc "How many processes are in this group?"
+  @doc "Returns the number of processes in `group`."
   @spec count(scope(), group()) :: non_neg_integer()
   defdelegate count(scope, group), to: :holt_group
 
-  @doc "How many processes of this node are in this group?"
+  @doc "Returns the number of processes in `group` that run on `node`."
   @spec count(scope(), group(), node()) :: non_neg_integer()
   defdelegate count(scope, group, node), to: :holt_group
 
   @doc """
-  All groups, in no order.
+  Returns all groups that have members, in no particular order.
+
+  Concurrent changes may or may not appear.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Group.start_link(name: Doc.Groups)
       iex> for room <- [1, 2, 3], do: Holt.Group.join(Doc.Groups, room, self())
@@ -281,11 +295,15 @@ defmodule Holt.Group do
   ## Messages
 
   @doc """
-  Send a message to all members, the caller included if it is one; how many there are.
+  Sends `message` to every process in `group`, including the caller if it is a member.
 
-  One message goes to each node, and is handed out there. What one process publishes reaches
-  each member in the order in which it was published; a message that it sends to a member of
-  another node itself may overtake that. As with `send/2`, nobody says whether it has arrived.
+  Returns `{:ok, count}` with the number of members known locally. One message travels to each node
+  and is delivered there. Delivery is not acknowledged.
+
+  While connections stay up, each member receives one sender's messages in order. A direct send to a
+  remote member can overtake an earlier published message.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Group.start_link(name: Doc.Publish)
       iex> :ok = Holt.Group.join(Doc.Publish, "room", self())
@@ -297,16 +315,26 @@ defmodule Holt.Group do
   @spec publish(scope(), group(), message :: term()) :: {:ok, non_neg_integer()}
   defdelegate publish(scope, group, message), to: :holt_group
 
-  @doc "Send a message to the members on this node; how many there are."
+  @doc """
+  Sends `message` to the processes in `group` on this node, and returns `{:ok, count}`.
+
+  ## Examples
+
+      iex> {:ok, _} = Holt.Group.start_link(name: Doc.PublishLocal)
+      iex> Holt.Group.publish_local(Doc.PublishLocal, "room", :hello)
+      {:ok, 0}
+  """
   @spec publish_local(scope(), group(), message :: term()) :: {:ok, non_neg_integer()}
   defdelegate publish_local(scope, group, message), to: :holt_group
 
   @doc """
-  Ask all members, as `GenServer.call/3` does, and wait for their answers together.
+  Calls every process in `group` concurrently, as `GenServer.call/3` does, and collects the replies.
 
-  Members that have ended or do not answer in time are in the second list, as are those of a node
-  that does not answer for half a second more, and the caller, if it is a member. No answer that
-  is late or comes twice gets into the caller's mailbox.
+  Returns `{[{pid, reply}], bad_pids}`. `bad_pids` lists the members that exited or did not reply
+  within `timeout` milliseconds, and the caller if it is a member. An unresponsive node adds up to
+  half a second. Late replies are discarded.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Group.start_link(name: Doc.MultiCall)
       iex> {:ok, agent} = Agent.start_link(fn -> 42 end)
@@ -322,11 +350,12 @@ defmodule Holt.Group do
   ## Watching
 
   @doc """
-  Be told who joins and leaves a group, as by OTP's `:pg`; who is in it now.
+  Monitors the membership of `group`, and returns a reference and the current members.
 
-  The messages are `{ref, :join, group, pids}` and `{ref, :leave, group, pids}`, for each process
-  once, also when a node is lost with many of them. `subscribe/3` tells more, and of a lost node
-  in one message.
+  As with OTP's `:pg`, the caller receives `{ref, :join, group, pids}` and
+  `{ref, :leave, group, pids}`. Use `subscribe/3` to get metadata and reasons too.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Group.start_link(name: Doc.Monitor)
       iex> {ref, []} = Holt.Group.monitor(Doc.Monitor, "room")
@@ -339,25 +368,28 @@ defmodule Holt.Group do
   @spec monitor(scope(), group()) :: {reference(), [pid()]}
   defdelegate monitor(scope, group), to: :holt_group
 
-  @doc "The same of all groups."
+  @doc """
+  Monitors all groups as `monitor/2` does, and returns a reference and a map of the current members.
+  """
   @spec monitor_scope(scope()) :: {reference(), %{group() => [pid()]}}
   defdelegate monitor_scope(scope), to: :holt_group
 
   @doc """
-  End what `monitor/2` or `monitor_scope/1` has begun; no message of it comes after this. `false`:
-  it had ended.
+  Cancels a monitor and removes its messages from the caller's mailbox.
+
+  Returns `:ok`, or `false` if there is no such monitor.
   """
   @spec demonitor(scope(), reference()) :: :ok | false
   defdelegate demonitor(scope, ref), to: :holt_group
 
   @doc """
-  Tell the calling process what happens in all groups, in one, or in those with a prefix.
+  Subscribes the calling process to changes of groups, and returns a reference.
 
-  It gets `{:holt, ref, token, events}`, as with `Holt.Registry.subscribe/3`, which has the
-  options, too; but what happens to a process is told as
+  The second argument selects the groups: `:all`, `{:group, group}` or `{:prefix, binary}`. The
+  options and messages are those of `Holt.Registry.subscribe/3`, except that the event types are
+  `:joined`, `:updated` and `:left`, with `:group` and `:meta` in place of `:key` and `:value`.
 
-      %{type: :joined | :updated | :left, group: group, pid: pid, meta: meta,
-        previous: {pid, meta} | :undefined, reason: reason}
+  ## Examples
 
       iex> {:ok, _} = Holt.Group.start_link(name: Doc.GroupSubscribe)
       iex> ref = Holt.Group.subscribe(Doc.GroupSubscribe, {:group, "room"})
@@ -373,7 +405,7 @@ defmodule Holt.Group do
           reference()
   defdelegate subscribe(scope, what, options \\ []), to: :holt_group
 
-  @doc "End a subscription of the calling process; no message of it comes after this."
+  @doc "Cancels a subscription, removes its messages from the caller's mailbox and returns `:ok`."
   @spec unsubscribe(scope(), reference()) :: :ok
   defdelegate unsubscribe(scope, ref), to: :holt_group
 end

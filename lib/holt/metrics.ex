@@ -1,22 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.Metrics do
   @moduledoc """
-  All instances of this node in numbers: for Prometheus, or for whatever you collect with.
+  Collects the metrics of all instances on this node, as terms or for Prometheus.
 
       get "/metrics" do
         conn |> put_resp_content_type("text/plain") |> send_resp(200, Holt.Metrics.text())
       end
 
-  A counter grows from 0 when the instance starts. A daemon tells the same by the same names
-  (`holt metrics`). docs/reference/observability.md has all of them.
+  Counters start at 0 with their instance. For a `holtd`, the command `holt metrics` prints the same
+  metrics. The [metrics reference](docs/reference/observability.md#metrics) lists them.
   """
 
   @typedoc """
-  One number.
+  One value of a metric.
 
-    * `:help` - what is counted
-    * `:labels` - `:name`, that of the instance; then nothing, or `:member_name` and
-      `:member_node`, whom the number is about, or what else tells it from others
+  The label `:name` identifies the instance. Per-member samples add `:member_name` and
+  `:member_node`, and some metrics add a label such as `:state` or `:kind`.
   """
   @type sample :: %{
           name: atom(),
@@ -28,7 +27,9 @@ defmodule Holt.Metrics do
         }
 
   @doc """
-  All numbers, those of one metric together.
+  Returns the current samples of all instances, grouped by metric.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Metrics)
       iex> {:ok, _} = Holt.Registry.register(Doc.Metrics, "hello", :world)
@@ -42,9 +43,10 @@ defmodule Holt.Metrics do
   defdelegate collect(), to: :holt_metrics
 
   @doc """
-  The same as text, as Prometheus reads it.
+  Returns the samples of `collect/0` in the Prometheus text format.
 
-  Names begin with `holt_`, those of counters end in `_total`.
+  Metric names have the prefix `holt_`, and counters the suffix `_total`. Serve the result as
+  `text/plain; version=0.0.4`.
   """
   @spec text() :: String.t()
   defdelegate text(), to: :holt_metrics

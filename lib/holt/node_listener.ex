@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.NodeListener do
   @moduledoc """
-  Keeps the members of an instance to the nodes that are visible from here.
+  Keeps an instance's member list equal to the visible nodes, as `Horde.NodeListener` does.
 
-  `members: :auto`, the default, needs no help: members are the connected nodes that run the
-  instance. This is for those who want its list to be exactly `Node.list()` and this node, whether
-  they run it or not, as Horde has it; hidden nodes are out then.
+  The default, `members: :auto`, needs no listener. Use this module only if the list must contain
+  every visible node, whether or not it runs the instance. That excludes hidden nodes such as
+  `holtd`.
 
       children = [
         {Holt.Registry, name: MyApp.Registry},
@@ -14,14 +14,16 @@ defmodule Holt.NodeListener do
   """
   use GenServer
 
-  @doc "Start one for the instance of this name, which runs."
+  @doc "Starts a listener for `instance`, which must be running, and links it to the caller."
   @spec start_link(instance :: atom()) :: GenServer.on_start()
   def start_link(instance) do
     GenServer.start_link(__MODULE__, instance, name: Module.concat(instance, NodeListener))
   end
 
   @doc """
-  The members that there are to be now.
+  Returns a member of `instance` for this node and for each visible node.
+
+  ## Examples
 
       iex> {MySup, node()} in Holt.NodeListener.make_members(MySup)
       true

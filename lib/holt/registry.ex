@@ -1,16 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.Registry do
   @moduledoc """
-  Names for processes, the same on every node of a cluster.
+  A distributed, eventually consistent process registry.
 
-  A registry is part of the supervision tree of each node that takes part, under the same
-  name:
+  Start a registry under the same name on every node. Each node holds a full replica, so lookups and
+  local registrations run in the caller and send no message. A change is visible on the caller's
+  node when the call returns, and on other nodes shortly after. A name is removed when its process
+  exits, and hidden while its node is unreachable.
 
       children = [
         {Holt.Registry, name: MyApp.Registry, keys: :unique}
       ]
 
-  Names are given by `:via`, as with Elixir's own `Registry`, and found from all nodes:
+  ## Using a via tuple
+
+  `{:via, Holt.Registry, {registry, key}}` works wherever OTP accepts a process name. The form
+  `{registry, key, value}` also stores a value.
 
       iex> {:ok, _} = Holt.Registry.start_link(name: MyApp.Registry, keys: :unique)
       iex> name = {:via, Holt.Registry, {MyApp.Registry, "agent 7"}}
@@ -19,27 +24,24 @@ defmodule Holt.Registry do
       iex> Agent.get(name, & &1)
       1
 
-  `{:via, Holt.Registry, {MyApp.Registry, key, value}}` registers a value with it.
+  ## Name conflicts
 
-  Reading and registering work on this node's copy, in the calling process: no call waits
-  for another node unless it says so. `{:ok, _}` means that every later lookup on this node
-  sees it; the other nodes see it a moment later. A name goes with its process, and the names
-  of a node with the node.
+  Two nodes can register the same key during a netsplit, or within one network delay of each other.
+  All nodes then pick the same winner. By default that is the newer registration, unless its node
+  had not yet synchronized with any peer. The loser receives the exit signal `{:shutdown,
+  {:name_conflict, {key, value}, registry,
+  winner}}`, so a `:transient` child is not restarted. With `keys: :duplicate`, a key holds any
+  number of entries and there are no conflicts.
 
-  When two nodes have given a name to two processes, which can happen before they hear of
-  each other, all nodes choose the same one, the newer; but a name that was given before its
-  node had met any other gives way. The other process exits with the reason
-  `{:shutdown, {:name_conflict, {key, value}, registry, winner}}`: a `:transient` child is
-  not started again by its supervisor then, which is what you want, since the name is taken.
+  ## Errors
 
-  With `keys: :duplicate` a key may have any number of entries, also several of one process,
-  and there are no conflicts.
+  A function raises `ArgumentError` if an argument is invalid or the registry is not running on this
+  node. An operation on a remote process is forwarded to its node and can return
+  `{:error, {:no_instance, node}}` if the registry is not running there, or
+  `{:error, {:unreachable, node}}` if there is no reply within 5 seconds. In the second case it may
+  still take effect.
 
-  Keys are any terms without functions, compared as by `===/2`. Wrong use raises
-  `ArgumentError`, which says what was wrong. What differs from Elixir's `Registry`, and from
-  `Horde.Registry`, is told in docs/compat.md.
-
-  ## A module of your own
+  ## Module-based registries
 
       defmodule MyApp.Names do
         use Holt.Registry, restart: :transient
@@ -52,55 +54,53 @@ defmodule Holt.Registry do
         def init(_argument), do: {:ok, keys: :unique, members: :auto}
       end
 
-  `use Holt.Registry` defines `child_spec/1`, which may be overridden; what is written behind
-  it goes into that specification. `init/1` returns `{:ok, options}`, or `:ignore`.
+  `use Holt.Registry` defines an overridable `child_spec/1` and merges its options into it.
 
-  ## Listeners
-
-  As with Elixir's `Registry`, the processes registered as `listeners: [name, ...]` are told
-  `{:register, registry, key, pid, value}` and `{:unregister, registry, key, pid}`; here for
-  the processes of all nodes. `subscribe/3` can do more.
+  See the [registry guide](docs/guides/registry.md) for more, and the [compatibility
+  table](docs/compat.md) for differences from other registries.
   """
 
   @typedoc "The name of a registry."
   @type registry :: atom()
 
-  @typedoc "Any term without functions."
+  @typedoc "Any term without functions or native records. Keys are compared with `===/2`."
   @type key :: term()
 
-  @typedoc "Any term."
+  @typedoc """
+  Any term. A node whose OTP release cannot decode a value reads it as `{:holt_encoded, bytes}`.
+  """
   @type value :: term()
 
-  @typedoc "What stands behind `{:via, Holt.Registry, ...}`."
+  @typedoc "The last element of a via tuple."
   @type name :: {registry(), key()} | {registry(), key(), value()}
 
-  @typedoc "What a value may look like: a pattern of `:ets.match_spec/0` for the value alone."
+  @typedoc "An ETS match pattern for a value."
   @type match_pattern :: atom() | term()
 
-  @typedoc "Conditions for it, as in `:ets.match_spec/0`."
+  @typedoc "The guards of an ETS match specification."
   @type guards :: [term()]
 
-  @typedoc "A match specification over `{key, pid, value}`."
+  @typedoc "An ETS match specification over `{key, pid, value}`."
   @type spec :: [{match_pattern :: term(), guards(), body :: [term()]}]
 
-  @typedoc "Another node was needed, and does not run this registry, or does not answer."
+  @typedoc "The failure of an operation that was forwarded to another node."
   @type elsewhere :: {:no_instance | :unreachable, node()}
 
-  @typedoc "How far a subscriber has come; for `subscribe/3` only."
+  @typedoc "A subscriber's position in the change log; see `subscribe/3`."
   @type token :: term()
 
-  @doc """
-  The options of a registry that is started by `start_link/3`.
-  """
+  @doc "Returns the options of a registry started with `start_link/3`, or `:ignore`."
   @callback init(argument :: term()) :: {:ok, :holt_registry.options()} | :ignore
 
   @doc false
   defmacro __using__(options), do: Holt.Use.start(__MODULE__, options)
 
   @doc """
-  How a supervisor starts a registry; for the options see `start_link/1`.
+  Returns a specification to start a registry under a supervisor.
 
-  `Holt.Registry` alone in a list of children is a registry that is called `Holt.Registry`.
+  See `start_link/1` for the options. Without options, the registry is named `Holt.Registry`.
+
+  ## Examples
 
       iex> Holt.Registry.child_spec(name: MyApp.Registry)
       %{
@@ -117,53 +117,43 @@ defmodule Holt.Registry do
   end
 
   @doc """
-  Start a registry on this node and link to it.
+  Starts a registry on this node and links it to the caller.
 
-  Options, as keyword list or map:
+  Returns `{:ok, pid}`, or `{:error, {:already_started, pid}}` if the name is in use. The pid is the
+  registry's root process. If it exits with `:normal`, `:shutdown` or `{:shutdown, _}`, this node's
+  names are removed from the cluster. After any other exit they are kept for `:orphan_ms`, and a
+  restart with the same options within that time takes them over.
 
-    * `:name` - an atom, needed; the same on every node that takes part
-    * `:keys` - `:unique`, the default, or `:duplicate`; or `:group`, a scope of `Holt.Group`
-    * `:members` - `:auto`, the default: all connected nodes that run this registry; or a
-      list of members, see `Holt.Cluster.set_members/3`
-    * `:listeners` - names of processes that are told what is registered and unregistered,
-      or a module with syn's callbacks
-    * `:conflict` - who keeps a name that two have: `:keep_newest`, the default,
-      `:keep_oldest`, or `{module, function}`, which is asked
-    * `:conflict_exit` - how the other one goes: `:wrapped`, the default, with the reason
-      `{:shutdown, {:name_conflict, {key, value}, registry, winner}}`, `:bare`, without
-      `:shutdown`, or `:none`: it lives on without the name
-    * `:owner_only` - `true`: only a process itself may give it a name or take it away
-    * `:quorum` - how many members, this one included, have to be present for a name to be
-      given: `:none`, the default, `:majority`, or a number
-    * `:meta` - data of the registry itself, see `put_meta/3`
-    * `:settle_ms` (1,000) - how long a registry that meets nobody waits until it is ready
-    * `:conflict_grace_ms` (5,000) - a process that has lost its name and traps exits is
-      killed after this
-    * `:orphan_ms` (10,000) - how long the names wait after the root process has crashed,
-      until the registry is started again
-    * `:replica_restart_ms` (2,000) - how long other nodes wait for a crashed replica
-      process before they hide its names
-    * `:probe_ms` (500) - silence of a member that is asked whether it reaches another one
-      counts as a no
-    * `:vouch_ms` (2,000) - its yes is good for so long, unless it is renewed
-    * `:flap_ms_max` (30,000) - the longest that a member which comes and goes is made to
-      wait before its names are shown again
-    * `:forget_after_ms` (86,400,000) - absent members are forgotten after this
-    * `:clock_bound_ms` (5,000) - how far ahead another node's clock is believed
-    * `:vector_interval_ms` (1,000) - how often members compare what they hold
-    * `:window_bytes` (262,144) - unacknowledged bytes per member
-    * `:message_bytes_max` (65,536; at most 262,144) - size of a message
-    * `:key_bytes_max` (8,192; at most 65,535), `:value_bytes_max` (1,048,576; at most
-      16,777,216) - larger ones are refused on this node
-    * `:subscriber_messages_max` (500) - who has more messages in its mailbox is told nothing
-      more of what it has subscribed to, until it has at most half as many
+  ## Options
 
-  Others are refused.
+    * `:name` - the registry's name, an atom. Required, and the same on every node.
+    * `:keys` - `:unique` (default), `:duplicate`, or `:group` for a `Holt.Group` scope.
+    * `:members` - `:auto` (default) for every connected node that runs the registry, or a list as
+      for `Holt.Cluster.set_members/3`.
+    * `:node_allow`, `:node_deny` - filters for the nodes that may be members. They default to the
+      application settings.
+    * `:conflict` - the winner of a name conflict: `:keep_newest` (default), `:keep_oldest`, or
+      `{module, function}` for a custom resolver.
+    * `:conflict_exit` - the loser's exit signal: `:wrapped` (default) in `{:shutdown, _}`, `:bare`,
+      or `:none` to leave it running without the name.
+    * `:conflict_grace_ms` - the time before a loser that traps exits is killed. Defaults to 5,000.
+    * `:owner_only` - if `true`, only a process itself may change its registrations; other callers
+      get `{:error, :not_owner}`. Defaults to `false`.
+    * `:quorum` - the members that must be present to register a name: `:none` (default),
+      `:majority` or a number.
+    * `:listeners` - names of local processes that receive `{:register, registry, key, pid, value}`
+      and `{:unregister, registry, key, pid}` for all nodes, or a module with syn's callbacks.
+    * `:meta` - default metadata, as a map or a list of pairs; see `put_meta/3`.
+    * `:settle_ms` - how long a starting member waits for peers. Defaults to 1,000.
+    * `:orphan_ms` - how long names survive a crash of the root process. Defaults to 10,000.
+    * `:key_bytes_max`, `:value_bytes_max` - limits on the encoded size of a key and a value. They
+      default to 8,192 and 1,048,576.
 
-  The pid is that of the root process, registered as `:name`. When it ends with `:normal`,
-  `:shutdown` or `{:shutdown, _}`, the registry ends here and its names go, on all nodes.
-  When it crashes, or its parent does, they wait for `:orphan_ms`; started again by then
-  with the same options, the registry goes on with them.
+  The [option reference](docs/reference/options.md) adds the options that tune replication and
+  failure detection, and those of other libraries that are ignored. An unknown or invalid option
+  raises `ArgumentError`.
+
+  ## Examples
 
       iex> {:ok, root} = Holt.Registry.start_link(name: Doc.Start, keys: :duplicate)
       iex> {:error, {:already_started, ^root}} = Holt.Registry.start_link(name: Doc.Start)
@@ -174,10 +164,10 @@ defmodule Holt.Registry do
   defdelegate start_link(options), to: :holt_registry
 
   @doc """
-  Start a registry whose options come from `module.init(argument)`.
+  Starts a registry with options computed by `module`.
 
-  `init/1` has the last word: what it returns is put over the options that are given here,
-  which is usually the `:name`.
+  Calls the module's `init/1` with `argument`. If it returns `{:ok, overrides}`, they are merged
+  over `options` and passed to `start_link/1`. If it returns `:ignore`, so does this function.
   """
   @spec start_link(module(), argument :: term(), :holt_registry.options()) ::
           Supervisor.on_start()
@@ -188,17 +178,33 @@ defmodule Holt.Registry do
   @spec init(:holt_registry.options()) :: {:ok, :holt_registry.options()}
   def init(options), do: {:ok, options}
 
-  @doc "Stop the registry on this node. Its names here go, on all nodes; the processes live on."
+  @doc """
+  Stops the registry on this node and returns `:ok`.
+
+  This node's names are removed from the cluster. Their processes keep running.
+
+  ## Examples
+
+      iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Stop)
+      iex> Holt.Registry.stop(Doc.Stop)
+      :ok
+  """
   @spec stop(registry(), reason :: term(), timeout()) :: :ok
   defdelegate stop(registry, reason \\ :normal, timeout \\ :infinity), to: :holt_registry
 
   ## Giving names
 
   @doc """
-  Give a name to the calling process.
+  Registers the calling process under `key` with `value`.
 
-  With unique keys `:already_registered` is also the answer when the caller itself has the
-  name. With duplicate keys each call makes another entry.
+  Returns `{:ok, replica}`, where `replica` is the pid of the local replica process. With duplicate
+  keys, every call adds an entry. The errors are:
+
+    * `{:already_registered, pid}` - the key is unique and taken, possibly by the caller.
+    * `:no_quorum` - fewer members are present than the `:quorum` option requires.
+    * `{:too_large, bytes, max}` - the value exceeds `:value_bytes_max`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Register)
       iex> {:ok, _} = Holt.Registry.register(Doc.Register, "hello", :world)
@@ -215,16 +221,20 @@ defmodule Holt.Registry do
   defdelegate register(registry, key, value), to: :holt_registry
 
   @doc """
-  Give a name, and say to whom and who has to know.
+  Registers a local or remote process under `key`, and optionally waits for replication.
 
-    * `:pid` - a process of this node or another one, instead of the caller; on another
-      node this waits until the name is visible here
-    * `:sync` - `:none`, the default; `:quorum` or `:all`: wait until so many of the present
-      members have it
-    * `:timeout` (5,000) - how long in milliseconds to wait for another node. With
-      `{:error, :timeout}` the name is given; not everybody is known to have it
+  For a remote process, the call returns once the name is visible on both nodes. Besides the errors
+  of `register/3`, it can return `:not_alive`, `:not_owner`, `{:no_instance, node}`,
+  `{:unreachable, node}` and `:timeout`. After `{:error, :timeout}` the name is still registered.
 
-  A dead process gets `{:error, :not_alive}`.
+  ## Options
+
+    * `:pid` - the process to register. Defaults to the caller.
+    * `:sync` - `:none` (default), `:all` to wait until every present member has the name, or
+      `:quorum` to wait for as many as the `:quorum` option requires, by default a majority.
+    * `:timeout` - how long to wait for other nodes, in milliseconds. Defaults to 5,000.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.RegisterFor)
       iex> {:ok, agent} = Agent.start_link(fn -> 0 end)
@@ -237,10 +247,15 @@ defmodule Holt.Registry do
   defdelegate register(registry, key, value, options), to: :holt_registry
 
   @doc """
-  Give the calling process several names, each with its value.
+  Registers the calling process under each key of a list of `{key, value}` pairs.
 
-  Each name is looked at by itself: those that could be given are, and the others are told.
-  The answer is `{:ok, replica}` when all were.
+  Returns `{:ok, replica}` if all succeed. Otherwise returns `{:error, [{key, reason}]}` with the
+  reasons of `register/3`; the other keys stay registered.
+
+  As in Horde 0.2, any other argument is a single key with the value `nil`, and the result is
+  `{:ok, self()}`. If a key can be `[]` or a list of pairs, use `register/3`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.RegisterAll)
       iex> {:ok, _} = Holt.Registry.register(Doc.RegisterAll, [{:a, 1}, {:b, 2}])
@@ -250,9 +265,6 @@ defmodule Holt.Registry do
       true
       iex> Enum.sort(Holt.Registry.keys(Doc.RegisterAll, self()))
       [:a, :b, :c]
-
-  What is not a list of pairs is one name, without a value, and the answer is `{:ok, self()}`,
-  as in Horde 0.2. If a key can be `[]` or a list of pairs, use `register/3`.
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.RegisterOne)
       iex> Holt.Registry.register(Doc.RegisterOne, "one") == {:ok, self()}
@@ -274,13 +286,19 @@ defmodule Holt.Registry do
   defp pairs?(rest), do: rest == []
 
   @doc """
-  Unregisters a key, or each key of a list.
+  Unregisters `key`, or each key of a list.
 
-  If your keys can be lists, use `unregister_key/2` or `unregister_keys/2` instead.
+  With unique keys, the name is removed from whichever process holds it, and that process keeps
+  running. For a remote holder, the call returns once the removal is visible locally. With duplicate
+  keys, only the caller's entries are removed.
 
-  With unique keys it is taken from whoever has it; its process lives on and keeps its other
-  names. A name of another node is removed there; then this waits until it is gone here, too.
-  With duplicate keys the caller's own entries go.
+  Returns `:ok`, also for an unknown key, or `{:error, :not_owner}` if `:owner_only` forbids it.
+
+  A list counts as one key only while it is registered. Otherwise each element is unregistered, so a
+  second `unregister(registry, ["lobby", "ann"])` removes `"lobby"` from any process. If your keys
+  can be lists, use `unregister_key/2` or `unregister_keys/2`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Unregister)
       iex> {:ok, _} = Holt.Registry.register(Doc.Unregister, "hello", :world)
@@ -290,9 +308,6 @@ defmodule Holt.Registry do
       :ok
       iex> Holt.Registry.keys(Doc.Unregister, self())
       []
-
-  A list counts as one key only while it is registered. Otherwise each element is unregistered,
-  so a second `unregister(registry, ["lobby", "ann"])` removes `"lobby"` from any process.
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.UnregisterAll)
       iex> {:ok, _} = Holt.Registry.register(Doc.UnregisterAll, [{:a, 1}, {:b, 2}, {~c"a b", 3}])
@@ -345,7 +360,11 @@ defmodule Holt.Registry do
   defdelegate unregister_keys(registry, keys), to: :holt_registry
 
   @doc """
-  Take those entries of the caller's away whose value matches; see `match/4`.
+  Unregisters the caller's entries under `key` whose value matches `pattern` and `guards`.
+
+  Returns `:ok`. See `match/4` for the patterns.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.UnregisterMatch, keys: :duplicate)
       iex> {:ok, _} = Holt.Registry.register(Doc.UnregisterMatch, "hello", :world)
@@ -360,10 +379,15 @@ defmodule Holt.Registry do
   defdelegate unregister_match(registry, key, pattern, guards \\ []), to: :holt_registry
 
   @doc """
-  Hand a name, with its value, to another process, of this node or another one.
+  Transfers the name `key` and its value to `pid`, which may be on any node.
 
-  It is one step, although a third node may see the one go a moment before it sees the other
-  come. The process that had the name lives on without it.
+  The previous holder keeps running. The name is never free on the nodes of the two processes, but a
+  third node may briefly see no holder.
+
+  Returns `:ok`, or `{:error, reason}` with `:not_found` if the key is not registered, `:changed` if
+  it changed hands during the call, or a reason of `register/4`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.GiveAway)
       iex> {:ok, _} = Holt.Registry.register(Doc.GiveAway, :leader, :since_monday)
@@ -377,10 +401,16 @@ defmodule Holt.Registry do
   defdelegate give_away(registry, key, pid), to: :holt_registry
 
   @doc """
-  Let the calling process stand by: when the holder of the name goes, it takes over.
+  Makes the calling process a standby for `key`: it gets the name, with `value`, when the holder
+  goes.
 
-  Of several the one that came first is next. When nobody has the name, the caller gets it at
-  once. `unregister/2` takes the name from its holder only.
+  If the key is free, the caller gets it at once. Of several standbys, the oldest is first. A
+  standby receives no message when it takes over; use `subscribe/3` for that.
+
+  Returns `:ok`, or an error as for `register/3`. `unregister/2` removes only the holder. To
+  withdraw, the standby calls `:holt_registry.unregister_name/1`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Standby)
       iex> {:ok, agent} = Agent.start(fn -> 0 end)
@@ -399,9 +429,12 @@ defmodule Holt.Registry do
   ## Finding names
 
   @doc """
-  Who has this name, and with which value?
+  Returns the `{pid, value}` pairs registered under `key` in the local replica, or `[]`.
 
-  With unique keys there is one pair at most.
+  With unique keys there is at most one. The result never contains a dead local process, but may
+  contain a remote process that has just exited.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Lookup)
       iex> Holt.Registry.lookup(Doc.Lookup, "hello")
@@ -414,7 +447,9 @@ defmodule Holt.Registry do
   defdelegate lookup(registry, key), to: :holt_registry
 
   @doc """
-  The process behind a via tuple, or `:undefined`, as in Horde 0.2.
+  Returns the pid registered under a via tuple, or `:undefined`, as in Horde 0.2.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.LookupVia)
       iex> Holt.Registry.lookup({:via, Holt.Registry, {Doc.LookupVia, "hello"}})
@@ -423,12 +458,14 @@ defmodule Holt.Registry do
   @spec lookup({:via, module(), name()}) :: pid() | :undefined
   def lookup({:via, _module, name}), do: :holt_registry.whereis_name(name)
 
-  @doc "Same as `lookup/1`."
+  @doc "Returns the pid registered under a via tuple, or `:undefined`. Same as `lookup/1`."
   @spec whereis({:via, module(), name()}) :: pid() | :undefined
   def whereis({:via, _module, name}), do: :holt_registry.whereis_name(name)
 
   @doc """
-  Does anybody have this name?
+  Returns `true` if any process is registered under `key`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.IsRegistered)
       iex> Holt.Registry.is_registered(Doc.IsRegistered, "hello")
@@ -438,7 +475,11 @@ defmodule Holt.Registry do
   defdelegate is_registered(registry, key), to: :holt_registry
 
   @doc """
-  The names of a process, of this node or another one; duplicate ones once for each entry.
+  Returns the keys of `pid`, which may be on any node, in no particular order.
+
+  With duplicate keys, a key appears once per entry.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Keys)
       iex> {:ok, _} = Holt.Registry.register(Doc.Keys, "hello", :world)
@@ -449,7 +490,9 @@ defmodule Holt.Registry do
   defdelegate keys(registry, pid), to: :holt_registry
 
   @doc """
-  The values that a process has under a key.
+  Returns the values that `pid` has registered under `key`, or `[]`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Values, keys: :duplicate)
       iex> {:ok, _} = Holt.Registry.register(Doc.Values, "hello", 1)
@@ -463,9 +506,12 @@ defmodule Holt.Registry do
   defdelegate values(registry, key, pid), to: :holt_registry
 
   @doc """
-  Wait until somebody has this name; at most for so many milliseconds, or `:infinity`.
+  Waits until a process is registered under `key`, and returns `{pid, value}`.
 
-  It does not ask again and again, and leaves no message behind.
+  Returns `{:error, :timeout}` after `timeout` milliseconds, which may be `:infinity`. It does not
+  poll, and leaves no message in the caller's mailbox.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Await)
       iex> Holt.Registry.await(Doc.Await, :leader, 0)
@@ -480,9 +526,15 @@ defmodule Holt.Registry do
   ## Values
 
   @doc """
-  Change the value of a name of the calling process; `:error` when it has no such name.
+  Updates the value that the calling process has registered under `key`.
 
-  The function runs here, and again if somebody changed the value meanwhile.
+  Returns `{new_value, old_value}`, or `:error` if the caller does not hold the key. The registry
+  must have unique keys.
+
+  `fun` runs in the caller, and runs again if the value changed concurrently. If it returns the same
+  value, nothing is written and no event is sent.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Update)
       iex> {:ok, _} = Holt.Registry.register(Doc.Update, "hello", 1)
@@ -496,9 +548,13 @@ defmodule Holt.Registry do
   defdelegate update_value(registry, key, fun), to: :holt_registry
 
   @doc """
-  Change the value of a name of that process, of this node or another one.
+  Updates the value that `pid`, which may be on any node, has registered under `key`.
 
-  The function runs on its node. What it raises is raised here, and nothing changes.
+  `fun` runs on the node of `pid`. If it raises, the value is unchanged and the exception is raised
+  in the caller. The results are those of `update_value/3`, plus `{:error, :not_owner}` and the
+  errors of remote operations.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.UpdateOf)
       iex> {:ok, agent} = Agent.start_link(fn -> 0 end)
@@ -511,10 +567,12 @@ defmodule Holt.Registry do
   defdelegate update_value(registry, key, pid, fun), to: :holt_registry
 
   @doc """
-  Those who have this name with a value that matches.
+  Returns the `{pid, value}` pairs under `key` whose value matches `pattern` and `guards`.
 
-  The pattern is that of a match specification: `:_` is anything, `:"$1"`, `:"$2"` and so on
-  stand for parts that the guards speak of.
+  Both are written as in an ETS match specification: `:_` matches anything, and `:"$1"`, `:"$2"` and
+  so on bind variables for the guards. An invalid pattern or guard raises `ArgumentError`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Match)
       iex> {:ok, _} = Holt.Registry.register(Doc.Match, "hello", {1, :atom, 1})
@@ -527,11 +585,13 @@ defmodule Holt.Registry do
   defdelegate match(registry, key, pattern, guards \\ []), to: :holt_registry
 
   @doc """
-  Calls a function in the calling process with all who have this name, as `{pid, value}`.
+  Calls a function with the `{pid, value}` pairs registered under `key`, and returns `:ok`.
 
-  It is not called when there are none. In place of a function `{module, function, arguments}`
-  is called with them in front of the arguments. With duplicate keys this is a publish and
-  subscribe over the cluster; then `parallel: true` is accepted and means nothing here.
+  The function runs in the caller, and is not called if there are no entries. For
+  `{module, function, arguments}`, the entries are prepended to the arguments. The option
+  `:parallel` of Elixir's registry is accepted and ignored.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Dispatch, keys: :duplicate)
       iex> {:ok, _} = Holt.Registry.register(Doc.Dispatch, "news", :short)
@@ -553,7 +613,13 @@ defmodule Holt.Registry do
   ## All names
 
   @doc """
-  What a match specification makes of all `{key, pid, value}`.
+  Runs an ETS match specification over all `{key, pid, value}` entries and returns the results.
+
+  A specification whose keys contain no variables reads only those keys. Any other scans the
+  registry, and may or may not see concurrent changes. An invalid specification raises
+  `ArgumentError`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Select)
       iex> {:ok, _} = Holt.Registry.register(Doc.Select, {:user, 1}, :sleeps)
@@ -561,14 +627,14 @@ defmodule Holt.Registry do
       iex> {:ok, _} = Holt.Registry.register(Doc.Select, :other, :works)
       iex> Holt.Registry.select(Doc.Select, [{{{:user, :"$1"}, :_, :works}, [], [:"$1"]}])
       [2]
-
-  The table is read in slices: what comes or goes meanwhile may be there or not.
   """
   @spec select(registry(), spec()) :: [term()]
   defdelegate select(registry, spec), to: :holt_registry
 
   @doc """
-  How many names, or with duplicate keys entries, are there?
+  Returns the number of visible entries in the cluster, without scanning.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Count)
       iex> {:ok, _} = Holt.Registry.register(Doc.Count, [a: 1, b: 2])
@@ -579,7 +645,9 @@ defmodule Holt.Registry do
   defdelegate count(registry), to: :holt_registry
 
   @doc """
-  How many of them are of processes of this node?
+  Returns the number of entries whose process runs on `node`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.CountNode)
       iex> {:ok, _} = Holt.Registry.register(Doc.CountNode, :a, 1)
@@ -590,7 +658,9 @@ defmodule Holt.Registry do
   defdelegate count(registry, node), to: :holt_registry
 
   @doc """
-  How many `match/4` would find.
+  Returns the number of entries that `match/4` would return.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.CountMatch)
       iex> {:ok, _} = Holt.Registry.register(Doc.CountMatch, "hello", {1, :atom})
@@ -601,7 +671,9 @@ defmodule Holt.Registry do
   defdelegate count_match(registry, key, pattern, guards \\ []), to: :holt_registry
 
   @doc """
-  For how many the body of the match specification is `true`.
+  Returns the number of entries for which a match specification returns `true`. See `select/2`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.CountSelect)
       iex> {:ok, _} = Holt.Registry.register(Doc.CountSelect, [a: 1, b: 2, c: 3])
@@ -613,7 +685,11 @@ defmodule Holt.Registry do
   defdelegate count_select(registry, spec), to: :holt_registry
 
   @doc """
-  All names, in no order, as `{key, pid, value}`.
+  Returns all `{key, pid, value}` entries in no particular order.
+
+  The result is not a snapshot: concurrent changes may or may not appear.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.ToList)
       iex> {:ok, _} = Holt.Registry.register(Doc.ToList, "hello", :world)
@@ -624,9 +700,11 @@ defmodule Holt.Registry do
   defdelegate to_list(registry), to: :holt_registry
 
   @doc """
-  Calls a function with each `{key, pid, value}` and what it returned before.
+  Folds `fun` over all `{key, pid, value}` entries and returns the final accumulator.
 
-  The table is read in slices and never copied as a whole.
+  Entries are read in batches, in no particular order. Concurrent changes may or may not appear.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Fold)
       iex> {:ok, _} = Holt.Registry.register(Doc.Fold, [a: 1, b: 2])
@@ -645,7 +723,11 @@ defmodule Holt.Registry do
   end
 
   @doc """
-  All names that are binaries and begin with this one.
+  Returns the `{key, pid, value}` entries whose key is a binary that starts with `prefix`.
+
+  This compares keys in native code and is much faster than `select/2`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Prefix)
       iex> {:ok, _} = Holt.Registry.register(Doc.Prefix, [{"user:1", nil}, {"page:1", nil}])
@@ -656,7 +738,9 @@ defmodule Holt.Registry do
   defdelegate prefix(registry, prefix), to: :holt_registry
 
   @doc """
-  All names, as `%{key => {pid}}`, as in Horde 0.2; for unique keys.
+  Returns all names as `%{key => {pid}}`, as in Horde 0.2. Use it with unique keys.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Processes)
       iex> {:ok, _} = Holt.Registry.register(Doc.Processes, "hello")
@@ -671,7 +755,9 @@ defmodule Holt.Registry do
   ## Data of the registry itself
 
   @doc """
-  What has been put under this key for the registry as a whole.
+  Reads the registry's metadata under `key`. Returns `{:ok, value}`, or `:error` if there is none.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Meta, meta: [custom_key: "custom_value"])
       iex> Holt.Registry.meta(Doc.Meta, :custom_key)
@@ -683,12 +769,14 @@ defmodule Holt.Registry do
   defdelegate meta(registry, key), to: :holt_registry
 
   @doc """
-  Put data of the registry itself, for all its members.
+  Stores `value` under `key` in the registry's metadata, which is replicated to all members.
 
-  They belong to no process and stay when a node goes, as long as there is another member. Of two
-  that are put at the same time all members have the later one. What is in the option `:meta` is
-  put at the start of the registry, and gives way to what this function has put before or puts
-  later; of two starts with other data the later one counts.
+  Metadata belongs to no process and outlives the node that wrote it. Of concurrent writes, the last
+  wins. The `:meta` option supplies defaults, which never overwrite a value stored by this function.
+
+  Returns `:ok`, or `{:error, {:not_started, :holt}}` if the application is stopped.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.PutMeta)
       iex> Holt.Registry.put_meta(Doc.PutMeta, :custom_key, "custom_value")
@@ -700,7 +788,9 @@ defmodule Holt.Registry do
   defdelegate put_meta(registry, key, value), to: :holt_registry
 
   @doc """
-  Take data of the registry itself away, on all members.
+  Deletes `key` from the registry's metadata on all members, and returns `:ok`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.DeleteMeta, meta: [custom_key: 1])
       iex> Holt.Registry.delete_meta(Doc.DeleteMeta, :custom_key)
@@ -714,27 +804,28 @@ defmodule Holt.Registry do
   ## Watching
 
   @doc """
-  Tell the calling process what happens to all names, to one, or to those with a prefix.
+  Subscribes the calling process to changes of names, and returns a reference.
 
-  It gets `{:holt, ref, token, events}`, in order, with `events` a list of maps:
+  The second argument selects the names: `:all`, `{:key, key}` or `{:prefix, binary}`. The caller
+  receives `{:holt, ref, token, events}`, where `events` is a list of maps, oldest first. Their
+  `:type` is one of:
 
-    * `%{type: :registered | :updated | :unregistered, key: key, pid: pid, value: value,
-      previous: {pid, value} | :undefined, reason: reason}`; the reason, why the one before
-      has lost the name, is `:user`, `:down`, `:conflict`, `:given_away`, `:member` or
-      `:unknown`
-    * `%{type: :member_down | :member_up, member: member, count: count}` stands for all names
-      of that member
-    * `%{type: :missed}`: more has happened than could be kept for a process this slow, or
-      since that token. Read the list, and go on
+    * `:registered`, `:updated`, `:unregistered` - a name changed. The map also has `:key`, `:pid`,
+      `:value`, `:previous` (the former `{pid, value}` or `:undefined`) and `:reason` (`:user`,
+      `:down`, `:conflict`, `:given_away`, `:member` or `:unknown`).
+    * `:member_down`, `:member_up` - all `:count` names of `:member` became hidden or visible. No
+      events follow for the individual names.
+    * `:missed` - events were dropped, for example because the subscriber was slow. Reread the
+      registry.
 
-  The names that are there come first, with `initial: true` in their maps.
+  ## Options
 
-  Options:
+    * `:initial` - if `true` (default), existing names are sent too, marked `initial: true`.
+    * `:from` - the `token` of the last message processed, to resume after it.
 
-    * `:from` - the token of the last message that was worked through: go on behind it
-    * `:initial` - `false`: without the names that are there
+  See the [subscription guide](docs/guides/events.md).
 
-  See docs/guides/events.md.
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Subscribe)
       iex> ref = Holt.Registry.subscribe(Doc.Subscribe, {:key, "hello"})
@@ -753,14 +844,18 @@ defmodule Holt.Registry do
         ) :: reference()
   defdelegate subscribe(registry, what, options \\ []), to: :holt_registry
 
-  @doc "End a subscription of the calling process; no message of it comes after this."
+  @doc "Cancels a subscription, removes its messages from the caller's mailbox and returns `:ok`."
   @spec unsubscribe(registry(), reference()) :: :ok
   defdelegate unsubscribe(registry, ref), to: :holt_registry
 
   ## The cluster
 
   @doc """
-  Wait until every present member has all that this node has registered by now.
+  Waits until every present member has all earlier writes of this node.
+
+  Returns `:ok`, or `{:error, :timeout}` after `timeout` milliseconds.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.SyncBarrier)
       iex> Holt.Registry.sync_barrier(Doc.SyncBarrier, 5_000)
@@ -770,18 +865,28 @@ defmodule Holt.Registry do
   defdelegate sync_barrier(registry, timeout), to: :holt_registry
 
   @doc """
-  What is known of a name here: who has it, since when, who else wanted it, the last conflict,
-  and how far the other members have followed.
+  Returns a map that describes the state of `key` on this node, for debugging.
+
+    * `:owner` - the holder's pid, or `:undefined`. With duplicate keys, the first entry's.
+    * `:value`, `:member`, `:time` - the holder's value, its member, and the UTC time of
+      registration.
+    * `:actor`, `:birth`, `:stamp` - the incarnation, sequence number and timestamp that rank it.
+    * `:siblings` - the other claims, in the order in which they would take over.
+    * `:last_conflict` - the last conflict that a local process lost for the key, or `:none`.
+    * `:lag` - per peer, the number of local changes that it has not acknowledged.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Explain)
       iex> {:ok, _} = Holt.Registry.register(Doc.Explain, "hello", :world)
-      iex> is_map(Holt.Registry.explain(Doc.Explain, "hello"))
-      true
+      iex> %{value: value, siblings: []} = Holt.Registry.explain(Doc.Explain, "hello")
+      iex> value
+      :world
   """
   @spec explain(registry(), key()) :: map()
   defdelegate explain(registry, key), to: :holt_registry
 
-  @doc "The same as text for people."
+  @doc "Returns the result of `explain/2` as readable text. The third argument must be `:text`."
   @spec explain(registry(), key(), :text) :: String.t()
   def explain(registry, key, form) do
     registry |> :holt_registry.explain(key, form) |> IO.chardata_to_string()

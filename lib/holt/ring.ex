@@ -1,7 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.Ring do
   @moduledoc """
-  On which member does a key belong?
+  Consistent hashing of keys to weighted members.
+
+  Rings with the same members and weights give the same answers on every node, in whatever order
+  they were built. A member's share of the keys is proportional to its weight. Adding or removing a
+  member moves only the keys that it gains or loses.
+
+  A ring is an immutable term that you can store, send and compare. It does not follow the cluster;
+  build one from `Holt.Cluster.beam_members/1` to hash over an instance's members. A lookup takes
+  time linear in the number of members.
+
+  The hash is not keyed, so a client that chooses keys can choose their owner. An invalid argument
+  raises `ArgumentError`.
+
+  ## Examples
 
       iex> ring = Holt.Ring.new([:a@host, :b@host, {:c@host, 3}])
       iex> Holt.Ring.owner(ring, {:user, 7})
@@ -10,63 +23,83 @@ defmodule Holt.Ring do
       [:c@host, :a@host]
       iex> ring |> Holt.Ring.remove(:c@host) |> Holt.Ring.owner({:user, 7})
       :a@host
-
-  Whoever has a ring of the same members with the same weights gets the same answers, on every
-  node, whatever order they came in. When a member comes it takes its share of the keys from the
-  others, when it goes its share falls to them, and no other key moves. A member owns as many keys
-  as its weight is of the sum of all weights.
-
-  Members and keys are any terms without functions, compared as by `===/2`. A ring is a value:
-  nothing runs behind it, it is kept, sent, stored and compared like any other term. It knows
-  nothing of nodes that come and go; those of an instance are `Holt.Cluster.beam_members/1`:
-
-      Holt.Ring.new(Holt.Cluster.beam_members(MyApp.Registry))
-
-  Who chooses the keys can choose their owner, too: do not leave that to strangers where it
-  matters.
   """
 
+  @typedoc "A ring."
   @type t :: :holt_ring.ring()
 
-  @typedoc "Any term without functions."
+  @typedoc "Any term without functions. Members are compared with `===/2`."
   @type member :: term()
 
   @typedoc "Any term without functions."
   @type key :: term()
 
-  @typedoc "From 0, with which a member owns nothing, to 4294967295."
+  @typedoc "An integer from 0 to 4,294,967,295. A member of weight 0 owns no keys."
   @type weight :: non_neg_integer()
 
   @doc """
-  A ring of these members.
+  Returns a ring of the given members or `{member, weight}` pairs.
 
-  A member without a weight weighs 1. A pair of anything and a number is a member with its weight;
-  for a member that is itself such a pair give its weight, too, or use `add/2`. Of one who is there
-  twice the last weight counts.
+  The default weight is 1, and a repeated member gets its last weight. A pair that ends in a number
+  is always read as a member and its weight, so give such a member an explicit weight.
+
+  ## Examples
+
+      iex> Holt.Ring.members(Holt.Ring.new([{:a, 3}]))
+      [{:a, 3}]
   """
   @spec new([member() | {member(), weight()}]) :: t()
   def new(members \\ []), do: :holt_ring.new(members)
 
-  @doc "The ring with this member, too; with this weight, if it was there."
+  @doc """
+  Adds `member` to the ring, or changes its weight.
+
+  ## Examples
+
+      iex> Holt.Ring.members(Holt.Ring.add(Holt.Ring.new([:a]), :a, 2))
+      [{:a, 2}]
+  """
   @spec add(t(), member(), weight()) :: t()
   def add(ring, member, weight \\ 1), do: :holt_ring.add(ring, member, weight)
 
-  @doc "The ring without this member; the same, if it was not there."
+  @doc """
+  Removes `member` from the ring, if present.
+
+  ## Examples
+
+      iex> Holt.Ring.members(Holt.Ring.remove(Holt.Ring.new([:a, :b]), :a))
+      [{:b, 1}]
+  """
   @spec remove(t(), member()) :: t()
   defdelegate remove(ring, member), to: :holt_ring
 
-  @doc "The member that owns this key; `:undefined` if none has any weight."
+  @doc """
+  Returns the member that owns `key`, or `:undefined` if no member has a positive weight.
+
+  ## Examples
+
+      iex> Holt.Ring.owner(Holt.Ring.new([:a, {:b, 0}]), "key")
+      :a
+      iex> Holt.Ring.owner(Holt.Ring.new(), "key")
+      :undefined
+  """
   @spec owner(t(), key()) :: member() | :undefined
   defdelegate owner(ring, key), to: :holt_ring
 
   @doc """
-  The first members in line for this key, each once: the owner, who would own it without that one,
-  and so on. Fewer than asked for, if fewer have any weight.
+  Returns up to `max` distinct members for `key`: its owner, then the fallback owners in order.
+
+  Members of weight 0 are left out.
+
+  ## Examples
+
+      iex> Holt.Ring.owners(Holt.Ring.new([:a@host, :b@host, {:c@host, 3}]), {:user, 7}, 2)
+      [:c@host, :a@host]
   """
   @spec owners(t(), key(), max :: non_neg_integer()) :: [member()]
   defdelegate owners(ring, key, max), to: :holt_ring
 
-  @doc "All members with their weights: what `new/1` makes the same ring of."
+  @doc "Returns the `{member, weight}` pairs, from which `new/1` builds the same ring."
   @spec members(t()) :: [{member(), weight()}]
   defdelegate members(ring), to: :holt_ring
 end

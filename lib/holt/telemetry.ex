@@ -1,30 +1,30 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.Telemetry do
   @moduledoc """
-  Events for who watches a cluster from outside: metrics, logs, alarms.
+  Emits events about names, groups, maps, members and replication.
+
+  holt uses the `:telemetry` library if it is loaded, but does not depend on it:
 
       :telemetry.attach("lost", [:holt, :member, :absent], &MyApp.Alarms.handle_event/4, nil)
 
-  They come through the library `:telemetry` where that is there. Without it a function of yours
-  gets them, by the setting of the application:
+  Without the library, set the application setting `:telemetry` to a function of event, measurements
+  and metadata.
 
-      config :holt, telemetry: &MyApp.Alarms.handle_event/3
-
-  docs/reference/observability.md names each event, with its measurements and metadata.
-
-  Handlers run in a process of their own, one for each instance, and no name waits for them: while
-  one takes its time events are left out, and that is told.
+  Handlers run in one process per instance, so a slow or crashing handler does not affect callers.
+  If it falls behind, events are dropped and `[:holt, :events, :missed]` is emitted. The [telemetry
+  reference](docs/reference/observability.md#telemetry) lists all events.
   """
 
-  @typedoc "The name of an event, as `:telemetry` has it."
+  @typedoc "The name of an event."
   @type event :: [atom(), ...]
 
   @doc """
-  The names of all events there are, to attach a handler to.
+  Returns the names of all events, for attaching a handler to every one.
 
-  Whoever attaches to `[:holt, :name, :registered]`, `:updated` or `:unregistered` has every change
-  of every registry told on this node, and likewise with groups and with the entries of maps; the
-  others cost next to nothing.
+  A handler for name, group or entry events runs for every such change in the cluster. These events
+  cost nothing until a handler is attached.
+
+  ## Examples
 
       iex> [:holt, :member, :absent] in Holt.Telemetry.events()
       true
@@ -33,10 +33,11 @@ defmodule Holt.Telemetry do
   defdelegate events(), to: :holt_telemetry
 
   @doc """
-  Look for handlers now.
+  Makes all instances look for attached handlers now, and returns `:ok`.
 
-  Each instance does so when it starts, and each second. Who has attached a handler, or has changed
-  the setting, and wants to be told of the very next change, calls this.
+  Instances otherwise notice a new handler or setting within a second.
+
+  ## Examples
 
       iex> Holt.Telemetry.refresh()
       :ok

@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.Test do
   @moduledoc """
-  Real nodes for tests: started, cut from each other, frozen, killed.
+  Starts clusters of real nodes for tests, and injects netsplits, message loss and crashes.
 
-  For your own tests, on one machine and without root:
+  It works on one machine and needs no privileges.
 
       defmodule MyApp.CutTest do
         use ExUnit.Case
 
-        test "a name outlives a cut" do
+        test "a name survives a partial netsplit" do
           %{nodes: [a, b, _]} = Holt.Test.start_cluster(3, instances: [[name: MyApp.Names]])
           via = {:via, Holt.Registry, {MyApp.Names, :counter}}
           {:ok, pid} = Holt.Test.call(a, Agent, :start, [Map, :new, [], [name: via]])
@@ -18,48 +18,51 @@ defmodule Holt.Test do
         end
       end
 
-  Nodes run on the loopback, with names that nobody else has and a cookie of their own, so
-  that tests may run beside each other. They are spoken with through their standard input
-  and output: `call/2` works however they are cut off. They have the code paths of this
-  node, and holt and elixir started; but not the modules of `.exs` files, which are in
-  memory only. So hand them functions of modules that are compiled, with `call/4`.
+  Nodes run on the loopback with unique names and their own cookie, so tests can run concurrently.
+  They have this node's code paths and run holt. They are controlled through standard input and
+  output, so `call/4` works during a netsplit.
 
-  Everything that was started is killed by `stop/0`, when the process ends that has called
-  `start_cluster/2` (or the one that was named as `:owner`), and when this node ends. In
-  ExUnit that is the end of the test, or of all tests of the module after `setup_all`.
+  A cluster is killed by `stop/0`, when its owner exits, or when this node stops. In ExUnit, the
+  owner is the test, or the module for a cluster from `setup_all`. Functions without a cluster
+  argument use the clusters started by the caller or its ancestors, or else the only one running. An
+  invalid argument raises `ArgumentError`.
 
-  Functions that are not told which cluster go for those that the calling process has
-  started, or a process has by which it was started in turn; else for the only one there is.
+  See the [testing guide](docs/guides/testing.md).
   """
-
-  @typedoc "What `start_cluster/2` returns."
-  @type cluster :: %{nodes: [node()], daemons: [node()], cluster: pid()}
 
   @typedoc """
-  Options of `start_cluster/2`, as keywords or a map:
-
-    * `:instances` - registries that each node and each daemon has: names, or the options
-      of `Holt.Registry.start_link/1`; scopes of `Holt.Group` by `keys: :group`. They are started
-      again with their node
-    * `:holtd` - so many daemons as well; they run as soon as there is an instance for them
-    * `:clock_offset_ms` - by how much holt takes the wall clock of each node to be wrong,
-      one number for each
-    * `:applications` - to start on each node, besides holt
-    * `:env` - the application environment of each node, which does not read your Mix
-      configuration: for example `[holt: Application.get_all_env(:holt)]`
-    * `:children` - a supervision tree for each node, as for `Supervisor.start_link/2`, started
-      once the node is connected. It belongs to an application, so `shutdown/1` stops it in order
-    * `:prevent_overlapping_partitions` - the kernel parameter. OTP's default is `true`; here it
-      is `false`, which partial netsplits need
-    * `:args` - more arguments for `erl`, as charlists
-    * `:connect` - `false`: the test makes the links
-    * `:cookie` - of the cluster; one that nobody knows
-    * `:owner` - the process with which the cluster ends, or `:none`; the calling one
-    * `:seed` - what `drop/3` draws from; 1
+  A running cluster. Its nodes and daemons are listed in the order in which they started.
   """
+  @type cluster :: %{nodes: [node()], daemons: [node()], cluster: pid()}
+
+  @typedoc "The options of `start_cluster/2`."
   @type options :: keyword() | map()
 
-  @doc "Starts `n` nodes, each connected with each; this node is none of them."
+  @doc """
+  Starts `n` fully connected nodes and returns the cluster.
+
+  The calling node is not part of it. If that node has no name, it becomes a hidden distributed
+  node, and stays one.
+
+  ## Options
+
+    * `:instances` - registries to run on every node and daemon, as names or as options of
+      `Holt.Registry.start_link/1`. Use `keys: :group` for a scope. They restart with their node.
+    * `:children` - a supervision tree for each node, started once the node is connected. It belongs
+      to an application, so `shutdown/1` stops it gracefully.
+    * `:applications` - applications to start on each node, besides holt.
+    * `:env` - the application environment of each node. Nodes do not read your project's
+      configuration. Pass, for example, `[holt: Application.get_all_env(:holt)]`.
+    * `:holtd` - the number of daemons. They start once there is an instance. Defaults to 0.
+    * `:clock_offset_ms` - a list with one offset per node, added to the wall clock that holt sees.
+    * `:prevent_overlapping_partitions` - the kernel parameter. Defaults to `false`, unlike in OTP,
+      because partial netsplits need that.
+    * `:connect` - if `false`, the nodes start disconnected.
+    * `:args` - more arguments for `erl`, as charlists.
+    * `:cookie` - the cluster's cookie. Defaults to a random one.
+    * `:owner` - the process whose exit kills the cluster, or `:none`. Defaults to the caller.
+    * `:seed` - the random seed for `drop/3`. Defaults to 1.
+  """
   @spec start_cluster(n :: pos_integer(), options()) :: cluster()
   def start_cluster(n, options \\ []), do: :holt_test.start_cluster(n, child_specs(options))
 
@@ -85,93 +88,125 @@ defmodule Holt.Test do
   @spec partition([node(), ...], [node(), ...]) :: :ok
   defdelegate partition(left, right), to: :holt_test
 
-  @doc "Kills the nodes and daemons of the calling process. There may be none."
+  @doc "Kills the nodes and daemons of the caller's clusters, if any."
   @spec stop :: :ok
   defdelegate stop, to: :holt_test
 
-  @doc "Kills those of this cluster."
+  @doc "Kills the nodes and daemons of `cluster`."
   @spec stop(cluster()) :: :ok
   defdelegate stop(cluster), to: :holt_test
 
   @doc """
-  Cuts two nodes from each other; those that have links with both keep them.
+  Disconnects two nodes until `heal/2`, and leaves their other connections up.
 
-  Both have seen the end of the link when this returns. Two daemons cannot be cut.
+  Both nodes have seen the disconnect when this returns. At most one of them may be a daemon.
   """
   @spec cut(node(), node()) :: :ok
   defdelegate cut(left, right), to: :holt_test
 
   @doc """
-  What holt on `from` sends to holt on `to` does not arrive, and the link stays.
+  Drops all of holt's messages from `from` to `to`, but keeps the nodes connected.
 
-  Other messages, and monitors of processes, work as before.
+  Other messages and monitors are unaffected. This is `drop/3` with a share of 1.
   """
   @spec cut_one_way(from :: node(), to :: node()) :: :ok
   defdelegate cut_one_way(from, to), to: :holt_test
 
-  @doc "This share, from 0 to 1, of what holt on `from` sends to holt on `to` gets lost."
+  @doc """
+  Drops a random share, from 0 to 1, of holt's messages from `from` to `to`.
+
+  At most one of them may be a daemon. If `from` is a daemon, the connection is reopened.
+  """
   @spec drop(from :: node(), to :: node(), share :: number()) :: :ok
   defdelegate drop(from, to, share), to: :holt_test
 
-  @doc "Ends all cuts and losses, and thaws who is frozen."
+  @doc """
+  Ends all netsplits and message loss, and thaws frozen nodes.
+
+  All running nodes are connected when this returns.
+  """
   @spec heal :: :ok
   defdelegate heal, to: :holt_test
 
-  @doc "Likewise in this cluster."
+  @doc "Heals `cluster` as `heal/0` does."
   @spec heal(cluster()) :: :ok
   defdelegate heal(cluster), to: :holt_test
 
-  @doc "Ends what is between these two; they are connected when this returns."
+  @doc "Ends the netsplit and message loss between two nodes, and waits until they are connected."
   @spec heal(node(), node()) :: :ok
   defdelegate heal(left, right), to: :holt_test
 
-  @doc "Kills the operating system's process of a node or a daemon."
+  @doc "Kills a node or daemon with SIGKILL and waits until it has exited."
   @spec kill(node()) :: :ok
   defdelegate kill(node), to: :holt_test
 
-  @doc "Starts it again under its name; if it still runs then it is killed before."
+  @doc """
+  Restarts a node or daemon with the same name and options, killing it first if it is running.
+
+  It reconnects to all nodes except those from which it was cut.
+  """
   @spec restart(node()) :: :ok
   defdelegate restart(node), to: :holt_test
 
-  @doc "Stops its process for a while. Its links stay, until `net_ticktime` is over."
+  @doc """
+  Suspends a node or daemon with SIGSTOP. Its connections stay up until `:net_ticktime` expires.
+  """
   @spec freeze(node()) :: :ok
   defdelegate freeze(node), to: :holt_test
 
-  @doc "Lets it go on."
+  @doc "Resumes a frozen node or daemon with SIGCONT."
   @spec thaw(node()) :: :ok
   defdelegate thaw(node), to: :holt_test
 
-  @doc "The number of its process, as the operating system has it."
+  @doc "Returns the operating system's process id of a node or daemon."
   @spec os_pid(node()) :: charlist()
   defdelegate os_pid(node), to: :holt_test
 
-  @doc "Waits until all members of this instance that run say that they are in sync."
+  @doc """
+  Waits until all running members of `instance` are in sync with those they are not cut from.
+
+  Returns `:ok`. After `timeout_ms` it raises an error that contains the last state seen.
+  """
   @spec await_in_sync(instance :: atom(), timeout_ms :: non_neg_integer()) :: :ok
   defdelegate await_in_sync(instance, timeout_ms), to: :holt_test
 
-  @doc "Likewise in this cluster."
+  @doc "Waits for the members of `instance` in `cluster`, as `await_in_sync/2` does."
   @spec await_in_sync(cluster(), instance :: atom(), timeout_ms :: non_neg_integer()) :: :ok
   defdelegate await_in_sync(cluster, instance, timeout_ms), to: :holt_test
 
   @doc """
-  A registry that only the calling process knows, and that ends with it: its name begins
-  with this one and is new.
+  Starts a registry with a unique name that stops when the caller exits, and returns the name.
 
-  It runs on all nodes and daemons of the clusters that the caller has started, or that have
-  no owner; on this node if there are none. Takes a name, or options that have one.
+  The argument is a prefix for the name, or registry options that include one. The registry runs on
+  all nodes and daemons of the clusters that the caller owns or that have no owner. Daemons restart
+  to hold it. Without such a cluster, it runs on this node.
+
+  ## Examples
+
+      iex> registry = Holt.Test.isolated(:names)
+      iex> Holt.Registry.count(registry)
+      0
   """
   @spec isolated(atom() | keyword() | map()) :: instance :: atom()
   defdelegate isolated(name_or_options), to: :holt_test
 
-  @doc "Likewise, on all nodes of this cluster."
+  @doc "Starts a uniquely named registry on all nodes of `cluster`, as `isolated/1` does."
   @spec isolated(cluster(), atom() | keyword() | map()) :: instance :: atom()
   defdelegate isolated(cluster, name_or_options), to: :holt_test
 
-  @doc "Runs a function of a compiled module on a node, whatever it is cut from."
+  @doc """
+  Runs `fun` on `node` and returns its result, even during a netsplit.
+
+  The function's module must be on the code path. Modules in `.exs` files are not; use `call/4` in
+  tests.
+  """
   @spec call(node(), (() -> result)) :: result when result: term()
   defdelegate call(node, fun), to: :holt_test
 
-  @doc "Calls a function there, in a process that ends with it."
+  @doc """
+  Applies a function on `node` in a temporary process and returns its result, even during a
+  netsplit.
+  """
   @spec call(node(), module(), atom(), [term()]) :: term()
   defdelegate call(node, module, function, arguments), to: :holt_test
 

@@ -1,16 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.UniformDistribution do
   @moduledoc """
-  Each member has its share of the children: `distribution: :uniform`, the default.
+  Places children by weighted consistent hashing. This is `distribution: :uniform`, the default.
 
-  The functions are for strategies of your own, see `Holt.DistributionStrategy`.
+  Call its functions from your own `Holt.DistributionStrategy`.
   """
   @behaviour Holt.DistributionStrategy
 
   @doc """
-  The same of these members for the same child, whatever its id; each has a share by its weight.
+  Returns the `:alive` member that the child specification hashes to, ignoring its id.
 
-  One that comes or goes changes the answer for its own share only.
+  Each member's share is proportional to its weight. Returns `{:error, :no_alive_nodes}` if there is
+  no candidate. The built-in strategy hashes differently, so this does not predict its choice.
+
+  ## Examples
 
       iex> members = for node <- [:a@host, :b@host], do: %{name: {MySup, node}, status: :alive}
       iex> spec = %{id: 1, start: {Agent, :start_link, [Map, :new, []]}}
@@ -31,7 +34,7 @@ defmodule Holt.UniformDistribution do
     end
   end
 
-  @doc "Always."
+  @doc "Returns `true`: this strategy needs no quorum."
   @impl true
   def has_quorum?(_members), do: true
 end

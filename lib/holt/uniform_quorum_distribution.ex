@@ -1,14 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.UniformQuorumDistribution do
   @moduledoc """
-  Each member has its share, while more than half of the voters are present; fewer start nothing,
-  and stop what they run: `distribution: :uniform_quorum`.
+  Places children by consistent hashing while a majority of the voters is present.
 
-  The functions are for strategies of your own, see `Holt.DistributionStrategy`.
+  This is `distribution: :uniform_quorum`. Members in a minority stop their children and start none.
+  Call its functions from your own `Holt.DistributionStrategy`.
   """
   @behaviour Holt.DistributionStrategy
 
-  @doc "As `Holt.UniformDistribution.choose_node/2`, with a quorum."
+  @doc """
+  Chooses a member as `Holt.UniformDistribution.choose_node/2` does, or returns
+  `{:error, :quorum_not_met}`.
+  """
   @impl true
   def choose_node(child_spec, members) do
     if has_quorum?(members) do

@@ -1,14 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.UniformRandomDistribution do
   @moduledoc """
-  Any member may have any child: `distribution: :uniform_random`.
+  Places each child on a random member. This is `distribution: :uniform_random`.
 
-  The functions are for strategies of your own, see `Holt.DistributionStrategy`.
+  Call its functions from your own `Holt.DistributionStrategy`.
   """
   @behaviour Holt.DistributionStrategy
 
   @doc """
-  Any of the members that are alive.
+  Returns a random `:alive` member, or `{:error, :no_alive_nodes}`.
+
+  ## Examples
 
       iex> member = %{name: {MySup, :a@host}, status: :dead}
       iex> Holt.UniformRandomDistribution.choose_node(%{}, [member])
@@ -22,7 +24,7 @@ defmodule Holt.UniformRandomDistribution do
     end
   end
 
-  @doc "Always."
+  @doc "Returns `true`: this strategy needs no quorum."
   @impl true
   def has_quorum?(_members), do: true
 end

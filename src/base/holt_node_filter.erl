@@ -18,6 +18,8 @@
 %% Give all members the same filter: a member relays the entries of the nodes that it admits.
 -module(holt_node_filter).
 
+-compile({parse_transform, holt_doc}).
+
 -export([default_deny/0]).
 -export([settings/0, with_default_deny/1, is_patterns/1, expected/0, new/1, allows/2]).
 

@@ -26,12 +26,15 @@
 %% An exception in a callback is logged. A failed `init' or `poll' is repeated after a second.
 -module(holt_discovery).
 
+-compile({parse_transform, holt_doc}).
+
 -export([await_peers/0, info/0]).
 
 -export_type([result/0, invalid/0, packets/0, info/0, source_info/0, node_info/0]).
 
-%% `{ok, Nodes}' replaces the source's list of nodes; `unchanged' and an error keep it.
 -type result() :: {ok, [node()]} | {error, Reason :: term()} | unchanged.
+%% `{ok, Nodes}' replaces the source's list of nodes; `unchanged' and an error keep it.
+
 -type invalid() :: {Option :: term(), Value :: term(), Expected :: string()}.
 -type packets() :: #{Result :: atom() => non_neg_integer()}.
 

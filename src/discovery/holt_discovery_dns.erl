@@ -14,6 +14,8 @@
 %% answer stays in use.
 -module(holt_discovery_dns).
 
+-compile({parse_transform, holt_doc}).
+
 -behaviour(holt_discovery).
 
 -include_lib("kernel/include/inet.hrl").

@@ -5,6 +5,8 @@
 %% include this node, so that all nodes can share one configuration.
 -module(holt_discovery_static).
 
+-compile({parse_transform, holt_doc}).
+
 -behaviour(holt_discovery).
 
 -export([validate/1, init/1, poll/1]).

@@ -18,6 +18,8 @@
 %% Gossip needs the application `crypto', and clocks that differ by less than a minute.
 -module(holt_gossip).
 
+-compile({parse_transform, holt_doc}).
+
 -behaviour(holt_discovery).
 
 -include_lib("kernel/include/logger.hrl").

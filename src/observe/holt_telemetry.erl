@@ -1,17 +1,21 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc Events for who watches a cluster from outside: metrics, logs, alarms.
+%% @doc Emits events about names, groups, maps, members and replication.
+%%
+%% holt uses the `telemetry' library if it is loaded, but does not depend on it:
 %%
 %% ```
 %%   telemetry:attach_many(my_handler, holt_telemetry:events(), fun my_app:handle/4, [])
 %% '''
 %%
-%% They come through the library `telemetry' where that is there, or to a function of yours, by
-%% the application's setting `telemetry'.  docs/reference/observability.md lists each with its
-%% measurements and metadata.
+%% Without the library, set the application setting `telemetry' to a function of event, measurements
+%% and metadata.
 %%
-%% Handlers run in a process of their own, one for each instance, and no name waits for them: while
-%% one takes its time events are left out, and that is told.
+%% Handlers run in one process per instance, so a slow or crashing handler does not affect callers.
+%% If it falls behind, events are dropped and `[holt, events, missed]' is emitted. The telemetry
+%% reference (docs/reference/observability.md) lists all events.
 -module(holt_telemetry).
+
+-compile({parse_transform, holt_doc}).
 
 %% Implementation.
 %%
@@ -43,6 +47,8 @@
 -define(REFRESH_MS, 5000).
 
 -type event() :: [atom(), ...].
+%% The name of an event.
+
 -type kind() :: names | groups | entries.
 
 -record(data, {
@@ -62,11 +68,15 @@
 %%--------------------------------------------------------------------
 %% API
 
-%% @doc The names of all events there are, to attach a handler to.
+%% @doc Returns the names of all events, for attaching a handler to every one.
 %%
-%% Whoever attaches to `[holt, name, registered]', `updated' or `unregistered' has every change of
-%% every registry told on this node, and likewise with groups and with the entries of maps; the
-%% others cost next to nothing.
+%% A handler for name, group or entry events runs for every such change in the cluster. These events
+%% cost nothing until a handler is attached.
+%%
+%% ```
+%%   1> lists:member([holt, member, absent], holt_telemetry:events()).
+%%   true
+%% '''
 -spec events() -> [event(), ...].
 events() ->
     [
@@ -89,10 +99,14 @@ events() ->
         [holt, events, missed]
     ].
 
-%% @doc Look for handlers now.
+%% @doc Makes all instances look for attached handlers now, and returns `ok'.
 %%
-%% Each instance does so when it starts, and each second.  Who has attached a handler, or has
-%% changed the setting, and wants to be told of the very next change, calls this.
+%% Instances otherwise notice a new handler or setting within a second.
+%%
+%% ```
+%%   1> holt_telemetry:refresh().
+%%   ok
+%% '''
 -spec refresh() -> ok.
 refresh() ->
     lists:foreach(

@@ -1,35 +1,31 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc Real nodes for tests: started, cut from each other, frozen, killed.
+%% @doc Starts clusters of real nodes for tests, and injects netsplits, message loss and crashes.
 %%
-%% For your own tests, in EUnit, Common Test or ExUnit, on one machine and without root:
+%% It works on one machine and needs no privileges.
 %%
 %% ```
-%%   #{nodes := [A, B, C]} = holt_test:start_cluster(3, #{instances => [my_registry]}),
-%%   {ok, Pid} = holt_test:call(A, gen_event, start, [{via, holt_registry, {my_registry, key}}]),
-%%   ok = holt_test:await_in_sync(my_registry, 10000),
-%%   ok = holt_test:cut(A, B),
-%%   Pid = holt_test:call(B, holt_registry, whereis_name, [{my_registry, key}]),   % C vouches
-%%   ok = holt_test:heal(),
-%%   ok = holt_test:kill(A)
+%%   1> #{nodes := [A, B, _]} = holt_test:start_cluster(3, #{instances => [names]}).
+%%   2> {ok, Pid} = holt_test:call(A, gen_event, start, [{via, holt_registry, {names, key}}]).
+%%   3> ok = holt_test:await_in_sync(names, 10000).
+%%   4> ok = holt_test:cut(A, B).
+%%   5> holt_test:call(B, holt_registry, whereis_name, [{names, key}]) =:= Pid.
+%%   true
+%%   6> holt_test:stop().
+%%   ok
 %% '''
 %%
-%% Nodes run on the loopback, with names that nobody else has and a cookie of their own, so
-%% that tests may run beside each other. They are spoken with through their standard input
-%% and output, not through distribution: {@link call/2} works however they are cut off. They
-%% have the code paths of this node, and holt started. The kernel's
-%% `prevent_overlapping_partitions' is off there unless the option of that name is set.
+%% Nodes run on the loopback with unique names and their own cookie, so tests can run concurrently.
+%% They have this node's code paths and run holt. They are controlled through standard input and
+%% output, so {@link call/4} works during a netsplit.
 %%
-%% Everything that was started is killed by {@link stop/0}, when the process that has called
-%% {@link start_cluster/2} ends (or the one that was named as `owner'), and when this node
-%% ends, however that comes. What stays is distribution, if this node had none before, and
-%% epmd, as with any node.
+%% A cluster is killed by {@link stop/0}, when its owner exits, or when this node stops. Functions
+%% without a cluster argument use the clusters started by the caller or its ancestors, or else the
+%% only one running. An invalid argument raises `badarg'.
 %%
-%% Functions that are not told which cluster go for those that the calling process has
-%% started, or that a process has by which it was started in turn; else for the only one
-%% that there is.
-%%
-%% docs/guides/testing.md has more, and says what is simulated.
+%% See the testing guide (docs/guides/testing.md).
 -module(holt_test).
+
+-compile({parse_transform, holt_doc}).
 
 -export([start_cluster/1, start_cluster/2, stop/0, stop/1]).
 -export([add_node/1, add_node/2, shutdown/1]).
@@ -44,14 +40,13 @@
 
 -export_type([cluster/0, options/0]).
 
-%% The nodes in the order in which they were started; hand the map to who asks for a cluster.
 -type cluster() :: #{nodes := [node()], daemons := [node()], cluster := pid()}.
+%% A running cluster. Its nodes and daemons are listed in the order in which they started.
 
 -type options() :: #{
-    %% Registries that each node and each daemon has, by name or with the options of
-    %% `holt_registry:start_link/1'; scopes of groups by `keys => group'. They are started
-    %% again with their node.
-    instances => [atom() | holt_options:options()],
+%% The options of {@link start_cluster/2}.
+
+    instances => [atom() | holt_registry:options()],
     %% So many daemons as well; 0. They run as soon as there is an instance for them.
     holtd => non_neg_integer(),
     %% By how much holt takes the wall clock of each node to be wrong, one number for each.
@@ -103,20 +98,43 @@
 start_cluster(N) ->
     ?RESULT(holt_test_cluster:start(N, #{}, self()), [N]).
 
-%% @doc Start so many nodes; each is connected with each when this returns.
+%% @doc Starts `N' fully connected nodes and returns the cluster.
 %%
-%% This node is none of them. It is given a name, as a hidden node, if it has none, so that
-%% `erpc' works with those nodes; but it is connected with none unless you do that.
+%% The calling node is not part of it. If that node has no name, it becomes a hidden distributed
+%% node, and stays one.
+%%
+%% == Options ==
+%%
+%% <ul>
+%% <li>`instances': registries to run on every node and daemon, as names or as options of
+%%     {@link holt_registry:start_link/1}. Use `keys => group' for a scope. They restart with their
+%%     node.</li>
+%% <li>`children': a supervision tree for each node, started once the node is connected. It belongs
+%%     to an application, so {@link shutdown/1} stops it gracefully.</li>
+%% <li>`applications': applications to start on each node, besides holt.</li>
+%% <li>`env': the application environment of each node. Nodes do not read your project's
+%%     configuration.</li>
+%% <li>`holtd': the number of daemons. They start once there is an instance. Defaults to 0.</li>
+%% <li>`clock_offset_ms': a list with one offset per node, added to the wall clock that holt
+%%     sees.</li>
+%% <li>`prevent_overlapping_partitions': the kernel parameter. Defaults to `false', unlike in OTP,
+%%     because partial netsplits need that.</li>
+%% <li>`connect': if `false', the nodes start disconnected.</li>
+%% <li>`args': more arguments for `erl', as strings.</li>
+%% <li>`cookie': the cluster's cookie. Defaults to a random one.</li>
+%% <li>`owner': the process whose exit kills the cluster, or `none'. Defaults to the caller.</li>
+%% <li>`seed': the random seed for {@link drop/3}. Defaults to 1.</li>
+%% </ul>
 -spec start_cluster(N :: pos_integer(), options() | [{atom(), term()}]) -> cluster().
 start_cluster(N, Options) ->
     ?RESULT(holt_test_cluster:start(N, Options, self()), [N, Options]).
 
-%% @doc Kill the nodes and daemons of the calling process. There may be none.
+%% @doc Kills the nodes and daemons of the caller's clusters, if any.
 -spec stop() -> ok.
 stop() ->
     ?RESULT(each(fun holt_test_cluster:stop/1), []).
 
-%% @doc Kill those of this cluster.
+%% @doc Kills the nodes and daemons of `Cluster'.
 -spec stop(cluster()) -> ok.
 stop(Cluster) ->
     ?RESULT(each(Cluster, fun holt_test_cluster:stop/1), [Cluster]).
@@ -130,45 +148,42 @@ stop(Cluster) ->
 partition(Left, Right) ->
     ?RESULT(sides(Left, Right), [Left, Right]).
 
-%% @doc Cut two nodes from each other; those that have links with both keep them.
+%% @doc Disconnects two nodes until {@link heal/2}, and leaves their other connections up.
 %%
-%% The link is ended, and neither takes one from the other, until {@link heal/2}. Both have
-%% seen the end of it when this returns. Two daemons cannot be cut.
+%% Both nodes have seen the disconnect when this returns. At most one of them may be a daemon.
 -spec cut(node(), node()) -> ok.
 cut(Left, Right) ->
     ?RESULT(pair({partition, [Left], [Right]}, Left, Right), [Left, Right]).
 
-%% @doc What holt on `From' sends to holt on `To' does not arrive, and the link stays.
+%% @doc Drops all of holt's messages from `From' to `To', but keeps the nodes connected.
 %%
-%% That is what a cable that has failed in one direction looks like until `net_ticktime' is
-%% over; then Erlang ends the link, which is a {@link cut/2}.  Other messages, and monitors
-%% of processes, work as before. It is `drop(From, To, 1.0)'.
+%% Other messages and monitors are unaffected. This is {@link drop/3} with a share of 1.
 -spec cut_one_way(From :: node(), To :: node()) -> ok.
 cut_one_way(From, To) ->
     ?RESULT(pair({drop, From, To, 1.0}, From, To), [From, To]).
 
-%% @doc This share of what holt on `From' sends to holt on `To' gets lost on its way: each
-%% message by chance, drawn from the cluster's seed.
+%% @doc Drops a random share, from 0 to 1, of holt's messages from `From' to `To'.
 %%
-%% Where `From' is a daemon, the link is made anew for that. Two daemons lose nothing.
+%% At most one of them may be a daemon. If `From' is a daemon, the connection is reopened.
 -spec drop(From :: node(), To :: node(), Share :: number()) -> ok.
 drop(From, To, Share) when is_number(Share), Share >= 0, Share =< 1 ->
     ?RESULT(pair({drop, From, To, float(Share)}, From, To), [From, To, Share]);
 drop(From, To, Share) ->
     ?WRONG(#{3 => "not a number from 0 to 1"}, [From, To, Share]).
 
-%% @doc End all cuts and losses, and thaw who is frozen. Each node that runs is connected with
-%% each when this returns.
+%% @doc Ends all netsplits and message loss, and thaws frozen nodes.
+%%
+%% All running nodes are connected when this returns.
 -spec heal() -> ok.
 heal() ->
     ?RESULT(each(fun(Pid) -> holt_test_cluster:call(Pid, heal) end), []).
 
-%% @doc Likewise in this cluster.
+%% @doc Heals `Cluster' as {@link heal/0} does.
 -spec heal(cluster()) -> ok.
 heal(Cluster) ->
     ?RESULT(each(Cluster, fun(Pid) -> holt_test_cluster:call(Pid, heal) end), [Cluster]).
 
-%% @doc End what is between these two; they are connected when this returns.
+%% @doc Ends the netsplit and message loss between two nodes, and waits until they are connected.
 -spec heal(node(), node()) -> ok.
 heal(Left, Right) ->
     ?RESULT(pair({heal, Left, Right}, Left, Right), [Left, Right]).
@@ -202,34 +217,37 @@ shutdown(Nodes) ->
         {error, Text} -> ?WRONG(#{1 => Text}, [Nodes])
     end.
 
-%% @doc Kill the operating system's process of a node or a daemon, and wait for its end.
+%% @doc Kills a node or daemon with SIGKILL and waits until it has exited.
 -spec kill(node()) -> ok.
 kill(Node) ->
     ?RESULT(one({kill, Node}, Node), [Node]).
 
-%% @doc Start it again under its name, with the same options; if it still runs then it is
-%% killed before. What it was cut from it still is; it is connected with the others.
+%% @doc Restarts a node or daemon with the same name and options, killing it first if it is running.
+%%
+%% It reconnects to all nodes except those from which it was cut.
 -spec restart(node()) -> ok.
 restart(Node) ->
     ?RESULT(one({restart, Node}, Node), [Node]).
 
-%% @doc Stop its process for a while (SIGSTOP). Its links stay, until `net_ticktime' is over.
+%% @doc Suspends a node or daemon with SIGSTOP. Its connections stay up until `net_ticktime'
+%% expires.
 -spec freeze(node()) -> ok.
 freeze(Node) ->
     ?RESULT(one({freeze, Node}, Node), [Node]).
 
-%% @doc Let it go on (SIGCONT).
+%% @doc Resumes a frozen node or daemon with SIGCONT.
 -spec thaw(node()) -> ok.
 thaw(Node) ->
     ?RESULT(one({thaw, Node}, Node), [Node]).
 
-%% @doc The number of its process, as the operating system has it.
+%% @doc Returns the operating system's process id of a node or daemon.
 -spec os_pid(node()) -> string().
 os_pid(Node) ->
     ?RESULT(one({os_pid, Node}, Node), [Node]).
 
-%% @doc Run a fun on a node, whatever it is cut from. The node needs the fun's module: it has
-%% this node's code paths, but no module that exists in memory only.
+%% @doc Runs `Fun' on `Node' and returns its result, even during a netsplit.
+%%
+%% The function's module must be on the code path.
 -spec call(node(), fun(() -> Result)) -> Result.
 call(Node, Fun) when is_function(Fun, 0) ->
     case run(Node, erlang, apply, [Fun, []]) of
@@ -239,7 +257,8 @@ call(Node, Fun) when is_function(Fun, 0) ->
 call(Node, Fun) ->
     ?WRONG(#{2 => "not a fun without arguments"}, [Node, Fun]).
 
-%% @doc Call a function there. It runs in a process that ends with it.
+%% @doc Applies a function on `Node' in a temporary process and returns its result, even during a
+%% netsplit.
 -spec call(node(), module(), atom(), [term()]) -> term().
 call(Node, Module, Function, Arguments) ->
     case run(Node, Module, Function, Arguments) of
@@ -250,31 +269,36 @@ call(Node, Module, Function, Arguments) ->
 %%--------------------------------------------------------------------
 %% Instances
 
-%% @doc Wait until all members of this instance say that they are in sync, of those that run:
-%% each with each from which it is not cut. Which it had said last is in the error.
+%% @doc Waits until all running members of `Instance' are in sync with those they are not cut from.
+%%
+%% Returns `ok'. After `TimeoutMs' it raises an error that contains the last state seen.
 -spec await_in_sync(Instance :: atom(), TimeoutMs :: non_neg_integer()) -> ok.
 await_in_sync(Instance, TimeoutMs) ->
     ?RESULT(await(mine(), Instance, TimeoutMs, 1), [Instance, TimeoutMs]).
 
-%% @doc Likewise, all members in this cluster.
+%% @doc Waits for the members of `Instance' in `Cluster', as {@link await_in_sync/2} does.
 -spec await_in_sync(cluster(), Instance :: atom(), TimeoutMs :: non_neg_integer()) -> ok.
 await_in_sync(#{cluster := Pid} = Cluster, Instance, TimeoutMs) when is_pid(Pid) ->
     ?RESULT(await({ok, [Pid]}, Instance, TimeoutMs, 2), [Cluster, Instance, TimeoutMs]);
 await_in_sync(Cluster, Instance, TimeoutMs) ->
     ?WRONG(#{1 => "not a cluster from start_cluster"}, [Cluster, Instance, TimeoutMs]).
 
-%% @doc A registry that only the calling process knows: its name begins with this one and is
-%% new. It ends with the calling process.
+%% @doc Starts a registry with a unique name that stops when the caller exits, and returns the name.
 %%
-%% It runs on all nodes and daemons of the clusters that the caller has started, or that have
-%% no owner; on this node if there are none. Takes a name, or options that have one. Daemons
-%% are started again, to hold it.
--spec isolated(atom() | holt_options:options()) -> Instance :: atom().
+%% The argument is a prefix for the name, or registry options that include one. The registry runs on
+%% all nodes and daemons of the clusters that the caller owns or that have no owner. Daemons restart
+%% to hold it. Without such a cluster, it runs on this node.
+%%
+%% ```
+%%   1> holt_registry:count(holt_test:isolated(names)).
+%%   0
+%% '''
+-spec isolated(atom() | holt_registry:options()) -> Instance :: atom().
 isolated(NameOrOptions) ->
     ?RESULT(isolate(NameOrOptions, 1, fun nearest/0), [NameOrOptions]).
 
-%% @doc Likewise, on all nodes of this cluster.
--spec isolated(cluster(), atom() | holt_options:options()) -> Instance :: atom().
+%% @doc Starts a uniquely named registry on all nodes of `Cluster', as {@link isolated/1} does.
+-spec isolated(cluster(), atom() | holt_registry:options()) -> Instance :: atom().
 isolated(#{cluster := Pid} = Cluster, NameOrOptions) when is_pid(Pid) ->
     ?RESULT(isolate(NameOrOptions, 2, fun() -> {ok, [Pid]} end), [Cluster, NameOrOptions]);
 isolated(Cluster, NameOrOptions) ->
@@ -482,7 +506,7 @@ isolate(Options, Position, Where) ->
             {badarg, #{Position => "neither a registry name nor valid registry options"}}
     end.
 
--spec start_isolated(atom(), holt_options:options(), {ok, [pid()]}) -> answer(atom()).
+-spec start_isolated(atom(), holt_registry:options(), {ok, [pid()]}) -> answer(atom()).
 start_isolated(Unique, Options, {ok, []}) ->
     {ok, _} = application:ensure_all_started(holt),
     named(Unique, holt_test_server:add_instance(Unique, Options));
@@ -500,7 +524,7 @@ unique(Name) ->
     Number = erlang:unique_integer([positive]),
     list_to_atom(lists:concat([Name, ".", os:getpid(), ".", Number])).
 
--spec rename(atom(), holt_options:options()) -> holt_options:options().
+-spec rename(atom(), holt_registry:options()) -> holt_registry:options().
 rename(Unique, #{} = Options) -> Options#{name := Unique};
 rename(Unique, Options) -> [{name, Unique} | [Pair || Pair <- Options, not is_name(Pair)]].
 

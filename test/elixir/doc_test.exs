@@ -18,4 +18,5 @@ defmodule Holt.DocTest do
   doctest Holt.UniformRandomDistribution
   doctest Holt.NodeListener
   doctest Holt.Ring
+  doctest Holt.Test
 end
