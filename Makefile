@@ -157,10 +157,10 @@ FUZZ_CC ?= clang
 $(NATIVE)/fuzz/% $(NATIVE)/cover/%: override CC := $(FUZZ_CC)
 
 # A library that has been upgraded stays where it is: what it has opened calls
-# its functions.  A bundle of macOS is not unloaded in any case.
+# its functions.  macOS never unloads one that has thread-local variables.
 # The compiler's target decides, not the host.
 ifeq ($(shell echo __APPLE__ | $(CC) $(CFLAGS) -E -P -x c - 2>/dev/null),1)
-NIF_LDFLAGS := -bundle -undefined dynamic_lookup
+NIF_LDFLAGS := -shared -undefined dynamic_lookup
 else
 NIF_LDFLAGS := -shared -Wl,-z,nodelete
 endif
