@@ -25,6 +25,8 @@ start_node(#{unique := Unique, port := Port, ebin := Ebin, work := Work}, Letter
     }),
     OsPid = peer:call(Peer, os, getpid, []),
     note_pid(Work, OsPid),
+    %% OTP's peer module logs a spurious crash when a node gets SIGTERM.
+    ok = peer:call(Peer, logger, add_primary_filter, [peer, {fun holt_test_node:is_wanted/2, []}]),
     ok = peer:call(Peer, holt_demo_app, start, [], ?DEADLINE_MS),
     #node{peer = Peer, name = Name, os_pid = OsPid, first = First}.
 

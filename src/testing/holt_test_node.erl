@@ -36,6 +36,12 @@ init([]) ->
 %% That refused nodes were refused is what the test wants.
 %% @private
 -spec is_wanted(logger:log_event(), term()) -> stop | ignore.
+%% OTP's peer module reports a crash at the very end of every graceful shutdown. The log handler is
+%% stopping by then, so the report can make the logger print removed_failing_handler.
+is_wanted(#{msg := {report, #{report := [[{initial_call, {peer, _, _}} | _], _]}}}, _) ->
+    stop;
+is_wanted(#{msg := {report, #{report := [_, _, {_, {peer_channel_terminated, _}} | _]}}}, _) ->
+    stop;
 is_wanted(#{msg := {report, #{format := Format}}}, _) -> is_wanted_text(Format);
 is_wanted(#{msg := {Format, _}}, _) -> is_wanted_text(Format);
 is_wanted(_Event, _) -> ignore.

@@ -21,6 +21,7 @@ all() ->
         isolated_on_a_cluster,
         cut_outlives_a_restart,
         nodes_are_added_partitioned_and_shut_down,
+        shutdown_logs_no_error,
         one_way_is_one_way,
         suspect_member_is_not_in_sync,
         daemon_may_lose_and_be_deaf,
@@ -360,3 +361,16 @@ mark_shutdown(Dir) ->
         {'EXIT', _, shutdown} -> ok = file:write_file(filename:join(Dir, node()), <<>>)
     end,
     exit(shutdown).
+
+shutdown_logs_no_error(Config) ->
+    File = filename:join(proplists:get_value(priv_dir, Config), "errors"),
+    #{nodes := [Node]} = holt_test:start_cluster(1),
+    Handler = #{config => File, level => error},
+    ok = holt_test:call(Node, logger, add_handler, [file, ?MODULE, Handler]),
+    ok = holt_test:call(Node, logger, error, ["the handler works"]),
+    ok = holt_test:shutdown(Node),
+    ?assertEqual({ok, <<"{string,\"the handler works\"}\n">>}, file:read_file(File)).
+
+%% A logger handler without a process, which therefore works until the node halts.
+log(#{msg := Message}, #{config := File}) ->
+    file:write_file(File, io_lib:format("~0p~n", [Message]), [append, raw]).
