@@ -57,7 +57,8 @@ defmodule Holt.MixProject do
       test_paths: ["test/elixir"],
       start_permanent: false,
       package: package(),
-      docs: &docs/0,
+      # ExDoc is not a dependency; CONTRIBUTING.md says how to run it.
+      docs: fn -> elem(Code.eval_file("docs/ex_doc.exs", __DIR__), 0) end,
       deps: []
     ]
   end
@@ -68,34 +69,6 @@ defmodule Holt.MixProject do
       registered: @properties[:registered],
       env: @properties[:env],
       extra_applications: @properties[:applications] -- [:kernel, :stdlib]
-    ]
-  end
-
-  # For `mix docs`. ExDoc is not a dependency; see CONTRIBUTING.md.
-  defp docs do
-    [
-      main: "readme",
-      output: "_build/ex_doc",
-      formatters: ["html"],
-      extras:
-        ~w(README.md CHANGELOG.md CONTRIBUTING.md LICENSE) ++
-          Path.wildcard("docs/**/*.md") ++
-          [
-            "examples/README.md": [filename: "examples"],
-            "bench/README.md": [filename: "benchmarks"]
-          ],
-      groups_for_extras: [
-        Migration: ~r"^docs/(guides/migrate|compat)",
-        Guides: ~r"^docs/guides/",
-        Reference: ~r"^docs/(reference/|performance)",
-        Internals: ~r"^docs/internals/"
-      ],
-      groups_for_modules: [
-        "Placement strategies": ~r/^Holt.*(Distribution|\.Member$)/,
-        "Horde compatibility": [Holt.NodeListener, Holt.Tracker],
-        Operations: [Holt.Cluster, Holt.Discovery, Holt.Metrics, Holt.Telemetry, Holt.Test],
-        "Erlang API": ~r/^holt/
-      ]
     ]
   end
 

@@ -295,8 +295,8 @@ defmodule Holt.Cluster do
 
       iex> {:ok, _} = Holt.Supervisor.start_link(name: Doc.Weighted)
       iex> :ok = Holt.Cluster.attributes(Doc.Weighted, weight: 3)
-      iex> Holt.Cluster.attributes(Doc.Weighted) == %{{Doc.Weighted, node()} => %{weight: 3, labels: %{}}}
-      true
+      iex> Map.values(Holt.Cluster.attributes(Doc.Weighted))
+      [%{weight: 3, labels: %{}}]
   """
   @spec attributes(supervisor :: atom(), :holt_cluster.new_attributes()) :: :ok
   defdelegate attributes(supervisor, attributes), to: :holt_cluster

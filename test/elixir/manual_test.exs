@@ -79,6 +79,15 @@ defmodule Holt.ManualTest do
     assert Enum.reject(messages, &String.contains?(source, &1)) == []
   end
 
+  test "the troubleshooting guide covers every warning and error that the library logs" do
+    source = String.replace(sources("src/**/*.erl"), ~r/"\s+"/, "")
+    calls = ~r/(?:\?LOG_(?:WARNING|ERROR)\(|\w\((?:warning|error),[\w\s,]+)\s*"([^"]+)",/
+    logged = captures(calls, source)
+    known = row_names(section("docs/guides/troubleshooting.md", "Log messages"))
+    assert length(logged) > 10
+    assert Enum.reject(logged, &String.contains?(&1, known)) == []
+  end
+
   defp sources(glob), do: Enum.map_join(files(glob), &read/1)
   defp captures(regex, text), do: for([_, found] <- Regex.scan(regex, text), uniq: true, do: found)
   defp links(page), do: captures(~r/\]\((?!https?:)([^)\s]+)\)/, prose(page))
