@@ -13,27 +13,35 @@ defmodule Holt do
       :ok
 
   These functions use the default instance, which the application starts with `handoff: true` and
-  `redistribution: :active`. `config :holt, default: options` changes its options, and
-  `default: false` turns it off. `Holt.DynamicSupervisor.move/3` describes the handoff messages.
+  `redistribution: :active`. Its processes should handle the `{:holt, ...}` messages shown in
+  `Holt.DynamicSupervisor.move/3`. `config :holt, default: options` changes its options, and
+  `default: false` turns it off.
 
-  ## An instance of your own
+  ## Your own instance
 
       defmodule MyApp.Processes do
-        use Holt, handoff: true
+        use Holt, handoff: true, handoff_tag: :holt
       end
 
-  Put `MyApp.Processes` into your supervision tree. It has the functions of this module, and
+  Add `MyApp.Processes` to your supervision tree. It has the functions of this module, and
   `{:via, MyApp.Processes, name}` is a process name. It takes the options of
-  `Holt.Names.start_link/1`: those given to `start_link/1` override
-  `config :holt, MyApp.Processes, options`, which override those given to `use`. Its
-  `:handoff_tag` defaults to the module.
+  `Holt.Names.start_link/1`. Those given to its start function override
+  `config :holt, MyApp.Processes`, which overrides those given to `use`.
+
+  Keep `handoff_tag: :holt` for workers that handle the `{:holt, ...}` messages. Without it, the tag
+  is the module, and workers receive Sworm's messages instead. The [names
+  guide](docs/guides/names.md#handoff) describes both.
   """
 
   import Kernel, except: [send: 2]
 
+  @typedoc "A process name: any term without functions or native records."
   @type name :: :holt_names.name()
+  @typedoc "A group name: any term without functions or native records."
   @type group :: :holt_names.group()
+  @typedoc "A keyword list or map."
   @type options :: :holt_names.options()
+  @typedoc "The result of starting a process; see `register_name/4`."
   @type started :: :holt_names.started()
 
   @doc false
@@ -85,184 +93,205 @@ defmodule Holt do
   end
 
   @doc """
-  Starts a process on the node that owns `name`, and registers it.
+  Starts a process by applying `m`, `f` and `a` on the node that owns `name`, and registers it.
 
-  The function returns `{:ok, pid}` or a pid, and may start the process under a local supervisor.
-  It runs again on another node when the process moves or its node is lost. When this call
-  returns, the name is visible on the caller's node and a second member has the start function.
+  The function must return `{:ok, pid}` or a pid, and may start the process under a local
+  supervisor. It runs again on another node when the process moves or its node is lost. By default
+  the process is not restarted after its own crash; see `register/3`.
 
-  Errors: `{:already_registered, pid}`; `:no_node_available`, also below a quorum; `:not_running`
-  if the name belongs to a process that stays down for ten seconds; `:start_timeout` after
-  `:start_ms`; `{:invalid_return, value}`; or the function's own error.
+  Returns `{:ok, pid}` once the name is visible on the caller's node and a second member has the
+  start function. The errors are:
+
+    * `{:already_registered, pid}` - the name is taken.
+    * `:no_node_available` - no member can take the process, or there is no quorum.
+    * `:not_running` - the name belongs to a process that has stayed down for ten seconds.
+    * `:start_timeout` - the function did not return within `:start_ms`.
+    * `{:invalid_return, value}`, or the function's own error.
   """
   @spec register_name(name(), module(), atom(), [term()]) :: started()
   defdelegate register_name(name, m, f, a), to: :holt
 
   @doc """
-  Starts and registers a process, and exits with `{:timeout, _}` after `timeout`. The process may
-  still start later.
+  Starts and registers a process as `register_name/4` does, with a timeout in milliseconds.
+
+  On a timeout the caller exits with `{:timeout, _}`, and the process may still start.
   """
   @spec register_name(name(), module(), atom(), [term()], timeout()) :: started()
   defdelegate register_name(name, m, f, a, timeout), to: :holt
 
   @doc """
-  Registers a running process. It is never moved or restarted.
+  Registers a running process, which holt never moves or restarts.
+
+  Returns `:yes`, or `:no` if the name is taken or the process is dead.
   """
   @spec register_name(name(), pid()) :: :yes | :no
   defdelegate register_name(name, pid), to: :holt
 
   @doc """
-  Starts and registers a process with the options `:restart`, `:shutdown` and `:timeout`.
+  Starts and registers a process as `register_name/4` does, with options.
 
-  `:restart` and `:shutdown` are those of a child specification. A `:temporary` process loses its
-  name when it exits. After the loss of its node, a process of any restart type starts elsewhere.
+  After the loss of its node, a process of any restart type starts elsewhere.
+
+  ## Options
+
+    * `:restart` - `:temporary`, `:transient` or `:permanent`. Defaults to the instance's option. A
+      process that is not restarted loses its name when it exits.
+    * `:shutdown` - as in a child specification.
+    * `:timeout` - as in `register_name/5`. Defaults to `:infinity`.
   """
   @spec register(name(), {module(), atom(), [term()]}, options()) :: started()
   defdelegate register(name, start, options), to: :holt
 
-  @doc """
-  Starts and registers a process: Distable's spelling of `register_name`.
-  """
+  @doc "Starts and registers a process. This is Distable's name for `register_name/4`."
   @spec register(name(), module(), atom(), [term()]) :: started()
   defdelegate register(name, m, f, a), to: :holt
 
   @doc """
-  Returns the process of a name, and starts it first if there is none.
+  Returns `{:ok, pid}` for `name`, and first starts the process if there is none.
+
+  The other errors are those of `register_name/4`.
   """
   @spec whereis_or_register_name(name(), module(), atom(), [term()]) :: started()
   defdelegate whereis_or_register_name(name, m, f, a), to: :holt
 
   @doc """
-  Finds or starts a process, and exits with `{:timeout, _}` after `timeout`.
+  Finds or starts a process as `whereis_or_register_name/4` does, and exits with `{:timeout, _}`
+  after `timeout` milliseconds.
   """
   @spec whereis_or_register_name(name(), module(), atom(), [term()], timeout()) :: started()
   defdelegate whereis_or_register_name(name, m, f, a, timeout), to: :holt
 
   @doc """
-  Removes a name. The process lives on; if holt started it, it leaves its groups and is no longer
-  moved or restarted.
+  Removes a name and leaves its process running. Returns `:ok`, also for an unknown name.
+
+  If holt started the process, it leaves its groups and is no longer moved or restarted.
   """
   @spec unregister_name(name()) :: :ok | {:error, term()}
   defdelegate unregister_name(name), to: :holt
 
   @doc """
-  Removes a name. With the option `:stop` set to `true`, a process that holt started is stopped.
+  Removes a name as `unregister_name/1` does. With `stop: true`, a process that holt started is
+  stopped.
   """
   @spec unregister_name(name(), options()) :: :ok | {:error, term()}
   defdelegate unregister_name(name, options), to: :holt
 
   @doc """
-  Returns the process of a name from the local replica. There is none for a moment during a move.
+  Returns the pid of `name` from the local replica, or `:undefined`.
+
+  A name is briefly unregistered while its process moves. `call/3` waits for the successor.
   """
   @spec whereis_name(name()) :: pid() | :undefined
   defdelegate whereis_name(name), to: :holt
 
-  @doc """
-  Returns all names with their processes.
-  """
+  @doc "Returns all `{name, pid}` pairs in the cluster, in no particular order."
   @spec registered() :: [{name(), pid()}]
   defdelegate registered(), to: :holt
 
   @doc """
-  Sends a message. It is dropped if the name has no process at this moment.
+  Sends `message` to `name` and returns `:ok`. It is dropped if the name has no process at this
+  moment.
   """
   @spec send(name(), term()) :: :ok
   defdelegate send(name, message), to: :holt
 
   @doc """
-  Sends a cast. It is dropped if the name has no process at this moment.
+  Sends a cast to `name` and returns `:ok`. It is dropped if the name has no process at this moment.
   """
   @spec cast(name(), term()) :: :ok
   defdelegate cast(name, request), to: :holt
 
-  @doc """
-  Calls a process with a timeout of five seconds.
-  """
+  @doc "Calls a process as `call/3` does, with a timeout of five seconds."
   @spec call(name(), term()) :: term()
   defdelegate call(name, request), to: :holt
 
   @doc """
-  Calls a process, and waits for it while it moves or restarts.
+  Calls the process `name` and returns its reply, waiting for it while it moves or restarts.
 
   The request is handled at most once, and never by a process that has handed over its state. The
-  caller exits with `{:noproc, _}` for an unknown name, and otherwise as from any call: on a
-  timeout, if the process exits without a reply, or if its node is lost.
+  caller exits with `{:noproc, _}` for an unknown name. As with any call, it also exits on a
+  timeout, if the process exits without replying, or if its node is lost.
   """
   @spec call(name(), term(), timeout()) :: term()
   defdelegate call(name, request, timeout), to: :holt
 
   @doc """
-  Adds a process to a group. If holt started the process, the membership follows it through moves,
-  restarts and failovers.
+  Adds a process to `group`. Returns `:ok`, or an error as for `Holt.Group.join/4`.
+
+  If holt started the process, the membership follows it through moves, restarts and failovers.
   """
   @spec join(group(), pid()) :: :ok | {:error, term()}
   defdelegate join(group, pid \\ self()), to: :holt
 
   @doc """
-  Removes a process from a group.
+  Removes a process from `group` and returns `:ok`, or `{:error, reason}` if its node does not
+  respond.
   """
   @spec leave(group(), pid()) :: :ok | {:error, term()}
   defdelegate leave(group, pid \\ self()), to: :holt
 
-  @doc """
-  Returns the processes in a group.
-  """
+  @doc "Returns the pids in `group` from the local replica, or `[]`."
   @spec members(group()) :: [pid()]
   defdelegate members(group), to: :holt
 
   @doc """
-  Sends a message to all processes in a group.
+  Sends `message` to all processes in `group` and returns `:ok`. Delivery is not acknowledged.
   """
   @spec publish(group(), term()) :: :ok
   defdelegate publish(group, message), to: :holt
 
-  @doc """
-  Calls all processes in a group with a timeout of five seconds.
-  """
+  @doc "Calls all processes in `group` as `multi_call/3` does, with a timeout of five seconds."
   @spec multi_call(group(), term()) :: [term()]
   defdelegate multi_call(group, request), to: :holt
 
   @doc """
-  Calls all processes in a group at once. Returns the replies, without failures and `nil`.
+  Calls all processes in `group` concurrently and returns the list of replies.
+
+  It omits processes that fail or time out, and replies that are `nil`.
   """
   @spec multi_call(group(), term(), timeout()) :: [term()]
   defdelegate multi_call(group, request, timeout), to: :holt
 
   @doc """
-  Moves a process to another node, where its successor gets `state`. The process may call this
-  itself, also while it terminates; then the call does not wait for the move.
-  `state` replaces the process's own state, and so the effect of any call that it still handles.
+  Moves the process `name` to another node, where its successor receives `state`.
+
+  `state` replaces the process's own state, including the effect of any call that it still handles.
+  The process may call this itself, even while it terminates; the call then does not wait for the
+  move. Returns `:ok` or `{:error, reason}`.
   """
   @spec handoff(name(), term()) :: :ok | {:error, term()}
   defdelegate handoff(name, state), to: :holt
 
   @doc """
-  Moves a process to a node and returns its successor. See `:holt_supervisor.move/3`.
+  Moves the process `name` to `node`, and returns `{:ok, new_pid}` or `{:error, reason}`.
+
+  `Holt.DynamicSupervisor.move/3` describes the handoff and the errors.
   """
   @spec move(name(), node()) :: started()
   defdelegate move(name, node), to: :holt
 
-  @doc """
-  Plans or runs the moves that bring all processes to the nodes that own their names.
-  """
+  @doc "Plans or runs a rebalance as `rebalance/2` does, with the default options."
   @spec rebalance(:plan | :run) :: :holt_supervisor.rebalanced()
   defdelegate rebalance(mode), to: :holt
 
   @doc """
-  Rebalances with the options `:max_moves` and `:rate`. See `:holt_supervisor.rebalance/3`.
+  Plans or runs the moves that bring all processes to the nodes that own their names.
+
+  `Holt.DynamicSupervisor.rebalance/3` describes the options and results.
   """
   @spec rebalance(:plan | :run, options()) :: :holt_supervisor.rebalanced()
   defdelegate rebalance(mode, options), to: :holt
 
   @doc """
-  Moves all processes off this node, if another node can take them, and takes no new ones. Call it
-  before stopping a local supervisor that such processes run under.
+  Moves all processes off this node, if another node can take them, and accepts no new ones.
+
+  Call it before stopping a local supervisor that such processes run under. Returns `:ok`.
   """
   @spec drain() :: :ok
   defdelegate drain(), to: :holt
 
   @doc """
-  Returns the name of the supervisor whose children these processes are, with their names as ids.
+  Returns the name of the underlying `Holt.Supervisor`, whose child ids are the process names.
   """
   @spec supervisor() :: atom()
   defdelegate supervisor(), to: :holt

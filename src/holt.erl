@@ -2,9 +2,12 @@
 %% @doc Named processes that the cluster starts, moves and fails over: the default instance.
 %%
 %% ```
-%%   {ok, Pid} = holt:register_name({cart, 7}, cart, start_link, [7]),
-%%   ok = holt:join(carts, Pid),
-%%   Total = holt:call({cart, 7}, total).
+%%   1> {ok, Pid} = holt:register_name(alarms, gen_event, start_link, []).
+%%   2> ok = holt:join(managers, Pid).
+%%   3> gen_event:which_handlers({via, holt, alarms}).
+%%   []
+%%   4> holt:unregister_name(alarms, #{stop => true}).
+%%   ok
 %% '''
 %%
 %% The application starts this instance of {@link holt_names}, named `holt_default', with `handoff'
@@ -12,6 +15,7 @@
 %% `false' for no default instance.  `{via, holt, Name}' is a name for OTP's behaviours.
 -module(holt).
 
+-compile({parse_transform, holt_doc}).
 -compile({no_auto_import, [registered/0]}).
 
 -export([register_name/4, register_name/5, register_name/2, register/3, register/4]).
@@ -70,13 +74,13 @@ whereis_or_register_name(Name, M, F, A) ->
 whereis_or_register_name(Name, M, F, A, Timeout) ->
     holt_names:whereis_or_register_name(?INSTANCE, Name, M, F, A, Timeout).
 
-%% @doc Removes a name.
+%% @doc Removes a name and leaves its process running.
 %% @see holt_names:unregister_name/2
 -spec unregister_name(name()) -> ok | {error, term()}.
 unregister_name(Name) ->
     holt_names:unregister_name(?INSTANCE, Name).
 
-%% @doc Removes a name.
+%% @doc Removes a name, and with `stop => true' stops its process.
 %% @see holt_names:unregister_name/3
 -spec unregister_name(name(), options()) -> ok | {error, term()}.
 unregister_name(Name, Options) ->

@@ -1,14 +1,26 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc A registry, process groups and a distributed supervisor behind one API.
 %%
-%% One call names a process and starts it on one of the nodes that run the instance.  The process is
-%% started again elsewhere when its node is lost or stops, and keeps its name and its groups.  With
-%% the option `handoff' it takes its state along: see {@link holt_supervisor:move/3}.
+%% One call names a process and starts it on one of the nodes that run the instance. The process
+%% restarts elsewhere when its node fails or stops, and keeps its name and groups. With the option
+%% `handoff' it takes its state along when it moves; see {@link holt_supervisor:move/3}.
 %%
-%% {@link holt} is the default instance.  `{via, holt_names, {Instance, Name}}' is a name for OTP's
-%% behaviours.  Only {@link call/4} is safe during a move.  Requests by pid or via tuple, casts and
-%% messages may find no process, or reach the old one after it has handed over its state.
+%% {@link holt} is the default instance, and `{via, holt_names, {Instance, Name}}' is a name for
+%% OTP's behaviours. Only {@link call/4} is safe during a move: other requests may find no process,
+%% or reach the old one after it has handed over its state. See the names guide
+%% (docs/guides/names.md).
+%%
+%% ```
+%%   1> {ok, _} = holt_names:start_link(#{name => my_names, settle_ms => 1}).
+%%   2> {ok, Pid} = holt_names:register_name(my_names, alarms, gen_event, start_link, []).
+%%   3> holt_names:whereis_name(my_names, alarms) =:= Pid.
+%%   true
+%%   4> holt_names:unregister_name(my_names, alarms, #{stop => true}).
+%%   ok
+%% '''
 -module(holt_names).
+
+-compile({parse_transform, holt_doc}).
 
 -include("holt_badarg.hrl").
 -include("supervisor/holt_lineage.hrl").
@@ -26,10 +38,20 @@
 -export_type([instance/0, name/0, group/0, options/0, started/0]).
 
 -type instance() :: atom().
+%% The name of an instance.
+
 -type name() :: term().
+%% A process name: any term without functions or native records.
+
 -type group() :: term().
--type options() :: holt_options:options().
+%% A group name: any term without functions or native records.
+
+-type options() :: #{atom() => term()} | [{atom(), term()} | atom()].
+%% A map or proplist.
+
 -type started() :: {ok, pid()} | {error, term()}.
+%% The result of starting a process; see {@link register_name/5}.
+
 -type invalid() :: {invalid, holt_error:cause()}.
 
 -define(CALL_MS, 5000).
@@ -44,18 +66,22 @@
     end
 ).
 
-%% @doc Starts an instance on this node and links to it.
+%% @doc Starts an instance on this node and links it to the caller.
 %%
-%% It takes the options of {@link holt_registry:start_link/1} and {@link
-%% holt_supervisor:start_link/1}, except `keys', `owner_only', `ids', `children' and
-%% `restart_temporary_on_node_down', and:
+%% Returns `{ok, Pid}', or `{error, {already_started, Pid}}' if the name is in use. An unknown or
+%% invalid option raises `badarg'.
+%%
+%% == Options ==
+%%
+%% It takes the options of {@link holt_registry:start_link/1} and
+%% {@link holt_supervisor:start_link/1}, except `keys', `owner_only', `ids', `children',
+%% `restart_temporary_on_node_down' and `conflict_exit => none'. Remote shells and upgrade scripts
+%% are added to `node_deny'. It also takes:
 %%
 %% <ul>
-%% <li>`restart' (`temporary'): the restart type of processes that are registered without one.</li>
-%% <li>`start_ms' (30,000): how long a start function may take, or `infinity'.</li>
+%% <li>`restart': the default restart type: `temporary' (default), `transient' or `permanent'.</li>
+%% <li>`start_ms': the time limit for a start function, or `infinity'. Defaults to 30,000.</li>
 %% </ul>
-%%
-%% Remote shells and upgrade scripts are added to `node_deny'.
 -spec start_link(options()) -> {ok, pid()} | {error, term()}.
 start_link(Options) ->
     case holt_names_options:parse(Options) of
@@ -73,21 +99,31 @@ child_spec(Options) ->
 stop(Instance) ->
     ?WITH_PARTS(holt_instance:stop(map_get(registry, Parts), normal, infinity), [Instance]).
 
-%% @doc Starts a process on the node that owns `Name', and registers it.
+%% @doc Starts a process by applying `M', `F' and `A' on the node that owns `Name', and registers
+%% it.
 %%
-%% The function returns `{ok, Pid}' or a pid, and may start the process under a local supervisor. It
-%% runs again on another node when the process moves or its node is lost. When this call returns,
-%% the name is visible on the caller's node and a second member has the start function.
+%% The function must return `{ok, Pid}' or a pid, and may start the process under a local
+%% supervisor. It runs again on another node when the process moves or its node is lost. By default
+%% the process is not restarted after its own crash; see {@link register/4}.
 %%
-%% Errors: `{already_registered, Pid}'; `no_node_available', also below a quorum; `not_running' if
-%% the name belongs to a process that stays down for ten seconds; `start_timeout' after `start_ms';
-%% `{invalid_return, Value}'; or the function's own error.
+%% Returns `{ok, Pid}' once the name is visible on the caller's node and a second member has the
+%% start function. The errors are:
+%%
+%% <ul>
+%% <li>`{already_registered, Pid}': the name is taken.</li>
+%% <li>`no_node_available': no member can take the process, or there is no quorum.</li>
+%% <li>`not_running': the name belongs to a process that has stayed down for ten seconds.</li>
+%% <li>`start_timeout': the function did not return within `start_ms'.</li>
+%% <li>`{invalid_return, Value}', or the function's own error.</li>
+%% </ul>
 -spec register_name(instance(), name(), module(), atom(), [term()]) -> started().
 register_name(Instance, Name, M, F, A) ->
     ?WITH_PARTS(holt_names_write:start(Parts, Name, {M, F, A}, #{}), [Instance, Name, M, F, A]).
 
-%% @doc Starts and registers a process, and exits with `{timeout, _}' after `Timeout'. The process
-%% may still start later.
+%% @doc Starts and registers a process as {@link register_name/5} does, with a timeout in
+%% milliseconds.
+%%
+%% On a timeout the caller exits with `{timeout, _}', and the process may still start.
 -spec register_name(instance(), name(), module(), atom(), [term()], timeout()) -> started().
 register_name(Instance, Name, M, F, A, Timeout) ->
     ?WITH_PARTS(
@@ -95,15 +131,25 @@ register_name(Instance, Name, M, F, A, Timeout) ->
         [Instance, Name, M, F, A, Timeout]
     ).
 
-%% @doc Registers a running process. It is never moved or restarted.
+%% @doc Registers a running process, which holt never moves or restarts.
+%%
+%% Returns `yes', or `no' if the name is taken or the process is dead.
 -spec register_name(instance(), name(), pid()) -> yes | no.
 register_name(Instance, Name, Pid) ->
     ?WITH_PARTS(holt_names_write:register(Parts, Name, Pid), [Instance, Name, Pid]).
 
-%% @doc Starts and registers a process with the options `restart', `shutdown' and `timeout'.
+%% @doc Starts and registers a process as {@link register_name/5} does, with options.
 %%
-%% `restart' and `shutdown' are those of a child specification. A `temporary' process loses its name
-%% when it exits. After the loss of its node, a process of any restart type starts elsewhere.
+%% After the loss of its node, a process of any restart type starts elsewhere.
+%%
+%% == Options ==
+%%
+%% <ul>
+%% <li>`restart': `temporary', `transient' or `permanent'. Defaults to the instance's option. A
+%%     process that is not restarted loses its name when it exits.</li>
+%% <li>`shutdown': as in a child specification.</li>
+%% <li>`timeout': as in {@link register_name/6}. Defaults to `infinity'.</li>
+%% </ul>
 -spec register(instance(), name(), {module(), atom(), [term()]}, options()) -> started().
 register(Instance, Name, Start, Options) ->
     ?WITH_PARTS(
@@ -111,106 +157,119 @@ register(Instance, Name, Start, Options) ->
         [Instance, Name, Start, Options]
     ).
 
-%% @doc Starts and registers a process: Distable's spelling of `register_name'.
+%% @doc Starts and registers a process. This is Distable's name for {@link register_name/5}.
 -spec register(instance(), name(), module(), atom(), [term()]) -> started().
 register(Instance, Name, M, F, A) ->
     ?WITH_PARTS(holt_names_write:start(Parts, Name, {M, F, A}, #{}), [Instance, Name, M, F, A]).
 
-%% @doc Returns the process of a name, and starts it first if there is none.
+%% @doc Returns `{ok, Pid}' for `Name', and first starts the process if there is none.
+%%
+%% The other errors are those of {@link register_name/5}.
 -spec whereis_or_register_name(instance(), name(), module(), atom(), [term()]) -> started().
 whereis_or_register_name(Instance, Name, M, F, A) ->
     ?WITH_PARTS(find_or_start(Parts, Name, {M, F, A}, infinity), [Instance, Name, M, F, A]).
 
-%% @doc Finds or starts a process, and exits with `{timeout, _}' after `Timeout'.
+%% @doc Finds or starts a process as {@link whereis_or_register_name/5} does, and exits with
+%% `{timeout, _}' after `Timeout' milliseconds.
 -spec whereis_or_register_name(instance(), name(), module(), atom(), [term()], timeout()) ->
     started().
 whereis_or_register_name(Instance, Name, M, F, A, Timeout) ->
     ?WITH_PARTS(find_or_start(Parts, Name, {M, F, A}, Timeout), [Instance, Name, M, F, A, Timeout]).
 
-%% @doc Removes a name. The process lives on; if holt started it, it leaves its groups and is no
-%% longer moved or restarted.
+%% @doc Removes a name and leaves its process running. Returns `ok', also for an unknown name.
+%%
+%% If holt started the process, it leaves its groups and is no longer moved or restarted.
 -spec unregister_name(instance(), name()) -> ok | {error, term()}.
 unregister_name(Instance, Name) ->
     ?WITH_PARTS(holt_names_write:unregister(Parts, Name, #{}), [Instance, Name]).
 
-%% @doc Removes a name. With the option `stop' set to `true', a process that holt started is
-%% stopped.
+%% @doc Removes a name as {@link unregister_name/2} does. With `stop => true', a process that holt
+%% started is stopped.
 -spec unregister_name(instance(), name(), options()) -> ok | {error, term()}.
 unregister_name(Instance, Name, Options) ->
     ?WITH_PARTS(holt_names_write:unregister(Parts, Name, Options), [Instance, Name, Options]).
 
-%% @doc Returns the process of a name from the local replica. There is none for a moment during a
-%% move.
+%% @doc Returns the pid of `Name' from the local replica, or `undefined'.
+%%
+%% A name is briefly unregistered while its process moves. {@link call/4} waits for the successor.
 -spec whereis_name(instance(), name()) -> pid() | undefined.
 whereis_name(Instance, Name) ->
     Holder = ?ANSWER(holt_nif:whereis(Instance, Name), [Instance, Name]),
     _ = get(?STARTING) =:= undefined orelse holt_lineage:found(Instance, Name, Holder),
     Holder.
 
-%% @doc Returns all names with their processes.
+%% @doc Returns all `{Name, Pid}' pairs in the cluster, in no particular order.
 -spec registered(instance()) -> [{name(), pid()}].
 registered(Instance) ->
     ?WITH_PARTS(list(Parts), [Instance]).
 
-%% @doc Sends a message. It is dropped if the name has no process at this moment.
+%% @doc Sends `Message' to `Name' and returns `ok'. It is dropped if the name has no process at this
+%% moment.
 -spec send(instance(), name(), Message :: term()) -> ok.
 send(Instance, Name, Message) ->
     _ = [Pid ! Message || Pid <- [holt_nif:whereis(Instance, Name)], is_pid(Pid)],
     ok.
 
-%% @doc Sends a cast. It is dropped if the name has no process at this moment.
+%% @doc Sends a cast to `Name' and returns `ok'. It is dropped if the name has no process at this
+%% moment.
 -spec cast(instance(), name(), Request :: term()) -> ok.
 cast(Instance, Name, Request) ->
     send(Instance, Name, {'$gen_cast', Request}).
 
-%% @doc Calls a process with a timeout of five seconds.
+%% @doc Calls a process as {@link call/4} does, with a timeout of five seconds.
 -spec call(instance(), name(), Request :: term()) -> term().
 call(Instance, Name, Request) ->
     ?WITH_PARTS(do_call(Parts, Name, Request, ?CALL_MS), [Instance, Name, Request]).
 
-%% @doc Calls a process, and waits for it while it moves or restarts.
+%% @doc Calls the process `Name' and returns its reply, waiting for it while it moves or restarts.
 %%
 %% The request is handled at most once, and never by a process that has handed over its state. The
-%% caller exits with `{noproc, _}' for an unknown name, and otherwise as from any call: on a
-%% timeout, if the process exits without a reply, or if its node is lost.
+%% caller exits with `{noproc, _}' for an unknown name. As with any call, it also exits on a
+%% timeout, if the process exits without replying, or if its node is lost.
 -spec call(instance(), name(), Request :: term(), timeout()) -> term().
 call(Instance, Name, Request, Timeout) ->
     ?WITH_PARTS(do_call(Parts, Name, Request, Timeout), [Instance, Name, Request, Timeout]).
 
-%% @doc Adds a process to a group. If holt started the process, the membership follows it through
-%% moves, restarts and failovers.
+%% @doc Adds a process to `Group'. Returns `ok', or an error as for {@link holt_group:join/4}.
+%%
+%% If holt started the process, the membership follows it through moves, restarts and failovers.
 -spec join(instance(), group(), pid()) -> ok | {error, term()}.
 join(Instance, Group, Pid) ->
     ?WITH_PARTS(holt_names_write:change_groups(Parts, join, Group, Pid), [Instance, Group, Pid]).
 
-%% @doc Removes a process from a group.
+%% @doc Removes a process from `Group' and returns `ok', or `{error, Reason}' if its node does not
+%% respond.
 -spec leave(instance(), group(), pid()) -> ok | {error, term()}.
 leave(Instance, Group, Pid) ->
     ?WITH_PARTS(holt_names_write:change_groups(Parts, leave, Group, Pid), [Instance, Group, Pid]).
 
-%% @doc Returns the processes in a group.
+%% @doc Returns the pids in `Group' from the local replica, or `[]'.
 -spec members(instance(), group()) -> [pid()].
 members(Instance, Group) ->
     ?WITH_PARTS(do_members(Parts, Group), [Instance, Group]).
 
-%% @doc Sends a message to all processes in a group.
+%% @doc Sends `Message' to all processes in `Group' and returns `ok'. Delivery is not acknowledged.
 -spec publish(instance(), group(), Message :: term()) -> ok.
 publish(Instance, Group, Message) ->
     ?WITH_PARTS(do_publish(Parts, Group, Message), [Instance, Group, Message]).
 
-%% @doc Calls all processes in a group with a timeout of five seconds.
+%% @doc Calls all processes in `Group' as {@link multi_call/4} does, with a timeout of five seconds.
 -spec multi_call(instance(), group(), Request :: term()) -> [term()].
 multi_call(Instance, Group, Request) ->
     ?WITH_PARTS(do_multi_call(Parts, Group, Request, ?CALL_MS), [Instance, Group, Request]).
 
-%% @doc Calls all processes in a group at once. Returns the replies, without failures and `nil'.
+%% @doc Calls all processes in `Group' concurrently and returns the list of replies.
+%%
+%% It omits processes that fail or time out, and replies that are `nil'.
 -spec multi_call(instance(), group(), Request :: term(), timeout()) -> [term()].
 multi_call(Instance, Group, Request, Timeout) ->
     ?WITH_PARTS(do_multi_call(Parts, Group, Request, Timeout), [Instance, Group, Request, Timeout]).
 
-%% @doc Moves a process to another node, where its successor gets `State'. The process may call this
-%% itself, also while it terminates; then the call does not wait for the move.
-%% `State' replaces the process's own state, and so the effect of any call that it still handles.
+%% @doc Moves the process `Name' to another node, where its successor receives `State'.
+%%
+%% `State' replaces the process's own state, including the effect of any call that it still handles.
+%% The process may call this itself, even while it terminates; the call then does not wait for the
+%% move. Returns `ok' or `{error, Reason}'.
 -spec handoff(instance(), name(), State :: term()) -> ok | {error, term()}.
 handoff(Instance, Name, State) ->
     ?WITH_PARTS(
@@ -218,17 +277,21 @@ handoff(Instance, Name, State) ->
         [Instance, Name, State]
     ).
 
-%% @doc Moves a process to a node and returns its successor. See `holt_supervisor:move/3'.
+%% @doc Moves the process `Name' to `Node', and returns `{ok, NewPid}' or `{error, Reason}'.
+%%
+%% {@link holt_supervisor:move/3} describes the handoff and the errors.
 -spec move(instance(), name(), node()) -> started().
 move(Instance, Name, Node) ->
     ?WITH_PARTS(holt_moves:move(map_get(supervisor, Parts), Name, Node), [Instance, Name, Node]).
 
-%% @doc Plans or runs the moves that bring all processes to the nodes that own their names.
+%% @doc Plans or runs a rebalance as {@link rebalance/3} does, with the default options.
 -spec rebalance(instance(), plan | run) -> holt_supervisor:rebalanced().
 rebalance(Instance, Mode) ->
     ?WITH_PARTS(holt_moves:rebalance(map_get(supervisor, Parts), Mode, #{}), [Instance, Mode]).
 
-%% @doc Rebalances with the options `max_moves' and `rate'. See `holt_supervisor:rebalance/3'.
+%% @doc Plans or runs the moves that bring all processes to the nodes that own their names.
+%%
+%% {@link holt_supervisor:rebalance/3} describes the options and results.
 -spec rebalance(instance(), plan | run, options()) -> holt_supervisor:rebalanced().
 rebalance(Instance, Mode, Options) ->
     ?WITH_PARTS(
@@ -236,14 +299,15 @@ rebalance(Instance, Mode, Options) ->
         [Instance, Mode, Options]
     ).
 
-%% @doc Moves all processes off this node, if another node can take them, and takes no new ones.
-%% Call it before stopping a local supervisor that such processes run under.
+%% @doc Moves all processes off this node, if another node can take them, and accepts no new ones.
+%%
+%% Call it before stopping a local supervisor that such processes run under. Returns `ok'.
 -spec drain(instance()) -> ok.
 drain(Instance) ->
     ?WITH_PARTS(holt_children:hand_over(map_get(supervisor, Parts)), [Instance]).
 
-%% @doc Returns the name of the supervisor whose children these processes are, with their names as
-%% ids.
+%% @doc Returns the name of the underlying {@link holt_supervisor}, whose child ids are the process
+%% names.
 -spec supervisor(instance()) -> atom().
 supervisor(Instance) ->
     ?WITH_PARTS(map_get(supervisor, Parts), [Instance]).

@@ -1,32 +1,28 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc A supervisor that a cluster shares: each child runs on one of its nodes, and elsewhere when
-%% that is gone.
+%% @doc A distributed supervisor.
 %%
-%% A supervisor is started on each node that takes part, under the same name:
+%% Start it under the same name on every node. Each child runs on one node, restarts on another if
+%% that node fails, and moves if the node stops gracefully. {@link holt_distribution} describes the
+%% placement. Every member knows all children, so listing them reads local memory.
+%%
+%% Children are independent: one that is slow to start or stop, or crashes repeatedly, does not
+%% affect the others. During a netsplit a child can run on both sides, and one copy is stopped when
+%% the cluster heals.
+%%
+%% A function raises `badarg' if an argument is invalid or the supervisor is not running. See the
+%% supervisor guide (docs/guides/supervisor.md) for the guarantees.
 %%
 %% ```
-%%   {ok, _} = holt_supervisor:start_link(#{name => my_sup}),
-%%   {ok, Pid} = holt_supervisor:start_child(my_sup, #{
-%%       id => cart_7, start => {cart, start_link, [7]}
-%%   }),
-%%   {error, {already_started, Pid}} = holt_supervisor:start_child(my_sup, #{...}),
-%%   ok = holt_supervisor:terminate_child(my_sup, cart_7).
+%%   1> {ok, _} = holt_supervisor:start_link(#{name => my_sup}).
+%%   2> Spec = #{id => alarms, start => {gen_event, start_link, []}}.
+%%   3> {ok, Pid} = holt_supervisor:start_child(my_sup, Spec).
+%%   4> {error, {already_started, Pid}} = holt_supervisor:start_child(my_sup, Spec).
+%%   5> holt_supervisor:terminate_child(my_sup, alarms).
+%%   ok
 %% '''
-%%
-%% On which node a child runs follows from its id and the members that are there: see {@link
-%% holt_distribution}.  A node dies: its children are started again on others.  One is stopped: they
-%% move before it ends.  Nodes that were cut off from each other may both have a child; when they
-%% meet again one of the two is stopped.
-%%
-%% Each child is alone: one that takes long to start, or to end, or that crashes over and over
-%% delays and stops no other.  What is said to `start_child/2' is done in the calling process and on
-%% the node of the child; no other process is in the way.
-%%
-%% All members know all children, so {@link which_children/1} and the like ask nobody.  Where a
-%% supervisor is asked for, its name, `{Name, Node}' or the pid of its root process will do.  Wrong
-%% use raises `badarg', and the shell says what was wrong.  {@link holt_cluster} tells of members,
-%% and how they are; docs/guides/supervisor.md what is promised when some are lost.
 -module(holt_supervisor).
+
+-compile({parse_transform, holt_doc}).
 
 -include("holt_badarg.hrl").
 
@@ -42,28 +38,31 @@
 
 -export_type([supervisor/0, options/0, child_spec/0, child/0, explanation/0, rebalanced/0]).
 
-%% Its name on this node, or on another one; or the pid of its root process.
 -type supervisor() :: atom() | {Name :: atom(), node()} | pid().
-%% `name' is needed; what else there is: {@link start_link/1}.
--type options() :: holt_options:options().
-%% As of `supervisor': a map, or a tuple of six; or, as Elixir has it, a module with `child_spec/1',
-%% alone or with its argument.
+%% A supervisor's local name, its `{Name, Node}', or the pid of its root process.
+
+-type options() :: #{atom() => term()} | [{atom(), term()} | atom()].
+%% A map or proplist; see {@link start_link/1}.
+
 -type child_spec() :: supervisor:child_spec() | module() | {module(), Argument :: term()}.
-%% As `supervisor' lists them; the id of one that was generated is `undefined', unless it has
-%% crashed too often: then there is no pid.
+%% An OTP child specification or, as in Elixir, a module that exports `child_spec/1', with an
+%% optional argument.
+
 -type child() ::
     {Id :: term(), pid() | restarting | undefined, worker | supervisor, [module()] | dynamic}.
+%% A child, as returned by {@link which_children/1}.
+
 -type explanation() :: #{
     supervisor := atom(),
     id := term(),
-    %% `quarantined': it has crashed too often; {@link restart_child/2}. `waiting': its member is
-    %% gone, has given it away, or has no quorum, and the next one in line is about to start it.
+%% See {@link explain/2}.
+
     %% `ended': deprecated, and never reported.
     state := running | restarting | quarantined | waiting | ended,
     pid := pid() | undefined,
     %% Who is to run it, and who would be next, the first one first.
-    member := holt_nif:member() | undefined,
-    next := [holt_nif:member()],
+    member := holt_cluster:member() | undefined,
+    next := [holt_cluster:member()],
     %% Deprecated: always 1.
     generation := pos_integer(),
     %% Counts changes of owner, from 1.
@@ -74,8 +73,10 @@
     restarts => non_neg_integer(),
     reason => term()
 }.
-%% The plan, or the report of a run.
+
 -type rebalanced() :: {ok, [holt_moves:step()] | holt_moves:report()}.
+%% The plan or the report of {@link rebalance/3}.
+
 -type started() :: {ok, pid()} | {ok, pid(), Info :: term()}.
 
 %% How long who asks for the root's name waits.
@@ -89,57 +90,58 @@
 %%--------------------------------------------------------------------
 %% Instances
 
-%% @doc Start a supervisor on this node and link to it.
+%% @doc Starts a supervisor on this node and links it to the caller.
 %%
-%% Options, as map, proplist or keyword list:
+%% Returns `{ok, Pid}', or `{error, {already_started, Pid}}' if the name is in use. The pid is the
+%% supervisor's root process. If it exits with `normal', `shutdown' or `{shutdown, _}', its children
+%% move to other members. After a crash they stop, and restart with it or fail over.
+%%
+%% == Options ==
+%%
 %% <ul>
-%% <li>`name': an atom, needed. The same on every node that takes part.</li>
-%% <li>`members': `auto', the default: all connected nodes that run this supervisor; or a list of
-%%     nodes, of names on this node, of `{Name, Node}', to which this one is added.</li>
-%% <li>`strategy': `one_for_one'. There is no other one.</li>
-%% <li>`ids': `unique', the default: of each id there is one child in the cluster. `generated': the
-%%     same specification may be started many times, each child gets an id of its own, and is
-%%     known by its pid. Equal specifications start on the same node, as with Horde; with
-%%     `redistribution => active', those that take no name spread over all nodes.</li>
-%% <li>`children' (`[]'): specifications of children that are always to be there. Every node says
-%%     the same, and the cluster has each once. This returns when they run; if one fails to start,
-%%     `{error, {shutdown, {failed_to_start_child, Id, Reason}}}'. Where there is no quorum yet they
-%%     come later. One that has ended for good by then is started again.</li>
-%% <li>`max_restarts' (3) and `max_seconds' (5): a child that crashes more often within that time is
-%%     quarantined. Each child counts for itself.</li>
-%% <li>`quarantine_ms' (5,000): a quarantined child is started again after 75 to 100 % of this time,
-%%     or when it moves. With `infinity' it stays down until {@link restart_child/2}.</li>
-%% <li>`backoff': `#{initial => 100, factor => 2, max => 30000}', in milliseconds. After the first
-%%     crash a child is started again at once, after the next one `initial' later, and so on.</li>
-%% <li>`max_children' (`infinity'): on this node. Children of lost nodes come on top.</li>
-%% <li>`extra_arguments' (`[]'): put before the arguments of each child that is started here.</li>
-%% <li>`shutdown' (`infinity'): how long the children may take to end, all together, when the
-%%     supervisor ends here, in milliseconds.</li>
-%% <li>`distribution' (`uniform'): see {@link holt_distribution}.</li>
-%% <li>`attributes' (`#{}'): weight and labels of this member, {@link
-%%     holt_cluster:attributes/2}.</li>
-%% <li>`redistribution': `passive', the default: a child stays where it is as long as its node is
-%%     there. `active': it moves to a member that comes and is before others in its line.</li>
-%% <li>`handoff' (`false'): a child that moves is asked for its state: see {@link move/3}.</li>
-%% <li>`handoff_tag' (`holt'): `holt', `swarm', `distable' or a module; selects the messages.</li>
-%% <li>`handoff_ms' (5,000): how long a child may take to answer.</li>
-%% <li>`debug' (the application's `debug', or `false'): log each start, move and stop.</li>
-%% <li>`restart_temporary_on_node_down' (`false'): start temporary children of a lost node again,
-%%     too.</li>
-%% <li>`takeover_ms' (1,000): when a member is gone and the first in line for a child does not start
-%%     it, the next one does so after this. More than four times what a message takes, or two may
-%%     start a child at the same time, until they hear of each other.</li>
-%% <li>`spec_bytes_max' (1,048,576): of a child, as `term_to_binary/1' has it.</li>
-%% <li>`settle_ms', `orphan_ms', `replica_restart_ms', `probe_ms', `vouch_ms', `flap_ms_max',
-%%     `forget_after_ms', `clock_bound_ms', `vector_interval_ms', `window_bytes',
-%%     `message_bytes_max', `key_bytes_max': as of a registry, {@link
-%%     holt_registry:start_link/1}.</li>
+%% <li>`name': the supervisor's name, an atom. Required, and the same on every node.</li>
+%% <li>`strategy': only `one_for_one'.</li>
+%% <li>`members': `auto' (default) for every connected node that runs the supervisor, or a list as
+%%     for {@link holt_cluster:set_members/2}.</li>
+%% <li>`ids': `unique' (default) for one child per id, or `generated' to ignore ids and identify
+%%     children by pid.</li>
+%% <li>`children': static children, the same on every node. Each is started unless it is already in
+%%     the cluster. If one fails, the result is `{error, {shutdown, {failed_to_start_child, Id,
+%%     Reason}}}'. Without a required quorum they start later.</li>
+%% <li>`distribution': where children run: `uniform' (default) by consistent hashing;
+%%     `uniform_quorum' or `{static_quorum, Count}' to also require a majority of the voters or that
+%%     many members; `uniform_random'; `local' on the caller's node; or a {@link holt_distribution}
+%%     module.</li>
+%% <li>`redistribution': `passive' (default), or `active' to move children to members that
+%%     join.</li>
+%% <li>`attributes': this member's `weight' and `labels'; see
+%%     {@link holt_cluster:attributes/2}.</li>
+%% <li>`max_restarts', `max_seconds': a child that restarts more often than this is quarantined, and
+%%     the supervisor carries on. They default to 3 and 5, and count per child.</li>
+%% <li>`quarantine_ms': a quarantined child is retried after 75 to 100% of this time, or when it
+%%     moves. Defaults to 5,000. With `infinity' it waits for {@link restart_child/2}.</li>
+%% <li>`backoff': the restart delay in milliseconds, from the second crash on. Defaults to
+%%     `#{initial => 100, factor => 2, max => 30_000}'.</li>
+%% <li>`max_children': the limit per node, which a failover may exceed. Defaults to `infinity'.</li>
+%% <li>`extra_arguments': arguments prepended for children started on this node. Defaults to
+%%     `[]'.</li>
+%% <li>`shutdown': the total time in milliseconds for children to stop when the supervisor stops.
+%%     Defaults to `infinity'.</li>
+%% <li>`restart_temporary_on_node_down': if `true', temporary children fail over too. Defaults to
+%%     `false'.</li>
+%% <li>`handoff': if `true', a moving child is asked for its state; see {@link move/3}. Defaults to
+%%     `false'.</li>
+%% <li>`handoff_tag': the format of the handoff messages: `holt' (default), `swarm', `distable' or a
+%%     module.</li>
+%% <li>`handoff_ms': the time for a child to answer. Defaults to 5,000.</li>
+%% <li>`spec_bytes_max': the limit on the encoded size of a child specification plus its handoff
+%%     state. Defaults to 1,048,576.</li>
+%% <li>`debug': if `true', logs every start, move and stop. Defaults to the application
+%%     setting.</li>
 %% </ul>
 %%
-%% The pid is that of the root process, registered as `name'.  When it ends with `normal',
-%% `shutdown' or `{shutdown, _}' the children move to other members, each as soon as it has ended
-%% here.  When it crashes they end, and are started again here if it is by `orphan_ms', or elsewhere
-%% once this member is missed.
+%% The option reference (docs/reference/options.md) adds the options common to all instances, those
+%% that tune failover, and Horde's spellings. An unknown or invalid option raises `badarg'.
 -spec start_link(options()) ->
     {ok, pid()} | {error, {already_started, pid()} | {not_started, holt} | term()}.
 start_link(Options) ->
@@ -148,8 +150,10 @@ start_link(Options) ->
         {error, Cause} -> ?BADARG(Cause, [Options])
     end.
 
-%% @doc Start the supervisor that a module describes: its `init(Argument)' returns `{ok, Options}',
-%% which come before those given here, or `ignore'.
+%% @doc Starts a supervisor with options computed by `Module'.
+%%
+%% Calls the module's `init/1' with `Argument'. If it returns `{ok, Overrides}', they are merged
+%% over `Options' and passed to {@link start_link/1}. If it returns `ignore', so does this function.
 -spec start_link(module(), Argument :: term(), options()) -> {ok, pid()} | ignore | {error, term()}.
 start_link(Module, Argument, Options) ->
     Parse = fun holt_child_options:parse/2,
@@ -157,12 +161,12 @@ start_link(Module, Argument, Options) ->
         holt_instance:start_link(Module, Argument, Options, Parse), [Module, Argument, Options]
     ).
 
-%% @doc How a supervisor starts this one.
+%% @doc Returns a specification to start this supervisor under another. See {@link start_link/1}.
 -spec child_spec(options()) -> supervisor:child_spec().
 child_spec(Options) ->
     holt_instance:child_spec(?MODULE, Options).
 
-%%% @equiv stop(Sup, normal, infinity)
+%% @equiv stop(Sup, normal, infinity)
 -spec stop(supervisor()) -> ok.
 stop(Sup) ->
     ?ANSWER(on(Sup, stop, [], fun(Name) -> do_stop(Name, normal, infinity) end), [Sup]).
@@ -173,7 +177,7 @@ stop(Sup, Reason) ->
     Stop = fun(Name) -> do_stop(Name, Reason, infinity) end,
     ?ANSWER(on(Sup, stop, [Reason], Stop), [Sup, Reason]).
 
-%% @doc Stop the supervisor on its node.  Its children go on elsewhere.
+%% @doc Stops the supervisor on its node and returns `ok'. Its children move to the other members.
 -spec stop(supervisor(), Reason :: term(), timeout()) -> ok.
 stop(Sup, Reason, Timeout) ->
     Stop = fun(Name) -> do_stop(Name, Reason, Timeout) end,
@@ -182,66 +186,80 @@ stop(Sup, Reason, Timeout) ->
 %%--------------------------------------------------------------------
 %% Children
 
-%% @doc Start a child, on the member that it belongs to.
+%% @doc Starts a child on the member chosen by `distribution'.
 %%
-%% It returns what the function that starts the child does, after that, and when one more member
-%% knows of it, if there is one: so the child is not forgotten when its node dies a moment later.
-%% By then the caller's node sees what the child wrote to any holt instance during its start.
-%% There is no timeout: a child may take as long as it likes, and nobody else waits for it.
+%% Returns the result of the child's start function, such as `{ok, Pid}' or `ignore'. By then a
+%% second member, if there is one, has the specification, and the caller's node sees the names that
+%% the child registered while starting. There is no timeout. A new supervisor first waits
+%% `settle_ms' for peers, unless all members of its member list are present.
+%%
+%% == Errors ==
 %%
 %% <ul>
-%% <li>`{error, {already_started, Pid}}': there is a child with this id, on whatever node;
-%%     `already_present': it does not run, for it has crashed.</li>
-%% <li>`no_node_available', `no_quorum': no member may run it.</li>
-%% <li>`max_children': its member has as many as it may.</li>
-%% <li>`{too_large, Bytes, Max}': the specification is, or what it has for arguments.</li>
-%% <li>`{no_instance, Node}', `{unreachable, Node}': the member went, again and again.</li>
-%% <li>What a supervisor of OTP says of a wrong specification: `missing_start',
-%%     `{invalid_mfa, Start}' and so on.</li>
-%% <li>What the child says; for what its start function raises, as Elixir's DynamicSupervisor has
-%%     it: `{Reason, Stack}', `{{nocatch, Thrown}, Stack}'.</li>
+%% <li>`{already_started, Pid}', `already_present': a child with this id runs on some node, or
+%%     exists but is not running.</li>
+%% <li>`no_node_available': no member can take the child.</li>
+%% <li>`no_quorum': the supervisor lacks its quorum.</li>
+%% <li>`max_children': the chosen member is full.</li>
+%% <li>`{too_large, Bytes, Max}': the specification exceeds `spec_bytes_max'.</li>
+%% <li>`{no_instance, Node}', `{unreachable, Node}': the chosen members kept failing during the
+%%     call.</li>
+%% <li>The start function's own error, `{Reason, Stacktrace}' if it raises, or OTP's error for an
+%%     invalid specification.</li>
 %% </ul>
 %%
-%% Right after its own start a supervisor waits for `settle_ms' whether there are others: one that
-%% does not know them yet would start what runs there.  It does not wait once all members of a
-%% `members' list are present.
+%% ```
+%%   1> {ok, _} = holt_supervisor:start_link(#{name => doc_start, settle_ms => 1}).
+%%   2> {ok, _} = holt_supervisor:start_child(doc_start,
+%%          #{id => a, start => {gen_event, start_link, []}}).
+%%   3> holt_supervisor:count_children(doc_start).
+%%   #{specs => 1, active => 1, supervisors => 0, workers => 1}
+%% '''
 -spec start_child(supervisor(), child_spec()) -> started() | ignore | {error, term()}.
 start_child(Sup, Spec) ->
     ?ANSWER(on(Sup, start_child, [Spec], fun(Name) -> do_start(Name, Spec) end), [Sup, Spec]).
 
-%% @doc Stop a child for good, wherever it runs.  Its id may be started again.
+%% @doc Stops a child, given by id or pid, on whichever node it runs, and removes it.
 %%
-%% It is told `shutdown', and has the time of its specification to end.  When this returns, its
-%% names are gone on the caller's node.  A child that is restarting is found by its last pid.
+%% Unlike in OTP, this also deletes the specification, so the id can be reused. The child gets the
+%% exit signal `shutdown' and the shutdown time of its specification. Returns `ok' once its names
+%% are gone on the caller's node, or `{error, not_found}'. A restarting child is found by its last
+%% pid.
 -spec terminate_child(supervisor(), pid() | Id :: term()) -> ok | {error, not_found}.
 terminate_child(Sup, Child) ->
     Terminate = fun(Name) -> give(Name, terminate_child, Child, stop) end,
     ?ANSWER(on(Sup, terminate_child, [Child], Terminate), [Sup, Child]).
 
-%% @doc The same for a child that does not run.
+%% @doc Removes a child that is not running, such as a quarantined one, so that it is never
+%% restarted.
+%%
+%% Returns `ok', `{error, running}' or `{error, not_found}'.
 -spec delete_child(supervisor(), Id :: term()) -> ok | {error, running | not_found}.
 delete_child(Sup, Id) ->
     Delete = fun(Name) -> give(Name, delete_child, Id, delete) end,
     ?ANSWER(on(Sup, delete_child, [Id], Delete), [Sup, Id]).
 
-%% @doc Start a child again that has crashed: at once, and also if it had crashed too often.
+%% @doc Restarts a child now that is quarantined or waiting for its backoff.
+%%
+%% Returns the result of its start function, `{error, running}' or `{error, not_found}'.
 -spec restart_child(supervisor(), Id :: term()) ->
     started() | {error, running | not_found | term()}.
 restart_child(Sup, Id) ->
     Restart = fun(Name) -> give(Name, restart_child, Id, restart) end,
     ?ANSWER(on(Sup, restart_child, [Id], Restart), [Sup, Id]).
 
-%% @doc All children of all members, in no order.
+%% @doc Returns `{Id, Pid, Type, Modules}' for every child in the cluster, from the local replica.
 %%
-%% `restarting': it is about to be started again, here or elsewhere. `undefined': it has crashed too
-%% often.
+%% The pid is `restarting' while the child awaits a restart or failover, and `undefined' while it is
+%% quarantined. A generated id is shown as `undefined', unless the child is quarantined.
 -spec which_children(supervisor()) -> [child()].
 which_children(Sup) ->
     ?ANSWER(on(Sup, which_children, [], with_old(which_children, fun children/1)), [Sup]).
 
-%% @doc The same, with the nodes whose children are about to be started elsewhere.
+%% @doc Returns the children as {@link which_children/1} does, and the absent nodes whose children
+%% await failover.
 %%
-%% It waits for nobody; the timeout, in milliseconds, is for a supervisor of another node.
+%% The timeout, in milliseconds, applies only if the supervisor is on another node.
 -spec which_children(supervisor(), timeout()) -> {[child()], Missing :: [node()]}.
 which_children(Sup, Timeout) ->
     List = with_old(which_children, fun with_missing/1),
@@ -252,8 +270,10 @@ which_children(Sup, Timeout) ->
         end,
     ?ANSWER(Children, [Sup, Timeout]).
 
-%% @doc How many children there are: `specs', all; `active', those that run; `supervisors' and
-%% `workers'.
+%% @doc Counts the children in the cluster, from the local replica.
+%%
+%% Returns a map with the numbers of all children (`specs'), running ones (`active'), `supervisors'
+%% and `workers'.
 -spec count_children(supervisor()) -> #{
     specs := non_neg_integer(),
     active := non_neg_integer(),
@@ -263,7 +283,28 @@ which_children(Sup, Timeout) ->
 count_children(Sup) ->
     ?ANSWER(on(Sup, count_children, [], with_old(count_children, fun count/1)), [Sup]).
 
-%% @doc Where is this child, and why?  See docs/guides/supervisor.md.
+%% @doc Describes where a child, given by id or pid, runs or why it does not.
+%%
+%% Returns `{error, not_found}' or a map:
+%%
+%% <ul>
+%% <li>`supervisor', `id', `pid': the child's identity. The pid is `undefined' unless it runs.</li>
+%% <li>`state': `running', `restarting', `quarantined', or `waiting' for a member or a name.</li>
+%% <li>`restarts', `reason': its recent restarts and why it is not running, if its node is
+%%     reachable.</li>
+%% <li>`member', `next': its owner, and the members that would take over, in order.</li>
+%% <li>`epoch': the number of owners that it has had.</li>
+%% <li>`confirmed': whether a majority has acknowledged the owner.</li>
+%% <li>`generation': deprecated, and always 1.</li>
+%% </ul>
+%%
+%% ```
+%%   1> {ok, _} = holt_supervisor:start_link(#{name => doc_why, settle_ms => 1}).
+%%   2> {ok, _} = holt_supervisor:start_child(doc_why,
+%%          #{id => a, start => {gen_event, start_link, []}}).
+%%   3> maps:get(state, holt_supervisor:explain(doc_why, a)).
+%%   running
+%% '''
 -spec explain(supervisor(), pid() | Id :: term()) -> explanation() | {error, not_found}.
 explain(Sup, Child) ->
     Explain = fun(Name) ->
@@ -275,34 +316,45 @@ explain(Sup, Child) ->
 %%--------------------------------------------------------------------
 %% Moving children
 
-%% @doc Moves a child to a node, and returns its new process.
+%% @doc Moves a child, given by id or pid, to `Node', and returns `{ok, NewPid}' or
+%% `{error, Reason}'.
 %%
-%% With the option `handoff', a child that moves for any reason gets these messages:
+%% Under active redistribution, a moved child stays in place until the members change.
 %%
-%% <ol>
+%% == Handoff ==
+%%
+%% With the option `handoff', a child that moves for any reason gets these messages in order:
+%%
+%% <ul>
 %% <li>The call `{Tag, begin_handoff}'. It replies `{resume, State}', `restart' to move without
 %%     state, or `ignore' to stay. A process that crashes on the call moves without state.</li>
-%% <li>`{Tag, die}', and the exit signal a second later if it still runs.</li>
-%% <li>Its successor gets the cast `{Tag, end_handoff, State}' (a call for `distable') before any
-%%     request by name.</li>
-%% </ol>
+%% <li>`{Tag, die}', and an exit signal a second later if it is still alive.</li>
+%% <li>Its successor gets the cast `{Tag, end_handoff, State}' (a call for the tag `distable')
+%%     before any request by name.</li>
+%% </ul>
 %%
-%% When a netsplit heals, the copy that loses gets the first two, and the other copy gets the cast
+%% When a netsplit heals, the losing copy gets the first two, and the winner gets the cast
 %% `{Tag, resolve_conflict, State}'.
 %%
-%% If `handoff_tag' is a module, the child gets `{Module, begin_handoff, From, Ref}' and sends
-%% `{Ref, handoff_state, State}' or, to move without state, `{Ref, ignore}' to `From'.  Its
-%% successor gets `{Module, end_handoff, State}'.  There is no `die' and no `resolve_conflict'.
+%% If `handoff_tag' is a module, the child gets `{Module, begin_handoff, From, Ref}'. It sends
+%% `{Ref, handoff_state, State}' to `From', or `{Ref, ignore}' to move without state. Its successor
+%% gets `{Module, end_handoff, State}'. There is no `die' and no `resolve_conflict'.
 %%
-%% After these errors the child still runs where it was: `ignored', `handoff_timeout',
-%% `{bad_handoff_reply, Reply}', `{too_large, Bytes, Max}' (state and specification share
-%% `spec_bytes_max'), `{no_node_available, Node}', `{no_code, Node}' and `calling_self'.  A member
-%% that stops or is drained moves such a child without its state.  After `{start_failed, Reason}'
-%% the target keeps the state and tries again.  If the target is lost once the old process has
-%% stopped, another member starts the child with the state.  The call gives up with `timeout' after
-%% `handoff_ms' and 30 seconds.
+%% == Errors ==
 %%
-%% Active redistribution leaves a moved child in place until the members change.
+%% <ul>
+%% <li>`not_found', `not_running': there is no such child, or it is down.</li>
+%% <li>`{no_node_available, Node}', `{no_code, Node}': the target takes no children or lacks the
+%%     module.</li>
+%% <li>`calling_self': the child tried to move itself.</li>
+%% <li>`ignored', `handoff_timeout', `{bad_handoff_reply, Reply}', `{too_large, Bytes, Max}': the
+%%     handoff failed and the child stays. A member that stops or drains moves such a child without
+%%     its state.</li>
+%% <li>`{start_failed, Reason}': the successor failed to start. The target keeps the state and
+%%     retries.</li>
+%% <li>`timeout': the move took longer than `handoff_ms' plus 30 seconds, and may still
+%%     complete.</li>
+%% </ul>
 -spec move(supervisor(), pid() | Id :: term(), node()) -> {ok, pid()} | {error, holt_moves:error()}.
 move(Sup, Child, Node) ->
     Move = fun(Name) -> by_id(Name, Child, fun(Id) -> holt_moves:move(Name, Id, Node) end) end,
@@ -313,11 +365,24 @@ move(Sup, Child, Node) ->
 rebalance(Sup, Mode) ->
     rebalance(Sup, Mode, #{}).
 
-%% @doc Plans or runs the moves that bring all running children to where `distribution' puts them.
+%% @doc Plans or runs the moves that bring all running children to where `distribution' places them.
 %%
-%% `plan' returns `{ok, [{Id, FromNode, ToNode}]}'.  `run' waits for the moves, and returns
-%% `{ok, #{moved => Steps, failed => [{Step, Reason}]}}'.  Options: `max_moves' (`infinity'), and
-%% `rate', the moves begun per second (100, or `infinity').
+%% `plan' returns `{ok, [{Id, FromNode, ToNode}]}' and moves nothing. `run' waits for the moves and
+%% returns `{ok, #{moved => Steps, failed => [{Step, Reason}]}}', with the reasons of
+%% {@link move/3}.
+%%
+%% == Options ==
+%%
+%% <ul>
+%% <li>`max_moves': the most children to move. Defaults to `infinity'.</li>
+%% <li>`rate': the moves begun per second, or `infinity'. Defaults to 100.</li>
+%% </ul>
+%%
+%% ```
+%%   1> {ok, _} = holt_supervisor:start_link(#{name => doc_rebalance, settle_ms => 1}).
+%%   2> holt_supervisor:rebalance(doc_rebalance, plan, #{max_moves => 10}).
+%%   {ok, []}
+%% '''
 -spec rebalance(supervisor(), plan | run, options()) -> rebalanced().
 rebalance(Sup, Mode, Options) ->
     Rebalance = fun(Name) -> holt_moves:rebalance(Name, Mode, Options) end,
@@ -326,18 +391,25 @@ rebalance(Sup, Mode, Options) ->
 %%--------------------------------------------------------------------
 %% This member
 
-%% @doc Wait until enough members are present for children to be started: with a `distribution' that
-%% asks for some; without one it is always so.
+%% @doc Waits until the supervisor has the quorum that its `distribution' requires, if any.
+%%
+%% Returns `ok', or `{error, timeout}' after `Timeout' milliseconds.
 -spec wait_for_quorum(supervisor(), timeout()) -> ok | {error, timeout}.
 wait_for_quorum(Sup, Timeout) ->
     Wait = fun(Name) -> await(Name, quorate, Timeout) end,
     ?ANSWER(on(Sup, wait_for_quorum, [Timeout], Wait), [Sup, Timeout]).
 
-%% @doc Have all children of this member move to others, and take no new ones until the supervisor
-%% is started again: before a node is stopped.
+%% @doc Moves all children off this member, for example before its node stops.
 %%
-%% The only option is `timeout', in milliseconds (60,000). `{left, Count}': so many were still here
-%% by then, and are on their way.
+%% The member takes no children until it restarts or is given a weight with
+%% {@link holt_cluster:attributes/2}. Returns `ok', or `{error, {left, Count}}' if children remain
+%% after the option `timeout', which defaults to 60,000 milliseconds. They continue to move.
+%%
+%% ```
+%%   1> {ok, _} = holt_supervisor:start_link(#{name => doc_drain, settle_ms => 1}).
+%%   2> holt_supervisor:drain(doc_drain, #{timeout => 10000}).
+%%   ok
+%% '''
 -spec drain(supervisor(), #{timeout => timeout()} | [{timeout, timeout()}]) ->
     ok | {error, {left, pos_integer()}}.
 drain(Sup, Options) ->

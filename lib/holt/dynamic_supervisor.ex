@@ -1,16 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.DynamicSupervisor do
   @moduledoc """
-  A supervisor that a cluster shares: each child runs on one of its nodes, and elsewhere when that
-  is gone.
+  A distributed supervisor whose children are started on demand and identified by pid.
 
-  It is part of the supervision tree of each node that takes part, under the same name:
+  Start it under the same name on every node. Each child runs on one node, restarts on another if
+  that node fails, and moves if the node stops gracefully.
 
       children = [
         {Holt.DynamicSupervisor, name: MyApp.Workers, strategy: :one_for_one}
       ]
 
-  Children are started from any node, as with Elixir's own `DynamicSupervisor`:
+  Start and stop children from any node, as with `DynamicSupervisor`:
 
       iex> {:ok, _} = Holt.DynamicSupervisor.start_link(name: MyApp.Workers)
       iex> {:ok, pid} = Holt.DynamicSupervisor.start_child(MyApp.Workers, {Agent, fn -> 0 end})
@@ -19,19 +19,16 @@ defmodule Holt.DynamicSupervisor do
       iex> Holt.DynamicSupervisor.terminate_child(MyApp.Workers, pid)
       :ok
 
-  A node dies: its children are started again on others. One is stopped: they move before it ends.
-  With `:via` and a `Holt.Registry` they have the same name wherever they are.
+  The `:id` of a child specification is ignored, so you can start it many times. Use
+  `Holt.Supervisor` for one child per id, and a `Holt.Registry` via tuple to find a child wherever
+  it runs.
 
-  The `:id` of a child specification is not looked at: the same one may be started many times, and
-  each child is known by its pid. Where there is to be one of each in the cluster, take
-  `Holt.Supervisor`.
+  Children are independent: one that is slow to start or stop, or crashes repeatedly, does not
+  affect the others. During a netsplit a child can run on both sides, and one copy is stopped when
+  the cluster heals. A function raises `ArgumentError` if an argument is invalid or the supervisor
+  is not running.
 
-  Each child is alone: one that takes long to start, or to end, or that crashes over and over
-  delays and stops no other. Where a supervisor is asked for, its name, `{name, node}` or the pid of
-  its root process will do. Wrong use raises `ArgumentError`, which says what was wrong. What
-  differs from Horde is told in docs/guides/migrate-from-horde.md.
-
-  ## A module of your own
+  ## Module-based supervisors
 
       defmodule MyApp.Workers do
         use Holt.DynamicSupervisor
@@ -46,18 +43,20 @@ defmodule Holt.DynamicSupervisor do
         end
       end
 
-  `use Holt.DynamicSupervisor` defines `child_spec/1`, which may be overridden; what is written
-  behind it goes into that specification. `init/1` returns `{:ok, options}`, or `:ignore`.
+  `use Holt.DynamicSupervisor` defines an overridable `child_spec/1` and merges its options into it.
+
+  See the [supervisor guide](docs/guides/supervisor.md) for the guarantees, and [migrating from
+  Horde](docs/guides/migrate-from-horde.md) for the differences.
   """
 
   defmodule Member do
     @moduledoc """
-    A member, as a `Holt.DistributionStrategy` is shown it.
+    A member of a supervisor, as passed to a `Holt.DistributionStrategy`.
 
-      * `:name` - `{name, node}`
-      * `:status` - `:alive`; `:shutting_down`: it is there, and takes no children; `:dead`
-      * `:weight`, `:labels` - what it says of itself, see `Holt.Cluster.attributes/2`
-      * `:voter` - whether it counts towards a majority
+      * `:name` - its `{name, node}`.
+      * `:status` - `:alive`, `:shutting_down` if it is present but takes no children, or `:dead`.
+      * `:weight`, `:labels` - its attributes; see `Holt.Cluster.attributes/2`.
+      * `:voter` - whether it counts towards a majority.
     """
     @enforce_keys [:name, :status]
     defstruct [:name, :status, :voter, weight: 1, labels: %{}]
@@ -71,36 +70,33 @@ defmodule Holt.DynamicSupervisor do
           }
   end
 
-  @typedoc "Its name on this node, or on another one, or the pid of its root process."
+  @typedoc "A supervisor's local name, its `{name, node}`, or the pid of its root process."
   @type supervisor :: atom() | {name :: atom(), node()} | pid()
 
-  @typedoc "As `DynamicSupervisor.start_child/2` takes them."
+  @typedoc "A child specification in any form that `DynamicSupervisor.start_child/2` accepts."
   @type child_spec ::
           Supervisor.child_spec()
           | {module(), argument :: term()}
           | module()
           | :supervisor.child_spec()
 
-  @typedoc """
-  A child, as `DynamicSupervisor.which_children/1` has it; one that has crashed too often has an id
-  in place of its pid.
-  """
+  @typedoc "A child, as returned by `which_children/1`."
   @type child ::
           {:undefined, pid() | :restarting, :worker | :supervisor, [module()] | :dynamic}
           | {id :: term(), :undefined, :worker | :supervisor, [module()] | :dynamic}
 
-  @doc """
-  The options of a supervisor that is started by `start_link/3`.
-  """
+  @doc "Returns the options of a supervisor started with `start_link/3`, or `:ignore`."
   @callback init(argument :: term()) :: {:ok, :holt_supervisor.options()} | :ignore
 
   @doc false
   defmacro __using__(options), do: Holt.Use.start(__MODULE__, options)
 
   @doc """
-  How a supervisor starts this one; for the options see `start_link/1`.
+  Returns a specification to start this supervisor under another.
 
-  `Holt.DynamicSupervisor` alone in a list of children is one that is called so.
+  See `start_link/1` for the options. Without options, it is named `Holt.DynamicSupervisor`.
+
+  ## Examples
 
       iex> Holt.DynamicSupervisor.child_spec(name: MyApp.Workers)
       %{
@@ -117,47 +113,49 @@ defmodule Holt.DynamicSupervisor do
   end
 
   @doc """
-  Start a supervisor on this node and link to it.
+  Starts a supervisor on this node and links it to the caller.
 
-  Options, as keyword list or map:
+  Returns `{:ok, pid}`, or `{:error, {:already_started, pid}}` if the name is in use. The pid is the
+  supervisor's root process. If it exits with `:normal`, `:shutdown` or `{:shutdown, _}`, its
+  children move to other members. After a crash they stop, and restart with it or fail over.
 
-    * `:name` - an atom, needed; the same on every node that takes part
-    * `:strategy` - `:one_for_one`; there is no other one
-    * `:members` - `:auto`, the default: all connected nodes that run this supervisor; or a list
-      of members, see `Holt.Cluster.set_members/3`
-    * `:max_restarts` (3), `:max_seconds` (5) - a child that crashes more often within that time
-      is quarantined. Each child counts for itself
-    * `:quarantine_ms` (5,000) - a quarantined child is started again after 75 to 100 % of this
-      time, or when it moves. With `:infinity` it stays down until `restart_child/2`
-    * `:handoff` (`false`), `:handoff_tag` (`:holt`), `:handoff_ms` (5,000) - see `move/3`
-    * `:debug` (`false`) - log each start, move and stop of a child
-    * `:backoff` - `%{initial: 100, factor: 2, max: 30_000}`, in milliseconds: after the first
-      crash a child is started again at once, after the next one `:initial` later, and so on
-    * `:max_children` (`:infinity`) - on this node; children of lost nodes come on top
-    * `:extra_arguments` (`[]`) - put before the arguments of each child that is started here
-    * `:shutdown` (`:infinity`) - how long the children may take to end, all together, when the
-      supervisor ends here, in milliseconds
-    * `:distribution` - on which node a child runs. `:uniform`, the default: each has its share;
-      `:uniform_quorum`: the same, while more than half of the members are present, and fewer
-      stop what they run; `{:static_quorum, count}`: while so many are; `:uniform_random`;
-      `:local`: where `start_child/2` was called; or a module, see `Holt.DistributionStrategy`
-    * `:attributes` - `:weight` and `:labels` of this member, see `Holt.Cluster.attributes/2`
-    * `:redistribution` - `:passive`, the default: a child stays where it is as long as its node
-      is there. `:active`: it moves to a member that comes and is nearer to it
-    * `:restart_temporary_on_node_down` (`false`) - start temporary children of a lost node
-      again, too
-    * `:spec_bytes_max` (1,048,576) - of a child specification
-    * `:settle_ms`, `:orphan_ms`, and the others in milliseconds and bytes: as of a registry, see
-      `Holt.Registry.start_link/1`
+  ## Options
 
-  Others are refused. `:distribution_strategy` and `:process_redistribution` are what Horde calls
-  `:distribution` and `:redistribution`; its `:delta_crdt_options` and `:proxy_message_ttl`, and
-  `:partitions`, mean nothing here, and the log says so once.
+    * `:name` - the supervisor's name, an atom. Required, and the same on every node.
+    * `:strategy` - only `:one_for_one`.
+    * `:members` - `:auto` (default) for every connected node that runs the supervisor, or a list as
+      for `Holt.Cluster.set_members/3`.
+    * `:distribution` - where children run: `:uniform` (default) by consistent hashing;
+      `:uniform_quorum` or `{:static_quorum, count}` to also require a majority of the voters or
+      that many members; `:uniform_random`; `:local` on the caller's node; or a
+      `Holt.DistributionStrategy` module.
+    * `:redistribution` - `:passive` (default), or `:active` to move children to members that join.
+    * `:attributes` - this member's `:weight` and `:labels`; see `Holt.Cluster.attributes/2`.
+    * `:max_restarts`, `:max_seconds` - a child that restarts more often than this is quarantined,
+      and the supervisor carries on. They default to 3 and 5, and count per child.
+    * `:quarantine_ms` - a quarantined child is retried after 75 to 100% of this time, or when it
+      moves. Defaults to 5,000. With `:infinity` it waits for `restart_child/2`.
+    * `:backoff` - the restart delay in milliseconds, from the second crash on. Defaults to
+      `%{initial: 100, factor: 2, max: 30_000}`.
+    * `:max_children` - the limit per node, which a failover may exceed. Defaults to `:infinity`.
+    * `:extra_arguments` - arguments prepended for children started on this node. Defaults to `[]`.
+    * `:shutdown` - the total time in milliseconds for children to stop when the supervisor stops.
+      Defaults to `:infinity`.
+    * `:restart_temporary_on_node_down` - if `true`, temporary children fail over too. Defaults to
+      `false`.
+    * `:handoff` - if `true`, a moving child is asked for its state; see `move/3`. Defaults to
+      `false`.
+    * `:handoff_tag` - the format of the handoff messages: `:holt` (default), `:swarm`, `:distable`
+      or a module.
+    * `:handoff_ms` - the time for a child to answer. Defaults to 5,000.
+    * `:spec_bytes_max` - the limit on the encoded size of a child specification plus its handoff
+      state. Defaults to 1,048,576.
+    * `:debug` - if `true`, logs every start, move and stop. Defaults to the application setting.
 
-  The pid is that of the root process, registered as `:name`. When it ends with `:normal`,
-  `:shutdown` or `{:shutdown, _}`, the children move to other members, each as soon as it has ended
-  here. When it crashes they end, and are started again here if it is by `:orphan_ms`, or elsewhere
-  once this member is missed.
+  The [option reference](docs/reference/options.md) adds the options common to all instances, those
+  that tune failover, and Horde's spellings. An unknown or invalid option raises `ArgumentError`.
+
+  ## Examples
 
       iex> {:ok, root} = Holt.DynamicSupervisor.start_link(name: Doc.StartSup)
       iex> {:error, {:already_started, ^root}} =
@@ -169,10 +167,10 @@ defmodule Holt.DynamicSupervisor do
   def start_link(options), do: :holt_supervisor.start_link(generated(options))
 
   @doc """
-  Start a supervisor whose options come from `module.init(argument)`.
+  Starts a supervisor with options computed by `module`.
 
-  `init/1` has the last word: what it returns is put over the options that are given here,
-  which is usually the `:name`.
+  Calls the module's `init/1` with `argument`. If it returns `{:ok, overrides}`, they are merged
+  over `options` and passed to `start_link/1`. If it returns `:ignore`, so does this function.
   """
   @spec start_link(module(), argument :: term(), :holt_supervisor.options()) ::
           Supervisor.on_start()
@@ -186,7 +184,9 @@ defmodule Holt.DynamicSupervisor do
   defp generated(options), do: options
 
   @doc """
-  What `init/1` of a module returns at its end.
+  Returns `{:ok, options}`, for the end of a module's `c:init/1`. See `start_link/1`.
+
+  ## Examples
 
       iex> Holt.DynamicSupervisor.init(strategy: :one_for_one, max_children: 100)
       {:ok, %{strategy: :one_for_one, max_children: 100}}
@@ -195,7 +195,7 @@ defmodule Holt.DynamicSupervisor do
   def init(options), do: {:ok, options |> Enum.reverse() |> Map.new()}
 
   @doc """
-  Stop the supervisor on its node. Its children go on elsewhere.
+  Stops the supervisor on its node and returns `:ok`. Its children move to the other members.
   """
   @spec stop(supervisor(), reason :: term(), timeout()) :: :ok
   defdelegate stop(supervisor, reason \\ :normal, timeout \\ :infinity), to: :holt_supervisor
@@ -203,18 +203,25 @@ defmodule Holt.DynamicSupervisor do
   ## Children
 
   @doc """
-  Start a child, on the member that it belongs to.
+  Starts a child on the member chosen by `:distribution`.
 
-  It returns what the function that starts the child does, after that, and when one more member
-  knows of it, if there is one: so the child is not forgotten when its node dies a moment later.
+  Returns the result of the child's start function, such as `{:ok, pid}` or `:ignore`. By then a
+  second member, if there is one, has the specification, and the caller's node sees the names that
+  the child registered while starting. There is no timeout. A new supervisor first waits
+  `:settle_ms` for peers, unless all members of its member list are present.
 
-    * `{:error, :no_alive_nodes}`, `{:error, :quorum_not_met}` - no member may run it
-    * `{:error, :max_children}` - its member has as many as it may
-    * `{:error, {:too_large, bytes, max}}` - its specification is
-    * `{:error, {:no_instance | :unreachable, node}}` - its member went, again and again
-    * and what `DynamicSupervisor.start_child/2` returns
+  ## Errors
 
-  Right after its own start a supervisor waits for `:settle_ms` whether there are others.
+    * `:no_alive_nodes` - no member can take the child.
+    * `:quorum_not_met` - the supervisor lacks its quorum.
+    * `:max_children` - the chosen member is full.
+    * `{:too_large, bytes, max}` - the specification exceeds `:spec_bytes_max`.
+    * `{:no_instance, node}`, `{:unreachable, node}` - the chosen members kept failing during the
+      call.
+    * The start function's own error, `{reason, stacktrace}` if it raises, or OTP's error for an
+      invalid specification.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.DynamicSupervisor.start_link(name: Doc.StartChild, settle_ms: 1)
       iex> spec = %{id: :ignored, start: {Agent, :start_link, [Map, :new, []]}}
@@ -235,9 +242,13 @@ defmodule Holt.DynamicSupervisor do
   end
 
   @doc """
-  Stop a child for good, wherever it runs.
+  Stops the child `pid` on whichever node it runs, and removes it from the supervisor.
 
-  It is told `:shutdown`, and has the time of its specification to end.
+  The child gets the exit signal `:shutdown` and the shutdown time of its specification. Returns
+  `:ok` once its names are gone on the caller's node, or `{:error, :not_found}`. A restarting child
+  is found by its last pid.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.DynamicSupervisor.start_link(name: Doc.Terminate, settle_ms: 1)
       iex> {:ok, pid} = Holt.DynamicSupervisor.start_child(Doc.Terminate, {Agent, fn -> 0 end})
@@ -250,21 +261,31 @@ defmodule Holt.DynamicSupervisor do
   defdelegate terminate_child(supervisor, pid), to: :holt_supervisor
 
   @doc """
-  Start a child again that has crashed too often; `which_children/1` has its id.
+  Restarts a child now that is quarantined or waiting for its backoff.
+
+  Returns the result of its start function, `{:error, :running}` or `{:error, :not_found}`. A
+  quarantined child's id is in `which_children/1`.
   """
   @spec restart_child(supervisor(), id :: term()) ::
           {:ok, pid()} | {:ok, pid(), term()} | {:error, :running | :not_found | term()}
   defdelegate restart_child(supervisor, id), to: :holt_supervisor
 
-  @doc "Give it up, for good."
+  @doc """
+  Removes a child that is not running, such as a quarantined one, so that it is never restarted.
+
+  Returns `:ok`, `{:error, :running}` or `{:error, :not_found}`. A quarantined child's id is in
+  `which_children/1`.
+  """
   @spec delete_child(supervisor(), id :: term()) :: :ok | {:error, :running | :not_found}
   defdelegate delete_child(supervisor, id), to: :holt_supervisor
 
   @doc """
-  All children of all members, in no order.
+  Returns `{:undefined, pid, type, modules}` for every child in the cluster, from the local replica.
 
-  `:restarting` in place of the pid: it is about to be started again, here or elsewhere.
-  `:undefined`: it has crashed too often, and has an id for `restart_child/2` and `delete_child/2`.
+  The pid is `:restarting` while the child awaits a restart or failover. A quarantined child is
+  `{id, :undefined, type, modules}`, with an id for `restart_child/2` and `delete_child/2`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.DynamicSupervisor.start_link(name: Doc.Which, settle_ms: 1)
       iex> {:ok, pid} = Holt.DynamicSupervisor.start_child(Doc.Which, {Agent, fn -> 0 end})
@@ -275,7 +296,12 @@ defmodule Holt.DynamicSupervisor do
   defdelegate which_children(supervisor), to: :holt_supervisor
 
   @doc """
-  How many children all members have, as `DynamicSupervisor.count_children/1` counts them.
+  Counts the children in the cluster, from the local replica.
+
+  Returns a map with the numbers of all children (`:specs`), running ones (`:active`),
+  `:supervisors` and `:workers`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.DynamicSupervisor.start_link(name: Doc.CountChildren, settle_ms: 1)
       iex> {:ok, _} = Holt.DynamicSupervisor.start_child(Doc.CountChildren, {Agent, fn -> 0 end})
@@ -291,7 +317,18 @@ defmodule Holt.DynamicSupervisor do
   defdelegate count_children(supervisor), to: :holt_supervisor
 
   @doc """
-  Where is this child, and why there? Who would be next, how often was it started again?
+  Returns a map that describes where a child runs or why it does not, or `{:error, :not_found}`.
+
+    * `:supervisor`, `:id`, `:pid` - the child's identity. The pid is `:undefined` unless it runs.
+    * `:state` - `:running`, `:restarting`, `:quarantined`, or `:waiting` for a member or a name.
+    * `:restarts`, `:reason` - its recent restarts and why it is not running, if its node is
+      reachable.
+    * `:member`, `:next` - its owner, and the members that would take over, in order.
+    * `:epoch` - the number of owners that it has had.
+    * `:confirmed` - whether a majority has acknowledged the owner.
+    * `:generation` - deprecated, and always 1.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.DynamicSupervisor.start_link(name: Doc.ExplainChild, settle_ms: 1)
       iex> {:ok, pid} = Holt.DynamicSupervisor.start_child(Doc.ExplainChild, {Agent, fn -> 0 end})
@@ -304,28 +341,53 @@ defmodule Holt.DynamicSupervisor do
   defdelegate explain(supervisor, pid), to: :holt_supervisor
 
   @doc """
-  Moves a child to a node, and returns its new process.
+  Moves a child to `node`, and returns `{:ok, new_pid}` or `{:error, reason}`.
 
-  With `handoff: true`, a child that moves for any reason takes its state along:
+  With `handoff: true`, a child that moves for any reason can take its state along:
 
       def handle_call({:holt, :begin_handoff}, _from, state), do: {:reply, {:resume, state}, state}
       def handle_info({:holt, :die}, state), do: {:stop, :shutdown, state}
       def handle_cast({:holt, :end_handoff, state}, _initial), do: {:noreply, state}
       def handle_cast({:holt, :resolve_conflict, other}, state), do: {:noreply, merge(state, other)}
 
-  It may also reply `:restart`, to move without state, or `:ignore`, to stay. `:resolve_conflict`
-  brings the state of the copy that is stopped when a netsplit heals. `:holt_supervisor.move/3`
-  lists the errors and the messages of the other values of `:handoff_tag`.
+  It may also reply `:restart` to move without state, or `:ignore` to stay. `:resolve_conflict`
+  brings the state of the copy that is stopped when a netsplit heals. These are the messages for
+  `handoff_tag: :holt`; the [handoff guide](docs/guides/names.md#handoff) has those of other tags.
+
+  Under active redistribution, a moved child stays in place until the members change.
+
+  ## Errors
+
+    * `:not_found`, `:not_running` - there is no such child, or it is down.
+    * `{:no_node_available, node}`, `{:no_code, node}` - the target takes no children or lacks the
+      module.
+    * `:calling_self` - the child tried to move itself.
+    * `:ignored`, `:handoff_timeout`, `{:bad_handoff_reply, reply}`, `{:too_large, bytes, max}` -
+      the handoff failed and the child stays. A member that stops or drains moves such a child
+      without its state.
+    * `{:start_failed, reason}` - the successor failed to start. The target keeps the state and
+      retries.
+    * `:timeout` - the move took longer than `:handoff_ms` plus 30 seconds, and may still complete.
   """
   @spec move(supervisor(), pid(), node()) :: {:ok, pid()} | {:error, term()}
   defdelegate move(supervisor, pid, node), to: :holt_supervisor
 
   @doc """
-  Plans or runs the moves that bring all running children to where `:distribution` puts them.
+  Plans or runs the moves that bring all running children to where `:distribution` places them.
 
-  `:plan` returns `{:ok, [{id, from, to}]}`. `:run` waits for the moves, and returns
-  `{:ok, %{moved: steps, failed: [{step, reason}]}}`. Options: `:max_moves` (`:infinity`), and
-  `:rate`, the moves begun per second (100, or `:infinity`).
+  `:plan` returns `{:ok, [{id, from_node, to_node}]}` and moves nothing. `:run` waits for the moves
+  and returns `{:ok, %{moved: steps, failed: [{step, reason}]}}`, with the reasons of `move/3`.
+
+  ## Options
+
+    * `:max_moves` - the most children to move. Defaults to `:infinity`.
+    * `:rate` - the moves begun per second, or `:infinity`. Defaults to 100.
+
+  ## Examples
+
+      iex> {:ok, _} = Holt.DynamicSupervisor.start_link(name: Doc.Rebalance, settle_ms: 1)
+      iex> Holt.DynamicSupervisor.rebalance(Doc.Rebalance, :plan)
+      {:ok, []}
   """
   @spec rebalance(supervisor(), :plan | :run, keyword()) :: :holt_supervisor.rebalanced()
   defdelegate rebalance(supervisor, mode, options \\ []), to: :holt_supervisor
@@ -333,10 +395,11 @@ defmodule Holt.DynamicSupervisor do
   ## This member
 
   @doc """
-  Wait until enough members are present for children to be started.
+  Waits until the supervisor has the quorum that its `:distribution` requires, if any.
 
-  Without a `:distribution` that asks for some it is always so. The caller exits when it is not by
-  then, as with Horde.
+  Returns `:ok`. As in Horde, the caller exits with `{:timeout, _}` after `timeout` milliseconds.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.DynamicSupervisor.start_link(name: Doc.Quorum)
       iex> Holt.DynamicSupervisor.wait_for_quorum(Doc.Quorum, 5_000)
@@ -350,11 +413,13 @@ defmodule Holt.DynamicSupervisor do
   end
 
   @doc """
-  Have all children of this member move to others, and take no new ones until the supervisor is
-  started again: before a node is stopped.
+  Moves all children off this member, for example before its node stops.
 
-  The only option is `:timeout`, in milliseconds (60,000). `{:left, count}`: so many were still here
-  by then, and are on their way.
+  The member takes no children until it restarts or is given a weight with
+  `Holt.Cluster.attributes/2`. Returns `:ok`, or `{:error, {:left, count}}` if children remain after
+  the option `:timeout`, which defaults to 60,000 milliseconds. They continue to move.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.DynamicSupervisor.start_link(name: Doc.Drain, settle_ms: 1)
       iex> Holt.DynamicSupervisor.drain(Doc.Drain)

@@ -18,13 +18,20 @@ defmodule Holt.Names do
   @type started :: :holt_names.started()
 
   @doc """
-  Starts an instance on this node and links to it.
+  Starts an instance on this node and links it to the caller.
 
-  It takes the options of `Holt.Registry` and `Holt.Supervisor`, except `:keys`, `:owner_only`,
-  `:ids`, `:children` and `:restart_temporary_on_node_down`, and:
+  Returns `{:ok, pid}`, or `{:error, {:already_started, pid}}` if the name is in use. An unknown or
+  invalid option raises `ArgumentError`.
 
-    * `:restart` (`:temporary`): the restart type of processes that are registered without one.
-    * `:start_ms` (30,000): how long a start function may take, or `:infinity`.
+  ## Options
+
+  It takes the options of `Holt.Registry.start_link/1` and `Holt.Supervisor.start_link/1`, except
+  `:keys`, `:owner_only`, `:ids`, `:children`, `:restart_temporary_on_node_down` and
+  `conflict_exit: :none`. Remote shells and upgrade scripts are added to `:node_deny`. It also
+  takes:
+
+    * `:restart` - the default restart type: `:temporary` (default), `:transient` or `:permanent`.
+    * `:start_ms` - the time limit for a start function, or `:infinity`. Defaults to 30,000.
   """
   @spec start_link(options()) :: Supervisor.on_start()
   defdelegate start_link(options), to: :holt_names

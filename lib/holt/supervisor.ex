@@ -1,16 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.Supervisor do
   @moduledoc """
-  A supervisor that a cluster shares, with one child of each id.
+  A distributed supervisor that runs one child per id in the cluster.
 
-  It is part of the supervision tree of each node that takes part, under the same name and with the
-  same children. Each of them runs on one of the nodes, and elsewhere when that is gone:
+  Start it under the same name, and with the same children, on every node. Each child runs on one
+  node, restarts on another if that node fails, and moves if the node stops gracefully.
 
       children = [
         {Holt.Supervisor, name: MyApp.Singletons, children: [MyApp.Scheduler, MyApp.Importer]}
       ]
 
-  More are started as with Elixir's own `Supervisor`, from any node:
+  Add children from any node, as with `Supervisor`:
 
       iex> children = [%{id: :first, start: {Agent, :start_link, [fn -> 1 end]}}]
       iex> {:ok, _} = Holt.Supervisor.start_link(children, name: MyApp.Singletons)
@@ -20,10 +20,11 @@ defmodule Holt.Supervisor do
       iex> Enum.sort(for {id, _, _, _} <- Holt.Supervisor.which_children(MyApp.Singletons), do: id)
       [:first, :second]
 
-  `Holt.DynamicSupervisor` has many children of one specification, and tells more of what a cluster
-  does with them; all that it says of options and errors is true here, too.
+  During a netsplit a child can run on both sides, and one copy is stopped when the cluster heals.
+  The options and errors are those of `Holt.DynamicSupervisor`. See the [supervisor
+  guide](docs/guides/supervisor.md) for the guarantees.
 
-  ## A module of your own
+  ## Module-based supervisors
 
       defmodule MyApp.Singletons do
         use Holt.Supervisor
@@ -39,22 +40,22 @@ defmodule Holt.Supervisor do
       end
   """
 
-  @typedoc "Its name on this node, or on another one, or the pid of its root process."
+  @typedoc "A supervisor's local name, its `{name, node}`, or the pid of its root process."
   @type supervisor :: Holt.DynamicSupervisor.supervisor()
 
-  @typedoc "As `Supervisor.start_child/2` takes them."
+  @typedoc "A child specification in any form that `Supervisor.start_child/2` accepts."
   @type child_spec :: Holt.DynamicSupervisor.child_spec()
 
-  @doc """
-  The children and options of a supervisor that is started by `start_link/3`; see `init/2`.
-  """
+  @doc "Returns the result of `init/2` for a supervisor started with `start_link/3`, or `:ignore`."
   @callback init(argument :: term()) :: {:ok, :holt_supervisor.options()} | :ignore
 
   @doc false
   defmacro __using__(options), do: Holt.Use.start(__MODULE__, options)
 
   @doc """
-  How a supervisor starts this one; for the options see `start_link/1`.
+  Returns a specification to start this supervisor under another. See `start_link/1`.
+
+  ## Examples
 
       iex> Holt.Supervisor.child_spec(name: MyApp.Singletons)
       %{
@@ -71,26 +72,25 @@ defmodule Holt.Supervisor do
   end
 
   @doc """
-  Start a supervisor on this node and link to it.
+  Starts a supervisor on this node and links it to the caller.
 
-  The options are those of `Holt.DynamicSupervisor.start_link/1`, and `:children`, see
+  It takes the options of `Holt.DynamicSupervisor.start_link/1`, and `:children` as described in
   `start_link/2`.
   """
   @spec start_link(:holt_supervisor.options()) :: Supervisor.on_start()
   defdelegate start_link(options), to: :holt_supervisor
 
   @doc """
-  Start a supervisor with children.
+  Starts a supervisor with a list of static children.
 
-  Each node that takes part says which there are, and the cluster has each once: the first node
-  starts them, one after the other, and where the others come they are there. One that has ended
-  for good by then is started again.
+  Give every node the same children. Each is started, in order, unless it is already in the cluster.
+  The call returns once they run. If one fails to start, the supervisor stops on this node and the
+  result is `{:error, {:shutdown, {:failed_to_start_child, id, reason}}}`. Without a required
+  quorum, the call returns at once and the children start later.
 
-  This returns when they run, like `Supervisor.start_link/2`, and a child that fails to start ends
-  the supervisor on this node. Only where a quorum is asked for, and not there yet, they come
-  later.
+  With a module in place of the list, this is `start_link/3` without options.
 
-  With a module in place of the children it is `start_link/3` without options.
+  ## Examples
 
       iex> children = [{Agent, fn -> 0 end}]
       iex> {:ok, _} = Holt.Supervisor.start_link(children, name: Doc.Initial, settle_ms: 1)
@@ -108,17 +108,19 @@ defmodule Holt.Supervisor do
   def start_link(module, argument), do: start_link(module, argument, [])
 
   @doc """
-  Start a supervisor whose children and options come from `module.init(argument)`.
+  Starts a supervisor with options computed by `module`.
 
-  `init/1` has the last word: what it returns is put over the options that are given here,
-  which is usually the `:name`.
+  Calls the module's `init/1` with `argument`. If it returns `{:ok, overrides}`, they are merged
+  over `options` and passed to `start_link/1`. If it returns `:ignore`, so does this function.
   """
   @spec start_link(module(), argument :: term(), :holt_supervisor.options()) ::
           Supervisor.on_start()
   defdelegate start_link(module, argument, options), to: :holt_supervisor
 
   @doc """
-  What `init/1` of a module returns at its end.
+  Returns the children and options of a supervisor, for the end of a module's `c:init/1`.
+
+  ## Examples
 
       iex> Holt.Supervisor.init([{Agent, &Map.new/0}], strategy: :one_for_one)
       {:ok,
@@ -134,18 +136,22 @@ defmodule Holt.Supervisor do
     {:ok, Map.put(options, :children, specifications)}
   end
 
-  @doc "Stop the supervisor on its node. Its children go on elsewhere."
+  @doc """
+  Stops the supervisor on its node and returns `:ok`. Its children move to the other members.
+  """
   @spec stop(supervisor(), reason :: term(), timeout()) :: :ok
   defdelegate stop(supervisor, reason \\ :normal, timeout \\ :infinity), to: :holt_supervisor
 
   ## Children
 
   @doc """
-  Start a child, on the member that it belongs to.
+  Starts a child on the member chosen by `:distribution`, unless its id is in use.
 
-  `{:error, {:already_started, pid}}`: there is a child with this id, on whatever node;
-  `:already_present`: it does not run, for it has crashed. For all else see
+  Returns `{:error, {:already_started, pid}}` if a child with that id runs on any node, and
+  `{:error, :already_present}` if it exists but is not running. The other results are those of
   `Holt.DynamicSupervisor.start_child/2`.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Supervisor.start_link(name: Doc.StartOne, settle_ms: 1)
       iex> {:ok, pid} = Holt.Supervisor.start_child(Doc.StartOne, {Agent, fn -> 0 end})
@@ -159,9 +165,14 @@ defmodule Holt.Supervisor do
   defdelegate start_child(supervisor, child_spec), to: Holt.DynamicSupervisor
 
   @doc """
-  Stop a child for good, wherever it runs. Its id may be started again.
+  Stops a child, given by id or pid, on whichever node it runs, and removes it.
 
-  So there is nothing left for `delete_child/2` then, and nothing for `restart_child/2`.
+  Unlike `Supervisor.terminate_child/2`, this also deletes the specification, so the id can be
+  reused. The child gets the exit signal `:shutdown` and the shutdown time of its specification.
+  Returns `:ok` once its names are gone on the caller's node, or `{:error, :not_found}`. A
+  restarting child is found by its last pid.
+
+  ## Examples
 
       iex> {:ok, _} = Holt.Supervisor.start_link(name: Doc.TerminateOne, settle_ms: 1)
       iex> {:ok, _} = Holt.Supervisor.start_child(Doc.TerminateOne, {Agent, fn -> 0 end})
@@ -173,29 +184,42 @@ defmodule Holt.Supervisor do
   @spec terminate_child(supervisor(), id :: term() | pid()) :: :ok | {:error, :not_found}
   defdelegate terminate_child(supervisor, id), to: :holt_supervisor
 
-  @doc "The same for a child that does not run, because it has crashed too often."
+  @doc """
+  Removes a child that is not running, such as a quarantined one, so that it is never restarted.
+
+  Returns `:ok`, `{:error, :running}` or `{:error, :not_found}`.
+  """
   @spec delete_child(supervisor(), id :: term()) :: :ok | {:error, :running | :not_found}
   defdelegate delete_child(supervisor, id), to: :holt_supervisor
 
-  @doc "Start a child again that has crashed: at once, and also if it had crashed too often."
+  @doc """
+  Restarts a child now that is quarantined or waiting for its backoff.
+
+  Returns the result of its start function, `{:error, :running}` or `{:error, :not_found}`.
+  """
   @spec restart_child(supervisor(), id :: term()) ::
           {:ok, pid()} | {:ok, pid(), term()} | {:error, :running | :not_found | term()}
   defdelegate restart_child(supervisor, id), to: :holt_supervisor
 
   @doc """
-  All children of all members, in no order: `{id, pid, type, modules}`.
+  Returns `{id, pid, type, modules}` for every child in the cluster, from the local replica.
 
-  `:restarting` in place of the pid: it is about to be started again, here or elsewhere.
-  `:undefined`: it has crashed too often.
+  The pid is `:restarting` while the child awaits a restart or failover, and `:undefined` while it
+  is quarantined.
   """
   @spec which_children(supervisor()) :: [:holt_supervisor.child()]
   defdelegate which_children(supervisor), to: :holt_supervisor
 
-  @doc "How many children all members have, as `Supervisor.count_children/1` counts them."
+  @doc """
+  Counts the children in the cluster, from the local replica.
+
+  Returns a map with the numbers of all children (`:specs`), running ones (`:active`),
+  `:supervisors` and `:workers`.
+  """
   @spec count_children(supervisor()) :: %{atom() => non_neg_integer()}
   defdelegate count_children(supervisor), to: :holt_supervisor
 
-  @doc "Where is this child, and why there? See `Holt.DynamicSupervisor.explain/2`."
+  @doc "Describes a child, given by id or pid. See `Holt.DynamicSupervisor.explain/2`."
   @spec explain(supervisor(), id :: term() | pid()) ::
           :holt_supervisor.explanation() | {:error, :not_found}
   defdelegate explain(supervisor, id), to: :holt_supervisor
@@ -210,11 +234,11 @@ defmodule Holt.Supervisor do
 
   ## This member
 
-  @doc "Wait until enough members are present; see `Holt.DynamicSupervisor.wait_for_quorum/2`."
+  @doc "Waits for the quorum. See `Holt.DynamicSupervisor.wait_for_quorum/2`."
   @spec wait_for_quorum(supervisor(), timeout()) :: :ok
   defdelegate wait_for_quorum(supervisor, timeout), to: Holt.DynamicSupervisor
 
-  @doc "Have all children of this member move to others; see `Holt.DynamicSupervisor.drain/2`."
+  @doc "Moves all children off this member. See `Holt.DynamicSupervisor.drain/2`."
   @spec drain(supervisor(), timeout: timeout()) :: :ok | {:error, {:left, pos_integer()}}
   defdelegate drain(supervisor, options \\ []), to: :holt_supervisor
 end

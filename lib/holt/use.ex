@@ -11,7 +11,7 @@ defmodule Holt.Use do
       @behaviour behaviour
 
       unless Module.get_attribute(__MODULE__, :doc) do
-        @doc "How a supervisor starts this module. See `Supervisor`."
+        @doc "Returns a specification to start this module under a supervisor. See `Supervisor`."
       end
 
       def child_spec(argument) do

@@ -50,7 +50,7 @@ markup_is_converted(_Config) ->
     ?assertEqual([hidden], [Doc || {{function, encode, 1}, _, _, Doc, _} <- Docs]),
     ?assertMatch([#{}], [Doc || {{type, key, 0}, _, _, Doc, _} <- Docs]),
     Shown = shell_docs:render(holt_registry, lookup, 2, Chunk, #{ansi => false}),
-    ?assertNotEqual(nomatch, string:find(Shown, "in the local replica")).
+    ?assertNotEqual(nomatch, string:find(Shown, "pairs registered under")).
 
 %%--------------------------------------------------------------------
 %% Helpers
