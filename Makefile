@@ -514,7 +514,7 @@ stalls:
 #-----------------------------------------------------------------------------
 # Checking it
 
-## check         Run all static checks: gcc and clang warnings, Dialyzer, xref, tidy, lint
+## check         Run all static checks: gcc and clang warnings, Dialyzer, xref, EDoc, tidy, lint
 .PHONY: check
 check:
 	@tools/require check
@@ -524,6 +524,7 @@ check:
 	  else echo "no $$cc: not checked with it"; fi; \
 	done
 	@$(MAKE) --no-print-directory check-beam
+	@$(CLEAN_ENV) $(REBAR3) as check edoc
 	@$(MAKE) --no-print-directory tidy
 	@JOBS=$(JOBS) tools/lint
 

@@ -32,12 +32,20 @@ end
 
 for image <- images, do: copy.(image, "images", File.read!(image))
 
+# A public type may be defined by one of an internal module, which has no page.
+internal? = fn reference ->
+  with [_, module] <- Regex.run(~r/\b(holt_\w+)[.:]/, reference) do
+    not match?({:docs_v1, _, _, _, %{"en" => _}, _, _}, Code.fetch_docs(String.to_atom(module)))
+  end
+end
+
 [
   main: "readme",
   output: "_build/ex_doc",
   formatters: ["html"],
   assets: %{"_build/ex_doc_sources/images" => "."},
   extras: for(page <- pages, do: copy.(page, Path.dirname(page), relink.(page))),
+  skip_code_autolink_to: internal?,
   groups_for_extras: [
     Guides: ~r"/docs/guides/(?!migrate)",
     Migration: ~r"/docs/(guides/migrate|compat)",

@@ -74,8 +74,11 @@
     reason => term()
 }.
 
--type rebalanced() :: {ok, [holt_moves:step()] | holt_moves:report()}.
+-type rebalanced() :: {ok, [step()] | #{moved := [step()], failed := [{step(), Why :: term()}]}}.
 %% The plan or the report of {@link rebalance/3}.
+
+-type step() :: {Id :: term(), From :: node(), To :: node()}.
+%% One move of a rebalance.
 
 -type started() :: {ok, pid()} | {ok, pid(), Info :: term()}.
 
@@ -355,7 +358,7 @@ explain(Sup, Child) ->
 %% <li>`timeout': the move took longer than `handoff_ms' plus 30 seconds, and may still
 %%     complete.</li>
 %% </ul>
--spec move(supervisor(), pid() | Id :: term(), node()) -> {ok, pid()} | {error, holt_moves:error()}.
+-spec move(supervisor(), pid() | Id :: term(), node()) -> {ok, pid()} | {error, Reason :: term()}.
 move(Sup, Child, Node) ->
     Move = fun(Name) -> by_id(Name, Child, fun(Id) -> holt_moves:move(Name, Id, Node) end) end,
     ?ANSWER(on(Sup, move, [Child, Node], Move), [Sup, Child, Node]).

@@ -26,7 +26,7 @@
     {"^@equiv (.*)", "Equivalent to `\\1`."}
 ]).
 
--spec parse_transform([form()], [compile:option()]) -> [form()].
+-spec parse_transform([form()], Options :: list()) -> [form()].
 parse_transform([{attribute, _, file, {File, _}} | _] = Forms, _Options) ->
     case list_to_integer(erlang:system_info(otp_release)) >= 27 andalso file:read_file(File) of
         {ok, Source} ->

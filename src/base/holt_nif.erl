@@ -436,7 +436,7 @@ metrics() -> erlang:nif_error(not_loaded).
 samples(_Name, _Queued) -> erlang:nif_error(not_loaded).
 
 -ifdef(NIF_TIMED).
-%% @doc The calls on normal schedulers since the last time: how many, nanoseconds of processor
+%% The calls on normal schedulers since the last time: how many, nanoseconds of processor
 %% time in all and of the longest one, how many took over 1 ms, and how many did so because of
 %% the machine, as `test/c/timed/timed.c' says.
 -spec timings() -> [{Function :: atom(), arity(), {Calls, Ns, LongestNs, Long, Disturbed}}] when
