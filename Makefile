@@ -137,7 +137,7 @@ FOLDER_FLAGS = $(strip \
   $(if $(filter bench/%,$1),-D_POSIX_C_SOURCE=200809L -Ibench/core))
 
 NODE_FLAGS  := -Ic_src/common -D_GNU_SOURCE -DHOLT_VERSION='"$(VERSION)"'
-NODE_LIBS   := -luv -lmd -lconfuse -lmicrohttpd -lssl -lcrypto
+NODE_LIBS   := -luv -lmd -lconfuse -lmicrohttpd -lssl -lcrypto -lresolv
 CLIENT_LIBS = -L$(call quote,$(ERL_EI_LIBDIR)) -lei -ljansson -lssl -lcrypto -pthread -lm
 
 release_FLAGS := -O2

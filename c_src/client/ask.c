@@ -195,13 +195,20 @@ ask_call(struct ask *ask, struct holt_etf_reader *answer, const char **why)
 }
 
 bool
-ask_hear(struct ask *ask, struct holt_etf_reader *message, const char **why)
+ask_hear(struct ask *ask, unsigned silence_ms, struct holt_etf_reader *message,
+         const char **why)
 {
   erlang_msg head;
   int got;
   do { /* Ticks are answered within. */
-    got = ei_xreceive_msg(ask->socket, &head, &ask->reply);
+    got = ei_xreceive_msg_tmo(ask->socket, &head, &ask->reply, silence_ms);
   } while (got == ERL_TICK || (got == ERL_MSG && head.msgtype != ERL_SEND));
-  *why = got == ERL_MSG ? "what it sends is malformed" : lost;
-  return got == ERL_MSG && read_term(&ask->reply, message);
+  if (got != ERL_MSG) {
+    *why = ask->transport.timed_out
+             ? "it has been silent for longer than its --net-ticktime-s"
+             : lost;
+    return false;
+  }
+  *why = "it sent a malformed message";
+  return read_term(&ask->reply, message);
 }

@@ -58,9 +58,9 @@ enum ask_heard ask_next(struct ask *ask, uint64_t until_ms,
 /* A clock that does not go back. */
 uint64_t ask_now_ms(void);
 
-/* Wait for as long as it takes for the next message that is no answer.  It
- * lives until the next request or message. */
-bool ask_hear(struct ask *ask, struct holt_etf_reader *message,
-              const char **why);
+/* Waits for the next message, and fails once not even a tick has come for
+ * silence_ms.  The message lives until the next request or message. */
+bool ask_hear(struct ask *ask, unsigned silence_ms,
+              struct holt_etf_reader *message, const char **why);
 
 #endif /* HOLT_CLIENT_ASK_H */

@@ -7,6 +7,7 @@
 #include "json.h"
 #include "run.h"
 #include "syntax.h"
+#include "text/report.h"
 
 static void
 print_field(const struct client *client, const struct holt_etf_reader *map,
@@ -23,6 +24,29 @@ print_field(const struct client *client, const struct holt_etf_reader *map,
   text_put(&text, &separator, 1);
   (void)fputs(text.bytes, stdout);
   text_deinit(&text);
+}
+
+void
+warn_if_out_of_date(struct client *client)
+{
+  client_begin(client, "health", 2);
+  struct holt_etf_reader answer = client_try(client);
+  struct holt_etf_reader state;
+  struct holt_etf_reader value;
+  struct holt_etf_token token;
+  /* The request itself reports an unknown instance. */
+  if (holt_etf_next(&answer, &token) != 0 || token.type != HOLT_ETF_LIST ||
+      !answer_find(&answer, "state", &state) ||
+      answer_is_atom(&state, "ready") || answer_is_atom(&state, "no_quorum") ||
+      answer_is_atom(&state, "snapshot_failed") ||
+      !answer_find(&answer, "detail", &value) ||
+      holt_etf_next(&value, &token) != 0 || token.type != HOLT_ETF_BINARY) {
+    return;
+  }
+  report(
+    "holt",
+    "warning: the daemon's copy of %s may be incomplete or out of date: %.*s",
+    client->arguments[0], (int)token.size, (const char *)token.bytes);
 }
 
 int

@@ -37,6 +37,8 @@ static const char usage[] =
   "  peers INST           show the replication state of each peer\n"
   "  in_sync INST         check whether all members hold the same data\n"
   "  health [INST]        check that a BEAM node runs each instance\n"
+  "  evict INST NODE      forget a node that is gone for good, and its vote;\n"
+  "                       with absent for NODE, all absent nodes\n"
   "  status               print a summary of each instance\n"
   "  top [INST]           show member activity live; press q to quit\n"
   "  metrics              print all metrics in Prometheus format\n"
@@ -78,28 +80,30 @@ struct command {
   const char *name;
   int arguments_min;
   int arguments_max;
-  bool has_key; /* The second one. */
+  bool has_key;    /* The second one. */
+  bool reads_copy; /* Its answer is only as current as the daemon's copy. */
   int (*run)(struct client *client);
 };
 
 static const struct command commands[] = {
-  { "whereis", 2, 2, true, run_whereis },
-  { "lookup", 2, 2, true, run_lookup },
-  { "explain", 2, 2, true, run_explain },
-  { "get", 2, 2, true, run_get },
-  { "list", 1, 1, false, run_list },
-  { "groups", 1, 2, true, run_groups },
-  { "watch", 1, 1, false, run_watch },
-  { "count", 1, 2, false, run_count },
-  { "members", 1, 1, false, run_members },
-  { "ring", 1, 2, true, run_ring },
-  { "peers", 1, 1, false, run_peers },
-  { "in_sync", 1, 1, false, run_in_sync },
-  { "health", 0, 1, false, run_health },
-  { "status", 0, 0, false, run_status },
-  { "top", 0, 1, false, run_top },
-  { "metrics", 0, 0, false, run_metrics },
-  { "info", 0, 1, false, run_info },
+  { "whereis", 2, 2, true, true, run_whereis },
+  { "lookup", 2, 2, true, true, run_lookup },
+  { "explain", 2, 2, true, true, run_explain },
+  { "get", 2, 2, true, true, run_get },
+  { "list", 1, 1, false, true, run_list },
+  { "groups", 1, 2, true, true, run_groups },
+  { "watch", 1, 1, false, false, run_watch },
+  { "count", 1, 2, false, true, run_count },
+  { "members", 1, 1, false, false, run_members },
+  { "ring", 1, 2, true, true, run_ring },
+  { "peers", 1, 1, false, false, run_peers },
+  { "in_sync", 1, 1, false, false, run_in_sync },
+  { "health", 0, 1, false, false, run_health },
+  { "evict", 2, 2, false, false, run_evict },
+  { "status", 0, 0, false, false, run_status },
+  { "top", 0, 1, false, false, run_top },
+  { "metrics", 0, 0, false, false, run_metrics },
+  { "info", 0, 1, false, false, run_info },
 };
 
 enum {
@@ -290,6 +294,9 @@ main(int argc, char **argv)
   client_connect(&client);
   if (client.arguments_count > 0) {
     spelling_resolve_instance(&client);
+  }
+  if (command->reads_copy) {
+    warn_if_out_of_date(&client);
   }
   const int status = command->run(&client);
   if (status == EXIT_NOTHING && command->has_key &&

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Members, and numbers. */
 #include <stdio.h>
+#include <string.h>
 
 #include "answer.h"
 #include "json.h"
@@ -101,6 +102,19 @@ run_members(struct client *client)
   if (array != NULL) {
     tell_json(array);
   }
+  return EXIT_FOUND;
+}
+
+int
+run_evict(struct client *client)
+{
+  client_begin(client, "evict", 3);
+  if (strcmp(client->arguments[1], "absent") == 0) {
+    client_must(ei_x_encode_atom(&client->ask.request, "absent") == 0);
+  } else {
+    client_put_node(client, client->arguments[1]);
+  }
+  (void)client_call(client);
   return EXIT_FOUND;
 }
 

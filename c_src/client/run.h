@@ -25,10 +25,15 @@ int run_peers(struct client *client);
 int run_in_sync(struct client *client);
 int run_status(struct client *client);
 int run_metrics(struct client *client);
+int run_evict(struct client *client);
 int run_info(struct client *client);
 
 /* health.c */
 int run_health(struct client *client);
+
+/* Writes a warning to standard error unless the daemon is replicating the
+ * instance from the cluster. */
+void warn_if_out_of_date(struct client *client);
 
 /* ring.c */
 int run_ring(struct client *client);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "answer.h"
+#include "parts.h"
 #include "syntax.h"
 #include "text/report.h"
 
@@ -18,11 +19,13 @@ is_held(struct client *client)
 void
 spelling_resolve_instance(struct client *client)
 {
-  static char name[HOLT_ETF_ATOM_CHARS_MAX + 1];
+  static char name[PARTS_NAME_BYTES];
   char *const typed = client->arguments[0];
   const size_t size = strlen(typed);
   int length = 0;
-  if (*typed >= 'A' && *typed <= 'Z') {
+  if (parts_unalias(typed, name) == name) {
+    length = (int)strlen(name);
+  } else if (*typed >= 'A' && *typed <= 'Z') {
     length = snprintf(name, sizeof name, "Elixir.%s", typed);
   } else if (*typed == ':' && size > 3 && typed[1] == '"' &&
              typed[size - 1] == '"') {
@@ -30,7 +33,8 @@ spelling_resolve_instance(struct client *client)
   } else if (*typed == ':') {
     length = snprintf(name, sizeof name, "%s", typed + 1);
   }
-  if (length > 0 && length < (int)sizeof name && !is_held(client)) {
+  if (length > 0 && length <= (int)HOLT_ETF_ATOM_CHARS_MAX &&
+      !is_held(client)) {
     client->arguments[0] = name;
     client->arguments[0] = is_held(client) ? name : typed;
   }

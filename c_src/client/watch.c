@@ -46,17 +46,30 @@ tell_changes(const struct client *client, struct holt_etf_reader *message)
   }
 }
 
+/* Daemons of older releases do not report their tick time. */
+static unsigned
+ask_ticktime_ms(struct client *client)
+{
+  struct holt_etf_reader value;
+  client_begin_atom(client, "info");
+  const struct holt_etf_reader info = client_call(client);
+  return answer_find(&info, "net_ticktime_ms", &value)
+           ? (unsigned)answer_number(client, &value)
+           : EI_SCLBK_INF_TMO;
+}
+
 int
 run_watch(struct client *client)
 {
   if (client->prefix != NULL && client->key != NULL) {
     client_fail(EXIT_USAGE, "watch: --prefix and --key exclude each other");
   }
+  const unsigned ticktime_ms = ask_ticktime_ms(client);
   put_watch(client);
   (void)client_call(client);
   struct holt_etf_reader message;
   const char *why = "";
-  while (ask_hear(&client->ask, &message, &why)) {
+  while (ask_hear(&client->ask, ticktime_ms, &message, &why)) {
     tell_changes(client, &message);
   }
   client_fail(EXIT_UNREACHABLE, "%s: %s", client->node, why);

@@ -96,6 +96,9 @@ tls_context_new(const struct tls_settings *settings,
   }
   SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT,
                      verify);
+  /* OTP renegotiates a TLS 1.2 connection after renegotiate_at records. Only a
+   * peer with a verified certificate gets that far. */
+  (void)SSL_CTX_set_options(context, SSL_OP_ALLOW_CLIENT_RENEGOTIATION);
   /* No session resumption: each connection is verified in full. */
   (void)SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
   (void)SSL_CTX_set_options(context, SSL_OP_NO_TICKET);

@@ -18,7 +18,7 @@ enum {
   EXIT_USAGE = 2
 };
 
-#define SIGNALS 2u
+#define SIGNALS 3u
 
 struct daemon {
   uv_loop_t loop;
@@ -49,6 +49,11 @@ static void
 on_signal(uv_signal_t *signal, int number)
 {
   struct daemon *const daemon = signal->data;
+  if (number == SIGHUP) {
+    log_info("SIGHUP ignored: changed TLS files are reloaded without it, and "
+             "other settings need a restart");
+    return;
+  }
   log_info("stopping: %s", number == SIGTERM ? "SIGTERM" : "SIGINT");
   node_leave(daemon->node);
 }
@@ -59,7 +64,8 @@ warn_of_aliases(const struct options *options)
 {
   for (size_t i = 0; i < options->instances_count; i++) {
     const char *const name = options->instances[i].name;
-    if (*name >= 'A' && *name <= 'Z' && strncmp(name, "Elixir.", 7) != 0) {
+    if (!options->instances[i].implied && *name >= 'A' && *name <= 'Z' &&
+        strncmp(name, "Elixir.", 7) != 0) {
       log_warning("instance %s names an Erlang atom; for the Elixir module, "
                   "write Elixir.%s",
                   name, name);
@@ -75,7 +81,7 @@ run(const struct options *options)
     log_error("cannot make a loop");
     return EXIT_FAILED;
   }
-  static const int numbers[SIGNALS] = { SIGTERM, SIGINT };
+  static const int numbers[SIGNALS] = { SIGTERM, SIGINT, SIGHUP };
   for (size_t i = 0; i < SIGNALS; i++) {
     (void)uv_signal_init(&daemon.loop, &daemon.signals[i]);
     daemon.signals[i].data = &daemon;
@@ -99,21 +105,40 @@ run(const struct options *options)
   return daemon.failed || busy != 0 ? EXIT_FAILED : EXIT_OK;
 }
 
+/* A host name may resolve later, so that failure allows a restart. */
+static int
+check_or_run(struct options *options)
+{
+  log_level_set(options->log_level);
+  warn_of_aliases(options);
+  if (!options_resolve(options)) {
+    return options->check ? EXIT_USAGE : EXIT_FAILED;
+  }
+  if (options->check) {
+    printf("the configuration of %s is valid\n", options->name);
+    return EXIT_OK;
+  }
+  const int status = run(options);
+  if (status == EXIT_OK) {
+    log_info("stopped");
+  }
+  return status;
+}
+
 int
 main(int argc, char **argv)
 {
   (void)signal(SIGPIPE, SIG_IGN);
   (void)signal(SIGXFSZ, SIG_IGN); /* A file size limit is a write error. */
+  /* Log rotation and certificate renewal send these. */
+  (void)signal(SIGHUP, SIG_IGN);
+  (void)signal(SIGUSR1, SIG_IGN);
+  (void)signal(SIGUSR2, SIG_IGN);
   struct options options;
   int status = EXIT_OK;
   switch (options_read(&options, argc, argv)) {
   case OPTIONS_RUN:
-    log_level_set(options.log_level);
-    warn_of_aliases(&options);
-    status = run(&options);
-    if (status == EXIT_OK) {
-      log_info("stopped");
-    }
+    status = check_or_run(&options);
     break;
   case OPTIONS_WRONG:
     status = EXIT_USAGE;

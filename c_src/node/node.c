@@ -10,6 +10,7 @@
 #include "base/memory.h"
 #include "base/turn.h"
 #include "discovery/dialler.h"
+#include "discovery/dns.h"
 #include "discovery/gossip.h"
 #include "dist/dist.h"
 #include "dist/handshake.h"
@@ -34,8 +35,11 @@ struct node {
   struct dist *dist;
   struct dialler *dialler;
   struct gossip *gossip; /* NULL while it is off. */
-  struct instance *instances[OPTIONS_INSTANCES_MAX];
+  struct dns *dns;       /* Likewise. */
+  struct instance *instances[OPTIONS_HELD_MAX];
   size_t instances_count;
+  /* Those that were named, and the implied parts that turned out to exist. */
+  struct instance *listed[OPTIONS_HELD_MAX];
   struct snapshots *snapshots; /* NULL without a data directory. */
   struct commands commands;
   struct http_server *http; /* NULL while it is off. */
@@ -111,14 +115,25 @@ on_node_seen(void *user, struct term_slice name)
 }
 
 static void
-on_gossip_heard(void *user, const char *name, bool is_new)
+discovered(struct node *node, const char *source, const char *name, bool is_new)
 {
-  struct node *const node = user;
   on_node_seen(node, term_slice(name, strlen(name)));
   if (is_new) {
-    log_info("gossip found %s", name);
+    log_info("%s found %s", source, name);
     dialler_retry_now(node->dialler, name);
   }
+}
+
+static void
+on_gossip_heard(void *user, const char *name, bool is_new)
+{
+  discovered(user, "gossip", name, is_new);
+}
+
+static void
+on_dns_found(void *user, const char *name, bool is_new)
+{
+  discovered(user, "DNS", name, is_new);
 }
 
 static void
@@ -177,9 +192,21 @@ on_failed(void *user, const char *reason)
 }
 
 static void
+list_instance(struct node *node, struct instance *instance)
+{
+  for (size_t i = 0; i < node->commands.instances_count; i++) {
+    if (node->listed[i] == instance) {
+      return;
+    }
+  }
+  node->listed[node->commands.instances_count++] = instance;
+}
+
+static void
 on_typed(void *user, struct instance *instance)
 {
   struct node *const node = user;
+  list_instance(node, instance);
   watches_rebind(&node->commands.watches, instance);
 }
 
@@ -203,6 +230,7 @@ make_instances(struct node *node)
       .policy = from->policy_given ? from->policy : 0,
       .tuning = from->tuning,
       .process = INSTANCES_PROCESS + (uint32_t)i,
+      .no_vote = node->options->no_vote,
       .node_seen = on_node_seen,
       .typed = on_typed,
       .user = node,
@@ -216,8 +244,10 @@ make_instances(struct node *node)
       return false;
     }
     node->instances_count++;
+    if (!from->implied || instance_is_typed(node->instances[i])) {
+      list_instance(node, node->instances[i]);
+    }
   }
-  node->commands.instances_count = node->instances_count;
   return true;
 }
 
@@ -235,6 +265,13 @@ on_registered(void *user, uint32_t creation)
     return;
   }
   dialler_start(node->dialler);
+  if (node->options->dns.query != NULL) {
+    node->dns = dns_start(node->loop, node->options, on_dns_found, node);
+    if (node->dns == NULL) {
+      on_failed(node, "cannot start DNS discovery: out of memory");
+      return;
+    }
+  }
   if (node->options->gossip.enabled) {
     node->gossip =
       gossip_start(node->loop, node->options, on_gossip_heard, node);
@@ -282,7 +319,7 @@ start(struct node *node)
   config.cookie = options->cookie;
   if (options->listen_address != NULL) {
     config.listen_address = options->listen_address;
-  } else if (strchr(options->name, ':') != NULL) {
+  } else if (options_use_ipv6(options)) {
     config.listen_address = "::";
   }
   config.listen_port =
@@ -306,7 +343,7 @@ start(struct node *node)
                                       .turn = &node->turn,
                                       .dist = node->dist,
                                       .mem = &node->mem,
-                                      .instances = node->instances,
+                                      .instances = node->listed,
                                       .process = COMMANDS_PROCESS,
                                       .started_ms = uv_now(node->loop) };
   commands_init(&node->commands);
@@ -416,7 +453,9 @@ node_leave(struct node *node)
   node->leave_ends_ms = uv_now(node->loop) + NODE_LEAVE_MS;
   for (size_t i = 0; i < node->instances_count; i++) {
     const size_t told = instance_goodbye(node->instances[i]);
-    log_info("%s: goodbye to %zu", instance_name(node->instances[i]), told);
+    if (instance_is_typed(node->instances[i])) {
+      log_info("%s: goodbye to %zu", instance_name(node->instances[i]), told);
+    }
   }
   if (node->snapshots != NULL) {
     snapshots_finish(node->snapshots);
@@ -437,6 +476,7 @@ node_stop(struct node *node)
   for (size_t i = 0; i < node->instances_count; i++) {
     instance_stop(node->instances[i], NULL, NULL);
   }
+  dns_stop(node->dns);
   gossip_stop(node->gossip);
   dialler_delete(node->dialler);
   dist_stop(node->dist, NULL, NULL);

@@ -4,7 +4,7 @@
  *     options ---> node ---> turn            pieces of work
  *                   |  \---> dist            connections
  *                   |  \---> dialler         who to connect to
- *                   |  \---> gossip          discovery, if enabled
+ *                   |  \---> gossip, dns     discovery, if enabled
  *                   |  \---> instance ...    what is held; process 2, 3...
  *                   |  \---> snapshots       the data directory, if given
  *                   \------> commands        what is asked; process 1

@@ -27,12 +27,23 @@ struct holt_member {
   uint16_t node_size;
 };
 
-/* Returns whether an actor belongs to holtd, which runs no processes.  holtd
+/* Returns whether an actor belongs to holtd, which runs no children.  holtd
  * picks even actor ids and BEAM nodes pick odd ones. */
 static inline bool
 holt_actor_is_daemon(uint64_t actor)
 {
   return actor % 2 == 0;
+}
+
+/* An actor whose id ends in these 24 bits has no vote, and no quorum counts it.
+ * The ids of other members are never a multiple of four. */
+#define HOLT_ACTOR_NO_VOTE UINT64_C(0x4e5600)
+#define HOLT_ACTOR_NO_VOTE_MASK UINT64_C(0xffffff)
+
+static inline bool
+holt_actor_may_vote(uint64_t actor)
+{
+  return (actor & HOLT_ACTOR_NO_VOTE_MASK) != HOLT_ACTOR_NO_VOTE;
 }
 
 #ifdef __cplusplus

@@ -730,7 +730,8 @@ HOLT_API bool holt_replica_in_sync(const struct holt_replica *replica);
 
 /* Of members: those that have been seen, have not said that they are gone for
  * good, and have not been evicted or forgotten; and of these the ones that are
- * present.  We are in both.  O(actors), and for those absent O(actors) each. */
+ * present.  We are in both.  Members that may not vote (holt/member.h) are in
+ * neither.  O(actors), and for those absent O(actors) each. */
 struct holt_census {
   size_t known;
   size_t present;

@@ -75,6 +75,7 @@
     kind_state :: term(),
     links :: holt_links:links(),
     roll :: holt_roll:roll(),
+    settings :: holt_settings:settings(),
     waiters = holt_waiters:new() :: holt_waiters:waiters(),
     %% Those that deltas have made.
     atoms = 0 :: non_neg_integer(),
@@ -243,6 +244,7 @@ init({Kind, #{name := Name, settle_ms := SettleMs} = Config}) ->
                         kind_state = State,
                         links = holt_links:new(Config),
                         roll = holt_roll:new(Kind, Opened, Config),
+                        settings = holt_settings:new(Config),
                         settle_ms = SettleMs
                     },
                     {ok, work(begin_with(Opened, Data))};
@@ -357,8 +359,8 @@ handle_message({holt_data, Header, Body}, #data{name = Name} = Data) when
         true -> {noreply, work_soon(Data)};
         false -> {noreply, work(Data)}
     end;
-handle_message({holt_nodes, _Nodes}, Data) ->
-    %% For members that do not hear of other nodes by themselves.
+handle_message({Tag, _}, Data) when Tag =:= holt_nodes; Tag =:= holt_settings ->
+    %% Meant for holtd, and sent to all hidden nodes.
     {noreply, Data};
 handle_message({holt_hello, Pid, Name, Bytes, _Nodes}, Data) when
     is_pid(Pid), is_atom(Name), is_binary(Bytes)
@@ -551,6 +553,7 @@ told(Pid, Theirs, #data{links = Links, roll = Roll} = Data) ->
 enrolled({Links, Roll}, #data{roll = Roll} = Data) ->
     Data#data{links = Links};
 enrolled({Links, Roll}, Data) ->
+    ok = holt_settings:send(holt_links:members(Links), Data#data.settings, Roll, Links),
     meet_all(nodes(connected), Data#data{links = Links, roll = Roll}).
 
 %% Distribution was started or stopped: the same names on a node with another name.
@@ -707,6 +710,7 @@ perform({hello, Id, Bytes}, #data{links = Links} = Data) ->
             put(Id, {hello, Bytes}, Data);
         {_, {PeerName, Node} = Member} ->
             Next = notify({greeting, Member, Links}, Data),
+            ok = holt_settings:send([Member], Data#data.settings, Data#data.roll, Links),
             send(Id, {process_name(PeerName), Node}, greeting(Bytes, Next), Next);
         {_, undefined} ->
             Data

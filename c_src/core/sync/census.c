@@ -85,7 +85,8 @@ holt_replica_census(const struct holt_replica *replica,
   *census = (struct holt_census){ .known = 0 };
   for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
-    if (holt_is_member(actor) && speaks_for_member(replica, actor)) {
+    if (holt_is_member(actor) && holt_actor_may_vote(actor->id) &&
+        speaks_for_member(replica, actor)) {
       census->known++;
       census->present += holt_present(actor) ? 1 : 0;
     }

@@ -125,12 +125,29 @@ all_released(const struct holt_voter_set *set)
   return set->count > 0 && at == set->count;
 }
 
+/* A member without a vote gives up the one that its name had before a crash. It
+ * keeps one that a peer of an older release gave it, or the two would take turns
+ * for ever. */
+static void
+release_inherited(const struct holt_actor *self, struct holt_voter_set *set)
+{
+  const size_t at = holt__voter_find(set, self->name_hash);
+  if (at < set->count && set->voters[at].actor != self->id) {
+    set->voters[at].released |= HOLT_VOTER_LEFT;
+  }
+}
+
 void
 holt__reconfig_changed(struct holt_replica *replica)
 {
   struct holt_voting *const voting = &replica->voting;
+  const bool may_vote = holt_actor_may_vote(replica->self->id);
+  if (!may_vote) {
+    release_inherited(replica->self, &voting->current);
+    release_inherited(replica->self, &voting->next);
+  }
   /* When every voter has left, the remaining members succeed them. */
-  while (all_released(&voting->current) &&
+  while (may_vote && all_released(&voting->current) &&
          replica->goodbye != HOLT_GOODBYE_ENDED) {
     if (voting->next.count == 0) {
       holt__seating_first(replica, false, &voting->next);
@@ -381,7 +398,7 @@ holt__reconfig_poll(struct holt_replica *replica, const struct holt_time *now)
     return;
   }
   voting->due_ms = UINT64_MAX;
-  if (replica->goodbye == 0 &&
+  if (replica->goodbye == 0 && holt_actor_may_vote(replica->self->id) &&
       (voting->term.epoch == 0 ? found(replica, now) : step(replica))) {
     holt__reconfig_changed(replica);
   }

@@ -2,8 +2,8 @@
 /* Chooses the next voter set.  This decides availability only: any set is safe
  * once reconfig.c has agreed on it.
  *
- * Every present member gets a vote, up to HOLT_VOTERS_MAX.  An absent voter
- * loses its vote
+ * Every present member that may vote gets one, up to HOLT_VOTERS_MAX.  An
+ * absent voter loses its vote
  *
  *   - at once, to a newcomer;
  *   - at once, if the set is even: every majority of the even set contains a
@@ -43,7 +43,9 @@ admit(const struct holt_replica *replica, const struct holt_actor *actor,
   const struct holt_voter voter = { .name = actor->name_hash,
                                     .actor = actor->id,
                                     .since = replica->voting.term.epoch + 1 };
-  insert(set, &voter);
+  if (holt_actor_may_vote(actor->id)) {
+    insert(set, &voter);
+  }
 }
 
 /* A member whose goodbye is on its way still looks present. */
@@ -62,7 +64,7 @@ is_newcomer(const struct holt_replica *replica, const struct holt_actor *actor)
 {
   const bool reachable = actor == replica->self || holt_way(actor) != NULL ||
                          holt_presence_of(actor)->sight == HOLT_SIGHT_VOUCHED;
-  return reachable && holt_is_member(actor) &&
+  return reachable && holt_is_member(actor) && holt_actor_may_vote(actor->id) &&
          !holt__has_vote(&replica->voting.current, actor->name_hash) &&
          !is_leaving(replica, actor);
 }

@@ -70,7 +70,8 @@ count_votes(const struct holt_replica *replica, holt_vote_fn counts,
     census->present = 0;
     for (const struct holt_actor *actor = replica->rows.actor_list;
          actor != NULL; actor = actor->next) {
-      if (holt_present(actor) && counts(replica, actor, argument)) {
+      if (holt_present(actor) && holt_actor_may_vote(actor->id) &&
+          counts(replica, actor, argument)) {
         census->present++;
       }
     }
@@ -135,7 +136,8 @@ holt_replica_voters(const struct holt_replica *replica,
        actor = actor->next) {
     if (holt_is_member(actor) &&
         (!holt_present(actor) || has_reported(replica, actor, 0)) &&
-        (set == NULL || holt__has_vote(set, actor->name_hash))) {
+        (set == NULL ? holt_actor_may_vote(actor->id)
+                     : holt__has_vote(set, actor->name_hash))) {
       visit(user, &actor->member);
     }
   }

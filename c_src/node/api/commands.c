@@ -8,6 +8,7 @@
 #include <holt/map.h>
 
 #include "api/describe.h"
+#include "api/evict.h"
 #include "api/health.h"
 #include "api/measure.h"
 #include "api/page.h"
@@ -23,7 +24,8 @@ static const char known[] =
   "#{limit, node}}, {group_count, Scope}, {group_count, Scope, Group}, "
   "{group_count, Scope, Group, Node}, {watch, Inst, all | {key, Key} | "
   "{prefix, Binary}}, {unwatch, Ref}, {members, Inst}, {members, Inst, all}, "
-  "{peers, Inst}, {in_sync, Inst}, {health, Inst}, {info, Inst}, health, "
+  "{peers, Inst}, {in_sync, Inst}, {health, Inst}, {info, Inst}, {evict, Inst, "
+  "Node | absent}, health, "
   "metrics, metrics_text, status "
   "and info";
 
@@ -449,6 +451,17 @@ answer_health(struct call *call)
 }
 
 static void
+answer_evict(struct call *call)
+{
+  struct term_slice which;
+  if (term_read_atom(&call->reader, &which)) {
+    evict_put(call->writer, call->commands, call->instance, which);
+  } else {
+    put_unknown(call);
+  }
+}
+
+static void
 answer_instance_info(struct call *call)
 {
   describe_instance(call->writer, call->commands, call->instance);
@@ -485,6 +498,7 @@ static const struct command commands_known[] = {
   { "in_sync", 2, OF_ALL, answer_in_sync },
   { "health", 2, OF_ALL, answer_health },
   { "info", 2, OF_ALL, answer_instance_info },
+  { "evict", 3, OF_ALL, answer_evict },
   { "groups", 2, OF_NAMES, answer_groups },
   { "groups", 3, OF_NAMES, answer_groups_page },
   { "group_members", 3, OF_NAMES, answer_group_members },

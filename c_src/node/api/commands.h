@@ -22,6 +22,7 @@
  *     {in_sync, Inst}           boolean(), false without a peer
  *     health, {health, Inst}    [map()], see health.h
  *     {info, Inst}              map(), as holt_cluster:info/1
+ *     {evict, Inst, Which}      ok, see evict.h
  *     metrics                   [map()], as holt_metrics:collect/0
  *     metrics_text              binary(), as holt_metrics:text/0
  *     status                    [map()], each instance in short

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "api/health.h"
 
+#include <stdio.h>
 #include <string.h>
 
-/* The distribution flag of a node that can spawn processes: any BEAM node. */
-#define FLAG_SPAWN (UINT64_C(1) << 32)
+#include "snapshot/snapshots.h"
 
 struct survey {
   const struct commands *commands;
@@ -24,7 +24,7 @@ health_is_daemon(const struct commands *commands,
     commands->dist, actor->member.node, actor->member.node_size);
   /* The actor id does not identify a daemon of version 0.1.0. */
   return holt_actor_is_daemon(actor->actor) ||
-         (peer != NULL && (dist_peer_flags(peer) & FLAG_SPAWN) == 0);
+         (peer != NULL && !dist_peer_is_beam(peer));
 }
 
 static void
@@ -52,7 +52,7 @@ static void
 survey_node(void *user, struct dist_peer *peer)
 {
   struct survey *const survey = user;
-  survey->connected |= (dist_peer_flags(peer) & FLAG_SPAWN) != 0;
+  survey->connected |= dist_peer_is_beam(peer);
 }
 
 /* Nodes start a registry's metadata map at its first write, so an empty one
@@ -76,8 +76,9 @@ is_unused_metadata(const struct commands *commands,
   return false;
 }
 
-struct health
-health_of(const struct commands *commands, const struct instance *instance)
+static struct health
+health_of_replication(const struct commands *commands,
+                      const struct instance *instance)
 {
   const struct holt_replica *const replica = instance_replica(instance);
   const struct holt_time now = instance_now(instance);
@@ -89,6 +90,13 @@ health_of(const struct commands *commands, const struct instance *instance)
   if (survey.copying) {
     return (struct health){ false, in_sync, "syncing",
                             "a member's data is still being copied" };
+  }
+  if (survey.running && !instance_has_quorum(instance)) {
+    return (struct health){
+      false, in_sync, "no_quorum",
+      "too few members are present for the quorum; start the missing "
+      "nodes or, if they are gone for good, run: holt evict INST absent"
+    };
   }
   if (survey.running) {
     return (struct health){ true, in_sync, "ready",
@@ -116,6 +124,25 @@ health_of(const struct commands *commands, const struct instance *instance)
   return (struct health){ false, in_sync, "disconnected",
                           "no BEAM node is connected; check the peers, the "
                           "cookie and the log" };
+}
+
+struct health
+health_of(const struct commands *commands, const struct instance *instance)
+{
+  struct health health = health_of_replication(commands, instance);
+  const int error = commands->snapshots != NULL
+                      ? snapshots_error(commands->snapshots, instance)
+                      : 0;
+  if (error != 0) {
+    const size_t kept = health.ready ? 0 : strlen(health.detail);
+    (void)snprintf(health.detail + kept, sizeof health.detail - kept,
+                   "%sthe snapshot cannot be saved (%s); free space or fix "
+                   "access in --data-dir",
+                   kept > 0 ? "; also, " : "", strerror(error));
+    health.state = health.ready ? "snapshot_failed" : health.state;
+    health.ready = false;
+  }
+  return health;
 }
 
 bool

@@ -11,8 +11,8 @@
 struct health {
   bool ready;
   bool in_sync;
-  const char *state;  /* One word, valid as an atom. */
-  const char *detail; /* The cause and the fix. */
+  const char *state; /* One word, valid as an atom. */
+  char detail[384];  /* The cause and the fix. */
 };
 
 /* O(members). */

@@ -74,7 +74,7 @@ measure_all(struct measure *measure, const struct commands *commands,
     } else if (metric == &age_metric) {
       const struct holt_sample sample = {
         .metric = metric,
-        .value = (int64_t)snapshots_age_ms(commands->snapshots, i),
+        .value = (int64_t)snapshots_age_ms(commands->snapshots, instance),
       };
       put(measure, &sample);
     } else {

@@ -6,8 +6,6 @@
 
 #include <holt/children.h>
 
-/* The rule for conflicts is that of the members that register, which we never
- * do. */
 static const struct {
   const char *name;
   uint64_t policy;
@@ -32,11 +30,18 @@ policy_of(const char *name)
   return 0;
 }
 
+bool
+policy_is_unique(uint64_t policy)
+{
+  return (policy & 0xffu) == (HOLT_POLICY_UNIQUE_KEEP_NEWEST & 0xffu);
+}
+
 const char *
 policy_name(uint64_t policy)
 {
   size_t i = 0;
-  while (i + 1 < POLICIES && policies[i].policy != policy) {
+  while (!policy_is_unique(policy) && i + 1 < POLICIES &&
+         policies[i].policy != policy) {
     i++;
   }
   return policies[i].name;
@@ -45,9 +50,11 @@ policy_name(uint64_t policy)
 uint64_t
 policy_matching(uint64_t theirs)
 {
+  /* The daemon cannot run a conflict function.  As a member that keeps the
+   * oldest, it yields to the members that can. */
   if (theirs == HOLT_POLICY_UNIQUE_KEEP_OLDEST ||
       theirs == HOLT_POLICY_UNIQUE_CUSTOM) {
-    return HOLT_POLICY_UNIQUE_KEEP_NEWEST;
+    return HOLT_POLICY_UNIQUE_KEEP_OLDEST;
   }
   return policy_of(policy_name(theirs)) == theirs ? theirs : 0;
 }

@@ -5,6 +5,7 @@
 #ifndef HOLT_NODE_POLICY_H
 #define HOLT_NODE_POLICY_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* All names, as text for people. */
@@ -12,6 +13,9 @@
 
 /* HOLT_POLICY_ of a name; 0: there is no such name. */
 uint64_t policy_of(const char *name);
+
+/* Returns whether keys are unique, under any conflict rule. */
+bool policy_is_unique(uint64_t policy);
 
 /* The name of a policy that policy_of() has given. */
 const char *policy_name(uint64_t policy);

@@ -5,8 +5,10 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/un.h>
 
 #include <holt/etf.h>
 #include <holt/key.h>
@@ -127,8 +129,8 @@ number_of(const char *value, long min, long max)
   return ok ? number : -1;
 }
 
-/* "127.0.0.1", "127.0.0.1:9100", "[::1]:9100", ":9100".  The address is left
- * to whoever listens; an empty one is all of them. */
+/* "127.0.0.1", "localhost:9100", "[::1]:9100", ":9100" or "9100".  An empty
+ * address stands for all of them. */
 static bool
 split_listen(const char *value, size_t *address_from, size_t *address_size,
              long *port)
@@ -136,7 +138,10 @@ split_listen(const char *value, size_t *address_from, size_t *address_size,
   const char *colon = strrchr(value, ':');
   *port = 0;
   *address_from = 0;
-  if (value[0] == '[') {
+  if (*value != '\0' && value[strspn(value, "0123456789")] == '\0') {
+    *address_size = 0;
+    *port = number_of(value, 0, UINT16_MAX);
+  } else if (value[0] == '[') {
     const char *const end = strchr(value, ']');
     if (end == NULL || (end[1] != '\0' && end[1] != ':')) {
       return false;
@@ -259,6 +264,62 @@ check_gossip(enum option_id option, const char *value)
   }
 }
 
+static enum options_dns_type
+dns_type_of(const char *value)
+{
+  if (strcasecmp(value, "a") == 0) {
+    return OPTIONS_DNS_A;
+  }
+  if (strcasecmp(value, "aaaa") == 0) {
+    return OPTIONS_DNS_AAAA;
+  }
+  return strcasecmp(value, "srv") == 0 ? OPTIONS_DNS_SRV : OPTIONS_DNS_DEFAULT;
+}
+
+static const char *
+check_dns(enum option_id option, const char *value)
+{
+  switch (option) {
+  case OPTION_DNS_QUERY:
+    return is_host(value) ? NULL
+                          : "expected a DNS name such as app.example.org";
+  case OPTION_DNS_TYPE:
+    return dns_type_of(value) != OPTIONS_DNS_DEFAULT
+             ? NULL
+             : "expected a, aaaa or srv";
+  case OPTION_DNS_BASENAME:
+    return is_alive_name(value, strlen(value))
+             ? NULL
+             : "expected the part of the nodes' names before the @";
+  case OPTION_DNS_INTERVAL_MS:
+    return number_of(value, 100, 3600000) > 0
+             ? NULL
+             : "the DNS interval must be from 100 to 3600000 ms";
+  default:
+    return check_gossip(option, value);
+  }
+}
+
+static const char *
+check_socket_path(const char *value)
+{
+  struct sockaddr_un address;
+  return *value != '\0' && strlen(value) < sizeof address.sun_path
+           ? NULL
+           : "expected a path short enough for a Unix socket (107 bytes on "
+             "Linux)";
+}
+
+static const char *
+check_socket_mode(const char *value)
+{
+  char *end = NULL;
+  const long mode = strtol(value, &end, 8);
+  return *end == '\0' && mode >= 0600 && mode <= 0777
+           ? NULL
+           : "expected octal permissions from 600 to 777, such as 660";
+}
+
 const char *
 option_check(enum option_id option, const char *value)
 {
@@ -311,17 +372,13 @@ option_check(enum option_id option, const char *value)
                                    ", as on the other members";
   case OPTION_OPTION:
     return check_pair(value);
-  case OPTION_GOSSIP_ADDRESS:
-  case OPTION_GOSSIP_PORT:
-  case OPTION_GOSSIP_INTERFACE:
-  case OPTION_GOSSIP_TTL:
-  case OPTION_GOSSIP_INTERVAL_MS:
-    return check_gossip(option, value);
-  case OPTION_GOSSIP:
-  case OPTION_SNAME:
-    break;
+  case OPTION_SOCKET:
+    return check_socket_path(value);
+  case OPTION_SOCKET_MODE:
+    return check_socket_mode(value);
+  default:
+    return check_dns(option, value);
   }
-  return NULL;
 }
 
 /*--------------------------------------------------------------------
@@ -358,32 +415,71 @@ set_listen(struct options *options, const char *value)
                                                                : no_memory;
 }
 
+static bool
+has_instance(const struct options *options, const char *name)
+{
+  for (size_t i = 0; i < options->instances_count; i++) {
+    if (strcmp(options->instances[i].name, name) == 0) {
+      return true;
+    }
+  }
+  return false;
+}
+
+static bool
+append_instance(struct options *options, const char *name,
+                struct options_instance instance)
+{
+  struct options_instance *const instances = realloc(
+    options->instances, (options->instances_count + 1) * sizeof *instances);
+  if (instances == NULL) {
+    return false;
+  }
+  options->instances = instances;
+  instance.name = strdup(name);
+  instance.policy = HOLT_POLICY_UNIQUE_KEEP_NEWEST;
+  if (instance.name != NULL) {
+    instances[options->instances_count++] = instance;
+  }
+  return instance.name != NULL;
+}
+
 static const char *
 add_instance(struct options *options, const char *value)
 {
-  for (size_t i = 0; i < options->instances_count; i++) {
-    if (strcmp(options->instances[i].name, value) == 0) {
-      return "this instance has been named before";
-    }
+  char buffer[PARTS_NAME_BYTES];
+  const char *const name = parts_unalias(value, buffer);
+  if (has_instance(options, name)) {
+    return "this instance is named twice; remove one of them";
   }
   if (options->instances_count == OPTIONS_INSTANCES_MAX) {
-    return "too many instances: 256 are the limit";
+    return "too many instances; the limit is 256";
   }
-  const size_t count = options->instances_count;
-  struct options_instance *const instances =
-    realloc(options->instances, (count + 1) * sizeof *instances);
-  if (instances == NULL) {
-    return no_memory;
+  struct options_instance instance = { .name = NULL };
+  holt_tuning_init(&instance.tuning);
+  return append_instance(options, name, instance) ? NULL : no_memory;
+}
+
+bool
+option_add_parts(struct options *options)
+{
+  const size_t named = options->instances_count;
+  bool ok = true;
+  for (size_t i = 0; i < named && ok; i++) {
+    const struct options_instance whole = options->instances[i];
+    const struct options_instance part = { .implied = true,
+                                           .tuning = whole.tuning };
+    const bool may_have_parts =
+      !parts_is_part(whole.name) &&
+      (policy_is_unique(whole.policy) || whole.policy == HOLT_POLICY_DUPLICATE);
+    for (size_t k = 0; k < PARTS_COUNT && may_have_parts && ok; k++) {
+      char name[PARTS_NAME_BYTES];
+      (void)snprintf(name, sizeof name, "%s%s", whole.name, parts_suffixes[k]);
+      ok = check_instance(name) != NULL || has_instance(options, name) ||
+           append_instance(options, name, part);
+    }
   }
-  options->instances = instances;
-  instances[count] = (struct options_instance){ .name = NULL };
-  if (!replace(&instances[count].name, value, strlen(value))) {
-    return no_memory;
-  }
-  instances[count].policy = HOLT_POLICY_UNIQUE_KEEP_NEWEST;
-  holt_tuning_init(&instances[count].tuning);
-  options->instances_count++;
-  return NULL;
+  return ok;
 }
 
 static const char *
@@ -428,11 +524,46 @@ set_text(char **text, const char *value)
   return replace(text, value, strlen(value)) ? NULL : no_memory;
 }
 
-const char *
-option_set(struct options *options, enum option_id option, const char *value)
+static const char *
+set_discovery(struct options *options, enum option_id option, const char *value)
 {
   struct options_gossip *const gossip = &options->gossip;
   gossip->enabled = gossip->enabled || option >= OPTION_GOSSIP;
+  switch (option) {
+  case OPTION_DNS_QUERY:
+    return set_text(&options->dns.query, value);
+  case OPTION_DNS_TYPE:
+    options->dns.type = dns_type_of(value);
+    break;
+  case OPTION_DNS_BASENAME:
+    return set_text(&options->dns.basename, value);
+  case OPTION_DNS_INTERVAL_MS:
+    options->dns.interval_ms = (uint32_t)number_of(value, 1, INT32_MAX);
+    break;
+  case OPTION_GOSSIP_ADDRESS:
+    return append(&gossip->addresses, &gossip->addresses_count, value);
+  case OPTION_GOSSIP_PORT:
+    gossip->port = (uint16_t)number_of(value, 0, UINT16_MAX);
+    break;
+  case OPTION_GOSSIP_INTERFACE:
+    return set_text(&gossip->interface, value);
+  case OPTION_GOSSIP_TTL:
+    gossip->ttl = (uint8_t)number_of(value, 0, UINT8_MAX);
+    break;
+  case OPTION_GOSSIP_INTERVAL_MS:
+    gossip->interval_ms = (uint16_t)number_of(value, 0, UINT16_MAX);
+    break;
+  case OPTION_GOSSIP_SECRET_FILE:
+    return set_text(&gossip->secret_file, value);
+  default:
+    break;
+  }
+  return NULL;
+}
+
+const char *
+option_set(struct options *options, enum option_id option, const char *value)
+{
   switch (option) {
   case OPTION_NAME:
     return set_text(&options->name, value);
@@ -479,23 +610,16 @@ option_set(struct options *options, enum option_id option, const char *value)
   case OPTION_SNAPSHOT_INTERVAL_MS:
     options->snapshot_interval_ms = (uint32_t)number_of(value, 1, INT32_MAX);
     break;
-  case OPTION_GOSSIP:
+  case OPTION_SOCKET:
+    return set_text(&options->socket, value);
+  case OPTION_SOCKET_MODE:
+    options->socket_mode = (unsigned)strtol(value, NULL, 8);
     break;
-  case OPTION_GOSSIP_ADDRESS:
-    return append(&gossip->addresses, &gossip->addresses_count, value);
-  case OPTION_GOSSIP_PORT:
-    gossip->port = (uint16_t)number_of(value, 0, UINT16_MAX);
+  case OPTION_NO_VOTE:
+    options->no_vote = true;
     break;
-  case OPTION_GOSSIP_INTERFACE:
-    return set_text(&gossip->interface, value);
-  case OPTION_GOSSIP_TTL:
-    gossip->ttl = (uint8_t)number_of(value, 0, UINT8_MAX);
-    break;
-  case OPTION_GOSSIP_INTERVAL_MS:
-    gossip->interval_ms = (uint16_t)number_of(value, 0, UINT16_MAX);
-    break;
-  case OPTION_GOSSIP_SECRET_FILE:
-    return set_text(&gossip->secret_file, value);
+  default:
+    return set_discovery(options, option, value);
   }
   return NULL;
 }

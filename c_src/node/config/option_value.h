@@ -30,6 +30,13 @@ enum option_id {
   OPTION_TLS_SERVER_NAME,
   OPTION_DATA_DIR,
   OPTION_SNAPSHOT_INTERVAL_MS,
+  OPTION_SOCKET,
+  OPTION_SOCKET_MODE,
+  OPTION_NO_VOTE,
+  OPTION_DNS_QUERY,
+  OPTION_DNS_TYPE,
+  OPTION_DNS_BASENAME,
+  OPTION_DNS_INTERVAL_MS,
   OPTION_GOSSIP, /* This and all that follow enable gossip. */
   OPTION_GOSSIP_ADDRESS,
   OPTION_GOSSIP_PORT,
@@ -46,6 +53,10 @@ const char *option_check(enum option_id option, const char *value);
  * one.  NULL, or what went wrong. */
 const char *option_set(struct options *options, enum option_id option,
                        const char *value);
+
+/* Adds the possible parts of the instances that were named, with the same
+ * options.  Returns false if memory runs out. */
+bool option_add_parts(struct options *options);
 
 /* A limit or an interval of instances, by the name that it has in Erlang; so
  * have the numbers that are allowed. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "config/options.h"
 
+#include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,6 +20,7 @@
 
 enum {
   FLAG_CONFIG = 256,
+  FLAG_CHECK,
   FLAG_HELP,
   FLAG_VERSION,
   FLAG_OPTION /* Plus an enum option. */
@@ -26,6 +28,7 @@ enum {
 
 static const struct option flags[] = {
   { "config", required_argument, NULL, FLAG_CONFIG },
+  { "check", no_argument, NULL, FLAG_CHECK },
   { "help", no_argument, NULL, FLAG_HELP },
   { "version", no_argument, NULL, FLAG_VERSION },
   { "name", required_argument, NULL, FLAG_OPTION + OPTION_NAME },
@@ -50,6 +53,15 @@ static const struct option flags[] = {
   { "data-dir", required_argument, NULL, FLAG_OPTION + OPTION_DATA_DIR },
   { "snapshot-interval-ms", required_argument, NULL,
     FLAG_OPTION + OPTION_SNAPSHOT_INTERVAL_MS },
+  { "socket", required_argument, NULL, FLAG_OPTION + OPTION_SOCKET },
+  { "socket-mode", required_argument, NULL, FLAG_OPTION + OPTION_SOCKET_MODE },
+  { "no-vote", no_argument, NULL, FLAG_OPTION + OPTION_NO_VOTE },
+  { "dns-query", required_argument, NULL, FLAG_OPTION + OPTION_DNS_QUERY },
+  { "dns-type", required_argument, NULL, FLAG_OPTION + OPTION_DNS_TYPE },
+  { "dns-basename", required_argument, NULL,
+    FLAG_OPTION + OPTION_DNS_BASENAME },
+  { "dns-interval-ms", required_argument, NULL,
+    FLAG_OPTION + OPTION_DNS_INTERVAL_MS },
   { "gossip", no_argument, NULL, FLAG_OPTION + OPTION_GOSSIP },
   { "gossip-address", required_argument, NULL,
     FLAG_OPTION + OPTION_GOSSIP_ADDRESS },
@@ -71,11 +83,13 @@ static const char usage[] =
   "instance.\n"
   "\n"
   "  --config FILE        configuration file; flags override it\n"
+  "  --check              validate the configuration and exit\n"
   "  --name NAME[@HOST]   node name (default: holtd on this host)\n"
   "  --sname              use short node names\n"
   "  --cookie-file FILE   file whose first line is the cluster's cookie\n"
   "                       (default: $RELEASE_COOKIE, then ~/.erlang.cookie)\n"
-  "  --instance NAME      instance to replicate; may be repeated\n"
+  "  --instance NAME      instance to replicate, with its parts; Holt is\n"
+  "                       the default instance; may be repeated\n"
   "  --option NAME=VALUE  option of the preceding --instance, such as\n"
   "                       keys=map or keys=children; may be repeated\n"
   "  --peer NODE          node to stay connected to; may be repeated\n"
@@ -83,6 +97,7 @@ static const char usage[] =
   "  --dist-port N        do not use epmd: every node listens on this port\n"
   "  --http [ADDR:]PORT   serve a status page, /metrics, /health and /ready\n"
   "                       (default: off; a port alone means 127.0.0.1)\n"
+  "  --no-vote            do not count towards any quorum\n"
   "  --net-ticktime-s N   the cluster's net_ticktime (default: 60)\n"
   "  --log-level LEVEL    error, warning, info or debug (default: info)\n"
   "  --version, --help\n"
@@ -97,6 +112,16 @@ static const char usage[] =
   "Snapshots of maps and supervisors:\n"
   "  --data-dir DIR            where to keep them (default: none are kept)\n"
   "  --snapshot-interval-ms N  time between snapshots (default: 5000)\n"
+  "\n"
+  "C programs; access to the socket is equivalent to having the cookie:\n"
+  "  --socket PATH             Unix socket to serve them on (default: off)\n"
+  "  --socket-mode MODE        its permissions, in octal (default: 600)\n"
+  "\n"
+  "Discovery by DNS:\n"
+  "  --dns-query NAME          name to look up\n"
+  "  --dns-basename NAME       the part of the nodes' names before the @\n"
+  "  --dns-type TYPE           a, aaaa or srv (default: a; aaaa with IPv6)\n"
+  "  --dns-interval-ms N       time between lookups (default: 2000)\n"
   "\n"
   "Discovery by UDP gossip; each of these flags turns it on:\n"
   "  --gossip                  use the defaults\n"
@@ -241,6 +266,22 @@ gossip_complete(struct options *options)
 }
 
 static bool
+dns_complete(struct options_dns *dns)
+{
+  const bool wanted = dns->query != NULL || dns->basename != NULL ||
+                      dns->type != OPTIONS_DNS_DEFAULT || dns->interval_ms != 0;
+  dns->interval_ms = dns->interval_ms != 0 ? dns->interval_ms : 2000;
+  if (wanted && (dns->query == NULL || dns->basename == NULL)) {
+    report("holtd",
+           "--dns-%s is missing; to find nodes such as app@10.0.0.7, give "
+           "--dns-query app.example.org --dns-basename app",
+           dns->query == NULL ? "query" : "basename");
+    return false;
+  }
+  return true;
+}
+
+static bool
 complete(struct options *options)
 {
   if (!name_complete(options) || !name_fits(options)) {
@@ -250,7 +291,11 @@ complete(struct options *options)
     fputs("holtd: nothing to hold: say --instance NAME\n", stderr);
     return false;
   }
-  return cookie_read(options) &&
+  if (!option_add_parts(options)) {
+    report("holtd", "out of memory");
+    return false;
+  }
+  return dns_complete(&options->dns) && cookie_read(options) &&
          (!tls_is_enabled(&options->tls) || tls_check(&options->tls)) &&
          (!options->gossip.enabled || gossip_complete(options));
 }
@@ -299,6 +344,9 @@ walk(struct options *options, int argc, char **argv, bool file_only)
     switch (flag) {
     case '?':
       return OPTIONS_WRONG;
+    case FLAG_CHECK:
+      options->check = true;
+      break;
     case FLAG_HELP:
       fputs(usage, stdout);
       return OPTIONS_DONE;
@@ -324,6 +372,7 @@ options_read(struct options *options, int argc, char **argv)
   *options = (struct options){
     .ticktime_ms = 60000,
     .snapshot_interval_ms = 5000,
+    .socket_mode = 0600,
     .log_level = LOG_LEVEL_INFO,
     .gossip = { .port = GOSSIP_PORT, .ttl = 1, .interval_ms = 1000 },
   };
@@ -336,6 +385,43 @@ options_read(struct options *options, int argc, char **argv)
     result = OPTIONS_WRONG;
   }
   return result;
+}
+
+bool
+options_use_ipv6(const struct options *options)
+{
+  return strchr(options->listen_address != NULL ? options->listen_address
+                                                : options->name,
+                ':') != NULL;
+}
+
+bool
+options_resolve(struct options *options)
+{
+  if (options->listen_address == NULL ||
+      strchr(options->listen_address, ':') != NULL) {
+    return true;
+  }
+  const struct addrinfo hints = {
+    .ai_family = strchr(options->name, ':') != NULL ? AF_INET6 : AF_INET,
+    .ai_socktype = SOCK_STREAM,
+  };
+  union address numeric;
+  if (address_parse(&numeric, options->listen_address, 0)) {
+    return true;
+  }
+  struct addrinfo *found = NULL;
+  const int error = getaddrinfo(options->listen_address, NULL, &hints, &found);
+  if (error != 0) {
+    report("holtd",
+           "--listen %s: %s; give an IP address or a host name of this machine",
+           options->listen_address, gai_strerror(error));
+    return false;
+  }
+  char address[INET6_ADDRSTRLEN] = "";
+  (void)uv_ip_name(found->ai_addr, address, sizeof address);
+  freeaddrinfo(found);
+  return copy(&options->listen_address, address);
 }
 
 void
@@ -364,6 +450,9 @@ options_deinit(struct options *options)
   free(options->tls.ca_file);
   free(options->tls.server_name);
   free(options->data_dir);
+  free(options->socket);
+  free(options->dns.query);
+  free(options->dns.basename);
   free(options->listen_address);
   *options = (struct options){ .name = NULL };
 }

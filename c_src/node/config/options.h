@@ -34,16 +34,33 @@
 
 #include "base/address.h"
 #include "base/log.h"
+#include "parts.h"
 #include "tls.h"
 
-/* The most instances one daemon holds. */
+/* The most instances that may be named, and that may be held with their parts. */
 #define OPTIONS_INSTANCES_MAX 256u
+#define OPTIONS_HELD_MAX (OPTIONS_INSTANCES_MAX * (1u + PARTS_COUNT))
 
 struct options_instance {
   char *name;
   uint64_t policy;   /* HOLT_POLICY_ */
   bool policy_given; /* Otherwise it is learned from peers. */
+  bool implied;      /* A possible part of an instance that was named. */
   struct holt_tuning tuning;
+};
+
+enum options_dns_type {
+  OPTIONS_DNS_DEFAULT, /* By the family of the listen address. */
+  OPTIONS_DNS_A,
+  OPTIONS_DNS_AAAA,
+  OPTIONS_DNS_SRV
+};
+
+struct options_dns {
+  char *query; /* NULL: no DNS discovery. */
+  char *basename;
+  enum options_dns_type type;
+  uint32_t interval_ms; /* 0 until the options are complete. */
 };
 
 struct options_gossip {
@@ -66,7 +83,7 @@ struct options {
   char *cookie_file;    /* Where the cookie was read. */
   char *cookie;         /* What it says. */
   bool cookie_exposed;  /* Others than the owner may read the file. */
-  char *listen_address; /* A number of an interface; NULL: all of them. */
+  char *listen_address; /* An address or host name; NULL: all of them. */
   uint16_t listen_port; /* 0: any. */
   uint32_t ticktime_ms; /* The cluster's net_ticktime. */
   uint16_t dist_port;   /* The port of every node; 0: use epmd. */
@@ -81,6 +98,11 @@ struct options {
   char **peers;             /* Nodes to dial from the start. */
   size_t peers_count;
   struct options_gossip gossip;
+  struct options_dns dns;
+  char *socket; /* NULL: no C programs. */
+  unsigned socket_mode;
+  bool no_vote;
+  bool check; /* Validate the configuration and exit. */
 };
 
 enum options_result {
@@ -93,6 +115,14 @@ enum options_result {
  * options_deinit() follows. */
 enum options_result options_read(struct options *options, int argc,
                                  char **argv);
+
+/* Replaces a host name in listen_address by its address, which may block.
+ * Reports a failure. */
+bool options_resolve(struct options *options);
+
+/* Returns whether distribution uses IPv6.  Call options_resolve() first. */
+bool options_use_ipv6(const struct options *options);
+
 void options_deinit(struct options *options);
 
 #endif /* HOLT_NODE_OPTIONS_H */

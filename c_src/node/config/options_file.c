@@ -32,6 +32,12 @@ static const struct file_option texts[] = {
   { "tls_server_name", OPTION_TLS_SERVER_NAME },
   { "data_dir", OPTION_DATA_DIR },
   { "snapshot_interval_ms", OPTION_SNAPSHOT_INTERVAL_MS },
+  { "socket", OPTION_SOCKET },
+  { "socket_mode", OPTION_SOCKET_MODE },
+  { "dns_query", OPTION_DNS_QUERY },
+  { "dns_type", OPTION_DNS_TYPE },
+  { "dns_basename", OPTION_DNS_BASENAME },
+  { "dns_interval_ms", OPTION_DNS_INTERVAL_MS },
   { "gossip_port", OPTION_GOSSIP_PORT },
   { "gossip_interface", OPTION_GOSSIP_INTERFACE },
   { "gossip_ttl", OPTION_GOSSIP_TTL },
@@ -138,32 +144,21 @@ file_new(void)
   }
   tunings[OPTION_TUNINGS] = (cfg_opt_t)CFG_STR("keys", NULL, CFGF_NODEFAULT);
   tunings[OPTION_TUNINGS + 1] = (cfg_opt_t)CFG_END();
-  cfg_opt_t options[] = {
-    CFG_STR("name", NULL, CFGF_NODEFAULT),
+  const cfg_opt_t others[] = {
     CFG_BOOL("sname", cfg_false, CFGF_NONE),
-    CFG_STR("cookie_file", NULL, CFGF_NODEFAULT),
-    CFG_STR("listen", NULL, CFGF_NODEFAULT),
-    CFG_STR("http", NULL, CFGF_NODEFAULT),
-    CFG_STR("log_level", NULL, CFGF_NODEFAULT),
+    CFG_BOOL("no_vote", cfg_false, CFGF_NONE),
     CFG_INT("net_ticktime_s", 0, CFGF_NODEFAULT),
     CFG_STR_LIST("peers", NULL, CFGF_NODEFAULT),
-    CFG_STR("dist_port", NULL, CFGF_NODEFAULT),
-    CFG_STR("tls_cert_file", NULL, CFGF_NODEFAULT),
-    CFG_STR("tls_key_file", NULL, CFGF_NODEFAULT),
-    CFG_STR("tls_ca_file", NULL, CFGF_NODEFAULT),
-    CFG_STR("tls_server_name", NULL, CFGF_NODEFAULT),
-    CFG_STR("data_dir", NULL, CFGF_NODEFAULT),
-    CFG_STR("snapshot_interval_ms", NULL, CFGF_NODEFAULT),
     CFG_BOOL("gossip", cfg_false, CFGF_NODEFAULT),
     CFG_STR_LIST("gossip_addresses", NULL, CFGF_NODEFAULT),
-    CFG_STR("gossip_port", NULL, CFGF_NODEFAULT),
-    CFG_STR("gossip_interface", NULL, CFGF_NODEFAULT),
-    CFG_STR("gossip_ttl", NULL, CFGF_NODEFAULT),
-    CFG_STR("gossip_interval_ms", NULL, CFGF_NODEFAULT),
-    CFG_STR("gossip_secret_file", NULL, CFGF_NODEFAULT),
     CFG_SEC("instance", tunings, CFGF_MULTI | CFGF_TITLE | CFGF_NO_TITLE_DUPES),
     CFG_END(),
   };
+  cfg_opt_t options[TEXTS + sizeof others / sizeof others[0]];
+  for (size_t i = 0; i < TEXTS; i++) {
+    options[i] = (cfg_opt_t)CFG_STR(texts[i].name, NULL, CFGF_NODEFAULT);
+  }
+  memcpy(options + TEXTS, others, sizeof others);
   cfg_t *const cfg = cfg_init(options, CFGF_NONE);
   if (cfg == NULL) {
     return NULL;
@@ -218,6 +213,9 @@ take(struct options *options, cfg_t *cfg)
   }
   if (wrong == NULL && cfg_getbool(cfg, "sname")) {
     wrong = option_set(options, OPTION_SNAME, "");
+  }
+  if (wrong == NULL && cfg_getbool(cfg, "no_vote")) {
+    wrong = option_set(options, OPTION_NO_VOTE, "");
   }
   if (wrong == NULL && cfg_size(cfg, "net_ticktime_s") > 0) {
     char text[24];

@@ -9,6 +9,10 @@
 
 #define FILE_BYTES_MAX (16u << 20)
 
+/* More than there are options. */
+#define SCOPE_NAMES_MAX 64u
+#define WARNINGS_MAX 20u
+
 #define BOM "\xef\xbb\xbf"
 #define NO_BREAK_SPACE "\xc2\xa0"
 
@@ -172,26 +176,96 @@ scan(char *at, const char **wrong)
   return depth > 0 ? opened : NULL;
 }
 
+static unsigned
+line_of(const char *text, const char *position)
+{
+  unsigned line = 1;
+  for (const char *at = text; at < position; at++) {
+    line += *at == '\n' ? 1 : 0;
+  }
+  return line;
+}
+
+/* The names that have been assigned in one pair of braces, or outside all. */
+struct scope {
+  const char *names[SCOPE_NAMES_MAX];
+  size_t count;
+};
+
+static bool
+is_word(const char *token, const char *word)
+{
+  const size_t size = word_size(word);
+  return word_size(token) == size && strncmp(token, word, size) == 0;
+}
+
+/* Returns whether the name is in the scope already, and adds it otherwise. */
+static bool
+is_repeated(struct scope *scope, const char *name)
+{
+  for (size_t i = 0; i < scope->count; i++) {
+    if (is_word(name, scope->names[i])) {
+      return true;
+    }
+  }
+  if (scope->count < SCOPE_NAMES_MAX) {
+    scope->names[scope->count++] = name;
+  }
+  return false;
+}
+
+/* Copies a valid source.  The library lets a second assignment replace the
+ * first, so = becomes += for lists, and other repetitions get a warning. */
+static void
+copy_source(const char *path, char *source, struct text *text)
+{
+  struct scope scopes[2] = { { .count = 0 }, { .count = 0 } };
+  struct scope *scope = &scopes[0];
+  unsigned warnings = 0;
+  const char *name = "+";
+  const char *ignored = NULL;
+  for (char *at = source; *at != '\0';) {
+    const size_t size = scan_token(at, &ignored);
+    if (*at == '{' || *at == '}') {
+      scope = &scopes[*at == '{' ? 1 : 0];
+      scopes[1].count = 0;
+    } else if (*at == '=' &&
+               (is_word(name, "peers") || is_word(name, "gossip_addresses"))) {
+      text_puts(text, "+");
+    } else if (*at == '=' && is_text(name) && is_repeated(scope, name) &&
+               warnings++ < WARNINGS_MAX) {
+      report("holtd",
+             "%s:%u: warning: %.*s is set twice; the last value is used", path,
+             line_of(source, at), (int)word_size(name), name);
+    }
+    if (strchr(" \t\n", *at) == NULL) {
+      name = size > 1 && (*at == '"' || *at == '\'') ? at + 1 : at;
+    }
+    text_put(text, at, size);
+    at += size;
+  }
+}
+
 bool
 source_load(const char *path, struct text *text)
 {
-  text_puts(text, " "); /* Some C libraries cannot open an empty buffer. */
+  struct text source = { .bytes = NULL };
+  text_puts(&source, " "); /* Some C libraries cannot open an empty buffer. */
   FILE *const file = fopen(path, "re");
-  const char *wrong = file == NULL ? strerror(errno) : read_lines(file, text);
+  const char *wrong =
+    file == NULL ? strerror(errno) : read_lines(file, &source);
   if (file != NULL) {
     (void)fclose(file);
   }
-  if (wrong != NULL) {
+  const bool readable = wrong == NULL;
+  const char *const error = readable ? scan(source.bytes, &wrong) : NULL;
+  if (!readable) {
     report("holtd", "%s: %s", path, wrong);
-    return false;
+  } else if (error != NULL) {
+    report("holtd", "%s:%u: %s", path, line_of(source.bytes, error), wrong);
+  } else {
+    copy_source(path, source.bytes, text);
   }
-  const char *const error = scan(text->bytes, &wrong);
-  if (error != NULL) {
-    unsigned line = 1;
-    for (const char *at = text->bytes; at < error; at++) {
-      line += *at == '\n' ? 1 : 0;
-    }
-    report("holtd", "%s:%u: %s", path, line, wrong);
-  }
-  return error == NULL;
+  text_deinit(&source);
+  return readable && error == NULL;
 }

@@ -49,6 +49,7 @@ connection_init(struct connection *connection, struct connection_host *host,
     .host = host,
     .in_ms = now_ms,
     .out_ms = now_ms,
+    .tick_ms = now_ms,
     .progress_ms = now_ms,
   };
   list_init(&connection->dirty);

@@ -83,6 +83,7 @@ struct connection {
   bool sent_since_tick; /* Anything, since the last empty frame came. */
   uint64_t in_ms;       /* When something was last read. */
   uint64_t out_ms;      /* When something was last put into the outbox. */
+  uint64_t tick_ms;     /* When a tick was last sent for want of traffic. */
   uint64_t progress_ms; /* When the outbox was last empty, or got shorter. */
   size_t write_left;    /* Of the write under way, when last looked at. */
   uv_tcp_t tcp;

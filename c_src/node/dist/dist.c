@@ -125,6 +125,18 @@ start_epmd(struct dist *dist)
 /*--------------------------------------------------------------------
  * Time */
 
+/* As dist_util does for hidden nodes, a silent peer gets a tick even while data
+ * is sent to it: a program that uses ei only answers ticks. */
+static bool
+is_tick_due(const struct connection *connection, uint64_t now_ms,
+            uint64_t tick_ms)
+{
+  return (now_ms - connection->out_ms >= tick_ms &&
+          connection->out.size == 0) ||
+         (now_ms - connection->in_ms >= tick_ms &&
+          now_ms - connection->tick_ms >= tick_ms);
+}
+
 static void
 watch_peer(struct dist_peer *peer, uint64_t now_ms)
 {
@@ -139,9 +151,9 @@ watch_peer(struct dist_peer *peer, uint64_t now_ms)
   } else if (now_ms - connection->progress_ms > limit_ms) {
     dist->counters.slow_peers++;
     peer_drop(peer, "it does not read");
-  } else if (now_ms - connection->out_ms >= tick_ms &&
-             connection->out.size == 0) {
+  } else if (is_tick_due(connection, now_ms, tick_ms)) {
     static const uint8_t tick[4];
+    connection->tick_ms = now_ms;
     connection_send(connection, term_slice(tick, sizeof tick), NULL, 0);
   }
 }
@@ -347,6 +359,12 @@ uint32_t
 dist_creation(const struct dist *dist)
 {
   return dist->self.creation;
+}
+
+uint32_t
+dist_ticktime_ms(const struct dist *dist)
+{
+  return dist->config.ticktime_ms;
 }
 
 uint16_t

@@ -157,6 +157,8 @@ const char *dist_name(const struct dist *dist);
 /* 0 until registered. */
 uint32_t dist_creation(const struct dist *dist);
 
+uint32_t dist_ticktime_ms(const struct dist *dist);
+
 /* The port we listen on. */
 uint16_t dist_port(const struct dist *dist);
 
@@ -188,6 +190,9 @@ void dist_peers(const struct dist *dist,
 const char *dist_peer_node(const struct dist_peer *peer);
 uint32_t dist_peer_creation(const struct dist_peer *peer);
 uint64_t dist_peer_flags(const struct dist_peer *peer);
+
+/* Returns whether the peer is a BEAM node, as opposed to a C-node. */
+bool dist_peer_is_beam(const struct dist_peer *peer);
 
 /* Bytes waiting to be written. */
 size_t dist_peer_queued(const struct dist_peer *peer);

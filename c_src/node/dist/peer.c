@@ -381,6 +381,13 @@ dist_peer_flags(const struct dist_peer *peer)
   return peer->handshake.flags;
 }
 
+bool
+dist_peer_is_beam(const struct dist_peer *peer)
+{
+  const uint64_t can_spawn = UINT64_C(1) << 32;
+  return (peer->handshake.flags & can_spawn) != 0;
+}
+
 size_t
 dist_peer_queued(const struct dist_peer *peer)
 {

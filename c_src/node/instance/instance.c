@@ -8,64 +8,13 @@
 #include "base/memory.h"
 #include "base/policy.h"
 #include "instance/child.h"
-#include "instance/inbox.h"
-#include "instance/roll.h"
+#include "instance/instance_state.h"
 
 /* Rows freed at a time when an instance ends. */
 #define DRAIN_ROWS 4096u
 
-/* Nodes named in a hello, and believed in one. */
-#define NODES_MAX 256u
-
-#define PROCESS_PREFIX "holt."
-#define META_SUFFIX ".meta"
-
-/* Of a hello, at least. */
-#define HELLO_ARITY 5u
-
 /* A replica that has told all of its end has nothing to do for longer. */
 #define GOODBYE_RETRY_MS 50u
-
-/* A node that is connected, and the member that may be on it. */
-struct link {
-  struct dist_peer *node;
-  bool known;   /* peer is a handle of the replica. */
-  bool refused; /* That it was, has been logged. */
-  uint32_t peer;
-  uint8_t *pid; /* Its replica process, a term; NULL before its hello. */
-  size_t pid_size;
-  uint64_t monitor; /* That watches it. */
-  uint64_t invalid; /* Messages refused for their content. */
-};
-
-struct instance {
-  uv_timer_t timer;
-  struct turn *turn;
-  struct turn_job job; /* Wanted when there is work. */
-  bool leaving;        /* Goodbye: nothing but that is said any more. */
-  bool quiet;          /* The replica has no more to say for now. */
-  bool is_typed;
-  uint64_t policy;
-  struct dist *dist;
-  uint32_t process;
-  char *name; /* Within process_name. */
-  char *process_name;
-  size_t process_name_size;
-  struct holt_mem mem;
-  struct holt_mem message_mem;
-  struct holt_tuning tuning;
-  struct holt_replica *replica;
-  struct inbox inbox;
-  struct roll roll;
-  struct link *links;
-  size_t links_count;
-  size_t links_capacity;
-  void (*node_seen)(void *user, struct term_slice node);
-  void (*typed)(void *user, struct instance *instance);
-  void *user;
-  void (*stopped)(void *user);
-  void *stopped_user;
-};
 
 static bool work(struct turn_job *job);
 
@@ -107,7 +56,50 @@ replica_free(struct holt_replica *replica)
   holt_replica_delete(replica);
 }
 
-/* Creates the replica, replacing the one without a type if there is one. */
+struct transfer {
+  struct holt_replica *to;
+  const struct holt_time *time;
+  int error;
+};
+
+static bool
+transfer_row(void *user, const struct holt_view *view)
+{
+  struct transfer *const transfer = user;
+  const struct holt_registration row = { .key = view->key,
+                                         .key_size = view->key_size,
+                                         .value = view->value,
+                                         .value_size = view->value_size,
+                                         .id = view->id };
+  if (view->local && transfer->error == 0) {
+    (void)holt_replica_owner_add(transfer->to, view->id, 0, view->host);
+    transfer->error =
+      holt_replica_register(transfer->to, transfer->time, &row, NULL);
+  }
+  return true;
+}
+
+/* Registers the names of this daemon's processes in another replica. */
+static int
+transfer_names(const struct holt_replica *from, struct transfer transfer)
+{
+  uint64_t cursor = 0;
+  do {
+    cursor = holt_replica_scan_entries(from, cursor, transfer_row, &transfer);
+  } while (cursor != 0);
+  return transfer.error;
+}
+
+/* See holt/member.h. */
+static uint64_t
+actor_id(const struct instance *instance, uint64_t random)
+{
+  return instance->no_vote
+           ? (random & ~HOLT_ACTOR_NO_VOTE_MASK) | HOLT_ACTOR_NO_VOTE
+           : (random | 1u) << 1;
+}
+
+/* Creates the replica, replacing the registry that is there, if any. */
 static int
 replica_make(struct instance *instance, uint64_t policy)
 {
@@ -118,7 +110,7 @@ replica_make(struct instance *instance, uint64_t policy)
   const struct holt_config config = {
     .mem = &instance->mem,
     .member = member_of(instance, dist_name(instance->dist)),
-    .actor = (random[0] | 1u) << 1, /* See holt_actor_is_daemon(). */
+    .actor = actor_id(instance, random[0]),
     .creation = dist_creation(instance->dist),
     .hash_seed = { random[1], random[2] },
     .entropy = random[3],
@@ -132,8 +124,11 @@ replica_make(struct instance *instance, uint64_t policy)
     return rv;
   }
   /* The weight must be 0 before a peer can assign children to this member. */
-  if (policy == HOLT_POLICY_CHILDREN &&
-      holt_children_weigh(replica, &time, 0) != 0) {
+  if ((policy == HOLT_POLICY_CHILDREN &&
+       holt_children_weigh(replica, &time, 0) != 0) ||
+      (instance->replica != NULL &&
+       transfer_names(instance->replica,
+                      (struct transfer){ replica, &time, 0 }) != 0)) {
     replica_free(replica);
     return HOLT_ERR_NOMEM;
   }
@@ -179,7 +174,9 @@ instance_new(struct instance **out, const struct instance_config *config)
   instance->dist = config->dist;
   instance->turn = config->turn;
   instance->is_typed = config->policy != 0;
+  instance->no_vote = config->no_vote;
   instance->typed = config->typed;
+  instance->name_lost = config->name_lost;
   instance->process = config->process;
   instance->tuning = config->tuning;
   instance->node_seen = config->node_seen;
@@ -281,17 +278,6 @@ link_of(struct instance *instance, const struct dist_peer *node)
 {
   for (size_t i = 0; i < instance->links_count; i++) {
     if (instance->links[i].node == node) {
-      return &instance->links[i];
-    }
-  }
-  return NULL;
-}
-
-static struct link *
-link_of_peer(struct instance *instance, uint32_t peer)
-{
-  for (size_t i = 0; i < instance->links_count; i++) {
-    if (instance->links[i].known && instance->links[i].peer == peer) {
       return &instance->links[i];
     }
   }
@@ -637,19 +623,34 @@ read_hello(struct instance *instance, const struct dist_peer *peer,
   return ok && term_read_end(reader);
 }
 
-static void
+/* The first peer decides the type, and the first BEAM node the conflict rule of
+ * a registry. */
+static bool
+has_to_learn(const struct instance *instance, const struct dist_peer *peer,
+             uint64_t theirs)
+{
+  return theirs != 0 &&
+         (!instance->is_typed ||
+          (!instance->has_met_beam && dist_peer_is_beam(peer) &&
+           theirs != instance->policy && instance_is_unique(instance) &&
+           policy_is_unique(theirs)));
+}
+
+static bool
 learn_type(struct instance *instance, const struct link *from, uint64_t policy)
 {
   if (instance->leaving || replica_make(instance, policy) != 0) {
-    return; /* Hellos are repeated. */
+    return false; /* Hellos are repeated. */
   }
   instance->is_typed = true;
   log_info("%s: keys=%s, as on %s", instance->name, policy_name(policy),
            dist_peer_node(from->node));
   instance->typed(instance->user, instance);
   for (size_t i = 0; i < instance->links_count; i++) {
+    instance->links[i].known = false;
     meet(instance, &instance->links[i]);
   }
+  return true;
 }
 
 static void
@@ -690,11 +691,9 @@ take_hello(struct instance *instance, struct dist_peer *peer,
   }
   const uint64_t theirs =
     policy_matching(holt_hello_policy(hello.bytes.bytes, hello.bytes.size));
-  if (!instance->is_typed && theirs != 0) {
-    learn_type(instance, link, theirs);
-    if (!instance->is_typed) {
-      return true;
-    }
+  if (has_to_learn(instance, peer, theirs) &&
+      !learn_type(instance, link, theirs)) {
+    return true;
   }
   const struct holt_time time = instance_now(instance);
   const struct holt_member member = member_of(instance, dist_peer_node(peer));
@@ -707,6 +706,7 @@ take_hello(struct instance *instance, struct dist_peer *peer,
     link->peer = id;
     link->known = true;
     link->refused = false;
+    instance->has_met_beam |= dist_peer_is_beam(peer);
     link_bind(instance, link, hello.pid);
   } else if (rv == HOLT_ERR_POLICY && theirs != 0) {
     log_type_mismatch(instance, link, theirs);
@@ -714,6 +714,25 @@ take_hello(struct instance *instance, struct dist_peer *peer,
     link_refused(instance, link, rv);
   }
   return true;
+}
+
+static bool
+take_settings(struct instance *instance, const struct dist_peer *peer,
+              struct holt_etf_reader *reader)
+{
+  const uint64_t listed = instance->settings.listed;
+  if (!may_meet(instance, peer)) {
+    return true;
+  }
+  const bool ok = settings_read(&instance->settings, reader);
+  if (instance->no_vote && instance->settings.majority && listed == 0 &&
+      instance->settings.listed > 0) {
+    log_warning("%s needs a majority of its member list, which counts this "
+                "daemon as absent because of --no-vote; remove the flag, or "
+                "use a numeric quorum",
+                instance->name);
+  }
+  return ok;
 }
 
 bool
@@ -742,6 +761,8 @@ instance_message(struct instance *instance, const struct dist_message *message)
     ok = take_leave(instance, message->peer, &reader);
   } else if (ok && arity == 2 && term_read_atom_is(&reader, "holt_nodes")) {
     ok = read_nodes(instance, &reader) && term_read_end(&reader);
+  } else if (ok && arity == 2 && term_read_atom_is(&reader, "holt_settings")) {
+    ok = take_settings(instance, message->peer, &reader);
   } else {
     ok = false;
   }
@@ -752,149 +773,7 @@ instance_message(struct instance *instance, const struct dist_message *message)
 }
 
 /*--------------------------------------------------------------------
- * Effects */
-
-static void
-put_nodes(const struct instance *instance, struct term_writer *writer)
-{
-  const size_t opened = term_open_list(writer);
-  uint32_t count = 0;
-  for (size_t i = 0; i < instance->links_count && count < NODES_MAX; i++) {
-    if (instance->links[i].pid != NULL) {
-      term_put_atom(writer, dist_peer_node(instance->links[i].node));
-      count++;
-    }
-  }
-  term_close_list(writer, opened, count);
-}
-
-/* How much of our process' name is that of a registry whose data we hold, and
- * have some of; or 0. */
-static size_t
-registry_size(const struct instance *instance)
-{
-  const size_t size = strlen(instance->process_name);
-  const size_t end = strlen(META_SUFFIX);
-  return instance_kind(instance) == INSTANCE_MAP &&
-             instance_count(instance) > 0 && strlen(instance->name) > end &&
-             strcmp(instance->process_name + size - end, META_SUFFIX) == 0
-           ? size - end
-           : 0;
-}
-
-/* A node starts the map with the data of a registry once it hears that there is
- * something in it: {holt_meta, Registry, Pid}, to the registry there. */
-static void
-call_registry(struct instance *instance, const struct link *link)
-{
-  char to[HOLT_ETF_ATOM_BYTES_MAX];
-  const size_t size = registry_size(instance);
-  if (size == 0 || size >= sizeof to || link->pid != NULL) {
-    return;
-  }
-  memcpy(to, instance->process_name, size);
-  to[size] = '\0';
-  struct term_writer writer;
-  term_writer_init(&writer, &instance->message_mem, 0);
-  term_put_tuple(&writer, 3);
-  term_put_atom(&writer, "holt_meta");
-  term_put_atom(&writer, to + strlen(PROCESS_PREFIX));
-  dist_pid_encode(&writer, instance->dist, instance->process, 0);
-  if (writer.error == 0) {
-    const struct term_slice payload = term_writer_slice(&writer);
-    (void)dist_send_to_name(link->node, instance->process, to, &payload, 1);
-  }
-  term_writer_deinit(&writer);
-}
-
-static int
-send_hello(struct instance *instance, struct link *link,
-           const struct holt_effect *effect)
-{
-  struct term_writer writer;
-  call_registry(instance, link);
-  term_writer_init(&writer, &instance->message_mem, 0);
-  const struct term_slice roll = roll_term(&instance->roll);
-  term_put_tuple(&writer, HELLO_ARITY + (roll.size > 0 ? 1 : 0));
-  term_put_atom(&writer, "holt_hello");
-  dist_pid_encode(&writer, instance->dist, instance->process, 0);
-  term_put_atom(&writer, instance->name);
-  term_put_binary(&writer, effect->bytes, effect->size);
-  put_nodes(instance, &writer);
-  term_put_slice(&writer, roll);
-  int rv = writer.error;
-  if (rv == 0) {
-    const struct term_slice payload = term_writer_slice(&writer);
-    rv = dist_send_to_name(link->node, instance->process,
-                           instance->process_name, &payload, 1);
-  }
-  term_writer_deinit(&writer);
-  return rv;
-}
-
-/* {holt_data, Header, Body}: the same head for each, the body as it is. */
-static int
-send_data(struct link *link, const struct holt_target *target,
-          const struct holt_effect *effect)
-{
-  static const uint8_t tuple[] = { 104, 3,   119, 9,   'h', 'o',
-                                   'l', 't', '_', 'd', 'a', 't',
-                                   'a', 109, 0,   0,   0,   HOLT_HEADER_BYTES };
-  if (link->pid == NULL) {
-    return HOLT_ERR_BUSY;
-  }
-  const uint8_t binary[] = { 109, (uint8_t)(effect->size >> 24),
-                             (uint8_t)(effect->size >> 16),
-                             (uint8_t)(effect->size >> 8),
-                             (uint8_t)effect->size };
-  const struct term_slice parts[] = {
-    term_slice(tuple, sizeof tuple),
-    term_slice(target->header, HOLT_HEADER_BYTES),
-    term_slice(binary, sizeof binary),
-    term_slice(effect->bytes, effect->size),
-  };
-  return dist_send_to_pid(link->node, term_slice(link->pid, link->pid_size),
-                          parts, sizeof parts / sizeof parts[0]);
-}
-
-/* Who comes and who says goodbye is logged with the link. */
-static void
-tell_news(const struct instance *instance, const struct holt_effect *effect)
-{
-  static const char *const words[] = {
-    [HOLT_NEWS_SUSPECT] = "is lost: the others are asked",
-    [HOLT_NEWS_ABSENT] = "is absent: nobody reaches it",
-    [HOLT_NEWS_PAUSED] = "pauses",
-    [HOLT_NEWS_BACK] = "is back",
-    [HOLT_NEWS_REPAIRED] = "has been copied anew",
-  };
-  const char *const word =
-    effect->news <= HOLT_NEWS_REPAIRED ? words[effect->news] : NULL;
-  if (word != NULL) {
-    log_info("%s on %.*s %s", instance->name, (int)effect->member.node_size,
-             (const char *)effect->member.node, word);
-  }
-}
-
-/* This member owns no processes, so there are no conflicts to tell of. */
-static void
-perform(struct instance *instance, const struct holt_effect *effect,
-        const struct holt_time *time)
-{
-  for (size_t i = 0; i < effect->target_count; i++) {
-    const struct holt_target *const target = &effect->targets[i];
-    struct link *const link = link_of_peer(instance, target->peer);
-    int rv = HOLT_ERR_DEAD;
-    if (link != NULL) {
-      rv = effect->type == HOLT_EFFECT_HELLO
-             ? send_hello(instance, link, effect)
-             : send_data(link, target, effect);
-    }
-    if (rv != 0) {
-      holt_replica_peer_busy(instance->replica, target->peer, time);
-    }
-  }
-}
+ * Polling */
 
 static void
 timer_fired(uv_timer_t *timer)
@@ -915,12 +794,8 @@ work(struct turn_job *job)
   }
   struct holt_effect effect;
   holt_replica_poll(instance->replica, &time, &effect);
-  if (effect.type == HOLT_EFFECT_NEWS) {
-    tell_news(instance, &effect);
-    return true;
-  }
   if (effect.type != HOLT_EFFECT_NONE) {
-    perform(instance, &effect, &time);
+    effects_perform(instance, &effect, &time);
     return true;
   }
   uint64_t timeout_ms = effect.timeout_ms;
@@ -956,6 +831,27 @@ instance_replica(const struct instance *instance)
   return instance->replica;
 }
 
+struct holt_replica *
+instance_edit(struct instance *instance)
+{
+  const struct holt_time time = instance_now(instance);
+  inbox_finish(&instance->inbox, &time);
+  touch(instance);
+  return instance->replica;
+}
+
+bool
+instance_has_quorum(const struct instance *instance)
+{
+  return settings_have_quorum(&instance->settings, instance->replica);
+}
+
+bool
+instance_is_owner_only(const struct instance *instance)
+{
+  return instance->settings.owner_only;
+}
+
 bool
 instance_is_typed(const struct instance *instance)
 {
@@ -965,7 +861,7 @@ instance_is_typed(const struct instance *instance)
 bool
 instance_is_unique(const struct instance *instance)
 {
-  return (instance->policy & 0xffu) == (HOLT_POLICY_UNIQUE_KEEP_NEWEST & 0xffu);
+  return policy_is_unique(instance->policy);
 }
 
 bool
@@ -1020,6 +916,12 @@ size_t
 instance_key_bytes_max(const struct instance *instance)
 {
   return instance->tuning.key_bytes_max;
+}
+
+size_t
+instance_value_bytes_max(const struct instance *instance)
+{
+  return instance->tuning.value_bytes_max;
 }
 
 size_t

@@ -3,8 +3,7 @@
  *
  * The BEAM's replica process and this are the same thing: what comes in becomes
  * an event of the replica, and after events the replica is asked what to do.
- * This member owns no processes; it only holds what the others register, put,
- * or run.
+ * Its only processes are the C programs on the socket (socket/server.h).
  *
  *     up, down of nodes   --->  +------------------+
  *     {holt_hello, ...}   --->  |  struct instance |  --->  hello, to a name
@@ -37,6 +36,7 @@
 #include <holt/replica.h>
 
 #include "dist/dist.h"
+#include "instance/settings.h"
 
 #define INSTANCE_SLICE_ROWS 128u
 #define INSTANCE_QUEUE_BYTES_MAX (64u << 20)
@@ -51,10 +51,14 @@ struct instance_config {
   uint64_t policy;           /* HOLT_POLICY_; 0: learn it from a peer. */
   struct holt_tuning tuning; /* Checked by nobody: the core takes any. */
   uint32_t process;          /* Id of the process that it is to others. */
+  bool no_vote;
   /* A member has told us of a node that runs this instance. */
   void (*node_seen)(void *user, struct term_slice node);
   /* The type has been learned, and instance_replica() has changed. */
   void (*typed)(void *user, struct instance *instance);
+  /* A process of this daemon has lost a name: HOLT_EFFECT_CONFLICT. */
+  void (*name_lost)(void *user, struct instance *instance,
+                    const struct holt_effect *effect);
   void *user;
 };
 
@@ -91,6 +95,11 @@ bool instance_message(struct instance *instance,
 /* To look inside.  Tours may be started on it, and have to be stopped before
  * instance_stop(). */
 struct holt_replica *instance_replica(const struct instance *instance);
+/* Returns the replica for a change, which is then replicated. */
+struct holt_replica *instance_edit(struct instance *instance);
+/* By the options of the BEAM members; see settings.h. */
+bool instance_has_quorum(const struct instance *instance);
+bool instance_is_owner_only(const struct instance *instance);
 /* Until its type is known, an instance is an empty registry without peers. */
 bool instance_is_typed(const struct instance *instance);
 bool instance_is_unique(const struct instance *instance);
@@ -108,6 +117,7 @@ size_t instance_count(const struct instance *instance);
 const char *instance_keys(const struct instance *instance);
 struct holt_mem *instance_mem(struct instance *instance);
 size_t instance_key_bytes_max(const struct instance *instance);
+size_t instance_value_bytes_max(const struct instance *instance);
 /* The time as its replica is told it. */
 struct holt_time instance_now(const struct instance *instance);
 /* Messages that wait to be applied. */

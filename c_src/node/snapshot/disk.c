@@ -64,6 +64,37 @@ disk_close(struct disk *disk)
   EVP_MD_CTX_free(disk->hash);
 }
 
+int
+disk_follow(struct disk *disk, const char *path)
+{
+  struct stat named;
+  struct stat opened;
+  if (stat(path, &named) == 0 && fstat(disk->directory, &opened) == 0 &&
+      named.st_dev == opened.st_dev && named.st_ino == opened.st_ino) {
+    return 0;
+  }
+  struct disk fresh;
+  const int error = disk_open(&fresh, path);
+  disk_close(error == 0 ? disk : &fresh);
+  if (error == 0) {
+    *disk = fresh;
+  }
+  return error;
+}
+
+uint64_t
+disk_stamp(const struct disk *disk, const char *name)
+{
+  const uint64_t prime = UINT64_C(0x100000001b3);
+  struct stat status;
+  if (fstatat(disk->directory, name, &status, 0) != 0) {
+    return 0;
+  }
+  uint64_t stamp = (uint64_t)status.st_ino * prime + (uint64_t)status.st_size;
+  stamp = stamp * prime + (uint64_t)status.st_mtim.tv_sec;
+  return (stamp * prime + (uint64_t)status.st_mtim.tv_nsec) << 1 | 1u;
+}
+
 void
 disk_file_name(char name[DISK_NAME_BYTES], const char *instance)
 {

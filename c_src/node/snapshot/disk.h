@@ -26,6 +26,14 @@ struct disk {
 int disk_open(struct disk *disk, const char *path);
 void disk_close(struct disk *disk);
 
+/* Opens the path again if the directory has been moved, removed or replaced.  A
+ * failure leaves the disk as it was. */
+int disk_follow(struct disk *disk, const char *path);
+
+/* Returns a number that changes when the file is written or replaced, or 0 if
+ * there is no such file. */
+uint64_t disk_stamp(const struct disk *disk, const char *name);
+
 /* Derives a safe and unique file name from the name of an instance. */
 void disk_file_name(char name[DISK_NAME_BYTES], const char *instance);
 

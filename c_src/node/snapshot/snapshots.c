@@ -23,7 +23,7 @@ struct slot {
   struct snapshot_header header;
   char file[DISK_NAME_BYTES];
   bool due;
-  bool exists;
+  uint64_t stamp;      /* disk_stamp() of the file; 0: it has to be written. */
   int error;           /* Of the latest attempt: an errno value. */
   uint64_t digest;     /* Of the state in the file. */
   uint64_t current_ms; /* When the replica last had that state. */
@@ -46,7 +46,9 @@ struct snapshots {
   uv_timer_t interval;
   uv_timer_t retry;
   uv_work_t work;
-  bool writing; /* The worker owns disk, batch and save. */
+  bool writing; /* The worker owns disk, batch, save and the stamps. */
+  bool inspection_due;
+  int directory_error; /* Of the latest inspection. */
   bool stopped;
   struct disk disk;
   struct holt_mem mem;
@@ -71,7 +73,9 @@ set_error(const struct snapshots *snapshots, struct slot *slot, int error)
 {
   if (error != 0 && error != slot->error) {
     log_error("cannot save %s/%s: %s; the previous snapshot is kept",
-              snapshots->path, slot->file, strerror(error));
+              snapshots->path, slot->file,
+              error == EWOULDBLOCK ? "another holtd is using the directory"
+                                   : strerror(error));
   } else if (error != slot->error) {
     log_info("%s/%s is up to date again", snapshots->path, slot->file);
   }
@@ -90,6 +94,7 @@ write_batch(uv_work_t *work)
   }
   if (save->error == 0 && save->complete) {
     save->error = disk_commit(&snapshots->disk, save->slot->file);
+    save->slot->stamp = disk_stamp(&snapshots->disk, save->slot->file);
   }
   if (save->error != 0) {
     disk_discard(&snapshots->disk);
@@ -116,7 +121,6 @@ on_written(uv_work_t *work, int status)
   save->slot = NULL;
   set_error(snapshots, slot, save->error);
   if (save->error == 0) {
-    slot->exists = true;
     slot->digest = save->digest;
     slot->current_ms = save->started_ms;
     log_debug("saved %s in %u ms", slot->file,
@@ -157,9 +161,13 @@ begin_save(struct snapshots *snapshots, struct slot *slot)
 {
   struct holt_replica *const replica = instance_replica(slot->instance);
   const uint64_t now = now_ms(snapshots);
-  if (instance_kind(slot->instance) == INSTANCE_NAMES ||
-      (slot->exists && slot->error == 0 &&
-       holt_map_digest(replica) == slot->digest)) {
+  const bool is_saved = instance_kind(slot->instance) != INSTANCE_NAMES;
+  if (is_saved && snapshots->directory_error != 0) {
+    set_error(snapshots, slot, snapshots->directory_error);
+    return true;
+  }
+  if (!is_saved || (slot->stamp != 0 && slot->error == 0 &&
+                    holt_map_digest(replica) == slot->digest)) {
     slot->current_ms = now;
     return true;
   }
@@ -182,17 +190,56 @@ begin_save(struct snapshots *snapshots, struct slot *slot)
   return true;
 }
 
+/* Runs in a worker thread, and finds the files that are not as they were left. */
+static void
+inspect(uv_work_t *work)
+{
+  struct snapshots *const snapshots = work->data;
+  snapshots->directory_error = disk_follow(&snapshots->disk, snapshots->path);
+  for (size_t i = 0; i < snapshots->count; i++) {
+    struct slot *const slot = &snapshots->slots[i];
+    if (slot->stamp != 0 &&
+        slot->stamp != disk_stamp(&snapshots->disk, slot->file)) {
+      slot->stamp = 0;
+    }
+  }
+}
+
+static void
+on_inspected(uv_work_t *work, int status)
+{
+  struct snapshots *const snapshots = work->data;
+  (void)status; /* Work is never cancelled. */
+  snapshots->writing = false;
+  for (size_t i = 0; i < snapshots->count; i++) {
+    snapshots->slots[i].due = true;
+  }
+  if (!snapshots->stopped) {
+    turn_want(snapshots->turn, &snapshots->job);
+  }
+}
+
 static bool
 run(struct turn_job *job)
 {
   struct snapshots *const snapshots = list_thing(job, struct snapshots, job);
+  if (snapshots->writing) {
+    return false;
+  }
+  if (snapshots->inspection_due && snapshots->save.slot == NULL) {
+    snapshots->inspection_due = false;
+    snapshots->writing = true;
+    (void)uv_queue_work(snapshots->interval.loop, &snapshots->work, inspect,
+                        on_inspected);
+    return false;
+  }
   for (size_t i = 0; i < snapshots->count && snapshots->save.slot == NULL;
        i++) {
     struct slot *const slot = &snapshots->slots[snapshots->next];
     snapshots->next = (snapshots->next + 1) % snapshots->count;
     slot->due = slot->due && !begin_save(snapshots, slot);
   }
-  if (snapshots->writing || snapshots->save.slot == NULL) {
+  if (snapshots->save.slot == NULL) {
     return false;
   }
   encode_chunk(snapshots);
@@ -203,9 +250,7 @@ static void
 on_interval(uv_timer_t *timer)
 {
   struct snapshots *const snapshots = timer->data;
-  for (size_t i = 0; i < snapshots->count; i++) {
-    snapshots->slots[i].due = true;
-  }
+  snapshots->inspection_due = true;
   turn_want(snapshots->turn, &snapshots->job);
 }
 
@@ -219,7 +264,8 @@ snapshots_finish(struct snapshots *snapshots)
 bool
 snapshots_are_pending(const struct snapshots *snapshots)
 {
-  bool pending = snapshots->save.slot != NULL;
+  bool pending = snapshots->save.slot != NULL || snapshots->writing ||
+                 snapshots->inspection_due;
   for (size_t i = 0; i < snapshots->count; i++) {
     pending = pending || snapshots->slots[i].due;
   }
@@ -236,13 +282,30 @@ snapshots_are_failing(const struct snapshots *snapshots)
   return failing;
 }
 
-uint64_t
-snapshots_age_ms(const struct snapshots *snapshots, size_t index)
+static const struct slot *
+slot_of(const struct snapshots *snapshots, const struct instance *instance)
 {
-  const struct slot *const slot = &snapshots->slots[index];
-  return instance_kind(slot->instance) == INSTANCE_NAMES
+  const struct slot *slot = snapshots->slots;
+  while (slot->instance != instance) {
+    slot++;
+  }
+  return slot;
+}
+
+uint64_t
+snapshots_age_ms(const struct snapshots *snapshots,
+                 const struct instance *instance)
+{
+  return instance_kind(instance) == INSTANCE_NAMES
            ? 0
-           : now_ms(snapshots) - slot->current_ms;
+           : now_ms(snapshots) - slot_of(snapshots, instance)->current_ms;
+}
+
+int
+snapshots_error(const struct snapshots *snapshots,
+                const struct instance *instance)
+{
+  return slot_of(snapshots, instance)->error;
 }
 
 /*--------------------------------------------------------------------
@@ -278,7 +341,6 @@ load(struct slot *slot, struct instance_config config,
     instance_stop(slot->instance, NULL, NULL);
     return reader->error;
   }
-  slot->exists = true;
   slot->digest = holt_map_digest(replica);
   log_info("%s: restored %zu entries from %s", config.name,
            instance_count(slot->instance), slot->file);
@@ -298,6 +360,7 @@ snapshots_restore(struct snapshots *snapshots, struct instance **out,
   const char *wrong = NULL;
   const int error = disk_read(&snapshots->disk, slot->file, &file);
   if (error == 0) {
+    slot->stamp = disk_stamp(&snapshots->disk, slot->file);
     wrong = load(slot, config, &reader, file);
     (void)fclose(file);
   } else if (error != ENOENT) {

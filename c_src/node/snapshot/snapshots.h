@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Restores maps and supervisors from the data directory, and saves them there.
  *
- * At each interval, the instances that have changed are saved one at a time.
+ * At each interval, the instances that have changed, or whose file is missing or
+ * has been altered, are saved one at a time.
  * The loop encodes a batch in short steps, and a worker thread writes it. */
 #ifndef HOLT_NODE_SNAPSHOTS_H
 #define HOLT_NODE_SNAPSHOTS_H
@@ -26,9 +27,14 @@ bool snapshots_are_pending(const struct snapshots *snapshots);
 /* Returns whether the latest attempt failed for any instance. */
 bool snapshots_are_failing(const struct snapshots *snapshots);
 
-/* Returns the time since the snapshot of the index-th instance was last known
- * to be current, or 0 if its type is not saved. */
-uint64_t snapshots_age_ms(const struct snapshots *snapshots, size_t index);
+/* Returns the time since the snapshot of an instance was last known to be
+ * current, or 0 if its type is not saved. */
+uint64_t snapshots_age_ms(const struct snapshots *snapshots,
+                          const struct instance *instance);
+
+/* Returns the errno value of the latest attempt to save an instance, or 0. */
+int snapshots_error(const struct snapshots *snapshots,
+                    const struct instance *instance);
 
 /* Abandons what is in progress.  Call it before stopping the instances, and
  * snapshots_delete() once the loop has ended.  Both accept NULL. */

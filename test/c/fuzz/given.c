@@ -78,7 +78,9 @@ check_tuning(const struct holt_tuning *tuning)
 static void
 check_instances(const struct options *options)
 {
-  FUZZ_CHECK(options->instances_count <= OPTIONS_INSTANCES_MAX);
+  FUZZ_CHECK(options->instances_count <= OPTIONS_INSTANCES_MAX ||
+             (options->instances_count <= (size_t)OPTIONS_HELD_MAX &&
+              options->instances[OPTIONS_INSTANCES_MAX].implied));
   FUZZ_CHECK(options->instances_of_file <= options->instances_count);
   for (size_t i = 0; i < options->instances_count; i++) {
     const struct options_instance *const instance = &options->instances[i];

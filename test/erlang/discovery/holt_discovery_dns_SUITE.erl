@@ -9,7 +9,8 @@
     a_records_follow_a_deployment/1,
     aaaa_is_the_default_with_ipv6_distribution/1,
     srv_records_give_host_names/1,
-    each_failure_has_its_reason/1
+    each_failure_has_its_reason/1,
+    holtd_finds_nodes/1
 ]).
 
 -import(holt_ct_netns, [hosts/1, call/2, await_mesh/2, discovery/1]).
@@ -21,7 +22,8 @@ all() ->
         a_records_follow_a_deployment,
         aaaa_is_the_default_with_ipv6_distribution,
         srv_records_give_host_names,
-        each_failure_has_its_reason
+        each_failure_has_its_reason,
+        holtd_finds_nodes
     ].
 
 init_per_suite(Config) ->
@@ -88,6 +90,33 @@ each_failure_has_its_reason(Config) ->
     true = call(Stranger, fun() -> erlang:set_cookie(netns) end),
     await_mesh([Node, Stranger], ?DEADLINE_MS),
     ?assertMatch(#{connect_failures := #{handshake_failed := _}}, discovery(Node)).
+
+holtd_finds_nodes(Config) ->
+    case holt_ct_daemon:init_suite(Config) of
+        {skip, _} = Skip -> Skip;
+        _ -> holtd_finds_nodes(hosts(2), Config)
+    end.
+
+holtd_finds_nodes([First, Second], Config) ->
+    Nodes = [start(First, Name, [], [], Config) || Name <- ["a", "srv@pod-0.svc.test"]],
+    Resolver = filename:join(proplists:get_value(priv_dir, Config), "resolv.conf"),
+    Mount = "mount --bind \"$0\" /etc/resolv.conf && exec \"$@\"",
+    Daemons = [
+        holt_ct_netns:run(Second, [
+            "unshare", "--mount", "sh", "-c", Mount, Resolver, "env", "RELEASE_COOKIE=netns",
+            holt_test_daemon:program("holtd"), "--name", Type ++ "@10.78.0.2", "--instance=m",
+            "--dns-query=app", "--dns-basename", Type, "--dns-interval-ms=100", "--dns-type", Type
+        ])
+     || Type <- ["a", "srv"]
+    ],
+    [holt_ct_netns:await_output(Daemon, "DNS lookup of app failed") || Daemon <- Daemons],
+    dnsmasq(First, [
+        "--srv-host=app.svc.test,pod-0.svc.test,4369",
+        "--host-record=app.svc.test,pod-0.svc.test,10.78.0.1"
+    ]),
+    holt_ct:await_equal([['a@10.78.0.2'], ['srv@10.78.0.2']], fun() ->
+        [call(Node, fun() -> nodes(hidden) end) || Node <- Nodes]
+    end).
 
 %% It has no upstream server and reads no file of this machine.
 dnsmasq(Host, Records) ->

@@ -6,7 +6,7 @@
 
 -export([all/0, init_per_suite/1, end_per_suite/1]).
 -export([tls/1, tls_1_2_without_epmd/1, tls_refusals/1, tls_renewal/1, bad_tls_files/1]).
--export([without_epmd/1, ipv6/1, cookies/1, learned_types/1]).
+-export([tls_1_2_renegotiation/1, without_epmd/1, ipv6/1, cookies/1, learned_types/1]).
 
 -define(COOKIE, "connect_secret").
 -define(ENV, [{"RELEASE_COOKIE", ?COOKIE}]).
@@ -14,7 +14,7 @@
 all() ->
     [
         tls, tls_1_2_without_epmd, tls_refusals, tls_renewal, bad_tls_files,
-        without_epmd, ipv6, cookies, learned_types
+        tls_1_2_renegotiation, without_epmd, ipv6, cookies, learned_types
     ].
 
 init_per_suite(Config) ->
@@ -41,6 +41,28 @@ tls(Config) ->
 
 tls_1_2_without_epmd(Config) ->
     replicates_without_epmd(tls_args('tlsv1.2', Config), tls_flags("node", Config)).
+
+%% The node renegotiates as a server and as a client, each time after 100 records.
+tls_1_2_renegotiation(Config) ->
+    Args = tls_args('tlsv1.2', [{renegotiate_at, 100}], Config),
+    {Peer, Node} = beam("127.0.0.1", Args),
+    Tls = tls_flags("node", Config),
+    Caller = daemon("127.0.0.1", ["--peer", atom_to_list(Node) | Tls]),
+    holt_daemon:await_line(" is up", Caller),
+    Daemons = [Caller, daemon("127.0.0.1", Tls)],
+    Names = lists:map(fun holt_test_daemon:node_of/1, Daemons),
+    on(Peer, fun() ->
+        [
+            begin
+                Requests = [gen_server:send_request({holtd, N}, info) || _ <- lists:seq(1, 20)],
+                Replies = [gen_server:receive_response(R, 20000) || R <- Requests],
+                [{reply, #{network := #{up := 1}}} = Reply || Reply <- Replies]
+            end
+         || N <- Names, _ <- lists:seq(1, 150)
+        ]
+    end),
+    lists:foreach(fun holt_daemon:stop/1, Daemons),
+    peer:stop(Peer).
 
 without_epmd(_Config) ->
     replicates_without_epmd([], []).
@@ -266,7 +288,10 @@ tls_flags(Name, Config) ->
     ].
 
 tls_args(Version, Config) ->
-    Options = [
+    tls_args(Version, [], Config).
+
+tls_args(Version, More, Config) ->
+    Options = More ++ [
         {certfile, path("node.pem", Config)}, {keyfile, path("node.key", Config)},
         {cacertfile, path("ca.pem", Config)}, {verify, verify_peer}, {versions, [Version]}
     ],

@@ -1,0 +1,35 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Sends holtd the options of an instance that it has to respect.
+%%
+%% The daemon needs the quorum for its health report, and the quorum and `owner_only' for the names
+%% of C programs.
+-module(holt_settings).
+
+-export([new/1, send/4]).
+
+-export_type([settings/0]).
+
+-opaque settings() :: #{quorum := majority | non_neg_integer(), owner_only := boolean()}.
+
+%% @doc Extracts the settings from an instance's options.
+-spec new(holt_options:config()) -> settings().
+new(Config) ->
+    #{quorum => quorum(Config), owner_only => maps:get(owner_only, Config, false)}.
+
+-spec quorum(map()) -> majority | non_neg_integer().
+quorum(#{children := #{distribution := uniform_quorum}}) -> majority;
+quorum(#{children := #{distribution := {static_quorum, Count}}}) -> Count;
+quorum(#{quorum := Quorum}) when Quorum =/= none -> Quorum;
+quorum(_Config) -> 0.
+
+%% @doc Sends the settings to those of `Members' that are on hidden nodes.
+-spec send([holt_nif:member()], settings(), holt_roll:roll(), holt_links:links()) -> ok.
+send(Members, Settings, Roll, Links) ->
+    Message = {holt_settings, Settings#{listed => holt_members:declared(holt_roll:members(Roll))}},
+    Hidden = nodes(hidden),
+    _ = [
+        holt_links:send({holt_remote:process_name(Name), Node}, Message, Links)
+     || {Name, Node} <- Members, lists:member(Node, Hidden)
+    ],
+    ok.
