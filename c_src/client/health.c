@@ -9,14 +9,24 @@
 #include "syntax.h"
 #include "text/report.h"
 
+static struct holt_etf_token
+field_of(const struct client *client, const struct holt_etf_reader *map,
+         const char *key)
+{
+  struct holt_etf_reader value;
+  struct holt_etf_token token;
+  if (!answer_find(map, key, &value) || holt_etf_next(&value, &token) != 0) {
+    answer_unexpected(client);
+  }
+  return token;
+}
+
 static void
 print_field(const struct client *client, const struct holt_etf_reader *map,
             const char *key, char separator)
 {
-  struct holt_etf_reader value;
-  struct holt_etf_token token;
-  if (!answer_find(map, key, &value) || holt_etf_next(&value, &token) != 0 ||
-      (token.type != HOLT_ETF_ATOM && token.type != HOLT_ETF_BINARY)) {
+  const struct holt_etf_token token = field_of(client, map, key);
+  if (token.type != HOLT_ETF_ATOM && token.type != HOLT_ETF_BINARY) {
     answer_unexpected(client);
   }
   struct text text = { .bytes = NULL };
@@ -26,27 +36,87 @@ print_field(const struct client *client, const struct holt_etf_reader *map,
   text_deinit(&text);
 }
 
-void
-warn_if_out_of_date(struct client *client)
+static bool
+field_is(const struct holt_etf_reader *map, const char *key, const char *atom)
+{
+  struct holt_etf_reader value;
+  return answer_find(map, key, &value) && answer_is_atom(&value, atom);
+}
+
+/* The copy is current in these states, but something else needs attention. */
+static bool
+is_degraded(const struct holt_etf_reader *health)
+{
+  return field_is(health, "state", "no_quorum") ||
+         field_is(health, "state", "snapshot_failed");
+}
+
+static void
+warn(const struct client *client, const struct holt_etf_reader *health,
+     const char *what)
+{
+  const struct holt_etf_token name = field_of(client, health, "instance");
+  const struct holt_etf_token detail = field_of(client, health, "detail");
+  (void)fflush(stdout);
+  report("holt", "warning: %.*s %s: %.*s", (int)name.size,
+         (const char *)name.bytes, what, (int)detail.size,
+         (const char *)detail.bytes);
+}
+
+/* Returns the number of instances in the answer, or 0 after a refusal. */
+static uint32_t
+ask_health(struct client *client, struct holt_etf_reader *answer)
+{
+  struct holt_etf_token token;
+  *answer = client_try(client);
+  return holt_etf_next(answer, &token) == 0 && token.type == HOLT_ETF_LIST
+           ? token.arity
+           : 0;
+}
+
+/* Maps and children stay valid while their nodes are down; names do not. */
+static bool
+holds_lasting_data(struct client *client)
+{
+  client_begin(client, "info", 2);
+  const struct holt_etf_reader info = client_call(client);
+  return (field_is(&info, "keys", "map") ||
+          field_is(&info, "keys", "children")) &&
+         field_of(client, &info, "count").integer > 0;
+}
+
+static bool
+ask_is_replicating(struct client *client, struct holt_etf_reader *health)
 {
   client_begin(client, "health", 2);
-  struct holt_etf_reader answer = client_try(client);
-  struct holt_etf_reader state;
-  struct holt_etf_reader value;
-  struct holt_etf_token token;
-  /* The request itself reports an unknown instance. */
-  if (holt_etf_next(&answer, &token) != 0 || token.type != HOLT_ETF_LIST ||
-      !answer_find(&answer, "state", &state) ||
-      answer_is_atom(&state, "ready") || answer_is_atom(&state, "no_quorum") ||
-      answer_is_atom(&state, "snapshot_failed") ||
-      !answer_find(&answer, "detail", &value) ||
-      holt_etf_next(&value, &token) != 0 || token.type != HOLT_ETF_BINARY) {
-    return;
+  return ask_health(client, health) == 0 || is_degraded(health) ||
+         field_is(health, "state", "ready");
+}
+
+void
+warn_if_incomplete(struct client *client)
+{
+  struct holt_etf_reader health;
+  /* The second request overwrites the answer, so health is asked again. */
+  if (!ask_is_replicating(client, &health) &&
+      (field_is(&health, "state", "syncing") ||
+       (!holds_lasting_data(client) && !ask_is_replicating(client, &health)))) {
+    warn(client, &health, "may be incomplete on this daemon");
   }
-  report(
-    "holt",
-    "warning: the daemon's copy of %s may be incomplete or out of date: %.*s",
-    client->arguments[0], (int)token.size, (const char *)token.bytes);
+}
+
+void
+warn_if_degraded(struct client *client)
+{
+  struct holt_etf_reader health;
+  client_begin_atom(client, "health");
+  const uint32_t count = ask_health(client, &health);
+  for (uint32_t i = 0; i < count; i++) {
+    if (is_degraded(&health)) {
+      warn(client, &health, "is not ready");
+    }
+    (void)holt_etf_skip(&health);
+  }
 }
 
 int

@@ -296,7 +296,7 @@ main(int argc, char **argv)
     spelling_resolve_instance(&client);
   }
   if (command->reads_copy) {
-    warn_if_out_of_date(&client);
+    warn_if_incomplete(&client);
   }
   const int status = command->run(&client);
   if (status == EXIT_NOTHING && command->has_key &&

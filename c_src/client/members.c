@@ -43,7 +43,9 @@ int
 run_status(struct client *client)
 {
   client_begin_atom(client, "status");
-  return call_table(client);
+  const int status = call_table(client);
+  warn_if_degraded(client);
+  return status;
 }
 
 /* The text comes as it is to be shown. */

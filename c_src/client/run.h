@@ -31,9 +31,10 @@ int run_info(struct client *client);
 /* health.c */
 int run_health(struct client *client);
 
-/* Writes a warning to standard error unless the daemon is replicating the
- * instance from the cluster. */
-void warn_if_out_of_date(struct client *client);
+/* Write a warning to standard error if the daemon's copy of the instance cannot
+ * stand for the cluster's; for each instance without a quorum or a snapshot. */
+void warn_if_incomplete(struct client *client);
+void warn_if_degraded(struct client *client);
 
 /* ring.c */
 int run_ring(struct client *client);

@@ -503,11 +503,10 @@ put_status(struct term_writer *writer, const struct commands *commands,
   for (int i = 1; i < HOLT_ERRORS_MAX; i++) {
     refused += counters.refused[i];
   }
-  const struct health health = health_of(commands, instance);
   struct shelf map = open_map(writer);
   put_atom(&map, "instance", instance_name(instance));
   put_atom(&map, "keys", instance_keys(instance));
-  put_bool(&map, "in_sync", health.in_sync);
+  put_bool(&map, "in_sync", health_of(commands, instance).in_sync);
   put_number(&map, "names", instance_count(instance));
   put_number(&map, "members", tally.members);
   put_number(&map, "vouched", tally.vouched);
@@ -518,7 +517,6 @@ put_status(struct term_writer *writer, const struct commands *commands,
   put_number(&map, "lag", tally.lag);
   put_number(&map, "repairing", tally.repairing);
   put_number(&map, "refused", refused);
-  put_atom(&map, "state", health.state);
   close_map(&map);
 }
 

@@ -459,7 +459,7 @@ daemon_refuses_another_kind(Config) ->
     ?assertEqual([], ask(A, Daemon, {peers, Reg})),
     {error, {not_unique, _}} = ask(A, Daemon, {whereis, Reg, key}),
     {4, Refused} = holt(Config, Daemon, ["whereis", atom_to_list(Reg), "key"]),
-    ?assertNotEqual(nomatch, string:prefix(Refused, "holt: " ++ atom_to_list(Reg) ++ ": keys of")),
+    ?assertNotEqual(nomatch, string:find(Refused, "holt: " ++ atom_to_list(Reg) ++ ": keys of")),
     holt_daemon:stop(Daemon).
 
 %% Who is not in it holds nothing, and nobody holds anything of it; it passes the list on.

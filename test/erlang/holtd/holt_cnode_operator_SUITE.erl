@@ -155,7 +155,7 @@ snapshots_are_rewritten(Config) ->
         holt_ct:wait_until(fun() -> file:make_dir(Obstacle) =:= ok end),
         ok = call(A, holt_crdt, put, [m, other, 1]),
         await(1, "snapshot_failed\t.*Is a directory", Daemon, ["health"], Config),
-        expect(0, "snapshot_failed", holt(Config, Daemon, ["status"])),
+        expect(0, "warning: m is not ready: the snapshot cannot", holt(Config, Daemon, ["status"])),
         holt_ct_http:await(Http, "/", {200, "snapshot cannot be saved"}),
         holt_ct_http:await(Http, "/metrics", {200, "\nholt_snapshot_age_seconds{"}),
         ok = file:del_dir(Obstacle),
@@ -166,7 +166,7 @@ snapshots_are_rewritten(Config) ->
 unsynced_answers_warn(Config) ->
     Daemon = daemon("names", [], [], Config),
     [
-        expect(Status, "^holt: warning: .* names may be incomplete", holt(Config, Daemon, Args))
+        expect(Status, "^holt: warning: names may be incomplete", holt(Config, Daemon, Args))
      || {Status, Args} <- [
             {1, ["whereis", "names", "job"]}, {0, ["count", "names"]}, {0, ["list", "names"]}
         ]

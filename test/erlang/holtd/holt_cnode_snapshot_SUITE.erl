@@ -314,8 +314,7 @@ install_fixture(Config) ->
 assert_fixture_loads(Bytes, Config) ->
     ?assertEqual({ok, Bytes}, file:read_file(path("map.snapshot", Config))),
     Daemon = daemon([], ?NEVER, Config),
-    {0, Output} = holt_ct_daemon:holt(Config, Daemon, ["count", "map"]),
-    ?assertMatch(["holt: warning: " ++ _, "3"], string:lexemes(Output, "\n")),
+    ?assertEqual({0, "3\n"}, holt_ct_daemon:holt(Config, Daemon, ["count", "map"])),
     ?assertEqual({error, enoent}, file:read_file_info(path("holtd.tmp", Config))),
     holt_daemon:stop(Daemon).
 
