@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* holt health: prints the readiness of instances and fails unless all are
  * ready. */
+#include <poll.h>
 #include <stdio.h>
 
 #include "answer.h"
@@ -8,6 +9,10 @@
 #include "run.h"
 #include "syntax.h"
 #include "text/report.h"
+
+/* A daemon gets this long after its start to reach the cluster. */
+#define STARTING_MS 1500
+#define RETRY_MS 10
 
 static struct holt_etf_token
 field_of(const struct client *client, const struct holt_etf_reader *map,
@@ -93,15 +98,31 @@ ask_is_replicating(struct client *client, struct holt_etf_reader *health)
          field_is(health, "state", "ready");
 }
 
+static bool
+is_starting(struct client *client)
+{
+  client_begin_atom(client, "info");
+  const struct holt_etf_reader info = client_call(client);
+  return field_of(client, &info, "uptime_ms").integer < STARTING_MS;
+}
+
 void
 warn_if_incomplete(struct client *client)
 {
+  const uint64_t until_ms = ask_now_ms() + client->timeout_ms;
   struct holt_etf_reader health;
-  /* The second request overwrites the answer, so health is asked again. */
-  if (!ask_is_replicating(client, &health) &&
-      (field_is(&health, "state", "syncing") ||
-       (!holds_lasting_data(client) && !ask_is_replicating(client, &health)))) {
-    warn(client, &health, "may be incomplete on this daemon");
+  bool may_wait = true;
+  while (!ask_is_replicating(client, &health)) {
+    if (!may_wait) {
+      warn(client, &health, "may be incomplete on this daemon");
+      return;
+    }
+    const bool syncing = field_is(&health, "state", "syncing");
+    if (!syncing && holds_lasting_data(client)) {
+      return;
+    }
+    may_wait = (syncing || is_starting(client)) && ask_now_ms() < until_ms;
+    (void)poll(NULL, 0, may_wait ? RETRY_MS : 0);
   }
 }
 

@@ -31,9 +31,11 @@ int run_info(struct client *client);
 /* health.c */
 int run_health(struct client *client);
 
-/* Write a warning to standard error if the daemon's copy of the instance cannot
- * stand for the cluster's; for each instance without a quorum or a snapshot. */
+/* Waits for a copy of the instance that is arriving, and warns on standard
+ * error if the daemon's copy still cannot stand for the cluster's. */
 void warn_if_incomplete(struct client *client);
+
+/* Warns of each instance that lacks its quorum or cannot be saved. */
 void warn_if_degraded(struct client *client);
 
 /* ring.c */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The names of instances and of their parts.
  *
- * A registry, a names instance or an entity instance NAME keeps some of its data
- * in further instances, each called NAME and a suffix. */
+ * A registry, a names instance or an entity instance NAME keeps some of its
+ * data in further instances, each called NAME and a suffix. */
 #ifndef HOLT_PARTS_H
 #define HOLT_PARTS_H
 

@@ -126,8 +126,8 @@ all_released(const struct holt_voter_set *set)
 }
 
 /* A member without a vote gives up the one that its name had before a crash. It
- * keeps one that a peer of an older release gave it, or the two would take turns
- * for ever. */
+ * keeps one that a peer of an older release gave it, or the two would take
+ * turns for ever. */
 static void
 release_inherited(const struct holt_actor *self, struct holt_voter_set *set)
 {

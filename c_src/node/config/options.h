@@ -37,7 +37,8 @@
 #include "parts.h"
 #include "tls.h"
 
-/* The most instances that may be named, and that may be held with their parts. */
+/* The most instances that may be named, and that may be held with their
+ * parts. */
 #define OPTIONS_INSTANCES_MAX 256u
 #define OPTIONS_HELD_MAX (OPTIONS_INSTANCES_MAX * (1u + PARTS_COUNT))
 

@@ -12,7 +12,8 @@
 
 struct dns;
 
-/* Called for each node of each answer.  is_new: the previous answer lacked it. */
+/* Called for each node of each answer.  is_new: the previous answer lacked
+ * it. */
 typedef void (*dns_found_fn)(void *user, const char *node, bool is_new);
 
 /* Returns NULL if memory runs out.  options must outlive the result. */

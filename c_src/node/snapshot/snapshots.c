@@ -190,7 +190,8 @@ begin_save(struct snapshots *snapshots, struct slot *slot)
   return true;
 }
 
-/* Runs in a worker thread, and finds the files that are not as they were left. */
+/* Runs in a worker thread, and finds the files that are not as they were
+ * left. */
 static void
 inspect(uv_work_t *work)
 {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Restores maps and supervisors from the data directory, and saves them there.
  *
- * At each interval, the instances that have changed, or whose file is missing or
- * has been altered, are saved one at a time.
+ * At each interval, the instances that have changed, or whose file is missing
+ * or has been altered, are saved one at a time.
  * The loop encodes a batch in short steps, and a worker thread writes it. */
 #ifndef HOLT_NODE_SNAPSHOTS_H
 #define HOLT_NODE_SNAPSHOTS_H

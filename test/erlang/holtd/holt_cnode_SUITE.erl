@@ -631,7 +631,7 @@ options_are_checked(Config) ->
         {"a long name has a dot", ["--name", "a@b"] ++ Cookie ++ Instance},
         {"a short name .* no dot", ["--sname", "--name", "a@b.c"] ++ Cookie ++ Instance},
         {"--peer b: a node name", ["--peer", "b"]},
-        {"--instance x: .*before", ["--instance", "x", "--instance", "x"]},
+        {"--instance x: .*named twice", ["--instance", "x", "--instance", "x"]},
         {"--option vouch_ms: an option of an instance looks like",
             Instance ++ ["--option", "vouch_ms"]},
         {"--option patience=1: no such option", Instance ++ ["--option", "patience=1"]},
