@@ -70,6 +70,7 @@ CORE_SRC := $(call sources,c_src/core)
 NIF_SRC  := $(call sources,c_src/nif)
 NODE_SRC := $(call sources,c_src/node) $(call sources,c_src/common)
 CLIENT_SRC := $(call sources,c_src/client) $(call sources,c_src/common)
+LIBCLIENT_SRC := $(call sources,c_src/libclient)
 LIB_SRC  := $(call sources,test/c/lib)
 UNIT_SRC := $(call sources,test/c/unit)
 SIM_SRC  := $(call sources,test/c/sim)
@@ -77,12 +78,13 @@ TEST_NODE_SRC := $(call sources,test/c/node)
 TEST_NIF_SRC := $(call sources,test/c/nif)
 RACES_SRC := test/c/races/races.c
 TIMED_SRC := test/c/timed/timed.c
+PROGRAM_SRC := test/c/program/puppet.c bench/program/bench_program.c examples/c_sensor/sensor.c
 BENCH_SRC := $(call sources,bench/core)
 
 # What there is to fuzz: test/c/fuzz/fuzz_NAME.c.  The second line is of the
 # daemon's.
 FUZZ_CORE := key liveset map packet rows
-FUZZ_NODE := commands config frames gossip handshake options snapshot terms
+FUZZ_NODE := commands config frames gossip handshake options snapshot socket terms
 FUZZ_CORE_SRC := $(patsubst %,test/c/fuzz/%.c,fuzz replay store rows_model rows_walks \
   $(addprefix fuzz_,$(FUZZ_CORE)))
 FUZZ_NODE_SRC := $(patsubst %,test/c/fuzz/%.c,controls deaf given $(addprefix fuzz_,$(FUZZ_NODE)))
@@ -127,6 +129,8 @@ FOLDER_FLAGS = $(strip \
   $(if $(filter c_src/common/%,$1),$(NODE_FLAGS)) \
   $(if $(filter c_src/node/%,$1),-Ic_src/node $(NODE_FLAGS)) \
   $(if $(filter c_src/client/%,$1),-Ic_src/client $(NODE_FLAGS) -pthread $(EI_FLAGS)) \
+  $(if $(filter c_src/libclient/% test/c/program/% bench/program/% examples/%,$1),\
+    -Ic_src/libclient -Ic_src/common -D_GNU_SOURCE $(EI_FLAGS)) \
   $(if $(filter test/c/node/% test/c/fuzz/%,$1),-Ic_src/node $(NODE_FLAGS)) \
   $(if $(filter test/c/node/%,$1),-Ic_src/client $(EI_FLAGS)) \
   $(if $(filter test/c/fuzz/%,$1),-Itest/c/unit) \
@@ -138,7 +142,9 @@ FOLDER_FLAGS = $(strip \
 
 NODE_FLAGS  := -Ic_src/common -D_GNU_SOURCE -DHOLT_VERSION='"$(VERSION)"'
 NODE_LIBS   := -luv -lmd -lconfuse -lmicrohttpd -lssl -lcrypto -lresolv
-CLIENT_LIBS = -L$(call quote,$(ERL_EI_LIBDIR)) -lei -ljansson -lssl -lcrypto -pthread -lm
+EI_LIBS      = -L$(call quote,$(ERL_EI_LIBDIR)) -lei -pthread
+CLIENT_LIBS  = $(EI_LIBS) -ljansson -lssl -lcrypto -lm
+LIBCLIENT_SONAME := libholt-client.so.0
 
 release_FLAGS := -O2
 $(NIF_TREE)_FLAGS := $(release_FLAGS)
@@ -203,7 +209,8 @@ $(NATIVE)/%/erts.id: FORCE
 	    "Install OTP's headers (Debian: erlang-dev) or set ERTS_INCLUDE_DIR." >&2; exit 1; }
 	@$(call record,cat $(call quote,$(ERTS_INCLUDE_DIR))/erl_*.h | cksum)
 
-USES_OTP := $(NIF_SRC) $(CLIENT_SRC) $(TEST_NIF_SRC) $(RACES_SRC) $(TEST_NODE_SRC) $(TIMED_SRC)
+USES_OTP := $(LIBCLIENT_SRC) $(PROGRAM_SRC) \
+  $(NIF_SRC) $(CLIENT_SRC) $(TEST_NIF_SRC) $(RACES_SRC) $(TEST_NODE_SRC) $(TIMED_SRC)
 
 # One set of rules per tree: objects, and the programs made of them.
 define tree
@@ -233,6 +240,20 @@ $(NATIVE)/$1/holtd: $(call objects,$1,$(CORE_SRC) $(NODE_SRC))
 $(NATIVE)/$1/holt: $(call objects,$1,$(CORE_SRC) $(CLIENT_SRC))
 	$$(say) LD $$@
 	$$(Q)$$(CC) $$($1_FLAGS) $$(LDFLAGS) -o $$@ $$^ $$(CLIENT_LIBS)
+
+$(NATIVE)/$1/libholt-client.a: $(call objects,$1,$(LIBCLIENT_SRC) c_src/core/base/etf.c)
+	$$(say) AR $$@
+	@rm -f $$@
+	$$(Q)$$(AR) rcs $$@ $$^
+
+$(NATIVE)/$1/libholt-client.so: $(call objects,$1,$(LIBCLIENT_SRC) c_src/core/base/etf.c)
+	$$(say) LD $$@
+	$$(Q)$$(CC) -shared -Wl,-soname,$(LIBCLIENT_SONAME),--exclude-libs,ALL $$($1_FLAGS) \
+	  $$(LDFLAGS) -o $$@ $$^ $$(EI_LIBS)
+
+$(NATIVE)/$1/puppet: $(call objects,$1,test/c/program/puppet.c) $(NATIVE)/$1/libholt-client.a
+	$$(say) LD $$@
+	$$(Q)$$(CC) $$($1_FLAGS) $$(LDFLAGS) -o $$@ $$^ $$(EI_LIBS)
 
 $(NATIVE)/$1/test_nif: $(call objects,$1,$(CORE_SRC) $(NIF_SRC) $(TEST_NIF_SRC))
 	$$(say) LD $$@
@@ -295,7 +316,7 @@ fuzz_rows_SRC     := test/c/fuzz/rows_model.c test/c/fuzz/rows_walks.c
 fuzz_commands_SRC := test/c/fuzz/deaf.c test/c/fuzz/controls.c \
   $(filter-out %/connection.c %/listen.c %/epmd.c,$(NODE_PARTS))
 $(foreach name,config options,$(eval fuzz_$(name)_SRC := $(NODE_PARTS) test/c/fuzz/given.c))
-$(foreach name,gossip handshake snapshot terms,$(eval fuzz_$(name)_SRC := $(NODE_PARTS)))
+$(foreach name,gossip handshake snapshot socket terms,$(eval fuzz_$(name)_SRC := $(NODE_PARTS)))
 fuzz_frames_SRC   := $(NODE_PARTS) test/c/fuzz/controls.c
 $(foreach name,$(FUZZ_NODE),$(eval fuzz_$(name)_LIBS := $(NODE_LIBS)))
 
@@ -328,12 +349,22 @@ $(CLIENT): $(NATIVE)/release/holt
 	@mkdir -p $(@D)
 	@cp $< $@.new && mv -f $@.new $@
 
-## install-node  Install holtd, holt and a systemd unit into DESTDIR/PREFIX (PREFIX=/usr/local)
+## install-node  Install holtd, holt, the C client library and a systemd unit
+##                 into DESTDIR/PREFIX (PREFIX=/usr/local)
 PREFIX ?= /usr/local
+# The sanitizers install their own tree.
+INSTALL_TREE := release
 .PHONY: install-node
-install-node: $(HOLTD) $(CLIENT)
-	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/systemd/system
-	install $(HOLTD) $(CLIENT) $(DESTDIR)$(PREFIX)/bin
+install-node: $(addprefix $(NATIVE)/$(INSTALL_TREE)/,holtd holt libholt-client.a libholt-client.so)
+	install -d $(addprefix $(DESTDIR)$(PREFIX)/,bin include/holt lib/pkgconfig lib/systemd/system)
+	install $(filter %/holtd %/holt,$^) $(DESTDIR)$(PREFIX)/bin
+	install -m 644 c_src/libclient/holt/client.h $(DESTDIR)$(PREFIX)/include/holt
+	install -m 644 $(filter %.a,$^) $(DESTDIR)$(PREFIX)/lib
+	install $(filter %.so,$^) $(DESTDIR)$(PREFIX)/lib/$(LIBCLIENT_SONAME)
+	ln -sf $(LIBCLIENT_SONAME) $(DESTDIR)$(PREFIX)/lib/libholt-client.so
+	sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@VERSION@|$(VERSION)|' \
+	  -e 's|@EI_INCLUDE_DIR@|$(ERL_EI_INCLUDE_DIR)|' -e 's|@EI_LIBDIR@|$(ERL_EI_LIBDIR)|' \
+	  c_src/libclient/holt-client.pc.in >$(DESTDIR)$(PREFIX)/lib/pkgconfig/holt-client.pc
 	sed 's|=/usr/local/|=$(PREFIX)/|' examples/c_node/holtd.service \
 	  >$(DESTDIR)$(PREFIX)/lib/systemd/system/holtd.service
 
@@ -343,8 +374,14 @@ $(NATIVE)/bench/%: $(NATIVE)/release/bench/core/%.o $(NATIVE)/libholt.a
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(LDFLAGS) -o $@ $^
 
+$(NATIVE)/bench_program: $(call objects,release,bench/program/bench_program.c) \
+  $(NATIVE)/release/libholt-client.a
+	$(say) LD $@
+	$(Q)$(CC) $(LDFLAGS) -o $@ $^ $(EI_LIBS)
+
 .PHONY: bench-native
-bench-native: $(patsubst bench/core/%.c,$(NATIVE)/bench/%,$(BENCH_SRC))
+bench-native: $(patsubst bench/core/%.c,$(NATIVE)/bench/%,$(BENCH_SRC)) \
+  $(if $(NODE_MISSING),,$(NATIVE)/bench_program)
 	@:
 
 #-----------------------------------------------------------------------------
@@ -417,6 +454,9 @@ test-all:
 
 # What the driver runs, without running it.
 .PHONY: test-unit-native test-node-native test-sim-native test-corpus-native test-races-native
+.PHONY: test-program-native
+test-program-native: $(if $(NODE_MISSING),,$(NATIVE)/release/puppet)
+	@:
 test-races-native: $(NATIVE)/races/test_races
 	@:
 test-corpus-native: $(addprefix $(NATIVE)/asan/fuzz_,$(FUZZ_TARGETS))
@@ -438,7 +478,8 @@ sanitize:
 .PHONY: sanitize-native
 sanitize-native: $(addprefix $(NATIVE)/,asan/test_unit asan/test_sim asan/test_nif tsan/test_nif \
   $(foreach fault,$(NIF_FAULTS),fault/$(subst :,/,$(fault))/test_nif) \
-  $(if $(NODE_MISSING),,asan/test_node tsan/test_node asan/holtd release/holtd)) \
+  $(if $(NODE_MISSING),,asan/test_node tsan/test_node asan/holtd asan/holt asan/puppet \
+    asan/libholt-client.so release/holtd)) \
   test-corpus-native
 	@:
 .PHONY: sanitize-has-node
@@ -542,7 +583,8 @@ clang-tidy/%: FORCE
 .PHONY: check-c
 check-c: $(patsubst %.c,$(CHECK)/%.o,$(CORE_SRC) $(NIF_SRC) $(LIB_SRC) $(UNIT_SRC) $(SIM_SRC) \
   $(TEST_NIF_SRC) $(RACES_SRC) $(TIMED_SRC) $(BENCH_SRC) $(FUZZ_CORE_SRC) \
-  $(if $(NODE_MISSING),,$(NODE_SRC) $(CLIENT_SRC) $(TEST_NODE_SRC) $(FUZZ_NODE_SRC)))
+  $(if $(NODE_MISSING),,$(NODE_SRC) $(CLIENT_SRC) $(TEST_NODE_SRC) $(FUZZ_NODE_SRC) \
+    $(LIBCLIENT_SRC) $(PROGRAM_SRC)))
 
 $(patsubst %.c,$(CHECK)/%.o,$(USES_OTP)): $(CHECK)/erts.id
 

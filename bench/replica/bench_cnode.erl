@@ -26,7 +26,8 @@ section(Setup, Rounds) ->
     case filelib:is_regular(program(Setup, "holtd")) of
         true ->
             bench_rows:title("the C-node", "a daemon beside a node of Erlang, as others see them"),
-            rows(Setup, Rounds);
+            ok = rows(Setup, Rounds),
+            bench_programs:rows(Setup, Rounds);
         false ->
             io:format("~ncnode: the daemon is not built (make node)~n")
     end.

@@ -17,6 +17,7 @@
 #include "http/server.h"
 #include "instance/instance.h"
 #include "snapshot/snapshots.h"
+#include "socket/server.h"
 
 /* How often it is looked whether all has been said and written. */
 #define LEAVE_LOOK_MS 5u
@@ -43,6 +44,7 @@ struct node {
   struct snapshots *snapshots; /* NULL without a data directory. */
   struct commands commands;
   struct http_server *http; /* NULL while it is off. */
+  struct server *server;    /* Likewise. */
   bool leaving;
   bool stopping;
   const struct node_handlers *handlers;
@@ -75,15 +77,20 @@ instance_by_name(struct node *node, struct term_slice name)
 static bool
 on_knows_name(void *user, struct term_slice name)
 {
+  const struct node *const node = user;
   return term_slice_is(name, COMMANDS_NAME) ||
+         (node->server != NULL && server_knows_name(name)) ||
          instance_by_name(user, name) != NULL;
 }
 
 static bool
 on_knows_process(void *user, uint32_t id, uint32_t serial)
 {
+  const struct node *const node = user;
   return serial == 0 &&
-         (id == COMMANDS_PROCESS || instance_by_process(user, id) != NULL);
+         (id == COMMANDS_PROCESS ||
+          (node->server != NULL && server_knows_process(node->server, id)) ||
+          instance_by_process(user, id) != NULL);
 }
 
 static void
@@ -93,12 +100,37 @@ on_message(void *user, const struct dist_message *message)
   struct instance *const instance = message->name.size > 0
                                       ? instance_by_name(node, message->name)
                                       : instance_by_process(node, message->id);
-  if (instance != NULL && instance_message(instance, message)) {
+  if (instance != NULL && (instance_message(instance, message) ||
+                           (node->server != NULL &&
+                            server_answer(node->server, instance, message)))) {
     return;
   }
-  if (!commands_answer(&node->commands, message)) {
-    log_debug("a message from %s means nothing to us",
+  if (instance == NULL && message->id != COMMANDS_PROCESS &&
+      !term_slice_is(message->name, COMMANDS_NAME)) {
+    server_message(node->server, message);
+  } else if (!commands_answer(&node->commands, message)) {
+    log_debug("ignored an unknown message from %s",
               dist_peer_node(message->peer));
+  }
+}
+
+static void
+on_signal(void *user, struct dist_peer *peer, uint32_t id,
+          const struct control *control)
+{
+  const struct node *const node = user;
+  if (node->server != NULL) {
+    server_signal(node->server, peer, id, control);
+  }
+}
+
+static void
+on_name_lost(void *user, struct instance *instance,
+             const struct holt_effect *effect)
+{
+  const struct node *const node = user;
+  if (node->server != NULL) {
+    server_name_lost(node->server, instance, effect);
   }
 }
 
@@ -155,6 +187,9 @@ on_down(void *user, struct dist_peer *peer, const char *reason)
   struct node *const node = user;
   (void)reason; /* It has been logged. */
   commands_peer_down(&node->commands, peer);
+  if (node->server != NULL) {
+    server_peer_down(node->server, peer);
+  }
   for (size_t i = 0; i < node->instances_count; i++) {
     instance_peer_down(node->instances[i], peer);
   }
@@ -233,6 +268,7 @@ make_instances(struct node *node)
       .no_vote = node->options->no_vote,
       .node_seen = on_node_seen,
       .typed = on_typed,
+      .name_lost = on_name_lost,
       .user = node,
     };
     if (node->snapshots != NULL) {
@@ -251,6 +287,25 @@ make_instances(struct node *node)
   return true;
 }
 
+static bool
+start_server(struct node *node)
+{
+  const struct server_config config = {
+    .loop = node->loop,
+    .turn = &node->turn,
+    .dist = node->dist,
+    .instances = node->instances,
+    .instances_count = node->instances_count,
+    .path = node->options->socket,
+    .mode = node->options->socket_mode,
+  };
+  if (!server_start(&node->server, &config)) {
+    return false;
+  }
+  node->commands.programs = server_counters(node->server);
+  return true;
+}
+
 static void
 on_registered(void *user, uint32_t creation)
 {
@@ -262,6 +317,10 @@ on_registered(void *user, uint32_t creation)
   }
   if (!make_instances(node)) {
     on_failed(node, "cannot start the instances");
+    return;
+  }
+  if (node->options->socket != NULL && !start_server(node)) {
+    on_failed(node, "cannot serve C programs");
     return;
   }
   dialler_start(node->dialler);
@@ -291,6 +350,7 @@ static const struct dist_handlers dist_handlers = {
   .message = on_message,
   .knows_name = on_knows_name,
   .knows_process = on_knows_process,
+  .signal = on_signal,
   .monitor_down = on_monitor_down,
 };
 
@@ -451,6 +511,7 @@ node_leave(struct node *node)
   }
   node->leaving = true;
   node->leave_ends_ms = uv_now(node->loop) + NODE_LEAVE_MS;
+  server_close(node->server);
   for (size_t i = 0; i < node->instances_count; i++) {
     const size_t told = instance_goodbye(node->instances[i]);
     if (instance_is_typed(node->instances[i])) {
@@ -471,6 +532,7 @@ node_stop(struct node *node)
   }
   node->stopping = true;
   node->leaving = true;
+  server_stop(node->server);
   commands_close(&node->commands);
   snapshots_stop(node->snapshots);
   for (size_t i = 0; i < node->instances_count; i++) {
@@ -489,6 +551,7 @@ node_delete(struct node *node)
 {
   if (node != NULL) {
     snapshots_delete(node->snapshots);
+    server_delete(node->server);
   }
   free(node);
 }

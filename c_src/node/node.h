@@ -7,6 +7,7 @@
  *                   |  \---> gossip, dns     discovery, if enabled
  *                   |  \---> instance ...    what is held; process 2, 3...
  *                   |  \---> snapshots       the data directory, if given
+ *                   |  \---> server          C programs, if there is a socket
  *                   \------> commands        what is asked; process 1
  *
  * Nothing is decided here: what dist brings is handed to whom it concerns.

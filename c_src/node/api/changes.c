@@ -116,7 +116,7 @@ put_named(struct changes *changes, const struct holt_change *change,
   *key_at = writer->size;
   term_put_raw(writer, view->key, view->key_size);
   term_put_atom(writer, "pid");
-  lookup_put_pid(writer, view);
+  view_put_pid(writer, view);
   term_put_atom(writer, words->value);
   lookup_put_value(writer, view);
   term_put_atom(writer, "previous");

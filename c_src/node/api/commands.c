@@ -89,7 +89,7 @@ answer_whereis(struct call *call)
   } else if (read_key(call, &key)) {
     if (holt_replica_find(instance_replica(call->instance),
                           holt_key_bytes(&key), holt_key_size(&key), &view)) {
-      lookup_put_pid(call->writer, &view);
+      view_put_pid(call->writer, &view);
     } else {
       term_put_atom(call->writer, "undefined");
     }

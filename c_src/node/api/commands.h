@@ -64,8 +64,9 @@ struct commands {
   uv_loop_t *loop;
   struct turn *turn;
   struct dist *dist;
-  const struct gossip *gossip;       /* NULL while it is off. */
-  const struct snapshots *snapshots; /* Likewise. */
+  const struct gossip *gossip;            /* NULL while it is off. */
+  const struct snapshots *snapshots;      /* Likewise. */
+  const struct server_counters *programs; /* Likewise. */
   struct lookups lookups;
   struct watches watches;
   struct holt_mem *mem;

@@ -5,6 +5,7 @@
 
 #include "api/health.h"
 #include "instance/child.h"
+#include "socket/server.h"
 
 /* The next in line for a child that are told. */
 #define NEXT_MAX 3u
@@ -244,7 +245,7 @@ put_row(struct term_writer *writer, const struct holt_explained *row)
   put_number(&map, "seq", view->seq);
   put_number(&map, "stamp", view->stamp);
   put_key(&map, "pid");
-  lookup_put_pid(writer, view);
+  view_put_pid(writer, view);
   put_key(&map, "value");
   lookup_put_value(writer, view);
   put_bool(&map, "standby", view->standby);
@@ -575,6 +576,16 @@ put_network(struct term_writer *writer, const struct dist *dist)
   close_map(&map);
 }
 
+static void
+put_programs(struct term_writer *writer, const struct server_counters *counters)
+{
+  struct shelf map = open_map(writer);
+  put_number(&map, "attached", counters->attached);
+  put_number(&map, "accepted", counters->accepted);
+  put_number(&map, "dropped", counters->dropped);
+  close_map(&map);
+}
+
 void
 describe_node(struct term_writer *writer, const struct commands *commands)
 {
@@ -594,6 +605,10 @@ describe_node(struct term_writer *writer, const struct commands *commands)
   dist_peers(commands->dist, gather_node, &nodes);
   close_list(&nodes);
   put_number(&map, "watches", commands->watches.count);
+  if (commands->programs != NULL) {
+    put_key(&map, "programs");
+    put_programs(writer, commands->programs);
+  }
   put_key(&map, "network");
   put_network(writer, commands->dist);
   put_key(&map, "loop");

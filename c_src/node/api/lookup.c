@@ -24,16 +24,6 @@ struct lookup {
   uint8_t bytes[];
 };
 
-void
-lookup_put_pid(struct term_writer *writer, const struct holt_view *view)
-{
-  const struct term_pid pid = { .node = term_slice(view->node, view->node_size),
-                                .id = view->id,
-                                .serial = view->serial,
-                                .creation = view->creation };
-  term_put_pid(writer, &pid);
-}
-
 /* The core has checked that a value is empty, or 131 and a term. */
 void
 lookup_put_value(struct term_writer *writer, const struct holt_view *view)
@@ -49,7 +39,7 @@ void
 lookup_put(struct term_writer *writer, const struct holt_view *view)
 {
   term_put_tuple(writer, 2);
-  lookup_put_pid(writer, view);
+  view_put_pid(writer, view);
   lookup_put_value(writer, view);
 }
 
@@ -58,7 +48,7 @@ lookup_put_entry(struct term_writer *writer, const struct holt_view *view)
 {
   term_put_tuple(writer, 3);
   term_put_raw(writer, view->key, view->key_size);
-  lookup_put_pid(writer, view);
+  view_put_pid(writer, view);
   lookup_put_value(writer, view);
 }
 

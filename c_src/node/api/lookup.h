@@ -33,6 +33,7 @@
 #include "base/turn.h"
 #include "dist/dist.h"
 #include "instance/instance.h"
+#include "instance/view.h"
 
 #define LOOKUP_ROWS 128u
 #define LOOKUP_BYTES_MAX (32u << 20)
@@ -95,7 +96,6 @@ void lookup_put(struct term_writer *writer, const struct holt_view *view);
 void lookup_put_entry(struct term_writer *writer, const struct holt_view *view);
 /* {Key, Value}, of an entry of a map. */
 void lookup_put_pair(struct term_writer *writer, const struct holt_view *view);
-void lookup_put_pid(struct term_writer *writer, const struct holt_view *view);
 void lookup_put_value(struct term_writer *writer, const struct holt_view *view);
 
 #endif /* HOLT_NODE_LOOKUP_H */

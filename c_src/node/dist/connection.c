@@ -56,7 +56,8 @@ connection_init(struct connection *connection, struct connection_host *host,
   frame_reader_init(&connection->in, host->mem, prefix, frame_bytes_max);
   outbox_init(&connection->out, host->mem);
   turn_job_init(&connection->more, hand_out_rest);
-  const int rv = uv_tcp_init(host->loop, &connection->tcp);
+  const int rv = host->local ? uv_pipe_init(host->loop, &connection->pipe, 0)
+                             : uv_tcp_init(host->loop, &connection->tcp);
   assert(rv == 0); /* Without a socket yet, nothing can fail. */
   (void)rv;
   connection->tcp.data = connection;
@@ -114,6 +115,7 @@ read_frames(struct connection *connection, struct term_slice *input)
       return;
     }
     if (rv < 0) {
+      connection->frame_refused = true;
       lose(connection, rv == HOLT_ERR_NOMEM ? "out of memory for its frame"
                                             : "its frame is too large");
       return;
@@ -216,13 +218,16 @@ start(struct connection *connection)
   }
   struct sockaddr_storage address;
   int size = sizeof address;
-  if (uv_tcp_getpeername(&connection->tcp, (struct sockaddr *)&address,
+  if (!host->local &&
+      uv_tcp_getpeername(&connection->tcp, (struct sockaddr *)&address,
                          &size) == 0) {
     (void)uv_ip_name((struct sockaddr *)&address, connection->address,
                      sizeof connection->address);
   }
-  /* Messages are gathered here, not in the kernel. */
-  uv_tcp_nodelay(&connection->tcp, 1);
+  if (!host->local) {
+    /* Messages are gathered here, not in the kernel. */
+    uv_tcp_nodelay(&connection->tcp, 1);
+  }
   return uv_read_start((uv_stream_t *)&connection->tcp, on_alloc, on_read);
 }
 

@@ -64,6 +64,7 @@ struct connection_host {
   uint64_t bytes_out;
   uint8_t *area; /* Of CONNECTION_READ_BYTES. */
   struct tls_identity tls;
+  bool local; /* Its connections are accepted from a Unix socket. */
 
   /* A call has succeeded: the other side is there. */
   void (*connected)(struct connection *connection);
@@ -86,7 +87,10 @@ struct connection {
   uint64_t tick_ms;     /* When a tick was last sent for want of traffic. */
   uint64_t progress_ms; /* When the outbox was last empty, or got shorter. */
   size_t write_left;    /* Of the write under way, when last looked at. */
-  uv_tcp_t tcp;
+  union {
+    uv_tcp_t tcp;
+    uv_pipe_t pipe; /* If the host is local. */
+  };
   uv_connect_t connect;
   uv_write_t write;
   size_t write_size;
@@ -95,6 +99,7 @@ struct connection {
   struct tls_stream tls;
   const char *called_host; /* Borrowed; NULL if the connection was accepted. */
   char address[INET6_ADDRSTRLEN]; /* Of the peer, for the log. */
+  bool frame_refused;   /* The cause of the loss is the size of a frame. */
   bool tls_failed;      /* The cause of the loss is a TLS error or mismatch. */
   const char *ending;   /* Why it is lost once the rest is handed out. */
   bool passed_over;     /* It was not read in the last turn. */

@@ -24,9 +24,9 @@
  * nodes/0 does not show it, and it never connects to others by itself.
  *
  * What the user gives are processes, in the plainest sense: a number, and maybe
- * registered names, that messages can be sent to.  They live as long as the
- * node: a link to or a monitor of one never fires but by loss of the
- * connection, and what is unknown is answered `noproc' at once.  Id 0 is ours.
+ * registered names, that messages can be sent to.  Links and monitors of
+ * unknown ones are answered `noproc' at once.  The others are not recorded
+ * here: for a process that can exit, the user handles `signal'.  Id 0 is ours.
  *
  * Rules for the user:
  *   - Handlers are called from the loop, never from within a function below.
@@ -61,6 +61,7 @@
 #include "base/term.h"
 #include "base/turn.h"
 
+struct control;
 struct dist;
 struct tls_settings;
 
@@ -101,6 +102,11 @@ struct dist_handlers {
    * message, link and monitor; net_kernel is ours and not asked for. */
   bool (*knows_name)(void *user, struct term_slice name);
   bool (*knows_process)(void *user, uint32_t id, uint32_t serial);
+
+  /* A link, unlink, monitor, demonitor, DOWN or exit signal for our process of
+   * this id.  An unlink has been acknowledged. */
+  void (*signal)(void *user, struct dist_peer *peer, uint32_t id,
+                 const struct control *control);
 
   /* The process watched under this number has ended; reason is a term.  Also
    * called with the atom noconnection for every monitor of a peer, just before
@@ -246,6 +252,14 @@ int dist_reply_taken(struct dist_peer *peer, uint32_t sender,
 /* Our process of this id as a pid.  We must be registered. */
 void dist_pid_encode(struct term_writer *writer, const struct dist *dist,
                      uint32_t id, uint32_t serial);
+
+/* Sends a SEND, REG_SEND, ALIAS_SEND, MONITOR, DEMONITOR, MONITOR_EXIT or EXIT
+ * signal as control_read() would return it.  Like an answer, it may pass the
+ * soft mark. */
+int dist_signal(struct dist_peer *peer, const struct control *control);
+
+/* Returns whether a pid belongs to this incarnation of this node. */
+bool dist_owns(const struct dist *dist, const struct term_pid *pid);
 
 /* Watch a process of a peer in the name of our process `watcher'.  target is a
  * term: a pid, or an atom that is a registered name.  `monitor_down' comes

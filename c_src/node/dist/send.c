@@ -204,6 +204,45 @@ dist_pid_encode(struct term_writer *writer, const struct dist *dist,
   term_put_pid(writer, &pid);
 }
 
+bool
+dist_owns(const struct dist *dist, const struct term_pid *pid)
+{
+  return pid->creation == dist->self.creation &&
+         term_slice_is(pid->node, dist->name);
+}
+
+int
+dist_signal(struct dist_peer *peer, const struct control *control)
+{
+  const struct term_slice unused = { empty_atom, sizeof empty_atom };
+  struct term_slice elements[4] = { control->from, control->to, control->ref,
+                                    control->reason };
+  uint32_t count = control->op == CONTROL_MONITOR_EXIT ? 4 : 3;
+  if (control->op == CONTROL_SEND) {
+    elements[0] = unused;
+    count = 2;
+  } else if (control->op == CONTROL_REG_SEND) {
+    elements[1] = unused;
+    elements[2] = control->to;
+  } else if (control->op == CONTROL_ALIAS_SEND) {
+    elements[1] = control->ref;
+    count = 2;
+  } else if (control->op == CONTROL_EXIT) {
+    elements[2] = control->reason;
+  }
+  struct dist *const dist = peer->dist;
+  const bool has_payload = control->payload.size > 0;
+  term_writer_clear(&dist->scratch);
+  term_writer_clear(&dist->writer);
+  control_put(&dist->writer, control->op, elements, count);
+  if (has_payload) {
+    control_put_payload(&dist->writer);
+  }
+  const int rv = send_frame(peer, &control->payload, has_payload ? 1 : 0);
+  dist->counters.messages_out += has_payload && rv == 0;
+  return rv;
+}
+
 /* Put {op, Watcher, Target, Ref} as the head of a frame. */
 static void
 put_monitor(struct dist *dist, enum control_op op,

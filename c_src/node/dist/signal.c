@@ -29,8 +29,7 @@ static bool
 is_ours(const struct dist *dist, const struct term_pid *pid)
 {
   const struct dist_config *config = &dist->config;
-  if (pid->creation != dist->self.creation ||
-      !term_slice_is(pid->node, dist->name)) {
+  if (!dist_owns(dist, pid)) {
     return false;
   }
   return (pid->id == DIST_NET_KERNEL && pid->serial == 0) ||
@@ -150,8 +149,18 @@ on_message(struct dist_peer *peer, const struct control *control)
 /*--------------------------------------------------------------------
  * Links and monitors
  *
- * Of what others watch nothing is remembered: our processes end with us, and
- * then the connection tells. */
+ * Only what needs no state is answered here. */
+
+static void
+pass_to_user(struct dist_peer *peer, const struct control *control)
+{
+  const struct dist *const dist = peer->dist;
+  struct term_pid pid;
+  if (dist->config.handlers->signal != NULL && !dist->stopping &&
+      term_is_pid(control->to, &pid) && is_ours(dist, &pid)) {
+    dist->config.handlers->signal(dist->config.user, peer, pid.id, control);
+  }
+}
 
 static void
 on_link(struct dist_peer *peer, const struct control *control)
@@ -217,7 +226,7 @@ signal_frame(struct dist_peer *peer, struct term_slice frame)
   case CONTROL_SEND:
   case CONTROL_REG_SEND:
     on_message(peer, &control);
-    break;
+    return;
   case CONTROL_LINK:
     on_link(peer, &control);
     break;
@@ -233,17 +242,17 @@ signal_frame(struct dist_peer *peer, struct term_slice frame)
   case CONTROL_ALIAS_SEND:
     /* We have no aliases. */
     peer->dist->counters.messages_unknown++;
-    break;
+    return;
   case CONTROL_EXIT:
   case CONTROL_EXIT2:
   case CONTROL_UNLINK:
   case CONTROL_UNLINK_ID_ACK:
   case CONTROL_DEMONITOR:
   case CONTROL_GROUP_LEADER:
-    /* Our processes have no links, and no exit but that of the node. */
     break;
   case CONTROL_EXIT_PAYLOAD:
   case CONTROL_MONITOR_EXIT_PAYLOAD:
     break; /* Read as their elder brothers. */
   }
+  pass_to_user(peer, &control);
 }

@@ -840,6 +840,31 @@ instance_edit(struct instance *instance)
   return instance->replica;
 }
 
+struct sources {
+  size_t complete;
+  size_t arriving;
+};
+
+static void
+count_source(void *user, const struct holt_actor_info *actor)
+{
+  struct sources *const sources = user;
+  if (!actor->self && actor->sight == HOLT_SIGHT_CONNECTED) {
+    *(actor->caught_up ? &sources->complete : &sources->arriving) += 1;
+  }
+}
+
+bool
+instance_is_loading(struct instance *instance)
+{
+  struct sources sources = { .complete = 0 };
+  if (!instance->has_loaded) {
+    holt_replica_actors(instance->replica, count_source, &sources);
+    instance->has_loaded = sources.complete > 0 && sources.arriving == 0;
+  }
+  return !instance->is_typed || sources.arriving > 0;
+}
+
 bool
 instance_has_quorum(const struct instance *instance)
 {

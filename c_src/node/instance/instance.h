@@ -97,6 +97,8 @@ bool instance_message(struct instance *instance,
 struct holt_replica *instance_replica(const struct instance *instance);
 /* Returns the replica for a change, which is then replicated. */
 struct holt_replica *instance_edit(struct instance *instance);
+/* Returns whether the type is unknown or the first copy is still arriving. */
+bool instance_is_loading(struct instance *instance);
 /* By the options of the BEAM members; see settings.h. */
 bool instance_has_quorum(const struct instance *instance);
 bool instance_is_owner_only(const struct instance *instance);

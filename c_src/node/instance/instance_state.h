@@ -37,6 +37,7 @@ struct instance {
   bool is_typed;
   bool no_vote;
   bool has_met_beam; /* The conflict rule is settled. */
+  bool has_loaded;   /* A first copy has arrived. */
   uint64_t policy;
   struct settings settings;
   struct dist *dist;

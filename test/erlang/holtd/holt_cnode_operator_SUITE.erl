@@ -74,7 +74,8 @@ watch_outlives_the_tick_time(Config) ->
         Test = self(),
         spawn_link(fun() -> Test ! {watched, holt(Config, Daemon, ["watch", "m"])} end),
         holt_ct:wait_until(fun() -> map_get(watches, holt_ct_daemon:ask(A, Daemon, info)) > 0 end),
-        [{call(A, holt_crdt, put, [m, n, N]), timer:sleep(200)} || N <- lists:seq(1, 32)],
+        Write = fun(N) -> ok = call(A, holt_crdt, put, [m, n, N]), timer:sleep(200) end,
+        lists:foreach(Write, lists:seq(1, 32)),
         ?assertMatch(#{watches := 1}, holt_ct_daemon:ask(A, Daemon, info)),
         holt_daemon:freeze(Daemon),
         receive

@@ -1,0 +1,305 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The functions of holt/client.h that make requests. */
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "request.h"
+
+#define TIMEOUT_MS 5000
+
+/* A reply up to this size is sent without waiting for the daemon. */
+#define POSTED_BYTES_MAX 4096u
+
+/*--------------------------------------------------------------------
+ * The connection */
+
+static void
+release(holt_client *client)
+{
+  if (client->fd >= 0) {
+    (void)close(client->fd);
+  }
+  (void)ei_x_free(&client->self);
+  free(client->out.bytes);
+  free(client->in.bytes);
+  free(client->message.bytes);
+  free(client);
+}
+
+static int
+run_with_number(holt_client *client, enum socket_op op, uint32_t number,
+                ei_x_buff *result)
+{
+  int rv = holt__request_begin(client);
+  rv = rv != 0 ? rv : holt__request_put_number(client, number);
+  return rv != 0 ? rv
+                 : holt__request_run(client, op, client->timeout_ms, result);
+}
+
+holt_client *
+holt_connect(const char *path, holt_client_error *error)
+{
+  holt_client_error ignored;
+  error = error != NULL ? error : &ignored;
+  *error = (holt_client_error){ HOLT_CLIENT_NO_MEMORY, "out of memory" };
+  holt_client *const client = calloc(1, sizeof *client);
+  if (client == NULL) {
+    return NULL;
+  }
+  client->fd = -1;
+  client->timeout_ms = TIMEOUT_MS;
+  if (ei_x_new(&client->self) != 0) {
+    release(client);
+    return NULL;
+  }
+  const bool ok =
+    holt__client_open(client, path) == 0 &&
+    run_with_number(client, SOCKET_HELLO, SOCKET_VERSION, &client->self) == 0;
+  *error = client->error;
+  if (!ok) {
+    release(client);
+    return NULL;
+  }
+  return client;
+}
+
+void
+holt_close(holt_client *client)
+{
+  if (client == NULL) {
+    return;
+  }
+  /* There is no result: the wait ends when the daemon closes the connection. */
+  if (holt__request_begin(client) == 0) {
+    (void)holt__request_run(client, SOCKET_CLOSE, client->timeout_ms, NULL);
+  }
+  release(client);
+}
+
+const char *
+holt_last_error(const holt_client *client)
+{
+  return client->error.text;
+}
+
+const ei_x_buff *
+holt_self(const holt_client *client)
+{
+  return &client->self;
+}
+
+void
+holt_set_timeout(holt_client *client, int timeout_ms)
+{
+  client->timeout_ms = timeout_ms;
+}
+
+int
+holt_fd(const holt_client *client)
+{
+  return client->fd;
+}
+
+/*--------------------------------------------------------------------
+ * Names and groups */
+
+static int
+begin_with_key(holt_client *client, bool is_group, const char *instance,
+               const ei_x_buff *key)
+{
+  int rv = holt__request_begin(client);
+  rv = rv != 0 ? rv
+               : holt__request_put_instance(
+                   client, is_group ? "scope" : "registry", instance);
+  return rv != 0
+           ? rv
+           : holt__request_put_term(client, is_group ? "group" : "key", key);
+}
+
+static int
+run_with_key(holt_client *client, enum socket_op op, const char *instance,
+             const ei_x_buff *key, ei_x_buff *result)
+{
+  const int rv = begin_with_key(client, op == SOCKET_LEAVE, instance, key);
+  return rv != 0 ? rv
+                 : holt__request_run(client, op, client->timeout_ms, result);
+}
+
+static int
+claim(holt_client *client, enum socket_op op, const char *instance,
+      const ei_x_buff *key, const ei_x_buff *value)
+{
+  static const char undefined[] = "\x77\x09undefined";
+  const bool is_group = op == SOCKET_JOIN;
+  int rv = begin_with_key(client, is_group, instance, key);
+  if (rv == 0) {
+    rv = value != NULL
+           ? holt__request_put_term(client, is_group ? "meta" : "value", value)
+           : holt__request_put_bytes(client, undefined, sizeof undefined - 1);
+  }
+  return rv != 0 ? rv : holt__request_run(client, op, client->timeout_ms, NULL);
+}
+
+int
+holt_register(holt_client *client, const char *registry, const ei_x_buff *key,
+              const ei_x_buff *value)
+{
+  return claim(client, SOCKET_REGISTER, registry, key, value);
+}
+
+int
+holt_unregister(holt_client *client, const char *registry, const ei_x_buff *key)
+{
+  return run_with_key(client, SOCKET_UNREGISTER, registry, key, NULL);
+}
+
+int
+holt_whereis(holt_client *client, const char *registry, const ei_x_buff *key,
+             ei_x_buff *pid)
+{
+  return run_with_key(client, SOCKET_WHEREIS, registry, key, pid);
+}
+
+int
+holt_join(holt_client *client, const char *scope, const ei_x_buff *group,
+          const ei_x_buff *meta)
+{
+  return claim(client, SOCKET_JOIN, scope, group, meta);
+}
+
+int
+holt_leave(holt_client *client, const char *scope, const ei_x_buff *group)
+{
+  return run_with_key(client, SOCKET_LEAVE, scope, group, NULL);
+}
+
+int
+holt_publish(holt_client *client, const char *scope, const ei_x_buff *group,
+             const ei_x_buff *message, size_t *count)
+{
+  ei_x_buff result;
+  unsigned long members = 0;
+  int index = 0;
+  if (ei_x_new(&result) != 0) {
+    return holt__client_fail(client, HOLT_CLIENT_NO_MEMORY, "out of memory");
+  }
+  int rv = begin_with_key(client, true, scope, group);
+  rv = rv != 0 ? rv : holt__request_put_term(client, "message", message);
+  rv = rv != 0 ? rv
+               : holt__request_run(client, SOCKET_PUBLISH, client->timeout_ms,
+                                   &result);
+  if (rv == 0 && count != NULL) {
+    (void)ei_decode_ulong(result.buff, &index, &members);
+    *count = members;
+  }
+  (void)ei_x_free(&result);
+  return rv;
+}
+
+/*--------------------------------------------------------------------
+ * Other processes */
+
+static int
+begin_with_destination(holt_client *client, const char *registry,
+                       const ei_x_buff *to)
+{
+  static const uint8_t empty_binary[5] = { 109 };
+  int rv = holt__request_begin(client);
+  if (rv == 0) {
+    rv = registry != NULL
+           ? holt__request_put_instance(client, "registry", registry)
+           : holt__request_put_bytes(client, empty_binary, sizeof empty_binary);
+  }
+  return rv != 0 ? rv : holt__request_put_term(client, "to", to);
+}
+
+int
+holt_send(holt_client *client, const char *registry, const ei_x_buff *to,
+          const ei_x_buff *message)
+{
+  int rv = begin_with_destination(client, registry, to);
+  rv = rv != 0 ? rv : holt__request_put_term(client, "message", message);
+  return rv != 0
+           ? rv
+           : holt__request_run(client, SOCKET_SEND, client->timeout_ms, NULL);
+}
+
+int
+holt_cast(holt_client *client, const char *registry, const ei_x_buff *to,
+          const ei_x_buff *request)
+{
+  static const char cast[] = "\x68\x02\x77\x09$gen_cast";
+  int rv = begin_with_destination(client, registry, to);
+  rv = rv != 0 ? rv : holt__request_put_bytes(client, cast, sizeof cast - 1);
+  rv = rv != 0 ? rv : holt__request_put_term(client, "request", request);
+  return rv != 0
+           ? rv
+           : holt__request_run(client, SOCKET_SEND, client->timeout_ms, NULL);
+}
+
+int
+holt_call(holt_client *client, const char *registry, const ei_x_buff *to,
+          const ei_x_buff *request, ei_x_buff *reply, int timeout_ms)
+{
+  int rv = begin_with_destination(client, registry, to);
+  rv = rv != 0 ? rv : holt__request_put_term(client, "request", request);
+  return rv != 0 ? rv
+                 : holt__request_run(client, SOCKET_CALL, timeout_ms, reply);
+}
+
+int
+holt_monitor(holt_client *client, const char *registry, const ei_x_buff *to,
+             uint32_t *monitor)
+{
+  int rv = begin_with_destination(client, registry, to);
+  rv = rv != 0
+         ? rv
+         : holt__request_run(client, SOCKET_MONITOR, client->timeout_ms, NULL);
+  if (rv == 0 && monitor != NULL) {
+    *monitor = client->last_id;
+  }
+  return rv;
+}
+
+int
+holt_demonitor(holt_client *client, uint32_t monitor)
+{
+  const int rv = run_with_number(client, SOCKET_CANCEL, monitor, NULL);
+  struct frame frame;
+  for (size_t at = 0; holt__client_peek(client, at, &frame); at += frame.size) {
+    if (frame.type == SOCKET_DOWN && frame.id == monitor) {
+      holt__client_remove(client, &frame);
+      break;
+    }
+  }
+  return rv;
+}
+
+/*--------------------------------------------------------------------
+ * Replies */
+
+int
+holt_reply_to(holt_client *client, const ei_x_buff *from,
+              const ei_x_buff *answer)
+{
+  int rv = holt__request_begin(client);
+  rv = rv != 0 ? rv : holt__request_put_term(client, "from", from);
+  rv = rv != 0 ? rv : holt__request_put_term(client, "answer", answer);
+  if (rv == 0) {
+    rv = client->out.size <= POSTED_BYTES_MAX
+           ? holt__request_post(client, SOCKET_REPLY, client->timeout_ms)
+           : holt__request_run(client, SOCKET_REPLY, client->timeout_ms, NULL);
+  }
+  return rv == HOLT_CLIENT_NO_CONNECTION ? 0 : rv;
+}
+
+int
+holt_reply(holt_client *client, const holt_client_message *call,
+           const ei_x_buff *answer)
+{
+  if (call == NULL || call->type != HOLT_CALL) {
+    return holt__client_fail(client, HOLT_CLIENT_BADARG,
+                             "call is not a message of type HOLT_CALL");
+  }
+  return holt_reply_to(client, &call->from, answer);
+}

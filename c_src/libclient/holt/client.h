@@ -1,0 +1,183 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* holt's client library: makes a C program a process of an Erlang cluster.
+ *
+ * The program attaches to a local `holtd --socket PATH`.  One connection is one
+ * pid.  Build with `pkg-config --cflags --libs holt-client`.
+ *
+ * Terms:   an argument is an ei_x_buff that holds one term, with or without the
+ *          version byte.  A term that the library returns has no version byte,
+ *          and is decoded from index 0.  An output buffer comes from
+ *          ei_x_new(), and its content is replaced.
+ * Names:   an instance is the text of its atom: "my_registry", or
+ *          "Elixir.Names" for the module Names.  "Holt" is the default one.
+ * Errors:  a function that returns int returns 0 or a negative HOLT_CLIENT_
+ *          code.  holt_last_error() has the text.
+ * Threads: one thread at a time may use a client.  Clients are independent.
+ * Signals: the library raises no SIGPIPE, and resumes after a signal handler.
+ *
+ * docs/guides/c-programs.md is the guide.
+ */
+#ifndef HOLT_CLIENT_H
+#define HOLT_CLIENT_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include <ei.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+#ifdef __GNUC__
+#define HOLT_CLIENT_API __attribute__((visibility("default")))
+#else
+#define HOLT_CLIENT_API
+#endif
+
+enum holt_client_code {
+  HOLT_CLIENT_BADARG = -1,        /* An argument is invalid. */
+  HOLT_CLIENT_NO_INSTANCE = -2,   /* The daemon does not hold the instance. */
+  HOLT_CLIENT_NOT_READY = -3,     /* The daemon has not received it in time. */
+  HOLT_CLIENT_NOT_FOUND = -4,     /* There is no such name or process. */
+  HOLT_CLIENT_TAKEN = -5,         /* The name is registered already. */
+  HOLT_CLIENT_NO_QUORUM = -6,     /* The registry lacks its quorum. */
+  HOLT_CLIENT_NO_CONNECTION = -7, /* The destination's node is unreachable. */
+  HOLT_CLIENT_BUSY = -8,          /* The destination stayed congested. */
+  HOLT_CLIENT_EXITED = -9,        /* The server exited during a call. */
+  HOLT_CLIENT_NO_MEMORY = -10,
+  HOLT_CLIENT_TIMEOUT = -11,     /* A request may still take effect. */
+  HOLT_CLIENT_DISCONNECTED = -12 /* Close the client, and connect again. */
+};
+
+typedef struct holt_client holt_client;
+
+typedef struct holt_client_error {
+  int code;
+  char text[640];
+} holt_client_error;
+
+enum holt_client_message_type {
+  HOLT_CALL = 1, /* term is the request, and from identifies the call. */
+  HOLT_CAST,     /* term is the request of a GenServer.cast. */
+  HOLT_INFO,     /* term is any other message, such as a published one. */
+  HOLT_DOWN,     /* The monitored process from exited with the reason term. */
+  HOLT_EXIT,    /* The process from sent an exit signal with the reason term. */
+  HOLT_CONFLICT /* The key term in instance now belongs to the process from. */
+};
+
+/* The buffers belong to the client.  They are valid until the next
+ * holt_receive() or holt_close(), and must not be changed or freed. */
+typedef struct holt_client_message {
+  enum holt_client_message_type type;
+  ei_x_buff term;
+  ei_x_buff from;       /* Empty for HOLT_CAST and HOLT_INFO. */
+  uint32_t monitor;     /* Of HOLT_DOWN. */
+  const char *instance; /* Of HOLT_CONFLICT. */
+} holt_client_message;
+
+/*--------------------------------------------------------------------
+ * The connection */
+
+/* Attaches to the daemon's socket.  On failure it returns NULL and fills
+ * *error, unless that is NULL. */
+HOLT_CLIENT_API holt_client *holt_connect(const char *path,
+                                          holt_client_error *error);
+
+/* Exits with the reason normal, which releases all names, and frees the client.
+ * Accepts NULL. */
+HOLT_CLIENT_API void holt_close(holt_client *client);
+
+/* Returns the text of the latest error. */
+HOLT_CLIENT_API const char *holt_last_error(const holt_client *client);
+
+/* Returns the program's pid. */
+HOLT_CLIENT_API const ei_x_buff *holt_self(const holt_client *client);
+
+/* Sets the timeout of the functions that have none of their own; 5,000 ms at
+ * first.  Here and below, a negative timeout means none. */
+HOLT_CLIENT_API void holt_set_timeout(holt_client *client, int timeout_ms);
+
+/* Returns a descriptor to poll for input.  Any function may buffer messages, so
+ * call holt_receive() with a timeout of 0 until it fails before each poll. */
+HOLT_CLIENT_API int holt_fd(const holt_client *client);
+
+/*--------------------------------------------------------------------
+ * Names and groups
+ *
+ * These wait while the daemon is loading the instance from the cluster. */
+
+/* Registers the program under key.  A NULL value stands for undefined. */
+HOLT_CLIENT_API int holt_register(holt_client *client, const char *registry,
+                                  const ei_x_buff *key, const ei_x_buff *value);
+
+/* Releases one of the program's own names. */
+HOLT_CLIENT_API int holt_unregister(holt_client *client, const char *registry,
+                                    const ei_x_buff *key);
+
+/* Looks up a name in the daemon's replica.  pid may be NULL. */
+HOLT_CLIENT_API int holt_whereis(holt_client *client, const char *registry,
+                                 const ei_x_buff *key, ei_x_buff *pid);
+
+/* Joins a group of a scope or a names instance, or replaces the program's
+ * metadata there.  A NULL meta stands for undefined. */
+HOLT_CLIENT_API int holt_join(holt_client *client, const char *scope,
+                              const ei_x_buff *group, const ei_x_buff *meta);
+
+HOLT_CLIENT_API int holt_leave(holt_client *client, const char *scope,
+                               const ei_x_buff *group);
+
+/* Sends a message to all members of a group, and stores their number in *count
+ * unless that is NULL. */
+HOLT_CLIENT_API int holt_publish(holt_client *client, const char *scope,
+                                 const ei_x_buff *group,
+                                 const ei_x_buff *message, size_t *count);
+
+/*--------------------------------------------------------------------
+ * Other processes
+ *
+ * to is a key in registry.  If registry is NULL, it is a pid or {Name,
+ * Node}. */
+
+HOLT_CLIENT_API int holt_send(holt_client *client, const char *registry,
+                              const ei_x_buff *to, const ei_x_buff *message);
+
+HOLT_CLIENT_API int holt_cast(holt_client *client, const char *registry,
+                              const ei_x_buff *to, const ei_x_buff *request);
+
+/* Calls a GenServer or another program.  After HOLT_CLIENT_EXITED, reply holds
+ * the exit reason; it may be NULL.  Messages that arrive meanwhile are kept for
+ * holt_receive(), and a late reply is discarded. */
+HOLT_CLIENT_API int holt_call(holt_client *client, const char *registry,
+                              const ei_x_buff *to, const ei_x_buff *request,
+                              ei_x_buff *reply, int timeout_ms);
+
+/* Monitors a process.  Its exit arrives as HOLT_DOWN with the number that is
+ * stored in *monitor, which may be NULL. */
+HOLT_CLIENT_API int holt_monitor(holt_client *client, const char *registry,
+                                 const ei_x_buff *to, uint32_t *monitor);
+
+/* Ends a monitor, and discards its HOLT_DOWN if that has arrived. */
+HOLT_CLIENT_API int holt_demonitor(holt_client *client, uint32_t monitor);
+
+/*--------------------------------------------------------------------
+ * Serving */
+
+/* Waits for the next message. */
+HOLT_CLIENT_API int holt_receive(holt_client *client,
+                                 holt_client_message *message, int timeout_ms);
+
+/* Answers a HOLT_CALL.  A caller that has gone is no error. */
+HOLT_CLIENT_API int holt_reply(holt_client *client,
+                               const holt_client_message *call,
+                               const ei_x_buff *answer);
+
+/* Answers a call later, given a copy of its from. */
+HOLT_CLIENT_API int holt_reply_to(holt_client *client, const ei_x_buff *from,
+                                  const ei_x_buff *answer);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif /* HOLT_CLIENT_H */

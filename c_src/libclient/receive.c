@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Turns the daemon's frames into messages. */
+#include <string.h>
+
+#include "stream.h"
+
+/* Returns a view of the bytes from start to end. */
+static ei_x_buff
+view(const uint8_t *start, const uint8_t *end)
+{
+  return (ei_x_buff){ .buff = (char *)start,
+                      .buffsz = (int)(end - start),
+                      .index = (int)(end - start) };
+}
+
+static bool
+read_view(struct holt_etf_reader *reader, ei_x_buff *term)
+{
+  const uint8_t *const start = reader->at;
+  const bool ok = holt_etf_skip(reader) == 0;
+  *term = view(start, reader->at);
+  return ok;
+}
+
+/* Steps into {Tag, ...} if it has this tag and arity. */
+static bool
+read_tagged(struct holt_etf_reader *reader, const char *tag, uint32_t arity)
+{
+  struct holt_etf_reader ahead = *reader;
+  struct holt_etf_token token;
+  if (holt_etf_next(&ahead, &token) != 0 || token.type != HOLT_ETF_TUPLE ||
+      token.arity != arity || holt_etf_next(&ahead, &token) != 0 ||
+      token.type != HOLT_ETF_ATOM || token.size != strlen(tag) ||
+      memcmp(token.bytes, tag, token.size) != 0) {
+    return false;
+  }
+  *reader = ahead;
+  return true;
+}
+
+static void
+read_message(struct holt_etf_reader *reader, holt_client_message *message)
+{
+  struct holt_etf_reader call = *reader;
+  if (read_tagged(&call, "$gen_call", 3) && read_view(&call, &message->from)) {
+    message->type = HOLT_CALL;
+    *reader = call;
+  } else {
+    message->type = read_tagged(reader, "$gen_cast", 2) ? HOLT_CAST : HOLT_INFO;
+  }
+}
+
+/* The name moves one byte to the front, over its length, to get a
+ * terminator. */
+static bool
+read_instance(struct holt_etf_reader *reader, holt_client_message *message)
+{
+  struct holt_etf_token name;
+  if (holt_etf_next(reader, &name) != 0 || name.type != HOLT_ETF_BINARY) {
+    return false;
+  }
+  char *const text = (char *)name.bytes - 1;
+  memmove(text, name.bytes, name.size);
+  text[name.size] = '\0';
+  message->instance = text;
+  return true;
+}
+
+/* Returns false for a frame that is no message.  The last term is not parsed,
+ * so that it may be of any type. */
+static bool
+decode(const struct frame *frame, const struct buffer *terms,
+       holt_client_message *message)
+{
+  struct holt_etf_reader reader;
+  holt_etf_init(&reader, terms->bytes, terms->size);
+  *message = (holt_client_message){ .monitor = frame->id };
+  bool ok = true;
+  if (frame->type == SOCKET_MESSAGE) {
+    read_message(&reader, message);
+  } else if (frame->type == SOCKET_DOWN || frame->type == SOCKET_EXIT) {
+    message->type = frame->type == SOCKET_DOWN ? HOLT_DOWN : HOLT_EXIT;
+    ok = read_view(&reader, &message->from);
+  } else {
+    message->type = HOLT_CONFLICT;
+    ok = frame->type == SOCKET_CONFLICT && read_instance(&reader, message) &&
+         read_view(&reader, &message->from);
+  }
+  message->term = view(reader.at, reader.end);
+  return ok;
+}
+
+int
+holt_receive(holt_client *client, holt_client_message *message, int timeout_ms)
+{
+  const int64_t deadline = holt__client_deadline(timeout_ms);
+  struct frame frame;
+  if (message == NULL) {
+    return holt__client_fail(client, HOLT_CLIENT_BADARG, "message is NULL");
+  }
+  do {
+    const int rv = holt__client_await(client, 0, deadline, &frame);
+    if (rv != 0) {
+      return rv == HOLT_CLIENT_TIMEOUT
+               ? holt__client_fail(client, rv, "no message within %d ms",
+                                   timeout_ms)
+               : rv;
+    }
+    /* A copy survives the requests that are made while handling it. */
+    client->message.size = 0;
+    if (!holt__client_append(&client->message, frame.terms.at,
+                             frame.size - SOCKET_HEAD_BYTES)) {
+      return holt__client_fail(client, HOLT_CLIENT_NO_MEMORY, "out of memory");
+    }
+    holt__client_remove(client, &frame);
+  } while (!decode(&frame, &client->message, message));
+  return 0;
+}

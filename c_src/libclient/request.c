@@ -1,0 +1,220 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "request.h"
+
+#include <poll.h>
+#include <string.h>
+
+#define TERM_VERSION 131u
+#define TAG_BINARY 109u
+#define TAG_SMALL_BIG 110u
+
+#define RETRY_MS_MAX 16
+
+_Static_assert(-HOLT_CLIENT_NO_MEMORY == SOCKET_NO_MEMORY &&
+                 -HOLT_CLIENT_NO_QUORUM == SOCKET_NO_QUORUM,
+               "a status is a negated error code");
+
+/*--------------------------------------------------------------------
+ * Building */
+
+int
+holt__request_put_bytes(holt_client *client, const void *bytes, size_t size)
+{
+  const size_t total = client->out.size + size;
+  if (total > SOCKET_LENGTH_BYTES + SOCKET_FRAME_BYTES_MAX) {
+    return holt__client_fail(client, HOLT_CLIENT_BADARG,
+                             "the request is over %zu bytes encoded; the limit "
+                             "is 16 MiB",
+                             total - 1);
+  }
+  return holt__client_append(&client->out, bytes, size)
+           ? 0
+           : holt__client_fail(client, HOLT_CLIENT_NO_MEMORY, "out of memory");
+}
+
+int
+holt__request_begin(holt_client *client)
+{
+  static const uint8_t head[SOCKET_HEAD_BYTES];
+  client->out.size = 0;
+  return holt__request_put_bytes(client, head, sizeof head);
+}
+
+int
+holt__request_put_number(holt_client *client, uint32_t number)
+{
+  uint8_t term[7] = { TAG_SMALL_BIG, 4, 0 };
+  for (unsigned i = 0; i < 4; i++) {
+    term[3 + i] = (uint8_t)(number >> 8 * i);
+  }
+  return holt__request_put_bytes(client, term, sizeof term);
+}
+
+int
+holt__request_put_instance(holt_client *client, const char *name,
+                           const char *instance)
+{
+  const size_t size = instance != NULL ? strlen(instance) : 0;
+  if (size == 0 || !holt_etf_is_atom_name((const uint8_t *)instance, size)) {
+    return holt__client_fail(
+      client, HOLT_CLIENT_BADARG,
+      "%s is \"%.64s\"; expected an instance name of 1 to "
+      "255 UTF-8 characters",
+      name, instance != NULL ? instance : "");
+  }
+  uint8_t head[5] = { TAG_BINARY };
+  socket_write_u32(head + 1, (uint32_t)size);
+  const int rv = holt__request_put_bytes(client, head, sizeof head);
+  return rv != 0 ? rv : holt__request_put_bytes(client, instance, size);
+}
+
+int
+holt__request_put_term(holt_client *client, const char *name,
+                       const ei_x_buff *term)
+{
+  if (term == NULL || term->buff == NULL || term->index <= 0) {
+    return holt__client_fail(client, HOLT_CLIENT_BADARG,
+                             "%s is %s; encode one term into it", name,
+                             term == NULL ? "NULL" : "empty");
+  }
+  const size_t skip = (uint8_t)term->buff[0] == TERM_VERSION ? 1 : 0;
+  const uint8_t *const bytes = (const uint8_t *)term->buff + skip;
+  const size_t size = (size_t)term->index - skip;
+  if (holt_etf_check(bytes, size) != 0) {
+    return holt__client_fail(
+      client, HOLT_CLIENT_BADARG,
+      "%s (%zu bytes) is not exactly one term; check the "
+      "arities and list tails, and reset index before "
+      "reusing a buffer",
+      name, size);
+  }
+  return holt__request_put_bytes(client, bytes, size);
+}
+
+/*--------------------------------------------------------------------
+ * Sending */
+
+static int
+send_as(holt_client *client, enum socket_op op, uint32_t id, int64_t deadline)
+{
+  socket_write_head(client->out.bytes, op, id,
+                    client->out.size - SOCKET_HEAD_BYTES);
+  return holt__client_write(client, deadline);
+}
+
+int
+holt__request_post(holt_client *client, enum socket_op op, int timeout_ms)
+{
+  return send_as(client, op, 0, holt__client_deadline(timeout_ms));
+}
+
+/* Finds the result of the latest request, and discards those of earlier
+ * ones. */
+static int
+await_result(holt_client *client, int64_t deadline, struct frame *frame)
+{
+  size_t offset = 0;
+  for (;;) {
+    const bool must_read = !holt__client_peek(client, offset, frame);
+    const int rv = holt__client_await(client, offset, deadline, frame);
+    if (rv != 0 ||
+        (frame->type == SOCKET_RESULT && frame->id == client->last_id)) {
+      return rv;
+    }
+    if (frame->type == SOCKET_RESULT) {
+      holt__client_remove(client, frame);
+    } else {
+      offset += frame->size;
+    }
+    /* A steady flow of messages must not extend the wait. */
+    if (must_read && holt__client_deadline(0) > deadline) {
+      return HOLT_CLIENT_TIMEOUT;
+    }
+  }
+}
+
+static int
+explain_exit(holt_client *client, struct holt_etf_reader reason)
+{
+  struct holt_etf_token atom;
+  if (holt_etf_next(&reason, &atom) != 0 || atom.type != HOLT_ETF_ATOM) {
+    return holt__client_fail(
+      client, HOLT_CLIENT_EXITED,
+      "the server exited; the reply buffer has the reason");
+  }
+  return holt__client_fail(client, HOLT_CLIENT_EXITED,
+                           "the server exited: %.*s", (int)atom.size,
+                           (const char *)atom.bytes);
+}
+
+static int
+read_result(holt_client *client, struct holt_etf_reader terms,
+            ei_x_buff *result)
+{
+  struct holt_etf_token status;
+  struct holt_etf_token text;
+  const bool has_status = holt_etf_next(&terms, &status) == 0 &&
+                          status.type == HOLT_ETF_INTEGER &&
+                          status.integer >= 0 && status.integer <= UINT8_MAX;
+  if (has_status &&
+      (status.integer == SOCKET_OK || status.integer == SOCKET_EXITED)) {
+    if (result != NULL) {
+      result->index = 0;
+      if (ei_x_append_buf(result, (const char *)terms.at,
+                          (int)(terms.end - terms.at)) != 0) {
+        return holt__client_fail(client, HOLT_CLIENT_NO_MEMORY,
+                                 "out of memory");
+      }
+    }
+    return status.integer == SOCKET_OK ? 0 : explain_exit(client, terms);
+  }
+  if (!has_status || holt_etf_next(&terms, &text) != 0 ||
+      text.type != HOLT_ETF_BINARY) {
+    return holt__client_fail(
+      client, HOLT_CLIENT_DISCONNECTED,
+      "malformed result; check that the socket is holtd's");
+  }
+  return holt__client_fail(client, -(int)status.integer, "%.*s", (int)text.size,
+                           (const char *)text.bytes);
+}
+
+/* The daemon would keep a call or a monitor that the program has given up. */
+static int
+time_out(holt_client *client, enum socket_op op, int timeout_ms)
+{
+  if ((op == SOCKET_CALL || op == SOCKET_MONITOR) &&
+      holt__request_begin(client) == 0 &&
+      holt__request_put_number(client, client->last_id) == 0) {
+    (void)holt__request_post(client, SOCKET_CANCEL, 0);
+  }
+  return holt__client_fail(
+    client, HOLT_CLIENT_TIMEOUT, "%s did not answer within %d ms",
+    op == SOCKET_CALL ? "the server" : "holtd", timeout_ms);
+}
+
+int
+holt__request_run(holt_client *client, enum socket_op op, int timeout_ms,
+                  ei_x_buff *result)
+{
+  const int64_t deadline = holt__client_deadline(timeout_ms);
+  for (int pause_ms = 1;; pause_ms *= pause_ms < RETRY_MS_MAX ? 2 : 1) {
+    struct frame frame;
+    client->last_id = client->last_id % UINT32_MAX + 1;
+    int rv = send_as(client, op, client->last_id, deadline);
+    if (rv != 0) {
+      return rv;
+    }
+    rv = await_result(client, deadline, &frame);
+    if (rv != 0) {
+      return rv == HOLT_CLIENT_TIMEOUT ? time_out(client, op, timeout_ms) : rv;
+    }
+    rv = read_result(client, frame.terms, result);
+    holt__client_remove(client, &frame);
+    /* The last attempt needs time for its own result. */
+    if ((rv != HOLT_CLIENT_NOT_READY && rv != HOLT_CLIENT_BUSY) ||
+        holt__client_deadline(pause_ms + RETRY_MS_MAX) > deadline) {
+      return rv;
+    }
+    (void)poll(NULL, 0, pause_ms);
+  }
+}

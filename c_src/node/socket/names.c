@@ -1,0 +1,386 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The names and group memberships of programs. */
+#include <stdio.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "instance/view.h"
+#include "parts.h"
+#include "socket/state.h"
+
+/* What a row costs besides its key and value. */
+#define ROW_BYTES 128u
+
+struct instance *
+names_instance(const struct server *server, struct term_slice name)
+{
+  for (size_t i = 0; i < server->config.instances_count; i++) {
+    if (term_slice_is(name, instance_name(server->config.instances[i]))) {
+      return server->config.instances[i];
+    }
+  }
+  return NULL;
+}
+
+int
+names_key(struct holt_key *key, struct instance *instance,
+          struct term_slice term)
+{
+  holt_key_init(key, instance_mem(instance), instance_key_bytes_max(instance));
+  (void)holt_key_etf(key, term.bytes, term.size);
+  return holt_key_finish(key);
+}
+
+/*--------------------------------------------------------------------
+ * Changes */
+
+static bool
+add_row_bytes(void *user, const struct holt_view *view)
+{
+  *(size_t *)user += ROW_BYTES + view->key_size + view->value_size;
+  return true;
+}
+
+static size_t
+count_name_bytes(const struct program *program)
+{
+  const struct server_config *const config = &program->server->config;
+  const char *const node = dist_name(config->dist);
+  const struct holt_process process = { .node = (const uint8_t *)node,
+                                        .node_size = (uint16_t)strlen(node),
+                                        .creation = dist_creation(config->dist),
+                                        .id = program->id };
+  size_t bytes = 0;
+  for (size_t i = 0; i < config->instances_count; i++) {
+    struct holt_replica *const replica = instance_replica(config->instances[i]);
+    struct holt_tour *tour = NULL;
+    if (instance_kind(config->instances[i]) == INSTANCE_NAMES &&
+        holt_tour_start(replica, &process, &tour) == 0) {
+      while (holt_tour_next(replica, tour, SIZE_MAX, add_row_bytes, &bytes)) {
+      }
+      holt_tour_stop(replica, tour);
+    }
+  }
+  return bytes;
+}
+
+/* Rows go in many ways, so removals are not tracked.  Instead the rows are
+ * counted again whenever twice the limit has been charged. */
+static bool
+charge(struct program *program, const struct holt_registration *row)
+{
+  const size_t size = ROW_BYTES + row->key_size + row->value_size;
+  if (program->name_bytes > 2 * PROGRAM_NAME_BYTES_MAX) {
+    program->name_bytes = count_name_bytes(program);
+    if (program->name_bytes > PROGRAM_NAME_BYTES_MAX) {
+      program_drop(program, "its names and values exceed 32 MiB");
+    }
+  }
+  program->name_bytes += size;
+  return program->exit_reason == NULL;
+}
+
+int
+names_claim(struct program *program, struct instance *instance,
+            struct holt_registration row, uint64_t *seq)
+{
+  struct holt_replica *const replica = instance_edit(instance);
+  const struct holt_time now = instance_now(instance);
+  struct holt_view view;
+  if (row.value_size > instance_value_bytes_max(instance)) {
+    return HOLT_ERR_TOO_LARGE;
+  }
+  if (!charge(program, &row)) {
+    return HOLT_ERR_DEAD;
+  }
+  if (instance_is_group(instance) &&
+      holt_replica_member(replica, row.key, row.key_size, program->id, 0,
+                          &view)) {
+    *seq = view.seq;
+    return term_slice_equal(term_slice(view.value, view.value_size),
+                            term_slice(row.value, row.value_size))
+             ? 0
+             : holt_replica_update(replica, view.birth, seq, row.value,
+                                   row.value_size);
+  }
+  if (row.flags == 0 && !instance_has_quorum(instance)) {
+    return HOLT_ERR_BUSY;
+  }
+  row.id = program->id;
+  const int rv = holt_replica_owner_add(replica, row.id, 0, row.id);
+  return rv != 0 && rv != HOLT_ERR_EXISTS
+           ? rv
+           : holt_replica_register(replica, &now, &row, seq);
+}
+
+bool
+names_remove(const struct program *program, struct instance *instance,
+             const struct holt_key *key)
+{
+  struct holt_replica *const replica = instance_edit(instance);
+  const uint8_t *const bytes = holt_key_bytes(key);
+  const size_t size = holt_key_size(key);
+  struct holt_view view;
+  uint64_t seq = 0;
+  if (instance_is_unique(instance)) {
+    return holt_replica_find(replica, bytes, size, &view) && view.local &&
+           view.id == program->id &&
+           holt_replica_unregister(replica, view.birth, &seq) == 0;
+  }
+  while (holt_replica_member(replica, bytes, size, program->id, 0, &view) &&
+         holt_replica_unregister(replica, view.birth, &seq) == 0) {
+  }
+  return seq != 0;
+}
+
+void
+names_release(const struct program *program)
+{
+  const struct server_config *const config = &program->server->config;
+  if (program->server->stopped || program->name_bytes == 0) {
+    return;
+  }
+  for (size_t i = 0; i < config->instances_count; i++) {
+    struct instance *const instance = config->instances[i];
+    if (instance_is_typed(instance) &&
+        instance_kind(instance) == INSTANCE_NAMES) {
+      holt_replica_owner_dead(instance_edit(instance), program->id, 0);
+    }
+  }
+}
+
+void
+server_name_lost(struct server *server, const struct instance *instance,
+                 const struct holt_effect *effect)
+{
+  struct program *const program = program_by_id(server, effect->loser.id);
+  if (program == NULL) {
+    return;
+  }
+  if (!effect->replaced) {
+    log_info("%s: C program <%u.0> lost a name conflict to a process on %.*s",
+             instance_name(instance), program->id,
+             (int)effect->winner.node_size, (const char *)effect->winner.node);
+  }
+  struct term_writer terms;
+  term_writer_init(&terms, &server->mem, 0);
+  term_put_text(&terms, instance_name(instance));
+  view_put_pid(&terms, &effect->winner);
+  term_put_raw(&terms, effect->loser.key, effect->loser.key_size);
+  const struct term_slice all = term_writer_slice(&terms);
+  if (terms.error == 0) {
+    program_send(program, SOCKET_CONFLICT, 0, &all, 1);
+  } else {
+    program_drop(program, "the daemon has no memory for its messages");
+  }
+  term_writer_deinit(&terms);
+}
+
+/*--------------------------------------------------------------------
+ * Requests */
+
+static bool
+is_about_groups(enum socket_op op)
+{
+  return op == SOCKET_JOIN || op == SOCKET_LEAVE || op == SOCKET_PUBLISH;
+}
+
+/* The groups of a names instance are in a part of it. */
+static struct instance *
+scope_of(const struct server *server, struct instance *instance)
+{
+  char name[PARTS_NAME_BYTES + sizeof PARTS_GROUPS];
+  (void)snprintf(name, sizeof name, "%s" PARTS_GROUPS, instance_name(instance));
+  struct instance *const part =
+    instance_is_typed(instance) && instance_is_unique(instance)
+      ? names_instance(server, term_slice(name, strlen(name)))
+      : NULL;
+  return part != NULL ? part : instance;
+}
+
+/* Returns NULL, or the type of instance that the operation needs. */
+static const char *
+type_needed(const struct instance *instance, enum socket_op op)
+{
+  const bool has_names = instance_kind(instance) == INSTANCE_NAMES;
+  if (is_about_groups(op)) {
+    return has_names && !instance_is_unique(instance) ? NULL : "a group scope";
+  }
+  if (op == SOCKET_REGISTER || op == SOCKET_UNREGISTER) {
+    return has_names && !instance_is_group(instance) ? NULL : "a registry";
+  }
+  return instance_is_unique(instance) ? NULL : "a registry with unique keys";
+}
+
+static struct instance *
+find_instance(struct program *program, const struct request *request)
+{
+  char given[PARTS_NAME_BYTES];
+  char buffer[PARTS_NAME_BYTES];
+  memcpy(given, request->instance.bytes, request->instance.size);
+  given[request->instance.size] = '\0';
+  const char *const name = parts_unalias(given, buffer);
+  struct instance *instance =
+    names_instance(program->server, term_slice(name, strlen(name)));
+  if (instance == NULL) {
+    const bool is_alias =
+      *name >= 'A' && *name <= 'Z' && strncmp(name, "Elixir.", 7) != 0;
+    program_refuse(program, request->id, SOCKET_NO_INSTANCE,
+                   "the daemon has no instance \"%s\"; %s%s", name,
+                   is_alias ? "for the Elixir module, write Elixir."
+                            : "start holtd with --instance ",
+                   name);
+    return NULL;
+  }
+  if (is_about_groups(request->op)) {
+    instance = scope_of(program->server, instance);
+  }
+  if (instance_is_loading(instance)) {
+    program_refuse(program, request->id, SOCKET_NOT_READY,
+                   "the daemon has not received %s from the cluster; check "
+                   "its name, and see holt health",
+                   instance_name(instance));
+    return NULL;
+  }
+  const char *const needed = type_needed(instance, request->op);
+  if (needed != NULL) {
+    program_refuse(program, request->id, SOCKET_BADARG,
+                   "%s has keys=%s; expected %s", instance_name(instance),
+                   instance_keys(instance), needed);
+    return NULL;
+  }
+  return instance;
+}
+
+struct instance *
+names_open(struct program *program, const struct request *request,
+           struct holt_key *key)
+{
+  struct instance *const instance = find_instance(program, request);
+  const int rv = instance != NULL ? names_key(key, instance, request->key) : 0;
+  if (rv == 0) {
+    return instance;
+  }
+  holt_key_deinit(key);
+  if (rv == HOLT_ERR_TOO_LARGE) {
+    program_refuse(program, request->id, SOCKET_BADARG,
+                   "key is %zu bytes encoded; key_bytes_max is %zu",
+                   request->key.size, instance_key_bytes_max(instance));
+  } else {
+    program_refuse(program, request->id, SOCKET_BADARG, "invalid key: %s",
+                   view_key_error(rv));
+  }
+  return NULL;
+}
+
+bool
+names_resolve(struct program *program, const struct request *request,
+              struct term_writer *pid)
+{
+  struct holt_key key;
+  struct holt_view view;
+  struct instance *const instance = names_open(program, request, &key);
+  if (instance == NULL) {
+    return false;
+  }
+  const bool found =
+    holt_replica_find(instance_replica(instance), holt_key_bytes(&key),
+                      holt_key_size(&key), &view);
+  holt_key_deinit(&key);
+  if (found) {
+    view_put_pid(pid, &view);
+  } else {
+    program_refuse(program, request->id, SOCKET_NOT_FOUND,
+                   "no process is registered under this key in %s",
+                   instance_name(instance));
+  }
+  if (pid->error != 0) {
+    program_refuse(program, request->id, SOCKET_NO_MEMORY,
+                   "the daemon is out of memory");
+  }
+  return found && pid->error == 0;
+}
+
+static void
+answer_claim(struct program *program, uint32_t id, struct instance *instance,
+             const struct holt_registration *row, int error)
+{
+  struct holt_view holder;
+  if (error == 0) {
+    program_ok(program, id);
+  } else if (error == HOLT_ERR_EXISTS &&
+             holt_replica_find(instance_replica(instance), row->key,
+                               row->key_size, &holder)) {
+    program_refuse(program, id, SOCKET_TAKEN,
+                   "this key is registered in %s by a process on %.*s",
+                   instance_name(instance), (int)holder.node_size,
+                   (const char *)holder.node);
+  } else if (error == HOLT_ERR_BUSY) {
+    program_refuse(program, id, SOCKET_NO_QUORUM,
+                   "%s has no quorum; see holt health",
+                   instance_name(instance));
+  } else if (error == HOLT_ERR_TOO_LARGE) {
+    program_refuse(program, id, SOCKET_BADARG,
+                   "value is %zu bytes encoded; value_bytes_max is %zu",
+                   row->value_size, instance_value_bytes_max(instance));
+  } else {
+    program_refuse(program, id, SOCKET_NO_MEMORY,
+                   "the daemon is out of memory");
+  }
+}
+
+static void
+serve_claim(struct program *program, const struct request *request,
+            struct instance *instance, const struct holt_key *key)
+{
+  struct term_writer value;
+  uint64_t seq = 0;
+  term_writer_init(&value, &program->server->mem, 0);
+  if (!term_is_atom(request->value, "undefined")) {
+    term_put_u8(&value, TERM_VERSION);
+    term_put_slice(&value, request->value);
+  }
+  const struct holt_registration row = { .key = holt_key_bytes(key),
+                                         .key_size = holt_key_size(key),
+                                         .value = value.data,
+                                         .value_size = value.size };
+  answer_claim(program, request->id, instance, &row,
+               value.error != 0 ? value.error
+                                : names_claim(program, instance, row, &seq));
+  term_writer_deinit(&value);
+}
+
+static void
+serve_whereis(struct program *program, const struct request *request)
+{
+  struct term_writer pid;
+  term_writer_init(&pid, &program->server->mem, 0);
+  if (names_resolve(program, request, &pid)) {
+    program_result(program, request->id, SOCKET_OK, term_writer_slice(&pid));
+  }
+  term_writer_deinit(&pid);
+}
+
+void
+names_request(struct program *program, const struct request *request)
+{
+  if (request->op == SOCKET_WHEREIS) {
+    serve_whereis(program, request);
+    return;
+  }
+  struct holt_key key;
+  struct instance *const instance = names_open(program, request, &key);
+  if (instance == NULL) {
+    return;
+  }
+  if (request->op == SOCKET_REGISTER || request->op == SOCKET_JOIN) {
+    serve_claim(program, request, instance, &key);
+  } else if (names_remove(program, instance, &key)) {
+    program_ok(program, request->id);
+  } else {
+    program_refuse(program, request->id, SOCKET_NOT_FOUND,
+                   "this program does not hold that key in %s",
+                   instance_name(instance));
+  }
+  holt_key_deinit(&key);
+}

@@ -1,0 +1,220 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state that the files of the socket server share; see server.h. */
+#ifndef HOLT_NODE_SOCKET_STATE_H
+#define HOLT_NODE_SOCKET_STATE_H
+
+#include <holt/key.h>
+
+#include "dist/connection.h"
+#include "dist/control.h"
+#include "socket/request.h"
+#include "socket/server.h"
+
+/* The process behind holt_publisher_N.  Programs have the ids above it. */
+#define SERVER_PUBLISHER 65535u
+
+#define MEBIBYTES(count) ((size_t)(count) << 20)
+
+/* A sender has to wait while this much is queued for its destination. */
+#define CONGESTED_BYTES MEBIBYTES(4)
+/* A program is dropped beyond these: bytes queued for it; bytes that it has
+ * sent without waiting for a congested destination; bytes of its names and
+ * values. */
+#define PROGRAM_QUEUE_BYTES_MAX MEBIBYTES(32)
+#define PROGRAM_PUSHED_BYTES_MAX MEBIBYTES(4)
+#define PROGRAM_NAME_BYTES_MAX MEBIBYTES(32)
+/* Monitors and links of a program, and on it. */
+#define PROGRAM_TIES_MAX 262144u
+
+#define SERVER_PROGRAM_BUCKETS 1024u
+#define SERVER_TIE_BUCKETS 16384u
+
+struct server {
+  struct server_config config;
+  struct server_counters counters;
+  struct holt_mem mem;
+  struct connection_host host;
+  uv_pipe_t listener;
+  uv_prepare_t prepare;
+  uv_timer_t timer; /* Polls what is pending. */
+  bool closed;
+  bool stopped;
+  bool accept_due; /* A connection could not be accepted for lack of memory. */
+  uint32_t last_id;
+  size_t programs_max;
+  struct list programs;
+  struct list pending;
+  size_t pending_count;
+  uint64_t pending_number;
+  struct list by_id[SERVER_PROGRAM_BUCKETS];
+  struct list ties[SERVER_TIE_BUCKETS];
+};
+
+struct program {
+  struct connection connection;
+  struct server *server;
+  struct list link;   /* In server->programs, until it is freed. */
+  struct list bucket; /* In server->by_id, from its hello until its exit. */
+  uint32_t id;
+  struct term_writer pid;
+  const char *exit_reason; /* An atom; NULL while it is alive. */
+  struct list ties;
+  size_t ties_count;
+  size_t pushed_bytes;
+  size_t name_bytes; /* An upper bound. */
+};
+
+/*--------------------------------------------------------------------
+ * program.c */
+
+/* Returns NULL if memory runs out. */
+struct program *program_new(struct server *server);
+
+/* Return a live program, or NULL. */
+struct program *program_by_id(const struct server *server, uint32_t id);
+struct program *program_by_pid(const struct server *server,
+                               struct term_slice pid);
+
+/* Closes the connection, and sends text first unless it is NULL.  Names, links
+ * and monitors are released later in this iteration of the loop, so any caller
+ * may go on iterating over them. */
+void program_exit(struct program *program, const char *reason,
+                  const char *text);
+
+/* The same for a program that has broken the protocol or a limit; logged. */
+void program_drop(struct program *program, const char *text);
+
+void program_on_lost(struct connection *connection, const char *reason);
+void program_on_closed(struct connection *connection);
+
+void program_send(struct program *program, enum socket_event event, uint32_t id,
+                  const struct term_slice *terms, size_t count);
+
+/* Answer the request of this id.  An empty term stands for []. */
+void program_result(struct program *program, uint32_t id,
+                    enum socket_status status, struct term_slice term);
+void program_ok(struct program *program, uint32_t id);
+__attribute__((format(printf, 4, 5))) void program_refuse(
+  struct program *program, uint32_t id, enum socket_status status,
+  const char *format, ...);
+
+/*--------------------------------------------------------------------
+ * route.c */
+
+/* Sends a signal to a peer or, if that is NULL, to a process of this node. */
+void route_signal(struct server *server, struct dist_peer *peer,
+                  const struct control *control);
+
+/* Hands a message to a process of this node. */
+void route_deliver(struct server *server, uint32_t id,
+                   struct term_slice message);
+
+/* Returns whether a request may add to a queue of this size.  Otherwise it has
+ * been refused, or the program has been dropped. */
+bool route_admit(struct program *program, const struct request *request,
+                 size_t queued);
+
+/* Serve SEND, CALL and MONITOR; REPLY. */
+void route_request(struct program *program, const struct request *request);
+void route_reply(struct program *program, const struct request *request);
+
+/*--------------------------------------------------------------------
+ * ties.c */
+
+/* Writes the reference that stands for a request of the program. */
+void ties_put_ref(struct term_writer *writer, const struct program *program,
+                  uint32_t id);
+
+/* Records a CALL or MONITOR of target, a pid or an atom.  After false, the
+ * request has been answered or the program dropped. */
+bool ties_watch(struct program *program, const struct request *request,
+                struct dist_peer *peer, struct term_slice target);
+
+/* Ends a call or monitor, if there is one with this id. */
+void ties_cancel(struct program *program, uint32_t id);
+
+/* Returns whether the message is a reply to one of the program's calls.  Such a
+ * reply becomes the result of the call, or is discarded if it is late. */
+bool ties_take_reply(struct program *program, struct term_slice message);
+
+void ties_signal(struct program *program, struct dist_peer *peer,
+                 const struct control *control);
+void ties_peer_down(struct server *server, const struct dist_peer *peer);
+
+/* Notifies the other side of each monitor and link of an exited program. */
+void ties_release(struct program *program);
+
+/*--------------------------------------------------------------------
+ * names.c */
+
+/* Returns the instance of this exact name, or NULL. */
+struct instance *names_instance(const struct server *server,
+                                struct term_slice name);
+
+/* Makes a canonical key; holt_key_deinit() follows in any case. */
+int names_key(struct holt_key *key, struct instance *instance,
+              struct term_slice term);
+
+/* Finds the instance and the key of a request.  After NULL, the request has
+ * been refused.  Otherwise holt_key_deinit() has to follow. */
+struct instance *names_open(struct program *program,
+                            const struct request *request,
+                            struct holt_key *key);
+
+/* Writes the pid that holds the request's key, or refuses the request. */
+bool names_resolve(struct program *program, const struct request *request,
+                   struct term_writer *pid);
+
+/* Registers a row for the program.  Errors are those of
+ * holt_replica_register(), and HOLT_ERR_BUSY without a quorum. */
+int names_claim(struct program *program, struct instance *instance,
+                struct holt_registration row, uint64_t *seq);
+
+/* Removes the program's rows under a key, and returns whether it had any. */
+bool names_remove(const struct program *program, struct instance *instance,
+                  const struct holt_key *key);
+
+/* Serves REGISTER, UNREGISTER, WHEREIS, JOIN and LEAVE. */
+void names_request(struct program *program, const struct request *request);
+
+void names_release(const struct program *program);
+
+/*--------------------------------------------------------------------
+ * publish.c */
+
+void publish_request(struct program *program, const struct request *request);
+
+/* Handles a message to holt_publisher_N, and a reply to a multi_call. */
+void publish_message(struct server *server, const struct dist_message *message);
+void publish_collect(struct server *server, struct term_slice reply);
+
+/*--------------------------------------------------------------------
+ * pending.c */
+
+/* The head of a larger struct. */
+struct pending {
+  struct list link;
+  struct server *server;
+  struct dist_peer *peer;
+  uint64_t number;
+  uint64_t deadline_ms;
+  size_t size;
+  struct term_writer terms;   /* What the answer is addressed with. */
+  struct term_writer results; /* What has been collected. */
+  /* Answers if it can, or in any case if expired, and then returns true. */
+  bool (*finish)(struct pending *pending, bool expired);
+};
+
+/* Returns a zeroed block of size bytes, or NULL.  If there are too many, the
+ * oldest expires. */
+void *pending_new(struct server *server, struct dist_peer *peer, size_t size,
+                  uint64_t timeout_ms,
+                  bool (*finish)(struct pending *pending, bool expired));
+
+/* Finishes and frees it if that is possible now. */
+void pending_poll(struct pending *pending);
+
+/* Frees those of a peer, or all for NULL, without an answer. */
+void pending_forget(struct server *server, const struct dist_peer *peer);
+
+#endif /* HOLT_NODE_SOCKET_STATE_H */

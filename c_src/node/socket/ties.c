@@ -1,0 +1,340 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The monitors and links of programs.
+ *
+ * A program behaves like a process that traps exits: an exit signal becomes a
+ * frame, and only the reason kill ends it. */
+#include <string.h>
+
+#include "socket/state.h"
+
+/* The words of a reference are the two halves of a request's id, and the id of
+ * the program.  The first word of a reference holds 18 bits. */
+#define REF_WORDS 3u
+#define REF_FIRST_BITS 18u
+
+#define ATOM_BYTES 32u
+
+enum tie_kind {
+  TIE_WATCHING, /* A monitor or call of the program; the key is its id. */
+  TIE_WATCHED,  /* A monitor on the program; the key is its reference. */
+  TIE_LINK      /* The key is the other pid. */
+};
+
+struct tie {
+  struct list bucket;
+  struct list link; /* In program->ties. */
+  struct program *program;
+  struct dist_peer *peer; /* NULL: the other process is a program. */
+  enum tie_kind kind;
+  uint32_t id;
+  bool is_call;
+  struct term_slice key;
+  struct term_slice other; /* A pid, or the atom of a registered name. */
+  uint8_t bytes[];
+};
+
+/* Encodes one of the constant, short exit reasons. */
+static struct term_slice
+as_atom(uint8_t atom[ATOM_BYTES], const char *name)
+{
+  const size_t size = strnlen(name, ATOM_BYTES - 2);
+  atom[0] = 119;
+  atom[1] = (uint8_t)size;
+  memcpy(atom + 2, name, size);
+  return term_slice(atom, 2 + size);
+}
+
+/*--------------------------------------------------------------------
+ * The table */
+
+static struct list *
+bucket_of(const struct program *program, struct term_slice key)
+{
+  const uint64_t seed[2] = { program->id, 0 };
+  uint64_t hash[2];
+  holt_key_hash(seed, key.bytes, key.size, hash);
+  return &program->server->ties[hash[0] % SERVER_TIE_BUCKETS];
+}
+
+static struct tie *
+find(const struct program *program, enum tie_kind kind, struct term_slice key)
+{
+  struct list *const bucket = bucket_of(program, key);
+  list_each(link, bucket)
+  {
+    struct tie *const tie = list_thing(link, struct tie, bucket);
+    if (tie->program == program && tie->kind == kind &&
+        term_slice_equal(tie->key, key)) {
+      return tie;
+    }
+  }
+  return NULL;
+}
+
+static struct tie *
+find_watching(const struct program *program, uint32_t id)
+{
+  return find(program, TIE_WATCHING, term_slice(&id, sizeof id));
+}
+
+/* Copies a tie into the table.  Returns false if there is no room. */
+static bool
+add(const struct tie *model)
+{
+  struct program *const program = model->program;
+  const size_t size = sizeof *model + model->key.size + model->other.size;
+  struct tie *const tie = program->ties_count < PROGRAM_TIES_MAX
+                            ? holt_mem_alloc(&program->server->mem, size)
+                            : NULL;
+  if (tie == NULL) {
+    return false;
+  }
+  *tie = *model;
+  tie->key.bytes = memcpy(tie->bytes, model->key.bytes, model->key.size);
+  tie->other.bytes =
+    memcpy(tie->bytes + tie->key.size, model->other.bytes, model->other.size);
+  list_add(bucket_of(program, tie->key), &tie->bucket);
+  list_add(&program->ties, &tie->link);
+  program->ties_count++;
+  return true;
+}
+
+/* Accepts NULL. */
+static void
+forget(struct tie *tie)
+{
+  if (tie != NULL) {
+    list_remove(&tie->bucket);
+    list_remove(&tie->link);
+    tie->program->ties_count--;
+    holt_mem_free(&tie->program->server->mem, tie,
+                  sizeof *tie + tie->key.size + tie->other.size);
+  }
+}
+
+/*--------------------------------------------------------------------
+ * Monitors and calls of the program */
+
+void
+ties_put_ref(struct term_writer *writer, const struct program *program,
+             uint32_t id)
+{
+  const struct dist *const dist = program->server->config.dist;
+  const char *const node = dist_name(dist);
+  const uint32_t words[REF_WORDS] = { id & ((1u << REF_FIRST_BITS) - 1),
+                                      id >> REF_FIRST_BITS, program->id };
+  term_put_reference(writer, term_slice(node, strlen(node)),
+                     dist_creation(dist), words, REF_WORDS);
+}
+
+/* Returns the id in a reference of ties_put_ref(), or 0 for any other term. */
+static uint32_t
+read_ref(const struct program *program, struct holt_etf_reader *reader)
+{
+  const struct dist *const dist = program->server->config.dist;
+  struct holt_etf_token token;
+  if (holt_etf_next(reader, &token) != 0 || token.type != HOLT_ETF_REFERENCE ||
+      token.words_count != REF_WORDS || token.words[2] != program->id ||
+      token.creation != dist_creation(dist) ||
+      !term_slice_is(term_slice(token.node, token.node_size),
+                     dist_name(dist))) {
+    return 0;
+  }
+  return token.words[0] | token.words[1] << REF_FIRST_BITS;
+}
+
+/* Sends MONITOR or DEMONITOR. */
+static void
+signal_target(const struct tie *tie, enum control_op op)
+{
+  struct program *const program = tie->program;
+  struct term_writer ref;
+  if (program->server->stopped) {
+    return;
+  }
+  term_writer_init(&ref, &program->server->mem, 0);
+  ties_put_ref(&ref, program, tie->id);
+  const struct control control = { .op = op,
+                                   .from = term_writer_slice(&program->pid),
+                                   .to = tie->other,
+                                   .ref = term_writer_slice(&ref) };
+  if (ref.error == 0) {
+    route_signal(program->server, tie->peer, &control);
+  } else {
+    program_drop(program, "the daemon has no memory for its monitors");
+  }
+  term_writer_deinit(&ref);
+}
+
+bool
+ties_watch(struct program *program, const struct request *request,
+           struct dist_peer *peer, struct term_slice target)
+{
+  const struct tie tie = { .program = program,
+                           .peer = peer,
+                           .kind = TIE_WATCHING,
+                           .id = request->id,
+                           .is_call = request->op == SOCKET_CALL,
+                           .key = term_slice(&request->id, sizeof request->id),
+                           .other = target };
+  if (find_watching(program, request->id) != NULL) {
+    program_refuse(program, request->id, SOCKET_BUSY,
+                   "a monitor or call has this id already");
+    return false;
+  }
+  if (!add(&tie)) {
+    program_drop(program, "it has too many monitors, calls and links");
+    return false;
+  }
+  signal_target(&tie, CONTROL_MONITOR);
+  return true;
+}
+
+void
+ties_cancel(struct program *program, uint32_t id)
+{
+  struct tie *const tie = find_watching(program, id);
+  if (tie != NULL) {
+    signal_target(tie, CONTROL_DEMONITOR);
+    forget(tie);
+  }
+}
+
+bool
+ties_take_reply(struct program *program, struct term_slice message)
+{
+  struct holt_etf_reader reader = term_reader(message);
+  const uint32_t id =
+    term_read_tuple(&reader, 2) ? read_ref(program, &reader) : 0;
+  const struct tie *const tie = id != 0 ? find_watching(program, id) : NULL;
+  if (tie != NULL && tie->is_call) {
+    program_result(program, id, SOCKET_OK,
+                   term_slice(reader.at, (size_t)(reader.end - reader.at)));
+    ties_cancel(program, id);
+  }
+  return id != 0;
+}
+
+/*--------------------------------------------------------------------
+ * Exits */
+
+/* The other process has exited.  Accepts NULL. */
+static void
+other_exited(struct tie *tie, struct term_slice reason)
+{
+  if (tie == NULL) {
+    return;
+  }
+  const struct term_slice terms[] = { tie->other, reason };
+  if (tie->is_call) {
+    program_result(tie->program, tie->id, SOCKET_EXITED, reason);
+  } else if (tie->kind != TIE_WATCHED) {
+    program_send(tie->program,
+                 tie->kind == TIE_LINK ? SOCKET_EXIT : SOCKET_DOWN, tie->id,
+                 terms, 2);
+  }
+  forget(tie);
+}
+
+/* Sends the program's exit to the other side of a link or monitor. */
+static void
+notify(const struct tie *tie, const char *reason)
+{
+  uint8_t atom[ATOM_BYTES];
+  const struct control control = {
+    .op = tie->kind == TIE_LINK ? CONTROL_EXIT : CONTROL_MONITOR_EXIT,
+    .from = term_writer_slice(&tie->program->pid),
+    .to = tie->other,
+    .ref = tie->key,
+    .reason = as_atom(atom, reason),
+  };
+  route_signal(tie->program->server, tie->peer, &control);
+}
+
+void
+ties_release(struct program *program)
+{
+  list_each(link, &program->ties)
+  {
+    struct tie *const tie = list_thing(link, struct tie, link);
+    if (tie->kind == TIE_WATCHING) {
+      signal_target(tie, CONTROL_DEMONITOR);
+    } else {
+      notify(tie, program->exit_reason);
+    }
+    forget(tie);
+  }
+}
+
+void
+ties_peer_down(struct server *server, const struct dist_peer *peer)
+{
+  uint8_t atom[ATOM_BYTES];
+  const struct term_slice reason = as_atom(atom, "noconnection");
+  list_each(at, &server->programs)
+  {
+    struct program *const program = list_thing(at, struct program, link);
+    list_each(link, &program->ties)
+    {
+      struct tie *const tie = list_thing(link, struct tie, link);
+      if (tie->peer == peer) {
+        other_exited(tie, reason);
+      }
+    }
+  }
+}
+
+/*--------------------------------------------------------------------
+ * Signals to the program */
+
+static void
+accept_tie(struct program *program, struct dist_peer *peer,
+           const struct control *control)
+{
+  const bool is_link = control->op == CONTROL_LINK;
+  const struct tie tie = { .program = program,
+                           .peer = peer,
+                           .kind = is_link ? TIE_LINK : TIE_WATCHED,
+                           .key = is_link ? control->from : control->ref,
+                           .other = control->from };
+  if (find(program, tie.kind, tie.key) == NULL && !add(&tie)) {
+    notify(&tie, "system_limit");
+  }
+}
+
+void
+ties_signal(struct program *program, struct dist_peer *peer,
+            const struct control *control)
+{
+  const struct term_slice exit[] = { control->from, control->reason };
+  struct holt_etf_reader ref = term_reader(control->ref);
+  switch (control->op) {
+  case CONTROL_LINK:
+  case CONTROL_MONITOR:
+    accept_tie(program, peer, control);
+    break;
+  case CONTROL_UNLINK:
+  case CONTROL_UNLINK_ID:
+    forget(find(program, TIE_LINK, control->from));
+    break;
+  case CONTROL_DEMONITOR:
+    forget(find(program, TIE_WATCHED, control->ref));
+    break;
+  case CONTROL_MONITOR_EXIT:
+    other_exited(find_watching(program, read_ref(program, &ref)),
+                 control->reason);
+    break;
+  case CONTROL_EXIT:
+    other_exited(find(program, TIE_LINK, control->from), control->reason);
+    break;
+  case CONTROL_EXIT2:
+    if (term_is_atom(control->reason, "kill")) {
+      program_exit(program, "killed", "a process called exit(Pid, kill)");
+    } else {
+      program_send(program, SOCKET_EXIT, 0, exit, 2);
+    }
+    break;
+  default:
+    break;
+  }
+}

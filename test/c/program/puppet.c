@@ -1,0 +1,274 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A C program that makes the library calls which a test suite sends it.
+ *
+ * Each packet on standard input is {Function, Instance, A, B, Number}, with
+ * binaries for the instance and the two terms; an empty one stands for NULL.
+ * The answer is {Code, Text, Type, Term, From, Number, Instance}.  An empty
+ * packet ends the program. */
+#include <poll.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+
+#include <holt/client.h>
+
+#include "socket_protocol.h"
+
+struct command {
+  char function[MAXATOMLEN];
+  char *instance;
+  ei_x_buff terms[2];
+  const ei_x_buff *a;
+  const ei_x_buff *b;
+  long number;
+};
+
+struct puppet {
+  holt_client *client;
+  holt_client_error error;
+  holt_client_message message;
+  ei_x_buff result;
+  unsigned long number;
+};
+
+static void
+must(bool ok)
+{
+  if (!ok) {
+    abort();
+  }
+}
+
+static bool
+is(const struct command *command, const char *function)
+{
+  return strcmp(command->function, function) == 0;
+}
+
+/* Answers each call with its request, until another message comes. */
+static int
+echo(holt_client *client, int timeout_ms)
+{
+  holt_client_message message;
+  int rv = 0;
+  while (rv == 0 && (rv = holt_receive(client, &message, timeout_ms)) == 0 &&
+         message.type == HOLT_CALL) {
+    rv = holt_reply(client, &message, &message.term);
+  }
+  return rv;
+}
+
+/* Attaches clients named 1 to count, and serves them all from one event loop
+ * until there is a new command. */
+static int
+crowd(const struct command *command, const char *path)
+{
+  const size_t count = (size_t)command->number;
+  holt_client **const clients = calloc(count, sizeof(holt_client *));
+  struct pollfd *const fds = calloc(count + 1, sizeof *fds);
+  struct rlimit limit;
+  must(clients != NULL && fds != NULL && getrlimit(RLIMIT_NOFILE, &limit) == 0);
+  limit.rlim_cur = limit.rlim_max;
+  (void)setrlimit(RLIMIT_NOFILE, &limit);
+  for (size_t i = 0; i < count; i++) {
+    ei_x_buff key;
+    clients[i] = holt_connect(path, NULL);
+    must(clients[i] != NULL && ei_x_new(&key) == 0 &&
+         ei_x_encode_ulong(&key, i + 1) == 0 &&
+         holt_register(clients[i], command->instance, &key, NULL) == 0 &&
+         holt_join(clients[i], command->instance, command->a, NULL) == 0);
+    (void)ei_x_free(&key);
+    fds[i] = (struct pollfd){ holt_fd(clients[i]), POLLIN, POLLIN };
+  }
+  fds[count] = (struct pollfd){ .fd = 0, .events = POLLIN };
+  do {
+    for (size_t i = 0; i < count; i++) {
+      must(fds[i].revents == 0 || echo(clients[i], 0) == HOLT_CLIENT_TIMEOUT);
+    }
+  } while (poll(fds, count + 1, -1) > 0 && fds[count].revents == 0);
+  for (size_t i = 0; i < count; i++) {
+    holt_close(clients[i]);
+  }
+  free(clients);
+  free(fds);
+  return 0;
+}
+
+static int
+run_names(struct puppet *puppet, const struct command *command)
+{
+  holt_client *const client = puppet->client;
+  const char *const instance = command->instance;
+  if (is(command, "register")) {
+    return holt_register(client, instance, command->a, command->b);
+  }
+  if (is(command, "unregister")) {
+    return holt_unregister(client, instance, command->a);
+  }
+  if (is(command, "whereis")) {
+    return holt_whereis(client, instance, command->a, &puppet->result);
+  }
+  if (is(command, "join")) {
+    return holt_join(client, instance, command->a, command->b);
+  }
+  if (is(command, "leave")) {
+    return holt_leave(client, instance, command->a);
+  }
+  size_t count = 0;
+  must(is(command, "publish"));
+  const int rv = holt_publish(client, instance, command->a, command->b, &count);
+  puppet->number = count;
+  return rv;
+}
+
+static int
+run_messages(struct puppet *puppet, const struct command *command)
+{
+  holt_client *const client = puppet->client;
+  const char *const instance = command->instance;
+  if (is(command, "send")) {
+    return holt_send(client, instance, command->a, command->b);
+  }
+  if (is(command, "cast")) {
+    return holt_cast(client, instance, command->a, command->b);
+  }
+  if (is(command, "call")) {
+    return holt_call(client, instance, command->a, command->b, &puppet->result,
+                     (int)command->number);
+  }
+  if (is(command, "monitor")) {
+    uint32_t monitor = 0;
+    const int rv = holt_monitor(client, instance, command->a, &monitor);
+    puppet->number = monitor;
+    return rv;
+  }
+  if (is(command, "demonitor")) {
+    return holt_demonitor(client, (uint32_t)command->number);
+  }
+  if (is(command, "next")) {
+    return holt_receive(client, &puppet->message, (int)command->number);
+  }
+  if (is(command, "reply")) {
+    return command->a != NULL
+             ? holt_reply_to(client, command->a, command->b)
+             : holt_reply(client, &puppet->message, command->b);
+  }
+  return is(command, "echo") ? echo(client, -1) : run_names(puppet, command);
+}
+
+static int
+run(struct puppet *puppet, const struct command *command, const char *path)
+{
+  if (is(command, "connect") || is(command, "close")) {
+    holt_close(puppet->client);
+    puppet->client = NULL;
+    puppet->error.code = 0;
+    if (is(command, "connect")) {
+      puppet->client = holt_connect(path, &puppet->error);
+    }
+    if (puppet->client != NULL) {
+      holt_set_timeout(puppet->client, 20000);
+      must(ei_x_append(&puppet->result, holt_self(puppet->client)) == 0);
+    }
+    return puppet->error.code;
+  }
+  if (is(command, "set_timeout")) {
+    holt_set_timeout(puppet->client, (int)command->number);
+    return 0;
+  }
+  return is(command, "crowd") ? crowd(command, path)
+                              : run_messages(puppet, command);
+}
+
+/*--------------------------------------------------------------------
+ * Packets */
+
+/* Returns a view of a binary in the packet. */
+static ei_x_buff
+read_binary(char *packet, int *index)
+{
+  int type = 0;
+  int size = 0;
+  must(ei_get_type(packet, index, &type, &size) == 0 && type == ERL_BINARY_EXT);
+  *index += 5 + size;
+  return (ei_x_buff){ packet + *index - size, size, size };
+}
+
+static void
+read_command(struct command *command, char *packet)
+{
+  int index = 0;
+  must(ei_decode_version(packet, &index, NULL) == 0 &&
+       ei_decode_tuple_header(packet, &index, NULL) == 0 &&
+       ei_decode_atom(packet, &index, command->function) == 0);
+  const ei_x_buff instance = read_binary(packet, &index);
+  command->instance =
+    instance.index > 0 ? strndup(instance.buff, (size_t)instance.index) : NULL;
+  command->terms[0] = read_binary(packet, &index);
+  command->terms[1] = read_binary(packet, &index);
+  command->a = command->terms[0].index > 0 ? &command->terms[0] : NULL;
+  command->b = command->terms[1].index > 0 ? &command->terms[1] : NULL;
+  must(ei_decode_long(packet, &index, &command->number) == 0);
+}
+
+static void
+put_term(ei_x_buff *answer, const ei_x_buff *term)
+{
+  must((term->index > 0 ? ei_x_append(answer, term)
+                        : ei_x_encode_atom(answer, "none")) == 0);
+}
+
+static void
+answer(const struct puppet *puppet, int code, bool received)
+{
+  const holt_client_message result = { .term = puppet->result,
+                                       .monitor = (uint32_t)puppet->number };
+  const holt_client_message *const message =
+    received ? &puppet->message : &result;
+  const char *const text = puppet->client != NULL
+                             ? holt_last_error(puppet->client)
+                             : puppet->error.text;
+  ei_x_buff out;
+  uint8_t length[4];
+  must(ei_x_new_with_version(&out) == 0 &&
+       ei_x_encode_tuple_header(&out, 7) == 0 &&
+       ei_x_encode_long(&out, code) == 0 &&
+       ei_x_encode_string(&out, text) == 0 &&
+       ei_x_encode_long(&out, message->type) == 0);
+  put_term(&out, &message->term);
+  put_term(&out, &message->from);
+  must(ei_x_encode_ulong(&out, message->monitor) == 0 &&
+       ei_x_encode_string(&out, message->instance != NULL ? message->instance
+                                                          : "") == 0);
+  socket_write_u32(length, (uint32_t)out.index);
+  must(fwrite(length, sizeof length, 1, stdout) == 1 &&
+       fwrite(out.buff, (size_t)out.index, 1, stdout) == 1 &&
+       fflush(stdout) == 0);
+  (void)ei_x_free(&out);
+}
+
+int
+main(int argc, char **argv)
+{
+  struct puppet puppet = { .client = NULL };
+  uint8_t length[4];
+  must(argc == 2 && ei_x_new(&puppet.result) == 0);
+  while (fread(length, sizeof length, 1, stdin) == 1 &&
+         socket_read_u32(length) > 0) {
+    struct command command;
+    char *const packet = malloc(socket_read_u32(length));
+    must(packet != NULL &&
+         fread(packet, socket_read_u32(length), 1, stdin) == 1);
+    read_command(&command, packet);
+    puppet.result.index = 0;
+    const int code = run(&puppet, &command, argv[1]);
+    answer(&puppet, code, code == 0 && is(&command, "next"));
+    free(command.instance);
+    free(packet);
+  }
+  holt_close(puppet.client);
+  (void)ei_x_free(&puppet.result);
+  return 0;
+}
