@@ -45,7 +45,8 @@ answer_is_error(struct holt_etf_reader answer, const char *reason)
 void
 answer_unexpected(const struct client *client)
 {
-  client_fail(EXIT_UNREACHABLE, "%s: its answer is not understood",
+  client_fail(EXIT_UNREACHABLE,
+              "%s: unexpected reply; use holt and holtd of the same release",
               client->node);
 }
 

@@ -69,7 +69,7 @@ ask_open(struct ask *ask, const char *node, const struct route *route,
                             cookie->text, (unsigned)(random & 0x7fffffffU),
                             &transport_callbacks, sizeof transport_callbacks,
                             &ask->transport) < 0) {
-    TRANSPORT_ERROR(&ask->transport, "the name of the node is too long");
+    TRANSPORT_ERROR(&ask->transport, "the node name is too long; check --node");
     return false;
   }
   if (ei_x_new(&ask->request) != 0 || ei_x_new(&ask->reply) != 0) {
@@ -173,7 +173,7 @@ ask_next(struct ask *ask, uint64_t until_ms, struct holt_etf_reader *answer,
   if (got != ERL_MSG || message.msgtype != ERL_SEND) {
     return ASK_OTHER;
   }
-  *why = "its answer is malformed";
+  *why = "it sent a malformed reply";
   return read_reply(&ask->reply, answer) ? ASK_ANSWER : ASK_LOST;
 }
 

@@ -72,7 +72,10 @@ client_begin(struct client *client, const char *command, int arity)
       ei_x_encode_atom_len_as(&client->ask.request, instance,
                               (int)strlen(instance), ERLANG_UTF8,
                               ERLANG_UTF8) != 0) {
-    client_fail(EXIT_USAGE, "%s: not the name of an instance", instance);
+    client_fail(
+      EXIT_USAGE,
+      "%s: invalid instance name; expected UTF-8 of at most 255 characters",
+      instance);
   }
 }
 
@@ -92,7 +95,7 @@ client_check_key(const struct client *client, const char *text)
   client_must(ei_x_new(&scratch) == 0);
   const char *const wrong = syntax_read(text, client->syntax, &scratch, &at);
   if (wrong != NULL) {
-    client_fail(EXIT_USAGE, "the key, at \"%s\": %s", at, wrong);
+    client_fail(EXIT_USAGE, "invalid key at \"%s\": %s", at, wrong);
   }
   (void)ei_x_free(&scratch);
 }
@@ -108,7 +111,7 @@ void
 client_put_node(struct client *client, const char *node)
 {
   if (strchr(node, '@') == NULL || strlen(node) > MAXNODELEN) {
-    client_fail(EXIT_USAGE, "%s: a node looks like name@host", node);
+    client_fail(EXIT_USAGE, "%s: expected a node name such as app@host", node);
   }
   client_must(ei_x_encode_atom_len_as(&client->ask.request, node,
                                       (int)strlen(node), ERLANG_UTF8,

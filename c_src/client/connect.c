@@ -30,7 +30,10 @@ find_node(struct client *client)
     client->node = node;
   }
   if (strchr(client->node, '@') == NULL) {
-    client_fail(EXIT_USAGE, "%s: a node looks like holtd@host", client->node);
+    client_fail(
+      EXIT_USAGE,
+      "--node or HOLT_NODE is %s; expected a node name such as holtd@host",
+      client->node);
   }
 }
 

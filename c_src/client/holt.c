@@ -306,7 +306,7 @@ main(int argc, char **argv)
   ask_close(&client.ask);
   SSL_CTX_free(client.route.context);
   if (fflush(stdout) != 0 || ferror(stdout) != 0) {
-    client_fail(EXIT_FAILURE, "cannot write the answer");
+    client_fail(EXIT_FAILURE, "cannot write to standard output");
   }
   return status;
 }

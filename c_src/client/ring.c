@@ -126,7 +126,7 @@ line_up(const struct client *client, const struct members *members,
   const int rv =
     holt_key_etf(&key, (const uint8_t *)written.buff, (size_t)written.index);
   if (rv != 0) {
-    client_fail(EXIT_USAGE, "the key: %s", holt_error_text(rv));
+    client_fail(EXIT_USAGE, "invalid key: %s", holt_error_text(rv));
   }
   holt_ring_build(members->list, members->count, slots);
   const struct holt_ring ring = { slots, members->count };

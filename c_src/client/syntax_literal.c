@@ -253,7 +253,7 @@ read_number(struct parser *parser)
     const long base = strtol(parser->at, NULL, 10);
     parser->at += digits + 1;
     if (digits > 2 || base < 2 || base > 36) {
-      fail(parser, "the base of an integer is 2 to 36");
+      fail(parser, "the base of an integer must be from 2 to 36");
       return;
     }
     read_digits(parser, negative, (int)base);
@@ -275,7 +275,7 @@ static void
 put_atom(struct parser *parser, const uint8_t *name, size_t size)
 {
   if (!holt_etf_is_atom_name(name, size)) {
-    fail(parser, "an atom is UTF-8 of at most 255 characters");
+    fail(parser, "an atom must be UTF-8 of at most 255 characters");
     return;
   }
   put_u8(parser, 118);
@@ -379,7 +379,7 @@ read_binary_byte(struct parser *parser)
   char *end;
   const long value = strtol(parser->at, &end, 10);
   if (end == parser->at || value < 0 || value > 255) {
-    fail(parser, "a byte of a binary is 0 to 255");
+    fail(parser, "a byte of a binary must be from 0 to 255");
     return 0;
   }
   parser->at = end;
@@ -388,7 +388,7 @@ read_binary_byte(struct parser *parser)
   if (sized || next_is(parser, parser->elixir ? "::" : ":")) {
     bits = strtol(parser->at, &end, 10);
     if (end == parser->at || bits < 1 || bits > 8 || value >> bits != 0) {
-      fail(parser, "the size of the last byte is 1 to 8 bits");
+      fail(parser, "the last byte must have 1 to 8 bits");
       return 0;
     }
     parser->at = end;

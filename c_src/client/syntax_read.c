@@ -114,8 +114,8 @@ read_term(struct parser *parser)
   } else if (next_is(parser, "[")) {
     read_list(parser);
   } else {
-    fail(parser, *parser->at == '\0' ? "a term is missing here"
-                                     : "no term begins like this");
+    fail(parser,
+         *parser->at == '\0' ? "a term is missing here" : "expected a term");
   }
   parser->depth--;
 }

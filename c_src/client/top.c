@@ -94,7 +94,7 @@ tell_look(const struct client *client, const struct look *look)
     tell_lines(look);
   }
   if (fflush(stdout) != 0) {
-    client_fail(EXIT_FAILURE, "cannot write what is seen");
+    client_fail(EXIT_FAILURE, "cannot write to standard output");
   }
 }
 

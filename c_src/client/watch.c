@@ -42,7 +42,7 @@ tell_changes(const struct client *client, struct holt_etf_reader *message)
     }
   }
   if (fflush(stdout) != 0) {
-    client_fail(EXIT_FAILURE, "cannot write what changes");
+    client_fail(EXIT_FAILURE, "cannot write to standard output");
   }
 }
 

@@ -16,7 +16,7 @@ set_text(struct secret *secret, const char *line)
     return "its first line is empty";
   }
   if (size > SECRET_BYTES_MAX) {
-    return "it may have at most 255 bytes";
+    return "its first line is longer than 255 bytes";
   }
   memcpy(secret->text, line, size);
   secret->text[size] = '\0';

@@ -78,7 +78,7 @@ run(const struct options *options)
 {
   struct daemon daemon = { .node = NULL };
   if (uv_loop_init(&daemon.loop) != 0) {
-    log_error("cannot make a loop");
+    log_error("cannot create the event loop");
     return EXIT_FAILED;
   }
   static const int numbers[SIGNALS] = { SIGTERM, SIGINT, SIGHUP };
@@ -100,7 +100,7 @@ run(const struct options *options)
   node_delete(daemon.node);
   const int busy = uv_loop_close(&daemon.loop);
   if (busy != 0) {
-    log_error("the loop was not empty: %s", uv_strerror(busy));
+    log_error("the event loop had open handles at exit: %s", uv_strerror(busy));
   }
   return daemon.failed || busy != 0 ? EXIT_FAILED : EXIT_OK;
 }

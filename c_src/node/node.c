@@ -336,7 +336,9 @@ on_registered(void *user, uint32_t creation)
       gossip_start(node->loop, node->options, on_gossip_heard, node);
     node->commands.gossip = node->gossip;
     if (node->gossip == NULL) {
-      on_failed(node, "cannot start gossip: no memory, or no HMAC-SHA-256");
+      on_failed(
+        node,
+        "cannot start gossip: out of memory, or OpenSSL lacks HMAC-SHA-256");
     }
   }
 }
@@ -449,7 +451,7 @@ node_start(struct node **out, uv_loop_t *loop, const struct options *options,
   (void)uv_timer_init(loop, &node->leave);
   node->leave.data = node;
   if (options->cookie_exposed) {
-    log_warning("cookie file %s can be read by others than its owner",
+    log_warning("cookie file %s can be read by others; set its mode to 600",
                 options->cookie_file);
   }
   if (options->gossip.secret_exposed) {
@@ -493,7 +495,7 @@ on_leave(uv_timer_t *timer)
     return;
   }
   if (!left) {
-    log_warning("some did not read what we had to say within %u ms",
+    log_warning("some peers did not receive the shutdown notice within %u ms",
                 NODE_LEAVE_MS);
   }
   if (node->snapshots != NULL && snapshots_are_failing(node->snapshots)) {
@@ -515,7 +517,8 @@ node_leave(struct node *node)
   for (size_t i = 0; i < node->instances_count; i++) {
     const size_t told = instance_goodbye(node->instances[i]);
     if (instance_is_typed(node->instances[i])) {
-      log_info("%s: goodbye to %zu", instance_name(node->instances[i]), told);
+      log_info("%s: leaving; notifying %zu members",
+               instance_name(node->instances[i]), told);
     }
   }
   if (node->snapshots != NULL) {

@@ -114,7 +114,7 @@ defmodule Holt.CommandTest do
   test "malformed Elixir terms are refused", c do
     for text <- [":", "{:a", "%", "%A", "%{a}", "[a:", ~S({:a, "#{b}"}), ~S(~c"\u12"), "A.b", "?"],
         flags <- [[], ["--elixir"]] do
-      assert {"holt: the key, at " <> _, 2} = holt(c, ["get", "MyApp.Map", text | flags])
+      assert {"holt: invalid key at " <> _, 2} = holt(c, ["get", "MyApp.Map", text | flags])
     end
   end
 
@@ -141,7 +141,7 @@ defmodule Holt.CommandTest do
     assert {output, 2} = holt(c, ["get", "MyApp.Map", text.(65)])
     assert output =~ "at most 64 deep"
     assert {output, 4} = holt(c, ["get", "MyApp.Map", ~s(<<"#{text.(5000)}">>)])
-    assert output =~ "key_bytes_max, which is 8192"
+    assert output =~ "key_bytes_max is 8192"
   end
 
   test "list --json runs in 8 MiB", c do

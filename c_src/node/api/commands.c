@@ -16,18 +16,16 @@
 #include "text/text.h"
 
 static const char known[] =
-  "known are {whereis, Inst, Key}, {lookup, Inst, Key}, {explain, Inst, Key}, "
-  "{get, Map, Key}, "
-  "{prefix, Inst, Binary}, {list, Inst, #{prefix, limit, from}}, {count, "
-  "Inst}, {count, Inst, Node}, {groups, Scope}, {groups, Scope, #{prefix, "
-  "limit, from}}, {group_members, Scope, Group}, {group_members, Scope, Group, "
-  "#{limit, node}}, {group_count, Scope}, {group_count, Scope, Group}, "
-  "{group_count, Scope, Group, Node}, {watch, Inst, all | {key, Key} | "
-  "{prefix, Binary}}, {unwatch, Ref}, {members, Inst}, {members, Inst, all}, "
-  "{peers, Inst}, {in_sync, Inst}, {health, Inst}, {info, Inst}, {evict, Inst, "
-  "Node | absent}, health, "
-  "metrics, metrics_text, status "
-  "and info";
+  "unknown request; expected {whereis, Inst, Key}, {lookup, Inst, Key}, "
+  "{explain, Inst, Key}, {get, Map, Key}, {prefix, Inst, Binary}, {list, Inst, "
+  "#{prefix, limit, from}}, {count, Inst}, {count, Inst, Node}, {groups, "
+  "Scope}, {groups, Scope, #{prefix, limit, from}}, {group_members, Scope, "
+  "Group}, {group_members, Scope, Group, #{limit, node}}, {group_count, "
+  "Scope}, {group_count, Scope, Group}, {group_count, Scope, Group, Node}, "
+  "{watch, Inst, all | {key, Key} | {prefix, Binary}}, {unwatch, Ref}, "
+  "{members, Inst}, {members, Inst, all}, {peers, Inst}, {in_sync, Inst}, "
+  "{health, Inst}, {info, Inst}, {evict, Inst, Node | absent}, health, "
+  "metrics, metrics_text, status and info";
 
 /* A command, on its way to its answer. */
 struct call {
@@ -67,12 +65,12 @@ read_key(struct call *call, struct holt_key *key)
   if (rv != 0) {
     char too_large[128];
     (void)snprintf(too_large, sizeof too_large,
-                   "the encoded key exceeds key_bytes_max, which is %zu; raise "
+                   "key is %zu bytes encoded; key_bytes_max is %zu; raise "
                    "it with holtd's --option",
-                   instance_key_bytes_max(call->instance));
+                   term.size, instance_key_bytes_max(call->instance));
     commands_put_error(call->writer, "bad_key",
                        rv == HOLT_ERR_TOO_LARGE ? too_large
-                                                : holt_error_text(rv));
+                                                : view_key_error(rv));
     holt_key_deinit(key);
   }
   return rv == 0;
@@ -85,7 +83,7 @@ answer_whereis(struct call *call)
   struct holt_view view;
   if (!instance_is_unique(call->instance)) {
     commands_put_error(call->writer, "not_unique",
-                       "keys of this instance are not unique: use lookup");
+                       "keys of this instance are not unique; use lookup");
   } else if (read_key(call, &key)) {
     if (holt_replica_find(instance_replica(call->instance),
                           holt_key_bytes(&key), holt_key_size(&key), &view)) {
@@ -193,7 +191,8 @@ answer_prefix(struct call *call)
     answer_later(
       call, (struct lookup_request){ .kind = LOOKUP_PREFIX, .filter = prefix });
   } else {
-    commands_put_error(call->writer, "bad_prefix", "a prefix is a binary");
+    commands_put_error(call->writer, "bad_prefix",
+                       "the prefix must be a binary");
   }
 }
 
@@ -209,8 +208,8 @@ answer_page(struct call *call, bool groups)
   if (!page_put(call->writer, &request, &call->reader)) {
     commands_put_error(
       call->writer, "bad_option",
-      "options are prefix (a binary), limit (1 to 10000), "
-      "modules (a boolean) and from (what the page before gave)");
+      "invalid option; expected prefix (a binary), limit (1 to 10000), modules "
+      "(a boolean) or from (the cursor of the previous page)");
   }
 }
 
@@ -225,8 +224,9 @@ static bool
 has_groups(struct call *call)
 {
   if (instance_is_unique(call->instance)) {
-    commands_put_error(call->writer, "no_groups",
-                       "keys of this instance are unique: it has no groups");
+    commands_put_error(
+      call->writer, "no_groups",
+      "keys of this instance are unique, so it has no groups; use list");
     return false;
   }
   return true;
@@ -275,8 +275,8 @@ answer_group_members(struct call *call)
       answer_later(call, request);
     } else {
       commands_put_error(call->writer, "bad_option",
-                         "options of group_members are limit (1 or more) and "
-                         "node (an atom)");
+                         "invalid option; group_members takes limit (1 or "
+                         "more) and node (an atom)");
     }
     holt_key_deinit(&key);
   }
@@ -329,7 +329,8 @@ read_filter(struct call *call, struct holt_key *key,
   if (term_read_atom_is(&call->reader, "prefix")) {
     request->kind = WATCH_PREFIX;
     if (!term_read_binary(&call->reader, &request->filter)) {
-      commands_put_error(call->writer, "bad_prefix", "a prefix is a binary");
+      commands_put_error(call->writer, "bad_prefix",
+                         "the prefix must be a binary");
       return false;
     }
     return true;
@@ -358,7 +359,7 @@ answer_watch(struct call *call)
   if (!term_read_tuple(&from, 2) || !term_read_term(&from, &request.pid) ||
       !term_is_pid(request.pid, &pid) || !dist_peer_owns(request.peer, &pid)) {
     commands_put_error(call->writer, "bad_caller",
-                       "who watches is a process of the node that asks");
+                       "the subscriber must be a process on the calling node");
     return;
   }
   struct holt_key key;
@@ -386,7 +387,7 @@ answer_unwatch(struct call *call)
                             : 0;
   if (number == 0) {
     commands_put_error(call->writer, "bad_reference",
-                       "that is what watch has answered");
+                       "expected a reference that watch returned");
     return;
   }
   watch_stop(&call->commands->watches, call->message->peer, number);
@@ -576,13 +577,13 @@ is_for(struct call *call, const struct command *command)
                        "wait, or give holtd --option keys=map");
   } else if (command->of == OF_MAPS) {
     commands_put_error(call->writer, "not_a_map",
-                       "that instance is not a map: it has no entries");
+                       "that instance is not a map; use lookup or list");
   } else if (kind == INSTANCE_MAP) {
     commands_put_error(call->writer, "a_map",
-                       "that instance is a map: use get, list, watch");
+                       "that instance is a map; use get, list or watch");
   } else {
     commands_put_error(call->writer, "a_supervisor",
-                       "that instance is a supervisor: use list, explain");
+                       "that instance is a supervisor; use list or explain");
   }
   return false;
 }

@@ -21,17 +21,17 @@ commands_reply(const struct caller *caller, struct term_writer *answer)
   const int error = answer->error;
   if (error != 0) {
     term_writer_deinit(answer);
-    commands_put_error(answer, holt_error_name(error),
-                       error == HOLT_ERR_TOO_LARGE
-                         ? "the answer would have more than 32 MiB: ask for "
-                           "some of it, with a limit, or in pages"
-                         : holt_error_text(error));
+    commands_put_error(
+      answer, holt_error_name(error),
+      error == HOLT_ERR_TOO_LARGE
+        ? "the reply would exceed 32 MiB; set a limit, or read it in pages"
+        : holt_error_text(error));
   }
   const int rv =
     dist_reply_taken(caller->peer, caller->process, caller->from, answer);
   if (rv != 0) {
-    log_debug("a caller on %s gets no answer: %s", dist_peer_node(caller->peer),
-              holt_error_text(rv));
+    log_debug("cannot reply to a caller on %s: %s",
+              dist_peer_node(caller->peer), holt_error_text(rv));
   }
   return rv == 0 && error == 0;
 }

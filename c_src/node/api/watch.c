@@ -440,8 +440,8 @@ watch_start(struct watches *watches, const struct watch_request *request,
   feed->count++;
   watches->count++;
   *number = ++watches->number;
-  log_debug("%s is watched from %s", instance_name(feed->instance),
-            dist_peer_node(watch->peer));
+  log_debug("%s: a process on %s started a watch",
+            instance_name(feed->instance), dist_peer_node(watch->peer));
   return 0;
 }
 

@@ -99,7 +99,7 @@ take_ration(enum log_level level, const struct timespec *now)
     state.count = 0;
     if (state.left_out > 0) {
       char text[64];
-      snprintf(text, sizeof text, "%llu lines were left out",
+      snprintf(text, sizeof text, "the rate limit suppressed %llu log lines",
                (unsigned long long)state.left_out);
       state.left_out = 0;
       write_line(LOG_LEVEL_WARNING, now, text);

@@ -25,7 +25,7 @@
 /* What holt_registry:start_link/1 takes, too. */
 #define NUMBER_MAX INT64_C(0xffffffff)
 
-#define WANTED(unit, max) unit ", a whole number from 1 to " max ", are wanted"
+#define WANTED(unit, max) "expected " unit " from 1 to " max
 #define MS_WANTED WANTED("milliseconds", "4294967295")
 #define BYTES_WANTED(max) WANTED("bytes", max)
 _Static_assert(NUMBER_MAX == 4294967295 && HOLT_MESSAGE_BYTES_LIMIT == 262144 &&
@@ -195,8 +195,8 @@ check_instance(const char *value)
   const size_t size = strlen(value);
   if (size == 0 || size > INSTANCE_NAME_BYTES_MAX ||
       !holt_etf_is_atom_name((const uint8_t *)value, size)) {
-    return "the name of an instance is an atom of 1 to 250 bytes, as text: "
-           "my_registry, or Elixir.MyApp.Names";
+    return "expected an instance name of 1 to 250 bytes, such as my_registry "
+           "or Elixir.MyApp.Names";
   }
   return NULL;
 }
@@ -222,14 +222,15 @@ check_pair(const char *pair)
   char name[OPTION_NAME_BYTES_MAX];
   const char *value;
   if (!split_pair(pair, name, &value)) {
-    return "an option of an instance looks like vouch_ms=1000";
+    return "expected NAME=VALUE, such as vouch_ms=1000";
   }
   if (strcmp(name, "keys") == 0) {
     return option_check(OPTION_KEYS, value);
   }
   const struct option_tuning *const tuning = option_tuning_find(name);
   if (tuning == NULL) {
-    return "no such option of an instance";
+    return "unknown instance option; expected keys or a replication option "
+           "such as vouch_ms";
   }
   return number_of(value, 1, (long)tuning->max) > 0 ? NULL : tuning->wanted;
 }
@@ -329,9 +330,11 @@ option_check(enum option_id option, const char *value)
   enum log_level level;
   switch (option) {
   case OPTION_NAME:
-    return is_node(value, true) ? NULL : "a node name looks like holtd@host";
+    return is_node(value, true) ? NULL
+                                : "expected a node name such as holtd@host";
   case OPTION_PEER:
-    return is_node(value, false) ? NULL : "a node name looks like a@host";
+    return is_node(value, false) ? NULL
+                                 : "expected a node name such as app@host";
   case OPTION_DIST_PORT:
     return number_of(value, 1, UINT16_MAX) > 0
              ? NULL
@@ -348,27 +351,28 @@ option_check(enum option_id option, const char *value)
   case OPTION_DATA_DIR:
   case OPTION_COOKIE_FILE:
   case OPTION_GOSSIP_SECRET_FILE:
-    return *value != '\0' ? NULL : "the name of a file is not empty";
+    return *value != '\0' ? NULL : "the path must not be empty";
   case OPTION_LISTEN:
     return split_listen(value, &from, &size, &port)
              ? NULL
-             : "an address looks like 127.0.0.1, 127.0.0.1:9100, [::1]:9100 "
-               "or :9100";
+             : "expected an address such as 127.0.0.1, localhost:9100, "
+               "[::1]:9100 or :9100";
   case OPTION_HTTP:
     return check_http(value);
   case OPTION_NET_TICKTIME_S:
     return number_of(value, TICKTIME_S_MIN, TICKTIME_S_MAX) > 0
              ? NULL
-             : "seconds, as the cluster's net_ticktime: 4 to 86400";
+             : "expected seconds from 4 to 86400, equal to the cluster's "
+               "net_ticktime";
   case OPTION_LOG_LEVEL:
     return log_level_parse(value, &level)
              ? NULL
-             : "a level is one of error, warning, info, debug";
+             : "expected error, warning, info or debug";
   case OPTION_INSTANCE:
     return check_instance(value);
   case OPTION_KEYS:
     return policy_of(value) != 0 ? NULL
-                                 : "keys are one of " POLICY_NAMES
+                                 : "expected one of " POLICY_NAMES
                                    ", as on the other members";
   case OPTION_OPTION:
     return check_pair(value);
@@ -488,10 +492,10 @@ set_pair(struct options *options, const char *pair)
   char name[OPTION_NAME_BYTES_MAX];
   const char *value;
   if (options->instances_count == options->instances_of_file) {
-    return "it follows the --instance whose option it is";
+    return "put it after the --instance that it applies to";
   }
   if (!split_pair(pair, name, &value)) {
-    return "not an option";
+    return "expected NAME=VALUE";
   }
   const struct option_tuning *const tuning = option_tuning_find(name);
   if (tuning == NULL) {

@@ -215,7 +215,8 @@ name_complete(struct options *options)
   char host[UV_MAXHOSTNAMESIZE];
   size_t size = sizeof host;
   if (uv_os_gethostname(host, &size) != 0) {
-    return name_complain(alive, "this machine has no name: say NAME@HOST");
+    return name_complain(
+      alive, "cannot read this machine's host name; use --name NAME@HOST");
   }
   if (options->short_names) {
     host[strcspn(host, ".")] = '\0';
@@ -238,17 +239,19 @@ name_fits(const struct options *options)
   const char *const host = strchr(options->name, '@') + 1;
   const bool is_long = strpbrk(host, ".:") != NULL;
   if (option_check(OPTION_NAME, options->name) != NULL) {
-    return name_complain(options->name,
-                         "together with this machine's name it is none");
+    return name_complain(
+      options->name,
+      "this machine's host name makes it invalid; use --name NAME@HOST");
   }
   if (is_long && options->short_names) {
-    return name_complain(options->name,
-                         "the host of a short name (--sname) has no dot");
+    return name_complain(
+      options->name,
+      "with --sname the host must have no dot; remove one or the other");
   }
   if (!is_long && !options->short_names) {
     return name_complain(options->name,
-                         "a long name has a dot in its host; for a cluster "
-                         "with short names say --sname");
+                         "a long name needs a dot in its host; for a cluster "
+                         "with short names, add --sname");
   }
   return true;
 }
@@ -288,7 +291,7 @@ complete(struct options *options)
     return false;
   }
   if (options->instances_count == 0) {
-    fputs("holtd: nothing to hold: say --instance NAME\n", stderr);
+    fputs("holtd: no instance is configured; add --instance NAME\n", stderr);
     return false;
   }
   if (!option_add_parts(options)) {
@@ -360,7 +363,8 @@ walk(struct options *options, int argc, char **argv, bool file_only)
     }
   }
   if (optind < argc) {
-    report("holtd", "\"%s\" is no option", argv[optind]);
+    report("holtd", "unexpected argument \"%s\"; see holtd --help",
+           argv[optind]);
     return OPTIONS_WRONG;
   }
   return OPTIONS_RUN;

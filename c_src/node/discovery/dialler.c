@@ -127,7 +127,7 @@ dial_due(uv_timer_t *timer)
     if (wanted->state == WANTED_WAITING && wanted->due_ms <= now_ms(dialler)) {
       const int rv = dist_dial(dialler->dist, wanted->node);
       if (rv == HOLT_ERR_MALFORMED) {
-        log_debug("%s is not to be dialled", wanted->node);
+        log_debug("not dialling %s: invalid node name", wanted->node);
         forget(dialler, link);
         continue;
       }
@@ -158,8 +158,9 @@ dialler_want(struct dialler *dialler, struct term_slice node, bool always)
     return;
   }
   if (!always && dialler->learned >= DIALLER_LEARNED_MAX) {
-    log_warning("not dialling %.*s: we were told of %u nodes already",
-                (int)node.size, (const char *)node.bytes, DIALLER_LEARNED_MAX);
+    log_warning(
+      "not dialling %.*s: the limit of %u discovered nodes is reached",
+      (int)node.size, (const char *)node.bytes, DIALLER_LEARNED_MAX);
     return;
   }
   const size_t size = sizeof(struct wanted) + node.size + 1;
@@ -238,7 +239,7 @@ dialler_failed(struct dialler *dialler, const char *node, const char *reason)
   wanted->told = true;
   if (!wanted->always &&
       now_ms(dialler) - wanted->failing_since_ms >= DIALLER_GIVE_UP_MS) {
-    log_info("giving up on %s", node);
+    log_info("giving up on %s: unreachable for 10 minutes", node);
     forget(dialler, link);
   } else {
     postpone(dialler, wanted);

@@ -116,8 +116,9 @@ read_frames(struct connection *connection, struct term_slice *input)
     }
     if (rv < 0) {
       connection->frame_refused = true;
-      lose(connection, rv == HOLT_ERR_NOMEM ? "out of memory for its frame"
-                                            : "its frame is too large");
+      lose(connection, rv == HOLT_ERR_NOMEM
+                         ? "out of memory for its frame"
+                         : "it sent a frame that is too large");
       return;
     }
     host->frame(connection, frame);

@@ -113,8 +113,8 @@ timeout_reason(const struct dial *dial)
       tls_stream_is_unanswered(&dial->peer->connection.tls)) {
     return TLS_STREAM_UNANSWERED;
   }
-  return dial->yielded ? "it called us, and did not succeed"
-                       : "it took too long";
+  return dial->yielded ? "its simultaneous connection attempt failed"
+                       : "the connection attempt timed out";
 }
 
 void
@@ -220,7 +220,7 @@ on_resolved(uv_getaddrinfo_t *resolve, int status, struct addrinfo *found)
   }
   if (found->ai_addrlen > sizeof dial->address) {
     uv_freeaddrinfo(found);
-    fail(dial, "its address is of no kind we know");
+    fail(dial, "its address is neither IPv4 nor IPv6");
     return;
   }
   memcpy(&dial->address, found->ai_addr, found->ai_addrlen);

@@ -147,10 +147,12 @@ watch_peer(struct dist_peer *peer, uint64_t now_ms)
   connection_watch(connection, now_ms);
   if (now_ms - connection->in_ms > limit_ms) {
     dist->counters.slow_peers++;
-    peer_drop(peer, "no sign of life");
+    peer_drop(
+      peer,
+      "it was silent for longer than the tick time; check --net-ticktime-s");
   } else if (now_ms - connection->progress_ms > limit_ms) {
     dist->counters.slow_peers++;
-    peer_drop(peer, "it does not read");
+    peer_drop(peer, "it has read nothing for longer than the tick time");
   } else if (is_tick_due(connection, now_ms, tick_ms)) {
     static const uint8_t tick[4];
     connection->tick_ms = now_ms;
@@ -187,7 +189,7 @@ on_timer(uv_timer_t *timer)
     struct dist_peer *peer = list_thing(link, struct dist_peer, link);
     peer->since_ms = credit(peer->since_ms, credit_ms, now_ms);
     if (now_ms - peer->since_ms > dist->config.handshake_timeout_ms) {
-      peer_drop(peer, "the handshake took too long");
+      peer_drop(peer, "the handshake timed out");
     }
   }
   list_each(peer_link, &dist->peers)
@@ -322,7 +324,7 @@ drop_all(struct list *list)
   while (!list_is_empty(list)) {
     struct dist_peer *peer = list_thing(list->next, struct dist_peer, link);
     connection_flush(&peer->connection);
-    peer_drop(peer, "we are going down");
+    peer_drop(peer, "the daemon is stopping");
   }
 }
 

@@ -109,8 +109,7 @@ on_taken(struct epmd *epmd, unsigned result)
     return;
   }
   if (epmd->taken == 1 || epmd->taken == EPMD_TAKEN_TRIES) {
-    log_warning("epmd: does not take the name %s (result %u)", epmd->name,
-                result);
+    log_warning("epmd: refused the name %s (result %u)", epmd->name, result);
   }
   hang_up(epmd);
 }
@@ -282,18 +281,18 @@ on_lookup_read(uv_stream_t *stream, ssize_t size, const uv_buf_t *buf)
   struct epmd_lookup *lookup = stream->data;
   (void)buf;
   if (size < 0) {
-    answer(lookup, 0, "its epmd gives no answer");
+    answer(lookup, 0, "its epmd did not answer");
     return;
   }
   lookup->answer_size += (size_t)size;
   const uint8_t *bytes = lookup->answer;
   if (lookup->answer_size >= 1 && bytes[0] != PORT2_ANSWER) {
-    answer(lookup, 0, "what is on its epmd's port is no epmd");
+    answer(lookup, 0, "the program on its epmd port is not epmd");
   } else if (lookup->answer_size >= 2 && bytes[1] != 0) {
-    answer(lookup, 0, "its epmd does not know it");
+    answer(lookup, 0, "it is not registered with epmd on its host");
   } else if (lookup->answer_size >= 4) {
     const uint16_t port = load_u16(bytes + 2);
-    answer(lookup, port, port == 0 ? "its epmd gives no port" : NULL);
+    answer(lookup, port, port == 0 ? "its epmd returned no port" : NULL);
   }
 }
 
@@ -324,7 +323,7 @@ on_lookup_connect(uv_connect_t *connect, int status)
     status = uv_write(&lookup->write, stream, &buf, 1, on_lookup_write);
   }
   if (status != 0) {
-    answer(lookup, 0, "there is no epmd on its machine");
+    answer(lookup, 0, "epmd is not running on its host");
   }
 }
 

@@ -179,11 +179,11 @@ static const char *
 flags_lack(uint64_t flags)
 {
   if ((flags & FLAG_NAME_ME) != 0) {
-    return "it asks for a name, and we give none";
+    return "it asked for a dynamic node name, which holtd does not assign";
   }
   if ((flags & FLAG_MANDATORY_25) == 0 &&
       (flags & FLAGS_NEEDED) != FLAGS_NEEDED) {
-    return "it is too old: OTP 23 is the oldest that will do";
+    return "its handshake is too old; OTP 23 or later is required";
   }
   return NULL;
 }
@@ -196,10 +196,11 @@ read_name(struct handshake *handshake, const uint8_t *bytes, size_t size)
 {
   if (bytes[0] == 'n') {
     return refuse(handshake,
-                  "it is too old: OTP 23 is the oldest that will do");
+                  "its handshake is too old; OTP 23 or later is required");
   }
   if (bytes[0] != 'N' || size < 15) {
-    return refuse(handshake, "it does not speak this protocol");
+    return refuse(handshake,
+                  "it does not speak the Erlang distribution protocol");
   }
   handshake->flags = load_u64(bytes + 1);
   handshake->creation = load_u32(bytes + 9);
@@ -207,14 +208,14 @@ read_name(struct handshake *handshake, const uint8_t *bytes, size_t size)
   const uint8_t *name = bytes + 15;
   /* What comes after the name is for the future. */
   if (name_size > size - 15) {
-    return refuse(handshake, "its name is cut off");
+    return refuse(handshake, "its handshake is truncated");
   }
   const char *lack = flags_lack(handshake->flags);
   if (lack != NULL) {
     return refuse(handshake, lack);
   }
   if (!handshake_is_name(name, name_size)) {
-    return refuse(handshake, "it has no name that a node can have");
+    return refuse(handshake, "its node name is invalid");
   }
   memcpy(handshake->name, name, name_size);
   handshake->name[name_size] = 0;
@@ -244,7 +245,7 @@ handshake_decide(struct handshake *handshake, enum handshake_decision decision,
     return end(handshake, HANDSHAKE_YIELD);
   case HANDSHAKE_NOT_ALLOWED:
     put_status(handshake, out, "not_allowed");
-    return refuse(handshake, "it is not allowed to be here");
+    return refuse(handshake, "it has the same node name as this daemon");
   }
   put_challenge(handshake, out);
   return go_on(handshake, HANDSHAKE_REPLY_DUE);
@@ -266,7 +267,8 @@ read_reply(struct handshake *handshake, const uint8_t *bytes, size_t size,
            struct term_writer *out)
 {
   if (bytes[0] != 'r' || size != 5 + HANDSHAKE_DIGEST_BYTES) {
-    return refuse(handshake, "it does not speak this protocol");
+    return refuse(handshake,
+                  "it does not speak the Erlang distribution protocol");
   }
   if (!digest_is(handshake, bytes + 5)) {
     handshake->wrong_cookie = true;
@@ -298,9 +300,11 @@ read_status(struct handshake *handshake, struct term_slice packet)
     return HANDSHAKE_ALIVE;
   }
   if (term_slice_is(packet, "snot_allowed")) {
-    return refuse(handshake, "it does not allow us");
+    return refuse(handshake,
+                  "it refused the connection; check its list of allowed nodes");
   }
-  return refuse(handshake, "it does not speak this protocol");
+  return refuse(handshake,
+                "it does not speak the Erlang distribution protocol");
 }
 
 enum handshake_step
@@ -321,7 +325,8 @@ read_challenge(struct handshake *handshake, const uint8_t *bytes, size_t size,
                struct term_writer *out)
 {
   if (bytes[0] != 'N' || size < 19 || load_u16(bytes + 17) > size - 19) {
-    return refuse(handshake, "it does not speak this protocol");
+    return refuse(handshake,
+                  "it does not speak the Erlang distribution protocol");
   }
   handshake->flags = load_u64(bytes + 1);
   handshake->creation = load_u32(bytes + 13);
@@ -331,7 +336,9 @@ read_challenge(struct handshake *handshake, const uint8_t *bytes, size_t size,
   }
   if (!term_slice_equal(term_slice(bytes + 19, load_u16(bytes + 17)),
                         term_slice(handshake->name, handshake->name_size))) {
-    return refuse(handshake, "another node answers there");
+    return refuse(
+      handshake,
+      "a node with another name answered; check the exact node name");
   }
   uint8_t answer[HANDSHAKE_DIGEST_BYTES];
   digest(handshake->self, load_u32(bytes + 9), answer);
@@ -346,7 +353,8 @@ static enum handshake_step
 read_ack(struct handshake *handshake, const uint8_t *bytes, size_t size)
 {
   if (bytes[0] != 'a' || size != 1 + HANDSHAKE_DIGEST_BYTES) {
-    return refuse(handshake, "it does not speak this protocol");
+    return refuse(handshake,
+                  "it does not speak the Erlang distribution protocol");
   }
   if (!digest_is(handshake, bytes + 1)) {
     handshake->wrong_cookie = true;
@@ -362,7 +370,8 @@ handshake_packet(struct handshake *handshake, struct term_slice packet,
   const uint8_t *bytes = packet.bytes;
   const size_t size = packet.size;
   if (size == 0) {
-    return refuse(handshake, "it does not speak this protocol");
+    return refuse(handshake,
+                  "it does not speak the Erlang distribution protocol");
   }
   switch (handshake->state) {
   case HANDSHAKE_NAME_DUE:
@@ -382,5 +391,5 @@ handshake_packet(struct handshake *handshake, struct term_slice packet,
   case HANDSHAKE_OVER:
     break;
   }
-  return refuse(handshake, "it speaks out of turn");
+  return refuse(handshake, "it sent an unexpected handshake message");
 }

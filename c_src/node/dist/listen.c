@@ -29,13 +29,14 @@ drop_a_stranger(struct dist *dist)
   {
     struct dist_peer *peer = list_thing(link, struct dist_peer, link);
     if (peer->handshake.state == HANDSHAKE_NAME_DUE) {
-      peer_drop(peer, "silent, and others are waiting");
+      peer_drop(peer,
+                "too many handshakes are pending, and it had sent nothing");
       return;
     }
   }
   if (!list_is_empty(&dist->strangers)) {
     peer_drop(list_thing(dist->strangers.next, struct dist_peer, link),
-              "slow, and others are waiting");
+              "too many handshakes are pending, and it was the oldest");
   }
 }
 
@@ -48,7 +49,7 @@ on_caller(uv_stream_t *listener, int status)
   }
   if (status < 0) {
     /* Descriptors, mostly.  Strangers have some of them. */
-    log_error("cannot take a caller: %s", uv_strerror(status));
+    log_error("cannot accept a connection: %s", uv_strerror(status));
     drop_a_stranger(dist);
     return;
   }
@@ -58,7 +59,7 @@ on_caller(uv_stream_t *listener, int status)
   struct dist_peer *peer = peer_new(dist, NULL);
   if (peer == NULL) {
     /* libuv tells of no other caller before this one is taken: later. */
-    log_error("cannot take a caller: out of memory");
+    log_error("cannot accept a connection: out of memory");
     drop_a_stranger(dist);
     dist->caller_waits = true;
     return;
@@ -69,7 +70,7 @@ on_caller(uv_stream_t *listener, int status)
   if (rv != 0) {
     peer_drop(peer, uv_strerror(rv));
   } else if (dist->self.creation == 0) {
-    peer_drop(peer, "we are not registered yet");
+    peer_drop(peer, "the daemon is not registered with epmd yet");
   }
 }
 

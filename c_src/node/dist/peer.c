@@ -19,7 +19,8 @@ peer_of(struct connection *connection)
 const char *
 peer_label(const struct dist_peer *peer)
 {
-  return peer->handshake.name_size == 0 ? "a stranger" : peer->handshake.name;
+  return peer->handshake.name_size == 0 ? "an unidentified peer"
+                                        : peer->handshake.name;
 }
 
 /* Those that cannot be watched are no nodes that stay: they come to ask. */
@@ -142,7 +143,8 @@ peer_on_lost(struct connection *connection, const char *reason)
     log_refusal(peer);
   } else if (peer->handshake.state == HANDSHAKE_ACK_DUE) {
     /* It does not say so, but our answer is all that it can have disliked. */
-    peer->handshake.reason = "it hung up on our answer: wrong cookie?";
+    peer->handshake.reason = "it closed the connection during authentication, "
+                             "which suggests a wrong cookie";
     log_warning("no connection with %s: %s", peer_label(peer),
                 peer->handshake.reason);
     reason = peer->handshake.reason;
@@ -208,8 +210,8 @@ come_up(struct dist_peer *peer)
   frame_reader_change(&peer->connection.in, PREFIX_UP,
                       dist->config.frame_bytes_max);
   dist->counters.up++;
-  log_write(peer_level(peer), "%s is up, called by %s", peer_label(peer),
-            by_us ? "us" : "it");
+  log_write(peer_level(peer), "%s is up (%s connection)", peer_label(peer),
+            by_us ? "outgoing" : "incoming");
   peer->told_up = true;
   if (dist->config.handlers->up != NULL) {
     dist->config.handlers->up(dist->config.user, peer);

@@ -44,7 +44,7 @@ finish_head(struct dist_peer *peer, uint64_t size)
   if (queued > 0 &&
       queued + dist->writer.size + size > dist->config.queue_hard_bytes) {
     dist->counters.slow_peers++;
-    peer_drop(peer, "it does not read, and too much waits for it");
+    peer_drop(peer, "it is not reading, and its send queue is full");
     return HOLT_ERR_DEAD;
   }
   return 0;

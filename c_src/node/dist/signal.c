@@ -208,9 +208,9 @@ static void
 on_broken(struct dist_peer *peer, const struct control *control, int error)
 {
   peer->dist->counters.broken_peers++;
-  log_warning("%s sent what it should not: operation %u: %s", peer_label(peer),
-              control->number, holt_error_text(error));
-  peer_drop(peer, "it broke the protocol");
+  log_warning("%s sent an invalid control message (operation %u): %s",
+              peer_label(peer), control->number, holt_error_text(error));
+  peer_drop(peer, "it violated the distribution protocol");
 }
 
 void

@@ -119,7 +119,7 @@ tls_stream_decrypt(struct tls_stream *stream, uint8_t *bytes, size_t *size)
   const int error = SSL_get_error(stream->ssl, 0);
   const bool collected = collect(stream);
   if (error == SSL_ERROR_WANT_READ) {
-    return collected ? NULL : "no room for TLS records";
+    return collected ? NULL : "its TLS send buffer is full";
   }
   return error == SSL_ERROR_ZERO_RETURN
            ? "connection closed"

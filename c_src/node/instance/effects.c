@@ -124,11 +124,12 @@ static void
 tell_news(const struct instance *instance, const struct holt_effect *effect)
 {
   static const char *const words[] = {
-    [HOLT_NEWS_SUSPECT] = "is lost: the others are asked",
-    [HOLT_NEWS_ABSENT] = "is absent: nobody reaches it",
-    [HOLT_NEWS_PAUSED] = "pauses",
+    [HOLT_NEWS_SUSPECT] =
+      "is disconnected; asking the other members to probe it",
+    [HOLT_NEWS_ABSENT] = "is unreachable from all connected members",
+    [HOLT_NEWS_PAUSED] = "is paused",
     [HOLT_NEWS_BACK] = "is back",
-    [HOLT_NEWS_REPAIRED] = "has been copied anew",
+    [HOLT_NEWS_REPAIRED] = "has been resynchronized",
   };
   const char *const word =
     effect->news <= HOLT_NEWS_REPAIRED ? words[effect->news] : NULL;

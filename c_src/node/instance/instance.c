@@ -450,7 +450,8 @@ instance_monitor_down(struct instance *instance, struct dist_peer *peer,
     link_part(instance, link);
     return;
   }
-  log_info("%s on %s is missing", instance->name, dist_peer_node(peer));
+  log_info("%s on %s lost its replica process; waiting for a restart",
+           instance->name, dist_peer_node(peer));
   const struct holt_time time = instance_now(instance);
   inbox_finish(&instance->inbox, &time);
   if (link->known) {
@@ -481,7 +482,7 @@ link_bind(struct instance *instance, struct link *link, struct term_slice pid)
   }
   link->pid = copy;
   link->pid_size = pid.size;
-  log_info("%s on %s takes part", instance->name, dist_peer_node(link->node));
+  log_info("%s on %s joined", instance->name, dist_peer_node(link->node));
 }
 
 /*--------------------------------------------------------------------
@@ -557,7 +558,7 @@ hear_roll(struct instance *instance, struct dist_peer *peer,
 {
   const enum roll_news news = roll_take(&instance->roll, term);
   if (news == ROLL_NEW) {
-    log_info("%s: who may take part has changed", instance->name);
+    log_info("%s: the member list has changed", instance->name);
     keep_to_roll(instance, peer);
   }
   return news != ROLL_WRONG;

@@ -218,7 +218,7 @@ replicates({Host, Args}, {DaemonHost, Flags}) ->
         [ok = holt_crdt:put(m, Key, Value) || {Key, Value} <- Entries()]
     end),
     Caller = daemon(DaemonHost, ["--peer", atom_to_list(Node) | Flags]),
-    holt_daemon:await_line("is up, called by us", Caller),
+    holt_daemon:await_line("is up .outgoing", Caller),
     holt_ct:wait_until(fun() -> holt(Caller, ["count", "m" | Flags]) =:= {0, "1000\n"} end),
     holt_daemon:stop(Caller),
     Called = daemon(DaemonHost, Flags),

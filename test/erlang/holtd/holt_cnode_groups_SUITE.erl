@@ -192,7 +192,7 @@ command_line_tells_of_groups(Config) ->
     {0, "{\"groups\":[{\"group\":\"" ++ _} = Holt(["--json"]),
     ?assertEqual({1, ""}, Holt(["nobody"])),
     ?assertEqual({1, "{\"members\":[],\"count\":0}\n"}, Holt(["nobody", "--json"])),
-    ?assertMatch({2, "holt: the key, at" ++ _}, Holt(["{room"])),
+    ?assertMatch({2, "holt: invalid key at" ++ _}, Holt(["{room"])),
     ?assertMatch({2, _}, Holt(["a", "b"])),
     ?assertMatch({4, _}, holt(Config, Daemon, ["groups", "another"])),
     holt_ct:call(A, holt_ct, kill, [One]),

@@ -45,7 +45,8 @@ it_comes_later(void)
   net_epmd_start(&net);
   UNTIL(&net, node.registered == 1);
   UNTIL(&net, node.dial_fails == 1);
-  CU_ASSERT_STRING_EQUAL(node.reason, "its epmd does not know it");
+  CU_ASSERT_STRING_EQUAL(node.reason,
+                         "it is not registered with epmd on its host");
   net_node_stop(&net, &node);
   net_deinit(&net);
 }
@@ -128,18 +129,20 @@ lookups_fail_in_words(void)
   node.config.handshake_timeout_ms = 600;
   CU_ASSERT_EQUAL_FATAL(net_node_start(&node), 0);
   UNTIL(&net, node.registered == 1);
-  dial_and_expect(&net, &node, "b@127.0.0.1", "its epmd does not know it");
+  dial_and_expect(&net, &node, "b@127.0.0.1",
+                  "it is not registered with epmd on its host");
   net.mood = NET_EPMD_GARBAGE;
   dial_and_expect(&net, &node, "b@127.0.0.1",
-                  "what is on its epmd's port is no epmd");
+                  "the program on its epmd port is not epmd");
   net.mood = NET_EPMD_SILENT;
-  dial_and_expect(&net, &node, "b@127.0.0.1", "it took too long");
+  dial_and_expect(&net, &node, "b@127.0.0.1",
+                  "the connection attempt timed out");
   net.mood = NET_EPMD_WELL;
   net_epmd_add(&net, "zero", 0);
-  dial_and_expect(&net, &node, "zero@127.0.0.1", "its epmd gives no port");
+  dial_and_expect(&net, &node, "zero@127.0.0.1", "its epmd returned no port");
   net_epmd_stop(&net);
   dial_and_expect(&net, &node, "b@127.0.0.1",
-                  "there is no epmd on its machine");
+                  "epmd is not running on its host");
   CU_ASSERT_EQUAL(dist_dial(node.dist, "a@127.0.0.1"), HOLT_ERR_MALFORMED);
   CU_ASSERT_EQUAL(dist_dial(node.dist, "nowhere"), HOLT_ERR_MALFORMED);
   net_node_stop(&net, &node);

@@ -238,7 +238,7 @@ a_deaf_peer_is_busy_then_dropped(void)
   CU_ASSERT_EQUAL(one.a.downs, 0);
   UNTIL(&one.net, one.a.downs == 1);
   CU_ASSERT_STRING_EQUAL(one.a.reason,
-                         "it does not read, and too much waits for it");
+                         "it is not reading, and its send queue is full");
   CU_ASSERT_EQUAL(counters(&one).slow_peers, 1);
   close(fd);
   one_deinit(&one);
@@ -292,7 +292,8 @@ a_deaf_peer_that_ticks_is_dropped(void)
   while (one.a.downs == 0 && net_turn(&one.net)) {
     (void)send(fd, "\0\0\0\0", 4, MSG_DONTWAIT | MSG_NOSIGNAL);
   }
-  CU_ASSERT_STRING_EQUAL(one.a.reason, "it does not read");
+  CU_ASSERT_STRING_EQUAL(one.a.reason,
+                         "it has read nothing for longer than the tick time");
   close(fd);
   one_deinit(&one);
 }
@@ -354,7 +355,9 @@ silence_ends_a_connection_and_ticks_keep_it(void)
   const uint64_t silent_ms = uv_now(&one.net.loop);
   UNTIL(&one.net, one.a.downs == 1);
   CU_ASSERT(uv_now(&one.net.loop) - silent_ms >= 200);
-  CU_ASSERT_STRING_EQUAL(one.a.reason, "no sign of life");
+  CU_ASSERT_STRING_EQUAL(
+    one.a.reason,
+    "it was silent for longer than the tick time; check --net-ticktime-s");
   close(fd);
   one_deinit(&one);
 }
@@ -405,21 +408,24 @@ dials_fail_in_words(void)
   close(fd);
   UNTIL(&one.net, one.a.dial_fails == 1);
   CU_ASSERT_STRING_EQUAL(one.a.reason,
-                         "it hung up on our answer: wrong cookie?");
+                         "it closed the connection during authentication, "
+                         "which suggests a wrong cookie");
   fd = dial_to(&one, listener, NET_COOKIE, HANDSHAKE_NOT_ALLOWED, false);
   UNTIL(&one.net, one.a.dial_fails == 2);
-  CU_ASSERT_STRING_EQUAL(one.a.reason, "it does not allow us");
+  CU_ASSERT_STRING_EQUAL(
+    one.a.reason, "it refused the connection; check its list of allowed nodes");
   close(fd);
   /* It says that it calls us, and does not. */
   fd = dial_to(&one, listener, NET_COOKIE, HANDSHAKE_NOK, false);
   UNTIL(&one.net, one.a.dial_fails == 3);
-  CU_ASSERT_STRING_EQUAL(one.a.reason, "it called us, and did not succeed");
+  CU_ASSERT_STRING_EQUAL(one.a.reason,
+                         "its simultaneous connection attempt failed");
   close(fd);
   /* It takes the call and says nothing. */
   CU_ASSERT_EQUAL(dist_dial(one.a.dist, Z), 0);
   fd = net_take(&one.net, listener);
   UNTIL(&one.net, one.a.dial_fails == 4);
-  CU_ASSERT_STRING_EQUAL(one.a.reason, "it took too long");
+  CU_ASSERT_STRING_EQUAL(one.a.reason, "the connection attempt timed out");
   close(fd);
   close(listener);
   CU_ASSERT_EQUAL(dist_dial(one.a.dist, Z), 0);
@@ -455,7 +461,9 @@ we_know_whom_we_called(void)
   const int fd = net_take(&one.net, listener);
   CU_ASSERT(!net_answer(&one.net, fd, "y@127.0.0.1", NET_COOKIE, HANDSHAKE_OK));
   UNTIL(&one.net, one.a.dial_fails == 1);
-  CU_ASSERT_STRING_EQUAL(one.a.reason, "another node answers there");
+  CU_ASSERT_STRING_EQUAL(
+    one.a.reason,
+    "a node with another name answered; check the exact node name");
   close(fd);
   close(listener);
   one_deinit(&one);

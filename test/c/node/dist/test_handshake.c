@@ -281,7 +281,9 @@ another_node_answers(void)
   handshake_decide(&pair.called, HANDSHAKE_OK, &pair.to_caller);
   to_caller(&pair);
   CU_ASSERT_EQUAL(to_caller(&pair), HANDSHAKE_REFUSED);
-  CU_ASSERT_STRING_EQUAL(pair.caller.reason, "another node answers there");
+  CU_ASSERT_STRING_EQUAL(
+    pair.caller.reason,
+    "a node with another name answered; check the exact node name");
   CU_ASSERT_EQUAL(pair.to_called.size, 0);
   pair_deinit(&pair);
 }
