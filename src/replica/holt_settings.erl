@@ -2,20 +2,19 @@
 %% @private
 %% @doc Sends holtd the options of an instance that it has to respect.
 %%
-%% The daemon needs the quorum for its health report, and the quorum and `owner_only' for the names
-%% of C programs.
+%% The daemon needs the quorum for its health report and for the names of C programs.
 -module(holt_settings).
 
 -export([new/1, send/4]).
 
 -export_type([settings/0]).
 
--opaque settings() :: #{quorum := majority | non_neg_integer(), owner_only := boolean()}.
+-opaque settings() :: #{quorum := majority | non_neg_integer()}.
 
 %% @doc Extracts the settings from an instance's options.
 -spec new(holt_options:config()) -> settings().
 new(Config) ->
-    #{quorum => quorum(Config), owner_only => maps:get(owner_only, Config, false)}.
+    #{quorum => quorum(Config)}.
 
 -spec quorum(map()) -> majority | non_neg_integer().
 quorum(#{children := #{distribution := uniform_quorum}}) -> majority;

@@ -873,12 +873,6 @@ instance_has_quorum(const struct instance *instance)
 }
 
 bool
-instance_is_owner_only(const struct instance *instance)
-{
-  return instance->settings.owner_only;
-}
-
-bool
 instance_is_typed(const struct instance *instance)
 {
   return instance->is_typed;

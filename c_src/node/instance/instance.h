@@ -101,7 +101,6 @@ struct holt_replica *instance_edit(struct instance *instance);
 bool instance_is_loading(struct instance *instance);
 /* By the options of the BEAM members; see settings.h. */
 bool instance_has_quorum(const struct instance *instance);
-bool instance_is_owner_only(const struct instance *instance);
 /* Until its type is known, an instance is an empty registry without peers. */
 bool instance_is_typed(const struct instance *instance);
 bool instance_is_unique(const struct instance *instance);

@@ -14,9 +14,6 @@ read_pair(struct settings *settings, struct holt_etf_reader *reader)
     settings->majority = term_is_atom(value, "majority");
     return settings->majority || term_read_uint(&number, &settings->quorum);
   }
-  if (term_is_atom(key, "owner_only")) {
-    settings->owner_only = term_is_atom(value, "true");
-  }
   return !term_is_atom(key, "listed") ||
          term_read_uint(&number, &settings->listed);
 }

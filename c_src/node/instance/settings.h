@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The options that the BEAM members of an instance run with, as they send them
+/* The quorum that the BEAM members of an instance run with, as they send it
  * in {holt_settings, Map}. */
 #ifndef HOLT_NODE_SETTINGS_H
 #define HOLT_NODE_SETTINGS_H
@@ -8,12 +8,11 @@
 
 #include "base/term.h"
 
-/* Zeroed, there is no quorum and no restriction. */
+/* Zeroed, there is no quorum. */
 struct settings {
   bool majority;   /* The quorum is a majority, */
   uint64_t quorum; /* or else this many members. */
   uint64_t listed; /* The size of the member list; 0 without one. */
-  bool owner_only;
 };
 
 /* Reads the map, skipping unknown keys.  A failure changes nothing. */

@@ -117,7 +117,7 @@ serve_claim(struct call *call, const struct holt_key *key)
 }
 
 /*--------------------------------------------------------------------
- * {unregister, Key, Caller} */
+ * {unregister, Key, Caller}; the caller's node has enforced owner_only */
 
 static bool
 serve_unregister(struct call *call, const struct holt_key *key)
@@ -131,10 +131,6 @@ serve_unregister(struct call *call, const struct holt_key *key)
   if (instance_is_unique(call->instance) &&
       holt_replica_find(instance_edit(call->instance), holt_key_bytes(key),
                         holt_key_size(key), &holder)) {
-    if (instance_is_owner_only(call->instance)) {
-      put_pair(call, "error", "not_owner");
-      return true;
-    }
     if (!holder.local) {
       put_pair(call, "remote", NULL);
       term_put_atom_bytes(&call->answer, holder.node, holder.node_size);

@@ -19,6 +19,8 @@ groups() ->
             watch_outlives_the_tick_time,
             lost_quorum_is_reported_and_evicted,
             no_vote_leaves_the_quorum_alone,
+            no_vote_outlives_all_voters,
+            no_vote_warns_of_a_member_list,
             snapshots_are_rewritten,
             unsynced_answers_warn,
             configuration_is_checked,
@@ -132,6 +134,35 @@ no_vote_leaves_the_quorum_alone(Config) ->
         lists:foreach(fun holt_test_daemon:kill/1, Daemons),
         holt_ct_daemon:members(Nodes, sup, []),
         ?assertMatch({ok, _}, call(A, holt_supervisor, start_child, [sup, holt_ct_child:spec(1)]))
+    end).
+
+no_vote_outlives_all_voters(Config) ->
+    Daemon = daemon("sup", [], ["--no-vote"], Config),
+    Holtd = holt_test_daemon:node_of(Daemon),
+    [
+        with_nodes(1, [supervisor(sup, uniform_quorum)], fun([A]) ->
+            true = call(A, net_kernel, connect_node, [Holtd]),
+            await(0, "ready", Daemon, ["health"], Config),
+            await_voters(A, sup, 1),
+            {ok, _} = call(A, holt_supervisor, start_child, [sup, holt_ct_child:spec(N)]),
+            AllRun = lists:concat(["^(.*running.*\n){", N, "}$"]),
+            await(0, AllRun, Daemon, ["list", "sup"], Config),
+            ok = call(A, supervisor, terminate_child, [kernel_safe_sup, sup]),
+            await(1, "no_peers", Daemon, ["health"], Config)
+        end)
+     || N <- [1, 2]
+    ],
+    holt_daemon:stop(Daemon).
+
+no_vote_warns_of_a_member_list(Config) ->
+    with_nodes(1, [holt_registry:child_spec(#{name => reg, quorum => majority})], fun([A]) ->
+        Daemon = daemon("reg", [A], ["--no-vote"], Config),
+        await(0, "ready", Daemon, ["health"], Config),
+        Members = [{reg, A}, {reg, holt_test_daemon:node_of(Daemon)}],
+        ok = call(A, holt_cluster, set_members, [reg, Members]),
+        holt_daemon:await_line("warning.* reg needs a majority of its member list", Daemon),
+        await(1, "no_quorum", Daemon, ["health"], Config),
+        holt_daemon:stop(Daemon)
     end).
 
 snapshots_are_rewritten(Config) ->

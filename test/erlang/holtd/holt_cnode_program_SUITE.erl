@@ -205,6 +205,8 @@ others_change_its_names(Config) ->
         ?assertMatch({ok, Pid, _}, run(C, whereis, Reg, server)),
         ok = call(A, holt_registry, give_away, [Reg, key, Server]),
         ?assertEqual({conflict, {atom_to_list(Reg), key}, Server}, next(C)),
+        Update = [Reg, server, Pid, fun(_) -> 2 end],
+        ?assertEqual({error, unsupported}, call(A, holt_registry, update_value, Update)),
         ok = call(B, holt_registry, unregister_key, [Reg, server]),
         expect(not_found, "no process", run(C, whereis, Reg, server))
     end).
