@@ -79,13 +79,14 @@ defmodule Holt.ManualTest do
     assert Enum.reject(messages, &String.contains?(source, &1)) == []
   end
 
-  test "the troubleshooting guide covers every warning and error that the library logs" do
+  test "the troubleshooting guide covers every warning and error that is logged" do
     source = String.replace(sources("src/**/*.erl"), ~r/"\s+"/, "")
     calls = ~r/(?:\?LOG_(?:WARNING|ERROR)\(|\w\((?:warning|error),[\w\s,]+)\s*"([^"]+)",/
-    logged = captures(calls, source)
+    daemon = String.replace(sources("c_src/node/**/*.c"), ~r/"\s+"/, "")
+    logged = captures(calls, source) ++ captures(~r/log_(?:warning|error)\(\s*"([^"]+)"/, daemon)
     known = row_names(section("docs/guides/troubleshooting.md", "Log messages"))
     assert length(logged) > 10
-    assert Enum.reject(logged, &String.contains?(&1, known)) == []
+    assert Enum.reject(logged -- ["%s"], &String.contains?(&1, known)) == []
   end
 
   defp sources(glob), do: Enum.map_join(files(glob), &read/1)
