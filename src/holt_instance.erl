@@ -349,7 +349,7 @@ module_of(events) -> holt_events;
 module_of(telemetry) -> holt_telemetry;
 module_of(listener) -> holt_listener;
 module_of(diffs) -> holt_diffs;
-module_of(children) -> holt_children;
+module_of(children) -> holt_scheduler;
 module_of(courier) -> holt_courier;
 module_of(import) -> holt_import;
 module_of(_Nested) -> ?MODULE.
@@ -373,6 +373,7 @@ start_child(Id, #data{config = #{name := Name} = Config, children = Children} = 
     Started =
         case Id of
             replica -> holt_replica:start_link(kind(Config), Config);
+            children -> holt_children:start_link(Config);
             meta -> start_nested(holt_options:of_meta(holt_meta:name(Name), Config));
             _ when Id =:= groups; Id =:= processes -> start_nested(part(Id, Config));
             _ -> (module_of(Id)):start_link(Config)

@@ -207,8 +207,7 @@ registered(Instance) ->
 %% moment.
 -spec send(instance(), name(), Message :: term()) -> ok.
 send(Instance, Name, Message) ->
-    _ = [Pid ! Message || Pid <- [holt_nif:whereis(Instance, Name)], is_pid(Pid)],
-    ok.
+    holt_outbox:send({named, holt_parts:supervisor(Instance), Instance, Name}, Message).
 
 %% @doc Sends a cast to `Name' and returns `ok'. It is dropped if the name has no process at this
 %% moment.
@@ -304,7 +303,7 @@ rebalance(Instance, Mode, Options) ->
 %% Call it before stopping a local supervisor that such processes run under. Returns `ok'.
 -spec drain(instance()) -> ok.
 drain(Instance) ->
-    ?WITH_PARTS(holt_children:hand_over(map_get(supervisor, Parts)), [Instance]).
+    ?WITH_PARTS(holt_children:hand_over(map_get(supervisor, Parts), drain), [Instance]).
 
 %% @doc Returns the name of the underlying {@link holt_supervisor}, whose child ids are the process
 %% names.
@@ -360,8 +359,9 @@ list(#{registry := Registry}) ->
     valid(holt_read:list(Registry, terms), fun(All) -> [{Name, Pid} || {Name, Pid, _} <- All] end).
 
 -spec do_call(holt_named:settings(), name(), term(), term()) -> {reply | exit, term()} | invalid().
-do_call(Parts, Name, Request, Timeout) ->
-    case valid(timeout_ms(Timeout), fun(Ms) -> holt_call:call(Parts, Name, Request, Ms) end) of
+do_call(#{supervisor := Sup, registry := Registry}, Name, Request, Timeout) ->
+    Call = fun(Ms) -> holt_call:call({named, Sup, Registry, Name}, Request, Ms) end,
+    case valid(timeout_ms(Timeout), Call) of
         {ok, Reply} -> {reply, Reply};
         Failure -> Failure
     end.

@@ -26,8 +26,10 @@ init(Sources) ->
     ok = holt_members:new_table(),
     ok = holt_events_table:new(),
     ok = holt_log:new_table(),
+    ok = holt_gate:new_tables(),
     Janitor = #{id => holt_janitor, start => {holt_janitor, start_link, [holt_instance]}},
     Discovery = holt_discovery_sup:child_specs(Sources),
     Default = [holt_names:child_spec(All) || {ok, All} <- [holt_names_options:of_default()]],
-    Children = [Janitor | holt_publisher:child_specs()] ++ Discovery ++ Default,
+    Requests = [#{id => M, start => {M, start_link, []}} || M <- [holt_gate, holt_outbox]],
+    Children = [Janitor | holt_publisher:child_specs()] ++ Requests ++ Discovery ++ Default,
     {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.

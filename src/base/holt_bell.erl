@@ -29,7 +29,21 @@
     {[holt, member, suspect], 6},
     {[holt, member, absent], 7},
     {[holt, member, back], 8},
-    {[holt, member, repaired], 9}
+    {[holt, member, repaired], 9},
+    {[holt, child, start, start], 10},
+    {[holt, child, start, stop], 11},
+    {[holt, child, start, exception], 12},
+    {[holt, child, stop], 13},
+    {[holt, child, crash], 14},
+    {[holt, child, quarantine], 15},
+    {[holt, child, failover], 16},
+    {[holt, child, move, start], 17},
+    {[holt, child, move, stop], 18},
+    {[holt, child, move, exception], 19},
+    {[holt, child, state_lost], 20},
+    {[holt, supervisor, queue], 21},
+    {[holt, quorum, lost], 22},
+    {[holt, quorum, regained], 23}
 ]).
 
 -opaque bell() :: atomics:atomics_ref().

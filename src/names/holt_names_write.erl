@@ -20,13 +20,16 @@
 -spec start(holt_named:settings(), Name :: term(), Start :: term(), Options :: term()) ->
     {ok, pid()} | {error, term()} | {exit, timeout} | invalid().
 start(#{restart := Restart} = Settings, Name, Start, Options) ->
-    Defaults = #{restart => Restart, shutdown => 5000, timeout => infinity},
-    with_options(Options, Defaults, fun(#{timeout := Timeout} = All) ->
+    Defaults = #{restart => Restart, shutdown => 5000, timeout => infinity, handoff => default},
+    with_options(Options, Defaults, fun(#{timeout := Timeout, handoff := Handoff} = All) ->
         Spec = All#{id => Name, start => Start},
         case {holt_child:new(Spec, #{ids => unique}), holt_deadline:timeout_ms(Timeout)} of
             {_, error} ->
                 {invalid, not_a_timeout};
-            {{ok, _, Child}, _} ->
+            _ when not is_boolean(Handoff), Handoff =/= default ->
+                {invalid, {bad_option, handoff, Handoff, "true or false"}};
+            {{ok, _, Plain}, _} ->
+                Child = maps:merge(Plain, maps:from_list([{handoff, Handoff} || is_boolean(Handoff)])),
                 case holt_deadline:within(fun() -> start(Settings, Name, Child) end, Timeout) of
                     {ok, Result} -> Result;
                     timeout -> {exit, timeout}
@@ -59,10 +62,27 @@ start(#{registry := Registry, supervisor := Sup, start_ms := StartMs}, Name, Chi
             Invalid -> Invalid
         end
     end,
-    Result = holt_deadline:poll(Try, Began + ?PRESENT_MS, {error, not_running}),
+    Result = await_process(Try, Sup, Name),
     case Result =:= {error, killed} andalso holt_deadline:new(0) - Began >= StartMs of
         true -> {error, start_timeout};
         false -> Result
+    end.
+
+%% The time runs from the first answer, and again after a start that was under way.
+-spec await_process(Try :: fun(() -> again | Result), Supervisor :: atom(), term()) ->
+    Result | {error, not_running}.
+await_process(Try, Sup, Name) ->
+    case Try() of
+        again ->
+            case holt_deadline:poll(Try, holt_deadline:new(?PRESENT_MS), again) of
+                again ->
+                    IsRunning = [x || #{state := running} <- [holt_orders:give(Sup, Name, info)]] =/= [],
+                    holt_deadline:poll(Try, holt_deadline:new(hd([?PRESENT_MS || IsRunning] ++ [0])), {error, not_running});
+                Result ->
+                    Result
+            end;
+        Result ->
+            Result
     end.
 
 %% Below the quorum there is no point in waiting for a process that has a record.
@@ -139,17 +159,23 @@ unregister(Settings, Name, Options) ->
 -spec remove(holt_named:settings(), term(), stop | release) -> ok | {error, term()} | invalid().
 remove(#{registry := Registry, supervisor := Sup}, Name, Order) ->
     Give = fun() -> holt_orders:give(Sup, Name, Order) end,
+    IsLoser = holt_gate:has_lost(Registry, Name),
     Try = fun() ->
         case {holt_read:lookup(Registry, Name), holt_child:read(Sup, Name)} of
             {{invalid, Cause}, _} -> {invalid, Cause};
             {[], none} -> ok;
+            _ when IsLoser -> ok;
             {[{_, Value}], _} when not is_pid(Value) -> holt_write:unregister(Registry, Name);
             %% The name has arrived before the record, or has outlasted it.
             {[_], none} -> again;
             _ -> removed(Give())
         end
     end,
-    case own_role(Sup, Name) of
+    Role = own_role(Sup, Name),
+    case Role =/= none andalso is_stopping() orelse Role of
+        true ->
+            %% The name goes with the process.  The record is for its successor, or for the winner.
+            ok;
         starting ->
             %% Only if the start succeeds: gen_server unregisters a via name when init/1 fails.
             Started = {ok, self()},
@@ -159,11 +185,16 @@ remove(#{registry := Registry, supervisor := Sup}, Name, Order) ->
             ],
             ok;
         child ->
-            _ = holt_deadline:within(Give, ?OWN_KEEPER_MS),
+            Own = fun() -> holt_orders:obey(Sup, Name, Order) end,
+            _ = holt_deadline:within(Own, ?OWN_KEEPER_MS),
             ok;
         _ ->
             holt_deadline:poll(Try, holt_deadline:new(?PRESENT_MS), {error, timeout})
     end.
+
+-spec is_stopping() -> boolean().
+is_stopping() ->
+    holt_gate:is_condemned(self()) orelse element(1, init:get_status()) =:= stopping.
 
 -spec removed(ok | {error, term()} | invalid()) -> ok | {error, term()} | invalid() | again.
 removed({error, not_found}) -> again;
@@ -176,7 +207,7 @@ change_groups(#{groups := Scope, supervisor := Sup}, Action, Group, Pid) when Pi
     %% The keeper may be waiting for the caller, so the caller does not wait for the keeper.
     Result = change_scope(Scope, Action, Group, Pid),
     _ = [
-        holt_keeper:cast(Keeper, {groups, {Action, Group}})
+        holt_keeper:notify(Keeper, {groups, {Action, Group}})
      || Result =:= ok, {ok, _, Keeper} <- [holt_keepers:child_of(Sup, Pid)]
     ],
     Result;

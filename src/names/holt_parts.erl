@@ -3,7 +3,7 @@
 %% @doc Finds the parts of a {@link holt_names} instance: its scope of groups and its supervisor.
 -module(holt_parts).
 
--export([publish/1, settings/1, all/1, each/3, name/2, members/2]).
+-export([publish/1, settings/1, supervisor/1, all/1, each/3, name/2, members/2]).
 
 -export_type([id/0]).
 
@@ -24,6 +24,14 @@ settings(Name) ->
     case Settings =/= none andalso holt_nif:is_open(Name) of
         true -> Settings;
         false -> {invalid, no_instance}
+    end.
+
+%% @doc Returns the supervisor of a names instance, and any other name as it is.
+-spec supervisor(Instance) -> atom() | Instance.
+supervisor(Name) ->
+    case persistent_term:get({?MODULE, Name}, none) of
+        #{supervisor := Sup} -> Sup;
+        none -> Name
     end.
 
 %% @doc Returns the parts of any instance, the supervisor first.

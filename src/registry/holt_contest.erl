@@ -37,6 +37,8 @@
 
 %% Functions that run at a time; who finds no room is asked about again.
 -define(RUNNING_MAX, 1000).
+%% Rivals whose nodes are asked at a time whether they are copies of a local child.
+-define(ASKING_MAX, 64).
 %% How long one may take, and how long it takes to tell another member, in milliseconds.
 -define(DECIDE_MS, 5000).
 -define(TELL_MS, 5000).
@@ -75,6 +77,8 @@
     grace_ms :: pos_integer(),
     pairs = #{} :: #{pair() => #contest{}},
     running = #{} :: #{reference() => pair()},
+    doubts = #{} :: #{holt_nif:birth() => fun(() -> term())},
+    asking = #{} :: #{reference() => []},
     %% The last conflicts, and their keys from the oldest on.
     last = #{} :: #{term() => {pos_integer(), last()}},
     order = queue:new() :: queue:queue({term(), pos_integer()}),
@@ -111,20 +115,31 @@ counts(Name) ->
 
 %% @doc Takes the name from a local process whose rival ranks higher, unless the two are copies of
 %% one child.  The native code reports them again every second.
--spec outranked(Name :: atom(), Own :: holt_nif:rival(), Winner :: holt_nif:rival()) -> ok.
-outranked(Name, #{pid := Pid, key := Key, birth := Birth}, #{pid := Rival} = Winner) ->
-    #{actor := Actor, birth := WinnerBirth} = Winner,
+-spec outranked(Own :: holt_nif:rival(), Winner :: holt_nif:rival(), contests()) -> contests().
+outranked(#{pid := Pid, key := Key, birth := Birth}, Winner, #contests{name = Name} = Contests) ->
+    #{pid := Rival, actor := Actor, birth := WinnerBirth} = Winner,
     Child = holt_lineage:child_of(Pid),
     Resolve = fun() ->
         holt_dispute:are_copies(Child, Name, Key, Rival) orelse
             holt_nif:lose(Name, Birth, Actor, WinnerBirth, exit)
     end,
-    _ =
-        case Child of
-            none -> Resolve();
-            _ -> spawn(Resolve)
-        end,
-    ok.
+    case Child =/= none andalso not holt_dispute:are_known_copies(Child, Name, Key, Winner) of
+        true ->
+            ask_rivals(Contests#contests{doubts = (Contests#contests.doubts)#{Birth => Resolve}});
+        false ->
+            _ = Child =:= none andalso Resolve(),
+            Contests
+    end.
+
+-spec ask_rivals(contests()) -> contests().
+ask_rivals(#contests{doubts = Doubts, asking = Asking} = Contests) ->
+    case map_size(Asking) < ?ASKING_MAX andalso maps:next(maps:iterator(Doubts)) of
+        {Birth, Resolve, _} ->
+            {_, Monitor} = spawn_monitor(Resolve),
+            Contests#contests{doubts = maps:remove(Birth, Doubts), asking = Asking#{Monitor => []}};
+        _ ->
+            Contests
+    end.
 
 %% @doc A process of this node has lost a name, or, `Replaced', it was given to another one.
 -spec conflict(conflict(), Replaced :: boolean(), contests()) -> contests().
@@ -138,6 +153,7 @@ conflict({Loser, Key, Binary, Winner}, false, #contests{} = Contests) ->
         none ->
             ok;
         _ ->
+            ok = holt_gate:note_loss(Loser, Name, Key),
             ok = holt_lineage:lost(Loser, {Name, Key, Winner}, wrap(Exit, Conflict), GraceMs),
             %% Who watches hears of it first.
             ok = holt_events:exit_after(Name, Loser, wrap(Exit, Conflict)),
@@ -266,7 +282,8 @@ decide(Pair, #contest{own = Own, other = Other} = Contest, #contests{} = Contest
     end,
     run(Pair, Contest, ?DECIDE_MS, Decide, Contests).
 
--spec judge(term(), atom(), holt_nif:rival(), holt_nif:rival()) -> {verdict, verdict(), term()}.
+-spec judge(term(), atom(), holt_nif:rival(), holt_nif:rival()) ->
+    {verdict, verdict(), said} | {failed, term()}.
 judge({Module, Function}, Name, #{key := Key, pid := Own} = OwnRival, #{pid := Other} = Rival) ->
     [First, Second] = lists:sort(fun is_older/2, [OwnRival, Rival]),
     try Module:Function(Name, Key, claimant(First), claimant(Second)) of
@@ -274,9 +291,9 @@ judge({Module, Function}, Name, #{key := Key, pid := Own} = OwnRival, #{pid := O
         Other -> {verdict, other, said};
         both -> {verdict, both, said};
         none -> {verdict, none, said};
-        Garbage -> {verdict, own, {returned, Garbage}}
+        Garbage -> {failed, {returned, Garbage}}
     catch
-        Class:Reason -> {verdict, own, {Class, Reason}}
+        Class:Reason -> {failed, {Class, Reason}}
     end;
 judge(_Rule, _Name, _Own, _Other) ->
     {verdict, own, said}.
@@ -327,6 +344,8 @@ finish(Fun) ->
 
 %% @doc Handles the exit of a monitored process.
 -spec down(reference(), Reason :: term(), contests()) -> contests().
+down(Monitor, _Reason, #contests{asking = Asking} = Contests) when is_map_key(Monitor, Asking) ->
+    ask_rivals(Contests#contests{asking = maps:remove(Monitor, Asking)});
 down(Monitor, Reason, #contests{running = Running, pairs = Pairs} = Contests) ->
     case maps:take(Monitor, Running) of
         {Pair, Rest} ->
@@ -349,7 +368,13 @@ ended(Pair, Contest, {verdict, Verdict, How}, Contests) ->
 ended(Pair, Contest, {told, {ok, Done}}, Contests) when Done =:= ok; Done =:= gone ->
     settled(Pair, Contest, Contests);
 ended(Pair, #contest{verdict = undefined} = Contest, killed, Contests) ->
-    ended(Pair, Contest, {verdict, own, {took_longer_than, ?DECIDE_MS}}, Contests);
+    ended(Pair, Contest, {failed, {took_longer_than, ?DECIDE_MS}}, Contests);
+ended(Pair, #contest{own = #{pid := Own}} = Contest, {failed, How}, Contests) ->
+    %% The function may have stopped this process before it failed.
+    case node(Own) =:= node() andalso is_process_alive(Own) of
+        true -> ended(Pair, Contest, {verdict, own, How}, Contests);
+        false -> ended(Pair, Contest, {verdict, other, How}, Contests)
+    end;
 ended(Pair, Contest, _NotTold, Contests) ->
     %% The next contest tells it again.
     keep(Pair, Contest, Contests).

@@ -30,8 +30,8 @@ handle({call, Request, From}, Name, _Contests) ->
     holt_requests:serve(Request, From, Name);
 handle({effect, {conflict, Loser, Key, Value, Winner, Replaced}}, _Name, Contests) ->
     {ok, holt_contest:conflict({Loser, Key, Value, Winner}, Replaced, Contests)};
-handle({effect, {outranked, Own, Winner}}, Name, _Contests) ->
-    holt_contest:outranked(Name, Own, Winner);
+handle({effect, {outranked, Own, Winner}}, _Name, Contests) ->
+    {ok, holt_contest:outranked(Own, Winner, Contests)};
 handle({effect, {contest, Own, Other}}, _Name, Contests) ->
     {ok, holt_contest:contest(Own, Other, Contests)};
 handle({info, {'DOWN', Monitor, process, _Pid, Reason}}, _Name, Contests) ->

@@ -309,9 +309,21 @@ refused(Refused) -> Refused.
 -spec unregister(atom(), Key :: term()) -> ok | {error, not_owner | failure()} | invalid().
 unregister(Name, Key) ->
     case unregister_here(Name, Key) of
-        {remote, Node} -> unregister_at(Name, Node, Key, holt_deadline:new(?REMOTE_MS), ?HOPS_MAX);
-        Answer -> Answer
+        {remote, Node} ->
+            %% A copy that holt is stopping must not remove the name of the copy that goes on.
+            case holt_gate:has_lost(Name, Key) orelse is_losing_copy(Name, Key) of
+                true -> ok;
+                false -> unregister_at(Name, Node, Key, holt_deadline:new(?REMOTE_MS), ?HOPS_MAX)
+            end;
+        Answer ->
+            Answer
     end.
+
+-spec is_losing_copy(atom(), term()) -> boolean().
+is_losing_copy(Name, Key) ->
+    holt_gate:is_condemned(self()) andalso
+        (holt_nif:entries(Name, Key, self()) =/= [] orelse
+            holt_dispute:are_copies(holt_lineage:child_of(self()), Name, Key, holt_nif:whereis(Name, Key))).
 
 %% A remote node may be our own: there the name is another member's.
 -spec unregister_here(atom(), term()) ->

@@ -1,47 +1,105 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Calls a named process, across moves, at most once.
-%%
-%% The request goes through the process's keeper, which acknowledges it and forwards it; the process
-%% replies directly.  The keeper is also the sender of `begin_handoff', and forwards nothing during
-%% a move.  So a request is either handled before the process hands over its state, or it was never
-%% forwarded.  In the second case the keeper exits without an acknowledgement, and the caller tries
-%% again.
+%% @doc Calls a child across moves, at most once.  A caller that finds no process, or finds its
+%% {@link holt_gate} closed, has sent nothing and tries again.
 -module(holt_call).
 
--export([call/4]).
+-export([call/3, resolve/1]).
 %% For keepers
 -export([forward/4]).
 
--type result() :: {ok, Reply :: term()} | {exit, Reason :: term()}.
+-export_type([target/0]).
 
-%% @doc Calls the process of this name.  Waits while its record exists and it does not run.
--spec call(holt_named:settings(), Name :: term(), Request :: term(), holt_remote:timeout_ms()) ->
-    result() | holt_nif:invalid().
-call(#{registry := Registry, supervisor := Sup}, Name, Request, TimeoutMs) ->
-    Deadline = holt_deadline:new(TimeoutMs),
-    Try = fun() ->
-        case holt_read:lookup(Registry, Name) of
-            {invalid, Cause} -> {invalid, Cause};
-            [{Pid, _}] when Pid =:= self() -> {exit, calling_self};
-            [{Pid, Keeper}] when is_pid(Keeper) -> through(Keeper, Pid, Request, Deadline);
-            [{Pid, _}] -> direct(Pid, Request, Deadline);
-            [] -> absent(holt_child:read(Sup, Name))
-        end
-    end,
-    holt_deadline:poll(Try, Deadline, {exit, timeout}).
+-type target() ::
+    {named, Supervisor :: atom(), Registry :: atom(), Name :: term()}
+    | {child, Supervisor :: atom(), Id :: term()}
+    | {via, module(), Name :: term()}.
+-type result() :: {ok, Reply :: term()} | {exit, Reason :: term()} | holt_nif:invalid().
 
--spec absent(Record :: tuple() | none) -> result() | again.
-absent(none) -> {exit, noproc};
-absent(_Record) -> again.
-
--spec direct(pid(), term(), holt_deadline:deadline()) -> result().
-direct(Pid, Request, Deadline) ->
-    try
-        {ok, gen_server:call(Pid, Request, holt_deadline:left(Deadline))}
-    catch
-        exit:{Reason, {gen_server, call, _}} -> {exit, Reason}
+-spec call(target(), Request :: term(), holt_remote:timeout_ms()) -> result().
+call(Target, Request, Ms) ->
+    case attempt(Target, Request, Ms) of
+        again ->
+            Deadline = holt_deadline:new(Ms),
+            Try = fun() -> attempt(Target, Request, holt_deadline:left(Deadline)) end,
+            IsVia = element(1, Target) =:= via,
+            case holt_deadline:poll(Try, Deadline, late) of
+                late -> {exit, hd([noproc || IsVia, resolve(Target) =:= again] ++ [timeout])};
+                Result -> Result
+            end;
+        Result ->
+            Result
     end.
+
+%% @doc Returns the process, `again' if the child has none at this moment, or `none' if it is unknown.
+-spec resolve(target()) -> pid() | again | none | holt_nif:invalid().
+resolve({named, Sup, Registry, Name}) ->
+    case holt_nif:whereis(Registry, Name) of
+        undefined -> hd([again || {_, _, _} <- [holt_child:read(Sup, Name)]] ++ [none]);
+        Found -> Found
+    end;
+resolve({child, Sup, Id}) ->
+    case holt_child:read(Sup, Id) of
+        {Owner, Pid, _} when is_pid(Pid), Owner =/= absent -> Pid;
+        {_, _, _} -> again;
+        none -> none
+    end;
+resolve({via, Module, Name}) ->
+    hd([Pid || Pid <- [Module:whereis_name(Name)], is_pid(Pid)] ++ [again]).
+
+-spec attempt(target(), term(), holt_remote:timeout_ms()) -> result() | again.
+attempt(Target, Request, Ms) ->
+    case holt_outbox:is_clear(Target) andalso resolve(Target) of
+        Pid when Pid =:= self() ->
+            {exit, calling_self};
+        Pid when is_pid(Pid) ->
+            case holt_gate:has_gate(node(Pid)) orelse keeper(Target, Pid) of
+                [Keeper] -> through(Keeper, Pid, Request, holt_deadline:new(Ms));
+                _ -> direct(Target, Pid, Request, Ms)
+            end;
+        none ->
+            {exit, noproc};
+        {invalid, Cause} ->
+            {invalid, Cause};
+        _ ->
+            again
+    end.
+
+-spec direct(target(), pid(), term(), holt_remote:timeout_ms()) -> result() | again.
+direct(Target, Pid, Request, Ms) ->
+    try holt_gate:enter(Pid) andalso gen:call(Pid, '$gen_call', Request, Ms) of
+        false -> holt_gate:leave() =:= ok andalso again;
+        Reply -> holt_gate:leave() =:= ok andalso Reply
+    catch
+        exit:noproc -> holt_gate:leave() =:= ok andalso after_noproc(Target, Pid, Ms);
+        exit:Reason -> holt_gate:leave() =:= ok andalso {exit, Reason}
+    end.
+
+%% The process had crashed before the request came, unless `noproc' was its exit reason.  Its keeper
+%% has noted which by the time that the child has another process.
+-spec after_noproc(target(), pid(), holt_remote:timeout_ms()) -> result() | again.
+after_noproc(Target, Pid, Ms) ->
+    Successor = fun() -> hd([resolve(Target), again] -- [Pid]) end,
+    try
+        is_pid(holt_deadline:poll(Successor, holt_deadline:new(Ms), none)) andalso
+            not erpc:call(node(Pid), holt_gate, has_exited_with_noproc, [Pid], Ms)
+    of
+        true -> again;
+        false -> {exit, noproc}
+    catch
+        error:_ -> {exit, noproc}
+    end.
+
+%%--------------------------------------------------------------------
+%% Release 0.2.0 has no gates.  A request goes through the keeper, which acknowledges and forwards
+%% it, and forwards nothing during a move.
+
+-spec keeper(target(), pid()) -> [pid()].
+keeper({named, _, Registry, Name}, Pid) ->
+    Entries = holt_read:lookup(Registry, Name),
+    [Keeper || is_list(Entries), {Of, Keeper} <- Entries, Of =:= Pid, is_pid(Keeper)];
+keeper(_Target, _Pid) ->
+    [].
 
 -spec through(Keeper :: pid(), pid(), term(), holt_deadline:deadline()) -> result() | again.
 through(Keeper, Pid, Request, Deadline) ->
@@ -81,16 +139,10 @@ flush(Alias) ->
     after 0 -> ok
     end.
 
-%% @doc Forwards a request if the caller has addressed the child's current process.
 -dialyzer({no_improper_lists, forward/4}).
--spec forward(Addressed :: pid(), Current :: term(), {pid(), reference()}, Request :: term()) -> ok.
-forward(Pid, Current, {Caller, Alias}, Request) ->
-    _ =
-        case Pid =:= Current andalso is_process_alive(Pid) of
-            true ->
-                Alias ! {Alias, forwarded},
-                Pid ! {'$gen_call', {Caller, [alias | Alias]}, Request};
-            false ->
-                Alias ! {Alias, replaced}
-        end,
+-spec forward(pid(), IsOpen :: boolean(), {pid(), reference()}, Request :: term()) -> ok.
+forward(Pid, IsOpen, {Caller, Alias}, Request) ->
+    IsForwarded = IsOpen andalso is_process_alive(Pid),
+    Alias ! {Alias, hd([forwarded || IsForwarded] ++ [replaced])},
+    _ = IsForwarded andalso (Pid ! {'$gen_call', {Caller, [alias | Alias]}, Request}),
     ok.

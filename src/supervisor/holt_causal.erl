@@ -12,7 +12,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([versions/1, pending/1, await/1, release_names/1, await_release/1, flush/1]).
--export([await_restored/0]).
+-export([maps/0, is_ready/2, has_new_map/0, await_restored/0, catch_up/1]).
 
 -export_type([versions/0]).
 
@@ -20,6 +20,9 @@
 
 -define(WAIT_MS, 5000).
 -define(RESTORE_MS, 30000).
+%% How long a peer has to greet a new map, and to say what it has of a lost node.
+-define(GREET_MS, 1000).
+-define(ASK_MS, 2000).
 
 %% Other processes may keep exiting, so the removal of dead processes' names needs a bound.
 -define(REAPS_MAX, 10000).
@@ -77,10 +80,36 @@ await(Actor, {Name, Node, Seq}, Deadline) ->
         _ -> ok
     end.
 
+%% @doc Returns whether a successor of these processes has nothing to wait for.
+-spec is_ready(Formers :: [pid()], versions() | term()) -> boolean().
+is_ready(Formers, Versions) ->
+    Names = instances(),
+    IsLeft = fun(Pid) -> node(Pid) =:= node() orelse lists:any(fun(N) -> shows(N, Pid) end, Names) end,
+    not (has_new_map() orelse lists:any(fun is_restoring/1, Names) orelse lists:any(IsLeft, Formers)) andalso
+        pending(Versions) =:= #{}.
+
+-spec is_restoring(Name :: atom()) -> boolean().
+is_restoring(Name) ->
+    Sources = holt_nif:restoring(Name),
+    is_integer(Sources) andalso Sources > 0.
+
+-spec maps() -> [atom()].
+maps() ->
+    [Name || Name <- instances(), is_integer(holt_nif:size(Name))].
+
+%% @doc Returns whether a map has started since the maps were last found complete.
+-spec has_new_map() -> boolean().
+has_new_map() ->
+    holt_map_kind:started_ms() =/= none.
+
 %% @doc Waits until the local maps have a first copy, and the entries of the connected daemons.
 %% A child would otherwise find no state in a map, and overwrite the saved one.
 -spec await_restored() -> ok.
 await_restored() ->
+    StartedMs = holt_map_kind:started_ms(),
+    IsAlone = fun(Name) -> holt_nif:members(Name) =:= [{Name, node()}] end,
+    Greeted = fun() -> nodes(connected) =:= [] orelse not lists:any(IsAlone, maps()) orelse again end,
+    _ = StartedMs =:= none orelse holt_deadline:poll(Greeted, StartedMs + ?GREET_MS, false),
     _ = [
         ?LOG_WARNING(
             "holt: map ~p did not get its entries within ~b ms; a child may miss entries",
@@ -88,12 +117,37 @@ await_restored() ->
             holt_log:meta(Name, #{})
         )
      || Name <- instances(),
-        Sources <- [holt_nif:restoring(Name)],
-        is_integer(Sources) andalso Sources > 0,
+        is_restoring(Name),
         holt_replica:wait(Name, restored, ?RESTORE_MS) =:= {error, timeout},
         holt_log:may_say(Name, members)
     ],
+    holt_map_kind:forget_start(StartedMs).
+
+%% @doc Waits until the local maps have all that a surviving member has from these lost nodes.
+-spec catch_up(Lost :: [node()]) -> ok.
+catch_up(Lost) ->
+    Deadline = holt_deadline:new(?ASK_MS),
+    Requests = [
+        {Name, Node, erpc:send_request(Node, holt_nif, info, [Peer])}
+     || Name <- maps(), Peers <- [holt_nif:members(Name)], is_list(Peers), {Peer, Node} <- Peers,
+        lists:member(Node, nodes() -- Lost)
+    ],
+    _ = [
+        await(Actor, {Name, Node, Seq}, Deadline + ?RESTORE_MS)
+     || {Name, Node, Request} <- Requests,
+        #{actors := Actors} <- [response(Request, Deadline)],
+        #{actor := Actor, member := {_, Of}, version := Seq} <- Actors,
+        Seq > 0 andalso lists:member(Of, Lost)
+    ],
     ok.
+
+-spec response(erpc:request_id(), holt_deadline:deadline()) -> term().
+response(Request, Deadline) ->
+    try
+        erpc:receive_response(Request, holt_deadline:left(Deadline))
+    catch
+        error:_ -> none
+    end.
 
 %% @doc Removes the names of a local process that has exited, so that {@link versions/1} covers
 %% their removal.  The replica processes would remove them a moment later.

@@ -13,7 +13,8 @@
 
 -export([new/2, encode/2, decode/1, is_restarted/2, reported/3, is_proper/1]).
 -export([pack/1, unpack/1, is_packed/1]).
--export([read/2, fold/3, seen/2, move/1, mentions/2]).
+-export([read/2, write/5, fold/3, seen/2, is_owner/3, is_presumed_dead/2]).
+-export([move/1, moving/2, mentions/2]).
 
 -export_type([child/0, state/0, move/0, restart/0, shutdown/0, options/0, refusal/0]).
 
@@ -28,7 +29,11 @@
     type := worker | supervisor,
     modules := [module()] | dynamic,
     %% Of a named process: see holt_named.
-    groups => [term()]
+    groups => [term()],
+    %% Flags.  A record lists them among the groups, which release 0.2.0 passes on unchanged.
+    more_groups | static | handoff => boolean(),
+    %% In a request: the member is to refuse if it is not ready for this.
+    needs => holt_readiness:need()
 }.
 %% Its process; it waits to be started again; it has crashed too often for that; or it has been
 %% stopped, to go on elsewhere: on a member that was chosen, or where its line says.
@@ -40,6 +45,10 @@
     versions => holt_causal:versions(),
     %% What its predecessor handed over, encoded.
     state => binary(),
+    %% The members that hold that state instead.
+    held => {holt_transfer:token(), [holt_nif:member()]},
+    %% The nodes on which it has kept failing.
+    tried => [node()],
     %% It moves on request, and active redistribution is not to bring it back.
     pinned => true,
     %% The target has tried to start it.
@@ -55,6 +64,8 @@
 
 %% How long a worker may take to end, where its specification does not say, in milliseconds.
 -define(SHUTDOWN_MS, 5000).
+
+-define(FLAGS, [more_groups, static, handoff]).
 
 %%--------------------------------------------------------------------
 %% Specifications
@@ -172,8 +183,10 @@ encode(State, Child) ->
 
 -spec to_binary(state(), child()) -> binary().
 to_binary(State, #{start := {Module, Function, Arguments}} = Child) ->
+    Flags = [{'$holt', Flag, map_get(Flag, Child)} || Flag <- ?FLAGS, is_map_key(Flag, Child)],
+    Groups = Flags ++ maps:get(groups, Child, []),
     case Child of
-        #{groups := [_ | _] = Groups} ->
+        _ when Groups =/= [] ->
             #{restart := Restart, shutdown := Shutdown, type := Type, modules := Modules} = Child,
             More = {Restart, Shutdown, Type, Modules},
             Encoded = [holt_value:encode(Group) || Group <- Groups],
@@ -201,7 +214,11 @@ from_fields({State, Module, Function, Arguments}) ->
     from_fields({State, Module, Function, Arguments, {permanent, ?SHUTDOWN_MS, worker, [Module]}});
 from_fields({State, Module, Function, Arguments, More, Groups}) ->
     {State, Child} = from_fields({State, Module, Function, Arguments, More}),
-    {State, Child#{groups => [holt_value:decode(Group) || Group <- Groups]}};
+    Add = fun
+        ({'$holt', Flag, Value}, Acc) -> Acc#{Flag => Value};
+        (Group, #{groups := Others} = Acc) -> Acc#{groups := [Group | Others]}
+    end,
+    {State, lists:foldr(Add, Child#{groups => []}, lists:map(fun holt_value:decode/1, Groups))};
 from_fields({State, Module, Function, Arguments, {Restart, Shutdown, Type, Modules}}) ->
     {State, #{
         start => {Module, Function, Arguments},
@@ -272,6 +289,29 @@ read(Name, Id) ->
             none
     end.
 
+%% @doc Writes the record of a child that this member runs.  `exists': another member owns it, or
+%% it has ended meanwhile.
+-spec write(Name :: atom(), Id :: term(), state(), child(), IsNew :: boolean()) ->
+    {ok, holt_nif:seq()} | exists | {error, term()}.
+write(Name, Id, State, Child, IsNew) ->
+    case holt_nif:child_run(Name, Id, encode(State, Child), IsNew) of
+        {ok, Seq} -> {ok, Seq};
+        {error, Lost} when Lost =:= exists; Lost =:= not_found -> exists;
+        {_, Reason} -> {error, Reason}
+    end.
+
+-spec is_owner(Name :: atom(), Id :: term(), holt_nif:member()) -> boolean().
+is_owner(Name, Id, Member) ->
+    [Owner || {_, _, Owner, _, _, _, _} <- [holt_nif:child_get(Name, Id)]] =:= [Member].
+
+%% @doc Returns whether a record that names a process without a keeper is that of a temporary child,
+%% which is not started again.
+-spec is_presumed_dead(Record :: tuple() | none, holt_children:config()) -> boolean().
+is_presumed_dead({_, Pid, #{restart := temporary}}, #{restart_temporary_on_node_down := false}) ->
+    is_pid(Pid);
+is_presumed_dead(_Record, _Config) ->
+    false.
+
 %% @doc Folds over the records of all children.
 -spec fold(
     atom(), fun((Id :: term(), holt_nif:child_state(), Value :: binary(), Acc) -> Acc), Acc
@@ -312,6 +352,14 @@ fold(Name, Fun, Acc, Cursor) ->
 move({moving, #{} = Move}) -> Move;
 move({moving, To}) -> #{to => To};
 move(_State) -> #{}.
+
+%% @doc Returns the state of a child in this move.
+-spec moving(To :: holt_nif:member() | line, move()) -> state().
+moving(To, Move) ->
+    case maps:filter(fun(Key, Value) -> Key =/= to andalso Value =/= #{} end, Move) of
+        Carried when map_size(Carried) =:= 0 -> {moving, To};
+        Carried -> {moving, Carried#{to => To}}
+    end.
 
 %%--------------------------------------------------------------------
 %% Ends

@@ -25,6 +25,8 @@
     handoff := boolean(),
     handoff_tag := atom(),
     handoff_ms := pos_integer(),
+    handoff_bytes_max := pos_integer(),
+    unlisted_children := keep | stop,
     debug := boolean(),
     spec_bytes_max := pos_integer(),
     %% Set if the supervisor is part of a holt_names instance.
@@ -39,6 +41,7 @@
 
 %% HOLT_VALUE_BYTES_LIMIT of include/holt/replica.h.
 -define(SPEC_BYTES_LIMIT, 16777216).
+-define(STATE_BYTES_LIMIT, 1073741824).
 
 %% @doc Check all options of a supervisor.
 -spec parse(term()) -> {ok, holt_options:config()} | {error, holt_options:cause()}.
@@ -129,6 +132,8 @@ defaults() ->
         handoff => false,
         handoff_tag => holt,
         handoff_ms => 5000,
+        handoff_bytes_max => 67108864,
+        unlisted_children => keep,
         debug => application:get_env(holt, debug, false) =:= true,
         spec_bytes_max => 1048576,
         names => none,
@@ -171,6 +176,10 @@ is_good(extra_arguments, Arguments) ->
     holt_child:is_proper(Arguments);
 is_good(handoff_tag, Tag) ->
     is_atom(Tag);
+is_good(unlisted_children, Fate) ->
+    Fate =:= keep orelse Fate =:= stop;
+is_good(handoff_bytes_max, Bytes) ->
+    is_between(1, ?STATE_BYTES_LIMIT, Bytes);
 is_good(handoff_ms, Ms) ->
     is_between(1, ?MS_MAX, Ms);
 is_good(Key, Flag) when Key =:= restart_temporary_on_node_down; Key =:= handoff; Key =:= debug ->
@@ -245,6 +254,10 @@ expected(debug) ->
     "true or false";
 expected(handoff_tag) ->
     "holt, swarm, distable or a module";
+expected(unlisted_children) ->
+    "keep or stop";
+expected(handoff_bytes_max) ->
+    lists:concat(["an integer from 1 to ", ?STATE_BYTES_LIMIT]);
 expected(handoff_ms) ->
     "milliseconds from 1 on";
 expected(placement) ->

@@ -9,14 +9,16 @@
 %% only if the holder is another child that goes on running ({@link judge/3}).
 -module(holt_dispute).
 
--export([are_copies/4, blame/2, judge/3, await_stale/1]).
+-export([are_known_copies/4, are_copies/4, blame/2, judge/3, await_stale/1]).
 %% For other members
 -export([describe/1]).
 
--export_type([dispute/0]).
+-export_type([dispute/0, twin/0]).
 
 %% `exclusive': the start function gave up in favour of the holder.
 -type dispute() :: {holt_lineage:refusal(), exclusive | failed}.
+%% The child of which a waiting child is the duplicate, and a change that is later than its start.
+-type twin() :: {Supervisor :: atom(), Id :: term(), {holt_nif:actor(), holt_nif:seq()}}.
 -type description() ::
     dead
     | unsupervised
@@ -25,11 +27,21 @@
         id := term(),
         role := child | descendant | starting,
         %% Present if the child runs and its member owns it: its process, and a hash of its start.
-        runs => {pid(), non_neg_integer()}
+        runs => {pid(), non_neg_integer()},
+        version => {holt_nif:actor(), holt_nif:seq()}
     }.
 
 -define(ASK_MS, 2000).
 -define(SETTLED_MS, 100).
+
+%% @doc Returns whether the local replicas show that a rival is another copy of this child.
+-spec are_known_copies(holt_lineage:child(), Registry :: atom(), Key :: term(), holt_nif:rival()) ->
+    boolean().
+are_known_copies(#{supervisor := Name, id := Id}, Registry, Key, #{pid := Pid, value := Value}) ->
+    case holt_children:config(Name) of
+        #{names := #{registry := Registry}} when Key =:= Id -> is_pid(holt_value:decode(Value));
+        _ -> is_recorded(Name, Id, Pid)
+    end.
 
 %% @doc Returns whether the registry has to leave this conflict to a supervisor.  That is also the
 %% answer while the rival is dead or cannot be asked; the registry asks again every second.
@@ -37,10 +49,13 @@
     boolean().
 are_copies(none, _Registry, _Key, _Rival) ->
     false;
-are_copies(#{supervisor := Name, id := Id}, Registry, Key, Rival) ->
+are_copies(#{supervisor := Name, id := Id, keeper := Keeper}, Registry, Key, Rival) ->
     case ask({Registry, Key, Rival}) of
         #{supervisor := Other, id := Id} -> is_peer(Name, {Other, node(Rival)});
-        Description -> Description =:= dead orelse Description =:= unreachable
+        Description when is_map(Description) ->
+            _ = [Keeper ! {twin, Twin} || Twin <- twin(Description, failed, Name, Id)],
+            false;
+        Description -> Description =/= unsupervised
     end.
 
 -spec is_peer(atom(), holt_nif:member()) -> boolean().
@@ -64,26 +79,54 @@ blame({error, Reason} = Result, [{_, _, Holder} = Refusal | Refusals]) ->
         false -> blame(Result, Refusals)
     end.
 
-%% @doc Decides about a child that does not run because of this dispute.
--spec judge(dispute(), {Supervisor :: atom(), Id :: term()}, holt_child:child()) ->
-    retry | wait | duplicate.
-judge({{Registry, Key, Holder} = Refusal, How}, {Name, Id}, Child) ->
+%% @doc Decides about a child that may have lost its name, by the notes of its keeper.  A duplicate
+%% ends with the child that it duplicates, or a termination would only make room for it.
+-spec judge(Name :: atom(), Id :: term(), holt_keeper:notes()) ->
+    retry | duplicate | {taken, holt_lineage:refusal()}.
+judge(Name, Id, Notes) ->
+    HasEnded = fun({Sup, Other, {Actor, Seq}}) ->
+        holt_nif:reached(Sup, Actor, Seq) =:= true andalso holt_child:read(Sup, Other) =:= none
+    end,
+    Verdict =
+        case Notes of
+            #{dispute := Dispute} -> judge_holder(Dispute, Name, Id);
+            #{} -> retry
+        end,
+    Ended = [Other || Verdict =:= retry, #{twin := {_, Other, _} = Twin} <- [Notes], HasEnded(Twin)],
+    case Ended ++ [Holder || {duplicate, Holder} <- [Verdict]] of
+        [Original] -> holt_reports:child(Name, Id, {duplicate, Original}, #{}) =:= ok andalso duplicate;
+        [] -> Verdict
+    end.
+
+-spec judge_holder(dispute(), atom(), term()) ->
+    retry | {duplicate, pid()} | {taken, holt_lineage:refusal()}.
+judge_holder({{Registry, Key, Holder} = Refusal, How}, Name, Id) ->
     case is_pid(Holder) andalso holt_nif:whereis(Registry, Key) =:= Holder andalso ask(Refusal) of
         false ->
             retry;
-        #{supervisor := Other, id := OtherId, role := Role, runs := {Pid, Hash}} ->
+        #{supervisor := Other, id := OtherId, runs := {Pid, _}} = Description ->
+            Twins = twin(Description, How, Name, Id),
+            _ = [Keeper ! {twin, Twin} || Twin <- Twins, {ok, Keeper} <- [holt_keepers:find(Name, Id)]],
             IsShared = Other =:= Name orelse is_peer(Name, {Other, node(Pid)}),
-            IsDuplicate =
-                ({How, Role} =:= {exclusive, child} orelse Hash =:= hash(Child)) andalso
-                    is_settled(Name) andalso
-                    (not IsShared orelse (OtherId =/= Id andalso is_recorded(Name, OtherId, Pid))),
-            case IsDuplicate of
-                true -> duplicate;
-                false -> wait
-            end;
+            IsDuplicate = Twins =/= [] andalso is_settled(Name) andalso
+                (not IsShared orelse is_recorded(Name, OtherId, Pid)),
+            hd([{duplicate, Holder} || IsDuplicate] ++ [{taken, Refusal}]);
         _ ->
-            wait
+            {taken, Refusal}
     end.
+
+%% Returns the described child, if this one is its duplicate.
+-spec twin(description(), exclusive | failed, atom(), term()) -> [twin()].
+twin(#{supervisor := Other, id := OtherId, role := Role, runs := {Pid, Hash}} = Rival, How, Name, Id) ->
+    Sup = hd([Name || is_peer(Name, {Other, node(Pid)})] ++ [Other]),
+    [
+        {Sup, OtherId, maps:get(version, Rival, {0, 0})}
+     || {_, _, Child} <- [holt_child:read(Name, Id)],
+        {Sup, OtherId} =/= {Name, Id},
+        {How, Role} =:= {exclusive, child} orelse Hash =:= hash(Child)
+    ];
+twin(_Description, _How, _Name, _Id) ->
+    [].
 
 %% The two sides of a netsplit could each drop the duplicate that the other side keeps.  So only a
 %% member that is caught up with the majority drops one.
@@ -135,8 +178,10 @@ describe(Pid) ->
         #{supervisor := Name, id := Id} = Found ->
             Description = maps:remove(keeper, Found),
             case holt_child:read(Name, Id) of
-                {here, Runs, Spec} when is_pid(Runs) -> Description#{runs => {Runs, hash(Spec)}};
-                _ -> Description
+                {here, Runs, Spec} when is_pid(Runs) ->
+                    Description#{runs => {Runs, hash(Spec)}, version => holt_nif:version(Name)};
+                _ ->
+                    Description
             end
     catch
         %% A pid of an earlier incarnation of this node.

@@ -105,9 +105,9 @@ return(Name) ->
 -spec tune(atom(), Min :: non_neg_integer()) -> ok.
 tune(Name, Min) ->
     case {holt_children:find_config(Name), holt_members:load(Name)} of
-        {{ok, #{distribution := Distribution}}, {ok, Members}} ->
+        {{ok, #{distribution := Distribution} = Config}, {ok, Members}} ->
             All = [holt_members:declared(Members) || Min > 0],
-            Said = [?QUORUM_NEVER || not holt_keepers:has_quorum(Name)],
+            Said = [?QUORUM_NEVER || holt_keepers:fact(Config, lacks_quorum) =:= true],
             Quorum = lists:max([quorum(Distribution, Members), Min | All ++ Said]),
             %% There may have been a supervisor by the name of what is no supervisor.
             _ = holt_nif:children_tune(Name, quorum, Quorum),

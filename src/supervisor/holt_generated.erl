@@ -34,26 +34,17 @@ is_placed_by_id(Name, Start, _Config) -> not is_list(holt_nif:child_line(Name, S
 
 -spec start_by_hash(atom(), holt_child:child(), non_neg_integer(), holt_children:config()) ->
     holt_keeper:started() | ignore | {error, term()} | holt_nif:invalid().
-start_by_hash(Name, Child, Hash, #{settings := Table}) ->
-    Unnamed = {{unnamed, Hash rem ?SLOTS}, Hash},
-    case cache(fun() -> ets:match_object(Table, Unnamed) =/= [] end) of
-        true ->
+start_by_hash(Name, Child, Hash, Config) ->
+    Key = {unnamed, Hash rem ?SLOTS},
+    case holt_keepers:fact(Config, Key) of
+        Hash ->
             start_as(holt_keepers:new_id(Name), Name, Child);
-        false ->
+        _ ->
             ok = holt_orders:await_ready(Name),
             Id = draw(Name, holt_nif:child_line(Name, Hash, 1), ?DRAWS_MAX),
             Result = start_as(Id, Name, Child),
-            _ = is_unnamed(Result) andalso cache(fun() -> ets:insert(Table, Unnamed) end),
+            _ = is_unnamed(Result) andalso holt_keepers:set_fact(Config, Key, Hash),
             Result
-    end.
-
-%% The table ends with the supervisor.
--spec cache(fun(() -> boolean())) -> boolean().
-cache(Access) ->
-    try
-        Access()
-    catch
-        error:badarg -> false
     end.
 
 -spec draw(atom(), Owner :: [holt_nif:member()] | holt_nif:invalid(), non_neg_integer()) ->

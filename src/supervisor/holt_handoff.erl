@@ -1,6 +1,6 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc The messages by which a child hands its state to its successor.
+%% @doc What a keeper says to its child's process, and which processes understand it.
 %%
 %% ```
 %%   handoff_tag      holt, swarm, distable                 a module
@@ -11,86 +11,194 @@
 %%   after a netsplit cast {Tag, resolve_conflict, State}   nothing
 %% '''
 %%
-%% The state travels in the child's record, so it survives the loss of the target.
+%% Agents, tasks, supervisors and event managers cannot know these messages, and get none.  Of any
+%% other kind of process, meaning a start function and a callback module, one is asked first.
 -module(holt_handoff).
 
+%% Which processes are asked
+-export([unaware/0, profile/4, begin_probe/2, end_probe/2, learn/3]).
 %% For the keeper of the old process
--export([request/2, pack/3, dismiss/2]).
+-export([barrier/1, ask/2, answer/2, die/2, signal/2]).
 %% For the keeper of the new process
--export([offer/2, preload/0, deliver/1]).
-%% After a netsplit
--export([resolves_conflicts/1, resolve/3]).
--export([caused/2]).
+-export([offer/2, preload/0, deliver/1, resolve/3, caused/2]).
 
--export_type([refusal/0]).
+-export_type([refusal/0, profile/0, verdict/0]).
 
 -type refusal() ::
     ignored
     | handoff_timeout
     | {bad_handoff_reply, term()}
     | {too_large, Bytes :: non_neg_integer(), Max :: pos_integer()}.
+%% `otp': it answers system messages.  `ask': how long its answer is waited for.  `stays': it moves
+%% only if it has to.  `probe': no process of its kind has been asked, and maybe one is `awaited'.
+-type profile() :: #{
+    otp := boolean(),
+    ask := non_neg_integer() | false,
+    die := boolean(),
+    stays := boolean(),
+    bytes_max := non_neg_integer(),
+    kind | probe => kind(),
+    awaited => boolean()
+}.
+-type kind() :: {holt_readiness:function_name(), module()}.
+-type verdict() :: aware | busy | silent | {crashed, Reason :: term()}.
 
 -define(USES_CALLS(Tag), (Tag =:= holt orelse Tag =:= swarm orelse Tag =:= distable)).
-
-%% How long a process may take to obey `die' before it gets the exit signal.
--define(DIE_MS, 1000).
-
-%% Room in the record for the target's name.
--define(TARGET_BYTES, 600).
 
 %% In the dictionary of a keeper: the message for the process that it is starting.
 -define(OFFER, '$holt_handoff').
 
-%% @doc Asks a process for its state.
--spec request(pid(), holt_children:config()) ->
-    restart | {resume, term()} | {exited, Reason :: term()} | {error, refusal()}.
-request(Pid, #{handoff_tag := Tag, handoff_ms := Ms}) when ?USES_CALLS(Tag) ->
-    case gen_server:receive_response(gen_server:send_request(Pid, {Tag, begin_handoff}), Ms) of
-        {reply, restart} -> restart;
-        {reply, {resume, State}} -> {resume, State};
-        {reply, ignore} -> {error, ignored};
-        {reply, Other} -> {error, {bad_handoff_reply, Other}};
-        {error, {Reason, _}} -> {exited, Reason};
-        timeout -> {error, handoff_timeout}
-    end;
-request(Pid, #{handoff_tag := Module, handoff_ms := Ms}) ->
-    Ref = monitor(process, Pid),
-    Pid ! {Module, begin_handoff, self(), Ref},
-    Answer =
-        receive
-            {Ref, handoff_state, State} -> {resume, State};
-            %% In this vocabulary `ignore' declines to pass on state, not to move.
-            {Ref, ignore} -> restart;
-            {'DOWN', Ref, process, Pid, Reason} -> {exited, Reason};
-            Other when element(1, Other) =:= Ref -> {error, {bad_handoff_reply, Other}}
-        after Ms -> {error, handoff_timeout}
-        end,
-    true = demonitor(Ref, [flush]),
-    Answer.
+%% @doc Returns the profile of a process that is not asked, and gets the exit signal only.
+-spec unaware() -> profile().
+unaware() ->
+    #{otp => false, ask => false, die => false, stays => false, bytes_max => 0}.
 
-%% @doc Encodes a state, if it fits into the record of this child.
--spec pack(State :: term(), holt_child:child(), holt_children:config()) ->
-    {ok, binary()} | {error, refusal()}.
-pack(State, Child, #{spec_bytes_max := Max}) ->
-    Packed = term_to_binary(State),
-    case byte_size(Packed) + byte_size(holt_child:encode({moving, line}, Child)) + ?TARGET_BYTES of
-        Bytes when Bytes =< Max -> {ok, Packed};
-        Bytes -> {error, {too_large, Bytes, Max}}
+%% @doc Decides what a process gets when it is stopped for this reason.
+-spec profile(Name :: atom(), pid() | none, [holt_child:child()], holt_lifecycle:why()) -> profile().
+profile(_Name, none, _Spec, _Why) ->
+    unaware();
+profile(Name, Pid, Spec, Why) ->
+    #{handoff_tag := Tag, handoff_ms := Ms, handoff_bytes_max := Max, handoff := Default} =
+        Config = holt_children:config(Name),
+    {Module, IsOtp, MayKnow} = inspect(Pid, ?USES_CALLS(Tag)),
+    Own = [IsOn || #{handoff := IsOn} <- Spec],
+    Kind = {hd([holt_readiness:function_name(Child, Config) || Child <- Spec] ++ [none]), Module},
+    Quiet = (unaware())#{otp := IsOtp, bytes_max := Max},
+    IsWanted = Why =/= abandon andalso (Why =/= conflict orelse ?USES_CALLS(Tag)),
+    Asked = Quiet#{ask := IsWanted andalso Ms, die := ?USES_CALLS(Tag), kind => Kind},
+    case {hd(Own ++ [Default]), MayKnow, holt_keepers:fact(Config, {handoff, Kind})} of
+        {false, _, _} -> Quiet;
+        _ when Own =:= [true] -> Asked;
+        {true, false, _} -> Quiet#{stays := true};
+        _ when not IsWanted; element(1, Why) =:= request -> Asked;
+        {_, _, none} -> Asked#{probe => Kind};
+        {_, _, {probing, Keeper}} -> Asked#{probe => Kind, awaited => is_process_alive(Keeper)};
+        {_, _, aware} -> Asked;
+        {_, _, crashes} -> Asked#{stays := true};
+        {_, _, silent} -> Asked#{stays := true, ask := 0};
+        {_, _, unaware} -> Quiet#{stays := true}
     end.
 
-%% @doc Asks a process to exit, and returns whether it did.
--spec dismiss(pid(), holt_children:config()) -> boolean().
-dismiss(Pid, #{handoff := true, handoff_tag := Tag, handoff_ms := Ms}) when ?USES_CALLS(Tag) ->
-    Monitor = monitor(process, Pid),
-    Pid ! {Tag, die},
-    receive
-        {'DOWN', Monitor, process, Pid, Reason} -> Reason =/= noproc
-    after min(Ms, ?DIE_MS) ->
-        true = demonitor(Monitor, [flush]),
-        false
-    end;
-dismiss(_Pid, _Config) ->
-    false.
+%% Returns the callback module, whether the process handles system messages, and whether it may know
+%% the handoff messages.  An Agent and a Task have the user's function as their initial call.
+-spec inspect(pid(), NeedsCalls :: boolean()) -> {module(), boolean(), boolean()}.
+inspect(Pid, NeedsCalls) ->
+    case node(Pid) =:= node() andalso process_info(Pid, [dictionary, current_stacktrace]) of
+        [{_, Entries}, {_, Stack}] ->
+            {Module, Function, _} = proplists:get_value('$initial_call', Entries, {none, none, 0}),
+            Has = fun(Callback, Arity) -> erlang:function_exported(Module, Callback, Arity) end,
+            IsServer = Has(handle_call, 3) orelse Has(handle_info, 2) orelse Has(handle_cast, 2),
+            IsMachine = Has(callback_mode, 0) orelse Has(system_continue, 3),
+            if
+                Module =:= supervisor; Module =:= gen_event -> {Module, true, false};
+                Function =:= init, IsMachine -> {Module, true, true};
+                Function =:= init, IsServer -> {Module, true, Has(handle_call, 3) or not NeedsCalls};
+                true ->
+                    IsAgent = lists:keymember(gen_server, 1, Stack),
+                    {Module, IsAgent, not (IsAgent orelse lists:keymember('$callers', 1, Entries))}
+            end;
+        _ ->
+            {none, false, true}
+    end.
+
+%% @doc Returns whether the calling keeper is the one to ask the first process of this kind.
+-spec begin_probe(Name :: atom(), kind()) -> boolean().
+begin_probe(Name, Kind) ->
+    Config = holt_children:config(Name),
+    Before = holt_keepers:fact(Config, {handoff, Kind}),
+    IsFree = Before =:= none orelse (is_tuple(Before) andalso not is_process_alive(element(2, Before))),
+    Before =:= aware orelse
+        IsFree andalso holt_keepers:swap_fact(Config, {handoff, Kind}, Before, {probing, self()}).
+
+%% @doc Lets another keeper ask, if the calling one has learned nothing.
+-spec end_probe(Name :: atom(), kind()) -> ok.
+end_probe(Name, Kind) ->
+    update(Name, Kind, {probing, self()}, none).
+
+%% @doc Remembers how a process has taken the request.  One answer outweighs any failure.
+-spec learn(Name :: atom(), kind(), verdict()) -> ok.
+learn(Name, Kind, Verdict) ->
+    #{handoff_tag := Tag} = Config = holt_children:config(Name),
+    case {holt_keepers:fact(Config, {handoff, Kind}), Verdict} of
+        {aware, _} ->
+            ok;
+        {Before, _} when Verdict =:= aware; Verdict =:= busy, not is_atom(Before) ->
+            update(Name, Kind, Before, aware);
+        {Before, _} when Verdict =/= busy, (Before =:= none orelse is_tuple(Before)) ->
+            ok = holt_reports:unaware(Name, Kind, Tag, Verdict),
+            update(Name, Kind, Before, fault(Verdict));
+        _ ->
+            ok
+    end.
+
+%% A process may also crash for a reason of its own, and then the others are still asked in a stop.
+-spec fault(silent | {crashed, term()}) -> silent | unaware | crashes.
+fault(silent) ->
+    silent;
+fault({crashed, Reason}) ->
+    IsUnhandled = fun
+        ({Why, [{_, Callback, _, _} | _]}) when Why =:= function_clause; Why =:= undef ->
+            lists:member(Callback, [handle_call, handle_info, handle_event]);
+        ({bad_call, _}) -> true;
+        (<<"attempted to call GenServer", _/binary>>) -> true;
+        (_) -> false
+    end,
+    hd([unaware || holt_child:mentions(Reason, IsUnhandled)] ++ [crashes]).
+
+-spec update(atom(), kind(), Before :: term(), After :: term()) -> ok.
+update(Name, Kind, Before, After) ->
+    IsChanged = holt_keepers:swap_fact(holt_children:config(Name), {handoff, Kind}, Before, After),
+    _ = IsChanged andalso holt_children:notify(Name, wake),
+    ok.
+
+%% @doc Sends a system message without an effect.  The reply shows that all earlier ones are handled.
+-spec barrier(pid()) -> reference().
+barrier(Pid) ->
+    Pid ! {system, {self(), Ref = make_ref()}, {debug, {statistics, get}}},
+    Ref.
+
+%% @doc Asks a process for its state.  Its reply is a tuple that begins with the reference.
+-spec ask(pid(), holt_children:config()) -> reference().
+ask(Pid, #{handoff_tag := Tag}) ->
+    Ref = make_ref(),
+    Call = {'$gen_call', {self(), Ref}, {Tag, begin_handoff}},
+    Pid ! hd([Call || ?USES_CALLS(Tag)] ++ [{Tag, begin_handoff, self(), Ref}]),
+    Ref.
+
+-spec answer(Reply :: tuple(), holt_children:config()) ->
+    restart | {resume, binary()} | {error, refusal()}.
+answer(Reply, #{handoff_tag := Tag}) ->
+    case {Reply, ?USES_CALLS(Tag)} of
+        {{_, {resume, State}}, true} -> {resume, term_to_binary(State)};
+        {{_, restart}, true} -> restart;
+        {{_, ignore}, true} -> {error, ignored};
+        {{_, Other}, true} -> {error, {bad_handoff_reply, Other}};
+        {{_, handoff_state, State}, false} -> {resume, term_to_binary(State)};
+        %% In this vocabulary `ignore' declines to pass on state, not to move.
+        {{_, ignore}, false} -> restart;
+        _ -> {error, {bad_handoff_reply, Reply}}
+    end.
+
+-spec die(pid(), holt_children:config()) -> term().
+die(Pid, #{handoff_tag := Tag}) ->
+    ok = holt_gate:condemn(self()),
+    true = link(Pid),
+    Pid ! {Tag, die}.
+
+%% @doc Sends the exit signal, and returns how the process takes it.  The caller gets its exit.
+-spec signal(pid(), Reason :: term()) -> traps | obeys | dead.
+signal(Pid, Reason) ->
+    Info = node(Pid) =:= node() andalso process_info(Pid, [trap_exit, parent, initial_call]),
+    Traps = Info =:= false orelse (is_list(Info) andalso hd(Info) =:= {trap_exit, true}),
+    _ = Traps andalso holt_gate:condemn(self()),
+    true = link(Pid),
+    %% An OTP process that traps exits obeys the exit signal of its parent only.
+    _ = [
+        Pid ! {system, {self(), make_ref()}, {terminate, Reason}}
+     || [{_, true}, {_, Parent}, {_, {proc_lib, _, _}}] <- [Info], Parent =/= self(), Reason =/= kill
+    ],
+    true = exit(Pid, Reason),
+    hd([dead || Info =:= undefined] ++ [traps || Traps] ++ [obeys]).
 
 %% @doc Prepares the delivery of a move's state to the process that the caller is about to start.
 -spec offer(holt_child:move(), holt_children:config()) -> ok.
@@ -119,7 +227,8 @@ preload() ->
         [Keeper, Name] when node(Keeper) =:= node(), is_atom(Name) ->
             _ = [
                 {self() ! Message, Keeper ! {state_delivered, self()}}
-             || {ok, #{handoff := true}} <- [holt_children:find_config(Name)],
+             || {ok, #{handoff := IsOn, names := Names}} <- [holt_children:find_config(Name)],
+                IsOn orelse Names =/= none,
                 put(?OFFER, asked) =:= undefined,
                 {dictionary, Entries} <- [process_info(Keeper, dictionary)],
                 {?OFFER, Message} <- Entries
@@ -144,15 +253,13 @@ deliver(Pid) ->
             end
     end.
 
-%% @doc Returns whether the surviving copy of a child gets the state of the other one.
--spec resolves_conflicts(holt_children:config()) -> boolean().
-resolves_conflicts(#{handoff := Handoff, handoff_tag := Tag}) ->
-    Handoff andalso ?USES_CALLS(Tag).
-
 %% @doc Sends the surviving copy the state of the other one.
 -spec resolve(Winner :: pid(), Packed :: binary(), holt_children:config()) -> ok.
 resolve(Winner, Packed, #{name := Name, handoff_tag := Tag}) ->
-    _ = [gen_server:cast(Winner, {Tag, resolve_conflict, State}) || State <- unpack(Name, Packed)],
+    _ = [
+        gen_server:cast(Winner, {Tag, resolve_conflict, State})
+     || ?USES_CALLS(Tag), State <- unpack(Name, Packed)
+    ],
     ok.
 
 %% @doc Returns whether a process crashed on one of these messages.

@@ -1,88 +1,59 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc The parent of one child.
+%% @doc The parent of one child.  It turns messages into events of {@link holt_lifecycle}, and
+%% carries out the actions.
 %%
-%% ```
-%%   start_child/2 ---- start ---> keeper ---- start_link ---> child
-%%                <--- {ok, Pid} --- | <-------- 'EXIT' --------- '
-%%                                   |--> its record in the native code
-%%                                   '--> the tables of {@link holt_keepers}
-%% '''
-%%
-%% Each child has its own, so a slow start, an end that takes long, or crash after crash delays
-%% nobody else.  It does what a supervisor does for its child, and writes down by itself what has
-%% become of it: nobody else need know.  It is linked to the process of {@link holt_children}, and
-%% goes on without it, but not without the tables, which end with the instance.
-%%
-%% <dl>
-%% <dt>The child runs</dt><dd>The keeper waits for its end, or to be told to stop it.</dd>
-%% <dt>It has crashed</dt><dd>and is started again, at once or after a while: `restarting'.</dd>
-%% <dt>It has crashed too often</dt><dd>and is `quarantined': for `quarantine_ms', or until {@link
-%%     holt_supervisor:restart_child/2}.</dd>
-%% <dt>Its name is taken</dt><dd>and it waits for the name, or is dropped as a duplicate: {@link
-%%     holt_dispute}.</dd>
-%% <dt>It belongs elsewhere</dt><dd>and is passed on, or waits for a member that can run it: {@link
-%%     holt_placement}.</dd>
-%% </dl>
-%%
-%% What else the function that starts a child leaves behind, processes that are linked to the
-%% keeper, ends with it.
-%%
-%% This module is the process.  Its steps are in {@link holt_keeper_start}, {@link holt_keeper_move}
-%% and {@link holt_keeper_stop}, which share {@link holt_keeper_record}.
+%% A keeper blocks only in the child's start function and while it sends a state.  Whatever else has
+%% to wait runs in a task.  It is linked to the scheduler and outlives a crash of that process, but
+%% not the tables of {@link holt_keepers}.  Processes that the start function links to end with it.
 -module(holt_keeper).
 
 -include("holt_keeper.hrl").
 
--export([start/3, take_over/2, call/2, cast/2]).
+-export([start/3, take_over/2, call/2, notify/2]).
 %% For spawn
 -export([init/3, loop/1]).
 %% For sys
 -export([system_continue/3, system_terminate/4, system_code_change/4, format_status/2]).
 
--import(holt_keeper_record, [is_kept/2, leave/2, record/2, record_groups/2, spec/1]).
--import(holt_keeper_stop, [finish/1, lost/3, release/2, stop/3, stop/4, take_lost/1]).
--import(holt_keeper_move, [arrive/2, balance/1, dismiss/1, look/1, move/3]).
--import(holt_keeper_start, [ended/2, place/3, restart/1, retry/1, run/3]).
+-export_type([answer/0, started/0, info/0, notes/0]).
 
--export_type([answer/0, state/0, started/0, fate/0, stopped/0, info/0]).
+%% An exit that follows the loss of a name within the registry's grace time and this margin is not
+%% the child's own.  The margin lets a supervisor escalate the loss of a grandchild.
+-define(LOST_MS, 5000).
 
-%% Who spawns a keeper speaks to it at once, or has been killed.
--define(CALL_MS, 10000).
+%% The notes of a start or a move, which `cancel' removes.
+-define(TRANSIENT, [timer, task, offer, gate, barrier, probe, replacement, began]).
 
-%% A keeper that has forwarded a call waits so long for the next one before it hibernates.
--define(IDLE_MS, 1000).
-
-%% Its process; or it is started again when the timer has run out, or is told to be.
--type state() ::
-    pid()
-    | {restarting | waiting | quarantined, reference()}
-    | {blocked, reference(), holt_dispute:dispute(), WaitedMs :: pos_integer()}
-    | quarantined.
--type started() :: holt_child_process:started().
+-type started() :: {ok, pid()} | {ok, pid(), Info :: term()}.
+%% `busy': another keeper has it.  `exists': another member runs it.
 -type answer() ::
-    {started, started(), holt_nif:seq()}
-    | ignore
-    %% Another keeper has it.
-    | {busy, Keeper :: pid()}
-    %% Another member runs it.
-    | exists
-    | {error, term()}.
-%% What becomes of a child that is stopped: it has ended for good; another member goes on with it,
-%% any or this one; what is known of it stays as it is.
--type fate() :: finish | give | {give, holt_nif:member() | line} | leave.
-%% The change that says so; 0: there was nothing to be said.
--type stopped() :: {ok, holt_nif:seq() | 0}.
+    {started, started(), holt_nif:seq()} | ignore | {busy, pid()} | exists | {error, term()}.
 -type info() :: #{
     state := running | restarting | waiting | quarantined,
     restarts := non_neg_integer(),
     reason := term()
 }.
+-type notes() :: #{
+    timer | barrier | ask | gate | root => reference(),
+    task => {pid(), reference()},
+    offer => {holt_nif:member(), reference()},
+    %% The kind of process that is asked to hand over.
+    probe | asked => term(),
+    began | arrived_ms => integer(),
+    replacement => holt_child:child(),
+    %% A hash of the members when the child was moved on request, or refused to move.
+    pinned => non_neg_integer(),
+    %% The process that the record named when the child was taken over.
+    former => pid(),
+    lost => holt_lineage:refusal(),
+    dispute => holt_dispute:dispute(),
+    twin => holt_dispute:twin(),
+    %% The record of a temporary child, which the other side of a netsplit ends.
+    backup => binary()
+}.
 
-%%--------------------------------------------------------------------
-%% For others
-
-%% @doc Start a child that is new, and wait until it runs.
+%% @doc Starts a new child, and waits until it runs.
 -spec start(Name :: atom(), Id :: term(), holt_child:child()) -> answer().
 start(Name, Id, Child) ->
     Ref = make_ref(),
@@ -93,34 +64,18 @@ start(Name, Id, Child) ->
             true = demonitor(Monitor, [flush]),
             Answer;
         {Ref, Monitor, process, _, Reason} ->
-            %% The function that starts the child has killed it.
             {error, Reason}
     end.
 
-%% @doc Start a child that this member is to run, by its record.  The calling process gets
-%% `{{started, Keeper}, ok}' when the first attempt is over, and is linked to the keeper.  That is
-%% in the table when this returns: who finds none there may give the child away.
+%% @doc Returns the keeper of a child that has a record.  A new one is linked to the caller.
 -spec take_over(Name :: atom(), Id :: term()) -> Keeper :: pid().
 take_over(Name, Id) ->
-    Keeper = spawn_link(?MODULE, init, [Name, Id, record]),
-    _ =
-        case holt_keepers:appoint(Name, Id, Keeper) of
-            true -> Keeper ! {'$gen_call', {self(), {started, Keeper}}, start};
-            false -> exit(Keeper, shutdown)
-        end,
-    Keeper.
+    Keeper = spawn_link(?MODULE, init, [Name, Id, {appointed_by, self()}]),
+    Keeper ! {appointed, IsNew = holt_keepers:appoint(Name, Id, Keeper)},
+    hd([Other || not IsNew, {ok, Other} <- [holt_keepers:find(Name, Id)]] ++ [Keeper]).
 
-%% @doc Ask a keeper, and wait as long as it takes.
-%%
-%% <ul>
-%% <li>`{stop, Fate, Reason}': stop the child, which is told this reason.</li>
-%% <li>`restart': start it again, if it does not run.</li>
-%% <li>`whereis': its process, once it has been started.</li>
-%% <li>`info': how it is.</li>
-%% <li>Any other order of {@link holt_orders}.</li>
-%% </ul>
--spec call(Keeper :: pid(), {stop, fate(), Reason :: term()} | whereis | holt_orders:order()) ->
-    term().
+%% @doc Gives a keeper an order, and waits as long as it takes.
+-spec call(Keeper :: pid(), whereis | holt_orders:order()) -> term().
 call(Keeper, Request) ->
     try
         gen_server:call(Keeper, Request, infinity)
@@ -128,176 +83,279 @@ call(Keeper, Request) ->
         exit:{_, {gen_server, call, _}} -> {error, not_found}
     end.
 
-%% @doc Have it do something, and wait for nothing: stop the child, see whether its record
-%% says what is, or whether it belongs on another member by now.  `dismiss': stop the child unless
-%% this member is still to run it.
--spec cast(Keeper :: pid(), Request) -> ok when
-    Request :: {stop, fate(), term()} | look | ended | dismiss | balance | holt_orders:order().
-cast(Keeper, Request) ->
-    gen_server:cast(Keeper, Request).
-
-%%--------------------------------------------------------------------
-%% Beginning
+%% @doc Sends a keeper an event, an order, or `review', `ended' or `abandon' about its record.
+-spec notify(Keeper :: pid(), term()) -> ok.
+notify(Keeper, Message) ->
+    gen_server:cast(Keeper, Message).
 
 %% @private
--spec init(Name :: atom(), Id :: term(), {gen_server:from(), holt_child:child()} | record) ->
-    no_return().
+-spec init(Name :: atom(), Id :: term(), {appointed_by | gen_server:from(), term()}) -> no_return().
+init(Name, Id, {appointed_by, _Scheduler}) ->
+    receive
+        {appointed, true} -> process_flag(trap_exit, true);
+        {appointed, false} -> exit(shutdown)
+    end,
+    rest(holt_keeper_record:adopt(Name, Id));
 init(Name, Id, {From, Child}) ->
     _ = process_flag(trap_exit, true),
-    case holt_keepers:enter(Name, Id) of
-        ok -> first(From, Child, new(Name, Id, Child));
-        Refused -> refuse(From, Refused)
-    end;
-init(Name, Id, record) ->
-    receive
-        {'$gen_call', From, start} ->
-            _ = process_flag(trap_exit, true),
-            by_record(From, Name, Id)
-    after ?CALL_MS -> exit(shutdown)
-    end.
+    rest(holt_keeper_start:first(Name, Id, From, Child)).
 
--spec new(atom(), term(), holt_child:child()) -> #data{}.
-new(Name, Id, #{restart := Restart, shutdown := Shutdown}) ->
-    #data{name = Name, id = Id, restart = Restart, shutdown = Shutdown}.
-
-%% Whoever asked is told what went wrong, and nothing is left.
--spec first(gen_server:from(), holt_child:child(), #data{}) -> no_return().
-first(From, Child, #data{name = Name, id = Id} = Data) ->
-    case run(Child, true, Data) of
-        {started, Started, Seq, Running} ->
-            gen_server:reply(From, {started, Started, Seq}),
-            rest(Running);
-        {failed, Refused, Dispute} ->
-            _ = holt_dispute:await_stale(Dispute) andalso first(From, Child, Data),
-            ok = holt_keepers:leave(Name, Id),
-            refuse(From, Refused)
-    end.
-
--spec refuse(gen_server:from(), answer()) -> no_return().
-refuse(From, Answer) ->
-    gen_server:reply(From, Answer),
-    exit(shutdown).
-
-%% It has run before, on this node or another one.
--spec by_record(gen_server:from(), atom(), term()) -> no_return().
-by_record(From, Name, Id) ->
-    #{quarantine_ms := QuarantineMs} = holt_children:config(Name),
-    case record(Name, Id) of
-        {quarantined, Child} when QuarantineMs =:= infinity ->
-            gen_server:reply(From, ok),
-            rest(look(new(Name, Id, Child)));
-        {State, Child} ->
-            Data = arrive(holt_child:move(State), new(Name, Id, Child)),
-            _ = is_kept(State, Data) orelse finish(Data),
-            ok = await_former(State, Data),
-            ok = holt_causal:await_restored(),
-            ok = obey_stop(Data),
-            {_, Next} = place(State, Child, Data),
-            gen_server:reply(From, ok),
-            rest(Next);
-        none ->
-            leave(Name, Id)
-    end.
-
-%% A child that has been asked to stop in the meantime is not started first.
--spec obey_stop(#data{}) -> ok.
-obey_stop(#data{name = Name, id = Id} = Data) ->
-    receive
-        {'$gen_cast', {stop, Fate, Reason}} -> stop(Fate, Reason, Data);
-        {'$gen_cast', dismiss} -> leave(Name, Id);
-        {'$gen_call', From, {stop, Fate, Reason}} -> stop(From, Fate, Reason, Data)
-    after 0 -> ok
-    end.
-
-%% Of a root that was killed with all who would have waited for it, the child may still be ending.
--spec await_former(holt_child:state(), #data{}) -> ok.
-await_former(Pid, #data{shutdown = Shutdown}) when node(Pid) =:= node() ->
-    Monitor = monitor(process, Pid),
-    receive
-        {'DOWN', Monitor, process, Pid, _} -> ok
-    after ?FORMER_MS + hd([Shutdown || is_integer(Shutdown)] ++ [0]) -> ok
-    end;
-await_former(Pid, _Data) when is_pid(Pid) ->
-    holt_causal:await_release(Pid);
-await_former(_State, #data{move = #{versions := Versions}}) ->
-    holt_causal:await(Versions);
-await_former(_State, _Data) ->
-    ok.
-
-%%--------------------------------------------------------------------
-%% Waiting
-
-%% There may be a million of them, which nearly always wait: what they need for that is a fraction
-%% of what they had to start the child.
+%% There may be a million keepers, which nearly always wait.
 -spec rest(#data{}) -> no_return().
-rest(Data) ->
-    erlang:hibernate(?MODULE, loop, [Data]).
+rest(#data{notes = #{task := _}} = Data) -> loop(Data);
+rest(#data{notes = #{timer := _}} = Data) -> loop(Data);
+rest(Data) -> erlang:hibernate(?MODULE, loop, [Data]).
 
 %% @private
 -spec loop(#data{}) -> no_return().
-loop(#data{name = Name, id = Id, child = Child} = Data) ->
+loop(Data) ->
     receive
-        {forward, Pid, From, Request} ->
-            ok = holt_call:forward(Pid, Child, From, Request),
-            loop(Data);
-        {'EXIT', Child, Reason} ->
-            rest(ended(Reason, take_lost(Data)));
-        {'EXIT', _Other, _Reason} ->
-            %% Most likely the process of holt_children: another one will be there soon, unless
-            %% the instance ends, too.  Or it has ended, and this is the root of the next one.
-            _ = monitor(process, Name),
-            _ = holt_keepers:has(Name, Id) orelse stop(leave, shutdown, Data),
-            rest(Data);
-        {'DOWN', _, process, {Name, _Node}, _Reason} ->
-            stop(leave, shutdown, Data);
-        {timeout, Timer, restart} when element(2, Child) =:= Timer ->
-            rest(retry(Data));
-        {name_lost, Loser, Refusal, Reason, GraceMs} ->
-            %% A supervisor ignores an exit signal from any process but its parent.
-            _ = [exit(Child, Reason) || Loser =:= Child, #{type := supervisor} <- spec(Data)],
-            rest(lost(Refusal, GraceMs, Data));
-        {system, From, Request} ->
-            sys:handle_system_msg(Request, From, self(), ?MODULE, [], Data);
-        {'$gen_cast', dismiss} ->
-            rest(dismiss(Data));
-        {'$gen_cast', {stop, Fate, Reason}} ->
-            stop(Fate, Reason, Data);
-        {'$gen_cast', ended} ->
-            rest(look(Data#data{backup = none}));
-        {'$gen_cast', look} ->
-            rest(look(Data));
-        {'$gen_cast', balance} ->
-            rest(balance(Data));
-        {'$gen_cast', {move, _, _} = Request} ->
-            _ = [
-                holt_reports:handoff_failed(Name, Id, stays, Why)
-             || {error, Why} <- [move(none, Request, Data)]
-            ],
-            rest(Data);
-        {'$gen_cast', {groups, Change}} ->
-            _ = record_groups(Change, Data),
-            rest(Data);
-        {'$gen_call', From, {move, _, _} = Request} ->
-            gen_server:reply(From, move(From, Request, Data)),
-            rest(Data);
-        {'$gen_call', From, {resolve, Packed}} when is_pid(Child) ->
-            gen_server:reply(From, holt_handoff:resolve(Child, Packed, holt_children:config(Name))),
-            rest(Data#data{given_ms = holt_keeper_record:now_ms()});
-        {'$gen_call', From, release} ->
-            release(From, Data);
-        {'$gen_call', From, {stop, Fate, Reason}} ->
-            stop(From, Fate, Reason, Data);
-        {'$gen_call', From, restart} when not is_pid(Child) ->
-            {Answer, Next} = restart(Data#data{restarts = holt_restarts:new()}),
-            gen_server:reply(From, Answer),
-            rest(Next);
-        {'$gen_call', From, Request} ->
-            gen_server:reply(From, answer(Request, Data)),
-            rest(Data);
-        _ ->
-            rest(Data)
-    after ?IDLE_MS -> rest(Data)
+        {system, From, Request} -> sys:handle_system_msg(Request, From, self(), ?MODULE, [], Data);
+        Message -> rest(receive_message(Message, holt_lifecycle:pid(Data#data.life), Data))
     end.
+
+%%--------------------------------------------------------------------
+%% Messages become events
+
+-spec receive_message(term(), Child :: pid() | none, #data{}) -> #data{}.
+receive_message({'EXIT', Pid, Reason}, Pid, #data{name = Name, id = Id} = Data) ->
+    ok = holt_keepers:says(Name, Id, ended),
+    ok = holt_gate:note_exit(Pid, Reason),
+    ok = holt_causal:release_names(Pid),
+    OnHandoff = holt_handoff:caused(Reason, holt_children:config(Name)),
+    Exit = #{now => now_ms(), node => node_phase(Name), on_handoff => OnHandoff},
+    step({exited, Reason, Exit}, take_lost_names(Pid, Data));
+receive_message({'EXIT', _, _}, _Pid, #data{name = Name, id = Id, notes = Notes} = Data) ->
+    %% If that was the scheduler, the root starts another one, or ends too.
+    IsAlone = whereis(holt_children:process_name(Name)) =:= undefined,
+    case holt_keepers:has(Name, Id) of
+        true when IsAlone, not is_map_key(root, Notes) -> note(root, monitor(process, Name), Data);
+        true -> Data;
+        false -> request(abandon, [], Data)
+    end;
+receive_message({'DOWN', Ref, process, _, Reason}, _Pid, #data{notes = Notes} = Data) ->
+    case {Notes, Reason} of
+        {#{root := Ref}, _} -> request(abandon, [], Data);
+        {#{offer := {_, Ref}}, _} -> step(refused, Data);
+        {#{task := {_, Ref}}, {event, Event, Move}} -> task_done(Event, Data#data{move = Move});
+        {#{task := {_, Ref}}, _} -> exit({task_crashed, Reason});
+        _ -> Data
+    end;
+receive_message({timeout, Timer, ?MODULE}, _Pid, #data{notes = #{timer := Timer}} = Data) ->
+    step(timeout, Data);
+receive_message({Ref, closed}, _Pid, #data{notes = #{gate := Ref}} = Data) ->
+    step(closed, Data);
+receive_message({Ref, _}, _Pid, #data{notes = #{barrier := Ref}} = Data) ->
+    step(flushed, Data);
+receive_message({Ref, Answer}, _Pid, #data{notes = #{offer := {_, Ref}}} = Data) ->
+    step(Answer, Data);
+receive_message(Reply, _Pid, #data{notes = #{ask := Ref} = Notes} = Data) when
+    element(1, Reply) =:= Ref
+->
+    Answer = holt_handoff:answer(Reply, holt_children:config(Data#data.name)),
+    step({answered, Answer}, Data#data{notes = maps:remove(ask, Notes)});
+receive_message({name_lost, Loser, Refusal, Reason, GraceMs}, Pid, #data{} = Data) ->
+    %% A supervisor ignores an exit signal from any process but its parent.
+    _ = [exit(Pid, Reason) || Loser =:= Pid, #{type := supervisor} <- holt_keeper_record:spec(Data)],
+    step({lost_name, now_ms() + GraceMs + ?LOST_MS}, note(lost, Refusal, Data));
+receive_message({twin, Twin}, _Pid, Data) ->
+    note(twin, Twin, Data);
+receive_message({forward, Addressed, From, Request}, Pid, #data{notes = Notes} = Data) ->
+    IsOpen = Addressed =:= Pid andalso not is_map_key(gate, Notes),
+    ok = holt_call:forward(Addressed, IsOpen, From, Request),
+    Data;
+receive_message({'$gen_cast', Request}, _Pid, Data) ->
+    request(Request, [], Data);
+receive_message({'$gen_call', From, Request}, _Pid, Data) ->
+    request(Request, [From], Data);
+receive_message(_Unknown, _Pid, Data) ->
+    Data.
+
+-spec request(term(), [gen_server:from()], #data{}) -> #data{}.
+request(Event, [], Data) when element(1, Event) =:= admitted; Event =:= expired; Event =:= requeue ->
+    step(Event, Data);
+request(abandon, [], #data{life = Life} = Data) ->
+    Pid = holt_lifecycle:pid(Life),
+    Spec = holt_keeper_record:spec(Data),
+    step({abandon, holt_handoff:profile(Data#data.name, Pid, Spec, abandon)}, Data);
+request(ended, [], #data{notes = Notes} = Data) ->
+    request({review, stop}, [], Data#data{notes = maps:remove(backup, Notes)});
+request({review, Task}, [], Data) ->
+    case holt_keeper_record:review(Task, Data) of
+        {owner, Reviewed} -> Reviewed;
+        {outranked, Reviewed} -> step(outranked, Reviewed);
+        {none, Reviewed} -> request(abandon, [], Reviewed)
+    end;
+request({replace, Child}, From, #data{notes = Notes} = Data) when not is_map_key(task, Notes) ->
+    step({request, From, replace}, note(replacement, holt_child:unpack(Child), Data));
+request(Order, From, Data) when
+    Order =:= stop; Order =:= release; Order =:= restart; element(1, Order) =:= move
+->
+    step({request, From, Order}, Data);
+request({resolve, Packed}, From, #data{name = Name, life = Life, notes = Notes} = Data) ->
+    case holt_lifecycle:pid(Life) of
+        Pid when is_pid(Pid), not is_map_key(gate, Notes) ->
+            ok = reply(From, holt_handoff:resolve(Pid, Packed, holt_children:config(Name))),
+            step({given_state, now_ms()}, Data);
+        _ ->
+            ok = reply(From, again),
+            Data
+    end;
+request(Question, From, #data{life = Life} = Data) ->
+    ok = reply(From, answer(Question, holt_lifecycle:pid(Life), Data)),
+    Data.
+
+%% The questions of tools to a supervisor are answered too.
+-spec answer(term(), pid() | none, #data{}) -> term().
+answer(whereis, none, _Data) -> {error, not_running};
+answer(whereis, Pid, _Data) -> {ok, Pid};
+answer({groups, Change}, Pid, Data) -> holt_keeper_record:change_groups(Change, Pid, Data);
+answer({replace, _}, _Pid, _Data) -> again;
+answer(info, _Pid, #data{life = Life}) -> (holt_lifecycle:info(Life))#{replaceable => true};
+answer(which_children, none, #data{id = Id}) -> [{Id, restarting, worker, dynamic}];
+answer(which_children, Pid, #data{id = Id}) -> [{Id, Pid, worker, dynamic}];
+answer(get_callback_module, _Pid, _Data) -> ?MODULE;
+answer(count_children, Pid, _Data) ->
+    [{specs, 1}, {active, length([Pid || is_pid(Pid)])}, {supervisors, 0}, {workers, 1}];
+answer(_Request, _Pid, _Data) -> {error, unsupported}.
+
+%% The notice may be behind the exit that it has caused.
+-spec take_lost_names(pid(), #data{}) -> #data{}.
+take_lost_names(Pid, Data) ->
+    receive
+        {name_lost, _, _, _, _} = Lost -> take_lost_names(Pid, receive_message(Lost, Pid, Data))
+    after 0 -> Data
+    end.
+
+-spec node_phase(Name :: atom()) -> running | booting | stopping.
+node_phase(Name) ->
+    case map_get(names, holt_children:config(Name)) =/= none andalso init:get_status() of
+        {stopping, _} -> stopping;
+        {starting, Progress} when Progress =/= started -> booting;
+        _ -> running
+    end.
+
+%% Only one process of an unknown kind is asked to hand over at a time.
+-spec task_done(holt_lifecycle:event(), #data{}) -> #data{}.
+task_done({placed, {to, _, _} = Place, #{probe := Kind} = Profile}, #data{name = Name} = Data) ->
+    case holt_handoff:begin_probe(Name, Kind) of
+        true -> step({placed, Place, Profile}, note(probe, Kind, note(asked, Kind, Data)));
+        false -> step({placed, {checking, Kind}, Profile}, Data)
+    end;
+task_done({placed, _, #{kind := Kind}} = Event, Data) ->
+    step(Event, note(asked, Kind, Data));
+task_done(Event, Data) ->
+    step(Event, Data).
+
+%%--------------------------------------------------------------------
+%% Actions
+
+-spec step(holt_lifecycle:event(), #data{}) -> #data{}.
+step(Event, #data{name = Name, life = Life} = Data) ->
+    {Next, Actions} = holt_lifecycle:step(Event, Life, holt_children:config(Name)),
+    Pid = holt_lifecycle:pid(Next),
+    lists:foldl(fun(Action, Acc) -> perform(Action, Pid, Acc) end, Data#data{life = Next}, Actions).
+
+-spec perform(holt_lifecycle:action(), pid() | none, #data{}) -> #data{}.
+perform({place, Why}, Pid, Data) ->
+    case holt_keeper_record:place(Why, Pid, Data) of
+        here -> step({placed, here, holt_handoff:unaware()}, Data);
+        Place -> run(Place, Data)
+    end;
+perform(prepare, _Pid, Data) ->
+    case holt_keeper_start:prepare(Data) of
+        prepared -> step(prepared, Data);
+        Prepare -> run(Prepare, Data)
+    end;
+perform(start, _Pid, Data) ->
+    {Events, Next} = holt_keeper_start:again(Data),
+    lists:foldl(fun step/2, Next, Events);
+perform({offer, To, Terms}, _Pid, #data{name = Name, id = Id, notes = Notes} = Data) ->
+    Ref = holt_children:offer(Name, To, Id, Terms, [Sent || #{offer := {_, Sent}} <- [Notes]]),
+    note(offer, {To, Ref}, Data);
+perform({close, To}, Pid, Data) ->
+    ok = holt_keeper_record:report({moves, To}, Pid, Data),
+    note(began, erlang:monotonic_time(), note(gate, holt_gate:close(Pid), Data));
+perform(barrier, Pid, Data) ->
+    note(barrier, holt_handoff:barrier(Pid), Data);
+perform(ask, Pid, #data{name = Name} = Data) ->
+    note(ask, holt_handoff:ask(Pid, holt_children:config(Name)), Data);
+perform({timer, Ms}, _Pid, #data{notes = Notes} = Data) ->
+    _ = [erlang:cancel_timer(Timer, [{async, true}, {info, false}]) || #{timer := Timer} <- [Notes]],
+    Timer = hd([erlang:start_timer(Ms, self(), ?MODULE) || Ms =/= infinity] ++ [make_ref()]),
+    note(timer, Timer, Data);
+perform({signal, Reason}, Pid, Data) ->
+    step({signalled, holt_handoff:signal(Pid, Reason)}, Data);
+perform(cancel, Pid, #data{name = Name, id = Id, notes = Notes} = Data) ->
+    _ = [exit(Task, kill) || #{task := {Task, _}} <- [Notes]],
+    _ = [holt_children:withdraw(To, Id, Ref) || #{offer := {To, Ref}} <- [Notes]],
+    _ = [holt_gate:open(Pid) || is_pid(Pid), #{gate := _} <- [Notes]],
+    _ = [holt_handoff:end_probe(Name, Kind) || #{probe := Kind} <- [Notes]],
+    _ = [holt_keeper_record:report(called_off, Pid, Data) || #{began := _} <- [Notes]],
+    _ = is_map_key(timer, Notes) andalso perform({timer, infinity}, Pid, Data),
+    Data#data{notes = maps:without(?TRANSIENT, Notes)};
+perform({depart, To, State, Waiters}, _Pid, Data) ->
+    leave(Waiters, holt_keeper_record:depart(To, State, Data), Data);
+perform({finish, Waiters}, _Pid, Data) ->
+    leave(Waiters, holt_keeper_record:finish(Data), Data);
+perform({record, Status}, _Pid, Data) ->
+    holt_keeper_record:pause(Status, Data);
+perform(pin, _Pid, Data) ->
+    holt_keeper_record:pin(Data);
+perform(Action, Pid, Data) ->
+    _ = effect(Action, Pid, Data),
+    Data.
+
+-spec effect(holt_lifecycle:action(), pid() | none, #data{}) -> term().
+effect(die, Pid, #data{name = Name}) -> holt_handoff:die(Pid, holt_children:config(Name));
+effect(kill, Pid, _Data) -> holt_handoff:signal(Pid, kill);
+effect(resign, _Pid, #data{name = Name}) -> holt_nif:children_tune(Name, weight, 0);
+effect({reply, To, Answer}, _Pid, _Data) -> reply(To, Answer);
+effect({report, What}, Pid, Data) -> holt_keeper_record:report(What, Pid, Data);
+effect({learn, Verdict}, _Pid, #data{name = Name, notes = Notes}) ->
+    [holt_handoff:learn(Name, Kind, Verdict) || #{asked := Kind} <- [Notes]];
+effect({detach, Pid}, _None, #data{name = Name, id = Id}) ->
+    ok = holt_named:detach(Id, Pid, holt_children:config(Name)),
+    {links, Links} = process_info(self(), links),
+    lists:foreach(fun erlang:unlink/1, Links -- [whereis(holt_children:process_name(Name))]);
+effect({done, Kind, Outcome}, _Pid, #data{name = Name, id = Id}) ->
+    holt_children:notify(Name, {done, {Kind, Id}, Outcome});
+effect({enqueue, Kind, Why, Ms}, _Pid, #data{name = Name, id = Id}) ->
+    holt_children:notify(Name, {enqueue, {Kind, Id}, Why, Ms}).
+
+%% The task returns an event, and the move with what it has added.
+-dialyzer({no_return, run/2}).
+-spec run(fun(() -> {holt_lifecycle:event(), holt_child:move()}), #data{}) -> #data{}.
+run(Task, Data) ->
+    note(task, spawn_monitor(fun() -> exit(erlang:insert_element(1, Task(), event)) end), Data).
+
+%% If the child is to run here by now, the scheduler starts another keeper.
+-spec leave([gen_server:from()], term(), #data{}) -> no_return().
+leave(Waiters, Answer, #data{name = Name, id = Id, notes = Notes}) ->
+    _ = [exit(Task, kill) || #{task := {Task, _}} <- [Notes]],
+    _ = [holt_handoff:end_probe(Name, Kind) || #{probe := Kind} <- [Notes]],
+    _ = [
+        holt_children:withdraw(To, Id, Ref)
+     || #{offer := {To, Ref}} <- [Notes], not holt_child:is_owner(Name, Id, To)
+    ],
+    ok = holt_keepers:leave(Name, Id),
+    ok = reply(Waiters, Answer),
+    exit({shutdown, {left, Id}}).
+
+-spec reply([gen_server:from()], term()) -> ok.
+reply(Waiters, Answer) ->
+    lists:foreach(fun(From) -> gen_server:reply(From, Answer) end, Waiters).
+
+-spec note(atom(), term(), #data{}) -> #data{}.
+note(Key, Value, #data{notes = Notes} = Data) ->
+    Data#data{notes = Notes#{Key => Value}}.
+
+-spec now_ms() -> integer().
+now_ms() ->
+    erlang:monotonic_time(millisecond).
+
+%%--------------------------------------------------------------------
+%% For sys
 
 %% @private
 -spec system_continue(pid(), [sys:dbg_opt()], #data{}) -> no_return().
@@ -307,7 +365,7 @@ system_continue(_Parent, _Debug, Data) ->
 %% @private
 -spec system_terminate(term(), pid(), [sys:dbg_opt()], #data{}) -> no_return().
 system_terminate(_Reason, _Parent, _Debug, Data) ->
-    stop(leave, shutdown, Data).
+    rest(request(abandon, [], Data)).
 
 %% @private
 -spec system_code_change(#data{}, module(), term(), term()) -> {ok, #data{}}.
@@ -316,45 +374,7 @@ system_code_change(Data, _Module, _OldVersion, _Extra) ->
 
 %% @private
 -spec format_status(normal | terminate, [term()]) -> [tuple()].
-format_status(_When, [_Dictionary, _SysState, _Parent, _Debug, #data{} = Data]) ->
-    State = (answer(info, Data))#{supervisor => Data#data.name, id => Data#data.id},
+format_status(_When, [_Dictionary, _SysState, _Parent, _Debug, #data{life = Life} = Data]) ->
+    More = #{supervisor => Data#data.name, id => Data#data.id, phase => holt_lifecycle:phase(Life)},
+    State = maps:merge(holt_lifecycle:info(Life), More),
     [{data, [{"State", State}]}, {supervisor, [{"Callback", ?MODULE}]}].
-
-%% The questions of tools to a supervisor are answered, too.
--spec answer(term(), #data{}) -> term().
-answer(whereis, #data{child = Pid}) when is_pid(Pid) -> {ok, Pid};
-answer(whereis, _Data) -> {error, not_running};
-answer(restart, _Data) -> {error, running};
-answer({groups, Change}, #data{name = Name, child = Pid} = Data) ->
-    Recorded = record_groups(Change, Data),
-    _ = [
-        holt_named:apply_change(Scope, Change, Pid)
-     || is_pid(Pid),
-        {ok, _} <- [Recorded],
-        #{names := #{groups := Scope}} <- [holt_children:config(Name)]
-    ],
-    Recorded;
-answer({resolve, _}, _Data) ->
-    again;
-answer(info, #data{child = Child, restarts = Restarts, reason = Reason}) ->
-    #{state => state(Child), restarts => holt_restarts:count(Restarts), reason => Reason};
-answer(which_children, #data{id = Id, child = Child}) ->
-    [{Id, shown(Child), worker, dynamic}];
-answer(count_children, #data{child = Child}) ->
-    Active = length([Child || is_pid(Child)]),
-    [{specs, 1}, {active, Active}, {supervisors, 0}, {workers, 1}];
-answer(get_callback_module, _Data) ->
-    ?MODULE;
-answer(_Request, _Data) ->
-    {error, unsupported}.
-
--spec state(state()) -> running | restarting | waiting | quarantined.
-state(Pid) when is_pid(Pid) -> running;
-state({State, _Timer}) -> State;
-state({blocked, _, _, _}) -> waiting;
-state(quarantined) -> quarantined.
-
--spec shown(state()) -> pid() | restarting | undefined.
-shown(Pid) when is_pid(Pid) -> Pid;
-shown(State) when State =:= quarantined; element(1, State) =:= quarantined -> undefined;
-shown(_State) -> restarting.

@@ -1,55 +1,50 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Who keeps which child on this node: the tables of a supervisor.
+%% @doc The tables of a supervisor on this node.
 %%
 %% ```
 %%   holt.my_sup.children           id --> its keeper, and its process or what it does instead
 %%   holt.my_sup.children.pids      the latest process of a child --> its id and its keeper
-%%   holt.my_sup.children.settings  what a keeper has to know when it begins
+%%   holt.my_sup.children.settings  facts that all keepers share
+%%   holt.my_sup.children.states    see holt_transfer
 %% '''
 %%
-%% They belong to the root process of the instance, so that the keepers go on when the process that
-%% sees to them has crashed ({@link holt_children}); when the root is killed that one inherits them,
-%% and has time to end the children.
-%%
-%% Keepers write here by themselves.  That an id is entered once is all that keeps two of them from
-%% starting the same child.
+%% The root of the instance owns them, so the keepers outlive a crash of the scheduler.  When the
+%% root is killed the scheduler inherits them, and has time to stop the children.  Keepers write
+%% here themselves: an id is entered once, which keeps two of them from starting the same child.
 -module(holt_keepers).
 
-%% The tables
--export([new/1, bequeath/2, open/4, close/1]).
-%% Asking
--export([find/2, child_of/2, has_any/1, all/1, of_keeper/2, new_id/1]).
-%% What is known of this member
--export([is_ready/1, set_ready/1, has_quorum/1, set_quorum/2]).
-%% For keepers
--export([enter/2, enter/4, appoint/3, runs/3, says/3, has/2, leave/2, leave/3]).
-%% Ending
--export([hurry/3, interrupt/3, is_hurried/2]).
+-include("holt_lineage.hrl").
 
--export_type([doing/0]).
+-export([new/1, bequeath/2, open/4, close/1]).
+-export([find/2, child_of/2, has_any/1, all/1, starting/1, new_id/1]).
+-export([fact/2, facts/2, set_fact/3, swap_fact/4, forget_facts/2]).
+%% For keepers
+-export([enter/2, enter/4, appoint/3, runs/3, says/3, has/2, leave/2]).
+%% Starts that take too long, and keepers that were killed
+-export([hurry/3, expire/3, is_hurried/2, is_in_call/2, bury/3]).
 
 %% How long a start function may go on once the processes that it has linked to are killed.
 -define(INTERRUPT_MS, 1000).
+%% How long a child may take to end whose keeper was killed.
+-define(ORPHAN_MS, 5000).
 
-%% What is there instead of a process.
+%% A table ends with its instance.
+-define(OR_ELSE(Expression, Default), try Expression catch error:badarg -> Default end).
+
 -type doing() :: pid() | starting | hurried | ended.
 -type row() :: {Id :: term(), Keeper :: pid(), doing(), Latest :: pid() | none}.
--type settings() ::
-    {settings, Process :: pid(), Leader :: pid(), holt_nif:actor(), IsReady :: boolean(),
-        HasQuorum :: boolean()}.
-
-%%--------------------------------------------------------------------
-%% The tables
+-type config() :: holt_children:config().
 
 %% @doc Returns the tables, and creates missing ones for the calling process.  Access by identifier
 %% saves the lock that access by name takes.
--spec new(Name :: atom()) -> #{table := ets:tid(), pids := ets:tid(), settings := ets:tid()}.
+-spec new(Name :: atom()) -> #{table | pids | settings | states => ets:tid()}.
 new(Name) ->
     #{
         table => table(Name, ".children", [{write_concurrency, true}]),
         pids => table(Name, ".children.pids", [ordered_set]),
-        settings => table(Name, ".children.settings", [{read_concurrency, true}])
+        settings => table(Name, ".children.settings", [{read_concurrency, true}]),
+        states => table(Name, ".children.states", [])
     }.
 
 -spec table(atom(), string(), [atom() | tuple()]) -> ets:tid().
@@ -60,34 +55,66 @@ table(Name, Suffix, Options) ->
         Existing -> Existing
     end.
 
-%% @doc Have this process inherit them.
--spec bequeath(Name :: atom(), pid()) -> ok.
+-spec table(Name :: atom()) -> ets:tid().
+table(Name) ->
+    map_get(table, holt_children:config(Name)).
+
+-spec bequeath(Name :: atom(), Heir :: pid()) -> ok.
 bequeath(Name, Heir) ->
-    lists:foreach(fun(Table) -> true = ets:setopts(Table, {heir, Heir, none}) end, tables(Name)).
+    Tables = maps:with([table, pids, settings, states], holt_children:config(Name)),
+    maps:foreach(fun(_, Table) -> true = ets:setopts(Table, {heir, Heir, none}) end, Tables).
 
-%% @doc The calling process sees to the children from now on.
--spec open(Name :: atom(), Process :: pid(), Leader :: pid(), holt_nif:actor()) -> ok.
-open(Name, Process, Leader, Actor) ->
-    [_, _, Settings] = tables(Name),
-    true = ets:insert(Settings, {settings, Process, Leader, Actor, false, true}),
-    ok.
+%% @doc Lets new children start under this scheduler.
+-spec open(Name :: atom(), Scheduler :: pid(), Leader :: pid(), holt_nif:actor()) -> ok.
+open(Name, Scheduler, Leader, Actor) ->
+    ok = forget_facts(holt_children:config(Name), '_'),
+    set_fact(holt_children:config(Name), open, {Scheduler, Leader, Actor}).
 
-%% @doc No child is started here any more.
 -spec close(Name :: atom()) -> ok.
 close(Name) ->
-    [_, _, Settings] = tables(Name),
-    true = ets:delete(Settings, settings),
-    ok.
-
--spec tables(atom()) -> [ets:tid()].
-tables(Name) ->
-    #{table := Table, pids := Pids, settings := Settings} = holt_children:config(Name),
-    [Table, Pids, Settings].
+    set_fact(holt_children:config(Name), open, none).
 
 %%--------------------------------------------------------------------
-%% Asking
+%% Facts.  One that is not known is `none'.
 
-%% @doc Who keeps this child?
+-spec fact(config(), Key :: term()) -> term().
+fact(#{settings := Table}, Key) ->
+    case ?OR_ELSE(ets:lookup(Table, Key), []) of
+        [{_, Value}] -> Value;
+        [] -> none
+    end.
+
+-spec facts(config(), Pattern :: term()) -> [{Key :: term(), term()}].
+facts(#{settings := Table}, Pattern) ->
+    ?OR_ELSE(ets:match_object(Table, {Pattern, '_'}), []).
+
+-spec set_fact(config(), Key :: term(), term()) -> ok.
+set_fact(#{settings := Table}, Key, Value) ->
+    _ = ?OR_ELSE(ets:insert(Table, {Key, Value}), false),
+    ok.
+
+%% @doc Changes a fact, and returns true, if it has the expected value.
+-spec swap_fact(config(), Key :: term(), Expected :: term(), term()) -> boolean().
+swap_fact(#{settings := Table}, Key, Expected, Value) ->
+    Swap = [{{Key, Expected}, [], [{const, {Key, Value}}]}],
+    ?OR_ELSE(is_boolean(ets:insert_new(Table, {Key, none})) andalso ets:select_replace(Table, Swap) =:= 1, false).
+
+-spec forget_facts(config(), Pattern :: term()) -> ok.
+forget_facts(#{settings := Table}, Pattern) ->
+    _ = ?OR_ELSE(ets:match_delete(Table, {Pattern, '_'}), false),
+    ok.
+
+%% @doc Returns an id that is unique in the cluster.
+-spec new_id(Name :: atom()) -> {ok, binary()} | error.
+new_id(Name) ->
+    case fact(holt_children:config(Name), open) of
+        {_, _, Actor} -> {ok, <<Actor:64, (erlang:unique_integer([positive])):64>>};
+        none -> error
+    end.
+
+%%--------------------------------------------------------------------
+%% Keepers
+
 -spec find(Name :: atom(), Id :: term()) -> {ok, Keeper :: pid()} | error.
 find(Name, Id) ->
     case rows(Name, Id) of
@@ -95,145 +122,76 @@ find(Name, Id) ->
         [] -> error
     end.
 
-%% A table ends with its instance.
 -spec rows(atom(), term()) -> [row()].
 rows(Name, Id) ->
-    #{table := Table} = holt_children:config(Name),
-    try
-        ets:lookup(Table, Id)
-    catch
-        error:badarg -> []
-    end.
+    ?OR_ELSE(ets:lookup(table(Name), Id), []).
 
 %% @doc Finds the child whose latest process this is.  The process may have crashed.
 -spec child_of(Name :: atom(), pid()) -> {ok, Id :: term(), Keeper :: pid()} | error.
 child_of(Name, Pid) ->
-    try ets:lookup(maps:get(pids, holt_children:config(Name)), Pid) of
+    case ?OR_ELSE(ets:lookup(map_get(pids, holt_children:config(Name)), Pid), []) of
         [{_, Id, Keeper}] -> {ok, Id, Keeper};
         [] -> error
-    catch
-        error:badarg -> error
     end.
 
 %% @doc Returns whether this instance is a supervisor with children on this node.
 -spec has_any(Name :: atom()) -> boolean().
 has_any(Name) ->
-    case holt_children:find_config(Name) of
-        {ok, #{table := Table}} -> not lists:member(ets:info(Table, size), [0, undefined]);
-        error -> false
-    end.
+    not lists:member(?OR_ELSE(ets:info(table(Name), size), 0), [0, undefined]).
 
-%% @doc All of them.
 -spec all(Name :: atom()) -> [{Id :: term(), Keeper :: pid(), doing()}].
 all(Name) ->
-    of_keeper(Name, '_').
+    [{Id, Keeper, Doing} || {Id, Keeper, Doing, _} <- ets:tab2list(table(Name))].
 
-%% @doc The child of this keeper, as far as it is still there.
--spec of_keeper(Name :: atom(), Keeper :: pid() | '_') -> [{Id :: term(), pid(), doing()}].
-of_keeper(Name, Keeper) ->
-    #{table := Table} = holt_children:config(Name),
-    [{Id, Of, Doing} || {Id, Of, Doing, _} <- ets:match_object(Table, {'_', Keeper, '_', '_'})].
+%% @doc Returns the children whose start functions are running.
+-spec starting(Name :: atom()) -> [{Id :: term(), Keeper :: pid()}].
+starting(Name) ->
+    [{Id, Keeper} || [Id, Keeper] <- ets:match(table(Name), {'$1', '$2', starting, '_'})].
 
-%% @doc Has this member met the others, as far as they are there?
--spec is_ready(holt_children:config()) -> boolean().
-is_ready(#{settings := Settings}) ->
-    try
-        ets:lookup_element(Settings, settings, 5)
-    catch
-        error:badarg -> false
-    end.
-
--spec settings(holt_children:config()) -> [settings()].
-settings(#{settings := Settings}) ->
-    try
-        ets:lookup(Settings, settings)
-    catch
-        error:badarg -> []
-    end.
-
--spec set_ready(Name :: atom()) -> ok.
-set_ready(Name) ->
-    #{settings := Settings} = holt_children:config(Name),
-    change(fun() -> ets:update_element(Settings, settings, {5, true}) end).
-
-%% @doc Has the user's module said that enough members are there?  Until it is asked they are.
--spec has_quorum(Name :: atom()) -> boolean().
-has_quorum(Name) ->
-    case settings(holt_children:config(Name)) of
-        [{_, _, _, _, _, HasQuorum}] -> HasQuorum;
-        [] -> true
-    end.
-
--spec set_quorum(Name :: atom(), boolean()) -> ok.
-set_quorum(Name, HasQuorum) ->
-    #{settings := Settings} = holt_children:config(Name),
-    change(fun() -> ets:update_element(Settings, settings, {6, HasQuorum}) end).
-
-%% @doc An id that nobody else has, for a child that has none of its own.
--spec new_id(Name :: atom()) -> {ok, binary()} | error.
-new_id(Name) ->
-    case settings(holt_children:config(Name)) of
-        [{_, _, _, Actor, _, _}] -> {ok, <<Actor:64, (erlang:unique_integer([positive])):64>>};
-        [] -> error
-    end.
-
-%%--------------------------------------------------------------------
-%% For keepers
-
-%% @doc The calling process is going to keep this child, and becomes one of this instance.
+%% @doc Makes the calling process the keeper of a new child, and a process of this instance.
 -spec enter(Name :: atom(), Id :: term()) ->
     ok | {busy, Keeper :: pid()} | {error, max_children | no_instance}.
 enter(Name, Id) ->
-    #{table := Table, max_children := Max} = Config = holt_children:config(Name),
-    try
+    #{max_children := Max} = Config = holt_children:config(Name),
+    Entered =
         case Max of
-            infinity -> ets:insert_new(Table, {Id, self(), starting, none});
-            _ -> holt_children:enter(Name, Id)
-        end
-    of
-        true -> settle_in(Name, Id, settings(Config));
-        false -> busy(Name, Id, find(Name, Id));
-        full -> {error, max_children}
-    catch
-        error:badarg -> {error, no_instance}
+            infinity -> ?OR_ELSE(enter(Name, Id, self(), Max), down);
+            _ -> holt_children:ask({Name, node()}, {enter, Id})
+        end,
+    %% The table came first: a scheduler that starts now finds the keeper there.
+    case {Entered, Entered =:= true andalso fact(Config, open)} of
+        {true, {Scheduler, Leader, _}} ->
+            true = group_leader(Leader, self()),
+            true = link(Scheduler),
+            ok;
+        {false, _} ->
+            case find(Name, Id) of
+                {ok, Keeper} -> {busy, Keeper};
+                error -> enter(Name, Id)
+            end;
+        {full, _} ->
+            {error, max_children};
+        _ ->
+            ok = leave(Name, Id),
+            {error, no_instance}
     end.
 
-%% @doc The same for a keeper, of which there are at most so many.  One process does it, so that
-%% none comes between counting and entering.
--spec enter(Name :: atom(), Id :: term(), Keeper :: pid(), Max :: non_neg_integer()) ->
+%% @doc Enters a keeper if there are fewer than `Max'.  With a limit, only the scheduler does so.
+-spec enter(Name :: atom(), Id :: term(), Keeper :: pid(), Max :: non_neg_integer() | infinity) ->
     boolean() | full.
 enter(Name, Id, Keeper, Max) ->
-    #{table := Table} = holt_children:config(Name),
-    case ets:info(Table, size) < Max of
-        true -> ets:insert_new(Table, {Id, Keeper, starting, none});
+    case Max =:= infinity orelse ets:info(table(Name), size) < Max of
+        true -> ets:insert_new(table(Name), {Id, Keeper, starting, none});
         false -> full
     end.
 
-%% @doc This keeper has a child that has run before, however many there are; unless another one has.
+%% @doc Enters the keeper of a child that has run before, unless the child has one.
 -spec appoint(Name :: atom(), Id :: term(), Keeper :: pid()) -> boolean().
 appoint(Name, Id, Keeper) ->
-    #{table := Table} = holt_children:config(Name),
-    ets:insert_new(Table, {Id, Keeper, ended, none}).
-
--spec busy(atom(), term(), {ok, pid()} | error) ->
-    ok | {busy, pid()} | {error, max_children | no_instance}.
-busy(_Name, _Id, {ok, Keeper}) -> {busy, Keeper};
-%% It has just left.
-busy(Name, Id, error) -> enter(Name, Id).
-
-%% It was spawned by whoever wanted a child.  The table came first: if the process is another one by
-%% now, it finds us there.
--spec settle_in(atom(), term(), [settings()]) -> ok | {error, no_instance}.
-settle_in(_Name, _Id, [{settings, Process, Leader, _, _, _}]) ->
-    true = group_leader(Leader, self()),
-    true = link(Process),
-    ok;
-settle_in(Name, Id, []) ->
-    ok = leave(Name, Id),
-    {error, no_instance}.
+    ets:insert_new(table(Name), {Id, Keeper, ended, none}).
 
 %% @doc Enters the new process of the calling keeper's child.  Returns the result of {@link has/2}.
--spec runs(holt_children:config(), Id :: term(), pid()) -> boolean().
+-spec runs(config(), Id :: term(), pid()) -> boolean().
 runs(#{table := Table, pids := Pids}, Id, Pid) ->
     try
         [{_, Keeper, _, Latest}] = ets:lookup(Table, Id),
@@ -248,62 +206,47 @@ runs(#{table := Table, pids := Pids}, Id, Pid) ->
 %% @doc Notes that the calling keeper's child has no process.
 -spec says(Name :: atom(), Id :: term(), starting | ended) -> ok.
 says(Name, Id, Doing) ->
-    #{table := Table} = holt_children:config(Name),
-    change(fun() ->
-        ets:lookup_element(Table, Id, 2) =:= self() andalso
-            ets:update_element(Table, Id, {3, Doing})
-    end).
+    _ = has(Name, Id) andalso ?OR_ELSE(ets:update_element(table(Name), Id, {3, Doing}), false),
+    ok.
 
-%% @doc Does the calling process keep this child, as far as the instance knows?
+%% @doc Returns whether the calling process is the keeper of this child.
 -spec has(Name :: atom(), Id :: term()) -> boolean().
 has(Name, Id) ->
-    #{table := Table} = holt_children:config(Name),
-    try
-        ets:lookup_element(Table, Id, 2) =:= self()
-    catch
-        error:badarg -> false
-    end.
+    ?OR_ELSE(ets:lookup_element(table(Name), Id, 2) =:= self(), false).
 
-%% @doc The calling process does not keep it any more.
 -spec leave(Name :: atom(), Id :: term()) -> ok.
 leave(Name, Id) ->
     leave(Name, Id, self()).
 
-%% @doc Nor does this one.  Another one may by now, of this instance or the next.
+%% Another keeper may have the child by now, of this instance or the next.
 -spec leave(Name :: atom(), Id :: term(), Keeper :: pid()) -> ok.
 leave(Name, Id, Keeper) ->
     #{table := Table, pids := Pids} = holt_children:config(Name),
     case rows(Name, Id) of
         [{_, Keeper, _, Latest} = Row] ->
-            ok = change(fun() -> ets:delete(Pids, Latest) end),
-            ok = change(fun() -> ets:delete_object(Table, Row) end),
+            _ = ?OR_ELSE(ets:delete(Pids, Latest) andalso ets:delete_object(Table, Row), false),
             %% hurry/3 may have changed the row in between.
             leave(Name, Id, Keeper);
         _ ->
             ok
     end.
 
-%% Of an instance that has ended there is nothing to change.
--spec change(fun(() -> boolean())) -> ok.
-change(Fun) ->
-    try
-        _ = Fun(),
-        ok
-    catch
-        error:badarg -> ok
-    end.
-
 %%--------------------------------------------------------------------
-%% Ending
+%% Starts that take too long, and keepers that were killed
 
 %% @doc Returns whether {@link hurry/3} has interrupted the current start of this child.
 -spec is_hurried(Name :: atom(), Id :: term()) -> boolean().
 is_hurried(Name, Id) ->
     lists:keymember(hurried, 3, rows(Name, Id)).
 
-%% @doc Interrupts the start of a child that is to be stopped, and returns whether it did.  A named
-%% child may be starting under a local supervisor, which would complete the start and leave a
-%% process without a keeper; so only `start_ms' interrupts it.
+%% @doc Returns whether the start function waits for a server, such as a local supervisor.
+-spec is_in_call(Name :: atom(), Id :: term()) -> boolean().
+is_in_call(Name, Id) ->
+    Functions = [process_info(Pid, current_function) || {_, Pid, starting, _} <- rows(Name, Id)],
+    Functions =:= [{current_function, {gen, do_call, 4}}].
+
+%% @doc Interrupts the start of a child that is to be stopped, and returns whether it did.  Only
+%% `start_ms' interrupts a named child, which may be starting under a local supervisor.
 -spec hurry(Name :: atom(), Id :: term(), Keeper :: pid()) -> boolean().
 hurry(Name, Id, Keeper) ->
     case holt_children:config(Name) of
@@ -311,26 +254,33 @@ hurry(Name, Id, Keeper) ->
         _ -> interrupt(Name, Id, Keeper)
     end.
 
-%% @doc Ends a start function that is still running, and returns whether there was one.
+%% @doc Ends a start after `start_ms'.  A local supervisor completes the start in any case, so a
+%% keeper that waits for one only loses the child, and lives on to stop the late process.
+-spec expire(Name :: atom(), Id :: term(), Keeper :: pid()) -> term().
+expire(Name, Id, Keeper) ->
+    Rows = [Row || {_, Of, starting, _} = Row <- rows(Name, Id), Of =:= Keeper],
+    case Rows =/= [] andalso is_in_call(Name, Id) andalso process_info(Keeper, [dictionary, messages]) of
+        [{_, Entries}, {_, Messages}] ->
+            true = ets:delete_object(table(Name), hd(Rows)),
+            IsEvicted = rows(Name, Id) =:= [],
+            Callers = [From || {?STARTING, {_, _, {_, _} = From}} <- Entries, IsEvicted],
+            _ = [gen_server:reply(From, {error, killed}) || From <- Callers],
+            _ = [gen_server:reply(From, {error, not_found}) || {'$gen_call', From, _} <- Messages, IsEvicted],
+            holt_children:notify(Name, {gone, Id});
+        _ ->
+            interrupt(Name, Id, Keeper)
+    end.
+
+%% Kills the processes that the start function has linked to, or else the keeper.
 -spec interrupt(Name :: atom(), Id :: term(), Keeper :: pid()) -> boolean().
 interrupt(Name, Id, Keeper) ->
     case rows(Name, Id) of
         [{_, Keeper, Doing, _}] when Doing =:= starting; Doing =:= hurried ->
-            #{table := Table} = holt_children:config(Name),
-            ok = change(fun() -> ets:update_element(Table, Id, {3, hurried}) end),
-            Process = whereis(holt_children:process_name(Name)),
-            Begun =
-                case process_info(Keeper, links) of
-                    {links, Links} -> [Pid || Pid <- Links, is_pid(Pid), Pid =/= Process];
-                    undefined -> []
-                end,
-            %% Nobody yet: the function that is to start it hangs.
-            Ended =
-                case Begun of
-                    [] -> [Keeper];
-                    _ -> Begun
-                end,
-            lists:foreach(fun(Pid) -> exit(Pid, kill) end, Ended),
+            _ = ?OR_ELSE(ets:update_element(table(Name), Id, {3, hurried}), false),
+            Scheduler = whereis(holt_children:process_name(Name)),
+            Links = [Pid || {links, All} <- [process_info(Keeper, links)], Pid <- All, is_pid(Pid)],
+            Begun = Links -- [Scheduler],
+            _ = [exit(Pid, kill) || Pid <- Begun ++ [Keeper || Begun =:= []]],
             _ = spawn(fun() ->
                 timer:sleep(?INTERRUPT_MS),
                 [exit(Keeper, kill) || {_, Of, hurried, _} <- rows(Name, Id), Of =:= Keeper]
@@ -338,4 +288,25 @@ interrupt(Name, Id, Keeper) ->
             true;
         _ ->
             false
+    end.
+
+%% @doc Removes a keeper that was killed, once its child has ended too, and then calls `Then'.
+-spec bury(Name :: atom(), Keeper :: pid(), Then :: fun(() -> ok)) -> ok.
+bury(Name, Keeper, Then) ->
+    Bury = fun({Id, _, Child, _}) ->
+        _ = is_pid(Child) andalso await_end(Child, monitor(process, Child), ?ORPHAN_MS),
+        ok = leave(Name, Id, Keeper),
+        holt_children:notify(Name, {gone, Id})
+    end,
+    _ = spawn(fun() ->
+        lists:foreach(Bury, ?OR_ELSE(ets:match_object(table(Name), {'_', Keeper, '_', '_'}), [])),
+        Then()
+    end),
+    ok.
+
+-spec await_end(pid(), reference(), timeout()) -> true.
+await_end(Pid, Monitor, Ms) ->
+    receive
+        {'DOWN', Monitor, process, Pid, _} -> true
+    after Ms -> exit(Pid, kill) andalso await_end(Pid, Monitor, infinity)
     end.

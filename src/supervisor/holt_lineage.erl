@@ -11,7 +11,7 @@
 
 -export([child_of/1]).
 %% For keepers
--export([begin_start/2, end_start/0]).
+-export([begin_start/3, end_start/0]).
 %% For registries
 -export([defer_conflicts/1, found/3, refused/3, lost/4]).
 
@@ -74,19 +74,19 @@ indexed(Pid, Role, [Name | Supervisors]) ->
 starting(Keeper) ->
     Dictionary = [Entries || {dictionary, Entries} <- [process_info(Keeper, dictionary)]],
     case lists:keyfind(?STARTING, 1, lists:append(Dictionary)) of
-        {_, {Name, Id}} -> #{supervisor => Name, id => Id, keeper => Keeper, role => starting};
+        {_, {Name, Id, _}} -> #{supervisor => Name, id => Id, keeper => Keeper, role => starting};
         false -> none
     end.
 
 %%--------------------------------------------------------------------
 %% For keepers
 
-%% @doc Marks the calling keeper as running the start function of this child.
--spec begin_start(Supervisor :: atom(), Id :: term()) -> ok.
-begin_start(Name, Id) ->
+%% @doc Marks the calling keeper as running the start function of this child, maybe for a caller.
+-spec begin_start(Supervisor :: atom(), Id :: term(), Caller :: gen_server:from() | term()) -> ok.
+begin_start(Name, Id, Caller) ->
     _ = persistent_term:get(?DEFERRING, none) =:= all orelse defer_everywhere(),
     _ = put('$ancestors', [Name]),
-    _ = put(?STARTING, {Name, Id}),
+    _ = put(?STARTING, {Name, Id, Caller}),
     ok.
 
 -spec defer_everywhere() -> ok.

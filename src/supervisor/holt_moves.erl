@@ -3,7 +3,7 @@
 %% @doc Moves of children on request: one child, or all that are not where they belong.
 -module(holt_moves).
 
--export([move/3, hand_off/3, rebalance/3]).
+-export([move/3, order/3, hand_off/3, rebalance/3]).
 
 -export_type([request/0, error/0, step/0, report/0]).
 
@@ -53,11 +53,11 @@ hand_off(Name, Id, State) ->
     with_child(Name, Id, fun
         (Pid, Child) when is_pid(Pid) ->
             Sources = [M || {_, Node} = M <- holt_placement:takers(Name), Node =:= node(Pid)],
-            Packed = holt_handoff:pack(State, Child, holt_children:config(Name)),
-            case {Packed, home(Name, Id, Child, Sources)} of
-                {{ok, Bytes}, {ok, Member}} -> hand_off(Name, Id, Pid, {move, Member, Bytes});
-                {{ok, _}, _} -> {error, no_node_available};
-                {TooLarge, _} -> TooLarge
+            #{handoff_bytes_max := Max} = holt_children:config(Name),
+            case {term_to_binary(State), home(Name, Id, Child, Sources)} of
+                {Bytes, _} when byte_size(Bytes) > Max -> {error, {too_large, byte_size(Bytes), Max}};
+                {Bytes, {ok, Member}} -> hand_off(Name, Id, Pid, {move, Member, Bytes});
+                _ -> {error, no_node_available}
             end;
         (_State, _Child) ->
             {error, not_running}
@@ -67,7 +67,7 @@ hand_off(Name, Id, State) ->
 hand_off(Name, Id, Pid, Request) ->
     case Pid =:= self() andalso holt_keepers:find(Name, Id) of
         {ok, Keeper} ->
-            holt_keeper:cast(Keeper, Request);
+            holt_keeper:notify(Keeper, Request);
         _ ->
             case order(Name, Id, Request) of
                 {ok, _} -> ok;
@@ -84,7 +84,8 @@ with_child(Name, Id, Do) ->
         {_, {_, State, Child}} -> Do(State, Child)
     end.
 
--spec order(atom(), term(), request()) -> result().
+%% @doc Gives an order that ends the child's process, and waits for the next one.
+-spec order(atom(), term(), holt_orders:order()) -> result().
 order(Name, Id, Request) ->
     #{handoff_ms := HandoffMs} = holt_children:config(Name),
     Ms = min(HandoffMs + ?MOVE_MS, holt_deadline:timeout_ms(infinity)),

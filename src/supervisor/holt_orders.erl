@@ -12,7 +12,7 @@
 %% held by this member and one more, if there is one.
 -module(holt_orders).
 
--export([start/3, give/3, give_pid/3, obey/3, is_order/1, await_ready/1]).
+-export([start/3, replace/3, give/3, give_pid/3, obey/3, is_order/1, await_ready/1]).
 
 -export_type([order/0]).
 
@@ -28,6 +28,8 @@
     | {groups, holt_named:change()}
     %% The state of a copy that has lost against this one.
     | {resolve, binary()}
+    %% Another specification for the same child.
+    | {replace, holt_child:child()}
     %% Which is it?
     | id
     %% The same of the child that is this process of the member.
@@ -51,20 +53,29 @@
 -spec start(Name :: atom(), Id :: term(), holt_child:child()) ->
     started() | ignore | {error, term()} | holt_nif:invalid().
 start(Name, Id, Child) ->
-    start(Name, Id, Child, [], 1).
+    start(Name, Id, with_needs(holt_children:find_config(Name), Child), [], 1).
+
+%% A node that is ready for a named process prefers others that are.
+-spec with_needs({ok, holt_children:config()} | error, Child) -> Child when
+    Child :: holt_child:child().
+with_needs({ok, #{names := #{}} = Config}, Child) ->
+    Need = holt_readiness:need(Config, Child),
+    hd([Child#{needs => Need} || holt_readiness:own(Config, Need) =:= ready] ++ [Child]);
+with_needs(_Config, Child) ->
+    Child.
 
 %% Before it has met the others a member does not know what runs; and it may have been started anew
 %% since the last try.
 -spec await_ready(atom()) -> ok.
 await_ready(Name) ->
     Found = holt_children:find_config(Name),
-    case Found =:= error orelse holt_keepers:is_ready(element(2, Found)) of
+    case Found =:= error orelse holt_keepers:fact(element(2, Found), ready) =:= true of
         true ->
             ok;
         false ->
             ok = holt_discovery:await_peers(),
             _ = holt_replica:await_ready(Name, #{settle => unless_complete}, ?FOREVER_MS),
-            holt_keepers:set_ready(Name)
+            holt_keepers:set_fact(element(2, Found), ready, true)
     end.
 
 -spec start(atom(), term(), holt_child:child(), Tried :: [holt_nif:member()], pos_integer()) ->
@@ -78,7 +89,7 @@ start(Name, Id, Child, Tried, Try) ->
             %% Somebody is about to take it over.
             again(Name, Id, Child, Tried, Try);
         {_, Value, _, _, _, _, _} ->
-            {error, existing(element(1, holt_child:decode(Value)))};
+            existing(holt_child:decode(Value), Name, Id, Child);
         _ ->
             case holt_distribution:choose(Name, Id, Child, Tried) of
                 {ok, Member} -> start_at(Member, Name, Id, Child, Tried, Try);
@@ -86,9 +97,23 @@ start(Name, Id, Child, Tried, Try) ->
             end
     end.
 
--spec existing(holt_child:state()) -> {already_started, pid()} | already_present.
-existing(Pid) when is_pid(Pid) -> {already_started, Pid};
-existing(_) -> already_present.
+%% The caller's start function replaces one that no member can run.
+-spec existing({holt_child:state(), holt_child:child()}, atom(), term(), holt_child:child()) ->
+    started() | {error, term()}.
+existing({Pid, _}, _Name, _Id, _Child) when is_pid(Pid) ->
+    {error, {already_started, Pid}};
+existing({_, #{start := Stored}}, Name, Id, #{start := Start} = Child) ->
+    case Stored =/= Start andalso give(Name, Id, info) of
+        #{reason := no_node_available, replaceable := true} ->
+            hd([Started || {ok, _} = Started <- [replace(Name, Id, Child)]] ++ [{error, already_present}]);
+        _ ->
+            {error, already_present}
+    end.
+
+%% @doc Starts a child again with another specification.  Its keeper has to be `replaceable'.
+-spec replace(Name :: atom(), Id :: term(), holt_child:child()) -> term().
+replace(Name, Id, Child) ->
+    holt_moves:order(Name, Id, {replace, holt_child:pack(Child)}).
 
 -spec again(atom(), term(), holt_child:child(), [holt_nif:member()], pos_integer()) ->
     started() | ignore | {error, term()} | holt_nif:invalid().
@@ -119,13 +144,14 @@ start_at(Member, Name, Id, Child, Tried, Try) ->
             Skip = [Member | Tried],
             case is_unable(Name, Answer) andalso holt_distribution:choose(Name, Id, Child, Skip) of
                 {ok, Other} -> start_at(Other, Name, Id, Child, Skip, Try);
+                _ when Answer =:= {error, not_ready} -> start(Name, Id, maps:remove(needs, Child), [], Try);
                 _ -> Answer
             end
     end.
 
 -spec ask_to_start(holt_nif:member(), atom(), term(), holt_child:child()) -> term().
 ask_to_start({_, Node} = Member, Name, Id, Child) when Node =:= node() ->
-    ask(Member, Name, Id, {start, Child});
+    ask(Member, Name, Id, {start, maps:remove(needs, Child)});
 ask_to_start({_, Node} = Member, Name, Id, Child) ->
     Packed = holt_child:pack(Child),
     case holt_placement:can_decode(Node, Packed) of
@@ -137,7 +163,7 @@ ask_to_start({_, Node} = Member, Name, Id, Child) ->
 %% has not started there yet, or has stopped.
 -spec is_unable(atom(), Answer :: term()) -> boolean().
 is_unable(_Name, {error, {undef, [{_, _, _, _} | _]}}) -> true;
-is_unable(_Name, {error, undecodable_arguments}) -> true;
+is_unable(_Name, {error, Why}) when Why =:= undecodable_arguments; Why =:= not_ready -> true;
 is_unable(Name, {error, {noproc, _}}) -> map_get(names, holt_children:config(Name)) =/= none;
 is_unable(_Name, _Answer) -> false.
 
@@ -257,8 +283,8 @@ await_ack(Name, Seq) ->
 
 %% @doc Is this an order?  Who gives it may be anybody.
 -spec is_order(term()) -> boolean().
-is_order({start, #{start := {_, _, _}, restart := _, shutdown := _, type := _, modules := _}}) ->
-    true;
+is_order({Do, #{start := {_, _, _}, restart := _, shutdown := _, type := _, modules := _}}) ->
+    Do =:= start orelse Do =:= replace;
 is_order({process, Pid, Order}) ->
     is_pid(Pid) andalso (is_atom(Order) orelse is_change(Order)) andalso is_order(Order);
 is_order({move, {Name, Node}, State}) ->
@@ -275,6 +301,11 @@ is_change(_) -> false.
 %% @doc Do it on this node.  `done': the change of that number says so.
 -spec obey(Name :: atom(), Id :: term(), order()) ->
     {done, Answer :: term(), holt_nif:seq() | 0} | term().
+obey(Name, Id, {start, #{needs := Need} = Child}) ->
+    case holt_readiness:ask(Name, Need) of
+        ready -> obey(Name, Id, {start, maps:remove(needs, Child)});
+        _ -> {error, not_ready}
+    end;
 obey(Name, Id, {start, Child}) ->
     case holt_keeper:start(Name, Id, holt_child:unpack(Child)) of
         {started, Started, Seq} -> {done, Started, Seq};
@@ -290,8 +321,16 @@ obey(_Name, Id, id) ->
     {ok, Id};
 obey(Name, Id, Order) ->
     case holt_keepers:find(Name, Id) of
-        {ok, Keeper} -> obey_kept(Name, Id, Order, Keeper);
-        error -> obey_record(Name, Id, Order)
+        {ok, Keeper} ->
+            obey_kept(Name, Id, Order, Keeper);
+        error when Order =:= stop; Order =:= delete; Order =:= release ->
+            stop_record(Name, Id);
+        error ->
+            %% Its start may be waiting in the scheduler.
+            case holt_children:ask({Name, node()}, {keeper, Id}) of
+                [Keeper] -> obey_kept(Name, Id, Order, Keeper);
+                _ -> obey_record(Name, Id, Order)
+            end
     end.
 
 %% Somebody else is starting it, has just done so, or was killed.
@@ -301,13 +340,13 @@ obey(_Name, _Id, _Order, {ok, Pid}, _Keeper) ->
 obey(_Name, _Id, _Order, {error, not_running}, _Keeper) ->
     {error, already_present};
 obey(Name, Id, Order, {error, not_found}, Keeper) ->
-    ok = holt_children:tidy(Name, Keeper),
+    _ = holt_children:ask({Name, node()}, {tidy, Keeper}),
     obey(Name, Id, Order).
 
 -spec obey_kept(atom(), term(), order(), Keeper :: pid()) -> term().
 obey_kept(Name, Id, stop, Keeper) ->
     IsHurried = holt_keepers:hurry(Name, Id, Keeper),
-    case holt_keeper:call(Keeper, {stop, finish, shutdown}) of
+    case holt_keeper:call(Keeper, stop) of
         {ok, Seq} ->
             {done, ok, Seq};
         {error, not_found} ->
@@ -330,11 +369,6 @@ obey_kept(_Name, _Id, Order, Keeper) ->
 
 %% It is to run here, and does not yet; or nobody is there who would run it.
 -spec obey_record(atom(), term(), order()) -> term().
-obey_record(Name, Id, Order) when Order =:= stop; Order =:= delete; Order =:= release ->
-    case is_presumed_dead(Name, Id) of
-        true -> {error, not_found};
-        false -> ended(end_record(Name, Id))
-    end;
 obey_record(Name, Id, Order) when element(1, Order) =:= move; element(1, Order) =:= resolve ->
     case holt_child:read(Name, Id) of
         none -> {error, not_found};
@@ -345,20 +379,20 @@ obey_record(_Name, _Id, _Order) ->
 
 %% A temporary child is presumed to have died with its member.  If it has not, it gets a new record
 %% after the netsplit, so a termination must not report success.
--spec is_presumed_dead(atom(), term()) -> boolean().
-is_presumed_dead(Name, Id) ->
-    case holt_child:read(Name, Id) of
-        {_, Pid, #{restart := temporary}} when is_pid(Pid), node(Pid) =/= node() ->
-            not maps:get(restart_temporary_on_node_down, holt_children:config(Name));
-        _ ->
-            false
+-spec stop_record(atom(), term()) -> {done, ok, holt_nif:seq()} | {error, not_found}.
+stop_record(Name, Id) ->
+    Record = holt_child:read(Name, Id),
+    case holt_child:is_presumed_dead(Record, holt_children:config(Name)) of
+        true when node(element(2, Record)) =/= node() -> {error, not_found};
+        _ -> ended(end_record(Name, Id))
     end.
 
 %% A keeper may have come since we looked, and have started it.
 -spec end_record(atom(), term()) -> {ok, holt_nif:seq()} | {error, atom()} | holt_nif:invalid().
 end_record(Name, Id) ->
     Ended = holt_nif:child_end(Name, Id),
-    _ = [holt_keeper:cast(Keeper, ended) || {ok, Keeper} <- [holt_keepers:find(Name, Id)]],
+    _ = element(1, Ended) =:= ok andalso holt_named:forget_groups(Id, holt_children:config(Name)),
+    _ = [holt_keeper:notify(Keeper, ended) || {ok, Keeper} <- [holt_keepers:find(Name, Id)]],
     Ended.
 
 -spec ended(term()) -> {done, ok, holt_nif:seq()} | {error, not_found}.

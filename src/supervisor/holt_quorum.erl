@@ -1,21 +1,14 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Asks a module of the user, again and again, whether those who are there are enough: what
-%% runs has to stop when they are not ({@link holt_distribution}).  Where children follow the
-%% members, their keepers hear from here that these have changed.
-%%
-%% It does so in a process of its own.  What the module raises is logged, and changes nothing; if it
-%% hangs, nobody else does.
+%% @doc Asks a user's distribution module twice a second whether enough members are present, in a
+%% process of its own.  It also has the children placed again when the members have changed.
 -module(holt_quorum).
-
--include_lib("kernel/include/logger.hrl").
 
 -export([start_link/2, look/2]).
 
-%% Between two looks, in milliseconds.
 -define(LOOK_MS, 500).
 
-%% @doc Begin, if this distribution is a module; the process ends with the calling one.
+%% @doc Begins, if this distribution is a module.  The process ends with the calling one.
 -spec start_link(Name :: atom(), holt_distribution:distribution()) -> ok.
 start_link(Name, Distribution) ->
     _ =
@@ -27,40 +20,26 @@ start_link(Name, Distribution) ->
 go_on(Name, Module, Before) ->
     ok = look(Name, Module),
     Members = holt_attributes:all(Name),
-    _ = [
-        holt_keeper:cast(Keeper, balance)
-     || Members =/= Before,
-        #{redistribution := active} <- [holt_children:config(Name)],
-        {_, Keeper, _} <- holt_keepers:all(Name)
-    ],
-    receive
-    after ?LOOK_MS -> go_on(Name, Module, Members)
-    end.
+    IsActive = map_get(redistribution, holt_children:config(Name)) =:= active,
+    _ = IsActive andalso Members =/= Before andalso holt_children:notify(Name, balance),
+    timer:sleep(?LOOK_MS),
+    go_on(Name, Module, Members).
 
-%% @doc Ask now.
+%% @doc Asks now.  An exception is logged, and changes nothing.
 -spec look(Name :: atom(), module()) -> ok.
 look(Name, Module) ->
-    Before = holt_keepers:has_quorum(Name),
-    case ask(Name, Module, Before) of
-        Before ->
-            ok;
-        Now ->
-            ok = holt_keepers:set_quorum(Name, Now),
-            holt_distribution:tune(Name)
-    end.
-
--spec ask(atom(), module(), boolean()) -> boolean().
-ask(Name, Module, Before) ->
-    try
-        holt_strategy:has_quorum(Module, holt_distribution:infos(Name, []))
+    Config = holt_children:config(Name),
+    try not holt_strategy:has_quorum(Module, holt_distribution:infos(Name, [])) of
+        IsLacking ->
+            Before = holt_keepers:fact(Config, lacks_quorum) =:= true,
+            ok = holt_keepers:set_fact(Config, lacks_quorum, IsLacking),
+            _ = IsLacking =:= Before orelse holt_distribution:tune(Name),
+            ok
     catch
         Class:Reason:Stack ->
+            Text = "the quorum callback of ~ts failed, so its last answer stands: ~ts",
             _ =
                 holt_log:may_say(Name, callbacks) andalso
-                    ?LOG_ERROR(
-                        "holt: supervisor ~p: ~p does not say whether there is a quorum: ~0tP",
-                        [Name, Module, {Class, Reason, Stack}, 30],
-                        holt_log:meta(Name, #{})
-                    ),
-            Before
+                    holt_reports:log(error, Name, Text, [Module, {Class, Reason, Stack}]),
+            ok
     end.

@@ -1,16 +1,14 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc What becomes of children, for the log: in the form of OTP's supervisors, which tools know.
+%% @doc Logs what becomes of children, and emits their telemetry events.  Crashes and starts have
+%% the form of OTP's supervisor reports, which tools know.
 -module(holt_reports).
 
 -include_lib("kernel/include/logger.hrl").
 
--export([failed/4, given_up/3, name_taken/3, duplicate/3, started/4]).
--export([handoff_failed/4, debug/4]).
+-export([child/4, starting/3, started/5, failover/4, unaware/4, cannot_run/2, quorum/2, queue/2]).
+-export([log/4]).
 
--type offender() :: [{atom(), term()}].
-
-%% What the supervisors of OTP say of themselves.
 -define(META(Domain, Title, Tag, Type, Name), #{
     domain => Domain,
     instance => Name,
@@ -19,87 +17,157 @@
     error_logger => #{tag => Tag, type => Type, report_cb => fun supervisor:format_log/1}
 }).
 
-%% @doc It could not be started, has ended, or did not end as it was told to.
--spec failed(
-    Name :: atom(),
-    start_error | child_terminated | shutdown_error,
-    Reason :: term(),
-    offender()
-) -> ok.
-failed(Name, Error, Reason, Offender) ->
+%% @doc Reports a step in a child's life.  `Notes' are those of its keeper, and its `pid'.
+-spec child(Name :: atom(), Id :: term(), What :: term(), Notes :: map()) -> ok.
+child(Name, Id, What, Notes) ->
+    _ = [
+        holt_bell:tell(Name, [holt, child | Event], Measurements, Metadata#{id => Id})
+     || {Event, Measurements, Metadata} <- events(What, Notes)
+    ],
+    #{debug := IsDebug, quarantine_ms := Ms} = holt_children:config(Name),
+    case line(What, Ms) of
+        {otp, Error, Reason} ->
+            _ = (Error =/= start_error orelse holt_log:may_say(Name, starts)) andalso
+                supervisor_report(Name, Id, Error, Reason, maps:get(pid, Notes, none));
+        {debug, Text, Terms} ->
+            _ = IsDebug andalso log_child(notice, Name, Id, Text, Terms);
+        {Level, Topic, Text, Terms} ->
+            _ = holt_log:may_say(Name, Topic) andalso log_child(Level, Name, Id, Text, Terms);
+        none ->
+            ok
+    end,
+    ok.
+
+-spec line(What :: term(), QuarantineMs :: timeout()) -> tuple() | none.
+line({exited, Reason}, _) -> {otp, child_terminated, Reason};
+line({start_error, Reason}, _) when Reason =/= killed -> {otp, start_error, Reason};
+line(killed, _) -> {otp, shutdown_error, killed};
+line(ended, _) -> {debug, "has ended", []};
+line({moved, here, _}, _) -> {debug, "is stopped on this node", []};
+line({moved, To, _}, _) -> {debug, "moves to ~ts", [To]};
+line(quarantined, infinity) ->
+    {error, starts, "has crashed too often, and waits for restart_child/2", []};
+line(quarantined, Ms) ->
+    {error, starts, "has crashed too often, and is quarantined for ~ts ms", [Ms]};
+line({name_taken, {Registry, Key, Holder}}, _) ->
+    {notice, conflicts, "waits for the name ~ts in ~ts, which is held by ~ts", [Key, Registry, Holder]};
+line({duplicate, Other}, _) ->
+    {notice, conflicts, "is dropped as a duplicate of ~ts, which has taken its name", [Other]};
+line({stays, Why}, _) when Why =/= ignored ->
+    {warning, moves, "stays on this node, because its handoff failed: ~ts", [Why]};
+line({stops, Why}, _) when Why =/= ignored ->
+    {warning, states, "stops without handing over its state: ~ts", [Why]};
+line({lost, Nodes}, _) ->
+    {warning, states, "starts without its state, which was lost with the nodes ~ts", [Nodes]};
+line({dropped, Count}, _) ->
+    {warning, messages, "has stayed down, so ~ts messages to it are dropped", [Count]};
+line({bad_strategy, Why}, _) ->
+    {error, callbacks, "is placed by hashing, because the distribution module failed: ~ts", [Why]};
+line(_What, _) ->
+    none.
+
+-spec events(What :: term(), Notes :: map()) -> [{[atom()], map(), map()}].
+events({exited, Reason}, _) -> [{[crash], #{count => 1}, #{reason => Reason}}];
+events(quarantined, _) -> [{[quarantine], #{count => 1}, #{}}];
+events(ended, _) -> [{[stop], #{count => 1}, #{}}];
+events({moves, To}, _) -> [{[move, start], #{system_time => erlang:system_time()}, #{to => node_of(To)}}];
+events(called_off, Notes) -> [{[move, exception], since(Notes), #{kind => exit, reason => called_off}}];
+events({moved, To, Move}, Notes) ->
+    Bytes = byte_size(maps:get(state, Move, <<>>)),
+    [{[move, stop], (since(Notes))#{state_bytes => Bytes}, #{to => node_of(To)}}];
+events({Lost, Why}, _) when Lost =:= lost; Lost =:= stops, Why =/= ignored ->
+    [{[state_lost], #{count => 1}, #{reason => Why}}];
+events(_What, _) -> [].
+
+-spec since(#{began := integer(), _ => _}) -> #{duration := integer()}.
+since(#{began := Began}) -> #{duration => erlang:monotonic_time() - Began}.
+
+-spec node_of(holt_nif:member() | line | here) -> node() | undefined.
+node_of({_, Node}) -> Node;
+node_of(_) -> undefined.
+
+%% @doc Begins the span of a start.
+-spec starting(holt_children:config(), Id :: term(), holt_child:child()) -> Began :: integer().
+starting(#{name := Name}, Id, _Child) ->
+    Time = #{system_time => erlang:system_time()},
+    ok = holt_bell:tell(Name, [holt, child, start, start], Time, #{id => Id}),
+    erlang:monotonic_time().
+
+%% @doc Ends the span of a start.  Elixir shows all of level `info' but the reports of this domain.
+-spec started(holt_children:config(), Id :: term(), holt_child:child(), term(), integer()) -> ok.
+started(#{name := Name, debug := IsDebug}, Id, Child, {started, Started, _}, Began) ->
+    Pid = element(2, Started),
+    ok = holt_bell:tell(Name, [holt, child, start, stop], since(#{began => Began}), #{id => Id, pid => Pid}),
+    _ = IsDebug andalso log_child(notice, Name, Id, "runs as ~ts", [Pid]),
+    _ = logger:allow(info, ?MODULE) andalso
+        ?LOG_INFO(
+            #{
+                label => {supervisor, progress},
+                report => [{supervisor, {local, Name}}, {started, holt_child:reported(Id, Pid, Child)}]
+            },
+            ?META([otp, sasl, holt], "PROGRESS REPORT", info_report, progress, Name)
+        ),
+    ok;
+started(#{name := Name}, Id, _Child, Failed, Began) ->
+    Metadata = #{id => Id, kind => error, reason => Failed},
+    holt_bell:tell(Name, [holt, child, start, exception], since(#{began => Began}), Metadata).
+
+-spec failover(Name :: atom(), Id :: term(), holt_child:child(), Former :: pid()) -> ok.
+failover(Name, Id, _Child, Former) ->
+    holt_bell:tell(Name, [holt, child, failover], #{count => 1}, #{id => Id, from => node(Former)}).
+
+-spec quorum(Name :: atom(), HasQuorum :: boolean()) -> ok.
+quorum(Name, true) -> holt_bell:tell(Name, [holt, quorum, regained], #{count => 1}, #{});
+quorum(Name, false) -> holt_bell:tell(Name, [holt, quorum, lost], #{count => 1}, #{}).
+
+%% @doc Publishes the lengths of the scheduler's queues.
+-spec queue(Name :: atom(), #{atom() => non_neg_integer()}) -> ok.
+queue(Name, Counts) ->
+    ok = holt_keepers:set_fact(holt_children:config(Name), queue, Counts),
+    holt_bell:tell(Name, [holt, supervisor, queue], maps:remove(lanes, Counts), #{}).
+
+%% @doc Logs, once per kind of process, that it does not know the handoff messages.
+-spec unaware(Name :: atom(), {term(), module()}, Tag :: atom(), holt_handoff:verdict()) -> ok.
+unaware(Name, {Function, Module}, Tag, Verdict) ->
+    Text =
+        "a ~ts process started by ~ts does not handle begin_handoff with the handoff_tag ~ts "
+        "(~ts). Such processes now stay where they are, and lose their state when this node stops. "
+        "Handle the handoff messages, set handoff_tag to the format that they use (holt for "
+        "{holt, begin_handoff}), or set handoff to false",
+    log(warning, Name, Text, [Module, Function, Tag, Verdict]).
+
+%% @doc Logs, once per start function, that its children wait for code.
+-spec cannot_run(Name :: atom(), holt_readiness:function_name()) -> ok.
+cannot_run(Name, Function) ->
+    Text =
+        "no member can run ~ts, so its children wait. Deploy a node that has this function, start "
+        "them again with their new start function, or remove them with terminate_child/2 or "
+        "unregister_name/1; which_children/1 lists them as restarting",
+    IsFirst = holt_keepers:swap_fact(holt_children:config(Name), {logged, Function}, none, true),
+    _ = IsFirst andalso log(error, Name, Text, [Function]),
+    ok.
+
+-spec supervisor_report(atom(), term(), atom(), Reason :: term(), pid() | none) -> ok.
+supervisor_report(Name, Id, Error, Reason, Pid) ->
+    Shown = hd([Pid, undefined] -- [none]),
+    Known = [holt_child:reported(Id, Shown, Child) || {_, _, Child} <- [holt_child:read(Name, Id)]],
+    Offender = hd(Known ++ [[{pid, Shown}, {id, Id}]]),
+    Report = [{supervisor, {local, Name}}, {errorContext, Error}, {reason, Reason}, {offender, Offender}],
     ?LOG_ERROR(
-        #{
-            label => {supervisor, Error},
-            report => [
-                {supervisor, {local, Name}},
-                {errorContext, Error},
-                {reason, Reason},
-                {offender, Offender}
-            ]
-        },
+        #{label => {supervisor, Error}, report => Report},
         ?META([holt], "SUPERVISOR REPORT", error_report, supervisor_report, Name)
     ).
 
-%% @doc It has crashed too often.  Of a supervisor of OTP this would be the end.
--spec given_up(Name :: atom(), Id :: term(), QuarantineMs :: timeout()) -> ok.
-given_up(Name, Id, infinity) ->
-    log(error, Name, Id, "has crashed too often, and waits for restart_child/2", []);
-given_up(Name, Id, Ms) ->
-    log(error, Name, Id, "has crashed too often, and is quarantined for ~ts ms", [Ms]).
+%% A generated id tells the user nothing, so the start function stands for it.
+-spec log_child(logger:level(), atom(), term(), string(), [term()]) -> ok.
+log_child(Level, Name, Id, Text, Terms) ->
+    IsGenerated = map_get(ids, holt_children:config(Name)) =:= generated,
+    Starts = [Start || IsGenerated, {_, _, #{start := Start}} <- [holt_child:read(Name, Id)]],
+    log(Level, Name, "its child ~ts " ++ Text, [hd(Starts ++ [Id]) | Terms]).
 
-%% @doc Logs that a child cannot start until a name is free.
--spec name_taken(Name :: atom(), Id :: term(), holt_lineage:refusal()) -> ok.
-name_taken(Name, Id, {Registry, Key, Holder}) ->
-    Text = "waits for the name ~ts in ~ts, which is held by ~ts",
-    limited(notice, Name, Id, Text, [Key, Registry, Holder]).
-
-%% @doc Logs that a child's record is dropped in favour of another child.
--spec duplicate(Name :: atom(), Id :: term(), holt_lineage:refusal()) -> ok.
-duplicate(Name, Id, {Registry, Key, Holder}) ->
-    Text = "is dropped as a duplicate: the name ~ts in ~ts is held by another child, ~ts",
-    limited(notice, Name, Id, Text, [Key, Registry, Holder]).
-
-%% @doc Logs that a process has not handed over its state, and what becomes of it.
--spec handoff_failed(Name :: atom(), Id :: term(), stays | stops, Reason :: term()) -> ok.
-handoff_failed(Name, Id, stays, Reason) ->
-    limited(warning, Name, Id, "stays on this node, because its handoff failed: ~ts", [Reason]);
-handoff_failed(Name, Id, stops, Reason) ->
-    limited(warning, Name, Id, "stops without handing over its state: ~ts", [Reason]).
-
-%% @doc Logs a step in a child's life if the option `debug' is on.
--spec debug(Name :: atom(), Id :: term(), string(), [term()]) -> ok.
-debug(Name, Id, Text, Terms) ->
-    _ = map_get(debug, holt_children:config(Name)) andalso log(notice, Name, Id, Text, Terms),
-    ok.
-
--spec limited(logger:level(), atom(), term(), string(), [term()]) -> ok.
-limited(Level, Name, Id, Text, Terms) ->
-    _ = holt_log:may_say(Name, conflicts) andalso log(Level, Name, Id, Text, Terms),
-    ok.
-
--spec log(logger:level(), atom(), term(), string(), [term()]) -> ok.
-log(Level, Name, Id, Text, Terms) ->
-    Shown = [holt_error:show(Term, 20) || Term <- Terms],
-    ?LOG(
-        Level,
-        "holt: supervisor ~ts: its child ~ts " ++ Text,
-        [holt_error:show(Name, 10), holt_error:show(Id, infinity) | Shown],
-        holt_log:meta(Name, #{})
-    ).
-
-%% @doc It runs.  Elixir shows all that is of level `info', but for reports of this domain.
--spec started(holt_children:config(), Id :: term(), pid(), holt_child:child()) -> ok.
-started(#{name := Name, debug := Debug}, Id, Pid, Child) ->
-    _ = Debug andalso log(notice, Name, Id, "runs as ~ts", [Pid]),
-    _ =
-        logger:allow(info, ?MODULE) andalso
-            ?LOG_INFO(
-                #{
-                    label => {supervisor, progress},
-                    report => [
-                        {supervisor, {local, Name}}, {started, holt_child:reported(Id, Pid, Child)}
-                    ]
-                },
-                ?META([otp, sasl, holt], "PROGRESS REPORT", info_report, progress, Name)
-            ),
-    ok.
+%% @doc Logs a line about a supervisor, under the name that the user has given its instance.
+-spec log(logger:level(), Name :: atom(), string(), [term()]) -> ok.
+log(Level, Name, Text, Terms) ->
+    Instance = hd([Of || #{names := #{registry := Of}} <- [holt_children:config(Name)]] ++ [Name]),
+    Shown = [holt_error:show(Term, 30) || Term <- [Instance | Terms]],
+    ?LOG(Level, "holt: supervisor ~ts: " ++ Text, Shown, holt_log:meta(Name, #{})).

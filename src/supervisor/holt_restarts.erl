@@ -11,7 +11,7 @@
 %% They begin anew when a child has not crashed for a period.
 -module(holt_restarts).
 
--export([new/0, next/3, quarantine_ms/1, count/1]).
+-export([new/0, next/3, quarantine_ms/2, count/1]).
 
 -export_type([restarts/0, limits/0]).
 
@@ -58,9 +58,9 @@ delay(Row, #{initial := Initial, max := Max, factor := Factor}, Now) ->
     jitter(min(Max, round(Initial * math:pow(Factor, Row - 1))), Now).
 
 %% @doc Returns how long a child stays quarantined this time.
--spec quarantine_ms(Most :: pos_integer()) -> non_neg_integer().
-quarantine_ms(Most) ->
-    jitter(Most, erlang:monotonic_time()).
+-spec quarantine_ms(Most :: timeout(), NowMs :: integer()) -> timeout().
+quarantine_ms(infinity, _Now) -> infinity;
+quarantine_ms(Most, Now) -> jitter(Most, Now).
 
 -spec jitter(non_neg_integer(), integer()) -> non_neg_integer().
 jitter(Most, Now) ->

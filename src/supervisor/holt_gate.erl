@@ -1,0 +1,324 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Stops the requests to a process that is about to move, on all nodes.  There is one per node.
+%%
+%% A request goes straight to its process, between {@link enter/1} and {@link leave/0}.  To close a
+%% gate, each node marks the process in its table, waits for the callers that have entered, and
+%% acknowledges.  The acknowledgement follows that node's casts on the same connection.  So once all
+%% have acknowledged, every call has its reply and every cast is in the mailbox.
+-module(holt_gate).
+
+-behaviour(gen_server).
+
+%% For callers
+-export([enter/1, leave/0, has_gate/1, has_exited_with_noproc/1]).
+%% For keepers and registries
+-export([close/1, open/1, note_exit/2, condemn/1, is_condemned/1, note_loss/3, has_lost/2]).
+-export([new_tables/0, start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2]).
+-export([code_change/3]).
+
+%% Callers that have entered: {Caller, Process, IsAwaited}.
+-define(CALLERS, holt_gate_callers).
+
+%% A node that does not respond for so long is not waited for until it does.
+-define(SILENT_MS, 4000).
+%% The mark of a process that has exited outlasts its name on any replica.
+-define(SWEEP_MS, 60000).
+
+-type item() :: hello | seen | {close | done, pid(), reference()} | {open | exited, pid()}.
+
+-record(data, {
+    %% A process per node sends to it, so that a busy connection holds up nothing else.
+    peers = #{} :: #{node() => {Sender :: pid(), idle | silent | {asked, reference()}}},
+    outbox = #{} :: #{node() => [item()]},
+    %% The local processes whose gates are closed, and the nodes that have yet to acknowledge.
+    closed = #{} :: #{pid() => {Keeper :: pid(), {reference(), reference()}, [node()]}},
+    %% The callers that an acknowledgement waits for.
+    awaited = #{} :: #{Process :: pid() => #{Caller :: pid() => reference()}}
+}).
+
+%% @doc Creates the tables for the calling process.
+-spec new_tables() -> ok.
+new_tables() ->
+    ?MODULE = ets:new(?MODULE, [named_table, public, {read_concurrency, true}]),
+    ?CALLERS = ets:new(?CALLERS, [named_table, public, {write_concurrency, true}]),
+    ok.
+
+-spec start_link() -> gen_server:start_ret().
+start_link() ->
+    gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
+
+%% @doc Returns whether the caller may send to this process.  It has to leave in either case.
+-spec enter(pid()) -> boolean().
+enter(Pid) ->
+    try
+        ets:insert(?CALLERS, {self(), Pid, false}) andalso not ets:member(?MODULE, Pid)
+    catch
+        error:badarg -> true
+    end.
+
+-spec leave() -> ok.
+leave() ->
+    try ets:take(?CALLERS, self()) of
+        [{_, Pid, true}] -> gen_server:cast(?MODULE, {left, self(), Pid});
+        _ -> ok
+    catch
+        error:badarg -> ok
+    end.
+
+%% @doc Returns whether a node closes gates.  Release 0.2.0 does not.
+-spec has_gate(node()) -> boolean().
+has_gate(Node) ->
+    Node =:= node() orelse has(Node).
+
+%% @doc Closes the gate of a process.  The caller gets `{Ref, closed}' when all nodes have done so.
+-spec close(pid()) -> reference().
+close(Pid) ->
+    Ref = make_ref(),
+    IsOurs = node(Pid) =:= node() andalso whereis(?MODULE) =/= undefined,
+    _ = IsOurs andalso gen_server:cast(?MODULE, {close, Pid, self(), Ref}) =:= ok orelse (self() ! {Ref, closed}),
+    Ref.
+
+-spec open(pid()) -> ok.
+open(Pid) ->
+    gen_server:cast(?MODULE, {open, Pid}).
+
+%% @doc Remembers an exit reason that a caller could take for a request that never arrived.
+-spec note_exit(pid(), Reason :: term()) -> ok.
+note_exit(Pid, Reason) ->
+    _ = Reason =:= noproc andalso mark({noproc, Pid}),
+    ok.
+
+-spec has_exited_with_noproc(pid()) -> boolean().
+has_exited_with_noproc(Pid) ->
+    has({noproc, Pid}).
+
+%% @doc Marks a process, or the keeper of one, that holt is stopping.
+-spec condemn(pid()) -> ok.
+condemn(Pid) ->
+    _ = mark({condemned, Pid}),
+    ok.
+
+-spec is_condemned(pid()) -> boolean().
+is_condemned(Pid) ->
+    has({condemned, Pid}) orelse
+        [] =/= [K || #{keeper := K} <- [holt_lineage:child_of(Pid)], has({condemned, K})].
+
+%% @doc Notes that a process has lost a name, and is about to be stopped for that.
+-spec note_loss(Loser :: pid(), Registry :: atom(), Key :: term()) -> ok.
+note_loss(Loser, Registry, Key) ->
+    _ = mark({lost, Loser, Registry, Key}),
+    ok.
+
+-spec has_lost(Registry :: atom(), Key :: term()) -> boolean().
+has_lost(Registry, Key) ->
+    has({lost, self(), Registry, Key}).
+
+-spec mark(term()) -> boolean().
+mark(Key) ->
+    try
+        ets:insert(?MODULE, {Key, holt_deadline:new(?SWEEP_MS)})
+    catch
+        error:badarg -> false
+    end.
+
+-spec has(term()) -> boolean().
+has(Key) ->
+    try
+        ets:member(?MODULE, Key)
+    catch
+        error:badarg -> false
+    end.
+
+%% @private
+-spec init([]) -> {ok, #data{}}.
+init([]) ->
+    true = ets:delete_all_objects(?MODULE),
+    ok = net_kernel:monitor_nodes(true),
+    _ = erlang:send_after(?SWEEP_MS, self(), sweep),
+    _ = [self() ! {nodeup, Node} || Node <- nodes()],
+    {ok, #data{}}.
+
+%% @private
+-spec handle_call(term(), gen_server:from(), #data{}) -> {reply, {error, unsupported}, #data{}}.
+handle_call(_Request, _From, Data) ->
+    {reply, {error, unsupported}, Data}.
+
+%% @private
+-spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
+handle_cast({close, Pid, Keeper, Ref}, #data{peers = Peers, closed = Closed} = Data) ->
+    Nodes = [node() | [Node || {Node, {_, State}} <- maps:to_list(Peers), State =/= silent]],
+    Monitor = monitor(process, Pid, [{tag, exited}]),
+    _ = [demonitor(Earlier, [flush]) || #{Pid := {_, {Earlier, _}, _}} <- [Closed]],
+    Closing = Data#data{closed = Closed#{Pid => {Keeper, {Monitor, Ref}, Nodes}}},
+    {noreply, broadcast({close, Pid, Ref}, Closing)};
+handle_cast({open, Pid}, Data) ->
+    {noreply, finish(open, Pid, Data)};
+handle_cast({left, Caller, Pid}, Data) ->
+    {noreply, left(Caller, Pid, Data)};
+handle_cast(_Message, Data) ->
+    {noreply, Data}.
+
+%% @private
+-spec handle_info(term(), #data{}) -> {noreply, #data{}}.
+handle_info(flush, #data{outbox = Outbox} = Data) ->
+    {noreply, maps:fold(fun send/3, Data#data{outbox = #{}}, Outbox)};
+handle_info({?MODULE, Gate, Items}, Data) when is_pid(Gate), length(Items) >= 0 ->
+    {noreply, receive_items(node(Gate), Items, meet(Gate, Data))};
+handle_info({exited, _, process, Pid, _}, Data) ->
+    {noreply, finish(exited, Pid, Data)};
+handle_info({{caller, Pid}, _, process, Caller, _}, Data) ->
+    true = ets:delete(?CALLERS, Caller),
+    {noreply, left(Caller, Pid, Data)};
+handle_info({nodeup, Node}, Data) when Node =/= node() ->
+    _ = spawn(erlang, send, [{?MODULE, Node}, {?MODULE, self(), [hello]}, [noconnect]]),
+    {noreply, Data};
+handle_info({{peer, Node}, _, process, _, _}, #data{peers = Peers} = Data) ->
+    _ = [unlink(Sender) andalso exit(Sender, kill) || #{Node := {Sender, _}} <- [Peers]],
+    true = ets:delete(?MODULE, Node),
+    _ = [mark(Pid) || Pid <- closed_by(Node)],
+    {noreply, excuse(Node, Data#data{peers = maps:remove(Node, Peers)})};
+handle_info({timeout, Timer, {silent, Node}}, #data{peers = Peers} = Data) when
+    element(2, map_get(Node, Peers)) =:= {asked, Timer}
+->
+    {noreply, excuse(Node, set_state(Node, silent, Data))};
+handle_info(sweep, Data) ->
+    _ = erlang:send_after(?SWEEP_MS, self(), sweep),
+    Old = [{{'$1', '$2'}, [{is_integer, '$2'}, {'<', '$2', holt_deadline:new(0)}], ['$1']}],
+    IsNeeded = fun({condemned, Pid}) -> is_process_alive(Pid); (_) -> false end,
+    _ = [ets:delete(?MODULE, Key) || Key <- ets:select(?MODULE, Old), not IsNeeded(Key)],
+    _ = [ets:delete(?CALLERS, Pid) || {Pid, _, _} <- ets:tab2list(?CALLERS), not is_process_alive(Pid)],
+    {noreply, Data};
+handle_info(_Message, Data) ->
+    {noreply, Data}.
+
+%% @private
+-spec code_change(term(), #data{}, term()) -> {ok, #data{}}.
+code_change(_OldVersion, Data, _Extra) ->
+    {ok, Data}.
+
+%% After a netsplit, the gates that a new peer had closed may be open again.
+-spec meet(Gate :: pid(), #data{}) -> #data{}.
+meet(Gate, #data{peers = Peers} = Data) when is_map_key(node(Gate), Peers) ->
+    set_state(node(Gate), idle, Data);
+meet(Gate, #data{peers = Peers, closed = Closed} = Data) ->
+    Node = node(Gate),
+    _ = monitor(process, Gate, [{tag, {peer, Node}}]),
+    _ = ets:select_delete(?MODULE, [{{'$1', '_'}, [{is_pid, '$1'}, {'=:=', {node, '$1'}, {const, Node}}], [true]}]),
+    true = ets:insert(?MODULE, {Node, peer}),
+    Sender = spawn_link(fun Send() ->
+        receive
+            Message -> erlang:send(Gate, Message, [noconnect])
+        end,
+        Send()
+    end),
+    Items = [hello | [{close, Pid, Ref} || {Pid, {_, {_, Ref}, _}} <- maps:to_list(Closed)]],
+    Met = Data#data{peers = Peers#{Node => {Sender, idle}}},
+    lists:foldl(fun(Item, Acc) -> post(Node, Item, Acc) end, Met, Items).
+
+%% The callers are searched once for a whole batch.
+-spec receive_items(node(), [item() | term()], #data{}) -> #data{}.
+receive_items(Node, Items, Data) ->
+    Applied = lists:foldl(fun(Item, Acc) -> apply_item(Item, Node, Acc) end, Data, Items),
+    case maps:from_list([{Pid, #{}} || {close, Pid, _} <- Items, is_pid(Pid), node(Pid) =:= Node]) of
+        Closing when map_size(Closing) > 0 ->
+            Inside = [{Caller, Pid} || {Caller, Pid, _} <- ets:tab2list(?CALLERS), is_map_key(Pid, Closing)],
+            Awaiting = lists:foldl(fun await/2, post(Node, seen, Applied), Inside),
+            lists:foldl(fun acknowledge/2, Awaiting, maps:keys(Closing));
+        _ ->
+            Applied
+    end.
+
+-spec apply_item(item() | term(), node(), #data{}) -> #data{}.
+apply_item({done, Pid, Ref}, Node, #data{closed = Closed} = Data) when
+    element(2, element(2, map_get(Pid, Closed))) =:= Ref
+->
+    Data#data{closed = Closed#{Pid := without(Node, map_get(Pid, Closed))}};
+apply_item(Item, Node, Data) ->
+    _ =
+        case Item of
+            {close, Pid, Ref} when node(Pid) =:= Node -> ets:insert(?MODULE, {Pid, {closed, Ref}});
+            {open, Pid} when node(Pid) =:= Node -> ets:delete(?MODULE, Pid);
+            {exited, Pid} when node(Pid) =:= Node -> mark(Pid);
+            _ -> ignored
+        end,
+    Data.
+
+-spec await({Caller :: pid(), Process :: pid()}, #data{}) -> #data{}.
+await({Caller, Pid}, #data{awaited = Awaited} = Data) ->
+    Flag = [{{Caller, Pid, false}, [], [{const, {Caller, Pid, true}}]}],
+    case ets:select_replace(?CALLERS, Flag) of
+        1 ->
+            Monitor = monitor(process, Caller, [{tag, {caller, Pid}}]),
+            Data#data{awaited = Awaited#{Pid => (maps:get(Pid, Awaited, #{}))#{Caller => Monitor}}};
+        0 ->
+            Data
+    end.
+
+-spec left(Caller :: pid(), Process :: pid(), #data{}) -> #data{}.
+left(Caller, Pid, #data{awaited = Awaited} = Data) ->
+    case maps:take(Caller, maps:get(Pid, Awaited, #{})) of
+        {Monitor, Others} ->
+            true = demonitor(Monitor, [flush]),
+            Rest = hd([maps:remove(Pid, Awaited) || Others =:= #{}] ++ [Awaited#{Pid := Others}]),
+            acknowledge(Pid, Data#data{awaited = Rest});
+        error ->
+            Data
+    end.
+
+-spec acknowledge(pid(), #data{}) -> #data{}.
+acknowledge(Pid, #data{awaited = Awaited} = Data) ->
+    case is_map_key(Pid, Awaited) orelse ets:lookup(?MODULE, Pid) of
+        [{_, {closed, Ref}}] -> post(node(Pid), {done, Pid, Ref}, Data);
+        _ -> Data
+    end.
+
+-spec finish(open | exited, pid(), #data{}) -> #data{}.
+finish(How, Pid, #data{closed = Closed} = Data) ->
+    case maps:take(Pid, Closed) of
+        {{_, {Monitor, _}, _}, Rest} ->
+            true = demonitor(Monitor, [flush]),
+            broadcast({How, Pid}, Data#data{closed = Rest});
+        error ->
+            Data
+    end.
+
+%% No gate waits for this node any more.
+-spec excuse(node(), #data{}) -> #data{}.
+excuse(Node, #data{closed = Closed} = Data) ->
+    Data#data{closed = maps:map(fun(_, Gate) -> without(Node, Gate) end, Closed)}.
+
+-spec without(node(), Gate) -> Gate when Gate :: {pid(), {reference(), reference()}, [node()]}.
+without(Node, {Keeper, {_, Ref} = Refs, Nodes}) ->
+    _ = Nodes =:= [Node] andalso (Keeper ! {Ref, closed}),
+    {Keeper, Refs, lists:delete(Node, Nodes)}.
+
+-spec closed_by(node()) -> [pid()].
+closed_by(Node) ->
+    [Pid || [Pid] <- ets:match(?MODULE, {'$1', {closed, '_'}}), node(Pid) =:= Node].
+
+-spec broadcast(item(), #data{}) -> #data{}.
+broadcast(Item, #data{peers = Peers} = Data) ->
+    lists:foldl(fun(Node, Acc) -> post(Node, Item, Acc) end, Data, [node() | maps:keys(Peers)]).
+
+%% What is posted goes out together, after the messages that have already arrived.
+-spec post(node(), item(), #data{}) -> #data{}.
+post(Node, Item, #data{outbox = Outbox} = Data) ->
+    _ = Outbox =:= #{} andalso (self() ! flush),
+    Data#data{outbox = Outbox#{Node => [Item | maps:get(Node, Outbox, [])]}}.
+
+-spec send(node(), [item()], #data{}) -> #data{}.
+send(Node, Items, Data) when Node =:= node() ->
+    receive_items(Node, lists:reverse(Items), Data);
+send(Node, Items, #data{peers = Peers} = Data) ->
+    _ = [Sender ! {?MODULE, self(), lists:reverse(Items)} || #{Node := {Sender, _}} <- [Peers]],
+    case lists:keymember(close, 1, Items) andalso Peers of
+        #{Node := {_, idle}} ->
+            set_state(Node, {asked, erlang:start_timer(?SILENT_MS, self(), {silent, Node})}, Data);
+        _ ->
+            Data
+    end.
+
+-spec set_state(node(), idle | silent | {asked, reference()}, #data{}) -> #data{}.
+set_state(Node, State, #data{peers = Peers} = Data) ->
+    Data#data{peers = Peers#{Node := setelement(2, map_get(Node, Peers), State)}}.
