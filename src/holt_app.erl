@@ -45,7 +45,9 @@ settings() ->
     Telemetry = application:get_env(holt, telemetry, auto),
     ShowLog = show_log(),
     Debug = application:get_env(holt, debug, false),
+    Drain = application:get_env(holt, drain_on_sigterm, true),
     [
+        {drain_on_sigterm, Drain, is_boolean(Drain)},
         {debug, Debug, is_boolean(Debug)},
         {telemetry, Telemetry, holt_handlers:is_setting(Telemetry)},
         {show_log, ShowLog, is_boolean(ShowLog)}
@@ -62,6 +64,7 @@ start_sup(Sources) ->
             _ = [ok = holt_log:show() || show_log()],
             %% What an earlier run of the application has left.
             ok = each_instance(fun resume/1),
+            ok = holt_sigterm:install(),
             {ok, Pid};
         {error, Reason} ->
             {error, Reason}
@@ -99,6 +102,7 @@ sights(Name) ->
 %% @private
 -spec stop(term()) -> ok.
 stop(_State) ->
+    ok = holt_sigterm:uninstall(),
     holt_log:unshow().
 
 -spec each_instance(fun((Name :: atom()) -> ok)) -> ok.

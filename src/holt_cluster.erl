@@ -371,7 +371,7 @@ evict(Instance, Which) ->
 %% A drained member and a `holtd' have weight 0.
 -spec attributes(Supervisor :: atom()) -> #{member() => attributes()}.
 attributes(Supervisor) ->
-    ?ANSWER(holt_attributes:all(Supervisor), [Supervisor]).
+    ?ANSWER(holt_attributes:all(holt_parts:supervisor(Supervisor)), [Supervisor]).
 
 %% @doc Changes the placement attributes of this node's member of a supervisor, and returns `ok'.
 %%
@@ -393,7 +393,8 @@ attributes(Supervisor) ->
 %% '''
 -spec attributes(Supervisor :: atom(), new_attributes()) -> ok.
 attributes(Supervisor, Attributes) ->
-    ?ANSWER(holt_attributes:set(Supervisor, Attributes), [Supervisor, Attributes]).
+    Name = holt_parts:supervisor(Supervisor),
+    ?ANSWER(holt_attributes:set(Name, Attributes), [Supervisor, Attributes]).
 
 %% @doc Waits until this node's member has synchronized with the cluster.
 %%

@@ -18,7 +18,8 @@
 %% @doc Start them, and give the root back; one that fails ends it.
 -spec start(Root :: pid(), holt_options:config()) ->
     {ok, Root :: pid()} | {error, {shutdown, {failed_to_start_child, Id :: term(), term()}}}.
-start(Root, #{name := Name, children := #{children := [_ | _] = Specs}}) ->
+start(Root, #{name := Name, children := #{children := Specs, ids := unique, names := none}}) ->
+    ok = holt_static:start(Root, Name),
     case start_each(Name, Specs) of
         ok ->
             {ok, Root};
@@ -44,7 +45,7 @@ when
 start_each(_Name, []) ->
     ok;
 start_each(Name, [Spec | Rest] = Specs) ->
-    case holt_supervisor:start_child(Name, Spec) of
+    case holt_supervisor:start_static(Name, Spec) of
         {error, {already_started, _}} -> start_each(Name, Rest);
         {error, already_present} -> start_each(Name, Rest);
         {error, no_quorum} -> {later, Specs};

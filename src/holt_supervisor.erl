@@ -31,6 +31,9 @@
 %% Children
 -export([start_child/2, terminate_child/2, delete_child/2, restart_child/2]).
 -export([which_children/1, which_children/2, count_children/1, explain/2]).
+-export([call/3, call/4]).
+%% For holt_initial
+-export([start_static/2]).
 %% Moving children
 -export([move/3, rebalance/2, rebalance/3]).
 %% This member
@@ -89,6 +92,7 @@
 -define(NEXT_MAX, 3).
 
 -define(DRAIN_MS, 60000).
+-define(CALL_MS, 5000).
 
 %%--------------------------------------------------------------------
 %% Instances
@@ -220,7 +224,48 @@ stop(Sup, Reason, Timeout) ->
 %% '''
 -spec start_child(supervisor(), child_spec()) -> started() | ignore | {error, term()}.
 start_child(Sup, Spec) ->
-    ?ANSWER(on(Sup, start_child, [Spec], fun(Name) -> do_start(Name, Spec) end), [Sup, Spec]).
+    ?ANSWER(on(Sup, start_child, [Spec], fun(Name) -> do_start(Name, Spec, #{}) end), [Sup, Spec]).
+
+%% @private
+-spec start_static(Name :: atom(), child_spec()) -> started() | ignore | {error, term()}.
+start_static(Name, Spec) ->
+    ?ANSWER(do_start(Name, Spec, #{static => true}), [Name, Spec]).
+
+%% @doc Calls a child with a timeout of five seconds. See {@link call/4}.
+-spec call(Sup :: atom(), {via, module(), term()} | Id :: term(), Request :: term()) -> term().
+call(Sup, Child, Request) ->
+    call(Sup, Child, Request, ?CALL_MS).
+
+%% @doc Calls a child by its id or via tuple, and waits for it while it moves or restarts.
+%%
+%% A graceful move waits for the calls that are under way, so none of them fails.  The request is
+%% handled at most once.  The caller exits as from any call on a timeout, a crash of the child or
+%% the loss of its node.  It exits with `{noproc, _}' at once for an unknown id, and after `Timeout'
+%% for a via name that stays unregistered.
+-spec call(Sup :: atom(), {via, module(), term()} | Id :: term(), Request :: term(), timeout()) ->
+    term().
+call(Sup, Child, Request, Timeout) ->
+    Name = holt_parts:supervisor(Sup),
+    Result =
+        case {holt_nif:children_quorate(Name), holt_deadline:timeout_ms(Timeout), Child} of
+            {{invalid, _} = Invalid, _, _} -> Invalid;
+            {_, error, _} -> {invalid, not_a_timeout};
+            {_, Ms, {via, _, _}} -> holt_call:call(Child, Request, Ms);
+            {_, Ms, _} when is_pid(Child) -> call_pid(Name, Child, Request, Ms);
+            {_, Ms, _} -> holt_call:call({child, Name, Child}, Request, Ms)
+        end,
+    case Result of
+        {ok, Reply} -> Reply;
+        {exit, Reason} -> exit({Reason, {?MODULE, call, [Sup, Child, Request, Timeout]}});
+        {invalid, Cause} -> ?BADARG(Cause, [Sup, Child, Request, Timeout])
+    end.
+
+-spec call_pid(atom(), pid(), term(), holt_remote:timeout_ms()) -> {ok | exit | invalid, term()}.
+call_pid(Name, Pid, Request, Ms) ->
+    case holt_orders:give_pid(Name, Pid, id) of
+        {ok, Id} -> holt_call:call({child, Name, Id}, Request, Ms);
+        _ -> {exit, noproc}
+    end.
 
 %% @doc Stops a child, given by id or pid, on whichever node it runs, and removes it.
 %%
@@ -429,10 +474,13 @@ on(Sup, Function, Arguments, Do) ->
 
 -spec on(term(), atom(), [term()], fun((atom()) -> Result), timeout()) ->
     Result | holt_nif:invalid().
-on(Name, _Function, _Arguments, Do, _Timeout) when is_atom(Name) ->
-    Do(Name);
-on({Name, Node}, _Function, _Arguments, Do, _Timeout) when is_atom(Name), Node =:= node() ->
-    Do(Name);
+on(Name, Function, _Arguments, Do, _Timeout) when is_atom(Name) ->
+    case Function of
+        stop -> Do(Name);
+        _ -> Do(holt_parts:supervisor(Name))
+    end;
+on({Name, Node}, Function, Arguments, Do, Timeout) when is_atom(Name), Node =:= node() ->
+    on(Name, Function, Arguments, Do, Timeout);
 on({Name, Node}, Function, Arguments, _Do, Timeout) when is_atom(Name), is_atom(Node) ->
     All = [Name | Arguments],
     try
@@ -463,13 +511,14 @@ do_stop(Name, Reason, Timeout) ->
         _ -> holt_instance:stop(Name, Reason, Timeout)
     end.
 
--spec do_start(atom(), term()) -> started() | ignore | {error, term()} | holt_nif:invalid().
-do_start(Name, Spec) ->
+-spec do_start(atom(), term(), Flags :: map()) ->
+    started() | ignore | {error, term()} | holt_nif:invalid().
+do_start(Name, Spec, Flags) ->
     case holt_children:find_config(Name) of
         {ok, Config} ->
             case holt_child:new(Spec, Config) of
                 {ok, Id, Child} ->
-                    Local = fun() -> start_here(Name, Id, Child, Config) end,
+                    Local = fun() -> start_here(Name, Id, maps:merge(Child, Flags), Config) end,
                     holt_upgrade:start_child(Name, Id, Child, Local);
                 {error, Reason} ->
                     {error, Reason}

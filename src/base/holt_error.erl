@@ -145,6 +145,7 @@ roles(holt_group, multi_call, _) -> [instance, key, request, choice];
 roles(holt_group, demonitor, _) -> [instance, choice];
 roles(holt_supervisor, which_children, _) -> [instance, choice];
 roles(holt_supervisor, wait_for_quorum, _) -> [instance, choice];
+roles(holt_supervisor, call, _) -> [instance, key, request, choice];
 roles(holt_supervisor, drain, _) -> [instance, options];
 roles(_, move, _) -> [instance, key, choice];
 roles(_, rebalance, _) -> [instance, choice, options];

@@ -76,8 +76,9 @@ await_process(Try, Sup, Name) ->
         again ->
             case holt_deadline:poll(Try, holt_deadline:new(?PRESENT_MS), again) of
                 again ->
-                    IsRunning = [x || #{state := running} <- [holt_orders:give(Sup, Name, info)]] =/= [],
-                    holt_deadline:poll(Try, holt_deadline:new(hd([?PRESENT_MS || IsRunning] ++ [0])), {error, not_running});
+                    %% The keeper answers when the start function has returned.
+                    Ms = [?PRESENT_MS || #{state := running} <- [holt_orders:give(Sup, Name, info)]],
+                    holt_deadline:poll(Try, holt_deadline:new(lists:sum(Ms)), {error, not_running});
                 Result ->
                     Result
             end;

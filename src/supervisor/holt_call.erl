@@ -4,6 +4,8 @@
 %% {@link holt_gate} closed, has sent nothing and tries again.
 -module(holt_call).
 
+-include("holt_if.hrl").
+
 -export([call/3, resolve/1]).
 %% For keepers
 -export([forward/4]).
@@ -24,7 +26,7 @@ call(Target, Request, Ms) ->
             Try = fun() -> attempt(Target, Request, holt_deadline:left(Deadline)) end,
             IsVia = element(1, Target) =:= via,
             case holt_deadline:poll(Try, Deadline, late) of
-                late -> {exit, hd([noproc || IsVia, resolve(Target) =:= again] ++ [timeout])};
+                late -> {exit, ?IF(IsVia andalso resolve(Target) =:= again, noproc, timeout)};
                 Result -> Result
             end;
         Result ->
@@ -143,6 +145,6 @@ flush(Alias) ->
 -spec forward(pid(), IsOpen :: boolean(), {pid(), reference()}, Request :: term()) -> ok.
 forward(Pid, IsOpen, {Caller, Alias}, Request) ->
     IsForwarded = IsOpen andalso is_process_alive(Pid),
-    Alias ! {Alias, hd([forwarded || IsForwarded] ++ [replaced])},
+    Alias ! {Alias, ?IF(IsForwarded, forwarded, replaced)},
     _ = IsForwarded andalso (Pid ! {'$gen_call', {Caller, [alias | Alias]}, Request}),
     ok.

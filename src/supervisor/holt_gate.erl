@@ -10,6 +10,8 @@
 
 -behaviour(gen_server).
 
+-include("holt_if.hrl").
+
 %% For callers
 -export([enter/1, leave/0, has_gate/1, has_exited_with_noproc/1]).
 %% For keepers and registries
@@ -260,7 +262,7 @@ left(Caller, Pid, #data{awaited = Awaited} = Data) ->
     case maps:take(Caller, maps:get(Pid, Awaited, #{})) of
         {Monitor, Others} ->
             true = demonitor(Monitor, [flush]),
-            Rest = hd([maps:remove(Pid, Awaited) || Others =:= #{}] ++ [Awaited#{Pid := Others}]),
+            Rest = ?IF(Others =:= #{}, maps:remove(Pid, Awaited), Awaited#{Pid := Others}),
             acknowledge(Pid, Data#data{awaited = Rest});
         error ->
             Data

@@ -15,6 +15,8 @@
 %% other kind of process, meaning a start function and a callback module, one is asked first.
 -module(holt_handoff).
 
+-include("holt_if.hrl").
+
 %% Which processes are asked
 -export([unaware/0, profile/4, begin_probe/2, end_probe/2, learn/3]).
 %% For the keeper of the old process
@@ -143,7 +145,7 @@ fault({crashed, Reason}) ->
         (<<"attempted to call GenServer", _/binary>>) -> true;
         (_) -> false
     end,
-    hd([unaware || holt_child:mentions(Reason, IsUnhandled)] ++ [crashes]).
+    ?IF(holt_child:mentions(Reason, IsUnhandled), unaware, crashes).
 
 -spec update(atom(), kind(), Before :: term(), After :: term()) -> ok.
 update(Name, Kind, Before, After) ->
@@ -162,7 +164,7 @@ barrier(Pid) ->
 ask(Pid, #{handoff_tag := Tag}) ->
     Ref = make_ref(),
     Call = {'$gen_call', {self(), Ref}, {Tag, begin_handoff}},
-    Pid ! hd([Call || ?USES_CALLS(Tag)] ++ [{Tag, begin_handoff, self(), Ref}]),
+    Pid ! ?IF(?USES_CALLS(Tag), Call, {Tag, begin_handoff, self(), Ref}),
     Ref.
 
 -spec answer(Reply :: tuple(), holt_children:config()) ->
@@ -198,7 +200,7 @@ signal(Pid, Reason) ->
      || [{_, true}, {_, Parent}, {_, {proc_lib, _, _}}] <- [Info], Parent =/= self(), Reason =/= kill
     ],
     true = exit(Pid, Reason),
-    hd([dead || Info =:= undefined] ++ [traps || Traps] ++ [obeys]).
+    ?IF(Info =:= undefined, dead, ?IF(Traps, traps, obeys)).
 
 %% @doc Prepares the delivery of a move's state to the process that the caller is about to start.
 -spec offer(holt_child:move(), holt_children:config()) -> ok.

@@ -8,6 +8,7 @@
 %% not the tables of {@link holt_keepers}.  Processes that the start function links to end with it.
 -module(holt_keeper).
 
+-include("holt_if.hrl").
 -include("holt_keeper.hrl").
 
 -export([start/3, take_over/2, call/2, notify/2]).
@@ -282,7 +283,7 @@ perform(ask, Pid, #data{name = Name} = Data) ->
     note(ask, holt_handoff:ask(Pid, holt_children:config(Name)), Data);
 perform({timer, Ms}, _Pid, #data{notes = Notes} = Data) ->
     _ = [erlang:cancel_timer(Timer, [{async, true}, {info, false}]) || #{timer := Timer} <- [Notes]],
-    Timer = hd([erlang:start_timer(Ms, self(), ?MODULE) || Ms =/= infinity] ++ [make_ref()]),
+    Timer = ?IF(Ms =/= infinity, erlang:start_timer(Ms, self(), ?MODULE), make_ref()),
     note(timer, Timer, Data);
 perform({signal, Reason}, Pid, Data) ->
     step({signalled, holt_handoff:signal(Pid, Reason)}, Data);

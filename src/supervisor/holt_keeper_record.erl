@@ -3,6 +3,7 @@
 %% @doc Reads and writes the record of a keeper's child.  Runs in the keeper.
 -module(holt_keeper_record).
 
+-include("holt_if.hrl").
 -include("holt_keeper.hrl").
 
 -export([adopt/2, spec/1, with_backup/2, review/2, place/3, pin/1, pause/2, change_groups/3]).
@@ -20,7 +21,7 @@ adopt(Name, Id) ->
     Record = holt_child:read(Name, Id),
     case not holt_child:is_presumed_dead(Record, Config) andalso Record of
         {here, Said, #{restart := Restart, shutdown := Shutdown} = Child} ->
-            Status = hd([quarantined || {Said, Ms} =:= {quarantined, infinity}] ++ [waiting]),
+            Status = ?IF({Said, Ms} =:= {quarantined, infinity}, quarantined, waiting),
             Move = holt_child:move(Said),
             Notes = [{arrived_ms, erlang:monotonic_time(millisecond)} || is_map_key(versions, Move)],
             _ = is_pid(Said) andalso holt_reports:failover(Name, Id, Child, Said),
@@ -32,7 +33,7 @@ adopt(Name, Id) ->
                 notes = maps:from_list([{former, Said} || is_pid(Said)] ++ Notes)
             },
             _ = Status =:= quarantined andalso review(run, Data),
-            hd([pin(Data) || is_map_key(pinned, Move)] ++ [Data]);
+            ?IF(is_map_key(pinned, Move), pin(Data), Data);
         Other ->
             _ = Other =:= false andalso holt_nif:child_end(Name, Id),
             ok = holt_keepers:leave(Name, Id),
@@ -60,13 +61,13 @@ review(Task, #data{name = Name, id = Id, life = Life, notes = Notes} = Data) ->
     case {holt_nif:child_get(Name, Id), holt_nif:children_quorate(Name)} of
         {{here, Value, _, _, _, _, IsConfirmed}, true} ->
             {Said, Child} = holt_child:decode(Value),
-            Now = hd([Pid || is_pid(Pid)] ++ [Said]),
+            Now = ?IF(is_pid(Pid), Pid, Said),
             IsRival = is_rival(Said, Data),
             _ = IsRival orelse holt_named:repair_groups(Id, Pid, Child, holt_children:config(Name)),
             %% A child that was given to this member is confirmed only once this member claims it.
             IsCurrent = IsRival orelse (Now =:= Said andalso IsConfirmed),
             IsLost = IsRival orelse (not IsCurrent andalso say(Now, Child, false, Data) =:= exists),
-            {hd([outranked || IsLost] ++ [owner]), Data};
+            {?IF(IsLost, outranked, owner), Data};
         {{absent, _, _, _, _, _, _}, true} when Task =:= run ->
             {owner, Data};
         %% While a netsplit heals, the winner's record may arrive before its member is visible.
@@ -109,7 +110,7 @@ place(Why, Pid, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) 
         Tried = [{tried, [node() | maps:get(tried, Move, [])]} || Why =:= rescue, {to, _, _} <- [Place]],
         {{placed, Place, Fitted}, maps:merge(maps:remove(pinned, Move), maps:merge(Pinned, maps:from_list(Tried)))}
     end,
-    hd([here || Stays] ++ [Task]).
+    ?IF(Stays, here, Task).
 
 %% @doc Makes active redistribution leave the child where it is until the members change.
 -spec pin(#data{}) -> #data{}.
@@ -144,10 +145,10 @@ change_groups(Change, Pid, #data{name = Name, id = Id} = Data) ->
 %% another keeper to place.  If another copy has won, that copy gets the state.
 -spec depart(holt_nif:member() | line | here, State :: binary() | none, #data{}) -> changed().
 depart(To, State, #data{name = Name, id = Id, move = Before, notes = Notes} = Data) ->
-    Move = hd([(maps:remove(held, Before))#{state => State} || is_binary(State)] ++ [Before]),
+    Move = ?IF(is_binary(State), (maps:remove(held, Before))#{state => State}, Before),
     Record = holt_keepers:has(Name, Id) andalso holt_child:read(Name, Id),
     IsOwner = [Said || {here, Said, _} <- [Record], not is_rival(Said, Data)] =/= [],
-    Target = hd([To || To =:= line orelse lists:member(To, holt_placement:takers(Name))] ++ [here]),
+    Target = ?IF(To =:= line orelse lists:member(To, holt_placement:takers(Name)), To, here),
     _ = is_map_key(began, Notes) andalso report({moved, Target, Move}, none, Data),
     case Record of
         {_, Said, Child} when IsOwner ->
@@ -155,7 +156,7 @@ depart(To, State, #data{name = Name, id = Id, move = Before, notes = Notes} = Da
             Spec = maps:merge(maps:get(replacement, Notes, Child), maps:with([groups], Child)),
             give(Target, Said, Spec, Move, Data);
         _ ->
-            ok = holt_transfer:merge(Name, Id, hd([Move || is_tuple(Record)] ++ [#{}])),
+            ok = holt_transfer:merge(Name, Id, ?IF(is_tuple(Record), Move, #{})),
             {ok, 0}
     end.
 
@@ -179,7 +180,7 @@ give(To, Said, Child, Move, #data{name = Name, id = Id, notes = Notes} = Data) -
         _ ->
             ok
     end,
-    changed(hd([holt_placement:give(Name, Id, To) || To =/= here] ++ [{ok, 0}])).
+    changed(?IF(To =/= here, holt_placement:give(Name, Id, To), {ok, 0})).
 
 %% @doc Ends the record.
 -spec finish(#data{}) -> changed().

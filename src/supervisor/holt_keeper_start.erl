@@ -3,6 +3,7 @@
 %% @doc Starts the process of a keeper's child.  Runs in the keeper, or in one of its tasks.
 -module(holt_keeper_start).
 
+-include("holt_if.hrl").
 -include("holt_keeper.hrl").
 
 -export([first/4, prepare/1, again/1]).
@@ -63,7 +64,7 @@ prepare(#data{name = Name, id = Id, move = Move, notes = Notes}) ->
                 {{failed, Verdict}, Move}
         end
     end,
-    hd([prepared || IsReady] ++ [Prepare]).
+    ?IF(IsReady, prepared, Prepare).
 
 %% A root that was killed may have left a process that is still ending.
 -spec await_former(pid(), Record :: tuple() | none) -> ok.
@@ -150,7 +151,7 @@ install(Id, Started, #{shutdown := Shutdown} = Child, IsNew, #{name := Name} = C
             ok = holt_readiness:started(Config, Child, Pid),
             {started, Started, Seq};
         Refused ->
-            ok = discard(Pid, hd([0 || Shutdown =:= brutal_kill] ++ [Shutdown])),
+            ok = discard(Pid, ?IF(Shutdown =:= brutal_kill, 0, Shutdown)),
             ok = holt_causal:release_names(Pid),
             Refused
     end.
@@ -158,10 +159,10 @@ install(Id, Started, #{shutdown := Shutdown} = Child, IsNew, #{name := Name} = C
 %% Stops a process that has started in vain.
 -spec discard(pid(), timeout()) -> ok.
 discard(Pid, Ms) ->
-    _ = holt_handoff:signal(Pid, hd([kill || Ms =:= 0] ++ [shutdown])),
+    _ = holt_handoff:signal(Pid, ?IF(Ms =:= 0, kill, shutdown)),
     receive
         {'EXIT', Pid, _} -> ok
-    after hd([infinity || Ms =:= 0] ++ [Ms]) -> discard(Pid, 0)
+    after ?IF(Ms =:= 0, infinity, Ms) -> discard(Pid, 0)
     end.
 
 %% The name that the child has lost, if another process still holds it.

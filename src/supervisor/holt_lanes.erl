@@ -10,6 +10,8 @@
 %% start, shrinks by one for a start that had to queue somewhere, and is halved by a failure.
 -module(holt_lanes).
 
+-include("holt_if.hrl").
+
 -export([new/0, add/5, admit/3, done/4, promote/3, drop/2, wake/1, weigh/3, tick/3, due/1]).
 -export([find/2, is_busy/1, counts/1]).
 
@@ -173,8 +175,8 @@ adapt(_Outcome, Lane) ->
 
 -spec resize(integer(), #lane{}) -> #lane{}.
 resize(By, #lane{window = Window, style = Style, fastest_ms = Ms} = Lane) ->
-    Most = hd([?QUEUE_MS div max(Ms, 1) || Style =:= serial, is_integer(Ms)] ++ [?STARTS_MAX]),
-    Lane#lane{window = max(hd([?STARTS_MIN || Style =:= parallel] ++ [1]), min(Window + By, Most))}.
+    Most = ?IF(Style =:= serial andalso is_integer(Ms), ?QUEUE_MS div max(Ms, 1), ?STARTS_MAX),
+    Lane#lane{window = max(?IF(Style =:= parallel, ?STARTS_MIN, 1), min(Window + By, Most))}.
 
 %% @doc Hands the slot of an accepted offer to the start of its child.
 -spec promote(Id :: term(), Now :: integer(), lanes()) -> lanes().
@@ -208,7 +210,7 @@ tick(Now, IsSerial, #lanes{active = Active} = Before) ->
     Tick = fun(Name, #lane{active = Count, window = Window, style = Style} = Lane) ->
         IsStuck = Lane#lane.is_stalled andalso Style =/= serial andalso Count >= Window,
         Keys = [Key || IsStuck, {Key, {{Of, _}, _, _}} <- Jobs, Of =:= Name],
-        By = hd([Window || IsStuck, not lists:any(IsSerial, Keys)] ++ [0]),
+        By = ?IF(IsStuck andalso not lists:any(IsSerial, Keys), Window, 0),
         (Count > 0 orelse is_backlogged(Lane)) andalso {true, resize(By, Lane#lane{is_stalled = true})}
     end,
     All#lanes{lanes = maps:filtermap(Tick, Lanes)}.
@@ -216,7 +218,7 @@ tick(Now, IsSerial, #lanes{active = Active} = Before) ->
 %% @doc Returns when the next delayed job is due.
 -spec due(lanes()) -> integer() | infinity.
 due(#lanes{calendar = Calendar}) ->
-    hd([element(1, gb_sets:smallest(Calendar)) || not gb_sets:is_empty(Calendar)] ++ [infinity]).
+    ?IF(not gb_sets:is_empty(Calendar), element(1, gb_sets:smallest(Calendar)), infinity).
 
 -spec find(key(), lanes()) -> {active | queued, Data :: term()} | none.
 find(Key, #lanes{active = Active, queued = Queued}) ->

@@ -15,6 +15,8 @@
 %% end.  Up to `asking' a move can be called off, and the process notices nothing.
 -module(holt_lifecycle).
 
+-include("holt_if.hrl").
+
 -export([new/3, step/3, phase/1, pid/1, info/1, is_forced/1]).
 
 -export_type([life/0, phase/0, why/0, event/0, action/0, failure/0]).
@@ -113,7 +115,7 @@ pid(#life{pid = Pid}) -> Pid.
 
 -spec info(life()) -> holt_keeper:info().
 info(#life{pid = Pid, status = Status, restarts = Restarts, reason = Reason}) ->
-    State = hd([running || is_pid(Pid)] ++ [Status || is_atom(Status)] ++ [waiting]),
+    State = ?IF(is_pid(Pid), running, ?IF(is_atom(Status), Status, waiting)),
     #{state => State, restarts => holt_restarts:count(Restarts), reason => Reason}.
 
 %% @doc Returns whether the process has to go even if it does not hand over.
@@ -184,7 +186,7 @@ request(stop, From, #life{phase = Phase} = Life) ->
     #life{goal = #goal{waiters = Others} = Goal} = Next = redirect(finish, Life),
     {Joined, Displaced} = lists:partition(fun(_) -> why(Life) =:= finish end, Others),
     Finishing = Next#life{goal = Goal#goal{waiters = From ++ Joined}},
-    Stopped = hd([{Finishing, []} || Phase =:= stopping] ++ [signal(shutdown, Finishing)]),
+    Stopped = ?IF(Phase =:= stopping, {Finishing, []}, signal(shutdown, Finishing)),
     also([{reply, Displaced, {error, not_found}} || Displaced =/= []], Stopped);
 request(release, From, #life{phase = Phase} = Life) when ?IS_ENDING(Phase) ->
     request(stop, From, Life);
@@ -256,7 +258,7 @@ advance(asking, flushed, Goal, Life, _Config) ->
 advance(asking, timeout, #goal{why = Why, silent = IsBusy} = Goal, Life, _Config) ->
     case is_forced(Why) of
         true ->
-            also([{learn, hd([busy || IsBusy] ++ [silent])}], dismiss(Life));
+            also([{learn, ?IF(IsBusy, busy, silent)}], dismiss(Life));
         false when IsBusy ->
             %% It is still inside its callback.  Requests must not queue up behind that.
             Overdue = Life#life{goal = Goal#goal{why = balance, slot = none, waiters = []}},
@@ -309,7 +311,7 @@ offer(#life{goal = #goal{to = To, offer = Terms}} = Life, #{handoff_ms := Ms}) -
 %% Callers wait while the gate is closed, so a move that can wait gives up well before they do.
 -spec close(life(), holt_children:config()) -> {life(), [action()]}.
 close(#life{goal = #goal{why = Why, to = To}} = Life, #{handoff_ms := Ms}) ->
-    {Life#life{phase = closing}, [{close, To}, {timer, hd([Ms div 2 || Why =:= balance] ++ [Ms])}]}.
+    {Life#life{phase = closing}, [{close, To}, {timer, ?IF(Why =:= balance, Ms div 2, Ms)}]}.
 
 -spec ask(life()) -> {life(), [action()]}.
 ask(#life{goal = #goal{released = false, process = #{ask := Ms, otp := IsOtp}} = Goal} = Life) when
@@ -338,7 +340,7 @@ answered(Answer, #life{phase = Phase} = Life) when ?IS_ENDING(Phase) ->
 answered(Answer, #life{phase = asking} = Life) ->
     also([{learn, aware}], dismiss(release(Answer, Life)));
 answered(Answer, #life{goal = Goal, unanswered = #goal{to = To, process = Profile}} = Life) ->
-    Current = hd([Goal || Goal =/= none] ++ [#goal{why = balance}]),
+    Current = ?IF(Goal =/= none, Goal, #goal{why = balance}),
     Late = Life#life{goal = Current#goal{to = To, process = Profile}},
     also([{learn, aware}, {close, To}], dismiss(release(Answer, Late)));
 answered(_Answer, Life) ->
@@ -364,12 +366,12 @@ dismiss(#life{pid = Pid, goal = #goal{process = #{die := true, otp := IsOtp}} = 
             infinity when IsOtp -> infinity;
             _ -> 0
         end,
-    Owed = hd([Goal || Life#life.phase =:= asking, not Goal#goal.released] ++ [none]),
+    Owed = ?IF(Life#life.phase =:= asking andalso not Goal#goal.released, Goal, none),
     Dismissed = Goal#goal{released = true, silent = IsOtp},
     {Life#life{phase = dismissing, goal = Dismissed, unanswered = Owed},
         [die | [barrier || IsOtp]] ++ [{timer, max(Ms, ?DIE_MS)}]};
 dismiss(#life{phase = Phase, goal = #goal{why = Why} = Goal} = Life) ->
-    Owed = hd([Goal || Phase =:= asking, not Goal#goal.released] ++ [none]),
+    Owed = ?IF(Phase =:= asking andalso not Goal#goal.released, Goal, none),
     signal(exit_reason(Why), Life#life{unanswered = Owed}).
 
 -spec signal(Reason :: term(), life()) -> {life(), [action()]}.
@@ -406,7 +408,7 @@ exited(Reason, Exit, #life{phase = Phase, goal = Goal, unanswered = Owed} = Befo
         _ when Phase =:= stopping ->
             IsOwn = IsFinal andalso Owed =:= none andalso is_unsignalled(Reason, IsCrash, Goal),
             Lost = [{report, {stops, handoff_timeout}} || Owed =/= none],
-            also(Lost, depart(hd([redirect(finish, Life) || IsOwn] ++ [Life])));
+            also(Lost, depart(?IF(IsOwn, redirect(finish, Life), Life)));
         _ when Cause =:= node_stops ->
             also([cancel, resign], place((redirect(stop, Life))#life.goal, Life));
         _ when IsFinal ->
@@ -475,7 +477,7 @@ crashed(Reason, Now, #life{restarts = Restarts} = Life, #{quarantine_ms := Most}
 retry(Ms, Answer, #life{phase = Phase} = Life) ->
     {Next, Actions} =
         case why(Life) of
-            start -> settle(hd([failed || Phase =:= starting] ++ [ok]), Answer, Life);
+            start -> settle(?IF(Phase =:= starting, failed, ok), Answer, Life);
             _ -> settle({retry, 0}, again, Life)
         end,
     {Next, Actions ++ [{enqueue, start, start, Ms} || Ms =/= infinity]}.
@@ -489,7 +491,7 @@ call_off(Reason, #life{goal = #goal{waiters = Waiters}} = Life) ->
 
 -spec settle(holt_lanes:outcome(), Answer :: term(), life()) -> {life(), [action()]}.
 settle(Outcome, Answer, #life{pid = Pid, goal = Goal} = Life) ->
-    Settled = Life#life{phase = hd([running || is_pid(Pid)] ++ [down]), goal = none},
+    Settled = Life#life{phase = ?IF(is_pid(Pid), running, down), goal = none},
     {Settled, [cancel | done(Goal, Outcome) ++ reply(Goal, Answer)]}.
 
 -spec depart(life()) -> {life(), [action()]}.

@@ -8,6 +8,8 @@
 %% visible.
 -module(holt_named).
 
+-include("holt_if.hrl").
+
 -export([start/3, attach/4, detach/3]).
 -export([change_groups/6, repair_groups/4, for_target/4, forget_groups/2]).
 %% For other nodes
@@ -181,7 +183,7 @@ repair_groups(_Id, _Pid, _Child, _Config) ->
     Child :: holt_child:child().
 for_target(Id, {_, _} = To, #{more_groups := _} = Child, #{name := Name, names := Names}) ->
     Whole = (maps:remove(more_groups, Child))#{groups => all_groups(map_get(registry, Names), Id, Child)},
-    hd([Child || holt_readiness:is_current(Name, To)] ++ [Whole]);
+    ?IF(holt_readiness:is_current(Name, To), Child, Whole);
 for_target(_Id, _To, Child, _Config) ->
     Child.
 

@@ -8,6 +8,8 @@
 
 -behaviour(gen_server).
 
+-include("holt_if.hrl").
+
 -export([send/2, is_clear/1, flush/1]).
 -export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, code_change/3]).
 
@@ -57,7 +59,7 @@ is_clear(Target) ->
 -spec flush(Supervisor :: atom()) -> ok.
 flush(Name) ->
     Queued = fun() -> [T || ets:whereis(?MODULE) =/= undefined, {T} <- ets:tab2list(?MODULE), element(2, T) =:= Name] end,
-    holt_deadline:poll(fun() -> hd([ok || Queued() =:= []] ++ [again]) end, holt_deadline:new(?ROOM_MS), ok).
+    holt_deadline:poll(fun() -> ?IF(Queued() =:= [], ok, again) end, holt_deadline:new(?ROOM_MS), ok).
 
 %% Returns the entries that were not sent.
 -spec deliver(holt_call:target(), [entry()], [nosuspend]) -> [entry()].
@@ -120,16 +122,16 @@ code_change(_OldVersion, Data, _Extra) ->
     {ok, Data}.
 
 -spec retry(holt_call:target(), {integer(), [entry()]}, #data{}) -> #data{}.
-retry({named, Sup, _, Name} = Target, {Since, Entries}, #data{queues = Queues, bytes = Total} = Data) ->
+retry({named, Sup, _, Name} = Target, {Since, Entries}, #data{queues = Queues, bytes = Total}) ->
     IsDown = holt_call:resolve(Target) =:= again,
-    Unsent = hd([Entries || IsDown] ++ [lists:reverse(deliver(Target, lists:reverse(Entries), [nosuspend])) || not IsDown]),
+    Unsent = ?IF(IsDown, Entries, lists:reverse(deliver(Target, lists:reverse(Entries), [nosuspend]))),
     IsExpired = Unsent =/= [] andalso holt_deadline:left(Since + ?KEEP_MS) =:= 0,
     _ = IsExpired andalso holt_reports:child(Sup, Name, {dropped, length(Unsent)}, #{}),
-    Left = hd([[] || IsExpired] ++ [Unsent]),
-    Gone = hd([[] || Left =:= Entries] ++ [lists:nthtail(length(Left), Entries)]),
+    Left = ?IF(IsExpired, [], Unsent),
+    Gone = ?IF(Left =:= Entries, [], lists:nthtail(length(Left), Entries)),
     _ = Left =:= [] andalso ets:delete(?MODULE, Target),
     _ = [gen_server:reply(From, ok) || {_, _, [From]} <- Gone],
     #data{
-        queues = hd([maps:remove(Target, Queues) || Left =:= []] ++ [Queues#{Target := {Since, Left}}]),
+        queues = ?IF(Left =:= [], maps:remove(Target, Queues), Queues#{Target := {Since, Left}}),
         bytes = Total - lists:sum([Bytes || {_, Bytes, _} <- Gone])
     }.

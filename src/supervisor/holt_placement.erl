@@ -7,6 +7,8 @@
 %% was chosen does not ask the strategy again, so a child does not go round in circles.
 -module(holt_placement).
 
+-include("holt_if.hrl").
+
 -export([starts_here/3, place/6, give/3, takers/1, can_decode/2]).
 %% For other nodes
 -export([has_code/1, can_decode/1]).
@@ -59,7 +61,7 @@ place(Name, Id, Why, {here, _, Child}, Move, Profile) when Why =/= conflict, Why
             {Other, Profile}
     end;
 place(_Name, _Id, Why, _Record, _Move, Profile) ->
-    {hd([{to, here, none} || holt_lifecycle:is_forced(Why)] ++ [{later, not_owner}]), Profile}.
+    {?IF(holt_lifecycle:is_forced(Why), {to, here, none}, {later, not_owner}), Profile}.
 
 -spec choose(holt_lifecycle:why(), map()) -> place().
 choose({request, {_, Node} = To}, #{name := Name, need := Need, child := Child} = Job) ->
@@ -92,7 +94,7 @@ choose(Why, #{name := Name, need := Need} = Job) ->
     Tiers = [[ready]] ++ [[stopped] || Own =:= stopped orelse (IsDown andalso Own =:= no_code)],
     case best(Tiers, Job) of
         {wait, _} when IsDown, (Own =:= ready orelse Own =:= failing orelse Own =:= stopped) ->
-            hd([here || not holt_child:is_packed(map_get(child, Job))] ++ [unplaced(no_code, Job)]);
+            ?IF(not holt_child:is_packed(map_get(child, Job)), here, unplaced(no_code, Job));
         {wait, _} when IsDown -> unplaced(Own, Job);
         Place -> once_confirmed(Place, Job)
     end.
@@ -108,7 +110,7 @@ unplaced(_NoCode, #{name := Name, need := {Function, _}}) ->
 -spec once_confirmed(place(), map()) -> place().
 once_confirmed({to, To, _} = Place, #{name := Name, id := Id, move := Move}) ->
     IsSure = is_map_key(to, Move) orelse holt_nif:child_may_move(Name, Id) =:= true,
-    hd([Place || IsSure] ++ [{later, {moving, To}}]);
+    ?IF(IsSure, Place, {later, {moving, To}});
 once_confirmed(Place, _Job) ->
     Place.
 
@@ -144,7 +146,7 @@ best(Accepted, Unable, #{name := Name, id := Id, child := Child, need := Need} =
 -spec to(holt_nif:member(), accepted(), map()) -> place().
 to({_, Node} = Member, Accepted, #{name := Name, need := Need}) ->
     IsPaced = holt_remote:is_linked(Node) andalso holt_readiness:is_current(Name, Member),
-    {to, Member, hd([{Need, Accepted} || IsPaced] ++ [none])}.
+    {to, Member, ?IF(IsPaced, {Need, Accepted}, none)}.
 
 %% A strategy that fails keeps no child down.
 -spec next(atom(), term(), holt_child:child(), Unable :: [holt_nif:member()]) ->

@@ -6,6 +6,8 @@
 %% each second while jobs are parked and the answer is no.
 -module(holt_readiness).
 
+-include("holt_if.hrl").
+
 -export([function_name/2, need/2, own/2, verdict/3, is_current/2, style/2]).
 -export([started/3, failed/3, refused/4, silent/2]).
 %% For the scheduler, and for other nodes
@@ -30,7 +32,7 @@
 
 -spec function_name(holt_child:child(), holt_children:config()) -> function_name().
 function_name(#{start := {Module, Function, Arguments}}, #{extra_arguments := Extra}) ->
-    {Module, Function, hd([length(Extra ++ Arguments) || is_list(Arguments)] ++ [none])}.
+    {Module, Function, ?IF(is_list(Arguments), length(Extra ++ Arguments), none)}.
 
 -spec need(holt_children:config(), holt_child:child()) -> need().
 need(#{names := none} = Config, Child) ->
@@ -117,7 +119,7 @@ started(Config, Child, Pid) ->
         _ ->
             Parent = node(Pid) =:= node() andalso process_info(Pid, parent),
             IsSerial = is_tuple(Parent) andalso Parent =/= {parent, self()},
-            holt_keepers:set_fact(Config, Key, {hd([serial || IsSerial] ++ [parallel]), [], 0, 0})
+            holt_keepers:set_fact(Config, Key, {?IF(IsSerial, serial, parallel), [], 0, 0})
     end.
 
 -spec failed(Name :: atom(), Id :: term(), holt_child:child()) -> ok.
@@ -192,7 +194,7 @@ ask(Name, {Peer, Node} = Member, {{Module, Function, Arity}, Apps} = Need) ->
         case IsCurrent orelse not IsLinked orelse HasCode() of
             true when IsCurrent -> Call(?MODULE, ask, [Peer, Need]);
             true when not IsLinked; Names =:= none -> ready;
-            true -> hd([ready || Call(holt_named, has_started, [Apps])] ++ [stopped]);
+            true -> ?IF(Call(holt_named, has_started, [Apps]), ready, stopped);
             false -> no_code
         end
     catch

@@ -13,6 +13,8 @@
 
 -behaviour(gen_server).
 
+-include("holt_if.hrl").
+
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export([code_change/3, format_status/2]).
 
@@ -81,7 +83,7 @@ handle_continue(resume, #data{name = Name} = Data) ->
 handle_call({hand_over, Why}, From, #data{mode = Mode, waiters = Waiters} = Data) ->
     IsStronger = Mode =:= none orelse (Why =:= evacuate andalso not is_hard(Mode)),
     Joined = Data#data{waiters = [From | Waiters]},
-    {noreply, proceed(hd([give_up(Why, Joined) || IsStronger] ++ [Joined]))};
+    {noreply, proceed(?IF(IsStronger, give_up(Why, Joined), Joined))};
 handle_call({tidy, Keeper}, From, #data{name = Name} = Data) ->
     ok = holt_keepers:bury(Name, Keeper, fun() -> gen_server:reply(From, ok) end),
     {noreply, Data};
@@ -92,7 +94,7 @@ handle_call(Request, From, Data) ->
 -spec answer(term(), gen_server:from(), #data{}) -> term().
 answer({enter, Id}, {Keeper, _}, #data{name = Name}) ->
     holt_keepers:enter(Name, Id, Keeper, map_get(max_children, holt_children:config(Name)));
-answer({keeper, Id}, _From, #data{name = Name, lanes = Lanes}) ->
+answer({keeper, Id}, _From, #data{name = Name, lanes = Lanes, mode = none}) ->
     [Pid || holt_lanes:find({start, Id}, Lanes) =/= none, Pid <- keeper(Name, Id)];
 answer({fetch, Id, Token}, _From, #data{name = Name}) ->
     holt_transfer:fetch(Name, Id, Token);
@@ -134,7 +136,7 @@ terminate(Reason, #data{name = Name} = Data) when
         [erlang:send_after(Ms div 2, self(), rush), erlang:send_after(Ms, self(), expired)]
      || #{shutdown := Ms} <- [holt_children:config(Name)], is_integer(Ms)
     ],
-    ok = wind_down(proceed(give_up(hd([stop || Reason =:= shutdown] ++ [abandon]), Data))),
+    ok = wind_down(proceed(give_up(?IF(Reason =:= shutdown, stop, abandon), Data))),
     holt_outbox:flush(Name);
 terminate(_Reason, _Data) ->
     ok.
@@ -178,7 +180,7 @@ handle({timeout, Ref, Which}, #data{timers = Timers} = Data) when
         due -> Fired
     end;
 handle({enqueue, Key, Why, Ms}, Data) ->
-    add(Key, Why, hd([now || Ms =:= 0] ++ [now_ms() + Ms]), Data);
+    add(Key, Why, ?IF(Ms =:= 0, now, now_ms() + Ms), Data);
 handle({done, Key, Outcome}, Data) ->
     done(Key, Outcome, Data);
 handle({'EXIT', _Keeper, {shutdown, {left, Id}}}, Data) ->
@@ -197,11 +199,11 @@ handle({offer, Id, {{{_, _, _}, Apps} = Need, Accepted}, {{_, _}, Keeper, _} = F
     offered(Id, {Need, Accepted, From}, Data);
 handle({withdraw, Id, Ref}, #data{lanes = Lanes} = Data) ->
     IsThat = [] =/= [Of || {_, {_, _, {_, _, Of}}} <- [holt_lanes:find({offer, Id}, Lanes)], Of =:= Ref],
-    hd([release(Id, Data) || IsThat] ++ [Data]);
+    ?IF(IsThat, release(Id, Data), Data);
 handle({{source, Id}, Monitor, process, _, Reason}, #data{sources = Sources} = Data) ->
     %% A source that has given the child away leaves the slot to the start.
     IsLost = Reason =/= {shutdown, {left, Id}} andalso maps:get(Id, Sources, none) =:= Monitor,
-    hd([release(Id, Data) || IsLost] ++ [Data]);
+    ?IF(IsLost, release(Id, Data), Data);
 handle({refused, Member, Need, Verdict, {_, Keeper, Ref}}, #data{name = Name} = Data) ->
     ok = holt_readiness:refused(Name, Member, Need, Verdict),
     Keeper ! {Ref, refused},
@@ -215,10 +217,10 @@ handle(wake, #data{lanes = Lanes} = Data) ->
     Data#data{lanes = holt_lanes:wake(Lanes)};
 handle(check, #data{name = Name, tasks = Tasks} = Data) ->
     IsRunning = lists:member(check, maps:values(Tasks)),
-    hd([run(check, fun() -> holt_readiness:check(Name) end, Data) || not IsRunning] ++ [Data]);
+    ?IF(not IsRunning, run(check, fun() -> holt_readiness:check(Name) end, Data), Data);
 handle({'DOWN', Monitor, process, _, _}, #data{name = Name, tasks = Tasks} = Data) ->
     Done = Data#data{tasks = maps:remove(Monitor, Tasks)},
-    hd([handle(check, Done) || holt_readiness:has_questions(Name)] ++ [Done]);
+    ?IF(holt_readiness:has_questions(Name), handle(check, Done), Done);
 handle(balance, #data{name = Name} = Data) ->
     Add = fun({Id, _, _}, Acc) -> add({move, Id}, balance, now, Acc) end,
     lists:foldl(Add, Data, holt_keepers:all(Name));
@@ -263,7 +265,7 @@ perform({stop, Id}, #data{name = Name} = Data) ->
     Data;
 perform({move, Id}, #data{name = Name} = Data) ->
     Moving = add({move, Id}, balance, now, Data),
-    hd([look(Id, Moving) || holt_keepers:find(Name, Id) =:= error] ++ [Moving]).
+    ?IF(holt_keepers:find(Name, Id) =:= error, look(Id, Moving), Moving).
 
 %% Sees to it that a child runs here, if it is to.
 -spec look(Id :: term(), #data{}) -> #data{}.
@@ -291,13 +293,13 @@ note_members(#data{name = Name, members = Before, has_quorum = HadQuorum} = Data
             Data#data{has_quorum = HasQuorum};
         _ ->
             IsDrained = not holt_attributes:takes_children(Name),
-            ok = holt_keepers:set_fact(holt_children:config(Name), drained, hd([true || IsDrained] ++ [none])),
+            ok = holt_keepers:set_fact(holt_children:config(Name), drained, ?IF(IsDrained, true, none)),
             _ = [Pid ! members || Pid <- [whereis(holt_atom:derive("holt.", Name, ".static"))], is_pid(Pid)],
             Lost = [Member || {Member, _, _} <- Before, not lists:keymember(Member, 1, Members)],
             ok = holt_readiness:reset(Name, Lost),
             Noted = handle(wake, Data#data{members = Members, has_quorum = HasQuorum}),
             CatchUp = fun() -> holt_causal:catch_up([Node || {_, Node} <- Lost]) end,
-            hd([run(catch_up, CatchUp, Noted) || Lost =/= [], holt_causal:maps() =/= []] ++ [Noted])
+            ?IF(Lost =/= [] andalso holt_causal:maps() =/= [], run(catch_up, CatchUp, Noted), Noted)
     end.
 
 %%--------------------------------------------------------------------
@@ -325,14 +327,14 @@ done(Key, Outcome, Lanes, Now) ->
 proceed(#data{name = Name, lanes = Lanes, tasks = Tasks} = Data) ->
     Style = fun({_, Function}) ->
         IsPaused = lists:member(catch_up, maps:values(Tasks)),
-        hd([paused || IsPaused] ++ [holt_readiness:style(holt_children:config(Name), Function)])
+        ?IF(IsPaused, paused, holt_readiness:style(holt_children:config(Name), Function))
     end,
     case holt_lanes:admit(now_ms(), Style, Lanes) of
         {[], Next} ->
             Timed = set_timer(due, holt_lanes:due(Next), answer_waiters(Data#data{lanes = Next})),
             #{lanes := Count, parked := Parked} = holt_lanes:counts(Next),
             IsIdle = Count + Parked =:= 0 andalso Timed#data.mode =:= none,
-            hd([Timed || IsIdle] ++ [set_timer(tick, now_ms() + ?TICK_MS, Timed) || not IsIdle]);
+            ?IF(IsIdle, Timed, set_timer(tick, now_ms() + ?TICK_MS, Timed));
         {Admitted, Next} ->
             proceed(lists:foldl(fun admit/2, Data#data{lanes = Next}, Admitted))
     end.
@@ -355,14 +357,15 @@ admit({{Kind, Id} = Key, Asked}, #data{name = Name, mode = Mode} = Data) ->
             Kind =:= move, IsDrained -> hd([Mode, drain] -- [none]);
             true -> Asked
         end,
-    Known = [Pid || {ok, Pid} <- [holt_keepers:find(Name, Id)]],
-    case hd([keeper(Name, Id) || Known =:= [], Kind =/= conflict] ++ [Known]) of
-        [Keeper] when Mode =/= abandon ->
-            ok = holt_keeper:notify(Keeper, {admitted, Kind, Why}),
-            Data;
-        _ ->
-            done(Key, ok, Data)
-    end.
+    Keepers =
+        case holt_keepers:find(Name, Id) of
+            _ when Mode =:= abandon -> [];
+            {ok, Keeper} -> [Keeper];
+            error when Kind =:= conflict -> [];
+            error -> keeper(Name, Id)
+        end,
+    _ = [holt_keeper:notify(Pid, {admitted, Kind, Why}) || Pid <- Keepers],
+    ?IF(Keepers =:= [], done(Key, ok, Data), Data).
 
 %% Returns the keeper of a child that is to run here.
 -spec keeper(Name :: atom(), Id :: term()) -> [pid()].
@@ -380,7 +383,7 @@ offered(Id, {{Function, _}, _, {_, Keeper, Ref}} = Offer, #data{lanes = Lanes} =
         _ ->
             #data{lanes = Free} = Next = release(Id, Data),
             Queued = holt_lanes:add({offer, Id}, {start, Function}, Offer, now, Free),
-            hd([Next || is_refused(Offer, Data)] ++ [Next#data{lanes = Queued}])
+            ?IF(is_refused(Offer, Data), Next, Next#data{lanes = Queued})
     end.
 
 %% Refuses the offer if this member cannot start the child.
@@ -388,7 +391,7 @@ offered(Id, {{Function, _}, _, {_, Keeper, Ref}} = Offer, #data{lanes = Lanes} =
 is_refused({Need, Accepted, {Source, _, _} = From}, #data{name = Name}) ->
     Config = holt_children:config(Name),
     IsOpen = holt_keepers:fact(Config, drained) =:= none,
-    Verdict = hd([holt_readiness:own(Config, Need) || IsOpen] ++ [draining]),
+    Verdict = ?IF(IsOpen, holt_readiness:own(Config, Need), draining),
     not lists:member(Verdict, Accepted) andalso
         post(holt_children:at(Source), {refused, {Name, node()}, Need, Verdict, From}) =:= ok.
 
@@ -408,8 +411,8 @@ tick(#data{name = Name, lanes = Lanes, mode = Mode} = Data) ->
     Ticked = Data#data{lanes = holt_lanes:tick(now_ms(), IsSerial, Lanes)},
     Counts = holt_lanes:counts(Ticked#data.lanes),
     ok = holt_reports:queue(Name, Counts),
-    Checked = hd([handle(check, Ticked) || map_get(parked, Counts) > 0] ++ [Ticked]),
-    hd([handle(holding, Checked) || holt_transfer:sweep(Name)] ++ [Checked]).
+    Checked = ?IF(map_get(parked, Counts) > 0, handle(check, Ticked), Ticked),
+    ?IF(holt_transfer:sweep(Name), handle(holding, Checked), Checked).
 
 %%--------------------------------------------------------------------
 %% Giving all children away
@@ -430,9 +433,9 @@ answer_waiters(#data{name = Name, mode = Mode, progress = {Before, Since}} = Dat
     case (Owned =:= Before andalso Since + ?STALL_MS < now_ms()) orelse not is_busy(Data) of
         true ->
             _ = [gen_server:reply(From, ok) || From <- Data#data.waiters],
-            Data#data{waiters = [], mode = hd([Mode || Mode =:= stop orelse Mode =:= rush] ++ [none])};
+            Data#data{waiters = [], mode = ?IF(Mode =:= stop orelse Mode =:= rush, Mode, none)};
         false ->
-            Data#data{progress = {Owned, hd([Since || Owned =:= Before] ++ [now_ms()])}}
+            Data#data{progress = {Owned, ?IF(Owned =:= Before, Since, now_ms())}}
     end.
 
 %% Returns whether a child is on its way, or may yet leave.

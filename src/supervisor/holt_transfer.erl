@@ -8,6 +8,8 @@
 %% release 0.2.0.
 -module(holt_transfer).
 
+-include("holt_if.hrl").
+
 -export([bytes_max/3, send/5, stored/1, load/3, forget/3, merge/3]).
 %% For the scheduler
 -export([keep/4, fetch/3, sweep/1]).
@@ -26,7 +28,7 @@
 -spec bytes_max(Name :: atom(), holt_nif:member() | line | here, holt_child:child()) -> integer().
 bytes_max(Name, To, Child) ->
     #{handoff_bytes_max := Max} = holt_children:config(Name),
-    hd([Max || To =:= here orelse is_direct(Name, To)] ++ [min(Max, room(Name, Child))]).
+    ?IF(To =:= here orelse is_direct(Name, To), Max, min(Max, room(Name, Child))).
 
 -spec room(atom(), holt_child:child()) -> integer().
 room(Name, Child) ->
@@ -75,7 +77,7 @@ load(Name, Id, #{held := {Token, Holders}} = Move) when not is_map_key(state, Mo
         (_Holder, Found) ->
             Found
     end,
-    Next = fun(Holder, Before) -> Fetch(Holder, hd([Before || is_binary(Before)] ++ [none])) end,
+    Next = fun(Holder, Before) -> Fetch(Holder, ?IF(is_binary(Before), Before, none)) end,
     case lists:foldl(Next, fetch(Name, Id, Token), Holders) of
         State when is_binary(State) ->
             Move#{state => State};
@@ -119,7 +121,7 @@ deliver(Name, Id, State, PauseMs) ->
 %% @doc Stores a copy.  One from a peer has to wait for its record.
 -spec keep(Name :: atom(), {Id :: term(), token()}, binary(), own | peer) -> true.
 keep(Name, Key, State, From) ->
-    Ms = hd([?RECORD_MS || From =:= peer] ++ [?PAUSE_MS]),
+    Ms = ?IF(From =:= peer, ?RECORD_MS, ?PAUSE_MS),
     ets:insert(table(Name), {Key, holt_deadline:new(Ms), State}).
 
 -spec fetch(Name :: atom(), Id :: term(), token()) -> binary() | none.

@@ -76,7 +76,7 @@ each_vocabulary_carries_the_state(_Config) ->
     ].
 
 failed_move_leaves_the_process_running(_Config) ->
-    #{nodes := [A | _] = Nodes} = cluster(2, #{handoff_ms => 1000}),
+    #{nodes := [A | _] = Nodes} = cluster(2, #{handoff_ms => 1000, handoff_bytes_max => 1048576}),
     Refusal = fun(Name, Reply) ->
         Pid = start(A, Name, #{reply => Reply}),
         {error, Reason} = on(A, move, [Name, other(Nodes, Pid)]),
@@ -126,9 +126,10 @@ deploy_keeps_state_and_groups(_Config) ->
     at_rest([C], names(60)),
     ?assertEqual([on(C, whereis_name, [1])], on(C, members, [all]) -- on(C, members, [own])).
 
-%% The user's application, with its supervisor, stops before holt does.
+%% Without the drain on SIGTERM, the user's application and its supervisor stop before holt does.
 processes_under_a_local_supervisor_survive_sigterm(_Config) ->
     #{nodes := [A, B]} = cluster(2, #{distribution => local, redistribution => passive}),
+    ok = call(A, application, set_env, [holt, drain_on_sigterm, false]),
     _ = start(A, plain, #{by => start_supervised}),
     HandOff = fun(Count) -> holt:handoff(saves, Count) end,
     _ = start(A, saves, #{by => start_supervised, in_terminate => HandOff}),

@@ -675,7 +675,7 @@ tools_find_the_children(Config) ->
     ?assertMatch([{specs, 1}, {active, 1} | _], supervisor:count_children(Keeper)),
     ?assertEqual(group_leader(), element(2, process_info(Keeper, group_leader))),
     ?assertEqual(
-        [holt_instance, holt_children, holt_keeper],
+        [holt_instance, holt_scheduler, holt_keeper],
         [supervisor:get_callback_module(Parent) || Parent <- [Root, Process, Keeper]]
     ),
     {links, Parts} = process_info(Root, links),

@@ -146,7 +146,7 @@ what_ends_as_its_node_stops_has_ended(Config) ->
         lists:foreach(
             fun({_, Keeper, Pid}) ->
                 true = erlang:suspend_process(Keeper),
-                ok = holt_keeper:cast(Keeper, {stop, give, shutdown}),
+                ok = holt_keeper:notify(Keeper, {admitted, move, stop}),
                 ok = holt_ct_child:exit(Pid, normal),
                 _ = exit_of(Pid),
                 true = erlang:resume_process(Keeper)
