@@ -28,7 +28,7 @@
 %% Instances
 -export([start_link/1, child_spec/1, stop/1, stop/2, stop/3, set_neighbours/2]).
 %% Entries
--export([put/3, get/2, get/3, delete/2, count/1, to_list/1, fold/3]).
+-export([put/3, get/2, get/3, delete/2, await_replication/2, count/1, to_list/1, fold/3]).
 %% Watching
 -export([subscribe/2, subscribe/3, unsubscribe/2]).
 %% Without Erlang distribution
@@ -214,6 +214,35 @@ delete(Map, Key) ->
     case holt_nif:delete(name(Map), Key) of
         {invalid, Cause} -> ?BADARG(Cause, [Map, Key]);
         _ -> ok
+    end.
+
+%% @doc Waits until another member has all writes that this node has made so far.
+%%
+%% Those writes then survive the loss of this node. Returns `{error, no_peers}' if no other member
+%% is present, and `{error, timeout}' if none has acknowledged in time. The writes stay either way.
+%%
+%% ```
+%%   1> {ok, _} = holt_crdt:start_link(#{name => doc_await}).
+%%   2> ok = holt_crdt:put(doc_await, hello, world).
+%%   3> holt_crdt:await_replication(doc_await, 5000).
+%%   {error, no_peers}
+%% '''
+-spec await_replication(map_name(), timeout()) -> ok | {error, no_peers | timeout}.
+await_replication(Map, Timeout) ->
+    Name = name(Map),
+    case {holt_nif:size(Name), holt_deadline:timeout_ms(Timeout)} of
+        {{invalid, Cause}, _} ->
+            ?BADARG(Cause, [Map, Timeout]);
+        {_, error} ->
+            ?BADARG(not_a_timeout, [Map, Timeout]);
+        {_, Ms} ->
+            {_, Seq} = holt_nif:version(Name),
+            _ = holt_replica:await_acks(Name, Seq, one, Ms),
+            case holt_nif:acks(Name, Seq) of
+                {_, Acked} when is_integer(Acked), Acked > 0 -> ok;
+                {Peers, 0} when Peers > 0 -> {error, timeout};
+                _ -> {error, no_peers}
+            end
     end.
 
 %% @doc Returns the number of keys.

@@ -82,7 +82,7 @@ metrics() ->
             {contests_failed, counter, names, <<"Failed calls of the conflict function">>},
             {losers_killed, counter, processes, <<"Conflict losers killed after the grace time">>},
             {undecodable_reads, counter, values, <<"Reads of values that this VM cannot decode">>}
-        ] ++ holt_discovery_metrics:metrics().
+        ] ++ holt_reports:metrics() ++ holt_discovery_metrics:metrics().
 
 -spec samples(atom()) -> [{Metric :: atom(), Labels :: map(), integer()}].
 samples(Name) ->
@@ -93,10 +93,11 @@ samples(Name) ->
         Native ->
             Events = {events_queued, none, queued(holt_events:process_name(Name))},
             Reads = {undecodable_reads, none, holt_value:undecodable_reads(Name)},
+            Children = holt_reports:samples(Name),
             Counts = [{Metric, none, N} || {Metric, N} <- maps:to_list(holt_contest:counts(Name))],
             [
                 {Metric, labels(Name, About), Value}
-             || {Metric, About, Value} <- Native ++ [Events, Reads | Counts]
+             || {Metric, About, Value} <- Native ++ [Events, Reads | Counts] ++ Children
             ]
     end.
 

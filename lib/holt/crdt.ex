@@ -186,6 +186,22 @@ defmodule Holt.Crdt do
   defdelegate delete(map, key), to: :holt_crdt
 
   @doc """
+  Waits until another member has all writes that this node has made so far.
+
+  Those writes then survive the loss of this node. Returns `:ok`, `{:error, :no_peers}` if no other
+  member is present, or `{:error, :timeout}`. The writes stay either way.
+
+  ## Examples
+
+      iex> {:ok, _} = Holt.Crdt.start_link(name: Doc.AwaitReplication)
+      iex> Holt.Crdt.put(Doc.AwaitReplication, "hello", :world)
+      iex> Holt.Crdt.await_replication(Doc.AwaitReplication)
+      {:error, :no_peers}
+  """
+  @spec await_replication(name(), timeout()) :: :ok | {:error, :no_peers | :timeout}
+  defdelegate await_replication(map, timeout \\ 5000), to: :holt_crdt
+
+  @doc """
   Returns the number of keys.
 
   ## Examples

@@ -280,6 +280,24 @@ defmodule Holt.DynamicSupervisor do
   defdelegate delete_child(supervisor, id), to: :holt_supervisor
 
   @doc """
+  Calls a child by its via tuple or pid, and waits for it while it moves or restarts.
+
+  A graceful move waits for the calls that are under way, so none of them fails, and a request is
+  handled at most once. The caller exits as from `GenServer.call/3` on a timeout, a crash of the
+  child or the loss of its node. It exits with `{:noproc, _}` at once for an unknown child, and
+  after `timeout` for a via name that stays unregistered.
+
+  ## Examples
+
+      iex> {:ok, _} = Holt.DynamicSupervisor.start_link(name: Doc.CallDynamic, settle_ms: 1)
+      iex> {:ok, pid} = Holt.DynamicSupervisor.start_child(Doc.CallDynamic, DynamicSupervisor)
+      iex> Holt.DynamicSupervisor.call(Doc.CallDynamic, pid, :which_children)
+      []
+  """
+  @spec call(atom(), child :: term(), request :: term(), timeout()) :: term()
+  defdelegate call(supervisor, child, request, timeout \\ 5000), to: :holt_supervisor
+
+  @doc """
   Returns `{:undefined, pid, type, modules}` for every child in the cluster, from the local replica.
 
   The pid is `:restarting` while the child awaits a restart or failover. A quarantined child is

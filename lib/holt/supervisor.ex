@@ -202,6 +202,25 @@ defmodule Holt.Supervisor do
   defdelegate restart_child(supervisor, id), to: :holt_supervisor
 
   @doc """
+  Calls a child by its id or via tuple, and waits for it while it moves or restarts.
+
+  A graceful move waits for the calls that are under way, so none of them fails, and a request is
+  handled at most once. The caller exits as from `GenServer.call/3` on a timeout, a crash of the
+  child or the loss of its node. It exits with `{:noproc, _}` at once for an unknown child, and
+  after `timeout` for a via name that stays unregistered.
+
+  ## Examples
+
+      iex> {:ok, _} = Holt.Supervisor.start_link(name: Doc.CallSup, settle_ms: 1)
+      iex> spec = %{id: :events, start: {Supervisor, :start_link, [[], [strategy: :one_for_one]]}}
+      iex> {:ok, _} = Holt.Supervisor.start_child(Doc.CallSup, spec)
+      iex> Holt.Supervisor.call(Doc.CallSup, :events, :which_children)
+      []
+  """
+  @spec call(atom(), child :: term(), request :: term(), timeout()) :: term()
+  defdelegate call(supervisor, child, request, timeout \\ 5000), to: :holt_supervisor
+
+  @doc """
   Returns `{id, pid, type, modules}` for every child in the cluster, from the local replica.
 
   The pid is `:restarting` while the child awaits a restart or failover, and `:undefined` while it

@@ -196,6 +196,7 @@ roles(set_members, _) -> [instance, choice];
 roles(join, _) -> [instance, choice];
 roles(evict, _) -> [instance, choice];
 roles(await_import, _) -> [choice];
+roles(await_replication, _) -> [instance, choice];
 roles(await_ready, _) -> [instance, choice];
 roles(select, _) -> [instance, choice];
 roles(count_select, _) -> [instance, choice];

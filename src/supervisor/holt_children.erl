@@ -23,7 +23,9 @@
 -spec start_link(holt_options:config()) -> {ok, pid()} | {error, term()}.
 start_link(#{name := Name, children := Options}) ->
     Process = process_name(Name),
-    Names = #{name => Name, process => Process, courier => holt_courier:process_name(Name)},
+    Courier = holt_courier:process_name(Name),
+    Counters = holt_reports:new_counters(),
+    Names = #{name => Name, process => Process, courier => Courier, counters => Counters},
     Config = maps:merge(maps:merge(Options, Names), holt_keepers:new(Name)),
     %% New tables or options replace the term, which makes the VM scan every process once.
     ok = persistent_term:put({?MODULE, Name}, Config),

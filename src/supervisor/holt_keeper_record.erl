@@ -20,11 +20,11 @@ adopt(Name, Id) ->
     #{quarantine_ms := Ms} = Config = holt_children:config(Name),
     Record = holt_child:read(Name, Id),
     case not holt_child:is_presumed_dead(Record, Config) andalso Record of
-        {here, Said, #{restart := Restart, shutdown := Shutdown} = Child} ->
+        {here, Said, #{restart := Restart, shutdown := Shutdown}} ->
             Status = ?IF({Said, Ms} =:= {quarantined, infinity}, quarantined, waiting),
             Move = holt_child:move(Said),
             Notes = [{arrived_ms, erlang:monotonic_time(millisecond)} || is_map_key(versions, Move)],
-            _ = is_pid(Said) andalso holt_reports:failover(Name, Id, Child, Said),
+            _ = is_pid(Said) andalso holt_reports:failover(Name, Id, Said),
             Data = #data{
                 name = Name,
                 id = Id,

@@ -118,7 +118,7 @@ when
     From :: gen_server:from().
 run(Name, Id, Child, Move, From) ->
     Config = holt_children:config(Name),
-    Span = holt_reports:starting(Config, Id, Child),
+    Span = holt_reports:starting(Config, Id),
     ok = holt_lineage:begin_start(Name, Id, From),
     ok = holt_handoff:offer(Move, Config),
     Result =

@@ -6,8 +6,19 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([child/4, starting/3, started/5, failover/4, unaware/4, cannot_run/2, quorum/2, queue/2]).
--export([log/4]).
+-export([child/4, starting/2, started/5, failover/3, unaware/4, cannot_run/2, quorum/2, queue/2]).
+-export([log/4, new_counters/0, metrics/0, samples/1]).
+
+-define(COUNTERS, [
+    {1, child_starts, [holt, child, start, stop], <<"Child processes started on this node">>},
+    {2, child_start_failures, [holt, child, start, exception], <<"Starts that gave no process">>},
+    {3, child_stops, [holt, child, stop], <<"Children that ended for good">>},
+    {4, child_crashes, [holt, child, crash], <<"Exits that were reported as crashes">>},
+    {5, child_quarantines, [holt, child, quarantine], <<"Children put in quarantine">>},
+    {6, child_failovers, [holt, child, failover], <<"Children taken over from a lost process">>},
+    {7, child_moves, [holt, child, move, stop], <<"Child processes stopped for a move">>},
+    {8, child_states_lost, [holt, child, state_lost], <<"States that were not handed over">>}
+]).
 
 -define(META(Domain, Title, Tag, Type, Name), #{
     domain => Domain,
@@ -21,7 +32,7 @@
 -spec child(Name :: atom(), Id :: term(), What :: term(), Notes :: map()) -> ok.
 child(Name, Id, What, Notes) ->
     _ = [
-        holt_bell:tell(Name, [holt, child | Event], Measurements, Metadata#{id => Id})
+        emit(Name, [holt, child | Event], Measurements, Metadata#{id => Id})
      || {Event, Measurements, Metadata} <- events(What, Notes)
     ],
     #{debug := IsDebug, quarantine_ms := Ms} = holt_children:config(Name),
@@ -87,17 +98,17 @@ node_of({_, Node}) -> Node;
 node_of(_) -> undefined.
 
 %% @doc Begins the span of a start.
--spec starting(holt_children:config(), Id :: term(), holt_child:child()) -> Began :: integer().
-starting(#{name := Name}, Id, _Child) ->
+-spec starting(holt_children:config(), Id :: term()) -> Began :: integer().
+starting(#{name := Name}, Id) ->
     Time = #{system_time => erlang:system_time()},
-    ok = holt_bell:tell(Name, [holt, child, start, start], Time, #{id => Id}),
+    ok = emit(Name, [holt, child, start, start], Time, #{id => Id}),
     erlang:monotonic_time().
 
 %% @doc Ends the span of a start.  Elixir shows all of level `info' but the reports of this domain.
 -spec started(holt_children:config(), Id :: term(), holt_child:child(), term(), integer()) -> ok.
 started(#{name := Name, debug := IsDebug}, Id, Child, {started, Started, _}, Began) ->
     Pid = element(2, Started),
-    ok = holt_bell:tell(Name, [holt, child, start, stop], since(#{began => Began}), #{id => Id, pid => Pid}),
+    ok = emit(Name, [holt, child, start, stop], since(#{began => Began}), #{id => Id, pid => Pid}),
     _ = IsDebug andalso log_child(notice, Name, Id, "runs as ~ts", [Pid]),
     _ = logger:allow(info, ?MODULE) andalso
         ?LOG_INFO(
@@ -110,21 +121,21 @@ started(#{name := Name, debug := IsDebug}, Id, Child, {started, Started, _}, Beg
     ok;
 started(#{name := Name}, Id, _Child, Failed, Began) ->
     Metadata = #{id => Id, kind => error, reason => Failed},
-    holt_bell:tell(Name, [holt, child, start, exception], since(#{began => Began}), Metadata).
+    emit(Name, [holt, child, start, exception], since(#{began => Began}), Metadata).
 
--spec failover(Name :: atom(), Id :: term(), holt_child:child(), Former :: pid()) -> ok.
-failover(Name, Id, _Child, Former) ->
-    holt_bell:tell(Name, [holt, child, failover], #{count => 1}, #{id => Id, from => node(Former)}).
+-spec failover(Name :: atom(), Id :: term(), Former :: pid()) -> ok.
+failover(Name, Id, Former) ->
+    emit(Name, [holt, child, failover], #{count => 1}, #{id => Id, from => node(Former)}).
 
 -spec quorum(Name :: atom(), HasQuorum :: boolean()) -> ok.
-quorum(Name, true) -> holt_bell:tell(Name, [holt, quorum, regained], #{count => 1}, #{});
-quorum(Name, false) -> holt_bell:tell(Name, [holt, quorum, lost], #{count => 1}, #{}).
+quorum(Name, true) -> emit(Name, [holt, quorum, regained], #{count => 1}, #{});
+quorum(Name, false) -> emit(Name, [holt, quorum, lost], #{count => 1}, #{}).
 
 %% @doc Publishes the lengths of the scheduler's queues.
 -spec queue(Name :: atom(), #{atom() => non_neg_integer()}) -> ok.
 queue(Name, Counts) ->
     ok = holt_keepers:set_fact(holt_children:config(Name), queue, Counts),
-    holt_bell:tell(Name, [holt, supervisor, queue], maps:remove(lanes, Counts), #{}).
+    emit(Name, [holt, supervisor, queue], maps:remove(lanes, Counts), #{}).
 
 %% @doc Logs, once per kind of process, that it does not know the handoff messages.
 -spec unaware(Name :: atom(), {term(), module()}, Tag :: atom(), holt_handoff:verdict()) -> ok.
@@ -168,6 +179,42 @@ log_child(Level, Name, Id, Text, Terms) ->
 %% @doc Logs a line about a supervisor, under the name that the user has given its instance.
 -spec log(logger:level(), Name :: atom(), string(), [term()]) -> ok.
 log(Level, Name, Text, Terms) ->
-    Instance = hd([Of || #{names := #{registry := Of}} <- [holt_children:config(Name)]] ++ [Name]),
-    Shown = [holt_error:show(Term, 30) || Term <- [Instance | Terms]],
+    Shown = [holt_log:instance(Name) | [holt_error:show(Term, 30) || Term <- Terms]],
     ?LOG(Level, "holt: supervisor ~ts: " ++ Text, Shown, holt_log:meta(Name, #{})).
+
+%%--------------------------------------------------------------------
+%% Metrics
+
+-spec emit(atom(), holt_handlers:event(), Measurements :: map(), Metadata :: map()) -> ok.
+emit(Name, Event, Measurements, Metadata) ->
+    #{counters := Counters} = holt_children:config(Name),
+    _ = [counters:add(Counters, Index, 1) || {Index, _, Counted, _} <- ?COUNTERS, Counted =:= Event],
+    holt_bell:tell(Name, Event, Measurements, Metadata).
+
+-spec new_counters() -> counters:counters_ref().
+new_counters() ->
+    counters:new(length(?COUNTERS), []).
+
+-spec metrics() -> [{atom(), counter | gauge, Unit :: atom(), Help :: binary()}].
+metrics() ->
+    [{Metric, counter, children, Help} || {_, Metric, _, Help} <- ?COUNTERS] ++
+        [
+            {children_queued, gauge, children, <<"Starts and moves queued or under way">>},
+            {children_waiting, gauge, children, <<"Starts and moves that wait for a ready member">>},
+            {has_quorum, gauge, boolean, <<"1 if enough members are present to run children">>}
+        ].
+
+-spec samples(Name :: atom()) -> [{Metric :: atom(), none, integer()}].
+samples(Name) ->
+    case {holt_nif:children_quorate(Name), holt_children:find_config(Name)} of
+        {HasQuorum, {ok, #{counters := Counters} = Config}} when is_boolean(HasQuorum) ->
+            Jobs = fun(Key) -> lists:sum([N || #{Key := N} <- [holt_keepers:fact(Config, queue)]]) end,
+            [{Metric, none, counters:get(Counters, Index)} || {Index, Metric, _, _} <- ?COUNTERS] ++
+                [
+                    {children_queued, none, Jobs(queued) + Jobs(active)},
+                    {children_waiting, none, Jobs(parked)},
+                    {has_quorum, none, ?IF(HasQuorum, 1, 0)}
+                ];
+        _ ->
+            []
+    end.

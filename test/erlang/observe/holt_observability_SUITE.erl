@@ -121,7 +121,8 @@ page_names_every_metric(Config) ->
     %% Those of links have no sample while there is none.
     Native = [{Name, Kind, Unit} || {Name, Kind, Unit, _} <- holt_nif:metrics()],
     Discovery = [{Name, Kind, Unit} || {Name, Kind, Unit, _} <- holt_discovery_metrics:metrics()],
-    ?assertEqual(lists:usort(Native ++ Discovery ++ Collected), lists:sort(Documented)),
+    Children = [{Name, Kind, Unit} || {Name, Kind, Unit, _} <- holt_reports:metrics()],
+    ?assertEqual(lists:usort(Native ++ Discovery ++ Children ++ Collected), lists:sort(Documented)),
     holt_registry:stop(Reg).
 
 page() ->

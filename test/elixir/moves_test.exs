@@ -1,0 +1,209 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.MovesTest do
+  @moduledoc "Moves of workers that are many, slow, large, busy or unaware, on real nodes."
+  use ExUnit.Case
+  alias Holt.Test
+
+  @moduletag timeout: 240_000
+
+  test "the share of many names moves to a new node while calls are answered" do
+    %{nodes: [a, b]} = cluster = Lab.cluster(2)
+    keys = Enum.to_list(1..6000)
+    Lab.register(a, keys)
+    client = Lab.client(a, Enum.take(keys, 100), {Lab, :call, [:holt_default]})
+    nodes = Lab.ready([a, b, Test.add_node(cluster)])
+    Lab.balanced(a)
+    assert_applied_once(a, Lab.results(client))
+    Lab.once(nodes, keys)
+  end
+
+  test "each of many winners gets the state of its loser, with few extra processes" do
+    %{nodes: [a, b, c] = nodes} = Lab.cluster(3)
+    keys = Enum.to_list(1..6000)
+    Lab.register(a, keys)
+    Lab.once(nodes, keys)
+    :ok = Test.partition([a, b], [c])
+    for {side, op} <- [{[a, b], :majority}, {[c], :minority}] do
+      Lab.once(side, keys)
+      assert Lab.tally(hd(side), keys, {:add, op}) == %{ok: 6000}
+    end
+
+    count = fn -> Test.call(c, :erlang, :system_info, [:process_count]) end
+    most = count.() + 5000
+    :ok = Test.heal()
+    Lab.await(fn -> assert(count.() < most) && length(Lab.alive(nodes)) == 6000 end)
+    merged = %{%{majority: 1, minority: 1} => 6000}
+    Lab.await(fn -> with ^merged <- Lab.tally(a, keys, :ops), do: true end)
+  end
+
+  test "workers stop no faster than a local supervisor starts them, also in a failover" do
+    %{nodes: [a]} = cluster = Lab.cluster(1)
+    keys = Enum.to_list(1..120)
+    Lab.register(a, keys, {Lab.Worker, :start_local})
+    b = Test.add_node(cluster, connect: false)
+    Lab.set(b, :init_ms, 200)
+    true = Test.call(b, Node, :connect, [a])
+
+    Lab.await(fn ->
+      assert length(Test.call(a, Holt, :registered, [])) > 105
+      length(Lab.alive([b])) > 25
+    end)
+
+    :ok = Test.kill(a)
+
+    Lab.await(fn ->
+      local = Test.call(b, Process, :whereis, [Lab.Local])
+      assert {_, queued} = Test.call(b, Process, :info, [local, :message_queue_len])
+      assert queued < 10
+      length(Lab.alive([b])) > 45
+    end)
+
+    Lab.set(b, :init_ms, 0)
+    Lab.once([b], keys)
+  end
+
+  test "a start that outlasts start_ms under a local supervisor leaves no process" do
+    %{nodes: [a]} = Lab.cluster(1, default: [start_ms: 200])
+    book = Lab.book(a)
+    options = [key: 1, init_ms: 1000, in_init: {:erlang, :send, [book, :started]}]
+    start = [1, Lab.Worker, :start_local, [options]]
+    assert Test.call(a, Holt, :register_name, start) == {:error, :start_timeout}
+    Lab.await(fn -> Lab.notes(book) == [:started] and Lab.alive([a]) == [] end)
+  end
+
+  test "large states go to their target only, and a state over the limit is logged" do
+    options = [handoff_bytes_max: 8_000_000, distribution: :local, redistribution: :passive]
+    %{nodes: [a, b, c]} = Lab.cluster(3, default: options)
+    book = Lab.book(a)
+    Lab.record_logs(c, book)
+    keys = Enum.to_list(1..40)
+    Lab.register(c, keys, {Lab.Worker, :start_link}, bytes: 3_000_000)
+    Lab.register(c, [:huge], {Lab.Worker, :start_link}, bytes: 9_000_000)
+    Lab.tally(a, keys, {:add, :before})
+    before = Test.call(c, Lab, :sent_bytes, [])
+    {:ok, _} = Test.call(a, Holt, :move, [1, b])
+    assert (Test.call(c, Lab, :sent_bytes, []) - before) in 3_000_000..3_300_000
+    assert {:error, {:too_large, _, 8_000_000}} = Test.call(a, Holt, :move, [:huge, b])
+    :ok = Test.shutdown(c)
+    assert Lab.tally(a, keys, :ops) == %{%{before: 1} => 40}
+    assert Lab.logs(book, ~r/huge stops without handing over its state.*too_large/) == [c]
+  end
+
+  test "no call fails in a deploy without handoff, also if its reply is deferred" do
+    %{nodes: [a | old] = nodes} = Lab.cluster(3, children: [Lab.Own.child_spec([])])
+    Lab.ready(nodes, [Lab.Own])
+    Lab.all(a, {Lab.Own, :register_name}, for(k <- 1..30, do: [k, Lab.Worker, :start_link, [[]]]))
+    requests = for key <- 1..30, how <- [:sleep, :defer], do: {key, {how, 50}}
+    clients = for {key, request} <- requests, do: Lab.client(a, [key], {Lab, :call, [Lab.Own, request]})
+    for node <- old, do: :ok = Test.shutdown(node)
+    assert Enum.uniq(for c <- clients, {_, _, result} <- Lab.results(c), do: result) == [:ok]
+  end
+
+  test "casts arrive once in a deploy, and before a later call of their sender" do
+    %{nodes: [a | old]} = cluster = Lab.cluster(3)
+    keys = Enum.to_list(1..200)
+    Lab.register(a, keys)
+    client = Lab.client(a, keys, {Lab, :cast, [:holt_default]})
+    ordered = Lab.client(a, keys, {Lab, :cast_and_read, []})
+
+    Enum.reduce(old, cluster.nodes, fn node, nodes ->
+      nodes = Lab.ready(nodes ++ [Test.add_node(cluster)])
+      Test.shutdown(node) && nodes -- [node]
+    end)
+
+    assert_applied_once(a, Lab.results(client) ++ Lab.results(ordered))
+  end
+
+  test "a worker that hands over late, or stops with its answer, is moved with its state" do
+    %{nodes: [a]} = cluster = Lab.cluster(1, default: [handoff_ms: 400])
+    answers = [nil, :and_stop, {:after, 900}, {:deferred, 900}]
+    keys = for answer <- answers, n <- 1..12, do: {answer, n}
+    for {answer, _} = key <- keys, do: Lab.register(a, [key], {Lab.Worker, :start_link}, answer: answer)
+    Lab.tally(a, keys, {:add, :before})
+    for n <- 1..12, do: Test.call(a, Holt, :cast, [{nil, n}, {:sleep, 2500}])
+    nodes = Lab.ready([a, Test.add_node(cluster)])
+    Lab.balanced(a)
+    Lab.once(nodes, keys)
+    assert Lab.tally(a, keys, {:add, :after}) == %{ok: 48}
+    assert Lab.tally(a, keys, :ops) == %{%{before: 1, after: 1} => 48}
+  end
+
+  test "unaware processes stay on a join, at most one suffers, and one line names the fix" do
+    %{nodes: [a]} = cluster = Lab.cluster(1, default: [handoff_ms: 300])
+    book = Lab.book(a)
+    Lab.record_logs(a, book)
+    starts = [agent: Lab.Plain, task: Lab.Plain, supervisor: Lab.Plain]
+    starts = starts ++ [start_link: Lab.Unaware, start_link: Lab.DeafMachine]
+    keys = fn start -> for n <- 1..30, do: {start, n} end
+    before = for {f, m} <- starts, one <- Lab.register(a, keys.({m, f}), {m, f}), into: %{}, do: one
+    free = Lab.register(a, keys.(:free), {Lab.Plain, :agent}, handoff: false)
+    nodes = Lab.ready([a, Test.add_node(cluster)])
+    Lab.await(fn -> length(Lab.logs(book, "does not handle begin_handoff")) == 2 end)
+
+    Lab.await(fn ->
+      {:ok, plan} = Test.call(a, Holt, :rebalance, [:plan])
+      not Enum.any?(plan, &match?({{:free, _}, _, _}, &1))
+    end)
+
+    now = Lab.once(nodes, Map.keys(before) ++ Map.keys(free))
+    assert for({{start, _} = key, pid} <- before, now[key] != pid, do: start) == [{Lab.Unaware, :start_link}]
+    assert Lab.logs(book, "terminating") == [a]
+  end
+
+  test "a worker that speaks another vocabulary is logged with the remedy" do
+    own = [Lab.Own.child_spec(handoff: true, distribution: :local)]
+    %{nodes: [a, b] = nodes} = Lab.cluster(2, children: own)
+    Lab.ready(nodes, [Lab.Own])
+    book = Lab.book(b)
+    Lab.record_logs(a, book)
+    {:ok, _} = Test.call(a, Lab.Own, :register_name, [1, Lab.Worker, :start_link, [[]]])
+    {:ok, _} = Test.call(a, Lab.Own, :move, [1, b])
+    assert Lab.logs(book, ~r/supervisor (Lab|'Elixir.Lab).Own'?: .*set handoff_tag/) == [a]
+  end
+
+  test "a job that finishes while its node stops runs once, and cleanup gets its shutdown time" do
+    %{nodes: [a, b]} = Lab.cluster(2)
+    book = Lab.book(a)
+    saved = [shutdown: 20_000, terminate_ms: 1600, in_terminate: {:erlang, :send, [book, :saved]}]
+    slow = Lab.register(a, Enum.map(1..20, &{:slow, &1}), {Lab.Worker, :start_link}, saved)
+    first = System.os_time(:millisecond) + 300
+    jobs = for k <- 1..100, do: [k, Task, :start_link, [Lab.Plain, :job, [k, book, first + 20 * k]]]
+    Lab.all(a, {Holt, :register_name}, jobs)
+    :ok = Test.shutdown(b)
+    Lab.once([a], Map.keys(slow))
+    {saves, done} = Enum.split_with(Lab.notes(book), &(&1 == :saved))
+    assert length(saves) == Enum.count(slow, fn {_, pid} -> node(pid) == b end)
+    assert Enum.sort(done) == for(k <- 1..100, do: {:done, k})
+  end
+
+  test "a child's groups cost the same for each join, and follow it in a move and a failover" do
+    %{nodes: [a, b, c]} = Lab.cluster(3, default: [distribution: :local, redistribution: :passive])
+    %{feed: pid} = Lab.register(a, [:feed])
+
+    [first, _, last] =
+      for part <- Enum.chunk_every(1..1500, 500) do
+        before = Lab.metric(a, :bytes_sent)
+        for n <- part, do: :ok = Test.call(a, Holt, :join, [n, pid])
+        Lab.metric(a, :bytes_sent) - before
+      end
+
+    assert last < 2 * first
+    for n <- [1, 700], do: :ok = Test.call(a, Holt, :leave, [n, pid])
+    groups = fn -> Enum.flat_map(Lab.all(c, {Holt, :members}, Enum.map(1..1500, &[&1])), & &1) end
+    {:ok, moved} = Test.call(c, Holt, :move, [:feed, b])
+    assert Enum.frequencies(groups.()) == %{moved => 1498}
+    :ok = Test.kill(b)
+    %{feed: next} = Lab.once([a, c], [:feed])
+    Lab.await(fn -> Enum.frequencies(groups.()) == %{next => 1498} end)
+    :ok = Test.call(c, Holt, :unregister_name, [:feed, [stop: true]])
+    Lab.await(fn -> Test.call(c, Holt.Crdt, :count, [:"holt_default.meta"]) == 0 end)
+  end
+
+  defp assert_applied_once(node, results) do
+    assert Enum.uniq(for {_, _, result} <- results, do: result) == [:ok]
+    expected = Enum.group_by(results, &elem(&1, 0), &{elem(&1, 1), 1})
+    keys = Map.keys(expected)
+    states = Lab.all(node, {Holt, :call}, for(key <- keys, do: [key, :ops]))
+    assert for({key, ops} <- Enum.zip(keys, states), ops != Map.new(expected[key]), do: key) == []
+  end
+end

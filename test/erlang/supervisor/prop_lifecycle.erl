@@ -1,0 +1,183 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Plays the state machine of a child against a world that delivers, in any order, the events
+%% that its actions make possible, and any event from outside.
+-module(prop_lifecycle).
+
+-include("../replica/holt_prop.hrl").
+
+-export([prop_every_order_of_events_keeps_the_invariants/0]).
+
+-define(MEMBER, {sup, 'other@host'}).
+-define(CONFIG, #{
+    handoff_ms => 5000,
+    quarantine_ms => 5000,
+    max_restarts => 2,
+    max_seconds => 5,
+    backoff => #{initial => 100, max => 1000, factor => 2}
+}).
+
+-record(world, {
+    life,
+    is_alive,
+    %% The events that are owed, by their source.
+    owed = #{},
+    slots = [],
+    %% The jobs that wait in the scheduler.
+    jobs = [],
+    waiters = [],
+    is_closed = false,
+    is_terminated = false,
+    %% The last state that the process has given.
+    state = none
+}).
+
+%% Each run is 500 lives, as most orders are short.
+prop_every_order_of_events_keeps_the_invariants() ->
+    ?FORALL(Seed, proper_types:integer(1, 1 bsl 40), begin
+        _ = rand:seed(exsss, Seed),
+        lists:all(fun(_) -> live() end, lists:seq(1, 500))
+    end).
+
+live() ->
+    Life = holt_lifecycle:new(
+        pick([self(), waiting]), pick([permanent, transient, temporary]), pick([brutal_kill, 5000])
+    ),
+    IsAlive = is_pid(holt_lifecycle:pid(Life)),
+    World = #world{life = Life, is_alive = IsAlive, jobs = [{start, start} || not IsAlive]},
+    Played = lists:foldl(fun(_, Acc) -> play(outside(Acc) ++ owed(Acc) ++ owed(Acc), Acc) end, World, lists:seq(1, 40)),
+    is_at_rest(wind_down(Played, 60)).
+
+%% With nothing new from outside, the work under way ends.
+wind_down(World, Steps) ->
+    case lists:member(holt_lifecycle:phase(World#world.life), [running, down, gone]) of
+        true -> World;
+        false when Steps > 0 -> wind_down(play(owed(World), World), Steps - 1)
+    end.
+
+%% Nothing is left over, and a child without a process is not forgotten.
+is_at_rest(#world{life = Life, is_alive = IsAlive} = World) ->
+    case holt_lifecycle:phase(Life) of
+        gone ->
+            not IsAlive;
+        Phase ->
+            #world{slots = [], waiters = [], is_terminated = false} = World,
+            (Phase =:= running) =:= IsAlive andalso
+                (IsAlive orelse lists:keymember(start, 1, World#world.jobs)) andalso
+                not (IsAlive andalso World#world.is_closed)
+    end.
+
+outside(#world{slots = Slots, jobs = Jobs, is_alive = IsAlive}) ->
+    From = [{self(), make_ref()}],
+    Core = [{move, pick([balance, balance, drain, sigterm, stop])}],
+    Exit = #{now => 0, node => pick([running, running, booting, stopping]), on_handoff => false},
+    Rare = [
+        {request, From, pick([stop, release, restart, replace, {move, ?MEMBER, pick([ask, <<1>>])}])},
+        pick([outranked, {abandon, profile()}, expired, {admitted, none, rush}, {lost_name, 1}])
+    ],
+    [{admitted, Kind, Why} || {Kind, Why} <- Jobs ++ Core, not lists:member(Kind, Slots)] ++
+        [{exited, pick([normal, shutdown, crash]), Exit} || IsAlive, rand:uniform(4) =:= 1] ++
+        [Event || Event <- Rare, rand:uniform(8) =:= 1].
+
+owed(#world{owed = Owed}) ->
+    [{owed, Source} || Source <- maps:keys(Owed)].
+
+play([], World) ->
+    World;
+play(Choices, #world{life = Life, owed = Owed} = World) ->
+    case {holt_lifecycle:phase(Life), pick(Choices)} of
+        {gone, _} -> World;
+        {_, {owed, Source}} -> step(map_get(Source, Owed), World#world{owed = maps:remove(Source, Owed)});
+        {_, Event} -> step(Event, World)
+    end.
+
+step(Event, #world{life = Life} = World) ->
+    {Next, Actions} = holt_lifecycle:step(Event, Life, ?CONFIG),
+    lists:foldl(fun perform/2, (observe(Event, World))#world{life = Next}, Actions).
+
+observe({admitted, none, _}, World) ->
+    World;
+observe({admitted, Kind, _}, #world{slots = Slots, jobs = Jobs} = World) ->
+    World#world{slots = [Kind | Slots], jobs = lists:keydelete(Kind, 1, Jobs)};
+observe({request, From, Request}, #world{waiters = Waiters, is_terminated = Was} = World) ->
+    IsEnd = Request =:= stop orelse Request =:= release,
+    World#world{waiters = From ++ Waiters, is_terminated = Was orelse IsEnd};
+observe({exited, _, _}, #world{owed = Owed} = World) ->
+    World#world{is_alive = false, owed = maps:without([exit, answer, barrier], Owed)};
+observe({answered, {resume, State}}, World) ->
+    World#world{state = State};
+observe(_Event, World) ->
+    World.
+
+%% A second process is never started, and none after a termination.
+perform(start, #world{is_alive = false, is_terminated = false} = World) ->
+    Failed = {failed, pick([ignore, killed, exists, {taken, {r, k, self()}}, {error, no, 0}])},
+    case pick([{started, {ok, self()}, 1}, {started, {ok, self()}, 1}, Failed]) of
+        Failed -> step(Failed, World);
+        Started -> step(Started, World#world{is_alive = true, is_closed = false, state = none})
+    end;
+%% A process is asked only behind a closed gate.
+perform(ask, #world{is_alive = true, is_closed = true} = World) ->
+    Answers = [{resume, <<2>>}, {resume, <<2>>}, restart, {error, ignored}],
+    owe(answer, [{answered, Answer} || Answer <- Answers], World);
+%% A child is passed on only after its process has exited, and with the state that it has given.
+perform({depart, _To, State, Waiters}, #world{is_alive = false, is_terminated = false} = World) ->
+    true = World#world.state =:= none orelse is_binary(State),
+    perform({reply, Waiters, ok}, World);
+perform({finish, Waiters}, #world{is_alive = false} = World) ->
+    perform({reply, Waiters, ok}, World);
+%% Each request is answered once, and each slot is freed once.
+perform({reply, To, _}, #world{waiters = Waiters} = World) ->
+    [] = To -- Waiters,
+    World#world{waiters = Waiters -- To};
+perform({done, Kind, Outcome}, #world{slots = Slots} = World) ->
+    true = lists:member(Kind, Slots),
+    Freed = World#world{slots = lists:delete(Kind, Slots)},
+    case Outcome =:= park orelse (is_tuple(Outcome) andalso element(1, Outcome) =:= retry) of
+        true when Kind =/= move -> perform({enqueue, Kind, Kind, 0}, Freed);
+        _ -> Freed
+    end;
+perform({enqueue, Kind, Why, _}, #world{jobs = Jobs} = World) ->
+    World#world{jobs = lists:keystore(Kind, 1, Jobs, {Kind, Why})};
+perform({place, Why}, World) ->
+    Stays = [here, {wait, no_code}, {checking, ?MEMBER}, {later, unconfirmed}],
+    Places = [{to, ?MEMBER, terms}, {to, ?MEMBER, terms}, {to, ?MEMBER, none}, pick(Stays)],
+    Errors = [{error, no_code} || is_tuple(Why)],
+    owe(task, [{placed, Place, profile()} || Place <- Places ++ Errors], World);
+perform(prepare, World) ->
+    owe(task, [prepared, prepared, {failed, duplicate}, {failed, {taken, {r, k, self()}}}], World);
+perform({offer, _, _}, World) ->
+    owe(offer, [accepted, accepted, queued, refused], World);
+perform({close, _}, #world{is_alive = true} = World) ->
+    owe(gate, [closed], World#world{is_closed = true});
+perform(barrier, #world{is_alive = true} = World) ->
+    owe(barrier, [flushed], World);
+perform({timer, infinity}, #world{owed = Owed} = World) ->
+    World#world{owed = maps:remove(timer, Owed)};
+perform({timer, _}, World) ->
+    owe(timer, [timeout], World);
+perform({signal, Reason}, #world{is_alive = true} = World) ->
+    step({signalled, pick([traps, obeys])}, exits([Reason, normal], World));
+perform(Stop, #world{is_alive = true} = World) when Stop =:= die; Stop =:= kill ->
+    exits([killed, normal], World);
+perform({detach, _}, World) ->
+    World#world{is_alive = false};
+perform(cancel, #world{owed = Owed} = World) ->
+    World#world{is_closed = false, owed = maps:with([answer, exit], Owed)};
+perform(Action, World) when Action =:= pin; Action =:= resign ->
+    World;
+perform({Note, _}, World) when Note =:= record; Note =:= learn; Note =:= report ->
+    World.
+
+exits(Reasons, World) ->
+    Exit = #{now => 0, node => running, on_handoff => false},
+    owe(exit, [{exited, Reason, Exit} || Reason <- Reasons], World).
+
+owe(Source, Events, #world{owed = Owed} = World) ->
+    World#world{owed = Owed#{Source => pick(Events)}}.
+
+profile() ->
+    Asked = pick([false, 5000, 5000]),
+    (holt_handoff:unaware())#{bytes_max := 100, otp := pick([true, false]), ask := Asked, die := pick([Asked =/= false, false])}.
+
+pick(Choices) ->
+    lists:nth(rand:uniform(length(Choices)), Choices).
