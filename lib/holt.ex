@@ -137,6 +137,8 @@ defmodule Holt do
     * `:restart` - `:temporary`, `:transient` or `:permanent`. Defaults to the instance's option. A
       process that is not restarted loses its name when it exits.
     * `:shutdown` - as in a child specification.
+    * `:handoff` - whether the process is asked for its state when it moves. Defaults to the
+      instance's option.
     * `:timeout` - as in `register_name/5`. Defaults to `:infinity`.
   """
   @spec register(name(), {module(), atom(), [term()]}, options()) :: started()
@@ -189,14 +191,17 @@ defmodule Holt do
   defdelegate registered(), to: :holt
 
   @doc """
-  Sends `message` to `name` and returns `:ok`. It is dropped if the name has no process at this
-  moment.
+  Sends `message` to `name` and returns `:ok`.
+
+  While the process moves or restarts, the message waits on this node, and then arrives once. The
+  messages and calls of one sender to one name keep their order. A message to an unknown name is
+  dropped.
   """
   @spec send(name(), term()) :: :ok
   defdelegate send(name, message), to: :holt
 
   @doc """
-  Sends a cast to `name` and returns `:ok`. It is dropped if the name has no process at this moment.
+  Sends a cast to `name` and returns `:ok`. It waits during a move, as with `send/2`.
   """
   @spec cast(name(), term()) :: :ok
   defdelegate cast(name, request), to: :holt
@@ -285,7 +290,8 @@ defmodule Holt do
   @doc """
   Moves all processes off this node, if another node can take them, and accepts no new ones.
 
-  Call it before stopping a local supervisor that such processes run under. Returns `:ok`.
+  A process that no other node can run stays. SIGTERM does this by itself; call it before any other
+  stop of an application that the processes need. Returns `:ok`.
   """
   @spec drain() :: :ok
   defdelegate drain(), to: :holt

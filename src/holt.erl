@@ -50,7 +50,8 @@ register_name(Name, M, F, A, Timeout) ->
 register_name(Name, Pid) ->
     holt_names:register_name(?INSTANCE, Name, Pid).
 
-%% @doc Starts and registers a process with the options `restart', `shutdown' and `timeout'.
+%% @doc Starts and registers a process with the options `restart', `shutdown', `handoff' and
+%% `timeout'.
 %% @see holt_names:register/4
 -spec register(name(), {module(), atom(), [term()]}, options()) -> started().
 register(Name, Start, Options) ->

@@ -89,8 +89,11 @@
     {ok, pid()} | {error, {already_started, pid()} | {not_started, holt} | term()}.
 start_link(Options) ->
     case holt_options:parse_map(Options) of
-        {ok, Config} -> holt_instance:start_link(Config);
-        {error, Cause} -> ?BADARG(Cause, [Options])
+        {ok, Config} ->
+            ok = holt_map_kind:note_start(),
+            holt_instance:start_link(Config);
+        {error, Cause} ->
+            ?BADARG(Cause, [Options])
     end.
 
 %% @doc Returns a specification to start a map under a supervisor.
@@ -183,7 +186,7 @@ put(Map, Key, Value) ->
 %% '''
 -spec get(map_name(), key()) -> {ok, value()} | error.
 get(Map, Key) ->
-    ?ANSWER(holt_read:entry(name(Map), Key), [Map, Key]).
+    ?ANSWER(entry(name(Map), Key), [Map, Key]).
 
 %% @doc Returns the value under `Key' in the local replica, or `Default'.
 %%
@@ -194,7 +197,7 @@ get(Map, Key) ->
 %% '''
 -spec get(map_name(), key(), Default) -> value() | Default when Default :: term().
 get(Map, Key, Default) ->
-    case holt_read:entry(name(Map), Key) of
+    case entry(name(Map), Key) of
         {ok, Value} -> Value;
         error -> Default;
         {invalid, Cause} -> ?BADARG(Cause, [Map, Key, Default])
@@ -406,6 +409,19 @@ name(Map) ->
     Map.
 
 %% Nothing but a map: the name may be that of a registry.
+%% A child whose start began before the map's must not take its saved state for missing.
+-spec entry(term(), key()) -> {ok, value()} | error | holt_nif:invalid().
+entry(Name, Key) ->
+    Found = holt_read:entry(Name, Key),
+    IsEarly = Found =:= error andalso holt_causal:is_incomplete(Name),
+    case IsEarly andalso holt_lineage:child_of(self()) of
+        #{role := starting} ->
+            ok = holt_causal:await_restored(),
+            holt_read:entry(Name, Key);
+        _ ->
+            Found
+    end.
+
 -spec do_stop(term(), term(), timeout()) -> ok | holt_nif:invalid().
 do_stop(Name, Reason, Timeout) ->
     case holt_nif:size(Name) of

@@ -148,6 +148,8 @@ register_name(Instance, Name, Pid) ->
 %% <li>`restart': `temporary', `transient' or `permanent'. Defaults to the instance's option. A
 %%     process that is not restarted loses its name when it exits.</li>
 %% <li>`shutdown': as in a child specification.</li>
+%% <li>`handoff': whether the process is asked for its state when it moves. Defaults to the
+%%     instance's option.</li>
 %% <li>`timeout': as in {@link register_name/6}. Defaults to `infinity'.</li>
 %% </ul>
 -spec register(instance(), name(), {module(), atom(), [term()]}, options()) -> started().
@@ -203,14 +205,16 @@ whereis_name(Instance, Name) ->
 registered(Instance) ->
     ?WITH_PARTS(list(Parts), [Instance]).
 
-%% @doc Sends `Message' to `Name' and returns `ok'. It is dropped if the name has no process at this
-%% moment.
+%% @doc Sends `Message' to `Name' and returns `ok'.
+%%
+%% While the process moves or restarts, the message waits on this node, and then arrives once. The
+%% messages and calls of one sender to one name keep their order. A message to an unknown name is
+%% dropped.
 -spec send(instance(), name(), Message :: term()) -> ok.
 send(Instance, Name, Message) ->
     holt_outbox:send({named, holt_parts:supervisor(Instance), Instance, Name}, Message).
 
-%% @doc Sends a cast to `Name' and returns `ok'. It is dropped if the name has no process at this
-%% moment.
+%% @doc Sends a cast to `Name' and returns `ok'. It waits during a move, as with {@link send/3}.
 -spec cast(instance(), name(), Request :: term()) -> ok.
 cast(Instance, Name, Request) ->
     send(Instance, Name, {'$gen_cast', Request}).

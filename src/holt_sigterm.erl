@@ -22,7 +22,9 @@ install() ->
 %% @doc Removes the handler.  It does not wait, as the server may be handling a signal.
 -spec uninstall() -> ok.
 uninstall() ->
-    _ = whereis(erl_signal_server) =:= undefined orelse gen_event:notify(erl_signal_server, ?MODULE),
+    _ =
+        whereis(erl_signal_server) =:= undefined orelse
+            gen_event:notify(erl_signal_server, ?MODULE),
     ok.
 
 %% @private

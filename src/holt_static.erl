@@ -56,7 +56,10 @@ review(Name, Logged) ->
         Children ->
             ok = holt_orders:await_ready(Name),
             %% A daemon has an even actor, and lists nothing.
-            Peers = [Member || {Member, Actor, _, _} <- holt_nif:children_members(Name), Actor rem 2 =:= 1],
+            Peers = [
+                Member
+             || {Member, Actor, _, _} <- holt_nif:children_members(Name), Actor rem 2 =:= 1
+            ],
             Listed = Own ++ lists:flatmap(fun listed/1, lists:sort(Peers) -- [{Name, node()}]),
             [review(Name, Child, Listed, Logged) || Child <- Children]
     end.
@@ -88,7 +91,9 @@ unlisted(Name, Id, IsLogged) ->
     {Voters, Present} = holt_nif:census(Name),
     case holt_children:config(Name) of
         #{unlisted_children := stop} when 2 * Present > Voters ->
-            ok = holt_reports:log(notice, Name, "its child ~ts is stopped, because no member lists it any more", [Id]),
+            ok = holt_reports:log(
+                notice, Name, "its child ~ts is stopped, because no member lists it any more", [Id]
+            ),
             _ = holt_orders:give(Name, Id, stop),
             again;
         #{unlisted_children := stop} ->

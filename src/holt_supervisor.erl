@@ -140,9 +140,13 @@
 %%     `false'.</li>
 %% <li>`handoff_tag': the format of the handoff messages: `holt' (default), `swarm', `distable' or a
 %%     module.</li>
-%% <li>`handoff_ms': the time for a child to answer. Defaults to 5,000.</li>
-%% <li>`spec_bytes_max': the limit on the encoded size of a child specification plus its handoff
-%%     state. Defaults to 1,048,576.</li>
+%% <li>`handoff_ms': the time for a moving child to finish its requests, and again to answer.
+%%     Defaults to 5,000.</li>
+%% <li>`handoff_bytes_max': the limit on the encoded size of a state. Defaults to 64 MiB.</li>
+%% <li>`unlisted_children': `stop' ends a static child that no member lists any more. Defaults to
+%%     `keep'.</li>
+%% <li>`spec_bytes_max': the limit on the encoded size of a child specification. Defaults to
+%%     1,048,576.</li>
 %% <li>`debug': if `true', logs every start, move and stop. Defaults to the application
 %%     setting.</li>
 %% </ul>
@@ -376,7 +380,8 @@ explain(Sup, Child) ->
 %% <ul>
 %% <li>The call `{Tag, begin_handoff}'. It replies `{resume, State}', `restart' to move without
 %%     state, or `ignore' to stay. A process that crashes on the call moves without state.</li>
-%% <li>`{Tag, die}', and an exit signal a second later if it is still alive.</li>
+%% <li>`{Tag, die}'. It has its `shutdown' time to clean up. If it carries on instead, it gets an
+%%     exit signal a second later.</li>
 %% <li>Its successor gets the cast `{Tag, end_handoff, State}' (a call for the tag `distable')
 %%     before any request by name.</li>
 %% </ul>
@@ -393,7 +398,7 @@ explain(Sup, Child) ->
 %% <ul>
 %% <li>`not_found', `not_running': there is no such child, or it is down.</li>
 %% <li>`{no_node_available, Node}', `{no_code, Node}': the target takes no children or lacks the
-%%     module.</li>
+%%     start function.</li>
 %% <li>`calling_self': the child tried to move itself.</li>
 %% <li>`ignored', `handoff_timeout', `{bad_handoff_reply, Reply}', `{too_large, Bytes, Max}': the
 %%     handoff failed and the child stays. A member that stops or drains moves such a child without

@@ -147,9 +147,11 @@ defmodule Holt.DynamicSupervisor do
       `false`.
     * `:handoff_tag` - the format of the handoff messages: `:holt` (default), `:swarm`, `:distable`
       or a module.
-    * `:handoff_ms` - the time for a child to answer. Defaults to 5,000.
-    * `:spec_bytes_max` - the limit on the encoded size of a child specification plus its handoff
-      state. Defaults to 1,048,576.
+    * `:handoff_ms` - the time for a moving child to finish its requests, and again to answer.
+      Defaults to 5,000.
+    * `:handoff_bytes_max` - the limit on the encoded size of a state. Defaults to 64 MiB.
+    * `:spec_bytes_max` - the limit on the encoded size of a child specification. Defaults to
+      1,048,576.
     * `:debug` - if `true`, logs every start, move and stop. Defaults to the application setting.
 
   The [option reference](docs/reference/options.md) adds the options common to all instances, those

@@ -34,7 +34,16 @@
 
 %% Of these there are few, whatever comes in.
 -type topic() ::
-    conflicts | members | refusals | messages | callbacks | values | stalls | starts | moves | states.
+    conflicts
+    | members
+    | refusals
+    | messages
+    | callbacks
+    | values
+    | stalls
+    | starts
+    | moves
+    | states.
 
 %% @doc Make the table; it belongs to the calling process.
 -spec new_table() -> ok.

@@ -6,13 +6,13 @@
 -behaviour(holt_kind).
 
 -export([init/2, handle/2, follows/1]).
--export([started_ms/0, forget_start/1]).
+-export([note_start/0, started_ms/0, forget_start/1]).
 
 -type state() :: {Name :: atom(), MetaOf :: atom()}.
 
 -spec init(ok | adopted, holt_options:config()) -> {ok, state()} | {error, term()}.
 init(Opened, #{name := Name, meta_of := Registry} = Config) ->
-    _ = Registry =:= none andalso persistent_term:put(?MODULE, holt_deadline:new(0)),
+    _ = Registry =:= none andalso note_start(),
     case holt_meta:give(Opened, Config) of
         ok -> {ok, {Name, Registry}};
         Error -> Error
@@ -27,6 +27,10 @@ handle(Event, {Name, MetaOf} = State) ->
 follows(#{meta_of := none}) -> none;
 follows(#{meta_of := Registry}) -> {holt_meta, members, [Registry]}.
 
+-spec note_start() -> ok.
+note_start() ->
+    persistent_term:put(?MODULE, holt_deadline:new(0)).
+
 %% @doc Returns when a user's map last started on this node, unless that has been forgotten.
 -spec started_ms() -> integer() | none.
 started_ms() ->
@@ -34,5 +38,7 @@ started_ms() ->
 
 -spec forget_start(StartedMs :: integer() | none) -> ok.
 forget_start(StartedMs) ->
-    _ = StartedMs =/= none andalso started_ms() =:= StartedMs andalso persistent_term:put(?MODULE, none),
+    _ =
+        StartedMs =/= none andalso started_ms() =:= StartedMs andalso
+            persistent_term:put(?MODULE, none),
     ok.

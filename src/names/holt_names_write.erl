@@ -29,7 +29,9 @@ start(#{restart := Restart} = Settings, Name, Start, Options) ->
             _ when not is_boolean(Handoff), Handoff =/= default ->
                 {invalid, {bad_option, handoff, Handoff, "true or false"}};
             {{ok, _, Plain}, _} ->
-                Child = maps:merge(Plain, maps:from_list([{handoff, Handoff} || is_boolean(Handoff)])),
+                Child = maps:merge(
+                    Plain, maps:from_list([{handoff, Handoff} || is_boolean(Handoff)])
+                ),
                 case holt_deadline:within(fun() -> start(Settings, Name, Child) end, Timeout) of
                     {ok, Result} -> Result;
                     timeout -> {exit, timeout}
@@ -77,7 +79,10 @@ await_process(Try, Sup, Name) ->
             case holt_deadline:poll(Try, holt_deadline:new(?PRESENT_MS), again) of
                 again ->
                     %% The keeper answers when the start function has returned.
-                    Ms = [?PRESENT_MS || #{state := running} <- [holt_orders:give(Sup, Name, info)]],
+                    Ms = [
+                        ?PRESENT_MS
+                     || #{state := running} <- [holt_orders:give(Sup, Name, info)]
+                    ],
                     holt_deadline:poll(Try, holt_deadline:new(lists:sum(Ms)), {error, not_running});
                 Result ->
                     Result

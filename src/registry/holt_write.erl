@@ -323,7 +323,9 @@ unregister(Name, Key) ->
 is_losing_copy(Name, Key) ->
     holt_gate:is_condemned(self()) andalso
         (holt_nif:entries(Name, Key, self()) =/= [] orelse
-            holt_dispute:are_copies(holt_lineage:child_of(self()), Name, Key, holt_nif:whereis(Name, Key))).
+            holt_dispute:are_copies(
+                holt_lineage:child_of(self()), Name, Key, holt_nif:whereis(Name, Key)
+            )).
 
 %% A remote node may be our own: there the name is another member's.
 -spec unregister_here(atom(), term()) ->

@@ -33,7 +33,7 @@ call(Target, Request, Ms) ->
             Result
     end.
 
-%% @doc Returns the process, `again' if the child has none at this moment, or `none' if it is unknown.
+%% @doc Returns the process, `again' if the child has none now, or `none' if it is unknown.
 -spec resolve(target()) -> pid() | again | none | holt_nif:invalid().
 resolve({named, Sup, Registry, Name}) ->
     case holt_nif:whereis(Registry, Name) of

@@ -12,7 +12,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([versions/1, pending/1, await/1, release_names/1, await_release/1, flush/1]).
--export([maps/0, is_ready/2, has_new_map/0, await_restored/0, catch_up/1]).
+-export([maps/0, is_ready/2, has_new_map/0, is_incomplete/1, await_restored/0, catch_up/1]).
 
 -export_type([versions/0]).
 
@@ -84,8 +84,11 @@ await(Actor, {Name, Node, Seq}, Deadline) ->
 -spec is_ready(Formers :: [pid()], versions() | term()) -> boolean().
 is_ready(Formers, Versions) ->
     Names = instances(),
-    IsLeft = fun(Pid) -> node(Pid) =:= node() orelse lists:any(fun(N) -> shows(N, Pid) end, Names) end,
-    not (has_new_map() orelse lists:any(fun is_restoring/1, Names) orelse lists:any(IsLeft, Formers)) andalso
+    IsLeft = fun(Pid) ->
+        node(Pid) =:= node() orelse lists:any(fun(N) -> shows(N, Pid) end, Names)
+    end,
+    not (has_new_map() orelse lists:any(fun is_restoring/1, Names) orelse
+        lists:any(IsLeft, Formers)) andalso
         pending(Versions) =:= #{}.
 
 -spec is_restoring(Name :: atom()) -> boolean().
@@ -102,13 +105,22 @@ maps() ->
 has_new_map() ->
     holt_map_kind:started_ms() =/= none.
 
+%% @doc Returns whether a map that has just started may have yet to get its first copy.
+-spec is_incomplete(Map :: atom()) -> boolean().
+is_incomplete(Name) ->
+    StartedMs = holt_map_kind:started_ms(),
+    is_integer(StartedMs) andalso
+        (holt_deadline:left(StartedMs + ?GREET_MS) > 0 orelse is_restoring(Name)).
+
 %% @doc Waits until the local maps have a first copy, and the entries of the connected daemons.
 %% A child would otherwise find no state in a map, and overwrite the saved one.
 -spec await_restored() -> ok.
 await_restored() ->
     StartedMs = holt_map_kind:started_ms(),
     IsAlone = fun(Name) -> holt_nif:members(Name) =:= [{Name, node()}] end,
-    Greeted = fun() -> nodes(connected) =:= [] orelse not lists:any(IsAlone, maps()) orelse again end,
+    Greeted = fun() ->
+        nodes(connected) =:= [] orelse not lists:any(IsAlone, maps()) orelse again
+    end,
     _ = StartedMs =:= none orelse holt_deadline:poll(Greeted, StartedMs + ?GREET_MS, false),
     _ = [
         ?LOG_WARNING(
@@ -121,7 +133,9 @@ await_restored() ->
         holt_replica:wait(Name, restored, ?RESTORE_MS) =:= {error, timeout},
         holt_log:may_say(Name, members)
     ],
-    holt_map_kind:forget_start(StartedMs).
+    IsOld = is_integer(StartedMs) andalso holt_deadline:left(StartedMs + ?GREET_MS) =:= 0,
+    _ = IsOld andalso holt_map_kind:forget_start(StartedMs),
+    ok.
 
 %% @doc Waits until the local maps have all that a surviving member has from these lost nodes.
 -spec catch_up(Lost :: [node()]) -> ok.
@@ -129,7 +143,10 @@ catch_up(Lost) ->
     Deadline = holt_deadline:new(?ASK_MS),
     Requests = [
         {Name, Node, erpc:send_request(Node, holt_nif, info, [Peer])}
-     || Name <- maps(), Peers <- [holt_nif:members(Name)], is_list(Peers), {Peer, Node} <- Peers,
+     || Name <- maps(),
+        Peers <- [holt_nif:members(Name)],
+        is_list(Peers),
+        {Peer, Node} <- Peers,
         lists:member(Node, nodes() -- Lost)
     ],
     _ = [

@@ -33,7 +33,9 @@
     %% Flags.  A record lists them among the groups, which release 0.2.0 passes on unchanged.
     more_groups | static | handoff => boolean(),
     %% In a request: the member is to refuse if it is not ready for this.
-    needs => holt_readiness:need()
+    needs => holt_readiness:need(),
+    %% In a request: the member that it belongs on was not.
+    displaced => true
 }.
 %% Its process; it waits to be started again; it has crashed too often for that; or it has been
 %% stopped, to go on elsewhere: on a member that was chosen, or where its line says.

@@ -51,11 +51,13 @@ are_copies(none, _Registry, _Key, _Rival) ->
     false;
 are_copies(#{supervisor := Name, id := Id, keeper := Keeper}, Registry, Key, Rival) ->
     case ask({Registry, Key, Rival}) of
-        #{supervisor := Other, id := Id} -> is_peer(Name, {Other, node(Rival)});
+        #{supervisor := Other, id := Id} ->
+            is_peer(Name, {Other, node(Rival)});
         Description when is_map(Description) ->
             _ = [Keeper ! {twin, Twin} || Twin <- twin(Description, failed, Name, Id)],
             false;
-        Description -> Description =/= unsupervised
+        Description ->
+            Description =/= unsupervised
     end.
 
 -spec is_peer(atom(), holt_nif:member()) -> boolean().
@@ -92,10 +94,15 @@ judge(Name, Id, Notes) ->
             #{dispute := Dispute} -> judge_holder(Dispute, Name, Id);
             #{} -> retry
         end,
-    Ended = [Other || Verdict =:= retry, #{twin := {_, Other, _} = Twin} <- [Notes], HasEnded(Twin)],
+    Ended = [
+        Other
+     || Verdict =:= retry, #{twin := {_, Other, _} = Twin} <- [Notes], HasEnded(Twin)
+    ],
     case Ended ++ [Holder || {duplicate, Holder} <- [Verdict]] of
-        [Original] -> holt_reports:child(Name, Id, {duplicate, Original}, #{}) =:= ok andalso duplicate;
-        [] -> Verdict
+        [Original] ->
+            holt_reports:child(Name, Id, {duplicate, Original}, #{}) =:= ok andalso duplicate;
+        [] ->
+            Verdict
     end.
 
 -spec judge_holder(dispute(), atom(), term()) ->
@@ -106,10 +113,14 @@ judge_holder({{Registry, Key, Holder} = Refusal, How}, Name, Id) ->
             retry;
         #{supervisor := Other, id := OtherId, runs := {Pid, _}} = Description ->
             Twins = twin(Description, How, Name, Id),
-            _ = [Keeper ! {twin, Twin} || Twin <- Twins, {ok, Keeper} <- [holt_keepers:find(Name, Id)]],
+            _ = [
+                Keeper ! {twin, Twin}
+             || Twin <- Twins, {ok, Keeper} <- [holt_keepers:find(Name, Id)]
+            ],
             IsShared = Other =:= Name orelse is_peer(Name, {Other, node(Pid)}),
-            IsDuplicate = Twins =/= [] andalso is_settled(Name) andalso
-                (not IsShared orelse is_recorded(Name, OtherId, Pid)),
+            IsDuplicate =
+                Twins =/= [] andalso is_settled(Name) andalso
+                    (not IsShared orelse is_recorded(Name, OtherId, Pid)),
             hd([{duplicate, Holder} || IsDuplicate] ++ [{taken, Refusal}]);
         _ ->
             {taken, Refusal}
@@ -117,7 +128,9 @@ judge_holder({{Registry, Key, Holder} = Refusal, How}, Name, Id) ->
 
 %% Returns the described child, if this one is its duplicate.
 -spec twin(description(), exclusive | failed, atom(), term()) -> [twin()].
-twin(#{supervisor := Other, id := OtherId, role := Role, runs := {Pid, Hash}} = Rival, How, Name, Id) ->
+twin(
+    #{supervisor := Other, id := OtherId, role := Role, runs := {Pid, Hash}} = Rival, How, Name, Id
+) ->
     Sup = hd([Name || is_peer(Name, {Other, node(Pid)})] ++ [Other]),
     [
         {Sup, OtherId, maps:get(version, Rival, {0, 0})}

@@ -78,7 +78,9 @@ has_gate(Node) ->
 close(Pid) ->
     Ref = make_ref(),
     IsOurs = node(Pid) =:= node() andalso whereis(?MODULE) =/= undefined,
-    _ = IsOurs andalso gen_server:cast(?MODULE, {close, Pid, self(), Ref}) =:= ok orelse (self() ! {Ref, closed}),
+    _ =
+        IsOurs andalso gen_server:cast(?MODULE, {close, Pid, self(), Ref}) =:= ok orelse
+            (self() ! {Ref, closed}),
     Ref.
 
 -spec open(pid()) -> ok.
@@ -187,9 +189,15 @@ handle_info({timeout, Timer, {silent, Node}}, #data{peers = Peers} = Data) when
 handle_info(sweep, Data) ->
     _ = erlang:send_after(?SWEEP_MS, self(), sweep),
     Old = [{{'$1', '$2'}, [{is_integer, '$2'}, {'<', '$2', holt_deadline:new(0)}], ['$1']}],
-    IsNeeded = fun({condemned, Pid}) -> is_process_alive(Pid); (_) -> false end,
+    IsNeeded = fun
+        ({condemned, Pid}) -> is_process_alive(Pid);
+        (_) -> false
+    end,
     _ = [ets:delete(?MODULE, Key) || Key <- ets:select(?MODULE, Old), not IsNeeded(Key)],
-    _ = [ets:delete(?CALLERS, Pid) || {Pid, _, _} <- ets:tab2list(?CALLERS), not is_process_alive(Pid)],
+    _ = [
+        ets:delete(?CALLERS, Pid)
+     || {Pid, _, _} <- ets:tab2list(?CALLERS), not is_process_alive(Pid)
+    ],
     {noreply, Data};
 handle_info(_Message, Data) ->
     {noreply, Data}.
@@ -206,7 +214,9 @@ meet(Gate, #data{peers = Peers} = Data) when is_map_key(node(Gate), Peers) ->
 meet(Gate, #data{peers = Peers, closed = Closed} = Data) ->
     Node = node(Gate),
     _ = monitor(process, Gate, [{tag, {peer, Node}}]),
-    _ = ets:select_delete(?MODULE, [{{'$1', '_'}, [{is_pid, '$1'}, {'=:=', {node, '$1'}, {const, Node}}], [true]}]),
+    _ = ets:select_delete(?MODULE, [
+        {{'$1', '_'}, [{is_pid, '$1'}, {'=:=', {node, '$1'}, {const, Node}}], [true]}
+    ]),
     true = ets:insert(?MODULE, {Node, peer}),
     Sender = spawn_link(fun Send() ->
         receive
@@ -222,9 +232,14 @@ meet(Gate, #data{peers = Peers, closed = Closed} = Data) ->
 -spec receive_items(node(), [item() | term()], #data{}) -> #data{}.
 receive_items(Node, Items, Data) ->
     Applied = lists:foldl(fun(Item, Acc) -> apply_item(Item, Node, Acc) end, Data, Items),
-    case maps:from_list([{Pid, #{}} || {close, Pid, _} <- Items, is_pid(Pid), node(Pid) =:= Node]) of
+    case
+        maps:from_list([{Pid, #{}} || {close, Pid, _} <- Items, is_pid(Pid), node(Pid) =:= Node])
+    of
         Closing when map_size(Closing) > 0 ->
-            Inside = [{Caller, Pid} || {Caller, Pid, _} <- ets:tab2list(?CALLERS), is_map_key(Pid, Closing)],
+            Inside = [
+                {Caller, Pid}
+             || {Caller, Pid, _} <- ets:tab2list(?CALLERS), is_map_key(Pid, Closing)
+            ],
             Awaiting = lists:foldl(fun await/2, post(Node, seen, Applied), Inside),
             lists:foldl(fun acknowledge/2, Awaiting, maps:keys(Closing));
         _ ->

@@ -56,7 +56,8 @@ unaware() ->
     #{otp => false, ask => false, die => false, stays => false, bytes_max => 0}.
 
 %% @doc Decides what a process gets when it is stopped for this reason.
--spec profile(Name :: atom(), pid() | none, [holt_child:child()], holt_lifecycle:why()) -> profile().
+-spec profile(Name :: atom(), pid() | none, [holt_child:child()], holt_lifecycle:why()) ->
+    profile().
 profile(_Name, none, _Spec, _Why) ->
     unaware();
 profile(Name, Pid, Spec, Why) ->
@@ -92,9 +93,12 @@ inspect(Pid, NeedsCalls) ->
             IsServer = Has(handle_call, 3) orelse Has(handle_info, 2) orelse Has(handle_cast, 2),
             IsMachine = Has(callback_mode, 0) orelse Has(system_continue, 3),
             if
-                Module =:= supervisor; Module =:= gen_event -> {Module, true, false};
-                Function =:= init, IsMachine -> {Module, true, true};
-                Function =:= init, IsServer -> {Module, true, Has(handle_call, 3) or not NeedsCalls};
+                Module =:= supervisor; Module =:= gen_event ->
+                    {Module, true, false};
+                Function =:= init, IsMachine ->
+                    {Module, true, true};
+                Function =:= init, IsServer ->
+                    {Module, true, Has(handle_call, 3) or not NeedsCalls};
                 true ->
                     IsAgent = lists:keymember(gen_server, 1, Stack),
                     {Module, IsAgent, not (IsAgent orelse lists:keymember('$callers', 1, Entries))}
@@ -108,7 +112,8 @@ inspect(Pid, NeedsCalls) ->
 begin_probe(Name, Kind) ->
     Config = holt_children:config(Name),
     Before = holt_keepers:fact(Config, {handoff, Kind}),
-    IsFree = Before =:= none orelse (is_tuple(Before) andalso not is_process_alive(element(2, Before))),
+    IsFree =
+        Before =:= none orelse (is_tuple(Before) andalso not is_process_alive(element(2, Before))),
     Before =:= aware orelse
         IsFree andalso holt_keepers:swap_fact(Config, {handoff, Kind}, Before, {probing, self()}).
 
@@ -141,9 +146,12 @@ fault({crashed, Reason}) ->
     IsUnhandled = fun
         ({Why, [{_, Callback, _, _} | _]}) when Why =:= function_clause; Why =:= undef ->
             lists:member(Callback, [handle_call, handle_info, handle_event]);
-        ({bad_call, _}) -> true;
-        (<<"attempted to call GenServer", _/binary>>) -> true;
-        (_) -> false
+        ({bad_call, _}) ->
+            true;
+        (<<"attempted to call GenServer", _/binary>>) ->
+            true;
+        (_) ->
+            false
     end,
     ?IF(holt_child:mentions(Reason, IsUnhandled), unaware, crashes).
 
@@ -153,7 +161,7 @@ update(Name, Kind, Before, After) ->
     _ = IsChanged andalso holt_children:notify(Name, wake),
     ok.
 
-%% @doc Sends a system message without an effect.  The reply shows that all earlier ones are handled.
+%% @doc Sends a system message without an effect.  The reply shows that earlier ones are handled.
 -spec barrier(pid()) -> reference().
 barrier(Pid) ->
     Pid ! {system, {self(), Ref = make_ref()}, {debug, {statistics, get}}},
@@ -197,7 +205,9 @@ signal(Pid, Reason) ->
     %% An OTP process that traps exits obeys the exit signal of its parent only.
     _ = [
         Pid ! {system, {self(), make_ref()}, {terminate, Reason}}
-     || [{_, true}, {_, Parent}, {_, {proc_lib, _, _}}] <- [Info], Parent =/= self(), Reason =/= kill
+     || [{_, true}, {_, Parent}, {_, {proc_lib, _, _}}] <- [Info],
+        Parent =/= self(),
+        Reason =/= kill
     ],
     true = exit(Pid, Reason),
     ?IF(Info =:= undefined, dead, ?IF(Traps, traps, obeys)).
@@ -212,9 +222,11 @@ offer(_Move, _Config) ->
 
 %% The keeper does not wait for the reply to a call: the message is ahead of all requests anyway.
 -spec end_handoff(atom(), term()) -> tuple().
-end_handoff(distable, State) -> {'$gen_call', {self(), make_ref()}, {distable, end_handoff, State}};
+end_handoff(distable, State) ->
+    {'$gen_call', {self(), make_ref()}, {distable, end_handoff, State}};
 end_handoff(Tag, State) when ?USES_CALLS(Tag) -> {'$gen_cast', {Tag, end_handoff, State}};
-end_handoff(Module, State) -> {Module, end_handoff, State}.
+end_handoff(Module, State) ->
+    {Module, end_handoff, State}.
 
 %% A state that this VM cannot decode is counted and logged.
 -spec unpack(atom(), binary()) -> [term()].

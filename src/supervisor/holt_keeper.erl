@@ -157,7 +157,10 @@ receive_message(Reply, _Pid, #data{notes = #{ask := Ref} = Notes} = Data) when
     step({answered, Answer}, Data#data{notes = maps:remove(ask, Notes)});
 receive_message({name_lost, Loser, Refusal, Reason, GraceMs}, Pid, #data{} = Data) ->
     %% A supervisor ignores an exit signal from any process but its parent.
-    _ = [exit(Pid, Reason) || Loser =:= Pid, #{type := supervisor} <- holt_keeper_record:spec(Data)],
+    _ = [
+        exit(Pid, Reason)
+     || Loser =:= Pid, #{type := supervisor} <- holt_keeper_record:spec(Data)
+    ],
     step({lost_name, now_ms() + GraceMs + ?LOST_MS}, note(lost, Refusal, Data));
 receive_message({twin, Twin}, _Pid, Data) ->
     note(twin, Twin, Data);
@@ -173,7 +176,9 @@ receive_message(_Unknown, _Pid, Data) ->
     Data.
 
 -spec request(term(), [gen_server:from()], #data{}) -> #data{}.
-request(Event, [], Data) when element(1, Event) =:= admitted; Event =:= expired; Event =:= requeue ->
+request(Event, [], Data) when
+    element(1, Event) =:= admitted; Event =:= expired; Event =:= requeue
+->
     step(Event, Data);
 request(abandon, [], #data{life = Life} = Data) ->
     Pid = holt_lifecycle:pid(Life),
@@ -208,17 +213,26 @@ request(Question, From, #data{life = Life} = Data) ->
 
 %% The questions of tools to a supervisor are answered too.
 -spec answer(term(), pid() | none, #data{}) -> term().
-answer(whereis, none, _Data) -> {error, not_running};
-answer(whereis, Pid, _Data) -> {ok, Pid};
-answer({groups, Change}, Pid, Data) -> holt_keeper_record:change_groups(Change, Pid, Data);
-answer({replace, _}, _Pid, _Data) -> again;
-answer(info, _Pid, #data{life = Life}) -> (holt_lifecycle:info(Life))#{replaceable => true};
-answer(which_children, none, #data{id = Id}) -> [{Id, restarting, worker, dynamic}];
-answer(which_children, Pid, #data{id = Id}) -> [{Id, Pid, worker, dynamic}];
-answer(get_callback_module, _Pid, _Data) -> ?MODULE;
+answer(whereis, none, _Data) ->
+    {error, not_running};
+answer(whereis, Pid, _Data) ->
+    {ok, Pid};
+answer({groups, Change}, Pid, Data) ->
+    holt_keeper_record:change_groups(Change, Pid, Data);
+answer({replace, _}, _Pid, _Data) ->
+    again;
+answer(info, _Pid, #data{life = Life}) ->
+    (holt_lifecycle:info(Life))#{replaceable => true};
+answer(which_children, none, #data{id = Id}) ->
+    [{Id, restarting, worker, dynamic}];
+answer(which_children, Pid, #data{id = Id}) ->
+    [{Id, Pid, worker, dynamic}];
+answer(get_callback_module, _Pid, _Data) ->
+    ?MODULE;
 answer(count_children, Pid, _Data) ->
     [{specs, 1}, {active, length([Pid || is_pid(Pid)])}, {supervisors, 0}, {workers, 1}];
-answer(_Request, _Pid, _Data) -> {error, unsupported}.
+answer(_Request, _Pid, _Data) ->
+    {error, unsupported}.
 
 %% The notice may be behind the exit that it has caused.
 -spec take_lost_names(pid(), #data{}) -> #data{}.
@@ -282,7 +296,10 @@ perform(barrier, Pid, Data) ->
 perform(ask, Pid, #data{name = Name} = Data) ->
     note(ask, holt_handoff:ask(Pid, holt_children:config(Name)), Data);
 perform({timer, Ms}, _Pid, #data{notes = Notes} = Data) ->
-    _ = [erlang:cancel_timer(Timer, [{async, true}, {info, false}]) || #{timer := Timer} <- [Notes]],
+    _ = [
+        erlang:cancel_timer(Timer, [{async, true}, {info, false}])
+     || #{timer := Timer} <- [Notes]
+    ],
     Timer = ?IF(Ms =/= infinity, erlang:start_timer(Ms, self(), ?MODULE), make_ref()),
     note(timer, Timer, Data);
 perform({signal, Reason}, Pid, Data) ->
@@ -308,11 +325,16 @@ perform(Action, Pid, Data) ->
     Data.
 
 -spec effect(holt_lifecycle:action(), pid() | none, #data{}) -> term().
-effect(die, Pid, #data{name = Name}) -> holt_handoff:die(Pid, holt_children:config(Name));
-effect(kill, Pid, _Data) -> holt_handoff:signal(Pid, kill);
-effect(resign, _Pid, #data{name = Name}) -> holt_nif:children_tune(Name, weight, 0);
-effect({reply, To, Answer}, _Pid, _Data) -> reply(To, Answer);
-effect({report, What}, Pid, Data) -> holt_keeper_record:report(What, Pid, Data);
+effect(die, Pid, #data{name = Name}) ->
+    holt_handoff:die(Pid, holt_children:config(Name));
+effect(kill, Pid, _Data) ->
+    holt_handoff:signal(Pid, kill);
+effect(resign, _Pid, #data{name = Name}) ->
+    holt_nif:children_tune(Name, weight, 0);
+effect({reply, To, Answer}, _Pid, _Data) ->
+    reply(To, Answer);
+effect({report, What}, Pid, Data) ->
+    holt_keeper_record:report(What, Pid, Data);
 effect({learn, Verdict}, _Pid, #data{name = Name, notes = Notes}) ->
     [holt_handoff:learn(Name, Kind, Verdict) || #{asked := Kind} <- [Notes]];
 effect({detach, Pid}, _None, #data{name = Name, id = Id}) ->

@@ -23,7 +23,10 @@ adopt(Name, Id) ->
         {here, Said, #{restart := Restart, shutdown := Shutdown}} ->
             Status = ?IF({Said, Ms} =:= {quarantined, infinity}, quarantined, waiting),
             Move = holt_child:move(Said),
-            Notes = [{arrived_ms, erlang:monotonic_time(millisecond)} || is_map_key(versions, Move)],
+            Notes = [
+                {arrived_ms, erlang:monotonic_time(millisecond)}
+             || is_map_key(versions, Move)
+            ],
             _ = is_pid(Said) andalso holt_reports:failover(Name, Id, Said),
             Data = #data{
                 name = Name,
@@ -107,8 +110,14 @@ place(Why, Pid, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) 
         Profile = holt_handoff:profile(Name, Pid, Specs, Why),
         {Place, Fitted} = holt_placement:place(Name, Id, Why, Record, Move, Profile),
         Pinned = maps:from_list([{pinned, true} || {{request, _}, {to, _, _}} <- [{Why, Place}]]),
-        Tried = [{tried, [node() | maps:get(tried, Move, [])]} || Why =:= rescue, {to, _, _} <- [Place]],
-        {{placed, Place, Fitted}, maps:merge(maps:remove(pinned, Move), maps:merge(Pinned, maps:from_list(Tried)))}
+        Tried = [
+            {tried, [node() | maps:get(tried, Move, [])]}
+         || Why =:= rescue, {to, _, _} <- [Place]
+        ],
+        {
+            {placed, Place, Fitted},
+            maps:merge(maps:remove(pinned, Move), maps:merge(Pinned, maps:from_list(Tried)))
+        }
     end,
     ?IF(Stays, here, Task).
 
@@ -160,7 +169,9 @@ depart(To, State, #data{name = Name, id = Id, move = Before, notes = Notes} = Da
             {ok, 0}
     end.
 
--spec give(holt_nif:member() | line | here, holt_child:state(), holt_child:child(), Move, #data{}) ->
+-spec give(
+    holt_nif:member() | line | here, holt_child:state(), holt_child:child(), Move, #data{}
+) ->
     changed()
 when
     Move :: holt_child:move().
@@ -172,7 +183,10 @@ give(To, Said, Child, Move, #data{name = Name, id = Id, notes = Notes} = Data) -
     Sent = holt_transfer:send(Name, Id, To, Spec, maps:remove(failed, Move)),
     Moving = fun(Carried) -> holt_child:moving(hd([To, line] -- [here]), Carried) end,
     IsKept = {Said, map_get(quarantine_ms, holt_children:config(Name))} =:= {quarantined, infinity},
-    case (IsKept andalso not is_map_key(replacement, Notes)) orelse say(Moving(Sent#{versions => Versions}), Spec, false, Data) of
+    case
+        (IsKept andalso not is_map_key(replacement, Notes)) orelse
+            say(Moving(Sent#{versions => Versions}), Spec, false, Data)
+    of
         {error, {too_large, _, _}} ->
             %% The record has no room for the versions, so the sender waits for them.
             _ = [holt_replica:barrier(Of, ?INHERIT_MS) || {Of, _, _} <- maps:values(Versions)],

@@ -27,6 +27,11 @@ first_try(Name, Id, From, #{restart := Restart, shutdown := Shutdown} = Child) -
     case run(Name, Id, Child, #{}, From) of
         {started, Started, Seq} ->
             gen_server:reply(From, {started, Started, Seq}),
+            _ = [
+                holt_children:notify(Name, {enqueue, {move, Id}, balance, 0})
+             || is_map_key(displaced, Child),
+                #{redistribution := active} <- [holt_children:config(Name)]
+            ],
             Life = holt_lifecycle:new(element(2, Started), Restart, Shutdown),
             holt_keeper_record:with_backup(Restart, #data{name = Name, id = Id, life = Life});
         {failed, Refused, Dispute} ->
@@ -56,7 +61,9 @@ prepare(#data{name = Name, id = Id, move = Move, notes = Notes}) ->
     Prepare = fun() ->
         case holt_dispute:judge(Name, Id, Notes) of
             retry ->
-                lists:foreach(fun(Pid) -> await_former(Pid, holt_child:read(Name, Id)) end, Formers),
+                lists:foreach(
+                    fun(Pid) -> await_former(Pid, holt_child:read(Name, Id)) end, Formers
+                ),
                 ok = holt_causal:await(maps:get(versions, Move, #{})),
                 ok = holt_causal:await_restored(),
                 {prepared, holt_transfer:load(Name, Id, Move)};
@@ -134,8 +141,10 @@ run(Name, Id, Child, Move, From) ->
     end.
 
 %% The process gets the state of its predecessor before it gets its name.
--spec install(term(), holt_keeper:started(), holt_child:child(), boolean(), holt_children:config()) ->
-    {started, holt_keeper:started(), holt_nif:seq()} | exists | {error, term()}.
+-spec install(term(), holt_keeper:started(), holt_child:child(), boolean(), Config) ->
+    {started, holt_keeper:started(), holt_nif:seq()} | exists | {error, term()}
+when
+    Config :: holt_children:config().
 install(Id, Started, #{shutdown := Shutdown} = Child, IsNew, #{name := Name} = Config) ->
     Pid = element(2, Started),
     IsKeeper = holt_keepers:runs(Config, Id, Pid),

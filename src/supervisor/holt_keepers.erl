@@ -30,7 +30,13 @@
 -define(ORPHAN_MS, 5000).
 
 %% A table ends with its instance.
--define(OR_ELSE(Expression, Default), try Expression catch error:badarg -> Default end).
+-define(OR_ELSE(Expression, Default),
+    try
+        Expression
+    catch
+        error:badarg -> Default
+    end
+).
 
 -type doing() :: pid() | starting | hurried | ended.
 -type row() :: {Id :: term(), Keeper :: pid(), doing(), Latest :: pid() | none}.
@@ -97,7 +103,11 @@ set_fact(#{settings := Table}, Key, Value) ->
 -spec swap_fact(config(), Key :: term(), Expected :: term(), term()) -> boolean().
 swap_fact(#{settings := Table}, Key, Expected, Value) ->
     Swap = [{{Key, Expected}, [], [{const, {Key, Value}}]}],
-    ?OR_ELSE(is_boolean(ets:insert_new(Table, {Key, none})) andalso ets:select_replace(Table, Swap) =:= 1, false).
+    ?OR_ELSE(
+        is_boolean(ets:insert_new(Table, {Key, none})) andalso
+            ets:select_replace(Table, Swap) =:= 1,
+        false
+    ).
 
 -spec forget_facts(config(), Pattern :: term()) -> ok.
 forget_facts(#{settings := Table}, Pattern) ->
@@ -259,13 +269,19 @@ hurry(Name, Id, Keeper) ->
 -spec expire(Name :: atom(), Id :: term(), Keeper :: pid()) -> term().
 expire(Name, Id, Keeper) ->
     Rows = [Row || {_, Of, starting, _} = Row <- rows(Name, Id), Of =:= Keeper],
-    case Rows =/= [] andalso is_in_call(Name, Id) andalso process_info(Keeper, [dictionary, messages]) of
+    case
+        Rows =/= [] andalso is_in_call(Name, Id) andalso
+            process_info(Keeper, [dictionary, messages])
+    of
         [{_, Entries}, {_, Messages}] ->
             true = ets:delete_object(table(Name), hd(Rows)),
             IsEvicted = rows(Name, Id) =:= [],
             Callers = [From || {?STARTING, {_, _, {_, _} = From}} <- Entries, IsEvicted],
             _ = [gen_server:reply(From, {error, killed}) || From <- Callers],
-            _ = [gen_server:reply(From, {error, not_found}) || {'$gen_call', From, _} <- Messages, IsEvicted],
+            _ = [
+                gen_server:reply(From, {error, not_found})
+             || {'$gen_call', From, _} <- Messages, IsEvicted
+            ],
             holt_children:notify(Name, {gone, Id});
         _ ->
             interrupt(Name, Id, Keeper)

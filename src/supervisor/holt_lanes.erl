@@ -89,7 +89,9 @@ drop(Key, #lanes{queued = Queued, parked = Parked, delayed = Delayed, calendar =
         queued = maps:remove(Key, Queued),
         parked = maps:remove(Key, Parked),
         delayed = maps:remove(Key, Delayed),
-        calendar = hd([gb_sets:delete({Due, Key}, Dates) || #{Key := {_, Due}} <- [Delayed]] ++ [Dates])
+        calendar = hd(
+            [gb_sets:delete({Due, Key}, Dates) || #{Key := {_, Due}} <- [Delayed]] ++ [Dates]
+        )
     }.
 
 %% @doc Returns the jobs that are due and fit into their windows, and makes them active.  `Style'
@@ -152,11 +154,16 @@ done(Key, Outcome, Now, #lanes{active = Active, parked = Parked} = All) when
     Freed = adapt(Outcome, Lane#lane{active = Count - 1, is_stalled = false}),
     Next = store(Name, Freed, All#lanes{active = Left}),
     case {Mark, Outcome} of
-        {_, {retry, Ms}} -> add(Key, Name, hd([D || {again, D} <- [Mark]] ++ [Data]), Now + Ms, Next);
-        {{again, New}, _} -> add(Key, Name, New, now, Next);
-        {stale, park} -> add(Key, Name, Data, now, Next);
-        {none, park} -> Next#lanes{parked = Parked#{Key => Job}};
-        _ -> Next
+        {_, {retry, Ms}} ->
+            add(Key, Name, hd([D || {again, D} <- [Mark]] ++ [Data]), Now + Ms, Next);
+        {{again, New}, _} ->
+            add(Key, Name, New, now, Next);
+        {stale, park} ->
+            add(Key, Name, Data, now, Next);
+        {none, park} ->
+            Next#lanes{parked = Parked#{Key => Job}};
+        _ ->
+            Next
     end;
 done(_Key, _Outcome, _Now, All) ->
     All.
@@ -187,7 +194,13 @@ promote(Id, Now, #lanes{active = Active} = All) ->
 %% @doc Queues all parked jobs again.
 -spec wake(lanes()) -> lanes().
 wake(#lanes{active = Active, parked = Parked} = All) ->
-    Marked = maps:map(fun(_, {Job, Since, none}) -> {Job, Since, stale}; (_, Slot) -> Slot end, Active),
+    Marked = maps:map(
+        fun
+            (_, {Job, Since, none}) -> {Job, Since, stale};
+            (_, Slot) -> Slot
+        end,
+        Active
+    ),
     Add = fun(Key, {Lane, Data}, Acc) -> add(Key, Lane, Data, now, Acc) end,
     maps:fold(Add, All#lanes{active = Marked, parked = #{}}, Parked).
 
@@ -211,7 +224,8 @@ tick(Now, IsSerial, #lanes{active = Active} = Before) ->
         IsStuck = Lane#lane.is_stalled andalso Style =/= serial andalso Count >= Window,
         Keys = [Key || IsStuck, {Key, {{Of, _}, _, _}} <- Jobs, Of =:= Name],
         By = ?IF(IsStuck andalso not lists:any(IsSerial, Keys), Window, 0),
-        (Count > 0 orelse is_backlogged(Lane)) andalso {true, resize(By, Lane#lane{is_stalled = true})}
+        (Count > 0 orelse is_backlogged(Lane)) andalso
+            {true, resize(By, Lane#lane{is_stalled = true})}
     end,
     All#lanes{lanes = maps:filtermap(Tick, Lanes)}.
 
@@ -232,8 +246,13 @@ is_busy(#lanes{queued = Queued, active = Active, delayed = Delayed}) ->
 
 -spec counts(lanes()) -> #{lanes | queued | active | parked | delayed => non_neg_integer()}.
 counts(#lanes{lanes = L, queued = Q, active = A, parked = P, delayed = D}) ->
-    #{lanes => map_size(L), queued => map_size(Q), active => map_size(A), parked => map_size(P),
-        delayed => map_size(D)}.
+    #{
+        lanes => map_size(L),
+        queued => map_size(Q),
+        active => map_size(A),
+        parked => map_size(P),
+        delayed => map_size(D)
+    }.
 
 -spec is_backlogged(#lane{}) -> boolean().
 is_backlogged(#lane{queue = Queue, offers = Offers}) ->

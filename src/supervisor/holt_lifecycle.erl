@@ -29,14 +29,35 @@
 -define(RETRY_MS, 500).
 
 -type phase() ::
-    down | placing | preparing | starting | running | offering | closing | flushing | asking
-    | dismissing | stopping | gone.
+    down
+    | placing
+    | preparing
+    | starting
+    | running
+    | offering
+    | closing
+    | flushing
+    | asking
+    | dismissing
+    | stopping
+    | gone.
 %% `rescue': it keeps failing here.  `sigterm' drains, but with the exit reason of `stop'.
 %% `evacuate' and `stop' do not leave it here if no member can run it, and `rush' waits for no
 %% target.  `conflict': another copy has won.  `abandon': it may not run here any more.
 -type why() ::
-    start | rescue | balance | {request, holt_nif:member()} | replace | drain | sigterm | evacuate
-    | stop | rush | conflict | abandon | finish.
+    start
+    | rescue
+    | balance
+    | {request, holt_nif:member()}
+    | replace
+    | drain
+    | sigterm
+    | evacuate
+    | stop
+    | rush
+    | conflict
+    | abandon
+    | finish.
 -type from() :: gen_server:from().
 -type state() :: binary() | none.
 -type request() :: stop | release | restart | replace | holt_moves:request().
@@ -48,21 +69,48 @@
     {admitted, holt_lanes:kind() | none, why()}
     | {request, [from()], request()}
     | {placed, holt_placement:place(), holt_handoff:profile()}
-    | prepared | {started, holt_keeper:started(), Ms :: integer()} | {failed, failure()}
+    | prepared
+    | {started, holt_keeper:started(), Ms :: integer()}
+    | {failed, failure()}
     | {exited, Reason :: term(), exit()}
-    | accepted | queued | refused | closed | flushed | {answered, answer()} | timeout
+    | accepted
+    | queued
+    | refused
+    | closed
+    | flushed
+    | {answered, answer()}
+    | timeout
     | {signalled, traps | obeys | dead}
-    | {given_state, Now :: integer()} | {lost_name, Until :: integer()}
-    | outranked | {abandon, holt_handoff:profile()} | expired | requeue.
+    | {given_state, Now :: integer()}
+    | {lost_name, Until :: integer()}
+    | outranked
+    | {abandon, holt_handoff:profile()}
+    | expired
+    | requeue.
 -type action() ::
-    {place, why()} | prepare | start | {detach, pid()} | resign | pin | cancel
+    {place, why()}
+    | prepare
+    | start
+    | {detach, pid()}
+    | resign
+    | pin
+    | cancel
     | {enqueue, holt_lanes:kind(), why(), Ms :: non_neg_integer()}
     | {done, holt_lanes:kind(), holt_lanes:outcome()}
     | {record, waiting | restarting | quarantined}
-    | {offer, holt_nif:member(), Terms :: term()} | {close, holt_nif:member() | line | here}
-    | barrier | ask | die | {signal, Reason :: term()} | kill | {timer, timeout()}
-    | {learn, holt_handoff:verdict()} | {reply, [from()], term()} | {report, term()}
-    | {depart, holt_nif:member() | line | here, state(), [from()]} | {finish, [from()]}.
+    | {offer, holt_nif:member(), Terms :: term()}
+    | {close, holt_nif:member() | line | here}
+    | barrier
+    | ask
+    | die
+    | {signal, Reason :: term()}
+    | kill
+    | {timer, timeout()}
+    | {learn, holt_handoff:verdict()}
+    | {reply, [from()], term()}
+    | {report, term()}
+    | {depart, holt_nif:member() | line | here, state(), [from()]}
+    | {finish, [from()]}.
 
 %% The start, move or stop that is under way.
 -record(goal, {
@@ -243,7 +291,9 @@ advance(Phase, Event, _Goal, Life, _Config) when
     {Phase, Event} =:= {closing, closed}; {Phase, Event} =:= {flushing, flushed}
 ->
     ask(Life);
-advance(Phase, timeout, #goal{why = Why, released = IsReleased}, Life, _) when ?IS_DRAINING(Phase) ->
+advance(Phase, timeout, #goal{why = Why, released = IsReleased}, Life, _) when
+    ?IS_DRAINING(Phase)
+->
     case IsReleased orelse is_forced(Why) of
         true -> also([{learn, busy}], ask(Life));
         false when Why =:= balance -> settle({retry, ?RETRY_MS}, none, Life);
@@ -368,8 +418,10 @@ dismiss(#life{pid = Pid, goal = #goal{process = #{die := true, otp := IsOtp}} = 
         end,
     Owed = ?IF(Life#life.phase =:= asking andalso not Goal#goal.released, Goal, none),
     Dismissed = Goal#goal{released = true, silent = IsOtp},
-    {Life#life{phase = dismissing, goal = Dismissed, unanswered = Owed},
-        [die | [barrier || IsOtp]] ++ [{timer, max(Ms, ?DIE_MS)}]};
+    {
+        Life#life{phase = dismissing, goal = Dismissed, unanswered = Owed},
+        [die | [barrier || IsOtp]] ++ [{timer, max(Ms, ?DIE_MS)}]
+    };
 dismiss(#life{phase = Phase, goal = #goal{why = Why} = Goal} = Life) ->
     Owed = ?IF(Phase =:= asking andalso not Goal#goal.released, Goal, none),
     signal(exit_reason(Why), Life#life{unanswered = Owed}).
@@ -457,7 +509,8 @@ failed({taken, {_, _, Holder} = Refusal}, #life{status = Status} = Life, _Config
 failed({error, Reason, Now}, Life, Config) ->
     {#life{status = Status} = Next, Actions} = crashed(Reason, Now, Life, Config),
     IsRescued = Status =:= quarantined andalso map_get(quarantine_ms, Config) =/= infinity,
-    {Next, [{report, {start_error, Reason}} | Actions] ++ [{enqueue, move, rescue, 0} || IsRescued]}.
+    {Next,
+        [{report, {start_error, Reason}} | Actions] ++ [{enqueue, move, rescue, 0} || IsRescued]}.
 
 -spec crashed(Reason :: term(), integer(), life(), holt_children:config()) -> {life(), [action()]}.
 crashed(Reason, Now, #life{restarts = Restarts} = Life, #{quarantine_ms := Most} = Config) ->

@@ -39,4 +39,8 @@ clear(Registry, Id) ->
 -spec subtree(atom(), term(), pos_integer()) -> [{pos_integer(), list()}].
 subtree(Registry, Id, Node) ->
     Below = fun(Bit) -> subtree(Registry, Id, 2 * Node + Bit) end,
-    [Each || {ok, Stored} <- [holt_meta:get(Registry, ?KEY(Id, Node))], Each <- [{Node, Stored} | Below(0) ++ Below(1)]].
+    [
+        Each
+     || {ok, Stored} <- [holt_meta:get(Registry, ?KEY(Id, Node))],
+        Each <- [{Node, Stored} | Below(0) ++ Below(1)]
+    ].

@@ -55,9 +55,12 @@ hand_off(Name, Id, State) ->
             Sources = [M || {_, Node} = M <- holt_placement:takers(Name), Node =:= node(Pid)],
             #{handoff_bytes_max := Max} = holt_children:config(Name),
             case {term_to_binary(State), home(Name, Id, Child, Sources)} of
-                {Bytes, _} when byte_size(Bytes) > Max -> {error, {too_large, byte_size(Bytes), Max}};
-                {Bytes, {ok, Member}} -> hand_off(Name, Id, Pid, {move, Member, Bytes});
-                _ -> {error, no_node_available}
+                {Bytes, _} when byte_size(Bytes) > Max ->
+                    {error, {too_large, byte_size(Bytes), Max}};
+                {Bytes, {ok, Member}} ->
+                    hand_off(Name, Id, Pid, {move, Member, Bytes});
+                _ ->
+                    {error, no_node_available}
             end;
         (_State, _Child) ->
             {error, not_running}
@@ -116,7 +119,8 @@ arrival(Name, Id) ->
                 _ when is_pid(State) -> {ok, State};
                 #{state := Now, reason := Reason} when Now =/= running ->
                     {error, {start_failed, Reason}};
-                _ -> again
+                _ ->
+                    again
             end
     end.
 

@@ -4,8 +4,8 @@
 %%
 %% The child's id is its name.  Only its keeper registers that name, with its own pid as the value,
 %% after each start; so the name cannot disagree with the record.  The record lists the child's
-%% first groups and {@link holt_memberships} the rest.  The keeper joins them before the name becomes
-%% visible.
+%% first groups and {@link holt_memberships} the rest.  The keeper joins them before the name
+%% becomes visible.
 -module(holt_named).
 
 -include("holt_if.hrl").
@@ -37,7 +37,8 @@ has_started(Applications) ->
     try
         Progress =:= started andalso
             (Applications =:= [] orelse Phase =:= stopping orelse
-                Applications -- [App || {App, _, _} <- application:which_applications(?ASK_MS)] =:= [])
+                Applications -- [App || {App, _, _} <- application:which_applications(?ASK_MS)] =:=
+                    [])
     catch
         exit:_ -> true
     end.
@@ -96,7 +97,11 @@ attach(Id, Pid, Child, #{names := #{registry := Registry, groups := Scope}}) ->
     case holt_nif:claim(Registry, Id, term_to_binary(self()), Pid, new) of
         %% The keeper is about to get the exit signal of a process that is dead already.
         {_, Reason} when Reason =/= not_alive -> refused(Registry, Id, Reason);
-        _ -> {ok, lists:foldl(fun(Join, Acc) -> with_group(Registry, Id, Join, Acc) end, Child, Joined)}
+        _ ->
+            {ok,
+                lists:foldl(
+                    fun(Join, Acc) -> with_group(Registry, Id, Join, Acc) end, Child, Joined
+                )}
     end.
 
 -spec refused(atom(), term(), Reason :: term()) -> {error, term()}.
@@ -182,7 +187,9 @@ repair_groups(_Id, _Pid, _Child, _Config) ->
 -spec for_target(Id :: term(), To :: term(), Child, holt_children:config()) -> Child when
     Child :: holt_child:child().
 for_target(Id, {_, _} = To, #{more_groups := _} = Child, #{name := Name, names := Names}) ->
-    Whole = (maps:remove(more_groups, Child))#{groups => all_groups(map_get(registry, Names), Id, Child)},
+    Whole = (maps:remove(more_groups, Child))#{
+        groups => all_groups(map_get(registry, Names), Id, Child)
+    },
     ?IF(holt_readiness:is_current(Name, To), Child, Whole);
 for_target(_Id, _To, Child, _Config) ->
     Child.

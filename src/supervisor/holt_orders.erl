@@ -105,7 +105,10 @@ existing({Pid, _}, _Name, _Id, _Child) when is_pid(Pid) ->
 existing({_, #{start := Stored}}, Name, Id, #{start := Start} = Child) ->
     case Stored =/= Start andalso give(Name, Id, info) of
         #{reason := no_node_available, replaceable := true} ->
-            hd([Started || {ok, _} = Started <- [replace(Name, Id, Child)]] ++ [{error, already_present}]);
+            hd(
+                [Started || {ok, _} = Started <- [replace(Name, Id, Child)]] ++
+                    [{error, already_present}]
+            );
         _ ->
             {error, already_present}
     end.
@@ -143,9 +146,12 @@ start_at(Member, Name, Id, Child, Tried, Try) ->
         Answer ->
             Skip = [Member | Tried],
             case is_unable(Name, Answer) andalso holt_distribution:choose(Name, Id, Child, Skip) of
-                {ok, Other} -> start_at(Other, Name, Id, Child, Skip, Try);
-                _ when Answer =:= {error, not_ready} -> start(Name, Id, maps:remove(needs, Child), [], Try);
-                _ -> Answer
+                {ok, Other} ->
+                    start_at(Other, Name, Id, Child#{displaced => true}, Skip, Try);
+                _ when Answer =:= {error, not_ready} ->
+                    start(Name, Id, maps:remove(needs, Child), [], Try);
+                _ ->
+                    Answer
             end
     end.
 

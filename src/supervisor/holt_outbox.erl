@@ -45,7 +45,9 @@ send(Target, Message) ->
             _ = put(?QUEUED, true),
             Bytes = erlang:external_size(Message) + 100,
             %% A message that finds no room in time stays in the queue.
-            _ = gen_server:receive_response(gen_server:send_request(?MODULE, {Target, Message, Bytes}), ?ROOM_MS),
+            _ = gen_server:receive_response(
+                gen_server:send_request(?MODULE, {Target, Message, Bytes}), ?ROOM_MS
+            ),
             ok
     end.
 
@@ -58,8 +60,15 @@ is_clear(Target) ->
 %% @doc Waits a moment for the messages to the children of a supervisor that stops.
 -spec flush(Supervisor :: atom()) -> ok.
 flush(Name) ->
-    Queued = fun() -> [T || ets:whereis(?MODULE) =/= undefined, {T} <- ets:tab2list(?MODULE), element(2, T) =:= Name] end,
-    holt_deadline:poll(fun() -> ?IF(Queued() =:= [], ok, again) end, holt_deadline:new(?ROOM_MS), ok).
+    Queued = fun() ->
+        [
+            T
+         || ets:whereis(?MODULE) =/= undefined, {T} <- ets:tab2list(?MODULE), element(2, T) =:= Name
+        ]
+    end,
+    holt_deadline:poll(
+        fun() -> ?IF(Queued() =:= [], ok, again) end, holt_deadline:new(?ROOM_MS), ok
+    ).
 
 %% Returns the entries that were not sent.
 -spec deliver(holt_call:target(), [entry()], [nosuspend]) -> [entry()].
@@ -67,7 +76,9 @@ deliver(Target, Entries, Options) ->
     case holt_call:resolve(Target) of
         Pid when is_pid(Pid) ->
             IsOpen = holt_gate:enter(Pid),
-            Send = fun({Message, _, _}) -> IsOpen andalso erlang:send(Pid, Message, Options) =:= ok end,
+            Send = fun({Message, _, _}) ->
+                IsOpen andalso erlang:send(Pid, Message, Options) =:= ok
+            end,
             Left = lists:dropwhile(Send, Entries),
             ok = holt_gate:leave(),
             Left;
@@ -90,7 +101,8 @@ handle_call({Target, Message, Bytes}, From, #data{queues = Queues, bytes = Total
     IsFull = Total > ?BYTES_MAX,
     case IsFull andalso holt_deadline:left(Since + ?ROOM_MS) =:= 0 of
         true ->
-            {reply, holt_reports:child(element(2, Target), element(4, Target), {dropped, 1}, #{}), Data};
+            {reply, holt_reports:child(element(2, Target), element(4, Target), {dropped, 1}, #{}),
+                Data};
         false ->
             _ = Queues =:= #{} andalso erlang:send_after(?PAUSE_MS, self(), deliver),
             true = ets:insert(?MODULE, {Target}),
@@ -109,7 +121,9 @@ handle_cast(_Message, Data) ->
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
 handle_info(deliver, #data{queues = Before} = Data) ->
     #data{queues = Queues} = Next = maps:fold(fun retry/3, Data, Before),
-    Age = holt_deadline:new(0) - maps:fold(fun(_, {At, _}, Newest) -> max(At, Newest) end, -1 bsl 59, Queues),
+    Age =
+        holt_deadline:new(0) -
+            maps:fold(fun(_, {At, _}, Newest) -> max(At, Newest) end, -1 bsl 59, Queues),
     Ms = ?PAUSE_MS + map_size(Queues) div 50 + min(Age div 20, 200),
     _ = Queues =:= #{} orelse erlang:send_after(Ms, self(), deliver),
     {noreply, Next};
@@ -124,7 +138,9 @@ code_change(_OldVersion, Data, _Extra) ->
 -spec retry(holt_call:target(), {integer(), [entry()]}, #data{}) -> #data{}.
 retry({named, Sup, _, Name} = Target, {Since, Entries}, #data{queues = Queues, bytes = Total}) ->
     IsDown = holt_call:resolve(Target) =:= again,
-    Unsent = ?IF(IsDown, Entries, lists:reverse(deliver(Target, lists:reverse(Entries), [nosuspend]))),
+    Unsent = ?IF(
+        IsDown, Entries, lists:reverse(deliver(Target, lists:reverse(Entries), [nosuspend]))
+    ),
     IsExpired = Unsent =/= [] andalso holt_deadline:left(Since + ?KEEP_MS) =:= 0,
     _ = IsExpired andalso holt_reports:child(Sup, Name, {dropped, length(Unsent)}, #{}),
     Left = ?IF(IsExpired, [], Unsent),

@@ -36,7 +36,9 @@ starts_here(Name, Child, Move) ->
     IsChosen = maps:get(to, Move, line) =:= {Name, node()},
     (IsChosen orelse not holt_distribution:is_module(Distribution)) andalso
         holt_keepers:fact(Config, drained) =:= none andalso not holt_child:is_packed(Child) andalso
-        lists:member(holt_readiness:own(Config, holt_readiness:need(Config, Child)), [ready, failing]).
+        lists:member(holt_readiness:own(Config, holt_readiness:need(Config, Child)), [
+            ready, failing
+        ]).
 
 %% @doc Returns the place, and the profile of the process with the state size that it allows.
 -spec place(atom(), term(), holt_lifecycle:why(), Record :: tuple() | none, Move, Profile) ->
@@ -96,7 +98,8 @@ choose(Why, #{name := Name, need := Need} = Job) ->
         {wait, _} when IsDown, (Own =:= ready orelse Own =:= failing orelse Own =:= stopped) ->
             ?IF(not holt_child:is_packed(map_get(child, Job)), here, unplaced(no_code, Job));
         {wait, _} when IsDown -> unplaced(Own, Job);
-        Place -> once_confirmed(Place, Job)
+        Place ->
+            once_confirmed(Place, Job)
     end.
 
 -spec unplaced(holt_readiness:verdict(), map()) -> place().

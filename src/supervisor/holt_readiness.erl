@@ -61,8 +61,9 @@ own(Config, {Function, Apps} = Need) ->
 -spec inspect(holt_children:config(), function_name(), [atom()]) -> ready | stopped | no_code.
 inspect(#{names := Names}, {Module, Function, Arity}, Apps) ->
     _ = code:ensure_loaded(Module),
-    IsThere = Arity =:= none orelse erlang:function_exported(Module, Function, Arity) orelse
-        erlang:is_builtin(Module, Function, Arity),
+    IsThere =
+        Arity =:= none orelse erlang:function_exported(Module, Function, Arity) orelse
+            erlang:is_builtin(Module, Function, Arity),
     case IsThere andalso (Names =:= none orelse holt_named:has_started(Apps)) of
         true -> ready;
         false when IsThere -> stopped;
@@ -127,7 +128,9 @@ failed(Name, Id, Child) ->
     Config = holt_children:config(Name),
     Key = {health, function_name(Child, Config)},
     Now = holt_deadline:new(0),
-    {Style, Failed, At, Relapses} = hd([holt_keepers:fact(Config, Key), {unknown, [], 0, 0}] -- [none]),
+    {Style, Failed, At, Relapses} = hd(
+        [holt_keepers:fact(Config, Key), {unknown, [], 0, 0}] -- [none]
+    ),
     More = length([x || Failed =/= [], Relapses < 5, Now - At >= ?FAILING_MS bsl Relapses]),
     Ids = lists:sublist([Id | Failed -- [Id]], ?FAILURES),
     holt_keepers:set_fact(Config, Key, {Style, Ids, Now, Relapses + More}).
@@ -175,7 +178,12 @@ check(Name) ->
      || {{_, Member, Need}, {Before, At}} <- holt_keepers:facts(Config, {member, '_', '_'}),
         Before =:= unknown orelse (Before =/= ready andalso At < Due)
     ],
-    _ = [receive {'DOWN', Monitor, _, _, _} -> ok end || {_, Monitor} <- Tasks],
+    _ = [
+        receive
+            {'DOWN', Monitor, _, _, _} -> ok
+        end
+     || {_, Monitor} <- Tasks
+    ],
     ok.
 
 %% @doc Asks one member now.  One without a connection will see for itself.

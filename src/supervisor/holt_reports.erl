@@ -4,6 +4,7 @@
 %% the form of OTP's supervisor reports, which tools know.
 -module(holt_reports).
 
+-include("holt_if.hrl").
 -include_lib("kernel/include/logger.hrl").
 
 -export([child/4, starting/2, started/5, failover/3, unaware/4, cannot_run/2, quorum/2, queue/2]).
@@ -38,8 +39,9 @@ child(Name, Id, What, Notes) ->
     #{debug := IsDebug, quarantine_ms := Ms} = holt_children:config(Name),
     case line(What, Ms) of
         {otp, Error, Reason} ->
-            _ = (Error =/= start_error orelse holt_log:may_say(Name, starts)) andalso
-                supervisor_report(Name, Id, Error, Reason, maps:get(pid, Notes, none));
+            _ =
+                (Error =/= start_error orelse holt_log:may_say(Name, starts)) andalso
+                    supervisor_report(Name, Id, Error, Reason, maps:get(pid, Notes, none));
         {debug, Text, Terms} ->
             _ = IsDebug andalso log_child(notice, Name, Id, Text, Terms);
         {Level, Topic, Text, Terms} ->
@@ -50,18 +52,25 @@ child(Name, Id, What, Notes) ->
     ok.
 
 -spec line(What :: term(), QuarantineMs :: timeout()) -> tuple() | none.
-line({exited, Reason}, _) -> {otp, child_terminated, Reason};
+line({exited, Reason}, _) ->
+    {otp, child_terminated, Reason};
 line({start_error, Reason}, _) when Reason =/= killed -> {otp, start_error, Reason};
-line(killed, _) -> {otp, shutdown_error, killed};
-line(ended, _) -> {debug, "has ended", []};
-line({moved, here, _}, _) -> {debug, "is stopped on this node", []};
-line({moved, To, _}, _) -> {debug, "moves to ~ts", [To]};
+line(killed, _) ->
+    {otp, shutdown_error, killed};
+line(ended, _) ->
+    {debug, "has ended", []};
+line({moved, here, _}, _) ->
+    {debug, "is stopped on this node", []};
+line({moved, To, _}, _) ->
+    {debug, "moves to ~ts", [To]};
 line(quarantined, infinity) ->
     {error, starts, "has crashed too often, and waits for restart_child/2", []};
 line(quarantined, Ms) ->
     {error, starts, "has crashed too often, and is quarantined for ~ts ms", [Ms]};
 line({name_taken, {Registry, Key, Holder}}, _) ->
-    {notice, conflicts, "waits for the name ~ts in ~ts, which is held by ~ts", [Key, Registry, Holder]};
+    {notice, conflicts, "waits for the name ~ts in ~ts, which is held by ~ts", [
+        Key, Registry, Holder
+    ]};
 line({duplicate, Other}, _) ->
     {notice, conflicts, "is dropped as a duplicate of ~ts, which has taken its name", [Other]};
 line({stays, Why}, _) when Why =/= ignored ->
@@ -78,17 +87,23 @@ line(_What, _) ->
     none.
 
 -spec events(What :: term(), Notes :: map()) -> [{[atom()], map(), map()}].
-events({exited, Reason}, _) -> [{[crash], #{count => 1}, #{reason => Reason}}];
-events(quarantined, _) -> [{[quarantine], #{count => 1}, #{}}];
-events(ended, _) -> [{[stop], #{count => 1}, #{}}];
-events({moves, To}, _) -> [{[move, start], #{system_time => erlang:system_time()}, #{to => node_of(To)}}];
-events(called_off, Notes) -> [{[move, exception], since(Notes), #{kind => exit, reason => called_off}}];
+events({exited, Reason}, _) ->
+    [{[crash], #{count => 1}, #{reason => Reason}}];
+events(quarantined, _) ->
+    [{[quarantine], #{count => 1}, #{}}];
+events(ended, _) ->
+    [{[stop], #{count => 1}, #{}}];
+events({moves, To}, _) ->
+    [{[move, start], #{system_time => erlang:system_time()}, #{to => node_of(To)}}];
+events(called_off, Notes) ->
+    [{[move, exception], since(Notes), #{kind => exit, reason => called_off}}];
 events({moved, To, Move}, Notes) ->
     Bytes = byte_size(maps:get(state, Move, <<>>)),
     [{[move, stop], (since(Notes))#{state_bytes => Bytes}, #{to => node_of(To)}}];
 events({Lost, Why}, _) when Lost =:= lost; Lost =:= stops, Why =/= ignored ->
     [{[state_lost], #{count => 1}, #{reason => Why}}];
-events(_What, _) -> [].
+events(_What, _) ->
+    [].
 
 -spec since(#{began := integer(), _ => _}) -> #{duration := integer()}.
 since(#{began := Began}) -> #{duration => erlang:monotonic_time() - Began}.
@@ -110,14 +125,17 @@ started(#{name := Name, debug := IsDebug}, Id, Child, {started, Started, _}, Beg
     Pid = element(2, Started),
     ok = emit(Name, [holt, child, start, stop], since(#{began => Began}), #{id => Id, pid => Pid}),
     _ = IsDebug andalso log_child(notice, Name, Id, "runs as ~ts", [Pid]),
-    _ = logger:allow(info, ?MODULE) andalso
-        ?LOG_INFO(
-            #{
-                label => {supervisor, progress},
-                report => [{supervisor, {local, Name}}, {started, holt_child:reported(Id, Pid, Child)}]
-            },
-            ?META([otp, sasl, holt], "PROGRESS REPORT", info_report, progress, Name)
-        ),
+    _ =
+        logger:allow(info, ?MODULE) andalso
+            ?LOG_INFO(
+                #{
+                    label => {supervisor, progress},
+                    report => [
+                        {supervisor, {local, Name}}, {started, holt_child:reported(Id, Pid, Child)}
+                    ]
+                },
+                ?META([otp, sasl, holt], "PROGRESS REPORT", info_report, progress, Name)
+            ),
     ok;
 started(#{name := Name}, Id, _Child, Failed, Began) ->
     Metadata = #{id => Id, kind => error, reason => Failed},
@@ -163,7 +181,9 @@ supervisor_report(Name, Id, Error, Reason, Pid) ->
     Shown = hd([Pid, undefined] -- [none]),
     Known = [holt_child:reported(Id, Shown, Child) || {_, _, Child} <- [holt_child:read(Name, Id)]],
     Offender = hd(Known ++ [[{pid, Shown}, {id, Id}]]),
-    Report = [{supervisor, {local, Name}}, {errorContext, Error}, {reason, Reason}, {offender, Offender}],
+    Report = [
+        {supervisor, {local, Name}}, {errorContext, Error}, {reason, Reason}, {offender, Offender}
+    ],
     ?LOG_ERROR(
         #{label => {supervisor, Error}, report => Report},
         ?META([holt], "SUPERVISOR REPORT", error_report, supervisor_report, Name)
@@ -188,7 +208,10 @@ log(Level, Name, Text, Terms) ->
 -spec emit(atom(), holt_handlers:event(), Measurements :: map(), Metadata :: map()) -> ok.
 emit(Name, Event, Measurements, Metadata) ->
     #{counters := Counters} = holt_children:config(Name),
-    _ = [counters:add(Counters, Index, 1) || {Index, _, Counted, _} <- ?COUNTERS, Counted =:= Event],
+    _ = [
+        counters:add(Counters, Index, 1)
+     || {Index, _, Counted, _} <- ?COUNTERS, Counted =:= Event
+    ],
     holt_bell:tell(Name, Event, Measurements, Metadata).
 
 -spec new_counters() -> counters:counters_ref().
@@ -200,7 +223,8 @@ metrics() ->
     [{Metric, counter, children, Help} || {_, Metric, _, Help} <- ?COUNTERS] ++
         [
             {children_queued, gauge, children, <<"Starts and moves queued or under way">>},
-            {children_waiting, gauge, children, <<"Starts and moves that wait for a ready member">>},
+            {children_waiting, gauge, children,
+                <<"Starts and moves that wait for a ready member">>},
             {has_quorum, gauge, boolean, <<"1 if enough members are present to run children">>}
         ].
 
@@ -208,7 +232,9 @@ metrics() ->
 samples(Name) ->
     case {holt_nif:children_quorate(Name), holt_children:find_config(Name)} of
         {HasQuorum, {ok, #{counters := Counters} = Config}} when is_boolean(HasQuorum) ->
-            Jobs = fun(Key) -> lists:sum([N || #{Key := N} <- [holt_keepers:fact(Config, queue)]]) end,
+            Jobs = fun(Key) ->
+                lists:sum([N || #{Key := N} <- [holt_keepers:fact(Config, queue)]])
+            end,
             [{Metric, none, counters:get(Counters, Index)} || {Index, Metric, _, _} <- ?COUNTERS] ++
                 [
                     {children_queued, none, Jobs(queued) + Jobs(active)},

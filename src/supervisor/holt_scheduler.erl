@@ -30,9 +30,24 @@
 
 %% Where code is loaded at its first call, the first children that come would be down for so long.
 -define(MODULES, [
-    holt_causal, holt_child, holt_deadline, holt_dispute, holt_handoff, holt_keeper, holt_lanes,
-    holt_keeper_record, holt_keeper_start, holt_lifecycle, holt_lineage, holt_named, holt_placement,
-    holt_readiness, holt_reports, holt_restarts, holt_transfer, holt_value
+    holt_causal,
+    holt_child,
+    holt_deadline,
+    holt_dispute,
+    holt_handoff,
+    holt_keeper,
+    holt_lanes,
+    holt_keeper_record,
+    holt_keeper_start,
+    holt_lifecycle,
+    holt_lineage,
+    holt_named,
+    holt_placement,
+    holt_readiness,
+    holt_reports,
+    holt_restarts,
+    holt_transfer,
+    holt_value
 ]).
 
 -type mode() :: none | drain | sigterm | evacuate | stop | rush | abandon.
@@ -146,8 +161,10 @@ wind_down(#data{name = Name, mode = Mode} = Data) ->
     case holt_keepers:has_any(Name) orelse (Mode =/= abandon andalso is_busy(Data)) of
         true ->
             receive
-                {'$gen_call', From, Request} -> wind_down(element(2, handle_call(Request, From, Data)));
-                Message -> wind_down(proceed(handle(Message, Data)))
+                {'$gen_call', From, Request} ->
+                    wind_down(element(2, handle_call(Request, From, Data)));
+                Message ->
+                    wind_down(proceed(handle(Message, Data)))
             end;
         false ->
             ok
@@ -189,7 +206,9 @@ handle({'EXIT', Keeper, Reason}, #data{name = Name} = Data) when Reason =/= shut
     ok = holt_keepers:bury(Name, Keeper, fun() -> ok end),
     Data;
 handle({gone, Id}, #data{name = Name} = Data) ->
-    Freed = lists:foldl(fun(Kind, Acc) -> done({Kind, Id}, ok, Acc) end, Data, [start, move, conflict]),
+    Freed = lists:foldl(fun(Kind, Acc) -> done({Kind, Id}, ok, Acc) end, Data, [
+        start, move, conflict
+    ]),
     %% The order to move it may have gone with its keeper.
     _ = holt_attributes:takes_children(Name) orelse holt_nif:children_attend(Name),
     take(look(Id, handle(wake, Freed)));
@@ -198,7 +217,8 @@ handle({offer, Id, {{{_, _, _}, Apps} = Need, Accepted}, {{_, _}, Keeper, _} = F
 ->
     offered(Id, {Need, Accepted, From}, Data);
 handle({withdraw, Id, Ref}, #data{lanes = Lanes} = Data) ->
-    IsThat = [] =/= [Of || {_, {_, _, {_, _, Of}}} <- [holt_lanes:find({offer, Id}, Lanes)], Of =:= Ref],
+    IsThat =
+        [] =/= [Of || {_, {_, _, {_, _, Of}}} <- [holt_lanes:find({offer, Id}, Lanes)], Of =:= Ref],
     ?IF(IsThat, release(Id, Data), Data);
 handle({{source, Id}, Monitor, process, _, Reason}, #data{sources = Sources} = Data) ->
     %% A source that has given the child away leaves the slot to the start.
@@ -277,7 +297,9 @@ look(Id, #data{name = Name, lanes = Lanes, sources = Sources} = Data) ->
         {error, {active, _}} ->
             _ = [demonitor(Monitor, [flush]) || #{Id := Monitor} <- [Sources]],
             Promoted = holt_lanes:promote(Id, now_ms(), done({start, Id}, ok, Lanes, now_ms())),
-            admit({{start, Id}, start}, Data#data{lanes = Promoted, sources = maps:remove(Id, Sources)});
+            admit({{start, Id}, start}, Data#data{
+                lanes = Promoted, sources = maps:remove(Id, Sources)
+            });
         {error, _} ->
             add({start, Id}, start, now, Data)
     end.
@@ -293,8 +315,13 @@ note_members(#data{name = Name, members = Before, has_quorum = HadQuorum} = Data
             Data#data{has_quorum = HasQuorum};
         _ ->
             IsDrained = not holt_attributes:takes_children(Name),
-            ok = holt_keepers:set_fact(holt_children:config(Name), drained, ?IF(IsDrained, true, none)),
-            _ = [Pid ! members || Pid <- [whereis(holt_atom:derive("holt.", Name, ".static"))], is_pid(Pid)],
+            ok = holt_keepers:set_fact(
+                holt_children:config(Name), drained, ?IF(IsDrained, true, none)
+            ),
+            _ = [
+                Pid ! members
+             || Pid <- [whereis(holt_atom:derive("holt.", Name, ".static"))], is_pid(Pid)
+            ],
             Lost = [Member || {Member, _, _} <- Before, not lists:keymember(Member, 1, Members)],
             ok = holt_readiness:reset(Name, Lost),
             Noted = handle(wake, Data#data{members = Members, has_quorum = HasQuorum}),
@@ -308,10 +335,17 @@ note_members(#data{name = Name, members = Before, has_quorum = HadQuorum} = Data
 -spec add(holt_lanes:key(), holt_lifecycle:why(), Due :: now | integer(), #data{}) -> #data{}.
 add({Kind, Id} = Key, Why, Due, #data{name = Name, lanes = Lanes} = Data) ->
     Record = holt_child:read(Name, Id),
-    Functions = [holt_readiness:function_name(C, holt_children:config(Name)) || {_, _, C} <- [Record]],
+    Functions = [
+        holt_readiness:function_name(C, holt_children:config(Name))
+     || {_, _, C} <- [Record]
+    ],
     case Kind =/= start orelse [here || {here, _, _} <- [Record]] =/= [] of
-        true -> Data#data{lanes = holt_lanes:add(Key, {Kind, hd(Functions ++ [none])}, Why, Due, Lanes)};
-        false -> Data
+        true ->
+            Data#data{
+                lanes = holt_lanes:add(Key, {Kind, hd(Functions ++ [none])}, Why, Due, Lanes)
+            };
+        false ->
+            Data
     end.
 
 -spec done(holt_lanes:key(), holt_lanes:outcome(), #data{}) -> #data{}.
@@ -406,7 +440,10 @@ release(Id, #data{lanes = Lanes, sources = Sources} = Data) ->
 -spec tick(#data{}) -> #data{}.
 tick(#data{name = Name, lanes = Lanes, mode = Mode} = Data) ->
     IsLeaving = Mode =/= none orelse not holt_attributes:takes_children(Name),
-    _ = [holt_keepers:hurry(Name, Id, Keeper) || IsLeaving, {Id, Keeper} <- holt_keepers:starting(Name)],
+    _ = [
+        holt_keepers:hurry(Name, Id, Keeper)
+     || IsLeaving, {Id, Keeper} <- holt_keepers:starting(Name)
+    ],
     IsSerial = fun({Kind, Id}) -> Kind =:= start andalso holt_keepers:is_in_call(Name, Id) end,
     Ticked = Data#data{lanes = holt_lanes:tick(now_ms(), IsSerial, Lanes)},
     Counts = holt_lanes:counts(Ticked#data.lanes),

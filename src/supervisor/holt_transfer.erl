@@ -136,7 +136,8 @@ sweep(Name) ->
     _ = [
         ets:delete(Table, Key)
      || {Id, Token} = Key <- ets:select(Table, Old),
-        [] =:= [T || {_, {moving, #{held := {T, _}}}, _} <- [holt_child:read(Name, Id)], T =:= Token]
+        [] =:=
+            [T || {_, {moving, #{held := {T, _}}}, _} <- [holt_child:read(Name, Id)], T =:= Token]
     ],
     ets:info(Table, size) > 0.
 

@@ -22,7 +22,10 @@ defmodule Holt.CombinationTest do
 
     plans = Enum.map(first..(first + count - 1), &Population.draw/1)
     by_event = plans |> Enum.group_by(& &1.event) |> Map.values()
-    rounds = by_event |> Enum.flat_map(&Enum.chunk_every(&1, @together)) |> Enum.sort_by(&hd(&1).seed)
+
+    rounds =
+      by_event |> Enum.flat_map(&Enum.chunk_every(&1, @together)) |> Enum.sort_by(&hd(&1).seed)
+
     quiet = [~c"-kernel", ~c"logger_level", ~c"critical"]
     cluster = Lab.cluster(3, children: Lab.tree(), args: quiet)
     Enum.reduce(rounds, cluster.nodes, &play(&1, cluster, &2))
@@ -34,7 +37,10 @@ defmodule Holt.CombinationTest do
     Enum.each(nodes, &load(&1, plans))
     for plan <- plans, do: assert(Enum.all?(each(front, :start, plan), &match?({:ok, _}, &1)))
     before = at_rest(nodes, plans)
-    clients = for plan <- plans, do: Lab.client(front, Population.keys(plan), {Population, :work, [plan]})
+
+    clients =
+      for plan <- plans, do: Lab.client(front, Population.keys(plan), {Population, :work, [plan]})
+
     disturb = fn -> for plan <- plans, do: Test.call(front, Population, :disturb, [plan]) end
     {left, more} = happen(event, nodes, cluster, plans, disturb)
     at_rest(left, plans)
@@ -56,7 +62,11 @@ defmodule Holt.CombinationTest do
   # A child may be moving while it is looked up.
   defp stop(front, plan) do
     each(front, :stop, plan)
-    Enum.all?(Test.call(front, Population, :find, [plan]), &(elem(&1, 1) in [nil, :none, :undefined]))
+
+    Enum.all?(
+      Test.call(front, Population, :find, [plan]),
+      &(elem(&1, 1) in [nil, :none, :undefined])
+    )
   end
 
   defp check(plan, keys, results, before, now, [front | _] = nodes) do
@@ -140,7 +150,12 @@ defmodule Holt.CombinationTest do
 
   # The other events add a node.
   defp happen(event, nodes, cluster, plans, disturb) do
-    new = Test.add_node(cluster, connect: false, children: if(event == :slow_boot, do: [], else: Lab.tree()))
+    new =
+      Test.add_node(cluster,
+        connect: false,
+        children: if(event == :slow_boot, do: [], else: Lab.tree())
+      )
+
     if event != :new_code, do: load(new, plans)
     Lab.set(new, :broken, event == :broken_node)
     disturb.()
@@ -159,7 +174,9 @@ defmodule Holt.CombinationTest do
     for plan <- plans, Population.aware?(plan), Population.handoff?(plan) do
       Lab.await(fn ->
         {:ok, steps} = Test.call(front, Holt.Supervisor, :rebalance, [plan.instance, :plan])
-        with [] <- Enum.filter(steps, &match?({{seed, _}, _, _} when seed == plan.seed, &1)), do: true
+
+        with [] <- Enum.filter(steps, &match?({{seed, _}, _, _} when seed == plan.seed, &1)),
+             do: true
       end)
     end
   end

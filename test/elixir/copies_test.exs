@@ -9,7 +9,12 @@ defmodule Holt.CopiesTest do
   test "a loser that unregisters in terminate/2 leaves the winner's name alone" do
     %{nodes: [a, b] = nodes} = Lab.cluster(2, children: Lab.tree())
     Lab.ready(nodes, Lab.instances())
-    for k <- 1..20, do: Lab.register(a, [k], {Lab.Worker, :start_link}, in_terminate: {Holt, :unregister_name, [k]})
+
+    for k <- 1..20,
+        do:
+          Lab.register(a, [k], {Lab.Worker, :start_link},
+            in_terminate: {Holt, :unregister_name, [k]}
+          )
 
     for k <- 21..40 do
       options = [key: k, name: via(k), in_terminate: {Holt.Registry, :unregister, [Lab.Names, k]}]
@@ -48,7 +53,11 @@ defmodule Holt.CopiesTest do
 
     Lab.await(fn ->
       assert Lab.alive(nodes) == []
-      Enum.all?(nodes, &(Test.call(&1, Holt.DynamicSupervisor, :which_children, [Lab.Dynamic]) == []))
+
+      Enum.all?(
+        nodes,
+        &(Test.call(&1, Holt.DynamicSupervisor, :which_children, [Lab.Dynamic]) == [])
+      )
     end)
   end
 
@@ -58,7 +67,8 @@ defmodule Holt.CopiesTest do
     Lab.ready(nodes, [Lab.Names])
     :ok = Test.partition([a], [b])
 
-    for node <- nodes, k <- 1..30,
+    for node <- nodes,
+        k <- 1..30,
         do: {:ok, _} = Test.call(node, GenServer, :start, [Lab.Worker, [key: k], [name: via(k)]])
 
     :ok = Test.heal()
@@ -66,7 +76,9 @@ defmodule Holt.CopiesTest do
     :ok = Test.await_in_sync(Lab.Names, 30_000)
     pids = for {_, pid} <- Enum.sort(Lab.alive(nodes)), do: pid
     assert length(pids) == 30
-    for node <- nodes, do: assert(Lab.all(node, {GenServer, :whereis}, Enum.map(1..30, &[via(&1)])) == pids)
+
+    for node <- nodes,
+        do: assert(Lab.all(node, {GenServer, :whereis}, Enum.map(1..30, &[via(&1)])) == pids)
   end
 
   test "all callers get the pid of a process whose init takes over ten seconds" do

@@ -30,7 +30,10 @@ defmodule Holt.DeploysTest do
 
   test "a first start and a retried one wait for a map that has just started" do
     map = Holt.Crdt.child_spec(name: Lab.Saved)
-    %{nodes: [a]} = cluster = Lab.cluster(1, children: [map], args: @quiet, default: [distribution: :local])
+
+    %{nodes: [a]} =
+      cluster = Lab.cluster(1, children: [map], args: @quiet, default: [distribution: :local])
+
     Test.call(a, Lab, :fill, [Lab.Saved, 100_000])
     :ok = Test.call(a, Holt.Crdt, :put, [Lab.Saved, :version, 2])
     b = Test.add_node(cluster, children: [])
@@ -78,7 +81,10 @@ defmodule Holt.DeploysTest do
     Lab.set(a, :secret, true)
     book = Lab.book(a)
     keys = Enum.to_list(1..90)
-    before = Lab.register(a, keys, {Lab.Worker, :start_link}, in_init: {Lab, :needs, [:secret, book]})
+
+    before =
+      Lab.register(a, keys, {Lab.Worker, :start_link}, in_init: {Lab, :needs, [:secret, book]})
+
     Lab.tally(a, keys, {:add, :before})
     b = Test.add_node(cluster, args: @quiet)
     Lab.await(fn -> Enum.count(Lab.notes(book), &(&1 == a)) == 91 end)
@@ -134,7 +140,9 @@ defmodule Holt.DeploysTest do
     assert {:ok, _} = find.([:cart, :cart, :start_link, [[key: :cart], :tenant]])
     assert Lab.tally(new, [1, :cart], :ops) == %{%{before: 1} => 2}
     assert Test.call(new, Holt, :unregister_name, [2]) == :ok
-    assert %{specs: 500, active: 2} = Test.call(new, Holt.Supervisor, :count_children, [:holt_default])
+
+    assert %{specs: 500, active: 2} =
+             Test.call(new, Holt.Supervisor, :count_children, [:holt_default])
   end
 
   test "static children follow the release, forward and back" do
@@ -171,7 +179,10 @@ defmodule Holt.DeploysTest do
   end
 
   defp await_keys(nodes, keys),
-    do: Lab.await(fn -> with ^keys <- Enum.sort(Enum.map(Lab.alive(nodes), &elem(&1, 0))), do: true end)
+    do:
+      Lab.await(fn ->
+        with ^keys <- Enum.sort(Enum.map(Lab.alive(nodes), &elem(&1, 0))), do: true
+      end)
 
   defp plan(node), do: elem(Test.call(node, Holt, :rebalance, [:plan]), 1)
 end

@@ -23,6 +23,7 @@ defmodule Holt.MovesTest do
     Lab.register(a, keys)
     Lab.once(nodes, keys)
     :ok = Test.partition([a, b], [c])
+
     for {side, op} <- [{[a, b], :majority}, {[c], :minority}] do
       Lab.once(side, keys)
       assert Lab.tally(hd(side), keys, {:add, op}) == %{ok: 6000}
@@ -94,7 +95,10 @@ defmodule Holt.MovesTest do
     Lab.ready(nodes, [Lab.Own])
     Lab.all(a, {Lab.Own, :register_name}, for(k <- 1..30, do: [k, Lab.Worker, :start_link, [[]]]))
     requests = for key <- 1..30, how <- [:sleep, :defer], do: {key, {how, 50}}
-    clients = for {key, request} <- requests, do: Lab.client(a, [key], {Lab, :call, [Lab.Own, request]})
+
+    clients =
+      for {key, request} <- requests, do: Lab.client(a, [key], {Lab, :call, [Lab.Own, request]})
+
     for node <- old, do: :ok = Test.shutdown(node)
     assert Enum.uniq(for c <- clients, {_, _, result} <- Lab.results(c), do: result) == [:ok]
   end
@@ -118,7 +122,10 @@ defmodule Holt.MovesTest do
     %{nodes: [a]} = cluster = Lab.cluster(1, default: [handoff_ms: 400])
     answers = [nil, :and_stop, {:after, 900}, {:deferred, 900}]
     keys = for answer <- answers, n <- 1..12, do: {answer, n}
-    for {answer, _} = key <- keys, do: Lab.register(a, [key], {Lab.Worker, :start_link}, answer: answer)
+
+    for {answer, _} = key <- keys,
+        do: Lab.register(a, [key], {Lab.Worker, :start_link}, answer: answer)
+
     Lab.tally(a, keys, {:add, :before})
     for n <- 1..12, do: Test.call(a, Holt, :cast, [{nil, n}, {:sleep, 2500}])
     nodes = Lab.ready([a, Test.add_node(cluster)])
@@ -146,7 +153,11 @@ defmodule Holt.MovesTest do
     end)
 
     now = Lab.once(nodes, Map.keys(before) ++ Map.keys(free))
-    assert for({{start, _} = key, pid} <- before, now[key] != pid, do: start) == [{Lab.Unaware, :start_link}]
+
+    assert for({{start, _} = key, pid} <- before, now[key] != pid, do: start) == [
+             {Lab.Unaware, :start_link}
+           ]
+
     assert Lab.logs(book, "terminating") == [a]
   end
 

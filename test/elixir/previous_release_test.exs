@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.PreviousReleaseTest do
-  @moduledoc "Rolling deploys between release 0.2.0, which tools/build-released builds, and this one."
+  @moduledoc "Rolling deploys from release 0.2.0, which tools/build-released builds, and back."
   use ExUnit.Case
   alias Holt.Test
 
@@ -17,7 +17,11 @@ defmodule Holt.PreviousReleaseTest do
     start = &{Lab.Worker, :start_link, [[key: &1]]}
     Lab.all(front, {:holt, :register}, for(k <- keys, do: [k, start.(k), []]))
     specs = for k <- keys, do: [Lab.Unique, %{id: k, start: start.({:child, k})}]
-    children = for {:ok, pid} <- Lab.all(front, {:holt_supervisor, :start_child}, specs), do: [pid, {:add, 0}]
+
+    children =
+      for {:ok, pid} <- Lab.all(front, {:holt_supervisor, :start_child}, specs),
+          do: [pid, {:add, 0}]
+
     Lab.all(front, {GenServer, :call}, children)
     feed = Test.call(front, :holt, :whereis_name, [1])
     Lab.all(front, {:holt, :join}, for(group <- 1..50, do: [group, feed]))
@@ -31,12 +35,24 @@ defmodule Holt.PreviousReleaseTest do
       :ok = Test.shutdown(oldest)
       left = [caller | rest] ++ [new]
       results = Lab.results(client)
-      states = Map.new(Enum.zip(keys, Lab.all(new, {:holt, :call}, for(k <- keys, do: [k, :ops, 60_000]))))
-      assert for({key, op, result} <- results, {result, states[key][op]} != {:ok, 1}, do: {step, key, result}) == []
+
+      states =
+        Map.new(Enum.zip(keys, Lab.all(new, {:holt, :call}, for(k <- keys, do: [k, :ops, 60_000]))))
+
+      assert for(
+               {key, op, result} <- results,
+               {result, states[key][op]} != {:ok, 1},
+               do: {step, key, result}
+             ) == []
+
       Lab.await(fn -> length(Lab.alive(left)) == 400 end)
       pids = for {{:child, _}, pid} <- Lab.alive(left), do: [pid, :ops]
       Lab.await(fn -> Enum.uniq(Lab.all(new, {GenServer, :call}, pids)) == [%{0 => 1}] end)
-      Lab.await(fn -> length(Enum.concat(Lab.all(new, {:holt, :members}, Enum.map(1..50, &[&1])))) == 50 end)
+
+      Lab.await(fn ->
+        length(Enum.concat(Lab.all(new, {:holt, :members}, Enum.map(1..50, &[&1])))) == 50
+      end)
+
       left
     end)
   end

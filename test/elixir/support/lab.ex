@@ -88,7 +88,7 @@ defmodule Lab do
   end
 
   @doc "Waits until the function returns true. Any other result is shown after the deadline."
-  def await(fun, ms \\ 90_000), do: await_until(fun, System.monotonic_time(:millisecond) + ms, 10)
+  def await(fun, ms \\ 60_000), do: await_until(fun, System.monotonic_time(:millisecond) + ms, 10)
 
   defp await_until(fun, deadline, pause) do
     with last when last != true <- fun.() do
@@ -112,7 +112,7 @@ defmodule Lab do
   def loop(keys, {m, f, a} = mfa, results) do
     results =
       Enum.reduce(keys, results, fn key, results ->
-        op = System.unique_integer([:positive])
+        op = System.unique_integer([:positive, :monotonic]) + :erlang.phash2(node()) * 10 ** 9
         [{key, op, attempt(m, f, [key, op | a])} | results]
       end)
 
@@ -135,7 +135,10 @@ defmodule Lab do
   def call(key, op, instance), do: Holt.Names.call(instance, key, {:add, op}, 60_000)
   def call(key, _op, instance, request), do: Holt.Names.call(instance, key, request, 60_000)
   def call_default(key, op), do: :holt.call(key, {:add, op}, 60_000)
-  def cast_and_read(key, op), do: Holt.cast(key, {:add, op}) && Holt.call(key, :ops, 60_000)[op] && :ok
+
+  def cast_and_read(key, op),
+    do: Holt.cast(key, {:add, op}) && Holt.call(key, :ops, 60_000)[op] && :ok
+
   def cast(key, op, instance), do: Holt.Names.cast(instance, key, {:add, op})
 
   @doc "A process that keeps the messages which it is sent."
@@ -145,6 +148,7 @@ defmodule Lab do
   @doc "Sends a node's warnings and errors to a book, instead of the console."
   def record_logs(node, book) do
     Test.call(node, :logger, :remove_handler, [:default])
+    :ok = Test.call(node, :logger, :set_primary_config, [:level, :warning])
     :ok = Test.call(node, :logger, :add_handler, [:lab, Lab, %{level: :warning, config: book}])
   end
 

@@ -81,11 +81,20 @@ defmodule Lab.Population do
   @doc "One request of a client. Every second operation of a named counter is a cast."
   def work(key, op, plan) do
     cond do
-      counts?(plan) and named?(plan) and rem(op, 2) == 0 -> {:cast, Lab.cast(key, op, plan.instance)}
-      counts?(plan) -> call(key, {:add, op}, plan)
-      plan.worker == :agent -> call(key, {:get, {Map, :get, [:open]}}, plan) && :ok
-      plan.worker == :supervisor -> call(key, :count_children, plan) && :ok
-      plan.worker == :task -> :ok
+      counts?(plan) and named?(plan) and rem(op, 2) == 0 ->
+        {:cast, Lab.cast(key, op, plan.instance)}
+
+      counts?(plan) ->
+        call(key, {:add, op}, plan)
+
+      plan.worker == :agent ->
+        call(key, {:get, {Map, :get, [:open]}}, plan) && :ok
+
+      plan.worker == :supervisor ->
+        call(key, :count_children, plan) && :ok
+
+      plan.worker == :task ->
+        :ok
     end
   end
 

@@ -107,7 +107,8 @@ defmodule Lab.Loser do
   @moduledoc "The same server, which stops when it loses its name."
   use GenServer
 
-  def stop_and_raise(_registry, _key, _older, {newer, _, _}), do: GenServer.stop(newer) && raise("log")
+  def stop_and_raise(_registry, _key, _older, {newer, _, _}),
+    do: GenServer.stop(newer) && raise("log")
 
   @impl true
   defdelegate init(options), to: Lab.Worker

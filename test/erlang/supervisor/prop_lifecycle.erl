@@ -44,7 +44,11 @@ live() ->
     ),
     IsAlive = is_pid(holt_lifecycle:pid(Life)),
     World = #world{life = Life, is_alive = IsAlive, jobs = [{start, start} || not IsAlive]},
-    Played = lists:foldl(fun(_, Acc) -> play(outside(Acc) ++ owed(Acc) ++ owed(Acc), Acc) end, World, lists:seq(1, 40)),
+    Played = lists:foldl(
+        fun(_, Acc) -> play(outside(Acc) ++ owed(Acc) ++ owed(Acc), Acc) end,
+        World,
+        lists:seq(1, 40)
+    ),
     is_at_rest(wind_down(Played, 60)).
 
 %% With nothing new from outside, the work under way ends.
@@ -71,7 +75,8 @@ outside(#world{slots = Slots, jobs = Jobs, is_alive = IsAlive}) ->
     Core = [{move, pick([balance, balance, drain, sigterm, stop])}],
     Exit = #{now => 0, node => pick([running, running, booting, stopping]), on_handoff => false},
     Rare = [
-        {request, From, pick([stop, release, restart, replace, {move, ?MEMBER, pick([ask, <<1>>])}])},
+        {request, From,
+            pick([stop, release, restart, replace, {move, ?MEMBER, pick([ask, <<1>>])}])},
         pick([outranked, {abandon, profile()}, expired, {admitted, none, rush}, {lost_name, 1}])
     ],
     [{admitted, Kind, Why} || {Kind, Why} <- Jobs ++ Core, not lists:member(Kind, Slots)] ++
@@ -85,9 +90,12 @@ play([], World) ->
     World;
 play(Choices, #world{life = Life, owed = Owed} = World) ->
     case {holt_lifecycle:phase(Life), pick(Choices)} of
-        {gone, _} -> World;
-        {_, {owed, Source}} -> step(map_get(Source, Owed), World#world{owed = maps:remove(Source, Owed)});
-        {_, Event} -> step(Event, World)
+        {gone, _} ->
+            World;
+        {_, {owed, Source}} ->
+            step(map_get(Source, Owed), World#world{owed = maps:remove(Source, Owed)});
+        {_, Event} ->
+            step(Event, World)
     end.
 
 step(Event, #world{life = Life} = World) ->
@@ -177,7 +185,12 @@ owe(Source, Events, #world{owed = Owed} = World) ->
 
 profile() ->
     Asked = pick([false, 5000, 5000]),
-    (holt_handoff:unaware())#{bytes_max := 100, otp := pick([true, false]), ask := Asked, die := pick([Asked =/= false, false])}.
+    (holt_handoff:unaware())#{
+        bytes_max := 100,
+        otp := pick([true, false]),
+        ask := Asked,
+        die := pick([Asked =/= false, false])
+    }.
 
 pick(Choices) ->
     lists:nth(rand:uniform(length(Choices)), Choices).
