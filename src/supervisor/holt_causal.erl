@@ -124,8 +124,8 @@ await_restored() ->
     _ = StartedMs =:= none orelse holt_deadline:poll(Greeted, StartedMs + ?GREET_MS, false),
     _ = [
         ?LOG_WARNING(
-            "holt: map ~p did not get its entries within ~b ms; a child may miss entries",
-            [Name, ?RESTORE_MS],
+            "holt: map ~ts did not get its entries within ~b ms; a child may miss entries",
+            [holt_log:instance(Name), ?RESTORE_MS],
             holt_log:meta(Name, #{})
         )
      || Name <- instances(),
@@ -141,6 +141,13 @@ await_restored() ->
 -spec catch_up(Lost :: [node()]) -> ok.
 catch_up(Lost) ->
     Deadline = holt_deadline:new(?ASK_MS),
+    Has = fun(Name, Actor, Seq, Survivor) ->
+        fun() ->
+            Reached = holt_nif:reached(Name, Actor, Seq),
+            IsOver = is_tuple(Reached) orelse not holt_remote:is_linked(Survivor),
+            Reached =:= true orelse IsOver orelse again
+        end
+    end,
     Requests = [
         {Name, Node, erpc:send_request(Node, holt_nif, info, [Peer])}
      || Name <- maps(),
@@ -150,7 +157,8 @@ catch_up(Lost) ->
         lists:member(Node, nodes() -- Lost)
     ],
     _ = [
-        await(Actor, {Name, Node, Seq}, Deadline + ?RESTORE_MS)
+        holt_deadline:poll(Has(Name, Actor, Seq, Node), Deadline + ?RESTORE_MS, false) orelse
+            late(Name, Node)
      || {Name, Node, Request} <- Requests,
         #{actors := Actors} <- [response(Request, Deadline)],
         #{actor := Actor, member := {_, Of}, version := Seq} <- Actors,
@@ -212,9 +220,9 @@ flush(Name) ->
         {error, timeout} ->
             _ = [
                 ?LOG_WARNING(
-                    "holt: instance ~p stops, but only ~b of ~b peers acknowledged its last writes "
+                    "holt: instance ~ts stops, but only ~b of ~b peers acknowledged its last writes "
                     "within ~b ms; writes that reached no peer are lost",
-                    [Name, Acked, Peers, ?WAIT_MS],
+                    [holt_log:instance(Name), Acked, Peers, ?WAIT_MS],
                     holt_log:meta(Name, #{})
                 )
              || {_, Seq} <- [holt_nif:version(Name)],
@@ -232,9 +240,9 @@ late(Name, Node) ->
     _ =
         holt_log:may_say(Name, members) andalso
             ?LOG_WARNING(
-                "holt: instance ~p did not catch up with ~p within ~b ms; "
+                "holt: instance ~ts did not catch up with ~ts in time; "
                 "a child or its caller may read stale entries",
-                [Name, Node, ?WAIT_MS],
+                [holt_log:instance(Name), Node],
                 holt_log:meta(Name, #{node => Node})
             ),
     ok.

@@ -1,30 +1,29 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc Which member runs a child?
+%% @doc The built-in placement strategies, and a behaviour for your own.
 %%
-%% The option `distribution' of {@link holt_supervisor:start_link/1} says it:
+%% The option `distribution' of {@link holt_supervisor:start_link/1} is one of:
 %%
 %% <ul>
-%% <li>`uniform': each member gets its share, and where a child is follows from its id and the
-%%     members that are there.</li>
-%% <li>`uniform_quorum': the same, while more than half of the voters are present;
-%%     a member that sees fewer starts nothing, and stops what it runs.</li>
-%% <li>`{static_quorum, N}': the same with at least N members, this one included.</li>
-%% <li>`uniform_random': any.</li>
-%% <li>`local': the member where {@link holt_supervisor:start_child/2} was called.</li>
-%% <li>a module with this behaviour, or with that of `Holt.DistributionStrategy'.</li>
+%% <li>`uniform': consistent hashing of the child's id over the present members, by weight.</li>
+%% <li>`uniform_quorum': the same, while a majority of the voters is present. A member in a minority
+%%     stops its children and starts none.</li>
+%% <li>`{static_quorum, N}': the same, while at least `N' members are present.</li>
+%% <li>`uniform_random': a random member.</li>
+%% <li>`local': the caller's member.</li>
+%% <li>A module with this behaviour, or with Elixir's `Holt.DistributionStrategy'.</li>
 %% </ul>
 %%
-%% When its member is gone, or is drained, a child goes to the next one in line, as with `uniform';
-%% but a module is asked again, and with `redistribution => active' also when members change.  In
-%% any case members that cannot load the child's module are passed over.
+%% On a failover or drain, the built-in strategies place a child as `uniform' does. A module is
+%% consulted again, and with `redistribution => active' also when the members change. Members that
+%% cannot load the child's module are skipped.
 %%
 %% ```
-%%   -module(on_the_largest).
+%%   -module(on_large_nodes).
 %%   -behaviour(holt_distribution).
+%%   -export([choose/2, has_quorum/1]).
 %%
-%%   choose(#{id := _}, Members) ->
-%%       case [Member || #{member := Member, state := present,
-%%                         labels := #{size := large}} <- Members] of
+%%   choose(_ChildSpec, Members) ->
+%%       case [M || #{member := M, state := present, labels := #{size := large}} <- Members] of
 %%           [Member | _] -> {ok, Member};
 %%           [] -> {error, no_large_node}
 %%       end.
@@ -32,14 +31,16 @@
 %%   has_quorum(_Members) -> true.
 %% '''
 %%
-%% Both functions run in the process that starts a child.  What they raise, or return that is none
-%% of the above, comes back as an error.  And twice a second each member asks `has_quorum/1' whether
-%% it may go on with what it runs: it stops all of that while the answer is `false'.
+%% For a new child, both callbacks run in the caller, and an exception or invalid result becomes the
+%% error of {@link holt_supervisor:start_child/2}. Every member also calls `has_quorum/1' twice a
+%% second, and stops its children while the result is `false'.
 %%
-%% A child that has run before waits while `choose/2' answers `{error, Reason}', and it is asked
-%% again twice a second.  If it fails, or takes five seconds, that is logged, and the next member in
-%% line gets the child.
+%% An existing child waits while `choose/2' returns `{error, Reason}', and is retried twice a
+%% second. If the callback raises or takes over five seconds, that is logged and the child is placed
+%% by hashing.
 -module(holt_distribution).
+
+-compile({parse_transform, holt_doc}).
 
 -export([choose/4, in_line/3, tune/1, return/1, is_distribution/1, is_module/1, infos/2]).
 
@@ -47,20 +48,28 @@
 
 -type distribution() ::
     uniform | uniform_quorum | {static_quorum, pos_integer()} | uniform_random | local | module().
-%% `leaving': it is there, and takes no children, or not this one.  Weight and labels are those of
-%% {@link holt_cluster:attributes/2}; who is absent has 0 and none.
-%% `voter': the member counts towards a majority. Without a member list, absent members are included
-%% only while they are voters; the node of one that this member has never met is `undefined'.
+%% A value of the option `distribution'.
+
 -type info() :: #{
-    member := holt_nif:member(),
+    member := {Name :: atom(), node()},
     state := present | leaving | absent,
     voter => boolean(),
     weight := non_neg_integer(),
     labels := map()
 }.
+%% A member, as passed to the callbacks.
+%%
+%% <ul>
+%% <li>`state': `present', `absent', or `leaving' if it is present but cannot take this child.</li>
+%% <li>`weight', `labels': see {@link holt_cluster:attributes/2}. An absent member has 0 and
+%%     none.</li>
+%% <li>`voter': whether it counts towards a majority. Without a member list, absent members are
+%%     included only while they are voters; the node of one that this member has never met is
+%%     `undefined'.</li>
+%% </ul>
 
 -callback choose(ChildSpec :: #{id := term(), _ => _}, [info()]) ->
-    {ok, holt_nif:member()} | {error, Reason :: term()}.
+    {ok, {Name :: atom(), node()}} | {error, Reason :: term()}.
 -callback has_quorum([info()]) -> boolean().
 
 %% HOLT_QUORUM_MAJORITY of include/holt/children.h.

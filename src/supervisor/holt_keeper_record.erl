@@ -109,17 +109,15 @@ place(Why, Pid, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) 
     Task = fun() ->
         Profile = holt_handoff:profile(Name, Pid, Specs, Why),
         {Place, Fitted} = holt_placement:place(Name, Id, Why, Record, Move, Profile),
-        Pinned = maps:from_list([{pinned, true} || {{request, _}, {to, _, _}} <- [{Why, Place}]]),
-        Tried = [
-            {tried, [node() | maps:get(tried, Move, [])]}
-         || Why =:= rescue, {to, _, _} <- [Place]
-        ],
-        {
-            {placed, Place, Fitted},
-            maps:merge(maps:remove(pinned, Move), maps:merge(Pinned, maps:from_list(Tried)))
-        }
+        {{placed, Place, Fitted}, mark(Why, Place, maps:remove(pinned, Move))}
     end,
     ?IF(Stays, here, Task).
+
+-spec mark(holt_lifecycle:why(), holt_placement:place(), Move) -> Move when
+    Move :: holt_child:move().
+mark({request, _}, {to, _, _}, Move) -> Move#{pinned => true};
+mark(rescue, {to, _, _}, Move) -> Move#{tried => [node() | maps:get(tried, Move, []) -- [node()]]};
+mark(_Why, _Place, Move) -> Move.
 
 %% @doc Makes active redistribution leave the child where it is until the members change.
 -spec pin(#data{}) -> #data{}.
@@ -162,8 +160,8 @@ depart(To, State, #data{name = Name, id = Id, move = Before, notes = Notes} = Da
     case Record of
         {_, Said, Child} when IsOwner ->
             ok = holt_children:notify(Name, {done, {conflict, Id}, ok}),
-            Spec = maps:merge(maps:get(replacement, Notes, Child), maps:with([groups], Child)),
-            give(Target, Said, Spec, Move, Data);
+            Groups = maps:with([groups, more_groups], Child),
+            give(Target, Said, maps:merge(maps:get(replacement, Notes, Child), Groups), Move, Data);
         _ ->
             ok = holt_transfer:merge(Name, Id, ?IF(is_tuple(Record), Move, #{})),
             {ok, 0}
@@ -200,8 +198,7 @@ give(To, Said, Child, Move, #data{name = Name, id = Id, notes = Notes} = Data) -
 -spec finish(#data{}) -> changed().
 finish(#data{name = Name, id = Id} = Data) ->
     ok = report(ended, none, Data),
-    ok = holt_named:forget_groups(Id, holt_children:config(Name)),
-    changed(holt_keepers:has(Name, Id) andalso holt_nif:child_end(Name, Id)).
+    changed(holt_keepers:has(Name, Id) andalso holt_named:end_record(Name, Id)).
 
 -spec changed(term()) -> changed().
 changed({ok, Seq}) -> {ok, Seq};

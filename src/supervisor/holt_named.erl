@@ -11,7 +11,7 @@
 -include("holt_if.hrl").
 
 -export([start/3, attach/4, detach/3]).
--export([change_groups/6, repair_groups/4, for_target/4, forget_groups/2]).
+-export([change_groups/6, repair_groups/4, for_target/4, end_record/2]).
 %% For other nodes
 -export([has_started/1]).
 
@@ -194,6 +194,12 @@ for_target(Id, {_, _} = To, #{more_groups := _} = Child, #{name := Name, names :
 for_target(_Id, _To, Child, _Config) ->
     Child.
 
--spec forget_groups(Id :: term(), holt_children:config()) -> ok.
-forget_groups(_Id, #{names := none}) -> ok;
-forget_groups(Id, #{names := #{registry := Registry}}) -> holt_memberships:clear(Registry, Id).
+%% @doc Ends the record of any child, with the groups that it stores elsewhere.
+-spec end_record(Name :: atom(), Id :: term()) -> {ok, holt_nif:seq()} | {error | invalid, term()}.
+end_record(Name, Id) ->
+    Ended = holt_nif:child_end(Name, Id),
+    _ = [
+        holt_memberships:clear(Registry, Id)
+     || {ok, _} <- [Ended], #{names := #{registry := Registry}} <- [holt_children:config(Name)]
+    ],
+    Ended.

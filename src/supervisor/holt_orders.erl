@@ -396,8 +396,7 @@ stop_record(Name, Id) ->
 %% A keeper may have come since we looked, and have started it.
 -spec end_record(atom(), term()) -> {ok, holt_nif:seq()} | {error, atom()} | holt_nif:invalid().
 end_record(Name, Id) ->
-    Ended = holt_nif:child_end(Name, Id),
-    _ = element(1, Ended) =:= ok andalso holt_named:forget_groups(Id, holt_children:config(Name)),
+    Ended = holt_named:end_record(Name, Id),
     _ = [holt_keeper:notify(Keeper, ended) || {ok, Keeper} <- [holt_keepers:find(Name, Id)]],
     Ended.
 

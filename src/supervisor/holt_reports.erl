@@ -199,7 +199,9 @@ log_child(Level, Name, Id, Text, Terms) ->
 %% @doc Logs a line about a supervisor, under the name that the user has given its instance.
 -spec log(logger:level(), Name :: atom(), string(), [term()]) -> ok.
 log(Level, Name, Text, Terms) ->
-    Shown = [holt_log:instance(Name) | [holt_error:show(Term, 30) || Term <- Terms]],
+    Owners = [Registry || #{names := #{registry := Registry}} <- [holt_children:config(Name)]],
+    Instance = holt_log:instance(hd(Owners ++ [Name])),
+    Shown = [Instance | [holt_error:show(Term, 30) || Term <- Terms]],
     ?LOG(Level, "holt: supervisor ~ts: " ++ Text, Shown, holt_log:meta(Name, #{})).
 
 %%--------------------------------------------------------------------

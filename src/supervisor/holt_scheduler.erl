@@ -60,6 +60,7 @@
     waiters = [] :: [gen_server:from()],
     progress = {0, 0} :: {Owned :: non_neg_integer(), SinceMs :: integer()},
     members = [] :: [{holt_nif:member(), Weight :: non_neg_integer(), Labels :: binary()}],
+    starting = #{} :: #{Id :: term() => Keeper :: pid()},
     has_quorum = true :: boolean(),
     %% The monitors of the keepers whose offers were accepted.
     sources = #{} :: #{Id :: term() => reference()},
@@ -435,17 +436,19 @@ release(Id, #data{lanes = Lanes, sources = Sources} = Data) ->
     Freed = holt_lanes:drop({offer, Id}, done({offer, Id}, ok, Lanes, now_ms())),
     Data#data{lanes = Freed, sources = maps:remove(Id, Sources)}.
 
-%% A child that is asked to leave while it starts has had a moment to finish its start: it may
-%% already have taken its saved state out of a map.
+%% A child that has to leave gets a whole tick to finish its start: it may already have taken its
+%% saved state out of a map.
 -spec tick(#data{}) -> #data{}.
-tick(#data{name = Name, lanes = Lanes, mode = Mode} = Data) ->
-    IsLeaving = Mode =/= none orelse not holt_attributes:takes_children(Name),
-    _ = [
-        holt_keepers:hurry(Name, Id, Keeper)
-     || IsLeaving, {Id, Keeper} <- holt_keepers:starting(Name)
-    ],
+tick(#data{name = Name, lanes = Lanes, mode = Mode, starting = Before} = Data) ->
+    IsDrained = not holt_attributes:takes_children(Name) andalso holt_placement:takers(Name) =/= [],
+    Starting = ?IF(
+        Mode =/= none orelse IsDrained, maps:from_list(holt_keepers:starting(Name)), #{}
+    ),
+    _ = maps:map(
+        fun(Id, Pid) -> holt_keepers:hurry(Name, Id, Pid) end, maps:intersect(Before, Starting)
+    ),
     IsSerial = fun({Kind, Id}) -> Kind =:= start andalso holt_keepers:is_in_call(Name, Id) end,
-    Ticked = Data#data{lanes = holt_lanes:tick(now_ms(), IsSerial, Lanes)},
+    Ticked = Data#data{lanes = holt_lanes:tick(now_ms(), IsSerial, Lanes), starting = Starting},
     Counts = holt_lanes:counts(Ticked#data.lanes),
     ok = holt_reports:queue(Name, Counts),
     Checked = ?IF(map_get(parked, Counts) > 0, handle(check, Ticked), Ticked),

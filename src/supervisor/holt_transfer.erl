@@ -71,14 +71,13 @@ stored(Move) -> Move.
 %% @doc Adds the state to a move whose record only names its holders.  A lost state is logged.
 -spec load(Name :: atom(), Id :: term(), Move) -> Move when Move :: holt_child:move().
 load(Name, Id, #{held := {Token, Holders}} = Move) when not is_map_key(state, Move) ->
-    Fetch = fun
-        ({_, Node} = Holder, none) when Node =/= node() ->
-            holt_remote:is_linked(Node) andalso holt_children:ask(Holder, {fetch, Id, Token});
-        (_Holder, Found) ->
-            Found
+    Present = [Member || Members <- [holt_nif:members(Name)], is_list(Members), Member <- Members],
+    Fetch = fun({_, Node} = Holder, Found) ->
+        IsAsked = not is_binary(Found) andalso Node =/= node() andalso holt_remote:is_linked(Node),
+        ?IF(IsAsked, holt_children:ask(Holder, {fetch, Id, Token}), Found)
     end,
-    Next = fun(Holder, Before) -> Fetch(Holder, ?IF(is_binary(Before), Before, none)) end,
-    case lists:foldl(Next, fetch(Name, Id, Token), Holders) of
+    Reachable = [Holder || Holder <- Holders, lists:member(Holder, Present)],
+    case lists:foldl(Fetch, fetch(Name, Id, Token), Reachable) of
         State when is_binary(State) ->
             Move#{state => State};
         _ ->
