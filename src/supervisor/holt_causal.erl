@@ -220,8 +220,8 @@ flush(Name) ->
         {error, timeout} ->
             _ = [
                 ?LOG_WARNING(
-                    "holt: instance ~ts stops, but only ~b of ~b peers acknowledged its last writes "
-                    "within ~b ms; writes that reached no peer are lost",
+                    "holt: instance ~ts stops, but only ~b of ~b peers acknowledged "
+                    "its last writes within ~b ms; writes that reached no peer are lost",
                     [holt_log:instance(Name), Acked, Peers, ?WAIT_MS],
                     holt_log:meta(Name, #{})
                 )
