@@ -42,7 +42,10 @@ start_link(#{name := Name, children := Options}) ->
 %% @doc Returns the registered name of the scheduler.
 -spec process_name(Name :: atom()) -> atom().
 process_name(Name) ->
-    holt_atom:derive("holt.", Name, ".children").
+    case persistent_term:get({?MODULE, Name}, none) of
+        #{process := Process} -> Process;
+        none -> holt_atom:derive("holt.", Name, ".children")
+    end.
 
 -spec config(Name :: atom()) -> config().
 config(Name) ->

@@ -238,7 +238,9 @@ receive_items(Node, Items, Data) ->
         Closing when map_size(Closing) > 0 ->
             Inside = [
                 {Caller, Pid}
-             || {Caller, Pid, _} <- ets:tab2list(?CALLERS), is_map_key(Pid, Closing)
+             || ets:info(?CALLERS, size) > 0,
+                {Caller, Pid, _} <- ets:tab2list(?CALLERS),
+                is_map_key(Pid, Closing)
             ],
             Awaiting = lists:foldl(fun await/2, post(Node, seen, Applied), Inside),
             lists:foldl(fun acknowledge/2, Awaiting, maps:keys(Closing));

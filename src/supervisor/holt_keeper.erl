@@ -13,7 +13,7 @@
 
 -export([start/3, take_over/2, call/2, notify/2]).
 %% For spawn
--export([init/3, loop/1]).
+-export([init/3, loop/1, task/1]).
 %% For sys
 -export([system_continue/3, system_terminate/4, system_code_change/4, format_status/2]).
 
@@ -96,7 +96,7 @@ init(Name, Id, {appointed_by, _Scheduler}) ->
         {appointed, true} -> process_flag(trap_exit, true);
         {appointed, false} -> exit(shutdown)
     end,
-    rest(holt_keeper_record:adopt(Name, Id));
+    loop(holt_keeper_record:adopt(Name, Id));
 init(Name, Id, {From, Child}) ->
     _ = process_flag(trap_exit, true),
     rest(holt_keeper_start:first(Name, Id, From, Child)).
@@ -347,10 +347,15 @@ effect({enqueue, Kind, Why, Ms}, _Pid, #data{name = Name, id = Id}) ->
     holt_children:notify(Name, {enqueue, {Kind, Id}, Why, Ms}).
 
 %% The task returns an event, and the move with what it has added.
--dialyzer({no_return, run/2}).
 -spec run(fun(() -> {holt_lifecycle:event(), holt_child:move()}), #data{}) -> #data{}.
 run(Task, Data) ->
-    note(task, spawn_monitor(fun() -> exit(erlang:insert_element(1, Task(), event)) end), Data).
+    note(task, spawn_monitor(?MODULE, task, [Task]), Data).
+
+%% @private
+-spec task(fun(() -> {holt_lifecycle:event(), holt_child:move()})) -> no_return().
+task(Task) ->
+    {Event, Move} = Task(),
+    exit({event, Event, Move}).
 
 %% If the child is to run here by now, the scheduler starts another keeper.
 -spec leave([gen_server:from()], term(), #data{}) -> no_return().

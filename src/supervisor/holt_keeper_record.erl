@@ -181,14 +181,13 @@ give(To, Said, Child, Move, #data{name = Name, id = Id, notes = Notes} = Data) -
     Sent = holt_transfer:send(Name, Id, To, Spec, maps:remove(failed, Move)),
     Moving = fun(Carried) -> holt_child:moving(hd([To, line] -- [here]), Carried) end,
     IsKept = {Said, map_get(quarantine_ms, holt_children:config(Name))} =:= {quarantined, infinity},
-    case
-        (IsKept andalso not is_map_key(replacement, Notes)) orelse
-            say(Moving(Sent#{versions => Versions}), Spec, false, Data)
-    of
+    IsWritten = not IsKept orelse is_map_key(replacement, Notes),
+    case IsWritten andalso say(Moving(Sent#{versions => Versions}), Spec, false, Data) of
         {error, {too_large, _, _}} ->
             %% The record has no room for the versions, so the sender waits for them.
             _ = [holt_replica:barrier(Of, ?INHERIT_MS) || {Of, _, _} <- maps:values(Versions)],
-            _ = say(Moving(maps:remove(versions, Sent)), Spec, false, Data);
+            _ = say(Moving(maps:remove(versions, Sent)), Spec, false, Data),
+            ok;
         _ ->
             ok
     end,

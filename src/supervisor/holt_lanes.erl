@@ -84,15 +84,14 @@ add(Key, Lane, Data, Due, All) ->
 
 %% @doc Removes a job that waits.  Its place in a queue is skipped later.
 -spec drop(key(), lanes()) -> lanes().
-drop(Key, #lanes{queued = Queued, parked = Parked, delayed = Delayed, calendar = Dates} = All) ->
-    All#lanes{
-        queued = maps:remove(Key, Queued),
-        parked = maps:remove(Key, Parked),
-        delayed = maps:remove(Key, Delayed),
-        calendar = hd(
-            [gb_sets:delete({Due, Key}, Dates) || #{Key := {_, Due}} <- [Delayed]] ++ [Dates]
-        )
-    }.
+drop(Key, #lanes{queued = Queued, parked = Parked, delayed = Delayed} = All) ->
+    case Delayed of
+        #{Key := {_, Due}} ->
+            Calendar = gb_sets:delete({Due, Key}, All#lanes.calendar),
+            All#lanes{delayed = maps:remove(Key, Delayed), calendar = Calendar};
+        #{} ->
+            All#lanes{queued = maps:remove(Key, Queued), parked = maps:remove(Key, Parked)}
+    end.
 
 %% @doc Returns the jobs that are due and fit into their windows, and makes them active.  `Style'
 %% describes a lane of starts, or returns `paused'.
@@ -236,8 +235,11 @@ due(#lanes{calendar = Calendar}) ->
 
 -spec find(key(), lanes()) -> {active | queued, Data :: term()} | none.
 find(Key, #lanes{active = Active, queued = Queued}) ->
-    Found = [{active, D} || #{Key := {{_, D}, _, _}} <- [Active]],
-    hd(Found ++ [{queued, D} || #{Key := {_, D}} <- [Queued]] ++ [none]).
+    case {Active, Queued} of
+        {#{Key := {{_, Data}, _, _}}, _} -> {active, Data};
+        {_, #{Key := {_, Data}}} -> {queued, Data};
+        _ -> none
+    end.
 
 %% @doc Returns whether a job is queued or active, or a move is delayed.
 -spec is_busy(lanes()) -> boolean().

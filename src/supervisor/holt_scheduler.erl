@@ -61,6 +61,7 @@
     progress = {0, 0} :: {Owned :: non_neg_integer(), SinceMs :: integer()},
     members = [] :: [{holt_nif:member(), Weight :: non_neg_integer(), Labels :: binary()}],
     starting = #{} :: #{Id :: term() => Keeper :: pid()},
+    will_proceed = false :: boolean(),
     has_quorum = true :: boolean(),
     %% The monitors of the keepers whose offers were accepted.
     sources = #{} :: #{Id :: term() => reference()},
@@ -136,9 +137,13 @@ handle_cast(_Message, Data) ->
     {noreply, Data}.
 
 %% @private
+%% Jobs are admitted once for all messages that have arrived together.
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
-handle_info(Message, Data) ->
-    {noreply, proceed(handle(Message, Data))}.
+handle_info(proceed, Data) ->
+    {noreply, proceed(Data#data{will_proceed = false})};
+handle_info(Message, #data{will_proceed = WillProceed} = Data) ->
+    _ = WillProceed orelse (self() ! proceed),
+    {noreply, handle(Message, Data#data{will_proceed = true})}.
 
 %% @private
 %% When the root shuts down, each child goes on elsewhere.  When it has crashed, the records stay
@@ -159,13 +164,16 @@ terminate(_Reason, _Data) ->
 
 -spec wind_down(#data{}) -> ok.
 wind_down(#data{name = Name, mode = Mode} = Data) ->
-    case holt_keepers:has_any(Name) orelse (Mode =/= abandon andalso is_busy(Data)) of
+    case
+        Data#data.will_proceed orelse holt_keepers:has_any(Name) orelse
+            (Mode =/= abandon andalso is_busy(Data))
+    of
         true ->
             receive
                 {'$gen_call', From, Request} ->
                     wind_down(element(2, handle_call(Request, From, Data)));
                 Message ->
-                    wind_down(proceed(handle(Message, Data)))
+                    wind_down(element(2, handle_info(Message, Data)))
             end;
         false ->
             ok
@@ -511,9 +519,9 @@ set_timer(Which, now, #data{timers = Timers} = Data) ->
     self() ! {timeout, Ref = make_ref(), Which},
     Data#data{timers = Timers#{Which => {Ref, now_ms()}}};
 set_timer(Which, At, #data{timers = Timers} = Data) ->
-    case maps:get(Which, Timers, {make_ref(), infinity}) of
-        {Earlier, Later} when At < Later ->
-            _ = erlang:cancel_timer(Earlier, [{async, true}, {info, false}]),
+    case maps:get(Which, Timers, {none, infinity}) of
+        {Old, Later} when At < Later ->
+            _ = Old =:= none orelse erlang:cancel_timer(Old, [{async, true}, {info, false}]),
             Ref = erlang:start_timer(At, self(), Which, [{abs, true}]),
             Data#data{timers = Timers#{Which => {Ref, At}}};
         _ ->

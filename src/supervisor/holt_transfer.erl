@@ -49,10 +49,11 @@ send(Name, Id, To, Child, Move) ->
     case load(Name, Id, Move) of
         #{state := State} ->
             Token = {node(), erlang:unique_integer()},
-            case {is_direct(Name, To), byte_size(State) =< room(Name, Child)} of
-                {false, true} ->
+            IsDirect = is_direct(Name, To),
+            case not IsDirect andalso byte_size(State) =< room(Name, Child) of
+                true ->
                     Without#{state => State};
-                {IsDirect, _} ->
+                false ->
                     true = keep(Name, {Id, Token}, State, own),
                     Message = {state, Id, Token, State},
                     _ = IsDirect andalso erlang:send(holt_children:at(To), Message, [noconnect]),
