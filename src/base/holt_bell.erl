@@ -22,29 +22,29 @@
 %% Places in the atomics; behind them those of the events.
 -define(WAITING, 1).
 -define(LEFT_OUT, 2).
--define(PLACES, [
-    {[holt, batch, sent], 3},
-    {[holt, name, conflict], 4},
-    {[holt, member, up], 5},
-    {[holt, member, suspect], 6},
-    {[holt, member, absent], 7},
-    {[holt, member, back], 8},
-    {[holt, member, repaired], 9},
-    {[holt, child, start, start], 10},
-    {[holt, child, start, stop], 11},
-    {[holt, child, start, exception], 12},
-    {[holt, child, stop], 13},
-    {[holt, child, crash], 14},
-    {[holt, child, quarantine], 15},
-    {[holt, child, failover], 16},
-    {[holt, child, move, start], 17},
-    {[holt, child, move, stop], 18},
-    {[holt, child, move, exception], 19},
-    {[holt, child, state_lost], 20},
-    {[holt, supervisor, queue], 21},
-    {[holt, quorum, lost], 22},
-    {[holt, quorum, regained], 23}
-]).
+-define(PLACES, #{
+    [holt, batch, sent] => 3,
+    [holt, name, conflict] => 4,
+    [holt, member, up] => 5,
+    [holt, member, suspect] => 6,
+    [holt, member, absent] => 7,
+    [holt, member, back] => 8,
+    [holt, member, repaired] => 9,
+    [holt, child, start, start] => 10,
+    [holt, child, start, stop] => 11,
+    [holt, child, start, exception] => 12,
+    [holt, child, stop] => 13,
+    [holt, child, crash] => 14,
+    [holt, child, quarantine] => 15,
+    [holt, child, failover] => 16,
+    [holt, child, move, start] => 17,
+    [holt, child, move, stop] => 18,
+    [holt, child, move, exception] => 19,
+    [holt, child, state_lost] => 20,
+    [holt, supervisor, queue] => 21,
+    [holt, quorum, lost] => 22,
+    [holt, quorum, regained] => 23
+}).
 
 -opaque bell() :: atomics:atomics_ref().
 
@@ -60,7 +60,7 @@ new(Name, Process) ->
             {Known, Process} ->
                 Known;
             none ->
-                New = atomics:new(2 + length(?PLACES), []),
+                New = atomics:new(2 + map_size(?PLACES), []),
                 ok = persistent_term:put(Key, {New, Process}),
                 New
         end,
@@ -76,7 +76,7 @@ want(Events, Bell) ->
             IsWanted = lists:member(Event, Events),
             ok = atomics:put(Bell, Place, length([Event || IsWanted]))
         end,
-        ?PLACES
+        maps:to_list(?PLACES)
     ).
 
 %% @doc One that was told has been taken out of the mailbox.
@@ -92,7 +92,7 @@ left_out(Bell) ->
 %% @doc Tell of an event, if anybody wants it.
 -spec tell(Name :: atom(), holt_handlers:event(), Measurements :: map(), Metadata :: map()) -> ok.
 tell(Name, Event, Measurements, Metadata) ->
-    {Event, Place} = lists:keyfind(Event, 1, ?PLACES),
+    Place = map_get(Event, ?PLACES),
     case persistent_term:get({?MODULE, Name}, none) of
         {Bell, Process} ->
             case atomics:get(Bell, Place) of

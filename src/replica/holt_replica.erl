@@ -459,7 +459,8 @@ meet_all(Nodes, Data) ->
 -spec meet_in_time(node(), #data{}) -> #data{}.
 meet_in_time(Node, Data) ->
     %% To a node that is itself hidden all the others seem to be.
-    case lists:member(Node, nodes(hidden)) andalso init:get_argument(hidden) =:= error of
+    IsHidden = lists:member(Node, nodes(hidden)) andalso init:get_argument(hidden) =:= error,
+    case IsHidden andalso not is_member_elsewhere(Node) of
         true ->
             Replica = self(),
             _ = spawn(fun() -> meet_hidden(Node, Replica) end),
@@ -467,6 +468,12 @@ meet_in_time(Node, Data) ->
         false ->
             meet(Node, Data)
     end.
+
+%% A daemon that has greeted another instance will not greet one that starts later.
+-spec is_member_elsewhere(node()) -> boolean().
+is_member_elsewhere(Node) ->
+    Members = [holt_nif:members(Name) || {Name, _} <- holt_nif:instances()],
+    lists:any(fun(Of) -> is_list(Of) andalso lists:keymember(Node, 2, Of) end, Members).
 
 %% erl_call, which a rebar3 release uses for `eval' and `rpc', takes any message for its
 %% reply and must never be greeted. Unlike a VM or holtd it does not support monitors by

@@ -21,7 +21,7 @@
 -define(WAIT_MS, 5000).
 -define(RESTORE_MS, 30000).
 %% How long a peer has to greet a new map, and to say what it has of a lost node.
--define(GREET_MS, 1000).
+-define(GREET_MS, 3000).
 -define(ASK_MS, 2000).
 
 %% Other processes may keep exiting, so the removal of dead processes' names needs a bound.

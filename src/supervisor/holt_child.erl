@@ -33,7 +33,7 @@
     %% Flags.  A record lists them among the groups, which release 0.2.0 passes on unchanged.
     more_groups | static | handoff => boolean(),
     %% In a request: the member is to refuse if it is not ready for this.
-    needs => holt_readiness:need(),
+    needs => holt_readiness:need() | none,
     %% In a request: the member that it belongs on was not.
     displaced => true
 }.

@@ -12,7 +12,7 @@
 
 -include("holt_if.hrl").
 
--export([new/0, add/5, admit/3, done/4, promote/3, drop/2, wake/1, weigh/3, tick/3, due/1]).
+-export([new/0, add/5, admit/3, done/4, promote/2, drop/2, wake/1, weigh/3, tick/3, due/1]).
 -export([find/2, is_busy/1, counts/1]).
 
 -export_type([lanes/0, kind/0, key/0, lane/0, outcome/0]).
@@ -21,6 +21,9 @@
 -define(MOVES, 1024).
 -define(STARTS_MIN, 32).
 -define(STARTS_MAX, 2048).
+%% Jobs that are quicker than this gain nothing from a larger window than this.
+-define(QUICK_MS, 200).
+-define(QUICK_STARTS, 128).
 %% The states on their way to one lane, and the time that a start may spend in a queue.
 -define(WINDOW_BYTES, 33554432).
 -define(QUEUE_MS, 1000).
@@ -148,9 +151,9 @@ out(#lane{queue = Queue, offers = Offers, active = Count, state_bytes = Bytes} =
 done(Key, Outcome, Now, #lanes{active = Active, parked = Parked} = All) when
     is_map_key(Key, Active)
 ->
-    {{{Name, Data} = Job, _, Mark}, Left} = maps:take(Key, Active),
+    {{{Name, Data} = Job, Since, Mark}, Left} = maps:take(Key, Active),
     #lane{active = Count} = Lane = lane(Name, All),
-    Freed = adapt(Outcome, Lane#lane{active = Count - 1, is_stalled = false}),
+    Freed = adapt(Outcome, Now - Since, Lane#lane{active = Count - 1, is_stalled = false}),
     Next = store(Name, Freed, All#lanes{active = Left}),
     case {Mark, Outcome} of
         {_, {retry, Ms}} ->
@@ -167,16 +170,18 @@ done(Key, Outcome, Now, #lanes{active = Active, parked = Parked} = All) when
 done(_Key, _Outcome, _Now, All) ->
     All.
 
--spec adapt(outcome(), #lane{}) -> #lane{}.
-adapt({started, Ms}, #lane{fastest_ms = Before, window = Window, active = Count} = Lane) ->
+-spec adapt(outcome(), JobMs :: integer(), #lane{}) -> #lane{}.
+adapt({started, Ms}, JobMs, #lane{fastest_ms = Before, window = Window, active = Count} = Lane) ->
     Timed = Lane#lane{fastest_ms = min(Before, Ms)},
-    case Ms > 2 * Timed#lane.fastest_ms + ?QUEUE_MS of
-        true -> resize(-1, Timed);
-        false -> resize(length([grows || is_backlogged(Lane), 2 * Count + 2 >= Window]), Timed)
+    IsUsed = is_backlogged(Lane) andalso 2 * Count + 2 >= Window,
+    if
+        Ms > 2 * Timed#lane.fastest_ms + ?QUEUE_MS -> resize(-1, Timed);
+        IsUsed, Window < ?QUICK_STARTS orelse JobMs > ?QUICK_MS -> resize(1, Timed);
+        true -> resize(0, Timed)
     end;
-adapt(failed, #lane{window = Window} = Lane) ->
+adapt(failed, _JobMs, #lane{window = Window} = Lane) ->
     resize(-(Window div 2), Lane);
-adapt(_Outcome, Lane) ->
+adapt(_Outcome, _JobMs, Lane) ->
     Lane.
 
 -spec resize(integer(), #lane{}) -> #lane{}.
@@ -185,10 +190,10 @@ resize(By, #lane{window = Window, style = Style, fastest_ms = Ms} = Lane) ->
     Lane#lane{window = max(?IF(Style =:= parallel, ?STARTS_MIN, 1), min(Window + By, Most))}.
 
 %% @doc Hands the slot of an accepted offer to the start of its child.
--spec promote(Id :: term(), Now :: integer(), lanes()) -> lanes().
-promote(Id, Now, #lanes{active = Active} = All) ->
-    {{{Lane, _}, _, _}, Left} = maps:take({offer, Id}, Active),
-    drop({start, Id}, All#lanes{active = Left#{{start, Id} => {{Lane, start}, Now, none}}}).
+-spec promote(Id :: term(), lanes()) -> lanes().
+promote(Id, #lanes{active = Active} = All) ->
+    {{{Lane, _}, Since, _}, Left} = maps:take({offer, Id}, Active),
+    drop({start, Id}, All#lanes{active = Left#{{start, Id} => {{Lane, start}, Since, none}}}).
 
 %% @doc Queues all parked jobs again.
 -spec wake(lanes()) -> lanes().

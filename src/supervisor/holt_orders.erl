@@ -53,16 +53,7 @@
 -spec start(Name :: atom(), Id :: term(), holt_child:child()) ->
     started() | ignore | {error, term()} | holt_nif:invalid().
 start(Name, Id, Child) ->
-    start(Name, Id, with_needs(holt_children:find_config(Name), Child), [], 1).
-
-%% A node that is ready for a named process prefers others that are.
--spec with_needs({ok, holt_children:config()} | error, Child) -> Child when
-    Child :: holt_child:child().
-with_needs({ok, #{names := #{}} = Config}, Child) ->
-    Need = holt_readiness:need(Config, Child),
-    hd([Child#{needs => Need} || holt_readiness:own(Config, Need) =:= ready] ++ [Child]);
-with_needs(_Config, Child) ->
-    Child.
+    start(Name, Id, Child, [], 1).
 
 %% Before it has met the others a member does not know what runs; and it may have been started anew
 %% since the last try.
@@ -149,7 +140,7 @@ start_at(Member, Name, Id, Child, Tried, Try) ->
                 {ok, Other} ->
                     start_at(Other, Name, Id, Child#{displaced => true}, Skip, Try);
                 _ when Answer =:= {error, not_ready} ->
-                    start(Name, Id, maps:remove(needs, Child), [], Try);
+                    start(Name, Id, Child#{needs => none}, [], Try);
                 _ ->
                     Answer
             end
@@ -159,11 +150,22 @@ start_at(Member, Name, Id, Child, Tried, Try) ->
 ask_to_start({_, Node} = Member, Name, Id, Child) when Node =:= node() ->
     ask(Member, Name, Id, {start, maps:remove(needs, Child)});
 ask_to_start({_, Node} = Member, Name, Id, Child) ->
-    Packed = holt_child:pack(Child),
+    Packed = with_needs(holt_children:config(Name), holt_child:pack(Child)),
     case holt_placement:can_decode(Node, Packed) of
         true -> ask(Member, Name, Id, {start, Packed});
         false -> {error, undecodable_arguments}
     end.
+
+%% A node that is ready for a named process asks the same of others, until none is left.
+-spec with_needs(holt_children:config(), Child) -> Child when Child :: holt_child:child().
+with_needs(#{names := #{}} = Config, Child) when not is_map_key(needs, Child) ->
+    Need = holt_readiness:need(Config, Child),
+    case holt_readiness:own(Config, Need) of
+        ready -> Child#{needs => Need};
+        _ -> Child
+    end;
+with_needs(_Config, Child) ->
+    maps:remove(needs, Child).
 
 %% The member runs another release; or the application whose supervisor is to start a named process
 %% has not started there yet, or has stopped.

@@ -10,16 +10,16 @@
 -export([child/4, starting/2, started/5, failover/3, unaware/4, cannot_run/2, quorum/2, queue/2]).
 -export([log/4, new_counters/0, metrics/0, samples/1]).
 
--define(COUNTERS, [
-    {1, child_starts, [holt, child, start, stop], <<"Child processes started on this node">>},
-    {2, child_start_failures, [holt, child, start, exception], <<"Starts that gave no process">>},
-    {3, child_stops, [holt, child, stop], <<"Children that ended for good">>},
-    {4, child_crashes, [holt, child, crash], <<"Exits that were reported as crashes">>},
-    {5, child_quarantines, [holt, child, quarantine], <<"Children put in quarantine">>},
-    {6, child_failovers, [holt, child, failover], <<"Children taken over from a lost process">>},
-    {7, child_moves, [holt, child, move, stop], <<"Child processes stopped for a move">>},
-    {8, child_states_lost, [holt, child, state_lost], <<"States that were not handed over">>}
-]).
+-define(COUNTERS, #{
+    [holt, child, start, stop] => {1, child_starts, <<"Child processes started on this node">>},
+    [holt, child, start, exception] => {2, child_start_failures, <<"Starts that gave no process">>},
+    [holt, child, stop] => {3, child_stops, <<"Children that ended for good">>},
+    [holt, child, crash] => {4, child_crashes, <<"Exits that were reported as crashes">>},
+    [holt, child, quarantine] => {5, child_quarantines, <<"Children put in quarantine">>},
+    [holt, child, failover] => {6, child_failovers, <<"Children taken over from a lost process">>},
+    [holt, child, move, stop] => {7, child_moves, <<"Child processes stopped for a move">>},
+    [holt, child, state_lost] => {8, child_states_lost, <<"States that were not handed over">>}
+}).
 
 -define(META(Domain, Title, Tag, Type, Name), #{
     domain => Domain,
@@ -209,20 +209,21 @@ log(Level, Name, Text, Terms) ->
 
 -spec emit(atom(), holt_handlers:event(), Measurements :: map(), Metadata :: map()) -> ok.
 emit(Name, Event, Measurements, Metadata) ->
-    #{counters := Counters} = holt_children:config(Name),
-    _ = [
-        counters:add(Counters, Index, 1)
-     || {Index, _, Counted, _} <- ?COUNTERS, Counted =:= Event
-    ],
+    case ?COUNTERS of
+        #{Event := {Index, _, _}} ->
+            ok = counters:add(map_get(counters, holt_children:config(Name)), Index, 1);
+        #{} ->
+            ok
+    end,
     holt_bell:tell(Name, Event, Measurements, Metadata).
 
 -spec new_counters() -> counters:counters_ref().
 new_counters() ->
-    counters:new(length(?COUNTERS), []).
+    counters:new(map_size(?COUNTERS), []).
 
 -spec metrics() -> [{atom(), counter | gauge, Unit :: atom(), Help :: binary()}].
 metrics() ->
-    [{Metric, counter, children, Help} || {_, Metric, _, Help} <- ?COUNTERS] ++
+    [{Metric, counter, children, Help} || {_, Metric, Help} <- maps:values(?COUNTERS)] ++
         [
             {children_queued, gauge, children, <<"Starts and moves queued or under way">>},
             {children_waiting, gauge, children,
@@ -237,7 +238,10 @@ samples(Name) ->
             Jobs = fun(Key) ->
                 lists:sum([N || #{Key := N} <- [holt_keepers:fact(Config, queue)]])
             end,
-            [{Metric, none, counters:get(Counters, Index)} || {Index, Metric, _, _} <- ?COUNTERS] ++
+            [
+                {Metric, none, counters:get(Counters, Index)}
+             || {Index, Metric, _} <- maps:values(?COUNTERS)
+            ] ++
                 [
                     {children_queued, none, Jobs(queued) + Jobs(active)},
                     {children_waiting, none, Jobs(parked)},

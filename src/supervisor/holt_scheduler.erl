@@ -305,7 +305,7 @@ look(Id, #data{name = Name, lanes = Lanes, sources = Sources} = Data) ->
             release(Id, Data);
         {error, {active, _}} ->
             _ = [demonitor(Monitor, [flush]) || #{Id := Monitor} <- [Sources]],
-            Promoted = holt_lanes:promote(Id, now_ms(), done({start, Id}, ok, Lanes, now_ms())),
+            Promoted = holt_lanes:promote(Id, done({start, Id}, ok, Lanes, now_ms())),
             admit({{start, Id}, start}, Data#data{
                 lanes = Promoted, sources = maps:remove(Id, Sources)
             });

@@ -210,6 +210,37 @@ defmodule Holt.MovesTest do
     Lab.await(fn -> Test.call(c, Holt.Crdt, :count, [:"holt_default.meta"]) == 0 end)
   end
 
+  test "telemetry and metrics follow a child through its life" do
+    options = [distribution: {:static_quorum, 2}, redistribution: :passive, max_restarts: 0]
+    %{nodes: [a | _] = nodes} = Lab.cluster(3, default: options)
+    %{1 => pid} = Lab.register(a, [1], {Lab.Worker, :start_link}, restart: :permanent, bytes: 999)
+    [b, c] = nodes -- [home = node(pid)]
+    book = Lab.book(home)
+    Lab.record_events(home, book)
+    Test.call(home, Process, :exit, [pid, :kill])
+    seen = &Lab.await(fn -> List.keymember?(Lab.notes(book), &1, 0) end)
+    seen.([:child, :quarantine])
+    {:ok, _} = Test.call(home, Holt.Supervisor, :restart_child, [:holt_default, 1])
+    {:ok, _} = Test.call(home, Holt, :move, [1, b])
+    :ok = Test.call(c, Holt, :drain, [])
+    :ok = Test.kill(b)
+    Lab.once([home, c], [1])
+    :ok = Test.call(home, Holt, :unregister_name, [1, [stop: true]])
+    :ok = Test.kill(c)
+    Enum.each([[:quorum, :lost], [:supervisor, :queue]], seen)
+    events = for {[:child | event], measured, %{id: 1}} <- Lab.notes(book), do: {event, measured}
+    started = [[:start, :start], [:start, :stop]]
+    moved = [[:move, :start], [:move, :stop], [:failover]]
+
+    assert Enum.map(events, &elem(&1, 0)) ==
+             [[:crash], [:quarantine]] ++ started ++ moved ++ started ++ [[:stop]]
+
+    assert {_, %{state_bytes: bytes, duration: duration}} = List.keyfind(events, [:move, :stop], 0)
+    assert bytes > 999 and duration > 0
+    metrics = ~w(child_starts child_crashes child_moves child_failovers child_stops has_quorum)a
+    assert Enum.map(metrics, &Lab.metric(home, &1)) == [3, 1, 1, 1, 1, 0]
+  end
+
   defp assert_applied_once(node, results) do
     assert Enum.uniq(for {_, _, result} <- results, do: result) == [:ok]
     expected = Enum.group_by(results, &elem(&1, 0), &{elem(&1, 1), 1})

@@ -159,6 +159,17 @@ defmodule Lab do
     send(book, {:log, node(), IO.chardata_to_string(text)})
   end
 
+  @doc "Sends a node's telemetry events about children to a book."
+  def record_events(node, book) do
+    set(node, :book, book)
+    setting = {{Lab, :event}, [[:holt, :child], [:holt, :supervisor], [:holt, :quorum]]}
+    Test.call(node, Application, :put_env, [:holt, :telemetry, setting])
+    Test.call(node, Holt.Telemetry, :refresh, [])
+  end
+
+  def event([:holt | event], measurements, metadata),
+    do: send(Application.get_env(:lab, :book), {event, measurements, metadata})
+
   def logs(book, part), do: for({:log, node, text} <- notes(book), text =~ part, do: node)
 
   @doc "Defines `module.function/arity` on a node. It starts a worker with its first argument."

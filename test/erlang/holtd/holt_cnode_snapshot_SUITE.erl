@@ -19,7 +19,8 @@ all() ->
     [
         cluster_returns, cluster_with_quorum_returns, old_snapshot_resurrects_nothing,
         kill_during_write, failed_write, bad_files, bad_directories, version_1,
-        unusual_instance_names, named_process_finds_its_state
+        unusual_instance_names, named_process_finds_its_state,
+        named_process_finds_its_state_in_a_later_map
     ].
 
 init_per_suite(Config) -> holt_ct_daemon:init_suite(Config).
@@ -74,16 +75,7 @@ restart_twice(Options, Config) ->
 %% A large map takes longer to arrive than a child's specification.
 named_process_finds_its_state(Config) ->
     Flags = ["--instance=holt_default.processes" | ?NEVER],
-    with_cluster(1, #{}, fun([A]) ->
-        Daemon = daemon([A], Flags, Config),
-        call(A, fun() ->
-            [ok = holt_crdt:put(map, N, N) || N <- lists:seq(1, 1000)],
-            {ok, _} = holt:register_name(reader, ?MODULE, start_reader, [])
-        end),
-        holt_ct_daemon:await_count(A, Daemon, map, 1000),
-        holt_ct_daemon:await_count(A, Daemon, 'holt_default.processes', 1),
-        holt_daemon:stop(Daemon)
-    end),
+    save_reader(Flags, Config),
     with_cluster(1, #{}, fun([B]) ->
         Replica = call(B, erlang, whereis, [holt_replica:process_name(map)]),
         ok = call(B, sys, install, [Replica, {fun pause_after_hello/3, running}]),
@@ -92,6 +84,34 @@ named_process_finds_its_state(Config) ->
         call(B, erlang, send, [Replica, resume]),
         holt_ct:wait_until(fun() -> is_pid(call(B, holt, whereis_name, [reader])) end, 60000),
         ?assertEqual(1000, call(B, persistent_term, get, [entries_at_start])),
+        holt_daemon:stop(Daemon)
+    end).
+
+%% The application that has the map starts after the first start has failed for lack of it.
+named_process_finds_its_state_in_a_later_map(Config) ->
+    Flags = ["--instance=holt_default.processes" | ?NEVER],
+    save_reader(Flags, Config),
+    holt_ct_cluster:with_nodes(1, holt_ct_cluster:no_overlap(), fun([B]) ->
+        {ok, _} = call(B, application, ensure_all_started, [holt]),
+        Daemon = daemon([B], Flags, Config),
+        Explain = fun() -> call(B, holt_supervisor, explain, [holt_default, reader]) end,
+        holt_ct:wait_until(fun() -> [R || #{reason := {badarg, _} = R} <- [Explain()]] =/= [] end),
+        Map = holt_crdt:child_spec(#{name => map}),
+        {ok, _} = call(B, supervisor, start_child, [kernel_safe_sup, Map]),
+        holt_ct:wait_until(fun() -> is_pid(call(B, holt, whereis_name, [reader])) end, 60000),
+        ?assertEqual(1000, call(B, persistent_term, get, [entries_at_start])),
+        holt_daemon:stop(Daemon)
+    end).
+
+save_reader(Flags, Config) ->
+    with_cluster(1, #{}, fun([A]) ->
+        Daemon = daemon([A], Flags, Config),
+        call(A, fun() ->
+            [ok = holt_crdt:put(map, N, N) || N <- lists:seq(1, 1000)],
+            {ok, _} = holt:register_name(reader, ?MODULE, start_reader, [])
+        end),
+        holt_ct_daemon:await_count(A, Daemon, map, 1000),
+        holt_ct_daemon:await_count(A, Daemon, 'holt_default.processes', 1),
         holt_daemon:stop(Daemon)
     end).
 

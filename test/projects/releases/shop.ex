@@ -10,7 +10,7 @@ defmodule Shop do
   # The node joins the cluster before the server that its carts need has started.
   @impl true
   def start(_type, _arguments) do
-    for peer <- String.split(System.fetch_env!("PEERS")), do: Node.connect(String.to_atom(peer))
+    for peer <- String.split(System.get_env("PEERS", "")), do: Node.connect(String.to_atom(peer))
     Process.sleep(500)
     report = %{id: :report, start: {Agent, :start_link, [Kernel, :abs, [@version]]}}
 
