@@ -331,9 +331,9 @@ text(duplicate_keys, _) ->
 text(remote_pid, _) ->
     "not a local pid";
 text(not_a_via_name, _) ->
-    "not of the form {Instance, Name}";
+    "not a name: {Instance, Name}";
 text(not_plan_or_run, _) ->
-    "neither plan nor run";
+    "not the atom plan or run";
 text({not_a_start, Start}, _) ->
     io_lib:format("expected a module, a function and a list of arguments, not ~ts", [show(Start)]);
 text(not_a_pid, _) ->
@@ -353,7 +353,7 @@ text(not_a_node, _) ->
 text(not_a_binary, _) ->
     "not a binary";
 text(not_a_timeout, _) ->
-    "neither milliseconds, at most 4294967295, nor infinity";
+    "not a timeout: 0 to 4294967295 ms, or infinity";
 text(not_a_filter, _) ->
     "not a filter: all, {key, Key} or {prefix, Binary}";
 text(not_groups, _) ->
@@ -429,7 +429,7 @@ text({bad_ready_option, Key, _}, _) ->
 text({bad_ready_option, Options}, _) ->
     text({not_options, Options}, []);
 text(not_a_name, _) ->
-    "not of the form {Registry, Key} or {Registry, Key, Value}";
+    "not a name: {Registry, Key} or {Registry, Key, Value}";
 text(no_such_name, _) ->
     "no process is registered under this name";
 text(no_memory, _) ->

@@ -880,7 +880,7 @@ wrong_use_says_what_is_wrong(Config) ->
     ?assertEqual([{2, "a key cannot hold a fun"}], Wrong(await, [Reg, Fun, 0])),
     _ = [
         ?assertEqual(
-            [{3, "neither milliseconds, at most 4294967295, nor infinity"}],
+            [{3, "not a timeout: 0 to 4294967295 ms, or infinity"}],
             Wrong(await, [Reg, key, Timeout])
         )
      || Timeout <- [-1, 1.0, 16#100000000, never]

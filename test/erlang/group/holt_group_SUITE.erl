@@ -725,7 +725,7 @@ wrong_use_says_what_is_wrong(Config) ->
     ),
     Is({3, "neither a map nor a list of options"}, members, [Scope, room, 10]),
     Is(
-        {4, "neither milliseconds, at most 4294967295, nor infinity"},
+        {4, "not a timeout: 0 to 4294967295 ms, or infinity"},
         multi_call,
         [Scope, room, hello, -1]
     ),

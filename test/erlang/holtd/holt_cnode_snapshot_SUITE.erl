@@ -8,6 +8,7 @@
 -export([cluster_returns/1, cluster_with_quorum_returns/1, old_snapshot_resurrects_nothing/1]).
 -export([kill_during_write/1, failed_write/1, bad_files/1, bad_directories/1, version_1/1]).
 -export([unusual_instance_names/1, named_process_finds_its_state/1]).
+-export([named_process_finds_its_state_in_a_later_map/1]).
 -export([start_reader/0]).
 
 -import(holt_ct, [call/2, call/4]).

@@ -153,11 +153,11 @@ wrong_use_names_the_argument(_Config) ->
      || {F, Arguments, Position, Text} <- [
             {call, [nope, a, count], 1, "no instance named nope on this node"},
             {whereis_name, [nope, a], 1, "no instance named nope on this node"},
-            {whereis_name, [a], 1, "not of the form {Instance, Name}"},
+            {whereis_name, [a], 1, "not a name: {Instance, Name}"},
             {join, [holt_default, group, a], 3, "not a pid"},
             {join, [holt_default, fun erlang:self/0, self()], 2, "a key cannot hold a fun"},
             {move, [holt_default, a, 7], 3, "not the name of a node"},
-            {rebalance, [holt_default, go], 2, "neither plan nor run"},
+            {rebalance, [holt_default, go], 2, "not the atom plan or run"},
             {rebalance, [holt_default, run, #{rate => 0}], 3,
                 "the option rate must be an integer from 1 on or infinity, not 0"},
             {register_name, [holt_default, a, m, f, 7], 3,

@@ -678,7 +678,7 @@ wrong_use_says_what_is_wrong(Config) ->
     Duplicate = "this function needs unique keys, but the registry has duplicate keys",
     NotASpec =
         "invalid match specification: each clause must be {{Key, Pid, Value}, Guards, Body}",
-    NotATimeout = "neither milliseconds, at most 4294967295, nor infinity",
+    NotATimeout = "not a timeout: 0 to 4294967295 ms, or infinity",
     {ok, _} = holt_registry:register(Reg, key, 1),
     {ok, _} = holt_registry:register(Dup, key, 1),
     Cases = [

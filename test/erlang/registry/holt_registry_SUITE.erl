@@ -227,7 +227,7 @@ wrong_use_says_what_is_wrong(Config) ->
     FunInKey = "a key cannot hold a fun",
     TooLarge =
         "the encoded key exceeds the registry's key_bytes_max; shorten it or raise the limit",
-    NotAName = "not of the form {Registry, Key} or {Registry, Key, Value}",
+    NotAName = "not a name: {Registry, Key} or {Registry, Key, Value}",
     Large = binary:copy(<<"x">>, 9000),
     Deep = lists:foldl(fun(_, Key) -> {Key} end, key, lists:seq(1, 4000)),
     ValueTooLarge =

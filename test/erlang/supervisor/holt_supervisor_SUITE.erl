@@ -726,7 +726,7 @@ wrong_use_raises_badarg(Config) ->
             {{2, "a child's id cannot hold a fun"}, fun() ->
                 holt_supervisor:start_child(Sup, spec(fun() -> ok end))
             end},
-            {{2, "neither milliseconds, at most 4294967295, nor infinity"}, fun() ->
+            {{2, "not a timeout: 0 to 4294967295 ms, or infinity"}, fun() ->
                 holt_supervisor:which_children(Sup, soon)
             end},
             {{2, "there is no option 'when'"}, fun() ->
