@@ -43,7 +43,10 @@
     [holt, child, state_lost] => 20,
     [holt, supervisor, queue] => 21,
     [holt, quorum, lost] => 22,
-    [holt, quorum, regained] => 23
+    [holt, quorum, regained] => 23,
+    [holt, entity, activate] => 24,
+    [holt, entity, save] => 25,
+    [holt, entity, passivate] => 26
 }).
 
 -opaque bell() :: atomics:atomics_ref().

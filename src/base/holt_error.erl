@@ -52,6 +52,10 @@
     | not_pids
     | not_a_list
     | not_a_module
+    | not_an_entity
+    | outside_entity
+    | not_an_id
+    | {id_too_large, Bytes :: integer(), Max :: integer()}
     | not_pairs
     | not_text
     | not_all
@@ -130,6 +134,7 @@ arity(Arity) -> Arity.
 -spec in_words_of(module(), cause() | unknown) -> cause() | unknown | not_groups | fun_in_id.
 in_words_of(holt_group, not_a_filter) -> not_groups;
 in_words_of(holt_supervisor, fun_in_key) -> fun_in_id;
+in_words_of(holt_entity, fun_in_key) -> not_an_id;
 in_words_of(_, Cause) -> Cause.
 
 %% What the arguments of a function are, in order; `name' is a whole via name.
@@ -156,6 +161,11 @@ roles(holt_names, unregister_name, _) -> [instance, key, options];
 roles(holt_names, register, 4) -> [instance, key, function, options];
 roles(holt_names, _, 4) -> [instance, key, request, choice];
 roles(holt_names, _, _) -> [instance, key, function, atom, arguments, choice];
+roles(holt_entity, start_link, _) -> [module, options];
+roles(holt_entity, _, _) -> [instance, key, request, options];
+roles(holt_singleton, await, _) -> [key, choice];
+roles(holt_store_postgres, _, _) -> [options];
+roles(holt_singleton, _, _) -> [options];
 roles(holt_cluster, attributes, _) -> [instance, options];
 roles(holt_ring, new, _) -> [key];
 roles(holt_ring, _, _) -> [instance, key, choice];
@@ -231,6 +241,10 @@ role(not_a_fun) -> function;
 role(not_a_fold) -> function;
 role(not_a_callback) -> function;
 role(not_a_module) -> module;
+role(not_an_entity) -> module;
+role(outside_entity) -> general;
+role(not_an_id) -> key;
+role({id_too_large, _, _}) -> key;
 role(not_a_name) -> name;
 role(no_such_name) -> name;
 role(not_a_node) -> choice;
@@ -285,6 +299,7 @@ kind(holt_crdt) -> "map";
 kind(holt_group) -> "group scope";
 kind(holt_supervisor) -> "supervisor";
 kind(holt_names) -> "instance";
+kind(holt_entity) -> "entity type";
 kind(holt_ring) -> "ring";
 kind(_) -> "registry".
 
@@ -406,6 +421,14 @@ text(not_neighbours, _) ->
     "not a list of nodes, local map names, {Name, Node} or pids of maps";
 text(not_another_map, _) ->
     "not the {Name, Node} of another map";
+text(not_an_entity, _) ->
+    "not a module that implements holt_entity and exports init/1";
+text(outside_entity, _) ->
+    "the caller is not an entity; call this from an entity's callback";
+text(not_an_id, _) ->
+    "not an id that can be stored: it must hold no pid, port, reference or fun";
+text({id_too_large, Bytes, Max}, _) ->
+    io_lib:format("the id takes ~b bytes when encoded; use one of at most ~b", [Bytes, Max]);
 text(not_a_ring, _) ->
     "not a ring from this version of holt_ring:new/1";
 text(not_for_a_ring, _) ->

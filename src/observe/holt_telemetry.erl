@@ -108,6 +108,9 @@ events() ->
         [holt, supervisor, queue],
         [holt, quorum, lost],
         [holt, quorum, regained],
+        [holt, entity, activate],
+        [holt, entity, save],
+        [holt, entity, passivate],
         [holt, batch, sent],
         [holt, input, refused],
         [holt, events, missed]

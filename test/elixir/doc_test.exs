@@ -5,6 +5,9 @@ defmodule Holt.DocTest do
 
   doctest Holt
   doctest Holt.Names
+  doctest Holt.Entity
+  doctest Holt.Singleton
+  doctest Holt.Store.Postgres
   doctest Holt.Registry
   doctest Holt.Cluster
   doctest Holt.Group

@@ -1,0 +1,226 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.Entity do
+  @moduledoc """
+  Stateful processes that you address by id and never start yourself.
+
+  An entity starts on its first message, on one node of the cluster. It saves its state before it
+  replies, and is passivated, meaning stopped, when it is idle. After a crash or a deploy, the next
+  message brings it back with its state. A store holds that state, and determines which faults it
+  survives. See the [entities guide](docs/guides/entities.md).
+
+      iex> defmodule Doc.Cart do
+      ...>   use Holt.Entity, idle_ms: 120_000
+      ...>
+      ...>   def init(_id), do: {:ok, []}
+      ...>   def handle_call({:add, item}, _from, items), do: {:reply, :ok, [item | items]}
+      ...>   def handle_call(:list, _from, items), do: {:reply, items, items}
+      ...> end
+      iex> {:ok, _} = Supervisor.start_link([Doc.Cart], strategy: :one_for_one)
+      iex> :ok = Holt.Entity.call(Doc.Cart, 7, {:add, :tea})
+      iex> :ok = Holt.Entity.stop(Doc.Cart, 7)
+      iex> Holt.Entity.call(Doc.Cart, 7, :list)
+      [:tea]
+
+  `use Holt.Entity` takes the options of `start_link/2`. It defines `child_spec/1`, `start_link/1`,
+  `await_ready/1`, `call/3`, `cast/2`, `whereis/1`, `stop/1` and `delete/1`, which are this module's
+  functions without their first argument. Start the type on every node that calls or runs its
+  entities.
+
+  The state is saved after each callback that changes it, except `c:terminate/2`. A result may end
+  with an `t:action/0` or a list of them.
+  """
+
+  @typedoc "Any term without pids, ports, references or functions, of at most 2,048 bytes encoded."
+  @type id :: :holt_entity.id()
+  @type options :: :holt_entity.options()
+
+  @typedoc """
+  Sets or clears the entity's one alarm, in the same write as the state. The other actions are those
+  of `GenServer`.
+  """
+  @type action ::
+          {:alarm, (ms :: non_neg_integer()) | {:at, unix_ms :: non_neg_integer()} | :cancel}
+          | timeout()
+          | :hibernate
+          | {:continue, term()}
+  @type actions :: action() | [action()]
+  @type noreply :: {:noreply, term()} | {:noreply, term(), actions()} | {:stop, term(), term()}
+
+  @doc """
+  Returns the first state. It runs only when the store has none, and its result is not stored until
+  it changes or sets an alarm.
+  """
+  @callback init(id()) :: {:ok, term()} | {:ok, term(), actions()} | {:stop, term()}
+
+  @doc "Handles a call as `c:GenServer.handle_call/3` does. The reply is sent after the save."
+  @callback handle_call(request :: term(), GenServer.from(), state :: term()) ::
+              {:reply, term(), term()}
+              | {:reply, term(), term(), actions()}
+              | {:stop, term(), term(), term()}
+              | noreply()
+
+  @doc "Handles a cast as `c:GenServer.handle_cast/2` does."
+  @callback handle_cast(request :: term(), state :: term()) :: noreply()
+
+  @doc "Handles any other message. Such messages do not keep the entity active."
+  @callback handle_info(message :: term(), state :: term()) :: noreply()
+
+  @doc "Handles the action `{:continue, term}`, after the save and the reply."
+  @callback handle_continue(continue :: term(), state :: term()) :: noreply()
+
+  @doc "Handles the alarm, at least once. Saving the result clears it, unless that sets another."
+  @callback handle_alarm(state :: term()) :: noreply()
+
+  @doc "Converts a state that was stored under an older `:version` to the current one."
+  @callback migrate(old_version :: non_neg_integer(), stored :: term()) :: {:ok, term()}
+
+  @doc "Returns what to store of a state that holds pids or caches."
+  @callback dump(state :: term()) :: term()
+
+  @doc "Turns the result of `c:dump/1` back into a state."
+  @callback load(stored :: term()) :: term()
+
+  @doc "Cleans up before the process exits. It cannot change the stored state."
+  @callback terminate(reason :: term(), state :: term()) :: term()
+
+  @optional_callbacks handle_call: 3, handle_cast: 2, handle_info: 2, handle_continue: 2
+  @optional_callbacks handle_alarm: 1, migrate: 2, dump: 1, load: 1, terminate: 2
+
+  defmacro __using__(defaults) do
+    quote location: :keep do
+      @behaviour Holt.Entity
+
+      @doc "Returns a specification to start this entity type under a supervisor."
+      def child_spec(options),
+        do: %{id: __MODULE__, start: {__MODULE__, :start_link, [options]}, type: :supervisor}
+
+      @doc "Starts this entity type. See `Holt.Entity.start_link/2`."
+      def start_link(options \\ []),
+        do: Holt.Entity.start_link(__MODULE__, Holt.Entity.merge(options, unquote(defaults)))
+
+      @doc "Waits until this type has synchronized. See `Holt.Entity.await_ready/2`."
+      def await_ready(options \\ []), do: Holt.Entity.await_ready(__MODULE__, options)
+
+      @doc "Calls the entity `id`. See `Holt.Entity.call/4`."
+      def call(id, request), do: :holt_entity.call(__MODULE__, id, request)
+      def call(id, request, options), do: :holt_entity.call(__MODULE__, id, request, options)
+
+      @doc "Queues a request for the entity `id`. See `Holt.Entity.cast/3`."
+      def cast(id, request), do: Holt.Entity.cast(__MODULE__, id, request)
+
+      @doc "Returns the pid of an active entity, or `nil`."
+      def whereis(id), do: Holt.Entity.whereis(__MODULE__, id)
+
+      @doc "Passivates the entity `id`. See `Holt.Entity.stop/2`."
+      def stop(id), do: Holt.Entity.stop(__MODULE__, id)
+
+      @doc "Removes the state of the entity `id`. See `Holt.Entity.delete/2`."
+      def delete(id), do: Holt.Entity.delete(__MODULE__, id)
+
+      defoverridable child_spec: 1, start_link: 0, start_link: 1, call: 2, call: 3, cast: 2
+      defoverridable await_ready: 0, await_ready: 1, whereis: 1, stop: 1, delete: 1
+    end
+  end
+
+  @doc false
+  # Invalid options are passed on, for start_link/2 to explain.
+  @spec merge(options(), options()) :: options()
+  def merge(options, defaults) do
+    case :holt_options.merge(options, defaults) do
+      {:ok, merged} -> merged
+      {:error, _} -> if match?({:ok, _}, :holt_options.merge(options, [])), do: defaults, else: options
+    end
+  end
+
+  @doc """
+  Starts the entity type `module` on this node and links it to the caller.
+
+  Returns `{:ok, pid}`, or `{:error, {:already_started, pid}}`. An unknown or invalid option raises
+  `ArgumentError`. The store is not contacted until an entity needs it.
+
+  ## Options
+
+    * `:store` - `Holt.Store.Map` (default), `{Holt.Store.Postgres, options}`, or your own
+      `Holt.Store`.
+    * `:idle_ms` - the time without a call or cast after which an entity is passivated, or
+      `:infinity`. Defaults to 120,000.
+    * `:max_active` - the number of entities per node above which the least recently used is
+      passivated. Defaults to `:infinity`.
+    * `:version` - the version of the state. Defaults to 1.
+    * `:state_bytes_max` - the size limit of a stored state. Defaults to 1 MiB.
+    * `:store_ms` - the time limit of a store operation. Defaults to 4,000.
+    * `:poll_ms` - how often the store is searched for due alarms. Defaults to 1,000.
+    * `:stored_as` - the type's name in a database, a string. Defaults to the module's full name,
+      such as `"Elixir.Cart"`.
+
+  It also takes `:distribution`, `:redistribution`, `:attributes`, `:takeover_ms`, `:members`,
+  `:node_allow`, `:node_deny` and `:settle_ms`, as `Holt.Supervisor.start_link/1` does.
+  """
+  @spec start_link(module(), options()) :: Supervisor.on_start()
+  defdelegate start_link(module, options \\ []), to: :holt_entity
+
+  @doc """
+  Waits until the type has synchronized with the cluster on this node.
+
+  It takes the options and returns the results of `Holt.Cluster.await_ready/2`. It does not check a
+  database.
+  """
+  @spec await_ready(module(), options()) :: :ok | {:error, :timeout | :no_instance}
+  defdelegate await_ready(module, options \\ []), to: :holt_entity
+
+  @doc """
+  Calls the entity `id`, starting it if necessary, and returns its reply.
+
+  Any change is stored before the reply is sent. On a failure the caller exits with
+  `{failure, {:holt_entity, :call, arguments}}`. After `:timeout` and `{:outcome_unknown, why}` the
+  change may have been stored; after [any other failure](docs/guides/entities.md#failures) it was
+  not. An invalid id or option, or a type that does not run on this node, raises `ArgumentError`.
+
+  ## Options
+
+  The last argument is a timeout or these options:
+
+    * `:timeout` - milliseconds for the whole call, or `:infinity`. Defaults to 5,000.
+    * `:retry` - if `true`, the call is repeated after the loss of a node or a failure of the store,
+      and its change is stored once. The handler may run more than once. Otherwise it runs at most
+      once.
+    * `:confirm` - if `true`, a call that changes nothing first checks with the store that no other
+      copy has taken over. Otherwise a stale copy may answer it during a netsplit.
+  """
+  @spec call(module(), id(), term(), timeout() | options()) :: term()
+  defdelegate call(module, id, request, options \\ 5000), to: :holt_entity
+
+  @doc """
+  Queues `request` for the entity's `c:handle_cast/2` and returns `:ok`.
+
+  This node delivers it like a call with `retry: true`, for up to a minute, and logs a failure. The
+  casts and calls of one sender to one entity keep their order. A queued cast is lost if this node
+  crashes. With more than 10,000 queued, the sender waits up to five seconds.
+  """
+  @spec cast(module(), id(), term()) :: :ok
+  defdelegate cast(module, id, request), to: :holt_entity
+
+  @doc "Returns the pid of an active entity, or `nil`. It starts nothing."
+  @spec whereis(module(), id()) :: pid() | nil
+  def whereis(module, id), do: with(:undefined <- :holt_entity.whereis(module, id), do: nil)
+
+  @doc """
+  Passivates the entity, if it is active, and returns `:ok`. Its state and alarm stay stored.
+
+  The caller exits on a failure, as in `call/4`.
+  """
+  @spec stop(module(), id()) :: :ok
+  defdelegate stop(module, id), to: :holt_entity
+
+  @doc """
+  Removes the entity's state and alarm, passivates it and returns `:ok`.
+
+  It also removes a state that cannot be loaded. The caller exits on a failure, as in `call/4`.
+  """
+  @spec delete(module(), id()) :: :ok
+  defdelegate delete(module, id), to: :holt_entity
+
+  @doc "Returns the id of the entity whose callback is running. Raises in any other process."
+  @spec id() :: id()
+  defdelegate id, to: :holt_entity
+end

@@ -1,0 +1,77 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.Singleton do
+  @moduledoc """
+  Runs one child on one node of the cluster. Put it in the same place in every node's tree.
+
+  Without a store the singleton is eventually consistent: during a netsplit each side runs a copy,
+  and one stops when the cluster heals.
+
+  With a store the child runs only while its node holds a lease there, so at most one node has a
+  valid lease. A VM can still pause just after checking. Where a second copy must not act, pass
+  `token/1` with each write, and have the receiver refuse a token lower than one it has seen.
+
+  `{:via, Holt.Singleton, id}` addresses the child by the id of its specification. See the
+  [entities guide](docs/guides/entities.md#singletons).
+
+      iex> child = Supervisor.child_spec({Agent, fn -> 42 end}, id: Doc.Billing)
+      iex> {:ok, _} = Supervisor.start_link([{Holt.Singleton, child}], strategy: :one_for_one)
+      iex> {:ok, _pid} = Holt.Singleton.await(Doc.Billing)
+      iex> Agent.get({:via, Holt.Singleton, Doc.Billing}, & &1)
+      42
+  """
+
+  @typedoc "A child specification, or a keyword list with one under `:child`."
+  @type options :: :holt_singleton.options()
+
+  @doc """
+  Makes this node a candidate for running the child, and links to the caller.
+
+  Returns `{:ok, pid}` without waiting for the child. An invalid option raises `ArgumentError`. The
+  child restarts according to its restart type, and its crashes do not reach the caller.
+
+  ## Options
+
+    * `:child` - the child specification. Required.
+    * `:store` - a store that grants leases, such as `{Holt.Store.Postgres, repo: Repo}`.
+    * `:lease_ms` - the length of the lease. Defaults to 15,000. If it cannot be renewed, the child
+      is asked to stop after 70% of this time, and killed after 90%.
+    * `:poll_ms` - how often the other nodes try to take the lease. Defaults to 1,000.
+
+  It also takes `:members`, `:node_allow`, `:node_deny` and `:settle_ms`. Without a store it takes
+  `:distribution`, `:attributes`, `:takeover_ms`, `:max_restarts`, `:max_seconds`, `:backoff` and
+  `:quarantine_ms`. See `Holt.Supervisor.start_link/1`.
+  """
+  @spec start_link(options()) :: Supervisor.on_start()
+  defdelegate start_link(options), to: :holt_singleton
+
+  @doc "Returns a specification that starts the singleton under a supervisor, with the child's id."
+  @spec child_spec(options()) :: Supervisor.child_spec()
+  defdelegate child_spec(options), to: :holt_singleton
+
+  @doc """
+  Returns the child's pid from the local replica, or `nil`.
+
+  It is also `nil` on a node that does not have this singleton in its tree.
+  """
+  @spec whereis(term()) :: pid() | nil
+  def whereis(id), do: with(:undefined <- :holt_singleton.whereis(id), do: nil)
+
+  @doc "Waits until the child runs on some node. Returns `{:ok, pid}` or `{:error, :timeout}`."
+  @spec await(term(), timeout()) :: {:ok, pid()} | {:error, :timeout}
+  defdelegate await(id, timeout \\ 5000), to: :holt_singleton
+
+  @doc """
+  Returns `{:ok, token}` if this node holds a valid lease for the singleton, or else `:error`.
+
+  Each new lease has a greater token. A singleton without a store has none. The child may call this
+  while it starts.
+  """
+  @spec token(term()) :: {:ok, non_neg_integer()} | :error
+  defdelegate token(id), to: :holt_singleton
+
+  @doc false
+  defdelegate whereis_name(id), to: :holt_singleton
+
+  @doc false
+  defdelegate send(id, message), to: :holt_singleton
+end

@@ -1,0 +1,63 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.Store do
+  @moduledoc """
+  The behaviour of a store for `Holt.Entity` and `Holt.Singleton`.
+
+  holt decides where a process runs, and the store decides which copy may write. `c:acquire/3`
+  issues a token for a key. Every later operation on that key presents the token, and fails with
+  `{:error, :fenced}` once another copy has taken over. Each operation must be atomic.
+
+  holt has two stores: `Holt.Store.Map` and `Holt.Store.Postgres`. Pass your own as
+  `store: {module, options}`. The operations run concurrently in temporary processes, which are
+  killed at the time limit. An exception counts as `{:error, reason}`.
+  """
+
+  @type handle :: term()
+  @type key :: :holt_store.key()
+  @type token :: :holt_store.token()
+  @type alarm :: :holt_store.alarm()
+
+  @doc """
+  Checks the options, without contacting the store. The context's `:kind` is the namespace of the
+  keys.
+  """
+  @callback init(options :: map(), :holt_store.context()) ::
+              {:ok, handle()}
+              | {:error, {:unknown_option, term()} | {:bad_option, atom(), term(), charlist()}}
+
+  @doc """
+  Takes over an entity's row, if `lease_ms` is `:none`, or else takes a lease.
+
+  The data is `:none` for a lease, and if there is no row; then no row is created. A lease is
+  refused with `{:error, :held}` until the previous one has expired by the store's clock, and its
+  tokens must grow.
+  """
+  @callback acquire(handle(), key(), lease_ms :: pos_integer() | :none) ::
+              {:ok, token(), binary() | :none} | {:error, term()}
+
+  @doc """
+  Writes the data and the alarm's time, and returns the next token. With the token of a missing row
+  it succeeds only while there is none.
+  """
+  @callback save(handle(), key(), token(), binary(), :holt_store.due()) ::
+              {:ok, token()} | {:error, term()}
+
+  @doc "Extends a lease that has not expired; 0 releases it. With `:none` it only checks the token."
+  @callback renew(handle(), key(), token(), lease_ms :: non_neg_integer() | :none) ::
+              :ok | {:error, term()}
+
+  @doc "Removes the row."
+  @callback delete(handle(), key(), token()) :: :ok | {:error, term()}
+
+  @doc "Returns the first `max` alarms that are greater than `previous` and due at `now`, in order."
+  @callback due(handle(), now :: integer(), previous :: alarm(), max :: pos_integer()) ::
+              {:ok, [alarm()]} | {:error, term()}
+
+  @doc "Returns the processes that the store needs on each node."
+  @callback child_specs(handle()) :: [:supervisor.child_spec()]
+
+  @doc "Runs before an entity exits, and returns once every node can read that entity's writes."
+  @callback release(handle()) :: :ok | {:error, term()}
+
+  @optional_callbacks child_specs: 1, release: 1
+end

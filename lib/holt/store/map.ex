@@ -1,0 +1,39 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.Store.Map do
+  @moduledoc """
+  Stores entities in a replicated map. This is the default store, and it takes no options.
+
+  Every node of the entity type holds all states in memory. A save returns once a second member has
+  it, or at once on a node that is alone. The state survives the crash of one node at a time and
+  rolling deploys. A netsplit or a frozen node can lose acknowledged changes, and stopping all nodes
+  loses everything; use `Holt.Store.Postgres` where that matters.
+
+  The map cannot grant a lease, so `Holt.Singleton` refuses it.
+  """
+
+  @behaviour Holt.Store
+
+  @impl true
+  defdelegate init(options, context), to: :holt_store_map
+
+  @impl true
+  defdelegate child_specs(handle), to: :holt_store_map
+
+  @impl true
+  defdelegate acquire(handle, key, lease_ms), to: :holt_store_map
+
+  @impl true
+  defdelegate save(handle, key, token, data, due), to: :holt_store_map
+
+  @impl true
+  defdelegate renew(handle, key, token, lease_ms), to: :holt_store_map
+
+  @impl true
+  defdelegate delete(handle, key, token), to: :holt_store_map
+
+  @impl true
+  defdelegate due(handle, now, previous, max), to: :holt_store_map
+
+  @impl true
+  defdelegate release(handle), to: :holt_store_map
+end

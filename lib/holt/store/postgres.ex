@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.Store.Postgres do
+  @moduledoc """
+  Stores entities and leases in one PostgreSQL table, through your Ecto repository or driver.
+
+  The database issues the fencing tokens and refuses writes of a stale copy, so no acknowledged
+  change is lost in a crash, a freeze or a netsplit. All nodes must use the same primary. A failover
+  to an asynchronous replica can lose changes and rewind tokens.
+
+  Create the table with the statements of `schema/1`. Several entity types and singletons can share
+  it.
+
+  ## Options
+
+    * `:repo` - an Ecto repository with the PostgreSQL adapter. Start it before the entity type.
+    * `:query` - instead of `:repo`, `{module, function, arguments}`, such as
+      `{Postgrex, :query, [MyPool]}`. It is called with the SQL text and a list of parameters,
+      integers and binaries, appended to the arguments. It runs the statement in a transaction of
+      its own and returns `{:ok, rows}`, `{:ok, %{rows: rows}}` or `{:error, reason}`.
+    * `:table` - the table's name, with an optional schema: lower-case letters, digits and
+      underscores. Defaults to `"holt_store"`.
+  """
+
+  @behaviour Holt.Store
+
+  @doc ~S"""
+  Returns the SQL statements that create the table and its index, for your migration.
+
+  The only option is `:table`. An invalid name raises `ArgumentError`.
+
+      iex> [table, _index] = Holt.Store.Postgres.schema(table: "carts")
+      iex> String.starts_with?(table, ~s(CREATE TABLE "carts"))
+      true
+  """
+  @spec schema(keyword()) :: [String.t()]
+  defdelegate schema(options \\ []), to: :holt_store_postgres
+
+  @impl true
+  def init(%{repo: _, query: query}, _context),
+    do: {:error, {:options_exclude, :repo, :query, query}}
+
+  def init(%{repo: repo} = options, context) do
+    if is_atom(repo) and Code.ensure_loaded?(repo) and function_exported?(repo, :query, 3) do
+      query = {__MODULE__, :query, [repo, context.timeout]}
+      options |> Map.delete(:repo) |> Map.put(:query, query) |> init(context)
+    else
+      {:error, {:bad_option, :repo, repo, ~c"an Ecto repository with the PostgreSQL adapter"}}
+    end
+  end
+
+  def init(%{query: _} = options, context), do: :holt_store_postgres.init(options, context)
+
+  def init(_options, _context),
+    do: {:error, {:bad_option, :repo, nil, ~c"an Ecto repository, unless query is given"}}
+
+  @doc false
+  # The query log would hold every state. A cached statement saves a round trip.
+  @spec query(module(), timeout(), String.t(), [term()]) :: {:ok, map()} | {:error, term()}
+  def query(repo, timeout, sql, parameters) do
+    name = "holt_" <> Base.encode16(:erlang.md5(sql))
+    repo.query(sql, parameters, log: false, timeout: timeout, cache_statement: name)
+  end
+
+  @impl true
+  defdelegate acquire(handle, key, lease_ms), to: :holt_store_postgres
+
+  @impl true
+  defdelegate save(handle, key, token, data, due), to: :holt_store_postgres
+
+  @impl true
+  defdelegate renew(handle, key, token, lease_ms), to: :holt_store_postgres
+
+  @impl true
+  defdelegate delete(handle, key, token), to: :holt_store_postgres
+
+  @impl true
+  defdelegate due(handle, now, previous, max), to: :holt_store_postgres
+end

@@ -1,0 +1,49 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Encodes an id as the key of its row.  The bytes are holt's canonical form
+%% (include/holt/key.h), so every OTP release produces the same ones.
+-module(holt_entity_key).
+
+-export([encode/1, decode/1]).
+
+%% PostgreSQL indexes keys of up to 2,704 bytes.
+-define(BYTES_MAX, 2048).
+
+-spec encode(Id :: term()) -> binary() | {invalid, not_an_id | {id_too_large, integer(), integer()}}.
+encode(Id) ->
+    try iolist_to_binary(bytes(Id)) of
+        Key when byte_size(Key) =< ?BYTES_MAX -> Key;
+        Key -> {invalid, {id_too_large, byte_size(Key), ?BYTES_MAX}}
+    catch
+        throw:not_an_id -> {invalid, not_an_id}
+    end.
+
+-spec decode(binary()) -> {ok, Id :: term()} | error.
+decode(Key) ->
+    try
+        {ok, binary_to_term(<<131, Key/binary>>)}
+    catch
+        error:badarg -> error
+    end.
+
+-spec bytes(term()) -> iodata().
+bytes([]) ->
+    <<106>>;
+bytes(List) when is_list(List) ->
+    elements(List, 0, []);
+bytes(Tuple) when is_tuple(Tuple), tuple_size(Tuple) < 256 ->
+    [104, tuple_size(Tuple) | [bytes(Element) || Element <- tuple_to_list(Tuple)]];
+bytes(Tuple) when is_tuple(Tuple) ->
+    [<<105, (tuple_size(Tuple)):32>> | [bytes(Element) || Element <- tuple_to_list(Tuple)]];
+bytes(Map) when is_map(Map) ->
+    Pairs = [[iolist_to_binary(bytes(Key)), bytes(Value)] || {Key, Value} <- maps:to_list(Map)],
+    [<<116, (map_size(Map)):32>> | lists:sort(Pairs)];
+bytes(Scalar) when is_number(Scalar); is_atom(Scalar); is_bitstring(Scalar) ->
+    <<131, Bytes/binary>> = term_to_binary(Scalar, [{minor_version, 2}]),
+    Bytes;
+bytes(_Other) ->
+    throw(not_an_id).
+
+-spec elements(term(), non_neg_integer(), iodata()) -> iodata().
+elements([Head | Tail], Count, Bytes) -> elements(Tail, Count + 1, [Bytes, bytes(Head)]);
+elements(Tail, Count, Bytes) -> [<<108, Count:32>>, Bytes, bytes(Tail)].

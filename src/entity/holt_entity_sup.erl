@@ -1,0 +1,31 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc The supervision tree of an entity type.  The store's processes stop after the entities, and
+%% queued casts are delivered before the entities stop.
+-module(holt_entity_sup).
+
+-behaviour(supervisor).
+
+-export([start_link/1, init/1]).
+
+-spec start_link(holt_entity_config:config()) -> supervisor:startlink_ret().
+start_link(#{name := Name} = Config) ->
+    supervisor:start_link({local, holt_atom:derive("holt.", Name, ".entities")}, ?MODULE, Config).
+
+%% @private
+-spec init(holt_entity_config:config()) ->
+    {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
+init(#{store := Store, names := Names} = Config) ->
+    ok = holt_entity_config:publish(Config),
+    ok = holt_entity_lru:new(Config),
+    Workers = [
+        #{id => Module, start => {Module, start_link, [Config]}, shutdown => 10000}
+     || Module <- [holt_entity_casts, holt_entity_alarms]
+    ],
+    Instance = names_spec(Names),
+    Children = holt_entity_store:child_specs(Store) ++ [Instance | Workers],
+    {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.
+
+-spec names_spec(map()) -> supervisor:child_spec().
+names_spec(Options) ->
+    #{id => names, start => {holt_names, start_link, [Options]}, type => supervisor}.

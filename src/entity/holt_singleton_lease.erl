@@ -1,0 +1,240 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Competes for a singleton's lease, and runs the child while this node holds it.
+%%
+%% This process is the watchdog, so it never blocks: tasks call the store, and a parent process
+%% starts and stops the child.  Times count from before the last successful request was sent.
+%%
+%% ```
+%%   0 ------- 20% ----------------- 70% -------------- 90% ------- 100% of lease_ms
+%%             renew, and keep trying  ask the child to stop  kill it     another node may start
+%% '''
+-module(holt_singleton_lease).
+
+-behaviour(gen_server).
+
+-include_lib("kernel/include/logger.hrl").
+
+-export([start_link/1, token/1]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+
+-record(data, {
+    config :: holt_singleton_sup:config(),
+    token = none :: holt_store:token() | none,
+    %% The request to the store that is under way, and when it was sent.
+    task = none :: {pid(), acquire | renew, SentMs :: integer()} | none,
+    parent = none :: pid() | none,
+    child = none :: pid() | none,
+    %% The child is to stop, and the lease to be released then.
+    is_ending = false :: boolean(),
+    %% A release was announced while a request was under way.
+    is_woken = false :: boolean(),
+    is_failing = false :: boolean(),
+    timers = #{} :: #{tick | stop | kill | shutdown => reference()}
+}).
+
+-spec start_link(holt_singleton_sup:config()) -> gen_server:start_ret().
+start_link(#{lease := Name} = Config) ->
+    gen_server:start_link({local, Name}, ?MODULE, Config, []).
+
+%% @doc Returns the token while this node's lease is valid by its own clock.
+-spec token(holt_singleton_sup:config()) -> {ok, holt_store:token()} | error.
+token(#{lease := Table}) ->
+    try ets:lookup(Table, token) of
+        Rows -> hd([{ok, Token} || {_, Token, At} <- Rows, holt_deadline:left(At) > 0] ++ [error])
+    catch
+        error:badarg -> error
+    end.
+
+%% @private
+-spec init(holt_singleton_sup:config()) -> {ok, #data{}}.
+init(#{lease := Table} = Config) ->
+    _ = process_flag(trap_exit, true),
+    Table = ets:new(Table, [named_table, {read_concurrency, true}]),
+    {ok, tick(#data{config = Config})}.
+
+%% @private
+%% Tools walk the supervision tree through this process.
+-spec handle_call(term(), gen_server:from(), #data{}) -> {reply, term(), #data{}}.
+handle_call(which_children, _From, #data{config = #{id := Id, child := Spec}, child = Pid} = Data) ->
+    {reply, [{Id, Pid, map_get(type, Spec), map_get(modules, Spec)} || is_pid(Pid)], Data};
+handle_call(_Request, _From, Data) ->
+    {reply, {error, unsupported}, Data}.
+
+%% @private
+-spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
+handle_cast(released, #data{token = none, task = none} = Data) -> {noreply, tick(Data)};
+handle_cast(released, #data{token = none} = Data) -> {noreply, Data#data{is_woken = true}};
+handle_cast(_Message, Data) -> {noreply, Data}.
+
+%% @private
+-spec handle_info(term(), #data{}) -> {noreply, #data{}}.
+handle_info(Message, Data) ->
+    {noreply, handle(Message, Data)}.
+
+%% @private
+%% The lease is renewed for as long as the child takes to stop.
+-spec terminate(term(), #data{}) -> ok.
+terminate(_Reason, #data{token = none, task = {Pid, acquire, _}} = Data) ->
+    receive
+        {'EXIT', Pid, {result, {ok, Token, _}}} -> release(Data#data{token = Token});
+        {'EXIT', Pid, _} -> ok
+    end;
+terminate(_Reason, #data{token = none}) ->
+    ok;
+terminate(_Reason, #data{parent = none} = Data) ->
+    release(Data);
+terminate(Reason, #data{parent = Parent} = Data) ->
+    Stopping = stop_child(Data),
+    receive
+        {'EXIT', Parent, _} -> release(Stopping);
+        Message -> terminate(Reason, handle(Message, Stopping))
+    end.
+
+-spec handle(term(), #data{}) -> #data{}.
+handle({timeout, Timer, Kind}, #data{timers = Timers} = Data) when map_get(Kind, Timers) =:= Timer ->
+    expired(Kind, Data#data{timers = maps:remove(Kind, Timers)});
+handle({'EXIT', Pid, Reason}, #data{task = {Pid, Request, SentMs}} = Data) ->
+    Result = hd([Returned || {result, Returned} <- [Reason]] ++ [{error, Reason}]),
+    answered(Request, Result, SentMs, Data#data{task = none});
+handle({started, Parent, Pid}, #data{parent = Parent} = Data) ->
+    Data#data{child = Pid};
+handle({'EXIT', Parent, Reason}, #data{parent = Parent, config = #{child := Spec}} = Data) ->
+    Ended = Data#data{parent = none, child = none},
+    case Reason of
+        _ when Data#data.is_ending -> stand_by(Ended);
+        {exited, Why} ->
+            _ = holt_error:is_orderly(Why) orelse crashed(Why, Data),
+            case holt_child:is_restarted(map_get(restart, Spec), Why) of
+                true -> stand_by(Ended);
+                false -> Ended
+            end;
+        ignore -> Ended;
+        _ ->
+            ok = crashed(Reason, Data),
+            stand_by(Ended)
+    end;
+handle(_Message, Data) ->
+    Data.
+
+-spec expired(tick | stop | kill | shutdown, #data{}) -> #data{}.
+expired(tick, Data) -> tick(Data);
+expired(stop, Data) -> lose("it could not be renewed in time", Data);
+expired(_KillOrShutdown, Data) -> kill_child(Data).
+
+-spec tick(#data{}) -> #data{}.
+tick(#data{task = none, token = Token, config = #{store := Store, key := Key} = Config} = Data) ->
+    Request = hd([acquire || Token =:= none] ++ [renew]),
+    Arguments = [Key | [Token || Token =/= none]] ++ [map_get(lease_ms, Config)],
+    SentMs = holt_deadline:new(0),
+    Pid = spawn_link(task(Store, Request, Arguments)),
+    Data#data{task = {Pid, Request, SentMs}, is_woken = false};
+tick(Data) ->
+    Data.
+
+-dialyzer({no_return, task/3}).
+-spec task(holt_entity_store:store(), acquire | renew, [term()]) -> fun(() -> no_return()).
+task(Store, Request, Arguments) ->
+    fun() -> exit({result, holt_entity_store:call(Store, Request, Arguments)}) end.
+
+-spec answered(acquire | renew, term(), SentMs :: integer(), #data{}) -> #data{}.
+answered(acquire, {ok, Token, _}, SentMs, #data{config = #{lease_ms := Ms} = Config} = Data) ->
+    Holding = extend(SentMs, Data#data{token = Token}),
+    %% This node may have been paused since the store answered.
+    case holt_deadline:left(SentMs + Ms div 2) of
+        0 -> stand_by(Holding);
+        _ -> Holding#data{parent = holt_singleton_parent:start_link(Config, Token)}
+    end;
+answered(acquire, {error, Why}, SentMs, #data{config = #{poll_ms := Ms}} = Data) ->
+    Next = note(Why, Data),
+    start_timer(tick, SentMs + lists:sum([Ms || not Data#data.is_woken]), Next);
+answered(renew, ok, SentMs, Data) ->
+    extend(SentMs, Data);
+answered(renew, {error, fenced}, _SentMs, #data{config = #{lease := Table}} = Data) ->
+    true = ets:delete(Table, token),
+    kill_child(lose("it has expired or another node has it", Data));
+answered(renew, {error, Why}, SentMs, #data{config = #{lease_ms := Ms}} = Data) ->
+    start_timer(tick, SentMs + Ms div 20, note(Why, Data)).
+
+-spec extend(SentMs :: integer(), #data{}) -> #data{}.
+extend(SentMs, #data{config = #{lease := Table, lease_ms := Ms}, token = Token} = Data) ->
+    At = fun(Percent) -> SentMs + Ms * Percent div 100 end,
+    true = ets:insert(Table, {token, Token, At(90)}),
+    Timed = start_timer(kill, At(90), start_timer(stop, At(70), start_timer(tick, At(20), Data))),
+    Timed#data{is_failing = false}.
+
+-spec lose(Why :: string(), #data{}) -> #data{}.
+lose(Why, #data{config = #{id := Id}, parent = Parent, is_ending = IsEnding} = Data) ->
+    _ =
+        IsEnding orelse
+            ?LOG_WARNING(
+                "holt: singleton ~ts gives up its lease: ~ts",
+                [holt_error:show(Id, 10), Why],
+                holt_log:meta()
+            ),
+    case Parent of
+        none -> stand_by(Data);
+        _ -> stop_child(Data)
+    end.
+
+-spec stop_child(#data{}) -> #data{}.
+stop_child(#data{is_ending = true} = Data) ->
+    Data;
+stop_child(#data{config = #{child := #{shutdown := Shutdown}}, parent = Parent} = Data) ->
+    Parent ! {self(), stop},
+    Ending = Data#data{is_ending = true},
+    case Shutdown of
+        infinity -> Ending;
+        brutal_kill -> kill_child(Ending);
+        Ms -> start_timer(shutdown, holt_deadline:new(Ms), Ending)
+    end.
+
+-spec kill_child(#data{}) -> #data{}.
+kill_child(#data{parent = none} = Data) ->
+    Data;
+kill_child(#data{parent = Parent} = Data) ->
+    ok = holt_singleton_parent:kill(Parent),
+    Data#data{is_ending = true}.
+
+%% No child runs, so the store may be waited for.  This node then sits out one poll.
+-spec stand_by(#data{}) -> #data{}.
+stand_by(#data{config = #{poll_ms := Ms} = Config} = Data) ->
+    ok = release(Data),
+    start_timer(tick, holt_deadline:new(Ms), #data{config = Config}).
+
+-spec release(#data{}) -> ok.
+release(#data{config = #{store := Store, key := Key, lease := Name}, token = Token}) ->
+    true = ets:delete(Name, token),
+    Released = holt_entity_store:call(Store, renew, [Key, Token, 0]),
+    _ = [
+        erlang:send({Name, Node}, {'$gen_cast', released}, [noconnect, nosuspend])
+     || Released =:= ok, Node <- nodes()
+    ],
+    ok.
+
+-spec start_timer(atom(), holt_deadline:deadline(), #data{}) -> #data{}.
+start_timer(Kind, At, #data{timers = Timers} = Data) ->
+    _ = [erlang:cancel_timer(Timer) || #{Kind := Timer} <- [Timers]],
+    Data#data{timers = Timers#{Kind => erlang:start_timer(holt_deadline:left(At), self(), Kind)}}.
+
+%% Logs the first error of an outage.
+-spec note(Why :: term(), #data{}) -> #data{}.
+note(held, Data) ->
+    Data#data{is_failing = false};
+note(Why, #data{config = #{id := Id}, is_failing = IsFailing} = Data) ->
+    _ =
+        IsFailing orelse
+            ?LOG_WARNING(
+                "holt: singleton ~ts cannot use its store, and keeps trying: ~ts",
+                [holt_error:show(Id, 10), holt_entity_store:explain(Why)],
+                holt_log:meta()
+            ),
+    Data#data{is_failing = true}.
+
+-spec crashed(Reason :: term(), #data{}) -> ok.
+crashed(Reason, #data{config = #{id := Id}}) ->
+    ?LOG_ERROR(
+        "holt: singleton ~ts crashed or failed to start: ~ts",
+        [holt_error:show(Id, 10), holt_error:show(Reason, 30)],
+        holt_log:meta()
+    ).

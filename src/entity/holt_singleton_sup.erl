@@ -1,0 +1,129 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc The options and the supervision tree of a singleton.
+%%
+%% Without a store, the singleton is the static child of a {@link holt_supervisor} of its own.  With
+%% one, {@link holt_singleton_lease} runs it, and a registry makes its pid known.
+-module(holt_singleton_sup).
+
+-behaviour(supervisor).
+
+-export([parse/1, start_link/1, find/1]).
+-export([init/1, start_child/1]).
+
+-export_type([config/0]).
+
+-type config() :: #{
+    id := term(),
+    key := binary(),
+    child := holt_child:child(),
+    %% The supervisor or registry, and its options.
+    name := atom(),
+    options := map(),
+    store := holt_entity_store:store() | none,
+    lease_ms := pos_integer(),
+    poll_ms := pos_integer(),
+    %% The name of the lease process and of its table.
+    lease := atom()
+}.
+
+-define(OF_MEMBERS, [members, node_allow, node_deny, settle_ms]).
+-define(OF_SUPERVISORS, [
+    distribution, attributes, takeover_ms, max_restarts, max_seconds, backoff, quarantine_ms
+]).
+
+-spec parse(ChildOrOptions :: term()) -> {ok, config()} | {error, holt_error:cause()}.
+parse(Given) ->
+    try
+        #{child := Spec} = Options = options(Given),
+        {Id, Child} =
+            case holt_child:new(Spec, #{ids => unique}) of
+                {ok, ItsId, Checked} -> {ItsId, Checked};
+                {error, _} -> ok({error, {bad_option, child, Spec, "a child specification"}})
+            end,
+        Key = holt_entity_key:encode(Id),
+        _ = is_binary(Key) orelse ok({error, element(2, Key)}),
+        Base = base_name(Id, Key),
+        Config = #{
+            id => Id,
+            key => Key,
+            child => Child,
+            lease => holt_atom:derive("holt.", Base, ".lease.holder"),
+            lease_ms => maps:get(lease_ms, Options, 15000),
+            poll_ms => maps:get(poll_ms, Options, 1000)
+        },
+        {ok, maps:merge(Config, mode(maps:remove(child, Options), Base, Config))}
+    catch
+        throw:{?MODULE, Cause} -> {error, Cause}
+    end.
+
+-spec options(term()) -> map().
+options(#{child := _} = Options) ->
+    Options;
+options(Options) when is_list(Options) ->
+    maps:merge(#{child => undefined}, ok(holt_options:merge(Options, #{})));
+options(Spec) ->
+    #{child => Spec}.
+
+-spec base_name(term(), binary()) -> atom().
+base_name(Id, _Key) when is_atom(Id) -> Id;
+base_name(_Id, Key) -> binary_to_atom(binary:encode_hex(erlang:md5(Key))).
+
+-spec mode(map(), atom(), map()) -> map().
+mode(#{store := Store} = Options, Base, #{lease_ms := Ms, poll_ms := PollMs}) ->
+    ok = only([store, lease_ms, poll_ms | ?OF_MEMBERS], Options),
+    _ = ok(holt_entity_config:check(poll_ms, PollMs)),
+    _ = is_integer(Ms) andalso Ms >= 100 andalso Ms < 1 bsl 31 orelse
+        ok({error, {bad_option, lease_ms, Ms, "milliseconds from 100 on"}}),
+    Name = holt_atom:derive("", Base, ".lease"),
+    Registry = (maps:with(?OF_MEMBERS, Options))#{name => Name, keys => duplicate},
+    _ = ok(holt_options:parse(Registry)),
+    Context = #{use => lease, name => Name, kind => <<"$singleton">>, timeout => Ms div 3},
+    #{name => Name, options => Registry, store => ok(holt_entity_store:open(Store, Context))};
+mode(Options, _Base, _Config) when is_map_key(lease_ms, Options); is_map_key(poll_ms, Options) ->
+    ok({error, {bad_option, store, undefined, "given with lease_ms and poll_ms"}});
+mode(Options, Base, #{id := Id, child := Child}) ->
+    ok = only(?OF_MEMBERS ++ ?OF_SUPERVISORS, Options),
+    Name = holt_atom:derive("", Base, ".singleton"),
+    %% Each node starts the child from its own specification, which may hold funs.
+    Static = Child#{id => Id, start := {?MODULE, start_child, [Id]}},
+    Supervisor = holt_node_filter:with_default_deny(Options#{name => Name, children => [Static]}),
+    _ = ok(holt_child_options:parse(Supervisor)),
+    #{name => Name, options => Supervisor, store => none}.
+
+-spec only([atom()], map()) -> ok.
+only(Known, Options) ->
+    _ = [ok({error, {unknown_option, Key}}) || Key <- maps:keys(Options) -- Known],
+    ok.
+
+-spec ok({ok, Result} | {error, holt_error:cause()}) -> Result.
+ok({ok, Result}) -> Result;
+ok({error, Cause}) -> throw({?MODULE, Cause}).
+
+-spec start_link(config()) -> supervisor:startlink_ret().
+start_link(#{name := Name} = Config) ->
+    supervisor:start_link({local, holt_atom:derive("holt.", Name, ".sup")}, ?MODULE, Config).
+
+%% @doc Returns the configuration of a singleton that runs, or has run, on this node.
+-spec find(Id :: term()) -> config() | none.
+find(Id) ->
+    persistent_term:get({?MODULE, Id}, none).
+
+%% @private
+-spec init(config()) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
+init(#{id := Id, store := Store, options := Options} = Config) ->
+    ok = persistent_term:put({?MODULE, Id}, Config),
+    Instance = fun(M) -> #{id => M, start => {M, start_link, [Options]}, type => supervisor} end,
+    Lease = #{id => lease, start => {holt_singleton_lease, start_link, [Config]}, type => supervisor},
+    Children =
+        case Store of
+            none -> [Instance(holt_supervisor)];
+            _ -> holt_entity_store:child_specs(Store) ++ [Instance(holt_registry), Lease]
+        end,
+    {ok, {#{strategy => rest_for_one, intensity => 5, period => 10}, Children}}.
+
+%% @private
+-spec start_child(Id :: term()) -> term().
+start_child(Id) ->
+    #{child := #{start := {Module, Function, Arguments}}} = find(Id),
+    apply(Module, Function, Arguments).

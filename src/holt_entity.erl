@@ -1,0 +1,301 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Stateful processes that you address by id and never start yourself.
+%%
+%% An entity starts on its first message, on one node of the cluster. It saves its state before it
+%% replies, and is passivated, meaning stopped, when it is idle. After a crash or a deploy, the next
+%% message brings it back with its state. A {@link holt_store} holds that state, and determines
+%% which faults it survives. See the entities guide (docs/guides/entities.md).
+%%
+%% An entity type is a callback module. Start it on every node that calls or runs its entities.
+%%
+%% ```
+%%   -module(cart).
+%%   -behaviour(holt_entity).
+%%   -export([init/1, handle_call/3]).
+%%
+%%   init(_Id) -> {ok, []}.
+%%
+%%   handle_call({add, Item}, _From, Items) -> {reply, ok, [Item | Items]};
+%%   handle_call(list, _From, Items) -> {reply, Items, Items}.
+%% '''
+%%
+%% After `holt_entity:start_link(cart, #{})', call `holt_entity:call(cart, 7, {add, tea})'.
+%%
+%% == Callbacks ==
+%%
+%% `handle_call/3', `handle_cast/2', `handle_info/2', `handle_continue/2' and `terminate/2' are those
+%% of `gen_server'. The state is saved after each callback that changes it, except `terminate/2'. A
+%% result may end with an {@link action()} or a list of them. All but `init/1' are optional.
+%%
+%% <ul>
+%% <li>`init(Id)' returns `{ok, State}' or `{stop, Reason}'. It runs only when the store has no
+%%     state, and its result is not stored until it changes or sets an alarm.</li>
+%% <li>`handle_alarm(State)' runs at least once when the alarm is due, and returns as
+%%     `handle_cast/2' does. Saving its result clears the alarm, unless it sets another.</li>
+%% <li>`migrate(OldVersion, State)' returns `{ok, NewState}' for the current `version'.</li>
+%% <li>`dump(State)' returns what to store, and `load(Stored)' turns that back into a state. Use them
+%%     for a state that holds pids or caches.</li>
+%% </ul>
+-module(holt_entity).
+
+-compile({parse_transform, holt_doc}).
+
+-include("holt_badarg.hrl").
+
+-export([start_link/2, child_spec/2, await_ready/1, await_ready/2]).
+-export([call/3, call/4, cast/3, whereis/2, stop/2, delete/2, id/0]).
+
+-export_type([id/0, options/0, action/0, actions/0, failure/0]).
+
+-type id() :: term().
+%% Any term without pids, ports, references or functions, of at most 2,048 bytes when encoded.
+
+-type options() :: #{atom() => term()} | [{atom(), term()} | atom()].
+%% A map or proplist.
+
+-type action() ::
+    {alarm, Ms :: non_neg_integer() | {at, UnixMs :: non_neg_integer()} | cancel}
+    | timeout()
+    | hibernate
+    | {continue, term()}.
+%% Sets or clears the entity's one alarm, in the same write as the state. The other actions are
+%% those of `gen_server'.
+
+-type actions() :: action() | [action()].
+%% The optional last element of a callback's result.
+
+-type failure() ::
+    timeout
+    | {outcome_unknown, Why :: term()}
+    | {store_error, Reason :: term()}
+    | fenced
+    | {crashed | init_stopped | not_activated, Reason :: term()}
+    | {bad_return, Callback :: atom(), Value :: term()}
+    | {no_callback, handle_alarm}
+    | {undecodable_state, Why :: term()}
+    | {newer_version | no_migration, Stored :: integer(), Own :: integer()}
+    | {state_too_large, Bytes :: integer(), Max :: integer()}
+    | no_node_available
+    | calling_self.
+%% Why a call has failed. After `timeout' and `outcome_unknown' its change may have been stored.
+%% After any other failure it was not.
+
+-type noreply() ::
+    {noreply, State :: term()}
+    | {noreply, State :: term(), actions()}
+    | {stop, Reason :: term(), State :: term()}.
+
+-callback init(id()) ->
+    {ok, State :: term()} | {ok, State :: term(), actions()} | {stop, Reason :: term()}.
+-callback handle_call(Request :: term(), gen_server:from(), State :: term()) ->
+    {reply, Reply :: term(), State :: term()}
+    | {reply, Reply :: term(), State :: term(), actions()}
+    | {stop, Reason :: term(), Reply :: term(), State :: term()}
+    | noreply().
+-callback handle_cast(Request :: term(), State :: term()) -> noreply().
+-callback handle_info(Message :: term(), State :: term()) -> noreply().
+-callback handle_continue(Continue :: term(), State :: term()) -> noreply().
+-callback handle_alarm(State :: term()) -> noreply().
+-callback migrate(OldVersion :: non_neg_integer(), Stored :: term()) -> {ok, term()}.
+-callback dump(State :: term()) -> Stored :: term().
+-callback load(Stored :: term()) -> State :: term().
+-callback terminate(Reason :: term(), State :: term()) -> term().
+
+-optional_callbacks([handle_call/3, handle_cast/2, handle_info/2, handle_continue/2]).
+-optional_callbacks([handle_alarm/1, migrate/2, dump/1, load/1, terminate/2]).
+
+-define(CALL, #{timeout => 5000, retry => false, confirm => false}).
+
+-define(RESULT(Expression, Arguments),
+    case Expression of
+        {ok, Reply} -> Reply;
+        {exit, Why} -> exit({Why, {?MODULE, ?FUNCTION_NAME, Arguments}});
+        {invalid, Cause} -> ?BADARG(Cause, Arguments)
+    end
+).
+
+%% @doc Starts the entity type `Module' on this node and links it to the caller.
+%%
+%% Returns `{ok, Pid}', or `{error, {already_started, Pid}}'. An unknown or invalid option raises
+%% `badarg'. The store is not contacted until an entity needs it.
+%%
+%% == Options ==
+%%
+%% <ul>
+%% <li>`store': a {@link holt_store} module or `{Module, Options}'. Defaults to
+%%     {@link holt_store_map}.</li>
+%% <li>`idle_ms': the time without a call or cast after which an entity is passivated, or
+%%     `infinity'. Defaults to 120,000.</li>
+%% <li>`max_active': the number of entities per node above which the least recently used is
+%%     passivated. Defaults to `infinity'.</li>
+%% <li>`version': the version of the state. Defaults to 1.</li>
+%% <li>`state_bytes_max': the size limit of a stored state. Defaults to 1 MiB.</li>
+%% <li>`store_ms': the time limit of a store operation. Defaults to 4,000.</li>
+%% <li>`poll_ms': how often the store is searched for due alarms. Defaults to 1,000.</li>
+%% <li>`stored_as': the type's name in a database, a binary. Defaults to the module's name.</li>
+%% </ul>
+%%
+%% It also takes `distribution', `redistribution', `attributes', `takeover_ms', `members',
+%% `node_allow', `node_deny' and `settle_ms', as {@link holt_supervisor:start_link/1} does.
+-spec start_link(module(), options()) -> {ok, pid()} | ignore | {error, term()}.
+start_link(Module, Options) ->
+    case holt_entity_config:parse(Module, Options) of
+        {ok, Config} -> holt_entity_sup:start_link(Config);
+        {error, Cause} -> ?BADARG(Cause, [Module, Options])
+    end.
+
+%% @doc Returns a specification that starts the entity type under a supervisor.
+-spec child_spec(module(), options()) -> supervisor:child_spec().
+child_spec(Module, Options) ->
+    #{id => Module, start => {?MODULE, start_link, [Module, Options]}, type => supervisor}.
+
+%% @equiv await_ready(Module, #{})
+-spec await_ready(module()) -> ok | {error, timeout | no_instance}.
+await_ready(Module) ->
+    await_ready(Module, #{}).
+
+%% @doc Waits until the type has synchronized with the cluster on this node.
+%%
+%% It takes the options and returns the results of {@link holt_cluster:await_ready/2}. It does not
+%% check a database.
+-spec await_ready(module(), holt_cluster:ready_options()) -> ok | {error, timeout | no_instance}.
+await_ready(Module, Options) ->
+    is_map(running(Module)) orelse ?BADARG(no_instance, [Module, Options]),
+    Map = holt_atom:derive("", Module, ".state"),
+    case holt_cluster:await_ready(Module, Options) of
+        ok -> hd([holt_cluster:await_ready(Map, Options) || holt_nif:is_open(Map)] ++ [ok]);
+        Error -> Error
+    end.
+
+%% @equiv call(Module, Id, Request, 5000)
+-spec call(module(), id(), Request :: term()) -> term().
+call(Module, Id, Request) ->
+    ?RESULT(request(Module, Id, {call, Request}, ?CALL), [Module, Id, Request]).
+
+%% @doc Calls the entity `Id', starting it if necessary, and returns its reply.
+%%
+%% Any change is stored before the reply is sent. On a failure the caller exits with
+%% `{Failure, {holt_entity, call, Arguments}}'; see {@link failure()}. An invalid id or option, or a
+%% type that does not run on this node, raises `badarg'.
+%%
+%% == Options ==
+%%
+%% The last argument is a timeout or these options:
+%%
+%% <ul>
+%% <li>`timeout': milliseconds for the whole call, or `infinity'. Defaults to 5,000.</li>
+%% <li>`retry': if `true', the call is repeated after the loss of a node or a failure of the store,
+%%     and its change is stored once. The handler may run more than once. Otherwise it runs at most
+%%     once.</li>
+%% <li>`confirm': if `true', a call that changes nothing first checks with the store that no other
+%%     copy has taken over. Otherwise a stale copy may answer it during a netsplit.</li>
+%% </ul>
+-spec call(module(), id(), Request :: term(), timeout() | options()) -> term().
+call(Module, Id, Request, Options) ->
+    ?RESULT(
+        request(Module, Id, {call, Request}, call_options(Options)),
+        [Module, Id, Request, Options]
+    ).
+
+%% @doc Queues `Request' for the entity's `handle_cast/2' and returns `ok'.
+%%
+%% This node delivers it like a call with `retry', for up to a minute, and logs a failure. The casts
+%% and calls of one sender to one entity keep their order. A queued cast is lost if this node
+%% crashes. With more than 10,000 queued, the sender waits up to five seconds.
+-spec cast(module(), id(), Request :: term()) -> ok.
+cast(Module, Id, Request) ->
+    case {running(Module), holt_entity_key:encode(Id)} of
+        {{invalid, Cause}, _} -> ?BADARG(Cause, [Module, Id, Request]);
+        {_, {invalid, Cause}} -> ?BADARG(Cause, [Module, Id, Request]);
+        {Config, _} -> holt_entity_casts:cast(Config, Id, Request)
+    end.
+
+%% @doc Returns the pid of an active entity, or `undefined'. It starts nothing.
+-spec whereis(module(), id()) -> pid() | undefined.
+whereis(Module, Id) ->
+    ?ANSWER(holt_nif:whereis(Module, Id), [Module, Id]).
+
+%% @doc Passivates the entity, if it is active, and returns `ok'. Its state and alarm stay stored.
+%%
+%% The caller exits on a failure, as in {@link call/4}.
+-spec stop(module(), id()) -> ok.
+stop(Module, Id) ->
+    ?RESULT(finish(Module, Id, stop), [Module, Id]).
+
+%% @doc Removes the entity's state and alarm, passivates it and returns `ok'.
+%%
+%% It also removes a state that cannot be loaded. The caller exits on a failure, as in
+%% {@link call/4}.
+-spec delete(module(), id()) -> ok.
+delete(Module, Id) ->
+    ?RESULT(finish(Module, Id, delete), [Module, Id]).
+
+%% @doc Returns the id of the entity whose callback is running. Raises `badarg' in any other
+%% process.
+-spec id() -> id().
+id() ->
+    case holt_entity_server:current() of
+        {_Module, Id} -> Id;
+        undefined -> ?BADARG(outside_entity, [])
+    end.
+
+%%--------------------------------------------------------------------
+%% Internal
+
+-spec running(term()) -> holt_entity_config:config() | holt_nif:invalid().
+running(Module) ->
+    case holt_parts:settings(Module) of
+        {invalid, Cause} -> {invalid, Cause};
+        _ -> holt_entity_config:find(Module)
+    end.
+
+-spec request(module(), id(), holt_entity_server:operation(), Options) ->
+    holt_entity_call:result()
+when
+    Options :: holt_entity_call:options() | {invalid, holt_error:cause()}.
+request(_Module, _Id, _Operation, {invalid, Cause}) ->
+    {invalid, Cause};
+request(Module, Id, Operation, #{timeout := Ms} = Options) ->
+    case {holt_entity_config:find(Module), holt_entity_server:current()} of
+        {{invalid, Cause}, _} ->
+            {invalid, Cause};
+        {_, {Module, Id}} ->
+            {exit, calling_self};
+        {Config, _} ->
+            case holt_entity_casts:flush(Config, Id, Ms) of
+                timeout -> {exit, timeout};
+                Left -> holt_entity_call:request(Config, Id, Operation, Options#{timeout := Left})
+            end
+    end.
+
+-spec finish(module(), id(), stop | delete) -> holt_entity_call:result().
+finish(Module, Id, Operation) ->
+    case request(Module, Id, Operation, ?CALL) of
+        {ok, Pid} -> holt_entity_call:await_exit(holt_entity_config:find(Module), Id, Pid);
+        Failure -> Failure
+    end.
+
+-spec call_options(term()) -> holt_entity_call:options() | {invalid, holt_error:cause()}.
+call_options(Options) when is_list(Options); is_map(Options) ->
+    case holt_options:merge(Options, #{}) of
+        {ok, Given} -> maps:fold(fun call_option/3, ?CALL, Given);
+        {error, Cause} -> {invalid, Cause}
+    end;
+call_options(Timeout) ->
+    call_option(timeout, Timeout, ?CALL).
+
+-spec call_option(term(), term(), Options) -> Options when
+    Options :: holt_entity_call:options() | {invalid, holt_error:cause()}.
+call_option(_Key, _Value, {invalid, Cause}) ->
+    {invalid, Cause};
+call_option(timeout, Timeout, Options) ->
+    case holt_deadline:timeout_ms(Timeout) of
+        error -> {invalid, {bad_option, timeout, Timeout, "milliseconds or infinity"}};
+        Ms -> Options#{timeout := Ms}
+    end;
+call_option(Key, Flag, Options) when is_map_key(Key, Options), is_boolean(Flag) ->
+    Options#{Key := Flag};
+call_option(Key, Other, Options) when is_map_key(Key, Options) ->
+    {invalid, {bad_option, Key, Other, "true or false"}};
+call_option(Key, _Value, _Options) ->
+    {invalid, {unknown_option, Key}}.

@@ -1,0 +1,125 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Runs one child on one node of the cluster. Put it in the same place in every node's tree.
+%%
+%% Without a store the singleton is eventually consistent: during a netsplit each side runs a copy,
+%% and one stops when the cluster heals.
+%%
+%% With a store the child runs only while its node holds a lease there, so at most one node has a
+%% valid lease. A VM can still pause just after checking. Where a second copy must not act, pass
+%% {@link token/1} with each write, and have the receiver refuse a token lower than one it has seen.
+%%
+%% `{via, holt_singleton, Id}' addresses the child by the id of its specification. See the entities
+%% guide (docs/guides/entities.md).
+%%
+%% ```
+%%   1> Child = #{id => doc_billing, start => {gen_event, start_link, []}}.
+%%   2> {ok, _} = holt_singleton:start_link(#{child => Child, settle_ms => 1}).
+%%   3> holt_singleton:await(doc_billing, 5000) =:= {ok, holt_singleton:whereis(doc_billing)}.
+%%   true
+%%   4> holt_singleton:token(doc_billing).
+%%   error
+%% '''
+-module(holt_singleton).
+
+-compile({parse_transform, holt_doc}).
+-compile({no_auto_import, [whereis/1]}).
+
+-include("holt_badarg.hrl").
+
+-export([start_link/1, child_spec/1, whereis/1, await/2, token/1]).
+%% Via tuples
+-export([whereis_name/1, send/2]).
+
+-export_type([options/0]).
+
+-type options() :: holt_supervisor:child_spec() | #{atom() => term()} | [{atom(), term()}].
+%% A child specification, or a map or proplist with one under `child'.
+
+%% @doc Makes this node a candidate for running the child, and links to the caller.
+%%
+%% Returns `{ok, Pid}' without waiting for the child. An invalid option raises `badarg'. The child
+%% restarts according to its restart type, and its crashes do not reach the caller.
+%%
+%% == Options ==
+%%
+%% <ul>
+%% <li>`child': the child specification. Required.</li>
+%% <li>`store': a {@link holt_store} that grants leases, such as
+%%     `{holt_store_postgres, Options}'.</li>
+%% <li>`lease_ms': the length of the lease. Defaults to 15,000. If it cannot be renewed, the child
+%%     is asked to stop after 70% of this time, and killed after 90%.</li>
+%% <li>`poll_ms': how often the other nodes try to take the lease. Defaults to 1,000.</li>
+%% </ul>
+%%
+%% It also takes `members', `node_allow', `node_deny' and `settle_ms'. Without a store it takes
+%% `distribution', `attributes', `takeover_ms', `max_restarts', `max_seconds', `backoff' and
+%% `quarantine_ms'. See {@link holt_supervisor:start_link/1}.
+-spec start_link(options()) -> {ok, pid()} | ignore | {error, term()}.
+start_link(Options) ->
+    case holt_singleton_sup:parse(Options) of
+        {ok, Config} -> holt_singleton_sup:start_link(Config);
+        {error, Cause} -> ?BADARG(Cause, [Options])
+    end.
+
+%% @doc Returns a specification that starts the singleton under a supervisor, with the child's id.
+%%
+%% See {@link start_link/1} for the options.
+-spec child_spec(options()) -> supervisor:child_spec().
+child_spec(Options) ->
+    case holt_singleton_sup:parse(Options) of
+        {ok, #{id := Id}} -> #{id => Id, start => {?MODULE, start_link, [Options]}, type => supervisor};
+        {error, Cause} -> ?BADARG(Cause, [Options])
+    end.
+
+%% @doc Returns the child's pid from the local replica, or `undefined'.
+%%
+%% It is also `undefined' on a node that does not have this singleton in its tree.
+-spec whereis(Id :: term()) -> pid() | undefined.
+whereis(Id) ->
+    Found =
+        case holt_singleton_sup:find(Id) of
+            #{store := none, name := Sup} ->
+                [holt_call:resolve({child, Sup, Id}) || holt_nif:is_open(Sup)];
+            #{name := Registry} ->
+                Holders = holt_read:lookup(Registry, holder),
+                [Pid || is_list(Holders), {Pid, _} <- lists:reverse(lists:keysort(2, Holders))];
+            none ->
+                []
+        end,
+    hd([Pid || Pid <- Found, is_pid(Pid)] ++ [undefined]).
+
+%% @doc Waits until the child runs on some node. Returns `{ok, Pid}' or `{error, timeout}'.
+-spec await(Id :: term(), timeout()) -> {ok, pid()} | {error, timeout}.
+await(Id, Timeout) ->
+    Find = fun() -> hd([{ok, Pid} || Pid <- [whereis(Id)], is_pid(Pid)] ++ [again]) end,
+    case holt_deadline:timeout_ms(Timeout) of
+        error -> ?BADARG(not_a_timeout, [Id, Timeout]);
+        Ms -> holt_deadline:poll(Find, holt_deadline:new(Ms), {error, timeout})
+    end.
+
+%% @doc Returns `{ok, Token}' if this node holds a valid lease for the singleton, or else `error'.
+%%
+%% Each new lease has a greater token. A singleton without a store has none. The child may call this
+%% while it starts.
+-spec token(Id :: term()) -> {ok, holt_store:token()} | error.
+token(Id) ->
+    case holt_singleton_sup:find(Id) of
+        none -> error;
+        Config -> holt_singleton_lease:token(Config)
+    end.
+
+%% @private
+-spec whereis_name(Id :: term()) -> pid() | undefined.
+whereis_name(Id) ->
+    whereis(Id).
+
+%% @private
+-spec send(Id :: term(), Message :: term()) -> pid().
+send(Id, Message) ->
+    case whereis(Id) of
+        undefined ->
+            exit({badarg, {Id, Message}});
+        Pid ->
+            Pid ! Message,
+            Pid
+    end.

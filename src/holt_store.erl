@@ -1,0 +1,81 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc The behaviour of a store for {@link holt_entity} and {@link holt_singleton}.
+%%
+%% holt decides where a process runs, and the store decides which copy may write. `acquire' issues
+%% a token for a key. Every later operation on that key presents the token, and fails with
+%% `{error, fenced}' once another copy has taken over. Each operation must be atomic.
+%%
+%% holt has two stores: {@link holt_store_map} and {@link holt_store_postgres}. Pass your own as
+%% `store => {Module, Options}'. The operations run concurrently in temporary processes, which are
+%% killed at the time limit. An exception counts as `{error, Reason}'.
+%%
+%% == Callbacks ==
+%%
+%% <ul>
+%% <li>`init(Options, Context)' checks the options and returns `{ok, Handle}', without contacting
+%%     the store. The context's `kind' is the namespace of the keys.</li>
+%% <li>`acquire(Handle, Key, none)' takes over an entity's row and returns `{ok, Token, Data}'. If
+%%     there is no row, `Data' is `none', and no row is created.</li>
+%% <li>`acquire(Handle, Key, LeaseMs)' takes a lease and returns `{ok, Token, none}', or
+%%     `{error, held}' until the previous lease has expired by the store's clock. The tokens of a
+%%     key must grow.</li>
+%% <li>`save(Handle, Key, Token, Data, Due)' writes the data and the alarm's time, and returns
+%%     `{ok, NextToken}'. With the token of a missing row it succeeds only while there is none.</li>
+%% <li>`renew(Handle, Key, Token, LeaseMs)' extends a lease that has not expired; 0 releases it.
+%%     With `none' it only checks an entity's token. It returns `ok'.</li>
+%% <li>`delete(Handle, Key, Token)' removes the row and returns `ok'.</li>
+%% <li>`due(Handle, Now, After, Max)' returns `{ok, Alarms}': the first `Max' pairs `{Due, Key}'
+%%     that are greater than `After' and due at `Now', in order.</li>
+%% <li>`child_specs(Handle)', optional, returns the processes that the store needs on each
+%%     node.</li>
+%% <li>`release(Handle)', optional, runs before an entity exits. It returns `ok' once every node
+%%     can read that entity's writes.</li>
+%% </ul>
+-module(holt_store).
+
+-compile({parse_transform, holt_doc}).
+
+-export_type([handle/0, context/0, key/0, token/0, due/0, alarm/0]).
+
+-type handle() :: term().
+%% The result of `init/2'.
+
+-type context() :: #{
+    use := entities | lease,
+    name := atom(),
+    kind := binary(),
+    timeout := pos_integer(),
+    bytes_max => pos_integer(),
+    members => map()
+}.
+%% What the store is opened for, with the time limit of an operation in milliseconds. For entities
+%% it also has the size limit of a row and the type's membership options.
+
+-type key() :: binary().
+%% An encoded id, of at most 2,048 bytes.
+
+-type token() :: non_neg_integer().
+%% A fencing token.
+
+-type due() :: non_neg_integer() | none.
+%% The time of an alarm in Unix milliseconds, or `none'.
+
+-type alarm() :: {Due :: integer(), key()}.
+%% An alarm that is set.
+
+-callback init(Options :: map(), context()) ->
+    {ok, handle()}
+    | {error, {unknown_option, term()} | {bad_option, atom(), term(), Expected :: string()}}.
+-callback acquire(handle(), key(), LeaseMs :: pos_integer() | none) ->
+    {ok, token(), Data :: binary() | none} | {error, held | term()}.
+-callback save(handle(), key(), token(), Data :: binary(), due()) ->
+    {ok, token()} | {error, fenced | term()}.
+-callback renew(handle(), key(), token(), LeaseMs :: non_neg_integer() | none) ->
+    ok | {error, fenced | term()}.
+-callback delete(handle(), key(), token()) -> ok | {error, fenced | term()}.
+-callback due(handle(), Now :: integer(), After :: alarm(), Max :: pos_integer()) ->
+    {ok, [alarm()]} | {error, term()}.
+-callback child_specs(handle()) -> [supervisor:child_spec()].
+-callback release(handle()) -> ok | {error, term()}.
+
+-optional_callbacks([child_specs/1, release/1]).

@@ -1,0 +1,140 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Stores entities in a replicated map. This is the default store, and it takes no options.
+%%
+%% Every node of the entity type holds all states in memory. A save returns once a second member
+%% has it, or at once on a node that is alone. The state survives the crash of one node at a time
+%% and rolling deploys. A netsplit or a frozen node can lose acknowledged changes, and stopping all
+%% nodes loses everything; use {@link holt_store_postgres} where that matters.
+%%
+%% The map cannot grant a lease, so {@link holt_singleton} refuses it.
+-module(holt_store_map).
+
+-compile({parse_transform, holt_doc}).
+
+-behaviour(holt_store).
+
+-export([init/2, child_specs/1, acquire/3, save/5, renew/4, delete/3, due/4, release/1]).
+-export([start_link/1, index/2]).
+
+%% An entry is `Key => {Token, Due, Data}'.  Each save issues a new token, so a copy is fenced as
+%% soon as another copy's write has reached its node.  Each node indexes the alarms in a table.
+-type handle() :: #{name := atom(), timeout := pos_integer(), options := map()}.
+
+-define(RELEASE_MS, 1000).
+
+%% @private
+-spec init(map(), holt_store:context()) -> {ok, handle()} | {error, term()}.
+init(_Options, #{use := lease}) ->
+    {error, {bad_option, store, ?MODULE, "a store that grants leases, such as holt_store_postgres"}};
+init(Options, _Context) when map_size(Options) > 0 ->
+    {error, {unknown_option, hd(maps:keys(Options))}};
+init(_Options, #{name := Type, timeout := Ms, members := Given}) ->
+    Name = state_name(Type),
+    {ok, #{members := Members}} = holt_options:parse(Given#{name => Type}),
+    Own = Given#{
+        name => Name,
+        members => members(Members),
+        %% The entity type enforces its own limit, which may differ between releases.
+        value_bytes_max => 16777216
+    },
+    HasAlarms = erlang:function_exported(Type, handle_alarm, 1),
+    Index = maps:from_list([{on_diffs, {?MODULE, index, [Name]}} || HasAlarms]),
+    Options = holt_node_filter:with_default_deny(maps:merge(Own, Index)),
+    {ok, #{name => Name, timeout => Ms, options => Options}}.
+
+-spec state_name(atom()) -> atom().
+state_name(Type) ->
+    holt_atom:derive("", Type, ".state").
+
+-spec members(Members) -> Members when Members :: auto | [holt_nif:member()].
+members(auto) -> auto;
+members(Members) -> [{state_name(Type), Node} || {Type, Node} <- Members].
+
+%% @private
+-spec child_specs(handle()) -> [supervisor:child_spec()].
+child_specs(Handle) ->
+    [#{id => ?MODULE, start => {?MODULE, start_link, [Handle]}, type => supervisor}].
+
+%% @private
+%% Runs in the supervisor, which owns the index.
+-spec start_link(handle()) -> {ok, pid()} | {error, term()}.
+start_link(#{name := Name, options := Options}) ->
+    _ = ets:whereis(Name) =:= undefined orelse ets:delete(Name),
+    Name = ets:new(Name, [ordered_set, named_table, public]),
+    holt_crdt:start_link(Options).
+
+%% @private
+-spec index(Table :: atom(), [holt_crdt:diff()]) -> ok.
+index(Table, Diffs) ->
+    Apply = fun(Diff) ->
+        Key = element(2, Diff),
+        _ = [ets:delete(Table, {Due, Key}) || {_, Due} <- ets:take(Table, Key)],
+        [
+            ets:insert(Table, [{Key, Due}, {{Due, Key}, due}])
+         || {put, _, {_, Due, _}} <- [Diff], is_integer(Due)
+        ]
+    end,
+    lists:foreach(Apply, Diffs).
+
+%% @private
+-spec acquire(handle(), holt_store:key(), none) ->
+    {ok, holt_store:token(), binary() | none} | {error, term()}.
+acquire(#{name := Name}, Key, none) ->
+    case holt_crdt:get(Name, Key) of
+        {ok, {Token, _Due, Data}} -> {ok, Token, Data};
+        {ok, Other} -> {error, {bad_entry, Other}};
+        error -> {ok, 0, none}
+    end.
+
+%% @private
+-spec save(handle(), holt_store:key(), holt_store:token(), binary(), holt_store:due()) ->
+    {ok, holt_store:token()} | {error, term()}.
+save(#{name := Name} = Handle, Key, Token, Data, Due) ->
+    Next = max(Token + 1, os:system_time(nanosecond)),
+    case write(Handle, Key, Token, fun() -> holt_crdt:put(Name, Key, {Next, Due, Data}) end) of
+        ok -> {ok, Next};
+        Error -> Error
+    end.
+
+%% @private
+-spec renew(handle(), holt_store:key(), holt_store:token(), none) -> ok | {error, term()}.
+renew(Handle, Key, Token, none) ->
+    case acquire(Handle, Key, none) of
+        {ok, Token, _} -> ok;
+        {ok, _, _} -> {error, fenced};
+        Error -> Error
+    end.
+
+%% @private
+-spec delete(handle(), holt_store:key(), holt_store:token()) -> ok | {error, term()}.
+delete(#{name := Name} = Handle, Key, Token) ->
+    write(Handle, Key, Token, fun() -> holt_crdt:delete(Name, Key) end).
+
+-spec write(handle(), holt_store:key(), holt_store:token(), fun(() -> ok)) -> ok | {error, term()}.
+write(#{name := Name, timeout := Ms} = Handle, Key, Token, Write) ->
+    case renew(Handle, Key, Token, none) of
+        ok ->
+            ok = Write(),
+            hd([holt_crdt:await_replication(Name, Ms), ok] -- [{error, no_peers}]);
+        Error ->
+            Error
+    end.
+
+%% @private
+-spec due(handle(), integer(), holt_store:alarm(), non_neg_integer()) -> {ok, [holt_store:alarm()]}.
+due(#{name := Table}, Now, After, Max) ->
+    {ok, alarms(Table, Now, After, Max)}.
+
+%% Tuples sort before binaries, so the alarms come first in the table.
+-spec alarms(atom(), integer(), holt_store:alarm(), non_neg_integer()) -> [holt_store:alarm()].
+alarms(Table, Now, After, Max) ->
+    case Max > 0 andalso ets:next(Table, After) of
+        {Due, _} = Alarm when Due =< Now -> [Alarm | alarms(Table, Now, Alarm, Max - 1)];
+        _ -> []
+    end.
+
+%% @private
+%% A save has reached one other member, and the next activation may be on any.
+-spec release(handle()) -> ok | {error, term()}.
+release(#{name := Name}) ->
+    holt_replica:barrier(Name, ?RELEASE_MS).

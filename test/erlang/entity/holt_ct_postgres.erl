@@ -1,0 +1,150 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc A real PostgreSQL server, and a pool of p1_pgsql connections with injectable faults.
+-module(holt_ct_postgres).
+
+-export([start/0, stop/1, crash/1, recover/1, store/1, pool/1, sql/2, sql/3]).
+-export([start_pool/1, query/2, fault/1]).
+
+-define(CONNECTIONS, 8).
+
+%% Returns a server that has the default table.  It ends with stop/1 or with this node.
+start() ->
+    {ok, Socket} = gen_tcp:listen(0, [{ip, loopback}]),
+    {ok, Port} = inet:port(Socket),
+    ok = gen_tcp:close(Socket),
+    Script = filename:join([filename:dirname(?FILE), "..", "..", "..", "tools", "postgres"]),
+    Caller = self(),
+    Owner = spawn(fun() ->
+        Options = [{args, [integer_to_list(Port)]}, {line, 200}, exit_status],
+        relay(open_port({spawn_executable, Script}, Options), Caller)
+    end),
+    ok = await(Owner, "started"),
+    Server = #{owner => Owner, port => Port},
+    [{ok, []} = sql(Server, Statement) || Statement <- holt_store_postgres:schema()],
+    Server.
+
+relay(Script, Caller) ->
+    receive
+        {Script, Output} ->
+            Caller ! {self(), Output},
+            relay(Script, Caller);
+        {command, From, Line} ->
+            port_command(Script, Line),
+            relay(Script, From);
+        close ->
+            port_close(Script)
+    end.
+
+await(Owner, Line) ->
+    receive
+        {Owner, {data, {eol, Line}}} -> ok;
+        {Owner, Other} -> error({postgres, Other})
+    after 120000 -> error({postgres, timeout})
+    end.
+
+stop(#{owner := Owner}) ->
+    Owner ! close,
+    ok.
+
+crash(#{owner := Owner}) ->
+    Owner ! {command, self(), "stop\n"},
+    await(Owner, "stopped").
+
+recover(#{owner := Owner}) ->
+    Owner ! {command, self(), "start\n"},
+    await(Owner, "started").
+
+store(Options) -> {holt_store_postgres, Options#{query => {?MODULE, query, []}}}.
+
+pool(#{port := Port}) -> #{id => ?MODULE, start => {?MODULE, start_pool, [Port]}}.
+
+%% Runs a statement on a connection of its own.
+sql(Server, Sql) -> sql(Server, Sql, []).
+sql(#{port := Port}, Sql, Parameters) ->
+    {Result, {Db, _}} = execute(Sql, Parameters, connect(Port)),
+    ok = pgsql:terminate(Db),
+    Result.
+
+%% Sets this node's fault: `none', `cut', `{lose_reply, OneIn}' or `no_token_check'.
+fault(Fault) ->
+    persistent_term:put({?MODULE, fault}, Fault).
+
+start_pool(Port) ->
+    Pool = spawn_link(fun() ->
+        Workers = [spawn_link(fun() -> work(Port, none) end) || _ <- lists:seq(1, ?CONNECTIONS)],
+        persistent_term:put(?MODULE, list_to_tuple(Workers)),
+        register(?MODULE, self()),
+        timer:sleep(infinity)
+    end),
+    IsUp = fun() -> whereis(?MODULE) =:= Pool orelse again end,
+    true = holt_deadline:poll(IsUp, holt_deadline:new(60000), false),
+    {ok, Pool}.
+
+query(Sql, Parameters) ->
+    case persistent_term:get({?MODULE, fault}, none) of
+        none ->
+            ask(Sql, Parameters);
+        cut ->
+            timer:sleep(infinity);
+        no_token_check ->
+            ask(binary:replace(Sql, <<"token = $3">>, <<"$3::bigint > 0">>), Parameters);
+        {lose_reply, OneIn} ->
+            Result = ask(Sql, Parameters),
+            IsSave = binary:match(Sql, [<<"SET data">>, <<"key, data">>]) =/= nomatch,
+            hd([{error, closed} || IsSave, erlang:phash2(Parameters, OneIn) =:= 0] ++ [Result])
+    end.
+
+ask(Sql, Parameters) ->
+    Worker = element(1 + erlang:phash2(self(), ?CONNECTIONS), persistent_term:get(?MODULE)),
+    {ok, Result} = gen:call(Worker, query, {Sql, Parameters}, infinity),
+    Result.
+
+work(Port, Connection) ->
+    receive
+        {query, From, {Sql, Parameters}} ->
+            {Result, Next} =
+                try
+                    execute(Sql, Parameters, reconnect(Port, Connection))
+                catch
+                    _:Reason ->
+                        [exit(Db, kill) || {Db, _} <- [Connection]],
+                        {{error, {connection, Reason}}, none}
+                end,
+            gen:reply(From, Result),
+            work(Port, Next);
+        _Notice ->
+            work(Port, Connection)
+    end.
+
+reconnect(Port, none) -> connect(Port);
+reconnect(_Port, Connection) -> Connection.
+
+%% Debian's driver also loads into the other OTP releases.
+connect(Port) ->
+    code:is_loaded(pgsql) =:= false andalso
+        code:add_pathsz(filelib:wildcard("/usr/lib/erlang/lib/p1_pgsql*/ebin")),
+    Login = [{user, "postgres"}, {database, "postgres"}, {as_binary, true}],
+    {ok, Db} = pgsql:connect([{host, "127.0.0.1"}, {port, Port} | Login]),
+    {Db, #{}}.
+
+execute(Sql, Parameters, {Db, Prepared} = Connection) ->
+    Name = integer_to_list(map_size(Prepared)),
+    case Prepared of
+        #{Sql := Known} ->
+            {rows(pgsql:execute(Db, Known, Parameters)), Connection};
+        #{} ->
+            case pgsql:prepare(Db, Name, Sql) of
+                {ok, _, _, _} -> execute(Sql, Parameters, {Db, Prepared#{Sql => Name}});
+                {error, Reason} -> {{error, Reason}, Connection}
+            end
+    end.
+
+rows({ok, {_, Rows}}) when is_list(Rows), is_list(hd(Rows)) ->
+    {ok, [[value(Column) || Column <- Row] || Row <- Rows]};
+rows({ok, _}) ->
+    {ok, []};
+rows({error, Reason}) ->
+    {error, Reason}.
+
+value({int8, Digits}) -> binary_to_integer(Digits);
+value({_, Bytes}) -> Bytes.

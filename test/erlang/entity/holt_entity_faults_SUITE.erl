@@ -1,0 +1,267 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Entities on three real nodes under faults.
+%%
+%% Clients on every node add to shared counters with `retry'.  Each client has its own count in the
+%% state, so every reply shows at once whether an increment was lost or doubled.
+%%
+%% `INCREMENTS=1000000' repeats the PostgreSQL faults, in an order drawn from `SEED', until so many
+%% increments were acknowledged.
+-module(holt_entity_faults_SUITE).
+
+-include_lib("stdlib/include/assert.hrl").
+
+-compile([export_all, nowarn_export_all]).
+
+-import(holt_ct, [wait_until/2]).
+-import(holt_test, [call/2, call/4]).
+
+-define(E, holt_ct_entity).
+-define(RETRY, #{retry => true, timeout => 50000}).
+-define(WAIT_MS, 60000).
+-define(FAULTS, [
+    kill, freeze, netsplit, partial_netsplit, database_cut, database_restart, lost_replies, deploy,
+    full_restart
+]).
+
+suite() ->
+    [{timetrap, {minutes, 10 + increments() div 10000}}].
+
+all() ->
+    [postgres_loses_and_doubles_nothing] ++
+        [
+            Case
+         || increments() =:= 0,
+            Case <- [
+                netsplit_loses_changes_without_the_token_check,
+                map_survives_a_kill_and_a_deploy,
+                minority_runs_no_entities_with_a_quorum
+            ]
+        ].
+
+init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
+end_per_suite(Config) -> holt_ct_postgres:stop(proplists:get_value(db, Config)).
+
+postgres_loses_and_doubles_nothing(Config) ->
+    rand:seed(exsss, list_to_integer(os:getenv("SEED", "1"))),
+    Total = rounds(?FAULTS, postgres_cluster(Config), 0),
+    io:format(user, "~b increments acknowledged, none lost or doubled~n", [Total]).
+
+rounds([], World, Total) ->
+    Shuffled = [Fault || {_, Fault} <- lists:sort([{rand:uniform(), F} || F <- ?FAULTS])],
+    case Total < increments() of
+        true -> rounds(Shuffled, World, Total);
+        false -> Total
+    end;
+rounds([Fault | Faults], World, Total) ->
+    {Next, Count} = round(Fault, World),
+    ct:log("~p: ~b increments", [Fault, Count]),
+    rounds(Faults, Next, Total + Count).
+
+netsplit_loses_changes_without_the_token_check(Config) ->
+    #{nodes := Nodes} = World = postgres_cluster(Config),
+    [ok = call(Node, holt_ct_postgres, fault, [no_token_check]) || Node <- Nodes],
+    ?assertError({miscounted, _}, round(netsplit, World)).
+
+map_survives_a_kill_and_a_deploy(_Config) ->
+    #{nodes := [A, B, _] = Nodes} = World = cluster([], #{}),
+    %% Failover is lazy.
+    Ids = lists:seq(1, 100),
+    call(B, fun() -> [1 = holt_entity:call(?E, Id, {add, n}, ?RETRY) || Id <- Ids] end),
+    Sup = call(B, holt_names, supervisor, [?E]),
+    Kept = [Id || {Id, Pid} <- call(B, holt_names, registered, [?E]), node(Pid) =/= A],
+    ?assert(length(Kept) < 100),
+    ok = holt_test:kill(A),
+    Children = fun() -> [element(1, C) || C <- call(B, holt_supervisor, which_children, [Sup])] end,
+    wait_until(fun() -> lists:sort(Children()) =:= lists:sort(Kept) end, ?WAIT_MS),
+    ok = holt_test:restart(A),
+    ready(Nodes),
+    {Killed, _} = round(kill, World),
+    {#{nodes := [New | _]}, _} = round(deploy, Killed),
+    call(New, fun() -> [2 = holt_entity:call(?E, Id, {add, n}, ?RETRY) || Id <- Ids] end).
+
+minority_runs_no_entities_with_a_quorum(_Config) ->
+    #{nodes := [A, B, C]} = cluster([], #{distribution => {static_quorum, 2}}),
+    Add = fun(Options) -> fun() -> catch holt_entity:call(?E, a, {add, n}, Options) end end,
+    ?assertEqual(1, call(A, Add(?RETRY))),
+    ok = holt_test:await_in_sync('holt_ct_entity.state', ?WAIT_MS),
+    ok = holt_test:partition([A], [B, C]),
+    wait_until(fun() -> call(A, holt_names, registered, [?E]) =:= [] end, ?WAIT_MS),
+    Refused = fun() -> [x || {'EXIT', {no_node_available, _}} <- [call(A, Add(200))]] =/= [] end,
+    wait_until(Refused, ?WAIT_MS),
+    ?assertEqual(2, call(B, Add(?RETRY))).
+
+%%--------------------------------------------------------------------
+%% One fault under load
+
+round(Fault, #{nodes := Nodes} = World) ->
+    Ids = [{Fault, erlang:unique_integer(), os:system_time(), N} || N <- lists:seq(1, 12)],
+    [ok = call(Node, ?MODULE, start_clients, [Ids]) || Node <- Nodes],
+    progress(Nodes, 20 + increments() div 500),
+    {#{nodes := [Reader | _]} = Next, Earlier} = inject(Fault, World#{ids => Ids}),
+    Running = [Node || Node <- map_get(nodes, Next), call(Node, ?MODULE, counts, []) =/= none],
+    progress(Running, 20),
+    Counts = Earlier ++ lists:append([stop_clients(Node) || Node <- Running]),
+    Get = fun() -> [{Id, holt_entity:call(?E, Id, get, ?RETRY#{confirm => true})} || Id <- Ids] end,
+    States = maps:from_list(call(Reader, Get)),
+    [
+        error({miscounted, #{fault => Fault, acknowledged => Entry, stored => Stored}})
+     || {{Client, Id}, Count} = Entry <- Counts,
+        Stored <- [maps:get(Client, map_get(Id, States), 0)],
+        Stored =/= Count
+    ],
+    {Next, lists:sum([Count || {_, Count} <- Counts])}.
+
+%% Returns the world, and the counts of the clients that it has stopped.
+inject(kill, #{nodes := [A | Others] = Nodes} = World) ->
+    ok = holt_test:kill(A),
+    progress(Others, 20),
+    ok = holt_test:restart(A),
+    ready(Nodes),
+    {World#{nodes := Others ++ [A]}, []};
+inject(freeze, #{nodes := [A | Others] = Nodes} = World) ->
+    ok = holt_test:freeze(A),
+    [wait_until(fun() -> not lists:member(A, call(N, erlang, nodes, [])) end, ?WAIT_MS) || N <- Others],
+    progress(Others, 20),
+    heal(Nodes),
+    {World, []};
+inject(netsplit, #{nodes := [A | Others] = Nodes} = World) ->
+    ok = holt_test:partition([A], Others),
+    progress(Nodes, 100),
+    heal(Nodes),
+    {World, []};
+inject(partial_netsplit, #{nodes := [A, B, C] = Nodes} = World) ->
+    ok = holt_test:cut(A, B),
+    progress([C], 100),
+    heal(Nodes),
+    {World, []};
+inject(database_cut, #{nodes := [A, B, _], ids := Ids} = World) ->
+    ok = call(A, holt_ct_postgres, fault, [cut]),
+    Fails = fun(Id) ->
+        Result = call(B, fun() -> catch holt_entity:call(?E, {Ids, Id}, get) end),
+        [x || {'EXIT', {{store_error, timeout}, _}} <- [Result]] =/= []
+    end,
+    ?assert(lists:any(Fails, lists:seq(1, 100))),
+    ok = call(A, holt_ct_postgres, fault, [none]),
+    {World, []};
+inject(database_restart, #{db := Db} = World) ->
+    ok = holt_ct_postgres:crash(Db),
+    ok = holt_ct_postgres:recover(Db),
+    {World, []};
+inject(lost_replies, #{nodes := Nodes} = World) ->
+    [ok = call(Node, holt_ct_postgres, fault, [{lose_reply, 10}]) || Node <- Nodes],
+    progress(Nodes, 100),
+    [ok = call(Node, holt_ct_postgres, fault, [none]) || Node <- Nodes],
+    {World, []};
+inject(deploy, #{nodes := Olds, ids := Ids, cluster := Cluster} = World) ->
+    Replace = fun(Old, {Nodes, Counts}) ->
+        New = holt_test:add_node(Cluster),
+        ready([New | Nodes]),
+        ok = call(New, ?MODULE, start_clients, [Ids]),
+        Stopped = stop_clients(Old),
+        ok = holt_test:shutdown(Old),
+        {[New | Nodes -- [Old]], Stopped ++ Counts}
+    end,
+    {News, Counts} = lists:foldl(Replace, {Olds, []}, Olds),
+    {World#{nodes := News}, Counts};
+inject(full_restart, #{nodes := [A | _] = Nodes, ids := Ids} = World) ->
+    Counts = lists:append([stop_clients(Node) || Node <- Nodes]),
+    ok = call(A, holt_entity, call, [?E, Ids, {alarm, 1000}, ?RETRY]),
+    [ok = holt_test:kill(Node) || Node <- Nodes],
+    [ok = holt_test:restart(Node) || Node <- Nodes],
+    ready(Nodes),
+    Pending = <<"SELECT count(*) FROM holt_store WHERE due_ms IS NOT NULL">>,
+    wait_until(fun() -> holt_ct_postgres:sql(map_get(db, World), Pending) =:= {ok, [[0]]} end, 60000),
+    ?assertEqual(#{alarm => 1}, call(A, holt_entity, call, [?E, Ids, get, ?RETRY])),
+    {World, Counts}.
+
+heal(Nodes) ->
+    ok = holt_test:heal(),
+    ready(Nodes).
+
+%%--------------------------------------------------------------------
+%% Clients
+
+start_clients(Ids) ->
+    Caller = self(),
+    Owner = spawn(fun() ->
+        ?MODULE = ets:new(?MODULE, [named_table, public]),
+        Clients = [spawn_monitor(fun() -> client({node(), self()}, Ids) end) || _ <- [1, 2, 3, 4]],
+        register(?MODULE, self()),
+        Caller ! {self(), started},
+        From = receive {stop, Pid} -> Pid end,
+        [Client ! stop || {Client, _} <- Clients],
+        Exits = [receive {'DOWN', Ref, _, _, Reason} -> Reason end || {_, Ref} <- Clients],
+        Counts = ets:tab2list(?MODULE),
+        ets:delete(?MODULE),
+        unregister(?MODULE),
+        From ! {self(), Exits, Counts}
+    end),
+    receive
+        {Owner, started} -> ok
+    end.
+
+%% Now and then it passivates an entity, which the other clients' calls race.
+client(Name, Ids) ->
+    Turn = erlang:unique_integer([positive, monotonic]),
+    Id = lists:nth(1 + erlang:phash2(Turn, length(Ids)), Ids),
+    Client = erlang:phash2(Name, 1 bsl 32),
+    Expected = lists:sum([Count || {_, Count} <- ets:lookup(?MODULE, {Client, Id})]) + 1,
+    Found = (catch holt_entity:call(?E, Id, {add, Client}, ?RETRY)),
+    Found =:= Expected orelse
+        ets:insert(?MODULE, {wrong, #{id => Id, expected => Expected, found => Found}}) andalso
+            exit(normal),
+    ets:insert(?MODULE, {{Client, Id}, Expected}),
+    Turn rem 100 =:= 0 andalso (catch holt_entity:stop(?E, Id)),
+    receive
+        stop -> ok
+    after 0 -> client(Name, Ids)
+    end.
+
+counts() ->
+    hd([ets:tab2list(?MODULE) || ets:whereis(?MODULE) =/= undefined] ++ [none]).
+
+stop_clients(Node) ->
+    {Exits, Counts} = call(Node, fun() ->
+        Owner = whereis(?MODULE),
+        Owner ! {stop, self()},
+        receive
+            {Owner, Reasons, All} -> {Reasons, All}
+        end
+    end),
+    ?assertEqual([normal], lists:usort(Exits)),
+    checked(Counts).
+
+checked(Counts) ->
+    [error({miscounted, Wrong}) || {wrong, Wrong} <- Counts],
+    Counts.
+
+%% Waits until the clients of each node have made so many more increments.
+progress(Nodes, More) ->
+    Total = fun(Node) -> lists:sum([N || {_, N} <- checked(call(Node, ?MODULE, counts, []))]) end,
+    Goals = [{Node, Total(Node) + More} || Node <- Nodes],
+    Reached = fun(Node, Goal) -> timer:sleep(20) =:= ok andalso Total(Node) >= Goal end,
+    [wait_until(fun() -> Reached(Node, Goal) end, 2 * ?WAIT_MS) || {Node, Goal} <- Goals].
+
+%%--------------------------------------------------------------------
+
+postgres_cluster(Config) ->
+    Db = proplists:get_value(db, Config),
+    Options = #{store => holt_ct_postgres:store(#{}), store_ms => 1500, poll_ms => 200},
+    (cluster([holt_ct_postgres:pool(Db)], Options))#{db => Db}.
+
+cluster(Before, Options) ->
+    #{nodes := Nodes} =
+        Cluster = holt_test:start_cluster(3, #{
+            children => Before ++ [holt_entity:child_spec(?E, Options#{settle_ms => 200})],
+            env => [{holt, [{default, false}]}],
+            args => ["-kernel", "net_ticktime", "4", "-kernel", "logger_level", "none"]
+        }),
+    ready(Nodes),
+    #{nodes => Nodes, cluster => Cluster}.
+
+ready(Nodes) ->
+    Options = #{members => length(Nodes), timeout => 50000},
+    [ok = call(Node, holt_entity, await_ready, [?E, Options]) || Node <- Nodes].
+
+increments() ->
+    list_to_integer(os:getenv("INCREMENTS", "0")).
