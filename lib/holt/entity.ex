@@ -127,8 +127,11 @@ defmodule Holt.Entity do
   @spec merge(options(), options()) :: options()
   def merge(options, defaults) do
     case :holt_options.merge(options, defaults) do
-      {:ok, merged} -> merged
-      {:error, _} -> if match?({:ok, _}, :holt_options.merge(options, [])), do: defaults, else: options
+      {:ok, merged} ->
+        merged
+
+      {:error, _} ->
+        if match?({:ok, _}, :holt_options.merge(options, [])), do: defaults, else: options
     end
   end
 

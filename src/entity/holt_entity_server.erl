@@ -266,7 +266,10 @@ run(Callback, Arguments, Request, Data) ->
     {ok, Then :: term(), #data{}} | {error, holt_entity:failure()}.
 invoke(Callback, Arguments, Request, #data{config = #{name := Module}, state = State} = Data) ->
     All = Arguments ++ [holt_entity_state:value(State)],
-    case {holt_entity_state:apply_callback(Module, Callback, All), Callback, Arguments} of
+    Applied = holt_entity_state:apply_callback(Module, Callback, All),
+    %% An exit signal between the save and the reply would have the request sent again.
+    _ = process_flag(trap_exit, true),
+    case {Applied, Callback, Arguments} of
         {{ok, Result}, handle_call, [_, {_, Tag}]} ->
             returned(Callback, Result, Request, tl(Tag), Data);
         {{ok, Result}, _, _} ->

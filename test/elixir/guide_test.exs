@@ -10,6 +10,7 @@ defmodule Holt.GuideTest do
   import Holt.Manual
 
   @run_by_projects ~w(mix_dep rebar_dep erlang exunit eunit ct)
+  @run_by_entity_test ~w(entity_module entity_calls postgres lease)
   @run_here ~w(elixir start before after config)
 
   for page <- pages(),
@@ -28,10 +29,10 @@ defmodule Holt.GuideTest do
 
   test "every marked block has a test that runs it" do
     markers = for page <- pages(), block <- blocks(page), block.marker, do: block.marker
-    assert MapSet.new(markers) == MapSet.new(@run_by_projects ++ @run_here)
+    assert MapSet.new(markers) == MapSet.new(@run_by_projects ++ @run_by_entity_test ++ @run_here)
   end
 
-  test "the README's worker fails over between two nodes" do
+  test "the README's cart keeps its item when its node is killed" do
     %{nodes: [a, b] = nodes} = start_shells(connect: false)
     for node <- nodes, do: assert({:ok, _} = paste(node, session("elixir", nodes)))
     assert paste(a, session("start", nodes)) == true

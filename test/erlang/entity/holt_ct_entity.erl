@@ -25,6 +25,7 @@ handle_cast({add, Client}, State) -> {noreply, add(Client, State)};
 handle_cast(Fun, State) when is_function(Fun) -> Fun(State).
 
 handle_info(Fun, State) when is_function(Fun) -> Fun(State);
+handle_info(timeout, #{cache := Pid} = State) -> {noreply, State#{cache := Pid ! timeout}};
 handle_info(Message, State) -> {noreply, add(Message, State)}.
 
 handle_continue(Term, State) -> {noreply, add(Term, State)}.

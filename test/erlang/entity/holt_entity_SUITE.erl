@@ -185,8 +185,8 @@ callbacks_return_as_in_gen_server(Config) ->
     ?assertEqual(bye, call(a, Stop)),
     ?assertEqual({terminated, {shutdown, normal}}, next()),
     ?assertMatch(#{last := 1}, call(a, get)),
-    Tick = fun(_, State) -> {reply, ok, State, 0} end,
-    wait_until(fun() -> call(a, Tick) =:= ok andalso is_map_key(timeout, call(a, get)) end).
+    ok = call(a, fun(_, State) -> {reply, ok, State#{cache => Me}, 1} end),
+    ?assertEqual(timeout, next()).
 
 alarm_fires_when_passive(Config) ->
     start(Config, #{poll_ms => 20}),

@@ -1,0 +1,106 @@
+# SPDX-License-Identifier: Apache-2.0
+Code.require_file("manual_helper.exs", __DIR__)
+
+defmodule MyApp.Repo do
+  # Has the interface of an Ecto repository, and a real database behind it.
+  def child_spec(_), do: :holt_ct_postgres.pool(:persistent_term.get(__MODULE__))
+
+  def query(sql, parameters, _options) do
+    with {:ok, rows} <- :holt_ct_postgres.query(sql, parameters), do: {:ok, %{rows: rows}}
+  end
+end
+
+defmodule Holt.EntityTest do
+  # The Elixir interface, and the guide's blocks that need a database or a compiler.
+  use ExUnit.Case
+
+  import Holt.Manual
+
+  @guide "docs/guides/entities.md"
+
+  defmodule Counter do
+    use Holt.Entity, settle_ms: 1, version: 2
+
+    @impl true
+    def init(id), do: {:ok, {id, 0}}
+
+    @impl true
+    def handle_call(:get, _from, state), do: {:reply, {Holt.Entity.id(), state}, state}
+    def handle_call(:raise, _from, _state), do: raise("refused")
+
+    @impl true
+    def handle_cast(:add, {id, count}), do: {:noreply, {id, count + 1}}
+  end
+
+  test "use defines the functions of the type" do
+    start_supervised!({Counter, store: Holt.Store.Map, version: 3})
+    assert %{version: 3} = :holt_entity_config.find(Counter)
+    assert Counter.await_ready() == :ok
+    assert Counter.whereis("a") == nil
+    assert Counter.cast("a", :add) == :ok
+    assert Counter.call("a", :get, retry: true, confirm: true) == {"a", {"a", 1}}
+    assert is_pid(Counter.whereis("a"))
+    assert {{:crashed, {%RuntimeError{}, _}}, _} = catch_exit(Counter.call("a", :raise))
+    assert Counter.stop("a") == :ok
+    assert Counter.call("a", :get, 5000) == {"a", {"a", 1}}
+    assert Counter.delete("a") == :ok
+    assert Counter.call("a", :get) == {"a", {"a", 0}}
+  end
+
+  test "bad options are explained" do
+    for {options, text} <- [
+          {[store: {Holt.Store.Postgres, repo: Enum}], "repo must be an Ecto repository"},
+          {[store: Holt.Store.Postgres], "repo must be an Ecto repository"},
+          {[store: {Holt.Store.Postgres, repo: MyApp.Repo, table: "A b"}], "table must be"},
+          {[idle_ms: :never], "idle_ms must be"},
+          {:nonsense, "neither a map nor a list"}
+        ] do
+      error = assert_raise ArgumentError, fn -> Counter.start_link(options) end
+      assert error.message =~ text
+    end
+  end
+
+  test "the guide's Erlang module runs" do
+    [%{code: module}] = blocks(@guide, "entity_module")
+    [%{code: calls}] = blocks(@guide, "entity_calls")
+    forms = for form <- tokens(module), do: elem(:erl_parse.parse_form(form), 1)
+    {:ok, :cart, beam} = :compile.forms(forms, [:warnings_as_errors])
+    {:module, :cart} = :code.load_binary(:cart, ~c"cart", beam)
+    expressions = Enum.flat_map(tokens(calls), &elem(:erl_parse.parse_exprs(&1), 1))
+    assert {:value, [:tea], _} = :erl_eval.exprs(expressions, [])
+  end
+
+  test "the guide's cart and singleton run on PostgreSQL" do
+    db = :holt_ct_postgres.start()
+    on_exit(fn -> :holt_ct_postgres.stop(db) end)
+    :persistent_term.put(MyApp.Repo, db)
+
+    for %{code: "defmodule " <> name = code} <- blocks(@guide, nil),
+        String.starts_with?(name, ["MyApp.Cart", "MyApp.Billing"]),
+        do: Code.eval_string(code)
+
+    [%{code: postgres}] = blocks(@guide, "postgres")
+    [%{code: lease}] = blocks(@guide, "lease")
+    {entities, binding} = Code.eval_string(postgres)
+    {singletons, _} = Code.eval_string(lease, binding)
+    for child <- Enum.uniq(entities ++ singletons), do: start_supervised!(child)
+
+    assert Holt.Entity.call(MyApp.Cart, 7, {:add, :tea}) == :ok
+    stop_supervised!(MyApp.Cart)
+    start_supervised!(List.last(entities))
+    assert Holt.Entity.call(MyApp.Cart, 7, :list) == [:tea]
+
+    assert {:ok, pid} = Holt.Singleton.await(MyApp.Billing, 30_000)
+    assert {:ok, token} = Holt.Singleton.token(MyApp.Billing)
+    assert GenServer.call(pid, :token) == {:ok, token}
+    stop_supervised!(MyApp.Billing)
+
+    assert {Holt.Singleton.whereis(MyApp.Billing), Holt.Singleton.token(MyApp.Billing)} ==
+             {nil, :error}
+  end
+
+  defp tokens(code) do
+    for text <- String.split(code, ".\n", trim: true),
+        do: elem(:erl_scan.string(String.to_charlist(text <> ".")), 1)
+  end
+end
