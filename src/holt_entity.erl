@@ -23,9 +23,10 @@
 %%
 %% == Callbacks ==
 %%
-%% `handle_call/3', `handle_cast/2', `handle_info/2', `handle_continue/2' and `terminate/2' are those
-%% of `gen_server'. The state is saved after each callback that changes it, except `terminate/2'. A
-%% result may end with an {@link action()} or a list of them. All but `init/1' are optional.
+%% `handle_call/3', `handle_cast/2', `handle_info/2', `handle_continue/2' and `terminate/2' are
+%% those of `gen_server'. The state is saved after each callback that changes it, except
+%% `terminate/2'. A result may end with an {@link action()} or a list of them. All callbacks but
+%% `init/1' are optional.
 %%
 %% <ul>
 %% <li>`init(Id)' returns `{ok, State}' or `{stop, Reason}'. It runs only when the store has no
@@ -33,8 +34,8 @@
 %% <li>`handle_alarm(State)' runs at least once when the alarm is due, and returns as
 %%     `handle_cast/2' does. Saving its result clears the alarm, unless it sets another.</li>
 %% <li>`migrate(OldVersion, State)' returns `{ok, NewState}' for the current `version'.</li>
-%% <li>`dump(State)' returns what to store, and `load(Stored)' turns that back into a state. Use them
-%%     for a state that holds pids or caches.</li>
+%% <li>`dump(State)' returns what to store, and `load(Stored)' turns that back into a state. Use
+%%     them for a state that holds pids or caches.</li>
 %% </ul>
 -module(holt_entity).
 

@@ -67,8 +67,10 @@ start_link(Options) ->
 -spec child_spec(options()) -> supervisor:child_spec().
 child_spec(Options) ->
     case holt_singleton_sup:parse(Options) of
-        {ok, #{id := Id}} -> #{id => Id, start => {?MODULE, start_link, [Options]}, type => supervisor};
-        {error, Cause} -> ?BADARG(Cause, [Options])
+        {ok, #{id := Id}} ->
+            #{id => Id, start => {?MODULE, start_link, [Options]}, type => supervisor};
+        {error, Cause} ->
+            ?BADARG(Cause, [Options])
     end.
 
 %% @doc Returns the child's pid from the local replica, or `undefined'.

@@ -25,7 +25,7 @@
 %% @private
 -spec init(map(), holt_store:context()) -> {ok, handle()} | {error, term()}.
 init(_Options, #{use := lease}) ->
-    {error, {bad_option, store, ?MODULE, "a store that grants leases, such as holt_store_postgres"}};
+    {error, {bad_option, store, ?MODULE, "a store that grants leases, like holt_store_postgres"}};
 init(Options, _Context) when map_size(Options) > 0 ->
     {error, {unknown_option, hd(maps:keys(Options))}};
 init(_Options, #{name := Type, timeout := Ms, members := Given}) ->

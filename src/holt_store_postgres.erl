@@ -73,7 +73,8 @@ schema(Options) ->
                     "  lease_until timestamptz,\n"
                     "  PRIMARY KEY (kind, key)\n"
                     ")">>,
-                <<"CREATE INDEX ON ", Table/binary, " (kind, due_ms, key) WHERE due_ms IS NOT NULL">>
+                <<"CREATE INDEX ON ", Table/binary, " (kind, due_ms, key)"
+                    " WHERE due_ms IS NOT NULL">>
             ];
         {error, Cause} ->
             ?BADARG(Cause, [Options])

@@ -41,7 +41,8 @@ handle_cast({credit, Payer, Total}, #{balance := Balance, received := Received} 
     Confirm = {continue, {confirm, Payer, Total}},
     {noreply, State#{balance := Balance + New, received := Credited}, Confirm};
 handle_cast({confirmed, Payee, Total}, #{pending := Pending} = State) ->
-    {noreply, State#{pending := maps:filter(fun(To, T) -> {To, T} =/= {Payee, Total} end, Pending)}}.
+    Left = maps:filter(fun(To, Sent) -> {To, Sent} =/= {Payee, Total} end, Pending),
+    {noreply, State#{pending := Left}}.
 
 %% This runs after the save, so the payer never hears of a credit that was not stored.
 handle_continue({confirm, Payer, Total}, State) ->

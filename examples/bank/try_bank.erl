@@ -37,8 +37,8 @@ run(Port) ->
         #{id => bank_db, start => {bank_db, start_link, [Port]}},
         holt_entity:child_spec(bank_account, #{store => Store})
     ],
-    Quiet = ["-kernel", "logger_level", "error"],
-    #{nodes := [A, B, C] = Nodes} = holt_test:start_cluster(3, #{children => Children, args => Quiet}),
+    Options = #{children => Children, args => ["-kernel", "logger_level", "error"]},
+    #{nodes := [A, B, C] = Nodes} = holt_test:start_cluster(3, Options),
     during("a netsplit", Nodes, fun() ->
         ok = holt_test:partition([A], [B, C]),
         await_transfers(Nodes),

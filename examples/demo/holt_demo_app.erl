@@ -6,6 +6,7 @@
 %%                  +- holt_demo_counters   the processes that have names in it
 %%                  +- demo_saved           a map, for the state of carts that move
 %%                  +- demo_carts           the distributed supervisor of the carts
+%%                  +- holt_demo_account    an entity type
 %% '''
 -module(holt_demo_app).
 
@@ -57,7 +58,8 @@ init(top) ->
     },
     Saved = holt_crdt:child_spec(#{name => demo_saved}),
     Carts = holt_supervisor:child_spec(#{name => demo_carts}),
-    {ok, {#{strategy => rest_for_one}, [Registry, Counters, Saved, Carts]}};
+    Accounts = holt_entity:child_spec(holt_demo_account, #{}),
+    {ok, {#{strategy => rest_for_one}, [Registry, Counters, Saved, Carts, Accounts]}};
 init(counters) ->
     %% Temporary: who has lost its name to another node is not started again here.
     Counter = #{

@@ -14,6 +14,7 @@
 -type result() :: {ok, Reply :: term()} | {exit, Why :: term()} | {invalid, holt_error:cause()}.
 
 -define(PAUSE_MS_MAX, 200).
+-define(ABSENT_MS_MAX, 20).
 
 -record(call, {
     config :: holt_entity_config:config(),
@@ -23,12 +24,13 @@
     confirm :: boolean(),
     deadline :: holt_deadline:deadline(),
     pause_ms = 4 :: pos_integer(),
+    waits = 0 :: non_neg_integer(),
     %% The last failure, and whether any attempt may have been stored.
     failure = timeout :: term(),
     is_unsure = false :: boolean()
 }).
 
--spec request(holt_entity_config:config(), Id :: term(), holt_entity_server:operation(), options()) ->
+-spec request(holt_entity_config:config(), term(), holt_entity_server:operation(), options()) ->
     result().
 request(Config, Id, Operation, #{timeout := Ms, retry := IsRetried, confirm := IsConfirmed}) ->
     Ticket =
@@ -49,12 +51,13 @@ request(Config, Id, Operation, #{timeout := Ms, retry := IsRetried, confirm := I
 -spec attempt(non_neg_integer(), #call{}) -> result().
 attempt(Ms, #call{config = #{name := Name, supervisor := Sup}, id = Id, ticket = Ticket} = Call) ->
     Message = {holt_entity, Call#call.operation, Ticket, Call#call.confirm, Ms},
-    case holt_call:call({named, Sup, Name, Id}, Message, Ms) of
+    case holt_call:attempt({named, Sup, Name, Id}, Message, Ms) of
         {ok, {ok, Reply, Pid}} ->
             %% An earlier attempt may still be on its way, and then the receipt has to stay.
             IsDone = Ticket =/= none andalso not Call#call.is_unsure,
             _ = IsDone andalso gen_server:cast(Pid, {holt_entity, received, Ticket}),
             {ok, Reply};
+        again -> absent(Call);
         {ok, {error, Why}} -> failed(Why, Call);
         {exit, noproc} when Call#call.operation =:= stop -> {ok, none};
         {exit, noproc} -> activate(Call);
@@ -65,6 +68,17 @@ attempt(Ms, #call{config = #{name := Name, supervisor := Sup}, id = Id, ticket =
         {exit, calling_self} -> {exit, calling_self};
         {exit, Reason} -> failed({outcome_unknown, Reason}, Call);
         {invalid, Cause} -> invalid(Cause, Call)
+    end.
+
+%% The entity is starting or stopping, or its node was lost.  Below a quorum that can last.
+-spec absent(#call{}) -> result().
+absent(#call{config = #{supervisor := Sup}, waits = Waits} = Call) ->
+    case holt_nif:children_quorate(Sup) of
+        false ->
+            pause(Call#call{failure = no_node_available});
+        _ ->
+            ok = timer:sleep(min(1 + Waits, ?ABSENT_MS_MAX)),
+            again(Call#call{waits = Waits + 1})
     end.
 
 -spec activate(#call{}) -> result().

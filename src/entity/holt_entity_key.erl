@@ -9,7 +9,7 @@
 %% PostgreSQL indexes keys of up to 2,704 bytes.
 -define(BYTES_MAX, 2048).
 
--spec encode(Id :: term()) -> binary() | {invalid, not_an_id | {id_too_large, integer(), integer()}}.
+-spec encode(term()) -> binary() | {invalid, not_an_id | {id_too_large, integer(), integer()}}.
 encode(Id) ->
     try iolist_to_binary(bytes(Id)) of
         Key when byte_size(Key) =< ?BYTES_MAX -> Key;

@@ -56,11 +56,11 @@ explain({outcome_unknown, Why}) ->
 explain({store_error, Reason}) ->
     ["the store failed: ", holt_entity_store:explain(Reason)];
 explain({newer_version, Stored, Own}) ->
-    io_lib:format("the state has version ~b and this node has ~b; deploy newer code", [Stored, Own]);
+    io_lib:format("the state has version ~b and this node ~b; deploy newer code", [Stored, Own]);
 explain({no_migration, Stored, Own}) ->
-    io_lib:format("the state has version ~b and this node has ~b; define migrate/2", [Stored, Own]);
+    io_lib:format("the state has version ~b and this node ~b; define migrate/2", [Stored, Own]);
 explain({undecodable_state, Why}) ->
-    io_lib:format("the state cannot be decoded (~0p); upgrade, restore the row or delete it", [Why]);
+    io_lib:format("the state cannot be decoded (~0p); upgrade holt, or restore the row", [Why]);
 explain({state_too_large, Bytes, Max}) ->
     io_lib:format("the new state takes ~b bytes; shrink it or raise state_bytes_max (~b)", [
         Bytes, Max

@@ -49,7 +49,9 @@
 }).
 
 -type result() ::
-    {noreply, #data{}} | {noreply, #data{}, hibernate | {continue, term()}} | {stop, term(), #data{}}.
+    {noreply, #data{}}
+    | {noreply, #data{}, hibernate | {continue, term()}}
+    | {stop, term(), #data{}}.
 -type reply() :: {#request{}, Reply :: term()}.
 
 %% @doc Starts an entity for a caller.  In a move or failover the child has a record already; then
@@ -245,7 +247,7 @@ load(#data{config = #{idle_ms := Ms} = Config, id = Id} = Data) ->
 %% A continuation of init/1 runs before the request that has activated the entity.
 -spec continue({ok, term(), #data{}} | {error, holt_entity:failure()}) ->
     {ok, #data{}} | {error, holt_entity:failure()}.
-continue({ok, {continue, Term}, Data}) -> continue(invoke(handle_continue, [Term], #request{}, Data));
+continue({ok, {continue, On}, Data}) -> continue(invoke(handle_continue, [On], #request{}, Data));
 continue({ok, {stop, Reason}, _Data}) -> {error, {init_stopped, Reason}};
 continue({ok, _Next, Data}) -> {ok, cancel_timer(timeout, Data)};
 continue({error, Why}) -> {error, Why}.

@@ -27,7 +27,8 @@
 -type receipts() :: #{holt_entity_row:ticket() => holt_entity_row:receipt()}.
 
 %% @doc Takes the row over from any other copy.  Also returns the actions that `init/1' asked for.
--spec load(holt_entity_config:config(), Id :: term()) -> {ok, state(), Actions :: term()} | failure().
+-spec load(holt_entity_config:config(), Id :: term()) ->
+    {ok, state(), Actions :: term()} | failure().
 load(#{name := Name, store := Store} = Config, Id) ->
     Began = erlang:monotonic_time(),
     Key = holt_entity_key:encode(Id),
@@ -162,7 +163,8 @@ confirm(#state{config = #{store := Store}, key = Key, token = Token}) ->
     end.
 
 %% @doc Returns what is known of an earlier attempt of a request.
--spec receipt(holt_entity_row:ticket() | none, state()) -> holt_entity_row:receipt() | new | expired.
+-spec receipt(holt_entity_row:ticket() | none, state()) ->
+    holt_entity_row:receipt() | new | expired.
 receipt(none, _State) ->
     new;
 receipt({Deadline, _} = Ticket, #state{row = #{receipts := Receipts, horizon := Horizon}}) ->

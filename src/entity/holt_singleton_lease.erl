@@ -56,7 +56,7 @@ init(#{lease := Table} = Config) ->
 %% @private
 %% Tools walk the supervision tree through this process.
 -spec handle_call(term(), gen_server:from(), #data{}) -> {reply, term(), #data{}}.
-handle_call(which_children, _From, #data{config = #{id := Id, child := Spec}, child = Pid} = Data) ->
+handle_call(which_children, _, #data{config = #{id := Id, child := Spec}, child = Pid} = Data) ->
     {reply, [{Id, Pid, map_get(type, Spec), map_get(modules, Spec)} || is_pid(Pid)], Data};
 handle_call(_Request, _From, Data) ->
     {reply, {error, unsupported}, Data}.
@@ -92,7 +92,7 @@ terminate(Reason, #data{parent = Parent} = Data) ->
     end.
 
 -spec handle(term(), #data{}) -> #data{}.
-handle({timeout, Timer, Kind}, #data{timers = Timers} = Data) when map_get(Kind, Timers) =:= Timer ->
+handle({timeout, Ref, Kind}, #data{timers = Timers} = Data) when map_get(Kind, Timers) =:= Ref ->
     expired(Kind, Data#data{timers = maps:remove(Kind, Timers)});
 handle({'EXIT', Pid, Reason}, #data{task = {Pid, Request, SentMs}} = Data) ->
     Result = hd([Returned || {result, Returned} <- [Reason]] ++ [{error, Reason}]),

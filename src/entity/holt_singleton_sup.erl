@@ -113,12 +113,14 @@ find(Id) ->
 -spec init(config()) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
 init(#{id := Id, store := Store, options := Options} = Config) ->
     ok = persistent_term:put({?MODULE, Id}, Config),
-    Instance = fun(M) -> #{id => M, start => {M, start_link, [Options]}, type => supervisor} end,
-    Lease = #{id => lease, start => {holt_singleton_lease, start_link, [Config]}, type => supervisor},
+    Spec = fun(M, Arg) -> #{id => M, start => {M, start_link, [Arg]}, type => supervisor} end,
     Children =
         case Store of
-            none -> [Instance(holt_supervisor)];
-            _ -> holt_entity_store:child_specs(Store) ++ [Instance(holt_registry), Lease]
+            none ->
+                [Spec(holt_supervisor, Options)];
+            _ ->
+                holt_entity_store:child_specs(Store) ++
+                    [Spec(holt_registry, Options), Spec(holt_singleton_lease, Config)]
         end,
     {ok, {#{strategy => rest_for_one, intensity => 5, period => 10}, Children}}.
 

@@ -6,7 +6,7 @@
 
 -include("holt_if.hrl").
 
--export([call/3, resolve/1]).
+-export([call/3, attempt/3, resolve/1]).
 %% For keepers
 -export([forward/4]).
 
@@ -49,6 +49,7 @@ resolve({child, Sup, Id}) ->
 resolve({via, Module, Name}) ->
     hd([Pid || Pid <- [Module:whereis_name(Name)], is_pid(Pid)] ++ [again]).
 
+%% @doc Calls once.  Returns `again' if it has sent nothing.
 -spec attempt(target(), term(), holt_remote:timeout_ms()) -> result() | again.
 attempt(Target, Request, Ms) ->
     case holt_outbox:is_clear(Target) andalso resolve(Target) of

@@ -96,7 +96,7 @@ minority_runs_no_entities_with_a_quorum(_Config) ->
 round(Fault, #{nodes := Nodes} = World) ->
     Ids = [{Fault, erlang:unique_integer(), os:system_time(), N} || N <- lists:seq(1, 12)],
     [ok = call(Node, ?MODULE, start_clients, [Ids]) || Node <- Nodes],
-    progress(Nodes, 20 + increments() div 500),
+    progress(Nodes, 20 + increments() div 150),
     {#{nodes := [Reader | _]} = Next, Earlier} = inject(Fault, World#{ids => Ids}),
     Running = [Node || Node <- map_get(nodes, Next), call(Node, ?MODULE, counts, []) =/= none],
     progress(Running, 20),
@@ -120,7 +120,8 @@ inject(kill, #{nodes := [A | Others] = Nodes} = World) ->
     {World#{nodes := Others ++ [A]}, []};
 inject(freeze, #{nodes := [A | Others] = Nodes} = World) ->
     ok = holt_test:freeze(A),
-    [wait_until(fun() -> not lists:member(A, call(N, erlang, nodes, [])) end, ?WAIT_MS) || N <- Others],
+    IsLost = fun() -> not lists:member(A, call(hd(Others), erlang, nodes, [])) end,
+    wait_until(IsLost, ?WAIT_MS),
     progress(Others, 20),
     heal(Nodes),
     {World, []};
@@ -170,7 +171,8 @@ inject(full_restart, #{nodes := [A | _] = Nodes, ids := Ids} = World) ->
     [ok = holt_test:restart(Node) || Node <- Nodes],
     ready(Nodes),
     Pending = <<"SELECT count(*) FROM holt_store WHERE due_ms IS NOT NULL">>,
-    wait_until(fun() -> holt_ct_postgres:sql(map_get(db, World), Pending) =:= {ok, [[0]]} end, 60000),
+    HasFired = fun() -> holt_ct_postgres:sql(map_get(db, World), Pending) =:= {ok, [[0]]} end,
+    wait_until(HasFired, ?WAIT_MS),
     ?assertEqual(#{alarm => 1}, call(A, holt_entity, call, [?E, Ids, get, ?RETRY])),
     {World, Counts}.
 

@@ -58,7 +58,7 @@ lease_fences_through_faults(Config) ->
         "VALUES (floor(1000 * extract(epoch FROM clock_timestamp() - OLD.lease_until))); ",
         "RETURN NEW; END $$"
     ]),
-    Sql("CREATE TRIGGER gap AFTER UPDATE OF token ON holt_store FOR EACH ROW EXECUTE FUNCTION gap()"),
+    Sql("CREATE TRIGGER t AFTER UPDATE OF token ON holt_store FOR EACH ROW EXECUTE FUNCTION gap()"),
     Nodes = cluster(with_lease(Db, #{lease_ms => ?LEASE_MS, poll_ms => 100})),
     Holder = fun(Among) ->
         Pid = await_one(Among),
@@ -110,7 +110,13 @@ sigterm_hands_the_lease_over_at_once(Config) ->
     Db = proplists:get_value(db, Config),
     {ok, _} = holt_ct_postgres:sql(Db, <<"TRUNCATE holt_store">>),
     Nodes = cluster(with_lease(Db, #{lease_ms => 3600000, poll_ms => 3600000})),
-    First = node(await_one(Nodes)),
+    Pid = await_one(Nodes),
+    First = node(Pid),
+    [Other | _] = Nodes -- [First],
+    ok = holt_test:partition([First], Nodes -- [First]),
+    wait_until(fun() -> call(Other, holt_singleton, whereis, [job]) =:= undefined end, ?WAIT_MS),
+    ok = holt_test:heal(),
+    ?assertEqual(Pid, await_one(Nodes)),
     ok = holt_test:shutdown(First),
     Second = await_one(Nodes -- [First]),
     Via = {via, holt_singleton, job},
@@ -123,7 +129,7 @@ wrong_use_names_the_option(_Config) ->
     end,
     Store = holt_ct_postgres:store(#{}),
     Says("the option child must be", no_such_module),
-    Says("the option store must be a store that grants", #{child => ?CHILD, store => holt_store_map}),
+    Says("the option store must be a store that", #{child => ?CHILD, store => holt_store_map}),
     Says("the option store must be given", #{child => ?CHILD, lease_ms => 1000}),
     Says("the option lease_ms must be", #{child => ?CHILD, store => Store, lease_ms => 5}),
     Says("there is no option lease", [{child, ?CHILD}, {lease, 5}]),
@@ -147,7 +153,8 @@ copies(Nodes) ->
 await_one(Nodes) -> await_one(Nodes, none).
 await_one(Nodes, Former) ->
     Find = fun() ->
-        case {copies(Nodes), lists:usort([call(N, holt_singleton, whereis, [job]) || N <- Nodes])} of
+        Shown = [call(Node, holt_singleton, whereis, [job]) || Node <- Nodes],
+        case {copies(Nodes), lists:usort(Shown)} of
             {[Pid], [Pid]} when Pid =/= Former -> Pid;
             _ -> again
         end

@@ -1,0 +1,116 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Entities beside what they are built on: a via call, an UPDATE and `register_name'.
+-module(bench_entities).
+
+%% On the conductor
+-export([section/2]).
+%% On a node
+-export([open/2, run/1, cycle/2]).
+%% The entity, which also serves as a plain gen_server
+-export([start_link/0, init/1, handle_call/3]).
+
+-define(CALLS, 100000).
+-define(SAVES, 3000).
+-define(STARTS, 5000).
+-define(CYCLERS, 8).
+
+-spec section(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
+section(Setup, Rounds) ->
+    bench_rows:title("entities", "one caller on one node; PostgreSQL on the loopback, no fsync"),
+    Db = holt_ct_postgres:start(),
+    Postgres = #{store => holt_ct_postgres:store(#{})},
+    Row = fun(Node, What, Holt, Other, Called, Goal) ->
+        Measure = fun(Work) -> bench_nodes:call(Node, ?MODULE, run, [Work]) end,
+        Measured = bench_rows:rounds(Rounds, [Holt, Other], Measure),
+        bench_rows:row(What, time, Holt, [{Other, Called}], #{Other => Goal}, Measured)
+    end,
+    with_node(Setup, Db, #{}, fun(Node) ->
+        Row(Node, "a call that changes nothing", read, via, "a via call", 1.5),
+        Row(Node, "activation from the map", activate, register, "register_name", 2)
+    end),
+    with_node(Setup, Db, Postgres, fun(Node) ->
+        Row(Node, "a call that saves", save, update, "a bare UPDATE", 1.3)
+    end),
+    with_node(Setup, Db, Postgres#{max_active => 1000}, fun(Node) ->
+        Cycle = fun(Step) -> bench_nodes:call(Node, ?MODULE, cycle, [Step * 20000, 20000]) end,
+        Bytes = lists:map(Cycle, lists:seq(0, 49)),
+        Round = #{million => lists:last(Bytes), tenth => lists:nth(5, Bytes)},
+        Beside = [{tenth, "after 100k"}],
+        bench_rows:row("resident memory after 1M ids", bytes, million, Beside, #{tenth => 1.1}, [
+            Round
+        ])
+    end),
+    holt_ct_postgres:stop(Db).
+
+with_node(Setup, #{port := Port}, Options, Fun) ->
+    Letter = "e" ++ integer_to_list(erlang:unique_integer([positive])),
+    Node = bench_nodes:start(Setup, Letter, [holt], []),
+    ok = bench_nodes:call(Node, ?MODULE, open, [Port, Options]),
+    Fun(Node),
+    bench_nodes:stop(Node).
+
+-spec open(inet:port_number(), map()) -> ok.
+open(Port, Options) ->
+    {ok, _} = application:ensure_all_started(holt),
+    {ok, Pool} = holt_ct_postgres:start_pool(Port),
+    {ok, Type} = holt_entity:start_link(?MODULE, Options),
+    {ok, Names} = holt_names:start_link(#{name => bench_plain}),
+    lists:foreach(fun erlang:unlink/1, [Pool, Type, Names]),
+    {ok, _} = holt_names:register_name(bench_plain, hot, ?MODULE, start_link, []),
+    _ = holt_entity:call(?MODULE, hot, add),
+    ok.
+
+%% @doc Returns the nanoseconds per operation.
+-spec run(read | via | activate | register | save | update) -> float().
+run(read) ->
+    timed(?CALLS, fun(_) -> holt_entity:call(?MODULE, hot, get) end);
+run(via) ->
+    timed(?CALLS, fun(_) -> gen_server:call({via, holt_names, {bench_plain, hot}}, get) end);
+run(activate) ->
+    Ids = lists:seq(1, ?STARTS),
+    Passivate = fun() -> [ok = holt_entity:stop(?MODULE, Id) || Id <- Ids] end,
+    _ = [holt_entity:call(?MODULE, Id, add) || Id <- Ids],
+    Passivate(),
+    Ns = timed(?STARTS, fun(Id) -> true = holt_entity:call(?MODULE, Id, get) > 0 end),
+    Passivate(),
+    Ns;
+run(register) ->
+    Ns = timed(?STARTS, fun(Id) ->
+        {ok, _} = holt_names:register_name(bench_plain, Id, ?MODULE, start_link, [])
+    end),
+    [ok = holt_names:unregister_name(bench_plain, Id, [stop]) || Id <- lists:seq(1, ?STARTS)],
+    Ns;
+run(save) ->
+    timed(?SAVES, fun(_) -> holt_entity:call(?MODULE, hot, add) end);
+run(update) ->
+    Sql = <<"UPDATE holt_store SET data = $3 WHERE kind = $1 AND key = $2">>,
+    Row = [<<"bare">>, <<"hot">>],
+    Insert = <<"INSERT INTO holt_store (kind, key) VALUES ($1, $2) ON CONFLICT DO NOTHING">>,
+    {ok, _} = holt_ct_postgres:query(Insert, Row),
+    timed(?SAVES, fun(N) -> {ok, _} = holt_ct_postgres:query(Sql, Row ++ [<<N:256>>]) end).
+
+timed(Count, Fun) ->
+    Numbers = lists:seq(1, Count),
+    Start = bench_names:now_ns(),
+    lists:foreach(Fun, Numbers),
+    (bench_names:now_ns() - Start) / Count.
+
+%% @doc Saves each of these new ids once, and returns the node's resident bytes.
+-spec cycle(After :: non_neg_integer(), Count :: pos_integer()) -> pos_integer().
+cycle(After, Count) ->
+    Work = fun(First) ->
+        Ids = lists:seq(After + First, After + Count, ?CYCLERS),
+        lists:foreach(fun(Id) -> 1 = holt_entity:call(?MODULE, Id, add, 60000) end, Ids)
+    end,
+    Workers = [spawn_monitor(fun() -> Work(First) end) || First <- lists:seq(1, ?CYCLERS)],
+    [normal = receive {'DOWN', Ref, _, _, Reason} -> Reason end || {_, Ref} <- Workers],
+    {ok, Status} = file:read_file("/proc/self/status"),
+    {match, [Kb]} = re:run(Status, "VmRSS:\\s*(\\d+)", [{capture, [1], list}]),
+    1024 * list_to_integer(Kb).
+
+start_link() -> gen_server:start_link(?MODULE, [], []).
+
+init(_Id) -> {ok, 0}.
+
+handle_call(get, _From, Count) -> {reply, Count, Count};
+handle_call(add, _From, Count) -> {reply, Count + 1, Count + 1}.
