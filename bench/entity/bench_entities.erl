@@ -83,7 +83,7 @@ run(register) ->
 run(save) ->
     timed(?SAVES, fun(_) -> holt_entity:call(?MODULE, hot, add) end);
 run(update) ->
-    Sql = <<"UPDATE holt_store SET data = $3 WHERE kind = $1 AND key = $2">>,
+    Sql = <<"UPDATE holt_store SET data = $3 WHERE kind = $1 AND key = $2 RETURNING token">>,
     Row = [<<"bare">>, <<"hot">>],
     Insert = <<"INSERT INTO holt_store (kind, key) VALUES ($1, $2) ON CONFLICT DO NOTHING">>,
     {ok, _} = holt_ct_postgres:query(Insert, Row),

@@ -21,9 +21,12 @@ init(Port) ->
     link(Db),
     {ok, Db}.
 
+%% pquery/3 sends a statement together with its commit, so a node that freezes holds no lock. It
+%% needs a valid statement that returns columns, which prepare/3 checks.
 handle_call({Sql, Parameters}, _From, Db) ->
     case pgsql:prepare(Db, "", Sql) of
-        {ok, _, _, _} -> {reply, rows(pgsql:execute(Db, "", Parameters)), Db};
+        {ok, _, _, []} -> {reply, rows(pgsql:execute(Db, "", Parameters)), Db};
+        {ok, _, _, _Columns} -> {reply, rows(pgsql:pquery(Db, Sql, Parameters)), Db};
         {error, Reason} -> {reply, {error, Reason}, Db}
     end.
 
@@ -31,9 +34,15 @@ handle_cast(_Message, Db) -> {noreply, Db}.
 
 handle_info(_Notice, Db) -> {noreply, Db}.
 
-rows({ok, {_, [[_ | _] | _] = Rows}}) -> {ok, [lists:map(fun value/1, Row) || Row <- Rows]};
-rows({ok, _NoRows}) -> {ok, []};
-rows({error, Reason}) -> {error, Reason}.
+rows({ok, _Command, _Status, _Columns, Log}) ->
+    case lists:keyfind(error_message, 1, Log) of
+        {_, Reason} -> {error, Reason};
+        false -> {ok, [lists:map(fun value/1, Row) || Row <- Log, is_list(Row)]}
+    end;
+rows({ok, _NoRows}) ->
+    {ok, []};
+rows({error, Reason}) ->
+    {error, Reason}.
 
 value({int8, Digits}) -> binary_to_integer(Digits);
 value({_Type, Bytes}) -> Bytes.

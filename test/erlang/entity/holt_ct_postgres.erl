@@ -127,20 +127,19 @@ connect(Port) ->
     {ok, Db} = pgsql:connect([{host, "127.0.0.1"}, {port, Port} | Login]),
     {Db, #{}}.
 
-execute(Sql, Parameters, {Db, Prepared} = Connection) ->
-    Name = integer_to_list(map_size(Prepared)),
-    case Prepared of
-        #{Sql := Known} ->
-            {rows(pgsql:execute(Db, Known, Parameters)), Connection};
-        #{} ->
-            case pgsql:prepare(Db, Name, Sql) of
-                {ok, _, _, _} -> execute(Sql, Parameters, {Db, Prepared#{Sql => Name}});
-                {error, Reason} -> {{error, Reason}, Connection}
-            end
+%% pgsql:execute/3 commits in a second round trip, so a node that froze in between would keep its
+%% row locked.  pgsql:pquery/3 does not, but hangs unless the statement is valid and has columns.
+execute(Sql, Parameters, {Db, Valid} = Connection) ->
+    case is_map_key(Sql, Valid) orelse pgsql:prepare(Db, "", Sql) of
+        true -> {rows(pgsql:pquery(Db, Sql, Parameters)), Connection};
+        {ok, _, _, [_ | _]} -> execute(Sql, Parameters, {Db, Valid#{Sql => true}});
+        {ok, _, _, []} -> {rows(pgsql:execute(Db, "", Parameters)), Connection};
+        {error, Reason} -> {{error, Reason}, Connection}
     end.
 
-rows({ok, {_, Rows}}) when is_list(Rows), is_list(hd(Rows)) ->
-    {ok, [[value(Column) || Column <- Row] || Row <- Rows]};
+rows({ok, _Command, _Status, _Columns, Log}) ->
+    Rows = [[value(Column) || Column <- Row] || Row <- Log, is_list(Row)],
+    hd([{error, Reason} || {error_message, Reason} <- Log] ++ [{ok, Rows}]);
 rows({ok, _}) ->
     {ok, []};
 rows({error, Reason}) ->
