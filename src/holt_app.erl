@@ -17,7 +17,7 @@
 start(_Type, _Arguments) ->
     Wrong =
         [{bad_setting, Key, Value} || {Key, Value, false} <- settings()] ++
-            filter_errors() ++ default_errors(),
+            holt_heartbeat:setting_errors() ++ filter_errors() ++ default_errors(),
     case {Wrong, holt_discovery_options:sources()} of
         {[], {ok, Sources}} -> start_sup(Sources);
         {[], {error, Reason}} -> {error, Reason};

@@ -27,9 +27,12 @@ init(Sources) ->
     ok = holt_events_table:new(),
     ok = holt_log:new_table(),
     ok = holt_gate:new_tables(),
+    ok = holt_heartbeat:new_table(),
+    Heartbeat = #{id => holt_heartbeat, start => {holt_heartbeat, start_link, []}},
     Janitor = #{id => holt_janitor, start => {holt_janitor, start_link, [holt_instance]}},
     Discovery = holt_discovery_sup:child_specs(Sources),
     Default = [holt_names:child_spec(All) || {ok, All} <- [holt_names_options:of_default()]],
     Requests = [#{id => M, start => {M, start_link, []}} || M <- [holt_gate, holt_outbox]],
-    Children = [Janitor | holt_publisher:child_specs()] ++ Requests ++ Discovery ++ Default,
+    Publishers = holt_publisher:child_specs(),
+    Children = [Janitor, Heartbeat | Publishers] ++ Requests ++ Discovery ++ Default,
     {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.

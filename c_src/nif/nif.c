@@ -5,6 +5,7 @@
 #include "nif_atoms.h"
 #include "nif_changes.h"
 #include "nif_children.h"
+#include "nif_detector.h"
 #include "nif_group.h"
 #include "nif_info.h"
 #include "nif_instance.h"
@@ -102,6 +103,15 @@ static ErlNifFunc functions[] = {
   { "owners", 4, nif_owners, 0 },
   { "peer_up", 2, nif_peer_up, 0 },
   { "peer_down", 3, nif_peer_down, 0 },
+  { "peer_silent", 3, nif_peer_silent, 0 },
+  { "peer_watched", 2, nif_peer_watched, 0 },
+  { "detector", 1, nif_detector, 0 },
+  { "detector_tick", 1, nif_detector_tick, 0 },
+  { "detector_sleep", 2, nif_detector_sleep, 0 },
+  { "contact", 2, nif_contact, 0 },
+  { "contact_overdue", 2, nif_contact_overdue, 0 },
+  { "contact_traffic", 3, nif_contact_traffic, 0 },
+  { "contact_lag", 3, nif_contact_lag, 0 },
   { "peer_busy", 2, nif_peer_busy, 0 },
   { "hello", 3, nif_hello, 0 },
   { "deliver", 4, nif_deliver, 0 },

@@ -119,6 +119,45 @@ nif_peer_down(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return nif_atoms.ok;
 }
 
+/* peer_silent(Name, PeerId, LagMs) -> ok | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_peer_silent(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  unsigned peer;
+  unsigned lag_ms;
+  if (enif_get_uint(env, argv[1], &peer) == 0 ||
+      enif_get_uint(env, argv[2], &lag_ms) == 0) {
+    return enif_make_badarg(env);
+  }
+  struct nif_instance *const instance = get_locked(env, argv[0]);
+  if (instance == NULL) {
+    return nif_invalid(env, nif_atoms.no_instance);
+  }
+  const struct holt_time now = nif_now(env);
+  holt_replica_peer_silent(instance->replica, peer, lag_ms, &now);
+  put_locked(env, instance);
+  return nif_atoms.ok;
+}
+
+/* peer_watched(Name, PeerId) -> ok | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_peer_watched(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  unsigned peer;
+  if (enif_get_uint(env, argv[1], &peer) == 0) {
+    return enif_make_badarg(env);
+  }
+  struct nif_instance *const instance = get_locked(env, argv[0]);
+  if (instance == NULL) {
+    return nif_invalid(env, nif_atoms.no_instance);
+  }
+  holt_replica_peer_watched(instance->replica, peer);
+  put_locked(env, instance);
+  return nif_atoms.ok;
+}
+
 /* peer_busy(Name, PeerId) -> ok | {invalid, Reason}. */
 ERL_NIF_TERM
 nif_peer_busy(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])

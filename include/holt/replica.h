@@ -488,6 +488,18 @@ HOLT_API void holt_replica_peer_down(struct holt_replica *replica,
                                      uint32_t peer, enum holt_down down,
                                      const struct holt_time *now);
 
+/* The link is open, but the peer's node is silent (holt/detector.h).  This is
+ * HOLT_DOWN_LINK, except that a supervisor with a quorum takes nothing over
+ * until the peer has had lag_ms to notice, and time to stop its children. */
+HOLT_API void holt_replica_peer_silent(struct holt_replica *replica,
+                                       uint32_t peer, uint64_t lag_ms,
+                                       const struct holt_time *now);
+
+/* The host will notice by itself if this peer fails, so the link may carry no
+ * messages while both ends agree.  Call it after each accepted hello. */
+HOLT_API void holt_replica_peer_watched(struct holt_replica *replica,
+                                        uint32_t peer);
+
 /* The last effect could not be sent to this peer; nothing is lost by that. */
 HOLT_API void holt_replica_peer_busy(struct holt_replica *replica,
                                      uint32_t peer,

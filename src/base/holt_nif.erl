@@ -52,6 +52,9 @@
     metrics/0,
     samples/2
 ]).
+%% The failure detector: called by holt_heartbeat.
+-export([detector/1, detector_tick/1, detector_sleep/2]).
+-export([contact/2, contact_overdue/2, contact_traffic/3, contact_lag/3]).
 %% Values: called by holt_value.
 -export([check_value/1]).
 %% Entries of a map: called by any process.
@@ -88,6 +91,8 @@
     sweep/0,
     peer_up/2,
     peer_down/3,
+    peer_silent/3,
+    peer_watched/2,
     peer_busy/2,
     hello/3,
     deliver/4,
@@ -641,6 +646,38 @@ peer_up(_Name, _Member) -> erlang:nif_error(not_loaded).
 
 -spec peer_down(Name :: atom(), peer(), link | replica) -> ok | invalid().
 peer_down(_Name, _Peer, _What) -> erlang:nif_error(not_loaded).
+
+-spec peer_silent(Name :: atom(), peer(), LagMs :: non_neg_integer()) -> ok | invalid().
+peer_silent(_Name, _Peer, _LagMs) -> erlang:nif_error(not_loaded).
+
+-spec peer_watched(Name :: atom(), peer()) -> ok | invalid().
+peer_watched(_Name, _Peer) -> erlang:nif_error(not_loaded).
+
+-spec detector(SilenceMs :: pos_integer()) -> Detector :: binary().
+detector(_SilenceMs) -> erlang:nif_error(not_loaded).
+
+-spec detector_tick(Detector) -> {IsBeatDue :: boolean(), Detector} when Detector :: binary().
+detector_tick(_Detector) -> erlang:nif_error(not_loaded).
+
+-spec detector_sleep(Detector, AnyOverdue :: boolean()) -> {non_neg_integer(), Detector} when
+    Detector :: binary().
+detector_sleep(_Detector, _AnyOverdue) -> erlang:nif_error(not_loaded).
+
+-spec contact(Detector :: binary(), TheirSilenceMs :: non_neg_integer()) -> Contact :: binary().
+contact(_Detector, _TheirSilenceMs) -> erlang:nif_error(not_loaded).
+
+-spec contact_overdue(Detector :: binary(), Contact :: binary()) -> boolean().
+contact_overdue(_Detector, _Contact) -> erlang:nif_error(not_loaded).
+
+-spec contact_traffic(Detector :: binary(), Contact, Traffic :: non_neg_integer()) ->
+    {alive | suspect | silent, IsPingDue :: boolean(), Contact}
+when
+    Contact :: binary().
+contact_traffic(_Detector, _Contact, _Traffic) -> erlang:nif_error(not_loaded).
+
+-spec contact_lag(Detector :: binary(), Contact :: binary(), CloseMs :: non_neg_integer()) ->
+    non_neg_integer().
+contact_lag(_Detector, _Contact, _CloseMs) -> erlang:nif_error(not_loaded).
 
 -spec peer_busy(Name :: atom(), peer()) -> ok | invalid().
 peer_busy(_Name, _Peer) -> erlang:nif_error(not_loaded).

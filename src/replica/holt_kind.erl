@@ -16,7 +16,9 @@
     | {effect, holt_nif:effect()}
     %% A hello is about to be sent to this member, or has come from a new one.
     | {greeting, holt_nif:member(), holt_links:links()}
-    | {met, Replica :: pid(), holt_links:links()}.
+    | {met, Replica :: pid(), holt_links:links()}
+    %% This node is still connected, but its members have been dropped.
+    | {silent, node()}.
 
 %% Called once the native replica is open, before any peer is met.
 -callback init(ok | adopted, holt_options:config()) -> {ok, State :: term()} | {error, term()}.

@@ -23,7 +23,8 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([new/1, meet/2, hello/4, refuse/3, down/3, part/2, alone/1]).
--export([send/3, received/2, reload_loss/1]).
+-export([node_silent/3, node_back/2]).
+-export([send/3, is_lost/2, received/2, reload_loss/1]).
 -export([carry/2, put/3, take/2, brought/3, silent/2, is_carried/2]).
 -export([member/2, pid/2, members/1, nodes/1, processes/1]).
 
@@ -49,6 +50,8 @@
     peers = #{} :: #{holt_nif:peer() => #peer{}},
     ids = #{} :: #{member() => holt_nif:peer()},
     monitors = #{} :: #{reference() => holt_nif:peer()},
+    %% Monitors of processes on silent nodes. Removing one would block on the full connection.
+    stale = #{} :: #{reference() => node()},
     %% Why who was refused, the last time that was said.
     noticed = #{} :: #{member() => atom()},
     %% What tests have get lost; in production nothing.
@@ -77,10 +80,15 @@ meet(Member, #links{name = Name, ids = Ids} = Links) ->
 -spec hello(member(), pid(), Bytes :: binary(), links()) -> {boolean(), links()}.
 hello(Member, Pid, Bytes, #links{name = Name} = Links) ->
     case holt_nif:hello(Name, Member, Bytes) of
-        Id when is_integer(Id) -> bind(Id, Pid, know(Id, Member, Links));
-        {refused, policy} -> {false, refuse(policy, mismatch(Bytes, Links), Member, Links)};
-        {refused, version} -> {false, refuse_version(Member, Links)};
-        Refused -> {false, know(Refused, Member, Links)}
+        Id when is_integer(Id) ->
+            _ = holt_nif:peer_watched(Name, Id),
+            bind(Id, Pid, know(Id, Member, Links));
+        {refused, policy} ->
+            {false, refuse(policy, mismatch(Bytes, Links), Member, Links)};
+        {refused, version} ->
+            {false, refuse_version(Member, Links)};
+        Refused ->
+            {false, know(Refused, Member, Links)}
     end.
 
 -spec refuse_version(member(), links()) -> links().
@@ -154,6 +162,7 @@ bind(Id, Pid, #links{peers = Peers} = Links) ->
             Monitor = erlang:monitor(process, Pid),
             introduce(node(Pid), Unbound),
             _ = node(Pid) =/= node() andalso holt_janitor:peer_met(),
+            ok = holt_heartbeat:watch(node(Pid)),
             {true, Unbound#links{
                 peers = Peers#{
                     Id := Peer#peer{pid = Pid, monitor = Monitor, box = none}
@@ -242,6 +251,34 @@ forget(Id, Links) ->
     {#peer{member = Member}, Rest} = maps:take(Id, Peers),
     Unbound#links{peers = Rest, ids = maps:remove(Member, Ids)}.
 
+%% @doc Drops the members on a node that is connected but silent.
+-spec node_silent(node(), LagMs :: non_neg_integer(), links()) -> links().
+node_silent(Node, LagMs, #links{name = Name, ids = Ids} = Links) ->
+    Drop = fun(Id, Acc) ->
+        _ = holt_nif:peer_silent(Name, Id, LagMs),
+        forget(Id, set_aside(Id, Acc))
+    end,
+    lists:foldl(Drop, Links, [Id || {{_, At}, Id} <- maps:to_list(Ids), At =:= Node]).
+
+-spec set_aside(holt_nif:peer(), links()) -> links().
+set_aside(Id, #links{peers = Peers, monitors = Monitors, stale = Stale} = Links) ->
+    case map_get(Id, Peers) of
+        #peer{monitor = undefined} ->
+            Links;
+        #peer{monitor = Monitor, member = {_, Node}} = Peer ->
+            Links#links{
+                peers = Peers#{Id := Peer#peer{pid = undefined, monitor = undefined}},
+                monitors = maps:remove(Monitor, Monitors),
+                stale = Stale#{Monitor => Node}
+            }
+    end.
+
+%% @doc Removes the monitors of a node that is no longer silent, or has disconnected.
+-spec node_back(node(), links()) -> links().
+node_back(Node, #links{stale = Stale} = Links) ->
+    Keep = fun(Monitor, At) -> At =/= Node orelse not erlang:demonitor(Monitor, [flush]) end,
+    Links#links{stale = maps:filter(Keep, Stale)}.
+
 %% @doc The native code has given up all peers.
 -spec alone(links()) -> links().
 alone(#links{peers = Peers} = Links) ->
@@ -252,9 +289,13 @@ alone(#links{peers = Peers} = Links) ->
 
 %% @doc Send, if that is possible at once: never wait for a link, never make one.
 -spec send(pid() | {atom(), node()}, term(), links()) -> boolean().
-send(To, Message, #links{loss = Loss}) ->
-    Loss =/= none andalso holt_loss:is_sent_lost(To, Loss) orelse
-        erlang:send(To, Message, [noconnect, nosuspend]) =:= ok.
+send(To, Message, Links) ->
+    is_lost(To, Links) orelse erlang:send(To, Message, [noconnect, nosuspend]) =:= ok.
+
+%% @doc Returns whether a test drops the next message to this process.
+-spec is_lost(pid() | {atom(), node()}, links()) -> boolean().
+is_lost(To, #links{loss = Loss}) ->
+    Loss =/= none andalso holt_loss:is_sent_lost(To, Loss).
 
 %% @doc Is what has come to be taken as lost?
 -spec received(term(), links()) -> {boolean(), links()}.

@@ -16,10 +16,14 @@
 
 %% Asking
 -export([call/4, call_member/4, relay/4, process_name/1, is_linked/1, vouchers/2]).
+-export([server_call/3, call_and_exit/3]).
 %% Answering
 -export([serve/2, pass_on/3, reply/2, aside/2, with_version/2]).
 
 -export_type([failure/0, timeout_ms/0, request/0]).
+
+%% How often a waiting caller checks whether the node has gone silent.
+-define(CHECK_MS, 200).
 
 %% What others say is checked before it is believed.
 -define(IS_UINT64(Number), is_integer(Number), Number >= 0, Number < 1 bsl 64).
@@ -64,15 +68,50 @@ relay(Name, {_, Node} = Member, Request, TimeoutMs) ->
         _ -> {error, {unreachable, Node}}
     end.
 
-%% @doc Is there a link to this node, or is it our own?
+%% @doc Returns whether a node is this one, or is connected and not silent.
 -spec is_linked(node()) -> boolean().
 is_linked(Node) ->
-    Node =:= node() orelse lists:member(Node, nodes(connected)).
+    Node =:= node() orelse
+        lists:member(Node, nodes(connected)) andalso holt_heartbeat:state(Node) =/= silent.
+
+%% @doc Calls a registered process like `gen_server:call/3', but exits with `{nodedown, Node}' as
+%% soon as its node is silent. The request is sent by another process, because a full connection
+%% suspends the sender.
+-spec server_call({atom(), node()}, Request :: term(), timeout()) -> term().
+server_call({_, Node} = Server, Request, Timeout) when Node =:= node() ->
+    gen_server:call(Server, Request, Timeout);
+server_call({_, Node} = Server, Request, Timeout) ->
+    {Pid, Monitor} = spawn_opt(?MODULE, call_and_exit, [Server, Request, Timeout], [monitor]),
+    case await_exit(Pid, Monitor, Node, holt_deadline:new(min(Timeout, 16#ffffffff))) of
+        {answer, Answer} -> Answer;
+        {failed, Reason} -> exit(Reason);
+        Reason -> exit({Reason, {gen_server, call, [Server, Request, Timeout]}})
+    end.
+
+-spec call_and_exit({atom(), node()}, term(), timeout()) -> no_return().
+call_and_exit(Server, Request, Timeout) ->
+    exit(
+        try
+            {answer, gen_server:call(Server, Request, Timeout)}
+        catch
+            exit:Reason -> {failed, Reason}
+        end
+    ).
+
+-spec await_exit(pid(), reference(), node(), holt_deadline:deadline()) -> term().
+await_exit(Pid, Monitor, Node, Deadline) ->
+    receive
+        {'DOWN', Monitor, process, Pid, Reason} -> Reason
+    after min(?CHECK_MS, holt_deadline:left(Deadline)) ->
+        _ = holt_heartbeat:state(Node) =:= silent andalso exit(Pid, {nodedown, Node}),
+        _ = holt_deadline:left(Deadline) =:= 0 andalso exit(Pid, timeout),
+        await_exit(Pid, Monitor, Node, Deadline)
+    end.
 
 -spec ask(holt_nif:member(), request(), timeout_ms()) -> {ok, term()} | failure().
 ask({Peer, Node}, Request, TimeoutMs) ->
     try
-        {ok, gen_server:call({process_name(Peer), Node}, Request, TimeoutMs)}
+        {ok, server_call({process_name(Peer), Node}, Request, TimeoutMs)}
     catch
         exit:{Reason, _} when Reason =:= noproc; Reason =:= normal; Reason =:= shutdown ->
             {error, {no_instance, Node}};
@@ -127,7 +166,7 @@ holders(Name, Key, Members) ->
 %% @doc Relays a request for a member that has no connection to its target.
 -spec serve(request() | term(), gen_server:from()) -> ok | unknown.
 serve(protocol, From) ->
-    reply(From, 2);
+    reply(From, 3);
 serve({relay, {_, Node} = Member, Request, TimeoutMs}, From) when
     ?IS_MEMBER(Member), ?IS_UINT64(TimeoutMs),
     (is_atom(Request) orelse element(1, Request) =/= relay)

@@ -52,9 +52,6 @@
 %% Nodes named in a hello.
 -define(NODES_MAX, 256).
 
-%% Polls at the end: as many as there may be peers, and some more.
--define(GOODBYES_MAX, 2048).
-
 %% Polls in a row before the mailbox has its turn.
 -define(POLLS_MAX, 16).
 
@@ -404,7 +401,18 @@ handle_message({holt_meet, Node}, Data) ->
     end;
 handle_message({nodedown, Node, _Info}, #data{links = Links} = Data) ->
     Gone = [Member || {_, At} = Member <- holt_links:members(Links), At =:= Node],
-    {noreply, work(Data#data{links = lists:foldl(fun holt_links:part/2, Links, Gone)})};
+    Left = lists:foldl(fun holt_links:part/2, holt_links:node_back(Node, Links), Gone),
+    {noreply, work(Data#data{links = Left})};
+handle_message({holt_node, Node, {silent, LagMs}}, #data{links = Links} = Data) when
+    is_integer(LagMs), LagMs >= 0, LagMs < 1 bsl 32
+->
+    Left = Data#data{links = holt_links:node_silent(Node, LagMs, Links)},
+    {noreply, work(notify({silent, Node}, Left))};
+handle_message({holt_node, Node, alive}, #data{links = Links} = Data) ->
+    case holt_remote:is_linked(Node) of
+        true -> {noreply, work(meet(Node, Data#data{links = holt_links:node_back(Node, Links)}))};
+        false -> {noreply, Data}
+    end;
 handle_message({'DOWN', Monitor, process, _Pid, Reason} = Down, #data{links = Links} = Data) ->
     case holt_links:down(Monitor, Reason, Links) of
         false -> {noreply, work(notify({info, Down}, Data))};
@@ -425,7 +433,8 @@ terminate(Reason, #data{name = Name} = Data) ->
     case holt_error:is_orderly(Reason) of
         true ->
             _ = holt_nif:goodbye(Name, ended),
-            ok = say_goodbye(?GOODBYES_MAX, Data),
+            Perform = fun(Effect) -> perform(Effect, Data) end,
+            ok = holt_goodbye:say(Name, Data#data.links, Perform),
             close(Name);
         false ->
             ok
@@ -492,7 +501,11 @@ meet_hidden(Node, Replica) ->
 
 -spec meet(node(), #data{}) -> #data{}.
 meet(Node, #data{links = Links, roll = Roll} = Data) ->
-    Members = holt_members:on_node(Node, holt_roll:members(Roll)),
+    Members = [
+        Member
+     || holt_heartbeat:state(Node) =/= silent,
+        Member <- holt_members:on_node(Node, holt_roll:members(Roll))
+    ],
     Data#data{links = lists:foldl(fun holt_links:meet/2, Links, Members)}.
 
 -spec hello({Name :: atom(), pid()}, binary(), #data{}) -> #data{}.
@@ -587,7 +600,7 @@ identity() ->
 begin_with(ok, Data) ->
     meet_all(nodes(connected), Data);
 begin_with(adopted, #data{name = Name} = Data) ->
-    Nodes = nodes(connected),
+    Nodes = lists:filter(fun holt_remote:is_linked/1, nodes(connected)),
     case holt_nif:info(Name) of
         #{member := {_, Node}, creation := Creation} when
             {Node, Creation} =/= Data#data.identity
@@ -601,7 +614,10 @@ begin_with(adopted, #data{name = Name} = Data) ->
                 not (lists:member(At, [node() | Nodes]) andalso
                     holt_members:is_member(Member, Members))
             ],
-            _ = [holt_nif:peer_down(Name, Id, link) || Id <- Left],
+            _ = [
+                drop_peer(Name, Id, holt_heartbeat:lag_ms(At))
+             || #{peer := Id, member := {_, At}} <- Peers, lists:member(Id, Left)
+            ],
             Up = [
                 Member
              || #{up := true, peer := Id, member := Member} <- Peers, not lists:member(Id, Left)
@@ -609,6 +625,10 @@ begin_with(adopted, #data{name = Name} = Data) ->
             Links = lists:foldl(fun holt_links:meet/2, Data#data.links, Up),
             meet_all(Nodes, Data#data{links = Links})
     end.
+
+-spec drop_peer(atom(), holt_nif:peer(), LagMs :: non_neg_integer() | none) -> term().
+drop_peer(Name, Id, none) -> holt_nif:peer_down(Name, Id, link);
+drop_peer(Name, Id, LagMs) -> holt_nif:peer_silent(Name, Id, LagMs).
 
 %%--------------------------------------------------------------------
 %% Work
@@ -659,22 +679,6 @@ poll(Count, #data{name = Name} = Data) ->
             case Next of
                 again -> poll(Count - 1, Done);
                 Ms -> set_timer(Ms, Done)
-            end
-    end.
-
-%% Whoever has no room for it does without.
--spec say_goodbye(non_neg_integer(), #data{}) -> ok.
-say_goodbye(0, _Data) ->
-    ok;
-say_goodbye(Count, #data{name = Name} = Data) ->
-    case holt_nif:poll(Name) of
-        {invalid, _} ->
-            ok;
-        {Effects, Next} ->
-            Done = lists:foldl(fun perform/2, Data, Effects),
-            case Next of
-                again -> say_goodbye(Count - 1, Done);
-                _ -> ok
             end
     end.
 

@@ -107,7 +107,13 @@
   XX(89, MINORITY_FORGETS, "a minority releases forgotten voters")             \
   XX(90, ADMITS_UNSEEN, "newcomers get votes before voters meet them")         \
   XX(91, YOUNGER_WINS, "the voter set of the younger cluster holds")           \
-  XX(92, CONFIRMED_LATE, "confirmation waits for the periodic vector")
+  XX(92, CONFIRMED_LATE, "confirmation waits for the periodic vector")         \
+  XX(93, PAUSE_COUNTED, "a node counts its own pause as others' silence")      \
+  XX(94, TRAFFIC_IGNORED, "only heartbeats are signs of life")                 \
+  XX(95, NEVER_PINGS, "a node without heartbeats is not pinged")               \
+  XX(96, NEVER_WAKES, "a local change does not wake resting links")            \
+  XX(97, RESTS_BEHIND, "a link rests although the digests differ")             \
+  XX(98, NOT_HELD, "a takeover does not wait for a silent minority to stop")
 
 /* True in the build of that mutant only. */
 #define holt_mutant(name) (HOLT_MUTANT == HOLT_MUTANT_##name)

@@ -427,6 +427,15 @@ on_vector(struct holt_replica *replica, const struct holt_message *message,
   holt__standing_vector(replica, message, peer);
 }
 
+/* Claims are confirmed, and vacancies opened, by the vectors of peers. */
+static bool
+is_waiting(const struct holt_replica *replica)
+{
+  const struct holt_children *const children = holt_children_of(replica);
+  return children->claimed > children->agreed || children->returning ||
+         children->taken.first != NULL || !holt__lost_are_level(replica);
+}
+
 static const struct holt_map_hooks map_hooks = {
   .outranks = outranks,
   .reserve = holt__notice_reserve,
@@ -438,6 +447,7 @@ const struct holt_kind_ops holt__children_kind = {
   .row_received = holt__attributes_received,
   .event = on_event,
   .wants_vector = holt__standing_wants,
+  .is_waiting = is_waiting,
   .vector = on_vector,
   .channel = &holt__map_channel,
   .extension = &map_hooks,

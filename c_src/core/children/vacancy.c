@@ -394,6 +394,25 @@ vacancy_look(struct holt_replica *replica, struct holt_vacancy *vacancy,
   }
 }
 
+/* A silent member that has lost the quorum stops its children when it notices.
+ * It gets probe_ms to ask its peers, and takeover_ms to stop them. */
+static void
+hold_for_silent(const struct holt_replica *replica,
+                const struct holt_actor *actor)
+{
+  const struct holt_presence *const presence = holt_presence_of(actor);
+  const uint64_t noticed_ms =
+    presence->silent_ms != 0 ? presence->silent_ms : presence->reported_ms;
+  struct holt_vacancy *const vacancy = &holt_children_actor(actor)->vacancy;
+  const uint64_t stopped_ms =
+    noticed_ms + replica->tuning.probe_ms + holt__takeover_ms(replica);
+  if (replica->needs_quorum && noticed_ms != 0 && holt_is_member(actor) &&
+      !presence->paused && replica->mono_ms < stopped_ms &&
+      !holt_mutant(NOT_HELD)) {
+    line_begin(vacancy, stopped_ms);
+  }
+}
+
 static uint64_t
 due_ms(const struct holt_replica *replica, const struct holt_vacancy *vacancy)
 {
@@ -517,6 +536,7 @@ holt__vacancies_look(struct holt_replica *replica, const struct holt_time *now)
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
     if (!holt_children_actor(actor)->there) {
+      hold_for_silent(replica, actor);
       vacancy_look(replica, &holt_children_actor(actor)->vacancy, actor);
     }
   }

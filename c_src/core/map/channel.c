@@ -250,6 +250,18 @@ progress(const struct holt_replica *replica, const struct holt_actor *actor)
   };
 }
 
+static bool
+is_settled(const struct holt_replica *replica, const struct holt_peer *peer)
+{
+  const struct holt_map *const map = holt_map_of(replica);
+  const struct holt_map_peer *const state = holt_map_peer(peer);
+  return state->synced > 0 && state->oldest.number == 0 && !state->diverged &&
+         state->digest == map->entries.context.digest &&
+         state->consumed == map->log.end && !state->push.wanted &&
+         holt_queue_size(&state->inbox) == 0 && map->pull.actor == 0 &&
+         holt__acked(replica, peer) == holt_map_written(replica);
+}
+
 const struct holt_channel holt__map_channel = {
   .apply = apply,
   .wants = wants,
@@ -259,6 +271,7 @@ const struct holt_channel holt__map_channel = {
   .acked = acked,
   .progress = progress,
   .digest = holt_map_digest,
+  .is_settled = is_settled,
 };
 
 /* The members of a plain map have no rows. */

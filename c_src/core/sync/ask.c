@@ -403,6 +403,11 @@ holt__liveness_vector(struct holt_replica *replica, struct holt_peer *peer,
   } else {
     withdraw_past(replica, peer, actor);
   }
+  /* Without a link of its own, a replica relies on its peers' detectors. */
+  if (presence->silent_ms == 0 && peer->rest.allowed &&
+      (item->silent || (item->connected && !holt_present(actor)))) {
+    presence->reported_ms = now_ms + 2 * replica->tuning.vector_interval_ms;
+  }
   if (!holt_present(actor)) {
     share_age(replica, item, actor, now_ms);
     if (item->connected && now_ms >= askable_ms(replica, presence, peer)) {

@@ -37,6 +37,10 @@ struct holt_channel {
   struct holt_progress (*progress)(const struct holt_replica *replica,
                                    const struct holt_actor *actor);
   uint64_t (*digest)(const struct holt_replica *replica);
+
+  /* Whether nothing is outstanding with this peer: see rest.c. */
+  bool (*is_settled)(const struct holt_replica *replica,
+                     const struct holt_peer *peer);
 };
 
 struct holt_kind_ops {
@@ -57,6 +61,9 @@ struct holt_kind_ops {
   /* Optional: whether to request the peer's version vector now. */
   bool (*wants_vector)(const struct holt_replica *replica,
                        const struct holt_peer *peer);
+
+  /* Optional: whether the kind needs the periodic vectors to go on. */
+  bool (*is_waiting)(const struct holt_replica *replica);
 
   /* Optional: a version vector has been applied. */
   void (*vector)(struct holt_replica *replica,

@@ -109,6 +109,8 @@ holt__sight_found(struct holt_replica *replica, struct holt_actor *actor,
   }
   replica->news = true;
   presence->paused = false;
+  presence->silent_ms = 0;
+  presence->reported_ms = 0;
   presence->follow_wait_ms = 0; /* No voucher is waited for. */
   presence->sight = HOLT_SIGHT_CONNECTED;
   presence->link = peer;

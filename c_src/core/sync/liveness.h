@@ -33,6 +33,14 @@ holt_token_ms(uint64_t token)
   return token >> HOLT_TOKEN_SHIFT;
 }
 
+/* The actor went silent, and may not have noticed yet that it is cut off. */
+static inline bool
+holt_may_still_run(const struct holt_replica *replica,
+                   const struct holt_actor *actor)
+{
+  return replica->mono_ms < holt_presence_of(actor)->silent_ms;
+}
+
 /*--------------------------------------------------------------------
  * liveness.c */
 

@@ -272,6 +272,7 @@ session_begin(struct holt_replica *replica, struct holt_peer *peer,
   peer->remote_session = 0;
   peer->clock_known = false;
   peer->digest = 0;
+  peer->rest = (struct holt_rest){ .allowed = false };
   peer->hello_due = true;
   peer->hello_count = 0;
   peer->hello_at_ms = now_ms;
@@ -329,6 +330,19 @@ holt_replica_peer_down(struct holt_replica *replica, uint32_t id,
     return;
   }
   holt__peer_drop(replica, peer, now->mono_ms);
+}
+
+void
+holt_replica_peer_silent(struct holt_replica *replica, uint32_t id,
+                         uint64_t lag_ms, const struct holt_time *now)
+{
+  const struct holt_peer *const peer = holt__peer_by_id(replica, id);
+  const struct holt_actor *const actor =
+    peer != NULL ? holt_rows_actor(&replica->rows, peer->actor) : NULL;
+  if (actor != NULL && actor != replica->self) {
+    holt_presence_of(actor)->silent_ms = now->mono_ms + lag_ms;
+  }
+  holt_replica_peer_down(replica, id, HOLT_DOWN_LINK, now);
 }
 
 /*--------------------------------------------------------------------
@@ -441,6 +455,7 @@ session_remote(struct holt_replica *replica, struct holt_peer *peer,
     peer->ended = false;
     peer->vector_at_ms = now_ms + replica->tuning.vector_interval_ms;
     peer->ack_due = false;
+    peer->rest = (struct holt_rest){ .allowed = false };
     peer->summary_received = 0;
     peer->needs_full_vector = false;
     /* What a broken peer once claimed must not keep the new one's out. */

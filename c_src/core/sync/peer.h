@@ -59,6 +59,15 @@ struct holt_lag {
   uint64_t mark_bytes;
 };
 
+/* Whether a link needs periodic vectors: rest.c. */
+struct holt_rest {
+  bool allowed;       /* The host watches the peer. */
+  bool resting;       /* The last vector sent was final. */
+  bool peer_settled;  /* So said its last vector, since our last change. */
+  bool copies_differ; /* Its last vector had other versions than ours. */
+  uint64_t woke_ms;   /* The end of the last rest. */
+};
+
 /* What a peer was sent last. */
 enum holt_last {
   LAST_NOTHING,
@@ -118,6 +127,8 @@ struct holt_peer {
   uint64_t summary_received;
   bool abbreviated;       /* The last vector sent was. */
   bool needs_full_vector; /* Its last vector could not be expanded. */
+
+  struct holt_rest rest;
 
   /* What is due. */
   bool hello_due;

@@ -71,6 +71,8 @@ struct holt_presence {
   uint64_t shown_at_ms;        /* When it was shown last. */
   uint64_t hold_ms;            /* Not to be shown again before. */
   uint64_t release_ms;         /* It has ended, and is forgotten then. */
+  uint64_t silent_ms;          /* It went silent, and may run until then; */
+  uint64_t reported_ms;        /* the same, going by the vectors of peers. */
   uint8_t flaps;               /* How often it went soon after it was shown. */
   struct holt_peer_set ask;    /* To be asked whether they reach it. */
   struct holt_peer_set asked;  /* Their answer is awaited. */

@@ -369,8 +369,12 @@ lost_at(const struct holt_replica *replica, const struct holt_peer *peer)
 static uint64_t
 silent_at(const struct holt_replica *replica, const struct holt_peer *peer)
 {
-  return peer->heard_at_ms +
-         HOLT_SILENT_INTERVALS * replica->tuning.vector_interval_ms;
+  const uint64_t since_ms = peer->heard_at_ms > peer->rest.woke_ms
+                              ? peer->heard_at_ms
+                              : peer->rest.woke_ms;
+  return peer->rest.resting ? UINT64_MAX
+                            : since_ms + HOLT_SILENT_INTERVALS *
+                                           replica->tuning.vector_interval_ms;
 }
 
 /* Who has heard nothing for too long is greeted again. */
@@ -481,6 +485,7 @@ bool
 holt__sync_send(struct holt_replica *replica, struct holt_effect *effect,
                 const struct holt_time *now)
 {
+  holt__rest_poll(replica, now);
   /* The list is by descending id: those below the last turn first. */
   for (int round = 0; round < 2; round++) {
     for (struct holt_peer *peer = replica->peers; peer != NULL;
@@ -544,6 +549,10 @@ uint64_t
 holt__sync_timeout_ms(const struct holt_replica *replica, uint64_t now_ms)
 {
   uint64_t timeout = replica->tuning.forget_after_ms;
+  if (replica->stillness.any_resting) {
+    timeout = holt_earlier(timeout, HOLT_REST_INTERVALS *
+                                      replica->tuning.vector_interval_ms);
+  }
   for (const struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
     timeout = holt_earlier(timeout, peer_timeout_ms(replica, peer, now_ms));

@@ -5,6 +5,8 @@
  *     stream.c    outgoing messages
  *     sync.c      incoming messages
  *     vector.c    version vectors and the digest
+ *     rest.c      stops the vectors of idle links
+ *     detector.c  finds silent nodes; independent of any replica
  *     census.c    member statistics
  *     news.c      membership events
  *     peer.h      links and sessions: peer.c, lag.c
@@ -64,6 +66,18 @@
 #define HOLT_SLICE_LIVE 4096u
 #define HOLT_SLICE_ITEMS 512u
 
+/* For how long the state has been unchanged: rest.c. */
+struct holt_stillness {
+  uint64_t state;
+  int64_t offset_ms; /* The wall clock less the monotonic one. */
+  uint64_t since_ms;
+  bool any_resting;
+};
+
+/* A replica with resting links checks the wall clock after this many vector
+ * intervals. */
+#define HOLT_REST_INTERVALS 30u
+
 struct holt_replica {
   struct holt_mem *mem;
   struct holt_tuning tuning;
@@ -116,6 +130,7 @@ struct holt_replica {
   struct holt_target targets[HOLT_PEERS_MAX];
   struct holt_counters counters;
   struct holt_voting voting;
+  struct holt_stillness stillness;
 };
 
 static inline uint64_t
@@ -203,6 +218,20 @@ int holt__vector_apply(struct holt_replica *replica,
                        const struct holt_message *message,
                        struct holt_peer *peer, const struct holt_time *now);
 uint64_t holt__digest(const struct holt_replica *replica);
+
+/* rest.c */
+
+/* Wakes the resting links if the state has changed. */
+void holt__rest_poll(struct holt_replica *replica, const struct holt_time *now);
+
+/* Sets the flags in the first item of a vector; schedules the next vector once
+ * this one is sent; applies the first item of a peer's vector. */
+void holt__rest_mark(struct holt_replica *replica, struct holt_peer *peer,
+                     struct holt_vector_item *own, const struct holt_time *now);
+void holt__rest_sent(struct holt_replica *replica, struct holt_peer *peer,
+                     const struct holt_vector_item *own);
+void holt__rest_received(struct holt_replica *replica, struct holt_peer *peer,
+                         const struct holt_vector_item *own);
 
 /* census.c: these cover the kind's channel if it has one, else for rows. */
 

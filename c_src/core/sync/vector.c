@@ -4,7 +4,8 @@
  * A vector says which version of each actor its sender holds, and of the
  * sender's own how far it has been streamed.  So whoever lacks something learns
  * that it exists: what was lost on the way, and what it cannot hear itself.  It
- * is sent every vector_interval_ms, and soon after somebody came or went.
+ * is sent every vector_interval_ms until the link rests (rest.c), and soon
+ * after somebody came or went.
  *
  * Equal versions mean equal rows.  The fingerprint checks it, but for the bytes
  * of keys and values: where it differs somebody's memory is wrong, and a copy
@@ -137,11 +138,10 @@ tally_items(const struct holt_replica *replica)
 /* The local actor, then the others in turn from peer->vector_slot on. */
 static void
 put_items(struct holt_replica *replica, struct holt_peer *peer,
-          const struct holt_vector *vector)
+          const struct holt_vector *vector, const struct holt_vector_item *own)
 {
   const struct holt_rows *const rows = &replica->rows;
-  struct holt_vector_item item = item_of(replica, replica->self);
-  (void)holt_vector_item_encode(&replica->out, &item);
+  (void)holt_vector_item_encode(&replica->out, own);
   uint32_t slot = peer->vector_slot;
   for (size_t count = 1; count < vector->count;) {
     slot = slot + 1 < rows->slot_capacity ? slot + 1 : 0;
@@ -149,7 +149,9 @@ put_items(struct holt_replica *replica, struct holt_peer *peer,
     if (actor == NULL || !told(replica, actor)) {
       continue;
     }
-    item = item_of(replica, actor);
+    struct holt_vector_item item = item_of(replica, actor);
+    item.silent = peer->protocol >= HOLT_PROTOCOL_REST && !item.connected &&
+                  holt_may_still_run(replica, actor);
     if (vector->summary == 0 || !is_summarized(&item)) {
       (void)holt_vector_item_encode(&replica->out, &item);
       count++;
@@ -178,13 +180,15 @@ holt__vector_send(struct holt_replica *replica, struct holt_peer *peer,
     vector.summary = tally.summary;
     vector.count -= tally.summarized;
   }
+  struct holt_vector_item own = item_of(replica, replica->self);
+  holt__rest_mark(replica, peer, &own, now);
   holt_buf_clear(&replica->out);
   (void)holt_vector_encode(&replica->out, &vector);
-  put_items(replica, peer, &vector);
+  put_items(replica, peer, &vector, &own);
   if (!holt__send(replica, peer, effect, LAST_VECTOR, now->mono_ms)) {
     return false;
   }
-  peer->vector_at_ms = now->mono_ms + replica->tuning.vector_interval_ms;
+  holt__rest_sent(replica, peer, &own);
   holt__reconfig_retry(replica, peer);
   holt_kind_event(replica, HOLT_PEER_VECTOR_SENT, NULL, peer);
   return true;
@@ -200,6 +204,7 @@ own_item(struct holt_replica *replica, struct holt_peer *peer,
          struct holt_actor *actor, uint64_t now_ms)
 {
   actor->told_version = item->version;
+  holt__rest_received(replica, peer, item);
   if (actor->torn) {
     holt__repair_ask(replica, peer, actor->id, item->version, now_ms);
   } else if (vector->sent > actor->cursor) {
@@ -253,6 +258,7 @@ apply_item(struct holt_replica *replica, struct holt_peer *peer,
       replica->rows.actor_count < replica->peer_count + HOLT_DEPARTED_MAX / 2;
     if ((item->connected || away) && item->actor != peer->actor) {
       holt__repair_ask_unknown(replica, peer, item, now_ms);
+      peer->rest.copies_differ = true;
     }
     return;
   }
@@ -266,6 +272,9 @@ apply_item(struct holt_replica *replica, struct holt_peer *peer,
     holt__liveness_vector(replica, peer, item, actor, now_ms);
   }
   const bool equal = !actor->dirty && item->version == actor->version;
+  if (item->version != (actor->dirty ? 0 : actor->version)) {
+    peer->rest.copies_differ = true;
+  }
   if (equal && item->fingerprint != actor->fingerprint) {
     diverged(replica, peer, actor, now_ms);
   } else if (item->actor == peer->actor) {
@@ -286,6 +295,7 @@ apply_full(struct holt_replica *replica, const struct holt_message *message,
   const struct holt_vector *const vector = &message->u.vector;
   size_t offset = message->items_offset;
   peer->needs_full_vector = false;
+  peer->rest.copies_differ = false;
   peer->summary_received = 0;
   for (size_t i = 0; i < vector->count; i++) {
     struct holt_vector_item item;

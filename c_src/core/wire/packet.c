@@ -19,7 +19,10 @@
 #define ITEM_ABSENT 0x02u
 #define ITEM_ENDED 0x04u
 #define ITEM_PARTIAL 0x08u
-#define ITEM_FLAGS 0x0fu
+#define ITEM_SILENT 0x10u
+#define ITEM_SETTLED 0x20u
+#define ITEM_FINAL 0x40u
+#define ITEM_FLAGS 0x7fu
 #define REQUEST_START 0x01u
 #define REQUEST_GAP 0x02u
 #define REQUEST_DONE 0x04u
@@ -197,7 +200,10 @@ holt_vector_item_encode(struct holt_buf *out,
   holt_buf_put_u8(out, (uint8_t)((item->connected ? ITEM_CONNECTED : 0) |
                                  (item->absent ? ITEM_ABSENT : 0) |
                                  (item->ended ? ITEM_ENDED : 0) |
-                                 (item->partial ? ITEM_PARTIAL : 0)));
+                                 (item->partial ? ITEM_PARTIAL : 0) |
+                                 (item->silent ? ITEM_SILENT : 0) |
+                                 (item->settled ? ITEM_SETTLED : 0) |
+                                 (item->final ? ITEM_FINAL : 0)));
   if (item->absent) {
     holt_buf_put_varint(out, item->absent_ms);
   }
@@ -329,11 +335,15 @@ read_vector_item(struct holt_reader *reader, struct holt_vector_item *item)
   item->absent = (flags & ITEM_ABSENT) != 0;
   item->ended = (flags & ITEM_ENDED) != 0;
   item->partial = (flags & ITEM_PARTIAL) != 0;
+  item->silent = (flags & ITEM_SILENT) != 0;
+  item->settled = (flags & ITEM_SETTLED) != 0;
+  item->final = (flags & ITEM_FINAL) != 0;
   item->absent_ms = item->absent ? holt_read_varint(reader) : 0;
   item->version = holt_read_varint(reader);
   item->fingerprint = holt_read_u64be(reader);
   if ((flags & ~ITEM_FLAGS) != 0 ||
-      (item->connected && (item->absent || item->ended)) ||
+      (item->connected && (item->absent || item->ended || item->silent)) ||
+      (item->settled && !item->connected) || (item->final && !item->settled) ||
       (item->partial && (item->connected || item->version > 0)) ||
       item->version > HOLT_SEQ_MAX || item->actor == 0) {
     holt_read_fail(reader, HOLT_ERR_MALFORMED);

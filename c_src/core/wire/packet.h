@@ -66,7 +66,7 @@
 /* The protocols spoken here; a hello names the range its sender can speak, and
  * the highest common one is used. */
 #define HOLT_PROTOCOL_MIN 1u
-#define HOLT_PROTOCOL_MAX 2u
+#define HOLT_PROTOCOL_MAX 3u
 
 /* The first protocol with the voters packet, and the largest set in one. */
 #define HOLT_PROTOCOL_VOTERS 2u
@@ -74,6 +74,9 @@
 
 /* The first protocol with abbreviated vectors. */
 #define HOLT_PROTOCOL_SUMMARY 2u
+
+/* The first protocol with the vector flags silent, settled and final. */
+#define HOLT_PROTOCOL_REST 3u
 
 /* Maps and supervisors need this protocol: see map_packet.h. */
 #define HOLT_PROTOCOL_MAP 2u
@@ -148,6 +151,9 @@ struct holt_vector_item {
   uint64_t absent_ms; /* for so long, at least, as far as it has heard. */
   bool ended;         /* Of a map: it will not be back. */
   bool partial;       /* The sender has some rows, and no version. */
+  bool silent;        /* It may not have noticed yet that it is cut off. */
+  bool settled;       /* In the sender's own item: see rest.c. */
+  bool final;         /* Likewise. */
   uint64_t version;   /* The sender's copy of it; 0: between two. */
   uint64_t fingerprint;
 };

@@ -114,6 +114,7 @@ take_hello(struct map_world *world, unsigned at, unsigned from,
             rv == 0 ? "ok" : holt_error_name(rv));
   if (rv == 0) {
     set_peer(node, from, peer, &now);
+    holt_replica_peer_watched(node->replica, peer);
   } else if (rv != HOLT_ERR_NOMEM && rv != HOLT_ERR_STALE) {
     map_fail(world, "n%u refuses a hello: %s", at, holt_error_name(rv));
   }

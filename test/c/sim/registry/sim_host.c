@@ -210,6 +210,7 @@ on_hello(struct sim *sim, unsigned at, const struct sim_message *message)
     sim_clock_hello(sim, at, message);
     node->peers[message->from] = peer;
     node->peer_incarnation[message->from] = message->incarnation;
+    holt_replica_peer_watched(node->replica, peer);
     if (message->incarnation < node->alive_incarnation[message->from]) {
       replica_down(sim, at, message->from); /* It had died meanwhile. */
     }

@@ -1,0 +1,269 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc The node's failure detector: one process for all instances.
+%%
+%% It exchanges heartbeats with every node on which an instance has met a member. The native code
+%% decides when a node is `suspect' or `silent' (include/holt/detector.h). Replica processes get
+%% `{holt_node, Node, {silent, LagMs} | alive}', and other processes read {@link state/1}.
+%%
+%% The process never waits for a connection, and never opens or closes one.
+-module(holt_heartbeat).
+
+-behaviour(gen_server).
+
+-include_lib("kernel/include/logger.hrl").
+
+-export([start_link/0, new_table/0, setting_errors/0, watch/1, state/1, lag_ms/1, suspects/0]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+
+-export_type([state/0]).
+
+%% HOLT_SILENCE_MS and its range, from include/holt/detector.h.
+-define(SILENCE_MS, 8000).
+-define(IS_SILENCE(Ms), (is_integer(Ms) andalso Ms >= 100 andalso Ms =< 3600000)).
+
+%% `{Node, state(), LagMs}' for each watched node. It outlives this process.
+-define(TABLE, holt_nodes).
+%% The key of one more row, which lists the nodes that are not alive.
+-define(SUSPECTS, {suspects}).
+
+-type state() :: alive | suspect | silent.
+
+-record(data, {
+    silence_ms :: pos_integer() | infinity,
+    detector :: binary() | none,
+    contacts = #{} :: #{node() => {state(), Contact :: binary()}}
+}).
+
+%% @doc Starts the detector.
+-spec start_link() -> gen_server:start_ret().
+start_link() ->
+    gen_server:start_link({local, ?MODULE}, ?MODULE, [], [{spawn_opt, [{priority, high}]}]).
+
+%% @doc Creates the table of watched nodes, which belongs to the caller.
+-spec new_table() -> ok.
+new_table() ->
+    ?TABLE = ets:new(?TABLE, [named_table, public, {read_concurrency, true}]),
+    ok.
+
+%% @doc Returns the error in the application's `silence_ms', if there is one.
+-spec setting_errors() -> [{bad_setting, silence_ms, term(), Expected :: string()}].
+setting_errors() ->
+    case silence_ms() of
+        Ms when ?IS_SILENCE(Ms); Ms =:= infinity -> [];
+        Other -> [{bad_setting, silence_ms, Other, "100 to 3600000 milliseconds, or infinity"}]
+    end.
+
+%% @doc Watches a node until it disconnects.
+-spec watch(node()) -> ok.
+watch(Node) when Node =:= node() -> ok;
+watch(Node) -> gen_server:cast(?MODULE, {watch, Node}).
+
+%% @doc Returns the state of a node. A node that is not watched counts as alive.
+-spec state(node()) -> state().
+state(Node) ->
+    element(2, row(Node)).
+
+%% @doc Returns how much later a silent node may notice the silence, or `none' for other nodes.
+-spec lag_ms(node()) -> non_neg_integer() | none.
+lag_ms(Node) ->
+    element(3, row(Node)).
+
+%% @doc Returns the nodes that are suspect or silent.
+-spec suspects() -> [node()].
+suspects() ->
+    try
+        ets:lookup_element(?TABLE, ?SUSPECTS, 2)
+    catch
+        error:badarg -> []
+    end.
+
+-spec row(node()) -> {node(), state(), non_neg_integer() | none}.
+row(Node) ->
+    try ets:lookup(?TABLE, Node) of
+        [Row] -> Row;
+        [] -> {Node, alive, none}
+    catch
+        %% The application is stopped.
+        error:badarg -> {Node, alive, none}
+    end.
+
+-spec silence_ms() -> term().
+silence_ms() ->
+    application:get_env(holt, silence_ms, ?SILENCE_MS).
+
+%%--------------------------------------------------------------------
+%% gen_server callbacks
+
+%% @private
+-spec init([]) -> {ok, #data{}}.
+init([]) ->
+    ok = publish_suspects([]),
+    case silence_ms() of
+        Ms when ?IS_SILENCE(Ms) ->
+            ok = net_kernel:monitor_nodes(true, [{node_type, all}]),
+            self() ! tick,
+            Data = #data{silence_ms = Ms, detector = holt_nif:detector(Ms)},
+            {ok, lists:foldl(fun adopt/2, Data, ets:match_object(?TABLE, {'_', '_', '_'}))};
+        _ ->
+            {ok, #data{silence_ms = infinity, detector = none}}
+    end.
+
+%% A restarted detector has lost its clock, so every node starts as alive.
+-spec adopt({node(), state(), term()}, #data{}) -> #data{}.
+adopt({Node, State, _}, Data) ->
+    true = ets:delete(?TABLE, Node),
+    _ = State =:= silent andalso notify(Node, alive),
+    add(Node, Data).
+
+%% @private
+-spec handle_call(term(), gen_server:from(), #data{}) -> {reply, {error, unsupported}, #data{}}.
+handle_call(_Request, _From, Data) ->
+    {reply, {error, unsupported}, Data}.
+
+%% @private
+-spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
+handle_cast({watch, Node}, #data{detector = Detector} = Data) when is_binary(Detector) ->
+    {noreply, add(Node, Data)};
+handle_cast(_Request, Data) ->
+    {noreply, Data}.
+
+%% @private
+-spec handle_info(term(), #data{}) -> {noreply, #data{}}.
+handle_info({beat, Node, Ms}, #data{detector = Detector, contacts = Contacts} = Data) when
+    is_map_key(Node, Contacts), ?IS_SILENCE(Ms)
+->
+    {noreply, update(Node, alive, holt_nif:contact(Detector, Ms), Data)};
+handle_info({beat, Node, Ms} = Beat, #data{detector = Detector} = Data) when
+    is_binary(Detector), ?IS_SILENCE(Ms)
+->
+    case add(Node, Data) of
+        Data -> {noreply, Data};
+        Added -> handle_info(Beat, Added)
+    end;
+handle_info(tick, #data{detector = Detector} = Data) when is_binary(Detector) ->
+    {noreply, tick(Data)};
+handle_info({nodedown, Node, _Info}, #data{contacts = Contacts} = Data) ->
+    Row = ets:take(?TABLE, Node),
+    ok = publish_suspects(suspects() -- [Node]),
+    %% The node may have reconnected while the replica processes still took it for silent.
+    _ = [notify(Node, alive) || {_, silent, _} <- Row],
+    Left = Data#data{contacts = maps:remove(Node, Contacts)},
+    {noreply, lists:foldl(fun add/2, Left, [Node || Row =/= []])};
+handle_info(_Other, Data) ->
+    %% Includes the replies to pings, which have already counted as traffic.
+    {noreply, Data}.
+
+%%--------------------------------------------------------------------
+%% Watching
+
+-spec add(node() | term(), #data{}) -> #data{}.
+add(Node, #data{detector = Detector, contacts = Contacts} = Data) ->
+    case not is_map_key(Node, Contacts) andalso lists:member(Node, nodes(connected)) of
+        true ->
+            true = ets:insert(?TABLE, {Node, alive, none}),
+            %% The node learns at once that this one has a detector.
+            ok = beat(Node, Data),
+            Data#data{contacts = Contacts#{Node => {alive, holt_nif:contact(Detector, 0)}}};
+        false ->
+            Data
+    end.
+
+-spec tick(#data{}) -> #data{}.
+tick(#data{contacts = Contacts} = Data) ->
+    {IsBeatDue, Detector} = holt_nif:detector_tick(Data#data.detector),
+    _ = IsBeatDue andalso maps:foreach(fun(Node, _) -> beat(Node, Data) end, Contacts),
+    Overdue = [
+        Node
+     || {Node, {_, Contact}} <- maps:to_list(Contacts), holt_nif:contact_overdue(Detector, Contact)
+    ],
+    {Ms, Asleep} = holt_nif:detector_sleep(Detector, Overdue =/= []),
+    _ = erlang:send_after(Ms, self(), tick),
+    lists:foldl(fun check/2, Data#data{detector = Asleep}, Overdue).
+
+-spec check(node(), #data{}) -> #data{}.
+check(Node, #data{detector = Detector, contacts = Contacts} = Data) ->
+    {_, Contact} = map_get(Node, Contacts),
+    {State, IsPingDue, Checked} = holt_nif:contact_traffic(Detector, Contact, traffic(Node)),
+    _ = IsPingDue andalso send({net_kernel, Node}, {'$gen_call', {self(), ping}, {is_auth, node()}}),
+    update(Node, State, Checked, Data).
+
+%% Counts what has arrived from a node. Each fragment of a large message counts.
+-spec traffic(node()) -> non_neg_integer().
+traffic(Node) ->
+    case net_kernel:node_info(Node, in) of
+        {ok, Packets} when is_integer(Packets) -> Packets;
+        _ -> 0
+    end.
+
+-spec beat(node(), #data{}) -> ok.
+beat(Node, #data{silence_ms = Ms}) ->
+    send({?MODULE, Node}, {beat, node(), Ms}).
+
+%% A connection that is too busy for a heartbeat carries other signs of life.
+-spec send({atom(), node()}, term()) -> ok.
+send(To, Message) ->
+    _ = erlang:send(To, Message, [noconnect, nosuspend]),
+    ok.
+
+-spec update(node(), state(), Contact :: binary(), #data{}) -> #data{}.
+update(Node, State, Contact, #data{contacts = Contacts} = Data) ->
+    case map_get(Node, Contacts) of
+        {State, _} -> ok;
+        {Before, _} -> changed(Node, Before, State, Contact, Data)
+    end,
+    Data#data{contacts = Contacts#{Node := {State, Contact}}}.
+
+-spec changed(node(), Before :: state(), state(), Contact :: binary(), #data{}) -> ok.
+changed(Node, _Before, silent, Contact, #data{detector = Detector, silence_ms = Ms}) ->
+    LagMs = min(holt_nif:contact_lag(Detector, Contact, close_ms()), 1 bsl 31),
+    ok = store({Node, silent, LagMs}),
+    ok = notify(Node, {silent, LagMs}),
+    log(fun() ->
+        ?LOG_NOTICE(
+            "holt: ~ts is connected, but has sent nothing for ~b ms (silence_ms)",
+            [Node, Ms],
+            holt_log:meta()
+        )
+    end);
+changed(Node, silent, State, _Contact, _Data) ->
+    ok = store({Node, State, none}),
+    ok = notify(Node, alive),
+    log(fun() -> ?LOG_NOTICE("holt: ~ts is no longer silent", [Node], holt_log:meta()) end);
+changed(Node, _Before, State, _Contact, _Data) ->
+    store({Node, State, none}).
+
+%% A log handler may block its caller.
+-spec log(fun(() -> term())) -> ok.
+log(Log) ->
+    _ = spawn(Log),
+    ok.
+
+-spec store({node(), state(), non_neg_integer() | none}) -> ok.
+store({Node, State, _} = Row) ->
+    true = ets:insert(?TABLE, Row),
+    publish_suspects(lists:usort([Node || State =/= alive] ++ (suspects() -- [Node]))).
+
+-spec publish_suspects([node()]) -> ok.
+publish_suspects(Nodes) ->
+    true = ets:insert(?TABLE, {?SUSPECTS, Nodes}),
+    ok.
+
+%% The longest time that Erlang takes to close a silent connection.
+-spec close_ms() -> pos_integer().
+close_ms() ->
+    case net_kernel:get_net_ticktime() of
+        {ongoing_change_to, Seconds} -> Seconds * 1250;
+        Seconds when is_integer(Seconds) -> Seconds * 1250;
+        ignored -> 75000
+    end.
+
+-spec notify(node(), alive | {silent, non_neg_integer()}) -> ok.
+notify(Node, Change) ->
+    _ = [
+        Replica ! {holt_node, Node, Change}
+     || {Name, _} <- holt_nif:instances(),
+        Replica <- [whereis(holt_remote:process_name(Name))],
+        is_pid(Replica)
+    ],
+    ok.
