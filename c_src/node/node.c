@@ -15,6 +15,7 @@
 #include "dist/dist.h"
 #include "dist/handshake.h"
 #include "http/server.h"
+#include "instance/heartbeat.h"
 #include "instance/instance.h"
 #include "snapshot/snapshots.h"
 #include "socket/server.h"
@@ -35,6 +36,7 @@ struct node {
   struct holt_mem mem;
   struct dist *dist;
   struct dialler *dialler;
+  struct heartbeat heartbeat;
   struct gossip *gossip; /* NULL while it is off. */
   struct dns *dns;       /* Likewise. */
   struct instance *instances[OPTIONS_HELD_MAX];
@@ -79,6 +81,7 @@ on_knows_name(void *user, struct term_slice name)
 {
   const struct node *const node = user;
   return term_slice_is(name, COMMANDS_NAME) ||
+         term_slice_is(name, HEARTBEAT_NAME) ||
          (node->server != NULL && server_knows_name(name)) ||
          instance_by_name(user, name) != NULL;
 }
@@ -100,9 +103,19 @@ on_message(void *user, const struct dist_message *message)
   struct instance *const instance = message->name.size > 0
                                       ? instance_by_name(node, message->name)
                                       : instance_by_process(node, message->id);
-  if (instance != NULL && (instance_message(instance, message) ||
-                           (node->server != NULL &&
-                            server_answer(node->server, instance, message)))) {
+  if (instance != NULL && instance_message(instance, message)) {
+    heartbeat_watch(&node->heartbeat, message->peer);
+    return;
+  }
+  if (term_slice_is(message->name, HEARTBEAT_NAME)) {
+    if (!heartbeat_message(&node->heartbeat, message)) {
+      log_debug("ignored an invalid heartbeat from %s",
+                dist_peer_node(message->peer));
+    }
+    return;
+  }
+  if (instance != NULL && node->server != NULL &&
+      server_answer(node->server, instance, message)) {
     return;
   }
   if (instance == NULL && message->id != COMMANDS_PROCESS &&
@@ -186,6 +199,7 @@ on_down(void *user, struct dist_peer *peer, const char *reason)
 {
   struct node *const node = user;
   (void)reason; /* It has been logged. */
+  heartbeat_peer_down(&node->heartbeat, peer);
   commands_peer_down(&node->commands, peer);
   if (node->server != NULL) {
     server_peer_down(node->server, peer);
@@ -409,6 +423,17 @@ start(struct node *node)
                                       .process = COMMANDS_PROCESS,
                                       .started_ms = uv_now(node->loop) };
   commands_init(&node->commands);
+  const struct heartbeat_config heartbeat = {
+    .loop = node->loop,
+    .dist = node->dist,
+    .mem = &node->mem,
+    .instances = node->instances,
+    .instances_count = &node->instances_count,
+    .process = COMMANDS_PROCESS,
+    .silence_ms = options->silence_ms,
+    .ticktime_ms = options->ticktime_ms,
+  };
+  heartbeat_start(&node->heartbeat, &heartbeat);
   for (size_t i = 0; i < options->peers_count; i++) {
     const char *const peer = options->peers[i];
     dialler_want(node->dialler, term_slice(peer, strlen(peer)), true);
@@ -541,6 +566,7 @@ node_stop(struct node *node)
   for (size_t i = 0; i < node->instances_count; i++) {
     instance_stop(node->instances[i], NULL, NULL);
   }
+  heartbeat_stop(&node->heartbeat);
   dns_stop(node->dns);
   gossip_stop(node->gossip);
   dialler_delete(node->dialler);

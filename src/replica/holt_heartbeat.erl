@@ -32,7 +32,8 @@
 -record(data, {
     silence_ms :: pos_integer() | infinity,
     detector :: binary() | none,
-    contacts = #{} :: #{node() => {state(), Contact :: binary()}}
+    contacts = #{} :: #{node() => {state(), Contact :: binary()}},
+    pinging = #{} :: #{node() => []}
 }).
 
 %% @doc Starts the detector.
@@ -143,6 +144,8 @@ handle_info({beat, Node, Ms} = Beat, #data{detector = Detector} = Data) when
     end;
 handle_info(tick, #data{detector = Detector} = Data) when is_binary(Detector) ->
     {noreply, tick(Data)};
+handle_info({{pinged, Node}, _Monitor, process, _Pid, _Reason}, #data{pinging = Pinging} = Data) ->
+    {noreply, Data#data{pinging = maps:remove(Node, Pinging)}};
 handle_info({nodedown, Node, _Info}, #data{contacts = Contacts} = Data) ->
     Row = ets:take(?TABLE, Node),
     ok = publish_suspects(suspects() -- [Node]),
@@ -185,8 +188,19 @@ tick(#data{contacts = Contacts} = Data) ->
 check(Node, #data{detector = Detector, contacts = Contacts} = Data) ->
     {_, Contact} = map_get(Node, Contacts),
     {State, IsPingDue, Checked} = holt_nif:contact_traffic(Detector, Contact, traffic(Node)),
-    _ = IsPingDue andalso send({net_kernel, Node}, {'$gen_call', {self(), ping}, {is_auth, node()}}),
-    update(Node, State, Checked, Data).
+    update(Node, State, Checked, ping(IsPingDue, Node, Data)).
+
+%% A node without a detector may have nothing to send, so a ping must get into a busy connection.
+%% That suspends its sender, of which each node has at most one.
+-spec ping(IsDue :: boolean(), node(), #data{}) -> #data{}.
+ping(true, Node, #data{pinging = Pinging} = Data) when not is_map_key(Node, Pinging) ->
+    Ping = {'$gen_call', {self(), ping}, {is_auth, node()}},
+    _ = spawn_opt(erlang, send, [{net_kernel, Node}, Ping, [noconnect]], [
+        {priority, high}, {monitor, [{tag, {pinged, Node}}]}
+    ]),
+    Data#data{pinging = Pinging#{Node => []}};
+ping(_IsDue, _Node, Data) ->
+    Data.
 
 %% Counts what has arrived from a node. Each fragment of a large message counts.
 -spec traffic(node()) -> non_neg_integer().
@@ -196,14 +210,10 @@ traffic(Node) ->
         _ -> 0
     end.
 
+%% A connection that is too busy for a heartbeat carries other signs of life.
 -spec beat(node(), #data{}) -> ok.
 beat(Node, #data{silence_ms = Ms}) ->
-    send({?MODULE, Node}, {beat, node(), Ms}).
-
-%% A connection that is too busy for a heartbeat carries other signs of life.
--spec send({atom(), node()}, term()) -> ok.
-send(To, Message) ->
-    _ = erlang:send(To, Message, [noconnect, nosuspend]),
+    _ = erlang:send({?MODULE, Node}, {beat, node(), Ms}, [noconnect, nosuspend]),
     ok.
 
 -spec update(node(), state(), Contact :: binary(), #data{}) -> #data{}.

@@ -364,6 +364,11 @@ option_check(enum option_id option, const char *value)
              ? NULL
              : "expected seconds from 4 to 86400, equal to the cluster's "
                "net_ticktime";
+  case OPTION_SILENCE_MS:
+    return strcmp(value, "infinity") == 0 ||
+               number_of(value, HOLT_SILENCE_MS_MIN, HOLT_SILENCE_MS_MAX) > 0
+             ? NULL
+             : "expected milliseconds from 100 to 3600000, or infinity";
   case OPTION_LOG_LEVEL:
     return log_level_parse(value, &level)
              ? NULL
@@ -584,6 +589,12 @@ option_set(struct options *options, enum option_id option, const char *value)
   case OPTION_NET_TICKTIME_S:
     options->ticktime_ms =
       (uint32_t)number_of(value, TICKTIME_S_MIN, TICKTIME_S_MAX) * 1000u;
+    break;
+  case OPTION_SILENCE_MS:
+    options->silence_ms =
+      strcmp(value, "infinity") == 0
+        ? 0
+        : (uint32_t)number_of(value, HOLT_SILENCE_MS_MIN, HOLT_SILENCE_MS_MAX);
     break;
   case OPTION_LOG_LEVEL:
     (void)log_level_parse(value, &options->log_level);

@@ -38,6 +38,7 @@ static const struct option flags[] = {
   { "http", required_argument, NULL, FLAG_OPTION + OPTION_HTTP },
   { "net-ticktime-s", required_argument, NULL,
     FLAG_OPTION + OPTION_NET_TICKTIME_S },
+  { "silence-ms", required_argument, NULL, FLAG_OPTION + OPTION_SILENCE_MS },
   { "log-level", required_argument, NULL, FLAG_OPTION + OPTION_LOG_LEVEL },
   { "instance", required_argument, NULL, FLAG_OPTION + OPTION_INSTANCE },
   { "option", required_argument, NULL, FLAG_OPTION + OPTION_OPTION },
@@ -99,6 +100,8 @@ static const char usage[] =
   "                       (default: off; a port alone means 127.0.0.1)\n"
   "  --no-vote            do not count towards any quorum\n"
   "  --net-ticktime-s N   the cluster's net_ticktime (default: 60)\n"
+  "  --silence-ms N       drop a member whose node sends nothing for so long\n"
+  "                       (default: 8000; infinity leaves it to net_ticktime)\n"
   "  --log-level LEVEL    error, warning, info or debug (default: info)\n"
   "  --version, --help\n"
   "\n"
@@ -375,6 +378,7 @@ options_read(struct options *options, int argc, char **argv)
 {
   *options = (struct options){
     .ticktime_ms = 60000,
+    .silence_ms = HOLT_SILENCE_MS,
     .snapshot_interval_ms = 5000,
     .socket_mode = 0600,
     .log_level = LOG_LEVEL_INFO,

@@ -30,6 +30,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include <holt/detector.h>
 #include <holt/replica.h>
 
 #include "base/address.h"
@@ -87,6 +88,7 @@ struct options {
   char *listen_address; /* An address or host name; NULL: all of them. */
   uint16_t listen_port; /* 0: any. */
   uint32_t ticktime_ms; /* The cluster's net_ticktime. */
+  uint32_t silence_ms;  /* 0: infinity. */
   uint16_t dist_port;   /* The port of every node; 0: use epmd. */
   struct tls_settings tls;
   char *data_dir; /* NULL: no snapshots. */

@@ -25,6 +25,7 @@ static const struct file_option texts[] = {
   { "listen", OPTION_LISTEN },
   { "http", OPTION_HTTP },
   { "log_level", OPTION_LOG_LEVEL },
+  { "silence_ms", OPTION_SILENCE_MS },
   { "dist_port", OPTION_DIST_PORT },
   { "tls_cert_file", OPTION_TLS_CERT_FILE },
   { "tls_key_file", OPTION_TLS_KEY_FILE },

@@ -176,6 +176,7 @@ static void
 receive(struct connection *connection, uint8_t *bytes, size_t size)
 {
   connection->in_ms = uv_now(connection->host->loop);
+  connection->bytes_in += size;
   connection->host->bytes_in += size;
   if (connection->tls.ssl != NULL) {
     connection->ending = tls_stream_decrypt(&connection->tls, bytes, &size);

@@ -82,6 +82,7 @@ struct connection {
   bool closing;
   bool writing;         /* A write is under way. */
   bool sent_since_tick; /* Anything, since the last empty frame came. */
+  uint64_t bytes_in;    /* Read so far. */
   uint64_t in_ms;       /* When something was last read. */
   uint64_t out_ms;      /* When something was last put into the outbox. */
   uint64_t tick_ms;     /* When a tick was last sent for want of traffic. */

@@ -200,6 +200,9 @@ uint64_t dist_peer_flags(const struct dist_peer *peer);
 /* Returns whether the peer is a BEAM node, as opposed to a C-node. */
 bool dist_peer_is_beam(const struct dist_peer *peer);
 
+/* The number of bytes read from this connection so far. */
+uint64_t dist_peer_received(const struct dist_peer *peer);
+
 /* Bytes waiting to be written. */
 size_t dist_peer_queued(const struct dist_peer *peer);
 

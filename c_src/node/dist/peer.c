@@ -390,6 +390,12 @@ dist_peer_is_beam(const struct dist_peer *peer)
   return (peer->handshake.flags & can_spawn) != 0;
 }
 
+uint64_t
+dist_peer_received(const struct dist_peer *peer)
+{
+  return peer->connection.bytes_in;
+}
+
 size_t
 dist_peer_queued(const struct dist_peer *peer)
 {

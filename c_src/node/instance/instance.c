@@ -428,6 +428,21 @@ instance_peer_down(struct instance *instance, struct dist_peer *peer)
   }
 }
 
+void
+instance_peer_silent(struct instance *instance, struct dist_peer *peer,
+                     uint64_t lag_ms)
+{
+  struct link *const link = link_of(instance, peer);
+  if (link != NULL && link->known) {
+    const struct holt_time time = instance_now(instance);
+    inbox_finish(&instance->inbox, &time);
+    holt_replica_peer_silent(instance->replica, link->peer, lag_ms, &time);
+    link->known = false;
+    link_unbind(instance, link);
+    touch(instance);
+  }
+}
+
 /* normal, shutdown, {shutdown, _}: ended in order, nothing to wait for. */
 static bool
 is_orderly(struct term_slice reason)
@@ -709,6 +724,9 @@ take_hello(struct instance *instance, struct dist_peer *peer,
     link->refused = false;
     instance->has_met_beam |= dist_peer_is_beam(peer);
     link_bind(instance, link, hello.pid);
+    if (link->pid != NULL) {
+      holt_replica_peer_watched(instance->replica, id);
+    }
   } else if (rv == HOLT_ERR_POLICY && theirs != 0) {
     log_type_mismatch(instance, link, theirs);
   } else {

@@ -84,6 +84,9 @@ const char *instance_name(const struct instance *instance);
 /* Events. */
 void instance_peer_up(struct instance *instance, struct dist_peer *peer);
 void instance_peer_down(struct instance *instance, struct dist_peer *peer);
+/* The node stays connected: instance_peer_up() follows when it is back. */
+void instance_peer_silent(struct instance *instance, struct dist_peer *peer,
+                          uint64_t lag_ms);
 void instance_monitor_down(struct instance *instance, struct dist_peer *peer,
                            uint64_t monitor, struct term_slice reason);
 

@@ -36,5 +36,6 @@ extern const struct sim_runs sim_names;    /* sim_shrink.c */
 extern const struct sim_runs sim_maps;     /* map_game.c */
 extern const struct sim_runs sim_children; /* child_play.c */
 extern const struct sim_runs sim_quorum;   /* quorum_game.c */
+extern const struct sim_runs sim_silence;  /* silence_game.c */
 
 #endif /* HOLT_TEST_SIM_RUNS_H */

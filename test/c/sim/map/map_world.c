@@ -344,6 +344,10 @@ next_find(struct map_world *world)
       continue;
     }
     uint64_t at_ms = from == at ? node_due_ms(node) : message->at_ms;
+    const struct map_wire *const wire = &world->wires[from][at];
+    if (at_ms >= wire->held_from_ms && at_ms < wire->held_until_ms) {
+      at_ms = wire->held_until_ms;
+    }
     at_ms = at_ms > node->frozen_ms ? at_ms : node->frozen_ms;
     next_least(&next, at_ms, at, from);
   }
@@ -363,6 +367,7 @@ next_do(struct map_world *world, const struct next *next)
   if (wire->first == NULL) {
     wire->end = &wire->first;
   }
+  wire->delivered++;
   map_take(world, next->at, next->from, message);
   free(message);
 }

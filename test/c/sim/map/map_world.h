@@ -73,7 +73,10 @@ struct map_message {
 struct map_wire {
   struct map_message *first;
   struct map_message **end;
-  uint64_t last_ms; /* Nothing overtakes. */
+  uint64_t last_ms;      /* Nothing overtakes. */
+  uint64_t held_from_ms; /* What is due in this period arrives at its end. */
+  uint64_t held_until_ms;
+  uint64_t delivered;
 };
 
 struct map_world;

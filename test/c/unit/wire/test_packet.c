@@ -598,10 +598,10 @@ foreign_messages_are_refused(void)
   sample_init(&sample);
   put_body(&sample.body, HOLT_PACKET_ACK);
   struct holt_message *message;
-  for (unsigned version = 0; version < 4; version++) {
+  for (unsigned version = 0; version < 5; version++) {
     sample.header[0] = (uint8_t)version;
     CU_ASSERT_EQUAL(open_body(&sample),
-                    version == 1 || version == 2 ? 0 : HOLT_ERR_VERSION);
+                    version >= 1 && version <= 3 ? 0 : HOLT_ERR_VERSION);
   }
   sample.header[0] = 1;
   for (size_t size = 0; size < HOLT_HEADER_BYTES; size++) {
@@ -696,7 +696,7 @@ wrong_hellos_are_refused(void)
   CU_ASSERT_EQUAL(holt_hello_encode(&sample.body, &hello_full), 0);
   const uint8_t ranges[][2] = { { 1, 1 },
                                 { 0, 1 },
-                                { 3, 4 },
+                                { 4, 5 },
                                 { 0, 0 },
                                 { 3, 1 } };
   const int expected[] = { 0, 0, HOLT_ERR_VERSION, HOLT_ERR_VERSION,
@@ -708,7 +708,7 @@ wrong_hellos_are_refused(void)
       holt_hello_decode(sample.body.data, sample.body.size, &read),
       expected[i]);
   }
-  CU_ASSERT_EQUAL(holt_hello_decode((const uint8_t *)"H\x03\x04", 3, &read),
+  CU_ASSERT_EQUAL(holt_hello_decode((const uint8_t *)"H\x04\x05", 3, &read),
                   HOLT_ERR_VERSION);
   for (unsigned i = 0; i < 4; i++) {
     struct holt_hello hello = hello_full;
