@@ -499,6 +499,13 @@ soak-deploys:
 	@REPLACEMENTS=$${REPLACEMENTS:-200} NETSPLITS=$${NETSPLITS:-50} SEED=$${SEED:-$$(date +%s)} \
 	  STAGE_SECONDS_MAX=0 $(CLEAN_ENV) JOBS=$(JOBS) tools/run-tests holt_named_soak_SUITE
 
+## soak-silence  Check for MINUTES=30 that delay, loss, bulk traffic and pauses move no child
+.PHONY: soak-silence
+soak-silence:
+	@tools/require test-all
+	@SILENCE_SECONDS=$$((60 * $${MINUTES:-30})) STAGE_SECONDS_MAX=0 $(CLEAN_ENV) JOBS=$(JOBS) \
+	  tools/run-tests holt_silence_soak_SUITE
+
 ## fuzz          Fuzz the parsers with libFuzzer (MINUTES=2 each, TARGETS="rows key")
 TARGETS ?= $(FUZZ_TARGETS)
 .PHONY: fuzz

@@ -664,6 +664,7 @@ start_daemon(Name, Data) ->
     Args =
         ["--name", atom_to_list(Name)] ++ ["--sname" || net_kernel:longnames() =/= true] ++
             ["--cookie-file", WithFile#data.cookie_file, "--listen", "127.0.0.1"] ++
+            silence_args(Data#data.options) ++
             lists:append([instance_args(Options) || Options <- Instances]) ++
             lists:append([["--peer", Peer] || Peer <- Peers]),
     Daemon = holt_test_daemon:start(Args, #{}),
@@ -671,6 +672,12 @@ start_daemon(Name, Data) ->
     ok = tell_guard("+", OsPid, Data),
     Member = member(Name, Data),
     put_member(Member#member{state = running, control = Daemon, os_pid = OsPid}, WithFile).
+
+%% A daemon gets the nodes' `silence_ms'.
+-spec silence_args(holt_test:options()) -> [string()].
+silence_args(Options) ->
+    Settings = proplists:get_value(holt, maps:get(env, Options, []), []),
+    lists:append([["--silence-ms", lists:concat([Ms])] || {silence_ms, Ms} <- Settings]).
 
 -spec instance_args(holt_options:options()) -> [string()].
 instance_args(Options) ->

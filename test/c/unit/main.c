@@ -48,6 +48,7 @@
   XX(sync)                                                                     \
   XX(stream)                                                                   \
   XX(vector)                                                                   \
+  XX(detector)                                                                 \
   XX(lag)                                                                      \
   XX(metrics)                                                                  \
   XX(news)                                                                     \

@@ -6,7 +6,7 @@
 %% and all programs in them end with the calling process.
 -module(holt_ct_netns).
 
--export([require/2, hosts/1, ip/2, partition/1, heal/1]).
+-export([require/2, hosts/1, ip/2, partition/1, heal/1, delay/3, lose/2]).
 -export([run/2, await_output/2, start_node/3, start_node/4, start_holt/2]).
 -export([call/2, await_mesh/2, discovery/1]).
 
@@ -71,6 +71,33 @@ attach(Hosts, Bridge) ->
     ],
     ok.
 
+%% @doc Delays a host's packets in both directions, by passing them through `wirefilter'.
+delay(#{switch := Switch, link := Link}, Ms, Directory) ->
+    [Inner, Outer, Bridge] = [Link ++ Suffix || Suffix <- ["i", "o", "b"]],
+    ip(Switch, [
+        "tuntap add " ++ Inner ++ " mode tap",
+        "tuntap add " ++ Outer ++ " mode tap",
+        "link add " ++ Bridge ++ " up type bridge",
+        "link set " ++ Link ++ " master " ++ Bridge,
+        "link set " ++ Inner ++ " master " ++ Bridge ++ " up",
+        "link set " ++ Outer ++ " master b0 up"
+    ]),
+    %% Both programs exit when the port closes their standard input.
+    Hub = ["vde_switch", "--hub", "--tap", Inner, "--sock", Link],
+    Options = [{cd, Directory}],
+    _ = open("nsenter", enter(Switch, Hub), Options),
+    holt_ct:wait_until(fun() -> filelib:is_dir(filename:join(Directory, Link)) end),
+    Filter = ["wirefilter", "-v", "./" ++ Link ++ ":tap://" ++ Outer, "-d", integer_to_list(Ms)],
+    _ = open("nsenter", enter(Switch, Filter), Options),
+    ok.
+
+%% @doc Drops a share of the packets that arrive at a host.
+lose(Host, Percent) ->
+    Rule = "iif eth0 numgen random mod 100 < " ++ integer_to_list(Percent) ++ " drop",
+    Chain = "chain input { type filter hook input priority 0; " ++ Rule ++ "; }",
+    {0, ""} = command(Host, ["nft", "table inet loss { " ++ Chain ++ "; }"]),
+    ok.
+
 %%--------------------------------------------------------------------
 %% Programs
 
@@ -99,7 +126,10 @@ enter(#{pid := Pid}, [Program | Arguments]) ->
     ["--target", Pid, "--net", "env", "-u", "ERL_EPMD_ADDRESS", find(Program) | Arguments].
 
 open(Program, Arguments) ->
-    Options = [{args, Arguments}, {line, 2000}, exit_status, stderr_to_stdout],
+    open(Program, Arguments, []).
+
+open(Program, Arguments, More) ->
+    Options = [{args, Arguments}, {line, 2000}, exit_status, stderr_to_stdout | More],
     open_port({spawn_executable, find(Program)}, Options).
 
 find(Program) ->

@@ -1,0 +1,253 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Nodes that go silent without closing their connections, and the cost of idle ones.
+-module(holt_silence_SUITE).
+
+-include_lib("stdlib/include/assert.hrl").
+
+-compile([export_all, nowarn_export_all]).
+
+-import(holt_test, [call/2, call/4]).
+-import(holt_ct, [wait_until/1, wait_until/2]).
+
+-define(SILENCE_MS, 3000).
+-define(CHILDREN, 30).
+
+all() ->
+    [
+        children_leave_a_frozen_node,
+        new_work_avoids_a_suspect,
+        no_call_waits_for_the_only_peer,
+        abandoned_start_is_not_carried_out_later,
+        no_call_waits_for_a_frozen_daemon,
+        daemon_drops_a_frozen_node,
+        infinity_leaves_it_to_the_connection,
+        idle_instances_send_nothing,
+        goodbye_passes_a_busy_connection,
+        previous_release_stays_a_member,
+        wrong_setting_is_refused
+    ].
+
+end_per_testcase(_Case, _Config) ->
+    holt_test:stop().
+
+%% With default options.
+children_leave_a_frozen_node(_Config) ->
+    [A, B, Frozen] = Nodes = start(3, #{}, #{env => []}),
+    Ids = fill(A),
+    ?assertNotEqual([], running([Frozen])),
+    ok = holt_test:freeze(Frozen),
+    wait_until(fun() -> running([A, B]) =:= Ids end, 15000),
+    ?assert(lists:member(Frozen, call(A, erlang, nodes, []))),
+    Survivors = lives([A, B]),
+    ok = holt_test:thaw(Frozen),
+    [ok = ready(Node, 3) || Node <- Nodes],
+    wait_until(fun() -> running(Nodes) =:= Ids end),
+    ?assertEqual(Survivors, lives(Nodes)).
+
+new_work_avoids_a_suspect(_Config) ->
+    [A, B, Frozen] = start(3, #{}, #{env => [{holt, [{silence_ms, 10000}]}]}),
+    ok = holt_test:freeze(Frozen),
+    wait_until(fun() -> call(A, holt_heartbeat, state, [Frozen]) =:= suspect end),
+    Ids = fill(A),
+    ?assertEqual(suspect, call(A, holt_heartbeat, state, [Frozen])),
+    ?assertEqual(Ids, running([A, B])).
+
+%% The connection is full, so every signal to the peer would suspend its sender.
+no_call_waits_for_the_only_peer(_Config) ->
+    [A, Frozen] = start(2, #{}, #{}),
+    Ids = fill(A),
+    ok = holt_test:freeze(Frozen),
+    Flood = fun() -> [{nobody, Frozen} ! <<0:8000000>> || _ <- lists:seq(1, 100)] end,
+    _ = call(A, erlang, spawn, [Flood]),
+    Stop = fun(Id) -> holt_supervisor:terminate_child(sup, Id) end,
+    Start = fun(Id) -> holt_supervisor:start_child(sup, holt_ct_child:spec({new, Id})) end,
+    Results = in_parallel(A, [fun() -> Do(Id) end || Do <- [Stop, Start], Id <- Ids]),
+    ?assertEqual([ok], lists:usort([tag(Result) || Result <- Results])),
+    wait_until(fun() -> running([A]) =:= [{new, Id} || Id <- Ids] end).
+
+%% The requests are in the frozen node's socket when the callers turn to other members.
+abandoned_start_is_not_carried_out_later(_Config) ->
+    [A, _, Frozen] = Nodes = start(3, #{}, #{}),
+    ok = holt_test:freeze(Frozen),
+    Cycle = fun(Id) ->
+        {ok, _} = holt_supervisor:start_child(sup, holt_ct_child:spec(Id)),
+        holt_supervisor:terminate_child(sup, Id)
+    end,
+    Results = in_parallel(A, [fun() -> Cycle(Id) end || Id <- lists:seq(1, ?CHILDREN)]),
+    ?assertEqual([ok], lists:usort(Results)),
+    ok = holt_test:thaw(Frozen),
+    [ok = ready(Node, 3) || Node <- Nodes],
+    ok = holt_test:await_in_sync(sup, 10000),
+    ?assertEqual([], running(Nodes)).
+
+no_call_waits_for_a_frozen_daemon(_Config) ->
+    {A, Daemon} = start_with_daemon(),
+    ok = holt_test:freeze(Daemon),
+    Register = fun() -> holt_registry:register(names, key, value, #{sync => all, timeout => 30000}) end,
+    ?assertMatch([{ok, _}], in_parallel(A, [Register])),
+    ?assertEqual([{names, A}], call(A, holt_cluster, members, [names])),
+    ok = holt_test:thaw(Daemon),
+    ok = call(A, holt_cluster, await_ready, [names, #{members => 2}]).
+
+daemon_drops_a_frozen_node(_Config) ->
+    {A, Daemon} = start_with_daemon(),
+    Asker = holt_test:add_node(get(cluster)),
+    _ = holt_ct_cluster:register_many(A, names, 5),
+    Count = fun() -> call(Asker, gen_server, call, [{holtd, Daemon}, {count, names}]) end,
+    wait_until(fun() -> Count() =:= 5 orelse Count() end),
+    ok = holt_test:freeze(A),
+    wait_until(fun() -> Count() =:= 0 end, 15000),
+    ok = holt_test:thaw(A),
+    wait_until(fun() -> Count() =:= 5 end).
+
+%% B has no detector and nothing to send, and still is not taken for silent.
+infinity_leaves_it_to_the_connection(_Config) ->
+    [A, B] = start(2, #{}, #{env => [{holt, [{silence_ms, 2000}]}]}),
+    ok = call(B, application, set_env, [holt, silence_ms, infinity]),
+    ok = call(B, supervisor, terminate_child, [holt_sup, holt_heartbeat]),
+    {ok, _} = call(B, supervisor, restart_child, [holt_sup, holt_heartbeat]),
+    _ = fill(A),
+    Before = lives([A, B]),
+    await_rest([A, B], [sup]),
+    timer:sleep(4000),
+    ok = holt_test:freeze(A),
+    timer:sleep(4000),
+    ?assertEqual([{sup, Node} || Node <- [A, B]], lists:sort(call(B, holt_cluster, members, [sup]))),
+    ok = holt_test:thaw(A),
+    ok = holt_test:await_in_sync(sup, 10000),
+    ?assertEqual(Before, lives([A, B])).
+
+idle_instances_send_nothing(_Config) ->
+    Names = [list_to_atom("names_" ++ integer_to_list(N)) || N <- lists:seq(1, 20)],
+    Children = [child(holt_crdt, #{name => map}) | [child(holt_registry, #{name => N}) || N <- Names]],
+    [A, B] = Nodes = start(2, #{}, #{children => Children, env => []}),
+    _ = fill(A),
+    ok = call(B, holt_crdt, put, [map, key, value]),
+    _ = holt_ct_cluster:register_many(B, names_1, 10),
+    await_rest(Nodes, [holt_default, sup, map | Names]),
+    Packets = fun() -> element(2, call(A, net_kernel, node_info, [B, out])) end,
+    {Us, Sent} = timer:tc(fun() ->
+        Before = Packets(),
+        timer:sleep(4000),
+        Packets() - Before
+    end),
+    ?assertMatch(Heartbeats when Heartbeats =< Us div 1600000 + 2, Sent),
+    _ = holt_ct_cluster:register_many(B, names_2, 10),
+    holt_ct_cluster:await_count(Nodes, names_2, 10).
+
+goodbye_passes_a_busy_connection(_Config) ->
+    [A, Leaver] = start(2, #{distribution => uniform_quorum}, #{}),
+    Ids = fill(A),
+    Sink = call(A, erlang, spawn, [fun sink/0]),
+    Upload = fun() -> upload(Sink, <<0:1600000>>) end,
+    _ = call(Leaver, fun() -> [spawn(Upload) || _ <- lists:seq(1, 50)] end),
+    IsBusy = fun() -> erlang:send({nobody, A}, x, [nosuspend]) =:= nosuspend end,
+    ok = call(Leaver, fun() -> wait_until(IsBusy) end),
+    ok = holt_test:shutdown(Leaver),
+    wait_until(fun() -> running([A]) =:= Ids end),
+    ?assertEqual(ok, call(A, holt_supervisor, wait_for_quorum, [sup, 100])).
+
+%% Release 0.2.0 sends no heartbeats. Without periodic vectors, only pings get an answer from it.
+previous_release_stays_a_member(_Config) ->
+    Ebin = filename:join([os:getenv("HOLT_PREVIOUS", ""), "holt", "ebin"]),
+    case filelib:is_dir(Ebin) of
+        true -> with_previous_release(Ebin);
+        false -> {skip, "release 0.2.0 has not been built"}
+    end.
+
+with_previous_release(Ebin) ->
+    Tuning = #{vector_interval_ms => 60000},
+    [A, B] = start(2, Tuning, #{env => [{holt, [{silence_ms, 2000}]}]}),
+    Old = holt_test:add_node(get(cluster), #{args => ["-pa", Ebin]}),
+    ?assertEqual(Ebin, filename:dirname(call(Old, code, which, [holt_nif]))),
+    [ok = ready(Node, 3) || Node <- [A, B, Old]],
+    Ids = fill(A),
+    Before = lives([A, B, Old]),
+    ?assertNotEqual([], running([Old])),
+    timer:sleep(5000),
+    ?assertEqual(Before, lives([A, B, Old])),
+    ok = holt_test:freeze(Old),
+    wait_until(fun() -> length(call(A, holt_cluster, members, [sup])) =:= 2 end),
+    ok = holt_test:thaw(Old),
+    [ok = ready(Node, 3) || Node <- [A, B, Old]],
+    wait_until(fun() -> running([A, B, Old]) =:= Ids end).
+
+wrong_setting_is_refused(_Config) ->
+    #{nodes := [A]} = holt_test:start_cluster(1),
+    ok = call(A, application, stop, [holt]),
+    ok = call(A, application, set_env, [holt, silence_ms, 8]),
+    ?assertMatch(
+        {error, {{bad_setting, silence_ms, 8, "100 to 3600000 milliseconds, or infinity"}, _}},
+        call(A, application, start, [holt])
+    ).
+
+%%--------------------------------------------------------------------
+%% Helpers
+
+start(Count, Options, Given) ->
+    Children = [child(holt_supervisor, Options#{name => sup}) | maps:get(children, Given, [])],
+    All = maps:merge(#{env => [{holt, [{silence_ms, ?SILENCE_MS}]}]}, Given#{children => Children}),
+    #{nodes := Nodes} = Cluster = holt_test:start_cluster(Count, All),
+    put(cluster, Cluster),
+    [ok = ready(Node, Count) || Node <- Nodes],
+    Nodes.
+
+start_with_daemon() ->
+    Options = #{instances => [names], holtd => 1, env => [{holt, [{silence_ms, ?SILENCE_MS}]}]},
+    #{nodes := [A], daemons := [Daemon]} = Cluster = holt_test:start_cluster(1, Options),
+    put(cluster, Cluster),
+    ok = call(A, holt_cluster, await_ready, [names, #{members => 2}]),
+    {A, Daemon}.
+
+child(Module, #{name := Name} = Options) ->
+    #{id => Name, start => {Module, start_link, [Options]}, type => supervisor}.
+
+ready(Node, Count) ->
+    call(Node, holt_cluster, await_ready, [sup, #{members => Count, timeout => 15000}]).
+
+fill(Node) ->
+    Ids = lists:seq(1, ?CHILDREN),
+    Start = fun(Id) -> {ok, _} = holt_supervisor:start_child(sup, holt_ct_child:spec(Id)) end,
+    ok = call(Node, lists, foreach, [Start, Ids]),
+    Ids.
+
+lives(Nodes) ->
+    lists:sort(lists:append([call(Node, holt_ct_child, lives, []) || Node <- Nodes])).
+
+running(Nodes) ->
+    [Id || {Id, _} <- lives(Nodes)].
+
+%% Fails unless all return within a few times `silence_ms', long before the connection closes.
+in_parallel(Node, Funs) ->
+    call(Node, fun() ->
+        Requests = [erpc:send_request(node(), Fun) || Fun <- Funs],
+        Deadline = holt_deadline:new(5 * ?SILENCE_MS),
+        [erpc:receive_response(Request, holt_deadline:left(Deadline)) || Request <- Requests]
+    end).
+
+tag({ok, _}) -> ok;
+tag(Other) -> Other.
+
+%% Waits until these instances have sent nothing for longer than their vector interval.
+await_rest(Nodes, Names) ->
+    Sent = fun() -> [map_get(messages_sent, counters(holt_cluster:info(Name))) || Name <- Names] end,
+    IsResting = fun() ->
+        Before = [call(Node, Sent) || Node <- Nodes],
+        timer:sleep(1500),
+        [call(Node, Sent) || Node <- Nodes] =:= Before
+    end,
+    wait_until(IsResting, 20000).
+
+counters(#{counters := Counters}) -> Counters.
+
+sink() ->
+    receive
+        {From, _} -> From ! ok
+    end,
+    sink().
+
+upload(Sink, Bytes) ->
+    Sink ! {self(), Bytes},
+    receive
+        ok -> upload(Sink, Bytes)
+    end.

@@ -1,0 +1,83 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc No child moves under faults that are not failures: `make soak-silence'.
+%%
+%% Three hosts are 100 ms apart and lose 2 % of their packets. The first sends 100 MB messages to
+%% the second without a break, and every few seconds a node is paused for 3 s. BURNERS sets the number
+%% of busy loops; by default a long run has one for each CPU.
+-module(holt_silence_soak_SUITE).
+
+-include_lib("stdlib/include/assert.hrl").
+
+-compile([export_all, nowarn_export_all]).
+
+-import(holt_ct_netns, [call/2]).
+
+-define(PAUSE_MS, 3000).
+
+all() ->
+    [no_child_moves].
+
+suite() ->
+    [{timetrap, {seconds, seconds() + 300}}].
+
+init_per_suite(Config) ->
+    holt_ct_netns:require(["nft", "vde_switch", "wirefilter"], Config).
+
+end_per_suite(_Config) ->
+    ok.
+
+no_child_moves(Config) ->
+    rand:seed(exsss, number("SEED", 1)),
+    Hosts = holt_ct_netns:hosts(3),
+    [ok = holt_ct_netns:delay(Host, 50, proplists:get_value(priv_dir, Config)) || Host <- Hosts],
+    [Sender, {Receiver, _} | _] = Nodes = holt_ct_silence:start(Hosts, #{}),
+    Before = holt_ct_silence:lives(Nodes),
+    Members = [{Node, call(Node, fun os:getpid/0), call(Node, fun count_events/0)} || Node <- Nodes],
+    [ok = holt_ct_netns:lose(Host, 2) || Host <- Hosts],
+    Burners = number("BURNERS", min(seconds() div 60, 1) * erlang:system_info(schedulers_online)),
+    [holt_ct_netns:run(hd(Hosts), ["sh", "-c", "while :; do :; done"]) || _ <- lists:seq(1, Burners)],
+    call(Sender, fun() -> spawn(fun() -> flood(Receiver, <<0:800000000>>) end) end),
+    Deadline = holt_deadline:new(seconds() * 1000),
+    Pauses = pause_until(Deadline, Members, Before, 0),
+    Sent = call(Sender, fun() -> erlang:port_info(controller(Receiver), output) end),
+    Events = [call(Node, fun() -> counters:get(persistent_term:get(?MODULE), 1) end) || Node <- Nodes],
+    ct:pal("~b pauses, ~p bytes of bulk, members lost per node: ~w", [Pauses, Sent, Events]),
+    ?assertEqual([0, 0, 0], Events).
+
+pause_until(Deadline, Members, Before, Count) ->
+    ?assertEqual(Before, holt_ct_silence:lives([Node || {Node, _, _} <- Members])),
+    case holt_deadline:left(Deadline) of
+        0 ->
+            Count;
+        _ ->
+            {_, OsPid, _} = lists:nth(rand:uniform(length(Members)), Members),
+            "" = os:cmd("kill -STOP " ++ OsPid),
+            timer:sleep(?PAUSE_MS),
+            "" = os:cmd("kill -CONT " ++ OsPid),
+            timer:sleep(2000 + rand:uniform(8000)),
+            pause_until(Deadline, Members, Before, Count + 1)
+    end.
+
+%% Counts how often this node finds a member absent.
+count_events() ->
+    Counter = counters:new(1, []),
+    ok = persistent_term:put(?MODULE, Counter),
+    Count = fun(Event, _) ->
+        Text = logger_formatter:format(Event, #{}),
+        _ = string:find(Text, "is unreachable") =:= nomatch orelse counters:add(Counter, 1, 1),
+        ignore
+    end,
+    logger:add_primary_filter(?MODULE, {Count, []}).
+
+flood(Node, Bytes) ->
+    {nobody, Node} ! Bytes,
+    flood(Node, Bytes).
+
+controller(Node) ->
+    proplists:get_value(Node, erlang:system_info(dist_ctrl)).
+
+seconds() ->
+    number("SILENCE_SECONDS", 10).
+
+number(Variable, Default) ->
+    list_to_integer(os:getenv(Variable, integer_to_list(Default))).
