@@ -13,7 +13,8 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([start_link/0, new_table/0, setting_errors/0, watch/1, state/1, lag_ms/1, suspects/0]).
+-export([start_link/0, new_table/0, setting_errors/0, watch/1]).
+-export([state/1, lag_ms/1, suspects/0, late_ms/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -export_type([state/0]).
@@ -77,6 +78,14 @@ suspects() ->
         ets:lookup_element(?TABLE, ?SUSPECTS, 2)
     catch
         error:badarg -> []
+    end.
+
+%% @doc Returns the age from which the sender of a message may have stopped waiting for a reply.
+-spec late_ms() -> pos_integer().
+late_ms() ->
+    case silence_ms() of
+        Ms when ?IS_SILENCE(Ms) -> Ms div 4;
+        _ -> ?SILENCE_MS div 4
     end.
 
 -spec row(node()) -> {node(), state(), non_neg_integer() | none}.

@@ -88,7 +88,7 @@ notify(Name, Message) ->
 -spec ask(holt_nif:member(), term()) -> term().
 ask(Member, Request) ->
     try
-        gen_server:call(at(Member), Request, infinity)
+        holt_remote:server_call(at(Member), Request, infinity)
     catch
         exit:_ -> down
     end.

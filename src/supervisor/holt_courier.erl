@@ -16,16 +16,22 @@
 %%
 %% Nothing is repeated here: an order whose courier has crashed, here or there, may have been
 %% carried out.
+%%
+%% Callers stop waiting when a node goes silent, but their requests may still arrive much later.  So
+%% a batch carries the time at which it was sent, and the receiver of an old one has the sender
+%% confirm that each request is still wanted.
 -module(holt_courier).
 
 -behaviour(gen_server).
 
--export([start_link/1, process_name/1, ask/4]).
+-export([start_link/1, process_name/1, ask/4, node_silent/2]).
 %% gen_server callbacks
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, code_change/3]).
 
 %% After so long it is tried again to send to a member that takes nothing now, in milliseconds.
 -define(BUSY_MS, 20).
+%% The same while its courier is not monitored yet.
+-define(WATCH_MS, 2).
 
 %% The longest wait that a timer takes: as long as it lasts.
 -define(FOREVER_MS, 16#ffffffff).
@@ -36,6 +42,8 @@
 -type item() ::
     {order, reference(), Id :: term(), holt_orders:order()}
     | {answer, reference(), answer()}
+    | {sent, SystemMs :: integer()}
+    | {confirm | confirmed, reference(), Id :: term(), holt_orders:order()}
     %% What the sender had written to its other instances when it answered.
     | {versions, holt_causal:versions()}.
 
@@ -47,7 +55,8 @@
     rested = false :: boolean(),
     %% Who waits for an answer of a member whose courier is watched.
     asked = #{} :: #{member() => #{reference() => gen_server:from()}},
-    monitors = #{} :: #{reference() => member()},
+    %% Members whose courier is not monitored yet, and which therefore get nothing.
+    unwatched = #{} :: #{member() => []},
     replica :: atom(),
     %% Answers that wait until this node sees what they tell of.
     unseen = gen_server:reqids_new() :: gen_server:request_id_collection()
@@ -78,6 +87,11 @@ ask(Name, {_, Node} = Member, Id, Order) ->
         exit:_ -> {error, {unreachable, Node}}
     end.
 
+%% @doc Fails all requests that wait for members on this node.
+-spec node_silent(Name :: atom(), node()) -> ok.
+node_silent(Name, Node) ->
+    gen_server:cast(process_name(Name), {silent, Node}).
+
 %%--------------------------------------------------------------------
 %% gen_server callbacks
 
@@ -88,18 +102,27 @@ init(Name) ->
 
 %% @private
 -spec handle_call(term(), gen_server:from(), #data{}) -> {noreply, #data{}, timeout()}.
-handle_call({ask, Member, Id, Order}, From, Data) ->
-    #data{asked = Asked} = Watching = watch(Member, Data),
-    Ref = make_ref(),
-    Waiting = maps:get(Member, Asked),
-    Next = Watching#data{asked = Asked#{Member := Waiting#{Ref => From}}},
-    go_on(put({order, Ref, Id, Order}, Member, Next));
+handle_call({ask, {_, Node} = Member, Id, Order}, From, Data) ->
+    case holt_heartbeat:state(Node) of
+        silent ->
+            ok = gen_server:reply(From, {error, {unreachable, Node}}),
+            go_on(Data);
+        _ ->
+            #data{asked = Asked} = Watching = watch(Member, Data),
+            Ref = make_ref(),
+            Waiting = maps:get(Member, Asked),
+            Next = Watching#data{asked = Asked#{Member := Waiting#{Ref => From}}},
+            go_on(put({order, Ref, Id, Order}, Member, Next))
+    end;
 handle_call(_Request, From, Data) ->
     ok = holt_remote:reply(From, {error, unsupported}),
     go_on(Data).
 
 %% @private
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}, timeout()}.
+handle_cast({silent, Node}, #data{asked = Asked} = Data) ->
+    Members = [Member || {_, At} = Member <- maps:keys(Asked), At =:= Node],
+    go_on(lists:foldl(fun(Member, Acc) -> fail(Member, unreachable, Acc) end, Data, Members));
 handle_cast(_Message, Data) ->
     go_on(Data).
 
@@ -114,17 +137,17 @@ handle_info({holt_orders, {Name, Node} = Member, Items}, Data) when
     is_atom(Name), is_atom(Node), length(Items) > 0
 ->
     Open = fun(Item, Acc) -> open(Item, Member, Acc) end,
-    {Answered, Next} = lists:foldl(Open, {[], Data}, Items),
+    {Answered, Next} = lists:foldl(Open, {[], Data}, mark_late(Items)),
     go_on(see(Node, Answered, proplists:get_value(versions, Items, #{}), Next));
 handle_info({done, Member, Ref, Answer}, Data) ->
     go_on(put({answer, Ref, Answer}, Member, Data));
 handle_info({again, Member, Items}, #data{boxes = Boxes} = Data) ->
     Newer = maps:get(Member, Boxes, []),
-    go_on(Data#data{boxes = Boxes#{Member => Newer ++ Items}});
-handle_info({'DOWN', Monitor, process, _, Reason}, #data{monitors = Monitors} = Data) when
-    is_map_key(Monitor, Monitors)
-->
-    go_on(gone(Monitor, Reason, Data));
+    go_on(Data#data{boxes = Boxes#{Member => Newer ++ wanted(Member, Items, Data)}});
+handle_info({watching, Member}, #data{unwatched = Unwatched} = Data) ->
+    go_on(Data#data{unwatched = maps:remove(Member, Unwatched)});
+handle_info({gone, Member, Reason}, #data{asked = Asked} = Data) when is_map_key(Member, Asked) ->
+    go_on(gone(Member, Reason, Data));
 handle_info(Message, #data{unseen = Unseen} = Data) ->
     case gen_server:check_response(Message, Unseen, true) of
         %% If the replica process has crashed, each caller checks for itself.
@@ -154,6 +177,11 @@ put(Item, Member, #data{boxes = Boxes} = Data) ->
 
 %% Whoever is not there any more is missed by who has asked him.
 -spec send(member(), [item()], #data{}) -> #data{}.
+send(Member, Items, #data{unwatched = Unwatched} = Data) when is_map_key(Member, Unwatched) ->
+    _ = erlang:send_after(?WATCH_MS, self(), {again, Member, Items}),
+    Data;
+send(_Member, [], Data) ->
+    Data;
 send({Peer, Node} = Member, Items, #data{name = Name} = Data) ->
     Courier =
         case Peer of
@@ -162,7 +190,8 @@ send({Peer, Node} = Member, Items, #data{name = Name} = Data) ->
         end,
     Written = lists:keymember(answer, 1, Items) andalso holt_causal:versions(Name),
     Versions = [{versions, Written} || is_map(Written), map_size(Written) > 0],
-    Message = {holt_orders, {Name, node()}, Versions ++ lists:reverse(Items)},
+    Sent = [{sent, os:system_time(millisecond)} || lists:keymember(order, 1, Items)],
+    Message = {holt_orders, {Name, node()}, Sent ++ Versions ++ lists:reverse(Items)},
     case erlang:send({Courier, Node}, Message, [noconnect, nosuspend]) of
         nosuspend ->
             _ = erlang:send_after(?BUSY_MS, self(), {again, Member, Items}),
@@ -174,30 +203,78 @@ send({Peer, Node} = Member, Items, #data{name = Name} = Data) ->
 -spec watch(member(), #data{}) -> #data{}.
 watch(Member, #data{asked = Asked} = Data) when is_map_key(Member, Asked) ->
     Data;
-watch({Peer, Node} = Member, #data{asked = Asked, monitors = Monitors} = Data) ->
-    Monitor = monitor(process, {process_name(Peer), Node}),
-    Data#data{asked = Asked#{Member => #{}}, monitors = Monitors#{Monitor => Member}}.
+watch({Peer, Node} = Member, #data{asked = Asked, unwatched = Unwatched} = Data) ->
+    Courier = self(),
+    Watcher = fun() -> watcher(Courier, Member, {process_name(Peer), Node}) end,
+    _ = spawn(Watcher),
+    Data#data{asked = Asked#{Member => #{}}, unwatched = Unwatched#{Member => []}}.
 
--spec gone(reference(), Reason :: term(), #data{}) -> #data{}.
-gone(Monitor, Reason, #data{boxes = Boxes, asked = Asked, monitors = Monitors} = Data) ->
-    {{_, Node} = Member, Left} = maps:take(Monitor, Monitors),
-    {Waiting, Others} = maps:take(Member, Asked),
+%% Setting a monitor suspends the caller while the connection is full.
+-spec watcher(Courier :: pid(), member(), {atom(), node()}) -> term().
+watcher(Courier, Member, Peer) ->
+    Own = monitor(process, Courier),
+    Monitor = monitor(process, Peer),
+    Courier ! {watching, Member},
+    receive
+        {'DOWN', Monitor, process, _, Reason} -> Courier ! {gone, Member, Reason};
+        {'DOWN', Own, process, _, _} -> ok
+    end.
+
+-spec gone(member(), Reason :: term(), #data{}) -> #data{}.
+gone(Member, Reason, Data) ->
     Why =
         case Reason of
             noconnection -> unreachable;
             _ -> no_instance
         end,
-    ok = answer([{From, {error, {Why, Node}}} || From <- maps:values(Waiting)]),
-    %% Who is told that nothing became of his order must not find it done by the next courier.
-    Data#data{boxes = maps:remove(Member, Boxes), asked = Others, monitors = Left}.
+    #data{boxes = Boxes, asked = Asked} = Failed = fail(Member, Why, Data),
+    Failed#data{boxes = maps:remove(Member, Boxes), asked = maps:remove(Member, Asked)}.
+
+%% A request that has failed must not be sent afterwards.
+-spec fail(member(), unreachable | no_instance, #data{}) -> #data{}.
+fail({_, Node} = Member, Why, #data{boxes = Boxes, asked = Asked} = Data) ->
+    ok = answer([{From, {error, {Why, Node}}} || From <- maps:values(map_get(Member, Asked))]),
+    Failed = Data#data{asked = Asked#{Member := #{}}},
+    Failed#data{boxes = Boxes#{Member => wanted(Member, maps:get(Member, Boxes, []), Failed)}}.
+
+%% Removes the requests for which no caller waits.
+-spec wanted(member(), [item()], #data{}) -> [item()].
+wanted(Member, Items, #data{asked = Asked}) ->
+    Waiting = maps:get(Member, Asked, #{}),
+    IsWanted = fun
+        ({Tag, Ref, _, _}) when Tag =:= order; Tag =:= confirmed -> is_map_key(Ref, Waiting);
+        (_) -> true
+    end,
+    lists:filter(IsWanted, Items).
 
 %%--------------------------------------------------------------------
 %% Receiving
 
+%% A clock that is behind only causes needless confirmations.
+-spec mark_late([item() | term()]) -> [item() | term()].
+mark_late([{sent, SentMs} | Items]) when is_integer(SentMs) ->
+    case os:system_time(millisecond) - SentMs > holt_heartbeat:late_ms() of
+        true -> lists:map(fun late/1, Items);
+        false -> Items
+    end;
+mark_late(Items) ->
+    Items.
+
+-spec late(item() | term()) -> term().
+late({order, Ref, Id, Order}) -> {late, Ref, Id, Order};
+late(Item) -> Item.
+
 %% A child may take its time to start, and to end.
 -spec open(item() | term(), member(), {Answered, #data{}}) -> {Answered, #data{}} when
     Answered :: [{gen_server:from(), answer()}].
-open({order, Ref, Id, Order}, Member, {Answered, #data{name = Name} = Data}) ->
+open({late, Ref, Id, Order}, Member, {Answered, Data}) ->
+    {Answered, put({confirm, Ref, Id, Order}, Member, Data)};
+open({confirm, Ref, Id, Order}, Member, {Answered, Data}) ->
+    Put = fun(Item, Acc) -> put(Item, Member, Acc) end,
+    {Answered, lists:foldl(Put, Data, wanted(Member, [{confirmed, Ref, Id, Order}], Data))};
+open({Tag, Ref, Id, Order}, Member, {Answered, #data{name = Name} = Data}) when
+    Tag =:= order; Tag =:= confirmed
+->
     Self = self(),
     Obey = fun() -> holt_remote:with_version(holt_orders:obey(Name, Id, Order), Name) end,
     _ = holt_orders:is_order(Order) andalso spawn(fun() -> Self ! {done, Member, Ref, Obey()} end),

@@ -138,11 +138,29 @@ quorum(Distribution, Members) ->
     end.
 
 %% @private
-%% @doc The member that is to start this child; not one of those that could not.
+%% @doc The member that is to start this child; not one of those that could not.  A member on a
+%% suspect node is chosen only if no other can be.
 -spec choose(
     Name :: atom(), Id :: term(), holt_child:child(), Tried :: [holt_nif:member()]
 ) -> {ok, holt_nif:member()} | {error, term()}.
 choose(Name, Id, Child, Tried) ->
+    Nodes = holt_heartbeat:suspects(),
+    Suspects = [
+        Member
+     || Nodes =/= [],
+        Members <- [holt_nif:members(Name)],
+        is_list(Members),
+        {_, Node} = Member <- Members,
+        lists:member(Node, Nodes)
+    ],
+    case Suspects =/= [] andalso choose_among(Name, Id, Child, lists:usort(Suspects ++ Tried)) of
+        {ok, Other} -> {ok, Other};
+        _ -> choose_among(Name, Id, Child, Tried)
+    end.
+
+-spec choose_among(atom(), term(), holt_child:child(), Tried :: [holt_nif:member()]) ->
+    {ok, holt_nif:member()} | {error, term()}.
+choose_among(Name, Id, Child, Tried) ->
     #{distribution := Distribution} = Config = holt_children:config(Name),
     case {is_quorate(Name, Distribution), Distribution} of
         {false, _} ->

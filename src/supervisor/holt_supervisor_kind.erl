@@ -19,6 +19,8 @@ handle({call, {relay, {Peer, Node} = Member, {order, Id, Order}, _}, From}, Name
 ->
     Ask = fun() -> holt_courier:ask(Name, Member, Id, Order) end,
     {holt_remote:pass_on(From, Node, Ask), Name};
+handle({silent, Node}, Name) ->
+    {holt_courier:node_silent(Name, Node), Name};
 handle(Event, Name) ->
     holt_legacy:handle(Event, Name, Name).
 
