@@ -39,9 +39,9 @@
 #define PAGES_FEW 16
 
 /* Functions, and two kinds of callbacks. */
-#define CALLS_MAX 100u
-#define OWNER_DOWN 98u
-#define DESTRUCTOR 99u
+#define CALLS_MAX 112u
+#define OWNER_DOWN 110u
+#define DESTRUCTOR 111u
 
 /* The names that the build has given them. */
 ErlNifEntry *timed_nif_init(void);
@@ -149,7 +149,9 @@ timed(unsigned i, ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   TEN(XX, 15)                                                                  \
   TEN(XX, 16)                                                                  \
   TEN(XX, 17)                                                                  \
-  TEN(XX, 18)
+  TEN(XX, 18)                                                                  \
+  TEN(XX, 19)                                                                  \
+  TEN(XX, 20)
 
 #define CALL(number)                                                           \
   static ERL_NIF_TERM call_##number(ErlNifEnv *env, int argc,                  \

@@ -405,7 +405,7 @@ daemon_tells_of_peers(Config) ->
         "\tin_sync\trefused",
         Head
     ),
-    Up = "\tup\t0\t0\t0\t0\t0\t0\t2\t-?[0-9]+\ttrue\t#{}$",
+    Up = "\tup\t0\t0\t0\t0\t0\t0\t3\t-?[0-9]+\ttrue\t#{}$",
     ?assertMatch({match, _}, re:run(hd(PeerLines), Up)),
     ?assertEqual({0, "true\n"}, Holt(["in_sync", Name])),
     ?assertEqual({0, "true\n"}, Holt(["--json", "in_sync", Name])),
