@@ -85,8 +85,9 @@ delay(#{switch := Switch, link := Link}, Ms, Directory) ->
     %% Both programs exit when the port closes their standard input.
     Hub = ["vde_switch", "--hub", "--tap", Inner, "--sock", Link],
     Options = [{cd, Directory}],
+    Socket = filename:join([Directory, Link, "ctl"]),
     _ = open("nsenter", enter(Switch, Hub), Options),
-    holt_ct:wait_until(fun() -> filelib:is_dir(filename:join(Directory, Link)) end),
+    holt_ct:wait_until(fun() -> element(1, file:read_link_info(Socket)) =:= ok end),
     Filter = ["wirefilter", "-v", "./" ++ Link ++ ":tap://" ++ Outer, "-d", integer_to_list(Ms)],
     _ = open("nsenter", enter(Switch, Filter), Options),
     ok.

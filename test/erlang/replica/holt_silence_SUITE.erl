@@ -174,6 +174,7 @@ with_previous_release(Ebin) ->
 
 wrong_setting_is_refused(_Config) ->
     #{nodes := [A]} = holt_test:start_cluster(1),
+    ok = call(A, logger, set_primary_config, [level, none]),
     ok = call(A, application, stop, [holt]),
     ok = call(A, application, set_env, [holt, silence_ms, 8]),
     ?assertMatch(
@@ -230,15 +231,13 @@ tag(Other) -> Other.
 
 %% Waits until these instances have sent nothing for longer than their vector interval.
 await_rest(Nodes, Names) ->
-    Sent = fun() -> [map_get(messages_sent, counters(holt_cluster:info(Name))) || Name <- Names] end,
+    Sent = fun() -> [map_get(messages_sent, holt_cluster:info(Name)) || Name <- Names] end,
     IsResting = fun() ->
         Before = [call(Node, Sent) || Node <- Nodes],
         timer:sleep(1500),
         [call(Node, Sent) || Node <- Nodes] =:= Before
     end,
     wait_until(IsResting, 20000).
-
-counters(#{counters := Counters}) -> Counters.
 
 sink() ->
     receive

@@ -26,10 +26,17 @@ init_per_suite(Config) ->
 end_per_suite(_Config) ->
     ok.
 
+%% The path of a Unix socket must be short.
+init_per_testcase(_Case, Config) ->
+    [{sockets, string:trim(os:cmd("mktemp -d"))} | Config].
+
+end_per_testcase(_Case, Config) ->
+    file:del_dir_r(proplists:get_value(sockets, Config)).
+
 no_child_moves(Config) ->
     rand:seed(exsss, number("SEED", 1)),
     Hosts = holt_ct_netns:hosts(3),
-    [ok = holt_ct_netns:delay(Host, 50, proplists:get_value(priv_dir, Config)) || Host <- Hosts],
+    [ok = holt_ct_netns:delay(Host, 50, proplists:get_value(sockets, Config)) || Host <- Hosts],
     [Sender, {Receiver, _} | _] = Nodes = holt_ct_silence:start(Hosts, #{}),
     Before = holt_ct_silence:lives(Nodes),
     Members = [{Node, call(Node, fun os:getpid/0), call(Node, fun count_events/0)} || Node <- Nodes],
@@ -40,9 +47,9 @@ no_child_moves(Config) ->
     Deadline = holt_deadline:new(seconds() * 1000),
     Pauses = pause_until(Deadline, Members, Before, 0),
     Sent = call(Sender, fun() -> erlang:port_info(controller(Receiver), output) end),
-    Events = [call(Node, fun() -> counters:get(persistent_term:get(?MODULE), 1) end) || Node <- Nodes],
-    ct:pal("~b pauses, ~p bytes of bulk, members lost per node: ~w", [Pauses, Sent, Events]),
-    ?assertEqual([0, 0, 0], Events).
+    {Absent, Silent} = lists:unzip([call(Node, fun events/0) || Node <- Nodes]),
+    ct:pal("~b pauses; bulk: ~p; peers found silent: ~w", [Pauses, Sent, Silent]),
+    ?assertEqual([0, 0, 0], Absent).
 
 pause_until(Deadline, Members, Before, Count) ->
     ?assertEqual(Before, holt_ct_silence:lives([Node || {Node, _, _} <- Members])),
@@ -58,16 +65,24 @@ pause_until(Deadline, Members, Before, Count) ->
             pause_until(Deadline, Members, Before, Count + 1)
     end.
 
-%% Counts how often this node finds a member absent.
+%% Counts how often this node finds a member absent, and a peer silent.
 count_events() ->
-    Counter = counters:new(1, []),
+    Counter = counters:new(2, []),
     ok = persistent_term:put(?MODULE, Counter),
     Count = fun(Event, _) ->
         Text = logger_formatter:format(Event, #{}),
-        _ = string:find(Text, "is unreachable") =:= nomatch orelse counters:add(Counter, 1, 1),
+        [
+            counters:add(Counter, Index, 1)
+         || {Index, Part} <- [{1, "is unreachable"}, {2, "has sent nothing"}],
+            string:find(Text, Part) =/= nomatch
+        ],
         ignore
     end,
     logger:add_primary_filter(?MODULE, {Count, []}).
+
+events() ->
+    Counter = persistent_term:get(?MODULE),
+    {counters:get(Counter, 1), counters:get(Counter, 2)}.
 
 flood(Node, Bytes) ->
     {nobody, Node} ! Bytes,
