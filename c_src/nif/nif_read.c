@@ -7,6 +7,7 @@
 #include "nif_group.h"
 #include "nif_names.h"
 #include "nif_plain.h"
+#include "nif_sieve.h"
 
 /* Key, pid, value, `encoded'. */
 #define ENTRY_PARTS_MAX 4
@@ -494,6 +495,7 @@ struct scan {
   bool bare;           /* Nobody looks at the values. */
   bool terms;          /* Somebody does. */
   ErlNifBinary prefix; /* Of a key that is a binary. */
+  ErlNifBinary sieve;  /* nif_sieve.h; empty: none. */
 
   /* Entries of local processes that are not yet known to be alive. */
   size_t pending;
@@ -501,13 +503,24 @@ struct scan {
   ERL_NIF_TERM entries[SLICE_NAMES];
 };
 
-/* all | terms | bare | keys | {prefix | terms, Bin}. */
+/* The most that holt_sieve:new/1 makes. */
+#define SIEVE_BYTES_MAX 4096u
+
+/* all | terms | bare | keys | {prefix | terms, Bin} |
+ * {sieve, terms | bare, Bin}. */
 static bool
 filter_of(ErlNifEnv *env, ERL_NIF_TERM term, struct scan *scan)
 {
   int arity;
   const ERL_NIF_TERM *parts;
-  if (enif_get_tuple(env, term, &arity, &parts) != 0) {
+  const bool is_tuple = enif_get_tuple(env, term, &arity, &parts) != 0;
+  if (is_tuple && arity == 3) {
+    if (enif_inspect_binary(env, parts[2], &scan->sieve) == 0 ||
+        scan->sieve.size > SIEVE_BYTES_MAX) {
+      return false;
+    }
+    term = parts[1];
+  } else if (is_tuple) {
     if (arity != 2 || enif_inspect_binary(env, parts[1], &scan->prefix) == 0) {
       return false;
     }
@@ -565,7 +578,9 @@ list_name(void *user, const struct holt_view *view)
   struct nif_list *const list = &scan->base.list;
   ErlNifEnv *const env = list->env;
   ERL_NIF_TERM parts[ENTRY_PARTS_MAX];
-  if (!view->local && !nif_view_found(env, list->instance, view)) {
+  if ((scan->sieve.size > 0 &&
+       !nif_sieve_passes(scan->sieve.data, scan->sieve.size, view)) ||
+      (!view->local && !nif_view_found(env, list->instance, view))) {
     return true;
   }
   if (!scan->bare && nif_too_heavy(view->value_size)) {
@@ -614,7 +629,7 @@ scan_step(struct nif_scan *base, uint64_t cursor)
   return next;
 }
 
-/* next(Name, Cursor, all | terms | bare | keys | {prefix | terms, Bin}) ->
+/* next(Name, Cursor, Filter) ->
  *     {[{Key, Pid, ValueBin}], NextCursor | done} | {invalid, Reason}; bare:
  *     undefined in the place of the value; keys: the key in the place of all;
  *     terms: the value, and the list or {mixed, List} as in read/2.

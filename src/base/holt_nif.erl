@@ -206,7 +206,8 @@
 %% Which names: all, all without their values, or those whose key is a binary that begins so.
 %% `terms': all, or those whose key begins so, their values decoded.  `keys': the keys alone,
 %% each once.
--type filter() :: all | terms | bare | keys | {prefix | terms, binary()}.
+-type filter() ::
+    all | terms | bare | keys | {prefix | terms, binary()} | {sieve, terms | bare, binary()}.
 %% Where values are decoded: all of them, or some are left to the caller, because they are
 %% large, or no term at all.
 -type decoded(Entry, Encoded) :: [Entry] | {mixed, [Entry | Encoded]}.

@@ -166,7 +166,8 @@ run(Name, Terms, Fun, Acc) ->
     case spec(Terms) of
         {ok, #spec{keys = all, reads_values = ReadsValues} = Spec} ->
             Each = fun(Slice, A) -> Fun(run(Slice, Spec), A) end,
-            answer(slices(names(Name, filter(ReadsValues)), Each, Acc, 0));
+            Filter = filter(ReadsValues, holt_sieve:new(Terms)),
+            answer(slices(names(Name, Filter), Each, Acc, 0));
         {ok, #spec{keys = Keys} = Spec} ->
             case holt_nif:count(Name) of
                 {invalid, Cause} -> {invalid, Cause};
@@ -180,9 +181,11 @@ run(Name, Terms, Fun, Acc) ->
 run(Names, #spec{compiled = Compiled}) ->
     ets:match_spec_run(Names, Compiled).
 
--spec filter(ReadsValues :: boolean()) -> holt_nif:filter().
-filter(true) -> terms;
-filter(false) -> bare.
+-spec filter(ReadsValues :: boolean(), Sieve :: binary() | none) -> holt_nif:filter().
+filter(true, none) -> terms;
+filter(false, none) -> bare;
+filter(true, Sieve) -> {sieve, terms, Sieve};
+filter(false, Sieve) -> {sieve, bare, Sieve}.
 
 %% Nobody has what is no key.
 -spec entries(atom(), term(), spec()) -> [{term(), pid(), Value :: term()}].
@@ -266,23 +269,14 @@ keys(Spec) ->
 %% Whether a pattern matches itself alone; of maps that is not said.
 -spec is_ground(term()) -> boolean().
 is_ground('_') -> false;
-is_ground(Atom) when is_atom(Atom) -> not is_variable(Atom);
+is_ground(Atom) when is_atom(Atom) -> not holt_sieve:is_variable(Atom);
 is_ground([Head | Tail]) -> is_ground(Head) andalso is_ground(Tail);
 is_ground(Tuple) when is_tuple(Tuple) -> is_ground(tuple_to_list(Tuple));
 is_ground(Term) -> not is_map(Term).
 
--spec is_variable(term()) -> boolean().
-is_variable(Atom) when is_atom(Atom) ->
-    case atom_to_list(Atom) of
-        [$$, Digit | Digits] -> lists:all(fun(C) -> C >= $0 andalso C =< $9 end, [Digit | Digits]);
-        _ -> false
-    end;
-is_variable(_) ->
-    false.
-
 -spec reads_value(tuple()) -> boolean().
 reads_value({{Key, Pid, Value}, Guards, Body}) ->
-    case is_variable(Value) of
+    case holt_sieve:is_variable(Value) of
         true -> occurs(Value, [Key, Pid, Guards, Body]);
         false -> Value =/= '_'
     end orelse occurs('$_', [Guards, Body]) orelse occurs('$$', [Guards, Body]).
