@@ -5,7 +5,7 @@
 -export([main/1]).
 
 %% All who can be compared with, as far as they are there.
--define(OTHERS, [elixir, syn, gproc, horde, swarm, tracker, delta_crdt, libring]).
+-define(OTHERS, [elixir, syn, gproc, horde, swarm, tracker, group, delta_crdt, libring]).
 
 %% @doc `main([WorkFolder, EbinFolder, Commit, Rounds | Sections])'.
 -spec main([string()]) -> no_return().

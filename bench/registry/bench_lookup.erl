@@ -40,6 +40,10 @@ section(Setup, Rounds) ->
         Shape <- [tuple | bench_rows:if_full([binary])],
         Processes <- Shares
     ],
+    [
+        names(Setup, binary, {Names, Goal, [syn, group]}, each, Rounds)
+     || bench_peers:beside([group]) =/= [], {Names, Goal, [_ | _]} <- ?SIZES
+    ],
     bench_rows:title("lookup of a value", "three small fields; ets by lookup"),
     [values(Setup, N, Of, Rounds) || {N, _, _} <- ?SIZES, N =< 100000, Of <- Shares],
     bench_rows:title("lookup of remote processes", "names of another node"),
@@ -223,6 +227,7 @@ pass(syn, I, Last, Keys) -> syn(I, Last, Keys);
 pass(gproc, I, Last, Keys) -> gproc(I, Last, Keys);
 pass(horde, I, Last, Keys) -> horde(I, Last, Keys);
 pass(swarm, I, Last, Keys) -> swarm(I, Last, Keys);
+pass(group, I, Last, Keys) -> group(I, Last, Keys);
 pass(tracker, I, Last, Keys) -> tracker(I, Last, Keys).
 
 %% A function for each, so that nothing but the call stands in its loop.
@@ -250,6 +255,7 @@ pass(tracker, I, Last, Keys) -> tracker(I, Last, Keys).
 ?LOOP(gproc, Key, gproc:where({n, l, Key})).
 ?LOOP(horde, Key, 'Elixir.Horde.Registry':whereis_name({bench_horde, Key})).
 ?LOOP(swarm, Key, 'Elixir.Swarm':whereis_name(Key)).
+?LOOP(group, Key, 'Elixir.Group':lookup(bench_group, Key)).
 ?LOOP(tracker, Key, bench_peers:find(tracker, Key)).
 
 -compile({no_inline, [nothing/1]}).

@@ -44,9 +44,9 @@ show(Callers, Names, Beside, Times) ->
      || {What, Key, Goals} <- [{Both, both, goals(Callers)} | Parts]
     ].
 
-%% Elixir's Registry lets a process register itself only.
+%% Elixir's Registry and Group let a process register only itself.
 own_rows(Setup, Callers, Rounds) ->
-    bench_nodes:with(Setup, ["a"], [elixir], fun([A], Contenders, Beside) ->
+    bench_nodes:with(Setup, ["a"], [elixir, group], fun([A], Contenders, Beside) ->
         Times = bench_rows:rounds(Rounds, Contenders, fun(Contender) ->
             bench_nodes:call(A, ?MODULE, run_own, [Contender, Callers, ?NAMES])
         end),
@@ -69,7 +69,7 @@ goals(8) -> #{{pg, 8} => 0.15, {syn, 8} => 1 / 8, {horde, 8} => 1 / 20, {holt, 1
     #{add | remove | both => float()}.
 run(Contender, Callers, Names) ->
     ok = bench_names:own(Names),
-    Workers = workers(Callers, Names, tuple_to_list(bench_names:owners())),
+    Workers = workers(tuple, Callers, Names, tuple_to_list(bench_names:owners())),
     Add = timed(fun(Key, Pid) -> bench_peers:add(Contender, Key, Pid) end, Workers),
     ok = bench_names:await(Contender, Names),
     Remove = timed(fun(Key, Pid) -> bench_peers:remove(Contender, Key, Pid) end, Workers),
@@ -82,7 +82,7 @@ run(Contender, Callers, Names) ->
 %% the next one: nanoseconds for both.
 -spec run_own(bench_peers:contender(), Callers :: pos_integer(), Names :: pos_integer()) -> float().
 run_own(Contender, Callers, Names) ->
-    Workers = workers(Callers, Names, lists:duplicate(Names, none)),
+    Workers = workers(binary, Callers, Names, lists:duplicate(Names, none)),
     Both = fun(Key, none) ->
         ok = bench_peers:add(Contender, Key, self()),
         bench_peers:remove(Contender, Key, self())
@@ -91,8 +91,8 @@ run_own(Contender, Callers, Names) ->
     [exit(Worker, kill) || Worker <- Workers],
     Time / Names.
 
-workers(Callers, Names, Pids) ->
-    Pairs = lists:zip(tuple_to_list(bench_names:keys(tuple, Names)), Pids),
+workers(Shape, Callers, Names, Pids) ->
+    Pairs = lists:zip(tuple_to_list(bench_names:keys(Shape, Names)), Pids),
     [
         spawn_opt(fun() -> work(Share) end, [{min_heap_size, 400000}])
      || Share <- shares(Pairs, Names div Callers)

@@ -116,7 +116,7 @@ looked(Looker) ->
 -spec join(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
 join(Setup, Rounds) ->
     bench_rows:title("join", "a new node meets one with names, until it has all of them"),
-    join(Setup, ?NAMES, [pg, syn], Rounds),
+    join(Setup, ?NAMES, [pg, syn, group], Rounds),
     join(Setup, ?FEW_NAMES, [horde, global, swarm, tracker], ?FEW_ROUNDS).
 
 %% The new node has nothing but the contender: nobody else on A has anything to tell it.

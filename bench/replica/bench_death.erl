@@ -9,7 +9,7 @@
 -export([fill/2, watch/2, watch_gone/2, watch_trip/2, watch_cut/4, watched/1, start_echo/0]).
 
 %% How many names, and who else bears so many.
--define(SIZES, [{10000, [pg, syn]} | bench_rows:if_full([{1000000, []}])]).
+-define(SIZES, [{10000, [pg, syn, group]} | bench_rows:if_full([{1000000, []}])]).
 -define(PROCESSES, 1000).
 -define(GRACE_NS, 1000000).
 

@@ -7,14 +7,15 @@
 %% On the conductor
 -export([section/2]).
 %% On a node
--export([fill/1, connect/1, usage/0]).
+-export([fill/1, add_registries/1, connect/1, usage/0]).
 
--define(NODES, 32).
+-define(INSTANCES, 20).
 -define(FEW_NODES, 4).
 -define(NAMES_EACH, 1000).
 -define(ROUNDS_MAX, 3).
--define(SETTLE_MS, 3000).
--define(IDLE_S, 2).
+-define(SETTLE_MS, 10000).
+%% A whole number of heartbeat intervals.
+-define(IDLE_S, 8).
 %% Spinning schedulers would take the CPUs from the other nodes.
 -define(ARGS, [
     "+S", "1", "+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none", "-connect_all", "false"
@@ -25,33 +26,56 @@
 
 -spec section(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
 section(Setup, AllRounds) ->
-    bench_rows:title("scale", "32 nodes with 1,000 names each"),
+    Size = list_to_integer(os:getenv("NODES", "32")),
+    bench_rows:title("scale", io_lib:format("~b nodes with 1,000 names each", [Size])),
     Rounds = min(AllRounds, ?ROUNDS_MAX),
-    Beside = bench_peers:beside([pg, syn]),
-    Runs = [
-        {few, measure(Setup, holt, ?FEW_NODES, Rounds)}
-        | [{Who, measure(Setup, Who, ?NODES, Rounds)} || Who <- [holt | [W || {W, _} <- Beside]]]
-    ],
+    Peers = bench_peers:beside([pg, syn, group]),
+    Previous = [Setup#{ebin := Ebin} || [_ | _] = Ebin <- [os:getenv("HOLT_PREVIOUS")]],
+    Beside = Peers ++ [{previous, "previous build"} || Previous =/= []],
+    Runs =
+        [{few, idle_only(Setup, 1, Rounds)}, {many, idle_only(Setup, ?INSTANCES, Rounds)}] ++
+            [{Who, measure(Setup, Who, Size, Rounds)} || Who <- [holt | [W || {W, _} <- Peers]]] ++
+            [{previous, measure(Other, holt, Size, Rounds)} || Other <- Previous],
     All = [
         maps:from_list([{Who, lists:nth(Round, Run)} || {Who, Run} <- Runs])
      || Round <- lists:seq(1, Rounds)
     ],
-    Row = fun(What, Unit, Key, Others) ->
-        bench_rows:row(What, Unit, holt, Others, #{few => 1.2}, bench_rows:part(Key, All))
+    Row = fun(What, Unit, Key, Who, Others, Goals) ->
+        Figures = [maps:filtermap(fun(_, Of) -> figure(Key, Of) end, Round) || Round <- All],
+        bench_rows:row(What, Unit, Who, Others, Goals, Figures)
     end,
-    Row("a node joins, until all have all names", time, join, Beside),
-    Row("a node is killed, until none has its names", time, crash, Beside),
-    Row("idle bytes per peer and second", bytes, sent, [{few, "holt, 4 nodes"} | Beside]),
-    Row("idle CPU time per node and second", time, cpu, Beside).
+    Few = {few, "holt, 4 nodes"},
+    Row("a node joins, until all have all names", time, join, holt, Beside, #{syn => 0.8, pg => 2}),
+    Row("a node is killed, until none has its names", time, crash, holt, Beside, #{syn => 0.5, pg => 3}),
+    Row("idle bytes per peer and second", bytes, sent, holt, [Few | Beside], #{few => 1.2}),
+    Row("... 4 nodes, 20 registries", bytes, sent, many, [{few, "one registry"}], #{few => 1.2}),
+    Row("idle CPU time per node and second", time, cpu, holt, Beside, #{previous => 0.1}).
+
+-spec figure(atom(), figures()) -> {true, number()} | false.
+figure(Key, Figures) ->
+    is_map_key(Key, Figures) andalso {true, map_get(Key, Figures)}.
+
+-spec idle_only(bench_nodes:setup(), Instances :: Count, Count) -> [figures()] when
+    Count :: pos_integer().
+idle_only(Setup, Instances, Rounds) ->
+    Cluster = grow(Setup, holt, ?FEW_NODES),
+    [ok = bench_nodes:call(Node, ?MODULE, add_registries, [Instances - 1]) || Node <- Cluster],
+    Idle = idle(Cluster, Rounds),
+    lists:foreach(fun bench_nodes:kill/1, Cluster),
+    Idle.
+
+-spec grow(bench_nodes:setup(), bench_peers:contender(), pos_integer()) -> cluster().
+grow(Setup, Who, Size) ->
+    Grow = fun(_, Nodes) -> join(start(Setup, Who), Nodes) end,
+    Cluster = lists:foldl(Grow, [], lists:seq(1, Size)),
+    _ = converged(Cluster, Who),
+    Cluster.
 
 -spec measure(bench_nodes:setup(), bench_peers:contender(), Count, Count) -> [figures()] when
     Count :: pos_integer().
 measure(Setup, Who, Size, Rounds) ->
-    Grow = fun(_, Nodes) -> join(start(Setup, Who), Nodes) end,
-    [Last | Rest] = Cluster = lists:foldl(Grow, [], lists:seq(1, Size)),
-    _ = converged(Cluster, Who),
-    timer:sleep(?SETTLE_MS),
-    Idle = [idle(Cluster) || _ <- lists:seq(1, Rounds)],
+    [Last | Rest] = Cluster = grow(Setup, Who, Size),
+    Idle = idle(Cluster, Rounds),
     Replace = fun(Figures, Old) ->
         New = start(Setup, Who),
         Killed = bench_names:now_ns(),
@@ -83,6 +107,11 @@ converged(Cluster, Who) ->
     Names = length(Cluster) * ?NAMES_EACH,
     lists:max([bench_nodes:call(Node, bench_bulk, filled, [Who, Names]) || Node <- Cluster]).
 
+-spec idle(cluster(), Rounds :: pos_integer()) -> [figures()].
+idle(Cluster, Rounds) ->
+    timer:sleep(?SETTLE_MS),
+    [idle(Cluster) || _ <- lists:seq(1, Rounds)].
+
 -spec idle(cluster()) -> figures().
 idle(Cluster) ->
     Usage = fun() -> [bench_nodes:call(Node, ?MODULE, usage, []) || Node <- Cluster] end,
@@ -99,6 +128,14 @@ idle(Cluster) ->
 fill(Who) ->
     ok = bench_names:own(?NAMES_EACH),
     bench_names:fill(Who, list_to_tuple([{node(), I} || I <- lists:seq(1, ?NAMES_EACH)])).
+
+-spec add_registries(non_neg_integer()) -> ok.
+add_registries(Count) ->
+    Add = fun(I) ->
+        Spec = holt_registry:child_spec(#{name => list_to_atom("idle_" ++ integer_to_list(I))}),
+        {ok, _} = supervisor:start_child(kernel_safe_sup, Spec)
+    end,
+    lists:foreach(Add, lists:seq(1, Count)).
 
 -spec connect([node()]) -> ok.
 connect(Nodes) ->

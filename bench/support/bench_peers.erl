@@ -1,8 +1,9 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc On a node: the contenders, and one way to speak to each of them.
 %%
-%% `holt', `pg' and `global' know processes by name on all nodes, as do `syn', `horde', `swarm'
-%% and `tracker' (Phoenix.Tracker); `gproc' and `elixir' (its Registry) those of this node.  `ets',
+%% `holt', `pg' and `global' know processes by name on all nodes, as do `syn', `horde', `swarm',
+%% `tracker' (Phoenix.Tracker) and `group' (phoenixframework/group);
+%% `gproc' and `elixir' (its Registry) those of this node.  `ets',
 %% a table of this node, is the floor under all of them.  Names are the same terms everywhere, and
 %% everybody runs with the options that it has by itself.
 -module(bench_peers).
@@ -17,12 +18,13 @@
 -export_type([contender/0]).
 
 -type contender() ::
-    holt | pg | ets | ets_mixed | global | elixir | syn | gproc | horde | swarm | tracker.
+    holt | pg | ets | ets_mixed | global | elixir | syn | gproc | horde | swarm | tracker | group.
 
 -define(REGISTRY, 'Elixir.Registry').
 -define(HORDE, 'Elixir.Horde.Registry').
 -define(SWARM, 'Elixir.Swarm').
 -define(TRACKER, 'Elixir.Phoenix.Tracker').
+-define(GROUP, 'Elixir.Group').
 -define(TOPIC, <<"bench">>).
 
 %%--------------------------------------------------------------------
@@ -68,6 +70,7 @@ title(elixir) -> "Elixir's Registry";
 title(horde) -> "Horde";
 title(swarm) -> "Swarm";
 title(tracker) -> "Phoenix.Tracker";
+title(group) -> "Group";
 title(delta_crdt) -> "DeltaCrdt";
 title(Contender) -> atom_to_list(Contender).
 
@@ -119,6 +122,9 @@ start_one(swarm) ->
     ok = application:load(swarm),
     ok = application:set_env(swarm, sync_nodes_timeout, 0),
     {ok, _} = application:ensure_all_started(swarm);
+start_one(group) ->
+    {ok, _} = application:ensure_all_started(group),
+    {ok, _} = ?GROUP:start_link([{name, bench_group}, {log, false}]);
 start_one(delta_crdt) ->
     {ok, _} = application:ensure_all_started(delta_crdt);
 start_one(tracker) ->
@@ -165,6 +171,8 @@ add(horde, Key, Pid) ->
 add(swarm, Key, Pid) ->
     yes = ?SWARM:register_name(Key, Pid),
     ok;
+add(group, Key, Pid) ->
+    ok = bench_names:as(Pid, fun() -> ?GROUP:register(bench_group, text(Key), #{}) end);
 add(tracker, Key, Pid) ->
     {ok, _} = ?TRACKER:track(bench_tracker, Pid, ?TOPIC, Key, #{}),
     ok.
@@ -195,6 +203,8 @@ remove(horde, Key, Pid) ->
     gen_server:call(bench_horde, {unregister, Key, Pid});
 remove(swarm, Key, _Pid) ->
     ?SWARM:unregister_name(Key);
+remove(group, Key, Pid) ->
+    bench_names:as(Pid, fun() -> ?GROUP:unregister(bench_group, text(Key)) end);
 remove(tracker, Key, Pid) ->
     ?TRACKER:untrack(bench_tracker, Pid, ?TOPIC, Key).
 
@@ -222,8 +232,14 @@ find(horde, Key) ->
     ?HORDE:whereis_name({bench_horde, Key});
 find(swarm, Key) ->
     ?SWARM:whereis_name(Key);
+find(group, Key) ->
+    one([Pid || {Pid, _} <- [?GROUP:lookup(bench_group, text(Key))]]);
 find(tracker, Key) ->
     one([Pid || {Pid, _} <- ?TRACKER:get_by_key(bench_tracker, ?TOPIC, Key)]).
+
+%% Group takes only binary keys, so workloads that time its calls use those.
+text(Key) when is_binary(Key) -> Key;
+text(Key) -> iolist_to_binary(io_lib:format("~w", [Key])).
 
 one([Pid]) -> Pid;
 one([]) -> undefined.
@@ -240,4 +256,10 @@ count(syn) -> syn:registry_count(bench);
 count(gproc) -> ets:select_count(gproc, [{{{{n, l, '_'}, n}, '_', '_'}, [], [true]}]);
 count(horde) -> ?HORDE:count(bench_horde);
 count(swarm) -> ets:info(swarm_registry, size);
+count(group) -> lists:sum([ets:info(Table, size) || Table <- group_tables()]);
 count(tracker) -> ets:info(bench_tracker_shard0, size).
+
+%% Group's own count scans its tables.
+group_tables() ->
+    #{num_shards := Shards} = ?GROUP:get_config(bench_group),
+    ['Elixir.Group.Replica.Data':reg_by_key_table(bench_group, I) || I <- lists:seq(0, Shards - 1)].

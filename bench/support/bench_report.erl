@@ -13,7 +13,9 @@
 -define(STEP, 20).
 -define(TINY, 1.0e-6).
 %% Baselines, such as a bare message, appear only in the tables.
--define(CHARTED, [ets, pg, global, elixir, syn, gproc, horde, swarm, tracker, delta_crdt, libring]).
+-define(CHARTED, [
+    ets, pg, global, elixir, syn, gproc, horde, swarm, tracker, group, delta_crdt, libring
+]).
 
 %%--------------------------------------------------------------------
 %% JSON
