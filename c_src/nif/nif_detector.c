@@ -64,8 +64,9 @@ nif_detector_tick(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
     return enif_make_badarg(env);
   }
   const bool beat = holt_detector_tick(&detector, nif_now(env).mono_ms);
-  return enif_make_tuple2(env, boolean(beat),
-                          nif_binary(env, (const uint8_t *)&detector, sizeof detector));
+  return enif_make_tuple2(
+    env, boolean(beat),
+    nif_binary(env, (const uint8_t *)&detector, sizeof detector));
 }
 
 /* detector_sleep(Detector, AnyOverdue) -> {Ms, Detector}. */
@@ -79,8 +80,9 @@ nif_detector_sleep(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   }
   const uint64_t sleep_ms =
     holt_detector_sleep(&detector, argv[1] == nif_atoms.is_true);
-  return enif_make_tuple2(env, enif_make_uint64(env, sleep_ms),
-                          nif_binary(env, (const uint8_t *)&detector, sizeof detector));
+  return enif_make_tuple2(
+    env, enif_make_uint64(env, sleep_ms),
+    nif_binary(env, (const uint8_t *)&detector, sizeof detector));
 }
 
 /* contact(Detector, TheirSilenceMs) -> Contact, of a node that is alive now.
@@ -134,7 +136,8 @@ nif_contact_traffic(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
     holt_detector_traffic(&pair.detector, &pair.contact, traffic);
   return enif_make_tuple3(
     env, enif_make_atom(env, states[holt_contact_state(&pair.contact)]),
-    boolean(ping), nif_binary(env, (const uint8_t *)&pair.contact, sizeof pair.contact));
+    boolean(ping),
+    nif_binary(env, (const uint8_t *)&pair.contact, sizeof pair.contact));
 }
 
 /* contact_lag(Detector, Contact, CloseMs) -> Ms. */

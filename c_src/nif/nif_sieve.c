@@ -129,8 +129,9 @@ may_match(const uint8_t *tests, size_t tests_size, const uint8_t *bytes,
   struct holt_etf_reader term;
   holt_etf_init(&term, bytes, size < READ_BYTES_MAX ? size : READ_BYTES_MAX);
   enum verdict verdict = HOLDS;
-  for (size_t at = 0; verdict == HOLDS && left(&term) >= 2 &&
-                      at + 2 <= tests_size && at + 2 + tests[at + 1] <= tests_size;
+  for (size_t at = 0;
+       verdict == HOLDS && left(&term) >= 2 && at + 2 <= tests_size &&
+       at + 2 + tests[at + 1] <= tests_size;
        at += 2u + tests[at + 1]) {
     verdict = run(&term, tests + at);
   }

@@ -271,9 +271,9 @@ play_here(const struct sim_runs *world, const struct config *config,
 int
 main(void)
 {
-  static const struct sim_runs *const worlds[] = {
-    &sim_silence, &sim_quorum, &sim_maps, &sim_children, &sim_names
-  };
+  static const struct sim_runs *const worlds[] = { &sim_silence, &sim_quorum,
+                                                   &sim_maps, &sim_children,
+                                                   &sim_names };
   const char *wanted = getenv("SIM_WORLD");
   if (wanted == NULL && number_of("SEED", 0) != 0) {
     wanted = sim_names.name;
