@@ -46,9 +46,10 @@ no_child_moves(Config) ->
     call(Sender, fun() -> spawn(fun() -> flood(Receiver, <<0:800000000>>) end) end),
     Deadline = holt_deadline:new(seconds() * 1000),
     Pauses = pause_until(Deadline, Members, Before, 0),
-    Sent = call(Sender, fun() -> erlang:port_info(controller(Receiver), output) end),
+    {ok, [{_, Sent}]} = call(Sender, fun() -> inet:getstat(controller(Receiver), [send_oct]) end),
     {Absent, Silent} = lists:unzip([call(Node, fun events/0) || Node <- Nodes]),
-    ct:pal("~b pauses; bulk: ~p; peers found silent: ~w", [Pauses, Sent, Silent]),
+    ct:pal("~b pauses; ~b bytes of bulk; peers found silent: ~w", [Pauses, Sent, Silent]),
+    ?assert(Sent > 100000),
     ?assertEqual([0, 0, 0], Absent).
 
 pause_until(Deadline, Members, Before, Count) ->
