@@ -46,7 +46,8 @@ section(Setup, AllRounds) ->
     end,
     Few = {few, "holt, 4 nodes"},
     Row("a node joins, until all have all names", time, join, holt, Beside, #{syn => 0.8, pg => 2}),
-    Row("a node is killed, until none has its names", time, crash, holt, Beside, #{syn => 0.5, pg => 3}),
+    Goals = #{syn => 0.5, pg => 3},
+    Row("a node is killed, until none has its names", time, crash, holt, Beside, Goals),
     Row("idle bytes per peer and second", bytes, sent, holt, [Few | Beside], #{few => 1.2}),
     Row("... 4 nodes, 20 registries", bytes, sent, many, [{few, "one registry"}], #{few => 1.2}),
     Row("idle CPU time per node and second", time, cpu, holt, Beside, #{previous => 0.1}).

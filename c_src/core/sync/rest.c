@@ -164,10 +164,10 @@ holt__rest_received(struct holt_replica *replica, struct holt_peer *peer,
 }
 
 void
-holt_replica_peer_watched(struct holt_replica *replica, uint32_t id)
+holt_replica_peer_watched(struct holt_replica *replica, uint32_t peer)
 {
-  struct holt_peer *const peer = holt__peer_by_id(replica, id);
-  if (peer != NULL) {
-    peer->rest.allowed = peer->protocol >= HOLT_PROTOCOL_REST;
+  struct holt_peer *const link = holt__peer_by_id(replica, peer);
+  if (link != NULL) {
+    link->rest.allowed = link->protocol >= HOLT_PROTOCOL_REST;
   }
 }

@@ -78,8 +78,9 @@ report(const struct heartbeat *heartbeat, const struct watched *watched,
     log_warning("%s is connected, but has sent nothing for %u ms (silence_ms)",
                 dist_peer_node(watched->peer), (unsigned)config->silence_ms);
   }
-  const uint64_t lag_ms = holt_detector_lag_ms(
-    &heartbeat->detector, &watched->contact, config->ticktime_ms / 4 * 5);
+  const uint64_t close_ms = (uint64_t)config->ticktime_ms * 5 / 4;
+  const uint64_t lag_ms =
+    holt_detector_lag_ms(&heartbeat->detector, &watched->contact, close_ms);
   for (size_t i = 0; i < *config->instances_count; i++) {
     if (was_silent) {
       instance_peer_up(config->instances[i], watched->peer);

@@ -23,7 +23,7 @@ random_specifications_agree_with_ets(_Config) ->
     _ = rand:seed(exsss, list_to_integer(os:getenv("SEED", "1"))),
     Wrapped = lists:foldl(fun(_, Inner) -> fun() -> Inner end end, x, lists:seq(1, 40)),
     Values = [{a, Wrapped} | [term(2) || _ <- lists:seq(1, 1500)]],
-    _ = [holt_registry:register(Name, {term(1), N rem 300}, V) || {N, V} <- lists:enumerate(Values)],
+    _ = [holt_registry:register(Name, {term(1), rand:uniform(300)}, Value) || Value <- Values],
     Entries = holt_registry:to_list(Name),
     Sizes = [
         begin
@@ -42,7 +42,8 @@ only_candidates_are_decoded(_Config) ->
     _ = [{ok, _} = holt_registry:register(Name, {user, N}, {v, N}) || N <- lists:seq(1, 300)],
     Scan = fun(Spec) -> length(candidates(Name, holt_sieve:new(Spec), 0)) end,
     ?assertEqual(10, Scan([{{'_', '_', {v, '$1'}}, [{'=<', '$1', 10}], [true]}])),
-    ?assertEqual(9, Scan([{{{user, '$1'}, '_', '_'}, [{'<', 290, '$1'}, {'<', '$1', 300}], [true]}])),
+    Between = [{'<', 290, '$1'}, {'<', '$1', 300}],
+    ?assertEqual(9, Scan([{{{user, '$1'}, '_', '_'}, Between, [true]}])),
     ?assertEqual(0, Scan([{{{room, '_'}, '_', '_'}, [], [true]}])).
 
 candidates(_Name, _Sieve, done) ->
@@ -67,20 +68,24 @@ guard(Variable) ->
     Operator = pick(['<', '=<', '>', '>=', '==', '=:=', '/=']),
     Operand = pick([leaf(), {const, term(1)}]),
     Test = pick([{Operator, Variable, Operand}, {Operator, Operand, Variable}]),
-    pick([Test, Test, {'andalso', true, Test}, {'orelse', Test, {is_atom, Variable}}, {'not', Test}]).
+    Either = {'orelse', Test, {is_atom, Variable}},
+    pick([Test, Test, {'andalso', true, Test}, Either, {'not', Test}]).
 
 pattern(Depth) ->
     case rand:uniform(3) of
         1 -> pick(['_', '$1', '$2']);
-        2 when Depth > 0 -> list_to_tuple([pattern(Depth - 1) || _ <- lists:seq(2, rand:uniform(4))]);
+        2 when Depth > 0 -> tuple_of(fun() -> pattern(Depth - 1) end);
         _ -> pick([leaf(), '_', '$1'])
     end.
 
 term(Depth) ->
     case rand:uniform(2) of
-        1 when Depth > 0 -> list_to_tuple([term(Depth - 1) || _ <- lists:seq(2, rand:uniform(4))]);
+        1 when Depth > 0 -> tuple_of(fun() -> term(Depth - 1) end);
         _ -> leaf()
     end.
+
+tuple_of(Make) ->
+    list_to_tuple([Make() || _ <- lists:seq(2, rand:uniform(4))]).
 
 leaf() ->
     pick(

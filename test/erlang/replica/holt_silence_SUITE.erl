@@ -83,7 +83,8 @@ abandoned_start_is_not_carried_out_later(_Config) ->
 no_call_waits_for_a_frozen_daemon(_Config) ->
     {A, Daemon} = start_with_daemon(),
     ok = holt_test:freeze(Daemon),
-    Register = fun() -> holt_registry:register(names, key, value, #{sync => all, timeout => 30000}) end,
+    Options = #{sync => all, timeout => 30000},
+    Register = fun() -> holt_registry:register(names, key, value, Options) end,
     ?assertMatch([{ok, _}], in_parallel(A, [Register])),
     ?assertEqual([{names, A}], call(A, holt_cluster, members, [names])),
     ok = holt_test:thaw(Daemon),
@@ -112,14 +113,15 @@ infinity_leaves_it_to_the_connection(_Config) ->
     timer:sleep(4000),
     ok = holt_test:freeze(A),
     timer:sleep(4000),
-    ?assertEqual([{sup, Node} || Node <- [A, B]], lists:sort(call(B, holt_cluster, members, [sup]))),
+    ?assertEqual([{sup, A}, {sup, B}], lists:sort(call(B, holt_cluster, members, [sup]))),
     ok = holt_test:thaw(A),
     ok = holt_test:await_in_sync(sup, 10000),
     ?assertEqual(Before, lives([A, B])).
 
 idle_instances_send_nothing(_Config) ->
     Names = [list_to_atom("names_" ++ integer_to_list(N)) || N <- lists:seq(1, 20)],
-    Children = [child(holt_crdt, #{name => map}) | [child(holt_registry, #{name => N}) || N <- Names]],
+    Registries = [child(holt_registry, #{name => Name}) || Name <- Names],
+    Children = [child(holt_crdt, #{name => map}) | Registries],
     [A, B] = Nodes = start(2, #{}, #{children => Children, env => []}),
     _ = fill(A),
     ok = call(B, holt_crdt, put, [map, key, value]),

@@ -2,8 +2,8 @@
 %% @doc No child moves under faults that are not failures: `make soak-silence'.
 %%
 %% Three hosts are 100 ms apart and lose 2 % of their packets. The first sends 100 MB messages to
-%% the second without a break, and every few seconds a node is paused for 3 s. BURNERS sets the number
-%% of busy loops; by default a long run has one for each CPU.
+%% the second without a break, and every few seconds a node is paused for 3 s. BURNERS sets
+%% the number of busy loops; by default a long run has one for each CPU.
 -module(holt_silence_soak_SUITE).
 
 -include_lib("stdlib/include/assert.hrl").
@@ -39,10 +39,12 @@ no_child_moves(Config) ->
     [ok = holt_ct_netns:delay(Host, 50, proplists:get_value(sockets, Config)) || Host <- Hosts],
     [Sender, {Receiver, _} | _] = Nodes = holt_ct_silence:start(Hosts, #{}),
     Before = holt_ct_silence:lives(Nodes),
-    Members = [{Node, call(Node, fun os:getpid/0), call(Node, fun count_events/0)} || Node <- Nodes],
+    [ok = call(Node, fun count_events/0) || Node <- Nodes],
+    Members = [{Node, call(Node, fun os:getpid/0)} || Node <- Nodes],
     [ok = holt_ct_netns:lose(Host, 2) || Host <- Hosts],
     Burners = number("BURNERS", min(seconds() div 60, 1) * erlang:system_info(schedulers_online)),
-    [holt_ct_netns:run(hd(Hosts), ["sh", "-c", "while :; do :; done"]) || _ <- lists:seq(1, Burners)],
+    Burn = ["sh", "-c", "while :; do :; done"],
+    [holt_ct_netns:run(hd(Hosts), Burn) || _ <- lists:seq(1, Burners)],
     call(Sender, fun() -> spawn(fun() -> flood(Receiver, <<0:800000000>>) end) end),
     Deadline = holt_deadline:new(seconds() * 1000),
     Pauses = pause_until(Deadline, Members, Before, 0),
@@ -53,12 +55,12 @@ no_child_moves(Config) ->
     ?assertEqual([0, 0, 0], Absent).
 
 pause_until(Deadline, Members, Before, Count) ->
-    ?assertEqual(Before, holt_ct_silence:lives([Node || {Node, _, _} <- Members])),
+    ?assertEqual(Before, holt_ct_silence:lives([Node || {Node, _} <- Members])),
     case holt_deadline:left(Deadline) of
         0 ->
             Count;
         _ ->
-            {_, OsPid, _} = lists:nth(rand:uniform(length(Members)), Members),
+            {_, OsPid} = lists:nth(rand:uniform(length(Members)), Members),
             "" = os:cmd("kill -STOP " ++ OsPid),
             timer:sleep(?PAUSE_MS),
             "" = os:cmd("kill -CONT " ++ OsPid),
