@@ -117,7 +117,8 @@ nif_contact_overdue(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
            : enif_make_badarg(env);
 }
 
-/* contact_traffic(Detector, Contact, Traffic) -> {State, IsPingDue, Contact}. */
+/* contact_traffic(Detector, Contact, Traffic) ->
+ *     {State, IsPingDue, Contact}. */
 ERL_NIF_TERM
 nif_contact_traffic(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {

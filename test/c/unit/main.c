@@ -49,6 +49,7 @@
   XX(stream)                                                                   \
   XX(vector)                                                                   \
   XX(detector)                                                                 \
+  XX(rest)                                                                     \
   XX(lag)                                                                      \
   XX(metrics)                                                                  \
   XX(news)                                                                     \
