@@ -177,10 +177,10 @@ put(Item, Member, #data{boxes = Boxes} = Data) ->
 
 %% Whoever is not there any more is missed by who has asked him.
 -spec send(member(), [item()], #data{}) -> #data{}.
+send(_Member, [], Data) ->
+    Data;
 send(Member, Items, #data{unwatched = Unwatched} = Data) when is_map_key(Member, Unwatched) ->
     _ = erlang:send_after(?WATCH_MS, self(), {again, Member, Items}),
-    Data;
-send(_Member, [], Data) ->
     Data;
 send({Peer, Node} = Member, Items, #data{name = Name} = Data) ->
     Courier =
