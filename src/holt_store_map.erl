@@ -18,7 +18,7 @@
 
 %% An entry is `Key => {Token, Due, Data}'.  Each save issues a new token, so a copy is fenced as
 %% soon as another copy's write has reached its node.  Each node indexes the alarms in a table.
--type handle() :: #{name := atom(), timeout := pos_integer(), options := map()}.
+-type handle() :: #{name := atom(), supervisor := atom(), timeout := integer(), options := map()}.
 
 -define(RELEASE_MS, 1000).
 
@@ -40,7 +40,8 @@ init(_Options, #{name := Type, timeout := Ms, members := Given}) ->
     HasAlarms = erlang:function_exported(Type, handle_alarm, 1),
     Index = maps:from_list([{on_diffs, {?MODULE, index, [Name]}} || HasAlarms]),
     Options = holt_node_filter:with_default_deny(maps:merge(Own, Index)),
-    {ok, #{name => Name, timeout => Ms, options => Options}}.
+    Sup = holt_parts:name(Type, processes),
+    {ok, #{name => Name, supervisor => Sup, timeout => Ms, options => Options}}.
 
 -spec state_name(atom()) -> atom().
 state_name(Type) ->
@@ -79,7 +80,23 @@ index(Table, Diffs) ->
 %% @private
 -spec acquire(handle(), holt_store:key(), none) ->
     {ok, holt_store:token(), binary() | none} | {error, term()}.
-acquire(#{name := Name}, Key, none) ->
+acquire(#{name := Name, supervisor := Sup, timeout := Ms} = Handle, Key, none) ->
+    IsComplete = fun() -> is_complete(Name, Sup) orelse again end,
+    case holt_deadline:poll(IsComplete, holt_deadline:new(Ms * 9 div 10), false) of
+        true -> read(Handle, Key);
+        false -> {error, not_synchronized}
+    end.
+
+%% A node that has just joined may be given entities before its map has their states.
+-spec is_complete(Map :: atom(), Supervisor :: atom()) -> boolean().
+is_complete(Name, Sup) ->
+    Met = [Node || Members <- [holt_nif:members(Name)], is_list(Members), {_, Node} <- Members],
+    Missing = [Node || {_, Node} <- holt_placement:takers(Sup), not lists:member(Node, Met)],
+    (Missing =:= [] orelse length(Met) > 1) andalso holt_nif:restoring(Name) =:= 0.
+
+-spec read(handle(), holt_store:key()) ->
+    {ok, holt_store:token(), binary() | none} | {error, term()}.
+read(#{name := Name}, Key) ->
     case holt_crdt:get(Name, Key) of
         {ok, {Token, _Due, Data}} -> {ok, Token, Data};
         {ok, Other} -> {error, {bad_entry, Other}};
@@ -99,7 +116,7 @@ save(#{name := Name} = Handle, Key, Token, Data, Due) ->
 %% @private
 -spec renew(handle(), holt_store:key(), holt_store:token(), none) -> ok | {error, term()}.
 renew(Handle, Key, Token, none) ->
-    case acquire(Handle, Key, none) of
+    case read(Handle, Key) of
         {ok, Token, _} -> ok;
         {ok, _, _} -> {error, fenced};
         Error -> Error

@@ -32,7 +32,12 @@ section(Setup, Rounds) ->
         Row(Node, "a call that saves", save, update, "a bare UPDATE", 1.3)
     end),
     with_node(Setup, Db, Postgres#{max_active => 1000}, fun(Node) ->
-        Cycle = fun(Step) -> bench_nodes:call(Node, ?MODULE, cycle, [Step * 20000, 20000]) end,
+        Cycle = fun(Step) ->
+            Resident = bench_nodes:call(Node, ?MODULE, cycle, [Step * 20000, 20000]),
+            Done = [(Step + 1) * 20, Resident div 1024],
+            _ = Step rem 5 =:= 4 andalso bench_rows:note("after ~bk ids: ~b KiB", Done),
+            Resident
+        end,
         Bytes = lists:map(Cycle, lists:seq(0, 49)),
         Round = #{million => lists:last(Bytes), tenth => lists:nth(5, Bytes)},
         Beside = [{tenth, "after 100k"}],

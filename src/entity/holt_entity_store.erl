@@ -71,6 +71,8 @@ release({Module, _, _} = Store) ->
 -spec explain(term()) -> unicode:chardata().
 explain({missing_table, Table}) ->
     ["the table ", Table, " does not exist; run the SQL of holt_store_postgres:schema/1"];
+explain(not_synchronized) ->
+    "this node's map has yet to receive the states of its peers";
 explain(timeout) ->
     "it did not answer in time";
 explain(Reason) ->

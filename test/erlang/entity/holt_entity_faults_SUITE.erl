@@ -34,6 +34,7 @@ all() ->
             Case <- [
                 netsplit_loses_changes_without_the_token_check,
                 map_survives_a_kill_and_a_deploy,
+                late_joiner_does_not_take_its_empty_map_for_the_state,
                 minority_runs_no_entities_with_a_quorum
             ]
         ].
@@ -78,6 +79,29 @@ map_survives_a_kill_and_a_deploy(_Config) ->
     {Killed, _} = round(kill, World),
     {#{nodes := [New | _]}, _} = round(deploy, Killed),
     call(New, fun() -> [2 = holt_entity:call(?E, Id, {add, n}, ?RETRY) || Id <- Ids] end).
+
+late_joiner_does_not_take_its_empty_map_for_the_state(_Config) ->
+    #{nodes := [A | _], cluster := Cluster} = cluster([], #{store_ms => 1000}),
+    Ids = lists:seq(1, 50),
+    call(A, fun() -> [1 = holt_entity:call(?E, Id, {add, n}, ?RETRY) || Id <- Ids] end),
+    call(A, fun() -> [ok = holt_entity:stop(?E, Id) || Id <- Ids] end),
+    New = holt_test:add_node(Cluster, #{connect => false}),
+    IsSettled = fun() ->
+        #{} = holt_entity:call(?E, {alone, erlang:unique_integer()}, get, ?RETRY),
+        not holt_causal:has_new_map()
+    end,
+    wait_until(fun() -> call(New, IsSettled) end, ?WAIT_MS),
+    Replica = holt_replica:process_name('holt_ct_entity.state'),
+    ok = call(New, sys, suspend, [Replica]),
+    ok = holt_test:heal(),
+    ok = call(New, holt_cluster, await_ready, [?E, #{members => 4, timeout => 50000}]),
+    Sup = call(New, holt_names, supervisor, [?E]),
+    Owner = fun(Id) -> call(New, holt_distribution, in_line, [Sup, Id, []]) end,
+    {value, Id} = lists:search(fun(Id) -> Owner(Id) =:= {ok, {Sup, New}} end, Ids),
+    Refused = call(New, fun() -> catch holt_entity:call(?E, Id, {add, n}, 50000) end),
+    ?assertMatch({'EXIT', {{store_error, _}, _}}, Refused),
+    ok = call(New, sys, resume, [Replica]),
+    ?assertEqual(2, call(New, holt_entity, call, [?E, Id, {add, n}, ?RETRY])).
 
 minority_runs_no_entities_with_a_quorum(_Config) ->
     #{nodes := [A, B, C]} = cluster([], #{distribution => {static_quorum, 2}}),
