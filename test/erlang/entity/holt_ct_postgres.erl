@@ -62,7 +62,7 @@ pool(#{port := Port}) -> #{id => ?MODULE, start => {?MODULE, start_pool, [Port]}
 sql(Server, Sql) -> sql(Server, Sql, []).
 sql(#{port := Port}, Sql, Parameters) ->
     {Result, {Db, _}} = execute(Sql, Parameters, connect(Port)),
-    ok = pgsql:terminate(Db),
+    exit(Db, kill),
     Result.
 
 %% Sets this node's fault: `none', `cut', `{lose_reply, OneIn}' or `no_token_check'.
