@@ -38,7 +38,7 @@ cast(#{casts := Server} = Config, Id, Message) ->
     Request = gen_server:send_request(Server, {cast, Id, Message}),
     case gen_server:receive_response(Request, ?WAIT_MS) of
         %% The type is stopping on this node, and the sender may be one of its entities.
-        {error, _} -> deliver(Config, Id, Message, ?DELIVER#{timeout := ?WAIT_MS});
+        {error, _} -> deliver(Config, Id, Message, maps:put(timeout, ?WAIT_MS, ?DELIVER));
         _QueuedOrTimeout -> ok
     end.
 
