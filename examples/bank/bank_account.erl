@@ -19,7 +19,7 @@ transfer(From, To, Amount) ->
     holt_entity:call(?MODULE, From, {transfer, To, Amount}, ?RETRY).
 
 statement(Id) ->
-    holt_entity:call(?MODULE, Id, statement, ?RETRY#{confirm => true}).
+    holt_entity:call(?MODULE, Id, statement, maps:put(confirm, true, ?RETRY)).
 
 init(_Id) ->
     {ok, #{balance => ?OPENING_BALANCE, sent => #{}, received => #{}, pending => #{}}}.

@@ -125,7 +125,8 @@ round(Fault, #{nodes := Nodes} = World) ->
     Running = [Node || Node <- map_get(nodes, Next), call(Node, ?MODULE, counts, []) =/= none],
     progress(Running, 20),
     Counts = Earlier ++ lists:append([stop_clients(Node) || Node <- Running]),
-    Get = fun() -> [{Id, holt_entity:call(?E, Id, get, ?RETRY#{confirm => true})} || Id <- Ids] end,
+    Confirm = maps:put(confirm, true, ?RETRY),
+    Get = fun() -> [{Id, holt_entity:call(?E, Id, get, Confirm)} || Id <- Ids] end,
     States = maps:from_list(call(Reader, Get)),
     [
         error({miscounted, #{fault => Fault, acknowledged => Entry, stored => Stored}})
