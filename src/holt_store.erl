@@ -35,7 +35,7 @@
 
 -compile({parse_transform, holt_doc}).
 
--export_type([handle/0, context/0, key/0, token/0, due/0, alarm/0]).
+-export_type([handle/0, context/0, key/0, token/0, due/0, alarm/0, refusal/0]).
 
 -type handle() :: term().
 %% The result of `init/2'.
@@ -63,9 +63,11 @@
 -type alarm() :: {Due :: integer(), key()}.
 %% An alarm that is set.
 
--callback init(Options :: map(), context()) ->
-    {ok, handle()}
-    | {error, {unknown_option, term()} | {bad_option, atom(), term(), Expected :: string()}}.
+-type refusal() :: holt_options:cause().
+%% Why `init/2' refuses its options, usually `{unknown_option, Key}' or
+%% `{bad_option, Key, Value, Expected}', where `Expected' is a string.
+
+-callback init(Options :: map(), context()) -> {ok, handle()} | {error, refusal()}.
 -callback acquire(handle(), key(), LeaseMs :: pos_integer() | none) ->
     {ok, token(), Data :: binary() | none} | {error, held | term()}.
 -callback save(handle(), key(), token(), Data :: binary(), due()) ->

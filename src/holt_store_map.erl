@@ -23,7 +23,7 @@
 -define(RELEASE_MS, 1000).
 
 %% @private
--spec init(map(), holt_store:context()) -> {ok, handle()} | {error, term()}.
+-spec init(map(), holt_store:context()) -> {ok, handle()} | {error, holt_store:refusal()}.
 init(_Options, #{use := lease}) ->
     {error, {bad_option, store, ?MODULE, "a store that grants leases, like holt_store_postgres"}};
 init(Options, _Context) when map_size(Options) > 0 ->

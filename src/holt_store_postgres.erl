@@ -81,7 +81,7 @@ schema(Options) ->
     end.
 
 %% @private
--spec init(map(), holt_store:context()) -> {ok, handle()} | {error, term()}.
+-spec init(map(), holt_store:context()) -> {ok, handle()} | {error, holt_store:refusal()}.
 init(Options, #{kind := Kind}) ->
     Query = maps:get(query, Options, undefined),
     case table({ok, maps:merge(?DEFAULTS, maps:remove(query, Options))}) of

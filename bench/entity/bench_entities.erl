@@ -9,9 +9,9 @@
 %% The entity, which also serves as a plain gen_server
 -export([start_link/0, init/1, handle_call/3]).
 
--define(CALLS, 100000).
+-define(CALLS, 50000).
 -define(SAVES, 3000).
--define(STARTS, 5000).
+-define(STARTS, 1000).
 -define(CYCLERS, 8).
 
 -spec section(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
@@ -73,7 +73,11 @@ run(via) ->
     timed(?CALLS, fun(_) -> gen_server:call({via, holt_names, {bench_plain, hot}}, get) end);
 run(activate) ->
     Ids = lists:seq(1, ?STARTS),
-    Passivate = fun() -> [ok = holt_entity:stop(?MODULE, Id) || Id <- Ids] end,
+    Passivate = fun() ->
+        [ok = gen_server:stop(holt_entity:whereis(?MODULE, Id), shutdown, 60000) || Id <- Ids],
+        IsIdle = fun() -> map_get(specs, holt_supervisor:count_children(?MODULE)) =< 1 end,
+        holt_test:wait_until(IsIdle, holt_deadline:new(60000))
+    end,
     _ = [holt_entity:call(?MODULE, Id, add) || Id <- Ids],
     Passivate(),
     Ns = timed(?STARTS, fun(Id) -> true = holt_entity:call(?MODULE, Id, get) > 0 end),

@@ -22,8 +22,7 @@ defmodule Holt.Store do
   keys.
   """
   @callback init(options :: map(), :holt_store.context()) ::
-              {:ok, handle()}
-              | {:error, {:unknown_option, term()} | {:bad_option, atom(), term(), charlist()}}
+              {:ok, handle()} | {:error, :holt_store.refusal()}
 
   @doc """
   Takes over an entity's row, if `lease_ms` is `:none`, or else takes a lease.

@@ -15,6 +15,7 @@
 
 -define(PAUSE_MS_MAX, 200).
 -define(ABSENT_MS_MAX, 20).
+-define(EXIT_MS, 5000).
 
 -record(call, {
     config :: holt_entity_config:config(),
@@ -142,6 +143,14 @@ give_up(#call{failure = Why}) -> {exit, Why}.
 
 %% @doc Waits until this node no longer shows the process of an entity that has agreed to stop.
 -spec await_exit(holt_entity_config:config(), Id :: term(), pid() | none) -> result().
+await_exit(_Config, _Id, none) ->
+    {ok, ok};
 await_exit(#{name := Name}, Id, Pid) ->
+    Deadline = holt_deadline:new(?EXIT_MS),
+    Monitor = monitor(process, Pid),
+    receive
+        {'DOWN', Monitor, _, _, _} -> true
+    after ?EXIT_MS -> demonitor(Monitor, [flush])
+    end,
     Gone = fun() -> hd([again || holt_nif:whereis(Name, Id) =:= Pid] ++ [{ok, ok}]) end,
-    holt_deadline:poll(Gone, holt_deadline:new(5000), {exit, timeout}).
+    holt_deadline:poll(Gone, Deadline, {exit, timeout}).

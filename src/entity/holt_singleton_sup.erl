@@ -39,10 +39,10 @@ parse(Given) ->
         {Id, Child} =
             case holt_child:new(Spec, #{ids => unique}) of
                 {ok, ItsId, Checked} -> {ItsId, Checked};
-                {error, _} -> ok({error, {bad_option, child, Spec, "a child specification"}})
+                {error, _} -> refuse({bad_option, child, Spec, "a child specification"})
             end,
         Key = holt_entity_key:encode(Id),
-        _ = is_binary(Key) orelse ok({error, element(2, Key)}),
+        _ = is_binary(Key) orelse refuse(element(2, Key)),
         Base = base_name(Id, Key),
         Config = #{
             id => Id,
@@ -74,14 +74,14 @@ mode(#{store := Store} = Options, Base, #{lease_ms := Ms, poll_ms := PollMs}) ->
     ok = only([store, lease_ms, poll_ms | ?OF_MEMBERS], Options),
     _ = ok(holt_entity_config:check(poll_ms, PollMs)),
     _ = is_integer(Ms) andalso Ms >= 100 andalso Ms < 1 bsl 31 orelse
-        ok({error, {bad_option, lease_ms, Ms, "milliseconds from 100 on"}}),
+        refuse({bad_option, lease_ms, Ms, "milliseconds from 100 on"}),
     Name = holt_atom:derive("", Base, ".lease"),
     Registry = (maps:with(?OF_MEMBERS, Options))#{name => Name, keys => duplicate},
     _ = ok(holt_options:parse(Registry)),
     Context = #{use => lease, name => Name, kind => <<"$singleton">>, timeout => Ms div 3},
     #{name => Name, options => Registry, store => ok(holt_entity_store:open(Store, Context))};
 mode(Options, _Base, _Config) when is_map_key(lease_ms, Options); is_map_key(poll_ms, Options) ->
-    ok({error, {bad_option, store, undefined, "given with lease_ms and poll_ms"}});
+    refuse({bad_option, store, undefined, "given with lease_ms and poll_ms"});
 mode(Options, Base, #{id := Id, child := Child}) ->
     ok = only(?OF_MEMBERS ++ ?OF_SUPERVISORS, Options),
     Name = holt_atom:derive("", Base, ".singleton"),
@@ -93,12 +93,18 @@ mode(Options, Base, #{id := Id, child := Child}) ->
 
 -spec only([atom()], map()) -> ok.
 only(Known, Options) ->
-    _ = [ok({error, {unknown_option, Key}}) || Key <- maps:keys(Options) -- Known],
-    ok.
+    case maps:keys(Options) -- Known of
+        [] -> ok;
+        [Key | _] -> refuse({unknown_option, Key})
+    end.
 
 -spec ok({ok, Result} | {error, holt_error:cause()}) -> Result.
 ok({ok, Result}) -> Result;
-ok({error, Cause}) -> throw({?MODULE, Cause}).
+ok({error, Cause}) -> refuse(Cause).
+
+-spec refuse(holt_error:cause()) -> no_return().
+refuse(Cause) ->
+    throw({?MODULE, Cause}).
 
 -spec start_link(config()) -> supervisor:startlink_ret().
 start_link(#{name := Name} = Config) ->
