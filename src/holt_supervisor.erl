@@ -213,8 +213,8 @@ stop(Sup, Reason, Timeout) ->
 %% <li>`no_quorum': the supervisor lacks its quorum.</li>
 %% <li>`max_children': the chosen member is full.</li>
 %% <li>`{too_large, Bytes, Max}': the specification exceeds `spec_bytes_max'.</li>
-%% <li>`{no_instance, Node}', `{unreachable, Node}': the chosen members kept failing during the
-%%     call.</li>
+%% <li>`{no_instance, Node}', `{unreachable, Node}': each member that was tried stopped or
+%%     disconnected during the call.</li>
 %% <li>The start function's own error, `{Reason, Stacktrace}' if it raises, or OTP's error for an
 %%     invalid specification.</li>
 %% </ul>
@@ -242,7 +242,7 @@ call(Sup, Child, Request) ->
 
 %% @doc Calls a child by its id or via tuple, and waits for it while it moves or restarts.
 %%
-%% A graceful move waits for the calls that are under way, so none of them fails.  The request is
+%% A graceful move waits up to `handoff_ms' for the calls that are under way.  The request is
 %% handled at most once.  The caller exits as from any call on a timeout, a crash of the child or
 %% the loss of its node.  It exits with `{noproc, _}' at once for an unknown id, and after `Timeout'
 %% for a via name that stays unregistered.

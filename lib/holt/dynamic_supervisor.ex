@@ -218,8 +218,8 @@ defmodule Holt.DynamicSupervisor do
     * `:quorum_not_met` - the supervisor lacks its quorum.
     * `:max_children` - the chosen member is full.
     * `{:too_large, bytes, max}` - the specification exceeds `:spec_bytes_max`.
-    * `{:no_instance, node}`, `{:unreachable, node}` - the chosen members kept failing during the
-      call.
+    * `{:no_instance, node}`, `{:unreachable, node}` - each member that was tried stopped or
+      disconnected during the call.
     * The start function's own error, `{reason, stacktrace}` if it raises, or OTP's error for an
       invalid specification.
 
@@ -284,7 +284,7 @@ defmodule Holt.DynamicSupervisor do
   @doc """
   Calls a child by its via tuple or pid, and waits for it while it moves or restarts.
 
-  A graceful move waits for the calls that are under way, so none of them fails, and a request is
+  A graceful move waits up to `:handoff_ms` for the calls that are under way, and a request is
   handled at most once. The caller exits as from `GenServer.call/3` on a timeout, a crash of the
   child or the loss of its node. It exits with `{:noproc, _}` at once for an unknown child, and
   after `timeout` for a via name that stays unregistered.

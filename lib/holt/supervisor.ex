@@ -204,7 +204,7 @@ defmodule Holt.Supervisor do
   @doc """
   Calls a child by its id or via tuple, and waits for it while it moves or restarts.
 
-  A graceful move waits for the calls that are under way, so none of them fails, and a request is
+  A graceful move waits up to `:handoff_ms` for the calls that are under way, and a request is
   handled at most once. The caller exits as from `GenServer.call/3` on a timeout, a crash of the
   child or the loss of its node. It exits with `{:noproc, _}` at once for an unknown child, and
   after `timeout` for a via name that stays unregistered.

@@ -42,6 +42,8 @@
     | values
     | stalls
     | starts
+    | hangs
+    | calls
     | moves
     | states.
 

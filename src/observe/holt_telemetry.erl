@@ -159,6 +159,8 @@ process_name(Name) ->
 %% Who is attached when the instance starts is told of its first name.
 -spec init(holt_options:config()) -> {ok, #data{}}.
 init(#{name := Name, keys := Keys}) ->
+    %% The events in the mailbox are emitted before a shutdown.
+    _ = process_flag(trap_exit, true),
     _ = erlang:send_after(?LOOK_MS, self(), look),
     _ = erlang:send_after(holt_stalls:interval_ms(), self(), check_stalls),
     Bell = holt_bell:new(Name, process_name(Name)),

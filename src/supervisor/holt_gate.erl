@@ -6,6 +6,9 @@
 %% gate, each node marks the process in its table, waits for the callers that have entered, and
 %% acknowledges.  The acknowledgement follows that node's casts on the same connection.  So once all
 %% have acknowledged, every call has its reply and every cast is in the mailbox.
+%%
+%% A deferred reply may depend on a request from a process that the callee has spawned.  Such a
+%% process may enter as long as the gate waits for anybody else.
 -module(holt_gate).
 
 -behaviour(gen_server).
@@ -28,13 +31,15 @@
 -define(SWEEP_MS, 60000).
 
 -type item() :: hello | seen | {close | done, pid(), reference()} | {open | exited, pid()}.
+%% A node that has yet to acknowledge, or a caller that has entered a gate as it closes.
+-type awaited() :: node() | {Caller :: pid(), Monitor :: reference()}.
 
 -record(data, {
     %% A process per node sends to it, so that a busy connection holds up nothing else.
     peers = #{} :: #{node() => {Sender :: pid(), idle | silent | {asked, reference()}}},
     outbox = #{} :: #{node() => [item()]},
-    %% The local processes whose gates are closed, and the nodes that have yet to acknowledge.
-    closed = #{} :: #{pid() => {Keeper :: pid(), {reference(), reference()}, [node()]}},
+    %% The local processes whose gates are closed.
+    closed = #{} :: #{pid() => {Keeper :: pid(), {reference(), reference()}, [awaited()]}},
     %% The callers that an acknowledgement waits for.
     awaited = #{} :: #{Process :: pid() => #{Caller :: pid() => reference()}}
 }).
@@ -54,10 +59,19 @@ start_link() ->
 -spec enter(pid()) -> boolean().
 enter(Pid) ->
     try
-        ets:insert(?CALLERS, {self(), Pid, false}) andalso not ets:member(?MODULE, Pid)
+        ets:insert(?CALLERS, {self(), Pid, false}) andalso
+            (not ets:member(?MODULE, Pid) orelse join(Pid))
     catch
         error:badarg -> true
     end.
+
+-spec join(pid()) -> boolean().
+join(Pid) ->
+    Lists = [List || List <- [get('$callers'), get('$ancestors')], is_list(List)],
+    Spawners = [element(2, process_info(self(), parent)) | lists:append(Lists)],
+    node(Pid) =:= node() andalso lists:member(Pid, Spawners) andalso
+        gen_server:receive_response(gen_server:send_request(?MODULE, {join, Pid}), infinity) =:=
+            {reply, true}.
 
 -spec leave() -> ok.
 leave() ->
@@ -144,9 +158,19 @@ init([]) ->
     {ok, #data{}}.
 
 %% @private
--spec handle_call(term(), gen_server:from(), #data{}) -> {reply, {error, unsupported}, #data{}}.
+-spec handle_call(term(), gen_server:from(), #data{}) -> {reply, boolean(), #data{}}.
+handle_call({join, Pid}, {Caller, _}, #data{closed = Closed} = Data) when is_map_key(Pid, Closed) ->
+    {Keeper, Refs, Awaited} = map_get(Pid, Closed),
+    case lists:any(fun erlang:is_atom/1, Awaited) of
+        true ->
+            true = ets:insert(?CALLERS, {Caller, Pid, true}),
+            Joined = {Caller, monitor(process, Caller, [{tag, {caller, Pid}}])},
+            {reply, true, Data#data{closed = Closed#{Pid := {Keeper, Refs, [Joined | Awaited]}}}};
+        false ->
+            {reply, false, Data}
+    end;
 handle_call(_Request, _From, Data) ->
-    {reply, {error, unsupported}, Data}.
+    {reply, false, Data}.
 
 %% @private
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
@@ -275,7 +299,14 @@ await({Caller, Pid}, #data{awaited = Awaited} = Data) ->
     end.
 
 -spec left(Caller :: pid(), Process :: pid(), #data{}) -> #data{}.
-left(Caller, Pid, #data{awaited = Awaited} = Data) ->
+left(Caller, Pid, #data{awaited = Awaited, closed = Closed} = Before) ->
+    Gates = [
+        {Pid, without(Joined, Gate)}
+     || #{Pid := {_, _, All} = Gate} <- [Closed],
+        {Of, Monitor} = Joined <- All,
+        Of =:= Caller andalso demonitor(Monitor, [flush])
+    ],
+    Data = Before#data{closed = maps:merge(Closed, maps:from_list(Gates))},
     case maps:take(Caller, maps:get(Pid, Awaited, #{})) of
         {Monitor, Others} ->
             true = demonitor(Monitor, [flush]),
@@ -307,7 +338,8 @@ finish(How, Pid, #data{closed = Closed} = Data) ->
 excuse(Node, #data{closed = Closed} = Data) ->
     Data#data{closed = maps:map(fun(_, Gate) -> without(Node, Gate) end, Closed)}.
 
--spec without(node(), Gate) -> Gate when Gate :: {pid(), {reference(), reference()}, [node()]}.
+-spec without(awaited(), Gate) -> Gate when
+    Gate :: {pid(), {reference(), reference()}, [awaited()]}.
 without(Node, {Keeper, {_, Ref} = Refs, Nodes}) ->
     _ = Nodes =:= [Node] andalso (Keeper ! {Ref, closed}),
     {Keeper, Refs, lists:delete(Node, Nodes)}.

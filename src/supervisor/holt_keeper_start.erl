@@ -111,7 +111,10 @@ again(#data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
         {failed, ignore, _} when IsHurried ->
             {[{failed, killed}], Tried};
         {failed, {error, Reason}, _} ->
-            _ = [holt_readiness:failed(Name, Id, Child) || Child <- Spec, not IsHurried],
+            _ = [
+                holt_readiness:failed(Name, Id, Child, Now - Began)
+             || Child <- Spec, not IsHurried
+            ],
             {[{failed, {error, Reason, Now}}], Tried};
         {failed, Final, _} ->
             {[{failed, Final}], Tried}

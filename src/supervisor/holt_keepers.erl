@@ -22,7 +22,7 @@
 %% For keepers
 -export([enter/2, enter/4, appoint/3, runs/3, says/3, has/2, leave/2]).
 %% Starts that take too long, and keepers that were killed
--export([hurry/3, expire/3, is_hurried/2, is_in_call/2, bury/3]).
+-export([hurry/3, expire/3, is_hurried/2, start_phase/2, bury/3]).
 
 %% How long a start function may go on once the processes that it has linked to are killed.
 -define(INTERRUPT_MS, 1000).
@@ -249,11 +249,15 @@ leave(Name, Id, Keeper) ->
 is_hurried(Name, Id) ->
     lists:keymember(hurried, 3, rows(Name, Id)).
 
-%% @doc Returns whether the start function waits for a server, such as a local supervisor.
--spec is_in_call(Name :: atom(), Id :: term()) -> boolean().
-is_in_call(Name, Id) ->
-    Functions = [process_info(Pid, current_function) || {_, Pid, starting, _} <- rows(Name, Id)],
-    Functions =:= [{current_function, {gen, do_call, 4}}].
+%% @doc Returns whether the start function runs.  `in_call': it waits for a server, such as a local
+%% supervisor.
+-spec start_phase(Name :: atom(), Id :: term()) -> in_call | starting | none.
+start_phase(Name, Id) ->
+    case [process_info(Pid, current_function) || {_, Pid, starting, _} <- rows(Name, Id)] of
+        [{current_function, {gen, do_call, 4}}] -> in_call;
+        [_] -> starting;
+        [] -> none
+    end.
 
 %% @doc Interrupts the start of a child that is to be stopped, and returns whether it did.  Only
 %% `start_ms' interrupts a named child, which may be starting under a local supervisor.
@@ -270,7 +274,7 @@ hurry(Name, Id, Keeper) ->
 expire(Name, Id, Keeper) ->
     Rows = [Row || {_, Of, starting, _} = Row <- rows(Name, Id), Of =:= Keeper],
     case
-        Rows =/= [] andalso is_in_call(Name, Id) andalso
+        Rows =/= [] andalso start_phase(Name, Id) =:= in_call andalso
             process_info(Keeper, [dictionary, messages])
     of
         [{_, Entries}, {_, Messages}] ->

@@ -12,8 +12,8 @@
 
 -include("holt_if.hrl").
 
--export([new/0, add/5, admit/3, done/4, promote/2, drop/2, wake/1, weigh/3, tick/3, due/1]).
--export([find/2, is_busy/1, counts/1]).
+-export([new/0, add/5, admit/3, done/4, promote/2, drop/2, wake/1, weigh/3, tick/4, due/1]).
+-export([overdue/2, find/2, is_busy/1, counts/1]).
 
 -export_type([lanes/0, kind/0, key/0, lane/0, outcome/0]).
 
@@ -27,7 +27,7 @@
 %% The states on their way to one lane, and the time that a start may spend in a queue.
 -define(WINDOW_BYTES, 33554432).
 -define(QUEUE_MS, 1000).
-%% A job that takes longer no longer counts against its window.
+%% A job that takes longer is overdue.
 -define(SLOT_MS, 30000).
 
 -type kind() :: start | offer | move | conflict.
@@ -217,21 +217,40 @@ weigh(Id, Bytes, #lanes{active = #{} = Active} = All) when is_map_key({offer, Id
 weigh(_Id, _Bytes, All) ->
     All.
 
-%% @doc To be called once a second.  Frees old slots, forgets idle lanes, and doubles the window of
-%% a lane in which nothing has finished, unless `IsSerial' holds for one of its jobs.
--spec tick(Now :: integer(), IsSerial :: fun((key()) -> boolean()), lanes()) -> lanes().
-tick(Now, IsSerial, #lanes{active = Active} = Before) ->
+%% @doc To be called once a second.  Frees the slots of overdue jobs, and forgets idle lanes.
+%%
+%% Starts that have not finished may be slow, or may hang.  Only for a queued job that is urgent are
+%% more of them risked: the window doubles, unless they wait for one server.
+-spec tick(Now :: integer(), Start, IsUrgent, lanes()) -> lanes() when
+    Start :: fun((key()) -> in_call | starting | none),
+    IsUrgent :: fun((key(), Data :: term()) -> boolean()).
+tick(Now, Start, IsUrgent, #lanes{active = Active, queued = Queued} = Before) ->
+    Note = fun(Key, {Name, Data}, Acc) ->
+        ?IF(not is_map_key(Name, Acc) andalso IsUrgent(Key, Data), Acc#{Name => true}, Acc)
+    end,
+    Urgent = maps:fold(Note, #{}, Queued),
     Jobs = maps:to_list(Active),
-    Old = [Key || {Key, {_, Since, _}} <- Jobs, Since + ?SLOT_MS < Now],
+    Old = [
+        Key
+     || {Key, {{Name, _}, Since, _}} <- Jobs,
+        Since + ?SLOT_MS < Now,
+        is_map_key(Name, Urgent) orelse Start(Key) =:= none
+    ],
     #lanes{lanes = Lanes} = All = lists:foldl(fun(K, A) -> done(K, ok, Now, A) end, Before, Old),
     Tick = fun(Name, #lane{active = Count, window = Window, style = Style} = Lane) ->
-        IsStuck = Lane#lane.is_stalled andalso Style =/= serial andalso Count >= Window,
-        Keys = [Key || IsStuck, {Key, {{Of, _}, _, _}} <- Jobs, Of =:= Name],
-        By = ?IF(IsStuck andalso not lists:any(IsSerial, Keys), Window, 0),
+        IsFull = Lane#lane.is_stalled andalso Style =/= serial andalso Count >= Window,
+        IsStuck = IsFull andalso is_map_key(Name, Urgent),
+        Starts = [Start(Key) || IsStuck, {Key, {{Of, _}, _, _}} <- Jobs, Of =:= Name],
+        By = ?IF(IsStuck andalso not lists:member(in_call, Starts), Window, 0),
         (Count > 0 orelse is_backlogged(Lane)) andalso
             {true, resize(By, Lane#lane{is_stalled = true})}
     end,
     All#lanes{lanes = maps:filtermap(Tick, Lanes)}.
+
+%% @doc Returns the active jobs that are overdue.
+-spec overdue(Now :: integer(), lanes()) -> [key()].
+overdue(Now, #lanes{active = Active}) ->
+    [Key || {Key, {_, Since, _}} <- maps:to_list(Active), Since + ?SLOT_MS < Now].
 
 %% @doc Returns when the next delayed job is due.
 -spec due(lanes()) -> integer() | infinity.

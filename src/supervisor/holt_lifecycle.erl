@@ -295,7 +295,7 @@ advance(Phase, timeout, #goal{why = Why, released = IsReleased}, Life, _) when
     ?IS_DRAINING(Phase)
 ->
     case IsReleased orelse is_forced(Why) of
-        true -> also([{learn, busy}], ask(Life));
+        true -> also([{learn, busy} | [{report, overdue_calls} || Phase =:= closing]], ask(Life));
         false when Why =:= balance -> settle({retry, ?RETRY_MS}, none, Life);
         false -> call_off(handoff_timeout, Life)
     end;
@@ -468,16 +468,19 @@ exited(Reason, Exit, #life{phase = Phase, goal = Goal, unanswered = Owed} = Befo
         _ when Cause =:= lost_name ->
             retry(0, again, Life#life{status = restarting, reason = Reason});
         _ ->
-            also([{report, {exited, Reason}}], crashed(Reason, map_get(now, Exit), Life, Config))
+            Lost = [{report, rejected} || Cause =:= given_state],
+            Reports = [{report, {exited, Reason}} | Lost],
+            also(Reports, crashed(Reason, map_get(now, Exit), Life, Config))
     end.
 
 %% A named process may run before its application has started and after that has stopped.
--spec cause(term(), IsCrash :: boolean(), exit(), life()) -> own | node_stops | lost_name | excused.
+-spec cause(term(), IsCrash :: boolean(), exit(), life()) ->
+    own | node_stops | lost_name | given_state | excused.
 cause(Reason, IsCrash, #{now := Now, node := Node, on_handoff := OnHandoff}, #life{} = Life) ->
     case Life#life.excuse of
         _ when Node =:= stopping, IsCrash orelse Reason =:= shutdown -> node_stops;
         {lost_name, Until} when Now =< Until -> lost_name;
-        {given_state, Until} when Now < Until, IsCrash, Reason =/= killed -> excused;
+        {given_state, Until} when Now < Until, IsCrash, Reason =/= killed -> given_state;
         _ when Node =:= booting, IsCrash orelse Reason =:= shutdown -> excused;
         _ when IsCrash, OnHandoff -> excused;
         _ -> own

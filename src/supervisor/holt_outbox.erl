@@ -57,18 +57,42 @@ is_clear(Target) ->
     get(?QUEUED) =:= undefined orelse ets:whereis(?MODULE) =:= undefined orelse
         not ets:member(?MODULE, Target).
 
-%% @doc Waits a moment for the messages to the children of a supervisor that stops.
+%% @doc Passes the messages to the children of a supervisor that stops to another member's outbox.
 -spec flush(Supervisor :: atom()) -> ok.
 flush(Name) ->
-    Queued = fun() ->
-        [
-            T
-         || ets:whereis(?MODULE) =/= undefined, {T} <- ets:tab2list(?MODULE), element(2, T) =:= Name
-        ]
-    end,
-    holt_deadline:poll(
-        fun() -> ?IF(Queued() =:= [], ok, again) end, holt_deadline:new(?ROOM_MS), ok
+    Peers = [
+        Node
+     || {Of, Node} <- holt_placement:takers(Name),
+        Of =:= Name,
+        Node =/= node(),
+        holt_gate:has_gate(Node)
+    ],
+    _ = Peers =:= [] andalso await_delivery(Name),
+    Taken = gen_server:receive_response(gen_server:send_request(?MODULE, {take, Name}), ?ROOM_MS),
+    Requests = [
+        {Id, [
+            gen_server:send_request({?MODULE, Node}, {Target, Message, Bytes})
+         || Node <- lists:sublist(Peers, 1)
+        ]}
+     || {reply, Queues} <- [Taken],
+        {{_, _, _, Id} = Target, {_, Entries}} <- maps:to_list(Queues),
+        {Message, Bytes, _} <- lists:reverse(Entries)
+    ],
+    Deadline = holt_deadline:new(?ROOM_MS),
+    Reply = fun(Request) -> gen_server:receive_response(Request, holt_deadline:left(Deadline)) end,
+    Lost = [Id || {Id, Sent} <- Requests, lists:map(Reply, Sent) =/= [{reply, ok}]],
+    maps:foreach(
+        fun(Id, All) -> holt_reports:child(Name, Id, {dropped, length(All)}, #{}) end,
+        maps:groups_from_list(fun(Id) -> Id end, Lost)
     ).
+
+-spec await_delivery(Supervisor :: atom()) -> ok.
+await_delivery(Name) ->
+    IsQueued = fun() ->
+        ets:whereis(?MODULE) =/= undefined andalso
+            ets:match(?MODULE, {{named, Name, '_', '_'}}) =/= []
+    end,
+    holt_deadline:poll(fun() -> ?IF(IsQueued(), again, ok) end, holt_deadline:new(?ROOM_MS), ok).
 
 %% Returns the entries that were not sent.
 -spec deliver(holt_call:target(), [entry()], [nosuspend]) -> [entry()].
@@ -95,7 +119,15 @@ init([]) ->
     {ok, #data{}}.
 
 %% @private
--spec handle_call(term(), gen_server:from(), #data{}) -> {reply, ok, #data{}} | {noreply, #data{}}.
+-spec handle_call(term(), gen_server:from(), #data{}) ->
+    {reply, term(), #data{}} | {noreply, #data{}}.
+handle_call({take, Name}, _From, #data{queues = Queues, bytes = Total}) ->
+    Taken = maps:filter(fun(Target, _) -> element(2, Target) =:= Name end, Queues),
+    Entries = lists:append([Of || {_, Of} <- maps:values(Taken)]),
+    _ = [ets:delete(?MODULE, Target) || Target <- maps:keys(Taken)],
+    _ = [gen_server:reply(From, ok) || {_, _, [From]} <- Entries],
+    Freed = lists:sum([Bytes || {_, Bytes, _} <- Entries]),
+    {reply, Taken, #data{queues = maps:without(maps:keys(Taken), Queues), bytes = Total - Freed}};
 handle_call({Target, Message, Bytes}, From, #data{queues = Queues, bytes = Total} = Data) ->
     {Since, Entries} = maps:get(Target, Queues, {holt_deadline:new(0), []}),
     IsFull = Total > ?BYTES_MAX,

@@ -36,9 +36,7 @@ starts_here(Name, Child, Move) ->
     IsChosen = maps:get(to, Move, line) =:= {Name, node()},
     (IsChosen orelse not holt_distribution:is_module(Distribution)) andalso
         holt_keepers:fact(Config, drained) =:= none andalso not holt_child:is_packed(Child) andalso
-        lists:member(holt_readiness:own(Config, holt_readiness:need(Config, Child)), [
-            ready, failing
-        ]).
+        holt_readiness:may_retry(Config, holt_readiness:need(Config, Child)).
 
 %% @doc Returns the place, and the profile of the process with the state size that it allows.
 -spec place(atom(), term(), holt_lifecycle:why(), Record :: tuple() | none, Move, Profile) ->

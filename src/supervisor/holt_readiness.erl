@@ -9,7 +9,7 @@
 -include("holt_if.hrl").
 
 -export([function_name/2, need/2, own/2, verdict/3, is_current/2, style/2]).
--export([started/3, failed/3, refused/4, silent/2]).
+-export([started/3, failed/4, may_retry/2, refused/4, silent/2]).
 %% For the scheduler, and for other nodes
 -export([check/1, has_questions/1, reset/2, ask/2, ask/3]).
 
@@ -29,6 +29,8 @@
 -define(FAILURES, 3).
 -define(FAILING_MS, 30000).
 -define(BOOTING_MS, 5000).
+%% Starts that take so long to fail are too far apart to put a child in quarantine.
+-define(SLOW_MS, 1000).
 
 -spec function_name(holt_child:child(), holt_children:config()) -> function_name().
 function_name(#{start := {Module, Function, Arguments}}, #{extra_arguments := Extra}) ->
@@ -123,9 +125,11 @@ started(Config, Child, Pid) ->
             holt_keepers:set_fact(Config, Key, {?IF(IsSerial, serial, parallel), [], 0, 0})
     end.
 
--spec failed(Name :: atom(), Id :: term(), holt_child:child()) -> ok.
-failed(Name, Id, Child) ->
+%% @doc Notes that a start has failed after this time.
+-spec failed(Name :: atom(), Id :: term(), holt_child:child(), Ms :: timeout()) -> ok.
+failed(Name, Id, Child, Ms) ->
     Config = holt_children:config(Name),
+    ok = holt_keepers:set_fact(Config, {fails_slowly, function_name(Child, Config)}, Ms > ?SLOW_MS),
     Key = {health, function_name(Child, Config)},
     Now = holt_deadline:new(0),
     {Style, Failed, At, Relapses} = hd(
@@ -134,6 +138,14 @@ failed(Name, Id, Child) ->
     More = length([x || Failed =/= [], Relapses < 5, Now - At >= ?FAILING_MS bsl Relapses]),
     Ids = lists:sublist([Id | Failed -- [Id]], ?FAILURES),
     holt_keepers:set_fact(Config, Key, {Style, Ids, Now, Relapses + More}).
+
+%% @doc Returns whether a start is tried on this member without a look at the others.
+-spec may_retry(holt_children:config(), need()) -> boolean().
+may_retry(Config, {Function, _} = Need) ->
+    case own(Config, Need) of
+        failing -> holt_keepers:fact(Config, {fails_slowly, Function}) =/= true;
+        Verdict -> Verdict =:= ready
+    end.
 
 %% @doc Notes that a member has refused an offer.
 -spec refused(Name :: atom(), holt_nif:member(), need(), verdict()) -> ok.
@@ -193,7 +205,7 @@ ask(Name, {Peer, Node} = Member, {{Module, Function, Arity}, Apps} = Need) ->
     Call = fun(M, F, A) -> erpc:call(Node, M, F, A, ?ASK_MS) end,
     try
         IsLinked = holt_remote:is_linked(Node),
-        IsCurrent = IsLinked andalso Call(erlang, function_exported, [?MODULE, ask, 2]),
+        IsCurrent = IsLinked andalso Call(code, ensure_loaded, [?MODULE]) =:= {module, ?MODULE},
         ok = holt_keepers:set_fact(Config, {current, Member}, IsCurrent),
         HasCode = fun() ->
             Call(holt_placement, has_code, [Module]) andalso

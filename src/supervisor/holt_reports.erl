@@ -75,10 +75,16 @@ line({duplicate, Other}, _) ->
     {notice, conflicts, "is dropped as a duplicate of ~ts, which has taken its name", [Other]};
 line({stays, Why}, _) when Why =/= ignored ->
     {warning, moves, "stays on this node, because its handoff failed: ~ts", [Why]};
-line({stops, Why}, _) when Why =/= ignored ->
+line({stops, Why}, _) ->
     {warning, states, "stops without handing over its state: ~ts", [Why]};
 line({lost, Nodes}, _) ->
-    {warning, states, "starts without its state, which was lost with the nodes ~ts", [Nodes]};
+    {warning, states, "starts without its state, which none of the nodes ~ts can supply", [Nodes]};
+line(rejected, _) ->
+    {warning, states, "has crashed on the state that it was given, and restarts without it", []};
+line(hangs, _) ->
+    {warning, hangs, "has not returned from its start function. Moves to this node wait", []};
+line(overdue_calls, _) ->
+    {warning, calls, "has to leave with calls that got no reply within handoff_ms", []};
 line({dropped, Count}, _) ->
     {warning, messages, "has stayed down, so ~ts messages to it are dropped", [Count]};
 line({bad_strategy, Why}, _) ->
@@ -100,8 +106,10 @@ events(called_off, Notes) ->
 events({moved, To, Move}, Notes) ->
     Bytes = byte_size(maps:get(state, Move, <<>>)),
     [{[move, stop], (since(Notes))#{state_bytes => Bytes}, #{to => node_of(To)}}];
-events({Lost, Why}, _) when Lost =:= lost; Lost =:= stops, Why =/= ignored ->
+events({Lost, Why}, _) when Lost =:= lost; Lost =:= stops ->
     [{[state_lost], #{count => 1}, #{reason => Why}}];
+events(rejected, _) ->
+    [{[state_lost], #{count => 1}, #{reason => crashed}}];
 events(_What, _) ->
     [].
 
@@ -160,7 +168,8 @@ queue(Name, Counts) ->
 unaware(Name, {Function, Module}, Tag, Verdict) ->
     Text =
         "a ~ts process started by ~ts does not handle begin_handoff with the handoff_tag ~ts "
-        "(~ts). Such processes now stay where they are, and lose their state when this node stops. "
+        "(~ts). Such processes now stay where they are until this node stops, and then those that "
+        "do not answer lose their state. "
         "Handle the handoff messages, set handoff_tag to the format that they use (holt for "
         "{holt, begin_handoff}), or set handoff to false",
     log(warning, Name, Text, [Module, Function, Tag, Verdict]).

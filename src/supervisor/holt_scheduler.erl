@@ -101,6 +101,10 @@ handle_call({hand_over, Why}, From, #data{mode = Mode, waiters = Waiters} = Data
     IsStronger = Mode =:= none orelse (Why =:= evacuate andalso not is_hard(Mode)),
     Joined = Data#data{waiters = [From | Waiters]},
     {noreply, proceed(?IF(IsStronger, give_up(Why, Joined), Joined))};
+handle_call({state, _, _, _} = State, From, Data) ->
+    Next = handle(State, Data),
+    ok = holt_remote:reply(From, ok),
+    {noreply, Next};
 handle_call({tidy, Keeper}, From, #data{name = Name} = Data) ->
     ok = holt_keepers:bury(Name, Keeper, fun() -> gen_server:reply(From, ok) end),
     {noreply, Data};
@@ -260,6 +264,11 @@ handle(expired, Data) ->
     ok = broadcast(expired, Data),
     Data;
 handle({expired, Id, Keeper}, #data{name = Name} = Data) ->
+    _ = [
+        [holt_readiness:failed(Name, Id, Child, infinity), holt_reports:child(Name, Id, hangs, #{})]
+     || holt_keepers:start_phase(Name, Id) =/= none,
+        {here, _, Child} <- [holt_child:read(Name, Id)]
+    ],
     _ = holt_keepers:expire(Name, Id, Keeper),
     Data;
 handle(tune, #data{name = Name} = Data) ->
@@ -455,9 +464,20 @@ tick(#data{name = Name, lanes = Lanes, mode = Mode, starting = Before} = Data) -
     _ = maps:map(
         fun(Id, Pid) -> holt_keepers:hurry(Name, Id, Pid) end, maps:intersect(Before, Starting)
     ),
-    IsSerial = fun({Kind, Id}) -> Kind =:= start andalso holt_keepers:is_in_call(Name, Id) end,
-    Ticked = Data#data{lanes = holt_lanes:tick(now_ms(), IsSerial, Lanes), starting = Starting},
-    Counts = holt_lanes:counts(Ticked#data.lanes),
+    Start = fun({Kind, Id}) -> ?IF(Kind =:= start, holt_keepers:start_phase(Name, Id), none) end,
+    _ = [
+        holt_reports:child(Name, Id, hangs, #{})
+     || {_, Id} = Key <- holt_lanes:overdue(now_ms(), Lanes), Start(Key) =/= none
+    ],
+    %% A child that runs on a member that stays can wait there.
+    Takers = holt_placement:takers(Name),
+    IsUrgent = fun
+        ({offer, _}, {_, _, {Source, _, _}}) -> not lists:member(Source, Takers);
+        (_, _) -> true
+    end,
+    Next = holt_lanes:tick(now_ms(), Start, IsUrgent, Lanes),
+    Ticked = Data#data{lanes = Next, starting = Starting},
+    Counts = holt_lanes:counts(Next),
     ok = holt_reports:queue(Name, Counts),
     Checked = ?IF(map_get(parked, Counts) > 0, handle(check, Ticked), Ticked),
     ?IF(holt_transfer:sweep(Name), handle(holding, Checked), Checked).

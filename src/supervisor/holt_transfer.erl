@@ -23,6 +23,8 @@
 %% How long a copy waits for the record that names it, and the longest pause between two deliveries.
 -define(RECORD_MS, 30000).
 -define(PAUSE_MS, 1000).
+%% A connection sends a larger message in fragments, which later messages can overtake.
+-define(FRAGMENT_BYTES, 32768).
 
 %% @doc Returns the size of the largest state that can go to this target.
 -spec bytes_max(Name :: atom(), holt_nif:member() | line | here, holt_child:child()) -> integer().
@@ -55,14 +57,27 @@ send(Name, Id, To, Child, Move) ->
                     Without#{state => State};
                 false ->
                     true = keep(Name, {Id, Token}, State, own),
-                    Message = {state, Id, Token, State},
-                    _ = IsDirect andalso erlang:send(holt_children:at(To), Message, [noconnect]),
+                    _ = IsDirect andalso post(Name, To, {state, Id, Token, State}),
                     ok = holt_children:notify(Name, holding),
                     Without#{held => {Token, [To || IsDirect] ++ [{Name, node()}]}}
             end;
         _ ->
             Without
     end.
+
+%% The state has to be there before the record, as this node may be gone by then.
+-spec post(atom(), holt_nif:member(), {state, term(), token(), binary()}) -> term().
+post(_Name, To, {_, _, _, State} = Message) when byte_size(State) < ?FRAGMENT_BYTES ->
+    erlang:send(holt_children:at(To), Message, [noconnect]);
+post(Name, To, Message) ->
+    await(Name, To, gen_server:send_request(holt_children:at(To), Message)).
+
+-spec await(atom(), holt_nif:member(), gen_server:request_id()) -> term().
+await(Name, To, Request) ->
+    IsOpen = gen_server:wait_response(Request, ?PAUSE_MS) =:= timeout,
+    IsPresent =
+        [] =/= [To || IsOpen, All <- [holt_nif:members(Name)], is_list(All), M <- All, M =:= To],
+    IsPresent andalso await(Name, To, Request).
 
 %% @doc Returns the move as its record has it.
 -spec stored(Move) -> Move when Move :: holt_child:move().
@@ -74,7 +89,8 @@ stored(Move) -> Move.
 load(Name, Id, #{held := {Token, Holders}} = Move) when not is_map_key(state, Move) ->
     Present = [Member || Members <- [holt_nif:members(Name)], is_list(Members), Member <- Members],
     Fetch = fun({_, Node} = Holder, Found) ->
-        IsAsked = not is_binary(Found) andalso Node =/= node() andalso holt_remote:is_linked(Node),
+        %% This member's own copy may still be in the scheduler's mailbox.
+        IsAsked = not is_binary(Found) andalso (Node =:= node() orelse holt_remote:is_linked(Node)),
         ?IF(IsAsked, holt_children:ask(Holder, {fetch, Id, Token}), Found)
     end,
     Reachable = [Holder || Holder <- Holders, lists:member(Holder, Present)],

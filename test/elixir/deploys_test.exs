@@ -76,6 +76,21 @@ defmodule Holt.DeploysTest do
     Lab.balanced(a)
   end
 
+  test "a node whose starts hang gets one child, which returns with its state" do
+    %{nodes: [a]} = cluster = Lab.cluster(1, default: [start_ms: 4000])
+    keys = Enum.to_list(1..90)
+    before = Lab.register(a, keys)
+    Lab.tally(a, keys, {:add, :before})
+    b = Test.add_node(cluster, connect: false)
+    Lab.set(b, :init_ms, :infinity)
+    Lab.record_logs(b, book = Lab.book(b))
+    true = Test.call(b, Node, :connect, [a])
+    Lab.await(fn -> Lab.logs(book, "has not returned from its start function") != [] end)
+    now = Lab.once([a, b], keys)
+    assert Enum.count(keys, &(now[&1] != before[&1])) == 1
+    assert Lab.tally(a, keys, :ops) == %{%{before: 1} => 90}
+  end
+
   test "one child finds out that a node lacks a setting, and returns with its state" do
     %{nodes: [a]} = cluster = Lab.cluster(1)
     Lab.set(a, :secret, true)

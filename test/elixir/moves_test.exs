@@ -210,6 +210,50 @@ defmodule Holt.MovesTest do
     Lab.await(fn -> Test.call(c, Holt.Crdt, :count, [:"holt_default.meta"]) == 0 end)
   end
 
+  test "a deferred reply that needs another call to its worker does not block a stop" do
+    %{nodes: [a, b]} = Lab.cluster(2)
+    keys = Enum.to_list(1..12)
+    Lab.register(a, keys)
+    clients = for key <- keys, do: Lab.client(a, [key], {Lab, :call_by_task, []})
+    :ok = Test.shutdown(b)
+
+    assert Enum.uniq(for client <- clients, {_, _, reply} <- Lab.results(client), do: reply) == [
+             :ok
+           ]
+  end
+
+  test "a node that stops passes on its casts, and emits its last events" do
+    %{nodes: [a, b]} = Lab.cluster(2, args: [~c"-kernel", ~c"logger_level", ~c"critical"])
+    book = Lab.book(a)
+    Enum.each([a, b], &Lab.set(&1, :database, true))
+    options = [restart: :permanent, in_init: {Lab, :needs, [:database, Lab.book(a)]}]
+    %{down: pid} = Lab.register(a, [:down], {Lab.Worker, :start_link}, options)
+    Lab.register(a, Enum.to_list(1..60))
+    Enum.each([a, b], &Lab.set(&1, :database, false))
+    Test.call(a, Process, :exit, [pid, :kill])
+    Lab.await(fn -> Test.call(b, Holt, :whereis_name, [:down]) == :undefined end)
+    for op <- 1..20, do: Test.call(b, Holt, :cast, [:down, {:add, op}])
+    Lab.set(b, :handler_ms, 5)
+    Lab.record_events(b, book)
+    leaving = length(Lab.alive([b]))
+    :ok = Test.shutdown(b)
+    assert Enum.count(Lab.notes(book), &(elem(&1, 0) == [:child, :move, :stop])) == leaving
+    Lab.set(a, :database, true)
+
+    Lab.await(fn -> Test.call(a, Holt, :call, [:down, :ops, 60_000]) == Map.new(1..20, &{&1, 1}) end)
+  end
+
+  test "a state that the successor cannot read counts as lost" do
+    %{nodes: [a | _] = nodes} = Lab.cluster(2)
+    %{1 => pid} = Lab.register(a, [1])
+    [target] = nodes -- [node(pid)]
+    Lab.record_logs(target, book = Lab.book(a))
+    Lab.tally(a, [1], {:add, :unreadable})
+    Test.call(a, Holt, :move, [1, target])
+    Lab.await(fn -> Lab.logs(book, "crashed on the state") == [target] end)
+    assert Lab.metric(target, :child_states_lost) == 1
+  end
+
   test "telemetry and metrics follow a child through its life" do
     options = [distribution: {:static_quorum, 2}, redistribution: :passive, max_restarts: 0]
     %{nodes: [a | _] = nodes} = Lab.cluster(3, default: options)

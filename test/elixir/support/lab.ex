@@ -136,6 +136,8 @@ defmodule Lab do
   def call(key, _op, instance, request), do: Holt.Names.call(instance, key, request, 60_000)
   def call_default(key, op), do: :holt.call(key, {:add, op}, 60_000)
 
+  def call_by_task(key, op), do: Holt.call(key, {:by_task, op}, 60_000)
+
   def cast_and_read(key, op),
     do: Holt.cast(key, {:add, op}) && Holt.call(key, :ops, 60_000)[op] && :ok
 
@@ -167,8 +169,10 @@ defmodule Lab do
     Test.call(node, Holt.Telemetry, :refresh, [])
   end
 
-  def event([:holt | event], measurements, metadata),
-    do: send(Application.get_env(:lab, :book), {event, measurements, metadata})
+  def event([:holt | event], measurements, metadata) do
+    Process.sleep(Application.get_env(:lab, :handler_ms, 0))
+    send(Application.get_env(:lab, :book), {event, measurements, metadata})
+  end
 
   def logs(book, part), do: for({:log, node, text} <- notes(book), text =~ part, do: node)
 

@@ -34,6 +34,7 @@ defmodule Lab.Worker do
   end
 
   def add(state, op), do: %{state | ops: Map.update(state.ops, op, 1, &(&1 + 1))}
+  def merge(_state, {%{unreadable: _}, _}), do: exit(:unreadable)
   def merge(state, {ops, _}), do: %{state | ops: Map.merge(ops, state.ops)}
   def export(state), do: {:resume, {state.ops, state.ballast}}
 
@@ -52,6 +53,12 @@ defmodule Lab.Worker do
 
   def handle_call({:defer, ms}, from, state) do
     Process.send_after(self(), {:reply, from, :ok}, ms)
+    {:noreply, state}
+  end
+
+  def handle_call({:by_task, op}, from, state) do
+    add = fn -> Process.sleep(100) && Holt.call(state.options[:key], {:add, op}, 60_000) end
+    spawn(fn -> GenServer.reply(from, add.()) end)
     {:noreply, state}
   end
 
