@@ -27,12 +27,10 @@ relay(Script, Caller) ->
     receive
         {Script, Output} ->
             Caller ! {self(), Output},
-            relay(Script, Caller);
+            element(1, Output) =:= exit_status orelse relay(Script, Caller);
         {command, From, Line} ->
             port_command(Script, Line),
-            relay(Script, From);
-        close ->
-            port_close(Script)
+            relay(Script, From)
     end.
 
 await(Owner, Line) ->
@@ -43,8 +41,11 @@ await(Owner, Line) ->
     end.
 
 stop(#{owner := Owner}) ->
-    Owner ! close,
-    ok.
+    Owner ! {command, self(), "exit\n"},
+    receive
+        {Owner, {exit_status, 0}} -> ok
+    after 60000 -> error({postgres, still_running})
+    end.
 
 crash(#{owner := Owner}) ->
     Owner ! {command, self(), "stop\n"},
