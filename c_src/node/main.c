@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "config/options.h"
+#include "config/paths.h"
 #include "node.h"
 
 /* Exit codes, as documented. */
@@ -113,6 +114,9 @@ check_or_run(struct options *options)
   warn_of_aliases(options);
   if (!options_resolve(options)) {
     return options->check ? EXIT_USAGE : EXIT_FAILED;
+  }
+  if (options->check && !paths_check(options)) {
+    return EXIT_USAGE;
   }
   if (options->check) {
     printf("the configuration of %s is valid\n", options->name);

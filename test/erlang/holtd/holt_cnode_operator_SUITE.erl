@@ -218,7 +218,7 @@ configuration_is_checked(Config) ->
         Args = ["--check", "--config", dir(Config), "--cookie-file", Cookie],
         holt_daemon:command(holt_test_daemon:program("holtd"), Args)
     end,
-    Valid = "socket = /run/h socket_mode = 0660 no_vote = true dns_query = a.b dns_basename = app",
+    Valid = "socket = /tmp/h socket_mode = 0660 no_vote = true dns_query = a.b dns_basename = app",
     ?assertEqual({0, "the configuration of a@b.c is valid\n"}, Check(Valid)),
     [
         expect(Status, Regex, Check(Text))
@@ -230,6 +230,11 @@ configuration_is_checked(Config) ->
             {"tls_ca_file = x", 2, "--tls-cert-file is missing"},
             {"dns_query = a.b", 2, "--dns-basename is missing"},
             {"dns_type = mx", 2, ":3: .*a, aaaa or srv"},
+            {["socket = \"", dir(Config), "\""], 2, "exists and is not a socket"},
+            {["socket = \"", dir(Config), ".missing/s\""], 2, "directory is missing"},
+            {["data_dir = \"", dir(Config), "\""], 2, "--data-dir .*Not a directory"},
+            {["data_dir = \"", dir(Config), ".missing/d\""], 2, "--data-dir .*No such file"},
+            {["data_dir = \"", dir(Config), ".new\""], 0, "^the"},
             {"socket_mode = 999", 2, ":3: .*octal"},
             {["socket = ", lists:duplicate(120, $x)], 2, "short enough"}
         ]
