@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-const char *const parts_suffixes[PARTS_COUNT] = { ".processes", PARTS_GROUPS,
+const char *const parts_suffixes[PARTS_COUNT] = { PARTS_PROCESSES, PARTS_GROUPS,
                                                   ".state", ".meta" };
 
 static bool

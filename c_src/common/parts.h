@@ -10,6 +10,7 @@
 #include <stddef.h>
 
 #define PARTS_COUNT 4u
+#define PARTS_PROCESSES ".processes"
 #define PARTS_GROUPS ".groups"
 
 /* Enough for any atom, and its terminator. */

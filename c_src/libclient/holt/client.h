@@ -137,7 +137,8 @@ HOLT_CLIENT_API int holt_publish(holt_client *client, const char *scope,
  * Other processes
  *
  * to is a key in registry.  If registry is NULL, it is a pid or {Name,
- * Node}. */
+ * Node}.  A request to a key of a names instance waits while its process moves
+ * or restarts. */
 
 HOLT_CLIENT_API int holt_send(holt_client *client, const char *registry,
                               const ei_x_buff *to, const ei_x_buff *message);

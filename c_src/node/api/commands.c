@@ -13,6 +13,7 @@
 #include "api/measure.h"
 #include "api/page.h"
 #include "base/log.h"
+#include "parts.h"
 #include "text/text.h"
 
 static const char known[] =
@@ -219,10 +220,31 @@ answer_list(struct call *call)
   answer_page(call, false);
 }
 
-/* False: there are none, and that is the answer. */
+static struct instance *
+instance_named(const struct commands *commands, struct term_slice name)
+{
+  for (size_t i = 0; i < commands->instances_count; i++) {
+    if (term_slice_is(name, instance_name(commands->instances[i]))) {
+      return commands->instances[i];
+    }
+  }
+  return NULL;
+}
+
+/* Turns from a names instance to the part that has its groups.  False: there
+ * are none, and that is the answer. */
 static bool
 has_groups(struct call *call)
 {
+  char name[PARTS_NAME_BYTES + sizeof PARTS_GROUPS];
+  (void)snprintf(name, sizeof name, "%s" PARTS_GROUPS,
+                 instance_name(call->instance));
+  struct instance *const part =
+    instance_named(call->commands, term_slice(name, strlen(name)));
+  if (instance_is_unique(call->instance) && part != NULL &&
+      instance_is_group(part)) {
+    call->instance = part;
+  }
   if (instance_is_unique(call->instance)) {
     commands_put_error(
       call->writer, "no_groups",
@@ -509,17 +531,6 @@ static const struct command commands_known[] = {
   { "group_count", 4, OF_NAMES, answer_group_count_members },
 };
 #define COMMANDS (sizeof commands_known / sizeof commands_known[0])
-
-static struct instance *
-instance_named(const struct commands *commands, struct term_slice name)
-{
-  for (size_t i = 0; i < commands->instances_count; i++) {
-    if (term_slice_is(name, instance_name(commands->instances[i]))) {
-      return commands->instances[i];
-    }
-  }
-  return NULL;
-}
 
 static void
 put_no_instance(struct call *call, struct term_slice name)

@@ -315,6 +315,21 @@ connection_take(struct connection *connection, struct term_slice head,
   return rv;
 }
 
+int
+connection_share(struct connection *connection, const struct term_slice *heads,
+                 size_t count, struct outbox_shared *shared)
+{
+  if (connection->closing) {
+    return HOLT_ERR_DEAD;
+  }
+  const size_t before = connection->out.size;
+  const int rv = outbox_share(&connection->out, heads, count, shared);
+  if (rv == 0) {
+    is_put(connection, before);
+  }
+  return rv;
+}
+
 /* Returns the outbox that feeds the socket. */
 static struct outbox *
 wire(struct connection *connection)

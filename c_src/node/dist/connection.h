@@ -138,6 +138,11 @@ int connection_send(struct connection *connection, struct term_slice head,
 int connection_take(struct connection *connection, struct term_slice head,
                     struct term_writer *writer);
 
+/* Likewise one that ends in shared bytes: see outbox_share(). */
+int connection_share(struct connection *connection,
+                     const struct term_slice *heads, size_t count,
+                     struct outbox_shared *shared);
+
 /* Write what waits: some of it now, the rest as the socket takes it, in later
  * turns. */
 void connection_flush(struct connection *connection);

@@ -4,18 +4,26 @@
 #include <assert.h>
 #include <string.h>
 
+/* The size of a block that follows shared bytes, since more may come. */
+#define SMALL_BLOCK_BYTES 256u
+
 struct outbox_block {
   struct outbox_block *next;
   size_t capacity; /* Of bytes. */
   size_t size;     /* Put. */
   size_t written;  /* At most size. */
   uint8_t *taken;  /* Owned: where the bytes are instead; or NULL. */
+  /* Held: where the bytes are instead, which fill the block; or NULL. */
+  struct outbox_shared *shared;
   uint8_t bytes[];
 };
 
 static uint8_t *
 block_bytes(struct outbox_block *block)
 {
+  if (block->shared != NULL) {
+    return block->shared->bytes;
+  }
   return block->taken != NULL ? block->taken : block->bytes;
 }
 
@@ -28,7 +36,10 @@ outbox_init(struct outbox *outbox, struct holt_mem *mem)
 static void
 block_free(struct outbox *outbox, struct outbox_block *block)
 {
-  if (block->taken != NULL) {
+  if (block->shared != NULL) {
+    outbox_shared_release(block->shared);
+    holt_mem_free(outbox->mem, block, sizeof *block);
+  } else if (block->taken != NULL) {
     holt_mem_free(outbox->mem, block->taken, block->capacity);
     holt_mem_free(outbox->mem, block, sizeof *block);
   } else {
@@ -58,11 +69,16 @@ block_link(struct outbox *outbox, struct outbox_block *block)
   outbox->tail = block;
 }
 
-/* A new last block for at least size bytes. */
+/* Makes room for size bytes in the last block.  A new one has at least
+ * capacity_min. */
 static int
-block_add(struct outbox *outbox, size_t size)
+reserve(struct outbox *outbox, size_t size, size_t capacity_min)
 {
-  const size_t capacity = size < OUTBOX_BLOCK_BYTES ? OUTBOX_BLOCK_BYTES : size;
+  const struct outbox_block *const tail = outbox->tail;
+  if (tail != NULL && tail->capacity - tail->size >= size) {
+    return 0;
+  }
+  const size_t capacity = size < capacity_min ? capacity_min : size;
   if (capacity > SIZE_MAX - sizeof(struct outbox_block)) {
     return HOLT_ERR_NOMEM;
   }
@@ -97,12 +113,12 @@ outbox_put(struct outbox *outbox, struct term_slice head,
   if (size == 0) {
     return 0;
   }
-  const struct outbox_block *tail = outbox->tail;
-  if (tail == NULL || tail->capacity - tail->size < size) {
-    const int rv = block_add(outbox, size);
-    if (rv != 0) {
-      return rv;
-    }
+  const bool follows_shared =
+    outbox->tail != NULL && outbox->tail->shared != NULL;
+  const int rv = reserve(
+    outbox, size, follows_shared ? SMALL_BLOCK_BYTES : OUTBOX_BLOCK_BYTES);
+  if (rv != 0) {
+    return rv;
   }
   append(outbox->tail, head);
   for (size_t i = 0; i < count; i++) {
@@ -137,6 +153,57 @@ outbox_take(struct outbox *outbox, struct term_slice head,
   outbox->size += writer->size;
   block_link(outbox, block);
   term_writer_init(writer, writer->mem, writer->size_max);
+  return 0;
+}
+
+struct outbox_shared *
+outbox_shared_new(struct holt_mem *mem, struct term_slice bytes)
+{
+  assert(bytes.size > 0);
+
+  struct outbox_shared *const shared =
+    holt_mem_alloc(mem, sizeof *shared + bytes.size);
+  if (shared != NULL) {
+    *shared =
+      (struct outbox_shared){ .mem = mem, .holders = 1, .size = bytes.size };
+    memcpy(shared->bytes, bytes.bytes, bytes.size);
+  }
+  return shared;
+}
+
+void
+outbox_shared_release(struct outbox_shared *shared)
+{
+  if (shared != NULL && --shared->holders == 0) {
+    holt_mem_free(shared->mem, shared, sizeof *shared + shared->size);
+  }
+}
+
+int
+outbox_share(struct outbox *outbox, const struct term_slice *heads,
+             size_t count, struct outbox_shared *shared)
+{
+  size_t size = 0;
+  for (size_t i = 0; i < count; i++) {
+    size += heads[i].size;
+  }
+  struct outbox_block *const block = holt_mem_alloc(outbox->mem, sizeof *block);
+  if (block == NULL) {
+    return HOLT_ERR_NOMEM;
+  }
+  if (reserve(outbox, size, 0) != 0) {
+    holt_mem_free(outbox->mem, block, sizeof *block);
+    return HOLT_ERR_NOMEM;
+  }
+  for (size_t i = 0; i < count; i++) {
+    append(outbox->tail, heads[i]);
+  }
+  *block = (struct outbox_block){ .capacity = shared->size,
+                                  .size = shared->size,
+                                  .shared = shared };
+  shared->holders++;
+  block_link(outbox, block);
+  outbox->size += size + shared->size;
   return 0;
 }
 

@@ -31,6 +31,14 @@
 
 struct outbox_block;
 
+/* Bytes that several outboxes hold, and that the last holder frees. */
+struct outbox_shared {
+  struct holt_mem *mem;
+  size_t holders;
+  size_t size;
+  uint8_t bytes[];
+};
+
 struct outbox {
   struct holt_mem *mem;
   struct outbox_block *head; /* Owned, and all behind it. */
@@ -51,6 +59,18 @@ int outbox_put(struct outbox *outbox, struct term_slice head,
  * takes if that is more than a block: the writer is then empty. */
 int outbox_take(struct outbox *outbox, struct term_slice head,
                 struct term_writer *writer);
+
+/* Returns a copy that the caller holds, or NULL if memory runs out. */
+struct outbox_shared *outbox_shared_new(struct holt_mem *mem,
+                                        struct term_slice bytes);
+
+/* Accepts NULL. */
+void outbox_shared_release(struct outbox_shared *shared);
+
+/* Adds a frame of count heads, which are copied, and shared bytes, which are
+ * held until they are written.  All or nothing.  HOLT_ERR_NOMEM. */
+int outbox_share(struct outbox *outbox, const struct term_slice *heads,
+                 size_t count, struct outbox_shared *shared);
 
 /* The first at most count pieces that wait, in order; returns how many.  They
  * stay where they are until outbox_written(). */

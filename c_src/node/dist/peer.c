@@ -148,6 +148,11 @@ peer_on_lost(struct connection *connection, const char *reason)
     log_warning("no connection with %s: %s", peer_label(peer),
                 peer->handshake.reason);
     reason = peer->handshake.reason;
+  } else if (connection->frame_refused && peer->told_up) {
+    log_warning("closing the connection to %s: %s; a message to holtd or a C "
+                "program may have at most %zu MiB",
+                peer_label(peer), reason,
+                peer->dist->config.frame_bytes_max >> 20);
   }
   leave_dial(peer, reason);
 }

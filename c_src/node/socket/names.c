@@ -233,7 +233,12 @@ find_instance(struct program *program, const struct request *request)
     return NULL;
   }
   if (is_about_groups(request->op)) {
-    instance = scope_of(program->server, instance);
+    struct instance *const scope = scope_of(program->server, instance);
+    if (scope != instance && !instance_is_typed(scope) &&
+        relay_ask_for_groups(program, request, instance)) {
+      return NULL;
+    }
+    instance = scope;
   }
   if (instance_is_loading(instance)) {
     program_refuse(program, request->id, SOCKET_NOT_READY,

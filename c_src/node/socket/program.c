@@ -79,13 +79,36 @@ put_frame(struct program *program, enum socket_event event, uint32_t id,
                          terms, count);
 }
 
+/* Drops the program if its queue is full. */
+static bool
+has_room(struct program *program)
+{
+  const bool is_full = program->connection.out.size > PROGRAM_QUEUE_BYTES_MAX;
+  if (is_full) {
+    program_drop(program, "it is not reading; over 32 MiB are queued for it");
+  }
+  return !is_full;
+}
+
 void
 program_send(struct program *program, enum socket_event event, uint32_t id,
              const struct term_slice *terms, size_t count)
 {
-  if (program->connection.out.size > PROGRAM_QUEUE_BYTES_MAX) {
-    program_drop(program, "it is not reading; over 32 MiB are queued for it");
-  } else if (put_frame(program, event, id, terms, count) == HOLT_ERR_NOMEM) {
+  if (has_room(program) &&
+      put_frame(program, event, id, terms, count) == HOLT_ERR_NOMEM) {
+    program_drop(program, "the daemon has no memory for its messages");
+  }
+}
+
+void
+program_send_shared(struct program *program, struct term_slice head,
+                    struct outbox_shared *shared)
+{
+  uint8_t frame[SOCKET_HEAD_BYTES];
+  const struct term_slice heads[] = { term_slice(frame, sizeof frame), head };
+  socket_write_head(frame, SOCKET_MESSAGE, 0, head.size + shared->size);
+  if (has_room(program) && connection_share(&program->connection, heads, 2,
+                                            shared) == HOLT_ERR_NOMEM) {
     program_drop(program, "the daemon has no memory for its messages");
   }
 }
@@ -215,6 +238,10 @@ program_on_closed(struct connection *connection)
   ties_release(program);
   list_remove(&program->link);
   server->counters.attached--;
+  if (program->pins != NULL) {
+    holt_mem_free(&server->mem, program->pins,
+                  server->config.instances_count * sizeof *program->pins);
+  }
   term_writer_deinit(&program->pid);
   holt_mem_free(&server->mem, program, sizeof *program);
 }

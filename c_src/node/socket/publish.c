@@ -9,6 +9,9 @@
 #define PUBLISHER_PREFIX "holt_publisher_"
 #define PUBLISHERS 8u
 
+/* The programs of a group share one copy of a message from this size on. */
+#define SHARED_BYTES_MIN 1024u
+
 bool
 server_knows_name(struct term_slice name)
 {
@@ -29,21 +32,44 @@ struct delivery {
   size_t members;
   size_t queued; /* The longest queue on the way. */
   struct multi_call *call;
+  struct outbox_shared *shared; /* The message, or NULL. */
 };
 
 static size_t
 visit_programs(struct delivery *delivery, holt_view_fn visit)
 {
-  return holt_replica_members(
+  const size_t count = holt_replica_members(
     instance_replica(delivery->scope), holt_key_bytes(delivery->key),
     holt_key_size(delivery->key), true, visit, delivery);
+  outbox_shared_release(delivery->shared);
+  delivery->shared = NULL;
+  return count;
+}
+
+/* Sends head, followed by the message. */
+static void
+deliver(struct delivery *delivery, uint32_t id, struct term_slice head)
+{
+  struct program *const program = program_by_id(delivery->server, id);
+  const struct term_slice parts[] = { head, delivery->message };
+  if (program == NULL) {
+    return;
+  }
+  if (delivery->shared == NULL && delivery->message.size >= SHARED_BYTES_MIN) {
+    delivery->shared =
+      outbox_shared_new(&delivery->server->mem, delivery->message);
+  }
+  if (delivery->shared != NULL) {
+    program_send_shared(program, head, delivery->shared);
+  } else {
+    program_send(program, SOCKET_MESSAGE, 0, parts, 2);
+  }
 }
 
 static bool
 send_to_program(void *user, const struct holt_view *view)
 {
-  const struct delivery *const delivery = user;
-  route_deliver(delivery->server, view->id, delivery->message);
+  deliver(user, view->id, term_slice(NULL, 0));
   return true;
 }
 
@@ -281,9 +307,8 @@ publish_collect(struct server *server, struct term_slice reply)
 static bool
 call_program(void *user, const struct holt_view *view)
 {
-  const struct delivery *const delivery = user;
+  struct delivery *const delivery = user;
   struct multi_call *const call = delivery->call;
-  struct program *const program = program_by_id(delivery->server, view->id);
   struct term_writer head;
   term_writer_init(&head, &delivery->server->mem, 0);
   term_put_tuple(&head, 3);
@@ -294,10 +319,8 @@ call_program(void *user, const struct holt_view *view)
   term_put_uint(&head, call->pending.number);
   term_put_uint(&head, call->count);
   call->members[call->count++].id = view->id;
-  if (program != NULL && head.error == 0) {
-    const struct term_slice parts[] = { term_writer_slice(&head),
-                                        delivery->message };
-    program_send(program, SOCKET_MESSAGE, 0, parts, 2);
+  if (head.error == 0) {
+    deliver(delivery, view->id, term_writer_slice(&head));
   }
   term_writer_deinit(&head);
   return true;

@@ -151,7 +151,8 @@ call(struct program *program, const struct request *request,
   } else if (program_by_pid(program->server, destination->to) == program) {
     program_refuse(program, request->id, SOCKET_BADARG,
                    "the destination is this program, which cannot call itself");
-  } else if (ties_watch(program, request, destination->peer, destination->to)) {
+  } else if (ties_watch(program, request, destination->peer, destination->to,
+                        false)) {
     send_message(program, destination, term_writer_slice(&message));
   }
   term_writer_deinit(&message);
@@ -170,7 +171,8 @@ route_to(struct program *program, const struct request *request,
   } else if (request->op == SOCKET_SEND) {
     send_message(program, &destination, request->value);
     program_ok(program, request->id);
-  } else if (ties_watch(program, request, destination.peer, destination.to)) {
+  } else if (ties_watch(program, request, destination.peer, destination.to,
+                        false)) {
     program_ok(program, request->id);
   }
 }
@@ -184,7 +186,9 @@ route_request(struct program *program, const struct request *request)
     program_drop(program, "it sent a call or a monitor without an id");
   } else if (request->instance.size == 0) {
     route_to(program, request, request->key);
-  } else if (names_resolve(program, request, &pid)) {
+  } else if ((request->op == SOCKET_MONITOR ||
+              !relay_request(program, request)) &&
+             names_resolve(program, request, &pid)) {
     route_to(program, request, term_writer_slice(&pid));
   }
   term_writer_deinit(&pid);

@@ -109,7 +109,8 @@ server_message(struct server *server, const struct dist_message *message)
 {
   if (message->name.size > 0) {
     publish_message(server, message);
-  } else {
+  } else if (message->id != SERVER_PUBLISHER ||
+             !relay_take_answer(server, message)) {
     route_deliver(server, message->id, message->payload);
   }
 }
@@ -121,6 +122,8 @@ server_signal(struct server *server, struct dist_peer *peer, uint32_t id,
   struct program *const program = program_by_id(server, id);
   if (program != NULL) {
     ties_signal(program, peer, control);
+  } else if (id == SERVER_PUBLISHER && control->op == CONTROL_MONITOR_EXIT) {
+    relay_exited(server, peer);
   }
 }
 
@@ -129,6 +132,7 @@ server_peer_down(struct server *server, const struct dist_peer *peer)
 {
   ties_peer_down(server, peer);
   pending_forget(server, peer);
+  relay_forget(server, peer);
 }
 
 /*--------------------------------------------------------------------
@@ -271,6 +275,7 @@ init(struct server *server, const struct server_config *config)
   memory_init(&server->mem);
   server->mem.bytes_max = MEMORY_BYTES_MAX;
   list_init(&server->programs);
+  list_init(&server->relays);
   list_init(&server->pending);
   for (size_t i = 0; i < SERVER_PROGRAM_BUCKETS; i++) {
     list_init(&server->by_id[i]);
@@ -335,6 +340,7 @@ server_stop(struct server *server)
     server_close(server);
     server->stopped = true;
     pending_forget(server, NULL);
+    relay_forget(server, NULL);
     uv_close((uv_handle_t *)&server->timer, NULL);
   }
 }

@@ -6,6 +6,7 @@
  *     request.c     decoding frames
  *     program.c     a connection: output, limits and exit
  *     route.c       sending, calling and replying
+ *     relay.c       the same through a BEAM member, for processes that move
  *     ties.c        monitors and links
  *     names.c       registries and groups
  *     remote.c      what other members ask about the names of programs

@@ -43,11 +43,17 @@ struct server {
   uint32_t last_id;
   size_t programs_max;
   struct list programs;
+  struct list relays;
   struct list pending;
   size_t pending_count;
   uint64_t pending_number;
   struct list by_id[SERVER_PROGRAM_BUCKETS];
   struct list ties[SERVER_TIE_BUCKETS];
+};
+
+/* The node whose relay has taken a program's casts for an instance. */
+struct pin {
+  struct dist_peer *peer;
 };
 
 struct program {
@@ -62,6 +68,7 @@ struct program {
   size_t ties_count;
   size_t pushed_bytes;
   size_t name_bytes; /* An upper bound. */
+  struct pin *pins;  /* One per instance, or NULL. */
 };
 
 /*--------------------------------------------------------------------
@@ -89,6 +96,10 @@ void program_on_closed(struct connection *connection);
 
 void program_send(struct program *program, enum socket_event event, uint32_t id,
                   const struct term_slice *terms, size_t count);
+
+/* Sends a message that is head followed by a shared part. */
+void program_send_shared(struct program *program, struct term_slice head,
+                         struct outbox_shared *shared);
 
 /* Answer the request of this id.  An empty term stands for []. */
 void program_result(struct program *program, uint32_t id,
@@ -119,16 +130,43 @@ void route_request(struct program *program, const struct request *request);
 void route_reply(struct program *program, const struct request *request);
 
 /*--------------------------------------------------------------------
+ * relay.c */
+
+/* Serves a SEND or CALL to a key.  Returns false if it is to go straight to the
+ * pid instead. */
+bool relay_request(struct program *program, const struct request *request);
+
+/* Has a BEAM member refuse a request about groups: with BADARG if the registry
+ * has none, or else with NOT_READY.  Returns false if no member has a relay. */
+bool relay_ask_for_groups(struct program *program,
+                          const struct request *request,
+                          struct instance *registry);
+
+void relay_cancel(struct program *program, uint32_t id, struct dist_peer *peer,
+                  struct term_slice relay);
+void relay_result(struct program *program, uint32_t id,
+                  struct term_slice result);
+
+/* Returns whether the message is the answer to a probe. */
+bool relay_take_answer(struct server *server,
+                       const struct dist_message *message);
+void relay_exited(struct server *server, const struct dist_peer *peer);
+
+/* Forgets the relay of a peer, or all for NULL. */
+void relay_forget(struct server *server, const struct dist_peer *peer);
+
+/*--------------------------------------------------------------------
  * ties.c */
 
 /* Writes the reference that stands for a request of the program. */
 void ties_put_ref(struct term_writer *writer, const struct program *program,
                   uint32_t id);
 
-/* Records a CALL or MONITOR of target, a pid or an atom.  After false, the
- * request has been answered or the program dropped. */
+/* Records a CALL or MONITOR of target, a pid or an atom, or a request to a
+ * relay.  After false, the request has been answered or the program dropped. */
 bool ties_watch(struct program *program, const struct request *request,
-                struct dist_peer *peer, struct term_slice target);
+                struct dist_peer *peer, struct term_slice target,
+                bool is_relayed);
 
 /* Ends a call or monitor, if there is one with this id. */
 void ties_cancel(struct program *program, uint32_t id);

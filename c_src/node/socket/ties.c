@@ -28,6 +28,7 @@ struct tie {
   enum tie_kind kind;
   uint32_t id;
   bool is_call;
+  bool is_relayed;
   struct term_slice key;
   struct term_slice other; /* A pid, or the atom of a registered name. */
   uint8_t bytes[];
@@ -168,13 +169,14 @@ signal_target(const struct tie *tie, enum control_op op)
 
 bool
 ties_watch(struct program *program, const struct request *request,
-           struct dist_peer *peer, struct term_slice target)
+           struct dist_peer *peer, struct term_slice target, bool is_relayed)
 {
   const struct tie tie = { .program = program,
                            .peer = peer,
                            .kind = TIE_WATCHING,
                            .id = request->id,
-                           .is_call = request->op == SOCKET_CALL,
+                           .is_call = request->op != SOCKET_MONITOR,
+                           .is_relayed = is_relayed,
                            .key = term_slice(&request->id, sizeof request->id),
                            .other = target };
   if (find_watching(program, request->id) != NULL) {
@@ -195,6 +197,9 @@ ties_cancel(struct program *program, uint32_t id)
 {
   struct tie *const tie = find_watching(program, id);
   if (tie != NULL) {
+    if (tie->is_relayed) {
+      relay_cancel(program, id, tie->peer, tie->other);
+    }
     signal_target(tie, CONTROL_DEMONITOR);
     forget(tie);
   }
@@ -206,11 +211,17 @@ ties_take_reply(struct program *program, struct term_slice message)
   struct holt_etf_reader reader = term_reader(message);
   const uint32_t id =
     term_read_tuple(&reader, 2) ? read_ref(program, &reader) : 0;
-  const struct tie *const tie = id != 0 ? find_watching(program, id) : NULL;
+  struct tie *const tie = id != 0 ? find_watching(program, id) : NULL;
   if (tie != NULL && tie->is_call) {
-    program_result(program, id, SOCKET_OK,
-                   term_slice(reader.at, (size_t)(reader.end - reader.at)));
-    ties_cancel(program, id);
+    const struct term_slice reply =
+      term_slice(reader.at, (size_t)(reader.end - reader.at));
+    if (tie->is_relayed) {
+      relay_result(program, id, reply);
+    } else {
+      program_result(program, id, SOCKET_OK, reply);
+    }
+    signal_target(tie, CONTROL_DEMONITOR);
+    forget(tie);
   }
   return id != 0;
 }
@@ -226,7 +237,10 @@ other_exited(struct tie *tie, struct term_slice reason)
     return;
   }
   const struct term_slice terms[] = { tie->other, reason };
-  if (tie->is_call) {
+  if (tie->is_relayed && term_is_atom(reason, "noproc")) {
+    program_refuse(tie->program, tie->id, SOCKET_NOT_READY,
+                   "holt has stopped on %s", dist_peer_node(tie->peer));
+  } else if (tie->is_call) {
     program_result(tie->program, tie->id, SOCKET_EXITED, reason);
   } else if (tie->kind != TIE_WATCHED) {
     program_send(tie->program,

@@ -11,7 +11,7 @@
 
 -define(OK, {ok, _, _}).
 
-all() -> [{group, shared}].
+all() -> [{group, shared}, {group, alone}].
 
 groups() ->
     [
@@ -19,14 +19,16 @@ groups() ->
             is_called_by_name, calls_and_sends, exits_reach_monitors_and_links,
             receives_exit_signals, programs_call_each_other, joins_groups, others_change_its_names,
             conflicts_follow_the_rule, respects_the_quorum, registers_again_after_a_restart,
-            loses_its_peer, mistakes_have_a_text, a_thousand_clients
-        ]}
+            loses_its_peer, mistakes_have_a_text, a_thousand_clients, requests_survive_moves,
+            calls_through_the_relay, a_group_shares_a_large_message
+        ]},
+        {alone, [], [nodes_without_a_relay, an_oversized_message_is_logged]}
     ].
 
 init_per_suite(Config) -> holt_ct_daemon:init_suite(holt_ct_daemon:init_case(none, Config)).
 end_per_suite(_Config) -> ok.
-init_per_group(Group, Config) -> holt_ct_daemon:init_group(Group, Config).
-end_per_group(Group, Config) -> holt_ct_daemon:end_group(Group, Config).
+init_per_group(_Group, Config) -> holt_ct_daemon:init_group(shared, Config).
+end_per_group(_Group, Config) -> holt_ct_daemon:end_group(shared, Config).
 
 init_per_testcase(Case, Config) ->
     [{registry, Case}, {path, holt_ct_program:socket_path()} | Config].
@@ -316,8 +318,8 @@ mistakes_have_a_text(Config) ->
                 {no_instance, "write Elixir.Names", register, 'Names', key, null}
             ]
         ],
-        ?OK = run(C, set_timeout, null, null, null, 1000),
-        expect(not_ready, "has not received .*groups", run(C, join, Reg, room))
+        expect(badarg, "without groups", run(C, join, Reg, room)),
+        expect(badarg, "without groups", run(C, publish, Reg, room, hello))
     end).
 
 a_thousand_clients(Config) ->
@@ -336,20 +338,122 @@ a_thousand_clients(Config) ->
         holt_ct:await(A, fun() -> holt_registry:count(Names) =:= 0 end)
     end).
 
+requests_survive_moves(Config) ->
+    with_counter(Config, fun(Names, Nodes, C, _) ->
+        Move = fun(_, Count) ->
+            {ok, {Pid, Count}, _} = run(C, call, Names, counter, count),
+            [To] = Nodes -- [node(Pid)],
+            Mover = async(To, holt_names, move, [Names, counter, To]),
+            Last = count_until_moved(C, Names, Count, To),
+            ?assertMatch({ok, _}, await(Mover)),
+            Last
+        end,
+        ?assert(lists:foldl(Move, 0, [1, 2, 3]) > 0)
+    end).
+
+%% Each request checks that all earlier ones have arrived once, and in order.
+count_until_moved(C, Names, Count, To) ->
+    [?OK = run(C, cast, Names, counter, {next, Count + N}) || N <- lists:seq(1, 20)],
+    {ok, {Pid, Seen}, _} = run(C, call, Names, counter, count),
+    ?assertEqual(Count + 20, Seen),
+    case node(Pid) of
+        To -> Seen;
+        _ -> count_until_moved(C, Names, Seen, To)
+    end.
+
+calls_through_the_relay(Config) ->
+    with_counter(Config, fun(Names, Nodes, C, Pid) ->
+        ?assertMatch({ok, {Pid, 1}, _}, run(C, call, Names, counter, {echo, 1})),
+        [?assertMatch({not_found, _, _}, run(C, F, Names, nobody, 1)) || F <- [call, cast, send]],
+        [
+            begin
+                ?assertMatch({exited, _, Reason}, run(C, call, Names, counter, {stop, Reason})),
+                ?assertMatch({ok, {_, 0}, _}, run(C, call, Names, counter, count))
+            end
+         || Reason <- [{shutdown, 7}, noproc]
+        ],
+        ?assertMatch({timeout, _, _}, run(C, call, Names, counter, hold, 200)),
+        ?assertMatch({ok, released, _}, run(C, call, Names, counter, release)),
+        {Other, OtherPid} = attach(path(Config)),
+        ?OK = run(Other, register, Names, program),
+        ?OK = run(C, cast, Names, program, direct),
+        ?assertEqual({cast, direct, none}, next(Other)),
+        ?OK = run(Other, send, Names, counter, {send, Pid, last}),
+        holt_ct_program:stop(Other),
+        ?assertEqual({info, last, none}, next(C)),
+        [
+            holt_ct:await(Node, fun() -> not is_map_key(OtherPid, sys:get_state(holt_relay)) end)
+         || Node <- Nodes
+        ]
+    end).
+
+nodes_without_a_relay(Config) ->
+    with_counter(Config, fun(Names, Nodes, C, Pid) ->
+        [ok = call(Node, supervisor, terminate_child, [holt_sup, holt_relay]) || Node <- Nodes],
+        ?assertMatch({ok, {Pid, 1}, _}, run(C, call, Names, counter, {echo, 1})),
+        ?OK = run(C, cast, Names, counter, {send, Pid, 2}),
+        ?assertEqual({info, 2, none}, next(C)),
+        [{ok, _} = call(Node, supervisor, restart_child, [holt_sup, holt_relay]) || Node <- Nodes],
+        holt_ct:wait_until(fun() ->
+            ?OK = run(C, call, Names, counter, {echo, 3}),
+            lists:any(fun(N) -> is_map_key(Pid, call(N, sys, get_state, [holt_relay])) end, Nodes)
+        end)
+    end).
+
+%% A copy for each member would take 600 MiB.
+a_group_shares_a_large_message(Config) ->
+    with_program(holt_names, #{}, Config, fun(Names, [A, _], C, Self) ->
+        Members = [attach(path(Config)) || _ <- lists:seq(1, 40)],
+        [?OK = run(P, join, Names, room) || {P, _} <- Members],
+        holt_ct:await(A, fun() -> length(holt_names:members(Names, room)) =:= 40 end),
+        Holtd = {holtd, node(Self)},
+        ?assertEqual(40, call(A, gen_server, call, [Holtd, {group_count, Names, room}, 20000])),
+        Large = binary:copy(rand:bytes(1024), 15 * 1024),
+        Small = rand:bytes(2000),
+        [?assertMatch({ok, _, 40}, run(C, publish, Names, room, M)) || M <- [Small, a, Large, b]],
+        Caller = async(A, holt_names, multi_call, [Names, room, Small, 100]),
+        [] = await(Caller),
+        ?assertMatch({ok, _, 40}, run(C, publish, Names, room, last)),
+        [{First, _} | _] = Members,
+        ?assert([{info, M, none} || M <- [Small, a, Large, b]] =:= [next(First) || _ <- "1234"]),
+        ?assertMatch([{call, Small, _}, {info, _, _}], lists:sort([next(First), next(First)])),
+        [holt_ct_program:kill(P) || {P, _} <- Members]
+    end).
+
+an_oversized_message_is_logged(Config) ->
+    [A, _] = holt_ct_cluster:nodes_of(Config),
+    _ = holt_ct:start_registry(A, #{name => an_oversized_message_is_logged}),
+    Daemon = holt_ct_program:start_daemon(Config, path(Config), [A], []),
+    _ = holt_daemon:await_line("is up", Daemon),
+    Node = holt_test_daemon:node_of(Daemon),
+    call(A, fun() -> {holtd, Node} ! binary:copy(<<0:8192>>, 65 * 1024), ok end),
+    _ = holt_daemon:await_line("warning.*too large.*at most 64 MiB", Daemon),
+    holt_daemon:stop(Daemon).
+
 %%--------------------------------------------------------------------
 %% A server
 
-init([]) -> {ok, none}.
+init([]) -> {ok, none};
+init(counter) -> {ok, 0}.
 
+handle_call(count, _, Count) -> {reply, {self(), Count}, Count};
+handle_call({holt, begin_handoff}, _, Count) -> {reply, {resume, slowly(Count)}, Count};
 handle_call({echo, Term}, {Caller, _}, State) -> {reply, {Caller, Term}, State};
 handle_call(hold, From, _) -> {noreply, From};
 handle_call(release, _, Held) -> {reply, released, gen_server:reply(Held, late)};
 handle_call({stop, Reason}, _, State) -> {stop, Reason, State};
 handle_call({disconnect, Pid}, _, _) -> {noreply, disconnect_node(node(Pid))}.
 
+handle_cast({next, Next}, Count) when Next =:= Count + 1 -> {noreply, Next};
+handle_cast({holt, end_handoff, Count}, _) -> {noreply, Count};
 handle_cast({send, Pid, Message}, _) -> {noreply, Pid ! Message}.
 
+handle_info({holt, die}, State) -> {stop, shutdown, slowly(State)};
 handle_info(Message, State) -> handle_cast(Message, State).
+
+slowly(Term) ->
+    timer:sleep(200),
+    Term.
 
 %%--------------------------------------------------------------------
 %% Helpers
@@ -368,6 +472,15 @@ with_program(Module, Options, Config, Fun) ->
     Fun(Name, Nodes, Program, Pid),
     holt_ct_program:stop(Program),
     holt_daemon:stop(Daemon).
+
+with_counter(Config, Fun) ->
+    Options = #{handoff => true, handoff_tag => holt, restart => permanent},
+    with_program(holt_names, Options, Config, fun(Names, [A, _] = Nodes, C, Pid) ->
+        Start = [Names, counter, gen_server, start_link, [?MODULE, counter, []]],
+        {ok, _} = call(A, holt_names, register_name, Start),
+        holt_ct:wait_until(fun() -> element(1, run(C, whereis, Names, counter)) =:= ok end),
+        Fun(Names, Nodes, C, Pid)
+    end).
 
 path(Config) -> proplists:get_value(path, Config).
 
