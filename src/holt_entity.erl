@@ -136,8 +136,9 @@
 %% <li>`stored_as': the type's name in a database, a binary. Defaults to the module's name.</li>
 %% </ul>
 %%
-%% It also takes `distribution', `redistribution', `attributes', `takeover_ms', `members',
-%% `node_allow', `node_deny' and `settle_ms', as {@link holt_supervisor:start_link/1} does.
+%% It also takes `distribution', `redistribution', `attributes', `takeover_ms', `handoff_ms',
+%% `members', `node_allow', `node_deny' and `settle_ms', as {@link holt_supervisor:start_link/1}
+%% does.
 -spec start_link(module(), options()) -> {ok, pid()} | ignore | {error, term()}.
 start_link(Module, Options) ->
     case holt_entity_config:parse(Module, Options) of

@@ -156,8 +156,8 @@ defmodule Holt.Entity do
     * `:stored_as` - the type's name in a database, a string. Defaults to the module's full name,
       such as `"Elixir.Cart"`.
 
-  It also takes `:distribution`, `:redistribution`, `:attributes`, `:takeover_ms`, `:members`,
-  `:node_allow`, `:node_deny` and `:settle_ms`, as `Holt.Supervisor.start_link/1` does.
+  It also takes `:distribution`, `:redistribution`, `:attributes`, `:takeover_ms`, `:handoff_ms`,
+  `:members`, `:node_allow`, `:node_deny` and `:settle_ms`, as `Holt.Supervisor.start_link/1` does.
   """
   @spec start_link(module(), options()) :: Supervisor.on_start()
   defdelegate start_link(module, options \\ []), to: :holt_entity

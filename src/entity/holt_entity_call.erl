@@ -16,6 +16,7 @@
 -define(PAUSE_MS_MAX, 200).
 -define(ABSENT_MS_MAX, 20).
 -define(EXIT_MS, 5000).
+-define(ASK_MS, 2000).
 
 -record(call, {
     config :: holt_entity_config:config(),
@@ -26,6 +27,8 @@
     deadline :: holt_deadline:deadline(),
     pause_ms = 4 :: pos_integer(),
     waits = 0 :: non_neg_integer(),
+    %% Members whose code is older than the entity's stored state.
+    older = [] :: [holt_nif:member()],
     %% The last failure, and whether any attempt may have been stored.
     failure = timeout :: term(),
     is_unsure = false :: boolean()
@@ -52,23 +55,33 @@ request(Config, Id, Operation, #{timeout := Ms, retry := IsRetried, confirm := I
 -spec attempt(non_neg_integer(), #call{}) -> result().
 attempt(Ms, #call{config = #{name := Name, supervisor := Sup}, id = Id, ticket = Ticket} = Call) ->
     Message = {holt_entity, Call#call.operation, Ticket, Call#call.confirm, Ms},
-    case holt_call:attempt({named, Sup, Name, Id}, Message, Ms) of
+    Patience = hd([timeout || Ticket =:= none] ++ [failover]),
+    case holt_call:attempt({named, Sup, Name, Id}, Message, Ms, Patience) of
         {ok, {ok, Reply, Pid}} ->
             %% An earlier attempt may still be on its way, and then the receipt has to stay.
             IsDone = Ticket =/= none andalso not Call#call.is_unsure,
             _ = IsDone andalso gen_server:cast(Pid, {holt_entity, received, Ticket}),
             {ok, Reply};
-        again -> absent(Call);
-        {ok, {error, Why}} -> failed(Why, Call);
+        again ->
+            absent(Call);
+        {ok, {error, Why}} ->
+            failed(Why, Call);
         {exit, noproc} when Call#call.operation =:= stop -> {ok, none};
-        {exit, noproc} -> activate(Call);
-        {exit, shutdown} -> again(Call);
-        {exit, {shutdown, _}} -> again(Call);
+        {exit, noproc} ->
+            activate(Call);
+        {exit, shutdown} ->
+            again(Call);
+        {exit, {shutdown, _}} ->
+            again(Call);
         {exit, timeout} when Call#call.failure =:= timeout -> {exit, timeout};
-        {exit, timeout} -> give_up(Call#call{is_unsure = true});
-        {exit, calling_self} -> {exit, calling_self};
-        {exit, Reason} -> failed({outcome_unknown, Reason}, Call);
-        {invalid, Cause} -> invalid(Cause, Call)
+        {exit, timeout} ->
+            give_up(Call#call{is_unsure = true});
+        {exit, calling_self} ->
+            {exit, calling_self};
+        {exit, Reason} ->
+            failed({outcome_unknown, Reason}, Call);
+        {invalid, Cause} ->
+            invalid(Cause, Call)
     end.
 
 %% The entity is starting or stopping, or its node was lost.  Below a quorum that can last.
@@ -90,7 +103,7 @@ activate(#call{config = #{name := Name}, id = Id, deadline = Deadline} = Call) -
         case {holt_entity_key:encode(Id), holt_parts:settings(Name)} of
             {{invalid, _} = Invalid, _} -> Invalid;
             {_, {invalid, _} = Invalid} -> Invalid;
-            {_, Parts} -> holt_names_write:start(Parts, Id, Start, Options)
+            {_, Parts} -> holt_names_write:start(Parts, Id, Start, Options, Call#call.older)
         end,
     case Started of
         {ok, _} -> again(Call);
@@ -107,6 +120,12 @@ invalid(no_instance, #call{is_unsure = true} = Call) -> give_up(Call);
 invalid(Cause, _Call) -> {invalid, Cause}.
 
 -spec failed(holt_entity:failure(), #call{}) -> result().
+failed({newer_version, Stored, _} = Why, #call{config = #{supervisor := Sup}} = Call) ->
+    Members = holt_placement:takers(Sup),
+    case older(Stored, Members, Call) of
+        Members -> give_up(Call#call{failure = Why});
+        Older -> pause(Call#call{failure = Why, older = Older})
+    end;
 failed(Why, #call{ticket = Ticket} = Call) ->
     Failed =
         case Why of
@@ -117,6 +136,15 @@ failed(Why, #call{ticket = Ticket} = Call) ->
         true -> pause(Failed);
         false -> give_up(Failed)
     end.
+
+%% A member that does not answer counts as older.
+-spec older(Version :: integer(), [holt_nif:member()], #call{}) -> [holt_nif:member()].
+older(Version, Members, #call{config = #{name := Name}, deadline = Deadline}) ->
+    Nodes = [Node || {_, Node} <- Members, holt_remote:is_linked(Node)],
+    Ms = min(?ASK_MS, holt_deadline:left(Deadline)),
+    Answers = lists:zip(Nodes, erpc:multicall(Nodes, holt_entity_config, find, [Name], Ms)),
+    Able = [Node || {Node, {ok, #{version := Own}}} <- Answers, Own >= Version],
+    [Member || {_, Node} = Member <- Members, not lists:member(Node, Able)].
 
 -spec is_transient(holt_entity:failure()) -> boolean().
 is_transient({outcome_unknown, Why}) -> Why =/= reply_lost andalso Why =/= clock_skew;

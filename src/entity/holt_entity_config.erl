@@ -37,7 +37,7 @@
 
 %% Options of supervisors that an entity type takes.  The map takes those about members too.
 -define(OF_MEMBERS, [members, node_allow, node_deny, settle_ms]).
--define(OF_PLACEMENT, [distribution, attributes, redistribution, takeover_ms]).
+-define(OF_PLACEMENT, [distribution, attributes, redistribution, takeover_ms, handoff_ms]).
 
 -spec parse(module() | term(), Options :: term()) -> {ok, config()} | {error, holt_error:cause()}.
 parse(Module, Options) ->

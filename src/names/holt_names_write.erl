@@ -6,7 +6,7 @@
 %% keeper.  A name that was registered for a pid is a plain entry of the registry.
 -module(holt_names_write).
 
--export([start/4, register/3, unregister/3, change_groups/4]).
+-export([start/4, start/5, register/3, unregister/3, change_groups/4]).
 
 -type invalid() :: {invalid, holt_error:cause()}.
 
@@ -19,7 +19,13 @@
 %% @doc Starts a process under a name.
 -spec start(holt_named:settings(), Name :: term(), Start :: term(), Options :: term()) ->
     {ok, pid()} | {error, term()} | {exit, timeout} | invalid().
-start(#{restart := Restart} = Settings, Name, Start, Options) ->
+start(Settings, Name, Start, Options) ->
+    start(Settings, Name, Start, Options, []).
+
+%% @doc Starts a process on none of these members.
+-spec start(holt_named:settings(), term(), term(), Options :: term(), [holt_nif:member()]) ->
+    {ok, pid()} | {error, term()} | {exit, timeout} | invalid().
+start(#{restart := Restart} = Settings, Name, Start, Options, Avoided) ->
     Defaults = #{restart => Restart, shutdown => 5000, timeout => infinity, handoff => default},
     with_options(Options, Defaults, fun(#{timeout := Timeout, handoff := Handoff} = All) ->
         Spec = All#{id => Name, start => Start},
@@ -29,9 +35,8 @@ start(#{restart := Restart} = Settings, Name, Start, Options) ->
             _ when not is_boolean(Handoff), Handoff =/= default ->
                 {invalid, {bad_option, handoff, Handoff, "true or false"}};
             {{ok, _, Plain}, _} ->
-                Child = maps:merge(
-                    Plain, maps:from_list([{handoff, Handoff} || is_boolean(Handoff)])
-                ),
+                More = [{avoid, Avoided} | [{handoff, Handoff} || is_boolean(Handoff)]],
+                Child = maps:merge(Plain, maps:from_list(More)),
                 case holt_deadline:within(fun() -> start(Settings, Name, Child) end, Timeout) of
                     {ok, Result} -> Result;
                     timeout -> {exit, timeout}

@@ -6,16 +6,21 @@
 
 -include("holt_if.hrl").
 
--export([call/3, attempt/3, resolve/1]).
+-export([call/3, attempt/3, attempt/4, resolve/1]).
 %% For keepers
 -export([forward/4]).
 
 -export_type([target/0]).
 
+%% The interval at which a waiting caller looks for a silent node.
+-define(SILENT_MS, 500).
+
 -type target() ::
     {named, Supervisor :: atom(), Registry :: atom(), Name :: term()}
     | {child, Supervisor :: atom(), Id :: term()}
     | {via, module(), Name :: term()}.
+%% `failover': the caller stops waiting for a node that has gone silent.
+-type patience() :: timeout | failover.
 -type result() :: {ok, Reply :: term()} | {exit, Reason :: term()} | holt_nif:invalid().
 
 -spec call(target(), Request :: term(), holt_remote:timeout_ms()) -> result().
@@ -52,13 +57,17 @@ resolve({via, Module, Name}) ->
 %% @doc Calls once.  Returns `again' if it has sent nothing.
 -spec attempt(target(), term(), holt_remote:timeout_ms()) -> result() | again.
 attempt(Target, Request, Ms) ->
+    attempt(Target, Request, Ms, timeout).
+
+-spec attempt(target(), term(), holt_remote:timeout_ms(), patience()) -> result() | again.
+attempt(Target, Request, Ms, Patience) ->
     case holt_outbox:is_clear(Target) andalso resolve(Target) of
         Pid when Pid =:= self() ->
             {exit, calling_self};
         Pid when is_pid(Pid) ->
             case holt_gate:has_gate(node(Pid)) orelse keeper(Target, Pid) of
                 [Keeper] -> through(Keeper, Pid, Request, holt_deadline:new(Ms));
-                _ -> direct(Target, Pid, Request, Ms)
+                _ -> direct(Target, Pid, Request, Ms, Patience)
             end;
         none ->
             {exit, noproc};
@@ -68,14 +77,38 @@ attempt(Target, Request, Ms) ->
             again
     end.
 
--spec direct(target(), pid(), term(), holt_remote:timeout_ms()) -> result() | again.
-direct(Target, Pid, Request, Ms) ->
-    try holt_gate:enter(Pid) andalso gen:call(Pid, '$gen_call', Request, Ms) of
+-spec direct(target(), pid(), term(), holt_remote:timeout_ms(), patience()) -> result() | again.
+direct(Target, Pid, Request, Ms, Patience) ->
+    try holt_gate:enter(Pid) andalso ask(Pid, Request, Ms, Patience) of
         false -> holt_gate:leave() =:= ok andalso again;
         Reply -> holt_gate:leave() =:= ok andalso Reply
     catch
         exit:noproc -> holt_gate:leave() =:= ok andalso after_noproc(Target, Pid, Ms);
         exit:Reason -> holt_gate:leave() =:= ok andalso {exit, Reason}
+    end.
+
+-spec ask(pid(), term(), holt_remote:timeout_ms(), patience()) -> {ok, Reply :: term()}.
+ask(Pid, Request, Ms, failover) when node(Pid) =/= node() ->
+    watch(gen_server:send_request(Pid, Request), node(Pid), holt_deadline:new(Ms));
+ask(Pid, Request, Ms, _Patience) ->
+    gen:call(Pid, '$gen_call', Request, Ms).
+
+-spec watch(gen_server:request_id(), node(), holt_deadline:deadline()) -> {ok, Reply :: term()}.
+watch(Sent, Node, Deadline) ->
+    Left = holt_deadline:left(Deadline),
+    IsSilent = holt_heartbeat:state(Node) =:= silent,
+    IsLast = IsSilent orelse Left =< ?SILENT_MS,
+    Response =
+        case IsLast of
+            true -> gen_server:receive_response(Sent, min(Left, ?SILENT_MS));
+            false -> gen_server:wait_response(Sent, ?SILENT_MS)
+        end,
+    case Response of
+        {reply, Reply} -> {ok, Reply};
+        {error, {noconnection, _}} -> exit({nodedown, Node});
+        {error, {Reason, _}} -> exit(Reason);
+        timeout when IsLast -> exit(?IF(Left > ?SILENT_MS, {nodedown, Node}, timeout));
+        timeout -> watch(Sent, Node, Deadline)
     end.
 
 %% The process had crashed before the request came, unless `noproc' was its exit reason.  Its keeper

@@ -34,6 +34,8 @@
     more_groups | static | handoff => boolean(),
     %% In a request: the member is to refuse if it is not ready for this.
     needs => holt_readiness:need() | none,
+    %% In a call of holt_orders:start/3: members that it is not to start on.
+    avoid => [holt_nif:member()],
     %% In a request: the member that it belongs on was not.
     displaced => true
 }.

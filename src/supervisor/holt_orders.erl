@@ -53,7 +53,7 @@
 -spec start(Name :: atom(), Id :: term(), holt_child:child()) ->
     started() | ignore | {error, term()} | holt_nif:invalid().
 start(Name, Id, Child) ->
-    start(Name, Id, Child, [], 1).
+    start(Name, Id, maps:remove(avoid, Child), maps:get(avoid, Child, []), 1).
 
 %% Before it has met the others a member does not know what runs; and it may have been started anew
 %% since the last try.

@@ -19,7 +19,14 @@
 -define(RETRY, #{retry => true, timeout => 50000}).
 -define(WAIT_MS, 60000).
 -define(FAULTS, [
-    kill, freeze, netsplit, partial_netsplit, database_cut, database_restart, lost_replies, deploy,
+    kill,
+    freeze,
+    netsplit,
+    partial_netsplit,
+    database_cut,
+    database_restart,
+    lost_replies,
+    deploy,
     full_restart
 ]).
 
@@ -35,7 +42,9 @@ all() ->
                 netsplit_loses_changes_without_the_token_check,
                 map_survives_a_kill_and_a_deploy,
                 late_joiner_does_not_take_its_empty_map_for_the_state,
-                minority_runs_no_entities_with_a_quorum
+                minority_runs_no_entities_with_a_quorum,
+                upgraded_entities_avoid_older_nodes,
+                retried_calls_leave_a_frozen_node
             ]
         ].
 
@@ -102,6 +111,37 @@ late_joiner_does_not_take_its_empty_map_for_the_state(_Config) ->
     ?assertMatch({'EXIT', {{store_error, _}, _}}, Refused),
     ok = call(New, sys, resume, [Replica]),
     ?assertEqual(2, call(New, holt_entity, call, [?E, Id, {add, n}, ?RETRY])).
+
+upgraded_entities_avoid_older_nodes(_Config) ->
+    #{nodes := [Old | _] = Olds, cluster := Cluster} = cluster([], #{}),
+    Add = fun() ->
+        [{holt_entity:call(?E, Id, {add, n}, 50000), Id} || Id <- lists:seq(1, 40)]
+    end,
+    Upgraded = #{children => [holt_entity:child_spec(?E, #{version => 2, settle_ms => 200})]},
+    New = holt_test:add_node(Cluster, Upgraded),
+    ready([New | Olds]),
+    Sup = call(New, holt_names, supervisor, [?E]),
+    Weigh = fun(Weight) ->
+        [ok = call(Node, holt_cluster, attributes, [?E, #{weight => Weight}]) || Node <- Olds],
+        Takers = fun(Node) -> length(call(Node, holt_placement, takers, [Sup])) end,
+        wait_until(
+            fun() -> lists:usort(lists:map(Takers, [New | Olds])) =:= [1 + 3 * Weight] end, ?WAIT_MS
+        )
+    end,
+    Weigh(0),
+    [call(New, holt_entity, stop, [?E, Id]) || {1, Id} <- call(New, Add)],
+    Weigh(1),
+    ok = holt_test:await_in_sync('holt_ct_entity.state', ?WAIT_MS),
+    ?assertEqual([{2, Id} || Id <- lists:seq(1, 40)], call(Old, Add)).
+
+%% The connection stays open for longer than the call waits.
+retried_calls_leave_a_frozen_node(_Config) ->
+    #{nodes := [A | _] = Nodes} = cluster([], #{}, "600"),
+    ?assertEqual(1, call(A, holt_entity, call, [?E, a, {add, n}, ?RETRY])),
+    ok = holt_test:await_in_sync('holt_ct_entity.state', ?WAIT_MS),
+    [{a, Pid}] = call(A, holt_names, registered, [?E]),
+    ok = holt_test:freeze(node(Pid)),
+    ?assertEqual(2, call(hd(Nodes -- [node(Pid)]), holt_entity, call, [?E, a, {add, n}, ?RETRY])).
 
 minority_runs_no_entities_with_a_quorum(_Config) ->
     #{nodes := [A, B, C]} = cluster([], #{distribution => {static_quorum, 2}}),
@@ -215,9 +255,17 @@ start_clients(Ids) ->
         Clients = [spawn_monitor(fun() -> client({node(), self()}, Ids) end) || _ <- [1, 2, 3, 4]],
         register(?MODULE, self()),
         Caller ! {self(), started},
-        From = receive {stop, Pid} -> Pid end,
+        From =
+            receive
+                {stop, Pid} -> Pid
+            end,
         [Client ! stop || {Client, _} <- Clients],
-        Exits = [receive {'DOWN', Ref, _, _, Reason} -> Reason end || {_, Ref} <- Clients],
+        Exits = [
+            receive
+                {'DOWN', Ref, _, _, Reason} -> Reason
+            end
+         || {_, Ref} <- Clients
+        ],
         Counts = ets:tab2list(?MODULE),
         ets:delete(?MODULE),
         unregister(?MODULE),
@@ -277,11 +325,14 @@ postgres_cluster(Config) ->
     (cluster([holt_ct_postgres:pool(Db)], Options))#{db => Db}.
 
 cluster(Before, Options) ->
+    cluster(Before, Options, "4").
+
+cluster(Before, Options, TickSeconds) ->
     #{nodes := Nodes} =
         Cluster = holt_test:start_cluster(3, #{
             children => Before ++ [holt_entity:child_spec(?E, Options#{settle_ms => 200})],
             env => [{holt, [{default, false}]}],
-            args => ["-kernel", "net_ticktime", "4", "-kernel", "logger_level", "none"]
+            args => ["-kernel", "net_ticktime", TickSeconds, "-kernel", "logger_level", "none"]
         }),
     ready(Nodes),
     #{nodes => Nodes, cluster => Cluster}.
