@@ -20,7 +20,7 @@ section(Setup, Rounds) ->
     TimeRow = fun(What, Key, Goal) ->
         bench_rows:row(What, time, ?HOLT, Swarm, #{?SWARM => Goal}, bench_rows:part(Key, Times))
     end,
-    TimeRow("register_name/4, three nodes, 64 callers", register, 1),
+    TimeRow("register_name/4, three nodes, 64 callers", register, 0.9),
     TimeRow("whereis_name", find, 0.5),
     Others = [{{unnamed, holt}, "supervised child"}, {{named, holt}, "via-named child"} | Swarm],
     Alone = measure(Setup, ["a"], Others, min(Rounds, 3), {bench_children, alone, [?NAMES]}),

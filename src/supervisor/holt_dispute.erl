@@ -86,9 +86,6 @@ blame({error, Reason} = Result, [{_, _, Holder} = Refusal | Refusals]) ->
 -spec judge(Name :: atom(), Id :: term(), holt_keeper:notes()) ->
     retry | duplicate | {taken, holt_lineage:refusal()}.
 judge(Name, Id, Notes) ->
-    HasEnded = fun({Sup, Other, {Actor, Seq}}) ->
-        holt_nif:reached(Sup, Actor, Seq) =:= true andalso holt_child:read(Sup, Other) =:= none
-    end,
     Verdict =
         case Notes of
             #{dispute := Dispute} -> judge_holder(Dispute, Name, Id);
@@ -96,7 +93,7 @@ judge(Name, Id, Notes) ->
         end,
     Ended = [
         Other
-     || Verdict =:= retry, #{twin := {_, Other, _} = Twin} <- [Notes], HasEnded(Twin)
+     || Verdict =:= retry, #{twin := {_, Other, _} = Twin} <- [Notes], has_ended(Twin)
     ],
     case Ended ++ [Holder || {duplicate, Holder} <- [Verdict]] of
         [Original] ->
@@ -104,6 +101,19 @@ judge(Name, Id, Notes) ->
         [] ->
             Verdict
     end.
+
+%% The name of a terminated child is free before the end of its record has arrived.
+-spec has_ended(twin()) -> boolean().
+has_ended({Sup, Id, {Actor, Seq}}) ->
+    Check = fun() ->
+        case {holt_nif:reached(Sup, Actor, Seq), holt_child:read(Sup, Id)} of
+            {true, none} -> true;
+            {false, none} -> again;
+            {_, {Owner, Pid, _}} when Owner =/= absent, is_pid(Pid) -> again;
+            _ -> false
+        end
+    end,
+    holt_deadline:poll(Check, holt_deadline:new(?ASK_MS), false).
 
 -spec judge_holder(dispute(), atom(), term()) ->
     retry | {duplicate, pid()} | {taken, holt_lineage:refusal()}.

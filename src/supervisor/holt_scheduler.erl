@@ -342,6 +342,9 @@ note_members(#data{name = Name, members = Before, has_quorum = HadQuorum} = Data
             ],
             Lost = [Member || {Member, _, _} <- Before, not lists:keymember(Member, 1, Members)],
             ok = holt_readiness:reset(Name, Lost),
+            %% The maps of a node that has been alone are as incomplete as new ones.
+            HasJoined = length(Before) =:= 1 andalso length(Members) > 1,
+            _ = HasJoined andalso holt_causal:maps() =/= [] andalso holt_map_kind:note_start(),
             Noted = handle(wake, Data#data{members = Members, has_quorum = HasQuorum}),
             CatchUp = fun() -> holt_causal:catch_up([Node || {_, Node} <- Lost]) end,
             ?IF(Lost =/= [] andalso holt_causal:maps() =/= [], run(catch_up, CatchUp, Noted), Noted)

@@ -49,6 +49,25 @@ defmodule Holt.DeploysTest do
     assert Lab.notes(book) == [2, 2, 2]
   end
 
+  test "a start on a node that has run alone waits for the map's entries" do
+    map = Holt.Crdt.child_spec(name: Lab.Saved)
+    %{nodes: [a]} = cluster = Lab.cluster(1, children: [map], default: [distribution: :local])
+    Test.call(a, Lab, :fill, [Lab.Saved, 100_000])
+    :ok = Test.call(a, Holt.Crdt, :put, [Lab.Saved, :version, 2])
+    b = Test.add_node(cluster, connect: false)
+
+    Lab.await(fn ->
+      Lab.register(b, [make_ref()])
+      not Test.call(b, :holt_causal, :has_new_map, [])
+    end)
+
+    true = Test.call(b, Node, :connect, [a])
+    Lab.ready([a, b])
+    book = Lab.book(b)
+    Lab.register(b, [:new], {Lab.Worker, :start_link}, in_init: {Lab, :read_saved, [book]})
+    assert Lab.notes(book) == [2]
+  end
+
   test "SIGTERM hands over workers before their application stops" do
     %{nodes: [a, b]} = Lab.cluster(2)
     keys = Enum.to_list(1..60)
