@@ -8,7 +8,10 @@ defmodule Holt.DeploysTest do
   @quiet [~c"-kernel", ~c"logger_level", ~c"critical"]
 
   test "a successor reads the writes that only another survivor had" do
-    %{nodes: [a, b, c] = nodes} = Lab.cluster(3, children: [Holt.Crdt.child_spec(name: Lab.Saved)])
+    # The frozen node has to lag, and still be a member.
+    env = [holt: [default: true, silence_ms: :infinity]]
+    children = [Holt.Crdt.child_spec(name: Lab.Saved)]
+    %{nodes: [a, b, c] = nodes} = Lab.cluster(3, children: children, env: env)
     Lab.ready(nodes, [Lab.Saved])
     book = Lab.book(c)
     keys = Enum.to_list(1..60)

@@ -213,6 +213,22 @@ connection_take(struct connection *connection, struct term_slice head,
   return connection_send(connection, head, &part, 1);
 }
 
+int
+connection_share(struct connection *connection, const struct term_slice *heads,
+                 size_t count, struct outbox_shared *shared)
+{
+  struct term_writer writer;
+  term_writer_init(&writer, connection->host->mem, 0);
+  for (size_t i = 0; i < count; i++) {
+    term_put_slice(&writer, heads[i]);
+  }
+  const struct term_slice part = term_slice(shared->bytes, shared->size);
+  const int rv =
+    connection_send(connection, term_writer_slice(&writer), &part, 1);
+  term_writer_deinit(&writer);
+  return rv;
+}
+
 void
 connection_flush(struct connection *connection)
 {

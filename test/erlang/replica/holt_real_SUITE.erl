@@ -228,7 +228,8 @@ a_third_of_the_messages_is_lost(Config) ->
 %% A node takes nothing while others change more than is ever kept for it: they go on as before,
 %% grow by no more than their log, and it catches up.
 a_frozen_node_costs_nobody(Config) ->
-    with_world(Config, 3, #{}, fun(World) ->
+    %% The cost arises only while the node is still a member.
+    with_world(Config, 3, #{env => [{holt, [{silence_ms, infinity}]}]}, fun(World) ->
         #{nodes := [A, B, C]} = World,
         Reg = reg(World),
         Stable = register_stable(World),
@@ -320,7 +321,7 @@ with_world(Config, Count, Options, Fun) ->
     ct:pal("seed ~b, record in ~ts", [Seed, Dir]),
     %% Whoever comes and goes so often would wait for long.
     Instance = #{name => Reg, vector_interval_ms => 200, flap_ms_max => 500},
-    Clocks = maps:with([clock_offset_ms], Options),
+    Clocks = maps:with([clock_offset_ms, env], Options),
     Cluster = holt_test:start_cluster(Count, Clocks#{
         holtd => 1, instances => [Instance], seed => Seed
     }),
