@@ -240,7 +240,8 @@ defmodule Holt.MovesTest do
     assert Enum.count(Lab.notes(book), &(elem(&1, 0) == [:child, :move, :stop])) == leaving
     Lab.set(a, :database, true)
 
-    Lab.await(fn -> Test.call(a, Holt, :call, [:down, :ops, 60_000]) == Map.new(1..20, &{&1, 1}) end)
+    ops = Map.new(1..20, &{&1, 1})
+    Lab.await(fn -> Test.call(a, Holt, :call, [:down, :ops, 60_000]) == ops end)
   end
 
   test "a state that the successor cannot read counts as lost" do
