@@ -5,7 +5,7 @@
  * sender's own how far it has been streamed.  So whoever lacks something learns
  * that it exists: what was lost on the way, and what it cannot hear itself.  It
  * is sent every vector_interval_ms until the link rests (rest.c), and soon
- * after somebody came or went.
+ * after a member joins or leaves.
  *
  * Equal versions mean equal rows.  The fingerprint checks it, but for the bytes
  * of keys and values: where it differs somebody's memory is wrong, and a copy
