@@ -164,7 +164,8 @@ update(Name, Kind, Before, After) ->
 %% @doc Sends a system message without an effect.  The reply shows that earlier ones are handled.
 -spec barrier(pid()) -> reference().
 barrier(Pid) ->
-    Pid ! {system, {self(), Ref = make_ref()}, {debug, {statistics, get}}},
+    Ref = make_ref(),
+    Pid ! {system, {self(), Ref}, {debug, {statistics, get}}},
     Ref.
 
 %% @doc Asks a process for its state.  Its reply is a tuple that begins with the reference.

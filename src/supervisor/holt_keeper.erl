@@ -72,7 +72,8 @@ start(Name, Id, Child) ->
 -spec take_over(Name :: atom(), Id :: term()) -> Keeper :: pid().
 take_over(Name, Id) ->
     Keeper = spawn_link(?MODULE, init, [Name, Id, {appointed_by, self()}]),
-    Keeper ! {appointed, IsNew = holt_keepers:appoint(Name, Id, Keeper)},
+    IsNew = holt_keepers:appoint(Name, Id, Keeper),
+    Keeper ! {appointed, IsNew},
     hd([Other || not IsNew, {ok, Other} <- [holt_keepers:find(Name, Id)]] ++ [Keeper]).
 
 %% @doc Gives a keeper an order, and waits as long as it takes.

@@ -539,7 +539,8 @@ run(Which, Task, #data{tasks = Tasks} = Data) ->
 %% A timer is only ever brought forward.  One of 0 would wait for the clock's next millisecond.
 -spec set_timer(tasks | due | tick, now | integer() | infinity, #data{}) -> #data{}.
 set_timer(Which, now, #data{timers = Timers} = Data) ->
-    self() ! {timeout, Ref = make_ref(), Which},
+    Ref = make_ref(),
+    self() ! {timeout, Ref, Which},
     Data#data{timers = Timers#{Which => {Ref, now_ms()}}};
 set_timer(Which, At, #data{timers = Timers} = Data) ->
     case maps:get(Which, Timers, {none, infinity}) of
