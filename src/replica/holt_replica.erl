@@ -402,7 +402,7 @@ handle_message({holt_meet, Node}, Data) ->
 handle_message({nodedown, Node, _Info}, #data{links = Links} = Data) ->
     Gone = [Member || {_, At} = Member <- holt_links:members(Links), At =:= Node],
     Left = lists:foldl(fun holt_links:part/2, holt_links:node_back(Node, Links), Gone),
-    {noreply, work(Data#data{links = Left})};
+    {noreply, work_soon(Data#data{links = Left})};
 handle_message({holt_node, Node, {silent, LagMs}}, #data{links = Links} = Data) when
     is_integer(LagMs), LagMs >= 0, LagMs < 1 bsl 32
 ->
@@ -416,7 +416,7 @@ handle_message({holt_node, Node, alive}, #data{links = Links} = Data) ->
 handle_message({'DOWN', Monitor, process, _Pid, Reason} = Down, #data{links = Links} = Data) ->
     case holt_links:down(Monitor, Reason, Links) of
         false -> {noreply, work(notify({info, Down}, Data))};
-        Left -> {noreply, work(Data#data{links = Left})}
+        Left -> {noreply, work_soon(Data#data{links = Left})}
     end;
 handle_message(Message, #data{kind = Kind, kind_state = State} = Data) ->
     case Kind:handle({info, Message}, State) of

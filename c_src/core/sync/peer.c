@@ -119,7 +119,13 @@ peer_add(struct holt_replica *replica, const struct holt_member *member,
 void
 holt__peers_changed(struct holt_replica *replica, uint64_t now_ms)
 {
-  const uint64_t soon_ms = now_ms + HOLT_VECTOR_SOON_MS;
+  /* Failover waits for the vectors of maps and supervisors.  Those of a large
+   * registry leave later, so that one round covers several changes. */
+  const uint64_t steps =
+    holt_channel(replica) == NULL && replica->peer_count > 1
+      ? replica->peer_count - 1
+      : 1;
+  const uint64_t soon_ms = now_ms + steps * HOLT_VECTOR_SOON_MS;
   for (struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
     if (peer->up && peer->vector_at_ms > soon_ms) {
@@ -248,6 +254,7 @@ holt_replica_goodbye(struct holt_replica *replica, enum holt_goodbye goodbye)
   for (struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
     peer->goodbye_due = peer->up;
+    holt__reconfig_retry(replica, peer);
   }
 }
 

@@ -137,8 +137,10 @@ release_inherited(const struct holt_actor *self, struct holt_voter_set *set)
   }
 }
 
-void
-holt__reconfig_changed(struct holt_replica *replica)
+/* The owner of a ballot has sent its state to all its peers.  A replica that
+ * only adopts that state answers the owner; the others get it with a vector. */
+static void
+changed(struct holt_replica *replica, struct holt_peer *owner)
 {
   struct holt_voting *const voting = &replica->voting;
   const bool may_vote = holt_actor_may_vote(replica->self->id);
@@ -160,8 +162,18 @@ holt__reconfig_changed(struct holt_replica *replica)
     voting->digest = digest;
     voting->waiting_ms = UINT64_MAX;
     voting->due_ms = 0;
-    broadcast(replica);
+    if (owner != NULL && owner->voters_digest == digest) {
+      owner->voters_due = true;
+    } else {
+      broadcast(replica);
+    }
   }
+}
+
+void
+holt__reconfig_changed(struct holt_replica *replica)
+{
+  changed(replica, NULL);
 }
 
 void
@@ -543,6 +555,8 @@ holt__reconfig_apply(struct holt_replica *replica,
       is_older_cluster(&voting->term, &head->term)) {
     return 0;
   }
+  const bool from_owner = peer->actor == voting->term.promised.owner ||
+                          peer->actor == head->term.promised.owner;
   apply_goodbyes(replica, &current);
   apply_goodbyes(replica, &next);
   if (is_older_cluster(&head->term, &voting->term) ||
@@ -551,6 +565,6 @@ holt__reconfig_apply(struct holt_replica *replica,
     voting->current = current;
     voting->next = next;
   }
-  holt__reconfig_changed(replica);
+  changed(replica, from_owner ? peer : NULL);
   return 0;
 }

@@ -53,6 +53,12 @@ take_question(struct holt_replica *replica, struct holt_peer *peer,
 {
   struct holt_presence *const presence = holt_presence_of(actor);
   holt__vouch_withdraw(replica, actor, peer); /* Nor does the peer reach it. */
+  if (presence->sight == HOLT_SIGHT_SUSPECT) {
+    /* The question answers ours. */
+    holt_links_remove(&presence->ask, peer);
+    holt_links_remove(&presence->asked, peer);
+    replica->undecided = true;
+  }
   const bool known = (holt_connected(actor) && presence->link != peer) ||
                      presence->paused ||
                      (holt_mutant(UNPROBED) && holt_present(actor));

@@ -58,10 +58,10 @@ death_costs_a_round_trip(void)
   CU_ASSERT_EQUAL(cut_sight(&f, 3, 2), HOLT_SIGHT_ABSENT);
   /* The end that is cut off has nobody to ask. */
   CU_ASSERT_EQUAL(cut_sight(&f, 2, 0), HOLT_SIGHT_ABSENT);
-  CU_ASSERT_EQUAL(f.pair.sent[HOLT_PACKET_ASK], 6);
-  CU_ASSERT_EQUAL(f.pair.sent[HOLT_PACKET_VOUCH], 6);
+  CU_ASSERT_EQUAL(f.pair.sent[HOLT_PACKET_ASK], 3); /* One for each pair. */
+  CU_ASSERT_EQUAL(f.pair.sent[HOLT_PACKET_VOUCH], 3);
   CU_ASSERT_EQUAL(f.pair.sent[HOLT_PACKET_PROBE], 0);
-  CU_ASSERT(f.pair.bytes_sent[HOLT_PACKET_VOUCH] < 6 * 16);
+  CU_ASSERT(f.pair.bytes_sent[HOLT_PACKET_VOUCH] < 3 * 16);
   cut_deinit(&f);
 }
 

@@ -51,6 +51,38 @@ minority_admits_nobody(void)
   maps_deinit(&f);
 }
 
+static unsigned among_followers;
+
+/* Counts what members say to each other in a ballot that neither owns. */
+static bool
+counts_followers(struct pair *pair, unsigned from, unsigned to,
+                 const struct holt_effect *effect)
+{
+  const uint64_t owner = pair->replica[from]->voting.term.promised.owner;
+  if (effect->bytes[0] == HOLT_PACKET_VOTERS && owner != 0 && from < 4 &&
+      to < 4 && owner != pair->replica[from]->self->id &&
+      owner != pair->replica[to]->self->id) {
+    among_followers++;
+  }
+  return false;
+}
+
+static void
+ballots_are_answered_to_their_owner(void)
+{
+  struct maps f;
+  sides_begin(&f, HOLT_POLICY_UNIQUE_KEEP_NEWEST, 4);
+  sides_set(&f, "aaaax", 5000);
+  f.pair.filter = counts_followers;
+  among_followers = 0;
+  sides_set(&f, "aaaaa", 10);
+  CU_ASSERT_EQUAL(among_followers, 0);
+  for (unsigned at = 0; at < 5; at++) {
+    CU_ASSERT(sides_votes(&f, at, 5, 5));
+  }
+  maps_deinit(&f);
+}
+
 static void
 older_cluster_keeps_its_voters(void)
 {
@@ -139,6 +171,7 @@ test_reconfig_suite(void)
 {
   CU_pSuite suite = CU_add_suite("reconfig", NULL, NULL);
   CU_ADD_TEST(suite, minority_admits_nobody);
+  CU_ADD_TEST(suite, ballots_are_answered_to_their_owner);
   CU_ADD_TEST(suite, older_cluster_keeps_its_voters);
   CU_ADD_TEST(suite, one_half_admits_newcomers);
   CU_ADD_TEST(suite, newcomers_wait_until_the_voters_see_them);

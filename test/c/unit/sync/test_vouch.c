@@ -21,8 +21,8 @@ one_probe_serves_all(void)
   pair_run(&f.pair);
   CU_ASSERT_EQUAL(pair_counters(&f.pair, 4).probes, 4); /* Each end once. */
   CU_ASSERT_EQUAL(f.pair.sent[HOLT_PACKET_PROBE], 4);
-  /* Each of the four asks two: its fellow, who says no, and E. */
-  CU_ASSERT_EQUAL(f.pair.sent[HOLT_PACKET_ASK], 8);
+  /* All four ask E.  Within each pair, one ask settles it for both. */
+  CU_ASSERT_EQUAL(f.pair.sent[HOLT_PACKET_ASK], 6);
   for (unsigned at = 0; at < 4; at++) {
     for (unsigned of = at < 2 ? 2 : 0; of < (at < 2 ? 4u : 2u); of++) {
       CU_ASSERT_EQUAL(cut_sight(&f, at, of), HOLT_SIGHT_VOUCHED);
