@@ -33,7 +33,8 @@
 %%
 %% For a new child, both callbacks run in the caller, and an exception or invalid result becomes the
 %% error of {@link holt_supervisor:start_child/2}. Every member also calls `has_quorum/1' twice a
-%% second, and stops its children while the result is `false'.
+%% second, and stops its children while the result is `false'. Failover from a silent host waits for
+%% that, as it does with a built-in quorum.
 %%
 %% An existing child waits while `choose/2' returns `{error, Reason}', and is retried twice a
 %% second. If the callback raises or takes over five seconds, that is logged and the child is placed
@@ -134,7 +135,8 @@ quorum(Distribution, Members) ->
         {false, uniform_quorum, 0} -> ?QUORUM_MAJORITY;
         {false, uniform_quorum, Declared} -> Declared div 2 + 1;
         {false, {static_quorum, Count}, _} -> Count;
-        {false, _, _} -> 0
+        %% With any quorum, failover waits until a silent minority has stopped its children.
+        {false, _, _} -> length([Distribution || is_module(Distribution)])
     end.
 
 %% @private

@@ -406,9 +406,9 @@ hold_for_silent(const struct holt_replica *replica,
   struct holt_vacancy *const vacancy = &holt_children_actor(actor)->vacancy;
   const uint64_t stopped_ms =
     noticed_ms + replica->tuning.probe_ms + holt__takeover_ms(replica);
-  if (replica->needs_quorum && noticed_ms != 0 && holt_is_member(actor) &&
-      !presence->paused && replica->mono_ms < stopped_ms &&
-      !holt_mutant(NOT_HELD)) {
+  if (holt_children_of(replica)->quorum != 0 && noticed_ms != 0 &&
+      holt_is_member(actor) && !presence->paused &&
+      replica->mono_ms < stopped_ms && !holt_mutant(NOT_HELD)) {
     line_begin(vacancy, stopped_ms);
   }
 }
@@ -549,7 +549,7 @@ void
 holt_children_quorum(struct holt_replica *replica, uint32_t quorum)
 {
   holt_children_of(replica)->quorum = quorum;
-  replica->needs_quorum = quorum != 0;
+  replica->needs_quorum = quorum > 1;
 }
 
 bool

@@ -9,7 +9,7 @@
 -import(holt_ct_silence, [running/1]).
 
 all() ->
-    [minority_stops_before_the_majority_starts].
+    [minority_stops_before_the_majority_starts, quorum_of_a_module_is_waited_for].
 
 init_per_suite(Config) ->
     holt_ct_netns:require([], Config).
@@ -18,8 +18,24 @@ end_per_suite(_Config) ->
     ok.
 
 minority_stops_before_the_majority_starts(_Config) ->
+    silence_one_of_three(uniform_quorum).
+
+quorum_of_a_module_is_waited_for(_Config) ->
+    silence_one_of_three(?MODULE).
+
+choose(#{id := Id}, Members) ->
+    Present = present(Members),
+    {ok, lists:nth(1 + Id rem length(Present), Present)}.
+
+has_quorum(Members) ->
+    length(present(Members)) >= 2.
+
+present(Members) ->
+    [Member || #{member := Member, state := present} <- Members].
+
+silence_one_of_three(Distribution) ->
     [Host | _] = Hosts = holt_ct_netns:hosts(3),
-    [Minority | Majority] = Nodes = holt_ct_silence:start(Hosts, #{distribution => uniform_quorum}),
+    [Minority | Majority] = Nodes = holt_ct_silence:start(Hosts, #{distribution => Distribution}),
     Ids = running(Nodes),
     ?assertNotEqual([], running([Minority])),
     ok = holt_ct_netns:partition([Host]),
