@@ -69,7 +69,9 @@ new() -> #lanes{}.
 -spec add(key(), lane(), Data :: term(), Due :: now | integer(), lanes()) -> lanes().
 add(Key, _Lane, Data, _Due, #lanes{active = Active} = All) when is_map_key(Key, Active) ->
     All#lanes{active = Active#{Key := setelement(3, map_get(Key, Active), {again, Data})}};
-add(Key, Lane, Data, now, #lanes{queued = Queued} = All) when is_map_key(Key, Queued) ->
+add(Key, Lane, Data, now, #lanes{queued = Queued} = All) when
+    element(1, map_get(Key, Queued)) =:= Lane
+->
     All#lanes{queued = Queued#{Key := {Lane, Data}}};
 add(Key, Name, Data, now, All) ->
     #lanes{queued = Queued} = Without = drop(Key, All),

@@ -210,11 +210,16 @@ step(_Event, Life, _Config) ->
 -spec admitted(#goal{}, life(), holt_children:config()) -> {life(), [action()]}.
 admitted(#goal{why = Why} = Goal, #life{phase = Phase} = Life, Config) when ?IS_SETTLED(Phase) ->
     case {Why, Phase, Life#life.status, Config} of
-        {start, down, quarantined, #{quarantine_ms := infinity}} -> {Life, done(Goal, ok)};
-        {start, down, quarantined, _} -> place(Goal, Life#life{restarts = holt_restarts:new()});
+        {start, down, quarantined, #{quarantine_ms := infinity}} ->
+            {Life, done(Goal, ok)};
+        {start, down, quarantined, _} ->
+            place(Goal, Life#life{restarts = holt_restarts:new()});
         {_, running, _, _} when Why =:= start; Why =:= rescue -> {Life, done(Goal, ok)};
+        {balance, down, quarantined, #{quarantine_ms := Ms}} when Ms =/= infinity ->
+            place(Goal#goal{why = rescue}, Life);
         {balance, down, Status, _} when Status =/= waiting -> {Life, done(Goal, ok)};
-        _ -> place(Goal, Life)
+        _ ->
+            place(Goal, Life)
     end;
 admitted(#goal{why = rush}, #life{phase = offering} = Life, Config) ->
     close(redirect(rush, Life), Config);

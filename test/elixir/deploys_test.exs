@@ -129,6 +129,24 @@ defmodule Holt.DeploysTest do
     assert Enum.count(Lab.once([a, b], keys), fn {key, pid} -> before[key] != pid end) == 1
   end
 
+  test "a good node that joins a broken one gets its share without waiting for the quarantine" do
+    %{nodes: [a]} = cluster = Lab.cluster(1, args: @quiet, default: [quarantine_ms: 600_000])
+    Lab.set(a, :secret, true)
+    keys = Enum.to_list(1..30)
+    options = [restart: :permanent, in_init: {Lab, :needs, [:secret, Lab.book(a)]}]
+    before = Lab.register(a, keys, {Lab.Worker, :start_link}, options)
+    Lab.set(a, :secret, false)
+    Lab.all(a, {Process, :exit}, for({_, pid} <- before, do: [pid, :kill]))
+    Lab.await(fn -> Lab.metric(a, :child_quarantines) == 30 end)
+    b = Test.add_node(cluster, connect: false)
+    Lab.set(b, :secret, true)
+    true = Test.call(b, Node, :connect, [a])
+    Lab.ready([a, b])
+    line = &Test.call(a, :holt_distribution, :in_line, [:"holt_default.processes", &1, []])
+    assert [_ | _] = share = Enum.filter(keys, &match?({:ok, {_, ^b}}, line.(&1)))
+    Lab.once([a, b], share)
+  end
+
   test "an outage on all nodes moves no child, and is logged in a few lines" do
     %{nodes: [a | _] = nodes} = Lab.cluster(3, default: [quarantine_ms: 300])
     {book, logs} = {Lab.book(a), Lab.book(a)}
