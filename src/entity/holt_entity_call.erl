@@ -55,8 +55,7 @@ request(Config, Id, Operation, #{timeout := Ms, retry := IsRetried, confirm := I
 -spec attempt(non_neg_integer(), #call{}) -> result().
 attempt(Ms, #call{config = #{name := Name, supervisor := Sup}, id = Id, ticket = Ticket} = Call) ->
     Message = {holt_entity, Call#call.operation, Ticket, Call#call.confirm, Ms},
-    Patience = hd([timeout || Ticket =:= none] ++ [failover]),
-    case holt_call:attempt({named, Sup, Name, Id}, Message, Ms, Patience) of
+    case holt_call:attempt({named, Sup, Name, Id}, Message, Ms) of
         {ok, {ok, Reply, Pid}} ->
             %% An earlier attempt may still be on its way, and then the receipt has to stay.
             IsDone = Ticket =/= none andalso not Call#call.is_unsure,

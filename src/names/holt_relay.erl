@@ -164,18 +164,13 @@ await_successor(Target, Pid, From, Deadline) ->
     Found = holt_call:resolve(Target),
     IsWaiting = Found =:= again orelse (Found =:= Pid andalso holt_deadline:left(Deadline) > 0),
     case IsWaiting andalso pause(From) of
-        again -> await_successor(Target, Pid, From, Deadline);
-        cancelled -> cancelled;
-        false when is_pid(Found), Found =/= Pid -> ?IF(was_dead(Pid), again, {exited, noproc});
-        false -> {exited, noproc}
-    end.
-
--spec was_dead(pid()) -> boolean().
-was_dead(Pid) ->
-    try
-        false =:= erpc:call(node(Pid), holt_gate, has_exited_with_noproc, [Pid], ?SUCCESSOR_MS)
-    catch
-        error:_ -> false
+        again ->
+            await_successor(Target, Pid, From, Deadline);
+        cancelled ->
+            cancelled;
+        false ->
+            IsReplaced = is_pid(Found) andalso Found =/= Pid,
+            ?IF(IsReplaced andalso holt_call:was_dead(Pid, ?SUCCESSOR_MS), again, {exited, noproc})
     end.
 
 -spec pause(from()) -> again | cancelled.

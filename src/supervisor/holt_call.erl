@@ -6,7 +6,7 @@
 
 -include("holt_if.hrl").
 
--export([call/3, attempt/3, attempt/4, resolve/1]).
+-export([call/3, attempt/3, resolve/1, was_dead/2]).
 %% For keepers
 -export([forward/4]).
 
@@ -19,8 +19,6 @@
     {named, Supervisor :: atom(), Registry :: atom(), Name :: term()}
     | {child, Supervisor :: atom(), Id :: term()}
     | {via, module(), Name :: term()}.
-%% `failover': the caller stops waiting for a node that has gone silent.
--type patience() :: timeout | failover.
 -type result() :: {ok, Reply :: term()} | {exit, Reason :: term()} | holt_nif:invalid().
 
 -spec call(target(), Request :: term(), holt_remote:timeout_ms()) -> result().
@@ -57,17 +55,13 @@ resolve({via, Module, Name}) ->
 %% @doc Calls once.  Returns `again' if it has sent nothing.
 -spec attempt(target(), term(), holt_remote:timeout_ms()) -> result() | again.
 attempt(Target, Request, Ms) ->
-    attempt(Target, Request, Ms, timeout).
-
--spec attempt(target(), term(), holt_remote:timeout_ms(), patience()) -> result() | again.
-attempt(Target, Request, Ms, Patience) ->
     case holt_outbox:is_clear(Target) andalso resolve(Target) of
         Pid when Pid =:= self() ->
             {exit, calling_self};
         Pid when is_pid(Pid) ->
             case holt_gate:has_gate(node(Pid)) orelse keeper(Target, Pid) of
                 [Keeper] -> through(Keeper, Pid, Request, holt_deadline:new(Ms));
-                _ -> direct(Target, Pid, Request, Ms, Patience)
+                _ -> direct(Target, Pid, Request, Ms)
             end;
         none ->
             {exit, noproc};
@@ -77,9 +71,9 @@ attempt(Target, Request, Ms, Patience) ->
             again
     end.
 
--spec direct(target(), pid(), term(), holt_remote:timeout_ms(), patience()) -> result() | again.
-direct(Target, Pid, Request, Ms, Patience) ->
-    try holt_gate:enter(Pid) andalso ask(Pid, Request, Ms, Patience) of
+-spec direct(target(), pid(), term(), holt_remote:timeout_ms()) -> result() | again.
+direct(Target, Pid, Request, Ms) ->
+    try holt_gate:enter(Pid) andalso ask(Pid, Request, Ms) of
         false -> holt_gate:leave() =:= ok andalso again;
         Reply -> holt_gate:leave() =:= ok andalso Reply
     catch
@@ -87,10 +81,10 @@ direct(Target, Pid, Request, Ms, Patience) ->
         exit:Reason -> holt_gate:leave() =:= ok andalso {exit, Reason}
     end.
 
--spec ask(pid(), term(), holt_remote:timeout_ms(), patience()) -> {ok, Reply :: term()}.
-ask(Pid, Request, Ms, failover) when node(Pid) =/= node() ->
+-spec ask(pid(), term(), holt_remote:timeout_ms()) -> {ok, Reply :: term()}.
+ask(Pid, Request, Ms) when node(Pid) =/= node() ->
     watch(gen_server:send_request(Pid, Request), node(Pid), holt_deadline:new(Ms));
-ask(Pid, Request, Ms, _Patience) ->
+ask(Pid, Request, Ms) ->
     gen:call(Pid, '$gen_call', Request, Ms).
 
 -spec watch(gen_server:request_id(), node(), holt_deadline:deadline()) -> {ok, Reply :: term()}.
@@ -116,14 +110,16 @@ watch(Sent, Node, Deadline) ->
 -spec after_noproc(target(), pid(), holt_remote:timeout_ms()) -> result() | again.
 after_noproc(Target, Pid, Ms) ->
     Successor = fun() -> hd([resolve(Target), again] -- [Pid]) end,
+    HasSuccessor = is_pid(holt_deadline:poll(Successor, holt_deadline:new(Ms), none)),
+    ?IF(HasSuccessor andalso was_dead(Pid, Ms), again, {exit, noproc}).
+
+%% @doc Returns whether a process that has a successor is known not to have exited with `noproc'.
+-spec was_dead(pid(), holt_remote:timeout_ms()) -> boolean().
+was_dead(Pid, Ms) ->
     try
-        is_pid(holt_deadline:poll(Successor, holt_deadline:new(Ms), none)) andalso
-            not erpc:call(node(Pid), holt_gate, has_exited_with_noproc, [Pid], Ms)
-    of
-        true -> again;
-        false -> {exit, noproc}
+        false =:= erpc:call(node(Pid), holt_gate, has_exited_with_noproc, [Pid], Ms)
     catch
-        error:_ -> {exit, noproc}
+        error:_ -> false
     end.
 
 %%--------------------------------------------------------------------

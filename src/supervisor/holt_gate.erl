@@ -56,10 +56,12 @@ start_link() ->
     gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
 
 %% @doc Returns whether the caller may send to this process.  It has to leave in either case.
+%% A request to a node that is going silent would be lost, so it waits for that node or the failover.
 -spec enter(pid()) -> boolean().
 enter(Pid) ->
     try
-        ets:insert(?CALLERS, {self(), Pid, false}) andalso
+        (node(Pid) =:= node() orelse holt_heartbeat:state(node(Pid)) =:= alive) andalso
+            ets:insert(?CALLERS, {self(), Pid, false}) andalso
             (not ets:member(?MODULE, Pid) orelse join(Pid))
     catch
         error:badarg -> true

@@ -57,7 +57,7 @@ send(Name, Id, To, Child, Move) ->
                     Without#{state => State};
                 false ->
                     true = keep(Name, {Id, Token}, State, own),
-                    _ = IsDirect andalso post(Name, To, {state, Id, Token, State}),
+                    _ = IsDirect andalso post(To, {state, Id, Token, State}),
                     ok = holt_children:notify(Name, holding),
                     Without#{held => {Token, [To || IsDirect] ++ [{Name, node()}]}}
             end;
@@ -66,18 +66,11 @@ send(Name, Id, To, Child, Move) ->
     end.
 
 %% The state has to be there before the record, as this node may be gone by then.
--spec post(atom(), holt_nif:member(), {state, term(), token(), binary()}) -> term().
-post(_Name, To, {_, _, _, State} = Message) when byte_size(State) < ?FRAGMENT_BYTES ->
+-spec post(holt_nif:member(), {state, term(), token(), binary()}) -> term().
+post(To, {_, _, _, State} = Message) when byte_size(State) < ?FRAGMENT_BYTES ->
     erlang:send(holt_children:at(To), Message, [noconnect]);
-post(Name, To, Message) ->
-    await(Name, To, gen_server:send_request(holt_children:at(To), Message)).
-
--spec await(atom(), holt_nif:member(), gen_server:request_id()) -> term().
-await(Name, To, Request) ->
-    IsOpen = gen_server:wait_response(Request, ?PAUSE_MS) =:= timeout,
-    IsPresent =
-        [] =/= [To || IsOpen, All <- [holt_nif:members(Name)], is_list(All), M <- All, M =:= To],
-    IsPresent andalso await(Name, To, Request).
+post(To, Message) ->
+    holt_children:ask(To, Message).
 
 %% @doc Returns the move as its record has it.
 -spec stored(Move) -> Move when Move :: holt_child:move().

@@ -244,6 +244,19 @@ defmodule Holt.MovesTest do
     Lab.await(fn -> Test.call(a, Holt, :call, [:down, :ops, 60_000]) == ops end)
   end
 
+  test "no call waits for a silent node, and requests to a suspect one reach the successor" do
+    %{nodes: [a, b]} = Lab.cluster(2, env: [holt: [silence_ms: 6000]])
+    pids = Lab.register(a, Enum.to_list(1..40), {Lab.Worker, :start_link}, restart: :permanent)
+    keys = for {key, pid} <- pids, node(pid) == b, do: key
+    :ok = Test.freeze(b)
+    early = Task.async(fn -> Lab.tally(a, keys, {:add, :early}) end)
+    Lab.await(fn -> Test.call(a, :holt_heartbeat, :state, [b]) == :suspect end)
+    Lab.all(a, {Holt, :cast}, for(key <- keys, do: [key, {:add, :cast}]))
+    assert Lab.tally(a, keys, {:add, :call}) == %{ok: length(keys)}
+    assert Task.await(early, 20_000) == %{{:exit, {:nodedown, b}} => length(keys)}
+    Lab.await(fn -> Lab.tally(a, keys, :ops) == %{%{cast: 1, call: 1} => length(keys)} end)
+  end
+
   test "a state that the successor cannot read counts as lost" do
     %{nodes: [a | _] = nodes} = Lab.cluster(2)
     %{1 => pid} = Lab.register(a, [1])
