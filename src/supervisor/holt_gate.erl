@@ -56,7 +56,7 @@ start_link() ->
     gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
 
 %% @doc Returns whether the caller may send to this process.  It has to leave in either case.
-%% A request to a node that is going silent would be lost, so it waits for that node or the failover.
+%% A request to a suspect node may be lost, so it waits for that node or for the failover.
 -spec enter(pid()) -> boolean().
 enter(Pid) ->
     try
