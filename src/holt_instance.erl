@@ -414,9 +414,13 @@ end_child(meta, shutdown, #data{children = #{meta := Pid}}) ->
     %% It flushes its writes, within a deadline of its own.
     true = exit(Pid, shutdown),
     await_children(Pid);
-end_child(children, Reason, #data{children = #{children := Pid}}) ->
+end_child(courier, _Reason, #data{children = #{children := _}}) ->
+    %% Other members' requests reach the children for as long as these are here.
+    ok;
+end_child(children, Reason, #data{children = #{children := Pid} = Children} = Data) ->
     true = exit(Pid, hd([shutdown || Reason =:= shutdown] ++ [{root, Reason}])),
-    await_children(Pid);
+    ok = await_children(Pid),
+    end_child(courier, Reason, Data#data{children = maps:remove(children, Children)});
 end_child(Id, Reason, #data{config = #{name := Name}, children = Children}) ->
     _ = {Id, Reason} =:= {replica, shutdown} andalso holt_causal:flush(Name),
     case Children of

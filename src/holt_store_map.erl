@@ -97,6 +97,8 @@ is_complete(Name, Sup) ->
 -spec read(handle(), holt_store:key()) ->
     {ok, holt_store:token(), binary() | none} | {error, term()}.
 read(#{name := Name}, Key) ->
+    %% After a pause, requests from before it must not overwrite what a successor has saved since.
+    _ = [timer:sleep(Ms) || Ms <- [holt_heartbeat:waking_ms()], Ms > 0],
     case holt_crdt:get(Name, Key) of
         {ok, {Token, _Due, Data}} -> {ok, Token, Data};
         {ok, Other} -> {error, {bad_entry, Other}};

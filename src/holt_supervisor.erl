@@ -266,7 +266,7 @@ call(Sup, Child, Request, Timeout) ->
 
 -spec call_pid(atom(), pid(), term(), holt_remote:timeout_ms()) -> {ok | exit | invalid, term()}.
 call_pid(Name, Pid, Request, Ms) ->
-    case holt_orders:give_pid(Name, Pid, id) of
+    case holt_orders:id_of(Name, Pid) of
         {ok, Id} -> holt_call:call({child, Name, Id}, Request, Ms);
         _ -> {exit, noproc}
     end.
@@ -276,7 +276,7 @@ call_pid(Name, Pid, Request, Ms) ->
 %% Unlike in OTP, this also deletes the specification, so the id can be reused. The child gets the
 %% exit signal `shutdown' and the shutdown time of its specification. Returns `ok' once its names
 %% are gone on the caller's node, or `{error, not_found}'. A restarting child is found by its last
-%% pid.
+%% pid. A child that has moved or restarted has a new pid: look it up again, or use its id.
 -spec terminate_child(supervisor(), pid() | Id :: term()) -> ok | {error, not_found}.
 terminate_child(Sup, Child) ->
     Terminate = fun(Name) -> give(Name, terminate_child, Child, stop) end,
@@ -541,10 +541,13 @@ start_here(Name, _Id, Child, Config) -> holt_generated:start(Name, Child, Config
 give(Name, Function, Child, Order) ->
     holt_upgrade:forward(Name, Function, Child, fun() -> give(Name, Child, Order) end).
 
-%% Only the node of a process knows which child it is.
+%% A request by id follows the child if it moves or fails over meanwhile.
 -spec give(atom(), pid() | term(), holt_orders:order()) -> term().
 give(Name, Pid, Order) when is_pid(Pid) ->
-    holt_orders:give_pid(Name, Pid, Order);
+    case holt_orders:id_of(Name, Pid) of
+        {ok, Id} -> holt_orders:give(Name, Id, Order);
+        Unknown -> Unknown
+    end;
 give(Name, Id, Order) ->
     holt_orders:give(Name, Id, Order).
 

@@ -248,7 +248,7 @@ defmodule Holt.DynamicSupervisor do
 
   The child gets the exit signal `:shutdown` and the shutdown time of its specification. Returns
   `:ok` once its names are gone on the caller's node, or `{:error, :not_found}`. A restarting child
-  is found by its last pid.
+  is found by its last pid. A child that has moved or restarted has a new pid: look it up again.
 
   ## Examples
 

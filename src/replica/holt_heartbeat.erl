@@ -14,7 +14,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([start_link/0, new_table/0, setting_errors/0, watch/1]).
--export([state/1, lag_ms/1, suspects/0, late_ms/0]).
+-export([state/1, lag_ms/1, suspects/0, late_ms/0, waking_ms/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -export_type([state/0]).
@@ -27,6 +27,8 @@
 -define(TABLE, holt_nodes).
 %% The key of one more row, which lists the nodes that are not alive.
 -define(SUSPECTS, {suspects}).
+%% The key of a row with the time of the last tick, and of the end of the last long pause.
+-define(CLOCK, {clock}).
 
 -type state() :: alive | suspect | silent.
 
@@ -88,6 +90,24 @@ late_ms() ->
         _ -> ?SILENCE_MS div 4
     end.
 
+%% @doc Returns how long this node may still lack what its peers did while it was paused.  That is 0
+%% unless the pause was long enough for a failover.
+-spec waking_ms() -> non_neg_integer().
+waking_ms() ->
+    try woke_at(holt_deadline:new(0)) of
+        none -> 0;
+        WokeMs -> holt_deadline:left(WokeMs + late_ms())
+    catch
+        error:badarg -> 0
+    end.
+
+-spec woke_at(NowMs :: integer()) -> integer() | none.
+woke_at(Now) ->
+    case ets:lookup(?TABLE, ?CLOCK) of
+        [{_, {TickMs, WokeMs}}] -> hd([Now || Now - TickMs > 3 * late_ms()] ++ [WokeMs]);
+        [] -> none
+    end.
+
 -spec row(node()) -> {node(), state(), non_neg_integer() | none}.
 row(Node) ->
     try ets:lookup(?TABLE, Node) of
@@ -109,6 +129,7 @@ silence_ms() ->
 -spec init([]) -> {ok, #data{}}.
 init([]) ->
     ok = publish_suspects([]),
+    true = ets:delete(?TABLE, ?CLOCK),
     case silence_ms() of
         Ms when ?IS_SILENCE(Ms) ->
             ok = net_kernel:monitor_nodes(true, [{node_type, all}]),
@@ -183,6 +204,8 @@ add(Node, #data{detector = Detector, contacts = Contacts} = Data) ->
 
 -spec tick(#data{}) -> #data{}.
 tick(#data{contacts = Contacts} = Data) ->
+    Now = holt_deadline:new(0),
+    true = ets:insert(?TABLE, {?CLOCK, {Now, woke_at(Now)}}),
     {IsBeatDue, Detector} = holt_nif:detector_tick(Data#data.detector),
     _ = IsBeatDue andalso maps:foreach(fun(Node, _) -> beat(Node, Data) end, Contacts),
     Overdue = [

@@ -12,7 +12,7 @@
 %% held by this member and one more, if there is one.
 -module(holt_orders).
 
--export([start/3, replace/3, give/3, give_pid/3, obey/3, is_order/1, await_ready/1]).
+-export([start/3, replace/3, give/3, give_pid/3, id_of/2, obey/3, is_order/1, await_ready/1]).
 
 -export_type([order/0]).
 
@@ -226,6 +226,27 @@ give_pid(Name, Pid, Order) ->
         {invalid, Cause} -> {invalid, Cause};
         Members -> give_at([M || {_, Node} = M <- Members, Node =:= node(Pid)], Name, Pid, Order)
     end.
+
+%% @doc Returns the id of the child with this process.  Its node has an index; the local records are
+%% searched only if that node does not answer.
+-spec id_of(Name :: atom(), pid()) -> {ok, Id :: term()} | {error, not_found} | holt_nif:invalid().
+id_of(Name, Pid) when node(Pid) =:= node() ->
+    give_pid(Name, Pid, id);
+id_of(Name, Pid) ->
+    Ask = fun() -> give_pid(Name, Pid, id) end,
+    IsAlive = holt_heartbeat:state(node(Pid)) =:= alive,
+    case IsAlive andalso holt_deadline:within(Ask, holt_heartbeat:late_ms()) of
+        {ok, {error, {_NoAnswer, _}}} -> search(Name, Pid);
+        {ok, Answer} -> Answer;
+        _ -> search(Name, Pid)
+    end.
+
+-spec search(atom(), pid()) -> {ok, Id :: term()} | {error, not_found} | holt_nif:invalid().
+search(Name, Pid) ->
+    Match = fun(Id, _Owner, Value, Found) ->
+        hd([{ok, Id} || element(1, holt_child:decode(Value)) =:= Pid] ++ [Found])
+    end,
+    holt_child:fold(Name, Match, {error, not_found}).
 
 -spec give_at([holt_nif:member()], Name :: atom(), pid(), order()) -> term().
 give_at([], _Name, _Pid, _Order) ->

@@ -257,6 +257,24 @@ defmodule Holt.MovesTest do
     Lab.await(fn -> Lab.tally(a, keys, :ops) == %{%{cast: 1, call: 1} => length(keys)} end)
   end
 
+  test "terminate_child by pid reaches a child whose node is stopping or frozen" do
+    options = [children: Lab.tree(), env: [holt: [silence_ms: 3000]]]
+    [a, stopping, frozen] = Lab.ready(Lab.cluster(3, options).nodes, Lab.instances())
+    spec = &%{id: &1, start: {Lab.Worker, :start_link, [[key: &1, terminate_ms: &2]]}}
+    start = &Test.call(a, Holt.DynamicSupervisor, :start_child, [Lab.Dynamic, spec.(&1, &2)])
+    pids = for key <- 1..60, do: elem(start.(key, 2000), 1)
+    on = fn node -> for pid <- pids, node(pid) == node, do: [Lab.Dynamic, pid] end
+    stop = &Enum.uniq(Lab.all(a, {Holt.DynamicSupervisor, :terminate_child}, on.(&1)))
+    :ok = Test.call(stopping, :init, :stop, [])
+    weights = fn -> Test.call(a, Holt.Cluster, :attributes, [Lab.Dynamic]) end
+    Lab.await(fn -> weights.()[{Lab.Dynamic, stopping}].weight == 0 end)
+    assert stop.(stopping) == [:ok]
+    :ok = Test.freeze(frozen)
+    assert stop.(frozen) == [:ok]
+    counts = Test.call(a, Holt.DynamicSupervisor, :count_children, [Lab.Dynamic])
+    assert counts.specs == length(on.(a))
+  end
+
   test "a state that the successor cannot read counts as lost" do
     %{nodes: [a | _] = nodes} = Lab.cluster(2)
     %{1 => pid} = Lab.register(a, [1])

@@ -141,7 +141,15 @@ retried_calls_leave_a_frozen_node(_Config) ->
     ok = holt_test:await_in_sync('holt_ct_entity.state', ?WAIT_MS),
     [{a, Pid}] = call(A, holt_names, registered, [?E]),
     ok = holt_test:freeze(node(Pid)),
-    ?assertEqual(2, call(hd(Nodes -- [node(Pid)]), holt_entity, call, [?E, a, {add, n}, ?RETRY])).
+    Add = fun() -> call(hd(Nodes -- [node(Pid)]), holt_entity, call, [?E, a, {add, n}, ?RETRY]) end,
+    ?assertEqual([2, 3, 4], [Add() || _ <- [2, 3, 4]]),
+    %% The first attempt is still in the socket, and must not bring the old state back.
+    ok = holt_test:thaw(node(Pid)),
+    ready(Nodes),
+    wait_until(fun() -> not call(node(Pid), erlang, is_process_alive, [Pid]) end, ?WAIT_MS),
+    ok = holt_test:await_in_sync('holt_ct_entity.state', ?WAIT_MS),
+    ok = call(A, holt_entity, stop, [?E, a]),
+    ?assertEqual(5, Add()).
 
 minority_runs_no_entities_with_a_quorum(_Config) ->
     #{nodes := [A, B, C]} = cluster([], #{distribution => {static_quorum, 2}}),
