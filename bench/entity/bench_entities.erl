@@ -31,7 +31,11 @@ section(Setup, Rounds) ->
     with_node(Setup, Db, Postgres, fun(Node) ->
         Row(Node, "a call that saves", save, update, "a bare UPDATE", 1.3)
     end),
-    with_node(Setup, Db, Postgres#{max_active => 1000}, fun(Node) ->
+    _ = [memory_row(Setup, Db, Options) || Options <- bench_rows:if_full([Postgres])],
+    holt_ct_postgres:stop(Db).
+
+memory_row(Setup, Db, Options) ->
+    with_node(Setup, Db, Options#{max_active => 1000}, fun(Node) ->
         Cycle = fun(Step) ->
             Resident = bench_nodes:call(Node, ?MODULE, cycle, [Step * 20000, 20000]),
             Done = [(Step + 1) * 20, Resident div 1024],
@@ -44,8 +48,7 @@ section(Setup, Rounds) ->
         bench_rows:row("resident memory after 1M ids", bytes, million, Beside, #{tenth => 1.1}, [
             Round
         ])
-    end),
-    holt_ct_postgres:stop(Db).
+    end).
 
 with_node(Setup, #{port := Port}, Options, Fun) ->
     Letter = "e" ++ integer_to_list(erlang:unique_integer([positive])),
