@@ -50,7 +50,8 @@ place(_Name, _Id, Why, _Record, _Move, #{awaited := true} = Profile) when Why =/
     {{checking, handoff}, Profile};
 place(Name, Id, Why, {here, _, Child}, Move, Profile) when Why =/= conflict, Why =/= replace ->
     Need = holt_readiness:need(holt_children:config(Name), Child),
-    case choose(Why, #{name => Name, id => Id, child => Child, need => Need, move => Move}) of
+    Job = #{name => Name, id => Id, child => Child, need => Need, move => Move, why => Why},
+    case choose(Why, Job) of
         {to, To, _} = Place ->
             IsAlone = holt_nif:members(Name) =:= [{Name, node()}],
             Fitted = Profile#{bytes_max := holt_transfer:bytes_max(Name, To, Child)},
@@ -130,7 +131,12 @@ best([Accepted | Lower], Job) ->
 best(Accepted, Unable, #{name := Name, id := Id, child := Child, need := Need} = Job) ->
     case next(Name, Id, Child, Unable) of
         {ok, {_, Node} = Member} ->
-            Verdict = holt_readiness:verdict(Name, Member, Need),
+            %% A member that cannot be asked gets a child only if that has to go somewhere.
+            Verdict =
+                case holt_readiness:verdict(Name, Member, Need) of
+                    unlinked when map_get(why, Job) =/= balance -> ready;
+                    Known -> Known
+                end,
             case lists:member(Verdict, Accepted) andalso can_decode(Node, holt_child:pack(Child)) of
                 true when Member =/= {Name, node()} -> to(Member, Accepted, Job);
                 true when Unable =:= [] -> here;

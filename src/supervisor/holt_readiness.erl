@@ -19,7 +19,8 @@
 %% The function, and the application that a named process belongs to.
 -type need() :: {function_name(), [Application :: atom()]}.
 %% `stopped': the application does not run, and `booting': so a start has just failed.
--type verdict() :: ready | stopped | booting | failing | no_code | draining | silent.
+%% `unlinked': it has no connection to this node, and cannot be asked.
+-type verdict() :: ready | stopped | booting | failing | no_code | draining | silent | unlinked.
 
 %% How long an answer is good, and how long a member has for it.
 -define(FRESH_MS, 1000).
@@ -86,15 +87,21 @@ cached(Config, Key, Find) ->
 
 %% @doc Returns the verdict on any member.  If that is `unknown', the member is about to be asked.
 -spec verdict(Name :: atom(), holt_nif:member(), need()) -> verdict() | unknown.
-verdict(Name, Member, Need) ->
+verdict(Name, {_, Node} = Member, Need) ->
     Config = holt_children:config(Name),
     Now = holt_deadline:new(0),
+    IsLinked = holt_remote:is_linked(Node),
     case Member =:= {Name, node()} orelse holt_keepers:fact(Config, {member, Member, Need}) of
         true ->
             Own = own(Config, Need),
             _ = Own =:= ready orelse remember(Config, Member, Need, Own),
             Own;
-        {Verdict, At} when Now < At + 2 * ?FRESH_MS; Verdict =/= ready, Now < At + 3 * ?ASK_MS ->
+        _ when not IsLinked ->
+            ok = remember(Config, Member, Need, unlinked),
+            unlinked;
+        {ready, At} when Now < At + 2 * ?FRESH_MS ->
+            ready;
+        {Verdict, At} when Verdict =/= ready, Verdict =/= unlinked, Now < At + 3 * ?ASK_MS ->
             Verdict;
         _ ->
             ok = remember(Config, Member, Need, unknown),
@@ -198,7 +205,7 @@ check(Name) ->
     ],
     ok.
 
-%% @doc Asks one member now.  One without a connection will see for itself.
+%% @doc Asks one member now.
 -spec ask(Name :: atom(), holt_nif:member(), need()) -> verdict().
 ask(Name, {Peer, Node} = Member, {{Module, Function, Arity}, Apps} = Need) ->
     #{names := Names} = Config = holt_children:config(Name),
@@ -213,7 +220,8 @@ ask(Name, {Peer, Node} = Member, {{Module, Function, Arity}, Apps} = Need) ->
         end,
         case IsCurrent orelse not IsLinked orelse HasCode() of
             true when IsCurrent -> Call(?MODULE, ask, [Peer, Need]);
-            true when not IsLinked; Names =:= none -> ready;
+            true when not IsLinked -> unlinked;
+            true when Names =:= none -> ready;
             true -> ?IF(Call(holt_named, has_started, [Apps]), ready, stopped);
             false -> no_code
         end

@@ -98,6 +98,21 @@ defmodule Holt.DeploysTest do
     Lab.balanced(a)
   end
 
+  test "no child stops for a new node that its own node has yet to connect to" do
+    args = ~w(-connect_all false -kernel prevent_overlapping_partitions false)
+    %{nodes: [a, b]} = cluster = Lab.cluster(2, args: Enum.map(args, &to_charlist/1))
+    for node <- [a, b], do: Lab.define(node, :session, :start)
+    before = Lab.register(a, Enum.to_list(1..90), {:session, :start})
+    c = Test.add_node(cluster, connect: false)
+    true = Test.call(c, Node, :connect, [a])
+    Lab.await(fn -> Lab.metric(b, :children_waiting) > 0 end)
+    assert Test.call(b, Node, :list, []) == [a]
+    assert Lab.once([a, b], Map.keys(before)) == before
+    Lab.define(c, :session, :start)
+    true = Test.call(c, Node, :connect, [b])
+    Lab.balanced(a)
+  end
+
   test "a node whose starts hang gets one child, which returns with its state" do
     %{nodes: [a]} = cluster = Lab.cluster(1, default: [start_ms: 4000])
     keys = Enum.to_list(1..90)
