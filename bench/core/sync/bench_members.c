@@ -10,6 +10,7 @@
 #define STEP_MS 100u
 #define IDLE_S 1u
 #define SETTLE_MS 1500u
+#define VECTOR_INTERVAL_MS 1000u
 
 static struct bench_world world;
 
@@ -82,7 +83,7 @@ simulate(size_t members, const struct bench_name *names)
   for (size_t i = 0; i < members - 1; i++) {
     (void)bench_down(&world, i, members - 1);
   }
-  advance(STEP_MS);
+  advance(VECTOR_INTERVAL_MS);
   printf("| %.2f ms |\n", converged_ms(members - 1));
   bench_close(&world);
 }
