@@ -21,6 +21,10 @@
 /* Each failed ballot lengthens the wait for the next, up to this factor. */
 #define BACKOFF_MAX 16u
 
+/* With fewer voters every change is relayed, because a replica that is one
+ * epoch behind can lose the quorum to a single departure. */
+#define UNRELAYED_VOTERS_MIN 4u
+
 static uint64_t
 mix(uint64_t digest, uint64_t word)
 {
@@ -370,6 +374,25 @@ step(struct holt_replica *replica)
   return !ours && open_ballot(replica);
 }
 
+/* Without the owner of the open ballot, the others complete it among
+ * themselves. */
+static void
+replace_lost_owner(struct holt_replica *replica)
+{
+  const struct holt_ballot *const promised = &replica->voting.term.promised;
+  const struct holt_actor *const owner =
+    holt_rows_actor(&replica->rows, promised->owner);
+  if (promised->round == 0 || (owner != NULL && is_linked(replica, owner, 0))) {
+    return;
+  }
+  for (struct holt_peer *peer = replica->peers; peer != NULL;
+       peer = peer->next) {
+    if (peer->up) {
+      holt__reconfig_retry(replica, peer);
+    }
+  }
+}
+
 static void
 watch_members(struct holt_replica *replica)
 {
@@ -388,6 +411,7 @@ watch_members(struct holt_replica *replica)
   if (links != voting->links) {
     voting->links = links;
     voting->due_ms = 0;
+    replace_lost_owner(replica);
   }
   if (view != voting->view) {
     voting->view = view;
@@ -555,8 +579,9 @@ holt__reconfig_apply(struct holt_replica *replica,
       is_older_cluster(&voting->term, &head->term)) {
     return 0;
   }
-  const bool from_owner = peer->actor == voting->term.promised.owner ||
-                          peer->actor == head->term.promised.owner;
+  const bool from_owner = voting->current.count >= UNRELAYED_VOTERS_MIN &&
+                          (peer->actor == voting->term.promised.owner ||
+                           peer->actor == head->term.promised.owner);
   apply_goodbyes(replica, &current);
   apply_goodbyes(replica, &next);
   if (is_older_cluster(&head->term, &voting->term) ||
