@@ -500,10 +500,9 @@ is_unsignalled(Reason, IsCrash, #goal{signal = How, why = Why, process = #{otp :
         (How =:= obeys orelse (IsOtp andalso not IsCrash)).
 
 -spec failed(failure(), life(), holt_children:config()) -> {life(), [action()]}.
-failed(exists, Life, _Config) ->
-    depart(Life#life{goal = #goal{why = abandon}});
-failed(Final, Life, _Config) when Final =:= ignore; Final =:= duplicate ->
-    depart(Life#life{goal = #goal{why = finish}});
+failed(Final, Life, _Config) when Final =:= exists; Final =:= ignore; Final =:= duplicate ->
+    Last = #goal{why = ?IF(Final =:= exists, abandon, finish)},
+    also(reply(Life#life.goal, {error, not_found}), depart(Life#life{goal = Last}));
 failed(killed, Life, _Config) ->
     retry(0, {error, killed}, Life#life{status = restarting, reason = killed});
 failed({taken, {_, _, Holder} = Refusal}, #life{status = Status} = Life, _Config) ->

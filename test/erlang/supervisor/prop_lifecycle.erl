@@ -27,6 +27,8 @@
     waiters = [],
     is_closed = false,
     is_terminated = false,
+    %% The node is stopping, and its scheduler will move every child that is left.
+    has_resigned = false,
     %% The last state that the process has given.
     state = none
 }).
@@ -44,10 +46,11 @@ live() ->
     ),
     IsAlive = is_pid(holt_lifecycle:pid(Life)),
     World = #world{life = Life, is_alive = IsAlive, jobs = [{start, start} || not IsAlive]},
+    %% Most long lives end, so short ones have to show what is left at rest.
     Played = lists:foldl(
         fun(_, Acc) -> play(outside(Acc) ++ owed(Acc) ++ owed(Acc), Acc) end,
         World,
-        lists:seq(1, 40)
+        lists:seq(1, rand:uniform(40))
     ),
     is_at_rest(wind_down(Played, 60)).
 
@@ -62,11 +65,12 @@ wind_down(World, Steps) ->
 is_at_rest(#world{life = Life, is_alive = IsAlive} = World) ->
     case holt_lifecycle:phase(Life) of
         gone ->
-            not IsAlive;
+            not IsAlive andalso World#world.waiters =:= [];
         Phase ->
             #world{slots = [], waiters = [], is_terminated = false} = World,
             (Phase =:= running) =:= IsAlive andalso
-                (IsAlive orelse lists:keymember(start, 1, World#world.jobs)) andalso
+                (IsAlive orelse World#world.has_resigned orelse
+                    lists:keymember(start, 1, World#world.jobs)) andalso
                 not (IsAlive andalso World#world.is_closed)
     end.
 
@@ -171,7 +175,9 @@ perform({detach, _}, World) ->
     World#world{is_alive = false};
 perform(cancel, #world{owed = Owed} = World) ->
     World#world{is_closed = false, owed = maps:with([answer, exit], Owed)};
-perform(Action, World) when Action =:= pin; Action =:= resign ->
+perform(resign, World) ->
+    World#world{has_resigned = true};
+perform(pin, World) ->
     World;
 perform({Note, _}, World) when Note =:= record; Note =:= learn; Note =:= report ->
     World.
