@@ -281,7 +281,7 @@ terminate(Reason, #data{config = #{name := Name}, ids = Ids, ending = Ending} = 
             false -> Reason
         end,
     %% Nobody is told of the end of what they had subscribed to.
-    lists:foreach(fun(Id) -> end_child(Id, End, Data) end, lists:reverse(Ids)),
+    lists:foreach(fun(Id) -> end_child(Id, End, Data) end, stop_order(lists:reverse(Ids))),
     %% Whatever became of the replica process.
     _ = End =:= shutdown andalso holt_replica:close(Name),
     _ = End =:= shutdown andalso holt_events:forget(Name),
@@ -405,6 +405,12 @@ pause(Id, Data) ->
     _ = erlang:send_after(?PAUSE_MS, self(), {start, Id}),
     Data.
 
+%% The courier stays while the children leave, so that other members' requests reach them.
+-spec stop_order(NewestFirst :: [id()]) -> [id()].
+stop_order([courier, children | Rest]) -> [children, courier | Rest];
+stop_order([Id | Rest]) -> [Id | stop_order(Rest)];
+stop_order([]) -> [].
+
 %% Those of a supervisor have the time that they are given.
 -spec end_child(id(), term(), #data{}) -> ok.
 end_child(processes, Reason, #data{children = #{processes := Pid}}) ->
@@ -414,15 +420,18 @@ end_child(meta, shutdown, #data{children = #{meta := Pid}}) ->
     %% It flushes its writes, within a deadline of its own.
     true = exit(Pid, shutdown),
     await_children(Pid);
-end_child(courier, _Reason, #data{children = #{children := _}}) ->
-    %% Other members' requests reach the children for as long as these are here.
-    ok;
-end_child(children, Reason, #data{children = #{children := Pid} = Children} = Data) ->
+end_child(children, Reason, #data{children = #{children := Pid}}) ->
     true = exit(Pid, hd([shutdown || Reason =:= shutdown] ++ [{root, Reason}])),
-    ok = await_children(Pid),
-    end_child(courier, Reason, Data#data{children = maps:remove(children, Children)});
-end_child(Id, Reason, #data{config = #{name := Name}, children = Children}) ->
-    _ = {Id, Reason} =:= {replica, shutdown} andalso holt_causal:flush(Name),
+    await_children(Pid);
+end_child(replica, shutdown, #data{config = #{name := Name}} = Data) ->
+    ok = holt_causal:flush(Name, stop),
+    ok = holt_dispute:registry_stops(Name),
+    end_process(replica, shutdown, Data);
+end_child(Id, Reason, Data) ->
+    end_process(Id, Reason, Data).
+
+-spec end_process(id(), term(), #data{}) -> ok.
+end_process(Id, Reason, #data{children = Children}) ->
     case Children of
         #{Id := Pid} ->
             Monitor = erlang:monitor(process, Pid),

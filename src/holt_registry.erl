@@ -204,9 +204,9 @@ stop(Registry, Reason, Timeout) ->
 %% process's node does not reply.
 -spec register_name(name(), pid()) -> yes | no.
 register_name(Name, Pid) when is_pid(Pid) ->
-    ok = holt_handoff:preload(),
     case split(Name) of
         {Registry, Key, Value} ->
+            ok = before_register(Registry, Key),
             case register_for(Registry, Key, encode(Value), Pid) of
                 ok -> yes;
                 {error, {too_large, _, _} = Cause} -> ?BADARG(Cause, [Name, Pid]);
@@ -235,8 +235,10 @@ unregister_name(Name) ->
 -spec whereis_name(name()) -> pid() | undefined.
 whereis_name({Registry, Key} = Name) ->
     Holder = ?ANSWER(holt_nif:whereis(Registry, Key), [Name]),
-    _ = get(?STARTING) =:= undefined orelse holt_lineage:found(Registry, Key, Holder),
-    Holder;
+    case get(?STARTING) of
+        undefined -> Holder;
+        _ -> holt_lineage:holder(Registry, Key, Holder)
+    end;
 whereis_name({Registry, Key, _Value}) ->
     whereis_name({Registry, Key});
 whereis_name(Name) ->
@@ -285,7 +287,7 @@ send(Name, Message) ->
 %% '''
 -spec register(registry(), key(), value()) -> {ok, Replica :: pid()} | {error, refusal()}.
 register(Registry, Key, Value) ->
-    ok = holt_handoff:preload(),
+    ok = before_register(Registry, Key),
     case register_local(Registry, Key, encode(Value), self()) of
         {ok, Replica} -> {ok, Replica};
         {error, not_alive} -> exit(kill);
@@ -319,7 +321,7 @@ register(Registry, Key, Value) ->
 -spec register(registry(), key(), value(), register_options()) ->
     {ok, Replica :: pid() | undefined} | {error, refusal() | timeout | failure()}.
 register(Registry, Key, Value, Options) ->
-    ok = holt_handoff:preload(),
+    ok = before_register(Registry, Key),
     case holt_write:options(Options) of
         {ok, Checked} ->
             case holt_write:register(Registry, Key, encode(Value), Checked) of
@@ -980,6 +982,12 @@ register_local(Registry, Key, Value, Pid) ->
         Result ->
             Result
     end.
+
+%% A supervised child that is starting may have a state to receive, or a name to leave to another.
+-spec before_register(registry(), key()) -> ok.
+before_register(Registry, Key) ->
+    ok = holt_handoff:preload(),
+    holt_succession:await_turn(Registry, Key).
 
 -spec found(registry(), key(), [{pid(), value()}]) -> ok.
 found(Registry, Key, Entries) ->

@@ -15,44 +15,53 @@
 
 -type listed() :: {Id :: term(), holt_child:child()}.
 
-%% @doc Starts the process, which ends with the root.  The scheduler sends it `members'.
+%% @doc Starts the process, which ends with the root.  The scheduler sends it `members', and the
+%% keeper of a static child `{static, Id}', so it reads all records only once.
 -spec start(Root :: pid(), Name :: atom()) -> ok.
 start(Root, Name) ->
     _ = spawn(fun() ->
-        Registered = holt_atom:derive("holt.", Name, ".static"),
-        _ = [unregister(Registered) || is_pid(whereis(Registered))],
+        Registered = holt_children:static_name(Name),
+        %% The process of the previous root may end at any moment.
+        try
+            unregister(Registered)
+        catch
+            error:badarg -> true
+        end,
         true = register(Registered, self()),
         _ = monitor(process, Root),
-        loop(Name, [], ?PAUSE_MS)
+        loop(Name, marked(Name), [], ?PAUSE_MS)
     end),
     ok.
 
--spec loop(atom(), Logged :: [term()], timeout()) -> ok.
-loop(Name, Logged, Ms) ->
+-spec loop(atom(), Ids :: [term()], Logged :: [term()], timeout()) -> ok.
+loop(Name, Ids, Logged, Ms) ->
     receive
-        members -> loop(Name, Logged, ?PAUSE_MS);
+        members -> loop(Name, Ids, Logged, ?PAUSE_MS);
+        {static, Id} -> loop(Name, [Id | Ids], Logged, ?PAUSE_MS);
         {'DOWN', _, process, _, _} -> ok
     after Ms ->
-        Results =
+        {Left, Results} =
             try
-                review(Name, Logged)
+                review(Name, Ids, Logged)
             catch
                 %% A member has not answered, or the supervisor is stopping.
-                error:_ -> [again | [{unlisted, Id} || Id <- Logged]]
+                error:_ -> {Ids, [again | [{unlisted, Id} || Id <- Logged]]}
             end,
         Unlisted = [Id || {unlisted, Id} <- Results],
         case lists:member(again, Results) of
-            true -> loop(Name, Unlisted, ?AGAIN_MS);
-            false -> loop(Name, Unlisted, infinity)
+            true -> loop(Name, Left, Unlisted, ?AGAIN_MS);
+            false -> loop(Name, Left, Unlisted, infinity)
         end
     end.
 
--spec review(atom(), Logged :: [term()]) -> [ok | again | {unlisted, Id :: term()}].
-review(Name, Logged) ->
+%% Returns the ids that are still those of static children, and what was done about each.
+-spec review(atom(), Ids, Logged :: Ids) -> {Ids, [ok | again | {unlisted, Id :: term()}]} when
+    Ids :: [term()].
+review(Name, Ids, Logged) ->
     Own = listed({Name, node()}),
-    case static_children(Name, Own) of
+    case static_children(Name, Ids, Own) of
         [] ->
-            [];
+            {[], []};
         Children ->
             ok = holt_orders:await_ready(Name),
             %% A daemon has an even actor, and lists nothing.
@@ -61,7 +70,8 @@ review(Name, Logged) ->
              || {Member, Actor, _, _} <- holt_nif:children_members(Name), Actor rem 2 =:= 1
             ],
             Listed = Own ++ lists:flatmap(fun listed/1, lists:sort(Peers) -- [{Name, node()}]),
-            [review(Name, Child, Listed, Logged) || Child <- Children]
+            Results = [review(Name, Child, Listed, Logged) || Child <- Children],
+            {[Id || {Id, _, _} <- Children], Results}
     end.
 
 -spec review(atom(), {term(), holt_nif:child_state(), holt_child:child()}, [listed()], [term()]) ->
@@ -107,18 +117,24 @@ unlisted(Name, Id, IsLogged) ->
     end.
 
 %% Release 0.2.0 does not mark static children, so those that this member lists count too.
--spec static_children(atom(), [listed()]) -> [{term(), holt_nif:child_state(), holt_child:child()}].
-static_children(Name, Own) ->
-    Add = fun(Id, Owner, Value, Acc) ->
-        IsListed = lists:keymember(Id, 1, Own),
-        [
-            {Id, Owner, Child}
-         || IsListed orelse binary:match(Value, <<"$holt">>) =/= nomatch,
-            {_, Child} <- [holt_child:decode(Value)],
-            IsListed orelse is_map_key(static, Child)
-        ] ++ Acc
-    end,
-    holt_child:fold(Name, Add, []).
+-spec static_children(atom(), Ids :: [term()], [listed()]) ->
+    [{term(), holt_nif:child_state(), holt_child:child()}].
+static_children(Name, Ids, Own) ->
+    Listed = maps:from_list(Own),
+    IsQuorate = holt_nif:children_quorate(Name) =:= true,
+    [
+        {Id, holt_child:seen(Owner, IsQuorate), Child}
+     || Id <- maps:keys(maps:merge(maps:from_keys(Ids, []), Listed)),
+        {Owner, _, Child} <- [holt_child:read(Name, Id)],
+        is_map_key(Id, Listed) orelse is_map_key(static, Child)
+    ].
+
+%% Returns the ids of the records that may have the flag `static'.
+-spec marked(Name :: atom()) -> [Id :: term()].
+marked(Name) ->
+    Flag = binary:compile_pattern(<<"$holt">>),
+    Add = fun(Id, _, Value, Ids) -> [Id || binary:match(Value, Flag) =/= nomatch] ++ Ids end,
+    [Id || [_ | _] = Ids <- [holt_child:fold(Name, Add, [])], Id <- Ids].
 
 %% Release 0.2.0 has both functions too.
 -spec listed(holt_nif:member()) -> [listed()].

@@ -208,7 +208,7 @@ stop(Sup, Reason, Timeout) ->
 %%
 %% <ul>
 %% <li>`{already_started, Pid}', `already_present': a child with this id runs on some node, or
-%%     exists but is not running.</li>
+%%     exists but is not running. A child that is moving is waited for.</li>
 %% <li>`no_node_available': no member can take the child.</li>
 %% <li>`no_quorum': the supervisor lacks its quorum.</li>
 %% <li>`max_children': the chosen member is full.</li>
@@ -245,7 +245,7 @@ call(Sup, Child, Request) ->
 %% A graceful move waits up to `handoff_ms' for the calls that are under way.  The request is
 %% handled at most once.  The caller exits as from any call on a timeout, a crash of the child or
 %% the loss of its node.  It exits with `{noproc, _}' at once for an unknown id, and after `Timeout'
-%% for a via name that stays unregistered.
+%% for a via name that stays unregistered.  When the last member stops, it waits for no successor.
 -spec call(Sup :: atom(), {via, module(), term()} | Id :: term(), Request :: term(), timeout()) ->
     term().
 call(Sup, Child, Request, Timeout) ->
@@ -254,7 +254,7 @@ call(Sup, Child, Request, Timeout) ->
         case {holt_nif:children_quorate(Name), holt_deadline:timeout_ms(Timeout), Child} of
             {{invalid, _} = Invalid, _, _} -> Invalid;
             {_, error, _} -> {invalid, not_a_timeout};
-            {_, Ms, {via, _, _}} -> holt_call:call(Child, Request, Ms);
+            {_, Ms, {via, Module, Via}} -> holt_call:call({via, Name, Module, Via}, Request, Ms);
             {_, Ms, _} when is_pid(Child) -> call_pid(Name, Child, Request, Ms);
             {_, Ms, _} -> holt_call:call({child, Name, Child}, Request, Ms)
         end,
@@ -266,7 +266,7 @@ call(Sup, Child, Request, Timeout) ->
 
 -spec call_pid(atom(), pid(), term(), holt_remote:timeout_ms()) -> {ok | exit | invalid, term()}.
 call_pid(Name, Pid, Request, Ms) ->
-    case holt_orders:id_of(Name, Pid) of
+    case holt_pid_index:id_of(Name, Pid) of
         {ok, Id} -> holt_call:call({child, Name, Id}, Request, Ms);
         _ -> {exit, noproc}
     end.
@@ -276,7 +276,8 @@ call_pid(Name, Pid, Request, Ms) ->
 %% Unlike in OTP, this also deletes the specification, so the id can be reused. The child gets the
 %% exit signal `shutdown' and the shutdown time of its specification. Returns `ok' once its names
 %% are gone on the caller's node, or `{error, not_found}'. A restarting child is found by its last
-%% pid. A child that has moved or restarted has a new pid: look it up again, or use its id.
+%% pid. With generated ids, so is a child that has moved within the last minute. Otherwise a child
+%% that has moved or restarted has a new pid: look it up again, or use its id.
 -spec terminate_child(supervisor(), pid() | Id :: term()) -> ok | {error, not_found}.
 terminate_child(Sup, Child) ->
     Terminate = fun(Name) -> give(Name, terminate_child, Child, stop) end,
@@ -534,7 +535,7 @@ do_start(Name, Spec, Flags) ->
 
 -spec start_here(atom(), term(), holt_child:child(), holt_children:config()) ->
     started() | ignore | {error, term()} | holt_nif:invalid().
-start_here(Name, Id, Child, #{ids := unique}) -> holt_orders:start(Name, Id, Child);
+start_here(Name, Id, Child, #{ids := unique}) -> holt_succession:start(Name, Id, Child);
 start_here(Name, _Id, Child, Config) -> holt_generated:start(Name, Child, Config).
 
 -spec give(atom(), Function :: atom(), pid() | term(), holt_orders:order()) -> term().
@@ -544,12 +545,24 @@ give(Name, Function, Child, Order) ->
 %% A request by id follows the child if it moves or fails over meanwhile.
 -spec give(atom(), pid() | term(), holt_orders:order()) -> term().
 give(Name, Pid, Order) when is_pid(Pid) ->
-    case holt_orders:id_of(Name, Pid) of
-        {ok, Id} -> holt_orders:give(Name, Id, Order);
-        Unknown -> Unknown
+    case holt_pid_index:id_of(Name, Pid) of
+        {ok, Id} ->
+            case holt_orders:give(Name, Id, Order) of
+                %% A child has no record until its first start has returned.
+                {error, not_found} -> or_not_found(holt_orders:give_pid(Name, Pid, Order));
+                Answer -> Answer
+            end;
+        Unknown ->
+            Unknown
     end;
 give(Name, Id, Order) ->
     holt_orders:give(Name, Id, Order).
+
+-spec or_not_found(Answer) -> Answer | {error, not_found}.
+or_not_found({error, {Lost, _Node}}) when Lost =:= unreachable; Lost =:= no_instance ->
+    {error, not_found};
+or_not_found(Answer) ->
+    Answer.
 
 %%--------------------------------------------------------------------
 %% Reading

@@ -108,16 +108,16 @@ holt(Setup) ->
             on([C], look, [holt, ?OTHERS])
         end),
         step("close", All, fun() -> on([C], drop, [holt]) end),
-        step("process killed", Nodes, fun() ->
+        step("process killed", All, fun() ->
             One = bench_nodes:call(A, erlang, whereis, [one]),
             true = bench_nodes:call(A, erlang, exit, [One, kill]),
             await(Nodes, ?OTHERS)
         end),
-        step("unregister", Nodes, fun() ->
+        step("unregister", All, fun() ->
             on([A], remove, [holt, ?REMOVED]),
             await(Nodes, ?OTHERS - ?REMOVED)
         end),
-        step("register again", Nodes, fun() ->
+        step("register again", All, fun() ->
             on([A], fill, [holt, ?OTHERS]),
             await(Nodes, ?OTHERS)
         end),
@@ -164,7 +164,7 @@ step(Step, Nodes, Do) ->
     {Step, lists:sum(on(Nodes, heard, [])), lists:append(Timings)}.
 
 on(Nodes, Function, Arguments) ->
-    [bench_nodes:call(Node, ?MODULE, Function, Arguments) || Node <- Nodes].
+    [bench_nodes:call(Node, ?MODULE, Function, Arguments, infinity) || Node <- Nodes].
 
 await(Nodes, Names) ->
     [ok = bench_nodes:call(Node, bench_names, await, [holt, Names]) || Node <- Nodes].

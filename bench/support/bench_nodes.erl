@@ -4,7 +4,7 @@
 -module(bench_nodes).
 
 -export([setup/2, start/4, with/4, connect/1, disconnect/2]).
--export([call/4, kill/1, stop/1, name/1, os_pid/1]).
+-export([call/4, call/5, kill/1, stop/1, name/1, os_pid/1]).
 
 -export_type([setup/0, bench_node/0]).
 
@@ -99,8 +99,12 @@ disconnect(Node, #node{name = Other}) ->
     ok.
 
 -spec call(bench_node(), module(), atom(), [term()]) -> term().
-call(#node{peer = Peer}, M, F, A) ->
-    peer:call(Peer, M, F, A, ?CALL_MS).
+call(Node, M, F, A) ->
+    call(Node, M, F, A, ?CALL_MS).
+
+-spec call(bench_node(), module(), atom(), [term()], timeout()) -> term().
+call(#node{peer = Peer}, M, F, A, Timeout) ->
+    peer:call(Peer, M, F, A, Timeout).
 
 %% @doc kill -9.
 -spec kill(bench_node()) -> ok.

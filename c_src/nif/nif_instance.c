@@ -19,7 +19,7 @@
 
 /* The layout of what an upgraded library finds. A library that does not know it
  * refuses to take over. */
-#define LAYOUT 16u
+#define LAYOUT 17u
 
 struct nif_library {
   uint32_t layout;
@@ -676,6 +676,7 @@ adopt(ErlNifEnv *env, struct nif_library *library, ERL_NIF_TERM name,
   } else if (instance != NULL && opened_with(instance, options)) {
     nif_lock_anyway(instance);
     instance->process = *self;
+    instance->sealed = false;
     nif_message_drop(instance);
     nif_unlock(env, instance);
     answer = nif_atoms.adopted;

@@ -50,7 +50,7 @@
 #include "nif_owners.h"
 
 /* Rows freed by one sweep. */
-#define NIF_SWEEP_ROWS 256u
+#define NIF_SWEEP_ROWS 64u
 
 /* A quorum that is more than half of the voters, or of a list. */
 #define NIF_MAJORITY UINT32_MAX
@@ -90,6 +90,7 @@ struct nif_instance {
   bool unheard;      /* It has not heard of something: who unlocks wakes it. */
   struct nif_owners owners; /* To be watched. */
   bool closed;
+  bool sealed;                 /* A map that is stopping refuses writes. */
   bool paused;                 /* Its peers have been told so. */
   struct nif_watch watch;      /* What has changed, if somebody watches. */
   struct nif_message *message; /* Half applied, between two calls, or NULL. */

@@ -222,7 +222,7 @@ nif_declare(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return nif_atoms.ok;
 }
 
-/* fence(Name) -> boolean() | {invalid, Reason}. */
+/* fence(Name, IsFinal) -> boolean() | {invalid, Reason}. */
 ERL_NIF_TERM
 nif_fence(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
@@ -231,6 +231,7 @@ nif_fence(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   if (instance == NULL) {
     return nif_invalid(env, nif_atoms.no_instance);
   }
+  instance->sealed = instance->sealed || argv[1] == nif_atoms.is_true;
   const int rv = holt_map_fence(instance->replica);
   nif_unlock_wake(env, instance);
   nif_instance_put(instance);

@@ -248,7 +248,8 @@ defmodule Holt.DynamicSupervisor do
 
   The child gets the exit signal `:shutdown` and the shutdown time of its specification. Returns
   `:ok` once its names are gone on the caller's node, or `{:error, :not_found}`. A restarting child
-  is found by its last pid. A child that has moved or restarted has a new pid: look it up again.
+  is found by its last pid, and so is a child that has moved within the last minute. A child that
+  has restarted or failed over has a new pid: look it up again.
 
   ## Examples
 
@@ -287,7 +288,8 @@ defmodule Holt.DynamicSupervisor do
   A graceful move waits up to `:handoff_ms` for the calls that are under way, and a request is
   handled at most once. The caller exits as from `GenServer.call/3` on a timeout, a crash of the
   child or the loss of its node. It exits with `{:noproc, _}` at once for an unknown child, and
-  after `timeout` for a via name that stays unregistered.
+  after `timeout` for a via name that stays unregistered. When the last member stops, it waits for
+  no successor.
 
   ## Examples
 

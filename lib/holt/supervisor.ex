@@ -148,8 +148,8 @@ defmodule Holt.Supervisor do
   Starts a child on the member chosen by `:distribution`, unless its id is in use.
 
   Returns `{:error, {:already_started, pid}}` if a child with that id runs on any node, and
-  `{:error, :already_present}` if it exists but is not running. The other results are those of
-  `Holt.DynamicSupervisor.start_child/2`.
+  `{:error, :already_present}` if it exists but is not running. A child that is moving is waited
+  for. The other results are those of `Holt.DynamicSupervisor.start_child/2`.
 
   ## Examples
 
@@ -207,7 +207,8 @@ defmodule Holt.Supervisor do
   A graceful move waits up to `:handoff_ms` for the calls that are under way, and a request is
   handled at most once. The caller exits as from `GenServer.call/3` on a timeout, a crash of the
   child or the loss of its node. It exits with `{:noproc, _}` at once for an unknown child, and
-  after `timeout` for a via name that stays unregistered.
+  after `timeout` for a via name that stays unregistered. When the last member stops, it waits for
+  no successor.
 
   ## Examples
 

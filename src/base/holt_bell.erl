@@ -22,32 +22,7 @@
 %% Places in the atomics; behind them those of the events.
 -define(WAITING, 1).
 -define(LEFT_OUT, 2).
--define(PLACES, #{
-    [holt, batch, sent] => 3,
-    [holt, name, conflict] => 4,
-    [holt, member, up] => 5,
-    [holt, member, suspect] => 6,
-    [holt, member, absent] => 7,
-    [holt, member, back] => 8,
-    [holt, member, repaired] => 9,
-    [holt, child, start, start] => 10,
-    [holt, child, start, stop] => 11,
-    [holt, child, start, exception] => 12,
-    [holt, child, stop] => 13,
-    [holt, child, crash] => 14,
-    [holt, child, quarantine] => 15,
-    [holt, child, failover] => 16,
-    [holt, child, move, start] => 17,
-    [holt, child, move, stop] => 18,
-    [holt, child, move, exception] => 19,
-    [holt, child, state_lost] => 20,
-    [holt, supervisor, queue] => 21,
-    [holt, quorum, lost] => 22,
-    [holt, quorum, regained] => 23,
-    [holt, entity, activate] => 24,
-    [holt, entity, save] => 25,
-    [holt, entity, passivate] => 26
-}).
+-define(LAST_PLACE, 26).
 
 -opaque bell() :: atomics:atomics_ref().
 
@@ -63,7 +38,7 @@ new(Name, Process) ->
             {Known, Process} ->
                 Known;
             none ->
-                New = atomics:new(2 + map_size(?PLACES), []),
+                New = atomics:new(?LAST_PLACE, []),
                 ok = persistent_term:put(Key, {New, Process}),
                 New
         end,
@@ -74,13 +49,37 @@ new(Name, Process) ->
 %% @doc Have these events told, and no others.
 -spec want([holt_handlers:event()], bell()) -> ok.
 want(Events, Bell) ->
-    lists:foreach(
-        fun({Event, Place}) ->
-            IsWanted = lists:member(Event, Events),
-            ok = atomics:put(Bell, Place, length([Event || IsWanted]))
-        end,
-        maps:to_list(?PLACES)
-    ).
+    Wanted = lists:map(fun place/1, Events),
+    Put = fun(Place) -> atomics:put(Bell, Place, length([1 || lists:member(Place, Wanted)])) end,
+    lists:foreach(Put, lists:seq(?LEFT_OUT + 1, ?LAST_PLACE)).
+
+%% A small map would compare its keys one by one.
+-spec place(holt_handlers:event()) -> pos_integer() | none.
+place([holt, batch, sent]) -> 3;
+place([holt, name, conflict]) -> 4;
+place([holt, member, up]) -> 5;
+place([holt, member, suspect]) -> 6;
+place([holt, member, absent]) -> 7;
+place([holt, member, back]) -> 8;
+place([holt, member, repaired]) -> 9;
+place([holt, child, start, start]) -> 10;
+place([holt, child, start, stop]) -> 11;
+place([holt, child, start, exception]) -> 12;
+place([holt, child, stop]) -> 13;
+place([holt, child, crash]) -> 14;
+place([holt, child, quarantine]) -> 15;
+place([holt, child, failover]) -> 16;
+place([holt, child, move, start]) -> 17;
+place([holt, child, move, stop]) -> 18;
+place([holt, child, move, exception]) -> 19;
+place([holt, child, state_lost]) -> 20;
+place([holt, supervisor, queue]) -> 21;
+place([holt, quorum, lost]) -> 22;
+place([holt, quorum, regained]) -> 23;
+place([holt, entity, activate]) -> 24;
+place([holt, entity, save]) -> 25;
+place([holt, entity, passivate]) -> ?LAST_PLACE;
+place(_Periodic) -> none.
 
 %% @doc One that was told has been taken out of the mailbox.
 -spec taken(bell()) -> ok.
@@ -95,7 +94,7 @@ left_out(Bell) ->
 %% @doc Tell of an event, if anybody wants it.
 -spec tell(Name :: atom(), holt_handlers:event(), Measurements :: map(), Metadata :: map()) -> ok.
 tell(Name, Event, Measurements, Metadata) ->
-    Place = map_get(Event, ?PLACES),
+    Place = place(Event),
     case persistent_term:get({?MODULE, Name}, none) of
         {Bell, Process} ->
             case atomics:get(Bell, Place) of

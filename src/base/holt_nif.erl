@@ -58,7 +58,7 @@
 %% Values: called by holt_value.
 -export([check_value/1]).
 %% Entries of a map: called by any process.
--export([put/3, put/4, get/2, delete/2, size/1, restoring/1, fence/1, pairs/3]).
+-export([put/3, put/4, get/2, delete/2, size/1, restoring/1, fence/2, pairs/3]).
 %% Records of children: called by any process.
 -export([
     child_run/4,
@@ -483,10 +483,10 @@ size(_Name) -> erlang:nif_error(not_loaded).
 -spec restoring(Name :: atom()) -> non_neg_integer() | invalid().
 restoring(_Name) -> erlang:nif_error(not_loaded).
 
-%% @doc Makes the next barrier cover the entries of other writers too.  False for a registry, and
-%% for an instance that has never held an entry.
--spec fence(Name :: atom()) -> boolean() | invalid().
-fence(_Name) -> erlang:nif_error(not_loaded).
+%% @doc Makes the next barrier cover the entries of other writers too.  After a final fence, puts
+%% and deletes are refused.  False for a registry, and for an instance that has never held an entry.
+-spec fence(Name :: atom(), IsFinal :: boolean()) -> boolean() | invalid().
+fence(_Name, _IsFinal) -> erlang:nif_error(not_loaded).
 
 %% @doc Some of the entries, perhaps none, and where to go on; begin at 0.
 -spec pairs(Name :: atom(), Cursor :: non_neg_integer(), all | terms) ->

@@ -170,7 +170,7 @@ unregister(Settings, Name, Options) ->
 -spec remove(holt_named:settings(), term(), stop | release) -> ok | {error, term()} | invalid().
 remove(#{registry := Registry, supervisor := Sup}, Name, Order) ->
     Give = fun() -> holt_orders:give(Sup, Name, Order) end,
-    IsLoser = holt_gate:has_lost(Registry, Name),
+    IsLoser = holt_marks:has_lost(Registry, Name),
     Try = fun() ->
         case {holt_read:lookup(Registry, Name), holt_child:read(Sup, Name)} of
             {{invalid, Cause}, _} -> {invalid, Cause};
@@ -205,7 +205,7 @@ remove(#{registry := Registry, supervisor := Sup}, Name, Order) ->
 
 -spec is_stopping() -> boolean().
 is_stopping() ->
-    holt_gate:is_condemned(self()) orelse element(1, init:get_status()) =:= stopping.
+    holt_marks:is_condemned(self()) orelse element(1, init:get_status()) =:= stopping.
 
 -spec removed(ok | {error, term()} | invalid()) -> ok | {error, term()} | invalid() | again.
 removed({error, not_found}) -> again;
@@ -224,11 +224,12 @@ change_groups(#{groups := Scope, supervisor := Sup}, Action, Group, Pid) when Pi
     Result;
 change_groups(#{groups := Scope, supervisor := Sup}, Action, Group, Pid) when is_pid(Pid) ->
     Order = {groups, {Action, Group}},
-    case is_boolean(holt_nif:has(Scope, Group, Pid)) andalso holt_orders:give_pid(Sup, Pid, id) of
+    case is_boolean(holt_nif:has(Scope, Group, Pid)) andalso holt_pid_index:id_of(Sup, Pid) of
         {ok, Id} ->
             %% The record may not have arrived here yet, and the process may move in the meantime.
             case holt_orders:give_pid(Sup, Pid, Order) of
                 {error, not_found} -> holt_orders:give(Sup, Id, Order);
+                {error, {unreachable, _}} -> holt_orders:give(Sup, Id, Order);
                 Result -> Result
             end;
         _ ->

@@ -153,7 +153,7 @@ conflict({Loser, Key, Binary, Winner}, false, #contests{} = Contests) ->
         none ->
             ok;
         _ ->
-            ok = holt_gate:note_loss(Loser, Name, Key),
+            ok = holt_marks:note_loss(Loser, Name, Key),
             ok = holt_lineage:lost(Loser, {Name, Key, Winner}, wrap(Exit, Conflict), GraceMs),
             %% Who watches hears of it first.
             ok = holt_events:exit_after(Name, Loser, wrap(Exit, Conflict)),

@@ -311,7 +311,7 @@ unregister(Name, Key) ->
     case unregister_here(Name, Key) of
         {remote, Node} ->
             %% A copy that holt is stopping must not remove the name of the copy that goes on.
-            case holt_gate:has_lost(Name, Key) orelse is_losing_copy(Name, Key) of
+            case holt_marks:has_lost(Name, Key) orelse is_losing_copy(Name, Key) of
                 true -> ok;
                 false -> unregister_at(Name, Node, Key, holt_deadline:new(?REMOTE_MS), ?HOPS_MAX)
             end;
@@ -321,7 +321,7 @@ unregister(Name, Key) ->
 
 -spec is_losing_copy(atom(), term()) -> boolean().
 is_losing_copy(Name, Key) ->
-    holt_gate:is_condemned(self()) andalso
+    holt_marks:is_condemned(self()) andalso
         (holt_nif:entries(Name, Key, self()) =/= [] orelse
             holt_dispute:are_copies(
                 holt_lineage:child_of(self()), Name, Key, holt_nif:whereis(Name, Key)

@@ -10,7 +10,7 @@
 %% that wait cost no more than one.
 -module(holt_waiters).
 
--export([new/0, is_condition/1, add/6, answer/3, due/2, count/1]).
+-export([new/0, is_condition/1, is_released/2, add/6, answer/3, due/2, count/1]).
 
 -export_type([waiters/0, condition/0, change/0, ready/0, surroundings/0]).
 
@@ -28,6 +28,12 @@
     | {acked, Seq :: non_neg_integer(), all | quorum | one}
     %% A map has the entries that the connected daemons had when they joined.
     | restored
+    %% The instance has a peer, or this node has no connection.
+    | greeted
+    %% No name of this process is visible, and none of its node if that is unreachable.
+    | {released, pid()}
+    %% The record of this child is not the given result of holt_nif:child_get/2 any more.
+    | {changed, Id :: term(), Record :: tuple()}
     %% See holt_kind.
     | {kind, atom()}
     | {ready, ready()}.
@@ -64,7 +70,8 @@
 }).
 
 %% Who waits for the same actor, or for the same others.
--type line() :: {seen | reached, node(), holt_nif:actor()} | all | quorum | one | restored.
+-type line() ::
+    {seen | reached, node(), holt_nif:actor()} | all | quorum | one | restored | greeted.
 
 -record(waiters, {
     lines = #{} :: #{line() => gb_sets:set({Seq :: non_neg_integer(), #waiter{}})},
@@ -96,8 +103,19 @@ is_condition({ready, Ready}) when is_map(Ready) ->
     );
 is_condition({kind, Condition}) ->
     is_atom(Condition);
+is_condition({released, Pid}) ->
+    is_pid(Pid);
+is_condition({changed, _Id, Record}) ->
+    is_tuple(Record) andalso tuple_size(Record) =:= 7;
 is_condition(Condition) ->
-    Condition =:= restored.
+    Condition =:= restored orelse Condition =:= greeted.
+
+%% @doc Returns whether the condition `{released, Pid}' holds.
+-spec is_released(Name :: atom(), pid()) -> boolean().
+is_released(Name, Pid) ->
+    Count = holt_nif:count_node(Name, node(Pid)),
+    not is_integer(Count) orelse Count =:= 0 orelse
+        (holt_remote:is_linked(node(Pid)) andalso holt_nif:keys(Name, Pid) =:= []).
 
 -spec is_uint64(term()) -> boolean().
 is_uint64(Number) ->
@@ -118,7 +136,7 @@ add(From, Condition, Deadline, Now, Surroundings, Waiters) ->
 -spec line(condition()) -> {line(), Seq :: non_neg_integer()} | none.
 line({Kind, Node, Actor, Seq}) -> {{Kind, Node, Actor}, Seq};
 line({acked, Seq, Whom}) -> {Whom, Seq};
-line(restored) -> {restored, 0};
+line(Shared) when Shared =:= restored; Shared =:= greeted -> {Shared, 0};
 line(_) -> none.
 
 -spec stand({line(), non_neg_integer()} | none, #waiter{}, waiters()) -> waiters().
@@ -209,6 +227,15 @@ is_met({acked, Seq, one}, _Now, #{name := Name}) ->
     end;
 is_met(restored, _Now, #{name := Name}) ->
     holt_nif:restoring(Name) =:= 0;
+is_met(greeted, _Now, #{name := Name}) ->
+    nodes(connected) =:= [] orelse holt_nif:members(Name) =/= [{Name, node()}];
+is_met({released, Pid}, _Now, #{name := Name}) ->
+    is_released(Name, Pid);
+is_met({changed, Id, {Owner, Value, _, _, _, _, _}}, _Now, #{name := Name}) ->
+    case holt_nif:child_get(Name, Id) of
+        {Owner, Value, _, _, _, _, _} -> false;
+        _ -> true
+    end;
 is_met({kind, Condition}, _Now, #{name := Name, kind := Kind}) ->
     holt_kind:optional(Kind, holds, [Name, Condition], false);
 is_met({acked, Seq, quorum}, _Now, #{name := Name, declared := Declared}) ->

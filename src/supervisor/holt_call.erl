@@ -18,7 +18,7 @@
 -type target() ::
     {named, Supervisor :: atom(), Registry :: atom(), Name :: term()}
     | {child, Supervisor :: atom(), Id :: term()}
-    | {via, module(), Name :: term()}.
+    | {via, Supervisor :: atom(), module(), Name :: term()}.
 -type result() :: {ok, Reply :: term()} | {exit, Reason :: term()} | holt_nif:invalid().
 
 -spec call(target(), Request :: term(), holt_remote:timeout_ms()) -> result().
@@ -26,7 +26,10 @@ call(Target, Request, Ms) ->
     case attempt(Target, Request, Ms) of
         again ->
             Deadline = holt_deadline:new(Ms),
-            Try = fun() -> attempt(Target, Request, holt_deadline:left(Deadline)) end,
+            Try = fun() ->
+                Tried = attempt(Target, Request, holt_deadline:left(Deadline)),
+                ?IF(Tried =:= again andalso is_last(Target), {exit, noproc}, Tried)
+            end,
             IsVia = element(1, Target) =:= via,
             case holt_deadline:poll(Try, Deadline, late) of
                 late -> {exit, ?IF(IsVia andalso resolve(Target) =:= again, noproc, timeout)};
@@ -35,6 +38,22 @@ call(Target, Request, Ms) ->
         Result ->
             Result
     end.
+
+%% Returns whether no successor can come: the supervisor is stopping with no member left, or the
+%% name belongs to the caller's own tree, which has to stop first.
+-spec is_last(target()) -> boolean().
+is_last(Target) ->
+    Sup = element(2, Target),
+    (not holt_keepers:is_open(Sup) andalso holt_placement:takers(Sup) =:= []) orelse
+        is_in_own_tree(Target).
+
+-spec is_in_own_tree(target()) -> boolean().
+is_in_own_tree({via, _Sup, _Module, Name}) when tuple_size(Name) >= 2 ->
+    Holders = holt_marks:moved_holder(element(1, Name), element(2, Name)),
+    [] =/= [Child || Child <- Holders, holt_lineage:is_below(Child)] andalso
+        holt_marks:is_condemned(self());
+is_in_own_tree(_Target) ->
+    false.
 
 %% @doc Returns the process, `again' if the child has none now, or `none' if it is unknown.
 -spec resolve(target()) -> pid() | again | none | holt_nif:invalid().
@@ -49,7 +68,7 @@ resolve({child, Sup, Id}) ->
         {_, _, _} -> again;
         none -> none
     end;
-resolve({via, Module, Name}) ->
+resolve({via, _Sup, Module, Name}) ->
     hd([Pid || Pid <- [Module:whereis_name(Name)], is_pid(Pid)] ++ [again]).
 
 %% @doc Calls once.  Returns `again' if it has sent nothing.
@@ -109,7 +128,12 @@ watch(Sent, Node, Deadline) ->
 %% has noted which by the time that the child has another process.
 -spec after_noproc(target(), pid(), holt_remote:timeout_ms()) -> result() | again.
 after_noproc(Target, Pid, Ms) ->
-    Successor = fun() -> hd([resolve(Target), again] -- [Pid]) end,
+    Successor = fun() ->
+        case resolve(Target) of
+            Same when Same =:= Pid; Same =:= again -> ?IF(is_last(Target), none, again);
+            Other -> Other
+        end
+    end,
     HasSuccessor = is_pid(holt_deadline:poll(Successor, holt_deadline:new(Ms), none)),
     ?IF(HasSuccessor andalso was_dead(Pid, Ms), again, {exit, noproc}).
 
@@ -117,7 +141,7 @@ after_noproc(Target, Pid, Ms) ->
 -spec was_dead(pid(), holt_remote:timeout_ms()) -> boolean().
 was_dead(Pid, Ms) ->
     try
-        false =:= erpc:call(node(Pid), holt_gate, has_exited_with_noproc, [Pid], Ms)
+        false =:= erpc:call(node(Pid), holt_marks, has_exited_with_noproc, [Pid], Ms)
     catch
         error:_ -> false
     end.

@@ -11,7 +11,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([versions/1, pending/1, await/1, release_names/1, await_release/1, flush/1]).
+-export([versions/1, pending/1, await/1, release_names/1, await_release/1, flush/2]).
 -export([maps/0, is_ready/2, has_new_map/0, is_incomplete/1, await_restored/0, catch_up/1]).
 
 -export_type([versions/0]).
@@ -84,9 +84,7 @@ await(Actor, {Name, Node, Seq}, Deadline) ->
 -spec is_ready(Formers :: [pid()], versions() | term()) -> boolean().
 is_ready(Formers, Versions) ->
     Names = instances(),
-    IsLeft = fun(Pid) ->
-        node(Pid) =:= node() orelse lists:any(fun(N) -> shows(N, Pid) end, Names)
-    end,
+    IsLeft = fun(Pid) -> node(Pid) =:= node() orelse showing(Names, Pid) =/= [] end,
     not (has_new_map() orelse lists:any(fun is_restoring/1, Names) orelse
         lists:any(IsLeft, Formers)) andalso
         pending(Versions) =:= #{}.
@@ -117,11 +115,12 @@ is_incomplete(Name) ->
 -spec await_restored() -> ok.
 await_restored() ->
     StartedMs = holt_map_kind:started_ms(),
-    IsAlone = fun(Name) -> holt_nif:members(Name) =:= [{Name, node()}] end,
-    Greeted = fun() ->
-        nodes(connected) =:= [] orelse not lists:any(IsAlone, maps()) orelse again
-    end,
-    _ = StartedMs =:= none orelse holt_deadline:poll(Greeted, StartedMs + ?GREET_MS, false),
+    _ = [
+        holt_replica:wait(Name, greeted, holt_deadline:left(StartedMs + ?GREET_MS))
+     || StartedMs =/= none andalso nodes(connected) =/= [],
+        Name <- maps(),
+        holt_nif:members(Name) =:= [{Name, node()}]
+    ],
     _ = [
         ?LOG_WARNING(
             "holt: map ~ts did not get its entries within ~b ms; a child may miss entries",
@@ -193,30 +192,25 @@ reap(Name, Pid, Left) ->
 %% of the child's former process, and none of its node if that is unreachable.
 -spec await_release(Former :: pid()) -> ok.
 await_release(Former) ->
-    case [Name || Name <- instances(), shows(Name, Former)] of
-        [] ->
-            ok;
-        Showing ->
-            Deadline = holt_deadline:new(?WAIT_MS),
-            lists:foreach(fun(Name) -> await_release(Name, Former, Deadline) end, Showing)
-    end.
+    Deadline = holt_deadline:new(?WAIT_MS),
+    _ = [
+        late(Name, node(Former))
+     || Name <- showing(instances(), Former),
+        {error, timeout} <- [
+            holt_replica:wait(Name, {released, Former}, holt_deadline:left(Deadline))
+        ]
+    ],
+    ok.
 
--spec await_release(atom(), pid(), holt_deadline:deadline()) -> true | ok.
-await_release(Name, Former, Deadline) ->
-    Try = fun() -> not shows(Name, Former) orelse again end,
-    holt_deadline:poll(Try, Deadline, false) orelse late(Name, node(Former)).
+-spec showing(Instances :: [atom()], pid()) -> [atom()].
+showing(Names, Pid) ->
+    [Name || Name <- Names, not holt_waiters:is_released(Name, Pid)].
 
--spec shows(atom(), pid()) -> boolean().
-shows(Name, Pid) ->
-    Count = holt_nif:count_node(Name, node(Pid)),
-    is_integer(Count) andalso Count > 0 andalso
-        (not holt_remote:is_linked(node(Pid)) orelse holt_nif:keys(Name, Pid) =/= []).
-
-%% @doc Waits, before a map or a supervisor stops, until its peers have all its entries.
+%% @doc Waits, before a map or a supervisor stops or pauses, until its peers have all its entries.
 %% The names of a registry end with it, so there is nothing to flush.
--spec flush(Name :: atom()) -> ok.
-flush(Name) ->
-    case holt_nif:fence(Name) =:= true andalso holt_replica:barrier(Name, ?WAIT_MS) of
+-spec flush(Name :: atom(), stop | pause) -> ok.
+flush(Name, Why) ->
+    case holt_nif:fence(Name, Why =:= stop) =:= true andalso holt_replica:barrier(Name, ?WAIT_MS) of
         {error, timeout} ->
             _ = [
                 ?LOG_WARNING(

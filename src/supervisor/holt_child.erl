@@ -11,7 +11,7 @@
 %% most children a process and a function with its arguments.
 -module(holt_child).
 
--export([new/2, encode/2, decode/1, is_restarted/2, reported/3, is_proper/1]).
+-export([new/2, encode/2, decode/1, is_restarted/2, is_proper/1]).
 -export([pack/1, unpack/1, is_packed/1]).
 -export([read/2, write/5, fold/3, seen/2, is_owner/3, is_presumed_dead/2]).
 -export([move/1, moving/2, mentions/2]).
@@ -380,16 +380,3 @@ mentions(Term, Test) -> Test(Term).
 is_restarted(permanent, _) -> true;
 is_restarted(temporary, _) -> false;
 is_restarted(transient, Reason) -> not holt_error:is_orderly(Reason).
-
-%% @doc As the reports of a supervisor have it.
--spec reported(Id :: term(), pid() | undefined, child()) -> [{atom(), term()}].
-reported(Id, Pid, #{start := Start, restart := Restart, shutdown := Shutdown, type := Type}) ->
-    [
-        {pid, Pid},
-        {id, Id},
-        {mfargs, Start},
-        {restart_type, Restart},
-        {significant, false},
-        {shutdown, Shutdown},
-        {child_type, Type}
-    ].

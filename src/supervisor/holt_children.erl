@@ -6,13 +6,14 @@
 %% For the instance
 -export([start_link/1, process_name/1, config/1, find_config/1, hand_over/1, hand_over/2]).
 %% For keepers and their callers
--export([at/1, notify/2, ask/2, offer/5, withdraw/3]).
+-export([at/1, notify/2, static_name/1, notify_static/2, ask/2, offer/5, withdraw/3]).
 
 -export_type([config/0]).
 
 %% The keys of {@link holt_child_options:options()}, and these.
 -type config() :: #{
     name := atom(),
+    root := pid(),
     process := atom(),
     courier := atom(),
     table | pids | settings | states => ets:tid(),
@@ -26,7 +27,7 @@ start_link(#{name := Name, children := Options}) ->
     Courier = holt_courier:process_name(Name),
     Counters = holt_reports:new_counters(),
     Names = #{name => Name, process => Process, courier => Courier, counters => Counters},
-    Config = maps:merge(maps:merge(Options, Names), holt_keepers:new(Name)),
+    Config = maps:merge(maps:merge(Options, Names), (holt_keepers:new(Name))#{root => self()}),
     %% New tables or options replace the term, which makes the VM scan every process once.
     ok = persistent_term:put({?MODULE, Name}, Config),
     case gen_server:start_link({local, Process}, holt_scheduler, Config, []) of
@@ -52,7 +53,7 @@ config(Name) ->
     persistent_term:get({?MODULE, Name}).
 
 %% @doc Returns the configuration, if this node has had a supervisor of this name.
--spec find_config(Name :: atom()) -> {ok, config()} | error.
+-spec find_config(Name :: term()) -> {ok, config()} | error.
 find_config(Name) ->
     case persistent_term:get({?MODULE, Name}, none) of
         none -> error;
@@ -82,6 +83,17 @@ at({Name, Node}) ->
 -spec notify(Name :: atom(), term()) -> ok.
 notify(Name, Message) ->
     _ = [Pid ! Message || Pid <- [whereis(map_get(process, config(Name)))], is_pid(Pid)],
+    ok.
+
+%% @doc Returns the registered name of the process of {@link holt_static}.
+-spec static_name(Name :: atom()) -> atom().
+static_name(Name) ->
+    holt_atom:derive("holt.", Name, ".static").
+
+%% @doc Sends a message to that process, if there is one.
+-spec notify_static(Name :: atom(), members | {static, Id :: term()}) -> ok.
+notify_static(Name, Message) ->
+    _ = [Pid ! Message || Pid <- [whereis(static_name(Name))], is_pid(Pid)],
     ok.
 
 %% @doc Asks a scheduler, and waits as long as it takes.  Returns `down' if there is none.

@@ -10,6 +10,7 @@
 -module(holt_dispute).
 
 -export([are_known_copies/4, are_copies/4, blame/2, judge/3, await_stale/1]).
+-export([registry_stops/1]).
 %% For other members
 -export([describe/1]).
 
@@ -18,7 +19,7 @@
 %% `exclusive': the start function gave up in favour of the holder.
 -type dispute() :: {holt_lineage:refusal(), exclusive | failed}.
 %% The child of which a waiting child is the duplicate, and a change that is later than its start.
--type twin() :: {Supervisor :: atom(), Id :: term(), {holt_nif:actor(), holt_nif:seq()}}.
+-type twin() :: {Supervisor :: atom(), Id :: term(), holt_waiters:change()}.
 -type description() ::
     dead
     | unsupervised
@@ -33,6 +34,7 @@
 
 -define(ASK_MS, 2000).
 -define(SETTLED_MS, 100).
+-define(SAMPLE, 100).
 
 %% @doc Returns whether the local replicas show that a rival is another copy of this child.
 -spec are_known_copies(holt_lineage:child(), Registry :: atom(), Key :: term(), holt_nif:rival()) ->
@@ -104,16 +106,15 @@ judge(Name, Id, Notes) ->
 
 %% The name of a terminated child is free before the end of its record has arrived.
 -spec has_ended(twin()) -> boolean().
-has_ended({Sup, Id, {Actor, Seq}}) ->
-    Check = fun() ->
-        case {holt_nif:reached(Sup, Actor, Seq), holt_child:read(Sup, Id)} of
-            {true, none} -> true;
-            {false, none} -> again;
-            {_, {Owner, Pid, _}} when Owner =/= absent, is_pid(Pid) -> again;
-            _ -> false
-        end
-    end,
-    holt_deadline:poll(Check, holt_deadline:new(?ASK_MS), false).
+has_ended({Sup, Id, {Node, Actor, Seq}}) ->
+    Deadline = holt_deadline:new(?ASK_MS),
+    _ = holt_replica:wait(Sup, {seen, Node, Actor, Seq}, ?ASK_MS),
+    _ = [
+        holt_replica:wait(Sup, {changed, Id, Record}, holt_deadline:left(Deadline))
+     || {Owner, Value, _, _, _, _, _} = Record <- [holt_nif:child_get(Sup, Id)],
+        Owner =/= absent andalso is_pid(element(1, holt_child:decode(Value)))
+    ],
+    holt_nif:reached(Sup, Actor, Seq) =:= true andalso holt_child:read(Sup, Id) =:= none.
 
 -spec judge_holder(dispute(), atom(), term()) ->
     retry | {duplicate, pid()} | {taken, holt_lineage:refusal()}.
@@ -142,8 +143,9 @@ twin(
     #{supervisor := Other, id := OtherId, role := Role, runs := {Pid, Hash}} = Rival, How, Name, Id
 ) ->
     Sup = hd([Name || is_peer(Name, {Other, node(Pid)})] ++ [Other]),
+    {Actor, Seq} = maps:get(version, Rival, {0, 0}),
     [
-        {Sup, OtherId, maps:get(version, Rival, {0, 0})}
+        {Sup, OtherId, {node(Pid), Actor, Seq}}
      || {_, _, Child} <- [holt_child:read(Name, Id)],
         {Sup, OtherId} =/= {Name, Id},
         {How, Role} =:= {exclusive, child} orelse Hash =:= hash(Child)
@@ -175,6 +177,24 @@ await_stale({{Registry, Key, Holder} = Refusal, _How}) when node(Holder) =/= nod
         holt_nif:whereis(Registry, Key) =/= Holder;
 await_stale(_Dispute) ->
     false.
+
+%% @doc Logs if a registry stops while a sample of this node's children has names in it.
+-spec registry_stops(Registry :: atom()) -> ok.
+registry_stops(Registry) ->
+    Text =
+        "its children keep running without their names, because the registry ~ts has stopped. "
+        "Start the registry before the supervisor, and restart the supervisor whenever you stop it",
+    _ = [
+        holt_reports:log(warning, Name, Text, [Registry])
+     || is_integer(holt_nif:count_node(Registry, node())),
+        {Name, _} <- holt_nif:instances(),
+        lists:any(fun(Pid) -> has_name(Registry, Pid) end, holt_keepers:some(Name, ?SAMPLE))
+    ],
+    ok.
+
+-spec has_name(Registry :: atom(), Child :: pid()) -> boolean().
+has_name(Registry, Child) ->
+    lists:any(fun(Pid) -> holt_nif:keys(Registry, Pid) =/= [] end, holt_lineage:tree(Child)).
 
 %% A member of an earlier release does not know the question.
 -spec ask({atom(), term(), pid()}) -> description() | unreachable.

@@ -9,6 +9,10 @@
 %%
 %% A deferred reply may depend on a request from a process that the callee has spawned.  Such a
 %% process may enter as long as the gate waits for anybody else.
+%%
+%% The gate of a child that is a supervisor includes those of the named processes below it.  These
+%% can still call each other.  They can also join the gate of another such child, or two trees
+%% would wait for each other.
 -module(holt_gate).
 
 -behaviour(gen_server).
@@ -16,9 +20,9 @@
 -include("holt_if.hrl").
 
 %% For callers
--export([enter/1, leave/0, has_gate/1, has_exited_with_noproc/1]).
-%% For keepers and registries
--export([close/1, open/1, note_exit/2, condemn/1, is_condemned/1, note_loss/3, has_lost/2]).
+-export([enter/1, leave/0, has_gate/1, is_closed/1]).
+%% For keepers
+-export([close/2, open/1]).
 -export([new_tables/0, start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 -export([code_change/3]).
 
@@ -27,19 +31,35 @@
 
 %% A node that does not respond for so long is not waited for until it does.
 -define(SILENT_MS, 4000).
-%% The mark of a process that has exited outlasts its name on any replica.
--define(SWEEP_MS, 60000).
+%% The gate of a process that has exited stays closed as long as its marks last.
+-define(SWEEP_MS, holt_marks:lifetime_ms()).
 
--type item() :: hello | seen | {close | done, pid(), reference()} | {open | exited, pid()}.
-%% A node that has yet to acknowledge, or a caller that has entered a gate as it closes.
--type awaited() :: node() | {Caller :: pid(), Monitor :: reference()}.
+-type item() ::
+    hello
+    | seen
+    | {close, pid(), reference(), holt_marks:moving()}
+    | {done, pid(), reference()}
+    | {open | exited, pid()}.
+%% A node that has yet to acknowledge, a caller that has entered a gate as it closes, or a process
+%% below whose gate is closing.
+-type awaited() :: node() | {Caller :: pid(), Monitor :: reference()} | pid().
+
+%% The closed gate of a local process.
+-record(gate, {
+    %% A process below a child has none.
+    keeper :: pid() | none,
+    below :: [pid()],
+    ref :: reference(),
+    monitor :: reference(),
+    moving :: holt_marks:moving(),
+    awaited :: [awaited()]
+}).
 
 -record(data, {
     %% A process per node sends to it, so that a busy connection holds up nothing else.
     peers = #{} :: #{node() => {Sender :: pid(), idle | silent | {asked, reference()}}},
     outbox = #{} :: #{node() => [item()]},
-    %% The local processes whose gates are closed.
-    closed = #{} :: #{pid() => {Keeper :: pid(), {reference(), reference()}, [awaited()]}},
+    closed = #{} :: #{pid() => #gate{}},
     %% The callers that an acknowledgement waits for.
     awaited = #{} :: #{Process :: pid() => #{Caller :: pid() => reference()}}
 }).
@@ -69,11 +89,23 @@ enter(Pid) ->
 
 -spec join(pid()) -> boolean().
 join(Pid) ->
-    Lists = [List || List <- [get('$callers'), get('$ancestors')], is_list(List)],
-    Spawners = [element(2, process_info(self(), parent)) | lists:append(Lists)],
-    node(Pid) =:= node() andalso lists:member(Pid, Spawners) andalso
-        gen_server:receive_response(gen_server:send_request(?MODULE, {join, Pid}), infinity) =:=
-            {reply, true}.
+    IsLocal = node(Pid) =:= node(),
+    case {IsLocal, holt_marks:above(Pid)} of
+        {true, [Child]} ->
+            case holt_lineage:is_below(Child) of
+                true -> is_process_alive(Pid);
+                false -> holt_marks:above(self()) =/= [] andalso ask_to_join(Child)
+            end;
+        _ ->
+            IsLocal andalso holt_lineage:is_below(Pid) andalso ask_to_join(Pid)
+    end.
+
+%% The server enters the caller anew, maybe at another gate.
+-spec ask_to_join(pid()) -> boolean().
+ask_to_join(Pid) ->
+    ok = leave(),
+    Request = gen_server:send_request(?MODULE, {join, Pid}),
+    gen_server:receive_response(Request, infinity) =:= {reply, true}.
 
 -spec leave() -> ok.
 leave() ->
@@ -89,58 +121,31 @@ leave() ->
 has_gate(Node) ->
     Node =:= node() orelse has(Node).
 
-%% @doc Closes the gate of a process.  The caller gets `{Ref, closed}' when all nodes have done so.
--spec close(pid()) -> reference().
-close(Pid) ->
+%% @doc Returns whether a process is moving, or has recently exited in a move.
+-spec is_closed(pid()) -> boolean().
+is_closed(Pid) ->
+    has(Pid).
+
+%% @doc Closes the gate of a process.  The caller gets `{Ref, closed}' when all nodes have done so,
+%% and have noted the move.
+-spec close(pid(), {holt_marks:moving(), Below :: [pid()]}) -> reference().
+close(Pid, Moving) ->
     Ref = make_ref(),
     IsOurs = node(Pid) =:= node() andalso whereis(?MODULE) =/= undefined,
     _ =
-        IsOurs andalso gen_server:cast(?MODULE, {close, Pid, self(), Ref}) =:= ok orelse
-            (self() ! {Ref, closed}),
+        case IsOurs of
+            true -> gen_server:cast(?MODULE, {close, Pid, Moving, self(), Ref});
+            false -> self() ! {Ref, closed}
+        end,
     Ref.
 
 -spec open(pid()) -> ok.
 open(Pid) ->
     gen_server:cast(?MODULE, {open, Pid}).
 
-%% @doc Remembers an exit reason that a caller could take for a request that never arrived.
--spec note_exit(pid(), Reason :: term()) -> ok.
-note_exit(Pid, Reason) ->
-    _ = Reason =:= noproc andalso mark({noproc, Pid}),
-    ok.
-
--spec has_exited_with_noproc(pid()) -> boolean().
-has_exited_with_noproc(Pid) ->
-    has({noproc, Pid}).
-
-%% @doc Marks a process, or the keeper of one, that holt is stopping.
--spec condemn(pid()) -> ok.
-condemn(Pid) ->
-    _ = mark({condemned, Pid}),
-    ok.
-
--spec is_condemned(pid()) -> boolean().
-is_condemned(Pid) ->
-    has({condemned, Pid}) orelse
-        [] =/= [K || #{keeper := K} <- [holt_lineage:child_of(Pid)], has({condemned, K})].
-
-%% @doc Notes that a process has lost a name, and is about to be stopped for that.
--spec note_loss(Loser :: pid(), Registry :: atom(), Key :: term()) -> ok.
-note_loss(Loser, Registry, Key) ->
-    _ = mark({lost, Loser, Registry, Key}),
-    ok.
-
--spec has_lost(Registry :: atom(), Key :: term()) -> boolean().
-has_lost(Registry, Key) ->
-    has({lost, self(), Registry, Key}).
-
--spec mark(term()) -> boolean().
-mark(Key) ->
-    try
-        ets:insert(?MODULE, {Key, holt_deadline:new(?SWEEP_MS)})
-    catch
-        error:badarg -> false
-    end.
+-spec expire(pid()) -> true.
+expire(Pid) ->
+    ets:insert(?MODULE, {Pid, holt_deadline:new(?SWEEP_MS)}).
 
 -spec has(term()) -> boolean().
 has(Key) ->
@@ -162,12 +167,13 @@ init([]) ->
 %% @private
 -spec handle_call(term(), gen_server:from(), #data{}) -> {reply, boolean(), #data{}}.
 handle_call({join, Pid}, {Caller, _}, #data{closed = Closed} = Data) when is_map_key(Pid, Closed) ->
-    {Keeper, Refs, Awaited} = map_get(Pid, Closed),
-    case lists:any(fun erlang:is_atom/1, Awaited) of
+    #gate{awaited = Awaited} = Gate = map_get(Pid, Closed),
+    case lists:any(fun(Of) -> not is_tuple(Of) end, Awaited) of
         true ->
             true = ets:insert(?CALLERS, {Caller, Pid, true}),
             Joined = {Caller, monitor(process, Caller, [{tag, {caller, Pid}}])},
-            {reply, true, Data#data{closed = Closed#{Pid := {Keeper, Refs, [Joined | Awaited]}}}};
+            Waiting = Gate#gate{awaited = [Joined | Awaited]},
+            {reply, true, Data#data{closed = Closed#{Pid := Waiting}}};
         false ->
             {reply, false, Data}
     end;
@@ -176,12 +182,9 @@ handle_call(_Request, _From, Data) ->
 
 %% @private
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
-handle_cast({close, Pid, Keeper, Ref}, #data{peers = Peers, closed = Closed} = Data) ->
-    Nodes = [node() | [Node || {Node, {_, State}} <- maps:to_list(Peers), State =/= silent]],
-    Monitor = monitor(process, Pid, [{tag, exited}]),
-    _ = [demonitor(Earlier, [flush]) || #{Pid := {_, {Earlier, _}, _}} <- [Closed]],
-    Closing = Data#data{closed = Closed#{Pid => {Keeper, {Monitor, Ref}, Nodes}}},
-    {noreply, broadcast({close, Pid, Ref}, Closing)};
+handle_cast({close, Pid, {Moving, Below}, Keeper, Ref}, Data) ->
+    CloseBelow = fun(Of, Acc) -> close(Of, {{below, Pid}, []}, none, Ref, Acc) end,
+    {noreply, close(Pid, {Moving, Below}, Keeper, Ref, lists:foldl(CloseBelow, Data, Below))};
 handle_cast({open, Pid}, Data) ->
     {noreply, finish(open, Pid, Data)};
 handle_cast({left, Caller, Pid}, Data) ->
@@ -195,6 +198,10 @@ handle_info(flush, #data{outbox = Outbox} = Data) ->
     {noreply, maps:fold(fun send/3, Data#data{outbox = #{}}, Outbox)};
 handle_info({?MODULE, Gate, Items}, Data) when is_pid(Gate), length(Items) >= 0 ->
     {noreply, receive_items(node(Gate), Items, meet(Gate, Data))};
+handle_info({closed_below, Pid, Child, Ref}, #data{closed = Closed} = Data) when
+    (map_get(Child, Closed))#gate.ref =:= Ref
+->
+    {noreply, Data#data{closed = Closed#{Child := without(Pid, Child, map_get(Child, Closed))}}};
 handle_info({exited, _, process, Pid, _}, Data) ->
     {noreply, finish(exited, Pid, Data)};
 handle_info({{caller, Pid}, _, process, Caller, _}, Data) ->
@@ -206,7 +213,7 @@ handle_info({nodeup, Node}, Data) when Node =/= node() ->
 handle_info({{peer, Node}, _, process, _, _}, #data{peers = Peers} = Data) ->
     _ = [unlink(Sender) andalso exit(Sender, kill) || #{Node := {Sender, _}} <- [Peers]],
     true = ets:delete(?MODULE, Node),
-    _ = [mark(Pid) || Pid <- closed_by(Node)],
+    _ = [expire(Pid) || Pid <- closed_by(Node)],
     {noreply, excuse(Node, Data#data{peers = maps:remove(Node, Peers)})};
 handle_info({timeout, Timer, {silent, Node}}, #data{peers = Peers} = Data) when
     element(2, map_get(Node, Peers)) =:= {asked, Timer}
@@ -214,12 +221,9 @@ handle_info({timeout, Timer, {silent, Node}}, #data{peers = Peers} = Data) when
     {noreply, excuse(Node, set_state(Node, silent, Data))};
 handle_info(sweep, Data) ->
     _ = erlang:send_after(?SWEEP_MS, self(), sweep),
-    Old = [{{'$1', '$2'}, [{is_integer, '$2'}, {'<', '$2', holt_deadline:new(0)}], ['$1']}],
-    IsNeeded = fun
-        ({condemned, Pid}) -> is_process_alive(Pid);
-        (_) -> false
-    end,
-    _ = [ets:delete(?MODULE, Key) || Key <- ets:select(?MODULE, Old), not IsNeeded(Key)],
+    Old = [{{'_', '$1'}, [{is_integer, '$1'}, {'<', '$1', holt_deadline:new(0)}], [true]}],
+    _ = ets:select_delete(?MODULE, Old),
+    ok = holt_marks:sweep(),
     _ = [
         ets:delete(?CALLERS, Pid)
      || {Pid, _, _} <- ets:tab2list(?CALLERS), not is_process_alive(Pid)
@@ -250,16 +254,34 @@ meet(Gate, #data{peers = Peers, closed = Closed} = Data) ->
         end,
         Send()
     end),
-    Items = [hello | [{close, Pid, Ref} || {Pid, {_, {_, Ref}, _}} <- maps:to_list(Closed)]],
+    Items = [hello | [close_item(Pid, Of) || {Pid, Of} <- maps:to_list(Closed)]],
     Met = Data#data{peers = Peers#{Node => {Sender, idle}}},
     lists:foldl(fun(Item, Acc) -> post(Node, Item, Acc) end, Met, Items).
+
+-spec close(pid(), {holt_marks:moving(), [pid()]}, pid() | none, reference(), #data{}) -> #data{}.
+close(Pid, {Moving, Below}, Keeper, Ref, #data{peers = Peers, closed = Closed} = Data) ->
+    Nodes = [node() | [Node || {Node, {_, State}} <- maps:to_list(Peers), State =/= silent]],
+    _ = [demonitor(Earlier, [flush]) || #{Pid := #gate{monitor = Earlier}} <- [Closed]],
+    Gate = #gate{
+        keeper = Keeper,
+        below = Below,
+        ref = Ref,
+        monitor = monitor(process, Pid, [{tag, exited}]),
+        moving = Moving,
+        awaited = Below ++ Nodes
+    },
+    broadcast(close_item(Pid, Gate), Data#data{closed = Closed#{Pid => Gate}}).
+
+-spec close_item(pid(), #gate{}) -> item().
+close_item(Pid, #gate{ref = Ref, moving = Moving}) ->
+    {close, Pid, Ref, Moving}.
 
 %% The callers are searched once for a whole batch.
 -spec receive_items(node(), [item() | term()], #data{}) -> #data{}.
 receive_items(Node, Items, Data) ->
     Applied = lists:foldl(fun(Item, Acc) -> apply_item(Item, Node, Acc) end, Data, Items),
     case
-        maps:from_list([{Pid, #{}} || {close, Pid, _} <- Items, is_pid(Pid), node(Pid) =:= Node])
+        maps:from_list([{Pid, #{}} || {close, Pid, _, _} <- Items, is_pid(Pid), node(Pid) =:= Node])
     of
         Closing when map_size(Closing) > 0 ->
             Inside = [
@@ -276,15 +298,18 @@ receive_items(Node, Items, Data) ->
 
 -spec apply_item(item() | term(), node(), #data{}) -> #data{}.
 apply_item({done, Pid, Ref}, Node, #data{closed = Closed} = Data) when
-    element(2, element(2, map_get(Pid, Closed))) =:= Ref
+    (map_get(Pid, Closed))#gate.ref =:= Ref
 ->
-    Data#data{closed = Closed#{Pid := without(Node, map_get(Pid, Closed))}};
+    Data#data{closed = Closed#{Pid := without(Node, Pid, map_get(Pid, Closed))}};
+apply_item({close, Pid, Ref, Moving}, Node, Data) when node(Pid) =:= Node ->
+    true = ets:insert(?MODULE, {Pid, {closed, Ref}}),
+    ok = holt_marks:note_move(Pid, Moving),
+    Data;
 apply_item(Item, Node, Data) ->
     _ =
         case Item of
-            {close, Pid, Ref} when node(Pid) =:= Node -> ets:insert(?MODULE, {Pid, {closed, Ref}});
             {open, Pid} when node(Pid) =:= Node -> ets:delete(?MODULE, Pid);
-            {exited, Pid} when node(Pid) =:= Node -> mark(Pid);
+            {exited, Pid} when node(Pid) =:= Node -> expire(Pid);
             _ -> ignored
         end,
     Data.
@@ -303,8 +328,8 @@ await({Caller, Pid}, #data{awaited = Awaited} = Data) ->
 -spec left(Caller :: pid(), Process :: pid(), #data{}) -> #data{}.
 left(Caller, Pid, #data{awaited = Awaited, closed = Closed} = Before) ->
     Gates = [
-        {Pid, without(Joined, Gate)}
-     || #{Pid := {_, _, All} = Gate} <- [Closed],
+        {Pid, without(Joined, Pid, Gate)}
+     || #{Pid := #gate{awaited = All} = Gate} <- [Closed],
         {Of, Monitor} = Joined <- All,
         Of =:= Caller andalso demonitor(Monitor, [flush])
     ],
@@ -328,9 +353,11 @@ acknowledge(Pid, #data{awaited = Awaited} = Data) ->
 -spec finish(open | exited, pid(), #data{}) -> #data{}.
 finish(How, Pid, #data{closed = Closed} = Data) ->
     case maps:take(Pid, Closed) of
-        {{_, {Monitor, _}, _}, Rest} ->
+        {#gate{monitor = Monitor, below = Below} = Gate, Rest} ->
             true = demonitor(Monitor, [flush]),
-            broadcast({How, Pid}, Data#data{closed = Rest});
+            ok = notify_above(Pid, Gate),
+            Finished = broadcast({How, Pid}, Data#data{closed = Rest}),
+            lists:foldl(fun(Of, Acc) -> finish(How, Of, Acc) end, Finished, Below);
         error ->
             Data
     end.
@@ -338,13 +365,21 @@ finish(How, Pid, #data{closed = Closed} = Data) ->
 %% No gate waits for this node any more.
 -spec excuse(node(), #data{}) -> #data{}.
 excuse(Node, #data{closed = Closed} = Data) ->
-    Data#data{closed = maps:map(fun(_, Gate) -> without(Node, Gate) end, Closed)}.
+    Data#data{closed = maps:map(fun(Pid, Gate) -> without(Node, Pid, Gate) end, Closed)}.
 
--spec without(awaited(), Gate) -> Gate when
-    Gate :: {pid(), {reference(), reference()}, [awaited()]}.
-without(Node, {Keeper, {_, Ref} = Refs, Nodes}) ->
-    _ = Nodes =:= [Node] andalso (Keeper ! {Ref, closed}),
-    {Keeper, Refs, lists:delete(Node, Nodes)}.
+-spec without(awaited(), pid(), #gate{}) -> #gate{}.
+without(Done, Pid, #gate{keeper = Keeper, ref = Ref, awaited = [Done]} = Gate) ->
+    _ = Keeper =:= none orelse (Keeper ! {Ref, closed}),
+    ok = notify_above(Pid, Gate),
+    Gate#gate{awaited = []};
+without(Done, _Pid, #gate{awaited = Awaited} = Gate) ->
+    Gate#gate{awaited = lists:delete(Done, Awaited)}.
+
+%% The gate of a child waits for a process below it until that has closed, or has exited.
+-spec notify_above(pid(), #gate{}) -> ok.
+notify_above(Pid, #gate{moving = Moving, ref = Ref}) ->
+    _ = [self() ! {closed_below, Pid, Child, Ref} || {below, Child} <- [Moving]],
+    ok.
 
 -spec closed_by(node()) -> [pid()].
 closed_by(Node) ->

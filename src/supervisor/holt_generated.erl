@@ -25,7 +25,7 @@
 start(Name, #{start := Start} = Child, Config) ->
     case is_placed_by_id(Name, Start, Config) of
         true -> start_by_hash(Name, Child, erlang:phash2(Start), Config);
-        false -> start_as(holt_keepers:new_id(Name), Name, Child)
+        false -> start_as(new_id(Name), Name, Child)
     end.
 
 -spec is_placed_by_id(atom(), term(), holt_children:config()) -> boolean().
@@ -38,7 +38,7 @@ start_by_hash(Name, Child, Hash, Config) ->
     Key = {unnamed, Hash rem ?SLOTS},
     case holt_keepers:fact(Config, Key) of
         Hash ->
-            start_as(holt_keepers:new_id(Name), Name, Child);
+            start_as(new_id(Name), Name, Child);
         _ ->
             ok = holt_orders:await_ready(Name),
             Id = draw(Name, holt_nif:child_line(Name, Hash, 1), ?DRAWS_MAX),
@@ -50,7 +50,7 @@ start_by_hash(Name, Child, Hash, Config) ->
 -spec draw(atom(), Owner :: [holt_nif:member()] | holt_nif:invalid(), non_neg_integer()) ->
     {ok, binary()} | error.
 draw(Name, Owner, Left) ->
-    case holt_keepers:new_id(Name) of
+    case new_id(Name) of
         {ok, Id} when Left > 0 ->
             case holt_nif:child_line(Name, Id, 1) of
                 Owner -> {ok, Id};
@@ -60,20 +60,29 @@ draw(Name, Owner, Left) ->
             Last
     end.
 
+%% Returns an id that is unique in the cluster.
+-spec new_id(Name :: atom()) -> {ok, binary()} | error.
+new_id(Name) ->
+    case holt_nif:version(Name) of
+        {invalid, _} -> error;
+        {Actor, _} -> {ok, <<Actor:64, (erlang:unique_integer([positive])):64>>}
+    end.
+
 -spec start_as({ok, binary()} | error, atom(), holt_child:child()) ->
     holt_keeper:started() | ignore | {error, term()} | holt_nif:invalid().
-start_as({ok, Id}, Name, Child) -> holt_orders:start(Name, Id, Child);
-start_as(error, _Name, _Child) -> {invalid, no_instance}.
+start_as({ok, Id}, Name, Child) ->
+    %% A record under a new id is that of an earlier try, whose answer was lost.
+    case holt_succession:start(Name, Id, Child) of
+        {error, {already_started, Pid}} = Error ->
+            hd([{ok, Pid} || {_, Own, _} <- [holt_child:read(Name, Id)], Own =:= Pid] ++ [Error]);
+        Result ->
+            Result
+    end;
+start_as(error, _Name, _Child) ->
+    {invalid, no_instance}.
 
 -spec is_unnamed(Result :: term()) -> boolean().
 is_unnamed(Started) when element(1, Started) =:= ok ->
-    Pid = element(2, Started),
-    [] =:=
-        [
-            Key
-         || {Registry, _} <- holt_nif:instances(),
-            [Key | _] <- [holt_nif:keys(Registry, Pid)],
-            holt_nif:whereis(Registry, Key) =:= Pid
-        ];
+    holt_lineage:names(element(2, Started)) =:= [];
 is_unnamed(_Failed) ->
     false.

@@ -157,8 +157,12 @@ fault({crashed, Reason}) ->
 
 -spec update(atom(), kind(), Before :: term(), After :: term()) -> ok.
 update(Name, Kind, Before, After) ->
-    IsChanged = holt_keepers:swap_fact(holt_children:config(Name), {handoff, Kind}, Before, After),
+    #{redistribution := Redistribution} = Config = holt_children:config(Name),
+    IsChanged = holt_keepers:swap_fact(Config, {handoff, Kind}, Before, After),
     _ = IsChanged andalso holt_children:notify(Name, wake),
+    %% The processes that have stayed because of an earlier verdict are placed again.
+    HaveStayed = lists:member(Before, [silent, crashes, unaware]) and (Redistribution =:= active),
+    _ = IsChanged andalso HaveStayed andalso holt_children:notify(Name, balance),
     ok.
 
 %% @doc Sends a system message without an effect.  The reply shows that earlier ones are handled.
@@ -192,7 +196,7 @@ answer(Reply, #{handoff_tag := Tag}) ->
 
 -spec die(pid(), holt_children:config()) -> term().
 die(Pid, #{handoff_tag := Tag}) ->
-    ok = holt_gate:condemn(self()),
+    ok = holt_marks:condemn(self()),
     true = link(Pid),
     Pid ! {Tag, die}.
 
@@ -201,7 +205,7 @@ die(Pid, #{handoff_tag := Tag}) ->
 signal(Pid, Reason) ->
     Info = node(Pid) =:= node() andalso process_info(Pid, [trap_exit, parent, initial_call]),
     Traps = Info =:= false orelse (is_list(Info) andalso hd(Info) =:= {trap_exit, true}),
-    _ = Traps andalso holt_gate:condemn(self()),
+    _ = Traps andalso holt_marks:condemn(self()),
     true = link(Pid),
     %% An OTP process that traps exits obeys the exit signal of its parent only.
     _ = [

@@ -23,6 +23,9 @@
 %% the child's own.  The margin lets a supervisor escalate the loss of a grandchild.
 -define(LOST_MS, 5000).
 
+%% Room for a start without a garbage collection.  Hibernation gives it back.
+-define(HEAP, {min_heap_size, 987}).
+
 %% The notes of a start or a move, which `cancel' removes.
 -define(TRANSIENT, [timer, task, offer, gate, barrier, probe, replacement, began]).
 
@@ -59,7 +62,7 @@
 start(Name, Id, Child) ->
     Ref = make_ref(),
     Arguments = [Name, Id, {{self(), Ref}, Child}],
-    {_, Monitor} = spawn_opt(?MODULE, init, Arguments, [{monitor, [{tag, Ref}]}]),
+    {_, Monitor} = spawn_opt(?MODULE, init, Arguments, [{monitor, [{tag, Ref}]}, ?HEAP]),
     receive
         {Ref, Answer} ->
             true = demonitor(Monitor, [flush]),
@@ -71,7 +74,7 @@ start(Name, Id, Child) ->
 %% @doc Returns the keeper of a child that has a record.  A new one is linked to the caller.
 -spec take_over(Name :: atom(), Id :: term()) -> Keeper :: pid().
 take_over(Name, Id) ->
-    Keeper = spawn_link(?MODULE, init, [Name, Id, {appointed_by, self()}]),
+    Keeper = spawn_opt(?MODULE, init, [Name, Id, {appointed_by, self()}], [link, ?HEAP]),
     IsNew = holt_keepers:appoint(Name, Id, Keeper),
     Keeper ! {appointed, IsNew},
     hd([Other || not IsNew, {ok, Other} <- [holt_keepers:find(Name, Id)]] ++ [Keeper]).
@@ -122,16 +125,19 @@ loop(Data) ->
 -spec receive_message(term(), Child :: pid() | none, #data{}) -> #data{}.
 receive_message({'EXIT', Pid, Reason}, Pid, #data{name = Name, id = Id} = Data) ->
     ok = holt_keepers:says(Name, Id, ended),
-    ok = holt_gate:note_exit(Pid, Reason),
+    ok = holt_marks:note_exit(Pid, Reason),
     ok = holt_causal:release_names(Pid),
     OnHandoff = holt_handoff:caused(Reason, holt_children:config(Name)),
     Exit = #{now => now_ms(), node => node_phase(Name), on_handoff => OnHandoff},
     step({exited, Reason, Exit}, take_lost_names(Pid, Data));
 receive_message({'EXIT', _, _}, _Pid, #data{name = Name, id = Id, notes = Notes} = Data) ->
-    %% If that was the scheduler, the root starts another one, or ends too.
-    IsAlone = whereis(holt_children:process_name(Name)) =:= undefined,
+    %% If that was the scheduler, the root starts another one, or ends too.  The root is read first:
+    %% if it is already the next one, its table does not have this keeper.
+    #{root := Root, process := Scheduler} = holt_children:config(Name),
+    {links, Links} = process_info(self(), links),
+    IsAlone = not lists:member(whereis(Scheduler), Links),
     case holt_keepers:has(Name, Id) of
-        true when IsAlone, not is_map_key(root, Notes) -> note(root, monitor(process, Name), Data);
+        true when IsAlone, not is_map_key(root, Notes) -> note(root, monitor(process, Root), Data);
         true -> Data;
         false -> request(abandon, [], Data)
     end;
@@ -289,9 +295,12 @@ perform(start, _Pid, Data) ->
 perform({offer, To, Terms}, _Pid, #data{name = Name, id = Id, notes = Notes} = Data) ->
     Ref = holt_children:offer(Name, To, Id, Terms, [Sent || #{offer := {_, Sent}} <- [Notes]]),
     note(offer, {To, Ref}, Data);
-perform({close, To}, Pid, Data) ->
+perform({close, To}, Pid, #data{name = Name, id = Id} = Data) ->
     ok = holt_keeper_record:report({moves, To}, Pid, Data),
-    note(began, erlang:monotonic_time(), note(gate, holt_gate:close(Pid), Data));
+    %% In a names instance the record itself holds the name.
+    IsNamed = map_get(names, holt_children:config(Name)) =/= none,
+    Gate = holt_gate:close(Pid, holt_marks:moving(Pid, [Id || not IsNamed])),
+    note(began, erlang:monotonic_time(), note(gate, Gate, Data));
 perform(barrier, Pid, Data) ->
     note(barrier, holt_handoff:barrier(Pid), Data);
 perform(ask, Pid, #data{name = Name} = Data) ->
@@ -305,12 +314,12 @@ perform({timer, Ms}, _Pid, #data{notes = Notes} = Data) ->
     note(timer, Timer, Data);
 perform({signal, Reason}, Pid, Data) ->
     step({signalled, holt_handoff:signal(Pid, Reason)}, Data);
-perform(cancel, Pid, #data{name = Name, id = Id, notes = Notes} = Data) ->
+perform({cancel, Reason}, Pid, #data{name = Name, id = Id, notes = Notes} = Data) ->
     _ = [exit(Task, kill) || #{task := {Task, _}} <- [Notes]],
     _ = [holt_children:withdraw(To, Id, Ref) || #{offer := {To, Ref}} <- [Notes]],
     _ = [holt_gate:open(Pid) || is_pid(Pid), #{gate := _} <- [Notes]],
     _ = [holt_handoff:end_probe(Name, Kind) || #{probe := Kind} <- [Notes]],
-    _ = [holt_keeper_record:report(called_off, Pid, Data) || #{began := _} <- [Notes]],
+    _ = [holt_keeper_record:report({called_off, Reason}, Pid, Data) || #{began := _} <- [Notes]],
     _ = is_map_key(timer, Notes) andalso perform({timer, infinity}, Pid, Data),
     Data#data{notes = maps:without(?TRANSIENT, Notes)};
 perform({depart, To, State, Waiters}, _Pid, Data) ->

@@ -20,7 +20,8 @@ adopt(Name, Id) ->
     #{quarantine_ms := Ms} = Config = holt_children:config(Name),
     Record = holt_child:read(Name, Id),
     case not holt_child:is_presumed_dead(Record, Config) andalso Record of
-        {here, Said, #{restart := Restart, shutdown := Shutdown}} ->
+        {here, Said, #{restart := Restart, shutdown := Shutdown} = Child} ->
+            _ = is_map_key(static, Child) andalso holt_children:notify_static(Name, {static, Id}),
             Status = ?IF({Said, Ms} =:= {quarantined, infinity}, quarantined, waiting),
             Move = holt_child:move(Said),
             Notes = [

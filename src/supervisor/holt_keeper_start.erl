@@ -17,8 +17,11 @@
 -spec first(Name :: atom(), Id :: term(), gen_server:from(), holt_child:child()) -> #data{}.
 first(Name, Id, From, Child) ->
     case holt_keepers:enter(Name, Id) of
-        ok -> first_try(Name, Id, From, Child);
-        Refused -> refuse(From, Refused)
+        ok ->
+            first_try(Name, Id, From, Child);
+        Refused ->
+            gen_server:reply(From, Refused),
+            exit(shutdown)
     end.
 
 -spec first_try(atom(), term(), gen_server:from(), holt_child:child()) -> #data{}.
@@ -27,6 +30,7 @@ first_try(Name, Id, From, #{restart := Restart, shutdown := Shutdown} = Child) -
     case run(Name, Id, Child, #{}, From) of
         {started, Started, Seq} ->
             gen_server:reply(From, {started, Started, Seq}),
+            _ = is_map_key(static, Child) andalso holt_children:notify_static(Name, {static, Id}),
             _ = [
                 holt_children:notify(Name, {enqueue, {move, Id}, balance, 0})
              || is_map_key(displaced, Child),
@@ -41,15 +45,14 @@ first_try(Name, Id, From, #{restart := Restart, shutdown := Shutdown} = Child) -
                 true ->
                     first_try(Name, Id, From, Child);
                 false ->
+                    IsHurried = holt_keepers:start_failed(Name, Id),
+                    IsEvicted = IsHurried andalso holt_keepers:is_drained(Name),
                     ok = holt_keepers:leave(Name, Id),
-                    refuse(From, Refused)
+                    gen_server:reply(From, ?IF(IsEvicted, {error, killed}, Refused)),
+                    %% The scheduler may have admitted a move of this child.
+                    exit({shutdown, {left, Id}})
             end
     end.
-
--spec refuse(gen_server:from(), holt_keeper:answer()) -> no_return().
-refuse(From, Answer) ->
-    gen_server:reply(From, Answer),
-    exit(shutdown).
 
 %% @doc Returns the task that has to run before the child is started again, if there is one.
 -spec prepare(#data{}) -> prepared | fun(() -> {holt_lifecycle:event(), holt_child:move()}).
@@ -93,8 +96,7 @@ again(#data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
     ok = holt_keepers:says(Name, Id, starting),
     Result = hd([run(Name, Id, Child, Move, Notes) || Child <- Spec] ++ [{failed, exists, none}]),
     Now = erlang:monotonic_time(millisecond),
-    IsHurried = element(1, Result) =:= failed andalso holt_keepers:is_hurried(Name, Id),
-    _ = element(1, Result) =:= failed andalso holt_keepers:says(Name, Id, ended),
+    IsHurried = element(1, Result) =:= failed andalso holt_keepers:start_failed(Name, Id),
     Tried = Data#data{notes = maps:without([former, dispute], Notes)},
     case Result of
         {started, Started, _Seq} ->

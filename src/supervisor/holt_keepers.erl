@@ -16,17 +16,17 @@
 
 -include("holt_lineage.hrl").
 
--export([new/1, bequeath/2, open/4, close/1]).
--export([find/2, child_of/2, has_any/1, all/1, starting/1, new_id/1]).
+-export([new/1, bequeath/2, open/3, close/1, is_open/1, is_drained/1]).
+-export([find/2, child_of/2, has_any/1, all/1, some/2, starting/1]).
 -export([fact/2, facts/2, set_fact/3, swap_fact/4, forget_facts/2]).
 %% For keepers
 -export([enter/2, enter/4, appoint/3, runs/3, says/3, has/2, leave/2]).
 %% Starts that take too long, and keepers that were killed
--export([hurry/3, expire/3, is_hurried/2, start_phase/2, bury/3]).
+-export([hurry/3, expire/3, start_failed/2, start_phase/2, bury/3]).
 
 %% How long a start function may go on once the processes that it has linked to are killed.
 -define(INTERRUPT_MS, 1000).
-%% How long a child may take to end whose keeper was killed.
+%% How long a process may take to end whose parent was killed.
 -define(ORPHAN_MS, 5000).
 
 %% A table ends with its instance.
@@ -71,14 +71,27 @@ bequeath(Name, Heir) ->
     maps:foreach(fun(_, Table) -> true = ets:setopts(Table, {heir, Heir, none}) end, Tables).
 
 %% @doc Lets new children start under this scheduler.
--spec open(Name :: atom(), Scheduler :: pid(), Leader :: pid(), holt_nif:actor()) -> ok.
-open(Name, Scheduler, Leader, Actor) ->
+-spec open(Name :: atom(), Scheduler :: pid(), Leader :: pid()) -> ok.
+open(Name, Scheduler, Leader) ->
     ok = forget_facts(holt_children:config(Name), '_'),
-    set_fact(holt_children:config(Name), open, {Scheduler, Leader, Actor}).
+    set_fact(holt_children:config(Name), open, {Scheduler, Leader}).
 
 -spec close(Name :: atom()) -> ok.
 close(Name) ->
     set_fact(holt_children:config(Name), open, none).
+
+%% @doc Returns false from the moment at which the supervisor begins to stop.
+-spec is_open(Name :: atom()) -> boolean().
+is_open(Name) ->
+    case holt_children:find_config(Name) of
+        {ok, Config} -> fact(Config, open) =/= none;
+        error -> false
+    end.
+
+%% @doc Returns whether the scheduler has seen that this member takes no children.
+-spec is_drained(Name :: atom()) -> boolean().
+is_drained(Name) ->
+    fact(holt_children:config(Name), drained) =:= true.
 
 %%--------------------------------------------------------------------
 %% Facts.  One that is not known is `none'.
@@ -114,14 +127,6 @@ forget_facts(#{settings := Table}, Pattern) ->
     _ = ?OR_ELSE(ets:match_delete(Table, {Pattern, '_'}), false),
     ok.
 
-%% @doc Returns an id that is unique in the cluster.
--spec new_id(Name :: atom()) -> {ok, binary()} | error.
-new_id(Name) ->
-    case fact(holt_children:config(Name), open) of
-        {_, _, Actor} -> {ok, <<Actor:64, (erlang:unique_integer([positive])):64>>};
-        none -> error
-    end.
-
 %%--------------------------------------------------------------------
 %% Keepers
 
@@ -153,6 +158,12 @@ has_any(Name) ->
 all(Name) ->
     [{Id, Keeper, Doing} || {Id, Keeper, Doing, _} <- ets:tab2list(table(Name))].
 
+%% @doc Returns at most so many processes of children, if this instance is a supervisor.
+-spec some(Name :: atom(), Max :: pos_integer()) -> [pid()].
+some(Name, Max) ->
+    Running = [{{'_', '_', '$1', '_'}, [{is_pid, '$1'}], ['$1']}],
+    [Pid || {Pids, _More} <- [?OR_ELSE(ets:select(table(Name), Running, Max), none)], Pid <- Pids].
+
 %% @doc Returns the children whose start functions are running.
 -spec starting(Name :: atom()) -> [{Id :: term(), Keeper :: pid()}].
 starting(Name) ->
@@ -170,7 +181,7 @@ enter(Name, Id) ->
         end,
     %% The table came first: a scheduler that starts now finds the keeper there.
     case {Entered, Entered =:= true andalso fact(Config, open)} of
-        {true, {Scheduler, Leader, _}} ->
+        {true, {Scheduler, Leader}} ->
             true = group_leader(Leader, self()),
             true = link(Scheduler),
             ok;
@@ -216,7 +227,9 @@ runs(#{table := Table, pids := Pids}, Id, Pid) ->
 %% @doc Notes that the calling keeper's child has no process.
 -spec says(Name :: atom(), Id :: term(), starting | ended) -> ok.
 says(Name, Id, Doing) ->
-    _ = has(Name, Id) andalso ?OR_ELSE(ets:update_element(table(Name), Id, {3, Doing}), false),
+    %% Read first, so that it is not the table of the next root.
+    Table = table(Name),
+    _ = has(Name, Id) andalso ?OR_ELSE(ets:update_element(Table, Id, {3, Doing}), false),
     ok.
 
 %% @doc Returns whether the calling process is the keeper of this child.
@@ -244,10 +257,21 @@ leave(Name, Id, Keeper) ->
 %%--------------------------------------------------------------------
 %% Starts that take too long, and keepers that were killed
 
-%% @doc Returns whether {@link hurry/3} has interrupted the current start of this child.
--spec is_hurried(Name :: atom(), Id :: term()) -> boolean().
-is_hurried(Name, Id) ->
-    lists:keymember(hurried, 3, rows(Name, Id)).
+%% @doc Notes that the calling keeper's start has failed, and returns whether {@link hurry/3} has
+%% interrupted it.  If so, waits for the processes below an interrupted supervisor, which have names
+%% and may yet save their state.
+-spec start_failed(Name :: atom(), Id :: term()) -> IsHurried :: boolean().
+start_failed(Name, Id) ->
+    IsHurried = lists:keymember(hurried, 3, rows(Name, Id)),
+    ok = says(Name, Id, ended),
+    receive
+        {orphans, Pids} ->
+            Deadline = holt_deadline:new(?ORPHAN_MS),
+            _ = [await_end(Pid, holt_deadline:left(Deadline)) || Pid <- Pids],
+            lists:foreach(fun holt_causal:release_names/1, Pids)
+    after 0 -> ok
+    end,
+    IsHurried.
 
 %% @doc Returns whether the start function runs.  `in_call': it waits for a server, such as a local
 %% supervisor.
@@ -300,6 +324,7 @@ interrupt(Name, Id, Keeper) ->
             Scheduler = whereis(holt_children:process_name(Name)),
             Links = [Pid || {links, All} <- [process_info(Keeper, links)], Pid <- All, is_pid(Pid)],
             Begun = Links -- [Scheduler],
+            Keeper ! {orphans, lists:flatmap(fun holt_lineage:tree/1, Begun) -- Begun},
             _ = [exit(Pid, kill) || Pid <- Begun ++ [Keeper || Begun =:= []]],
             _ = spawn(fun() ->
                 timer:sleep(?INTERRUPT_MS),
@@ -314,7 +339,7 @@ interrupt(Name, Id, Keeper) ->
 -spec bury(Name :: atom(), Keeper :: pid(), Then :: fun(() -> ok)) -> ok.
 bury(Name, Keeper, Then) ->
     Bury = fun({Id, _, Child, _}) ->
-        _ = is_pid(Child) andalso await_end(Child, monitor(process, Child), ?ORPHAN_MS),
+        _ = is_pid(Child) andalso await_end(Child, ?ORPHAN_MS),
         ok = leave(Name, Id, Keeper),
         holt_children:notify(Name, {gone, Id})
     end,
@@ -323,6 +348,10 @@ bury(Name, Keeper, Then) ->
         Then()
     end),
     ok.
+
+-spec await_end(pid(), timeout()) -> true.
+await_end(Pid, Ms) ->
+    await_end(Pid, monitor(process, Pid), Ms).
 
 -spec await_end(pid(), reference(), timeout()) -> true.
 await_end(Pid, Monitor, Ms) ->

@@ -17,10 +17,12 @@
 
 -export_type([lanes/0, kind/0, key/0, lane/0, outcome/0]).
 
-%% Windows: of moves and conflicts; and the least and most of starts that run side by side.
--define(MOVES, 1024).
+%% Windows: of moves; of conflicts; and the least and most of starts that run side by side.  A move
+%% holds a slot here and one at its target while its process stops, which may take seconds.
+-define(MOVES, 4096).
+-define(CONFLICTS, 1024).
 -define(STARTS_MIN, 32).
--define(STARTS_MAX, 2048).
+-define(STARTS_MAX, 4096).
 %% Jobs that are quicker than this gain nothing from a larger window than this.
 -define(QUICK_MS, 200).
 -define(QUICK_STARTS, 128).
@@ -119,7 +121,8 @@ fill({Kind, _} = Name, #lane{style = Known} = Lane, Style, Now, {Admitted, All} 
     case is_backlogged(Lane) andalso (Kind =/= start orelse Style(Name)) of
         false -> Acc;
         paused -> Acc;
-        true -> take(Name, Lane#lane{window = ?MOVES}, Now, Admitted, All);
+        true when Kind =:= move -> take(Name, Lane#lane{window = ?MOVES}, Now, Admitted, All);
+        true -> take(Name, Lane#lane{window = ?CONFLICTS}, Now, Admitted, All);
         New when Known =/= unknown; New =:= unknown -> take(Name, Lane, Now, Admitted, All);
         New -> take(Name, resize(0, Lane#lane{style = New}), Now, Admitted, All)
     end.
@@ -222,7 +225,8 @@ weigh(_Id, _Bytes, All) ->
 %% @doc To be called once a second.  Frees the slots of overdue jobs, and forgets idle lanes.
 %%
 %% Starts that have not finished may be slow, or may hang.  Only for a queued job that is urgent are
-%% more of them risked: the window doubles, unless they wait for one server.
+%% more of them risked: the window doubles, unless they wait for one server.  It doubles too
+%% while many of its slots wait for processes that are slow to stop.
 -spec tick(Now :: integer(), Start, IsUrgent, lanes()) -> lanes() when
     Start :: fun((key()) -> in_call | starting | none),
     IsUrgent :: fun((key(), Data :: term()) -> boolean()).
@@ -240,7 +244,9 @@ tick(Now, Start, IsUrgent, #lanes{active = Active, queued = Queued} = Before) ->
     ],
     #lanes{lanes = Lanes} = All = lists:foldl(fun(K, A) -> done(K, ok, Now, A) end, Before, Old),
     Tick = fun(Name, #lane{active = Count, window = Window, style = Style} = Lane) ->
-        IsFull = Lane#lane.is_stalled andalso Style =/= serial andalso Count >= Window,
+        Slow = [Id || {{offer, Id}, {{Of, _}, At, _}} <- Jobs, Of =:= Name, At + ?QUEUE_MS < Now],
+        IsWaiting = Lane#lane.is_stalled orelse 4 * length(Slow) >= Window,
+        IsFull = IsWaiting andalso Style =/= serial andalso Count >= Window,
         IsStuck = IsFull andalso is_map_key(Name, Urgent),
         Starts = [Start(Key) || IsStuck, {Key, {{Of, _}, _, _}} <- Jobs, Of =:= Name],
         By = ?IF(IsStuck andalso not lists:member(in_call, Starts), Window, 0),

@@ -94,7 +94,7 @@
     | {detach, pid()}
     | resign
     | pin
-    | cancel
+    | {cancel, Reason :: term()}
     | {enqueue, holt_lanes:kind(), why(), Ms :: non_neg_integer()}
     | {done, holt_lanes:kind(), holt_lanes:outcome()}
     | {record, waiting | restarting | quarantined}
@@ -196,7 +196,7 @@ step({abandon, Profile}, #life{phase = Phase} = Life, _Config) when not ?IS_ENDI
     dismiss(Next#life{goal = Goal#goal{process = Profile, to = here}});
 step(expired, Life, _Config) ->
     #life{goal = #goal{to = To} = Goal} = Next = redirect(stop, Life),
-    signal(kill, Next#life{goal = Goal#goal{released = true, to = hd([To, line] -- [here])}});
+    signal(kill, Next#life{goal = Goal#goal{released = true, to = ?IF(To =:= here, line, To)}});
 step(requeue, #life{phase = down} = Life, _Config) ->
     {Life, [{enqueue, start, start, 0}]};
 step(Event, #life{phase = Phase, goal = #goal{} = Goal} = Life, Config) ->
@@ -244,7 +244,8 @@ request(stop, From, #life{phase = Phase} = Life) ->
 request(release, From, #life{phase = Phase} = Life) when ?IS_ENDING(Phase) ->
     request(stop, From, Life);
 request(release, From, #life{pid = Pid} = Life) ->
-    also([cancel | [{detach, Pid} || is_pid(Pid)]], request(stop, From, Life#life{pid = none}));
+    Released = [{cancel, unregistered} | [{detach, Pid} || is_pid(Pid)]],
+    also(Released, request(stop, From, Life#life{pid = none}));
 request(restart, From, #life{phase = down} = Life) ->
     place(#goal{why = start, waiters = From}, Life#life{restarts = holt_restarts:new()});
 request(restart, From, #life{pid = Pid} = Life) when is_pid(Pid) ->
@@ -288,7 +289,7 @@ advance(offering, timeout, Goal, Life, Config) ->
 advance(Phase, refused, Goal, Life, _Config) when Phase =:= offering; ?IS_DRAINING(Phase) ->
     case Goal of
         #goal{why = {request, {_, Node}}} -> call_off({no_node_available, Node}, Life);
-        _ -> also([cancel], place(Goal#goal{to = here, silent = false}, Life))
+        _ -> also([{cancel, refused}], place(Goal#goal{to = here, silent = false}, Life))
     end;
 advance(closing, closed, #goal{process = #{otp := true}}, Life, _Config) ->
     {Life#life{phase = flushing}, [barrier]};
@@ -301,7 +302,7 @@ advance(Phase, timeout, #goal{why = Why, released = IsReleased}, Life, _) when
 ->
     case IsReleased orelse is_forced(Why) of
         true -> also([{learn, busy} | [{report, overdue_calls} || Phase =:= closing]], ask(Life));
-        false when Why =:= balance -> settle({retry, ?RETRY_MS}, none, Life);
+        false when Why =:= balance -> settle({retry, ?RETRY_MS}, {error, handoff_timeout}, Life);
         false -> call_off(handoff_timeout, Life)
     end;
 advance(asking, flushed, #goal{slot = none, waiters = [], silent = true, why = Why}, Life, _) when
@@ -401,9 +402,14 @@ answered(Answer, #life{goal = Goal, unanswered = #goal{to = To, process = Profil
 answered(_Answer, Life) ->
     {Life, []}.
 
+%% A state that was supplied with the request outranks the process's own.
 -spec release(answer() | none, life()) -> life().
 release(Answer, #life{goal = #goal{state = Given} = Goal} = Life) ->
-    State = hd([Given || is_binary(Given)] ++ [Own || {resume, Own} <- [Answer]] ++ [none]),
+    State =
+        case Answer of
+            {resume, Own} when Given =:= none -> Own;
+            _ -> Given
+        end,
     Life#life{unanswered = none, goal = Goal#goal{state = State, released = true}}.
 
 -spec unanswered(life()) -> {life(), [action()]}.
@@ -467,7 +473,7 @@ exited(Reason, Exit, #life{phase = Phase, goal = Goal, unanswered = Owed} = Befo
             Lost = [{report, {stops, handoff_timeout}} || Owed =/= none],
             also(Lost, depart(?IF(IsOwn, redirect(finish, Life), Life)));
         _ when Cause =:= node_stops ->
-            also([cancel, resign], place((redirect(stop, Life))#life.goal, Life));
+            also([{cancel, exited}, resign], place((redirect(stop, Life))#life.goal, Life));
         _ when IsFinal ->
             also([{report, {exited, Reason}} || IsCrash], depart(redirect(finish, Life)));
         _ when Cause =:= lost_name ->
@@ -507,11 +513,12 @@ failed(killed, Life, _Config) ->
     retry(0, {error, killed}, Life#life{status = restarting, reason = killed});
 failed({taken, {_, _, Holder} = Refusal}, #life{status = Status} = Life, _Config) ->
     %% A stale name is free within milliseconds, so the waits begin short.
-    Before = hd([Ms || {blocked, Ms} <- [Status]] ++ [2]),
+    IsFirst = is_atom(Status),
+    Before = ?IF(IsFirst, 2, element(2, Status)),
     Ms = min(2 * Before, ?RETRY_MS),
     Blocked = Life#life{status = {blocked, Ms}, reason = {name_taken, Refusal}},
     Report = [{report, {name_taken, Refusal}} || Ms =:= ?RETRY_MS, Before < Ms],
-    Record = [{record, waiting} || Before =:= 2],
+    Record = [{record, waiting} || IsFirst],
     also(Report ++ Record, retry(Ms, {error, {already_started, Holder}}, Blocked));
 failed({error, Reason, Now}, Life, Config) ->
     {#life{status = Status} = Next, Actions} = crashed(Reason, Now, Life, Config),
@@ -552,7 +559,12 @@ call_off(Reason, #life{goal = #goal{waiters = Waiters}} = Life) ->
 -spec settle(holt_lanes:outcome(), Answer :: term(), life()) -> {life(), [action()]}.
 settle(Outcome, Answer, #life{pid = Pid, goal = Goal} = Life) ->
     Settled = Life#life{phase = ?IF(is_pid(Pid), running, down), goal = none},
-    {Settled, [cancel | done(Goal, Outcome) ++ reply(Goal, Answer)]}.
+    Reason =
+        case Answer of
+            {error, Why} -> Why;
+            _ -> exited
+        end,
+    {Settled, [{cancel, Reason} | done(Goal, Outcome) ++ reply(Goal, Answer)]}.
 
 -spec depart(life()) -> {life(), [action()]}.
 depart(#life{goal = #goal{why = finish, waiters = Waiters}} = Life) ->
@@ -567,7 +579,8 @@ redirect(_Why, #life{goal = #goal{why = finish}} = Life) -> Life;
 redirect(Why, #life{goal = Goal} = Life) -> Life#life{goal = Goal#goal{why = Why}}.
 
 -spec why(life()) -> why() | none.
-why(#life{goal = Goal}) -> hd([Why || #goal{why = Why} <- [Goal]] ++ [none]).
+why(#life{goal = #goal{why = Why}}) -> Why;
+why(#life{goal = none}) -> none.
 
 -spec done(#goal{} | none, holt_lanes:outcome()) -> [action()].
 done(Goal, Outcome) -> [{done, Slot, Outcome} || #goal{slot = Slot} <- [Goal], Slot =/= none].

@@ -9,11 +9,11 @@
 
 -include("holt_lineage.hrl").
 
--export([child_of/1]).
+-export([child_of/1, is_below/1, first_start/0, names/1, tree/1]).
 %% For keepers
 -export([begin_start/3, end_start/0]).
 %% For registries
--export([defer_conflicts/1, found/3, refused/3, lost/4]).
+-export([defer_conflicts/1, holder/3, found/3, refused/3, lost/4]).
 
 -export_type([child/0, refusal/0]).
 
@@ -30,6 +30,8 @@
 -define(FOUND, '$holt_found').
 -define(DEFERRING, '$holt_deferring').
 -define(DEPTH_MAX, 32).
+-define(NAMES_MAX, 8).
+-define(TREE_MAX, 64).
 
 %% @doc Returns the child that a process of this node belongs to.  It never waits for a keeper.
 -spec child_of(pid()) -> child() | none.
@@ -72,11 +74,68 @@ indexed(Pid, Role, [Name | Supervisors]) ->
 
 -spec starting(Keeper :: pid()) -> child() | none.
 starting(Keeper) ->
-    Dictionary = [Entries || {dictionary, Entries} <- [process_info(Keeper, dictionary)]],
-    case lists:keyfind(?STARTING, 1, lists:append(Dictionary)) of
-        {_, {Name, Id, _}} -> #{supervisor => Name, id => Id, keeper => Keeper, role => starting};
-        false -> none
+    case start_of(Keeper) of
+        {Name, Id, _} -> #{supervisor => Name, id => Id, keeper => Keeper, role => starting};
+        undefined -> none
     end.
+
+-spec start_of(Keeper :: pid()) -> {atom(), Id :: term(), Caller :: term()} | undefined.
+start_of(Keeper) ->
+    Dictionary = [Entries || {dictionary, Entries} <- [process_info(Keeper, dictionary)]],
+    proplists:get_value(?STARTING, lists:append(Dictionary)).
+
+%% @doc Returns the supervisor of the new child whose start the calling process is part of.
+-spec first_start() -> [Supervisor :: atom()].
+first_start() ->
+    first_start(get('$ancestors')).
+
+-spec first_start(Ancestors :: term()) -> [atom()].
+first_start([Keeper, Name]) when node(Keeper) =:= node() ->
+    IsNew =
+        holt_children:find_config(Name) =/= error andalso
+            holt_keepers:child_of(Name, self()) =:= error,
+    [Name || IsNew, {_, _, {_, _} = _Caller} <- [start_of(Keeper)]];
+first_start([_ | [_, _ | _] = Ancestors]) ->
+    first_start(Ancestors);
+first_start(_Ancestors) ->
+    [].
+
+%% @doc Returns whether this process has spawned the calling one, or is among its ancestors.
+-spec is_below(pid()) -> boolean().
+is_below(Pid) ->
+    Lists = [List || List <- [get('$callers'), get('$ancestors')], is_list(List)],
+    lists:member(Pid, [element(2, process_info(self(), parent)) | lists:append(Lists)]).
+
+%% @doc Returns a local process and, if it is a supervisor, the nearest processes below it.
+-spec tree(pid()) -> [pid()].
+tree(Pid) ->
+    tree([Pid], ?TREE_MAX).
+
+-spec tree(Queue :: [pid()], Left :: non_neg_integer()) -> [pid()].
+tree([Pid | Queue], Left) when Left > 0 ->
+    Below = [
+        Link
+     || node(Pid) =:= node(),
+        {supervisor, _, _} <- [proc_lib:initial_call(Pid)],
+        {links, Links} <- [process_info(Pid, links)],
+        Link <- lists:sublist(Links, ?TREE_MAX),
+        is_pid(Link) andalso node(Link) =:= node(),
+        process_info(Link, parent) =:= {parent, Pid}
+    ],
+    [Pid | tree(Queue ++ Below, Left - 1)];
+tree(_Queue, _Left) ->
+    [].
+
+%% @doc Returns the first few unique names of a process in each registry.
+-spec names(pid()) -> [{Registry :: atom(), Key :: term()}].
+names(Pid) ->
+    [
+        {Registry, Key}
+     || {Registry, _} <- holt_nif:instances(),
+        [_ | _] = Keys <- [holt_nif:keys(Registry, Pid)],
+        Key <- lists:sublist(Keys, ?NAMES_MAX),
+        holt_nif:whereis(Registry, Key) =:= Pid
+    ].
 
 %%--------------------------------------------------------------------
 %% For keepers
@@ -117,6 +176,20 @@ refusals(Refusals) ->
 
 %%--------------------------------------------------------------------
 %% For registries
+
+%% @doc Returns what a start function finds under a via name, given the registry's answer.  Only a
+%% new child waits for the successor of another one.
+-spec holder(Registry :: atom(), Key :: term(), pid() | undefined) -> pid() | undefined.
+holder(Registry, Key, Visible) ->
+    Holder =
+        case get(?STARTING) of
+            {Name, _Id, {_, _} = _Caller} when Visible =:= undefined ->
+                holt_succession:await_holder(Name, Registry, Key);
+            _ ->
+                Visible
+        end,
+    ok = found(Registry, Key, Holder),
+    Holder.
 
 %% @doc Notes a lookup made by a start function.  `gen_server:start_link/4' gives up on a taken name
 %% after this lookup, without trying to register it.

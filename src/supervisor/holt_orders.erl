@@ -12,7 +12,9 @@
 %% held by this member and one more, if there is one.
 -module(holt_orders).
 
--export([start/3, replace/3, give/3, give_pid/3, id_of/2, obey/3, is_order/1, await_ready/1]).
+-include("holt_if.hrl").
+
+-export([start/3, replace/3, give/3, give_pid/3, obey/3, is_order/1, await_ready/1]).
 
 -export_type([order/0]).
 
@@ -227,27 +229,6 @@ give_pid(Name, Pid, Order) ->
         Members -> give_at([M || {_, Node} = M <- Members, Node =:= node(Pid)], Name, Pid, Order)
     end.
 
-%% @doc Returns the id of the child with this process.  Its node has an index; the local records are
-%% searched only if that node does not answer.
--spec id_of(Name :: atom(), pid()) -> {ok, Id :: term()} | {error, not_found} | holt_nif:invalid().
-id_of(Name, Pid) when node(Pid) =:= node() ->
-    give_pid(Name, Pid, id);
-id_of(Name, Pid) ->
-    Ask = fun() -> give_pid(Name, Pid, id) end,
-    IsAlive = holt_heartbeat:state(node(Pid)) =:= alive,
-    case IsAlive andalso holt_deadline:within(Ask, holt_heartbeat:late_ms()) of
-        {ok, {error, {_NoAnswer, _}}} -> search(Name, Pid);
-        {ok, Answer} -> Answer;
-        _ -> search(Name, Pid)
-    end.
-
--spec search(atom(), pid()) -> {ok, Id :: term()} | {error, not_found} | holt_nif:invalid().
-search(Name, Pid) ->
-    Match = fun(Id, _Owner, Value, Found) ->
-        hd([{ok, Id} || element(1, holt_child:decode(Value)) =:= Pid] ++ [Found])
-    end,
-    holt_child:fold(Name, Match, {error, not_found}).
-
 -spec give_at([holt_nif:member()], Name :: atom(), pid(), order()) -> term().
 give_at([], _Name, _Pid, _Order) ->
     {error, not_found};
@@ -338,13 +319,15 @@ obey(Name, Id, {start, #{needs := Need} = Child}) ->
 obey(Name, Id, {start, Child}) ->
     case holt_keeper:start(Name, Id, holt_child:unpack(Child)) of
         {started, Started, Seq} -> {done, Started, Seq};
+        %% A member that is leaving interrupts slow starts, and the caller tries another one.
+        {error, killed} -> {error, ?IF(holt_keepers:is_drained(Name), no_instance, killed)};
         {busy, Keeper} -> obey(Name, Id, {start, Child}, holt_keeper:call(Keeper, whereis), Keeper);
         Answer -> Answer
     end;
 obey(Name, _Id, {process, Pid, Order}) ->
     case holt_keepers:child_of(Name, Pid) of
         {ok, Id, _Keeper} -> obey(Name, Id, Order);
-        error -> {error, not_found}
+        error -> obey_starting(Name, Pid, Order)
     end;
 obey(_Name, Id, id) ->
     {ok, Id};
@@ -360,6 +343,26 @@ obey(Name, Id, Order) ->
                 [Keeper] -> obey_kept(Name, Id, Order, Keeper);
                 _ -> obey_record(Name, Id, Order)
             end
+    end.
+
+%% A lookup can return a process that is still in `init'.  In a names instance it cannot.
+-spec obey_starting(atom(), pid(), order()) -> term().
+obey_starting(Name, Pid, Order) ->
+    case holt_children:find_config(Name) of
+        {ok, #{names := none}} -> obey_starting(Name, Pid, Order, holt_lineage:child_of(Pid));
+        _ -> {error, not_found}
+    end.
+
+-spec obey_starting(atom(), pid(), order(), holt_lineage:child() | none) -> term().
+obey_starting(Name, Pid, Order, Child) ->
+    case Child of
+        #{supervisor := Name, id := Id, keeper := Keeper, role := starting} ->
+            IsChild = process_info(Pid, parent) =:= {parent, Keeper},
+            ?IF(IsChild, obey(Name, Id, Order), {error, not_found});
+        #{supervisor := Name, id := Id, role := child} ->
+            obey(Name, Id, Order);
+        _ ->
+            {error, not_found}
     end.
 
 %% Somebody else is starting it, has just done so, or was killed.

@@ -35,7 +35,7 @@ starts_here(Name, Child, Move) ->
     #{distribution := Distribution} = Config = holt_children:config(Name),
     IsChosen = maps:get(to, Move, line) =:= {Name, node()},
     (IsChosen orelse not holt_distribution:is_module(Distribution)) andalso
-        holt_keepers:fact(Config, drained) =:= none andalso not holt_child:is_packed(Child) andalso
+        not holt_keepers:is_drained(Name) andalso not holt_child:is_packed(Child) andalso
         holt_readiness:may_retry(Config, holt_readiness:need(Config, Child)).
 
 %% @doc Returns the place, and the profile of the process with the state size that it allows.

@@ -101,8 +101,8 @@ events(ended, _) ->
     [{[stop], #{count => 1}, #{}}];
 events({moves, To}, _) ->
     [{[move, start], #{system_time => erlang:system_time()}, #{to => node_of(To)}}];
-events(called_off, Notes) ->
-    [{[move, exception], since(Notes), #{kind => exit, reason => called_off}}];
+events({called_off, Reason}, Notes) ->
+    [{[move, exception], since(Notes), #{kind => exit, reason => Reason}}];
 events({moved, To, Move}, Notes) ->
     Bytes = byte_size(maps:get(state, Move, <<>>)),
     [{[move, stop], (since(Notes))#{state_bytes => Bytes}, #{to => node_of(To)}}];
@@ -129,7 +129,7 @@ starting(#{name := Name}, Id) ->
 
 %% @doc Ends the span of a start.  Elixir shows all of level `info' but the reports of this domain.
 -spec started(holt_children:config(), Id :: term(), holt_child:child(), term(), integer()) -> ok.
-started(#{name := Name, debug := IsDebug}, Id, Child, {started, Started, _}, Began) ->
+started(#{name := Name, debug := IsDebug} = Config, Id, Child, {started, Started, _}, Began) ->
     Pid = element(2, Started),
     ok = emit(Name, [holt, child, start, stop], since(#{began => Began}), #{id => Id, pid => Pid}),
     _ = IsDebug andalso log_child(notice, Name, Id, "runs as ~ts", [Pid]),
@@ -139,7 +139,7 @@ started(#{name := Name, debug := IsDebug}, Id, Child, {started, Started, _}, Beg
                 #{
                     label => {supervisor, progress},
                     report => [
-                        {supervisor, {local, Name}}, {started, holt_child:reported(Id, Pid, Child)}
+                        {supervisor, {local, Name}}, {started, reported(Config, Id, Pid, [Child])}
                     ]
                 },
                 ?META([otp, sasl, holt], "PROGRESS REPORT", info_report, progress, Name)
@@ -187,9 +187,8 @@ cannot_run(Name, Function) ->
 
 -spec supervisor_report(atom(), term(), atom(), Reason :: term(), pid() | none) -> ok.
 supervisor_report(Name, Id, Error, Reason, Pid) ->
-    Shown = hd([Pid, undefined] -- [none]),
-    Known = [holt_child:reported(Id, Shown, Child) || {_, _, Child} <- [holt_child:read(Name, Id)]],
-    Offender = hd(Known ++ [[{pid, Shown}, {id, Id}]]),
+    Specs = [Child || {_, _, Child} <- [holt_child:read(Name, Id)]],
+    Offender = reported(holt_children:config(Name), Id, Pid, Specs),
     Report = [
         {supervisor, {local, Name}}, {errorContext, Error}, {reason, Reason}, {offender, Offender}
     ],
@@ -197,6 +196,23 @@ supervisor_report(Name, Id, Error, Reason, Pid) ->
         #{label => {supervisor, Error}, report => Report},
         ?META([holt], "SUPERVISOR REPORT", error_report, supervisor_report, Name)
     ).
+
+%% A child as OTP's reports have it.  A generated id is `undefined', as in a DynamicSupervisor.
+-spec reported(holt_children:config(), Id :: term(), pid() | none, [holt_child:child()]) ->
+    [{atom(), term()}].
+reported(#{ids := Ids}, Id, Pid, Specs) ->
+    [{pid, ?IF(is_pid(Pid), Pid, undefined)}, {id, ?IF(Ids =:= generated, undefined, Id)}] ++
+        lists:flatmap(fun spec_fields/1, Specs).
+
+-spec spec_fields(holt_child:child()) -> [{atom(), term()}].
+spec_fields(#{start := Start, restart := Restart, shutdown := Shutdown, type := Type}) ->
+    [
+        {mfargs, Start},
+        {restart_type, Restart},
+        {significant, false},
+        {shutdown, Shutdown},
+        {child_type, Type}
+    ].
 
 %% A generated id tells the user nothing, so the start function stands for it.
 -spec log_child(logger:level(), atom(), term(), string(), [term()]) -> ok.

@@ -41,6 +41,7 @@
     holt_keeper_start,
     holt_lifecycle,
     holt_lineage,
+    holt_marks,
     holt_named,
     holt_placement,
     holt_readiness,
@@ -76,8 +77,7 @@ init(#{name := Name, attributes := Attributes, distribution := Distribution} = C
     _ = process_flag(trap_exit, true),
     _ = code:ensure_modules_loaded(?MODULES),
     {group_leader, Leader} = process_info(self(), group_leader),
-    {Actor, _} = holt_nif:version(Name),
-    ok = holt_keepers:open(Name, self(), Leader, Actor),
+    ok = holt_keepers:open(Name, self(), Leader),
     ok = holt_distribution:tune(Name),
     ok = holt_attributes:begin_with(Name, Attributes),
     ok = holt_quorum:start_link(Name, Distribution),
@@ -336,10 +336,7 @@ note_members(#data{name = Name, members = Before, has_quorum = HadQuorum} = Data
             ok = holt_keepers:set_fact(
                 holt_children:config(Name), drained, ?IF(IsDrained, true, none)
             ),
-            _ = [
-                Pid ! members
-             || Pid <- [whereis(holt_atom:derive("holt.", Name, ".static"))], is_pid(Pid)
-            ],
+            ok = holt_children:notify_static(Name, members),
             Lost = [Member || {Member, _, _} <- Before, not lists:keymember(Member, 1, Members)],
             ok = holt_readiness:reset(Name, Lost),
             %% The maps of a node that has been alone are as incomplete as new ones.
@@ -404,7 +401,7 @@ admit({{offer, Id}, {_, _, {_, Keeper, Ref}} = Offer}, #data{sources = Sources} 
             Data#data{sources = Sources#{Id => monitor(process, Keeper, [{tag, {source, Id}}])}}
     end;
 admit({{Kind, Id} = Key, Asked}, #data{name = Name, mode = Mode} = Data) ->
-    IsDrained = holt_keepers:fact(holt_children:config(Name), drained) =:= true,
+    IsDrained = holt_keepers:is_drained(Name),
     Why =
         if
             Kind =:= conflict -> conflict;
@@ -445,8 +442,7 @@ offered(Id, {{Function, _}, _, {_, Keeper, Ref}} = Offer, #data{lanes = Lanes} =
 -spec is_refused({holt_readiness:need(), list(), tuple()}, #data{}) -> boolean().
 is_refused({Need, Accepted, {Source, _, _} = From}, #data{name = Name}) ->
     Config = holt_children:config(Name),
-    IsOpen = holt_keepers:fact(Config, drained) =:= none,
-    Verdict = ?IF(IsOpen, holt_readiness:own(Config, Need), draining),
+    Verdict = ?IF(holt_keepers:is_drained(Name), draining, holt_readiness:own(Config, Need)),
     not lists:member(Verdict, Accepted) andalso
         post(holt_children:at(Source), {refused, {Name, node()}, Need, Verdict, From}) =:= ok.
 

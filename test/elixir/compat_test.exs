@@ -27,10 +27,11 @@ defmodule Holt.CompatTest do
 
   test "every test that is named there exists" do
     text = Enum.map_join(@pages, &page/1)
+    paths = Path.wildcard("#{@root}/test/erlang/*/*_SUITE.erl")
+    suites = Map.new(paths, &{Path.basename(&1, ".erl"), File.read!(&1)})
 
     for [name, suite, test] <- Regex.scan(~r/`(holt_\w+_SUITE):(\w+)`/, text) do
-      source = Enum.map_join(Path.wildcard("#{@root}/test/**/#{suite}.erl"), &File.read!/1)
-      assert source =~ ~r/^#{test}\(/m, "there is no #{name}"
+      assert Map.get(suites, suite, "") =~ ~r/^#{test}\(/m, "there is no #{name}"
     end
 
     for [name, file, test] <- Regex.scan(~r/`(\w+_test): "([^`]*)"`/, text) do

@@ -61,6 +61,24 @@ defmodule Holt.CopiesTest do
     end)
   end
 
+  for event <- [:shutdown, :kill] do
+    test "a new child does not take the name of one that is between processes after a #{event}" do
+      %{nodes: [a, _, c] = nodes} = Lab.cluster(3, children: Lab.tree())
+      Lab.ready(nodes, Lab.instances())
+      spec = &[Lab.Dynamic, named_spec(&1, &2)]
+      start = &Lab.all(a, {Holt.DynamicSupervisor, :start_child}, &1)
+      started = start.(for key <- 1..60, do: spec.(key, 2000))
+      keys = for {{:ok, pid}, key} <- Enum.with_index(started, 1), node(pid) == c, do: key
+      stop = Task.async(Test, unquote(event), [c])
+      names = for key <- keys, do: [via(key)]
+      Lab.await(fn -> nil in Lab.all(a, {GenServer, :whereis}, names) end)
+      refusals = for key <- keys, do: if(rem(key, 3) == 0, do: {:error, :normal}, else: :ignore)
+      assert start.(for key <- keys, do: spec.(key, 0)) == refusals
+      :ok = Task.await(stop, 60_000)
+      assert Test.call(a, Holt.DynamicSupervisor, :count_children, [Lab.Dynamic]).specs == 60
+    end
+  end
+
   test "the survivor keeps the name if the conflict function stops the other and raises" do
     registry = Holt.Registry.child_spec(name: Lab.Names, conflict: {Lab.Loser, :stop_and_raise})
     %{nodes: [a, b] = nodes} = Lab.cluster(2, children: [registry])
@@ -100,6 +118,18 @@ defmodule Holt.CopiesTest do
     Test.call(a, Process, :exit, [pid, :kill])
     Lab.await(fn -> length(Lab.notes(book)) > 30 end)
     assert Test.call(a, Process, :info, [root, :monitored_by]) == before
+  end
+
+  # A child that registers in init/1, has a via name, or is the supervisor of a named process.
+  defp named_spec(key, ms) do
+    {type, function, options} =
+      case rem(key, 3) do
+        0 -> {:worker, :start_after, [in_init: {Lab, :claim, [key]}]}
+        1 -> {:worker, :start_after, [name: via(key)]}
+        2 -> {:supervisor, :start_tree_after, [name: via(key)]}
+      end
+
+    %{id: key, type: type, start: {Lab.Worker, function, [ms, options]}}
   end
 
   defp via(key), do: {:via, Holt.Registry, {Lab.Names, key}}

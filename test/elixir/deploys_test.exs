@@ -18,7 +18,7 @@ defmodule Holt.DeploysTest do
     pids = Lab.register(a, keys, {Lab.Worker, :start_link}, in_init: {Lab, :read_saved, [book]})
     :ok = Test.freeze(b)
     ballast = :binary.copy(<<1>>, 50_000)
-    Lab.all(a, {Holt.Crdt, :put}, for(n <- 1..300, do: [Lab.Saved, n, ballast]))
+    Test.call(a, Lab, :fill, [Lab.Saved, 300, ballast])
     :ok = Test.call(a, Holt.Crdt, :put, [Lab.Saved, :version, 2])
     assert Test.call(a, Holt.Crdt, :await_replication, [Lab.Saved, 60_000]) == :ok
     :ok = Test.kill(a)

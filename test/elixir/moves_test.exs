@@ -135,6 +135,17 @@ defmodule Holt.MovesTest do
     assert Lab.tally(a, keys, :ops) == %{%{before: 1, after: 1} => 48}
   end
 
+  test "all workers move although the first one that is asked answers late" do
+    %{nodes: [a]} = cluster = Lab.cluster(1, default: [handoff_ms: 200])
+    keys = Enum.to_list(1..40)
+    Lab.register(a, keys, {Lab.Worker, :start_link}, answer: {:deferred, 900})
+    Lab.tally(a, keys, {:add, :before})
+    nodes = Lab.ready([a, Test.add_node(cluster)])
+    Lab.balanced(a)
+    Lab.once(nodes, keys)
+    assert Lab.tally(a, keys, :ops) == %{%{before: 1} => 40}
+  end
+
   test "unaware processes stay on a join, at most one suffers, and one line names the fix" do
     %{nodes: [a]} = cluster = Lab.cluster(1, default: [handoff_ms: 300])
     book = Lab.book(a)
@@ -270,9 +281,188 @@ defmodule Holt.MovesTest do
     Lab.await(fn -> weights.()[{Lab.Dynamic, stopping}].weight == 0 end)
     assert stop.(stopping) == [:ok]
     :ok = Test.freeze(frozen)
+    search = {:holt_pid_index, :build, 2}
+    1 = Test.call(a, :erlang, :trace_pattern, [search, true, [:local, :call_count]])
     assert stop.(frozen) == [:ok]
+    assert Test.call(a, :erlang, :trace_info, [search, :call_count]) == {:call_count, 1}
     counts = Test.call(a, Holt.DynamicSupervisor, :count_children, [Lab.Dynamic])
     assert counts.specs == length(on.(a))
+  end
+
+  test "terminate_child and call by pid follow a child that has just moved" do
+    %{nodes: [a | _] = nodes} = Lab.cluster(2, children: Lab.tree())
+    Lab.ready(nodes, Lab.instances())
+    on_a = &Test.call(a, Holt.DynamicSupervisor, &1, [Lab.Dynamic | &2])
+    {:ok, pid} = on_a.(:start_child, [{Lab.Worker, []}])
+    {:ok, _} = on_a.(:move, [pid | nodes -- [node(pid)]])
+    assert on_a.(:call, [pid, :ops]) == %{}
+    assert on_a.(:terminate_child, [pid]) == :ok
+    assert Lab.alive(nodes) == []
+    assert on_a.(:terminate_child, [pid]) == {:error, :not_found}
+  end
+
+  test "a slow first start on a node that stops runs elsewhere, and does not hold up the stop" do
+    children = [Holt.DynamicSupervisor.child_spec(name: Lab.Dynamic)]
+    %{nodes: [a, b] = nodes} = Lab.cluster(2, children: children)
+    Lab.ready(nodes, [Lab.Dynamic])
+    Lab.set(b, :init_ms, :infinity)
+    starts = for key <- 1..20, do: [Lab.Dynamic, {Lab.Worker, [key: key]}]
+    task = Task.async(Lab, :all, [a, {Holt.DynamicSupervisor, :start_child}, starts])
+    Lab.await(fn -> length(Lab.alive(nodes)) == 20 end)
+    assert Lab.alive([b]) != []
+    :ok = Task.await(Task.async(Test, :shutdown, [b]), 25_000)
+    assert for({:ok, pid} <- Task.await(task, 60_000), do: node(pid)) == List.duplicate(a, 20)
+  end
+
+  test "an interrupted start of a supervisor runs elsewhere after its processes have exited" do
+    quiet = [~c"-kernel", ~c"logger_level", ~c"critical"]
+    %{nodes: [a, b] = nodes} = Lab.cluster(2, children: Lab.tree(), args: quiet)
+    Lab.ready(nodes, Lab.instances())
+    Lab.set(b, :init_ms, 4000)
+    spec = &%{id: &1, type: :supervisor, start: {Lab.Worker, :start_pair, [&1]}}
+    starts = for key <- 1..20, do: [Lab.Dynamic, spec.(key)]
+    task = Task.async(Lab, :all, [a, {Holt.DynamicSupervisor, :start_child}, starts])
+    Lab.await(fn -> Lab.alive([b]) != [] end)
+    :ok = Task.await(Task.async(Test, :shutdown, [b]), 25_000)
+    assert for({:ok, pid} <- Task.await(task, 60_000), do: node(pid)) == List.duplicate(a, 20)
+  end
+
+  test "start_child returns the successor of a child that is moving" do
+    %{nodes: [a | _] = nodes} = Lab.cluster(2, children: Lab.tree())
+    Lab.ready(nodes, Lab.instances())
+    spec = %{id: 1, start: {Lab.Worker, :start_after, [2000, []]}}
+    on_a = &Test.call(a, Holt.Supervisor, &1, [Lab.Unique | &2])
+    {:ok, pid} = on_a.(:start_child, [spec])
+    move = Task.async(fn -> on_a.(:move, [1 | nodes -- [node(pid)]]) end)
+    Lab.await(fn -> match?([{1, :restarting, _, _}], on_a.(:which_children, [])) end)
+    assert {:error, {:already_started, successor}} = on_a.(:start_child, [spec])
+    assert Task.await(move, 60_000) == {:ok, successor}
+  end
+
+  test "calls to the processes below a child do not fail in a stop, nor do calls between them" do
+    %{nodes: [a, b] = nodes} = Lab.cluster(2, children: Lab.tree())
+    Lab.ready(nodes, Lab.instances())
+    keys = Enum.to_list(1..30)
+    spec = &%{id: &1, type: :supervisor, start: {Lab.Worker, :start_pair, [&1]}}
+    Lab.all(a, {Holt.DynamicSupervisor, :start_child}, for(k <- keys, do: [Lab.Dynamic, spec.(k)]))
+    clients = for key <- keys, do: Lab.client(a, [key], {Lab, :call_pair, [31 - key]})
+    :ok = Test.shutdown(b)
+    assert Enum.uniq(for c <- clients, {_, _, result} <- Lab.results(c), do: result) == [:ok]
+  end
+
+  test "a call from terminate/2 to a sibling that has stopped does not wait for its successor" do
+    %{nodes: [a | _] = nodes} = Lab.cluster(2, children: Lab.tree())
+    Lab.ready(nodes, Lab.instances())
+    book = Lab.book(a)
+    back = [in_terminate: {Lab, :note, [book, Lab, :call_role, [:front, 1, :ops]]}]
+    spec = %{id: 1, type: :supervisor, start: {Lab.Worker, :start_pair, [1, [back: back]]}}
+    on_a = &Test.call(a, Holt.DynamicSupervisor, &1, [Lab.Dynamic | &2])
+    {:ok, pid} = on_a.(:start_child, [spec])
+    {:ok, _} = on_a.(:move, [pid | nodes -- [node(pid)]])
+    assert Lab.notes(book) == [result: {:exit, :noproc}]
+  end
+
+  test "terminate_child stops a process that a lookup has found during its init" do
+    %{nodes: [a, b] = nodes} = Lab.cluster(2, children: Lab.tree())
+    Lab.ready(nodes, Lab.instances())
+    name = {:via, Holt.Registry, {Lab.Names, 1}}
+    on_a = &Test.call(a, Holt.DynamicSupervisor, &1, [Lab.Dynamic | &2])
+    start = fn -> on_a.(:start_child, [{Lab.Worker, [name: name]}]) end
+
+    terminate_new = fn old ->
+      Lab.await(fn -> Test.call(a, GenServer, :whereis, [name]) not in [nil, old] end)
+      pid = Test.call(a, GenServer, :whereis, [name])
+      [other] = nodes -- [node(pid)]
+      assert Test.call(other, Holt.DynamicSupervisor, :terminate_child, [Lab.Dynamic, pid]) == :ok
+      Lab.await(fn -> Lab.alive(nodes) == [] and on_a.(:which_children, []) == [] end)
+    end
+
+    {:ok, first} = start.()
+    Enum.each([a, b], &Lab.set(&1, :init_ms, :infinity))
+    Test.call(a, Process, :exit, [first, :kill])
+    terminate_new.(first)
+    second = Task.async(start)
+    terminate_new.(nil)
+    assert Task.await(second, 60_000) == {:error, :killed}
+  end
+
+  test "a stop takes thousands of workers with a slow terminate/2 side by side" do
+    %{nodes: [a, b]} = Lab.cluster(2, default: [distribution: :local, redistribution: :passive])
+    options = [shutdown: 60_000, in_terminate: {Process, :sleep, [:infinity]}]
+    Lab.register(b, [0])
+    {:ok, _} = Test.call(b, Holt, :move, [0, a])
+    Lab.register(b, Enum.to_list(1..3000), {Lab.Worker, :start_link}, options)
+    Test.call(b, :erlang, :spawn, [Holt, :drain, []])
+    sleeping = for {_, pid} <- Lab.alive([b]), do: [pid, :current_function]
+    asleep = [current_function: {Process, :sleep, 1}]
+    Lab.await(fn -> Enum.uniq(Lab.all(b, {Process, :info}, sleeping)) == asleep end, 40_000)
+    :ok = Test.kill(b)
+  end
+
+  test "a registry that stops under running children is logged with the remedy" do
+    %{nodes: [a]} = Lab.cluster(1, children: Lab.tree())
+    Lab.record_logs(a, book = Lab.book(a))
+    worker = {Lab.Worker, [name: {:via, Holt.Registry, {Lab.Names, 1}}]}
+    {:ok, _} = Test.call(a, Holt.DynamicSupervisor, :start_child, [Lab.Dynamic, worker])
+    :ok = Test.call(a, Holt.Registry, :stop, [Lab.Names])
+    assert Lab.logs(book, ~r/Dynamic.*without their names.*Names.*restart the supervisor/) == [a]
+  end
+
+  test "a child starts another one while its node stops" do
+    children = [Holt.DynamicSupervisor.child_spec(name: Lab.Dynamic)]
+    %{nodes: [a | _] = nodes} = Lab.cluster(2, children: children)
+    Lab.ready(nodes, [Lab.Dynamic])
+    start = {Holt.DynamicSupervisor, :start_child, [Lab.Dynamic, {Lab.Worker, [key: :second]}]}
+    first = {Lab.Worker, [key: :first, in_terminate: start]}
+    {:ok, pid} = Test.call(a, Holt.DynamicSupervisor, :start_child, [Lab.Dynamic, first])
+    :ok = Test.shutdown(node(pid))
+    keys = fn -> Enum.sort(Keyword.keys(Lab.alive(nodes -- [node(pid)]))) end
+    Lab.await(fn -> keys.() == [:first, :second] end)
+  end
+
+  test "on the last member, a call from terminate/2 does not wait for a successor" do
+    %{nodes: [a]} = Lab.cluster(1, children: [Lab.Own.child_spec([])])
+    book = Lab.book(a)
+
+    for {key, other} <- [one: :two, two: :one] do
+      call = {Lab, :note, [book, Lab.Own, :call, [other, :ops, 60_000]]}
+      start = [key, Lab.Worker, :start_link, [[terminate_ms: 300, in_terminate: call]]]
+      {:ok, _} = Test.call(a, Lab.Own, :register_name, start)
+    end
+
+    :ok = Test.call(a, Holt.Names, :stop, [Lab.Own])
+    assert Lab.notes(book) == [result: {:exit, :noproc}, result: {:exit, :noproc}]
+  end
+
+  test "a process on a frozen node joins a group, and its successor is in it" do
+    %{nodes: [a, b]} = Lab.cluster(2, env: [holt: [silence_ms: 3000]])
+    pids = Lab.register(a, Enum.to_list(1..20))
+    {key, pid} = Enum.find(pids, fn {_, pid} -> node(pid) == b end)
+    :ok = Test.freeze(b)
+    assert Test.call(a, Holt, :join, [:group, pid]) == :ok
+    successor = Lab.once([a], Map.keys(pids))[key]
+    Lab.await(fn -> Test.call(a, Holt, :members, [:group]) == [successor] end)
+  end
+
+  test "the event of a move that is called off has the reason" do
+    options = [handoff_bytes_max: 100, distribution: :local, redistribution: :passive]
+    %{nodes: [a, b]} = Lab.cluster(2, default: options)
+    Lab.register(a, [1], {Lab.Worker, :start_link}, bytes: 999)
+    Lab.record_events(a, book = Lab.book(a))
+    assert {:error, {:too_large, _, 100} = reason} = Test.call(a, Holt, :move, [1, b])
+    Lab.await(fn -> List.keymember?(Lab.notes(book), [:child, :move, :exception], 0) end)
+
+    assert {_, _, %{reason: ^reason}} =
+             List.keyfind(Lab.notes(book), [:child, :move, :exception], 0)
+  end
+
+  test "a crash report does not show a generated id" do
+    %{nodes: [a]} = Lab.cluster(1, children: [Holt.DynamicSupervisor.child_spec(name: Lab.Dynamic)])
+    Lab.record_logs(a, book = Lab.book(a))
+    {:ok, pid} = Test.call(a, Holt.DynamicSupervisor, :start_child, [Lab.Dynamic, {Lab.Worker, []}])
+    Test.call(a, Process, :exit, [pid, :kill])
+    Lab.await(fn -> Lab.logs(book, "child_terminated") == [a] end)
+    assert Lab.logs(book, "id=undefined") == [a]
   end
 
   test "a state that the successor cannot read counts as lost" do

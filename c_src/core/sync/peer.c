@@ -254,6 +254,7 @@ holt_replica_goodbye(struct holt_replica *replica, enum holt_goodbye goodbye)
   for (struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
     peer->goodbye_due = peer->up;
+    peer->busy = false; /* The host may stop before the pause would end. */
     holt__reconfig_retry(replica, peer);
   }
 }

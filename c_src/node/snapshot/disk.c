@@ -162,7 +162,7 @@ disk_append(struct disk *disk, struct term_slice bytes)
 }
 
 int
-disk_commit(struct disk *disk, const char *name)
+disk_commit(struct disk *disk, const char *name, uint64_t *stamp)
 {
   uint8_t sum[SNAPSHOT_CHECKSUM_BYTES];
   const int error = EVP_DigestFinal_ex(disk->hash, sum, NULL) == 1
@@ -171,8 +171,11 @@ disk_commit(struct disk *disk, const char *name)
   if (error != 0) {
     return error;
   }
-  if (fsync(disk->temporary) != 0 ||
-      renameat(disk->directory, TEMPORARY_FILE, disk->directory, name) != 0) {
+  if (fsync(disk->temporary) != 0) {
+    return errno;
+  }
+  *stamp = disk_stamp(disk, TEMPORARY_FILE);
+  if (renameat(disk->directory, TEMPORARY_FILE, disk->directory, name) != 0) {
     return errno;
   }
   (void)close(disk->temporary);

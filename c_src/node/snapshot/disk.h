@@ -42,8 +42,9 @@ int disk_read(const struct disk *disk, const char *name, FILE **file);
 /* Appends to the temporary file, creating it first if necessary. */
 int disk_append(struct disk *disk, struct term_slice bytes);
 
-/* Appends the checksum, flushes the temporary file and renames it. */
-int disk_commit(struct disk *disk, const char *name);
+/* Appends the checksum, flushes the temporary file and renames it.  The stamp
+ * is taken before the rename, so that it covers no write of another program. */
+int disk_commit(struct disk *disk, const char *name, uint64_t *stamp);
 
 /* Removes the temporary file, if there is one. */
 void disk_discard(struct disk *disk);

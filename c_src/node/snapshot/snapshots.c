@@ -93,8 +93,8 @@ write_batch(uv_work_t *work)
       disk_append(&snapshots->disk, term_writer_slice(&snapshots->batch));
   }
   if (save->error == 0 && save->complete) {
-    save->error = disk_commit(&snapshots->disk, save->slot->file);
-    save->slot->stamp = disk_stamp(&snapshots->disk, save->slot->file);
+    save->error =
+      disk_commit(&snapshots->disk, save->slot->file, &save->slot->stamp);
   }
   if (save->error != 0) {
     disk_discard(&snapshots->disk);
@@ -359,9 +359,9 @@ snapshots_restore(struct snapshots *snapshots, struct instance **out,
   struct snapshot_reader reader;
   FILE *file = NULL;
   const char *wrong = NULL;
+  slot->stamp = disk_stamp(&snapshots->disk, slot->file);
   const int error = disk_read(&snapshots->disk, slot->file, &file);
   if (error == 0) {
-    slot->stamp = disk_stamp(&snapshots->disk, slot->file);
     wrong = load(slot, config, &reader, file);
     (void)fclose(file);
   } else if (error != ENOENT) {

@@ -138,6 +138,20 @@ defmodule Lab do
 
   def call_by_task(key, op), do: Holt.call(key, {:by_task, op}, 60_000)
 
+  @doc "Calls the front worker of a pair, which calls its own back one and that of another pair."
+  def call_pair(key, _op, other),
+    do: call_role(:front, key, {:apply, Lab, :call_back, [key, other]})
+
+  def call_back(key, other) do
+    Process.sleep(100)
+    with :ok <- call_role(:back, key, {:sleep, 20}), do: call_role(:back, other, {:sleep, 0})
+  end
+
+  def call_role(role, key, request) do
+    name = {:via, Holt.Registry, {Lab.Names, {role, key}}}
+    Holt.DynamicSupervisor.call(Lab.Dynamic, name, request, 60_000)
+  end
+
   def cast_and_read(key, op),
     do: Holt.cast(key, {:add, op}) && Holt.call(key, :ops, 60_000)[op] && :ok
 
@@ -192,8 +206,15 @@ defmodule Lab do
     Application.get_env(:lab, setting) || exit({:shutdown, setting})
   end
 
+  @doc "For `in_init`: takes a name, or makes the start fail."
+  def claim(key), do: match?({:ok, _}, Holt.Registry.register(Lab.Names, key, nil)) || exit(:normal)
+
+  @doc "For `in_terminate`: sends a book the result of a call."
+  def note(book, m, f, a), do: send(book, {:result, attempt(m, f, a)})
+
   def read_saved(book), do: send(book, Holt.Crdt.get(Lab.Saved, :version))
   def fill(map, count), do: Enum.each(1..count, &Holt.Crdt.put(map, &1, &1))
+  def fill(map, count, value), do: Enum.each(1..count, &Holt.Crdt.put(map, &1, value))
   def set(node, setting, value), do: Test.call(node, Application, :put_env, [:lab, setting, value])
 
   @doc "The sum of a metric over a node's instances."

@@ -17,6 +17,26 @@ defmodule Lab.Worker do
          do: :ignore
   end
 
+  def start_after(ms, options), do: Process.sleep(ms) && start_link(options)
+
+  @doc "Starts an unnamed supervisor with the worker below it."
+  def start_tree_after(ms, options) do
+    worker = %{id: 1, start: {GenServer, :start_link, [__MODULE__, options, options]}}
+    Process.sleep(ms)
+    with {:error, _} <- Supervisor.start_link([worker], strategy: :one_for_one), do: :ignore
+  end
+
+  @doc "Starts a supervisor of two named workers, which take their time to stop."
+  def start_pair(key, more \\ []) do
+    specs =
+      for role <- [:back, :front] do
+        options = [name: {:via, Holt.Registry, {Lab.Names, {role, key}}}, terminate_ms: 100]
+        %{id: role, start: {__MODULE__, :start_link, [options ++ Keyword.get(more, role, [])]}}
+      end
+
+    Supervisor.start_link(specs, strategy: :one_for_all)
+  end
+
   def start_local(options), do: start_local(__MODULE__, options)
 
   def start_local(module, options) do

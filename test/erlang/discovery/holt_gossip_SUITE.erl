@@ -273,10 +273,14 @@ by_result(Samples) ->
 dropped(Packets) ->
     lists:sum(maps:values(maps:without([sent, accepted], Packets))).
 
+%% The flood goes on, so one sample includes up to 1.2 MB of new garbage. A leak is in all of them.
 usage() ->
+    {erlang:system_info(atom_count), lists:min([used_bytes() || _ <- lists:seq(1, 30)])}.
+
+used_bytes() ->
+    timer:sleep(5),
     lists:foreach(fun erlang:garbage_collect/1, processes()),
-    Bytes = [Size || {_, Size} <- erlang:memory([processes_used, binary, ets])],
-    {erlang:system_info(atom_count), lists:sum(Bytes)}.
+    lists:sum([Size || {_, Size} <- erlang:memory([processes_used, binary, ets])]).
 
 %%--------------------------------------------------------------------
 %% Packets

@@ -185,6 +185,9 @@ snapshots_are_rewritten(Config) ->
                 fun() -> file:rename(Dir, Dir ++ ".moved") end
             ]
         ],
+        %% Each write follows the daemon's rename at once, while it still flushes the directory.
+        [ok = damage_when_saved(File, holt_deadline:new(10000)) || _ <- lists:seq(1, 50)],
+        await_saved(File),
         Obstacle = filename:join(Dir, "holtd.tmp"),
         holt_ct:wait_until(fun() -> file:make_dir(Obstacle) =:= ok end),
         ok = call(A, holt_crdt, put, [m, other, 1]),
@@ -285,10 +288,18 @@ await_voters(Node, Name, Count) ->
     end).
 
 await_saved(File) ->
-    holt_ct:wait_until(fun() ->
-        {_, Bytes} = file:read_file(File),
-        is_binary(Bytes) andalso binary:match(Bytes, <<"needle">>) =/= nomatch
-    end).
+    holt_ct:wait_until(fun() -> is_saved(File) end).
+
+damage_when_saved(File, Deadline) ->
+    ?assert(holt_deadline:left(Deadline) > 0),
+    case is_saved(File) of
+        true -> file:write_file(File, "junk", [raw]);
+        false -> damage_when_saved(File, Deadline)
+    end.
+
+is_saved(File) ->
+    {_, Bytes} = file:read_file(File),
+    is_binary(Bytes) andalso binary:match(Bytes, <<"needle">>) =/= nomatch.
 
 await(Status, Regex, Daemon, Args, Config) ->
     Check = fun() ->

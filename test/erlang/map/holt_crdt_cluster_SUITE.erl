@@ -26,6 +26,7 @@ groups() ->
             the_put_of_the_last_start_wins,
             put_beside_a_delete_stays,
             neighbour_is_added_under_load,
+            puts_during_a_stop_are_refused_or_kept,
             neighbours_of_other_names,
             neighbour_comes_later,
             three_nodes_are_cut_and_meet_again,
@@ -161,6 +162,26 @@ neighbour_is_added_under_load(Config) ->
     await_count([A, B], Map, Count),
     Sum = fun() -> holt_crdt:fold(Map, fun({N, N}, Acc) -> Acc + N end, 0) end,
     ?assertEqual([Count * (Count - 1) div 2], lists:usort([call(Node, Sum) || Node <- [A, B]])).
+
+puts_during_a_stop_are_refused_or_kept(Config) ->
+    Map = proplists:get_value(map, Config),
+    [A, B | _] = nodes_of(Config),
+    _ = [start_map(Node, #{name => Map}) || Node <- [A, B]],
+    ok = call(A, holt_cluster, await_ready, [Map, #{members => 2}]),
+    Put = fun Put(N) ->
+        try holt_crdt:put(Map, N + 1, N) of
+            ok -> Put(N + 1)
+        catch
+            error:badarg -> N
+        end
+    end,
+    Accepted = call(A, fun() ->
+        Putter = erpc:send_request(node(), fun() -> Put(0) end),
+        holt_ct:wait_until(fun() -> holt_crdt:count(Map) > 1000 end),
+        ok = holt_crdt:stop(Map),
+        erpc:receive_response(Putter)
+    end),
+    await_count([B], Map, Accepted).
 
 neighbours_of_other_names(Config) ->
     Map = proplists:get_value(map, Config),

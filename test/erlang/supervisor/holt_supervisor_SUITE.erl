@@ -47,6 +47,8 @@ all() ->
         killed_keeper_is_replaced,
         children_end_with_the_supervisor,
         no_child_outlives_the_root_whatever_is_killed_with_it,
+        keeper_watches_its_own_root,
+        child_ends_if_the_next_scheduler_dies_before_it_links,
         node_gets_a_name_and_children_stay,
         supervisor_of_a_module,
         tools_find_the_children,
@@ -584,6 +586,33 @@ no_child_outlives_the_root_whatever_is_killed_with_it(Config) ->
         lists:append(lists:duplicate(5, [Keepers, Attendant]))
     ),
     ?assertMatch({_, []}, holt_witness:seen(Witness)).
+
+%% By the time a keeper sets its monitor, the name may belong to the next root.
+keeper_watches_its_own_root(Config) ->
+    {Sup, Root} = start(Config),
+    {ok, _} = holt_supervisor:start_child(Sup, spec(a)),
+    {ok, Keeper} = holt_keepers:find(Sup, a),
+    true = erlang:suspend_process(Root),
+    ok = kill(whereis(holt_children:process_name(Sup))),
+    wait_until(fun() -> process_info(Keeper, monitors) =/= {monitors, []} end),
+    true = erlang:resume_process(Root),
+    ?assertEqual({monitors, [{process, Root}]}, process_info(Keeper, monitors)).
+
+child_ends_if_the_next_scheduler_dies_before_it_links(Config) ->
+    {Sup, Root} = start(Config),
+    {ok, Child} = holt_supervisor:start_child(Sup, spec(a)),
+    {ok, Keeper} = holt_keepers:find(Sup, a),
+    Scheduler = holt_children:process_name(Sup),
+    true = unlink(Root),
+    _ = [true = erlang:suspend_process(Pid) || Pid <- [Root, Keeper]],
+    ok = kill(whereis(Scheduler)),
+    Next = spawn(timer, sleep, [infinity]),
+    true = register(Scheduler, Next),
+    wait_until(fun() -> process_info(Keeper, message_queue_len) =/= {message_queue_len, 0} end),
+    true = erlang:resume_process(Keeper),
+    ?assertEqual({ok, Child}, holt_keeper:call(Keeper, whereis)),
+    _ = [ok = kill(Pid) || Pid <- [Next, Root]],
+    wait_until(fun() -> not is_process_alive(Child) end).
 
 children_end_with_the_supervisor(Config) ->
     lists:foreach(

@@ -173,7 +173,7 @@ perform(Stop, #world{is_alive = true} = World) when Stop =:= die; Stop =:= kill 
     exits([killed, normal], World);
 perform({detach, _}, World) ->
     World#world{is_alive = false};
-perform(cancel, #world{owed = Owed} = World) ->
+perform({cancel, _}, #world{owed = Owed} = World) ->
     World#world{is_closed = false, owed = maps:with([answer, exit], Owed)};
 perform(resign, World) ->
     World#world{has_resigned = true};

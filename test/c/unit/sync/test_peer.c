@@ -350,6 +350,25 @@ goodbyes_are_undone_and_checked(void)
   fixture_deinit(&f);
 }
 
+/* No time passes after the goodbye: a host that stops does not poll again. */
+static void
+goodbye_ends_a_busy_pause(void)
+{
+  struct fixture f;
+  fixture_init(&f);
+  CU_ASSERT_EQUAL(pair_link(&f.pair), 0);
+  pair_run(&f.pair);
+  CU_ASSERT_EQUAL(pair_register_many(&f.pair, 0, 0, 1), 0);
+  f.pair.busy = true;
+  pair_run(&f.pair);
+  CU_ASSERT(pair_peer(&f.pair, 0, 1)->busy);
+  f.pair.busy = false;
+  holt_replica_goodbye(f.pair.replica[0], HOLT_GOODBYE_ENDED);
+  pair_run(&f.pair);
+  CU_ASSERT_PTR_NULL(pair_copy(&f.pair, 1, 0));
+  fixture_deinit(&f);
+}
+
 /*--------------------------------------------------------------------
  * Clocks */
 
@@ -600,6 +619,7 @@ test_peer_suite(void)
   CU_ADD_TEST(suite, ended_member_is_freed);
   CU_ADD_TEST(suite, paused_member_comes_back);
   CU_ADD_TEST(suite, goodbyes_are_undone_and_checked);
+  CU_ADD_TEST(suite, goodbye_ends_a_busy_pause);
   CU_ADD_TEST(suite, clock_in_2099_is_capped);
   CU_ADD_TEST(suite, version_going_backwards_is_had_anew);
   CU_ADD_TEST(suite, claimed_actor_is_refused);

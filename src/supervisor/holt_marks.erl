@@ -1,0 +1,127 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc What this node remembers for a minute about processes that stop or move.
+-module(holt_marks).
+
+-export([new_table/0, sweep/0, lifetime_ms/0]).
+-export([note_exit/2, has_exited_with_noproc/1, condemn/1, is_condemned/1]).
+-export([note_loss/3, has_lost/2]).
+-export([moving/2, note_move/2, above/1, moved_child/1, moved_holder/2]).
+
+-export_type([moving/0]).
+
+%% A mark outlasts the name of its process on any replica.
+-define(LIFETIME_MS, 60000).
+
+%% A child that is about to move, with hashes of the names in its tree; or a process below one.
+-type moving() :: {child, Id :: term(), [non_neg_integer()]} | {below, Child :: pid()} | none.
+
+%% @doc Creates the table for the calling process.  A row is `{Key, Deadline, Value}'.
+-spec new_table() -> ok.
+new_table() ->
+    ?MODULE = ets:new(?MODULE, [named_table, public, {read_concurrency, true}]),
+    ok.
+
+-spec lifetime_ms() -> pos_integer().
+lifetime_ms() ->
+    ?LIFETIME_MS.
+
+%% @doc Deletes the old marks.
+-spec sweep() -> ok.
+sweep() ->
+    Old = [{{'$1', '$2', '_'}, [{'<', '$2', holt_deadline:new(0)}], ['$1']}],
+    IsNeeded = fun
+        ({condemned, Pid}) -> is_process_alive(Pid);
+        (_) -> false
+    end,
+    _ = [ets:delete(?MODULE, Key) || Key <- ets:select(?MODULE, Old), not IsNeeded(Key)],
+    ok.
+
+%% @doc Remembers an exit reason that a caller could take for a request that never arrived.
+-spec note_exit(pid(), Reason :: term()) -> ok.
+note_exit(Pid, noproc) -> mark({noproc, Pid}, true);
+note_exit(_Pid, _Reason) -> ok.
+
+-spec has_exited_with_noproc(pid()) -> boolean().
+has_exited_with_noproc(Pid) ->
+    has({noproc, Pid}).
+
+%% @doc Marks a process, or the keeper of one, that holt is stopping.
+-spec condemn(pid()) -> ok.
+condemn(Pid) ->
+    mark({condemned, Pid}, true).
+
+-spec is_condemned(pid()) -> boolean().
+is_condemned(Pid) ->
+    has({condemned, Pid}) orelse
+        [] =/= [K || #{keeper := K} <- [holt_lineage:child_of(Pid)], has({condemned, K})].
+
+%% @doc Notes that a process has lost a name, and is about to be stopped for that.
+-spec note_loss(Loser :: pid(), Registry :: atom(), Key :: term()) -> ok.
+note_loss(Loser, Registry, Key) ->
+    mark({lost, Loser, Registry, Key}, true).
+
+%% @doc Returns whether the calling process has lost this name.
+-spec has_lost(Registry :: atom(), Key :: term()) -> boolean().
+has_lost(Registry, Key) ->
+    has({lost, self(), Registry, Key}).
+
+%% @doc Describes a local child, and the named processes below it, for {@link note_move/2}.  Without
+%% an id, other nodes need not know the child's names.
+-spec moving(pid(), [Id :: term()]) -> {moving(), Below :: [pid()]}.
+moving(Pid, []) ->
+    {none, [Below || Below <- tl(holt_lineage:tree(Pid)), holt_lineage:names(Below) =/= []]};
+moving(Pid, [Id]) ->
+    Names = [{Of, Name} || Of <- holt_lineage:tree(Pid), Name <- holt_lineage:names(Of)],
+    Hashes = [name_hash(Registry, Key) || {_, {Registry, Key}} <- Names],
+    {{child, Id, Hashes}, lists:usort([Of || {Of, _} <- Names, Of =/= Pid])}.
+
+%% @doc Notes that a process of any node is about to move.  The description may come from a peer.
+-spec note_move(pid(), moving() | term()) -> ok.
+note_move(Pid, {child, Id, Hashes}) when length(Hashes) >= 0 ->
+    _ = [mark({holder, Hash}, Pid) || Hash <- Hashes],
+    mark({child, Pid}, Id);
+note_move(Pid, {below, Child}) when is_pid(Child) ->
+    mark({below, Pid}, Child);
+note_move(_Pid, _None) ->
+    ok.
+
+%% @doc Returns the child process above this one, if a move of that has begun.
+-spec above(pid()) -> [Child :: pid()].
+above(Pid) ->
+    find({below, Pid}).
+
+%% @doc Returns the id of the child that this process was when a move began.
+-spec moved_child(pid()) -> [Id :: term()].
+moved_child(Pid) ->
+    find({child, Pid}).
+
+%% @doc Returns the child process that had this name, or was above it, when its move began.
+-spec moved_holder(Registry :: term(), Key :: term()) -> [pid()].
+moved_holder(Registry, Key) ->
+    find({holder, name_hash(Registry, Key)}).
+
+-spec name_hash(term(), term()) -> non_neg_integer().
+name_hash(Registry, Key) ->
+    erlang:phash2({Registry, Key}, 1 bsl 32).
+
+%% The table ends with the application.
+-spec mark(Key :: tuple(), Value :: term()) -> ok.
+mark(Key, Value) ->
+    try ets:insert(?MODULE, {Key, holt_deadline:new(?LIFETIME_MS), Value}) of
+        true -> ok
+    catch
+        error:badarg -> ok
+    end.
+
+-spec find(Key :: tuple()) -> [Value :: term()].
+find(Key) ->
+    try
+        [Value || {_, _, Value} <- ets:lookup(?MODULE, Key)]
+    catch
+        error:badarg -> []
+    end.
+
+-spec has(Key :: tuple()) -> boolean().
+has(Key) ->
+    find(Key) =/= [].

@@ -1,0 +1,141 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Finds the id of a child by its process.
+%%
+%% The process's node knows it.  If that node does not answer, the local records are searched.  One
+%% server per node does that, and keeps the result while requests keep coming, so that any number of
+%% callers cost one search.
+-module(holt_pid_index).
+
+-behaviour(gen_server).
+
+-include("holt_if.hrl").
+
+-export([id_of/2, owners/2]).
+-export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2]).
+
+%% The indexes are dropped after this time without a request.
+-define(IDLE_MS, 10000).
+
+-type found() :: {ok, Id :: term()} | {error, not_found} | holt_nif:invalid().
+%% How far the replica has got with the members of a node.
+-type versions() :: #{holt_nif:actor() => non_neg_integer()}.
+-type child() :: {Id :: term(), pid()}.
+
+%% The children of one supervisor on one node.
+-record(index, {
+    versions :: versions(),
+    ids = #{} :: #{pid() => Id :: term()},
+    supervisors = [] :: [child()]
+}).
+
+-type indexes() :: #{{Name :: atom(), node()} => #index{}}.
+
+%% @doc Returns the id.  A generated id is never reused, so a process that has just moved stands for
+%% its successor.
+-spec id_of(Name :: atom(), pid()) -> found().
+id_of(Name, Pid) ->
+    case {ask(Name, Pid), holt_children:find_config(Name), holt_marks:moved_child(Pid)} of
+        {{error, not_found}, {ok, #{ids := generated}}, [Id]} -> {ok, Id};
+        {Found, _, _} -> Found
+    end.
+
+-spec ask(atom(), pid()) -> found().
+ask(Name, Pid) when node(Pid) =:= node() ->
+    holt_orders:give_pid(Name, Pid, id);
+ask(Name, Pid) ->
+    Ask = fun() -> holt_orders:give_pid(Name, Pid, id) end,
+    IsAlive = holt_heartbeat:state(node(Pid)) =:= alive,
+    case IsAlive andalso holt_deadline:within(Ask, holt_heartbeat:late_ms()) of
+        {ok, {error, {_NoAnswer, _}}} -> search(Name, Pid);
+        {ok, Answer} -> Answer;
+        _ -> search(Name, Pid)
+    end.
+
+-spec search(atom(), pid()) -> found().
+search(Name, Pid) ->
+    case [Id || {Id, Of} = Child <- owners(Name, Pid), Of =:= Pid, is_recorded(Name, Child)] of
+        [Id] -> {ok, Id};
+        [] -> {error, not_found}
+    end.
+
+%% @doc Returns the child that this process is or was, from the local records.  Another process may
+%% be below a child of type `supervisor': for it, returns one of those that its node still has.
+-spec owners(Name :: atom(), pid()) -> [child()].
+owners(Name, Pid) ->
+    gen_server:call(?MODULE, {owners, Name, Pid, versions(Name, node(Pid))}, infinity).
+
+-spec is_recorded(atom(), child()) -> boolean().
+is_recorded(Name, {Id, Pid}) ->
+    [Pid] =:= [State || {_, State, _} <- [holt_child:read(Name, Id)]].
+
+-spec versions(atom(), node()) -> versions().
+versions(Name, Node) ->
+    maps:from_list([
+        {Actor, Version}
+     || #{actors := Actors} <- [holt_nif:info(Name)],
+        #{actor := Actor, member := {_, Of}, version := Version} <- Actors,
+        Of =:= Node
+    ]).
+
+-spec start_link() -> gen_server:start_ret().
+start_link() ->
+    gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
+
+%% @private
+-spec init([]) -> {ok, indexes()}.
+init([]) ->
+    {ok, #{}}.
+
+%% @private
+%% Only a node's own members write its pids, so an index is complete up to their versions.
+-spec handle_call({owners, atom(), pid(), versions()}, gen_server:from(), indexes()) ->
+    {reply, [child()], indexes(), timeout()}.
+handle_call({owners, Name, Pid, Wanted}, _From, Indexes) ->
+    Key = {Name, node(Pid)},
+    Index =
+        case Indexes of
+            #{Key := #index{ids = #{Pid := _}} = Known} -> Known;
+            #{Key := Known} -> ?IF(covers(Known, Wanted), Known, build(Name, node(Pid)));
+            #{} -> build(Name, node(Pid))
+        end,
+    Left = lists:dropwhile(fun(Child) -> not is_recorded(Name, Child) end, Index#index.supervisors),
+    Owners =
+        case Index#index.ids of
+            #{Pid := Id} -> [{Id, Pid}];
+            #{} -> lists:sublist(Left, 1)
+        end,
+    {reply, Owners, Indexes#{Key => Index#index{supervisors = Left}}, ?IDLE_MS}.
+
+%% @private
+-spec handle_cast(term(), indexes()) -> {noreply, indexes(), timeout()}.
+handle_cast(_Message, Indexes) ->
+    {noreply, Indexes, ?IDLE_MS}.
+
+%% @private
+-spec handle_info(term(), indexes()) -> {noreply, indexes(), hibernate}.
+handle_info(_Timeout, _Indexes) ->
+    {noreply, #{}, hibernate}.
+
+-spec covers(#index{}, versions()) -> boolean().
+covers(#index{versions = Has}, Wanted) ->
+    lists:all(fun({Actor, Seq}) -> Seq =< maps:get(Actor, Has, -1) end, maps:to_list(Wanted)).
+
+-spec build(atom(), node()) -> #index{}.
+build(Name, Node) ->
+    Add = fun(Id, _Owner, Value, #index{ids = Ids, supervisors = Supervisors} = Index) ->
+        try holt_child:decode(Value) of
+            {Pid, #{type := Type}} when node(Pid) =:= Node ->
+                More = [{Id, Pid} || Type =:= supervisor],
+                Index#index{ids = Ids#{Pid => Id}, supervisors = More ++ Supervisors};
+            _ ->
+                Index
+        catch
+            %% A peer's malformed record must not crash a server that all instances share.
+            error:_ -> Index
+        end
+    end,
+    case holt_child:fold(Name, Add, #index{versions = versions(Name, Node)}) of
+        {invalid, _} -> #index{versions = #{}};
+        Built -> Built
+    end.
