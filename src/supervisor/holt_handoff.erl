@@ -46,6 +46,8 @@
 -type verdict() :: aware | busy | silent | {crashed, Reason :: term()}.
 
 -define(USES_CALLS(Tag), (Tag =:= holt orelse Tag =:= swarm orelse Tag =:= distable)).
+%% There is no verdict on a kind of process yet: the fact is `none' or `{probing, Keeper}'.
+-define(IS_OPEN(Fact), (Fact =:= none orelse is_tuple(Fact))).
 
 %% In the dictionary of a keeper: the message for the process that it is starting.
 -define(OFFER, '$holt_handoff').
@@ -69,11 +71,15 @@ profile(Name, Pid, Spec, Why) ->
     Quiet = (unaware())#{otp := IsOtp, bytes_max := Max},
     IsWanted = Why =/= abandon andalso (Why =/= conflict orelse ?USES_CALLS(Tag)),
     Asked = Quiet#{ask := IsWanted andalso Ms, die := ?USES_CALLS(Tag), kind => Kind},
+    %% Processes that have to leave do not take turns behind a slow one of their kind.
+    IsUrgent =
+        holt_lifecycle:is_forced(Why) andalso holt_keepers:fact(Config, {slow, Kind}) =:= true,
     case {hd(Own ++ [Default]), MayKnow, holt_keepers:fact(Config, {handoff, Kind})} of
         {false, _, _} -> Quiet;
         _ when Own =:= [true] -> Asked;
         {true, false, _} -> Quiet#{stays := true};
         _ when not IsWanted; element(1, Why) =:= request -> Asked;
+        {_, _, Open} when IsUrgent, ?IS_OPEN(Open) -> Asked;
         {_, _, none} -> Asked#{probe => Kind};
         {_, _, {probing, Keeper}} -> Asked#{probe => Kind, awaited => is_process_alive(Keeper)};
         {_, _, aware} -> Asked;
@@ -120,23 +126,32 @@ begin_probe(Name, Kind) ->
 %% @doc Lets another keeper ask, if the calling one has learned nothing.
 -spec end_probe(Name :: atom(), kind()) -> ok.
 end_probe(Name, Kind) ->
-    update(Name, Kind, {probing, self()}, none).
+    _ = update(Name, Kind, {probing, self()}, none),
+    ok.
 
 %% @doc Remembers how a process has taken the request.  One answer outweighs any failure.
+%%
+%% `busy' is no verdict: the timer can also fire before a process has crashed on the request or
+%% dropped it.  Its keeper goes on waiting, and so do the moves of this kind that can wait.
 -spec learn(Name :: atom(), kind(), verdict()) -> ok.
+learn(Name, Kind, busy) ->
+    IsFirst = holt_keepers:swap_fact(holt_children:config(Name), {slow, Kind}, none, true),
+    _ = IsFirst andalso holt_children:notify(Name, wake),
+    ok;
 learn(Name, Kind, Verdict) ->
     #{handoff_tag := Tag} = Config = holt_children:config(Name),
-    case {holt_keepers:fact(Config, {handoff, Kind}), Verdict} of
-        {aware, _} ->
-            ok;
-        {Before, _} when Verdict =:= aware; Verdict =:= busy, not is_atom(Before) ->
-            update(Name, Kind, Before, aware);
-        {Before, _} when Verdict =/= busy, (Before =:= none orelse is_tuple(Before)) ->
-            ok = holt_reports:unaware(Name, Kind, Tag, Verdict),
-            update(Name, Kind, Before, fault(Verdict));
-        _ ->
-            ok
-    end.
+    _ =
+        case holt_keepers:fact(Config, {handoff, Kind}) of
+            aware ->
+                false;
+            Before when Verdict =:= aware ->
+                update(Name, Kind, Before, aware);
+            Before ->
+                %% Of several keepers with a verdict, the one that records it logs it.
+                ?IS_OPEN(Before) andalso update(Name, Kind, Before, fault(Verdict)) andalso
+                    holt_reports:unaware(Name, Kind, Tag, Verdict)
+        end,
+    ok.
 
 %% A process may also crash for a reason of its own, and then the others are still asked in a stop.
 -spec fault(silent | {crashed, term()}) -> silent | unaware | crashes.
@@ -155,7 +170,7 @@ fault({crashed, Reason}) ->
     end,
     ?IF(holt_child:mentions(Reason, IsUnhandled), unaware, crashes).
 
--spec update(atom(), kind(), Before :: term(), After :: term()) -> ok.
+-spec update(atom(), kind(), Before :: term(), After :: term()) -> IsChanged :: boolean().
 update(Name, Kind, Before, After) ->
     #{redistribution := Redistribution} = Config = holt_children:config(Name),
     IsChanged = holt_keepers:swap_fact(Config, {handoff, Kind}, Before, After),
@@ -163,7 +178,7 @@ update(Name, Kind, Before, After) ->
     %% The processes that have stayed because of an earlier verdict are placed again.
     HaveStayed = lists:member(Before, [silent, crashes, unaware]) and (Redistribution =:= active),
     _ = IsChanged andalso HaveStayed andalso holt_children:notify(Name, balance),
-    ok.
+    IsChanged.
 
 %% @doc Sends a system message without an effect.  The reply shows that earlier ones are handled.
 -spec barrier(pid()) -> reference().

@@ -6,6 +6,27 @@ defmodule Holt.MovesTest do
 
   @moduletag timeout: 240_000
 
+  {:module, _, slow_beam, _} =
+    defmodule Slow do
+      @moduledoc "A server that takes `ms` to crash on the handoff request, or to ignore it."
+      use GenServer
+
+      def crash(options), do: Lab.Worker.start_link(__MODULE__, [then: :crash] ++ options)
+      def ignore(options), do: Lab.Worker.start_link(__MODULE__, [then: :ignore] ++ options)
+
+      @impl true
+      defdelegate init(options), to: Lab.Worker
+
+      @impl true
+      def handle_call({:holt, :begin_handoff}, _from, %{options: options} = state) do
+        send(options[:book], {:asked, options[:then]})
+        Process.sleep(options[:ms])
+        if options[:then] == :crash, do: exit(:unexpected), else: {:noreply, state}
+      end
+    end
+
+  @slow_beam slow_beam
+
   test "the share of many names moves to a new node while calls are answered" do
     %{nodes: [a, b]} = cluster = Lab.cluster(2)
     keys = Enum.to_list(1..6000)
@@ -156,7 +177,7 @@ defmodule Holt.MovesTest do
     before = for {f, m} <- starts, one <- Lab.register(a, keys.({m, f}), {m, f}), into: %{}, do: one
     free = Lab.register(a, keys.(:free), {Lab.Plain, :agent}, handoff: false)
     nodes = Lab.ready([a, Test.add_node(cluster)])
-    Lab.await(fn -> length(Lab.logs(book, "does not handle begin_handoff")) == 2 end)
+    await_unaware(book, [Lab.DeafMachine, Lab.Unaware])
 
     Lab.await(fn ->
       {:ok, plan} = Test.call(a, Holt, :rebalance, [:plan])
@@ -170,6 +191,28 @@ defmodule Holt.MovesTest do
            ]
 
     assert Lab.logs(book, "terminating") == [a]
+  end
+
+  test "one unaware process is asked on a join, also if it is slow to crash or to ignore that" do
+    {a, b, book} = with_slow_module(handoff_ms: 200)
+    keys = for f <- [:crash, :ignore], n <- 1..30, do: {f, n}
+    for {f, _} = key <- keys, do: Lab.register(a, [key], {Slow, f}, book: book, ms: 800)
+    true = Test.call(b, Node, :connect, [a])
+    await_unaware(book, [Slow, Slow])
+    Lab.once([a, b], keys)
+    assert Enum.sort(for {:asked, f} <- Lab.notes(book), do: f) == [:crash, :ignore]
+  end
+
+  test "a drain does not wait for the first process that was asked, if that hangs" do
+    {a, b, book} = with_slow_module(handoff_ms: 200)
+    options = [book: book, ms: :infinity, shutdown: :infinity]
+    Lab.register(a, Enum.to_list(1..30), {Slow, :ignore}, options)
+    true = Test.call(b, Node, :connect, [a])
+    asked = fn -> Enum.count(Lab.notes(book), &(&1 == {:asked, :ignore})) end
+    Lab.await(fn -> asked.() > 0 end)
+    Test.call(a, :erlang, :spawn, [Holt, :drain, []])
+    Lab.await(fn -> asked.() == 30 || asked.() end)
+    :ok = Test.kill(a)
   end
 
   test "a worker that speaks another vocabulary is logged with the remedy" do
@@ -505,6 +548,28 @@ defmodule Holt.MovesTest do
     assert bytes > 999 and duration > 0
     metrics = ~w(child_starts child_crashes child_moves child_failovers child_stops has_quorum)a
     assert Enum.map(metrics, &Lab.metric(home, &1)) == [3, 1, 1, 1, 1, 0]
+  end
+
+  # Returns a node whose logs go to the book, and one that is not connected yet.
+  defp with_slow_module(options) do
+    %{nodes: [a]} = cluster = Lab.cluster(1, default: options)
+    b = Test.add_node(cluster, connect: false)
+
+    for node <- [a, b],
+        do: {:module, _} = Test.call(node, :code, :load_binary, [Slow, ~c"slow", @slow_beam])
+
+    Lab.record_logs(a, book = Lab.book(a))
+    {a, b, book}
+  end
+
+  # Waits for one warning about each of these callback modules. A failure shows the whole log.
+  defp await_unaware(book, modules) do
+    Lab.await(fn ->
+      lines = for {:log, _, text} <- Lab.notes(book), do: text
+      pattern = ~r/a '?([\w.]+)'? process .* does not handle begin_handoff/
+      found = for line <- lines, [_, name] <- [Regex.run(pattern, line)], do: Module.concat([name])
+      Enum.sort(found) == modules || [found: found, log: lines]
+    end)
   end
 
   defp assert_applied_once(node, results) do
