@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Runs the scenarios of all worlds, maps (map_world.h), children
- * (child_world.h) and names (sim.h), then random runs for a while, from seed 1
+ * (child_world.h) and names (sim.h), then random runs, from seed 1
  * on: who sees one fail that did not knows that the change did it.
  *
  *     SIM_WORLD=maps   this one only; or children, names or quorum
@@ -15,8 +15,7 @@
  *     SIM_QUICK=1      stop at the first failure, whatever it is, and say in
  *                      one line what it was
  *
- * Without all of these: maps for 5 seconds; children for 10, names for 40, both
- * on to 2,000 runs, but no more than 30 seconds and a minute.  The runs are
+ * By default each world plays the number of seeds in its `runs`.  The runs are
  * made by another process, so that it may abort, crash or hang; what it was
  * about to do stands in memory that both see.
  *
@@ -58,9 +57,7 @@ struct config {
   bool quick;
   bool shrink;
   uint64_t seed;
-  uint64_t runs_min;
   uint64_t runs_max;
-  double seconds_min;
   double seconds_max;
 };
 
@@ -132,9 +129,7 @@ config_get(const struct sim_runs *world)
   } else if (seconds > 0) {
     config.seconds_max = (double)seconds * world->share;
   } else {
-    config.runs_min = world->runs_min;
-    config.seconds_min = world->seconds_min;
-    config.seconds_max = world->seconds_max;
+    config.runs_max = world->runs;
   }
   config.seed += config.seed == 0 ? 1 : 0;
   return config;
@@ -149,12 +144,8 @@ goes_on(const struct config *config, const struct report *report)
   if (report->runs == 0) {
     return true;
   }
-  if (report->runs >= config->runs_max ||
-      report->seconds >= config->seconds_max) {
-    return false;
-  }
-  return config->runs_min == 0 || report->runs < config->runs_min ||
-         report->seconds < config->seconds_min;
+  return report->runs < config->runs_max &&
+         report->seconds < config->seconds_max;
 }
 
 static bool

@@ -11,10 +11,7 @@
 struct sim_runs {
   const char *name; /* For SIM_WORLD. */
   double share;     /* Of SIM_SECONDS. */
-  /* How long, and on to how many runs, where nobody says. */
-  double seconds_min;
-  double seconds_max;
-  uint64_t runs_min;
+  uint64_t runs;    /* The default number of seeds. */
 
   /* Stories with a known end: counts what passed and failed.  Or NULL. */
   void (*stories)(uint64_t *passed, uint64_t *failed, char *failure);

@@ -337,9 +337,7 @@ print(const void *of, double seconds)
 const struct sim_runs sim_children = {
   .name = "children",
   .share = 0.25,
-  .seconds_min = 10,
-  .seconds_max = 30,
-  .runs_min = 2000,
+  .runs = 2000,
   .stories = child_stories,
   .finders = { 984263285, 1848810749, 1815016749, 3348744820, 1150648595,
                2002307090, 3460191120, 927523220, 1919974399, 2141220879, 500,

@@ -112,9 +112,7 @@ print(const void *of, double seconds)
 const struct sim_runs sim_maps = {
   .name = "maps",
   .share = 0.125,
-  .seconds_min = 5,
-  .seconds_max = 5,
-  .runs_min = 1,
+  .runs = 1500,
   .stories = map_stories,
   .finders = { 11015, 1531526928, 3869330341, 3963471126, 236665129, 1827876614,
                2001420843, 3749307777, 2592739332, 2752229381, 1930414413 },

@@ -150,9 +150,7 @@ print(const void *total, double seconds)
 
 const struct sim_runs sim_names = { .name = "names",
                                     .share = 0.625,
-                                    .seconds_min = 40,
-                                    .seconds_max = 60,
-                                    .runs_min = 2000,
+                                    .runs = 2000,
                                     .stories = sim_scenarios,
                                     .finders = { 1350303717 },
                                     .play = play_seed,

@@ -421,9 +421,7 @@ print(const void *of, double seconds)
 
 const struct sim_runs sim_quorum = { .name = "quorum",
                                      .share = 0.125,
-                                     .seconds_min = 3,
-                                     .seconds_max = 15,
-                                     .runs_min = 1000,
+                                     .runs = 1000,
                                      .finders = { 2098842020 },
                                      .play = play,
                                      .print = print,

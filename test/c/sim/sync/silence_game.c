@@ -458,9 +458,7 @@ print(const void *of, double seconds)
 
 const struct sim_runs sim_silence = { .name = "silence",
                                       .share = 0.125,
-                                      .seconds_min = 3,
-                                      .seconds_max = 15,
-                                      .runs_min = 500,
+                                      .runs = 500,
                                       .play = play,
                                       .print = print,
                                       .total_size = sizeof(struct total) };
