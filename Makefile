@@ -78,6 +78,7 @@ TEST_NODE_SRC := $(call sources,test/c/node)
 TEST_NIF_SRC := $(call sources,test/c/nif)
 RACES_SRC := test/c/races/races.c
 TIMED_SRC := test/c/timed/timed.c
+WATCH_SRC := test/c/watch/signals.c
 PROGRAM_SRC := test/c/program/puppet.c bench/program/bench_program.c examples/c_sensor/sensor.c
 BENCH_SRC := $(call sources,bench/core)
 
@@ -135,6 +136,7 @@ FOLDER_FLAGS = $(strip \
   $(if $(filter test/c/node/%,$1),-Ic_src/client $(EI_FLAGS)) \
   $(if $(filter test/c/fuzz/%,$1),-Itest/c/unit) \
   $(if $(filter test/c/timed/%,$1),-D_GNU_SOURCE $(ERTS_FLAGS)) \
+  $(if $(filter test/c/watch/%,$1),-D_GNU_SOURCE) \
   $(if $(filter test/c/nif/%,$1),-D_GNU_SOURCE -pthread -Ic_src/nif $(ERTS_FLAGS)) \
   $(if $(filter test/c/races/%,$1),-Ic_src/nif -Itest/c/nif $(ERTS_FLAGS)) \
   $(if $(filter test/c/%,$1),-Ic_src/core -Itest/c/lib -Itest/c/$(word 3,$(subst /, ,$1))) \
@@ -273,6 +275,11 @@ $(TIMED)/priv/holt_nif.so: $(call objects,timed,$(CORE_SRC) $(NIF_SRC) $(TIMED_S
 	$(say) LD $@
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(NIF_LDFLAGS) $(LDFLAGS) -o $@ $^
+
+# tools/watch-crashes preloads this.
+$(NATIVE)/signals.so: $(call objects,release,$(WATCH_SRC))
+	$(say) LD $@
+	$(Q)$(CC) -shared $(LDFLAGS) -o $@ $^
 
 # The lock-free parts of the NIF, with a hook before each atomic load.
 PREEMPTED_SRC := c_src/nif/nif_index.c c_src/nif/nif_instance.c
@@ -452,6 +459,17 @@ test-all:
 	@tools/require test-all
 	@$(CLEAN_ENV) JOBS=$(JOBS) tools/run-tests all
 
+## flakes        Print each real-node case's failure rate under CPU load (ROUNDS=5, ONLY, OTP)
+.PHONY: flakes
+flakes:
+	@tools/require test-all
+	@$(CLEAN_ENV) JOBS=$(JOBS) tools/flakes
+
+## release-check Run the checks that .ci/run leaves out (needs micromamba)
+.PHONY: release-check
+release-check:
+	@$(CLEAN_ENV) tools/release-check
+
 # What the driver runs, without running it.
 .PHONY: test-unit-native test-node-native test-sim-native test-corpus-native test-races-native
 .PHONY: test-program-native
@@ -589,7 +607,7 @@ clang-tidy/%: FORCE
 
 .PHONY: check-c
 check-c: $(patsubst %.c,$(CHECK)/%.o,$(CORE_SRC) $(NIF_SRC) $(LIB_SRC) $(UNIT_SRC) $(SIM_SRC) \
-  $(TEST_NIF_SRC) $(RACES_SRC) $(TIMED_SRC) $(BENCH_SRC) $(FUZZ_CORE_SRC) \
+  $(TEST_NIF_SRC) $(RACES_SRC) $(TIMED_SRC) $(WATCH_SRC) $(BENCH_SRC) $(FUZZ_CORE_SRC) \
   $(if $(NODE_MISSING),,$(NODE_SRC) $(CLIENT_SRC) $(TEST_NODE_SRC) $(FUZZ_NODE_SRC) \
     $(LIBCLIENT_SRC) $(PROGRAM_SRC)))
 

@@ -30,6 +30,10 @@ defmodule Holt.CombinationTest do
     cluster = Lab.cluster(3, children: Lab.tree(), args: quiet)
     Enum.reduce(rounds, cluster.nodes, &play(&1, cluster, &2))
     IO.puts("\n#{count} combinations from seed #{first} hold")
+  rescue
+    error in ExUnit.AssertionError ->
+      IO.puts(Exception.format(:error, error, __STACKTRACE__))
+      :holt_ct_watch.violation(error.message)
   end
 
   defp play([%{event: event} | _] = plans, cluster, nodes) do

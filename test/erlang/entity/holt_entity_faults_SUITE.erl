@@ -70,7 +70,7 @@ rounds([Fault | Faults], World, Total) ->
 netsplit_loses_changes_without_the_token_check(Config) ->
     #{nodes := Nodes} = World = postgres_cluster(Config),
     [ok = call(Node, holt_ct_postgres, fault, [no_token_check]) || Node <- Nodes],
-    ?assertError({miscounted, _}, round(netsplit, World)).
+    ?assertError({miscounted, _}, play_round(netsplit, World)).
 
 map_survives_a_kill_and_a_deploy(_Config) ->
     #{nodes := [A, B, _] = Nodes} = World = cluster([], #{}),
@@ -165,7 +165,14 @@ minority_runs_no_entities_with_a_quorum(_Config) ->
 %%--------------------------------------------------------------------
 %% One fault under load
 
-round(Fault, #{nodes := Nodes} = World) ->
+round(Fault, World) ->
+    try
+        play_round(Fault, World)
+    catch
+        error:{miscounted, _} = Finding -> holt_ct_watch:violation(Finding)
+    end.
+
+play_round(Fault, #{nodes := Nodes} = World) ->
     Ids = [{Fault, erlang:unique_integer(), os:system_time(), N} || N <- lists:seq(1, 12)],
     [ok = call(Node, ?MODULE, start_clients, [Ids]) || Node <- Nodes],
     progress(Nodes, 20 + increments() div 150),

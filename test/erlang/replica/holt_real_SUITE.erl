@@ -461,7 +461,8 @@ nothing_missed(Watchers) ->
     Seen = [holt_ct:missed(Watcher) || Watcher <- Watchers],
     ct:pal("looked ~w times", [[Rounds || {_, Rounds} <- Seen]]),
     Missing = lists:append([maps:to_list(Missed) || {Missed, _} <- Seen]),
-    ?assertEqual({0, []}, {length(Missing), lists:sublist(Missing, 3)}).
+    Missing =:= [] orelse
+        holt_ct_watch:violation({missing, length(Missing), lists:sublist(Missing, 3)}).
 
 %%--------------------------------------------------------------------
 %% At rest
@@ -493,7 +494,7 @@ rest_until(#{nodes := Nodes, daemons := Daemons} = World, Deadline) ->
                     Some = lists:sublist(Violations, 5),
                     ct:pal("~b violations: ~p", [length(Violations), Some]),
                     ct:pal("of ~p", [story(element(2, hd(Violations)), World)]),
-                    error({violations, length(Violations), Some})
+                    holt_ct_watch:violation({length(Violations), Some})
             end
     end.
 
@@ -545,12 +546,10 @@ rounds(Round, Count, Deadline, Fun) ->
     end.
 
 deadline() ->
-    Share =
-        case soak_seconds() of
-            0 -> 60;
-            Seconds -> Seconds div length(all())
-        end,
-    erlang:monotonic_time(second) + Share.
+    case soak_seconds() of
+        0 -> infinity;
+        Seconds -> erlang:monotonic_time(second) + Seconds div length(all())
+    end.
 
 soak_seconds() ->
     list_to_integer(os:getenv("HOLT_SOAK", "0")).

@@ -66,7 +66,7 @@ step({Number, Step}, #{nodes := Nodes} = Cluster) ->
         _ = Number rem 25 =:= 0 andalso io:format(user, "step ~b~n", [Number]),
         Next
     catch
-        error:Reason:Stack -> erlang:raise(error, {step, Number, Step, Reason}, Stack)
+        error:Reason:Stack -> holt_ct_watch:violation({step, Number, Step, Reason, Stack})
     end.
 
 %% Only a graceful shutdown lets a child save its state in terminate/2.

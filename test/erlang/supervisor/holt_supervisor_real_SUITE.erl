@@ -22,8 +22,8 @@
 %% Each has its share of the children.
 -define(CLIENTS, 5).
 
-%% How long a run takes where nobody says so; it ends with the round in which that is over.
--define(RUN_MS, 18000).
+%% HOLT_SOAK adds rounds until its time is over.
+-define(ROUNDS, 2).
 
 %% By when each child has to run once after all is healed.
 -define(REST_MS, 30000).
@@ -37,13 +37,10 @@ all() ->
     [each_child_runs_once].
 
 suite() ->
-    [{timetrap, 180000 + 2 * run_ms()}].
+    [{timetrap, 216000 + 2 * run_ms()}].
 
 run_ms() ->
-    case os:getenv("HOLT_SOAK") of
-        false -> ?RUN_MS;
-        Seconds -> list_to_integer(Seconds) * 1000
-    end.
+    list_to_integer(os:getenv("HOLT_SOAK", "0")) * 1000.
 
 each_child_runs_once(_Config) ->
     Seed = list_to_integer(os:getenv("SEED", integer_to_list(rand:uniform(1000000)))),
@@ -88,7 +85,7 @@ rounds(End, Clients, World, Before, Counts) ->
     ok = join(Late, World),
     {Known, _} = rest(World, Quiet),
     All = [Count | Counts],
-    case erlang:monotonic_time(millisecond) < End of
+    case length(All) < ?ROUNDS orelse erlang:monotonic_time(millisecond) < End of
         true ->
             rounds(End, start_clients(Left, World), World, Known, All);
         false ->
@@ -390,7 +387,7 @@ rest_until(Deadline, #{witness := Witness, seed := Seed} = World, Before) ->
                 ct:pal("~p says ~p", [At, holt_test:call(At, holt_cluster, Function, [?SUP])])
              || At <- Up, Function <- [info, peers]
             ],
-            error({wrong, length(Wrong), Some, {seed, Seed}});
+            holt_ct_watch:violation({wrong, length(Wrong), Some, {seed, Seed}});
         false ->
             rest_until(Deadline, World, Before)
     end.

@@ -45,12 +45,14 @@ note(Witness, Event) ->
 find(Witness, Id) ->
     gen_server:call(Witness, {find, Id}, infinity).
 
-%% @doc How many children have begun, and who did while another one was alive.
--spec seen(Witness :: pid()) ->
-    {Births :: non_neg_integer(), Doubles :: [{Id :: term(), Other :: pid(), pid()}]}.
+%% @doc Returns the number of starts. A start beside a living copy of the child is a violation.
+-spec seen(Witness :: pid()) -> {Births :: non_neg_integer(), Doubles :: []}.
 seen(Witness) ->
     Births = [Event || {born, _, _, _, _} = Event <- events(Witness)],
-    {length(Births), [{Id, Other, Pid} || {born, _, Id, Pid, All} <- Births, Other <- All]}.
+    case [{Id, Other, Pid} || {born, _, Id, Pid, All} <- Births, Other <- All] of
+        [] -> {length(Births), []};
+        Doubles -> holt_ct_watch:violation({doubled, Doubles})
+    end.
 
 %% @doc All events, or all since they were forgotten, the first one first.
 -spec events(Witness :: pid()) -> [holt_lives:event()].

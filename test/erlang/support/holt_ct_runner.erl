@@ -1,6 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc Runs Common Test suites for tools/run-suite. As a Common Test hook it seeds `rand'
-%% from SEED in every case and prints each case's result and duration.
+%% from SEED in every case and prints each case's result and duration. It also appends the
+%% results to HOLT_CASES_FILE, in the format that tools/stages describes.
 -module(holt_ct_runner).
 
 -export([main/1]).
@@ -45,7 +46,7 @@ counts(Result) ->
     {0, 1, 0}.
 
 init(_Id, _Options) ->
-    {ok, #{started => #{}, failures => []}}.
+    {ok, #{started => #{}, failures => [], results => []}}.
 
 pre_init_per_testcase(_Suite, Case, Config, #{started := Started} = State) ->
     _ = rand:seed(default, list_to_integer(os:getenv("SEED", "1"))),
@@ -54,19 +55,42 @@ pre_init_per_testcase(_Suite, Case, Config, #{started := Started} = State) ->
 post_end_per_testcase(Suite, Case, _Config, Result, #{started := Started} = State) ->
     Now = erlang:monotonic_time(millisecond),
     io:format(user, "ran   ~s:~s (~b ms)~n", [Suite, Case, Now - maps:get(Case, Started, Now)]),
-    {Result, State}.
+    #{results := Results} = State,
+    {Result, State#{results := [{Suite, Case, passed} | Results]}}.
 
 on_tc_fail(Suite, Case, Reason, #{failures := Failures} = State) ->
     Text = io_lib:format("FAIL  ~s:~s~n      ~tP~n", [Suite, name(Case), Reason, 60]),
-    State#{failures := [Failures, Text]}.
+    correct(Suite, name(Case), {failed, Reason}, State#{failures := [Failures, Text]}).
 
 on_tc_skip(Suite, Case, Reason, State) ->
     io:format(user, "skip  ~s:~s ~0tP~n", [Suite, name(Case), Reason, 20]),
-    State.
+    case Reason of
+        {tc_auto_skip, SetUpFailure} -> correct(Suite, name(Case), {failed, SetUpFailure}, State);
+        _ -> correct(Suite, name(Case), skipped, State)
+    end.
+
+%% Common Test reports a failure or a skip after the end of the case, and for set-up functions too.
+correct(Suite, Case, Result, #{results := Results} = State) ->
+    case lists:member(Case, [init_per_suite, end_per_suite, init_per_group, end_per_group]) of
+        true ->
+            State;
+        false ->
+            Others = lists:delete({Suite, Case, passed}, Results),
+            State#{results := [{Suite, Case, Result} | Others]}
+    end.
 
 %% Failures are printed last, because a failed stage shows only the end of its log.
-terminate(#{failures := Failures}) ->
-    io:put_chars(user, Failures).
+terminate(#{failures := Failures, results := Results}) ->
+    io:put_chars(user, Failures),
+    Lines = unicode:characters_to_binary(lists:map(fun line/1, lists:reverse(Results))),
+    ok = file:write_file(os:getenv("HOLT_CASES_FILE", "/dev/null"), Lines, [append]).
+
+line({Suite, Case, passed}) ->
+    io_lib:format("passed ~s:~s~n", [Suite, Case]);
+line({Suite, Case, {failed, Reason}}) ->
+    io_lib:format("failed ~s:~s ~0tP~n", [Suite, Case, Reason, 30]);
+line({_Suite, _Case, skipped}) ->
+    [].
 
 name({Case, _Group}) -> Case;
 name(Case) -> Case.

@@ -6,8 +6,14 @@
 %% that runs the test has none, so that the code path without subscribers is tested too.
 -module(holt_ct_watch).
 
--export([take_crashes/2]).
+-export([violation/1, take_crashes/2]).
 -export([adding_handler/1, log/2, filter_silenced/2, handle_event/3]).
+
+%% @doc Fails the case with a history checker's finding. Like a crash, it is never retried.
+-spec violation(term()) -> no_return().
+violation(Finding) ->
+    _ = os:getenv("HOLT_CRASH_FILE") =/= false andalso record("violation", Finding),
+    error({violation, Finding}).
 
 %% @doc Runs `Fun', and returns the crashes on `Node' meanwhile instead of failing the stage.
 -spec take_crashes(node(), fun(() -> term())) -> binary().
