@@ -379,16 +379,36 @@ start_then(Sup, Again) ->
 slow_start_delays_nobody(Config) ->
     {Sup, _} = start(Config),
     {ok, _} = holt_supervisor:start_child(Sup, spec(a)),
-    Slow = spawn(fun() -> holt_supervisor:start_child(Sup, spec(slow, #{init_ms => 60000})) end),
-    wait_until(fun() -> length(holt_ct_child:alive()) =:= 2 end),
-    {Us, _} = timer:tc(fun() ->
-        _ = [{ok, _} = holt_supervisor:start_child(Sup, spec(Id)) || Id <- lists:seq(1, 100)],
-        _ = [ok = holt_supervisor:terminate_child(Sup, Id) || Id <- lists:seq(1, 100)]
-    end),
-    ?assert(Us < 5000000),
+    Self = self(),
+    Start = fun() ->
+        ok = hold(Self),
+        holt_ct_child:start_link(#{id => slow})
+    end,
+    Caller = spawn_link(fun() -> Self ! {self(), start_fun(Sup, slow, Start)} end),
+    Held = await_held(),
+    _ = [{ok, _} = holt_supervisor:start_child(Sup, spec(Id)) || Id <- lists:seq(1, 100)],
+    _ = [ok = holt_supervisor:terminate_child(Sup, Id) || Id <- lists:seq(1, 100)],
     ?assertMatch([_], holt_supervisor:which_children(Sup)),
-    ?assert(is_process_alive(Slow)),
-    true = exit(Slow, kill).
+    Held ! release,
+    receive
+        {Caller, Answer} -> ?assertMatch({ok, _}, Answer)
+    end.
+
+%% Blocks the caller until the test process releases it or exits.
+hold(Test) ->
+    Monitor = monitor(process, Test),
+    Test ! {held, self()},
+    receive
+        release -> true = demonitor(Monitor, [flush]);
+        {'DOWN', Monitor, process, Test, _} -> true
+    end,
+    ok.
+
+await_held() ->
+    receive
+        {held, Pid} -> Pid
+    after 10000 -> error(no_process_held)
+    end.
 
 same_id_at_the_same_time_starts_once(Config) ->
     {Sup, _} = start(Config),
@@ -619,12 +639,17 @@ children_end_with_the_supervisor(Config) ->
         fun({End, Reason}) ->
             {Sup, Root} = start(Config),
             true = unlink(Root),
-            _ = [
-                {ok, _} = holt_supervisor:start_child(Sup, spec(Id, #{end_ms => 100}))
+            Start = {proc_lib, start_link, [?MODULE, hold_at_exit, [self()]]},
+            Spec = #{start => Start, shutdown => 60000},
+            Children = [
+                element(2, {ok, _} = holt_supervisor:start_child(Sup, Spec#{id => Id}))
              || Id <- lists:seq(1, 100)
             ],
-            Monitors = [monitor(process, Pid) || Pid <- holt_ct_child:alive()],
-            {Us, _} = timer:tc(fun() -> End(Sup, Root) end),
+            Monitors = [monitor(process, Pid) || Pid <- Children],
+            {Ender, Ended} = spawn_monitor(fun() -> End(Sup, Root) end),
+            %% Every child gets its exit signal before any of them may exit.
+            ?assertEqual(lists:sort(Children), lists:sort([await_held() || _ <- Children])),
+            _ = [Pid ! release || Pid <- Children],
             Reasons = [
                 receive
                     {'DOWN', Monitor, process, _, Why} -> Why
@@ -632,14 +657,24 @@ children_end_with_the_supervisor(Config) ->
              || Monitor <- Monitors
             ],
             ?assertEqual([Reason], lists:usort(Reasons)),
-            %% All at once.
-            ?assert(Us < 5000000)
+            receive
+                {'DOWN', Ended, process, Ender, Exit} -> ?assertEqual(normal, Exit)
+            end
         end,
         [
             {fun(Sup, _) -> ok = holt_supervisor:stop(Sup) end, shutdown},
             {fun(_, Root) -> ok = kill(Root) end, shutdown}
         ]
     ).
+
+hold_at_exit(Test) ->
+    _ = process_flag(trap_exit, true),
+    ok = proc_lib:init_ack({ok, self()}),
+    receive
+        {'EXIT', _Parent, Reason} ->
+            ok = hold(Test),
+            exit(Reason)
+    end.
 
 %% Its processes have other pids then, to all but itself.
 node_gets_a_name_and_children_stay(Config) ->
