@@ -530,11 +530,13 @@ ready_alone(Config) ->
     [A, B | _] = nodes_of(Config),
     holt_ct:call(A, fun() ->
         Start = erlang:monotonic_time(millisecond),
-        {ok, Root} = holt_registry:start_link(#{name => Reg, settle_ms => 300}),
+        %% No periodic timer fires, so only the timer for settle_ms can end the wait.
+        Options = #{name => Reg, settle_ms => 300, vector_interval_ms => 600000},
+        {ok, Root} = holt_registry:start_link(Options),
         true = unlink(Root),
-        ok = holt_cluster:await_ready(Reg, #{}),
-        Ms = erlang:monotonic_time(millisecond) - Start,
-        ?assert(Ms >= 300 andalso Ms < 3000)
+        Used = settle_times(Reg, fun() -> ok = holt_cluster:await_ready(Reg, #{}) end),
+        ?assert(erlang:monotonic_time(millisecond) - Start >= 300),
+        ?assertEqual([300], Used)
     end),
     %% A majority of a list is one of those that are in it, seen or not.
     ok = holt_ct:call(A, holt_registry, stop, [Reg]),
@@ -545,6 +547,23 @@ ready_alone(Config) ->
     ),
     _ = holt_ct:start_registry(B, #{name => Reg, members => [A, B]}),
     ?assertEqual(ok, holt_ct:call(A, holt_cluster, await_ready, [Reg, #{quorum => majority}])).
+
+%% Returns the distinct settle times that the replica process applies while Fun runs.
+settle_times(Reg, Fun) ->
+    Replica = whereis(holt_replica:process_name(Reg)),
+    Traced = {holt_waiters, settle_ms, 2},
+    {module, _} = code:ensure_loaded(holt_waiters),
+    1 = erlang:trace_pattern(Traced, [{'_', [], [{return_trace}]}], [local]),
+    1 = erlang:trace(Replica, true, [call]),
+    Fun(),
+    1 = erlang:trace(Replica, false, [call]),
+    1 = erlang:trace_pattern(Traced, false, [local]),
+    Delivered = erlang:trace_delivered(Replica),
+    receive
+        {trace_delivered, Replica, Delivered} -> ok
+    end,
+    {messages, Messages} = process_info(self(), messages),
+    lists:usort([Ms || {trace, _, return_from, _, Ms} <- Messages]).
 
 %%--------------------------------------------------------------------
 %% Majorities

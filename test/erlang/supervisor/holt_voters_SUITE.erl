@@ -75,12 +75,31 @@ newcomers_give_a_minority_no_quorum(_Config) ->
      || Node <- Nodes
     ],
     %% With most members present, a registration waits for votes, but only for its own timeout.
-    Refuse = fun() -> {error, no_quorum} = register_synced(A, guarded, 10) end,
-    ?assertMatch({Us, _} when Us < 1000000, lists:min([timer:tc(Refuse) || _ <- lists:seq(1, 5)])),
+    ?assertMatch([Ms] when Ms =< 10, call(A, ?MODULE, waits_for_votes, [guarded, 10])),
     [ok = call(New, holt_cluster, evict, [Name, absent]) || Name <- [guarded, sup]],
     [ok = call(A, holt_cluster, evict, [plain, Node]) || Node <- Dead],
     lists:foreach(fun await_ready/1, Nodes),
     ?assertMatch({ok, _}, register_synced(A, guarded, 5000)).
+
+%% Returns the timeout of each wait for votes in a registration that is refused.
+waits_for_votes(Name, Timeout) ->
+    Options = #{sync => quorum, timeout => Timeout},
+    1 = erlang:trace_pattern({holt_replica, await_ready, 3}, true, []),
+    Self = self(),
+    {Pid, Monitor} = spawn_monitor(fun() ->
+        1 = erlang:trace(self(), true, [call, {tracer, Self}]),
+        exit(holt_registry:register(Name, key, value, Options))
+    end),
+    receive
+        {'DOWN', Monitor, process, Pid, Result} -> ?assertEqual({error, no_quorum}, Result)
+    end,
+    1 = erlang:trace_pattern({holt_replica, await_ready, 3}, false, []),
+    Delivered = erlang:trace_delivered(Pid),
+    receive
+        {trace_delivered, Pid, Delivered} -> ok
+    end,
+    {messages, Messages} = process_info(self(), messages),
+    [Ms || {trace, _, call, {holt_replica, await_ready, [_, _, Ms]}} <- Messages].
 
 %% A strategy that reports what it is shown.
 choose(_Spec, Members) -> {error, {shown, Members}}.
