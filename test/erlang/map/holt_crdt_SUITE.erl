@@ -386,9 +386,12 @@ on_diffs_that_blocks_catches_up(Config) ->
     receive
         {diffs, Blocked, [{put, last, 1}]} -> ok
     end,
-    %% It blocks again.
-    {Us, ok} = timer:tc(fun() -> holt_crdt:stop(Map) end),
-    ?assert(Us < 2000000).
+    %% The callback blocks again. A stop that waited for it would have to kill it in the end.
+    Monitor = monitor(process, Blocked),
+    ok = holt_crdt:stop(Map),
+    receive
+        {'DOWN', Monitor, process, Blocked, Reason} -> ?assertEqual(shutdown, Reason)
+    end.
 
 replay(Blocked, Expected, Expected) ->
     Blocked ! go_on,
