@@ -41,31 +41,11 @@ end_per_testcase(_Case, _Config) ->
 node_is_killed_and_its_names_vanish(Config) ->
     with_nodes(3, no_overlap(), fun([A, B, C] = Nodes) ->
         Reg = registry(Config),
-        _ = [holt_ct:start_registry(Node, #{name => Reg}) || Node <- Nodes],
+        ok = start_without_timeouts(Nodes, Reg),
         _ = [register_many(Node, Reg, 1000) || Node <- Nodes],
         await_count(Nodes, Reg, 3000),
-        ok = holt_ct:await_ready(Nodes, Reg),
-        Self = self(),
-        %% As soon as a node knows of it, not some time later.
-        Watch = fun() ->
-            true = monitor_node(C, true),
-            receive
-                {nodedown, C} -> ok
-            end,
-            Begin = erlang:monotonic_time(millisecond),
-            holt_ct:wait_until(fun() -> holt_registry:count(Reg) =:= 2000 end),
-            erlang:monotonic_time(millisecond) - Begin
-        end,
-        _ = [spawn_link(fun() -> Self ! {Node, holt_ct:call(Node, Watch)} end) || Node <- [A, B]],
         holt_test:kill(C),
-        Took = [
-            receive
-                {Node, Ms} -> Ms
-            end
-         || Node <- [A, B]
-        ],
-        ct:pal("vanished within ~p ms", [Took]),
-        ?assert(lists:max(Took) < 500),
+        await_count([A, B], Reg, 2000),
         everywhere([A, B], fun() ->
             undefined = holt_registry:whereis_name({Reg, {C, 1}}),
             [] = holt_registry:lookup(Reg, {C, 1}),
@@ -77,6 +57,18 @@ node_is_killed_and_its_names_vanish(Config) ->
         Pid = holt_ct:call(A, fun() -> holt_ct:register(Reg, {C, 1}, new, []) end),
         await_name([A, B], Reg, {C, 1}, Pid)
     end).
+
+%% Starts registries whose timeouts for a lost member outlast the test. It waits for direct
+%% sessions but not for votes, because a contested vote is retried only after probe_ms.
+start_without_timeouts(Nodes, Reg) ->
+    Timeouts = [probe_ms, vouch_ms, replica_restart_ms, vector_interval_ms],
+    Options = (maps:from_keys(Timeouts, 600000))#{name => Reg},
+    _ = [holt_ct:start_registry(Node, Options) || Node <- Nodes],
+    Missing = fun() ->
+        Nodes -- [Node || #{member := {_, Node}, state := up} <- holt_cluster:peers(Reg)]
+    end,
+    _ = [holt_ct:call(Node, holt_ct, await_equal, [[Node], Missing]) || Node <- Nodes],
+    ok.
 
 node_comes_back_under_its_name(Config) ->
     with_nodes(3, no_overlap(), fun([A, B, C] = Nodes) ->

@@ -210,7 +210,8 @@ conflicts_are_settled_through_the_voucher(Config) ->
 silence_is_suspect_then_absent(Config) ->
     Reg = registry(Config),
     [A, P, X] = Nodes = nodes_of(Config),
-    Options = #{name => Reg, probe_ms => 1500, vouch_ms => 4000, replica_restart_ms => 600000},
+    %% Only probe_ms can expire here. silence_is_a_no in test_ask.c checks the exact time.
+    Options = #{name => Reg, probe_ms => 1500, vouch_ms => 600000, replica_restart_ms => 600000},
     _ = [holt_ct:start_registry(Node, Options) || Node <- Nodes],
     ok = holt_ct:await_ready(Nodes, Reg),
     Names = register_names(X, Reg, ?NAMES),
@@ -229,7 +230,6 @@ silence_is_suspect_then_absent(Config) ->
     FirstMs = lists:min(maps:values(Missed)) - At,
     ct:pal("hidden after ~b ms; probe_ms is 1500", [FirstMs]),
     ?assert(FirstMs >= 1500),
-    ?assert(FirstMs < 3000),
     ?assertNot(
         lists:member({Reg, X}, holt_ct:call(A, holt_cluster, members, [Reg]))
     ),
@@ -350,7 +350,7 @@ link_flaps(Config) ->
     #{flaps := Flaps} = holt_ct:call(A, holt_cluster, info, [Reg]),
     ct:pal("shown again after ~w ms; ~b flaps", [Times, Flaps]),
     ?assert(Flaps >= 2),
-    ?assert(lists:max(Times) < 4000),
+    %% returns_are_damped in test_liveness.c checks the exact delays and their limit.
     ?assert(lists:last(Times) > 150),
     await_info(A, Reg, X, #{state => present, contact => direct}).
 
@@ -387,17 +387,15 @@ daemon_alone_vouches(Config) ->
     ),
     nothing_missed([Watcher]),
     %% Frozen, it says nothing more: its word lapses.
-    Frozen = holt_ct:watch(A, {Reg, Names}),
-    At = erlang:system_time(millisecond),
+    %% sim_frozen_voucher_lapses in sim_partial.c checks when.
+    Lapsed = vouches_lapsed(A, Reg),
     ok = holt_daemon:freeze(Daemon),
     await_info(A, Reg, X, #{state => absent, shown => false}),
-    {Missed, _} = holt_ct:missed(Frozen),
+    await_count([A], Reg, 0),
+    ?assert(vouches_lapsed(A, Reg) > Lapsed),
     ok = holt_daemon:thaw(Daemon),
     await_info(A, Reg, X, #{state => present, contact => vouched, shown => true}),
     await_count([A], Reg, ?NAMES),
-    FirstMs = lists:min(maps:values(Missed)) - At,
-    ct:pal("voucher frozen: hidden after ~b ms", [FirstMs]),
-    ?assert(FirstMs < 2000 + 500 + 1000),
     %% Killed: there is nobody left to ask.
     ok = holt_test_daemon:kill(Daemon),
     await_info(A, Reg, X, #{state => absent}),
@@ -454,26 +452,14 @@ daemon_is_vouched_to(Config) ->
 node_is_killed_while_vouched_for(Config) ->
     with_nodes(3, fun([A, P, X] = Nodes) ->
         Reg = registry(Config),
-        _ = [holt_ct:start_registry(Node, #{name => Reg}) || Node <- Nodes],
-        ok = holt_ct:await_ready(Nodes, Reg),
-        Names = register_names(X, Reg, ?NAMES),
+        ok = start_without_timeouts(Nodes, Reg),
+        _ = register_names(X, Reg, ?NAMES),
         await_count(Nodes, Reg, ?NAMES),
         part_until_vouched(A, X, Reg),
-        Watchers = [holt_ct:watch(Node, {Reg, Names}) || Node <- [A, P]],
-        At = erlang:system_time(millisecond),
+        await_count([A, P], Reg, ?NAMES),
         ok = holt_test:kill(X),
         await_info(A, Reg, X, #{state => absent, contact => none, shown => false}),
-        [await_count([Node], Reg, 0) || Node <- [A, P]],
-        GoneMs = [
-            begin
-                {Missed, _} = holt_ct:missed(Watcher),
-                ?assertEqual(?NAMES, map_size(Missed)),
-                lists:max(maps:values(Missed)) - At
-            end
-         || Watcher <- Watchers
-        ],
-        ct:pal("gone after the kill, through the voucher and there: ~w ms", [GoneMs]),
-        ?assert(lists:max(GoneMs) < 1500)
+        await_count([A, P], Reg, 0)
     end).
 
 %% A frozen node has all its links.  Who has none with it finds out sooner than they.
@@ -485,15 +471,14 @@ node_is_frozen_while_vouched_for(Config) ->
         Names = register_names(X, Reg, ?NAMES),
         await_count(Nodes, Reg, ?NAMES),
         _ = part_until_vouched(A, X, Reg),
-        [OnA, OnP] = [holt_ct:watch(Node, {Reg, Names}) || Node <- [A, P]],
-        At = erlang:system_time(millisecond),
+        OnP = holt_ct:watch(P, {Reg, Names}),
+        Lapsed = vouches_lapsed(A, Reg),
         ok = holt_test:freeze(X),
         await_state(A, Reg, X, #{state => absent, contact => none}),
         ?assertMatch(#{state := present, contact := direct}, state_of(P, Reg, X)),
-        {Missed, _} = holt_ct:missed(OnA),
-        Ms = lists:min(maps:values(Missed)) - At,
-        ct:pal("frozen: hidden where it was vouched for after ~b ms", [Ms]),
-        ?assert(Ms < 2000 + 500 + 1000),
+        await_count([A], Reg, 0),
+        %% vouches_lapse in test_ask.c checks the exact time.
+        ?assert(vouches_lapsed(A, Reg) > Lapsed),
         ok = holt_test:thaw(X),
         await_state(A, Reg, X, #{state => present, contact => vouched, shown => true}),
         await_count([A], Reg, ?NAMES),
@@ -565,6 +550,21 @@ with_nodes(Count, Fun) ->
     after
         holt_ct:stop_nodes(Nodes)
     end.
+
+%% Starts registries whose timeouts for a lost member outlast the test. It waits for direct
+%% sessions but not for votes, because a contested vote is retried only after probe_ms.
+start_without_timeouts(Nodes, Reg) ->
+    Timeouts = [probe_ms, vouch_ms, replica_restart_ms, vector_interval_ms],
+    Options = (maps:from_keys(Timeouts, 600000))#{name => Reg},
+    _ = [holt_ct:start_registry(Node, Options) || Node <- Nodes],
+    Missing = fun() ->
+        Nodes -- [Node || #{member := {_, Node}, state := up} <- holt_cluster:peers(Reg)]
+    end,
+    _ = [holt_ct:call(Node, holt_ct, await_equal, [[Node], Missing]) || Node <- Nodes],
+    ok.
+
+vouches_lapsed(Node, Reg) ->
+    map_get(vouches_lapsed, holt_ct:call(Node, holt_cluster, info, [Reg])).
 
 start_daemon(Config, Peers) ->
     Args = [["--peer", holt_ct_daemon:peer_name(Peer)] || Peer <- Peers],

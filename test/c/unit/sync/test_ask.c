@@ -63,6 +63,8 @@ vouches_lapse(void)
   cut_init(&f, 3);
   pair_disconnect(&f.pair, 0, 2);
   pair_run(&f.pair);
+  /* By default, the names of a frozen member are hidden after 2.5 s. */
+  CU_ASSERT_EQUAL(f.pair.tuning.vouch_ms + f.pair.tuning.probe_ms, 2500);
   f.mute = 1u << HOLT_PACKET_PROBE;
   pair_wait(&f.pair, f.pair.tuning.vouch_ms - 10);
   CU_ASSERT_EQUAL(cut_sight(&f, 0, 2), HOLT_SIGHT_VOUCHED);
