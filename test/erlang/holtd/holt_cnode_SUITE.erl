@@ -338,10 +338,21 @@ daemon_hears_goodbyes(Config) ->
 daemon_tells_of_peers(Config) ->
     {Reg, [A, B] = Nodes, Daemon} = holt_ct_daemon:start_without_relay(Config),
     Name = atom_to_list(Reg),
-    _ = [register_many(Node, Reg, 10) || Node <- Nodes],
-    await_count(A, Daemon, Reg, 20),
+    %% Until A and B meet, the daemon may probe, serve repairs and relay for them. These counters
+    %% must stop once the nodes are in direct contact and their earlier requests have arrived,
+    %% which the first writes prove.
+    Formation = [forwarded, forwarded_bytes, probes, repairs_served],
+    _ = [await_direct_contact(Node, Reg, 2) || Node <- Nodes],
+    Owners = [register_many(Node, Reg, 5) || Node <- Nodes],
+    await_count(A, Daemon, Reg, 10),
     await_sync(A, Daemon, Reg),
-    Peers = ask(A, Daemon, {peers, Reg}),
+    Formed = maps:with(Formation, ask(A, Daemon, {info, Reg})),
+    _ = [register_more(Owner, Reg, 5) || Owner <- Owners],
+    await_count(A, Daemon, Reg, 20),
+    Peers = await_result(
+        fun() -> ask(A, Daemon, {peers, Reg}) end,
+        fun(Found) -> [Sync || #{in_sync := Sync} <- Found] =:= [true, true] end
+    ),
     ?assertEqual(
         lists:sort([{Reg, Node} || Node <- Nodes]),
         lists:sort([Member || #{member := Member} <- Peers])
@@ -360,26 +371,30 @@ daemon_tells_of_peers(Config) ->
         end
      || Peer <- Peers
     ],
-    ?assertEqual(true, ask(A, Daemon, {in_sync, Reg})),
+    await_sync(A, Daemon, Reg),
     All = ask(B, Daemon, {members, Reg, all}),
     ?assertEqual(3, length(All)),
     ?assertEqual(
         [{0, 0}, {10, 1}, {10, 1}],
         lists:sort([{N, P} || #{names := N, processes := P, state := present} <- All])
     ),
-    BMembers = holt_ct:call(B, holt_cluster, members, [Reg, all]),
     %% Who is whose own, and connected to whom, differs.
     Same = fun(Infos) ->
         lists:sort([maps:without([processes, contact, voucher], Info) || Info <- Infos])
     end,
-    ?assertEqual(Same(BMembers), Same(All)),
-    Info = ask(A, Daemon, {info, Reg}),
-    Counters = [
-        asks, backwards, conflicts, diverged, duplicates, flaps, forwarded, forwarded_bytes, gaps,
-        mixed_rules, probes, repairs, repairs_served, stalls, stamps_capped, stamps_refused,
-        vouches, vouches_lapsed
+    holt_ct:await_equal(Same(All), fun() ->
+        Same(holt_ct:call(B, holt_cluster, members, [Reg, all]))
+    end),
+    Info = await_result(
+        fun() -> ask(A, Daemon, {info, Reg}) end, fun(#{in_sync := Sync}) -> Sync end
+    ),
+    Faults = [
+        asks, backwards, conflicts, diverged, duplicates, flaps, gaps, mixed_rules, repairs,
+        stalls, stamps_capped, stamps_refused, vouches, vouches_lapsed
     ],
-    ?assertEqual([], Counters -- maps:keys(Info)),
+    ?assertEqual([], (Faults ++ Formation) -- maps:keys(Info)),
+    Counters = maps:merge(maps:from_keys(Faults, 0), Formed),
+    ?assertEqual(Counters, maps:with(Faults ++ Formation, Info)),
     %% What only those count who decide of conflicts, or tell losers.
     Theirs = holt_ct:call(A, holt_cluster, info, [Reg]),
     Their = maps:without([creation, contests, contests_failed, losers_killed], Theirs),
@@ -387,7 +402,9 @@ daemon_tells_of_peers(Config) ->
     ?assertMatch(#{in_sync := true, keys := unique, refused := Map} when Map =:= #{}, Info),
     ?assertMatch(
         [#{instance := Reg, in_sync := true, names := 20, members := 3, peers := 2, lag := 0}],
-        ask(A, Daemon, status)
+        await_result(
+            fun() -> ask(A, Daemon, status) end, fun([#{in_sync := Sync}]) -> Sync end
+        )
     ),
     #{loop := #{turns := Turns}} = ask(A, Daemon, info),
     ?assert(Turns > 0),
@@ -397,7 +414,12 @@ daemon_tells_of_peers(Config) ->
     {error, {no_instance, _}} = ask(A, Daemon, {in_sync, another}),
     %% The command line.
     Holt = fun(Args) -> holt(Config, Daemon, Args) end,
-    {0, PeersOut} = Holt(["peers", Name]),
+    InSync = fun(Args) ->
+        await_result(
+            fun() -> Holt(Args) end, fun({_, Out}) -> string:find(Out, "false") =:= nomatch end
+        )
+    end,
+    {0, PeersOut} = InSync(["peers", Name]),
     [Head | PeerLines] = string:split(string:trim(PeersOut), "\n", all),
     ?assertEqual(2, length(PeerLines)),
     ?assertEqual(
@@ -407,9 +429,9 @@ daemon_tells_of_peers(Config) ->
     ),
     Up = "\tup\t0\t0\t0\t0\t0\t0\t3\t-?[0-9]+\ttrue\t#{}$",
     ?assertMatch({match, _}, re:run(hd(PeerLines), Up)),
-    ?assertEqual({0, "true\n"}, Holt(["in_sync", Name])),
-    ?assertEqual({0, "true\n"}, Holt(["--json", "in_sync", Name])),
-    {0, "instance\tkeys\tin_sync\t" ++ _ = Status} = Holt(["status"]),
+    ?assertEqual({0, "true\n"}, InSync(["in_sync", Name])),
+    ?assertEqual({0, "true\n"}, InSync(["--json", "in_sync", Name])),
+    {0, "instance\tkeys\tin_sync\t" ++ _ = Status} = InSync(["status"]),
     ?assertMatch(
         {match, _},
         re:run(Status, Name ++ "\tunique\ttrue\t20\t3\t0\t0\t0\t0\t2\t0\t0\t0\n")
@@ -419,7 +441,8 @@ daemon_tells_of_peers(Config) ->
     {0, "[{\"member\":[\"" ++ _ = MembersOut} = Holt(["--json", "--all", "members", Name]),
     ?assertNotEqual(nomatch, string:find(MembersOut, "\"contact\":\"self\",\"voucher\":null")),
     {0, InfoOut} = Holt(["info", Name]),
-    [?assertMatch({match, _}, re:run(InfoOut, atom_to_list(C) ++ "\t0")) || C <- Counters],
+    CounterLines = [lists:concat([Key, "\t", Count]) || {Key, Count} <- maps:to_list(Counters)],
+    ?assertEqual([], CounterLines -- string:split(InfoOut, "\n", all), InfoOut),
     ?assertMatch({4, _}, Holt(["peers", "another"])),
     ?assertMatch({2, "holt: peers: an argument is missing" ++ _}, Holt(["peers"])),
     {2, TooMany} = Holt(["status", Name]),
@@ -434,6 +457,27 @@ daemon_tells_of_peers(Config) ->
     holt_ct:call(B, fun() -> ok = sys:resume(Cluster) end),
     await_sync(A, Daemon, Reg),
     holt_daemon:stop(Daemon).
+
+%% Returns the first result of Fun that Accept returns true for.
+await_result(Fun, Accept) ->
+    Ref = make_ref(),
+    holt_ct:wait_until(fun() ->
+        Result = Fun(),
+        put(Ref, Result),
+        Accept(Result) orelse {not_accepted, Result}
+    end),
+    erase(Ref).
+
+await_direct_contact(Node, Reg, Count) ->
+    holt_ct:await(Node, fun() ->
+        All = holt_cluster:members(Reg, all),
+        length([Member || #{contact := direct} = Member <- All]) =:= Count orelse All
+    end).
+
+register_more(Owner, Reg, Count) ->
+    Entries = [{{more, Owner, N}, undefined} || N <- lists:seq(1, Count)],
+    Register = fun() -> [{ok, _} = holt_registry:register(Reg, K, V) || {K, V} <- Entries] end,
+    holt_ct:call(node(Owner), holt_ct, do, [Owner, Register]).
 
 daemon_refuses_another_kind(Config) ->
     {Reg, [A | _]} = start_everywhere(Config),
