@@ -15,6 +15,8 @@
 ]).
 
 -define(COOKIE, "holt_ct").
+%% The daemon's limit of pending handshakes.
+-define(HANDSHAKES_MAX, 256).
 
 all() ->
     [{group, shared}].
@@ -55,7 +57,7 @@ end_per_testcase(Case, Config) ->
 %%--------------------------------------------------------------------
 %% What it holds
 
-%% Whoever does not read cannot hold it up; nor does a second signal wait.
+%% A peer that does not read delays shutdown only by the grace period, which a second signal skips.
 daemon_ends_in_time(Config) ->
     {Reg, [A, B] = Nodes} = start_everywhere(Config),
     Large = binary:copy(<<"0123456789abcdef">>, 60000),
@@ -73,13 +75,9 @@ daemon_ends_in_time(Config) ->
                 #{network := #{messages_out := Count}} = ask(A, Daemon, info),
                 Count > 20 orelse Count
             end),
-            {Us, _} = timer:tc(fun() ->
-                _ = [ok = holt_test_daemon:signal("TERM", Daemon) || _ <- lists:seq(1, Signals)],
-                ?assertEqual(0, holt_test_daemon:exit_status(Daemon))
-            end),
-            ct:pal("~p signals: ended after ~p us", [Signals, Us]),
-            ?assert(Us < 5000000),
-            _ = Signals =:= 1 andalso holt_daemon:await_line("within 500 ms", Daemon),
+            stop_with_signals(Signals, Daemon),
+            %% The socket is still open and unread, and the daemon did not wait to drop the peer.
+            ?assertEqual([], matching("is down: .*(tick time|not reading)", Daemon)),
             ok = holt_test_daemon:close(Daemon),
             _ = holt_stranger:close(Socket),
             _ = members([A, B], Reg, []),
@@ -92,6 +90,24 @@ daemon_ends_in_time(Config) ->
         end,
         [1, 2]
     ).
+
+stop_with_signals(1, Daemon) ->
+    ok = holt_test_daemon:signal("TERM", Daemon),
+    ?assertEqual(0, holt_test_daemon:exit_status(Daemon)),
+    _ = holt_daemon:await_line("shutdown notice within 500 ms", Daemon),
+    ok;
+stop_with_signals(2, Daemon) ->
+    %% Both signals are pending when the daemon resumes, so the second cannot miss the grace period.
+    %% They differ because the kernel merges pending signals of the same number.
+    ok = holt_daemon:freeze(Daemon),
+    _ = [ok = holt_test_daemon:signal(Signal, Daemon) || Signal <- ["TERM", "INT"]],
+    ok = holt_daemon:thaw(Daemon),
+    ?assertEqual(0, holt_test_daemon:exit_status(Daemon)),
+    _ = [holt_daemon:await_line("stopping: SIG" ++ Signal, Daemon) || Signal <- ["TERM", "INT"]],
+    ?assertEqual([], matching("shutdown notice within", Daemon)).
+
+matching(Regex, Daemon) ->
+    [Line || Line <- holt_test_daemon:lines(Daemon), re:run(Line, Regex) =/= nomatch].
 
 %%--------------------------------------------------------------------
 %% Strangers and broken peers
@@ -441,16 +457,23 @@ hello(Reg, Actor, Session, Known) ->
 varint(N) when N < 128 -> <<N>>;
 varint(N) -> <<1:1, N:7, (varint(N bsr 7))/binary>>.
 
+%% The daemon evicts silent connections to admit a node; it does not wait for them to time out.
 thousand_silent_connections(Config) ->
     {Reg, [A, B]} = start_everywhere(Config),
-    Daemon = start_daemon(Config, []),
+    Daemon = start_daemon(Config, ["--log-level", "debug"]),
     Port = holt_daemon:port_of(Daemon),
     Silent = [holt_stranger:silent(Port) || _ <- lists:seq(1, 1000)],
-    {Us, pong} = timer:tc(fun() ->
-        holt_ct:call(A, net_adm, ping, [holt_test_daemon:node_of(Daemon)])
-    end),
-    ct:pal("a node connects beside 1,000 silent ones in ~p us", [Us]),
-    ?assert(Us < 1000000),
+    pong = holt_ct:call(A, net_adm, ping, [holt_test_daemon:node_of(Daemon)]),
+    %% The newest has not timed out yet, and the oldest were evicted. The log is rate-limited, so
+    %% it gives the reason for the first ones only.
+    ?assertEqual({error, timeout}, gen_tcp:recv(lists:last(Silent), 0, 0)),
+    ?assertEqual(closed, holt_stranger:await_closed(hd(Silent))),
+    _ = holt_daemon:await_line("too many handshakes are pending, and it had sent nothing", Daemon),
+    ?assertEqual([], matching("the handshake timed out", Daemon)),
+    ?assertMatch(
+        #{network := #{handshakes_failed := Failed}} when Failed > 1000 - ?HANDSHAKES_MAX,
+        ask(A, Daemon, info)
+    ),
     _ = members([A, B], Reg, [Daemon]),
     _ = [holt_stranger:close(Socket) || Socket <- Silent],
     holt_daemon:stop(Daemon).
