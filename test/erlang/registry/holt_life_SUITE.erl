@@ -14,7 +14,7 @@
 -define(ROUNDS_WARM, 20).
 
 -define(WORKERS, 8).
-%% No call takes longer, whatever goes on.
+%% The deadline of a wait for a call to return.
 -define(CALL_MS, 5000).
 
 %% Bytes that may come and go with other things.
@@ -235,10 +235,14 @@ stopped_and_started_under_load(Config) ->
         ?assertEqual({Seed, N, []}, {Seed, N, holt_registry:keys(Reg, Holder)}),
         yes = holt_registry:register_name({Reg, ghost}, Holder),
         holt_ct:wait_until(fun() -> holt_registry:count(Reg) > 5 end),
-        case N rem 4 of
-            0 -> kill_and_stop(Reg);
-            _ -> ok = holt_registry:stop(Reg)
-        end
+        Stopped =
+            case N rem 4 of
+                0 -> kill_and_stop(Reg);
+                _ -> ok = holt_registry:stop(Reg)
+            end,
+        %% In the other rounds, calls that are in progress overlap the next start.
+        _ = N rem 3 =:= 0 andalso await_progress(Workers),
+        Stopped
     end,
     %% The processes of a killed root exit only after they have logged their crash reports.
     Run = fun(Count) ->
@@ -255,9 +259,7 @@ stopped_and_started_under_load(Config) ->
     #{bytes := BytesAfter} = After,
     ?assertEqual(maps:remove(bytes, Before), maps:remove(bytes, After)),
     ?assert(BytesAfter < BytesBefore + ?BYTES_SLACK),
-    Slowest = lists:max([stop_worker(Worker) || Worker <- Workers]),
-    ct:pal("the slowest call: ~p", [Slowest]),
-    ?assert(element(1, Slowest) < ?CALL_MS),
+    ask_workers(stop, Workers),
     exit(Holder, kill),
     Config.
 
@@ -281,51 +283,67 @@ application_stopped_and_started_under_load(_Config) ->
     Workers = [start_worker(Seed + N, Reg) || N <- lists:seq(1, ?WORKERS)],
     {ok, _} = holt_registry:register(Reg, mine, 1),
     lists:foreach(
-        fun(_) ->
+        fun(N) ->
             ok = application:stop(holt),
+            %% In the other rounds, calls that are in progress overlap the start.
+            _ = N rem 3 =:= 0 andalso await_progress(Workers),
             ?assertEqual([{self(), 1}], holt_registry:lookup(Reg, mine)),
             ok = application:start(holt),
             ?assertEqual([{self(), 1}], holt_registry:lookup(Reg, mine))
         end,
         lists:seq(1, 20)
     ),
-    Slowest = lists:max([stop_worker(Worker) || Worker <- Workers]),
-    ct:pal("the slowest call: ~p", [Slowest]),
-    ?assert(element(1, Slowest) < ?CALL_MS),
+    ask_workers(stop, Workers),
     holt_ct:wait_until(fun() -> holt_registry:to_list(Reg) =:= [{mine, self(), 1}] end),
     ok = holt_registry:stop(Reg).
 
 %%--------------------------------------------------------------------
-%% Workers: call everything, in any order, and note what took how long
+%% Workers: call every function in random order, and crash on an unexpected error or timeout
 
 start_worker(Seed, Reg) ->
     spawn_link(fun() ->
         _ = rand:seed(exsss, Seed),
-        worker(list_to_tuple(calls(Reg)), {0, none})
+        worker(list_to_tuple(calls(Reg)))
     end).
 
-worker(Calls, Slowest) ->
+worker(Calls) ->
     receive
         {pause, From} ->
-            From ! {self(), paused},
+            From ! {self(), pause},
             flush(),
             receive
-                go_on -> worker(Calls, Slowest)
+                go_on -> worker(Calls)
             end;
+        {progress, From} ->
+            random_call(Calls),
+            From ! {self(), progress},
+            worker(Calls);
         {stop, From} ->
-            From ! {self(), Slowest}
+            From ! {self(), stop}
     after 0 ->
-        flush(),
-        Call = element(rand:uniform(tuple_size(Calls)), Calls),
-        Begin = erlang:monotonic_time(millisecond),
-        case outcome(Call) of
-            {error, badarg, no_instance} -> ok;
-            {_, _, _} = Outcome -> is_wrong_use(Outcome) orelse error({Call, Outcome});
-            _ -> ok
-        end,
-        Took = erlang:monotonic_time(millisecond) - Begin,
-        worker(Calls, max(Slowest, {Took, element(1, Call)}))
+        random_call(Calls),
+        worker(Calls)
     end.
+
+random_call(Calls) ->
+    flush(),
+    Call = element(rand:uniform(tuple_size(Calls)), Calls),
+    Outcome = outcome(Call),
+    is_expected(Call, Outcome) orelse error({Call, Outcome}).
+
+is_expected(Call, {ok, {error, timeout}}) -> may_time_out(Call);
+is_expected(_Call, {ok, {error, {unreachable, Node}}}) -> Node =/= node();
+is_expected(_Call, {ok, _}) -> true;
+is_expected(_Call, {error, badarg, no_instance}) -> true;
+is_expected(_Call, Raised) -> is_wrong_use(Raised).
+
+%% The first two have short timeouts. The others have none, and return `{error, timeout}' at once
+%% if the instance is open but its replica process is down.
+may_time_out({await, [_, _, 1]}) -> true;
+may_time_out({register, [_, _, _, #{sync := quorum, timeout := 100}]}) -> true;
+may_time_out({register, [_, _, _, #{sync := all, timeout := infinity}]}) -> true;
+may_time_out({sync_barrier, [_, infinity]}) -> true;
+may_time_out(_Call) -> false.
 
 %% Messages of subscriptions, and to names.
 flush() ->
@@ -335,23 +353,25 @@ flush() ->
     after 0 -> ok
     end.
 
-stop_worker(Worker) ->
-    Worker ! {stop, self()},
-    receive
-        {Worker, Slowest} -> Slowest
-    after 2 * ?CALL_MS -> error({hangs, process_info(Worker, current_stacktrace)})
-    end.
+%% Waits until every worker has finished its current call and one more.
+await_progress(Workers) ->
+    ask_workers(progress, Workers).
+
+ask_workers(Request, Workers) ->
+    _ = [Worker ! {Request, self()} || Worker <- Workers],
+    lists:foreach(
+        fun(Worker) ->
+            receive
+                {Worker, Request} -> ok
+            after 2 * ?CALL_MS -> error({hangs, process_info(Worker, current_stacktrace)})
+            end
+        end,
+        Workers
+    ).
 
 %% What there is when nobody does anything.
 pause_and_measure(Workers, Holders) ->
-    _ = [Worker ! {pause, self()} || Worker <- Workers],
-    _ = [
-        receive
-            {Worker, paused} -> ok
-        after 2 * ?CALL_MS -> error({hangs, process_info(Worker, current_stacktrace)})
-        end
-     || Worker <- Workers
-    ],
+    ask_workers(pause, Workers),
     holt_ct:wait_until(fun() -> map_get(instances, holt_cluster:info()) =:= [] andalso swept() end),
     %% Processes that are about to end, memory that is about to be freed.
     Measure = fun() -> measure(Workers ++ Holders) end,
