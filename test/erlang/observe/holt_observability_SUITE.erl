@@ -514,12 +514,16 @@ crash_of_a_holt_process_is_detected(_Config) ->
 repairs_are_told(Config) ->
     {Reg, [A, B, C]} = start_everywhere(Config),
     ok = listen(A, ?KEEP),
+    Now = fun() -> holt_ct:call(A, erlang, monotonic_time, [millisecond]) end,
+    Begin = Now(),
     _ = holt_ct_cluster:register_many(C, Reg, 50),
     holt_ct_cluster:await_count([A, B, C], Reg, 50),
     %% Whom we hear only through another is had whole first.
     ok = holt_test:cut(A, C),
     {_, Measurements, #{member := {Reg, C}}} = await(A, Reg, is([holt, member, repaired])),
-    ?assertMatch(#{names := 50, took_ms := Ms} when Ms < 10000, Measurements).
+    %% Both durations are differences of truncated milliseconds.
+    Elapsed = Now() - Begin + 1,
+    ?assertMatch(#{names := 50, took_ms := Ms} when Ms =< Elapsed, Measurements, Elapsed).
 
 conflicts_are_told(Config) ->
     Reg = registry(Config),
