@@ -41,7 +41,7 @@ end_per_testcase(_Case, _Config) ->
 node_is_killed_and_its_names_vanish(Config) ->
     with_nodes(3, no_overlap(), fun([A, B, C] = Nodes) ->
         Reg = registry(Config),
-        ok = start_without_timeouts(Nodes, Reg),
+        ok = holt_ct_cluster:start_without_timeouts(Nodes, Reg),
         _ = [register_many(Node, Reg, 1000) || Node <- Nodes],
         await_count(Nodes, Reg, 3000),
         holt_test:kill(C),
@@ -57,18 +57,6 @@ node_is_killed_and_its_names_vanish(Config) ->
         Pid = holt_ct:call(A, fun() -> holt_ct:register(Reg, {C, 1}, new, []) end),
         await_name([A, B], Reg, {C, 1}, Pid)
     end).
-
-%% Starts registries whose timeouts for a lost member outlast the test. It waits for direct
-%% sessions but not for votes, because a contested vote is retried only after probe_ms.
-start_without_timeouts(Nodes, Reg) ->
-    Timeouts = [probe_ms, vouch_ms, replica_restart_ms, vector_interval_ms],
-    Options = (maps:from_keys(Timeouts, 600000))#{name => Reg},
-    _ = [holt_ct:start_registry(Node, Options) || Node <- Nodes],
-    Missing = fun() ->
-        Nodes -- [Node || #{member := {_, Node}, state := up} <- holt_cluster:peers(Reg)]
-    end,
-    _ = [holt_ct:call(Node, holt_ct, await_equal, [[Node], Missing]) || Node <- Nodes],
-    ok.
 
 node_comes_back_under_its_name(Config) ->
     with_nodes(3, no_overlap(), fun([A, B, C] = Nodes) ->

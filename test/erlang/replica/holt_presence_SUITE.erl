@@ -452,7 +452,7 @@ daemon_is_vouched_to(Config) ->
 node_is_killed_while_vouched_for(Config) ->
     with_nodes(3, fun([A, P, X] = Nodes) ->
         Reg = registry(Config),
-        ok = start_without_timeouts(Nodes, Reg),
+        ok = holt_ct_cluster:start_without_timeouts(Nodes, Reg),
         _ = register_names(X, Reg, ?NAMES),
         await_count(Nodes, Reg, ?NAMES),
         part_until_vouched(A, X, Reg),
@@ -550,18 +550,6 @@ with_nodes(Count, Fun) ->
     after
         holt_ct:stop_nodes(Nodes)
     end.
-
-%% Starts registries whose timeouts for a lost member outlast the test. It waits for direct
-%% sessions but not for votes, because a contested vote is retried only after probe_ms.
-start_without_timeouts(Nodes, Reg) ->
-    Timeouts = [probe_ms, vouch_ms, replica_restart_ms, vector_interval_ms],
-    Options = (maps:from_keys(Timeouts, 600000))#{name => Reg},
-    _ = [holt_ct:start_registry(Node, Options) || Node <- Nodes],
-    Missing = fun() ->
-        Nodes -- [Node || #{member := {_, Node}, state := up} <- holt_cluster:peers(Reg)]
-    end,
-    _ = [holt_ct:call(Node, holt_ct, await_equal, [[Node], Missing]) || Node <- Nodes],
-    ok.
 
 vouches_lapsed(Node, Reg) ->
     map_get(vouches_lapsed, holt_ct:call(Node, holt_cluster, info, [Reg])).

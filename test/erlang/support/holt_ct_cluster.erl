@@ -5,6 +5,7 @@
 -export([registry/1, nodes_of/1, no_overlap/0, apart/0, with_nodes/3, everywhere/2]).
 -export([start_everywhere/1, stop_registry/2, register_many/3, two_holders/4, tick/0]).
 -export([await_name/4, await_count/3, await_agreement/2, agreed_list/2]).
+-export([start_without_timeouts/2]).
 
 %% As Common Test hands it to cases.
 -type config() :: [{atom(), term()}].
@@ -150,3 +151,16 @@ two_holders(A, B, #{name := Reg} = Options, Flags) ->
 tick() ->
     Now = erlang:system_time(millisecond),
     holt_ct:wait_until(fun() -> erlang:system_time(millisecond) > Now + 5 end).
+
+%% @doc Starts registries whose timeouts for a lost member outlast the test. It waits for direct
+%% sessions but not for votes, because a contested vote is retried only after probe_ms.
+-spec start_without_timeouts([node()], Registry :: atom()) -> ok.
+start_without_timeouts(Nodes, Reg) ->
+    Timeouts = [probe_ms, vouch_ms, replica_restart_ms, vector_interval_ms],
+    Options = (maps:from_keys(Timeouts, 600000))#{name => Reg},
+    _ = [holt_ct:start_registry(Node, Options) || Node <- Nodes],
+    Missing = fun() ->
+        Nodes -- [Node || #{member := {_, Node}, state := up} <- holt_cluster:peers(Reg)]
+    end,
+    _ = [holt_ct:call(Node, holt_ct, await_equal, [[Node], Missing]) || Node <- Nodes],
+    ok.
