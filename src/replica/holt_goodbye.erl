@@ -73,13 +73,15 @@ deliver(Node, Messages) ->
             end
     end.
 
-%% A suspect node may not read for a long time. Its messages stay in the connection's queue.
+%% A suspect node may only be paused, and is still a member. If this VM halted before that node read
+%% again, the queued goodbye would be lost and the node would keep counting this member's vote. So
+%% only the deadline or a silent node ends the wait early.
 -spec await(node(), {pid(), reference()}, holt_deadline:deadline()) -> ok.
 await(Node, {Pid, Monitor} = Sender, Deadline) ->
     receive
         {'DOWN', Monitor, process, Pid, _} -> ok
     after min(?CHECK_MS, holt_deadline:left(Deadline)) ->
-        case holt_deadline:left(Deadline) > 0 andalso holt_heartbeat:state(Node) =:= alive of
+        case holt_deadline:left(Deadline) > 0 andalso holt_heartbeat:state(Node) =/= silent of
             true -> await(Node, Sender, Deadline);
             false -> ok
         end

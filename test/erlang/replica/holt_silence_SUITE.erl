@@ -23,6 +23,8 @@ all() ->
         infinity_leaves_it_to_the_connection,
         idle_instances_send_nothing,
         goodbye_passes_a_busy_connection,
+        goodbye_waits_for_a_suspect,
+        goodbye_does_not_wait_for_a_silent_node,
         previous_release_stays_a_member,
         wrong_setting_is_refused
     ].
@@ -149,6 +151,33 @@ goodbye_passes_a_busy_connection(_Config) ->
     wait_until(fun() -> running([A]) =:= Ids end),
     ?assertEqual(ok, call(A, holt_supervisor, wait_for_quorum, [sup, 100])).
 
+%% The leaver has no children and no unacknowledged writes, so only its goodbye waits for A.
+goodbye_waits_for_a_suspect(_Config) ->
+    Env = [{holt, [{silence_ms, 8000}]}],
+    [A, Leaver] = start(2, #{distribution => uniform_quorum}, #{env => Env}),
+    await_rest([A, Leaver], [sup]),
+    OsPid = holt_test:os_pid(A),
+    ok = holt_test:freeze(A),
+    ok = congest(Leaver, A),
+    wait_until(fun() -> call(Leaver, holt_heartbeat, state, [A]) =:= suspect end, 10000),
+    %% holt_test:thaw/1 would wait until the shutdown has finished.
+    {ok, _} = timer:apply_after(1500, os, cmd, ["kill -CONT " ++ OsPid]),
+    ok = holt_test:shutdown(Leaver),
+    ok = holt_test:thaw(A),
+    wait_until(fun() -> not lists:member(Leaver, call(A, erlang, nodes, [])) end),
+    ?assertEqual(ok, call(A, holt_supervisor, wait_for_quorum, [sup, 5000])),
+    Ids = fill(A),
+    ?assertEqual(Ids, running([A])).
+
+%% The default instance has three parts, and each would wait for 4 s.
+goodbye_does_not_wait_for_a_silent_node(_Config) ->
+    [Frozen, Leaver] = start(2, #{}, #{}),
+    await_rest([Frozen, Leaver], [holt_default, sup]),
+    ok = holt_test:freeze(Frozen),
+    ok = congest(Leaver, Frozen),
+    {Us, ok} = timer:tc(fun() -> call(Leaver, application, stop, [holt]) end),
+    ?assertMatch(Ms when Ms < 2 * ?SILENCE_MS, Us div 1000).
+
 %% Release 0.2.0 sends no heartbeats. Without periodic vectors, only pings get an answer from it.
 previous_release_stays_a_member(_Config) ->
     Ebin = filename:join([os:getenv("HOLT_PREVIOUS", ""), "holt", "ebin"]),
@@ -240,6 +269,15 @@ await_rest(Nodes, Names) ->
         [call(Node, Sent) || Node <- Nodes] =:= Before
     end,
     wait_until(IsResting, 20000).
+
+%% Fills the connection to a frozen node.
+congest(Node, Frozen) ->
+    Send = fun() -> {nobody, Frozen} ! <<0:1600000>> end,
+    IsBusy = fun() -> erlang:send({nobody, Frozen}, x, [nosuspend]) =:= nosuspend end,
+    call(Node, fun() ->
+        _ = [spawn(Send) || _ <- lists:seq(1, 200)],
+        wait_until(IsBusy)
+    end).
 
 sink() ->
     receive
