@@ -16,7 +16,7 @@
 
 %% Asking
 -export([call/4, call_member/4, relay/4, process_name/1, is_linked/1, vouchers/2]).
--export([server_call/3, call_and_exit/3]).
+-export([server_call/3, rpc/5, call_and_exit/3, rpc_and_exit/5]).
 %% Answering
 -export([serve/2, pass_on/3, reply/2, aside/2, with_version/2]).
 
@@ -95,6 +95,27 @@ call_and_exit(Server, Request, Timeout) ->
             {answer, gen_server:call(Server, Request, Timeout)}
         catch
             exit:Reason -> {failed, Reason}
+        end
+    ).
+
+%% @doc Calls a function like `erpc:call/5', and exits on any failure or when the node is silent.
+%% The timeout of `erpc' alone does not cover the time that a full connection suspends the caller.
+-spec rpc(node(), module(), atom(), [term()], Ms :: non_neg_integer()) -> term().
+rpc(Node, Module, Function, Arguments, Ms) ->
+    Call = [Node, Module, Function, Arguments, Ms],
+    {Pid, Monitor} = spawn_opt(?MODULE, rpc_and_exit, Call, [monitor]),
+    case await_exit(Pid, Monitor, Node, holt_deadline:new(Ms)) of
+        {answer, Answer} -> Answer;
+        Reason -> exit(Reason)
+    end.
+
+-spec rpc_and_exit(node(), module(), atom(), [term()], non_neg_integer()) -> no_return().
+rpc_and_exit(Node, Module, Function, Arguments, Ms) ->
+    exit(
+        try
+            {answer, erpc:call(Node, Module, Function, Arguments, Ms)}
+        catch
+            _:Reason -> {failed, Reason}
         end
     ).
 

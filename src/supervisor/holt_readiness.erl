@@ -209,7 +209,7 @@ check(Name) ->
 -spec ask(Name :: atom(), holt_nif:member(), need()) -> verdict().
 ask(Name, {Peer, Node} = Member, {{Module, Function, Arity}, Apps} = Need) ->
     #{names := Names} = Config = holt_children:config(Name),
-    Call = fun(M, F, A) -> erpc:call(Node, M, F, A, ?ASK_MS) end,
+    Call = fun(M, F, A) -> holt_remote:rpc(Node, M, F, A, ?ASK_MS) end,
     try
         IsLinked = holt_remote:is_linked(Node),
         IsCurrent = IsLinked andalso Call(code, ensure_loaded, [?MODULE]) =:= {module, ?MODULE},

@@ -25,6 +25,7 @@ all() ->
         goodbye_passes_a_busy_connection,
         goodbye_waits_for_a_suspect,
         goodbye_does_not_wait_for_a_silent_node,
+        children_do_not_wait_for_a_silent_target,
         previous_release_stays_a_member,
         wrong_setting_is_refused
     ].
@@ -177,6 +178,15 @@ goodbye_does_not_wait_for_a_silent_node(_Config) ->
     ok = congest(Leaver, Frozen),
     {Us, ok} = timer:tc(fun() -> call(Leaver, application, stop, [holt]) end),
     ?assertMatch(Ms when Ms < 2 * ?SILENCE_MS, Us div 1000).
+
+%% Before its children move, the leaver asks the frozen node whether it can start them.
+children_do_not_wait_for_a_silent_target(_Config) ->
+    [Frozen, Leaver] = start(2, #{}, #{}),
+    _ = fill(Frozen),
+    ?assertNotEqual([], running([Leaver])),
+    ok = holt_test:freeze(Frozen),
+    ok = congest(Leaver, Frozen),
+    ?assertEqual([ok], in_parallel(Leaver, [fun() -> holt_supervisor:stop(sup) end])).
 
 %% Release 0.2.0 sends no heartbeats. Without periodic vectors, only pings get an answer from it.
 previous_release_stays_a_member(_Config) ->
