@@ -170,10 +170,10 @@ goodbye_waits_for_a_suspect(_Config) ->
     Ids = fill(A),
     ?assertEqual(Ids, running([A])).
 
-%% The default instance has three parts, and each would wait for 4 s. A wait checks the peer every
-%% 50 ms. The test counts those checks, because CPU load can only lower their number.
+%% A goodbye checks its peer every 50 ms: 40 times until the peer is silent, and 80 times until its
+%% own deadline. The test counts those checks, because CPU load can only lower their number.
 goodbye_does_not_wait_for_a_silent_node(_Config) ->
-    [Frozen, Leaver] = start(2, #{}, #{}),
+    [Frozen, Leaver] = start(2, #{}, #{env => [{holt, [{silence_ms, 2000}]}]}),
     await_rest([Frozen, Leaver], [holt_default, sup]),
     ok = holt_test:freeze(Frozen),
     ok = congest(Leaver, Frozen),
@@ -182,7 +182,7 @@ goodbye_does_not_wait_for_a_silent_node(_Config) ->
     1 = call(Leaver, erlang, trace_pattern, [Await, true, [call_count]]),
     ok = call(Leaver, application, stop, [holt]),
     {call_count, Checks} = call(Leaver, erlang, trace_info, [Await, call_count]),
-    ?assertMatch(Ms when Ms < 2 * ?SILENCE_MS, 50 * Checks).
+    ?assertMatch(Few when Few < 65, Checks).
 
 %% Before its children move, the leaver asks the frozen node whether it can start them.
 children_do_not_wait_for_a_silent_target(_Config) ->
