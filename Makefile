@@ -584,15 +584,21 @@ stalls:
 .PHONY: check
 check:
 	@tools/require check
+	@$(MAKE) --no-print-directory native
+	@$(MAKE) --no-print-directory check-edoc check-compilers
+	@$(MAKE) --no-print-directory tidy
+	@JOBS=$(JOBS) tools/lint
+
+# These two run side by side, because rebar3 uses one processor for most of its work.
+.PHONY: check-edoc check-compilers
+check-edoc: check-beam
+	@$(CLEAN_ENV) $(REBAR3) as check edoc
+check-compilers:
 	@for cc in gcc clang; do \
 	  if command -v $$cc >/dev/null 2>&1; then \
 	    $(MAKE) --no-print-directory check-c CC=$$cc || exit 1; \
 	  else echo "no $$cc: not checked with it"; fi; \
 	done
-	@$(MAKE) --no-print-directory check-beam
-	@$(CLEAN_ENV) $(REBAR3) as check edoc
-	@$(MAKE) --no-print-directory tidy
-	@JOBS=$(JOBS) tools/lint
 
 ## lint          Run clang-tidy, shellcheck and the Erlang linter (FILES="a.c b.erl")
 .PHONY: lint
