@@ -316,7 +316,7 @@ leave(Instance) ->
 
 -spec leave_part(atom()) -> ok | {error, timeout | no_instance}.
 leave_part(Instance) ->
-    ok = holt_children:hand_over(Instance),
+    ok = holt_scheduler:hand_over(Instance),
     ok = holt_causal:flush(Instance, pause),
     Left = holt_replica:change_members(Instance, leave),
     %% For when it is back.

@@ -23,7 +23,7 @@
 -compile({parse_transform, holt_doc}).
 
 -include("holt_badarg.hrl").
--include("supervisor/holt_lineage.hrl").
+-include("child/holt_lineage.hrl").
 
 -export([start_link/1, child_spec/1, stop/1]).
 -export([register_name/5, register_name/6, register_name/3, register/4, register/5]).
@@ -307,7 +307,7 @@ rebalance(Instance, Mode, Options) ->
 %% Call it before stopping a local supervisor that such processes run under. Returns `ok'.
 -spec drain(instance()) -> ok.
 drain(Instance) ->
-    ?WITH_PARTS(holt_children:hand_over(map_get(supervisor, Parts), drain), [Instance]).
+    ?WITH_PARTS(holt_scheduler:hand_over(map_get(supervisor, Parts), drain), [Instance]).
 
 %% @doc Returns the name of the underlying {@link holt_supervisor}, whose child ids are the process
 %% names.

@@ -266,7 +266,7 @@ call(Sup, Child, Request, Timeout) ->
 
 -spec call_pid(atom(), pid(), term(), holt_remote:timeout_ms()) -> {ok | exit | invalid, term()}.
 call_pid(Name, Pid, Request, Ms) ->
-    case holt_pid_index:id_of(Name, Pid) of
+    case holt_child_id:id_of(Name, Pid) of
         {ok, Id} -> holt_call:call({child, Name, Id}, Request, Ms);
         _ -> {exit, noproc}
     end.
@@ -535,7 +535,7 @@ do_start(Name, Spec, Flags) ->
 
 -spec start_here(atom(), term(), holt_child:child(), holt_children:config()) ->
     started() | ignore | {error, term()} | holt_nif:invalid().
-start_here(Name, Id, Child, #{ids := unique}) -> holt_succession:start(Name, Id, Child);
+start_here(Name, Id, Child, #{ids := unique}) -> holt_orders:start_or_await(Name, Id, Child);
 start_here(Name, _Id, Child, Config) -> holt_generated:start(Name, Child, Config).
 
 -spec give(atom(), Function :: atom(), pid() | term(), holt_orders:order()) -> term().
@@ -545,7 +545,7 @@ give(Name, Function, Child, Order) ->
 %% A request by id follows the child if it moves or fails over meanwhile.
 -spec give(atom(), pid() | term(), holt_orders:order()) -> term().
 give(Name, Pid, Order) when is_pid(Pid) ->
-    case holt_pid_index:id_of(Name, Pid) of
+    case holt_child_id:id_of(Name, Pid) of
         {ok, Id} ->
             case holt_orders:give(Name, Id, Order) of
                 %% A child has no record until its first start has returned.

@@ -224,7 +224,7 @@ change_groups(#{groups := Scope, supervisor := Sup}, Action, Group, Pid) when Pi
     Result;
 change_groups(#{groups := Scope, supervisor := Sup}, Action, Group, Pid) when is_pid(Pid) ->
     Order = {groups, {Action, Group}},
-    case is_boolean(holt_nif:has(Scope, Group, Pid)) andalso holt_pid_index:id_of(Sup, Pid) of
+    case is_boolean(holt_nif:has(Scope, Group, Pid)) andalso holt_child_id:id_of(Sup, Pid) of
         {ok, Id} ->
             %% The record may not have arrived here yet, and the process may move in the meantime.
             case holt_orders:give_pid(Sup, Pid, Order) of

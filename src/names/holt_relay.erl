@@ -8,7 +8,7 @@
 
 -behaviour(gen_server).
 
--include("../supervisor/holt_if.hrl").
+-include("../child/holt_if.hrl").
 
 -export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, code_change/3]).
 -export([proxy/1]).

@@ -13,8 +13,9 @@
 
 -behaviour(gen_server).
 
--include("holt_if.hrl").
+-include("../child/holt_if.hrl").
 
+-export([start_link/1, hand_over/1, hand_over/2]).
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export([code_change/3, format_status/2]).
 
@@ -70,6 +71,39 @@
     %% No child starts while the maps catch up after the loss of a member.
     tasks = #{} :: #{reference() => check | catch_up}
 }).
+
+%% @doc Starts the scheduler, in the root process of the instance, which owns the tables.
+-spec start_link(holt_options:config()) -> {ok, pid()} | {error, term()}.
+start_link(#{name := Name, children := Options}) ->
+    Process = holt_children:process_name(Name),
+    Courier = holt_courier:process_name(Name),
+    Counters = holt_reports:new_counters(),
+    Names = #{name => Name, process => Process, courier => Courier, counters => Counters},
+    Config = maps:merge(maps:merge(Options, Names), (holt_keepers:new(Name))#{root => self()}),
+    ok = holt_children:set_config(Config),
+    case gen_server:start_link({local, Process}, ?MODULE, Config, []) of
+        {ok, Pid} ->
+            ok = holt_keepers:bequeath(Name, Pid),
+            {ok, Pid};
+        {error, Reason} ->
+            {error, Reason};
+        ignore ->
+            {error, ignore}
+    end.
+
+%% @doc Gives all children to other members, before these lose sight of this one.
+-spec hand_over(Name :: atom()) -> ok.
+hand_over(Name) ->
+    hand_over(Name, evacuate).
+
+%% @doc Moves children off this member, if it is a supervisor and another member takes children.
+%% Returns when no more can move.
+-spec hand_over(Name :: atom(), drain | sigterm | evacuate) -> ok.
+hand_over(Name, Why) ->
+    Takers = lists:delete({Name, node()}, holt_placement:takers(Name)),
+    CanMove = Takers =/= [] andalso holt_nif:children_quorate(Name) =:= true,
+    _ = CanMove andalso holt_children:ask({Name, node()}, {hand_over, Why}),
+    ok.
 
 %% @private
 -spec init(holt_children:config()) -> {ok, #data{}, {continue, resume}}.
@@ -130,6 +164,8 @@ answer(count_children, _From, #data{name = Name}) ->
     All = holt_keepers:all(Name),
     Active = length([Pid || {_, _, Pid} <- All, is_pid(Pid)]),
     [{specs, length(All)}, {active, Active}, {supervisors, 0}, {workers, length(All)}];
+answer(jobs, _From, #data{lanes = Lanes}) ->
+    holt_lanes:counts(Lanes);
 answer(get_callback_module, _From, _Data) ->
     ?MODULE;
 answer(_Request, _From, _Data) ->
@@ -244,6 +280,12 @@ handle({refused, Member, Need, Verdict, {_, Keeper, Ref}}, #data{name = Name} = 
 handle({state, Id, Token, State}, #data{name = Name, lanes = Lanes} = Data) when is_binary(State) ->
     true = holt_transfer:keep(Name, {Id, Token}, State, peer),
     handle(holding, Data#data{lanes = holt_lanes:weigh(Id, byte_size(State), Lanes)});
+handle({merge, Id, Move}, #data{name = Name} = Data) ->
+    _ = spawn(fun() ->
+        ok = holt_merge:run(Name, Id, Move),
+        holt_children:notify(Name, {done, {conflict, Id}, ok})
+    end),
+    Data;
 handle(holding, Data) ->
     set_timer(tick, now_ms() + ?TICK_MS, Data);
 handle(wake, #data{lanes = Lanes} = Data) ->
@@ -260,7 +302,8 @@ handle(balance, #data{name = Name} = Data) ->
 handle(rush, #data{mode = stop} = Data) ->
     ok = broadcast({admitted, none, rush}, Data),
     handle(wake, Data#data{mode = rush});
-handle(expired, Data) ->
+handle(expired, #data{name = Name} = Data) ->
+    ok = holt_reports:stop_timed_out(Name, shutdown),
     ok = broadcast(expired, Data),
     Data;
 handle({expired, Id, Keeper}, #data{name = Name} = Data) ->

@@ -191,7 +191,7 @@ owe(Source, Events, #world{owed = Owed} = World) ->
 
 profile() ->
     Asked = pick([false, 5000, 5000]),
-    (holt_handoff:unaware())#{
+    (holt_lifecycle:unaware())#{
         bytes_max := 100,
         otp := pick([true, false]),
         ask := Asked,

@@ -7,7 +7,7 @@
 %% was chosen does not ask the strategy again, so a child does not go round in circles.
 -module(holt_placement).
 
--include("holt_if.hrl").
+-include("../child/holt_if.hrl").
 
 -export([starts_here/3, place/6, give/3, takers/1, can_decode/2]).
 %% For other nodes

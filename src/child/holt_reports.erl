@@ -8,7 +8,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([child/4, starting/2, started/5, failover/3, unaware/4, cannot_run/2, quorum/2, queue/2]).
--export([log/4, new_counters/0, metrics/0, samples/1]).
+-export([stop_timed_out/2, log/4, new_counters/0, metrics/0, samples/1]).
 
 -define(COUNTERS, #{
     [holt, child, start, stop] => {1, child_starts, <<"Child processes started on this node">>},
@@ -184,6 +184,16 @@ cannot_run(Name, Function) ->
     IsFirst = holt_keepers:swap_fact(holt_children:config(Name), {logged, Function}, none, true),
     _ = IsFirst andalso log(error, Name, Text, [Function]),
     ok.
+
+%% @doc Logs that a stop or a drain has ended with children left on this node.
+-spec stop_timed_out(Name :: atom(), shutdown | stalled) -> ok.
+stop_timed_out(Name, shutdown) ->
+    Text =
+        "the stop has timed out, so the children that are left are killed. Raise the "
+        "supervisor's shutdown option, or shorten their terminate/2",
+    log(warning, Name, Text, []);
+stop_timed_out(Name, stalled) ->
+    log(warning, Name, "the stop has timed out, because no child has left for a minute", []).
 
 -spec supervisor_report(atom(), term(), atom(), Reason :: term(), pid() | none) -> ok.
 supervisor_report(Name, Id, Error, Reason, Pid) ->

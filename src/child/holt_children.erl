@@ -3,8 +3,7 @@
 %% @doc The configuration of a supervisor on this node, and the interface of its scheduler.
 -module(holt_children).
 
-%% For the instance
--export([start_link/1, process_name/1, config/1, find_config/1, hand_over/1, hand_over/2]).
+-export([process_name/1, set_config/1, config/1, find_config/1]).
 %% For keepers and their callers
 -export([at/1, notify/2, static_name/1, notify_static/2, ask/2, offer/5, withdraw/3]).
 
@@ -20,26 +19,6 @@
     atom() => term()
 }.
 
-%% @doc Starts the scheduler, in the root process of the instance, which owns the tables.
--spec start_link(holt_options:config()) -> {ok, pid()} | {error, term()}.
-start_link(#{name := Name, children := Options}) ->
-    Process = process_name(Name),
-    Courier = holt_courier:process_name(Name),
-    Counters = holt_reports:new_counters(),
-    Names = #{name => Name, process => Process, courier => Courier, counters => Counters},
-    Config = maps:merge(maps:merge(Options, Names), (holt_keepers:new(Name))#{root => self()}),
-    %% New tables or options replace the term, which makes the VM scan every process once.
-    ok = persistent_term:put({?MODULE, Name}, Config),
-    case gen_server:start_link({local, Process}, holt_scheduler, Config, []) of
-        {ok, Pid} ->
-            ok = holt_keepers:bequeath(Name, Pid),
-            {ok, Pid};
-        {error, Reason} ->
-            {error, Reason};
-        ignore ->
-            {error, ignore}
-    end.
-
 %% @doc Returns the registered name of the scheduler.
 -spec process_name(Name :: atom()) -> atom().
 process_name(Name) ->
@@ -47,6 +26,11 @@ process_name(Name) ->
         #{process := Process} -> Process;
         none -> holt_atom:derive("holt.", Name, ".children")
     end.
+
+%% @doc Stores the configuration.  A change makes the VM scan every process once.
+-spec set_config(config()) -> ok.
+set_config(#{name := Name} = Config) ->
+    persistent_term:put({?MODULE, Name}, Config).
 
 -spec config(Name :: atom()) -> config().
 config(Name) ->
@@ -59,20 +43,6 @@ find_config(Name) ->
         none -> error;
         Config -> {ok, Config}
     end.
-
-%% @doc Gives all children to other members, before these lose sight of this one.
--spec hand_over(Name :: atom()) -> ok.
-hand_over(Name) ->
-    hand_over(Name, evacuate).
-
-%% @doc Moves children off this member, if it is a supervisor and another member takes children.
-%% Returns when no more can move.
--spec hand_over(Name :: atom(), drain | sigterm | evacuate) -> ok.
-hand_over(Name, Why) ->
-    Takers = lists:delete({Name, node()}, holt_placement:takers(Name)),
-    CanMove = Takers =/= [] andalso holt_nif:children_quorate(Name) =:= true,
-    _ = CanMove andalso ask({Name, node()}, {hand_over, Why}),
-    ok.
 
 %% @doc Returns the address of a member's scheduler.
 -spec at(holt_nif:member()) -> {atom(), node()}.

@@ -7,9 +7,9 @@
 %% needs these reports to tell a child's own exit or `ignore' from one that a registry caused.
 -module(holt_lineage).
 
--include("holt_lineage.hrl").
+-include("../child/holt_lineage.hrl").
 
--export([child_of/1, is_below/1, first_start/0, names/1, tree/1]).
+-export([child_of/1, is_below/1, first_start/0, names/1]).
 %% For keepers
 -export([begin_start/3, end_start/0]).
 %% For registries
@@ -31,7 +31,6 @@
 -define(DEFERRING, '$holt_deferring').
 -define(DEPTH_MAX, 32).
 -define(NAMES_MAX, 8).
--define(TREE_MAX, 64).
 
 %% @doc Returns the child that a process of this node belongs to.  It never waits for a keeper.
 -spec child_of(pid()) -> child() | none.
@@ -105,26 +104,6 @@ first_start(_Ancestors) ->
 is_below(Pid) ->
     Lists = [List || List <- [get('$callers'), get('$ancestors')], is_list(List)],
     lists:member(Pid, [element(2, process_info(self(), parent)) | lists:append(Lists)]).
-
-%% @doc Returns a local process and, if it is a supervisor, the nearest processes below it.
--spec tree(pid()) -> [pid()].
-tree(Pid) ->
-    tree([Pid], ?TREE_MAX).
-
--spec tree(Queue :: [pid()], Left :: non_neg_integer()) -> [pid()].
-tree([Pid | Queue], Left) when Left > 0 ->
-    Below = [
-        Link
-     || node(Pid) =:= node(),
-        {supervisor, _, _} <- [proc_lib:initial_call(Pid)],
-        {links, Links} <- [process_info(Pid, links)],
-        Link <- lists:sublist(Links, ?TREE_MAX),
-        is_pid(Link) andalso node(Link) =:= node(),
-        process_info(Link, parent) =:= {parent, Pid}
-    ],
-    [Pid | tree(Queue ++ Below, Left - 1)];
-tree(_Queue, _Left) ->
-    [].
 
 %% @doc Returns the first few unique names of a process in each registry.
 -spec names(pid()) -> [{Registry :: atom(), Key :: term()}].

@@ -12,8 +12,9 @@
 %% held by this member and one more, if there is one.
 -module(holt_orders).
 
--include("holt_if.hrl").
+-include("../child/holt_if.hrl").
 
+-export([start_or_await/3]).
 -export([start/3, replace/3, give/3, give_pid/3, obey/3, is_order/1, await_ready/1]).
 
 -export_type([order/0]).
@@ -44,6 +45,7 @@
 -define(PAUSE_MS, 50).
 
 -define(RELAY_MS, 5000).
+-define(ARRIVAL_MS, 30000).
 
 %% The longest wait that a timer takes: as long as it lasts.
 -define(FOREVER_MS, 16#ffffffff).
@@ -56,6 +58,26 @@
     started() | ignore | {error, term()} | holt_nif:invalid().
 start(Name, Id, Child) ->
     start(Name, Id, maps:remove(avoid, Child), maps:get(avoid, Child, []), 1).
+
+%% @doc Starts a child.  If the child of that id is on its way to a member, waits for its process.
+-spec start_or_await(Name :: atom(), Id :: term(), holt_child:child()) ->
+    holt_keeper:started() | ignore | {error, term()} | holt_nif:invalid().
+start_or_await(Name, Id, Child) ->
+    Result = start(Name, Id, Child),
+    case Result =:= {error, already_present} andalso holt_nif:child_get(Name, Id) of
+        {_, Value, _, _, _, _, _} = Record ->
+            {State, _} = holt_child:decode(Value),
+            Move = holt_child:move(State),
+            IsComing = is_tuple(maps:get(to, Move, line)) andalso not is_map_key(failed, Move),
+            Changed = IsComing andalso holt_replica:wait(Name, {changed, Id, Record}, ?ARRIVAL_MS),
+            case {Changed, State} of
+                {ok, _} -> start_or_await(Name, Id, Child);
+                {false, Pid} when is_pid(Pid) -> {error, {already_started, Pid}};
+                _ -> Result
+            end;
+        _ ->
+            Result
+    end.
 
 %% Before it has met the others a member does not know what runs; and it may have been started anew
 %% since the last try.

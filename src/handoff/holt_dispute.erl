@@ -194,7 +194,7 @@ registry_stops(Registry) ->
 
 -spec has_name(Registry :: atom(), Child :: pid()) -> boolean().
 has_name(Registry, Child) ->
-    lists:any(fun(Pid) -> holt_nif:keys(Registry, Pid) =/= [] end, holt_lineage:tree(Child)).
+    lists:any(fun(Pid) -> holt_nif:keys(Registry, Pid) =/= [] end, holt_keepers:tree(Child)).
 
 %% A member of an earlier release does not know the question.
 -spec ask({atom(), term(), pid()}) -> description() | unreachable.

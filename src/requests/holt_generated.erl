@@ -72,7 +72,7 @@ new_id(Name) ->
     holt_keeper:started() | ignore | {error, term()} | holt_nif:invalid().
 start_as({ok, Id}, Name, Child) ->
     %% A record under a new id is that of an earlier try, whose answer was lost.
-    case holt_succession:start(Name, Id, Child) of
+    case holt_orders:start_or_await(Name, Id, Child) of
         {error, {already_started, Pid}} = Error ->
             hd([{ok, Pid} || {_, Own, _} <- [holt_child:read(Name, Id)], Own =:= Pid] ++ [Error]);
         Result ->

@@ -1,23 +1,21 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Finds the id of a child by its process.
+%% @doc Searches the local records for the child that has a process.
 %%
-%% The process's node knows it.  If that node does not answer, the local records are searched.  One
-%% server per node does that, and keeps the result while requests keep coming, so that any number of
-%% callers cost one search.
+%% One server per node does that, and keeps the result while requests keep coming, so that any
+%% number of callers cost one search.
 -module(holt_pid_index).
 
 -behaviour(gen_server).
 
--include("holt_if.hrl").
+-include("../child/holt_if.hrl").
 
--export([id_of/2, owners/2]).
+-export([owners/2, is_recorded/2]).
 -export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 %% The indexes are dropped after this time without a request.
 -define(IDLE_MS, 10000).
 
--type found() :: {ok, Id :: term()} | {error, not_found} | holt_nif:invalid().
 %% How far the replica has got with the members of a node.
 -type versions() :: #{holt_nif:actor() => non_neg_integer()}.
 -type child() :: {Id :: term(), pid()}.
@@ -30,34 +28,6 @@
 }).
 
 -type indexes() :: #{{Name :: atom(), node()} => #index{}}.
-
-%% @doc Returns the id.  A generated id is never reused, so a process that has just moved stands for
-%% its successor.
--spec id_of(Name :: atom(), pid()) -> found().
-id_of(Name, Pid) ->
-    case {ask(Name, Pid), holt_children:find_config(Name), holt_marks:moved_child(Pid)} of
-        {{error, not_found}, {ok, #{ids := generated}}, [Id]} -> {ok, Id};
-        {Found, _, _} -> Found
-    end.
-
--spec ask(atom(), pid()) -> found().
-ask(Name, Pid) when node(Pid) =:= node() ->
-    holt_orders:give_pid(Name, Pid, id);
-ask(Name, Pid) ->
-    Ask = fun() -> holt_orders:give_pid(Name, Pid, id) end,
-    IsAlive = holt_heartbeat:state(node(Pid)) =:= alive,
-    case IsAlive andalso holt_deadline:within(Ask, holt_heartbeat:late_ms()) of
-        {ok, {error, {_NoAnswer, _}}} -> search(Name, Pid);
-        {ok, Answer} -> Answer;
-        _ -> search(Name, Pid)
-    end.
-
--spec search(atom(), pid()) -> found().
-search(Name, Pid) ->
-    case [Id || {Id, Of} = Child <- owners(Name, Pid), Of =:= Pid, is_recorded(Name, Child)] of
-        [Id] -> {ok, Id};
-        [] -> {error, not_found}
-    end.
 
 %% @doc Returns the child that this process is or was, from the local records.  Another process may
 %% be below a child of type `supervisor': for it, returns one of those that its node still has.

@@ -4,11 +4,9 @@
 %% {@link holt_gate} closed, has sent nothing and tries again.
 -module(holt_call).
 
--include("holt_if.hrl").
+-include("../child/holt_if.hrl").
 
 -export([call/3, attempt/3, resolve/1, was_dead/2]).
-%% For keepers
--export([forward/4]).
 
 -export_type([target/0]).
 
@@ -194,11 +192,3 @@ flush(Alias) ->
         {Alias, _, process, _, _} -> flush(Alias)
     after 0 -> ok
     end.
-
--dialyzer({no_improper_lists, forward/4}).
--spec forward(pid(), IsOpen :: boolean(), {pid(), reference()}, Request :: term()) -> ok.
-forward(Pid, IsOpen, {Caller, Alias}, Request) ->
-    IsForwarded = IsOpen andalso is_process_alive(Pid),
-    Alias ! {Alias, ?IF(IsForwarded, forwarded, replaced)},
-    _ = IsForwarded andalso (Pid ! {'$gen_call', {Caller, [alias | Alias]}, Request}),
-    ok.

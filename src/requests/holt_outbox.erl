@@ -8,7 +8,7 @@
 
 -behaviour(gen_server).
 
--include("holt_if.hrl").
+-include("../child/holt_if.hrl").
 
 -export([send/2, is_clear/1, flush/1]).
 -export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, code_change/3]).

@@ -3,7 +3,7 @@
 %% @doc Starts the process of a keeper's child.  Runs in the keeper, or in one of its tasks.
 -module(holt_keeper_start).
 
--include("holt_if.hrl").
+-include("../child/holt_if.hrl").
 -include("holt_keeper.hrl").
 
 -export([first/4, prepare/1, again/1]).

@@ -17,7 +17,7 @@
 -include("holt_lineage.hrl").
 
 -export([new/1, bequeath/2, open/3, close/1, is_open/1, is_drained/1]).
--export([find/2, child_of/2, has_any/1, all/1, some/2, starting/1]).
+-export([find/2, child_of/2, has_any/1, all/1, some/2, starting/1, tree/1]).
 -export([fact/2, facts/2, set_fact/3, swap_fact/4, forget_facts/2]).
 %% For keepers
 -export([enter/2, enter/4, appoint/3, runs/3, says/3, has/2, leave/2]).
@@ -28,6 +28,7 @@
 -define(INTERRUPT_MS, 1000).
 %% How long a process may take to end whose parent was killed.
 -define(ORPHAN_MS, 5000).
+-define(TREE_MAX, 64).
 
 %% A table ends with its instance.
 -define(OR_ELSE(Expression, Default),
@@ -168,6 +169,26 @@ some(Name, Max) ->
 -spec starting(Name :: atom()) -> [{Id :: term(), Keeper :: pid()}].
 starting(Name) ->
     [{Id, Keeper} || [Id, Keeper] <- ets:match(table(Name), {'$1', '$2', starting, '_'})].
+
+%% @doc Returns a local process and, if it is a supervisor, the nearest processes below it.
+-spec tree(pid()) -> [pid()].
+tree(Pid) ->
+    tree([Pid], ?TREE_MAX).
+
+-spec tree(Queue :: [pid()], Left :: non_neg_integer()) -> [pid()].
+tree([Pid | Queue], Left) when Left > 0 ->
+    Below = [
+        Link
+     || node(Pid) =:= node(),
+        {supervisor, _, _} <- [proc_lib:initial_call(Pid)],
+        {links, Links} <- [process_info(Pid, links)],
+        Link <- lists:sublist(Links, ?TREE_MAX),
+        is_pid(Link) andalso node(Link) =:= node(),
+        process_info(Link, parent) =:= {parent, Pid}
+    ],
+    [Pid | tree(Queue ++ Below, Left - 1)];
+tree(_Queue, _Left) ->
+    [].
 
 %% @doc Makes the calling process the keeper of a new child, and a process of this instance.
 -spec enter(Name :: atom(), Id :: term()) ->
@@ -324,7 +345,7 @@ interrupt(Name, Id, Keeper) ->
             Scheduler = whereis(holt_children:process_name(Name)),
             Links = [Pid || {links, All} <- [process_info(Keeper, links)], Pid <- All, is_pid(Pid)],
             Begun = Links -- [Scheduler],
-            Keeper ! {orphans, lists:flatmap(fun holt_lineage:tree/1, Begun) -- Begun},
+            Keeper ! {orphans, lists:flatmap(fun tree/1, Begun) -- Begun},
             _ = [exit(Pid, kill) || Pid <- Begun ++ [Keeper || Begun =:= []]],
             _ = spawn(fun() ->
                 timer:sleep(?INTERRUPT_MS),

@@ -17,7 +17,7 @@
 
 -include("holt_if.hrl").
 
--export([new/3, step/3, phase/1, pid/1, info/1, is_forced/1]).
+-export([new/3, step/3, phase/1, pid/1, info/1, unaware/0, is_forced/1]).
 
 -export_type([life/0, phase/0, why/0, event/0, action/0, failure/0]).
 
@@ -118,7 +118,7 @@
     slot = none :: holt_lanes:kind() | none,
     waiters = [] :: [from()],
     to = here :: holt_nif:member() | line | here,
-    process = holt_handoff:unaware() :: holt_handoff:profile(),
+    process = unaware() :: holt_handoff:profile(),
     state = none :: state(),
     %% The process has handed over or was sent `die', so no exit is its own.
     released = false :: boolean(),
@@ -165,6 +165,11 @@ pid(#life{pid = Pid}) -> Pid.
 info(#life{pid = Pid, status = Status, restarts = Restarts, reason = Reason}) ->
     State = ?IF(is_pid(Pid), running, ?IF(is_atom(Status), Status, waiting)),
     #{state => State, restarts => holt_restarts:count(Restarts), reason => Reason}.
+
+%% @doc Returns the profile of a process that is not asked, and gets the exit signal only.
+-spec unaware() -> holt_handoff:profile().
+unaware() ->
+    #{otp => false, ask => false, die => false, stays => false, bytes_max => 0}.
 
 %% @doc Returns whether the process has to go even if it does not hand over.
 -spec is_forced(why()) -> boolean().

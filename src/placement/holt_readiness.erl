@@ -6,12 +6,12 @@
 %% each second while jobs are parked and the answer is no.
 -module(holt_readiness).
 
--include("holt_if.hrl").
+-include("../child/holt_if.hrl").
 
 -export([function_name/2, need/2, own/2, verdict/3, is_current/2, style/2]).
 -export([started/3, failed/4, may_retry/2, refused/4, silent/2]).
 %% For the scheduler, and for other nodes
--export([check/1, has_questions/1, reset/2, ask/2, ask/3]).
+-export([check/1, has_questions/1, reset/2, ask/2, ask/3, has_started/1]).
 
 -export_type([function_name/0, need/0, verdict/0]).
 
@@ -25,6 +25,7 @@
 %% How long an answer is good, and how long a member has for it.
 -define(FRESH_MS, 1000).
 -define(ASK_MS, 3000).
+-define(APPS_MS, 200).
 %% So many children have to fail, with no start in between, before a function that has worked on
 %% this node counts as failing.  It does so for this time, which doubles with each relapse.
 -define(FAILURES, 3).
@@ -67,10 +68,24 @@ inspect(#{names := Names}, {Module, Function, Arity}, Apps) ->
     IsThere =
         Arity =:= none orelse erlang:function_exported(Module, Function, Arity) orelse
             erlang:is_builtin(Module, Function, Arity),
-    case IsThere andalso (Names =:= none orelse holt_named:has_started(Apps)) of
+    case IsThere andalso (Names =:= none orelse has_started(Apps)) of
         true -> ready;
         false when IsThere -> stopped;
         false -> no_code
+    end.
+
+%% @doc Returns whether this node has run its boot script and runs these applications.  The
+%% application controller does not answer while it stops one.
+-spec has_started([atom()]) -> boolean().
+has_started(Applications) ->
+    {Phase, Progress} = init:get_status(),
+    try
+        Progress =:= started andalso
+            (Applications =:= [] orelse Phase =:= stopping orelse
+                Applications -- [App || {App, _, _} <- application:which_applications(?APPS_MS)] =:=
+                    [])
+    catch
+        exit:_ -> true
     end.
 
 -spec cached(holt_children:config(), term(), fun(() -> Value)) -> Value.

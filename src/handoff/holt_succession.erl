@@ -7,7 +7,7 @@
 %% state of the first.  So a new child that finds such a name free waits until the successor has it.
 -module(holt_succession).
 
--export([start/3, await_holder/3, await_turn/2]).
+-export([await_holder/3, await_turn/2]).
 
 %% After this time the new child takes the name, and the old one is dropped as its duplicate.
 -define(WAIT_MS, 30000).
@@ -15,26 +15,6 @@
 -define(LOOK_MS, 500).
 
 -type child() :: {Id :: term(), Former :: pid()}.
-
-%% @doc Starts a child.  If the child of that id is on its way to a member, waits for its process.
--spec start(Name :: atom(), Id :: term(), holt_child:child()) ->
-    holt_keeper:started() | ignore | {error, term()} | holt_nif:invalid().
-start(Name, Id, Child) ->
-    Result = holt_orders:start(Name, Id, Child),
-    case Result =:= {error, already_present} andalso holt_nif:child_get(Name, Id) of
-        {_, Value, _, _, _, _, _} = Record ->
-            {State, _} = holt_child:decode(Value),
-            Move = holt_child:move(State),
-            IsComing = is_tuple(maps:get(to, Move, line)) andalso not is_map_key(failed, Move),
-            Changed = IsComing andalso holt_replica:wait(Name, {changed, Id, Record}, ?WAIT_MS),
-            case {Changed, State} of
-                {ok, _} -> start(Name, Id, Child);
-                {false, Pid} when is_pid(Pid) -> {error, {already_started, Pid}};
-                _ -> Result
-            end;
-        _ ->
-            Result
-    end.
 
 %% @doc Returns the holder of a name that is free now, once no child of the supervisor needs it.
 -spec await_holder(Supervisor :: atom(), Registry :: atom(), Key :: term()) -> pid() | undefined.

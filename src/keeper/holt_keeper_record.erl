@@ -3,7 +3,7 @@
 %% @doc Reads and writes the record of a keeper's child.  Runs in the keeper.
 -module(holt_keeper_record).
 
--include("holt_if.hrl").
+-include("../child/holt_if.hrl").
 -include("holt_keeper.hrl").
 
 -export([adopt/2, spec/1, with_backup/2, review/2, place/3, pin/1, pause/2, change_groups/3]).
@@ -164,7 +164,7 @@ depart(To, State, #data{name = Name, id = Id, move = Before, notes = Notes} = Da
             Groups = maps:with([groups, more_groups], Child),
             give(Target, Said, maps:merge(maps:get(replacement, Notes, Child), Groups), Move, Data);
         _ ->
-            ok = holt_transfer:merge(Name, Id, ?IF(is_tuple(Record), Move, #{})),
+            ok = holt_children:notify(Name, {merge, Id, ?IF(is_tuple(Record), Move, #{})}),
             {ok, 0}
     end.
 

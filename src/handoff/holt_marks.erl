@@ -70,9 +70,9 @@ has_lost(Registry, Key) ->
 %% an id, other nodes need not know the child's names.
 -spec moving(pid(), [Id :: term()]) -> {moving(), Below :: [pid()]}.
 moving(Pid, []) ->
-    {none, [Below || Below <- tl(holt_lineage:tree(Pid)), holt_lineage:names(Below) =/= []]};
+    {none, [Below || Below <- tl(holt_keepers:tree(Pid)), holt_lineage:names(Below) =/= []]};
 moving(Pid, [Id]) ->
-    Names = [{Of, Name} || Of <- holt_lineage:tree(Pid), Name <- holt_lineage:names(Of)],
+    Names = [{Of, Name} || Of <- holt_keepers:tree(Pid), Name <- holt_lineage:names(Of)],
     Hashes = [name_hash(Registry, Key) || {_, {Registry, Key}} <- Names],
     {{child, Id, Hashes}, lists:usort([Of || {Of, _} <- Names, Of =/= Pid])}.
 

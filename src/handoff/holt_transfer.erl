@@ -8,9 +8,9 @@
 %% release 0.2.0.
 -module(holt_transfer).
 
--include("holt_if.hrl").
+-include("../child/holt_if.hrl").
 
--export([bytes_max/3, send/5, stored/1, load/3, forget/3, merge/3]).
+-export([bytes_max/3, send/5, stored/1, load/3, forget/3]).
 %% For the scheduler
 -export([keep/4, fetch/3, sweep/1]).
 
@@ -20,7 +20,7 @@
 
 %% Room in the record for the target's name.
 -define(TARGET_BYTES, 600).
-%% How long a copy waits for the record that names it, and the longest pause between two deliveries.
+%% How long a copy waits for the record that names it: if a peer has sent it and otherwise.
 -define(RECORD_MS, 30000).
 -define(PAUSE_MS, 1000).
 %% A connection sends a larger message in fragments, which later messages can overtake.
@@ -102,30 +102,6 @@ load(_Name, _Id, Move) ->
 forget(Name, Id, Move) ->
     _ = [ets:delete(table(Name), {Id, Token}) || #{held := {Token, _}} <- [Move]],
     ok.
-
-%% @doc Gives the state of a copy that has lost to the winner, which may be moving or down.  The
-%% sender frees the slot of the conflict when it is done.
--spec merge(Name :: atom(), Id :: term(), holt_child:move()) -> ok.
-merge(Name, Id, Move) ->
-    Done = fun() -> holt_children:notify(Name, {done, {conflict, Id}, ok}) end,
-    Merge = fun() ->
-        _ = [deliver(Name, Id, State, 1) || #{state := State} <- [load(Name, Id, Move)]],
-        Done()
-    end,
-    _ = maps:with([state, held], Move) =:= #{} andalso Done() =:= ok orelse spawn(Merge),
-    ok.
-
--spec deliver(atom(), term(), binary(), PauseMs :: pos_integer()) -> ok.
-deliver(Name, Id, State, PauseMs) ->
-    case holt_orders:give(Name, Id, {resolve, State}) =:= ok orelse holt_child:read(Name, Id) of
-        true ->
-            ok;
-        none ->
-            holt_reports:child(Name, Id, {stops, no_winner}, #{});
-        _ ->
-            timer:sleep(PauseMs),
-            deliver(Name, Id, State, min(2 * PauseMs, ?PAUSE_MS))
-    end.
 
 %% @doc Stores a copy.  One from a peer has to wait for its record.
 -spec keep(Name :: atom(), {Id :: term(), token()}, binary(), own | peer) -> true.

@@ -373,7 +373,7 @@ start_child(Id, #data{config = #{name := Name} = Config, children = Children} = 
     Started =
         case Id of
             replica -> holt_replica:start_link(kind(Config), Config);
-            children -> holt_children:start_link(Config);
+            children -> holt_scheduler:start_link(Config);
             meta -> start_nested(holt_options:of_meta(holt_meta:name(Name), Config));
             _ when Id =:= groups; Id =:= processes -> start_nested(part(Id, Config));
             _ -> (module_of(Id)):start_link(Config)

@@ -8,7 +8,7 @@
 %% becomes visible.
 -module(holt_named).
 
--include("holt_if.hrl").
+-include("../child/holt_if.hrl").
 
 -export([start/3, attach/4, detach/3]).
 -export([change_groups/6, repair_groups/4, for_target/4, end_record/2]).
@@ -26,22 +26,12 @@
 }.
 -type change() :: {join | leave, Group :: term()}.
 
--define(ASK_MS, 200).
 -define(GROUPS_IN_RECORD, 32).
 
-%% @doc Returns whether this node has run its boot script and runs these applications.  The
-%% application controller does not answer while it stops one.
+%% @doc Answers a member that asks by this module's name, as release 0.2.0 does.
 -spec has_started([atom()]) -> boolean().
 has_started(Applications) ->
-    {Phase, Progress} = init:get_status(),
-    try
-        Progress =:= started andalso
-            (Applications =:= [] orelse Phase =:= stopping orelse
-                Applications -- [App || {App, _, _} <- application:which_applications(?ASK_MS)] =:=
-                    [])
-    catch
-        exit:_ -> true
-    end.
+    holt_readiness:has_started(Applications).
 
 %% @doc Runs the start function of any child, and links to the process.  That of a named child runs
 %% only if the name is free, is interrupted after `start_ms', and may return a bare pid.

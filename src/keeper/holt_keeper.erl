@@ -8,7 +8,7 @@
 %% not the tables of {@link holt_keepers}.  Processes that the start function links to end with it.
 -module(holt_keeper).
 
--include("holt_if.hrl").
+-include("../child/holt_if.hrl").
 -include("holt_keeper.hrl").
 
 -export([start/3, take_over/2, call/2, notify/2]).
@@ -173,7 +173,7 @@ receive_message({twin, Twin}, _Pid, Data) ->
     note(twin, Twin, Data);
 receive_message({forward, Addressed, From, Request}, Pid, #data{notes = Notes} = Data) ->
     IsOpen = Addressed =:= Pid andalso not is_map_key(gate, Notes),
-    ok = holt_call:forward(Addressed, IsOpen, From, Request),
+    ok = forward(Addressed, IsOpen, From, Request),
     Data;
 receive_message({'$gen_cast', Request}, _Pid, Data) ->
     request(Request, [], Data);
@@ -241,6 +241,14 @@ answer(count_children, Pid, _Data) ->
 answer(_Request, _Pid, _Data) ->
     {error, unsupported}.
 
+-dialyzer({no_improper_lists, forward/4}).
+-spec forward(pid(), IsOpen :: boolean(), {pid(), reference()}, Request :: term()) -> ok.
+forward(Pid, IsOpen, {Caller, Alias}, Request) ->
+    IsForwarded = IsOpen andalso is_process_alive(Pid),
+    Alias ! {Alias, ?IF(IsForwarded, forwarded, replaced)},
+    _ = IsForwarded andalso (Pid ! {'$gen_call', {Caller, [alias | Alias]}, Request}),
+    ok.
+
 %% The notice may be behind the exit that it has caused.
 -spec take_lost_names(pid(), #data{}) -> #data{}.
 take_lost_names(Pid, Data) ->
@@ -281,7 +289,7 @@ step(Event, #data{name = Name, life = Life} = Data) ->
 -spec perform(holt_lifecycle:action(), pid() | none, #data{}) -> #data{}.
 perform({place, Why}, Pid, Data) ->
     case holt_keeper_record:place(Why, Pid, Data) of
-        here -> step({placed, here, holt_handoff:unaware()}, Data);
+        here -> step({placed, here, holt_lifecycle:unaware()}, Data);
         Place -> run(Place, Data)
     end;
 perform(prepare, _Pid, Data) ->

@@ -15,10 +15,10 @@
 %% other kind of process, meaning a start function and a callback module, one is asked first.
 -module(holt_handoff).
 
--include("holt_if.hrl").
+-include("../child/holt_if.hrl").
 
 %% Which processes are asked
--export([unaware/0, profile/4, begin_probe/2, end_probe/2, learn/3]).
+-export([profile/4, begin_probe/2, end_probe/2, learn/3]).
 %% For the keeper of the old process
 -export([barrier/1, ask/2, answer/2, die/2, signal/2]).
 %% For the keeper of the new process
@@ -52,23 +52,18 @@
 %% In the dictionary of a keeper: the message for the process that it is starting.
 -define(OFFER, '$holt_handoff').
 
-%% @doc Returns the profile of a process that is not asked, and gets the exit signal only.
--spec unaware() -> profile().
-unaware() ->
-    #{otp => false, ask => false, die => false, stays => false, bytes_max => 0}.
-
 %% @doc Decides what a process gets when it is stopped for this reason.
 -spec profile(Name :: atom(), pid() | none, [holt_child:child()], holt_lifecycle:why()) ->
     profile().
 profile(_Name, none, _Spec, _Why) ->
-    unaware();
+    holt_lifecycle:unaware();
 profile(Name, Pid, Spec, Why) ->
     #{handoff_tag := Tag, handoff_ms := Ms, handoff_bytes_max := Max, handoff := Default} =
         Config = holt_children:config(Name),
     {Module, IsOtp, MayKnow} = inspect(Pid, ?USES_CALLS(Tag)),
     Own = [IsOn || #{handoff := IsOn} <- Spec],
     Kind = {hd([holt_readiness:function_name(Child, Config) || Child <- Spec] ++ [none]), Module},
-    Quiet = (unaware())#{otp := IsOtp, bytes_max := Max},
+    Quiet = (holt_lifecycle:unaware())#{otp := IsOtp, bytes_max := Max},
     IsWanted = Why =/= abandon andalso (Why =/= conflict orelse ?USES_CALLS(Tag)),
     Asked = Quiet#{ask := IsWanted andalso Ms, die := ?USES_CALLS(Tag), kind => Kind},
     %% Processes that have to leave do not take turns behind a slow one of their kind.

@@ -17,7 +17,7 @@
 
 -behaviour(gen_server).
 
--include("holt_if.hrl").
+-include("../child/holt_if.hrl").
 
 %% For callers
 -export([enter/1, leave/0, has_gate/1, is_closed/1]).

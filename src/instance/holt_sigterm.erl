@@ -36,7 +36,7 @@ init([]) ->
 -spec handle_event(term(), []) -> {ok, []} | remove_handler.
 handle_event(sigterm, []) ->
     _ = [
-        holt_children:hand_over(Supervisor, sigterm)
+        holt_scheduler:hand_over(Supervisor, sigterm)
      || application:get_env(holt, drain_on_sigterm, true),
         #{supervisor := Supervisor} <- [holt_parts:settings(holt_default)]
     ],
