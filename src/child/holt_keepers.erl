@@ -5,6 +5,7 @@
 %% ```
 %%   holt.my_sup.children           id --> its keeper, and its process or what it does instead
 %%   holt.my_sup.children.pids      the latest process of a child --> its id and its keeper
+%%   holt.my_sup.children.keepers   a keeper --> the id of its child
 %%   holt.my_sup.children.settings  facts that all keepers share
 %%   holt.my_sup.children.states    see holt_transfer
 %% '''
@@ -17,7 +18,7 @@
 -include("holt_lineage.hrl").
 
 -export([new/1, bequeath/2, open/3, close/1, is_open/1, is_drained/1]).
--export([find/2, child_of/2, has_any/1, all/1, some/2, starting/1, tree/1]).
+-export([find/2, child_of/2, has_any/1, all/1, some/2, starting/1, is_own_start/2, tree/1]).
 -export([fact/2, facts/2, set_fact/3, swap_fact/4, forget_facts/2]).
 %% For keepers
 -export([enter/2, enter/4, appoint/3, runs/3, says/3, has/2, leave/2]).
@@ -45,11 +46,12 @@
 
 %% @doc Returns the tables, and creates missing ones for the calling process.  Access by identifier
 %% saves the lock that access by name takes.
--spec new(Name :: atom()) -> #{table | pids | settings | states => ets:tid()}.
+-spec new(Name :: atom()) -> #{table | pids | keepers | settings | states => ets:tid()}.
 new(Name) ->
     #{
         table => table(Name, ".children", [{write_concurrency, true}]),
         pids => table(Name, ".children.pids", [ordered_set]),
+        keepers => table(Name, ".children.keepers", [{write_concurrency, true}]),
         settings => table(Name, ".children.settings", [{read_concurrency, true}]),
         states => table(Name, ".children.states", [])
     }.
@@ -68,7 +70,7 @@ table(Name) ->
 
 -spec bequeath(Name :: atom(), Heir :: pid()) -> ok.
 bequeath(Name, Heir) ->
-    Tables = maps:with([table, pids, settings, states], holt_children:config(Name)),
+    Tables = maps:with([table, pids, keepers, settings, states], holt_children:config(Name)),
     maps:foreach(fun(_, Table) -> true = ets:setopts(Table, {heir, Heir, none}) end, Tables).
 
 %% @doc Lets new children start under this scheduler.
@@ -170,6 +172,17 @@ some(Name, Max) ->
 starting(Name) ->
     [{Id, Keeper} || [Id, Keeper] <- ets:match(table(Name), {'$1', '$2', starting, '_'})].
 
+%% @doc Returns whether the caller is the start function of this child, or a process that this
+%% function has spawned.  The keeper then waits for the caller, and answers no request.
+-spec is_own_start(Name :: atom(), Id :: term()) -> boolean().
+is_own_start(Name, Id) ->
+    case rows(Name, Id) of
+        [{_, Keeper, starting, _}] ->
+            Keeper =:= self() orelse process_info(self(), parent) =:= {parent, Keeper};
+        _ ->
+            false
+    end.
+
 %% @doc Returns a local process and, if it is a supervisor, the nearest processes below it.
 -spec tree(pid()) -> [pid()].
 tree(Pid) ->
@@ -223,14 +236,32 @@ enter(Name, Id) ->
     boolean() | full.
 enter(Name, Id, Keeper, Max) ->
     case Max =:= infinity orelse ets:info(table(Name), size) < Max of
-        true -> ets:insert_new(table(Name), {Id, Keeper, starting, none});
+        true -> insert(Name, {Id, Keeper, starting, none});
         false -> full
     end.
 
 %% @doc Enters the keeper of a child that has run before, unless the child has one.
 -spec appoint(Name :: atom(), Id :: term(), Keeper :: pid()) -> boolean().
 appoint(Name, Id, Keeper) ->
-    ets:insert_new(table(Name), {Id, Keeper, ended, none}).
+    insert(Name, {Id, Keeper, ended, none}).
+
+%% The index comes first, so that bury/3 finds the row of a keeper that is killed at any moment.
+-spec insert(Name :: atom(), row()) -> boolean().
+insert(Name, {Id, Keeper, _, _} = Row) ->
+    #{table := Table, keepers := Keepers} = holt_children:config(Name),
+    true = ets:insert(Keepers, {Keeper, Id}),
+    case ets:insert_new(Table, Row) of
+        true ->
+            true;
+        false ->
+            true = ets:delete(Keepers, Keeper),
+            false
+    end.
+
+-spec unindex(Name :: atom(), Keeper :: pid()) -> ok.
+unindex(Name, Keeper) ->
+    _ = ?OR_ELSE(ets:delete(map_get(keepers, holt_children:config(Name)), Keeper), false),
+    ok.
 
 %% @doc Enters the new process of the calling keeper's child.  Returns the result of {@link has/2}.
 -spec runs(config(), Id :: term(), pid()) -> boolean().
@@ -272,7 +303,7 @@ leave(Name, Id, Keeper) ->
             %% hurry/3 may have changed the row in between.
             leave(Name, Id, Keeper);
         _ ->
-            ok
+            unindex(Name, Keeper)
     end.
 
 %%--------------------------------------------------------------------
@@ -325,6 +356,10 @@ expire(Name, Id, Keeper) ->
         [{_, Entries}, {_, Messages}] ->
             true = ets:delete_object(table(Name), hd(Rows)),
             IsEvicted = rows(Name, Id) =:= [],
+            case IsEvicted of
+                true -> ok = unindex(Name, Keeper);
+                false -> ok
+            end,
             Callers = [From || {?STARTING, {_, _, {_, _} = From}} <- Entries, IsEvicted],
             _ = [gen_server:reply(From, {error, killed}) || From <- Callers],
             _ = [
@@ -359,16 +394,23 @@ interrupt(Name, Id, Keeper) ->
 %% @doc Removes a keeper that was killed, once its child has ended too, and then calls `Then'.
 -spec bury(Name :: atom(), Keeper :: pid(), Then :: fun(() -> ok)) -> ok.
 bury(Name, Keeper, Then) ->
-    Bury = fun({Id, _, Child, _}) ->
-        _ = is_pid(Child) andalso await_end(Child, ?ORPHAN_MS),
-        ok = leave(Name, Id, Keeper),
-        holt_children:notify(Name, {gone, Id})
-    end,
     _ = spawn(fun() ->
-        lists:foreach(Bury, ?OR_ELSE(ets:match_object(table(Name), {'_', Keeper, '_', '_'}), [])),
+        case ?OR_ELSE(ets:lookup(map_get(keepers, holt_children:config(Name)), Keeper), []) of
+            [{_, Id}] -> ok = bury_child(Name, Id, Keeper);
+            [] -> ok
+        end,
         Then()
     end),
     ok.
+
+-spec bury_child(Name :: atom(), Id :: term(), Keeper :: pid()) -> ok.
+bury_child(Name, Id, Keeper) ->
+    case rows(Name, Id) of
+        [{_, Keeper, Child, _}] when is_pid(Child) -> true = await_end(Child, ?ORPHAN_MS);
+        _ -> true
+    end,
+    ok = leave(Name, Id, Keeper),
+    holt_children:notify(Name, {gone, Id}).
 
 -spec await_end(pid(), timeout()) -> true.
 await_end(Pid, Ms) ->
