@@ -25,6 +25,8 @@
 -behaviour(gen_server).
 
 -export([start_link/1, process_name/1, ask/4, node_silent/2]).
+%% For spawn
+-export([work/3]).
 %% gen_server callbacks
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, code_change/3]).
 
@@ -139,8 +141,8 @@ handle_info({holt_orders, {Name, Node} = Member, Items}, Data) when
     Open = fun(Item, Acc) -> open(Item, Member, Acc) end,
     {Answered, Next} = lists:foldl(Open, {[], Data}, mark_late(Items)),
     go_on(see(Node, Answered, proplists:get_value(versions, Items, #{}), Next));
-handle_info({done, Member, Ref, Answer}, Data) ->
-    go_on(put({answer, Ref, Answer}, Member, Data));
+handle_info({{worker, Member, Ref}, _Monitor, process, _, Exit}, #data{name = Name} = Data) ->
+    go_on(put({answer, Ref, holt_remote:with_version(result(Exit), Name)}, Member, Data));
 handle_info({again, Member, Items}, #data{boxes = Boxes} = Data) ->
     Newer = maps:get(Member, Boxes, []),
     go_on(Data#data{boxes = Boxes#{Member => Newer ++ wanted(Member, Items, Data)}});
@@ -275,10 +277,15 @@ open({confirm, Ref, Id, Order}, Member, {Answered, Data}) ->
 open({Tag, Ref, Id, Order}, Member, {Answered, #data{name = Name} = Data}) when
     Tag =:= order; Tag =:= confirmed
 ->
-    Self = self(),
-    Obey = fun() -> holt_remote:with_version(holt_orders:obey(Name, Id, Order), Name) end,
-    _ = holt_orders:is_order(Order) andalso spawn(fun() -> Self ! {done, Member, Ref, Obey()} end),
-    {Answered, Data};
+    case holt_orders:is_order(Order) of
+        true ->
+            Options = [{monitor, [{tag, {worker, Member, Ref}}]}],
+            _ = spawn_opt(?MODULE, work, [Name, Id, Order], Options),
+            {Answered, Data};
+        false ->
+            Refusal = holt_remote:with_version({error, unsupported}, Name),
+            {Answered, put({answer, Ref, Refusal}, Member, Data)}
+    end;
 open({answer, Ref, Answer}, Member, {Answered, #data{asked = Asked} = Data}) ->
     case Asked of
         #{Member := #{Ref := From} = Waiting} ->
@@ -289,6 +296,16 @@ open({answer, Ref, Answer}, Member, {Answered, #data{asked = Asked} = Data}) ->
     end;
 open(_Unknown, _Member, Opened) ->
     Opened.
+
+%% @private
+%% The answer is the exit reason, so the courier gets one message however the worker ends.
+-spec work(Name :: atom(), Id :: term(), holt_orders:order()) -> no_return().
+work(Name, Id, Order) ->
+    exit({answer, holt_orders:obey(Name, Id, Order)}).
+
+-spec result(Exit :: term()) -> term().
+result({answer, Answer}) -> Answer;
+result(Reason) -> {error, {request_crashed, Reason}}.
 
 %% Whoever is told that something was done is to find it done.  The last change is seen after all
 %% others.
