@@ -91,6 +91,9 @@
 %% The next members of a child that are told.
 -define(NEXT_MAX, 3).
 
+%% How long explain/2 waits for a keeper.
+-define(INFO_MS, 1000).
+
 -define(DRAIN_MS, 60000).
 -define(CALL_MS, 5000).
 
@@ -208,7 +211,8 @@ stop(Sup, Reason, Timeout) ->
 %%
 %% <ul>
 %% <li>`{already_started, Pid}', `already_present': a child with this id runs on some node, or
-%%     exists but is not running. A child that is moving is waited for.</li>
+%%     exists but is not running. A child that is moving, failing over or restarting
+%%     without a backoff is waited for, for up to 30 seconds.</li>
 %% <li>`no_node_available': no member can take the child.</li>
 %% <li>`no_quorum': the supervisor lacks its quorum.</li>
 %% <li>`max_children': the chosen member is full.</li>
@@ -267,8 +271,25 @@ call(Sup, Child, Request, Timeout) ->
 -spec call_pid(atom(), pid(), term(), holt_remote:timeout_ms()) -> {ok | exit | invalid, term()}.
 call_pid(Name, Pid, Request, Ms) ->
     case holt_child_id:id_of(Name, Pid) of
-        {ok, Id} -> holt_call:call({child, Name, Id}, Request, Ms);
-        _ -> {exit, noproc}
+        {ok, Id} ->
+            Deadline = holt_deadline:new(Ms),
+            case holt_deadline:poll(fun() -> await_record(Name, Id, Deadline) end, Deadline, late) of
+                ok -> holt_call:call({child, Name, Id}, Request, holt_deadline:left(Deadline));
+                late -> {exit, timeout}
+            end;
+        _ ->
+            {exit, noproc}
+    end.
+
+%% A registry shows a pid while the first start runs, and the keeper answers when that has returned.
+-spec await_record(atom(), term(), holt_deadline:deadline()) -> ok | again.
+await_record(Name, Id, Deadline) ->
+    Ask = fun() -> holt_orders:give(Name, Id, info) end,
+    IsStarting = holt_child:read(Name, Id) =:= none andalso not holt_keepers:is_own_start(Name, Id),
+    case IsStarting andalso holt_deadline:within(Ask, holt_deadline:left(Deadline)) of
+        {ok, #{}} -> again;
+        timeout -> again;
+        _ -> ok
     end.
 
 %% @doc Stops a child, given by id or pid, on whichever node it runs, and removes it.
@@ -276,8 +297,9 @@ call_pid(Name, Pid, Request, Ms) ->
 %% Unlike in OTP, this also deletes the specification, so the id can be reused. The child gets the
 %% exit signal `shutdown' and the shutdown time of its specification. Returns `ok' once its names
 %% are gone on the caller's node, or `{error, not_found}'. A restarting child is found by its last
-%% pid. With generated ids, so is a child that has moved within the last minute. Otherwise a child
-%% that has moved or restarted has a new pid: look it up again, or use its id.
+%% pid, and so is a child that has moved within the last minute. A child that has restarted or
+%% failed over has a new pid: look it up again, or use its id. A child that traps exits may
+%% terminate itself, also in `terminate/2'; that call returns at once.
 -spec terminate_child(supervisor(), pid() | Id :: term()) -> ok | {error, not_found}.
 terminate_child(Sup, Child) ->
     Terminate = fun(Name) -> give(Name, terminate_child, Child, stop) end,
@@ -286,7 +308,8 @@ terminate_child(Sup, Child) ->
 %% @doc Removes a child that is not running, such as a quarantined one, so that it is never
 %% restarted.
 %%
-%% Returns `ok', `{error, running}' or `{error, not_found}'.
+%% Returns `ok', `{error, running}' or `{error, not_found}'. A child that is moving counts as
+%% running.
 -spec delete_child(supervisor(), Id :: term()) -> ok | {error, running | not_found}.
 delete_child(Sup, Id) ->
     Delete = fun(Name) -> give(Name, delete_child, Id, delete) end,
@@ -294,11 +317,12 @@ delete_child(Sup, Id) ->
 
 %% @doc Restarts a child now that is quarantined or waiting for its backoff.
 %%
-%% Returns the result of its start function, `{error, running}' or `{error, not_found}'.
+%% Returns the result of its start function, `{error, running}' or `{error, not_found}'. It waits
+%% for a child that is between two members, and returns `{error, restarting}' if none takes it.
 -spec restart_child(supervisor(), Id :: term()) ->
     started() | {error, running | not_found | term()}.
 restart_child(Sup, Id) ->
-    Restart = fun(Name) -> give(Name, restart_child, Id, restart) end,
+    Restart = fun(Name) -> restarted(give(Name, restart_child, Id, restart), Name, Id) end,
     ?ANSWER(on(Sup, restart_child, [Id], Restart), [Sup, Id]).
 
 %% @doc Returns `{Id, Pid, Type, Modules}' for every child in the cluster, from the local replica.
@@ -342,9 +366,10 @@ count_children(Sup) ->
 %%
 %% <ul>
 %% <li>`supervisor', `id', `pid': the child's identity. The pid is `undefined' unless it runs.</li>
-%% <li>`state': `running', `restarting', `quarantined', or `waiting' for a member or a name.</li>
+%% <li>`state': `running', `restarting', `quarantined', or `waiting' for a member, a name or its
+%%     start.</li>
 %% <li>`restarts', `reason': its recent restarts and why it is not running, if its node is
-%%     reachable.</li>
+%%     reachable and its start function is not slow.</li>
 %% <li>`member', `next': its owner, and the members that would take over, in order.</li>
 %% <li>`epoch': the number of owners that it has had.</li>
 %% <li>`confirmed': whether a majority has acknowledged the owner.</li>
@@ -535,8 +560,12 @@ do_start(Name, Spec, Flags) ->
 
 -spec start_here(atom(), term(), holt_child:child(), holt_children:config()) ->
     started() | ignore | {error, term()} | holt_nif:invalid().
-start_here(Name, Id, Child, #{ids := unique}) -> holt_orders:start_or_await(Name, Id, Child);
-start_here(Name, _Id, Child, Config) -> holt_generated:start(Name, Child, Config).
+start_here(Name, Id, #{static := true} = Child, #{ids := unique}) ->
+    holt_orders:start(Name, Id, Child);
+start_here(Name, Id, Child, #{ids := unique}) ->
+    holt_orders:start_or_await(Name, Id, Child);
+start_here(Name, _Id, Child, Config) ->
+    holt_generated:start(Name, Child, Config).
 
 -spec give(atom(), Function :: atom(), pid() | term(), holt_orders:order()) -> term().
 give(Name, Function, Child, Order) ->
@@ -557,6 +586,17 @@ give(Name, Pid, Order) when is_pid(Pid) ->
     end;
 give(Name, Id, Order) ->
     holt_orders:give(Name, Id, Order).
+
+-spec restarted(Answer :: term(), atom(), term()) -> term().
+restarted(again, _Name, _Id) ->
+    {error, restarting};
+restarted({error, not_found}, Name, Id) ->
+    case holt_child:read(Name, Id) of
+        none -> {error, not_found};
+        _ -> {error, restarting}
+    end;
+restarted(Answer, _Name, _Id) ->
+    Answer.
 
 -spec or_not_found(Answer) -> Answer | {error, not_found}.
 or_not_found({error, {Lost, _Node}}) when Lost =:= unreachable; Lost =:= no_instance ->
@@ -626,7 +666,7 @@ child(Name, Id, State, Value) ->
 
 -spec by_id(atom(), pid() | term(), fun((Id :: term()) -> term())) -> term().
 by_id(Name, Pid, Do) when is_pid(Pid) ->
-    case give(Name, Pid, id) of
+    case holt_child_id:id_of(Name, Pid) of
         {ok, Id} -> Do(Id);
         Error -> Error
     end;
@@ -639,7 +679,7 @@ do_explain(Name, Id) ->
         {invalid, Cause} ->
             {invalid, Cause};
         none ->
-            {error, not_found};
+            explain_first_start(Name, Id);
         {Known, Value, Member, _Actor, Generation, Epoch, IsConfirmed} ->
             State = holt_child:seen(Known, holt_nif:children_quorate(Name)),
             {Said, _} = holt_child:decode(Value),
@@ -657,6 +697,25 @@ do_explain(Name, Id) ->
             maps:merge(Explanation, told(State, Name, Id))
     end.
 
+-spec explain_first_start(atom(), term()) -> explanation() | {error, not_found}.
+explain_first_start(Name, Id) ->
+    case holt_arrival:starter(Name, Id) of
+        {ok, Member} ->
+            #{
+                supervisor => Name,
+                id => Id,
+                state => waiting,
+                pid => undefined,
+                member => Member,
+                next => lists:delete(Member, holt_nif:child_line(Name, Id, ?NEXT_MAX)),
+                generation => 1,
+                epoch => 1,
+                confirmed => false
+            };
+        error ->
+            {error, not_found}
+    end.
+
 -spec state(holt_nif:child_state(), holt_child:state()) ->
     running | restarting | quarantined | waiting.
 state(absent, _) -> waiting;
@@ -664,11 +723,11 @@ state(_, {moving, _}) -> waiting;
 state(_, Pid) when is_pid(Pid) -> running;
 state(_, Said) -> Said.
 
-%% What its keeper knows.
+%% Returns what the keeper knows.  A keeper does not answer while a start function runs.
 -spec told(holt_nif:child_state(), atom(), term()) -> map().
 told(State, Name, Id) when State =:= here; State =:= present ->
-    case holt_orders:give(Name, Id, info) of
-        #{restarts := Restarts, reason := Reason} -> #{restarts => Restarts, reason => Reason};
+    case holt_deadline:within(fun() -> holt_orders:give(Name, Id, info) end, ?INFO_MS) of
+        {ok, #{restarts := Restarts, reason := Reason}} -> #{restarts => Restarts, reason => Reason};
         _ -> #{}
     end;
 told(_State, _Name, _Id) ->

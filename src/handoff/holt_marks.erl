@@ -70,11 +70,23 @@ has_lost(Registry, Key) ->
 %% an id, other nodes need not know the child's names.
 -spec moving(pid(), [Id :: term()]) -> {moving(), Below :: [pid()]}.
 moving(Pid, []) ->
-    {none, [Below || Below <- tl(holt_keepers:tree(Pid)), holt_lineage:names(Below) =/= []]};
+    Below = [Of || Of <- tl(holt_keepers:tree(Pid)), holt_lineage:names(Of) =/= []],
+    case holt_lineage:child_of(Pid) of
+        #{supervisor := Sup, id := Id} -> {{child, Id, [name_hash(Sup, Pid)]}, Below};
+        none -> {none, Below}
+    end;
 moving(Pid, [Id]) ->
     Names = [{Of, Name} || Of <- holt_keepers:tree(Pid), Name <- holt_lineage:names(Of)],
     Hashes = [name_hash(Registry, Key) || {_, {Registry, Key}} <- Names],
-    {{child, Id, Hashes}, lists:usort([Of || {Of, _} <- Names, Of =/= Pid])}.
+    {{child, Id, supervisor_hashes(Pid) ++ Hashes}, lists:usort([Of || {Of, _} <- Names, Of =/= Pid])}.
+
+%% A child's pid counts as its name in its supervisor, so that moved_holder/2 can confirm the pair.
+-spec supervisor_hashes(pid()) -> [non_neg_integer()].
+supervisor_hashes(Pid) ->
+    case holt_lineage:child_of(Pid) of
+        #{supervisor := Sup} -> [name_hash(Sup, Pid)];
+        none -> []
+    end.
 
 %% @doc Notes that a process of any node is about to move.  The description may come from a peer.
 -spec note_move(pid(), moving() | term()) -> ok.

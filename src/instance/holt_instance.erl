@@ -134,18 +134,25 @@ root(Name) ->
             undefined
     end.
 
-%% @doc Whose root is this, of whatever node?
--spec member(Root :: pid(), timeout()) ->
+%% @doc Returns the member whose root this process is, on any node.  The root is not asked, as it
+%% answers nothing while it waits for its children to stop.
+-spec member(Root :: pid(), Ms :: non_neg_integer()) ->
     {ok, holt_nif:member()} | {error, no_instance | unreachable}.
-member(Root, Timeout) ->
-    try gen_server:call(Root, member, Timeout) of
-        {ok, Name} when is_atom(Name) -> {ok, {Name, node(Root)}};
-        _ -> {error, no_instance}
+member(Root, _Ms) when node(Root) =:= node() ->
+    case process_info(Root, registered_name) of
+        {registered_name, Name} ->
+            case root(Name) of
+                Root -> {ok, {Name, node()}};
+                _ -> {error, no_instance}
+            end;
+        _ ->
+            {error, no_instance}
+    end;
+member(Root, Ms) ->
+    try
+        holt_remote:rpc(node(Root), ?MODULE, member, [Root, Ms], Ms)
     catch
-        exit:{Reason, _} when Reason =:= noproc; Reason =:= normal; Reason =:= shutdown ->
-            {error, no_instance};
-        exit:_ ->
-            {error, unreachable}
+        exit:_ -> {error, unreachable}
     end.
 
 %% @doc End the instance of this name, whatever the reason that its root is to have; also one

@@ -8,13 +8,43 @@
 
 -type found() :: {ok, Id :: term()} | {error, not_found} | holt_nif:invalid().
 
-%% @doc Returns the id.  A generated id is never reused, so a process that has just moved stands for
-%% its successor.
+%% @doc Returns the id.  A process whose child has just moved stands for its successor.
 -spec id_of(Name :: atom(), pid()) -> found().
 id_of(Name, Pid) ->
-    case {ask(Name, Pid), holt_children:find_config(Name), holt_marks:moved_child(Pid)} of
-        {{error, not_found}, {ok, #{ids := generated}}, [Id]} -> {ok, Id};
-        {Found, _, _} -> Found
+    case ask(Name, Pid) of
+        {error, not_found} -> moved(Name, Pid);
+        Found -> Found
+    end.
+
+-spec moved(atom(), pid()) -> {ok, Id :: term()} | {error, not_found}.
+moved(Name, Pid) ->
+    case {holt_marks:moved_child(Pid), holt_children:find_config(Name)} of
+        {[Id], {ok, #{ids := generated}}} ->
+            {ok, Id};
+        {[Id], {ok, #{ids := unique}}} ->
+            case is_same_child(Name, Id, Pid) of
+                true -> {ok, Id};
+                false -> {error, not_found}
+            end;
+        _ ->
+            {error, not_found}
+    end.
+
+%% A unique id may also name a child of another supervisor, or a new child that was started after
+%% the moved one had ended.  A new child has had only one owner.
+-spec is_same_child(atom(), Id :: term(), pid()) -> boolean().
+is_same_child(Name, Id, Pid) ->
+    case {holt_marks:moved_holder(Name, Pid), holt_nif:child_get(Name, Id)} of
+        {[Pid], {_, _, _, _, _, Epoch, _}} when Epoch > 1 ->
+            true;
+        {[Pid], {_, Value, _, _, _, _, _}} ->
+            %% The record of the move may not have arrived yet.
+            case holt_child:decode(Value) of
+                {{moving, _}, _} -> true;
+                {State, _} -> State =:= Pid
+            end;
+        _ ->
+            false
     end.
 
 -spec ask(atom(), pid()) -> found().
@@ -25,8 +55,17 @@ ask(Name, Pid) ->
     IsAlive = holt_heartbeat:state(node(Pid)) =:= alive,
     case IsAlive andalso holt_deadline:within(Ask, holt_heartbeat:late_ms()) of
         {ok, {error, {_NoAnswer, _}}} -> search(Name, Pid);
+        {ok, {error, not_found}} -> search_if_lost(Name, Pid);
         {ok, Answer} -> Answer;
         _ -> search(Name, Pid)
+    end.
+
+%% A node that has disconnected is no member, and was not asked.  Its children await their failover.
+-spec search_if_lost(atom(), pid()) -> found().
+search_if_lost(Name, Pid) ->
+    case holt_remote:is_linked(node(Pid)) of
+        true -> {error, not_found};
+        false -> search(Name, Pid)
     end.
 
 -spec search(atom(), pid()) -> found().

@@ -33,17 +33,26 @@
 %% @doc Moves a child to a node, and waits until it runs again.
 -spec move(Name :: atom(), Id :: term(), node() | term()) -> result().
 move(Name, Id, Node) when is_atom(Node) ->
-    with_child(Name, Id, fun
-        (State, _Child) when State =:= self() ->
-            {error, calling_self};
-        (_State, _Child) ->
-            case lists:keyfind(Node, 2, holt_placement:takers(Name)) of
-                false -> {error, {no_node_available, Node}};
-                Member -> order(Name, Id, {move, Member, ask})
-            end
-    end);
+    case {holt_nif:child_line(Name, Id, 0), is_caller(Name, Id)} of
+        {{invalid, Cause}, _} -> {invalid, Cause};
+        {_, true} -> {error, calling_self};
+        {_, false} -> move_to(lists:keyfind(Node, 2, holt_placement:takers(Name)), Name, Id, Node)
+    end;
 move(_Name, _Id, _Node) ->
     {invalid, not_a_node}.
+
+-spec move_to(holt_nif:member() | false, atom(), term(), node()) -> result().
+move_to(false, Name, Id, Node) ->
+    with_child(Name, Id, fun(_State, _Child) -> {error, {no_node_available, Node}} end);
+move_to(Member, Name, Id, _Node) ->
+    order(Name, Id, {move, Member, ask}).
+
+-spec is_caller(atom(), term()) -> boolean().
+is_caller(Name, Id) ->
+    case holt_child:read(Name, Id) of
+        {_, Pid, _} when Pid =:= self() -> true;
+        _ -> holt_keepers:is_own_start(Name, Id)
+    end.
 
 %% @doc Moves a child to another member with this state.  The child itself may be the caller, even
 %% in `terminate/2'; it does not wait for the move.
@@ -116,13 +125,17 @@ arrival(Name, Id) ->
             again;
         {_, State, _} ->
             case holt_orders:give(Name, Id, info) of
-                _ when is_pid(State) -> {ok, State};
+                _ when is_pid(State) -> arrived(holt_arrival:process(Name, Id));
                 #{state := Now, reason := Reason} when Now =/= running ->
                     {error, {start_failed, Reason}};
                 _ ->
                     again
             end
     end.
+
+-spec arrived(pid() | again | none) -> {ok, pid()} | again.
+arrived(Pid) when is_pid(Pid) -> {ok, Pid};
+arrived(_NoProcess) -> again.
 
 %% `local' and `uniform_random' give a child no particular place, so its id decides.
 -spec home(atom(), term(), holt_child:child(), Excluded :: [holt_nif:member()]) ->

@@ -12,8 +12,6 @@
 %% held by this member and one more, if there is one.
 -module(holt_orders).
 
--include("../child/holt_if.hrl").
-
 -export([start_or_await/3]).
 -export([start/3, replace/3, give/3, give_pid/3, obey/3, is_order/1, await_ready/1]).
 
@@ -39,13 +37,19 @@
     | {process, pid(), order()}.
 -type started() :: holt_keeper:started().
 
-%% How often a start is tried, and how long to wait before the next time, in milliseconds: longer
-%% each time.
+%% How often a start is tried, and the first pause between two tries.  The pauses grow.
 -define(TRIES_MAX, 8).
 -define(PAUSE_MS, 50).
 
 -define(RELAY_MS, 5000).
+
+%% How long a caller waits for a child that is between two processes or two members, and how long
+%% if no member could start it.
 -define(ARRIVAL_MS, 30000).
+-define(STRANDED_MS, 1500).
+%% A change of the record wakes that caller.  A change of the members or of a keeper does not, so it
+%% also looks again after this time at the latest.
+-define(LOOK_MS, 500).
 
 %% The longest wait that a timer takes: as long as it lasts.
 -define(FOREVER_MS, 16#ffffffff).
@@ -59,25 +63,77 @@
 start(Name, Id, Child) ->
     start(Name, Id, maps:remove(avoid, Child), maps:get(avoid, Child, []), 1).
 
-%% @doc Starts a child.  If the child of that id is on its way to a member, waits for its process.
+%% @doc Starts a child.  If the child of that id is between two processes, waits for the next one.
 -spec start_or_await(Name :: atom(), Id :: term(), holt_child:child()) ->
-    holt_keeper:started() | ignore | {error, term()} | holt_nif:invalid().
+    started() | ignore | {error, term()} | holt_nif:invalid().
 start_or_await(Name, Id, Child) ->
-    Result = start(Name, Id, Child),
-    case Result =:= {error, already_present} andalso holt_nif:child_get(Name, Id) of
-        {_, Value, _, _, _, _, _} = Record ->
-            {State, _} = holt_child:decode(Value),
-            Move = holt_child:move(State),
-            IsComing = is_tuple(maps:get(to, Move, line)) andalso not is_map_key(failed, Move),
-            Changed = IsComing andalso holt_replica:wait(Name, {changed, Id, Record}, ?ARRIVAL_MS),
-            case {Changed, State} of
-                {ok, _} -> start_or_await(Name, Id, Child);
-                {false, Pid} when is_pid(Pid) -> {error, {already_started, Pid}};
-                _ -> Result
+    case start(Name, Id, Child) of
+        {error, already_present} = Taken -> await_taken(Name, Id, Child, Taken);
+        {error, {already_started, _}} = Taken -> await_taken(Name, Id, Child, Taken);
+        Result -> Result
+    end.
+
+-spec await_taken(atom(), term(), holt_child:child(), Taken :: {error, term()}) ->
+    started() | ignore | {error, term()} | holt_nif:invalid().
+await_taken(Name, Id, Child, Taken) ->
+    case holt_nif:child_get(Name, Id) of
+        {_, _, _, _, _, _, _} ->
+            case await_process(Name, Id, holt_deadline:new(?ARRIVAL_MS)) of
+                {ok, Pid} -> {error, {already_started, Pid}};
+                down -> {error, already_present};
+                ended -> start_or_await(Name, Id, Child)
             end;
         _ ->
-            Result
+            %% The error is the start function's own, or the record is still on its way here.
+            Taken
     end.
+
+-spec await_process(atom(), term(), holt_deadline:deadline()) -> {ok, pid()} | down | ended.
+await_process(Name, Id, Deadline) ->
+    case holt_nif:child_get(Name, Id) of
+        {_, _, _, _, _, _, _} = Record ->
+            case holt_arrival:phase(Record) of
+                {running, Pid} -> {ok, Pid};
+                Phase -> await_process(Name, Id, Record, Phase, Deadline)
+            end;
+        _ ->
+            ended
+    end.
+
+-spec await_process(atom(), term(), holt_nif:child(), atom(), holt_deadline:deadline()) ->
+    {ok, pid()} | down | ended.
+await_process(Name, Id, Record, Phase, Deadline) ->
+    Ms = holt_deadline:left(Deadline),
+    case Ms > 0 andalso may_wait(Name, Id, Phase) andalso is_coming(Name, Id, Phase, Ms) of
+        true ->
+            ok = holt_arrival:await_change(Name, Id, Record, min(Ms, ?LOOK_MS)),
+            await_process(Name, Id, Deadline);
+        false ->
+            down
+    end.
+
+%% A start must not wait for itself.  Nor does it wait for a restart or a failover, which may be
+%% queued behind it or be waiting for it in turn.
+-spec may_wait(atom(), term(), Phase :: atom()) -> boolean().
+may_wait(Name, Id, Phase) ->
+    case holt_lineage:child_of(self()) of
+        #{supervisor := Name, id := Id, role := starting} -> false;
+        #{supervisor := Name, role := starting} -> Phase =:= moving;
+        _ -> holt_arrival:is_possible(Name)
+    end.
+
+%% Only the keeper knows whether an unplaced child has had its turn and found no place.
+-spec is_coming(atom(), term(), Phase :: atom(), Ms :: pos_integer()) -> boolean().
+is_coming(_Name, _Id, down, _Ms) ->
+    false;
+is_coming(Name, Id, unplaced, Ms) ->
+    case holt_deadline:within(fun() -> give(Name, Id, info) end, Ms) of
+        {ok, #{state := State, reason := Reason}} -> State =:= running orelse Reason =:= none;
+        {ok, _NoKeeperYet} -> true;
+        timeout -> false
+    end;
+is_coming(_Name, _Id, _MovingOrLost, _Ms) ->
+    true.
 
 %% Before it has met the others a member does not know what runs; and it may have been started anew
 %% since the last try.
@@ -100,9 +156,10 @@ start(Name, Id, Child, Tried, Try) ->
     case holt_nif:child_get(Name, Id) of
         {invalid, Cause} ->
             {invalid, Cause};
-        {absent, _, _, _, _, _, _} when Try < ?TRIES_MAX ->
-            %% Somebody is about to take it over.
-            again(Name, Id, Child, Tried, Try);
+        {absent, _, _, _, _, _, _} = Record when Try < ?TRIES_MAX ->
+            %% Another member is about to take it over.
+            ok = holt_arrival:await_change(Name, Id, Record, ?PAUSE_MS * Try),
+            start(Name, Id, Child, Tried, Try + 1);
         {_, Value, _, _, _, _, _} ->
             existing(holt_child:decode(Value), Name, Id, Child);
         _ ->
@@ -117,13 +174,15 @@ start(Name, Id, Child, Tried, Try) ->
     started() | {error, term()}.
 existing({Pid, _}, _Name, _Id, _Child) when is_pid(Pid) ->
     {error, {already_started, Pid}};
-existing({_, #{start := Stored}}, Name, Id, #{start := Start} = Child) ->
-    case Stored =/= Start andalso give(Name, Id, info) of
+existing({_, #{start := Start}}, _Name, _Id, #{start := Start}) ->
+    {error, already_present};
+existing(_Other, Name, Id, Child) ->
+    case not holt_keepers:is_own_start(Name, Id) andalso give(Name, Id, info) of
         #{reason := no_node_available, replaceable := true} ->
-            hd(
-                [Started || {ok, _} = Started <- [replace(Name, Id, Child)]] ++
-                    [{error, already_present}]
-            );
+            case replace(Name, Id, Child) of
+                {ok, Pid} -> {ok, Pid};
+                _ -> {error, already_present}
+            end;
         _ ->
             {error, already_present}
     end.
@@ -151,8 +210,11 @@ start_at(Member, Name, Id, Child, Tried, Try) ->
             %% It has just ended, or not quite begun.
             again(Name, Id, Child, Tried, Try);
         {error, no_instance} when Try < ?TRIES_MAX ->
-            %% It is stopping its children, and takes no new ones.
-            again(Name, Id, Child, Tried, Try);
+            %% The member is stopping, which this one may not have learned yet.
+            case choose_other(Name, Id, Child, [Member | Tried]) of
+                {ok, Other} -> start_instead(Other, Name, Id, Child, [Member | Tried], Try);
+                {error, _} -> again(Name, Id, Child, Tried, Try)
+            end;
         exists when Try < ?TRIES_MAX ->
             %% Another member was faster, and we are about to hear of it.
             again(Name, Id, Child, Tried, Try);
@@ -168,6 +230,25 @@ start_at(Member, Name, Id, Child, Tried, Try) ->
                 _ ->
                     Answer
             end
+    end.
+
+%% `local' has no second choice of its own.
+-spec choose_other(atom(), term(), holt_child:child(), Stopping :: [holt_nif:member()]) ->
+    {ok, holt_nif:member()} | {error, term()}.
+choose_other(Name, Id, Child, Stopping) ->
+    case holt_children:config(Name) of
+        #{distribution := local} -> holt_distribution:in_line(Name, Id, Stopping);
+        #{} -> holt_distribution:choose(Name, Id, Child, Stopping)
+    end.
+
+%% Another caller may have started the child while the stopping member kept this one waiting.
+-spec start_instead(
+    holt_nif:member(), atom(), term(), holt_child:child(), [holt_nif:member()], pos_integer()
+) -> started() | ignore | {error, term()} | holt_nif:invalid().
+start_instead(Member, Name, Id, Child, Tried, Try) ->
+    case holt_nif:child_get(Name, Id) of
+        none -> start_at(Member, Name, Id, Child, Tried, Try);
+        _ -> start(Name, Id, Child, Tried, Try + 1)
     end.
 
 -spec ask_to_start(holt_nif:member(), atom(), term(), holt_child:child()) -> term().
@@ -202,46 +283,77 @@ is_unable(_Name, _Answer) -> false.
 %%--------------------------------------------------------------------
 %% All else
 
-%% @doc Have this done where the child is.
+%% @doc Has an order carried out where the child is, and follows the child if it moves meanwhile.
 -spec give(Name :: atom(), Id :: term(), order()) -> term().
 give(Name, Id, Order) ->
-    give(Name, Id, Order, {error, not_found}, 1).
+    give(Name, Id, Order, {error, not_found}, holt_deadline:new(0)).
 
-%% None: what to say of a child that is not known.
--spec give(atom(), term(), order(), None :: ok | {error, not_found}, Try :: pos_integer()) ->
-    term().
-give(Name, Id, Order, None, Try) ->
+%% `None' is the result if the child turns out to have no record.
+-spec give(atom(), term(), order(), None :: ok | {error, not_found}, BeganMs :: integer()) -> term().
+give(Name, Id, Order, None, Began) ->
     ok = await_ready(Name),
     case holt_nif:child_get(Name, Id) of
         {invalid, Cause} ->
             {invalid, Cause};
-        Child ->
-            IsKnown = Child =/= none,
-            Again = fun(Then) ->
-                receive
-                after ?PAUSE_MS * Try -> give(Name, Id, Order, Then, Try + 1)
-                end
-            end,
-            case ask(member(Name, Child), Name, Id, Order) of
-                {error, {Reason, _}} when
-                    Try < ?TRIES_MAX andalso (Reason =:= no_instance orelse Reason =:= unreachable)
-                ->
-                    %% Perhaps he has done it, and was lost when he had told others than us.
-                    Again(hd([ok || Order =:= stop] ++ [None]));
-                {error, not_found} when IsKnown, Order =/= info, Try < ?TRIES_MAX ->
-                    %% One of us has yet to hear of something.
-                    Again(None);
-                {error, not_found} when not IsKnown ->
-                    None;
-                Answer ->
+        none ->
+            give_unrecorded(Name, Id, Order, None, Began);
+        Record ->
+            Answer = ask_owner(Name, Id, Order, Record),
+            Waited = holt_deadline:new(0) - Began,
+            case is_pending(Order, Answer) andalso Waited < patience_ms(Name) of
+                true ->
+                    ok = holt_arrival:await_change(Name, Id, Record, min(Waited + 2, ?LOOK_MS)),
+                    give(Name, Id, Order, if_gone(Order, Answer, None), Began);
+                false ->
                     Answer
             end
     end.
 
-%% Who may know more.
--spec member(atom(), holt_nif:child() | none) -> holt_nif:member().
-member(_Name, {present, _, {_, _} = Member, _, _, _, _}) -> Member;
-member(Name, _Child) -> {Name, node()}.
+-spec give_unrecorded(atom(), term(), order(), None :: ok | {error, not_found}, integer()) -> term().
+give_unrecorded(Name, Id, Order, None, Began) ->
+    Answer =
+        case holt_arrival:starter(Name, Id) of
+            {ok, Member} -> ask(Member, Name, Id, Order);
+            error -> {error, not_found}
+        end,
+    case {is_pending(Order, Answer), holt_nif:child_get(Name, Id)} of
+        {false, _} -> Answer;
+        {true, none} -> None;
+        %% The child has started, and maybe moved on, since the caller looked.
+        {true, _} -> give(Name, Id, Order, None, Began)
+    end.
+
+%% A child that is between two members counts as running, and is not deleted.
+-spec ask_owner(atom(), term(), order(), holt_nif:child()) -> term().
+ask_owner(Name, Id, delete, {Owner, _, Member, _, _, _, _} = Record) when Owner =/= absent ->
+    case holt_arrival:phase(Record) of
+        moving -> {error, running};
+        _ -> ask(Member, Name, Id, delete)
+    end;
+ask_owner(Name, Id, Order, {present, _, {_, _} = Member, _, _, _, _}) ->
+    ask(Member, Name, Id, Order);
+ask_owner(Name, Id, Order, _HereOrAbsent) ->
+    ask({Name, node()}, Name, Id, Order).
+
+%% Returns whether an answer shows only that the child is not, or not yet, where the record says.
+-spec is_pending(order(), Answer :: term()) -> boolean().
+is_pending(info, _Answer) -> false;
+is_pending(restart, again) -> true;
+is_pending(_Order, {error, not_found}) -> true;
+is_pending(_Order, {error, {Lost, _Node}}) -> Lost =:= no_instance orelse Lost =:= unreachable;
+is_pending(_Order, _Answer) -> false.
+
+-spec patience_ms(Name :: atom()) -> pos_integer().
+patience_ms(Name) ->
+    case holt_arrival:is_possible(Name) of
+        true -> ?ARRIVAL_MS;
+        false -> ?STRANDED_MS
+    end.
+
+%% A member that was lost during a termination may have carried it out.
+-spec if_gone(order(), Answer :: term(), None) -> None when None :: ok | {error, not_found}.
+if_gone(stop, {error, {_Lost, _Node}}, _None) -> ok;
+if_gone(_Order, _Answer, None) -> None.
 
 %% @doc The same for the child that is this process.
 -spec give_pid(Name :: atom(), pid(), order()) -> term().
@@ -341,8 +453,7 @@ obey(Name, Id, {start, #{needs := Need} = Child}) ->
 obey(Name, Id, {start, Child}) ->
     case holt_keeper:start(Name, Id, holt_child:unpack(Child)) of
         {started, Started, Seq} -> {done, Started, Seq};
-        %% A member that is leaving interrupts slow starts, and the caller tries another one.
-        {error, killed} -> {error, ?IF(holt_keepers:is_drained(Name), no_instance, killed)};
+        {error, Reason} -> start_error(Name, Reason);
         {busy, Keeper} -> obey(Name, Id, {start, Child}, holt_keeper:call(Keeper, whereis), Keeper);
         Answer -> Answer
     end;
@@ -367,6 +478,23 @@ obey(Name, Id, Order) ->
             end
     end.
 
+%% A member that is leaving interrupts slow starts, and a node that stops takes away what they need.
+%% The caller then tries another member, where an error of the child's own occurs again.
+-spec start_error(atom(), Reason :: term()) -> {error, term()}.
+start_error(_Name, {already_started, _} = Reason) ->
+    {error, Reason};
+start_error(Name, Reason) ->
+    IsInterrupted = Reason =:= killed andalso holt_keepers:is_drained(Name),
+    case IsInterrupted orelse is_stopping_beside_others(Name) of
+        true -> {error, no_instance};
+        false -> {error, Reason}
+    end.
+
+-spec is_stopping_beside_others(Name :: atom()) -> boolean().
+is_stopping_beside_others(Name) ->
+    lists:any(fun({_, Node}) -> Node =/= node() end, holt_placement:takers(Name)) andalso
+        (not holt_keepers:is_open(Name) orelse element(1, init:get_status()) =:= stopping).
+
 %% A lookup can return a process that is still in `init'.  In a names instance it cannot.
 -spec obey_starting(atom(), pid(), order()) -> term().
 obey_starting(Name, Pid, Order) ->
@@ -379,8 +507,10 @@ obey_starting(Name, Pid, Order) ->
 obey_starting(Name, Pid, Order, Child) ->
     case Child of
         #{supervisor := Name, id := Id, keeper := Keeper, role := starting} ->
-            IsChild = process_info(Pid, parent) =:= {parent, Keeper},
-            ?IF(IsChild, obey(Name, Id, Order), {error, not_found});
+            case process_info(Pid, parent) of
+                {parent, Keeper} -> obey(Name, Id, Order);
+                _ -> {error, not_found}
+            end;
         #{supervisor := Name, id := Id, role := child} ->
             obey(Name, Id, Order);
         _ ->
@@ -399,6 +529,48 @@ obey(Name, Id, Order, {error, not_found}, Keeper) ->
 
 -spec obey_kept(atom(), term(), order(), Keeper :: pid()) -> term().
 obey_kept(Name, Id, stop, Keeper) ->
+    case is_awaited_by(Keeper) of
+        true -> holt_keeper:notify(Keeper, stop);
+        false -> stop_kept(Name, Id, Keeper)
+    end;
+obey_kept(Name, Id, delete, Keeper) ->
+    case holt_keepers:is_own_start(Name, Id) orelse holt_keeper:call(Keeper, whereis) of
+        {error, _} -> stop_kept(Name, Id, Keeper);
+        _ -> {error, running}
+    end;
+obey_kept(Name, Id, restart, Keeper) ->
+    case holt_keepers:is_own_start(Name, Id) of
+        true -> {error, running};
+        false -> restarted(holt_keeper:call(Keeper, restart), Name)
+    end;
+obey_kept(_Name, _Id, Order, Keeper) ->
+    case holt_keeper:call(Keeper, Order) of
+        {ok, Seq} when is_integer(Seq) -> {done, ok, Seq};
+        Answer -> Answer
+    end.
+
+%% The caller is to find the new process in its own replica.
+-spec restarted(Answer :: term(), Name :: atom()) -> term().
+restarted(Started, Name) when element(1, Started) =:= ok ->
+    case holt_nif:version(Name) of
+        {invalid, _} -> Started;
+        {_Actor, Seq} -> {done, Started, Seq}
+    end;
+restarted(Answer, _Name) ->
+    Answer.
+
+%% A keeper confirms a stop when its child has exited.  So a child that traps exits cannot wait for
+%% its own stop, and neither can a process below a child that is stopping.
+-spec is_awaited_by(Keeper :: pid()) -> boolean().
+is_awaited_by(Keeper) ->
+    case holt_lineage:child_of(self()) of
+        #{keeper := Keeper, role := child} -> process_info(self(), trap_exit) =:= {trap_exit, true};
+        #{keeper := Keeper, role := descendant} -> holt_marks:is_condemned(self());
+        _ -> false
+    end.
+
+-spec stop_kept(atom(), term(), Keeper :: pid()) -> term().
+stop_kept(Name, Id, Keeper) ->
     IsHurried = holt_keepers:hurry(Name, Id, Keeper),
     case holt_keeper:call(Keeper, stop) of
         {ok, Seq} ->
@@ -409,16 +581,6 @@ obey_kept(Name, Id, stop, Keeper) ->
                 {error, not_found} when IsHurried -> {done, ok, 0};
                 Ended -> ended(Ended)
             end
-    end;
-obey_kept(Name, Id, delete, Keeper) ->
-    case holt_keeper:call(Keeper, whereis) of
-        {ok, _} -> {error, running};
-        {error, _} -> obey_kept(Name, Id, stop, Keeper)
-    end;
-obey_kept(_Name, _Id, Order, Keeper) ->
-    case holt_keeper:call(Keeper, Order) of
-        {ok, Seq} when is_integer(Seq) -> {done, ok, Seq};
-        Answer -> Answer
     end.
 
 %% It is to run here, and does not yet; or nobody is there who would run it.
@@ -445,7 +607,10 @@ stop_record(Name, Id) ->
 -spec end_record(atom(), term()) -> {ok, holt_nif:seq()} | {error, atom()} | holt_nif:invalid().
 end_record(Name, Id) ->
     Ended = holt_named:end_record(Name, Id),
-    _ = [holt_keeper:notify(Keeper, ended) || {ok, Keeper} <- [holt_keepers:find(Name, Id)]],
+    case holt_keepers:find(Name, Id) of
+        {ok, Keeper} -> ok = holt_keeper:notify(Keeper, ended);
+        error -> ok
+    end,
     Ended.
 
 -spec ended(term()) -> {done, ok, holt_nif:seq()} | {error, not_found}.

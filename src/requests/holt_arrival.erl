@@ -1,0 +1,131 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Answers what the local record of a child cannot: whether its process is still alive, and
+%% where a child without a record is starting.  Also lets a caller wait for the next record.
+-module(holt_arrival).
+
+-export([process/2, phase/1, is_possible/1, await_change/4, starter/2]).
+
+%% @doc Returns the process in a child's record, `again' if it has none now, or `none' if there is
+%% no record.  A member that takes a child over leaves the lost pid there until it has started it.
+-spec process(Name :: atom(), Id :: term()) -> pid() | again | none.
+process(Name, Id) ->
+    case holt_nif:child_get(Name, Id) of
+        {absent, _, _, _, _, _, _} ->
+            again;
+        {_, Value, {_, Owner}, _, _, _, _} ->
+            case holt_child:decode(Value) of
+                {Pid, _} when node(Pid) =:= Owner -> Pid;
+                {Pid, _} when is_pid(Pid) -> if_linked(Pid);
+                _ -> again
+            end;
+        _ ->
+            none
+    end.
+
+-spec if_linked(pid()) -> pid() | again.
+if_linked(Pid) ->
+    case holt_remote:is_linked(node(Pid)) of
+        true -> Pid;
+        false -> again
+    end.
+
+%% @doc Returns the phase of a child, given its record.
+%%
+%% `moving': a member was chosen for it.  `unplaced': it was left to the first in line, or no member
+%% can start it.  `lost': its process or its owner has gone, and the record has yet to say what
+%% follows.  `down': it has crashed, or has failed to start.
+-spec phase(holt_nif:child()) -> {running, pid()} | moving | unplaced | lost | down.
+phase({absent, _, _, _, _, _, _}) ->
+    lost;
+phase({_, Value, {_, Node}, _, _, _, _}) ->
+    case holt_child:decode(Value) of
+        {Pid, _} when is_pid(Pid) ->
+            case is_alive(Pid, Node) of
+                true -> {running, Pid};
+                false -> lost
+            end;
+        {State, _} ->
+            move_phase(holt_child:move(State))
+    end.
+
+-spec move_phase(holt_child:move()) -> moving | unplaced | down.
+move_phase(#{failed := _}) -> down;
+move_phase(#{to := {_, _}}) -> moving;
+move_phase(#{to := line}) -> unplaced;
+move_phase(#{}) -> down.
+
+%% A record keeps the old pid during an immediate restart and during a failover.  If the process's
+%% node cannot be asked, the process counts as alive as long as that node owns the child.
+-spec is_alive(pid(), Owner :: node()) -> boolean().
+is_alive(Pid, _Owner) when node(Pid) =:= node() ->
+    is_process_alive(Pid);
+is_alive(Pid, Owner) ->
+    Node = node(Pid),
+    case is_responsive(Node) of
+        true ->
+            try
+                holt_remote:rpc(Node, erlang, is_process_alive, [Pid], holt_heartbeat:late_ms())
+            catch
+                exit:_ -> Node =:= Owner
+            end;
+        false ->
+            Node =:= Owner
+    end.
+
+-spec is_responsive(node()) -> boolean().
+is_responsive(Node) ->
+    holt_remote:is_linked(Node) andalso holt_heartbeat:state(Node) =:= alive.
+
+%% @doc Returns whether any member could start a child now.
+-spec is_possible(Name :: atom()) -> boolean().
+is_possible(Name) ->
+    holt_nif:children_quorate(Name) =:= true andalso holt_placement:takers(Name) =/= [].
+
+%% @doc Returns when the child has another record than this one, or after `Ms'.
+-spec await_change(Name :: atom(), Id :: term(), holt_nif:child() | none, non_neg_integer()) -> ok.
+await_change(_Name, _Id, none, Ms) ->
+    timer:sleep(Ms);
+await_change(Name, Id, Record, Ms) ->
+    case holt_replica:wait(Name, {changed, Id, Record}, Ms) of
+        %% The replica process is restarting, and the caller must not spin meanwhile.
+        {error, no_instance} -> timer:sleep(min(Ms, 20));
+        _ChangedOrTimeout -> ok
+    end.
+
+%% @doc Returns the member that has a keeper for a child of which this member has no record.  A
+%% child gets its record when its first start returns, but its names are visible before that.
+-spec starter(Name :: atom(), Id :: term()) -> {ok, holt_nif:member()} | error.
+starter(Name, Id) ->
+    case {holt_keepers:find(Name, Id), holt_nif:members(Name)} of
+        {{ok, _Keeper}, _} ->
+            {ok, {Name, node()}};
+        {error, {invalid, _}} ->
+            error;
+        {error, Members} ->
+            ask_peers([M || {_, Node} = M <- Members, Node =/= node(), is_responsive(Node)], Id)
+    end.
+
+%% Another process asks, because a full connection suspends the sender.
+-spec ask_peers([holt_nif:member()], Id :: term()) -> {ok, holt_nif:member()} | error.
+ask_peers([], _Id) ->
+    error;
+ask_peers(Peers, Id) ->
+    Send = fun({Peer, Node} = Member, Requests) ->
+        erpc:send_request(Node, holt_keepers, find, [Peer, Id], Member, Requests)
+    end,
+    Ask = fun() -> first_with_keeper(lists:foldl(Send, erpc:reqids_new(), Peers)) end,
+    case holt_deadline:within(Ask, holt_heartbeat:late_ms()) of
+        {ok, Found} -> Found;
+        timeout -> error
+    end.
+
+-spec first_with_keeper(erpc:request_id_collection()) -> {ok, holt_nif:member()} | error.
+first_with_keeper(Requests) ->
+    try erpc:receive_response(Requests, infinity, true) of
+        no_request -> error;
+        {{ok, _Keeper}, Member, _Left} -> {ok, Member};
+        {_None, _Member, Left} -> first_with_keeper(Left)
+    catch
+        _:{_Failure, _Member, Left} -> first_with_keeper(Left)
+    end.
