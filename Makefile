@@ -122,11 +122,17 @@ quote = '$(subst ','\'',$1)'
 ERTS_FLAGS = -isystem $(call quote,$(ERTS_INCLUDE_DIR))
 EI_FLAGS   = -isystem $(call quote,$(ERL_EI_INCLUDE_DIR))
 
+# A hot upgrade is refused unless both libraries have this checksum (nif_instance.c).
+NIF_INPUTS := $(sort $(CORE_SRC) $(NIF_SRC) \
+  $(wildcard include/holt/*.h c_src/nif/*.h c_src/core/*.h c_src/core/*/*.h))
+NIF_CKSUM = $(firstword $(shell cat $(NIF_INPUTS) | cksum))
+
 # What a folder's files may include: the arrow nif -> core <- node is enforced by
 # the compiler first, and by tools/tidy for what the compiler cannot see.
 FOLDER_FLAGS = $(strip \
   $(if $(filter c_src/core/%,$1),-Ic_src/core) \
   $(if $(filter c_src/nif/%,$1),-D_GNU_SOURCE -Ic_src/nif $(ERTS_FLAGS)) \
+  $(if $(filter c_src/nif/nif_instance.c,$1),-DNIF_SOURCES_CKSUM=$(NIF_CKSUM)u) \
   $(if $(filter c_src/common/%,$1),$(NODE_FLAGS)) \
   $(if $(filter c_src/node/%,$1),-Ic_src/node $(NODE_FLAGS)) \
   $(if $(filter c_src/client/%,$1),-Ic_src/client $(NODE_FLAGS) -pthread $(EI_FLAGS)) \
@@ -661,5 +667,8 @@ clean-native:
 .PHONY: help
 help:
 	@sed -n -e 's/^##  /        /p' -e 's/^## /  make /p' $(firstword $(MAKEFILE_LIST))
+
+# Each tree's copy of this object contains NIF_CKSUM.
+$(shell test -d $(NATIVE) && find $(NATIVE) -name nif_instance.o): $(NIF_INPUTS)
 
 -include $(shell test -d $(NATIVE) && find $(NATIVE) -name '*.d')

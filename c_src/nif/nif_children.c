@@ -68,7 +68,7 @@ nif_child_run(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
                       nif_child_run, &answer)) {
     return answer;
   }
-  if (!nif_lock(call.instance)) {
+  if (!nif_lock_for_write(env, call.instance)) {
     return nif_call_closed(&call);
   }
   const struct holt_time now = nif_now(env);
@@ -91,7 +91,7 @@ nif_child_end(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
                       nif_child_end, &answer)) {
     return answer;
   }
-  if (!nif_lock(call.instance)) {
+  if (!nif_lock_for_write(env, call.instance)) {
     return nif_call_closed(&call);
   }
   const struct holt_time now = nif_now(env);
@@ -117,7 +117,7 @@ nif_child_give(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
                       nif_child_give, &answer)) {
     return answer;
   }
-  if (!nif_lock(call.instance)) {
+  if (!nif_lock_for_write(env, call.instance)) {
     return nif_call_closed(&call);
   }
   const struct holt_time now = nif_now(env);
@@ -348,6 +348,8 @@ tune(struct nif_instance *instance, ERL_NIF_TERM what, unsigned number,
     rv = holt_children_label(replica, &now, labels->data, labels->size);
   } else if (what == nif_atoms.quorum) {
     holt_children_quorum(replica, number);
+  } else if (what == nif_atoms.paused) {
+    holt_children_woke(replica, &now, number);
   } else {
     holt_children_balance(replica, number != 0);
   }
@@ -357,8 +359,8 @@ tune(struct nif_instance *instance, ERL_NIF_TERM what, unsigned number,
   return rv;
 }
 
-/* children_tune(Name, weight | quorum | balance | labels, Number | Bin) ->
- *     ok | {invalid, Reason}. */
+/* children_tune(Name, weight | quorum | balance | paused | labels,
+ *     Number | Bin) -> ok | {invalid, Reason}. */
 ERL_NIF_TERM
 nif_children_tune(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
@@ -371,7 +373,7 @@ nif_children_tune(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
           labels.size <= HOLT_LABELS_BYTES_MAX
       : enif_get_uint(env, argv[2], &number) != 0 &&
           (argv[1] == nif_atoms.weight || argv[1] == nif_atoms.quorum ||
-           argv[1] == nif_atoms.balance);
+           argv[1] == nif_atoms.balance || argv[1] == nif_atoms.paused);
   if (!good) {
     return enif_make_badarg(env);
   }

@@ -17,9 +17,10 @@
 #define BACKOFF_STEPS_MIN 128u
 #define BACKOFF_STEPS_MAX 1024u
 
-/* The layout of what an upgraded library finds. A library that does not know it
- * refuses to take over. */
-#define LAYOUT 17u
+/* NIF_SOURCES_CKSUM comes from the Makefile.  A library takes over only from
+ * one with the same sources, because any of them may define a structure that
+ * it would find.  Releases up to 0.3.0 have a small number here. */
+#define LAYOUT (UINT32_C(0x80000000) | NIF_SOURCES_CKSUM)
 
 struct nif_library {
   uint32_t layout;
@@ -319,6 +320,19 @@ nif_lock(struct nif_instance *instance)
     return false;
   }
   return true;
+}
+
+bool
+nif_lock_for_write(ErlNifEnv *env, struct nif_instance *instance)
+{
+  if (!nif_lock(instance)) {
+    return false;
+  }
+  const bool sealed = instance->sealed;
+  if (sealed) {
+    nif_unlock(env, instance);
+  }
+  return !sealed;
 }
 
 bool

@@ -90,7 +90,7 @@ struct nif_instance {
   bool unheard;      /* It has not heard of something: who unlocks wakes it. */
   struct nif_owners owners; /* To be watched. */
   bool closed;
-  bool sealed;                 /* A map that is stopping refuses writes. */
+  bool sealed;                 /* It is stopping, and refuses writes. */
   bool paused;                 /* Its peers have been told so. */
   struct nif_watch watch;      /* What has changed, if somebody watches. */
   struct nif_message *message; /* Half applied, between two calls, or NULL. */
@@ -129,6 +129,10 @@ void nif_instance_put(struct nif_instance *instance);
 bool nif_read_lock(struct nif_instance *instance);
 void nif_read_unlock(struct nif_instance *instance);
 bool nif_lock(struct nif_instance *instance);
+
+/* As nif_lock(), but also fails after the final fence: a later write might
+ * reach no peer before the instance closes. */
+bool nif_lock_for_write(ErlNifEnv *env, struct nif_instance *instance);
 
 /* Unlock what is locked alone, and tell who watches of changes. */
 void nif_unlock(ErlNifEnv *env, struct nif_instance *instance);

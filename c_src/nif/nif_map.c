@@ -41,20 +41,6 @@ term_of_put(const struct nif_call *call, size_t value_size, int rv)
   }
 }
 
-/* A write after the final fence might reach no peer before the map closes. */
-static bool
-lock_for_write(ErlNifEnv *env, struct nif_instance *instance)
-{
-  if (!nif_lock(instance)) {
-    return false;
-  }
-  const bool sealed = instance->sealed;
-  if (sealed) {
-    nif_unlock(env, instance);
-  }
-  return !sealed;
-}
-
 /* put(Name, Key, ValueBin), put(Name, Key, ValueBin, AgeMs) ->
  *     ok | {error, {too_large, Bytes, Max}} | {invalid, Reason}. */
 ERL_NIF_TERM
@@ -75,7 +61,7 @@ nif_put(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
                       &answer)) {
     return answer;
   }
-  if (!lock_for_write(env, call.instance)) {
+  if (!nif_lock_for_write(env, call.instance)) {
     return nif_call_closed(&call);
   }
   const int rv =
@@ -97,7 +83,7 @@ nif_delete(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
                       &answer)) {
     return answer;
   }
-  if (!lock_for_write(env, call.instance)) {
+  if (!nif_lock_for_write(env, call.instance)) {
     return nif_call_closed(&call);
   }
   const struct holt_time now = nif_now(env);

@@ -191,6 +191,13 @@ HOLT_API void holt_children_next(struct holt_replica *replica,
                                  const struct holt_time *now, size_t budget,
                                  struct holt_task *task);
 
+/* The host has not run for the last paused_ms.  Its children have served no
+ * request in that time, so they give way to copies that other members have
+ * started, even without a majority.  Call it before delivering any message. */
+HOLT_API void holt_children_woke(struct holt_replica *replica,
+                                 const struct holt_time *now,
+                                 uint64_t paused_ms);
+
 /* The host has begun anew, and runs nothing: have everything said again. */
 HOLT_API void holt_children_review(struct holt_replica *replica);
 

@@ -561,9 +561,10 @@ children_next(_Name) -> erlang:nif_error(not_loaded).
 
 %% @doc `weight': this member's share, 0 for none. `quorum': members without which it runs
 %% nothing; 0 for none, 16#ffffffff for the majority. `balance', 0 or 1: whether children move
-%% to members that come. `labels': bytes for all members to read.
+%% to members that come. `paused': for how many milliseconds this node has just not run.
+%% `labels': bytes for all members to read.
 -spec children_tune
-    (Name :: atom(), weight | quorum | balance, non_neg_integer()) -> ok | invalid();
+    (Name :: atom(), weight | quorum | balance | paused, non_neg_integer()) -> ok | invalid();
     (Name :: atom(), labels, binary()) -> ok | invalid().
 children_tune(_Name, _What, _Number) -> erlang:nif_error(not_loaded).
 

@@ -37,8 +37,8 @@
 -type item() ::
     hello
     | seen
-    | {close, pid(), reference(), holt_marks:moving()}
-    | {done, pid(), reference()}
+    | {moving, pid(), holt_marks:moving()}
+    | {close | done, pid(), reference()}
     | {open | exited, pid()}.
 %% A node that has yet to acknowledge, a caller that has entered a gate as it closes, or a process
 %% below whose gate is closing.
@@ -254,7 +254,7 @@ meet(Gate, #data{peers = Peers, closed = Closed} = Data) ->
         end,
         Send()
     end),
-    Items = [hello | [close_item(Pid, Of) || {Pid, Of} <- maps:to_list(Closed)]],
+    Items = [hello | [Item || {Pid, Of} <- maps:to_list(Closed), Item <- close_items(Pid, Of)]],
     Met = Data#data{peers = Peers#{Node => {Sender, idle}}},
     lists:foldl(fun(Item, Acc) -> post(Node, Item, Acc) end, Met, Items).
 
@@ -270,18 +270,19 @@ close(Pid, {Moving, Below}, Keeper, Ref, #data{peers = Peers, closed = Closed} =
         moving = Moving,
         awaited = Below ++ Nodes
     },
-    broadcast(close_item(Pid, Gate), Data#data{closed = Closed#{Pid => Gate}}).
+    lists:foldl(fun broadcast/2, Data#data{closed = Closed#{Pid => Gate}}, close_items(Pid, Gate)).
 
--spec close_item(pid(), #gate{}) -> item().
-close_item(Pid, #gate{ref = Ref, moving = Moving}) ->
-    {close, Pid, Ref, Moving}.
+%% Release 0.3.0 knows only `close', and ignores `moving'.
+-spec close_items(pid(), #gate{}) -> [item()].
+close_items(Pid, #gate{ref = Ref, moving = Moving}) ->
+    [{moving, Pid, Moving}, {close, Pid, Ref}].
 
 %% The callers are searched once for a whole batch.
 -spec receive_items(node(), [item() | term()], #data{}) -> #data{}.
 receive_items(Node, Items, Data) ->
     Applied = lists:foldl(fun(Item, Acc) -> apply_item(Item, Node, Acc) end, Data, Items),
     case
-        maps:from_list([{Pid, #{}} || {close, Pid, _, _} <- Items, is_pid(Pid), node(Pid) =:= Node])
+        maps:from_list([{Pid, #{}} || {close, Pid, _} <- Items, is_pid(Pid), node(Pid) =:= Node])
     of
         Closing when map_size(Closing) > 0 ->
             Inside = [
@@ -301,9 +302,11 @@ apply_item({done, Pid, Ref}, Node, #data{closed = Closed} = Data) when
     (map_get(Pid, Closed))#gate.ref =:= Ref
 ->
     Data#data{closed = Closed#{Pid := without(Node, Pid, map_get(Pid, Closed))}};
-apply_item({close, Pid, Ref, Moving}, Node, Data) when node(Pid) =:= Node ->
-    true = ets:insert(?MODULE, {Pid, {closed, Ref}}),
+apply_item({moving, Pid, Moving}, Node, Data) when node(Pid) =:= Node ->
     ok = holt_marks:note_move(Pid, Moving),
+    Data;
+apply_item({close, Pid, Ref}, Node, Data) when node(Pid) =:= Node ->
+    true = ets:insert(?MODULE, {Pid, {closed, Ref}}),
     Data;
 apply_item(Item, Node, Data) ->
     _ =

@@ -12,7 +12,10 @@
 
 -spec init(ok | adopted, holt_options:config()) -> {ok, state()} | {error, term()}.
 init(Opened, #{name := Name, meta_of := Registry} = Config) ->
-    _ = Registry =:= none andalso note_start(),
+    case Registry of
+        none -> note_start();
+        _ -> holt_meta:note_start(Registry)
+    end,
     case holt_meta:give(Opened, Config) of
         ok -> {ok, {Name, Registry}};
         Error -> Error

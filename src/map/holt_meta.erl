@@ -22,7 +22,7 @@
 %% For the root process
 -export([name/1, start_meta/1]).
 %% For the replica processes of the registry and of the map
--export([give/2, members/1, members_changed/1, tell/3, call/3, is_wanted/1]).
+-export([note_start/1, give/2, members/1, members_changed/1, tell/3, call/3, is_wanted/1]).
 
 %% How long to wait for a root process that is being started again, in milliseconds.
 -define(ABSENT_MS, 10).
@@ -82,7 +82,10 @@ put(Registry, Key, Binary, Deadline) ->
 
 -spec delete(Registry :: atom(), Key :: term()) -> ok | invalid().
 delete(Registry, Key) when is_atom(Registry) ->
+    HasStarted = persistent_term:get({?MODULE, Registry}, none) =:= whereis(Registry),
     case holt_nif:delete(name(Registry), Key) of
+        %% The map stops before its registry does, and the other members still have the entry.
+        {invalid, no_instance} when HasStarted -> {invalid, no_instance};
         {invalid, no_instance} -> if_registry(Registry, ok);
         {invalid, Cause} -> {invalid, Cause};
         _ -> ok
@@ -141,6 +144,11 @@ start_meta(Registry) ->
 
 %%--------------------------------------------------------------------
 %% For the replica processes
+
+%% @doc Records that the current root of a registry has started its map.
+-spec note_start(Registry :: atom()) -> ok.
+note_start(Registry) ->
+    persistent_term:put({?MODULE, Registry}, whereis(Registry)).
 
 %% @doc Put what was given at the start into a new map, before it meets anybody.
 -spec give(ok | adopted, holt_options:config()) -> ok | {error, term()}.

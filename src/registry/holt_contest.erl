@@ -39,8 +39,7 @@
 -define(RUNNING_MAX, 1000).
 %% Rivals whose nodes are asked at a time whether they are copies of a local child.
 -define(ASKING_MAX, 64).
-%% How long one may take, and how long it takes to tell another member, in milliseconds.
--define(DECIDE_MS, 5000).
+%% How long it takes to tell another member, in milliseconds.
 -define(TELL_MS, 5000).
 %% Verdicts that nobody has asked for in this time are forgotten.
 -define(FORGET_MS, 60000).
@@ -58,13 +57,12 @@
     %% Milliseconds since 1970.
     at_ms := integer()
 }.
--type verdict() :: own | other | both | none.
 -type pair() :: {holt_nif:actor(), holt_nif:birth(), holt_nif:actor(), holt_nif:birth()}.
 
 -record(contest, {
     own :: holt_nif:rival(),
     other :: holt_nif:rival(),
-    verdict = undefined :: undefined | verdict(),
+    verdict = undefined :: undefined | holt_resolver:verdict(),
     %% The process that decides or tells.
     running = undefined :: undefined | reference(),
     touched_ms :: integer()
@@ -277,34 +275,10 @@ decide(Pair, #contest{own = Own, other = Other} = Contest, #contests{} = Contest
     Decide = fun() ->
         case holt_dispute:are_copies(holt_lineage:child_of(Pid), Name, Key, Rival) of
             true -> undecided;
-            false -> judge(Rule, Name, Own, Other)
+            false -> holt_resolver:judge(Rule, Name, Own, Other)
         end
     end,
-    run(Pair, Contest, ?DECIDE_MS, Decide, Contests).
-
--spec judge(term(), atom(), holt_nif:rival(), holt_nif:rival()) ->
-    {verdict, verdict(), said} | {failed, term()}.
-judge({Module, Function}, Name, #{key := Key, pid := Own} = OwnRival, #{pid := Other} = Rival) ->
-    [First, Second] = lists:sort(fun is_older/2, [OwnRival, Rival]),
-    try Module:Function(Name, Key, claimant(First), claimant(Second)) of
-        Own -> {verdict, own, said};
-        Other -> {verdict, other, said};
-        both -> {verdict, both, said};
-        none -> {verdict, none, said};
-        Garbage -> {failed, {returned, Garbage}}
-    catch
-        Class:Reason -> {failed, {Class, Reason}}
-    end;
-judge(_Rule, _Name, _Own, _Other) ->
-    {verdict, own, said}.
-
--spec is_older(holt_nif:rival(), holt_nif:rival()) -> boolean().
-is_older(#{stamp := Stamp, actor := Actor}, #{stamp := Other, actor := OtherActor}) ->
-    {Stamp, Actor} =< {Other, OtherActor}.
-
--spec claimant(holt_nif:rival()) -> {pid(), Value :: term(), Stamp :: non_neg_integer()}.
-claimant(#{pid := Pid, value := Value, stamp := Stamp}) ->
-    {Pid, holt_value:decode(Value), Stamp}.
+    run(Pair, Contest, 2 * holt_resolver:limit_ms(), Decide, Contests).
 
 %% Do what the verdict says, as far as it is not done.
 -spec follow(pair(), #contest{}, contests()) -> contests().
@@ -367,14 +341,6 @@ ended(Pair, Contest, {verdict, Verdict, How}, Contests) ->
     follow(Pair, Decided, blame(How, Contest, keep(Pair, Decided, Contests)));
 ended(Pair, Contest, {told, {ok, Done}}, Contests) when Done =:= ok; Done =:= gone ->
     settled(Pair, Contest, Contests);
-ended(Pair, #contest{verdict = undefined} = Contest, killed, Contests) ->
-    ended(Pair, Contest, {failed, {took_longer_than, ?DECIDE_MS}}, Contests);
-ended(Pair, #contest{own = #{pid := Own}} = Contest, {failed, How}, Contests) ->
-    %% The function may have stopped this process before it failed.
-    case node(Own) =:= node() andalso is_process_alive(Own) of
-        true -> ended(Pair, Contest, {verdict, own, How}, Contests);
-        false -> ended(Pair, Contest, {verdict, other, How}, Contests)
-    end;
 ended(Pair, Contest, _NotTold, Contests) ->
     %% The next contest tells it again.
     keep(Pair, Contest, Contests).
@@ -401,7 +367,8 @@ blame(said, _Contest, Contests) ->
 blame(What, #contest{own = #{key := Key}}, #contests{rule = Rule} = Contests) ->
     ok = counters:add(Contests#contests.tally, ?CONTESTS_FAILED, 1),
     ok = say(
-        "the conflict function ~0p failed, so the newest registration keeps the name ~ts: ~0tP",
+        "the conflict function ~0p failed, so the newest registration keeps the name ~ts "
+        "unless its process is stopping: ~0tP",
         [Rule, holt_error:show(Key, 12), What, 12],
         #{key => Key, conflict => Rule},
         Contests

@@ -6,6 +6,8 @@
 %% decides when a node is `suspect' or `silent' (include/holt/detector.h). Replica processes get
 %% `{holt_node, Node, {silent, LagMs} | alive}', and other processes read {@link state/1}.
 %%
+%% It also notices when this node itself was paused, and tells the supervisors.
+%%
 %% The process never waits for a connection, and never opens or closes one.
 -module(holt_heartbeat).
 
@@ -36,7 +38,8 @@
     silence_ms :: pos_integer() | infinity,
     detector :: binary() | none,
     contacts = #{} :: #{node() => {state(), Contact :: binary()}},
-    pinging = #{} :: #{node() => []}
+    pinging = #{} :: #{node() => []},
+    ticked_ms = erlang:monotonic_time(millisecond) :: integer()
 }).
 
 %% @doc Starts the detector.
@@ -104,9 +107,19 @@ waking_ms() ->
 -spec woke_at(NowMs :: integer()) -> integer() | none.
 woke_at(Now) ->
     case ets:lookup(?TABLE, ?CLOCK) of
-        [{_, {TickMs, WokeMs}}] -> hd([Now || Now - TickMs > 3 * late_ms()] ++ [WokeMs]);
-        [] -> none
+        [{_, {TickMs, WokeMs}}] ->
+            case is_long_pause(Now - TickMs) of
+                true -> Now;
+                false -> WokeMs
+            end;
+        [] ->
+            none
     end.
+
+%% Whether the peers may have taken over after this time without a tick.
+-spec is_long_pause(Ms :: integer()) -> boolean().
+is_long_pause(Ms) ->
+    Ms > 3 * late_ms().
 
 -spec row(node()) -> {node(), state(), non_neg_integer() | none}.
 row(Node) ->
@@ -130,10 +143,10 @@ silence_ms() ->
 init([]) ->
     ok = publish_suspects([]),
     true = ets:delete(?TABLE, ?CLOCK),
+    self() ! tick,
     case silence_ms() of
         Ms when ?IS_SILENCE(Ms) ->
             ok = net_kernel:monitor_nodes(true, [{node_type, all}]),
-            self() ! tick,
             Data = #data{silence_ms = Ms, detector = holt_nif:detector(Ms)},
             {ok, lists:foldl(fun adopt/2, Data, ets:match_object(?TABLE, {'_', '_', '_'}))};
         _ ->
@@ -172,8 +185,12 @@ handle_info({beat, Node, Ms} = Beat, #data{detector = Detector} = Data) when
         Data -> {noreply, Data};
         Added -> handle_info(Beat, Added)
     end;
-handle_info(tick, #data{detector = Detector} = Data) when is_binary(Detector) ->
-    {noreply, tick(Data)};
+handle_info(tick, #data{detector = none} = Data) ->
+    %% A pause still causes a failover if Erlang closes the connections.
+    _ = erlang:send_after(late_ms(), self(), tick),
+    {noreply, report_pause(Data)};
+handle_info(tick, Data) ->
+    {noreply, tick(report_pause(Data))};
 handle_info({{pinged, Node}, _Monitor, process, _Pid, _Reason}, #data{pinging = Pinging} = Data) ->
     {noreply, Data#data{pinging = maps:remove(Node, Pinging)}};
 handle_info({nodedown, Node, _Info}, #data{contacts = Contacts} = Data) ->
@@ -201,6 +218,22 @@ add(Node, #data{detector = Detector, contacts = Contacts} = Data) ->
         false ->
             Data
     end.
+
+%% The supervisors must know of a pause before they receive the takeovers. A peer sends those only
+%% after it has heard from this node again, and this process has a high priority.
+-spec report_pause(#data{}) -> #data{}.
+report_pause(#data{ticked_ms = TickedMs} = Data) ->
+    Now = erlang:monotonic_time(millisecond),
+    case is_long_pause(Now - TickedMs) of
+        true ->
+            PausedMs = min(Now - TickedMs, 1 bsl 31),
+            %% The other kinds of instance refuse the call.
+            Report = fun({Name, _}) -> holt_nif:children_tune(Name, paused, PausedMs) end,
+            lists:foreach(Report, holt_nif:instances());
+        false ->
+            ok
+    end,
+    Data#data{ticked_ms = Now}.
 
 -spec tick(#data{}) -> #data{}.
 tick(#data{contacts = Contacts} = Data) ->

@@ -1,59 +1,119 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.PreviousReleaseTest do
-  @moduledoc "Rolling deploys from release 0.2.0, which tools/build-released builds, and back."
+  @moduledoc """
+  Rolling deploys from an earlier release, which tools/build-released builds, and back.
+
+  The release is 0.3.0, or 0.2.0 with `FROM=0.2.0`, as in `make release-check`.
+  """
   use ExUnit.Case
   alias Holt.Test
 
-  @ebin Path.join(System.get_env("HOLT_PREVIOUS", "none"), "holt/ebin")
-  @sup %{name: Lab.Unique, handoff: true}
+  @release System.get_env("FROM", "0.3.0")
+  @ebin Path.join([System.get_env("HOLT_RELEASES", "none"), @release, "holt/ebin"])
+  @old [~c"-pa", to_charlist(@ebin)]
 
-  @tag timeout: 300_000
-  @tag skip: not File.dir?(@ebin) && "git lacks release 0.2.0; run git fetch --unshallow"
-  test "every child keeps its state and groups, forward and back" do
-    old = [~c"-pa", to_charlist(@ebin)]
-    cluster = Lab.cluster(3, children: [:holt_supervisor.child_spec(@sup)], args: old)
-    [front | _] = nodes = Lab.ready(cluster.nodes, [Lab.Unique])
-    keys = Enum.to_list(1..200)
-    start = &{Lab.Worker, :start_link, [[key: &1]]}
-    Lab.all(front, {:holt, :register}, for(k <- keys, do: [k, start.(k), []]))
-    specs = for k <- keys, do: [Lab.Unique, %{id: k, start: start.({:child, k})}]
+  # Release 0.2.0 has no entities, and cannot call a supervisor's child in a move.
+  @called Map.fetch!(
+            %{
+              "0.2.0" => [named: 200, map: 10],
+              "0.3.0" => [named: 100, map: 10, child: 50, via: 50, entity: 50]
+            },
+            @release
+          )
 
-    children =
-      for {:ok, pid} <- Lab.all(front, {:holt_supervisor, :start_child}, specs),
-          do: [pid, {:add, 0}]
+  @moduletag timeout: 300_000
+  @moduletag skip: not File.dir?(@ebin) && "git lacks #{@release}; run git fetch --unshallow"
 
-    Lab.all(front, {GenServer, :call}, children)
-    feed = Test.call(front, :holt, :whereis_name, [1])
-    Lab.all(front, {:holt, :join}, for(group <- 1..50, do: [group, feed]))
+  test "nothing is lost under requests, forward and back" do
+    {children, instances} = Enum.unzip(tree())
+    instances = [:holt_default | instances]
+    cluster = Lab.cluster(3, children: children, args: @old)
+    [front | _] = nodes = Lab.ready(cluster.nodes, instances)
+    targets = for {kind, count} <- @called, key <- 1..count, do: {kind, key}
+    workers = populate(front, targets)
 
-    Enum.reduce(Enum.with_index([[], [], [], old, old, old], 1), nodes, fn {args, step}, nodes ->
-      [oldest, caller | rest] = nodes
-      client = Lab.client(caller, keys, {Lab, :call_default, []})
+    steps = Enum.with_index([[], [], [], @old, @old, @old], 1)
+
+    Enum.reduce(steps, {nodes, []}, fn {args, step}, {[oldest, caller | rest] = nodes, earlier} ->
+      client = Lab.client(caller, targets, {Lab.Deploy, :add, []})
       new = Test.add_node(cluster, args: args)
-      assert Test.call(new, Code, :ensure_loaded?, [:holt_keeper_move]) == (args == old)
-      Lab.ready(nodes ++ [new], [:holt_default, Lab.Unique])
+
+      assert List.starts_with?(Test.call(new, :code, :which, [:holt_nif]), ~c"#{@ebin}") ==
+               (args == @old)
+
+      Lab.ready(nodes ++ [new], instances)
+      book = Lab.book(caller)
+      Lab.record_logs(oldest, book)
       :ok = Test.shutdown(oldest)
+      # A gate that times out shows that the two releases do not understand each other.
+      assert Lab.logs(book, "within handoff_ms") == []
       left = [caller | rest] ++ [new]
-      results = Lab.results(client)
+      results = Lab.results(client) ++ earlier
+      :ok = Test.call(caller, :holt_replica, :barrier, [Lab.Saved, 60_000])
 
       states =
-        Map.new(Enum.zip(keys, Lab.all(new, {:holt, :call}, for(k <- keys, do: [k, :ops, 60_000]))))
+        Map.new(Enum.zip(targets, Lab.all(new, {Lab.Deploy, :ops}, Enum.map(targets, &[&1]))))
 
       assert for(
-               {key, op, result} <- results,
-               {result, states[key][op]} != {:ok, 1},
-               do: {step, key, result}
+               {target, op, result} <- results,
+               {result, states[target][op]} != {:ok, 1},
+               do: {step, target, result}
              ) == []
 
-      Lab.await(fn -> length(Lab.alive(left)) == 400 end)
-      pids = for {{:child, _}, pid} <- Lab.alive(left), do: [pid, :ops]
-      Lab.await(fn -> Enum.uniq(Lab.all(new, {GenServer, :call}, pids)) == [%{0 => 1}] end)
+      assert_whole(left, new, workers)
+      {left, results}
+    end)
+  end
 
-      Lab.await(fn ->
-        length(Enum.concat(Lab.all(new, {:holt, :members}, Enum.map(1..50, &[&1])))) == 50
-      end)
+  test "a hot upgrade of the NIF is refused" do
+    %{nodes: [node]} = Lab.cluster(1, args: @old)
+    pids = start(node, [{:named, 1}])
+    current = :filename.dirname(:code.which(:holt_nif))
+    Test.call(node, :logger, :set_primary_config, [:level, :none])
+    assert Test.call(node, :code, :replace_path, [:holt, current])
+    assert Test.call(node, :code, :load_file, [:holt_nif]) == {:error, :on_load_failure}
+    assert [Test.call(node, :holt, :whereis_name, [1])] == pids
+  end
 
-      left
+  # Each child specification, with the instance that it starts.
+  defp tree do
+    dynamic = %{name: Lab.Dynamic, ids: :generated, handoff: true}
+
+    [
+      {:holt_crdt.child_spec(%{name: Lab.Saved}), Lab.Saved},
+      {:holt_registry.child_spec(%{name: Lab.Names}), Lab.Names},
+      {:holt_supervisor.child_spec(%{name: Lab.Unique, handoff: true}), Lab.Unique},
+      {:holt_supervisor.child_spec(dynamic), Lab.Dynamic}
+    ] ++ if @called[:entity], do: [{:holt_entity.child_spec(Lab.Tally, %{}), Lab.Tally}], else: []
+  end
+
+  # Starts the targets, idle children that have a state, and groups. Returns the workers' keys.
+  defp populate(node, targets) do
+    workers =
+      for({kind, _} = key <- targets, kind not in [:map, :entity], do: key) ++
+        for(k <- 1..200, do: {:idle, k})
+
+    pids = for {{:idle, _}, pid} <- Enum.zip(workers, start(node, workers)), do: [pid, {:add, 0}]
+    Lab.all(node, {GenServer, :call}, pids)
+    feed = Test.call(node, :holt, :whereis_name, [1])
+    Lab.all(node, {:holt, :join}, for(group <- 1..50, do: [group, feed]))
+    Enum.sort(workers)
+  end
+
+  defp start(node, workers) do
+    for result <- Lab.all(node, {Lab.Deploy, :start}, Enum.map(workers, &[&1])) do
+      assert {:ok, pid} = result
+      pid
+    end
+  end
+
+  defp assert_whole(nodes, node, workers) do
+    Lab.await(fn -> Enum.sort(for {key, _} <- Lab.alive(nodes), do: key) == workers end)
+    idle = for {{:idle, _}, pid} <- Lab.alive(nodes), do: [pid, :ops]
+    Lab.await(fn -> Enum.uniq(Lab.all(node, {GenServer, :call}, idle)) == [%{0 => 1}] end)
+
+    Lab.await(fn ->
+      length(Enum.concat(Lab.all(node, {:holt, :members}, Enum.map(1..50, &[&1])))) == 50
     end)
   end
 end

@@ -15,7 +15,7 @@ defmodule Holt.ReleasedApiTest do
     [current | earlier] = for [_, version] <- Regex.scan(~r/^## (\S+)/m, changelog), do: version
 
     assert current == to_string(Application.spec(:holt, :vsn))
-    assert Enum.sort(earlier) == Enum.sort(File.ls!(Path.join(@root, "test/released")))
+    assert Enum.sort(earlier) == Enum.sort(File.ls!(Path.join(@root, "test/released")) -- [current])
 
     for program <- ["holt", "holtd"] do
       assert run(program, ["--version"]) == {"#{program} #{current}\n", 0}
@@ -36,6 +36,11 @@ defmodule Holt.ReleasedApiTest do
 
   test "C declarations keep their types and link" do
     assert compile_c(released("c.txt")) == {"", 0}
+  end
+
+  test "the C client library's declarations keep their types" do
+    flags = ["-fsyntax-only", "-Ic_src/libclient", "-isystem", "#{:code.root_dir()}/usr/include"]
+    assert compile_c(released("client.txt"), flags) == {"", 0}
   end
 
   test "a changed C declaration is detected" do
@@ -98,12 +103,12 @@ defmodule Holt.ReleasedApiTest do
     System.cmd(Path.join([@root, "priv", program]), arguments, stderr_to_stdout: true)
   end
 
-  defp compile_c(declarations) do
+  defp compile_c(declarations, flags \\ ["_build/native/libholt.a"]) do
     program = Path.join(System.tmp_dir!(), "holt_released_api_#{System.pid()}")
     source = program <> ".c"
     on_exit(fn -> Enum.each([program, source], &File.rm/1) end)
     File.write!(source, [Enum.map(declarations, &c_check/1), "int main(void) { return 0; }\n"])
-    arguments = ["-std=c11", "-Iinclude", "-o", program, source, "_build/native/libholt.a"]
+    arguments = ["-std=c11", "-Iinclude", "-o", program, source | flags]
     System.cmd("cc", arguments, cd: @root, stderr_to_stdout: true)
   end
 

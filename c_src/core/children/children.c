@@ -271,8 +271,11 @@ run(struct holt_replica *replica, const struct holt_time *now,
              ? put(replica, &siblings, child, &first, tick(replica, now))
              : HOLT_ERR_NOT_FOUND;
   }
-  const struct holt_claim claim = holt_claim_of(record);
+  struct holt_claim claim = holt_claim_of(record);
   if (is_ours(replica, &claim)) {
+    if (holt__is_waking(replica) && holt_claim_is_confirmed(&claim)) {
+      claim.basis--; /* It must not outrank a takeover that is on its way. */
+    }
     return put(replica, &siblings, child, &claim, record->stamp);
   }
   return holt__is_there(replica, claim.owner)
@@ -366,7 +369,7 @@ outranks(const struct holt_replica *replica, const struct holt_map_entry *left,
 }
 
 /* An owner clears away the claims that it has beaten, and restores its own if a
- * lower one has replaced it. */
+ * lower one has replaced it while the owner was running. */
 static bool
 reasserts(const struct holt_replica *replica,
           const struct holt_map_entry *entry,
@@ -376,7 +379,8 @@ reasserts(const struct holt_replica *replica,
   const struct holt_claim other = holt_claim_of(winner);
   return is_ours(replica, &own) && is_by_owner(replica, entry) &&
          (entry == winner ||
-          (holt_claim_outranks(&own, &other) && !holt_mutant(EVICTED)));
+          (holt_claim_outranks(&own, &other) &&
+           !holt__slept_through(replica, winner) && !holt_mutant(EVICTED)));
 }
 
 bool

@@ -7,6 +7,7 @@
  *     attributes.c what members say of themselves: weights, labels
  *     hearing.c    what was taken over waits until the others have been heard
  *     standing.c   claims that most members agree to are confirmed
+ *     waking.c     a member that was paused gives way to its successors
  *
  * A record is two entries of the map under the child's id.  A start creates an
  * anchor, and the claim (claim.h) that names it holds the owner and the host's
@@ -15,7 +16,8 @@
  *
  * A member in a minority overwrites claims whose owners still run the child.
  * When the netsplit heals, such an owner sees its confirmed claim replaced by
- * one of lower rank, and writes its own again.
+ * one of lower rank, and writes its own again.  An owner that was paused does
+ * not (waking.c).
  *
  * All that is to be done follows from the records and from who is there.  A
  * change of a record puts its id into a queue; a change of who is there has all
@@ -138,6 +140,11 @@ struct holt_children {
   uint64_t original;  /* Later unconfirmed claims only repeat earlier ones. */
   uint64_t asked_offset;  /* The end of the log when `asked` was set, */
   uint64_t asked_vectors; /* and `vectors` then. */
+
+  /* waking.c */
+  uint64_t paused_wall_ms; /* The host's last pause began then, */
+  uint64_t woke_wall_ms;   /* and ended then. */
+  uint64_t waking_ms; /* Until then, news of takeovers may be on its way. */
 };
 
 static inline bool
@@ -298,5 +305,15 @@ void holt__standing_vector(struct holt_replica *replica,
 /* Confirm some claims; is there something to be done. */
 void holt__standing_poll(struct holt_replica *replica, size_t *budget);
 bool holt__standing_waits(const struct holt_replica *replica);
+
+/*--------------------------------------------------------------------
+ * waking.c */
+
+/* Whether the host has woken from a pause only just now. */
+bool holt__is_waking(const struct holt_replica *replica);
+
+/* Whether this rival claim may have been written during the host's pause. */
+bool holt__slept_through(const struct holt_replica *replica,
+                         const struct holt_map_entry *rival);
 
 #endif /* HOLT_CORE_CHILDREN_STATE_H */

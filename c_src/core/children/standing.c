@@ -208,7 +208,8 @@ holt__standing_poll(struct holt_replica *replica, size_t *budget)
   if (wants_to_ask(children)) {
     ask(replica); /* Who is alone agrees with himself, at once. */
   }
-  if (children->asked != 0 && most_agree(replica)) {
+  if (children->asked != 0 && !holt__is_waking(replica) &&
+      most_agree(replica)) {
     children->agreed = children->asked;
     children->asked = 0;
     if (children->returning) {

@@ -83,6 +83,7 @@
   XX(hearing)                                                                  \
   XX(attributes)                                                               \
   XX(standing)                                                                 \
+  XX(waking)                                                                   \
   XX(voters)                                                                   \
   XX(voters_packet)                                                            \
   XX(seating)                                                                  \
