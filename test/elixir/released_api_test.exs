@@ -15,7 +15,7 @@ defmodule Holt.ReleasedApiTest do
     [current | earlier] = for [_, version] <- Regex.scan(~r/^## (\S+)/m, changelog), do: version
 
     assert current == to_string(Application.spec(:holt, :vsn))
-    assert Enum.sort(earlier) == Enum.sort(File.ls!(Path.join(@root, "test/released")) -- [current])
+    assert Enum.sort(earlier) == Enum.sort(File.ls!(Path.join(@root, "test/released")))
 
     for program <- ["holt", "holtd"] do
       assert run(program, ["--version"]) == {"#{program} #{current}\n", 0}
