@@ -91,6 +91,7 @@ static ErlNifFunc functions[] = {
   { "child_get", 2, nif_child_get, 0 },
   { "child_line", 3, nif_child_line, 0 },
   { "child_may_move", 2, nif_child_may_move, 0 },
+  { "child_origin", 2, nif_child_origin, 0 },
   { "children_members", 1, nif_children_members, 0 },
   { "children", 2, nif_children, 0 },
   { "children_count", 1, nif_children_count, 0 },

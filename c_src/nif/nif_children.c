@@ -199,6 +199,34 @@ nif_child_may_move(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return may ? nif_atoms.is_true : nif_atoms.is_false;
 }
 
+/* child_origin(Name, Id) -> {Actor, Seq} | none | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_child_origin(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  struct nif_call call;
+  ERL_NIF_TERM answer;
+  if (!nif_call_begin(&call, env, NIF_CHILDREN, argc, argv, "child_origin",
+                      nif_child_origin, &answer)) {
+    return answer;
+  }
+  if (!nif_read_lock(call.instance)) {
+    return nif_call_closed(&call);
+  }
+  struct holt_child child;
+  answer = nif_atoms.none;
+  if (holt_child_get(call.instance->replica, holt_key_bytes(&call.key),
+                     holt_key_size(&call.key), &child)) {
+    uint64_t actor;
+    uint64_t seq;
+    holt_child_origin(&child, &actor, &seq);
+    answer = enif_make_tuple2(env, enif_make_uint64(env, actor),
+                              enif_make_uint64(env, seq));
+  }
+  nif_read_unlock(call.instance);
+  nif_call_end(&call);
+  return answer;
+}
+
 /* child_line(Name, Id, Max) -> [Member] | {invalid, Reason}. */
 ERL_NIF_TERM
 nif_child_line(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])

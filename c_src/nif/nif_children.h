@@ -26,6 +26,8 @@ ERL_NIF_TERM nif_children_quorate(ErlNifEnv *env, int argc,
                                   const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_child_may_move(ErlNifEnv *env, int argc,
                                 const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_child_origin(ErlNifEnv *env, int argc,
+                              const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_children_members(ErlNifEnv *env, int argc,
                                   const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_children_count(ErlNifEnv *env, int argc,

@@ -80,6 +80,12 @@ HOLT_API void holt_child_of_view(const struct holt_replica *replica,
                                  const struct holt_view *view,
                                  struct holt_child *child);
 
+/* Identifies the start that created a child.  The result stays the same through
+ * restarts, moves and failovers, and differs for a later child of the same id.
+ * `child` must come from holt_child_get() or holt_child_of_view(). */
+HOLT_API void holt_child_origin(const struct holt_child *child, uint64_t *actor,
+                                uint64_t *seq);
+
 /* It runs here.  Of a child that is ours this is its new value; one whose owner
  * is not there is taken over.  If a user has just started it (anew), then a
  * child that is not known, or has ended, begins with that.  *seq is what others

@@ -65,6 +65,7 @@
     child_end/2,
     child_give/3,
     child_may_move/2,
+    child_origin/2,
     children_members/1,
     child_get/2,
     child_line/3,
@@ -520,6 +521,10 @@ child_give(_Name, _Id, _To) -> erlang:nif_error(not_loaded).
 %% @doc Is it ours, and so surely that we may give it away?
 -spec child_may_move(Name :: atom(), Id :: term()) -> boolean() | invalid().
 child_may_move(_Name, _Id) -> erlang:nif_error(not_loaded).
+
+%% @doc Identifies the start that created a child.  A later child of the same id has another origin.
+-spec child_origin(Name :: atom(), Id :: term()) -> {actor(), seq()} | none | invalid().
+child_origin(_Name, _Id) -> erlang:nif_error(not_loaded).
 
 %% @doc The members that are there, and what they say of themselves.
 -spec children_members(Name :: atom()) ->

@@ -72,19 +72,21 @@ has_lost(Registry, Key) ->
 moving(Pid, []) ->
     Below = [Of || Of <- tl(holt_keepers:tree(Pid)), holt_lineage:names(Of) =/= []],
     case holt_lineage:child_of(Pid) of
-        #{supervisor := Sup, id := Id} -> {{child, Id, [name_hash(Sup, Pid)]}, Below};
+        #{id := Id} -> {{child, Id, supervisor_hashes(Pid)}, Below};
         none -> {none, Below}
     end;
 moving(Pid, [Id]) ->
     Names = [{Of, Name} || Of <- holt_keepers:tree(Pid), Name <- holt_lineage:names(Of)],
     Hashes = [name_hash(Registry, Key) || {_, {Registry, Key}} <- Names],
-    {{child, Id, supervisor_hashes(Pid) ++ Hashes}, lists:usort([Of || {Of, _} <- Names, Of =/= Pid])}.
+    Below = lists:usort([Of || {Of, _} <- Names, Of =/= Pid]),
+    {{child, Id, supervisor_hashes(Pid) ++ Hashes}, Below}.
 
-%% A child's pid counts as its name in its supervisor, so that moved_holder/2 can confirm the pair.
+%% A child's pid and origin count as its name in its supervisor, so that moved_holder/2 can confirm
+%% whose process it was.
 -spec supervisor_hashes(pid()) -> [non_neg_integer()].
 supervisor_hashes(Pid) ->
     case holt_lineage:child_of(Pid) of
-        #{supervisor := Sup} -> [name_hash(Sup, Pid)];
+        #{supervisor := Sup, id := Id} -> [name_hash(Sup, {Pid, holt_nif:child_origin(Sup, Id)})];
         none -> []
     end.
 

@@ -31,21 +31,10 @@ moved(Name, Pid) ->
     end.
 
 %% A unique id may also name a child of another supervisor, or a new child that was started after
-%% the moved one had ended.  A new child has had only one owner.
+%% the moved one had ended.
 -spec is_same_child(atom(), Id :: term(), pid()) -> boolean().
 is_same_child(Name, Id, Pid) ->
-    case {holt_marks:moved_holder(Name, Pid), holt_nif:child_get(Name, Id)} of
-        {[Pid], {_, _, _, _, _, Epoch, _}} when Epoch > 1 ->
-            true;
-        {[Pid], {_, Value, _, _, _, _, _}} ->
-            %% The record of the move may not have arrived yet.
-            case holt_child:decode(Value) of
-                {{moving, _}, _} -> true;
-                {State, _} -> State =:= Pid
-            end;
-        _ ->
-            false
-    end.
+    holt_marks:moved_holder(Name, {Pid, holt_nif:child_origin(Name, Id)}) =:= [Pid].
 
 -spec ask(atom(), pid()) -> found().
 ask(Name, Pid) when node(Pid) =:= node() ->

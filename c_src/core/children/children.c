@@ -91,6 +91,15 @@ holt_child_get(const struct holt_replica *replica, const uint8_t *id,
 }
 
 void
+holt_child_origin(const struct holt_child *child, uint64_t *actor,
+                  uint64_t *seq)
+{
+  const uint8_t *const anchor = child->value - HOLT_CLAIM_HEAD;
+  *actor = holt_be_read(anchor, 8);
+  *seq = holt_be_read(anchor + 8, HOLT_ANCHOR_BYTES - 8);
+}
+
+void
 holt_children_count(const struct holt_replica *replica, size_t *known,
                     size_t *here)
 {

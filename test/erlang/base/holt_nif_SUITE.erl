@@ -149,6 +149,7 @@ wrong_keys_are_told(Config) ->
             holt_nif:child_end(nobody, id),
             holt_nif:child_give(nobody, id, 0),
             holt_nif:child_get(nobody, id),
+            holt_nif:child_origin(nobody, id),
             holt_nif:child_line(nobody, id, 1),
             holt_nif:children(nobody, 0),
             holt_nif:children_count(nobody),
