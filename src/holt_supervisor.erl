@@ -273,7 +273,8 @@ call_pid(Name, Pid, Request, Ms) ->
     case holt_child_id:id_of(Name, Pid) of
         {ok, Id} ->
             Deadline = holt_deadline:new(Ms),
-            case holt_deadline:poll(fun() -> await_record(Name, Id, Deadline) end, Deadline, late) of
+            Await = fun() -> await_record(Name, Id, Deadline) end,
+            case holt_deadline:poll(Await, Deadline, late) of
                 ok -> holt_call:call({child, Name, Id}, Request, holt_deadline:left(Deadline));
                 late -> {exit, timeout}
             end;
@@ -299,7 +300,8 @@ await_record(Name, Id, Deadline) ->
 %% are gone on the caller's node, or `{error, not_found}'. A restarting child is found by its last
 %% pid, and so is a child that has moved within the last minute. A child that has restarted or
 %% failed over has a new pid: look it up again, or use its id. A child that traps exits may
-%% terminate itself, also in `terminate/2'; that call returns at once.
+%% terminate itself, or a child that is terminating it, also in `terminate/2'; such a call returns
+%% at once.
 -spec terminate_child(supervisor(), pid() | Id :: term()) -> ok | {error, not_found}.
 terminate_child(Sup, Child) ->
     Terminate = fun(Name) -> give(Name, terminate_child, Child, stop) end,
@@ -308,8 +310,8 @@ terminate_child(Sup, Child) ->
 %% @doc Removes a child that is not running, such as a quarantined one, so that it is never
 %% restarted.
 %%
-%% Returns `ok', `{error, running}' or `{error, not_found}'. A child that is moving counts as
-%% running.
+%% Returns `ok', `{error, running}' or `{error, not_found}'. A child that is moving is waited
+%% for, and is removed only if it does not run afterwards.
 -spec delete_child(supervisor(), Id :: term()) -> ok | {error, running | not_found}.
 delete_child(Sup, Id) ->
     Delete = fun(Name) -> give(Name, delete_child, Id, delete) end,
@@ -654,7 +656,7 @@ child(Name, Id, State, Value) ->
         case {State, Said} of
             {_, quarantined} -> undefined;
             {absent, _} -> restarting;
-            {_, Pid} when is_pid(Pid) -> Pid;
+            {_, Pid} when is_pid(Pid) -> unless_lost(Name, Id, Pid);
             _ -> restarting
         end,
     case {holt_children:config(Name), Shown} of
@@ -662,6 +664,15 @@ child(Name, Id, State, Value) ->
         {_, undefined} -> {Id, Shown, Type, Modules};
         {#{ids := unique}, _} -> {Id, Shown, Type, Modules};
         {#{ids := generated}, _} -> {undefined, Shown, Type, Modules}
+    end.
+
+%% A member that takes a child over leaves the lost pid in the record until it has started it.
+-spec unless_lost(atom(), term(), pid()) -> pid() | restarting.
+unless_lost(Name, Id, Pid) ->
+    case holt_remote:is_linked(node(Pid)) orelse holt_arrival:process(Name, Id) of
+        true -> Pid;
+        Current when is_pid(Current) -> Current;
+        _ -> restarting
     end.
 
 -spec by_id(atom(), pid() | term(), fun((Id :: term()) -> term())) -> term().
@@ -680,14 +691,14 @@ do_explain(Name, Id) ->
             {invalid, Cause};
         none ->
             explain_first_start(Name, Id);
-        {Known, Value, Member, _Actor, Generation, Epoch, IsConfirmed} ->
+        {Known, _Value, Member, _Actor, Generation, Epoch, IsConfirmed} = Record ->
             State = holt_child:seen(Known, holt_nif:children_quorate(Name)),
-            {Said, _} = holt_child:decode(Value),
+            {Shown, Pid} = state(State, Record),
             Explanation = #{
                 supervisor => Name,
                 id => Id,
-                state => state(State, Said),
-                pid => hd([Pid || Pid <- [Said], is_pid(Pid), State =/= absent] ++ [undefined]),
+                state => Shown,
+                pid => Pid,
                 member => Member,
                 next => lists:delete(Member, holt_nif:child_line(Name, Id, ?NEXT_MAX)),
                 generation => Generation,
@@ -716,18 +727,24 @@ explain_first_start(Name, Id) ->
             {error, not_found}
     end.
 
--spec state(holt_nif:child_state(), holt_child:state()) ->
-    running | restarting | quarantined | waiting.
-state(absent, _) -> waiting;
-state(_, {moving, _}) -> waiting;
-state(_, Pid) when is_pid(Pid) -> running;
-state(_, Said) -> Said.
+%% A record keeps the old pid during an immediate restart and during a failover.
+-spec state(holt_nif:child_state(), holt_nif:child()) ->
+    {running, pid()} | {restarting | quarantined | waiting, undefined}.
+state(absent, _Record) ->
+    {waiting, undefined};
+state(_State, {_, Value, {_, Node}, _, _, _, _} = Record) ->
+    case {holt_arrival:phase(Record), holt_child:decode(Value)} of
+        {{running, Pid}, _} -> {running, Pid};
+        {lost, {Pid, _}} when node(Pid) =:= Node -> {restarting, undefined};
+        {down, {Said, _}} when is_atom(Said) -> {Said, undefined};
+        _ -> {waiting, undefined}
+    end.
 
 %% Returns what the keeper knows.  A keeper does not answer while a start function runs.
 -spec told(holt_nif:child_state(), atom(), term()) -> map().
 told(State, Name, Id) when State =:= here; State =:= present ->
     case holt_deadline:within(fun() -> holt_orders:give(Name, Id, info) end, ?INFO_MS) of
-        {ok, #{restarts := Restarts, reason := Reason}} -> #{restarts => Restarts, reason => Reason};
+        {ok, #{} = Info} -> maps:with([restarts, reason], Info);
         _ -> #{}
     end;
 told(_State, _Name, _Id) ->

@@ -4,7 +4,7 @@
 %% where a child without a record is starting.  Also lets a caller wait for the next record.
 -module(holt_arrival).
 
--export([process/2, phase/1, is_possible/1, await_change/4, starter/2]).
+-export([process/2, phase/1, is_moving/1, is_possible/1, await_change/4, starter/2]).
 
 %% @doc Returns the process in a child's record, `again' if it has none now, or `none' if there is
 %% no record.  A member that takes a child over leaves the lost pid there until it has started it.
@@ -48,6 +48,12 @@ phase({_, Value, {_, Node}, _, _, _, _}) ->
         {State, _} ->
             move_phase(holt_child:move(State))
     end.
+
+%% @doc Returns whether a child has left its member for one that was chosen and is present.
+-spec is_moving(holt_nif:child()) -> boolean().
+is_moving({Owner, Value, _, _, _, _, _}) ->
+    {State, _} = holt_child:decode(Value),
+    Owner =/= absent andalso move_phase(holt_child:move(State)) =:= moving.
 
 -spec move_phase(holt_child:move()) -> moving | unplaced | down.
 move_phase(#{failed := _}) -> down;

@@ -177,7 +177,8 @@ reply_or_exit({error, {Reason, _}}, _Node) -> exit(Reason).
 %% the child has another process, and only the first case is safe to repeat.
 -spec after_noproc(target(), pid(), holt_remote:timeout_ms()) -> result() | again.
 after_noproc(Target, Pid, Ms) ->
-    Successor = holt_deadline:poll(fun() -> successor(Target, Pid) end, holt_deadline:new(Ms), none),
+    Find = fun() -> successor(Target, Pid) end,
+    Successor = holt_deadline:poll(Find, holt_deadline:new(Ms), none),
     case is_pid(Successor) andalso was_dead(Pid, Ms) of
         true -> again;
         false -> {exit, noproc}

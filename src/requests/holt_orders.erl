@@ -286,10 +286,15 @@ is_unable(_Name, _Answer) -> false.
 %% @doc Has an order carried out where the child is, and follows the child if it moves meanwhile.
 -spec give(Name :: atom(), Id :: term(), order()) -> term().
 give(Name, Id, Order) ->
-    give(Name, Id, Order, {error, not_found}, holt_deadline:new(0)).
+    Give = fun() -> give(Name, Id, Order, {error, not_found}, holt_deadline:new(0)) end,
+    case Order of
+        stop -> holt_stop_cycle:terminate(Name, Id, Give);
+        _ -> Give()
+    end.
 
 %% `None' is the result if the child turns out to have no record.
--spec give(atom(), term(), order(), None :: ok | {error, not_found}, BeganMs :: integer()) -> term().
+-spec give(atom(), term(), order(), None :: ok | {error, not_found}, BeganMs :: integer()) ->
+    term().
 give(Name, Id, Order, None, Began) ->
     ok = await_ready(Name),
     case holt_nif:child_get(Name, Id) of
@@ -309,7 +314,8 @@ give(Name, Id, Order, None, Began) ->
             end
     end.
 
--spec give_unrecorded(atom(), term(), order(), None :: ok | {error, not_found}, integer()) -> term().
+-spec give_unrecorded(atom(), term(), order(), None :: ok | {error, not_found}, integer()) ->
+    term().
 give_unrecorded(Name, Id, Order, None, Began) ->
     Answer =
         case holt_arrival:starter(Name, Id) of
@@ -323,17 +329,21 @@ give_unrecorded(Name, Id, Order, None, Began) ->
         {true, _} -> give(Name, Id, Order, None, Began)
     end.
 
-%% A child that is between two members counts as running, and is not deleted.
+%% A child that is between two members is deleted only if it does not run when it has arrived.
 -spec ask_owner(atom(), term(), order(), holt_nif:child()) -> term().
-ask_owner(Name, Id, delete, {Owner, _, Member, _, _, _, _} = Record) when Owner =/= absent ->
-    case holt_arrival:phase(Record) of
-        moving -> {error, running};
-        _ -> ask(Member, Name, Id, delete)
+ask_owner(Name, Id, delete, Record) ->
+    Deadline = holt_deadline:new(?ARRIVAL_MS),
+    case holt_arrival:is_moving(Record) andalso await_process(Name, Id, Deadline) of
+        {ok, _Pid} -> {error, running};
+        _ -> ask(owner(Name, holt_nif:child_get(Name, Id)), Name, Id, delete)
     end;
-ask_owner(Name, Id, Order, {present, _, {_, _} = Member, _, _, _, _}) ->
-    ask(Member, Name, Id, Order);
-ask_owner(Name, Id, Order, _HereOrAbsent) ->
-    ask({Name, node()}, Name, Id, Order).
+ask_owner(Name, Id, Order, Record) ->
+    ask(owner(Name, Record), Name, Id, Order).
+
+%% This member stands in for an owner that is absent.
+-spec owner(atom(), holt_nif:child() | none | holt_nif:invalid()) -> holt_nif:member().
+owner(_Name, {present, _, {_, _} = Member, _, _, _, _}) -> Member;
+owner(Name, _Record) -> {Name, node()}.
 
 %% Returns whether an answer shows only that the child is not, or not yet, where the record says.
 -spec is_pending(order(), Answer :: term()) -> boolean().
