@@ -249,7 +249,9 @@ defmodule Holt.DynamicSupervisor do
   The child gets the exit signal `:shutdown` and the shutdown time of its specification. Returns
   `:ok` once its names are gone on the caller's node, or `{:error, :not_found}`. A restarting child
   is found by its last pid, and so is a child that has moved within the last minute. A child that
-  has restarted or failed over has a new pid: look it up again.
+  has restarted or failed over has a new pid: look it up again. A child that traps exits may
+  terminate itself, or a child that is terminating it, also in `terminate/2`; such a call returns at
+  once.
 
   ## Examples
 
@@ -266,7 +268,8 @@ defmodule Holt.DynamicSupervisor do
   @doc """
   Restarts a child now that is quarantined or waiting for its backoff.
 
-  Returns the result of its start function, `{:error, :running}` or `{:error, :not_found}`. A
+  Returns the result of its start function, `{:error, :running}` or `{:error, :not_found}`. It waits
+  for a child that is between two members, and returns `{:error, :restarting}` if none takes it. A
   quarantined child's id is in `which_children/1`.
   """
   @spec restart_child(supervisor(), id :: term()) ::
@@ -276,7 +279,8 @@ defmodule Holt.DynamicSupervisor do
   @doc """
   Removes a child that is not running, such as a quarantined one, so that it is never restarted.
 
-  Returns `:ok`, `{:error, :running}` or `{:error, :not_found}`. A quarantined child's id is in
+  Returns `:ok`, `{:error, :running}` or `{:error, :not_found}`. A child that is moving is waited
+  for, and is removed only if it does not run afterwards. A quarantined child's id is in
   `which_children/1`.
   """
   @spec delete_child(supervisor(), id :: term()) :: :ok | {:error, :running | :not_found}
@@ -342,9 +346,10 @@ defmodule Holt.DynamicSupervisor do
   Returns a map that describes where a child runs or why it does not, or `{:error, :not_found}`.
 
     * `:supervisor`, `:id`, `:pid` - the child's identity. The pid is `:undefined` unless it runs.
-    * `:state` - `:running`, `:restarting`, `:quarantined`, or `:waiting` for a member or a name.
+    * `:state` - `:running`, `:restarting`, `:quarantined`, or `:waiting` for a member, a name or its
+      start.
     * `:restarts`, `:reason` - its recent restarts and why it is not running, if its node is
-      reachable.
+      reachable and its start function is not slow.
     * `:member`, `:next` - its owner, and the members that would take over, in order.
     * `:epoch` - the number of owners that it has had.
     * `:confirmed` - whether a majority has acknowledged the owner.

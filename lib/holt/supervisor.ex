@@ -148,8 +148,9 @@ defmodule Holt.Supervisor do
   Starts a child on the member chosen by `:distribution`, unless its id is in use.
 
   Returns `{:error, {:already_started, pid}}` if a child with that id runs on any node, and
-  `{:error, :already_present}` if it exists but is not running. A child that is moving is waited
-  for. The other results are those of `Holt.DynamicSupervisor.start_child/2`.
+  `{:error, :already_present}` if it exists but is not running. A child that is moving, failing over
+  or restarting without a backoff is waited for, for up to 30 seconds. The other results are those
+  of `Holt.DynamicSupervisor.start_child/2`.
 
   ## Examples
 
@@ -170,7 +171,9 @@ defmodule Holt.Supervisor do
   Unlike `Supervisor.terminate_child/2`, this also deletes the specification, so the id can be
   reused. The child gets the exit signal `:shutdown` and the shutdown time of its specification.
   Returns `:ok` once its names are gone on the caller's node, or `{:error, :not_found}`. A
-  restarting child is found by its last pid.
+  restarting child is found by its last pid, and so is a child that has moved within the last
+  minute. A child that traps exits may terminate itself, or a child that is terminating it, also in
+  `terminate/2`; such a call returns at once.
 
   ## Examples
 
@@ -187,7 +190,8 @@ defmodule Holt.Supervisor do
   @doc """
   Removes a child that is not running, such as a quarantined one, so that it is never restarted.
 
-  Returns `:ok`, `{:error, :running}` or `{:error, :not_found}`.
+  Returns `:ok`, `{:error, :running}` or `{:error, :not_found}`. A child that is moving is waited
+  for, and is removed only if it does not run afterwards.
   """
   @spec delete_child(supervisor(), id :: term()) :: :ok | {:error, :running | :not_found}
   defdelegate delete_child(supervisor, id), to: :holt_supervisor
@@ -195,7 +199,8 @@ defmodule Holt.Supervisor do
   @doc """
   Restarts a child now that is quarantined or waiting for its backoff.
 
-  Returns the result of its start function, `{:error, :running}` or `{:error, :not_found}`.
+  Returns the result of its start function, `{:error, :running}` or `{:error, :not_found}`. It waits
+  for a child that is between two members, and returns `{:error, :restarting}` if none takes it.
   """
   @spec restart_child(supervisor(), id :: term()) ::
           {:ok, pid()} | {:ok, pid(), term()} | {:error, :running | :not_found | term()}
