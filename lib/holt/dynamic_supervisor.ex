@@ -346,8 +346,8 @@ defmodule Holt.DynamicSupervisor do
   Returns a map that describes where a child runs or why it does not, or `{:error, :not_found}`.
 
     * `:supervisor`, `:id`, `:pid` - the child's identity. The pid is `:undefined` unless it runs.
-    * `:state` - `:running`, `:restarting`, `:quarantined`, or `:waiting` for a member, a name or its
-      start.
+    * `:state` - `:running`, `:restarting`, `:quarantined`, or `:waiting` for a member, a name or
+      its start.
     * `:restarts`, `:reason` - its recent restarts and why it is not running, if its node is
       reachable and its start function is not slow.
     * `:member`, `:next` - its owner, and the members that would take over, in order.

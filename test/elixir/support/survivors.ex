@@ -43,9 +43,10 @@ defmodule Lab.Deploy do
 
   def start({:named, name} = key), do: :holt.register(name, worker(key: key), [])
 
-  def start({:via, name} = key),
-    do:
-      :holt_supervisor.start_child(Lab.Dynamic, %{id: key, start: worker(key: key, name: via(name))})
+  def start({:via, name} = key) do
+    spec = %{id: key, start: worker(key: key, name: via(name))}
+    :holt_supervisor.start_child(Lab.Dynamic, spec)
+  end
 
   def start(id), do: :holt_supervisor.start_child(Lab.Unique, %{id: id, start: worker(key: id)})
 
