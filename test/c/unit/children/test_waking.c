@@ -68,7 +68,7 @@ woken_member_gives_way_whatever_the_clocks_say(void)
 {
   struct hosts f;
   begin(&f);
-  f.pair.skew_ms[1] = 3 * PAUSE_MS;
+  f.pair.skew_ms[1] = INT64_C(3) * PAUSE_MS;
   pause_first(&f);
   meet(&f, 1);
 }
