@@ -80,8 +80,11 @@ start(N, Options, Caller) ->
         {ok, Checked} ->
             WithOwner = maps:merge(#{owner => Caller}, Checked),
             case gen_server:start(?MODULE, {N, WithOwner}, []) of
-                {ok, Pid} -> call(Pid, cluster);
-                {error, Reason} -> {failed, {no_cluster, Reason}}
+                {ok, Pid} ->
+                    ok = notify({started, Pid}),
+                    call(Pid, cluster);
+                {error, Reason} ->
+                    {failed, {no_cluster, Reason}}
             end;
         Wrong ->
             Wrong
@@ -265,10 +268,19 @@ handle_info(_Message, Data) ->
 
 %% @private
 -spec terminate(term(), #data{}) -> ok.
-terminate(_Reason, #data{members = Members, cookie_file = File} = Data) ->
+terminate(_Reason, #data{members = Members, cookie_file = File, nodes = Nodes} = Data) ->
+    ok = notify({ending, [{Node, control(Node, Data)} || Node <- running(Nodes, Data)]}),
     _ = lists:foldl(fun(Name, Acc) -> end_member(Name, Acc) end, Data, maps:keys(Members)),
     _ = File =/= undefined andalso file:delete(File),
     ok.
+
+%% holt's own test suites install an observer, to check each node before its cluster ends.
+-spec notify({started | booted, pid()} | {ending, [{node(), pid()}]}) -> ok.
+notify(Event) ->
+    case persistent_term:get({?MODULE, observer}, none) of
+        none -> ok;
+        Observer -> Observer(Event)
+    end.
 
 %%--------------------------------------------------------------------
 %% What there is to do
@@ -533,6 +545,7 @@ logger_level() ->
 booted(Name, Control, Data) ->
     OsPid = peer:call(Control, os, getpid, [], ?CALL_MS),
     ok = tell_guard("+", OsPid, Data),
+    ok = notify({booted, Control}),
     Member = member(Name, Data),
     put_member(Member#member{state = running, control = Control, os_pid = OsPid}, Data).
 

@@ -1,16 +1,18 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc Runs Common Test suites for tools/run-suite. As a Common Test hook it seeds `rand'
 %% from SEED in every case and prints each case's result and duration. It also appends the
-%% results to HOLT_CASES_FILE, in the format that tools/stages describes.
+%% results to HOLT_CASES_FILE, in the format that tools/stages describes. A case fails unless
+%% it leaves its nodes at rest; see {@link holt_ct_rest}.
 -module(holt_ct_runner).
 
 -export([main/1]).
--export([init/2, pre_init_per_testcase/4, post_end_per_testcase/5]).
+-export([init/2, pre_init_per_testcase/4, pre_end_per_testcase/4, post_end_per_testcase/5]).
 -export([on_tc_fail/4, on_tc_skip/4, terminate/1]).
 
 main([LogDir | Selections]) ->
     ok = io:setopts([{encoding, unicode}]),
     _ = application:load(holt),
+    ok = holt_ct_rest:install(fun(_Cluster) -> ok end),
     Common = [
         {dir, filename:dirname(code:which(?MODULE))},
         {logdir, filename:absname(LogDir)},
@@ -52,11 +54,21 @@ pre_init_per_testcase(_Suite, Case, Config, #{started := Started} = State) ->
     _ = rand:seed(default, list_to_integer(os:getenv("SEED", "1"))),
     {Config, State#{started := Started#{Case => erlang:monotonic_time(millisecond)}}}.
 
-post_end_per_testcase(Suite, Case, _Config, Result, #{started := Started} = State) ->
+%% The nodes are checked before the suite's own clean-up, which would hide what the case has left.
+pre_end_per_testcase(_Suite, _Case, Config, State) ->
+    ok = holt_ct_rest:check_clusters(),
+    {Config, State}.
+
+post_end_per_testcase(Suite, Case, Config, Result, #{started := Started} = State) ->
+    Findings = holt_ct_rest:take_findings(),
     Now = erlang:monotonic_time(millisecond),
     io:format(user, "ran   ~s:~s (~b ms)~n", [Suite, Case, Now - maps:get(Case, Started, Now)]),
     #{results := Results} = State,
-    {Result, State#{results := [{Suite, Case, passed} | Results]}}.
+    Next = State#{results := [{Suite, Case, passed} | Results]},
+    case proplists:get_value(tc_status, Config) of
+        ok when Findings =/= [] -> {{fail, {not_at_rest, Findings}}, Next};
+        _ -> {Result, Next}
+    end.
 
 on_tc_fail(Suite, Case, Reason, #{failures := Failures} = State) ->
     Text = io_lib:format("FAIL  ~s:~s~n      ~tP~n", [Suite, name(Case), Reason, 60]),
