@@ -25,8 +25,7 @@ defmodule Holt.CombinationTest do
     rounds =
       by_event |> Enum.flat_map(&Enum.chunk_every(&1, @together)) |> Enum.sort_by(&hd(&1).seed)
 
-    quiet = [~c"-kernel", ~c"logger_level", ~c"critical"]
-    cluster = Lab.cluster(3, children: Lab.tree(), args: quiet)
+    cluster = Lab.cluster(3, children: Lab.tree())
     Enum.reduce(rounds, cluster.nodes, &play_or_report(&1, cluster, &2))
     IO.puts("\n#{length(seeds)} combinations from seed #{hd(seeds)} hold")
   end
@@ -66,7 +65,7 @@ defmodule Holt.CombinationTest do
   defp play([%{event: event} | _] = plans, cluster, nodes) do
     [front | _] = nodes = nodes |> resize(event, cluster) |> Lab.ready(Lab.instances())
     Enum.each(nodes, &load(&1, plans))
-    Enum.each(nodes, &Lab.set(&1, :rows_deleted, false))
+    Enum.each(nodes, &prepare(&1, rows_deleted: false))
     assert Enum.reject(each(front, :start, plans), &match?({:ok, _}, &1)) == []
     before = at_rest(nodes, plans)
     Enum.each(nodes, &Lab.set(&1, :rows_deleted, true))
@@ -226,7 +225,7 @@ defmodule Holt.CombinationTest do
 
     if event != :new_code, do: load(new, plans)
     Lab.set(new, :broken, event == :broken_node)
-    Lab.set(new, :rows_deleted, true)
+    prepare(new, rows_deleted: true)
     disturb.()
     for node <- nodes, do: true = Test.call(new, Node, :connect, [node])
     all = Lab.ready(nodes ++ [new])
@@ -263,6 +262,12 @@ defmodule Holt.CombinationTest do
        do: Test.shutdown(oldest) && [front, c, d]
 
   defp resize(nodes, _event, _cluster), do: nodes
+
+  # Children crash on purpose, and their reports would bury a failure.
+  defp prepare(node, rows_deleted: deleted) do
+    :ok = Test.call(node, :logger, :set_primary_config, [:level, :critical])
+    Lab.set(node, :rows_deleted, deleted)
+  end
 
   defp load(node, plans) do
     for plan <- plans do

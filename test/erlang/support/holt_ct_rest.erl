@@ -40,20 +40,20 @@ expect(Kinds) ->
     true = ets:insert(?MODULE, [{expected, Kind} || Kind <- Kinds]),
     ok.
 
-%% @doc Waits until this node is at rest. Returns the findings that have lasted for `Ms'.
--spec await([kind()], Ms :: non_neg_integer()) -> [finding()].
-await(Kinds, Ms) ->
-    await(find(Kinds), Kinds, erlang:monotonic_time(millisecond) + Ms).
+%% @doc Waits until this node is at rest. Returns the relevant findings that have lasted for `Ms'.
+-spec await(IsRelevant :: fun((finding()) -> boolean()), Ms :: non_neg_integer()) -> [finding()].
+await(IsRelevant, Ms) ->
+    lasting(lists:filter(IsRelevant, find()), erlang:monotonic_time(millisecond) + Ms).
 
-await([], _Kinds, _Deadline) ->
+lasting([], _Deadline) ->
     [];
-await(Findings, Kinds, Deadline) ->
+lasting(Findings, Deadline) ->
     case erlang:monotonic_time(millisecond) < Deadline of
         true ->
             timer:sleep(10),
             Before = maps:from_keys([{Kind, Subject} || {Kind, Subject, _} <- Findings], true),
-            Lasting = [F || {K, Subject, _} = F <- find(Kinds), is_map_key({K, Subject}, Before)],
-            await(Lasting, Kinds, Deadline);
+            Still = [F || {Kind, Subject, _} = F <- find(), is_map_key({Kind, Subject}, Before)],
+            lasting(Still, Deadline);
         false ->
             Findings
     end.
@@ -152,12 +152,15 @@ watch_stops(Build, File) ->
         Build ->
             ok = persistent_term:put(?MODULE, checked),
             ok = logger:add_primary_filter(?MODULE, {fun ?MODULE:filter/2, File}),
-            logger:set_module_level(holt_reports, all);
+            case logger:get_primary_config() of
+                #{level := debug} -> ok;
+                #{} -> logger:set_module_level(holt_reports, notice)
+            end;
         _ ->
             ok
     end.
 
-%% @doc Sees every event of `holt_reports', and then applies the node's log level to it.
+%% @doc Sees the warnings of `holt_reports' at any log level, and then applies that level.
 -spec filter(logger:log_event(), File :: file:filename()) -> stop | ignore.
 filter(#{meta := #{mfa := {holt_reports, _, _}}, level := Level, msg := Message}, File) ->
     ok = note_stop(Message, File),
@@ -183,13 +186,14 @@ note_stop(_Report, _File) ->
 
 -spec check_node([kind()]) -> [finding()].
 check_node(Kinds) ->
+    IsRelevant = fun({Kind, _, _}) -> lists:member(Kind, Kinds) end,
     case persistent_term:get(?MODULE, earlier_release) of
-        checked -> await(Kinds, application:get_env(?MODULE, deadline_ms, ?DEADLINE_MS));
+        checked -> await(IsRelevant, application:get_env(?MODULE, deadline_ms, ?DEADLINE_MS));
         earlier_release -> []
     end.
 
-find(Kinds) ->
-    [{Kind, Subject, Details} || Kind <- Kinds, {Subject, Details} <- find_kind(Kind)].
+find() ->
+    [{Kind, Subject, Details} || Kind <- ?LASTING, {Subject, Details} <- find_kind(Kind)].
 
 find_kind(slots) ->
     lists:flatmap(fun jobs/1, supervisors());
