@@ -6,7 +6,7 @@
 -module(bench_children).
 
 %% On the conductor
--export([section/2, named/2, previous/2, apart/5]).
+-export([section/2, named/2, failover/2, previous/2, apart/5]).
 %% On a node
 -export([open/1, start/3, alone/2, known/2, starts_while/1, watch/3, begun/0]).
 %% Of a child
@@ -63,7 +63,6 @@ section(Setup, Rounds) ->
     three_nodes(Setup, ?CALLERS, 0.9, Few),
     three_nodes(Setup, ?MANY_CALLERS, 0.5, Few),
     [Row(Setup, Few) || Row <- bench_rows:if_full([fun sizes/2, fun listed/2])],
-    lost(Setup, Few),
     bench_rolling:row(Setup, Few).
 
 %% @doc Measures gen_servers that name themselves with a via tuple.
@@ -187,11 +186,17 @@ listed(Setup, Rounds) ->
     bench_rows:row(What, time, listed, Others, #{alone => 1}, Times),
     lists:foreach(fun bench_nodes:stop/1, Nodes).
 
-lost(Setup, Rounds) ->
+%% @doc Measures the failover of 10,000 children, and what via names add to it.
+-spec failover(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
+failover(Setup, Rounds) ->
+    bench_rows:title("failover", "one of three nodes with 30,000 children is killed"),
     Others = others([swarm | bench_rows:if_full([horde])]),
-    Times = apart(Setup, ["a", "b", "c"], with_holt(Others), Rounds, fun died/2),
+    [Named, Unnamed] = Servers = [{named, holt}, {unnamed, holt}],
+    Times = apart(Setup, ["a", "b", "c"], with_holt(Others) ++ Servers, Rounds, fun died/2),
     What = "a third of 30k run again after a kill",
-    bench_rows:row(What, time, holt, Others, #{swarm => 1 / 3, horde => 1 / 8}, Times).
+    bench_rows:row(What, time, holt, Others, #{swarm => 0.35, horde => 1 / 8}, Times),
+    Beside = [{Unnamed, "holt, unnamed"}],
+    bench_rows:row("... gen_servers with via names", time, Named, Beside, #{Unnamed => 1.25}, Times).
 
 died(Nodes, Contender) ->
     maps:get(failover, start_and_kill(Nodes, Contender, ?MANY_CALLERS, ?LOST)).

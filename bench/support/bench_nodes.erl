@@ -4,7 +4,7 @@
 -module(bench_nodes).
 
 -export([setup/2, start/4, with/4, connect/1, disconnect/2]).
--export([call/4, call/5, kill/1, stop/1, name/1, os_pid/1]).
+-export([call/4, call/5, kill/1, terminate/1, stop/1, name/1, os_pid/1]).
 
 -export_type([setup/0, bench_node/0]).
 
@@ -111,6 +111,16 @@ call(#node{peer = Peer}, M, F, A, Timeout) ->
 kill(#node{peer = Peer, os_pid = OsPid}) ->
     [] = os:cmd("kill -KILL " ++ OsPid),
     peer:stop(Peer).
+
+%% @doc Sends SIGTERM, and returns the nanoseconds until the node has exited.
+-spec terminate(bench_node()) -> integer().
+terminate(#node{peer = Peer, os_pid = OsPid}) ->
+    Start = bench_names:now_ns(),
+    [] = os:cmd("kill -TERM " ++ OsPid),
+    ok = bench_names:await(fun() -> peer:get_state(Peer) =:= running end, false),
+    Ns = bench_names:now_ns() - Start,
+    ok = peer:stop(Peer),
+    Ns.
 
 -spec stop(bench_node()) -> ok.
 stop(#node{peer = Peer}) ->

@@ -212,10 +212,10 @@ run({terminate, Id}, #{sup := Sup, book := Book} = World) ->
     Existed = exists(Id, World),
     Answer = holt_supervisor:terminate_child(Sup, Id),
     true = ets:delete(Book, Id),
-    case {Answer, Existed, Id} of
+    case {Answer, Existed, may_end(Id, World)} of
         {ok, true, _} -> ok;
         {{error, not_found}, false, _} -> ok;
-        {{error, not_found}, true, {ignoring, _}} -> ok;
+        {{error, not_found}, true, true} -> ok;
         _ -> {answer, Answer, existed, Existed}
     end;
 run({restart, Id}, #{sup := Sup} = World) ->
