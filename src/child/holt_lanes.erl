@@ -4,59 +4,56 @@
 %%
 %% A job is one kind of work for one child, and is known at most once: queued, active, delayed, or
 %% parked until something changes.  There is a lane for each kind of work and start function, so
-%% slow workers do not delay others.  A lane admits as many jobs as its window allows.
+%% slow workers do not delay others.  Children whose start has failed retry in a lane of their own.
+%% {@link holt_pace} decides how many jobs of a lane are active.
 %%
-%% Starts and offers share a lane, whose window follows the starts.  It grows by one for a quick
-%% start, shrinks by one for a start that had to queue somewhere, and is halved by a failure.
+%% Offers share the lane of the starts that they lead to.  Children that are down go first, then
+%% offers of children that have to move, and then the other offers.
+%%
+%% Only {@link done/4} frees a slot.  None expires.
 -module(holt_lanes).
 
--include("holt_if.hrl").
+-export([new/0, add/4, admit/3, done/4, drop/2, drop_delayed/2, wake/1, hint/3, weigh/3]).
+-export([tick/3, due/1, overdue/2, find/2, is_busy/2, counts/1]).
 
--export([new/0, add/5, admit/3, done/4, promote/2, drop/2, wake/1, weigh/3, tick/4, due/1]).
--export([overdue/2, find/2, is_busy/1, counts/1]).
+-export_type([lanes/0, kind/0, key/0, lane/0, job/0, outcome/0, condition/0]).
 
--export_type([lanes/0, kind/0, key/0, lane/0, outcome/0]).
+%% A start that takes longer is overdue.
+-define(OVERDUE_MS, 30000).
+%% The longest delay of a job that was added again while it was active.
+-define(AGAIN_MS, 50).
 
-%% Windows: of moves; of conflicts; and the least and most of starts that run side by side.  A move
-%% holds a slot here and one at its target while its process stops, which may take seconds.
--define(MOVES, 4096).
--define(CONFLICTS, 1024).
--define(STARTS_MIN, 32).
--define(STARTS_MAX, 4096).
-%% Jobs that are quicker than this gain nothing from a larger window than this.
--define(QUICK_MS, 200).
--define(QUICK_STARTS, 128).
-%% The states on their way to one lane, and the time that a start may spend in a queue.
--define(WINDOW_BYTES, 33554432).
--define(QUEUE_MS, 1000).
-%% A job that takes longer is overdue.
--define(SLOT_MS, 30000).
-
--type kind() :: start | offer | move | conflict.
+-type kind() :: start | offer | move | conflict | merge.
 -type key() :: {kind(), Id :: term()}.
--type lane() :: {start | move | conflict, holt_readiness:function_name() | none}.
+-type lane() :: {start | retry | move | conflict | merge, holt_readiness:function_name() | none}.
+-type job() :: {lane(), holt_pace:class(), Data :: term()}.
 -type outcome() :: ok | {started, Ms :: integer()} | failed | park | {retry, Ms :: integer()}.
--type job() :: {lane(), Data :: term()}.
-%% `serial': the starts go through one server, such as a local supervisor.
--type style() :: unknown | serial | parallel.
+%% What is known about the starts of a lane.  `doubted': the first ones have failed, so offers that
+%% can wait are not accepted.  `paused': nothing is admitted.
+-type condition() :: unknown | serial | parallel | doubted | paused.
 
 -record(lane, {
-    %% Children that are down go before offers of children that still run.
-    queue = queue:new() :: queue:queue(key()),
-    offers = queue:new() :: queue:queue(key()),
-    active = 0 :: non_neg_integer(),
-    window = 1 :: pos_integer(),
-    style = unknown :: style(),
-    fastest_ms = infinity :: timeout(),
-    state_bytes = 1 :: pos_integer(),
-    is_stalled = false :: boolean()
+    %% A queue may have keys of jobs that were dropped.  They are skipped.
+    queues = #{} :: #{holt_pace:class() => queue:queue(key())},
+    %% The jobs that are queued or active.
+    size = 0 :: non_neg_integer(),
+    pace :: holt_pace:pace(),
+    %% When time alone may make room for the next job.
+    due = infinity :: integer() | infinity
+}).
+
+-record(active, {
+    job :: job(),
+    slot :: holt_pace:slot(),
+    since :: integer(),
+    %% `again': it was added once more.  `stale': it may not be parked, as things have changed.
+    mark = none :: none | stale | {again, job()}
 }).
 
 -record(lanes, {
     lanes = #{} :: #{lane() => #lane{}},
     queued = #{} :: #{key() => job()},
-    %% `again': it was added once more.  `stale': it may not be parked, as things have changed.
-    active = #{} :: #{key() => {job(), Since :: integer(), none | stale | {again, term()}}},
+    active = #{} :: #{key() => #active{}},
     parked = #{} :: #{key() => job()},
     delayed = #{} :: #{key() => {job(), Due :: integer()}},
     calendar = gb_sets:new() :: gb_sets:set({Due :: integer(), key()})
@@ -64,236 +61,301 @@
 
 -opaque lanes() :: #lanes{}.
 
+-type admitted() :: [{key(), Data :: term()}].
+
 -spec new() -> lanes().
-new() -> #lanes{}.
+new() ->
+    #lanes{}.
 
-%% @doc Adds a job, at once or for a later time.  It replaces a job of the same key that waits.
--spec add(key(), lane(), Data :: term(), Due :: now | integer(), lanes()) -> lanes().
-add(Key, _Lane, Data, _Due, #lanes{active = Active} = All) when is_map_key(Key, Active) ->
-    All#lanes{active = Active#{Key := setelement(3, map_get(Key, Active), {again, Data})}};
-add(Key, Lane, Data, now, #lanes{queued = Queued} = All) when
-    element(1, map_get(Key, Queued)) =:= Lane
-->
-    All#lanes{queued = Queued#{Key := {Lane, Data}}};
-add(Key, Name, Data, now, All) ->
-    #lanes{queued = Queued} = Without = drop(Key, All),
-    Lane =
-        case {Key, lane(Name, All)} of
-            {{offer, _}, #lane{offers = Offers} = L} -> L#lane{offers = queue:in(Key, Offers)};
-            {_, #lane{queue = Queue} = L} -> L#lane{queue = queue:in(Key, Queue)}
-        end,
-    store(Name, Lane, Without#lanes{queued = Queued#{Key => {Name, Data}}});
-add(Key, Lane, Data, Due, All) ->
-    #lanes{delayed = Delayed, calendar = Calendar} = Without = drop(Key, All),
-    Without#lanes{
-        delayed = Delayed#{Key => {{Lane, Data}, Due}}, calendar = gb_sets:add({Due, Key}, Calendar)
-    }.
+%%--------------------------------------------------------------------
+%% Jobs that wait
 
-%% @doc Removes a job that waits.  Its place in a queue is skipped later.
+%% @doc Adds a job, at once or for a later time.  It replaces a job of the same key that waits, and
+%% follows one that is active.
+-spec add(key(), job(), Due :: now | integer(), lanes()) -> lanes().
+add(Key, {Name, Class, _} = Job, Due, #lanes{active = Active, queued = Queued} = All) ->
+    case {Active, Queued, Due} of
+        {#{Key := Running}, _, _} ->
+            All#lanes{active = Active#{Key := Running#active{mark = {again, Job}}}};
+        {_, #{Key := {Name, Class, _}}, now} ->
+            All#lanes{queued = Queued#{Key := Job}};
+        {_, _, now} ->
+            enqueue(Key, Job, drop(Key, All));
+        {_, _, _} ->
+            delay(Key, Job, Due, drop(Key, All))
+    end.
+
+-spec enqueue(key(), job(), lanes()) -> lanes().
+enqueue(Key, {Name, Class, _} = Job, #lanes{queued = Queued} = All) ->
+    #lane{queues = Queues, size = Size} = Lane = lane(Name, All),
+    Queue = queue:in(Key, maps:get(Class, Queues, queue:new())),
+    Longer = Lane#lane{queues = Queues#{Class => Queue}, size = Size + 1},
+    store(Name, Longer, All#lanes{queued = Queued#{Key => Job}}).
+
+-spec delay(key(), job(), Due :: integer(), lanes()) -> lanes().
+delay(Key, Job, Due, #lanes{delayed = Delayed, calendar = Calendar} = All) ->
+    All#lanes{delayed = Delayed#{Key => {Job, Due}}, calendar = gb_sets:add({Due, Key}, Calendar)}.
+
+%% @doc Removes a job that is not active.
 -spec drop(key(), lanes()) -> lanes().
-drop(Key, #lanes{queued = Queued, parked = Parked, delayed = Delayed} = All) ->
-    case Delayed of
-        #{Key := {_, Due}} ->
-            Calendar = gb_sets:delete({Due, Key}, All#lanes.calendar),
-            All#lanes{delayed = maps:remove(Key, Delayed), calendar = Calendar};
-        #{} ->
-            All#lanes{queued = maps:remove(Key, Queued), parked = maps:remove(Key, Parked)}
+drop(Key, #lanes{queued = Queued, parked = Parked} = All) ->
+    case maps:take(Key, Queued) of
+        {{Name, _, _}, Rest} ->
+            #lane{size = Size} = Lane = lane(Name, All),
+            store(Name, Lane#lane{size = Size - 1}, All#lanes{queued = Rest});
+        error ->
+            drop_delayed(Key, All#lanes{parked = maps:remove(Key, Parked)})
     end.
 
-%% @doc Returns the jobs that are due and fit into their windows, and makes them active.  `Style'
-%% describes a lane of starts, or returns `paused'.
--spec admit(Now :: integer(), Style :: fun((lane()) -> style() | paused), lanes()) ->
-    {[{key(), Data :: term()}], lanes()}.
-admit(Now, Style, #lanes{calendar = Calendar, delayed = Delayed} = All) ->
-    case due(All) =< Now andalso gb_sets:smallest(Calendar) of
-        {_, Key} ->
-            {{Lane, Data}, _} = map_get(Key, Delayed),
-            admit(Now, Style, add(Key, Lane, Data, now, All));
-        false ->
-            Fill = fun(Name, Lane, Acc) -> fill(Name, Lane, Style, Now, Acc) end,
-            {Admitted, Next} = maps:fold(Fill, {[], All}, All#lanes.lanes),
-            {lists:reverse(Admitted), Next}
+-spec drop_delayed(key(), lanes()) -> lanes().
+drop_delayed(Key, #lanes{delayed = Delayed, calendar = Calendar} = All) ->
+    case maps:take(Key, Delayed) of
+        {{_, Due}, Rest} -> All#lanes{delayed = Rest, calendar = gb_sets:delete({Due, Key}, Calendar)};
+        error -> All
     end.
 
--spec fill(lane(), #lane{}, fun((lane()) -> style() | paused), integer(), Acc) -> Acc when
-    Acc :: {[{key(), term()}], lanes()}.
-fill({Kind, _} = Name, #lane{style = Known} = Lane, Style, Now, {Admitted, All} = Acc) ->
-    case is_backlogged(Lane) andalso (Kind =/= start orelse Style(Name)) of
-        false -> Acc;
-        paused -> Acc;
-        true when Kind =:= move -> take(Name, Lane#lane{window = ?MOVES}, Now, Admitted, All);
-        true -> take(Name, Lane#lane{window = ?CONFLICTS}, Now, Admitted, All);
-        New when Known =/= unknown; New =:= unknown -> take(Name, Lane, Now, Admitted, All);
-        New -> take(Name, resize(0, Lane#lane{style = New}), Now, Admitted, All)
-    end.
-
--spec take(lane(), #lane{}, integer(), Admitted, lanes()) -> {Admitted, lanes()} when
-    Admitted :: [{key(), term()}].
-take(Name, #lane{active = Count} = Lane, Now, Admitted, #lanes{queued = Queued} = All) ->
-    case Count < Lane#lane.window andalso out(Lane) of
-        {Key, Rest} when element(1, map_get(Key, Queued)) =:= Name ->
-            {{_, Data} = Job, Left} = maps:take(Key, Queued),
-            Next = All#lanes{queued = Left, active = (All#lanes.active)#{Key => {Job, Now, none}}},
-            take(Name, Rest#lane{active = Count + 1}, Now, [{Key, Data} | Admitted], Next);
-        {_Dropped, Rest} ->
-            take(Name, Rest, Now, Admitted, All);
-        false ->
-            {Admitted, store(Name, Lane, All)}
-    end.
-
--spec out(#lane{}) -> {key(), #lane{}} | false.
-out(#lane{queue = Queue, offers = Offers, active = Count, state_bytes = Bytes} = Lane) ->
-    case queue:out(Queue) of
-        {{value, Key}, Rest} ->
-            {Key, Lane#lane{queue = Rest}};
-        _ ->
-            not queue:is_empty(Offers) andalso Count * Bytes < ?WINDOW_BYTES andalso
-                {queue:get(Offers), Lane#lane{offers = queue:drop(Offers)}}
-    end.
-
-%% @doc Frees the slot of an active job.
--spec done(key(), outcome(), Now :: integer(), lanes()) -> lanes().
-done(Key, Outcome, Now, #lanes{active = Active, parked = Parked} = All) when
-    is_map_key(Key, Active)
-->
-    {{{Name, Data} = Job, Since, Mark}, Left} = maps:take(Key, Active),
-    #lane{active = Count} = Lane = lane(Name, All),
-    Freed = adapt(Outcome, Now - Since, Lane#lane{active = Count - 1, is_stalled = false}),
-    Next = store(Name, Freed, All#lanes{active = Left}),
-    case {Mark, Outcome} of
-        {_, {retry, Ms}} ->
-            add(Key, Name, hd([D || {again, D} <- [Mark]] ++ [Data]), Now + Ms, Next);
-        {{again, New}, _} ->
-            add(Key, Name, New, now, Next);
-        {stale, park} ->
-            add(Key, Name, Data, now, Next);
-        {none, park} ->
-            Next#lanes{parked = Parked#{Key => Job}};
-        _ ->
-            Next
-    end;
-done(_Key, _Outcome, _Now, All) ->
-    All.
-
--spec adapt(outcome(), JobMs :: integer(), #lane{}) -> #lane{}.
-adapt({started, Ms}, JobMs, #lane{fastest_ms = Before, window = Window, active = Count} = Lane) ->
-    Timed = Lane#lane{fastest_ms = min(Before, Ms)},
-    IsUsed = is_backlogged(Lane) andalso 2 * Count + 2 >= Window,
-    if
-        Ms > 2 * Timed#lane.fastest_ms + ?QUEUE_MS -> resize(-1, Timed);
-        IsUsed, Window < ?QUICK_STARTS orelse JobMs > ?QUICK_MS -> resize(1, Timed);
-        true -> resize(0, Timed)
-    end;
-adapt(failed, _JobMs, #lane{window = Window} = Lane) ->
-    resize(-(Window div 2), Lane);
-adapt(_Outcome, _JobMs, Lane) ->
-    Lane.
-
--spec resize(integer(), #lane{}) -> #lane{}.
-resize(By, #lane{window = Window, style = Style, fastest_ms = Ms} = Lane) ->
-    Most = ?IF(Style =:= serial andalso is_integer(Ms), ?QUEUE_MS div max(Ms, 1), ?STARTS_MAX),
-    Lane#lane{window = max(?IF(Style =:= parallel, ?STARTS_MIN, 1), min(Window + By, Most))}.
-
-%% @doc Hands the slot of an accepted offer to the start of its child.
--spec promote(Id :: term(), lanes()) -> lanes().
-promote(Id, #lanes{active = Active} = All) ->
-    {{{Lane, _}, Since, _}, Left} = maps:take({offer, Id}, Active),
-    drop({start, Id}, All#lanes{active = Left#{{start, Id} => {{Lane, start}, Since, none}}}).
-
-%% @doc Queues all parked jobs again.
+%% @doc Queues all parked jobs again.  An active job may be about to park because of what has just
+%% changed, so it is queued again instead.
 -spec wake(lanes()) -> lanes().
 wake(#lanes{active = Active, parked = Parked} = All) ->
-    Marked = maps:map(
-        fun
-            (_, {Job, Since, none}) -> {Job, Since, stale};
-            (_, Slot) -> Slot
-        end,
-        Active
-    ),
-    Add = fun(Key, {Lane, Data}, Acc) -> add(Key, Lane, Data, now, Acc) end,
-    maps:fold(Add, All#lanes{active = Marked, parked = #{}}, Parked).
+    Marked = maps:map(fun(_Key, Running) -> mark_stale(Running) end, Active),
+    maps:fold(fun enqueue/3, All#lanes{active = Marked, parked = #{}}, Parked).
+
+-spec mark_stale(#active{}) -> #active{}.
+mark_stale(#active{mark = none} = Running) -> Running#active{mark = stale};
+mark_stale(Running) -> Running.
+
+%%--------------------------------------------------------------------
+%% Admission
+
+%% @doc Returns the jobs that are due and have room, and makes them active.  `Condition' is asked
+%% about the lanes that start processes.
+-spec admit(Now :: integer(), Condition :: fun((lane()) -> condition()), lanes()) ->
+    {admitted(), lanes()}.
+admit(Now, Condition, Before) ->
+    #lanes{lanes = Lanes} = All = queue_due(Now, Before),
+    Fill = fun(Name, Lane, Acc) -> fill(Name, Lane#lane{due = infinity}, Condition, Now, Acc) end,
+    {Admitted, Next} = maps:fold(Fill, {[], All}, Lanes),
+    {lists:reverse(Admitted), Next}.
+
+-spec queue_due(Now :: integer(), lanes()) -> lanes().
+queue_due(Now, #lanes{delayed = Delayed} = All) ->
+    case first_delayed(All) of
+        {Due, Key} when Due =< Now ->
+            {Job, Due} = map_get(Key, Delayed),
+            queue_due(Now, add(Key, Job, now, All));
+        _ ->
+            All
+    end.
+
+-spec first_delayed(lanes()) -> {Due :: integer(), key()} | {infinity, none}.
+first_delayed(#lanes{calendar = Calendar}) ->
+    case gb_sets:is_empty(Calendar) of
+        true -> {infinity, none};
+        false -> gb_sets:smallest(Calendar)
+    end.
+
+-spec fill(lane(), #lane{}, fun((lane()) -> condition()), integer(), Acc) -> Acc when
+    Acc :: {admitted(), lanes()}.
+fill(Name, #lane{queues = Queues} = Lane, _Condition, _Now, {Admitted, All}) when Queues =:= #{} ->
+    {Admitted, store(Name, Lane, All)};
+fill({Kind, _} = Name, #lane{pace = Pace} = Lane, Condition, Now, Acc) when
+    Kind =:= start; Kind =:= retry
+->
+    case Condition(Name) of
+        paused ->
+            take([], Name, Lane, Now, Acc);
+        doubted ->
+            take([start, urgent], Name, Lane, Now, Acc);
+        Style ->
+            Styled = Lane#lane{pace = holt_pace:set_style(Style, Pace)},
+            take([start, urgent, relaxed], Name, Styled, Now, Acc)
+    end;
+fill(Name, Lane, _Condition, Now, Acc) ->
+    take([urgent], Name, Lane, Now, Acc).
+
+%% A class has its turn only when the queues of all earlier ones are empty.
+-spec take([holt_pace:class()], lane(), #lane{}, integer(), Acc) -> Acc when
+    Acc :: {admitted(), lanes()}.
+take([], Name, Lane, _Now, {Admitted, All}) ->
+    {Admitted, store(Name, Lane, All)};
+take([Class | Later] = Classes, Name, #lane{queues = Queues} = Lane, Now, {Admitted, All} = Acc) ->
+    #lanes{queued = Queued, active = Active} = All,
+    case queue:out(maps:get(Class, Queues, queue:new())) of
+        {empty, _} ->
+            take(Later, Name, Lane#lane{queues = maps:remove(Class, Queues)}, Now, Acc);
+        {{value, Key}, Rest} ->
+            Shorter = Lane#lane{queues = Queues#{Class := Rest}},
+            case {Queued, room(Class, Now, Lane#lane.pace)} of
+                {#{Key := {Name, Class, Data} = Job}, {yes, Pace}} ->
+                    {Slot, Taken} = holt_pace:take(Class, Now, Pace),
+                    Next = All#lanes{
+                        queued = maps:remove(Key, Queued),
+                        active = Active#{Key => #active{job = Job, slot = Slot, since = Now}}
+                    },
+                    More = {[{Key, Data} | Admitted], Next},
+                    take(Classes, Name, Shorter#lane{pace = Taken}, Now, More);
+                {#{Key := {Name, Class, _}}, {no, Pace, Due}} ->
+                    take([], Name, Lane#lane{pace = Pace, due = Due}, Now, Acc);
+                {_Dropped, _} ->
+                    take(Classes, Name, Shorter, Now, Acc)
+            end
+    end.
+
+-spec room(holt_pace:class(), Now :: integer(), Pace) ->
+    {yes, Pace} | {no, Pace, Due :: integer() | infinity}
+when
+    Pace :: holt_pace:pace().
+room(Class, Now, Pace) ->
+    case holt_pace:has_room(Class, Pace) of
+        true ->
+            {yes, Pace};
+        false when Class =:= start ->
+            {no, Pace, infinity};
+        false ->
+            Beaten = holt_pace:beat(Class, Now, Pace),
+            case holt_pace:has_room(Class, Beaten) of
+                true -> {yes, Beaten};
+                false -> {no, Beaten, holt_pace:due(Class, Beaten)}
+            end
+    end.
+
+%% @doc Frees the slot of a job, if that is active.
+-spec done(key(), outcome(), Now :: integer(), lanes()) -> lanes().
+done(Key, Outcome, Now, #lanes{active = Active} = All) ->
+    case maps:take(Key, Active) of
+        {#active{job = {Name, _, _} = Job, slot = Slot, mark = Mark}, Rest} ->
+            #lane{pace = Pace, size = Size} = Lane = lane(Name, All),
+            Freed = holt_pace:free(Slot, result(Outcome, Lane), Now, Pace),
+            Next = store(Name, Lane#lane{pace = Freed, size = Size - 1}, All#lanes{active = Rest}),
+            follow_up(Key, Job, Mark, Outcome, Now, Next);
+        error ->
+            All
+    end.
+
+-spec result(outcome(), #lane{}) -> holt_pace:result().
+result({started, Ms}, #lane{queues = Queues}) -> {started, Ms, Queues =/= #{}};
+result(failed, _Lane) -> failed;
+result(_Outcome, _Lane) -> ok.
+
+-spec follow_up(key(), job(), none | stale | {again, job()}, outcome(), integer(), lanes()) ->
+    lanes().
+follow_up(Key, _Job, {again, Next}, {retry, Ms}, Now, All) ->
+    %% The keeper chose this delay before it knew of the new job, which may be part of a stop.
+    delay(Key, Next, Now + min(Ms, ?AGAIN_MS), All);
+follow_up(Key, _Job, {again, Next}, _Outcome, _Now, All) ->
+    enqueue(Key, Next, All);
+follow_up(Key, Job, _Mark, {retry, Ms}, Now, All) ->
+    delay(Key, Job, Now + Ms, All);
+follow_up(Key, Job, stale, park, _Now, All) ->
+    enqueue(Key, Job, All);
+follow_up(Key, Job, none, park, _Now, #lanes{parked = Parked} = All) ->
+    All#lanes{parked = Parked#{Key => Job}};
+follow_up(_Key, _Job, _Mark, _Outcome, _Now, All) ->
+    All.
+
+%%--------------------------------------------------------------------
+%% Pacing
+
+%% @doc Notes how a child that is offered to this lane has started on its present member.
+-spec hint(lane(), holt_pace:hint(), lanes()) -> lanes().
+hint(Name, Hint, All) ->
+    #lane{pace = Pace} = Lane = lane(Name, All),
+    store(Name, Lane#lane{pace = holt_pace:hint(Hint, Pace)}, All).
 
 %% @doc Notes the size of a state that has arrived for an accepted offer.
 -spec weigh(Id :: term(), Bytes :: non_neg_integer(), lanes()) -> lanes().
-weigh(Id, Bytes, #lanes{active = #{} = Active} = All) when is_map_key({offer, Id}, Active) ->
-    {{Name, _}, _, _} = map_get({offer, Id}, Active),
-    #lane{state_bytes = Before} = Lane = lane(Name, All),
-    store(Name, Lane#lane{state_bytes = max(Bytes, (7 * Before + Bytes) div 8 + 1)}, All);
-weigh(_Id, _Bytes, All) ->
-    All.
+weigh(Id, Bytes, #lanes{active = Active} = All) ->
+    case Active of
+        #{{offer, Id} := #active{job = {Name, _, _}}} ->
+            #lane{pace = Pace} = Lane = lane(Name, All),
+            store(Name, Lane#lane{pace = holt_pace:weigh(Bytes, Pace)}, All);
+        #{} ->
+            All
+    end.
 
-%% @doc To be called once a second.  Frees the slots of overdue jobs, and forgets idle lanes.
-%%
-%% Starts that have not finished may be slow, or may hang.  Only for a queued job that is urgent are
-%% more of them risked: the window doubles, unless they wait for one server.  It doubles too
-%% while many of its slots wait for processes that are slow to stop.
--spec tick(Now :: integer(), Start, IsUrgent, lanes()) -> lanes() when
-    Start :: fun((key()) -> in_call | starting | none),
-    IsUrgent :: fun((key(), Data :: term()) -> boolean()).
-tick(Now, Start, IsUrgent, #lanes{active = Active, queued = Queued} = Before) ->
-    Note = fun(Key, {Name, Data}, Acc) ->
-        ?IF(not is_map_key(Name, Acc) andalso IsUrgent(Key, Data), Acc#{Name => true}, Acc)
+%% @doc To be called once a second.  Makes room beside starts that are slow or hang, and forgets
+%% idle lanes.  `IsInCall' returns whether the start of a child waits for a server.
+-spec tick(Now :: integer(), IsInCall :: fun((Id :: term()) -> boolean()), lanes()) -> lanes().
+tick(Now, IsInCall, #lanes{active = Active} = Before) ->
+    Starts = [Job || {{start, _}, _} = Job <- maps:to_list(Active)],
+    All = lists:foldl(fun(Start, Acc) -> set_aside(Start, Now, Acc) end, Before, Starts),
+    Tick = fun
+        (_Name, #lane{size = 0}) ->
+            false;
+        (Name, #lane{pace = Pace} = Lane) ->
+            %% More starts would only queue at the same server.
+            Ids = [Id || {{_, Id}, #active{job = {Of, _, _}}} <- Starts, Of =:= Name],
+            MayRisk = is_urgent(Lane) andalso (Ids =:= [] orelse not lists:all(IsInCall, Ids)),
+            {true, Lane#lane{pace = holt_pace:tick(MayRisk, Pace)}}
     end,
-    Urgent = maps:fold(Note, #{}, Queued),
-    Jobs = maps:to_list(Active),
-    Old = [
-        Key
-     || {Key, {{Name, _}, Since, _}} <- Jobs,
-        Since + ?SLOT_MS < Now,
-        is_map_key(Name, Urgent) orelse Start(Key) =:= none
-    ],
-    #lanes{lanes = Lanes} = All = lists:foldl(fun(K, A) -> done(K, ok, Now, A) end, Before, Old),
-    Tick = fun(Name, #lane{active = Count, window = Window, style = Style} = Lane) ->
-        Slow = [Id || {{offer, Id}, {{Of, _}, At, _}} <- Jobs, Of =:= Name, At + ?QUEUE_MS < Now],
-        IsWaiting = Lane#lane.is_stalled orelse 4 * length(Slow) >= Window,
-        IsFull = IsWaiting andalso Style =/= serial andalso Count >= Window,
-        IsStuck = IsFull andalso is_map_key(Name, Urgent),
-        Starts = [Start(Key) || IsStuck, {Key, {{Of, _}, _, _}} <- Jobs, Of =:= Name],
-        By = ?IF(IsStuck andalso not lists:member(in_call, Starts), Window, 0),
-        (Count > 0 orelse is_backlogged(Lane)) andalso
-            {true, resize(By, Lane#lane{is_stalled = true})}
-    end,
-    All#lanes{lanes = maps:filtermap(Tick, Lanes)}.
+    All#lanes{lanes = maps:filtermap(Tick, All#lanes.lanes)}.
 
-%% @doc Returns the active jobs that are overdue.
--spec overdue(Now :: integer(), lanes()) -> [key()].
+%% A start leaves the window if later ones have succeeded, or if it is overdue and holds up children
+%% that cannot wait.
+-spec set_aside({key(), #active{}}, Now :: integer(), lanes()) -> lanes().
+set_aside({Key, #active{job = {Name, _, _}, slot = Slot, since = Since} = Running}, Now, All) ->
+    #lane{pace = Pace} = Lane = lane(Name, All),
+    IsOverdue = Since + ?OVERDUE_MS < Now,
+    case holt_pace:is_overtaken(Slot, Pace) orelse (IsOverdue andalso is_urgent(Lane)) of
+        true ->
+            {Aside, Freed} = holt_pace:set_aside(Slot, Pace),
+            Active = (All#lanes.active)#{Key := Running#active{slot = Aside}},
+            store(Name, Lane#lane{pace = Freed}, All#lanes{active = Active});
+        false ->
+            All
+    end.
+
+-spec is_urgent(#lane{}) -> boolean().
+is_urgent(#lane{queues = Queues}) ->
+    is_map_key(start, Queues) orelse is_map_key(urgent, Queues).
+
+%%--------------------------------------------------------------------
+%% Questions
+
+%% @doc Returns the children whose starts are overdue.
+-spec overdue(Now :: integer(), lanes()) -> [Id :: term()].
 overdue(Now, #lanes{active = Active}) ->
-    [Key || {Key, {_, Since, _}} <- maps:to_list(Active), Since + ?SLOT_MS < Now].
+    [Id || {{start, Id}, #active{since = Since}} <- maps:to_list(Active), Since + ?OVERDUE_MS < Now].
 
-%% @doc Returns when the next delayed job is due.
+%% @doc Returns when {@link admit/3} has to be called again if nothing else happens.
 -spec due(lanes()) -> integer() | infinity.
-due(#lanes{calendar = Calendar}) ->
-    ?IF(not gb_sets:is_empty(Calendar), element(1, gb_sets:smallest(Calendar)), infinity).
+due(#lanes{lanes = Lanes} = All) ->
+    {Due, _Key} = first_delayed(All),
+    lists:min([Due | [At || #lane{due = At} <- maps:values(Lanes)]]).
 
 -spec find(key(), lanes()) -> {active | queued, Data :: term()} | none.
 find(Key, #lanes{active = Active, queued = Queued}) ->
     case {Active, Queued} of
-        {#{Key := {{_, Data}, _, _}}, _} -> {active, Data};
-        {_, #{Key := {_, Data}}} -> {queued, Data};
+        {#{Key := #active{job = {_, _, Data}}}, _} -> {active, Data};
+        {_, #{Key := {_, _, Data}}} -> {queued, Data};
         _ -> none
     end.
 
-%% @doc Returns whether a job is queued or active, or a move is delayed.
--spec is_busy(lanes()) -> boolean().
-is_busy(#lanes{queued = Queued, active = Active, delayed = Delayed}) ->
-    map_size(Queued) + map_size(Active) > 0 orelse lists:keymember(move, 1, maps:keys(Delayed)).
+%% @doc Returns whether a job is queued or active in a lane of these kinds, or a move is delayed.
+-spec is_busy(Kinds :: [start | retry | move | conflict | merge], lanes()) -> boolean().
+is_busy(Kinds, #lanes{lanes = Lanes, delayed = Delayed}) ->
+    HasJobs = fun({{Kind, _}, #lane{size = Size}}) -> Size > 0 andalso lists:member(Kind, Kinds) end,
+    lists:any(HasJobs, maps:to_list(Lanes)) orelse lists:keymember(move, 1, maps:keys(Delayed)).
 
 -spec counts(lanes()) -> #{lanes | queued | active | parked | delayed => non_neg_integer()}.
-counts(#lanes{lanes = L, queued = Q, active = A, parked = P, delayed = D}) ->
+counts(#lanes{} = All) ->
     #{
-        lanes => map_size(L),
-        queued => map_size(Q),
-        active => map_size(A),
-        parked => map_size(P),
-        delayed => map_size(D)
+        lanes => map_size(All#lanes.lanes),
+        queued => map_size(All#lanes.queued),
+        active => map_size(All#lanes.active),
+        parked => map_size(All#lanes.parked),
+        delayed => map_size(All#lanes.delayed)
     }.
 
--spec is_backlogged(#lane{}) -> boolean().
-is_backlogged(#lane{queue = Queue, offers = Offers}) ->
-    not (queue:is_empty(Queue) andalso queue:is_empty(Offers)).
-
 -spec lane(lane(), lanes()) -> #lane{}.
-lane(Name, #lanes{lanes = Lanes}) -> maps:get(Name, Lanes, #lane{}).
+lane({Kind, _} = Name, #lanes{lanes = Lanes}) ->
+    case Lanes of
+        #{Name := Lane} -> Lane;
+        #{} when Kind =:= start; Kind =:= retry -> #lane{pace = holt_pace:new(unknown)};
+        #{} -> #lane{pace = holt_pace:new(fixed)}
+    end.
 
 -spec store(lane(), #lane{}, lanes()) -> lanes().
-store(Name, Lane, #lanes{lanes = Lanes} = All) -> All#lanes{lanes = Lanes#{Name => Lane}}.
+store(Name, Lane, #lanes{lanes = Lanes} = All) ->
+    All#lanes{lanes = Lanes#{Name => Lane}}.

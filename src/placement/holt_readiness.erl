@@ -6,12 +6,10 @@
 %% each second while jobs are parked and the answer is no.
 -module(holt_readiness).
 
--include("../child/holt_if.hrl").
-
--export([function_name/2, need/2, own/2, verdict/3, is_current/2, style/2]).
+-export([function_name/2, need/2, own/2, verdict/3, is_current/2, has_started/1]).
 -export([started/3, failed/4, may_retry/2, refused/4, silent/2]).
 %% For the scheduler, and for other nodes
--export([check/1, has_questions/1, reset/2, ask/2, ask/3, has_started/1]).
+-export([check/1, has_questions/1, reset/2, ask/2, ask/3]).
 
 -export_type([function_name/0, need/0, verdict/0]).
 
@@ -19,71 +17,84 @@
 %% The function, and the application that a named process belongs to.
 -type need() :: {function_name(), [Application :: atom()]}.
 %% `stopped': the application does not run, and `booting': so a start has just failed.
-%% `unlinked': it has no connection to this node, and cannot be asked.
+%% `failing': see holt_health.  `unlinked': it has no connection to this node, and cannot be asked.
 -type verdict() :: ready | stopped | booting | failing | no_code | draining | silent | unlinked.
 
 %% How long an answer is good, and how long a member has for it.
 -define(FRESH_MS, 1000).
 -define(ASK_MS, 3000).
+%% The time of the application controller to list the applications.
 -define(APPS_MS, 200).
-%% So many children have to fail, with no start in between, before a function that has worked on
-%% this node counts as failing.  It does so for this time, which doubles with each relapse.
--define(FAILURES, 3).
--define(FAILING_MS, 30000).
--define(BOOTING_MS, 5000).
-%% Starts that take so long to fail are too far apart to put a child in quarantine.
--define(SLOW_MS, 1000).
 
 -spec function_name(holt_child:child(), holt_children:config()) -> function_name().
-function_name(#{start := {Module, Function, Arguments}}, #{extra_arguments := Extra}) ->
-    {Module, Function, ?IF(is_list(Arguments), length(Extra ++ Arguments), none)}.
+function_name(#{start := {Module, Function, Arguments}}, #{extra_arguments := Extra}) when
+    is_list(Arguments)
+->
+    {Module, Function, length(Extra) + length(Arguments)};
+function_name(#{start := {Module, Function, _Encoded}}, _Config) ->
+    {Module, Function, none}.
 
 -spec need(holt_children:config(), holt_child:child()) -> need().
 need(#{names := none} = Config, Child) ->
     {function_name(Child, Config), []};
 need(Config, #{start := {Module, _, _}} = Child) ->
-    Find = fun() -> [App || {ok, App} <- [application:get_application(Module)]] end,
-    {function_name(Child, Config), cached(Config, {application, Module}, Find)}.
+    Applications = cached(Config, {application, Module}, fun() -> applications(Module) end),
+    {function_name(Child, Config), Applications}.
+
+-spec applications(module()) -> [atom()].
+applications(Module) ->
+    case application:get_application(Module) of
+        {ok, Application} -> [Application];
+        undefined -> []
+    end.
+
+%%--------------------------------------------------------------------
+%% This member
 
 %% @doc Returns the verdict on this member.
 -spec own(holt_children:config(), need()) -> verdict().
 own(Config, {Function, Apps} = Need) ->
     Code = cached(Config, {own, Need}, fun() -> inspect(Config, Function, Apps) end),
-    case holt_keepers:fact(Config, {health, Function}) of
-        {Style, [_ | _] = Failed, At, Relapses} when Code =/= no_code ->
-            Age = holt_deadline:new(0) - At,
-            IsBroken = Style =:= unknown orelse length(Failed) >= ?FAILURES,
-            if
-                Code =:= stopped, Age < ?BOOTING_MS -> booting;
-                Code =:= ready, IsBroken, Age < ?FAILING_MS bsl Relapses -> failing;
-                true -> Code
-            end;
-        _ ->
-            Code
+    case {Code, holt_health:state(Config, Function)} of
+        {stopped, #{has_just_failed := true}} -> booting;
+        {ready, #{is_failing := true}} -> failing;
+        _ -> Code
     end.
 
 -spec inspect(holt_children:config(), function_name(), [atom()]) -> ready | stopped | no_code.
-inspect(#{names := Names}, {Module, Function, Arity}, Apps) ->
-    _ = code:ensure_loaded(Module),
-    IsThere =
-        Arity =:= none orelse erlang:function_exported(Module, Function, Arity) orelse
-            erlang:is_builtin(Module, Function, Arity),
-    case IsThere andalso (Names =:= none orelse has_started(Apps)) of
-        true -> ready;
-        false when IsThere -> stopped;
-        false -> no_code
+inspect(#{names := Names}, Function, Apps) ->
+    case is_exported(Function) of
+        false -> no_code;
+        true when Names =:= none -> ready;
+        true -> ready_if(has_started(Apps))
     end.
+
+-spec is_exported(function_name()) -> boolean().
+is_exported({_Module, _Function, none}) ->
+    true;
+is_exported({Module, Function, Arity}) ->
+    _ = code:ensure_loaded(Module),
+    erlang:function_exported(Module, Function, Arity) orelse
+        erlang:is_builtin(Module, Function, Arity).
+
+-spec ready_if(HasStarted :: boolean()) -> ready | stopped.
+ready_if(true) -> ready;
+ready_if(false) -> stopped.
 
 %% @doc Returns whether this node has run its boot script and runs these applications.  The
 %% application controller does not answer while it stops one.
 -spec has_started([atom()]) -> boolean().
 has_started(Applications) ->
-    {Phase, Progress} = init:get_status(),
-    try
-        Progress =:= started andalso
-            (Applications =:= [] orelse Phase =:= stopping orelse
-                Applications -- [App || {App, _, _} <- application:which_applications(?APPS_MS)] =:=
-                    [])
+    case init:get_status() of
+        {_, Progress} when Progress =/= started -> false;
+        {Phase, _} when Phase =:= stopping; Applications =:= [] -> true;
+        _ -> are_running(Applications)
+    end.
+
+-spec are_running([atom()]) -> boolean().
+are_running(Applications) ->
+    try application:which_applications(?APPS_MS) of
+        Running -> Applications -- [App || {App, _, _} <- Running] =:= []
     catch
         exit:_ -> true
     end.
@@ -100,25 +111,59 @@ cached(Config, Key, Find) ->
             Value
     end.
 
+%% @doc Notes that the calling keeper has started a process.
+-spec started(holt_children:config(), holt_child:child(), pid()) -> ok.
+started(Config, Child, Pid) ->
+    holt_health:started(Config, function_name(Child, Config), Pid).
+
+%% @doc Notes that a start has failed after this time.
+-spec failed(Name :: atom(), Id :: term(), holt_child:child(), Ms :: timeout()) -> ok.
+failed(Name, _Id, Child, Ms) ->
+    Config = holt_children:config(Name),
+    holt_health:failed(Config, function_name(Child, Config), Ms).
+
+%% @doc Returns whether a start is tried on this member without a look at the others.  A failing
+%% member tries too, unless that takes long: only a start can show that it has recovered.
+-spec may_retry(holt_children:config(), need()) -> boolean().
+may_retry(Config, {Function, _} = Need) ->
+    case own(Config, Need) of
+        ready -> true;
+        failing -> not map_get(is_slow, holt_health:state(Config, Function));
+        _ -> false
+    end.
+
+%% @doc Answers another member.
+-spec ask(Name :: atom(), need()) -> verdict().
+ask(Name, Need) ->
+    own(holt_children:config(Name), Need).
+
+%%--------------------------------------------------------------------
+%% Any member
+
 %% @doc Returns the verdict on any member.  If that is `unknown', the member is about to be asked.
+%% A verdict other than `ready' is remembered, so that {@link check/1} sees it change.
 -spec verdict(Name :: atom(), holt_nif:member(), need()) -> verdict() | unknown.
+verdict(Name, {Name, Node} = Member, Need) when Node =:= node() ->
+    Config = holt_children:config(Name),
+    case own(Config, Need) of
+        ready ->
+            ready;
+        Verdict ->
+            ok = remember(Config, Member, Need, Verdict),
+            Verdict
+    end;
 verdict(Name, {_, Node} = Member, Need) ->
     Config = holt_children:config(Name),
     Now = holt_deadline:new(0),
-    IsLinked = holt_remote:is_linked(Node),
-    case Member =:= {Name, node()} orelse holt_keepers:fact(Config, {member, Member, Need}) of
-        true ->
-            Own = own(Config, Need),
-            _ = Own =:= ready orelse remember(Config, Member, Need, Own),
-            Own;
-        _ when not IsLinked ->
+    case {holt_remote:is_linked(Node), holt_keepers:fact(Config, {member, Member, Need})} of
+        {false, _} ->
             ok = remember(Config, Member, Need, unlinked),
             unlinked;
-        {ready, At} when Now < At + 2 * ?FRESH_MS ->
+        {true, {ready, At}} when Now < At + 2 * ?FRESH_MS ->
             ready;
-        {Verdict, At} when Verdict =/= ready, Verdict =/= unlinked, Now < At + 3 * ?ASK_MS ->
+        {true, {Verdict, At}} when Verdict =/= ready, Verdict =/= unlinked, Now < At + 3 * ?ASK_MS ->
             Verdict;
-        _ ->
+        {true, _} ->
             ok = remember(Config, Member, Need, unknown),
             ok = holt_children:notify(Name, check),
             unknown
@@ -129,46 +174,6 @@ verdict(Name, {_, Node} = Member, Need) ->
 is_current(Name, Member) ->
     holt_keepers:fact(holt_children:config(Name), {current, Member}) =:= true.
 
-%% @doc Returns whether the starts of a function go through one server.
--spec style(holt_children:config(), function_name() | none) -> unknown | serial | parallel.
-style(Config, Function) ->
-    hd([Style || {Style, _, _, _} <- [holt_keepers:fact(Config, {health, Function})]] ++ [unknown]).
-
-%% @doc Notes that the calling keeper has started a process.
--spec started(holt_children:config(), holt_child:child(), pid()) -> ok.
-started(Config, Child, Pid) ->
-    Key = {health, function_name(Child, Config)},
-    case holt_keepers:fact(Config, Key) of
-        {_, [], _, _} ->
-            ok;
-        _ ->
-            Parent = node(Pid) =:= node() andalso process_info(Pid, parent),
-            IsSerial = is_tuple(Parent) andalso Parent =/= {parent, self()},
-            holt_keepers:set_fact(Config, Key, {?IF(IsSerial, serial, parallel), [], 0, 0})
-    end.
-
-%% @doc Notes that a start has failed after this time.
--spec failed(Name :: atom(), Id :: term(), holt_child:child(), Ms :: timeout()) -> ok.
-failed(Name, Id, Child, Ms) ->
-    Config = holt_children:config(Name),
-    ok = holt_keepers:set_fact(Config, {fails_slowly, function_name(Child, Config)}, Ms > ?SLOW_MS),
-    Key = {health, function_name(Child, Config)},
-    Now = holt_deadline:new(0),
-    {Style, Failed, At, Relapses} = hd(
-        [holt_keepers:fact(Config, Key), {unknown, [], 0, 0}] -- [none]
-    ),
-    More = length([x || Failed =/= [], Relapses < 5, Now - At >= ?FAILING_MS bsl Relapses]),
-    Ids = lists:sublist([Id | Failed -- [Id]], ?FAILURES),
-    holt_keepers:set_fact(Config, Key, {Style, Ids, Now, Relapses + More}).
-
-%% @doc Returns whether a start is tried on this member without a look at the others.
--spec may_retry(holt_children:config(), need()) -> boolean().
-may_retry(Config, {Function, _} = Need) ->
-    case own(Config, Need) of
-        failing -> holt_keepers:fact(Config, {fails_slowly, Function}) =/= true;
-        Verdict -> Verdict =:= ready
-    end.
-
 %% @doc Notes that a member has refused an offer.
 -spec refused(Name :: atom(), holt_nif:member(), need(), verdict()) -> ok.
 refused(Name, Member, Need, Verdict) ->
@@ -177,13 +182,17 @@ refused(Name, Member, Need, Verdict) ->
 %% @doc Notes that a member does not answer.
 -spec silent(Name :: atom(), holt_nif:member()) -> ok.
 silent(Name, Member) ->
-    Known = holt_keepers:facts(holt_children:config(Name), {member, '_', '_'}),
-    _ = [refused(Name, Member, Need, silent) || {{_, Of, Need}, _} <- Known, Of =:= Member],
-    ok.
+    Needs = [Need || {{_, Of, Need}, _} <- known(Name), Of =:= Member],
+    lists:foreach(fun(Need) -> refused(Name, Member, Need, silent) end, Needs).
 
 -spec remember(holt_children:config(), holt_nif:member(), need(), verdict() | unknown) -> ok.
 remember(Config, Member, Need, Verdict) ->
     holt_keepers:set_fact(Config, {member, Member, Need}, {Verdict, holt_deadline:new(0)}).
+
+-spec known(Name :: atom()) ->
+    [{{member, holt_nif:member(), need()}, {verdict() | unknown, At :: integer()}}].
+known(Name) ->
+    holt_keepers:facts(holt_children:config(Name), {member, '_', '_'}).
 
 %% @doc Forgets the verdicts after a change of members, and all about the members that have gone.
 -spec reset(Name :: atom(), Gone :: [holt_nif:member()]) -> ok.
@@ -193,58 +202,72 @@ reset(Name, Gone) ->
 
 -spec has_questions(Name :: atom()) -> boolean().
 has_questions(Name) ->
-    Known = holt_keepers:facts(holt_children:config(Name), {member, '_', '_'}),
-    [Key || {Key, {unknown, _}} <- Known] =/= [].
+    lists:any(fun({_, {Verdict, _}}) -> Verdict =:= unknown end, known(Name)).
 
 %% @doc Asks all members that are not known to be ready, side by side.  The scheduler is woken for
 %% each answer that has changed.
 -spec check(Name :: atom()) -> ok.
 check(Name) ->
-    Config = holt_children:config(Name),
-    Check = fun(Member, Need, Before) ->
-        Verdict = ask(Name, Member, Need),
-        ok = remember(Config, Member, Need, Verdict),
-        Verdict =:= Before orelse holt_children:notify(Name, wake)
-    end,
     Due = holt_deadline:new(0) - ?FRESH_MS div 2,
     Tasks = [
-        spawn_monitor(fun() -> Check(Member, Need, Before) end)
-     || {{_, Member, Need}, {Before, At}} <- holt_keepers:facts(Config, {member, '_', '_'}),
+        spawn_monitor(fun() -> check(Name, Member, Need, Before) end)
+     || {{_, Member, Need}, {Before, At}} <- known(Name),
         Before =:= unknown orelse (Before =/= ready andalso At < Due)
     ],
-    _ = [
-        receive
-            {'DOWN', Monitor, _, _, _} -> ok
-        end
-     || {_, Monitor} <- Tasks
-    ],
-    ok.
+    lists:foreach(fun await_task/1, Tasks).
+
+-spec check(Name :: atom(), holt_nif:member(), need(), Before :: verdict() | unknown) -> ok.
+check(Name, Member, Need, Before) ->
+    Verdict = ask(Name, Member, Need),
+    ok = remember(holt_children:config(Name), Member, Need, Verdict),
+    case Verdict of
+        Before -> ok;
+        _ -> holt_children:notify(Name, wake)
+    end.
+
+-spec await_task({pid(), reference()}) -> ok.
+await_task({_, Monitor}) ->
+    receive
+        {'DOWN', Monitor, process, _, _} -> ok
+    end.
 
 %% @doc Asks one member now.
 -spec ask(Name :: atom(), holt_nif:member(), need()) -> verdict().
-ask(Name, {Peer, Node} = Member, {{Module, Function, Arity}, Apps} = Need) ->
-    #{names := Names} = Config = holt_children:config(Name),
-    Call = fun(M, F, A) -> holt_remote:rpc(Node, M, F, A, ?ASK_MS) end,
-    try
-        IsLinked = holt_remote:is_linked(Node),
-        IsCurrent = IsLinked andalso Call(code, ensure_loaded, [?MODULE]) =:= {module, ?MODULE},
-        ok = holt_keepers:set_fact(Config, {current, Member}, IsCurrent),
-        HasCode = fun() ->
-            Call(holt_placement, has_code, [Module]) andalso
-                (Arity =:= none orelse Call(erlang, function_exported, [Module, Function, Arity]))
-        end,
-        case IsCurrent orelse not IsLinked orelse HasCode() of
-            true when IsCurrent -> Call(?MODULE, ask, [Peer, Need]);
-            true when not IsLinked -> unlinked;
-            true when Names =:= none -> ready;
-            true -> ?IF(Call(holt_named, has_started, [Apps]), ready, stopped);
-            false -> no_code
-        end
-    catch
-        _:_ -> silent
+ask(Name, {_, Node} = Member, Need) ->
+    Config = holt_children:config(Name),
+    case holt_remote:is_linked(Node) of
+        true ->
+            try
+                ask_linked(Config, Member, Need)
+            catch
+                _:_ -> silent
+            end;
+        false ->
+            ok = holt_keepers:set_fact(Config, {current, Member}, false),
+            unlinked
     end.
 
-%% @doc Answers another member.
--spec ask(Name :: atom(), need()) -> verdict().
-ask(Name, Need) ->
-    own(holt_children:config(Name), Need).
+-spec ask_linked(holt_children:config(), holt_nif:member(), need()) -> verdict().
+ask_linked(Config, {Peer, Node} = Member, Need) ->
+    IsCurrent = call(Node, code, ensure_loaded, [?MODULE]) =:= {module, ?MODULE},
+    ok = holt_keepers:set_fact(Config, {current, Member}, IsCurrent),
+    case IsCurrent of
+        true -> call(Node, ?MODULE, ask, [Peer, Need]);
+        false -> ask_older(Config, Node, Need)
+    end.
+
+%% Release 0.2.0 lacks this module.
+-spec ask_older(holt_children:config(), node(), need()) -> ready | stopped | no_code.
+ask_older(#{names := Names}, Node, {{Module, Function, Arity}, Apps}) ->
+    HasCode =
+        call(Node, holt_placement, has_code, [Module]) andalso
+            (Arity =:= none orelse call(Node, erlang, function_exported, [Module, Function, Arity])),
+    case HasCode of
+        false -> no_code;
+        true when Names =:= none -> ready;
+        true -> ready_if(call(Node, holt_named, has_started, [Apps]))
+    end.
+
+-spec call(node(), module(), atom(), [term()]) -> term().
+call(Node, Module, Function, Arguments) ->
+    holt_remote:rpc(Node, Module, Function, Arguments, ?ASK_MS).

@@ -3,7 +3,7 @@
 %% @doc Paces the starts, moves and conflict resolutions of one supervisor on this node.
 %%
 %% ```
-%%   core: run, stop, move --> holt_lanes --> admitted --> holt_keeper --> done
+%%   core: run, stop, move --> holt_jobs --> admitted --> holt_keeper --> done
 %%   peers: offers ----------------'
 %% '''
 %%
@@ -12,8 +12,6 @@
 -module(holt_scheduler).
 
 -behaviour(gen_server).
-
--include("../child/holt_if.hrl").
 
 -export([start_link/1, hand_over/1, hand_over/2]).
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
@@ -35,38 +33,40 @@
     holt_child,
     holt_deadline,
     holt_dispute,
+    holt_exit_cause,
     holt_handoff,
+    holt_health,
     holt_keeper,
-    holt_lanes,
     holt_keeper_record,
     holt_keeper_start,
     holt_lifecycle,
     holt_lineage,
+    holt_linked,
     holt_marks,
     holt_named,
+    holt_pace,
     holt_placement,
     holt_readiness,
     holt_reports,
     holt_restarts,
     holt_transfer,
+    holt_trials,
     holt_value
 ]).
 
--type mode() :: none | drain | sigterm | evacuate | stop | rush | abandon.
-
 -record(data, {
     name :: atom(),
-    lanes = holt_lanes:new() :: holt_lanes:lanes(),
+    jobs :: holt_jobs:jobs(),
     %% Why this member gives its children away, and the callers that wait for that.
-    mode = none :: mode(),
+    mode = none :: holt_jobs:mode(),
     waiters = [] :: [gen_server:from()],
     progress = {0, 0} :: {Owned :: non_neg_integer(), SinceMs :: integer()},
     members = [] :: [{holt_nif:member(), Weight :: non_neg_integer(), Labels :: binary()}],
+    takers = [] :: [holt_nif:member()],
+    %% The starts that were under way at the last tick of a hand-over.
     starting = #{} :: #{Id :: term() => Keeper :: pid()},
     will_proceed = false :: boolean(),
     has_quorum = true :: boolean(),
-    %% The monitors of the keepers whose offers were accepted.
-    sources = #{} :: #{Id :: term() => reference()},
     timers = #{} :: #{tasks | due | tick => {reference(), AtMs :: integer()}},
     %% No child starts while the maps catch up after the loss of a member.
     tasks = #{} :: #{reference() => check | catch_up}
@@ -101,9 +101,16 @@ hand_over(Name) ->
 -spec hand_over(Name :: atom(), drain | sigterm | evacuate) -> ok.
 hand_over(Name, Why) ->
     Takers = lists:delete({Name, node()}, holt_placement:takers(Name)),
-    CanMove = Takers =/= [] andalso holt_nif:children_quorate(Name) =:= true,
-    _ = CanMove andalso holt_children:ask({Name, node()}, {hand_over, Why}),
-    ok.
+    case {Takers, holt_nif:children_quorate(Name)} of
+        {[_ | _], true} ->
+            _ = holt_children:ask({Name, node()}, {hand_over, Why}),
+            ok;
+        _ ->
+            ok
+    end.
+
+%%--------------------------------------------------------------------
+%% gen_server callbacks
 
 %% @private
 -spec init(holt_children:config()) -> {ok, #data{}, {continue, resume}}.
@@ -115,16 +122,16 @@ init(#{name := Name, attributes := Attributes, distribution := Distribution} = C
     ok = holt_distribution:tune(Name),
     ok = holt_attributes:begin_with(Name, Attributes),
     ok = holt_quorum:start_link(Name, Distribution),
-    _ = [
-        ok = holt_nif:children_tune(Name, balance, 1)
-     || #{redistribution := active} <- [Config], not holt_distribution:is_module(Distribution)
-    ],
-    {ok, #data{name = Name}, {continue, resume}}.
+    case {Config, holt_distribution:is_module(Distribution)} of
+        {#{redistribution := active}, false} -> ok = holt_nif:children_tune(Name, balance, 1);
+        _ -> ok
+    end,
+    {ok, #data{name = Name, jobs = holt_jobs:new(Name)}, {continue, resume}}.
 
 %% @private
 -spec handle_continue(resume, #data{}) -> {noreply, #data{}}.
 handle_continue(resume, #data{name = Name} = Data) ->
-    _ = [link(Keeper) || {_, Keeper, _} <- holt_keepers:all(Name)],
+    lists:foreach(fun({_, Keeper, _}) -> link(Keeper) end, holt_keepers:all(Name)),
     ok = broadcast(requeue, Data),
     _ = holt_nif:children_attend(Name),
     {noreply, proceed(take(Data))}.
@@ -132,9 +139,11 @@ handle_continue(resume, #data{name = Name} = Data) ->
 %% @private
 -spec handle_call(term(), gen_server:from(), #data{}) -> {noreply, #data{}}.
 handle_call({hand_over, Why}, From, #data{mode = Mode, waiters = Waiters} = Data) ->
-    IsStronger = Mode =:= none orelse (Why =:= evacuate andalso not is_hard(Mode)),
     Joined = Data#data{waiters = [From | Waiters]},
-    {noreply, proceed(?IF(IsStronger, give_up(Why, Joined), Joined))};
+    case is_stronger(Why, Mode) of
+        true -> {noreply, proceed(give_up(Why, Joined))};
+        false -> {noreply, proceed(Joined)}
+    end;
 handle_call({state, _, _, _} = State, From, Data) ->
     Next = handle(State, Data),
     ok = holt_remote:reply(From, ok),
@@ -149,27 +158,32 @@ handle_call(Request, From, Data) ->
 -spec answer(term(), gen_server:from(), #data{}) -> term().
 answer({enter, Id}, {Keeper, _}, #data{name = Name}) ->
     holt_keepers:enter(Name, Id, Keeper, map_get(max_children, holt_children:config(Name)));
-answer({keeper, Id}, _From, #data{name = Name, lanes = Lanes, mode = none}) ->
-    [Pid || holt_lanes:find({start, Id}, Lanes) =/= none, Pid <- keeper(Name, Id)];
+answer({keeper, Id}, _From, #data{name = Name, jobs = Jobs, mode = none}) ->
+    case holt_jobs:is_waiting(Id, Jobs) andalso holt_keeper:find_or_appoint(Name, Id) of
+        {ok, Keeper} -> [Keeper];
+        _ -> []
+    end;
 answer({fetch, Id, Token}, _From, #data{name = Name}) ->
     holt_transfer:fetch(Name, Id, Token);
+answer(jobs, _From, #data{jobs = Jobs}) ->
+    holt_jobs:counts(Jobs);
 answer(which_children, _From, #data{name = Name}) ->
-    [
-        {Id, Pid, Type, Modules}
-     || {Id, _, Pid} <- holt_keepers:all(Name),
-        is_pid(Pid),
-        {here, _, #{type := Type, modules := Modules}} <- [holt_child:read(Name, Id)]
-    ];
+    lists:flatmap(fun({Id, _, Doing}) -> describe(Name, Id, Doing) end, holt_keepers:all(Name));
 answer(count_children, _From, #data{name = Name}) ->
     All = holt_keepers:all(Name),
     Active = length([Pid || {_, _, Pid} <- All, is_pid(Pid)]),
     [{specs, length(All)}, {active, Active}, {supervisors, 0}, {workers, length(All)}];
-answer(jobs, _From, #data{lanes = Lanes}) ->
-    holt_lanes:counts(Lanes);
 answer(get_callback_module, _From, _Data) ->
     ?MODULE;
 answer(_Request, _From, _Data) ->
     {error, unsupported}.
+
+-spec describe(Name :: atom(), Id :: term(), pid() | atom()) -> [tuple()].
+describe(Name, Id, Pid) ->
+    case holt_child:read(Name, Id) of
+        {here, _, #{type := Type, modules := Modules}} when is_pid(Pid) -> [{Id, Pid, Type, Modules}];
+        _ -> []
+    end.
 
 %% @private
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
@@ -181,43 +195,19 @@ handle_cast(_Message, Data) ->
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
 handle_info(proceed, Data) ->
     {noreply, proceed(Data#data{will_proceed = false})};
-handle_info(Message, #data{will_proceed = WillProceed} = Data) ->
-    _ = WillProceed orelse (self() ! proceed),
+handle_info(Message, #data{will_proceed = true} = Data) ->
+    {noreply, handle(Message, Data)};
+handle_info(Message, Data) ->
+    self() ! proceed,
     {noreply, handle(Message, Data#data{will_proceed = true})}.
 
 %% @private
 %% When the root shuts down, each child goes on elsewhere.  When it has crashed, the records stay
 %% for the next root or for the peers.  When only this process has crashed, the children go on.
 -spec terminate(term(), #data{}) -> ok.
-terminate(Reason, #data{name = Name} = Data) when
-    Reason =:= shutdown; Reason =:= killed; element(1, Reason) =:= root
-->
-    ok = holt_keepers:close(Name),
-    _ = [
-        [erlang:send_after(Ms div 2, self(), rush), erlang:send_after(Ms, self(), expired)]
-     || #{shutdown := Ms} <- [holt_children:config(Name)], is_integer(Ms)
-    ],
-    ok = wind_down(proceed(give_up(?IF(Reason =:= shutdown, stop, abandon), Data))),
-    holt_outbox:flush(Name);
-terminate(_Reason, _Data) ->
-    ok.
-
--spec wind_down(#data{}) -> ok.
-wind_down(#data{name = Name, mode = Mode} = Data) ->
-    case
-        Data#data.will_proceed orelse holt_keepers:has_any(Name) orelse
-            (Mode =/= abandon andalso is_busy(Data))
-    of
-        true ->
-            receive
-                {'$gen_call', From, Request} ->
-                    wind_down(element(2, handle_call(Request, From, Data)));
-                Message ->
-                    wind_down(element(2, handle_info(Message, Data)))
-            end;
-        false ->
-            ok
-    end.
+terminate(shutdown, Data) -> stop(stop, Data);
+terminate(Reason, Data) when Reason =:= killed; element(1, Reason) =:= root -> stop(abandon, Data);
+terminate(_Reason, _Data) -> ok.
 
 %% @private
 -spec code_change(term(), #data{}, term()) -> {ok, #data{}}.
@@ -226,8 +216,8 @@ code_change(_OldVersion, Data, _Extra) ->
 
 %% @private
 -spec format_status(normal | terminate, [term()]) -> [tuple()].
-format_status(_When, [_Dictionary, #data{lanes = Lanes, mode = Mode}]) ->
-    State = (holt_lanes:counts(Lanes))#{mode => Mode},
+format_status(_When, [_Dictionary, #data{jobs = Jobs, mode = Mode}]) ->
+    State = (holt_jobs:counts(Jobs))#{mode => Mode},
     [{data, [{"State", State}]}, {supervisor, [{"Callback", ?MODULE}]}].
 
 %%--------------------------------------------------------------------
@@ -236,69 +226,53 @@ format_status(_When, [_Dictionary, #data{lanes = Lanes, mode = Mode}]) ->
 -spec handle(term(), #data{}) -> #data{}.
 handle(holt_tasks, Data) ->
     set_timer(tasks, now_ms() + ?PAUSE_MS, Data);
-handle({timeout, Ref, Which}, #data{timers = Timers} = Data) when
-    element(1, map_get(Which, Timers)) =:= Ref
-->
-    Fired = Data#data{timers = maps:remove(Which, Timers)},
-    case Which of
-        tasks -> take(Fired);
-        tick -> tick(Fired);
-        due -> Fired
+handle({timeout, Ref, Which}, #data{timers = Timers} = Data) ->
+    case maps:take(Which, Timers) of
+        {{Ref, _}, Rest} -> fire(Which, Data#data{timers = Rest});
+        _Replaced -> Data
     end;
-handle({enqueue, Key, Why, Ms}, Data) ->
-    add(Key, Why, ?IF(Ms =:= 0, now, now_ms() + Ms), Data);
-handle({done, Key, Outcome}, Data) ->
-    done(Key, Outcome, Data);
-handle({'EXIT', _Keeper, {shutdown, {left, Id}}}, Data) ->
-    look(Id, done({start, Id}, ok, done({move, Id}, ok, Data)));
+handle({'EXIT', _Keeper, {shutdown, {left, Id}}}, #data{jobs = Jobs} = Data) ->
+    Data#data{jobs = holt_jobs:left(Id, Jobs)};
 handle({'EXIT', Keeper, Reason}, #data{name = Name} = Data) when Reason =/= shutdown ->
     ok = holt_keepers:bury(Name, Keeper, fun() -> ok end),
     Data;
-handle({gone, Id}, #data{name = Name} = Data) ->
-    Freed = lists:foldl(fun(Kind, Acc) -> done({Kind, Id}, ok, Acc) end, Data, [
-        start, move, conflict
-    ]),
-    %% The order to move it may have gone with its keeper.
-    _ = holt_attributes:takes_children(Name) orelse holt_nif:children_attend(Name),
-    take(look(Id, handle(wake, Freed)));
-handle({offer, Id, {{{_, _, _}, Apps} = Need, Accepted}, {{_, _}, Keeper, _} = From}, Data) when
-    is_list(Apps), is_list(Accepted), is_pid(Keeper)
-->
-    offered(Id, {Need, Accepted, From}, Data);
-handle({withdraw, Id, Ref}, #data{lanes = Lanes} = Data) ->
-    IsThat =
-        [] =/= [Of || {_, {_, _, {_, _, Of}}} <- [holt_lanes:find({offer, Id}, Lanes)], Of =:= Ref],
-    ?IF(IsThat, release(Id, Data), Data);
-handle({{source, Id}, Monitor, process, _, Reason}, #data{sources = Sources} = Data) ->
-    %% A source that has given the child away leaves the slot to the start.
-    IsLost = Reason =/= {shutdown, {left, Id}} andalso maps:get(Id, Sources, none) =:= Monitor,
-    ?IF(IsLost, release(Id, Data), Data);
+handle({gone, Id}, #data{name = Name, jobs = Jobs} = Data) ->
+    %% The task to move the child may have gone with its keeper, and so may a turn to ask it.
+    case holt_attributes:takes_children(Name) of
+        true -> ok;
+        false -> _ = holt_nif:children_attend(Name)
+    end,
+    take(handle(wake, Data#data{jobs = holt_jobs:left(Id, Jobs)}));
 handle({refused, Member, Need, Verdict, {_, Keeper, Ref}}, #data{name = Name} = Data) ->
     ok = holt_readiness:refused(Name, Member, Need, Verdict),
     Keeper ! {Ref, refused},
     Data;
-handle({state, Id, Token, State}, #data{name = Name, lanes = Lanes} = Data) when is_binary(State) ->
-    true = holt_transfer:keep(Name, {Id, Token}, State, peer),
-    handle(holding, Data#data{lanes = holt_lanes:weigh(Id, byte_size(State), Lanes)});
-handle({merge, Id, Move}, #data{name = Name} = Data) ->
-    _ = spawn(fun() ->
-        ok = holt_merge:run(Name, Id, Move),
-        holt_children:notify(Name, {done, {conflict, Id}, ok})
-    end),
+handle({started_elsewhere, Id, {_, _, _} = Function}, #data{name = Name} = Data) ->
+    ok = holt_health:blame(holt_children:config(Name), Function, Id),
     Data;
+handle({state, Id, Token, State}, #data{name = Name} = Data) when is_binary(State) ->
+    true = holt_transfer:keep(Name, {Id, Token}, State, peer),
+    handle(holding, handle({weigh, Id, byte_size(State)}, Data));
 handle(holding, Data) ->
     set_timer(tick, now_ms() + ?TICK_MS, Data);
-handle(wake, #data{lanes = Lanes} = Data) ->
-    Data#data{lanes = holt_lanes:wake(Lanes)};
-handle(check, #data{name = Name, tasks = Tasks} = Data) ->
-    IsRunning = lists:member(check, maps:values(Tasks)),
-    ?IF(not IsRunning, run(check, fun() -> holt_readiness:check(Name) end, Data), Data);
+handle(handoff_verdict, #data{jobs = Jobs} = Data) ->
+    ok = holt_jobs:notify_movers(handoff_verdict, Jobs),
+    handle(wake, Data);
+handle(check, #data{name = Name} = Data) ->
+    case is_running(check, Data) of
+        true -> Data;
+        false -> run(check, fun() -> holt_readiness:check(Name) end, Data)
+    end;
 handle({'DOWN', Monitor, process, _, _}, #data{name = Name, tasks = Tasks} = Data) ->
+    %% A keeper may have asked while the last check was under way.
     Done = Data#data{tasks = maps:remove(Monitor, Tasks)},
-    ?IF(holt_readiness:has_questions(Name), handle(check, Done), Done);
-handle(balance, #data{name = Name} = Data) ->
-    Add = fun({Id, _, _}, Acc) -> add({move, Id}, balance, now, Acc) end,
-    lists:foldl(Add, Data, holt_keepers:all(Name));
+    case holt_readiness:has_questions(Name) of
+        true -> handle(check, Done);
+        false -> Done
+    end;
+handle(balance, #data{name = Name, jobs = Jobs} = Data) ->
+    Add = fun({Id, _, _}, Acc) -> holt_jobs:add({move, Id}, balance, now, Acc) end,
+    Data#data{jobs = lists:foldl(Add, Jobs, holt_keepers:all(Name))};
 handle(rush, #data{mode = stop} = Data) ->
     ok = broadcast({admitted, none, rush}, Data),
     handle(wake, Data#data{mode = rush});
@@ -306,256 +280,264 @@ handle(expired, #data{name = Name} = Data) ->
     ok = holt_reports:stop_timed_out(Name, shutdown),
     ok = broadcast(expired, Data),
     Data;
-handle({expired, Id, Keeper}, #data{name = Name} = Data) ->
-    _ = [
-        [holt_readiness:failed(Name, Id, Child, infinity), holt_reports:child(Name, Id, hangs, #{})]
-     || holt_keepers:start_phase(Name, Id) =/= none,
-        {here, _, Child} <- [holt_child:read(Name, Id)]
-    ],
-    _ = holt_keepers:expire(Name, Id, Keeper),
-    Data;
+handle({expired, Id, Keeper}, Data) ->
+    expire_start(Id, Keeper, Data);
 handle(tune, #data{name = Name} = Data) ->
     ok = holt_distribution:tune(Name),
     Data;
-handle(_Message, Data) ->
-    Data.
+handle(Message, #data{jobs = Jobs, takers = Takers} = Data) ->
+    Data#data{jobs = holt_jobs:handle(Message, Takers, Jobs)}.
 
-%% Takes some of the core's tasks; other messages have their turn in between.
--spec take(#data{}) -> #data{}.
-take(#data{name = Name} = Data) ->
-    case holt_nif:children_next(Name) of
-        {invalid, _} ->
-            Data;
-        {Tasks, Next} ->
-            Done = lists:foldl(fun perform/2, note_members(Data), Tasks),
-            case Next of
-                again -> set_timer(tasks, now, Done);
-                infinity -> Done;
-                Ms -> set_timer(tasks, now_ms() + Ms, Done)
-            end
-    end.
+-spec fire(tasks | tick | due, #data{}) -> #data{}.
+fire(tasks, Data) -> take(Data);
+fire(tick, Data) -> tick(Data);
+fire(due, Data) -> Data.
 
--spec perform(holt_nif:task(), #data{}) -> #data{}.
-perform({run, Id}, Data) ->
-    look(Id, Data);
-perform({stop, Id}, #data{name = Name} = Data) ->
-    _ = [
-        [holt_keeper:notify(Keeper, {review, stop}), holt_keepers:hurry(Name, Id, Keeper)]
-     || {ok, Keeper} <- [holt_keepers:find(Name, Id)]
-    ],
-    Data;
-perform({move, Id}, #data{name = Name} = Data) ->
-    Moving = add({move, Id}, balance, now, Data),
-    ?IF(holt_keepers:find(Name, Id) =:= error, look(Id, Moving), Moving).
-
-%% Sees to it that a child runs here, if it is to.
--spec look(Id :: term(), #data{}) -> #data{}.
-look(Id, #data{name = Name, lanes = Lanes, sources = Sources} = Data) ->
-    case {holt_keepers:find(Name, Id), holt_lanes:find({offer, Id}, Lanes)} of
-        {{ok, Keeper}, _} ->
-            ok = holt_keeper:notify(Keeper, {review, run}),
-            release(Id, Data);
-        {error, {active, _}} ->
-            _ = [demonitor(Monitor, [flush]) || #{Id := Monitor} <- [Sources]],
-            Promoted = holt_lanes:promote(Id, done({start, Id}, ok, Lanes, now_ms())),
-            admit({{start, Id}, start}, Data#data{
-                lanes = Promoted, sources = maps:remove(Id, Sources)
-            });
-        {error, _} ->
-            add({start, Id}, start, now, Data)
-    end.
-
--spec note_members(#data{}) -> #data{}.
-note_members(#data{name = Name, members = Before, has_quorum = HadQuorum} = Data) ->
-    All = holt_nif:children_members(Name),
-    Members = [{Member, Weight, Labels} || is_list(All), {Member, _, Weight, Labels} <- All],
-    HasQuorum = holt_nif:children_quorate(Name) =:= true,
-    _ = HasQuorum =:= HadQuorum orelse holt_reports:quorum(Name, HasQuorum),
-    case Members of
-        Before ->
-            Data#data{has_quorum = HasQuorum};
+%% A start has overrun `start_ms'.  Unless it is the child's first, the child is tried elsewhere.
+%% That move is admitted at once, so that it is ahead of the next start.
+-spec expire_start(Id :: term(), Keeper :: pid(), #data{}) -> #data{}.
+expire_start(Id, Keeper, #data{name = Name} = Data) ->
+    IsStarting = holt_keepers:start_phase(Name, Id) =/= none,
+    _ = holt_keepers:expire(Name, Id, Keeper),
+    #data{jobs = Jobs} =
+        Freed =
+        case holt_keepers:find(Name, Id) of
+            error -> handle({evicted, Id}, Data);
+            {ok, _} -> Data
+        end,
+    case holt_child:read(Name, Id) of
+        {here, _, Child} when IsStarting ->
+            ok = holt_readiness:failed(Name, Id, Child, infinity),
+            ok = holt_trials:doubt(Name, Id, Child),
+            ok = holt_reports:child(Name, Id, hangs, #{}),
+            proceed(Freed#data{jobs = holt_jobs:add({move, Id}, rescue, now, Jobs)});
         _ ->
-            IsDrained = not holt_attributes:takes_children(Name),
-            ok = holt_keepers:set_fact(
-                holt_children:config(Name), drained, ?IF(IsDrained, true, none)
-            ),
-            ok = holt_children:notify_static(Name, members),
-            Lost = [Member || {Member, _, _} <- Before, not lists:keymember(Member, 1, Members)],
-            ok = holt_readiness:reset(Name, Lost),
-            %% The maps of a node that has been alone are as incomplete as new ones.
-            HasJoined = length(Before) =:= 1 andalso length(Members) > 1,
-            _ = HasJoined andalso holt_causal:maps() =/= [] andalso holt_map_kind:note_start(),
-            Noted = handle(wake, Data#data{members = Members, has_quorum = HasQuorum}),
-            CatchUp = fun() -> holt_causal:catch_up([Node || {_, Node} <- Lost]) end,
-            ?IF(Lost =/= [] andalso holt_causal:maps() =/= [], run(catch_up, CatchUp, Noted), Noted)
+            Freed
     end.
 
 %%--------------------------------------------------------------------
-%% Jobs
+%% The core's tasks and members
 
--spec add(holt_lanes:key(), holt_lifecycle:why(), Due :: now | integer(), #data{}) -> #data{}.
-add({Kind, Id} = Key, Why, Due, #data{name = Name, lanes = Lanes} = Data) ->
-    Record = holt_child:read(Name, Id),
-    Functions = [
-        holt_readiness:function_name(C, holt_children:config(Name))
-     || {_, _, C} <- [Record]
-    ],
-    case Kind =/= start orelse [here || {here, _, _} <- [Record]] =/= [] of
-        true ->
-            Data#data{
-                lanes = holt_lanes:add(Key, {Kind, hd(Functions ++ [none])}, Why, Due, Lanes)
-            };
-        false ->
-            Data
+%% Takes some of the core's tasks; other messages have their turn in between.
+-spec take(#data{}) -> #data{}.
+take(#data{name = Name} = Before) ->
+    case holt_nif:children_next(Name) of
+        {invalid, _} ->
+            Before;
+        {Tasks, Next} ->
+            #data{jobs = Jobs} = Noted = note_members(note_quorum(Before)),
+            Perform = fun(Task, Acc) -> perform(Task, Name, Acc) end,
+            Data = Noted#data{jobs = lists:foldl(Perform, Jobs, Tasks)},
+            case Next of
+                again -> set_timer(tasks, now, Data);
+                infinity -> Data;
+                Ms -> set_timer(tasks, now_ms() + Ms, Data)
+            end
     end.
 
--spec done(holt_lanes:key(), holt_lanes:outcome(), #data{}) -> #data{}.
-done(Key, Outcome, #data{lanes = Lanes} = Data) ->
-    Data#data{lanes = done(Key, Outcome, Lanes, now_ms())}.
+-spec perform(holt_nif:task(), Name :: atom(), holt_jobs:jobs()) -> holt_jobs:jobs().
+perform({run, Id}, _Name, Jobs) ->
+    holt_jobs:look(Id, Jobs);
+perform({stop, Id}, Name, Jobs) ->
+    case holt_keepers:find(Name, Id) of
+        {ok, Keeper} ->
+            ok = holt_keeper:notify(Keeper, {review, stop}),
+            _ = holt_keepers:hurry(Name, Id, Keeper),
+            Jobs;
+        error ->
+            Jobs
+    end;
+perform({move, Id}, Name, Jobs) ->
+    Moving = holt_jobs:add({move, Id}, balance, now, Jobs),
+    case holt_keepers:find(Name, Id) of
+        {ok, _} -> Moving;
+        error -> holt_jobs:look(Id, Moving)
+    end.
 
--spec done(holt_lanes:key(), holt_lanes:outcome(), Lanes, integer()) -> Lanes.
-done(Key, Outcome, Lanes, Now) ->
-    holt_lanes:done(Key, Outcome, Now, Lanes).
+-spec note_quorum(#data{}) -> #data{}.
+note_quorum(#data{name = Name, has_quorum = HadQuorum} = Data) ->
+    case holt_nif:children_quorate(Name) =:= true of
+        HadQuorum ->
+            Data;
+        HasQuorum ->
+            ok = holt_reports:quorum(Name, HasQuorum),
+            Data#data{has_quorum = HasQuorum}
+    end.
+
+-spec note_members(#data{}) -> #data{}.
+note_members(#data{name = Name, members = Before} = Data) ->
+    case members(Name) of
+        Before ->
+            Data;
+        Members ->
+            IsDrained = not holt_attributes:takes_children(Name),
+            ok = holt_keepers:set_fact(holt_children:config(Name), drained, IsDrained),
+            ok = holt_children:notify_static(Name, members),
+            Lost = [Member || {Member, _, _} <- Before, not lists:keymember(Member, 1, Members)],
+            ok = holt_readiness:reset(Name, Lost),
+            Takers = [Member || {Member, Weight, _} <- Members, Weight > 0],
+            Noted = handle(wake, Data#data{members = Members, takers = Takers}),
+            case holt_causal:maps() of
+                [] -> Noted;
+                _ -> update_maps(Before, Lost, Noted)
+            end
+    end.
+
+-spec members(Name :: atom()) -> [{holt_nif:member(), non_neg_integer(), binary()}].
+members(Name) ->
+    case holt_nif:children_members(Name) of
+        {invalid, _} -> [];
+        All -> [{Member, Weight, Labels} || {Member, _, Weight, Labels} <- All]
+    end.
+
+%% A child that starts after a change of members has to find its saved state in the maps.
+-spec update_maps(Before :: list(), Lost :: [holt_nif:member()], #data{}) -> #data{}.
+update_maps([_Alone], _Lost, #data{members = [_, _ | _]} = Data) ->
+    %% The maps of a node that has been alone are as incomplete as new ones.
+    _ = holt_map_kind:note_start(),
+    Data;
+update_maps(_Before, [], Data) ->
+    Data;
+update_maps(_Before, Lost, Data) ->
+    run(catch_up, fun() -> holt_causal:catch_up([Node || {_, Node} <- Lost]) end, Data).
+
+%%--------------------------------------------------------------------
+%% Progress
 
 %% Admits what there is room for, answers a hand-over that is complete, and sets the timers.
 -spec proceed(#data{}) -> #data{}.
-proceed(#data{name = Name, lanes = Lanes, tasks = Tasks} = Data) ->
-    Style = fun({_, Function}) ->
-        IsPaused = lists:member(catch_up, maps:values(Tasks)),
-        ?IF(IsPaused, paused, holt_readiness:style(holt_children:config(Name), Function))
-    end,
-    case holt_lanes:admit(now_ms(), Style, Lanes) of
-        {[], Next} ->
-            Timed = set_timer(due, holt_lanes:due(Next), answer_waiters(Data#data{lanes = Next})),
-            #{lanes := Count, parked := Parked} = holt_lanes:counts(Next),
-            IsIdle = Count + Parked =:= 0 andalso Timed#data.mode =:= none,
-            ?IF(IsIdle, Timed, set_timer(tick, now_ms() + ?TICK_MS, Timed));
-        {Admitted, Next} ->
-            proceed(lists:foldl(fun admit/2, Data#data{lanes = Next}, Admitted))
+proceed(#data{jobs = Before, mode = Mode} = Data) ->
+    Jobs = holt_jobs:admit(Mode, is_running(catch_up, Data), Before),
+    Timed = set_timer(due, holt_jobs:due(Jobs), answer_waiters(Data#data{jobs = Jobs})),
+    case {holt_jobs:counts(Jobs), Timed#data.mode} of
+        {#{lanes := 0, parked := 0}, none} -> Timed;
+        _ -> set_timer(tick, now_ms() + ?TICK_MS, Timed)
     end.
 
--spec admit({holt_lanes:key(), term()}, #data{}) -> #data{}.
-admit({{offer, Id}, {_, _, {_, Keeper, Ref}} = Offer}, #data{sources = Sources} = Data) ->
-    case is_refused(Offer, Data) of
-        true ->
-            release(Id, Data);
-        false ->
-            ok = post(Keeper, {Ref, accepted}),
-            Data#data{sources = Sources#{Id => monitor(process, Keeper, [{tag, {source, Id}}])}}
-    end;
-admit({{Kind, Id} = Key, Asked}, #data{name = Name, mode = Mode} = Data) ->
-    IsDrained = holt_keepers:is_drained(Name),
-    Why =
-        if
-            Kind =:= conflict -> conflict;
-            Mode =:= stop; Mode =:= rush; Mode =:= evacuate, Kind =:= move -> Mode;
-            Kind =:= move, IsDrained -> hd([Mode, drain] -- [none]);
-            true -> Asked
+-spec tick(#data{}) -> #data{}.
+tick(#data{name = Name, jobs = Before} = Data) ->
+    Jobs = holt_jobs:tick(Before),
+    Counts = holt_jobs:counts(Jobs),
+    ok = holt_reports:queue(Name, Counts),
+    Ticked = interrupt_starts(Data#data{jobs = Jobs}),
+    Checked =
+        case Counts of
+            #{parked := 0} -> Ticked;
+            #{} -> handle(check, Ticked)
         end,
-    Keepers =
-        case holt_keepers:find(Name, Id) of
-            _ when Mode =:= abandon -> [];
-            {ok, Keeper} -> [Keeper];
-            error when Kind =:= conflict -> [];
-            error -> keeper(Name, Id)
-        end,
-    _ = [holt_keeper:notify(Pid, {admitted, Kind, Why}) || Pid <- Keepers],
-    ?IF(Keepers =:= [], done(Key, ok, Data), Data).
-
-%% Returns the keeper of a child that is to run here.
--spec keeper(Name :: atom(), Id :: term()) -> [pid()].
-keeper(Name, Id) ->
-    Record = holt_nif:children_quorate(Name) =:= true andalso holt_nif:child_get(Name, Id),
-    [holt_keeper:take_over(Name, Id) || {here, _, _, _, _, _, _} <- [Record]].
-
-%% A repeated offer shows that its source is still waiting.
--spec offered(Id :: term(), {holt_readiness:need(), list(), tuple()}, #data{}) -> #data{}.
-offered(Id, {{Function, _}, _, {_, Keeper, Ref}} = Offer, #data{lanes = Lanes} = Data) ->
-    case holt_lanes:find({offer, Id}, Lanes) of
-        {_, Offer} ->
-            ok = post(Keeper, {Ref, queued}),
-            Data;
-        _ ->
-            #data{lanes = Free} = Next = release(Id, Data),
-            Queued = holt_lanes:add({offer, Id}, {start, Function}, Offer, now, Free),
-            ?IF(is_refused(Offer, Data), Next, Next#data{lanes = Queued})
+    case holt_transfer:sweep(Name) of
+        true -> handle(holding, Checked);
+        false -> Checked
     end.
-
-%% Refuses the offer if this member cannot start the child.
--spec is_refused({holt_readiness:need(), list(), tuple()}, #data{}) -> boolean().
-is_refused({Need, Accepted, {Source, _, _} = From}, #data{name = Name}) ->
-    Config = holt_children:config(Name),
-    Verdict = ?IF(holt_keepers:is_drained(Name), draining, holt_readiness:own(Config, Need)),
-    not lists:member(Verdict, Accepted) andalso
-        post(holt_children:at(Source), {refused, {Name, node()}, Need, Verdict, From}) =:= ok.
-
--spec release(Id :: term(), #data{}) -> #data{}.
-release(Id, #data{lanes = Lanes, sources = Sources} = Data) ->
-    _ = [demonitor(Monitor, [flush]) || #{Id := Monitor} <- [Sources]],
-    Freed = holt_lanes:drop({offer, Id}, done({offer, Id}, ok, Lanes, now_ms())),
-    Data#data{lanes = Freed, sources = maps:remove(Id, Sources)}.
 
 %% A child that has to leave gets a whole tick to finish its start: it may already have taken its
 %% saved state out of a map.
--spec tick(#data{}) -> #data{}.
-tick(#data{name = Name, lanes = Lanes, mode = Mode, starting = Before} = Data) ->
-    IsDrained = not holt_attributes:takes_children(Name) andalso holt_placement:takers(Name) =/= [],
-    Starting = ?IF(
-        Mode =/= none orelse IsDrained, maps:from_list(holt_keepers:starting(Name)), #{}
-    ),
-    _ = maps:map(
-        fun(Id, Pid) -> holt_keepers:hurry(Name, Id, Pid) end, maps:intersect(Before, Starting)
-    ),
-    Start = fun({Kind, Id}) -> ?IF(Kind =:= start, holt_keepers:start_phase(Name, Id), none) end,
-    _ = [
-        holt_reports:child(Name, Id, hangs, #{})
-     || {_, Id} = Key <- holt_lanes:overdue(now_ms(), Lanes), Start(Key) =/= none
-    ],
-    %% A child that runs on a member that stays can wait there.
-    Takers = holt_placement:takers(Name),
-    IsUrgent = fun
-        ({offer, _}, {_, _, {Source, _, _}}) -> not lists:member(Source, Takers);
-        (_, _) -> true
-    end,
-    Next = holt_lanes:tick(now_ms(), Start, IsUrgent, Lanes),
-    Ticked = Data#data{lanes = Next, starting = Starting},
-    Counts = holt_lanes:counts(Next),
-    ok = holt_reports:queue(Name, Counts),
-    Checked = ?IF(map_get(parked, Counts) > 0, handle(check, Ticked), Ticked),
-    ?IF(holt_transfer:sweep(Name), handle(holding, Checked), Checked).
+-spec interrupt_starts(#data{}) -> #data{}.
+interrupt_starts(#data{name = Name, mode = Mode, starting = Before, takers = Takers} = Data) ->
+    case Mode =/= none orelse (holt_keepers:is_drained(Name) andalso Takers =/= []) of
+        true ->
+            Starting = maps:from_list(holt_keepers:starting(Name)),
+            Hurry = fun(Id, Keeper) -> holt_keepers:hurry(Name, Id, Keeper) end,
+            maps:foreach(Hurry, maps:intersect(Before, Starting)),
+            Data#data{starting = Starting};
+        false ->
+            Data#data{starting = #{}}
+    end.
 
 %%--------------------------------------------------------------------
 %% Giving all children away
 
--spec give_up(mode(), #data{}) -> #data{}.
+-spec is_stronger(drain | sigterm | evacuate, holt_jobs:mode()) -> boolean().
+is_stronger(_Why, none) -> true;
+is_stronger(sigterm, drain) -> true;
+is_stronger(evacuate, Mode) -> Mode =:= drain orelse Mode =:= sigterm;
+is_stronger(_Why, _Mode) -> false.
+
+-spec give_up(holt_jobs:mode(), #data{}) -> #data{}.
 give_up(abandon, Data) ->
-    ok = broadcast(abandon, Data),
-    Data#data{mode = abandon};
+    Abandoned = set_mode(abandon, Data),
+    ok = broadcast(abandon, Abandoned),
+    Abandoned;
 give_up(Mode, #data{name = Name} = Data) ->
     _ = holt_nif:children_tune(Name, weight, 0),
-    handle(balance, handle(wake, note_members(Data#data{mode = Mode, progress = {0, now_ms()}}))).
+    Begun = set_mode(Mode, Data#data{progress = {0, now_ms()}}),
+    handle(balance, handle(wake, note_members(Begun))).
+
+%% Keepers read the fact to tell a child's own exit from one that a link has carried.
+-spec set_mode(holt_jobs:mode(), #data{}) -> #data{}.
+set_mode(Mode, #data{name = Name} = Data) ->
+    ok = holt_keepers:set_fact(holt_children:config(Name), handing_over, Mode =/= none),
+    Data#data{mode = Mode}.
 
 -spec answer_waiters(#data{}) -> #data{}.
 answer_waiters(#data{waiters = []} = Data) ->
     Data;
-answer_waiters(#data{name = Name, mode = Mode, progress = {Before, Since}} = Data) ->
-    {_, Owned} = holt_nif:children_count(Name),
-    case (Owned =:= Before andalso Since + ?STALL_MS < now_ms()) orelse not is_busy(Data) of
-        true ->
-            _ = [gen_server:reply(From, ok) || From <- Data#data.waiters],
-            Data#data{waiters = [], mode = ?IF(Mode =:= stop orelse Mode =:= rush, Mode, none)};
-        false ->
-            Data#data{progress = {Owned, ?IF(Owned =:= Before, Since, now_ms())}}
+answer_waiters(#data{name = Name, progress = {Before, Since}} = Data) ->
+    Now = now_ms(),
+    case {is_busy(children, Data), holt_nif:children_count(Name)} of
+        {false, _} ->
+            end_hand_over(Data);
+        {true, {_, Before}} when Since + ?STALL_MS < Now ->
+            ok = holt_reports:stop_timed_out(Name, stalled),
+            end_hand_over(Data);
+        {true, {_, Before}} ->
+            Data;
+        {true, {_, Owned}} ->
+            Data#data{progress = {Owned, Now}}
     end.
 
-%% Returns whether a child is on its way, or may yet leave.
--spec is_busy(#data{}) -> boolean().
-is_busy(#data{lanes = Lanes, tasks = Tasks}) ->
-    holt_lanes:is_busy(Lanes) orelse Tasks =/= #{}.
+-spec end_hand_over(#data{}) -> #data{}.
+end_hand_over(#data{waiters = Waiters, mode = Mode} = Data) ->
+    lists:foreach(fun(From) -> gen_server:reply(From, ok) end, Waiters),
+    case lists:member(Mode, [stop, rush, abandon]) of
+        true -> Data#data{waiters = []};
+        false -> set_mode(none, Data#data{waiters = []})
+    end.
 
--spec is_hard(mode()) -> boolean().
-is_hard(Mode) ->
-    Mode =/= drain andalso Mode =/= sigterm.
+-spec stop(stop | abandon, #data{}) -> ok.
+stop(Mode, #data{name = Name} = Data) ->
+    ok = holt_keepers:close(Name),
+    case holt_children:config(Name) of
+        #{shutdown := Ms} when is_integer(Ms) ->
+            _ = erlang:send_after(Ms div 2, self(), rush),
+            _ = erlang:send_after(Ms, self(), expired),
+            ok;
+        #{} ->
+            ok
+    end,
+    ok = wind_down(proceed(give_up(Mode, Data))),
+    holt_outbox:flush(Name).
+
+%% Serves messages as usual, until the last child has left.
+-spec wind_down(#data{}) -> ok.
+wind_down(Data) ->
+    case has_stopped(Data) of
+        true ->
+            ok;
+        false ->
+            {noreply, Next} =
+                receive
+                    {'$gen_call', From, Request} -> handle_call(Request, From, Data);
+                    Message -> handle_info(Message, Data)
+                end,
+            wind_down(Next)
+    end.
+
+-spec has_stopped(#data{}) -> boolean().
+has_stopped(#data{will_proceed = true}) ->
+    false;
+has_stopped(#data{name = Name, mode = abandon}) ->
+    not holt_keepers:has_any(Name);
+has_stopped(#data{name = Name} = Data) ->
+    not (holt_keepers:has_any(Name) orelse is_busy(all, Data)).
+
+%% A parked job may be woken by a task that is under way.
+-spec is_busy(children | all, #data{}) -> boolean().
+is_busy(Which, #data{jobs = Jobs, tasks = Tasks}) ->
+    case holt_jobs:counts(Jobs) of
+        #{parked := Parked} when Parked > 0, Tasks =/= #{} -> true;
+        #{} -> holt_jobs:is_busy(Which, Jobs)
+    end.
 
 %%--------------------------------------------------------------------
 %% Helpers
@@ -564,18 +546,17 @@ is_hard(Mode) ->
 broadcast(Message, #data{name = Name}) ->
     lists:foreach(fun({_, Pid, _}) -> holt_keeper:notify(Pid, Message) end, holt_keepers:all(Name)).
 
-%% A busy connection must not hold the scheduler.
--spec post(pid() | {atom(), node()}, term()) -> ok.
-post(To, Message) ->
-    IsBusy = erlang:send(To, Message, [noconnect, nosuspend]) =:= nosuspend,
-    _ = IsBusy andalso spawn(erlang, send, [To, Message, [noconnect]]),
-    ok.
-
 -spec run(check | catch_up, fun(() -> ok), #data{}) -> #data{}.
 run(Which, Task, #data{tasks = Tasks} = Data) ->
-    Data#data{tasks = Tasks#{element(2, spawn_monitor(Task)) => Which}}.
+    {_, Monitor} = spawn_monitor(Task),
+    Data#data{tasks = Tasks#{Monitor => Which}}.
 
-%% A timer is only ever brought forward.  One of 0 would wait for the clock's next millisecond.
+-spec is_running(check | catch_up, #data{}) -> boolean().
+is_running(Which, #data{tasks = Tasks}) ->
+    lists:member(Which, maps:values(Tasks)).
+
+%% A timer is only ever brought forward.  The one that it replaces fires later, and is ignored.  A
+%% timer of 0 would wait for the clock's next millisecond.
 -spec set_timer(tasks | due | tick, now | integer() | infinity, #data{}) -> #data{}.
 set_timer(Which, now, #data{timers = Timers} = Data) ->
     Ref = make_ref(),
@@ -583,8 +564,7 @@ set_timer(Which, now, #data{timers = Timers} = Data) ->
     Data#data{timers = Timers#{Which => {Ref, now_ms()}}};
 set_timer(Which, At, #data{timers = Timers} = Data) ->
     case maps:get(Which, Timers, {none, infinity}) of
-        {Old, Later} when At < Later ->
-            _ = Old =:= none orelse erlang:cancel_timer(Old, [{async, true}, {info, false}]),
+        {_, Later} when At < Later ->
             Ref = erlang:start_timer(At, self(), Which, [{abs, true}]),
             Data#data{timers = Timers#{Which => {Ref, At}}};
         _ ->

@@ -1,0 +1,145 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Judges whether this member is to blame when starts of a function fail on it.
+%%
+%% A failed start says nothing by itself: the child's data may be bad.  The member is blamed by
+%% contrast, when a child that has failed here starts elsewhere at its first attempt.  Any start that
+%% succeeds here clears it.
+%%
+%% A drained member takes no child back, so there may be no contrast.  A member on which the
+%% function has never worked is therefore also blamed when many children in a row have failed on it
+%% and nowhere else.
+-module(holt_health).
+
+-export([started/3, failed/3, doubt/3, blame/3]).
+-export([state/2, condition/2, style/2]).
+
+%% So many children have to start elsewhere if the function has worked here.  Otherwise one does.
+-define(CONTRASTS, 3).
+-define(DOUBTS, 8).
+%% How long this member counts as failing.  The time doubles with each relapse.
+-define(FAILING_MS, 30000).
+-define(RELAPSES_MAX, 5).
+%% How long a failure counts as recent.  That is the time for its child to try another member.
+-define(RECENT_MS, 5000).
+%% A start that fails later than this is not tried again on a failing member.
+-define(SLOW_MS, 1000).
+
+-type function_name() :: holt_readiness:function_name().
+-type config() :: holt_children:config().
+
+%% All but the style is about the time since the last start that succeeded.  Keepers update it
+%% without a lock; an update that is lost only delays a verdict by one child.
+-record(health, {
+    style = unknown :: unknown | serial | parallel,
+    failed_at = none :: integer() | none,
+    is_slow = false :: boolean(),
+    doubted_at = none :: integer() | none,
+    doubts = [] :: [Id :: term()],
+    contrasts = [] :: [Id :: term()],
+    failing_until = none :: integer() | none,
+    relapses = 0 :: non_neg_integer()
+}).
+
+%% @doc Notes that the calling keeper has started this process.
+-spec started(config(), function_name(), pid()) -> ok.
+started(Config, Function, Pid) ->
+    case read(Config, Function) of
+        #health{style = Style, failed_at = none} when Style =/= unknown -> ok;
+        #health{} -> write(Config, Function, #health{style = style_of(Pid)})
+    end.
+
+-spec style_of(pid()) -> serial | parallel.
+style_of(Pid) when node(Pid) =:= node() ->
+    case process_info(Pid, parent) of
+        {parent, Parent} when Parent =/= self() -> serial;
+        _ -> parallel
+    end;
+style_of(_Remote) ->
+    parallel.
+
+%% @doc Notes that a start has failed after this time.
+-spec failed(config(), function_name(), Ms :: timeout()) -> ok.
+failed(Config, Function, Ms) ->
+    Health = read(Config, Function),
+    write(Config, Function, Health#health{failed_at = now_ms(), is_slow = Ms > ?SLOW_MS}).
+
+%% @doc Notes that a child has failed here which has not failed anywhere before.
+-spec doubt(config(), function_name(), Id :: term()) -> ok.
+doubt(Config, Function, Id) ->
+    case read(Config, Function) of
+        #health{style = unknown, doubts = Before} = Health ->
+            Doubts = lists:sublist([Id | Before -- [Id]], ?DOUBTS),
+            Doubted = Health#health{doubts = Doubts, doubted_at = now_ms()},
+            write(Config, Function, convict_if(length(Doubts) >= ?DOUBTS, Doubted));
+        #health{} ->
+            ok
+    end.
+
+%% @doc Notes that a child which had failed here has started on another member.
+-spec blame(config(), function_name(), Id :: term()) -> ok.
+blame(Config, Function, Id) ->
+    case read(Config, Function) of
+        #health{failed_at = none} ->
+            ok;
+        #health{style = Style, contrasts = Before} = Health ->
+            Contrasts = lists:sublist([Id | Before -- [Id]], ?CONTRASTS),
+            IsProven = Style =:= unknown orelse length(Contrasts) >= ?CONTRASTS,
+            write(Config, Function, convict_if(IsProven, Health#health{contrasts = Contrasts}))
+    end.
+
+-spec convict_if(boolean(), #health{}) -> #health{}.
+convict_if(false, Health) ->
+    Health;
+convict_if(true, #health{failing_until = Until, relapses = Before} = Health) ->
+    Relapses =
+        case is_integer(Until) andalso not is_failing(Health) of
+            true -> min(Before + 1, ?RELAPSES_MAX);
+            false -> Before
+        end,
+    Health#health{failing_until = now_ms() + (?FAILING_MS bsl Relapses), relapses = Relapses}.
+
+%% @doc Returns whether this member is blamed, and whether its last start has just failed.
+-spec state(config(), function_name()) ->
+    #{is_failing := boolean(), is_slow := boolean(), has_just_failed := boolean()}.
+state(Config, Function) ->
+    #health{failed_at = At, is_slow = IsSlow} = Health = read(Config, Function),
+    #{is_failing => is_failing(Health), is_slow => IsSlow, has_just_failed => is_recent(At)}.
+
+%% @doc Returns how the starts of a function are to be paced.  A failing member is not `doubted', so
+%% that the offers in its queue get their refusals.
+-spec condition(config(), function_name() | none) -> unknown | serial | parallel | doubted.
+condition(Config, Function) ->
+    #health{style = Style, doubted_at = At} = Health = read(Config, Function),
+    case is_recent(At) andalso not is_failing(Health) of
+        true -> doubted;
+        false -> Style
+    end.
+
+%% @doc Returns whether the starts of a function go through one server.
+-spec style(config(), function_name()) -> unknown | serial | parallel.
+style(Config, Function) ->
+    (read(Config, Function))#health.style.
+
+-spec is_failing(#health{}) -> boolean().
+is_failing(#health{failing_until = none}) -> false;
+is_failing(#health{failing_until = Until}) -> now_ms() < Until.
+
+-spec is_recent(integer() | none) -> boolean().
+is_recent(none) -> false;
+is_recent(At) -> now_ms() < At + ?RECENT_MS.
+
+-spec read(config(), function_name() | none) -> #health{}.
+read(Config, Function) ->
+    case holt_keepers:fact(Config, {health, Function}) of
+        none -> #health{};
+        Health -> Health
+    end.
+
+-spec write(config(), function_name(), #health{}) -> ok.
+write(Config, Function, Health) ->
+    holt_keepers:set_fact(Config, {health, Function}, Health).
+
+-spec now_ms() -> integer().
+now_ms() ->
+    erlang:monotonic_time(millisecond).

@@ -1,0 +1,362 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Gives the jobs of {@link holt_lanes} to the processes that do them.  Runs in the scheduler.
+%%
+%% Every active job has an owner, which the scheduler monitors: the child's keeper, the keeper on
+%% another member whose offer was accepted, or the process of a merge.  The slot is freed when the
+%% owner says so, or exits for any reason.
+-module(holt_jobs).
+
+-export([new/1, add/4, look/2, left/2, handle/3, admit/3, tick/1, notify_movers/2]).
+-export([is_waiting/2, is_busy/2, counts/1, due/1]).
+
+-export_type([jobs/0, mode/0]).
+
+%% An accepted offer whose child has not arrived so long after its keeper left is void.
+-define(ARRIVAL_MS, 2000).
+
+%% Why this member gives all its children away.
+-type mode() :: none | drain | sigterm | evacuate | stop | rush | abandon.
+%% The list has the verdicts that the source accepts, and remarks that older releases ignore.
+-type offer() :: {
+    holt_readiness:need(),
+    [holt_readiness:verdict() | urgent | {started, holt_pace:hint()}],
+    {Source :: holt_nif:member(), Keeper :: pid(), reference()}
+}.
+
+-record(jobs, {
+    name :: atom(),
+    lanes = holt_lanes:new() :: holt_lanes:lanes(),
+    owners = #{} :: #{holt_lanes:key() => {pid(), Monitor :: reference()}},
+    %% The accepted offers whose keepers have left, and until when their children are expected.
+    arriving = #{} :: #{Id :: term() => holt_deadline:deadline()}
+}).
+
+-opaque jobs() :: #jobs{}.
+
+-spec new(Name :: atom()) -> jobs().
+new(Name) ->
+    #jobs{name = Name}.
+
+%%--------------------------------------------------------------------
+%% The jobs of this member's children
+
+%% @doc Adds a job of a keeper.  A start is added only for a child that this member owns.
+-spec add(holt_lanes:key(), holt_lifecycle:why() | retry, Due :: now | integer(), jobs()) -> jobs().
+add({start, Id} = Key, Why, Due, #jobs{name = Name} = Jobs) ->
+    case holt_child:read(Name, Id) of
+        {here, State, Child} ->
+            Lane = {start_lane(Why, State), function_name(Name, Child)},
+            queue(Key, {Lane, start, start}, Due, Jobs);
+        _ ->
+            Jobs
+    end;
+add({Kind, Id} = Key, Why, Due, #jobs{name = Name} = Jobs) ->
+    ok = interrupt_relaxed_move(Key, Jobs),
+    case holt_child:read(Name, Id) of
+        {_, _, Child} -> queue(Key, {{Kind, function_name(Name, Child)}, urgent, Why}, Due, Jobs);
+        none -> queue(Key, {{Kind, none}, urgent, Why}, Due, Jobs)
+    end.
+
+-spec start_lane(start | retry, holt_child:state()) -> start | retry.
+start_lane(retry, _State) -> retry;
+start_lane(start, quarantined) -> retry;
+start_lane(start, {moving, #{tried := _}}) -> retry;
+start_lane(start, _State) -> start.
+
+-spec function_name(Name :: atom(), holt_child:child()) -> holt_readiness:function_name().
+function_name(Name, Child) ->
+    holt_readiness:function_name(Child, holt_children:config(Name)).
+
+%% A move that began before this member was drained may be waiting for a quiet moment.
+-spec interrupt_relaxed_move(holt_lanes:key(), jobs()) -> ok.
+interrupt_relaxed_move({move, _} = Key, #jobs{name = Name, owners = Owners}) ->
+    case {Owners, holt_keepers:is_drained(Name)} of
+        {#{Key := {Keeper, _}}, true} -> holt_keeper:notify(Keeper, drained);
+        _ -> ok
+    end;
+interrupt_relaxed_move(_Key, _Jobs) ->
+    ok.
+
+%% @doc Sees to it that a child runs here, if it is to.  If it was offered, it has now arrived.
+-spec look(Id :: term(), jobs()) -> jobs().
+look(Id, #jobs{name = Name} = Jobs) ->
+    case holt_keepers:find(Name, Id) of
+        {ok, Keeper} ->
+            ok = holt_keeper:notify(Keeper, {review, run}),
+            release(Id, Jobs);
+        error ->
+            add({start, Id}, start, now, release(Id, Jobs))
+    end.
+
+%% @doc Notes that a keeper has exited.  The child may still, or again, have to run here.
+-spec left(Id :: term(), jobs()) -> jobs().
+left(Id, #jobs{name = Name, lanes = Lanes} = Jobs) ->
+    case holt_keepers:find(Name, Id) of
+        {ok, Keeper} ->
+            ok = holt_keeper:notify(Keeper, {review, run}),
+            Jobs;
+        error ->
+            Keys = [{start, Id}, {move, Id}, {conflict, Id}],
+            Dropped = lists:foldl(fun holt_lanes:drop_delayed/2, Lanes, Keys),
+            add({start, Id}, start, now, Jobs#jobs{lanes = Dropped})
+    end.
+
+%% @doc Handles a message about a job, and ignores any other.  `Takers' are the members that stay.
+-spec handle(term(), Takers :: [holt_nif:member()], jobs()) -> jobs().
+handle({enqueue, Key, Why, 0}, _Takers, Jobs) ->
+    add(Key, Why, now, Jobs);
+handle({enqueue, Key, Why, Ms}, _Takers, Jobs) ->
+    add(Key, Why, now_ms() + Ms, Jobs);
+handle({done, Key, Outcome}, _Takers, Jobs) ->
+    done(Key, Outcome, Jobs);
+handle({evicted, Id}, _Takers, Jobs) ->
+    %% The keeper lives on, but only to stop the process that it is still waiting for.
+    Done = fun(Kind, Acc) -> done({Kind, Id}, ok, Acc) end,
+    lists:foldl(Done, Jobs, [start, move, conflict]);
+handle({{slot, Key}, Monitor, process, _, Reason}, _Takers, #jobs{owners = Owners} = Jobs) ->
+    case Owners of
+        #{Key := {_, Monitor}} -> owner_exited(Key, Reason, Jobs);
+        #{} -> Jobs
+    end;
+handle({merge, Id, Move}, _Takers, Jobs) ->
+    queue({merge, {Id, make_ref()}}, {{merge, none}, urgent, Move}, now, Jobs);
+handle(wake, _Takers, #jobs{lanes = Lanes} = Jobs) ->
+    Jobs#jobs{lanes = holt_lanes:wake(Lanes)};
+handle({offer, Id, {{{_, _, _}, Apps} = Need, Terms}, {{_, _}, Keeper, _} = From}, Takers, Jobs) when
+    length(Apps) >= 0, length(Terms) >= 0, is_pid(Keeper)
+->
+    offered(Id, with_urgency({Need, Terms, From}, Takers), Jobs);
+handle({withdraw, Id, Ref}, _Takers, #jobs{lanes = Lanes} = Jobs) ->
+    case holt_lanes:find({offer, Id}, Lanes) of
+        {_, {_, _, {_, _, Ref}}} -> release(Id, Jobs);
+        _ -> Jobs
+    end;
+handle({weigh, Id, Bytes}, _Takers, #jobs{lanes = Lanes} = Jobs) ->
+    Jobs#jobs{lanes = holt_lanes:weigh(Id, Bytes, Lanes)};
+handle(_Message, _Takers, Jobs) ->
+    Jobs.
+
+%% The record of a child that was given away arrives after the exit of its keeper.  It may never
+%% arrive, if the child is terminated or taken over in between.
+-spec owner_exited(holt_lanes:key(), Reason :: term(), jobs()) -> jobs().
+owner_exited({offer, Id}, {shutdown, {left, Id}}, #jobs{arriving = Arriving} = Jobs) ->
+    Jobs#jobs{arriving = Arriving#{Id => holt_deadline:new(?ARRIVAL_MS)}};
+owner_exited(Key, _Reason, Jobs) ->
+    done(Key, ok, Jobs).
+
+-spec queue(holt_lanes:key(), holt_lanes:job(), Due :: now | integer(), jobs()) -> jobs().
+queue(Key, Job, Due, #jobs{lanes = Lanes} = Jobs) ->
+    Jobs#jobs{lanes = holt_lanes:add(Key, Job, Due, Lanes)}.
+
+-spec own(holt_lanes:key(), Owner :: pid(), jobs()) -> jobs().
+own(Key, Pid, #jobs{owners = Owners} = Jobs) ->
+    Jobs#jobs{owners = Owners#{Key => {Pid, monitor(process, Pid, [{tag, {slot, Key}}])}}}.
+
+%% A `DOWN' message that has already arrived is ignored later, so the mailbox is not searched.
+-spec done(holt_lanes:key(), holt_lanes:outcome(), jobs()) -> jobs().
+done(Key, Outcome, #jobs{lanes = Lanes, owners = Owners} = Jobs) ->
+    case Owners of
+        #{Key := {_, Monitor}} -> true = demonitor(Monitor);
+        #{} -> true
+    end,
+    Freed = holt_lanes:done(Key, Outcome, now_ms(), Lanes),
+    Jobs#jobs{lanes = Freed, owners = maps:remove(Key, Owners)}.
+
+%%--------------------------------------------------------------------
+%% Admission
+
+%% @doc Admits all jobs that have room.  While `IsPaused', no child starts.
+-spec admit(mode(), IsPaused :: boolean(), jobs()) -> jobs().
+admit(Mode, IsPaused, #jobs{name = Name, lanes = Lanes} = Jobs) ->
+    Condition = fun
+        (_Lane) when IsPaused -> paused;
+        ({_, Function}) -> holt_health:condition(holt_children:config(Name), Function)
+    end,
+    case holt_lanes:admit(now_ms(), Condition, Lanes) of
+        {[], Next} ->
+            Jobs#jobs{lanes = Next};
+        {Admitted, Next} ->
+            Begin = fun({Key, Data}, Acc) -> begin_job(Key, Data, Mode, Acc) end,
+            %% A job that had nothing left to do has made room again.
+            admit(Mode, IsPaused, lists:foldl(Begin, Jobs#jobs{lanes = Next}, Admitted))
+    end.
+
+-spec begin_job(holt_lanes:key(), Data :: term(), mode(), jobs()) -> jobs().
+begin_job({offer, Id} = Key, {_, _, {_, Keeper, Ref}} = Offer, _Mode, #jobs{name = Name} = Jobs) ->
+    case judge(Name, Offer) of
+        able ->
+            ok = post(Keeper, {Ref, accepted}),
+            own(Key, Keeper, Jobs);
+        refused ->
+            release(Id, Jobs)
+    end;
+begin_job({merge, {Id, _}} = Key, Move, _Mode, #jobs{name = Name} = Jobs) ->
+    own(Key, spawn(holt_merge, run, [Name, Id, Move]), Jobs);
+begin_job({Kind, Id} = Key, Asked, Mode, #jobs{name = Name} = Jobs) ->
+    case keeper(Kind, Name, Id, Mode) of
+        {ok, Keeper} ->
+            ok = holt_keeper:notify(Keeper, {admitted, Kind, why(Kind, Asked, Mode, Name)}),
+            own(Key, Keeper, Jobs);
+        error ->
+            done(Key, ok, Jobs)
+    end.
+
+-spec keeper(holt_lanes:kind(), Name :: atom(), Id :: term(), mode()) -> {ok, pid()} | error.
+keeper(_Kind, _Name, _Id, abandon) -> error;
+keeper(conflict, Name, Id, _Mode) -> holt_keepers:find(Name, Id);
+keeper(_Kind, Name, Id, _Mode) -> holt_keeper:find_or_appoint(Name, Id).
+
+%% What has happened to this member since the job was queued decides how the child is treated.
+-spec why(holt_lanes:kind(), Asked :: holt_lifecycle:why(), mode(), atom()) -> holt_lifecycle:why().
+why(conflict, _Asked, _Mode, _Name) ->
+    conflict;
+why(_Kind, _Asked, Mode, _Name) when Mode =:= stop; Mode =:= rush ->
+    Mode;
+why(start, Asked, _Mode, _Name) ->
+    Asked;
+why(move, _Asked, evacuate, _Name) ->
+    evacuate;
+why(move, Asked, Mode, Name) ->
+    case holt_keepers:is_drained(Name) of
+        true when Mode =:= none -> drain;
+        true -> Mode;
+        false -> Asked
+    end.
+
+%%--------------------------------------------------------------------
+%% Offers of other members
+
+%% Release 0.3.0 does not say whether its child has to leave.
+-spec with_urgency(offer(), Takers :: [holt_nif:member()]) -> offer().
+with_urgency({Need, Terms, {Source, _, _} = From} = Offer, Takers) ->
+    case lists:member(urgent, Terms) orelse lists:member(Source, Takers) of
+        true -> Offer;
+        false -> {Need, [urgent | Terms], From}
+    end.
+
+%% A source repeats its offer to learn whether this member still responds.
+-spec offered(Id :: term(), offer(), jobs()) -> jobs().
+offered(Id, {_, _, {_, Keeper, Ref}} = Offer, #jobs{name = Name, lanes = Lanes} = Jobs) ->
+    Known = holt_lanes:find({offer, Id}, Lanes),
+    case Known of
+        {_, {_, _, {_, Keeper, Ref}}} -> ok = post(Keeper, {Ref, queued});
+        _ -> ok
+    end,
+    case Known of
+        {queued, Offer} ->
+            Jobs;
+        {active, {_, _, {_, Keeper, Ref}}} ->
+            Jobs;
+        _ ->
+            case judge(Name, Offer) of
+                able -> queue_offer(Id, Offer, release(Id, Jobs));
+                refused -> release(Id, Jobs)
+            end
+    end.
+
+-spec queue_offer(Id :: term(), offer(), jobs()) -> jobs().
+queue_offer(Id, {{Function, _}, Terms, _} = Offer, #jobs{lanes = Lanes} = Jobs) ->
+    Lane = {start, Function},
+    Hinted =
+        case lists:keyfind(started, 1, Terms) of
+            {started, {Style, Ms} = Hint} when
+                Style =:= serial orelse Style =:= parallel, is_integer(Ms), Ms >= 0
+            ->
+                Jobs#jobs{lanes = holt_lanes:hint(Lane, Hint, Lanes)};
+            _ ->
+                Jobs
+        end,
+    case lists:member(urgent, Terms) of
+        true -> queue({offer, Id}, {Lane, urgent, Offer}, now, Hinted);
+        false -> queue({offer, Id}, {Lane, relaxed, Offer}, now, Hinted)
+    end.
+
+%% Sends the source a refusal if this member cannot start the child.
+-spec judge(Name :: atom(), offer()) -> able | refused.
+judge(Name, {Need, Terms, {Source, _, _} = From}) ->
+    Verdict =
+        case holt_keepers:is_drained(Name) of
+            true -> draining;
+            false -> holt_readiness:own(holt_children:config(Name), Need)
+        end,
+    case lists:member(Verdict, Terms) of
+        true ->
+            able;
+        false ->
+            ok = post(holt_children:at(Source), {refused, {Name, node()}, Need, Verdict, From}),
+            refused
+    end.
+
+%% Forgets the offer of a child, if there is one.
+-spec release(Id :: term(), jobs()) -> jobs().
+release(Id, #jobs{lanes = Lanes, arriving = Arriving} = Jobs) ->
+    case holt_lanes:find({offer, Id}, Lanes) of
+        {active, _} -> done({offer, Id}, ok, Jobs#jobs{arriving = maps:remove(Id, Arriving)});
+        {queued, _} -> Jobs#jobs{lanes = holt_lanes:drop({offer, Id}, Lanes)};
+        none -> Jobs
+    end.
+
+%% A busy connection must not hold the scheduler.
+-spec post(pid() | {atom(), node()}, term()) -> ok.
+post(To, Message) ->
+    case erlang:send(To, Message, [noconnect, nosuspend]) of
+        nosuspend ->
+            _ = spawn(erlang, send, [To, Message, [noconnect]]),
+            ok;
+        _SentOrLost ->
+            ok
+    end.
+
+%%--------------------------------------------------------------------
+%% Housekeeping and questions
+
+%% @doc To be called once a second while there are jobs.
+-spec tick(jobs()) -> jobs().
+tick(#jobs{name = Name, arriving = Arriving} = Before) ->
+    Now = now_ms(),
+    Void = [Id || {Id, Deadline} <- maps:to_list(Arriving), Deadline < Now],
+    #jobs{lanes = Lanes} = Jobs = lists:foldl(fun release/2, Before, Void),
+    Hanging = [Id || Id <- holt_lanes:overdue(Now, Lanes), is_starting(Name, Id)],
+    lists:foreach(fun(Id) -> holt_reports:child(Name, Id, hangs, #{}) end, Hanging),
+    IsInCall = fun(Id) -> holt_keepers:start_phase(Name, Id) =:= in_call end,
+    Jobs#jobs{lanes = holt_lanes:tick(Now, IsInCall, Lanes)}.
+
+-spec is_starting(Name :: atom(), Id :: term()) -> boolean().
+is_starting(Name, Id) ->
+    holt_keepers:start_phase(Name, Id) =/= none.
+
+%% @doc Sends a message to the keepers that are stopping their processes, or are about to.
+-spec notify_movers(term(), jobs()) -> ok.
+notify_movers(Message, #jobs{owners = Owners}) ->
+    Notify = fun
+        ({Kind, _}, {Keeper, _}) when Kind =:= move; Kind =:= conflict ->
+            holt_keeper:notify(Keeper, Message);
+        (_Key, _Owner) ->
+            ok
+    end,
+    maps:foreach(Notify, Owners).
+
+%% @doc Returns whether the start of a child is queued or active.
+-spec is_waiting(Id :: term(), jobs()) -> boolean().
+is_waiting(Id, #jobs{lanes = Lanes}) ->
+    holt_lanes:find({start, Id}, Lanes) =/= none.
+
+%% @doc Returns whether a child is on its way or may yet leave, or with `all', a state is too.
+-spec is_busy(children | all, jobs()) -> boolean().
+is_busy(children, #jobs{lanes = Lanes}) ->
+    holt_lanes:is_busy([start, retry, move, conflict], Lanes);
+is_busy(all, #jobs{lanes = Lanes}) ->
+    holt_lanes:is_busy([start, retry, move, conflict, merge], Lanes).
+
+-spec counts(jobs()) -> #{lanes | queued | active | parked | delayed => non_neg_integer()}.
+counts(#jobs{lanes = Lanes}) ->
+    holt_lanes:counts(Lanes).
+
+-spec due(jobs()) -> integer() | infinity.
+due(#jobs{lanes = Lanes}) ->
+    holt_lanes:due(Lanes).
+
+-spec now_ms() -> integer().
+now_ms() ->
+    erlang:monotonic_time(millisecond).
