@@ -186,6 +186,18 @@ defmodule Holt do
   @spec whereis_name(name()) :: pid() | :undefined
   defdelegate whereis_name(name), to: :holt
 
+  @doc """
+  Returns whether holt stops the calling process because another copy of it has won, as after a
+  netsplit. The survivor's state is newer, so such a process must not save its own:
+
+      def terminate(_reason, cart), do: unless(Holt.duplicate?(), do: save(cart))
+
+  It works in a child of any holt supervisor, in a process below one, and in any process that has
+  lost its name in a registry. Elsewhere it returns `false`.
+  """
+  @spec duplicate?() :: boolean()
+  defdelegate duplicate?, to: :holt, as: :is_duplicate
+
   @doc "Returns all `{name, pid}` pairs in the cluster, in no particular order."
   @spec registered() :: [{name(), pid()}]
   defdelegate registered(), to: :holt

@@ -24,6 +24,7 @@
 -export([send/2, cast/2, call/2, call/3]).
 -export([join/2, leave/2, members/1, publish/2, multi_call/2, multi_call/3]).
 -export([handoff/2, move/2, rebalance/1, rebalance/2, drain/0, supervisor/0]).
+-export([is_duplicate/0]).
 
 -type name() :: holt_names:name().
 -type group() :: holt_names:group().
@@ -195,3 +196,12 @@ drain() ->
 -spec supervisor() -> atom().
 supervisor() ->
     holt_names:supervisor(?INSTANCE).
+
+%% @doc Returns whether holt stops the calling process because another copy of it has won, as after a
+%% netsplit.  Call it in `terminate/2', and save no state if it is true: the survivor's is newer.
+%%
+%% It works in a child of any holt supervisor, in a process below one, and in any process that has lost
+%% its name in a registry.  Elsewhere it returns false.
+-spec is_duplicate() -> boolean().
+is_duplicate() ->
+    holt_duplicate:is_duplicate().

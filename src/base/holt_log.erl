@@ -35,6 +35,7 @@
 %% Of these there are few, whatever comes in.
 -type topic() ::
     conflicts
+    | links
     | members
     | refusals
     | messages

@@ -51,8 +51,10 @@
     state => binary(),
     %% The members that hold that state instead.
     held => {holt_transfer:token(), [holt_nif:member()]},
-    %% The nodes on which it has kept failing.
-    tried => [node()],
+    %% The members on which its start has failed, and since when on this one.  That time stays in
+    %% the keeper.
+    tried => [holt_nif:member() | node()],
+    failing_since => integer(),
     %% It moves on request, and active redistribution is not to bring it back.
     pinned => true,
     %% The target has tried to start it.
@@ -360,7 +362,7 @@ move(_State) -> #{}.
 %% @doc Returns the state of a child in this move.
 -spec moving(To :: holt_nif:member() | line, move()) -> state().
 moving(To, Move) ->
-    case maps:filter(fun(Key, Value) -> Key =/= to andalso Value =/= #{} end, Move) of
+    case maps:filter(fun(_, Value) -> Value =/= #{} end, maps:without([to, failing_since], Move)) of
         Carried when map_size(Carried) =:= 0 -> {moving, To};
         Carried -> {moving, Carried#{to => To}}
     end.

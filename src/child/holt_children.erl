@@ -75,15 +75,12 @@ ask(Member, Request) ->
         exit:_ -> down
     end.
 
-%% @doc Offers a child to a member, or repeats the offer with this reference.  The calling keeper
-%% gets `{Ref, accepted | queued | refused}', or the `DOWN' message of the member's scheduler.
--spec offer(Name :: atom(), holt_nif:member(), Id :: term(), Terms :: term(), [reference()]) ->
-    reference().
-offer(Name, To, Id, Terms, []) ->
-    offer(Name, To, Id, Terms, [monitor(process, at(To))]);
-offer(Name, To, Id, Terms, [Ref]) ->
+%% @doc Offers a child to a member, or repeats the offer.  The reference is the calling keeper's monitor
+%% of the member's scheduler.  The keeper gets `{Ref, accepted | queued | refused}'.
+-spec offer(Name :: atom(), holt_nif:member(), Id :: term(), Terms :: term(), reference()) -> ok.
+offer(Name, To, Id, Terms, Ref) ->
     _ = erlang:send(at(To), {offer, Id, Terms, {{Name, node()}, self(), Ref}}, [noconnect]),
-    Ref.
+    ok.
 
 -spec withdraw(holt_nif:member(), Id :: term(), reference()) -> ok.
 withdraw(To, Id, Ref) ->

@@ -18,7 +18,8 @@
 -include("holt_lineage.hrl").
 
 -export([new/1, bequeath/2, open/3, close/1, is_open/1, is_drained/1]).
--export([find/2, child_of/2, has_any/1, all/1, some/2, starting/1, is_own_start/2, tree/1]).
+-export([find/2, process/2, child_of/2, has_any/1, all/1, some/2]).
+-export([starting/1, is_own_start/2, tree/1]).
 -export([fact/2, facts/2, set_fact/3, swap_fact/4, forget_facts/2]).
 %% For keepers
 -export([enter/2, enter/4, appoint/3, runs/3, says/3, has/2, leave/2]).
@@ -139,6 +140,11 @@ find(Name, Id) ->
         [{_, Keeper, _, _}] -> {ok, Keeper};
         [] -> error
     end.
+
+%% @doc Returns the process of a child, if it runs here.
+-spec process(Name :: atom(), Id :: term()) -> [pid()].
+process(Name, Id) ->
+    [Pid || {_, _, Pid, _} <- rows(Name, Id), is_pid(Pid)].
 
 -spec rows(atom(), term()) -> [row()].
 rows(Name, Id) ->

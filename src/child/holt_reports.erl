@@ -81,10 +81,12 @@ line({lost, Nodes}, _) ->
     {warning, states, "starts without its state, which none of the nodes ~ts can supply", [Nodes]};
 line(rejected, _) ->
     {warning, states, "has crashed on the state that it was given, and restarts without it", []};
+line(by_link, _) ->
+    {notice, links, "has exited with a linked process that holt has stopped, and starts again", []};
 line(hangs, _) ->
     {warning, hangs, "has not returned from its start function. Moves to this node wait", []};
 line(overdue_calls, _) ->
-    {warning, calls, "has to leave with calls that got no reply within handoff_ms", []};
+    {warning, calls, "has to leave with calls that got no reply in time", []};
 line({dropped, Count}, _) ->
     {warning, messages, "has stayed down, so ~ts messages to it are dropped", [Count]};
 line({bad_strategy, Why}, _) ->
@@ -164,7 +166,7 @@ queue(Name, Counts) ->
     emit(Name, [holt, supervisor, queue], maps:remove(lanes, Counts), #{}).
 
 %% @doc Logs, once per kind of process, that it does not know the handoff messages.
--spec unaware(Name :: atom(), {term(), module()}, Tag :: atom(), holt_handoff:verdict()) -> ok.
+-spec unaware(Name :: atom(), {term(), module()}, Tag :: atom(), holt_probe:verdict()) -> ok.
 unaware(Name, {Function, Module}, Tag, Verdict) ->
     Text =
         "a ~ts process started by ~ts does not handle begin_handoff with the handoff_tag ~ts "

@@ -5,13 +5,14 @@
 
 -export([new_table/0, sweep/0, lifetime_ms/0]).
 -export([note_exit/2, has_exited_with_noproc/1, condemn/1, is_condemned/1]).
--export([note_loss/3, has_lost/2]).
+-export([note_loss/3, has_lost/2, note_loser/2, is_loser/1, note_link/2, linked_to/1]).
 -export([moving/2, note_move/2, above/1, moved_child/1, moved_holder/2]).
 
 -export_type([moving/0]).
 
 %% A mark outlasts the name of its process on any replica.
 -define(LIFETIME_MS, 60000).
+-define(LINKS_MAX, 16).
 
 %% A child that is about to move, with hashes of the names in its tree; or a process below one.
 -type moving() :: {child, Id :: term(), [non_neg_integer()]} | {below, Child :: pid()} | none.
@@ -65,6 +66,25 @@ note_loss(Loser, Registry, Key) ->
 -spec has_lost(Registry :: atom(), Key :: term()) -> boolean().
 has_lost(Registry, Key) ->
     has({lost, self(), Registry, Key}).
+
+%% @doc Notes for this time that a process is being stopped in favour of another copy.
+-spec note_loser(pid(), Ms :: pos_integer()) -> ok.
+note_loser(Pid, Ms) ->
+    mark({loser, Pid}, holt_deadline:new(Ms)).
+
+-spec is_loser(pid()) -> boolean().
+is_loser(Pid) ->
+    lists:any(fun(Deadline) -> holt_deadline:left(Deadline) > 0 end, find({loser, Pid})).
+
+%% @doc Notes that the exit of a process that is about to move would reach this one.
+-spec note_link(pid(), Moving :: pid()) -> ok.
+note_link(Pid, Moving) ->
+    mark({linked, Pid}, lists:sublist([Moving | linked_to(Pid) -- [Moving]], ?LINKS_MAX)).
+
+%% @doc Returns the latest processes of which that was noted.
+-spec linked_to(pid()) -> [Moving :: pid()].
+linked_to(Pid) ->
+    lists:append(find({linked, Pid})).
 
 %% @doc Describes a local child, and the named processes below it, for {@link note_move/2}.  Without
 %% an id, other nodes need not know the child's names.

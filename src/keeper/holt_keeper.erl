@@ -1,19 +1,20 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc The parent of one child.  It turns messages into events of {@link holt_lifecycle}, and
-%% carries out the actions.
+%% @doc The parent of one child.  It turns messages into events of {@link holt_lifecycle}, whose
+%% actions {@link holt_keeper_actions} carries out.
 %%
 %% A keeper blocks only in the child's start function and while it sends a state.  Whatever else has
 %% to wait runs in a task.  It is linked to the scheduler and outlives a crash of that process, but
 %% not the tables of {@link holt_keepers}.  Processes that the start function links to end with it.
 -module(holt_keeper).
 
--include("../child/holt_if.hrl").
 -include("holt_keeper.hrl").
 
--export([start/3, take_over/2, call/2, notify/2]).
+-import(holt_keeper_actions, [step/2, reply/2, note/3]).
+
+-export([start/3, find_or_appoint/2, call/2, notify/2]).
 %% For spawn
--export([init/3, loop/1, task/1]).
+-export([init/3, loop/1]).
 %% For sys
 -export([system_continue/3, system_terminate/4, system_code_change/4, format_status/2]).
 
@@ -26,9 +27,6 @@
 %% Room for a start without a garbage collection.  Hibernation gives it back.
 -define(HEAP, {min_heap_size, 987}).
 
-%% The notes of a start or a move, which `cancel' removes.
--define(TRANSIENT, [timer, task, offer, gate, barrier, probe, replacement, began]).
-
 -type started() :: {ok, pid()} | {ok, pid(), Info :: term()}.
 %% `busy': another keeper has it.  `exists': another member runs it.
 -type answer() ::
@@ -39,8 +37,8 @@
     reason := term()
 }.
 -type notes() :: #{
-    timer | barrier | ask | gate | root => reference(),
-    task => {pid(), reference()},
+    timer | barrier | ask | root => reference(),
+    task | gate => {pid(), reference()},
     offer => {holt_nif:member(), reference()},
     %% The kind of process that is asked to hand over.
     probe | asked => term(),
@@ -71,13 +69,30 @@ start(Name, Id, Child) ->
             {error, Reason}
     end.
 
-%% @doc Returns the keeper of a child that has a record.  A new one is linked to the caller.
--spec take_over(Name :: atom(), Id :: term()) -> Keeper :: pid().
-take_over(Name, Id) ->
+%% @doc Returns the keeper of a child, if it has one or is to run on this member.  A new keeper is
+%% linked to the caller.
+-spec find_or_appoint(Name :: atom(), Id :: term()) -> {ok, Keeper :: pid()} | error.
+find_or_appoint(Name, Id) ->
+    case holt_keepers:find(Name, Id) of
+        {ok, Keeper} ->
+            {ok, Keeper};
+        error ->
+            case {holt_nif:children_quorate(Name), holt_nif:child_get(Name, Id)} of
+                {true, {here, _, _, _, _, _, _}} -> appoint(Name, Id);
+                _ -> error
+            end
+    end.
+
+%% The keeper of a first start may enter the same id at the same time.  Only one gets it.
+-spec appoint(Name :: atom(), Id :: term()) -> {ok, Keeper :: pid()} | error.
+appoint(Name, Id) ->
     Keeper = spawn_opt(?MODULE, init, [Name, Id, {appointed_by, self()}], [link, ?HEAP]),
     IsNew = holt_keepers:appoint(Name, Id, Keeper),
     Keeper ! {appointed, IsNew},
-    hd([Other || not IsNew, {ok, Other} <- [holt_keepers:find(Name, Id)]] ++ [Keeper]).
+    case IsNew of
+        true -> {ok, Keeper};
+        false -> find_or_appoint(Name, Id)
+    end.
 
 %% @doc Gives a keeper an order, and waits as long as it takes.
 -spec call(Keeper :: pid(), whereis | holt_orders:order()) -> term().
@@ -103,7 +118,9 @@ init(Name, Id, {appointed_by, _Scheduler}) ->
     loop(holt_keeper_record:adopt(Name, Id));
 init(Name, Id, {From, Child}) ->
     _ = process_flag(trap_exit, true),
-    rest(holt_keeper_start:first(Name, Id, From, Child)).
+    Began = now_ms(),
+    Data = holt_keeper_start:first(Name, Id, From, Child),
+    rest(Data#data{start_ms = now_ms() - Began}).
 
 %% There may be a million keepers, which nearly always wait.
 -spec rest(#data{}) -> no_return().
@@ -127,9 +144,8 @@ receive_message({'EXIT', Pid, Reason}, Pid, #data{name = Name, id = Id} = Data) 
     ok = holt_keepers:says(Name, Id, ended),
     ok = holt_marks:note_exit(Pid, Reason),
     ok = holt_causal:release_names(Pid),
-    OnHandoff = holt_handoff:caused(Reason, holt_children:config(Name)),
-    Exit = #{now => now_ms(), node => node_phase(Name), on_handoff => OnHandoff},
-    step({exited, Reason, Exit}, take_lost_names(Pid, Data));
+    Exit = holt_exit_cause:describe(Name, Pid, Reason),
+    step({exited, Reason, Exit}, forget_gate(take_lost_names(Pid, Data)));
 receive_message({'EXIT', _, _}, _Pid, #data{name = Name, id = Id, notes = Notes} = Data) ->
     %% If that was the scheduler, the root starts another one, or ends too.  The root is read first:
     %% if it is already the next one, its table does not have this keeper.
@@ -151,8 +167,8 @@ receive_message({'DOWN', Ref, process, _, Reason}, _Pid, #data{notes = Notes} = 
     end;
 receive_message({timeout, Timer, ?MODULE}, _Pid, #data{notes = #{timer := Timer}} = Data) ->
     step(timeout, Data);
-receive_message({Ref, closed}, _Pid, #data{notes = #{gate := Ref}} = Data) ->
-    step(closed, Data);
+receive_message({Ref, Progress}, _Pid, #data{notes = #{gate := {_, Ref}}} = Data) ->
+    step(Progress, Data);
 receive_message({Ref, _}, _Pid, #data{notes = #{barrier := Ref}} = Data) ->
     step(flushed, Data);
 receive_message({Ref, Answer}, _Pid, #data{notes = #{offer := {_, Ref}}} = Data) ->
@@ -164,10 +180,10 @@ receive_message(Reply, _Pid, #data{notes = #{ask := Ref} = Notes} = Data) when
     step({answered, Answer}, Data#data{notes = maps:remove(ask, Notes)});
 receive_message({name_lost, Loser, Refusal, Reason, GraceMs}, Pid, #data{} = Data) ->
     %% A supervisor ignores an exit signal from any process but its parent.
-    _ = [
-        exit(Pid, Reason)
-     || Loser =:= Pid, #{type := supervisor} <- holt_keeper_record:spec(Data)
-    ],
+    case holt_keeper_record:spec(Data) of
+        [#{type := supervisor}] when Loser =:= Pid -> true = exit(Pid, Reason);
+        _ -> true
+    end,
     step({lost_name, now_ms() + GraceMs + ?LOST_MS}, note(lost, Refusal, Data));
 receive_message({twin, Twin}, _Pid, Data) ->
     note(twin, Twin, Data);
@@ -184,13 +200,17 @@ receive_message(_Unknown, _Pid, Data) ->
 
 -spec request(term(), [gen_server:from()], #data{}) -> #data{}.
 request(Event, [], Data) when
-    element(1, Event) =:= admitted; Event =:= expired; Event =:= requeue
+    element(1, Event) =:= admitted;
+    Event =:= drained;
+    Event =:= expired;
+    Event =:= handoff_verdict;
+    Event =:= requeue
 ->
     step(Event, Data);
 request(abandon, [], #data{life = Life} = Data) ->
     Pid = holt_lifecycle:pid(Life),
     Spec = holt_keeper_record:spec(Data),
-    step({abandon, holt_handoff:profile(Data#data.name, Pid, Spec, abandon)}, Data);
+    step({abandon, holt_probe:profile(Data#data.name, Pid, Spec, abandon)}, Data);
 request(ended, [], #data{notes = Notes} = Data) ->
     request({review, stop}, [], Data#data{notes = maps:remove(backup, Notes)});
 request({review, Task}, [], Data) ->
@@ -236,18 +256,30 @@ answer(which_children, Pid, #data{id = Id}) ->
     [{Id, Pid, worker, dynamic}];
 answer(get_callback_module, _Pid, _Data) ->
     ?MODULE;
-answer(count_children, Pid, _Data) ->
-    [{specs, 1}, {active, length([Pid || is_pid(Pid)])}, {supervisors, 0}, {workers, 1}];
+answer(count_children, none, _Data) ->
+    [{specs, 1}, {active, 0}, {supervisors, 0}, {workers, 1}];
+answer(count_children, _Pid, _Data) ->
+    [{specs, 1}, {active, 1}, {supervisors, 0}, {workers, 1}];
 answer(_Request, _Pid, _Data) ->
     {error, unsupported}.
 
 -dialyzer({no_improper_lists, forward/4}).
 -spec forward(pid(), IsOpen :: boolean(), {pid(), reference()}, Request :: term()) -> ok.
 forward(Pid, IsOpen, {Caller, Alias}, Request) ->
-    IsForwarded = IsOpen andalso is_process_alive(Pid),
-    Alias ! {Alias, ?IF(IsForwarded, forwarded, replaced)},
-    _ = IsForwarded andalso (Pid ! {'$gen_call', {Caller, [alias | Alias]}, Request}),
-    ok.
+    case IsOpen andalso is_process_alive(Pid) of
+        true ->
+            Alias ! {Alias, forwarded},
+            Pid ! {'$gen_call', {Caller, [alias | Alias]}, Request},
+            ok;
+        false ->
+            Alias ! {Alias, replaced},
+            ok
+    end.
+
+%% The gate of a process that has exited stays closed, so that callers wait for its successor.
+-spec forget_gate(#data{}) -> #data{}.
+forget_gate(#data{notes = Notes} = Data) ->
+    Data#data{notes = maps:remove(gate, Notes)}.
 
 %% The notice may be behind the exit that it has caused.
 -spec take_lost_names(pid(), #data{}) -> #data{}.
@@ -257,144 +289,11 @@ take_lost_names(Pid, Data) ->
     after 0 -> Data
     end.
 
--spec node_phase(Name :: atom()) -> running | booting | stopping.
-node_phase(Name) ->
-    case map_get(names, holt_children:config(Name)) =/= none andalso init:get_status() of
-        {stopping, _} -> stopping;
-        {starting, Progress} when Progress =/= started -> booting;
-        _ -> running
-    end.
-
-%% Only one process of an unknown kind is asked to hand over at a time.
 -spec task_done(holt_lifecycle:event(), #data{}) -> #data{}.
-task_done({placed, {to, _, _} = Place, #{probe := Kind} = Profile}, #data{name = Name} = Data) ->
-    case holt_handoff:begin_probe(Name, Kind) of
-        true -> step({placed, Place, Profile}, note(probe, Kind, note(asked, Kind, Data)));
-        false -> step({placed, {checking, Kind}, Profile}, Data)
-    end;
 task_done({placed, _, #{kind := Kind}} = Event, Data) ->
     step(Event, note(asked, Kind, Data));
 task_done(Event, Data) ->
     step(Event, Data).
-
-%%--------------------------------------------------------------------
-%% Actions
-
--spec step(holt_lifecycle:event(), #data{}) -> #data{}.
-step(Event, #data{name = Name, life = Life} = Data) ->
-    {Next, Actions} = holt_lifecycle:step(Event, Life, holt_children:config(Name)),
-    Pid = holt_lifecycle:pid(Next),
-    lists:foldl(fun(Action, Acc) -> perform(Action, Pid, Acc) end, Data#data{life = Next}, Actions).
-
--spec perform(holt_lifecycle:action(), pid() | none, #data{}) -> #data{}.
-perform({place, Why}, Pid, Data) ->
-    case holt_keeper_record:place(Why, Pid, Data) of
-        here -> step({placed, here, holt_lifecycle:unaware()}, Data);
-        Place -> run(Place, Data)
-    end;
-perform(prepare, _Pid, Data) ->
-    case holt_keeper_start:prepare(Data) of
-        prepared -> step(prepared, Data);
-        Prepare -> run(Prepare, Data)
-    end;
-perform(start, _Pid, Data) ->
-    {Events, Next} = holt_keeper_start:again(Data),
-    lists:foldl(fun step/2, Next, Events);
-perform({offer, To, Terms}, _Pid, #data{name = Name, id = Id, notes = Notes} = Data) ->
-    Ref = holt_children:offer(Name, To, Id, Terms, [Sent || #{offer := {_, Sent}} <- [Notes]]),
-    note(offer, {To, Ref}, Data);
-perform({close, To}, Pid, #data{name = Name, id = Id} = Data) ->
-    ok = holt_keeper_record:report({moves, To}, Pid, Data),
-    %% In a names instance the record itself holds the name.
-    IsNamed = map_get(names, holt_children:config(Name)) =/= none,
-    Gate = holt_gate:close(Pid, holt_marks:moving(Pid, [Id || not IsNamed])),
-    note(began, erlang:monotonic_time(), note(gate, Gate, Data));
-perform(barrier, Pid, Data) ->
-    note(barrier, holt_handoff:barrier(Pid), Data);
-perform(ask, Pid, #data{name = Name} = Data) ->
-    note(ask, holt_handoff:ask(Pid, holt_children:config(Name)), Data);
-perform({timer, Ms}, _Pid, #data{notes = Notes} = Data) ->
-    _ = [
-        erlang:cancel_timer(Timer, [{async, true}, {info, false}])
-     || #{timer := Timer} <- [Notes]
-    ],
-    Timer = ?IF(Ms =/= infinity, erlang:start_timer(Ms, self(), ?MODULE), make_ref()),
-    note(timer, Timer, Data);
-perform({signal, Reason}, Pid, Data) ->
-    step({signalled, holt_handoff:signal(Pid, Reason)}, Data);
-perform({cancel, Reason}, Pid, #data{name = Name, id = Id, notes = Notes} = Data) ->
-    _ = [exit(Task, kill) || #{task := {Task, _}} <- [Notes]],
-    _ = [holt_children:withdraw(To, Id, Ref) || #{offer := {To, Ref}} <- [Notes]],
-    _ = [holt_gate:open(Pid) || is_pid(Pid), #{gate := _} <- [Notes]],
-    _ = [holt_handoff:end_probe(Name, Kind) || #{probe := Kind} <- [Notes]],
-    _ = [holt_keeper_record:report({called_off, Reason}, Pid, Data) || #{began := _} <- [Notes]],
-    _ = is_map_key(timer, Notes) andalso perform({timer, infinity}, Pid, Data),
-    Data#data{notes = maps:without(?TRANSIENT, Notes)};
-perform({depart, To, State, Waiters}, _Pid, Data) ->
-    leave(Waiters, holt_keeper_record:depart(To, State, Data), Data);
-perform({finish, Waiters}, _Pid, Data) ->
-    leave(Waiters, holt_keeper_record:finish(Data), Data);
-perform({record, Status}, _Pid, Data) ->
-    holt_keeper_record:pause(Status, Data);
-perform(pin, _Pid, Data) ->
-    holt_keeper_record:pin(Data);
-perform(Action, Pid, Data) ->
-    _ = effect(Action, Pid, Data),
-    Data.
-
--spec effect(holt_lifecycle:action(), pid() | none, #data{}) -> term().
-effect(die, Pid, #data{name = Name}) ->
-    holt_handoff:die(Pid, holt_children:config(Name));
-effect(kill, Pid, _Data) ->
-    holt_handoff:signal(Pid, kill);
-effect(resign, _Pid, #data{name = Name}) ->
-    holt_nif:children_tune(Name, weight, 0);
-effect({reply, To, Answer}, _Pid, _Data) ->
-    reply(To, Answer);
-effect({report, What}, Pid, Data) ->
-    holt_keeper_record:report(What, Pid, Data);
-effect({learn, Verdict}, _Pid, #data{name = Name, notes = Notes}) ->
-    [holt_handoff:learn(Name, Kind, Verdict) || #{asked := Kind} <- [Notes]];
-effect({detach, Pid}, _None, #data{name = Name, id = Id}) ->
-    ok = holt_named:detach(Id, Pid, holt_children:config(Name)),
-    {links, Links} = process_info(self(), links),
-    lists:foreach(fun erlang:unlink/1, Links -- [whereis(holt_children:process_name(Name))]);
-effect({done, Kind, Outcome}, _Pid, #data{name = Name, id = Id}) ->
-    holt_children:notify(Name, {done, {Kind, Id}, Outcome});
-effect({enqueue, Kind, Why, Ms}, _Pid, #data{name = Name, id = Id}) ->
-    holt_children:notify(Name, {enqueue, {Kind, Id}, Why, Ms}).
-
-%% The task returns an event, and the move with what it has added.
--spec run(fun(() -> {holt_lifecycle:event(), holt_child:move()}), #data{}) -> #data{}.
-run(Task, Data) ->
-    note(task, spawn_monitor(?MODULE, task, [Task]), Data).
-
-%% @private
--spec task(fun(() -> {holt_lifecycle:event(), holt_child:move()})) -> no_return().
-task(Task) ->
-    {Event, Move} = Task(),
-    exit({event, Event, Move}).
-
-%% If the child is to run here by now, the scheduler starts another keeper.
--spec leave([gen_server:from()], term(), #data{}) -> no_return().
-leave(Waiters, Answer, #data{name = Name, id = Id, notes = Notes}) ->
-    _ = [exit(Task, kill) || #{task := {Task, _}} <- [Notes]],
-    _ = [holt_handoff:end_probe(Name, Kind) || #{probe := Kind} <- [Notes]],
-    _ = [
-        holt_children:withdraw(To, Id, Ref)
-     || #{offer := {To, Ref}} <- [Notes], not holt_child:is_owner(Name, Id, To)
-    ],
-    ok = holt_keepers:leave(Name, Id),
-    ok = reply(Waiters, Answer),
-    exit({shutdown, {left, Id}}).
-
--spec reply([gen_server:from()], term()) -> ok.
-reply(Waiters, Answer) ->
-    lists:foreach(fun(From) -> gen_server:reply(From, Answer) end, Waiters).
-
--spec note(atom(), term(), #data{}) -> #data{}.
-note(Key, Value, #data{notes = Notes} = Data) ->
-    Data#data{notes = Notes#{Key => Value}}.
 
 -spec now_ms() -> integer().
 now_ms() ->

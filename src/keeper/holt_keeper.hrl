@@ -4,6 +4,8 @@
     name :: atom(),
     id :: term(),
     life :: holt_lifecycle:life(),
+    %% How long its last start took.
+    start_ms = 0 :: non_neg_integer(),
     %% What the child's next process needs.
     move = #{} :: holt_child:move(),
     %% What few children need at a time; holt_keeper lists the keys.

@@ -108,17 +108,17 @@ place(Why, Pid, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) 
             _ -> false
         end,
     Task = fun() ->
-        Profile = holt_handoff:profile(Name, Pid, Specs, Why),
+        Profile = holt_probe:profile(Name, Pid, Specs, Why),
         {Place, Fitted} = holt_placement:place(Name, Id, Why, Record, Move, Profile),
-        {{placed, Place, Fitted}, mark(Why, Place, maps:remove(pinned, Move))}
+        {{placed, Place, Fitted}, mark(Name, Why, Place, maps:remove(pinned, Move))}
     end,
     ?IF(Stays, here, Task).
 
--spec mark(holt_lifecycle:why(), holt_placement:place(), Move) -> Move when
+-spec mark(Name :: atom(), holt_lifecycle:why(), holt_placement:place(), Move) -> Move when
     Move :: holt_child:move().
-mark({request, _}, {to, _, _}, Move) -> Move#{pinned => true};
-mark(rescue, {to, _, _}, Move) -> Move#{tried => [node() | maps:get(tried, Move, []) -- [node()]]};
-mark(_Why, _Place, Move) -> Move.
+mark(_Name, {request, _}, {to, _, _}, Move) -> Move#{pinned => true};
+mark(Name, rescue, {to, _, _}, Move) -> holt_trials:leave(Name, Move);
+mark(_Name, _Why, _Place, Move) -> Move.
 
 %% @doc Makes active redistribution leave the child where it is until the members change.
 -spec pin(#data{}) -> #data{}.
@@ -160,11 +160,12 @@ depart(To, State, #data{name = Name, id = Id, move = Before, notes = Notes} = Da
     _ = is_map_key(began, Notes) andalso report({moved, Target, Move}, none, Data),
     case Record of
         {_, Said, Child} when IsOwner ->
-            ok = holt_children:notify(Name, {done, {conflict, Id}, ok}),
             Groups = maps:with([groups, more_groups], Child),
             give(Target, Said, maps:merge(maps:get(replacement, Notes, Child), Groups), Move, Data);
+        {_, _, _} when is_map_key(state, Move); is_map_key(held, Move) ->
+            ok = holt_children:notify(Name, {merge, Id, Move}),
+            {ok, 0};
         _ ->
-            ok = holt_children:notify(Name, {merge, Id, ?IF(is_tuple(Record), Move, #{})}),
             {ok, 0}
     end.
 

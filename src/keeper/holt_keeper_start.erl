@@ -101,7 +101,9 @@ again(#data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
     case Result of
         {started, Started, _Seq} ->
             ok = holt_transfer:forget(Name, Id, Move),
+            ok = holt_trials:started(Name, Id, hd(Spec), Move),
             Running = Tried#data{
+                start_ms = Now - Began,
                 move = maps:with([versions], Move),
                 notes = maps:without([former, dispute, lost, twin, ask, asked], Notes)
             },
@@ -112,12 +114,14 @@ again(#data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
             {[{failed, {taken, Refusal}}], Tried#data{notes = Notes#{dispute => Dispute}}};
         {failed, ignore, _} when IsHurried ->
             {[{failed, killed}], Tried};
-        {failed, {error, Reason}, _} ->
-            _ = [
-                holt_readiness:failed(Name, Id, Child, Now - Began)
-             || Child <- Spec, not IsHurried
-            ],
+        {failed, {error, Reason}, _} when IsHurried ->
             {[{failed, {error, Reason, Now}}], Tried};
+        {failed, {error, Reason}, _} ->
+            Noted = Tried#data{move = holt_trials:failed(Name, Id, hd(Spec), Now - Began, Move)},
+            case holt_health:is_slow(Now - Began) of
+                true -> {[{failed, {slow_error, Reason, Now}}], Noted};
+                false -> {[{failed, {error, Reason, Now}}], Noted}
+            end;
         {failed, Final, _} ->
             {[{failed, Final}], Tried}
     end.

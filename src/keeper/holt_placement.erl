@@ -74,20 +74,21 @@ choose({request, {_, Node} = To}, #{name := Name, need := Need, child := Child} 
     end;
 choose(rush, #{name := Name, id := Id}) ->
     {to, hd([To || {ok, To} <- [holt_distribution:in_line(Name, Id, [])]] ++ [line]), none};
-choose(Why, Job) when Why =:= evacuate; Why =:= stop ->
-    %% A member that cannot start the child yet can still hold its state.
+choose(Why, Job) when Why =:= sigterm; Why =:= evacuate; Why =:= stop ->
+    %% A member that cannot start the child yet can still hold its state.  After SIGTERM a child that
+    %% stayed could not hand over later, when the application that it needs has stopped.
     case best([[ready], [stopped, booting], [failing], [no_code]], Job) of
         {to, To, {_, [ready]}} -> to(To, [ready], Job);
         {to, To, _} -> {to, To, none};
         {checking, _} = Checking -> Checking;
+        Stays when Why =:= sigterm -> Stays;
         _ -> {to, line, none}
     end;
 choose(rescue, #{name := Name, need := Need, move := Move} = Job) ->
-    IsBroken = holt_readiness:own(holt_children:config(Name), Need) =/= ready,
-    Tried = [{Name, Node} || not IsBroken, Node <- maps:get(tried, Move, [])],
-    case best([[ready]], Job#{excluded => [{Name, node()} | Tried]}) of
-        {Stays, _} when Stays =/= checking -> here;
-        Place -> once_confirmed(Place, Job)
+    case {holt_readiness:own(holt_children:config(Name), Need), holt_trials:tried(Name, Move)} of
+        {ready, all} -> here;
+        {ready, Tried} -> rescue(Tried, Job);
+        {_Broken, _} -> rescue([], Job)
     end;
 choose(Why, #{name := Name, need := Need} = Job) ->
     Own = holt_readiness:verdict(Name, {Name, node()}, Need),
@@ -99,6 +100,13 @@ choose(Why, #{name := Name, need := Need} = Job) ->
         {wait, _} when IsDown -> unplaced(Own, Job);
         Place ->
             once_confirmed(Place, Job)
+    end.
+
+-spec rescue(Tried :: [holt_nif:member()], map()) -> place().
+rescue(Tried, #{name := Name} = Job) ->
+    case best([[ready]], Job#{excluded => [{Name, node()} | Tried]}) of
+        {Stays, _} when Stays =/= checking -> here;
+        Place -> once_confirmed(Place, Job)
     end.
 
 -spec unplaced(holt_readiness:verdict(), map()) -> place().

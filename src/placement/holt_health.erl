@@ -12,7 +12,7 @@
 -module(holt_health).
 
 -export([started/3, failed/3, doubt/3, blame/3]).
--export([state/2, condition/2, style/2]).
+-export([state/2, condition/2, style/2, is_slow/1]).
 
 %% So many children have to start elsewhere if the function has worked here.  Otherwise one does.
 -define(CONTRASTS, 3).
@@ -62,7 +62,12 @@ style_of(_Remote) ->
 -spec failed(config(), function_name(), Ms :: timeout()) -> ok.
 failed(Config, Function, Ms) ->
     Health = read(Config, Function),
-    write(Config, Function, Health#health{failed_at = now_ms(), is_slow = Ms > ?SLOW_MS}).
+    write(Config, Function, Health#health{failed_at = now_ms(), is_slow = is_slow(Ms)}).
+
+%% @doc Returns whether a start that has failed after this time took long.
+-spec is_slow(Ms :: timeout()) -> boolean().
+is_slow(Ms) ->
+    Ms > ?SLOW_MS.
 
 %% @doc Notes that a child has failed here which has not failed anywhere before.
 -spec doubt(config(), function_name(), Id :: term()) -> ok.

@@ -7,7 +7,7 @@
 -module(holt_readiness).
 
 -export([function_name/2, need/2, own/2, verdict/3, is_current/2, has_started/1]).
--export([started/3, failed/4, may_retry/2, refused/4, silent/2]).
+-export([started/3, may_retry/2, refused/4, silent/2]).
 %% For the scheduler, and for other nodes
 -export([check/1, has_questions/1, reset/2, ask/2, ask/3]).
 
@@ -115,12 +115,6 @@ cached(Config, Key, Find) ->
 -spec started(holt_children:config(), holt_child:child(), pid()) -> ok.
 started(Config, Child, Pid) ->
     holt_health:started(Config, function_name(Child, Config), Pid).
-
-%% @doc Notes that a start has failed after this time.
--spec failed(Name :: atom(), Id :: term(), holt_child:child(), Ms :: timeout()) -> ok.
-failed(Name, _Id, Child, Ms) ->
-    Config = holt_children:config(Name),
-    holt_health:failed(Config, function_name(Child, Config), Ms).
 
 %% @doc Returns whether a start is tried on this member without a look at the others.  A failing
 %% member tries too, unless that takes long: only a start can show that it has recovered.

@@ -152,6 +152,7 @@ conflict({Loser, Key, Binary, Winner}, false, #contests{} = Contests) ->
             ok;
         _ ->
             ok = holt_marks:note_loss(Loser, Name, Key),
+            ok = holt_duplicate:note_loss(Loser, GraceMs),
             ok = holt_lineage:lost(Loser, {Name, Key, Winner}, wrap(Exit, Conflict), GraceMs),
             %% Who watches hears of it first.
             ok = holt_events:exit_after(Name, Loser, wrap(Exit, Conflict)),

@@ -20,7 +20,7 @@
 %% The list has the verdicts that the source accepts, and remarks that older releases ignore.
 -type offer() :: {
     holt_readiness:need(),
-    [holt_readiness:verdict() | urgent | {started, holt_pace:hint()}],
+    [holt_readiness:verdict() | urgent | relaxed | {started, holt_pace:hint()}],
     {Source :: holt_nif:member(), Keeper :: pid(), reference()}
 }.
 

@@ -37,8 +37,12 @@
     holt_handoff,
     holt_health,
     holt_keeper,
+    holt_keeper_actions,
     holt_keeper_record,
     holt_keeper_start,
+    holt_life_exit,
+    holt_life_goal,
+    holt_life_move,
     holt_lifecycle,
     holt_lineage,
     holt_linked,
@@ -46,6 +50,7 @@
     holt_named,
     holt_pace,
     holt_placement,
+    holt_probe,
     holt_readiness,
     holt_reports,
     holt_restarts,
@@ -306,9 +311,8 @@ expire_start(Id, Keeper, #data{name = Name} = Data) ->
             {ok, _} -> Data
         end,
     case holt_child:read(Name, Id) of
-        {here, _, Child} when IsStarting ->
-            ok = holt_readiness:failed(Name, Id, Child, infinity),
-            ok = holt_trials:doubt(Name, Id, Child),
+        {here, State, Child} when IsStarting ->
+            _ = holt_trials:failed(Name, Id, Child, infinity, holt_child:move(State)),
             ok = holt_reports:child(Name, Id, hangs, #{}),
             proceed(Freed#data{jobs = holt_jobs:add({move, Id}, rescue, now, Jobs)});
         _ ->

@@ -36,7 +36,9 @@ defmodule Lab.Population do
   end
 
   @doc "The healthy children that `disturb/1` does not kill."
-  def calm_keys(%{trait: :crashing} = plan), do: Enum.reject(keys(plan), &(rem(elem(&1, 1), 3) == 1))
+  def calm_keys(%{trait: :crashing} = plan),
+    do: Enum.reject(keys(plan), &(rem(elem(&1, 1), 3) == 1))
+
   def calm_keys(plan), do: keys(plan)
 
   def running_keys(plan), do: keys(plan) ++ keys(plan, :slow) ++ keys(plan, :linked)

@@ -1,0 +1,168 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc The part of {@link holt_lifecycle} that decides what follows an exit or a failed start.
+-module(holt_life_exit).
+
+-include("holt_life.hrl").
+
+-import(holt_life_goal, [also/2, depart/1, redirect/2]).
+
+-export([exited/4, failed/3]).
+
+-type life() :: holt_lifecycle:life().
+-type step() :: holt_lifecycle:step().
+-type config() :: holt_children:config().
+%% Only an exit that is the child's `own' can end it for good.  `excused' is restarted whatever its
+%% restart type, but counts as a crash.
+-type cause() :: own | node_stops | lost_name | by_link | given_state | excused.
+
+%%--------------------------------------------------------------------
+%% Exits
+
+-spec exited(Reason :: term(), holt_lifecycle:exit(), life(), config()) -> step().
+exited(Reason, #{now := Now} = Exit, #life{phase = Phase, goal = Goal} = Before, Config) ->
+    Life = Before#life{pid = none, excuse = none, unanswered = none},
+    IsCrash = not holt_error:is_orderly(Reason),
+    Cause = cause(Reason, IsCrash, Exit, Before),
+    IsFinal = Cause =:= own andalso not holt_child:is_restarted(Life#life.restart, Reason),
+    case Goal of
+        #goal{released = true} when Phase =:= placing ->
+            %% The process has supplied its state and exited before its target was chosen.
+            {Life, []};
+        #goal{released = true} ->
+            also(report_unanswered(Before), depart(Life));
+        _ when Phase =:= asking, IsCrash, Cause =/= by_link ->
+            also([{learn, {crashed, Reason}}, {report, {stops, Reason}}], depart(Life));
+        _ when Phase =:= stopping ->
+            case IsFinal andalso is_unsignalled(Reason, IsCrash, Before) of
+                true -> depart(redirect(finish, Life));
+                false -> also(report_unanswered(Before), depart(Life))
+            end;
+        _ when IsFinal, IsCrash ->
+            also([{report, {exited, Reason}}], depart(redirect(finish, Life)));
+        _ when IsFinal ->
+            depart(redirect(finish, Life));
+        _ ->
+            restart(Cause, Reason, Now, Life, Config)
+    end.
+
+%% A named process may run before its application has started and after that has stopped.
+-spec cause(Reason :: term(), IsCrash :: boolean(), holt_lifecycle:exit(), life()) -> cause().
+cause(Reason, IsCrash, #{now := Now} = Exit, #life{excuse = Excuse}) ->
+    case {Exit, Excuse} of
+        {#{node := stopping}, _} when IsCrash; Reason =:= shutdown -> node_stops;
+        {_, {lost_name, Until}} when Now =< Until -> lost_name;
+        {#{by_link := true}, _} -> by_link;
+        {_, {given_state, Until}} when Now < Until, IsCrash, Reason =/= killed -> given_state;
+        {#{node := booting}, _} when IsCrash; Reason =:= shutdown -> excused;
+        {#{on_handoff := true}, _} when IsCrash -> excused;
+        _ -> own
+    end.
+
+%% The process may have exited by itself just before the exit signal reached it.
+-spec is_unsignalled(Reason :: term(), IsCrash :: boolean(), life()) -> boolean().
+is_unsignalled(_Reason, _IsCrash, #life{unanswered = #goal{}}) ->
+    false;
+is_unsignalled(_Reason, _IsCrash, #life{goal = #goal{signal = dead}}) ->
+    true;
+is_unsignalled(Reason, IsCrash, #life{goal = #goal{why = Why} = Goal}) ->
+    IsOurs = Reason =:= holt_life_goal:exit_reason(Why) orelse Reason =:= killed,
+    case Goal of
+        _ when IsOurs -> false;
+        #goal{signal = obeys} -> true;
+        #goal{signal = traps, process = #{otp := IsOtp}} -> IsOtp andalso not IsCrash
+    end.
+
+-spec report_unanswered(life()) -> [holt_lifecycle:action()].
+report_unanswered(#life{unanswered = none}) -> [];
+report_unanswered(#life{}) -> [{report, {stops, handoff_timeout}}].
+
+-spec restart(cause(), Reason :: term(), Now :: integer(), life(), config()) -> step().
+restart(node_stops, _Reason, _Now, Life, _Config) ->
+    #life{goal = Goal} = redirect(stop, Life),
+    also([{cancel, exited}, resign], holt_life_goal:place(Goal, Life));
+restart(lost_name, Reason, _Now, Life, _Config) ->
+    retry(0, again, Life#life{status = restarting, reason = Reason});
+restart(by_link, Reason, _Now, Life, _Config) ->
+    also([{report, by_link}], retry(0, again, Life#life{status = restarting, reason = Reason}));
+restart(given_state, Reason, Now, Life, Config) ->
+    also([{report, {exited, Reason}}, {report, rejected}], crashed(Reason, Now, 0, Life, Config));
+restart(_OwnOrExcused, Reason, Now, Life, Config) ->
+    also([{report, {exited, Reason}}], crashed(Reason, Now, 0, Life, Config)).
+
+%%--------------------------------------------------------------------
+%% Failed starts
+
+-spec failed(holt_lifecycle:failure(), life(), config()) -> step().
+failed(exists, Life, _Config) ->
+    give_up(abandon, Life);
+failed(Final, Life, _Config) when Final =:= ignore; Final =:= duplicate ->
+    give_up(finish, Life);
+failed(killed, Life, _Config) ->
+    retry(0, {error, killed}, Life#life{status = restarting, reason = killed});
+failed({taken, Refusal}, Life, _Config) ->
+    blocked(Refusal, Life);
+failed({Speed, Reason, Now}, Life, #{quarantine_ms := QuarantineMs} = Config) ->
+    %% A start that fails slowly may never be frequent enough for a quarantine, so another member is
+    %% tried at once.  The next start here leaves time to find one.
+    {#life{status = Status} = Next, Actions} =
+        case Speed of
+            slow_error -> crashed(Reason, Now, ?RETRY_MS, Life, Config);
+            error -> crashed(Reason, Now, 0, Life, Config)
+        end,
+    Reported = [{report, {start_error, Reason}} | Actions],
+    case Status =:= quarantined orelse Speed =:= slow_error of
+        true when QuarantineMs =/= infinity -> {Next, Reported ++ [{enqueue, move, rescue, 0}]};
+        _ -> {Next, Reported}
+    end.
+
+-spec give_up(abandon | finish, life()) -> step().
+give_up(Why, #life{goal = Goal} = Life) ->
+    also(holt_life_goal:reply(Goal, {error, not_found}), depart(Life#life{goal = #goal{why = Why}})).
+
+%% A stale name is free within milliseconds, so the waits begin short.  The record is written for
+%% the first wait, and the log for the first long one.
+-spec blocked(holt_lineage:refusal(), life()) -> step().
+blocked({_, _, Holder} = Refusal, #life{status = Status} = Life) ->
+    {Ms, Actions} =
+        case Status of
+            {blocked, ?RETRY_MS} -> {?RETRY_MS, []};
+            {blocked, Last} when 2 * Last < ?RETRY_MS -> {2 * Last, []};
+            {blocked, _} -> {?RETRY_MS, [{report, {name_taken, Refusal}}]};
+            _ -> {4, [{record, waiting}]}
+        end,
+    Blocked = Life#life{status = {blocked, Ms}, reason = {name_taken, Refusal}},
+    also(Actions, retry(Ms, {error, {already_started, Holder}}, Blocked)).
+
+%%--------------------------------------------------------------------
+%% The next start
+
+-spec crashed(Reason :: term(), Now :: integer(), LeastMs :: non_neg_integer(), life(), config()) ->
+    step().
+crashed(Reason, Now, LeastMs, #life{restarts = Restarts} = Life, #{quarantine_ms := Most} = Config) ->
+    Answer = {error, Reason},
+    Down = Life#life{status = restarting, reason = Reason},
+    case holt_restarts:next(Now, Config, Restarts) of
+        {again, 0, Next} when LeastMs =:= 0 ->
+            retry(0, Answer, Down#life{restarts = Next});
+        {again, Ms, Next} ->
+            also([{record, restarting}], retry(max(Ms, LeastMs), Answer, Down#life{restarts = Next}));
+        too_often ->
+            Ms = holt_restarts:quarantine_ms(Most, Now),
+            Actions = [{report, quarantined}, {record, quarantined}],
+            also(Actions, retry(Ms, Answer, Down#life{status = quarantined}))
+    end.
+
+%% Queues the next start.  After a failed start that is in a lane of its own, where it holds up no
+%% healthy child.  A move that the exit has interrupted is queued again too.
+-spec retry(timeout(), Answer :: term(), life()) -> step().
+retry(Ms, Answer, #life{phase = starting, goal = #goal{why = start}} = Life) ->
+    enqueue(retry, Ms, holt_life_goal:settle(failed, Answer, Life));
+retry(Ms, Answer, #life{goal = #goal{why = start}} = Life) ->
+    enqueue(retry, Ms, holt_life_goal:settle(ok, Answer, Life));
+retry(Ms, _Answer, Life) ->
+    enqueue(start, Ms, holt_life_goal:settle({retry, 0}, again, Life)).
+
+-spec enqueue(start | retry, timeout(), step()) -> step().
+enqueue(_Lane, infinity, Step) -> Step;
+enqueue(Lane, Ms, {Life, Actions}) -> {Life, Actions ++ [{enqueue, start, Lane, Ms}]}.

@@ -1,0 +1,54 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Tells a process whether another copy of it has won.
+%%
+%% The answer is read from the child's record when it is asked for, so it holds whichever event
+%% stops the process: the conflict itself, or a stop of the node that comes before it.
+-module(holt_duplicate).
+
+-export([is_duplicate/0, note_loss/2]).
+
+%% A supervisor whose child cannot get its name back gives up within the grace time and this margin.
+-define(ESCALATION_MS, 1000).
+
+-spec is_duplicate() -> boolean().
+is_duplicate() ->
+    Child = holt_lineage:child_of(self()),
+    lists:any(fun holt_marks:is_loser/1, lineage()) orelse is_outranked(Child).
+
+%% @doc Notes that a process is about to be stopped because it has lost a name.  If it is below a
+%% child, the rest of that tree may follow it.
+-spec note_loss(Loser :: pid(), GraceMs :: pos_integer()) -> ok.
+note_loss(Loser, GraceMs) ->
+    ok = holt_marks:note_loser(Loser, holt_marks:lifetime_ms()),
+    case holt_lineage:child_of(Loser) of
+        #{role := descendant, supervisor := Name, id := Id} ->
+            Note = fun(Top) -> holt_marks:note_loser(Top, GraceMs + ?ESCALATION_MS) end,
+            lists:foreach(Note, holt_keepers:process(Name, Id));
+        _ ->
+            ok
+    end.
+
+%% The calling process and those above it.  An ancestor with a local name is listed by that name.
+-spec lineage() -> [pid()].
+lineage() ->
+    {parent, Parent} = process_info(self(), parent),
+    Listed = lists:append([List || List <- [get('$callers'), get('$ancestors')], is_list(List)]),
+    lists:filter(fun erlang:is_pid/1, lists:map(fun resolve/1, [self(), Parent | Listed])).
+
+-spec resolve(term()) -> term().
+resolve(Name) when is_atom(Name) -> whereis(Name);
+resolve(Other) -> Other.
+
+%% A record of this member that does not name the running process has come from the other copy,
+%% which was moved here.  Just after a start it does not name it either, but no gate is closed then.
+-spec is_outranked(holt_lineage:child() | none) -> boolean().
+is_outranked(#{role := Role, supervisor := Name, id := Id}) when Role =/= starting ->
+    case {holt_child:read(Name, Id), holt_keepers:process(Name, Id)} of
+        {none, _} -> false;
+        {{here, {moving, _}, _}, [Pid]} -> holt_gate:is_closed(Pid);
+        {{here, _, _}, _} -> false;
+        {{_Elsewhere, _, _}, _} -> true
+    end;
+is_outranked(_Child) ->
+    false.

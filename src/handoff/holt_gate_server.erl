@@ -1,0 +1,391 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Closes and opens the gates of {@link holt_gate} on all nodes.  There is one per node.
+%%
+%% The server has two roles.  For a local process that is about to move, it sends `close' to every
+%% node, itself included, and collects their `done'.  For the `close' of any node, it marks the
+%% process and waits for the local callers that have entered.
+-module(holt_gate_server).
+
+-behaviour(gen_server).
+
+-include("holt_gate.hrl").
+
+-export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, code_change/3]).
+
+%% A node that does not respond for so long is not waited for until it does.
+-define(SILENT_MS, 4000).
+%% The gate of a process that has exited stays closed as long as its marks last.
+-define(SWEEP_MS, holt_marks:lifetime_ms()).
+
+%% Release 0.3.0 ignores `moving', `linked' and `waiting', and sends none of them.
+-type item() ::
+    hello
+    | seen
+    | {moving, pid(), holt_marks:moving()}
+    | {linked, pid(), [pid()]}
+    | {close | waiting | done, pid(), reference()}
+    | {open | exited, pid()}.
+%% A node that has yet to acknowledge, a caller that has entered a gate as it closes, or a process
+%% below whose gate is closing.
+-type awaited() :: node() | {Caller :: pid(), Monitor :: reference()} | pid().
+-type peer_state() :: idle | silent | {asked, Timer :: reference()}.
+
+%% The closed gate of a local process.
+-record(gate, {
+    keeper :: pid(),
+    ref :: reference(),
+    monitor :: reference(),
+    move :: holt_gate:move(),
+    awaited :: [awaited()]
+}).
+
+-record(data, {
+    %% A process per node sends to it, so that a busy connection holds up nothing else.
+    peers = #{} :: #{node() => {Sender :: pid(), peer_state()}},
+    outbox = #{} :: #{node() => [item()]},
+    closed = #{} :: #{pid() => #gate{}},
+    %% The callers that an acknowledgement waits for.
+    awaited = #{} :: #{Process :: pid() => #{Caller :: pid() => reference()}}
+}).
+
+-spec start_link() -> gen_server:start_ret().
+start_link() ->
+    gen_server:start_link({local, ?SERVER}, ?MODULE, [], []).
+
+%% @private
+-spec init([]) -> {ok, #data{}}.
+init([]) ->
+    true = ets:delete_all_objects(?GATES),
+    ok = net_kernel:monitor_nodes(true),
+    _ = erlang:send_after(?SWEEP_MS, self(), sweep),
+    lists:foreach(fun greet/1, nodes()),
+    {ok, #data{}}.
+
+%% @private
+%% A caller may join while the gate waits for more than such callers, or they could keep it waiting.
+-spec handle_call(term(), gen_server:from(), #data{}) -> {reply, boolean(), #data{}}.
+handle_call({join, Pid}, {Caller, _}, #data{closed = Closed} = Data) when is_map_key(Pid, Closed) ->
+    #gate{awaited = Awaited} = Gate = map_get(Pid, Closed),
+    case lists:all(fun erlang:is_tuple/1, Awaited) of
+        true ->
+            {reply, false, Data};
+        false ->
+            true = ets:insert(?CALLERS, {Caller, Pid, true}),
+            Waiting = Gate#gate{awaited = [{Caller, monitor_caller(Caller, Pid)} | Awaited]},
+            {reply, true, Data#data{closed = Closed#{Pid := Waiting}}}
+    end;
+handle_call(_Request, _From, Data) ->
+    {reply, false, Data}.
+
+%% @private
+-spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
+handle_cast({close, Pid, #{below := Below} = Move, Keeper, Ref}, Data) ->
+    Part = #{moving => {below, Pid}, below => [], linked => []},
+    CloseBelow = fun(Of, Acc) -> close(Of, Part, Keeper, Ref, Acc) end,
+    {noreply, close(Pid, Move, Keeper, Ref, lists:foldl(CloseBelow, Data, Below))};
+handle_cast({open, Pid}, Data) ->
+    {noreply, finish(open, Pid, Data)};
+handle_cast({left, Caller, Pid}, Data) ->
+    {noreply, left(Caller, Pid, Data)};
+handle_cast(_Message, Data) ->
+    {noreply, Data}.
+
+%% @private
+-spec handle_info(term(), #data{}) -> {noreply, #data{}}.
+handle_info(flush, #data{outbox = Outbox} = Data) ->
+    {noreply, maps:fold(fun send/3, Data#data{outbox = #{}}, Outbox)};
+handle_info({?SERVER, Peer, Items}, Data) when is_pid(Peer), length(Items) >= 0 ->
+    {noreply, receive_items(node(Peer), Items, meet(Peer, Data))};
+handle_info({closed_below, Pid, Child, Ref}, Data) ->
+    {noreply, arrive(Pid, Child, Ref, Data)};
+handle_info({exited, _, process, Pid, _}, Data) ->
+    {noreply, finish(exited, Pid, Data)};
+handle_info({{caller, Pid}, _, process, Caller, _}, Data) ->
+    true = ets:delete(?CALLERS, Caller),
+    {noreply, left(Caller, Pid, Data)};
+handle_info({nodeup, Node}, Data) when Node =/= node() ->
+    ok = greet(Node),
+    {noreply, Data};
+handle_info({{peer, Node}, _, process, _, _}, Data) ->
+    {noreply, forget(Node, Data)};
+handle_info({timeout, Timer, {silent, Node}}, #data{peers = Peers} = Data) ->
+    case Peers of
+        #{Node := {_, {asked, Timer}}} -> {noreply, excuse(Node, set_state(Node, silent, Data))};
+        #{} -> {noreply, Data}
+    end;
+handle_info(sweep, Data) ->
+    _ = erlang:send_after(?SWEEP_MS, self(), sweep),
+    ok = sweep(),
+    {noreply, Data};
+handle_info(_Message, Data) ->
+    {noreply, Data}.
+
+%% @private
+-spec code_change(term(), #data{}, term()) -> {ok, #data{}}.
+code_change(_OldVersion, Data, _Extra) ->
+    {ok, Data}.
+
+%% A caller that was killed inside an open gate has left its row behind.
+-spec sweep() -> ok.
+sweep() ->
+    Old = [{{'_', '$1'}, [{is_integer, '$1'}, {'<', '$1', holt_deadline:new(0)}], [true]}],
+    _ = ets:select_delete(?GATES, Old),
+    Dead = [Caller || {Caller, _, _} <- ets:tab2list(?CALLERS), not is_process_alive(Caller)],
+    lists:foreach(fun(Caller) -> ets:delete(?CALLERS, Caller) end, Dead),
+    holt_marks:sweep().
+
+%%--------------------------------------------------------------------
+%% The gates of local processes
+
+-spec close(pid(), holt_gate:move(), Keeper :: pid(), reference(), #data{}) -> #data{}.
+close(Pid, #{below := Below} = Move, Keeper, Ref, #data{peers = Peers, closed = Closed} = Data) ->
+    Nodes = [node() | [Node || {Node, {_, State}} <- maps:to_list(Peers), State =/= silent]],
+    Monitor =
+        case Closed of
+            #{Pid := #gate{monitor = Earlier}} -> Earlier;
+            #{} -> monitor(process, Pid, [{tag, exited}])
+        end,
+    Gate = #gate{
+        keeper = Keeper, ref = Ref, monitor = Monitor, move = Move, awaited = Below ++ Nodes
+    },
+    lists:foldl(fun broadcast/2, Data#data{closed = Closed#{Pid => Gate}}, close_items(Pid, Gate)).
+
+-spec close_items(pid(), #gate{}) -> [item()].
+close_items(Pid, #gate{ref = Ref, move = #{moving := Moving, linked := []}}) ->
+    [{moving, Pid, Moving}, {close, Pid, Ref}];
+close_items(Pid, #gate{ref = Ref, move = #{moving := Moving, linked := Linked}}) ->
+    [{moving, Pid, Moving}, {linked, Pid, Linked}, {close, Pid, Ref}].
+
+%% An acknowledgement may belong to an earlier closing of the same gate.
+-spec arrive(awaited(), pid(), reference(), #data{}) -> #data{}.
+arrive(Done, Pid, Ref, #data{closed = Closed} = Data) ->
+    case Closed of
+        #{Pid := #gate{ref = Ref} = Gate} -> Data#data{closed = Closed#{Pid := without(Done, Pid, Gate)}};
+        #{} -> Data
+    end.
+
+%% No gate waits for this node any more.
+-spec excuse(node(), #data{}) -> #data{}.
+excuse(Node, #data{closed = Closed} = Data) ->
+    Data#data{closed = maps:map(fun(Pid, Gate) -> without(Node, Pid, Gate) end, Closed)}.
+
+-spec without(awaited(), pid(), #gate{}) -> #gate{}.
+without(Done, Pid, #gate{awaited = [Done]} = Gate) ->
+    ok = notify_closed(Pid, Gate),
+    Gate#gate{awaited = []};
+without(Done, _Pid, #gate{awaited = Awaited} = Gate) ->
+    Gate#gate{awaited = lists:delete(Done, Awaited)}.
+
+-spec notify_closed(pid(), #gate{}) -> ok.
+notify_closed(Pid, #gate{move = #{moving := {below, _}}} = Gate) ->
+    notify_above(Pid, Gate);
+notify_closed(_Pid, #gate{keeper = Keeper, ref = Ref}) ->
+    Keeper ! {Ref, closed},
+    ok.
+
+%% The gate of a child waits for a process below it until that has closed, or has exited.
+-spec notify_above(pid(), #gate{}) -> ok.
+notify_above(Pid, #gate{move = #{moving := {below, Child}}, ref = Ref}) ->
+    self() ! {closed_below, Pid, Child, Ref},
+    ok;
+notify_above(_Pid, _Gate) ->
+    ok.
+
+-spec finish(open | exited, pid(), #data{}) -> #data{}.
+finish(How, Pid, #data{closed = Closed} = Data) ->
+    case maps:take(Pid, Closed) of
+        {#gate{monitor = Monitor, move = #{below := Below}} = Gate, Rest} ->
+            true = demonitor(Monitor, [flush]),
+            ok = notify_above(Pid, Gate),
+            Finished = broadcast({How, Pid}, Data#data{closed = Rest}),
+            lists:foldl(fun(Of, Acc) -> finish(How, Of, Acc) end, Finished, Below);
+        error ->
+            Data
+    end.
+
+%%--------------------------------------------------------------------
+%% The items of any node
+
+%% A node closes and opens only the gates of its own processes.
+-spec receive_items(node(), [item() | term()], #data{}) -> #data{}.
+receive_items(Node, Items, Data) ->
+    Applied = lists:foldl(fun(Item, Acc) -> apply_item(Item, Node, Acc) end, Data, Items),
+    case [Pid || {close, Pid, _} <- Items, is_pid(Pid), node(Pid) =:= Node] of
+        [] -> Applied;
+        Closing -> await_callers(maps:from_keys(Closing, []), post(Node, seen, Applied))
+    end.
+
+-spec apply_item(item() | term(), node(), #data{}) -> #data{}.
+apply_item({done, Pid, Ref}, Node, Data) ->
+    arrive(Node, Pid, Ref, Data);
+apply_item({waiting, Pid, Ref}, _Node, #data{closed = Closed} = Data) when
+    (map_get(Pid, Closed))#gate.ref =:= Ref
+->
+    (map_get(Pid, Closed))#gate.keeper ! {Ref, calls_open},
+    Data;
+apply_item({moving, Pid, Moving}, Node, Data) when is_pid(Pid), node(Pid) =:= Node ->
+    ok = holt_marks:note_move(Pid, Moving),
+    Data;
+apply_item({linked, Pid, Linked}, Node, Data) when
+    is_pid(Pid), node(Pid) =:= Node, length(Linked) >= 0
+->
+    ok = holt_linked:mark(Pid, Linked),
+    Data;
+apply_item({close, Pid, Ref}, Node, Data) when is_pid(Pid), node(Pid) =:= Node ->
+    true = ets:insert(?GATES, {Pid, {closed, Ref}}),
+    Data;
+apply_item({open, Pid}, Node, Data) when is_pid(Pid), node(Pid) =:= Node ->
+    true = ets:delete(?GATES, Pid),
+    Data;
+apply_item({exited, Pid}, Node, Data) when is_pid(Pid), node(Pid) =:= Node ->
+    true = expire(Pid),
+    Data;
+apply_item(_Item, _Node, Data) ->
+    Data.
+
+-spec expire(pid()) -> true.
+expire(Pid) ->
+    ets:insert(?GATES, {Pid, holt_deadline:new(?SWEEP_MS)}).
+
+%% The callers are searched once for a whole batch.
+-spec await_callers(Closing :: #{pid() => []}, #data{}) -> #data{}.
+await_callers(Closing, Data) ->
+    Inside = [{Caller, Pid} || {Caller, Pid, _} <- callers(), is_map_key(Pid, Closing)],
+    #data{awaited = Awaited} = Awaiting = lists:foldl(fun await/2, Data, Inside),
+    Answer = fun
+        (Pid, Acc) when is_map_key(Pid, Awaited) -> answer(waiting, Pid, Acc);
+        (Pid, Acc) -> answer(done, Pid, Acc)
+    end,
+    lists:foldl(Answer, Awaiting, maps:keys(Closing)).
+
+%% An empty table may have many buckets.
+-spec callers() -> [{Caller :: pid(), Process :: pid(), IsAwaited :: boolean()}].
+callers() ->
+    case ets:info(?CALLERS, size) of
+        0 -> [];
+        _ -> ets:tab2list(?CALLERS)
+    end.
+
+%% The caller may leave at the same time.  It reports that only if its row has the flag.
+-spec await({Caller :: pid(), Process :: pid()}, #data{}) -> #data{}.
+await({Caller, Pid}, #data{awaited = Awaited} = Data) ->
+    Flag = [{{Caller, Pid, false}, [], [{const, {Caller, Pid, true}}]}],
+    case ets:select_replace(?CALLERS, Flag) of
+        1 ->
+            Callers = maps:get(Pid, Awaited, #{}),
+            Data#data{awaited = Awaited#{Pid => Callers#{Caller => monitor_caller(Caller, Pid)}}};
+        0 ->
+            Data
+    end.
+
+-spec monitor_caller(Caller :: pid(), Process :: pid()) -> reference().
+monitor_caller(Caller, Pid) ->
+    monitor(process, Caller, [{tag, {caller, Pid}}]).
+
+-spec left(Caller :: pid(), Process :: pid(), #data{}) -> #data{}.
+left(Caller, Pid, #data{awaited = Awaited} = Before) ->
+    Data = unjoin(Caller, Pid, Before),
+    case maps:take(Caller, maps:get(Pid, Awaited, #{})) of
+        {Monitor, Others} when Others =:= #{} ->
+            true = demonitor(Monitor, [flush]),
+            answer(done, Pid, Data#data{awaited = maps:remove(Pid, Awaited)});
+        {Monitor, Others} ->
+            true = demonitor(Monitor, [flush]),
+            Data#data{awaited = Awaited#{Pid := Others}};
+        error ->
+            Data
+    end.
+
+-spec unjoin(Caller :: pid(), Process :: pid(), #data{}) -> #data{}.
+unjoin(Caller, Pid, #data{closed = Closed} = Data) when is_map_key(Pid, Closed) ->
+    #gate{ref = Ref, awaited = Awaited} = map_get(Pid, Closed),
+    case lists:keyfind(Caller, 1, Awaited) of
+        {_, Monitor} = Joined ->
+            true = demonitor(Monitor, [flush]),
+            arrive(Joined, Pid, Ref, Data);
+        false ->
+            Data
+    end;
+unjoin(_Caller, _Pid, Data) ->
+    Data.
+
+%% The gate may have been opened since.
+-spec answer(waiting | done, pid(), #data{}) -> #data{}.
+answer(Progress, Pid, Data) ->
+    case ets:lookup(?GATES, Pid) of
+        [{_, {closed, Ref}}] -> post(node(Pid), {Progress, Pid, Ref}, Data);
+        _ -> Data
+    end.
+
+%%--------------------------------------------------------------------
+%% Peers
+
+-spec greet(node()) -> ok.
+greet(Node) ->
+    _ = spawn(erlang, send, [{?SERVER, Node}, {?SERVER, self(), [hello]}, [noconnect]]),
+    ok.
+
+%% After a netsplit, the gates that a new peer had closed may be open again.
+-spec meet(Peer :: pid(), #data{}) -> #data{}.
+meet(Peer, #data{peers = Peers} = Data) when is_map_key(node(Peer), Peers) ->
+    set_state(node(Peer), idle, Data);
+meet(Peer, #data{peers = Peers, closed = Closed} = Data) ->
+    Node = node(Peer),
+    _ = monitor(process, Peer, [{tag, {peer, Node}}]),
+    Its = [{{'$1', '_'}, [{is_pid, '$1'}, {'=:=', {node, '$1'}, {const, Node}}], [true]}],
+    _ = ets:select_delete(?GATES, Its),
+    true = ets:insert(?GATES, {Node, peer}),
+    Sender = spawn_link(fun() -> relay(Peer) end),
+    Items = [hello | [Item || {Pid, Gate} <- maps:to_list(Closed), Item <- close_items(Pid, Gate)]],
+    Met = Data#data{peers = Peers#{Node => {Sender, idle}}},
+    lists:foldl(fun(Item, Acc) -> post(Node, Item, Acc) end, Met, Items).
+
+-spec relay(Peer :: pid()) -> no_return().
+relay(Peer) ->
+    receive
+        Message ->
+            _ = erlang:send(Peer, Message, [noconnect]),
+            relay(Peer)
+    end.
+
+%% The processes whose gates that node had closed count as exited.
+-spec forget(node(), #data{}) -> #data{}.
+forget(Node, #data{peers = Peers} = Data) ->
+    {{Sender, _}, Others} = maps:take(Node, Peers),
+    true = unlink(Sender),
+    true = exit(Sender, kill),
+    true = ets:delete(?GATES, Node),
+    Its = [Pid || [Pid] <- ets:match(?GATES, {'$1', {closed, '_'}}), node(Pid) =:= Node],
+    lists:foreach(fun expire/1, Its),
+    excuse(Node, Data#data{peers = Others}).
+
+-spec broadcast(item(), #data{}) -> #data{}.
+broadcast(Item, #data{peers = Peers} = Data) ->
+    lists:foldl(fun(Node, Acc) -> post(Node, Item, Acc) end, Data, [node() | maps:keys(Peers)]).
+
+%% What is posted goes out together, after the messages that have already arrived.
+-spec post(node(), item(), #data{}) -> #data{}.
+post(Node, Item, #data{outbox = Outbox} = Data) when Outbox =:= #{} ->
+    self() ! flush,
+    Data#data{outbox = #{Node => [Item]}};
+post(Node, Item, #data{outbox = Outbox} = Data) ->
+    Data#data{outbox = Outbox#{Node => [Item | maps:get(Node, Outbox, [])]}}.
+
+-spec send(node(), [item()], #data{}) -> #data{}.
+send(Node, Items, Data) when Node =:= node() ->
+    receive_items(Node, lists:reverse(Items), Data);
+send(Node, Items, #data{peers = Peers} = Data) when is_map_key(Node, Peers) ->
+    {Sender, State} = map_get(Node, Peers),
+    Sender ! {?SERVER, self(), lists:reverse(Items)},
+    case State =:= idle andalso lists:keymember(close, 1, Items) of
+        true -> set_state(Node, {asked, erlang:start_timer(?SILENT_MS, self(), {silent, Node})}, Data);
+        false -> Data
+    end;
+send(_Gone, _Items, Data) ->
+    Data.
+
+-spec set_state(node(), peer_state(), #data{}) -> #data{}.
+set_state(Node, State, #data{peers = Peers} = Data) ->
+    {Sender, _} = map_get(Node, Peers),
+    Data#data{peers = Peers#{Node := {Sender, State}}}.

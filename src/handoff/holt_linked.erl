@@ -1,0 +1,50 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Finds the processes that the exit of a moving child would take along.
+%%
+%% A link carries the exit reason `shutdown' like any other, and the keeper of the linked process
+%% cannot tell that from its child's own decision to end.  So every node marks such processes when
+%% the gate closes, which is before the exit ({@link holt_gate}).
+-module(holt_linked).
+
+-export([find/1, mark/2]).
+
+%% The most processes that one search finds.
+-define(FOUND_MAX, 1024).
+
+%% @doc Returns the processes, of any node, that are linked to the calling keeper's process or to
+%% those below it.
+-spec find(pid()) -> [pid()].
+find(Pid) ->
+    Tree = holt_keepers:tree(Pid),
+    Own = [self() | Tree],
+    Linked = lists:usort(lists:flatmap(fun links/1, Tree)) -- Own,
+    maps:keys(follow(Linked, maps:from_keys(Own, []))) -- Own.
+
+%% @doc Marks those of these processes that are local, and those that their exits would reach, as
+%% linked to a process that is about to move.  The list may come from a peer.
+-spec mark(Moving :: pid(), Linked :: [pid() | term()]) -> ok.
+mark(Moving, Linked) ->
+    Local = [Pid || Pid <- Linked, node(Pid) =:= node(), is_pid(Pid)],
+    Reached = maps:keys(follow(Local, #{Moving => []})) -- [Moving],
+    lists:foreach(fun(Pid) -> holt_marks:note_link(Pid, Moving) end, Reached).
+
+%% A process that traps exits may stop too, but it is not followed: a supervisor would lead to all of
+%% its children.
+-spec follow([pid()], Found) -> Found when Found :: #{pid() => []}.
+follow([Pid | Rest], Found) when is_map_key(Pid, Found) ->
+    follow(Rest, Found);
+follow([Pid | Rest], Found) when map_size(Found) < ?FOUND_MAX ->
+    case node(Pid) =:= node() andalso process_info(Pid, trap_exit) of
+        {trap_exit, false} -> follow(links(Pid) ++ Rest, Found#{Pid => []});
+        _ -> follow(Rest, Found#{Pid => []})
+    end;
+follow(_Rest, Found) ->
+    Found.
+
+-spec links(pid()) -> [pid()].
+links(Pid) ->
+    case node(Pid) =:= node() andalso process_info(Pid, links) of
+        {links, Links} -> lists:filter(fun erlang:is_pid/1, Links);
+        _ -> []
+    end.

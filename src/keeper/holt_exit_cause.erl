@@ -1,0 +1,46 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Collects the facts by which {@link holt_life_exit} tells a child's own exit from one that
+%% holt or the node has caused.
+-module(holt_exit_cause).
+
+-export([describe/3]).
+
+-spec describe(Name :: atom(), pid(), Reason :: term()) -> holt_lifecycle:exit().
+describe(Name, Pid, Reason) ->
+    Config = holt_children:config(Name),
+    #{
+        now => erlang:monotonic_time(millisecond),
+        node => node_phase(Config),
+        on_handoff => holt_handoff:caused(Reason, Config),
+        by_link => is_by_link(Reason, Pid, Config)
+    }.
+
+-spec node_phase(holt_children:config()) -> running | booting | stopping.
+node_phase(#{names := none}) ->
+    running;
+node_phase(_Config) ->
+    case init:get_status() of
+        {stopping, _} -> stopping;
+        {starting, Progress} when Progress =/= started -> booting;
+        _ -> running
+    end.
+
+%% No link carries `normal', and only holt uses the reason `process_redistribution'.  The marks miss
+%% a link that is made after the gate has closed, and children that are stopped without a quorum
+%% close no gate.  So while all children leave, any `shutdown' counts.
+-spec is_by_link(Reason :: term(), pid(), holt_children:config()) -> boolean().
+is_by_link({shutdown, process_redistribution}, _Pid, _Config) ->
+    true;
+is_by_link(shutdown, Pid, #{name := Name} = Config) ->
+    holt_keepers:fact(Config, handing_over) =:= true orelse
+        holt_nif:children_quorate(Name) =/= true orelse is_linked_to_move(Pid);
+is_by_link(Reason, Pid, _Config) when Reason =:= killed; element(1, Reason) =:= shutdown ->
+    is_linked_to_move(Pid);
+is_by_link(_Reason, _Pid, _Config) ->
+    false.
+
+%% The gate of a move that was called off is open again.
+-spec is_linked_to_move(pid()) -> boolean().
+is_linked_to_move(Pid) ->
+    lists:any(fun holt_gate:is_closed/1, holt_marks:linked_to(Pid)).

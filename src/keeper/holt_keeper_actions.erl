@@ -1,0 +1,186 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Applies events to {@link holt_lifecycle}, and carries out its actions.  Runs in the keeper.
+-module(holt_keeper_actions).
+
+-include("holt_keeper.hrl").
+
+-export([step/2, reply/2, note/3]).
+%% For spawn
+-export([task/1]).
+
+%% The notes of a start or a move, which `cancel' removes.
+-define(TRANSIENT, [timer, task, offer, gate, barrier, probe, replacement, began]).
+
+%% A task returns an event, and the move with what it has added.
+-type task() :: fun(() -> {holt_lifecycle:event(), holt_child:move()}).
+
+-spec step(holt_lifecycle:event(), #data{}) -> #data{}.
+step(Event, #data{name = Name, life = Life} = Data) ->
+    {Next, Actions} = holt_lifecycle:step(Event, Life, holt_children:config(Name)),
+    Pid = holt_lifecycle:pid(Next),
+    lists:foldl(fun(Action, Acc) -> perform(Action, Pid, Acc) end, Data#data{life = Next}, Actions).
+
+%% These actions change the keeper's state.  One that leads to an event at once is the last of its
+%% step, so no action of an earlier phase follows those of a later one.
+-spec perform(holt_lifecycle:action(), pid() | none, #data{}) -> #data{}.
+perform({place, Why}, Pid, Data) ->
+    case holt_keeper_record:place(Why, Pid, Data) of
+        here -> step({placed, here, holt_lifecycle:unaware()}, Data);
+        Place -> run(Place, Data)
+    end;
+perform(prepare, _Pid, Data) ->
+    case holt_keeper_start:prepare(Data) of
+        prepared -> step(prepared, Data);
+        Prepare -> run(Prepare, Data)
+    end;
+perform(start, _Pid, Data) ->
+    {Events, Next} = holt_keeper_start:again(Data),
+    lists:foldl(fun step/2, Next, Events);
+perform({offer, To, {Need, Verdicts}, Urgency}, _Pid, #data{name = Name, id = Id} = Data) ->
+    Ref =
+        case Data#data.notes of
+            #{offer := {_, Sent}} -> Sent;
+            #{} -> monitor(process, holt_children:at(To))
+        end,
+    Terms = {Need, [Urgency | start_time(Need, Data) ++ Verdicts]},
+    ok = holt_children:offer(Name, To, Id, Terms, Ref),
+    note(offer, {To, Ref}, Data);
+perform({close, To}, Pid, Data) ->
+    ok = holt_keeper_record:report({moves, To}, Pid, Data),
+    {Moving, Below} = describe_move(Pid, Data),
+    Ref = holt_gate:close(Pid, #{moving => Moving, below => Below, linked => holt_linked:find(Pid)}),
+    note(began, erlang:monotonic_time(), note(gate, {Pid, Ref}, Data));
+perform({claim, #{probe := Kind} = Profile, IsForced}, _Pid, #data{name = Name} = Data) ->
+    case holt_probe:claim(Name, Profile, IsForced) of
+        {first, Claimed} -> step({claimed, Claimed}, note(probe, Kind, Data));
+        {ok, Claimed} -> step({claimed, Claimed}, Data);
+        taken -> Data
+    end;
+perform(barrier, Pid, Data) ->
+    note(barrier, holt_handoff:barrier(Pid), Data);
+perform(ask, Pid, #data{name = Name} = Data) ->
+    note(ask, holt_handoff:ask(Pid, holt_children:config(Name)), Data);
+perform({timer, Ms}, _Pid, #data{notes = Notes} = Data) ->
+    ok = cancel_timer(Notes),
+    case Ms of
+        infinity -> note(timer, make_ref(), Data);
+        _ -> note(timer, erlang:start_timer(Ms, self(), holt_keeper), Data)
+    end;
+perform({signal, Reason}, Pid, Data) ->
+    step({signalled, holt_handoff:signal(Pid, Reason)}, Data);
+perform({cancel, Reason}, Pid, #data{notes = Notes} = Data) ->
+    Transient = maps:with(?TRANSIENT, Notes),
+    maps:foreach(fun(Key, Value) -> undo(Key, Value, Data) end, Transient),
+    case Transient of
+        #{began := _} -> ok = holt_keeper_record:report({called_off, Reason}, Pid, Data);
+        #{} -> ok
+    end,
+    Data#data{notes = maps:without(?TRANSIENT, Notes)};
+perform({depart, To, State, Waiters}, _Pid, Data) ->
+    leave(Waiters, holt_keeper_record:depart(To, State, Data), Data);
+perform({finish, Waiters}, _Pid, Data) ->
+    leave(Waiters, holt_keeper_record:finish(Data), Data);
+perform({record, Status}, _Pid, Data) ->
+    holt_keeper_record:pause(Status, Data);
+perform(pin, _Pid, Data) ->
+    holt_keeper_record:pin(Data);
+perform(Action, Pid, Data) ->
+    _ = effect(Action, Pid, Data),
+    Data.
+
+-spec effect(holt_lifecycle:action(), pid() | none, #data{}) -> term().
+effect(die, Pid, #data{name = Name}) ->
+    holt_handoff:die(Pid, holt_children:config(Name));
+effect(kill, Pid, _Data) ->
+    holt_handoff:signal(Pid, kill);
+effect(resign, _Pid, #data{name = Name}) ->
+    holt_nif:children_tune(Name, weight, 0);
+effect({reply, To, Answer}, _Pid, _Data) ->
+    reply(To, Answer);
+effect({report, What}, Pid, Data) ->
+    holt_keeper_record:report(What, Pid, Data);
+effect({learn, Verdict}, _Pid, #data{name = Name, notes = #{asked := Kind}}) ->
+    holt_probe:learn(Name, Kind, Verdict);
+effect({learn, _Verdict}, _Pid, _Data) ->
+    ok;
+effect({detach, Pid}, _None, #data{name = Name, id = Id}) ->
+    ok = holt_named:detach(Id, Pid, holt_children:config(Name)),
+    {links, Links} = process_info(self(), links),
+    lists:foreach(fun erlang:unlink/1, Links -- [whereis(holt_children:process_name(Name))]);
+effect({done, Kind, Outcome}, _Pid, #data{name = Name, id = Id}) ->
+    holt_children:notify(Name, {done, {Kind, Id}, Outcome});
+effect({enqueue, Kind, Why, Ms}, _Pid, #data{name = Name, id = Id}) ->
+    holt_children:notify(Name, {enqueue, {Kind, Id}, Why, Ms}).
+
+%% A target that has started no such child yet sizes its credit from this.
+-spec start_time(holt_readiness:need(), #data{}) -> [{started, holt_pace:hint()}].
+start_time({Function, _}, #data{name = Name, start_ms = Ms}) ->
+    case holt_health:style(holt_children:config(Name), Function) of
+        unknown -> [];
+        Style -> [{started, {Style, Ms}}]
+    end.
+
+%% In a names instance the record itself holds the name.
+-spec describe_move(pid(), #data{}) -> {holt_marks:moving(), Below :: [pid()]}.
+describe_move(Pid, #data{name = Name, id = Id}) ->
+    case holt_children:config(Name) of
+        #{names := none} -> holt_marks:moving(Pid, [Id]);
+        #{} -> holt_marks:moving(Pid, [])
+    end.
+
+%% Ends what a note stands for.
+-spec undo(atom(), term(), #data{}) -> term().
+undo(task, {Task, _}, _Data) ->
+    exit(Task, kill);
+undo(offer, {To, Ref}, #data{id = Id}) ->
+    holt_children:withdraw(To, Id, Ref);
+undo(gate, {Pid, _}, _Data) ->
+    holt_gate:open(Pid);
+undo(probe, Kind, #data{name = Name}) ->
+    holt_probe:release(Name, Kind);
+undo(timer, _Timer, #data{notes = Notes}) ->
+    cancel_timer(Notes);
+undo(_Key, _Value, _Data) ->
+    ok.
+
+-spec cancel_timer(holt_keeper:notes()) -> ok.
+cancel_timer(#{timer := Timer}) -> erlang:cancel_timer(Timer, [{async, true}, {info, false}]);
+cancel_timer(#{}) -> ok.
+
+-spec run(task(), #data{}) -> #data{}.
+run(Task, Data) ->
+    note(task, spawn_monitor(?MODULE, task, [Task]), Data).
+
+%% @private
+-spec task(task()) -> no_return().
+task(Task) ->
+    {Event, Move} = Task(),
+    exit({event, Event, Move}).
+
+%% The target keeps the slot of a child that it now owns until the record arrives.  If the child is
+%% to run here by now, the scheduler starts another keeper.
+-spec leave([gen_server:from()], Answer :: term(), #data{}) -> no_return().
+leave(Waiters, Answer, #data{name = Name, id = Id, notes = Notes} = Data) ->
+    Undone =
+        case Notes of
+            #{offer := {To, _}} ->
+                case holt_child:is_owner(Name, Id, To) of
+                    true -> [task, probe];
+                    false -> [task, probe, offer]
+                end;
+            #{} ->
+                [task, probe]
+        end,
+    maps:foreach(fun(Key, Value) -> undo(Key, Value, Data) end, maps:with(Undone, Notes)),
+    ok = holt_keepers:leave(Name, Id),
+    ok = reply(Waiters, Answer),
+    exit({shutdown, {left, Id}}).
+
+-spec reply([gen_server:from()], term()) -> ok.
+reply(Waiters, Answer) ->
+    lists:foreach(fun(From) -> gen_server:reply(From, Answer) end, Waiters).
+
+-spec note(atom(), term(), #data{}) -> #data{}.
+note(Key, Value, #data{notes = Notes} = Data) ->
+    Data#data{notes = Notes#{Key => Value}}.
