@@ -80,7 +80,8 @@ defmodule Holt do
 
   @spec delegates() :: [Macro.t()]
   defp delegates do
-    for {function, arity} <- :holt.module_info(:exports), function != :module_info do
+    for {function, arity} <- :holt.module_info(:exports),
+        function not in [:module_info, :is_duplicate] do
       arguments = Macro.generate_arguments(arity, __MODULE__)
 
       quote do

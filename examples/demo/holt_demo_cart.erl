@@ -63,6 +63,10 @@ handle_cast(_Message, State) ->
     {noreply, State}.
 
 %% @private
+%% The copy that loses after a netsplit must not overwrite what the survivor has saved.
 -spec terminate(term(), state()) -> ok.
 terminate(_Reason, {Id, Items}) ->
-    holt_crdt:put(demo_saved, Id, Items).
+    case holt:is_duplicate() of
+        true -> ok;
+        false -> holt_crdt:put(demo_saved, Id, Items)
+    end.

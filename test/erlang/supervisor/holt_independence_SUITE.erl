@@ -21,7 +21,7 @@
 -define(TOGETHER, 12).
 -define(HEALTHY, 8).
 -define(ODD_KINDS, [failing, failing, ignoring, slow, crashing, linked, busy]).
-%% This is less than the 30 s after which a slot times out, or a blamed node is tried again.
+%% This is less than the 30 s after which a blamed node is tried again.
 -define(WAIT_MS, 12000).
 
 suite() ->
@@ -345,16 +345,15 @@ can_run(Kind) ->
     lists:member(Kind, [healthy, slow, linked, busy]).
 
 %% As in OTP, a link carries `shutdown' from a child that is terminated, and that ends a transient
-%% one. A requested or balancing move does the same; a drain and a stop must not.
+%% one. No move may do the same.
 may_end({ignoring, _}, _World) ->
     true;
-may_end({linked, _}, #{restart := transient, redistribution := How, commands := Commands}) ->
-    How =:= active orelse lists:any(fun({_, Command}) -> stops_linked(Command) end, Commands);
+may_end({linked, _}, #{restart := transient, commands := Commands}) ->
+    lists:any(fun({_, Command}) -> stops_linked(Command) end, Commands);
 may_end(_Id, _World) ->
     false.
 
 stops_linked({terminate, {linked, _}}) -> true;
-stops_linked({move, {linked, _}, _}) -> true;
 stops_linked(_Command) -> false.
 
 check_items(Id, #{sup := Sup, book := Book}) ->

@@ -3,11 +3,61 @@
 
 -include_lib("eunit/include/eunit.hrl").
 
+-define(STARTS, {start, {m, f, 1}}).
+
 job_whose_start_function_changes_is_admitted_test() ->
     Add = fun(Function, Lanes) ->
-        holt_lanes:add({start, id}, {start, {m, Function, 1}}, Function, now, Lanes)
+        holt_lanes:add({start, id}, {{start, {m, Function, 1}}, start, Function}, now, Lanes)
     end,
     Queued = lists:foldl(Add, holt_lanes:new(), [old, new]),
-    {Admitted, Active} = holt_lanes:admit(0, fun(_) -> parallel end, Queued),
+    {Admitted, Active} = admit(0, parallel, Queued),
     ?assertEqual([{{start, id}, new}], Admitted),
-    ?assertNot(holt_lanes:is_busy(holt_lanes:done({start, id}, ok, 0, Active))).
+    ?assertNot(holt_lanes:is_busy([start], holt_lanes:done({start, id}, ok, 0, Active))).
+
+slow_stops_run_side_by_side_test() ->
+    Hinted = holt_lanes:hint(?STARTS, {parallel, 1}, add(offer, urgent, 8000, holt_lanes:new())),
+    ?assertEqual(8000, admitted_until(1000, unknown, Hinted)).
+
+credit_follows_the_time_of_a_start_test() ->
+    Hinted = holt_lanes:hint(?STARTS, {serial, 100}, add(offer, urgent, 8000, holt_lanes:new())),
+    ?assertEqual(20, admitted_until(1900, unknown, Hinted)),
+    ?assertEqual(40, admitted_until(3900, unknown, Hinted)).
+
+one_child_tries_a_new_member_first_test() ->
+    Offers = add(offer, relaxed, 100, holt_lanes:new()),
+    ?assertEqual(1, admitted_until(10000, unknown, Offers)).
+
+doubted_member_accepts_only_children_that_have_to_move_test() ->
+    ?assertEqual(0, admitted_until(1000, doubted, add(offer, relaxed, 10, holt_lanes:new()))),
+    ?assertEqual(10, admitted_until(1000, doubted, add(offer, urgent, 10, holt_lanes:new()))).
+
+retries_do_not_hold_up_starts_test() ->
+    Retry = fun(Id, Lanes) ->
+        holt_lanes:add({start, {bad, Id}}, {{retry, {m, f, 1}}, start, bad}, now, Lanes)
+    end,
+    {_, Full} = admit(0, parallel, lists:foldl(Retry, holt_lanes:new(), lists:seq(1, 1000))),
+    {Admitted, _} = admit(0, parallel, add(start, start, 1, Full)),
+    ?assertEqual([{{start, 1}, 1}], Admitted).
+
+slot_does_not_expire_test() ->
+    {[_], Active} = admit(0, parallel, add(start, start, 1, holt_lanes:new())),
+    Later = holt_lanes:tick(3600000, fun(_) -> false end, Active),
+    ?assertEqual({active, 1}, holt_lanes:find({start, 1}, Later)),
+    ?assertEqual([1], holt_lanes:overdue(3600000, Later)).
+
+add(Kind, Class, Count, Lanes) ->
+    Add = fun(Id, Acc) -> holt_lanes:add({Kind, Id}, {?STARTS, Class, Id}, now, Acc) end,
+    lists:foldl(Add, Lanes, lists:seq(1, Count)).
+
+admit(Now, Condition, Lanes) ->
+    holt_lanes:admit(Now, fun(_Lane) -> Condition end, Lanes).
+
+%% Counts the jobs that are admitted up to this time if none of them ends.
+admitted_until(Last, Condition, Lanes) ->
+    admitted_until(0, Last, Condition, Lanes).
+
+admitted_until(Now, Last, _Condition, _Lanes) when Now > Last ->
+    0;
+admitted_until(Now, Last, Condition, Lanes) ->
+    {Admitted, Next} = admit(Now, Condition, Lanes),
+    length(Admitted) + admitted_until(holt_lanes:due(Next), Last, Condition, Next).

@@ -77,10 +77,16 @@ is_at_rest(#world{life = Life, is_alive = IsAlive} = World) ->
 outside(#world{slots = Slots, jobs = Jobs, is_alive = IsAlive}) ->
     From = [{self(), make_ref()}],
     Core = [{move, pick([balance, balance, drain, sigterm, stop])}],
-    Exit = #{now => 0, node => pick([running, running, booting, stopping]), on_handoff => false},
+    Exit = #{
+        now => 0,
+        node => pick([running, running, booting, stopping]),
+        on_handoff => false,
+        by_link => pick([false, false, true])
+    },
     Rare = [
         {request, From,
             pick([stop, release, restart, replace, {move, ?MEMBER, pick([ask, <<1>>])}])},
+        pick([drained, handoff_verdict]),
         pick([outranked, {abandon, profile()}, expired, {admitted, none, rush}, {lost_name, 1}])
     ],
     [{admitted, Kind, Why} || {Kind, Why} <- Jobs ++ Core, not lists:member(Kind, Slots)] ++
@@ -122,7 +128,8 @@ observe(_Event, World) ->
 
 %% A second process is never started, and none after a termination.
 perform(start, #world{is_alive = false, is_terminated = false} = World) ->
-    Failed = {failed, pick([ignore, killed, exists, {taken, {r, k, self()}}, {error, no, 0}])},
+    Error = {pick([error, slow_error]), no, 0},
+    Failed = {failed, pick([ignore, killed, exists, {taken, {r, k, self()}}, Error])},
     case pick([{started, {ok, self()}, 1}, {started, {ok, self()}, 1}, Failed]) of
         Failed -> step(Failed, World);
         Started -> step(Started, World#world{is_alive = true, is_closed = false, state = none})
@@ -148,6 +155,8 @@ perform({done, Kind, Outcome}, #world{slots = Slots} = World) ->
         true when Kind =/= move -> perform({enqueue, Kind, Kind, 0}, Freed);
         _ -> Freed
     end;
+perform({enqueue, start, retry, Ms}, World) ->
+    perform({enqueue, start, start, Ms}, World);
 perform({enqueue, Kind, Why, _}, #world{jobs = Jobs} = World) ->
     World#world{jobs = lists:keystore(Kind, 1, Jobs, {Kind, Why})};
 perform({place, Why}, World) ->
@@ -157,10 +166,17 @@ perform({place, Why}, World) ->
     owe(task, [{placed, Place, profile()} || Place <- Places ++ Errors], World);
 perform(prepare, World) ->
     owe(task, [prepared, prepared, {failed, duplicate}, {failed, {taken, {r, k, self()}}}], World);
-perform({offer, _, _}, World) ->
+perform({offer, _, _, _}, World) ->
     owe(offer, [accepted, accepted, queued, refused], World);
 perform({close, _}, #world{is_alive = true} = World) ->
-    owe(gate, [closed], World#world{is_closed = true});
+    Closing = owe(gate, [closed], World#world{is_closed = true}),
+    pick([Closing, owe(callers, [calls_open], Closing)]);
+perform({claim, Profile, _}, #world{is_alive = true, is_closed = true} = World) ->
+    Asked = maps:remove(probe, Profile),
+    case pick([taken, Asked, Asked#{stays := true}, Asked#{stays := true, ask := false}]) of
+        taken -> World;
+        Claimed -> step({claimed, Claimed}, World)
+    end;
 perform(barrier, #world{is_alive = true} = World) ->
     owe(barrier, [flushed], World);
 perform({timer, infinity}, #world{owed = Owed} = World) ->
@@ -183,7 +199,7 @@ perform({Note, _}, World) when Note =:= record; Note =:= learn; Note =:= report 
     World.
 
 exits(Reasons, World) ->
-    Exit = #{now => 0, node => running, on_handoff => false},
+    Exit = #{now => 0, node => running, on_handoff => false, by_link => false},
     owe(exit, [{exited, Reason, Exit} || Reason <- Reasons], World).
 
 owe(Source, Events, #world{owed = Owed} = World) ->
@@ -191,12 +207,13 @@ owe(Source, Events, #world{owed = Owed} = World) ->
 
 profile() ->
     Asked = pick([false, 5000, 5000]),
-    (holt_lifecycle:unaware())#{
+    Profile = (holt_lifecycle:unaware())#{
         bytes_max := 100,
         otp := pick([true, false]),
         ask := Asked,
         die := pick([Asked =/= false, false])
-    }.
+    },
+    pick([Profile, Profile#{probe => kind}]).
 
 pick(Choices) ->
     lists:nth(rand:uniform(length(Choices)), Choices).
