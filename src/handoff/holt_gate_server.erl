@@ -227,11 +227,11 @@ apply_item({waiting, Pid, Ref}, _Node, #data{closed = Closed} = Data) when
 apply_item({moving, Pid, Moving}, Node, Data) when is_pid(Pid), node(Pid) =:= Node ->
     ok = holt_marks:note_move(Pid, Moving),
     Data;
-apply_item({linked, Pid, Linked}, Node, Data) when
-    is_pid(Pid), node(Pid) =:= Node, length(Linked) >= 0
-->
-    ok = holt_linked:mark(Pid, Linked),
-    Data;
+apply_item({linked, Pid, Linked}, _Node, Data) when is_pid(Pid), length(Linked) >= 0 ->
+    %% A chain of links may lead on to other nodes.  They get the news ahead of this node's `done'.
+    Further = holt_linked:mark(Pid, Linked),
+    Post = fun(Node, Acc) -> post(Node, {linked, Pid, Further ++ Linked}, Acc) end,
+    lists:foldl(Post, Data, lists:usort([node(Of) || Of <- Further]));
 apply_item({close, Pid, Ref}, Node, Data) when is_pid(Pid), node(Pid) =:= Node ->
     true = ets:insert(?GATES, {Pid, {closed, Ref}}),
     Data;

@@ -14,7 +14,8 @@ defmodule Holt.NeighboursTest do
     healthy = Enum.to_list(1..40)
     Lab.register(a, healthy)
     assert Lab.tally(a, healthy, {:add, :kept}) == %{ok: 40}
-    bad = Lab.register(a, 101..120, @worker, in_init: {Neighbours, :needs_row, [book]})
+    options = [restart: :permanent, in_init: {Neighbours, :needs_row, [book]}]
+    bad = Lab.register(a, 101..120, @worker, options)
     Enum.each(nodes, &(Lab.record_logs(&1, Lab.book(a)) && Lab.set(&1, :rows_deleted, true)))
     for {_, pid} <- bad, do: Test.call(a, Process, :exit, [pid, :kill])
     Lab.await(fn -> length(Enum.uniq(Lab.notes(book))) == 40 end)
