@@ -144,6 +144,7 @@
 %% <li>`handoff_tag': the format of the handoff messages: `holt' (default), `swarm', `distable' or a
 %%     module.</li>
 %% <li>`handoff_ms': the time for a moving child to finish its requests, and again to answer.
+%%     In a stop or a drain the requests get the child's `shutdown' if that is longer.
 %%     Defaults to 5,000.</li>
 %% <li>`handoff_bytes_max': the limit on the encoded size of a state. Defaults to 64 MiB.</li>
 %% <li>`unlisted_children': `stop' ends a static child that no member lists any more. Defaults to
@@ -246,7 +247,8 @@ call(Sup, Child, Request) ->
 
 %% @doc Calls a child by its id or via tuple, and waits for it while it moves or restarts.
 %%
-%% A graceful move waits up to `handoff_ms' for the calls that are under way.  The request is
+%% A stop or a drain waits for the calls that are under way, up to the longer of `handoff_ms' and
+%% the child's `shutdown'.  Any other move gives way to a long call.  The request is
 %% handled at most once.  The caller exits as from any call on a timeout, a crash of the child or
 %% the loss of its node.  It exits with `{noproc, _}' at once for an unknown id, and after `Timeout'
 %% for a via name that stays unregistered.  When the last member stops, it waits for no successor.

@@ -148,6 +148,7 @@ defmodule Holt.DynamicSupervisor do
     * `:handoff_tag` - the format of the handoff messages: `:holt` (default), `:swarm`, `:distable`
       or a module.
     * `:handoff_ms` - the time for a moving child to finish its requests, and again to answer.
+      In a stop or a drain the requests get the child's `:shutdown` if that is longer.
       Defaults to 5,000.
     * `:handoff_bytes_max` - the limit on the encoded size of a state. Defaults to 64 MiB.
     * `:spec_bytes_max` - the limit on the encoded size of a child specification. Defaults to
@@ -289,7 +290,8 @@ defmodule Holt.DynamicSupervisor do
   @doc """
   Calls a child by its via tuple or pid, and waits for it while it moves or restarts.
 
-  A graceful move waits up to `:handoff_ms` for the calls that are under way, and a request is
+  A stop or a drain waits for the calls that are under way, up to the longer of `:handoff_ms` and
+  the child's `:shutdown`. Any other move gives way to a long call. A request is
   handled at most once. The caller exits as from `GenServer.call/3` on a timeout, a crash of the
   child or the loss of its node. It exits with `{:noproc, _}` at once for an unknown child, and
   after `timeout` for a via name that stays unregistered. When the last member stops, it waits for

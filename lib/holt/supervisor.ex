@@ -209,7 +209,8 @@ defmodule Holt.Supervisor do
   @doc """
   Calls a child by its id or via tuple, and waits for it while it moves or restarts.
 
-  A graceful move waits up to `:handoff_ms` for the calls that are under way, and a request is
+  A stop or a drain waits for the calls that are under way, up to the longer of `:handoff_ms` and
+  the child's `:shutdown`. Any other move gives way to a long call. A request is
   handled at most once. The caller exits as from `GenServer.call/3` on a timeout, a crash of the
   child or the loss of its node. It exits with `{:noproc, _}` at once for an unknown child, and
   after `timeout` for a via name that stays unregistered. When the last member stops, it waits for
