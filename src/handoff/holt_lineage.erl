@@ -28,7 +28,6 @@
 -type refusal() :: {Registry :: atom(), Key :: term(), Holder :: pid() | undefined}.
 
 -define(FOUND, '$holt_found').
--define(DEFERRING, '$holt_deferring').
 -define(DEPTH_MAX, 32).
 -define(NAMES_MAX, 8).
 
@@ -122,23 +121,34 @@ names(Pid) ->
 %% @doc Marks the calling keeper as running the start function of this child, maybe for a caller.
 -spec begin_start(Supervisor :: atom(), Id :: term(), Caller :: gen_server:from() | term()) -> ok.
 begin_start(Name, Id, Caller) ->
-    _ = persistent_term:get(?DEFERRING, none) =:= all orelse defer_everywhere(),
+    ok = defer_everywhere(),
     _ = put('$ancestors', [Name]),
     _ = put(?STARTING, {Name, Id, Caller}),
     ok.
 
+%% A registry that starts meanwhile sees the first fact, or is among the instances.
 -spec defer_everywhere() -> ok.
 defer_everywhere() ->
-    persistent_term:put(?DEFERRING, some),
-    lists:foreach(fun({Name, _}) -> defer_conflicts(Name) end, holt_nif:instances()),
-    persistent_term:put(?DEFERRING, all).
+    case holt_node_facts:get(all_registries_defer) of
+        true ->
+            ok;
+        none ->
+            ok = holt_node_facts:put(has_had_child, true),
+            lists:foreach(fun({Name, _}) -> defer_conflicts(Name) end, holt_nif:instances()),
+            holt_node_facts:put(all_registries_defer, true)
+    end.
 
 %% @doc From this node's first child on, the registry asks {@link holt_dispute} before a process
 %% loses its name.  Until then it loses the name in the step that shows the winner.
 -spec defer_conflicts(Registry :: atom()) -> ok.
 defer_conflicts(Registry) ->
-    _ = persistent_term:get(?DEFERRING, none) =:= none orelse holt_nif:defer_conflicts(Registry),
-    ok.
+    case holt_node_facts:get(has_had_child) of
+        true ->
+            _ = holt_nif:defer_conflicts(Registry),
+            ok;
+        none ->
+            ok
+    end.
 
 %% @doc Returns the names that were taken during the start, the latest first, and clears the
 %% keeper's process dictionary.

@@ -15,6 +15,9 @@
 %% @private
 -spec start(application:start_type(), term()) -> {ok, pid()} | {error, term()}.
 start(_Type, _Arguments) ->
+    %% A module's first use of the logger writes a persistent term.  Thousands of children that use
+    %% it at once would queue for that.
+    _ = [logger:allow(info, Module) || Module <- [holt_reports, holt_entity_log]],
     Wrong =
         [{bad_setting, Key, Value} || {Key, Value, false} <- settings()] ++
             holt_heartbeat:setting_errors() ++ filter_errors() ++ default_errors(),

@@ -22,6 +22,7 @@ start_link(Sources) ->
 -spec init([holt_discovery_options:source()]) ->
     {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
 init(Sources) ->
+    ok = holt_node_facts:new_table(),
     ok = holt_janitor:new_table(),
     ok = holt_members:new_table(),
     ok = holt_events_table:new(),

@@ -32,16 +32,14 @@ follows(#{meta_of := Registry}) -> {holt_meta, members, [Registry]}.
 
 -spec note_start() -> ok.
 note_start() ->
-    persistent_term:put(?MODULE, holt_deadline:new(0)).
+    holt_node_facts:put(map_started_ms, holt_deadline:new(0)).
 
 %% @doc Returns when a user's map last started on this node, unless that has been forgotten.
 -spec started_ms() -> integer() | none.
 started_ms() ->
-    persistent_term:get(?MODULE, none).
+    holt_node_facts:get(map_started_ms).
 
--spec forget_start(StartedMs :: integer() | none) -> ok.
+%% @doc Forgets this start, but not a later one.
+-spec forget_start(StartedMs :: integer()) -> ok.
 forget_start(StartedMs) ->
-    _ =
-        StartedMs =/= none andalso started_ms() =:= StartedMs andalso
-            persistent_term:put(?MODULE, none),
-    ok.
+    holt_node_facts:forget(map_started_ms, StartedMs).

@@ -1,0 +1,42 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Facts about this node that many processes may write at once.
+%%
+%% They are not persistent terms, because writers of those wait for each other, and for a pass of
+%% every scheduler.  While the application is stopped, nothing is known and nothing is stored.
+-module(holt_node_facts).
+
+-export([new_table/0, get/1, put/2, forget/2]).
+
+%% @doc Creates the table for the calling process.
+-spec new_table() -> ok.
+new_table() ->
+    ?MODULE = ets:new(?MODULE, [named_table, public, {read_concurrency, true}]),
+    ok.
+
+%% @doc Returns a fact, or `none'.
+-spec get(Key :: term()) -> term().
+get(Key) ->
+    try ets:lookup(?MODULE, Key) of
+        [{_, Value}] -> Value;
+        [] -> none
+    catch
+        error:badarg -> none
+    end.
+
+-spec put(Key :: term(), Value :: term()) -> ok.
+put(Key, Value) ->
+    try ets:insert(?MODULE, {Key, Value}) of
+        true -> ok
+    catch
+        error:badarg -> ok
+    end.
+
+%% @doc Removes a fact, unless it has another value by now.
+-spec forget(Key :: term(), Value :: term()) -> ok.
+forget(Key, Value) ->
+    try ets:delete_object(?MODULE, {Key, Value}) of
+        true -> ok
+    catch
+        error:badarg -> ok
+    end.
