@@ -19,6 +19,7 @@
 
 -export([new/1, bequeath/2, open/3, close/1, is_open/1, is_drained/1]).
 -export([find/2, child_of/2, has_any/1, all/1, some/2, starting/1, is_own_start/2, tree/1]).
+-export([start_of/2]).
 -export([fact/2, facts/2, set_fact/3, swap_fact/4, forget_facts/2]).
 %% For keepers
 -export([enter/2, enter/4, appoint/3, runs/3, says/3, has/2, leave/2]).
@@ -171,6 +172,14 @@ some(Name, Max) ->
 -spec starting(Name :: atom()) -> [{Id :: term(), Keeper :: pid()}].
 starting(Name) ->
     [{Id, Keeper} || [Id, Keeper] <- ets:match(table(Name), {'$1', '$2', starting, '_'})].
+
+%% @doc Returns the child whose start function this keeper is running.
+-spec start_of(config(), Keeper :: pid()) -> {ok, Id :: term()} | error.
+start_of(#{keepers := Keepers, table := Table}, Keeper) ->
+    case ?OR_ELSE(ets:lookup(Table, ets:lookup_element(Keepers, Keeper, 2)), []) of
+        [{Id, Keeper, starting, _}] -> {ok, Id};
+        _ -> error
+    end.
 
 %% @doc Returns whether the caller is the start function of this child, or a process that this
 %% function has spawned.  The keeper then waits for the caller, and answers no request.

@@ -42,7 +42,7 @@
 
 -type id() ::
     replica | events | telemetry | listener | diffs | children | courier | meta | import
-    | holt_parts:id().
+    | reservations | holt_parts:id().
 
 -record(data, {
     config :: holt_options:config(),
@@ -320,7 +320,7 @@ ids(#{listeners := Listeners, on_diffs := OnDiffs, children := Children} = Confi
     [replica, events, telemetry] ++
         [listener || Listeners =/= []] ++
         [diffs || OnDiffs =/= none] ++
-        [Id || Children =/= none, Id <- [children, courier]] ++
+        [Id || Children =/= none, Id <- [reservations, children, courier]] ++
         [meta || has_meta(Config)] ++
         [Id || is_map_key(parts, Config), Id <- [groups, processes]].
 
@@ -358,6 +358,7 @@ module_of(listener) -> holt_listener;
 module_of(diffs) -> holt_diffs;
 module_of(children) -> holt_scheduler;
 module_of(courier) -> holt_courier;
+module_of(reservations) -> holt_reservations;
 module_of(import) -> holt_import;
 module_of(_Nested) -> ?MODULE.
 
