@@ -206,8 +206,8 @@ stop(Registry, Reason, Timeout) ->
 register_name(Name, Pid) when is_pid(Pid) ->
     case split(Name) of
         {Registry, Key, Value} ->
-            ok = before_register(Registry, Key),
-            case register_for(Registry, Key, encode(Value), Pid) of
+            Register = fun() -> register_for(Registry, Key, encode(Value), Pid) end,
+            case in_turn(Registry, Key, Pid, Register) of
                 ok -> yes;
                 {error, {too_large, _, _} = Cause} -> ?BADARG(Cause, [Name, Pid]);
                 {error, Reason} -> refused(Registry, Key, Reason, no);
@@ -236,9 +236,10 @@ unregister_name(Name) ->
 whereis_name({Registry, Key} = Name) ->
     Holder = ?ANSWER(holt_nif:whereis(Registry, Key), [Name]),
     case get(?STARTING) of
-        undefined -> Holder;
-        _ -> holt_lineage:holder(Registry, Key, Holder)
-    end;
+        undefined -> ok;
+        _ -> ok = holt_lineage:found(Registry, Key, Holder)
+    end,
+    Holder;
 whereis_name({Registry, Key, _Value}) ->
     whereis_name({Registry, Key});
 whereis_name(Name) ->
@@ -287,8 +288,8 @@ send(Name, Message) ->
 %% '''
 -spec register(registry(), key(), value()) -> {ok, Replica :: pid()} | {error, refusal()}.
 register(Registry, Key, Value) ->
-    ok = before_register(Registry, Key),
-    case register_local(Registry, Key, encode(Value), self()) of
+    Register = fun() -> register_local(Registry, Key, encode(Value), self()) end,
+    case in_turn(Registry, Key, self(), Register) of
         {ok, Replica} -> {ok, Replica};
         {error, not_alive} -> exit(kill);
         {error, Reason} -> refused(Registry, Key, Reason, {error, Reason});
@@ -321,10 +322,10 @@ register(Registry, Key, Value) ->
 -spec register(registry(), key(), value(), register_options()) ->
     {ok, Replica :: pid() | undefined} | {error, refusal() | timeout | failure()}.
 register(Registry, Key, Value, Options) ->
-    ok = before_register(Registry, Key),
     case holt_write:options(Options) of
-        {ok, Checked} ->
-            case holt_write:register(Registry, Key, encode(Value), Checked) of
+        {ok, #{pid := Pid} = Checked} ->
+            Register = fun() -> holt_write:register(Registry, Key, encode(Value), Checked) end,
+            case in_turn(Registry, Key, Pid, Register) of
                 ok -> {ok, replica(Registry)};
                 {error, Reason} -> refused(Registry, Key, Reason, {error, Reason});
                 {invalid, Cause} -> ?BADARG(Cause, [Registry, Key, Value, Options])
@@ -984,10 +985,14 @@ register_local(Registry, Key, Value, Pid) ->
     end.
 
 %% A supervised child that is starting may have a state to receive, or a name to leave to another.
--spec before_register(registry(), key()) -> ok.
-before_register(Registry, Key) ->
+-spec in_turn(registry(), key(), pid(), Register :: fun(() -> Result)) ->
+    Result | {error, {already_registered, pid()}}.
+in_turn(Registry, Key, Pid, Register) ->
     ok = holt_handoff:preload(),
-    holt_succession:await_turn(Registry, Key).
+    case holt_succession:await_turn(Registry, Key, Pid) of
+        ok -> Register();
+        {taken, Holder} -> {error, {already_registered, Holder}}
+    end.
 
 -spec found(registry(), key(), [{pid(), value()}]) -> ok.
 found(Registry, Key, Entries) ->

@@ -15,8 +15,10 @@
 -export([pack/1, unpack/1, is_packed/1]).
 -export([read/2, write/5, fold/3, seen/2, is_owner/3, is_presumed_dead/2]).
 -export([move/1, moving/2, mentions/2]).
+-export([name_hash/2, names/1, with_names/2]).
 
 -export_type([child/0, state/0, move/0, restart/0, shutdown/0, options/0, refusal/0]).
+-export_type([name_hash/0]).
 
 -type restart() :: permanent | transient | temporary.
 -type shutdown() :: brutal_kill | timeout().
@@ -32,6 +34,9 @@
     groups => [term()],
     %% Flags.  A record lists them among the groups, which release 0.2.0 passes on unchanged.
     more_groups | static | handoff => boolean(),
+    %% The names that its start has taken, as hashes of 64 bits: see holt_succession.  A record lists
+    %% them as a group, which earlier releases pass on and, outside a names instance, never join.
+    names => binary(),
     %% In a request: the member is to refuse if it is not ready for this.
     needs => holt_readiness:need() | none,
     %% In a call of holt_orders:start/3: members that it is not to start on.
@@ -58,6 +63,7 @@
     %% The target has tried to start it.
     failed => true
 }.
+-type name_hash() :: non_neg_integer().
 -type options() :: #{ids := unique | generated, _ => _}.
 %% The words of supervisor and of Elixir's DynamicSupervisor.
 -type refusal() ::
@@ -188,7 +194,7 @@ encode(State, Child) ->
 -spec to_binary(state(), child()) -> binary().
 to_binary(State, #{start := {Module, Function, Arguments}} = Child) ->
     Flags = [{'$holt', Flag, map_get(Flag, Child)} || Flag <- ?FLAGS, is_map_key(Flag, Child)],
-    Groups = Flags ++ maps:get(groups, Child, []),
+    Groups = Flags ++ names_as_groups(Child) ++ maps:get(groups, Child, []),
     case Child of
         _ when Groups =/= [] ->
             #{restart := Restart, shutdown := Shutdown, type := Type, modules := Modules} = Child,
@@ -207,6 +213,23 @@ to_binary(State, #{start := {Module, Function, Arguments}} = Child) ->
             term_to_binary({State, Module, Function, Arguments, More})
     end.
 
+-spec names_as_groups(child()) -> [{'$holt_names', binary()}].
+names_as_groups(#{names := Hashes}) -> [{'$holt_names', Hashes}];
+names_as_groups(#{}) -> [].
+
+%% @doc Returns a hash that is the same on all nodes, and fits into a small integer.
+-spec name_hash(Registry :: atom(), Key :: term()) -> name_hash().
+name_hash(Registry, Key) ->
+    (erlang:phash2({Registry, Key}, 1 bsl 32) bsl 27) bor erlang:phash2([Key]).
+
+-spec names(child()) -> [name_hash()].
+names(Child) ->
+    [Hash || <<Hash:64>> <= maps:get(names, Child, <<>>)].
+
+-spec with_names([name_hash()], child()) -> child().
+with_names([], Child) -> maps:remove(names, Child);
+with_names(Hashes, Child) -> Child#{names => <<<<Hash:64>> || Hash <- Hashes>>}.
+
 %% @doc What a record says.
 -spec decode(binary()) -> {state(), child()}.
 decode(Value) ->
@@ -220,6 +243,7 @@ from_fields({State, Module, Function, Arguments, More, Groups}) ->
     {State, Child} = from_fields({State, Module, Function, Arguments, More}),
     Add = fun
         ({'$holt', Flag, Value}, Acc) -> Acc#{Flag => Value};
+        ({'$holt_names', Hashes}, Acc) when is_binary(Hashes) -> Acc#{names => Hashes};
         (Group, #{groups := Others} = Acc) -> Acc#{groups := [Group | Others]}
     end,
     {State, lists:foldr(Add, Child#{groups => []}, lists:map(fun holt_value:decode/1, Groups))};
@@ -301,6 +325,9 @@ write(Name, Id, State, Child, IsNew) ->
     case holt_nif:child_run(Name, Id, encode(State, Child), IsNew) of
         {ok, Seq} -> {ok, Seq};
         {error, Lost} when Lost =:= exists; Lost =:= not_found -> exists;
+        %% The names must not cost a child its place whose specification only just fits.
+        {error, {too_large, _, _}} when is_map_key(names, Child) ->
+            write(Name, Id, State, maps:remove(names, Child), IsNew);
         {_, Reason} -> {error, Reason}
     end.
 

@@ -10,6 +10,7 @@
 -module(holt_dispute).
 
 -export([are_known_copies/4, are_copies/4, blame/2, judge/3, await_stale/1]).
+-export([is_other_child/4]).
 -export([registry_stops/1]).
 %% For other members
 -export([describe/1]).
@@ -69,6 +70,46 @@ is_peer(Name, Member) ->
         _ -> false
     end.
 
+%% @doc Returns whether the process that the calling keeper's start function has returned belongs
+%% to another child of its supervisor, or to another copy of this child.
+-spec is_other_child(Name :: atom(), Id :: term(), pid(), [holt_lineage:refusal()]) -> boolean().
+is_other_child(Name, Id, Pid, Refusals) ->
+    case lists:keyfind(Pid, 3, Refusals) of
+        false when node(Pid) =:= node() ->
+            case holt_keepers:child_of(Name, Pid) of
+                {ok, Other, _Keeper} -> Other =/= Id;
+                error -> false
+            end;
+        false ->
+            case describe_remote(Pid) of
+                #{role := child} = Child -> is_other_holder(Name, Id, Pid, Child);
+                _ -> false
+            end;
+        Refusal ->
+            is_other_holder(Name, Id, Pid, ask(Refusal))
+    end.
+
+-spec describe_remote(pid()) -> description() | unreachable.
+describe_remote(Pid) ->
+    try
+        holt_remote:rpc(node(Pid), ?MODULE, describe, [Pid], ?ASK_MS)
+    catch
+        exit:_ -> unreachable
+    end.
+
+%% A holder that has exited since the lookup is no process for a new child either.
+-spec is_other_holder(atom(), term(), pid(), description() | unreachable) -> boolean().
+is_other_holder(Name, Id, Pid, #{supervisor := Name, id := Other}) when node(Pid) =:= node() ->
+    Other =/= Id;
+is_other_holder(Name, _Id, Pid, #{supervisor := Other}) ->
+    is_peer(Name, {Other, node(Pid)});
+is_other_holder(_Name, _Id, _Pid, unsupervised) ->
+    false;
+is_other_holder(Name, _Id, Pid, unreachable) ->
+    holt_pid_index:owners(Name, Pid) =/= [];
+is_other_holder(_Name, _Id, _Pid, dead) ->
+    true.
+
 %% @doc Returns the taken name that explains a failed start, if one does.
 -spec blame(ignore | {error, term()}, [holt_lineage:refusal()]) -> dispute() | none.
 blame(_Result, []) ->
@@ -109,12 +150,20 @@ judge(Name, Id, Notes) ->
 has_ended({Sup, Id, {Node, Actor, Seq}}) ->
     Deadline = holt_deadline:new(?ASK_MS),
     _ = holt_replica:wait(Sup, {seen, Node, Actor, Seq}, ?ASK_MS),
-    _ = [
-        holt_replica:wait(Sup, {changed, Id, Record}, holt_deadline:left(Deadline))
-     || {Owner, Value, _, _, _, _, _} = Record <- [holt_nif:child_get(Sup, Id)],
-        Owner =/= absent andalso is_pid(element(1, holt_child:decode(Value)))
-    ],
+    ok = await_other_record(Sup, Id, holt_deadline:left(Deadline)),
     holt_nif:reached(Sup, Actor, Seq) =:= true andalso holt_child:read(Sup, Id) =:= none.
+
+-spec await_other_record(atom(), term(), non_neg_integer()) -> ok.
+await_other_record(Sup, Id, Ms) ->
+    case holt_nif:child_get(Sup, Id) of
+        {Owner, Value, _, _, _, _, _} when Owner =/= absent ->
+            case holt_child:decode(Value) of
+                {Pid, _} when is_pid(Pid) -> holt_reservations:await_change(Sup, Id, Value, Ms);
+                _ -> ok
+            end;
+        _ ->
+            ok
+    end.
 
 -spec judge_holder(dispute(), atom(), term()) ->
     retry | {duplicate, pid()} | {taken, holt_lineage:refusal()}.

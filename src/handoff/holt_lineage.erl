@@ -9,13 +9,13 @@
 
 -include("../child/holt_lineage.hrl").
 
--export([child_of/1, is_below/1, first_start/0, names/1]).
+-export([child_of/1, is_below/1, current_start/0, names/1]).
 %% For keepers
--export([begin_start/3, end_start/0]).
+-export([begin_start/3, take_reports/0, end_start/0]).
 %% For registries
--export([defer_conflicts/1, holder/3, found/3, refused/3, lost/4]).
+-export([defer_conflicts/1, wanted/4, reserved/1, found/3, refused/3, lost/4]).
 
--export_type([child/0, refusal/0]).
+-export_type([child/0, refusal/0, reports/0]).
 
 -type child() :: #{
     supervisor := atom(),
@@ -26,10 +26,20 @@
 }.
 %% A name that a starting child could not have.  There is no holder if the registry has no quorum.
 -type refusal() :: {Registry :: atom(), Key :: term(), Holder :: pid() | undefined}.
+%% What the registries have reported about a start.
+-type reports() :: #{
+    %% The names that it holds, or held until their processes exited.
+    names := [holt_child:name_hash()],
+    %% The names that were taken, the latest first.
+    refusals := [refusal()],
+    %% The holders that it was given for the names of children that are down.
+    reserved := [pid()]
+}.
 
 -define(FOUND, '$holt_found').
 -define(DEPTH_MAX, 32).
 -define(NAMES_MAX, 8).
+-define(RESERVED_MAX, 256).
 
 %% @doc Returns the child that a process of this node belongs to.  It never waits for a keeper.
 -spec child_of(pid()) -> child() | none.
@@ -82,21 +92,30 @@ start_of(Keeper) ->
     Dictionary = [Entries || {dictionary, Entries} <- [process_info(Keeper, dictionary)]],
     proplists:get_value(?STARTING, lists:append(Dictionary)).
 
-%% @doc Returns the supervisor of the new child whose start the calling process is part of.
--spec first_start() -> [Supervisor :: atom()].
-first_start() ->
-    first_start(get('$ancestors')).
+%% @doc Returns the child whose start the calling process is part of.  In a names instance it
+%% returns `none', because there the id is the name.
+-spec current_start() -> {Supervisor :: atom(), Id :: term(), Keeper :: pid()} | none.
+current_start() ->
+    case get('$ancestors') of
+        [Name] -> current_start([self(), Name]);
+        Ancestors -> current_start(Ancestors)
+    end.
 
--spec first_start(Ancestors :: term()) -> [atom()].
-first_start([Keeper, Name]) when node(Keeper) =:= node() ->
-    IsNew =
-        holt_children:find_config(Name) =/= error andalso
-            holt_keepers:child_of(Name, self()) =:= error,
-    [Name || IsNew, {_, _, {_, _} = _Caller} <- [start_of(Keeper)]];
-first_start([_ | [_, _ | _] = Ancestors]) ->
-    first_start(Ancestors);
-first_start(_Ancestors) ->
-    [].
+-spec current_start(Ancestors :: term()) -> {atom(), term(), pid()} | none.
+current_start([Keeper, Name]) when is_pid(Keeper) ->
+    case holt_children:find_config(Name) of
+        {ok, #{names := none} = Config} ->
+            case holt_keepers:start_of(Config, Keeper) of
+                {ok, Id} -> {Name, Id, Keeper};
+                error -> none
+            end;
+        _ ->
+            none
+    end;
+current_start([_ | [_, _ | _] = Ancestors]) ->
+    current_start(Ancestors);
+current_start(_Ancestors) ->
+    none.
 
 %% @doc Returns whether this process has spawned the calling one, or is among its ancestors.
 -spec is_below(pid()) -> boolean().
@@ -150,35 +169,72 @@ defer_conflicts(Registry) ->
             ok
     end.
 
-%% @doc Returns the names that were taken during the start, the latest first, and clears the
-%% keeper's process dictionary.
--spec end_start() -> [refusal()].
-end_start() ->
-    refusals([Refusal || {?FOUND, {_, _, Holder} = Refusal} <- erase(), is_pid(Holder)]).
-
--spec refusals([refusal()]) -> [refusal()].
-refusals(Refusals) ->
-    receive
-        {name_refused, Refusal} -> refusals([Refusal | Refusals])
-    after 0 -> Refusals
+%% @doc Returns what has been reported to the calling keeper since its start began, or since the
+%% last call.
+-spec take_reports() -> reports().
+take_reports() ->
+    #{names := Names, refusals := Refusals} = Reports = take_reports([], [], []),
+    case erase(?FOUND) of
+        {Registry, Key, Holder} = Found when is_pid(Holder) ->
+            %% A start function may look up the process that it has just started.
+            case lists:member(holt_child:name_hash(Registry, Key), Names) of
+                true -> Reports;
+                false -> Reports#{refusals := Refusals ++ [Found]}
+            end;
+        _ ->
+            Reports
     end.
+
+-spec take_reports([holt_child:name_hash()], [refusal()], [pid()]) -> reports().
+take_reports(Names, Refusals, Reserved) ->
+    receive
+        {name_wanted, Registry, Key, Pid} ->
+            take_reports(held(Registry, Key, Pid) ++ Names, Refusals, Reserved);
+        {name_refused, {Registry, Key, _} = Refusal} ->
+            Others = Names -- [holt_child:name_hash(Registry, Key)],
+            take_reports(Others, [Refusal | Refusals], Reserved);
+        {name_reserved, Holder} ->
+            take_reports(Names, Refusals, [Holder | Reserved])
+    after 0 ->
+        Hashes = lists:sublist(lists:usort(Names), ?RESERVED_MAX),
+        #{names => Hashes, refusals => Refusals, reserved => Reserved}
+    end.
+
+%% A process may crash right after its `init', before the keeper looks at its names.
+-spec held(atom(), term(), pid()) -> [holt_child:name_hash()].
+held(Registry, Key, Pid) ->
+    Holder = holt_nif:whereis(Registry, Key),
+    case Holder =:= Pid orelse (Holder =:= undefined andalso not is_process_alive(Pid)) of
+        true -> [holt_child:name_hash(Registry, Key)];
+        false -> []
+    end.
+
+%% @doc Clears the keeper's process dictionary.
+-spec end_start() -> ok.
+end_start() ->
+    _ = erase(),
+    ok.
 
 %%--------------------------------------------------------------------
 %% For registries
 
-%% @doc Returns what a start function finds under a via name, given the registry's answer.  Only a
-%% new child waits for the successor of another one.
--spec holder(Registry :: atom(), Key :: term(), pid() | undefined) -> pid() | undefined.
-holder(Registry, Key, Visible) ->
-    Holder =
-        case get(?STARTING) of
-            {Name, _Id, {_, _} = _Caller} when Visible =:= undefined ->
-                holt_succession:await_holder(Name, Registry, Key);
-            _ ->
-                Visible
-        end,
-    ok = found(Registry, Key, Holder),
-    Holder.
+%% @doc Reports that a start is about to register a name for a process.
+-spec wanted(Keeper :: pid(), Registry :: term(), Key :: term(), pid()) -> ok.
+wanted(Keeper, Registry, Key, Pid) when node(Pid) =:= node() ->
+    Keeper ! {name_wanted, Registry, Key, Pid},
+    ok;
+wanted(_Keeper, _Registry, _Key, _Remote) ->
+    ok.
+
+%% @doc Reports that a start is refused the name of a child that is down.  The error for a taken
+%% name has a pid, so this returns that of a process that has exited, as the child's has.
+-spec reserved(Keeper :: pid()) -> Holder :: pid().
+reserved(Keeper) ->
+    {Holder, Monitor} = spawn_monitor(erlang, self, []),
+    Keeper ! {name_reserved, Holder},
+    receive
+        {'DOWN', Monitor, process, Holder, _} -> Holder
+    end.
 
 %% @doc Notes a lookup made by a start function.  `gen_server:start_link/4' gives up on a taken name
 %% after this lookup, without trying to register it.

@@ -23,14 +23,12 @@
 %% The children of one supervisor on one node.
 -record(index, {
     versions :: versions(),
-    ids = #{} :: #{pid() => Id :: term()},
-    supervisors = [] :: [child()]
+    ids = #{} :: #{pid() => Id :: term()}
 }).
 
 -type indexes() :: #{{Name :: atom(), node()} => #index{}}.
 
-%% @doc Returns the child that this process is or was, from the local records.  Another process may
-%% be below a child of type `supervisor': for it, returns one of those that its node still has.
+%% @doc Returns the child that this process is or was, from the local records.
 -spec owners(Name :: atom(), pid()) -> [child()].
 owners(Name, Pid) ->
     gen_server:call(?MODULE, {owners, Name, Pid, versions(Name, node(Pid))}, infinity).
@@ -69,13 +67,12 @@ handle_call({owners, Name, Pid, Wanted}, _From, Indexes) ->
             #{Key := Known} -> ?IF(covers(Known, Wanted), Known, build(Name, node(Pid)));
             #{} -> build(Name, node(Pid))
         end,
-    Left = lists:dropwhile(fun(Child) -> not is_recorded(Name, Child) end, Index#index.supervisors),
     Owners =
         case Index#index.ids of
             #{Pid := Id} -> [{Id, Pid}];
-            #{} -> lists:sublist(Left, 1)
+            #{} -> []
         end,
-    {reply, Owners, Indexes#{Key => Index#index{supervisors = Left}}, ?IDLE_MS}.
+    {reply, Owners, Indexes#{Key => Index}, ?IDLE_MS}.
 
 %% @private
 -spec handle_cast(term(), indexes()) -> {noreply, indexes(), timeout()}.
@@ -93,13 +90,10 @@ covers(#index{versions = Has}, Wanted) ->
 
 -spec build(atom(), node()) -> #index{}.
 build(Name, Node) ->
-    Add = fun(Id, _Owner, Value, #index{ids = Ids, supervisors = Supervisors} = Index) ->
+    Add = fun(Id, _Owner, Value, #index{ids = Ids} = Index) ->
         try holt_child:decode(Value) of
-            {Pid, #{type := Type}} when node(Pid) =:= Node ->
-                More = [{Id, Pid} || Type =:= supervisor],
-                Index#index{ids = Ids#{Pid => Id}, supervisors = More ++ Supervisors};
-            _ ->
-                Index
+            {Pid, _} when node(Pid) =:= Node -> Index#index{ids = Ids#{Pid => Id}};
+            _ -> Index
         catch
             %% A peer's malformed record must not crash a server that all instances share.
             error:_ -> Index

@@ -2,84 +2,161 @@
 %% @private
 %% @doc Keeps a new child from taking the name of a child that is between two processes.
 %%
-%% During a move or a failover the names of a child, and of the processes below it, are free.  A
-%% caller that starts the child "unless it runs" would create a second child, which would miss the
-%% state of the first.  So a new child that finds such a name free waits until the successor has it.
+%% During a restart, a move or a failover the names of a child, and of the processes below it, are
+%% free.  A caller that starts the child "unless it runs" would create a second child.  So a record
+%% lists the names that the child's start has taken.  A new child of the same supervisor that asks
+%% for one waits for the successor, or is refused if the other child is in backoff or quarantine.
 -module(holt_succession).
 
--export([await_holder/3, await_turn/2]).
+-export([await_turn/3]).
+%% For other nodes
+-export([probe/3]).
 
 %% After this time the new child takes the name, and the old one is dropped as its duplicate.
 -define(WAIT_MS, 30000).
-%% A child that ends instead does not wake the caller.
--define(LOOK_MS, 500).
+-define(ASK_MS, 2000).
 
--type child() :: {Id :: term(), Former :: pid()}.
+-type name() :: {Registry :: atom(), Key :: term()}.
+%% What another child means for a name.  `coming' has its record, and the time to wait at most.
+-type standing() :: free | down | {coming, Id :: term(), Value :: binary(), Ms :: pos_integer()}.
 
-%% @doc Returns the holder of a name that is free now, once no child of the supervisor needs it.
--spec await_holder(Supervisor :: atom(), Registry :: atom(), Key :: term()) -> pid() | undefined.
-await_holder(Sup, Registry, Key) ->
-    case states(Sup, Registry, Key) of
-        [] -> undefined;
-        States -> await(States, Sup, Registry, Key, holt_deadline:new(?WAIT_MS))
+%% @doc Returns whether the caller may try to register a name for a process.  If the caller is part
+%% of a child's start, the keeper learns of the name.
+-spec await_turn(Registry :: term(), Key :: term(), pid()) -> ok | {taken, Holder :: pid()}.
+await_turn(Registry, Key, Pid) ->
+    case holt_lineage:current_start() of
+        {Sup, Id, Keeper} ->
+            ok = holt_lineage:wanted(Keeper, Registry, Key, Pid),
+            IsUnique = not is_tuple(holt_nif:whereis(Registry, Key)),
+            case IsUnique andalso holt_nif:child_get(Sup, Id) =:= none of
+                true -> await_others(Sup, Keeper, {Registry, Key}, holt_deadline:new(?WAIT_MS));
+                false -> ok
+            end;
+        none ->
+            ok
     end.
 
-%% @doc Does the same before a registration, if the caller is part of a new child's start.
--spec await_turn(Registry :: term(), Key :: term()) -> ok.
-await_turn(Registry, Key) ->
-    _ = [
-        await_holder(Sup, Registry, Key)
-     || Sup <- holt_lineage:first_start(), holt_nif:whereis(Registry, Key) =:= undefined
-    ],
-    ok.
-
-%% The wait is for the name, which comes before `init' returns: two children may start each other.
-%% It lasts one more look after the record has changed, as the name may arrive later.
--spec await([pending | started], atom(), atom(), term(), holt_deadline:deadline()) ->
-    pid() | undefined.
-await(States, Sup, Registry, Key, Deadline) ->
-    IsWaiting = lists:member(pending, States) andalso holt_deadline:left(Deadline) > 0,
-    case holt_events:await(Registry, Key, ?LOOK_MS) of
-        {Holder, _} when is_pid(Holder) ->
-            Holder;
-        {error, timeout} when IsWaiting ->
-            await(states(Sup, Registry, Key), Sup, Registry, Key, Deadline);
+-spec await_others(atom(), Keeper :: pid(), name(), holt_deadline:deadline()) ->
+    ok | {taken, pid()}.
+await_others(Sup, Keeper, {Registry, Key} = Name, Deadline) ->
+    Others = holt_reservations:holders(Sup, holt_child:name_hash(Registry, Key)),
+    case {Others, holt_nif:whereis(Registry, Key), holt_deadline:left(Deadline)} of
+        {[], _, _} ->
+            ok;
+        {_, Holder, _} when is_pid(Holder) ->
+            %% If the caller tried, the holder could crash first and leave it the name.
+            {taken, Holder};
+        {_, undefined, Left} when Left > 0 ->
+            case lists:max([rank(standing(Sup, Id, Name)) || Id <- Others]) of
+                {_, free} ->
+                    ok;
+                {_, down} ->
+                    {taken, holt_lineage:reserved(Keeper)};
+                {_, {coming, Id, Value, Ms}} ->
+                    ok = await_name_or_record(Name, Sup, Id, Value, min(Ms, Left)),
+                    await_others(Sup, Keeper, Name, Deadline)
+            end;
         _ ->
-            undefined
+            ok
     end.
 
-%% Returns how far the children are that may have had this name.
--spec states(atom(), atom(), term()) -> [pending | started].
-states(Sup, Registry, Key) ->
-    [
-        state(State, Former)
-     || {Id, Former} <- moved(Registry, Key) ++ lost(Sup, Registry, Key),
-        {_, State, _} <- [holt_child:read(Sup, Id)]
-    ].
+-spec rank(standing()) -> {0..2, standing()}.
+rank(free) -> {0, free};
+rank(down) -> {1, down};
+rank(Coming) -> {2, Coming}.
 
--spec state(holt_child:state(), Former :: pid()) -> pending | started.
-state(Former, Former) -> pending;
-state({moving, #{failed := _}}, _Former) -> started;
-state({moving, _}, _Former) -> pending;
-state(_State, _Former) -> started.
+-spec standing(atom(), Id :: term(), name()) -> standing().
+standing(Sup, Id, Name) ->
+    case holt_nif:child_get(Sup, Id) of
+        {Owner, Value, _, _, _, _, _} ->
+            {State, Child} = holt_child:decode(Value),
+            case phase(Sup, {Owner, State, Child}, Name) of
+                named -> {coming, Id, Value, ?ASK_MS};
+                coming -> {coming, Id, Value, ?WAIT_MS};
+                FreeOrDown -> FreeOrDown
+            end;
+        _ ->
+            free
+    end.
 
-%% Every node learns of a move before the process stops.  A move that is called off opens the gate.
--spec moved(atom(), term()) -> [child()].
-moved(Registry, Key) ->
-    [
-        {Id, Pid}
-     || Pid <- holt_marks:moved_holder(Registry, Key),
-        holt_gate:is_closed(Pid),
-        Id <- holt_marks:moved_child(Pid)
-    ].
+%% `named': the process has the name, which has yet to be replicated to this node.
+-spec phase(atom(), {holt_nif:child_state(), holt_child:state(), holt_child:child()}, name()) ->
+    free | down | coming | named.
+phase(Sup, {absent, Pid, _Child} = Record, _Name) when is_pid(Pid) ->
+    case holt_child:is_presumed_dead(Record, holt_children:config(Sup)) of
+        true -> free;
+        false -> coming
+    end;
+phase(_Sup, {_Owner, Pid, _Child}, Name) when is_pid(Pid) ->
+    ask(Pid, Name);
+phase(_Sup, {_Owner, {moving, #{failed := _}}, _Child}, _Name) ->
+    down;
+phase(_Sup, {_Owner, {moving, _}, _Child}, _Name) ->
+    coming;
+phase(_Sup, _RestartingOrQuarantined, _Name) ->
+    down.
 
-%% A registry hides the names of a lost node, and keeps them.
--spec lost(atom(), atom(), term()) -> [child()].
-lost(Sup, Registry, Key) ->
-    [
-        Child
-     || [_ | _] = Rows <- [holt_nif:explain(Registry, Key)],
-        #{pid := Pid, visible := false} <- Rows,
-        is_pid(Pid) andalso not holt_remote:is_linked(node(Pid)),
-        Child <- holt_pid_index:owners(Sup, Pid)
-    ].
+%% A record keeps the old pid during an immediate restart, a stop and a failover.
+-spec ask(pid(), name()) -> free | coming | named.
+ask(Pid, {Registry, Key}) when node(Pid) =:= node() ->
+    probe(Pid, Registry, Key);
+ask(Pid, {Registry, Key}) ->
+    case call(node(Pid), ?MODULE, probe, [Pid, Registry, Key]) of
+        {ok, Phase} when Phase =:= free; Phase =:= named -> Phase;
+        {error, {failed, {exception, undef, _}}} -> ask_earlier_release(Pid);
+        _ -> coming
+    end.
+
+-spec ask_earlier_release(pid()) -> free | coming.
+ask_earlier_release(Pid) ->
+    case call(node(Pid), erlang, is_process_alive, [Pid]) of
+        {ok, true} -> free;
+        _ -> coming
+    end.
+
+-spec call(node(), module(), atom(), [term()]) -> {ok, term()} | {error, term()}.
+call(Node, Module, Function, Arguments) ->
+    case holt_remote:is_linked(Node) of
+        true ->
+            try
+                {ok, holt_remote:rpc(Node, Module, Function, Arguments, ?ASK_MS)}
+            catch
+                exit:Reason -> {error, Reason}
+            end;
+        false ->
+            {error, noconnection}
+    end.
+
+%% @doc Returns why a local child's name is not visible to the caller.  `free': the child goes on
+%% running, and has given the name up.
+-spec probe(Child :: pid(), Registry :: atom(), Key :: term()) -> free | coming | named.
+probe(Pid, Registry, Key) ->
+    case holt_nif:whereis(Registry, Key) of
+        undefined ->
+            %% The processes below a supervisor exit before it does.
+            IsStopping = holt_gate:is_closed(Pid) orelse holt_marks:is_condemned(Pid),
+            case IsStopping orelse not is_process_alive(Pid) of
+                true -> coming;
+                false -> free
+            end;
+        {invalid, _} ->
+            %% The child gets its names back when the registry starts again.
+            coming;
+        _Holder ->
+            named
+    end.
+
+%% The name comes before `init' returns, and the record after that.  A wait for the record alone
+%% would block two children that start each other.  A child that ends changes only the record.
+-spec await_name_or_record(name(), atom(), Id :: term(), Value :: binary(), pos_integer()) -> ok.
+await_name_or_record({Registry, Key}, Sup, Id, Value, Ms) ->
+    {ByName, NameMonitor} = spawn_monitor(holt_events, await, [Registry, Key, Ms]),
+    {ByRecord, RecordMonitor} = spawn_monitor(holt_reservations, await_change, [Sup, Id, Value, Ms]),
+    receive
+        {'DOWN', Monitor, process, _, _} when Monitor =:= NameMonitor; Monitor =:= RecordMonitor ->
+            true = exit(ByName, kill),
+            true = exit(ByRecord, kill),
+            true = demonitor(NameMonitor, [flush]),
+            true = demonitor(RecordMonitor, [flush]),
+            ok
+    end.

@@ -32,7 +32,7 @@
 -type started() :: {ok, pid()} | {ok, pid(), Info :: term()}.
 %% `busy': another keeper has it.  `exists': another member runs it.
 -type answer() ::
-    {started, started(), holt_nif:seq()} | ignore | {busy, pid()} | exists | {error, term()}.
+    {started, started(), holt_nif:seq() | 0} | ignore | {busy, pid()} | exists | {error, term()}.
 -type info() :: #{
     state := running | restarting | waiting | quarantined,
     restarts := non_neg_integer(),

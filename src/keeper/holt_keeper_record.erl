@@ -161,8 +161,8 @@ depart(To, State, #data{name = Name, id = Id, move = Before, notes = Notes} = Da
     case Record of
         {_, Said, Child} when IsOwner ->
             ok = holt_children:notify(Name, {done, {conflict, Id}, ok}),
-            Groups = maps:with([groups, more_groups], Child),
-            give(Target, Said, maps:merge(maps:get(replacement, Notes, Child), Groups), Move, Data);
+            Kept = maps:with([groups, more_groups, names], Child),
+            give(Target, Said, maps:merge(maps:get(replacement, Notes, Child), Kept), Move, Data);
         _ ->
             ok = holt_children:notify(Name, {merge, Id, ?IF(is_tuple(Record), Move, #{})}),
             {ok, 0}

@@ -11,7 +11,9 @@
 %% How long beyond its `shutdown' an earlier process of the child is waited for.
 -define(FORMER_MS, 5000).
 
--type failed() :: {failed, ignore | exists | {error, term()}, holt_dispute:dispute() | none}.
+%% `other': the start function has returned the process of another child.
+-type refused() :: ignore | exists | {other, holt_keeper:started()} | {error, term()}.
+-type failed() :: {failed, refused(), holt_dispute:dispute() | none}.
 
 %% @doc Starts a new child and answers the caller.  If that fails, nothing is left.
 -spec first(Name :: atom(), Id :: term(), gen_server:from(), holt_child:child()) -> #data{}.
@@ -48,11 +50,16 @@ first_try(Name, Id, From, #{restart := Restart, shutdown := Shutdown} = Child) -
                     IsHurried = holt_keepers:start_failed(Name, Id),
                     IsEvicted = IsHurried andalso holt_keepers:is_drained(Name),
                     ok = holt_keepers:leave(Name, Id),
-                    gen_server:reply(From, ?IF(IsEvicted, {error, killed}, Refused)),
+                    gen_server:reply(From, answer(Refused, IsEvicted)),
                     %% The scheduler may have admitted a move of this child.
                     exit({shutdown, {left, Id}})
             end
     end.
+
+-spec answer(refused(), IsEvicted :: boolean()) -> holt_keeper:answer().
+answer(_Refused, true) -> {error, killed};
+answer({other, Started}, false) -> {started, Started, 0};
+answer(Refused, false) -> Refused.
 
 %% @doc Returns the task that has to run before the child is started again, if there is one.
 -spec prepare(#data{}) -> prepared | fun(() -> {holt_lifecycle:event(), holt_child:move()}).
@@ -118,6 +125,8 @@ again(#data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
              || Child <- Spec, not IsHurried
             ],
             {[{failed, {error, Reason, Now}}], Tried};
+        {failed, {other, _}, none} ->
+            {[{failed, ignore}], Tried};
         {failed, Final, _} ->
             {[{failed, Final}], Tried}
     end.
@@ -133,17 +142,60 @@ run(Name, Id, Child, Move, From) ->
     Span = holt_reports:starting(Config, Id),
     ok = holt_lineage:begin_start(Name, Id, From),
     ok = holt_handoff:offer(Move, Config),
+    Returned = holt_named:start(Id, Child, Config),
+    #{names := Names, refusals := Taken} = Reports = holt_lineage:take_reports(),
     Result =
-        case holt_named:start(Id, Child, Config) of
-            {Pid, Started} when is_pid(Pid) -> install(Id, Started, Child, is_tuple(From), Config);
-            NotStarted -> NotStarted
+        case check(Returned, Id, Reports, Config) of
+            {own, Started} ->
+                install(Id, Started, holt_child:with_names(Names, Child), is_tuple(From), Config);
+            NotStarted ->
+                NotStarted
         end,
-    Refusals = holt_lineage:end_start(),
-    ok = holt_reports:started(Config, Id, Child, Result, Span),
+    ok = holt_lineage:end_start(),
     case Result of
-        {started, _, _} -> Result;
-        Refused -> {failed, Refused, holt_dispute:blame(Refused, Refusals ++ still_lost(From))}
+        {started, _, _} ->
+            ok = holt_reports:started(Config, Id, Child, Result, Span),
+            Result;
+        Refused ->
+            %% The keeper of a named child asks for the name after the start function.
+            #{refusals := Later} = holt_lineage:take_reports(),
+            ok = holt_reports:started(Config, Id, Child, reason(Refused), Span),
+            {failed, Refused, blame(Refused, Later ++ Taken ++ still_lost(From))}
     end.
+
+%% A start function may answer a taken name with its holder.  That process keeps its own keeper.
+-spec check(Returned, Id :: term(), holt_lineage:reports(), holt_children:config()) ->
+    {own, holt_keeper:started()} | refused()
+when
+    Returned :: {pid(), holt_keeper:started()} | ignore | {error, term()}.
+check({error, _}, _Id, #{reserved := [_ | _]}, _Config) ->
+    {error, already_present};
+check({Pid, Started}, Id, Reports, #{name := Name, names := none}) when is_pid(Pid) ->
+    #{refusals := Refusals, reserved := Reserved} = Reports,
+    case lists:member(Pid, Reserved) of
+        true ->
+            {error, already_present};
+        false ->
+            case holt_dispute:is_other_child(Name, Id, Pid, Refusals) of
+                true ->
+                    true = unlink(Pid),
+                    {other, Started};
+                false ->
+                    {own, Started}
+            end
+    end;
+check({Pid, Started}, _Id, _Reports, _Config) when is_pid(Pid) ->
+    {own, Started};
+check(NotStarted, _Id, _Reports, _Config) ->
+    NotStarted.
+
+-spec reason(refused()) -> ignore | exists | {error, term()}.
+reason({other, Started}) -> {error, {already_started, element(2, Started)}};
+reason(Refused) -> Refused.
+
+-spec blame(refused(), [holt_lineage:refusal()]) -> holt_dispute:dispute() | none.
+blame(exists, _Refusals) -> none;
+blame(Refused, Refusals) -> holt_dispute:blame(reason(Refused), Refusals).
 
 %% The process gets the state of its predecessor before it gets its name.
 -spec install(term(), holt_keeper:started(), holt_child:child(), boolean(), Config) ->

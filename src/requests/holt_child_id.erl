@@ -70,7 +70,7 @@ search_if_lost(Name, Pid) ->
 
 -spec search(atom(), pid()) -> found().
 search(Name, Pid) ->
-    Owners = [Child || {_, Of} = Child <- holt_pid_index:owners(Name, Pid), Of =:= Pid],
+    Owners = holt_pid_index:owners(Name, Pid),
     case [Id || {Id, _} = Child <- Owners, holt_pid_index:is_recorded(Name, Child)] of
         [Id] -> {ok, Id};
         [] -> {error, not_found}

@@ -16,6 +16,106 @@ defmodule Holt.ChildNamesTest do
     assert for({key, _} <- terms.() -- before, inspect(key) =~ "holt", do: key) == []
   end
 
+  test "a start function that returns another child's process adds no child" do
+    %{nodes: [a, b] = nodes} = cluster(2, distribution: :local)
+    spec = %{id: 1, start: {Lab.Named, :start_or_share, [1]}}
+    assert {:ok, holder} = on(a, :start_child, [spec])
+    links = Test.call(a, Process, :info, [holder, :links])
+
+    for node <- nodes, spec <- [spec, %{id: 1, start: {Lab.Named, :share, [holder]}}] do
+      assert on(node, :start_child, [spec]) == {:ok, holder}
+      assert on(node, :count_children, []).specs == 1
+    end
+
+    Lab.await(fn -> Test.call(a, Process, :info, [holder, :links]) == links end)
+
+    # Each side of a netsplit starts one.  The restart of the loser returns the winner.
+    second = %{id: 2, start: {Lab.Named, :start_or_share, [2]}}
+    :ok = Test.partition([a], [b])
+    for node <- nodes, do: {:ok, _} = on(node, :start_child, [second])
+    :ok = Test.heal()
+    await_children(nodes, 2)
+    for {_, pid} <- Lab.alive(nodes), do: :ok = on(a, :terminate_child, [pid])
+    await_children(nodes, 0)
+  end
+
+  test "a child keeps its names from new children of its supervisor while it is down" do
+    options = [distribution: :local, backoff: %{initial: 1, max: 1}, quarantine_ms: :infinity]
+    %{nodes: [a, b] = nodes} = cluster(2, options)
+    start = &on(&1, :start_child, [%{id: 1, start: {Lab.Named, &2, [&3]}}])
+
+    # Waiting: the start function of the successor has yet to take the name.
+    for function <- [:start_via, :start_claiming, :start_tree] do
+      {:ok, first} = start.(a, function, function)
+      Lab.await(fn -> whereis(b, function) != nil and on(b, :count_children, []).specs == 1 end)
+      Lab.set(a, :hold, true)
+      :ok = Test.call(a, GenServer, :stop, [first])
+      Lab.await(fn -> whereis(b, function) == nil end)
+      second = Task.async(fn -> start.(b, function, function) end)
+      Lab.await(fn -> Test.call(b, Lab.Named, :waiting, []) == 1 end)
+      Lab.set(a, :hold, false)
+      assert Task.await(second, 20_000) == :ignore
+      Lab.await(fn -> match?([{_, pid, _, _}] when pid != first, on(b, :which_children, [])) end)
+      [{_, successor, _, _}] = on(b, :which_children, [])
+      :ok = on(b, :terminate_child, [successor])
+      await_children(nodes, 0)
+    end
+
+    # A child that runs has not reserved a name that it has given up.
+    {:ok, pid} = start.(a, :start_via, :freed)
+    :ok = Test.call(a, GenServer, :call, [pid, {:apply, Holt.Registry, :unregister, [Lab.Names, :freed]}])
+    Lab.await(fn -> whereis(b, :freed) == nil and on(b, :count_children, []).specs == 1 end)
+    assert {:ok, _} = start.(b, :start_via, :freed)
+
+    # Refusal: the child crashes right after each start, and is quarantined.
+    {:ok, _} = start.(a, :start_crashing, :bad)
+    Lab.await(fn -> Lab.metric(a, :child_quarantines) > 0 end)
+    :ok = Test.await_in_sync(Lab.Dynamic, 30_000)
+
+    for node <- nodes do
+      assert start.(node, :start_via, :bad) == :ignore
+      assert start.(node, :start_claiming, :bad) == :ignore
+      assert start.(node, :start_plain, :bad) == {:error, :already_present}
+      assert start.(node, :start_or_share, :bad) == {:error, :already_present}
+    end
+
+    assert on(b, :count_children, []).specs == 3
+    assert {:ok, _} = Test.call(b, Holt.Registry, :register, [Lab.Names, :bad, nil])
+  end
+
+  test "a start that waits for a lost child gets the name when that is terminated" do
+    %{nodes: [a, b]} = cluster(2, distribution: :local)
+    spec = &%{id: 1, start: {Lab.Named, &1, [1]}}
+    {:ok, _} = on(a, :start_child, [spec.(:start_tree)])
+    Lab.await(fn -> on(b, :count_children, []).specs == 1 end)
+    Lab.set(b, :hold, true)
+    :ok = Test.kill(a)
+    Lab.await(fn -> whereis(b, 1) == nil end)
+    second = Task.async(fn -> on(b, :start_child, [spec.(:start_plain)]) end)
+    Lab.await(fn -> Test.call(b, Lab.Named, :waiting, []) == 1 end)
+    [{id, _, _}] = elem(Test.call(b, :holt_nif, :children, [Lab.Dynamic, 0]), 0)
+    :ok = Test.call(b, :holt_orders, :give, [Lab.Dynamic, id, :stop])
+    assert {:ok, pid} = Task.await(second, 20_000)
+    assert whereis(b, 1) == pid
+  end
+
+  defp cluster(count, options) do
+    cluster = Lab.cluster(count, children: tree(options))
+    for node <- cluster.nodes, do: Test.call(node, :logger, :set_primary_config, [:level, :none])
+    Lab.ready(cluster.nodes, [Lab.Names, Lab.Dynamic])
+    cluster
+  end
+
+  defp await_children(nodes, count) do
+    Lab.await(fn ->
+      specs = Enum.uniq(for node <- nodes, do: on(node, :count_children, []).specs)
+      found = {specs, length(Lab.alive(nodes))}
+      found == {[count], count} || found
+    end)
+  end
+
+  defp whereis(node, key), do: Test.call(node, GenServer, :whereis, [via(key)])
+
   defp tree(options \\ []) do
     [
       Holt.Registry.child_spec(name: Lab.Names),
