@@ -18,7 +18,7 @@
 -include("holt_lineage.hrl").
 
 -export([new/1, bequeath/2, open/3, close/1, is_open/1, is_drained/1]).
--export([find/2, child_of/2, has_any/1, all/1, some/2, starting/1, is_own_start/2, tree/1]).
+-export([find/2, child_of/2, has_any/1, all/1, starting/1, is_own_start/2, tree/1]).
 -export([start_of/2]).
 -export([fact/2, facts/2, set_fact/3, swap_fact/4, forget_facts/2]).
 %% For keepers
@@ -161,12 +161,6 @@ has_any(Name) ->
 -spec all(Name :: atom()) -> [{Id :: term(), Keeper :: pid(), doing()}].
 all(Name) ->
     [{Id, Keeper, Doing} || {Id, Keeper, Doing, _} <- ets:tab2list(table(Name))].
-
-%% @doc Returns at most so many processes of children, if this instance is a supervisor.
--spec some(Name :: atom(), Max :: pos_integer()) -> [pid()].
-some(Name, Max) ->
-    Running = [{{'_', '_', '$1', '_'}, [{is_pid, '$1'}], ['$1']}],
-    [Pid || {Pids, _More} <- [?OR_ELSE(ets:select(table(Name), Running, Max), none)], Pid <- Pids].
 
 %% @doc Returns the children whose start functions are running.
 -spec starting(Name :: atom()) -> [{Id :: term(), Keeper :: pid()}].

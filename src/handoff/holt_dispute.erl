@@ -11,7 +11,6 @@
 
 -export([are_known_copies/4, are_copies/4, blame/2, judge/3, await_stale/1]).
 -export([is_other_child/4]).
--export([registry_stops/1]).
 %% For other members
 -export([describe/1]).
 
@@ -35,7 +34,6 @@
 
 -define(ASK_MS, 2000).
 -define(SETTLED_MS, 100).
--define(SAMPLE, 100).
 
 %% @doc Returns whether the local replicas show that a rival is another copy of this child.
 -spec are_known_copies(holt_lineage:child(), Registry :: atom(), Key :: term(), holt_nif:rival()) ->
@@ -226,24 +224,6 @@ await_stale({{Registry, Key, Holder} = Refusal, _How}) when node(Holder) =/= nod
         holt_nif:whereis(Registry, Key) =/= Holder;
 await_stale(_Dispute) ->
     false.
-
-%% @doc Logs if a registry stops while a sample of this node's children has names in it.
--spec registry_stops(Registry :: atom()) -> ok.
-registry_stops(Registry) ->
-    Text =
-        "its children keep running without their names, because the registry ~ts has stopped. "
-        "Start the registry before the supervisor, and restart the supervisor whenever you stop it",
-    _ = [
-        holt_reports:log(warning, Name, Text, [Registry])
-     || is_integer(holt_nif:count_node(Registry, node())),
-        {Name, _} <- holt_nif:instances(),
-        lists:any(fun(Pid) -> has_name(Registry, Pid) end, holt_keepers:some(Name, ?SAMPLE))
-    ],
-    ok.
-
--spec has_name(Registry :: atom(), Child :: pid()) -> boolean().
-has_name(Registry, Child) ->
-    lists:any(fun(Pid) -> holt_nif:keys(Registry, Pid) =/= [] end, holt_keepers:tree(Child)).
 
 %% A member of an earlier release does not know the question.
 -spec ask({atom(), term(), pid()}) -> description() | unreachable.

@@ -181,6 +181,7 @@ stop(Root, _Name, Reason, Timeout) ->
 %% A registry takes along its data, whose root may still be about to end.
 -spec close_all(atom()) -> ok.
 close_all(Name) ->
+    ok = holt_reclaim:save(Name),
     ok = holt_replica:close(Name),
     ok = holt_events:forget(Name),
     Meta = holt_meta:name(Name),
@@ -433,7 +434,7 @@ end_child(children, Reason, #data{children = #{children := Pid}}) ->
     await_children(Pid);
 end_child(replica, shutdown, #data{config = #{name := Name}} = Data) ->
     ok = holt_causal:flush(Name, stop),
-    ok = holt_dispute:registry_stops(Name),
+    ok = holt_reclaim:save(Name),
     end_process(replica, shutdown, Data);
 end_child(Id, Reason, Data) ->
     end_process(Id, Reason, Data).

@@ -7,12 +7,26 @@
 
 -export([init/2, handle/2, members_changed/3]).
 
+%% How often the names of children are tried again while the registry has no quorum.
+-define(RECLAIM_MS, 200).
+
 -type state() :: {Name :: atom(), holt_contest:contests()}.
 
 -spec init(ok | adopted, holt_options:config()) -> {ok, state()}.
 init(_Opened, #{name := Name} = Config) ->
     ok = holt_lineage:defer_conflicts(Name),
-    {ok, {Name, holt_contest:new(Name, Config)}}.
+    {ok, {Name, reclaim(Name, holt_contest:new(Name, Config))}}.
+
+%% A child whose name was taken while the registry was down has lost a conflict.
+-spec reclaim(atom(), holt_contest:contests()) -> holt_contest:contests().
+reclaim(Name, Contests) ->
+    {Progress, Conflicts} = holt_reclaim:restore(Name),
+    _ =
+        case Progress of
+            no_quorum -> erlang:send_after(?RECLAIM_MS, self(), holt_reclaim);
+            done -> ok
+        end,
+    lists:foldl(fun(Lost, Acc) -> holt_contest:conflict(Lost, false, Acc) end, Contests, Conflicts).
 
 -spec handle(holt_kind:event(), state()) -> {ok, state()} | unknown.
 handle(Event, {Name, Contests} = State) ->
@@ -36,6 +50,8 @@ handle({effect, {contest, Own, Other}}, _Name, Contests) ->
     {ok, holt_contest:contest(Own, Other, Contests)};
 handle({info, {'DOWN', Monitor, process, _Pid, Reason}}, _Name, Contests) ->
     {ok, holt_contest:down(Monitor, Reason, Contests)};
+handle({info, holt_reclaim}, Name, Contests) ->
+    {ok, reclaim(Name, Contests)};
 handle({info, {holt_grace, Loser}}, _Name, Contests) when is_pid(Loser) ->
     {ok, holt_contest:grace(Loser, Contests)};
 handle({info, {holt_overdue, Decider}}, _Name, _Contests) when is_pid(Decider) ->

@@ -99,6 +99,30 @@ defmodule Holt.ChildNamesTest do
     assert whereis(b, 1) == pid
   end
 
+  test "a registry that starts again gives the children their names back" do
+    %{nodes: [a, b] = nodes} = cluster(2, distribution: :local)
+    Lab.record_logs(a, book = Lab.book(a))
+    {:ok, _} = on(a, :start_child, [%{id: 1, start: {Lab.Named, :start_tree, [1]}}])
+    valued = {:via, Holt.Registry, {Lab.Names, 2, :value}}
+    {:ok, _} = on(a, :start_child, [{Lab.Worker, key: 2, name: valued}])
+    {:ok, _} = Test.call(a, GenServer, :start, [Lab.Worker, [], [name: via(:unsupervised)]])
+    lookups = &Lab.all(&1, {Holt.Registry, :lookup}, [[Lab.Names, 1], [Lab.Names, 2]])
+    assert [[{_, _}], [{_, :value}]] = before = lookups.(a)
+
+    for options <- [[], [quorum: 2]] do
+      :ok = Test.call(a, Holt.Registry, :stop, [Lab.Names])
+      Lab.await(fn -> lookups.(b) == [[], []] end)
+      second = Task.async(fn -> on(b, :start_child, [{Lab.Worker, name: via(2)}]) end)
+      Lab.await(fn -> Test.call(b, Lab.Named, :waiting, []) == 1 end)
+      {:ok, _} = Test.call(a, Supervisor, :start_child, [:kernel_safe_sup, registry(options)])
+      for node <- nodes, do: Lab.await(fn -> lookups.(node) == before end)
+      assert Task.await(second, 20_000) == :ignore
+    end
+
+    assert whereis(a, :unsupervised) == nil
+    assert [^a | _] = Lab.logs(book, ~r/Dynamic.*without their names until.*Names/)
+  end
+
   defp cluster(count, options) do
     cluster = Lab.cluster(count, children: tree(options))
     for node <- cluster.nodes, do: Test.call(node, :logger, :set_primary_config, [:level, :none])
@@ -118,10 +142,13 @@ defmodule Holt.ChildNamesTest do
 
   defp tree(options \\ []) do
     [
-      Holt.Registry.child_spec(name: Lab.Names),
+      registry([]),
       Holt.DynamicSupervisor.child_spec([name: Lab.Dynamic] ++ options)
     ]
   end
+
+  defp registry(options),
+    do: Map.put(Holt.Registry.child_spec([name: Lab.Names] ++ options), :restart, :temporary)
 
   defp via(key), do: {:via, Holt.Registry, {Lab.Names, key}}
 

@@ -442,15 +442,6 @@ defmodule Holt.MovesTest do
     :ok = Test.kill(b)
   end
 
-  test "a registry that stops under running children is logged with the remedy" do
-    %{nodes: [a]} = Lab.cluster(1, children: Lab.tree())
-    Lab.record_logs(a, book = Lab.book(a))
-    worker = {Lab.Worker, [name: {:via, Holt.Registry, {Lab.Names, 1}}]}
-    {:ok, _} = Test.call(a, Holt.DynamicSupervisor, :start_child, [Lab.Dynamic, worker])
-    :ok = Test.call(a, Holt.Registry, :stop, [Lab.Names])
-    assert Lab.logs(book, ~r/Dynamic.*without their names.*Names.*restart the supervisor/) == [a]
-  end
-
   test "a child starts another one while its node stops" do
     children = [Holt.DynamicSupervisor.child_spec(name: Lab.Dynamic)]
     %{nodes: [a | _] = nodes} = Lab.cluster(2, children: children)
