@@ -87,6 +87,7 @@ static ErlNifFunc functions[] = {
   { "pairs", 3, nif_pairs, 0 },
   { "child_run", 4, nif_child_run, 0 },
   { "child_end", 2, nif_child_end, 0 },
+  { "child_renew", 2, nif_child_renew, 0 },
   { "child_give", 3, nif_child_give, 0 },
   { "child_get", 2, nif_child_get, 0 },
   { "child_line", 3, nif_child_line, 0 },

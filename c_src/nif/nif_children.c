@@ -102,6 +102,27 @@ nif_child_end(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return change_end(&call, 0, rv, seq);
 }
 
+/* child_renew(Name, Id) ->
+ *     {ok, Seq} | {error, not_found | exists} | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_child_renew(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  struct nif_call call;
+  ERL_NIF_TERM answer;
+  if (!nif_call_begin(&call, env, NIF_CHILDREN, argc, argv, "child_renew",
+                      nif_child_renew, &answer)) {
+    return answer;
+  }
+  if (!nif_lock_for_write(env, call.instance)) {
+    return nif_call_closed(&call);
+  }
+  uint64_t seq = 0;
+  const int rv =
+    holt_child_renew(call.instance->replica, holt_key_bytes(&call.key),
+                     holt_key_size(&call.key), &seq);
+  return change_end(&call, 0, rv, seq);
+}
+
 /* child_give(Name, Id, Actor | 0) ->
  *     {ok, Seq} | {error, not_found | exists} | {invalid, Reason}. */
 ERL_NIF_TERM

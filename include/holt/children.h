@@ -93,6 +93,15 @@ HOLT_API int holt_child_run(struct holt_replica *replica,
                             size_t id_size, const uint8_t *value,
                             size_t value_size, bool anew, uint64_t *seq);
 
+/* Makes a child that runs here count as just started, so that it survives an
+ * end that this member has not seen yet.  Its rank stays the same.
+ *
+ * HOLT_ERR_NOT_FOUND  it is not known, or has ended.
+ * HOLT_ERR_EXISTS     this member has not claimed it.
+ * HOLT_ERR_NOMEM      nothing was changed. */
+HOLT_API int holt_child_renew(struct holt_replica *replica, const uint8_t *id,
+                              size_t id_size, uint64_t *seq);
+
 /* It has ended, here or where nobody is any more, and is not to be started
  * again.  Its record is removed.
  *

@@ -63,6 +63,7 @@
 -export([
     child_run/4,
     child_end/2,
+    child_renew/2,
     child_give/3,
     child_may_move/2,
     children_members/1,
@@ -510,6 +511,11 @@ child_run(_Name, _Id, _Value, _IsNew) -> erlang:nif_error(not_loaded).
 -spec child_end(Name :: atom(), Id :: term()) ->
     {ok, seq()} | {error, not_found | exists} | invalid().
 child_end(_Name, _Id) -> erlang:nif_error(not_loaded).
+
+%% @doc Lets a child that runs here survive an end that this member has not seen yet.
+-spec child_renew(Name :: atom(), Id :: term()) ->
+    {ok, seq()} | {error, not_found | exists} | invalid().
+child_renew(_Name, _Id) -> erlang:nif_error(not_loaded).
 
 %% @doc A child that was ours does not run here any more: this actor is to run it; 0: the first
 %% in line.

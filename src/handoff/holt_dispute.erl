@@ -12,7 +12,7 @@
 -export([are_known_copies/4, are_copies/4, blame/2, judge/3, await_stale/1]).
 -export([is_other_child/4]).
 %% For other members
--export([describe/1]).
+-export([describe/1, renew/2]).
 
 -export_type([dispute/0, twin/0]).
 
@@ -45,7 +45,8 @@ are_known_copies(#{supervisor := Name, id := Id}, Registry, Key, #{pid := Pid, v
     end.
 
 %% @doc Returns whether the registry has to leave this conflict to a supervisor.  That is also the
-%% answer while the rival is dead or cannot be asked; the registry asks again every second.
+%% answer while the rival is dead, cannot be asked or has no record here; the registry asks again
+%% every second.
 -spec are_copies(holt_lineage:child() | none, Registry :: atom(), Key :: term(), Rival :: pid()) ->
     boolean().
 are_copies(none, _Registry, _Key, _Rival) ->
@@ -55,11 +56,31 @@ are_copies(#{supervisor := Name, id := Id, keeper := Keeper}, Registry, Key, Riv
         #{supervisor := Other, id := Id} ->
             is_peer(Name, {Other, node(Rival)});
         Description when is_map(Description) ->
-            _ = [Keeper ! {twin, Twin} || Twin <- twin(Description, failed, Name, Id)],
-            false;
+            case lacks_record(Name, Description) of
+                true ->
+                    true;
+                false ->
+                    ok = note_twin(Keeper, twin(Description, failed, Name, Id)),
+                    false
+            end;
         Description ->
             Description =/= unsupervised
     end.
+
+%% The record of a child that runs on a peer is on its way here, or was dropped during a netsplit.
+%% A child that gave way to a dropped one would end with it, and neither would be left.
+-spec lacks_record(atom(), description()) -> boolean().
+lacks_record(Name, #{supervisor := Other, id := OtherId, runs := {Pid, _}}) ->
+    is_peer(Name, {Other, node(Pid)}) andalso holt_nif:child_get(Name, OtherId) =:= none;
+lacks_record(_Name, _Description) ->
+    false.
+
+-spec note_twin(Keeper :: pid(), twin() | none) -> ok.
+note_twin(_Keeper, none) ->
+    ok;
+note_twin(Keeper, Twin) ->
+    Keeper ! {twin, Twin},
+    ok.
 
 -spec is_peer(atom(), holt_nif:member()) -> boolean().
 is_peer(Name, Member) ->
@@ -127,21 +148,22 @@ blame({error, Reason} = Result, [{_, _, Holder} = Refusal | Refusals]) ->
 -spec judge(Name :: atom(), Id :: term(), holt_keeper:notes()) ->
     retry | duplicate | {taken, holt_lineage:refusal()}.
 judge(Name, Id, Notes) ->
-    Verdict =
-        case Notes of
-            #{dispute := Dispute} -> judge_holder(Dispute, Name, Id);
-            #{} -> retry
-        end,
-    Ended = [
-        Other
-     || Verdict =:= retry, #{twin := {_, Other, _} = Twin} <- [Notes], has_ended(Twin)
-    ],
-    case Ended ++ [Holder || {duplicate, Holder} <- [Verdict]] of
-        [Original] ->
-            holt_reports:child(Name, Id, {duplicate, Original}, #{}) =:= ok andalso duplicate;
-        [] ->
+    case {judge_holder(maps:get(dispute, Notes, none), Name, Id), Notes} of
+        {retry, #{twin := {_, Original, _} = Twin}} ->
+            case has_ended(Twin) of
+                true -> duplicate(Name, Id, Original);
+                false -> retry
+            end;
+        {{duplicate, Holder}, _} ->
+            duplicate(Name, Id, Holder);
+        {Verdict, _} ->
             Verdict
     end.
+
+-spec duplicate(atom(), term(), Original :: term()) -> duplicate.
+duplicate(Name, Id, Original) ->
+    ok = holt_reports:child(Name, Id, {duplicate, Original}, #{}),
+    duplicate.
 
 %% The name of a terminated child is free before the end of its record has arrived.
 -spec has_ended(twin()) -> boolean().
@@ -163,51 +185,97 @@ await_other_record(Sup, Id, Ms) ->
             ok
     end.
 
--spec judge_holder(dispute(), atom(), term()) ->
+-spec judge_holder(dispute() | none, atom(), term()) ->
     retry | {duplicate, pid()} | {taken, holt_lineage:refusal()}.
+judge_holder(none, _Name, _Id) ->
+    retry;
 judge_holder({{Registry, Key, Holder} = Refusal, How}, Name, Id) ->
-    case is_pid(Holder) andalso holt_nif:whereis(Registry, Key) =:= Holder andalso ask(Refusal) of
+    case is_pid(Holder) andalso holt_nif:whereis(Registry, Key) =:= Holder of
+        true ->
+            case is_duplicate(ask(Refusal), How, Name, Id) of
+                true -> {duplicate, Holder};
+                false -> {taken, Refusal}
+            end;
         false ->
-            retry;
-        #{supervisor := Other, id := OtherId, runs := {Pid, _}} = Description ->
-            Twins = twin(Description, How, Name, Id),
-            _ = [
-                Keeper ! {twin, Twin}
-             || Twin <- Twins, {ok, Keeper} <- [holt_keepers:find(Name, Id)]
-            ],
-            IsShared = Other =:= Name orelse is_peer(Name, {Other, node(Pid)}),
-            IsDuplicate =
-                Twins =/= [] andalso is_settled(Name) andalso
-                    (not IsShared orelse is_recorded(Name, OtherId, Pid)),
-            hd([{duplicate, Holder} || IsDuplicate] ++ [{taken, Refusal}]);
-        _ ->
-            {taken, Refusal}
+            retry
     end.
 
-%% Returns the described child, if this one is its duplicate.
--spec twin(description(), exclusive | failed, atom(), term()) -> [twin()].
-twin(
-    #{supervisor := Other, id := OtherId, role := Role, runs := {Pid, Hash}} = Rival, How, Name, Id
-) ->
-    Sup = hd([Name || is_peer(Name, {Other, node(Pid)})] ++ [Other]),
-    {Actor, Seq} = maps:get(version, Rival, {0, 0}),
-    [
-        {Sup, OtherId, {node(Pid), Actor, Seq}}
-     || {_, _, Child} <- [holt_child:read(Name, Id)],
-        {Sup, OtherId} =/= {Name, Id},
-        {How, Role} =:= {exclusive, child} orelse Hash =:= hash(Child)
-    ];
-twin(_Description, _How, _Name, _Id) ->
-    [].
+-spec is_duplicate(description() | unreachable, exclusive | failed, atom(), term()) -> boolean().
+is_duplicate(#{runs := _} = Original, How, Name, Id) ->
+    case {lacks_record(Name, Original), twin(Original, How, Name, Id), holt_keepers:find(Name, Id)} of
+        {false, {_, _, _} = Twin, {ok, Keeper}} ->
+            ok = note_twin(Keeper, Twin),
+            may_drop(Name, Original);
+        _ ->
+            false
+    end;
+is_duplicate(_NotRunning, _How, _Name, _Id) ->
+    false.
 
-%% The two sides of a netsplit could each drop the duplicate that the other side keeps.  So only a
-%% member that is caught up with the majority drops one.
--spec is_settled(atom()) -> boolean().
-is_settled(Name) ->
-    Ready = #{quorum => majority, settle => default},
-    {Known, Present} = holt_nif:census(Name),
-    is_integer(Known) andalso 2 * Present > Known andalso
-        holt_replica:await_ready(Name, Ready, ?SETTLED_MS) =:= ok.
+%% Returns the described child, if this one is its duplicate.
+-spec twin(description(), exclusive | failed, atom(), term()) -> twin() | none.
+twin(#{supervisor := Other, id := OtherId, runs := {Pid, Hash}} = Rival, How, Name, Id) ->
+    Sup =
+        case is_peer(Name, {Other, node(Pid)}) of
+            true -> Name;
+            false -> Other
+        end,
+    {Actor, Seq} = maps:get(version, Rival, {0, 0}),
+    case holt_child:read(Name, Id) of
+        {_, _, Child} when {Sup, OtherId} =/= {Name, Id} ->
+            case {How, map_get(role, Rival)} =:= {exclusive, child} orelse Hash =:= hash(Child) of
+                true -> {Sup, OtherId, {node(Pid), Actor, Seq}};
+                false -> none
+            end;
+        _ ->
+            none
+    end;
+twin(_Description, _How, _Name, _Id) ->
+    none.
+
+%% The two sides of a netsplit could each drop the duplicate that the other side keeps.  So a
+%% minority drops none.  Of two equal halves neither is the majority, and the other one may have
+%% crashed.  A half therefore first renews the child that it keeps, which then survives a drop.
+-spec may_drop(atom(), Original :: description()) -> boolean().
+may_drop(Name, #{supervisor := Other, id := OtherId, runs := {Pid, _}}) ->
+    IsShared = Other =:= Name orelse is_peer(Name, {Other, node(Pid)}),
+    case holt_nif:census(Name) of
+        {Voters, Present} when is_integer(Voters), 2 * Present > Voters ->
+            is_settled(Name, #{quorum => majority}) andalso
+                (not IsShared orelse is_recorded(Name, OtherId, Pid));
+        {Voters, Present} when is_integer(Voters), 2 * Present =:= Voters, IsShared ->
+            is_settled(Name, #{}) andalso is_recorded(Name, OtherId, Pid) andalso
+                is_renewed(Name, {Other, node(Pid)}, OtherId);
+        _ ->
+            false
+    end.
+
+-spec is_settled(atom(), holt_waiters:ready()) -> boolean().
+is_settled(Name, Ready) ->
+    holt_replica:await_ready(Name, Ready#{settle => default}, ?SETTLED_MS) =:= ok.
+
+%% The drop has to follow the renewal on every replica, so this one waits for it.
+-spec is_renewed(atom(), Owner :: holt_nif:member(), Id :: term()) -> boolean().
+is_renewed(Name, {Peer, Node}, Id) ->
+    try holt_remote:rpc(Node, ?MODULE, renew, [Peer, Id], ?ASK_MS) of
+        {Actor, Seq} when is_integer(Actor), is_integer(Seq) ->
+            _ = holt_replica:wait(Name, {seen, Node, Actor, Seq}, ?ASK_MS),
+            holt_nif:reached(Name, Actor, Seq) =:= true;
+        _ ->
+            false
+    catch
+        %% A member of an earlier release cannot renew a child.
+        exit:_ -> false
+    end.
+
+%% @doc Renews a child of this member, and returns a version that includes the change.
+-spec renew(Name :: atom(), Id :: term()) ->
+    {holt_nif:actor(), holt_nif:seq()} | {error | invalid, term()}.
+renew(Name, Id) ->
+    case holt_nif:child_renew(Name, Id) of
+        {ok, _Seq} -> holt_nif:version(Name);
+        Refused -> Refused
+    end.
 
 -spec is_recorded(atom(), term(), pid()) -> boolean().
 is_recorded(Name, Id, Pid) ->

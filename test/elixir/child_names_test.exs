@@ -123,6 +123,54 @@ defmodule Holt.ChildNamesTest do
     assert [^a | _] = Lab.logs(book, ~r/Dynamic.*without their names until.*Names/)
   end
 
+  test "each half of a netsplit drops a duplicate, and one child is left when it heals" do
+    %{nodes: [a, b] = nodes} = cluster(2, distribution: :local)
+    # The supervisors exchange their records, while each registry has a holder of its own.
+    restart_registry(b, members: [{Lab.Names, b}])
+    :ok = Test.partition([a], [b])
+    for node <- nodes, k <- 1..10, do: {:ok, _} = on(node, :start_child, [named(k)])
+    :ok = Test.heal()
+    await_children(nodes, 20)
+
+    :ok = Test.partition([a], [b])
+    for node <- nodes, do: await_children([node], 10)
+    restart_registry(b, [])
+    :ok = Test.heal()
+    :ok = Test.await_in_sync(Lab.Dynamic, 30_000)
+    await_children(nodes, 10)
+    for {_, pid} <- Lab.alive(nodes), do: :ok = on(a, :terminate_child, [pid])
+    await_children(nodes, 0)
+  end
+
+  test "a child does not give way to a duplicate that was dropped during a netsplit" do
+    %{nodes: [a, b] = nodes} = cluster(2, distribution: :local)
+    {:ok, rival} = on(b, :start_child, [named(1)])
+    {:ok, own} = on(a, :start_child, [named(2)])
+    child = Test.call(a, :holt_lineage, :child_of, [own])
+    %{id: id} = Test.call(b, :holt_lineage, :child_of, [rival])
+    waits = fn -> Test.call(a, :holt_dispute, :are_copies, [child, Lab.Names, 1, rival]) end
+    await_children(nodes, 2)
+    refute waits.()
+
+    # Only the registries are in touch, as for a moment when a netsplit heals.
+    replica = Test.call(b, :holt_replica, :process_name, [Lab.Dynamic])
+    :ok = Test.partition([a], [b])
+    :ok = Test.call(b, :sys, :suspend, [replica])
+    Lab.await(fn -> Test.call(a, :holt_orders, :give, [Lab.Dynamic, id, :stop]) == :ok end)
+    :ok = Test.heal()
+    Lab.await(fn -> whereis(a, 1) == rival end)
+    assert waits.()
+    :ok = Test.call(b, :sys, :resume, [replica])
+    await_children(nodes, 1)
+  end
+
+  defp restart_registry(node, options) do
+    :ok = Test.call(node, Holt.Registry, :stop, [Lab.Names])
+    {:ok, _} = Test.call(node, Supervisor, :start_child, [:kernel_safe_sup, registry(options)])
+  end
+
+  defp named(key), do: {Lab.Worker, key: key, name: via(key)}
+
   defp cluster(count, options) do
     cluster = Lab.cluster(count, children: tree(options))
     for node <- cluster.nodes, do: Test.call(node, :logger, :set_primary_config, [:level, :none])

@@ -253,6 +253,16 @@ holt__child_reclaim(struct holt_replica *replica,
   return put(replica, siblings, &child, claim, entry->stamp);
 }
 
+/* A waking member must not outrank a takeover that is on its way. */
+static struct holt_claim
+restated(const struct holt_replica *replica, struct holt_claim claim)
+{
+  if (holt__is_waking(replica) && holt_claim_is_confirmed(&claim)) {
+    claim.basis--;
+  }
+  return claim;
+}
+
 /* The host says that it runs here. */
 static int
 run(struct holt_replica *replica, const struct holt_time *now,
@@ -273,9 +283,7 @@ run(struct holt_replica *replica, const struct holt_time *now,
   }
   struct holt_claim claim = holt_claim_of(record);
   if (is_ours(replica, &claim)) {
-    if (holt__is_waking(replica) && holt_claim_is_confirmed(&claim)) {
-      claim.basis--; /* It must not outrank a takeover that is on its way. */
-    }
+    claim = restated(replica, claim);
     return put(replica, &siblings, child, &claim, record->stamp);
   }
   return holt__is_there(replica, claim.owner)
@@ -298,6 +306,35 @@ holt_child_run(struct holt_replica *replica, const struct holt_time *now,
   holt_children_of(replica)->hushed = true;
   const int rv = run(replica, now, &child, anew);
   holt_children_of(replica)->hushed = false;
+  *seq = holt_map_written(replica);
+  return rv;
+}
+
+int
+holt_child_renew(struct holt_replica *replica, const uint8_t *id,
+                 size_t id_size, uint64_t *seq)
+{
+  struct holt_child child;
+  if (!holt_child_get(replica, id, id_size, &child)) {
+    return HOLT_ERR_NOT_FOUND;
+  }
+  struct holt_siblings siblings;
+  holt__map_find(replica, id, id_size, &siblings);
+  const struct holt_map_entry *const record =
+    holt__map_winner(replica, &siblings);
+  if (!child.here || !is_by_owner(replica, record)) {
+    return HOLT_ERR_EXISTS;
+  }
+  const struct holt_payload payload = { .type = HOLT_ENTRY_CLAIM,
+                                        .stamp = record->stamp,
+                                        .key = id,
+                                        .key_size = id_size,
+                                        .value = child.value,
+                                        .value_size = child.value_size };
+  const struct holt_claim claim = restated(replica, holt_claim_of(record));
+  uint8_t bytes[HOLT_CLAIM_BYTES];
+  holt_claim_write(bytes, &claim);
+  const int rv = holt__map_renew(replica, &siblings, &payload, bytes);
   *seq = holt_map_written(replica);
   return rv;
 }

@@ -294,6 +294,11 @@ int holt__map_write(struct holt_replica *replica,
                     const struct holt_siblings *siblings,
                     const struct holt_payload *payload, const uint8_t *claim);
 
+/* Writes a claim with an anchor of its own, beside the key's other anchors. */
+int holt__map_renew(struct holt_replica *replica,
+                    const struct holt_siblings *siblings,
+                    const struct holt_payload *payload, const uint8_t *claim);
+
 /* Applies a peer's delta, whose dependencies are met; relay also logs it. */
 int holt__map_apply_delta(struct holt_replica *replica,
                           const struct holt_map_delta *delta, bool relay);

@@ -324,10 +324,10 @@ prune(struct holt_replica *replica, const struct holt_siblings *siblings,
   publish(replica, &update, &payload);
 }
 
-int
-holt__map_write(struct holt_replica *replica,
-                const struct holt_siblings *siblings,
-                const struct holt_payload *payload, const uint8_t *claim)
+static int
+write_entry(struct holt_replica *replica, const struct holt_siblings *siblings,
+            const struct holt_payload *payload, const uint8_t *claim,
+            bool renews)
 {
   struct holt_entries *const entries = holt_entries_of(replica);
   if (reserve_origin(replica) != 0 ||
@@ -339,7 +339,7 @@ holt__map_write(struct holt_replica *replica,
     return 0;
   }
   const struct holt_map_entry *const record =
-    claim != NULL ? holt__map_winner(replica, siblings) : NULL;
+    claim != NULL && !renews ? holt__map_winner(replica, siblings) : NULL;
   const bool anchored = claim != NULL && record == NULL;
   const uint32_t anchor =
     anchored ? anchor_new(entries, payload, siblings->hash) : 0;
@@ -361,6 +361,22 @@ holt__map_write(struct holt_replica *replica,
   }
   overwrite(replica, siblings, ref, anchor);
   return 0;
+}
+
+int
+holt__map_write(struct holt_replica *replica,
+                const struct holt_siblings *siblings,
+                const struct holt_payload *payload, const uint8_t *claim)
+{
+  return write_entry(replica, siblings, payload, claim, false);
+}
+
+int
+holt__map_renew(struct holt_replica *replica,
+                const struct holt_siblings *siblings,
+                const struct holt_payload *payload, const uint8_t *claim)
+{
+  return write_entry(replica, siblings, payload, claim, true);
 }
 
 /* Any write, even an empty one, becomes the only head.  On other members it is

@@ -147,6 +147,7 @@ wrong_keys_are_told(Config) ->
             holt_nif:pairs(nobody, 0, all),
             holt_nif:child_run(nobody, id, <<>>, true),
             holt_nif:child_end(nobody, id),
+            holt_nif:child_renew(nobody, id),
             holt_nif:child_give(nobody, id, 0),
             holt_nif:child_get(nobody, id),
             holt_nif:child_line(nobody, id, 1),

@@ -37,6 +37,34 @@ child_lives_and_ends(void)
   hosts_deinit(&f);
 }
 
+/* A renewed child survives an end that its member had not seen, but not a later
+ * one. */
+static void
+renewed_child_survives_an_unseen_end(void)
+{
+  struct hosts f;
+  uint8_t id[64];
+  uint64_t seq;
+  const size_t size = hosts_id(7, id);
+  hosts_init(&f, 2, 2);
+  struct holt_replica *const *const at = f.pair.replica;
+  CU_ASSERT_EQUAL(holt_child_renew(at[0], id, size, &seq), HOLT_ERR_NOT_FOUND);
+  CU_ASSERT_EQUAL(hosts_start(&f, 0, 7), 0);
+  hosts_run(&f);
+  CU_ASSERT_EQUAL(holt_child_renew(at[1], id, size, &seq), HOLT_ERR_EXISTS);
+  pair_disconnect(&f.pair, 0, 1);
+  hosts_wait(&f, 5000);
+  CU_ASSERT_EQUAL(hosts_end(&f, 1, 7), 0);
+  CU_ASSERT_EQUAL(holt_child_renew(at[0], id, size, &seq), 0);
+  CU_ASSERT_EQUAL(pair_connect_all(&f.pair), 0);
+  hosts_wait(&f, 20000);
+  CU_ASSERT_EQUAL(hosts_where(&f, 7), 1);
+  CU_ASSERT_EQUAL(hosts_end(&f, 0, 7), 0);
+  hosts_wait(&f, 5000);
+  CU_ASSERT_EQUAL(holt_map_count(at[1]), 0);
+  hosts_deinit(&f);
+}
+
 /* A child that is terminated and started again beats a concurrent takeover of
  * its first start. */
 static void
@@ -231,6 +259,7 @@ test_children_suite(void)
 {
   CU_pSuite suite = CU_add_suite("children", NULL, NULL);
   CU_ADD_TEST(suite, child_lives_and_ends);
+  CU_ADD_TEST(suite, renewed_child_survives_an_unseen_end);
   CU_ADD_TEST(suite, child_begins_anew);
   CU_ADD_TEST(suite, what_has_ended_does_not_go_on);
   CU_ADD_TEST(suite, first_of_two_stays);
