@@ -7,9 +7,10 @@
 %% first free node on that path.  An emptied node stays, for the nodes below it.
 -module(holt_memberships).
 
--export([change/3, list/2, clear/2]).
+-export([change/3, list/2, clear/2, await_copy/1]).
 
 -define(KEY(Id, Node), {'$holt_groups', Id, Node}).
+-define(COPY_MS, 5000).
 
 -spec change(Registry :: atom(), Id :: term(), holt_named:change()) -> term().
 change(Registry, Id, {Action, Group}) ->
@@ -35,6 +36,18 @@ list(Registry, Id) ->
 clear(Registry, Id) ->
     _ = [holt_meta:delete(Registry, ?KEY(Id, Node)) || {Node, _} <- subtree(Registry, Id, 1)],
     ok.
+
+%% @doc Waits until another member has this one's changes, as a caller does for those of a record.
+-spec await_copy(Registry :: atom()) -> ok.
+await_copy(Registry) ->
+    Meta = holt_meta:name(Registry),
+    case holt_nif:version(Meta) of
+        {_Actor, Seq} when is_integer(Seq), Seq > 0 ->
+            _ = holt_replica:await_acks(Meta, Seq, one, ?COPY_MS),
+            ok;
+        _ ->
+            ok
+    end.
 
 -spec subtree(atom(), term(), pos_integer()) -> [{pos_integer(), list()}].
 subtree(Registry, Id, Node) ->

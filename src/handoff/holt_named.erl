@@ -4,14 +4,15 @@
 %%
 %% The child's id is its name.  Only its keeper registers that name, with its own pid as the value,
 %% after each start; so the name cannot disagree with the record.  The record lists the child's
-%% first groups and {@link holt_memberships} the rest.  The keeper joins them before the name
-%% becomes visible.
+%% first groups and {@link holt_memberships} the rest.  A record is always sent whole, so one with
+%% large arguments lists none.  The keeper joins the groups before the name becomes visible.
 -module(holt_named).
 
 -include("../child/holt_if.hrl").
 
 -export([start/3, attach/4, detach/3]).
 -export([change_groups/6, repair_groups/4, for_target/4, end_record/2]).
+-export([has_earlier_member/1, for_members/3]).
 %% For other nodes
 -export([has_started/1]).
 
@@ -27,6 +28,7 @@
 -type change() :: {join | leave, Group :: term()}.
 
 -define(GROUPS_IN_RECORD, 32).
+-define(LARGE_BYTES, 1024).
 
 %% @doc Answers a member that asks by this module's name, as release 0.2.0 does.
 -spec has_started([atom()]) -> boolean().
@@ -81,17 +83,53 @@ run(#{start := {Module, Function, Arguments}}, #{extra_arguments := Extra}) ->
     {ok, holt_child:child()} | {error, term()}.
 attach(_Id, _Pid, Child, #{names := none}) ->
     {ok, Child};
-attach(Id, Pid, Child, #{names := #{registry := Registry, groups := Scope}}) ->
+attach(Id, Pid, Child, #{names := #{registry := Registry, groups := Scope}} = Config) ->
     Joined = [{join, Group} || Group <- groups(Scope, Pid)],
     _ = [apply_change(Scope, {join, Group}, Pid) || Group <- all_groups(Registry, Id, Child)],
     case holt_nif:claim(Registry, Id, term_to_binary(self()), Pid, new) of
         %% The keeper is about to get the exit signal of a process that is dead already.
         {_, Reason} when Reason =/= not_alive -> refused(Registry, Id, Reason);
         _ ->
-            {ok,
-                lists:foldl(
-                    fun(Join, Acc) -> with_group(Registry, Id, Join, Acc) end, Child, Joined
-                )}
+            Add = fun(Join, Acc) -> with_group(Id, Join, Acc, Config) end,
+            {ok, lists:foldl(Add, with_more_if_large(Id, Child, Config), Joined)}
+    end.
+
+%% The start writes the record anyway, so the first join need not.
+-spec with_more_if_large(Id :: term(), Child, holt_children:config()) -> Child when
+    Child :: holt_child:child().
+with_more_if_large(Id, Child, #{names := #{registry := Registry}} = Config) ->
+    case is_too_large(Child, Config) of
+        true ->
+            %% The peers then have their metadata maps by the time of the first join.
+            ok = holt_meta:is_wanted(Registry),
+            with_more(Registry, Id, Child);
+        false ->
+            Child
+    end.
+
+-spec with_more(Registry :: atom(), Id :: term(), Child) -> Child when Child :: holt_child:child().
+with_more(_Registry, _Id, #{more_groups := _} = Child) ->
+    Child;
+with_more(Registry, Id, Child) ->
+    %% An earlier child of this name may have left entries.
+    ok = holt_memberships:clear(Registry, Id),
+    Child#{more_groups => true}.
+
+%% Returns whether a record is too large to be sent again for a join.
+-spec is_too_large(holt_child:child(), holt_children:config()) -> boolean().
+is_too_large(#{start := {_, _, Arguments}}, #{name := Name}) ->
+    erlang:external_size(Arguments) > ?LARGE_BYTES andalso not has_earlier_member(Name).
+
+%% @doc Returns whether a named child could fail over to a member of release 0.2.0, which knows
+%% only the groups in a record.
+-spec has_earlier_member(Name :: atom()) -> boolean().
+has_earlier_member(Name) ->
+    IsEarlier = fun({{_, Node}, _Actor, Weight, _Labels}) ->
+        Weight > 0 andalso holt_remote:is_linked(Node) andalso not holt_gate:has_gate(Node)
+    end,
+    case {holt_children:config(Name), holt_nif:children_members(Name)} of
+        {#{names := #{}}, [_ | _] = Members} -> lists:any(IsEarlier, Members);
+        _ -> false
     end.
 
 -spec refused(atom(), term(), Reason :: term()) -> {error, term()}.
@@ -126,8 +164,8 @@ apply_change(Scope, {leave, Group}, Pid) -> holt_nif:unregister(Scope, Group, Pi
 when
     Child :: holt_child:child(),
     Save :: fun((Child) -> {ok, holt_nif:seq()} | exists | {error, term()}).
-change_groups(Id, Change, Pid, Child, Save, #{names := #{registry := Registry, groups := Scope}}) ->
-    Changed = with_group(Registry, Id, Change, Child),
+change_groups(Id, Change, Pid, Child, Save, #{names := #{groups := Scope}} = Config) ->
+    Changed = with_group(Id, Change, Child, Config),
     case Changed =:= Child orelse Save(Changed) of
         exists ->
             {error, not_found};
@@ -138,21 +176,21 @@ change_groups(Id, Change, Pid, Child, Save, #{names := #{registry := Registry, g
             hd([Saved, {ok, 0}] -- [true])
     end.
 
--spec with_group(Registry :: atom(), Id :: term(), change(), Child) -> Child when
+-spec with_group(Id :: term(), change(), Child, holt_children:config()) -> Child when
     Child :: holt_child:child().
-with_group(Registry, Id, {Action, Group} = Change, Child) ->
+with_group(Id, {Action, Group} = Change, Child, #{names := #{registry := Registry}} = Config) ->
     Groups = maps:get(groups, Child, []),
-    HasMore = is_map_key(more_groups, Child),
-    case lists:member(Group, Groups) of
-        true when Action =:= leave ->
+    case {Action, lists:member(Group, Groups), is_map_key(more_groups, Child)} of
+        {leave, true, _} ->
             Child#{groups => lists:delete(Group, Groups)};
-        false when Action =:= join, not HasMore, length(Groups) < ?GROUPS_IN_RECORD ->
-            Child#{groups => [Group | Groups]};
-        false when Action =:= join; HasMore ->
-            %% An earlier child of this name may have left entries.
-            _ = HasMore orelse holt_memberships:clear(Registry, Id),
+        {_, false, true} ->
             _ = holt_memberships:change(Registry, Id, Change),
-            Child#{more_groups => true};
+            Child;
+        {join, false, false} ->
+            case length(Groups) >= ?GROUPS_IN_RECORD orelse is_too_large(Child, Config) of
+                true -> with_group(Id, Change, with_more(Registry, Id, Child), Config);
+                false -> Child#{groups => [Group | Groups]}
+            end;
         _ ->
             Child
     end.
@@ -176,13 +214,29 @@ repair_groups(_Id, _Pid, _Child, _Config) ->
 %% @doc Puts all groups into the record of a child that moves to a member of release 0.2.0.
 -spec for_target(Id :: term(), To :: term(), Child, holt_children:config()) -> Child when
     Child :: holt_child:child().
-for_target(Id, {_, _} = To, #{more_groups := _} = Child, #{name := Name, names := Names}) ->
-    Whole = (maps:remove(more_groups, Child))#{
-        groups => all_groups(map_get(registry, Names), Id, Child)
-    },
-    ?IF(holt_readiness:is_current(Name, To), Child, Whole);
+for_target(Id, {_, _} = To, #{more_groups := _} = Child, #{name := Name} = Config) ->
+    case holt_readiness:is_current(Name, To) of
+        true -> Child;
+        false -> with_all_groups(Id, Child, Config)
+    end;
 for_target(_Id, _To, Child, _Config) ->
     Child.
+
+%% @doc Does the same for a child with few groups, if it could fail over to such a member.
+-spec for_members(Id :: term(), Child, holt_children:config()) -> Child when
+    Child :: holt_child:child().
+for_members(Id, #{more_groups := _} = Child, #{name := Name} = Config) ->
+    case has_earlier_member(Name) andalso with_all_groups(Id, Child, Config) of
+        #{groups := Groups} = Whole when length(Groups) =< ?GROUPS_IN_RECORD -> Whole;
+        _ -> Child
+    end;
+for_members(_Id, Child, _Config) ->
+    Child.
+
+-spec with_all_groups(Id :: term(), Child, holt_children:config()) -> Child when
+    Child :: holt_child:child().
+with_all_groups(Id, Child, #{names := #{registry := Registry}}) ->
+    (maps:remove(more_groups, Child))#{groups => all_groups(Registry, Id, Child)}.
 
 %% @doc Ends the record of any child, with the groups that it stores elsewhere.
 -spec end_record(Name :: atom(), Id :: term()) -> {ok, holt_nif:seq()} | {error | invalid, term()}.

@@ -68,9 +68,10 @@ review(Task, #data{name = Name, id = Id, life = Life, notes = Notes} = Data) ->
             Now = ?IF(is_pid(Pid), Pid, Said),
             IsRival = is_rival(Said, Data),
             _ = IsRival orelse holt_named:repair_groups(Id, Pid, Child, holt_children:config(Name)),
+            Fitted = holt_named:for_members(Id, Child, holt_children:config(Name)),
             %% A child that was given to this member is confirmed only once this member claims it.
-            IsCurrent = IsRival orelse (Now =:= Said andalso IsConfirmed),
-            IsLost = IsRival orelse (not IsCurrent andalso say(Now, Child, false, Data) =:= exists),
+            IsCurrent = Now =:= Said andalso IsConfirmed andalso Fitted =:= Child,
+            IsLost = IsRival orelse (not IsCurrent andalso say(Now, Fitted, false, Data) =:= exists),
             {?IF(IsLost, outranked, owner), Data};
         {{absent, _, _, _, _, _, _}, true} when Task =:= run ->
             {owner, Data};

@@ -164,6 +164,20 @@ defmodule Holt.ChildNamesTest do
     await_children(nodes, 1)
   end
 
+  test "a join does not rewrite a record with large arguments, and survives a failover" do
+    %{nodes: [a, b]} = Lab.cluster(2, default: [distribution: :local, redistribution: :passive])
+    Lab.await(fn -> Test.call(a, :holt_gate, :has_gate, [b]) end)
+    %{1 => pid} = Lab.register(a, [1], {Lab.Worker, :start_link}, large: :binary.copy("x", 9000))
+    version = fn -> Test.call(a, :holt_nif, :version, [:"holt_default.processes"]) end
+    before = version.()
+    for group <- [:kept, :left], do: :ok = Test.call(a, Holt, :join, [group, pid])
+    :ok = Test.call(a, Holt, :leave, [:left, pid])
+    assert version.() == before
+    :ok = Test.kill(a)
+    %{1 => next} = Lab.once([b], [1])
+    assert Lab.all(b, {Holt, :members}, [[:kept], [:left]]) == [[next], []]
+  end
+
   defp restart_registry(node, options) do
     :ok = Test.call(node, Holt.Registry, :stop, [Lab.Names])
     {:ok, _} = Test.call(node, Supervisor, :start_child, [:kernel_safe_sup, registry(options)])
