@@ -380,6 +380,11 @@ note_members(#data{name = Name, members = Before, has_quorum = HadQuorum} = Data
                 holt_children:config(Name), drained, ?IF(IsDrained, true, none)
             ),
             ok = holt_children:notify_static(Name, members),
+            %% A member of release 0.2.0 needs the groups in the records.
+            case holt_named:has_earlier_member(Name) of
+                true -> ok = broadcast({review, run}, Data);
+                false -> ok
+            end,
             Lost = [Member || {Member, _, _} <- Before, not lists:keymember(Member, 1, Members)],
             ok = holt_readiness:reset(Name, Lost),
             %% The maps of a node that has been alone are as incomplete as new ones.
