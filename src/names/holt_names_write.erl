@@ -222,7 +222,9 @@ change_groups(#{groups := Scope, supervisor := Sup}, Action, Group, Pid) when Pi
      || Result =:= ok, {ok, _, Keeper} <- [holt_keepers:child_of(Sup, Pid)]
     ],
     Result;
-change_groups(#{groups := Scope, supervisor := Sup}, Action, Group, Pid) when is_pid(Pid) ->
+change_groups(#{groups := Scope, supervisor := Sup} = Settings, Action, Group, Pid) when
+    is_pid(Pid)
+->
     Order = {groups, {Action, Group}},
     case is_boolean(holt_nif:has(Scope, Group, Pid)) andalso holt_child_id:id_of(Sup, Pid) of
         {ok, Id} ->
@@ -230,6 +232,7 @@ change_groups(#{groups := Scope, supervisor := Sup}, Action, Group, Pid) when is
             case holt_orders:give_pid(Sup, Pid, Order) of
                 {error, not_found} -> holt_orders:give(Sup, Id, Order);
                 {error, {unreachable, _}} -> holt_orders:give(Sup, Id, Order);
+                ok -> holt_memberships:await_copy(map_get(registry, Settings));
                 Result -> Result
             end;
         _ ->

@@ -65,6 +65,18 @@ defmodule Holt.PreviousReleaseTest do
     end)
   end
 
+  test "a child with large arguments keeps its groups in a failover to the earlier release" do
+    %{nodes: [a]} = cluster = Lab.cluster(1, default: [redistribution: :passive])
+    %{1 => pid} = Lab.register(a, [1], {Lab.Worker, :start_link}, large: :binary.copy("x", 9000))
+    :ok = Test.call(a, :holt, :join, [:before, pid])
+    [_, old] = Lab.ready([a, Test.add_node(cluster, args: @old)])
+    :ok = Test.call(a, :holt, :join, [:beside, pid])
+    :ok = Test.await_in_sync(:holt_default, 30_000)
+    :ok = Test.kill(a)
+    members = fn -> Enum.concat(Lab.all(old, {:holt, :members}, [[:before], [:beside]])) end
+    Lab.await(fn -> Enum.map(members.(), &node/1) == [old, old] end)
+  end
+
   test "a hot upgrade of the NIF is refused" do
     %{nodes: [node]} = Lab.cluster(1, args: @old)
     pids = start(node, [{:named, 1}])
