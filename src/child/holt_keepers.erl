@@ -18,8 +18,8 @@
 -include("holt_lineage.hrl").
 
 -export([new/1, bequeath/2, open/3, close/1, is_open/1, is_drained/1]).
--export([find/2, process/2, child_of/2, has_any/1, all/1, some/2]).
--export([starting/1, is_own_start/2, tree/1]).
+-export([find/2, process/2, child_of/2, has_any/1, all/1]).
+-export([starting/1, start_of/2, is_own_start/2, tree/1]).
 -export([fact/2, facts/2, set_fact/3, swap_fact/4, forget_facts/2]).
 %% For keepers
 -export([enter/2, enter/4, appoint/3, runs/3, says/3, has/2, leave/2]).
@@ -167,16 +167,18 @@ has_any(Name) ->
 all(Name) ->
     [{Id, Keeper, Doing} || {Id, Keeper, Doing, _} <- ets:tab2list(table(Name))].
 
-%% @doc Returns at most so many processes of children, if this instance is a supervisor.
--spec some(Name :: atom(), Max :: pos_integer()) -> [pid()].
-some(Name, Max) ->
-    Running = [{{'_', '_', '$1', '_'}, [{is_pid, '$1'}], ['$1']}],
-    [Pid || {Pids, _More} <- [?OR_ELSE(ets:select(table(Name), Running, Max), none)], Pid <- Pids].
-
 %% @doc Returns the children whose start functions are running.
 -spec starting(Name :: atom()) -> [{Id :: term(), Keeper :: pid()}].
 starting(Name) ->
     [{Id, Keeper} || [Id, Keeper] <- ets:match(table(Name), {'$1', '$2', starting, '_'})].
+
+%% @doc Returns the child whose start function this keeper is running.
+-spec start_of(config(), Keeper :: pid()) -> {ok, Id :: term()} | error.
+start_of(#{keepers := Keepers, table := Table}, Keeper) ->
+    case ?OR_ELSE(ets:lookup(Table, ets:lookup_element(Keepers, Keeper, 2)), []) of
+        [{Id, Keeper, starting, _}] -> {ok, Id};
+        _ -> error
+    end.
 
 %% @doc Returns whether the caller is the start function of this child, or a process that this
 %% function has spawned.  The keeper then waits for the caller, and answers no request.

@@ -10,9 +10,9 @@
 -module(holt_dispute).
 
 -export([are_known_copies/4, are_copies/4, blame/2, judge/3, await_stale/1]).
--export([registry_stops/1]).
+-export([is_other_child/4]).
 %% For other members
--export([describe/1]).
+-export([describe/1, renew/2]).
 
 -export_type([dispute/0, twin/0]).
 
@@ -34,7 +34,6 @@
 
 -define(ASK_MS, 2000).
 -define(SETTLED_MS, 100).
--define(SAMPLE, 100).
 
 %% @doc Returns whether the local replicas show that a rival is another copy of this child.
 -spec are_known_copies(holt_lineage:child(), Registry :: atom(), Key :: term(), holt_nif:rival()) ->
@@ -46,7 +45,8 @@ are_known_copies(#{supervisor := Name, id := Id}, Registry, Key, #{pid := Pid, v
     end.
 
 %% @doc Returns whether the registry has to leave this conflict to a supervisor.  That is also the
-%% answer while the rival is dead or cannot be asked; the registry asks again every second.
+%% answer while the rival is dead, cannot be asked or has no record here; the registry asks again
+%% every second.
 -spec are_copies(holt_lineage:child() | none, Registry :: atom(), Key :: term(), Rival :: pid()) ->
     boolean().
 are_copies(none, _Registry, _Key, _Rival) ->
@@ -56,11 +56,31 @@ are_copies(#{supervisor := Name, id := Id, keeper := Keeper}, Registry, Key, Riv
         #{supervisor := Other, id := Id} ->
             is_peer(Name, {Other, node(Rival)});
         Description when is_map(Description) ->
-            _ = [Keeper ! {twin, Twin} || Twin <- twin(Description, failed, Name, Id)],
-            false;
+            case lacks_record(Name, Description) of
+                true ->
+                    true;
+                false ->
+                    ok = note_twin(Keeper, twin(Description, failed, Name, Id)),
+                    false
+            end;
         Description ->
             Description =/= unsupervised
     end.
+
+%% The record of a child that runs on a peer is on its way here, or was dropped during a netsplit.
+%% A child that gave way to a dropped one would end with it, and neither would be left.
+-spec lacks_record(atom(), description()) -> boolean().
+lacks_record(Name, #{supervisor := Other, id := OtherId, runs := {Pid, _}}) ->
+    is_peer(Name, {Other, node(Pid)}) andalso holt_nif:child_get(Name, OtherId) =:= none;
+lacks_record(_Name, _Description) ->
+    false.
+
+-spec note_twin(Keeper :: pid(), twin() | none) -> ok.
+note_twin(_Keeper, none) ->
+    ok;
+note_twin(Keeper, Twin) ->
+    Keeper ! {twin, Twin},
+    ok.
 
 -spec is_peer(atom(), holt_nif:member()) -> boolean().
 is_peer(Name, Member) ->
@@ -68,6 +88,46 @@ is_peer(Name, Member) ->
         {ok, Members} -> Member =/= {Name, node()} andalso holt_members:is_member(Member, Members);
         _ -> false
     end.
+
+%% @doc Returns whether the process that the calling keeper's start function has returned belongs
+%% to another child of its supervisor, or to another copy of this child.
+-spec is_other_child(Name :: atom(), Id :: term(), pid(), [holt_lineage:refusal()]) -> boolean().
+is_other_child(Name, Id, Pid, Refusals) ->
+    case lists:keyfind(Pid, 3, Refusals) of
+        false when node(Pid) =:= node() ->
+            case holt_keepers:child_of(Name, Pid) of
+                {ok, Other, _Keeper} -> Other =/= Id;
+                error -> false
+            end;
+        false ->
+            case describe_remote(Pid) of
+                #{role := child} = Child -> is_other_holder(Name, Id, Pid, Child);
+                _ -> false
+            end;
+        Refusal ->
+            is_other_holder(Name, Id, Pid, ask(Refusal))
+    end.
+
+-spec describe_remote(pid()) -> description() | unreachable.
+describe_remote(Pid) ->
+    try
+        holt_remote:rpc(node(Pid), ?MODULE, describe, [Pid], ?ASK_MS)
+    catch
+        exit:_ -> unreachable
+    end.
+
+%% A holder that has exited since the lookup is no process for a new child either.
+-spec is_other_holder(atom(), term(), pid(), description() | unreachable) -> boolean().
+is_other_holder(Name, Id, Pid, #{supervisor := Name, id := Other}) when node(Pid) =:= node() ->
+    Other =/= Id;
+is_other_holder(Name, _Id, Pid, #{supervisor := Other}) ->
+    is_peer(Name, {Other, node(Pid)});
+is_other_holder(_Name, _Id, _Pid, unsupervised) ->
+    false;
+is_other_holder(Name, _Id, Pid, unreachable) ->
+    holt_pid_index:owners(Name, Pid) =/= [];
+is_other_holder(_Name, _Id, _Pid, dead) ->
+    true.
 
 %% @doc Returns the taken name that explains a failed start, if one does.
 -spec blame(ignore | {error, term()}, [holt_lineage:refusal()]) -> dispute() | none.
@@ -88,79 +148,134 @@ blame({error, Reason} = Result, [{_, _, Holder} = Refusal | Refusals]) ->
 -spec judge(Name :: atom(), Id :: term(), holt_keeper:notes()) ->
     retry | duplicate | {taken, holt_lineage:refusal()}.
 judge(Name, Id, Notes) ->
-    Verdict =
-        case Notes of
-            #{dispute := Dispute} -> judge_holder(Dispute, Name, Id);
-            #{} -> retry
-        end,
-    Ended = [
-        Other
-     || Verdict =:= retry, #{twin := {_, Other, _} = Twin} <- [Notes], has_ended(Twin)
-    ],
-    case Ended ++ [Holder || {duplicate, Holder} <- [Verdict]] of
-        [Original] ->
-            holt_reports:child(Name, Id, {duplicate, Original}, #{}) =:= ok andalso duplicate;
-        [] ->
+    case {judge_holder(maps:get(dispute, Notes, none), Name, Id), Notes} of
+        {retry, #{twin := {_, Original, _} = Twin}} ->
+            case has_ended(Twin) of
+                true -> duplicate(Name, Id, Original);
+                false -> retry
+            end;
+        {{duplicate, Holder}, _} ->
+            duplicate(Name, Id, Holder);
+        {Verdict, _} ->
             Verdict
     end.
+
+-spec duplicate(atom(), term(), Original :: term()) -> duplicate.
+duplicate(Name, Id, Original) ->
+    ok = holt_reports:child(Name, Id, {duplicate, Original}, #{}),
+    duplicate.
 
 %% The name of a terminated child is free before the end of its record has arrived.
 -spec has_ended(twin()) -> boolean().
 has_ended({Sup, Id, {Node, Actor, Seq}}) ->
     Deadline = holt_deadline:new(?ASK_MS),
     _ = holt_replica:wait(Sup, {seen, Node, Actor, Seq}, ?ASK_MS),
-    _ = [
-        holt_replica:wait(Sup, {changed, Id, Record}, holt_deadline:left(Deadline))
-     || {Owner, Value, _, _, _, _, _} = Record <- [holt_nif:child_get(Sup, Id)],
-        Owner =/= absent andalso is_pid(element(1, holt_child:decode(Value)))
-    ],
+    ok = await_other_record(Sup, Id, holt_deadline:left(Deadline)),
     holt_nif:reached(Sup, Actor, Seq) =:= true andalso holt_child:read(Sup, Id) =:= none.
 
--spec judge_holder(dispute(), atom(), term()) ->
-    retry | {duplicate, pid()} | {taken, holt_lineage:refusal()}.
-judge_holder({{Registry, Key, Holder} = Refusal, How}, Name, Id) ->
-    case is_pid(Holder) andalso holt_nif:whereis(Registry, Key) =:= Holder andalso ask(Refusal) of
-        false ->
-            retry;
-        #{supervisor := Other, id := OtherId, runs := {Pid, _}} = Description ->
-            Twins = twin(Description, How, Name, Id),
-            _ = [
-                Keeper ! {twin, Twin}
-             || Twin <- Twins, {ok, Keeper} <- [holt_keepers:find(Name, Id)]
-            ],
-            IsShared = Other =:= Name orelse is_peer(Name, {Other, node(Pid)}),
-            IsDuplicate =
-                Twins =/= [] andalso is_settled(Name) andalso
-                    (not IsShared orelse is_recorded(Name, OtherId, Pid)),
-            hd([{duplicate, Holder} || IsDuplicate] ++ [{taken, Refusal}]);
+-spec await_other_record(atom(), term(), non_neg_integer()) -> ok.
+await_other_record(Sup, Id, Ms) ->
+    case holt_nif:child_get(Sup, Id) of
+        {Owner, Value, _, _, _, _, _} when Owner =/= absent ->
+            case holt_child:decode(Value) of
+                {Pid, _} when is_pid(Pid) -> holt_reservations:await_change(Sup, Id, Value, Ms);
+                _ -> ok
+            end;
         _ ->
-            {taken, Refusal}
+            ok
     end.
 
-%% Returns the described child, if this one is its duplicate.
--spec twin(description(), exclusive | failed, atom(), term()) -> [twin()].
-twin(
-    #{supervisor := Other, id := OtherId, role := Role, runs := {Pid, Hash}} = Rival, How, Name, Id
-) ->
-    Sup = hd([Name || is_peer(Name, {Other, node(Pid)})] ++ [Other]),
-    {Actor, Seq} = maps:get(version, Rival, {0, 0}),
-    [
-        {Sup, OtherId, {node(Pid), Actor, Seq}}
-     || {_, _, Child} <- [holt_child:read(Name, Id)],
-        {Sup, OtherId} =/= {Name, Id},
-        {How, Role} =:= {exclusive, child} orelse Hash =:= hash(Child)
-    ];
-twin(_Description, _How, _Name, _Id) ->
-    [].
+-spec judge_holder(dispute() | none, atom(), term()) ->
+    retry | {duplicate, pid()} | {taken, holt_lineage:refusal()}.
+judge_holder(none, _Name, _Id) ->
+    retry;
+judge_holder({{Registry, Key, Holder} = Refusal, How}, Name, Id) ->
+    case is_pid(Holder) andalso holt_nif:whereis(Registry, Key) =:= Holder of
+        true ->
+            case is_duplicate(ask(Refusal), How, Name, Id) of
+                true -> {duplicate, Holder};
+                false -> {taken, Refusal}
+            end;
+        false ->
+            retry
+    end.
 
-%% The two sides of a netsplit could each drop the duplicate that the other side keeps.  So only a
-%% member that is caught up with the majority drops one.
--spec is_settled(atom()) -> boolean().
-is_settled(Name) ->
-    Ready = #{quorum => majority, settle => default},
-    {Known, Present} = holt_nif:census(Name),
-    is_integer(Known) andalso 2 * Present > Known andalso
-        holt_replica:await_ready(Name, Ready, ?SETTLED_MS) =:= ok.
+-spec is_duplicate(description() | unreachable, exclusive | failed, atom(), term()) -> boolean().
+is_duplicate(#{runs := _} = Original, How, Name, Id) ->
+    case {lacks_record(Name, Original), twin(Original, How, Name, Id), holt_keepers:find(Name, Id)} of
+        {false, {_, _, _} = Twin, {ok, Keeper}} ->
+            ok = note_twin(Keeper, Twin),
+            may_drop(Name, Original);
+        _ ->
+            false
+    end;
+is_duplicate(_NotRunning, _How, _Name, _Id) ->
+    false.
+
+%% Returns the described child, if this one is its duplicate.
+-spec twin(description(), exclusive | failed, atom(), term()) -> twin() | none.
+twin(#{supervisor := Other, id := OtherId, runs := {Pid, Hash}} = Rival, How, Name, Id) ->
+    Sup =
+        case is_peer(Name, {Other, node(Pid)}) of
+            true -> Name;
+            false -> Other
+        end,
+    {Actor, Seq} = maps:get(version, Rival, {0, 0}),
+    case holt_child:read(Name, Id) of
+        {_, _, Child} when {Sup, OtherId} =/= {Name, Id} ->
+            case {How, map_get(role, Rival)} =:= {exclusive, child} orelse Hash =:= hash(Child) of
+                true -> {Sup, OtherId, {node(Pid), Actor, Seq}};
+                false -> none
+            end;
+        _ ->
+            none
+    end;
+twin(_Description, _How, _Name, _Id) ->
+    none.
+
+%% The two sides of a netsplit could each drop the duplicate that the other side keeps.  So a
+%% minority drops none.  Of two equal halves neither is the majority, and the other one may have
+%% crashed.  A half therefore first renews the child that it keeps, which then survives a drop.
+-spec may_drop(atom(), Original :: description()) -> boolean().
+may_drop(Name, #{supervisor := Other, id := OtherId, runs := {Pid, _}}) ->
+    IsShared = Other =:= Name orelse is_peer(Name, {Other, node(Pid)}),
+    case holt_nif:census(Name) of
+        {Voters, Present} when is_integer(Voters), 2 * Present > Voters ->
+            is_settled(Name, #{quorum => majority}) andalso
+                (not IsShared orelse is_recorded(Name, OtherId, Pid));
+        {Voters, Present} when is_integer(Voters), 2 * Present =:= Voters, IsShared ->
+            is_settled(Name, #{}) andalso is_recorded(Name, OtherId, Pid) andalso
+                is_renewed(Name, {Other, node(Pid)}, OtherId);
+        _ ->
+            false
+    end.
+
+-spec is_settled(atom(), holt_waiters:ready()) -> boolean().
+is_settled(Name, Ready) ->
+    holt_replica:await_ready(Name, Ready#{settle => default}, ?SETTLED_MS) =:= ok.
+
+%% The drop has to follow the renewal on every replica, so this one waits for it.
+-spec is_renewed(atom(), Owner :: holt_nif:member(), Id :: term()) -> boolean().
+is_renewed(Name, {Peer, Node}, Id) ->
+    try holt_remote:rpc(Node, ?MODULE, renew, [Peer, Id], ?ASK_MS) of
+        {Actor, Seq} when is_integer(Actor), is_integer(Seq) ->
+            _ = holt_replica:wait(Name, {seen, Node, Actor, Seq}, ?ASK_MS),
+            holt_nif:reached(Name, Actor, Seq) =:= true;
+        _ ->
+            false
+    catch
+        %% A member of an earlier release cannot renew a child.
+        exit:_ -> false
+    end.
+
+%% @doc Renews a child of this member, and returns a version that includes the change.
+-spec renew(Name :: atom(), Id :: term()) ->
+    {holt_nif:actor(), holt_nif:seq()} | {error | invalid, term()}.
+renew(Name, Id) ->
+    case holt_nif:child_renew(Name, Id) of
+        {ok, _Seq} -> holt_nif:version(Name);
+        Refused -> Refused
+    end.
 
 -spec is_recorded(atom(), term(), pid()) -> boolean().
 is_recorded(Name, Id, Pid) ->
@@ -177,24 +292,6 @@ await_stale({{Registry, Key, Holder} = Refusal, _How}) when node(Holder) =/= nod
         holt_nif:whereis(Registry, Key) =/= Holder;
 await_stale(_Dispute) ->
     false.
-
-%% @doc Logs if a registry stops while a sample of this node's children has names in it.
--spec registry_stops(Registry :: atom()) -> ok.
-registry_stops(Registry) ->
-    Text =
-        "its children keep running without their names, because the registry ~ts has stopped. "
-        "Start the registry before the supervisor, and restart the supervisor whenever you stop it",
-    _ = [
-        holt_reports:log(warning, Name, Text, [Registry])
-     || is_integer(holt_nif:count_node(Registry, node())),
-        {Name, _} <- holt_nif:instances(),
-        lists:any(fun(Pid) -> has_name(Registry, Pid) end, holt_keepers:some(Name, ?SAMPLE))
-    ],
-    ok.
-
--spec has_name(Registry :: atom(), Child :: pid()) -> boolean().
-has_name(Registry, Child) ->
-    lists:any(fun(Pid) -> holt_nif:keys(Registry, Pid) =/= [] end, holt_keepers:tree(Child)).
 
 %% A member of an earlier release does not know the question.
 -spec ask({atom(), term(), pid()}) -> description() | unreachable.

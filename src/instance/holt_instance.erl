@@ -42,7 +42,7 @@
 
 -type id() ::
     replica | events | telemetry | listener | diffs | children | courier | meta | import
-    | holt_parts:id().
+    | reservations | holt_parts:id().
 
 -record(data, {
     config :: holt_options:config(),
@@ -181,6 +181,7 @@ stop(Root, _Name, Reason, Timeout) ->
 %% A registry takes along its data, whose root may still be about to end.
 -spec close_all(atom()) -> ok.
 close_all(Name) ->
+    ok = holt_reclaim:save(Name),
     ok = holt_replica:close(Name),
     ok = holt_events:forget(Name),
     Meta = holt_meta:name(Name),
@@ -320,7 +321,7 @@ ids(#{listeners := Listeners, on_diffs := OnDiffs, children := Children} = Confi
     [replica, events, telemetry] ++
         [listener || Listeners =/= []] ++
         [diffs || OnDiffs =/= none] ++
-        [Id || Children =/= none, Id <- [children, courier]] ++
+        [Id || Children =/= none, Id <- [reservations, children, courier]] ++
         [meta || has_meta(Config)] ++
         [Id || is_map_key(parts, Config), Id <- [groups, processes]].
 
@@ -358,6 +359,7 @@ module_of(listener) -> holt_listener;
 module_of(diffs) -> holt_diffs;
 module_of(children) -> holt_scheduler;
 module_of(courier) -> holt_courier;
+module_of(reservations) -> holt_reservations;
 module_of(import) -> holt_import;
 module_of(_Nested) -> ?MODULE.
 
@@ -432,7 +434,7 @@ end_child(children, Reason, #data{children = #{children := Pid}}) ->
     await_children(Pid);
 end_child(replica, shutdown, #data{config = #{name := Name}} = Data) ->
     ok = holt_causal:flush(Name, stop),
-    ok = holt_dispute:registry_stops(Name),
+    ok = holt_reclaim:save(Name),
     end_process(replica, shutdown, Data);
 end_child(Id, Reason, Data) ->
     end_process(Id, Reason, Data).
