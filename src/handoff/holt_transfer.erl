@@ -8,8 +8,6 @@
 %% release 0.2.0.
 -module(holt_transfer).
 
--include("../child/holt_if.hrl").
-
 -export([bytes_max/3, send/5, stored/1, load/3, forget/3]).
 %% For the scheduler
 -export([keep/4, fetch/3, sweep/1]).
@@ -30,7 +28,10 @@
 -spec bytes_max(Name :: atom(), holt_nif:member() | line | here, holt_child:child()) -> integer().
 bytes_max(Name, To, Child) ->
     #{handoff_bytes_max := Max} = holt_children:config(Name),
-    ?IF(To =:= here orelse is_direct(Name, To), Max, min(Max, room(Name, Child))).
+    case To =:= here orelse is_direct(Name, To) of
+        true -> Max;
+        false -> min(Max, room(Name, Child))
+    end.
 
 -spec room(atom(), holt_child:child()) -> integer().
 room(Name, Child) ->
@@ -81,12 +82,17 @@ stored(Move) -> Move.
 -spec load(Name :: atom(), Id :: term(), Move) -> Move when Move :: holt_child:move().
 load(Name, Id, #{held := {Token, Holders}} = Move) when not is_map_key(state, Move) ->
     Present = [Member || Members <- [holt_nif:members(Name)], is_list(Members), Member <- Members],
-    Fetch = fun({_, Node} = Holder, Found) ->
-        %% This member's own copy may still be in the scheduler's mailbox.
-        IsAsked = not is_binary(Found) andalso (Node =:= node() orelse holt_remote:is_linked(Node)),
-        ?IF(IsAsked, holt_children:ask(Holder, {fetch, Id, Token}), Found)
+    %% This member is asked too, as its own copy may still be in the scheduler's mailbox.
+    Reachable = [
+        Holder
+     || {_, Node} = Holder <- Holders,
+        lists:member(Holder, Present),
+        Node =:= node() orelse holt_remote:is_linked(Node)
+    ],
+    Fetch = fun
+        (_Holder, Found) when is_binary(Found) -> Found;
+        (Holder, _) -> holt_children:ask(Holder, {fetch, Id, Token})
     end,
-    Reachable = [Holder || Holder <- Holders, lists:member(Holder, Present)],
     case lists:foldl(Fetch, fetch(Name, Id, Token), Reachable) of
         State when is_binary(State) ->
             Move#{state => State};
@@ -105,13 +111,17 @@ forget(Name, Id, Move) ->
 
 %% @doc Stores a copy.  One from a peer has to wait for its record.
 -spec keep(Name :: atom(), {Id :: term(), token()}, binary(), own | peer) -> true.
-keep(Name, Key, State, From) ->
-    Ms = ?IF(From =:= peer, ?RECORD_MS, ?PAUSE_MS),
-    ets:insert(table(Name), {Key, holt_deadline:new(Ms), State}).
+keep(Name, Key, State, peer) ->
+    ets:insert(table(Name), {Key, holt_deadline:new(?RECORD_MS), State});
+keep(Name, Key, State, own) ->
+    ets:insert(table(Name), {Key, holt_deadline:new(?PAUSE_MS), State}).
 
 -spec fetch(Name :: atom(), Id :: term(), token()) -> binary() | none.
 fetch(Name, Id, Token) ->
-    hd([State || {_, _, State} <- ets:lookup(table(Name), {Id, Token})] ++ [none]).
+    case ets:lookup(table(Name), {Id, Token}) of
+        [{_, _, State}] -> State;
+        [] -> none
+    end.
 
 %% @doc Deletes the copies that no record names, and returns whether any is left.
 -spec sweep(Name :: atom()) -> boolean().

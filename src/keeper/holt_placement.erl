@@ -7,8 +7,6 @@
 %% was chosen does not ask the strategy again, so a child does not go round in circles.
 -module(holt_placement).
 
--include("../child/holt_if.hrl").
-
 -export([starts_here/3, place/6, give/3, takers/1, can_decode/2]).
 %% For other nodes
 -export([has_code/1, can_decode/1]).
@@ -26,6 +24,16 @@
     | {to, holt_nif:member() | line | here, none | {holt_readiness:need(), accepted()}}
     | {wait | checking | later | error, Reason :: term()}.
 -type accepted() :: [holt_readiness:verdict()].
+
+%% The child that is being placed.
+-type job() :: #{
+    name := atom(),
+    id := term(),
+    child := holt_child:child(),
+    need := holt_readiness:need(),
+    move := holt_child:move(),
+    why := holt_lifecycle:why()
+}.
 
 -define(ANY, [ready, stopped, booting, failing, no_code]).
 
@@ -52,33 +60,48 @@ place(Name, Id, Why, {here, _, Child}, Move, Profile) when Why =/= conflict, Why
     Need = holt_readiness:need(holt_children:config(Name), Child),
     Job = #{name => Name, id => Id, child => Child, need => Need, move => Move, why => Why},
     case choose(Why, Job) of
-        {to, To, _} = Place ->
-            IsAlone = holt_nif:members(Name) =:= [{Name, node()}],
-            Fitted = Profile#{bytes_max := holt_transfer:bytes_max(Name, To, Child)},
-            IsAsked = not IsAlone andalso map_get(ask, Profile),
-            IsProbed = IsAsked =/= false andalso Why =/= rush,
-            {Place, maps:without([probe || not IsProbed], Fitted#{ask := IsAsked})};
-        Other ->
-            {Other, Profile}
+        {to, To, _} = Place -> {Place, fit(Profile, To, Job)};
+        Other -> {Other, Profile}
     end;
 place(_Name, _Id, Why, _Record, _Move, Profile) ->
-    {?IF(holt_lifecycle:is_forced(Why), {to, here, none}, {later, not_owner}), Profile}.
+    case holt_lifecycle:is_forced(Why) of
+        true -> {{to, here, none}, Profile};
+        false -> {{later, not_owner}, Profile}
+    end.
 
--spec choose(holt_lifecycle:why(), map()) -> place().
+%% On the last member nothing could take the state, and in a rush there is no time to take turns.
+-spec fit(Profile, holt_nif:member() | line, job()) -> Profile when
+    Profile :: holt_handoff:profile().
+fit(Profile, To, #{name := Name, child := Child, why := Why}) ->
+    Fitted = Profile#{bytes_max := holt_transfer:bytes_max(Name, To, Child)},
+    case holt_nif:members(Name) =:= [{Name, node()}] of
+        true -> Fitted#{ask := false};
+        false when Why =:= rush -> maps:remove(probe, Fitted);
+        false -> Fitted
+    end.
+
+-spec choose(holt_lifecycle:why(), job()) -> place().
+choose({request, {Name, Node}}, #{name := Name, child := Child}) when Node =:= node() ->
+    case can_decode(Node, holt_child:pack(Child)) of
+        true -> here;
+        false -> {error, {no_code, Node}}
+    end;
 choose({request, {_, Node} = To}, #{name := Name, need := Need, child := Child} = Job) ->
-    Verdict = To =/= {Name, node()} andalso holt_readiness:ask(Name, To, Need),
-    case Verdict =/= no_code andalso can_decode(Node, holt_child:pack(Child)) of
-        true when Verdict =:= false -> here;
+    HasCode = holt_readiness:ask(Name, To, Need) =/= no_code,
+    case HasCode andalso can_decode(Node, holt_child:pack(Child)) of
         true -> once_confirmed(to(To, ?ANY, Job), Job);
         false -> {error, {no_code, Node}}
     end;
 choose(rush, #{name := Name, id := Id}) ->
-    {to, hd([To || {ok, To} <- [holt_distribution:in_line(Name, Id, [])]] ++ [line]), none};
+    case holt_distribution:in_line(Name, Id, []) of
+        {ok, To} -> {to, To, none};
+        {error, _} -> {to, line, none}
+    end;
 choose(Why, Job) when Why =:= sigterm; Why =:= evacuate; Why =:= stop ->
-    %% A member that cannot start the child yet can still hold its state.  After SIGTERM a child that
-    %% stayed could not hand over later, when the application that it needs has stopped.
+    %% A member that cannot start the child yet can still hold its state.  After SIGTERM a child
+    %% that stayed could not hand over later, when the application that it needs has stopped.
     case best([[ready], [stopped, booting], [failing], [no_code]], Job) of
-        {to, To, {_, [ready]}} -> to(To, [ready], Job);
+        {to, _, {_, [ready]}} = Offered -> Offered;
         {to, To, _} -> {to, To, none};
         {checking, _} = Checking -> Checking;
         Stays when Why =:= sigterm -> Stays;
@@ -92,24 +115,35 @@ choose(rescue, #{name := Name, need := Need, move := Move} = Job) ->
     end;
 choose(Why, #{name := Name, need := Need} = Job) ->
     Own = holt_readiness:verdict(Name, {Name, node()}, Need),
-    IsDown = Why =:= start,
-    Tiers = [[ready]] ++ [[stopped] || Own =:= stopped orelse (IsDown andalso Own =:= no_code)],
-    case best(Tiers, Job) of
-        {wait, _} when IsDown, (Own =:= ready orelse Own =:= failing orelse Own =:= stopped) ->
-            ?IF(not holt_child:is_packed(map_get(child, Job)), here, unplaced(no_code, Job));
-        {wait, _} when IsDown -> unplaced(Own, Job);
-        Place ->
-            once_confirmed(Place, Job)
+    case best(tiers(Why, Own), Job) of
+        {wait, _} when Why =:= start -> last_resort(Own, Job);
+        Place -> once_confirmed(Place, Job)
     end.
 
--spec rescue(Tried :: [holt_nif:member()], map()) -> place().
+%% A member whose application does not run is good enough if this one is no better.
+-spec tiers(holt_lifecycle:why(), Own :: holt_readiness:verdict() | unknown) -> [accepted()].
+tiers(_Why, stopped) -> [[ready], [stopped]];
+tiers(start, no_code) -> [[ready], [stopped]];
+tiers(_Why, _Own) -> [[ready]].
+
+%% No other member can take a child that is down, so it starts here if there is any hope.
+-spec last_resort(holt_readiness:verdict() | unknown, job()) -> place().
+last_resort(Own, #{child := Child} = Job) when Own =:= ready; Own =:= failing; Own =:= stopped ->
+    case holt_child:is_packed(Child) of
+        true -> unplaced(no_code, Job);
+        false -> here
+    end;
+last_resort(Own, Job) ->
+    unplaced(Own, Job).
+
+-spec rescue(Tried :: [holt_nif:member()], job()) -> place().
 rescue(Tried, #{name := Name} = Job) ->
-    case best([[ready]], Job#{excluded => [{Name, node()} | Tried]}) of
+    case best([ready], [{Name, node()} | Tried], Job) of
         {Stays, _} when Stays =/= checking -> here;
         Place -> once_confirmed(Place, Job)
     end.
 
--spec unplaced(holt_readiness:verdict(), map()) -> place().
+-spec unplaced(holt_readiness:verdict() | unknown, job()) -> place().
 unplaced(booting, #{need := {_, Apps}}) ->
     {wait, {not_started, Apps}};
 unplaced(_NoCode, #{name := Name, need := {Function, _}}) ->
@@ -117,25 +151,27 @@ unplaced(_NoCode, #{name := Name, need := {Function, _}}) ->
     {wait, no_node_available}.
 
 %% A child that was taken over may still run on its former member.
--spec once_confirmed(place(), map()) -> place().
+-spec once_confirmed(place(), job()) -> place().
 once_confirmed({to, To, _} = Place, #{name := Name, id := Id, move := Move}) ->
-    IsSure = is_map_key(to, Move) orelse holt_nif:child_may_move(Name, Id) =:= true,
-    ?IF(IsSure, Place, {later, {moving, To}});
+    case is_map_key(to, Move) orelse holt_nif:child_may_move(Name, Id) =:= true of
+        true -> Place;
+        false -> {later, {moving, To}}
+    end;
 once_confirmed(Place, _Job) ->
     Place.
 
 %% The first member, in the order of the distribution, whose verdict is in the best possible tier.
 %% If that is this member and a better one was passed over, the child waits for that one.
--spec best([accepted()], map()) -> place().
+-spec best([accepted()], job()) -> place().
 best([], _Job) ->
     {wait, no_node_available};
 best([Accepted | Lower], Job) ->
-    case best(Accepted, maps:get(excluded, Job, []), Job) of
+    case best(Accepted, [], Job) of
         {wait, no_node_available} -> best(Lower, Job);
         Place -> Place
     end.
 
--spec best(accepted(), Unable :: [holt_nif:member()], map()) -> place().
+-spec best(accepted(), Unable :: [holt_nif:member()], job()) -> place().
 best(Accepted, Unable, #{name := Name, id := Id, child := Child, need := Need} = Job) ->
     case next(Name, Id, Child, Unable) of
         {ok, {_, Node} = Member} ->
@@ -158,10 +194,12 @@ best(Accepted, Unable, #{name := Name, id := Id, child := Child, need := Need} =
             {later, Reason}
     end.
 
--spec to(holt_nif:member(), accepted(), map()) -> place().
+-spec to(holt_nif:member(), accepted(), job()) -> place().
 to({_, Node} = Member, Accepted, #{name := Name, need := Need}) ->
-    IsPaced = holt_remote:is_linked(Node) andalso holt_readiness:is_current(Name, Member),
-    {to, Member, ?IF(IsPaced, {Need, Accepted}, none)}.
+    case holt_remote:is_linked(Node) andalso holt_readiness:is_current(Name, Member) of
+        true -> {to, Member, {Need, Accepted}};
+        false -> {to, Member, none}
+    end.
 
 %% A strategy that fails keeps no child down.
 -spec next(atom(), term(), holt_child:child(), Unable :: [holt_nif:member()]) ->
@@ -187,15 +225,20 @@ fall_back(Name, Id, Unable, Why) ->
 %% @doc Returns the members that are present and take children.
 -spec takers(Name :: atom()) -> [holt_nif:member()].
 takers(Name) ->
-    Members = holt_nif:children_members(Name),
-    [Member || is_list(Members), {Member, _, Weight, _} <- Members, Weight > 0].
+    [Member || {Member, _, Weight, _} <- members(Name), Weight > 0].
 
-%% @doc It does not run here, and is that member's from now on.
+-spec members(Name :: atom()) -> [{holt_nif:member(), holt_nif:actor(), integer(), binary()}].
+members(Name) ->
+    case holt_nif:children_members(Name) of
+        {invalid, _} -> [];
+        Members -> Members
+    end.
+
+%% @doc Gives a child without a process to a member, or to the next one in line.
 -spec give(Name :: atom(), Id :: term(), holt_nif:member() | line) ->
     {ok, holt_nif:seq()} | {error, not_found | exists} | holt_nif:invalid().
 give(Name, Id, To) ->
-    Members = To =/= line andalso holt_nif:children_members(Name),
-    case is_list(Members) andalso lists:keyfind(To, 1, Members) of
+    case lists:keyfind(To, 1, members(Name)) of
         {_, Actor, _, _} -> holt_nif:child_give(Name, Id, Actor);
         false -> holt_nif:child_give(Name, Id, 0)
     end.
