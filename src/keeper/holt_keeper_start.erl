@@ -108,7 +108,7 @@ again(#data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
     case Result of
         {started, Started, _Seq} ->
             ok = holt_transfer:forget(Name, Id, Move),
-            ok = holt_trials:started(Name, Id, hd(Spec), Move),
+            ok = holt_trials:recovered(Name, Id, hd(Spec), Move),
             Running = Tried#data{
                 start_ms = Now - Began,
                 move = maps:with([versions], Move),
@@ -218,7 +218,7 @@ install(Id, Started, #{shutdown := Shutdown} = Child, IsNew, #{name := Name} = C
         end,
     case Written of
         {ok, Seq} ->
-            ok = holt_readiness:started(Config, Child, Pid),
+            ok = holt_trials:started(Config, Child, Pid),
             {started, Started, Seq};
         Refused ->
             ok = discard(Pid, ?IF(Shutdown =:= brutal_kill, 0, Shutdown)),

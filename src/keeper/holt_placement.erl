@@ -107,11 +107,16 @@ choose(Why, Job) when Why =:= sigterm; Why =:= evacuate; Why =:= stop ->
         Stays when Why =:= sigterm -> Stays;
         _ -> {to, line, none}
     end;
-choose(rescue, #{name := Name, need := Need, move := Move} = Job) ->
-    case {holt_readiness:own(holt_children:config(Name), Need), holt_trials:tried(Name, Move)} of
-        {ready, all} -> here;
-        {ready, Tried} -> rescue(Tried, Job);
-        {_Broken, _} -> rescue([], Job)
+choose(rescue, #{name := Name, need := {Function, _} = Need, move := Move} = Job) ->
+    %% A child leaves a member that is to blame, also for one that it has tried.
+    Excluded =
+        case holt_readiness:own(holt_children:config(Name), Need) of
+            ready -> holt_trials:excluded(Name, Function, Move);
+            _Broken -> holt_trials:excluded(Name, Function, #{})
+        end,
+    case best([ready], [{Name, node()} | Excluded], Job) of
+        {Stays, _} when Stays =/= checking -> return(holt_trials:home(Name, Move), Job);
+        Place -> once_confirmed(Place, Job)
     end;
 choose(Why, #{name := Name, need := Need} = Job) ->
     Own = holt_readiness:verdict(Name, {Name, node()}, Need),
@@ -136,11 +141,15 @@ last_resort(Own, #{child := Child} = Job) when Own =:= ready; Own =:= failing; O
 last_resort(Own, Job) ->
     unplaced(Own, Job).
 
--spec rescue(Tried :: [holt_nif:member()], job()) -> place().
-rescue(Tried, #{name := Name} = Job) ->
-    case best([ready], [{Name, node()} | Tried], Job) of
-        {Stays, _} when Stays =/= checking -> here;
-        Place -> once_confirmed(Place, Job)
+%% A child that starts nowhere waits where it has failed first, if that member still takes it.
+-spec return(Home :: holt_nif:member(), job()) -> place().
+return({Name, Node}, #{name := Name}) when Node =:= node() ->
+    here;
+return(Home, #{name := Name, need := Need} = Job) ->
+    case lists:member(Home, takers(Name)) andalso holt_readiness:verdict(Name, Home, Need) of
+        ready -> once_confirmed(to(Home, [ready], Job), Job);
+        unknown -> {checking, Home};
+        _ -> here
     end.
 
 -spec unplaced(holt_readiness:verdict() | unknown, job()) -> place().

@@ -14,8 +14,12 @@
 -export([started/3, failed/3, doubt/3, blame/3]).
 -export([state/2, condition/2, style/2, is_slow/1]).
 
+-export_type([outage/0]).
+
 %% So many children have to start elsewhere if the function has worked here.  Otherwise one does.
 -define(CONTRASTS, 3).
+%% So many children in a row have to fail for the first time: for an outage, and for blame.
+-define(OUTAGE, 3).
 -define(DOUBTS, 8).
 %% How long this member counts as failing.  The time doubles with each relapse.
 -define(FAILING_MS, 30000).
@@ -26,6 +30,7 @@
 -define(SLOW_MS, 1000).
 
 -type function_name() :: holt_readiness:function_name().
+-type outage() :: begun | ended | unchanged.
 -type config() :: holt_children:config().
 
 %% All but the style is about the time since the last start that succeeded.  Keepers update it
@@ -42,12 +47,19 @@
 }).
 
 %% @doc Notes that the calling keeper has started this process.
--spec started(config(), function_name(), pid()) -> ok.
+-spec started(config(), function_name(), pid()) -> outage().
 started(Config, Function, Pid) ->
     case read(Config, Function) of
-        #health{style = Style, failed_at = none} when Style =/= unknown -> ok;
-        #health{} -> write(Config, Function, #health{style = style_of(Pid)})
+        #health{style = Style, failed_at = none} when Style =/= unknown ->
+            unchanged;
+        #health{doubts = Doubts} ->
+            ok = write(Config, Function, #health{style = style_of(Pid)}),
+            change_if(length(Doubts) >= ?OUTAGE, ended)
     end.
+
+-spec change_if(boolean(), begun | ended) -> outage().
+change_if(true, Change) -> Change;
+change_if(false, _Change) -> unchanged.
 
 -spec style_of(pid()) -> serial | parallel.
 style_of(Pid) when node(Pid) =:= node() ->
@@ -70,16 +82,17 @@ is_slow(Ms) ->
     Ms > ?SLOW_MS.
 
 %% @doc Notes that a child has failed here which has not failed anywhere before.
--spec doubt(config(), function_name(), Id :: term()) -> ok.
+-spec doubt(config(), function_name(), Id :: term()) -> outage().
 doubt(Config, Function, Id) ->
-    case read(Config, Function) of
-        #health{style = unknown, doubts = Before} = Health ->
-            Doubts = lists:sublist([Id | Before -- [Id]], ?DOUBTS),
-            Doubted = Health#health{doubts = Doubts, doubted_at = now_ms()},
-            write(Config, Function, convict_if(length(Doubts) >= ?DOUBTS, Doubted));
-        #health{} ->
-            ok
-    end.
+    #health{style = Style, doubts = Before} = Health = read(Config, Function),
+    Doubts = lists:sublist([Id | Before -- [Id]], ?DOUBTS),
+    Doubted =
+        case Style of
+            unknown -> convict_if(length(Doubts) >= ?DOUBTS, Health#health{doubted_at = now_ms()});
+            _ -> Health
+        end,
+    ok = write(Config, Function, Doubted#health{doubts = Doubts}),
+    change_if(length(Doubts) =:= ?OUTAGE, begun).
 
 %% @doc Notes that a child which had failed here has started on another member.
 -spec blame(config(), function_name(), Id :: term()) -> ok.

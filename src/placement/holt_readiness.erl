@@ -7,7 +7,7 @@
 -module(holt_readiness).
 
 -export([function_name/2, need/2, own/2, verdict/3, is_current/2, has_started/1]).
--export([started/3, may_retry/2, refused/4, silent/2]).
+-export([may_retry/2, refused/4, silent/2]).
 %% For the scheduler, and for other nodes
 -export([check/1, has_questions/1, reset/2, ask/2, ask/3]).
 
@@ -111,11 +111,6 @@ cached(Config, Key, Find) ->
             Value
     end.
 
-%% @doc Notes that the calling keeper has started a process.
--spec started(holt_children:config(), holt_child:child(), pid()) -> ok.
-started(Config, Child, Pid) ->
-    holt_health:started(Config, function_name(Child, Config), Pid).
-
 %% @doc Returns whether a start is tried on this member without a look at the others.  A failing
 %% member tries too, unless that takes long: only a start can show that it has recovered.
 -spec may_retry(holt_children:config(), need()) -> boolean().
@@ -191,7 +186,8 @@ known(Name) ->
 %% @doc Forgets the verdicts after a change of members, and all about the members that have gone.
 -spec reset(Name :: atom(), Gone :: [holt_nif:member()]) -> ok.
 reset(Name, Gone) ->
-    Patterns = [{member, '_', '_'} | [{current, Member} || Member <- Gone]],
+    OfGone = [Pattern || Member <- Gone, Pattern <- [{current, Member}, {outage, Member, '_'}]],
+    Patterns = [{member, '_', '_'} | OfGone],
     lists:foreach(fun(P) -> holt_keepers:forget_facts(holt_children:config(Name), P) end, Patterns).
 
 -spec has_questions(Name :: atom()) -> boolean().

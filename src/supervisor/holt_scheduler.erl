@@ -255,6 +255,9 @@ handle({refused, Member, Need, Verdict, {_, Keeper, Ref}}, #data{name = Name} = 
 handle({started_elsewhere, Id, {_, _, _} = Function}, #data{name = Name} = Data) ->
     ok = holt_health:blame(holt_children:config(Name), Function, Id),
     Data;
+handle({outage, Member, {_, _, _} = Function, Change}, #data{name = Name} = Data) ->
+    ok = holt_trials:note_outage(Name, Member, Function, Change),
+    Data;
 handle({state, Id, Token, State}, #data{name = Name} = Data) when is_binary(State) ->
     true = holt_transfer:keep(Name, {Id, Token}, State, peer),
     handle(holding, handle({weigh, Id, byte_size(State)}, Data));
