@@ -77,6 +77,10 @@
 
 -define(FLAGS, [more_groups, static, handoff]).
 
+%% The encoding of `{'$holt_names', Hashes}' up to the size of the binary.  A failover reads each
+%% record several times, so the usual case does without `binary_to_term/1'.
+-define(NAMES, 131, 104, 2, 119, 11, "$holt_names", 109).
+
 %%--------------------------------------------------------------------
 %% Specifications
 
@@ -194,12 +198,12 @@ encode(State, Child) ->
 -spec to_binary(state(), child()) -> binary().
 to_binary(State, #{start := {Module, Function, Arguments}} = Child) ->
     Flags = [{'$holt', Flag, map_get(Flag, Child)} || Flag <- ?FLAGS, is_map_key(Flag, Child)],
-    Groups = Flags ++ names_as_groups(Child) ++ maps:get(groups, Child, []),
+    Groups = [holt_value:encode(Group) || Group <- Flags ++ maps:get(groups, Child, [])],
+    Encoded = Groups ++ encoded_names(Child),
     case Child of
-        _ when Groups =/= [] ->
+        _ when Encoded =/= [] ->
             #{restart := Restart, shutdown := Shutdown, type := Type, modules := Modules} = Child,
             More = {Restart, Shutdown, Type, Modules},
-            Encoded = [holt_value:encode(Group) || Group <- Groups],
             term_to_binary({State, Module, Function, Arguments, More, Encoded});
         #{
             restart := permanent,
@@ -213,9 +217,11 @@ to_binary(State, #{start := {Module, Function, Arguments}} = Child) ->
             term_to_binary({State, Module, Function, Arguments, More})
     end.
 
--spec names_as_groups(child()) -> [{'$holt_names', binary()}].
-names_as_groups(#{names := Hashes}) -> [{'$holt_names', Hashes}];
-names_as_groups(#{}) -> [].
+-spec encoded_names(child()) -> [binary()].
+encoded_names(#{names := Hashes}) when is_binary(Hashes) ->
+    [<<?NAMES, (byte_size(Hashes)):32, Hashes/binary>>];
+encoded_names(#{}) ->
+    [].
 
 %% @doc Returns a hash that is the same on all nodes, and fits into a small integer.
 -spec name_hash(Registry :: atom(), Key :: term()) -> name_hash().
@@ -239,6 +245,9 @@ decode(Value) ->
 -spec from_fields(tuple()) -> {state(), child()}.
 from_fields({State, Module, Function, Arguments}) ->
     from_fields({State, Module, Function, Arguments, {permanent, ?SHUTDOWN_MS, worker, [Module]}});
+from_fields({State, Module, Function, Arguments, More, [<<?NAMES, _:32, Hashes/binary>>]}) ->
+    {State, Child} = from_fields({State, Module, Function, Arguments, More}),
+    {State, Child#{names => Hashes}};
 from_fields({State, Module, Function, Arguments, More, Groups}) ->
     {State, Child} = from_fields({State, Module, Function, Arguments, More}),
     Add = fun

@@ -27,8 +27,9 @@ await_turn(Registry, Key, Pid) ->
     case holt_lineage:current_start() of
         {Sup, Id, Keeper} ->
             ok = holt_lineage:wanted(Keeper, Registry, Key, Pid),
-            IsUnique = not is_tuple(holt_nif:whereis(Registry, Key)),
-            case IsUnique andalso holt_nif:child_get(Sup, Id) =:= none of
+            IsNew = holt_nif:child_get(Sup, Id) =:= none,
+            %% A registry with duplicate keys answers `{invalid, _}'.
+            case IsNew andalso not is_tuple(holt_nif:whereis(Registry, Key)) of
                 true -> await_others(Sup, Keeper, {Registry, Key}, holt_deadline:new(?WAIT_MS));
                 false -> ok
             end;
