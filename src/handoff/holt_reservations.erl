@@ -10,7 +10,7 @@
 -behaviour(gen_server).
 
 -export([holders/2, await_change/4]).
--export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
+-export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2, code_change/3]).
 
 -define(PAUSE_MS, 1000).
 -define(BATCH, 256).
@@ -100,6 +100,11 @@ handle_info({{waiter, Id}, Monitor, process, _, _}, #data{waiters = Waiters} = D
     {noreply, set_waiters(Id, maps:remove(Monitor, maps:get(Id, Waiters, #{})), Data)};
 handle_info(_Message, Data) ->
     {noreply, Data}.
+
+%% @private
+-spec code_change(term(), #data{}, term()) -> {ok, #data{}}.
+code_change(_OldVersion, Data, _Extra) ->
+    {ok, Data}.
 
 %% Reads the changes that are in the log now.  Later ones must not keep a request waiting.
 -spec catch_up(#data{}) -> #data{}.
