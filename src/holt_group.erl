@@ -145,7 +145,8 @@ stop(Scope, Reason) ->
 
 %% @doc Stops the scope on this node and returns `ok'.
 %%
-%% This node's processes leave all groups of the scope and keep running.
+%% This node's processes leave all groups of the scope and keep running. The children of a holt
+%% supervisor join their groups again if the scope starts again.
 -spec stop(scope(), Reason :: term(), timeout()) -> ok.
 stop(Scope, Reason, Timeout) ->
     ?IN(Scope, holt_instance:stop(Scope, Reason, Timeout), [Scope, Reason, Timeout]).

@@ -207,6 +207,18 @@ stop(Sup, Reason, Timeout) ->
 %% the child registered while starting. There is no timeout. A new supervisor first waits
 %% `settle_ms' for peers, unless all members of its member list are present.
 %%
+%% == Names ==
+%%
+%% A child keeps the {@link holt_registry} names that it took while starting, so you can call this
+%% function whenever a lookup finds nothing. A new child of this supervisor that registers such a
+%% name waits up to 30 seconds for the successor of a child that is restarting, moving or failing
+%% over, and then finds the name taken. If that child is in backoff or quarantine, the name is
+%% refused at once, and a start that fails for it returns `{error, already_present}'. For lookups
+%% and other processes the name is free.
+%%
+%% If the start function returns the process of another child of this supervisor, that result is
+%% returned and no child is added.
+%%
 %% == Errors ==
 %%
 %% <ul>

@@ -212,8 +212,20 @@ defmodule Holt.DynamicSupervisor do
   the child registered while starting. There is no timeout. A new supervisor first waits
   `:settle_ms` for peers, unless all members of its member list are present.
 
+  ## Names
+
+  A child keeps the `Holt.Registry` names that it took while starting, so you can call this
+  function whenever a lookup finds nothing. A new child of this supervisor that registers such a
+  name waits up to 30 seconds for the successor of a child that is restarting, moving or failing
+  over, and then finds the name taken. If that child is in backoff or quarantine, the name is
+  refused at once. For lookups and other processes the name is free.
+
+  If the start function returns the process of another child of this supervisor, that result is
+  returned and no child is added.
+
   ## Errors
 
+    * `:already_present` - the start failed for the name of a child in backoff or quarantine.
     * `:no_alive_nodes` - no member can take the child.
     * `:quorum_not_met` - the supervisor lacks its quorum.
     * `:max_children` - the chosen member is full.

@@ -114,7 +114,8 @@ defmodule Holt.Group do
   @doc """
   Stops the scope on this node and returns `:ok`.
 
-  This node's processes leave all groups of the scope and keep running.
+  This node's processes leave all groups of the scope and keep running. The children of a holt
+  supervisor join their groups again if the scope starts again.
   """
   @spec stop(scope(), reason :: term(), timeout()) :: :ok
   defdelegate stop(scope, reason \\ :normal, timeout \\ :infinity), to: :holt_group

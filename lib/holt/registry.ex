@@ -181,7 +181,8 @@ defmodule Holt.Registry do
   @doc """
   Stops the registry on this node and returns `:ok`.
 
-  This node's names are removed from the cluster. Their processes keep running.
+  This node's names are removed from the cluster. Their processes keep running. The children of a
+  holt supervisor, and the processes below them, get their names back if the registry starts again.
 
   ## Examples
 

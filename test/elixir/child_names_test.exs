@@ -63,7 +63,13 @@ defmodule Holt.ChildNamesTest do
 
     # A child that runs has not reserved a name that it has given up.
     {:ok, pid} = start.(a, :start_via, :freed)
-    :ok = Test.call(a, GenServer, :call, [pid, {:apply, Holt.Registry, :unregister, [Lab.Names, :freed]}])
+
+    :ok =
+      Test.call(a, GenServer, :call, [
+        pid,
+        {:apply, Holt.Registry, :unregister, [Lab.Names, :freed]}
+      ])
+
     Lab.await(fn -> whereis(b, :freed) == nil and on(b, :count_children, []).specs == 1 end)
     assert {:ok, _} = start.(b, :start_via, :freed)
 
