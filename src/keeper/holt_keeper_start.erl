@@ -3,7 +3,6 @@
 %% @doc Starts the process of a keeper's child.  Runs in the keeper, or in one of its tasks.
 -module(holt_keeper_start).
 
--include("../child/holt_if.hrl").
 -include("holt_keeper.hrl").
 
 -export([first/4, prepare/1, again/1]).
@@ -28,32 +27,43 @@ first(Name, Id, From, Child) ->
 
 -spec first_try(atom(), term(), gen_server:from(), holt_child:child()) -> #data{}.
 first_try(Name, Id, From, #{restart := Restart, shutdown := Shutdown} = Child) ->
-    _ = holt_causal:has_new_map() andalso holt_causal:await_restored(),
+    case holt_causal:has_new_map() of
+        true -> ok = holt_causal:await_restored();
+        false -> ok
+    end,
     case run(Name, Id, Child, #{}, From) of
         {started, Started, Seq} ->
             gen_server:reply(From, {started, Started, Seq}),
-            _ = is_map_key(static, Child) andalso holt_children:notify_static(Name, {static, Id}),
-            _ = [
-                holt_children:notify(Name, {enqueue, {move, Id}, balance, 0})
-             || is_map_key(displaced, Child),
-                #{redistribution := active} <- [holt_children:config(Name)]
-            ],
+            ok = holt_keeper_record:announce_static(Name, Id, Child),
+            ok = balance_if_displaced(Id, Child, holt_children:config(Name)),
             Life = holt_lifecycle:new(element(2, Started), Restart, Shutdown),
             holt_keeper_record:with_backup(Restart, #data{name = Name, id = Id, life = Life});
         {failed, Refused, Dispute} ->
-            %% After `start_ms' the caller has had its answer.
-            _ = holt_keepers:has(Name, Id) orelse exit(shutdown),
-            case holt_dispute:await_stale(Dispute) of
-                true ->
-                    first_try(Name, Id, From, Child);
-                false ->
-                    IsHurried = holt_keepers:start_failed(Name, Id),
-                    IsEvicted = IsHurried andalso holt_keepers:is_drained(Name),
-                    ok = holt_keepers:leave(Name, Id),
-                    gen_server:reply(From, answer(Refused, IsEvicted)),
-                    %% The scheduler may have admitted a move of this child.
-                    exit({shutdown, {left, Id}})
+            case holt_keepers:has(Name, Id) andalso holt_dispute:await_stale(Dispute) of
+                true -> first_try(Name, Id, From, Child);
+                false -> refuse(Name, Id, From, Refused)
             end
+    end.
+
+%% The member that the child belongs on was not ready, so the child goes there later.
+-spec balance_if_displaced(Id :: term(), holt_child:child(), holt_children:config()) -> ok.
+balance_if_displaced(Id, #{displaced := _}, #{name := Name, redistribution := active}) ->
+    holt_children:notify(Name, {enqueue, {move, Id}, balance, 0});
+balance_if_displaced(_Id, _Child, _Config) ->
+    ok.
+
+-spec refuse(Name :: atom(), Id :: term(), gen_server:from(), refused()) -> no_return().
+refuse(Name, Id, From, Refused) ->
+    case holt_keepers:has(Name, Id) of
+        true ->
+            IsHurried = holt_keepers:start_failed(Name, Id),
+            IsEvicted = IsHurried andalso holt_keepers:is_drained(Name),
+            ok = holt_keepers:leave(Name, Id),
+            gen_server:reply(From, answer(Refused, IsEvicted)),
+            exit({shutdown, {left, Id}});
+        false ->
+            %% The start has overrun `start_ms', and the caller has had its answer.
+            exit(shutdown)
     end.
 
 -spec answer(refused(), IsEvicted :: boolean()) -> holt_keeper:answer().
@@ -64,75 +74,97 @@ answer(Refused, false) -> Refused.
 %% @doc Returns the task that has to run before the child is started again, if there is one.
 -spec prepare(#data{}) -> prepared | fun(() -> {holt_lifecycle:event(), holt_child:move()}).
 prepare(#data{name = Name, id = Id, move = Move, notes = Notes}) ->
-    Formers = [Pid || #{former := Pid} <- [Notes]],
-    IsReady =
-        maps:with([dispute, twin], Notes) =:= #{} andalso not is_map_key(held, Move) andalso
-            holt_causal:is_ready(Formers, maps:get(versions, Move, #{})),
+    Formers = maps:values(maps:with([former], Notes)),
+    Versions = maps:get(versions, Move, #{}),
+    HasQuestions = maps:with([dispute, twin], Notes) =/= #{} orelse is_map_key(held, Move),
     Prepare = fun() ->
         case holt_dispute:judge(Name, Id, Notes) of
             retry ->
-                lists:foreach(
-                    fun(Pid) -> await_former(Pid, holt_child:read(Name, Id)) end, Formers
-                ),
-                ok = holt_causal:await(maps:get(versions, Move, #{})),
+                lists:foreach(fun(Pid) -> await_former(Pid, Name, Id) end, Formers),
+                ok = holt_causal:await(Versions),
                 ok = holt_causal:await_restored(),
                 {prepared, holt_transfer:load(Name, Id, Move)};
             Verdict ->
                 {{failed, Verdict}, Move}
         end
     end,
-    ?IF(IsReady, prepared, Prepare).
+    case HasQuestions orelse not holt_causal:is_ready(Formers, Versions) of
+        true -> Prepare;
+        false -> prepared
+    end.
 
 %% A root that was killed may have left a process that is still ending.
--spec await_former(pid(), Record :: tuple() | none) -> ok.
-await_former(Pid, Record) when node(Pid) =:= node() ->
+-spec await_former(pid(), Name :: atom(), Id :: term()) -> ok.
+await_former(Pid, Name, Id) when node(Pid) =:= node() ->
     Monitor = monitor(process, Pid),
-    Ms = lists:sum([Ms || {_, _, #{shutdown := Ms}} <- [Record], is_integer(Ms)]),
+    Ms =
+        case holt_child:read(Name, Id) of
+            {_, _, #{shutdown := Shutdown}} when is_integer(Shutdown) -> ?FORMER_MS + Shutdown;
+            _ -> ?FORMER_MS
+        end,
     receive
         {'DOWN', Monitor, process, Pid, _} -> ok
-    after ?FORMER_MS + Ms -> ok
+    after Ms -> ok
     end;
-await_former(Pid, _Record) ->
+await_former(Pid, _Name, _Id) ->
     holt_causal:await_release(Pid).
 
 %% @doc Starts a child that has a record, and returns the events that result.
 -spec again(#data{}) -> {[holt_lifecycle:event()], #data{}}.
-again(#data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
-    Began = erlang:monotonic_time(millisecond),
-    Spec = holt_keeper_record:spec(Data),
+again(#data{name = Name, id = Id} = Data) ->
+    case holt_child:read(Name, Id) of
+        {here, _, Child} -> again(Child, Data);
+        _ -> {[{failed, exists}], Data}
+    end.
+
+-spec again(holt_child:child(), #data{}) -> {[holt_lifecycle:event()], #data{}}.
+again(Child, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
+    Began = now_ms(),
     ok = holt_keepers:says(Name, Id, starting),
-    Result = hd([run(Name, Id, Child, Move, Notes) || Child <- Spec] ++ [{failed, exists, none}]),
-    Now = erlang:monotonic_time(millisecond),
-    IsHurried = element(1, Result) =:= failed andalso holt_keepers:start_failed(Name, Id),
-    Tried = Data#data{notes = maps:without([former, dispute], Notes)},
+    Result = run(Name, Id, Child, Move, Notes),
+    Tried = Data#data{start_ms = now_ms() - Began, notes = maps:without([former, dispute], Notes)},
     case Result of
         {started, Started, _Seq} ->
-            ok = holt_transfer:forget(Name, Id, Move),
-            ok = holt_trials:recovered(Name, Id, hd(Spec), Move),
-            Running = Tried#data{
-                start_ms = Now - Began,
-                move = maps:with([versions], Move),
-                notes = maps:without([former, dispute, lost, twin, ask, asked], Notes)
-            },
-            Given = [{given_state, Now} || is_map_key(state, Move)],
-            Next = holt_keeper_record:with_backup(map_get(restart, hd(Spec)), Running),
-            {Given ++ [{started, Started, Now - Began}], Next};
-        {failed, Refused, {Refusal, _} = Dispute} when Refused =/= exists ->
-            {[{failed, {taken, Refusal}}], Tried#data{notes = Notes#{dispute => Dispute}}};
-        {failed, ignore, _} when IsHurried ->
-            {[{failed, killed}], Tried};
-        {failed, {error, Reason}, _} when IsHurried ->
-            {[{failed, {error, Reason, Now}}], Tried};
-        {failed, {error, Reason}, _} ->
-            Noted = Tried#data{move = holt_trials:failed(Name, Id, hd(Spec), Now - Began, Move)},
-            case holt_health:is_slow(Now - Began) of
-                true -> {[{failed, {slow_error, Reason, Now}}], Noted};
-                false -> {[{failed, {error, Reason, Now}}], Noted}
-            end;
-        {failed, {other, _}, none} ->
-            {[{failed, ignore}], Tried};
-        {failed, Final, _} ->
-            {[{failed, Final}], Tried}
+            restarted(Started, Child, Tried);
+        {failed, Refused, Dispute} ->
+            case {Refused, Dispute, holt_keepers:start_failed(Name, Id)} of
+                {_, {Refusal, _}, _} ->
+                    {[{failed, {taken, Refusal}}], Data#data{notes = Notes#{dispute => Dispute}}};
+                {ignore, none, true} ->
+                    {[{failed, killed}], Tried};
+                {{error, Reason}, none, true} ->
+                    {[{failed, {error, Reason, now_ms()}}], Tried};
+                {{error, Reason}, none, false} ->
+                    start_error(Reason, Child, Tried);
+                {{other, _}, none, _} ->
+                    {[{failed, ignore}], Tried};
+                {Final, none, _} ->
+                    {[{failed, Final}], Tried}
+            end
+    end.
+
+-spec restarted(holt_keeper:started(), holt_child:child(), #data{}) ->
+    {[holt_lifecycle:event()], #data{}}.
+restarted(Started, #{restart := Restart} = Child, #data{name = Name, id = Id} = Data) ->
+    #data{start_ms = Ms, move = Move, notes = Notes} = Data,
+    ok = holt_transfer:forget(Name, Id, Move),
+    ok = holt_trials:recovered(Name, Id, Child, Move),
+    Running = holt_keeper_record:with_backup(Restart, Data#data{
+        move = maps:with([versions], Move), notes = maps:without([lost, twin, ask, asked], Notes)
+    }),
+    case Move of
+        #{state := _} -> {[{given_state, now_ms()}, {started, Started, Ms}], Running};
+        #{} -> {[{started, Started, Ms}], Running}
+    end.
+
+%% The start function has failed by itself, which may be this member's fault.
+-spec start_error(Reason :: term(), holt_child:child(), #data{}) ->
+    {[holt_lifecycle:event()], #data{}}.
+start_error(Reason, Child, #data{name = Name, id = Id, start_ms = Ms, move = Move} = Data) ->
+    Noted = Data#data{move = holt_trials:failed(Name, Id, Child, Ms, Move)},
+    case holt_health:is_slow(Ms) of
+        true -> {[{failed, {slow_error, Reason, now_ms()}}], Noted};
+        false -> {[{failed, {error, Reason, now_ms()}}], Noted}
     end.
 
 %% Runs the start function once, and writes the new process to the record.  `From' is the caller
@@ -221,23 +253,35 @@ install(Id, Started, #{shutdown := Shutdown} = Child, IsNew, #{name := Name} = C
             ok = holt_trials:started(Config, Child, Pid),
             {started, Started, Seq};
         Refused ->
-            ok = discard(Pid, ?IF(Shutdown =:= brutal_kill, 0, Shutdown)),
+            ok = discard(Pid, Shutdown),
             ok = holt_causal:release_names(Pid),
             Refused
     end.
 
 %% Stops a process that has started in vain.
--spec discard(pid(), timeout()) -> ok.
-discard(Pid, Ms) ->
-    _ = holt_handoff:signal(Pid, ?IF(Ms =:= 0, kill, shutdown)),
+-spec discard(pid(), holt_child:shutdown()) -> ok.
+discard(Pid, Shutdown) when Shutdown =:= brutal_kill; Shutdown =:= 0 ->
+    _ = holt_handoff:signal(Pid, kill),
     receive
         {'EXIT', Pid, _} -> ok
-    after ?IF(Ms =:= 0, infinity, Ms) -> discard(Pid, 0)
+    end;
+discard(Pid, Ms) ->
+    _ = holt_handoff:signal(Pid, shutdown),
+    receive
+        {'EXIT', Pid, _} -> ok
+    after Ms -> discard(Pid, brutal_kill)
     end.
 
 %% The name that the child has lost, if another process still holds it.
 -spec still_lost(gen_server:from() | holt_keeper:notes()) -> [holt_lineage:refusal()].
 still_lost(#{lost := {Registry, Key, _}}) ->
-    [{Registry, Key, Holder} || Holder <- [holt_nif:whereis(Registry, Key)], is_pid(Holder)];
+    case holt_nif:whereis(Registry, Key) of
+        Holder when is_pid(Holder) -> [{Registry, Key, Holder}];
+        _ -> []
+    end;
 still_lost(_) ->
     [].
+
+-spec now_ms() -> integer().
+now_ms() ->
+    erlang:monotonic_time(millisecond).
