@@ -3,11 +3,10 @@
 %% @doc Reads and writes the record of a keeper's child.  Runs in the keeper.
 -module(holt_keeper_record).
 
--include("../child/holt_if.hrl").
 -include("holt_keeper.hrl").
 
 -export([adopt/2, spec/1, with_backup/2, review/2, place/3, pin/1, pause/2, change_groups/3]).
--export([depart/3, finish/1, report/3]).
+-export([announce_static/3, depart/3, finish/1, report/3]).
 
 %% A child that moves again within this time takes along the versions of its previous move.
 -define(INHERIT_MS, 5000).
@@ -17,37 +16,59 @@
 %% @doc Returns the state of a keeper for a child that has run before, or exits.
 -spec adopt(Name :: atom(), Id :: term()) -> #data{}.
 adopt(Name, Id) ->
-    #{quarantine_ms := Ms} = Config = holt_children:config(Name),
     Record = holt_child:read(Name, Id),
-    case not holt_child:is_presumed_dead(Record, Config) andalso Record of
-        {here, Said, #{restart := Restart, shutdown := Shutdown} = Child} ->
-            _ = is_map_key(static, Child) andalso holt_children:notify_static(Name, {static, Id}),
-            Status = ?IF({Said, Ms} =:= {quarantined, infinity}, quarantined, waiting),
-            Move = holt_child:move(Said),
-            Notes = [
-                {arrived_ms, erlang:monotonic_time(millisecond)}
-             || is_map_key(versions, Move)
-            ],
-            _ = is_pid(Said) andalso holt_reports:failover(Name, Id, Said),
-            Data = #data{
-                name = Name,
-                id = Id,
-                life = holt_lifecycle:new(Status, Restart, Shutdown),
-                move = maps:remove(pinned, Move),
-                notes = maps:from_list([{former, Said} || is_pid(Said)] ++ Notes)
-            },
-            _ = Status =:= quarantined andalso review(run, Data),
-            ?IF(is_map_key(pinned, Move), pin(Data), Data);
-        Other ->
-            _ = Other =:= false andalso holt_nif:child_end(Name, Id),
-            ok = holt_keepers:leave(Name, Id),
-            exit({shutdown, {left, Id}})
+    case {holt_child:is_presumed_dead(Record, holt_children:config(Name)), Record} of
+        {false, {here, Said, Child}} ->
+            ok = announce_static(Name, Id, Child),
+            adopt(Name, Id, Said, Child);
+        {true, _} ->
+            _ = holt_nif:child_end(Name, Id),
+            leave(Name, Id);
+        {false, _NotOurs} ->
+            leave(Name, Id)
     end.
+
+-spec adopt(Name :: atom(), Id :: term(), holt_child:state(), holt_child:child()) -> #data{}.
+adopt(Name, Id, Said, #{restart := Restart, shutdown := Shutdown}) ->
+    Data = #data{name = Name, id = Id, life = holt_lifecycle:new(waiting, Restart, Shutdown)},
+    case {Said, holt_children:config(Name)} of
+        {quarantined, #{quarantine_ms := infinity}} ->
+            %% No start will claim the record, so the review does.
+            Quarantined = Data#data{life = holt_lifecycle:new(quarantined, Restart, Shutdown)},
+            _ = review(run, Quarantined),
+            Quarantined;
+        {Former, _} when is_pid(Former) ->
+            ok = holt_reports:failover(Name, Id, Former),
+            Data#data{notes = #{former => Former}};
+        _ ->
+            arrive(holt_child:move(Said), Data)
+    end.
+
+-spec arrive(holt_child:move(), #data{}) -> #data{}.
+arrive(#{pinned := _} = Move, Data) ->
+    pin(arrive(maps:remove(pinned, Move), Data));
+arrive(#{versions := _} = Move, Data) ->
+    Data#data{move = Move, notes = #{arrived_ms => erlang:monotonic_time(millisecond)}};
+arrive(Move, Data) ->
+    Data#data{move = Move}.
+
+-spec leave(Name :: atom(), Id :: term()) -> no_return().
+leave(Name, Id) ->
+    ok = holt_keepers:leave(Name, Id),
+    exit({shutdown, {left, Id}}).
+
+%% @doc Tells {@link holt_static} that this member now has a static child.
+-spec announce_static(Name :: atom(), Id :: term(), holt_child:child()) -> ok.
+announce_static(Name, Id, #{static := _}) -> holt_children:notify_static(Name, {static, Id});
+announce_static(_Name, _Id, _Child) -> ok.
 
 %% @doc Returns the specification, if this member owns the child.
 -spec spec(#data{}) -> [holt_child:child()].
 spec(#data{name = Name, id = Id}) ->
-    [Child || {here, _, Child} <- [holt_child:read(Name, Id)]].
+    case holt_child:read(Name, Id) of
+        {here, _, Child} -> [Child];
+        _ -> []
+    end.
 
 -spec with_backup(holt_child:restart(), #data{}) -> #data{}.
 with_backup(Restart, #data{name = Name, id = Id, notes = Notes} = Data) ->
@@ -65,14 +86,10 @@ review(Task, #data{name = Name, id = Id, life = Life, notes = Notes} = Data) ->
     case {holt_nif:child_get(Name, Id), holt_nif:children_quorate(Name)} of
         {{here, Value, _, _, _, _, IsConfirmed}, true} ->
             {Said, Child} = holt_child:decode(Value),
-            Now = ?IF(is_pid(Pid), Pid, Said),
-            IsRival = is_rival(Said, Data),
-            _ = IsRival orelse holt_named:repair_groups(Id, Pid, Child, holt_children:config(Name)),
-            Fitted = holt_named:for_members(Id, Child, holt_children:config(Name)),
-            %% A child that was given to this member is confirmed only once this member claims it.
-            IsCurrent = Now =:= Said andalso IsConfirmed andalso Fitted =:= Child,
-            IsLost = IsRival orelse (not IsCurrent andalso say(Now, Fitted, false, Data) =:= exists),
-            {?IF(IsLost, outranked, owner), Data};
+            case is_rival(Said, Data) of
+                true -> {outranked, Data};
+                false -> {reassert(Said, Child, IsConfirmed, Data), Data}
+            end;
         {{absent, _, _, _, _, _, _}, true} when Task =:= run ->
             {owner, Data};
         %% While a netsplit heals, the winner's record may arrive before its member is visible.
@@ -81,9 +98,35 @@ review(Task, #data{name = Name, id = Id, life = Life, notes = Notes} = Data) ->
         {none, true} when is_pid(Pid), is_map_key(backup, Notes) ->
             %% The other side of a netsplit has presumed this temporary child dead.
             {_, Child} = holt_child:decode(map_get(backup, Notes)),
-            {hd([owner || {ok, _} <- [say(Pid, Child, true, Data)]] ++ [none]), Data};
+            case say(Pid, Child, true, Data) of
+                {ok, _} -> {owner, Data};
+                _ -> {none, Data}
+            end;
         _ ->
             {none, Data}
+    end.
+
+%% Writes the record again unless it is current.  A child that was given to this member is confirmed
+%% only once this member claims it.
+-spec reassert(holt_child:state(), holt_child:child(), IsConfirmed :: boolean(), #data{}) ->
+    owner | outranked.
+reassert(Said, Child, IsConfirmed, #data{name = Name, id = Id, life = Life} = Data) ->
+    Config = holt_children:config(Name),
+    Pid = holt_lifecycle:pid(Life),
+    _ = holt_named:repair_groups(Id, Pid, Child, Config),
+    State =
+        case Pid of
+            none -> Said;
+            _ -> Pid
+        end,
+    case {State, holt_named:for_members(Id, Child, Config)} of
+        {Said, Child} when IsConfirmed ->
+            owner;
+        {_, Fitted} ->
+            case say(State, Fitted, false, Data) of
+                exists -> outranked;
+                _ -> owner
+            end
     end.
 
 %% A move that this keeper has not seen, with a state or the versions of a saved one, comes from
@@ -99,7 +142,11 @@ is_rival(Said, #data{move = Move, life = Life}) ->
     here | fun(() -> {holt_lifecycle:event(), holt_child:move()}).
 place(Why, Pid, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
     Record = holt_child:read(Name, Id),
-    Specs = [Child || {_, _, Child} <- [Record]],
+    Specs =
+        case Record of
+            {_, _, Spec} -> [Spec];
+            none -> []
+        end,
     Stays =
         case {Why, Record} of
             {start, {here, _, Child}} -> holt_placement:starts_here(Name, Child, Move);
@@ -113,7 +160,10 @@ place(Why, Pid, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) 
         {Place, Fitted} = holt_placement:place(Name, Id, Why, Record, Move, Profile),
         {{placed, Place, Fitted}, mark(Name, Why, Place, maps:remove(pinned, Move))}
     end,
-    ?IF(Stays, here, Task).
+    case Stays of
+        true -> here;
+        false -> Task
+    end.
 
 -spec mark(Name :: atom(), holt_lifecycle:why(), holt_placement:place(), Move) -> Move when
     Move :: holt_child:move().
@@ -136,7 +186,7 @@ pause(Status, #data{move = Move} = Data) ->
             {_, true} -> Status;
             {_, false} -> holt_child:moving(line, Stored#{failed => true})
         end,
-    _ = [say(State, Child, false, Data) || Child <- spec(Data)],
+    lists:foreach(fun(Child) -> say(State, Child, false, Data) end, spec(Data)),
     Data.
 
 -spec change_groups(holt_named:change(), pid() | none, #data{}) ->
@@ -154,53 +204,95 @@ change_groups(Change, Pid, #data{name = Name, id = Id} = Data) ->
 %% another keeper to place.  If another copy has won, that copy gets the state.
 -spec depart(holt_nif:member() | line | here, State :: binary() | none, #data{}) -> changed().
 depart(To, State, #data{name = Name, id = Id, move = Before, notes = Notes} = Data) ->
-    Move = ?IF(is_binary(State), (maps:remove(held, Before))#{state => State}, Before),
-    Record = holt_keepers:has(Name, Id) andalso holt_child:read(Name, Id),
-    IsOwner = [Said || {here, Said, _} <- [Record], not is_rival(Said, Data)] =/= [],
-    Target = ?IF(To =:= line orelse lists:member(To, holt_placement:takers(Name)), To, here),
-    _ = is_map_key(began, Notes) andalso report({moved, Target, Move}, none, Data),
-    case Record of
-        {_, Said, Child} when IsOwner ->
-            Kept = maps:with([groups, more_groups, names], Child),
-            give(Target, Said, maps:merge(maps:get(replacement, Notes, Child), Kept), Move, Data);
-        {_, _, _} when is_map_key(state, Move); is_map_key(held, Move) ->
-            ok = holt_children:notify(Name, {merge, Id, Move}),
-            {ok, 0};
-        _ ->
+    Move =
+        case State of
+            none -> Before;
+            _ -> (maps:remove(held, Before))#{state => State}
+        end,
+    Target =
+        case To =:= line orelse lists:member(To, holt_placement:takers(Name)) of
+            true -> To;
+            false -> here
+        end,
+    case Notes of
+        #{began := _} -> ok = report({moved, Target, Move}, none, Data);
+        #{} -> ok
+    end,
+    case holt_keepers:has(Name, Id) andalso holt_child:read(Name, Id) of
+        {here, Said, Child} ->
+            case is_rival(Said, Data) of
+                true -> merge(Move, Data);
+                false -> give(Target, Said, next_spec(Child, Notes), Move, Data)
+            end;
+        {_Elsewhere, _, _} ->
+            merge(Move, Data);
+        _Ended ->
             {ok, 0}
     end.
 
+-spec merge(holt_child:move(), #data{}) -> changed().
+merge(Move, #data{name = Name, id = Id}) when is_map_key(state, Move); is_map_key(held, Move) ->
+    ok = holt_children:notify(Name, {merge, Id, Move}),
+    {ok, 0};
+merge(_Move, _Data) ->
+    {ok, 0}.
+
+-spec next_spec(holt_child:child(), holt_keeper:notes()) -> holt_child:child().
+next_spec(Child, #{replacement := New}) -> maps:merge(New, maps:with([groups, more_groups, names], Child));
+next_spec(Child, _Notes) -> Child.
+
+%% A quarantine without an end goes along with the child, unless that has a new specification.
 -spec give(
-    holt_nif:member() | line | here, holt_child:state(), holt_child:child(), Move, #data{}
+    holt_nif:member() | line | here, holt_child:state(), holt_child:child(), holt_child:move(), #data{}
 ) ->
-    changed()
-when
-    Move :: holt_child:move().
+    changed().
 give(To, Said, Child, Move, #data{name = Name, id = Id, notes = Notes} = Data) ->
-    IsRecent = [At || #{arrived_ms := At} <- [Notes], holt_deadline:left(At + ?INHERIT_MS) > 0],
-    Inherited = hd([Versions || IsRecent =/= [], #{versions := #{} = Versions} <- [Move]] ++ [#{}]),
-    Versions = maps:merge(Inherited, holt_causal:versions(Name)),
+    case {Said, holt_children:config(Name)} of
+        {quarantined, #{quarantine_ms := infinity}} when not is_map_key(replacement, Notes) -> ok;
+        _ -> ok = write_move(To, Child, Move, Data)
+    end,
+    case To of
+        here -> {ok, 0};
+        _ -> changed(holt_placement:give(Name, Id, To))
+    end.
+
+-spec write_move(holt_nif:member() | line | here, holt_child:child(), holt_child:move(), #data{}) ->
+    ok.
+write_move(To, Child, Move, #data{name = Name, id = Id, notes = Notes} = Data) ->
+    Versions = maps:merge(inherited(Move, Notes), holt_causal:versions(Name)),
     Spec = holt_named:for_target(Id, To, Child, holt_children:config(Name)),
     Sent = holt_transfer:send(Name, Id, To, Spec, maps:remove(failed, Move)),
-    Moving = fun(Carried) -> holt_child:moving(hd([To, line] -- [here]), Carried) end,
-    IsKept = {Said, map_get(quarantine_ms, holt_children:config(Name))} =:= {quarantined, infinity},
-    IsWritten = not IsKept orelse is_map_key(replacement, Notes),
-    case IsWritten andalso say(Moving(Sent#{versions => Versions}), Spec, false, Data) of
+    case say(moving(To, Sent#{versions => Versions}), Spec, false, Data) of
         {error, {too_large, _, _}} ->
             %% The record has no room for the versions, so the sender waits for them.
             _ = [holt_replica:barrier(Of, ?INHERIT_MS) || {Of, _, _} <- maps:values(Versions)],
-            _ = say(Moving(maps:remove(versions, Sent)), Spec, false, Data),
+            _ = say(moving(To, maps:remove(versions, Sent)), Spec, false, Data),
             ok;
         _ ->
             ok
-    end,
-    changed(?IF(To =/= here, holt_placement:give(Name, Id, To), {ok, 0})).
+    end.
+
+-spec moving(holt_nif:member() | line | here, holt_child:move()) -> holt_child:state().
+moving(here, Move) -> holt_child:moving(line, Move);
+moving(To, Move) -> holt_child:moving(To, Move).
+
+-spec inherited(holt_child:move(), holt_keeper:notes()) -> holt_causal:versions().
+inherited(#{versions := #{} = Versions}, #{arrived_ms := At}) ->
+    case holt_deadline:left(At + ?INHERIT_MS) of
+        0 -> #{};
+        _ -> Versions
+    end;
+inherited(_Move, _Notes) ->
+    #{}.
 
 %% @doc Ends the record.
 -spec finish(#data{}) -> changed().
 finish(#data{name = Name, id = Id} = Data) ->
     ok = report(ended, none, Data),
-    changed(holt_keepers:has(Name, Id) andalso holt_named:end_record(Name, Id)).
+    case holt_keepers:has(Name, Id) of
+        true -> changed(holt_named:end_record(Name, Id));
+        false -> {error, not_found}
+    end.
 
 -spec changed(term()) -> changed().
 changed({ok, Seq}) -> {ok, Seq};
