@@ -332,11 +332,15 @@ find(Key, #lanes{active = Active, queued = Queued}) ->
         _ -> none
     end.
 
-%% @doc Returns whether a job is queued or active in a lane of these kinds, or a move is delayed.
+%% @doc Returns whether a job of these kinds is queued, active or delayed.  A delayed start does
+%% not count, as it is that of a child in backoff or quarantine.
 -spec is_busy(Kinds :: [start | retry | move | conflict | merge], lanes()) -> boolean().
 is_busy(Kinds, #lanes{lanes = Lanes, delayed = Delayed}) ->
-    HasJobs = fun({{Kind, _}, #lane{size = Size}}) -> Size > 0 andalso lists:member(Kind, Kinds) end,
-    lists:any(HasJobs, maps:to_list(Lanes)) orelse lists:keymember(move, 1, maps:keys(Delayed)).
+    HasJobs = fun({{Kind, _}, #lane{size = Size}}) ->
+        Size > 0 andalso lists:member(Kind, Kinds)
+    end,
+    IsAwaited = fun({Kind, _}) -> Kind =/= start andalso lists:member(Kind, Kinds) end,
+    lists:any(HasJobs, maps:to_list(Lanes)) orelse lists:any(IsAwaited, maps:keys(Delayed)).
 
 -spec counts(lanes()) -> #{lanes | queued | active | parked | delayed => non_neg_integer()}.
 counts(#lanes{} = All) ->

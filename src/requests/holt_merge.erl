@@ -3,34 +3,38 @@
 %% @doc Gives the state of a copy that has lost to the winner, which may be moving or down.
 -module(holt_merge).
 
--export([run/3]).
+-export([run/4]).
 
-%% The longest pause between two deliveries.
+%% The longest pause between two attempts.  A member that stops gives up when it is reached.
 -define(PAUSE_MS, 1000).
 
-%% @doc Returns when the winner has the state, the child has ended, or this member cannot wait.
--spec run(Name :: atom(), Id :: term(), holt_child:move()) -> ok.
-run(Name, Id, Move) ->
+%% @doc Makes one attempt, after a pause of this length.  Exits with `{later, Move, PauseMs}' if the
+%% scheduler is to queue another, so a winner that stays down holds no slot.
+-spec run(Name :: atom(), Id :: term(), holt_child:move(), PauseMs :: non_neg_integer()) -> ok.
+run(Name, Id, Move, PauseMs) ->
     case holt_transfer:load(Name, Id, Move) of
-        #{state := State} -> deliver(Name, Id, State, 1);
-        #{} -> ok
+        #{state := State} ->
+            MayWait = PauseMs < ?PAUSE_MS orelse holt_keepers:is_open(Name),
+            case deliver(Name, Id, State) of
+                ok -> ok;
+                down when MayWait -> exit({later, #{state => State}, min(2 * PauseMs + 1, ?PAUSE_MS)});
+                _ -> holt_reports:child(Name, Id, {stops, no_winner}, #{})
+            end;
+        #{} ->
+            ok
     end.
 
--spec deliver(atom(), term(), binary(), PauseMs :: pos_integer()) -> ok.
-deliver(Name, Id, State, PauseMs) ->
-    case holt_orders:give(Name, Id, {resolve, State}) of
-        ok -> ok;
-        _ -> deliver_later(Name, Id, State, PauseMs)
-    end.
-
-%% A member that stops waits about a second for a winner that is down.
--spec deliver_later(atom(), term(), binary(), PauseMs :: pos_integer()) -> ok.
-deliver_later(Name, Id, State, PauseMs) ->
-    HasTime = PauseMs < ?PAUSE_MS orelse holt_keepers:is_open(Name),
-    case HasTime andalso holt_child:read(Name, Id) =/= none of
-        true ->
-            timer:sleep(PauseMs),
-            deliver(Name, Id, State, min(2 * PauseMs, ?PAUSE_MS));
-        false ->
-            holt_reports:child(Name, Id, {stops, no_winner}, #{})
+%% The winner's member is asked only if the record names a process.
+-spec deliver(Name :: atom(), Id :: term(), State :: binary()) -> ok | down | ended.
+deliver(Name, Id, State) ->
+    case holt_child:read(Name, Id) of
+        {_, Pid, _} when is_pid(Pid) ->
+            case holt_orders:give(Name, Id, {resolve, State}) of
+                ok -> ok;
+                _ -> down
+            end;
+        {_, _Down, _} ->
+            down;
+        none ->
+            ended
     end.

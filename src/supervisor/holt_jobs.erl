@@ -120,7 +120,7 @@ handle({{slot, Key}, Monitor, process, _, Reason}, _Takers, #jobs{owners = Owner
         #{} -> Jobs
     end;
 handle({merge, Id, Move}, _Takers, Jobs) ->
-    queue({merge, {Id, make_ref()}}, {{merge, none}, urgent, Move}, now, Jobs);
+    queue({merge, {Id, make_ref()}}, {{merge, none}, urgent, {Move, 0}}, now, Jobs);
 handle(wake, _Takers, #jobs{lanes = Lanes} = Jobs) ->
     Jobs#jobs{lanes = holt_lanes:wake(Lanes)};
 handle({offer, Id, {{{_, _, _}, Apps} = Need, Terms}, {{_, _}, Keeper, _} = From}, Takers, Jobs) when
@@ -142,6 +142,8 @@ handle(_Message, _Takers, Jobs) ->
 -spec owner_exited(holt_lanes:key(), Reason :: term(), jobs()) -> jobs().
 owner_exited({offer, Id}, {shutdown, {left, Id}}, #jobs{arriving = Arriving} = Jobs) ->
     Jobs#jobs{arriving = Arriving#{Id => holt_deadline:new(?ARRIVAL_MS)}};
+owner_exited({merge, _} = Key, {later, Move, Ms}, Jobs) ->
+    queue(Key, {{merge, none}, urgent, {Move, Ms}}, now_ms() + Ms, done(Key, ok, Jobs));
 owner_exited(Key, _Reason, Jobs) ->
     done(Key, ok, Jobs).
 
@@ -191,8 +193,10 @@ begin_job({offer, Id} = Key, {_, _, {_, Keeper, Ref}} = Offer, _Mode, #jobs{name
         refused ->
             release(Id, Jobs)
     end;
-begin_job({merge, {Id, _}} = Key, Move, _Mode, #jobs{name = Name} = Jobs) ->
-    own(Key, spawn(holt_merge, run, [Name, Id, Move]), Jobs);
+begin_job({merge, {Id, _}} = Key, {Move, PauseMs}, _Mode, #jobs{name = Name} = Jobs) ->
+    %% The process may exit at once, and a later monitor would miss its reason.
+    Owner = spawn_opt(holt_merge, run, [Name, Id, Move, PauseMs], [{monitor, [{tag, {slot, Key}}]}]),
+    Jobs#jobs{owners = (Jobs#jobs.owners)#{Key => Owner}};
 begin_job({Kind, Id} = Key, Asked, Mode, #jobs{name = Name} = Jobs) ->
     case keeper(Kind, Name, Id, Mode) of
         {ok, Keeper} ->

@@ -186,6 +186,37 @@ defmodule Holt.NeighboursTest do
     assert Enum.filter(later, fn {key, node, _} -> {key, node} in survivors end) == []
   end
 
+  test "a state waits for a winner that is down, and holds no slot meanwhile" do
+    %{nodes: [a, b] = nodes} = Lab.cluster(2, default: [quarantine_ms: 200])
+    Enum.each(nodes, &Lab.record_logs(&1, Lab.book(&1)))
+    book = Lab.book(a)
+
+    Lab.register(a, [1], @worker,
+      answer: {:after, 500},
+      restart: :permanent,
+      in_init: {Neighbours, :needs_row, [book]}
+    )
+
+    :ok = Test.partition([a], [b])
+    copies = for node <- nodes, do: Lab.once([node], [1])[1]
+    for node <- nodes, do: assert(Lab.tally(node, [1], {:add, node}) == %{ok: 1})
+    Enum.each(nodes, &Lab.set(&1, :rows_deleted, true))
+    :ok = Test.heal()
+
+    Lab.await(fn -> Enum.any?(copies, &Test.call(node(&1), :holt_gate, :is_closed, [&1])) end)
+
+    {[loser], [winner]} =
+      Enum.split_with(copies, &Test.call(node(&1), :holt_gate, :is_closed, [&1]))
+
+    Test.call(node(winner), Process, :exit, [winner, :kill])
+    Lab.await(fn -> Lab.alive(nodes) == [] end)
+    :ok = :holt_ct_rest.check_clusters()
+    assert :holt_ct_rest.take_findings() == []
+
+    Enum.each(nodes, &Lab.set(&1, :rows_deleted, false))
+    Lab.await(fn -> Lab.tally(a, [1], :ops) == %{%{node(loser) => 1} => 1} end)
+  end
+
   defp link(node, key, pid),
     do: true = Test.call(node, Holt, :call, [key, {:apply, Process, :link, [pid]}])
 
