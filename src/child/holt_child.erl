@@ -34,8 +34,9 @@
     groups => [term()],
     %% Flags.  A record lists them among the groups, which release 0.2.0 passes on unchanged.
     more_groups | static | handoff => boolean(),
-    %% The names that its start has taken, as hashes of 64 bits: see holt_succession.  A record lists
-    %% them as a group, which earlier releases pass on and, outside a names instance, never join.
+    %% The names that its start has taken, as hashes of 64 bits: see holt_succession.  A record
+    %% lists them as a group.  Earlier releases pass that on, and join groups only in a names
+    %% instance, whose children have no such list.
     names => binary(),
     %% In a request: the member is to refuse if it is not ready for this.
     needs => holt_readiness:need() | none,

@@ -202,8 +202,9 @@ judge_holder({{Registry, Key, Holder} = Refusal, How}, Name, Id) ->
 
 -spec is_duplicate(description() | unreachable, exclusive | failed, atom(), term()) -> boolean().
 is_duplicate(#{runs := _} = Original, How, Name, Id) ->
-    case {lacks_record(Name, Original), twin(Original, How, Name, Id), holt_keepers:find(Name, Id)} of
-        {false, {_, _, _} = Twin, {ok, Keeper}} ->
+    Twin = twin(Original, How, Name, Id),
+    case {lacks_record(Name, Original), Twin, holt_keepers:find(Name, Id)} of
+        {false, {_, _, _}, {ok, Keeper}} ->
             ok = note_twin(Keeper, Twin),
             may_drop(Name, Original);
         _ ->

@@ -78,7 +78,8 @@ moving(Pid, []) ->
 moving(Pid, [Id]) ->
     Names = [{Of, Name} || Of <- holt_keepers:tree(Pid), Name <- holt_lineage:names(Of)],
     Hashes = [name_hash(Registry, Key) || {_, {Registry, Key}} <- Names],
-    {{child, Id, supervisor_hashes(Pid) ++ Hashes}, lists:usort([Of || {Of, _} <- Names, Of =/= Pid])}.
+    Below = lists:usort([Of || {Of, _} <- Names, Of =/= Pid]),
+    {{child, Id, supervisor_hashes(Pid) ++ Hashes}, Below}.
 
 %% A child's pid counts as its name in its supervisor, so that moved_holder/2 can confirm the pair.
 -spec supervisor_hashes(pid()) -> [non_neg_integer()].

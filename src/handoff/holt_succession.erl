@@ -152,7 +152,8 @@ probe(Pid, Registry, Key) ->
 -spec await_name_or_record(name(), atom(), Id :: term(), Value :: binary(), pos_integer()) -> ok.
 await_name_or_record({Registry, Key}, Sup, Id, Value, Ms) ->
     {ByName, NameMonitor} = spawn_monitor(holt_events, await, [Registry, Key, Ms]),
-    {ByRecord, RecordMonitor} = spawn_monitor(holt_reservations, await_change, [Sup, Id, Value, Ms]),
+    {ByRecord, RecordMonitor} =
+        spawn_monitor(holt_reservations, await_change, [Sup, Id, Value, Ms]),
     receive
         {'DOWN', Monitor, process, _, _} when Monitor =:= NameMonitor; Monitor =:= RecordMonitor ->
             true = exit(ByName, kill),

@@ -71,7 +71,8 @@ review(Task, #data{name = Name, id = Id, life = Life, notes = Notes} = Data) ->
             Fitted = holt_named:for_members(Id, Child, holt_children:config(Name)),
             %% A child that was given to this member is confirmed only once this member claims it.
             IsCurrent = Now =:= Said andalso IsConfirmed andalso Fitted =:= Child,
-            IsLost = IsRival orelse (not IsCurrent andalso say(Now, Fitted, false, Data) =:= exists),
+            IsLost =
+                IsRival orelse (not IsCurrent andalso say(Now, Fitted, false, Data) =:= exists),
             {?IF(IsLost, outranked, owner), Data};
         {{absent, _, _, _, _, _, _}, true} when Task =:= run ->
             {owner, Data};
