@@ -14,7 +14,7 @@
 -module(holt_lanes).
 
 -export([new/0, add/4, admit/3, done/4, drop/2, drop_delayed/2, wake/1, hint/3, weigh/3]).
--export([tick/3, due/1, overdue/2, find/2, is_busy/2, counts/1]).
+-export([tick/3, due/1, overdue/2, suspects/2, find/2, is_busy/2, counts/1]).
 
 -export_type([lanes/0, kind/0, key/0, lane/0, job/0, outcome/0, condition/0]).
 
@@ -317,6 +317,15 @@ is_urgent(#lane{queues = Queues}) ->
 -spec overdue(Now :: integer(), lanes()) -> [Id :: term()].
 overdue(Now, #lanes{active = Active}) ->
     [Id || {{start, Id}, #active{since = Since}} <- maps:to_list(Active), Since + ?OVERDUE_MS < Now].
+
+%% @doc Returns the starts that seem to hang on a member that has yet to show that it can do them.
+-spec suspects(Now :: integer(), lanes()) -> [{Id :: term(), holt_readiness:function_name()}].
+suspects(Now, #lanes{active = Active} = All) ->
+    [
+        {Id, Function}
+     || {{start, Id}, #active{job = {{_, Function} = Name, _, _}, since = Since}} <- maps:to_list(Active),
+        holt_pace:is_suspect(Now - Since, (lane(Name, All))#lane.pace)
+    ].
 
 %% @doc Returns when {@link admit/3} has to be called again if nothing else happens.
 -spec due(lanes()) -> integer() | infinity.

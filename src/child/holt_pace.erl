@@ -15,6 +15,7 @@
 
 -export([new/1, set_style/2, hint/2, weigh/2]).
 -export([has_room/2, take/3, free/4, beat/3, due/2, tick/2, set_aside/2, is_overtaken/2]).
+-export([is_suspect/2]).
 
 -export_type([pace/0, class/0, style/0, hint/0, slot/0, result/0]).
 
@@ -207,6 +208,12 @@ is_overtaken({start, Since}, #pace{latest_ms = Latest}) when is_integer(Latest) 
     Since + ?QUICK_MS < Latest;
 is_overtaken(_Slot, _Pace) ->
     false.
+
+%% @doc Returns whether a start that has run for so long takes far longer than such starts did on
+%% another member, while none has succeeded here.
+-spec is_suspect(Ms :: integer(), pace()) -> boolean().
+is_suspect(Ms, #pace{mean_ms = none, hint = {_, Usual}}) -> Ms > 4 * Usual + ?QUEUE_MS;
+is_suspect(_Ms, _Pace) -> false.
 
 %% @doc Takes a start out of the window.
 -spec set_aside(slot(), pace()) -> {slot(), pace()}.

@@ -9,6 +9,8 @@
 
 %% How long beyond its `shutdown' an earlier process of the child is waited for.
 -define(FORMER_MS, 5000).
+%% After a start that fails later than this, another member is tried at once.
+-define(SLOW_MS, 1000).
 
 %% `other': the start function has returned the process of another child.
 -type refused() :: ignore | exists | {other, holt_keeper:started()} | {error, term()}.
@@ -161,8 +163,8 @@ restarted(Started, #{restart := Restart} = Child, #data{name = Name, id = Id} = 
 -spec start_error(Reason :: term(), holt_child:child(), #data{}) ->
     {[holt_lifecycle:event()], #data{}}.
 start_error(Reason, Child, #data{name = Name, id = Id, start_ms = Ms, move = Move} = Data) ->
-    Noted = Data#data{move = holt_trials:failed(Name, Id, Child, Ms, Move)},
-    case holt_health:is_slow(Ms) of
+    Noted = Data#data{move = holt_trials:failed(Name, Id, Child, Move)},
+    case Ms > ?SLOW_MS of
         true -> {[{failed, {slow_error, Reason, now_ms()}}], Noted};
         false -> {[{failed, {error, Reason, now_ms()}}], Noted}
     end.

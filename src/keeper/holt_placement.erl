@@ -44,7 +44,7 @@ starts_here(Name, Child, Move) ->
     IsChosen = maps:get(to, Move, line) =:= {Name, node()},
     (IsChosen orelse not holt_distribution:is_module(Distribution)) andalso
         not holt_keepers:is_drained(Name) andalso not holt_child:is_packed(Child) andalso
-        holt_readiness:may_retry(Config, holt_readiness:need(Config, Child)).
+        holt_readiness:own(Config, holt_readiness:need(Config, Child)) =:= ready.
 
 %% @doc Returns the place, and the profile of the process with the state size that it allows.
 -spec place(atom(), term(), holt_lifecycle:why(), Record :: tuple() | none, Move, Profile) ->

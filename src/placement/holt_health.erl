@@ -8,11 +8,11 @@
 %%
 %% A drained member takes no child back, so there may be no contrast.  A member on which the
 %% function has never worked is therefore also blamed when many children in a row have failed on it
-%% and nowhere else.
+%% and nowhere else, or hang in their starts.
 -module(holt_health).
 
--export([started/3, failed/3, doubt/3, blame/3]).
--export([state/2, condition/2, style/2, is_slow/1]).
+-export([started/3, failed/2, doubt/3, blame/3]).
+-export([state/2, condition/2, style/2]).
 
 -export_type([outage/0]).
 
@@ -26,8 +26,6 @@
 -define(RELAPSES_MAX, 5).
 %% How long a failure counts as recent.  That is the time for its child to try another member.
 -define(RECENT_MS, 5000).
-%% A start that fails later than this is not tried again on a failing member.
--define(SLOW_MS, 1000).
 
 -type function_name() :: holt_readiness:function_name().
 -type outage() :: begun | ended | unchanged.
@@ -38,7 +36,6 @@
 -record(health, {
     style = unknown :: unknown | serial | parallel,
     failed_at = none :: integer() | none,
-    is_slow = false :: boolean(),
     doubted_at = none :: integer() | none,
     doubts = [] :: [Id :: term()],
     contrasts = [] :: [Id :: term()],
@@ -70,18 +67,12 @@ style_of(Pid) when node(Pid) =:= node() ->
 style_of(_Remote) ->
     parallel.
 
-%% @doc Notes that a start has failed after this time.
--spec failed(config(), function_name(), Ms :: timeout()) -> ok.
-failed(Config, Function, Ms) ->
-    Health = read(Config, Function),
-    write(Config, Function, Health#health{failed_at = now_ms(), is_slow = is_slow(Ms)}).
+%% @doc Notes that a start has failed.
+-spec failed(config(), function_name()) -> ok.
+failed(Config, Function) ->
+    write(Config, Function, (read(Config, Function))#health{failed_at = now_ms()}).
 
-%% @doc Returns whether a start that has failed after this time took long.
--spec is_slow(Ms :: timeout()) -> boolean().
-is_slow(Ms) ->
-    Ms > ?SLOW_MS.
-
-%% @doc Notes that a child has failed here which has not failed anywhere before.
+%% @doc Notes that a child has failed or hangs here, which has not failed anywhere before.
 -spec doubt(config(), function_name(), Id :: term()) -> outage().
 doubt(Config, Function, Id) ->
     #health{style = Style, doubts = Before} = Health = read(Config, Function),
@@ -118,20 +109,20 @@ convict_if(true, #health{failing_until = Until, relapses = Before} = Health) ->
     Health#health{failing_until = now_ms() + (?FAILING_MS bsl Relapses), relapses = Relapses}.
 
 %% @doc Returns whether this member is blamed, and whether its last start has just failed.
--spec state(config(), function_name()) ->
-    #{is_failing := boolean(), is_slow := boolean(), has_just_failed := boolean()}.
+-spec state(config(), function_name()) -> #{is_failing | has_just_failed := boolean()}.
 state(Config, Function) ->
-    #health{failed_at = At, is_slow = IsSlow} = Health = read(Config, Function),
-    #{is_failing => is_failing(Health), is_slow => IsSlow, has_just_failed => is_recent(At)}.
+    #health{failed_at = At} = Health = read(Config, Function),
+    #{is_failing => is_failing(Health), has_just_failed => is_recent(At)}.
 
-%% @doc Returns how the starts of a function are to be paced.  A failing member is not `doubted', so
-%% that the offers in its queue get their refusals.
+%% @doc Returns how the starts of a function are to be paced.  A failing member refuses the offers in
+%% its queue and passes its children on, which need not go one at a time.
 -spec condition(config(), function_name() | none) -> unknown | serial | parallel | doubted.
 condition(Config, Function) ->
     #health{style = Style, doubted_at = At} = Health = read(Config, Function),
-    case is_recent(At) andalso not is_failing(Health) of
-        true -> doubted;
-        false -> Style
+    case {is_failing(Health), is_recent(At)} of
+        {true, _} when Style =:= unknown -> parallel;
+        {false, true} -> doubted;
+        _ -> Style
     end.
 
 %% @doc Returns whether the starts of a function go through one server.

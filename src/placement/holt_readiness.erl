@@ -7,7 +7,7 @@
 -module(holt_readiness).
 
 -export([function_name/2, need/2, own/2, verdict/3, is_current/2, has_started/1]).
--export([may_retry/2, refused/4, silent/2]).
+-export([refused/4, silent/2]).
 %% For the scheduler, and for other nodes
 -export([check/1, has_questions/1, reset/2, ask/2, ask/3]).
 
@@ -109,16 +109,6 @@ cached(Config, Key, Find) ->
             Value = Find(),
             ok = holt_keepers:set_fact(Config, Key, {Value, Now + ?FRESH_MS div 4}),
             Value
-    end.
-
-%% @doc Returns whether a start is tried on this member without a look at the others.  A failing
-%% member tries too, unless that takes long: only a start can show that it has recovered.
--spec may_retry(holt_children:config(), need()) -> boolean().
-may_retry(Config, {Function, _} = Need) ->
-    case own(Config, Need) of
-        ready -> true;
-        failing -> not map_get(is_slow, holt_health:state(Config, Function));
-        _ -> false
     end.
 
 %% @doc Answers another member.

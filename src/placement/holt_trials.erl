@@ -11,7 +11,7 @@
 %% a while.  So a short outage of all members moves no child.
 -module(holt_trials).
 
--export([failed/5, started/3, recovered/4, leave/2, excluded/3, home/2]).
+-export([failed/4, started/3, recovered/4, leave/2, excluded/3, home/2]).
 %% For the scheduler
 -export([note_outage/4]).
 
@@ -24,12 +24,12 @@
 -type move() :: holt_child:move().
 -type function_name() :: holt_readiness:function_name().
 
-%% @doc Notes that a start on this member has failed after this time.
--spec failed(Name :: atom(), Id :: term(), holt_child:child(), Ms :: timeout(), move()) -> move().
-failed(Name, Id, Child, Ms, Move) ->
+%% @doc Notes that a start on this member has failed.
+-spec failed(Name :: atom(), Id :: term(), holt_child:child(), move()) -> move().
+failed(Name, Id, Child, Move) ->
     Config = holt_children:config(Name),
     Function = holt_readiness:function_name(Child, Config),
-    ok = holt_health:failed(Config, Function, Ms),
+    ok = holt_health:failed(Config, Function),
     Now = erlang:monotonic_time(millisecond),
     case Move of
         #{failing_since := Since} when Since + ?PAUSE_MS < Now ->

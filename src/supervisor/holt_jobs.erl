@@ -323,6 +323,8 @@ tick(#jobs{name = Name, arriving = Arriving} = Before) ->
     #jobs{lanes = Lanes} = Jobs = lists:foldl(fun release/2, Before, Void),
     Hanging = [Id || Id <- holt_lanes:overdue(Now, Lanes), is_starting(Name, Id)],
     lists:foreach(fun(Id) -> holt_reports:child(Name, Id, hangs, #{}) end, Hanging),
+    Doubt = fun({Id, Function}) -> holt_health:doubt(holt_children:config(Name), Function, Id) end,
+    lists:foreach(Doubt, [Job || {Id, _} = Job <- holt_lanes:suspects(Now, Lanes), is_starting(Name, Id)]),
     IsInCall = fun(Id) -> holt_keepers:start_phase(Name, Id) =:= in_call end,
     Jobs#jobs{lanes = holt_lanes:tick(Now, IsInCall, Lanes)}.
 

@@ -315,7 +315,7 @@ expire_start(Id, Keeper, #data{name = Name} = Data) ->
         end,
     case holt_child:read(Name, Id) of
         {here, State, Child} when IsStarting ->
-            _ = holt_trials:failed(Name, Id, Child, infinity, holt_child:move(State)),
+            _ = holt_trials:failed(Name, Id, Child, holt_child:move(State)),
             ok = holt_reports:child(Name, Id, hangs, #{}),
             proceed(Freed#data{jobs = holt_jobs:add({move, Id}, rescue, now, Jobs)});
         _ ->

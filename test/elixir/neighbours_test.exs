@@ -27,6 +27,27 @@ defmodule Holt.NeighboursTest do
     assert Lab.tally(a, healthy, :ops) == %{%{kept: 1} => 40}
   end
 
+  for {how, setting, value} <- [{"fail", :rows_deleted, true}, {"hang", :init_ms, :infinity}] do
+    test "a new node whose starts #{how} passes on the children that a stop has given it" do
+      %{nodes: [a, b]} =
+        cluster = Lab.cluster(2, default: [redistribution: :passive, start_ms: :infinity])
+
+      book = Lab.book(a)
+      keys = Enum.to_list(1..1200)
+      Lab.register(a, keys, @worker, terminate_ms: 800, in_init: {Neighbours, :needs_row, [book]})
+      c = Test.add_node(cluster)
+      Lab.record_logs(c, Lab.book(c))
+      Lab.set(c, unquote(setting), unquote(value))
+      Lab.ready([a, b, c])
+      :ok = Test.shutdown(b)
+
+      # About 300 children go to the new node, and most must leave without a start there.
+      Lab.await(fn -> length(Lab.alive([a])) > 1100 end)
+      assert length(Lab.notes(book)) < 200
+      :ok = Test.kill(c)
+    end
+  end
+
   test "a link does not end a transient child when its partner moves" do
     %{nodes: [a, b] = nodes} = Lab.cluster(2)
     keys = Enum.to_list(1..24)
