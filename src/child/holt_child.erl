@@ -15,7 +15,7 @@
 -export([pack/1, unpack/1, is_packed/1]).
 -export([read/2, write/5, fold/3, seen/2, is_owner/3, is_presumed_dead/2]).
 -export([move/1, moving/2, mentions/2]).
--export([name_hash/2, names/1, with_names/2]).
+-export([name_hash/2, names/1, with_names/2, has_same_names/2]).
 
 -export_type([child/0, state/0, move/0, restart/0, shutdown/0, options/0, refusal/0]).
 -export_type([name_hash/0]).
@@ -236,6 +236,19 @@ names(Child) ->
 -spec with_names([name_hash()], child()) -> child().
 with_names([], Child) -> maps:remove(names, Child);
 with_names(Hashes, Child) -> Child#{names => <<<<Hash:64>> || Hash <- Hashes>>}.
+
+%% @doc Returns true only if two records list the same names.  It decodes neither: the names come
+%% last, and a restart or a move changes only the state, which comes first.
+-spec has_same_names(Value :: binary(), Other :: binary()) -> boolean().
+has_same_names(Value, Other) ->
+    from_names(Value) =:= from_names(Other).
+
+-spec from_names(Value :: binary()) -> binary().
+from_names(Value) ->
+    case binary:match(Value, <<"$holt_names">>) of
+        {At, _} -> binary:part(Value, At, byte_size(Value) - At);
+        nomatch -> <<>>
+    end.
 
 %% @doc What a record says.
 -spec decode(binary()) -> {state(), child()}.

@@ -161,10 +161,11 @@ apply_change({unregistered, _Reason, Id, _Pid, Value, _Before}, #data{index = In
 apply_change({_Type, _Reason, Id, _Pid, Value, none}, #data{index = Index} = Data) ->
     ok = update(Index, Id, [], hashes(Value)),
     wake(Id, Data);
-apply_change({_Type, _Reason, _Id, _Pid, Value, {_, Value}}, Data) ->
-    Data;
 apply_change({_Type, _Reason, Id, _Pid, Value, {_, Before}}, #data{index = Index} = Data) ->
-    ok = update(Index, Id, hashes(Before), hashes(Value)),
+    case holt_child:has_same_names(Before, Value) of
+        true -> ok;
+        false -> ok = update(Index, Id, hashes(Before), hashes(Value))
+    end,
     wake(Id, Data);
 apply_change(_OfMember, Data) ->
     Data.
