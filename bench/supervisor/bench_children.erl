@@ -196,7 +196,8 @@ failover(Setup, Rounds) ->
     What = "a third of 30k run again after a kill",
     bench_rows:row(What, time, holt, Others, #{swarm => 0.35, horde => 1 / 8}, Times),
     Beside = [{Unnamed, "holt, unnamed"}],
-    bench_rows:row("... gen_servers with via names", time, Named, Beside, #{Unnamed => 1.25}, Times).
+    Goals = #{Unnamed => 1.25},
+    bench_rows:row("... gen_servers with via names", time, Named, Beside, Goals, Times).
 
 died(Nodes, Contender) ->
     maps:get(failover, start_and_kill(Nodes, Contender, ?MANY_CALLERS, ?LOST)).

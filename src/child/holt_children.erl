@@ -75,8 +75,8 @@ ask(Member, Request) ->
         exit:_ -> down
     end.
 
-%% @doc Offers a child to a member, or repeats the offer.  The reference is the calling keeper's monitor
-%% of the member's scheduler.  The keeper gets `{Ref, accepted | queued | refused}'.
+%% @doc Offers a child to a member, or repeats the offer.  The reference is the calling keeper's
+%% monitor of the member's scheduler.  The keeper gets `{Ref, accepted | queued | refused}'.
 -spec offer(Name :: atom(), holt_nif:member(), Id :: term(), Terms :: term(), reference()) -> ok.
 offer(Name, To, Id, Terms, Ref) ->
     _ = erlang:send(at(To), {offer, Id, Terms, {{Name, node()}, self(), Ref}}, [noconnect]),

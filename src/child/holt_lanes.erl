@@ -110,8 +110,10 @@ drop(Key, #lanes{queued = Queued, parked = Parked} = All) ->
 -spec drop_delayed(key(), lanes()) -> lanes().
 drop_delayed(Key, #lanes{delayed = Delayed, calendar = Calendar} = All) ->
     case maps:take(Key, Delayed) of
-        {{_, Due}, Rest} -> All#lanes{delayed = Rest, calendar = gb_sets:delete({Due, Key}, Calendar)};
-        error -> All
+        {{_, Due}, Rest} ->
+            All#lanes{delayed = Rest, calendar = gb_sets:delete({Due, Key}, Calendar)};
+        error ->
+            All
     end.
 
 %% @doc Queues all parked jobs again.  An active job may be about to park because of what has just
@@ -316,14 +318,16 @@ is_urgent(#lane{queues = Queues}) ->
 %% @doc Returns the children whose starts are overdue.
 -spec overdue(Now :: integer(), lanes()) -> [Id :: term()].
 overdue(Now, #lanes{active = Active}) ->
-    [Id || {{start, Id}, #active{since = Since}} <- maps:to_list(Active), Since + ?OVERDUE_MS < Now].
+    Jobs = maps:to_list(Active),
+    [Id || {{start, Id}, #active{since = Since}} <- Jobs, Since + ?OVERDUE_MS < Now].
 
 %% @doc Returns the starts that seem to hang on a member that has yet to show that it can do them.
 -spec suspects(Now :: integer(), lanes()) -> [{Id :: term(), holt_readiness:function_name()}].
 suspects(Now, #lanes{active = Active} = All) ->
+    Jobs = maps:to_list(Active),
     [
         {Id, Function}
-     || {{start, Id}, #active{job = {{_, Function} = Name, _, _}, since = Since}} <- maps:to_list(Active),
+     || {{start, Id}, #active{job = {{_, Function} = Name, _, _}, since = Since}} <- Jobs,
         holt_pace:is_suspect(Now - Since, (lane(Name, All))#lane.pace)
     ].
 

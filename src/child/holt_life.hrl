@@ -6,7 +6,9 @@
 
 -define(IS_SETTLED(Phase), (Phase =:= down orelse Phase =:= running)).
 %% The gate is closed, and the process has not been asked yet.
--define(IS_QUIESCING(Phase), (Phase =:= closing orelse Phase =:= flushing orelse Phase =:= claiming)).
+-define(IS_QUIESCING(Phase),
+    (Phase =:= closing orelse Phase =:= flushing orelse Phase =:= claiming)
+).
 -define(IS_ENDING(Phase), (Phase =:= dismissing orelse Phase =:= stopping)).
 
 %% The start, move or stop that is under way.

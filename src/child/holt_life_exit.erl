@@ -118,7 +118,8 @@ failed({Speed, Reason, Now}, Life, #{quarantine_ms := QuarantineMs} = Config) ->
 
 -spec give_up(abandon | finish, life()) -> step().
 give_up(Why, #life{goal = Goal} = Life) ->
-    also(holt_life_goal:reply(Goal, {error, not_found}), depart(Life#life{goal = #goal{why = Why}})).
+    Replies = holt_life_goal:reply(Goal, {error, not_found}),
+    also(Replies, depart(Life#life{goal = #goal{why = Why}})).
 
 %% A stale name is free within milliseconds, so the waits begin short.  The record is written for
 %% the first wait, and the log for the first long one.
@@ -139,16 +140,17 @@ blocked({_, _, Holder} = Refusal, #life{status = Status} = Life) ->
 
 -spec crashed(Reason :: term(), Now :: integer(), LeastMs :: non_neg_integer(), life(), config()) ->
     step().
-crashed(Reason, Now, LeastMs, #life{restarts = Restarts} = Life, #{quarantine_ms := Most} = Config) ->
+crashed(Reason, Now, LeastMs, #life{restarts = Restarts} = Life, Config) ->
     Answer = {error, Reason},
     Down = Life#life{status = restarting, reason = Reason},
     case holt_restarts:next(Now, Config, Restarts) of
         {again, 0, Next} when LeastMs =:= 0 ->
             retry(0, Answer, Down#life{restarts = Next});
         {again, Ms, Next} ->
-            also([{record, restarting}], retry(max(Ms, LeastMs), Answer, Down#life{restarts = Next}));
+            Retried = retry(max(Ms, LeastMs), Answer, Down#life{restarts = Next}),
+            also([{record, restarting}], Retried);
         too_often ->
-            Ms = holt_restarts:quarantine_ms(Most, Now),
+            Ms = holt_restarts:quarantine_ms(map_get(quarantine_ms, Config), Now),
             Actions = [{report, quarantined}, {record, quarantined}],
             also(Actions, retry(Ms, Answer, Down#life{status = quarantined}))
     end.

@@ -19,8 +19,8 @@
 
 -export([advance/4, offer/2, close/2, rush/2, answered/3, dismiss/1, signal/2]).
 
-%% How long a move that can wait keeps callers from a process that has nothing to do, and the longest
-%% pause before it tries again.
+%% How long a move that can wait keeps callers from a process that has nothing to do, and the
+%% longest pause before it tries again.
 -define(IDLE_MS, 100).
 -define(BACKOFF_MAX_MS, 30000).
 %% The time for open calls if the child's `shutdown' is `infinity', as that of a supervisor is.  A
@@ -92,7 +92,8 @@ offering(_Event, _Goal, Life, _Config) ->
 refused(#goal{why = {request, {_, Node}}}, Life) ->
     holt_life_goal:call_off({no_node_available, Node}, Life);
 refused(#goal{released = true}, #life{phase = Phase} = Life) when Phase =/= offering ->
-    %% The process has handed over and cannot stay.  If the target has gone, the child is placed anew.
+    %% The process has handed over and cannot stay.  If the target has gone, the child is placed
+    %% anew.
     {Life, []};
 refused(Goal, Life) ->
     also([{cancel, refused}], holt_life_goal:place(Goal#goal{to = here, silent = false}, Life)).
@@ -249,10 +250,11 @@ unanswered(#life{goal = Goal} = Life) ->
 %% @doc Applies the answer of the process.  A late one counts too, as the process may have stopped
 %% serving requests.
 -spec answered(holt_lifecycle:answer(), life(), config()) -> step().
-answered({resume, State}, #life{goal = #goal{process = Profile}, unanswered = none} = Life, Config) when
-    byte_size(State) > map_get(bytes_max, Profile)
+answered({resume, State}, #life{goal = Goal, unanswered = none} = Life, Config) when
+    byte_size(State) > map_get(bytes_max, Goal#goal.process)
 ->
-    answered({error, {too_large, byte_size(State), map_get(bytes_max, Profile)}}, Life, Config);
+    Max = map_get(bytes_max, Goal#goal.process),
+    answered({error, {too_large, byte_size(State), Max}}, Life, Config);
 answered(Answer, Life, Config) ->
     also([{learn, aware}], apply_answer(Answer, Life, Config)).
 

@@ -11,9 +11,9 @@
 %% '''
 %%
 %% {@link holt_keeper} turns messages into events, and {@link holt_keeper_actions} carries out the
-%% actions.  A start or a move begins when {@link holt_scheduler} admits it, and holds its slot until
-%% a `done' action or the end.  Up to `asking' a move can be called off, and the process notices
-%% nothing.
+%% actions.  A start or a move begins when {@link holt_scheduler} admits it, and holds its slot
+%% until a `done' action or the end.  Up to `asking' a move can be called off, and the process
+%% notices nothing.
 %%
 %% This module begins the work and chooses the place.  {@link holt_life_move} stops the process,
 %% {@link holt_life_exit} handles exits and failed starts, and {@link holt_life_goal} ends the work.
@@ -72,8 +72,8 @@
     | {taken, term()}
     | {error | slow_error, Reason :: term(), Now :: integer()}.
 -type answer() :: restart | {resume, binary()} | {error, holt_handoff:refusal()}.
-%% `on_handoff': it crashed on a handoff message.  `by_link': holt has stopped another process, and a
-%% link may have carried that exit.
+%% `on_handoff': it crashed on a handoff message.  `by_link': holt has stopped another process, and
+%% a link may have carried that exit.
 -type exit() :: #{
     now := integer(), node := running | booting | stopping, on_handoff | by_link := boolean()
 }.

@@ -2,7 +2,8 @@
 %% @private
 %% @doc How many jobs one lane of {@link holt_lanes} admits, as a pure data structure.
 %%
-%% A job either starts a process, or waits for one to stop.  An accepted offer is of the second sort.
+%% A job either starts a process, or waits for one to stop.  An accepted offer is of the second
+%% sort.
 %%
 %% The <em>window</em> bounds the starts.  It grows by one for a quick start, shrinks by one for a
 %% start that had to queue somewhere, and is halved by a failure.
@@ -180,7 +181,9 @@ note_start(Ms, Since, #pace{mean_ms = none} = Pace) ->
     Pace#pace{fastest_ms = Ms, mean_ms = Ms, latest_ms = Since};
 note_start(Ms, Since, #pace{fastest_ms = Fastest, mean_ms = Mean, latest_ms = Latest} = Pace) ->
     Pace#pace{
-        fastest_ms = min(Fastest, Ms), mean_ms = (15 * Mean + Ms) / 16, latest_ms = max(Latest, Since)
+        fastest_ms = min(Fastest, Ms),
+        mean_ms = (15 * Mean + Ms) / 16,
+        latest_ms = max(Latest, Since)
     }.
 
 -spec resize(integer(), pace()) -> pace().
@@ -191,8 +194,9 @@ resize(By, #pace{style = serial, window = Window, fastest_ms = Ms} = Pace) when 
 resize(By, #pace{window = Window} = Pace) ->
     Pace#pace{window = max(1, min(Window + By, ?STARTS_MAX))}.
 
-%% @doc To be called once a second.  Starts that have not ended may be slow, or may hang.  The window
-%% doubles if none has ended since the last tick, and the caller says that more may be risked.
+%% @doc To be called once a second.  Starts that have not ended may be slow, or may hang.  The
+%% window doubles if none has ended since the last tick, and the caller says that more may be
+%% risked.
 -spec tick(MayRisk :: boolean(), pace()) -> pace().
 tick(true, #pace{is_stalled = true, style = Style, starts = Starts, window = Window} = Pace) when
     Starts >= Window, Style =/= serial

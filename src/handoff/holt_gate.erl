@@ -51,8 +51,8 @@ enter(Pid) ->
         error:badarg -> true
     end.
 
-%% The caller writes first and then reads, and the server closes first and then looks for callers.  So
-%% at least one of them sees the other.
+%% The caller writes first and then reads, and the server closes first and then looks for callers.
+%% So at least one of them sees the other.
 -spec pass(pid()) -> boolean().
 pass(Pid) ->
     true = ets:insert(?CALLERS, {self(), Pid, false}),
@@ -102,9 +102,9 @@ has_gate(Node) ->
 is_closed(Pid) ->
     has(Pid).
 
-%% @doc Closes the gate of a process.  The caller gets `{Ref, closed}' when all nodes have done so and
-%% have noted the move.  Before that it gets `{Ref, calls_open}' from each node that has to wait for
-%% a caller.
+%% @doc Closes the gate of a process.  The caller gets `{Ref, closed}' when all nodes have done so
+%% and have noted the move.  Before that it gets `{Ref, calls_open}' from each node that has to wait
+%% for a caller.
 -spec close(pid(), move()) -> reference().
 close(Pid, Move) ->
     Ref = make_ref(),

@@ -161,8 +161,10 @@ close_items(Pid, #gate{ref = Ref, move = #{moving := Moving, linked := Linked}})
 -spec arrive(awaited(), pid(), reference(), #data{}) -> #data{}.
 arrive(Done, Pid, Ref, #data{closed = Closed} = Data) ->
     case Closed of
-        #{Pid := #gate{ref = Ref} = Gate} -> Data#data{closed = Closed#{Pid := without(Done, Pid, Gate)}};
-        #{} -> Data
+        #{Pid := #gate{ref = Ref} = Gate} ->
+            Data#data{closed = Closed#{Pid := without(Done, Pid, Gate)}};
+        #{} ->
+            Data
     end.
 
 %% No gate waits for this node any more.
@@ -379,8 +381,11 @@ send(Node, Items, #data{peers = Peers} = Data) when is_map_key(Node, Peers) ->
     {Sender, State} = map_get(Node, Peers),
     Sender ! {?SERVER, self(), lists:reverse(Items)},
     case State =:= idle andalso lists:keymember(close, 1, Items) of
-        true -> set_state(Node, {asked, erlang:start_timer(?SILENT_MS, self(), {silent, Node})}, Data);
-        false -> Data
+        true ->
+            Timer = erlang:start_timer(?SILENT_MS, self(), {silent, Node}),
+            set_state(Node, {asked, Timer}, Data);
+        false ->
+            Data
     end;
 send(_Gone, _Items, Data) ->
     Data.

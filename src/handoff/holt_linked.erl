@@ -22,8 +22,8 @@ find(Pid) ->
     maps:keys(follow(Linked, maps:from_keys(Own, []))) -- Own.
 
 %% @doc Marks those of these processes that are local, and those that their exits would reach, as
-%% linked to a process that is about to move.  The list may come from a peer.  Returns the processes of
-%% other nodes that are reached too and are not in the list, unless that is full.
+%% linked to a process that is about to move.  The list may come from a peer.  Returns the processes
+%% of other nodes that are reached too and are not in the list, unless that is full.
 -spec mark(Moving :: pid(), Linked :: [pid() | term()]) -> Further :: [pid()].
 mark(Moving, Linked) ->
     IsLocal = fun(Pid) -> is_pid(Pid) andalso node(Pid) =:= node() end,
@@ -32,8 +32,8 @@ mark(Moving, Linked) ->
     lists:foreach(fun(Pid) -> holt_marks:note_link(Pid, Moving) end, Local),
     lists:sublist(Remote -- Linked, max(0, ?FOUND_MAX - length(Linked))).
 
-%% A process that traps exits may stop too, but it is not followed: a supervisor would lead to all of
-%% its children.
+%% A process that traps exits may stop too, but it is not followed: a supervisor would lead to all
+%% of its children.
 -spec follow([pid()], Found) -> Found when Found :: #{pid() => []}.
 follow([Pid | Rest], Found) when is_map_key(Pid, Found) ->
     follow(Rest, Found);

@@ -88,9 +88,9 @@ inspect(Pid, NeedsCalls) ->
             {none, false, true}
     end.
 
-%% @doc Returns how the calling keeper is to treat its process, whose kind had no verdict when it got
-%% this profile.  `first': the keeper has the turn to ask.  `taken': another keeper has it, or has
-%% just ended it.  The scheduler then sends `handoff_verdict'.
+%% @doc Returns how the calling keeper is to treat its process, whose kind had no verdict when it
+%% got this profile.  `first': the keeper has the turn to ask.  `taken': another keeper has it, or
+%% has just ended it.  The scheduler then sends `handoff_verdict'.
 -spec claim(Name :: atom(), profile(), IsForced :: boolean()) -> {first | ok, profile()} | taken.
 claim(Name, #{probe := Kind} = Profile, IsForced) ->
     Config = holt_children:config(Name),
@@ -121,8 +121,8 @@ release(Name, Kind) ->
 %% @doc Remembers how a process has taken the request.  One answer outweighs any failure.
 %%
 %% `busy' is no verdict: the timer can also fire before a process has crashed on the request or
-%% dropped it.  Its keeper goes on waiting, and so do the moves of this kind that can wait, until the
-%% process counts as `hung'.
+%% dropped it.  Its keeper goes on waiting, and so do the moves of this kind that can wait, until
+%% the process counts as `hung'.
 -spec learn(Name :: atom(), kind(), verdict()) -> ok.
 learn(Name, Kind, busy) ->
     case holt_keepers:swap_fact(holt_children:config(Name), {slow, Kind}, none, true) of

@@ -49,7 +49,8 @@ perform({offer, To, {Need, Verdicts}, Urgency}, _Pid, #data{name = Name, id = Id
 perform({close, To}, Pid, Data) ->
     ok = holt_keeper_record:report({moves, To}, Pid, Data),
     {Moving, Below} = describe_move(Pid, Data),
-    Ref = holt_gate:close(Pid, #{moving => Moving, below => Below, linked => holt_linked:find(Pid)}),
+    Linked = holt_linked:find(Pid),
+    Ref = holt_gate:close(Pid, #{moving => Moving, below => Below, linked => Linked}),
     note(began, erlang:monotonic_time(), note(gate, {Pid, Ref}, Data));
 perform({claim, #{probe := Kind} = Profile, IsForced}, _Pid, #data{name = Name} = Data) ->
     case holt_probe:claim(Name, Profile, IsForced) of

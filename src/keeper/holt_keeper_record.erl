@@ -11,6 +11,7 @@
 %% A child that moves again within this time takes along the versions of its previous move.
 -define(INHERIT_MS, 5000).
 
+-type target() :: holt_nif:member() | line | here.
 -type changed() :: {ok, holt_nif:seq() | 0} | {error, not_found}.
 
 %% @doc Returns the state of a keeper for a child that has run before, or exits.
@@ -202,7 +203,7 @@ change_groups(Change, Pid, #data{name = Name, id = Id} = Data) ->
 
 %% @doc Passes on a child whose process has exited.  If the target has gone, the child stays for
 %% another keeper to place.  If another copy has won, that copy gets the state.
--spec depart(holt_nif:member() | line | here, State :: binary() | none, #data{}) -> changed().
+-spec depart(target(), State :: binary() | none, #data{}) -> changed().
 depart(To, State, #data{name = Name, id = Id, move = Before, notes = Notes} = Data) ->
     Move =
         case State of
@@ -238,13 +239,13 @@ merge(_Move, _Data) ->
     {ok, 0}.
 
 -spec next_spec(holt_child:child(), holt_keeper:notes()) -> holt_child:child().
-next_spec(Child, #{replacement := New}) -> maps:merge(New, maps:with([groups, more_groups, names], Child));
-next_spec(Child, _Notes) -> Child.
+next_spec(Child, #{replacement := New}) ->
+    maps:merge(New, maps:with([groups, more_groups, names], Child));
+next_spec(Child, _Notes) ->
+    Child.
 
 %% A quarantine without an end goes along with the child, unless that has a new specification.
--spec give(
-    holt_nif:member() | line | here, holt_child:state(), holt_child:child(), holt_child:move(), #data{}
-) ->
+-spec give(target(), holt_child:state(), holt_child:child(), holt_child:move(), #data{}) ->
     changed().
 give(To, Said, Child, Move, #data{name = Name, id = Id, notes = Notes} = Data) ->
     case {Said, holt_children:config(Name)} of
@@ -256,8 +257,7 @@ give(To, Said, Child, Move, #data{name = Name, id = Id, notes = Notes} = Data) -
         _ -> changed(holt_placement:give(Name, Id, To))
     end.
 
--spec write_move(holt_nif:member() | line | here, holt_child:child(), holt_child:move(), #data{}) ->
-    ok.
+-spec write_move(target(), holt_child:child(), holt_child:move(), #data{}) -> ok.
 write_move(To, Child, Move, #data{name = Name, id = Id, notes = Notes} = Data) ->
     Versions = maps:merge(inherited(Move, Notes), holt_causal:versions(Name)),
     Spec = holt_named:for_target(Id, To, Child, holt_children:config(Name)),
@@ -272,7 +272,7 @@ write_move(To, Child, Move, #data{name = Name, id = Id, notes = Notes} = Data) -
             ok
     end.
 
--spec moving(holt_nif:member() | line | here, holt_child:move()) -> holt_child:state().
+-spec moving(target(), holt_child:move()) -> holt_child:state().
 moving(here, Move) -> holt_child:moving(line, Move);
 moving(To, Move) -> holt_child:moving(To, Move).
 

@@ -3,8 +3,8 @@
 %% @doc Judges whether this member is to blame when starts of a function fail on it.
 %%
 %% A failed start says nothing by itself: the child's data may be bad.  The member is blamed by
-%% contrast, when a child that has failed here starts elsewhere at its first attempt.  Any start that
-%% succeeds here clears it.
+%% contrast, when a child that has failed here starts elsewhere at its first attempt.  Any start
+%% that succeeds here clears it.
 %%
 %% A drained member takes no child back, so there may be no contrast.  A member on which the
 %% function has never worked is therefore also blamed when many children in a row have failed on it
@@ -114,8 +114,8 @@ state(Config, Function) ->
     #health{failed_at = At} = Health = read(Config, Function),
     #{is_failing => is_failing(Health), has_just_failed => is_recent(At)}.
 
-%% @doc Returns how the starts of a function are to be paced.  A failing member refuses the offers in
-%% its queue and passes its children on, which need not go one at a time.
+%% @doc Returns how the starts of a function are to be paced.  A failing member refuses the offers
+%% in its queue and passes its children on, which need not go one at a time.
 -spec condition(config(), function_name() | none) -> unknown | serial | parallel | doubted.
 condition(Config, Function) ->
     #health{style = Style, doubted_at = At} = Health = read(Config, Function),

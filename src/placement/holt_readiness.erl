@@ -140,7 +140,9 @@ verdict(Name, {_, Node} = Member, Need) ->
             unlinked;
         {true, {ready, At}} when Now < At + 2 * ?FRESH_MS ->
             ready;
-        {true, {Verdict, At}} when Verdict =/= ready, Verdict =/= unlinked, Now < At + 3 * ?ASK_MS ->
+        {true, {Verdict, At}} when
+            Verdict =/= ready, Verdict =/= unlinked, Now < At + 3 * ?ASK_MS
+        ->
             Verdict;
         {true, _} ->
             ok = remember(Config, Member, Need, unknown),
@@ -241,7 +243,8 @@ ask_linked(Config, {Peer, Node} = Member, Need) ->
 ask_older(#{names := Names}, Node, {{Module, Function, Arity}, Apps}) ->
     HasCode =
         call(Node, holt_placement, has_code, [Module]) andalso
-            (Arity =:= none orelse call(Node, erlang, function_exported, [Module, Function, Arity])),
+            (Arity =:= none orelse
+                call(Node, erlang, function_exported, [Module, Function, Arity])),
     case HasCode of
         false -> no_code;
         true when Names =:= none -> ready;

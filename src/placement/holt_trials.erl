@@ -3,9 +3,9 @@
 %% @doc Decides which members a child tries whose start keeps failing.  Its move lists those that it
 %% has tried.
 %%
-%% The child tries each other member once.  If it starts there at once, the members that it has tried
-%% learn so, and {@link holt_health} holds that against them.  A child that fails everywhere counts
-%% against none.  It returns to the first member, and tries the others again in a minute.
+%% The child tries each other member once.  If it starts there at once, the members that it has
+%% tried learn so, and {@link holt_health} holds that against them.  A child that fails everywhere
+%% counts against none.  It returns to the first member, and tries the others again in a minute.
 %%
 %% A member on which several children have just begun to fail tells the others, and is not tried for
 %% a while.  So a short outage of all members moves no child.
@@ -69,8 +69,8 @@ recovered(Name, Id, Child, Move) ->
             tell(Present, {started_elsewhere, Id, Function})
     end.
 
-%% @doc Returns the move of a child that leaves because it fails here.  Its keeper may be new, if the
-%% last one was killed in a start that hung.
+%% @doc Returns the move of a child that leaves because it fails here.  Its keeper may be new, if
+%% the last one was killed in a start that hung.
 -spec leave(Name :: atom(), move()) -> move().
 leave(Name, Move) ->
     add(Name, Move).
@@ -129,5 +129,5 @@ others(Name) ->
 %% The news is only a hint, so it is dropped if a connection is busy.
 -spec tell([holt_nif:member()], Message :: term()) -> ok.
 tell(Members, Message) ->
-    Send = fun(Member) -> erlang:send(holt_children:at(Member), Message, [noconnect, nosuspend]) end,
+    Send = fun(To) -> erlang:send(holt_children:at(To), Message, [noconnect, nosuspend]) end,
     lists:foreach(Send, Members).

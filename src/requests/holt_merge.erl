@@ -15,9 +15,10 @@ run(Name, Id, Move, PauseMs) ->
     case holt_transfer:load(Name, Id, Move) of
         #{state := State} ->
             MayWait = PauseMs < ?PAUSE_MS orelse holt_keepers:is_open(Name),
+            NextMs = min(2 * PauseMs + 1, ?PAUSE_MS),
             case deliver(Name, Id, State) of
                 ok -> ok;
-                down when MayWait -> exit({later, #{state => State}, min(2 * PauseMs + 1, ?PAUSE_MS)});
+                down when MayWait -> exit({later, #{state => State}, NextMs});
                 _ -> holt_reports:child(Name, Id, {stops, no_winner}, #{})
             end;
         #{} ->

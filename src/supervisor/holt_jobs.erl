@@ -123,9 +123,10 @@ handle({merge, Id, Move}, _Takers, Jobs) ->
     queue({merge, {Id, make_ref()}}, {{merge, none}, urgent, {Move, 0}}, now, Jobs);
 handle(wake, _Takers, #jobs{lanes = Lanes} = Jobs) ->
     Jobs#jobs{lanes = holt_lanes:wake(Lanes)};
-handle({offer, Id, {{{_, _, _}, Apps} = Need, Terms}, {{_, _}, Keeper, _} = From}, Takers, Jobs) when
+handle({offer, Id, {{{_, _, _}, Apps}, Terms}, {{_, _}, Keeper, _}} = Offer, Takers, Jobs) when
     length(Apps) >= 0, length(Terms) >= 0, is_pid(Keeper)
 ->
+    {offer, Id, {Need, Terms}, From} = Offer,
     offered(Id, with_urgency({Need, Terms, From}, Takers), Jobs);
 handle({withdraw, Id, Ref}, _Takers, #jobs{lanes = Lanes} = Jobs) ->
     case holt_lanes:find({offer, Id}, Lanes) of
@@ -195,7 +196,8 @@ begin_job({offer, Id} = Key, {_, _, {_, Keeper, Ref}} = Offer, _Mode, #jobs{name
     end;
 begin_job({merge, {Id, _}} = Key, {Move, PauseMs}, _Mode, #jobs{name = Name} = Jobs) ->
     %% The process may exit at once, and a later monitor would miss its reason.
-    Owner = spawn_opt(holt_merge, run, [Name, Id, Move, PauseMs], [{monitor, [{tag, {slot, Key}}]}]),
+    Options = [{monitor, [{tag, {slot, Key}}]}],
+    Owner = spawn_opt(holt_merge, run, [Name, Id, Move, PauseMs], Options),
     Jobs#jobs{owners = (Jobs#jobs.owners)#{Key => Owner}};
 begin_job({Kind, Id} = Key, Asked, Mode, #jobs{name = Name} = Jobs) ->
     case keeper(Kind, Name, Id, Mode) of
@@ -324,7 +326,8 @@ tick(#jobs{name = Name, arriving = Arriving} = Before) ->
     Hanging = [Id || Id <- holt_lanes:overdue(Now, Lanes), is_starting(Name, Id)],
     lists:foreach(fun(Id) -> holt_reports:child(Name, Id, hangs, #{}) end, Hanging),
     Doubt = fun({Id, Function}) -> holt_health:doubt(holt_children:config(Name), Function, Id) end,
-    lists:foreach(Doubt, [Job || {Id, _} = Job <- holt_lanes:suspects(Now, Lanes), is_starting(Name, Id)]),
+    Suspects = holt_lanes:suspects(Now, Lanes),
+    lists:foreach(Doubt, [Suspect || {Id, _} = Suspect <- Suspects, is_starting(Name, Id)]),
     IsInCall = fun(Id) -> holt_keepers:start_phase(Name, Id) =:= in_call end,
     Jobs#jobs{lanes = holt_lanes:tick(Now, IsInCall, Lanes)}.
 

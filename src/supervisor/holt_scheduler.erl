@@ -186,8 +186,10 @@ answer(_Request, _From, _Data) ->
 -spec describe(Name :: atom(), Id :: term(), pid() | atom()) -> [tuple()].
 describe(Name, Id, Pid) ->
     case holt_child:read(Name, Id) of
-        {here, _, #{type := Type, modules := Modules}} when is_pid(Pid) -> [{Id, Pid, Type, Modules}];
-        _ -> []
+        {here, _, #{type := Type, modules := Modules}} when is_pid(Pid) ->
+            [{Id, Pid, Type, Modules}];
+        _ ->
+            []
     end.
 
 %% @private

@@ -115,7 +115,8 @@ shrink({#{commands := Commands} = Scenario, _} = Failure, Nodes, Deadline) ->
     ]),
     case now_ms() < Deadline andalso failures(Variants, Nodes) of
         [_ | _] = Failures ->
-            {_, Smallest} = lists:min([{length(map_get(commands, S)), F} || {S, _} = F <- Failures]),
+            Sized = [{length(map_get(commands, S)), F} || {S, _} = F <- Failures],
+            {_, Smallest} = lists:min(Sized),
             shrink(Smallest, Nodes, Deadline);
         _ ->
             Failure
@@ -250,7 +251,8 @@ run({call, Id}, #{sup := Sup}) ->
 run({kill_child, Id}, World) ->
     lists:foreach(fun(Pid) -> exit(Pid, kill) end, pids(Id, World));
 run({kill_keeper, Id}, World) ->
-    lists:foreach(fun(Pid) -> erpc:call(node(Pid), ?MODULE, kill_parent, [Pid]) end, pids(Id, World));
+    Kill = fun(Pid) -> erpc:call(node(Pid), ?MODULE, kill_parent, [Pid]) end,
+    lists:foreach(Kill, pids(Id, World));
 run({drain, Member}, #{sup := Sup, nodes := Nodes}) ->
     Node = lists:nth(Member, Nodes),
     %% A child that starts nowhere may stay, so the drain need not return `ok'.

@@ -13,7 +13,8 @@
 }).
 
 late_answer_waits_for_the_gate_test() ->
-    {CalledOff, _} = play(begin_move(balance) ++ [closed, flushed, flushed, timeout], running(5000)),
+    Unanswered = begin_move(balance) ++ [closed, flushed, flushed, timeout],
+    {CalledOff, _} = play(Unanswered, running(5000)),
     ?assertEqual(running, holt_lifecycle:phase(CalledOff)),
     {Closing, Actions} = play([{answered, {resume, <<1>>}}], CalledOff),
     ?assert(lists:member({close, ?TARGET}, Actions)),
@@ -41,7 +42,8 @@ exit_by_a_link_is_neither_final_nor_a_crash_test() ->
     {Down, Actions} = play([{exited, shutdown, Exit}], running(5000)),
     ?assertEqual({enqueue, start, start, 0}, lists:last(Actions)),
     ?assertMatch(#{restarts := 0}, holt_lifecycle:info(Down)),
-    ?assertMatch({_, [{finish, []}]}, play([{exited, shutdown, Exit#{by_link := false}}], running(1))).
+    Own = {exited, shutdown, Exit#{by_link := false}},
+    ?assertMatch({_, [{finish, []}]}, play([Own], running(5000))).
 
 slow_failure_tries_another_member_at_once_test() ->
     Start = [{admitted, start, start}, {placed, here, holt_lifecycle:unaware()}, prepared],

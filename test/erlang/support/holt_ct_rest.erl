@@ -23,7 +23,6 @@
 %% On the nodes
 -export([watch_stops/2, filter/2, check_node/1]).
 
-%% A scheduler frees an overdue slot after 30 s, which would hide a leak.
 -define(DEADLINE_MS, 10000).
 -define(ANSWER_MS, 2000).
 -define(LASTING, [slots, gates, requests]).
@@ -80,7 +79,8 @@ observe({ending, Nodes}, _OnStart) ->
 %% @doc Checks all running clusters now, instead of when they end.
 -spec check_clusters() -> ok.
 check_clusters() ->
-    lists:foreach(fun({Cluster, _Owner}) -> check_cluster(Cluster) end, holt_test_server:clusters()).
+    Clusters = holt_test_server:clusters(),
+    lists:foreach(fun({Cluster, _Owner}) -> check_cluster(Cluster) end, Clusters).
 
 check_cluster(Cluster) ->
     case holt_test_cluster:call(Cluster, links) of
