@@ -102,16 +102,16 @@ failed(killed, Life, _Config) ->
     retry(0, {error, killed}, Life#life{status = restarting, reason = killed});
 failed({taken, Refusal}, Life, _Config) ->
     blocked(Refusal, Life);
-failed({Speed, Reason, Now}, Life, #{quarantine_ms := QuarantineMs} = Config) ->
-    %% A start that fails slowly may never be frequent enough for a quarantine, so another member is
-    %% tried at once.  The next start here leaves time to find one.
+failed({Kind, Reason, Now}, Life, #{quarantine_ms := QuarantineMs} = Config) ->
+    %% Starts that fail slowly, or wait behind many others, may never be frequent enough for a
+    %% quarantine, so they too lead to another member.  A slow start leaves time to find one.
     {#life{status = Status} = Next, Actions} =
-        case Speed of
+        case Kind of
             slow_error -> crashed(Reason, Now, ?RETRY_MS, Life, Config);
-            error -> crashed(Reason, Now, 0, Life, Config)
+            _ -> crashed(Reason, Now, 0, Life, Config)
         end,
     Reported = [{report, {start_error, Reason}} | Actions],
-    case Status =:= quarantined orelse Speed =:= slow_error of
+    case Status =:= quarantined orelse Kind =/= error of
         true when QuarantineMs =/= infinity -> {Next, Reported ++ [{enqueue, move, rescue, 0}]};
         _ -> {Next, Reported}
     end.

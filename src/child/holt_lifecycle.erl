@@ -63,14 +63,14 @@
     | finish.
 -type from() :: gen_server:from().
 -type request() :: stop | release | restart | replace | holt_moves:request().
-%% `slow_error': the start function took long to fail.
+%% `lasting_error': the child has been failing here for long.  `slow_error': this start took long.
 -type failure() ::
     ignore
     | killed
     | exists
     | duplicate
     | {taken, term()}
-    | {error | slow_error, Reason :: term(), Now :: integer()}.
+    | {error | lasting_error | slow_error, Reason :: term(), Now :: integer()}.
 -type answer() :: restart | {resume, binary()} | {error, holt_handoff:refusal()}.
 %% `on_handoff': it crashed on a handoff message.  `by_link': holt has stopped another process, and
 %% a link may have carried that exit.

@@ -9,8 +9,9 @@
 
 %% How long beyond its `shutdown' an earlier process of the child is waited for.
 -define(FORMER_MS, 5000).
-%% After a start that fails later than this, another member is tried at once.
+%% Another member is tried if one start takes so long to fail, or if starts keep failing for so long.
 -define(SLOW_MS, 1000).
+-define(LASTING_MS, 3000).
 
 %% `other': the start function has returned the process of another child.
 -type refused() :: ignore | exists | {other, holt_keeper:started()} | {error, term()}.
@@ -163,11 +164,15 @@ restarted(Started, #{restart := Restart} = Child, #data{name = Name, id = Id} = 
 -spec start_error(Reason :: term(), holt_child:child(), #data{}) ->
     {[holt_lifecycle:event()], #data{}}.
 start_error(Reason, Child, #data{name = Name, id = Id, start_ms = Ms, move = Move} = Data) ->
-    Noted = Data#data{move = holt_trials:failed(Name, Id, Child, Move)},
-    case Ms > ?SLOW_MS of
-        true -> {[{failed, {slow_error, Reason, now_ms()}}], Noted};
-        false -> {[{failed, {error, Reason, now_ms()}}], Noted}
-    end.
+    #{failing_since := Since} = Noted = holt_trials:failed(Name, Id, Child, Move),
+    Now = now_ms(),
+    Kind =
+        if
+            Ms > ?SLOW_MS -> slow_error;
+            Now > Since + ?LASTING_MS -> lasting_error;
+            true -> error
+        end,
+    {[{failed, {Kind, Reason, Now}}], Data#data{move = Noted}}.
 
 %% Runs the start function once, and writes the new process to the record.  `From' is the caller
 %% that waits for a new child.

@@ -246,8 +246,11 @@ handle({'EXIT', Keeper, Reason}, #data{name = Name} = Data) when Reason =/= shut
 handle({gone, Id}, #data{name = Name, jobs = Jobs} = Data) ->
     %% The task to move the child may have gone with its keeper, and so may a turn to ask it.
     case holt_attributes:takes_children(Name) of
-        true -> ok;
-        false -> _ = holt_nif:children_attend(Name)
+        true ->
+            ok;
+        false ->
+            _ = holt_nif:children_attend(Name),
+            ok
     end,
     take(handle(wake, Data#data{jobs = holt_jobs:left(Id, Jobs)}));
 handle({refused, Member, Need, Verdict, {_, Keeper, Ref}}, #data{name = Name} = Data) ->

@@ -48,6 +48,20 @@ defmodule Holt.NeighboursTest do
     end
   end
 
+  test "children leave a node that has broken, also if they never reach a quarantine" do
+    %{nodes: [a, b] = nodes} = Lab.cluster(2, default: [max_restarts: 1000])
+    Lab.record_logs(b, Lab.book(b))
+    keys = Enum.to_list(1..30)
+    options = [restart: :permanent, in_init: {Neighbours, :needs_row, [Lab.book(a)]}]
+    pids = Lab.register(a, keys, @worker, options)
+    Lab.set(b, :rows_deleted, true)
+    for {_, pid} <- pids, node(pid) == b, do: Test.call(b, Process, :exit, [pid, :kill])
+    Lab.once(nodes, keys)
+
+    arguments = [Test.call(b, :holt, :supervisor, []), {{Lab.Worker, :start_link, 1}, []}]
+    Lab.await(fn -> Test.call(b, :holt_readiness, :ask, arguments) == :failing end)
+  end
+
   test "a link does not end a transient child when its partner moves" do
     %{nodes: [a, b] = nodes} = Lab.cluster(2)
     keys = Enum.to_list(1..24)

@@ -128,7 +128,7 @@ observe(_Event, World) ->
 
 %% A second process is never started, and none after a termination.
 perform(start, #world{is_alive = false, is_terminated = false} = World) ->
-    Error = {pick([error, slow_error]), no, 0},
+    Error = {pick([error, lasting_error, slow_error]), no, 0},
     Failed = {failed, pick([ignore, killed, exists, {taken, {r, k, self()}}, Error])},
     case pick([{started, {ok, self()}, 1}, {started, {ok, self()}, 1}, Failed]) of
         Failed -> step(Failed, World);
