@@ -8,7 +8,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([child/4, starting/2, started/5, failover/3, unaware/4, cannot_run/2, quorum/2, queue/2]).
--export([stop_timed_out/2, log/4, new_counters/0, metrics/0, samples/1]).
+-export([blamed/2, stop_timed_out/2, log/4, new_counters/0, metrics/0, samples/1]).
 
 -define(COUNTERS, #{
     [holt, child, start, stop] => {1, child_starts, <<"Child processes started on this node">>},
@@ -84,7 +84,7 @@ line(rejected, _) ->
 line(by_link, _) ->
     {notice, links, "has exited with a linked process that holt has stopped, and starts again", []};
 line(hangs, _) ->
-    {warning, hangs, "has not returned from its start function. Moves to this node wait", []};
+    {warning, hangs, "has not returned from its start function", []};
 line(overdue_calls, _) ->
     {warning, calls, "has to leave with calls that got no reply in time", []};
 line({dropped, Count}, _) ->
@@ -186,6 +186,14 @@ cannot_run(Name, Function) ->
     IsFirst = holt_keepers:swap_fact(holt_children:config(Name), {logged, Function}, none, true),
     _ = IsFirst andalso log(error, Name, Text, [Function]),
     ok.
+
+%% @doc Logs that this member counts as failing for a start function.
+-spec blamed(Name :: atom(), holt_readiness:function_name()) -> ok.
+blamed(Name, Function) ->
+    Text =
+        "starts of ~ts fail or hang on this node, so its children go to other members for now. "
+        "Check what they need here, such as a setting or a connection",
+    log(warning, Name, Text, [Function]).
 
 %% @doc Logs that a stop or a drain has ended with children left on this node.
 -spec stop_timed_out(Name :: atom(), shutdown | stalled) -> ok.

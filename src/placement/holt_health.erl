@@ -82,6 +82,7 @@ doubt(Config, Function, Id) ->
             unknown -> convict_if(length(Doubts) >= ?DOUBTS, Health#health{doubted_at = now_ms()});
             _ -> Health
         end,
+    ok = report(Config, Function, Health, Doubted),
     ok = write(Config, Function, Doubted#health{doubts = Doubts}),
     change_if(length(Doubts) =:= ?OUTAGE, begun).
 
@@ -94,7 +95,16 @@ blame(Config, Function, Id) ->
         #health{style = Style, contrasts = Before} = Health ->
             Contrasts = lists:sublist([Id | Before -- [Id]], ?CONTRASTS),
             IsProven = Style =:= unknown orelse length(Contrasts) >= ?CONTRASTS,
-            write(Config, Function, convict_if(IsProven, Health#health{contrasts = Contrasts}))
+            Judged = convict_if(IsProven, Health#health{contrasts = Contrasts}),
+            ok = report(Config, Function, Health, Judged),
+            write(Config, Function, Judged)
+    end.
+
+-spec report(config(), function_name(), Before :: #health{}, After :: #health{}) -> ok.
+report(#{name := Name}, Function, Before, After) ->
+    case is_failing(After) andalso not is_failing(Before) of
+        true -> holt_reports:blamed(Name, Function);
+        false -> ok
     end.
 
 -spec convict_if(boolean(), #health{}) -> #health{}.

@@ -50,7 +50,7 @@ defmodule Holt.NeighboursTest do
 
   test "children leave a node that has broken, also if they never reach a quarantine" do
     %{nodes: [a, b] = nodes} = Lab.cluster(2, default: [max_restarts: 1000])
-    Lab.record_logs(b, Lab.book(b))
+    Lab.record_logs(b, logs = Lab.book(b))
     keys = Enum.to_list(1..30)
     options = [restart: :permanent, in_init: {Neighbours, :needs_row, [Lab.book(a)]}]
     pids = Lab.register(a, keys, @worker, options)
@@ -60,6 +60,7 @@ defmodule Holt.NeighboursTest do
 
     arguments = [Test.call(b, :holt, :supervisor, []), {{Lab.Worker, :start_link, 1}, []}]
     Lab.await(fn -> Test.call(b, :holt_readiness, :ask, arguments) == :failing end)
+    assert Lab.logs(logs, "fail or hang on this node") != []
   end
 
   test "a link does not end a transient child when its partner moves" do
