@@ -9,7 +9,7 @@
 
 %% How long beyond its `shutdown' an earlier process of the child is waited for.
 -define(FORMER_MS, 5000).
-%% Another member is tried if one start takes so long to fail, or if starts keep failing for so long.
+%% Another member is tried if one start takes so long to fail, or starts keep failing for so long.
 -define(SLOW_MS, 1000).
 -define(LASTING_MS, 3000).
 
