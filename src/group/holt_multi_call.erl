@@ -160,13 +160,13 @@ ask_own(_Scope, _Group, _Request, _Asker) ->
 -spec collect([pid()], [pid()], asker()) -> term().
 collect(Pids, Bad, {Caller, Ref, Part, TimeoutMs}) ->
     Timer = erlang:start_timer(min(TimeoutMs, ?TIMER_MS_MAX), self(), over),
-    lists:foreach(fun(Pid) -> monitor(process, Pid) end, Pids),
+    Waiting = maps:from_list([{Pid, monitor(process, Pid)} || Pid <- Pids]),
     Monitor = monitor(process, Caller),
-    {Replies, AllBad} = collect(maps:from_keys(Pids, []), {[], Bad}, Ref, Monitor, Timer),
+    {Replies, AllBad} = collect(Waiting, {[], Bad}, Ref, Monitor, Timer),
     Ref ! {Ref, Part, Replies, AllBad}.
 
--spec collect(#{pid() => []}, answers(), reference(), Caller :: reference(), reference()) ->
-    answers().
+-spec collect(Waiting, answers(), reference(), Caller :: reference(), reference()) -> answers() when
+    Waiting :: #{pid() => Monitor :: reference()}.
 collect(Waiting, Answers, _Ref, _Caller, _Timer) when map_size(Waiting) =:= 0 ->
     Answers;
 collect(Waiting, {Replies, Bad} = Answers, Ref, Caller, Timer) ->
@@ -176,7 +176,7 @@ collect(Waiting, {Replies, Bad} = Answers, Ref, Caller, Timer) ->
             collect(Rest, {[{Pid, Reply} | Replies], Bad}, Ref, Caller, Timer);
         {'DOWN', Caller, process, _, _} ->
             exit(normal);
-        {'DOWN', _, process, Pid, _} when is_map_key(Pid, Waiting) ->
+        {'DOWN', Monitor, process, Pid, _} when map_get(Pid, Waiting) =:= Monitor ->
             collect(maps:remove(Pid, Waiting), {Replies, [Pid | Bad]}, Ref, Caller, Timer);
         {timeout, Timer, over} ->
             {Replies, maps:keys(Waiting) ++ Bad};

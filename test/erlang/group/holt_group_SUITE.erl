@@ -367,8 +367,15 @@ members_that_misbehave_leave_no_message(Config) ->
         exit(normal)
     end),
     ok = holt_group:join(Scope, room, [Self, Good, Dies, Silent, Late, Twice, Strange]),
+    %% The good member answers after the false report of its exit.
+    Fine = fun() ->
+        Monitor = monitor(process, Strange),
+        receive
+            {'DOWN', Monitor, process, Strange, _} -> fine
+        end
+    end,
     Start = erlang:monotonic_time(millisecond),
-    {Replies, Bad} = holt_group:multi_call(Scope, room, {do, fun() -> fine end}, 300),
+    {Replies, Bad} = holt_group:multi_call(Scope, room, {do, Fine}, 300),
     Ms = erlang:monotonic_time(millisecond) - Start,
     ?assertEqual(lists:sort([{Good, fine}, {Twice, 1}]), lists:sort(Replies)),
     ?assertEqual(lists:sort([Self, Dies, Silent, Late, Strange]), lists:sort(Bad)),
