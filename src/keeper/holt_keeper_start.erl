@@ -116,14 +116,34 @@ await_former(Pid, _Name, _Id) ->
 -spec again(#data{}) -> {[holt_lifecycle:event()], #data{}}.
 again(#data{name = Name, id = Id} = Data) ->
     case holt_child:read(Name, Id) of
-        {here, _, Child} -> again(Child, Data);
+        {here, _, Child} -> again_unless_stopped(Child, Data);
         _ -> {[{failed, exists}], Data}
     end.
+
+%% A process that stops a child sends its request, and then interrupts the start if there is one.
+%% The keeper does the reverse: it announces the start, and then looks for a request.  So one of the
+%% two sees the other, and a start that hangs cannot hide a request.
+-spec again_unless_stopped(holt_child:child(), #data{}) -> {[holt_lifecycle:event()], #data{}}.
+again_unless_stopped(Child, #data{name = Name, id = Id} = Data) ->
+    ok = holt_keepers:says(Name, Id, starting),
+    {messages, Messages} = process_info(self(), messages),
+    case lists:any(fun is_stop/1, Messages) of
+        true ->
+            _ = holt_keepers:start_failed(Name, Id),
+            {[{failed, killed}], Data};
+        false ->
+            again(Child, Data)
+    end.
+
+-spec is_stop(Message :: term()) -> boolean().
+is_stop({'$gen_call', _From, stop}) -> true;
+is_stop({'$gen_cast', ended}) -> true;
+is_stop({'$gen_cast', {review, stop}}) -> true;
+is_stop(_Message) -> false.
 
 -spec again(holt_child:child(), #data{}) -> {[holt_lifecycle:event()], #data{}}.
 again(Child, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
     Began = now_ms(),
-    ok = holt_keepers:says(Name, Id, starting),
     Result = run(Name, Id, Child, Move, Notes),
     Tried = Data#data{start_ms = now_ms() - Began, notes = maps:without([former, dispute], Notes)},
     case Result of

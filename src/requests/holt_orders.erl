@@ -581,11 +581,13 @@ is_awaited_by(Keeper) ->
 
 -spec stop_kept(atom(), term(), Keeper :: pid()) -> term().
 stop_kept(Name, Id, Keeper) ->
+    %% The request comes first; see holt_keeper_start:again_unless_stopped/2.
+    Request = gen_server:send_request(Keeper, stop),
     IsHurried = holt_keepers:hurry(Name, Id, Keeper),
-    case holt_keeper:call(Keeper, stop) of
-        {ok, Seq} ->
+    case gen_server:receive_response(Request, infinity) of
+        {reply, {ok, Seq}} ->
             {done, ok, Seq};
-        {error, not_found} ->
+        _NotFound ->
             %% The keeper was killed, or has left; the record may be there all the same.
             case end_record(Name, Id) of
                 {error, not_found} when IsHurried -> {done, ok, 0};
@@ -618,10 +620,13 @@ stop_record(Name, Id) ->
 end_record(Name, Id) ->
     Ended = holt_named:end_record(Name, Id),
     case holt_keepers:find(Name, Id) of
-        {ok, Keeper} -> ok = holt_keeper:notify(Keeper, ended);
-        error -> ok
-    end,
-    Ended.
+        {ok, Keeper} ->
+            ok = holt_keeper:notify(Keeper, ended),
+            _ = holt_keepers:hurry(Name, Id, Keeper),
+            Ended;
+        error ->
+            Ended
+    end.
 
 -spec ended(term()) -> {done, ok, holt_nif:seq()} | {error, not_found}.
 ended({ok, Seq}) -> {done, ok, Seq};

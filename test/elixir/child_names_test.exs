@@ -105,6 +105,27 @@ defmodule Holt.ChildNamesTest do
     assert whereis(b, 1) == pid
   end
 
+  test "a termination that arrives just before a restart does not wait for that restart" do
+    %{nodes: [a]} = cluster(1, distribution: :local)
+    {:ok, pid} = on(a, :start_child, [%{id: 1, start: {Lab.Named, :start_via, [1]}}])
+    {:ok, id, keeper} = Test.call(a, :holt_keepers, :child_of, [Lab.Dynamic, pid])
+    queued = fn -> elem(Test.call(a, Process, :info, [keeper, :message_queue_len]), 1) end
+    Lab.set(a, :hold, true)
+    # The keeper finds the scheduler's permission to restart, and the termination behind it.
+    scheduler = Test.call(a, :holt_children, :process_name, [Lab.Dynamic])
+    :ok = Test.call(a, :sys, :suspend, [scheduler])
+    true = Test.call(a, Process, :exit, [pid, :kill])
+    Lab.await(fn -> Test.call(a, :holt_keeper, :call, [keeper, :whereis]) != {:ok, pid} end)
+    :ok = Test.call(a, :sys, :suspend, [keeper])
+    :ok = Test.call(a, :sys, :resume, [scheduler])
+    Lab.await(fn -> queued.() == 1 end)
+    stop = Task.async(fn -> Test.call(a, :holt_orders, :give, [Lab.Dynamic, id, :stop]) end)
+    Lab.await(fn -> queued.() == 2 end)
+    :ok = Test.call(a, :sys, :resume, [keeper])
+    assert Task.await(stop, 20_000) == :ok
+    assert on(a, :count_children, []).specs == 0
+  end
+
   test "a registry that starts again gives the children their names back" do
     %{nodes: [a, b] = nodes} = cluster(2, distribution: :local)
     Lab.record_logs(a, book = Lab.book(a))
