@@ -276,6 +276,18 @@ a_slow_peer_gets_everything(void)
   one_deinit(&one);
 }
 
+/* Sends until the queue is full.  On a busy machine that can take longer than
+ * the tick time, so the peer ticks, and may be dropped meanwhile. */
+static void
+fill_queue(struct one *one, int fd, const struct term_slice *payload)
+{
+  while (one->a.downs == 0 &&
+         dist_send_to_name(one->a.peer, 1, "x", payload, 1) == 0) {
+    (void)send(fd, "\0\0\0\0", 4, MSG_DONTWAIT | MSG_NOSIGNAL);
+    uv_run(&one->net.loop, UV_RUN_NOWAIT);
+  }
+}
+
 /* It sends ticks but reads nothing: that is not life. */
 static void
 a_deaf_peer_that_ticks_is_dropped(void)
@@ -285,9 +297,7 @@ a_deaf_peer_that_ticks_is_dropped(void)
   const int fd = peer(&one, Z);
   static uint8_t block[100000] = { 109, 0, 1, 0x86, 0x9b };
   const struct term_slice payload = term_slice(block, sizeof block);
-  while (dist_send_to_name(one.a.peer, 1, "x", &payload, 1) == 0) {
-    uv_run(&one.net.loop, UV_RUN_NOWAIT);
-  }
+  fill_queue(&one, fd, &payload);
   net_patience(&one.net);
   while (one.a.downs == 0 && net_turn(&one.net)) {
     (void)send(fd, "\0\0\0\0", 4, MSG_DONTWAIT | MSG_NOSIGNAL);
@@ -307,9 +317,7 @@ a_slow_reader_stays(void)
   const int fd = peer(&one, Z);
   static uint8_t block[100000] = { 109, 0, 1, 0x86, 0x9b };
   const struct term_slice payload = term_slice(block, sizeof block);
-  while (dist_send_to_name(one.a.peer, 1, "x", &payload, 1) == 0) {
-    uv_run(&one.net.loop, UV_RUN_NOWAIT);
-  }
+  fill_queue(&one, fd, &payload);
   const uint64_t start_ms = uv_now(&one.net.loop);
   uint64_t read_ms = 0;
   net_patience(&one.net);
@@ -320,10 +328,10 @@ a_slow_reader_stays(void)
       (void)recv(fd, bytes, sizeof bytes, MSG_DONTWAIT);
       (void)send(fd, "\0\0\0\0", 4, MSG_DONTWAIT | MSG_NOSIGNAL);
     }
-    (void)dist_send_to_name(one.a.peer, 1, "x", &payload, 1);
     if (one.a.downs > 0) {
       break;
     }
+    (void)dist_send_to_name(one.a.peer, 1, "x", &payload, 1);
   }
   CU_ASSERT_EQUAL(one.a.downs, 0);
   close(fd);
