@@ -15,4 +15,13 @@
     end
 ).
 
+%% Returns the reply to a request, or fails as gen_server:call/3 does.
+-define(RESULT(Expression, Arguments),
+    case Expression of
+        {ok, Reply} -> Reply;
+        {exit, Why} -> exit({Why, {?MODULE, ?FUNCTION_NAME, Arguments}});
+        {invalid, Cause} -> ?BADARG(Cause, Arguments)
+    end
+).
+
 -endif.

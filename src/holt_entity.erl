@@ -77,7 +77,8 @@
     | {newer_version | no_migration, Stored :: integer(), Own :: integer()}
     | {state_too_large, Bytes :: integer(), Max :: integer()}
     | no_node_available
-    | calling_self.
+    | calling_self
+    | {call_cycle, Path :: [{module(), id()}]}.
 %% Why a call has failed. After `timeout' and `outcome_unknown' its change may have been stored.
 %% After any other failure it was not.
 
@@ -106,14 +107,6 @@
 -optional_callbacks([handle_alarm/1, migrate/2, dump/1, load/1, terminate/2]).
 
 -define(CALL, #{timeout => 5000, retry => false, confirm => false}).
-
--define(RESULT(Expression, Arguments),
-    case Expression of
-        {ok, Reply} -> Reply;
-        {exit, Why} -> exit({Why, {?MODULE, ?FUNCTION_NAME, Arguments}});
-        {invalid, Cause} -> ?BADARG(Cause, Arguments)
-    end
-).
 
 %% @doc Starts the entity type `Module' on this node and links it to the caller.
 %%
@@ -206,10 +199,10 @@ call(Module, Id, Request, Options) ->
 %% crashes. With more than 10,000 queued, the sender waits up to five seconds.
 -spec cast(module(), id(), Request :: term()) -> ok.
 cast(Module, Id, Request) ->
-    case {running(Module), holt_entity_key:encode(Id)} of
-        {{invalid, Cause}, _} -> ?BADARG(Cause, [Module, Id, Request]);
+    case {is_reachable(Module), holt_entity_key:encode(Id)} of
+        {false, _} -> ?BADARG(no_instance, [Module, Id, Request]);
         {_, {invalid, Cause}} -> ?BADARG(Cause, [Module, Id, Request]);
-        {Config, _} -> holt_entity_casts:cast(Config, Id, Request)
+        {true, _} -> ok = holt_outbox:send({holt_target_entity, {Module, Id}}, Request)
     end.
 
 %% @doc Returns the pid of an active entity, or `undefined'. It starts nothing.
@@ -251,33 +244,40 @@ running(Module) ->
         _ -> holt_entity_config:find(Module)
     end.
 
--spec request(module(), id(), holt_entity_server:operation(), Options) ->
-    holt_entity_call:result()
-when
-    Options :: holt_entity_call:options() | {invalid, holt_error:cause()}.
-request(_Module, _Id, _Operation, {invalid, Cause}) ->
-    {invalid, Cause};
-request(Module, Id, Operation, #{timeout := Ms} = Options) ->
-    case {holt_entity_config:find(Module), holt_entity_server:current()} of
-        {{invalid, Cause}, _} ->
-            {invalid, Cause};
-        {_, {Module, Id}} ->
-            {exit, calling_self};
-        {Config, _} ->
-            case holt_entity_casts:flush(Config, Id, Ms) of
-                timeout -> {exit, timeout};
-                Left -> holt_entity_call:request(Config, Id, Operation, Options#{timeout := Left})
-            end
+%% A type may have yet to start on this node, or have stopped, while its entities run on others.
+-spec is_known(term()) -> boolean().
+is_known(Module) ->
+    is_map(holt_entity_config:find(Module)) orelse
+        (holt_elsewhere:is_expected() andalso holt_entity_config:is_entity(Module)).
+
+-spec is_reachable(term()) -> boolean().
+is_reachable(Module) ->
+    case is_map(running(Module)) of
+        true ->
+            true;
+        false ->
+            is_known(Module) andalso
+                (holt_elsewhere:is_booting() orelse holt_elsewhere:node_of(Module) =/= error)
     end.
 
--spec finish(module(), id(), stop | delete) -> holt_entity_call:result().
+-spec request(module(), id(), holt_entity_server:operation(), Options) -> holt_target:result() when
+    Options :: holt_target_entity:options() | {invalid, holt_error:cause()}.
+request(_Module, _Id, _Operation, {invalid, Cause}) ->
+    {invalid, Cause};
+request(Module, Id, Operation, Options) ->
+    case is_known(Module) of
+        true -> holt_target_entity:request(Module, Id, Operation, Options);
+        false -> {invalid, no_instance}
+    end.
+
+-spec finish(module(), id(), stop | delete) -> holt_target:result().
 finish(Module, Id, Operation) ->
     case request(Module, Id, Operation, ?CALL) of
-        {ok, Pid} -> holt_entity_call:await_exit(holt_entity_config:find(Module), Id, Pid);
+        {ok, Pid} -> holt_target_entity:await_exit(Module, Id, Pid);
         Failure -> Failure
     end.
 
--spec call_options(term()) -> holt_entity_call:options() | {invalid, holt_error:cause()}.
+-spec call_options(term()) -> holt_target_entity:options() | {invalid, holt_error:cause()}.
 call_options(Options) when is_list(Options); is_map(Options) ->
     case holt_options:merge(Options, #{}) of
         {ok, Given} -> maps:fold(fun call_option/3, ?CALL, Given);
@@ -287,7 +287,7 @@ call_options(Timeout) ->
     call_option(timeout, Timeout, ?CALL).
 
 -spec call_option(term(), term(), Options) -> Options when
-    Options :: holt_entity_call:options() | {invalid, holt_error:cause()}.
+    Options :: holt_target_entity:options() | {invalid, holt_error:cause()}.
 call_option(_Key, _Value, {invalid, Cause}) ->
     {invalid, Cause};
 call_option(timeout, Timeout, Options) ->

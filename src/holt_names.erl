@@ -61,7 +61,6 @@
     case with_parts(Instance, fun(Parts) -> Expression end) of
         {invalid, Cause} -> ?BADARG(Cause, Arguments);
         {exit, Reason} -> exit({Reason, {?MODULE, ?FUNCTION_NAME, Arguments}});
-        {reply, Reply} -> Reply;
         Answer -> Answer
     end
 ).
@@ -212,7 +211,9 @@ registered(Instance) ->
 %% dropped.
 -spec send(instance(), name(), Message :: term()) -> ok.
 send(Instance, Name, Message) ->
-    holt_outbox:send({named, holt_parts:supervisor(Instance), Instance, Name}, Message).
+    Address = {named, holt_parts:supervisor(Instance), Instance, Name},
+    _ = holt_outbox:send({holt_target_process, Address}, Message),
+    ok.
 
 %% @doc Sends a cast to `Name' and returns `ok'. It waits during a move, as with {@link send/3}.
 -spec cast(instance(), name(), Request :: term()) -> ok.
@@ -222,7 +223,7 @@ cast(Instance, Name, Request) ->
 %% @doc Calls a process as {@link call/4} does, with a timeout of five seconds.
 -spec call(instance(), name(), Request :: term()) -> term().
 call(Instance, Name, Request) ->
-    ?WITH_PARTS(do_call(Parts, Name, Request, ?CALL_MS), [Instance, Name, Request]).
+    ?RESULT(do_call(Instance, Name, Request, ?CALL_MS), [Instance, Name, Request]).
 
 %% @doc Calls the process `Name' and returns its reply, waiting for it while it moves or restarts.
 %%
@@ -231,7 +232,7 @@ call(Instance, Name, Request) ->
 %% timeout, if the process exits without replying, or if its node is lost.
 -spec call(instance(), name(), Request :: term(), timeout()) -> term().
 call(Instance, Name, Request, Timeout) ->
-    ?WITH_PARTS(do_call(Parts, Name, Request, Timeout), [Instance, Name, Request, Timeout]).
+    ?RESULT(do_call(Instance, Name, Request, Timeout), [Instance, Name, Request, Timeout]).
 
 %% @doc Adds a process to `Group'. Returns `ok', or an error as for {@link holt_group:join/4}.
 %%
@@ -362,12 +363,13 @@ find_or_start(#{registry := Registry} = Parts, Name, Start, Timeout) ->
 list(#{registry := Registry}) ->
     valid(holt_read:list(Registry, terms), fun(All) -> [{Name, Pid} || {Name, Pid, _} <- All] end).
 
--spec do_call(holt_named:settings(), name(), term(), term()) -> {reply | exit, term()} | invalid().
-do_call(#{supervisor := Sup, registry := Registry}, Name, Request, Timeout) ->
-    Call = fun(Ms) -> holt_call:call({named, Sup, Registry, Name}, Request, Ms) end,
-    case valid(timeout_ms(Timeout), Call) of
-        {ok, Reply} -> {reply, Reply};
-        Failure -> Failure
+%% The lookup of the name finds an instance that has stopped.
+-spec do_call(instance() | term(), name(), term(), term()) -> holt_target:result().
+do_call(Instance, Name, Request, Timeout) ->
+    case {holt_parts:supervisor(Instance), holt_deadline:timeout_ms(Timeout)} of
+        {Instance, _} -> {invalid, no_instance};
+        {_, error} -> {invalid, not_a_timeout};
+        {Sup, Ms} -> holt_target_process:call({named, Sup, Instance, Name}, Request, Ms)
     end.
 
 -spec do_members(holt_named:settings(), group()) -> [pid()] | invalid().

@@ -8,8 +8,9 @@
 %% valid lease. A VM can still pause just after checking. Where a second copy must not act, pass
 %% {@link token/1} with each write, and have the receiver refuse a token lower than one it has seen.
 %%
-%% `{via, holt_singleton, Id}' addresses the child by the id of its specification. See the entities
-%% guide (docs/guides/entities.md).
+%% {@link call/3} and {@link cast/2} address the child by the id of its specification, and wait for
+%% it during a deploy. `{via, holt_singleton, Id}' does not wait. See the entities guide
+%% (docs/guides/entities.md).
 %%
 %% ```
 %%   1> Child = #{id => doc_billing, start => {gen_event, start_link, []}}.
@@ -26,7 +27,7 @@
 
 -include("holt_badarg.hrl").
 
--export([start_link/1, child_spec/1, whereis/1, await/2, token/1]).
+-export([start_link/1, child_spec/1, whereis/1, await/2, call/2, call/3, cast/2, token/1]).
 %% Via tuples
 -export([whereis_name/1, send/2]).
 
@@ -78,17 +79,10 @@ child_spec(Options) ->
 %% It is also `undefined' on a node that does not have this singleton in its tree.
 -spec whereis(Id :: term()) -> pid() | undefined.
 whereis(Id) ->
-    Found =
-        case holt_singleton_sup:find(Id) of
-            #{store := none, name := Sup} ->
-                [holt_call:resolve({child, Sup, Id}) || holt_nif:is_open(Sup)];
-            #{name := Registry} ->
-                Holders = holt_read:lookup(Registry, holder),
-                [Pid || is_list(Holders), {Pid, _} <- lists:reverse(lists:keysort(2, Holders))];
-            none ->
-                []
-        end,
-    hd([Pid || Pid <- Found, is_pid(Pid)] ++ [undefined]).
+    case holt_target_singleton:find(Id) of
+        Pid when is_pid(Pid) -> Pid;
+        _ -> undefined
+    end.
 
 %% @doc Waits until the child runs on some node. Returns `{ok, Pid}' or `{error, timeout}'.
 -spec await(Id :: term(), timeout()) -> {ok, pid()} | {error, timeout}.
@@ -98,6 +92,50 @@ await(Id, Timeout) ->
         error -> ?BADARG(not_a_timeout, [Id, Timeout]);
         Ms -> holt_deadline:poll(Find, holt_deadline:new(Ms), {error, timeout})
     end.
+
+%% @doc Calls the child with a timeout of five seconds. See {@link call/3}.
+-spec call(Id :: term(), Request :: term()) -> term().
+call(Id, Request) ->
+    ?RESULT(do_call(Id, Request, 5000), [Id, Request]).
+
+%% @doc Calls the child and returns its reply, waiting for it while it starts, moves or restarts.
+%%
+%% The request is handled at most once. As with any call, the caller exits on a timeout, if the
+%% child exits without replying, or if its node is lost. An id that is not in this node's tree
+%% raises `badarg'.
+-spec call(Id :: term(), Request :: term(), timeout()) -> term().
+call(Id, Request, Timeout) ->
+    ?RESULT(do_call(Id, Request, Timeout), [Id, Request, Timeout]).
+
+-spec do_call(Id :: term(), Request :: term(), Timeout :: term()) -> holt_target:result().
+do_call(Id, Request, Timeout) ->
+    case {is_known(Id), holt_deadline:timeout_ms(Timeout)} of
+        {false, _} ->
+            {invalid, no_singleton};
+        {true, error} ->
+            {invalid, not_a_timeout};
+        {true, Ms} ->
+            Call = holt_target_process:call_request(Request),
+            holt_call:run({holt_target_singleton, Id}, Call, Ms)
+    end.
+
+%% @doc Sends a cast to the child and returns `ok'.
+%%
+%% While the child starts, moves or restarts, the cast waits on this node, and then arrives once.
+%% The casts and calls of one sender keep their order. An id that is not in this node's tree raises
+%% `badarg'.
+-spec cast(Id :: term(), Request :: term()) -> ok.
+cast(Id, Request) ->
+    case is_known(Id) of
+        true -> ok = holt_outbox:send({holt_target_singleton, Id}, {'$gen_cast', Request});
+        false -> ?BADARG(no_singleton, [Id, Request])
+    end.
+
+%% The singleton may come later in the tree of a booting node than its caller.
+-spec is_known(Id :: term()) -> boolean().
+is_known(Id) ->
+    holt_singleton_sup:find(Id) =/= none orelse holt_elsewhere:is_booting() orelse
+        (holt_elsewhere:is_expected() andalso is_pid(holt_target_singleton:find_elsewhere(Id))).
 
 %% @doc Returns `{ok, Token}' if this node holds a valid lease for the singleton, or else `error'.
 %%

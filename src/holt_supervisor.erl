@@ -272,9 +272,9 @@ call(Sup, Child, Request, Timeout) ->
         case {holt_nif:children_quorate(Name), holt_deadline:timeout_ms(Timeout), Child} of
             {{invalid, _} = Invalid, _, _} -> Invalid;
             {_, error, _} -> {invalid, not_a_timeout};
-            {_, Ms, {via, Module, Via}} -> holt_call:call({via, Name, Module, Via}, Request, Ms);
+            {_, Ms, {via, M, Via}} -> holt_target_process:call({via, Name, M, Via}, Request, Ms);
             {_, Ms, _} when is_pid(Child) -> call_pid(Name, Child, Request, Ms);
-            {_, Ms, _} -> holt_call:call({child, Name, Child}, Request, Ms)
+            {_, Ms, _} -> holt_target_process:call({child, Name, Child}, Request, Ms)
         end,
     case Result of
         {ok, Reply} -> Reply;
@@ -282,21 +282,25 @@ call(Sup, Child, Request, Timeout) ->
         {invalid, Cause} -> ?BADARG(Cause, [Sup, Child, Request, Timeout])
     end.
 
--spec call_pid(atom(), pid(), term(), holt_remote:timeout_ms()) -> {ok | exit | invalid, term()}.
+%% A registry shows a pid while the first start runs, and the child has a record only after that.
+-spec call_pid(atom(), pid(), term(), holt_remote:timeout_ms()) -> holt_target:result().
 call_pid(Name, Pid, Request, Ms) ->
+    Deadline = holt_deadline:new(Ms),
     case holt_child_id:id_of(Name, Pid) of
         {ok, Id} ->
-            Deadline = holt_deadline:new(Ms),
             Await = fun() -> await_record(Name, Id, Deadline) end,
-            case holt_deadline:poll(Await, Deadline, late) of
-                ok -> holt_call:call({child, Name, Id}, Request, holt_deadline:left(Deadline));
-                late -> {exit, timeout}
+            case holt_wait:until([holt_reservations:topic(Name, Id)], Await, Deadline, late) of
+                ok ->
+                    Left = holt_deadline:left(Deadline),
+                    holt_target_process:call({child, Name, Id}, Request, Left);
+                late ->
+                    {exit, timeout}
             end;
         _ ->
             {exit, noproc}
     end.
 
-%% A registry shows a pid while the first start runs, and the keeper answers when that has returned.
+%% The keeper answers when the start has returned.
 -spec await_record(atom(), term(), holt_deadline:deadline()) -> ok | again.
 await_record(Name, Id, Deadline) ->
     Ask = fun() -> holt_orders:give(Name, Id, info) end,

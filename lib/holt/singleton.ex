@@ -10,7 +10,8 @@ defmodule Holt.Singleton do
   valid lease. A VM can still pause just after checking. Where a second copy must not act, pass
   `token/1` with each write, and have the receiver refuse a token lower than one it has seen.
 
-  `{:via, Holt.Singleton, id}` addresses the child by the id of its specification. See the
+  `call/3` and `cast/2` address the child by the id of its specification, and wait for it during a
+  deploy. `{:via, Holt.Singleton, id}` does not wait. See the
   [entities guide](docs/guides/entities.md#singletons).
 
       iex> child = Supervisor.child_spec({Agent, fn -> 42 end}, id: Doc.Billing)
@@ -59,6 +60,26 @@ defmodule Holt.Singleton do
   @doc "Waits until the child runs on some node. Returns `{:ok, pid}` or `{:error, :timeout}`."
   @spec await(term(), timeout()) :: {:ok, pid()} | {:error, :timeout}
   defdelegate await(id, timeout \\ 5000), to: :holt_singleton
+
+  @doc """
+  Calls the child and returns its reply, waiting for it while it starts, moves or restarts.
+
+  The request is handled at most once. As with any call, the caller exits on a timeout, if the child
+  exits without replying, or if its node is lost. An id that is not in this node's tree raises
+  `ArgumentError`.
+  """
+  @spec call(term(), term(), timeout()) :: term()
+  defdelegate call(id, request, timeout \\ 5000), to: :holt_singleton
+
+  @doc """
+  Sends a cast to the child and returns `:ok`.
+
+  While the child starts, moves or restarts, the cast waits on this node, and then arrives once. The
+  casts and calls of one sender keep their order. An id that is not in this node's tree raises
+  `ArgumentError`.
+  """
+  @spec cast(term(), term()) :: :ok
+  defdelegate cast(id, request), to: :holt_singleton
 
   @doc """
   Returns `{:ok, token}` if this node holds a valid lease for the singleton, or else `:error`.

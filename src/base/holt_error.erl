@@ -54,6 +54,7 @@
     | not_a_module
     | not_an_entity
     | outside_entity
+    | no_singleton
     | not_an_id
     | {id_too_large, Bytes :: integer(), Max :: integer()}
     | not_pairs
@@ -243,6 +244,7 @@ role(not_a_callback) -> function;
 role(not_a_module) -> module;
 role(not_an_entity) -> module;
 role(outside_entity) -> general;
+role(no_singleton) -> instance;
 role(not_an_id) -> key;
 role({id_too_large, _, _}) -> key;
 role(not_a_name) -> name;
@@ -423,6 +425,8 @@ text(not_another_map, _) ->
     "not the {Name, Node} of another map";
 text(not_an_entity, _) ->
     "not a module that implements holt_entity and exports init/1";
+text(no_singleton, _) ->
+    "no singleton with this id is in this node's supervision tree; add it, or check the id";
 text(outside_entity, _) ->
     "the caller is not an entity; call this from an entity's callback";
 text(not_an_id, _) ->

@@ -54,8 +54,8 @@ sweep(Now, After, #{store := Store, supervisor := Sup} = Config) ->
 -spec wake([term()], Running :: non_neg_integer(), holt_entity_config:config()) -> ok.
 wake([], 0, _Config) ->
     ok;
-wake([Id | Ids], Running, Config) when Running < ?WORKERS_MAX ->
-    _ = spawn_opt(fun() -> holt_entity_call:request(Config, Id, wake, ?WAKE) end, [link, monitor]),
+wake([Id | Ids], Running, #{name := Name} = Config) when Running < ?WORKERS_MAX ->
+    _ = spawn_opt(holt_target_entity, request, [Name, Id, wake, ?WAKE], [link, monitor]),
     wake(Ids, Running + 1, Config);
 wake(Ids, Running, Config) ->
     receive

@@ -3,7 +3,7 @@
 %% @doc Checks the options of an entity type, and publishes them on this node.
 -module(holt_entity_config).
 
--export([parse/2, publish/1, find/1, check/2]).
+-export([parse/2, publish/1, find/1, check/2, is_entity/1]).
 
 -export_type([config/0]).
 
@@ -17,9 +17,8 @@
     poll_ms := pos_integer(),
     %% The options of the names instance.
     names := map(),
-    %% The names of its supervisor, of the process that delivers casts, and of the LRU table.
+    %% The names of its supervisor and of the LRU table.
     supervisor := atom(),
-    casts := atom(),
     lru := atom(),
     atom() => term()
 }.
@@ -53,7 +52,6 @@ parse(Module, Options) ->
             names => Names,
             store := ok(holt_entity_store:open(map_get(store, Own), context(Module, All))),
             supervisor => holt_parts:name(Module, processes),
-            casts => holt_atom:derive("holt.", Module, ".casts"),
             lru => holt_atom:derive("holt.", Module, ".lru")
         }}
     catch

@@ -71,6 +71,11 @@ explain({no_callback, handle_alarm}) ->
     "it set an alarm; define handle_alarm/1";
 explain({crashed, {calling_self, _}}) ->
     "it called itself; use a cast or a plain function";
+explain({crashed, {{call_cycle, Path}, _}}) ->
+    Names = lists:join(" calls ", [subject(Name, Id) || {Name, Id} <- Path]),
+    ["its call closes a cycle: ", Names, "; make one of these calls a cast"];
+explain(queue_full) ->
+    "its queue is full and makes no progress";
 explain({crashed, {Reason, [{_, _, _, _} | _] = Stack}}) ->
     Elixir = 'Elixir.Exception',
     case erlang:function_exported(Elixir, format, 3) of

@@ -21,19 +21,28 @@
 -dialyzer({no_improper_lists, [perform/3, take_replies/2, handle_info/2]}).
 
 -define(SELF, '$holt_entity').
+-define(IS_CALL_OR_CAST(Request),
+    (element(1, Request) =:= holt_entity andalso tuple_size(element(2, Request)) =:= 2)
+).
 -define(TIMER_MS_MAX, 86400000).
 %% A copy that was fenced keeps its name for up to this time.  The two sides of a netsplit then
 %% take turns, and each gets work done.
 -define(FENCED_MS, 100).
+%% How often an entity that has deferred calls drops those that nobody waits for.
+-define(DEFERRED_MS, 1000).
 
 -type operation() :: {call | cast, term()} | wake | stop | delete.
+-type timer() :: idle | alarm | timeout | deferred.
 
 -record(request, {
     from = none :: gen_server:from() | none,
     ticket = none :: holt_entity_row:ticket() | none,
     confirm = false :: boolean(),
     %% `plain': a gen_server call by pid, which takes the bare reply.
-    ms = plain :: non_neg_integer() | plain
+    ms = plain :: non_neg_integer() | plain,
+    %% When the caller gives up, if its node has said so.
+    deadline = none :: holt_deadline:deadline() | none,
+    chain = [] :: holt_entity_chain:chain()
 }).
 
 -record(data, {
@@ -45,7 +54,7 @@
     place = none :: holt_entity_lru:place(),
     %% Calls that await a reply, with their deadlines.
     deferred = #{} :: #{integer() => {#request{}, holt_deadline:deadline()}},
-    timers = #{} :: #{idle | alarm | timeout => reference()}
+    timers = #{} :: #{timer() => reference()}
 }).
 
 -type result() ::
@@ -80,8 +89,18 @@ init({#{name := Name, idle_ms := Ms} = Config, Id}) ->
 
 %% @private
 -spec handle_call(term(), gen_server:from(), #data{}) -> result().
+handle_call({holt_entity, Operation, Ticket, IsConfirmed, Ms, Deadline, Chain}, From, Data) ->
+    Request = #request{
+        from = From,
+        ticket = Ticket,
+        confirm = IsConfirmed,
+        ms = Ms,
+        deadline = Deadline,
+        chain = Chain
+    },
+    serve(Operation, Request, Data);
 handle_call({holt_entity, Operation, Ticket, IsConfirmed, Ms}, From, Data) ->
-    serve(Operation, #request{from = From, ticket = Ticket, confirm = IsConfirmed, ms = Ms}, Data);
+    handle_call({holt_entity, Operation, Ticket, IsConfirmed, Ms, none, []}, From, Data);
 handle_call(Request, From, Data) ->
     serve({call, Request}, #request{from = From}, Data).
 
@@ -144,11 +163,44 @@ terminate(Reason, #data{config = #{name := Module, store := Store} = Config, id 
 %%--------------------------------------------------------------------
 %% Requests
 
+%% A request that is too late may have been overtaken by changes on another copy of the entity.
 -spec serve(operation(), #request{}, #data{}) -> result().
-serve(stop, Request, Data) ->
+serve(Operation, #request{chain = Chain} = Request, Data) ->
+    Now = holt_deadline:new(0),
+    case {lateness(Request, Now), Chain} of
+        {in_time, []} ->
+            handle(Operation, Request, Data#data{used_ms = Now});
+        {in_time, _} ->
+            ok = holt_entity_chain:enter(Chain, sent_ms(Request, Now)),
+            Result = handle(Operation, Request, Data#data{used_ms = Now}),
+            ok = holt_entity_chain:leave(),
+            Result;
+        {Late, _} ->
+            ok = refuse(Request, Late),
+            {noreply, Data}
+    end.
+
+%% A caller that gets either answer is still waiting after all, and sends its request again.
+-spec lateness(#request{}, NowMs :: integer()) -> in_time | expired | delayed.
+lateness(#request{deadline = none}, _Now) ->
+    in_time;
+lateness(#request{deadline = Deadline}, Now) when Deadline < Now ->
+    expired;
+lateness(#request{from = {_, [alias | Alias]}} = Request, Now) ->
+    case holt_peer_clock:has_crossed_silence(node(Alias), sent_ms(Request, Now)) of
+        true -> delayed;
+        false -> in_time
+    end.
+
+-spec sent_ms(#request{}, NowMs :: integer()) -> integer().
+sent_ms(#request{deadline = none}, Now) -> Now;
+sent_ms(#request{deadline = Deadline, ms = Ms}, _Now) -> Deadline - Ms.
+
+-spec handle(operation(), #request{}, #data{}) -> result().
+handle(stop, Request, Data) ->
     ok = reply({Request, self()}),
     {stop, {shutdown, stop}, Data};
-serve(delete, Request, #data{config = Config, id = Id} = Data) ->
+handle(delete, Request, #data{config = Config, id = Id} = Data) ->
     case holt_entity_state:delete(Config, Id) of
         ok ->
             ok = reply({Request, self()}),
@@ -156,12 +208,15 @@ serve(delete, Request, #data{config = Config, id = Id} = Data) ->
         {error, Why} ->
             fail(Why, Request, Data)
     end;
-serve(Operation, Request, Data) ->
-    perform(Operation, Request, cancel_timer(timeout, Data#data{used_ms = holt_deadline:new(0)})).
+handle(Operation, Request, Data) ->
+    perform(Operation, Request, cancel_timer(timeout, Data)).
 
 -spec perform(operation() | {info, term()}, #request{}, #data{}) -> result().
 perform(Operation, Request, #data{state = none} = Data) ->
     case load(Data) of
+        {ok, #data{used_ms = Now} = Loaded} when Request#request.deadline < Now ->
+            ok = refuse(Request, expired),
+            {noreply, Loaded};
         {ok, Loaded} ->
             perform(Operation, Request, Loaded);
         {error, Why} ->
@@ -312,9 +367,21 @@ act(Then, {_, Data}) ->
     {Then, Data}.
 
 -spec defer(integer(), #request{}, #data{}) -> #data{}.
-defer(Tag, #request{ms = Ms} = Request, #data{deferred = Deferred} = Data) ->
-    Deadline = holt_deadline:new(hd([Ms || is_integer(Ms)] ++ [?TIMER_MS_MAX])),
-    Data#data{deferred = Deferred#{Tag => {Request, Deadline}}}.
+defer(Tag, Request, #data{deferred = Deferred} = Data) ->
+    Deadline =
+        case Request of
+            #request{ms = plain} -> holt_deadline:new(?TIMER_MS_MAX);
+            #request{ms = Ms} -> holt_deadline:new(Ms)
+        end,
+    watch_deferred(Data#data{deferred = Deferred#{Tag => {Request, Deadline}}}).
+
+-spec watch_deferred(#data{}) -> #data{}.
+watch_deferred(#data{deferred = Deferred, timers = Timers} = Data) when
+    map_size(Deferred) > 0, not is_map_key(deferred, Timers)
+->
+    start_timer(deferred, ?DEFERRED_MS, Data);
+watch_deferred(Data) ->
+    Data.
 
 %% The replies that a handler has sent go into the same write as its change.
 -spec take_replies([reply()], #data{}) -> {[reply()], #data{}}.
@@ -360,7 +427,7 @@ reply({#request{from = none}, _Reply}) -> ok;
 reply({#request{from = From, ms = plain}, Reply}) -> gen_server:reply(From, Reply);
 reply({#request{from = From}, Reply}) -> gen_server:reply(From, {ok, Reply, self()}).
 
--spec refuse(#request{}, holt_entity:failure()) -> ok.
+-spec refuse(#request{}, holt_entity:failure() | expired | delayed) -> ok.
 refuse(#request{ms = plain}, _Why) -> ok;
 refuse(#request{from = From}, Why) -> gen_server:reply(From, {error, Why}).
 
@@ -370,7 +437,7 @@ refuse_queued({outcome_unknown, _}) ->
     ok;
 refuse_queued(Why) ->
     receive
-        {'$gen_call', From, {holt_entity, {Kind, _}, _, _, _}} when Kind =:= call; Kind =:= cast ->
+        {'$gen_call', From, Request} when ?IS_CALL_OR_CAST(Request) ->
             ok = gen_server:reply(From, {error, Why}),
             refuse_queued(Why)
     after 0 -> ok
@@ -379,18 +446,28 @@ refuse_queued(Why) ->
 %%--------------------------------------------------------------------
 %% Timers and stopping
 
--spec expired(idle | alarm | timeout, #data{}) -> result().
+-spec expired(timer(), #data{}) -> result().
 expired(alarm, Data) ->
     ring(#request{}, Data);
 expired(timeout, Data) ->
     handle_info(timeout, Data);
-expired(idle, #data{config = #{idle_ms := Ms}, used_ms = Used, deferred = Deferred} = Data) ->
-    Awaited = maps:filter(fun(_, Call) -> is_awaited(Call) end, Deferred),
-    IsBusy = Awaited =/= #{} orelse has_requests(),
+expired(deferred, Data) ->
+    {noreply, watch_deferred(drop_abandoned(Data))};
+expired(idle, #data{config = #{idle_ms := Ms}, used_ms = Used} = Before) ->
+    Data = drop_abandoned(Before),
+    IsBusy = Data#data.deferred =/= #{} orelse has_requests(),
     case holt_deadline:left(Used + Ms) of
         0 when not IsBusy -> {stop, {shutdown, idle}, Data};
-        0 -> {noreply, start_timer(idle, Ms, Data#data{deferred = Awaited})};
+        0 -> {noreply, start_timer(idle, Ms, Data)};
         Left -> {noreply, start_timer(idle, Left, Data)}
+    end.
+
+%% An entity that no longer owes a reply can be evicted again.
+-spec drop_abandoned(#data{}) -> #data{}.
+drop_abandoned(#data{deferred = Deferred} = Data) ->
+    case maps:filter(fun(_, Call) -> is_awaited(Call) end, Deferred) of
+        Awaited when map_size(Awaited) =:= map_size(Deferred) -> Data;
+        Awaited -> touch(Data#data{deferred = Awaited})
     end.
 
 -spec is_awaited({#request{}, holt_deadline:deadline()}) -> boolean().
@@ -418,14 +495,14 @@ alarm_in(State) ->
         At -> min(max(0, At - os:system_time(millisecond)), ?TIMER_MS_MAX)
     end.
 
--spec start_timer(idle | alarm | timeout, timeout(), #data{}) -> #data{}.
+-spec start_timer(timer(), timeout(), #data{}) -> #data{}.
 start_timer(Kind, infinity, Data) ->
     cancel_timer(Kind, Data);
 start_timer(Kind, Ms, Data) ->
     #data{timers = Timers} = Next = cancel_timer(Kind, Data),
     Next#data{timers = Timers#{Kind => erlang:start_timer(Ms, self(), {?MODULE, Kind})}}.
 
--spec cancel_timer(idle | alarm | timeout, #data{}) -> #data{}.
+-spec cancel_timer(timer(), #data{}) -> #data{}.
 cancel_timer(Kind, #data{timers = Timers} = Data) when is_map_key(Kind, Timers) ->
     ok = erlang:cancel_timer(map_get(Kind, Timers), [{async, true}, {info, false}]),
     Data#data{timers = maps:remove(Kind, Timers)};

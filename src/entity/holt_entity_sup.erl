@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc The supervision tree of an entity type.  The store's processes stop after the entities, and
-%% queued casts are delivered before the entities stop.
+%% the last member delivers its queued casts before the entities stop.
 -module(holt_entity_sup).
 
 -behaviour(supervisor).
@@ -19,8 +19,8 @@ init(#{store := Store, names := Names} = Config) ->
     ok = holt_entity_config:publish(Config),
     ok = holt_entity_lru:new(Config),
     Workers = [
-        #{id => Module, start => {Module, start_link, [Config]}, shutdown => 10000}
-     || Module <- [holt_entity_casts, holt_entity_alarms]
+        #{id => Module, start => {Module, start_link, [Config]}, shutdown => 30000}
+     || Module <- [holt_entity_drain, holt_entity_alarms]
     ],
     Instance = names_spec(Names),
     Children = holt_entity_store:child_specs(Store) ++ [Instance | Workers],

@@ -18,6 +18,9 @@
 -export([start_link/1, token/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
+%% How long a stopping node waits for the child to answer its open calls.
+-define(QUIET_MS, 5000).
+
 -record(data, {
     config :: holt_singleton_sup:config(),
     token = none :: holt_store:token() | none,
@@ -30,7 +33,7 @@
     %% A release was announced while a request was under way.
     is_woken = false :: boolean(),
     is_failing = false :: boolean(),
-    timers = #{} :: #{tick | stop | kill | shutdown => reference()}
+    timers = #{} :: #{tick | stop | kill | quiet | shutdown => reference()}
 }).
 
 -spec start_link(holt_singleton_sup:config()) -> gen_server:start_ret().
@@ -84,11 +87,19 @@ terminate(_Reason, #data{token = none}) ->
     ok;
 terminate(_Reason, #data{parent = none} = Data) ->
     release(Data);
-terminate(Reason, #data{parent = Parent} = Data) ->
-    Stopping = stop_child(Data),
+terminate(_Reason, #data{child = none} = Data) ->
+    await_child(stop_child(Data));
+terminate(_Reason, #data{parent = Parent} = Data) ->
+    %% The requests that are under way come first, and later ones wait for the successor.
+    Parent ! {self(), quiesce},
+    await_child(start_timer(quiet, holt_deadline:new(?QUIET_MS), Data)).
+
+-spec await_child(#data{}) -> ok.
+await_child(#data{parent = Parent} = Data) ->
     receive
-        {'EXIT', Parent, _} -> release(Stopping);
-        Message -> terminate(Reason, handle(Message, Stopping))
+        {'EXIT', Parent, _} -> release(Data);
+        {quiet, Parent} -> await_child(stop_child(Data));
+        Message -> await_child(handle(Message, Data))
     end.
 
 -spec handle(term(), #data{}) -> #data{}.
@@ -117,9 +128,10 @@ handle({'EXIT', Parent, Reason}, #data{parent = Parent, config = #{child := Spec
 handle(_Message, Data) ->
     Data.
 
--spec expired(tick | stop | kill | shutdown, #data{}) -> #data{}.
+-spec expired(tick | stop | kill | quiet | shutdown, #data{}) -> #data{}.
 expired(tick, Data) -> tick(Data);
 expired(stop, Data) -> lose("it could not be renewed in time", Data);
+expired(quiet, Data) -> stop_child(Data);
 expired(_KillOrShutdown, Data) -> kill_child(Data).
 
 -spec tick(#data{}) -> #data{}.

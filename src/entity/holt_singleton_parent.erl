@@ -46,15 +46,44 @@ init(Lease, #{id := Id, name := Registry}, Token) ->
     _ = put(?MODULE, Pid),
     _ = holt_nif:claim(Registry, holder, holt_value:encode(Token), Pid, new),
     Lease ! {started, self(), Pid},
-    wait(Lease, Pid).
+    wait(Lease, Pid, none).
 
--spec wait(Lease :: pid(), Child :: pid()) -> no_return().
-wait(Lease, Pid) ->
+%% `Awaited' is the reference of the gate that is closing, or of the barrier behind the last casts.
+-spec wait(Lease :: pid(), Child :: pid(), Awaited :: reference() | none) -> no_return().
+wait(Lease, Pid, Awaited) ->
     receive
-        {'EXIT', Pid, Reason} -> exit({exited, Reason});
-        {Lease, stop} -> exit(Pid, shutdown);
-        %% Nothing watches the deadline any more.
-        {'EXIT', Lease, _} -> exit(Pid, kill);
-        _Other -> true
-    end,
-    wait(Lease, Pid).
+        {'EXIT', Pid, Reason} ->
+            ok = holt_marks:note_exit(Pid, Reason),
+            exit({exited, Reason});
+        {Lease, quiesce} ->
+            Move = #{moving => none, below => [], linked => []},
+            wait(Lease, Pid, holt_gate:close(Pid, Move));
+        {Awaited, closed} ->
+            wait(Lease, Pid, flush(Lease, Pid));
+        {Awaited, calls_open} ->
+            wait(Lease, Pid, Awaited);
+        {Awaited, _Flushed} ->
+            Lease ! {quiet, self()},
+            wait(Lease, Pid, none);
+        {Lease, stop} ->
+            true = exit(Pid, shutdown),
+            wait(Lease, Pid, none);
+        {'EXIT', Lease, _} ->
+            %% Nothing watches the deadline any more.
+            true = exit(Pid, kill),
+            wait(Lease, Pid, none);
+        _Other ->
+            wait(Lease, Pid, Awaited)
+    end.
+
+%% Once the gate is closed, all casts are in the mailbox.  Only an OTP process can show that it has
+%% handled them.
+-spec flush(Lease :: pid(), Child :: pid()) -> reference() | none.
+flush(Lease, Pid) ->
+    case holt_probe:is_otp(Pid) of
+        true ->
+            holt_handoff:barrier(Pid);
+        false ->
+            Lease ! {quiet, self()},
+            none
+    end.

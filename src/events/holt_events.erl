@@ -27,7 +27,7 @@
 -behaviour(gen_server).
 
 %% For holt_registry, holt_group and holt_crdt
--export([subscribe/4, unsubscribe/2, await/3]).
+-export([subscribe/4, unsubscribe/2, await/3, topic/2]).
 %% For the instance
 -export([start_link/1, process_name/1, forget/1, exit_after/3]).
 %% For handlers of events
@@ -147,6 +147,11 @@ await_change(Name, Key, Timeout) ->
         {invalid, Cause} -> {invalid, Cause}
     end.
 
+%% @doc Returns the topic of changes to a key, for {@link holt_wait}.
+-spec topic(Name :: atom(), Key :: term()) -> holt_wait:topic().
+topic(Name, Key) ->
+    {Name, Key, process_name(Name)}.
+
 %%--------------------------------------------------------------------
 %% For the instance
 
@@ -165,6 +170,7 @@ process_name(Name) ->
 forget(Name) ->
     %% Of a root that was killed it may still be about to end, and would note where it is.
     ok = end_process(whereis(process_name(Name))),
+    ok = holt_wait:wake_all(Name),
     holt_events_table:forget(Name).
 
 -spec end_process(pid() | undefined) -> ok.
@@ -245,6 +251,8 @@ handle_cast({exit_after, Loser, Reason}, Telling) ->
             [] -> end_loser(Loser, Reason)
         end,
     {noreply, Told};
+handle_cast(follow, Telling) ->
+    {noreply, holt_telling:follow(Telling)};
 handle_cast(_Message, Telling) ->
     {noreply, Telling}.
 

@@ -29,7 +29,7 @@
 
 -export([new/2, restore/1, describe/1]).
 %% Who is told
--export([add/5, remove/2, await/4, timeout/3, tell_listeners/1]).
+-export([add/5, remove/2, await/4, follow/1, timeout/3, tell_listeners/1]).
 %% What is told
 -export([news/1, rested/1, tell_rows/2, look_again/1]).
 
@@ -52,6 +52,8 @@
     identity = undefined :: undefined | {node(), Creation :: non_neg_integer()},
     subscribers :: holt_subscribers:subscribers(),
     waiters :: holt_name_waiters:waiters(),
+    %% Until this time, changes are announced to the waiters of holt_wait.
+    follows_until = holt_deadline:new(0) :: holt_deadline:deadline(),
     %% The log is read again in a moment, whether there is news or not.
     is_resting = false :: boolean()
 }).
@@ -184,6 +186,11 @@ await(Key, Deadline, From, Telling) ->
         fun(Waiters) -> holt_name_waiters:add(Key, Deadline, From, Waiters) end, wake_up(Telling)
     ).
 
+%% @doc Announces changes to the waiters of {@link holt_wait} for a while.
+-spec follow(telling()) -> telling().
+follow(Telling) ->
+    (wake_up(Telling))#telling{follows_until = holt_deadline:new(holt_wait:follow_ms())}.
+
 %% @doc The timer of one that waits for a name.
 -spec timeout(id(), Timer :: reference(), telling()) -> telling().
 timeout(Id, Timer, Telling) ->
@@ -210,13 +217,16 @@ fall_asleep(#telling{name = Name} = Telling) ->
     Telling.
 
 -spec is_asleep(telling()) -> boolean().
-is_asleep(#telling{subscribers = Subscribers, waiters = Waiters}) ->
-    holt_subscribers:is_empty(Subscribers) andalso holt_name_waiters:count(Waiters) =:= 0.
+is_asleep(#telling{subscribers = Subscribers, waiters = Waiters, follows_until = Until}) ->
+    holt_subscribers:is_empty(Subscribers) andalso holt_name_waiters:count(Waiters) =:= 0 andalso
+        holt_deadline:left(Until) =:= 0.
 
 -spec begin_at_head(telling()) -> telling().
 begin_at_head(#telling{name = Name, subscribers = Subscribers} = Telling) ->
     case holt_events_log:open(Name) of
         {ok, Actor, Next} ->
+            %% The changes before this place are announced to nobody.
+            ok = holt_wait:wake_all(Name),
             Telling#telling{
                 identity = identity(),
                 subscribers = holt_subscribers:begin_at(Actor, Next, Subscribers)
@@ -363,6 +373,7 @@ tell({missed, To}, Telling) ->
     %% The log has been written to faster than it was read.
     tell_missed(with_subscribers(fun(All) -> holt_subscribers:advance(To, All) end, Telling));
 tell({Changes, To}, #telling{subscribers = Subscribers, waiters = Waiters} = Telling) ->
+    ok = holt_wait:wake_changed(Telling#telling.name, Changes),
     Telling#telling{
         subscribers = holt_subscribers:tell(Changes, To, Subscribers),
         waiters = holt_name_waiters:told(Changes, Waiters)
@@ -370,6 +381,7 @@ tell({Changes, To}, #telling{subscribers = Subscribers, waiters = Waiters} = Tel
 
 -spec tell_missed(telling()) -> telling().
 tell_missed(#telling{subscribers = Subscribers, waiters = Waiters} = Telling) ->
+    ok = holt_wait:wake_all(Telling#telling.name),
     Telling#telling{
         subscribers = holt_subscribers:tell_missed(Subscribers),
         waiters = holt_name_waiters:look_up_all(Waiters)

@@ -176,9 +176,9 @@ has_ended({Sup, Id, {Node, Actor, Seq}}) ->
 -spec await_other_record(atom(), term(), non_neg_integer()) -> ok.
 await_other_record(Sup, Id, Ms) ->
     case holt_nif:child_get(Sup, Id) of
-        {Owner, Value, _, _, _, _, _} when Owner =/= absent ->
+        {Owner, Value, _, _, _, _, _} = Record when Owner =/= absent ->
             case holt_child:decode(Value) of
-                {Pid, _} when is_pid(Pid) -> holt_reservations:await_change(Sup, Id, Value, Ms);
+                {Pid, _} when is_pid(Pid) -> holt_reservations:await_change(Sup, Id, Record, Ms);
                 _ -> ok
             end;
         _ ->

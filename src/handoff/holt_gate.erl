@@ -21,7 +21,7 @@
 
 -export([new_tables/0]).
 %% For callers
--export([enter/1, leave/0, has_gate/1, is_closed/1]).
+-export([enter/1, leave/0, has_gate/1, is_closed/1, is_open/1, topics/1]).
 %% For keepers
 -export([close/2, open/1]).
 
@@ -101,6 +101,16 @@ has_gate(Node) ->
 -spec is_closed(pid()) -> boolean().
 is_closed(Pid) ->
     has(Pid).
+
+%% @doc Returns whether any caller could enter now.
+-spec is_open(pid()) -> boolean().
+is_open(Pid) ->
+    not has(Pid) andalso holt_heartbeat:state(node(Pid)) =:= alive.
+
+%% @doc Returns the topics of changes to {@link is_open/1}.
+-spec topics(pid()) -> [holt_wait:topic()].
+topics(Pid) ->
+    [{?MODULE, Pid}, {holt_heartbeat, node(Pid)}].
 
 %% @doc Closes the gate of a process.  The caller gets `{Ref, closed}' when all nodes have done so
 %% and have noted the move.  Before that it gets `{Ref, calls_open}' from each node that has to wait

@@ -133,6 +133,7 @@ sweep() ->
     _ = ets:select_delete(?GATES, Old),
     Dead = [Caller || {Caller, _, _} <- ets:tab2list(?CALLERS), not is_process_alive(Caller)],
     lists:foreach(fun(Caller) -> ets:delete(?CALLERS, Caller) end, Dead),
+    ok = holt_wait:sweep(),
     holt_marks:sweep().
 
 %%--------------------------------------------------------------------
@@ -239,6 +240,7 @@ apply_item({close, Pid, Ref}, Node, Data) when is_pid(Pid), node(Pid) =:= Node -
     Data;
 apply_item({open, Pid}, Node, Data) when is_pid(Pid), node(Pid) =:= Node ->
     true = ets:delete(?GATES, Pid),
+    ok = holt_wait:wake(holt_gate, Pid),
     Data;
 apply_item({exited, Pid}, Node, Data) when is_pid(Pid), node(Pid) =:= Node ->
     true = expire(Pid),
@@ -337,6 +339,7 @@ meet(Peer, #data{peers = Peers, closed = Closed} = Data) ->
     _ = monitor(process, Peer, [{tag, {peer, Node}}]),
     Its = [{{'$1', '_'}, [{is_pid, '$1'}, {'=:=', {node, '$1'}, {const, Node}}], [true]}],
     _ = ets:select_delete(?GATES, Its),
+    ok = holt_wait:wake_all(holt_gate),
     true = ets:insert(?GATES, {Node, peer}),
     Sender = spawn_link(fun() -> relay(Peer) end),
     Items = [hello | [Item || {Pid, Gate} <- maps:to_list(Closed), Item <- close_items(Pid, Gate)]],

@@ -7,7 +7,7 @@
 %% others wait for the verdict, so that at most one crashes on a message that it does not know.
 -module(holt_probe).
 
--export([profile/4, claim/3, release/2, learn/3]).
+-export([profile/4, is_otp/1, claim/3, release/2, learn/3]).
 
 -export_type([kind/0, verdict/0]).
 
@@ -43,6 +43,11 @@ profile(Name, Pid, Spec, Why) ->
         _ when not IsWanted; element(1, Why) =:= request -> Asked;
         _ -> with_fact(Config, Kind, holt_lifecycle:is_forced(Why), Asked)
     end.
+
+%% @doc Returns whether a process answers system messages.
+-spec is_otp(pid()) -> boolean().
+is_otp(Pid) ->
+    element(2, inspect(Pid, true)).
 
 -spec function_name([holt_child:child()], holt_children:config()) ->
     holt_readiness:function_name() | none.

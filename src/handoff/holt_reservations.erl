@@ -9,7 +9,7 @@
 
 -behaviour(gen_server).
 
--export([holders/2, await_change/4]).
+-export([holders/2, topic/2, await_change/4]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2, code_change/3]).
 
 -define(PAUSE_MS, 1000).
@@ -18,11 +18,11 @@
 -record(data, {
     name :: atom(),
     %% Rows of `{Hash, Id}'.
-    index :: ets:tid(),
+    index = none :: ets:tid() | none,
     %% The next change to read.
     position = none :: non_neg_integer() | none,
-    %% Each waiter has the monitor of its process, and the value that it knows.
-    waiters = #{} :: #{Id :: term() => #{reference() => {gen_server:from(), binary()}}},
+    %% Until this time, changes are announced to the waiters of holt_wait.
+    follows_until :: holt_deadline:deadline(),
     is_pausing = false :: boolean()
 }).
 
@@ -36,14 +36,22 @@ holders(Name, Hash) ->
         exit:_ -> []
     end.
 
-%% @doc Returns when a child's record has another value or has ended, or after `Ms'.
--spec await_change(Name :: atom(), Id :: term(), Value :: binary(), non_neg_integer()) -> ok.
-await_change(Name, Id, Value, Ms) ->
-    try
-        gen_server:call(process_name(Name), {await, Id, Value}, Ms)
-    catch
-        exit:_ -> ok
-    end.
+%% @doc Returns the topic of changes to a child's record, for {@link holt_wait}.
+-spec topic(Name :: atom(), Id :: term()) -> holt_wait:topic().
+topic(Name, Id) ->
+    {Name, Id, process_name(Name)}.
+
+%% @doc Returns when a child's record has another owner or value, or has ended, or after `Ms'.
+-spec await_change(Name :: atom(), Id :: term(), holt_nif:child() | none, non_neg_integer()) -> ok.
+await_change(Name, Id, Record, Ms) ->
+    Try = fun() ->
+        case {holt_nif:child_get(Name, Id), Record} of
+            {{Owner, Value, _, _, _, _, _}, {Owner, Value, _, _, _, _, _}} -> again;
+            {none, none} -> again;
+            _ -> ok
+        end
+    end,
+    holt_wait:until([topic(Name, Id)], Try, holt_deadline:new(Ms), ok).
 
 -spec process_name(Name :: atom()) -> atom().
 process_name(Name) ->
@@ -66,38 +74,41 @@ start_link(#{name := Name} = Config) ->
 %% @private
 -spec init(Name :: atom()) -> {ok, #data{}}.
 init(Name) ->
-    {ok, #data{name = Name, index = ets:new(?MODULE, [bag, private])}}.
+    {ok, #data{name = Name, follows_until = holt_deadline:new(0)}}.
 
 %% @private
--spec handle_call(term(), gen_server:from(), #data{}) ->
-    {reply, term(), #data{}} | {noreply, #data{}}.
+-spec handle_call(term(), gen_server:from(), #data{}) -> {reply, term(), #data{}}.
+handle_call({holders, _} = Request, From, #data{index = none} = Data) ->
+    handle_call(Request, From, rebuild(Data#data{index = ets:new(?MODULE, [bag, private])}));
 handle_call({holders, Hash}, _From, Data) ->
     #data{index = Index} = Current = catch_up(Data),
     {reply, [Id || {_, Id} <- ets:lookup(Index, Hash)], Current};
-handle_call({await, Id, Value}, {Pid, _} = From, Data) ->
-    #data{waiters = Waiters} = Current = catch_up(Data),
-    Monitor = monitor(process, Pid, [{tag, {waiter, Id}}]),
-    Others = maps:get(Id, Waiters, #{}),
-    {noreply, wake(Id, Current#data{waiters = Waiters#{Id => Others#{Monitor => {From, Value}}}})};
 handle_call(_Request, _From, Data) ->
     {reply, {error, unsupported}, Data}.
 
 %% @private
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
+handle_cast(follow, Data) ->
+    {noreply, catch_up(Data#data{follows_until = holt_deadline:new(holt_wait:follow_ms())})};
 handle_cast(_Message, Data) ->
     {noreply, Data}.
 
 %% @private
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
-handle_info(holt_changes, #data{waiters = Waiters} = Data) when map_size(Waiters) > 0 ->
-    {noreply, catch_up(Data)};
-handle_info(holt_changes, #data{is_pausing = false} = Data) ->
-    _ = erlang:send_after(?PAUSE_MS, self(), resume),
-    {noreply, Data#data{is_pausing = true}};
+handle_info(holt_changes, #data{follows_until = Until} = Data) ->
+    case {holt_deadline:left(Until), Data} of
+        {0, #data{is_pausing = false, index = Index}} when Index =/= none ->
+            _ = erlang:send_after(?PAUSE_MS, self(), resume),
+            {noreply, Data#data{is_pausing = true}};
+        {0, #data{index = none}} ->
+            {noreply, Data#data{position = none}};
+        {0, _} ->
+            {noreply, Data};
+        _ ->
+            {noreply, catch_up(Data)}
+    end;
 handle_info(resume, Data) ->
     {noreply, catch_up(Data#data{is_pausing = false})};
-handle_info({{waiter, Id}, Monitor, process, _, _}, #data{waiters = Waiters} = Data) ->
-    {noreply, set_waiters(Id, maps:remove(Monitor, maps:get(Id, Waiters, #{})), Data)};
 handle_info(_Message, Data) ->
     {noreply, Data}.
 
@@ -124,7 +135,9 @@ read(Head, #data{name = Name, position = Position} = Data) ->
         {missed, _Oldest, _Next} ->
             rebuild(Data);
         {Changes, Next} ->
-            Applied = lists:foldl(fun apply_change/2, Data#data{position = Next}, Changes),
+            lists:foreach(fun(Change) -> apply_change(Change, Data#data.index) end, Changes),
+            ok = holt_wait:wake_changed(Name, Changes),
+            Applied = Data#data{position = Next},
             case Next < Head of
                 true -> read(Head, Applied);
                 false -> expect_changes(Applied)
@@ -142,33 +155,40 @@ expect_changes(#data{name = Name, position = Position} = Data) ->
 
 %% A record that changes during the scan is also in the log, which corrects the index.
 -spec rebuild(#data{}) -> #data{}.
-rebuild(#data{name = Name, index = Index, waiters = Waiters} = Data) ->
+rebuild(#data{name = Name, index = Index} = Data) ->
     _ = holt_nif:watch(Name),
     case holt_nif:head(Name) of
         {invalid, _} ->
             Data;
         Head ->
-            true = ets:delete_all_objects(Index),
-            Add = fun(Id, _Owner, Value, ok) -> update(Index, Id, [], hashes(Value)) end,
-            _ = holt_child:fold(Name, Add, ok),
-            lists:foldl(fun wake/2, Data#data{position = Head}, maps:keys(Waiters))
+            ok = holt_wait:wake_all(Name),
+            ok = fill(Index, Name),
+            read(Head, Data#data{position = Head})
     end.
 
--spec apply_change(holt_nif:change(), #data{}) -> #data{}.
-apply_change({unregistered, _Reason, Id, _Pid, Value, _Before}, #data{index = Index} = Data) ->
-    ok = update(Index, Id, hashes(Value), []),
-    wake(Id, Data);
-apply_change({_Type, _Reason, Id, _Pid, Value, none}, #data{index = Index} = Data) ->
-    ok = update(Index, Id, [], hashes(Value)),
-    wake(Id, Data);
-apply_change({_Type, _Reason, Id, _Pid, Value, {_, Before}}, #data{index = Index} = Data) ->
+-spec fill(ets:tid() | none, Name :: atom()) -> ok.
+fill(none, _Name) ->
+    ok;
+fill(Index, Name) ->
+    true = ets:delete_all_objects(Index),
+    Add = fun(Id, _Owner, Value, ok) -> update(Index, Id, [], hashes(Value)) end,
+    _ = holt_child:fold(Name, Add, ok),
+    ok.
+
+-spec apply_change(holt_nif:change(), ets:tid() | none) -> ok.
+apply_change(_Change, none) ->
+    ok;
+apply_change({unregistered, _Reason, Id, _Pid, Value, _Before}, Index) ->
+    update(Index, Id, hashes(Value), []);
+apply_change({_Type, _Reason, Id, _Pid, Value, none}, Index) ->
+    update(Index, Id, [], hashes(Value));
+apply_change({_Type, _Reason, Id, _Pid, Value, {_, Before}}, Index) ->
     case holt_child:has_same_names(Before, Value) of
         true -> ok;
-        false -> ok = update(Index, Id, hashes(Before), hashes(Value))
-    end,
-    wake(Id, Data);
-apply_change(_OfMember, Data) ->
-    Data.
+        false -> update(Index, Id, hashes(Before), hashes(Value))
+    end;
+apply_change(_OfMember, _Index) ->
+    ok.
 
 -spec update(ets:tid(), Id :: term(), Before :: Hashes, Hashes) -> ok when
     Hashes :: [holt_child:name_hash()].
@@ -185,25 +205,3 @@ hashes(Value) ->
         %% A peer has written a malformed record.
         error:_ -> []
     end.
-
-%% Answers the waiters of a child whose record is no longer the one that they know.
--spec wake(Id :: term(), #data{}) -> #data{}.
-wake(Id, #data{name = Name, waiters = Waiters} = Data) when is_map_key(Id, Waiters) ->
-    Record = holt_nif:child_get(Name, Id),
-    Stays = fun
-        (_Monitor, {_From, Value}) when element(2, Record) =:= Value ->
-            true;
-        (Monitor, {From, _Value}) ->
-            true = demonitor(Monitor),
-            ok = gen_server:reply(From, ok),
-            false
-    end,
-    set_waiters(Id, maps:filter(Stays, map_get(Id, Waiters)), Data);
-wake(_Id, Data) ->
-    Data.
-
--spec set_waiters(Id :: term(), map(), #data{}) -> #data{}.
-set_waiters(Id, Left, #data{waiters = Waiters} = Data) when map_size(Left) =:= 0 ->
-    Data#data{waiters = maps:remove(Id, Waiters)};
-set_waiters(Id, Left, #data{waiters = Waiters} = Data) ->
-    Data#data{waiters = Waiters#{Id => Left}}.

@@ -151,14 +151,11 @@ probe(Pid, Registry, Key) ->
 %% would block two children that start each other.  A child that ends changes only the record.
 -spec await_name_or_record(name(), atom(), Id :: term(), Value :: binary(), pos_integer()) -> ok.
 await_name_or_record({Registry, Key}, Sup, Id, Value, Ms) ->
-    {ByName, NameMonitor} = spawn_monitor(holt_events, await, [Registry, Key, Ms]),
-    {ByRecord, RecordMonitor} =
-        spawn_monitor(holt_reservations, await_change, [Sup, Id, Value, Ms]),
-    receive
-        {'DOWN', Monitor, process, _, _} when Monitor =:= NameMonitor; Monitor =:= RecordMonitor ->
-            true = exit(ByName, kill),
-            true = exit(ByRecord, kill),
-            true = demonitor(NameMonitor, [flush]),
-            true = demonitor(RecordMonitor, [flush]),
-            ok
-    end.
+    Try = fun() ->
+        case {holt_nif:whereis(Registry, Key), holt_nif:child_get(Sup, Id)} of
+            {undefined, {_, Value, _, _, _, _, _}} -> again;
+            _ -> ok
+        end
+    end,
+    Topics = [holt_events:topic(Registry, Key), holt_reservations:topic(Sup, Id)],
+    holt_wait:until(Topics, Try, holt_deadline:new(Ms), ok).

@@ -23,6 +23,7 @@ start_link(Sources) ->
     {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
 init(Sources) ->
     ok = holt_node_facts:new_table(),
+    ok = holt_wait:new_table(),
     ok = holt_janitor:new_table(),
     ok = holt_members:new_table(),
     ok = holt_events_table:new(),
@@ -35,7 +36,7 @@ init(Sources) ->
     Discovery = holt_discovery_sup:child_specs(Sources),
     Default = [holt_names:child_spec(All) || {ok, All} <- [holt_names_options:of_default()]],
     Servers = [holt_gate_server, holt_outbox, holt_pid_index, holt_relay],
-    Requests = [#{id => M, start => {M, start_link, []}} || M <- Servers],
+    Requests = [#{id => M, start => {M, start_link, []}, shutdown => 30000} || M <- Servers],
     Publishers = holt_publisher:child_specs(),
     Children = [Janitor, Heartbeat | Publishers] ++ Requests ++ Discovery ++ Default,
     {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.

@@ -69,26 +69,28 @@ start(#{registry := Registry, supervisor := Sup, start_ms := StartMs}, Name, Chi
             Invalid -> Invalid
         end
     end,
-    Result = await_process(Try, Sup, Name),
+    Result = await_process(Try, {named, Sup, Registry, Name}),
     case Result =:= {error, killed} andalso holt_deadline:new(0) - Began >= StartMs of
         true -> {error, start_timeout};
         false -> Result
     end.
 
 %% The time runs from the first answer, and again after a start that was under way.
--spec await_process(Try :: fun(() -> again | Result), Supervisor :: atom(), term()) ->
+-spec await_process(Try :: fun(() -> again | Result), holt_target_process:address()) ->
     Result | {error, not_running}.
-await_process(Try, Sup, Name) ->
+await_process(Try, {named, Sup, _, Name} = Address) ->
     case Try() of
         again ->
-            case holt_deadline:poll(Try, holt_deadline:new(?PRESENT_MS), again) of
+            Topics = holt_target_process:topics(Address),
+            case holt_wait:until(Topics, Try, holt_deadline:new(?PRESENT_MS), again) of
                 again ->
                     %% The keeper answers when the start function has returned.
                     Ms = [
                         ?PRESENT_MS
                      || #{state := running} <- [holt_orders:give(Sup, Name, info)]
                     ],
-                    holt_deadline:poll(Try, holt_deadline:new(lists:sum(Ms)), {error, not_running});
+                    Deadline = holt_deadline:new(lists:sum(Ms)),
+                    holt_wait:until(Topics, Try, Deadline, {error, not_running});
                 Result ->
                     Result
             end;

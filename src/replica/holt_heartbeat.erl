@@ -144,9 +144,9 @@ init([]) ->
     ok = publish_suspects([]),
     true = ets:delete(?TABLE, ?CLOCK),
     self() ! tick,
+    ok = net_kernel:monitor_nodes(true, [{node_type, all}]),
     case silence_ms() of
         Ms when ?IS_SILENCE(Ms) ->
-            ok = net_kernel:monitor_nodes(true, [{node_type, all}]),
             Data = #data{silence_ms = Ms, detector = holt_nif:detector(Ms)},
             {ok, lists:foldl(fun adopt/2, Data, ets:match_object(?TABLE, {'_', '_', '_'}))};
         _ ->
@@ -185,7 +185,11 @@ handle_info({beat, Node, Ms} = Beat, #data{detector = Detector} = Data) when
         Data -> {noreply, Data};
         Added -> handle_info(Beat, Added)
     end;
+handle_info({clock, Node, Ms}, Data) when is_atom(Node), is_integer(Ms) ->
+    ok = holt_peer_clock:received(Node, Ms),
+    {noreply, Data};
 handle_info(tick, #data{detector = none} = Data) ->
+    lists:foreach(fun holt_peer_clock:send/1, nodes()),
     %% A pause still causes a failover if Erlang closes the connections.
     _ = erlang:send_after(late_ms(), self(), tick),
     {noreply, report_pause(Data)};
@@ -196,6 +200,8 @@ handle_info({{pinged, Node}, _Monitor, process, _Pid, _Reason}, #data{pinging = 
 handle_info({nodedown, Node, _Info}, #data{contacts = Contacts} = Data) ->
     Row = ets:take(?TABLE, Node),
     ok = publish_suspects(suspects() -- [Node]),
+    ok = holt_peer_clock:forget(Node),
+    ok = holt_wait:wake(?MODULE, Node),
     %% The node may have reconnected while the replica processes still took it for silent.
     _ = [notify(Node, alive) || {_, silent, _} <- Row],
     Left = Data#data{contacts = maps:remove(Node, Contacts)},
@@ -279,7 +285,7 @@ traffic(Node) ->
 -spec beat(node(), #data{}) -> ok.
 beat(Node, #data{silence_ms = Ms}) ->
     _ = erlang:send({?MODULE, Node}, {beat, node(), Ms}, [noconnect, nosuspend]),
-    ok.
+    holt_peer_clock:send(Node).
 
 -spec update(node(), state(), Contact :: binary(), #data{}) -> #data{}.
 update(Node, State, Contact, #data{contacts = Contacts} = Data) ->
@@ -302,6 +308,7 @@ changed(Node, _Before, silent, Contact, #data{detector = Detector, silence_ms = 
         )
     end);
 changed(Node, silent, State, _Contact, _Data) ->
+    ok = holt_peer_clock:resumed(Node),
     ok = store({Node, State, none}),
     ok = notify(Node, alive),
     log(fun() -> ?LOG_NOTICE("holt: ~ts is no longer silent", [Node], holt_log:meta()) end);
@@ -317,6 +324,7 @@ log(Log) ->
 -spec store({node(), state(), non_neg_integer() | none}) -> ok.
 store({Node, State, _} = Row) ->
     true = ets:insert(?TABLE, Row),
+    ok = holt_wait:wake(?MODULE, Node),
     publish_suspects(lists:usort([Node || State =/= alive] ++ (suspects() -- [Node]))).
 
 -spec publish_suspects([node()]) -> ok.

@@ -32,8 +32,6 @@
     | greeted
     %% No name of this process is visible, and none of its node if that is unreachable.
     | {released, pid()}
-    %% The record of this child is not the given result of holt_nif:child_get/2 any more.
-    | {changed, Id :: term(), Record :: tuple()}
     %% See holt_kind.
     | {kind, atom()}
     | {ready, ready()}.
@@ -105,8 +103,6 @@ is_condition({kind, Condition}) ->
     is_atom(Condition);
 is_condition({released, Pid}) ->
     is_pid(Pid);
-is_condition({changed, _Id, Record}) ->
-    is_tuple(Record) andalso tuple_size(Record) =:= 7;
 is_condition(Condition) ->
     Condition =:= restored orelse Condition =:= greeted.
 
@@ -231,11 +227,6 @@ is_met(greeted, _Now, #{name := Name}) ->
     nodes(connected) =:= [] orelse holt_nif:members(Name) =/= [{Name, node()}];
 is_met({released, Pid}, _Now, #{name := Name}) ->
     is_released(Name, Pid);
-is_met({changed, Id, {Owner, Value, _, _, _, _, _}}, _Now, #{name := Name}) ->
-    case holt_nif:child_get(Name, Id) of
-        {Owner, Value, _, _, _, _, _} -> false;
-        _ -> true
-    end;
 is_met({kind, Condition}, _Now, #{name := Name, kind := Kind}) ->
     holt_kind:optional(Kind, holds, [Name, Condition], false);
 is_met({acked, Seq, quorum}, _Now, #{name := Name, declared := Declared}) ->

@@ -1,10 +1,10 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Answers what the local record of a child cannot: whether its process is still alive, and
-%% where a child without a record is starting.  Also lets a caller wait for the next record.
+%% where a child without a record is starting.
 -module(holt_arrival).
 
--export([process/2, phase/1, is_moving/1, is_possible/1, await_change/4, starter/2]).
+-export([process/2, phase/1, is_moving/1, is_possible/1, has_ended/1, starter/2]).
 
 %% @doc Returns the process in a child's record, `again' if it has none now, or `none' if there is
 %% no record.  A member that takes a child over leaves the lost pid there until it has started it.
@@ -88,16 +88,10 @@ is_responsive(Node) ->
 is_possible(Name) ->
     holt_nif:children_quorate(Name) =:= true andalso holt_placement:takers(Name) =/= [].
 
-%% @doc Returns when the child has another record than this one, or after `Ms'.
--spec await_change(Name :: atom(), Id :: term(), holt_nif:child() | none, non_neg_integer()) -> ok.
-await_change(_Name, _Id, none, Ms) ->
-    timer:sleep(Ms);
-await_change(Name, Id, Record, Ms) ->
-    case holt_replica:wait(Name, {changed, Id, Record}, Ms) of
-        %% The replica process is restarting, and the caller must not spin meanwhile.
-        {error, no_instance} -> timer:sleep(min(Ms, 20));
-        _ChangedOrTimeout -> ok
-    end.
+%% @doc Returns whether the last member is stopping, so that no child will start again.
+-spec has_ended(Name :: atom()) -> boolean().
+has_ended(Name) ->
+    not holt_keepers:is_open(Name) andalso holt_placement:takers(Name) =:= [].
 
 %% @doc Returns the member that has a keeper for a child of which this member has no record.  A
 %% child gets its record when its first start returns, but its names are visible before that.

@@ -1,260 +1,166 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Calls a child across moves, at most once.  A caller that finds no process, or finds its
-%% {@link holt_gate} closed, has sent nothing and tries again.
+%% @doc Delivers a request to a target of any kind ({@link holt_target}), within one deadline.  Runs
+%% in the caller, in a courier of {@link holt_outbox}, or for a C program.
+%%
+%% ```
+%%   resolve --> gate --> send --> reply
+%%      ^          |        |
+%%      '-- woken by a change --'      only if the request was not handled
+%% '''
+%%
+%% A request waits behind its sender's queued casts, and while the target has no process or its
+%% {@link holt_gate} is closed.  Nothing has been sent then.
 -module(holt_call).
 
--export([call/3, attempt/3, resolve/1, was_dead/2]).
+-export([run/3, run/4, try_once/3]).
 
--export_type([target/0]).
+-define(PAUSE_MS_MAX, 200).
 
-%% The interval at which a waiting caller looks for a silent node.
--define(SILENT_MS, 500).
+-record(call, {
+    target :: holt_target:target(),
+    request :: term(),
+    %% The process that the target sees as the caller, and whose casts come first.
+    sender :: pid(),
+    deadline :: holt_deadline:deadline(),
+    pause_ms = 4 :: pos_integer()
+}).
 
--type target() ::
-    {named, Supervisor :: atom(), Registry :: atom(), Name :: term()}
-    | {child, Supervisor :: atom(), Id :: term()}
-    | {via, Supervisor :: atom(), module(), Name :: term()}.
--type result() :: {ok, Reply :: term()} | {exit, Reason :: term()} | holt_nif:invalid().
+%% Only the courier of a queue is recalled.  It gets the result that the deadline would have had.
+-type result() :: holt_target:result() | {recalled, holt_target:result()}.
 
-%% @doc Calls a child, and waits for it while it has no process or its gate is closed.
--spec call(target(), Request :: term(), holt_remote:timeout_ms()) -> result().
-call(Target, Request, Ms) ->
-    case attempt(Target, Request, Ms) of
-        again -> retry(Target, Request, holt_deadline:new(Ms));
-        Result -> Result
-    end.
+%% @doc Delivers a request of the calling process.
+-spec run(holt_target:target(), Request :: term(), holt_remote:timeout_ms()) -> result().
+run(Target, Request, Ms) ->
+    run(Target, Request, Ms, self()).
 
--spec retry(target(), term(), holt_deadline:deadline()) -> result().
-retry(Target, Request, Deadline) ->
-    Try = fun() ->
-        case attempt(Target, Request, holt_deadline:left(Deadline)) of
-            again -> again_unless_last(Target, {exit, noproc});
-            Result -> Result
-        end
-    end,
-    case holt_deadline:poll(Try, Deadline, late) of
-        late -> {exit, late_reason(Target)};
-        Result -> Result
-    end.
+%% @doc Delivers a request on behalf of another process.
+-spec run(holt_target:target(), term(), holt_remote:timeout_ms(), Sender :: pid()) -> result().
+run(Target, Request, Ms, Sender) ->
+    Deadline = holt_deadline:new(Ms),
+    attempt(Ms, #call{target = Target, request = Request, sender = Sender, deadline = Deadline}).
 
-%% A via name has no record, so one that is still free at the deadline counts as unknown.
--spec late_reason(target()) -> noproc | timeout.
-late_reason({via, _, _, _} = Target) ->
-    case resolve(Target) of
-        again -> noproc;
-        _Pid -> timeout
-    end;
-late_reason(_Target) ->
-    timeout.
-
-%% Returns `Final' if no successor can come: the supervisor is stopping with no member left, or the
-%% name belongs to the caller's own tree, which has to stop first.
--spec again_unless_last(target(), Final) -> again | Final.
-again_unless_last(Target, Final) ->
-    case is_last_stopping(element(2, Target)) orelse is_in_own_tree(Target) of
-        true -> Final;
-        false -> again
-    end.
-
--spec is_last_stopping(Supervisor :: atom()) -> boolean().
-is_last_stopping(Sup) ->
-    not holt_keepers:is_open(Sup) andalso holt_placement:takers(Sup) =:= [].
-
--spec is_in_own_tree(target()) -> boolean().
-is_in_own_tree({via, _Sup, _Module, Name}) when tuple_size(Name) >= 2 ->
-    Holders = holt_marks:moved_holder(element(1, Name), element(2, Name)),
-    lists:any(fun holt_lineage:is_below/1, Holders) andalso holt_marks:is_condemned(self());
-is_in_own_tree(_Target) ->
-    false.
-
-%% @doc Returns the process, `again' if the child has none now, or `none' if it is unknown.
--spec resolve(target()) -> pid() | again | none | holt_nif:invalid().
-resolve({named, Sup, Registry, Name}) ->
-    case holt_nif:whereis(Registry, Name) of
-        undefined ->
-            %% The name is free between two processes, but the record stays.
-            case holt_child:read(Sup, Name) of
-                none -> none;
-                {_, _, _} -> again
+%% @doc Sends plain messages if nothing has to be waited for.  Returns `sent', or else what the kind
+%% has resolved the target to.
+-spec try_once(holt_target:target(), Request :: term(), Sender :: pid()) -> sent | term().
+try_once(Target, Request, Sender) ->
+    Call = #call{target = Target, request = Request, sender = Sender, deadline = 0},
+    case look(Call) of
+        Pid when is_pid(Pid) ->
+            case exchange(Pid, 0, Call) of
+                {ok, 1} -> sent;
+                _ClosedOrBusy -> wait
             end;
-        Found ->
-            Found
-    end;
-resolve({child, Sup, Id}) ->
-    holt_arrival:process(Sup, Id);
-resolve({via, _Sup, Module, Name}) ->
-    case Module:whereis_name(Name) of
-        Pid when is_pid(Pid) -> Pid;
-        _ -> again
+        Resolved ->
+            Resolved
     end.
 
-%% @doc Calls once.  Returns `again' if no process can have handled the request.
--spec attempt(target(), term(), holt_remote:timeout_ms()) -> result() | again.
-attempt(Target, Request, Ms) ->
-    case holt_outbox:is_clear(Target) of
-        true -> attempt(resolve(Target), Target, Request, Ms);
-        %% The call must not overtake the caller's earlier casts, which are still queued.
-        false -> again
+-spec attempt(Ms :: non_neg_integer(), #call{}) -> result().
+attempt(Ms, #call{target = {Kind, Address}, request = Request} = Call) ->
+    case look(Call) of
+        Pid when is_pid(Pid) -> send(Pid, Ms, Call);
+        wait -> await_process(Call);
+        recalled -> {recalled, Kind:late(Address, Request)};
+        Resolved -> follow(Kind:absent(Resolved, Address, Request, Call#call.deadline), Call)
     end.
 
--spec attempt(pid() | again | none | holt_nif:invalid(), target(), term(), Ms) ->
-    result() | again
-when
-    Ms :: holt_remote:timeout_ms().
-attempt(Pid, _Target, _Request, _Ms) when Pid =:= self() ->
+-spec look(#call{}) -> pid() | wait | recalled | term().
+look(#call{target = {Kind, Address} = Target, request = Request, sender = Sender}) ->
+    case holt_backlog:standing(Target, Sender) of
+        clear -> Kind:resolve(Address, Request);
+        behind -> wait;
+        recalled -> recalled
+    end.
+
+-spec send(pid(), Ms :: non_neg_integer(), #call{}) -> result().
+send(Pid, _Ms, #call{sender = Pid}) ->
     {exit, calling_self};
-attempt(Pid, Target, Request, Ms) when is_pid(Pid) ->
-    case route(Target, Pid) of
-        direct -> direct(Target, Pid, Request, Ms);
-        {through, Keeper} -> through(Keeper, Pid, Request, holt_deadline:new(Ms))
-    end;
-attempt(again, _Target, _Request, _Ms) ->
-    again;
-attempt(none, _Target, _Request, _Ms) ->
-    {exit, noproc};
-attempt({invalid, Cause}, _Target, _Request, _Ms) ->
-    {invalid, Cause}.
-
-%% The caller leaves the gate before it waits for a successor, since a move waits for that gate.
--spec direct(target(), pid(), term(), holt_remote:timeout_ms()) -> result() | again.
-direct(Target, Pid, Request, Ms) ->
-    Result = enter_and_ask(Pid, Request, Ms),
-    ok = holt_gate:leave(),
-    case Result of
-        {exit, noproc} -> after_noproc(Target, Pid, Ms);
-        _ -> Result
-    end.
-
--spec enter_and_ask(pid(), term(), holt_remote:timeout_ms()) -> result() | again.
-enter_and_ask(Pid, Request, Ms) ->
-    try
-        case holt_gate:enter(Pid) of
-            true -> ask(Pid, Request, Ms);
-            false -> again
-        end
-    catch
-        exit:Reason -> {exit, Reason}
-    end.
-
--spec ask(pid(), term(), holt_remote:timeout_ms()) -> {ok, Reply :: term()}.
-ask(Pid, Request, Ms) when node(Pid) =/= node() ->
-    watch(gen_server:send_request(Pid, Request), node(Pid), holt_deadline:new(Ms));
-ask(Pid, Request, Ms) ->
-    gen:call(Pid, '$gen_call', Request, Ms).
-
-%% A frozen node keeps its connection, so no monitor fires.  The caller therefore waits in slices,
-%% and gives a silent node one last slice.  `receive_response' abandons the request on a timeout.
--spec watch(gen_server:request_id(), node(), holt_deadline:deadline()) -> {ok, Reply :: term()}.
-watch(Sent, Node, Deadline) ->
-    case {holt_deadline:left(Deadline), holt_heartbeat:state(Node)} of
-        {Left, _} when Left =< ?SILENT_MS ->
-            last_slice(Sent, Node, Left, timeout);
-        {_, silent} ->
-            last_slice(Sent, Node, ?SILENT_MS, {nodedown, Node});
-        _ ->
-            case gen_server:wait_response(Sent, ?SILENT_MS) of
-                timeout -> watch(Sent, Node, Deadline);
-                Response -> reply_or_exit(Response, Node)
+send(Pid, Ms, #call{target = {Kind, Address}, request = Request} = Call) ->
+    case exchange(Pid, Ms, Call) of
+        replaced ->
+            pause(Call);
+        Outcome ->
+            case Kind:judge(Outcome, Pid, Address, Request) of
+                {wait, Next} -> await_gate(Pid, Call#call{request = Next});
+                Step -> follow(Step, Call)
             end
     end.
 
--spec last_slice(gen_server:request_id(), node(), non_neg_integer(), Reason :: term()) ->
-    {ok, Reply :: term()}.
-last_slice(Sent, Node, Ms, Reason) ->
-    case gen_server:receive_response(Sent, Ms) of
-        timeout -> exit(Reason);
-        Response -> reply_or_exit(Response, Node)
+%% The caller leaves the gate before it waits for anything, since a move waits for that gate.
+-spec exchange(pid(), non_neg_integer(), #call{}) -> holt_target:outcome() | replaced.
+exchange(Pid, Ms, #call{target = {Kind, Address}, request = Request} = Call) ->
+    Outcome =
+        case holt_gate:enter(Pid) of
+            true ->
+                Message = Kind:message(Pid, Address, Request, Call#call.deadline, Ms),
+                holt_exchange:send(Pid, Message, Call#call.sender, Ms);
+            false ->
+                closed
+        end,
+    ok = holt_gate:leave(),
+    Outcome.
+
+-spec follow(holt_target:step(), #call{}) -> result().
+follow({done, Result}, _Call) ->
+    Result;
+follow({again, Request}, Call) ->
+    again(Call#call{request = Request});
+follow({pause, Request}, Call) ->
+    pause(Call#call{request = Request});
+follow({send, Pid, Request}, #call{deadline = Deadline} = Call) ->
+    case holt_deadline:left(Deadline) of
+        0 -> late(Call#call{request = Request});
+        Ms -> send(Pid, Ms, Call#call{request = Request})
     end.
 
--spec reply_or_exit({reply, term()} | {error, {term(), term()}}, node()) -> {ok, Reply :: term()}.
-reply_or_exit({reply, Reply}, _Node) -> {ok, Reply};
-reply_or_exit({error, {noconnection, _}}, Node) -> exit({nodedown, Node});
-reply_or_exit({error, {Reason, _}}, _Node) -> exit(Reason).
-
-%% `noproc' means that the process had exited before the request came, unless the process handled
-%% the request and then exited with that very reason.  Its keeper has noted which by the time that
-%% the child has another process, and only the first case is safe to repeat.
--spec after_noproc(target(), pid(), holt_remote:timeout_ms()) -> result() | again.
-after_noproc(Target, Pid, Ms) ->
-    Find = fun() -> successor(Target, Pid) end,
-    Successor = holt_deadline:poll(Find, holt_deadline:new(Ms), none),
-    case is_pid(Successor) andalso was_dead(Pid, Ms) of
-        true -> again;
-        false -> {exit, noproc}
+-spec again(#call{}) -> result().
+again(#call{deadline = Deadline} = Call) ->
+    case holt_deadline:left(Deadline) of
+        0 -> late(Call);
+        Ms -> attempt(Ms, Call)
     end.
 
-%% The local replica may show the old process for a while after its exit.
--spec successor(target(), Old :: pid()) -> pid() | again | none | holt_nif:invalid().
-successor(Target, Old) ->
-    case resolve(Target) of
-        Same when Same =:= Old; Same =:= again -> again_unless_last(Target, none);
-        Other -> Other
-    end.
-
-%% @doc Returns whether a process that has a successor is known not to have exited with `noproc'.
--spec was_dead(pid(), holt_remote:timeout_ms()) -> boolean().
-was_dead(Pid, Ms) ->
-    try
-        false =:= holt_remote:rpc(node(Pid), holt_marks, has_exited_with_noproc, [Pid], Ms)
-    catch
-        exit:_ -> false
-    end.
+-spec late(#call{}) -> result().
+late(#call{target = {Kind, Address}, request = Request}) ->
+    Kind:late(Address, Request).
 
 %%--------------------------------------------------------------------
-%% Release 0.2.0 has no gates.  A request goes through the keeper, which acknowledges and forwards
-%% it, and forwards nothing during a move.
+%% Waiting
 
--spec route(target(), pid()) -> direct | {through, Keeper :: pid()}.
-route({named, _, Registry, Name}, Pid) ->
-    case holt_gate:has_gate(node(Pid)) of
-        true -> direct;
-        false -> route_by_entry(holt_read:lookup(Registry, Name), Pid)
-    end;
-route(_Target, _Pid) ->
-    direct.
+-spec await_process(#call{}) -> result().
+await_process(Call) ->
+    await([], fun() -> look(Call) =:= wait end, Call).
 
-%% The value of a child's name is its keeper.  A name that was registered for a pid has none.
--spec route_by_entry([{pid(), term()}] | holt_nif:invalid(), pid()) -> direct | {through, pid()}.
-route_by_entry([{Pid, Keeper}], Pid) when is_pid(Keeper) -> {through, Keeper};
-route_by_entry(_Entries, _Pid) -> direct.
+-spec await_gate(pid(), #call{}) -> result().
+await_gate(Pid, Call) ->
+    IsBlocked = fun() -> look(Call) =:= Pid andalso not holt_gate:is_open(Pid) end,
+    await(holt_gate:topics(Pid), IsBlocked, Call).
 
-%% A keeper that exits before it has acknowledged has forwarded nothing, so the caller tries again.
-%% If the connection is lost instead, the request may have been forwarded.
--spec through(Keeper :: pid(), pid(), term(), holt_deadline:deadline()) -> result() | again.
-through(Keeper, Pid, Request, Deadline) ->
-    Alias = alias(),
-    Monitors = [
-        monitor(process, Pid, [{tag, Alias}]), monitor(process, Keeper, [{tag, Alias}])
-    ],
-    Keeper ! {forward, Pid, {self(), Alias}, Request},
-    Result =
-        receive
-            {Alias, forwarded} -> await_reply(Alias, Pid, Deadline);
-            {Alias, replaced} -> again;
-            {Alias, _, process, Keeper, noconnection} -> {exit, {nodedown, node(Pid)}};
-            {Alias, _, process, Keeper, _} -> again
-        after holt_deadline:left(Deadline) -> {exit, timeout}
-        end,
-    _ = unalias(Alias),
-    lists:foreach(fun erlang:demonitor/1, Monitors),
-    ok = flush(Alias),
-    Result.
-
--spec await_reply(reference(), pid(), holt_deadline:deadline()) -> result() | again.
-await_reply(Alias, Pid, Deadline) ->
-    receive
-        {[alias | Alias], Reply} -> {ok, Reply};
-        {Alias, _, process, Pid, noconnection} -> {exit, {nodedown, node(Pid)}};
-        {Alias, _, process, Pid, Reason} -> {exit, Reason}
-    after holt_deadline:left(Deadline) -> {exit, timeout}
+-spec await([holt_wait:topic()], IsBlocked :: fun(() -> boolean()), #call{}) -> result().
+await(Topics, IsBlocked, #call{target = {Kind, Address}, deadline = Deadline} = Call) ->
+    case Kind:topics(Address) of
+        none ->
+            pause(Call);
+        Own ->
+            ok = sleep(Own ++ Topics, IsBlocked, holt_deadline:left(Deadline), Call),
+            again(Call)
     end.
 
--spec flush(reference()) -> ok.
-flush(Alias) ->
-    receive
-        {Alias, _} -> flush(Alias);
-        {[alias | Alias], _} -> flush(Alias);
-        {Alias, _, process, _, _} -> flush(Alias)
-    after 0 -> ok
-    end.
+-spec pause(#call{}) -> result().
+pause(#call{pause_ms = Ms, deadline = Deadline} = Call) ->
+    %% The caller's own random numbers stay as they are.
+    Jitter = erlang:phash2(make_ref(), Ms),
+    IsNeeded = fun() -> look(Call) =/= recalled end,
+    ok = sleep([], IsNeeded, min(Ms div 2 + Jitter, holt_deadline:left(Deadline)), Call),
+    again(Call#call{pause_ms = min(2 * Ms, ?PAUSE_MS_MAX)}).
+
+-spec sleep([holt_wait:topic()], fun(() -> boolean()), Ms :: non_neg_integer(), #call{}) -> ok.
+sleep(Topics, IsNeeded, Ms, #call{target = Target, sender = Sender}) ->
+    Check = fun() ->
+        case IsNeeded() of
+            true -> again;
+            false -> ok
+        end
+    end,
+    _ = holt_wait:await([holt_backlog:topic(Target, Sender) | Topics], Check, Ms),
+    ok.

@@ -106,7 +106,7 @@ await_process(Name, Id, Record, Phase, Deadline) ->
     Ms = holt_deadline:left(Deadline),
     case Ms > 0 andalso may_wait(Name, Id, Phase) andalso is_coming(Name, Id, Phase, Ms) of
         true ->
-            ok = holt_arrival:await_change(Name, Id, Record, min(Ms, ?LOOK_MS)),
+            ok = holt_reservations:await_change(Name, Id, Record, min(Ms, ?LOOK_MS)),
             await_process(Name, Id, Deadline);
         false ->
             down
@@ -158,7 +158,7 @@ start(Name, Id, Child, Tried, Try) ->
             {invalid, Cause};
         {absent, _, _, _, _, _, _} = Record when Try < ?TRIES_MAX ->
             %% Another member is about to take it over.
-            ok = holt_arrival:await_change(Name, Id, Record, ?PAUSE_MS * Try),
+            ok = holt_reservations:await_change(Name, Id, Record, ?PAUSE_MS * Try),
             start(Name, Id, Child, Tried, Try + 1);
         {_, Value, _, _, _, _, _} ->
             existing(holt_child:decode(Value), Name, Id, Child);
@@ -307,7 +307,8 @@ give(Name, Id, Order, None, Began) ->
             Waited = holt_deadline:new(0) - Began,
             case is_pending(Order, Answer) andalso Waited < patience_ms(Name) of
                 true ->
-                    ok = holt_arrival:await_change(Name, Id, Record, min(Waited + 2, ?LOOK_MS)),
+                    Ms = min(Waited + 2, ?LOOK_MS),
+                    ok = holt_reservations:await_change(Name, Id, Record, Ms),
                     give(Name, Id, Order, if_gone(Order, Answer, None), Began);
                 false ->
                     Answer

@@ -1,147 +1,183 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Holds this node's casts to children that have no process, or whose gate is closed.
+%% @doc Holds this node's casts that have yet to be delivered, in one queue per target.
 %%
-%% While a name has a queue, all requests of the processes that have added to it wait behind that
-%% queue.  So the requests of one sender keep their order.
+%% Each queue has a courier of its own, a process that takes the first casts through
+%% {@link holt_call}.  So a slow target holds nothing that another one needs.  While a sender has
+%% casts in a queue, its other requests to that target wait behind them.
+%%
+%% A cast is queued first, and then its sender waits if the queue or the node is full.  It waits
+%% only for its own queue, which needs no room to make progress.  So no sender blocks another.
 -module(holt_outbox).
 
 -behaviour(gen_server).
 
--include("../child/holt_if.hrl").
+-export([send/2, send/3, drain/1, flush/1]).
+-export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+-export([code_change/3]).
+%% For spawn
+-export([courier/2]).
 
--export([send/2, is_clear/1, flush/1]).
--export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, code_change/3]).
+-define(QUEUE_BYTES_MAX, (64 bsl 20)).
+-define(NODE_BYTES_MAX, (256 bsl 20)).
+%% What a cast counts for beyond its size, and what a queue with its courier counts for.
+-define(CAST_BYTES, 100).
+-define(QUEUE_BYTES, 8192).
+-define(BATCH_BYTES_MAX, (1 bsl 20)).
 
-%% Beyond this size a sender waits for room, as long as the child may be in a move.
--define(BYTES_MAX, 67108864).
--define(ROOM_MS, 5000).
-%% The messages for a child that stays down are dropped after this time.
+%% A sender waits so long for room.  A queue that has delivered nothing for so long is stalled.
+-define(STALL_MS, 5000).
+%% A courier gives up after this time.
 -define(KEEP_MS, 60000).
--define(PAUSE_MS, 2).
+%% The last member of an instance delivers its casts for at most this time before it stops.
+-define(DRAIN_MS, 20000).
 
-%% In the dictionary of a process that has ever queued a message.
--define(QUEUED, '$holt_queued').
+-record(cast, {
+    message :: term(),
+    bytes :: pos_integer(),
+    sender :: pid(),
+    number :: non_neg_integer()
+}).
 
-%% A message, its size, and its sender if that waits for room.
--type entry() :: {term(), pos_integer(), [gen_server:from()]}.
+-record(queue, {
+    instance :: atom(),
+    %% The casts that the courier has, and those behind them.
+    batch = [] :: [#cast{}],
+    casts = queue:new() :: queue:queue(#cast{}),
+    bytes = 0 :: non_neg_integer(),
+    stalls_at :: holt_deadline:deadline()
+}).
 
 -record(data, {
-    queues = #{} :: #{holt_call:target() => {SinceMs :: integer(), NewestFirst :: [entry()]}},
-    bytes = 0 :: non_neg_integer()
+    queues = #{} :: #{holt_target:target() => #queue{}},
+    couriers = #{} :: #{pid() => holt_target:target()},
+    bytes = 0 :: non_neg_integer(),
+    next = 0 :: non_neg_integer()
 }).
 
 -spec start_link() -> gen_server:start_ret().
 start_link() ->
     gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
 
-%% @doc Sends a message now or later.  It is dropped if the name is unknown.
--spec send(holt_call:target(), term()) -> ok.
+%%--------------------------------------------------------------------
+%% Senders
+
+%% @doc Sends a cast of the calling process, now or later.  Returns `none' for an unknown target.
+-spec send(holt_target:target(), Message :: term()) -> ok | none | holt_nif:invalid().
 send(Target, Message) ->
-    case is_clear(Target) andalso deliver(Target, [{Message, 1, []}], []) of
-        [] ->
-            ok;
-        _ ->
-            _ = put(?QUEUED, true),
-            Bytes = erlang:external_size(Message) + 100,
-            %% A message that finds no room in time stays in the queue.
-            _ = gen_server:receive_response(
-                gen_server:send_request(?MODULE, {Target, Message, Bytes}), ?ROOM_MS
-            ),
-            ok
+    send(Target, Message, self()).
+
+%% @doc Sends a cast on behalf of another process.
+-spec send(holt_target:target(), term(), Sender :: pid()) -> ok | none | holt_nif:invalid().
+send({Kind, _} = Target, Message, Sender) ->
+    case Kind:confirms_casts() of
+        true ->
+            enqueue(Target, Message, Sender);
+        false ->
+            case holt_call:try_once(Target, Kind:cast_request([Message], 0), Sender) of
+                sent -> ok;
+                none -> none;
+                {invalid, Cause} -> {invalid, Cause};
+                _NotNow -> enqueue(Target, Message, Sender)
+            end
     end.
 
-%% @doc Returns whether no message of the calling process can be waiting for this child.
--spec is_clear(holt_call:target()) -> boolean().
-is_clear(Target) ->
-    get(?QUEUED) =:= undefined orelse ets:whereis(?MODULE) =:= undefined orelse
-        not ets:member(?MODULE, Target).
+-spec enqueue(holt_target:target(), term(), Sender :: pid()) -> ok.
+enqueue({Kind, Address} = Target, Message, Sender) ->
+    ok = holt_backlog:note_use(),
+    Bytes = erlang:external_size(Message) + ?CAST_BYTES,
+    try gen_server:call(?MODULE, {cast, Target, Message, Bytes, Sender}, infinity) of
+        ok -> ok;
+        full -> await_room(Target, Message);
+        refused -> Kind:dropped(Address, 1, queue_full)
+    catch
+        exit:{_, {gen_server, call, _}} -> Kind:dropped(Address, 1, node_stops)
+    end.
 
-%% @doc Passes the messages to the children of a supervisor that stops to another member's outbox.
+%% A process that casts to itself may be the one that has to make the room.
+-spec await_room(holt_target:target(), Message :: term()) -> ok.
+await_room({Kind, Address} = Target, Message) ->
+    Try = fun() ->
+        case holt_backlog:is_full(Target) of
+            true -> again;
+            false -> ok
+        end
+    end,
+    case Kind:resolve(Address, Kind:cast_request([Message], 0)) =:= self() of
+        true -> ok;
+        false -> holt_wait:until([holt_backlog:room_topic(Target)], Try, stall_time(), ok)
+    end.
+
+%% @doc Waits until the casts to an instance are delivered, as long as they make progress.
+-spec drain(Instance :: atom()) -> ok.
+drain(Instance) ->
+    drain(Instance, holt_backlog:progress(Instance), holt_deadline:new(?DRAIN_MS)).
+
+-spec drain(atom(), Before :: non_neg_integer() | empty, holt_deadline:deadline()) -> ok.
+drain(Instance, Before, Deadline) ->
+    Try = fun() ->
+        case holt_backlog:progress(Instance) of
+            empty -> empty;
+            _ -> again
+        end
+    end,
+    Topics = [holt_backlog:empty_topic(Instance)],
+    _ = holt_wait:until(Topics, Try, min(stall_time(), Deadline), late),
+    case {holt_backlog:progress(Instance), holt_deadline:left(Deadline)} of
+        {Now, Left} when Now =:= empty; Now =:= Before; Left =:= 0 -> ok;
+        {Now, _} -> drain(Instance, Now, Deadline)
+    end.
+
+%% @doc Passes the casts to the named processes of a supervisor that stops to another member.
 -spec flush(Supervisor :: atom()) -> ok.
 flush(Name) ->
-    Peers = [
-        Node
-     || {Of, Node} <- holt_placement:takers(Name),
-        Of =:= Name,
-        Node =/= node(),
-        holt_gate:has_gate(Node)
-    ],
-    _ = Peers =:= [] andalso await_delivery(Name),
-    Taken = gen_server:receive_response(gen_server:send_request(?MODULE, {take, Name}), ?ROOM_MS),
-    Requests = [
-        {Id, [
-            gen_server:send_request({?MODULE, Node}, {Target, Message, Bytes})
-         || Node <- lists:sublist(Peers, 1)
-        ]}
-     || {reply, Queues} <- [Taken],
-        {{_, _, _, Id} = Target, {_, Entries}} <- maps:to_list(Queues),
-        {Message, Bytes, _} <- lists:reverse(Entries)
-    ],
-    Deadline = holt_deadline:new(?ROOM_MS),
-    Reply = fun(Request) -> gen_server:receive_response(Request, holt_deadline:left(Deadline)) end,
-    Lost = [Id || {Id, Sent} <- Requests, lists:map(Reply, Sent) =/= [{reply, ok}]],
-    maps:foreach(
-        fun(Id, All) -> holt_reports:child(Name, Id, {dropped, length(All)}, #{}) end,
-        maps:groups_from_list(fun(Id) -> Id end, Lost)
-    ).
-
--spec await_delivery(Supervisor :: atom()) -> ok.
-await_delivery(Name) ->
-    IsQueued = fun() ->
-        ets:whereis(?MODULE) =/= undefined andalso
-            ets:match(?MODULE, {{named, Name, '_', '_'}}) =/= []
+    case holt_placement:takers(Name) of
+        [] -> ok = drain(Name);
+        _ -> ok
     end,
-    holt_deadline:poll(fun() -> ?IF(IsQueued(), again, ok) end, holt_deadline:new(?ROOM_MS), ok).
-
-%% Returns the entries that were not sent.
--spec deliver(holt_call:target(), [entry()], [nosuspend]) -> [entry()].
-deliver(Target, Entries, Options) ->
-    case holt_call:resolve(Target) of
-        Pid when is_pid(Pid) ->
-            IsOpen = holt_gate:enter(Pid),
-            Send = fun({Message, _, _}) ->
-                IsOpen andalso erlang:send(Pid, Message, Options) =:= ok
-            end,
-            Left = lists:dropwhile(Send, Entries),
-            ok = holt_gate:leave(),
-            Left;
-        again ->
-            Entries;
-        _Unknown ->
-            []
+    try gen_server:call(?MODULE, {take, Name}, infinity) of
+        Taken -> holt_recast:pass_on(Taken)
+    catch
+        exit:{_, {gen_server, call, _}} -> ok
     end.
+
+-spec stall_time() -> holt_deadline:deadline().
+stall_time() ->
+    holt_deadline:new(?STALL_MS).
+
+%%--------------------------------------------------------------------
+%% The server
 
 %% @private
 -spec init([]) -> {ok, #data{}}.
 init([]) ->
-    ?MODULE = ets:new(?MODULE, [named_table, {read_concurrency, true}]),
+    _ = process_flag(trap_exit, true),
+    ok = holt_backlog:new_table(),
     {ok, #data{}}.
 
 %% @private
--spec handle_call(term(), gen_server:from(), #data{}) ->
-    {reply, term(), #data{}} | {noreply, #data{}}.
-handle_call({take, Name}, _From, #data{queues = Queues, bytes = Total}) ->
-    Taken = maps:filter(fun(Target, _) -> element(2, Target) =:= Name end, Queues),
-    Entries = lists:append([Of || {_, Of} <- maps:values(Taken)]),
-    _ = [ets:delete(?MODULE, Target) || Target <- maps:keys(Taken)],
-    _ = [gen_server:reply(From, ok) || {_, _, [From]} <- Entries],
-    Freed = lists:sum([Bytes || {_, Bytes, _} <- Entries]),
-    {reply, Taken, #data{queues = maps:without(maps:keys(Taken), Queues), bytes = Total - Freed}};
-handle_call({Target, Message, Bytes}, From, #data{queues = Queues, bytes = Total} = Data) ->
-    {Since, Entries} = maps:get(Target, Queues, {holt_deadline:new(0), []}),
-    IsFull = Total > ?BYTES_MAX,
-    case IsFull andalso holt_deadline:left(Since + ?ROOM_MS) =:= 0 of
-        true ->
-            {reply, holt_reports:child(element(2, Target), element(4, Target), {dropped, 1}, #{}),
-                Data};
-        false ->
-            _ = Queues =:= #{} andalso erlang:send_after(?PAUSE_MS, self(), deliver),
-            true = ets:insert(?MODULE, {Target}),
-            _ = IsFull orelse gen_server:reply(From, ok),
-            Queue = {Since, [{Message, Bytes, [From || IsFull]} | Entries]},
-            {noreply, #data{queues = Queues#{Target => Queue}, bytes = Total + Bytes}}
-    end.
+-spec handle_call(term(), gen_server:from(), #data{}) -> {reply, term(), #data{}}.
+handle_call({cast, Target, Message, Bytes, Sender}, _From, #data{next = Number} = Data) ->
+    Cast = #cast{message = Message, bytes = Bytes, sender = Sender, number = Number},
+    case is_refused(Target, Data) of
+        true -> {reply, refused, Data};
+        false -> add(Target, Cast, Data#data{next = Number + 1})
+    end;
+handle_call({{named, _, _, _} = Address, Message, Bytes}, {Sender, _} = From, Data) ->
+    %% A stopping node of release 0.3.0 passes on a cast.
+    Request = {cast, {holt_target_process, Address}, Message, Bytes, Sender},
+    {reply, _, Next} = handle_call(Request, From, Data),
+    {reply, ok, Next};
+handle_call({take, Name}, _From, #data{queues = Queues} = Data) ->
+    Targets = [
+        Target
+     || {{holt_target_process, _} = Target, #queue{instance = Of}} <- maps:to_list(Queues),
+        Of =:= Name
+    ],
+    {Taken, Next} = take(Targets, Data),
+    {reply, Taken, Next};
+handle_call(_Request, _From, Data) ->
+    {reply, {error, unsupported}, Data}.
 
 %% @private
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
@@ -149,37 +185,188 @@ handle_cast(_Message, Data) ->
     {noreply, Data}.
 
 %% @private
-%% One timer serves all queues, and the pause grows with their number and age.
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
-handle_info(deliver, #data{queues = Before} = Data) ->
-    #data{queues = Queues} = Next = maps:fold(fun retry/3, Data, Before),
-    Age =
-        holt_deadline:new(0) -
-            maps:fold(fun(_, {At, _}, Newest) -> max(At, Newest) end, -1 bsl 59, Queues),
-    Ms = ?PAUSE_MS + map_size(Queues) div 50 + min(Age div 20, 200),
-    _ = Queues =:= #{} orelse erlang:send_after(Ms, self(), deliver),
-    {noreply, Next};
+handle_info({'EXIT', Pid, Reason}, #data{couriers = Couriers} = Data) when
+    is_map_key(Pid, Couriers)
+->
+    {noreply, dispatch(map_get(Pid, Couriers), courier_exited(Pid, Reason, Data))};
 handle_info(_Message, Data) ->
     {noreply, Data}.
+
+%% @private
+%% The applications that use holt have stopped, so no sender is left whose order could suffer.
+-spec terminate(term(), #data{}) -> ok.
+terminate(_Reason, #data{queues = Queues} = Data) ->
+    {Taken, _Empty} = take(maps:keys(Queues), Data),
+    holt_recast:pass_on(Taken).
 
 %% @private
 -spec code_change(term(), #data{}, term()) -> {ok, #data{}}.
 code_change(_OldVersion, Data, _Extra) ->
     {ok, Data}.
 
--spec retry(holt_call:target(), {integer(), [entry()]}, #data{}) -> #data{}.
-retry({named, Sup, _, Name} = Target, {Since, Entries}, #data{queues = Queues, bytes = Total}) ->
-    IsDown = holt_call:resolve(Target) =:= again,
-    Unsent = ?IF(
-        IsDown, Entries, lists:reverse(deliver(Target, lists:reverse(Entries), [nosuspend]))
-    ),
-    IsExpired = Unsent =/= [] andalso holt_deadline:left(Since + ?KEEP_MS) =:= 0,
-    _ = IsExpired andalso holt_reports:child(Sup, Name, {dropped, length(Unsent)}, #{}),
-    Left = ?IF(IsExpired, [], Unsent),
-    Gone = ?IF(Left =:= Entries, [], lists:nthtail(length(Left), Entries)),
-    _ = Left =:= [] andalso ets:delete(?MODULE, Target),
-    _ = [gen_server:reply(From, ok) || {_, _, [From]} <- Gone],
-    #data{
-        queues = ?IF(Left =:= [], maps:remove(Target, Queues), Queues#{Target := {Since, Left}}),
-        bytes = Total - lists:sum([Bytes || {_, Bytes, _} <- Gone])
-    }.
+%% Each sender that gives up waiting adds a cast to a full queue, so a stalled one has to refuse.
+-spec is_refused(holt_target:target(), #data{}) -> boolean().
+is_refused({Kind, Address} = Target, #data{queues = Queues, bytes = Total}) ->
+    case Queues of
+        #{Target := Queue} when
+            Queue#queue.bytes > ?QUEUE_BYTES_MAX; Total > 2 * ?NODE_BYTES_MAX
+        ->
+            holt_deadline:left(Queue#queue.stalls_at) =:= 0 andalso not Kind:is_moving(Address);
+        #{} ->
+            false
+    end.
+
+-spec add(holt_target:target(), #cast{}, #data{}) -> {reply, ok | full, #data{}}.
+add(Target, #cast{bytes = Bytes} = Cast, Data) ->
+    #data{queues = #{Target := Queue} = Queues, bytes = Total} = Opened = open(Target, Data),
+    ok = holt_backlog:queued(Target, Cast#cast.sender, Cast#cast.number),
+    #queue{casts = Casts, bytes = Before} = Queue,
+    Longer = Queue#queue{casts = queue:in(Cast, Casts), bytes = Before + Bytes},
+    Added = Opened#data{queues = Queues#{Target := Longer}, bytes = Total + Bytes},
+    case is_full(Longer, Added) of
+        true ->
+            ok = holt_backlog:set_full(Target, true),
+            {reply, full, dispatch(Target, Added)};
+        false ->
+            {reply, ok, dispatch(Target, Added)}
+    end.
+
+-spec is_full(#queue{}, #data{}) -> boolean().
+is_full(#queue{bytes = Bytes}, #data{bytes = Total}) ->
+    Bytes > ?QUEUE_BYTES_MAX orelse (Bytes > 0 andalso Total > ?NODE_BYTES_MAX).
+
+-spec open(holt_target:target(), #data{}) -> #data{}.
+open(Target, #data{queues = Queues} = Data) when is_map_key(Target, Queues) ->
+    Data;
+open({Kind, Address} = Target, #data{queues = Queues, bytes = Total} = Data) ->
+    Queue = #queue{instance = Kind:instance(Address), stalls_at = stall_time()},
+    ok = holt_backlog:count(Queue#queue.instance, 1, 0),
+    Data#data{queues = Queues#{Target => Queue}, bytes = Total + ?QUEUE_BYTES}.
+
+-spec close(holt_target:target(), #data{}) -> #data{}.
+close(Target, #data{queues = Queues, bytes = Total} = Data) ->
+    {#queue{instance = Instance}, Others} = maps:take(Target, Queues),
+    ok = holt_backlog:count(Instance, -1, 0),
+    Data#data{queues = Others, bytes = Total - ?QUEUE_BYTES}.
+
+%% Accounts for casts that are no longer in their queue, and wakes the senders that waited for that.
+-spec release(holt_target:target(), [#cast{}], #data{}) -> #data{}.
+release(Target, Casts, #data{queues = Queues, bytes = Total} = Data) ->
+    Bytes = lists:sum([Size || #cast{bytes = Size} <- Casts]),
+    Last = maps:from_list([{Sender, Number} || #cast{sender = Sender, number = Number} <- Casts]),
+    maps:foreach(fun(Sender, Number) -> holt_backlog:left(Target, Sender, Number) end, Last),
+    Queue = map_get(Target, Queues),
+    Shorter = Queue#queue{bytes = Queue#queue.bytes - Bytes},
+    Released = Data#data{queues = Queues#{Target := Shorter}, bytes = Total - Bytes},
+    ok = holt_backlog:set_full(Target, is_full(Shorter, Released)),
+    Released.
+
+%%--------------------------------------------------------------------
+%% Couriers
+
+%% Gives the first casts to a courier, unless one is under way.
+-spec dispatch(holt_target:target(), #data{}) -> #data{}.
+dispatch({Kind, _} = Target, #data{queues = Queues, couriers = Couriers} = Data) ->
+    case map_get(Target, Queues) of
+        #queue{batch = [_ | _]} ->
+            Data;
+        #queue{bytes = 0} ->
+            close(Target, Data);
+        #queue{casts = Casts} = Queue ->
+            {Batch, Rest} =
+                case Kind:confirms_casts() of
+                    true -> first(Casts, 1, []);
+                    false -> first(Casts, ?BATCH_BYTES_MAX, [])
+                end,
+            Pid = spawn_link(?MODULE, courier, [Target, messages(Batch)]),
+            Data#data{
+                queues = Queues#{Target := Queue#queue{batch = Batch, casts = Rest}},
+                couriers = Couriers#{Pid => Target}
+            }
+    end.
+
+-spec first(Casts, Bytes :: integer(), [#cast{}]) -> {[#cast{}], Casts} when
+    Casts :: queue:queue(#cast{}).
+first(Casts, Bytes, Taken) ->
+    case Bytes > 0 andalso queue:out(Casts) of
+        {{value, Cast}, Rest} -> first(Rest, Bytes - Cast#cast.bytes, [Cast | Taken]);
+        _ -> {lists:reverse(Taken), Casts}
+    end.
+
+-spec messages([#cast{}]) -> [term()].
+messages(Casts) ->
+    [Message || #cast{message = Message} <- Casts].
+
+%% @private
+-spec courier(holt_target:target(), Messages :: [term(), ...]) -> no_return().
+courier({Kind, _} = Target, Messages) ->
+    ok = holt_backlog:note_use(),
+    exit({result, holt_call:run(Target, Kind:cast_request(Messages, ?KEEP_MS), ?KEEP_MS)}).
+
+-spec courier_exited(pid(), Reason :: term(), #data{}) -> #data{}.
+courier_exited(Pid, Reason, #data{couriers = Couriers} = Data) ->
+    {Target, Others} = maps:take(Pid, Couriers),
+    Next = Data#data{couriers = Others},
+    case Reason of
+        {result, {ok, Count}} -> delivered(Target, Count, Next);
+        {result, {recalled, {exit, {outcome_unknown, _} = Why}}} -> failed(Target, Why, Next);
+        {result, {recalled, _NotSent}} -> delivered(Target, 0, Next);
+        {result, {_ExitOrInvalid, Why}} -> failed(Target, Why, Next);
+        _ -> failed(Target, {outcome_unknown, Reason}, Next)
+    end.
+
+-spec delivered(holt_target:target(), Count :: non_neg_integer(), #data{}) -> #data{}.
+delivered(Target, Count, #data{queues = Queues} = Data) ->
+    #queue{batch = Batch, casts = Casts} = Queue = map_get(Target, Queues),
+    {Sent, Unsent} = lists:split(Count, Batch),
+    Restored = lists:foldr(fun queue:in_r/2, Casts, Unsent),
+    Next = Queue#queue{batch = [], casts = Restored, stalls_at = stall_time()},
+    ok = holt_backlog:count(Queue#queue.instance, 0, Count),
+    release(Target, Sent, Data#data{queues = Queues#{Target := Next}}).
+
+%% A confirmed cast may fail for a reason of its own.  Plain messages fail only if the target has
+%% stayed down, and that holds for all of them.
+-spec failed(holt_target:target(), Why :: term(), #data{}) -> #data{}.
+failed({Kind, Address} = Target, Why, #data{queues = Queues} = Data) ->
+    #queue{batch = Batch, casts = Casts} = Queue = map_get(Target, Queues),
+    {Lost, Kept} =
+        case Kind:confirms_casts() of
+            true -> {Batch, Casts};
+            false -> {Batch ++ queue:to_list(Casts), queue:new()}
+        end,
+    ok = Kind:dropped(Address, length(Lost), Why),
+    Next = Queue#queue{batch = [], casts = Kept},
+    release(Target, Lost, Data#data{queues = Queues#{Target := Next}}).
+
+%%--------------------------------------------------------------------
+%% Giving queues away
+
+%% Removes queues, and returns the casts in them that were certainly not delivered.
+-spec take([holt_target:target()], #data{}) -> {holt_recast:queues(), #data{}}.
+take(Targets, #data{couriers = Couriers} = Data) ->
+    Chosen = maps:from_keys(Targets, []),
+    Recalled = maps:filter(fun(_Pid, Target) -> is_map_key(Target, Chosen) end, Couriers),
+    maps:foreach(fun(Pid, Target) -> holt_backlog:recall(Target, Pid) end, Recalled),
+    lists:mapfoldl(fun remove/2, await_couriers(Recalled, Data), Targets).
+
+%% A courier that has sent a cast waits for the outcome, which decides whether it is sent again.
+-spec await_couriers(#{pid() => holt_target:target()}, #data{}) -> #data{}.
+await_couriers(Recalled, Data) when map_size(Recalled) =:= 0 ->
+    Data;
+await_couriers(Recalled, Data) ->
+    receive
+        {'EXIT', Pid, Reason} when is_map_key(Pid, Recalled) ->
+            {Target, Others} = maps:take(Pid, Recalled),
+            ok = holt_backlog:left(Target, Pid, recalled),
+            await_couriers(Others, courier_exited(Pid, Reason, Data))
+    after ?STALL_MS ->
+        maps:foreach(fun(Pid, _Target) -> exit(Pid, kill) end, Recalled),
+        await_couriers(Recalled, Data)
+    end.
+
+-spec remove(holt_target:target(), #data{}) -> {holt_recast:queue(), #data{}}.
+remove(Target, #data{queues = Queues} = Data) ->
+    #queue{casts = Waiting, bytes = Bytes} = map_get(Target, Queues),
+    Casts = queue:to_list(Waiting),
+    {{Target, Bytes, messages(Casts)}, close(Target, release(Target, Casts, Data))}.

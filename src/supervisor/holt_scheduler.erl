@@ -385,6 +385,7 @@ note_members(#data{name = Name, members = Before} = Data) ->
             IsDrained = not holt_attributes:takes_children(Name),
             ok = holt_keepers:set_fact(holt_children:config(Name), drained, IsDrained),
             ok = holt_children:notify_static(Name, members),
+            ok = holt_wait:wake_all(Name),
             %% A member of release 0.2.0 needs the groups in the records.
             case holt_named:has_earlier_member(Name) of
                 true -> ok = broadcast({review, run}, Data);

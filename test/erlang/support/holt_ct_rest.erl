@@ -203,7 +203,7 @@ find_kind(gates) ->
     [{Pid, closed} || {Node, Closed} <- ByNode, Pid <- alive(Node, Closed)];
 find_kind(requests) ->
     Couriers = [holt_courier:process_name(Name) || Name <- supervisors()],
-    [{Target, in_outbox} || Target <- keys(holt_outbox)] ++
+    [{Target, in_outbox} || Target <- keys(holt_backlog)] ++
         [{Caller, Courier} || Courier <- Couriers, Caller <- callers(whereis(Courier))].
 
 supervisors() ->

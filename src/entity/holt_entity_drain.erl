@@ -1,0 +1,39 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Delivers the queued casts of an entity type before its last member stops.  While another
+%% member is left, the casts go there instead.
+-module(holt_entity_drain).
+
+-behaviour(gen_server).
+
+-export([start_link/1, init/1, handle_call/3, handle_cast/2, terminate/2]).
+
+-type config() :: holt_entity_config:config().
+
+-spec start_link(config()) -> gen_server:start_ret().
+start_link(Config) ->
+    gen_server:start_link(?MODULE, Config, []).
+
+%% @private
+-spec init(config()) -> {ok, config()}.
+init(Config) ->
+    _ = process_flag(trap_exit, true),
+    {ok, Config}.
+
+%% @private
+-spec handle_call(term(), gen_server:from(), config()) -> {reply, {error, unsupported}, config()}.
+handle_call(_Request, _From, Config) ->
+    {reply, {error, unsupported}, Config}.
+
+%% @private
+-spec handle_cast(term(), config()) -> {noreply, config()}.
+handle_cast(_Message, Config) ->
+    {noreply, Config}.
+
+%% @private
+-spec terminate(term(), config()) -> ok.
+terminate(_Reason, #{name := Name, supervisor := Sup}) ->
+    case holt_placement:takers(Sup) -- [{Sup, node()}] of
+        [] -> holt_outbox:drain(Name);
+        _ -> ok
+    end.

@@ -1,0 +1,282 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc The kind of target that is an entity.  A request activates it if necessary.
+%%
+%% A request that was never handled is always sent again.  One whose outcome is unknown is sent
+%% again only with `retry', under a ticket by which the entity recognises it.  A cast travels as
+%% such a call, because a plain message could arrive just as its entity is passivated.
+-module(holt_target_entity).
+
+-behaviour(holt_target).
+
+-export([request/4, request/5, await_exit/3]).
+-export([resolve/2, absent/4, topics/1, message/5, judge/4, late/2]).
+-export([confirms_casts/0, cast_request/2, is_moving/1, instance/1, recast/2, dropped/3]).
+
+-export_type([options/0]).
+
+-type address() :: {Type :: module(), Id :: term()}.
+-type options() :: #{timeout := non_neg_integer(), retry := boolean(), confirm := boolean()}.
+
+-define(EXIT_MS, 5000).
+
+-record(request, {
+    operation :: holt_entity_server:operation(),
+    ticket :: holt_entity_row:ticket() | none,
+    confirm = false :: boolean(),
+    chain = [] :: holt_entity_chain:chain(),
+    %% False once an entity has taken the deadline for passed, although the caller still waited.
+    is_timed = true :: boolean(),
+    %% The type does not run on this node, so no change here announces the entity's next process.
+    is_elsewhere = false :: boolean(),
+    %% A process that has exited without handling the request.
+    gone = none :: pid() | none,
+    %% Members whose code is older than the entity's stored state.
+    older = [] :: [holt_nif:member()] | unknown,
+    %% The last failure, and whether any attempt may have been stored.
+    failure = timeout :: term(),
+    is_unsure = false :: boolean()
+}).
+
+-type resolved() :: pid() | wait | passive | no_quorum | elsewhere | too_old | holt_nif:invalid().
+
+%% @doc Delivers a request of the calling process.
+-spec request(module(), Id :: term(), holt_entity_server:operation(), options()) ->
+    holt_target:result().
+request(Type, Id, Operation, Options) ->
+    request(Type, Id, Operation, Options, self()).
+
+%% @doc Delivers a request on behalf of another process.
+-spec request(module(), term(), holt_entity_server:operation(), options(), Sender :: pid()) ->
+    holt_target:result().
+request(Type, Id, Operation, #{timeout := Ms, retry := IsRetried, confirm := Confirm}, Sender) ->
+    Entity = {Type, Id},
+    case chain(holt_entity_server:current(), Entity, Ms) of
+        {ok, Chain} ->
+            Ticket = ticket(IsRetried, Ms),
+            Request = #request{operation = Operation, ticket = Ticket, confirm = Confirm},
+            holt_call:run({?MODULE, Entity}, Request#request{chain = Chain}, Ms, Sender);
+        {cycle, [Entity, Entity]} ->
+            {exit, calling_self};
+        {cycle, Path} ->
+            {exit, {call_cycle, Path}}
+    end.
+
+-spec chain(Caller :: address() | undefined, address(), non_neg_integer()) ->
+    {ok, holt_entity_chain:chain()} | {cycle, [address()]}.
+chain(undefined, _Callee, _Ms) -> {ok, []};
+chain(Caller, Callee, Ms) -> holt_entity_chain:extend(Caller, Callee, Ms).
+
+-spec ticket(IsRetried :: boolean(), non_neg_integer()) -> holt_entity_row:ticket() | none.
+ticket(true, Ms) -> {os:system_time(millisecond) + Ms, make_ref()};
+ticket(false, _Ms) -> none.
+
+%% @doc Waits until this node no longer shows the process of an entity that has agreed to stop.
+-spec await_exit(module(), Id :: term(), pid() | none) -> holt_target:result().
+await_exit(_Type, _Id, none) ->
+    {ok, ok};
+await_exit(Type, Id, Pid) ->
+    Deadline = holt_deadline:new(?EXIT_MS),
+    Monitor = monitor(process, Pid),
+    receive
+        {'DOWN', Monitor, _, _, _} -> true
+    after ?EXIT_MS -> demonitor(Monitor, [flush])
+    end,
+    Try = fun() ->
+        case holt_nif:whereis(Type, Id) of
+            Pid -> again;
+            _ -> {ok, ok}
+        end
+    end,
+    holt_wait:until([holt_events:topic(Type, Id)], Try, Deadline, {exit, timeout}).
+
+%%--------------------------------------------------------------------
+%% Finding the process
+
+-spec resolve(address(), #request{}) -> resolved().
+resolve(_Entity, #request{older = unknown}) ->
+    too_old;
+resolve({Type, Id}, #request{gone = Gone}) ->
+    case holt_nif:whereis(Type, Id) of
+        Gone -> wait;
+        undefined -> without_name(holt_parts:supervisor(Type), Id);
+        {invalid, no_instance} -> elsewhere;
+        Found -> Found
+    end.
+
+%% An entity with a record is starting or stopping, or its node was lost.  Below a quorum that can
+%% last.
+-spec without_name(Supervisor :: atom(), Id :: term()) -> wait | passive | no_quorum.
+without_name(Sup, Id) ->
+    case {holt_child:read(Sup, Id), holt_nif:children_quorate(Sup)} of
+        {none, _} -> passive;
+        {_, false} -> no_quorum;
+        _ -> wait
+    end.
+
+-spec absent(resolved(), address(), #request{}, holt_deadline:deadline()) -> holt_target:step().
+absent(passive, _Entity, #request{operation = stop}, _Deadline) ->
+    {done, {ok, none}};
+absent(passive, {Type, Id}, #request{older = Older} = Request, Deadline) ->
+    case holt_entity_activation:here(Type, Id, Older, Deadline) of
+        {ok, _Pid} -> {again, Request#request{is_elsewhere = false}};
+        %% The type has just stopped on this node, or its supervisor has.
+        {invalid, no_instance} -> {pause, Request};
+        Failure -> not_activated(Failure, Request)
+    end;
+absent(elsewhere, {Type, Id}, Request, Deadline) ->
+    case holt_entity_activation:elsewhere(Type, Id, Deadline) of
+        {ok, Pid} -> {send, Pid, Request#request{is_elsewhere = true}};
+        again -> {pause, Request};
+        {invalid, no_instance} -> runs_nowhere(Request#request{failure = no_instance});
+        Failure -> not_activated(Failure, Request)
+    end;
+absent(too_old, {Type, _}, #request{failure = {newer_version, Stored, _}} = Request, Deadline) ->
+    case holt_entity_activation:older_members(Type, Stored, Deadline) of
+        all -> {done, give_up(Request)};
+        Older -> {pause, Request#request{older = Older}}
+    end;
+absent(no_quorum, _Entity, Request, _Deadline) ->
+    {pause, Request#request{failure = no_node_available}};
+absent({invalid, Cause}, _Entity, _Request, _Deadline) ->
+    {done, {invalid, Cause}}.
+
+-spec not_activated(holt_entity_activation:failure(), #request{}) -> holt_target:step().
+not_activated({error, no_node_available}, Request) ->
+    {pause, Request#request{failure = no_node_available}};
+not_activated({error, Reason}, Request) ->
+    {pause, Request#request{failure = {not_activated, Reason}}};
+not_activated({exit, timeout}, Request) ->
+    {done, give_up(Request)};
+not_activated({invalid, Cause}, _Request) ->
+    {done, {invalid, Cause}}.
+
+%% The type may be next in the tree of a booting node.  An entity can wait for that, but another
+%% caller may be the one that holds up the boot.
+-spec runs_nowhere(#request{}) -> holt_target:step().
+runs_nowhere(#request{operation = {cast, _}} = Request) ->
+    {pause, Request};
+runs_nowhere(#request{chain = Chain} = Request) ->
+    case Chain =/= [] andalso holt_elsewhere:is_booting() of
+        true -> {pause, Request};
+        false -> {done, give_up(Request)}
+    end.
+
+-spec topics(address()) -> [holt_wait:topic()].
+topics({Type, Id}) ->
+    [holt_events:topic(Type, Id), holt_reservations:topic(holt_parts:supervisor(Type), Id)].
+
+%%--------------------------------------------------------------------
+%% Sending
+
+%% An entity of release 0.3.0 knows only the shorter form, and its node sends no time.
+-spec message(pid(), address(), #request{}, holt_deadline:deadline(), non_neg_integer()) ->
+    holt_target:message().
+message(Pid, _Entity, Request, Deadline, Ms) ->
+    #request{operation = Operation, ticket = Ticket, confirm = Confirm, chain = Chain} = Request,
+    case holt_peer_clock:convert(node(Pid), Deadline) of
+        none ->
+            {call, {holt_entity, Operation, Ticket, Confirm, Ms}};
+        Converted when Request#request.is_timed ->
+            {call, {holt_entity, Operation, Ticket, Confirm, Ms, Converted, Chain}};
+        _Converted ->
+            {call, {holt_entity, Operation, Ticket, Confirm, Ms, none, Chain}}
+    end.
+
+-spec judge(holt_target:outcome(), pid(), address(), #request{}) -> holt_target:step().
+judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, #request{ticket = Ticket} = Request) ->
+    %% If an earlier attempt may still be on its way, the receipt has to stay.
+    case Ticket =:= none orelse Request#request.is_unsure of
+        true -> ok;
+        false -> ok = gen_server:cast(Pid, {holt_entity, received, Ticket})
+    end,
+    case Request of
+        #request{operation = {cast, _}} -> {done, {ok, 1}};
+        _ -> {done, {ok, Reply}}
+    end;
+judge({ok, {error, expired}}, _Pid, _Entity, Request) ->
+    {again, Request#request{is_timed = false}};
+judge({ok, {error, delayed}}, _Pid, _Entity, Request) ->
+    {pause, Request};
+judge({ok, {error, Why}}, _Pid, _Entity, Request) ->
+    failed(Why, Request);
+judge(closed, _Pid, _Entity, #request{is_elsewhere = true} = Request) ->
+    {pause, Request};
+judge(closed, _Pid, {Type, _}, Request) ->
+    case holt_nif:children_quorate(holt_parts:supervisor(Type)) of
+        false -> {pause, Request#request{failure = no_node_available}};
+        _ -> {wait, Request}
+    end;
+judge({exit, timeout}, _Pid, _Entity, #request{failure = timeout}) ->
+    {done, {exit, timeout}};
+judge({exit, timeout}, _Pid, _Entity, Request) ->
+    {done, give_up(Request#request{is_unsure = true})};
+judge({exit, Reason}, Pid, _Entity, Request) ->
+    %% An entity answers each request that it has begun to handle, and then exits with `shutdown'.
+    case Reason of
+        noproc -> unhandled(Pid, Request);
+        shutdown -> unhandled(Pid, Request);
+        {shutdown, _} -> unhandled(Pid, Request);
+        _ -> failed({outcome_unknown, Reason}, Request)
+    end.
+
+-spec unhandled(pid(), #request{}) -> holt_target:step().
+unhandled(_Pid, #request{is_elsewhere = true} = Request) -> {pause, Request};
+unhandled(Pid, Request) -> {again, Request#request{gone = Pid}}.
+
+-spec failed(holt_entity:failure(), #request{}) -> holt_target:step().
+failed({newer_version, _, _} = Why, Request) ->
+    {again, Request#request{failure = Why, older = unknown}};
+failed(Why, #request{ticket = Ticket} = Request) ->
+    Failed =
+        case Why of
+            {outcome_unknown, Cause} -> Request#request{failure = Cause, is_unsure = true};
+            _ -> Request#request{failure = Why}
+        end,
+    case Ticket =/= none andalso is_transient(Why) of
+        true -> {pause, Failed};
+        false -> {done, give_up(Failed)}
+    end.
+
+-spec is_transient(holt_entity:failure()) -> boolean().
+is_transient({outcome_unknown, Why}) -> Why =/= reply_lost andalso Why =/= clock_skew;
+is_transient({store_error, _}) -> true;
+is_transient(Why) -> Why =:= fenced.
+
+-spec late(address(), #request{}) -> holt_target:result().
+late(_Entity, Request) ->
+    give_up(Request).
+
+-spec give_up(#request{}) -> holt_target:result().
+give_up(#request{failure = Why, is_unsure = true}) -> {exit, {outcome_unknown, Why}};
+give_up(#request{failure = no_instance}) -> {invalid, no_instance};
+give_up(#request{failure = Why}) -> {exit, Why}.
+
+%%--------------------------------------------------------------------
+%% Casts
+
+-spec confirms_casts() -> true.
+confirms_casts() ->
+    true.
+
+-spec cast_request([term(), ...], non_neg_integer()) -> #request{}.
+cast_request([Message], Ms) ->
+    #request{operation = {cast, Message}, ticket = ticket(true, Ms)}.
+
+%% An entity does not move: it is passivated, which is quick.
+-spec is_moving(address()) -> false.
+is_moving(_Entity) ->
+    false.
+
+-spec instance(address()) -> module().
+instance({Type, _Id}) ->
+    Type.
+
+-spec recast(address(), term()) -> {module(), atom(), [term()]}.
+recast({Type, Id}, Message) ->
+    {holt_entity, cast, [Type, Id, Message]}.
+
+%% An entity logs its own crash.
+-spec dropped(address(), pos_integer(), term()) -> ok.
+dropped(_Entity, _Count, {crashed, _}) -> ok;
+dropped({Type, Id}, Count, Why) -> holt_entity_log:dropped(Type, Id, Count, Why).

@@ -1,0 +1,136 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc The kind of target that is a singleton, addressed by its id.  It is a plain process, as in
+%% {@link holt_target_process}, that is expected to come even if it has no record yet.
+-module(holt_target_singleton).
+
+-behaviour(holt_target).
+
+-export([find/1, find_elsewhere/1]).
+-export([resolve/2, absent/4, topics/1, message/5, judge/4, late/2]).
+-export([confirms_casts/0, cast_request/2, is_moving/1, instance/1, recast/2, dropped/3]).
+
+-include_lib("kernel/include/logger.hrl").
+
+-type request() :: holt_target_process:request().
+
+%% @doc Returns the process in the local replica, `again' if there is none, or `elsewhere' if the
+%% singleton is not running in this node's tree.
+-spec find(Id :: term()) -> pid() | again | elsewhere.
+find(Id) ->
+    case holt_singleton_sup:find(Id) of
+        #{store := none, name := Sup} -> find_child(Sup, Id);
+        #{name := Registry} -> newest(holt_read:lookup(Registry, holder));
+        none -> elsewhere
+    end.
+
+-spec find_child(Supervisor :: atom(), Id :: term()) -> pid() | again | elsewhere.
+find_child(Sup, Id) ->
+    case holt_nif:is_open(Sup) andalso holt_arrival:process(Sup, Id) of
+        false -> elsewhere;
+        none -> again;
+        Found -> Found
+    end.
+
+-spec newest([{pid(), holt_store:token()}] | holt_nif:invalid()) -> pid() | again | elsewhere.
+newest([]) -> again;
+newest({invalid, _}) -> elsewhere;
+newest(Holders) -> element(1, lists:last(lists:keysort(2, Holders))).
+
+%% @doc Returns the process that another node's replica shows.
+-spec find_elsewhere(Id :: term()) -> pid() | again.
+find_elsewhere(Id) ->
+    case [Pid || {_, Pid} <- holt_elsewhere:ask(holt_singleton, whereis, [Id]), is_pid(Pid)] of
+        [Pid | _] -> Pid;
+        [] -> again
+    end.
+
+-spec resolve(Id :: term(), request()) -> term().
+resolve(Id, Request) ->
+    case find(Id) of
+        elsewhere -> elsewhere;
+        Found -> holt_target_process:choose(Found, fun() -> is_last(Id) end, Request)
+    end.
+
+%% The lease of a singleton may go to a node that has yet to start.
+-spec is_last(Id :: term()) -> boolean().
+is_last(Id) ->
+    case holt_singleton_sup:find(Id) of
+        #{store := none, name := Sup} -> holt_arrival:has_ended(Sup);
+        _ -> false
+    end.
+
+-spec absent(term(), Id :: term(), request(), holt_deadline:deadline()) -> holt_target:step().
+absent(elsewhere, Id, Request, Deadline) ->
+    IsAlone = fun() -> nodes() =:= [] andalso not holt_elsewhere:is_booting() end,
+    case holt_target_process:choose(find_elsewhere(Id), IsAlone, Request) of
+        Pid when is_pid(Pid) -> {send, Pid, Request};
+        wait -> {pause, Request};
+        Resolved -> absent(Resolved, Id, Request, Deadline)
+    end;
+absent(Resolved, Id, Request, Deadline) ->
+    holt_target_process:absent(Resolved, {singleton, Id}, Request, Deadline).
+
+-spec topics(Id :: term()) -> [holt_wait:topic()] | none.
+topics(Id) ->
+    case {find(Id), holt_singleton_sup:find(Id)} of
+        {elsewhere, _} -> none;
+        {_, #{store := none, name := Sup}} -> [holt_reservations:topic(Sup, Id)];
+        {_, #{name := Registry}} -> [holt_events:topic(Registry, holder)]
+    end.
+
+-spec message(pid(), Id :: term(), request(), holt_deadline:deadline(), non_neg_integer()) ->
+    holt_target:message().
+message(Pid, Id, Request, Deadline, Ms) ->
+    holt_target_process:message(Pid, {singleton, Id}, Request, Deadline, Ms).
+
+-spec judge(holt_target:outcome(), pid(), Id :: term(), request()) -> holt_target:step().
+judge(closed, _Pid, Id, Request) ->
+    case holt_target_process:choose(again, fun() -> is_last(Id) end, Request) of
+        wait -> {wait, Request};
+        none -> {done, {exit, noproc}}
+    end;
+judge(Outcome, Pid, Id, Request) ->
+    holt_target_process:judge(Outcome, Pid, {singleton, Id}, Request).
+
+-spec late(Id :: term(), request()) -> holt_target:result().
+late(Id, Request) ->
+    holt_target_process:late({singleton, Id}, Request).
+
+-spec confirms_casts() -> false.
+confirms_casts() ->
+    false.
+
+-spec cast_request([term(), ...], non_neg_integer()) -> request().
+cast_request(Messages, Ms) ->
+    holt_target_process:cast_request(Messages, Ms).
+
+%% Nothing tells a singleton that is changing nodes from one that keeps failing to start.
+-spec is_moving(Id :: term()) -> boolean().
+is_moving(Id) ->
+    Found = find(Id),
+    is_pid(Found) andalso holt_gate:is_closed(Found).
+
+-spec instance(Id :: term()) -> atom().
+instance(Id) ->
+    case holt_singleton_sup:find(Id) of
+        #{name := Name} -> Name;
+        none -> none
+    end.
+
+-spec recast(Id :: term(), term()) -> {module(), atom(), [term()]}.
+recast(Id, Message) ->
+    {holt_outbox, send, [{?MODULE, Id}, Message]}.
+
+-spec dropped(Id :: term(), pos_integer(), term()) -> ok.
+dropped(Id, Count, _Why) ->
+    case holt_log:may_say(instance(Id), messages) of
+        true ->
+            ?LOG_WARNING(
+                "holt: singleton ~ts has stayed down, so ~b messages to it are dropped",
+                [holt_error:show(Id, 10), Count],
+                holt_log:meta()
+            );
+        false ->
+            ok
+    end.

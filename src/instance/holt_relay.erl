@@ -1,0 +1,199 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Makes the calls and casts of C programs to named processes, entities and singletons.
+%%
+%% Each program has one proxy process, which serves its requests in order and exits after it.  The
+%% messages are specified in docs/internals/socket.md.
+-module(holt_relay).
+
+-behaviour(gen_server).
+
+-export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, code_change/3]).
+%% For spawn
+-export([proxy/1, caller/3]).
+
+-type proxies() :: #{Program :: pid() => Proxy :: pid()}.
+-type from() :: {Program :: pid(), Tag :: term()}.
+-type result() :: {ok | exited, term()} | not_found | not_ready | no_groups | cancelled.
+
+-spec start_link() -> gen_server:start_ret().
+start_link() ->
+    gen_server:start_link({local, ?MODULE}, ?MODULE, [], [{hibernate_after, 1000}]).
+
+%% @private
+-spec init([]) -> {ok, proxies()}.
+init([]) ->
+    {ok, #{}}.
+
+%% @private
+-spec handle_call(term(), gen_server:from(), proxies()) -> {reply, {error, unsupported}, proxies()}.
+handle_call(_Request, _From, Proxies) ->
+    {reply, {error, unsupported}, Proxies}.
+
+%% @private
+-spec handle_cast(term(), proxies()) -> {noreply, proxies()}.
+handle_cast(_Message, Proxies) ->
+    {noreply, Proxies}.
+
+%% @private
+-spec handle_info(term(), proxies()) -> {noreply, proxies()}.
+handle_info({probe, Daemon}, Proxies) when is_pid(Daemon) ->
+    _ = erlang:send(Daemon, {?MODULE, self()}, [noconnect]),
+    {noreply, Proxies};
+handle_info({request, Program, _, _, _, _, _, _} = Request, Proxies) when is_pid(Program) ->
+    Proxy =
+        case Proxies of
+            #{Program := Known} ->
+                Known;
+            #{} ->
+                _ = monitor(process, Program),
+                proc_lib:spawn_link(?MODULE, proxy, [Program])
+        end,
+    Proxy ! Request,
+    {noreply, Proxies#{Program => Proxy}};
+handle_info({cancel, Program, Tag}, Proxies) when is_map_key(Program, Proxies) ->
+    map_get(Program, Proxies) ! {cancel, Tag},
+    {noreply, Proxies};
+handle_info({'DOWN', _, process, Program, _}, Proxies) when is_map_key(Program, Proxies) ->
+    map_get(Program, Proxies) ! stop,
+    {noreply, maps:remove(Program, Proxies)};
+handle_info(_Message, Proxies) ->
+    {noreply, Proxies}.
+
+%% @private
+-spec code_change(term(), proxies(), term()) -> {ok, proxies()}.
+code_change(_OldVersion, Proxies, _Extra) ->
+    {ok, Proxies}.
+
+%% @private
+-spec proxy(Program :: pid()) -> ok.
+proxy(Program) ->
+    receive
+        {request, Program, Tag, Operation, Instance, Name, IsKnown, Message} ->
+            Result =
+                case serve(Operation, Instance, Name, {Program, Tag}, Message) of
+                    %% The daemon's replica and this one are about to agree.
+                    not_found when IsKnown =:= true -> not_ready;
+                    Other -> Other
+                end,
+            _ =
+                Result =:= cancelled orelse Tag =:= none orelse
+                    erlang:send(Program, {Tag, Result}, [noconnect]),
+            ?MODULE:proxy(Program);
+        stop ->
+            ok;
+        _Late ->
+            ?MODULE:proxy(Program)
+    after 1000 -> proc_lib:hibernate(?MODULE, proxy, [Program])
+    end.
+
+-spec serve(Operation :: term(), Instance :: term(), term(), from(), term()) -> result().
+serve(groups, Instance, _Name, _From, _Message) ->
+    IsOpen = is_atom(Instance) andalso holt_nif:is_open(Instance),
+    case IsOpen andalso holt_parts:supervisor(Instance) =:= Instance of
+        true -> no_groups;
+        false -> not_ready
+    end;
+serve(Operation, Instance, Name, {Program, _} = From, Message) ->
+    case {holt_parts:settings(Instance), Operation} of
+        {#{supervisor := Sup}, call} ->
+            call(target(Sup, Instance, Name), From, Message);
+        {#{supervisor := Sup}, _} ->
+            send(target(Sup, Instance, Name), Program, Message);
+        {{invalid, _}, _} ->
+            not_ready
+    end.
+
+%% A key of the default instance that no process has may be the id of a singleton.
+-spec target(Supervisor :: atom(), Instance :: atom(), term()) -> holt_target:target() | none.
+target(Sup, Instance, Name) ->
+    Named = {named, Sup, Instance, Name},
+    Resolved = holt_target_process:resolve(Named, holt_target_process:cast_request([Name], 0)),
+    case {holt_entity_config:find(Instance), Resolved} of
+        {#{}, _} -> {holt_target_entity, {Instance, Name}};
+        {_, none} when Instance =:= holt_default -> singleton(Name);
+        {_, none} -> none;
+        _ -> {holt_target_process, Named}
+    end.
+
+-spec singleton(Id :: term()) -> holt_target:target() | none.
+singleton(Id) ->
+    IsKnown =
+        holt_singleton_sup:find(Id) =/= none orelse
+            (holt_elsewhere:is_booting() andalso is_pid(holt_target_singleton:find_elsewhere(Id))),
+    case IsKnown of
+        true -> {holt_target_singleton, Id};
+        false -> none
+    end.
+
+-spec send(holt_target:target() | none, Program :: pid(), term()) -> result().
+send(none, _Program, _Message) ->
+    not_found;
+send({holt_target_entity, {_, Id}} = Target, Program, {'$gen_cast', Request}) ->
+    case holt_entity_key:encode(Id) of
+        {invalid, _} -> {exited, badarg};
+        _Key -> sent(holt_outbox:send(Target, Request, Program))
+    end;
+send({holt_target_entity, {Type, Id}}, Program, Message) ->
+    %% Any other message is for the handle_info/2 of an active entity.
+    Named = {named, holt_parts:supervisor(Type), Type, Id},
+    send({holt_target_process, Named}, Program, Message);
+send(Target, Program, Message) ->
+    sent(holt_outbox:send(Target, Message, Program)).
+
+-spec sent(ok | none | holt_nif:invalid()) -> result().
+sent(ok) -> {ok, []};
+sent(none) -> not_found;
+sent({invalid, _}) -> not_ready.
+
+%% A call has no deadline here.  It runs in a process of its own, which a cancellation kills.
+-spec call(holt_target:target() | none, from(), Request :: term()) -> result().
+call(none, _From, _Request) ->
+    not_found;
+call(Target, {Program, Tag}, Request) ->
+    {Pid, Monitor} = spawn_opt(?MODULE, caller, [Target, Program, Request], [monitor]),
+    receive
+        {'DOWN', Monitor, process, Pid, {result, Result}} ->
+            Result;
+        {'DOWN', Monitor, process, Pid, Reason} ->
+            {exited, Reason};
+        {cancel, Tag} ->
+            cancel(Pid, Monitor);
+        stop ->
+            %% The program's remaining casts come first.
+            self() ! stop,
+            cancel(Pid, Monitor)
+    end.
+
+%% The call must not follow the program's next request.
+-spec cancel(pid(), reference()) -> cancelled.
+cancel(Pid, Monitor) ->
+    true = exit(Pid, kill),
+    receive
+        {'DOWN', Monitor, process, Pid, _} -> cancelled
+    end.
+
+%% @private
+-spec caller(holt_target:target(), Program :: pid(), Request :: term()) -> no_return().
+caller({holt_target_entity, {Type, Id}}, Program, Request) ->
+    Options = #{timeout => holt_deadline:timeout_ms(infinity), retry => false, confirm => false},
+    Result = holt_target_entity:request(Type, Id, {call, Request}, Options, Program),
+    exit({result, result(as_exit(Result))});
+caller(Target, Program, Request) ->
+    Call = holt_target_process:call_request(Request),
+    Result = holt_call:run(Target, Call, holt_deadline:timeout_ms(infinity), Program),
+    exit({result, result(Result)}).
+
+%% A program gets the reason with which a failed entity exits.
+-spec as_exit(holt_target:result()) -> holt_target:result().
+as_exit({exit, {outcome_unknown, {nodedown, _} = Reason}}) -> {exit, Reason};
+as_exit({exit, {outcome_unknown, killed}}) -> {exit, killed};
+as_exit({exit, Failure}) -> {exit, {shutdown, Failure}};
+as_exit(Result) -> Result.
+
+-spec result(holt_target:result()) -> result().
+result({ok, Reply}) -> {ok, Reply};
+result({exit, {nodedown, _}}) -> {exited, noconnection};
+result({exit, Reason}) -> {exited, Reason};
+result({invalid, no_instance}) -> not_ready;
+result({invalid, _Id}) -> {exited, badarg}.

@@ -1,0 +1,117 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc What senders may read about the queues of {@link holt_outbox}, without asking its server.
+%% Only that server writes here.
+-module(holt_backlog).
+
+%% For senders and couriers
+-export([note_use/0, standing/2, topic/2, is_full/1, room_topic/1, progress/1, empty_topic/1]).
+%% For the server
+-export([new_table/0, queued/3, left/3, recall/2, set_full/2, count/3]).
+
+%% In the dictionary of a process that has ever had a row.  Others need not look for one.
+-define(USED, '$holt_backlog').
+
+%% @doc Creates the table for the calling process.
+-spec new_table() -> ok.
+new_table() ->
+    ?MODULE = ets:new(?MODULE, [named_table, {read_concurrency, true}]),
+    ok.
+
+%% @doc Notes that the calling process is about to queue a cast, or is a courier.
+-spec note_use() -> ok.
+note_use() ->
+    _ = put(?USED, true),
+    ok.
+
+%% @doc Returns `behind' while a cast of this sender waits for the target, and `recalled' if the
+%% sender is a courier that is to send nothing more.
+-spec standing(holt_target:target(), Sender :: pid()) -> clear | behind | recalled.
+standing(Target, Sender) ->
+    case Sender =:= self() andalso get(?USED) =:= undefined of
+        true ->
+            clear;
+        false ->
+            case lookup({Target, Sender}) of
+                [] -> clear;
+                [{_, recalled}] -> recalled;
+                [{_, _LastCast}] -> behind
+            end
+    end.
+
+%% @doc Returns the topic of changes to {@link standing/2}.
+-spec topic(holt_target:target(), Sender :: pid()) -> holt_wait:topic().
+topic(Target, Sender) ->
+    {?MODULE, {Target, Sender}}.
+
+-spec is_full(holt_target:target()) -> boolean().
+is_full(Target) ->
+    lookup({Target, full}) =/= [].
+
+-spec room_topic(holt_target:target()) -> holt_wait:topic().
+room_topic(Target) ->
+    {?MODULE, {Target, full}}.
+
+%% @doc Returns a number that grows as casts to this instance are delivered, or `empty'.
+-spec progress(Instance :: atom()) -> non_neg_integer() | empty.
+progress(Instance) ->
+    case lookup(Instance) of
+        [{_, _Queues, Delivered}] -> Delivered;
+        [] -> empty
+    end.
+
+-spec empty_topic(Instance :: atom()) -> holt_wait:topic().
+empty_topic(Instance) ->
+    {?MODULE, Instance}.
+
+%% The table ends with the application.
+-spec lookup(Key :: term()) -> [tuple()].
+lookup(Key) ->
+    try
+        ets:lookup(?MODULE, Key)
+    catch
+        error:badarg -> []
+    end.
+
+%% @doc Notes the number of a sender's latest cast.
+-spec queued(holt_target:target(), Sender :: pid(), Number :: non_neg_integer()) -> ok.
+queued(Target, Sender, Number) ->
+    true = ets:insert(?MODULE, {{Target, Sender}, Number}),
+    ok.
+
+%% @doc Notes that a sender's casts up to this one have left the queue, or that a recalled courier
+%% has exited.
+-spec left(holt_target:target(), Sender :: pid(), non_neg_integer() | recalled) -> ok.
+left(Target, Sender, Number) ->
+    case lookup({Target, Sender}) of
+        [{Key, Number}] -> delete(Key);
+        _ -> ok
+    end.
+
+-spec recall(holt_target:target(), Courier :: pid()) -> ok.
+recall(Target, Courier) ->
+    true = ets:insert(?MODULE, {{Target, Courier}, recalled}),
+    holt_wait:wake(?MODULE, {Target, Courier}).
+
+-spec set_full(holt_target:target(), boolean()) -> ok.
+set_full(Target, true) ->
+    true = ets:insert(?MODULE, {{Target, full}}),
+    ok;
+set_full(Target, false) ->
+    case is_full(Target) of
+        true -> delete({Target, full});
+        false -> ok
+    end.
+
+%% @doc Adds to the number of an instance's queues, and of its delivered casts.
+-spec count(Instance :: atom(), Queues :: -1..1, Delivered :: non_neg_integer()) -> ok.
+count(Instance, Queues, Delivered) ->
+    case ets:update_counter(?MODULE, Instance, [{2, Queues}, {3, Delivered}], {Instance, 0, 0}) of
+        [0, _] -> delete(Instance);
+        _ -> ok
+    end.
+
+-spec delete(Key :: term()) -> ok.
+delete(Key) ->
+    true = ets:delete(?MODULE, Key),
+    holt_wait:wake(?MODULE, Key).

@@ -1,0 +1,126 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Sends one attempt of a request to a process, and returns its outcome.
+-module(holt_exchange).
+
+-export([send/4]).
+
+-dialyzer({no_improper_lists, [call/4, await_last/4, await_remote/3, await_reply/3, flush/1]}).
+
+%% The interval at which a waiting caller looks for a silent node.
+-define(SILENT_MS, 500).
+
+%% @doc Returns `replaced' if a keeper has refused to forward the request.
+-spec send(pid(), holt_target:message(), Sender :: pid(), holt_remote:timeout_ms()) ->
+    holt_target:outcome() | replaced.
+send(Pid, {call, Request}, Sender, Ms) ->
+    call(Pid, Request, Sender, Ms);
+send(Pid, {call_through, Keeper, Request}, Sender, Ms) ->
+    through(Keeper, Pid, Request, Sender, holt_deadline:new(Ms));
+send(Pid, {messages, Messages}, _Sender, _Ms) ->
+    {ok, send_all(Pid, Messages, 0)}.
+
+%% What a busy connection does not take stays queued, and so survives the loss of that connection.
+-spec send_all(pid(), [term()], Sent :: non_neg_integer()) -> non_neg_integer().
+send_all(_Pid, [], Sent) ->
+    Sent;
+send_all(Pid, [Message | Messages], Sent) ->
+    case erlang:send(Pid, Message, [nosuspend]) of
+        ok -> send_all(Pid, Messages, Sent + 1);
+        nosuspend -> Sent
+    end.
+
+%% This is the protocol of gen_server:call/3, which cannot name another process as the caller.
+-spec call(pid(), term(), Sender :: pid(), holt_remote:timeout_ms()) -> holt_target:outcome().
+call(Pid, Request, Sender, Ms) ->
+    Alias = monitor(process, Pid, [{alias, demonitor}]),
+    _ = erlang:send(Pid, {'$gen_call', {Sender, [alias | Alias]}, Request}, [noconnect]),
+    case node(Pid) =:= node() of
+        true -> await_last(Alias, Pid, Ms, timeout);
+        false -> await_remote(Alias, Pid, Ms)
+    end.
+
+%% A frozen node keeps its connection, so no monitor fires.  The caller therefore waits in slices,
+%% and gives a silent node one last slice.
+-spec await_remote(reference(), pid(), Ms :: non_neg_integer()) -> holt_target:outcome().
+await_remote(Alias, Pid, Ms) when Ms =< ?SILENT_MS ->
+    await_last(Alias, Pid, Ms, timeout);
+await_remote(Alias, Pid, Ms) ->
+    Deadline = holt_deadline:new(Ms),
+    receive
+        {[alias | Alias], Reply} -> replied(Alias, Reply);
+        {'DOWN', Alias, process, _, Reason} -> exited(Pid, Reason)
+    after ?SILENT_MS ->
+        case {holt_heartbeat:state(node(Pid)), holt_deadline:left(Deadline)} of
+            {silent, Left} when Left > ?SILENT_MS ->
+                await_last(Alias, Pid, ?SILENT_MS, {nodedown, node(Pid)});
+            {_, Left} ->
+                await_remote(Alias, Pid, Left)
+        end
+    end.
+
+-spec await_last(reference(), pid(), non_neg_integer(), Late :: term()) -> holt_target:outcome().
+await_last(Alias, Pid, Ms, Late) ->
+    receive
+        {[alias | Alias], Reply} -> replied(Alias, Reply);
+        {'DOWN', Alias, process, _, Reason} -> exited(Pid, Reason)
+    after Ms ->
+        true = demonitor(Alias, [flush]),
+        receive
+            {[alias | Alias], Reply} -> {ok, Reply}
+        after 0 -> {exit, Late}
+        end
+    end.
+
+-spec replied(reference(), Reply :: term()) -> holt_target:outcome().
+replied(Alias, Reply) ->
+    true = demonitor(Alias, [flush]),
+    {ok, Reply}.
+
+-spec exited(pid(), Reason :: term()) -> holt_target:outcome().
+exited(Pid, noconnection) -> {exit, {nodedown, node(Pid)}};
+exited(_Pid, Reason) -> {exit, Reason}.
+
+%%--------------------------------------------------------------------
+%% Release 0.2.0 has no gates.  A request goes through the keeper, which acknowledges and forwards
+%% it, and forwards nothing during a move.
+
+%% A keeper that exits before it has acknowledged has forwarded nothing, so the caller tries again.
+%% If the connection is lost instead, the request may have been forwarded.
+-spec through(Keeper :: pid(), pid(), term(), Sender :: pid(), holt_deadline:deadline()) ->
+    holt_target:outcome() | replaced.
+through(Keeper, Pid, Request, Sender, Deadline) ->
+    Alias = alias(),
+    Monitors = [
+        monitor(process, Pid, [{tag, Alias}]), monitor(process, Keeper, [{tag, Alias}])
+    ],
+    Keeper ! {forward, Pid, {Sender, Alias}, Request},
+    Result =
+        receive
+            {Alias, forwarded} -> await_reply(Alias, Pid, Deadline);
+            {Alias, replaced} -> replaced;
+            {Alias, _, process, Keeper, noconnection} -> exited(Pid, noconnection);
+            {Alias, _, process, Keeper, _} -> replaced
+        after holt_deadline:left(Deadline) -> {exit, timeout}
+        end,
+    _ = unalias(Alias),
+    lists:foreach(fun erlang:demonitor/1, Monitors),
+    ok = flush(Alias),
+    Result.
+
+-spec await_reply(reference(), pid(), holt_deadline:deadline()) -> holt_target:outcome().
+await_reply(Alias, Pid, Deadline) ->
+    receive
+        {[alias | Alias], Reply} -> {ok, Reply};
+        {Alias, _, process, Pid, Reason} -> exited(Pid, Reason)
+    after holt_deadline:left(Deadline) -> {exit, timeout}
+    end.
+
+-spec flush(reference()) -> ok.
+flush(Alias) ->
+    receive
+        {Alias, _} -> flush(Alias);
+        {[alias | Alias], _} -> flush(Alias);
+        {Alias, _, process, _, _} -> flush(Alias)
+    after 0 -> ok
+    end.

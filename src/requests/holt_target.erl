@@ -1,0 +1,56 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc A kind of target of {@link holt_call} and {@link holt_outbox}: how to find its process, and
+%% which outcomes prove that a request was not handled.  The loop, the deadline, the waiting and the
+%% queue are the same for all kinds.
+%%
+%% An address names one target of the kind.  A request is the kind's own record of what the caller
+%% wants and of what has happened to it so far.
+-module(holt_target).
+
+-export_type([target/0, result/0, outcome/0, step/0, message/0]).
+
+-type target() :: {Kind :: module(), Address :: term()}.
+-type result() :: {ok, Reply :: term()} | {exit, Reason :: term()} | {invalid, holt_error:cause()}.
+%% `closed': nothing was sent, because the gate is closed or the node is suspect.
+-type outcome() :: {ok, Reply :: term()} | {exit, Reason :: term()} | closed.
+
+%% `again': look for the process at once.  `pause': do so after a backoff, since no change will
+%% announce that a failure is over.  `wait': do so when the closed gate or the target has changed.
+-type step() ::
+    {done, result()} | {send, pid(), Request :: term()} | {again | pause | wait, Request :: term()}.
+
+%% Plain messages have the outcome `{ok, Count}': a busy connection may take only the first ones.
+-type message() ::
+    {call, term()} | {call_through, Keeper :: pid(), term()} | {messages, [term(), ...]}.
+
+%% Looks for the process on this node, without side effects.  `wait': one of the topics will change.
+%% Any other term goes to absent/4.
+-callback resolve(Address :: term(), Request :: term()) -> pid() | wait | term().
+%% Decides what to do about a target that has no process, and may start one.
+-callback absent(Resolved :: term(), Address :: term(), Request :: term(), Deadline) -> step() when
+    Deadline :: holt_deadline:deadline().
+%% Returns the changes after which resolve/2 may have another result, or `none' if nothing announces
+%% them.
+-callback topics(Address :: term()) -> [holt_wait:topic()] | none.
+%% Returns what to send to the process.  `Ms' is the time until the deadline.
+-callback message(pid(), Address :: term(), Request :: term(), Deadline, Ms) -> message() when
+    Deadline :: holt_deadline:deadline(), Ms :: non_neg_integer().
+%% Decides whether an outcome is final.  A request may be sent again only if that is safe.
+-callback judge(outcome(), pid(), Address :: term(), Request :: term()) -> step().
+%% Returns the result of a request whose deadline has passed between two attempts.
+-callback late(Address :: term(), Request :: term()) -> result().
+
+%% Returns whether the target acknowledges a cast.  Such casts are always queued, and go one at a
+%% time.  Others are queued only if they have to wait, and go in batches.
+-callback confirms_casts() -> boolean().
+%% Returns the request that delivers queued casts within `Ms'.  It succeeds with `{ok, Count}'.
+-callback cast_request([Cast :: term(), ...], Ms :: non_neg_integer()) -> Request :: term().
+%% Returns whether the target is in a move, which is no reason to refuse casts.
+-callback is_moving(Address :: term()) -> boolean().
+%% Returns the instance that the target belongs to.
+-callback instance(Address :: term()) -> atom().
+%% Returns a function call that makes the same cast on another node, of this release or the last.
+-callback recast(Address :: term(), Cast :: term()) -> {module(), atom(), [term()]}.
+%% Logs that casts were given up.
+-callback dropped(Address :: term(), Count :: pos_integer(), Why :: term()) -> ok.
