@@ -208,6 +208,9 @@ handle(delete, Request, #data{config = Config, id = Id} = Data) ->
         {error, Why} ->
             fail(Why, Request, Data)
     end;
+handle({cast, _} = Operation, Request, Data) ->
+    Untimed = cancel_timer(timeout, Data),
+    holt_store_queue:for_cast(fun() -> perform(Operation, Request, Untimed) end);
 handle(Operation, Request, Data) ->
     perform(Operation, Request, cancel_timer(timeout, Data)).
 

@@ -8,7 +8,8 @@
 
 -export_type([store/0]).
 
--opaque store() :: {module(), holt_store:handle(), TimeoutMs :: pos_integer()}.
+%% Entity types with the same store and options share a queue.
+-opaque store() :: {module(), holt_store:handle(), TimeoutMs :: pos_integer(), Queue :: term()}.
 
 %% @doc Checks the option `store'.  It does not contact the store.
 -spec open(term(), holt_store:context()) -> {ok, store()} | {error, holt_options:cause()}.
@@ -19,7 +20,7 @@ open({Module, Given} = Store, #{timeout := Ms} = Context) when is_atom(Module) -
     case erlang:function_exported(Module, acquire, 3) andalso holt_options:merge(Given, #{}) of
         {ok, Options} ->
             case Module:init(Options, Context) of
-                {ok, Handle} -> {ok, {Module, Handle, Ms}};
+                {ok, Handle} -> {ok, {Module, Handle, Ms, queue(Module, Options)}};
                 {error, Cause} -> {error, Cause}
             end;
         _ ->
@@ -28,17 +29,22 @@ open({Module, Given} = Store, #{timeout := Ms} = Context) when is_atom(Module) -
 open(Other, _Context) ->
     not_a_store(Other).
 
+%% The map is in memory, so it has no connections to run out of.
+-spec queue(module(), Options :: map()) -> term().
+queue(Module, _Options) when Module =:= holt_store_map; Module =:= 'Elixir.Holt.Store.Map' -> none;
+queue(Module, Options) -> {Module, maps:remove(table, Options)}.
+
 -spec not_a_store(term()) -> {error, holt_options:cause()}.
 not_a_store(Term) ->
     {error, {bad_option, store, Term, "a holt_store module or {Module, Options}"}}.
 
 -spec child_specs(store()) -> [supervisor:child_spec()].
-child_specs({Module, Handle, _}) ->
+child_specs({Module, Handle, _, _}) ->
     [Spec || erlang:function_exported(Module, child_specs, 1), Spec <- Module:child_specs(Handle)].
 
 -spec call(store(), acquire | save | renew | delete | due | release, [term()]) ->
     ok | {ok, term()} | {ok, holt_store:token(), binary() | none} | {error, term()}.
-call({Module, Handle, Ms}, Function, Arguments) ->
+call({Module, Handle, Ms, Queue}, Function, Arguments) ->
     Call = fun() ->
         try
             apply(Module, Function, [Handle | Arguments])
@@ -46,7 +52,7 @@ call({Module, Handle, Ms}, Function, Arguments) ->
             _:Raised -> {error, Raised}
         end
     end,
-    try holt_deadline:within(Call, Ms) of
+    try holt_store_queue:run(Queue, Call, Ms) of
         {ok, Result} -> checked(Function, Result);
         timeout -> {error, timeout}
     catch
@@ -63,7 +69,7 @@ checked(Function, ok) when Function =:= renew; Function =:= delete; Function =:=
 checked(Function, Other) -> {error, {bad_return, Function, Other}}.
 
 -spec release(store()) -> ok.
-release({Module, _, _} = Store) ->
+release({Module, _, _, _} = Store) ->
     _ = erlang:function_exported(Module, release, 1) andalso call(Store, release, []),
     ok.
 

@@ -169,18 +169,27 @@ topics({Type, Id}) ->
 %%--------------------------------------------------------------------
 %% Sending
 
-%% An entity of release 0.3.0 knows only the shorter form, and its node sends no time.
+%% A cast that is in a mailbox waits there as long as the entity lives, as with any process.  Its
+%% deadline limits only the search for a process.
 -spec message(pid(), address(), #request{}, holt_deadline:deadline(), non_neg_integer()) ->
     holt_target:message().
+message(Pid, _Entity, #request{operation = {cast, _}} = Request, _Deadline, _Ms) ->
+    Ms = holt_deadline:timeout_ms(infinity),
+    {call, envelope(Pid, Request, holt_deadline:new(Ms), Ms), Ms};
 message(Pid, _Entity, Request, Deadline, Ms) ->
+    {call, envelope(Pid, Request, Deadline, Ms)}.
+
+%% An entity of release 0.3.0 knows only the shorter form, and its node sends no time.
+-spec envelope(pid(), #request{}, holt_deadline:deadline(), non_neg_integer()) -> tuple().
+envelope(Pid, Request, Deadline, Ms) ->
     #request{operation = Operation, ticket = Ticket, confirm = Confirm, chain = Chain} = Request,
     case holt_peer_clock:convert(node(Pid), Deadline) of
         none ->
-            {call, {holt_entity, Operation, Ticket, Confirm, Ms}};
+            {holt_entity, Operation, Ticket, Confirm, Ms};
         Converted when Request#request.is_timed ->
-            {call, {holt_entity, Operation, Ticket, Confirm, Ms, Converted, Chain}};
+            {holt_entity, Operation, Ticket, Confirm, Ms, Converted, Chain};
         _Converted ->
-            {call, {holt_entity, Operation, Ticket, Confirm, Ms, none, Chain}}
+            {holt_entity, Operation, Ticket, Confirm, Ms, none, Chain}
     end.
 
 -spec judge(holt_target:outcome(), pid(), address(), #request{}) -> holt_target:step().

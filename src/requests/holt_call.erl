@@ -15,7 +15,9 @@
 
 -export([run/3, run/4, try_once/3]).
 
--define(PAUSE_MS_MAX, 200).
+%% Pauses double up to the first time, and then grow by an eighth up to the second.
+-define(PAUSE_MS_QUICK, 200).
+-define(PAUSE_MS_MAX, 2000).
 
 -record(call, {
     target :: holt_target:target(),
@@ -152,7 +154,11 @@ pause(#call{pause_ms = Ms, deadline = Deadline} = Call) ->
     Jitter = erlang:phash2(make_ref(), Ms),
     IsNeeded = fun() -> look(Call) =/= recalled end,
     ok = sleep([], IsNeeded, min(Ms div 2 + Jitter, holt_deadline:left(Deadline)), Call),
-    again(Call#call{pause_ms = min(2 * Ms, ?PAUSE_MS_MAX)}).
+    again(Call#call{pause_ms = next_pause(Ms)}).
+
+-spec next_pause(pos_integer()) -> pos_integer().
+next_pause(Ms) when Ms < ?PAUSE_MS_QUICK -> min(2 * Ms, ?PAUSE_MS_QUICK);
+next_pause(Ms) -> min(Ms + Ms div 8, ?PAUSE_MS_MAX).
 
 -spec sleep([holt_wait:topic()], fun(() -> boolean()), Ms :: non_neg_integer(), #call{}) -> ok.
 sleep(Topics, IsNeeded, Ms, #call{target = Target, sender = Sender}) ->

@@ -15,6 +15,8 @@
     holt_target:outcome() | replaced.
 send(Pid, {call, Request}, Sender, Ms) ->
     call(Pid, Request, Sender, Ms);
+send(Pid, {call, Request, OwnMs}, Sender, _Ms) ->
+    call(Pid, Request, Sender, OwnMs);
 send(Pid, {call_through, Keeper, Request}, Sender, Ms) ->
     through(Keeper, Pid, Request, Sender, holt_deadline:new(Ms));
 send(Pid, {messages, Messages}, _Sender, _Ms) ->
