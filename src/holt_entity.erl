@@ -171,7 +171,10 @@ call(Module, Id, Request) ->
 %%
 %% Any change is stored before the reply is sent. On a failure the caller exits with
 %% `{Failure, {holt_entity, call, Arguments}}'; see {@link failure()}. An invalid id or option, or a
-%% type that does not run on this node, raises `badarg'.
+%% type that is not in this node's tree, raises `badarg'.
+%%
+%% The entity skips a call whose timeout has passed. A call to an entity that is waiting for the
+%% caller fails at once with `{call_cycle, Path}'.
 %%
 %% == Options ==
 %%
@@ -194,9 +197,9 @@ call(Module, Id, Request, Options) ->
 
 %% @doc Queues `Request' for the entity's `handle_cast/2' and returns `ok'.
 %%
-%% This node delivers it like a call with `retry', for up to a minute, and logs a failure. The casts
-%% and calls of one sender to one entity keep their order. A queued cast is lost if this node
-%% crashes. With more than 10,000 queued, the sender waits up to five seconds.
+%% This node delivers it like a call with `retry', and logs a failure. The casts and calls of one
+%% sender to one entity keep their order. A queued cast is lost if this node crashes, and a full
+%% queue makes the sender wait (docs/reference/consistency.md).
 -spec cast(module(), id(), Request :: term()) -> ok.
 cast(Module, Id, Request) ->
     case {is_reachable(Module), holt_entity_key:encode(Id)} of

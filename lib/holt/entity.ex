@@ -177,7 +177,10 @@ defmodule Holt.Entity do
   Any change is stored before the reply is sent. On a failure the caller exits with
   `{failure, {:holt_entity, :call, arguments}}`. After `:timeout` and `{:outcome_unknown, why}` the
   change may have been stored; after [any other failure](docs/guides/entities.md#failures) it was
-  not. An invalid id or option, or a type that does not run on this node, raises `ArgumentError`.
+  not. An invalid id or option, or a type that is not in this node's tree, raises `ArgumentError`.
+
+  The entity skips a call whose timeout has passed. A call to an entity that is waiting for the
+  caller fails at once with `{:call_cycle, path}`.
 
   ## Options
 
@@ -196,9 +199,9 @@ defmodule Holt.Entity do
   @doc """
   Queues `request` for the entity's `c:handle_cast/2` and returns `:ok`.
 
-  This node delivers it like a call with `retry: true`, for up to a minute, and logs a failure. The
-  casts and calls of one sender to one entity keep their order. A queued cast is lost if this node
-  crashes. With more than 10,000 queued, the sender waits up to five seconds.
+  This node delivers it like a call with `retry: true`, and logs a failure. The casts and calls of one
+  sender to one entity keep their order. A queued cast is lost if this node crashes, and a
+  [full queue](docs/reference/consistency.md#calls-and-casts) makes the sender wait.
   """
   @spec cast(module(), id(), term()) :: :ok
   defdelegate cast(module, id, request), to: :holt_entity
