@@ -30,7 +30,6 @@
 -define(INTERRUPT_MS, 1000).
 %% How long a process may take to end whose parent was killed.
 -define(ORPHAN_MS, 5000).
--define(TREE_MAX, 64).
 
 %% A table ends with its instance.
 -define(OR_ELSE(Expression, Default),
@@ -191,25 +190,19 @@ is_own_start(Name, Id) ->
             false
     end.
 
-%% @doc Returns a local process and, if it is a supervisor, the nearest processes below it.
--spec tree(pid()) -> [pid()].
+%% @doc Returns a local process and, if it is a supervisor, the processes below it.
+-spec tree(pid()) -> [pid(), ...].
 tree(Pid) ->
-    tree([Pid], ?TREE_MAX).
-
--spec tree(Queue :: [pid()], Left :: non_neg_integer()) -> [pid()].
-tree([Pid | Queue], Left) when Left > 0 ->
     Below = [
         Link
      || node(Pid) =:= node(),
         {supervisor, _, _} <- [proc_lib:initial_call(Pid)],
         {links, Links} <- [process_info(Pid, links)],
-        Link <- lists:sublist(Links, ?TREE_MAX),
+        Link <- Links,
         is_pid(Link) andalso node(Link) =:= node(),
         process_info(Link, parent) =:= {parent, Pid}
     ],
-    [Pid | tree(Queue ++ Below, Left - 1)];
-tree(_Queue, _Left) ->
-    [].
+    [Pid | lists:flatmap(fun tree/1, Below)].
 
 %% @doc Makes the calling process the keeper of a new child, and a process of this instance.
 -spec enter(Name :: atom(), Id :: term()) ->

@@ -26,9 +26,8 @@
     | {linked, pid(), [pid()]}
     | {close | waiting | done, pid(), reference()}
     | {open | exited, pid()}.
-%% A node that has yet to acknowledge, a caller that has entered a gate as it closes, or a process
-%% below whose gate is closing.
--type awaited() :: node() | {Caller :: pid(), Monitor :: reference()} | pid().
+%% A node that has yet to acknowledge, or a process below whose gate is closing.
+-type awaited() :: node() | pid().
 -type peer_state() :: idle | silent | {asked, Timer :: reference()}.
 
 %% The closed gate of a local process.
@@ -37,7 +36,9 @@
     ref :: reference(),
     monitor :: reference(),
     move :: holt_gate:move(),
-    awaited :: [awaited()]
+    awaited :: #{awaited() => []},
+    %% The callers that have entered while the gate was closing, with their monitors.
+    joined = #{} :: #{pid() => reference()}
 }).
 
 -record(data, {
@@ -66,13 +67,13 @@ init([]) ->
 %% A caller may join while the gate waits for more than such callers, or they could keep it waiting.
 -spec handle_call(term(), gen_server:from(), #data{}) -> {reply, boolean(), #data{}}.
 handle_call({join, Pid}, {Caller, _}, #data{closed = Closed} = Data) when is_map_key(Pid, Closed) ->
-    #gate{awaited = Awaited} = Gate = map_get(Pid, Closed),
-    case lists:all(fun erlang:is_tuple/1, Awaited) of
+    #gate{awaited = Awaited, joined = Joined} = Gate = map_get(Pid, Closed),
+    case map_size(Awaited) =:= 0 of
         true ->
             {reply, false, Data};
         false ->
             true = ets:insert(?CALLERS, {Caller, Pid, true}),
-            Waiting = Gate#gate{awaited = [{Caller, monitor_caller(Caller, Pid)} | Awaited]},
+            Waiting = Gate#gate{joined = Joined#{Caller => monitor_caller(Caller, Pid)}},
             {reply, true, Data#data{closed = Closed#{Pid := Waiting}}}
     end;
 handle_call(_Request, _From, Data) ->
@@ -147,9 +148,8 @@ close(Pid, #{below := Below} = Move, Keeper, Ref, #data{peers = Peers, closed = 
             #{Pid := #gate{monitor = Earlier}} -> Earlier;
             #{} -> monitor(process, Pid, [{tag, exited}])
         end,
-    Gate = #gate{
-        keeper = Keeper, ref = Ref, monitor = Monitor, move = Move, awaited = Below ++ Nodes
-    },
+    Awaited = maps:from_keys(Below ++ Nodes, []),
+    Gate = #gate{keeper = Keeper, ref = Ref, monitor = Monitor, move = Move, awaited = Awaited},
     lists:foldl(fun broadcast/2, Data#data{closed = Closed#{Pid => Gate}}, close_items(Pid, Gate)).
 
 -spec close_items(pid(), #gate{}) -> [item()].
@@ -174,11 +174,19 @@ excuse(Node, #data{closed = Closed} = Data) ->
     Data#data{closed = maps:map(fun(Pid, Gate) -> without(Node, Pid, Gate) end, Closed)}.
 
 -spec without(awaited(), pid(), #gate{}) -> #gate{}.
-without(Done, Pid, #gate{awaited = [Done]} = Gate) ->
+without(Done, Pid, #gate{awaited = Awaited} = Gate) when is_map_key(Done, Awaited) ->
+    notify_if_closed(Pid, Gate#gate{awaited = maps:remove(Done, Awaited)});
+without(_Done, _Pid, Gate) ->
+    Gate.
+
+-spec notify_if_closed(pid(), #gate{}) -> #gate{}.
+notify_if_closed(Pid, #gate{awaited = Awaited, joined = Joined} = Gate) when
+    map_size(Awaited) =:= 0, map_size(Joined) =:= 0
+->
     ok = notify_closed(Pid, Gate),
-    Gate#gate{awaited = []};
-without(Done, _Pid, #gate{awaited = Awaited} = Gate) ->
-    Gate#gate{awaited = lists:delete(Done, Awaited)}.
+    Gate;
+notify_if_closed(_Pid, Gate) ->
+    Gate.
 
 -spec notify_closed(pid(), #gate{}) -> ok.
 notify_closed(Pid, #gate{move = #{moving := {below, _}}} = Gate) ->
@@ -303,12 +311,12 @@ left(Caller, Pid, #data{awaited = Awaited} = Before) ->
 
 -spec unjoin(Caller :: pid(), Process :: pid(), #data{}) -> #data{}.
 unjoin(Caller, Pid, #data{closed = Closed} = Data) when is_map_key(Pid, Closed) ->
-    #gate{ref = Ref, awaited = Awaited} = map_get(Pid, Closed),
-    case lists:keyfind(Caller, 1, Awaited) of
-        {_, Monitor} = Joined ->
+    #gate{joined = Joined} = Gate = map_get(Pid, Closed),
+    case maps:take(Caller, Joined) of
+        {Monitor, Others} ->
             true = demonitor(Monitor, [flush]),
-            arrive(Joined, Pid, Ref, Data);
-        false ->
+            Data#data{closed = Closed#{Pid := notify_if_closed(Pid, Gate#gate{joined = Others})}};
+        error ->
             Data
     end;
 unjoin(_Caller, _Pid, Data) ->

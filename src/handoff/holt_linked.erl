@@ -19,7 +19,7 @@ find(Pid) ->
     Tree = holt_keepers:tree(Pid),
     Own = [self() | Tree],
     Linked = lists:usort(lists:flatmap(fun links/1, Tree)) -- Own,
-    maps:keys(follow(Linked, maps:from_keys(Own, []))) -- Own.
+    follow(Linked, Own).
 
 %% @doc Marks those of these processes that are local, and those that their exits would reach, as
 %% linked to a process that is about to move.  The list may come from a peer.  Returns the processes
@@ -27,22 +27,27 @@ find(Pid) ->
 -spec mark(Moving :: pid(), Linked :: [pid() | term()]) -> Further :: [pid()].
 mark(Moving, Linked) ->
     IsLocal = fun(Pid) -> is_pid(Pid) andalso node(Pid) =:= node() end,
-    Reached = maps:keys(follow(lists:filter(IsLocal, Linked), #{Moving => []})) -- [Moving],
+    Reached = follow(lists:filter(IsLocal, Linked), [Moving]),
     {Local, Remote} = lists:partition(IsLocal, Reached),
     lists:foreach(fun(Pid) -> holt_marks:note_link(Pid, Moving) end, Local),
     lists:sublist(Remote -- Linked, max(0, ?FOUND_MAX - length(Linked))).
 
+%% Returns these processes and those that their exits would reach, except the known ones.
+-spec follow([pid()], Known :: [pid()]) -> [pid()].
+follow(Pids, Known) ->
+    maps:keys(follow(Pids, maps:from_keys(Known, []), ?FOUND_MAX)) -- Known.
+
 %% A process that traps exits may stop too, but it is not followed: a supervisor would lead to all
 %% of its children.
--spec follow([pid()], Found) -> Found when Found :: #{pid() => []}.
-follow([Pid | Rest], Found) when is_map_key(Pid, Found) ->
-    follow(Rest, Found);
-follow([Pid | Rest], Found) when map_size(Found) < ?FOUND_MAX ->
+-spec follow([pid()], Found, Left :: non_neg_integer()) -> Found when Found :: #{pid() => []}.
+follow([Pid | Rest], Found, Left) when is_map_key(Pid, Found) ->
+    follow(Rest, Found, Left);
+follow([Pid | Rest], Found, Left) when Left > 0 ->
     case node(Pid) =:= node() andalso process_info(Pid, trap_exit) of
-        {trap_exit, false} -> follow(links(Pid) ++ Rest, Found#{Pid => []});
-        _ -> follow(Rest, Found#{Pid => []})
+        {trap_exit, false} -> follow(links(Pid) ++ Rest, Found#{Pid => []}, Left - 1);
+        _ -> follow(Rest, Found#{Pid => []}, Left - 1)
     end;
-follow(_Rest, Found) ->
+follow(_Rest, Found, _Left) ->
     Found.
 
 -spec links(pid()) -> [pid()].

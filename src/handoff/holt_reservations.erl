@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Finds the children of a supervisor by the hashes of their names, and wakes the processes
-%% that wait for a record to change.  There is one server per supervisor.
+%% @doc Finds the children of a supervisor by the hashes of their names, and announces changes of
+%% records to {@link holt_wait}.  There is one server per supervisor.
 %%
 %% The index is built at the first request, and then follows the change log.  A request reads the
 %% log first.  Otherwise it is read once a second, or at once while a process waits.

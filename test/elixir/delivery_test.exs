@@ -177,6 +177,15 @@ defmodule Holt.DeliveryTest do
     assert {cast.(:during), get.(:during)} == {:ok, 2}
   end
 
+  test "no call fails when a large tree of servers moves", %{a: a, b: b} do
+    tree = %{id: 1, start: {Delivery, :start_tree, [300]}, type: :supervisor}
+    {:ok, _} = Test.call(b, Holt.DynamicSupervisor, :start_child, [Lab.Dynamic, tree])
+    clients = for n <- 1..300//3, do: Lab.client(a, [n], {Delivery, :call_in_tree, []})
+    :ok = Test.shutdown(b)
+    results = for client <- clients, {_, _, result} <- Lab.results(client), do: result
+    assert Enum.uniq(results) == [:ok]
+  end
+
   test "only a stopping child fails at once for a name that no child will take", context do
     %{a: a, b: b, book: book} = context
     room = {:via, Holt.Registry, {Lab.Names, :room}}

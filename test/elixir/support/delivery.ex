@@ -170,6 +170,20 @@ defmodule Lab.Delivery do
     :ok = :inet.setopts(socket, active: active)
   end
 
+  @doc "Starts a supervisor of workers, which are named by their numbers."
+  def start_tree(count) do
+    specs =
+      for n <- 1..count,
+          do: %{id: n, start: {Lab.Worker, :start_link, [[name: via(n), terminate_ms: 1]]}}
+
+    Supervisor.start_link(specs, strategy: :one_for_one)
+  end
+
+  def call_in_tree(n, _op),
+    do: Holt.DynamicSupervisor.call(Lab.Dynamic, via(n), {:sleep, 50}, 60_000)
+
+  defp via(key), do: {:via, Holt.Registry, {Lab.Names, key}}
+
   def start_child(spec), do: elem({:ok, _} = DynamicSupervisor.start_child(Lab.Local, spec), 1)
   def stop_child(pid), do: :ok = DynamicSupervisor.terminate_child(Lab.Local, pid)
 end

@@ -117,8 +117,11 @@ sigterm_hands_the_lease_over_at_once(Config) ->
     wait_until(fun() -> call(Other, holt_singleton, whereis, [job]) =:= undefined end, ?WAIT_MS),
     ok = holt_test:heal(),
     ?assertEqual(Pid, await_one(Nodes)),
+    Client = call(Other, erlang, spawn, [?MODULE, call_and_cast, [0]]),
     ok = holt_test:shutdown(First),
     Second = await_one(Nodes -- [First]),
+    {Sent, Handled} = call(Other, gen_server, call, [Client, stop, ?WAIT_MS]),
+    ?assertEqual(lists:seq(1, Sent), Handled),
     Via = {via, holt_singleton, job},
     [?assertEqual(Second, call(Node, gen_server, call, [Via, pid])) || Node <- Nodes -- [First]].
 
@@ -133,6 +136,8 @@ wrong_use_names_the_option(_Config) ->
     Says("the option store must be given", #{child => ?CHILD, lease_ms => 1000}),
     Says("the option lease_ms must be", #{child => ?CHILD, store => Store, lease_ms => 5}),
     Says("there is no option lease", [{child, ?CHILD}, {lease, 5}]),
+    [{1, "no singleton with" ++ _}] = badarg(fun() -> holt_singleton:call(job, pid) end),
+    [{1, "no singleton with" ++ _}] = badarg(fun() -> holt_singleton:cast(job, pid) end),
     ?assertEqual({undefined, error}, {holt_singleton:whereis(job), holt_singleton:token(job)}).
 
 %%--------------------------------------------------------------------
@@ -145,6 +150,17 @@ cluster(Children) ->
     Quiet = ["-kernel", "logger_level", "none"],
     Options = #{children => Children, env => [{holt, [{default, false}]}], args => Quiet},
     map_get(nodes, holt_test:start_cluster(3, Options)).
+
+%% The child returns each number in a message, and the reply to the next call follows it.
+call_and_cast(Sent) ->
+    ok = holt_singleton:cast(job, {echo, self(), Sent + 1}),
+    true = is_pid(holt_singleton:call(job, pid, ?WAIT_MS)),
+    receive
+        {'$gen_call', From, stop} ->
+            {messages, Echoes} = process_info(self(), messages),
+            gen_server:reply(From, {Sent + 1, [N || N <- Echoes, is_integer(N)]})
+    after 1 -> call_and_cast(Sent + 1)
+    end.
 
 copies(Nodes) ->
     [Pid || Node <- Nodes, Pid <- [call(Node, erlang, whereis, [?MODULE])], is_pid(Pid)].
@@ -175,6 +191,10 @@ init([]) ->
 
 handle_call(pid, _From, State) -> {reply, self(), State};
 handle_call(hang_in_terminate, _From, _State) -> {reply, ok, hang}.
+
+handle_cast({echo, To, Number}, State) ->
+    To ! Number,
+    {noreply, State}.
 
 terminate(_Reason, State) -> State =:= hang andalso timer:sleep(infinity).
 
