@@ -65,6 +65,7 @@ section(previous, Setup, Rounds) -> bench_children:previous(Setup, Rounds);
 section(names, Setup, Rounds) -> bench_registered:section(Setup, Rounds);
 section(moves, Setup, Rounds) -> bench_moves:section(Setup, Rounds);
 section(lifecycle, Setup, Rounds) -> bench_lifecycle:section(Setup, Rounds);
+section(casts, Setup, Rounds) -> bench_casts:section(Setup, Rounds);
 section(entities, Setup, Rounds) -> bench_entities:section(Setup, Rounds);
 section(crdt, Setup, Rounds) -> bench_crdt:section(Setup, Rounds);
 section(ring, Setup, Rounds) -> bench_ring:section(Setup, Rounds);

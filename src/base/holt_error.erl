@@ -165,6 +165,8 @@ roles(holt_names, _, _) -> [instance, key, function, atom, arguments, choice];
 roles(holt_entity, start_link, _) -> [module, options];
 roles(holt_entity, _, _) -> [instance, key, request, options];
 roles(holt_singleton, await, _) -> [key, choice];
+roles(holt_singleton, Function, _) when Function =:= call; Function =:= cast ->
+    [instance, request, choice];
 roles(holt_store_postgres, _, _) -> [options];
 roles(holt_singleton, _, _) -> [options];
 roles(holt_cluster, attributes, _) -> [instance, options];

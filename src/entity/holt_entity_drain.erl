@@ -1,7 +1,8 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Delivers the queued casts of an entity type before its last member stops.  While another
-%% member is left, the casts go there instead.
+%% @doc Delivers the queued casts of an entity type before its entities stop on this node.  Later
+%% casts from the successors of their senders would otherwise overtake them.  What is left goes to
+%% another member when the node stops.
 -module(holt_entity_drain).
 
 -behaviour(gen_server).
@@ -34,6 +35,6 @@ handle_cast(_Message, Config) ->
 -spec terminate(term(), config()) -> ok.
 terminate(_Reason, #{name := Name, supervisor := Sup}) ->
     case holt_placement:takers(Sup) -- [{Sup, node()}] of
-        [] -> holt_outbox:drain(Name);
-        _ -> ok
+        [] -> holt_outbox:drain(Name, last);
+        _ -> holt_outbox:drain(Name, not_last)
     end.

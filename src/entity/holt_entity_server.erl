@@ -402,27 +402,47 @@ take_replies(Replies, #data{alias = Alias, deferred = Deferred} = Data) ->
 %% none of those is handled again.
 -spec commit(Value :: term(), [reply()], IsForced :: boolean(), #data{}) ->
     {ok, #data{}} | {error, holt_entity:failure()}.
-commit(Value, Replies, IsForced, #data{state = State, deferred = Deferred} = Data) ->
-    Receipts = maps:from_list(
+commit(Value, Replies, IsForced, #data{state = State} = Data) ->
+    case save(Value, Replies, IsForced, State, Data#data.deferred) of
+        {ok, Next} ->
+            lists:foreach(fun reply/1, Replies),
+            {ok, touch(Data#data{state = Next})};
+        {error, Why} ->
+            {error, Why}
+    end.
+
+-spec save(term(), [reply()], boolean(), holt_entity_state:state(), Deferred :: map()) ->
+    {ok, holt_entity_state:state()} | {error, holt_entity:failure()}.
+save(Value, Replies, IsForced, State, Deferred) ->
+    Saved =
+        case IsForced orelse holt_entity_state:is_changed(Value, State) of
+            true -> holt_entity_state:save(Value, receipts(Replies, Deferred), IsForced, State);
+            false -> {unchanged, State}
+        end,
+    case Saved of
+        {unchanged, Same} -> confirm(Replies, Same);
+        {saved, Next} -> {ok, Next};
+        {error, Why} -> {error, Why}
+    end.
+
+-spec receipts([reply()], Deferred :: map()) ->
+    #{holt_entity_row:ticket() => holt_entity_row:receipt()}.
+receipts(Replies, Deferred) ->
+    maps:from_list(
         [{T, {reply, Reply}} || {#request{ticket = {_, _} = T}, Reply} <- Replies] ++
             [{T, deferred} || {#request{ticket = {_, _} = T}, _} <- maps:values(Deferred)]
-    ),
-    Result =
-        case holt_entity_state:save(Value, Receipts, IsForced, State) of
-            {unchanged, Same} ->
-                IsAsked = lists:any(fun({Request, _}) -> Request#request.confirm end, Replies),
-                {not IsAsked orelse holt_entity_state:confirm(Same), Same};
-            {saved, Saved} ->
-                {ok, Saved};
-            {error, _} = Error ->
-                {Error, State}
-        end,
-    case Result of
-        {{error, Why}, _} ->
-            {error, Why};
-        {_, Next} ->
-            lists:foreach(fun reply/1, Replies),
-            {ok, touch(Data#data{state = Next})}
+    ).
+
+-spec confirm([reply()], holt_entity_state:state()) ->
+    {ok, holt_entity_state:state()} | {error, holt_entity:failure()}.
+confirm([], State) ->
+    {ok, State};
+confirm([{#request{confirm = false}, _} | Replies], State) ->
+    confirm(Replies, State);
+confirm(_Replies, State) ->
+    case holt_entity_state:confirm(State) of
+        ok -> {ok, State};
+        {error, Why} -> {error, Why}
     end.
 
 -spec reply(reply()) -> ok.

@@ -3,7 +3,7 @@
 %% @doc An entity's copy of its row: loading, migrating and saving it.  Runs in the entity.
 -module(holt_entity_state).
 
--export([load/2, delete/2, value/1, alarm/1, set_alarm/2, save/4, confirm/1]).
+-export([load/2, delete/2, value/1, alarm/1, set_alarm/2, is_changed/2, save/4, confirm/1]).
 -export([receipt/2, forget/2, apply_callback/3]).
 
 -export_type([state/0]).
@@ -108,11 +108,14 @@ alarm(#state{alarm = Alarm}) -> Alarm.
 -spec set_alarm(holt_store:due(), state()) -> state().
 set_alarm(Alarm, State) -> State#state{alarm = Alarm}.
 
+%% @doc Returns whether the value or the alarm differs from that of the last save.
+-spec is_changed(Value :: term(), state()) -> boolean().
+is_changed(Value, #state{value = Value, alarm = Alarm, row = #{alarm := Alarm}}) -> false;
+is_changed(_Value, _State) -> true.
+
 %% @doc Writes the value and the alarm, with these receipts, if either has changed or if `IsForced'.
 -spec save(Value :: term(), receipts(), IsForced :: boolean(), state()) ->
     {saved | unchanged, state()} | failure().
-save(Value, _, false, #state{value = Value, alarm = Alarm, row = #{alarm := Alarm}} = State) ->
-    {unchanged, State};
 save(Value, Receipts, IsForced, #state{config = #{name := Module}, alarm = Alarm} = State) ->
     #state{row = Row} = Next = State#state{value = Value},
     try {optional(Module, dump, Value), Row} of

@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc The supervision tree of an entity type.  The store's processes stop after the entities, and
-%% the last member delivers its queued casts before the entities stop.
+%% queued casts are delivered before the entities stop.
 -module(holt_entity_sup).
 
 -behaviour(supervisor).

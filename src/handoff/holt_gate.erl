@@ -36,7 +36,8 @@
 new_tables() ->
     ?GATES = ets:new(?GATES, [named_table, public, {read_concurrency, true}]),
     ?CALLERS = ets:new(?CALLERS, [named_table, public, {write_concurrency, true}]),
-    ok.
+    %% Each request uses the tables three times, and finding one by its name costs a third of that.
+    persistent_term:put(?MODULE, {ets:whereis(?GATES), ets:whereis(?CALLERS)}).
 
 %% @doc Returns whether the caller may send to this process.  It has to leave in either case.
 %% A request to a suspect node may be lost, so it waits for that node or for the failover.
@@ -55,8 +56,9 @@ enter(Pid) ->
 %% So at least one of them sees the other.
 -spec pass(pid()) -> boolean().
 pass(Pid) ->
-    true = ets:insert(?CALLERS, {self(), Pid, false}),
-    case ets:member(?GATES, Pid) of
+    {Gates, Callers} = persistent_term:get(?MODULE),
+    true = ets:insert(Callers, {self(), Pid, false}),
+    case ets:member(Gates, Pid) of
         false -> true;
         true when node(Pid) =:= node() -> join(Pid, holt_marks:above(Pid));
         true -> false
@@ -85,7 +87,7 @@ ask_to_join(Pid) ->
 
 -spec leave() -> ok.
 leave() ->
-    try ets:take(?CALLERS, self()) of
+    try ets:take(element(2, persistent_term:get(?MODULE)), self()) of
         [{_, Pid, true}] -> gen_server:cast(?SERVER, {left, self(), Pid});
         _ -> ok
     catch

@@ -12,7 +12,7 @@
 
 -behaviour(gen_server).
 
--export([send/2, send/3, drain/1, flush/1]).
+-export([send/2, send/3, drain/2, flush/1]).
 -export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export([code_change/3]).
 %% For spawn
@@ -109,9 +109,11 @@ await_room({Kind, Address} = Target, Message) ->
     end.
 
 %% @doc Waits until the casts to an instance are delivered, as long as they make progress.
--spec drain(Instance :: atom()) -> ok.
-drain(Instance) ->
-    drain(Instance, holt_backlog:progress(Instance), holt_deadline:new(?DRAIN_MS)).
+-spec drain(Instance :: atom(), Member :: last | not_last) -> ok.
+drain(Instance, last) ->
+    drain(Instance, holt_backlog:progress(Instance), holt_deadline:new(?DRAIN_MS));
+drain(Instance, not_last) ->
+    drain(Instance, holt_backlog:progress(Instance), stall_time()).
 
 -spec drain(atom(), Before :: non_neg_integer() | empty, holt_deadline:deadline()) -> ok.
 drain(Instance, Before, Deadline) ->
@@ -132,7 +134,7 @@ drain(Instance, Before, Deadline) ->
 -spec flush(Supervisor :: atom()) -> ok.
 flush(Name) ->
     case holt_placement:takers(Name) of
-        [] -> ok = drain(Name);
+        [] -> ok = drain(Name, last);
         _ -> ok
     end,
     try gen_server:call(?MODULE, {take, Name}, infinity) of
