@@ -31,6 +31,7 @@ section(Setup, Rounds) ->
 
 -spec open() -> ok.
 open() ->
+    ok = logger:set_primary_config(level, critical),
     {ok, _} = application:ensure_all_started(holt),
     {ok, Type} = holt_entity:start_link(?MODULE, #{}),
     true = unlink(Type),
@@ -54,10 +55,10 @@ run(Work, Count) ->
 -spec hold(work(), Id :: term()) -> pid().
 hold(named, Id) ->
     {ok, Pid} = holt:register(Id, {?MODULE, start_link, []}, #{restart => permanent}),
-    true = register(?MODULE, self()),
+    true = register(bench_sender, self()),
     true = exit(Pid, shutdown),
     Held = await_held(),
-    true = unregister(?MODULE),
+    true = unregister(bench_sender),
     Held;
 hold(_Work, Id) ->
     ok = holt_entity:cast(?MODULE, Id, {hold, self()}),
@@ -98,7 +99,7 @@ clean(chain, Id, Numbers) ->
 
 -spec start_link() -> gen_server:start_ret().
 start_link() ->
-    case whereis(?MODULE) of
+    case whereis(bench_sender) of
         undefined -> ok;
         Sender -> wait(Sender)
     end,

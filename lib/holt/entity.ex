@@ -199,8 +199,8 @@ defmodule Holt.Entity do
   @doc """
   Queues `request` for the entity's `c:handle_cast/2` and returns `:ok`.
 
-  This node delivers it like a call with `retry: true`, and logs a failure. The casts and calls of one
-  sender to one entity keep their order. A queued cast is lost if this node crashes, and a
+  This node delivers it like a call with `retry: true`, and logs a failure. The casts and calls of
+  one sender to one entity keep their order. A queued cast is lost if this node crashes, and a
   [full queue](docs/reference/consistency.md#calls-and-casts) makes the sender wait.
   """
   @spec cast(module(), id(), term()) :: :ok

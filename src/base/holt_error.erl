@@ -89,7 +89,11 @@ format_error(_Reason, [{Module, Function, Arguments, Info} | _]) ->
     #{cause := Cause} = proplists:get_value(error_info, Info, #{cause => unknown}),
     Position = position(role(Cause), roles(Module, Function, arity(Arguments))),
     Text = text(in_words_of(Module, Cause), kind(Module), Arguments),
-    #{Position => with_value(Text, Position, Arguments)}.
+    case Position of
+        %% Elixir 1.14 takes only a binary here.
+        general -> #{general => unicode:characters_to_binary(Text)};
+        _ -> #{Position => with_value(Text, Position, Arguments)}
+    end.
 
 %% A text that says what the argument is not also shows what it is.
 -spec with_value(unicode:chardata(), pos_integer() | general, [term()] | arity()) ->

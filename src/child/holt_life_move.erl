@@ -157,7 +157,7 @@ closing(_Event, _Goal, Life, _Config) ->
 overdue(#goal{why = Why, released = IsReleased}, #life{phase = Phase} = Life, Config) ->
     case IsReleased orelse is_forced(Why) of
         true when Phase =:= closing -> also([{report, overdue_calls}], ask(Life, Config));
-        true -> ask(Life, Config);
+        true -> also([{report, overdue_messages}], ask(Life, Config));
         false when Why =:= balance -> back_off(Life);
         false -> holt_life_goal:call_off(handoff_timeout, Life)
     end.

@@ -87,6 +87,8 @@ line(hangs, _) ->
     {warning, hangs, "has not returned from its start function", []};
 line(overdue_calls, _) ->
     {warning, calls, "has to leave with calls that got no reply in time", []};
+line(overdue_messages, _) ->
+    {warning, calls, "has to leave with messages still in its mailbox; raise its shutdown", []};
 line({dropped, Count}, _) ->
     {warning, messages, "has stayed down, so ~ts messages to it are dropped", [Count]};
 line({bad_strategy, Why}, _) ->

@@ -34,7 +34,9 @@ handle_cast(_Message, Config) ->
 %% @private
 -spec terminate(term(), config()) -> ok.
 terminate(_Reason, #{name := Name, supervisor := Sup}) ->
-    case holt_placement:takers(Sup) -- [{Sup, node()}] of
-        [] -> holt_outbox:drain(Name, last);
+    case {holt_placement:takers(Sup) -- [{Sup, node()}], init:get_status()} of
+        %% The casts to the types that stop later may need this one, which then runs nowhere.
+        {[], {stopping, _}} -> holt_outbox:drain(holt_target_entity, last);
+        {[], _} -> holt_outbox:drain(Name, last);
         _ -> holt_outbox:drain(Name, not_last)
     end.

@@ -42,7 +42,9 @@
     ms = plain :: non_neg_integer() | plain,
     %% When the caller gives up, if its node has said so.
     deadline = none :: holt_deadline:deadline() | none,
-    chain = [] :: holt_entity_chain:chain()
+    chain = [] :: holt_entity_chain:chain(),
+    %% The process that makes the call for a C program.
+    proxy = none :: pid() | none
 }).
 
 -record(data, {
@@ -89,18 +91,19 @@ init({#{name := Name, idle_ms := Ms} = Config, Id}) ->
 
 %% @private
 -spec handle_call(term(), gen_server:from(), #data{}) -> result().
-handle_call({holt_entity, Operation, Ticket, IsConfirmed, Ms, Deadline, Chain}, From, Data) ->
+handle_call({holt_entity, Operation, Ticket, Confirm, Ms, Deadline, Chain, Proxy}, From, Data) ->
     Request = #request{
         from = From,
         ticket = Ticket,
-        confirm = IsConfirmed,
+        confirm = Confirm,
         ms = Ms,
         deadline = Deadline,
-        chain = Chain
+        chain = Chain,
+        proxy = Proxy
     },
     serve(Operation, Request, Data);
 handle_call({holt_entity, Operation, Ticket, IsConfirmed, Ms}, From, Data) ->
-    handle_call({holt_entity, Operation, Ticket, IsConfirmed, Ms, none, []}, From, Data);
+    handle_call({holt_entity, Operation, Ticket, IsConfirmed, Ms, none, [], none}, From, Data);
 handle_call(Request, From, Data) ->
     serve({call, Request}, #request{from = From}, Data).
 
@@ -182,6 +185,11 @@ serve(Operation, #request{chain = Chain} = Request, Data) ->
 
 %% A caller that gets either answer is still waiting after all, and sends its request again.
 -spec lateness(#request{}, NowMs :: integer()) -> in_time | expired | delayed.
+lateness(#request{proxy = Proxy} = Request, Now) when is_pid(Proxy) ->
+    case holt_marks:is_abandoned(Proxy) of
+        true -> expired;
+        false -> lateness(Request#request{proxy = none}, Now)
+    end;
 lateness(#request{deadline = none}, _Now) ->
     in_time;
 lateness(#request{deadline = Deadline}, Now) when Deadline < Now ->
@@ -240,7 +248,9 @@ perform(Operation, #request{ticket = Ticket} = Request, #data{state = State} = D
                     {noreply, defer(Tag, Request, Data)}
             end;
         {new, {cast, Message}} ->
-            run(handle_cast, [Message], Request, Data);
+            %% A stopping sender may have another node repeat a cast that has changed nothing.
+            Noted = holt_entity_state:remember(Ticket, State),
+            run(handle_cast, [Message], Request, Data#data{state = Noted});
         {new, {info, Message}} ->
             run(handle_info, [Message], Request, Data);
         {new, wake} ->

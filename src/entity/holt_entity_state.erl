@@ -4,7 +4,7 @@
 -module(holt_entity_state).
 
 -export([load/2, delete/2, value/1, alarm/1, set_alarm/2, is_changed/2, save/4, confirm/1]).
--export([receipt/2, forget/2, apply_callback/3]).
+-export([receipt/2, remember/2, forget/2, apply_callback/3]).
 
 -export_type([state/0]).
 
@@ -176,6 +176,13 @@ receipt({Deadline, _} = Ticket, #state{row = #{receipts := Receipts, horizon := 
         #{} when Deadline =< Horizon -> expired;
         #{} -> new
     end.
+
+%% @doc Notes that a cast is handled, whether or not it leads to a write.
+-spec remember(holt_entity_row:ticket() | none, state()) -> state().
+remember(none, State) ->
+    State;
+remember(Ticket, #state{row = #{receipts := Receipts} = Row} = State) ->
+    State#state{row = Row#{receipts := Receipts#{Ticket => {reply, ok}}}}.
 
 %% @doc Leaves a receipt out of the next write.
 -spec forget(holt_entity_row:ticket(), state()) -> state().

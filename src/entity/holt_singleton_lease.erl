@@ -18,8 +18,10 @@
 -export([start_link/1, token/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
-%% How long a stopping node waits for the child to answer its open calls.
+%% How long a stopping node waits at least for the child's open calls and casts, and how long if its
+%% `shutdown' is `infinity'.  A supervisor's child gets the same.
 -define(QUIET_MS, 5000).
+-define(QUIET_MS_MAX, 15000).
 
 -record(data, {
     config :: holt_singleton_sup:config(),
@@ -92,7 +94,12 @@ terminate(_Reason, #data{child = none} = Data) ->
 terminate(_Reason, #data{parent = Parent} = Data) ->
     %% The requests that are under way come first, and later ones wait for the successor.
     Parent ! {self(), quiesce},
-    await_child(start_timer(quiet, holt_deadline:new(?QUIET_MS), Data)).
+    await_child(start_timer(quiet, holt_deadline:new(quiet_ms(Data)), Data)).
+
+-spec quiet_ms(#data{}) -> pos_integer().
+quiet_ms(#data{config = #{child := #{shutdown := infinity}}}) -> ?QUIET_MS_MAX;
+quiet_ms(#data{config = #{child := #{shutdown := brutal_kill}}}) -> ?QUIET_MS;
+quiet_ms(#data{config = #{child := #{shutdown := Ms}}}) -> max(Ms, ?QUIET_MS).
 
 -spec await_child(#data{}) -> ok.
 await_child(#data{parent = Parent} = Data) ->
@@ -131,7 +138,7 @@ handle(_Message, Data) ->
 -spec expired(tick | stop | kill | quiet | shutdown, #data{}) -> #data{}.
 expired(tick, Data) -> tick(Data);
 expired(stop, Data) -> lose("it could not be renewed in time", Data);
-expired(quiet, Data) -> stop_child(Data);
+expired(quiet, Data) -> stop_busy_child(Data);
 expired(_KillOrShutdown, Data) -> kill_child(Data).
 
 -spec tick(#data{}) -> #data{}.
@@ -188,6 +195,18 @@ lose(Why, #data{config = #{id := Id}, parent = Parent, is_ending = IsEnding} = D
         none -> stand_by(Data);
         _ -> stop_child(Data)
     end.
+
+-spec stop_busy_child(#data{}) -> #data{}.
+stop_busy_child(#data{is_ending = true} = Data) ->
+    Data;
+stop_busy_child(#data{config = #{id := Id}} = Data) ->
+    ?LOG_WARNING(
+        "holt: singleton ~ts has to leave with open calls, or messages still in its mailbox; "
+        "raise its shutdown",
+        [holt_error:show(Id, 10)],
+        holt_log:meta()
+    ),
+    stop_child(Data).
 
 -spec stop_child(#data{}) -> #data{}.
 stop_child(#data{is_ending = true} = Data) ->

@@ -9,9 +9,10 @@
 
 -behaviour(holt_target).
 
--export([request/4, request/5, await_exit/3]).
+-export([request/4, request/5, abandon/2, await_exit/3]).
 -export([resolve/2, absent/4, topics/1, message/5, judge/4, late/2]).
--export([confirms_casts/0, cast_request/2, is_moving/1, instance/1, recast/2, dropped/3]).
+-export([confirms_casts/0, repeatable/2, cast_request/2, is_moving/1, instance/1]).
+-export([recast/2, dropped/3]).
 
 -export_type([options/0]).
 
@@ -19,12 +20,16 @@
 -type options() :: #{timeout := non_neg_integer(), retry := boolean(), confirm := boolean()}.
 
 -define(EXIT_MS, 5000).
+%% Tags a cast that has its ticket.
+-define(TICKET, '$holt_ticket').
 
 -record(request, {
     operation :: holt_entity_server:operation(),
     ticket :: holt_entity_row:ticket() | none,
     confirm = false :: boolean(),
     chain = [] :: holt_entity_chain:chain(),
+    %% The process that makes the call for a C program.
+    proxy = none :: pid() | none,
     %% False once an entity has taken the deadline for passed, although the caller still waited.
     is_timed = true :: boolean(),
     %% The type does not run on this node, so no change here announces the entity's next process.
@@ -53,13 +58,38 @@ request(Type, Id, Operation, #{timeout := Ms, retry := IsRetried, confirm := Con
     Entity = {Type, Id},
     case chain(holt_entity_server:current(), Entity, Ms) of
         {ok, Chain} ->
-            Ticket = ticket(IsRetried, Ms),
-            Request = #request{operation = Operation, ticket = Ticket, confirm = Confirm},
-            holt_call:run({?MODULE, Entity}, Request#request{chain = Chain}, Ms, Sender);
+            Request = #request{
+                operation = Operation,
+                ticket = ticket(IsRetried, Ms),
+                confirm = Confirm,
+                chain = Chain,
+                proxy = proxy(Sender)
+            },
+            holt_call:run({?MODULE, Entity}, Request, Ms, Sender);
         {cycle, [Entity, Entity]} ->
             {exit, calling_self};
         {cycle, Path} ->
             {exit, {call_cycle, Path}}
+    end.
+
+-spec proxy(Sender :: pid()) -> pid() | none.
+proxy(Sender) when Sender =:= self() -> none;
+proxy(_Program) -> self().
+
+%% @doc Has an entity skip the call that a process has made on behalf of another.  A C program does
+%% not send its timeout, but cancels its call.
+-spec abandon(address(), Proxy :: pid()) -> ok.
+abandon({Type, Id}, Proxy) ->
+    case holt_nif:whereis(Type, Id) of
+        Pid when is_pid(Pid) -> note_abandoned(node(Pid), Proxy);
+        _ -> ok
+    end.
+
+-spec note_abandoned(node(), Proxy :: pid()) -> ok.
+note_abandoned(Node, Proxy) ->
+    case holt_peer_clock:convert(Node, 0) of
+        none -> ok;
+        _ThisRelease -> erpc:cast(Node, holt_marks, note_abandoned, [Proxy])
     end.
 
 -spec chain(Caller :: address() | undefined, address(), non_neg_integer()) ->
@@ -182,27 +212,26 @@ message(Pid, _Entity, Request, Deadline, Ms) ->
 %% An entity of release 0.3.0 knows only the shorter form, and its node sends no time.
 -spec envelope(pid(), #request{}, holt_deadline:deadline(), non_neg_integer()) -> tuple().
 envelope(Pid, Request, Deadline, Ms) ->
-    #request{operation = Operation, ticket = Ticket, confirm = Confirm, chain = Chain} = Request,
+    #request{operation = Operation, ticket = Ticket, confirm = Confirm} = Request,
+    #request{chain = Chain, proxy = Proxy} = Request,
     case holt_peer_clock:convert(node(Pid), Deadline) of
         none ->
             {holt_entity, Operation, Ticket, Confirm, Ms};
         Converted when Request#request.is_timed ->
-            {holt_entity, Operation, Ticket, Confirm, Ms, Converted, Chain};
+            {holt_entity, Operation, Ticket, Confirm, Ms, Converted, Chain, Proxy};
         _Converted ->
-            {holt_entity, Operation, Ticket, Confirm, Ms, none, Chain}
+            {holt_entity, Operation, Ticket, Confirm, Ms, none, Chain, Proxy}
     end.
 
 -spec judge(holt_target:outcome(), pid(), address(), #request{}) -> holt_target:step().
-judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, #request{ticket = Ticket} = Request) ->
-    %% If an earlier attempt may still be on its way, the receipt has to stay.
-    case Ticket =:= none orelse Request#request.is_unsure of
-        true -> ok;
-        false -> ok = gen_server:cast(Pid, {holt_entity, received, Ticket})
-    end,
-    case Request of
-        #request{operation = {cast, _}} -> {done, {ok, 1}};
-        _ -> {done, {ok, Reply}}
-    end;
+judge({ok, {ok, _Reply, Pid}}, _Pid, _Entity, #request{operation = {cast, _}} = Request) ->
+    %% A courier that is interrupted has its cast repeated, for which the receipt must be there.
+    _ = process_flag(trap_exit, true),
+    ok = return_ticket(Pid, Request),
+    {done, {ok, 1}};
+judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, Request) ->
+    ok = return_ticket(Pid, Request),
+    {done, {ok, Reply}};
 judge({ok, {error, expired}}, _Pid, _Entity, Request) ->
     {again, Request#request{is_timed = false}};
 judge({ok, {error, delayed}}, _Pid, _Entity, Request) ->
@@ -228,6 +257,15 @@ judge({exit, Reason}, Pid, _Entity, Request) ->
         {shutdown, _} -> unhandled(Pid, Request);
         _ -> failed({outcome_unknown, Reason}, Request)
     end.
+
+%% If an earlier attempt may still be on its way, the receipt has to stay.
+-spec return_ticket(pid(), #request{}) -> ok.
+return_ticket(_Pid, #request{ticket = none}) ->
+    ok;
+return_ticket(_Pid, #request{is_unsure = true}) ->
+    ok;
+return_ticket(Pid, #request{ticket = Ticket}) ->
+    gen_server:cast(Pid, {holt_entity, received, Ticket}).
 
 -spec unhandled(pid(), #request{}) -> holt_target:step().
 unhandled(_Pid, #request{is_elsewhere = true} = Request) -> {pause, Request};
@@ -268,9 +306,14 @@ give_up(#request{failure = Why}) -> {exit, Why}.
 confirms_casts() ->
     true.
 
+-spec repeatable(term(), non_neg_integer()) -> {?TICKET, holt_entity_row:ticket(), term()}.
+repeatable({?TICKET, _, _} = Repeatable, _Ms) -> Repeatable;
+repeatable(Message, Ms) -> {?TICKET, ticket(true, Ms), Message}.
+
 -spec cast_request([term(), ...], non_neg_integer()) -> #request{}.
-cast_request([Message], Ms) ->
-    #request{operation = {cast, Message}, ticket = ticket(true, Ms)}.
+cast_request([Cast], Ms) ->
+    {?TICKET, Ticket, Message} = repeatable(Cast, Ms),
+    #request{operation = {cast, Message}, ticket = Ticket}.
 
 %% An entity does not move: it is passivated, which is quick.
 -spec is_moving(address()) -> false.
@@ -282,6 +325,8 @@ instance({Type, _Id}) ->
     Type.
 
 -spec recast(address(), term()) -> {module(), atom(), [term()]}.
+recast(Entity, {?TICKET, _, _} = Repeatable) ->
+    {holt_outbox, send, [{?MODULE, Entity}, Repeatable]};
 recast({Type, Id}, Message) ->
     {holt_entity, cast, [Type, Id, Message]}.
 

@@ -1,11 +1,12 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc What this node remembers for a minute about processes that stop or move.
+%% @doc What this node remembers for a minute about processes that stop, move or give up a call.
 -module(holt_marks).
 
 -export([new_table/0, sweep/0, lifetime_ms/0]).
 -export([note_exit/2, has_exited_with_noproc/1, condemn/1, is_condemned/1]).
 -export([note_loss/3, has_lost/2, note_loser/2, is_loser/1, note_link/2, linked_to/1]).
+-export([note_abandoned/1, is_abandoned/1]).
 -export([moving/2, note_move/2, above/1, moved_child/1, moved_holder/2]).
 
 -export_type([moving/0]).
@@ -46,6 +47,15 @@ note_exit(_Pid, _Reason) -> ok.
 -spec has_exited_with_noproc(pid()) -> boolean().
 has_exited_with_noproc(Pid) ->
     has({noproc, Pid}).
+
+%% @doc Notes that nobody waits any more for the call that a process of any node has made.
+-spec note_abandoned(Caller :: pid()) -> ok.
+note_abandoned(Caller) ->
+    mark({abandoned, Caller}, true).
+
+-spec is_abandoned(Caller :: pid()) -> boolean().
+is_abandoned(Caller) ->
+    has({abandoned, Caller}).
 
 %% @doc Marks a process, or the keeper of one, that holt is stopping.
 -spec condemn(pid()) -> ok.

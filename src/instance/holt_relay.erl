@@ -12,6 +12,10 @@
 %% For spawn
 -export([proxy/1, caller/3]).
 
+-define(CASTS_MS, 3000).
+%% What a connection has kept during a netsplit arrives within this time of the first heartbeat.
+-define(RESUME_MS, 100).
+
 -type proxies() :: #{Program :: pid() => Proxy :: pid()}.
 -type from() :: {Program :: pid(), Tag :: term()}.
 -type result() :: {ok | exited, term()} | not_found | not_ready | no_groups | cancelled.
@@ -101,8 +105,23 @@ serve(Operation, Instance, Name, {Program, _} = From, Message) ->
         {#{supervisor := Sup}, _} ->
             send(target(Sup, Instance, Name), Program, Message);
         {{invalid, _}, _} ->
+            Targets = [{holt_target_entity, {Instance, Name}}, {holt_target_singleton, Name}],
+            lists:foreach(fun(Target) -> await_casts(Target, Program) end, Targets),
             not_ready
     end.
+
+%% The instance has stopped here, so the daemon turns to another member.  The program's next cast
+%% must not overtake those that this node still has.
+-spec await_casts(holt_target:target(), Program :: pid()) -> ok.
+await_casts(Target, Program) ->
+    Try = fun() ->
+        case holt_backlog:standing(Target, Program) of
+            behind -> again;
+            _ -> ok
+        end
+    end,
+    Topics = [holt_backlog:topic(Target, Program)],
+    holt_wait:until(Topics, Try, holt_deadline:new(?CASTS_MS), ok).
 
 %% A key of the default instance that no process has may be the id of a singleton.
 -spec target(Supervisor :: atom(), Instance :: atom(), term()) -> holt_target:target() | none.
@@ -116,12 +135,14 @@ target(Sup, Instance, Name) ->
         _ -> {holt_target_process, Named}
     end.
 
+%% The tree of this node may have yet to start.
 -spec singleton(Id :: term()) -> holt_target:target() | none.
 singleton(Id) ->
-    IsKnown =
+    IsElsewhere = fun({_Node, Config}) -> Config =/= none end,
+    case
         holt_singleton_sup:find(Id) =/= none orelse
-            (holt_elsewhere:is_booting() andalso is_pid(holt_target_singleton:find_elsewhere(Id))),
-    case IsKnown of
+            lists:any(IsElsewhere, holt_elsewhere:ask(holt_singleton_sup, find, [Id]))
+    of
         true -> {holt_target_singleton, Id};
         false -> none
     end.
@@ -150,7 +171,15 @@ sent({invalid, _}) -> not_ready.
 -spec call(holt_target:target() | none, from(), Request :: term()) -> result().
 call(none, _From, _Request) ->
     not_found;
-call(Target, {Program, Tag}, Request) ->
+call(Target, {Program, _} = From, Request) ->
+    %% The call may have timed out long ago.  The program repeats it if it is still waiting.
+    case holt_peer_clock:has_crossed_silence(node(Program), holt_deadline:new(0) - ?RESUME_MS) of
+        true -> not_ready;
+        false -> await_call(Target, From, Request)
+    end.
+
+-spec await_call(holt_target:target(), from(), Request :: term()) -> result().
+await_call(Target, {Program, Tag}, Request) ->
     {Pid, Monitor} = spawn_opt(?MODULE, caller, [Target, Program, Request], [monitor]),
     receive
         {'DOWN', Monitor, process, Pid, {result, Result}} ->
@@ -158,17 +187,21 @@ call(Target, {Program, Tag}, Request) ->
         {'DOWN', Monitor, process, Pid, Reason} ->
             {exited, Reason};
         {cancel, Tag} ->
-            cancel(Pid, Monitor);
+            cancel(Target, Pid, Monitor);
         stop ->
             %% The program's remaining casts come first.
             self() ! stop,
-            cancel(Pid, Monitor)
+            cancel(Target, Pid, Monitor)
     end.
 
 %% The call must not follow the program's next request.
--spec cancel(pid(), reference()) -> cancelled.
-cancel(Pid, Monitor) ->
+-spec cancel(holt_target:target(), pid(), reference()) -> cancelled.
+cancel(Target, Pid, Monitor) ->
     true = exit(Pid, kill),
+    case Target of
+        {holt_target_entity, Entity} -> ok = holt_target_entity:abandon(Entity, Pid);
+        _ -> ok
+    end,
     receive
         {'DOWN', Monitor, process, Pid, _} -> cancelled
     end.

@@ -52,7 +52,7 @@ is_full(Target) ->
 room_topic(Target) ->
     {?MODULE, {Target, full}}.
 
-%% @doc Returns a number that grows as casts to this instance are delivered, or `empty'.
+%% @doc Returns a number that grows as casts to an instance or kind are delivered, or `empty'.
 -spec progress(Instance :: atom()) -> non_neg_integer() | empty.
 progress(Instance) ->
     case lookup(Instance) of

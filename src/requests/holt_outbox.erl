@@ -31,6 +31,8 @@
 -define(KEEP_MS, 60000).
 %% The last member of an instance delivers its casts for at most this time before it stops.
 -define(DRAIN_MS, 20000).
+%% A courier that is recalled is interrupted after this time.
+-define(RECALL_MS, 1000).
 
 -record(cast, {
     message :: term(),
@@ -43,6 +45,8 @@
     instance :: atom(),
     %% The casts that the courier has, and those behind them.
     batch = [] :: [#cast{}],
+    %% The messages of the batch in the form that the courier sends.
+    sent = [] :: [term()],
     casts = queue:new() :: queue:queue(#cast{}),
     bytes = 0 :: non_neg_integer(),
     stalls_at :: holt_deadline:deadline()
@@ -108,12 +112,27 @@ await_room({Kind, Address} = Target, Message) ->
         false -> holt_wait:until([holt_backlog:room_topic(Target)], Try, stall_time(), ok)
     end.
 
-%% @doc Waits until the casts to an instance are delivered, as long as they make progress.
--spec drain(Instance :: atom(), Member :: last | not_last) -> ok.
+%% @doc Waits until the casts to an instance, or to a kind of target, are delivered, as long as they
+%% make progress.
+-spec drain(InstanceOrKind :: atom(), Member :: last | not_last) -> ok.
 drain(Instance, last) ->
-    drain(Instance, holt_backlog:progress(Instance), holt_deadline:new(?DRAIN_MS));
+    drain(Instance, holt_backlog:progress(Instance), last_deadline());
 drain(Instance, not_last) ->
     drain(Instance, holt_backlog:progress(Instance), stall_time()).
+
+%% The instances of a stopping node share one deadline, since an entity may keep casting to itself.
+-spec last_deadline() -> holt_deadline:deadline().
+last_deadline() ->
+    case {init:get_status(), holt_node_facts:get(?MODULE)} of
+        {{stopping, _}, none} ->
+            Deadline = holt_deadline:new(?DRAIN_MS),
+            ok = holt_node_facts:put(?MODULE, Deadline),
+            Deadline;
+        {{stopping, _}, Deadline} ->
+            Deadline;
+        _ ->
+            holt_deadline:new(?DRAIN_MS)
+    end.
 
 -spec drain(atom(), Before :: non_neg_integer() | empty, holt_deadline:deadline()) -> ok.
 drain(Instance, Before, Deadline) ->
@@ -243,14 +262,19 @@ open(Target, #data{queues = Queues} = Data) when is_map_key(Target, Queues) ->
     Data;
 open({Kind, Address} = Target, #data{queues = Queues, bytes = Total} = Data) ->
     Queue = #queue{instance = Kind:instance(Address), stalls_at = stall_time()},
-    ok = holt_backlog:count(Queue#queue.instance, 1, 0),
+    ok = count(Target, Queue, 1, 0),
     Data#data{queues = Queues#{Target => Queue}, bytes = Total + ?QUEUE_BYTES}.
 
 -spec close(holt_target:target(), #data{}) -> #data{}.
 close(Target, #data{queues = Queues, bytes = Total} = Data) ->
-    {#queue{instance = Instance}, Others} = maps:take(Target, Queues),
-    ok = holt_backlog:count(Instance, -1, 0),
+    {Queue, Others} = maps:take(Target, Queues),
+    ok = count(Target, Queue, -1, 0),
     Data#data{queues = Others, bytes = Total - ?QUEUE_BYTES}.
+
+-spec count(holt_target:target(), #queue{}, Queues :: -1..1, Delivered :: non_neg_integer()) -> ok.
+count({Kind, _}, #queue{instance = Instance}, Queues, Delivered) ->
+    ok = holt_backlog:count(Instance, Queues, Delivered),
+    holt_backlog:count(Kind, Queues, Delivered).
 
 %% Accounts for casts that are no longer in their queue, and wakes the senders that waited for that.
 -spec release(holt_target:target(), [#cast{}], #data{}) -> #data{}.
@@ -276,16 +300,24 @@ dispatch({Kind, _} = Target, #data{queues = Queues, couriers = Couriers} = Data)
         #queue{bytes = 0} ->
             close(Target, Data);
         #queue{casts = Casts} = Queue ->
-            {Batch, Rest} =
-                case Kind:confirms_casts() of
-                    true -> first(Casts, 1, []);
-                    false -> first(Casts, ?BATCH_BYTES_MAX, [])
-                end,
-            Pid = spawn_link(?MODULE, courier, [Target, messages(Batch)]),
+            {Batch, Sent, Rest} = batch(Kind, Casts),
+            Pid = spawn_link(?MODULE, courier, [Target, Sent]),
             Data#data{
-                queues = Queues#{Target := Queue#queue{batch = Batch, casts = Rest}},
+                queues = Queues#{Target := Queue#queue{batch = Batch, sent = Sent, casts = Rest}},
                 couriers = Couriers#{Pid => Target}
             }
+    end.
+
+-spec batch(Kind :: module(), Casts) -> {[#cast{}], Sent :: [term()], Rest :: Casts} when
+    Casts :: queue:queue(#cast{}).
+batch(Kind, Casts) ->
+    case Kind:confirms_casts() of
+        true ->
+            {{value, #cast{message = Message} = Cast}, Rest} = queue:out(Casts),
+            {[Cast], [Kind:repeatable(Message, ?KEEP_MS)], Rest};
+        false ->
+            {Batch, Rest} = first(Casts, ?BATCH_BYTES_MAX, []),
+            {Batch, messages(Batch), Rest}
     end.
 
 -spec first(Casts, Bytes :: integer(), [#cast{}]) -> {[#cast{}], Casts} when
@@ -312,19 +344,27 @@ courier_exited(Pid, Reason, #data{couriers = Couriers} = Data) ->
     Next = Data#data{couriers = Others},
     case Reason of
         {result, {ok, Count}} -> delivered(Target, Count, Next);
-        {result, {recalled, {exit, {outcome_unknown, _} = Why}}} -> failed(Target, Why, Next);
+        {result, {recalled, {exit, {outcome_unknown, _}}}} -> interrupted(Target, Next);
         {result, {recalled, _NotSent}} -> delivered(Target, 0, Next);
         {result, {_ExitOrInvalid, Why}} -> failed(Target, Why, Next);
+        interrupted -> interrupted(Target, Next);
         _ -> failed(Target, {outcome_unknown, Reason}, Next)
     end.
+
+%% The cast may or may not have been applied, so it stays in the queue in its repeatable form.
+-spec interrupted(holt_target:target(), #data{}) -> #data{}.
+interrupted(Target, #data{queues = Queues} = Data) ->
+    #queue{batch = [Cast], sent = [Repeatable]} = Queue = map_get(Target, Queues),
+    Kept = Queue#queue{batch = [Cast#cast{message = Repeatable}]},
+    delivered(Target, 0, Data#data{queues = Queues#{Target := Kept}}).
 
 -spec delivered(holt_target:target(), Count :: non_neg_integer(), #data{}) -> #data{}.
 delivered(Target, Count, #data{queues = Queues} = Data) ->
     #queue{batch = Batch, casts = Casts} = Queue = map_get(Target, Queues),
     {Sent, Unsent} = lists:split(Count, Batch),
     Restored = lists:foldr(fun queue:in_r/2, Casts, Unsent),
-    Next = Queue#queue{batch = [], casts = Restored, stalls_at = stall_time()},
-    ok = holt_backlog:count(Queue#queue.instance, 0, Count),
+    Next = Queue#queue{batch = [], sent = [], casts = Restored, stalls_at = stall_time()},
+    ok = count(Target, Queue, 0, Count),
     release(Target, Sent, Data#data{queues = Queues#{Target := Next}}).
 
 %% A confirmed cast may fail for a reason of its own.  Plain messages fail only if the target has
@@ -338,33 +378,38 @@ failed({Kind, Address} = Target, Why, #data{queues = Queues} = Data) ->
             false -> {Batch ++ queue:to_list(Casts), queue:new()}
         end,
     ok = Kind:dropped(Address, length(Lost), Why),
-    Next = Queue#queue{batch = [], casts = Kept},
+    Next = Queue#queue{batch = [], sent = [], casts = Kept},
     release(Target, Lost, Data#data{queues = Queues#{Target := Next}}).
 
 %%--------------------------------------------------------------------
 %% Giving queues away
 
-%% Removes queues, and returns the casts in them that were certainly not delivered.
+%% Removes queues, and returns the casts in them that are safe to deliver again.  A courier that
+%% waits for an acknowledgement gets a moment for it, and is then interrupted.
 -spec take([holt_target:target()], #data{}) -> {holt_recast:queues(), #data{}}.
 take(Targets, #data{couriers = Couriers} = Data) ->
     Chosen = maps:from_keys(Targets, []),
     Recalled = maps:filter(fun(_Pid, Target) -> is_map_key(Target, Chosen) end, Couriers),
     maps:foreach(fun(Pid, Target) -> holt_backlog:recall(Target, Pid) end, Recalled),
-    lists:mapfoldl(fun remove/2, await_couriers(Recalled, Data), Targets).
+    {Waiting, Returned} = await_couriers(Recalled, holt_deadline:new(?RECALL_MS), Data),
+    _ = [exit(Pid, interrupted) || {Pid, {K, _}} <- maps:to_list(Waiting), K:confirms_casts()],
+    {Stuck, Interrupted} = await_couriers(Waiting, stall_time(), Returned),
+    maps:foreach(fun(Pid, _Target) -> exit(Pid, kill) end, Stuck),
+    {_None, Quiet} = await_couriers(Stuck, stall_time(), Interrupted),
+    lists:mapfoldl(fun remove/2, Quiet, Targets).
 
-%% A courier that has sent a cast waits for the outcome, which decides whether it is sent again.
--spec await_couriers(#{pid() => holt_target:target()}, #data{}) -> #data{}.
-await_couriers(Recalled, Data) when map_size(Recalled) =:= 0 ->
-    Data;
-await_couriers(Recalled, Data) ->
+%% Returns the couriers that are left at the deadline.
+-spec await_couriers(Couriers, holt_deadline:deadline(), #data{}) -> {Couriers, #data{}} when
+    Couriers :: #{pid() => holt_target:target()}.
+await_couriers(Recalled, _Deadline, Data) when map_size(Recalled) =:= 0 ->
+    {Recalled, Data};
+await_couriers(Recalled, Deadline, Data) ->
     receive
         {'EXIT', Pid, Reason} when is_map_key(Pid, Recalled) ->
             {Target, Others} = maps:take(Pid, Recalled),
             ok = holt_backlog:left(Target, Pid, recalled),
-            await_couriers(Others, courier_exited(Pid, Reason, Data))
-    after ?STALL_MS ->
-        maps:foreach(fun(Pid, _Target) -> exit(Pid, kill) end, Recalled),
-        await_couriers(Recalled, Data)
+            await_couriers(Others, Deadline, courier_exited(Pid, Reason, Data))
+    after holt_deadline:left(Deadline) -> {Recalled, Data}
     end.
 
 -spec remove(holt_target:target(), #data{}) -> {holt_recast:queue(), #data{}}.

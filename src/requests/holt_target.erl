@@ -48,13 +48,19 @@
 %% Returns whether the target acknowledges a cast.  Such casts are always queued, and go one at a
 %% time.  Others are queued only if they have to wait, and go in batches.
 -callback confirms_casts() -> boolean().
+%% Returns a form of a cast that the target applies once, however many nodes deliver it within `Ms'.
+%% Only for targets that acknowledge casts.
+-callback repeatable(Cast :: term(), Ms :: non_neg_integer()) -> Cast :: term().
 %% Returns the request that delivers queued casts within `Ms'.  It succeeds with `{ok, Count}'.
 -callback cast_request([Cast :: term(), ...], Ms :: non_neg_integer()) -> Request :: term().
 %% Returns whether the target is in a move, which is no reason to refuse casts.
 -callback is_moving(Address :: term()) -> boolean().
 %% Returns the instance that the target belongs to.
 -callback instance(Address :: term()) -> atom().
-%% Returns a function call that makes the same cast on another node, of this release or the last.
+%% Returns a function call that makes the same cast on another node.  Unless the cast has been made
+%% repeatable, that node may run the last release.
 -callback recast(Address :: term(), Cast :: term()) -> {module(), atom(), [term()]}.
 %% Logs that casts were given up.
 -callback dropped(Address :: term(), Count :: pos_integer(), Why :: term()) -> ok.
+
+-optional_callbacks([repeatable/2]).

@@ -22,7 +22,7 @@ defmodule Holt.DeliveryTest do
     %{a: a, b: b, book: Lab.book(b)}
   end
 
-  test "a full queue slows its sender, and drops nothing during a move", %{a: a, b: b, book: book} do
+  test "a full queue slows its sender, and drops nothing in a move", %{a: a, b: b, book: book} do
     ledger = Test.call(b, Ledger, :start, [])
     start_sink(a, ledger, in_init: {Delivery, :hold_on, [b, book]})
     move = Task.async(fn -> Test.call(a, Holt, :move, [:sink, b]) end)
@@ -90,12 +90,35 @@ defmodule Holt.DeliveryTest do
     Lab.record_logs(a, book)
     [entity] = hold_entity(b, :slow, book)
     await_entity(a, :slow)
-    Test.call(a, Delivery, :cast_all, [Journal, for(n <- 1..500, do: {:slow, {:add, n}})])
+
+    # The first cast is under way during the stop, and changes nothing that could record it.
+    first = {:slow, {:apply, :erlang, :send, [book, :first]}}
+    Test.call(a, Delivery, :cast_all, [Journal, [first | for(n <- 1..500, do: {:slow, {:add, n}})]])
+
+    # This one goes down with its entity, so only the other node can repeat it.
+    hold = [Journal, :call, [:doomed, {:apply, Delivery, :hold, [book]}, 60_000]]
+    Test.call(b, :erlang, :spawn, [Lab, :attempt, hold])
+    [_, doomed] = held(book, 2)
+    await_entity(a, :doomed)
+    :ok = Test.call(a, Journal, :cast, [:doomed, {:add, 1}])
 
     :ok = Test.shutdown(a)
     release([entity])
-    Lab.await(fn -> 500 in list(b, :slow) end)
+    Test.call(b, :erlang, :exit, [doomed, :kill])
+    Lab.await(fn -> 500 in list(b, :slow) and list(b, :doomed) != [] end)
     assert list(b, :slow) == Enum.to_list(1..500)
+    assert list(b, :doomed) == [1]
+    assert Enum.count(Lab.notes(book), &(&1 == :first)) == 1
+    assert Lab.logs(book, "gave up") == []
+  end
+
+  test "the last node delivers casts that need a type which stops earlier", %{a: a, book: book} do
+    :ok = Test.call(a, Lab.Boot, :start, [@types])
+    request = {:apply, Lab, :note, [book, Total, :call, [1, :get]]}
+    slow = {:apply, :timer, :sleep, [300]}
+    Test.call(a, Delivery, :cast_all, [Journal, [{1, slow} | List.duplicate({1, request}, 20)]])
+    :ok = Test.shutdown(a)
+    Lab.await(fn -> results(book) == List.duplicate(0, 20) || results(book) end)
   end
 
   test "an entity drops a call whose deadline has passed", %{a: a, b: b, book: book} do
@@ -175,6 +198,17 @@ defmodule Holt.DeliveryTest do
 
     Test.call(a, Delivery, :stop_child, [type])
     assert {cast.(:during), get.(:during)} == {:ok, 2}
+  end
+
+  test "a stop warns of the casts that a process had no time for", %{a: a, book: book} do
+    children = [{Holt.Names, name: Lab.Own, handoff_ms: 100, distribution: :local}]
+    Lab.record_logs(a, book)
+    instance = Test.call(a, Delivery, :start_child, children)
+    start = {Lab.Worker, :start_link, [[]]}
+    {:ok, _} = Test.call(a, Holt.Names, :register, [Lab.Own, :busy, start, [shutdown: 100]])
+    :ok = Test.call(a, Holt.Names, :cast, [Lab.Own, :busy, {:sleep, 60_000}])
+    Test.call(a, Delivery, :stop_child, [instance])
+    Lab.await(fn -> Lab.logs(book, "messages still in its mailbox") == [a] end)
   end
 
   test "no call fails when a large tree of servers moves", %{a: a, b: b} do

@@ -65,6 +65,28 @@ defmodule Holt.PreviousReleaseTest do
     end)
   end
 
+  for {from, to} <- [old: :new, new: :old], @release != "0.2.0" do
+    test "a stopping #{from} node passes its queued casts to a #{to} one" do
+      args = %{old: @old, new: []}
+      default = [distribution: :local]
+      %{nodes: [stays]} = cluster = Lab.cluster(1, default: default, args: args[unquote(to)])
+      [_, stops] = Lab.ready([stays, Test.add_node(cluster, args: args[unquote(from)])])
+      {ledger, book} = {Test.call(stays, Lab.Ledger, :start, []), Lab.book(stays)}
+      options = [key: 1, ledger: ledger, in_init: {Lab.Delivery, :hold_on, [stays, book]}]
+      {:ok, _} = Test.call(stops, Holt, :register, [1, {Lab.Sink, :start_link, [options]}, []])
+      move = Task.async(fn -> Test.call(stays, Holt, :move, [1, stays]) end)
+      Lab.await(fn -> match?([{:held, _}], Lab.notes(book)) end)
+
+      Test.call(stops, Lab.Delivery, :cast_all, [Holt, for(n <- 1..100, do: {1, {:add, n}})])
+      :ok = Test.shutdown(stops)
+      [{:held, successor}] = Lab.notes(book)
+      Test.call(stays, :erlang, :send, [successor, :go])
+      assert {:ok, _} = Task.await(move, 60_000)
+      handled = fn -> Test.call(stays, Lab.Ledger, :read, [ledger, 1]) end
+      Lab.await(fn -> handled.() == Enum.to_list(1..100) || handled.() end)
+    end
+  end
+
   test "a child with large arguments keeps its groups in a failover to the earlier release" do
     %{nodes: [a]} = cluster = Lab.cluster(1, default: [redistribution: :passive])
     %{1 => pid} = Lab.register(a, [1], {Lab.Worker, :start_link}, large: :binary.copy("x", 9000))

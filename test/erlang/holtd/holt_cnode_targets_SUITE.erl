@@ -7,7 +7,7 @@
 -compile([export_all, nowarn_export_all]).
 
 -import(holt_ct, [call/4]).
--import(holt_ct_program, [run/5]).
+-import(holt_ct_program, [run/5, run/6]).
 
 -define(TYPE, holt_ct_entity).
 
@@ -22,7 +22,7 @@ end_per_group(Group, Config) -> holt_ct_daemon:end_group(Group, Config).
 
 reaches_entities(Config) ->
     Start = fun() -> holt_entity:start_link(?TYPE, #{}) end,
-    with_program(?TYPE, ?TYPE, Start, Config, fun([A, _], C) ->
+    with_program(?TYPE, ?TYPE, Start, Config, fun([A, _] = Nodes, C, Self) ->
         ?assertMatch({ok, 1, _}, run(C, call, ?TYPE, new, {add, c})),
         ok = call(A, holt_entity, stop, [?TYPE, new]),
         ?assertMatch({ok, 2, _}, run(C, call, ?TYPE, new, {add, c})),
@@ -34,14 +34,39 @@ reaches_entities(Config) ->
 
         Refused = {shutdown, {init_stopped, no_such_account}},
         ?assertMatch({exited, _, Refused}, run(C, call, ?TYPE, refused, get)),
-        Pid = call(A, erlang, self, []),
-        [?assertMatch({exited, _, _}, run(C, F, ?TYPE, Pid, get)) || F <- [call, cast]]
+        [?assertMatch({exited, _, _}, run(C, F, ?TYPE, Self, get)) || F <- [call, cast]],
+
+        %% An entity skips a call that the program has given up.
+        Entity = call(A, holt_entity, whereis, [?TYPE, {cart, 7}]),
+        Home = node(Entity),
+        ok = call(Home, sys, suspend, [Entity]),
+        ?assertMatch({timeout, _, _}, run(C, call, ?TYPE, {cart, 7}, {add, late}, 200)),
+        Mark = {{abandoned, '_'}, '_', '_'},
+        holt_ct:await(Home, fun() -> ets:match(holt_marks, Mark) =/= [] end),
+        ok = call(Home, sys, resume, [Entity]),
+        ?assertMatch({ok, State, _} when State =:= #{c => 50}, run(C, call, ?TYPE, {cart, 7}, get)),
+        casts_keep_their_order(Nodes, C, Self)
     end).
+
+%% The type stops on the node that relays the casts, which are slow and so have a queue there.
+casts_keep_their_order(Nodes, C, Self) ->
+    Cast = fun(N) -> {ok, _, _} = run(C, cast, ?TYPE, log, fun(Log) -> append(N, Log) end) end,
+    Cast(0),
+    IsRelay = fun(Node) -> is_map_key(Self, call(Node, sys, get_state, [holt_relay])) end,
+    [Relay | _] = lists:filter(IsRelay, Nodes),
+    _ = call(Relay, erlang, spawn, [gen_server, stop, ['holt.holt_ct_entity.entities']]),
+    lists:foreach(Cast, lists:seq(1, 300)),
+    {ok, #{log := Log}, _} = run(C, call, ?TYPE, log, get),
+    ?assertEqual(lists:seq(300, 0, -1), Log).
+
+append(Number, State) ->
+    timer:sleep(2),
+    {noreply, State#{log => [Number | maps:get(log, State, [])]}}.
 
 reaches_a_singleton(Config) ->
     Child = #{id => billing, start => {gen_server, start_link, [?MODULE, 0, []]}},
     Start = fun() -> holt_singleton:start_link(Child) end,
-    with_program('Holt', holt_default, Start, Config, fun(Nodes, C) ->
+    with_program('Holt', holt_default, Start, Config, fun(Nodes, C, _Self) ->
         Count = fun(Casts) ->
             [{ok, _, _} = run(C, cast, 'Holt', billing, add) || _ <- lists:seq(1, Casts)],
             {ok, {Pid, Casts}, _} = run(C, call, 'Holt', billing, take),
@@ -52,6 +77,12 @@ reaches_a_singleton(Config) ->
         First = Count(0),
         ok = call(First, gen_server, stop, ['holt.billing.singleton.sup']),
         ?assertEqual(Nodes -- [First], [Count(20)]),
+
+        %% A node whose tree has yet to start knows nothing of the singleton.
+        true = call(First, persistent_term, erase, [{holt_singleton_sup, billing}]),
+        [Other] = Nodes -- [First],
+        ok = call(Other, supervisor, terminate_child, [holt_sup, holt_relay]),
+        ?assertEqual(Other, Count(20)),
         ?assertMatch({not_found, _, _}, run(C, call, 'Holt', nobody, take))
     end).
 
@@ -67,8 +98,8 @@ with_program(Flag, Instance, Start, Config, Fun) ->
     Path = holt_ct_program:socket_path(),
     Daemon = holt_ct_program:start_daemon([{registry, Flag} | Config], Path, Nodes, []),
     _ = holt_ct_daemon:members(Nodes, Instance, [Daemon]),
-    {Program, _Pid} = holt_ct_program:attach(Path),
-    Fun(Nodes, Program),
+    {Program, Pid} = holt_ct_program:attach(Path),
+    Fun(Nodes, Program, Pid),
     holt_ct_program:stop(Program),
     holt_daemon:stop(Daemon).
 
