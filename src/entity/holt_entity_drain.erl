@@ -7,9 +7,15 @@
 
 -behaviour(gen_server).
 
+-export([has_begun/1]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, terminate/2]).
 
 -type config() :: holt_entity_config:config().
+
+%% @doc Returns whether an entity type is stopping on this node, or has stopped.
+-spec has_begun(Type :: atom()) -> boolean().
+has_begun(Type) ->
+    holt_node_facts:get({?MODULE, Type}) =:= true.
 
 -spec start_link(config()) -> gen_server:start_ret().
 start_link(Config) ->
@@ -17,8 +23,9 @@ start_link(Config) ->
 
 %% @private
 -spec init(config()) -> {ok, config()}.
-init(Config) ->
+init(#{name := Name} = Config) ->
     _ = process_flag(trap_exit, true),
+    ok = holt_node_facts:forget({?MODULE, Name}, true),
     {ok, Config}.
 
 %% @private
@@ -34,6 +41,7 @@ handle_cast(_Message, Config) ->
 %% @private
 -spec terminate(term(), config()) -> ok.
 terminate(_Reason, #{name := Name, supervisor := Sup}) ->
+    ok = holt_node_facts:put({?MODULE, Name}, true),
     case {holt_placement:takers(Sup) -- [{Sup, node()}], init:get_status()} of
         %% The casts to the types that stop later may need this one, which then runs nowhere.
         {[], {stopping, _}} -> holt_outbox:drain(holt_target_entity, last);

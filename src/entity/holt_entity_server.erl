@@ -185,20 +185,23 @@ serve(Operation, #request{chain = Chain} = Request, Data) ->
 
 %% A caller that gets either answer is still waiting after all, and sends its request again.
 -spec lateness(#request{}, NowMs :: integer()) -> in_time | expired | delayed.
-lateness(#request{proxy = Proxy} = Request, Now) when is_pid(Proxy) ->
-    case holt_marks:is_abandoned(Proxy) of
-        true -> expired;
-        false -> lateness(Request#request{proxy = none}, Now)
-    end;
 lateness(#request{deadline = none}, _Now) ->
     in_time;
 lateness(#request{deadline = Deadline}, Now) when Deadline < Now ->
     expired;
-lateness(#request{from = {_, [alias | Alias]}} = Request, Now) ->
-    case holt_peer_clock:has_crossed_silence(node(Alias), sent_ms(Request, Now)) of
-        true -> delayed;
-        false -> in_time
+lateness(#request{proxy = Proxy} = Request, Now) ->
+    IsAbandoned = Proxy =/= none andalso holt_marks:is_abandoned(Proxy),
+    IsDelayed = holt_peer_clock:has_crossed_silence(origin(Request), sent_ms(Request, Now)),
+    case {IsAbandoned, IsDelayed} of
+        {true, _} -> expired;
+        {false, true} -> delayed;
+        {false, false} -> in_time
     end.
+
+%% The node that has sent the request.
+-spec origin(#request{}) -> node().
+origin(#request{proxy = none, from = {Caller, _}}) -> node(Caller);
+origin(#request{proxy = Proxy}) -> node(Proxy).
 
 -spec sent_ms(#request{}, NowMs :: integer()) -> integer().
 sent_ms(#request{deadline = none}, Now) -> Now;

@@ -12,6 +12,7 @@
 %% For spawn
 -export([proxy/1, caller/3]).
 
+%% Less than the default timeout of a program.
 -define(CASTS_MS, 3000).
 %% What a connection has kept during a netsplit arrives within this time of the first heartbeat.
 -define(RESUME_MS, 100).
@@ -105,23 +106,8 @@ serve(Operation, Instance, Name, {Program, _} = From, Message) ->
         {#{supervisor := Sup}, _} ->
             send(target(Sup, Instance, Name), Program, Message);
         {{invalid, _}, _} ->
-            Targets = [{holt_target_entity, {Instance, Name}}, {holt_target_singleton, Name}],
-            lists:foreach(fun(Target) -> await_casts(Target, Program) end, Targets),
             not_ready
     end.
-
-%% The instance has stopped here, so the daemon turns to another member.  The program's next cast
-%% must not overtake those that this node still has.
--spec await_casts(holt_target:target(), Program :: pid()) -> ok.
-await_casts(Target, Program) ->
-    Try = fun() ->
-        case holt_backlog:standing(Target, Program) of
-            behind -> again;
-            _ -> ok
-        end
-    end,
-    Topics = [holt_backlog:topic(Target, Program)],
-    holt_wait:until(Topics, Try, holt_deadline:new(?CASTS_MS), ok).
 
 %% A key of the default instance that no process has may be the id of a singleton.
 -spec target(Supervisor :: atom(), Instance :: atom(), term()) -> holt_target:target() | none.
@@ -153,19 +139,44 @@ send(none, _Program, _Message) ->
 send({holt_target_entity, {_, Id}} = Target, Program, {'$gen_cast', Request}) ->
     case holt_entity_key:encode(Id) of
         {invalid, _} -> {exited, badarg};
-        _Key -> sent(holt_outbox:send(Target, Request, Program))
+        _Key -> cast(Target, Program, Request)
     end;
 send({holt_target_entity, {Type, Id}}, Program, Message) ->
     %% Any other message is for the handle_info/2 of an active entity.
     Named = {named, holt_parts:supervisor(Type), Type, Id},
     send({holt_target_process, Named}, Program, Message);
 send(Target, Program, Message) ->
-    sent(holt_outbox:send(Target, Message, Program)).
+    cast(Target, Program, Message).
 
--spec sent(ok | none | holt_nif:invalid()) -> result().
-sent(ok) -> {ok, []};
-sent(none) -> not_found;
-sent({invalid, _}) -> not_ready.
+-spec cast(holt_target:target(), Program :: pid(), term()) -> result().
+cast(Target, Program, Message) ->
+    case holt_outbox:send(Target, Message, Program) of
+        ok ->
+            ok = await_delivery(Target, Program),
+            {ok, []};
+        none ->
+            not_found;
+        {invalid, _} ->
+            not_ready
+    end.
+
+-spec is_leaving(holt_target:target()) -> boolean().
+is_leaving({Kind, Address}) ->
+    holt_entity_drain:has_begun(Kind:instance(Address)) orelse
+        element(1, init:get_status()) =:= stopping.
+
+%% The daemon turns to another member once this one has left.  Until then the program waits for each
+%% cast, so that its next ones cannot overtake those that this node still has.
+-spec await_delivery(holt_target:target(), Program :: pid()) -> ok.
+await_delivery(Target, Program) ->
+    Try = fun() ->
+        case holt_backlog:standing(Target, Program) =:= behind andalso is_leaving(Target) of
+            true -> again;
+            false -> ok
+        end
+    end,
+    Topics = [holt_backlog:topic(Target, Program)],
+    holt_wait:until(Topics, Try, holt_deadline:new(?CASTS_MS), ok).
 
 %% A call has no deadline here.  It runs in a process of its own, which a cancellation kills.
 -spec call(holt_target:target() | none, from(), Request :: term()) -> result().

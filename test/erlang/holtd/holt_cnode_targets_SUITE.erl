@@ -54,10 +54,19 @@ casts_keep_their_order(Nodes, C, Self) ->
     Cast(0),
     IsRelay = fun(Node) -> is_map_key(Self, call(Node, sys, get_state, [holt_relay])) end,
     [Relay | _] = lists:filter(IsRelay, Nodes),
-    _ = call(Relay, erlang, spawn, [gen_server, stop, ['holt.holt_ct_entity.entities']]),
-    lists:foreach(Cast, lists:seq(1, 300)),
+    lists:foreach(Cast, lists:seq(1, 50)),
+    Stop = call(Relay, erlang, spawn, [gen_server, stop, ['holt.holt_ct_entity.entities']]),
+    Last = cast_during(Stop, Cast, 51),
     {ok, #{log := Log}, _} = run(C, call, ?TYPE, log, get),
-    ?assertEqual(lists:seq(300, 0, -1), Log).
+    ?assertEqual(lists:seq(Last, 0, -1), Log).
+
+cast_during(Stop, Cast, Number) ->
+    IsStopping = call(node(Stop), erlang, is_process_alive, [Stop]),
+    lists:foreach(Cast, lists:seq(Number, Number + 19)),
+    case IsStopping of
+        true -> cast_during(Stop, Cast, Number + 20);
+        false -> Number + 19
+    end.
 
 append(Number, State) ->
     timer:sleep(2),
