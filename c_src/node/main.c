@@ -4,6 +4,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <uv.h>
 
@@ -21,12 +22,41 @@ enum {
 
 #define SIGNALS 3u
 
+/* How long a node that has stopped waits for its DNS lookups. */
+#define LOOKUPS_MS 100u
+
 struct daemon {
   uv_loop_t loop;
   uv_signal_t signals[SIGNALS];
+  uv_timer_t lookups;
   struct node *node;
   bool failed;
 };
+
+static void
+note_if_active(uv_handle_t *handle, void *any_active)
+{
+  if (uv_is_active(handle) && uv_has_ref(handle)) {
+    *(bool *)any_active = true;
+  }
+}
+
+/* Without active handles or a snapshot, only DNS lookups keep the loop running.
+ * They cannot be cancelled, and a silent name server holds them for many
+ * seconds.  exit() would wait too, because libuv joins its threads there. */
+static void
+abandon_lookups(uv_timer_t *timer)
+{
+  const struct daemon *const daemon = timer->data;
+  bool any_active = false;
+  uv_walk(timer->loop, note_if_active, &any_active);
+  if (uv_loop_alive(timer->loop) && !any_active &&
+      !node_is_writing(daemon->node)) {
+    node_delete(daemon->node);
+    log_info("stopped without waiting for a DNS lookup");
+    _exit(daemon->failed ? EXIT_FAILED : EXIT_OK);
+  }
+}
 
 /* Nothing of ours keeps the loop any more. */
 static void
@@ -36,6 +66,8 @@ on_stopped(void *user)
   for (size_t i = 0; i < SIGNALS; i++) {
     uv_close((uv_handle_t *)&daemon->signals[i], NULL);
   }
+  (void)uv_timer_start(&daemon->lookups, abandon_lookups, LOOKUPS_MS,
+                       LOOKUPS_MS);
 }
 
 static void
@@ -87,6 +119,9 @@ run(const struct options *options)
     (void)uv_signal_init(&daemon.loop, &daemon.signals[i]);
     daemon.signals[i].data = &daemon;
   }
+  (void)uv_timer_init(&daemon.loop, &daemon.lookups);
+  uv_unref((uv_handle_t *)&daemon.lookups);
+  daemon.lookups.data = &daemon;
   static const struct node_handlers handlers = { .failed = on_failed,
                                                  .stopped = on_stopped };
   daemon.failed =
@@ -97,6 +132,8 @@ run(const struct options *options)
   if (daemon.failed) {
     on_stopped(&daemon);
   }
+  (void)uv_run(&daemon.loop, UV_RUN_DEFAULT);
+  uv_close((uv_handle_t *)&daemon.lookups, NULL);
   (void)uv_run(&daemon.loop, UV_RUN_DEFAULT);
   node_delete(daemon.node);
   const int busy = uv_loop_close(&daemon.loop);

@@ -575,6 +575,12 @@ node_stop(struct node *node)
   node->handlers->stopped(node->user);
 }
 
+bool
+node_is_writing(const struct node *node)
+{
+  return node != NULL && snapshots_are_writing(node->snapshots);
+}
+
 void
 node_delete(struct node *node)
 {

@@ -51,4 +51,7 @@ void node_leave(struct node *node);
 void node_stop(struct node *node);
 void node_delete(struct node *node);
 
+/* Returns whether a worker thread is using the data directory. */
+bool node_is_writing(const struct node *node);
+
 #endif /* HOLT_NODE_NODE_H */

@@ -274,6 +274,12 @@ snapshots_are_pending(const struct snapshots *snapshots)
 }
 
 bool
+snapshots_are_writing(const struct snapshots *snapshots)
+{
+  return snapshots != NULL && snapshots->writing;
+}
+
+bool
 snapshots_are_failing(const struct snapshots *snapshots)
 {
   bool failing = false;

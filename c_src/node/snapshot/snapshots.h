@@ -24,6 +24,8 @@ bool snapshots_restore(struct snapshots *snapshots, struct instance **out,
 /* Starts the final snapshots of a shutdown. */
 void snapshots_finish(struct snapshots *snapshots);
 bool snapshots_are_pending(const struct snapshots *snapshots);
+/* Returns whether the worker thread is using the disk.  Accepts NULL. */
+bool snapshots_are_writing(const struct snapshots *snapshots);
 /* Returns whether the latest attempt failed for any instance. */
 bool snapshots_are_failing(const struct snapshots *snapshots);
 
