@@ -13,6 +13,9 @@
 /* Of a request, without its length. */
 #define SOCKET_FRAME_BYTES_MAX ((size_t)16 << 20)
 
+/* Of the text of an error or a bye. */
+#define SOCKET_TEXT_BYTES_MAX 512u
+
 #define SOCKET_LENGTH_BYTES 4u
 #define SOCKET_HEAD_BYTES 9u /* Length, type and id. */
 

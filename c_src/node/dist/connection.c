@@ -4,6 +4,8 @@
 #include <assert.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <sys/uio.h>
 
 #include <holt/error.h>
 
@@ -494,4 +496,54 @@ connection_close(struct connection *connection)
   list_remove(&connection->dirty);
   turn_cancel(&connection->more);
   uv_close((uv_handle_t *)&connection->tcp, on_closed);
+}
+
+/* Makes room for a few more blocks in a socket that may be full. */
+static void
+widen(int fd)
+{
+  int size = 0;
+  socklen_t length = sizeof size;
+  if (getsockopt(fd, SOL_SOCKET, SO_SNDBUF, &size, &length) == 0) {
+    size += (int)(2 * CONNECTION_WRITE_BYTES);
+    (void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &size, length);
+  }
+}
+
+static struct iovec
+as_iovec(struct term_slice slice)
+{
+  return (struct iovec){ (void *)(uintptr_t)slice.bytes, slice.size };
+}
+
+void
+connection_close_with(struct connection *connection, struct term_slice last)
+{
+  assert(connection->host->local && last.size < OUTBOX_BLOCK_BYTES);
+
+  int fd = -1;
+  connection_flush(connection);
+  if (uv_fileno((uv_handle_t *)&connection->pipe, &fd) != 0) {
+    connection_close(connection);
+    return;
+  }
+  if (connection->writing) {
+    /* Closing cancels the rest of this write. */
+    const size_t left =
+      uv_stream_get_write_queue_size((uv_stream_t *)&connection->pipe);
+    written(connection, connection->write_size - left);
+  }
+  struct term_slice pieces[2];
+  struct iovec parts[3];
+  const size_t found = outbox_peek_to_boundary(&connection->out, pieces);
+  size_t count = 0;
+  while (count < found && pieces[count].size <= OUTBOX_BLOCK_BYTES) {
+    parts[count] = as_iovec(pieces[count]);
+    count++;
+  }
+  parts[count++] = as_iovec(last);
+  widen(fd);
+  const ssize_t size = writev(fd, parts, (int)count);
+  (void)size; /* The other side may have gone. */
+  connection_close(connection);
 }

@@ -157,4 +157,10 @@ void connection_watch(struct connection *connection, uint64_t now_ms);
 /* Drop what waits, close the socket.  Twice is harmless. */
 void connection_close(struct connection *connection);
 
+/* Closes a local connection, and makes a frame of under OUTBOX_BLOCK_BYTES the
+ * last bytes that the other side gets, even if it is not reading.  If a long
+ * frame is under way, those bytes interrupt it and never complete it. */
+void connection_close_with(struct connection *connection,
+                           struct term_slice last);
+
 #endif /* HOLT_NODE_CONNECTION_H */

@@ -220,6 +220,17 @@ outbox_peek(const struct outbox *outbox, struct term_slice *pieces,
   return found;
 }
 
+/* A block ends with a frame, unless that frame goes on in shared bytes. */
+size_t
+outbox_peek_to_boundary(const struct outbox *outbox,
+                        struct term_slice pieces[2])
+{
+  const struct outbox_block *const next =
+    outbox->head != NULL ? outbox->head->next : NULL;
+  return outbox_peek(outbox, pieces,
+                     next != NULL && next->shared != NULL ? 2 : 1);
+}
+
 void
 outbox_written(struct outbox *outbox, size_t size)
 {

@@ -77,6 +77,12 @@ int outbox_share(struct outbox *outbox, const struct term_slice *heads,
 size_t outbox_peek(const struct outbox *outbox, struct term_slice *pieces,
                    size_t count);
 
+/* Returns the pieces, at most two, that wait before a place where a frame ends.
+ * A piece over OUTBOX_BLOCK_BYTES is the last, and is the end of one frame.
+ * The outbox must not have been used with outbox_take(). */
+size_t outbox_peek_to_boundary(const struct outbox *outbox,
+                               struct term_slice pieces[2]);
+
 /* The first size bytes have been written. */
 void outbox_written(struct outbox *outbox, size_t size);
 

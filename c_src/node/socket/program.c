@@ -8,7 +8,7 @@
 #include "base/log.h"
 #include "socket/state.h"
 
-#define TEXT_BYTES 512u
+#define TEXT_BYTES SOCKET_TEXT_BYTES_MAX
 #define BINARY_HEAD_BYTES 5u
 
 struct program *
@@ -65,9 +65,19 @@ program_by_pid(const struct server *server, struct term_slice pid)
 /*--------------------------------------------------------------------
  * Output */
 
-static int
-put_frame(struct program *program, enum socket_event event, uint32_t id,
-          const struct term_slice *terms, size_t count)
+static void
+after_send(struct program *program, int rv)
+{
+  if (rv == HOLT_ERR_NOMEM) {
+    program_drop(program, "the daemon has no memory for its messages");
+  } else {
+    stall_watch(program);
+  }
+}
+
+void
+program_send(struct program *program, enum socket_event event, uint32_t id,
+             const struct term_slice *terms, size_t count)
 {
   uint8_t head[SOCKET_HEAD_BYTES];
   size_t size = 0;
@@ -75,29 +85,9 @@ put_frame(struct program *program, enum socket_event event, uint32_t id,
     size += terms[i].size;
   }
   socket_write_head(head, event, id, size);
-  return connection_send(&program->connection, term_slice(head, sizeof head),
-                         terms, count);
-}
-
-/* Drops the program if its queue is full. */
-static bool
-has_room(struct program *program)
-{
-  const bool is_full = program->connection.out.size > PROGRAM_QUEUE_BYTES_MAX;
-  if (is_full) {
-    program_drop(program, "it is not reading; over 32 MiB are queued for it");
-  }
-  return !is_full;
-}
-
-void
-program_send(struct program *program, enum socket_event event, uint32_t id,
-             const struct term_slice *terms, size_t count)
-{
-  if (has_room(program) &&
-      put_frame(program, event, id, terms, count) == HOLT_ERR_NOMEM) {
-    program_drop(program, "the daemon has no memory for its messages");
-  }
+  const int rv = connection_send(&program->connection,
+                                 term_slice(head, sizeof head), terms, count);
+  after_send(program, rv);
 }
 
 void
@@ -107,10 +97,7 @@ program_send_shared(struct program *program, struct term_slice head,
   uint8_t frame[SOCKET_HEAD_BYTES];
   const struct term_slice heads[] = { term_slice(frame, sizeof frame), head };
   socket_write_head(frame, SOCKET_MESSAGE, 0, head.size + shared->size);
-  if (has_room(program) && connection_share(&program->connection, heads, 2,
-                                            shared) == HOLT_ERR_NOMEM) {
-    program_drop(program, "the daemon has no memory for its messages");
-  }
+  after_send(program, connection_share(&program->connection, heads, 2, shared));
 }
 
 void
@@ -174,12 +161,14 @@ program_exit(struct program *program, const char *reason, const char *text)
   program->exit_reason = reason;
   list_remove(&program->bucket);
   if (text != NULL) {
-    uint8_t binary[BINARY_HEAD_BYTES + TEXT_BYTES];
-    const struct term_slice term = as_binary(binary, text);
-    (void)put_frame(program, SOCKET_BYE, 0, &term, 1);
-    connection_flush(&program->connection);
+    uint8_t bye[SOCKET_HEAD_BYTES + BINARY_HEAD_BYTES + TEXT_BYTES];
+    const size_t size = as_binary(bye + SOCKET_HEAD_BYTES, text).size;
+    socket_write_head(bye, SOCKET_BYE, 0, size);
+    connection_close_with(&program->connection,
+                          term_slice(bye, SOCKET_HEAD_BYTES + size));
+  } else {
+    connection_close(&program->connection);
   }
-  connection_close(&program->connection);
   log_debug("C program <%u.0> exited: %s", program->id, reason);
 }
 

@@ -83,6 +83,7 @@ on_frame(struct connection *connection, struct term_slice frame)
     program_drop(program, wrong);
     return;
   }
+  stall_note_request(program, &request);
   wrong = request_check_term(request.value, mem);
   if (wrong == NULL && request.op == SOCKET_REPLY) {
     wrong = request_check_term(request.key, mem);
@@ -290,9 +291,11 @@ init(struct server *server, const struct server_config *config)
   (void)uv_pipe_init(config->loop, &server->listener, 0);
   (void)uv_prepare_init(config->loop, &server->prepare);
   (void)uv_timer_init(config->loop, &server->timer);
+  (void)uv_timer_init(config->loop, &server->stall_timer);
   server->listener.data = server;
   server->prepare.data = server;
   server->timer.data = server;
+  server->stall_timer.data = server;
 }
 
 bool
@@ -331,6 +334,7 @@ server_close(struct server *server)
   }
   uv_close((uv_handle_t *)&server->listener, NULL);
   uv_close((uv_handle_t *)&server->prepare, NULL);
+  uv_close((uv_handle_t *)&server->stall_timer, NULL);
 }
 
 void

@@ -5,6 +5,7 @@
  *     server.c      the socket file; accepting and dispatching
  *     request.c     decoding frames
  *     program.c     a connection: output, limits and exit
+ *     stall.c       dropping programs that have stopped reading
  *     route.c       sending, calling and replying
  *     relay.c       the same through a BEAM member, for processes that move
  *     ties.c        monitors and links

@@ -17,10 +17,8 @@
 
 /* A sender has to wait while this much is queued for its destination. */
 #define CONGESTED_BYTES MEBIBYTES(4)
-/* A program is dropped beyond these: bytes queued for it; bytes that it has
- * sent without waiting for a congested destination; bytes of its names and
- * values. */
-#define PROGRAM_QUEUE_BYTES_MAX MEBIBYTES(32)
+/* A program is dropped beyond these: bytes that it has sent without waiting for
+ * a congested destination; bytes of its names and values. */
 #define PROGRAM_PUSHED_BYTES_MAX MEBIBYTES(4)
 #define PROGRAM_NAME_BYTES_MAX MEBIBYTES(32)
 /* Monitors and links of a program, and on it. */
@@ -36,7 +34,8 @@ struct server {
   struct connection_host host;
   uv_pipe_t listener;
   uv_prepare_t prepare;
-  uv_timer_t timer; /* Polls what is pending. */
+  uv_timer_t timer;       /* Polls what is pending. */
+  uv_timer_t stall_timer; /* Runs while any program has a long queue. */
   bool closed;
   bool stopped;
   bool accept_due; /* A connection could not be accepted for lack of memory. */
@@ -66,6 +65,8 @@ struct program {
   const char *exit_reason; /* An atom; NULL while it is alive. */
   struct list ties;
   size_t ties_count;
+  uint64_t progress_ms; /* The connection's, at the latest check. */
+  unsigned stalls; /* Checks of a long queue since it last made progress. */
   size_t pushed_bytes;
   size_t name_bytes; /* An upper bound. */
   struct pin *pins;  /* One per instance, or NULL. */
@@ -108,6 +109,13 @@ void program_ok(struct program *program, uint32_t id);
 __attribute__((format(printf, 4, 5))) void program_refuse(
   struct program *program, uint32_t id, enum socket_status status,
   const char *format, ...);
+
+/*--------------------------------------------------------------------
+ * stall.c */
+
+/* Call these after adding to the program's queue, and for each request. */
+void stall_watch(const struct program *program);
+void stall_note_request(struct program *program, const struct request *request);
 
 /*--------------------------------------------------------------------
  * route.c */

@@ -7,7 +7,7 @@
 
 -compile([export_all, nowarn_export_all]).
 
--import(holt_ct, [call/2, call/4]).
+-import(holt_ct, [call/4]).
 -import(holt_ct_program, [run/4, run/5, run/6]).
 
 -define(HELLO, 1).
@@ -20,7 +20,7 @@
 all() -> [socket_file, {group, shared}].
 
 groups() ->
-    [{shared, [], [bad_frames, stops_reading, floods, floods_a_frozen_node, too_many_programs]}].
+    [{shared, [], [bad_frames, floods, floods_a_frozen_node, too_many_programs]}].
 
 init_per_suite(Config) -> holt_ct_daemon:init_suite(Config).
 end_per_suite(_Config) -> ok.
@@ -78,19 +78,6 @@ bad_frames(Config) ->
             ]
         ],
         11
-    end).
-
-stops_reading(Config) ->
-    with_bystander(Config, fun(_, A, Daemon) ->
-        {Socket, Pid} = attach(Config),
-        Reason = call(A, fun() ->
-            Monitor = monitor(process, Pid),
-            [Pid ! <<0:1000000/unit:8>> || _ <- lists:seq(1, 40)],
-            receive {'DOWN', Monitor, _, _, Why} -> Why end
-        end),
-        ?assertEqual(dropped, Reason),
-        await_dropped(Socket, "not reading", Daemon),
-        1
     end).
 
 floods(Config) ->

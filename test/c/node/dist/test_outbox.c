@@ -166,6 +166,34 @@ put_is_all_or_nothing(void)
   CU_ASSERT(heap_fail_each(put_many, NULL, NULL));
 }
 
+static void
+a_boundary_follows_shared_bytes(void)
+{
+  struct heap heap;
+  heap_init(&heap);
+  struct outbox outbox;
+  outbox_init(&outbox, &heap.mem);
+  struct term_slice pieces[2];
+  CU_ASSERT_EQUAL(outbox_peek_to_boundary(&outbox, pieces), 0);
+  const struct term_slice head = term_slice("head", 4);
+  struct outbox_shared *const shared =
+    outbox_shared_new(&heap.mem, term_slice("body", 4));
+  CU_ASSERT_EQUAL(put_text(&outbox, "first"), 0);
+  CU_ASSERT_EQUAL(outbox_share(&outbox, &head, 1, shared), 0);
+  CU_ASSERT_EQUAL(outbox_share(&outbox, &head, 1, shared), 0);
+  outbox_shared_release(shared);
+  outbox_written(&outbox, 2);
+  CU_ASSERT_EQUAL_FATAL(outbox_peek_to_boundary(&outbox, pieces), 2);
+  CU_ASSERT(term_slice_is(pieces[0], "rsthead"));
+  CU_ASSERT(term_slice_is(pieces[1], "body"));
+  outbox_written(&outbox, 8);
+  CU_ASSERT_EQUAL_FATAL(outbox_peek_to_boundary(&outbox, pieces), 1);
+  CU_ASSERT(term_slice_is(pieces[0], "ody"));
+  outbox_deinit(&outbox);
+  CU_ASSERT(heap_is_clean(&heap));
+  heap_deinit(&heap);
+}
+
 void test_outbox_suite(void);
 
 void
@@ -176,4 +204,5 @@ test_outbox_suite(void)
   CU_ADD_TEST(suite, blocks_do_not_move);
   CU_ADD_TEST(suite, order_is_kept);
   CU_ADD_TEST(suite, put_is_all_or_nothing);
+  CU_ADD_TEST(suite, a_boundary_follows_shared_bytes);
 }
