@@ -3,12 +3,17 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "monitors.h"
 #include "request.h"
 
 #define TIMEOUT_MS 5000
 
 /* A reply up to this size is sent without waiting for the daemon. */
 #define POSTED_BYTES_MAX 4096u
+
+/* After this many bytes of such replies, one waits.  The daemon would drop a
+ * program that kept sending to a congested destination. */
+#define POSTED_TOTAL_MAX ((size_t)256 << 10)
 
 /*--------------------------------------------------------------------
  * The connection */
@@ -19,6 +24,7 @@ release(holt_client *client)
   if (client->fd >= 0) {
     (void)close(client->fd);
   }
+  holt__monitors_clear(client);
   (void)ei_x_free(&client->self);
   free(client->out.bytes);
   free(client->in.bytes);
@@ -76,28 +82,40 @@ holt_close(holt_client *client)
   release(client);
 }
 
+void
+holt_abandon(holt_client *client)
+{
+  if (client != NULL) {
+    release(client);
+  }
+}
+
 const char *
 holt_last_error(const holt_client *client)
 {
-  return client->error.text;
+  return client != NULL ? client->error.text
+                        : "client is NULL; if holt_connect() returned it, "
+                          "see the text of its error argument";
 }
 
 const ei_x_buff *
 holt_self(const holt_client *client)
 {
-  return &client->self;
+  return client != NULL ? &client->self : NULL;
 }
 
 void
 holt_set_timeout(holt_client *client, int timeout_ms)
 {
-  client->timeout_ms = timeout_ms;
+  if (client != NULL) {
+    client->timeout_ms = timeout_ms;
+  }
 }
 
 int
 holt_fd(const holt_client *client)
 {
-  return client->fd;
+  return client != NULL ? client->fd : -1;
 }
 
 /*--------------------------------------------------------------------
@@ -255,6 +273,10 @@ holt_monitor(holt_client *client, const char *registry, const ei_x_buff *to,
   rv = rv != 0
          ? rv
          : holt__request_run(client, SOCKET_MONITOR, client->timeout_ms, NULL);
+  if (rv == 0 && !holt__monitors_add(client, client->last_id)) {
+    holt__request_post_cancel(client, client->last_id);
+    rv = holt__client_fail(client, HOLT_CLIENT_NO_MEMORY, "out of memory");
+  }
   if (rv == 0 && monitor != NULL) {
     *monitor = client->last_id;
   }
@@ -264,19 +286,31 @@ holt_monitor(holt_client *client, const char *registry, const ei_x_buff *to,
 int
 holt_demonitor(holt_client *client, uint32_t monitor)
 {
-  const int rv = run_with_number(client, SOCKET_CANCEL, monitor, NULL);
-  struct frame frame;
-  for (size_t at = 0; holt__client_peek(client, at, &frame); at += frame.size) {
-    if (frame.type == SOCKET_DOWN && frame.id == monitor) {
-      holt__client_remove(client, &frame);
-      break;
-    }
+  if (client == NULL) {
+    return HOLT_CLIENT_BADARG;
   }
-  return rv;
+  (void)holt__monitors_take(client, monitor);
+  return run_with_number(client, SOCKET_CANCEL, monitor, NULL);
 }
 
 /*--------------------------------------------------------------------
  * Replies */
+
+static int
+send_reply(holt_client *client)
+{
+  if (client->out.size <= POSTED_BYTES_MAX &&
+      client->posted_bytes < POSTED_TOTAL_MAX) {
+    client->posted_bytes += client->out.size;
+    return holt__request_post(client, SOCKET_REPLY, client->timeout_ms);
+  }
+  const int rv =
+    holt__request_run(client, SOCKET_REPLY, client->timeout_ms, NULL);
+  if (rv == 0) {
+    client->posted_bytes = 0;
+  }
+  return rv;
+}
 
 int
 holt_reply_to(holt_client *client, const ei_x_buff *from,
@@ -285,11 +319,7 @@ holt_reply_to(holt_client *client, const ei_x_buff *from,
   int rv = holt__request_begin(client);
   rv = rv != 0 ? rv : holt__request_put_term(client, "from", from);
   rv = rv != 0 ? rv : holt__request_put_term(client, "answer", answer);
-  if (rv == 0) {
-    rv = client->out.size <= POSTED_BYTES_MAX
-           ? holt__request_post(client, SOCKET_REPLY, client->timeout_ms)
-           : holt__request_run(client, SOCKET_REPLY, client->timeout_ms, NULL);
-  }
+  rv = rv != 0 ? rv : send_reply(client);
   return rv == HOLT_CLIENT_NO_CONNECTION ? 0 : rv;
 }
 

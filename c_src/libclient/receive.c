@@ -2,7 +2,10 @@
 /* Turns the daemon's frames into messages. */
 #include <string.h>
 
-#include "stream.h"
+#include "monitors.h"
+#include "request.h"
+
+#define REPORT_MS 1000
 
 /* Returns a view of the bytes from start to end. */
 static ei_x_buff
@@ -90,11 +93,32 @@ decode(const struct frame *frame, const struct buffer *terms,
   return ok;
 }
 
+/* One read can bring thousands of messages, and the daemon sees no reading
+ * while the program handles them.  A cancel of nothing shows it the progress. */
+static void
+report_progress(holt_client *client)
+{
+  if (client->in_at < client->in.size &&
+      holt__client_deadline(0) >= client->report_ms) {
+    client->report_ms = holt__client_deadline(REPORT_MS);
+    holt__request_post_cancel(client, 0);
+  }
+}
+
+static bool
+is_wanted(holt_client *client, const struct frame *frame)
+{
+  return frame->type != SOCKET_DOWN || holt__monitors_take(client, frame->id);
+}
+
 int
 holt_receive(holt_client *client, holt_client_message *message, int timeout_ms)
 {
   const int64_t deadline = holt__client_deadline(timeout_ms);
   struct frame frame;
+  if (client == NULL) {
+    return HOLT_CLIENT_BADARG;
+  }
   if (message == NULL) {
     return holt__client_fail(client, HOLT_CLIENT_BADARG, "message is NULL");
   }
@@ -113,6 +137,8 @@ holt_receive(holt_client *client, holt_client_message *message, int timeout_ms)
       return holt__client_fail(client, HOLT_CLIENT_NO_MEMORY, "out of memory");
     }
     holt__client_remove(client, &frame);
-  } while (!decode(&frame, &client->message, message));
+  } while (!is_wanted(client, &frame) ||
+           !decode(&frame, &client->message, message));
+  report_progress(client);
   return 0;
 }

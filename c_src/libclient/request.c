@@ -36,6 +36,9 @@ int
 holt__request_begin(holt_client *client)
 {
   static const uint8_t head[SOCKET_HEAD_BYTES];
+  if (client == NULL) {
+    return HOLT_CLIENT_BADARG;
+  }
   client->out.size = 0;
   return holt__request_put_bytes(client, head, sizeof head);
 }
@@ -108,15 +111,26 @@ holt__request_post(holt_client *client, enum socket_op op, int timeout_ms)
   return send_as(client, op, 0, holt__client_deadline(timeout_ms));
 }
 
-/* Finds the result of the latest request, and discards those of earlier
- * ones. */
+void
+holt__request_post_cancel(holt_client *client, uint32_t id)
+{
+  const holt_client_error latest = client->error;
+  if (holt__request_begin(client) == 0 &&
+      holt__request_put_number(client, id) == 0) {
+    (void)holt__request_post(client, SOCKET_CANCEL, 0);
+  }
+  client->error = latest;
+}
+
+/* Finds the result of the latest request, and discards those of earlier ones.
+ * Each frame is examined once, however many requests pass it. */
 static int
 await_result(holt_client *client, int64_t deadline, struct frame *frame)
 {
-  size_t offset = 0;
   for (;;) {
-    const bool must_read = !holt__client_peek(client, offset, frame);
-    const int rv = holt__client_await(client, offset, deadline, frame);
+    const bool must_read = !holt__client_peek(client, client->searched, frame);
+    const int rv =
+      holt__client_await(client, client->searched, deadline, frame);
     if (rv != 0 ||
         (frame->type == SOCKET_RESULT && frame->id == client->last_id)) {
       return rv;
@@ -124,7 +138,7 @@ await_result(holt_client *client, int64_t deadline, struct frame *frame)
     if (frame->type == SOCKET_RESULT) {
       holt__client_remove(client, frame);
     } else {
-      offset += frame->size;
+      client->searched += frame->size;
     }
     /* A steady flow of messages must not extend the wait. */
     if (must_read && holt__client_deadline(0) > deadline) {
@@ -182,10 +196,8 @@ read_result(holt_client *client, struct holt_etf_reader terms,
 static int
 time_out(holt_client *client, enum socket_op op, int timeout_ms)
 {
-  if ((op == SOCKET_CALL || op == SOCKET_MONITOR) &&
-      holt__request_begin(client) == 0 &&
-      holt__request_put_number(client, client->last_id) == 0) {
-    (void)holt__request_post(client, SOCKET_CANCEL, 0);
+  if (op == SOCKET_CALL || op == SOCKET_MONITOR) {
+    holt__request_post_cancel(client, client->last_id);
   }
   return holt__client_fail(
     client, HOLT_CLIENT_TIMEOUT, "%s did not answer within %d ms",

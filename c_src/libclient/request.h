@@ -20,6 +20,9 @@ int holt__request_put_term(holt_client *client, const char *name,
 /* Sends the request without asking for a result. */
 int holt__request_post(holt_client *client, enum socket_op op, int timeout_ms);
 
+/* Cancels a call or a monitor if that needs no waiting.  Reports no error. */
+void holt__request_post_cancel(holt_client *client, uint32_t id);
+
 /* Sends the request, again while the daemon is loading or congested, and stores
  * the term of its result in result unless that is NULL.  The id of the request
  * is then client->last_id. */

@@ -13,14 +13,25 @@
 #include <sys/un.h>
 #include <time.h>
 
+#define CLOSED "the daemon closed the connection; see its log"
+
 #define READ_BYTES ((size_t)4096)
 
-/* Twice the largest message that the daemon accepts from a node. */
-#define INPUT_BYTES_MAX ((size_t)128 << 20)
+/* A result can be behind all that the daemon may queue for a program. */
+#define INPUT_BYTES_MAX ((size_t)512 << 20)
+
+/* A larger input buffer is freed once a burst is over. */
+#define INPUT_BYTES_KEPT ((size_t)64 << 20)
+
+/* The head of the frame and that of its binary precede the text. */
+#define BYE_TEXT_AT (SOCKET_HEAD_BYTES + 5u)
 
 int
 holt__client_fail(holt_client *client, int code, const char *format, ...)
 {
+  if (client == NULL) {
+    return code;
+  }
   va_list arguments;
   va_start(arguments, format);
   (void)vsnprintf(client->error.text, sizeof client->error.text, format,
@@ -144,11 +155,24 @@ holt__client_peek(const holt_client *client, size_t offset, struct frame *frame)
   return true;
 }
 
+static void
+remove_first(holt_client *client, size_t size)
+{
+  client->in_at += size;
+  client->searched -= client->searched > 0 ? size : 0;
+  if (client->in_at == client->in.size &&
+      client->in.capacity > INPUT_BYTES_KEPT) {
+    free(client->in.bytes);
+    client->in = (struct buffer){ .bytes = NULL };
+    client->in_at = 0;
+  }
+}
+
 void
 holt__client_remove(holt_client *client, const struct frame *frame)
 {
   if (frame->offset == 0) {
-    client->in_at += frame->size;
+    remove_first(client, frame->size);
     return;
   }
   const size_t end = client->in_at + frame->offset + frame->size;
@@ -157,22 +181,31 @@ holt__client_remove(holt_client *client, const struct frame *frame)
   client->in.size -= frame->size;
 }
 
-/* The daemon's last frame may say why it has closed the connection. */
+/* Copies the daemon's reason for closing the connection.  Its bye is searched
+ * for from the end of the input, because it may interrupt a long frame. */
+static void
+read_farewell(holt_client *client)
+{
+  const size_t unread = client->in.size - client->in_at;
+  for (size_t text = 0; text <= SOCKET_TEXT_BYTES_MAX; text++) {
+    const size_t size = BYE_TEXT_AT + text;
+    struct frame frame;
+    if (size <= unread && holt__client_peek(client, unread - size, &frame) &&
+        frame.size == size && frame.type == SOCKET_BYE && frame.id == 0) {
+      (void)snprintf(client->farewell, sizeof client->farewell, "%.*s",
+                     (int)text, (const char *)frame.terms.end - text);
+      return;
+    }
+  }
+}
+
 static void
 disconnect(holt_client *client, const char *why)
 {
-  struct frame frame;
-  struct holt_etf_token text;
   client->disconnected = true;
   (void)shutdown(client->fd, SHUT_RDWR);
   (void)snprintf(client->farewell, sizeof client->farewell, "%s", why);
-  for (size_t at = 0; holt__client_peek(client, at, &frame); at += frame.size) {
-    if (frame.type == SOCKET_BYE && holt_etf_next(&frame.terms, &text) == 0 &&
-        text.type == HOLT_ETF_BINARY) {
-      (void)snprintf(client->farewell, sizeof client->farewell, "%.*s",
-                     (int)text.size, (const char *)text.bytes);
-    }
-  }
+  read_farewell(client);
 }
 
 static int
@@ -194,7 +227,7 @@ read_some(holt_client *client)
   }
   if (in->size - client->in_at > INPUT_BYTES_MAX) {
     disconnect(client,
-               "over 128 MiB of messages are waiting for holt_receive()");
+               "over 512 MiB of messages are waiting for holt_receive()");
     return false;
   }
   if (!reserve(in, READ_BYTES)) {
@@ -206,7 +239,7 @@ read_some(holt_client *client)
   if (size > 0) {
     in->size += (size_t)size;
   } else if (size == 0 || (errno != EAGAIN && errno != EINTR)) {
-    disconnect(client, "the daemon closed the connection; see its log");
+    disconnect(client, CLOSED);
   }
   return size > 0;
 }
@@ -225,7 +258,7 @@ holt__client_await(holt_client *client, size_t offset, int64_t deadline,
     (void)read_some(client);
   }
   if (frame->type == SOCKET_BYE) {
-    disconnect(client, "");
+    disconnect(client, CLOSED);
     return fail_disconnected(client);
   }
   return 0;

@@ -27,6 +27,10 @@ struct holt_client {
   struct buffer out;
   struct buffer in;
   size_t in_at;          /* Where the first unread frame starts. */
+  size_t searched;       /* From in_at: these frames include no result. */
+  size_t posted_bytes;   /* Of replies since the latest one with a result. */
+  int64_t report_ms;     /* When the next progress report is due. */
+  void *monitors;        /* See monitors.h. */
   struct buffer message; /* What holt_receive() returned last. */
   holt_client_error error;
   char farewell[512]; /* Why it is disconnected. */
@@ -41,7 +45,7 @@ struct frame {
   struct holt_etf_reader terms;
 };
 
-/* Records an error and returns its code. */
+/* Records an error, unless client is NULL, and returns its code. */
 __attribute__((format(printf, 3, 4))) int holt__client_fail(holt_client *client,
                                                             int code,
                                                             const char *format,
@@ -66,6 +70,7 @@ bool holt__client_peek(const holt_client *client, size_t offset,
 int holt__client_await(holt_client *client, size_t offset, int64_t deadline,
                        struct frame *frame);
 
+/* The frame is the first one, or lies beyond client->searched. */
 void holt__client_remove(holt_client *client, const struct frame *frame);
 
 #endif /* HOLT_LIBCLIENT_STREAM_H */

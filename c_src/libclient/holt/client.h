@@ -11,8 +11,9 @@
  * Names:   an instance is the text of its atom: "my_registry", or
  *          "Elixir.Names" for the module Names.  "Holt" is the default one.
  * Errors:  a function that returns int returns 0 or a negative HOLT_CLIENT_
- *          code.  holt_last_error() has the text.
+ *          code.  holt_last_error() has the text.  A NULL client is BADARG.
  * Threads: one thread at a time may use a client.  Clients are independent.
+ * Fork:    a child that does not exec calls holt_abandon() on each client.
  * Signals: the library raises no SIGPIPE, and resumes after a signal handler.
  *
  * docs/guides/c-programs.md is the guide.
@@ -87,6 +88,13 @@ HOLT_CLIENT_API holt_client *holt_connect(const char *path,
 /* Exits with the reason normal, which releases all names, and frees the client.
  * Accepts NULL. */
 HOLT_CLIENT_API void holt_close(holt_client *client);
+
+/* Frees this process's copy of a client after fork(), and sends nothing, so the
+ * other process goes on using the client.  While a child keeps its copy, the
+ * daemon cannot see a crash of the parent, whose names then stay registered.
+ * exec closes the copy by itself.  Where only async-signal-safe functions are
+ * allowed, call close(holt_fd(client)) instead.  Accepts NULL. */
+HOLT_CLIENT_API void holt_abandon(holt_client *client);
 
 /* Returns the text of the latest error. */
 HOLT_CLIENT_API const char *holt_last_error(const holt_client *client);
@@ -168,7 +176,8 @@ HOLT_CLIENT_API int holt_demonitor(holt_client *client, uint32_t monitor);
 HOLT_CLIENT_API int holt_receive(holt_client *client,
                                  holt_client_message *message, int timeout_ms);
 
-/* Answers a HOLT_CALL.  A caller that has gone is no error. */
+/* Answers a HOLT_CALL.  A caller that has gone is no error.  It may wait while
+ * the way to the caller is congested. */
 HOLT_CLIENT_API int holt_reply(holt_client *client,
                                const holt_client_message *call,
                                const ei_x_buff *answer);

@@ -11,10 +11,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <unistd.h>
 
 #include <holt/client.h>
 
-#include "socket_protocol.h"
+#include "stream.h"
 
 struct command {
   char function[MAXATOMLEN];
@@ -96,6 +97,43 @@ crowd(const struct command *command, const char *path)
   return 0;
 }
 
+/* Returns the pid of a child that has abandoned the client, and sleeps. */
+static pid_t
+fork_child(holt_client *client)
+{
+  const pid_t child = fork();
+  must(child >= 0);
+  if (child == 0) {
+    holt_abandon(client);
+    (void)close(STDOUT_FILENO);
+    (void)close(STDERR_FILENO);
+    (void)sleep(60);
+    _exit(0);
+  }
+  return child;
+}
+
+/* Makes the first buffered frame unreadable, or readable again. */
+static int
+scramble(holt_client *client)
+{
+  must(client->in_at < client->in.size);
+  client->in.bytes[client->in_at] ^= 0x7f;
+  return 0;
+}
+
+/* Discards this many messages. */
+static int
+skip(holt_client *client, long count)
+{
+  holt_client_message message;
+  int rv = 0;
+  for (long i = 0; i < count && rv == 0; i++) {
+    rv = holt_receive(client, &message, 20000);
+  }
+  return rv;
+}
+
 static int
 run_names(struct puppet *puppet, const struct command *command)
 {
@@ -150,6 +188,9 @@ run_messages(struct puppet *puppet, const struct command *command)
   if (is(command, "next")) {
     return holt_receive(client, &puppet->message, (int)command->number);
   }
+  if (is(command, "skip")) {
+    return skip(client, command->number);
+  }
   if (is(command, "reply")) {
     return command->a != NULL
              ? holt_reply_to(client, command->a, command->b)
@@ -177,6 +218,13 @@ run(struct puppet *puppet, const struct command *command, const char *path)
   if (is(command, "set_timeout")) {
     holt_set_timeout(puppet->client, (int)command->number);
     return 0;
+  }
+  if (is(command, "fork")) {
+    puppet->number = (unsigned long)fork_child(puppet->client);
+    return 0;
+  }
+  if (is(command, "scramble")) {
+    return scramble(puppet->client);
   }
   return is(command, "crowd") ? crowd(command, path)
                               : run_messages(puppet, command);
@@ -227,7 +275,7 @@ answer(const struct puppet *puppet, int code, bool received)
                                        .monitor = (uint32_t)puppet->number };
   const holt_client_message *const message =
     received ? &puppet->message : &result;
-  const char *const text = puppet->client != NULL
+  const char *const text = puppet->error.code == 0
                              ? holt_last_error(puppet->client)
                              : puppet->error.text;
   ei_x_buff out;

@@ -8,6 +8,7 @@
 
 -import(holt_ct, [call/2, call/4]).
 -import(holt_ct_program, [attach/1, run/2, run/4, run/5, run/6, post/6, result/1, next/1, via/2]).
+-import(holt_ct_program, [expect/3]).
 
 -define(OK, {ok, _, _}).
 
@@ -503,7 +504,3 @@ await_lookup(Node, Registry, Key, Expected) ->
     call(Node, fun() ->
         holt_ct:await_equal(Expected, fun() -> holt_registry:lookup(Registry, Key) end)
     end).
-
-expect(Code, Regex, {Actual, Text, _} = Result) ->
-    ?assertEqual(Code, Actual, Result),
-    ?assertMatch({match, _}, re:run(Text, Regex), Result).

@@ -5,8 +5,10 @@
 %% `null' passes NULL.
 -module(holt_ct_program).
 
+-include_lib("stdlib/include/assert.hrl").
+
 -export([socket_path/0, start_daemon/4, start/1, attach/1, stop/1, kill/1]).
--export([run/2, run/4, run/5, run/6, post/6, result/1, next/1, via/2]).
+-export([run/2, run/4, run/5, run/6, post/6, result/1, next/1, via/2, expect/3]).
 
 -type program() :: port().
 -type result() :: {ok, Term :: term(), Number :: integer()} | {atom(), string(), term()}.
@@ -110,3 +112,9 @@ next(Program) ->
 -spec via(atom(), term()) -> {via, holt_registry, {atom(), term()}}.
 via(Registry, Key) ->
     {via, holt_registry, {Registry, Key}}.
+
+%% @doc Asserts the code and the text of an error.
+-spec expect(atom(), string(), result()) -> ok.
+expect(Code, Regex, {Actual, Text, _} = Result) ->
+    ?assertEqual(Code, Actual, Result),
+    ?assertMatch({match, _}, re:run(Text, Regex), Result).
