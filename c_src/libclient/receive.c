@@ -94,7 +94,7 @@ decode(const struct frame *frame, const struct buffer *terms,
 }
 
 /* One read can bring thousands of messages, and the daemon sees no reading
- * while the program handles them.  A cancel of nothing shows it the progress. */
+ * while the program handles them.  A cancel of nothing reports progress. */
 static void
 report_progress(holt_client *client)
 {

@@ -27,7 +27,7 @@
 #include "base/term.h"
 
 /* Large enough for many small frames, small enough to be cheap to get. */
-#define OUTBOX_BLOCK_BYTES (16u * 1024u)
+#define OUTBOX_BLOCK_BYTES ((size_t)16 << 10)
 
 struct outbox_block;
 
