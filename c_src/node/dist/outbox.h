@@ -27,7 +27,7 @@
 #include "base/term.h"
 
 /* Large enough for many small frames, small enough to be cheap to get. */
-#define OUTBOX_BLOCK_BYTES (16u * 1024u)
+#define OUTBOX_BLOCK_BYTES ((size_t)16 << 10)
 
 struct outbox_block;
 
@@ -76,6 +76,12 @@ int outbox_share(struct outbox *outbox, const struct term_slice *heads,
  * stay where they are until outbox_written(). */
 size_t outbox_peek(const struct outbox *outbox, struct term_slice *pieces,
                    size_t count);
+
+/* Returns the pieces, at most two, that wait before a place where a frame ends.
+ * A piece over OUTBOX_BLOCK_BYTES is the last, and is the end of one frame.
+ * The outbox must not have been used with outbox_take(). */
+size_t outbox_peek_to_boundary(const struct outbox *outbox,
+                               struct term_slice pieces[2]);
 
 /* The first size bytes have been written. */
 void outbox_written(struct outbox *outbox, size_t size);
