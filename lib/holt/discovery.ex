@@ -9,6 +9,10 @@ defmodule Holt.Discovery do
       # On Kubernetes, with a headless service
       config :holt, discovery: [holt_discovery_dns: [query: "app.prod.svc.cluster.local"]]
 
+      # Where the base name of the nodes changes with each deploy, as on Fly.io
+      config :holt,
+        discovery: [holt_discovery_dns: [query: "app.internal", basename: {:prefix, "app-"}]]
+
       # With a fixed list
       config :holt, discovery: [holt_discovery_static: [nodes: ["app@10.0.0.1", "app@10.0.0.2"]]]
 
@@ -43,6 +47,7 @@ defmodule Holt.Discovery do
   @doc """
   Waits until every source has answered and every node found has been tried once.
 
+  A source that fails has not answered, and is waited for until a discovered node is connected.
   Supervisors call this before they start their first child. It returns at most 10 seconds after
   the application has started, and at once if discovery is off.
   """

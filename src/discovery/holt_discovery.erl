@@ -28,7 +28,7 @@
 
 -compile({parse_transform, holt_doc}).
 
--export([await_peers/0, info/0]).
+-export([await_peers/0, is_booted/0, info/0]).
 
 -export_type([result/0, invalid/0, packets/0, info/0, source_info/0, node_info/0]).
 
@@ -61,6 +61,7 @@
 
 %% @doc Waits until every source has answered and every node found has been tried once.
 %%
+%% A source that fails has not answered, and is waited for until a discovered node is connected.
 %% Supervisors call this before they start their first child. It returns at most 10 seconds after
 %% the application has started, and at once if discovery is off.
 -spec await_peers() -> ok.
@@ -68,12 +69,18 @@ await_peers() ->
     call(await_peers, ok).
 
 %% @private
+%% @doc Returns whether {@link await_peers/0} would return at once.
+-spec is_booted() -> boolean().
+is_booted() ->
+    call(is_booted, true).
+
+%% @private
 %% @doc Returns the `discovery' part of {@link holt_cluster:info/0}.
 -spec info() -> info().
 info() ->
     call(info, #{sources => [], nodes => #{}, connect_failures => #{}}).
 
--spec call(await_peers | info, Reply) -> Reply.
+-spec call(await_peers | is_booted | info, Reply) -> Reply.
 call(Request, WhenOff) ->
     try
         gen_server:call(holt_discovery_connector, Request, infinity)

@@ -72,6 +72,8 @@ handle_call(await_peers, _From, #state{waiting = booted} = State) ->
     {reply, ok, State};
 handle_call(await_peers, From, #state{waiting = Waiting} = State) ->
     {noreply, State#state{waiting = [From | Waiting]}};
+handle_call(is_booted, _From, #state{waiting = Waiting} = State) ->
+    {reply, Waiting =:= booted, State};
 handle_call(info, _From, State) ->
     {reply, info(State), State}.
 
@@ -190,8 +192,12 @@ stop_worker(#peer{worker = Worker}) ->
 
 -spec check_boot(state()) -> state().
 check_boot(#state{hello_timer = none, sources = Sources, peers = Peers} = State) ->
+    Statuses = [Status || #source{status = Status} <- maps:values(Sources)],
+    IsAlone = not lists:keymember(connected, #peer.status, maps:values(Peers)),
+    %% A source that has failed may yet find the cluster, unless this node has no name.
     IsPending =
-        lists:keymember(starting, #source.status, maps:values(Sources)) orelse
+        lists:member(starting, Statuses) orelse
+            (lists:keymember(error, 1, Statuses) andalso IsAlone andalso is_alive()) orelse
             lists:keymember(connecting, #peer.status, maps:values(Peers)),
     case IsPending of
         true -> State;
