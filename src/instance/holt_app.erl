@@ -65,6 +65,7 @@ start_sup(Sources) ->
     case holt_sup:start_link(Sources) of
         {ok, Pid} ->
             _ = [ok = holt_log:show() || show_log()],
+            ok = holt_unknown_settings:warn(),
             %% What an earlier run of the application has left.
             ok = each_instance(fun resume/1),
             ok = holt_sigterm:install(),

@@ -59,6 +59,7 @@ defmodule Holt.ManualTest do
     settings = captures(~r/get_env\(holt, ([a-z_]+)/, sources("src/**/*.erl"))
     assert "show_log" in settings
     assert settings -- row_names(section(@options, "Application settings")) == []
+    assert Enum.sort(settings) == Enum.map(:holt_unknown_settings.known(), &to_string/1)
   end
 
   test "the reference and --help list every command-line flag" do

@@ -1,0 +1,66 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Warns of application settings that holt does not read.  They do not stop the application,
+%% because a configuration may be shared with another version of holt.
+-module(holt_unknown_settings).
+
+-include_lib("kernel/include/logger.hrl").
+
+-export([warn/0, known/0]).
+
+%% @doc Returns the settings that holt reads.
+-spec known() -> [atom(), ...].
+known() ->
+    [
+        clock_offset_ms,
+        debug,
+        default,
+        discovery,
+        drain_on_sigterm,
+        gossip,
+        message_loss,
+        node_allow,
+        node_deny,
+        show_log,
+        silence_ms,
+        telemetry
+    ].
+
+%% @doc Logs a warning for each unknown setting.
+-spec warn() -> ok.
+warn() ->
+    Keys = [Key || {Key, _} <- application:get_all_env(holt), is_atom(Key)],
+    lists:foreach(fun warn/1, [Key || Key <- Keys -- known(), not is_module(Key)]).
+
+%% A module with `use Holt' reads the setting that has its name.
+-spec is_module(atom()) -> boolean().
+is_module(Key) ->
+    lists:prefix("Elixir.", atom_to_list(Key)) orelse code:which(Key) =/= non_existing.
+
+-spec warn(atom()) -> ok.
+warn(Key) ->
+    Text = atom_to_list(Key),
+    {Edits, Nearest} = lists:min([{distance(Text, atom_to_list(Of)), Of} || Of <- known()]),
+    Advice =
+        case 2 * Edits =< length(Text) of
+            true -> io_lib:format("did you mean ~p?", [Nearest]);
+            false -> "the settings are listed in docs/reference/options.md"
+        end,
+    ?LOG_WARNING(
+        "holt: the setting ~tp is unknown and ignored; ~s", [Key, Advice], holt_log:meta()
+    ).
+
+%% The Levenshtein distance.  A row has the distances to each prefix of `Right'.
+-spec distance(string(), string()) -> non_neg_integer().
+distance(Left, Right) ->
+    Next = fun(Char, [First | _] = Row) -> row(Char, Right, Row, First + 1) end,
+    lists:last(lists:foldl(Next, lists:seq(0, length(Right)), Left)).
+
+-spec row(char(), string(), Above :: Row, Last :: non_neg_integer()) -> Row when
+    Row :: [non_neg_integer()].
+row(_Char, [], _Above, Last) ->
+    [Last];
+row(Char, [Char | Right], [Diagonal | Above], Last) ->
+    [Last | row(Char, Right, Above, Diagonal)];
+row(Char, [_ | Right], [Diagonal, Up | Above], Last) ->
+    [Last | row(Char, Right, [Up | Above], 1 + lists:min([Diagonal, Up, Last]))].
