@@ -19,13 +19,17 @@ install() ->
             gen_event:add_handler(erl_signal_server, ?MODULE, []),
     ok.
 
-%% @doc Removes the handler.  It does not wait, as the server may be handling a signal.
+%% @doc Removes the handler.  It does not wait, as the server may be handling a signal.  It sends a
+%% request, because an event would reach the other handlers too.
 -spec uninstall() -> ok.
 uninstall() ->
-    _ =
-        whereis(erl_signal_server) =:= undefined orelse
-            gen_event:notify(erl_signal_server, ?MODULE),
-    ok.
+    case whereis(erl_signal_server) of
+        undefined ->
+            ok;
+        Server ->
+            _ = gen_event:send_request(Server, ?MODULE, uninstall),
+            ok
+    end.
 
 %% @private
 -spec init([]) -> {ok, []}.
@@ -33,20 +37,31 @@ init([]) ->
     {ok, []}.
 
 %% @private
--spec handle_event(term(), []) -> {ok, []} | remove_handler.
+-spec handle_event(term(), []) -> {ok, []}.
 handle_event(sigterm, []) ->
-    _ = [
-        holt_scheduler:hand_over(Supervisor, sigterm)
-     || application:get_env(holt, drain_on_sigterm, true),
-        #{supervisor := Supervisor} <- [holt_parts:settings(holt_default)]
-    ],
-    {ok, []};
-handle_event(?MODULE, []) ->
-    remove_handler;
+    case {application:get_env(holt, drain_on_sigterm, true), holt_parts:settings(holt_default)} of
+        {true, #{supervisor := Supervisor}} -> {hand_over(Supervisor), []};
+        _ -> {ok, []}
+    end;
 handle_event(_Signal, []) ->
     {ok, []}.
 
+%% OTP's handler stops the node as soon as this one returns, so this one has to wait.  A signal that
+%% halts the node ends the wait, and is put back for the handlers to act on.
+-spec hand_over(Supervisor :: atom()) -> ok.
+hand_over(Supervisor) ->
+    {_, Monitor} = spawn_monitor(holt_scheduler, hand_over, [Supervisor, sigterm]),
+    receive
+        {'DOWN', Monitor, process, _, _} ->
+            ok;
+        {notify, Signal} when Signal =:= sigquit; Signal =:= sigusr1 ->
+            true = demonitor(Monitor, [flush]),
+            gen_event:notify(self(), Signal)
+    end.
+
 %% @private
--spec handle_call(term(), []) -> {ok, {error, unsupported}, []}.
+-spec handle_call(term(), []) -> {remove_handler, ok} | {ok, {error, unsupported}, []}.
+handle_call(uninstall, []) ->
+    {remove_handler, ok};
 handle_call(_Request, []) ->
     {ok, {error, unsupported}, []}.
