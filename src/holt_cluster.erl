@@ -19,10 +19,11 @@
 -export([members/1, members/2, set_members/2, join/2, leave/1, evict/2, await_ready/2]).
 -export([beam_members/1, attributes/1, attributes/2, await_import/1]).
 %% How it is
+-export([is_ready/0, is_ready/1, readiness/0, readiness/1]).
 -export([peers/1, in_sync/1, info/0, info/1]).
 
 -export_type([member/0, member_info/0, peer_info/0, refused/0, named/0, ready_options/0]).
--export_type([attributes/0, new_attributes/0]).
+-export_type([attributes/0, new_attributes/0, readiness_options/0, not_ready/0]).
 
 -type member() :: {Name :: atom(), node()}.
 %% One node's part of an instance: the instance's name there, and the node.
@@ -54,6 +55,24 @@
         timeout => timeout()
     }
     | [{members | quorum | settle | timeout, term()}].
+
+-type readiness_options() ::
+    #{members => pos_integer(), ignore_refused => boolean()}
+    | [{members, pos_integer()} | {ignore_refused, boolean()}].
+%% See {@link is_ready/1}.
+
+-type not_ready() ::
+    holt_not_running
+    | starting
+    | stopping
+    | discovering
+    | {refused, node()}
+    | {no_answer, node()}
+    | {restarting, Instance :: atom()}
+    | {not_synchronized, Instance :: atom(), [node()]}
+    | {admitting_voter, Instance :: atom()}
+    | {too_few_members, Found :: pos_integer(), Required :: pos_integer()}.
+%% A reason why this node is not ready; see {@link readiness/1}.
 
 -type refused() :: #{Kind :: atom() => pos_integer()}.
 %% Counts of refused messages by kind, such as `malformed', `too_large' or `version'.
@@ -448,6 +467,64 @@ await_import(Timeout) ->
 %%--------------------------------------------------------------------
 %% How it is
 
+%% @equiv is_ready(#{})
+-spec is_ready() -> boolean().
+is_ready() ->
+    is_ready(#{}).
+
+%% @doc Returns whether every instance of this node, with its parts, has synchronized with the
+%% cluster. Use it as the readiness probe of a deploy.
+%%
+%% Each instance must have the data of all connected nodes that run it, which may be none. Once it
+%% has passed, a node that is still joining only does not count towards `members'.
+%%
+%% A node that has never been ready is also not ready while a discovered node refuses its handshake,
+%% unless it has joined a node that is ready. New nodes with a wrong cookie would otherwise count
+%% each other, and the deploy would stop the nodes that have the data.
+%%
+%% Until it has passed, or while members are missing, the check asks the connected nodes, for at
+%% most 800 ms. Otherwise it only reads local memory. It is `false' while a release starts its
+%% applications, so do not wait for it there. Each reason for `false' is logged once, and
+%% {@link readiness/1} returns them.
+%%
+%% == Options ==
+%%
+%% <ul>
+%% <li>`members': the number of synchronized nodes that must run holt, including this one and not
+%%     counting `holtd'. Defaults to 1.</li>
+%% <li>`ignore_refused': if `true', a refused handshake is no reason, as for a planned change of the
+%%     cookie. Defaults to `false'.</li>
+%% </ul>
+%%
+%% ```
+%%   1> holt_cluster:is_ready(#{members => 100}).
+%%   false
+%% '''
+-spec is_ready(readiness_options()) -> boolean().
+is_ready(Options) ->
+    ?ANSWER(check_node(Options), [Options]) =:= ok.
+
+%% @equiv readiness(#{})
+-spec readiness() -> ok | {error, [not_ready(), ...]}.
+readiness() ->
+    readiness(#{}).
+
+%% @doc Returns `ok' if {@link is_ready/1} would return `true', or else `{error, Reasons}'.
+%%
+%% <ul>
+%% <li>`holt_not_running', `starting', `stopping': the state of this node.</li>
+%% <li>`discovering': discovery has yet to answer, or to try a node that it has found.</li>
+%% <li>`{refused, Node}': a discovered node refuses the handshake.</li>
+%% <li>`{no_answer, Node}': a connected node has not said which instances it runs.</li>
+%% <li>`{restarting, Instance}': the instance is starting, or has crashed.</li>
+%% <li>`{not_synchronized, Instance, Nodes}': the data of these nodes has yet to arrive.</li>
+%% <li>`{admitting_voter, Instance}': a new member has yet to get its vote.</li>
+%% <li>`{too_few_members, Found, Required}': see the option `members'.</li>
+%% </ul>
+-spec readiness(readiness_options()) -> ok | {error, [not_ready(), ...]}.
+readiness(Options) ->
+    ?ANSWER(check_node(Options), [Options]).
+
 %% @doc Returns a {@link peer_info()} for each other member that is directly connected.
 %%
 %% ```
@@ -535,6 +612,25 @@ info(Instance) ->
 -spec is_running(term()) -> boolean().
 is_running(Instance) ->
     is_atom(Instance) andalso holt_nif:is_open(Instance).
+
+-spec check_node(Options :: term()) -> ok | {error, [not_ready()]} | {invalid, holt_error:cause()}.
+check_node(Options) ->
+    case holt_options:merge(Options, #{members => 1, ignore_refused => false}) of
+        {ok, All} ->
+            case lists:flatmap(fun wrong_for_node/1, maps:to_list(All)) of
+                [] -> holt_ready:check(All);
+                [Cause | _] -> {invalid, Cause}
+            end;
+        {error, Cause} ->
+            {invalid, Cause}
+    end.
+
+-spec wrong_for_node({Key :: term(), Value :: term()}) -> [holt_error:cause()].
+wrong_for_node({members, Count}) when is_integer(Count), Count >= 1 -> [];
+wrong_for_node({members, Other}) -> [{bad_option, members, Other, "an integer >= 1"}];
+wrong_for_node({ignore_refused, Flag}) when is_boolean(Flag) -> [];
+wrong_for_node({ignore_refused, Other}) -> [{bad_option, ignore_refused, Other, "true or false"}];
+wrong_for_node({Key, _}) -> [{unknown_option, Key}].
 
 -spec ready(term()) ->
     {holt_waiters:ready(), holt_remote:timeout_ms()} | {invalid, holt_error:cause()}.

@@ -239,6 +239,52 @@ defmodule Holt.Cluster do
   defdelegate await_ready(instance, options), to: :holt_cluster
 
   @doc """
+  Returns whether every instance of this node, with its parts, has synchronized with the cluster.
+  Use it as the readiness probe of a deploy.
+
+  Each instance must have the data of all connected nodes that run it, which may be none. Once it
+  has passed, a node that is still joining only does not count towards `:members`.
+
+  A node that has never been ready is also not ready while a discovered node refuses its handshake,
+  unless it has joined a node that is ready. New nodes with a wrong cookie would otherwise count
+  each other, and the deploy would stop the nodes that have the data.
+
+  Until it has passed, or while members are missing, the check asks the connected nodes, for at most
+  800 ms. Otherwise it only reads local memory. It is `false` while a release starts its
+  applications, so do not wait for it there. Each reason for `false` is logged once, and
+  `readiness/1` returns them.
+
+  ## Options
+
+    * `:members` - the number of synchronized nodes that must run holt, including this one and not
+      counting `holtd`. Defaults to 1.
+    * `:ignore_refused` - if `true`, a refused handshake is no reason, as for a planned change of
+      the cookie. Defaults to `false`.
+
+  ## Examples
+
+      iex> Holt.Cluster.ready?(members: 100)
+      false
+  """
+  @spec ready?(keyword() | map()) :: boolean()
+  defdelegate ready?(options \\ []), to: :holt_cluster, as: :is_ready
+
+  @doc """
+  Returns `:ok` if `ready?/1` would return `true`, or else `{:error, reasons}`.
+
+    * `:holt_not_running`, `:starting`, `:stopping` - the state of this node.
+    * `:discovering` - discovery has yet to answer, or to try a node that it has found.
+    * `{:refused, node}` - a discovered node refuses the handshake.
+    * `{:no_answer, node}` - a connected node has not said which instances it runs.
+    * `{:restarting, instance}` - the instance is starting, or has crashed.
+    * `{:not_synchronized, instance, nodes}` - the data of these nodes has yet to arrive.
+    * `{:admitting_voter, instance}` - a new member has yet to get its vote.
+    * `{:too_few_members, found, required}` - see the option `:members`.
+  """
+  @spec readiness(keyword() | map()) :: :ok | {:error, [:holt_cluster.not_ready(), ...]}
+  defdelegate readiness(options \\ []), to: :holt_cluster
+
+  @doc """
   Waits until this node has imported the map entries, registry metadata and child specifications
   that connected nodes of holt 0.1.0 hold now, for all its instances.
 

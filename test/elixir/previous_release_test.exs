@@ -42,6 +42,10 @@ defmodule Holt.PreviousReleaseTest do
                (args == @old)
 
       Lab.ready(nodes ++ [new], instances)
+
+      if args != @old,
+        do: Lab.await(fn -> Test.call(new, Holt.Cluster, :ready?, [[members: 4]]) end)
+
       book = Lab.book(caller)
       Lab.record_logs(oldest, book)
       :ok = Test.shutdown(oldest)

@@ -1,0 +1,314 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Decides whether this node is ready: see {@link holt_cluster:readiness/1}.
+%%
+%% Until a check has passed, an instance has to be synchronized with every node that runs it.  The
+%% other nodes are asked what they run, because their handshakes may still be on the way.
+%%
+%% After that the instance is <em>proven</em>.  A node that it is not synchronized with then only
+%% does not count, so a node that joins, hangs or is misconfigured cannot take this one out of
+%% service.  If all instances are proven and enough members count, no other node is asked.
+-module(holt_ready).
+
+-include_lib("kernel/include/logger.hrl").
+
+-export([check/1]).
+%% For other nodes
+-export([describe/0]).
+
+-export_type([options/0]).
+
+%% Less than the default timeout of a Kubernetes probe.
+-define(ASK_MS, 800).
+
+-type options() :: #{members := pos_integer(), ignore_refused := boolean()}.
+-type reason() :: holt_cluster:not_ready().
+-type description() :: #{instances := [atom()], is_ready := boolean()}.
+-type answers() :: #{node() => description() | no_holt | {error, term()}}.
+
+-record(instance, {
+    name :: atom(),
+    %% This start of the instance.
+    actor :: holt_nif:actor(),
+    members :: holt_members:members(),
+    %% The other members that are present, and whether their data has arrived.
+    present :: #{holt_nif:member() => boolean()},
+    daemons :: [node()],
+    is_admitting :: boolean()
+}).
+
+%% @doc Returns `ok', or the reasons, of which it logs those that are new.
+-spec check(options()) -> ok | {error, [reason(), ...]}.
+check(Options) ->
+    case reasons(Options) of
+        [] ->
+            holt_node_facts:put({?MODULE, logged}, []);
+        Reasons ->
+            ok = log(Reasons),
+            {error, Reasons}
+    end.
+
+-spec reasons(options()) -> [reason()].
+reasons(Options) ->
+    case {init:get_status(), whereis(holt_sup)} of
+        {{stopping, _}, _} -> [stopping];
+        {_, undefined} -> [holt_not_running];
+        %% The applications that have yet to start may have more instances.
+        {{starting, Progress}, _} when Progress =/= started -> [starting];
+        _ -> reasons_of_running(Options)
+    end.
+
+-spec reasons_of_running(options()) -> [reason()].
+reasons_of_running(#{members := Count} = Options) ->
+    Read = [read(Name) || {Name, _OrphanMs} <- holt_nif:instances()],
+    Instances = [Instance || #instance{} = Instance <- Read],
+    Proven = proven(Count),
+    New = [Instance || #instance{actor = A} = Instance <- Instances, not is_map_key(A, Proven)],
+    IsSettled = has_been_ready() andalso New =:= [] andalso too_few(Count, Instances, #{}) =:= [],
+    case {[Reason || {restarting, _} = Reason <- Read], IsSettled} of
+        {[], true} -> [];
+        {[], false} -> prove(Instances, New, Options);
+        {Restarting, _} -> Restarting
+    end.
+
+-spec prove([#instance{}], New :: [#instance{}], options()) -> [reason()].
+prove(Instances, New, #{members := Count} = Options) ->
+    %% Discovery is read first, so a node that it has connected is among those that are asked.
+    Discovery = discovery(),
+    Nodes = [Node || Node <- nodes(), holt_heartbeat:state(Node) =/= silent],
+    Answers = maps:from_list(holt_parallel:map(fun ask/1, Nodes, ?ASK_MS)),
+    Reasons =
+        of_discovery(Discovery, Answers, Options) ++
+            [{no_answer, Node} || New =/= [], {Node, {error, _}} <- maps:to_list(Answers)] ++
+            lists:flatmap(fun(Instance) -> of_instance(Instance, Answers) end, New) ++
+            too_few(Count, Instances, Answers),
+    case Reasons of
+        [] -> remember(Count, Instances);
+        _ -> ok
+    end,
+    Reasons.
+
+%%--------------------------------------------------------------------
+%% Checks that have passed
+
+%% A check proves nothing for one that demands more members: this node may have been alone.
+-spec proven(Count :: pos_integer()) -> #{holt_nif:actor() => pos_integer()}.
+proven(Count) ->
+    case holt_node_facts:get({?MODULE, proven}) of
+        none -> #{};
+        All -> maps:filter(fun(_Actor, Passed) -> Passed >= Count end, All)
+    end.
+
+-spec remember(Count :: pos_integer(), [#instance{}]) -> ok.
+remember(Count, Instances) ->
+    Before = proven(Count),
+    Proven = [{Actor, maps:get(Actor, Before, Count)} || #instance{actor = Actor} <- Instances],
+    holt_node_facts:put({?MODULE, proven}, maps:from_list(Proven)).
+
+-spec has_been_ready() -> boolean().
+has_been_ready() ->
+    holt_node_facts:get({?MODULE, proven}) =/= none.
+
+%%--------------------------------------------------------------------
+%% Instances
+
+-spec read(Name :: atom()) -> #instance{} | {restarting, atom()} | ended.
+read(Name) ->
+    Replica = whereis(holt_remote:process_name(Name)),
+    case {holt_nif:info(Name), holt_nif:voters(Name), holt_members:load(Name)} of
+        {#{actor := Own, actors := All}, {_, _, IsAdmitting}, {ok, Members}} when is_pid(Replica) ->
+            Others = [A || #{sight := Sight} = A <- All, Sight =/= self, Sight =/= absent],
+            {Old, IsImported} = holt_legacy:status(Name),
+            Present = [{M, S andalso C} || #{member := M, shown := S, caught_up := C} <- Others],
+            #instance{
+                name = Name,
+                actor = Own,
+                members = Members,
+                present = maps:from_list(Present ++ [{Member, IsImported} || Member <- Old]),
+                %% A daemon's actor is even: include/holt/member.h.
+                daemons = [Node || #{member := {_, Node}, actor := A} <- Others, A rem 2 =:= 0],
+                is_admitting = IsAdmitting
+            };
+        {{invalid, _}, _, _} ->
+            ended;
+        _ ->
+            {restarting, Name}
+    end.
+
+%% A deploy stops the next node once this one is ready, so this one needs its vote by then.
+-spec of_instance(#instance{}, answers()) -> [reason()].
+of_instance(#instance{name = Name, is_admitting = IsAdmitting} = Instance, Answers) ->
+    case {unsynchronized(Instance, Answers), IsAdmitting} of
+        {[], false} -> [];
+        {[], true} -> [{admitting_voter, Name}];
+        {Nodes, _} -> [{not_synchronized, Name, Nodes}]
+    end.
+
+-spec unsynchronized(#instance{}, answers()) -> [node()].
+unsynchronized(#instance{name = Name, members = Members, present = Present}, Answers) ->
+    Running = [
+        {Member, Theirs}
+     || {Node, #{instances := Theirs}} <- maps:to_list(Answers),
+        {Peer, _} = Member <- holt_members:on_node(Node, Members),
+        lists:member(Peer, Theirs)
+    ],
+    Behind = [Node || {{_, Node}, false} <- maps:to_list(Present)],
+    Unmet = [Node || {{_, Node} = Member, _} <- Running, not is_map_key(Member, Present)],
+    %% A registry starts the map for its metadata when it learns that a peer has one.
+    WithMeta = [Node || {{Peer, Node}, Theirs} <- Running, has_meta(Peer, Theirs)],
+    case WithMeta =:= [] orelse holt_nif:is_open(holt_meta:name(Name)) of
+        true -> lists:usort(Behind ++ Unmet);
+        false -> lists:usort(Behind ++ Unmet ++ WithMeta)
+    end.
+
+-spec has_meta(Name :: atom(), Instances :: [atom()]) -> boolean().
+has_meta(Name, Instances) ->
+    lists:member(holt_meta:name(Name), Instances).
+
+-spec too_few(Count :: pos_integer(), [#instance{}], answers()) -> [reason()].
+too_few(Count, Instances, Answers) ->
+    Sharing = [Node || #instance{present = Present} <- Instances, {_, Node} <- maps:keys(Present)],
+    Daemons = lists:append([Nodes || #instance{daemons = Nodes} <- Instances]),
+    Behind = lists:flatmap(fun(Instance) -> unsynchronized(Instance, Answers) end, Instances),
+    Peers = lists:usort(Sharing ++ maps:keys(admitted(Answers))) -- [node() | Daemons ++ Behind],
+    case 1 + length(Peers) of
+        Found when Found < Count -> [{too_few_members, Found, Count}];
+        _ -> []
+    end.
+
+%% Returns the nodes that run holt and pass the application's node filter.
+-spec admitted(answers()) -> #{node() => description()}.
+admitted(Answers) when map_size(Answers) =:= 0 ->
+    #{};
+admitted(Answers) ->
+    Filter = holt_node_filter:new(holt_node_filter:settings()),
+    IsAdmitted = fun(Node, Answer) ->
+        is_map(Answer) andalso holt_node_filter:allows(Node, Filter)
+    end,
+    maps:filter(IsAdmitted, Answers).
+
+%%--------------------------------------------------------------------
+%% Discovery
+
+%% Returns what discovery has to say against a node that has never been ready.
+-spec discovery() -> [discovering | {refused, node()}].
+discovery() ->
+    case has_been_ready() of
+        true ->
+            [];
+        false ->
+            IsBooted = holt_discovery:is_booted(),
+            #{nodes := Nodes} = holt_discovery:info(),
+            Statuses = [{Node, Status} || {Node, #{status := Status}} <- maps:to_list(Nodes)],
+            Refused = [{refused, Node} || {Node, {error, handshake_failed}} <- Statuses],
+            case IsBooted andalso not lists:keymember(connecting, 2, Statuses) of
+                true -> Refused;
+                false -> [discovering | Refused]
+            end
+    end.
+
+%% The nodes that refuse may be the cluster, and this node's peers only as new as it is.
+-spec of_discovery([discovering | {refused, node()}], answers(), options()) -> [reason()].
+of_discovery(Reasons, Answers, #{ignore_refused := IsIgnored}) ->
+    Ready = [Node || {Node, #{is_ready := true}} <- maps:to_list(admitted(Answers))],
+    case {Ready, IsIgnored} of
+        {[_ | _], _} -> [];
+        {[], true} -> [Reason || Reason <- Reasons, Reason =:= discovering];
+        {[], false} -> Reasons
+    end.
+
+%%--------------------------------------------------------------------
+%% Other nodes
+
+%% @doc Returns the instances in which this node takes part, and whether it has been ready.
+-spec describe() -> description() | no_holt.
+describe() ->
+    case whereis(holt_sup) of
+        undefined ->
+            no_holt;
+        _ ->
+            Names = [Name || {Name, _OrphanMs} <- holt_nif:instances(), not is_out(Name)],
+            #{instances => Names, is_ready => has_been_ready()}
+    end.
+
+-spec is_out(Name :: atom()) -> boolean().
+is_out(Name) ->
+    case holt_members:load(Name) of
+        {ok, Members} -> holt_members:is_out(Members);
+        error -> false
+    end.
+
+-spec ask(node()) -> description() | no_holt.
+ask(Node) ->
+    try erpc:call(Node, ?MODULE, describe, []) of
+        #{instances := Names, is_ready := _} = Description when length(Names) >= 0 -> Description;
+        _ -> no_holt
+    catch
+        error:{exception, undef, _} -> ask_older(Node);
+        error:{erpc, notsup} -> no_holt
+    end.
+
+%% A node of an earlier release is not part of this node's deploy, so it counts as ready.
+-spec ask_older(node()) -> description() | no_holt.
+ask_older(Node) ->
+    case erpc:call(Node, erlang, whereis, [holt_sup]) of
+        undefined ->
+            no_holt;
+        _ ->
+            Names = [Name || {Name, _OrphanMs} <- erpc:call(Node, holt_nif, instances, [])],
+            #{instances => Names, is_ready => true}
+    end.
+
+%%--------------------------------------------------------------------
+%% Logging
+
+-spec log([reason()]) -> ok.
+log(Reasons) ->
+    New =
+        case holt_node_facts:get({?MODULE, logged}) of
+            none -> Reasons;
+            Logged -> Reasons -- Logged
+        end,
+    case New =/= [] andalso holt_log:may_say(holt_cluster, members) of
+        true ->
+            Text = lists:join("; ", lists:map(fun explain/1, New)),
+            ?LOG(level(New), "holt: this node is not ready: ~ts", [Text], holt_log:meta()),
+            holt_node_facts:put({?MODULE, logged}, Reasons);
+        false ->
+            ok
+    end.
+
+%% The other reasons are part of every boot.
+-spec level([reason()]) -> warning | notice.
+level(Reasons) ->
+    case lists:keymember(refused, 1, Reasons) of
+        true -> warning;
+        false -> notice
+    end.
+
+-spec explain(reason()) -> unicode:chardata().
+explain(holt_not_running) ->
+    "the holt application is not running";
+explain(starting) ->
+    "its applications are still starting";
+explain(stopping) ->
+    "it is stopping";
+explain(discovering) ->
+    "discovery has yet to find and try the other nodes";
+explain({refused, Node}) ->
+    io_lib:format(
+        "~ts refuses its handshake (check the cookie and TLS, or for a planned change give the "
+        "check the option ignore_refused)",
+        [Node]
+    );
+explain({no_answer, Node}) ->
+    io_lib:format("~ts did not say within ~b ms which instances it runs", [Node, ?ASK_MS]);
+explain({restarting, Name}) ->
+    [holt_log:instance(Name), " is restarting"];
+explain({admitting_voter, Name}) ->
+    [holt_log:instance(Name), " is still giving a new member its vote"];
+explain({not_synchronized, Name, Nodes}) ->
+    Names = lists:join(", ", lists:map(fun atom_to_list/1, Nodes)),
+    [holt_log:instance(Name), " is not synchronized with ", Names];
+explain({too_few_members, Found, Count}) ->
+    io_lib:format("~b of the ~b required members are present and synchronized", [Found, Count]).
