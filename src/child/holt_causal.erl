@@ -12,7 +12,8 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([versions/1, pending/1, await/1, release_names/1, await_release/1, flush/2]).
--export([maps/0, is_ready/2, has_new_map/0, is_incomplete/1, await_restored/0, catch_up/1]).
+-export([maps/0, is_ready/2, has_new_map/0, is_incomplete/1, catch_up/1]).
+-export([is_restoring/0, await_restored/0]).
 
 -export_type([versions/0]).
 
@@ -88,6 +89,11 @@ is_ready(Formers, Versions) ->
     not (has_new_map() orelse lists:any(fun is_restoring/1, Names) orelse
         lists:any(IsLeft, Formers)) andalso
         pending(Versions) =:= #{}.
+
+%% @doc Returns whether a local map is receiving its first copy, or the entries of a daemon.
+-spec is_restoring() -> boolean().
+is_restoring() ->
+    lists:any(fun is_restoring/1, instances()).
 
 -spec is_restoring(Name :: atom()) -> boolean().
 is_restoring(Name) ->

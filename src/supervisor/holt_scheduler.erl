@@ -73,7 +73,7 @@
     will_proceed = false :: boolean(),
     has_quorum = true :: boolean(),
     timers = #{} :: #{tasks | due | tick => {reference(), AtMs :: integer()}},
-    %% No child starts while the maps catch up after the loss of a member.
+    %% No child starts while the maps get their first copy, or catch up after the loss of a member.
     tasks = #{} :: #{reference() => check | catch_up}
 }).
 
@@ -298,8 +298,23 @@ handle({expired, Id, Keeper}, Data) ->
 handle(tune, #data{name = Name} = Data) ->
     ok = holt_distribution:tune(Name),
     Data;
-handle(Message, #data{jobs = Jobs, takers = Takers} = Data) ->
+handle({offer, _, _, _} = Offer, Data) ->
+    handle_job(Offer, pause_while_restoring(Data));
+handle(Message, Data) ->
+    handle_job(Message, Data).
+
+-spec handle_job(term(), #data{}) -> #data{}.
+handle_job(Message, #data{jobs = Jobs, takers = Takers} = Data) ->
     Data#data{jobs = holt_jobs:handle(Message, Takers, Jobs)}.
+
+%% A start waits for the first copy of each map.  Until then an offer stays in the queue, and its
+%% child keeps running on the other member.
+-spec pause_while_restoring(#data{}) -> #data{}.
+pause_while_restoring(Data) ->
+    case not is_running(catch_up, Data) andalso holt_causal:is_restoring() of
+        true -> run(catch_up, fun holt_causal:await_restored/0, Data);
+        false -> Data
+    end.
 
 -spec fire(tasks | tick | due, #data{}) -> #data{}.
 fire(tasks, Data) -> take(Data);
