@@ -39,7 +39,8 @@
 %% @doc Makes this node a candidate for running the child, and links to the caller.
 %%
 %% Returns `{ok, Pid}' without waiting for the child. An invalid option raises `badarg'. The child
-%% restarts according to its restart type, and its crashes do not reach the caller.
+%% restarts according to its restart type, and a start that fails is repeated. Neither reaches the
+%% caller.
 %%
 %% == Options ==
 %%
@@ -87,10 +88,24 @@ whereis(Id) ->
 %% @doc Waits until the child runs on some node. Returns `{ok, Pid}' or `{error, timeout}'.
 -spec await(Id :: term(), timeout()) -> {ok, pid()} | {error, timeout}.
 await(Id, Timeout) ->
-    Find = fun() -> hd([{ok, Pid} || Pid <- [whereis(Id)], is_pid(Pid)] ++ [again]) end,
     case holt_deadline:timeout_ms(Timeout) of
         error -> ?BADARG(not_a_timeout, [Id, Timeout]);
-        Ms -> holt_deadline:poll(Find, holt_deadline:new(Ms), {error, timeout})
+        Ms -> await_until(Id, holt_deadline:new(Ms))
+    end.
+
+-spec await_until(Id :: term(), holt_deadline:deadline()) -> {ok, pid()} | {error, timeout}.
+await_until(Id, Deadline) ->
+    Topics = holt_singleton_sup:topics(Id),
+    Find = fun() ->
+        case {whereis(Id), holt_singleton_sup:topics(Id)} of
+            {undefined, Topics} -> again;
+            {undefined, _} -> started_here;
+            {Pid, _} -> {ok, Pid}
+        end
+    end,
+    case holt_wait:until(Topics, Find, Deadline, {error, timeout}) of
+        started_here -> await_until(Id, Deadline);
+        Result -> Result
     end.
 
 %% @doc Calls the child with a timeout of five seconds. See {@link call/3}.

@@ -33,7 +33,7 @@
 -export([which_children/1, which_children/2, count_children/1, explain/2]).
 -export([call/3, call/4]).
 %% For holt_initial
--export([start_static/2]).
+-export([start_static/2, start_for_singleton/1]).
 %% Moving children
 -export([move/3, rebalance/2, rebalance/3]).
 %% This member
@@ -164,6 +164,13 @@ start_link(Options) ->
         {ok, Config} -> holt_instance:start_link(Config);
         {error, Cause} -> ?BADARG(Cause, [Options])
     end.
+
+%% @private
+%% @doc Starts a supervisor that does not wait for its static children.  The options are valid.
+-spec start_for_singleton(Options :: map()) -> {ok, pid()} | {error, term()}.
+start_for_singleton(Options) ->
+    {ok, #{children := Children} = Config} = holt_child_options:parse(Options),
+    holt_instance:start_link(Config#{children := Children#{in_background := true}}).
 
 %% @doc Starts a supervisor with options computed by `Module'.
 %%

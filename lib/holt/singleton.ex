@@ -28,7 +28,8 @@ defmodule Holt.Singleton do
   Makes this node a candidate for running the child, and links to the caller.
 
   Returns `{:ok, pid}` without waiting for the child. An invalid option raises `ArgumentError`. The
-  child restarts according to its restart type, and its crashes do not reach the caller.
+  child restarts according to its restart type, and a start that fails is repeated. Neither reaches
+  the caller.
 
   ## Options
 

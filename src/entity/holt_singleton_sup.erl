@@ -8,7 +8,7 @@
 
 -behaviour(supervisor).
 
--export([parse/1, start_link/1, find/1]).
+-export([parse/1, start_link/1, find/1, topics/1]).
 -export([init/1, start_child/1]).
 
 -export_type([config/0]).
@@ -107,13 +107,26 @@ refuse(Cause) ->
     throw({?MODULE, Cause}).
 
 -spec start_link(config()) -> supervisor:startlink_ret().
-start_link(#{name := Name} = Config) ->
-    supervisor:start_link({local, holt_atom:derive("holt.", Name, ".sup")}, ?MODULE, Config).
+start_link(#{id := Id, name := Name} = Config) ->
+    Registered = holt_atom:derive("holt.", Name, ".sup"),
+    Started = supervisor:start_link({local, Registered}, ?MODULE, Config),
+    ok = holt_wait:wake(?MODULE, Id),
+    Started.
 
 %% @doc Returns the configuration of a singleton that runs, or has run, on this node.
 -spec find(Id :: term()) -> config() | none.
 find(Id) ->
     persistent_term:get({?MODULE, Id}, none).
+
+%% @doc Returns the topics of {@link holt_wait} that announce the singleton's start on this node,
+%% and after that its child.
+-spec topics(Id :: term()) -> [holt_wait:topic()].
+topics(Id) ->
+    case find(Id) of
+        none -> [{?MODULE, Id}];
+        #{store := none, name := Sup} -> [{?MODULE, Id}, holt_reservations:topic(Sup, Id)];
+        #{name := Registry} -> [{?MODULE, Id}, holt_events:topic(Registry, holder)]
+    end.
 
 %% @private
 -spec init(config()) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
@@ -123,7 +136,8 @@ init(#{id := Id, store := Store, options := Options} = Config) ->
     Children =
         case Store of
             none ->
-                [Spec(holt_supervisor, Options)];
+                Start = {holt_supervisor, start_for_singleton, [Options]},
+                [#{id => holt_supervisor, start => Start, type => supervisor}];
             _ ->
                 holt_entity_store:child_specs(Store) ++
                     [Spec(holt_registry, Options), Spec(holt_singleton_lease, Config)]

@@ -5,7 +5,8 @@
 %% Every member has them in its options, and the cluster has each once: whoever comes first starts
 %% it, for the others it is there.  Whoever starts the supervisor waits for them, as with one of
 %% OTP.  Only a quorum is waited for by a process of our own: the member that completes it may be
-%% the one whose start waits.
+%% the one whose start waits.  That process also starts the child of a singleton, so that the boot
+%% neither waits for it nor fails with it.
 -module(holt_initial).
 
 -include_lib("kernel/include/logger.hrl").
@@ -18,17 +19,16 @@
 %% @doc Start them, and give the root back; one that fails ends it.
 -spec start(Root :: pid(), holt_options:config()) ->
     {ok, Root :: pid()} | {error, {shutdown, {failed_to_start_child, Id :: term(), term()}}}.
+start(Root, #{name := Name, children := #{children := Specs, in_background := true}}) ->
+    ok = holt_static:start(Root, Name),
+    start_later(Root, Name, Specs);
 start(Root, #{name := Name, children := #{children := Specs, ids := unique, names := none}}) ->
     ok = holt_static:start(Root, Name),
     case start_each(Name, Specs) of
         ok ->
             {ok, Root};
         {later, Rest} ->
-            _ = spawn(fun() ->
-                true = link(Root),
-                wait(Name, Rest)
-            end),
-            {ok, Root};
+            start_later(Root, Name, Rest);
         {failed, Spec, Reason, _} ->
             %% The caller is told by the answer.
             true = unlink(Root),
@@ -36,6 +36,18 @@ start(Root, #{name := Name, children := #{children := Specs, ids := unique, name
             {error, {shutdown, {failed_to_start_child, id(Spec), Reason}}}
     end;
 start(Root, _Config) ->
+    {ok, Root}.
+
+-spec start_later(Root :: pid(), atom(), [holt_supervisor:child_spec()]) -> {ok, Root :: pid()}.
+start_later(Root, Name, Specs) ->
+    _ = spawn(fun() ->
+        %% The root may have stopped already.
+        try link(Root) of
+            true -> wait(Name, Specs)
+        catch
+            error:noproc -> ok
+        end
+    end),
     {ok, Root}.
 
 -spec start_each(atom(), [Spec]) ->
@@ -64,18 +76,29 @@ wait(Name, Specs) ->
         ok ->
             ok;
         {later, Rest} ->
-            receive
-            after ?PAUSE_MS -> wait(Name, Rest)
-            end;
+            pause(Name, Rest);
         {failed, Spec, Reason, Rest} ->
-            Shown = [holt_log:instance(Name) | [holt_error:show(T, 30) || T <- [id(Spec), Reason]]],
-            Text = "holt: supervisor ~ts: its child ~ts could not be started: ~ts",
-            ?LOG_ERROR(Text, Shown, holt_log:meta(Name, #{})),
-            wait(Name, Rest)
+            ok = log_failure(Name, Spec, Reason),
+            %% A member of an earlier release does not keep a singleton whose first start fails.
+            case holt_children:config(Name) of
+                #{in_background := true} -> pause(Name, [Spec | Rest]);
+                #{} -> wait(Name, Rest)
+            end
     catch
         %% The supervisor has ended.
         error:badarg -> ok
     end.
+
+-spec pause(atom(), [holt_supervisor:child_spec()]) -> ok.
+pause(Name, Specs) ->
+    timer:sleep(?PAUSE_MS),
+    wait(Name, Specs).
+
+-spec log_failure(atom(), holt_supervisor:child_spec(), Reason :: term()) -> ok.
+log_failure(Name, Spec, Reason) ->
+    Shown = [holt_log:instance(Name) | [holt_error:show(T, 30) || T <- [id(Spec), Reason]]],
+    Text = "holt: supervisor ~ts: its child ~ts could not be started: ~ts",
+    ?LOG_ERROR(Text, Shown, holt_log:meta(Name, #{})).
 
 -spec id(holt_supervisor:child_spec()) -> term().
 id(Spec) ->

@@ -17,7 +17,7 @@
 -type refused() :: ignore | exists | {other, holt_keeper:started()} | {error, term()}.
 -type failed() :: {failed, refused(), holt_dispute:dispute() | none}.
 
-%% @doc Starts a new child and answers the caller.  If that fails, nothing is left.
+%% @doc Starts a new child and answers the caller.  If that fails, only a singleton keeps a record.
 -spec first(Name :: atom(), Id :: term(), gen_server:from(), holt_child:child()) -> #data{}.
 first(Name, Id, From, Child) ->
     case holt_keepers:enter(Name, Id) of
@@ -44,7 +44,7 @@ first_try(Name, Id, From, #{restart := Restart, shutdown := Shutdown} = Child) -
         {failed, Refused, Dispute} ->
             case holt_keepers:has(Name, Id) andalso holt_dispute:await_stale(Dispute) of
                 true -> first_try(Name, Id, From, Child);
-                false -> refuse(Name, Id, From, Refused)
+                false -> refuse(Name, Id, From, Child, Refused)
             end
     end.
 
@@ -55,19 +55,33 @@ balance_if_displaced(Id, #{displaced := _}, #{name := Name, redistribution := ac
 balance_if_displaced(_Id, _Child, _Config) ->
     ok.
 
--spec refuse(Name :: atom(), Id :: term(), gen_server:from(), refused()) -> no_return().
-refuse(Name, Id, From, Refused) ->
+-spec refuse(atom(), Id :: term(), gen_server:from(), holt_child:child(), refused()) -> no_return().
+refuse(Name, Id, From, Child, Refused) ->
     case holt_keepers:has(Name, Id) of
         true ->
             IsHurried = holt_keepers:start_failed(Name, Id),
             IsEvicted = IsHurried andalso holt_keepers:is_drained(Name),
+            Answer = keep(answer(Refused, IsEvicted), Id, Child, holt_children:config(Name)),
             ok = holt_keepers:leave(Name, Id),
-            gen_server:reply(From, answer(Refused, IsEvicted)),
+            gen_server:reply(From, Answer),
             exit({shutdown, {left, Id}});
         false ->
             %% The start has overrun `start_ms', and the caller has had its answer.
             exit(shutdown)
     end.
+
+%% No caller could act on the failure of a singleton's first start.  The child gets a record, so the
+%% scheduler starts it again like one that has crashed, and tries other members.
+-spec keep(holt_keeper:answer(), Id :: term(), holt_child:child(), holt_children:config()) ->
+    holt_keeper:answer().
+keep({error, _} = Error, Id, Child, #{name := Name, in_background := true}) ->
+    case holt_child:write(Name, Id, restarting, Child, true) of
+        {ok, _Seq} -> {error, already_present};
+        exists -> exists;
+        {error, _} -> Error
+    end;
+keep(Answer, _Id, _Child, _Config) ->
+    Answer.
 
 -spec answer(refused(), IsEvicted :: boolean()) -> holt_keeper:answer().
 answer(_Refused, true) -> {error, killed};

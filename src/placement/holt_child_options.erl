@@ -29,6 +29,8 @@
     unlisted_children := keep | stop,
     debug := boolean(),
     spec_bytes_max := pos_integer(),
+    %% Set for a singleton: no caller waits for the static children or learns of a failed start.
+    in_background := boolean(),
     %% Set if the supervisor is part of a holt_names instance.
     names := none | holt_named:settings(),
     restart_temporary_on_node_down := boolean()
@@ -136,6 +138,7 @@ defaults() ->
         unlisted_children => keep,
         debug => application:get_env(holt, debug, false) =:= true,
         spec_bytes_max => 1048576,
+        in_background => false,
         names => none,
         restart_temporary_on_node_down => false
     }.
