@@ -8,6 +8,7 @@
 -export([
     a_records_follow_a_deployment/1,
     aaaa_is_the_default_with_ipv6_distribution/1,
+    prefix_finds_other_base_names_over_ipv6/1,
     srv_records_give_host_names/1,
     each_failure_has_its_reason/1,
     holtd_finds_nodes/1
@@ -21,6 +22,7 @@ all() ->
     [
         a_records_follow_a_deployment,
         aaaa_is_the_default_with_ipv6_distribution,
+        prefix_finds_other_base_names_over_ipv6,
         srv_records_give_host_names,
         each_failure_has_its_reason,
         holtd_finds_nodes
@@ -57,6 +59,17 @@ aaaa_is_the_default_with_ipv6_distribution(Config) ->
      || {Host, Name} <- [{First, "app@fd78::1"}, {Second, "app@fd78::2"}]
     ],
     await_mesh(Nodes, ?DEADLINE_MS).
+
+%% The names have the form that Fly.io generates.  No host has the third address.
+prefix_finds_other_base_names_over_ipv6(Config) ->
+    [First, Second] = hosts(2),
+    dnsmasq(First, ["--host-record=app.svc.test,fd78::" ++ N || N <- ["1", "2", "3"]]),
+    Settings = dns(#{query => "app.svc.test", basename => {prefix, "app-"}}),
+    Ipv6 = ["-proto_dist", "inet6_tcp"],
+    start(First, "other-01A@fd78::1", [], Ipv6, Config),
+    Old = start(First, "app-01A@fd78::1", [], Ipv6, Config),
+    New = start(Second, "app-01B@fd78::2", Settings, Ipv6, Config),
+    await_mesh([Old, New], ?DEADLINE_MS).
 
 srv_records_give_host_names(Config) ->
     [First, Second] = hosts(2),

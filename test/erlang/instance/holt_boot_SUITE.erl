@@ -1,0 +1,209 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc A node's boot and stop: readiness, singletons, settings and signals.
+-module(holt_boot_SUITE).
+
+-include_lib("stdlib/include/assert.hrl").
+
+-compile([export_all, nowarn_export_all]).
+
+-import(holt_ct, [wait_until/1, await_equal/2, badarg/1]).
+-import(holt_test, [call/2, call/4]).
+
+all() ->
+    [
+        ready_covers_every_instance_that_a_peer_runs,
+        refused_handshake_keeps_only_new_nodes_unready,
+        singleton_stays_until_its_successor_can_start,
+        singleton_neither_delays_nor_fails_the_boot,
+        settings_and_signals,
+        wrong_option_names_itself
+    ].
+
+end_per_testcase(_Case, _Config) ->
+    holt_test:stop().
+
+ready_covers_every_instance_that_a_peer_runs(_Config) ->
+    #{nodes := [Old, New]} = holt_test:start_cluster(2),
+    [start(Old, holt_crdt, #{name => Name}) || Name <- [shared, retired]],
+    start(Old, holt_registry, #{name => names}),
+    ok = call(Old, holt_registry, put_meta, [names, key, value]),
+    await_ready(Old, #{members => 2}),
+
+    %% The old replica does not even greet the new one.
+    ok = suspend(Old, shared),
+    ok = suspend(Old, 'names.meta'),
+    [start(New, holt_crdt, #{name => Name}) || Name <- [shared, added]],
+    start(New, holt_registry, #{name => names}),
+    wait_until(fun() ->
+        {error, Reasons} = readiness(New, #{}),
+        lists:member({not_synchronized, shared, [Old]}, Reasons) orelse Reasons
+    end),
+    ok = resume(Old, shared),
+    ?assertNot(call(New, holt_cluster, is_ready, [])),
+    ok = resume(Old, 'names.meta'),
+    await_ready(New, #{members => 2}),
+    ?assertEqual({ok, value}, call(New, holt_registry, meta, [names, key])),
+    ?assertEqual({error, [{too_few_members, 2, 3}]}, readiness(New, #{members => 3})),
+
+    %% An instance that has passed does not fail because of a peer that cannot join it.
+    await_ready(Old, #{members => 2}),
+    start(New, holt_registry, #{name => retired}),
+    ?assertEqual(ok, readiness(Old, #{members => 2})),
+    ?assertNot(call(New, holt_cluster, is_ready, [])),
+
+    %% A connected node that does not run holt does not count.
+    ok = call(New, application, stop, [holt]),
+    ?assertEqual({error, [holt_not_running]}, readiness(New, #{})),
+    await_equal({error, [{too_few_members, 1, 2}]}, fun() -> readiness(Old, #{members => 2}) end).
+
+refused_handshake_keeps_only_new_nodes_unready(_Config) ->
+    #{nodes := [Old, A, B] = Nodes} = holt_test:start_cluster(3, #{connect => false}),
+    Discovery = [{discovery, [{holt_discovery_static, #{nodes => Nodes}}]}],
+    ok = holt_ct_log:record(A),
+    [true = call(Node, erlang, set_cookie, [Old, another]) || Node <- [A, B]],
+    [restart_holt(Node, Discovery) || Node <- [A, B]],
+    Refused = {error, [{refused, Old}]},
+    [await_equal(Refused, fun() -> readiness(Node, #{members => 2}) end) || Node <- [A, B, A]],
+    ?assertMatch([_], holt_ct_log:lines(A, "refuses its handshake")),
+
+    %% Once one node is ready it stays so, and a node that has joined it is ready too.
+    ?assertEqual(ok, readiness(B, #{members => 2, ignore_refused => true})),
+    ?assertEqual(ok, readiness(B, #{members => 2})),
+    ?assertEqual(ok, readiness(A, #{members => 2})).
+
+singleton_stays_until_its_successor_can_start(_Config) ->
+    #{nodes := [Old, New]} = holt_test:start_cluster(2),
+    Map = #{name => states, window_bytes => 4096, message_bytes_max => 1024},
+    Singleton = #{child => job(), settle_ms => 1},
+    start(Old, holt_crdt, Map),
+    call(Old, fun() -> [holt_crdt:put(states, N, <<N:8000>>) || N <- lists:seq(1, 200)] end),
+    start(Old, holt_singleton, Singleton),
+    {ok, First} = call(Old, holt_singleton, await, [job, 30000]),
+    start(New, holt_singleton, Singleton),
+    {ok, First} = call(New, holt_singleton, await, [job, 30000]),
+
+    %% The replicas take turns until the new one has been greeted, and has only part of the map.
+    ok = suspend(Old, states),
+    start(New, holt_crdt, Map),
+    wait_until(fun() ->
+        ok = suspend(New, states),
+        ok = resume(Old, states),
+        ok = suspend(Old, states),
+        ok = resume(New, states),
+        call(New, holt_causal, is_restoring, [])
+    end),
+    _ = call(Old, erlang, spawn, [supervisor, terminate_child, [kernel_safe_sup, job]]),
+    Scheduler = {'job.singleton', New},
+    wait_until(fun() -> maps:get(queued, call(New, holt_children, ask, [Scheduler, jobs])) > 0 end),
+    ?assert(call(Old, erlang, is_process_alive, [First])),
+    ?assertNot(call(New, holt_cluster, is_ready, [])),
+    ok = resume(Old, states),
+    wait_until(fun() ->
+        {ok, Pid} = call(New, holt_singleton, await, [job, 30000]),
+        node(Pid) =:= New
+    end),
+    ?assertEqual(200, call(New, holt_crdt, count, [states])).
+
+singleton_neither_delays_nor_fails_the_boot(_Config) ->
+    #{nodes := [Node]} = holt_test:start_cluster(1),
+    start(Node, holt_singleton, #{child => (job())#{id := slow}, settle_ms => 3600000}),
+
+    %% The waiter comes before the singleton, and sleeps in holt_wait.
+    Waiter = call(Node, erlang, spawn, [?MODULE, await_job, []]),
+    await_equal({current_function, {holt_wait, await, 3}}, fun() ->
+        call(Node, erlang, process_info, [Waiter, current_function])
+    end),
+    ok = call(Node, application, set_env, [?MODULE, is_down, true]),
+    Options = #{child => job(), settle_ms => 1, quarantine_ms => 200},
+    start(Node, holt_singleton, Options),
+    wait_until(fun() ->
+        Explained = call(Node, holt_supervisor, explain, ['job.singleton', job]),
+        is_map(Explained) andalso maps:get(state, Explained) =:= quarantined
+    end),
+    ok = call(Node, application, set_env, [?MODULE, is_down, false]),
+    {ok, Pid} = call(Node, holt_singleton, await, [job, 30000]),
+    await_equal({ok, {ok, Pid}}, fun() -> call(Node, application, get_env, [?MODULE, found]) end).
+
+settings_and_signals(_Config) ->
+    #{nodes := [A, B]} = holt_test:start_cluster(2),
+    ok = holt_ct_log:record(A),
+    ok = call(A, gen_event, add_handler, [erl_signal_server, ?MODULE, []]),
+    restart_holt(A, [{discovry, []}, {silence, 1}, {xyz, 1}, {'Elixir.MyApp.Names', []}]),
+    ?assertMatch([_, _, _], holt_ct_log:lines(A, "is unknown")),
+    ?assertMatch([_], holt_ct_log:lines(A, "did you mean discovery")),
+    ?assertMatch([_], holt_ct_log:lines(A, "did you mean silence_ms")),
+    ?assertEqual([], call(A, gen_event, call, [erl_signal_server, ?MODULE, events])),
+    ok = call(B, application, stop, [holt]),
+    ?assertEqual([erl_signal_handler], call(B, gen_event, which_handlers, [erl_signal_server])),
+    ok = call(B, application, start, [holt]),
+
+    %% The handover never ends, because the scheduler does not answer.
+    await_ready(A, #{members => 2}),
+    Scheduler = call(A, fun() ->
+        whereis(holt_children:process_name(holt_parts:supervisor(holt_default)))
+    end),
+    wait_until(fun() ->
+        length(call(A, holt_placement, takers, ['holt_default.processes'])) =:= 2
+    end),
+    ok = call(A, sys, suspend, [Scheduler]),
+    OsPid = call(A, os, getpid, []),
+    "" = os:cmd("kill -TERM " ++ OsPid),
+    wait_until(fun() ->
+        {messages, Messages} = call(A, erlang, process_info, [Scheduler, messages]),
+        lists:keymember({hand_over, sigterm}, 3, Messages)
+    end),
+    "" = os:cmd("kill -QUIT " ++ OsPid),
+    await_equal([], fun() -> call(B, erlang, nodes, []) end).
+
+wrong_option_names_itself(_Config) ->
+    [
+        ?assertEqual([{1, Text}], badarg(fun() -> holt_cluster:is_ready(Options) end))
+     || {Options, Text} <- [
+            {[{members, 0}], "the option members must be an integer >= 1, not 0"},
+            {#{timeout => 1}, "there is no option timeout"}
+        ]
+    ].
+
+%%--------------------------------------------------------------------
+%% A singleton and a signal handler
+
+job() ->
+    #{id => job, start => {?MODULE, start_job, []}}.
+
+start_job() ->
+    case application:get_env(?MODULE, is_down, false) of
+        true -> {error, econnrefused};
+        false -> gen_event:start_link()
+    end.
+
+await_job() ->
+    application:set_env(?MODULE, found, holt_singleton:await(job, infinity)).
+
+init([]) -> {ok, []}.
+
+handle_event(Event, Events) -> {ok, [Event | Events]}.
+
+handle_call(events, Events) -> {ok, Events, Events}.
+
+%%--------------------------------------------------------------------
+%% Helpers
+
+start(Node, Module, Options) ->
+    {ok, _} = call(Node, supervisor, start_child, [kernel_safe_sup, Module:child_spec(Options)]).
+
+restart_holt(Node, Settings) ->
+    ok = call(Node, application, stop, [holt]),
+    ok = call(Node, application, set_env, [[{holt, Settings}]]),
+    ok = call(Node, application, start, [holt]).
+
+readiness(Node, Options) ->
+    call(Node, holt_cluster, readiness, [Options]).
+
+await_ready(Node, Options) ->
+    await_equal(ok, fun() -> readiness(Node, Options) end).
+
+suspend(Node, Name) ->
+    call(Node, sys, suspend, [holt_remote:process_name(Name)]).
+
+resume(Node, Name) ->
+    call(Node, sys, resume, [holt_remote:process_name(Name)]).
