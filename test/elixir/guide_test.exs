@@ -9,7 +9,7 @@ defmodule Holt.GuideTest do
   import Holt.Eventually
   import Holt.Manual
 
-  @run_by_projects ~w(mix_dep rebar_dep erlang exunit eunit ct)
+  @run_by_projects ~w(mix_dep rebar_dep erlang exunit eunit ct ready)
   @run_by_entity_test ~w(entity_module entity_calls postgres lease)
   @run_here ~w(elixir start before after config)
 

@@ -1,12 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Replaces two nodes of release 1 with release 2 and back, while a client calls 300 carts.
+# The second argument is the readiness check of the deployment guide.
 defmodule Deploy do
   @keys Enum.to_list(1..300)
 
   def run(work) do
     first = boot(work, 1, [])
+    await(fn -> List.keymember?(call(first, Application, :started_applications, []), :shop, 0) end)
+    false = ready?(first)
     pods = [first, boot(work, 1, [first])]
+    for pod <- pods, do: await(fn -> ready?(pod) end)
 
     for key <- @keys,
         do: {:ok, _} = call(first, Holt, :register_name, [key, Shop.Cart, :start_link, []])
@@ -31,6 +35,9 @@ defmodule Deploy do
   defp replace(work, version, {[oldest, other], added}) do
     client = Node.spawn(other.node, Shop, :client, [@keys, %{}])
     new = boot(work, version, [oldest, other])
+    await(fn -> ready?(new) end)
+    true = List.keymember?(call(new, Application, :started_applications, []), :shop, 0)
+    true = ready?(other)
     stop(oldest)
     send(client, {:stop, self()})
     [ok: count] = receive do: ({:tally, tally} -> Map.to_list(tally))
@@ -55,10 +62,12 @@ defmodule Deploy do
     port = Port.open({:spawn_executable, script}, options)
 
     await(fn -> Node.connect(node) end)
-    pod = %{node: node, port: port}
-    await(fn -> List.keymember?(call(pod, Application, :started_applications, []), :shop, 0) end)
-    :ok = call(pod, Holt.Cluster, :await_ready, [:holt_default, [members: length(peers) + 1]])
-    pod
+    %{node: node, port: port}
+  end
+
+  defp ready?(pod) do
+    {result, _binding} = call(pod, Code, :eval_string, [Enum.at(System.argv(), 1)])
+    result
   end
 
   defp stop(%{port: port} = pod) do
