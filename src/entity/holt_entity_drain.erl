@@ -44,7 +44,7 @@ terminate(_Reason, #{name := Name, supervisor := Sup}) ->
     ok = holt_node_facts:put({?MODULE, Name}, true),
     case {holt_placement:takers(Sup) -- [{Sup, node()}], init:get_status()} of
         %% The casts to the types that stop later may need this one, which then runs nowhere.
-        {[], {stopping, _}} -> holt_outbox:drain(holt_target_entity, last);
-        {[], _} -> holt_outbox:drain(Name, last);
-        _ -> holt_outbox:drain(Name, not_last)
+        {[], {stopping, _}} -> holt_outbox_drain:await(holt_target_entity, last);
+        {[], _} -> holt_outbox_drain:await(Name, last);
+        _ -> holt_outbox_drain:await(Name, not_last)
     end.

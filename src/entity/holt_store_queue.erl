@@ -11,6 +11,8 @@
 
 -export([for_cast/1, run/3]).
 -export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2]).
+%% For spawn
+-export([perform/1]).
 
 -define(RUNNING_MAX, 6).
 %% An operation that takes longer may be waiting for a locked row, and gives up its place.
@@ -123,16 +125,21 @@ dispatch(Store, #lane{waiting = Waiting, places = Places} = Lane, #data{lanes = 
     end.
 
 -spec start(#operation{}, #data{}) -> #data{}.
-start(#operation{from = From, function = Fun, ms = Ms} = Operation, Data) ->
-    Pid = spawn_link(fun() -> gen_server:reply(From, {ok, Fun()}) end),
+start(#operation{function = Fun, ms = Ms} = Operation, Data) ->
+    Pid = spawn_link(?MODULE, perform, [Fun]),
     Timer = erlang:start_timer(min(Ms, ?SLOW_MS), self(), {slow, Pid}),
     Data#data{running = maps:put(Pid, Operation#operation{timer = Timer}, Data#data.running)}.
+
+%% @private
+-spec perform(fun(() -> term())) -> no_return().
+perform(Fun) ->
+    exit({result, Fun()}).
 
 -spec exited(Reason :: term(), #operation{}, #data{}) -> #data{}.
 exited(Reason, #operation{store = Store, from = From, timer = Timer} = Operation, Data) ->
     ok = erlang:cancel_timer(Timer, [{async, true}, {info, false}]),
     case Reason of
-        normal -> ok;
+        {result, Result} -> ok = gen_server:reply(From, {ok, Result});
         _ -> ok = gen_server:reply(From, {ok, {error, Reason}})
     end,
     #lane{finished = Finished} = Lane = leave(Operation, Data),

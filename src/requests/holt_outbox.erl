@@ -12,7 +12,7 @@
 
 -behaviour(gen_server).
 
--export([send/2, send/3, drain/2, flush/1]).
+-export([send/2, send/3, flush/1]).
 -export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export([code_change/3]).
 %% For spawn
@@ -29,8 +29,6 @@
 -define(STALL_MS, 5000).
 %% A courier gives up after this time.
 -define(KEEP_MS, 60000).
-%% The last member of an instance delivers its casts for at most this time before it stops.
--define(DRAIN_MS, 20000).
 %% A courier that is recalled is interrupted after this time.
 -define(RECALL_MS, 1000).
 
@@ -112,48 +110,11 @@ await_room({Kind, Address} = Target, Message) ->
         false -> holt_wait:until([holt_backlog:room_topic(Target)], Try, stall_time(), ok)
     end.
 
-%% @doc Waits until the casts to an instance, or to a kind of target, are delivered, as long as they
-%% make progress.
--spec drain(InstanceOrKind :: atom(), Member :: last | not_last) -> ok.
-drain(Instance, last) ->
-    drain(Instance, holt_backlog:progress(Instance), last_deadline());
-drain(Instance, not_last) ->
-    drain(Instance, holt_backlog:progress(Instance), stall_time()).
-
-%% The instances of a stopping node share one deadline, since an entity may keep casting to itself.
--spec last_deadline() -> holt_deadline:deadline().
-last_deadline() ->
-    case {init:get_status(), holt_node_facts:get(?MODULE)} of
-        {{stopping, _}, none} ->
-            Deadline = holt_deadline:new(?DRAIN_MS),
-            ok = holt_node_facts:put(?MODULE, Deadline),
-            Deadline;
-        {{stopping, _}, Deadline} ->
-            Deadline;
-        _ ->
-            holt_deadline:new(?DRAIN_MS)
-    end.
-
--spec drain(atom(), Before :: non_neg_integer() | empty, holt_deadline:deadline()) -> ok.
-drain(Instance, Before, Deadline) ->
-    Try = fun() ->
-        case holt_backlog:progress(Instance) of
-            empty -> empty;
-            _ -> again
-        end
-    end,
-    Topics = [holt_backlog:empty_topic(Instance)],
-    _ = holt_wait:until(Topics, Try, min(stall_time(), Deadline), late),
-    case {holt_backlog:progress(Instance), holt_deadline:left(Deadline)} of
-        {Now, Left} when Now =:= empty; Now =:= Before; Left =:= 0 -> ok;
-        {Now, _} -> drain(Instance, Now, Deadline)
-    end.
-
 %% @doc Passes the casts to the named processes of a supervisor that stops to another member.
 -spec flush(Supervisor :: atom()) -> ok.
 flush(Name) ->
     case holt_placement:takers(Name) of
-        [] -> ok = drain(Name, last);
+        [] -> ok = holt_outbox_drain:await(Name, last);
         _ -> ok
     end,
     try gen_server:call(?MODULE, {take, Name}, infinity) of

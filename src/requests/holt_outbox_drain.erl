@@ -1,0 +1,48 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Lets an instance that is about to stop wait for its casts in {@link holt_outbox}.
+-module(holt_outbox_drain).
+
+-export([await/2]).
+
+%% The wait ends when no cast was delivered for this time.  It is also all that a member waits if
+%% another one can take the casts.
+-define(STEP_MS, 5000).
+-define(LAST_MS, 20000).
+
+%% @doc Waits until the casts to an instance, or to a kind of target, are delivered, as long as they
+%% make progress.
+-spec await(InstanceOrKind :: atom(), Member :: last | not_last) -> ok.
+await(Scope, last) ->
+    await(Scope, holt_backlog:progress(Scope), last_deadline());
+await(Scope, not_last) ->
+    await(Scope, holt_backlog:progress(Scope), holt_deadline:new(?STEP_MS)).
+
+-spec await(atom(), Before :: non_neg_integer() | empty, holt_deadline:deadline()) -> ok.
+await(Scope, Before, Deadline) ->
+    Try = fun() ->
+        case holt_backlog:progress(Scope) of
+            empty -> empty;
+            _ -> again
+        end
+    end,
+    Topics = [holt_backlog:empty_topic(Scope)],
+    _ = holt_wait:until(Topics, Try, min(holt_deadline:new(?STEP_MS), Deadline), late),
+    case {holt_backlog:progress(Scope), holt_deadline:left(Deadline)} of
+        {Now, Left} when Now =:= empty; Now =:= Before; Left =:= 0 -> ok;
+        {Now, _} -> await(Scope, Now, Deadline)
+    end.
+
+%% The instances of a stopping node share one deadline, since an entity may keep casting to itself.
+-spec last_deadline() -> holt_deadline:deadline().
+last_deadline() ->
+    case {init:get_status(), holt_node_facts:get(?MODULE)} of
+        {{stopping, _}, none} ->
+            Deadline = holt_deadline:new(?LAST_MS),
+            ok = holt_node_facts:put(?MODULE, Deadline),
+            Deadline;
+        {{stopping, _}, Deadline} ->
+            Deadline;
+        _ ->
+            holt_deadline:new(?LAST_MS)
+    end.
