@@ -259,6 +259,13 @@ connection_close(struct connection *connection)
 }
 
 void
+connection_close_with(struct connection *connection, struct term_slice last)
+{
+  (void)last;
+  connection_close(connection);
+}
+
+void
 deaf_let_go(void)
 {
   while (deaf.closing_count > 0) {
