@@ -478,9 +478,9 @@ is_ready() ->
 %% Each instance must have the data of all connected nodes that run it, which may be none. Once it
 %% has passed, a node that is still joining only does not count towards `members'.
 %%
-%% A node that has never been ready is also not ready while a discovered node refuses its handshake,
-%% unless it has joined a node that is ready. New nodes with a wrong cookie would otherwise count
-%% each other, and the deploy would stop the nodes that have the data.
+%% A node that has never been ready is also not ready while a discovered node refuses its handshake
+%% or hangs in it, unless it has joined a node that is ready. New nodes with a wrong cookie would
+%% otherwise count each other, and the deploy would stop the nodes that have the data.
 %%
 %% Until it has passed, or while members are missing, the check asks the connected nodes, for at
 %% most 800 ms. Otherwise it only reads local memory. It is `false' while a release starts its
@@ -515,7 +515,7 @@ readiness() ->
 %% <li>`holt_not_running', `starting', `stopping': the state of this node.</li>
 %% <li>`discovering': discovery has yet to answer, or to try a node that it has found.</li>
 %% <li>`{refused, Node}': a discovered node refuses the handshake.</li>
-%% <li>`{no_answer, Node}': a connected node has not said which instances it runs.</li>
+%% <li>`{no_answer, Node}': a connected or discovered node runs, but does not answer.</li>
 %% <li>`{restarting, Instance}': the instance is starting, or has crashed.</li>
 %% <li>`{not_synchronized, Instance, Nodes}': the data of these nodes has yet to arrive.</li>
 %% <li>`{admitting_voter, Instance}': a new member has yet to get its vote.</li>

@@ -245,9 +245,9 @@ defmodule Holt.Cluster do
   Each instance must have the data of all connected nodes that run it, which may be none. Once it
   has passed, a node that is still joining only does not count towards `:members`.
 
-  A node that has never been ready is also not ready while a discovered node refuses its handshake,
-  unless it has joined a node that is ready. New nodes with a wrong cookie would otherwise count
-  each other, and the deploy would stop the nodes that have the data.
+  A node that has never been ready is also not ready while a discovered node refuses its handshake
+  or hangs in it, unless it has joined a node that is ready. New nodes with a wrong cookie would
+  otherwise count each other, and the deploy would stop the nodes that have the data.
 
   Until it has passed, or while members are missing, the check asks the connected nodes, for at most
   800 ms. Otherwise it only reads local memory. It is `false` while a release starts its
@@ -275,7 +275,7 @@ defmodule Holt.Cluster do
     * `:holt_not_running`, `:starting`, `:stopping` - the state of this node.
     * `:discovering` - discovery has yet to answer, or to try a node that it has found.
     * `{:refused, node}` - a discovered node refuses the handshake.
-    * `{:no_answer, node}` - a connected node has not said which instances it runs.
+    * `{:no_answer, node}` - a connected or discovered node runs, but does not answer.
     * `{:restarting, instance}` - the instance is starting, or has crashed.
     * `{:not_synchronized, instance, nodes}` - the data of these nodes has yet to arrive.
     * `{:admitting_voter, instance}` - a new member has yet to get its vote.

@@ -20,6 +20,7 @@
     | not_running
     | port_closed
     | handshake_failed
+    | handshake_timeout
     | timeout
     | unknown.
 
@@ -51,12 +52,17 @@ attempt(Node, Started) ->
     try {net_kernel:connect_node(Node), elapsed(Started) > ?BACKOFF_MS_MAX} of
         {true, _} -> ok;
         {ignored, _} -> {error, not_distributed};
-        {false, true} -> {error, timeout};
+        {false, true} -> {error, slow(diagnose(Node))};
         {false, false} -> {error, diagnose(Node)}
     catch
         %% Distribution was stopped during the attempt.
         exit:_ -> {error, not_distributed}
     end.
+
+%% A node whose port still takes connections is there, but frozen or overloaded.
+-spec slow(reason()) -> handshake_timeout | timeout.
+slow(handshake_failed) -> handshake_timeout;
+slow(_Other) -> timeout.
 
 %% net_kernel gives no reason, so this repeats its steps up to the handshake.
 -spec diagnose(node()) -> reason().
@@ -106,6 +112,7 @@ explain(host_not_found) -> "its host name does not resolve";
 explain(not_running) -> "epmd on its host is unreachable or does not know the node";
 explain(port_closed) -> "its distribution port accepts no connection; check the firewall";
 explain(handshake_failed) -> "it refused the handshake; check the cookie, its exact name and TLS";
+explain(handshake_timeout) -> "it runs, but did not answer the handshake; it may be frozen";
 explain(timeout) -> "it did not answer in time; check the network and the firewall";
 explain(unknown) -> "the cause could not be determined".
 

@@ -50,11 +50,12 @@ check(Options) ->
 
 -spec reasons(options()) -> [reason()].
 reasons(Options) ->
-    case {init:get_status(), whereis(holt_sup)} of
-        {{stopping, _}, _} -> [stopping];
-        {_, undefined} -> [holt_not_running];
+    case {init:get_status(), whereis(holt_sup), holt_sigterm:has_arrived()} of
+        {{stopping, _}, _, _} -> [stopping];
+        {_, _, true} -> [stopping];
+        {_, undefined, _} -> [holt_not_running];
         %% The applications that have yet to start may have more instances.
-        {{starting, Progress}, _} when Progress =/= started -> [starting];
+        {{starting, Progress}, _, _} when Progress =/= started -> [starting];
         _ -> reasons_of_running(Options)
     end.
 
@@ -191,7 +192,7 @@ admitted(Answers) ->
 %% Discovery
 
 %% Returns what discovery has to say against a node that has never been ready.
--spec discovery() -> [discovering | {refused, node()}].
+-spec discovery() -> [reason()].
 discovery() ->
     case has_been_ready() of
         true ->
@@ -200,20 +201,22 @@ discovery() ->
             IsBooted = holt_discovery:is_booted(),
             #{nodes := Nodes} = holt_discovery:info(),
             Statuses = [{Node, Status} || {Node, #{status := Status}} <- maps:to_list(Nodes)],
-            Refused = [{refused, Node} || {Node, {error, handshake_failed}} <- Statuses],
+            Unmet =
+                [{refused, Node} || {Node, {error, handshake_failed}} <- Statuses] ++
+                    [{no_answer, Node} || {Node, {error, handshake_timeout}} <- Statuses],
             case IsBooted andalso not lists:keymember(connecting, 2, Statuses) of
-                true -> Refused;
-                false -> [discovering | Refused]
+                true -> Unmet;
+                false -> [discovering | Unmet]
             end
     end.
 
-%% The nodes that refuse may be the cluster, and this node's peers only as new as it is.
--spec of_discovery([discovering | {refused, node()}], answers(), options()) -> [reason()].
+%% The nodes that refuse or hang may be the cluster, and this node's peers only as new as it is.
+-spec of_discovery([reason()], answers(), options()) -> [reason()].
 of_discovery(Reasons, Answers, #{ignore_refused := IsIgnored}) ->
     Ready = [Node || {Node, #{is_ready := true}} <- maps:to_list(admitted(Answers))],
     case {Ready, IsIgnored} of
         {[_ | _], _} -> [];
-        {[], true} -> [Reason || Reason <- Reasons, Reason =:= discovering];
+        {[], true} -> Reasons -- [Refused || {refused, _} = Refused <- Reasons];
         {[], false} -> Reasons
     end.
 
@@ -302,7 +305,7 @@ explain({refused, Node}) ->
         [Node]
     );
 explain({no_answer, Node}) ->
-    io_lib:format("~ts did not say within ~b ms which instances it runs", [Node, ?ASK_MS]);
+    io_lib:format("~ts runs, but does not answer in time", [Node]);
 explain({restarting, Name}) ->
     [holt_log:instance(Name), " is restarting"];
 explain({admitting_voter, Name}) ->

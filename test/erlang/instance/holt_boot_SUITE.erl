@@ -57,7 +57,8 @@ ready_covers_every_instance_that_a_peer_runs(_Config) ->
     await_equal({error, [{too_few_members, 1, 2}]}, fun() -> readiness(Old, #{members => 2}) end).
 
 refused_handshake_keeps_only_new_nodes_unready(_Config) ->
-    #{nodes := [Old, A, B] = Nodes} = holt_test:start_cluster(3, #{connect => false}),
+    Options = #{connect => false, args => ["-kernel", "net_setuptime", "3"]},
+    #{nodes := [Old, A, B] = Nodes} = holt_test:start_cluster(3, Options),
     Discovery = [{discovery, [{holt_discovery_static, #{nodes => Nodes}}]}],
     ok = holt_ct_log:record(A),
     [true = call(Node, erlang, set_cookie, [Old, another]) || Node <- [A, B]],
@@ -65,6 +66,12 @@ refused_handshake_keeps_only_new_nodes_unready(_Config) ->
     Refused = {error, [{refused, Old}]},
     [await_equal(Refused, fun() -> readiness(Node, #{members => 2}) end) || Node <- [A, B, A]],
     ?assertMatch([_], holt_ct_log:lines(A, "refuses its handshake")),
+
+    %% The old node may have the data even while it is frozen.
+    ok = holt_test:freeze(Old),
+    await_equal({error, [{no_answer, Old}]}, fun() -> readiness(A, #{members => 2}) end),
+    ok = holt_test:thaw(Old),
+    [await_equal(Refused, fun() -> readiness(Node, #{members => 2}) end) || Node <- [A, B]],
 
     %% Once one node is ready it stays so, and a node that has joined it is ready too.
     ?assertEqual(ok, readiness(B, #{members => 2, ignore_refused => true})),
@@ -152,6 +159,7 @@ settings_and_signals(_Config) ->
         {messages, Messages} = call(A, erlang, process_info, [Scheduler, messages]),
         lists:keymember({hand_over, sigterm}, 3, Messages)
     end),
+    ?assertEqual({error, [stopping]}, readiness(A, #{})),
     "" = os:cmd("kill -QUIT " ++ OsPid),
     await_equal([], fun() -> call(B, erlang, nodes, []) end).
 
