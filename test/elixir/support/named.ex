@@ -30,8 +30,7 @@ defmodule Lab.Named do
 
   @doc "Counts the starts of this node that wait for another child."
   def waiting do
-    waits = {:current_function, {:holt_succession, :await_name_or_record, 5}}
-    Enum.count(Process.list(), &(Process.info(&1, :current_function) == waits))
+    :ets.select_count(:holt_wait, [{{{Lab.Names, :_, :_}, :_}, [], [true]}])
   end
 
   @impl true
