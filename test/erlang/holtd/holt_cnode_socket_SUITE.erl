@@ -181,13 +181,18 @@ frame(Type, Id, Terms) ->
 flood(Socket, Frame, N) ->
     case gen_tcp:send(Socket, lists:map(Frame, lists:seq(N, N + 99))) of
         ok when N < 1000000 -> flood(Socket, Frame, N + 100);
+        %% A program that is not reading is dropped only after some seconds.
+        ok -> ok;
         {error, _} -> ok
     end.
 
+%% Reading before the drop would count as progress.
 await_dropped(Socket, Text, Daemon) ->
+    _ = holt_daemon:await_line("warning.* dropped C program .*" ++ Text, Daemon),
+    await_closed(Socket).
+
+await_closed(Socket) ->
     case gen_tcp:recv(Socket, 0, 20000) of
-        {ok, _} ->
-            await_dropped(Socket, Text, Daemon);
-        {error, Reason} when Reason =/= timeout ->
-            holt_daemon:await_line("warning.* dropped C program .*" ++ Text, Daemon)
+        {ok, _} -> await_closed(Socket);
+        {error, Reason} when Reason =/= timeout -> ok
     end.
