@@ -185,6 +185,9 @@ handle_info({beat, Node, Ms} = Beat, #data{detector = Detector} = Data) when
         Data -> {noreply, Data};
         Added -> handle_info(Beat, Added)
     end;
+handle_info({beat, Node, Ms, ClockMs}, Data) when is_atom(Node), is_integer(ClockMs) ->
+    ok = holt_peer_clock:received(Node, ClockMs),
+    handle_info({beat, Node, Ms}, Data);
 handle_info({clock, Node, Ms}, Data) when is_atom(Node), is_integer(Ms) ->
     ok = holt_peer_clock:received(Node, Ms),
     {noreply, Data};
@@ -284,8 +287,19 @@ traffic(Node) ->
 %% A connection that is too busy for a heartbeat carries other signs of life.
 -spec beat(node(), #data{}) -> ok.
 beat(Node, #data{silence_ms = Ms}) ->
-    _ = erlang:send({?MODULE, Node}, {beat, node(), Ms}, [noconnect, nosuspend]),
-    holt_peer_clock:send(Node).
+    case holt_peer_clock:convert(Node, 0) of
+        %% The peer has sent no time, and may know only the short form.
+        none ->
+            ok = send(Node, {beat, node(), Ms}),
+            holt_peer_clock:send(Node);
+        _ ->
+            send(Node, {beat, node(), Ms, holt_deadline:new(0)})
+    end.
+
+-spec send(node(), Beat :: tuple()) -> ok.
+send(Node, Beat) ->
+    _ = erlang:send({?MODULE, Node}, Beat, [noconnect, nosuspend]),
+    ok.
 
 -spec update(node(), state(), Contact :: binary(), #data{}) -> #data{}.
 update(Node, State, Contact, #data{contacts = Contacts} = Data) ->
