@@ -32,7 +32,8 @@
 %% <li>`init(Id)' returns `{ok, State}' or `{stop, Reason}'. It runs only when the store has no
 %%     state, and its result is not stored until it changes or sets an alarm.</li>
 %% <li>`handle_alarm(State)' runs at least once when the alarm is due, and returns as
-%%     `handle_cast/2' does. Saving its result clears the alarm, unless it sets another.</li>
+%%     `handle_cast/2' does. Saving its result clears the alarm, unless it sets another. If it
+%%     fails, it runs again after a growing pause.</li>
 %% <li>`migrate(OldVersion, State)' returns `{ok, NewState}' for the current `version'.</li>
 %% <li>`dump(State)' returns what to store, and `load(Stored)' turns that back into a state. Use
 %%     them for a state that holds pids or caches.</li>
@@ -70,6 +71,7 @@
     | {outcome_unknown, Why :: term()}
     | {store_error, Reason :: term()}
     | fenced
+    | overloaded
     | {crashed | init_stopped | not_activated, Reason :: term()}
     | {bad_return, Callback :: atom(), Value :: term()}
     | {no_callback, handle_alarm}
@@ -125,6 +127,10 @@
 %% <li>`version': the version of the state. Defaults to 1.</li>
 %% <li>`state_bytes_max': the size limit of a stored state. Defaults to 1 MiB.</li>
 %% <li>`store_ms': the time limit of a store operation. Defaults to 4,000.</li>
+%% <li>`store_concurrency': the number of store operations that this node runs at once. Defaults
+%%     to 4.</li>
+%% <li>`store_queue_max': the number of calls that may wait for a load or a save on this node.
+%%     Further ones fail with `overloaded'. Defaults to 50,000.</li>
 %% <li>`poll_ms': how often the store is searched for due alarms. Defaults to 1,000.</li>
 %% <li>`stored_as': the type's name in a database, a binary. Defaults to the module's name.</li>
 %% </ul>
@@ -263,7 +269,7 @@ is_reachable(Module) ->
                 (holt_elsewhere:is_booting() orelse holt_elsewhere:node_of(Module) =/= error)
     end.
 
--spec request(module(), id(), holt_entity_server:operation(), Options) -> holt_target:result() when
+-spec request(module(), id(), holt_entity_request:operation(), Options) -> holt_target:result() when
     Options :: holt_target_entity:options() | {invalid, holt_error:cause()}.
 request(_Module, _Id, _Operation, {invalid, Cause}) ->
     {invalid, Cause};

@@ -6,8 +6,9 @@
 %% `{error, fenced}' once another copy has taken over. Each operation must be atomic.
 %%
 %% holt has two stores: {@link holt_store_map} and {@link holt_store_postgres}. Pass your own as
-%% `store => {Module, Options}'. The operations run concurrently in temporary processes, which are
-%% killed at the time limit. An exception counts as `{error, Reason}'.
+%% `store => {Module, Options}'. The operations run in temporary processes, which are killed at the
+%% time limit. An exception counts as `{error, Reason}'. The entities of a node run only a few
+%% operations at once, as set by `store_concurrency'.
 %%
 %% == Callbacks ==
 %%
@@ -30,12 +31,19 @@
 %%     node.</li>
 %% <li>`release(Handle)', optional, runs before an entity exits. It returns `ok' once every node
 %%     can read that entity's writes.</li>
+%% <li>`batch(Handle, Operation, Calls)', optional, performs up to 128 calls of `acquire', `save',
+%%     `renew' or `delete' for entities. Each call is the list of its arguments after the handle,
+%%     and no two have the same key. It returns the list of their results, and should not wait for
+%%     a row that is locked.</li>
+%% <li>`classify(Handle, Reason)', optional, returns the {@link error_class()} of an operation's
+%%     `{error, Reason}'. Without it every error is `unknown'.</li>
 %% </ul>
 -module(holt_store).
 
 -compile({parse_transform, holt_doc}).
 
 -export_type([handle/0, context/0, key/0, token/0, due/0, alarm/0, refusal/0]).
+-export_type([operation/0, error_class/0]).
 
 -type handle() :: term().
 %% The result of `init/2'.
@@ -67,6 +75,13 @@
 %% Why `init/2' refuses its options, usually `{unknown_option, Key}' or
 %% `{bad_option, Key, Value, Expected}', where `Expected' is a string.
 
+-type operation() :: acquire | save | renew | delete.
+%% A callback that works on one entity's row.
+
+-type error_class() :: transient | rejected | unknown.
+%% After `transient' and `rejected' the operation has certainly changed nothing. holt repeats it
+%% after `transient', until its callers give up.
+
 -callback init(Options :: map(), context()) -> {ok, handle()} | {error, refusal()}.
 -callback acquire(handle(), key(), LeaseMs :: pos_integer() | none) ->
     {ok, token(), Data :: binary() | none} | {error, held | term()}.
@@ -79,5 +94,7 @@
     {ok, [alarm()]} | {error, term()}.
 -callback child_specs(handle()) -> [supervisor:child_spec()].
 -callback release(handle()) -> ok | {error, term()}.
+-callback batch(handle(), operation(), Calls :: [[term()], ...]) -> Results :: [term()].
+-callback classify(handle(), Reason :: term()) -> error_class().
 
--optional_callbacks([child_specs/1, release/1]).
+-optional_callbacks([child_specs/1, release/1, batch/3, classify/2]).

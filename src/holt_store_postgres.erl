@@ -33,23 +33,14 @@
 -include("holt_badarg.hrl").
 
 -export([schema/0, schema/1]).
--export([init/2, acquire/3, save/5, renew/4, delete/3, due/4]).
+-export([init/2, acquire/3, save/5, renew/4, delete/3, due/4, batch/3, classify/2]).
 
--type handle() :: #{
-    query := {module(), atom(), [term()]},
-    kind := binary(),
-    table := binary(),
-    sql := #{atom() => binary()}
-}.
+-type handle() :: holt_postgres_query:handle().
 
 -define(DEFAULTS, #{table => <<"holt_store">>}).
 
 %% The token of a key that has no row.  The sequence starts at 1.
 -define(NO_ROW, 0).
-
--define(ROW, " WHERE kind = $1 AND key = $2").
--define(OWN_ROW, ?ROW " AND token = $3").
--define(FROM_NOW(Parameter), "clock_timestamp() + " Parameter "::bigint * interval '1 ms'").
 
 %% @equiv schema(#{})
 -spec schema() -> [binary()].
@@ -62,22 +53,8 @@ schema() ->
 -spec schema(#{table => atom() | binary() | string()} | [{table, term()}]) -> [binary()].
 schema(Options) ->
     case table(holt_options:merge(Options, ?DEFAULTS)) of
-        {ok, _Name, Table} ->
-            [
-                <<"CREATE TABLE ", Table/binary, " (\n"
-                    "  kind text NOT NULL,\n"
-                    "  key bytea NOT NULL,\n"
-                    "  token bigint GENERATED ALWAYS AS IDENTITY,\n"
-                    "  data bytea NOT NULL DEFAULT '',\n"
-                    "  due_ms bigint,\n"
-                    "  lease_until timestamptz,\n"
-                    "  PRIMARY KEY (kind, key)\n"
-                    ")">>,
-                <<"CREATE INDEX ON ", Table/binary, " (kind, due_ms, key)"
-                    " WHERE due_ms IS NOT NULL">>
-            ];
-        {error, Cause} ->
-            ?BADARG(Cause, [Options])
+        {ok, _Name, Table} -> holt_postgres_sql:schema(Table);
+        {error, Cause} -> ?BADARG(Cause, [Options])
     end.
 
 %% @private
@@ -86,7 +63,7 @@ init(Options, #{kind := Kind}) ->
     Query = maps:get(query, Options, undefined),
     case table({ok, maps:merge(?DEFAULTS, maps:remove(query, Options))}) of
         {ok, Name, Table} ->
-            Sql = maps:map(fun(_, Parts) -> iolist_to_binary(Parts) end, statements(Table)),
+            Sql = holt_postgres_sql:statements(Table),
             Expected = "{Module, Function, Arguments} of a function that also takes SQL and "
                 "parameters",
             case is_query(Query) of
@@ -128,48 +105,17 @@ text(Name) when is_atom(Name), Name =/= nil, Name =/= undefined -> atom_to_binar
 text(Name) when is_binary(Name) -> Name;
 text(Name) -> iolist_to_binary([Name || io_lib:latin1_char_list(Name)]).
 
-%% `token = DEFAULT' draws from the sequence, so a key that was deleted never gets a token twice.
--spec statements(Table :: binary()) -> #{atom() => iodata()}.
-statements(Table) ->
-    #{
-        acquire => ["UPDATE ", Table, " SET token = DEFAULT" ?ROW " RETURNING token, data"],
-        insert => [
-            ["INSERT INTO ", Table, " (kind, key, data, due_ms)"],
-            " VALUES ($1, $2, $3, NULLIF($4::bigint, -1)) ON CONFLICT DO NOTHING RETURNING token"
-        ],
-        update => [
-            ["UPDATE ", Table, " SET data = $4, due_ms = NULLIF($5::bigint, -1)"],
-            ?OWN_ROW " RETURNING token"
-        ],
-        token => ["SELECT token FROM ", Table, ?ROW],
-        delete => ["DELETE FROM ", Table, ?OWN_ROW " RETURNING token"],
-        due => [
-            ["SELECT due_ms, key FROM ", Table, " WHERE kind = $1 AND due_ms <= $2"],
-            " AND (due_ms, key) > ($3::bigint, $4::bytea) ORDER BY due_ms, key LIMIT $5"
-        ],
-        lease => [
-            ["INSERT INTO ", Table, " AS held (kind, key, lease_until)"],
-            " VALUES ($1, $2, " ?FROM_NOW("$3") ") ON CONFLICT (kind, key)",
-            " DO UPDATE SET token = DEFAULT, lease_until = " ?FROM_NOW("$3"),
-            " WHERE held.lease_until <= clock_timestamp() RETURNING token"
-        ],
-        renew => [
-            ["UPDATE ", Table, " SET lease_until = " ?FROM_NOW("$4")],
-            ?OWN_ROW " AND lease_until > clock_timestamp() RETURNING token"
-        ]
-    }.
-
 %% @private
 -spec acquire(handle(), holt_store:key(), pos_integer() | none) ->
     {ok, holt_store:token(), binary() | none} | {error, term()}.
 acquire(Handle, Key, none) ->
-    case query(Handle, acquire, [Key]) of
+    case holt_postgres_query:with_growing_token(Handle, acquire, [Key]) of
         {ok, [[Token, Data]]} when is_integer(Token), is_binary(Data) -> {ok, Token, Data};
         {ok, []} -> {ok, ?NO_ROW, none};
-        Other -> failure(Other)
+        Other -> holt_postgres_query:failure(Other)
     end;
 acquire(Handle, Key, LeaseMs) ->
-    case token(query(Handle, lease, [Key, LeaseMs])) of
+    case token(holt_postgres_query:with_growing_token(Handle, lease, [Key, LeaseMs])) of
         {ok, Token} -> {ok, Token, none};
         {error, fenced} -> {error, held};
         Error -> Error
@@ -209,43 +155,25 @@ due(Handle, Now, {Due, Key}, Max) ->
         Error -> Error
     end.
 
+%% @private
+-spec batch(handle(), holt_store:operation(), [Arguments :: list()]) -> [Result :: term()].
+batch(Handle, Operation, Calls) ->
+    holt_postgres_batch:run(Handle, Operation, Calls).
+
+%% @private
+-spec classify(handle(), Reason :: term()) -> holt_store:error_class().
+classify(_Handle, Reason) ->
+    holt_postgres_error:classify(Reason).
+
 -spec token({ok, [list()]} | {error, term()}) -> {ok, holt_store:token()} | {error, term()}.
 token({ok, [[Token]]}) when is_integer(Token) -> {ok, Token};
 token({ok, []}) -> {error, fenced};
-token(Other) -> failure(Other).
+token(Other) -> holt_postgres_query:failure(Other).
 
 -spec done({ok, holt_store:token()} | {error, term()}) -> ok | {error, term()}.
 done({ok, _Token}) -> ok;
 done(Error) -> Error.
 
--spec failure(term()) -> {error, term()}.
-failure({error, Reason}) -> {error, Reason};
-failure(Other) -> {error, {bad_return, query, Other}}.
-
--spec query(handle(), atom(), [integer() | binary()]) -> {ok, [list()]} | {error, term()}.
-query(#{query := {Module, Function, Arguments}, kind := Kind, sql := Sql} = Handle, Name, Values) ->
-    case apply(Module, Function, Arguments ++ [map_get(Name, Sql), [Kind | Values]]) of
-        {ok, #{rows := Rows}} when is_list(Rows) -> {ok, lists:map(fun columns/1, Rows)};
-        {ok, Rows} when is_list(Rows) -> {ok, lists:map(fun columns/1, Rows)};
-        {error, Reason} -> {error, explained(Reason, Handle)};
-        Other -> failure(Other)
-    end.
-
--spec columns(list() | tuple()) -> list().
-columns(Row) when is_tuple(Row) -> tuple_to_list(Row);
-columns(Row) -> Row.
-
-%% Every driver's error holds the SQLSTATE somewhere.
--spec explained(Reason :: term(), handle()) -> term().
-explained(Reason, #{table := Table}) ->
-    case is_missing_table(Reason) of
-        true -> {missing_table, Table};
-        false -> Reason
-    end.
-
--spec is_missing_table(term()) -> boolean().
-is_missing_table(Code) when Code =:= <<"42P01">>; Code =:= "42P01" -> true;
-is_missing_table([Head | Tail]) -> is_missing_table(Head) orelse is_missing_table(Tail);
-is_missing_table(Tuple) when is_tuple(Tuple) -> is_missing_table(tuple_to_list(Tuple));
-is_missing_table(Map) when is_map(Map) -> is_missing_table(maps:values(Map));
-is_missing_table(_Other) -> false.
+-spec query(handle(), atom(), [integer() | binary()]) -> holt_postgres_query:result().
+query(Handle, Name, Values) ->
+    holt_postgres_query:run(Handle, Name, Values).

@@ -152,6 +152,10 @@ defmodule Holt.Entity do
     * `:version` - the version of the state. Defaults to 1.
     * `:state_bytes_max` - the size limit of a stored state. Defaults to 1 MiB.
     * `:store_ms` - the time limit of a store operation. Defaults to 4,000.
+    * `:store_concurrency` - the number of store operations that this node runs at once. Defaults
+      to 4.
+    * `:store_queue_max` - the number of calls that may wait for a load or a save on this node.
+      Further ones fail with `:overloaded`. Defaults to 50,000.
     * `:poll_ms` - how often the store is searched for due alarms. Defaults to 1,000.
     * `:stored_as` - the type's name in a database, a string. Defaults to the module's full name,
       such as `"Elixir.Cart"`.

@@ -8,8 +8,9 @@ defmodule Holt.Store do
   `{:error, :fenced}` once another copy has taken over. Each operation must be atomic.
 
   holt has two stores: `Holt.Store.Map` and `Holt.Store.Postgres`. Pass your own as
-  `store: {module, options}`. The operations run concurrently in temporary processes, which are
-  killed at the time limit. An exception counts as `{:error, reason}`.
+  `store: {module, options}`. The operations run in temporary processes, which are killed at the
+  time limit. An exception counts as `{:error, reason}`. The entities of a node run only a few
+  operations at once, as set by `:store_concurrency`.
   """
 
   @type handle :: term()
@@ -58,5 +59,21 @@ defmodule Holt.Store do
   @doc "Runs before an entity exits, and returns once every node can read that entity's writes."
   @callback release(handle()) :: :ok | {:error, term()}
 
-  @optional_callbacks child_specs: 1, release: 1
+  @doc """
+  Performs up to 128 calls of one callback for entities, and returns their results in order.
+
+  Each call is the list of its arguments after the handle, and no two have the same key. It should
+  not wait for a row that is locked.
+  """
+  @callback batch(handle(), :holt_store.operation(), calls :: [[term()], ...]) :: [term()]
+
+  @doc """
+  Returns what the reason of a failed operation proves. Without this callback it is `:unknown`.
+
+  After `:transient` and `:rejected` the operation has certainly changed nothing. holt repeats it
+  after `:transient`, until its callers give up.
+  """
+  @callback classify(handle(), reason :: term()) :: :holt_store.error_class()
+
+  @optional_callbacks child_specs: 1, release: 1, batch: 3, classify: 2
 end

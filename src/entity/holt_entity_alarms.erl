@@ -4,60 +4,124 @@
 %%
 %% Every `poll_ms' each node pages through the due alarms and wakes the ids that hash to it.  An
 %% alarm stays in the store until its handler's result is saved, so a failed one is found again.
+%%
+%% There are two pollers.  `all' begins with the oldest alarm.  `recent' takes only those that have
+%% become due since its last poll, so a backlog or failing alarms do not delay a new one.
 -module(holt_entity_alarms).
 
--export([start_link/1, init/1]).
+-export([child_specs/1, start_link/2]).
+%% For spawn
+-export([init/2, wake/3]).
 
 -define(PAGE, 500).
 -define(WORKERS_MAX, 32).
--define(WAKE, #{timeout => 5000, retry => false, confirm => false}).
+-define(WAKE_MS, 5000).
+%% After this time `recent' leaves the rest of its alarms to `all'.
+-define(RECENT_MS, 1000).
 
--spec start_link(holt_entity_config:config()) -> {ok, pid()} | ignore.
-start_link(#{name := Module} = Config) ->
-    case erlang:function_exported(Module, handle_alarm, 1) of
-        true -> {ok, proc_lib:spawn_link(?MODULE, init, [Config])};
-        false -> ignore
-    end.
+-type config() :: holt_entity_config:config().
+-type poller() :: all | recent.
+
+-record(sweep, {
+    config :: config(),
+    now :: integer(),
+    deadline :: holt_deadline:deadline(),
+    %% Tags the exits of this sweep's workers.  Those of earlier sweeps no longer count.
+    tag :: reference(),
+    running = 0 :: non_neg_integer()
+}).
+
+-spec child_specs(config()) -> [supervisor:child_spec()].
+child_specs(#{name := Module} = Config) ->
+    [
+        #{id => {?MODULE, Poller}, start => {?MODULE, start_link, [Poller, Config]}}
+     || erlang:function_exported(Module, handle_alarm, 1), Poller <- [all, recent]
+    ].
+
+-spec start_link(poller(), config()) -> {ok, pid()}.
+start_link(Poller, Config) ->
+    {ok, proc_lib:spawn_link(?MODULE, init, [Poller, Config])}.
 
 %% @private
--spec init(holt_entity_config:config()) -> no_return().
-init(Config) ->
-    loop(ok, Config).
+-spec init(poller(), config()) -> no_return().
+init(Poller, Config) ->
+    loop(Poller, os:system_time(millisecond), ok, Config).
 
--spec loop(Before :: ok | {error, term()}, holt_entity_config:config()) -> no_return().
-loop(Before, #{name := Name, poll_ms := Ms} = Config) ->
-    ok = timer:sleep(Ms),
-    Result = sweep(os:system_time(millisecond), {-1, <<>>}, Config),
-    _ = [holt_entity_log:no_alarms(Name, Why) || Before =:= ok, {error, Why} <- [Result]],
-    loop(Result, Config).
+-spec loop(poller(), LastMs :: integer(), Before :: ok | {error, term()}, config()) -> no_return().
+loop(Poller, Last, Before, #{name := Name, poll_ms := Ms} = Config) ->
+    ok = timer:sleep(max(0, min(Ms, Last + Ms - os:system_time(millisecond)))),
+    ok = drop_exits(),
+    Now = os:system_time(millisecond),
+    Result = poll(Poller, Last, Now, Config),
+    case {Poller, Before, Result} of
+        {all, ok, {error, Why}} -> ok = holt_entity_log:no_alarms(Name, Why);
+        _ -> ok
+    end,
+    loop(Poller, Now, Result, Config).
 
--spec sweep(integer(), After :: holt_store:alarm(), holt_entity_config:config()) ->
-    ok | {error, term()}.
-sweep(Now, After, #{store := Store, supervisor := Sup} = Config) ->
+-spec drop_exits() -> ok.
+drop_exits() ->
+    receive
+        {_Tag, _, process, _, _} -> drop_exits()
+    after 0 -> ok
+    end.
+
+-spec poll(poller(), LastMs :: integer(), NowMs :: integer(), config()) -> ok | {error, term()}.
+poll(all, _Last, Now, Config) ->
+    ok = holt_alarm_backoff:purge(Config),
+    sweep({-1, <<>>}, new_sweep(Now, holt_deadline:timeout_ms(infinity), Config));
+poll(recent, Last, Now, Config) ->
+    sweep({Last, <<>>}, new_sweep(Now, ?RECENT_MS, Config)).
+
+-spec new_sweep(NowMs :: integer(), Ms :: non_neg_integer(), config()) -> #sweep{}.
+new_sweep(Now, Ms, Config) ->
+    #sweep{config = Config, now = Now, deadline = holt_deadline:new(Ms), tag = make_ref()}.
+
+-spec sweep(After :: holt_store:alarm(), #sweep{}) -> ok | {error, term()}.
+sweep(After, #sweep{config = #{store := Store, supervisor := Sup}, now = Now} = Sweep) ->
     case holt_entity_store:call(Store, due, [Now, After, ?PAGE]) of
         {ok, Alarms} ->
-            Ids = [
-                Id
-             || {_, Key} <- Alarms,
+            Own = [
+                {Id, Due}
+             || {Due, Key} <- Alarms,
                 {ok, Id} <- [holt_entity_key:decode(Key)],
                 holt_distribution:in_line(Sup, Id, []) =:= {ok, {Sup, node()}}
             ],
-            ok = wake(Ids, 0, Config),
-            case length(Alarms) < ?PAGE of
-                true -> ok;
-                false -> sweep(Now, lists:last(Alarms), Config)
+            case wake_all(Own, Sweep) of
+                {ok, Next} when length(Alarms) >= ?PAGE -> sweep(lists:last(Alarms), Next);
+                _FinishedOrLate -> ok
             end;
         {error, Why} ->
             {error, Why}
     end.
 
--spec wake([term()], Running :: non_neg_integer(), holt_entity_config:config()) -> ok.
-wake([], 0, _Config) ->
-    ok;
-wake([Id | Ids], Running, #{name := Name} = Config) when Running < ?WORKERS_MAX ->
-    _ = spawn_opt(holt_target_entity, request, [Name, Id, wake, ?WAKE], [link, monitor]),
-    wake(Ids, Running + 1, Config);
-wake(Ids, Running, Config) ->
-    receive
-        {'DOWN', _, process, _, _} -> wake(Ids, Running - 1, Config)
+-spec wake_all([{Id :: term(), Due :: integer()}], #sweep{}) -> {ok, #sweep{}} | late.
+wake_all([], Sweep) ->
+    {ok, Sweep};
+wake_all(Alarms, #sweep{running = ?WORKERS_MAX, tag = Tag, deadline = Deadline} = Sweep) ->
+    case holt_deadline:left(Deadline) of
+        0 ->
+            late;
+        Ms ->
+            receive
+                {Tag, _, process, _, _} -> wake_all(Alarms, Sweep#sweep{running = ?WORKERS_MAX - 1})
+            after Ms -> late
+            end
+    end;
+wake_all([{Id, Due} | Alarms], #sweep{config = Config, running = Running, tag = Tag} = Sweep) ->
+    case holt_alarm_backoff:claim(Config, Id, Due, ?WAKE_MS) of
+        true ->
+            _ = spawn_opt(?MODULE, wake, [Config, Id, Due], [link, {monitor, [{tag, Tag}]}]),
+            wake_all(Alarms, Sweep#sweep{running = Running + 1});
+        false ->
+            wake_all(Alarms, Sweep)
+    end.
+
+%% @private
+-spec wake(config(), Id :: term(), Due :: integer()) -> ok.
+wake(#{name := Name} = Config, Id, Due) ->
+    Options = #{timeout => ?WAKE_MS, retry => false, confirm => false},
+    case holt_target_entity:request(Name, Id, wake, Options) of
+        {ok, _} -> ok;
+        {_ExitOrInvalid, Why} -> holt_alarm_backoff:failed(Config, Id, Due, Why)
     end.

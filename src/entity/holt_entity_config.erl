@@ -14,12 +14,14 @@
     version := non_neg_integer(),
     max_active := pos_integer() | infinity,
     state_bytes_max := pos_integer(),
+    store_queue_max := pos_integer(),
     poll_ms := pos_integer(),
     %% The options of the names instance.
     names := map(),
-    %% The names of its supervisor and of the LRU table.
+    %% The names of its supervisor and of its tables.
     supervisor := atom(),
     lru := atom(),
+    backoff := atom(),
     atom() => term()
 }.
 
@@ -31,6 +33,8 @@
     max_active => infinity,
     state_bytes_max => 1048576,
     store_ms => 4000,
+    store_concurrency => 4,
+    store_queue_max => 50000,
     poll_ms => 1000
 }).
 
@@ -47,12 +51,14 @@ parse(Module, Options) ->
         Own = maps:without(?OF_MEMBERS ++ ?OF_PLACEMENT, All),
         maps:foreach(fun(Key, Value) -> ok(check(Key, Value)) end, Own),
         _ = ok(holt_names_options:parse(Names)),
+        Store = ok(holt_entity_store:open(map_get(store, Own), context(Module, All))),
         {ok, Own#{
             name => Module,
             names => Names,
-            store := ok(holt_entity_store:open(map_get(store, Own), context(Module, All))),
+            store := holt_entity_store:with_concurrency(map_get(store_concurrency, Own), Store),
             supervisor => holt_parts:name(Module, processes),
-            lru => holt_atom:derive("holt.", Module, ".lru")
+            lru => holt_atom:derive("holt.", Module, ".lru"),
+            backoff => holt_atom:derive("holt.", Module, ".backoff")
         }}
     catch
         throw:{?MODULE, Cause} -> {error, Cause}
@@ -97,6 +103,8 @@ rule(idle_ms, Ms) ->
     {Ms =:= infinity orelse between(1, 16#ffffffff, Ms), "milliseconds from 1 on or infinity"};
 rule(Key, Ms) when Key =:= store_ms; Key =:= poll_ms ->
     {between(1, 16#ffffffff, Ms), "milliseconds from 1 on"};
+rule(Key, Count) when Key =:= store_concurrency; Key =:= store_queue_max ->
+    {between(1, 1 bsl 32, Count), "an integer from 1 on"};
 rule(version, Version) ->
     {is_integer(Version) andalso Version >= 0, "an integer from 0 on"};
 rule(max_active, Max) ->

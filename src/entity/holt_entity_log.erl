@@ -5,7 +5,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([failed/3, dropped/4, no_alarms/2]).
+-export([failed/3, overloaded/2, dropped/4, no_alarms/2]).
 
 -spec failed(module(), Id :: term(), holt_entity:failure()) -> ok.
 failed(Name, Id, fenced) ->
@@ -26,6 +26,20 @@ failed(Name, Id, Why) ->
                 holt_log:meta(Name, #{id => Id, reason => Why})
             ),
     ok.
+
+-spec overloaded(module(), Id :: term()) -> ok.
+overloaded(Name, Id) ->
+    ok = holt_bell:tell(Name, [holt, entity, overload], #{count => 1}, #{id => Id}),
+    case holt_log:may_say(Name, calls) of
+        true ->
+            ?LOG_WARNING(
+                "holt: entity ~ts refuses a call, because too many are waiting for the store",
+                [subject(Name, Id)],
+                holt_log:meta(Name, #{id => Id})
+            );
+        false ->
+            ok
+    end.
 
 -spec dropped(module(), Id :: term(), Count :: pos_integer(), Why :: term()) -> ok.
 dropped(Name, Id, Count, Why) ->

@@ -1,58 +1,36 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc An entity's copy of its row: loading, migrating and saving it.  Runs in the entity.
+%% @doc An entity's copy of its row: decoding, migrating and encoding it.  Runs in the entity.
 -module(holt_entity_state).
 
--export([load/2, delete/2, value/1, alarm/1, set_alarm/2, is_changed/2, save/4, confirm/1]).
--export([receipt/2, remember/2, forget/2, apply_callback/3]).
+-export([new/3, value/1, alarm/1, set_alarm/2, is_changed/2, update/4, tidy/1]).
+-export([receipt/2, remember/2, forget/2, is_crowded/1, apply_callback/3]).
 
 -export_type([state/0]).
 
-%% A receipt outlasts its caller's deadline by this time, which covers the offset between clocks.
--define(SKEW_MS, 60000).
-
 -record(state, {
     config :: holt_entity_config:config(),
-    id :: term(),
-    key :: binary(),
-    token :: holt_store:token(),
     value :: term(),
     alarm :: holt_store:due(),
-    %% What the store has, after migration and less the receipts that callers have returned.
-    row :: holt_entity_row:row()
+    %% The last row that was loaded or saved, after migration and less the returned receipts.
+    row :: holt_entity_row:row(),
+    %% The stored row has a returned receipt that should not stay there.
+    is_untidy = false :: boolean()
 }).
 
 -opaque state() :: #state{}.
 -type failure() :: {error, holt_entity:failure()}.
--type receipts() :: #{holt_entity_row:ticket() => holt_entity_row:receipt()}.
+-type receipts() :: holt_entity_receipts:receipts().
 
-%% @doc Takes the row over from any other copy.  Also returns the actions that `init/1' asked for.
--spec load(holt_entity_config:config(), Id :: term()) ->
+%% @doc Makes a state from a stored row, or by `init/1'.  Also returns the actions of `init/1'.
+-spec new(holt_entity_config:config(), Id :: term(), binary() | none) ->
     {ok, state(), Actions :: term()} | failure().
-load(#{name := Name, store := Store} = Config, Id) ->
-    Began = erlang:monotonic_time(),
-    Key = holt_entity_key:encode(Id),
-    case holt_entity_store:call(Store, acquire, [Key, none]) of
-        {ok, Token, Data} ->
-            try restore(Data, Id, Config) of
-                {Value, #{alarm := Alarm} = Row, Actions} ->
-                    Metadata = #{id => Id, stored => Data =/= none},
-                    ok = holt_bell:tell(Name, [holt, entity, activate], since(Began), Metadata),
-                    State = #state{
-                        config = Config,
-                        id = Id,
-                        key = Key,
-                        token = Token,
-                        value = Value,
-                        alarm = Alarm,
-                        row = Row
-                    },
-                    {ok, State, Actions}
-            catch
-                throw:{?MODULE, Why} -> {error, Why}
-            end;
-        {error, Reason} ->
-            {error, {store_error, Reason}}
+new(Config, Id, Data) ->
+    try restore(Data, Id, Config) of
+        {Value, #{alarm := Alarm} = Row, Actions} ->
+            {ok, #state{config = Config, value = Value, alarm = Alarm, row = Row}, Actions}
+    catch
+        throw:{?MODULE, Why} -> {error, Why}
     end.
 
 -spec restore(binary() | none, term(), holt_entity_config:config()) ->
@@ -90,15 +68,6 @@ migrate(Module, Stored, Own, State) ->
         Other -> throw({?MODULE, {bad_return, migrate, Other}})
     end.
 
-%% @doc Removes the row, whether or not this node can read it.
--spec delete(holt_entity_config:config(), Id :: term()) -> ok | failure().
-delete(#{store := Store}, Id) ->
-    Key = holt_entity_key:encode(Id),
-    case holt_entity_store:call(Store, acquire, [Key, none]) of
-        {ok, Token, _} -> written(holt_entity_store:call(Store, delete, [Key, Token]));
-        {error, Reason} -> {error, {store_error, Reason}}
-    end.
-
 -spec value(state()) -> term().
 value(#state{value = Value}) -> Value.
 
@@ -113,69 +82,40 @@ set_alarm(Alarm, State) -> State#state{alarm = Alarm}.
 is_changed(Value, #state{value = Value, alarm = Alarm, row = #{alarm := Alarm}}) -> false;
 is_changed(_Value, _State) -> true.
 
-%% @doc Writes the value and the alarm, with these receipts, if either has changed or if `IsForced'.
--spec save(Value :: term(), receipts(), IsForced :: boolean(), state()) ->
-    {saved | unchanged, state()} | failure().
-save(Value, Receipts, IsForced, #state{config = #{name := Module}, alarm = Alarm} = State) ->
+%% @doc Returns the row to write, with these receipts, if the value or the alarm has changed or if
+%% `IsForced'.
+-spec update(Value :: term(), receipts(), IsForced :: boolean(), state()) ->
+    {changed, Data :: binary(), state()} | {unchanged, state()} | failure().
+update(Value, Receipts, IsForced, #state{config = #{name := Module}, alarm = Alarm} = State) ->
     #state{row = Row} = Next = State#state{value = Value},
     try {optional(Module, dump, Value), Row} of
         {Same, #{state := Same, alarm := Alarm}} when not IsForced -> {unchanged, Next};
-        {Dumped, _} -> write(with_receipts(Receipts, Row#{state := Dumped, alarm := Alarm}), Next)
+        {Dumped, _} -> encode(Row#{state := Dumped, alarm := Alarm}, Receipts, Next)
     catch
         throw:{?MODULE, Why} -> {error, Why}
     end.
 
--spec with_receipts(receipts(), holt_entity_row:row()) -> holt_entity_row:row().
-with_receipts(New, #{receipts := Old, horizon := Horizon} = Row) ->
-    Limit = os:system_time(millisecond) - ?SKEW_MS,
-    Expired = [Ticket || {Deadline, _} = Ticket <- maps:keys(Old), Deadline < Limit],
-    Row#{
-        receipts := maps:merge(maps:without(Expired, Old), New),
-        horizon := lists:max([Horizon | [Deadline || {Deadline, _} <- Expired]])
-    }.
+%% @doc Returns the row to write before the entity stops, if it has to lose returned receipts.
+-spec tidy(state()) -> {changed, Data :: binary(), state()} | {unchanged, state()} | failure().
+tidy(#state{is_untidy = true, row = #{alarm := Alarm} = Row} = State) ->
+    encode(Row, #{}, State#state{alarm = Alarm});
+tidy(State) ->
+    {unchanged, State}.
 
--spec write(holt_entity_row:row(), state()) -> {saved, state()} | failure().
-write(Row, #state{config = Config, key = Key, token = Token, alarm = Alarm} = State) ->
-    #{name := Name, store := Store, state_bytes_max := Max} = Config,
-    Began = erlang:monotonic_time(),
-    Data = holt_entity_row:encode(Row),
-    Bytes = byte_size(Data),
-    case Bytes =< Max andalso holt_entity_store:call(Store, save, [Key, Token, Data, Alarm]) of
-        {ok, Next} ->
-            Measurements = (since(Began))#{bytes => Bytes},
-            ok = holt_bell:tell(Name, [holt, entity, save], Measurements, #{id => State#state.id}),
-            {saved, State#state{token = Next, row = Row}};
-        false ->
-            {error, {state_too_large, Bytes, Max}};
-        Error ->
-            written(Error)
-    end.
-
--spec written(ok | {error, term()}) -> ok | failure().
-written(ok) -> ok;
-written({error, fenced}) -> {error, fenced};
-written({error, Reason}) -> {error, {outcome_unknown, {store_error, Reason}}}.
-
-%% @doc Checks that no other copy has taken the row over.
--spec confirm(state()) -> ok | failure().
-confirm(#state{config = #{store := Store}, key = Key, token = Token}) ->
-    case holt_entity_store:call(Store, renew, [Key, Token, none]) of
-        ok -> ok;
-        {error, fenced} -> {error, fenced};
-        {error, Reason} -> {error, {store_error, Reason}}
+-spec encode(holt_entity_row:row(), receipts(), state()) ->
+    {changed, binary(), state()} | failure().
+encode(Row, Receipts, #state{config = #{state_bytes_max := Max}} = State) ->
+    Next = holt_entity_receipts:add(Receipts, Row),
+    case holt_entity_receipts:encode(Next, Receipts, Max) of
+        {ok, Data} -> {changed, Data, State#state{row = Next, is_untidy = false}};
+        {too_large, Bytes} -> {error, {state_too_large, Bytes, Max}}
     end.
 
 %% @doc Returns what is known of an earlier attempt of a request.
 -spec receipt(holt_entity_row:ticket() | none, state()) ->
     holt_entity_row:receipt() | new | expired.
-receipt(none, _State) ->
-    new;
-receipt({Deadline, _} = Ticket, #state{row = #{receipts := Receipts, horizon := Horizon}}) ->
-    case Receipts of
-        #{Ticket := Receipt} -> Receipt;
-        #{} when Deadline =< Horizon -> expired;
-        #{} -> new
-    end.
+receipt(none, _State) -> new;
+receipt(Ticket, #state{row = Row}) -> holt_entity_receipts:find(Ticket, Row).
 
 %% @doc Notes that a cast is handled, whether or not it leads to a write.
 -spec remember(holt_entity_row:ticket() | none, state()) -> state().
@@ -186,8 +126,18 @@ remember(Ticket, #state{row = #{receipts := Receipts} = Row} = State) ->
 
 %% @doc Leaves a receipt out of the next write.
 -spec forget(holt_entity_row:ticket(), state()) -> state().
-forget(Ticket, #state{row = #{receipts := Receipts} = Row} = State) ->
-    State#state{row = Row#{receipts := maps:remove(Ticket, Receipts)}}.
+forget(Ticket, #state{row = #{receipts := Receipts} = Row, is_untidy = WasUntidy} = State) ->
+    case maps:take(Ticket, Receipts) of
+        {Receipt, Others} ->
+            IsUntidy = WasUntidy orelse holt_entity_receipts:is_worth_a_write(Ticket, Receipt),
+            State#state{row = Row#{receipts := Others}, is_untidy = IsUntidy};
+        error ->
+            State
+    end.
+
+-spec is_crowded(state()) -> boolean().
+is_crowded(#state{row = Row}) ->
+    holt_entity_receipts:is_crowded(Row).
 
 %% @doc Calls a function of the user's module.  A thrown value is its result, as in gen_server.
 -spec apply_callback(module(), atom(), [term()]) -> {ok, term()} | failure().
@@ -213,7 +163,3 @@ optional(Module, Function, State) ->
         true -> callback(Module, Function, [State]);
         false -> State
     end.
-
--spec since(integer()) -> #{duration := integer()}.
-since(Began) ->
-    #{duration => erlang:monotonic_time() - Began}.

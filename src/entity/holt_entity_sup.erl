@@ -18,12 +18,10 @@ start_link(#{name := Name} = Config) ->
 init(#{store := Store, names := Names} = Config) ->
     ok = holt_entity_config:publish(Config),
     ok = holt_entity_lru:new(Config),
-    Workers = [
-        #{id => Module, start => {Module, start_link, [Config]}, shutdown => 30000}
-     || Module <- [holt_entity_drain, holt_entity_alarms]
-    ],
-    Instance = names_spec(Names),
-    Children = holt_entity_store:child_specs(Store) ++ [Instance | Workers],
+    ok = holt_alarm_backoff:new(Config),
+    Drain = #{id => drain, start => {holt_entity_drain, start_link, [Config]}, shutdown => 30000},
+    Own = [names_spec(Names), Drain | holt_entity_alarms:child_specs(Config)],
+    Children = holt_entity_store:child_specs(Store) ++ Own,
     {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.
 
 -spec names_spec(map()) -> supervisor:child_spec().

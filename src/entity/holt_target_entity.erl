@@ -24,7 +24,7 @@
 -define(TICKET, '$holt_ticket').
 
 -record(request, {
-    operation :: holt_entity_server:operation(),
+    operation :: holt_entity_request:operation(),
     ticket :: holt_entity_row:ticket() | none,
     confirm = false :: boolean(),
     chain = [] :: holt_entity_chain:chain(),
@@ -46,13 +46,13 @@
 -type resolved() :: pid() | wait | passive | no_quorum | elsewhere | too_old | holt_nif:invalid().
 
 %% @doc Delivers a request of the calling process.
--spec request(module(), Id :: term(), holt_entity_server:operation(), options()) ->
+-spec request(module(), Id :: term(), holt_entity_request:operation(), options()) ->
     holt_target:result().
 request(Type, Id, Operation, Options) ->
     request(Type, Id, Operation, Options, self()).
 
 %% @doc Delivers a request on behalf of another process.
--spec request(module(), term(), holt_entity_server:operation(), options(), Sender :: pid()) ->
+-spec request(module(), term(), holt_entity_request:operation(), options(), Sender :: pid()) ->
     holt_target:result().
 request(Type, Id, Operation, #{timeout := Ms, retry := IsRetried, confirm := Confirm}, Sender) ->
     Entity = {Type, Id},
@@ -274,6 +274,9 @@ unhandled(Pid, Request) -> {again, Request#request{gone = Pid}}.
 -spec failed(holt_entity:failure(), #request{}) -> holt_target:step().
 failed({newer_version, _, _} = Why, Request) ->
     {again, Request#request{failure = Why, older = unknown}};
+%% Only a repeat can still find out what has become of an earlier attempt.
+failed(overloaded, #request{is_unsure = true} = Request) ->
+    {pause, Request};
 failed(Why, #request{ticket = Ticket} = Request) ->
     Failed =
         case Why of

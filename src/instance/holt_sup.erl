@@ -35,8 +35,9 @@ init(Sources) ->
     Janitor = #{id => holt_janitor, start => {holt_janitor, start_link, [holt_instance]}},
     Discovery = holt_discovery_sup:child_specs(Sources),
     Default = [holt_names:child_spec(All) || {ok, All} <- [holt_names_options:of_default()]],
-    Servers = [holt_gate_server, holt_store_queue, holt_outbox, holt_pid_index, holt_relay],
+    Servers = [holt_gate_server, holt_outbox, holt_pid_index, holt_relay],
     Requests = [#{id => M, start => {M, start_link, []}, shutdown => 30000} || M <- Servers],
     Publishers = holt_publisher:child_specs(),
-    Children = [Janitor, Heartbeat | Publishers] ++ Requests ++ Discovery ++ Default,
+    Base = [Janitor, Heartbeat, holt_writer_sup:child_spec() | Publishers],
+    Children = Base ++ Requests ++ Discovery ++ Default,
     {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.

@@ -111,6 +111,8 @@ events() ->
         [holt, entity, activate],
         [holt, entity, save],
         [holt, entity, passivate],
+        [holt, entity, overload],
+        [holt, entity, alarm_failure],
         [holt, batch, sent],
         [holt, input, refused],
         [holt, events, missed]

@@ -237,7 +237,10 @@ report_pause(#data{ticked_ms = TickedMs} = Data) ->
         true ->
             PausedMs = min(Now - TickedMs, 1 bsl 31),
             %% The other kinds of instance refuse the call.
-            Report = fun({Name, _}) -> holt_nif:children_tune(Name, paused, PausedMs) end,
+            Report = fun({Name, _}) ->
+                ok = holt_news:note_change(Name),
+                holt_nif:children_tune(Name, paused, PausedMs)
+            end,
             lists:foreach(Report, holt_nif:instances());
         false ->
             ok

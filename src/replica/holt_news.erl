@@ -5,7 +5,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([tell/2]).
+-export([tell/2, note_change/1, changed_ms/1]).
 
 %% @doc Tell what the native code has to say of a member.
 -spec tell(Name :: atom(), holt_nif:effect()) -> ok.
@@ -20,6 +20,7 @@ tell(Name, {news, repaired, Member, Names, Changes, TookMs}) ->
     Measurements = #{count => 1, names => Names, changes => Changes, took_ms => TookMs},
     holt_bell:tell(Name, [holt, member, repaired], Measurements, of_member(Member));
 tell(Name, {news, What, Member, Names, _, _}) ->
+    ok = note_change(What, Name),
     _ = may_log(Name, Names) andalso say(What, Name, Member, Names),
     {Event, Metadata} = event(What),
     Measurements = #{count => 1, names => Names},
@@ -37,6 +38,21 @@ may_log(Name, Names) ->
             _ -> false
         end,
     not IsSilent andalso holt_log:may_say(Name, members).
+
+%% A member that leaves in order has had no netsplit to act in.
+-spec note_change(holt_nif:news(), Name :: atom()) -> ok.
+note_change(What, _Name) when What =:= suspect; What =:= paused; What =:= left -> ok;
+note_change(_What, Name) -> note_change(Name).
+
+%% @doc Notes that other members of an instance may have acted without this one.
+-spec note_change(Name :: atom()) -> ok.
+note_change(Name) ->
+    holt_node_facts:put({?MODULE, Name}, holt_deadline:new(0)).
+
+%% @doc Returns when a member has last come or been lost, or this node has woken from a pause.
+-spec changed_ms(Name :: atom()) -> integer() | none.
+changed_ms(Name) ->
+    holt_node_facts:get({?MODULE, Name}).
 
 -spec of_member(holt_nif:member()) -> map().
 of_member({_, Node} = Member) ->

@@ -16,7 +16,8 @@ defmodule Holt.Store.Postgres do
     * `:query` - instead of `:repo`, `{module, function, arguments}`, such as
       `{Postgrex, :query, [MyPool]}`. It is called with the SQL text and a list of parameters,
       integers and binaries, appended to the arguments. It runs the statement in a transaction of
-      its own and returns `{:ok, rows}`, `{:ok, %{rows: rows}}` or `{:error, reason}`.
+      its own and returns `{:ok, rows}`, `{:ok, %{rows: rows}}` or `{:error, reason}`. With
+      `:repo` and with that Postgrex function, holt keeps its statements prepared.
     * `:table` - the table's name, with an optional schema: lower-case letters, digits and
       underscores. Defaults to `"holt_store"`.
   """
@@ -48,6 +49,14 @@ defmodule Holt.Store.Postgres do
     end
   end
 
+  def init(%{query: {Postgrex, :query, [pool]}} = options, context) do
+    if Code.ensure_loaded?(Postgrex) do
+      init(%{options | query: {__MODULE__, :query, [Postgrex, pool, context.timeout]}}, context)
+    else
+      :holt_store_postgres.init(options, context)
+    end
+  end
+
   def init(%{query: _} = options, context), do: :holt_store_postgres.init(options, context)
 
   def init(_options, _context),
@@ -56,10 +65,15 @@ defmodule Holt.Store.Postgres do
   @doc false
   # The query log would hold every state. A cached statement saves a round trip.
   @spec query(module(), timeout(), String.t(), [term()]) :: {:ok, map()} | {:error, term()}
-  def query(repo, timeout, sql, parameters) do
-    name = "holt_" <> Base.encode16(:erlang.md5(sql))
-    repo.query(sql, parameters, log: false, timeout: timeout, cache_statement: name)
-  end
+  def query(repo, timeout, sql, parameters),
+    do: repo.query(sql, parameters, log: false, timeout: timeout, cache_statement: name(sql))
+
+  @doc false
+  @spec query(module(), term(), timeout(), String.t(), [term()]) :: {:ok, map()} | {:error, term()}
+  def query(driver, pool, timeout, sql, parameters),
+    do: driver.query(pool, sql, parameters, timeout: timeout, cache_statement: name(sql))
+
+  defp name(sql), do: "holt_" <> Base.encode16(:erlang.md5(sql))
 
   @impl true
   defdelegate acquire(handle, key, lease_ms), to: :holt_store_postgres
@@ -75,4 +89,10 @@ defmodule Holt.Store.Postgres do
 
   @impl true
   defdelegate due(handle, now, previous, max), to: :holt_store_postgres
+
+  @impl true
+  defdelegate batch(handle, operation, calls), to: :holt_store_postgres
+
+  @impl true
+  defdelegate classify(handle, reason), to: :holt_store_postgres
 end

@@ -3,7 +3,7 @@
 -module(holt_ct_postgres).
 
 -export([start/0, stop/1, crash/1, recover/1, store/1, pool/1, sql/2, sql/3]).
--export([start_pool/1, query/2, fault/1]).
+-export([start_pool/1, query/2, fault/1, take_over/4]).
 
 -define(CONNECTIONS, 8).
 
@@ -70,6 +70,15 @@ sql(#{port := Port}, Sql, Parameters) ->
 fault(Fault) ->
     persistent_term:put({?MODULE, fault}, Fault).
 
+%% Writes an entity's row as a copy on another node would.
+take_over(Type, Id, Value, Alarm) ->
+    {ok, Handle} = holt_store_postgres:init(element(2, store(#{})), #{kind => atom_to_binary(Type)}),
+    Key = holt_entity_key:encode(Id),
+    Row = #{version => 1, state => Value, alarm => Alarm, receipts => #{}, horizon => 0},
+    {ok, Token, _} = holt_store_postgres:acquire(Handle, Key, none),
+    {ok, _} = holt_store_postgres:save(Handle, Key, Token, holt_entity_row:encode(Row), Alarm),
+    ok.
+
 start_pool(Port) ->
     Pool = spawn_link(fun() ->
         Workers = [spawn_link(fun() -> work(Port, none) end) || _ <- lists:seq(1, ?CONNECTIONS)],
@@ -88,7 +97,8 @@ query(Sql, Parameters) ->
         cut ->
             timer:sleep(infinity);
         no_token_check ->
-            ask(binary:replace(Sql, <<"token = $3">>, <<"$3::bigint > 0">>), Parameters);
+            OfOne = binary:replace(Sql, <<"token = $3">>, <<"$3::bigint > 0">>),
+            ask(binary:replace(OfOne, <<"token = given.token">>, <<"true">>), Parameters);
         {lose_reply, OneIn} ->
             Result = ask(Sql, Parameters),
             IsSave = binary:match(Sql, [<<"SET data">>, <<"key, data">>]) =/= nomatch,

@@ -304,10 +304,7 @@ lost_reply_is_an_unknown_outcome(Config) ->
 %% The second half shows that the first fails without the token check.
 stale_copy_is_fenced(Config) ->
     start(Config, #{}),
-    TakeOver = fun(Id, Value) ->
-        {ok, State, _} = holt_entity_state:load(holt_entity_config:find(?E), Id),
-        {saved, _} = holt_entity_state:save(Value, #{}, false, State)
-    end,
+    TakeOver = fun(Id, Value) -> holt_ct_postgres:take_over(?E, Id, Value, none) end,
     #{} = call(a, get),
     TakeOver(a, #{n => 10}),
     ?assertEqual(fenced, failure(a, {add, n})),
@@ -318,7 +315,7 @@ stale_copy_is_fenced(Config) ->
     ?assertEqual(21, call(a, {add, n})),
     TakeOver(a, #{n => 30}),
     ?assertEqual(31, holt_entity:call(?E, a, {add, n}, ?RETRY)),
-    ok = holt_entity_state:delete(holt_entity_config:find(?E), a),
+    {ok, []} = sql(Config, <<"DELETE FROM holt_store">>, []),
     TakeOver(a, #{n => 40}),
     ?assertEqual(41, holt_entity:call(?E, a, {add, n}, ?RETRY)),
     ok = holt_ct_postgres:fault(no_token_check),

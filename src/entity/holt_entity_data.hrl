@@ -1,0 +1,19 @@
+%% SPDX-License-Identifier: Apache-2.0
+
+-include("holt_entity_request.hrl").
+
+%% The state of an entity's process.
+-record(data, {
+    config :: holt_entity_config:config(),
+    id :: term(),
+    alias :: reference(),
+    state = none :: holt_entity_state:state() | none,
+    saves :: holt_entity_saves:saves(),
+    used_ms :: integer(),
+    %% When it has last looked for acknowledgements and changes of members.
+    looked_ms = none :: integer() | none,
+    place = none :: holt_entity_lru:place(),
+    %% Calls that await a reply, with their deadlines.
+    deferred = #{} :: #{integer() => {#request{}, holt_deadline:deadline()}},
+    timers = #{} :: #{holt_entity_timers:kind() => reference()}
+}).

@@ -1,0 +1,173 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Gets an entity ready for a request: it loads its state, checks its token, or waits for its
+%% saves.  The request has not been handled if that fails.
+-module(holt_entity_prepare).
+
+-export([for/3, flush/1, take_tickets/1]).
+
+-export_type([operation/0]).
+
+-include("holt_entity_data.hrl").
+
+-type operation() :: holt_entity_request:operation() | {info, term()} | alarm.
+
+%% `refused': the entity carries on.  `not_loaded': the request shares the failure.  `failed': the
+%% next process of the entity takes the request.  `deleted': an alarm's row has gone.
+-type result() ::
+    {ready, #request{}, #data{}}
+    | {refused, overloaded | expired, #data{}}
+    | {not_loaded | failed, holt_entity:failure(), #data{}}
+    | {interrupted, ExitReason :: term(), #data{}}
+    | {deleted, #data{}}.
+
+-spec for(operation(), #request{}, #data{}) -> result().
+for(Operation, Request, #data{state = none} = Data) ->
+    admit(acquire, Request, Data, fun() -> load(Operation, Request, Data) end);
+%% The poller has seen an alarm that an outdated copy may not have.
+for(wake, Request, Data) ->
+    check(Request, Data);
+%% A busy entity looks around only once in a millisecond, since that scans its mailbox.
+for(_Operation, #request{from = {_, _}} = Request, #data{used_ms = Ms, looked_ms = Ms} = Data) ->
+    pace(Request, Data);
+for(_Operation, Request, #data{saves = Saves, used_ms = UsedMs} = Data) ->
+    case holt_entity_saves:poll(Saves) of
+        {ok, Polled} ->
+            Next = take_tickets(Data#data{saves = Polled, looked_ms = UsedMs}),
+            case holt_entity_saves:is_current(holt_deadline:new(0), Polled) of
+                true -> pace(Request, Next);
+                false -> recheck(Request, Next#data{looked_ms = none})
+            end;
+        {{error, Why}, Failed} ->
+            {failed, Why, Data#data{saves = Failed}}
+    end.
+
+%% @doc Waits until the store has every change.
+-spec flush(#data{}) -> {ok, #data{}} | {failed, holt_entity:failure(), #data{}}.
+flush(#data{saves = Saves} = Data) ->
+    case holt_entity_saves:flush(Saves) of
+        {ok, Flushed} -> {ok, Data#data{saves = Flushed}};
+        {{error, Why}, Failed} -> {failed, Why, Data#data{saves = Failed}}
+    end.
+
+-spec admit(holt_store:operation(), #request{}, #data{}, fun(() -> result())) -> result().
+admit(Operation, Request, #data{saves = Saves} = Data, Then) ->
+    case holt_entity_saves:is_overloaded(Operation, Request, Saves) of
+        true -> {refused, overloaded, Data};
+        false -> Then()
+    end.
+
+%% A request that has waited may have been overtaken by changes on another copy of the entity.
+-spec after_wait(#request{}, #data{}) -> result().
+after_wait(#request{deadline = Deadline} = Request, Data) ->
+    case Deadline =/= none andalso Deadline < holt_deadline:new(0) of
+        true -> {refused, expired, Data};
+        false -> {ready, Request#request{is_admitted = true}, Data}
+    end.
+
+%%--------------------------------------------------------------------
+%% An entity that has its state
+
+%% @doc Takes the returned tickets out of the mailbox.  Behind many calls they would swell the row.
+-spec take_tickets(#data{}) -> #data{}.
+take_tickets(#data{state = State} = Data) ->
+    receive
+        {'$gen_cast', {holt_entity, received, Ticket}} ->
+            take_tickets(Data#data{state = holt_entity_state:forget(Ticket, State)})
+    after 0 -> Data
+    end.
+
+-spec recheck(#request{}, #data{}) -> result().
+recheck(Request, Data) ->
+    admit(renew, Request, Data, fun() -> check(Request, Data) end).
+
+-spec check(#request{}, #data{}) -> result().
+check(Request, #data{saves = Saves} = Data) ->
+    case holt_entity_saves:check(Request, Saves) of
+        {ok, Checked} -> after_wait(Request, Data#data{saves = Checked});
+        {{error, Why}, Failed} -> {failed, Why, Data#data{saves = Failed}}
+    end.
+
+%% Only calls and casts run ahead of the store.  A handler of a plain message or a timer may rely on
+%% the change that has caused it being stored.
+-spec pace(#request{}, #data{}) -> result().
+pace(#request{from = none} = Request, Data) ->
+    catch_up(Request, Data);
+pace(Request, #data{state = State, saves = Saves} = Data) ->
+    case holt_entity_saves:lead(Saves) of
+        none ->
+            {ready, Request, Data};
+        some ->
+            case holt_entity_state:is_crowded(State) of
+                true -> catch_up(Request, Data);
+                false -> {ready, Request, Data}
+            end;
+        full ->
+            case holt_entity_request:is_refusable(Request) andalso is_backlogged(Request, Data) of
+                true -> {refused, overloaded, Data};
+                false -> catch_up(Request, Data)
+            end
+    end.
+
+%% The mailbox is this entity's queue for the store, and has the same limits as the writer's.
+-spec is_backlogged(#request{}, #data{}) -> boolean().
+is_backlogged(#request{ms = Ms} = Request, #data{config = Config, used_ms = Now}) ->
+    {message_queue_len, Length} = process_info(self(), message_queue_len),
+    WaitedMs = Now - holt_entity_request:sent_ms(Request, Now),
+    Length >= map_get(store_queue_max, Config) orelse 3 * WaitedMs > Ms.
+
+-spec catch_up(#request{}, #data{}) -> result().
+catch_up(Request, Data) ->
+    case flush(Data) of
+        {ok, Flushed} -> after_wait(Request, Flushed);
+        Failed -> Failed
+    end.
+
+%%--------------------------------------------------------------------
+%% Loading
+
+-spec load(operation(), #request{}, #data{}) -> result().
+load(Operation, Request, #data{saves = Saves} = Data) ->
+    Began = erlang:monotonic_time(),
+    {Result, Asked} = holt_entity_saves:load(Request, Saves),
+    Next = Data#data{saves = Asked},
+    case Result of
+        {loaded, none} when Operation =:= wake -> {deleted, Next};
+        {loaded, Row} -> restore(Row, Began, Request, Next);
+        cancelled -> {refused, expired, Next};
+        {interrupted, Reason} -> {interrupted, Reason, Next};
+        {error, Why} -> {not_loaded, Why, Next}
+    end.
+
+-spec restore(binary() | none, Began :: integer(), #request{}, #data{}) -> result().
+restore(Row, Began, Request, #data{config = Config, id = Id} = Data) ->
+    #{name := Name, idle_ms := IdleMs} = Config,
+    case holt_entity_state:new(Config, Id, Row) of
+        {ok, State, Actions} ->
+            Measurements = #{duration => erlang:monotonic_time() - Began},
+            Metadata = #{id => Id, stored => Row =/= none},
+            ok = holt_bell:tell(Name, [holt, entity, activate], Measurements, Metadata),
+            Loaded = Data#data{state = State, used_ms = holt_deadline:new(0)},
+            Timed = holt_entity_timers:start(idle, IdleMs, holt_entity_timers:arm_alarm(Loaded)),
+            continue(holt_entity_step:begin_with(Actions, Timed), Request, Data);
+        {error, Why} ->
+            {not_loaded, Why, Data}
+    end.
+
+%% A continuation of init/1 runs before the request that has activated the entity.  An entity that
+%% fails here counts as never loaded, and gets no `terminate/2'.
+-spec continue(holt_entity_step:result(), #request{}, Before :: #data{}) -> result().
+continue({ok, {continue, Term}, Data}, Request, _Before) ->
+    case flush(Data) of
+        {ok, Flushed} ->
+            Result = holt_entity_step:run(handle_continue, [Term], #request{}, Flushed),
+            continue(Result, Request, Flushed);
+        {failed, Why, Failed} ->
+            {not_loaded, Why, Failed#data{state = none}}
+    end;
+continue({ok, {stop, Reason}, Data}, _Request, _Before) ->
+    {not_loaded, {init_stopped, Reason}, Data#data{state = none}};
+continue({ok, _Then, Data}, Request, _Before) ->
+    after_wait(Request, holt_entity_timers:cancel(timeout, Data));
+continue({error, Why}, _Request, Before) ->
+    {not_loaded, Why, Before#data{state = none}}.

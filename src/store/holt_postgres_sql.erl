@@ -1,0 +1,166 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc The SQL of {@link holt_store_postgres}.  The first parameter of each statement is the kind.
+%%
+%% A statement for many rows takes them as a `VALUES' list, since a user's query function may know
+%% no arrays.  The lists come in a few sizes, so that a driver can keep them all prepared.
+-module(holt_postgres_sql).
+
+-export([schema/1, statements/1, padded/1]).
+
+-export_type([name/0]).
+
+-type name() :: atom() | {acquire | insert | update | token | delete, Rows :: pos_integer()}.
+
+%% The largest is that of a batch of holt_writer.
+-define(SIZES, [1, 2, 4, 8, 16, 32, 64, 128]).
+
+-define(ROW, " WHERE kind = $1 AND key = $2").
+-define(OWN_ROW, ?ROW " AND token = $3").
+-define(GIVEN_ROW, " WHERE kind = $1 AND key = given.key").
+-define(FROM_NOW(Parameter), "clock_timestamp() + " Parameter "::bigint * interval '1 ms'").
+
+-spec schema(Table :: binary()) -> [binary()].
+schema(Table) ->
+    [
+        <<"CREATE TABLE ", Table/binary, " (\n"
+            "  kind text NOT NULL,\n"
+            "  key bytea NOT NULL,\n"
+            "  token bigint GENERATED ALWAYS AS IDENTITY,\n"
+            "  data bytea NOT NULL DEFAULT '',\n"
+            "  due_ms bigint,\n"
+            "  lease_until timestamptz,\n"
+            "  PRIMARY KEY (kind, key)\n"
+            ")">>,
+        <<"CREATE INDEX ON ", Table/binary, " (kind, due_ms, key) WHERE due_ms IS NOT NULL">>
+    ].
+
+-spec statements(Table :: binary()) -> #{name() => binary()}.
+statements(Table) ->
+    Names = [acquire, insert, update, token, delete],
+    Many = [{{Name, Size}, for_many(Name, Size, Table)} || Name <- Names, Size <- ?SIZES],
+    All = maps:merge(for_one(Table), maps:from_list(Many)),
+    maps:map(fun(_Name, Parts) -> iolist_to_binary(Parts) end, All).
+
+%% @doc Returns the size of the statement for these rows, and its parameters.  A row begins with its
+%% key, and the rows that fill the list have the empty key, which no id has.
+-spec padded([[integer() | binary()], ...]) -> {pos_integer(), [integer() | binary()]}.
+padded([First | _] = Rows) ->
+    Count = length(Rows),
+    [Size | _] = [Fitting || Fitting <- ?SIZES, Fitting >= Count],
+    Filler = lists:map(fun blank/1, First),
+    {Size, lists:append(Rows ++ lists:duplicate(Size - Count, Filler))}.
+
+-spec blank(integer() | binary()) -> 0 | <<>>.
+blank(Value) when is_integer(Value) -> 0;
+blank(Value) when is_binary(Value) -> <<>>.
+
+%% `token = DEFAULT' draws from the sequence, so a key that was deleted never gets a token twice.
+-spec for_one(Table :: binary()) -> #{name() => iodata()}.
+for_one(Table) ->
+    Old = ["(SELECT token FROM ", Table, ?ROW ")"],
+    Sequence = ["pg_get_serial_sequence('", Table, "', 'token')"],
+    #{
+        acquire => [
+            ["UPDATE ", Table, " SET token = DEFAULT" ?ROW],
+            [" RETURNING ", grown("token", Old), ", data"]
+        ],
+        insert => [
+            ["INSERT INTO ", Table, " (kind, key, data, due_ms)"],
+            " VALUES ($1, $2, $3, NULLIF($4::bigint, -1)) ON CONFLICT DO NOTHING RETURNING token"
+        ],
+        update => [
+            ["UPDATE ", Table, " SET data = $4, due_ms = NULLIF($5::bigint, -1)"],
+            ?OWN_ROW " RETURNING token"
+        ],
+        token => ["SELECT token FROM ", Table, ?ROW],
+        delete => ["DELETE FROM ", Table, ?OWN_ROW " RETURNING token"],
+        due => [
+            ["SELECT due_ms, key FROM ", Table, " WHERE kind = $1 AND due_ms <= $2"],
+            " AND (due_ms, key) > ($3::bigint, $4::bytea) ORDER BY due_ms, key LIMIT $5"
+        ],
+        lease => [
+            ["INSERT INTO ", Table, " AS held (kind, key, lease_until)"],
+            " VALUES ($1, $2, " ?FROM_NOW("$3") ") ON CONFLICT (kind, key)",
+            " DO UPDATE SET token = DEFAULT, lease_until = " ?FROM_NOW("$3"),
+            [" WHERE held.lease_until <= clock_timestamp() RETURNING ", grown("token", Old)]
+        ],
+        renew => [
+            ["UPDATE ", Table, " SET lease_until = " ?FROM_NOW("$4")],
+            ?OWN_ROW " AND lease_until > clock_timestamp() RETURNING token"
+        ],
+        %% The margin covers most of the other keys too, without a scan of the table.
+        advance => [
+            ["SELECT setval(", Sequence, ", greatest(token, nextval(", Sequence, ")) + 1000000)"],
+            [" FROM ", Table, ?ROW]
+        ]
+    }.
+
+%% An import of the rows leaves the sequence behind their tokens.  The division by zero then undoes
+%% the statement, and unlike a look at the sequence it needs no privilege.
+-spec grown(New :: iodata(), Old :: iodata()) -> iodata().
+grown(New, Old) ->
+    [New, " / (", New, " > coalesce(", Old, ", 0))::int"].
+
+%% `acquire' leaves out the keys without a row, and returns the token 0 for a row that is locked.
+-spec for_many(atom(), pos_integer(), Table :: binary()) -> iodata().
+for_many(acquire, Size, Table) ->
+    [
+        given([{"key", "bytea"}], Size),
+        [", taken AS (UPDATE ", Table, " AS stored SET token = DEFAULT FROM ", unlocked(Table, "")],
+        " RETURNING stored.key, stored.token, stored.data)",
+        [" SELECT key, coalesce(", grown("taken.token", "seen.token"), ", 0),"],
+        [" coalesce(taken.data, '') FROM (", tokens(Table), ") AS seen LEFT JOIN taken USING (key)"]
+    ];
+%% An insert waits for another one of the same key.  The order keeps two nodes from a deadlock.
+for_many(insert, Size, Table) ->
+    [
+        given([{"key", "bytea"}, {"data", "bytea"}, {"due", "bigint"}], Size),
+        [" INSERT INTO ", Table, " (kind, key, data, due_ms)"],
+        " SELECT $1::text, key, data, NULLIF(due, -1) FROM given WHERE key <> '' ORDER BY key",
+        " ON CONFLICT DO NOTHING RETURNING key, token"
+    ];
+for_many(update, Size, Table) ->
+    [
+        given([{"key", "bytea"}, {"token", "bigint"}, {"data", "bytea"}, {"due", "bigint"}], Size),
+        [" UPDATE ", Table, " AS stored SET data = given.data, due_ms = NULLIF(given.due, -1)"],
+        [" FROM ", unlocked(Table, " AND token = given.token")],
+        " RETURNING stored.key, stored.token"
+    ];
+for_many(token, Size, Table) ->
+    [given([{"key", "bytea"}], Size), " ", tokens(Table)];
+for_many(delete, Size, Table) ->
+    [
+        given([{"key", "bytea"}, {"token", "bigint"}], Size),
+        [" DELETE FROM ", Table, " AS stored USING ", unlocked(Table, " AND token = given.token")],
+        " RETURNING stored.key, stored.token"
+    ].
+
+-spec given([{Column :: string(), Type :: string()}], pos_integer()) -> iodata().
+given(Columns, Size) ->
+    Row = fun(Index) ->
+        Numbered = lists:enumerate(2 + Index * length(Columns), Columns),
+        Cells = [["$", integer_to_list(Number), "::", Type] || {Number, {_, Type}} <- Numbered],
+        ["(", lists:join(", ", Cells), ")"]
+    end,
+    Names = lists:join(", ", [Name || {Name, _} <- Columns]),
+    Rows = lists:map(Row, lists:seq(0, Size - 1)),
+    ["WITH given (", Names, ") AS (VALUES ", lists:join(", ", Rows), ")"].
+
+%% The `LIMIT' and the lock make the planner look each key up.  With a plain join it scans the whole
+%% kind, as long as its statistics take the table for small.
+-spec tokens(Table :: binary()) -> iodata().
+tokens(Table) ->
+    [
+        "SELECT given.key, found.token FROM given,",
+        [" LATERAL (SELECT token FROM ", Table, ?GIVEN_ROW " LIMIT 1) AS found"]
+    ].
+
+%% Joins `stored' to the given rows that no other transaction holds, so the statement never waits.
+-spec unlocked(Table :: binary(), Condition :: string()) -> iodata().
+unlocked(Table, Condition) ->
+    [
+        ["given, LATERAL (SELECT tableoid AS part, ctid AS place FROM ", Table, ?GIVEN_ROW],
+        [Condition, " FOR UPDATE SKIP LOCKED) AS free"],
+        " WHERE stored.tableoid = free.part AND stored.ctid = free.place"
+    ].

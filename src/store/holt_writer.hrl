@@ -1,0 +1,17 @@
+%% SPDX-License-Identifier: Apache-2.0
+
+%% What an entity hands to its writer.  Jobs that wait together are merged into one.
+-record(job, {
+    %% `none' only waits for the earlier jobs.
+    operation :: none | acquire | renew | delete | {save, Data :: binary(), holt_store:due()},
+    %% The jobs of calls do not queue behind those of casts and alarms.
+    class :: call | background,
+    %% The replies that wait for the result, the latest first.
+    waiters = [] :: [holt_writer_copy:waiter()],
+    %% A transient failure is repeated until this time.
+    until :: holt_deadline:deadline(),
+    %% Counts an entity's jobs.  The writer acknowledges that of the latest in a merged job.
+    number = 0 :: non_neg_integer(),
+    changes = 0 :: non_neg_integer(),
+    attempts = 0 :: non_neg_integer()
+}).

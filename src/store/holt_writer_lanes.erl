@@ -1,0 +1,153 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc The queues of {@link holt_writer}: one for each entity type, operation and class.  They take
+%% turns, so a herd in one of them delays the others by one statement at a time.
+%%
+%% The writer's table shows how long each lane is and how long a new job would wait in it.  Entities
+%% read that to refuse a call before it costs the store anything.
+-module(holt_writer_lanes).
+
+-export([new/1, add/4, next/1, size_max/2, out/2, taken/2, finished/5, clear/2, load/2]).
+
+-export_type([lanes/0, name/0]).
+
+-type name() :: {Store :: reference(), holt_store:operation(), call | background}.
+
+%% A batch grows while its statements take less than a quarter of the store's time limit.
+-define(BATCH_MIN, 8).
+-define(BATCH_FIRST, 32).
+-define(BATCH_MAX, 128).
+
+-record(lane, {
+    store :: holt_entity_store:store(),
+    %% Each entity comes with the time of its arrival and its position at that time.
+    entities = queue:new() :: queue:queue({pid(), Ms :: integer(), pos_integer()}),
+    length = 0 :: non_neg_integer(),
+    batch = ?BATCH_FIRST :: pos_integer(),
+    %% Since when the lane has had entities while the store has worked.
+    since_ms = 0 :: integer(),
+    %% As of the last entity that has left: the time per position, and since `since_ms'.
+    pace_ms = 0.0 :: float(),
+    standing_ms = 0 :: non_neg_integer()
+}).
+
+-record(lanes, {
+    table :: atom(),
+    all = #{} :: #{name() => #lane{}},
+    %% The lanes that have entities, in the order of their turns.
+    turns = [] :: [name()]
+}).
+
+-opaque lanes() :: #lanes{}.
+
+-spec new(Writer :: atom()) -> lanes().
+new(Writer) ->
+    #lanes{table = ets:new(Writer, [named_table])}.
+
+%% @doc Returns the length of a writer's lane and the milliseconds that a new job would wait.
+-spec load(Writer :: atom(), name()) -> {non_neg_integer(), non_neg_integer()}.
+load(Writer, Name) ->
+    try ets:lookup(Writer, Name) of
+        [{_, Length, Ms}] -> {Length, Ms};
+        [] -> {0, 0}
+    catch
+        error:badarg -> {0, 0}
+    end.
+
+-spec add(name(), holt_entity_store:store(), pid(), lanes()) -> lanes().
+add(Name, Store, Entity, #lanes{all = All, turns = Turns} = Lanes) ->
+    Now = holt_deadline:new(0),
+    case maps:get(Name, All, #lane{store = Store}) of
+        #lane{length = 0} = Empty ->
+            Begun = Empty#lane{since_ms = Now, standing_ms = 0},
+            publish(Name, append(Entity, Now, Begun), Lanes#lanes{turns = Turns ++ [Name]});
+        Lane ->
+            publish(Name, append(Entity, Now, Lane), Lanes)
+    end.
+
+-spec append(pid(), NowMs :: integer(), #lane{}) -> #lane{}.
+append(Entity, Now, #lane{entities = Entities, length = Length} = Lane) ->
+    Lane#lane{entities = queue:in({Entity, Now, Length + 1}, Entities), length = Length + 1}.
+
+%% @doc Returns the lane whose turn it is.
+-spec next(lanes()) -> {name(), holt_entity_store:store()} | none.
+next(#lanes{turns = []}) ->
+    none;
+next(#lanes{turns = [Name | _], all = All}) ->
+    {Name, (map_get(Name, All))#lane.store}.
+
+%% @doc Returns how many jobs of a lane may share a statement.
+-spec size_max(name(), lanes()) -> pos_integer().
+size_max(Name, #lanes{all = All}) ->
+    #lane{store = Store, batch = Size} = map_get(Name, All),
+    case holt_entity_store:is_batching(Store) of
+        true -> Size;
+        false -> 1
+    end.
+
+%% @doc Removes the first entity of a lane.  {@link taken/2} must follow the last such call.
+-spec out(name(), lanes()) -> {pid(), lanes()} | empty.
+out(Name, #lanes{all = All} = Lanes) ->
+    #lane{entities = Entities, length = Length, since_ms = Since} = Lane = map_get(Name, All),
+    case queue:out(Entities) of
+        {{value, {Entity, ArrivedMs, Position}}, Rest} ->
+            Now = holt_deadline:new(0),
+            Shorter = Lane#lane{
+                entities = Rest,
+                length = Length - 1,
+                pace_ms = (Now - ArrivedMs) / Position,
+                standing_ms = Now - Since
+            },
+            {Entity, Lanes#lanes{all = All#{Name := Shorter}}};
+        {empty, _} ->
+            empty
+    end.
+
+%% @doc Ends the turn of a lane.
+-spec taken(name(), lanes()) -> lanes().
+taken(Name, #lanes{all = All, turns = Turns} = Lanes) ->
+    Others = lists:delete(Name, Turns),
+    case map_get(Name, All) of
+        #lane{length = 0} = Lane -> publish(Name, Lane, Lanes#lanes{turns = Others});
+        Lane -> publish(Name, Lane, Lanes#lanes{turns = Others ++ [Name]})
+    end.
+
+%% @doc Notes how a statement of a lane has gone.  A lane that stands because the store fails is not
+%% overloaded: its callers may be waiting for the end of an outage.
+-spec finished(name(), Size :: pos_integer(), Ms :: integer(), IsServed :: boolean(), lanes()) ->
+    lanes().
+finished(Name, Size, Ms, IsServed, #lanes{all = All} = Lanes) ->
+    Lane = resize(Size, Ms, map_get(Name, All)),
+    case IsServed of
+        true -> Lanes#lanes{all = All#{Name := Lane}};
+        false -> publish(Name, Lane#lane{since_ms = holt_deadline:new(0), standing_ms = 0}, Lanes)
+    end.
+
+-spec resize(Size :: pos_integer(), Ms :: integer(), #lane{}) -> #lane{}.
+resize(Size, Ms, #lane{store = Store, batch = Batch} = Lane) ->
+    case 4 * Ms > holt_entity_store:timeout(Store) of
+        true -> Lane#lane{batch = max(?BATCH_MIN, Batch div 2)};
+        false when Size =:= Batch -> Lane#lane{batch = min(?BATCH_MAX, 2 * Batch)};
+        false -> Lane
+    end.
+
+%% @doc Empties the lanes of an entity type, and returns what was in them.
+-spec clear(Store :: reference(), lanes()) -> {[{name(), pid()}], lanes()}.
+clear(Store, #lanes{turns = Turns} = Lanes) ->
+    Names = [Name || {Of, _, _} = Name <- Turns, Of =:= Store],
+    {Removed, Cleared} = lists:mapfoldl(fun clear_lane/2, Lanes, Names),
+    {lists:append(Removed), Cleared}.
+
+-spec clear_lane(name(), lanes()) -> {[{name(), pid()}], lanes()}.
+clear_lane(Name, #lanes{all = All} = Lanes) ->
+    #lane{entities = Entities} = Lane = map_get(Name, All),
+    Emptied = Lanes#lanes{all = All#{Name := Lane#lane{entities = queue:new(), length = 0}}},
+    {[{Name, Entity} || {Entity, _, _} <- queue:to_list(Entities)], taken(Name, Emptied)}.
+
+%% The first jobs after a pause of the store make a lane look much slower than it is.  So the
+%% expected wait is never more than the time for which the lane has stood.
+-spec publish(name(), #lane{}, lanes()) -> lanes().
+publish(Name, #lane{length = Length} = Lane, #lanes{table = Table, all = All} = Lanes) ->
+    Ms = min(round(Length * Lane#lane.pace_ms), Lane#lane.standing_ms),
+    true = ets:insert(Table, {Name, Length, Ms}),
+    Lanes#lanes{all = All#{Name => Lane}}.
