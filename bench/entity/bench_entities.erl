@@ -1,5 +1,5 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc Entities beside what they are built on: a via call, an UPDATE and `register_name'.
+%% @doc Entities beside what they are built on: a via call and `register_name'.
 -module(bench_entities).
 
 %% On the conductor
@@ -10,13 +10,12 @@
 -export([start_link/0, init/1, handle_call/3]).
 
 -define(CALLS, 50000).
--define(SAVES, 3000).
 -define(STARTS, 1000).
 -define(CYCLERS, 8).
 
 -spec section(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
 section(Setup, Rounds) ->
-    bench_rows:title("entities", "one caller on one node; PostgreSQL on the loopback, no fsync"),
+    bench_rows:title("entities", "one caller on one node"),
     Db = holt_ct_postgres:start(),
     Postgres = #{store => holt_ct_postgres:store(#{})},
     Row = fun(Node, What, Holt, Other, Called, Goal) ->
@@ -28,11 +27,9 @@ section(Setup, Rounds) ->
         Row(Node, "a call that changes nothing", read, via, "a via call", 1.5),
         Row(Node, "activation from the map", activate, register, "register_name", 2)
     end),
-    with_node(Setup, Db, Postgres, fun(Node) ->
-        Row(Node, "a call that saves", save, update, "a bare UPDATE", 1.3)
-    end),
     _ = [memory_row(Setup, Db, Options) || Options <- bench_rows:if_full([Postgres])],
-    holt_ct_postgres:stop(Db).
+    holt_ct_postgres:stop(Db),
+    bench_saves:section(Setup, Rounds).
 
 memory_row(Setup, Db, Options) ->
     with_node(Setup, Db, Options#{max_active => 1000}, fun(Node) ->
@@ -69,7 +66,7 @@ open(Port, Options) ->
     ok.
 
 %% @doc Returns the nanoseconds per operation.
--spec run(read | via | activate | register | save | update) -> float().
+-spec run(read | via | activate | register) -> float().
 run(read) ->
     timed(?CALLS, fun(_) -> holt_entity:call(?MODULE, hot, get) end);
 run(via) ->
@@ -91,15 +88,7 @@ run(register) ->
         {ok, _} = holt_names:register_name(bench_plain, Id, ?MODULE, start_link, [])
     end),
     [ok = holt_names:unregister_name(bench_plain, Id, [stop]) || Id <- lists:seq(1, ?STARTS)],
-    Ns;
-run(save) ->
-    timed(?SAVES, fun(_) -> holt_entity:call(?MODULE, hot, add) end);
-run(update) ->
-    Sql = <<"UPDATE holt_store SET data = $3 WHERE kind = $1 AND key = $2 RETURNING token">>,
-    Row = [<<"bare">>, <<"hot">>],
-    Insert = <<"INSERT INTO holt_store (kind, key) VALUES ($1, $2) ON CONFLICT DO NOTHING">>,
-    {ok, _} = holt_ct_postgres:query(Insert, Row),
-    timed(?SAVES, fun(N) -> {ok, _} = holt_ct_postgres:query(Sql, Row ++ [<<N:256>>]) end).
+    Ns.
 
 timed(Count, Fun) ->
     Numbers = lists:seq(1, Count),

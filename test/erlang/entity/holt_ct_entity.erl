@@ -16,6 +16,8 @@ handle_call({add, Client}, _From, State) ->
     {reply, map_get(Client, Next), Next};
 handle_call({alarm, When}, _From, State) ->
     {reply, ok, State, {alarm, When}};
+handle_call({set, Key, Value}, _From, State) ->
+    {reply, ok, State#{Key => Value}};
 handle_call(get, _From, State) ->
     {reply, State, State};
 handle_call(Fun, From, State) when is_function(Fun) ->
@@ -32,6 +34,7 @@ handle_continue(stop, State) -> {stop, normal, State};
 handle_continue(Term, State) -> {noreply, add(Term, State)}.
 
 handle_alarm(#{poison := _}) -> error(poison);
+handle_alarm(#{on_alarm := Fun} = State) -> Fun(State);
 handle_alarm(State) -> {noreply, add(alarm, State)}.
 
 migrate(Version, State) -> {ok, State#{migrated_from => Version}}.

@@ -2,20 +2,24 @@
 %% @doc A real PostgreSQL server, and a pool of p1_pgsql connections with injectable faults.
 -module(holt_ct_postgres).
 
--export([start/0, stop/1, crash/1, recover/1, store/1, pool/1, sql/2, sql/3]).
+-export([start/0, start/1, stop/1, crash/1, recover/1, store/1, pool/1, sql/2, sql/3]).
+-export([connect/1]).
 -export([start_pool/1, query/2, fault/1, take_over/4]).
 
--define(CONNECTIONS, 8).
+-define(CONNECTIONS, 10).
 
 %% Returns a server that has the default table.  It ends with stop/1 or with this node.
 start() ->
+    start("off").
+
+start(Fsync) ->
     {ok, Socket} = gen_tcp:listen(0, [{ip, loopback}]),
     {ok, Port} = inet:port(Socket),
     ok = gen_tcp:close(Socket),
     Script = filename:join([filename:dirname(?FILE), "..", "..", "..", "tools", "postgres"]),
     Caller = self(),
     Owner = spawn(fun() ->
-        Options = [{args, [integer_to_list(Port)]}, {line, 200}, exit_status],
+        Options = [{args, [integer_to_list(Port), Fsync]}, {line, 200}, exit_status],
         relay(open_port({spawn_executable, Script}, Options), Caller)
     end),
     ok = await(Owner, "started"),
@@ -66,13 +70,15 @@ sql(#{port := Port}, Sql, Parameters) ->
     exit(Db, kill),
     Result.
 
-%% Sets this node's fault: `none', `cut', `{lose_reply, OneIn}' or `no_token_check'.
+%% Sets this node's fault: `none', `cut', `{lose_reply, OneIn}' or `no_token_check'.  With
+%% `{through, Fun}', each statement is a call of `Fun(Sql, Parameters, Run)'.
 fault(Fault) ->
     persistent_term:put({?MODULE, fault}, Fault).
 
 %% Writes an entity's row as a copy on another node would.
 take_over(Type, Id, Value, Alarm) ->
-    {ok, Handle} = holt_store_postgres:init(element(2, store(#{})), #{kind => atom_to_binary(Type)}),
+    {_, Options} = store(#{}),
+    {ok, Handle} = holt_store_postgres:init(Options, #{kind => atom_to_binary(Type)}),
     Key = holt_entity_key:encode(Id),
     Row = #{version => 1, state => Value, alarm => Alarm, receipts => #{}, horizon => 0},
     {ok, Token, _} = holt_store_postgres:acquire(Handle, Key, none),
@@ -81,8 +87,9 @@ take_over(Type, Id, Value, Alarm) ->
 
 start_pool(Port) ->
     Pool = spawn_link(fun() ->
-        Workers = [spawn_link(fun() -> work(Port, none) end) || _ <- lists:seq(1, ?CONNECTIONS)],
-        persistent_term:put(?MODULE, list_to_tuple(Workers)),
+        Loads = [counters:new(1, []) || _ <- lists:seq(1, ?CONNECTIONS)],
+        Workers = [{spawn_link(fun() -> work(Port, Load, none) end), Load} || Load <- Loads],
+        persistent_term:put(?MODULE, Workers),
         register(?MODULE, self()),
         timer:sleep(infinity)
     end),
@@ -96,6 +103,8 @@ query(Sql, Parameters) ->
             ask(Sql, Parameters);
         cut ->
             timer:sleep(infinity);
+        {through, Fun} ->
+            Fun(Sql, Parameters, fun() -> ask(Sql, Parameters) end);
         no_token_check ->
             OfOne = binary:replace(Sql, <<"token = $3">>, <<"$3::bigint > 0">>),
             ask(binary:replace(OfOne, <<"token = given.token">>, <<"true">>), Parameters);
@@ -106,11 +115,13 @@ query(Sql, Parameters) ->
     end.
 
 ask(Sql, Parameters) ->
-    Worker = element(1 + erlang:phash2(self(), ?CONNECTIONS), persistent_term:get(?MODULE)),
+    Workers = persistent_term:get(?MODULE),
+    {_, Worker, Load} = lists:min([{counters:get(Its, 1), Pid, Its} || {Pid, Its} <- Workers]),
+    counters:add(Load, 1, 1),
     {ok, Result} = gen:call(Worker, query, {Sql, Parameters}, infinity),
     Result.
 
-work(Port, Connection) ->
+work(Port, Load, Connection) ->
     receive
         {query, From, {Sql, Parameters}} ->
             {Result, Next} =
@@ -121,10 +132,11 @@ work(Port, Connection) ->
                         [exit(Db, kill) || {Db, _} <- [Connection]],
                         {{error, {connection, Reason}}, none}
                 end,
+            counters:sub(Load, 1, 1),
             gen:reply(From, Result),
-            work(Port, Next);
+            work(Port, Load, Next);
         _Notice ->
-            work(Port, Connection)
+            work(Port, Load, Connection)
     end.
 
 reconnect(Port, none) -> connect(Port);

@@ -5,7 +5,7 @@
 %% state, so every reply shows at once whether an increment was lost or doubled.
 %%
 %% `INCREMENTS=1000000' repeats the PostgreSQL faults, in an order drawn from `SEED', until so many
-%% increments were acknowledged.
+%% increments were acknowledged.  It also plays all of them under overload, and not only three.
 -module(holt_entity_faults_SUITE).
 
 -include_lib("stdlib/include/assert.hrl").
@@ -34,11 +34,13 @@ suite() ->
     [{timetrap, {minutes, 10 + increments() div 10000}}].
 
 all() ->
-    [postgres_loses_and_doubles_nothing] ++
+    [postgres_loses_and_doubles_nothing, overload_loses_and_doubles_nothing] ++
         [
             Case
          || increments() =:= 0,
             Case <- [
+                overload_does_not_lower_the_rate_of_success,
+                stale_copy_checks_its_token_after_a_heal,
                 netsplit_loses_changes_without_the_token_check,
                 map_survives_a_kill_and_a_deploy,
                 late_joiner_does_not_take_its_empty_map_for_the_state,
@@ -50,6 +52,10 @@ all() ->
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(proplists:get_value(db, Config)).
+
+init_per_testcase(_Case, Config) ->
+    ok = holt_ct_load:reset(proplists:get_value(db, Config)),
+    Config.
 
 postgres_loses_and_doubles_nothing(Config) ->
     rand:seed(exsss, list_to_integer(os:getenv("SEED", "1"))),
@@ -66,6 +72,59 @@ rounds([Fault | Faults], World, Total) ->
     {Next, Count} = round(Fault, World),
     ct:log("~p: ~b increments", [Fault, Count]),
     rounds(Faults, Next, Total + Count).
+
+overload_loses_and_doubles_nothing(Config) ->
+    #{nodes := Nodes} = World = overloaded_cluster(Config, [holt_ct_load:child_spec(2)]),
+    wait_until(fun() -> is_map_key(overloaded, load_results(Nodes)) end, ?WAIT_MS),
+    Faults =
+        case increments() of
+            0 -> [kill, database_restart, deploy];
+            _ -> ?FAULTS
+        end,
+    Play = fun(Fault, Before) -> element(1, round(Fault, Before)) end,
+    lists:foldl(Play, World#{step => 4}, Faults).
+
+%% The database, and not the processor, limits the rate.  Each load runs until its queues are steady.
+overload_does_not_lower_the_rate_of_success(Config) ->
+    #{nodes := [A | _] = Nodes} = overloaded_cluster(Config, [holt_ct_load:child_spec(0)]),
+    Successes = fun() -> maps:get(ok, load_results(Nodes), 0) end,
+    Rate = fun(Factor) ->
+        [ok = call(Node, holt_ct_load, set_factor, [Factor]) || Node <- Nodes],
+        timer:sleep(2000),
+        {Before, BeganMs} = {Successes(), holt_deadline:new(0)},
+        timer:sleep(3000),
+        (Successes() - Before) * 1000 div (holt_deadline:new(0) - BeganMs)
+    end,
+    [Full, Twice, Fourfold] = Rates = lists:map(Rate, [1, 2, 4]),
+    [ok = call(Node, holt_ct_load, finish, []) || Node <- Nodes],
+    Results = load_results(Nodes),
+    ct:log("successful calls a second: ~p~n~p", [Rates, Results]),
+    ?assert(Full > 0 andalso min(Twice, Fourfold) > 0.8 * Full, Rates),
+    ?assertMatch(#{overloaded := _}, Results),
+    {Added, Alarms} = holt_ct_load:stored(proplists:get_value(db, Config)),
+    ?assert(Alarms > 0),
+    %% A refused increment is not stored.
+    #{added := Sure} = Results,
+    ?assert(Sure =< Added andalso Added =< Sure + maps:get(unsure, Results, 0), {Added, Results}),
+    ?assertEqual(1, call(A, holt_entity, call, [?E, afterwards, {add, n}, ?RETRY])).
+
+%% The copies that hold the token are gone by the time of the heal, so no name conflict shows them.
+stale_copy_checks_its_token_after_a_heal(Config) ->
+    #{nodes := [A, B, C] = Nodes} = postgres_cluster(Config),
+    Ids = [{lamp, N} || N <- lists:seq(1, 20)],
+    Set = fun(Value, Options) ->
+        fun() -> [ok = holt_entity:call(?E, Id, {set, lamp, Value}, Options) || Id <- Ids] end
+    end,
+    Stop = fun() -> [ok = holt_entity:stop(?E, Id) || Id <- Ids] end,
+    ok = holt_test:partition([C], [A, B]),
+    call(A, Set(off, ?RETRY)),
+    call(C, Set(on, ?RETRY)),
+    call(C, Stop),
+    heal(Nodes),
+    call(C, Set(off, 50000)),
+    call(A, Stop),
+    States = call(B, fun() -> [holt_entity:call(?E, Id, get, ?RETRY) || Id <- Ids] end),
+    ?assertEqual([#{lamp => off}], lists:usort(States)).
 
 netsplit_loses_changes_without_the_token_check(Config) ->
     #{nodes := Nodes} = World = postgres_cluster(Config),
@@ -175,10 +234,10 @@ round(Fault, World) ->
 play_round(Fault, #{nodes := Nodes} = World) ->
     Ids = [{Fault, erlang:unique_integer(), os:system_time(), N} || N <- lists:seq(1, 12)],
     [ok = call(Node, ?MODULE, start_clients, [Ids]) || Node <- Nodes],
-    progress(Nodes, 20 + increments() div 150),
+    progress(Nodes, maps:get(step, World, 20 + increments() div 150)),
     {#{nodes := [Reader | _]} = Next, Earlier} = inject(Fault, World#{ids => Ids}),
     Running = [Node || Node <- map_get(nodes, Next), call(Node, ?MODULE, counts, []) =/= none],
-    progress(Running, 20),
+    progress(Running, step(World)),
     Counts = Earlier ++ lists:append([stop_clients(Node) || Node <- Running]),
     Confirm = maps:put(confirm, true, ?RETRY),
     Get = fun() -> [{Id, holt_entity:call(?E, Id, get, Confirm)} || Id <- Ids] end,
@@ -194,7 +253,7 @@ play_round(Fault, #{nodes := Nodes} = World) ->
 %% Returns the world, and the counts of the clients that it has stopped.
 inject(kill, #{nodes := [A | Others] = Nodes} = World) ->
     ok = holt_test:kill(A),
-    progress(Others, 20),
+    progress(Others, step(World)),
     ok = holt_test:restart(A),
     ready(Nodes),
     {World#{nodes := Others ++ [A]}, []};
@@ -202,17 +261,17 @@ inject(freeze, #{nodes := [A | Others] = Nodes} = World) ->
     ok = holt_test:freeze(A),
     IsLost = fun() -> not lists:member(A, call(hd(Others), erlang, nodes, [])) end,
     wait_until(IsLost, ?WAIT_MS),
-    progress(Others, 20),
+    progress(Others, step(World)),
     heal(Nodes),
     {World, []};
 inject(netsplit, #{nodes := [A | Others] = Nodes} = World) ->
     ok = holt_test:partition([A], Others),
-    progress(Nodes, 100),
+    progress(Nodes, 5 * step(World)),
     heal(Nodes),
     {World, []};
 inject(partial_netsplit, #{nodes := [A, B, C] = Nodes} = World) ->
     ok = holt_test:cut(A, B),
-    progress([C], 100),
+    progress([C], 5 * step(World)),
     heal(Nodes),
     {World, []};
 inject(database_cut, #{nodes := [A, B, _], ids := Ids} = World) ->
@@ -230,7 +289,7 @@ inject(database_restart, #{db := Db} = World) ->
     {World, []};
 inject(lost_replies, #{nodes := Nodes} = World) ->
     [ok = call(Node, holt_ct_postgres, fault, [{lose_reply, 10}]) || Node <- Nodes],
-    progress(Nodes, 100),
+    progress(Nodes, 5 * step(World)),
     [ok = call(Node, holt_ct_postgres, fault, [none]) || Node <- Nodes],
     {World, []};
 inject(deploy, #{nodes := Olds, ids := Ids, cluster := Cluster} = World) ->
@@ -290,7 +349,8 @@ start_clients(Ids) ->
         {Owner, started} -> ok
     end.
 
-%% Now and then it passivates an entity, which the other clients' calls race.
+%% Now and then it passivates an entity, sets its alarm or writes what it has already.  The other
+%% clients' calls race that.
 client(Name, Ids) ->
     Turn = erlang:unique_integer([positive, monotonic]),
     Id = lists:nth(1 + erlang:phash2(Turn, length(Ids)), Ids),
@@ -301,7 +361,12 @@ client(Name, Ids) ->
         ets:insert(?MODULE, {wrong, #{id => Id, expected => Expected, found => Found}}) andalso
             exit(normal),
     ets:insert(?MODULE, {{Client, Id}, Expected}),
-    Turn rem 100 =:= 0 andalso (catch holt_entity:stop(?E, Id)),
+    case erlang:phash2({extra, Turn}, 100) of
+        0 -> catch holt_entity:stop(?E, Id);
+        1 -> catch holt_entity:call(?E, Id, {alarm, 20}, ?RETRY);
+        N when N < 6 -> catch holt_entity:call(?E, Id, {set, flag, on}, ?RETRY);
+        _ -> ok
+    end,
     receive
         stop -> ok
     after 0 -> client(Name, Ids)
@@ -325,6 +390,9 @@ checked(Counts) ->
     [error({miscounted, Wrong}) || {wrong, Wrong} <- Counts],
     Counts.
 
+step(World) ->
+    maps:get(step, World, 20).
+
 %% Waits until the clients of each node have made so many more increments.
 progress(Nodes, More) ->
     Total = fun(Node) -> lists:sum([N || {_, N} <- checked(call(Node, ?MODULE, counts, []))]) end,
@@ -333,6 +401,17 @@ progress(Nodes, More) ->
     [wait_until(fun() -> Reached(Node, Goal) end, 2 * ?WAIT_MS) || {Node, Goal} <- Goals].
 
 %%--------------------------------------------------------------------
+
+overloaded_cluster(Config, Load) ->
+    Db = proplists:get_value(db, Config),
+    ok = holt_ct_load:slow_down(Db),
+    Options = #{store => holt_ct_postgres:store(#{}), store_concurrency => 1, poll_ms => 200},
+    (cluster([holt_ct_postgres:pool(Db) | Load], Options))#{db => Db}.
+
+load_results(Nodes) ->
+    Add = fun(_Result, One, Other) -> One + Other end,
+    Merge = fun(Node, Sum) -> maps:merge_with(Add, call(Node, holt_ct_load, results, []), Sum) end,
+    lists:foldl(Merge, #{}, Nodes).
 
 postgres_cluster(Config) ->
     Db = proplists:get_value(db, Config),

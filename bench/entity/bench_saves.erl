@@ -1,0 +1,109 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Entities in PostgreSQL beside bare queries on the same pool and table.
+-module(bench_saves).
+
+%% On the conductor
+-export([section/2]).
+%% On a node
+-export([open/1, open/2, run/1]).
+
+-type work() :: {holt | bare, many | hot | herd | alone}.
+
+-define(TYPE, bench_entities).
+-define(CALLERS, 64).
+-define(ENTITIES, 1000).
+-define(HERD, 20000).
+-define(WAIT_MS, 120000).
+
+-define(UPDATE, <<"UPDATE holt_store SET data = $3 WHERE kind = $1 AND key = $2 RETURNING token">>).
+-define(LOAD, <<
+    "UPDATE holt_store SET token = DEFAULT WHERE kind = $1 AND key = $2 RETURNING token, data"
+>>).
+
+-spec section(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
+section(Setup, Rounds) ->
+    bench_rows:title("entities in PostgreSQL", "time per call; a pool of 10, fsync on"),
+    #{port := Port} = Db = holt_ct_postgres:start("on"),
+    Node = bench_nodes:start(Setup, "saves", [holt], []),
+    ok = bench_nodes:call(Node, ?MODULE, open, [Port]),
+    Row = fun(What, Load, Called, Goal) ->
+        Measure = fun(Who) -> bench_nodes:call(Node, ?MODULE, run, [{Who, Load}]) end,
+        Measured = bench_rows:rounds(Rounds, [holt, bare], Measure),
+        bench_rows:row(What, time, holt, [{bare, Called}], #{bare => Goal}, Measured)
+    end,
+    Row("a saving call, one caller", alone, "a bare UPDATE", 1.3),
+    Row("64 callers, 1,000 entities", many, "a bare UPDATE", 0.5),
+    Row("64 callers, one entity", hot, "a bare UPDATE", 0.1),
+    Row("20k passive entities, all called at once", herd, "bare load and UPDATE", 1.5),
+    bench_nodes:stop(Node),
+    holt_ct_postgres:stop(Db).
+
+-spec open(inet:port_number()) -> ok.
+open(Port) ->
+    {ok, Pool} = holt_ct_postgres:start_pool(Port),
+    true = unlink(Pool),
+    open(holt_ct_postgres:store(#{}), fun holt_ct_postgres:query/2).
+
+%% @doc Starts the entity type, and creates the rows.  `Query' uses the same pool as `Store'.
+-spec open(Store :: term(), Query :: fun((binary(), list()) -> {ok, term()})) -> ok.
+open(Store, Query) ->
+    {ok, _} = application:ensure_all_started(holt),
+    {ok, Type} = holt_entity:start_link(?TYPE, #{store => Store}),
+    true = unlink(Type),
+    ok = persistent_term:put(?MODULE, Query),
+    Insert = <<
+        "INSERT INTO holt_store (kind, key) SELECT 'bare', int8send(n)"
+        " FROM generate_series(1, $1::bigint) AS n RETURNING token"
+    >>,
+    {ok, _} = Query(Insert, [?HERD]),
+    _ = timed(?CALLERS, ?HERD div ?CALLERS + 1, fun(N) -> add(holt, N) end),
+    passivate().
+
+%% @doc Returns the nanoseconds per call.  A call that fails ends the benchmark.
+-spec run(work()) -> float().
+run({Who, alone}) ->
+    _ = add(Who, 1),
+    timed(1, 2000, fun(_) -> add(Who, 1) end);
+run({Who, many}) ->
+    _ = timed(?CALLERS, 16, fun(N) -> add(Who, 1 + N rem ?ENTITIES) end),
+    timed(?CALLERS, 200, fun(N) -> add(Who, 1 + erlang:phash2(N, ?ENTITIES)) end);
+run({holt, hot}) ->
+    timed(?CALLERS, 500, fun(_) -> add(holt, 1) end);
+run({bare, hot}) ->
+    timed(?CALLERS, 50, fun(_) -> add(bare, 1) end);
+run({holt, herd}) ->
+    ok = passivate(),
+    Ns = timed(?HERD, 1, fun(N) -> add(holt, N) end),
+    ok = passivate(),
+    Ns;
+%% A driver's pool would drop most of a herd, so the bare queries come from a few callers.
+run({bare, herd}) ->
+    timed(?CALLERS, ?HERD div ?CALLERS, fun(N) ->
+        {ok, _} = query(?LOAD, [<<"bare">>, <<N:64>>]),
+        add(bare, N)
+    end).
+
+add(holt, Id) -> holt_entity:call(?TYPE, Id, add, 30000);
+add(bare, Id) -> {ok, _} = query(?UPDATE, [<<"bare">>, <<Id:64>>, <<(erlang:system_time()):256>>]).
+
+query(Sql, Parameters) ->
+    (persistent_term:get(?MODULE))(Sql, Parameters).
+
+passivate() ->
+    _ = [exit(Pid, shutdown) || {_, Pid} <- holt_names:registered(?TYPE)],
+    IsIdle = fun() -> map_get(specs, holt_supervisor:count_children(?TYPE)) =:= 0 end,
+    holt_test:wait_until(IsIdle, holt_deadline:new(?WAIT_MS)),
+    ok.
+
+%% Each caller passes so many numbers to the function, and no number is passed twice.
+timed(Callers, Each, Fun) ->
+    Start = bench_names:now_ns(),
+    Work = fun(First) -> lists:foreach(Fun, lists:seq(First, Callers * Each, Callers)) end,
+    Workers = [spawn_monitor(fun() -> Work(First) end) || First <- lists:seq(1, Callers)],
+    Await = fun(_Worker) ->
+        receive
+            {'DOWN', _, process, _, Reason} -> normal = Reason
+        end
+    end,
+    lists:foreach(Await, Workers),
+    (bench_names:now_ns() - Start) / (Callers * Each).

@@ -1,0 +1,523 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Entities under load on one node: the writer, receipts and alarms, with PostgreSQL.
+%%
+%% Most cases hold each statement until the test lets it run, so they do not depend on timing.
+-module(holt_entity_writer_SUITE).
+
+-include_lib("stdlib/include/assert.hrl").
+
+-compile([export_all, nowarn_export_all]).
+
+-import(holt_ct, [wait_until/1, await_equal/2]).
+
+-define(E, holt_ct_entity).
+-define(RETRY, #{retry => true, timeout => 30000}).
+
+suite() ->
+    [{timetrap, {minutes, 3}}].
+
+all() ->
+    [
+        herd_shares_few_statements,
+        waiting_calls_share_a_save,
+        reply_waits_for_its_save_and_for_no_handler,
+        plain_messages_follow_the_save,
+        failed_save_takes_only_its_own_calls_with_it,
+        full_queue_refuses_changes_and_answers_reads,
+        full_mailbox_refuses_calls,
+        calls_pass_a_herd_of_casts,
+        save_that_did_not_happen_is_repeated,
+        serializable_database_fails_no_call,
+        locked_and_bad_rows_hold_no_others,
+        lease_does_not_wait_for_entities,
+        stop_does_not_wait_for_queued_loads,
+        lost_writer_is_an_unknown_outcome,
+        replies_never_block_a_change,
+        passivation_releases_replies,
+        deleted_entity_stays_deleted,
+        alarm_fires_past_a_stale_copy,
+        failing_alarm_backs_off,
+        new_alarm_passes_a_backlog,
+        tokens_grow_after_an_import,
+        errors_of_drivers_are_classified
+    ].
+
+init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
+end_per_suite(Config) -> holt_ct_postgres:stop(db(Config)).
+
+init_per_testcase(_Case, Config) ->
+    ok = application:set_env(holt, default, false),
+    Me = self(),
+    Handler = fun([_, _, Event], Values, #{id := Id}) -> Me ! {event, Event, Id, Values} end,
+    ok = application:set_env(holt, telemetry, {Handler, [[holt, entity, alarm_failure]]}),
+    {ok, _} = application:ensure_all_started(holt),
+    ok = holt_ct_postgres:fault(none),
+    {ok, _} = sql(Config, <<"DROP TABLE holt_store">>),
+    [{ok, _} = sql(Config, Statement) || Statement <- holt_store_postgres:schema()],
+    {ok, _} = holt_ct_postgres:start_pool(map_get(port, db(Config))),
+    Config.
+
+end_per_testcase(_Case, _Config) ->
+    ok = holt_ct_postgres:fault(none),
+    [gen_server:stop(Pid) || Pid <- [whereis('holt.holt_ct_entity.entities')], is_pid(Pid)],
+    [unlink(Pid) andalso holt_ct:kill(Pid) || Pid <- [whereis(holt_ct_postgres)], is_pid(Pid)],
+    ok = application:stop(holt),
+    application:unset_env(holt, telemetry),
+    application:unset_env(holt, default).
+
+herd_shares_few_statements(Config) ->
+    start(#{}),
+    Ids = lists:seq(1, 1000),
+    [
+        begin
+            hold(),
+            Calls = [async(Id, {add, n}) || Id <- Ids],
+            %% The first two statements become slow, and let two more start.
+            Held = [held() || _ <- [1, 2, 3, 4]],
+            wait_until(fun() -> length(holt_names:registered(?E)) =:= 1000 end),
+            ?assertEqual(none, held(0)),
+            Count = count_statements(),
+            lists:foreach(fun release/1, Held),
+            ?assertEqual([Round], lists:usort(results(Calls))),
+            ?assert(counters:get(Count, 1) < 500),
+            ?assertEqual({ok, [[1000]]}, sql(Config, <<"SELECT count(*) FROM holt_store">>)),
+            results([spawn_call(fun() -> holt_entity:stop(?E, Id) end) || Id <- Ids])
+        end
+     || Round <- [1, 2]
+    ],
+    ?assertEqual([ok], lists:usort(results([async_delete(Id) || Id <- Ids]))),
+    ?assertEqual({ok, [[0]]}, sql(Config, <<"SELECT count(*) FROM holt_store">>)).
+
+waiting_calls_share_a_save(Config) ->
+    start(#{}),
+    1 = call(a, {add, n}),
+    hold(),
+    First = handled(a, {add, n}),
+    Statement = held(),
+    Others = [handled(a, {add, n}) || _ <- lists:seq(1, 50)],
+    Count = count_statements(),
+    release(Statement),
+    ?assertEqual(lists:seq(2, 52), results([First | Others])),
+    ?assertEqual({1, #{n => 52}}, {counters:get(Count, 1), stored(Config, a)}).
+
+reply_waits_for_its_save_and_for_no_handler(_Config) ->
+    start(#{}),
+    1 = call(a, {add, n}),
+    hold(),
+    Calls = [handled(a, {add, n}), handled(a, get)],
+    Me = self(),
+    Slow = async(a, fun(_, _) -> Me ! {blocked, self()}, receive go -> exit(boom) end end),
+    Entity = receive {blocked, Pid} -> Pid end,
+    ?assertEqual([true, true], [is_process_alive(Caller) || {Caller, _} <- Calls]),
+    release(held()),
+    ?assertEqual([2, #{n => 2}], results(Calls)),
+    Entity ! go,
+    ?assertEqual([{failed, {crashed, boom}}], results([Slow])),
+    %% A crash does not take an earlier change with it.
+    ok = holt_ct_postgres:fault(none),
+    #{n := 2} = call(a, get),
+    hold(),
+    Earlier = handled(a, {add, n}),
+    ?assertEqual([{failed, {crashed, boom}}], results([async(a, fun(_, _) -> exit(boom) end)])),
+    release(held()),
+    ?assertEqual([3], results([Earlier])).
+
+plain_messages_follow_the_save(Config) ->
+    start(#{}),
+    Me = self(),
+    Look = fun(State) -> Me ! {seen, stored(Config, a)}, {noreply, State} end,
+    ok = holt_ct_postgres:fault({through, fun(_, _, Run) -> timer:sleep(50), Run() end}),
+    ok = call(a, fun(_, _) -> self() ! Look, {reply, ok, #{n => 1}} end),
+    ?assertEqual(#{n => 1}, receive {seen, State} -> State end).
+
+failed_save_takes_only_its_own_calls_with_it(Config) ->
+    start(#{}),
+    Me = self(),
+    ok = call(a, fun(_, _) -> {reply, ok, #{n => 1, cache => Me}} end),
+    hold(),
+    Calls = [handled(a, Request) || Request <- [{add, n}, get, {add, n}, get]],
+    held() ! {answer, {error, closed}},
+    NotStored = {failed, {store_error, closed}},
+    Unknown = {failed, {outcome_unknown, {store_error, closed}}},
+    ?assertEqual([Unknown, NotStored, NotStored, NotStored], results(Calls)),
+    ?assertMatch({shutdown, {outcome_unknown, _}}, receive {terminated, Why} -> Why end),
+    ?assertEqual({none, #{n => 1}}, {held(0), stored(Config, a)}).
+
+full_queue_refuses_changes_and_answers_reads(Config) ->
+    start(#{store_concurrency => 1, store_queue_max => 3}),
+    [1 = call(Id, {add, n}) || Id <- [a, b, c, d, e]],
+    Entity = holt_entity:whereis(?E, e),
+    hold(),
+    Admitted = [handled(Id, {add, n}) || Id <- [a, b, c, d]],
+    Statement = held(),
+    Refused = [async(e, {add, n}, ?RETRY), async(e, {alarm, 0})],
+    ?assertEqual([{failed, overloaded}, {failed, overloaded}], results(Refused)),
+    ?assertEqual({#{n => 1}, Entity}, {call(e, get), holt_entity:whereis(?E, e)}),
+    Loads = [async(Id, get) || Id <- [f, g, h]],
+    await_equal(3, fun() -> waiting(acquire, call) end),
+    ?assertEqual([{failed, overloaded}], results([async(i, get)])),
+    %% A cast has nobody to refuse.
+    ok = holt_entity:cast(?E, e, {add, cast}),
+    await_equal(1, fun() -> waiting(save, background) end),
+    ok = holt_ct_postgres:fault(none),
+    release(Statement),
+    ?assertEqual([2, 2, 2, 2, #{}, #{}, #{}], results(Admitted ++ Loads)),
+    ?assertEqual(#{n => 1, cast => 1}, call(e, get)),
+    ?assertEqual(#{n => 1, cast => 1}, stored(Config, e)),
+    await_equal(undefined, fun() -> holt_entity:whereis(?E, i) end).
+
+full_mailbox_refuses_calls(Config) ->
+    start(#{store_queue_max => 100}),
+    1 = call(a, {add, n}),
+    Entity = holt_entity:whereis(?E, a),
+    ok = sys:suspend(Entity),
+    Calls = [async(a, {add, n}) || _ <- lists:seq(1, 500)],
+    await_equal({message_queue_len, 500}, fun() -> process_info(Entity, message_queue_len) end),
+    hold(),
+    ok = sys:resume(Entity),
+    Statement = held(),
+    wait_until(fun() -> length([x || {Pid, _} <- Calls, is_process_alive(Pid)]) =:= 228 end),
+    ok = holt_ct_postgres:fault(none),
+    release(Statement),
+    {Counts, Refused} = lists:partition(fun is_integer/1, results(Calls)),
+    ?assertEqual(lists:seq(2, 229), lists:sort(Counts)),
+    ?assertEqual([{failed, overloaded}], lists:usort(Refused)),
+    ?assertEqual(#{n => 229}, stored(Config, a)).
+
+calls_pass_a_herd_of_casts(_Config) ->
+    start(#{store_concurrency => 1}),
+    1 = call(a, {add, n}),
+    hold(),
+    [ok = holt_entity:cast(?E, Id, {add, n}) || Id <- lists:seq(1, 500)],
+    First = held(),
+    await_equal(499, fun() -> waiting(acquire, background) end),
+    Call = handled(a, {add, n}),
+    release(First),
+    [release(held()) || _ <- [casts, call]],
+    ?assertEqual([2], results([Call])),
+    ?assert(waiting(acquire, background) > 0),
+    Next = held(),
+    ok = holt_ct_postgres:fault(none),
+    release(Next),
+    [?assertEqual(#{n => 1}, call(Id, get)) || Id <- lists:seq(1, 500)].
+
+save_that_did_not_happen_is_repeated(Config) ->
+    start(#{}),
+    1 = call(a, {add, n}),
+    Entity = holt_entity:whereis(?E, a),
+    Dropped = #{'__struct__' => 'Elixir.DBConnection.ConnectionError', reason => queue_timeout},
+    hold(),
+    Call = handled(a, {add, n}),
+    [held() ! {answer, {error, Reason}} || Reason <- [Dropped, [{code, <<"40P01">>}], Dropped]],
+    release(held()),
+    ?assertEqual({[2], Entity}, {results([Call]), holt_entity:whereis(?E, a)}),
+    ok = holt_ct_postgres:fault({through, fun(_, _, _) -> {error, Dropped} end}),
+    ?assertEqual([{failed, {store_error, Dropped}}], results([async(a, {add, n}, 1000)])),
+    ?assertEqual(#{n => 2}, stored(Config, a)).
+
+serializable_database_fails_no_call(Config) ->
+    Set = <<"ALTER DATABASE postgres SET default_transaction_isolation = ">>,
+    {ok, _} = sql(Config, <<Set/binary, "serializable">>),
+    try
+        start(#{}),
+        Ids = lists:seq(1, 16),
+        [1 = call(Id, {add, n}) || Id <- Ids],
+        {ok, _} = sql(Config, <<"ANALYZE">>),
+        Client = fun(Id) -> lists:last([call(Id, {add, n}) || _ <- lists:seq(1, 50)]) end,
+        Calls = [spawn_call(fun() -> Client(Id) end) || Id <- Ids],
+        ?assertEqual([51], lists:usort(results(Calls)))
+    after
+        sql(Config, <<Set/binary, "DEFAULT">>)
+    end.
+
+locked_and_bad_rows_hold_no_others(Config) ->
+    start(#{store_ms => 60000}),
+    {Locked, Passive, Free} = {lists:seq(1, 20), lists:seq(21, 30), lists:seq(31, 60)},
+    [1 = call(Id, {add, n}) || Id <- Locked ++ Passive],
+    [ok = holt_entity:stop(?E, Id) || Id <- Passive],
+    {ok, _} = sql(Config, <<"ALTER TABLE holt_store ADD CHECK (length(data) < 1000)">>),
+    {Db, _} = holt_ct_postgres:connect(map_get(port, db(Config))),
+    {ok, _} = pgsql:squery(Db, "BEGIN; UPDATE holt_store SET due_ms = NULL"),
+    Waiting = [async(Id, {add, n}) || Id <- Locked ++ Passive],
+    ?assertEqual([1], lists:usort(results([async(Id, {add, n}) || Id <- Free]))),
+    hold(),
+    Bad = handled(31, {set, large, <<0:8000>>}),
+    Good = [handled(Id, {add, n}) || Id <- tl(Free)],
+    release_all(),
+    ?assertEqual([2], lists:usort(results(Good))),
+    ?assertMatch([{failed, {store_error, [_ | _]}}], results([Bad])),
+    ?assertEqual([true], lists:usort([is_process_alive(Pid) || {Pid, _} <- Waiting])),
+    {ok, _} = pgsql:squery(Db, "COMMIT"),
+    exit(Db, kill),
+    ?assertEqual([2], lists:usort(results(Waiting))).
+
+lease_does_not_wait_for_entities(_Config) ->
+    start(#{store_ms => 60000}),
+    Me = self(),
+    Through = fun
+        (_Sql, [<<"$singleton">> | _], Run) -> Me ! lease, Run();
+        (<<"SELECT due_ms", _/binary>>, _Parameters, Run) -> Run();
+        (_Sql, _Parameters, _Run) -> Me ! {held, self()}, timer:sleep(infinity)
+    end,
+    ok = holt_ct_postgres:fault({through, Through}),
+    [async(Id, get) || Id <- lists:seq(1, 500)],
+    Held = [held() || _ <- [1, 2, 3, 4]],
+    Child = #{id => leased, start => {gen_event, start_link, []}},
+    Options = #{child => Child, store => holt_ct_postgres:store(#{}), lease_ms => 2000},
+    {ok, Sup} = holt_singleton:start_link(Options),
+    {ok, _} = holt_singleton:await(leased, 30000),
+    [receive lease -> ok end || _ <- [acquire, renew, renew]],
+    ?assertEqual(none, held(0)),
+    unlink(Sup),
+    ok = gen_server:stop(Sup),
+    ok = holt_ct_postgres:fault(none),
+    [exit(Pid, kill) || Pid <- Held].
+
+stop_does_not_wait_for_queued_loads(_Config) ->
+    start(#{store_concurrency => 1, store_ms => 60000}),
+    hold(),
+    First = async(a, get),
+    Statement = held(),
+    Second = async(b, get),
+    await_equal(1, fun() -> waiting(acquire, call) end),
+    Entity = holt_entity:whereis(?E, b),
+    exit(Entity, shutdown),
+    wait_until(fun() -> not is_process_alive(Entity) end),
+    ok = holt_ct_postgres:fault(none),
+    release(Statement),
+    ?assertEqual([#{}, #{}], results([First, Second])).
+
+lost_writer_is_an_unknown_outcome(_Config) ->
+    start(#{}),
+    1 = call(a, {add, n}),
+    hold(),
+    Call = handled(a, {add, n}),
+    _Statement = held(),
+    ok = holt_ct_postgres:fault(none),
+    holt_ct:kill(whereis(holt_entity_store:writer(store()))),
+    ?assertEqual([{failed, {outcome_unknown, killed}}], results([Call])),
+    ?assertEqual(2, call(a, {add, n})).
+
+replies_never_block_a_change(Config) ->
+    start(#{state_bytes_max => 100000}),
+    Reply = fun(Bytes) ->
+        fun(From, State) ->
+            {reply, Count, Next} = ?E:handle_call({add, n}, From, State),
+            {reply, {Count, <<0:Bytes/unit:8>>}, Next}
+        end
+    end,
+    Calls = [async(a, Reply(30000), ?RETRY) || _ <- lists:seq(1, 50)],
+    ?assertEqual(lists:seq(1, 50), lists:sort([Count || {Count, _} <- results(Calls)])),
+    %% The first reply fits beside the state, and the second does not.
+    Repeat = fun(Bytes) ->
+        hold(),
+        Call = async(a, Reply(Bytes), ?RETRY),
+        Statement = held(),
+        ok = holt_ct_postgres:fault(none),
+        Statement ! lose_reply,
+        hd(results([Call]))
+    end,
+    ?assertMatch({51, _}, Repeat(90000)),
+    ?assertEqual({failed, {outcome_unknown, reply_lost}}, Repeat(200000)),
+    ?assertEqual(#{n => 52}, stored(Config, a)).
+
+passivation_releases_replies(Config) ->
+    start(#{}),
+    Large = fun(_, State) -> {reply, <<0:80000>>, State#{n => erlang:unique_integer()}} end,
+    [
+        begin
+            holt_entity:call(?E, a, Request, #{retry => true, timeout => Timeout}),
+            ok = holt_entity:stop(?E, a),
+            ?assertEqual(#{}, map_get(receipts, row(Config, a)))
+        end
+     || {Request, Timeout} <- [{Large, 30000}, {{add, m}, infinity}]
+    ].
+
+%% The poller has read the alarm before the delete, and wakes the entity after it.
+deleted_entity_stays_deleted(Config) ->
+    start(#{poll_ms => 3600000}),
+    call(alarmed, get),
+    ok = holt_entity:delete(?E, alarmed),
+    ok = holt_entity_alarms:wake(holt_entity_config:find(?E), alarmed, 0),
+    await_equal(undefined, fun() -> holt_entity:whereis(?E, alarmed) end),
+    ?assertEqual({ok, [[0]]}, sql(Config, <<"SELECT count(*) FROM holt_store">>)).
+
+alarm_fires_past_a_stale_copy(Config) ->
+    start(#{poll_ms => 20}),
+    1 = call(a, {add, n}),
+    ok = holt_ct_postgres:take_over(?E, a, #{n => 2}, 0),
+    await_equal(#{n => 2, alarm => 1}, fun() -> stored(Config, a) end).
+
+failing_alarm_backs_off(_Config) ->
+    start(#{poll_ms => 20}),
+    Me = self(),
+    Fail = fun(_) -> Me ! {ran, os:system_time(millisecond)}, exit(unavailable) end,
+    ok = call(a, fun(_, _) -> {reply, ok, #{on_alarm => Fail}, {alarm, 0}} end),
+    %% A call activates the entity, and must not bring its alarm forward.
+    Run = fun(Failures) ->
+        Ms = receive {ran, At} -> At end,
+        Values = receive {event, alarm_failure, a, Measured} -> Measured end,
+        ?assertMatch(#{failures := Failures}, Values),
+        call(a, get),
+        {Ms, map_get(backoff_ms, Values)}
+    end,
+    Runs = lists:map(Run, lists:seq(1, 6)),
+    Pairs = lists:zip(lists:droplast(Runs), tl(Runs)),
+    [?assert(Next >= Ms + Pause andalso More > Pause) || {{Ms, Pause}, {Next, More}} <- Pairs].
+
+new_alarm_passes_a_backlog(Config) ->
+    Me = self(),
+    Block = fun(State) -> Me ! {blocked, self()}, receive go -> {noreply, State} end end,
+    [holt_ct_postgres:take_over(?E, Id, #{on_alarm => Block}, 0) || Id <- lists:seq(1, 100)],
+    start(#{poll_ms => 20}),
+    Blocked = [receive {blocked, Pid} -> Pid end || _ <- lists:seq(1, 32)],
+    ok = holt_ct_postgres:take_over(?E, healthy, #{}, os:system_time(millisecond) + 200),
+    await_equal(#{alarm => 1}, fun() -> stored(Config, healthy) end),
+    ?assert(length(holt_names:registered(?E)) < 100),
+    [Pid ! go || Pid <- Blocked],
+    [receive {blocked, Pid} -> Pid ! go end || _ <- lists:seq(33, 100)].
+
+tokens_grow_after_an_import(Config) ->
+    {_, Options} = holt_ct_postgres:store(#{}),
+    {ok, Handle} = holt_store_postgres:init(Options, #{kind => <<"k">>}),
+    Import = <<
+        "INSERT INTO holt_store (kind, key, token, lease_until) OVERRIDING SYSTEM VALUE"
+        " SELECT 'k', int8send(n), n * 10000000, '-infinity' FROM generate_series(1, 5) AS n"
+    >>,
+    {ok, _} = sql(Config, Import),
+    Results =
+        [holt_store_postgres:acquire(Handle, <<N:64>>, Ms) || {N, Ms} <- [{1, 100}, {2, none}]] ++
+            holt_store_postgres:batch(Handle, acquire, [[<<3:64>>, none], [<<4:64>>, none]]),
+    [?assertMatch({ok, T, _} when T > N * 10000000, R) || {N, R} <- lists:enumerate(Results)],
+    %% Without the privilege, the token stays and the error says what to run.
+    Denied = fun
+        (<<"SELECT setval", _/binary>>, _, _) -> {error, denied};
+        (_, _, Run) -> Run()
+    end,
+    ok = holt_ct_postgres:fault({through, Denied}),
+    {error, Why} = holt_store_postgres:acquire(Handle, <<5:64>>, 100),
+    ?assertEqual({ok, [[50000000]]}, sql(Config, <<"SELECT max(token) FROM holt_store">>)),
+    [_, Advice] = string:split(iolist_to_binary(holt_entity_store:explain(Why)), "; run "),
+    {ok, _} = sql(Config, Advice),
+    ?assertMatch({ok, T, _} when T > 50000000, holt_store_postgres:acquire(Handle, <<5:64>>, 100)).
+
+errors_of_drivers_are_classified(_Config) ->
+    Postgrex = fun(Code) -> #{postgres => #{code => a_name, pg_code => Code}, query => nil} end,
+    Errors = [
+        {transient, Postgrex(<<"40001">>)},
+        {transient, {error, error, <<"40P01">>, deadlock_detected, <<"deadlock">>, []}},
+        {rejected, {pgsql_error, #{code => <<"23514">>}}},
+        {rejected, [{severity, 'ERROR'}, {code, "25006"}]},
+        {unknown, Postgrex(<<"57P01">>)},
+        {unknown, [{code, <<"08006">>}, {detail, <<"40001">>}]},
+        {unknown, #{'__struct__' => 'Elixir.DBConnection.ConnectionError', reason => error}},
+        {unknown, closed}
+    ],
+    ?assertEqual(Errors, [{holt_postgres_error:classify(Error), Error} || {_, Error} <- Errors]).
+
+%%--------------------------------------------------------------------
+%% Statements
+
+%% From now on each statement of an entity waits for an order.
+hold() ->
+    Me = self(),
+    Hold = fun
+        (<<"SELECT due_ms", _/binary>>, _, Run) ->
+            Run();
+        (_, _, Run) ->
+            Me ! {held, self()},
+            receive
+                run -> Run();
+                lose_reply -> {ok, _} = Run(), {error, closed};
+                {answer, Result} -> Result
+            end
+    end,
+    ok = holt_ct_postgres:fault({through, Hold}).
+
+held() ->
+    Pid = held(30000),
+    ?assert(is_pid(Pid)),
+    Pid.
+
+held(Ms) ->
+    receive
+        {held, Pid} -> Pid
+    after Ms -> none
+    end.
+
+release(Statement) ->
+    Statement ! run.
+
+release_all() ->
+    ok = holt_ct_postgres:fault(none),
+    _ = sys:get_state(holt_entity_store:writer(store())),
+    [release(Pid) || Pid <- processes(), is_statement(Pid)].
+
+is_statement(Pid) ->
+    process_info(Pid, initial_call) =:= {initial_call, {holt_writer, perform, 4}}.
+
+count_statements() ->
+    Count = counters:new(1, []),
+    Counted = fun
+        (<<"SELECT due_ms", _/binary>>, _, Run) -> Run();
+        (_, _, Run) -> counters:add(Count, 1, 1), Run()
+    end,
+    ok = holt_ct_postgres:fault({through, Counted}),
+    Count.
+
+waiting(Operation, Class) ->
+    Lane = {holt_entity_store:id(store()), Operation, Class},
+    element(1, holt_writer_lanes:load(holt_entity_store:writer(store()), Lane)).
+
+%%--------------------------------------------------------------------
+%% Calls
+
+start(Options) ->
+    Defaults = #{store => holt_ct_postgres:store(#{}), settle_ms => 1, store_ms => 30000},
+    {ok, Pid} = holt_entity:start_link(?E, maps:merge(Defaults, Options)),
+    unlink(Pid).
+
+call(Id, Request) -> holt_entity:call(?E, Id, Request, 30000).
+
+async(Id, Request) -> async(Id, Request, 30000).
+async(Id, Request, Options) -> spawn_call(fun() -> holt_entity:call(?E, Id, Request, Options) end).
+async_delete(Id) -> spawn_call(fun() -> holt_entity:delete(?E, Id) end).
+
+%% Returns when the entity has handled the call, and the writer has its job.
+handled(Id, Request) ->
+    Me = self(),
+    Call = async(Id, fun(From, State) ->
+        Me ! {handling, self()},
+        ?E:handle_call(Request, From, State)
+    end),
+    _ = receive {handling, Entity} -> sys:get_state(Entity) end,
+    _ = sys:get_state(holt_entity_store:writer(store())),
+    Call.
+
+spawn_call(Fun) ->
+    spawn_monitor(fun() ->
+        try Fun() of
+            Reply -> exit({result, Reply})
+        catch
+            exit:{Why, {holt_entity, _, _}} -> exit({result, {failed, Why}})
+        end
+    end).
+
+results(Calls) ->
+    [
+        receive
+            {'DOWN', Monitor, _, _, Reason} -> element(2, {result, _} = Reason)
+        end
+     || {_, Monitor} <- Calls
+    ].
+
+store() -> map_get(store, holt_entity_config:find(?E)).
+db(Config) -> proplists:get_value(db, Config).
+sql(Config, Sql) -> holt_ct_postgres:sql(db(Config), Sql).
+stored(Config, Id) -> map_get(state, row(Config, Id)).
+
+row(Config, Id) ->
+    Select = <<"SELECT data FROM holt_store WHERE key = $1">>,
+    {ok, [[Data]]} = holt_ct_postgres:sql(db(Config), Select, [holt_entity_key:encode(Id)]),
+    {ok, Row} = holt_entity_row:decode(Data),
+    Row.
