@@ -31,6 +31,11 @@ defmodule Holt.Singleton do
   child restarts according to its restart type, and a start that fails is repeated. Neither reaches
   the caller.
 
+  With a store, a node on which the child fails twice in a row backs off, for up to 30 seconds. A
+  run of five seconds ends the row. The lease is released only when the processes below the child
+  are dead too. If the child exits before them, they get its `:shutdown` time, or five seconds if
+  that is `:infinity`, and are then killed.
+
   ## Options
 
     * `:child` - the child specification. Required.

@@ -2,8 +2,9 @@
 %% @private
 %% @doc Competes for a singleton's lease, and runs the child while this node holds it.
 %%
-%% This process is the watchdog, so it never blocks: tasks call the store, and a parent process
-%% starts and stops the child.  Times count from before the last successful request was sent.
+%% This process is the watchdog, so it never blocks: tasks call the store, and
+%% {@link holt_singleton_guard} runs the child.  The lease is released only after the guard has
+%% exited.  Times count from before the last successful request was sent.
 %%
 %% ```
 %%   0 ------- 20% ----------------- 70% -------------- 90% ------- 100% of lease_ms
@@ -28,8 +29,9 @@
     token = none :: holt_store:token() | none,
     %% The request to the store that is under way, and when it was sent.
     task = none :: {pid(), acquire | renew, SentMs :: integer()} | none,
-    parent = none :: pid() | none,
+    guard = none :: pid() | none,
     child = none :: pid() | none,
+    backoff = holt_singleton_backoff:new() :: holt_singleton_backoff:backoff(),
     %% The child is to stop, and the lease to be released then.
     is_ending = false :: boolean(),
     %% A release was announced while a request was under way.
@@ -46,7 +48,13 @@ start_link(#{lease := Name} = Config) ->
 -spec token(holt_singleton_sup:config()) -> {ok, holt_store:token()} | error.
 token(#{lease := Table}) ->
     try ets:lookup(Table, token) of
-        Rows -> hd([{ok, Token} || {_, Token, At} <- Rows, holt_deadline:left(At) > 0] ++ [error])
+        [{token, Token, Until}] ->
+            case holt_deadline:left(Until) of
+                0 -> error;
+                _ -> {ok, Token}
+            end;
+        [] ->
+            error
     catch
         error:badarg -> error
     end.
@@ -68,9 +76,19 @@ handle_call(_Request, _From, Data) ->
 
 %% @private
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
-handle_cast(released, #data{token = none, task = none} = Data) -> {noreply, tick(Data)};
-handle_cast(released, #data{token = none} = Data) -> {noreply, Data#data{is_woken = true}};
-handle_cast(_Message, Data) -> {noreply, Data}.
+handle_cast(released, #data{token = none, backoff = Backoff} = Data) ->
+    case holt_singleton_backoff:released(now_ms(), Backoff) of
+        {compete, Next} -> {noreply, wake(Data#data{backoff = Next})};
+        {wait, Next} -> {noreply, Data#data{backoff = Next}}
+    end;
+handle_cast(leaving, #data{backoff = Backoff} = Data) ->
+    {noreply, Data#data{backoff = holt_singleton_backoff:resume(Backoff)}};
+handle_cast(_Message, Data) ->
+    {noreply, Data}.
+
+-spec wake(#data{}) -> #data{}.
+wake(#data{task = none} = Data) -> tick(Data);
+wake(Data) -> Data#data{is_woken = true}.
 
 %% @private
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
@@ -82,18 +100,18 @@ handle_info(Message, Data) ->
 -spec terminate(term(), #data{}) -> ok.
 terminate(_Reason, #data{token = none, task = {Pid, acquire, _}} = Data) ->
     receive
-        {'EXIT', Pid, {result, {ok, Token, _}}} -> release(Data#data{token = Token});
+        {'EXIT', Pid, {result, {ok, Token, _}}} -> leave(Data#data{token = Token});
         {'EXIT', Pid, _} -> ok
     end;
 terminate(_Reason, #data{token = none}) ->
     ok;
-terminate(_Reason, #data{parent = none} = Data) ->
-    release(Data);
+terminate(_Reason, #data{guard = none} = Data) ->
+    leave(Data);
 terminate(_Reason, #data{child = none} = Data) ->
     await_child(stop_child(Data));
-terminate(_Reason, #data{parent = Parent} = Data) ->
+terminate(_Reason, #data{guard = Guard} = Data) ->
     %% The requests that are under way come first, and later ones wait for the successor.
-    Parent ! {self(), quiesce},
+    ok = holt_singleton_guard:quiesce(Guard),
     await_child(start_timer(quiet, holt_deadline:new(quiet_ms(Data)), Data)).
 
 -spec quiet_ms(#data{}) -> pos_integer().
@@ -102,38 +120,54 @@ quiet_ms(#data{config = #{child := #{shutdown := brutal_kill}}}) -> ?QUIET_MS;
 quiet_ms(#data{config = #{child := #{shutdown := Ms}}}) -> max(Ms, ?QUIET_MS).
 
 -spec await_child(#data{}) -> ok.
-await_child(#data{parent = Parent} = Data) ->
+await_child(#data{guard = Guard} = Data) ->
     receive
-        {'EXIT', Parent, _} -> release(Data);
-        {quiet, Parent} -> await_child(stop_child(Data));
+        {'EXIT', Guard, _} -> leave(Data);
+        {quiet, Guard} -> await_child(stop_child(Data));
         Message -> await_child(handle(Message, Data))
     end.
 
 -spec handle(term(), #data{}) -> #data{}.
 handle({timeout, Ref, Kind}, #data{timers = Timers} = Data) when map_get(Kind, Timers) =:= Ref ->
     expired(Kind, Data#data{timers = maps:remove(Kind, Timers)});
-handle({'EXIT', Pid, Reason}, #data{task = {Pid, Request, SentMs}} = Data) ->
-    Result = hd([Returned || {result, Returned} <- [Reason]] ++ [{error, Reason}]),
+handle({'EXIT', Pid, {result, Result}}, #data{task = {Pid, Request, SentMs}} = Data) ->
     answered(Request, Result, SentMs, Data#data{task = none});
-handle({started, Parent, Pid}, #data{parent = Parent} = Data) ->
-    Data#data{child = Pid};
-handle({'EXIT', Parent, Reason}, #data{parent = Parent, config = #{child := Spec}} = Data) ->
-    Ended = Data#data{parent = none, child = none},
-    case Reason of
-        _ when Data#data.is_ending -> stand_by(Ended);
-        {exited, Why} ->
-            _ = holt_error:is_orderly(Why) orelse crashed(Why, Data),
-            case holt_child:is_restarted(map_get(restart, Spec), Why) of
-                true -> stand_by(Ended);
-                false -> Ended
-            end;
-        ignore -> Ended;
-        _ ->
-            ok = crashed(Reason, Data),
-            stand_by(Ended)
-    end;
+handle({'EXIT', Pid, Reason}, #data{task = {Pid, Request, SentMs}} = Data) ->
+    answered(Request, {error, Reason}, SentMs, Data#data{task = none});
+handle({started, Guard, Pid}, #data{guard = Guard, backoff = Backoff} = Data) ->
+    Data#data{child = Pid, backoff = holt_singleton_backoff:started(now_ms(), Backoff)};
+handle({'EXIT', Guard, Reason}, #data{guard = Guard, backoff = Backoff} = Data) ->
+    Next = holt_singleton_backoff:ended(now_ms(), Backoff),
+    ended(Reason, Data#data{guard = none, child = none, backoff = Next});
 handle(_Message, Data) ->
     Data.
+
+%% If the child is not to be restarted, this node keeps the lease, so that no other one starts it.
+-spec ended(Reason :: term(), #data{}) -> #data{}.
+ended(_Reason, #data{is_ending = true} = Data) ->
+    stand_by(Data);
+ended(ignore, Data) ->
+    Data;
+ended({exited, Why}, #data{config = #{child := #{restart := Restart}}} = Data) ->
+    case holt_child:is_restarted(Restart, Why) of
+        true ->
+            failed(Why, Data);
+        false ->
+            ok = log_exit(Why, Data),
+            Data
+    end;
+ended(Reason, Data) ->
+    failed(Reason, Data).
+
+-spec failed(Reason :: term(), #data{}) -> #data{}.
+failed(Reason, #data{config = #{poll_ms := PollMs}, backoff = Backoff} = Data) ->
+    {DelayMs, Report, Next} = holt_singleton_backoff:failed(now_ms(), PollMs, Backoff),
+    case Report of
+        first -> log_exit(Reason, Data);
+        {repeated, Count} -> log_failures(Count, DelayMs, Reason, Data);
+        none -> ok
+    end,
+    stand_by(DelayMs, Data#data{backoff = Next}).
 
 -spec expired(tick | stop | kill | quiet | shutdown, #data{}) -> #data{}.
 expired(tick, Data) -> tick(Data);
@@ -142,14 +176,18 @@ expired(quiet, Data) -> stop_busy_child(Data);
 expired(_KillOrShutdown, Data) -> kill_child(Data).
 
 -spec tick(#data{}) -> #data{}.
-tick(#data{task = none, token = Token, config = #{store := Store, key := Key} = Config} = Data) ->
-    Request = hd([acquire || Token =:= none] ++ [renew]),
-    Arguments = [Key | [Token || Token =/= none]] ++ [map_get(lease_ms, Config)],
-    SentMs = holt_deadline:new(0),
-    Pid = spawn_link(task(Store, Request, Arguments)),
-    Data#data{task = {Pid, Request, SentMs}, is_woken = false};
+tick(#data{task = none, token = none, config = #{key := Key, lease_ms := Ms}} = Data) ->
+    request(acquire, [Key, Ms], Data);
+tick(#data{task = none, token = Token, config = #{key := Key, lease_ms := Ms}} = Data) ->
+    request(renew, [Key, Token, Ms], Data);
 tick(Data) ->
     Data.
+
+-spec request(acquire | renew, [term()], #data{}) -> #data{}.
+request(Request, Arguments, #data{config = #{store := Store}} = Data) ->
+    SentMs = now_ms(),
+    Pid = spawn_link(task(Store, Request, Arguments)),
+    Data#data{task = {Pid, Request, SentMs}, is_woken = false}.
 
 -dialyzer({no_return, task/3}).
 -spec task(holt_entity_store:store(), acquire | renew, [term()]) -> fun(() -> no_return()).
@@ -162,11 +200,12 @@ answered(acquire, {ok, Token, _}, SentMs, #data{config = #{lease_ms := Ms} = Con
     %% This node may have been paused since the store answered.
     case holt_deadline:left(SentMs + Ms div 2) of
         0 -> stand_by(Holding);
-        _ -> Holding#data{parent = holt_singleton_parent:start_link(Config, Token)}
+        _ -> Holding#data{guard = holt_singleton_guard:start_link(Config, Token)}
     end;
+answered(acquire, {error, Why}, SentMs, #data{is_woken = true} = Data) ->
+    start_timer(tick, SentMs, note(Why, Data));
 answered(acquire, {error, Why}, SentMs, #data{config = #{poll_ms := Ms}} = Data) ->
-    Next = note(Why, Data),
-    start_timer(tick, SentMs + lists:sum([Ms || not Data#data.is_woken]), Next);
+    start_timer(tick, SentMs + Ms, note(Why, Data));
 answered(renew, ok, SentMs, Data) ->
     extend(SentMs, Data);
 answered(renew, {error, fenced}, _SentMs, #data{config = #{lease := Table}} = Data) ->
@@ -183,15 +222,15 @@ extend(SentMs, #data{config = #{lease := Table, lease_ms := Ms}, token = Token} 
     Timed#data{is_failing = false}.
 
 -spec lose(Why :: string(), #data{}) -> #data{}.
-lose(Why, #data{config = #{id := Id}, parent = Parent, is_ending = IsEnding} = Data) ->
-    _ =
-        IsEnding orelse
-            ?LOG_WARNING(
-                "holt: singleton ~ts gives up its lease: ~ts",
-                [holt_error:show(Id, 10), Why],
-                holt_log:meta()
-            ),
-    case Parent of
+lose(_Why, #data{is_ending = true} = Data) ->
+    Data;
+lose(Why, #data{config = #{id := Id}, guard = Guard} = Data) ->
+    ?LOG_WARNING(
+        "holt: singleton ~ts gives up its lease: ~ts",
+        [holt_error:show(Id, 10), Why],
+        holt_log:meta()
+    ),
+    case Guard of
         none -> stand_by(Data);
         _ -> stop_child(Data)
     end.
@@ -211,8 +250,8 @@ stop_busy_child(#data{config = #{id := Id}} = Data) ->
 -spec stop_child(#data{}) -> #data{}.
 stop_child(#data{is_ending = true} = Data) ->
     Data;
-stop_child(#data{config = #{child := #{shutdown := Shutdown}}, parent = Parent} = Data) ->
-    Parent ! {self(), stop},
+stop_child(#data{config = #{child := #{shutdown := Shutdown}}, guard = Guard} = Data) ->
+    ok = holt_singleton_guard:stop(Guard),
     Ending = Data#data{is_ending = true},
     case Shutdown of
         infinity -> Ending;
@@ -221,27 +260,45 @@ stop_child(#data{config = #{child := #{shutdown := Shutdown}}, parent = Parent} 
     end.
 
 -spec kill_child(#data{}) -> #data{}.
-kill_child(#data{parent = none} = Data) ->
+kill_child(#data{guard = none} = Data) ->
     Data;
-kill_child(#data{parent = Parent} = Data) ->
-    ok = holt_singleton_parent:kill(Parent),
+kill_child(#data{guard = Guard} = Data) ->
+    ok = holt_singleton_guard:kill(Guard),
     Data#data{is_ending = true}.
 
-%% No child runs, so the store may be waited for.  This node then sits out one poll.
+%% This node sits out one poll.
 -spec stand_by(#data{}) -> #data{}.
-stand_by(#data{config = #{poll_ms := Ms} = Config} = Data) ->
-    ok = release(Data),
-    start_timer(tick, holt_deadline:new(Ms), #data{config = Config}).
+stand_by(#data{config = #{poll_ms := Ms}} = Data) ->
+    stand_by(Ms, Data).
 
--spec release(#data{}) -> ok.
-release(#data{config = #{store := Store, key := Key, lease := Name}, token = Token}) ->
+-spec stand_by(DelayMs :: non_neg_integer(), #data{}) -> #data{}.
+stand_by(DelayMs, #data{config = Config, backoff = Backoff} = Data) ->
+    ok = release([released], Data),
+    start_timer(tick, holt_deadline:new(DelayMs), #data{config = Config, backoff = Backoff}).
+
+%% `leaving' ends the backoff of the peers.  Older versions ignore it, and act on `released'.
+-spec leave(#data{}) -> ok.
+leave(Data) ->
+    release([leaving, released], Data).
+
+%% No child runs, so the store may be waited for.
+-spec release(Announcements :: [leaving | released], #data{}) -> ok.
+release(Announcements, #data{config = #{store := Store, key := Key, lease := Name}} = Data) ->
     true = ets:delete(Name, token),
-    Released = holt_entity_store:call(Store, renew, [Key, Token, 0]),
-    _ = [
-        erlang:send({Name, Node}, {'$gen_cast', released}, [noconnect, nosuspend])
-     || Released =:= ok, Node <- nodes()
-    ],
-    ok.
+    case holt_entity_store:call(Store, renew, [Key, Data#data.token, 0]) of
+        ok ->
+            _ = [
+                erlang:send({Name, Node}, {'$gen_cast', Message}, [noconnect, nosuspend])
+             || Node <- nodes(), Message <- Announcements
+            ],
+            ok;
+        {error, _} ->
+            ok
+    end.
+
+-spec now_ms() -> integer().
+now_ms() ->
+    erlang:monotonic_time(millisecond).
 
 -spec start_timer(atom(), holt_deadline:deadline(), #data{}) -> #data{}.
 start_timer(Kind, At, #data{timers = Timers} = Data) ->
@@ -252,20 +309,34 @@ start_timer(Kind, At, #data{timers = Timers} = Data) ->
 -spec note(Why :: term(), #data{}) -> #data{}.
 note(held, Data) ->
     Data#data{is_failing = false};
-note(Why, #data{config = #{id := Id}, is_failing = IsFailing} = Data) ->
-    _ =
-        IsFailing orelse
-            ?LOG_WARNING(
-                "holt: singleton ~ts cannot use its store, and keeps trying: ~ts",
-                [holt_error:show(Id, 10), holt_entity_store:explain(Why)],
-                holt_log:meta()
-            ),
+note(_Why, #data{is_failing = true} = Data) ->
+    Data;
+note(Why, #data{config = #{id := Id}} = Data) ->
+    ?LOG_WARNING(
+        "holt: singleton ~ts cannot use its store, and keeps trying: ~ts",
+        [holt_error:show(Id, 10), holt_entity_store:explain(Why)],
+        holt_log:meta()
+    ),
     Data#data{is_failing = true}.
 
--spec crashed(Reason :: term(), #data{}) -> ok.
-crashed(Reason, #data{config = #{id := Id}}) ->
+-spec log_exit(Reason :: term(), #data{}) -> ok.
+log_exit(Reason, #data{config = #{id := Id}}) ->
+    case holt_error:is_orderly(Reason) of
+        true ->
+            ok;
+        false ->
+            ?LOG_ERROR(
+                "holt: singleton ~ts crashed or failed to start: ~ts",
+                [holt_error:show(Id, 10), holt_error:show(Reason, 30)],
+                holt_log:meta()
+            )
+    end.
+
+-spec log_failures(Count :: pos_integer(), DelayMs :: pos_integer(), term(), #data{}) -> ok.
+log_failures(Count, DelayMs, Reason, #data{config = #{id := Id}}) ->
     ?LOG_ERROR(
-        "holt: singleton ~ts crashed or failed to start: ~ts",
-        [holt_error:show(Id, 10), holt_error:show(Reason, 30)],
+        "holt: singleton ~ts keeps failing on this node, ~b times in a row, and backs off "
+        "for ~b ms; the last reason: ~ts",
+        [holt_error:show(Id, 10), Count, DelayMs, holt_error:show(Reason, 30)],
         holt_log:meta()
     ).
