@@ -66,8 +66,9 @@ init(Lease, Config, Token) ->
 run(#guard{lease = Lease, parent = Parent, child = Child} = Guard) ->
     receive
         {started, Parent, Pid} ->
+            Noted = note([Pid], Guard#guard{child = [Pid]}),
             Lease ! {started, self(), Pid},
-            run(note([Pid], Guard#guard{child = [Pid]}));
+            run(Noted);
         {quiet, Parent} ->
             Lease ! {quiet, self()},
             run(Guard);
@@ -86,6 +87,7 @@ run(#guard{lease = Lease, parent = Parent, child = Child} = Guard) ->
             ok = kill_tree([], Guard),
             killed;
         {'EXIT', Parent, Reason} ->
+            ok = holt_singleton_tree:stop_survivors(Guard#guard.tree),
             ok = await_orphans(holt_deadline:new(orphan_ms(Guard)), Guard),
             Reason;
         _Other ->

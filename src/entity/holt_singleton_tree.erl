@@ -9,7 +9,7 @@
 %% orphans.  Only a search of the node finds them, by their parent or their `$ancestors'.
 -module(holt_singleton_tree).
 
--export([new/0, add/2, orphans/1, is_orphan/2, kill/2]).
+-export([new/0, add/2, stop_survivors/1, orphans/1, is_orphan/2, kill/2]).
 
 -export_type([tree/0]).
 
@@ -24,6 +24,18 @@ new() ->
 -spec add([pid()], tree()) -> tree().
 add(Roots, Tree) ->
     maps:merge(Tree, maps:from_keys(walk(Roots), true)).
+
+%% @doc Stops the known processes that do not trap exits and have outlived their parent, because
+%% its exit reason was `normal'.
+-spec stop_survivors(tree()) -> ok.
+stop_survivors(Tree) ->
+    _ = [
+        exit(Pid, shutdown)
+     || Pid <- maps:keys(Tree),
+        is_gone(parent(Pid)),
+        process_info(Pid, trap_exit) =:= {trap_exit, false}
+    ],
+    ok.
 
 %% @doc Searches the node for the orphans of the tree.
 -spec orphans(tree()) -> [pid()].
@@ -54,13 +66,12 @@ is_candidate(Pid) ->
 %% @doc Returns whether a process still runs although its parent in the tree has exited.
 -spec is_orphan(pid(), tree()) -> boolean().
 is_orphan(Pid, Tree) ->
-    case parent(Pid) of
-        none ->
-            false;
-        Parent ->
-            not is_process_alive(Parent) andalso descends(Pid, Parent, Tree) andalso
-                not is_detached(Pid, Parent)
-    end.
+    Parent = parent(Pid),
+    is_gone(Parent) andalso descends(Pid, Parent, Tree) andalso not is_detached(Pid, Parent).
+
+-spec is_gone(Parent :: pid() | none) -> boolean().
+is_gone(none) -> false;
+is_gone(Parent) -> not is_process_alive(Parent).
 
 -spec descends(pid(), Parent :: pid(), tree()) -> boolean().
 descends(_Pid, Parent, Tree) when is_map_key(Parent, Tree) ->

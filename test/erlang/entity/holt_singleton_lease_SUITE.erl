@@ -59,7 +59,20 @@ the_tree_is_dead_at_the_release(_Config) ->
     Ends = [lease_runs_out, fenced, stuck_in_start, stuck_in_stop, top_killed, top_crashes, stop],
     [?assertEqual({End, [], []}, call(Node, ?MODULE, play, [End])) || End <- Ends],
     ?assertEqual({slow, [], []}, call(Node, ?MODULE, play, [slow])),
-    ?assertMatch([_ | _], call(Node, ets, lookup, [seen, terminated])).
+    ?assertMatch([_ | _], call(Node, ets, lookup, [seen, terminated])),
+    ?assertEqual([], call(Node, ?MODULE, exit_normally, [])).
+
+%% The reason `normal' does not end a linked process.
+exit_normally() ->
+    true = ets:delete_all_objects(seen),
+    _ = start(#{id => job, start => {?MODULE, start_with_link, []}}, #{}, node()),
+    {ok, Top} = holt_singleton:await(job, 10000),
+    %% The guard has looked at the tree once the lease process knows the child.
+    Lease = map_get(lease, holt_singleton_sup:find(job)),
+    wait_until(fun() -> supervisor:which_children(Lease) =/= [] end),
+    ok = gen_server:stop(Top),
+    wait_until(fun() -> seen(alive_at_release) =/= [] end),
+    hd(seen(alive_at_release)).
 
 %% Returns the processes of the tree that were alive at the release, and the others that are dead.
 play(End) ->
@@ -186,6 +199,9 @@ start_flaky(StoreNode) ->
         false -> {error, econnrefused}
     end.
 
+start_with_link() ->
+    gen_server:start_link(?MODULE, with_link, []).
+
 init({top, End}) ->
     ok = see(tree, self()),
     Start = {supervisor, start_link, [?MODULE, {nested, End}]},
@@ -204,6 +220,9 @@ init({worker, End}) ->
         stuck_in_start -> timer:sleep(infinity);
         _ -> {ok, tree}
     end;
+init(with_link) ->
+    ok = see(tree, spawn_link(timer, sleep, [infinity])),
+    {ok, other};
 init(helper) ->
     _ = process_flag(trap_exit, true),
     ok = see(tree, self()),
