@@ -114,7 +114,7 @@ pace(Request, #data{state = State, saves = Saves} = Data) ->
 is_backlogged(#request{ms = Ms} = Request, #data{config = Config, used_ms = Now}) ->
     {message_queue_len, Length} = process_info(self(), message_queue_len),
     WaitedMs = Now - holt_entity_request:sent_ms(Request, Now),
-    Length >= map_get(store_queue_max, Config) orelse 3 * WaitedMs > Ms.
+    Length >= map_get(store_queue_max, Config) orelse 4 * WaitedMs > Ms.
 
 -spec catch_up(#request{}, #data{}) -> result().
 catch_up(Request, Data) ->

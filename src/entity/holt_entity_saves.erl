@@ -195,7 +195,7 @@ finished(_Result, Saves) ->
 %% Questions
 
 %% @doc Returns whether a call is to be refused: too many others wait for this operation, or it
-%% would wait for over a third of its time.  That leaves time for a load, a save and the handler.
+%% would wait for over a quarter of its time.  The rest is for a second wait, after a load.
 -spec is_overloaded(holt_store:operation(), #request{}, saves()) -> boolean().
 is_overloaded(Operation, #request{ms = Ms} = Request, #saves{config = Config}) ->
     #{store := Store, store_queue_max := Max} = Config,
@@ -203,7 +203,7 @@ is_overloaded(Operation, #request{ms = Ms} = Request, #saves{config = Config}) -
         true ->
             Lane = {holt_entity_store:id(Store), Operation, call},
             {Length, WaitMs} = holt_writer_lanes:load(holt_entity_store:writer(Store), Lane),
-            Length >= Max orelse 3 * WaitMs > Ms;
+            Length >= Max orelse 4 * WaitMs > Ms;
         false ->
             false
     end.

@@ -13,10 +13,10 @@
 
 -type name() :: {Store :: reference(), holt_store:operation(), call | background}.
 
-%% A batch grows while its statements take less than a quarter of the store's time limit.
 -define(BATCH_MIN, 8).
 -define(BATCH_FIRST, 32).
 -define(BATCH_MAX, 128).
+-define(STATEMENT_MS, 100).
 
 -record(lane, {
     store :: holt_entity_store:store(),
@@ -24,6 +24,8 @@
     entities = queue:new() :: queue:queue({pid(), Ms :: integer(), pos_integer()}),
     length = 0 :: non_neg_integer(),
     batch = ?BATCH_FIRST :: pos_integer(),
+    %% The duration of the last statement that had few rows.
+    latency_ms = 0 :: non_neg_integer(),
     %% Since when the lane has had entities while the store has worked.
     since_ms = 0 :: integer(),
     %% As of the last entity that has left: the time per position, and since `since_ms'.
@@ -123,9 +125,14 @@ finished(Name, Size, Ms, IsServed, #lanes{all = All} = Lanes) ->
         false -> publish(Name, Lane#lane{since_ms = holt_deadline:new(0), standing_ms = 0}, Lanes)
     end.
 
+%% A long statement keeps all lanes waiting.  That is worth it only if a short one is not much
+%% quicker, as with a distant database.
 -spec resize(Size :: pos_integer(), Ms :: integer(), #lane{}) -> #lane{}.
-resize(Size, Ms, #lane{store = Store, batch = Batch} = Lane) ->
-    case 4 * Ms > holt_entity_store:timeout(Store) of
+resize(Size, Ms, #lane{latency_ms = LatencyMs} = Lane) when Size =< ?BATCH_MIN, Ms =/= LatencyMs ->
+    resize(Size, Ms, Lane#lane{latency_ms = Ms});
+resize(Size, Ms, #lane{store = Store, batch = Batch, latency_ms = LatencyMs} = Lane) ->
+    LimitMs = min(max(?STATEMENT_MS, 2 * LatencyMs), holt_entity_store:timeout(Store) div 2),
+    case Ms > LimitMs of
         true -> Lane#lane{batch = max(?BATCH_MIN, Batch div 2)};
         false when Size =:= Batch -> Lane#lane{batch = min(?BATCH_MAX, 2 * Batch)};
         false -> Lane

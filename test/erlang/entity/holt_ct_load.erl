@@ -9,7 +9,7 @@
 -define(E, holt_ct_entity).
 -define(ROW_MS, 10).
 -define(ENTITIES, 600).
--define(TIMEOUT_MS, 1500).
+-define(TIMEOUT_MS, 2000).
 
 slow_down(Db) ->
     Function = io_lib:format(

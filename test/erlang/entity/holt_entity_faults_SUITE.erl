@@ -81,7 +81,11 @@ overload_loses_and_doubles_nothing(Config) ->
             0 -> [kill, database_restart, deploy];
             _ -> ?FAULTS
         end,
-    Play = fun(Fault, Before) -> element(1, round(Fault, Before)) end,
+    Play = fun(Fault, Before) ->
+        {After, Count} = round(Fault, Before),
+        ct:log("~p: ~b increments; ~p", [Fault, Count, load_results(map_get(nodes, After))]),
+        After
+    end,
     lists:foldl(Play, World#{step => 4}, Faults).
 
 %% The database, and not the processor, limits the rate.  Each load runs until its queues are steady.
