@@ -9,7 +9,7 @@
 %% The tuple is in the external term format.  A receipt records the reply to a request that the
 %% caller may repeat, until some time after that caller's deadline.  `Horizon' is the latest
 %% deadline among the receipts that have expired.  A request with an earlier deadline is refused,
-%% so a wrong clock cannot make a change happen twice.
+%% so a wrong clock cannot make a change happen twice.  `deferred' is a receipt without its reply.
 -module(holt_entity_row).
 
 -export([encode/1, decode/1]).

@@ -152,10 +152,14 @@ await_ready(Name) ->
 -spec start(atom(), term(), holt_child:child(), Tried :: [holt_nif:member()], pos_integer()) ->
     started() | ignore | {error, term()} | holt_nif:invalid().
 start(Name, Id, Child, Tried, Try) ->
+    Config = holt_children:find_config(Name),
     ok = await_ready(Name),
     case holt_nif:child_get(Name, Id) of
         {invalid, Cause} ->
             {invalid, Cause};
+        _ when Config =:= error ->
+            %% A supervisor that is starting opens its replica before it has a scheduler.
+            {invalid, no_instance};
         {absent, _, _, _, _, _, _} = Record when Try < ?TRIES_MAX ->
             %% Another member is about to take it over.
             ok = holt_reservations:await_change(Name, Id, Record, ?PAUSE_MS * Try),

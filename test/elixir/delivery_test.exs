@@ -79,8 +79,8 @@ defmodule Holt.DeliveryTest do
     Test.call(a, Delivery, :cast_all, [Total, for(id <- ids, do: {id, :add})])
 
     Lab.await(fn -> Test.call(a, Lab.SlowStore, :saves, [:operations]) == 500 end, 30_000)
-    # An operation gives up its place after half a second, which a busy machine can cause.
-    assert Test.call(a, Lab.SlowStore, :peak, [:operations]) < 50
+    # The locked rows hold seven of the eight places.
+    assert Test.call(a, Lab.SlowStore, :peak, [:operations]) == 1
     :ok = Test.kill(a)
   end
 

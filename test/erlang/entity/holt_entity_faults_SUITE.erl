@@ -83,7 +83,12 @@ overload_loses_and_doubles_nothing(Config) ->
         end,
     Play = fun(Fault, Before) ->
         {After, Count} = round(Fault, Before),
-        ct:log("~p: ~b increments; ~p", [Fault, Count, load_results(map_get(nodes, After))]),
+        Results = load_results(map_get(nodes, After)),
+        ct:log("~p: ~b increments; ~p", [Fault, Count, Results]),
+        %% The load runs while its node boots and stops.
+        Known = [ok, overloaded, timeout, outcome_unknown, store_error, fenced, not_started],
+        Placing = [no_node_available, not_activated],
+        ?assertEqual(#{}, maps:without([added, unsure | Known ++ Placing], Results)),
         After
     end,
     lists:foldl(Play, World#{step => 4}, Faults).
