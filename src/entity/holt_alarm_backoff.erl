@@ -30,8 +30,8 @@ claim(#{backoff := Table} = Config, Id, Due, Ms) ->
     max(ClaimedUntil, not_before(Config, Id, Due)) =< Now andalso
         ets:insert(Table, {{claimed, Id}, Due, 0, Now + Ms, Now + Ms}).
 
-%% @doc Doubles the pause of an alarm.  The entity and its poller may both report one failure, and
-%% only the first report counts.
+%% @doc Makes an alarm pause, four times as long as before.  The entity and its poller may both
+%% report one failure, and only the first report counts.
 -spec failed(config(), Id :: term(), Due :: integer(), Why :: term()) -> ok.
 failed(#{backoff := Table, poll_ms := PollMs} = Config, Id, Due, Why) ->
     Now = os:system_time(millisecond),
@@ -49,7 +49,7 @@ failed(#{backoff := Table, poll_ms := PollMs} = Config, Id, Due, Why) ->
 %% The jitter spreads alarms that have failed together.
 -spec pause(Failures :: non_neg_integer(), PollMs :: pos_integer()) -> pos_integer().
 pause(Failures, PollMs) ->
-    Ms = min(PollMs bsl min(Failures, 20), ?BACKOFF_MS_MAX),
+    Ms = min(PollMs bsl min(2 * Failures, 20), ?BACKOFF_MS_MAX),
     Ms - erlang:phash2(make_ref(), max(1, Ms div 4)).
 
 %% After a timeout the handler may still be running.

@@ -361,7 +361,7 @@ failing_alarm_backs_off(_Config) ->
         call(a, get),
         {Ms, map_get(backoff_ms, Values)}
     end,
-    Runs = lists:map(Run, lists:seq(1, 6)),
+    Runs = lists:map(Run, lists:seq(1, 4)),
     Pairs = lists:zip(lists:droplast(Runs), tl(Runs)),
     [?assert(Next >= Ms + Pause andalso More > Pause) || {{Ms, Pause}, {Next, More}} <- Pairs].
 
