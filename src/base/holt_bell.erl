@@ -22,7 +22,7 @@
 %% Places in the atomics; behind them those of the events.
 -define(WAITING, 1).
 -define(LEFT_OUT, 2).
--define(LAST_PLACE, 26).
+-define(LAST_PLACE, 27).
 
 -opaque bell() :: atomics:atomics_ref().
 
@@ -78,7 +78,8 @@ place([holt, quorum, lost]) -> 22;
 place([holt, quorum, regained]) -> 23;
 place([holt, entity, activate]) -> 24;
 place([holt, entity, save]) -> 25;
-place([holt, entity, passivate]) -> ?LAST_PLACE;
+place([holt, entity, passivate]) -> 26;
+place([holt, entity, discard]) -> ?LAST_PLACE;
 place(_Periodic) -> none.
 
 %% @doc One that was told has been taken out of the mailbox.

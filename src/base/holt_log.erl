@@ -22,7 +22,7 @@
 
 -define(TABLE, holt_log).
 
--define(TALLY_SIZE, 4).
+-define(TALLY_SIZE, 5).
 
 %% Lines about one topic in a period, and how long that is.
 -define(LINES_MAX, 10).

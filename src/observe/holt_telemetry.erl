@@ -111,6 +111,7 @@ events() ->
         [holt, entity, activate],
         [holt, entity, save],
         [holt, entity, passivate],
+        [holt, entity, discard],
         [holt, batch, sent],
         [holt, input, refused],
         [holt, events, missed]
