@@ -6,6 +6,9 @@
 %% and rolling deploys. A netsplit or a frozen node can lose acknowledged changes, and stopping all
 %% nodes loses everything; use {@link holt_store_postgres} where that matters.
 %%
+%% When nodes that were not connected have each created a state for one id, the state created first
+%% stays, unless it was deleted. The changes to the other are discarded, logged and counted.
+%%
 %% The map cannot grant a lease, so {@link holt_singleton} refuses it.
 -module(holt_store_map).
 
@@ -18,7 +21,15 @@
 
 %% An entry is `Key => {Token, Due, Data}'.  Each save issues a new token, so a copy is fenced as
 %% soon as another copy's write has reached its node.  Each node indexes the alarms in a table.
--type handle() :: #{name := atom(), supervisor := atom(), timeout := integer(), options := map()}.
+-type handle() :: #{
+    type := module(),
+    name := atom(),
+    replica := holt_store_map_replica:replica(),
+    conflicts := atom(),
+    supervisor := atom(),
+    timeout := integer(),
+    options := map()
+}.
 
 -define(RELEASE_MS, 1000).
 
@@ -40,8 +51,15 @@ init(_Options, #{name := Type, timeout := Ms, members := Given}) ->
     HasAlarms = erlang:function_exported(Type, handle_alarm, 1),
     Index = maps:from_list([{on_diffs, {?MODULE, index, [Name]}} || HasAlarms]),
     Options = holt_node_filter:with_default_deny(maps:merge(Own, Index)),
-    Sup = holt_parts:name(Type, processes),
-    {ok, #{name => Name, supervisor => Sup, timeout => Ms, options => Options}}.
+    {ok, #{
+        type => Type,
+        name => Name,
+        replica => holt_store_map_replica:new(Name),
+        conflicts => holt_store_map_conflicts:process_name(Name),
+        supervisor => holt_parts:name(Type, processes),
+        timeout => Ms,
+        options => Options
+    }}.
 
 -spec state_name(atom()) -> atom().
 state_name(Type) ->
@@ -53,8 +71,12 @@ members(Members) -> [{state_name(Type), Node} || {Type, Node} <- Members].
 
 %% @private
 -spec child_specs(handle()) -> [supervisor:child_spec()].
-child_specs(Handle) ->
-    [#{id => ?MODULE, start => {?MODULE, start_link, [Handle]}, type => supervisor}].
+child_specs(#{type := Type, name := Name, replica := Replica} = Handle) ->
+    Conflicts = holt_store_map_conflicts,
+    [
+        #{id => ?MODULE, start => {?MODULE, start_link, [Handle]}, type => supervisor},
+        #{id => Conflicts, start => {Conflicts, start_link, [Type, Name, Replica]}}
+    ].
 
 %% @private
 %% Runs in the supervisor, which owns the index.
@@ -80,12 +102,24 @@ index(Table, Diffs) ->
 %% @private
 -spec acquire(handle(), holt_store:key(), none) ->
     {ok, holt_store:token(), binary() | none} | {error, term()}.
-acquire(#{name := Name, supervisor := Sup, timeout := Ms} = Handle, Key, none) ->
-    IsComplete = fun() -> is_complete(Name, Sup) orelse again end,
-    case holt_deadline:poll(IsComplete, holt_deadline:new(Ms * 9 div 10), false) of
-        true -> read(Handle, Key);
-        false -> {error, not_synchronized}
+acquire(#{name := Name, supervisor := Sup, conflicts := Conflicts} = Handle, Key, none) ->
+    case await(fun() -> is_complete(Name, Sup) end, Handle) of
+        ok ->
+            ok = holt_store_map_conflicts:catch_up(Conflicts),
+            read(Handle, Key);
+        Error ->
+            Error
     end.
+
+-spec await(fun(() -> boolean()), handle()) -> ok | {error, not_synchronized}.
+await(IsSynchronized, #{timeout := Ms}) ->
+    Try = fun() ->
+        case IsSynchronized() of
+            true -> ok;
+            false -> again
+        end
+    end,
+    holt_deadline:poll(Try, holt_deadline:new(Ms * 9 div 10), {error, not_synchronized}).
 
 %% A node that has just joined may be given entities before its map has their states.
 -spec is_complete(Map :: atom(), Supervisor :: atom()) -> boolean().
@@ -108,16 +142,40 @@ read(#{name := Name}, Key) ->
 %% @private
 -spec save(handle(), holt_store:key(), holt_store:token(), binary(), holt_store:due()) ->
     {ok, holt_store:token()} | {error, term()}.
-save(#{name := Name} = Handle, Key, Token, Data, Due) ->
-    Next = max(Token + 1, os:system_time(nanosecond)),
-    case write(Handle, Key, Token, fun() -> holt_crdt:put(Name, Key, {Next, Due, Data}) end) of
+save(#{name := Name, replica := Replica} = Handle, Key, Token, Data, Due) ->
+    Next =
+        case Token of
+            0 -> holt_store_map_token:first(holt_store_map_tombstones:token(Name, Key));
+            _ -> holt_store_map_token:next(Token)
+        end,
+    Put = fun() -> holt_store_map_replica:put(Replica, Key, {Next, Due, Data}) end,
+    case write(Handle, Key, Token, Put) of
         ok -> {ok, Next};
         Error -> Error
     end.
 
 %% @private
+%% While this node joins, the state that fences the token may be on its way.
 -spec renew(handle(), holt_store:key(), holt_store:token(), none) -> ok | {error, term()}.
-renew(Handle, Key, Token, none) ->
+renew(#{replica := Replica} = Handle, Key, Token, none) ->
+    case await(fun() -> holt_store_map_replica:stage(Replica) =/= joining end, Handle) of
+        ok -> check_token(Handle, Key, Token);
+        Error -> Error
+    end.
+
+%% Another token may belong to a state that is about to be discarded.
+-spec check_token(handle(), holt_store:key(), holt_store:token()) -> ok | {error, term()}.
+check_token(#{conflicts := Conflicts} = Handle, Key, Token) ->
+    case compare_token(Handle, Key, Token) of
+        {error, fenced} ->
+            ok = holt_store_map_conflicts:catch_up(Conflicts),
+            compare_token(Handle, Key, Token);
+        Result ->
+            Result
+    end.
+
+-spec compare_token(handle(), holt_store:key(), holt_store:token()) -> ok | {error, term()}.
+compare_token(Handle, Key, Token) ->
     case read(Handle, Key) of
         {ok, Token, _} -> ok;
         {ok, _, _} -> {error, fenced};
@@ -126,18 +184,31 @@ renew(Handle, Key, Token, none) ->
 
 %% @private
 -spec delete(handle(), holt_store:key(), holt_store:token()) -> ok | {error, term()}.
-delete(#{name := Name} = Handle, Key, Token) ->
-    write(Handle, Key, Token, fun() -> holt_crdt:delete(Name, Key) end).
+delete(#{name := Name, replica := Replica} = Handle, Key, Token) ->
+    Delete = fun() ->
+        case holt_store_map_tombstones:add(Name, Replica, Key, Token) of
+            ok -> holt_crdt:delete(Name, Key);
+            Error -> Error
+        end
+    end,
+    write(Handle, Key, Token, Delete).
 
--spec write(handle(), holt_store:key(), holt_store:token(), fun(() -> ok)) -> ok | {error, term()}.
-write(#{name := Name, timeout := Ms} = Handle, Key, Token, Write) ->
+-spec write(handle(), holt_store:key(), holt_store:token(), fun(() -> ok | {error, term()})) ->
+    ok | {error, term()}.
+write(Handle, Key, Token, Write) ->
     case renew(Handle, Key, Token, none) of
-        ok ->
-            ok = Write(),
-            hd([holt_crdt:await_replication(Name, Ms), ok] -- [{error, no_peers}]);
-        Error ->
-            Error
+        ok -> replicate(Write(), Handle);
+        Error -> Error
     end.
+
+-spec replicate(Written :: ok | {error, term()}, handle()) -> ok | {error, term()}.
+replicate(ok, #{name := Name, timeout := Ms}) ->
+    case holt_crdt:await_replication(Name, Ms) of
+        {error, no_peers} -> ok;
+        Result -> Result
+    end;
+replicate(Error, _Handle) ->
+    Error.
 
 %% @private
 -spec due(handle(), integer(), holt_store:alarm(), non_neg_integer()) -> {ok, [holt_store:alarm()]}.

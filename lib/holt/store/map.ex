@@ -8,6 +8,9 @@ defmodule Holt.Store.Map do
   rolling deploys. A netsplit or a frozen node can lose acknowledged changes, and stopping all nodes
   loses everything; use `Holt.Store.Postgres` where that matters.
 
+  When nodes that were not connected have each created a state for one id, the state created first
+  stays, unless it was deleted. The changes to the other are discarded, logged and counted.
+
   The map cannot grant a lease, so `Holt.Singleton` refuses it.
   """
 

@@ -1,0 +1,294 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Decides between two states of one id in {@link holt_store_map}. One process per entity type
+%% follows the changes of this node's replica.
+%%
+%% The map shows the latest of concurrent entries, so only a node that had the other one can see the
+%% conflict. If the replaced entry outranks its replacement ({@link holt_store_map_token}), this
+%% process puts it back unchanged, so that a copy with its token carries on.
+%%
+%% Several nodes may put an entry back, and a slow one may replace a save that has followed. The
+%% same rule then puts that save back.
+-module(holt_store_map_conflicts).
+
+-behaviour(gen_server).
+
+-include_lib("kernel/include/logger.hrl").
+
+-export([start_link/3, process_name/1, catch_up/1, discarded/1]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+
+%% Index in holt_log:tally/1.
+-define(STATES_DISCARDED, 5).
+
+-define(SWEEP_MS, 60000).
+-define(RESTART_MS, 10).
+-define(LEAVE_MS, 1000).
+
+-type entry() :: {holt_store:token(), holt_store:due(), Data :: binary()}.
+
+-record(data, {
+    type :: module(),
+    map :: atom(),
+    replica :: holt_store_map_replica:replica(),
+    %% `none' while the map restarts.
+    subscription = none :: reference() | none,
+    %% The changes before this place in the map's log have been handled.
+    place = 0 :: holt_events_log:place(),
+    tombstones :: holt_store_map_tombstones:known(),
+    is_sweep_due = false :: boolean()
+}).
+
+-spec start_link(module(), Map :: atom(), holt_store_map_replica:replica()) ->
+    gen_server:start_ret().
+start_link(Type, Map, Replica) ->
+    gen_server:start_link({local, process_name(Map)}, ?MODULE, {Type, Map, Replica}, []).
+
+-spec process_name(Map :: atom()) -> atom().
+process_name(Map) ->
+    holt_atom:derive("holt.", Map, ".conflicts").
+
+%% @doc Returns when the conflicts that have reached this node are decided, or at once while the
+%% process restarts.
+-spec catch_up(Process :: atom()) -> ok.
+catch_up(Process) ->
+    try
+        gen_server:call(Process, catch_up, infinity)
+    catch
+        exit:_ -> ok
+    end.
+
+%% @doc Returns the number of states that this node has seen give way to an older one.
+-spec discarded(module()) -> integer().
+discarded(Type) ->
+    counters:get(holt_log:tally(Type), ?STATES_DISCARDED).
+
+%% @private
+-spec init({module(), atom(), holt_store_map_replica:replica()}) -> {ok, #data{}}.
+init({Type, Map, Replica}) ->
+    _ = process_flag(trap_exit, true),
+    Tombstones = holt_store_map_tombstones:new(),
+    {ok, subscribe(#data{type = Type, map = Map, replica = Replica, tombstones = Tombstones})}.
+
+%% @private
+-spec handle_call(term(), gen_server:from(), #data{}) -> {reply, term(), #data{}}.
+handle_call(catch_up, _From, Data) -> {reply, ok, read_log(Data)};
+handle_call(_Request, _From, Data) -> {reply, {error, unsupported}, Data}.
+
+%% @private
+-spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
+handle_cast(_Message, Data) ->
+    {noreply, Data}.
+
+%% @private
+-spec handle_info(term(), #data{}) -> {noreply, #data{}}.
+handle_info({holt, Ref, _, [#{type := missed}]}, #data{subscription = Ref} = Data) ->
+    {noreply, read_log(Data)};
+handle_info({holt, Ref, {_, Next}, Events}, #data{subscription = Ref, place = Place} = Data) ->
+    %% A call may have made this process read some of these events from the log already.
+    case length(Events) - (Next - Place) of
+        _ when Next =< Place -> {noreply, Data};
+        Read when Read >= 0 -> {noreply, handle_events(lists:nthtail(Read, Events), Next, Data)};
+        _ -> {noreply, read_log(Data)}
+    end;
+handle_info({'DOWN', _, process, _, _}, #data{map = Map, subscription = Ref} = Data) ->
+    _ = holt_events:unsubscribe(Map, Ref),
+    {noreply, subscribe(Data)};
+handle_info(subscribe, #data{subscription = none} = Data) ->
+    {noreply, subscribe(Data)};
+handle_info(sweep, #data{map = Map, tombstones = Tombstones} = Data) ->
+    Left = holt_store_map_tombstones:sweep(Map, Tombstones),
+    {noreply, plan_sweep(Data#data{tombstones = Left, is_sweep_due = false})};
+handle_info(_Message, Data) ->
+    {noreply, Data}.
+
+%% @private
+%% This node may be the last that can put back the states which a new member has hidden.
+-spec terminate(term(), #data{}) -> ok.
+terminate(_Reason, #data{map = Map} = Data) ->
+    ok = holt_deadline:poll(fun() -> has_met_peers(Map) end, holt_deadline:new(?LEAVE_MS), ok),
+    _ = read_log(Data),
+    case holt_nif:version(Map) of
+        {invalid, _} ->
+            ok;
+        {_, Seq} ->
+            _ = holt_replica:await_acks(Map, Seq, one, ?LEAVE_MS),
+            ok
+    end.
+
+-spec has_met_peers(Map :: atom()) -> ok | again.
+has_met_peers(Map) ->
+    case holt_nif:info(Map) of
+        #{actors := Actors} ->
+            case [New || #{sight := connected, caught_up := false} = New <- Actors] of
+                [] -> ok;
+                _ -> again
+            end;
+        {invalid, _} ->
+            ok
+    end.
+
+%%--------------------------------------------------------------------
+%% Following the map
+
+-spec subscribe(#data{}) -> #data{}.
+subscribe(#data{map = Map} = Data) ->
+    Root = whereis(Map),
+    Head = holt_nif:head(Map),
+    IsRunning = is_pid(Root) andalso is_integer(Head),
+    case IsRunning andalso holt_events:subscribe(Map, entries, all, #{initial => false}) of
+        Ref when is_reference(Ref) ->
+            _ = monitor(process, Root),
+            scan(Data#data{subscription = Ref, place = Head});
+        _ ->
+            _ = erlang:send_after(?RESTART_MS, self(), subscribe),
+            Data#data{subscription = none}
+    end.
+
+-spec read_log(#data{}) -> #data{}.
+read_log(#data{map = Map, subscription = Ref} = Data) ->
+    case holt_events_log:head(Map) of
+        {ok, Head} when Ref =/= none -> read_log(Head, Data);
+        _ -> Data
+    end.
+
+-spec read_log(Head :: holt_events_log:place(), #data{}) -> #data{}.
+read_log(Head, #data{place = Place} = Data) when Place >= Head ->
+    Data;
+read_log(Head, #data{map = Map, place = Place} = Data) ->
+    case holt_events_log:read(Map, Place) of
+        none ->
+            Data;
+        {missed, Next} ->
+            scan(Data#data{place = Next});
+        {Changes, Next} ->
+            Events = [holt_events_log:event(Map, Change) || Change <- Changes],
+            read_log(Head, handle_events(Events, Next, Data))
+    end.
+
+-spec scan(#data{}) -> #data{}.
+scan(#data{map = Map} = Data) ->
+    plan_sweep(Data#data{tombstones = holt_store_map_tombstones:scan(Map)}).
+
+-spec plan_sweep(#data{}) -> #data{}.
+plan_sweep(#data{tombstones = Tombstones, is_sweep_due = IsDue} = Data) ->
+    case IsDue orelse holt_store_map_tombstones:is_empty(Tombstones) of
+        true ->
+            Data;
+        false ->
+            _ = erlang:send_after(?SWEEP_MS, self(), sweep),
+            Data#data{is_sweep_due = true}
+    end.
+
+-spec handle_events([holt_events:event()], Next :: holt_events_log:place(), #data{}) -> #data{}.
+handle_events(Events, Next, #data{replica = Replica} = Data) ->
+    %% A node that only receives has to notice that it has joined, too.
+    _ = holt_store_map_replica:stage(Replica),
+    lists:foldl(fun handle_event/2, Data#data{place = Next}, Events).
+
+-spec handle_event(holt_events:event(), #data{}) -> #data{}.
+handle_event(#{type := put, key := {deleted, Key}}, #data{tombstones = Tombstones} = Data) ->
+    plan_sweep(Data#data{tombstones = holt_store_map_tombstones:seen(Key, Tombstones)});
+handle_event(#{type := put, key := {kept, Key}, value := [Entry]}, #data{map = Map} = Data) ->
+    _ = holt_nif:delete(Map, {kept, Key}),
+    _ = restore(Key, Entry, Data),
+    Data;
+handle_event(#{type := put, key := Key, value := Entry, previous := Previous}, Data) ->
+    ok = replaced(Key, Previous, Entry, Data),
+    Data;
+handle_event(#{type := deleted, key := Key, previous := {Token, _, _}}, Data) when
+    is_integer(Token)
+->
+    %% Release 0.3.0 deletes without a tombstone.
+    _ = holt_store_map_tombstones:add(Data#data.map, Data#data.replica, Key, Token),
+    Data;
+handle_event(_Event, Data) ->
+    Data.
+
+%%--------------------------------------------------------------------
+%% Deciding
+
+-spec replaced(holt_store:key(), Previous :: entry() | term(), entry() | term(), #data{}) -> ok.
+replaced(Key, {Old, _, _} = Previous, {New, _, _}, Data) when is_integer(Old), is_integer(New) ->
+    case {holt_store_map_token:outranks(Old, New), holt_store_map_token:is_independent(Old, New)} of
+        {false, false} ->
+            ok;
+        {false, true} ->
+            discard(Key, Old, Data);
+        {true, _} ->
+            case restore(Key, Previous, Data) of
+                restored -> announce(Key, Previous, Data);
+                unchanged -> ok
+            end
+    end;
+replaced(_Key, _Previous, _Entry, _Data) ->
+    ok.
+
+%% A save of the losing state may come between the read and the write, or right after. That is one
+%% more change, which is decided in its turn.
+-spec restore(holt_store:key(), entry() | term(), #data{}) -> restored | unchanged.
+restore(Key, {Token, _, _} = Entry, #data{map = Map, replica = Replica}) when is_integer(Token) ->
+    case outranks_current(Map, Key, Token) of
+        true ->
+            _ = holt_store_map_replica:put(Replica, Key, Entry),
+            restored;
+        false ->
+            unchanged
+    end;
+restore(_Key, _Other, _Data) ->
+    unchanged.
+
+-spec outranks_current(Map :: atom(), holt_store:key(), holt_store:token()) -> boolean().
+outranks_current(Map, Key, Token) ->
+    case holt_read:entry(Map, Key) of
+        {ok, {Current, _, _}} when is_integer(Current) ->
+            holt_store_map_token:outranks(Token, Current) andalso
+                not holt_store_map_tombstones:is_deleted(Map, Key, Token);
+        _ ->
+            false
+    end.
+
+%% A busy copy of the losing state may hide the restored entry from its own node every time. So the
+%% entry also goes out under a key of its own, which the receivers delete. The list keeps it out of
+%% the alarm index.
+-spec announce(holt_store:key(), entry(), #data{}) -> ok.
+announce(Key, Entry, #data{replica = Replica}) ->
+    _ = holt_store_map_replica:put(Replica, {kept, Key}, [Entry]),
+    ok.
+
+-spec discard(holt_store:key(), holt_store:token(), #data{}) -> ok.
+discard(Key, Token, #data{type = Type, map = Map}) when is_binary(Key) ->
+    case {holt_store_map_tombstones:is_deleted(Map, Key, Token), holt_entity_key:decode(Key)} of
+        {false, {ok, Id}} ->
+            ok = passivate(holt_nif:whereis(Type, Id)),
+            report(Type, Id);
+        _ ->
+            ok
+    end;
+discard(_Key, _Token, _Data) ->
+    ok.
+
+%% A copy of the discarded state cannot save, but would go on answering reads.
+-spec passivate(pid() | term()) -> ok.
+passivate(Pid) when is_pid(Pid), node(Pid) =:= node() ->
+    true = exit(Pid, {shutdown, fenced}),
+    ok;
+passivate(_) ->
+    ok.
+
+-spec report(module(), Id :: term()) -> ok.
+report(Type, Id) ->
+    ok = counters:add(holt_log:tally(Type), ?STATES_DISCARDED, 1),
+    ok = holt_bell:tell(Type, [holt, entity, discard], #{count => 1}, #{id => Id}),
+    case holt_log:may_say(Type, values) of
+        true ->
+            ?LOG_WARNING(
+                "holt: entity ~ts ~ts was created twice, on nodes that were not connected; the "
+                "state created first stays, and the changes to the other are discarded. Send a "
+                "node no requests until it is ready",
+                [holt_error:name(Type), holt_error:show(Id, 10)],
+                holt_log:meta(Type, #{id => Id})
+            );
+        false ->
+            ok
+    end.
