@@ -24,7 +24,6 @@
 -type handle() :: #{
     type := module(),
     name := atom(),
-    replica := holt_store_map_replica:replica(),
     conflicts := atom(),
     supervisor := atom(),
     timeout := integer(),
@@ -54,7 +53,6 @@ init(_Options, #{name := Type, timeout := Ms, members := Given}) ->
     {ok, #{
         type => Type,
         name => Name,
-        replica => holt_store_map_replica:new(Name),
         conflicts => holt_store_map_conflicts:process_name(Name),
         supervisor => holt_parts:name(Type, processes),
         timeout => Ms,
@@ -71,11 +69,11 @@ members(Members) -> [{state_name(Type), Node} || {Type, Node} <- Members].
 
 %% @private
 -spec child_specs(handle()) -> [supervisor:child_spec()].
-child_specs(#{type := Type, name := Name, replica := Replica} = Handle) ->
+child_specs(#{type := Type, name := Name} = Handle) ->
     Conflicts = holt_store_map_conflicts,
     [
         #{id => ?MODULE, start => {?MODULE, start_link, [Handle]}, type => supervisor},
-        #{id => Conflicts, start => {Conflicts, start_link, [Type, Name, Replica]}}
+        #{id => Conflicts, start => {Conflicts, start_link, [Type, Name]}}
     ].
 
 %% @private
@@ -142,13 +140,13 @@ read(#{name := Name}, Key) ->
 %% @private
 -spec save(handle(), holt_store:key(), holt_store:token(), binary(), holt_store:due()) ->
     {ok, holt_store:token()} | {error, term()}.
-save(#{name := Name, replica := Replica} = Handle, Key, Token, Data, Due) ->
+save(#{name := Name} = Handle, Key, Token, Data, Due) ->
     Next =
         case Token of
             0 -> holt_store_map_token:first(holt_store_map_tombstones:token(Name, Key));
             _ -> holt_store_map_token:next(Token)
         end,
-    Put = fun() -> holt_store_map_replica:put(Replica, Key, {Next, Due, Data}) end,
+    Put = fun() -> holt_store_map_clock:put(Name, Key, {Next, Due, Data}) end,
     case write(Handle, Key, Token, Put) of
         ok -> {ok, Next};
         Error -> Error
@@ -157,11 +155,16 @@ save(#{name := Name, replica := Replica} = Handle, Key, Token, Data, Due) ->
 %% @private
 %% While this node joins, the state that fences the token may be on its way.
 -spec renew(handle(), holt_store:key(), holt_store:token(), none) -> ok | {error, term()}.
-renew(#{replica := Replica} = Handle, Key, Token, none) ->
-    case await(fun() -> holt_store_map_replica:stage(Replica) =/= joining end, Handle) of
+renew(#{name := Name} = Handle, Key, Token, none) ->
+    case await(fun() -> not is_joining(Name) end, Handle) of
         ok -> check_token(Handle, Key, Token);
         Error -> Error
     end.
+
+-spec is_joining(Map :: atom()) -> boolean().
+is_joining(Name) ->
+    Sources = holt_nif:restoring(Name),
+    is_integer(Sources) andalso Sources > 0.
 
 %% Another token may belong to a state that is about to be discarded.
 -spec check_token(handle(), holt_store:key(), holt_store:token()) -> ok | {error, term()}.
@@ -184,9 +187,9 @@ compare_token(Handle, Key, Token) ->
 
 %% @private
 -spec delete(handle(), holt_store:key(), holt_store:token()) -> ok | {error, term()}.
-delete(#{name := Name, replica := Replica} = Handle, Key, Token) ->
+delete(#{name := Name} = Handle, Key, Token) ->
     Delete = fun() ->
-        case holt_store_map_tombstones:add(Name, Replica, Key, Token) of
+        case holt_store_map_tombstones:add(Name, Key, Token) of
             ok -> holt_crdt:delete(Name, Key);
             Error -> Error
         end

@@ -15,7 +15,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([start_link/3, process_name/1, catch_up/1, discarded/1]).
+-export([start_link/2, process_name/1, catch_up/1, discarded/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 %% Index in holt_log:tally/1.
@@ -24,25 +24,26 @@
 -define(SWEEP_MS, 60000).
 -define(RESTART_MS, 10).
 -define(LEAVE_MS, 1000).
+-define(SAME_MERGE_MS, 10000).
 
 -type entry() :: {holt_store:token(), holt_store:due(), Data :: binary()}.
 
 -record(data, {
     type :: module(),
     map :: atom(),
-    replica :: holt_store_map_replica:replica(),
     %% `none' while the map restarts.
     subscription = none :: reference() | none,
     %% The changes before this place in the map's log have been handled.
     place = 0 :: holt_events_log:place(),
+    %% When the last conflict was seen.
+    conflict_ms = none :: integer() | none,
     tombstones :: holt_store_map_tombstones:known(),
     is_sweep_due = false :: boolean()
 }).
 
--spec start_link(module(), Map :: atom(), holt_store_map_replica:replica()) ->
-    gen_server:start_ret().
-start_link(Type, Map, Replica) ->
-    gen_server:start_link({local, process_name(Map)}, ?MODULE, {Type, Map, Replica}, []).
+-spec start_link(module(), Map :: atom()) -> gen_server:start_ret().
+start_link(Type, Map) ->
+    gen_server:start_link({local, process_name(Map)}, ?MODULE, {Type, Map}, []).
 
 -spec process_name(Map :: atom()) -> atom().
 process_name(Map) ->
@@ -64,11 +65,11 @@ discarded(Type) ->
     counters:get(holt_log:tally(Type), ?STATES_DISCARDED).
 
 %% @private
--spec init({module(), atom(), holt_store_map_replica:replica()}) -> {ok, #data{}}.
-init({Type, Map, Replica}) ->
+-spec init({module(), atom()}) -> {ok, #data{}}.
+init({Type, Map}) ->
     _ = process_flag(trap_exit, true),
     Tombstones = holt_store_map_tombstones:new(),
-    {ok, subscribe(#data{type = Type, map = Map, replica = Replica, tombstones = Tombstones})}.
+    {ok, subscribe(#data{type = Type, map = Map, tombstones = Tombstones})}.
 
 %% @private
 -spec handle_call(term(), gen_server:from(), #data{}) -> {reply, term(), #data{}}.
@@ -160,10 +161,29 @@ read_log(Head, #data{map = Map, place = Place} = Data) ->
         none ->
             Data;
         {missed, Next} ->
-            scan(Data#data{place = Next});
+            ok = report_overflow(Data),
+            scan(Data#data{place = Next, conflict_ms = none});
         {Changes, Next} ->
             Events = [holt_events_log:event(Map, Change) || Change <- Changes],
             read_log(Head, handle_events(Events, Next, Data))
+    end.
+
+%% The log also overflows in the first synchronization of a large map, which loses nothing.
+-spec report_overflow(#data{}) -> ok.
+report_overflow(#data{conflict_ms = none}) ->
+    ok;
+report_overflow(#data{type = Type, conflict_ms = Ms}) ->
+    case holt_deadline:left(Ms + ?SAME_MERGE_MS) > 0 andalso holt_log:may_say(Type, stalls) of
+        true ->
+            ?LOG_ERROR(
+                "holt: entity type ~ts: more states were in conflict than the map's log holds; "
+                "some discarded states are not counted, and for ids created during a netsplit the "
+                "last save may stay",
+                [holt_error:name(Type)],
+                holt_log:meta(Type, #{})
+            );
+        false ->
+            ok
     end.
 
 -spec scan(#data{}) -> #data{}.
@@ -181,9 +201,7 @@ plan_sweep(#data{tombstones = Tombstones, is_sweep_due = IsDue} = Data) ->
     end.
 
 -spec handle_events([holt_events:event()], Next :: holt_events_log:place(), #data{}) -> #data{}.
-handle_events(Events, Next, #data{replica = Replica} = Data) ->
-    %% A node that only receives has to notice that it has joined, too.
-    _ = holt_store_map_replica:stage(Replica),
+handle_events(Events, Next, Data) ->
     lists:foldl(fun handle_event/2, Data#data{place = Next}, Events).
 
 -spec handle_event(holt_events:event(), #data{}) -> #data{}.
@@ -193,14 +211,22 @@ handle_event(#{type := put, key := {kept, Key}, value := [Entry]}, #data{map = M
     _ = holt_nif:delete(Map, {kept, Key}),
     _ = restore(Key, Entry, Data),
     Data;
-handle_event(#{type := put, key := Key, value := Entry, previous := Previous}, Data) ->
-    ok = replaced(Key, Previous, Entry, Data),
+handle_event(#{type := put, key := founded, previous := Ms}, Data) when is_integer(Ms) ->
+    ok = holt_store_map_clock:lower_founded(Data#data.map, Ms),
     Data;
+handle_event(#{type := put, key := Key, value := {Token, _, _}} = Event, Data) when
+    is_integer(Token)
+->
+    case holt_store_map_token:created(Token) of
+        0 -> ok = holt_store_map_clock:lower_founded(Data#data.map, 0);
+        _ -> ok
+    end,
+    replaced(Key, maps:get(previous, Event, none), Token, Data);
 handle_event(#{type := deleted, key := Key, previous := {Token, _, _}}, Data) when
     is_integer(Token)
 ->
     %% Release 0.3.0 deletes without a tombstone.
-    _ = holt_store_map_tombstones:add(Data#data.map, Data#data.replica, Key, Token),
+    _ = holt_store_map_tombstones:add(Data#data.map, Key, Token),
     Data;
 handle_event(_Event, Data) ->
     Data.
@@ -208,29 +234,32 @@ handle_event(_Event, Data) ->
 %%--------------------------------------------------------------------
 %% Deciding
 
--spec replaced(holt_store:key(), Previous :: entry() | term(), entry() | term(), #data{}) -> ok.
-replaced(Key, {Old, _, _} = Previous, {New, _, _}, Data) when is_integer(Old), is_integer(New) ->
+-spec replaced(holt_store:key(), Previous :: entry() | term(), holt_store:token(), #data{}) ->
+    #data{}.
+replaced(Key, {Old, _, _} = Previous, New, Data) when is_integer(Old) ->
     case {holt_store_map_token:outranks(Old, New), holt_store_map_token:is_independent(Old, New)} of
         {false, false} ->
-            ok;
+            Data;
         {false, true} ->
-            discard(Key, Old, Data);
+            ok = discard(Key, Old, Data),
+            Data#data{conflict_ms = holt_deadline:new(0)};
         {true, _} ->
             case restore(Key, Previous, Data) of
-                restored -> announce(Key, Previous, Data);
+                restored -> ok = announce(Key, Previous, Data);
                 unchanged -> ok
-            end
+            end,
+            Data#data{conflict_ms = holt_deadline:new(0)}
     end;
-replaced(_Key, _Previous, _Entry, _Data) ->
-    ok.
+replaced(_Key, _Previous, _Token, Data) ->
+    Data.
 
 %% A save of the losing state may come between the read and the write, or right after. That is one
 %% more change, which is decided in its turn.
 -spec restore(holt_store:key(), entry() | term(), #data{}) -> restored | unchanged.
-restore(Key, {Token, _, _} = Entry, #data{map = Map, replica = Replica}) when is_integer(Token) ->
+restore(Key, {Token, _, _} = Entry, #data{map = Map}) when is_integer(Token) ->
     case outranks_current(Map, Key, Token) of
         true ->
-            _ = holt_store_map_replica:put(Replica, Key, Entry),
+            _ = holt_store_map_clock:put(Map, Key, Entry),
             restored;
         false ->
             unchanged
@@ -252,8 +281,8 @@ outranks_current(Map, Key, Token) ->
 %% entry also goes out under a key of its own, which the receivers delete. The list keeps it out of
 %% the alarm index.
 -spec announce(holt_store:key(), entry(), #data{}) -> ok.
-announce(Key, Entry, #data{replica = Replica}) ->
-    _ = holt_store_map_replica:put(Replica, {kept, Key}, [Entry]),
+announce(Key, Entry, #data{map = Map}) ->
+    _ = holt_store_map_clock:put(Map, {kept, Key}, [Entry]),
     ok.
 
 -spec discard(holt_store:key(), holt_store:token(), #data{}) -> ok.

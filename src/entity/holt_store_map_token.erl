@@ -13,7 +13,7 @@
 %% 0 in the states that it creates, which therefore count as the oldest.
 -module(holt_store_map_token).
 
--export([first/1, next/1, outranks/2, is_independent/2]).
+-export([first/1, next/1, outranks/2, is_independent/2, created/1]).
 
 -define(BITS, 64).
 -define(MASK, 16#ffffffffffffffff).
@@ -56,6 +56,7 @@ is_independent(Token, Other) ->
 pack(Created, Lineage, Saved) ->
     (Created bsl (2 * ?BITS)) bor (Lineage bsl ?BITS) bor Saved.
 
+%% @doc Returns the time of creation, or 0 for a state that release 0.3.0 has created.
 -spec created(token()) -> integer().
 created(Token) -> Token bsr (2 * ?BITS).
 

@@ -7,7 +7,7 @@
 %% Tombstones are therefore kept while a member is absent.
 -module(holt_store_map_tombstones).
 
--export([add/4, token/2, is_deleted/3]).
+-export([add/3, token/2, is_deleted/3]).
 -export([new/0, scan/1, seen/2, is_empty/1, sweep/2]).
 
 -export_type([known/0]).
@@ -18,12 +18,11 @@
 -type keys() :: #{holt_store:key() => []}.
 -opaque known() :: {SinceLastSweep :: keys(), Older :: keys()}.
 
--spec add(Map :: atom(), holt_store_map_replica:replica(), holt_store:key(), holt_store:token()) ->
-    ok | {error, term()}.
-add(Map, Replica, Key, Token) ->
+-spec add(Map :: atom(), holt_store:key(), holt_store:token()) -> ok | {error, term()}.
+add(Map, Key, Token) ->
     case Token =:= 0 orelse is_deleted(Map, Key, Token) of
         true -> ok;
-        false -> holt_store_map_replica:put(Replica, {deleted, Key}, Token)
+        false -> holt_store_map_clock:put(Map, {deleted, Key}, Token)
     end.
 
 -spec token(Map :: atom(), holt_store:key()) -> holt_store:token() | none.
