@@ -82,6 +82,7 @@ child_specs(#{type := Type, name := Name} = Handle) ->
 start_link(#{name := Name, options := Options}) ->
     _ = ets:whereis(Name) =:= undefined orelse ets:delete(Name),
     Name = ets:new(Name, [ordered_set, named_table, public]),
+    ok = holt_store_map_clock:reset(Name),
     holt_crdt:start_link(Options).
 
 %% @private
@@ -141,16 +142,19 @@ read(#{name := Name}, Key) ->
 -spec save(handle(), holt_store:key(), holt_store:token(), binary(), holt_store:due()) ->
     {ok, holt_store:token()} | {error, term()}.
 save(#{name := Name} = Handle, Key, Token, Data, Due) ->
-    Next =
-        case Token of
-            0 -> holt_store_map_token:first(holt_store_map_tombstones:token(Name, Key));
-            _ -> holt_store_map_token:next(Token)
-        end,
+    Next = next_token(Name, Key, Token),
     Put = fun() -> holt_store_map_clock:put(Name, Key, {Next, Due, Data}) end,
     case write(Handle, Key, Token, Put) of
         ok -> {ok, Next};
         Error -> Error
     end.
+
+-spec next_token(Map :: atom(), holt_store:key(), holt_store:token()) -> holt_store:token().
+next_token(Name, Key, 0) ->
+    Deleted = holt_store_map_tombstones:token(Name, Key),
+    holt_store_map_token:first(Deleted, holt_store_map_clock:founded(Name));
+next_token(_Name, _Key, Token) ->
+    holt_store_map_token:next(Token).
 
 %% @private
 %% While this node joins, the state that fences the token may be on its way.

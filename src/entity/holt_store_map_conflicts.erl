@@ -9,6 +9,9 @@
 %%
 %% Several nodes may put an entry back, and a slow one may replace a save that has followed. The
 %% same rule then puts that save back.
+%%
+%% A message for each save would slow the saves down. So while the map changes without conflicts,
+%% this process has no subscription, and reads the map's log every few milliseconds.
 -module(holt_store_map_conflicts).
 
 -behaviour(gen_server).
@@ -22,7 +25,7 @@
 -define(STATES_DISCARDED, 5).
 
 -define(SWEEP_MS, 60000).
--define(RESTART_MS, 10).
+-define(READ_MS, 5).
 -define(LEAVE_MS, 1000).
 -define(SAME_MERGE_MS, 10000).
 
@@ -31,7 +34,8 @@
 -record(data, {
     type :: module(),
     map :: atom(),
-    %% `none' while the map restarts.
+    %% The monitor of the map's root process, or `none' while that restarts.
+    monitor = none :: reference() | none,
     subscription = none :: reference() | none,
     %% The changes before this place in the map's log have been handled.
     place = 0 :: holt_events_log:place(),
@@ -69,7 +73,7 @@ discarded(Type) ->
 init({Type, Map}) ->
     _ = process_flag(trap_exit, true),
     Tombstones = holt_store_map_tombstones:new(),
-    {ok, subscribe(#data{type = Type, map = Map, tombstones = Tombstones})}.
+    {ok, attach(#data{type = Type, map = Map, tombstones = Tombstones})}.
 
 %% @private
 -spec handle_call(term(), gen_server:from(), #data{}) -> {reply, term(), #data{}}.
@@ -83,20 +87,22 @@ handle_cast(_Message, Data) ->
 
 %% @private
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
-handle_info({holt, Ref, _, [#{type := missed}]}, #data{subscription = Ref} = Data) ->
-    {noreply, read_log(Data)};
-handle_info({holt, Ref, {_, Next}, Events}, #data{subscription = Ref, place = Place} = Data) ->
-    %% A call may have made this process read some of these events from the log already.
-    case length(Events) - (Next - Place) of
-        _ when Next =< Place -> {noreply, Data};
-        Read when Read >= 0 -> {noreply, handle_events(lists:nthtail(Read, Events), Next, Data)};
-        _ -> {noreply, read_log(Data)}
+handle_info({holt, Ref, {_, Next}, Events}, #data{subscription = Ref} = Data) ->
+    Handled = take_events(Events, Next, Data),
+    case is_in_conflict(Handled) of
+        true -> {noreply, Handled};
+        false -> {noreply, read_later(unsubscribe(Handled))}
     end;
-handle_info({'DOWN', _, process, _, _}, #data{map = Map, subscription = Ref} = Data) ->
-    _ = holt_events:unsubscribe(Map, Ref),
-    {noreply, subscribe(Data)};
-handle_info(subscribe, #data{subscription = none} = Data) ->
-    {noreply, subscribe(Data)};
+handle_info(read, #data{monitor = none} = Data) ->
+    {noreply, attach(Data)};
+handle_info(read, #data{subscription = none, place = Place} = Data) ->
+    Read = read_log(Data),
+    case Read#data.place =:= Place orelse is_in_conflict(Read) of
+        true -> {noreply, subscribe(Read)};
+        false -> {noreply, read_later(Read)}
+    end;
+handle_info({'DOWN', Monitor, process, _, _}, #data{monitor = Monitor} = Data) ->
+    {noreply, attach(unsubscribe(Data#data{monitor = none}))};
 handle_info(sweep, #data{map = Map, tombstones = Tombstones} = Data) ->
     Left = holt_store_map_tombstones:sweep(Map, Tombstones),
     {noreply, plan_sweep(Data#data{tombstones = Left, is_sweep_due = false})};
@@ -132,24 +138,55 @@ has_met_peers(Map) ->
 %%--------------------------------------------------------------------
 %% Following the map
 
+-spec attach(#data{}) -> #data{}.
+attach(#data{map = Map} = Data) ->
+    case {whereis(Map), holt_events_log:head(Map)} of
+        {Root, {ok, Head}} when is_pid(Root) ->
+            scan(subscribe(Data#data{monitor = monitor(process, Root), place = Head}));
+        _ ->
+            read_later(Data)
+    end.
+
+%% The log has the changes from before the subscription.
 -spec subscribe(#data{}) -> #data{}.
 subscribe(#data{map = Map} = Data) ->
-    Root = whereis(Map),
-    Head = holt_nif:head(Map),
-    IsRunning = is_pid(Root) andalso is_integer(Head),
-    case IsRunning andalso holt_events:subscribe(Map, entries, all, #{initial => false}) of
-        Ref when is_reference(Ref) ->
-            _ = monitor(process, Root),
-            scan(Data#data{subscription = Ref, place = Head});
-        _ ->
-            _ = erlang:send_after(?RESTART_MS, self(), subscribe),
-            Data#data{subscription = none}
+    case holt_events:subscribe(Map, entries, all, #{initial => false}) of
+        {invalid, _} -> read_later(Data);
+        Ref -> read_log(Data#data{subscription = Ref})
+    end.
+
+-spec unsubscribe(#data{}) -> #data{}.
+unsubscribe(#data{subscription = none} = Data) ->
+    Data;
+unsubscribe(#data{map = Map, subscription = Ref} = Data) ->
+    _ = holt_events:unsubscribe(Map, Ref),
+    Data#data{subscription = none}.
+
+-spec read_later(#data{}) -> #data{}.
+read_later(Data) ->
+    _ = erlang:send_after(?READ_MS, self(), read),
+    Data.
+
+%% During a large merge the mailbox of a subscriber holds more changes than the log.
+-spec is_in_conflict(#data{}) -> boolean().
+is_in_conflict(#data{conflict_ms = none}) -> false;
+is_in_conflict(#data{conflict_ms = Ms}) -> holt_deadline:left(Ms + ?SAME_MERGE_MS) > 0.
+
+%% This process may have read some of these events from the log already.
+-spec take_events([holt_events:event()], Next :: holt_events_log:place(), #data{}) -> #data{}.
+take_events([#{type := missed}], _Next, Data) ->
+    read_log(Data);
+take_events(Events, Next, #data{place = Place} = Data) ->
+    case length(Events) - (Next - Place) of
+        _ when Next =< Place -> Data;
+        Read when Read >= 0 -> handle_events(lists:nthtail(Read, Events), Next, Data);
+        _ -> read_log(Data)
     end.
 
 -spec read_log(#data{}) -> #data{}.
-read_log(#data{map = Map, subscription = Ref} = Data) ->
+read_log(#data{map = Map, monitor = Monitor} = Data) ->
     case holt_events_log:head(Map) of
-        {ok, Head} when Ref =/= none -> read_log(Head, Data);
+        {ok, Head} when Monitor =/= none -> read_log(Head, Data);
         _ -> Data
     end.
 
@@ -162,7 +199,7 @@ read_log(Head, #data{map = Map, place = Place} = Data) ->
             Data;
         {missed, Next} ->
             ok = report_overflow(Data),
-            scan(Data#data{place = Next, conflict_ms = none});
+            scan(Data#data{place = Next});
         {Changes, Next} ->
             Events = [holt_events_log:event(Map, Change) || Change <- Changes],
             read_log(Head, handle_events(Events, Next, Data))
@@ -170,10 +207,8 @@ read_log(Head, #data{map = Map, place = Place} = Data) ->
 
 %% The log also overflows in the first synchronization of a large map, which loses nothing.
 -spec report_overflow(#data{}) -> ok.
-report_overflow(#data{conflict_ms = none}) ->
-    ok;
-report_overflow(#data{type = Type, conflict_ms = Ms}) ->
-    case holt_deadline:left(Ms + ?SAME_MERGE_MS) > 0 andalso holt_log:may_say(Type, stalls) of
+report_overflow(#data{type = Type} = Data) ->
+    case is_in_conflict(Data) andalso holt_log:may_say(Type, stalls) of
         true ->
             ?LOG_ERROR(
                 "holt: entity type ~ts: more states were in conflict than the map's log holds; "
@@ -211,16 +246,10 @@ handle_event(#{type := put, key := {kept, Key}, value := [Entry]}, #data{map = M
     _ = holt_nif:delete(Map, {kept, Key}),
     _ = restore(Key, Entry, Data),
     Data;
-handle_event(#{type := put, key := founded, previous := Ms}, Data) when is_integer(Ms) ->
-    ok = holt_store_map_clock:lower_founded(Data#data.map, Ms),
-    Data;
 handle_event(#{type := put, key := Key, value := {Token, _, _}} = Event, Data) when
     is_integer(Token)
 ->
-    case holt_store_map_token:created(Token) of
-        0 -> ok = holt_store_map_clock:lower_founded(Data#data.map, 0);
-        _ -> ok
-    end,
+    ok = holt_store_map_clock:observe(Data#data.map, Token),
     replaced(Key, maps:get(previous, Event, none), Token, Data);
 handle_event(#{type := deleted, key := Key, previous := {Token, _, _}}, Data) when
     is_integer(Token)

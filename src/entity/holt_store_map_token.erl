@@ -3,17 +3,18 @@
 %% @doc The tokens of {@link holt_store_map}, which decide between two states of one id.
 %%
 %% ```
-%%   Created:64 | Lineage:64 | Saved:64        times in Unix nanoseconds
+%%   Created:64 | Lineage:64 | Founded:64 | Saved:64      times in Unix nanoseconds
 %% '''
 %%
 %% A state that is created after a delete has the lineage of the deleted state. For any other state
 %% the lineage is the time of its creation. States of different lineages are independent.
+%% `Founded' carries the age of the cluster to its other nodes ({@link holt_store_map_clock}).
 %%
-%% Release 0.3.0 saves with `max(Token + 1, Now)'. That keeps the first two fields, and leaves them
-%% 0 in the states that it creates, which therefore count as the oldest.
+%% Release 0.3.0 saves with `max(Token + 1, Now)'. That keeps the first three fields, and leaves
+%% them 0 in the states that it creates, which therefore count as the oldest.
 -module(holt_store_map_token).
 
--export([first/1, next/1, outranks/2, is_independent/2, created/1]).
+-export([first/2, next/1, outranks/2, is_independent/2, founded/1]).
 
 -define(BITS, 64).
 -define(MASK, 16#ffffffffffffffff).
@@ -21,13 +22,12 @@
 -type token() :: holt_store:token().
 
 %% @doc Returns the token of a new state, given the last token of its deleted predecessor.
--spec first(Deleted :: token() | none) -> token().
-first(none) ->
+-spec first(Deleted :: token() | none, Founded :: non_neg_integer()) -> token().
+first(none, Founded) ->
     Now = os:system_time(nanosecond),
-    pack(Now, Now, Now);
-first(Deleted) ->
-    Now = max(os:system_time(nanosecond), saved(Deleted) + 1),
-    pack(Now, lineage(Deleted), Now).
+    pack(Now, Now, Founded);
+first(Deleted, Founded) ->
+    pack(max(os:system_time(nanosecond), saved(Deleted) + 1), lineage(Deleted), Founded).
 
 %% @doc Returns the token of the next save.
 -spec next(token()) -> token().
@@ -52,16 +52,18 @@ outranks(Token, Other) ->
 is_independent(Token, Other) ->
     lineage(Token) =/= lineage(Other).
 
--spec pack(integer(), integer(), integer()) -> token().
-pack(Created, Lineage, Saved) ->
-    (Created bsl (2 * ?BITS)) bor (Lineage bsl ?BITS) bor Saved.
+-spec founded(token()) -> integer().
+founded(Token) -> (Token bsr ?BITS) band ?MASK.
 
-%% @doc Returns the time of creation, or 0 for a state that release 0.3.0 has created.
+-spec pack(integer(), integer(), integer()) -> token().
+pack(Created, Lineage, Founded) ->
+    binary:decode_unsigned(<<Created:?BITS, Lineage:?BITS, Founded:?BITS, Created:?BITS>>).
+
 -spec created(token()) -> integer().
-created(Token) -> Token bsr (2 * ?BITS).
+created(Token) -> Token bsr (3 * ?BITS).
 
 -spec lineage(token()) -> integer().
-lineage(Token) -> (Token bsr ?BITS) band ?MASK.
+lineage(Token) -> (Token bsr (2 * ?BITS)) band ?MASK.
 
 -spec saved(token()) -> integer().
 saved(Token) -> Token band ?MASK.

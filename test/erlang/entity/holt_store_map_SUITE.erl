@@ -27,11 +27,11 @@ all() ->
 
 tokens_rank_states(_Config) ->
     Previous = os:system_time(nanosecond),
-    First = holt_store_map_token:first(none),
+    First = holt_store_map_token:first(none, 1),
     ok = timer:sleep(1),
-    Second = holt_store_map_token:first(none),
+    Second = holt_store_map_token:first(none, 1),
     ok = timer:sleep(1),
-    Recreated = holt_store_map_token:first(First),
+    Recreated = holt_store_map_token:first(First, 1),
     ok = timer:sleep(1),
     Next = fun holt_store_map_token:next/1,
     [
@@ -44,8 +44,8 @@ tokens_rank_states(_Config) ->
             {Second, Recreated},
             {Previous, First},
             {Next(Previous), First},
-            {holt_store_map_token:first(Previous), Previous},
-            {Previous + 3600000000000, holt_store_map_token:first(Previous)}
+            {holt_store_map_token:first(Previous, 0), Previous},
+            {Previous + 3600000000000, holt_store_map_token:first(Previous, 0)}
         ]
     ].
 
@@ -67,7 +67,7 @@ early_writes_cannot_hide_the_states_of_a_previous_release(_Config) ->
     wait_until(fun() -> discarded(New) =:= 20 end),
     %% No copy of a discarded state goes on answering.
     [?assertEqual(#{old => 1}, get(Node, Id)) || Node <- [Old, New], Id <- Ids],
-    ?assertEqual({ok, 0}, call(New, holt_crdt, get, [?MAP, founded])),
+    ?assertEqual(0, call(New, holt_store_map_clock, founded, [?MAP])),
     ?assertEqual(#{new => 3}, get(Old, only_new)),
     wait_until(fun() -> call(New, persistent_term, get, [?MODULE, 0]) =:= 10 end).
 
@@ -141,7 +141,7 @@ first_state_stays_after_a_netsplit(_Config) ->
     %% Two sweeps leave nothing of the conflicts and the deletes.
     [Conflicts = call(C, fun() -> sweep(Conflicts) end) || _ <- [1, 2]],
     Keys = call(C, fun() -> [Key || {Key, _} <- holt_crdt:to_list(?MAP)] end),
-    ?assertEqual([founded], [Key || Key <- Keys, not is_binary(Key)]).
+    ?assertEqual([], [Key || Key <- Keys, not is_binary(Key)]).
 
 %%--------------------------------------------------------------------
 
@@ -203,7 +203,8 @@ save_until_fenced(Key, Token) ->
 
 %% It does not wait for a second member, as a save would.
 put_new(Key, Row) ->
-    holt_store_map_clock:put(?MAP, Key, {holt_store_map_token:first(none), none, Row}).
+    Token = holt_store_map_token:first(none, holt_store_map_clock:founded(?MAP)),
+    holt_store_map_clock:put(?MAP, Key, {Token, none, Row}).
 
 sweep(Conflicts) ->
     Conflicts ! sweep,
