@@ -118,6 +118,7 @@ first_state_stays_after_a_netsplit(_Config) ->
     end),
     ?assertMatch({ok, _}, Saved),
     wait_until(fun() -> not call(B, erlang, is_process_alive, [Writer]) end),
+    hidden_entry_reaches_its_rival(A, B, C),
     ok = holt_test:shutdown(A),
     Expected = #{
         held => #{again => 1},
@@ -142,6 +143,27 @@ first_state_stays_after_a_netsplit(_Config) ->
     [Conflicts = call(C, fun() -> sweep(Conflicts) end) || _ <- [1, 2]],
     Keys = call(C, fun() -> [Key || {Key, _} <- holt_crdt:to_list(?MAP)] end),
     ?assertEqual([], [Key || Key <- Keys, not is_binary(Key)]).
+
+%% The second state is saved again before the restored one arrives, and nothing is restored twice.
+hidden_entry_reaches_its_rival(A, B, C) ->
+    Conflicts = holt_store_map_conflicts:process_name(?MAP),
+    Replica = holt_replica:process_name(?MAP),
+    save(A, hidden, first),
+    ok = holt_test:await_in_sync(?MAP, ?WAIT_MS),
+    [ok = call(Node, sys, suspend, [Conflicts]) || Node <- [A, C]],
+    Second = {call(B, ?MODULE, new_token, []), none, row(second)},
+    ok = call(B, supervisor, terminate_child, [?SUP, holt_store_map_conflicts]),
+    ok = call(B, holt_store_map_clock, put, [?MAP, key(hidden), Second]),
+    {ok, _} = call(B, supervisor, restart_child, [?SUP, holt_store_map_conflicts]),
+    wait_until(fun() -> stored(A, hidden) =:= #{second => 1} end),
+    ok = call(B, sys, suspend, [Replica]),
+    ok = call(B, holt_crdt, put, [?MAP, key(hidden), Second]),
+    ok = call(A, sys, resume, [Conflicts]),
+    ok = call(A, holt_store_map_conflicts, catch_up, [Conflicts]),
+    ok = call(A, sys, suspend, [Conflicts]),
+    ok = call(B, sys, resume, [Replica]),
+    wait_until(fun() -> stored(B, hidden) =:= #{first => 1} end),
+    [ok = call(Node, sys, resume, [Conflicts]) || Node <- [A, C]].
 
 %%--------------------------------------------------------------------
 
@@ -202,9 +224,9 @@ save_until_fenced(Key, Token) ->
     end.
 
 %% It does not wait for a second member, as a save would.
-put_new(Key, Row) ->
-    Token = holt_store_map_token:first(none, holt_store_map_clock:founded(?MAP)),
-    holt_store_map_clock:put(?MAP, Key, {Token, none, Row}).
+put_new(Key, Row) -> holt_store_map_clock:put(?MAP, Key, {new_token(), none, Row}).
+
+new_token() -> holt_store_map_token:first(none, holt_store_map_clock:founded(?MAP)).
 
 sweep(Conflicts) ->
     Conflicts ! sweep,
