@@ -112,6 +112,8 @@ events() ->
         [holt, entity, save],
         [holt, entity, passivate],
         [holt, entity, discard],
+        [holt, entity, overload],
+        [holt, entity, alarm_failure],
         [holt, batch, sent],
         [holt, input, refused],
         [holt, events, missed]
