@@ -22,7 +22,7 @@
 %% Places in the atomics; behind them those of the events.
 -define(WAITING, 1).
 -define(LEFT_OUT, 2).
--define(LAST_PLACE, 28).
+-define(LAST_PLACE, 29).
 
 -opaque bell() :: atomics:atomics_ref().
 
@@ -80,6 +80,7 @@ place([holt, entity, activate]) -> 24;
 place([holt, entity, save]) -> 25;
 place([holt, entity, overload]) -> 26;
 place([holt, entity, alarm_failure]) -> 27;
+place([holt, entity, discard]) -> 28;
 place([holt, entity, passivate]) -> ?LAST_PLACE;
 place(_Periodic) -> none.
 

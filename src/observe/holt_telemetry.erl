@@ -111,6 +111,7 @@ events() ->
         [holt, entity, activate],
         [holt, entity, save],
         [holt, entity, passivate],
+        [holt, entity, discard],
         [holt, entity, overload],
         [holt, entity, alarm_failure],
         [holt, batch, sent],
