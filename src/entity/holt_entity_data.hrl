@@ -10,8 +10,7 @@
     state = none :: holt_entity_state:state() | none,
     saves :: holt_entity_saves:saves(),
     used_ms :: integer(),
-    %% When it has last looked for acknowledgements and changes of members.
-    looked_ms = none :: integer() | none,
+    mailbox :: holt_entity_mailbox:mailbox(),
     place = none :: holt_entity_lru:place(),
     %% Calls that await a reply, with their deadlines.
     deferred = #{} :: #{integer() => {#request{}, holt_deadline:deadline()}},

@@ -33,7 +33,7 @@ overloaded(Name, Id) ->
     case holt_log:may_say(Name, calls) of
         true ->
             ?LOG_WARNING(
-                "holt: entity ~ts refuses a call, because too many are waiting for the store",
+                "holt: entity ~ts refuses a call, because too many are waiting for it or its store",
                 [subject(Name, Id)],
                 holt_log:meta(Name, #{id => Id})
             );

@@ -4,7 +4,7 @@
 %% saves.  The request has not been handled if that fails.
 -module(holt_entity_prepare).
 
--export([for/3, flush/1, take_tickets/1]).
+-export([for/3, flush/1, forget/2]).
 
 -export_type([operation/0]).
 
@@ -27,19 +27,10 @@ for(Operation, Request, #data{state = none} = Data) ->
 %% The poller has seen an alarm that an outdated copy may not have.
 for(wake, Request, Data) ->
     check(Request, Data);
-%% A busy entity looks around only once in a millisecond, since that scans its mailbox.
-for(_Operation, #request{from = {_, _}} = Request, #data{used_ms = Ms, looked_ms = Ms} = Data) ->
-    pace(Request, Data);
-for(_Operation, Request, #data{saves = Saves, used_ms = UsedMs} = Data) ->
-    case holt_entity_saves:poll(Saves) of
-        {ok, Polled} ->
-            Next = take_tickets(Data#data{saves = Polled, looked_ms = UsedMs}),
-            case holt_entity_saves:is_current(holt_deadline:new(0), Polled) of
-                true -> pace(Request, Next);
-                false -> recheck(Request, Next#data{looked_ms = none})
-            end;
-        {{error, Why}, Failed} ->
-            {failed, Why, Data#data{saves = Failed}}
+for(_Operation, Request, #data{mailbox = Mailbox, used_ms = Now} = Data) ->
+    case Request#request.from =:= none orelse holt_entity_mailbox:is_due(Now, Mailbox) of
+        true -> survey(Request, Data);
+        false -> take(Request, Data)
     end.
 
 %% @doc Waits until the store has every change.
@@ -68,13 +59,30 @@ after_wait(#request{deadline = Deadline} = Request, Data) ->
 %%--------------------------------------------------------------------
 %% An entity that has its state
 
-%% @doc Takes the returned tickets out of the mailbox.  Behind many calls they would swell the row.
--spec take_tickets(#data{}) -> #data{}.
-take_tickets(#data{state = State} = Data) ->
-    receive
-        {'$gen_cast', {holt_entity, received, Ticket}} ->
-            take_tickets(Data#data{state = holt_entity_state:forget(Ticket, State)})
-    after 0 -> Data
+-spec survey(#request{}, #data{}) -> result().
+survey(Request, #data{saves = Saves, mailbox = Mailbox} = Data) ->
+    case holt_entity_saves:poll(Saves) of
+        {ok, Polled} ->
+            {Tickets, Surveyed} = holt_entity_mailbox:survey(holt_deadline:new(0), Mailbox),
+            take(Request, forget(Tickets, Data#data{saves = Polled, mailbox = Surveyed}));
+        {{error, Why}, Failed} ->
+            {failed, Why, Data#data{saves = Failed}}
+    end.
+
+%% @doc Leaves the receipts of returned tickets out of the next write.
+-spec forget([holt_entity_row:ticket()], #data{}) -> #data{}.
+forget(Tickets, #data{state = State} = Data) ->
+    Data#data{state = lists:foldl(fun holt_entity_state:forget/2, State, Tickets)}.
+
+-spec take(#request{}, #data{}) -> result().
+take(Request, #data{config = #{store_queue_max := Max}, saves = Saves} = Data) ->
+    Now = holt_deadline:new(0),
+    {Verdict, Mailbox} = holt_entity_mailbox:admit(Request, Now, Max, Data#data.mailbox),
+    Next = Data#data{mailbox = Mailbox},
+    case {Verdict, holt_entity_saves:is_current(Now, Saves)} of
+        {overloaded, _} -> {refused, overloaded, Next};
+        {ok, true} -> pace(Request, Next);
+        {ok, false} -> recheck(Request, Next)
     end.
 
 -spec recheck(#request{}, #data{}) -> result().
@@ -103,18 +111,8 @@ pace(Request, #data{state = State, saves = Saves} = Data) ->
                 false -> {ready, Request, Data}
             end;
         full ->
-            case holt_entity_request:is_refusable(Request) andalso is_backlogged(Request, Data) of
-                true -> {refused, overloaded, Data};
-                false -> catch_up(Request, Data)
-            end
+            catch_up(Request, Data)
     end.
-
-%% The mailbox is this entity's queue for the store, and has the same limits as the writer's.
--spec is_backlogged(#request{}, #data{}) -> boolean().
-is_backlogged(#request{ms = Ms} = Request, #data{config = Config, used_ms = Now}) ->
-    {message_queue_len, Length} = process_info(self(), message_queue_len),
-    WaitedMs = Now - holt_entity_request:sent_ms(Request, Now),
-    Length >= map_get(store_queue_max, Config) orelse 4 * WaitedMs > Ms.
 
 -spec catch_up(#request{}, #data{}) -> result().
 catch_up(Request, Data) ->

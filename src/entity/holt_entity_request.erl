@@ -4,7 +4,7 @@
 -module(holt_entity_request).
 
 -export([parse/2, lateness/2, sent_ms/2, until/1, is_refusable/1]).
--export([waiter/3, reply/2, refuse/2, refuse_queued/1, has_queued/0]).
+-export([waiter/3, reply/2, refuse/2, refuse_queued/1]).
 
 -export_type([request/0, operation/0]).
 
@@ -17,7 +17,7 @@
 -define(REPEAT_MS_MAX, 60000).
 
 -type request() :: #request{}.
--type operation() :: {call | cast, term()} | wake | stop | delete.
+-type operation() :: {call | cast, term()} | {casts, [term(), ...]} | wake | stop | delete.
 
 %% @doc Unpacks the message of a `gen_server' call.  Release 0.3.0 sends the shorter envelope.
 -spec parse(Message :: term(), gen_server:from()) -> {operation(), request()}.
@@ -39,6 +39,7 @@ parse(Message, From) ->
 
 -spec class(operation()) -> call | background.
 class({cast, _}) -> background;
+class({casts, _}) -> background;
 class(wake) -> background;
 class(_Operation) -> call.
 
@@ -105,8 +106,3 @@ refuse_queued(Why) ->
             refuse_queued(Why)
     after 0 -> ok
     end.
-
--spec has_queued() -> boolean().
-has_queued() ->
-    {messages, Messages} = process_info(self(), messages),
-    lists:keymember('$gen_call', 1, Messages) orelse lists:keymember('$gen_cast', 1, Messages).

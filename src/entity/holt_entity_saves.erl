@@ -7,7 +7,7 @@
 -module(holt_entity_saves).
 
 -export([new/2, load/2, delete/2, check/2, save/6, answer/3]).
--export([acknowledged/2, poll/1, flush/1]).
+-export([acknowledged/2, poll/1, flush/1, exit_without_writer/0]).
 -export([is_overloaded/3, lead/1, is_current/2, stored_value/2, has_failed/1]).
 
 -export_type([saves/0]).
@@ -132,10 +132,8 @@ changes(_Operation) -> 0.
 %%--------------------------------------------------------------------
 %% Acknowledgements
 
-%% @doc Takes a message from the writer, or about it.
+%% @doc Takes a message from the writer.
 -spec acknowledged(Message :: tuple(), saves()) -> outcome().
-acknowledged({holt_writer, _, process, _, _}, _Saves) ->
-    exit_without_writer();
 acknowledged(Message, Saves) ->
     outcome({ok, note(Message, Saves)}).
 
@@ -170,8 +168,8 @@ await(#saves{sent = Last} = Saves) ->
 outcome({_Result, #saves{failure = none} = Saves}) -> {ok, Saves};
 outcome({_Result, #saves{failure = Why} = Saves}) -> {{error, Why}, Saves}.
 
-%% Without the writer nobody knows which calls are stored.  An exit that is not a shutdown tells
-%% their callers so, and a kill also skips `terminate/2', which would wait for that writer.
+%% @doc Kills the entity.  Without the writer nobody knows which calls are stored.  An exit that is
+%% not a shutdown tells their callers so, and a kill skips `terminate/2', which would wait for it.
 -spec exit_without_writer() -> no_return().
 exit_without_writer() ->
     true = exit(self(), kill),
@@ -194,14 +192,14 @@ finished(_Result, Saves) ->
 %%--------------------------------------------------------------------
 %% Questions
 
-%% @doc Returns whether a call is to be refused: too many others wait for this operation, or it
+%% @doc Returns whether a call is to be refused: too many others wait for such work, or it
 %% would wait for over a quarter of its time.  The rest is for a second wait, after a load.
--spec is_overloaded(holt_store:operation(), #request{}, saves()) -> boolean().
-is_overloaded(Operation, #request{ms = Ms} = Request, #saves{config = Config}) ->
+-spec is_overloaded(holt_writer_lanes:work(), #request{}, saves()) -> boolean().
+is_overloaded(Work, #request{ms = Ms} = Request, #saves{config = Config}) ->
     #{store := Store, store_queue_max := Max} = Config,
     case holt_entity_request:is_refusable(Request) of
         true ->
-            Lane = {holt_entity_store:id(Store), Operation, call},
+            Lane = {holt_entity_store:id(Store), Work, call},
             {Length, WaitMs} = holt_writer_lanes:load(holt_entity_store:writer(Store), Lane),
             Length >= Max orelse 4 * WaitMs > Ms;
         false ->

@@ -55,6 +55,7 @@ init({#{name := Name, idle_ms := Ms} = Config, Id}) ->
         id = Id,
         alias = alias(),
         saves = holt_entity_saves:new(Config, Id),
+        mailbox = holt_entity_mailbox:new(),
         used_ms = holt_deadline:new(0)
     },
     {ok, holt_entity_timers:start(idle, max(Ms, ?UNUSED_MS), Data)}.
@@ -81,8 +82,8 @@ handle_continue(Term, Data) ->
 -spec handle_info(term(), #data{}) -> result().
 handle_info({holt_writer, _, _, _} = Acknowledgement, Data) ->
     acknowledged(Acknowledgement, Data);
-handle_info({holt_writer, _, process, _, _} = Down, Data) ->
-    acknowledged(Down, Data);
+handle_info({holt_writer, _, process, _, _}, _Data) ->
+    holt_entity_saves:exit_without_writer();
 handle_info({[[alias | Alias] | Tag], Reply}, #data{alias = Alias, deferred = Deferred} = Data) ->
     case maps:take(Tag, Deferred) of
         {{Request, _}, Rest} -> answer_late(Request, Reply, Data#data{deferred = Rest});
@@ -180,9 +181,9 @@ perform(Operation, #request{ticket = Ticket} = Request, #data{state = State} = D
                 Tag -> {noreply, holt_entity_step:defer(Tag, Request, Data)}
             end;
         {new, {cast, Message}} ->
-            %% A stopping sender may have another node repeat a cast that has changed nothing.
-            Noted = holt_entity_state:remember(Ticket, State),
-            run(handle_cast, [Message], Request, Data#data{state = Noted});
+            run_casts([Message], Request, Data);
+        {new, {casts, Messages}} ->
+            run_casts(Messages, Request, Data);
         {new, {info, Message}} ->
             run(handle_info, [Message], Request, Data);
         {new, _WakeOrAlarm} ->
@@ -246,6 +247,13 @@ run(Callback, Arguments, Request, Data) ->
         {error, Why} -> fail(Why, Request, Data)
     end.
 
+-spec run_casts([term(), ...], #request{}, #data{}) -> result().
+run_casts(Messages, Request, Data) ->
+    case holt_entity_casts:run(Messages, Request, Data) of
+        {ok, Then, Next} -> proceed(Then, Next);
+        {failed, Why, Next} -> fail(Why, #request{}, Next)
+    end.
+
 %% A continuation may rely on the save, and its acknowledgement would end a hibernation.
 -spec proceed(holt_entity_step:then(), #data{}) -> result().
 proceed(wait, Data) ->
@@ -296,7 +304,7 @@ expired(idle, #data{config = #{idle_ms := Ms}, used_ms = Used} = Data) ->
 
 -spec stop_if_idle(RetryMs :: pos_integer(), #data{}) -> result().
 stop_if_idle(Ms, #data{deferred = Deferred} = Data) ->
-    case Deferred =/= #{} orelse holt_entity_request:has_queued() of
+    case Deferred =/= #{} orelse holt_entity_mailbox:has_requests() of
         true -> {noreply, holt_entity_timers:start(idle, Ms, Data)};
         false -> {stop, {shutdown, idle}, Data}
     end.
@@ -355,7 +363,8 @@ finish_saves(Reason, #data{config = #{name := Name}, id = Id, saves = Saves} = D
 tidy(Reason, #data{state = State} = Data) when State =:= none; Reason =:= {shutdown, deleted} ->
     Data;
 tidy(_Reason, Data) ->
-    #data{state = State, saves = Saves} = Taken = holt_entity_prepare:take_tickets(Data),
+    Returned = holt_entity_mailbox:returned_tickets(),
+    #data{state = State, saves = Saves} = Taken = holt_entity_prepare:forget(Returned, Data),
     case holt_entity_state:tidy(State) of
         {changed, Row, Tidy} ->
             {Due, Value} = {holt_entity_state:alarm(Tidy), holt_entity_state:value(Tidy)},

@@ -4,7 +4,7 @@
 -module(holt_entity_state).
 
 -export([new/3, value/1, alarm/1, set_alarm/2, is_changed/2, update/4, tidy/1]).
--export([receipt/2, remember/2, forget/2, is_crowded/1, apply_callback/3]).
+-export([receipt/2, remember/3, forget/2, is_crowded/1, apply_callback/3]).
 
 -export_type([state/0]).
 
@@ -117,12 +117,12 @@ encode(Row, Receipts, #state{config = #{state_bytes_max := Max}} = State) ->
 receipt(none, _State) -> new;
 receipt(Ticket, #state{row = Row}) -> holt_entity_receipts:find(Ticket, Row).
 
-%% @doc Notes that a cast is handled, whether or not it leads to a write.
--spec remember(holt_entity_row:ticket() | none, state()) -> state().
-remember(none, State) ->
+%% @doc Notes how many casts of a ticket are handled, whether or not they lead to a write.
+-spec remember(holt_entity_row:ticket() | none, Count :: pos_integer(), state()) -> state().
+remember(none, _Count, State) ->
     State;
-remember(Ticket, #state{row = #{receipts := Receipts} = Row} = State) ->
-    State#state{row = Row#{receipts := Receipts#{Ticket => {reply, ok}}}}.
+remember(Ticket, Count, #state{row = #{receipts := Receipts} = Row} = State) ->
+    State#state{row = Row#{receipts := Receipts#{Ticket => {reply, Count}}}}.
 
 %% @doc Leaves a receipt out of the next write.
 -spec forget(holt_entity_row:ticket(), state()) -> state().

@@ -142,7 +142,7 @@ receipts(Replies, Deferred) ->
 
 -spec save(Row :: binary(), holt_entity_state:state(), [reply()], #request{}, #data{}) -> result().
 save(Row, Next, Replies, Request, #data{state = State, saves = Saves} = Data) ->
-    case holt_entity_saves:is_overloaded(save, Request, Saves) of
+    case holt_entity_saves:is_overloaded(holt_writer_lanes:save(Row), Request, Saves) of
         true ->
             {error, overloaded};
         false ->

@@ -3,15 +3,16 @@
 %% @doc The kind of target that is an entity.  A request activates it if necessary.
 %%
 %% A request that was never handled is always sent again.  One whose outcome is unknown is sent
-%% again only with `retry', under a ticket by which the entity recognises it.  A cast travels as
-%% such a call, because a plain message could arrive just as its entity is passivated.
+%% again only with `retry', under a ticket by which the entity recognises it.  Casts travel as
+%% such a call ({@link holt_entity_casts}), because a plain message could arrive just as its entity
+%% is passivated.
 -module(holt_target_entity).
 
 -behaviour(holt_target).
 
 -export([request/4, request/5, abandon/2, await_exit/3]).
 -export([resolve/2, absent/4, topics/1, message/5, judge/4, late/2]).
--export([confirms_casts/0, repeatable/2, cast_request/2, is_moving/1, instance/1]).
+-export([confirms_casts/0, cast_request/2, is_moving/1, instance/1]).
 -export([recast/2, dropped/3]).
 
 -export_type([options/0]).
@@ -20,8 +21,6 @@
 -type options() :: #{timeout := non_neg_integer(), retry := boolean(), confirm := boolean()}.
 
 -define(EXIT_MS, 5000).
-%% Tags a cast that has its ticket.
--define(TICKET, '$holt_ticket').
 
 -record(request, {
     operation :: holt_entity_request:operation(),
@@ -184,7 +183,7 @@ not_activated({invalid, Cause}, _Request) ->
 %% The type may be next in the tree of a booting node.  An entity can wait for that, but another
 %% caller may be the one that holds up the boot.
 -spec runs_nowhere(#request{}) -> holt_target:step().
-runs_nowhere(#request{operation = {cast, _}} = Request) ->
+runs_nowhere(#request{operation = {casts, _}} = Request) ->
     {pause, Request};
 runs_nowhere(#request{chain = Chain} = Request) ->
     case Chain =/= [] andalso holt_elsewhere:is_booting() of
@@ -203,7 +202,7 @@ topics({Type, Id}) ->
 %% deadline limits only the search for a process.
 -spec message(pid(), address(), #request{}, holt_deadline:deadline(), non_neg_integer()) ->
     holt_target:message().
-message(Pid, _Entity, #request{operation = {cast, _}} = Request, _Deadline, _Ms) ->
+message(Pid, _Entity, #request{operation = {casts, _}} = Request, _Deadline, _Ms) ->
     Ms = holt_deadline:timeout_ms(infinity),
     {call, envelope(Pid, Request, holt_deadline:new(Ms), Ms), Ms};
 message(Pid, _Entity, Request, Deadline, Ms) ->
@@ -216,19 +215,29 @@ envelope(Pid, Request, Deadline, Ms) ->
     #request{chain = Chain, proxy = Proxy} = Request,
     case holt_peer_clock:convert(node(Pid), Deadline) of
         none ->
-            {holt_entity, Operation, Ticket, Confirm, Ms};
+            {holt_entity, single(Operation), Ticket, Confirm, Ms};
         Converted when Request#request.is_timed ->
             {holt_entity, Operation, Ticket, Confirm, Ms, Converted, Chain, Proxy};
         _Converted ->
             {holt_entity, Operation, Ticket, Confirm, Ms, none, Chain, Proxy}
     end.
 
+%% An entity of release 0.3.0 handles one cast, and replies `ok'.  If it has a receipt instead, it
+%% replies with the number in that.
+-spec single(holt_entity_request:operation()) -> holt_entity_request:operation().
+single({casts, [First | _]}) -> {cast, First};
+single(Operation) -> Operation.
+
+-spec count(Reply :: ok | pos_integer()) -> pos_integer().
+count(ok) -> 1;
+count(Count) -> Count.
+
 -spec judge(holt_target:outcome(), pid(), address(), #request{}) -> holt_target:step().
-judge({ok, {ok, _Reply, Pid}}, _Pid, _Entity, #request{operation = {cast, _}} = Request) ->
-    %% A courier that is interrupted has its cast repeated, for which the receipt must be there.
+judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, #request{operation = {casts, _}} = Request) ->
+    %% A courier that is interrupted has its casts repeated, for which the receipt must be there.
     _ = process_flag(trap_exit, true),
     ok = return_ticket(Pid, Request),
-    {done, {ok, 1}};
+    {done, {ok, count(Reply)}};
 judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, Request) ->
     ok = return_ticket(Pid, Request),
     {done, {ok, Reply}};
@@ -309,14 +318,9 @@ give_up(#request{failure = Why}) -> {exit, Why}.
 confirms_casts() ->
     true.
 
--spec repeatable(term(), non_neg_integer()) -> {?TICKET, holt_entity_row:ticket(), term()}.
-repeatable({?TICKET, _, _} = Repeatable, _Ms) -> Repeatable;
-repeatable(Message, Ms) -> {?TICKET, ticket(true, Ms), Message}.
-
--spec cast_request([term(), ...], non_neg_integer()) -> #request{}.
-cast_request([Cast], Ms) ->
-    {?TICKET, Ticket, Message} = repeatable(Cast, Ms),
-    #request{operation = {cast, Message}, ticket = Ticket}.
+-spec cast_request([term(), ...], holt_target:ticket() | none) -> #request{}.
+cast_request(Messages, Ticket) ->
+    #request{operation = {casts, Messages}, ticket = Ticket}.
 
 %% An entity does not move: it is passivated, which is quick.
 -spec is_moving(address()) -> false.
@@ -328,8 +332,6 @@ instance({Type, _Id}) ->
     Type.
 
 -spec recast(address(), term()) -> {module(), atom(), [term()]}.
-recast(Entity, {?TICKET, _, _} = Repeatable) ->
-    {holt_outbox, send, [{?MODULE, Entity}, Repeatable]};
 recast({Type, Id}, Message) ->
     {holt_entity, cast, [Type, Id, Message]}.
 

@@ -101,9 +101,9 @@ late(Id, Request) ->
 confirms_casts() ->
     false.
 
--spec cast_request([term(), ...], non_neg_integer()) -> request().
-cast_request(Messages, Ms) ->
-    holt_target_process:cast_request(Messages, Ms).
+-spec cast_request([term(), ...], none) -> request().
+cast_request(Messages, none) ->
+    holt_target_process:cast_request(Messages, none).
 
 %% Nothing tells a singleton that is changing nodes from one that keeps failing to start.
 -spec is_moving(Id :: term()) -> boolean().

@@ -113,7 +113,7 @@ serve(Operation, Instance, Name, {Program, _} = From, Message) ->
 -spec target(Supervisor :: atom(), Instance :: atom(), term()) -> holt_target:target() | none.
 target(Sup, Instance, Name) ->
     Named = {named, Sup, Instance, Name},
-    Resolved = holt_target_process:resolve(Named, holt_target_process:cast_request([Name], 0)),
+    Resolved = holt_target_process:resolve(Named, holt_target_process:cast_request([Name], none)),
     case {holt_entity_config:find(Instance), Resolved} of
         {#{}, _} -> {holt_target_entity, {Instance, Name}};
         {_, none} when Instance =:= holt_default -> singleton(Name);

@@ -16,7 +16,7 @@
 -export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export([code_change/3]).
 %% For spawn
--export([courier/2]).
+-export([courier/3]).
 
 -define(QUEUE_BYTES_MAX, (64 bsl 20)).
 -define(NODE_BYTES_MAX, (256 bsl 20)).
@@ -24,6 +24,8 @@
 -define(CAST_BYTES, 100).
 -define(QUEUE_BYTES, 8192).
 -define(BATCH_BYTES_MAX, (1 bsl 20)).
+%% A target that acknowledges casts may take only the first of a batch, so that batch is small.
+-define(CONFIRMED_BYTES_MAX, (16 bsl 10)).
 
 %% A sender waits so long for room.  A queue that has delivered nothing for so long is stalled.
 -define(STALL_MS, 5000).
@@ -31,6 +33,8 @@
 -define(KEEP_MS, 60000).
 %% A courier that is recalled is interrupted after this time.
 -define(RECALL_MS, 1000).
+
+-include("holt_outbox.hrl").
 
 -record(cast, {
     message :: term(),
@@ -43,8 +47,9 @@
     instance :: atom(),
     %% The casts that the courier has, and those behind them.
     batch = [] :: [#cast{}],
-    %% The messages of the batch in the form that the courier sends.
-    sent = [] :: [term()],
+    ticket = none :: holt_target:ticket() | none,
+    %% Another node has sent the batch before.
+    is_repeat = false :: boolean(),
     casts = queue:new() :: queue:queue(#cast{}),
     bytes = 0 :: non_neg_integer(),
     stalls_at :: holt_deadline:deadline()
@@ -76,7 +81,7 @@ send({Kind, _} = Target, Message, Sender) ->
         true ->
             enqueue(Target, Message, Sender);
         false ->
-            case holt_call:try_once(Target, Kind:cast_request([Message], 0), Sender) of
+            case holt_call:try_once(Target, Kind:cast_request([Message], none), Sender) of
                 sent -> ok;
                 none -> none;
                 {invalid, Cause} -> {invalid, Cause};
@@ -105,7 +110,7 @@ await_room({Kind, Address} = Target, Message) ->
             false -> ok
         end
     end,
-    case Kind:resolve(Address, Kind:cast_request([Message], 0)) =:= self() of
+    case Kind:resolve(Address, Kind:cast_request([Message], none)) =:= self() of
         true -> ok;
         false -> holt_wait:until([holt_backlog:room_topic(Target)], Try, stall_time(), ok)
     end.
@@ -260,31 +265,38 @@ dispatch({Kind, _} = Target, #data{queues = Queues, couriers = Couriers} = Data)
             Data;
         #queue{bytes = 0} ->
             close(Target, Data);
-        #queue{casts = Casts} = Queue ->
-            {Batch, Sent, Rest} = batch(Kind, Casts),
-            Pid = spawn_link(?MODULE, courier, [Target, Sent]),
-            Data#data{
-                queues = Queues#{Target := Queue#queue{batch = Batch, sent = Sent, casts = Rest}},
-                couriers = Couriers#{Pid => Target}
-            }
+        Queue ->
+            #queue{batch = Batch, ticket = Ticket} = Next = batch(Kind, Queue),
+            Pid = spawn_link(?MODULE, courier, [Target, messages(Batch), Ticket]),
+            Data#data{queues = Queues#{Target := Next}, couriers = Couriers#{Pid => Target}}
     end.
 
--spec batch(Kind :: module(), Casts) -> {[#cast{}], Sent :: [term()], Rest :: Casts} when
-    Casts :: queue:queue(#cast{}).
-batch(Kind, Casts) ->
-    case Kind:confirms_casts() of
-        true ->
-            {{value, #cast{message = Message} = Cast}, Rest} = queue:out(Casts),
-            {[Cast], [Kind:repeatable(Message, ?KEEP_MS)], Rest};
-        false ->
+-spec batch(Kind :: module(), #queue{}) -> #queue{}.
+batch(Kind, #queue{casts = Casts} = Queue) ->
+    case {queue:get(Casts), Kind:confirms_casts()} of
+        {#cast{message = {?REPEAT, Ticket, Messages}} = Packed, true} ->
+            Batch = unpack(Messages, Packed),
+            Queue#queue{batch = Batch, casts = queue:drop(Casts), ticket = Ticket, is_repeat = true};
+        {_, true} ->
+            {Batch, Rest} = first(Casts, ?CONFIRMED_BYTES_MAX, []),
+            Ticket = {os:system_time(millisecond) + ?KEEP_MS, make_ref()},
+            Queue#queue{batch = Batch, casts = Rest, ticket = Ticket, is_repeat = false};
+        {_, false} ->
             {Batch, Rest} = first(Casts, ?BATCH_BYTES_MAX, []),
-            {Batch, messages(Batch), Rest}
+            Queue#queue{batch = Batch, casts = Rest}
     end.
+
+%% A queue with no bytes counts as empty, so each cast gets some.
+-spec unpack(Messages :: [term(), ...], Packed :: #cast{}) -> [#cast{}, ...].
+unpack([First | Others], #cast{bytes = Bytes} = Packed) ->
+    Rest = [Packed#cast{message = Message, bytes = 1} || Message <- Others],
+    [Packed#cast{message = First, bytes = Bytes - length(Others)} | Rest].
 
 -spec first(Casts, Bytes :: integer(), [#cast{}]) -> {[#cast{}], Casts} when
     Casts :: queue:queue(#cast{}).
 first(Casts, Bytes, Taken) ->
     case Bytes > 0 andalso queue:out(Casts) of
+        {{value, #cast{message = {?REPEAT, _, _}}}, _} -> {lists:reverse(Taken), Casts};
         {{value, Cast}, Rest} -> first(Rest, Bytes - Cast#cast.bytes, [Cast | Taken]);
         _ -> {lists:reverse(Taken), Casts}
     end.
@@ -294,10 +306,10 @@ messages(Casts) ->
     [Message || #cast{message = Message} <- Casts].
 
 %% @private
--spec courier(holt_target:target(), Messages :: [term(), ...]) -> no_return().
-courier({Kind, _} = Target, Messages) ->
+-spec courier(holt_target:target(), [term(), ...], holt_target:ticket() | none) -> no_return().
+courier({Kind, _} = Target, Messages, Ticket) ->
     ok = holt_backlog:note_use(),
-    exit({result, holt_call:run(Target, Kind:cast_request(Messages, ?KEEP_MS), ?KEEP_MS)}).
+    exit({result, holt_call:run(Target, Kind:cast_request(Messages, Ticket), ?KEEP_MS)}).
 
 -spec courier_exited(pid(), Reason :: term(), #data{}) -> #data{}.
 courier_exited(Pid, Reason, #data{couriers = Couriers} = Data) ->
@@ -306,41 +318,55 @@ courier_exited(Pid, Reason, #data{couriers = Couriers} = Data) ->
     case Reason of
         {result, {ok, Count}} -> delivered(Target, Count, Next);
         {result, {recalled, {exit, {outcome_unknown, _}}}} -> interrupted(Target, Next);
-        {result, {recalled, _NotSent}} -> delivered(Target, 0, Next);
+        {result, {recalled, _NotSent}} -> recalled(Target, Next);
         {result, {_ExitOrInvalid, Why}} -> failed(Target, Why, Next);
         interrupted -> interrupted(Target, Next);
         _ -> failed(Target, {outcome_unknown, Reason}, Next)
     end.
 
-%% The cast may or may not have been applied, so it stays in the queue in its repeatable form.
+-spec recalled(holt_target:target(), #data{}) -> #data{}.
+recalled(Target, #data{queues = Queues} = Data) ->
+    case map_get(Target, Queues) of
+        #queue{is_repeat = true} -> interrupted(Target, Data);
+        #queue{is_repeat = false} -> delivered(Target, 0, Data)
+    end.
+
+%% Some of the casts may have been applied, so they stay in the queue as one, with their ticket.
 -spec interrupted(holt_target:target(), #data{}) -> #data{}.
 interrupted(Target, #data{queues = Queues} = Data) ->
-    #queue{batch = [Cast], sent = [Repeatable]} = Queue = map_get(Target, Queues),
-    Kept = Queue#queue{batch = [Cast#cast{message = Repeatable}]},
-    delivered(Target, 0, Data#data{queues = Queues#{Target := Kept}}).
+    #queue{batch = [First | Others] = Batch, ticket = Ticket} = Queue = map_get(Target, Queues),
+    Packed = Queue#queue{batch = [First#cast{message = {?REPEAT, Ticket, messages(Batch)}}]},
+    release(Target, Others, delivered(Target, 0, Data#data{queues = Queues#{Target := Packed}})).
 
 -spec delivered(holt_target:target(), Count :: non_neg_integer(), #data{}) -> #data{}.
 delivered(Target, Count, #data{queues = Queues} = Data) ->
     #queue{batch = Batch, casts = Casts} = Queue = map_get(Target, Queues),
     {Sent, Unsent} = lists:split(Count, Batch),
     Restored = lists:foldr(fun queue:in_r/2, Casts, Unsent),
-    Next = Queue#queue{batch = [], sent = [], casts = Restored, stalls_at = stall_time()},
+    Next = Queue#queue{batch = [], casts = Restored, stalls_at = stall_time()},
     ok = count(Target, Queue, 0, Count),
     release(Target, Sent, Data#data{queues = Queues#{Target := Next}}).
 
-%% A confirmed cast may fail for a reason of its own.  Plain messages fail only if the target has
-%% stayed down, and that holds for all of them.
 -spec failed(holt_target:target(), Why :: term(), #data{}) -> #data{}.
 failed({Kind, Address} = Target, Why, #data{queues = Queues} = Data) ->
-    #queue{batch = Batch, casts = Casts} = Queue = map_get(Target, Queues),
-    {Lost, Kept} =
-        case Kind:confirms_casts() of
-            true -> {Batch, Casts};
-            false -> {Batch ++ queue:to_list(Casts), queue:new()}
-        end,
+    Queue = map_get(Target, Queues),
+    {Lost, Kept} = lost(Why, Queue),
     ok = Kind:dropped(Address, length(Lost), Why),
-    Next = Queue#queue{batch = [], sent = [], casts = Kept},
+    Next = Queue#queue{batch = [], casts = Kept},
     release(Target, Lost, Data#data{queues = Queues#{Target := Next}}).
+
+%% Plain messages fail only if the target has stayed down, and that holds for all of them.  A
+%% confirmed cast may fail for a reason of its own.  The rest of its batch gets a new ticket, unless
+%% some of it may have been applied under the old one.
+-spec lost(Why :: term(), #queue{}) -> {[#cast{}], Kept :: queue:queue(#cast{})}.
+lost(_Why, #queue{ticket = none, batch = Batch, casts = Casts}) ->
+    {Batch ++ queue:to_list(Casts), queue:new()};
+lost({outcome_unknown, _}, #queue{batch = Batch, casts = Casts}) ->
+    {Batch, Casts};
+lost(_Why, #queue{is_repeat = true, batch = Batch, casts = Casts}) ->
+    {Batch, Casts};
+lost(_Why, #queue{batch = [First | Others], casts = Casts}) ->
+    {[First], lists:foldr(fun queue:in_r/2, Casts, Others)}.
 
 %%--------------------------------------------------------------------
 %% Giving queues away

@@ -8,9 +8,10 @@
 %% wants and of what has happened to it so far.
 -module(holt_target).
 
--export_type([target/0, result/0, outcome/0, step/0, message/0]).
+-export_type([target/0, result/0, outcome/0, step/0, message/0, ticket/0]).
 
 -type target() :: {Kind :: module(), Address :: term()}.
+-type ticket() :: {UnixDeadlineMs :: integer(), reference()}.
 -type result() :: {ok, Reply :: term()} | {exit, Reason :: term()} | {invalid, holt_error:cause()}.
 %% `closed': nothing was sent, because the gate is closed or the node is suspect.
 -type outcome() :: {ok, Reply :: term()} | {exit, Reason :: term()} | closed.
@@ -45,22 +46,18 @@
 %% Returns the result of a request whose deadline has passed between two attempts.
 -callback late(Address :: term(), Request :: term()) -> result().
 
-%% Returns whether the target acknowledges a cast.  Such casts are always queued, and go one at a
-%% time.  Others are queued only if they have to wait, and go in batches.
+%% Returns whether the target acknowledges casts.  Such casts are always queued, and others only if
+%% they have to wait.
 -callback confirms_casts() -> boolean().
-%% Returns a form of a cast that the target applies once, however many nodes deliver it within `Ms'.
-%% Only for targets that acknowledge casts.
--callback repeatable(Cast :: term(), Ms :: non_neg_integer()) -> Cast :: term().
-%% Returns the request that delivers queued casts within `Ms'.  It succeeds with `{ok, Count}'.
--callback cast_request([Cast :: term(), ...], Ms :: non_neg_integer()) -> Request :: term().
+%% Returns the request that delivers queued casts.  It succeeds with `{ok, Count}' for the first
+%% ones.  A target that acknowledges casts applies those of a ticket once, and repeats its count.
+-callback cast_request([Cast :: term(), ...], ticket() | none) -> Request :: term().
 %% Returns whether the target is in a move, which is no reason to refuse casts.
 -callback is_moving(Address :: term()) -> boolean().
 %% Returns the instance that the target belongs to.
 -callback instance(Address :: term()) -> atom().
-%% Returns a function call that makes the same cast on another node.  Unless the cast has been made
-%% repeatable, that node may run the last release.
+%% Returns a function call that makes the same cast on another node.  That node may run the last
+%% release.
 -callback recast(Address :: term(), Cast :: term()) -> {module(), atom(), [term()]}.
 %% Logs that casts were given up.
 -callback dropped(Address :: term(), Count :: pos_integer(), Why :: term()) -> ok.
-
--optional_callbacks([repeatable/2]).

@@ -227,8 +227,8 @@ late(_Address, _Request) ->
 confirms_casts() ->
     false.
 
--spec cast_request([term(), ...], non_neg_integer()) -> request().
-cast_request(Messages, _Ms) ->
+-spec cast_request([term(), ...], none) -> request().
+cast_request(Messages, none) ->
     #request{message = {messages, Messages}}.
 
 -spec is_moving(address()) -> boolean().

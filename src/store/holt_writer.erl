@@ -215,8 +215,9 @@ include(Entity, Copy, #batch{keys = Keys} = Batch, #data{copies = Copies} = Data
 -spec start(holt_writer_lanes:name(), holt_entity_store:store(), #batch{}, #data{}) -> #data{}.
 start(_Lane, _Store, #batch{entities = []}, Data) ->
     Data;
-start({_, Operation, _} = Lane, Store, #batch{calls = Calls} = Batch, Data) ->
+start(Lane, Store, #batch{calls = Calls} = Batch, Data) ->
     Began = erlang:monotonic_time(),
+    Operation = holt_writer_lanes:operation(Lane),
     Form = form(Store, Calls, Data),
     Pid = spawn_link(?MODULE, perform, [Store, Form, Operation, lists:reverse(Calls)]),
     Ms = min(holt_entity_store:timeout(Store), ?SLOW_MS),

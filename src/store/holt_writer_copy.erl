@@ -53,13 +53,13 @@ key(#copy{key = Key}) -> Key.
 %% @doc Returns the lane for the waiting job, if that can start.
 -spec lane(copy()) -> holt_writer_lanes:name() | none.
 lane(#copy{running = none, waiting = #job{} = Job, is_paused = false, store = Store}) ->
-    {holt_entity_store:id(Store), callback(Job), Job#job.class};
+    {holt_entity_store:id(Store), work(Job), Job#job.class};
 lane(_Copy) ->
     none.
 
--spec callback(#job{}) -> holt_store:operation().
-callback(#job{operation = {save, _, _}}) -> save;
-callback(#job{operation = Operation}) -> Operation.
+-spec work(#job{}) -> holt_writer_lanes:work().
+work(#job{operation = {save, Data, _}}) -> holt_writer_lanes:save(Data);
+work(#job{operation = Operation}) -> Operation.
 
 -spec bytes(copy()) -> non_neg_integer().
 bytes(#copy{waiting = #job{operation = {save, Data, _}}}) -> byte_size(Data);
@@ -146,7 +146,7 @@ finish({transient, Reason}, _Duration, #copy{running = Running, waiting = Waitin
         false -> {ok, refuse(Reason, Again)}
     end;
 finish({Class, Reason}, _Duration, #copy{running = Job} = Copy) ->
-    case Class =:= unknown andalso lists:member(callback(Job), [save, delete]) of
+    case Class =:= unknown andalso not lists:member(work(Job), [acquire, renew]) of
         true -> {ok, fail({outcome_unknown, {store_error, Reason}}, Copy)};
         false -> {ok, fail({store_error, Reason}, Copy)}
     end.

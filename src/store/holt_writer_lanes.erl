@@ -1,18 +1,22 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc The queues of {@link holt_writer}: one for each entity type, operation and class.  They take
-%% turns, so a herd in one of them delays the others by one statement at a time.
+%% @doc The queues of {@link holt_writer}: one for each entity type, kind of work and class.  They
+%% take turns, so a herd in one of them delays the others by one statement at a time.
 %%
 %% The writer's table shows how long each lane is and how long a new job would wait in it.  Entities
 %% read that to refuse a call before it costs the store anything.
 -module(holt_writer_lanes).
 
+-export([save/1, operation/1]).
 -export([new/1, add/4, next/1, size_max/2, out/2, taken/2, finished/5, clear/2, load/2]).
 
--export_type([lanes/0, name/0]).
+-export_type([lanes/0, name/0, work/0]).
 
--type name() :: {Store :: reference(), holt_store:operation(), call | background}.
+-type name() :: {Store :: reference(), work(), call | background}.
+%% Small rows do not queue behind large ones.
+-type work() :: holt_store:operation() | large_save.
 
+-define(LARGE_BYTES, (32 bsl 10)).
 -define(BATCH_MIN, 8).
 -define(BATCH_FIRST, 32).
 -define(BATCH_MAX, 128).
@@ -41,6 +45,15 @@
 }).
 
 -opaque lanes() :: #lanes{}.
+
+%% @doc Returns the kind of work that it is to save a row.
+-spec save(Row :: binary()) -> work().
+save(Row) when byte_size(Row) > ?LARGE_BYTES -> large_save;
+save(_Row) -> save.
+
+-spec operation(name()) -> holt_store:operation().
+operation({_, large_save, _}) -> save;
+operation({_, Operation, _}) -> Operation.
 
 -spec new(Writer :: atom()) -> lanes().
 new(Writer) ->

@@ -25,6 +25,10 @@ all() ->
         failed_save_takes_only_its_own_calls_with_it,
         full_queue_refuses_changes_and_answers_reads,
         full_mailbox_refuses_calls,
+        backlog_beyond_the_timeout_is_refused,
+        small_rows_pass_large_ones,
+        waiting_casts_share_a_save,
+        casts_are_applied_once_around_failures,
         calls_pass_a_herd_of_casts,
         save_that_did_not_happen_is_repeated,
         serializable_database_fails_no_call,
@@ -173,16 +177,66 @@ full_mailbox_refuses_calls(Config) ->
     ok = sys:suspend(Entity),
     Calls = [async(a, {add, n}) || _ <- lists:seq(1, 500)],
     await_equal({message_queue_len, 500}, fun() -> process_info(Entity, message_queue_len) end),
-    hold(),
     ok = sys:resume(Entity),
-    Statement = held(),
-    wait_until(fun() -> length([x || {Pid, _} <- Calls, is_process_alive(Pid)]) =:= 228 end),
-    ok = holt_ct_postgres:fault(none),
-    release(Statement),
     {Counts, Refused} = lists:partition(fun is_integer/1, results(Calls)),
-    ?assertEqual(lists:seq(2, 229), lists:sort(Counts)),
+    ?assertEqual(lists:seq(2, 101), lists:sort(Counts)),
     ?assertEqual([{failed, overloaded}], lists:usort(Refused)),
-    ?assertEqual(#{n => 229}, stored(Config, a)).
+    ?assertEqual(#{n => 101}, stored(Config, a)).
+
+%% The entity would need over ten times the timeout.  Each call is served or refused instead, except
+%% for a few if the machine slows down at the end.
+backlog_beyond_the_timeout_is_refused(Config) ->
+    start(#{}),
+    Slow = fun(From, State) -> timer:sleep(10), ?E:handle_call({add, n}, From, State) end,
+    Results = results([async(a, Slow, 3000) || _ <- lists:seq(1, 3000)]),
+    {Counts, Failed} = lists:partition(fun is_integer/1, Results),
+    {Refused, Late} = lists:partition(fun(Result) -> Result =:= {failed, overloaded} end, Failed),
+    ?assert(length(Counts) > 0 andalso length(Late) < 100),
+    ?assert(map_get(n, stored(Config, a)) + length(Refused) =< 3000).
+
+small_rows_pass_large_ones(_Config) ->
+    start(#{store_concurrency => 1}),
+    Ids = lists:seq(1, 20),
+    [1 = call(Id, {add, n}) || Id <- [a | Ids]],
+    hold(),
+    Large = [handled(Id, {set, large, <<0:600000/unit:8>>}) || Id <- Ids],
+    Small = handled(a, {add, n}),
+    [release(held()) || _ <- [first, second, large, small]],
+    ?assertEqual([2], results([Small])),
+    ?assert(waiting(large_save, call) > 0),
+    release_all(),
+    ?assertEqual([ok], lists:usort(results(Large))).
+
+waiting_casts_share_a_save(Config) ->
+    start(#{}),
+    1 = call(a, {add, n}),
+    hold(),
+    [ok = holt_entity:cast(?E, a, {add, n}) || _ <- lists:seq(1, 1000)],
+    Statement = held(),
+    Count = count_statements(),
+    release(Statement),
+    ?assertEqual({#{n => 1001}, #{n => 1001}}, {call(a, get), stored(Config, a)}),
+    ?assert(counters:get(Count, 1) < 200).
+
+%% Every 50th cast crashes, and every fifth statement runs but loses its reply.
+casts_are_applied_once_around_failures(Config) ->
+    start(#{}),
+    Count = atomics:new(1, []),
+    Lossy = fun(_, _, Run) ->
+        case {Run(), atomics:add_get(Count, 1, 1) rem 5} of
+            {_, 0} -> {error, closed};
+            {Result, _} -> Result
+        end
+    end,
+    ok = holt_ct_postgres:fault({through, Lossy}),
+    Append = fun
+        (N) when N rem 50 =:= 0 -> fun(_) -> exit(boom) end;
+        (N) -> fun(State) -> {noreply, State#{all => maps:get(all, State, []) ++ [N]}} end
+    end,
+    [ok = holt_entity:cast(?E, a, Append(N)) || N <- lists:seq(1, 1000)],
+    Expected = #{all => [N || N <- lists:seq(1, 1000), N rem 50 =/= 0]},
+    ?assertEqual(Expected, holt_entity:call(?E, a, get, ?RETRY)),
+    ?assertEqual(Expected, stored(Config, a)).
 
 calls_pass_a_herd_of_casts(_Config) ->
     start(#{store_concurrency => 1}),

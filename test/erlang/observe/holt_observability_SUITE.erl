@@ -110,6 +110,7 @@ page_names_every_event(_Config) ->
 
 page_names_every_metric(Config) ->
     Reg = start(Config),
+    {ok, Entities} = holt_entity:start_link(holt_ct_entity, #{}),
     Documented = [
         {hd(holt_ct_telemetry:words(Name)), list_to_atom(Kind), list_to_atom(Unit)}
      || [Name, Kind, Unit, _] <- holt_ct_telemetry:table("metric", page())
@@ -123,6 +124,7 @@ page_names_every_metric(Config) ->
     Discovery = [{Name, Kind, Unit} || {Name, Kind, Unit, _} <- holt_discovery_metrics:metrics()],
     Children = [{Name, Kind, Unit} || {Name, Kind, Unit, _} <- holt_reports:metrics()],
     ?assertEqual(lists:usort(Native ++ Discovery ++ Children ++ Collected), lists:sort(Documented)),
+    ok = gen_server:stop(Entities),
     holt_registry:stop(Reg).
 
 page() ->

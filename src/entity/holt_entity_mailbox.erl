@@ -1,0 +1,105 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc What an entity knows of its own mailbox: how many requests wait there, and how quickly it
+%% gets through them.  Runs in the entity.
+%%
+%% An entity that cannot serve its backlog in time refuses the oldest calls until it can.  Otherwise
+%% it would spend its time on calls that are about to time out.
+-module(holt_entity_mailbox).
+
+-export([new/0, is_due/2, survey/2, returned_tickets/0, admit/4, has_requests/0]).
+
+-export_type([mailbox/0]).
+
+-include("holt_entity_request.hrl").
+
+%% Fewer requests are no backlog.
+-define(BACKLOG, 32).
+%% The pace is measured over periods of at least this time and so many requests.
+-define(PERIOD_MS, 50).
+-define(PERIOD_REQUESTS, 4).
+%% A survey reads every message, so the next one follows after this multiple of its duration.
+-define(SURVEY_SPACING, 10).
+
+-record(mailbox, {
+    survey_at :: holt_deadline:deadline(),
+    waiting = 0 :: non_neg_integer(),
+    %% The start of the current period, and the requests admitted since.
+    since_ms :: integer(),
+    admitted = 0 :: non_neg_integer(),
+    %% The milliseconds per request in the last two periods.
+    paces = {0, 0} :: {number(), number()}
+}).
+
+-opaque mailbox() :: #mailbox{}.
+
+-spec new() -> mailbox().
+new() ->
+    Now = holt_deadline:new(0),
+    #mailbox{survey_at = Now, since_ms = Now}.
+
+-spec is_due(NowMs :: integer(), mailbox()) -> boolean().
+is_due(Now, #mailbox{survey_at = At}) ->
+    Now >= At.
+
+%% @doc Counts the waiting requests.  Also returns the tickets that callers have returned: behind
+%% many calls they would swell the row.
+-spec survey(NowMs :: integer(), mailbox()) -> {[holt_entity_row:ticket()], mailbox()}.
+survey(Now, Mailbox) ->
+    Began = erlang:monotonic_time(microsecond),
+    {Waiting, Tickets} = read(),
+    Ms = ?SURVEY_SPACING * (erlang:monotonic_time(microsecond) - Began) div 1000,
+    Counted = Mailbox#mailbox{waiting = Waiting, survey_at = Now + max(1, Ms)},
+    {Tickets, measure(Now, Counted)}.
+
+-spec returned_tickets() -> [holt_entity_row:ticket()].
+returned_tickets() ->
+    {_Waiting, Tickets} = read(),
+    Tickets.
+
+%% The messages stay where they are, since taking each one out would scan the mailbox again.
+-spec read() -> {Waiting :: non_neg_integer(), [holt_entity_row:ticket()]}.
+read() ->
+    {messages, Messages} = process_info(self(), messages),
+    lists:foldl(fun note/2, {0, []}, Messages).
+
+-spec note(Message :: term(), Found) -> Found when
+    Found :: {non_neg_integer(), [holt_entity_row:ticket()]}.
+note({'$gen_call', _From, _Request}, {Waiting, Tickets}) -> {Waiting + 1, Tickets};
+note({'$gen_cast', {holt_entity, received, Ticket}}, {Waiting, Tickets}) ->
+    {Waiting, [Ticket | Tickets]};
+note(_Other, Found) -> Found.
+
+-spec measure(NowMs :: integer(), mailbox()) -> mailbox().
+measure(Now, #mailbox{waiting = Waiting} = Mailbox) when Waiting < ?BACKLOG ->
+    Mailbox#mailbox{since_ms = Now, admitted = 0, paces = {0, 0}};
+measure(Now, #mailbox{since_ms = Since, admitted = Admitted, paces = {Last, _}} = Mailbox) when
+    Now - Since >= ?PERIOD_MS, Admitted >= ?PERIOD_REQUESTS
+->
+    Mailbox#mailbox{since_ms = Now, admitted = 0, paces = {(Now - Since) / Admitted, Last}};
+measure(_Now, Mailbox) ->
+    Mailbox.
+
+%% @doc Decides whether to handle the request that has just left the mailbox.
+-spec admit(#request{}, NowMs :: integer(), Max :: pos_integer(), mailbox()) ->
+    {ok | overloaded, mailbox()}.
+admit(Request, Now, Max, #mailbox{waiting = Waiting, admitted = Admitted} = Mailbox) ->
+    Shorter = Mailbox#mailbox{waiting = max(0, Waiting - 1)},
+    IsRefusable = holt_entity_request:is_refusable(Request),
+    case IsRefusable andalso (Waiting >= Max orelse is_too_long(Request, Now, Mailbox)) of
+        true -> {overloaded, Shorter};
+        false -> {ok, Shorter#mailbox{admitted = Admitted + 1}}
+    end.
+
+%% The calls behind this one are taken to have its timeout, an eighth of which is for their saves.
+%% The quicker of two periods counts, so that one slow handler does not cause refusals.
+-spec is_too_long(#request{}, NowMs :: integer(), mailbox()) -> boolean().
+is_too_long(#request{ms = Ms} = Request, Now, #mailbox{waiting = Waiting, paces = {Last, Before}}) ->
+    WaitedMs = Now - holt_entity_request:sent_ms(Request, Now),
+    BacklogMs = Waiting * min(Last, Before),
+    Waiting >= ?BACKLOG andalso 4 * WaitedMs > Ms andalso 8 * (WaitedMs + BacklogMs) > 7 * Ms.
+
+-spec has_requests() -> boolean().
+has_requests() ->
+    {messages, Messages} = process_info(self(), messages),
+    lists:keymember('$gen_call', 1, Messages) orelse lists:keymember('$gen_cast', 1, Messages).
