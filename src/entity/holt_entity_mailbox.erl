@@ -65,10 +65,12 @@ read() ->
 
 -spec note(Message :: term(), Found) -> Found when
     Found :: {non_neg_integer(), [holt_entity_row:ticket()]}.
-note({'$gen_call', _From, _Request}, {Waiting, Tickets}) -> {Waiting + 1, Tickets};
+note({'$gen_call', _From, _Request}, {Waiting, Tickets}) ->
+    {Waiting + 1, Tickets};
 note({'$gen_cast', {holt_entity, received, Ticket}}, {Waiting, Tickets}) ->
     {Waiting, [Ticket | Tickets]};
-note(_Other, Found) -> Found.
+note(_Other, Found) ->
+    Found.
 
 -spec measure(NowMs :: integer(), mailbox()) -> mailbox().
 measure(Now, #mailbox{waiting = Waiting} = Mailbox) when Waiting < ?BACKLOG ->
@@ -80,21 +82,23 @@ measure(Now, #mailbox{since_ms = Since, admitted = Admitted, paces = {Last, _}} 
 measure(_Now, Mailbox) ->
     Mailbox.
 
-%% @doc Decides whether to handle the request that has just left the mailbox.
+%% @doc Decides whether to handle the request that has just left the mailbox.  A refusal begins a
+%% new period, or else refusals would make the entity look slow and cause more of them.
 -spec admit(#request{}, NowMs :: integer(), Max :: pos_integer(), mailbox()) ->
     {ok | overloaded, mailbox()}.
 admit(Request, Now, Max, #mailbox{waiting = Waiting, admitted = Admitted} = Mailbox) ->
     Shorter = Mailbox#mailbox{waiting = max(0, Waiting - 1)},
     IsRefusable = holt_entity_request:is_refusable(Request),
     case IsRefusable andalso (Waiting >= Max orelse is_too_long(Request, Now, Mailbox)) of
-        true -> {overloaded, Shorter};
+        true -> {overloaded, Shorter#mailbox{since_ms = Now, admitted = 0}};
         false -> {ok, Shorter#mailbox{admitted = Admitted + 1}}
     end.
 
 %% The calls behind this one are taken to have its timeout, an eighth of which is for their saves.
 %% The quicker of two periods counts, so that one slow handler does not cause refusals.
 -spec is_too_long(#request{}, NowMs :: integer(), mailbox()) -> boolean().
-is_too_long(#request{ms = Ms} = Request, Now, #mailbox{waiting = Waiting, paces = {Last, Before}}) ->
+is_too_long(#request{ms = Ms} = Request, Now, #mailbox{waiting = Waiting} = Mailbox) ->
+    {Last, Before} = Mailbox#mailbox.paces,
     WaitedMs = Now - holt_entity_request:sent_ms(Request, Now),
     BacklogMs = Waiting * min(Last, Before),
     Waiting >= ?BACKLOG andalso 4 * WaitedMs > Ms andalso 8 * (WaitedMs + BacklogMs) > 7 * Ms.

@@ -67,13 +67,11 @@
     deadline :: integer()
 }).
 
-%% Who waits for the same actor, or for the same others.
--type line() ::
-    {seen | reached, node(), holt_nif:actor()} | all | quorum | one | restored | greeted.
+%% The waiters for changes of one actor, for acknowledgements, or with the same condition.
+-type line() :: {seen | reached, node(), holt_nif:actor()} | all | quorum | one | condition().
 
 -record(waiters, {
-    lines = #{} :: #{line() => gb_sets:set({Seq :: non_neg_integer(), #waiter{}})},
-    others = [] :: [#waiter{}]
+    lines = #{} :: #{line() => gb_sets:set({Position :: integer(), #waiter{}})}
 }).
 
 -opaque waiters() :: #waiters{}.
@@ -126,31 +124,29 @@ add(From, Condition, Deadline, Now, Surroundings, Waiters) ->
     Waiter = #waiter{from = From, condition = Condition, deadline = Deadline},
     case is_done(Waiter, Now, Surroundings) of
         true -> Waiters;
-        false -> stand(line(Condition), Waiter, Waiters)
+        false -> stand(line(Waiter), Waiter, Waiters)
     end.
 
--spec line(condition()) -> {line(), Seq :: non_neg_integer()} | none.
-line({Kind, Node, Actor, Seq}) -> {{Kind, Node, Actor}, Seq};
-line({acked, Seq, Whom}) -> {Whom, Seq};
-line(Shared) when Shared =:= restored; Shared =:= greeted -> {Shared, 0};
-line(_) -> none.
+%% Waiters with the same condition stand in the order of their deadlines, so none outstays its own.
+-spec line(#waiter{}) -> {line(), Position :: integer()}.
+line(#waiter{condition = {Kind, Node, Actor, Seq}}) -> {{Kind, Node, Actor}, Seq};
+line(#waiter{condition = {acked, Seq, Whom}}) -> {Whom, Seq};
+line(#waiter{condition = Condition, deadline = Deadline}) -> {Condition, Deadline}.
 
--spec stand({line(), non_neg_integer()} | none, #waiter{}, waiters()) -> waiters().
-stand(none, Waiter, #waiters{others = Others} = Waiters) ->
-    Waiters#waiters{others = [Waiter | Others]};
-stand({Line, Seq}, Waiter, #waiters{lines = Lines} = Waiters) ->
+-spec stand({line(), Position :: integer()}, #waiter{}, waiters()) -> waiters().
+stand({Line, Position}, Waiter, #waiters{lines = Lines} = Waiters) ->
     Standing = maps:get(Line, Lines, gb_sets:new()),
-    Waiters#waiters{lines = Lines#{Line => gb_sets:add_element({Seq, Waiter}, Standing)}}.
+    Waiters#waiters{lines = Lines#{Line => gb_sets:add_element({Position, Waiter}, Standing)}}.
 
 %% @doc How many wait.
 -spec count(waiters()) -> non_neg_integer().
-count(#waiters{lines = Lines, others = Others}) ->
-    lists:sum([length(Others) | [gb_sets:size(Line) || Line <- maps:values(Lines)]]).
+count(#waiters{lines = Lines}) ->
+    lists:sum([gb_sets:size(Line) || Line <- maps:values(Lines)]).
 
 %% @doc Answer those who have waited long enough; those who gave up are forgotten, in a line when it
 %% is their turn.
 -spec answer(Now :: integer(), surroundings(), waiters()) -> waiters().
-answer(Now, Surroundings, #waiters{lines = Lines, others = Others}) ->
+answer(Now, Surroundings, #waiters{lines = Lines}) ->
     #waiters{
         lines = maps:filtermap(
             fun(_, Line) ->
@@ -158,12 +154,11 @@ answer(Now, Surroundings, #waiters{lines = Lines, others = Others}) ->
                 not gb_sets:is_empty(Left) andalso {true, Left}
             end,
             Lines
-        ),
-        others = [Waiter || Waiter <- Others, not is_done(Waiter, Now, Surroundings)]
+        )
     }.
 
 -spec move_up(integer(), surroundings(), Line) -> Line when
-    Line :: gb_sets:set({non_neg_integer(), #waiter{}}).
+    Line :: gb_sets:set({integer(), #waiter{}}).
 move_up(Now, Surroundings, Line) ->
     case gb_sets:is_empty(Line) of
         true ->
@@ -189,10 +184,10 @@ is_done(#waiter{from = From, condition = Condition, deadline = Deadline}, Now, S
 
 %% @doc When to look again though nothing has happened; the time of none is infinity.
 -spec due(surroundings(), waiters()) -> integer() | infinity.
-due(#{met_at := MetAt} = Surroundings, #waiters{others = Others}) ->
+due(#{met_at := MetAt} = Surroundings, #waiters{lines = Lines}) ->
     Settled = [
         MetAt + settle_ms(Settle, Surroundings)
-     || #waiter{condition = {ready, #{settle := Settle}}} <- Others
+     || {ready, #{settle := Settle}} <- maps:keys(Lines)
     ],
     %% An atom is more than any number.
     lists:min([infinity | Settled]).

@@ -42,6 +42,7 @@ groups() ->
             evicted_is_forgotten,
             ready_when_all_are_here,
             ready_alone,
+            herd_awaits_readiness,
             minority_refuses,
             forming_cluster_refuses_nothing,
             list_decides_what_a_majority_is,
@@ -547,6 +548,31 @@ ready_alone(Config) ->
     ),
     _ = holt_ct:start_registry(B, #{name => Reg, members => [A, B]}),
     ?assertEqual(ok, holt_ct:call(A, holt_cluster, await_ready, [Reg, #{quorum => majority}])).
+
+%% Each new waiter must not make the replica process look at all earlier ones.
+herd_awaits_readiness(Config) ->
+    Reg = registry(Config),
+    [A, B | _] = nodes_of(Config),
+    _ = holt_ct:start_registry(A, #{name => Reg}),
+    Options = #{members => 2, settle => 1, timeout => 30000},
+    Wait = fun() -> ok = holt_cluster:await_ready(Reg, Options), exit(ready) end,
+    Self = self(),
+    Herd = fun() ->
+        Callers = [spawn_monitor(Wait) || _ <- lists:seq(1, 3000)],
+        [receive {'DOWN', _, _, _, Reason} -> Reason end || _ <- Callers]
+    end,
+    _ = spawn_link(fun() -> Self ! {ready, holt_ct:call(A, Herd)} end),
+    Replica = holt_ct:call(A, erlang, whereis, [holt_replica:process_name(Reg)]),
+    Waiting = fun() -> holt_ct:call(A, fun() -> waiters(Replica) end) end,
+    holt_ct:await_equal(3000, Waiting),
+    {reductions, Reductions} = holt_ct:call(A, fun() -> process_info(Replica, reductions) end),
+    ?assert(Reductions < 3000 * 2000),
+    _ = holt_ct:start_registry(B, #{name => Reg}),
+    receive {ready, Reasons} -> ?assertEqual([ready], lists:usort(Reasons)) end.
+
+waiters(Replica) ->
+    {monitored_by, Watchers} = process_info(Replica, monitored_by),
+    min(3000, length(Watchers)).
 
 %% Returns the distinct settle times that the replica process applies while Fun runs.
 settle_times(Reg, Fun) ->
