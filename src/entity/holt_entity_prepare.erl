@@ -30,7 +30,7 @@ for(wake, Request, Data) ->
 for(_Operation, Request, #data{mailbox = Mailbox, used_ms = Now} = Data) ->
     case Request#request.from =:= none orelse holt_entity_mailbox:is_due(Now, Mailbox) of
         true -> survey(Request, Data);
-        false -> take(Request, Data)
+        false -> take(Request, Now, Data)
     end.
 
 %% @doc Waits until the store has every change.
@@ -63,8 +63,9 @@ after_wait(#request{deadline = Deadline} = Request, Data) ->
 survey(Request, #data{saves = Saves, mailbox = Mailbox} = Data) ->
     case holt_entity_saves:poll(Saves) of
         {ok, Polled} ->
-            {Tickets, Surveyed} = holt_entity_mailbox:survey(holt_deadline:new(0), Mailbox),
-            take(Request, forget(Tickets, Data#data{saves = Polled, mailbox = Surveyed}));
+            Now = holt_deadline:new(0),
+            {Tickets, Surveyed} = holt_entity_mailbox:survey(Now, Mailbox),
+            take(Request, Now, forget(Tickets, Data#data{saves = Polled, mailbox = Surveyed}));
         {{error, Why}, Failed} ->
             {failed, Why, Data#data{saves = Failed}}
     end.
@@ -74,9 +75,8 @@ survey(Request, #data{saves = Saves, mailbox = Mailbox} = Data) ->
 forget(Tickets, #data{state = State} = Data) ->
     Data#data{state = lists:foldl(fun holt_entity_state:forget/2, State, Tickets)}.
 
--spec take(#request{}, #data{}) -> result().
-take(Request, #data{config = #{store_queue_max := Max}, saves = Saves} = Data) ->
-    Now = holt_deadline:new(0),
+-spec take(#request{}, NowMs :: integer(), #data{}) -> result().
+take(Request, Now, #data{config = #{store_queue_max := Max}, saves = Saves} = Data) ->
     {Verdict, Mailbox} = holt_entity_mailbox:admit(Request, Now, Max, Data#data.mailbox),
     Next = Data#data{mailbox = Mailbox},
     case {Verdict, holt_entity_saves:is_current(Now, Saves)} of
