@@ -275,8 +275,8 @@ dispatch({Kind, _} = Target, #data{queues = Queues, couriers = Couriers} = Data)
 batch(Kind, #queue{casts = Casts} = Queue) ->
     case {queue:get(Casts), Kind:confirms_casts()} of
         {#cast{message = {?REPEAT, Ticket, Messages}} = Packed, true} ->
-            Batch = unpack(Messages, Packed),
-            Queue#queue{batch = Batch, casts = queue:drop(Casts), ticket = Ticket, is_repeat = true};
+            {Batch, Rest} = {unpack(Messages, Packed), queue:drop(Casts)},
+            Queue#queue{batch = Batch, casts = Rest, ticket = Ticket, is_repeat = true};
         {_, true} ->
             {Batch, Rest} = first(Casts, ?CONFIRMED_BYTES_MAX, []),
             Ticket = {os:system_time(millisecond) + ?KEEP_MS, make_ref()},

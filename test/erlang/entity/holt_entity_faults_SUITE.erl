@@ -93,7 +93,7 @@ overload_loses_and_doubles_nothing(Config) ->
     end,
     lists:foldl(Play, World#{step => 4}, Faults).
 
-%% The database, and not the processor, limits the rate.  Each load runs until its queues are steady.
+%% The database, not the processor, limits the rate.  Each load runs until its queues are steady.
 overload_does_not_lower_the_rate_of_success(Config) ->
     #{nodes := [A | _] = Nodes} = overloaded_cluster(Config, [holt_ct_load:child_spec(0)]),
     Successes = fun() -> maps:get(ok, load_results(Nodes), 0) end,
