@@ -92,7 +92,8 @@ explain(queue_full) ->
     "its queue is full and makes no progress";
 explain({crashed, {Reason, [{_, _, _, _} | _] = Stack}}) ->
     Elixir = 'Elixir.Exception',
-    case erlang:function_exported(Elixir, format, 3) of
+    %% Where Elixir runs, its kernel is loaded, but that module may not be yet.
+    case erlang:module_loaded('Elixir.Kernel') of
         true -> ["it crashed\n", Elixir:format(error, Reason, Stack)];
         false -> ["it crashed\n", erl_error:format_exception(error, Reason, Stack)]
     end;
