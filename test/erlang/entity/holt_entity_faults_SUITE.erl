@@ -318,8 +318,12 @@ inject(full_restart, #{nodes := [A | _] = Nodes, ids := Ids} = World) ->
     [ok = holt_test:kill(Node) || Node <- Nodes],
     [ok = holt_test:restart(Node) || Node <- Nodes],
     ready(Nodes),
-    Pending = <<"SELECT count(*) FROM holt_store WHERE due_ms IS NOT NULL">>,
-    HasFired = fun() -> holt_ct_postgres:sql(map_get(db, World), Pending) =:= {ok, [[0]]} end,
+    %% A background load keeps setting alarms of its own.
+    Pending = <<
+        "SELECT count(*) FROM holt_store WHERE due_ms IS NOT NULL AND position($1 IN key) = 0"
+    >>,
+    Count = fun() -> holt_ct_postgres:sql(map_get(db, World), Pending, [<<"load">>]) end,
+    HasFired = fun() -> Count() =:= {ok, [[0]]} end,
     wait_until(HasFired, ?WAIT_MS),
     ?assertEqual(#{alarm => 1}, call(A, holt_entity, call, [?E, Ids, get, ?RETRY])),
     {World, Counts}.
