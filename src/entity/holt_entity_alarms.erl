@@ -15,6 +15,8 @@
 
 -define(PAGE, 500).
 -define(WORKERS_MAX, 32).
+%% Running workers stop counting at this interval, unless the store has a queue.
+-define(SLOW_MS, 100).
 -define(WAKE_MS, 5000).
 %% After this time `recent' leaves the rest of its alarms to `all'.
 -define(RECENT_MS, 1000).
@@ -26,8 +28,9 @@
     config :: config(),
     now :: integer(),
     deadline :: holt_deadline:deadline(),
-    %% Tags the exits of this sweep's workers.  Those of earlier sweeps no longer count.
+    %% Tags the exits of the workers that count: not the slow ones, nor those of earlier sweeps.
     tag :: reference(),
+    slow_at :: holt_deadline:deadline(),
     running = 0 :: non_neg_integer()
 }).
 
@@ -75,7 +78,13 @@ poll(recent, Last, Now, Config) ->
 
 -spec new_sweep(NowMs :: integer(), Ms :: non_neg_integer(), config()) -> #sweep{}.
 new_sweep(Now, Ms, Config) ->
-    #sweep{config = Config, now = Now, deadline = holt_deadline:new(Ms), tag = make_ref()}.
+    #sweep{
+        config = Config,
+        now = Now,
+        deadline = holt_deadline:new(Ms),
+        tag = make_ref(),
+        slow_at = holt_deadline:new(?SLOW_MS)
+    }.
 
 -spec sweep(After :: holt_store:alarm(), #sweep{}) -> ok | {error, term()}.
 sweep(After, #sweep{config = #{store := Store, supervisor := Sup}, now = Now} = Sweep) ->
@@ -99,13 +108,15 @@ sweep(After, #sweep{config = #{store := Store, supervisor := Sup}, now = Now} = 
 wake_all([], Sweep) ->
     {ok, Sweep};
 wake_all(Alarms, #sweep{running = ?WORKERS_MAX, tag = Tag, deadline = Deadline} = Sweep) ->
-    case holt_deadline:left(Deadline) of
-        0 ->
+    case {holt_deadline:left(Deadline), holt_deadline:left(Sweep#sweep.slow_at)} of
+        {0, _} ->
             late;
-        Ms ->
+        {_, 0} ->
+            wake_all(Alarms, without_slow(Sweep#sweep{slow_at = holt_deadline:new(?SLOW_MS)}));
+        {_, Ms} ->
             receive
                 {Tag, _, process, _, _} -> wake_all(Alarms, Sweep#sweep{running = ?WORKERS_MAX - 1})
-            after Ms -> late
+            after Ms -> wake_all(Alarms, Sweep)
             end
     end;
 wake_all([{Id, Due} | Alarms], #sweep{config = Config, running = Running, tag = Tag} = Sweep) ->
@@ -115,6 +126,20 @@ wake_all([{Id, Due} | Alarms], #sweep{config = Config, running = Running, tag = 
             wake_all(Alarms, Sweep#sweep{running = Running + 1});
         false ->
             wake_all(Alarms, Sweep)
+    end.
+
+%% Slow handlers must not hold up other alarms.  Their workers end within `WAKE_MS', which bounds
+%% their number.
+-spec without_slow(#sweep{}) -> #sweep{}.
+without_slow(#sweep{config = #{store := Store}} = Sweep) ->
+    IsEmpty = fun(Work) ->
+        Lane = {holt_entity_store:id(Store), Work, background},
+        {Length, _Ms} = holt_writer_lanes:load(holt_entity_store:writer(Store), Lane),
+        Length =:= 0
+    end,
+    case lists:all(IsEmpty, [acquire, save, large_save]) of
+        true -> Sweep#sweep{tag = make_ref(), running = 0};
+        false -> Sweep
     end.
 
 %% @private
