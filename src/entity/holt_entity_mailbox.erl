@@ -14,16 +14,18 @@
 -include("holt_entity_request.hrl").
 
 %% Fewer requests are no backlog.
--define(BACKLOG, 32).
+-define(BACKLOG, 4).
 %% The pace is measured over periods of at least this time and so many requests.
 -define(PERIOD_MS, 50).
--define(PERIOD_REQUESTS, 4).
+-define(PERIOD_REQUESTS, 2).
 %% A survey reads every message, so the next one follows after this multiple of its duration.
 -define(SURVEY_SPACING, 10).
 
 -record(mailbox, {
     survey_at :: holt_deadline:deadline(),
     waiting = 0 :: non_neg_integer(),
+    %% When the last of them was sent.
+    last_sent_ms :: integer(),
     %% The start of the current period, and the requests admitted since.
     since_ms :: integer(),
     admitted = 0 :: non_neg_integer(),
@@ -31,12 +33,19 @@
     paces = {0, 0} :: {number(), number()}
 }).
 
+-record(contents, {
+    waiting = 0 :: non_neg_integer(),
+    last = none :: call() | none,
+    tickets = [] :: [holt_entity_row:ticket()]
+}).
+
 -opaque mailbox() :: #mailbox{}.
+-type call() :: {'$gen_call', gen_server:from(), term()}.
 
 -spec new() -> mailbox().
 new() ->
     Now = holt_deadline:new(0),
-    #mailbox{survey_at = Now, since_ms = Now}.
+    #mailbox{survey_at = Now, last_sent_ms = Now, since_ms = Now}.
 
 -spec is_due(NowMs :: integer(), mailbox()) -> boolean().
 is_due(Now, #mailbox{survey_at = At}) ->
@@ -47,30 +56,37 @@ is_due(Now, #mailbox{survey_at = At}) ->
 -spec survey(NowMs :: integer(), mailbox()) -> {[holt_entity_row:ticket()], mailbox()}.
 survey(Now, Mailbox) ->
     Began = erlang:monotonic_time(microsecond),
-    {Waiting, Tickets} = read(),
+    #contents{waiting = Waiting, last = Last, tickets = Tickets} = read(),
     Ms = ?SURVEY_SPACING * (erlang:monotonic_time(microsecond) - Began) div 1000,
-    Counted = Mailbox#mailbox{waiting = Waiting, survey_at = Now + max(1, Ms)},
+    Counted = Mailbox#mailbox{
+        waiting = Waiting, last_sent_ms = sent_ms(Last, Now), survey_at = Now + max(1, Ms)
+    },
     {Tickets, measure(Now, Counted)}.
 
 -spec returned_tickets() -> [holt_entity_row:ticket()].
 returned_tickets() ->
-    {_Waiting, Tickets} = read(),
-    Tickets.
+    (read())#contents.tickets.
 
 %% The messages stay where they are, since taking each one out would scan the mailbox again.
--spec read() -> {Waiting :: non_neg_integer(), [holt_entity_row:ticket()]}.
+-spec read() -> #contents{}.
 read() ->
     {messages, Messages} = process_info(self(), messages),
-    lists:foldl(fun note/2, {0, []}, Messages).
+    lists:foldl(fun note/2, #contents{}, Messages).
 
--spec note(Message :: term(), Found) -> Found when
-    Found :: {non_neg_integer(), [holt_entity_row:ticket()]}.
-note({'$gen_call', _From, _Request}, {Waiting, Tickets}) ->
-    {Waiting + 1, Tickets};
-note({'$gen_cast', {holt_entity, received, Ticket}}, {Waiting, Tickets}) ->
-    {Waiting, [Ticket | Tickets]};
-note(_Other, Found) ->
-    Found.
+-spec note(Message :: term(), #contents{}) -> #contents{}.
+note({'$gen_call', _, _} = Call, #contents{waiting = Waiting} = Contents) ->
+    Contents#contents{waiting = Waiting + 1, last = Call};
+note({'$gen_cast', {holt_entity, received, Ticket}}, #contents{tickets = Tickets} = Contents) ->
+    Contents#contents{tickets = [Ticket | Tickets]};
+note(_Other, Contents) ->
+    Contents.
+
+-spec sent_ms(call() | none, NowMs :: integer()) -> integer().
+sent_ms(none, Now) ->
+    Now;
+sent_ms({'$gen_call', From, Message}, Now) ->
+    {_Operation, Request} = holt_entity_request:parse(Message, From),
+    holt_entity_request:sent_ms(Request, Now).
 
 -spec measure(NowMs :: integer(), mailbox()) -> mailbox().
 measure(Now, #mailbox{waiting = Waiting} = Mailbox) when Waiting < ?BACKLOG ->
@@ -94,14 +110,17 @@ admit(Request, Now, Max, #mailbox{waiting = Waiting, admitted = Admitted} = Mail
         false -> {ok, Shorter#mailbox{admitted = Admitted + 1}}
     end.
 
-%% The calls behind this one are taken to have its timeout, an eighth of which is for their saves.
-%% The quicker of two periods counts, so that one slow handler does not cause refusals.
+%% A backlog is too long if this call or the last one would be late.  That one is taken to have the
+%% same timeout, an eighth of which is for the save.  The quicker of two periods counts, so that one
+%% slow handler does not cause refusals.
 -spec is_too_long(#request{}, NowMs :: integer(), mailbox()) -> boolean().
-is_too_long(#request{ms = Ms} = Request, Now, #mailbox{waiting = Waiting} = Mailbox) ->
-    {Last, Before} = Mailbox#mailbox.paces,
+is_too_long(_Request, _Now, #mailbox{waiting = Waiting}) when Waiting < ?BACKLOG ->
+    false;
+is_too_long(#request{ms = Ms} = Request, Now, #mailbox{paces = {Latest, Earlier}} = Mailbox) ->
+    PaceMs = min(Latest, Earlier),
     WaitedMs = Now - holt_entity_request:sent_ms(Request, Now),
-    BacklogMs = Waiting * min(Last, Before),
-    Waiting >= ?BACKLOG andalso 4 * WaitedMs > Ms andalso 8 * (WaitedMs + BacklogMs) > 7 * Ms.
+    LastMs = Now - Mailbox#mailbox.last_sent_ms + Mailbox#mailbox.waiting * PaceMs,
+    PaceMs > 0 andalso 4 * WaitedMs > Ms andalso 8 * max(WaitedMs + PaceMs, LastMs) > 7 * Ms.
 
 -spec has_requests() -> boolean().
 has_requests() ->
