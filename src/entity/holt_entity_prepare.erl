@@ -21,9 +21,11 @@
     | {interrupted, ExitReason :: term(), #data{}}
     | {deleted, #data{}}.
 
+%% @doc A call is not refused after its load, so quick loads could flood the queue of saves.  A call
+%% that needs a load is therefore admitted only if both queues have room.
 -spec for(operation(), #request{}, #data{}) -> result().
 for(Operation, Request, #data{state = none} = Data) ->
-    admit(acquire, Request, Data, fun() -> load(Operation, Request, Data) end);
+    admit([acquire, save], Request, Data, fun() -> load(Operation, Request, Data) end);
 %% The poller has seen an alarm that an outdated copy may not have.
 for(wake, Request, Data) ->
     check(Request, Data);
@@ -41,9 +43,10 @@ flush(#data{saves = Saves} = Data) ->
         {{error, Why}, Failed} -> {failed, Why, Data#data{saves = Failed}}
     end.
 
--spec admit(holt_store:operation(), #request{}, #data{}, fun(() -> result())) -> result().
-admit(Operation, Request, #data{saves = Saves} = Data, Then) ->
-    case holt_entity_saves:is_overloaded(Operation, Request, Saves) of
+-spec admit([holt_writer_lanes:work()], #request{}, #data{}, fun(() -> result())) -> result().
+admit(Ahead, Request, #data{saves = Saves} = Data, Then) ->
+    IsOverloaded = fun(Work) -> holt_entity_saves:is_overloaded(Work, Request, Saves) end,
+    case lists:any(IsOverloaded, Ahead) of
         true -> {refused, overloaded, Data};
         false -> Then()
     end.
@@ -87,7 +90,7 @@ take(Request, Now, #data{config = #{store_queue_max := Max}, saves = Saves} = Da
 
 -spec recheck(#request{}, #data{}) -> result().
 recheck(Request, Data) ->
-    admit(renew, Request, Data, fun() -> check(Request, Data) end).
+    admit([renew], Request, Data, fun() -> check(Request, Data) end).
 
 -spec check(#request{}, #data{}) -> result().
 check(Request, #data{saves = Saves} = Data) ->

@@ -24,8 +24,10 @@ all() ->
         plain_messages_follow_the_save,
         failed_save_takes_only_its_own_calls_with_it,
         full_queue_refuses_changes_and_answers_reads,
+        full_queue_refuses_loads,
         full_mailbox_refuses_calls,
         backlog_beyond_the_timeout_is_refused,
+        short_backlog_of_slow_calls_is_refused,
         small_rows_pass_large_ones,
         waiting_casts_share_a_save,
         casts_are_applied_once_around_failures,
@@ -42,6 +44,7 @@ all() ->
         alarm_fires_past_a_stale_copy,
         failing_alarm_backs_off,
         new_alarm_passes_a_backlog,
+        blocked_alarms_hold_no_others,
         tokens_grow_after_an_import,
         errors_of_drivers_are_classified
     ].
@@ -154,20 +157,31 @@ full_queue_refuses_changes_and_answers_reads(Config) ->
     hold(),
     Admitted = [handled(Id, {add, n}) || Id <- [a, b, c, d]],
     Statement = held(),
-    Refused = [async(e, {add, n}, ?RETRY), async(e, {alarm, 0})],
-    ?assertEqual([{failed, overloaded}, {failed, overloaded}], results(Refused)),
+    %% A passive entity is not loaded either, since its call may need a save.
+    Refused = [async(e, {add, n}, ?RETRY), async(e, {alarm, 0}), async(passive, {add, n})],
+    ?assertEqual([{failed, overloaded}], lists:usort(results(Refused))),
+    ?assertEqual(0, waiting(acquire, call)),
     ?assertEqual({#{n => 1}, Entity}, {call(e, get), holt_entity:whereis(?E, e)}),
-    Loads = [async(Id, get) || Id <- [f, g, h]],
-    await_equal(3, fun() -> waiting(acquire, call) end),
-    ?assertEqual([{failed, overloaded}], results([async(i, get)])),
     %% A cast has nobody to refuse.
     ok = holt_entity:cast(?E, e, {add, cast}),
     await_equal(1, fun() -> waiting(save, background) end),
     ok = holt_ct_postgres:fault(none),
     release(Statement),
-    ?assertEqual([2, 2, 2, 2, #{}, #{}, #{}], results(Admitted ++ Loads)),
+    ?assertEqual([2, 2, 2, 2], results(Admitted)),
     ?assertEqual(#{n => 1, cast => 1}, call(e, get)),
-    ?assertEqual(#{n => 1, cast => 1}, stored(Config, e)),
+    ?assertEqual(#{n => 1, cast => 1}, stored(Config, e)).
+
+full_queue_refuses_loads(_Config) ->
+    start(#{store_concurrency => 1, store_queue_max => 3}),
+    hold(),
+    First = async(a, get),
+    Statement = held(),
+    Loads = [async(Id, get) || Id <- [f, g, h]],
+    await_equal(3, fun() -> waiting(acquire, call) end),
+    ?assertEqual([{failed, overloaded}], results([async(i, get)])),
+    ok = holt_ct_postgres:fault(none),
+    release(Statement),
+    ?assertEqual([#{}, #{}, #{}, #{}], results([First | Loads])),
     await_equal(undefined, fun() -> holt_entity:whereis(?E, i) end).
 
 full_mailbox_refuses_calls(Config) ->
@@ -193,6 +207,12 @@ backlog_beyond_the_timeout_is_refused(Config) ->
     {Refused, Late} = lists:partition(fun(Result) -> Result =:= {failed, overloaded} end, Failed),
     ?assert(length(Counts) > 0 andalso length(Late) < 100),
     ?assert(map_get(n, stored(Config, a)) + length(Refused) =< 3000).
+
+short_backlog_of_slow_calls_is_refused(_Config) ->
+    start(#{}),
+    Slow = fun(From, State) -> timer:sleep(200), ?E:handle_call({add, n}, From, State) end,
+    Results = results([async(a, Slow, 3000) || _ <- lists:seq(1, 30)]),
+    ?assert(lists:member(1, Results) andalso lists:member({failed, overloaded}, Results)).
 
 small_rows_pass_large_ones(_Config) ->
     start(#{store_concurrency => 1}),
@@ -419,17 +439,31 @@ failing_alarm_backs_off(_Config) ->
     Pairs = lists:zip(lists:droplast(Runs), tl(Runs)),
     [?assert(Next >= Ms + Pause andalso More > Pause) || {{Ms, Pause}, {Next, More}} <- Pairs].
 
+%% The loads of the backlog are held, so the store has a queue and the poller of old alarms waits.
 new_alarm_passes_a_backlog(Config) ->
+    [holt_ct_postgres:take_over(?E, Id, #{}, 0) || Id <- lists:seq(1, 500)],
+    hold(),
+    start(#{poll_ms => 20, store_concurrency => 1}),
+    _Statement = held(),
+    ok = holt_ct_postgres:take_over(?E, healthy, #{}, os:system_time(millisecond) + 200),
+    wait_until(fun() -> is_pid(holt_entity:whereis(?E, healthy)) end),
+    ?assert(length(holt_names:registered(?E)) < 500),
+    release_all(),
+    await_equal(#{alarm => 1}, fun() -> stored(Config, healthy) end).
+
+blocked_alarms_hold_no_others(Config) ->
     Me = self(),
     Block = fun(State) -> Me ! {blocked, self()}, receive go -> {noreply, State} end end,
     [holt_ct_postgres:take_over(?E, Id, #{on_alarm => Block}, 0) || Id <- lists:seq(1, 100)],
+    ok = holt_ct_postgres:take_over(?E, healthy, #{}, 1),
     start(#{poll_ms => 20}),
-    Blocked = [receive {blocked, Pid} -> Pid end || _ <- lists:seq(1, 32)],
-    ok = holt_ct_postgres:take_over(?E, healthy, #{}, os:system_time(millisecond) + 200),
+    Blocked = [receive {blocked, Pid} -> Pid end || _ <- lists:seq(1, 100)],
     await_equal(#{alarm => 1}, fun() -> stored(Config, healthy) end),
-    ?assert(length(holt_names:registered(?E)) < 100),
-    [Pid ! go || Pid <- Blocked],
-    [receive {blocked, Pid} -> Pid ! go end || _ <- lists:seq(33, 100)].
+    %% No wake has had to time out to make room.
+    Wake = {initial_call, {holt_entity_alarms, wake, 3}},
+    IsWake = fun(Pid) -> process_info(Pid, initial_call) =:= Wake end,
+    wait_until(fun() -> length(lists:filter(IsWake, processes())) >= 100 end),
+    [Pid ! go || Pid <- Blocked].
 
 tokens_grow_after_an_import(Config) ->
     {_, Options} = holt_ct_postgres:store(#{}),
@@ -477,6 +511,8 @@ hold() ->
     Me = self(),
     Hold = fun
         (<<"SELECT due_ms", _/binary>>, _, Run) ->
+            Run();
+        (_, _, Run) when self() =:= Me ->
             Run();
         (_, _, Run) ->
             Me ! {held, self()},
