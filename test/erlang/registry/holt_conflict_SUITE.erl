@@ -442,6 +442,12 @@ log_is_not_flooded(Config) ->
         #{conflicts := Lost} = holt_cluster:info(Reg),
         Lost =:= ?MANY orelse Lost
     end),
+    %% The native code counts a conflict before the instance's process logs it.  That process
+    %% remembers a conflict after the log line.
+    holt_ct:await(A, fun() ->
+        Last = [holt_contest:last_conflict(Reg, N) || N <- lists:seq(1, ?MANY)],
+        not lists:member(none, Last)
+    end),
     Lines = holt_ct:call(A, fun() ->
         ok = logger:remove_handler(?MODULE),
         ok = logger:set_primary_config(level, Level),
