@@ -37,6 +37,7 @@
 %% <li>`migrate(OldVersion, State)' returns `{ok, NewState}' for the current `version'.</li>
 %% <li>`dump(State)' returns what to store, and `load(Stored)' turns that back into a state. Use
 %%     them for a state that holds pids or caches.</li>
+%% <li>`format_status(Status)' chooses what `sys:get_status/1' shows, as in `gen_server'.</li>
 %% </ul>
 -module(holt_entity).
 
@@ -45,9 +46,15 @@
 -include("holt_badarg.hrl").
 
 -export([start_link/2, child_spec/2, await_ready/1, await_ready/2]).
--export([call/3, call/4, cast/3, whereis/2, stop/2, delete/2, id/0]).
+-export([call/3, call/4, cast/3, whereis/2, stop/2, delete/2]).
+%% In callbacks
+-export([id/0, request_id/0]).
+%% Looking inside
+-export([list/1, list/2, fold/3, peek/2, top/2]).
+%% Tests
+-export([allow/3, fire_alarm/2]).
 
--export_type([id/0, options/0, action/0, actions/0, failure/0]).
+-export_type([id/0, options/0, action/0, actions/0, failure/0, cursor/0, busy/0]).
 
 -type id() :: term().
 %% Any term without pids, ports, references or functions, of at most 2,048 bytes when encoded.
@@ -79,10 +86,24 @@
     | {newer_version | no_migration, Stored :: integer(), Own :: integer()}
     | {state_too_large, Bytes :: integer(), Max :: integer()}
     | no_node_available
+    | sandbox_closed
     | calling_self
     | {call_cycle, Path :: [{module(), id()}]}.
 %% Why a call has failed. After `timeout' and `outcome_unknown' its change may have been stored.
 %% After any other failure it was not.
+
+-type cursor() :: binary().
+%% Where {@link list/2} goes on.
+
+-type busy() :: #{
+    id := id(),
+    pid := pid(),
+    node := node(),
+    message_queue_len := non_neg_integer(),
+    reductions := non_neg_integer(),
+    memory := pos_integer()
+}.
+%% An active entity in {@link top/2}.
 
 -type noreply() ::
     {noreply, State :: term()}
@@ -104,11 +125,14 @@
 -callback dump(State :: term()) -> Stored :: term().
 -callback load(Stored :: term()) -> State :: term().
 -callback terminate(Reason :: term(), State :: term()) -> term().
+-callback format_status(Status :: map()) -> map().
 
 -optional_callbacks([handle_call/3, handle_cast/2, handle_info/2, handle_continue/2]).
--optional_callbacks([handle_alarm/1, migrate/2, dump/1, load/1, terminate/2]).
+-optional_callbacks([handle_alarm/1, migrate/2, dump/1, load/1, terminate/2, format_status/1]).
 
 -define(CALL, #{timeout => 5000, retry => false, confirm => false}).
+-define(LIST, #{limit => 100, 'after' => none}).
+-define(FOLD_PAGE, 1000).
 
 %% @doc Starts the entity type `Module' on this node and links it to the caller.
 %%
@@ -122,16 +146,20 @@
 %%     {@link holt_store_map}.</li>
 %% <li>`idle_ms': the time without a call or cast after which an entity is passivated, or
 %%     `infinity'. Defaults to 120,000.</li>
+%% <li>`expire_ms': the time without a change after which a state is deleted, unless it has an
+%%     alarm or unsent casts. Defaults to `infinity'.</li>
 %% <li>`max_active': the number of entities per node above which the least recently used is
 %%     passivated. Defaults to `infinity'.</li>
 %% <li>`version': the version of the state. Defaults to 1.</li>
-%% <li>`state_bytes_max': the size limit of a stored state. Defaults to 1 MiB.</li>
+%% <li>`state_bytes_max': the size limit of a state with its stored casts. Defaults to 1 MiB.</li>
 %% <li>`store_ms': the time limit of a store operation. Defaults to 4,000.</li>
 %% <li>`store_concurrency': the number of store operations that this node runs at once. Defaults
 %%     to 4.</li>
 %% <li>`store_queue_max': the number of calls that may wait for a load or a save on this node.
 %%     Further ones fail with `overloaded'. Defaults to 50,000.</li>
 %% <li>`poll_ms': how often the store is searched for due alarms. Defaults to 1,000.</li>
+%% <li>`sandbox': if `true', each test process gets entities of its own; see {@link allow/3}.
+%%     Defaults to `false'.</li>
 %% <li>`stored_as': the type's name in a database, a binary. Defaults to the module's name.</li>
 %% </ul>
 %%
@@ -206,18 +234,22 @@ call(Module, Id, Request, Options) ->
 %% This node delivers it like a call with `retry', and logs a failure. The casts and calls of one
 %% sender to one entity keep their order. A queued cast is lost if this node crashes, and a full
 %% queue makes the sender wait (docs/reference/consistency.md).
+%%
+%% A cast from an entity's callback is stored with that callback's change, leaves after the save and
+%% is applied once. It is repeated until its handler succeeds.
 -spec cast(module(), id(), Request :: term()) -> ok.
 cast(Module, Id, Request) ->
-    case {is_reachable(Module), holt_entity_key:encode(Id)} of
+    Scoped = scope(Module, Id),
+    case {is_reachable(Module), holt_entity_key:encode(Scoped)} of
         {false, _} -> ?BADARG(no_instance, [Module, Id, Request]);
         {_, {invalid, Cause}} -> ?BADARG(Cause, [Module, Id, Request]);
-        {true, _} -> ok = holt_outbox:send({holt_target_entity, {Module, Id}}, Request)
+        {true, _} -> holt_entity_effects:cast({Module, Scoped}, Request)
     end.
 
 %% @doc Returns the pid of an active entity, or `undefined'. It starts nothing.
 -spec whereis(module(), id()) -> pid() | undefined.
 whereis(Module, Id) ->
-    ?ANSWER(holt_nif:whereis(Module, Id), [Module, Id]).
+    ?ANSWER(holt_nif:whereis(Module, scope(Module, Id)), [Module, Id]).
 
 %% @doc Passivates the entity, if it is active, and returns `ok'. Its state and alarm stay stored.
 %%
@@ -229,19 +261,104 @@ stop(Module, Id) ->
 %% @doc Removes the entity's state and alarm, passivates it and returns `ok'.
 %%
 %% It also removes a state that cannot be loaded. The caller exits on a failure, as in
-%% {@link call/4}.
+%% {@link call/4}. An entity may delete itself: that takes effect when its callback returns, in the
+%% same write as its casts.
 -spec delete(module(), id()) -> ok.
 delete(Module, Id) ->
-    ?RESULT(finish(Module, Id, delete), [Module, Id]).
+    IsSelf = holt_entity_identity:current() =:= {Module, scope(Module, Id)},
+    case IsSelf andalso holt_entity_effects:delete() of
+        ok -> ok;
+        _OtherOrOutside -> ?RESULT(finish(Module, Id, delete), [Module, Id])
+    end.
 
 %% @doc Returns the id of the entity whose callback is running. Raises `badarg' in any other
 %% process.
 -spec id() -> id().
 id() ->
-    case holt_entity_server:current() of
-        {_Module, Id} -> Id;
+    case holt_entity_identity:current() of
+        {_Module, Id} -> holt_entity_sandbox:id(Id);
         undefined -> ?BADARG(outside_entity, [])
     end.
+
+%% @doc Returns an idempotency key for what the running callback handles: 32 hexadecimal digits.
+%%
+%% It is the same each time one call, stored cast or alarm is handled again. For anything else it is
+%% new each time. Raises `badarg' outside a callback that can change the state.
+-spec request_id() -> binary().
+request_id() ->
+    case holt_entity_effects:request_id() of
+        outside_callback -> ?BADARG(outside_entity, []);
+        RequestId -> RequestId
+    end.
+
+%% @equiv list(Module, #{})
+-spec list(module()) -> {[id()], cursor() | none}.
+list(Module) ->
+    ?RESULT(page(Module, {ok, ?LIST}), [Module]).
+
+%% @doc Returns ids that have a stored state, and a cursor, or `none' after the last id.
+%%
+%% It starts no entity. The order is stable, but is not that of terms. The caller exits if the store
+%% fails, as in {@link call/4}.
+%%
+%% == Options ==
+%%
+%% <ul>
+%% <li>`limit': the most ids to return. Defaults to 100.</li>
+%% <li>`after': the cursor of the previous page.</li>
+%% </ul>
+-spec list(module(), options()) -> {[id()], cursor() | none}.
+list(Module, Options) ->
+    ?RESULT(page(Module, holt_options:merge(Options, ?LIST)), [Module, Options]).
+
+%% @doc Folds over the ids of {@link list/2}, a page at a time.
+-spec fold(module(), fun((id(), Acc) -> Acc), Acc) -> Acc.
+fold(Module, Fun, Acc) when is_function(Fun, 2) ->
+    ?RESULT(fold_pages(Module, Fun, Acc, none), [Module, Fun, Acc]);
+fold(Module, Fun, Acc) ->
+    ?BADARG(not_a_fold, [Module, Fun, Acc]).
+
+%% @doc Returns the stored state of an entity, or `error' if it has none.
+%%
+%% It starts no entity and does not disturb an active one. The state has been through `migrate/2',
+%% but not `load/1'. The caller exits on a failure, as in {@link call/4}.
+-spec peek(module(), id()) -> {ok, term()} | error.
+peek(Module, Id) ->
+    Peek = fun(Config) -> holt_entity_rows:peek(Config, holt_entity_sandbox:scope(Config, Id)) end,
+    ?RESULT(read(Module, [{peek, 2}], Peek), [Module, Id]).
+
+%% @doc Returns the `Count' busiest active entities of the cluster.
+%%
+%% Those with the longest mailboxes come first, and then those that did the most work in the 200 ms
+%% that this function takes. A member that does not answer within 5 s is left out.
+-spec top(module(), Count :: pos_integer()) -> [busy()].
+top(Module, Count) ->
+    case running(Module) of
+        {invalid, Cause} -> ?BADARG(Cause, [Module, Count]);
+        _ when is_integer(Count), Count >= 1 -> holt_entity_top:top(Module, Count);
+        _ -> ?BADARG(not_a_count, [Module, Count])
+    end.
+
+%% @doc Lets `Pid' use the entities of the test process `Owner', until that exits.
+%%
+%% This holds for every type with the option `sandbox'. A process that has the test among its
+%% `$callers', such as a task, needs no allowance.
+-spec allow(module(), Owner :: pid(), pid()) -> ok.
+allow(Module, Owner, Pid) ->
+    case running(Module) of
+        {invalid, Cause} -> ?BADARG(Cause, [Module, Owner, Pid]);
+        #{sandbox := false} -> ?BADARG(no_sandbox, [Module, Owner, Pid]);
+        _ when not is_pid(Owner) -> ?BADARG(not_an_owner, [Module, Owner, Pid]);
+        _ when not is_pid(Pid) -> ?BADARG(not_a_pid, [Module, Owner, Pid]);
+        _ -> holt_entity_sandbox:allow(Owner, Pid)
+    end.
+
+%% @doc Runs the entity's alarm now, and returns `ok' once its result is saved.
+%%
+%% The caller exits on a failure, as in {@link call/4}.
+-spec fire_alarm(module(), id()) -> ok | {error, no_alarm}.
+fire_alarm(Module, Id) ->
+    ?RESULT(fired(request(Module, Id, fire_alarm, ?CALL)), [Module, Id]).
 
 %%--------------------------------------------------------------------
 %% Internal
@@ -274,15 +391,73 @@ is_reachable(Module) ->
 request(_Module, _Id, _Operation, {invalid, Cause}) ->
     {invalid, Cause};
 request(Module, Id, Operation, Options) ->
-    case is_known(Module) of
-        true -> holt_target_entity:request(Module, Id, Operation, Options);
+    Config = holt_entity_config:find(Module),
+    case is_map(Config) orelse is_known(Module) of
+        true -> send(Module, holt_entity_sandbox:scope(Config, Id), Operation, Options);
         false -> {invalid, no_instance}
+    end.
+
+-spec send(module(), term(), holt_entity_request:operation(), holt_target_entity:options()) ->
+    holt_target:result().
+send(Module, Id, Operation, Options) ->
+    case {Operation, holt_entity_span:is_wanted(Module)} of
+        {{call, Request}, true} ->
+            Call = fun() -> holt_target_entity:request(Module, Id, Operation, Options) end,
+            holt_entity_span:around(Module, holt_entity_sandbox:id(Id), Request, Call);
+        _ ->
+            holt_target_entity:request(Module, Id, Operation, Options)
+    end.
+
+-spec scope(module(), id()) -> term().
+scope(Module, Id) ->
+    holt_entity_sandbox:scope(holt_entity_config:find(Module), Id).
+
+-spec fired(holt_target:result()) -> holt_target:result().
+fired({ok, {_Pid, done}}) -> {ok, ok};
+fired({ok, {_Pid, {error, no_alarm}}}) -> {ok, {error, no_alarm}};
+fired({ok, {Pid, {old, _}}}) -> {exit, {older_release, node(Pid)}};
+fired(Failure) -> Failure.
+
+-spec read(module(), Callbacks :: [{list, 3} | {peek, 2}], Read) -> holt_target:result() when
+    Read :: fun((holt_entity_config:config()) -> holt_target:result()).
+read(Module, Callbacks, Read) ->
+    case running(Module) of
+        #{store := Store} = Config ->
+            case holt_entity_store:offers(Callbacks, Store) of
+                ok -> Read(Config);
+                Invalid -> Invalid
+            end;
+        Invalid ->
+            Invalid
+    end.
+
+-spec page(module(), {ok, Options :: map()} | {error, holt_error:cause()}) -> holt_target:result().
+page(_Module, {error, Cause}) ->
+    {invalid, Cause};
+page(_Module, {ok, Options}) when map_size(Options) > 2 ->
+    {invalid, {unknown_option, hd(maps:keys(maps:without([limit, 'after'], Options)))}};
+page(_Module, {ok, #{limit := Limit}}) when not is_integer(Limit); Limit < 1 ->
+    {invalid, {bad_option, limit, Limit, "an integer from 1 on"}};
+page(Module, {ok, #{'after' := First} = Options}) when First =:= none; First =:= nil ->
+    page(Module, {ok, Options#{'after' := <<>>}});
+page(Module, {ok, #{limit := Limit, 'after' := Cursor}}) when is_binary(Cursor) ->
+    List = fun(Config) -> holt_entity_rows:list(Config, Cursor, Limit) end,
+    read(Module, [{list, 3}, {peek, 2}], List);
+page(_Module, {ok, #{'after' := Other}}) ->
+    {invalid, {bad_option, 'after', Other, "the cursor of the previous page"}}.
+
+-spec fold_pages(module(), fun((id(), Acc) -> Acc), Acc, cursor() | none) -> holt_target:result().
+fold_pages(Module, Fun, Acc, After) ->
+    case page(Module, {ok, #{limit => ?FOLD_PAGE, 'after' => After}}) of
+        {ok, {Ids, none}} -> {ok, lists:foldl(Fun, Acc, Ids)};
+        {ok, {Ids, Cursor}} -> fold_pages(Module, Fun, lists:foldl(Fun, Acc, Ids), Cursor);
+        Failure -> Failure
     end.
 
 -spec finish(module(), id(), stop | delete) -> holt_target:result().
 finish(Module, Id, Operation) ->
     case request(Module, Id, Operation, ?CALL) of
-        {ok, Pid} -> holt_target_entity:await_exit(Module, Id, Pid);
+        {ok, Pid} -> holt_target_entity:await_exit(Module, scope(Module, Id), Pid);
         Failure -> Failure
     end.
 

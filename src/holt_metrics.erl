@@ -81,9 +81,9 @@ metrics() ->
             {contests, counter, names, <<"Name conflicts resolved by a custom function">>},
             {contests_failed, counter, names, <<"Failed calls of the conflict function">>},
             {losers_killed, counter, processes, <<"Conflict losers killed after the grace time">>},
-            {undecodable_reads, counter, values, <<"Reads of values that this VM cannot decode">>},
-            {states_discarded, counter, states, <<"Entity states that gave way to an older one">>}
-        ] ++ holt_reports:metrics() ++ holt_discovery_metrics:metrics().
+            {undecodable_reads, counter, values, <<"Reads of values that this VM cannot decode">>}
+        ] ++ holt_entity_metrics:metrics() ++ holt_reports:metrics() ++
+        holt_discovery_metrics:metrics().
 
 -spec samples(atom()) -> [{Metric :: atom(), Labels :: map(), integer()}].
 samples(Name) ->
@@ -94,19 +94,12 @@ samples(Name) ->
         Native ->
             Events = {events_queued, none, queued(holt_events:process_name(Name))},
             Reads = {undecodable_reads, none, holt_value:undecodable_reads(Name)},
-            Children = holt_reports:samples(Name) ++ of_entities(Name),
+            Children = holt_reports:samples(Name) ++ holt_entity_metrics:samples(Name),
             Counts = [{Metric, none, N} || {Metric, N} <- maps:to_list(holt_contest:counts(Name))],
             [
                 {Metric, labels(Name, About), Value}
              || {Metric, About, Value} <- Native ++ [Events, Reads | Counts] ++ Children
             ]
-    end.
-
--spec of_entities(atom()) -> [{states_discarded, none, integer()}].
-of_entities(Name) ->
-    case holt_entity_config:find(Name) of
-        #{} -> [{states_discarded, none, holt_store_map_conflicts:discarded(Name)}];
-        {invalid, _} -> []
     end.
 
 -spec queued(Process :: atom()) -> non_neg_integer().

@@ -28,6 +28,10 @@
 %% <li>`delete(Handle, Key, Token)' removes the row and returns `ok'.</li>
 %% <li>`due(Handle, Now, After, Max)' returns `{ok, Alarms}': the first `Max' pairs `{Due, Key}'
 %%     that are greater than `After' and due at `Now', in order.</li>
+%% <li>`list(Handle, After, Max)', optional, returns `{ok, Rows}': `{Key, Due}' for the first `Max'
+%%     keys that are greater than `After', in the order of their bytes.</li>
+%% <li>`peek(Handle, Key)', optional, returns `{ok, Data}' or `{ok, none}', and leaves the token
+%%     alone. {@link holt_entity:peek/2} needs it, and {@link holt_entity:list/2} needs both.</li>
 %% <li>`child_specs(Handle)', optional, returns the processes that the store needs on each
 %%     node.</li>
 %% <li>`release(Handle)', optional, runs before an entity exits. It returns `ok' once every node
@@ -67,7 +71,7 @@
 %% A fencing token.
 
 -type due() :: non_neg_integer() | none.
-%% The time of an alarm in Unix milliseconds, or `none'.
+%% When the row next needs its entity, in Unix milliseconds: for an alarm, unsent casts or expiry.
 
 -type alarm() :: {Due :: integer(), key()}.
 %% An alarm that is set.
@@ -93,9 +97,12 @@
 -callback delete(handle(), key(), token()) -> ok | {error, fenced | term()}.
 -callback due(handle(), Now :: integer(), After :: alarm(), Max :: pos_integer()) ->
     {ok, [alarm()]} | {error, term()}.
+-callback list(handle(), After :: key(), Max :: pos_integer()) ->
+    {ok, [{key(), due()}]} | {error, term()}.
+-callback peek(handle(), key()) -> {ok, Data :: binary() | none} | {error, term()}.
 -callback child_specs(handle()) -> [supervisor:child_spec()].
 -callback release(handle()) -> ok | {error, term()}.
 -callback batch(handle(), operation(), Calls :: [[term()], ...]) -> Results :: [term()].
 -callback classify(handle(), Reason :: term()) -> error_class().
 
--optional_callbacks([child_specs/1, release/1, batch/3, classify/2]).
+-optional_callbacks([list/3, peek/2, child_specs/1, release/1, batch/3, classify/2]).

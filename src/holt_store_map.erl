@@ -17,10 +17,10 @@
 -behaviour(holt_store).
 
 -export([init/2, child_specs/1, acquire/3, save/5, renew/4, delete/3, due/4, release/1]).
--export([start_link/1, index/2]).
+-export([list/3, peek/2, start_link/1]).
 
 %% An entry is `Key => {Token, Due, Data}'.  Each save issues a new token, so a copy is fenced as
-%% soon as another copy's write has reached its node.  Each node indexes the alarms in a table.
+%% soon as another copy's write has reached its node.
 -type handle() :: #{
     type := module(),
     name := atom(),
@@ -47,9 +47,7 @@ init(_Options, #{name := Type, timeout := Ms, members := Given}) ->
         %% The entity type enforces its own limit, which may differ between releases.
         value_bytes_max => 16777216
     },
-    HasAlarms = erlang:function_exported(Type, handle_alarm, 1),
-    Index = maps:from_list([{on_diffs, {?MODULE, index, [Name]}} || HasAlarms]),
-    Options = holt_node_filter:with_default_deny(maps:merge(Own, Index)),
+    Options = holt_node_filter:with_default_deny(Own),
     {ok, #{
         type => Type,
         name => Name,
@@ -77,26 +75,10 @@ child_specs(#{type := Type, name := Name} = Handle) ->
     ].
 
 %% @private
-%% Runs in the supervisor, which owns the index.
 -spec start_link(handle()) -> {ok, pid()} | {error, term()}.
 start_link(#{name := Name, options := Options}) ->
-    _ = ets:whereis(Name) =:= undefined orelse ets:delete(Name),
-    Name = ets:new(Name, [ordered_set, named_table, public]),
     ok = holt_store_map_clock:reset(Name),
     holt_crdt:start_link(Options).
-
-%% @private
--spec index(Table :: atom(), [holt_crdt:diff()]) -> ok.
-index(Table, Diffs) ->
-    Apply = fun(Diff) ->
-        Key = element(2, Diff),
-        _ = [ets:delete(Table, {Due, Key}) || {_, Due} <- ets:take(Table, Key)],
-        [
-            ets:insert(Table, [{Key, Due}, {{Due, Key}, due}])
-         || {put, _, {_, Due, _}} <- [Diff], is_integer(Due)
-        ]
-    end,
-    lists:foreach(Apply, Diffs).
 
 %% @private
 -spec acquire(handle(), holt_store:key(), none) ->
@@ -219,15 +201,27 @@ replicate(Error, _Handle) ->
 
 %% @private
 -spec due(handle(), integer(), holt_store:alarm(), non_neg_integer()) -> {ok, [holt_store:alarm()]}.
-due(#{name := Table}, Now, After, Max) ->
-    {ok, alarms(Table, Now, After, Max)}.
+due(#{conflicts := Conflicts}, Now, After, Max) ->
+    Read = fun(Index) -> holt_store_map_index:due(Now, After, Max, Index) end,
+    {ok, holt_store_map_conflicts:read_index(Conflicts, Read)}.
 
-%% Tuples sort before binaries, so the alarms come first in the table.
--spec alarms(atom(), integer(), holt_store:alarm(), non_neg_integer()) -> [holt_store:alarm()].
-alarms(Table, Now, After, Max) ->
-    case Max > 0 andalso ets:next(Table, After) of
-        {Due, _} = Alarm when Due =< Now -> [Alarm | alarms(Table, Now, Alarm, Max - 1)];
-        _ -> []
+%% @private
+-spec list(handle(), holt_store:key(), pos_integer()) ->
+    {ok, [{holt_store:key(), holt_store:due()}]} | {error, term()}.
+list(#{name := Name, supervisor := Sup, conflicts := Conflicts} = Handle, After, Max) ->
+    Read = fun(Index) -> holt_store_map_index:list(After, Max, Index) end,
+    case await(fun() -> is_complete(Name, Sup) end, Handle) of
+        ok -> {ok, holt_store_map_conflicts:read_index(Conflicts, Read)};
+        Error -> Error
+    end.
+
+%% @private
+%% Taking over a row changes nothing in the map.
+-spec peek(handle(), holt_store:key()) -> {ok, binary() | none} | {error, term()}.
+peek(Handle, Key) ->
+    case acquire(Handle, Key, none) of
+        {ok, _Token, Data} -> {ok, Data};
+        Error -> Error
     end.
 
 %% @private

@@ -34,6 +34,7 @@
 
 -export([schema/0, schema/1]).
 -export([init/2, acquire/3, save/5, renew/4, delete/3, due/4, batch/3, classify/2]).
+-export([list/3, peek/2]).
 
 -type handle() :: holt_postgres_query:handle().
 
@@ -153,6 +154,28 @@ due(Handle, Now, {Due, Key}, Max) ->
     case query(Handle, due, [Now, Due, Key, Max]) of
         {ok, Rows} -> {ok, lists:map(fun([At, Of]) when is_integer(At) -> {At, Of} end, Rows)};
         Error -> Error
+    end.
+
+%% @private
+-spec list(handle(), holt_store:key(), pos_integer()) ->
+    {ok, [{holt_store:key(), holt_store:due()}]} | {error, term()}.
+list(Handle, After, Max) ->
+    case query(Handle, list, [After, Max]) of
+        {ok, Rows} -> {ok, lists:map(fun listed/1, Rows)};
+        Error -> Error
+    end.
+
+-spec listed(Columns :: list()) -> {holt_store:key(), holt_store:due()}.
+listed([Key, -1]) -> {Key, none};
+listed([Key, Due]) when is_integer(Due) -> {Key, Due}.
+
+%% @private
+-spec peek(handle(), holt_store:key()) -> {ok, binary() | none} | {error, term()}.
+peek(Handle, Key) ->
+    case query(Handle, peek, [Key]) of
+        {ok, [[Data]]} when is_binary(Data) -> {ok, Data};
+        {ok, []} -> {ok, none};
+        Other -> holt_postgres_query:failure(Other)
     end.
 
 %% @private

@@ -22,9 +22,9 @@ defmodule Holt.Entity do
       [:tea]
 
   `use Holt.Entity` takes the options of `start_link/2`. It defines `child_spec/1`, `start_link/1`,
-  `await_ready/1`, `call/3`, `cast/2`, `whereis/1`, `stop/1` and `delete/1`, which are this module's
-  functions without their first argument. Start the type on every node that calls or runs its
-  entities.
+  `await_ready/1`, `call/3`, `cast/2`, `whereis/1`, `stop/1`, `delete/1`, `list/1`, `stream/0`,
+  `peek/1`, `top/1`, `allow/2` and `fire_alarm/1`, which are this module's functions without their
+  first argument. Start the type on every node that calls or runs its entities.
 
   The state is saved after each callback that changes it, except `c:terminate/2`. A result may end
   with an `t:action/0` or a list of them.
@@ -83,12 +83,16 @@ defmodule Holt.Entity do
   @doc "Cleans up before the process exits. It cannot change the stored state."
   @callback terminate(reason :: term(), state :: term()) :: term()
 
+  @doc "Chooses what `:sys.get_status/1` shows, as in a `GenServer`."
+  @callback format_status(status :: map()) :: map()
+
   @optional_callbacks handle_call: 3, handle_cast: 2, handle_info: 2, handle_continue: 2
-  @optional_callbacks handle_alarm: 1, migrate: 2, dump: 1, load: 1, terminate: 2
+  @optional_callbacks handle_alarm: 1, migrate: 2, dump: 1, load: 1, terminate: 2, format_status: 1
 
   defmacro __using__(defaults) do
     quote location: :keep do
       @behaviour Holt.Entity
+      @before_compile Holt.Entity
 
       @doc "Returns a specification to start this entity type under a supervisor."
       def child_spec(options),
@@ -122,6 +126,49 @@ defmodule Holt.Entity do
     end
   end
 
+  # The module may define or import functions of these names, with any arity.
+  @doc false
+  defmacro __before_compile__(env) do
+    imported = Enum.flat_map(env.functions ++ env.macros, fn {_module, names} -> names end)
+    taken = Keyword.keys(Module.definitions_in(env.module) ++ imported)
+    for {name, definition} <- conveniences(), name not in taken, do: definition
+  end
+
+  defp conveniences do
+    [
+      list:
+        quote do
+          @doc "Returns stored ids and a cursor. See `Holt.Entity.list/2`."
+          def list(options \\ []), do: Holt.Entity.list(__MODULE__, options)
+        end,
+      stream:
+        quote do
+          @doc "Returns all stored ids as a stream. See `Holt.Entity.stream/1`."
+          def stream, do: Holt.Entity.stream(__MODULE__)
+        end,
+      peek:
+        quote do
+          @doc "Returns the stored state of the entity `id`. See `Holt.Entity.peek/2`."
+          def peek(id), do: Holt.Entity.peek(__MODULE__, id)
+        end,
+      top:
+        quote do
+          @doc "Returns the busiest active entities. See `Holt.Entity.top/2`."
+          def top(count \\ 10), do: Holt.Entity.top(__MODULE__, count)
+        end,
+      allow:
+        quote do
+          @doc "Lets `pid` use the entities of a test. See `Holt.Entity.allow/3`."
+          def allow(owner, pid), do: Holt.Entity.allow(__MODULE__, owner, pid)
+        end,
+      fire_alarm:
+        quote do
+          @doc "Runs the alarm of the entity `id` now. See `Holt.Entity.fire_alarm/2`."
+          def fire_alarm(id), do: Holt.Entity.fire_alarm(__MODULE__, id)
+        end
+    ]
+  end
+
   @doc false
   # Invalid options are passed on, for start_link/2 to explain.
   @spec merge(options(), options()) :: options()
@@ -147,16 +194,20 @@ defmodule Holt.Entity do
       `Holt.Store`.
     * `:idle_ms` - the time without a call or cast after which an entity is passivated, or
       `:infinity`. Defaults to 120,000.
+    * `:expire_ms` - the time without a change after which a state is deleted, unless it has an
+      alarm or unsent casts. Defaults to `:infinity`.
     * `:max_active` - the number of entities per node above which the least recently used is
       passivated. Defaults to `:infinity`.
     * `:version` - the version of the state. Defaults to 1.
-    * `:state_bytes_max` - the size limit of a stored state. Defaults to 1 MiB.
+    * `:state_bytes_max` - the size limit of a state with its stored casts. Defaults to 1 MiB.
     * `:store_ms` - the time limit of a store operation. Defaults to 4,000.
     * `:store_concurrency` - the number of store operations that this node runs at once. Defaults
       to 4.
     * `:store_queue_max` - the number of calls that may wait for a load or a save on this node.
       Further ones fail with `:overloaded`. Defaults to 50,000.
     * `:poll_ms` - how often the store is searched for due alarms. Defaults to 1,000.
+    * `:sandbox` - if `true`, each test process gets entities of its own; see `allow/3`. Defaults
+      to `false`.
     * `:stored_as` - the type's name in a database, a string. Defaults to the module's full name,
       such as `"Elixir.Cart"`.
 
@@ -206,6 +257,10 @@ defmodule Holt.Entity do
   This node delivers it like a call with `retry: true`, and logs a failure. The casts and calls of
   one sender to one entity keep their order. A queued cast is lost if this node crashes, and a
   [full queue](docs/reference/consistency.md#calls-and-casts) makes the sender wait.
+
+  A cast from an entity's callback is [stored](docs/guides/entities.md#change-two-entities) with
+  that callback's change, leaves after the save and is applied once. It is repeated until its
+  handler succeeds.
   """
   @spec cast(module(), id(), term()) :: :ok
   defdelegate cast(module, id, request), to: :holt_entity
@@ -225,7 +280,9 @@ defmodule Holt.Entity do
   @doc """
   Removes the entity's state and alarm, passivates it and returns `:ok`.
 
-  It also removes a state that cannot be loaded. The caller exits on a failure, as in `call/4`.
+  It also removes a state that cannot be loaded. The caller exits on a failure, as in `call/4`. An
+  entity may delete itself: that takes effect when its callback returns, in the same write as its
+  casts.
   """
   @spec delete(module(), id()) :: :ok
   defdelegate delete(module, id), to: :holt_entity
@@ -233,4 +290,74 @@ defmodule Holt.Entity do
   @doc "Returns the id of the entity whose callback is running. Raises in any other process."
   @spec id() :: id()
   defdelegate id, to: :holt_entity
+
+  @doc """
+  Returns an idempotency key for what the running callback handles: 32 hexadecimal digits.
+
+  It is the same each time one call, stored cast or alarm is handled again. For anything else it is
+  new each time. Raises outside a callback that can change the state.
+  """
+  @spec request_id() :: String.t()
+  defdelegate request_id, to: :holt_entity
+
+  @doc """
+  Returns ids that have a stored state, and a cursor, or `nil` after the last id.
+
+  It starts no entity. The order is stable, but is not that of terms. The caller exits if the store
+  fails, as in `call/4`.
+
+  ## Options
+
+    * `:limit` - the most ids to return. Defaults to 100.
+    * `:after` - the cursor of the previous page.
+  """
+  @spec list(module(), options()) :: {[id()], :holt_entity.cursor() | nil}
+  def list(module, options \\ []) do
+    with {ids, :none} <- :holt_entity.list(module, options), do: {ids, nil}
+  end
+
+  @doc "Returns the ids of `list/2` as a stream, which reads a page at a time."
+  @spec stream(module()) :: Enumerable.t()
+  def stream(module) do
+    Stream.resource(fn -> :none end, &next_page(module, &1), fn _cursor -> :ok end)
+  end
+
+  defp next_page(_module, nil), do: {:halt, nil}
+  defp next_page(module, cursor), do: list(module, limit: 1000, after: cursor)
+
+  @doc """
+  Returns the stored state of an entity, or `:error` if it has none.
+
+  It starts no entity and does not disturb an active one. The state has been through `c:migrate/2`,
+  but not `c:load/1`. The caller exits on a failure, as in `call/4`.
+  """
+  @spec peek(module(), id()) :: {:ok, term()} | :error
+  defdelegate peek(module, id), to: :holt_entity
+
+  @doc """
+  Returns the `count` busiest active entities of the cluster.
+
+  Each is a map of `:id`, `:pid`, `:node`, `:message_queue_len`, `:reductions` and `:memory`. Those
+  with the longest mailboxes come first, and then those that did the most work in the 200 ms that
+  this function takes. A member that does not answer within 5 s is left out.
+  """
+  @spec top(module(), pos_integer()) :: [:holt_entity.busy()]
+  defdelegate top(module, count \\ 10), to: :holt_entity
+
+  @doc """
+  Lets `pid` use the entities of the test process `owner`, until that exits.
+
+  This holds for every type with `sandbox: true`. A process that has the test among its `$callers`,
+  such as a task, needs no allowance. See the [testing guide](docs/guides/testing.md#entities).
+  """
+  @spec allow(module(), pid(), pid()) :: :ok
+  defdelegate allow(module, owner, pid), to: :holt_entity
+
+  @doc """
+  Runs the entity's alarm now, and returns `:ok` once its result is saved.
+
+  The caller exits on a failure, as in `call/4`.
+  """
+  @spec fire_alarm(module(), id()) :: :ok | {:error, :no_alarm}
+  defdelegate fire_alarm(module, id), to: :holt_entity
 end

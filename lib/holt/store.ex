@@ -53,6 +53,16 @@ defmodule Holt.Store do
   @callback due(handle(), now :: integer(), previous :: alarm(), max :: pos_integer()) ::
               {:ok, [alarm()]} | {:error, term()}
 
+  @doc """
+  Returns the first `max` keys that are greater than `previous`, in the order of their bytes, each
+  with the time that it was saved with. `Holt.Entity.list/2` needs this callback and `c:peek/2`.
+  """
+  @callback list(handle(), previous :: key(), max :: pos_integer()) ::
+              {:ok, [{key(), :holt_store.due()}]} | {:error, term()}
+
+  @doc "Returns a row's data and leaves its token alone, for `Holt.Entity.peek/2`."
+  @callback peek(handle(), key()) :: {:ok, binary() | :none} | {:error, term()}
+
   @doc "Returns the processes that the store needs on each node."
   @callback child_specs(handle()) :: [:supervisor.child_spec()]
 
@@ -75,5 +85,5 @@ defmodule Holt.Store do
   """
   @callback classify(handle(), reason :: term()) :: :holt_store.error_class()
 
-  @optional_callbacks child_specs: 1, release: 1, batch: 3, classify: 2
+  @optional_callbacks list: 3, peek: 2, child_specs: 1, release: 1, batch: 3, classify: 2
 end

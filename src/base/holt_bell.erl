@@ -11,7 +11,7 @@
 %% while nobody takes the messages no more than so many are sent: those left out are counted.
 -module(holt_bell).
 
--export([new/2, want/2, taken/1, left_out/1, tell/4]).
+-export([new/2, want/2, taken/1, left_out/1, is_wanted/2, tell/4]).
 
 -export_type([bell/0]).
 
@@ -22,7 +22,7 @@
 %% Places in the atomics; behind them those of the events.
 -define(WAITING, 1).
 -define(LEFT_OUT, 2).
--define(LAST_PLACE, 29).
+-define(LAST_PLACE, 31).
 
 -opaque bell() :: atomics:atomics_ref().
 
@@ -81,6 +81,8 @@ place([holt, entity, save]) -> 25;
 place([holt, entity, overload]) -> 26;
 place([holt, entity, alarm_failure]) -> 27;
 place([holt, entity, discard]) -> 28;
+place([holt, entity, cast_failure]) -> 29;
+place([holt, entity, call, _Step]) -> 30;
 place([holt, entity, passivate]) -> ?LAST_PLACE;
 place(_Periodic) -> none.
 
@@ -93,6 +95,14 @@ taken(Bell) ->
 -spec left_out(bell()) -> non_neg_integer().
 left_out(Bell) ->
     atomics:exchange(Bell, ?LEFT_OUT, 0).
+
+%% @doc Returns whether a handler wants an event.
+-spec is_wanted(Name :: atom(), holt_handlers:event()) -> boolean().
+is_wanted(Name, Event) ->
+    case persistent_term:get({?MODULE, Name}, none) of
+        {Bell, _Process} -> atomics:get(Bell, place(Event)) =:= 1;
+        none -> false
+    end.
 
 %% @doc Tell of an event, if anybody wants it.
 -spec tell(Name :: atom(), holt_handlers:event(), Measurements :: map(), Metadata :: map()) -> ok.

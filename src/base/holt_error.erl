@@ -54,6 +54,10 @@
     | not_a_module
     | not_an_entity
     | outside_entity
+    | no_sandbox
+    | not_an_owner
+    | not_a_count
+    | {no_store_callback, module(), Name :: atom(), arity()}
     | no_singleton
     | not_an_id
     | {id_too_large, Bytes :: integer(), Max :: integer()}
@@ -167,6 +171,10 @@ roles(holt_names, register, 4) -> [instance, key, function, options];
 roles(holt_names, _, 4) -> [instance, key, request, choice];
 roles(holt_names, _, _) -> [instance, key, function, atom, arguments, choice];
 roles(holt_entity, start_link, _) -> [module, options];
+roles(holt_entity, list, _) -> [instance, options];
+roles(holt_entity, fold, _) -> [instance, function, accumulator];
+roles(holt_entity, allow, _) -> [instance, owner, pid];
+roles(holt_entity, top, _) -> [instance, choice];
 roles(holt_entity, _, _) -> [instance, key, request, options];
 roles(holt_singleton, await, _) -> [key, choice];
 roles(holt_singleton, Function, _) when Function =:= call; Function =:= cast ->
@@ -251,6 +259,10 @@ role(not_a_callback) -> function;
 role(not_a_module) -> module;
 role(not_an_entity) -> module;
 role(outside_entity) -> general;
+role(no_sandbox) -> instance;
+role({no_store_callback, _, _, _}) -> instance;
+role(not_an_owner) -> owner;
+role(not_a_count) -> choice;
 role(no_singleton) -> instance;
 role(not_an_id) -> key;
 role({id_too_large, _, _}) -> key;
@@ -436,6 +448,15 @@ text(no_singleton, _) ->
     "no singleton with this id is in this node's supervision tree; add it, or check the id";
 text(outside_entity, _) ->
     "the caller is not an entity; call this from an entity's callback";
+text(not_an_owner, _) ->
+    "not a pid; pass the process of the test";
+text(not_a_count, _) ->
+    "not a number of entities: an integer >= 1";
+text(no_sandbox, _) ->
+    "the entity type was started without a sandbox; give it the option sandbox in tests";
+text({no_store_callback, Store, Name, Arity}, _) ->
+    Format = "its store ~ts lacks the callback ~p/~b; implement it",
+    io_lib:format(Format, [name(Store), Name, Arity]);
 text(not_an_id, _) ->
     "not an id that can be stored: it must hold no pid, port, reference or fun";
 text({id_too_large, Bytes, Max}, _) ->

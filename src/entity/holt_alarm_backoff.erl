@@ -4,14 +4,13 @@
 %% again.  Nothing of it is stored, so a deploy tries every alarm with its new code at once.
 -module(holt_alarm_backoff).
 
--export([new/1, not_before/3, claim/4, failed/4, purge/1]).
+-export([new/1, not_before/3, claim/4, postpone/4, failed/4, purge/1]).
 
 -define(BACKOFF_MS_MAX, 300000).
 
 -type config() :: holt_entity_config:config().
 
-%% A row is `{{failed | claimed, Id}, Due, Failures, NotBefore, ForgetAt}', in Unix milliseconds.
-%% It holds only for the alarm of that time.
+%% A row is `{{failed | claimed, Id, Due}, Failures, NotBefore, ForgetAt}', in Unix milliseconds.
 -spec new(config()) -> ok.
 new(#{backoff := Table}) ->
     Table = ets:new(Table, [named_table, public]),
@@ -20,26 +19,32 @@ new(#{backoff := Table}) ->
 %% @doc Returns the earliest time at which an alarm may run.
 -spec not_before(config(), Id :: term(), Due :: integer()) -> integer().
 not_before(Config, Id, Due) ->
-    element(2, find(Config, {failed, Id}, Due)).
+    element(2, find(Config, {failed, Id, Due})).
 
 %% @doc Returns whether the caller is to wake an entity, and keeps others from it for this time.
 -spec claim(config(), Id :: term(), Due :: integer(), Ms :: pos_integer()) -> boolean().
-claim(#{backoff := Table} = Config, Id, Due, Ms) ->
+claim(Config, Id, Due, Ms) ->
     Now = os:system_time(millisecond),
-    {_, ClaimedUntil} = find(Config, {claimed, Id}, Due),
+    {_, ClaimedUntil} = find(Config, {claimed, Id, Due}),
     max(ClaimedUntil, not_before(Config, Id, Due)) =< Now andalso
-        ets:insert(Table, {{claimed, Id}, Due, 0, Now + Ms, Now + Ms}).
+        postpone(Config, Id, Due, Ms).
+
+%% @doc Keeps the pollers from waking an entity for this time.
+-spec postpone(config(), Id :: term(), Due :: integer(), Ms :: non_neg_integer()) -> true.
+postpone(#{backoff := Table}, Id, Due, Ms) ->
+    Until = os:system_time(millisecond) + Ms,
+    ets:insert(Table, {{claimed, Id, Due}, 0, Until, Until}).
 
 %% @doc Makes an alarm pause, four times as long as before.  The entity and its poller may both
 %% report one failure, and only the first report counts.
 -spec failed(config(), Id :: term(), Due :: integer(), Why :: term()) -> ok.
 failed(#{backoff := Table, poll_ms := PollMs} = Config, Id, Due, Why) ->
     Now = os:system_time(millisecond),
-    true = ets:delete(Table, {claimed, Id}),
-    case find(Config, {failed, Id}, Due) of
+    true = ets:delete(Table, {claimed, Id, Due}),
+    case find(Config, {failed, Id, Due}) of
         {Failures, NotBefore} when NotBefore =< Now; Failures =:= 0 ->
             Ms = pause(Failures, PollMs),
-            Row = {{failed, Id}, Due, Failures + 1, Now + Ms, Now + Ms + ?BACKOFF_MS_MAX},
+            Row = {{failed, Id, Due}, Failures + 1, Now + Ms, Now + Ms + ?BACKOFF_MS_MAX},
             true = ets:insert(Table, Row),
             report(Config, Id, Why, #{count => 1, failures => Failures + 1, backoff_ms => Ms});
         _Reported ->
@@ -57,18 +62,18 @@ pause(Failures, PollMs) ->
 report(_Config, _Id, timeout, _Measurements) ->
     ok;
 report(#{name := Name}, Id, Why, Measurements) ->
-    holt_bell:tell(Name, [holt, entity, alarm_failure], Measurements, #{id => Id, reason => Why}).
+    holt_entity_log:event(Name, Id, alarm_failure, Measurements, #{reason => Why}).
 
 -spec purge(config()) -> ok.
 purge(#{backoff := Table}) ->
     IsOld = {'<', '$1', os:system_time(millisecond)},
-    _ = ets:select_delete(Table, [{{'_', '_', '_', '_', '$1'}, [IsOld], [true]}]),
+    _ = ets:select_delete(Table, [{{'_', '_', '_', '$1'}, [IsOld], [true]}]),
     ok.
 
--spec find(config(), {failed | claimed, Id :: term()}, Due :: integer()) ->
+-spec find(config(), {failed | claimed, Id :: term(), Due :: integer()}) ->
     {Failures :: non_neg_integer(), NotBefore :: integer()}.
-find(#{backoff := Table}, Key, Due) ->
+find(#{backoff := Table}, {_, _, Due} = Key) ->
     case ets:lookup(Table, Key) of
-        [{_, Due, Failures, NotBefore, _}] -> {Failures, NotBefore};
-        _NoneOrOfAnotherAlarm -> {0, Due}
+        [{_, Failures, NotBefore, _}] -> {Failures, NotBefore};
+        [] -> {0, Due}
     end.

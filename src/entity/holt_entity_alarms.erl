@@ -1,12 +1,14 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Wakes the passive entities of one type whose alarms are due.  An active entity has a timer.
+%% @doc Wakes the entities of one type whose rows are due ({@link holt_entity_due}).  An active
+%% entity has a timer for its alarm.
 %%
 %% Every `poll_ms' each node pages through the due alarms and wakes the ids that hash to it.  An
 %% alarm stays in the store until its handler's result is saved, so a failed one is found again.
 %%
-%% There are two pollers.  `all' begins with the oldest alarm.  `recent' takes only those that have
-%% become due since its last poll, so a backlog or failing alarms do not delay a new one.
+%% `all' begins with the oldest alarm.  `recent' takes only those that have become due since its
+%% last poll, so a backlog or failing alarms do not delay a new one.  `undated' finds the rows that
+%% were written without `expire_ms', which would never become due.
 -module(holt_entity_alarms).
 
 -export([child_specs/1, start_link/2]).
@@ -20,9 +22,15 @@
 -define(WAKE_MS, 5000).
 %% After this time `recent' leaves the rest of its alarms to `all'.
 -define(RECENT_MS, 1000).
+%% An entity that has work with its row is asked again after at most this time.
+-define(LATER_MS_MAX, 60000).
+%% `undated' reads all keys.  It does so again after the first time if it has found a row, since the
+%% members may have changed meanwhile, and otherwise after the second.
+-define(SCAN_SOON_MS, 60000).
+-define(SCAN_MS, 86400000).
 
 -type config() :: holt_entity_config:config().
--type poller() :: all | recent.
+-type poller() :: all | recent | undated.
 
 -record(sweep, {
     config :: config(),
@@ -31,15 +39,27 @@
     %% Tags the exits of the workers that count: not the slow ones, nor those of earlier sweeps.
     tag :: reference(),
     slow_at :: holt_deadline:deadline(),
-    running = 0 :: non_neg_integer()
+    running = 0 :: non_neg_integer(),
+    overdue = 0 :: non_neg_integer()
 }).
 
 -spec child_specs(config()) -> [supervisor:child_spec()].
-child_specs(#{name := Module} = Config) ->
+child_specs(Config) ->
     [
         #{id => {?MODULE, Poller}, start => {?MODULE, start_link, [Poller, Config]}}
-     || erlang:function_exported(Module, handle_alarm, 1), Poller <- [all, recent]
+     || Poller <- [all, recent, undated], is_needed(Poller, Config)
     ].
+
+%% A poller would have no test's connection.
+-spec is_needed(poller(), config()) -> boolean().
+is_needed(_Poller, #{sandbox := true}) ->
+    false;
+is_needed(all, _Config) ->
+    true;
+is_needed(recent, #{name := Module, expire_ms := Ms}) ->
+    Ms =/= infinity orelse erlang:function_exported(Module, handle_alarm, 1);
+is_needed(undated, #{expire_ms := Ms, store := Store}) ->
+    Ms =/= infinity andalso holt_entity_store:offers([{list, 3}], Store) =:= ok.
 
 -spec start_link(poller(), config()) -> {ok, pid()}.
 start_link(Poller, Config) ->
@@ -72,9 +92,19 @@ drop_exits() ->
 -spec poll(poller(), LastMs :: integer(), NowMs :: integer(), config()) -> ok | {error, term()}.
 poll(all, _Last, Now, Config) ->
     ok = holt_alarm_backoff:purge(Config),
-    sweep({-1, <<>>}, new_sweep(Now, holt_deadline:timeout_ms(infinity), Config));
+    case sweep({-1, <<>>}, new_sweep(Now, holt_deadline:timeout_ms(infinity), Config)) of
+        {ok, #sweep{config = #{name := Name}, overdue = Overdue}} ->
+            holt_entity_metrics:set(Name, entity_alarms_overdue, Overdue);
+        {error, Why} ->
+            {error, Why}
+    end;
 poll(recent, Last, Now, Config) ->
-    sweep({Last, <<>>}, new_sweep(Now, ?RECENT_MS, Config)).
+    case sweep({Last, <<>>}, new_sweep(Now, ?RECENT_MS, Config)) of
+        {ok, _Sweep} -> ok;
+        {error, Why} -> {error, Why}
+    end;
+poll(undated, _Last, Now, Config) ->
+    scan(<<>>, ?SCAN_MS, new_sweep(Now, holt_deadline:timeout_ms(infinity), Config)).
 
 -spec new_sweep(NowMs :: integer(), Ms :: non_neg_integer(), config()) -> #sweep{}.
 new_sweep(Now, Ms, Config) ->
@@ -86,23 +116,48 @@ new_sweep(Now, Ms, Config) ->
         slow_at = holt_deadline:new(?SLOW_MS)
     }.
 
--spec sweep(After :: holt_store:alarm(), #sweep{}) -> ok | {error, term()}.
-sweep(After, #sweep{config = #{store := Store, supervisor := Sup}, now = Now} = Sweep) ->
+-spec sweep(After :: holt_store:alarm(), #sweep{}) -> {ok, #sweep{}} | {error, term()}.
+sweep(After, #sweep{config = #{store := Store, poll_ms := Ms}, now = Now} = Sweep) ->
     case holt_entity_store:call(Store, due, [Now, After, ?PAGE]) of
         {ok, Alarms} ->
-            Own = [
-                {Id, Due}
-             || {Due, Key} <- Alarms,
-                {ok, Id} <- [holt_entity_key:decode(Key)],
-                holt_distribution:in_line(Sup, Id, []) =:= {ok, {Sup, node()}}
-            ],
-            case wake_all(Own, Sweep) of
+            Own = own(Alarms, Sweep),
+            Overdue = length([Id || {Id, Due} <- Own, Due + 2 * Ms < Now]),
+            Counted = Sweep#sweep{overdue = Sweep#sweep.overdue + Overdue},
+            case wake_all(Own, Counted) of
                 {ok, Next} when length(Alarms) >= ?PAGE -> sweep(lists:last(Alarms), Next);
-                _FinishedOrLate -> ok
+                _FinishedOrLate -> {ok, Counted}
             end;
         {error, Why} ->
             {error, Why}
     end.
+
+-spec scan(After :: holt_store:key(), PauseMs :: pos_integer(), #sweep{}) -> ok.
+scan(After, PauseMs, #sweep{config = #{store := Store, poll_ms := Ms}, now = Now} = Sweep) ->
+    case holt_entity_store:call(Store, list, [After, ?PAGE]) of
+        {ok, []} ->
+            timer:sleep(PauseMs);
+        {ok, Rows} ->
+            Undated = [{Now, Key} || {Key, none} <- Rows],
+            {ok, Next} = wake_all(own(Undated, Sweep), Sweep),
+            {Last, _} = lists:last(Rows),
+            ok = timer:sleep(Ms div 10),
+            case Undated of
+                [] -> scan(Last, PauseMs, Next);
+                _ -> scan(Last, ?SCAN_SOON_MS, Next)
+            end;
+        {error, _LoggedByAll} ->
+            ok = timer:sleep(Ms),
+            scan(After, PauseMs, Sweep)
+    end.
+
+-spec own([holt_store:alarm()], #sweep{}) -> [{Id :: term(), Due :: integer()}].
+own(Alarms, #sweep{config = #{supervisor := Sup}}) ->
+    [
+        {Id, Due}
+     || {Due, Key} <- Alarms,
+        {ok, Id} <- [holt_entity_key:decode(Key)],
+        holt_distribution:in_line(Sup, Id, []) =:= {ok, {Sup, node()}}
+    ].
 
 -spec wake_all([{Id :: term(), Due :: integer()}], #sweep{}) -> {ok, #sweep{}} | late.
 wake_all([], Sweep) ->
@@ -132,14 +187,9 @@ wake_all([{Id, Due} | Alarms], #sweep{config = Config, running = Running, tag = 
 %% their number.
 -spec without_slow(#sweep{}) -> #sweep{}.
 without_slow(#sweep{config = #{store := Store}} = Sweep) ->
-    IsEmpty = fun(Work) ->
-        Lane = {holt_entity_store:id(Store), Work, background},
-        {Length, _Ms} = holt_writer_lanes:load(holt_entity_store:writer(Store), Lane),
-        Length =:= 0
-    end,
-    case lists:all(IsEmpty, [acquire, save, large_save]) of
-        true -> Sweep#sweep{tag = make_ref(), running = 0};
-        false -> Sweep
+    case holt_entity_store:load([acquire, save, large_save], [background], Store) of
+        {0, _Ms} -> Sweep#sweep{tag = make_ref(), running = 0};
+        _Queued -> Sweep
     end.
 
 %% @private
@@ -147,6 +197,13 @@ without_slow(#sweep{config = #{store := Store}} = Sweep) ->
 wake(#{name := Name} = Config, Id, Due) ->
     Options = #{timeout => ?WAKE_MS, retry => false, confirm => false},
     case holt_target_entity:request(Name, Id, wake, Options) of
-        {ok, _} -> ok;
-        {_ExitOrInvalid, Why} -> holt_alarm_backoff:failed(Config, Id, Due, Why)
+        {ok, {later, AlarmMs}} ->
+            OverdueMs = os:system_time(millisecond) - Due,
+            Ms = lists:min([AlarmMs, max(0, OverdueMs div 2), ?LATER_MS_MAX]),
+            true = holt_alarm_backoff:postpone(Config, Id, Due, Ms),
+            ok;
+        {ok, _} ->
+            ok;
+        {_ExitOrInvalid, Why} ->
+            holt_alarm_backoff:failed(Config, Id, Due, Why)
     end.

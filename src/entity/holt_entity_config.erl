@@ -11,6 +11,9 @@
     name := module(),
     store := holt_entity_store:store(),
     idle_ms := timeout(),
+    expire_ms := timeout(),
+    sandbox := boolean(),
+    counters := holt_entity_metrics:counters(),
     version := non_neg_integer(),
     max_active := pos_integer() | infinity,
     state_bytes_max := pos_integer(),
@@ -29,6 +32,8 @@
     store => holt_store_map,
     stored_as => default,
     idle_ms => 120000,
+    expire_ms => infinity,
+    sandbox => false,
     version => 1,
     max_active => infinity,
     state_bytes_max => 1048576,
@@ -55,6 +60,7 @@ parse(Module, Options) ->
         {ok, Own#{
             name => Module,
             names => Names,
+            counters => holt_entity_metrics:new(),
             store := holt_entity_store:with_concurrency(map_get(store_concurrency, Own), Store),
             supervisor => holt_parts:name(Module, processes),
             lru => holt_atom:derive("holt.", Module, ".lru"),
@@ -101,6 +107,10 @@ rule(stored_as, Text) ->
     {Text =:= default orelse IsName, "a UTF-8 binary of 1 to 255 bytes"};
 rule(idle_ms, Ms) ->
     {Ms =:= infinity orelse between(1, 16#ffffffff, Ms), "milliseconds from 1 on or infinity"};
+rule(expire_ms, Ms) ->
+    {Ms =:= infinity orelse between(1, 1 bsl 48, Ms), "milliseconds from 1 on or infinity"};
+rule(sandbox, Flag) ->
+    {is_boolean(Flag), "true or false"};
 rule(Key, Ms) when Key =:= store_ms; Key =:= poll_ms ->
     {between(1, 16#ffffffff, Ms), "milliseconds from 1 on"};
 rule(Key, Count) when Key =:= store_concurrency; Key =:= store_queue_max ->

@@ -14,5 +14,7 @@
     place = none :: holt_entity_lru:place(),
     %% Calls that await a reply, with their deadlines.
     deferred = #{} :: #{integer() => {#request{}, holt_deadline:deadline()}},
+    %% The last process that has asked about the inbox's streams, and when it began.
+    audit = none :: {pid(), Ms :: integer()} | none,
     timers = #{} :: #{holt_entity_timers:kind() => reference()}
 }).

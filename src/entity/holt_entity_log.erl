@@ -1,11 +1,17 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc The log messages of entities, rate-limited per type.
+%% @doc The events of entities, and their log messages, which are rate-limited per type.
 -module(holt_entity_log).
 
 -include_lib("kernel/include/logger.hrl").
 
--export([failed/3, overloaded/2, dropped/4, no_alarms/2]).
+-export([event/5, failed/3, overloaded/2, dropped/4, no_alarms/2]).
+-export([cast_failed/4, casts_not_stored/3]).
+
+-spec event(module(), Id :: term(), Event :: atom(), Measurements :: map(), map()) -> ok.
+event(Name, Id, Event, Measurements, Metadata) ->
+    Full = Metadata#{id => holt_entity_sandbox:id(Id)},
+    holt_bell:tell(Name, [holt, entity, Event], Measurements, Full).
 
 -spec failed(module(), Id :: term(), holt_entity:failure()) -> ok.
 failed(Name, Id, fenced) ->
@@ -14,28 +20,30 @@ failed(Name, Id, fenced) ->
             ?LOG_NOTICE(
                 "holt: entity ~ts: another copy has taken over its state",
                 [subject(Name, Id)],
-                holt_log:meta(Name, #{id => Id})
+                meta(Name, Id, #{})
             ),
     ok;
 failed(Name, Id, Why) ->
     _ =
-        holt_log:may_say(Name, states) andalso
+        may_say(Name, Id, states) andalso
             ?LOG_ERROR(
                 "holt: entity ~ts stops and keeps its stored state: ~ts",
                 [subject(Name, Id), explain(Why)],
-                holt_log:meta(Name, #{id => Id, reason => Why})
+                meta(Name, Id, with_crash_reason(Why))
             ),
     ok.
 
 -spec overloaded(module(), Id :: term()) -> ok.
 overloaded(Name, Id) ->
-    ok = holt_bell:tell(Name, [holt, entity, overload], #{count => 1}, #{id => Id}),
+    ok = holt_entity_metrics:add(Name, entity_refusals, 1),
+    ok = event(Name, Id, overload, #{count => 1}, #{}),
     case holt_log:may_say(Name, calls) of
         true ->
             ?LOG_WARNING(
-                "holt: entity ~ts refuses a call, because too many are waiting for it or its store",
+                "holt: entity ~ts refuses a call, because too many are waiting for it or its store"
+                ", or too many of its casts are unsent",
                 [subject(Name, Id)],
-                holt_log:meta(Name, #{id => Id})
+                meta(Name, Id, #{})
             );
         false ->
             ok
@@ -44,13 +52,51 @@ overloaded(Name, Id) ->
 -spec dropped(module(), Id :: term(), Count :: pos_integer(), Why :: term()) -> ok.
 dropped(Name, Id, Count, Why) ->
     _ =
-        holt_log:may_say(Name, messages) andalso
+        may_say(Name, Id, messages) andalso
             ?LOG_ERROR(
                 "holt: entity ~ts: gave up delivering ~b casts: ~ts",
                 [subject(Name, Id), Count, explain(Why)],
-                holt_log:meta(Name, #{id => Id})
+                meta(Name, Id, #{})
             ),
     ok.
+
+-spec cast_failed(Sender :: Address, Receiver :: Address, Why :: term(), Figures :: map()) ->
+    ok
+when
+    Address :: holt_entity_outbox:address().
+cast_failed({Name, Id}, {Type, To}, Why, #{failures := Failures, casts := Count} = Figures) ->
+    Metadata = #{receiver => {Type, holt_entity_sandbox:id(To)}, reason => Why},
+    ok = event(Name, Id, cast_failure, Figures#{count => 1}, Metadata),
+    case may_say(Name, Id, messages) of
+        true ->
+            ?LOG_WARNING(
+                "holt: entity ~ts: a stored cast to ~ts has failed ~b times and will be repeated; "
+                "~b casts wait: ~ts",
+                [subject(Name, Id), subject(Type, To), Failures, Count, summary(Why)],
+                meta(Name, Id, Metadata)
+            );
+        false ->
+            ok
+    end.
+
+%% The receiver has logged its crash.
+-spec summary(Why :: term()) -> unicode:chardata().
+summary({crashed, _}) -> "the receiver crashed";
+summary(Why) -> explain(Why).
+
+-spec casts_not_stored(module(), Id :: term(), Max :: pos_integer()) -> ok.
+casts_not_stored(Name, Id, Max) ->
+    case may_say(Name, Id, messages) of
+        true ->
+            ?LOG_WARNING(
+                "holt: entity ~ts: the casts of a callback do not fit beside its state, and are "
+                "sent without being stored; make them smaller or raise state_bytes_max (~b)",
+                [subject(Name, Id), Max],
+                meta(Name, Id, #{})
+            );
+        false ->
+            ok
+    end.
 
 -spec no_alarms(module(), Reason :: term()) -> ok.
 no_alarms(Name, Reason) ->
@@ -60,9 +106,34 @@ no_alarms(Name, Reason) ->
         holt_log:meta(Name, #{})
     ).
 
+%% A test that has ended has taken its connection with it.
+-spec may_say(module(), Id :: term(), messages | states) -> boolean().
+may_say(Name, Id, Topic) ->
+    not holt_entity_sandbox:is_closed(Id) andalso holt_log:may_say(Name, Topic).
+
+-spec meta(module(), Id :: term(), map()) -> logger:metadata().
+meta(Name, Id, More) ->
+    Shown = holt_entity_sandbox:id(Id),
+    holt_log:meta(Name, More#{id => Shown, entity => Name, entity_id => Shown}).
+
+%% Error trackers expect what Elixir's logger makes of a GenServer's crash.
+-spec with_crash_reason(holt_entity:failure()) -> map().
+with_crash_reason({crashed, {Reason, [{_, _, _, _} | _] = Stack}} = Why) ->
+    Elixir = 'Elixir.Exception',
+    case erlang:module_loaded('Elixir.Kernel') of
+        true -> #{reason => Why, crash_reason => {Elixir:normalize(error, Reason, Stack), Stack}};
+        false -> #{reason => Why, crash_reason => {Reason, Stack}}
+    end;
+with_crash_reason({crashed, Reason} = Why) ->
+    #{reason => Why, crash_reason => {Reason, []}};
+with_crash_reason({bad_return, _Callback, Value} = Why) ->
+    #{reason => Why, crash_reason => {{bad_return_value, Value}, []}};
+with_crash_reason(Why) ->
+    #{reason => Why}.
+
 -spec subject(module(), term()) -> unicode:chardata().
 subject(Name, Id) ->
-    [holt_error:name(Name), " ", holt_error:show(Id, 10)].
+    [holt_error:name(Name), " ", holt_error:show(holt_entity_sandbox:id(Id), 10)].
 
 -spec explain(term()) -> unicode:chardata().
 explain({outcome_unknown, Why}) ->

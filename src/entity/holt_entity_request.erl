@@ -17,7 +17,16 @@
 -define(REPEAT_MS_MAX, 60000).
 
 -type request() :: #request{}.
--type operation() :: {call | cast, term()} | {casts, [term(), ...]} | wake | stop | delete.
+-type operation() ::
+    {call | cast, term()}
+    | {casts, [term(), ...]}
+    | {stream, holt_entity_casts:delivery()}
+    | {audit, {Receiver :: holt_entity_outbox:address(), holt_entity_outbox:stream()}}
+    | probe
+    | fire_alarm
+    | wake
+    | stop
+    | delete.
 
 %% @doc Unpacks the message of a `gen_server' call.  Release 0.3.0 sends the shorter envelope.
 -spec parse(Message :: term(), gen_server:from()) -> {operation(), request()}.
@@ -25,6 +34,7 @@ parse({holt_entity, Operation, Ticket, Confirm, Ms, Deadline, Chain, Proxy}, Fro
     {Operation, #request{
         from = From,
         ticket = Ticket,
+        source = Ticket,
         confirm = Confirm,
         ms = Ms,
         deadline = Deadline,
@@ -32,6 +42,8 @@ parse({holt_entity, Operation, Ticket, Confirm, Ms, Deadline, Chain, Proxy}, Fro
         proxy = Proxy,
         class = class(Operation)
     }};
+parse({holt_entity, wake, {stream, _}, Confirm, Ms}, From) ->
+    parse({holt_entity, probe, none, Confirm, Ms}, From);
 parse({holt_entity, Operation, Ticket, Confirm, Ms}, From) ->
     parse({holt_entity, Operation, Ticket, Confirm, Ms, none, [], none}, From);
 parse(Message, From) ->
@@ -40,6 +52,8 @@ parse(Message, From) ->
 -spec class(operation()) -> call | background.
 class({cast, _}) -> background;
 class({casts, _}) -> background;
+class({stream, _}) -> background;
+class({audit, _}) -> background;
 class(wake) -> background;
 class(_Operation) -> call.
 

@@ -15,5 +15,9 @@
     %% Casts, alarms and plain messages are background work.
     class = background :: call | background,
     %% The request has waited for the store once, and is not refused after that.
-    is_admitted = false :: boolean()
+    is_admitted = false :: boolean(),
+    %% What its id is made from.
+    source = none :: holt_entity_effects:source(),
+    %% The row is written even if the state has not changed.
+    is_saved = false :: boolean()
 }).

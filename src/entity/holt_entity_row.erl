@@ -3,43 +3,99 @@
 %% @doc The stored form of an entity.  Every later release must read every format written here.
 %%
 %% ```
-%%   format 1:  "holt" | 1 | CRC-32 of the rest | {Version, State, Alarm, Receipts, Horizon}
+%%   format 1:  "holt" | 1 | CRC-32 of the rest | {Version, State, Alarm, Entries, Horizon}
 %% '''
 %%
-%% The tuple is in the external term format.  A receipt records the reply to a request that the
-%% caller may repeat, until some time after that caller's deadline.  `Horizon' is the latest
-%% deadline among the receipts that have expired.  A request with an earlier deadline is refused,
-%% so a wrong clock cannot make a change happen twice.  `deferred' is a receipt without its reply.
+%% The tuple is in the external term format.  `Entries' is a map:
+%%
+%% ```
+%%   {DeadlineMs, Reference}   a receipt (holt_entity_receipts)
+%%   {0, marks}                the marks, below
+%%   {holt, outbox}            unsent casts (holt_entity_outbox)
+%%   {Atom, _}                 what has been applied of others' casts (holt_entity_inbox)
+%% '''
+%%
+%% A receipt records the reply to a request that the caller may repeat, until some time after that
+%% caller's deadline.  `Horizon' is the latest deadline among the receipts that have expired.  A
+%% request with an earlier deadline is refused, so a wrong clock cannot make a change happen twice.
+%% `deferred' is a receipt without its reply.
+%%
+%% Release 0.3.0 takes every entry for a receipt.  When it changes a state, it drops the marks as
+%% expired, which is right because they describe the state from before.  It keeps the entries that
+%% begin with an atom, since an atom is greater than any time.
 -module(holt_entity_row).
 
--export([encode/1, decode/1]).
+-export([blank/1, encode/1, decode/1, without_casts/1]).
 
--export_type([row/0, ticket/0, receipt/0]).
+-export_type([row/0, ticket/0, receipt/0, marks/0]).
 
 -type ticket() :: {DeadlineMs :: integer(), reference()}.
 -type receipt() :: {reply, term()} | deferred.
+%% `blank': the entity has no state, and the row exists only for casts, or for its receipts until
+%% the time `kept'.  The state in it is for release 0.3.0.  `changed': when the state last changed,
+%% if it expires.  `alarm': tells the alarm from an earlier one of the same time.
+-type marks() :: #{blank => true, kept | changed => UnixMs :: integer(), alarm => binary()}.
 -type row() :: #{
     version := non_neg_integer(),
     state := term(),
     alarm := holt_store:due(),
     receipts := #{ticket() => receipt()},
-    horizon := integer()
+    horizon := integer(),
+    marks := marks(),
+    outbox := holt_entity_outbox:outbox(),
+    inbox := holt_entity_inbox:inbox()
 }.
 
 -define(FORMAT, 1).
+-define(MARKS, {0, marks}).
+-define(OUTBOX, {holt, outbox}).
+
+%% @doc Returns the row of an entity of which nothing is stored.
+-spec blank(Version :: non_neg_integer()) -> row().
+blank(Version) ->
+    #{
+        version => Version,
+        state => undefined,
+        alarm => none,
+        receipts => #{},
+        horizon => 0,
+        marks => #{blank => true},
+        outbox => #{},
+        inbox => holt_entity_inbox:new()
+    }.
+
+-spec without_casts(row()) -> row().
+without_casts(Row) ->
+    Row#{outbox := #{}, inbox := holt_entity_inbox:new()}.
 
 -spec encode(row()) -> binary().
-encode(#{version := Version, state := State, alarm := Alarm} = Row) ->
-    #{receipts := Receipts, horizon := Horizon} = Row,
-    Body = term_to_binary({Version, State, Alarm, Receipts, Horizon}, [{minor_version, 2}]),
+encode(#{version := Version, state := State, alarm := Alarm, horizon := Horizon} = Row) ->
+    Body = term_to_binary({Version, State, Alarm, entries(Row), Horizon}, [{minor_version, 2}]),
     iolist_to_binary([<<"holt", ?FORMAT, (erlang:crc32(Body)):32>>, Body]).
+
+-spec entries(row()) -> map().
+entries(#{receipts := Receipts, marks := Marks, outbox := Outbox, inbox := Inbox}) ->
+    Entries = maps:merge(holt_entity_inbox:to_entries(Inbox), Receipts),
+    put_unless_empty(?MARKS, Marks, put_unless_empty(?OUTBOX, Outbox, Entries)).
+
+-spec put_unless_empty(Key :: tuple(), Value :: map(), Entries :: map()) -> map().
+put_unless_empty(_Key, Value, Entries) when map_size(Value) =:= 0 -> Entries;
+put_unless_empty(Key, Value, Entries) -> Entries#{Key => Value}.
 
 -spec decode(binary()) -> {ok, row()} | {error, {newer_format, byte()} | corrupt | unknown_term}.
 decode(<<"holt", ?FORMAT, Crc:32, Body/binary>>) ->
     try erlang:crc32(Body) =:= Crc andalso binary_to_term(Body) of
-        {Version, State, Alarm, #{} = Receipts, Horizon} ->
-            Row = #{version => Version, state => State, alarm => Alarm},
-            {ok, Row#{receipts => Receipts, horizon => Horizon}};
+        {Version, State, Alarm, #{} = Entries, Horizon} ->
+            {ok, #{
+                version => Version,
+                state => State,
+                alarm => Alarm,
+                receipts => maps:filter(fun is_receipt/2, Entries),
+                horizon => Horizon,
+                marks => maps:get(?MARKS, Entries, #{}),
+                outbox => maps:get(?OUTBOX, Entries, #{}),
+                inbox => holt_entity_inbox:from_entries(Entries)
+            }};
         _ ->
             {error, corrupt}
     catch
@@ -49,3 +105,7 @@ decode(<<"holt", Format, _/binary>>) when Format > ?FORMAT ->
     {error, {newer_format, Format}};
 decode(_Other) ->
     {error, corrupt}.
+
+-spec is_receipt(Key :: term(), Value :: term()) -> boolean().
+is_receipt({Deadline, _}, _Value) -> is_integer(Deadline) andalso Deadline > 0;
+is_receipt(_Key, _Value) -> false.

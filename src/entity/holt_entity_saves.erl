@@ -6,7 +6,7 @@
 %% replies once the state that a call has seen is stored, so no reply waits for a later handler.
 -module(holt_entity_saves).
 
--export([new/2, load/2, delete/2, check/2, save/6, answer/3]).
+-export([new/2, writer/1, load/2, delete/3, remove_and_load/2, check/2, save/6, answer/3]).
 -export([acknowledged/2, poll/1, flush/1, exit_without_writer/0]).
 -export([is_overloaded/3, lead/1, is_current/2, stored_value/2, has_failed/1]).
 
@@ -23,6 +23,7 @@
 
 -record(saves, {
     config :: holt_entity_config:config(),
+    store :: holt_entity_store:store(),
     id :: term(),
     key :: binary(),
     writer :: pid(),
@@ -41,10 +42,16 @@
 -type outcome() :: {ok | {error, holt_entity:failure()}, saves()}.
 
 -spec new(holt_entity_config:config(), Id :: term()) -> saves().
-new(#{store := Store} = Config, Id) ->
+new(#{store := Shared} = Config, Id) ->
+    Store = holt_entity_store:for_entity(Id, Shared),
     Writer = holt_writer_sup:find(Store),
     _ = monitor(process, Writer, [{tag, holt_writer}]),
-    #saves{config = Config, id = Id, key = holt_entity_key:encode(Id), writer = Writer}.
+    Key = holt_entity_key:encode(Id),
+    #saves{config = Config, store = Store, id = Id, key = Key, writer = Writer}.
+
+-spec writer(saves()) -> pid().
+writer(#saves{writer = Writer}) ->
+    Writer.
 
 %%--------------------------------------------------------------------
 %% Jobs
@@ -69,18 +76,17 @@ await_load(#saves{writer = Writer} = Saves) ->
             {{interrupted, Reason}, Finished}
     end.
 
-%% @doc Removes the row, whether or not this node can read it.
--spec delete(#request{}, saves()) -> outcome().
-delete(Request, Saves) ->
-    case flush(Saves) of
-        {ok, Idle} ->
-            case await(submit(acquire, [], Request, Idle)) of
-                {{loaded, _}, Owner} -> outcome(await(submit(delete, [], Request, Owner)));
-                {cancelled, Late} -> {{error, {store_error, timeout}}, Late};
-                Failed -> Failed
-            end;
-        {{error, Why}, Failed} ->
-            {{error, Why}, Failed}
+%% @doc Hands over the removal of the row, and the replies that wait for it.
+-spec delete([holt_writer_copy:waiter()], #request{}, saves()) -> saves().
+delete(Waiters, Request, Saves) ->
+    submit(delete, Waiters, Request, Saves).
+
+%% @doc Removes the row, and takes the token of a missing one.
+-spec remove_and_load(#request{}, saves()) -> {loaded(), saves()}.
+remove_and_load(Request, Saves) ->
+    case outcome(await(delete([], Request, Saves))) of
+        {ok, Removed} -> load(Request, Removed);
+        {{error, Why}, Failed} -> {{error, Why}, Failed}
     end.
 
 %% @doc Waits for the earlier jobs, and checks that no other copy has taken the row over.
@@ -110,7 +116,7 @@ answer(Waiters, Request, Saves) ->
     submit(none, Waiters, Request, Saves).
 
 -spec submit(Operation :: term(), [holt_writer_copy:waiter()], #request{}, saves()) -> saves().
-submit(Operation, Waiters, Request, #saves{config = #{store := Store}, sent = Last} = Saves) ->
+submit(Operation, Waiters, Request, #saves{store = Store, sent = Last} = Saves) ->
     Job = #job{
         operation = Operation,
         class = Request#request.class,
@@ -178,11 +184,13 @@ exit_without_writer() ->
 -spec note(Acknowledgement :: tuple(), saves()) -> saves().
 note({holt_writer, Number, Result, Unsent}, Saves) ->
     lists:foreach(fun({From, Reply}) -> gen_server:reply(From, Reply) end, Unsent),
-    finished(Result, Saves#saves{done = Number}).
+    %% The job of a courier has no number.
+    finished(Result, Saves#saves{done = max(Number, Saves#saves.done)}).
 
 -spec finished(holt_writer_copy:result(), saves()) -> saves().
 finished({saved, Measurements}, #saves{config = #{name := Name}, done = Done} = Saves) ->
-    ok = holt_bell:tell(Name, [holt, entity, save], Measurements, #{id => Saves#saves.id}),
+    ok = holt_entity_metrics:add(Name, entity_saves, 1),
+    ok = holt_entity_log:event(Name, Saves#saves.id, save, Measurements, #{}),
     Saves#saves{unsaved = lists:takewhile(fun({N, _}) -> N > Done end, Saves#saves.unsaved)};
 finished({error, Why}, #saves{failure = none} = Saves) ->
     Saves#saves{failure = Why};
@@ -195,12 +203,11 @@ finished(_Result, Saves) ->
 %% @doc Returns whether a call is to be refused: too many others wait for such work, or it
 %% would wait for over a quarter of its time.  The rest is for a second wait, after a load.
 -spec is_overloaded(holt_writer_lanes:work(), #request{}, saves()) -> boolean().
-is_overloaded(Work, #request{ms = Ms} = Request, #saves{config = Config}) ->
-    #{store := Store, store_queue_max := Max} = Config,
+is_overloaded(Work, #request{ms = Ms} = Request, #saves{config = Config, store = Store}) ->
+    #{store_queue_max := Max} = Config,
     case holt_entity_request:is_refusable(Request) of
         true ->
-            Lane = {holt_entity_store:id(Store), Work, call},
-            {Length, WaitMs} = holt_writer_lanes:load(holt_entity_store:writer(Store), Lane),
+            {Length, WaitMs} = holt_entity_store:load([Work], [call], Store),
             Length >= Max orelse 4 * WaitMs > Ms;
         false ->
             false

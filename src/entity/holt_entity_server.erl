@@ -10,19 +10,19 @@
 
 -behaviour(gen_server).
 
--export([start_link/2, current/0]).
+-export([start_link/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, handle_continue/2, terminate/2]).
+-export([format_status/1]).
 
 -include("holt_entity_data.hrl").
 
 -dialyzer({no_improper_lists, handle_info/2}).
 
--define(SELF, '$holt_entity').
 %% A copy that was fenced keeps its name for up to this time.  The two sides of a netsplit then
 %% take turns, and each gets work done.
 -define(FENCED_MS, 100).
-%% A process without a state waits at least so long for a request.
--define(UNUSED_MS, 1000).
+%% The caller that has started an entity gets at least this time for its request.
+-define(FIRST_MS, 1000).
 
 -type operation() :: holt_entity_prepare:operation().
 -type result() ::
@@ -40,16 +40,11 @@ start_link(Name, Id) ->
         _ -> gen_server:start_link(?MODULE, {Config, Id}, [])
     end.
 
-%% @doc Returns the type and id of the calling entity.
--spec current() -> {module(), Id :: term()} | undefined.
-current() ->
-    get(?SELF).
-
 %% @private
 -spec init({holt_entity_config:config(), term()}) -> {ok, #data{}}.
 init({#{name := Name, idle_ms := Ms} = Config, Id}) ->
     _ = process_flag(trap_exit, true),
-    _ = put(?SELF, {Name, Id}),
+    ok = holt_entity_identity:assume(Name, Id),
     Data = #data{
         config = Config,
         id = Id,
@@ -58,7 +53,7 @@ init({#{name := Name, idle_ms := Ms} = Config, Id}) ->
         mailbox = holt_entity_mailbox:new(),
         used_ms = holt_deadline:new(0)
     },
-    {ok, holt_entity_timers:start(idle, max(Ms, ?UNUSED_MS), Data)}.
+    {ok, holt_entity_timers:start(idle, max(Ms, ?FIRST_MS), Data)}.
 
 %% @private
 -spec handle_call(term(), gen_server:from(), #data{}) -> result().
@@ -84,6 +79,15 @@ handle_info({holt_writer, _, _, _} = Acknowledgement, Data) ->
     acknowledged(Acknowledgement, Data);
 handle_info({holt_writer, _, process, _, _}, _Data) ->
     holt_entity_saves:exit_without_writer();
+handle_info({holt_entity_courier, Receiver}, #data{timers = Timers} = Data) ->
+    case is_map_key(idle, Timers) of
+        true -> {noreply, holt_entity_upkeep:rested(Receiver, Data)};
+        false -> {noreply, holt_entity_timers:arm_idle(holt_entity_upkeep:rested(Receiver, Data))}
+    end;
+handle_info({holt_entity_couriers, _, process, _, Reason}, Data) ->
+    fail({crashed, {courier, Reason}}, #request{}, Data);
+handle_info({holt_entity_sandbox, _, process, _, _}, Data) ->
+    {stop, {shutdown, sandbox_closed}, Data};
 handle_info({[[alias | Alias] | Tag], Reply}, #data{alias = Alias, deferred = Deferred} = Data) ->
     case maps:take(Tag, Deferred) of
         {{Request, _}, Rest} -> answer_late(Request, Reply, Data#data{deferred = Rest});
@@ -114,10 +118,21 @@ terminate(Reason, #data{config = #{store := Store} = Config, deferred = Deferred
     Stopped = {outcome_unknown, stopped},
     _ = [holt_entity_request:refuse(Request, Stopped) || {Request, _} <- maps:values(Deferred)],
     none = holt_entity_lru:remove(Data#data.place, Config),
-    Saved = finish_saves(Reason, Data),
+    Saved = finish_saves(Data),
     ok = call_terminate(Reason, Saved),
     ok = holt_entity_store:release(Store),
     report_passivation(Reason, Saved).
+
+%% @private
+%% Shows the state as a gen_server of the entity's module would.
+-spec format_status(gen_server:format_status()) -> gen_server:format_status().
+format_status(#{state := #data{config = #{name := Module}, state = State}} = Status) ->
+    IsDefined = erlang:function_exported(Module, format_status, 1),
+    case {holt_entity_state:is_restored(State), IsDefined} of
+        {true, true} -> Module:format_status(Status#{state := holt_entity_state:value(State)});
+        {true, false} -> Status#{state := holt_entity_state:value(State)};
+        {false, _} -> Status#{state := not_loaded}
+    end.
 
 %%--------------------------------------------------------------------
 %% Requests
@@ -127,6 +142,8 @@ terminate(Reason, #data{config = #{store := Store} = Config, deferred = Deferred
 serve(Operation, #request{chain = Chain} = Request, Data) ->
     Now = holt_deadline:new(0),
     case {holt_entity_request:lateness(Request, Now), Chain} of
+        {in_time, []} when Operation =:= wake; element(1, Operation) =:= audit ->
+            handle(Operation, Request, Data);
         {in_time, []} ->
             handle(Operation, Request, Data#data{used_ms = Now});
         {in_time, _} ->
@@ -142,14 +159,9 @@ serve(Operation, #request{chain = Chain} = Request, Data) ->
 handle(stop, Request, Data) ->
     ok = holt_entity_request:reply(Request, self()),
     {stop, {shutdown, stop}, Data};
-handle(delete, Request, #data{saves = Saves} = Data) ->
-    case holt_entity_saves:delete(Request, Saves) of
-        {ok, Deleted} ->
-            ok = holt_entity_request:reply(Request, self()),
-            {stop, {shutdown, deleted}, Data#data{saves = Deleted}};
-        {{error, Why}, Failed} ->
-            fail(Why, Request, Data#data{saves = Failed})
-    end;
+handle(probe, Request, Data) ->
+    ok = holt_entity_request:reply(Request, current),
+    {noreply, Data};
 handle(Operation, Request, Data) ->
     case holt_entity_prepare:for(Operation, Request, cancel_timeout(Operation, Data)) of
         {ready, Admitted, Ready} ->
@@ -158,9 +170,6 @@ handle(Operation, Request, Data) ->
             refuse(Why, Request, Next);
         {interrupted, Reason, Next} ->
             stop(Reason, Next);
-        {deleted, Next} ->
-            ok = holt_entity_request:reply(Request, ok),
-            {stop, {shutdown, deleted}, Next};
         {not_loaded, Why, Next} ->
             ok = holt_entity_request:refuse_queued(Why),
             fail(Why, Request, Next);
@@ -169,10 +178,25 @@ handle(Operation, Request, Data) ->
     end.
 
 -spec cancel_timeout(operation(), #data{}) -> #data{}.
-cancel_timeout(alarm, Data) -> Data;
+cancel_timeout(Operation, Data) when Operation =:= alarm; Operation =:= wake -> Data;
+cancel_timeout({audit, _}, Data) -> Data;
 cancel_timeout(_Operation, Data) -> holt_entity_timers:cancel(timeout, Data).
 
 -spec perform(operation(), #request{}, #data{}) -> result().
+perform(delete, Request, Data) ->
+    stepped(holt_entity_step:delete(Request, Data), Request, Data);
+perform({audit, Question}, Request, Data) ->
+    {noreply, holt_entity_upkeep:audit(Question, Request, Data)};
+perform({stream, Delivery}, Request, Data) ->
+    cast(holt_entity_casts:run_stream(Delivery, Request, Data));
+perform(fire_alarm, Request, #data{state = State} = Data) ->
+    case holt_entity_state:alarm(State) of
+        none ->
+            ok = holt_entity_request:reply(Request, {error, no_alarm}),
+            {noreply, Data};
+        _Set ->
+            ring(Request, Data)
+    end;
 perform(Operation, #request{ticket = Ticket} = Request, #data{state = State} = Data) ->
     case {holt_entity_state:receipt(Ticket, State), Operation} of
         {new, {call, Message}} ->
@@ -181,13 +205,13 @@ perform(Operation, #request{ticket = Ticket} = Request, #data{state = State} = D
                 Tag -> {noreply, holt_entity_step:defer(Tag, Request, Data)}
             end;
         {new, {cast, Message}} ->
-            run_casts([Message], Request, Data);
+            cast(holt_entity_casts:run([Message], Request, Data));
         {new, {casts, Messages}} ->
-            run_casts(Messages, Request, Data);
+            cast(holt_entity_casts:run(Messages, Request, Data));
         {new, {info, Message}} ->
             run(handle_info, [Message], Request, Data);
-        {new, _WakeOrAlarm} ->
-            ring(Request, Data);
+        {new, WakeOrAlarm} ->
+            wake(WakeOrAlarm, Request, Data);
         {Receipt, _} ->
             repeated(Receipt, Request, Data)
     end.
@@ -221,38 +245,55 @@ answer_late(Request, Reply, Data) ->
             fail(Why, #request{}, Data)
     end.
 
--spec ring(#request{}, #data{}) -> result().
-ring(Request, #data{config = Config, id = Id, state = State} = Data) ->
-    case holt_entity_timers:alarm_in(Data) of
-        0 ->
-            Cleared = Data#data{state = holt_entity_state:set_alarm(none, State)},
-            case holt_entity_step:run(handle_alarm, [], Request, Cleared) of
-                {ok, Then, Next} ->
-                    proceed(Then, Next);
-                {error, Why} ->
-                    ok = holt_alarm_backoff:failed(Config, Id, holt_entity_state:alarm(State), Why),
-                    fail(Why, Request, Data)
-            end;
-        _Later ->
-            ok = holt_entity_request:reply(Request, ok),
-            {noreply, holt_entity_step:touch(holt_entity_timers:arm_alarm(Data))}
+-spec wake(wake | alarm, #request{}, #data{}) -> result().
+wake(Cause, Request, #data{config = #{expire_ms := Ms}, state = State} = Data) ->
+    Row = holt_entity_state:row(State),
+    IsOver = holt_entity_due:is_expired(Row, Ms) orelse is_left_over(State),
+    case {holt_entity_timers:alarm_in(Data), Cause} of
+        {0, _} ->
+            ring(Request, Data);
+        {_Later, alarm} ->
+            {noreply, holt_entity_timers:arm_alarm(Data)};
+        {_Later, wake} when IsOver, map_size(Data#data.deferred) =:= 0 ->
+            perform(delete, Request, Data);
+        {_Later, wake} ->
+            {noreply, holt_entity_commit:touch(holt_entity_upkeep:wake(Request, Data))}
     end.
 
-%% A refused change is dropped.  Stopping would cost the overloaded store a load.
+%% A dormant entity has been started only for its row.
+-spec is_left_over(holt_entity_state:state()) -> boolean().
+is_left_over(State) ->
+    holt_entity_state:is_needless(State) andalso not holt_entity_state:is_restored(State).
+
+-spec ring(#request{}, #data{}) -> result().
+ring(Request, #data{config = #{name := Type} = Config, id = Id, state = State} = Data) ->
+    #{alarm := Due, marks := Marks} = holt_entity_state:row(State),
+    Source = {Type, holt_entity_key:encode(Id), Due, maps:get(alarm, Marks, none)},
+    Cleared = Data#data{state = holt_entity_state:set_alarm(none, State)},
+    case holt_entity_step:run(handle_alarm, [], Request#request{source = Source}, Cleared) of
+        {ok, Then, Next} ->
+            proceed(Then, Next);
+        {error, Why} ->
+            ok = holt_alarm_backoff:failed(Config, Id, Due, Why),
+            fail(Why, Request, Data)
+    end.
+
 -spec run(Callback :: atom(), [term()], #request{}, #data{}) -> result().
 run(Callback, Arguments, Request, Data) ->
-    case holt_entity_step:run(Callback, Arguments, Request, Data) of
-        {ok, Then, Next} -> proceed(Then, Next);
-        {error, overloaded} -> refuse(overloaded, Request, holt_entity_timers:arm_alarm(Data));
-        {error, Why} -> fail(Why, Request, Data)
-    end.
+    stepped(holt_entity_step:run(Callback, Arguments, Request, Data), Request, Data).
 
--spec run_casts([term(), ...], #request{}, #data{}) -> result().
-run_casts(Messages, Request, Data) ->
-    case holt_entity_casts:run(Messages, Request, Data) of
-        {ok, Then, Next} -> proceed(Then, Next);
-        {failed, Why, Next} -> fail(Why, #request{}, Next)
-    end.
+%% A refused change is dropped.  Stopping would cost the overloaded store a load.
+-spec stepped(holt_entity_step:result(), #request{}, Before :: #data{}) -> result().
+stepped({ok, Then, Next}, _Request, _Before) ->
+    proceed(Then, Next);
+stepped({error, overloaded}, Request, Before) ->
+    refuse(overloaded, Request, holt_entity_timers:arm_alarm(Before));
+stepped({error, Why}, Request, Before) ->
+    fail(Why, Request, Before).
+
+-spec cast(holt_entity_casts:result()) -> result().
+cast({ok, Then, Next}) -> proceed(Then, Next);
+cast({failed, Why, Next}) -> stepped({error, Why}, #request{}, Next).
 
 %% A continuation may rely on the save, and its acknowledgement would end a hibernation.
 -spec proceed(holt_entity_step:then(), #data{}) -> result().
@@ -260,6 +301,9 @@ proceed(wait, Data) ->
     {noreply, Data};
 proceed(Then, Data) ->
     case {holt_entity_prepare:flush(Data), Then} of
+        {{ok, Saved}, {send, Casts, Next}} ->
+            ok = holt_entity_prepare:send_oversized(Casts, Saved),
+            proceed(Next, Saved);
         {{ok, Saved}, {stop, Reason}} -> stop(Reason, Saved);
         {{ok, Saved}, _} -> {noreply, Saved, Then};
         {{failed, Why, Failed}, _} -> fail(Why, #request{}, Failed)
@@ -280,7 +324,7 @@ refuse(Why, Request, #data{config = #{name := Name}, id = Id} = Data) ->
         _ -> ok
     end,
     case Data#data.state of
-        none -> {noreply, holt_entity_timers:start(idle, ?UNUSED_MS, Data)};
+        none -> {noreply, holt_entity_timers:arm_idle(Data)};
         _ -> {noreply, Data}
     end.
 
@@ -294,19 +338,23 @@ expired(timeout, Data) ->
     handle_info(timeout, Data);
 expired(deferred, Data) ->
     {noreply, holt_entity_step:watch_deferred(drop_abandoned(Data))};
-expired(idle, #data{state = none} = Data) ->
-    stop_if_idle(?UNUSED_MS, Data);
-expired(idle, #data{config = #{idle_ms := Ms}, used_ms = Used} = Data) ->
-    case holt_deadline:left(Used + Ms) of
-        0 -> stop_if_idle(Ms, drop_abandoned(Data));
+expired(idle, #data{config = #{idle_ms := Ms}, used_ms = Used, state = State} = Data) ->
+    case holt_entity_state:is_restored(State) andalso holt_deadline:left(Used + Ms) of
+        Left when Left =:= false; Left =:= 0 -> stop_if_idle(drop_abandoned(Data));
         Left -> {noreply, holt_entity_timers:start(idle, Left, Data)}
     end.
 
--spec stop_if_idle(RetryMs :: pos_integer(), #data{}) -> result().
-stop_if_idle(Ms, #data{deferred = Deferred} = Data) ->
-    case Deferred =/= #{} orelse holt_entity_mailbox:has_requests() of
-        true -> {noreply, holt_entity_timers:start(idle, Ms, Data)};
-        false -> {stop, {shutdown, idle}, Data}
+%% The report of a courier starts the timer again.
+-spec stop_if_idle(#data{}) -> result().
+stop_if_idle(#data{deferred = Deferred} = Data) ->
+    IsBusy =
+        Deferred =/= #{} orelse holt_entity_mailbox:has_requests() orelse
+            holt_entity_audit:is_running(Data),
+    HasUnsent = lists:any(fun holt_entity_couriers:has_unsent/1, holt_entity_couriers:receivers()),
+    case {IsBusy, HasUnsent} of
+        {true, _} -> {noreply, holt_entity_timers:arm_idle(Data)};
+        {false, true} -> {noreply, Data};
+        {false, false} -> {stop, {shutdown, idle}, Data}
     end.
 
 %% An entity that no longer owes a reply can be evicted again.
@@ -314,7 +362,7 @@ stop_if_idle(Ms, #data{deferred = Deferred} = Data) ->
 drop_abandoned(#data{deferred = Deferred} = Data) ->
     case maps:filter(fun(_, Call) -> is_awaited(Call) end, Deferred) of
         Awaited when map_size(Awaited) =:= map_size(Deferred) -> Data;
-        Awaited -> holt_entity_step:touch(Data#data{deferred = Awaited})
+        Awaited -> holt_entity_commit:touch(Data#data{deferred = Awaited})
     end.
 
 -spec is_awaited({#request{}, holt_deadline:deadline()}) -> boolean().
@@ -346,10 +394,10 @@ fail(Why, Request, #data{config = #{name := Name}, id = Id} = Data) ->
     {stop, {shutdown, Why}, Data}.
 
 %% The calls that wait for a save are answered before this process exits.
--spec finish_saves(Reason :: term(), #data{}) -> #data{}.
-finish_saves(Reason, #data{config = #{name := Name}, id = Id, saves = Saves} = Data) ->
+-spec finish_saves(#data{}) -> #data{}.
+finish_saves(#data{config = #{name := Name}, id = Id, saves = Saves} = Data) ->
     HadFailed = holt_entity_saves:has_failed(Saves),
-    case holt_entity_prepare:flush(tidy(Reason, Data)) of
+    case holt_entity_prepare:flush(tidy(Data)) of
         {ok, Saved} ->
             Saved;
         {failed, _Logged, Failed} when HadFailed ->
@@ -359,27 +407,21 @@ finish_saves(Reason, #data{config = #{name := Name}, id = Id, saves = Saves} = D
             Failed
     end.
 
--spec tidy(Reason :: term(), #data{}) -> #data{}.
-tidy(Reason, #data{state = State} = Data) when State =:= none; Reason =:= {shutdown, deleted} ->
-    Data;
-tidy(_Reason, Data) ->
-    Returned = holt_entity_mailbox:returned_tickets(),
-    #data{state = State, saves = Saves} = Taken = holt_entity_prepare:forget(Returned, Data),
-    case holt_entity_state:tidy(State) of
-        {changed, Row, Tidy} ->
-            {Due, Value} = {holt_entity_state:alarm(Tidy), holt_entity_state:value(Tidy)},
-            Once = #request{ms = 0},
-            Taken#data{saves = holt_entity_saves:save(Row, Due, Value, [], Once, Saves)};
-        _UnchangedOrTooLarge ->
-            Taken
+-spec tidy(#data{}) -> #data{}.
+tidy(#data{id = Id, state = State, saves = Saves} = Data) ->
+    CannotWrite = holt_entity_saves:has_failed(Saves) orelse holt_entity_sandbox:is_closed(Id),
+    case State =:= none orelse CannotWrite of
+        true -> Data;
+        false -> holt_entity_upkeep:before_stop(Data)
     end.
 
 -spec call_terminate(Reason :: term(), #data{}) -> ok.
 call_terminate(Reason, #data{config = #{name := Module}, id = Id, state = State} = Data) ->
-    case State =/= none andalso erlang:function_exported(Module, terminate, 2) of
+    IsDefined = erlang:function_exported(Module, terminate, 2),
+    case IsDefined andalso holt_entity_state:is_restored(State) of
         true ->
             Value = holt_entity_saves:stored_value(holt_entity_state:value(State), Data#data.saves),
-            case holt_entity_state:apply_callback(Module, terminate, [Reason, Value]) of
+            case holt_entity_callback:call(Module, terminate, [Reason, Value]) of
                 {ok, _} -> ok;
                 {error, Why} -> holt_entity_log:failed(Module, Id, Why)
             end;
@@ -388,7 +430,8 @@ call_terminate(Reason, #data{config = #{name := Module}, id = Id, state = State}
     end.
 
 -spec report_passivation(Reason :: term(), #data{}) -> ok.
-report_passivation(_Reason, #data{state = none}) ->
-    ok;
-report_passivation(Reason, #data{config = #{name := Name}, id = Id}) ->
-    holt_bell:tell(Name, [holt, entity, passivate], #{count => 1}, #{id => Id, reason => Reason}).
+report_passivation(Reason, #data{config = #{name := Name}, id = Id, state = State}) ->
+    case holt_entity_state:is_restored(State) of
+        true -> holt_entity_log:event(Name, Id, passivate, #{count => 1}, #{reason => Reason});
+        false -> ok
+    end.

@@ -1,20 +1,30 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc An entity's copy of its row: decoding, migrating and encoding it.  Runs in the entity.
+%% @doc An entity's copy of its row.  Runs in the entity.
+%%
+%% An entity that is only to finish its casts or to remove its row has no use for a value.  It stays
+%% dormant, and calls none of the user's functions, until it is restored for a request.
 -module(holt_entity_state).
 
--export([new/3, value/1, alarm/1, set_alarm/2, is_changed/2, update/4, tidy/1]).
--export([receipt/2, remember/3, forget/2, is_crowded/1, apply_callback/3]).
+-export([open/3, restore/1, is_restored/1, is_stored/1, row/1]).
+-export([value/1, alarm/1, set_alarm/2, change/2, clear/1, fill/1, removed/1]).
+-export([encode/2, encode_again/1]).
+-export([receipt/2, remember/3, forget/2, is_crowded/1]).
+-export([outbox/1, set_outbox/2, inbox/1, set_inbox/2]).
+-export([is_needless/1, is_untidy/1, is_as_loaded/1]).
 
 -export_type([state/0]).
 
 -record(state, {
     config :: holt_entity_config:config(),
+    id :: term(),
+    is_restored = false :: boolean(),
     value :: term(),
     alarm :: holt_store:due(),
-    %% The last row that was loaded or saved, after migration and less the returned receipts.
+    %% The last row that was loaded or saved, after migration and less what is no longer needed.
     row :: holt_entity_row:row(),
-    %% The stored row has a returned receipt that should not stay there.
+    stored :: no | loaded | saved,
+    %% The stored row has something that should not stay there.
     is_untidy = false :: boolean()
 }).
 
@@ -22,94 +32,166 @@
 -type failure() :: {error, holt_entity:failure()}.
 -type receipts() :: holt_entity_receipts:receipts().
 
-%% @doc Makes a state from a stored row, or by `init/1'.  Also returns the actions of `init/1'.
--spec new(holt_entity_config:config(), Id :: term(), binary() | none) ->
-    {ok, state(), Actions :: term()} | failure().
-new(Config, Id, Data) ->
-    try restore(Data, Id, Config) of
-        {Value, #{alarm := Alarm} = Row, Actions} ->
-            {ok, #state{config = Config, value = Value, alarm = Alarm, row = Row}, Actions}
-    catch
-        throw:{?MODULE, Why} -> {error, Why}
-    end.
-
--spec restore(binary() | none, term(), holt_entity_config:config()) ->
-    {Value :: term(), holt_entity_row:row(), Actions :: term()}.
-restore(none, Id, #{name := Module, version := Version}) ->
-    {Value, Actions} =
-        case callback(Module, init, [Id]) of
-            {ok, Initial} -> {Initial, []};
-            {ok, Initial, Given} -> {Initial, Given};
-            {stop, Reason} -> throw({?MODULE, {init_stopped, Reason}});
-            Other -> throw({?MODULE, {bad_return, init, Other}})
-        end,
-    State = optional(Module, dump, Value),
-    Row = #{version => Version, state => State, alarm => none, receipts => #{}, horizon => 0},
-    {Value, Row, Actions};
-restore(Data, _Id, #{name := Module, version := Own}) ->
+%% @doc Makes a dormant state from what the store has.  `unreadable' stands for a row that is only
+%% to be deleted.
+-spec open(holt_entity_config:config(), Id :: term(), binary() | none | unreadable) ->
+    {ok, state()} | failure().
+open(#{version := Version} = Config, Id, none) ->
+    Row = holt_entity_row:blank(Version),
+    {ok, #state{config = Config, id = Id, alarm = none, row = Row, stored = no}};
+open(Config, Id, unreadable) ->
+    {ok, State} = open(Config, Id, none),
+    {ok, State#state{stored = loaded}};
+open(Config, Id, Data) ->
     case holt_entity_row:decode(Data) of
-        {ok, #{version := Stored}} when Stored > Own ->
-            throw({?MODULE, {newer_version, Stored, Own}});
-        {ok, #{version := Stored, state := Old} = Row} ->
-            State = migrate(Module, Stored, Own, Old),
-            {optional(Module, load, State), Row#{version := Own, state := State}, []};
+        {ok, #{alarm := Alarm} = Row} ->
+            {ok, #state{config = Config, id = Id, alarm = Alarm, row = Row, stored = loaded}};
         {error, Why} ->
-            throw({?MODULE, {undecodable_state, Why}})
+            {error, {undecodable_state, Why}}
     end.
 
--spec migrate(module(), integer(), integer(), term()) -> term().
-migrate(_Module, Version, Version, State) ->
-    State;
-migrate(Module, Stored, Own, State) ->
-    _ = erlang:function_exported(Module, migrate, 2) orelse
-        throw({?MODULE, {no_migration, Stored, Own}}),
-    case callback(Module, migrate, [Stored, State]) of
-        {ok, Migrated} -> Migrated;
-        Other -> throw({?MODULE, {bad_return, migrate, Other}})
+%% @doc Makes the value from the row, or by `init/1'.  Also returns the actions of `init/1'.
+-spec restore(state()) -> {ok, state(), Actions :: term()} | failure().
+restore(#state{config = #{name := Module}, row = #{marks := #{blank := true}}} = State) ->
+    case holt_entity_callback:init(Module, State#state.id) of
+        {ok, Value, Dumped, Actions} -> {ok, restored(Value, Dumped, State), Actions};
+        {error, Why} -> {error, Why}
+    end;
+restore(#state{config = #{name := Module} = Config, row = Row} = State) ->
+    case holt_entity_callback:migrate(Config, Row) of
+        {ok, Dumped} ->
+            case holt_entity_callback:convert(Module, load, Dumped) of
+                {ok, Value} -> {ok, restored(Value, Dumped, State), []};
+                {error, Why} -> {error, Why}
+            end;
+        {error, Why} ->
+            {error, Why}
     end.
+
+-spec restored(Value :: term(), Dumped :: term(), state()) -> state().
+restored(Value, Dumped, #state{config = #{version := Version}, row = Row} = State) ->
+    State#state{is_restored = true, value = Value, row = Row#{version := Version, state := Dumped}}.
+
+-spec is_restored(state() | none) -> boolean().
+is_restored(#state{is_restored = IsRestored}) -> IsRestored;
+is_restored(none) -> false.
+
+%% @doc Returns whether the store has a row, if only a blank one.
+-spec is_stored(state()) -> boolean().
+is_stored(#state{stored = Stored}) -> Stored =/= no.
+
+%% @doc Returns whether the store has a row that this process has not written.
+-spec is_as_loaded(state()) -> boolean().
+is_as_loaded(#state{stored = Stored}) -> Stored =:= loaded.
+
+%% @doc Returns whether the store has a blank row that can be removed.
+-spec is_needless(state()) -> boolean().
+is_needless(#state{row = Row} = State) ->
+    is_stored(State) andalso holt_entity_due:is_needless(Row).
+
+-spec is_untidy(state()) -> boolean().
+is_untidy(#state{is_untidy = IsUntidy}) -> IsUntidy.
+
+-spec row(state()) -> holt_entity_row:row().
+row(#state{row = Row}) -> Row.
 
 -spec value(state()) -> term().
 value(#state{value = Value}) -> Value.
 
+%%--------------------------------------------------------------------
+%% Changes
+
 -spec alarm(state()) -> holt_store:due().
 alarm(#state{alarm = Alarm}) -> Alarm.
 
+%% Only a time that has come can be that of an alarm which has fired.
 -spec set_alarm(holt_store:due(), state()) -> state().
-set_alarm(Alarm, State) -> State#state{alarm = Alarm}.
+set_alarm(Alarm, #state{alarm = Alarm} = State) ->
+    State;
+set_alarm(Alarm, #state{row = #{marks := Marks} = Row} = State) ->
+    Next =
+        case is_integer(Alarm) andalso Alarm =< os:system_time(millisecond) of
+            true -> Marks#{alarm => binary:part(erlang:md5(term_to_binary(make_ref())), 0, 8)};
+            false -> maps:remove(alarm, Marks)
+        end,
+    State#state{alarm = Alarm, row = Row#{marks := Next}}.
 
-%% @doc Returns whether the value or the alarm differs from that of the last save.
--spec is_changed(Value :: term(), state()) -> boolean().
-is_changed(Value, #state{value = Value, alarm = Alarm, row = #{alarm := Alarm}}) -> false;
-is_changed(_Value, _State) -> true.
-
-%% @doc Returns the row to write, with these receipts, if the value or the alarm has changed or if
-%% `IsForced'.
--spec update(Value :: term(), receipts(), IsForced :: boolean(), state()) ->
-    {changed, Data :: binary(), state()} | {unchanged, state()} | failure().
-update(Value, Receipts, IsForced, #state{config = #{name := Module}, alarm = Alarm} = State) ->
-    #state{row = Row} = Next = State#state{value = Value},
-    try {optional(Module, dump, Value), Row} of
-        {Same, #{state := Same, alarm := Alarm}} when not IsForced -> {unchanged, Next};
-        {Dumped, _} -> encode(Row#{state := Dumped, alarm := Alarm}, Receipts, Next)
-    catch
-        throw:{?MODULE, Why} -> {error, Why}
+%% @doc Takes a callback's value, and says whether it or the alarm differs from what is stored.
+-spec change(Value :: term(), state()) -> {changed | unchanged, state()} | failure().
+change(Value, #state{value = Value, alarm = Alarm, row = #{alarm := Alarm}} = State) ->
+    {unchanged, State};
+change(Value, #state{config = #{name := Module}, alarm = Alarm, row = Row} = State) ->
+    case {holt_entity_callback:convert(Module, dump, Value), Row} of
+        {{ok, Same}, #{state := Same, alarm := Alarm}} ->
+            {unchanged, State#state{value = Value}};
+        {{ok, Dumped}, #{marks := Marks}} ->
+            Next = Row#{state := Dumped, alarm := Alarm, marks := maps:with([alarm], Marks)},
+            {changed, State#state{value = Value, row = Next}};
+        {{error, Why}, _} ->
+            {error, Why}
     end.
 
-%% @doc Returns the row to write before the entity stops, if it has to lose returned receipts.
--spec tidy(state()) -> {changed, Data :: binary(), state()} | {unchanged, state()} | failure().
-tidy(#state{is_untidy = true, row = #{alarm := Alarm} = Row} = State) ->
-    encode(Row, #{}, State#state{alarm = Alarm});
-tidy(State) ->
-    {unchanged, State}.
+%% @doc Deletes the state and the alarm.
+-spec clear(state()) -> state().
+clear(#state{row = Row} = State) ->
+    State#state{alarm = none, row = Row#{alarm := none, marks := #{blank => true}}}.
 
--spec encode(holt_entity_row:row(), receipts(), state()) ->
-    {changed, binary(), state()} | failure().
-encode(Row, Receipts, #state{config = #{state_bytes_max := Max}} = State) ->
-    Next = holt_entity_receipts:add(Receipts, Row),
-    case holt_entity_receipts:encode(Next, Receipts, Max) of
-        {ok, Data} -> {changed, Data, State#state{row = Next, is_untidy = false}};
-        {too_large, Bytes} -> {error, {state_too_large, Bytes, Max}}
+%% @doc Puts the result of `init/1' into a cleared row that has to stay.  That is what release 0.3.0
+%% would find after a delete.
+-spec fill(state()) -> state().
+fill(#state{config = #{name := Module, version := Version}, id = Id, row = Row} = State) ->
+    case holt_entity_effects:muted(Module, Id) of
+        {ok, _Value, Dumped, _Actions} ->
+            State#state{row = Row#{version := Version, state := Dumped}};
+        {error, _ShownByTheNextLoad} ->
+            State
     end.
+
+%% @doc Notes that the row is being removed from the store.
+-spec removed(state()) -> state().
+removed(State) ->
+    State#state{stored = no, is_untidy = false}.
+
+%% @doc Returns the row to write, with these receipts.  `no_room': only its casts make it too large.
+-spec encode(receipts(), state()) ->
+    {ok, Data :: binary(), holt_store:due(), state()} | no_room | failure().
+encode(Receipts, #state{config = #{state_bytes_max := Max, expire_ms := Ms}} = State) ->
+    Kept = holt_entity_due:keep_for(maps:keys(Receipts), State#state.row),
+    Row = stamp(Ms, holt_entity_receipts:add(Receipts, Kept)),
+    case holt_entity_receipts:encode(Row, Receipts, Max) of
+        {ok, Data} ->
+            Saved = State#state{row = Row, stored = saved, is_untidy = false},
+            {ok, Data, holt_entity_due:of_row(Row, Ms), Saved};
+        {too_large, _} ->
+            case holt_entity_receipts:encode(holt_entity_row:without_casts(Row), Receipts, Max) of
+                {ok, _} -> no_room;
+                {too_large, Bytes} -> {error, {state_too_large, Bytes, Max}}
+            end
+    end.
+
+%% @doc Returns the row to write when nothing has been added to it.  Its size is then no reason to
+%% fail: it may have been written under a larger `state_bytes_max'.
+-spec encode_again(state()) -> {Data :: binary(), holt_store:due(), state()}.
+encode_again(#state{config = Config} = State) ->
+    Unlimited = State#state{config = Config#{state_bytes_max := 1 bsl 32}},
+    {ok, Data, Due, Saved} =
+        case encode(#{}, State) of
+            {ok, _, _, _} = Fitting -> Fitting;
+            _TooLarge -> encode(#{}, Unlimited)
+        end,
+    {Data, Due, Saved#state{config = Config}}.
+
+%% A row has no mark after a change, or if it was written without `expire_ms'.
+-spec stamp(ExpireMs :: timeout(), holt_entity_row:row()) -> holt_entity_row:row().
+stamp(Ms, #{marks := Marks} = Row) when
+    Ms =:= infinity; is_map_key(changed, Marks); is_map_key(blank, Marks)
+->
+    Row;
+stamp(_Ms, #{marks := Marks} = Row) ->
+    Row#{marks := Marks#{changed => os:system_time(millisecond)}}.
+
+%%--------------------------------------------------------------------
+%% Receipts and casts
 
 %% @doc Returns what is known of an earlier attempt of a request.
 -spec receipt(holt_entity_row:ticket() | none, state()) ->
@@ -124,8 +206,13 @@ remember(none, _Count, State) ->
 remember(Ticket, Count, #state{row = #{receipts := Receipts} = Row} = State) ->
     State#state{row = Row#{receipts := Receipts#{Ticket => {reply, Count}}}}.
 
-%% @doc Leaves a receipt out of the next write.
--spec forget(holt_entity_row:ticket(), state()) -> state().
+%% @doc Leaves a receipt or a closed stream out of the next write.
+-spec forget(holt_entity_row:ticket() | {stream, holt_entity_outbox:stream()}, state()) -> state().
+forget({stream, Stream}, #state{row = #{inbox := Inbox} = Row} = State) ->
+    case holt_entity_inbox:close(Stream, Inbox) of
+        {ok, Smaller} -> State#state{row = Row#{inbox := Smaller}, is_untidy = true};
+        unknown -> State
+    end;
 forget(Ticket, #state{row = #{receipts := Receipts} = Row, is_untidy = WasUntidy} = State) ->
     case maps:take(Ticket, Receipts) of
         {Receipt, Others} ->
@@ -139,27 +226,18 @@ forget(Ticket, #state{row = #{receipts := Receipts} = Row, is_untidy = WasUntidy
 is_crowded(#state{row = Row}) ->
     holt_entity_receipts:is_crowded(Row).
 
-%% @doc Calls a function of the user's module.  A thrown value is its result, as in gen_server.
--spec apply_callback(module(), atom(), [term()]) -> {ok, term()} | failure().
-apply_callback(Module, Function, Arguments) ->
-    try
-        {ok, apply(Module, Function, Arguments)}
-    catch
-        throw:Result -> {ok, Result};
-        exit:Reason -> {error, {crashed, Reason}};
-        error:Reason:Stack -> {error, {crashed, {Reason, Stack}}}
-    end.
+-spec outbox(state()) -> holt_entity_outbox:outbox().
+outbox(#state{row = #{outbox := Outbox}}) -> Outbox.
 
--spec callback(module(), atom(), [term()]) -> term().
-callback(Module, Function, Arguments) ->
-    case apply_callback(Module, Function, Arguments) of
-        {ok, Result} -> Result;
-        {error, Why} -> throw({?MODULE, Why})
-    end.
+-spec set_outbox(holt_entity_outbox:outbox(), state()) -> state().
+set_outbox(Same, #state{row = #{outbox := Same}} = State) ->
+    State;
+set_outbox(Outbox, #state{row = Row} = State) ->
+    State#state{row = Row#{outbox := Outbox}, is_untidy = true}.
 
--spec optional(module(), dump | load, term()) -> term().
-optional(Module, Function, State) ->
-    case erlang:function_exported(Module, Function, 1) of
-        true -> callback(Module, Function, [State]);
-        false -> State
-    end.
+-spec inbox(state()) -> holt_entity_inbox:inbox().
+inbox(#state{row = #{inbox := Inbox}}) -> Inbox.
+
+-spec set_inbox(holt_entity_inbox:inbox(), state()) -> state().
+set_inbox(Inbox, #state{row = Row} = State) ->
+    State#state{row = Row#{inbox := Inbox}}.

@@ -16,6 +16,7 @@ start_link(#{name := Name} = Config) ->
 -spec init(holt_entity_config:config()) ->
     {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
 init(#{store := Store, names := Names} = Config) ->
+    ok = holt_entity_sandbox:prepare(Config),
     ok = holt_entity_config:publish(Config),
     ok = holt_entity_lru:new(Config),
     ok = holt_alarm_backoff:new(Config),

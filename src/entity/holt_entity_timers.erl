@@ -3,13 +3,15 @@
 %% @doc The timers of an entity's process, at most one of each kind.
 -module(holt_entity_timers).
 
--export([start/3, cancel/2, take/2, arm_alarm/1, alarm_in/1]).
+-export([start/3, cancel/2, take/2, arm_idle/1, arm_alarm/1, alarm_in/1]).
 
 -export_type([kind/0]).
 
 -include("holt_entity_data.hrl").
 
 -define(ALARM_MS_MAX, 86400000).
+%% A process without a value waits so long for a request.
+-define(UNUSED_MS, 1000).
 
 -type kind() :: idle | alarm | timeout | deferred.
 
@@ -34,6 +36,14 @@ take({timeout, Timer, {?MODULE, Kind}}, #data{timers = Timers} = Data) ->
     case maps:take(Kind, Timers) of
         {Timer, Rest} -> {Kind, Data#data{timers = Rest}};
         _ -> cancelled
+    end.
+
+%% @doc Starts the timer after which the entity stops, unless it has been used or has work.
+-spec arm_idle(#data{}) -> #data{}.
+arm_idle(#data{config = #{idle_ms := Ms}, state = State} = Data) ->
+    case holt_entity_state:is_restored(State) of
+        true -> start(idle, Ms, Data);
+        false -> start(idle, ?UNUSED_MS, Data)
     end.
 
 -spec arm_alarm(#data{}) -> #data{}.

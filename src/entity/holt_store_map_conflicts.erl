@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Decides between two states of one id in {@link holt_store_map}. One process per entity type
-%% follows the changes of this node's replica.
+%% follows the changes of this node's replica, and keeps its {@link holt_store_map_index} too.
 %%
 %% The map shows the latest of concurrent entries, so only a node that had the other one can see the
 %% conflict. If the replaced entry outranks its replacement ({@link holt_store_map_token}), this
@@ -18,7 +18,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([start_link/2, process_name/1, catch_up/1, discarded/1]).
+-export([start_link/2, process_name/1, catch_up/1, read_index/2, discarded/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 %% Index in holt_log:tally/1.
@@ -41,6 +41,7 @@
     place = 0 :: holt_events_log:place(),
     %% When the last conflict was seen.
     conflict_ms = none :: integer() | none,
+    index :: holt_store_map_index:index(),
     tombstones :: holt_store_map_tombstones:known(),
     is_sweep_due = false :: boolean()
 }).
@@ -63,6 +64,11 @@ catch_up(Process) ->
         exit:_ -> ok
     end.
 
+%% @doc Runs a function on the index, when that has every change which has reached this node.
+-spec read_index(Process :: atom(), fun((holt_store_map_index:index()) -> Result)) -> Result.
+read_index(Process, Read) ->
+    gen_server:call(Process, {read_index, Read}, infinity).
+
 %% @doc Returns the number of states that this node has seen give way to an older one.
 -spec discarded(module()) -> integer().
 discarded(Type) ->
@@ -73,12 +79,18 @@ discarded(Type) ->
 init({Type, Map}) ->
     _ = process_flag(trap_exit, true),
     Tombstones = holt_store_map_tombstones:new(),
-    {ok, attach(#data{type = Type, map = Map, tombstones = Tombstones})}.
+    Index = holt_store_map_index:new(),
+    {ok, attach(#data{type = Type, map = Map, index = Index, tombstones = Tombstones})}.
 
 %% @private
 -spec handle_call(term(), gen_server:from(), #data{}) -> {reply, term(), #data{}}.
-handle_call(catch_up, _From, Data) -> {reply, ok, read_log(Data)};
-handle_call(_Request, _From, Data) -> {reply, {error, unsupported}, Data}.
+handle_call(catch_up, _From, Data) ->
+    {reply, ok, read_log(Data)};
+handle_call({read_index, Read}, _From, Data) ->
+    #data{index = Index} = Current = read_log(Data),
+    {reply, Read(Index), Current};
+handle_call(_Request, _From, Data) ->
+    {reply, {error, unsupported}, Data}.
 
 %% @private
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
@@ -222,7 +234,8 @@ report_overflow(#data{type = Type} = Data) ->
     end.
 
 -spec scan(#data{}) -> #data{}.
-scan(#data{map = Map} = Data) ->
+scan(#data{map = Map, index = Index} = Data) ->
+    ok = holt_store_map_index:rebuild(Map, Index),
     plan_sweep(Data#data{tombstones = holt_store_map_tombstones:scan(Map)}).
 
 -spec plan_sweep(#data{}) -> #data{}.
@@ -246,14 +259,16 @@ handle_event(#{type := put, key := {kept, Key}, value := [Entry]}, #data{map = M
     _ = holt_nif:delete(Map, {kept, Key}),
     _ = restore(Key, Entry, Data),
     Data;
-handle_event(#{type := put, key := Key, value := {Token, _, _}} = Event, Data) when
+handle_event(#{type := put, key := Key, value := {Token, Due, _}} = Event, Data) when
     is_integer(Token)
 ->
+    ok = holt_store_map_index:put(Key, Due, Data#data.index),
     ok = holt_store_map_clock:observe(Data#data.map, Token),
     replaced(Key, maps:get(previous, Event, none), Token, Data);
 handle_event(#{type := deleted, key := Key, previous := {Token, _, _}}, Data) when
     is_integer(Token)
 ->
+    ok = holt_store_map_index:delete(Key, Data#data.index),
     %% Release 0.3.0 deletes without a tombstone.
     _ = holt_store_map_tombstones:add(Data#data.map, Key, Token),
     Data;
@@ -308,7 +323,7 @@ outranks_current(Map, Key, Token) ->
 
 %% A busy copy of the losing state may hide the restored entry from its own node every time. So the
 %% entry also goes out under a key of its own, which the receivers delete. The list keeps it out of
-%% the alarm index.
+%% the index.
 -spec announce(holt_store:key(), entry(), #data{}) -> ok.
 announce(Key, Entry, #data{map = Map}) ->
     _ = holt_store_map_clock:put(Map, {kept, Key}, [Entry]),

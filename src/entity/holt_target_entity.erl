@@ -10,7 +10,7 @@
 
 -behaviour(holt_target).
 
--export([request/4, request/5, abandon/2, await_exit/3]).
+-export([request/4, request/5, deliver/3, return_ticket/2, abandon/2, await_exit/3]).
 -export([resolve/2, absent/4, topics/1, message/5, judge/4, late/2]).
 -export([confirms_casts/0, cast_request/2, is_moving/1, instance/1]).
 -export([recast/2, dropped/3]).
@@ -21,6 +21,12 @@
 -type options() :: #{timeout := non_neg_integer(), retry := boolean(), confirm := boolean()}.
 
 -define(EXIT_MS, 5000).
+-define(ARE_CASTS(Kind), (Kind =:= casts orelse Kind =:= stream)).
+%% The operations of deliver/3.
+-define(IS_NEW(Operation),
+    (Operation =:= fire_alarm orelse element(1, Operation) =:= stream orelse
+        element(1, Operation) =:= audit)
+).
 
 -record(request, {
     operation :: holt_entity_request:operation(),
@@ -33,6 +39,8 @@
     is_timed = true :: boolean(),
     %% The type does not run on this node, so no change here announces the entity's next process.
     is_elsewhere = false :: boolean(),
+    %% A process that has said that it knows this release's operations.
+    current = none :: pid() | none,
     %% A process that has exited without handling the request.
     gone = none :: pid() | none,
     %% Members whose code is older than the entity's stored state.
@@ -55,7 +63,8 @@ request(Type, Id, Operation, Options) ->
     holt_target:result().
 request(Type, Id, Operation, #{timeout := Ms, retry := IsRetried, confirm := Confirm}, Sender) ->
     Entity = {Type, Id},
-    case chain(holt_entity_server:current(), Entity, Ms) of
+    Caller = holt_entity_identity:current(),
+    case chain(Caller, Entity, Ms) of
         {ok, Chain} ->
             Request = #request{
                 operation = Operation,
@@ -64,12 +73,29 @@ request(Type, Id, Operation, #{timeout := Ms, retry := IsRetried, confirm := Con
                 chain = Chain,
                 proxy = proxy(Sender)
             },
-            holt_call:run({?MODULE, Entity}, Request, Ms, Sender);
+            holt_call:run({?MODULE, Entity}, Request, after_casts(Caller, Entity, Ms), Sender);
         {cycle, [Entity, Entity]} ->
             {exit, calling_self};
         {cycle, Path} ->
             {exit, {call_cycle, Path}}
     end.
+
+%% Returns the time that is left.
+-spec after_casts(Caller :: address() | undefined, address(), Ms) -> Ms when
+    Ms :: non_neg_integer().
+after_casts(undefined, _Callee, Ms) ->
+    Ms;
+after_casts(_Caller, Callee, Ms) ->
+    Deadline = holt_deadline:new(Ms),
+    ok = holt_entity_effects:send_earlier(Callee, Ms),
+    holt_deadline:left(Deadline).
+
+%% @doc Delivers one of holt's own requests that release 0.3.0 does not know.  The result has the
+%% entity's process, and its reply or `{old, Last}' ({@link holt_entity_old_receiver}).
+-spec deliver(address(), holt_entity_request:operation(), non_neg_integer()) ->
+    holt_target:result().
+deliver(Entity, Operation, Ms) ->
+    holt_call:run({?MODULE, Entity}, #request{operation = Operation, ticket = none}, Ms).
 
 -spec proxy(Sender :: pid()) -> pid() | none.
 proxy(Sender) when Sender =:= self() -> none;
@@ -147,7 +173,9 @@ without_name(Sup, Id) ->
 absent(passive, _Entity, #request{operation = stop}, _Deadline) ->
     {done, {ok, none}};
 absent(passive, {Type, Id}, #request{older = Older} = Request, Deadline) ->
-    case holt_entity_activation:here(Type, Id, Older, Deadline) of
+    IsClosed = holt_entity_sandbox:is_closed(Id),
+    case IsClosed orelse holt_entity_activation:here(Type, Id, Older, Deadline) of
+        true -> {done, {exit, sandbox_closed}};
         {ok, _Pid} -> {again, Request#request{is_elsewhere = false}};
         %% The type has just stopped on this node, or its supervisor has.
         {invalid, no_instance} -> {pause, Request};
@@ -183,7 +211,7 @@ not_activated({invalid, Cause}, _Request) ->
 %% The type may be next in the tree of a booting node.  An entity can wait for that, but another
 %% caller may be the one that holds up the boot.
 -spec runs_nowhere(#request{}) -> holt_target:step().
-runs_nowhere(#request{operation = {casts, _}} = Request) ->
+runs_nowhere(#request{operation = {Kind, _}} = Request) when ?ARE_CASTS(Kind) ->
     {pause, Request};
 runs_nowhere(#request{chain = Chain} = Request) ->
     case Chain =/= [] andalso holt_elsewhere:is_booting() of
@@ -202,7 +230,7 @@ topics({Type, Id}) ->
 %% deadline limits only the search for a process.
 -spec message(pid(), address(), #request{}, holt_deadline:deadline(), non_neg_integer()) ->
     holt_target:message().
-message(Pid, _Entity, #request{operation = {casts, _}} = Request, _Deadline, _Ms) ->
+message(Pid, _Entity, #request{operation = {Kind, _}} = Request, _, _) when ?ARE_CASTS(Kind) ->
     Ms = holt_deadline:timeout_ms(infinity),
     {call, envelope(Pid, Request, holt_deadline:new(Ms), Ms), Ms};
 message(Pid, _Entity, Request, Deadline, Ms) ->
@@ -214,6 +242,8 @@ envelope(Pid, Request, Deadline, Ms) ->
     #request{operation = Operation, ticket = Ticket, confirm = Confirm} = Request,
     #request{chain = Chain, proxy = Proxy} = Request,
     case holt_peer_clock:convert(node(Pid), Deadline) of
+        none when ?IS_NEW(Operation), Request#request.current =/= Pid ->
+            {holt_entity, wake, probe(Operation), false, Ms};
         none ->
             {holt_entity, single(Operation), Ticket, Confirm, Ms};
         Converted when Request#request.is_timed ->
@@ -221,6 +251,12 @@ envelope(Pid, Request, Deadline, Ms) ->
         _Converted ->
             {holt_entity, Operation, Ticket, Confirm, Ms, none, Chain, Proxy}
     end.
+
+%% The node may also have just connected.  An entity of this release replies `current' to this
+%% ticket.  One of release 0.3.0 replies with the number in its receipt, or else `ok'.
+-spec probe(holt_entity_request:operation()) -> {stream, holt_entity_outbox:stream() | none}.
+probe({stream, {Stream, _Proof, _First, _Messages}}) -> {stream, Stream};
+probe(_Operation) -> {stream, none}.
 
 %% An entity of release 0.3.0 handles one cast, and replies `ok'.  If it has a receipt instead, it
 %% replies with the number in that.
@@ -236,10 +272,19 @@ count(Count) -> Count.
 judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, #request{operation = {casts, _}} = Request) ->
     %% A courier that is interrupted has its casts repeated, for which the receipt must be there.
     _ = process_flag(trap_exit, true),
-    ok = return_ticket(Pid, Request),
+    ok = received(Pid, Request),
     {done, {ok, count(Reply)}};
+judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, #request{operation = New} = Request) when
+    ?IS_NEW(New)
+->
+    case Reply of
+        current -> {send, Pid, Request#request{current = Pid}};
+        ok -> {done, {ok, {Pid, {old, 0}}}};
+        Last when is_integer(Last) -> {done, {ok, {Pid, {old, Last}}}};
+        _ -> {done, {ok, {Pid, Reply}}}
+    end;
 judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, Request) ->
-    ok = return_ticket(Pid, Request),
+    ok = received(Pid, Request),
     {done, {ok, Reply}};
 judge({ok, {error, expired}}, _Pid, _Entity, Request) ->
     {again, Request#request{is_timed = false}};
@@ -268,12 +313,14 @@ judge({exit, Reason}, Pid, _Entity, Request) ->
     end.
 
 %% If an earlier attempt may still be on its way, the receipt has to stay.
--spec return_ticket(pid(), #request{}) -> ok.
-return_ticket(_Pid, #request{ticket = none}) ->
-    ok;
-return_ticket(_Pid, #request{is_unsure = true}) ->
-    ok;
-return_ticket(Pid, #request{ticket = Ticket}) ->
+-spec received(pid(), #request{}) -> ok.
+received(_Pid, #request{ticket = none}) -> ok;
+received(_Pid, #request{is_unsure = true}) -> ok;
+received(Pid, #request{ticket = Ticket}) -> return_ticket(Pid, Ticket).
+
+%% @doc Tells an entity that it may forget a receipt or a stream.
+-spec return_ticket(pid(), Ticket :: tuple()) -> ok.
+return_ticket(Pid, Ticket) ->
     gen_server:cast(Pid, {holt_entity, received, Ticket}).
 
 -spec unhandled(pid(), #request{}) -> holt_target:step().

@@ -12,7 +12,8 @@
 %%
 %% Handlers run in one process per instance, so a slow or crashing handler does not affect callers.
 %% If it falls behind, events are dropped and `[holt, events, missed]' is emitted. The telemetry
-%% reference (docs/reference/observability.md) lists all events.
+%% reference (docs/reference/observability.md) lists all events. Only the span of a call to an
+%% entity runs in the caller.
 -module(holt_telemetry).
 
 -compile({parse_transform, holt_doc}).
@@ -33,7 +34,7 @@
 %% API
 -export([events/0, refresh/0]).
 %% For the instance
--export([start_link/1, process_name/1]).
+-export([start_link/1, process_name/1, emit_here/4]).
 %% gen_server callbacks
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 -export([code_change/3]).
@@ -114,6 +115,10 @@ events() ->
         [holt, entity, discard],
         [holt, entity, overload],
         [holt, entity, alarm_failure],
+        [holt, entity, cast_failure],
+        [holt, entity, call, start],
+        [holt, entity, call, stop],
+        [holt, entity, call, exception],
         [holt, batch, sent],
         [holt, input, refused],
         [holt, events, missed]
@@ -154,6 +159,16 @@ start_link(#{name := Name} = Config) ->
 -spec process_name(Name :: atom()) -> atom().
 process_name(Name) ->
     holt_atom:derive("holt/", Name, "").
+
+%% @private
+%% @doc Runs the handlers of an event in the calling process.
+-spec emit_here(Name :: atom(), event(), Measurements :: map(), Metadata :: map()) -> ok.
+emit_here(Name, Event, Measurements, Metadata) ->
+    Setting = holt_handlers:setting(),
+    case Setting =:= auto orelse holt_handlers:wanted([Event], Setting) =/= [] of
+        true -> call(Event, Measurements, Metadata, Name, Setting);
+        false -> ok
+    end.
 
 %%--------------------------------------------------------------------
 %% gen_server callbacks
@@ -254,12 +269,12 @@ wants(Events, #data{wanted = Wanted}) ->
 -spec tell(event(), map(), map(), #data{}) -> ok.
 tell(Event, Measurements, Metadata, #data{wanted = Wanted} = Data) ->
     case lists:member(Event, Wanted) of
-        true -> call(Event, Measurements, Metadata, Data);
+        true -> call(Event, Measurements, Metadata, Data#data.name, Data#data.setting);
         false -> ok
     end.
 
--spec call(event(), map(), map(), #data{}) -> ok.
-call(Event, Measurements, Metadata, #data{name = Name, setting = Setting}) ->
+-spec call(event(), map(), map(), Name :: atom(), holt_handlers:setting()) -> ok.
+call(Event, Measurements, Metadata, Name, Setting) ->
     case holt_handlers:call(Event, Measurements, Metadata#{name => Name}, Setting) of
         ok ->
             ok;

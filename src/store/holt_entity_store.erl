@@ -4,14 +4,17 @@
 %% which no caller can take for a missing row.
 -module(holt_entity_store).
 
--export([open/2, with_concurrency/2, child_specs/1, call/3, release/1, explain/1]).
+-export([open/2, with_concurrency/2, for_entity/2, child_specs/1, load/3, offers/2]).
+-export([call/3, release/1, explain/1]).
 %% For holt_writer
 -export([id/1, writer/1, timeout/1, places/1, is_batching/1, perform/4]).
 
--export_type([store/0, result/0]).
+-export_type([store/0, id/0, result/0]).
 
 -record(store, {
     id :: reference(),
+    %% The test for which the operations run.
+    owner = none :: pid() | none,
     module :: module(),
     handle :: holt_store:handle(),
     ms :: pos_integer(),
@@ -21,6 +24,7 @@
 }).
 
 -opaque store() :: #store{}.
+-type id() :: reference() | {reference(), Owner :: pid()}.
 -type success() :: ok | {ok, term()} | {ok, holt_store:token(), binary() | none}.
 -type result() :: success() | fenced | {holt_store:error_class(), Reason :: term()}.
 
@@ -67,13 +71,42 @@ not_a_store(Term) ->
 with_concurrency(Concurrency, Store) ->
     Store#store{concurrency = Concurrency}.
 
+%% @doc Returns the store as one entity uses it.  The entities of two tests share no statement.
+-spec for_entity(Id :: term(), store()) -> store().
+for_entity(Id, Store) ->
+    case holt_entity_sandbox:owner(Id) of
+        none -> Store;
+        Owner -> Store#store{owner = Owner}
+    end.
+
+%% @doc Returns how many entities wait in these lanes of the store's writer, and the longest time
+%% that a new job would wait in one.
+-spec load([holt_writer_lanes:work(), ...], [call | background, ...], store()) ->
+    {Length :: non_neg_integer(), Ms :: non_neg_integer()}.
+load(Works, Classes, Store) ->
+    {Lengths, Times} = lists:unzip([
+        holt_writer_lanes:load(writer(Store), {id(Store), Work, Class})
+     || Work <- Works, Class <- Classes
+    ]),
+    {lists:sum(Lengths), lists:max(Times)}.
+
+%% @doc Returns `ok' if the store has the optional callbacks that read its rows.
+-spec offers([{list, 3} | {peek, 2}], store()) -> ok | holt_nif:invalid().
+offers(Callbacks, #store{module = Module}) ->
+    IsDefined = fun({Name, Arity}) -> erlang:function_exported(Module, Name, Arity) end,
+    case lists:dropwhile(IsDefined, Callbacks) of
+        [] -> ok;
+        [{Name, Arity} | _] -> {invalid, {no_store_callback, Module, Name, Arity}}
+    end.
+
 -spec child_specs(store()) -> [supervisor:child_spec()].
 child_specs(#store{module = Module, handle = Handle}) ->
     [Spec || erlang:function_exported(Module, child_specs, 1), Spec <- Module:child_specs(Handle)].
 
 %% @doc Runs an operation at once, with the store's time limit.  Operations on the rows of entities
 %% go through {@link holt_writer} instead.
--spec call(store(), acquire | renew | due | release, [term()]) -> success() | {error, term()}.
+-spec call(store(), acquire | renew | due | list | peek | release, [term()]) ->
+    success() | {error, term()}.
 call(#store{ms = Ms} = Store, Function, Arguments) ->
     try holt_deadline:within(fun() -> invoke(Store, Function, Arguments) end, Ms) of
         {ok, Result} -> checked(Function, Result);
@@ -109,8 +142,9 @@ explain(Reason) ->
 %%--------------------------------------------------------------------
 %% For the writer
 
--spec id(store()) -> reference().
-id(#store{id = Id}) -> Id.
+-spec id(store()) -> id().
+id(#store{id = Id, owner = none}) -> Id;
+id(#store{id = Id, owner = Owner}) -> {Id, Owner}.
 
 -spec writer(store()) -> atom().
 writer(#store{writer = Name}) -> Name.
@@ -122,8 +156,10 @@ timeout(#store{ms = Ms}) -> Ms.
 is_batching(#store{is_batching = IsBatching}) -> IsBatching.
 
 %% @doc Returns how many statements may run at once, without and with those that are slow.  Fewer
-%% statements make larger batches.  The map has no connections to run out of.
+%% statements make larger batches.  The map has no connections to run out of, and a test has its
+%% own.
 -spec places(store()) -> {pos_integer(), pos_integer()} | unlimited.
+places(#store{owner = Owner}) when is_pid(Owner) -> unlimited;
 places(#store{module = holt_store_map}) -> unlimited;
 places(#store{module = 'Elixir.Holt.Store.Map'}) -> unlimited;
 places(#store{is_batching = true, concurrency = Max}) -> {(Max + 1) div 2, Max};
@@ -143,7 +179,8 @@ perform(Store, batch, Operation, Calls) ->
     [classified(checked(Operation, Result), Store) || Result <- Results].
 
 -spec invoke(store(), atom(), [term()]) -> term().
-invoke(#store{module = Module, handle = Handle}, Function, Arguments) ->
+invoke(#store{module = Module, handle = Handle, owner = Owner}, Function, Arguments) ->
+    _ = Owner =:= none orelse put('$callers', [Owner]),
     try
         apply(Module, Function, [Handle | Arguments])
     catch
@@ -156,6 +193,8 @@ checked(acquire, {ok, Token, Data} = Ok) when is_integer(Token), is_binary(Data)
 checked(acquire, {ok, Token, none} = Ok) when is_integer(Token) -> Ok;
 checked(save, {ok, Token} = Ok) when is_integer(Token) -> Ok;
 checked(due, {ok, Alarms} = Ok) when is_list(Alarms) -> Ok;
+checked(list, {ok, Rows} = Ok) when is_list(Rows) -> Ok;
+checked(peek, {ok, Data} = Ok) when is_binary(Data); Data =:= none -> Ok;
 checked(Function, ok) when Function =:= renew; Function =:= delete; Function =:= release -> ok;
 checked(Function, Other) -> {error, {bad_return, Function, Other}}.
 

@@ -79,6 +79,11 @@ for_one(Table) ->
             ["SELECT due_ms, key FROM ", Table, " WHERE kind = $1 AND due_ms <= $2"],
             " AND (due_ms, key) > ($3::bigint, $4::bytea) ORDER BY due_ms, key LIMIT $5"
         ],
+        list => [
+            ["SELECT key, coalesce(due_ms, -1) FROM ", Table, " WHERE kind = $1 AND key > $2"],
+            " ORDER BY key LIMIT $3"
+        ],
+        peek => ["SELECT data FROM ", Table, ?ROW],
         lease => [
             ["INSERT INTO ", Table, " AS held (kind, key, lease_until)"],
             " VALUES ($1, $2, " ?FROM_NOW("$3") ") ON CONFLICT (kind, key)",

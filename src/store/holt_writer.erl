@@ -15,7 +15,7 @@
 
 -behaviour(gen_server).
 
--export([submit/4, cancel/1]).
+-export([submit/4, confirm/3, cancel/1]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 %% For spawn
 -export([perform/4]).
@@ -25,6 +25,7 @@
 %% A statement that takes longer may be waiting for a locked row, and lets another one start.
 -define(SLOW_MS, 500).
 -define(BATCH_BYTES, (1 bsl 20)).
+-define(CONFIRM_MS, 5000).
 
 -record(statement, {
     lane :: holt_writer_lanes:name(),
@@ -56,6 +57,14 @@
 submit(Writer, Store, Key, Job) ->
     gen_server:cast(Writer, {submit, self(), Store, Key, Job}).
 
+%% @doc Has the store check an entity's token for another process, which gets its reply if the token
+%% is good.
+-spec confirm(Writer :: pid(), Entity :: pid(), holt_writer_copy:waiter()) -> ok.
+confirm(Writer, Entity, Waiter) ->
+    Until = holt_deadline:new(?CONFIRM_MS),
+    Job = #job{operation = renew, class = background, waiters = [Waiter], until = Until},
+    gen_server:cast(Writer, {confirm, Entity, Job}).
+
 %% @doc Ends the calling entity's load with the result `cancelled', unless it has started.
 -spec cancel(Writer :: pid()) -> ok.
 cancel(Writer) ->
@@ -82,6 +91,9 @@ handle_call(_Request, _From, Data) ->
 handle_cast({submit, Entity, Store, Key, Job}, Data) ->
     Submit = fun(Copy) -> holt_writer_copy:submit(Job, Copy) end,
     {noreply, dispatch(update(Entity, Submit, admit(Entity, Store, Key, Data)))};
+handle_cast({confirm, Entity, Job}, Data) ->
+    Submit = fun(Copy) -> holt_writer_copy:submit(Job, Copy) end,
+    {noreply, dispatch(update(Entity, Submit, Data))};
 handle_cast({cancel, Entity}, Data) ->
     {noreply, update(Entity, fun holt_writer_copy:cancel/1, Data)};
 handle_cast(_Message, Data) ->

@@ -88,14 +88,14 @@ merge(Earlier, Later) ->
         class = urgent(Earlier#job.class, Later#job.class),
         waiters = Later#job.waiters ++ Earlier#job.waiters,
         until = max(Earlier#job.until, Later#job.until),
-        number = Later#job.number,
+        number = max(Earlier#job.number, Later#job.number),
         changes = Earlier#job.changes + Later#job.changes
     }.
 
-%% A save holds the whole state, and checks the token too.
+%% A save or a delete replaces the whole row, and checks the token too.
 -spec covering(Earlier :: Operation, Later :: Operation) -> Operation when Operation :: term().
-covering(_Earlier, {save, _, _} = Save) -> Save;
-covering(Earlier, _NoneOrRenew) -> Earlier.
+covering(Earlier, Later) when Later =:= none; Later =:= renew -> Earlier;
+covering(_Earlier, Later) -> Later.
 
 -spec urgent(Class, Class) -> Class when Class :: call | background.
 urgent(background, background) -> background;

@@ -12,7 +12,7 @@
 
 -export_type([lanes/0, name/0, work/0]).
 
--type name() :: {Store :: reference(), work(), call | background}.
+-type name() :: {holt_entity_store:id(), work(), call | background}.
 %% Small rows do not queue behind large ones.
 -type work() :: holt_store:operation() | large_save.
 
@@ -152,7 +152,7 @@ resize(Size, Ms, #lane{store = Store, batch = Batch, latency_ms = LatencyMs} = L
     end.
 
 %% @doc Empties the lanes of an entity type, and returns what was in them.
--spec clear(Store :: reference(), lanes()) -> {[{name(), pid()}], lanes()}.
+-spec clear(holt_entity_store:id(), lanes()) -> {[{name(), pid()}], lanes()}.
 clear(Store, #lanes{turns = Turns} = Lanes) ->
     Names = [Name || {Of, _, _} = Name <- Turns, Of =:= Store],
     {Removed, Cleared} = lists:mapfoldl(fun clear_lane/2, Lanes, Names),

@@ -38,5 +38,11 @@ defmodule Holt.Store.Map do
   defdelegate due(handle, now, previous, max), to: :holt_store_map
 
   @impl true
+  defdelegate list(handle, previous, max), to: :holt_store_map
+
+  @impl true
+  defdelegate peek(handle, key), to: :holt_store_map
+
+  @impl true
   defdelegate release(handle), to: :holt_store_map
 end

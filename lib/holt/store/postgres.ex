@@ -91,6 +91,12 @@ defmodule Holt.Store.Postgres do
   defdelegate due(handle, now, previous, max), to: :holt_store_postgres
 
   @impl true
+  defdelegate list(handle, previous, max), to: :holt_store_postgres
+
+  @impl true
+  defdelegate peek(handle, key), to: :holt_store_postgres
+
+  @impl true
   defdelegate batch(handle, operation, calls), to: :holt_store_postgres
 
   @impl true

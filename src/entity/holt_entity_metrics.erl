@@ -1,0 +1,73 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc The metrics of an entity type on this node.
+-module(holt_entity_metrics).
+
+-export([new/0, add/3, set/3, metrics/0, samples/1]).
+
+-export_type([counters/0]).
+
+-type counters() :: counters:counters_ref().
+-type counted() :: entity_saves | entity_refusals | entity_casts_failing | entity_alarms_overdue.
+
+-spec new() -> counters().
+new() ->
+    counters:new(4, []).
+
+-spec index(counted()) -> pos_integer().
+index(entity_saves) -> 1;
+index(entity_refusals) -> 2;
+index(entity_casts_failing) -> 3;
+index(entity_alarms_overdue) -> 4.
+
+-spec add(module(), counted(), integer()) -> ok.
+add(Type, Metric, Amount) ->
+    #{counters := Counters} = holt_entity_config:find(Type),
+    counters:add(Counters, index(Metric), Amount).
+
+-spec set(module(), counted(), non_neg_integer()) -> ok.
+set(Type, Metric, Value) ->
+    #{counters := Counters} = holt_entity_config:find(Type),
+    counters:put(Counters, index(Metric), Value).
+
+-spec metrics() -> [{Metric :: atom(), counter | gauge, Unit :: atom(), Help :: binary()}].
+metrics() ->
+    [
+        {states_discarded, counter, states, <<"Entity states that gave way to an older one">>},
+        {entities_active, gauge, processes, <<"Entities that run on this node">>},
+        {entity_saves, counter, writes, <<"Writes of an entity's row">>},
+        {entity_refusals, counter, calls, <<"Requests that entities refused as overloaded">>},
+        {entity_store_queue, gauge, processes, <<"Entities that wait for the store">>},
+        {entity_alarms_overdue, gauge, rows, <<"Rows of this node that are due for over a poll">>},
+        {entity_casts_failing, gauge, receivers, <<"Receivers whose stored casts keep failing">>}
+    ].
+
+%% @doc Returns the samples of an instance, or none if it is no entity type.
+-spec samples(Name :: atom()) -> [{Metric :: atom(), none, integer()}].
+samples(Name) ->
+    case holt_entity_config:find(Name) of
+        #{counters := Counters, store := Store, supervisor := Sup} ->
+            Counted = [entity_saves, entity_refusals, entity_casts_failing, entity_alarms_overdue],
+            [
+                {states_discarded, none, holt_store_map_conflicts:discarded(Name)},
+                {entities_active, none, active(Sup)},
+                {entity_store_queue, none, queued(Store)}
+                %% A courier may outlive a restart of its type, and subtract from the new counter.
+                | [{Of, none, max(0, counters:get(Counters, index(Of)))} || Of <- Counted]
+            ];
+        {invalid, _} ->
+            []
+    end.
+
+-spec active(Supervisor :: atom()) -> non_neg_integer().
+active(Sup) ->
+    case holt_nif:children_count(Sup) of
+        {invalid, _} -> 0;
+        {_Known, Here} -> Here
+    end.
+
+-spec queued(holt_entity_store:store()) -> non_neg_integer().
+queued(Store) ->
+    Works = [acquire, save, large_save, renew, delete],
+    {Length, _Ms} = holt_entity_store:load(Works, [call, background], Store),
+    Length.
