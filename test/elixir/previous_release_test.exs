@@ -21,6 +21,8 @@ defmodule Holt.PreviousReleaseTest do
             @release
           )
 
+  @account :holt_ct_account
+
   @moduletag timeout: 300_000
   @moduletag skip: not File.dir?(@ebin) && "git lacks #{@release}; run git fetch --unshallow"
 
@@ -67,6 +69,39 @@ defmodule Holt.PreviousReleaseTest do
       assert_whole(left, new, workers)
       {left, results}
     end)
+  end
+
+  if @called[:entity] do
+    # The last step is forward again, because a rollback may leave casts in their rows.
+    test "accounts pay each other by casts, forward, back and forward" do
+      db = :holt_ct_postgres.start()
+      on_exit(fn -> :holt_ct_postgres.stop(db) end)
+      type = :holt_entity.child_spec(@account, %{store: :holt_ct_postgres.store(%{})})
+      children = [:holt_ct_postgres.pool(db), type, @account.tellers(:stored)]
+      cluster = Lab.cluster(2, children: children, args: @old)
+      for node <- Lab.ready(cluster.nodes, [@account]), do: transfer(node)
+
+      nodes =
+        Enum.reduce([[], [], @old, @old, [], []], cluster.nodes, fn args, [oldest, stays] ->
+          new = Test.add_node(cluster, args: args)
+          Lab.ready([oldest, stays, new], [@account])
+          transfer(new)
+          :ok = Test.call(oldest, @account, :pause, [true])
+          :ok = Test.shutdown(oldest)
+          transfer(stays)
+          [stays, new]
+        end)
+
+      for node <- nodes, do: :ok = Test.call(node, @account, :pause, [true])
+      audit = fn -> Map.take(Test.call(hd(nodes), @account, :audit, []), [:total, :wrong]) end
+      Lab.await(fn -> audit.() == %{total: 0, wrong: []} || audit.() end)
+    end
+
+    defp transfer(node) do
+      :ok = Test.call(node, @account, :pause, [false])
+      goal = Test.call(node, @account, :transfers, []) + 300
+      Lab.await(fn -> Test.call(node, @account, :transfers, []) >= goal end)
+    end
   end
 
   for {from, to} <- [old: :new, new: :old], @release != "0.2.0" do

@@ -3,7 +3,7 @@
 -module(holt_ct_postgres).
 
 -export([start/0, start/1, stop/1, crash/1, recover/1, store/1, pool/1, sql/2, sql/3]).
--export([connect/1]).
+-export([connect/1, execute/3]).
 -export([start_pool/1, query/2, fault/1, take_over/4]).
 
 -define(CONNECTIONS, 10).
@@ -80,7 +80,7 @@ take_over(Type, Id, Value, Alarm) ->
     {_, Options} = store(#{}),
     {ok, Handle} = holt_store_postgres:init(Options, #{kind => atom_to_binary(Type)}),
     Key = holt_entity_key:encode(Id),
-    Row = #{version => 1, state => Value, alarm => Alarm, receipts => #{}, horizon => 0},
+    Row = (holt_entity_row:blank(1))#{state := Value, alarm := Alarm, marks := #{}},
     {ok, Token, _} = holt_store_postgres:acquire(Handle, Key, none),
     {ok, _} = holt_store_postgres:save(Handle, Key, Token, holt_entity_row:encode(Row), Alarm),
     ok.

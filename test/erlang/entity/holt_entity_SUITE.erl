@@ -216,6 +216,8 @@ events_are_emitted(Config) ->
     1 = call(a, {add, n}),
     call(a, get),
     ok = holt_entity:stop(?E, a),
+    Span = [receive {[_, _, call, Step], _, #{id := a}} -> Step end || _ <- lists:seq(1, 4)],
+    ?assertEqual([start, stop, start, stop], Span),
     ?assertMatch({[_, _, activate], #{duration := _}, #{name := ?E, stored := false}}, next()),
     ?assertMatch({[_, _, save], #{duration := _, bytes := _}, #{id := a}}, next()),
     ?assertMatch({[_, _, passivate], #{count := 1}, #{reason := {shutdown, stop}}}, next()).

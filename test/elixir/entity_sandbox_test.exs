@@ -1,0 +1,147 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.EntitySandboxTest do
+  use ExUnit.Case
+
+  defmodule Repo do
+    # The ownership rules of Ecto's sandbox, on a real database: an owner has one connection with an
+    # open transaction, which a process may use if it is the owner or has it among its callers.
+    def checkout do
+      {db, _} = connection = :holt_ct_postgres.connect(:persistent_term.get(__MODULE__).port)
+      {:ok, _} = :pgsql.squery(db, "BEGIN")
+      {:ok, agent} = Agent.start_link(fn -> connection end)
+      :ets.insert(__MODULE__, {self(), agent})
+    end
+
+    def query(sql, parameters, _options \\ []) do
+      case Enum.flat_map([self() | Process.get(:"$callers", [])], &:ets.lookup(__MODULE__, &1)) do
+        [{_owner, agent} | _] ->
+          Agent.get_and_update(agent, &:holt_ct_postgres.execute(sql, parameters, &1))
+
+        [] ->
+          :ets.insert(__MODULE__, {:refused, sql})
+          raise "cannot find ownership process"
+      end
+    end
+  end
+
+  defmodule Cart do
+    use Holt.Entity, settle_ms: 1, sandbox: true, poll_ms: 10
+
+    def init(id), do: {:ok, %{id: id, items: []}}
+
+    def handle_call({:add, item}, _from, cart), do: {:reply, :ok, add(cart, item)}
+    def handle_call(:items, _from, cart), do: {:reply, cart.items, cart}
+    def handle_call(:remind, _from, cart), do: {:reply, :ok, cart, {:alarm, :timer.hours(1)}}
+    def handle_call({:run, fun}, _from, cart), do: {:reply, fun.(), add(cart, :ran)}
+
+    def handle_cast({:add, item}, cart), do: {:noreply, add(cart, item)}
+    def handle_alarm(cart), do: {:noreply, add(cart, :reminder)}
+
+    defp add(cart, item), do: %{cart | items: [item | cart.items]}
+  end
+
+  setup_all do
+    db = :holt_ct_postgres.start()
+    on_exit(fn -> :holt_ct_postgres.stop(db) end)
+    :persistent_term.put(Repo, db)
+  end
+
+  setup context do
+    :ets.new(Repo, [:named_table, :public])
+    start_supervised!({Cart, store: context[:store] || {Holt.Store.Postgres, repo: Repo}})
+    :ok
+  end
+
+  for store <- [nil, Holt.Store.Map] do
+    @tag store: store
+    test "tests that run together have their own entities, with the store #{inspect(store)}" do
+      parent = self()
+
+      tests =
+        for item <- 1..4 do
+          as_test(fn ->
+            :ok = Cart.call(7, {:add, item})
+            :ok = Cart.call(item, {:add, :own})
+            send(parent, :added)
+            assert_receive :all_added, 30_000
+            :ok = Cart.stop(7)
+            {Cart.call(7, :items), Cart.peek(7), Enum.sort(Cart.stream())}
+          end)
+        end
+
+      for _ <- tests, do: assert_receive(:added, 30_000)
+      for {pid, _monitor} <- tests, do: send(pid, :all_added)
+
+      assert Enum.map(tests, &result/1) ==
+               for(item <- 1..4, do: {[item], {:ok, %{id: 7, items: [item]}}, [item, 7]})
+
+      assert result(as_test(fn -> {Cart.call(7, :items), Cart.list()} end)) == {[], {[], nil}}
+      assert :ets.lookup(Repo, :refused) == []
+    end
+  end
+
+  test "entities stop with their test, and do not use the store after it" do
+    test =
+      as_test(fn ->
+        :ok = Cart.call(1, {:run, fn -> Cart.cast(2, {:add, :tea}) end})
+        eventually(fn -> Cart.call(2, :items) == [:tea] end)
+        [Cart.whereis(1), Cart.whereis(2)]
+      end)
+
+    for pid <- result(test) do
+      monitor = Process.monitor(pid)
+      assert_receive {:DOWN, ^monitor, _, _, _}, 30_000
+    end
+
+    assert :ets.lookup(Repo, :refused) == []
+  end
+
+  test "a handler's queries run in the test's transaction" do
+    Repo.checkout()
+    count = fn -> Repo.query("SELECT count(*) FROM holt_store", []) end
+    :ok = Cart.call(1, {:add, :tea})
+    assert Cart.call(2, {:run, count}) == {:ok, [[1]]}
+    assert Cart.call(2, {:run, &Holt.Entity.id/0}) == 2
+    db = :persistent_term.get(Repo)
+    assert :holt_ct_postgres.sql(db, "SELECT count(*) FROM holt_store") == {:ok, [[0]]}
+  end
+
+  test "tasks and allowed processes share the test's entities" do
+    Repo.checkout()
+    :ok = Cart.call(1, {:add, :tea})
+    items = fn -> Cart.call(1, :items) end
+    in_task = fn fun -> fn -> Task.await(Task.async(fun)) end end
+    assert in_task.(in_task.(items)).() == [:tea]
+    assert Cart.call(2, {:run, items}) == [:tea]
+
+    agent = start_supervised!({Agent, fn -> Process.delete(:"$callers") end})
+    assert Agent.get(agent, fn _ -> Cart.whereis(1) end) == nil
+    assert Cart.allow(self(), agent) == :ok
+    assert Agent.get(agent, fn _ -> {items.(), in_task.(items).()} end) == {[:tea], [:tea]}
+    assert_raise ArgumentError, ~r/not a pid/, fn -> Cart.allow(self(), :name) end
+  end
+
+  test "fire_alarm runs an alarm now" do
+    Repo.checkout()
+    :ok = Cart.call(1, :remind)
+    assert Cart.fire_alarm(1) == :ok
+    assert Cart.call(1, :items) == [:reminder]
+    assert Cart.fire_alarm(1) == {:error, :no_alarm}
+  end
+
+  defp as_test(body) do
+    spawn_monitor(fn ->
+      Repo.checkout()
+      exit({:shutdown, body.()})
+    end)
+  end
+
+  defp result({_pid, monitor}) do
+    assert_receive {:DOWN, ^monitor, _, _, reason}, 30_000
+    assert {:shutdown, result} = reason
+    result
+  end
+
+  defp eventually(condition),
+    do: :holt_test.wait_until(condition, System.monotonic_time(:millisecond) + 30_000)
+end

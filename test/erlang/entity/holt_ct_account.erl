@@ -1,0 +1,89 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Accounts that pay each other by casts, and the tellers of a node.
+%%
+%% Each payment has the next number from its payer to its payee, so the states show whether any was
+%% lost, doubled or overtaken.
+-module(holt_ct_account).
+
+-behaviour(holt_entity).
+
+-export([init/1, handle_call/3, handle_cast/2]).
+-export([tellers/1, start_link/1, pause/1, transfers/0, audit/0]).
+
+-define(ACCOUNTS, 40).
+-define(TELLERS, 8).
+-define(RETRY, #{retry => true, timeout => 50000}).
+
+init(_Id) ->
+    {ok, #{balance => 0, sent => #{}, received => #{}, disorder => 0}}.
+
+handle_call({pay, To, Amount, How}, _From, #{balance := Balance, sent := Sent} = State) ->
+    Number = maps:get(To, Sent, 0) + 1,
+    ok = cast(How, To, {credit, holt_entity:id(), Number, Amount}),
+    {reply, ok, State#{balance := Balance - Amount, sent := Sent#{To => Number}}};
+handle_call(get, _From, State) ->
+    {reply, State, State}.
+
+cast(stored, To, Credit) -> holt_entity:cast(?MODULE, To, Credit);
+cast(before_the_save, To, Credit) -> holt_outbox:send({holt_target_entity, {?MODULE, To}}, Credit).
+
+handle_cast({credit, From, Number, Amount}, #{balance := Balance, received := Received} = State) ->
+    {Count, Sum} = maps:get(From, Received, {0, 0}),
+    {noreply, State#{
+        balance := Balance + Amount,
+        received := Received#{From => {Count + 1, Sum + Number}},
+        disorder := map_get(disorder, State) + length([x || Number =/= Count + 1])
+    }}.
+
+tellers(How) ->
+    #{id => tellers, start => {?MODULE, start_link, [How]}}.
+
+start_link(How) ->
+    ?MODULE = ets:new(?MODULE, [named_table, public]),
+    true = ets:insert(?MODULE, [{transfers, 0}, {busy, 0}, {is_paused, true}]),
+    {ok, spawn_link(fun() ->
+        [spawn_link(fun() -> teller(How, {node(), N}, 0) end) || N <- lists:seq(1, ?TELLERS)],
+        timer:sleep(infinity)
+    end)}.
+
+%% Now and then a teller passivates the payer, which may have unsent casts.
+teller(How, Name, Turn) ->
+    Draw = fun(What, Range) -> 1 + erlang:phash2({What, Name, Turn}, Range) end,
+    ets:update_counter(?MODULE, busy, 1),
+    IsPaused = ets:lookup_element(?MODULE, is_paused, 2),
+    Payer = Draw(payer, ?ACCOUNTS),
+    Payment = {pay, Draw(payee, ?ACCOUNTS), Draw(amount, 100), How},
+    Result = IsPaused orelse (catch holt_entity:call(?MODULE, Payer, Payment, ?RETRY)),
+    Result =:= ok andalso Draw(stop, 200) =:= 1 andalso (catch holt_entity:stop(?MODULE, Payer)),
+    ets:update_counter(?MODULE, busy, -1),
+    case Result of
+        ok -> ets:update_counter(?MODULE, transfers, 1);
+        _PausedOrFailed -> timer:sleep(20)
+    end,
+    teller(How, Name, Turn + 1).
+
+%% Returns when no transfer is under way.
+pause(IsPaused) ->
+    true = ets:insert(?MODULE, {is_paused, IsPaused}),
+    IsQuiet = fun() -> not IsPaused orelse ets:lookup_element(?MODULE, busy, 2) =:= 0 end,
+    holt_test:wait_until(IsQuiet, erlang:monotonic_time(millisecond) + 60000),
+    ok.
+
+transfers() ->
+    ets:lookup_element(?MODULE, transfers, 2).
+
+audit() ->
+    Read = fun(Id) -> holt_entity:call(?MODULE, Id, get, maps:put(confirm, true, ?RETRY)) end,
+    States = maps:from_list([{Id, Read(Id)} || Id <- lists:seq(1, ?ACCOUNTS)]),
+    Sum = fun(Key) -> lists:sum([map_get(Key, State) || State <- maps:values(States)]) end,
+    Pairs = [
+        {From, To, maps:get(To, Sent, 0), maps:get(From, Received, {0, 0})}
+     || {From, #{sent := Sent}} <- maps:to_list(States),
+        {To, #{received := Received}} <- maps:to_list(States)
+    ],
+    #{
+        total => Sum(balance),
+        disorder => Sum(disorder),
+        transfers => lists:sum([Count || {_, _, Count, _} <- Pairs]),
+        wrong => [Pair || {_, _, N, Got} = Pair <- Pairs, Got =/= {N, N * (N + 1) div 2}]
+    }.

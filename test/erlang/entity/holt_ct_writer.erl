@@ -1,0 +1,144 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Entities of holt_ct_entity on the test's node, with a PostgreSQL server whose statements the
+%% test can hold.
+-module(holt_ct_writer).
+
+-include_lib("stdlib/include/assert.hrl").
+
+-compile([export_all, nowarn_export_all]).
+
+-define(E, holt_ct_entity).
+
+%% The test gets these events of entities as `{event, Event, Id, Measurements}'.
+set_up(Events, Config) ->
+    ok = application:set_env(holt, default, false),
+    Me = self(),
+    Handler = fun([_, _, Event], Values, #{id := Id}) -> Me ! {event, Event, Id, Values} end,
+    ok = application:set_env(holt, telemetry, {Handler, [[holt, entity, E] || E <- Events]}),
+    {ok, _} = application:ensure_all_started(holt),
+    ok = holt_ct_postgres:fault(none),
+    {ok, _} = sql(Config, <<"DROP TABLE holt_store">>),
+    [{ok, _} = sql(Config, Statement) || Statement <- holt_store_postgres:schema()],
+    {ok, _} = holt_ct_postgres:start_pool(map_get(port, db(Config))),
+    Config.
+
+tear_down() ->
+    ok = holt_ct_postgres:fault(none),
+    [gen_server:stop(Pid) || Pid <- [whereis('holt.holt_ct_entity.entities')], is_pid(Pid)],
+    [unlink(Pid) andalso holt_ct:kill(Pid) || Pid <- [whereis(holt_ct_postgres)], is_pid(Pid)],
+    ok = application:stop(holt),
+    application:unset_env(holt, telemetry),
+    application:unset_env(holt, default).
+
+%%--------------------------------------------------------------------
+%% Statements
+
+%% From now on each statement of an entity waits for an order.
+hold() ->
+    Me = self(),
+    Hold = fun
+        (<<"SELECT due_ms", _/binary>>, _, Run) ->
+            Run();
+        (_, _, Run) when self() =:= Me ->
+            Run();
+        (_, _, Run) ->
+            Me ! {held, self()},
+            receive
+                run -> Run();
+                lose_reply -> {ok, _} = Run(), {error, closed};
+                {answer, Result} -> Result
+            end
+    end,
+    ok = holt_ct_postgres:fault({through, Hold}).
+
+held() ->
+    Pid = held(30000),
+    ?assert(is_pid(Pid)),
+    Pid.
+
+held(Ms) ->
+    receive
+        {held, Pid} -> Pid
+    after Ms -> none
+    end.
+
+release(Statement) ->
+    Statement ! run.
+
+release_all() ->
+    ok = holt_ct_postgres:fault(none),
+    _ = sys:get_state(holt_entity_store:writer(store())),
+    [release(Pid) || Pid <- processes(), is_statement(Pid)].
+
+is_statement(Pid) ->
+    process_info(Pid, initial_call) =:= {initial_call, {holt_writer, perform, 4}}.
+
+count_statements() ->
+    Count = counters:new(1, []),
+    Counted = fun
+        (<<"SELECT due_ms", _/binary>>, _, Run) -> Run();
+        (_, _, Run) -> counters:add(Count, 1, 1), Run()
+    end,
+    ok = holt_ct_postgres:fault({through, Counted}),
+    Count.
+
+waiting(Operation, Class) ->
+    Lane = {holt_entity_store:id(store()), Operation, Class},
+    element(1, holt_writer_lanes:load(holt_entity_store:writer(store()), Lane)).
+
+%%--------------------------------------------------------------------
+%% Calls
+
+start(Options) ->
+    Defaults = #{store => holt_ct_postgres:store(#{}), settle_ms => 1, store_ms => 30000},
+    {ok, Pid} = holt_entity:start_link(?E, maps:merge(Defaults, Options)),
+    unlink(Pid).
+
+call(Id, Request) -> holt_entity:call(?E, Id, Request, 30000).
+
+async(Id, Request) -> async(Id, Request, 30000).
+async(Id, Request, Options) -> spawn_call(fun() -> holt_entity:call(?E, Id, Request, Options) end).
+async_delete(Id) -> spawn_call(fun() -> holt_entity:delete(?E, Id) end).
+
+%% Returns when the entity has handled the call, and the writer has its job.
+handled(Id, Request) ->
+    Me = self(),
+    Call = async(Id, fun(From, State) ->
+        Me ! {handling, self()},
+        ?E:handle_call(Request, From, State)
+    end),
+    _ = receive {handling, Entity} -> sys:get_state(Entity) end,
+    _ = sys:get_state(holt_entity_store:writer(store())),
+    Call.
+
+spawn_call(Fun) ->
+    spawn_monitor(fun() ->
+        try Fun() of
+            Reply -> exit({result, Reply})
+        catch
+            exit:{Why, {holt_entity, _, _}} -> exit({result, {failed, Why}})
+        end
+    end).
+
+results(Calls) ->
+    [
+        receive
+            {'DOWN', Monitor, _, _, Reason} -> element(2, {result, _} = Reason)
+        end
+     || {_, Monitor} <- Calls
+    ].
+
+store() -> map_get(store, holt_entity_config:find(?E)).
+db(Config) -> proplists:get_value(db, Config).
+sql(Config, Sql) -> holt_ct_postgres:sql(db(Config), Sql).
+stored(Config, Id) -> map_get(state, row(Config, Id)).
+
+row(Config, Id) ->
+    Select = <<"SELECT data FROM holt_store WHERE key = $1">>,
+    {ok, [[Data]]} = holt_ct_postgres:sql(db(Config), Select, [holt_entity_key:encode(Id)]),
+    {ok, Row} = holt_entity_row:decode(Data),
+    Row.
+
+rows(Config) ->
+    {ok, [[Count]]} = sql(Config, <<"SELECT count(*) FROM holt_store">>),
+    Count.

@@ -1,0 +1,405 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Casts from an entity's callbacks, on one node with PostgreSQL.
+-module(holt_entity_casts_SUITE).
+
+-include_lib("stdlib/include/assert.hrl").
+
+-compile([export_all, nowarn_export_all]).
+
+-import(holt_ct, [await_equal/2]).
+-import(holt_ct_writer, [hold/0, held/0, release/1, start/1, call/2, async/2, async/3, results/1]).
+-import(holt_ct_writer, [db/1, stored/2, row/2, rows/1]).
+
+-define(E, holt_ct_entity).
+-define(RETRY, #{retry => true, timeout => 30000}).
+
+suite() ->
+    [{timetrap, {minutes, 2}}].
+
+all() ->
+    [
+        cast_leaves_only_after_the_save,
+        crashed_callback_sends_nothing,
+        repeated_call_casts_once,
+        casts_keep_their_order,
+        unchanged_callback_stores_nothing,
+        call_follows_earlier_casts,
+        slow_sender_delays_no_cast,
+        poller_finishes_for_a_killed_sender,
+        applied_cast_is_not_applied_again,
+        outdated_sender_is_stopped_by_the_horizon,
+        late_cast_passes_the_horizon,
+        deleted_sender_still_delivers,
+        deleted_receiver_remembers_its_casts,
+        repeated_self_delete_casts_once,
+        crashing_receiver_blocks_no_other,
+        backlog_of_one_receiver_is_bounded,
+        oversized_casts_are_still_sent,
+        many_senders_share_a_small_inbox,
+        request_id_is_kept_for_a_repeat
+    ].
+
+init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
+end_per_suite(Config) -> holt_ct_postgres:stop(db(Config)).
+
+init_per_testcase(_Case, Config) ->
+    persistent_term:put(?MODULE, open),
+    holt_ct_writer:set_up([cast_failure], Config).
+
+end_per_testcase(_Case, _Config) -> holt_ct_writer:tear_down().
+
+cast_leaves_only_after_the_save(Config) ->
+    start(#{}),
+    [#{}, #{}] = [call(Id, get) || Id <- [a, b]],
+    hold(),
+    Call = async(a, pay([b], {add, n})),
+    held() ! {answer, {error, [{code, <<"23514">>}]}},
+    ?assertMatch([{failed, {store_error, _}}], results([Call])),
+    ok = holt_ct_postgres:fault(none),
+    ?assertEqual(#{}, call(b, get)),
+    ok = call(a, pay([b], {add, n})),
+    settle(Config, a),
+    ?assertEqual({#{paid => 1}, #{n => 1}}, {stored(Config, a), stored(Config, b)}).
+
+crashed_callback_sends_nothing(Config) ->
+    start(#{}),
+    Crash = fun(_, _) -> exit(holt_entity:cast(?E, b, {add, lost})) end,
+    ?assertEqual([{failed, {crashed, ok}}], results([async(a, Crash)])),
+    ok = call(a, pay([b], {add, n})),
+    settle(Config, a),
+    ?assertEqual(#{n => 1}, call(b, get)).
+
+%% The first save either fails, or succeeds without its caller learning of that.
+repeated_call_casts_once(Config) ->
+    start(#{}),
+    [
+        begin
+            #{} = call(a, get),
+            hold(),
+            Call = async(a, pay([b], {add, n}), ?RETRY),
+            Statement = held(),
+            ok = holt_ct_postgres:fault(none),
+            Statement ! Order,
+            ?assertEqual([ok], results([Call])),
+            settle(Config, a),
+            ?assertEqual({#{paid => Count}, #{n => Count}}, {stored(Config, a), stored(Config, b)})
+        end
+     || {Count, Order} <- [{1, {answer, {error, closed}}}, {2, lose_reply}]
+    ].
+
+%% Every third callback changes nothing, and some casts go to the sender itself.
+casts_keep_their_order(_Config) ->
+    start(#{}),
+    Send = fun(N) ->
+        fun(_, State) ->
+            [ok = holt_entity:cast(?E, To, append(N)) || To <- [a, b, c]],
+            {reply, ok, maps:merge(State, maps:from_keys([N || N rem 3 > 0], sent))}
+        end
+    end,
+    [ok = call(a, Send(N)) || N <- lists:seq(0, 299)],
+    [await_equal(lists:seq(0, 299), fun() -> log(To) end) || To <- [a, b, c]].
+
+unchanged_callback_stores_nothing(Config) ->
+    start(#{}),
+    ok = call(a, fun(_, State) -> {reply, holt_entity:cast(?E, b, {add, n}), State} end),
+    await_equal(#{n => 1}, fun() -> call(b, get) end),
+    ?assertEqual(1, rows(Config)).
+
+call_follows_earlier_casts(_Config) ->
+    start(#{}),
+    Slow = fun(State) -> timer:sleep(100), ?E:handle_cast({add, n}, State) end,
+    ok = call(a, pay([b], Slow)),
+    Ask = fun(_, State) ->
+        First = holt_entity:call(?E, b, get),
+        ok = holt_entity:cast(?E, b, Slow),
+        {reply, [First, holt_entity:call(?E, b, get)], State#{asked => true}}
+    end,
+    ?assertEqual([#{n => 1}, #{n => 2}], call(a, Ask)),
+    ok = holt_entity:stop(?E, a),
+    ?assertEqual(#{n => 2}, call(b, get)).
+
+slow_sender_delays_no_cast(_Config) ->
+    start(#{}),
+    [#{}, #{}] = [call(Id, get) || Id <- [a, b]],
+    hold(),
+    Pay = holt_ct_writer:handled(a, pay([b], {add, n})),
+    Me = self(),
+    Slow = async(a, fun(_, State) ->
+        Me ! {blocked, self()},
+        receive go -> {reply, ok, State} end
+    end),
+    Entity = receive {blocked, Pid} -> Pid end,
+    Statement = held(),
+    ok = holt_ct_postgres:fault(none),
+    release(Statement),
+    await_equal(#{n => 1}, fun() -> call(b, get) end),
+    Entity ! go,
+    ?assertEqual([ok, ok], results([Pay, Slow])).
+
+poller_finishes_for_a_killed_sender(Config) ->
+    start(#{poll_ms => 50}),
+    block(),
+    ok = call(a, pay([b], guarded({add, n}))),
+    _ = failure(a),
+    kill(a),
+    unblock(),
+    settle(Config, a),
+    ?assertEqual(#{n => 1}, stored(Config, b)).
+
+%% The sender is killed before it has dropped the cast from its row.
+applied_cast_is_not_applied_again(Config) ->
+    start(#{poll_ms => 50}),
+    deliver_and_kill_sender(Config, {add, n}),
+    ok = holt_entity:stop(?E, b),
+    settle(Config, a),
+    ?assertEqual(#{n => 1}, stored(Config, b)),
+    await_equal(0, fun() -> streams(Config, b) end).
+
+%% Another copy of the sender has delivered the cast and closed the stream.
+outdated_sender_is_stopped_by_the_horizon(Config) ->
+    start(#{}),
+    block(),
+    ok = call(a, pay([b], guarded({add, n}))),
+    _ = failure(a),
+    #{outbox := #{{?E, b} := {Stream, 1, [Cast]}}} = row(Config, a),
+    unblock(),
+    settle(Config, a),
+    await_equal(0, fun() -> streams(Config, b) end),
+    Again = {stream, {Stream, none, 1, [binary_to_term(Cast)]}},
+    ?assertMatch({ok, {_, {challenge, _}}}, holt_target_entity:deliver({?E, b}, Again, 5000)),
+    ?assertEqual(#{n => 1}, call(b, get)),
+    %% A copy that has lost its token gets no confirmation, and its courier stops.
+    block(),
+    ok = call(a, pay([b], guarded({add, n}))),
+    _ = failure(a),
+    Monitor = monitor(process, holt_entity:whereis(?E, a)),
+    ok = holt_ct_postgres:take_over(?E, a, #{}, none),
+    receive
+        {'DOWN', Monitor, _, _, Reason} -> ?assertEqual({shutdown, fenced}, Reason)
+    end.
+
+late_cast_passes_the_horizon(Config) ->
+    start(#{}),
+    block(),
+    ok = call(a, pay([b], guarded({add, late}))),
+    _ = failure(a),
+    %% The receiver misses the end of a stream if the failing cast has just crashed it.
+    holt_ct:wait_until(fun() ->
+        ok = call(c, pay([b], fun(State) -> {noreply, State#{other => true}} end)),
+        settle(Config, c),
+        _ = streams(Config, b),
+        holt_entity_inbox:closed_ms(map_get(inbox, row(Config, b))) > 0
+    end),
+    unblock(),
+    settle(Config, a),
+    ?assertEqual(#{late => 1, other => true}, stored(Config, b)).
+
+deleted_sender_still_delivers(Config) ->
+    start(#{poll_ms => 50}),
+    block(),
+    ok = call(a, pay([b], guarded(append(1)))),
+    ok = holt_entity:delete(?E, a),
+    ?assertEqual({error, {[], none}}, {holt_entity:peek(?E, a), holt_entity:list(?E)}),
+    %% Release 0.3.0 finds the state of init/1.
+    ?assertEqual(#{}, stored(Config, a)),
+    Leave = fun(_, State) ->
+        ok = holt_entity:cast(?E, b, append(2)),
+        {reply, {holt_entity:delete(?E, a), State}, State#{left => true}}
+    end,
+    ?assertEqual({ok, #{}}, call(a, Leave)),
+    unblock(),
+    await_equal([1, 2], fun() -> log(b) end),
+    await_equal(1, fun() -> rows(Config) end),
+    ok = call(a, pay([b], append(3))),
+    await_equal([1, 2, 3], fun() -> log(b) end).
+
+deleted_receiver_remembers_its_casts(Config) ->
+    start(#{poll_ms => 50}),
+    Close = fun(State) ->
+        ok = holt_entity:cast(?E, c, {add, closed}),
+        ok = holt_entity:delete(?E, b),
+        {noreply, State}
+    end,
+    deliver_and_kill_sender(Config, Close),
+    settle(Config, a),
+    holt_ct:wait_until(fun() -> rows(Config) =:= 2 end, 30000),
+    ?assertEqual(#{closed => 1}, stored(Config, c)),
+    %% The repeated cast has activated the receiver, which carries on without a row.
+    Pid = holt_entity:whereis(?E, b),
+    ok = call(b, {set, n, 1}),
+    ?assertEqual({Pid, #{n => 1}}, {holt_entity:whereis(?E, b), stored(Config, b)}).
+
+%% The caller does not learn that the first attempt was stored.
+repeated_self_delete_casts_once(Config) ->
+    start(#{poll_ms => 50}),
+    Close = fun(_, State) ->
+        ok = holt_entity:cast(?E, b, {add, closed}),
+        {reply, {holt_entity:delete(?E, a), State}, State}
+    end,
+    Leave = fun(_, State) -> {reply, {holt_entity:delete(?E, a), State}, State} end,
+    [
+        begin
+            ok = call(a, {set, n, 1}),
+            hold(),
+            Call = async(a, Handler, #{retry => true, timeout => 3000}),
+            Statement = held(),
+            ok = holt_ct_postgres:fault(none),
+            Statement ! lose_reply,
+            ?assertEqual([{ok, #{n => 1}}], results([Call])),
+            ?assertEqual(error, holt_entity:peek(?E, a))
+        end
+     || Handler <- [Leave, Close]
+    ],
+    await_equal({[b], none}, fun() -> holt_entity:list(?E) end),
+    holt_ct:wait_until(fun() -> rows(Config) =:= 1 end, 30000),
+    ?assertEqual(#{closed => 1}, stored(Config, b)).
+
+crashing_receiver_blocks_no_other(Config) ->
+    start(#{}),
+    block(),
+    ok = call(a, pay([b], guarded(append(1)))),
+    ok = call(a, pay([b, c], append(2))),
+    Failures = [failure(a) || _ <- [1, 2, 3]],
+    ?assertMatch([#{failures := 1}, #{failures := 2}, #{failures := 3, casts := 2}], Failures),
+    [First, Second, Third] = [Ms || #{backoff_ms := Ms} <- Failures],
+    ?assert(First < Second andalso Second < Third),
+    ?assertEqual({[], [2], 1}, {log(b), log(c), failing()}),
+    %% Nor does it block another sender, or a call of this one.
+    ok = call(d, pay([b], append(other))),
+    await_equal([other], fun() -> log(b) end),
+    Ask = fun(_, State) -> {reply, holt_entity:call(?E, b, get, 1000), State} end,
+    ?assertEqual(#{log => [other]}, call(a, Ask)),
+    unblock(),
+    settle(Config, a),
+    ?assertEqual({[other, 1, 2], 0}, {log(b), failing()}).
+
+backlog_of_one_receiver_is_bounded(Config) ->
+    start(#{state_bytes_max => 16000}),
+    block(),
+    ok = call(a, pay([b], guarded({add, first}))),
+    Results = [hd(results([async(a, pay([b], {add, n}))])) || _ <- lists:seq(1, 300)],
+    ?assertEqual([ok, {failed, overloaded}], lists:usort(Results)),
+    ok = call(a, pay([c], {add, n})),
+    await_equal(#{n => 1}, fun() -> call(c, get) end),
+    %% A cast that would add to the backlog waits in its node's queue.
+    ok = holt_entity:cast(?E, a, fun(State) -> {noreply, paid([b], {add, queued}, State)} end),
+    unblock(),
+    Accepted = length([ok || ok <- Results]),
+    await_equal(#{first => 1, n => Accepted, queued => 1}, fun() -> call(b, get) end),
+    ?assertEqual(#{paid => Accepted + 3}, stored(Config, a)).
+
+oversized_casts_are_still_sent(Config) ->
+    start(#{state_bytes_max => 2000}),
+    Large = binary:copy(<<"x">>, 3000),
+    ok = call(a, pay([b], fun(State) -> {noreply, State#{bytes => byte_size(Large)}} end)),
+    await_equal(#{bytes => 3000}, fun() -> call(b, get) end),
+    ?assertEqual(#{paid => 1}, stored(Config, a)).
+
+many_senders_share_a_small_inbox(Config) ->
+    start(#{state_bytes_max => 256 * 100}),
+    Calls = [async(N, pay([b], {add, n})) || N <- lists:seq(1, 400)],
+    ?assertEqual([ok], lists:usort(results(Calls))),
+    await_equal(#{n => 400}, fun() -> call(b, get) end),
+    Due = <<"SELECT count(*) FROM holt_store WHERE due_ms IS NOT NULL">>,
+    await_equal({ok, [[0]]}, fun() -> holt_ct_writer:sql(Config, Due) end),
+    await_equal(0, fun() -> streams(Config, b) end),
+    ?assertEqual(#{n => 400}, stored(Config, b)).
+
+request_id_is_kept_for_a_repeat(_Config) ->
+    start(#{poll_ms => 20}),
+    Me = self(),
+    Tell = fun(State) -> Me ! {id, holt_entity:request_id()}, State end,
+    Id = fun() -> receive {id, <<_:32/binary>> = Found} -> Found end end,
+    %% A call whose save fails.
+    #{} = call(a, get),
+    hold(),
+    Call = async(a, fun(_, State) -> {reply, ok, (Tell(State))#{n => 1}} end, ?RETRY),
+    Statement = held(),
+    ok = holt_ct_postgres:fault(none),
+    Statement ! {answer, {error, closed}},
+    [ok] = results([Call]),
+    [OfCall] = lists:usort([Id(), Id()]),
+    %% A stored cast and an alarm that crash once.
+    Once = fun(Key) ->
+        Count = counters:new(1, []),
+        fun(State) ->
+            ok = counters:add(Count, 1, 1),
+            State = Tell(State),
+            2 = counters:get(Count, 1),
+            {noreply, State#{Key => done}}
+        end
+    end,
+    ok = call(a, pay([b], Once(cast))),
+    [OfCast] = lists:usort([Id(), Id()]),
+    ok = call(c, {set, on_alarm, Once(alarm)}),
+    ok = call(c, {alarm, {at, 1}}),
+    [OfAlarm] = lists:usort([Id(), Id()]),
+    %% Another alarm of the same time, and calls without `retry'.
+    ok = call(c, {set, on_alarm, fun(State) -> {noreply, Tell(State)} end}),
+    ok = call(c, {alarm, {at, 1}}),
+    OfNextAlarm = Id(),
+    Twice = fun(_, State) -> {reply, [holt_entity:request_id() || _ <- [1, 2]], State} end,
+    [[One, One], [Other, Other]] = [call(a, Twice), call(a, Twice)],
+    ?assertEqual(6, length(lists:usort([OfCall, OfCast, OfAlarm, OfNextAlarm, One, Other]))),
+    ?assertError(badarg, holt_entity:request_id()).
+
+%%--------------------------------------------------------------------
+
+pay(Receivers, Cast) ->
+    fun(_From, State) -> {reply, ok, paid(Receivers, Cast, State)} end.
+
+paid(Receivers, Cast, State) ->
+    [ok = holt_entity:cast(?E, To, Cast) || To <- Receivers],
+    maps:update_with(paid, fun(Count) -> Count + 1 end, 1, State).
+
+append(Entry) ->
+    fun(State) -> {noreply, State#{log => maps:get(log, State, []) ++ [Entry]}} end.
+
+log(Id) ->
+    maps:get(log, call(Id, get), []).
+
+%% The handler of such a cast crashes between block/0 and unblock/0.
+guarded(Cast) ->
+    fun(State) ->
+        open = persistent_term:get(?MODULE),
+        ?E:handle_cast(Cast, State)
+    end.
+
+block() -> persistent_term:put(?MODULE, blocked).
+unblock() -> persistent_term:put(?MODULE, open).
+
+failure(Sender) ->
+    receive
+        {event, cast_failure, Sender, Measurements} -> Measurements
+    end.
+
+failing() ->
+    hd([N || #{name := entity_casts_failing, value := N} <- holt_metrics:collect()]).
+
+%% The receiver's handler kills the sender, which thus never learns that its cast was applied.
+deliver_and_kill_sender(Config, Cast) ->
+    Me = self(),
+    #{} = call(a, get),
+    Sender = holt_entity:whereis(?E, a),
+    Handle = fun(State) ->
+        ok = holt_ct:kill(Sender),
+        Me ! killed,
+        ?E:handle_cast(Cast, State)
+    end,
+    ok = call(a, pay([b], Handle)),
+    receive
+        killed -> ?assertEqual(1, map_size(map_get(outbox, row(Config, a))))
+    end.
+
+kill(Id) ->
+    holt_ct:kill(holt_entity:whereis(?E, Id)).
+
+%% Waits until the sender's row has no casts.
+settle(Config, Id) ->
+    await_equal(#{}, fun() -> map_get(outbox, row(Config, Id)) end).
+
+%% The streams that an entity remembers, as of its next write.
+streams(Config, Id) ->
+    ok = call(Id, {set, mark, true}),
+    ok = call(Id, fun(_, State) -> {reply, ok, maps:remove(mark, State)} end),
+    holt_entity_inbox:count(map_get(inbox, row(Config, Id))).
