@@ -7,7 +7,7 @@
 %% On a node
 -export([open/2, run/1, cycle/2]).
 %% The entity, which also serves as a plain gen_server
--export([start_link/0, init/1, handle_call/3]).
+-export([start_link/0, init/1, handle_call/3, handle_cast/2]).
 
 -define(CALLS, 50000).
 -define(STARTS, 1000).
@@ -114,4 +114,9 @@ start_link() -> gen_server:start_link(?MODULE, [], []).
 init(_Id) -> {ok, 0}.
 
 handle_call(get, _From, Count) -> {reply, Count, Count};
-handle_call(add, _From, Count) -> {reply, Count + 1, Count + 1}.
+handle_call(add, _From, Count) -> {reply, Count + 1, Count + 1};
+handle_call({pay, To}, _From, Count) -> {reply, holt_entity:cast(?MODULE, To, credit), Count - 1}.
+
+handle_cast(credit, Count) ->
+    ok = counters:add(persistent_term:get(credits), 1, 1),
+    {noreply, Count + 1}.

@@ -7,7 +7,7 @@
 %% On a node
 -export([open/1, open/2, run/1]).
 
--type work() :: {holt | bare, many | hot | herd | alone}.
+-type work() :: {holt | bare, many | hot | herd | alone | transfers}.
 
 -define(TYPE, bench_entities).
 -define(CALLERS, 64).
@@ -16,6 +16,7 @@
 -define(WAIT_MS, 120000).
 
 -define(UPDATE, <<"UPDATE holt_store SET data = $3 WHERE kind = $1 AND key = $2 RETURNING token">>).
+-define(DUE, <<"SELECT token FROM holt_store WHERE due_ms IS NOT NULL LIMIT 1">>).
 -define(LOAD, <<
     "UPDATE holt_store SET token = DEFAULT WHERE kind = $1 AND key = $2 RETURNING token, data"
 >>).
@@ -35,6 +36,10 @@ section(Setup, Rounds) ->
     Row("64 callers, 1,000 entities", many, "a bare UPDATE", 0.5),
     Row("64 callers, one entity", hot, "a bare UPDATE", 0.1),
     Row("20k passive entities, all called at once", herd, "bare load and UPDATE", 1.5),
+    Measure = fun(Load) -> bench_nodes:call(Node, ?MODULE, run, [{holt, Load}]) end,
+    Measured = bench_rows:rounds(Rounds, [transfers, many], Measure),
+    Beside = [{many, "a saving call"}],
+    bench_rows:row("a transfer, 64 callers", time, transfers, Beside, #{many => 3}, Measured),
     bench_nodes:stop(Node),
     holt_ct_postgres:stop(Db).
 
@@ -67,6 +72,19 @@ run({Who, alone}) ->
 run({Who, many}) ->
     _ = timed(?CALLERS, 16, fun(N) -> add(Who, 1 + N rem ?ENTITIES) end),
     timed(?CALLERS, 200, fun(N) -> add(Who, 1 + erlang:phash2(N, ?ENTITIES)) end);
+%% The time ends when every credit is stored and has left its payer's row.
+run({holt, transfers}) ->
+    _ = timed(?CALLERS, 16, fun(N) -> add(holt, 1 + N rem ?ENTITIES) end),
+    Credits = counters:new(1, []),
+    ok = persistent_term:put(credits, Credits),
+    Count = ?CALLERS * 1000,
+    Start = bench_names:now_ns(),
+    _ = timed(?CALLERS, 1000, fun transfer/1),
+    IsSettled = fun() ->
+        counters:get(Credits, 1) =:= Count andalso query(?DUE, []) =:= {ok, []}
+    end,
+    holt_test:wait_until(IsSettled, holt_deadline:new(?WAIT_MS)),
+    (bench_names:now_ns() - Start) / Count;
 run({holt, hot}) ->
     timed(?CALLERS, 500, fun(_) -> add(holt, 1) end);
 run({bare, hot}) ->
@@ -85,6 +103,10 @@ run({bare, herd}) ->
 
 add(holt, Id) -> holt_entity:call(?TYPE, Id, add, 30000);
 add(bare, Id) -> {ok, _} = query(?UPDATE, [<<"bare">>, <<Id:64>>, <<(erlang:system_time()):256>>]).
+
+transfer(N) ->
+    [From, To] = [1 + erlang:phash2({Side, N}, ?ENTITIES) || Side <- [from, to]],
+    ok = holt_entity:call(?TYPE, From, {pay, To}, 30000).
 
 query(Sql, Parameters) ->
     (persistent_term:get(?MODULE))(Sql, Parameters).

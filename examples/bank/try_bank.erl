@@ -62,27 +62,23 @@ during(Title, [Auditor | _] = Nodes, Fault) ->
     await_transfers(Nodes),
     Fault(),
     [holt_test:call(Node, fun stop_teller/0) || Node <- Nodes],
-    Audit = fun() -> holt_test:call(Auditor, fun settled_balances/0) end,
-    wait_until(fun() -> Audit() =/= unsettled end),
-    Balances = Audit(),
+    wait_until(fun is_settled/0),
+    Balances = holt_test:call(Auditor, lists, map, [fun bank_account:balance/1, ?ACCOUNTS]),
     io:format("after ~s: ~w, ~b in all~n", [Title, Balances, lists:sum(Balances)]),
     10000 = lists:sum(Balances).
 
-%% A credit may arrive between two statements, so the balances are read once nothing is pending.
-settled_balances() ->
-    Read = fun(Key) -> [map_get(Key, bank_account:statement(Id)) || Id <- ?ACCOUNTS] end,
-    case lists:sum(Read(pending)) of
-        0 -> Read(balance);
-        _ -> unsettled
-    end.
+%% Money that is under way is in neither balance. The row of its payer is due until it has arrived.
+is_settled() ->
+    bank_db:query(<<"SELECT token FROM holt_store WHERE due_ms IS NOT NULL">>, []) =:= {ok, []}.
 
 start_teller(Seed) ->
     Count = counters:new(1, []),
     persistent_term:put(transfers, Count),
     register(teller, spawn(fun() -> rand:seed(exsss, Seed), teller(Count) end)).
 
+%% A transfer may fail during a fault. Then it has either happened or not, but never in part.
 teller(Count) ->
-    bank_account:transfer(rand:uniform(10), rand:uniform(10), rand:uniform(100)),
+    catch bank_account:transfer(rand:uniform(10), rand:uniform(10), rand:uniform(100)),
     counters:add(Count, 1, 1),
     receive
         stop -> ok
