@@ -5,8 +5,8 @@
 %% By default, every connected node that runs an instance of the same name is a member. The
 %% `members' option or {@link set_members/2} restricts the instance to a list.
 %%
-%% Read functions return this node's view and contact no other node. A function raises `badarg' if
-%% an argument is invalid or the instance is not running on this node.
+%% Read functions return this node's view, and contact no other node unless they say so. A function
+%% raises `badarg' if an argument is invalid or the instance is not running on this node.
 %%
 %% See the clustering guide (docs/guides/clustering.md).
 -module(holt_cluster).
@@ -20,7 +20,7 @@
 -export([beam_members/1, attributes/1, attributes/2, await_import/1]).
 %% How it is
 -export([is_ready/0, is_ready/1, readiness/0, readiness/1]).
--export([peers/1, in_sync/1, info/0, info/1]).
+-export([peers/1, in_sync/1, info/0, info/1, overview/0]).
 
 -export_type([member/0, member_info/0, peer_info/0, refused/0, named/0, ready_options/0]).
 -export_type([attributes/0, new_attributes/0, readiness_options/0, not_ready/0]).
@@ -605,6 +605,18 @@ info(Instance) ->
         {invalid, Cause} -> ?BADARG(Cause, [Instance]);
         Info -> maps:merge(Info#{name => Instance}, holt_contest:counts(Instance))
     end.
+
+%% @doc Prints a table for each instance of this node, and returns `ok'.
+%%
+%% A table shows the members, their state, and the names, children or active entities of each.
+%% Below it are up to ten children that are down, with the reason, and the number of the rest. The
+%% output goes to the caller's group leader. It is meant for people, and its form may change.
+%%
+%% The numbers come from the local replicas. Each connected member's node is asked once, all in
+%% parallel, and one that has not answered after two seconds is shown as such.
+-spec overview() -> ok.
+overview() ->
+    io:format("~ts", [holt_overview_text:format(holt_overview:collect())]).
 
 %%--------------------------------------------------------------------
 %% Internal

@@ -28,13 +28,24 @@
 -include("holt_badarg.hrl").
 
 -export([start_link/1, child_spec/1, whereis/1, await/2, call/2, call/3, cast/2, token/1]).
+-export([explain/1]).
 %% Via tuples
 -export([whereis_name/1, send/2]).
 
--export_type([options/0]).
+-export_type([options/0, explanation/0]).
 
 -type options() :: holt_supervisor:child_spec() | #{atom() => term()} | [{atom(), term()}].
 %% A child specification, or a map or proplist with one under `child'.
+
+-type explanation() :: #{
+    id := term(),
+    state := running | restarting | quarantined | waiting,
+    pid := pid() | undefined,
+    member := holt_cluster:member() | undefined,
+    reason => term(),
+    atom() => term()
+}.
+%% See {@link explain/1}.
 
 %% @doc Makes this node a candidate for running the child, and links to the caller.
 %%
@@ -166,6 +177,33 @@ token(Id) ->
     case holt_singleton_sup:find(Id) of
         none -> error;
         Config -> holt_singleton_lease:token(Config)
+    end.
+
+%% @doc Describes where the child runs or why it does not.
+%%
+%% Returns a map with the child's `id', `state' and `pid', and the `member' that runs it or is to.
+%% An id that is not in this node's tree raises `badarg'.
+%%
+%% Without a store, the map is that of {@link holt_supervisor:explain/2}. If no member has the
+%% child, the state is `waiting', and the `reason' is `no_quorum' or `not_started'. The latter also
+%% covers a child that has exited and is not to be restarted.
+%%
+%% With a store, a child that is down is `waiting', and the members are asked for their leases. The
+%% `reason' is `lease_held' if the child is starting or has ended on `member', or `no_lease' if no
+%% member that answers holds one. The members' logs then show the store's or the child's error.
+%%
+%% ```
+%%   1> Child = #{id => doc_explained, start => {gen_event, start_link, []}}.
+%%   2> {ok, _} = holt_singleton:start_link(#{child => Child, settle_ms => 1}).
+%%   3> {ok, _} = holt_singleton:await(doc_explained, 5000).
+%%   4> maps:get(state, holt_singleton:explain(doc_explained)).
+%%   running
+%% '''
+-spec explain(Id :: term()) -> explanation().
+explain(Id) ->
+    case holt_singleton_explain:explain(Id) of
+        {invalid, _} -> erlang:error(badarg, [Id], holt_explain_error:info(no_singleton));
+        Explanation -> Explanation
     end.
 
 %% @private

@@ -88,12 +88,6 @@
 %% How long who asks for the root's name waits.
 -define(NAME_MS, 5000).
 
-%% The next members of a child that are told.
--define(NEXT_MAX, 3).
-
-%% How long explain/2 waits for a keeper.
--define(INFO_MS, 1000).
-
 -define(DRAIN_MS, 60000).
 -define(CALL_MS, 5000).
 
@@ -387,7 +381,13 @@ which_children(Sup, Timeout) ->
 count_children(Sup) ->
     ?ANSWER(on(Sup, count_children, [], with_old(count_children, fun count/1)), [Sup]).
 
-%% @doc Describes where a child, given by id or pid, runs or why it does not.
+%% @doc Describes where a child runs or why it does not.
+%%
+%% The child is given by its id, its pid, or a via name such as `{via, holt_registry, {Registry,
+%% Key}}', which may also be that of a process below it. A child that is down is found by the names
+%% that its last successful start took in holt registries. A via name that cannot be looked up
+%% raises `badarg'. With a singleton's id as the first argument, the result for that singleton's
+%% child is that of {@link holt_singleton:explain/1}.
 %%
 %% Returns `{error, not_found}' or a map:
 %%
@@ -410,13 +410,23 @@ count_children(Sup) ->
 %%   3> maps:get(state, holt_supervisor:explain(doc_why, a)).
 %%   running
 %% '''
--spec explain(supervisor(), pid() | Id :: term()) -> explanation() | {error, not_found}.
+-spec explain(supervisor() | SingletonId :: term(), pid() | {via, module(), term()} | term()) ->
+    explanation() | holt_singleton:explanation() | {error, not_found}.
 explain(Sup, Child) ->
-    Explain = fun(Name) ->
-        Local = fun() -> by_id(Name, Child, fun(Id) -> do_explain(Name, Id) end) end,
-        holt_upgrade:forward(Name, explain, Child, Local)
-    end,
-    ?ANSWER(on(Sup, explain, [Child], Explain), [Sup, Child]).
+    Explain = fun(Name) -> holt_child_explain:explain(Name, Child) end,
+    Result =
+        case holt_singleton_explain:is_singleton(Sup) of
+            true -> holt_singleton_explain:explain(Sup, Child);
+            false -> on(Sup, explain, [Child], Explain)
+        end,
+    case Result of
+        {invalid, {bad_via, _} = Cause} ->
+            erlang:error(badarg, [Sup, Child], holt_explain_error:info(Cause));
+        {invalid, Cause} ->
+            ?BADARG(Cause, [Sup, Child]);
+        _ ->
+            Result
+    end.
 
 %%--------------------------------------------------------------------
 %% Moving children
@@ -708,72 +718,6 @@ by_id(Name, Pid, Do) when is_pid(Pid) ->
     end;
 by_id(_Name, Id, Do) ->
     Do(Id).
-
--spec do_explain(atom(), term()) -> explanation() | {error, not_found} | holt_nif:invalid().
-do_explain(Name, Id) ->
-    case holt_nif:child_get(Name, Id) of
-        {invalid, Cause} ->
-            {invalid, Cause};
-        none ->
-            explain_first_start(Name, Id);
-        {Known, _Value, Member, _Actor, Generation, Epoch, IsConfirmed} = Record ->
-            State = holt_child:seen(Known, holt_nif:children_quorate(Name)),
-            {Shown, Pid} = state(State, Record),
-            Explanation = #{
-                supervisor => Name,
-                id => Id,
-                state => Shown,
-                pid => Pid,
-                member => Member,
-                next => lists:delete(Member, holt_nif:child_line(Name, Id, ?NEXT_MAX)),
-                generation => Generation,
-                epoch => Epoch,
-                confirmed => IsConfirmed
-            },
-            maps:merge(Explanation, told(State, Name, Id))
-    end.
-
--spec explain_first_start(atom(), term()) -> explanation() | {error, not_found}.
-explain_first_start(Name, Id) ->
-    case holt_arrival:starter(Name, Id) of
-        {ok, Member} ->
-            #{
-                supervisor => Name,
-                id => Id,
-                state => waiting,
-                pid => undefined,
-                member => Member,
-                next => lists:delete(Member, holt_nif:child_line(Name, Id, ?NEXT_MAX)),
-                generation => 1,
-                epoch => 1,
-                confirmed => false
-            };
-        error ->
-            {error, not_found}
-    end.
-
-%% A record keeps the old pid during an immediate restart and during a failover.
--spec state(holt_nif:child_state(), holt_nif:child()) ->
-    {running, pid()} | {restarting | quarantined | waiting, undefined}.
-state(absent, _Record) ->
-    {waiting, undefined};
-state(_State, {_, Value, {_, Node}, _, _, _, _} = Record) ->
-    case {holt_arrival:phase(Record), holt_child:decode(Value)} of
-        {{running, Pid}, _} -> {running, Pid};
-        {lost, {Pid, _}} when node(Pid) =:= Node -> {restarting, undefined};
-        {down, {Said, _}} when is_atom(Said) -> {Said, undefined};
-        _ -> {waiting, undefined}
-    end.
-
-%% Returns what the keeper knows.  A keeper does not answer while a start function runs.
--spec told(holt_nif:child_state(), atom(), term()) -> map().
-told(State, Name, Id) when State =:= here; State =:= present ->
-    case holt_deadline:within(fun() -> holt_orders:give(Name, Id, info) end, ?INFO_MS) of
-        {ok, #{} = Info} -> maps:with([restarts, reason], Info);
-        _ -> #{}
-    end;
-told(_State, _Name, _Id) ->
-    #{}.
 
 %%--------------------------------------------------------------------
 %% This member

@@ -415,4 +415,18 @@ defmodule Holt.Cluster do
   """
   @spec info(instance :: atom()) :: %{atom() => term()}
   defdelegate info(instance), to: :holt_cluster
+
+  @doc """
+  Prints a table for each instance of this node, and returns `:ok`.
+
+  A table shows the members, their state, and the names, children or active entities of each. Below
+  it are up to ten children that are down, with the reason, and the number of the rest. The output
+  goes to the caller's group leader. It is meant for people, and its form may change.
+
+  The numbers come from the local replicas. Each connected member's node is asked once, all in
+  parallel, and one that has not answered after two seconds is shown as such. See the
+  [operations guide](docs/guides/operations.md).
+  """
+  @spec overview() :: :ok
+  defdelegate overview(), to: :holt_cluster
 end

@@ -369,6 +369,11 @@ defmodule Holt.DynamicSupervisor do
     * `:confirmed` - whether a majority has acknowledged the owner.
     * `:generation` - deprecated, and always 1.
 
+  The child is given by its id, its pid, or a via name such as
+  `{:via, Holt.Registry, {registry, key}}`, which may also be that of a process below it. A child
+  that is down is found by the names that its last successful start took in holt registries. A via
+  name that cannot be looked up raises `ArgumentError`.
+
   ## Examples
 
       iex> {:ok, _} = Holt.DynamicSupervisor.start_link(name: Doc.ExplainChild, settle_ms: 1)
@@ -378,8 +383,9 @@ defmodule Holt.DynamicSupervisor do
       iex> member == {Doc.ExplainChild, node()}
       true
   """
-  @spec explain(supervisor(), pid()) :: :holt_supervisor.explanation() | {:error, :not_found}
-  defdelegate explain(supervisor, pid), to: :holt_supervisor
+  @spec explain(supervisor(), pid() | {:via, module(), term()} | (id :: binary())) ::
+          :holt_supervisor.explanation() | {:error, :not_found}
+  defdelegate explain(supervisor, child), to: :holt_supervisor
 
   @doc """
   Moves a child to `node`, and returns `{:ok, new_pid}` or `{:error, reason}`.

@@ -96,6 +96,29 @@ defmodule Holt.Singleton do
   @spec token(term()) :: {:ok, non_neg_integer()} | :error
   defdelegate token(id), to: :holt_singleton
 
+  @doc """
+  Returns a map that describes where the child runs or why it does not.
+
+  It has the child's `:id`, `:state` and `:pid`, and the `:member` that runs it or is to. An id that
+  is not in this node's tree raises `ArgumentError`.
+
+  Without a store, the map is that of `Holt.DynamicSupervisor.explain/2`. If no member has the
+  child, the state is `:waiting`, and the `:reason` is `:no_quorum` or `:not_started`. The latter
+  also covers a child that has exited and is not to be restarted.
+
+  With a store, a child that is down is `:waiting`, and the members are asked for their leases. The
+  `:reason` is `:lease_held` if the child is starting or has ended on `:member`, or `:no_lease` if
+  no member that answers holds one. The members' logs then show the store's or the child's error.
+
+      iex> child = Supervisor.child_spec({Agent, fn -> 42 end}, id: Doc.Explained)
+      iex> {:ok, _} = Holt.Singleton.start_link(child: child, settle_ms: 1)
+      iex> {:ok, _pid} = Holt.Singleton.await(Doc.Explained)
+      iex> Holt.Singleton.explain(Doc.Explained).state
+      :running
+  """
+  @spec explain(term()) :: :holt_singleton.explanation()
+  defdelegate explain(id), to: :holt_singleton
+
   @doc false
   defdelegate whereis_name(id), to: :holt_singleton
 

@@ -245,10 +245,15 @@ defmodule Holt.Supervisor do
   @spec count_children(supervisor()) :: %{atom() => non_neg_integer()}
   defdelegate count_children(supervisor), to: :holt_supervisor
 
-  @doc "Describes a child, given by id or pid. See `Holt.DynamicSupervisor.explain/2`."
-  @spec explain(supervisor(), id :: term() | pid()) ::
-          :holt_supervisor.explanation() | {:error, :not_found}
-  defdelegate explain(supervisor, id), to: :holt_supervisor
+  @doc """
+  Describes a child, given by id, pid or via name. See `Holt.DynamicSupervisor.explain/2`.
+
+  With a singleton's id as the first argument, the result for that singleton's child is that of
+  `Holt.Singleton.explain/1`.
+  """
+  @spec explain(supervisor() | term(), pid() | {:via, module(), term()} | term()) ::
+          :holt_supervisor.explanation() | :holt_singleton.explanation() | {:error, :not_found}
+  defdelegate explain(supervisor, child), to: :holt_supervisor
 
   @doc "Moves a child to a node. See `Holt.DynamicSupervisor.move/3`."
   @spec move(supervisor(), id :: term() | pid(), node()) :: {:ok, pid()} | {:error, term()}

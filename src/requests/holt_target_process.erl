@@ -9,7 +9,7 @@
 
 -behaviour(holt_target).
 
--export([call/3, call_request/1, choose/3]).
+-export([call/3, call_request/1, choose/3, registry_key/2]).
 -export([resolve/2, absent/4, topics/1, message/5, judge/4, late/2]).
 -export([confirms_casts/0, cast_request/2, is_moving/1, instance/1, recast/2, dropped/3]).
 
@@ -129,7 +129,7 @@ is_claimed(Sup, Registry, Key) ->
     end,
     lists:any(WillStart, Moved ++ Listed).
 
-%% Returns `none' for a name that is not one of a holt registry.
+%% @doc Returns the registry and key of a via name, or `none' if it is not one of a holt registry.
 -spec registry_key(module(), Name :: term()) -> {Registry :: atom(), Key :: term()} | none.
 registry_key(Module, Name) when Module =:= holt; Module =:= 'Elixir.Holt' ->
     {holt_default, Name};

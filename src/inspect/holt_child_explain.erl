@@ -1,0 +1,119 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Describes one child of a supervisor: see {@link holt_supervisor:explain/2}.
+-module(holt_child_explain).
+
+-export([explain/2, by_id/2]).
+
+-export_type([result/0]).
+
+%% How many of the members that would take over are listed.
+-define(NEXT_MAX, 3).
+%% How long a keeper has to answer.
+-define(INFO_MS, 1000).
+
+-type result() ::
+    holt_supervisor:explanation()
+    | {error, not_found}
+    | holt_nif:invalid()
+    | {invalid, holt_explain_error:cause()}.
+
+%% @doc Describes a child, given by id, pid or via name.  An id may itself be a via tuple.
+-spec explain(Name :: atom(), Child :: term()) -> result().
+explain(Name, Child) ->
+    Local = fun() -> by_pid_or_id(Name, Child) end,
+    case {holt_upgrade:forward(Name, explain, Child, Local), Child} of
+        {{error, not_found}, {via, Module, Via}} -> by_via(Name, Module, Via);
+        {Result, _} -> Result
+    end.
+
+-spec by_pid_or_id(atom(), pid() | term()) -> result().
+by_pid_or_id(Name, Pid) when is_pid(Pid) ->
+    by_found(Name, holt_child_id:id_of(Name, Pid));
+by_pid_or_id(Name, Id) ->
+    by_id(Name, Id).
+
+-spec by_via(atom(), module(), Via :: term()) -> result().
+by_via(Name, Module, Via) ->
+    case holt_child_via:whereis(Module, Via) of
+        {invalid, Cause} ->
+            {invalid, Cause};
+        undefined ->
+            by_found(Name, holt_child_via:claimant(Name, Module, Via));
+        Holder ->
+            case explain(Name, Holder) of
+                {error, not_found} -> by_found(Name, holt_child_via:id(Name, Holder, Module, Via));
+                Result -> Result
+            end
+    end.
+
+-spec by_found(atom(), {ok, Id :: term()} | {error, not_found} | holt_nif:invalid()) -> result().
+by_found(Name, {ok, Id}) -> by_id(Name, Id);
+by_found(_Name, Error) -> Error.
+
+%% @doc Describes the child with this id.
+-spec by_id(Name :: atom(), Id :: term()) -> result().
+by_id(Name, Id) ->
+    case holt_nif:child_get(Name, Id) of
+        {invalid, Cause} ->
+            {invalid, Cause};
+        none ->
+            first_start(Name, Id);
+        {Known, _Value, Member, _Actor, Generation, Epoch, IsConfirmed} = Record ->
+            State = holt_child:seen(Known, holt_nif:children_quorate(Name)),
+            {Shown, Pid} = state(State, Record),
+            Explanation = #{
+                supervisor => Name,
+                id => Id,
+                state => Shown,
+                pid => Pid,
+                member => Member,
+                next => lists:delete(Member, holt_nif:child_line(Name, Id, ?NEXT_MAX)),
+                generation => Generation,
+                epoch => Epoch,
+                confirmed => IsConfirmed
+            },
+            maps:merge(Explanation, ask_keeper(State, Name, Id))
+    end.
+
+-spec first_start(atom(), term()) -> result().
+first_start(Name, Id) ->
+    case holt_arrival:starter(Name, Id) of
+        {ok, Member} ->
+            #{
+                supervisor => Name,
+                id => Id,
+                state => waiting,
+                pid => undefined,
+                member => Member,
+                next => lists:delete(Member, holt_nif:child_line(Name, Id, ?NEXT_MAX)),
+                generation => 1,
+                epoch => 1,
+                confirmed => false
+            };
+        error ->
+            {error, not_found}
+    end.
+
+%% A record keeps the old pid during an immediate restart and during a failover.
+-spec state(holt_nif:child_state(), holt_nif:child()) ->
+    {running, pid()} | {restarting | quarantined | waiting, undefined}.
+state(absent, _Record) ->
+    {waiting, undefined};
+state(_State, {_, Value, {_, Node}, _, _, _, _} = Record) ->
+    case {holt_arrival:phase(Record), holt_child:decode(Value)} of
+        {{running, Pid}, _} -> {running, Pid};
+        {lost, {Pid, _}} when node(Pid) =:= Node -> {restarting, undefined};
+        {down, {Said, _}} when is_atom(Said) -> {Said, undefined};
+        _ -> {waiting, undefined}
+    end.
+
+%% Returns what the keeper knows.  A keeper does not answer while a start function runs.
+-spec ask_keeper(holt_nif:child_state(), atom(), term()) -> map().
+ask_keeper(State, Name, Id) when State =:= here; State =:= present ->
+    case holt_deadline:within(fun() -> holt_orders:give(Name, Id, info) end, ?INFO_MS) of
+        {ok, #{} = Info} -> maps:with([restarts, reason], Info);
+        _ -> #{}
+    end;
+ask_keeper(_State, _Name, _Id) ->
+    #{}.

@@ -1,0 +1,86 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Finds the child of a supervisor that a via name belongs to, whether it runs or not.
+-module(holt_child_via).
+
+-export([whereis/2, id/4, claimant/3]).
+
+%% How long the node of a name's holder has to answer.
+-define(ASK_MS, 1000).
+
+-type found() :: {ok, Id :: term()} | {error, not_found}.
+
+%% @doc Returns the holder of a via name.
+-spec whereis(module() | term(), Via :: term()) ->
+    pid() | undefined | {invalid, holt_explain_error:cause()}.
+whereis(Module, _Via) when not is_atom(Module) ->
+    {invalid, {bad_via, not_a_module}};
+whereis(Module, Via) ->
+    try Module:whereis_name(Via) of
+        Pid when is_pid(Pid) -> Pid;
+        _ -> undefined
+    catch
+        error:undef -> {invalid, {bad_via, not_a_module}};
+        error:_:Stack -> {invalid, {bad_via, holt_cause(Stack)}}
+    end.
+
+-spec holt_cause(erlang:stacktrace()) -> holt_error:cause() | unknown.
+holt_cause([{_Module, _Function, _Arguments, Info} | _]) ->
+    case lists:keyfind(error_info, 1, Info) of
+        {_, #{module := holt_error, cause := Cause}} -> Cause;
+        _ -> unknown
+    end;
+holt_cause(_Stack) ->
+    unknown.
+
+%% @doc Returns the child for a name whose holder is not itself a child: the child that the holder
+%% runs below, or else the one that wants the name.
+-spec id(Name :: atom(), Holder :: pid(), module(), Via :: term()) -> found().
+id(Name, Holder, Module, Via) ->
+    case above(Name, Holder) of
+        {ok, Id} -> {ok, Id};
+        {error, not_found} -> claimant(Name, Module, Via)
+    end.
+
+-spec above(atom(), pid()) -> found().
+above(Name, Pid) ->
+    Ask = fun(Node) ->
+        #{supervisor := Sup, id := Id} = erpc:call(Node, holt_lineage, child_of, [Pid]),
+        {lists:member({Sup, Node}, holt_nif:members(Name)), Id}
+    end,
+    Connected = [node(Pid) || lists:member(node(Pid), nodes([this, visible]))],
+    case holt_parallel:map(Ask, Connected, ?ASK_MS) of
+        [{_Node, {true, Id}}] -> {ok, Id};
+        _ -> {error, not_found}
+    end.
+
+%% @doc Returns the child whose record lists the name, or that had it when its move began.
+-spec claimant(Name :: atom(), module(), Via :: term()) -> found().
+claimant(Name, Module, Via) ->
+    Ids = claimants(Name, registry_key(Module, Via)),
+    case [Id || Id <- Ids, holt_child:read(Name, Id) =/= none] of
+        [Id | _] -> {ok, Id};
+        [] -> {error, not_found}
+    end.
+
+%% In a names instance, the id of a child is its name.
+-spec claimants(atom(), {Registry :: atom(), Key :: term()} | none) -> [Id :: term()].
+claimants(_Name, none) ->
+    [];
+claimants(Name, {Registry, Key}) ->
+    case holt_parts:supervisor(Registry) of
+        Name ->
+            [Key];
+        _ ->
+            Moved = holt_marks:moved_holder(Registry, Key),
+            holt_reservations:holders(Name, holt_child:name_hash(Registry, Key)) ++
+                lists:flatmap(fun holt_marks:moved_child/1, Moved)
+    end.
+
+%% A module with `use Holt' is both the via module and the instance.
+-spec registry_key(module(), Via :: term()) -> {Registry :: atom(), Key :: term()} | none.
+registry_key(Module, Via) ->
+    case holt_parts:settings(Module) of
+        #{} -> {Module, Via};
+        {invalid, _} -> holt_target_process:registry_key(Module, Via)
+    end.

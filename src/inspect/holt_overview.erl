@@ -1,0 +1,240 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Collects the data of {@link holt_cluster:overview/0}.
+%%
+%% Members and children are read from the local replicas.  Then each member's node gets one call,
+%% for what only it knows: see {@link holt_overview_probe}.
+-module(holt_overview).
+
+-export([collect/0]).
+
+-export_type([overview/0, instance/0, kind/0, member/0, down/0, answers/0]).
+
+-define(ASK_MS, 2000).
+%% How many of an instance's children that are down are listed.
+-define(DOWN_MAX, 10).
+
+-type overview() :: #{instances := [instance() | unreadable()], answers := answers()}.
+-type answers() :: #{node() => holt_overview_probe:answer() | {error, term()}}.
+-type kind() :: registry | groups | map | supervisor | names | entity | singleton | leased.
+
+-type instance() :: #{
+    %% The name or id that the user has given, and the instance whose members are listed.
+    title := term(),
+    name := atom(),
+    kind := kind(),
+    is_restarting := boolean(),
+    members := [member()],
+    totals := [{names | groups | keys, non_neg_integer()}],
+    %% Only with children.
+    has_quorum => boolean(),
+    counts => counts(),
+    down => [down()]
+}.
+-type unreadable() :: #{title := term(), kind := kind(), error := term()}.
+
+-type member() :: #{
+    member := holt_nif:member(),
+    state := present | suspect | absent | paused | legacy,
+    %% The keys of holt_cluster:member_info(), `lag_ms' and `is_drained'.
+    atom() => term()
+}.
+-type counts() :: #{{holt_nif:member() | undefined, running | down} => pos_integer()}.
+-type down() :: #{
+    id := term(),
+    label := term(),
+    member := holt_nif:member() | undefined,
+    state := state()
+}.
+-type state() :: quarantined | restarting | moving | failing_over | lost | no_quorum.
+
+-spec collect() -> overview().
+collect() ->
+    Instances = [try_read(Title, Name, Kind) || {Title, Name, Kind} <- list()],
+    Questions = maps:groups_from_list(
+        fun({Node, _}) -> Node end,
+        fun({_, Question}) -> Question end,
+        lists:flatmap(fun questions/1, Instances)
+    ),
+    Ask = fun(Node) -> erpc:call(Node, holt_overview_probe, answer, [map_get(Node, Questions)]) end,
+    Answers = holt_parallel:map(Ask, maps:keys(Questions), ?ASK_MS),
+    #{instances => Instances, answers => maps:from_list(Answers)}.
+
+%%--------------------------------------------------------------------
+%% Which instances there are
+
+-spec list() -> [{Title :: term(), Name :: atom(), kind()}].
+list() ->
+    Names = [Name || {Name, _OrphanMs} <- holt_nif:instances()],
+    Singletons = singletons(),
+    lists:sort([identify(Name, Singletons) || Name <- Names -- lists:flatmap(fun parts/1, Names)]).
+
+%% Returns the instances that holt runs on behalf of this one.
+-spec parts(Name :: atom()) -> [atom()].
+parts(Name) ->
+    State = [holt_atom:derive("", Name, ".state") || is_entity_type(Name)],
+    [holt_meta:name(Name) | State] ++ [Part || {_, Part} <- holt_parts:all(Name)].
+
+-spec singletons() -> #{Instance :: atom() => holt_singleton_sup:config()}.
+singletons() ->
+    maps:from_list([
+        {Name, Config}
+     || {{holt_singleton_sup, _Id}, #{name := Name} = Config} <- persistent_term:get()
+    ]).
+
+-spec identify(atom(), #{atom() => holt_singleton_sup:config()}) -> {term(), atom(), kind()}.
+identify(Name, Singletons) ->
+    case {Singletons, holt_parts:supervisor(Name), is_entity_type(Name)} of
+        {#{Name := #{id := Id, store := none}}, _, _} -> {Id, Name, singleton};
+        {#{Name := #{id := Id}}, _, _} -> {Id, Name, leased};
+        {_, Name, _} -> {Name, Name, simple_kind(Name)};
+        {_, Sup, true} -> {Name, Sup, entity};
+        {_, Sup, false} -> {Name, Sup, names}
+    end.
+
+-spec is_entity_type(Name :: atom()) -> boolean().
+is_entity_type(Name) ->
+    is_map(holt_entity_config:find(Name)).
+
+-spec simple_kind(Name :: atom()) -> supervisor | map | groups | registry.
+simple_kind(Name) ->
+    case {holt_nif:count(Name), holt_nif:is_scope(Name)} of
+        {{invalid, a_supervisor}, _} -> supervisor;
+        {{invalid, a_map}, _} -> map;
+        {_, true} -> groups;
+        _ -> registry
+    end.
+
+%%--------------------------------------------------------------------
+%% The local replicas
+
+%% An instance may stop between any two reads.
+-spec try_read(Title :: term(), atom(), kind()) -> instance() | unreadable().
+try_read(Title, Name, Kind) ->
+    try
+        read(Title, Name, Kind)
+    catch
+        error:Reason -> #{title => Title, kind => Kind, error => Reason}
+    end.
+
+-spec read(Title :: term(), atom(), kind()) -> instance().
+read(Title, Name, Kind) ->
+    Instance = #{
+        title => Title,
+        name => Name,
+        kind => Kind,
+        is_restarting => whereis(holt_remote:process_name(Name)) =:= undefined,
+        members => members(Name),
+        totals => [Total || {_, Count} = Total <- totals(Kind, Title), is_integer(Count)]
+    },
+    case holt_nif:children_quorate(Name) of
+        _ when Kind =:= leased -> Instance#{counts => leased(Name, Title)};
+        {invalid, _} -> Instance;
+        HasQuorum -> maps:merge(Instance#{has_quorum => HasQuorum}, children(Name, HasQuorum))
+    end.
+
+-spec leased(Registry :: atom(), Id :: term()) -> counts().
+leased(Registry, Id) ->
+    case holt_target_singleton:find(Id) of
+        Pid when is_pid(Pid) -> #{{{Registry, node(Pid)}, running} => 1};
+        _ -> #{}
+    end.
+
+-spec totals(kind(), Title :: term()) -> [{atom(), non_neg_integer() | holt_nif:invalid()}].
+totals(registry, Name) -> [{names, holt_nif:count(Name)}];
+totals(groups, Name) -> [{groups, holt_nif:count_keys(Name)}];
+totals(map, Name) -> [{keys, holt_nif:size(Name)}];
+totals(names, Name) -> totals(registry, Name) ++ totals(groups, holt_parts:name(Name, groups));
+totals(_Kind, _Title) -> [].
+
+-spec members(Name :: atom()) -> [member()].
+members(Name) ->
+    {Legacy, _IsImported} = holt_legacy:status(Name),
+    {Absent, Others} = lists:partition(
+        fun(#{state := State}) -> State =:= absent end, holt_status:members(Name)
+    ),
+    %% A member that has restarted has an absent incarnation too.  The last one in this list wins.
+    All = Absent ++ Others ++ [#{member => Member, state => legacy} || Member <- Legacy],
+    Current = maps:from_list([{Member, Info} || #{member := Member} = Info <- All]),
+    Lags = maps:from_list([{M, Ms} || #{member := M, lag_ms := Ms} <- holt_status:peers(Name)]),
+    Drained = drained(holt_nif:children_members(Name)),
+    [
+        Info#{lag_ms => maps:get(Member, Lags, 0), is_drained => lists:member(Member, Drained)}
+     || {Member, Info} <- lists:sort(maps:to_list(Current))
+    ].
+
+-spec drained([tuple()] | holt_nif:invalid()) -> [holt_nif:member()].
+drained({invalid, _NotASupervisor}) -> [];
+drained(Members) -> [Member || {Member, _Actor, 0, _Labels} <- Members].
+
+-spec children(Name :: atom(), HasQuorum :: boolean()) -> #{counts := counts(), down := [down()]}.
+children(Name, HasQuorum) ->
+    Add = fun(Id, _Owner, _Value, Acc) -> add(Id, holt_nif:child_get(Name, Id), HasQuorum, Acc) end,
+    {#{} = Counts, Down} = holt_child:fold(Name, Add, {#{}, []}),
+    Listed = [
+        #{id => Id, label => label(Name, Id), member => Member, state => State}
+     || {_Rank, Id, Member, State} <- lists:sublist(lists:sort(Down), ?DOWN_MAX)
+    ],
+    #{counts => Counts, down => Listed}.
+
+-spec add(Id :: term(), holt_nif:child() | none, boolean(), Acc) -> Acc when
+    Acc :: {counts(), Down :: [tuple()]}.
+add(_Id, none, _HasQuorum, Acc) ->
+    Acc;
+add(Id, {Owner, Value, Member, _, _, _, _}, HasQuorum, {Counts, Down}) ->
+    {Recorded, _Child} = holt_child:decode(Value),
+    case state(Owner, Recorded, Member, HasQuorum) of
+        running -> {count({Member, running}, Counts), Down};
+        State -> {count({Member, down}, Counts), [{rank(State), Id, Member, State} | Down]}
+    end.
+
+-spec count(Key :: term(), counts()) -> counts().
+count(Key, Counts) ->
+    Counts#{Key => maps:get(Key, Counts, 0) + 1}.
+
+%% A member that takes a child over leaves the lost pid in the record until it has started it.
+-spec state(holt_nif:child_state(), holt_child:state(), holt_nif:member() | undefined, boolean()) ->
+    running | state().
+state(_Owner, quarantined, _Member, _HasQuorum) -> quarantined;
+state(absent, _Recorded, _Member, _HasQuorum) -> lost;
+state(here, _Recorded, _Member, false) -> no_quorum;
+state(_Owner, Pid, {_, Node}, _HasQuorum) when node(Pid) =:= Node -> running;
+state(_Owner, Pid, _Member, _HasQuorum) when is_pid(Pid) -> failing_over;
+state(_Owner, {moving, _}, _Member, _HasQuorum) -> moving;
+state(_Owner, _Recorded, _Member, _HasQuorum) -> restarting.
+
+%% A failover of many children must not hide the few that crash.
+-spec rank(state()) -> 1..3.
+rank(quarantined) -> 1;
+rank(restarting) -> 2;
+rank(_Other) -> 3.
+
+%% A generated id means nothing to the reader, so such a child is shown by its start function.
+-spec label(Name :: atom(), Id :: term()) -> term().
+label(Name, Id) ->
+    case {holt_children:config(Name), holt_child:read(Name, Id)} of
+        {#{ids := generated}, {_, _, #{start := Start}}} -> Start;
+        _ -> Id
+    end.
+
+%%--------------------------------------------------------------------
+%% The other nodes
+
+%% Only connected nodes are asked, so no connection is attempted.  A holtd is a hidden node.
+-spec questions(instance() | unreadable()) -> [{node(), holt_overview_probe:question()}].
+questions(#{members := Members} = Instance) ->
+    Connected = nodes([this, visible]),
+    [
+        {Node, question(Member, Instance)}
+     || #{member := {_, Node} = Member} <- Members, lists:member(Node, Connected)
+    ];
+questions(_Unreadable) ->
+    [].
+
+-spec question(holt_nif:member(), instance()) -> holt_overview_probe:question().
+question(_Member, #{kind := leased, title := Id}) ->
+    {lease, Id};
+question({Name, _} = Member, #{down := Down}) ->
+    {children, Name, [Id || #{id := Id, member := Owner} <- Down, Owner =:= Member]};
+question(_Member, _Instance) ->
+    none.

@@ -1,0 +1,52 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Answers the overview of another node, or of this one, with what is not replicated.
+%%
+%% The caller may run another release, so unknown questions are ignored.
+-module(holt_overview_probe).
+
+-export([answer/1]).
+
+-export_type([question/0, answer/0]).
+
+%% A keeper does not answer while a start function runs.
+-define(KEEPER_MS, 500).
+
+-type question() :: {children, Sup :: atom(), Ids :: [term()]} | {lease, Id :: term()} | none.
+-type answer() :: #{
+    {child, Sup :: atom(), Id :: term()} => holt_keeper:info() | busy,
+    %% The number of start functions that are running.
+    {starting, Sup :: atom()} => non_neg_integer(),
+    %% Present on the node that holds the lease.
+    {lease, Id :: term()} => held
+}.
+
+-spec answer([question()]) -> answer().
+answer(Questions) ->
+    Keepers = [
+        {{child, Sup, Id}, Keeper}
+     || {children, Sup, Ids} <- Questions, Id <- Ids, {ok, Keeper} <- [holt_keepers:find(Sup, Id)]
+    ],
+    Ask = fun({_Key, Keeper}) -> holt_keeper:call(Keeper, info) end,
+    Replies = holt_parallel:map(Ask, Keepers, ?KEEPER_MS),
+    Children = lists:flatmap(fun child/1, Replies),
+    maps:from_list(Children ++ lists:flatmap(fun fact/1, Questions)).
+
+-spec child({{Key, Keeper :: pid()}, Reply :: term()}) -> [{Key, holt_keeper:info() | busy}].
+child({{Key, _Keeper}, #{} = Info}) -> [{Key, Info}];
+child({{Key, _Keeper}, {error, timeout}}) -> [{Key, busy}];
+child({_, {error, _Gone}}) -> [].
+
+-spec fact(question() | term()) -> [{Key :: tuple(), term()}].
+fact({children, Sup, _Ids}) ->
+    try
+        [{{starting, Sup}, length(holt_keepers:starting(Sup))}]
+    catch
+        %% The supervisor is not running here.
+        error:badarg -> []
+    end;
+fact({lease, Id}) ->
+    Config = holt_singleton_sup:find(Id),
+    [{{lease, Id}, held} || Config =/= none, holt_singleton_lease:token(Config) =/= error];
+fact(_Other) ->
+    [].

@@ -1,0 +1,73 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Describes a singleton: see {@link holt_singleton:explain/1}.
+-module(holt_singleton_explain).
+
+-export([is_singleton/1, explain/1, explain/2]).
+
+%% How long the members have to say whether they hold the lease.
+-define(ASK_MS, 1000).
+
+-type result() :: holt_singleton:explanation() | {invalid, holt_error:cause()}.
+
+%% @doc Returns whether this is the id of a singleton, and not also the name of a supervisor.
+-spec is_singleton(term()) -> boolean().
+is_singleton(Id) ->
+    holt_singleton_sup:find(Id) =/= none andalso
+        not is_boolean(holt_nif:children_quorate(holt_parts:supervisor(Id))).
+
+-spec explain(Id :: term()) -> result().
+explain(Id) ->
+    case holt_singleton_sup:find(Id) of
+        none -> {invalid, no_instance};
+        #{store := none, name := Sup} -> supervised(Sup, Id);
+        #{name := Registry} -> leased(Registry, Id)
+    end.
+
+%% @doc Describes the singleton if `Child' is its id, its pid or a via name of it.
+-spec explain(Id :: term(), Child :: term()) -> result() | {error, not_found}.
+explain(Id, Id) ->
+    explain(Id);
+explain(Id, {via, Module, Id}) when Module =:= holt_singleton; Module =:= 'Elixir.Holt.Singleton' ->
+    explain(Id);
+explain(Id, Child) ->
+    case explain(Id) of
+        #{pid := Child} = Explanation when is_pid(Child) -> Explanation;
+        #{} -> {error, not_found};
+        Invalid -> Invalid
+    end.
+
+-spec supervised(Sup :: atom(), Id :: term()) -> result().
+supervised(Sup, Id) ->
+    case {holt_child_explain:by_id(Sup, Id), holt_nif:children_quorate(Sup)} of
+        {{error, not_found}, false} -> waiting(Id, undefined, no_quorum);
+        {{error, not_found}, _} -> waiting(Id, undefined, not_started);
+        {Result, _} -> Result
+    end.
+
+-spec leased(Registry :: atom(), Id :: term()) -> result().
+leased(Registry, Id) ->
+    case {holt_target_singleton:find(Id), holt_nif:members(Registry)} of
+        {_, {invalid, Cause}} ->
+            {invalid, Cause};
+        {Pid, _} when is_pid(Pid) ->
+            #{id => Id, state => running, pid => Pid, member => {Registry, node(Pid)}};
+        {_, Members} ->
+            case lease_holders(Members, Id) of
+                [Holder | _] -> waiting(Id, Holder, lease_held);
+                [] -> waiting(Id, undefined, no_lease)
+            end
+    end.
+
+%% Every release that has singletons has the public function.
+-spec lease_holders([holt_nif:member()], Id :: term()) -> [holt_nif:member()].
+lease_holders(Members, Id) ->
+    Nodes = nodes([this, visible]),
+    Connected = [Member || {_, Node} = Member <- Members, lists:member(Node, Nodes)],
+    Ask = fun({_, Node}) -> erpc:call(Node, holt_singleton, token, [Id]) end,
+    [Member || {Member, {ok, _Token}} <- holt_parallel:map(Ask, Connected, ?ASK_MS)].
+
+-spec waiting(Id :: term(), holt_nif:member() | undefined, Reason :: atom()) ->
+    holt_singleton:explanation().
+waiting(Id, Member, Reason) ->
+    #{id => Id, state => waiting, pid => undefined, member => Member, reason => Reason}.
