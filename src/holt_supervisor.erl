@@ -336,7 +336,7 @@ delete_child(Sup, Id) ->
     Delete = fun(Name) -> give(Name, delete_child, Id, delete) end,
     ?ANSWER(on(Sup, delete_child, [Id], Delete), [Sup, Id]).
 
-%% @doc Restarts a child now that is quarantined or waiting for its backoff.
+%% @doc Restarts a child now that is quarantined, in its backoff, or queued after a failover.
 %%
 %% Returns the result of its start function, `{error, running}' or `{error, not_found}'. It waits
 %% for a child that is between two members, and returns `{error, restarting}' if none takes it.

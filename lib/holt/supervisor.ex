@@ -197,7 +197,7 @@ defmodule Holt.Supervisor do
   defdelegate delete_child(supervisor, id), to: :holt_supervisor
 
   @doc """
-  Restarts a child now that is quarantined or waiting for its backoff.
+  Restarts a child now that is quarantined, in its backoff, or queued after a failover.
 
   Returns the result of its start function, `{:error, :running}` or `{:error, :not_found}`. It waits
   for a child that is between two members, and returns `{:error, :restarting}` if none takes it.

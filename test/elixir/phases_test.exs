@@ -20,11 +20,38 @@ defmodule Holt.PhasesTest do
     for node <- [a, b], kind <- @kinds, do: scheduler(node, kind, :suspend)
     :ok = Test.kill(c)
     for kind <- @kinds, do: Lab.await(fn -> missing(a, kind) == [c] end)
-    calls = Task.async(fn -> check(a, queued) end)
+    # A child can be deleted only until it starts, so these calls end before the queue moves.
+    {deletes, others} = Enum.split_with(queued, &(&1.call == :delete))
+    check(a, deletes)
+    calls = Task.async(fn -> check(a, others) end)
     Process.sleep(2000)
     for node <- [a, b], kind <- @kinds, do: scheduler(node, kind, :resume)
     check(a, starting)
     Task.await(calls, :infinity)
+  end
+
+  test "a restart takes a child out of the failover queue, and it starts once" do
+    [a, b] = cluster(2)
+    supervisor = Phases.instance(:unique)
+    # These children hang in their second start, and fill the queue.
+    latch = Test.call(a, Phases, :start_latch, [2000])
+    held = for id <- 1..2000, do: %{kind: :unique, id: id, latch: latch}
+    free = for id <- 2001..2020, do: %{kind: :unique, id: id}
+    Lab.all(b, {Phases, :call}, for(cell <- held ++ free, do: [:start, cell, cell.id]))
+    :ok = Test.await_in_sync(supervisor, 30_000)
+    :ok = Test.kill(b)
+
+    results = Lab.all(a, {Phases, :call}, for(cell <- free, do: [:restart, cell, cell.id]))
+    restarted = for {cell, {:ok, pid}} <- Enum.zip(free, results), do: {cell.id, pid}
+    assert restarted != []
+    assert Enum.count(results, &(&1 == {:error, :running})) == 20 - length(restarted)
+
+    Test.call(a, Process, :exit, [latch, :kill])
+    Lab.await(fn -> Test.call(a, Holt.Supervisor, :count_children, [supervisor]).active == 2020 end)
+    Lab.await(fn -> Lab.metric(a, :children_queued) == 0 end)
+    children = Test.call(a, Holt.Supervisor, :which_children, [supervisor])
+    assert restarted -- for({id, pid, _, _} <- children, do: {id, pid}) == []
+    assert Lab.metric(a, :child_starts) == 2020
   end
 
   test "a child's terminate/2 can call the supervisor while that stops" do
@@ -47,6 +74,12 @@ defmodule Holt.PhasesTest do
 
     Lab.await(fn -> with [] <- expected -- Lab.notes(book), do: true end, 10_000)
   end
+
+  # A restart that overtakes the queued start of a failover starts the child itself.
+  defp allowed(%{call: :restart, phase: :failover} = cell),
+    do: [{{:ok, :next}, :running}, expected(cell)]
+
+  defp allowed(cell), do: [expected(cell)]
 
   # The result of the call, and what has become of the child once the phase is over.
   defp expected(%{call: :terminate}), do: {:ok, :gone}
@@ -106,7 +139,7 @@ defmodule Holt.PhasesTest do
     results = Lab.all(caller, {Phases, :play}, for(cell <- cells, do: [cell]))
 
     faults =
-      for {cell, result} <- Enum.zip(cells, results), result != expected(cell) do
+      for {cell, result} <- Enum.zip(cells, results), result not in allowed(cell) do
         {cell.phase, cell.kind, cell.call, cell.by, result}
       end
 

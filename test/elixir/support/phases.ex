@@ -58,6 +58,9 @@ defmodule Lab.Phases do
     end
   end
 
+  @doc "Starts a latch that lets this many processes pass."
+  def start_latch(passes), do: spawn(fn -> latch(passes, []) end)
+
   defp latch(passes, seen) do
     receive do
       {:at, pid} ->
@@ -78,7 +81,7 @@ defmodule Lab.Phases do
 
   @doc "Starts the cell's child on `home`, and brings it into its phase. It moves to `away`."
   def enter(%{phase: phase} = cell, home, away) do
-    latch = spawn(fn -> latch(Map.get(@passes, phase, 1000), []) end)
+    latch = start_latch(Map.get(@passes, phase, 1000))
     cell = Map.merge(cell, %{id: make_ref(), latch: latch, home: home, away: away})
     started = :erpc.send_request(home, __MODULE__, :call, [:start, cell, cell.id])
     cell = Map.put(cell, :pid, nth(cell, 1))
