@@ -8,7 +8,8 @@
 %% How long the members have to say whether they hold the lease.
 -define(ASK_MS, 1000).
 
--type result() :: holt_singleton:explanation() | {invalid, holt_error:cause()}.
+-type result() ::
+    holt_singleton:explanation() | {invalid, holt_error:cause() | holt_explain_error:cause()}.
 
 %% @doc Returns whether this is the id of a singleton, and not also the name of a supervisor.
 -spec is_singleton(term()) -> boolean().
@@ -31,11 +32,20 @@ explain(Id, Id) ->
 explain(Id, {via, Module, Id}) when Module =:= holt_singleton; Module =:= 'Elixir.Holt.Singleton' ->
     explain(Id);
 explain(Id, Child) ->
-    case explain(Id) of
-        #{pid := Child} = Explanation when is_pid(Child) -> Explanation;
-        #{} -> {error, not_found};
-        Invalid -> Invalid
+    case holt_singleton_sup:find(Id) of
+        #{store := none, name := Sup} -> holt_child_explain:explain(Sup, Child);
+        _ -> if_process(process(Child), explain(Id))
     end.
+
+-spec process(Child :: term()) -> term().
+process({via, Module, Via}) -> holt_child_via:whereis(Module, Via);
+process(Child) -> Child.
+
+-spec if_process(Process :: term(), result()) -> result() | {error, not_found}.
+if_process({invalid, {bad_via, _}} = Invalid, _Result) -> Invalid;
+if_process(Pid, #{pid := Pid} = Explanation) when is_pid(Pid) -> Explanation;
+if_process(_Other, #{}) -> {error, not_found};
+if_process(_Process, Invalid) -> Invalid.
 
 -spec supervised(Sup :: atom(), Id :: term()) -> result().
 supervised(Sup, Id) ->

@@ -68,12 +68,13 @@ defmodule Holt.ExplainTest do
 
   test "a singleton is found by its id, running or down" do
     id = {:report, :daily}
-    singleton = Holt.Singleton.child_spec([child: Operator.spec(id)] ++ @fragile)
+    name = {:via, Holt, :report}
+    singleton = Holt.Singleton.child_spec([child: Operator.spec(id, name: name)] ++ @fragile)
     %{nodes: [a, _] = nodes} = Lab.cluster(2, children: [singleton])
     Lab.await(fn -> match?([_], Lab.alive(nodes)) end)
     [{_, pid}] = Lab.alive(nodes)
 
-    for child <- [id, pid, {:via, Holt.Singleton, id}], do: await(a, [id, child], %{pid: pid})
+    for child <- [id, pid, name, {:via, Holt.Singleton, id}], do: await(a, [id, child], %{pid: pid})
     assert explain(a, [id, :other]) == {:error, :not_found}
 
     Test.call(node(pid), Process, :exit, [pid, :boom])
@@ -90,7 +91,7 @@ defmodule Holt.ExplainTest do
   end
 
   test "a singleton with a lease names the holder" do
-    child = Map.put(Operator.spec(:job), :restart, :temporary)
+    child = Map.put(Operator.spec(:job, name: {:via, Holt, :job}), :restart, :temporary)
     singleton = Holt.Singleton.child_spec(child: child, store: Lab.Lease, poll_ms: 50)
     %{nodes: [a, b]} = Lab.cluster(2, children: [singleton])
     await(a, [:job], %{state: :waiting, member: :undefined, reason: :no_lease})
@@ -98,6 +99,8 @@ defmodule Holt.ExplainTest do
     Lab.set(b, :store, true)
     {:ok, pid} = Test.call(a, Holt.Singleton, :await, [:job, 30_000])
     assert %{state: :running, pid: ^pid, member: {_, ^b} = member} = explain(a, [:job])
+    for child <- [pid, {:via, Holt, :job}], do: await(a, [:job, child], %{pid: pid})
+    assert explain(a, [:job, {:via, Holt, :other}]) == {:error, :not_found}
 
     Test.call(b, Process, :exit, [pid, :shutdown])
     await(a, [:job], %{state: :waiting, member: member, reason: :lease_held})
