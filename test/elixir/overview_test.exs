@@ -133,6 +133,11 @@ defmodule Holt.OverviewTest do
   test "a member of the previous release is shown as such" do
     cluster = Test.start_cluster(1, cluster_options(%{}, []))
     old = Test.add_node(cluster, args: [~c"-pa", to_charlist(@previous)])
+    # Otherwise it would load the modules that its release lacks from the current one.
+    current? = &File.exists?(Path.join(&1, "holt_overview.beam"))
+    path = Enum.reject(Test.call(old, :code, :get_path, []), current?)
+    true = Test.call(old, :code, :set_path, [path])
+    :ok = Test.call(old, :erl_prim_loader, :set_path, [path])
     [a, _] = Lab.ready(cluster.nodes ++ [old], [Lab.Unique])
     start = &Test.call(old, :holt_supervisor, :start_child, [Lab.Unique, Operator.spec(&1)])
     [{:ok, pid}, {:ok, _}] = Enum.map(1..2, start)
@@ -165,7 +170,13 @@ defmodule Holt.OverviewTest do
     before = Test.call(a, Lab, :sent_bytes, [])
     assert length(lines(a)) == 4
     assert Test.call(a, Lab, :sent_bytes, []) - before < 50_000
+
+    # The failover stalls, so all of them stay down.
+    Lab.set(a, :start, :hang)
     :ok = Test.kill(b)
+    heading = "Lab.Unique (supervisor): running 0, down 50000"
+    assert length(await_lines(a, [heading, "... and 49990 more"])) == 16
+    :ok = Test.kill(a)
   end
 
   test "a node without instances says so" do
