@@ -8,7 +8,7 @@
 
 -behaviour(supervisor).
 
--export([parse/1, start_link/1, find/1, topics/1]).
+-export([parse/1, start_link/1, find/1, all/0, topics/1]).
 -export([init/1, start_child/1]).
 
 -export_type([config/0]).
@@ -117,6 +117,11 @@ start_link(#{id := Id, name := Name} = Config) ->
 -spec find(Id :: term()) -> config() | none.
 find(Id) ->
     persistent_term:get({?MODULE, Id}, none).
+
+%% @doc Returns the configurations of all such singletons.
+-spec all() -> [config()].
+all() ->
+    [Config || {{?MODULE, _Id}, Config} <- persistent_term:get()].
 
 %% @doc Returns the topics of {@link holt_wait} that announce the singleton's start on this node,
 %% and after that its child.

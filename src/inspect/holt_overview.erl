@@ -77,10 +77,7 @@ parts(Name) ->
 
 -spec singletons() -> #{Instance :: atom() => holt_singleton_sup:config()}.
 singletons() ->
-    maps:from_list([
-        {Name, Config}
-     || {{holt_singleton_sup, _Id}, #{name := Name} = Config} <- persistent_term:get()
-    ]).
+    maps:from_list([{Name, Config} || #{name := Name} = Config <- holt_singleton_sup:all()]).
 
 -spec identify(atom(), #{atom() => holt_singleton_sup:config()}) -> {term(), atom(), kind()}.
 identify(Name, Singletons) ->

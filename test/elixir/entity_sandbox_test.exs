@@ -1,4 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
+Code.require_file("manual_helper.exs", __DIR__)
+
 defmodule Holt.EntitySandboxTest do
   use ExUnit.Case
 
@@ -25,7 +27,7 @@ defmodule Holt.EntitySandboxTest do
   end
 
   defmodule Cart do
-    use Holt.Entity, settle_ms: 1, sandbox: true, poll_ms: 10
+    use Holt.Entity, poll_ms: 10
 
     def init(id), do: {:ok, %{id: id, items: []}}
 
@@ -48,7 +50,8 @@ defmodule Holt.EntitySandboxTest do
 
   setup context do
     :ets.new(Repo, [:named_table, :public])
-    start_supervised!({Cart, store: context[:store] || {Holt.Store.Postgres, repo: Repo}})
+    store = context[:store] || {Holt.Store.Postgres, repo: Repo}
+    start_supervised!({Cart, store: store, sandbox: true, settle_ms: 1})
     :ok
   end
 
@@ -127,6 +130,19 @@ defmodule Holt.EntitySandboxTest do
     assert Cart.fire_alarm(1) == :ok
     assert Cart.call(1, :items) == [:reminder]
     assert Cart.fire_alarm(1) == {:error, :no_alarm}
+  end
+
+  # The rest of the guide's block is Ecto's own set-up, for which Repo.checkout/0 stands.
+  test "the guide's configuration gives each test its entities" do
+    [%{code: code}] = Holt.Manual.blocks("docs/guides/testing.md", "sandbox")
+    [config, application | _] = String.split(code, "\n\n")
+    Application.put_all_env(Config.Reader.eval!("test.exs", "import Config\n" <> config))
+    on_exit(fn -> Application.delete_env(:my_app, :entities) end)
+    {[Repo, cart], _} = Code.eval_string(String.replace(application, "MyApp", inspect(__MODULE__)))
+    stop_supervised!(Cart)
+    start_supervised!(cart)
+    add = fn -> Cart.call(1, {:add, :tea}) && Cart.call(1, :items) end
+    assert [result(as_test(add)), result(as_test(add))] == [[:tea], [:tea]]
   end
 
   defp as_test(body) do

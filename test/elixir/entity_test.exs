@@ -99,6 +99,50 @@ defmodule Holt.EntityTest do
              {nil, :error}
   end
 
+  test "the guide's insert happens once for a cast that is handled twice" do
+    db = :holt_ct_postgres.start()
+    on_exit(fn -> :holt_ct_postgres.stop(db) end)
+    :persistent_term.put(MyApp.Repo, db)
+    start_supervised!(MyApp.Repo)
+
+    {:ok, _} =
+      :holt_ct_postgres.sql(db, "CREATE TABLE credits (request_id text UNIQUE, amount int)")
+
+    [%{code: handler}] = blocks(@guide, "request_id")
+
+    Code.eval_string("""
+    defmodule MyApp.Wallet do
+      use Holt.Entity, settle_ms: 1
+      def init(_id), do: {:ok, 0}
+      def handle_call(:pay, _from, balance), do: {:reply, cast(2, {:credit, 5}), balance - 5}
+      #{handler}
+
+      # The first change to a credit fails.
+      def dump(5), do: if(:persistent_term.erase(__MODULE__), do: exit(:once), else: 5)
+      def dump(balance), do: balance
+    end
+    """)
+
+    :persistent_term.put(MyApp.Wallet, :fail)
+    start_supervised!(MyApp.Wallet)
+    assert Holt.Entity.call(MyApp.Wallet, 1, :pay) == :ok
+    Holt.Eventually.eventually(fn -> Holt.Entity.peek(MyApp.Wallet, 2) == {:ok, 5} end, 30_000)
+    assert :persistent_term.get(MyApp.Wallet, :failed) == :failed
+    assert :holt_ct_postgres.sql(db, "SELECT amount FROM credits") == {:ok, [[5]]}
+  end
+
+  test "the guide's metrics name events and their measurements" do
+    [%{code: code}] = blocks(@guide, "metrics")
+    rows = String.split(read("docs/reference/observability.md"), "\n")
+
+    for {_kind, _, [name, _options]} <- Code.string_to_quoted!(code) do
+      {measurement, event} = List.pop_at(String.split(name, "."), -1)
+      assert Enum.map(event, &String.to_atom/1) in :holt_telemetry.events()
+      row = Enum.find(rows, &String.starts_with?(&1, "| `[#{Enum.join(event, ", ")}]`"))
+      assert Enum.at(String.split(row, "|"), 2) =~ "`#{measurement}`"
+    end
+  end
+
   defp tokens(code) do
     for text <- String.split(code, ".\n", trim: true),
         do: elem(:erl_scan.string(String.to_charlist(text <> ".")), 1)
