@@ -260,7 +260,7 @@ handle_event(#{type := put, key := {kept, Key}, value := [Entry]}, #data{map = M
     _ = restore(Key, Entry, Data),
     Data;
 handle_event(#{type := put, key := Key, value := {Token, Due, _}} = Event, Data) when
-    is_integer(Token)
+    is_binary(Key), is_integer(Token)
 ->
     ok = holt_store_map_index:put(Key, Due, Data#data.index),
     ok = holt_store_map_clock:observe(Data#data.map, Token),
@@ -330,16 +330,14 @@ announce(Key, Entry, #data{map = Map}) ->
     ok.
 
 -spec discard(holt_store:key(), holt_store:token(), #data{}) -> ok.
-discard(Key, Token, #data{type = Type, map = Map}) when is_binary(Key) ->
+discard(Key, Token, #data{type = Type, map = Map}) ->
     case {holt_store_map_tombstones:is_deleted(Map, Key, Token), holt_entity_key:decode(Key)} of
         {false, {ok, Id}} ->
             ok = passivate(holt_nif:whereis(Type, Id)),
             report(Type, Id);
         _ ->
             ok
-    end;
-discard(_Key, _Token, _Data) ->
-    ok.
+    end.
 
 %% A copy of the discarded state cannot save, but would go on answering reads.
 -spec passivate(pid() | term()) -> ok.

@@ -21,7 +21,7 @@ rebuild(Map, {Keys, Times} = Index) ->
     true = ets:delete_all_objects(Keys),
     true = ets:delete_all_objects(Times),
     Put = fun
-        ({Key, {_Token, Due, _Data}}, ok) -> put(Key, Due, Index);
+        ({Key, {_Token, Due, _Data}}, ok) when is_binary(Key) -> put(Key, Due, Index);
         (_Other, ok) -> ok
     end,
     _ = holt_read:fold_pairs(Map, Put, ok),

@@ -91,7 +91,7 @@ load(Works, Classes, Store) ->
     {lists:sum(Lengths), lists:max(Times)}.
 
 %% @doc Returns `ok' if the store has the optional callbacks that read its rows.
--spec offers([{list, 3} | {peek, 2}], store()) -> ok | holt_nif:invalid().
+-spec offers([{list, 3} | {peek, 2}], store()) -> ok | {invalid, holt_error:cause()}.
 offers(Callbacks, #store{module = Module}) ->
     IsDefined = fun({Name, Arity}) -> erlang:function_exported(Module, Name, Arity) end,
     case lists:dropwhile(IsDefined, Callbacks) of

@@ -18,7 +18,9 @@
 %% The role says what a failure means to the caller.  `change': its change is in this job.  `read':
 %% it has changed nothing.  `earlier': its change was in an earlier job.  `plain': it knows no
 %% errors, and learns of a failure by the entity's exit.
--type waiter() :: {gen_server:from(), Reply :: term(), change | read | earlier | plain}.
+-type waiter() :: {from(), Reply :: term(), change | read | earlier | plain}.
+%% A process that has made no call gets `{Tag, Reply}'.
+-type from() :: gen_server:from() | {pid(), Tag :: atom()}.
 -type failure() :: holt_entity:failure().
 -type result() ::
     ok
@@ -191,7 +193,7 @@ acknowledge(#job{waiters = Waiters, number = Number}, Result, #copy{entity = Ent
     Entity ! {holt_writer, Number, Result, Unsent},
     ok.
 
--spec replies(waiter(), result()) -> [{gen_server:from(), term()}].
+-spec replies(waiter(), result()) -> [{from(), term()}].
 replies({From, _, change}, {error, Why}) -> [{From, {error, Why}}];
 replies({From, _, read}, {error, Why}) -> [{From, {error, not_stored(Why)}}];
 replies({From, _, earlier}, {error, Why}) -> [{From, {error, {outcome_unknown, not_stored(Why)}}}];
@@ -199,7 +201,7 @@ replies({_From, _, plain}, {error, _}) -> [];
 replies({From, Reply, _Role}, _Success) -> [{From, Reply}].
 
 -dialyzer({no_improper_lists, try_reply/1}).
--spec try_reply({gen_server:from(), term()}) -> ok | noconnect | nosuspend.
+-spec try_reply({from(), term()}) -> ok | noconnect | nosuspend.
 try_reply({{_, [alias | Alias] = Tag}, Reply}) when is_reference(Alias) ->
     erlang:send(Alias, {Tag, Reply}, [noconnect, nosuspend]);
 try_reply({{_, [[alias | Alias] | _] = Tag}, Reply}) when is_reference(Alias) ->

@@ -106,7 +106,7 @@ defmodule Holt.EntityTest do
     start_supervised!(MyApp.Repo)
 
     {:ok, _} =
-      :holt_ct_postgres.sql(db, "CREATE TABLE credits (request_id text UNIQUE, amount int)")
+      :holt_ct_postgres.sql(db, "CREATE TABLE credits (request_id text UNIQUE, amount bigint)")
 
     [%{code: handler}] = blocks(@guide, "request_id")
 
