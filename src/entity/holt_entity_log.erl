@@ -159,6 +159,8 @@ explain({crashed, {calling_self, _}}) ->
 explain({crashed, {{call_cycle, Path}, _}}) ->
     Names = lists:join(" calls ", [subject(Name, Id) || {Name, Id} <- Path]),
     ["its call closes a cycle: ", Names, "; make one of these calls a cast"];
+explain(behind_a_failure) ->
+    "the receiver fails on the casts of other senders";
 explain(queue_full) ->
     "its queue is full and makes no progress";
 explain({crashed, {Reason, [{_, _, _, _} | _] = Stack}}) ->

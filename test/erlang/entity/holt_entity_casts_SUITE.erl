@@ -33,6 +33,7 @@ all() ->
         deleted_receiver_remembers_its_casts,
         repeated_self_delete_casts_once,
         crashing_receiver_blocks_no_other,
+        crash_makes_the_waiting_senders_pause,
         backlog_of_one_receiver_is_bounded,
         oversized_casts_are_still_sent,
         many_senders_share_a_small_inbox,
@@ -272,6 +273,21 @@ crashing_receiver_blocks_no_other(Config) ->
     unblock(),
     settle(Config, a),
     ?assertEqual({[other, 1, 2], 0}, {log(b), failing()}).
+
+%% If each sender tried again at once, a herd's attempts would grow with the square of its size.
+crash_makes_the_waiting_senders_pause(_Config) ->
+    start(#{}),
+    block(),
+    #{} = call(b, get),
+    Receiver = holt_entity:whereis(?E, b),
+    true = erlang:suspend_process(Receiver),
+    [ok] = lists:usort(results([async(N, pay([b], guarded({add, n}))) || N <- lists:seq(1, 200)])),
+    await_equal({message_queue_len, 200}, fun() -> process_info(Receiver, message_queue_len) end),
+    1 = erlang:trace(Receiver, true, [send]),
+    true = erlang:resume_process(Receiver),
+    [receive {trace, Receiver, send, {_, {error, _}}, _} -> ok end || _ <- lists:seq(1, 199)],
+    unblock(),
+    await_equal(#{n => 200}, fun() -> call(b, get) end).
 
 backlog_of_one_receiver_is_bounded(Config) ->
     start(#{state_bytes_max => 16000}),
