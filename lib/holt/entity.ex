@@ -199,7 +199,7 @@ defmodule Holt.Entity do
     * `:max_active` - the number of entities per node above which the least recently used is
       passivated. Defaults to `:infinity`.
     * `:version` - the version of the state. Defaults to 1.
-    * `:state_bytes_max` - the size limit of a state with its stored casts. Defaults to 1 MiB.
+    * `:state_bytes_max` - the size limit of a stored state. Defaults to 1 MiB.
     * `:store_ms` - the time limit of a store operation. Defaults to 4,000.
     * `:store_concurrency` - the number of store operations that this node runs at once. Defaults
       to 4.

@@ -4,13 +4,14 @@
 %% again.  Nothing of it is stored, so a deploy tries every alarm with its new code at once.
 -module(holt_alarm_backoff).
 
--export([new/1, not_before/3, claim/4, postpone/4, failed/4, purge/1]).
+-export([new/1, not_before/3, claim/4, postpone/4, is_attended/3, failed/4, purge/1]).
 
 -define(BACKOFF_MS_MAX, 300000).
 
 -type config() :: holt_entity_config:config().
 
-%% A row is `{{failed | claimed, Id, Due}, Failures, NotBefore, ForgetAt}', in Unix milliseconds.
+%% A row is `{{failed | claimed | later, Id, Due}, Failures, NotBefore, ForgetAt}', in Unix
+%% milliseconds.
 -spec new(config()) -> ok.
 new(#{backoff := Table}) ->
     Table = ets:new(Table, [named_table, public]),
@@ -23,17 +24,22 @@ not_before(Config, Id, Due) ->
 
 %% @doc Returns whether the caller is to wake an entity, and keeps others from it for this time.
 -spec claim(config(), Id :: term(), Due :: integer(), Ms :: pos_integer()) -> boolean().
-claim(Config, Id, Due, Ms) ->
+claim(#{backoff := Table} = Config, Id, Due, Ms) ->
     Now = os:system_time(millisecond),
-    {_, ClaimedUntil} = find(Config, {claimed, Id, Due}),
-    max(ClaimedUntil, not_before(Config, Id, Due)) =< Now andalso
-        postpone(Config, Id, Due, Ms).
+    Times = [element(2, find(Config, {Kind, Id, Due})) || Kind <- [failed, claimed, later]],
+    lists:max(Times) =< Now andalso ets:insert(Table, {{claimed, Id, Due}, 0, Now + Ms, Now + Ms}).
 
-%% @doc Keeps the pollers from waking an entity for this time.
+%% @doc Keeps the pollers for this time from waking an entity that is at work on its row.
 -spec postpone(config(), Id :: term(), Due :: integer(), Ms :: non_neg_integer()) -> true.
 postpone(#{backoff := Table}, Id, Due, Ms) ->
     Until = os:system_time(millisecond) + Ms,
-    ets:insert(Table, {{claimed, Id, Due}, 0, Until, Until}).
+    true = ets:insert(Table, {{later, Id, Due}, 0, Until, Until + ?BACKOFF_MS_MAX}),
+    ets:delete(Table, {claimed, Id, Due}).
+
+%% @doc Returns whether the entity of a due row is at work on it, and has no alarm that fails.
+-spec is_attended(config(), Id :: term(), Due :: integer()) -> boolean().
+is_attended(#{backoff := Table}, Id, Due) ->
+    ets:member(Table, {later, Id, Due}) andalso not ets:member(Table, {failed, Id, Due}).
 
 %% @doc Makes an alarm pause, four times as long as before.  The entity and its poller may both
 %% report one failure, and only the first report counts.
@@ -70,7 +76,7 @@ purge(#{backoff := Table}) ->
     _ = ets:select_delete(Table, [{{'_', '_', '_', '$1'}, [IsOld], [true]}]),
     ok.
 
--spec find(config(), {failed | claimed, Id :: term(), Due :: integer()}) ->
+-spec find(config(), {failed | claimed | later, Id :: term(), Due :: integer()}) ->
     {Failures :: non_neg_integer(), NotBefore :: integer()}.
 find(#{backoff := Table}, {_, _, Due} = Key) ->
     case ets:lookup(Table, Key) of

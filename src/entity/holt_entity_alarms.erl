@@ -117,11 +117,11 @@ new_sweep(Now, Ms, Config) ->
     }.
 
 -spec sweep(After :: holt_store:alarm(), #sweep{}) -> {ok, #sweep{}} | {error, term()}.
-sweep(After, #sweep{config = #{store := Store, poll_ms := Ms}, now = Now} = Sweep) ->
+sweep(After, #sweep{config = #{store := Store}, now = Now} = Sweep) ->
     case holt_entity_store:call(Store, due, [Now, After, ?PAGE]) of
         {ok, Alarms} ->
             Own = own(Alarms, Sweep),
-            Overdue = length([Id || {Id, Due} <- Own, Due + 2 * Ms < Now]),
+            Overdue = length([Alarm || Alarm <- Own, is_overdue(Alarm, Sweep)]),
             Counted = Sweep#sweep{overdue = Sweep#sweep.overdue + Overdue},
             case wake_all(Own, Counted) of
                 {ok, Next} when length(Alarms) >= ?PAGE -> sweep(lists:last(Alarms), Next);
@@ -130,6 +130,10 @@ sweep(After, #sweep{config = #{store := Store, poll_ms := Ms}, now = Now} = Swee
         {error, Why} ->
             {error, Why}
     end.
+
+-spec is_overdue({Id :: term(), Due :: integer()}, #sweep{}) -> boolean().
+is_overdue({Id, Due}, #sweep{config = #{poll_ms := Ms} = Config, now = Now}) ->
+    Due + 2 * Ms < Now andalso not holt_alarm_backoff:is_attended(Config, Id, Due).
 
 -spec scan(After :: holt_store:key(), PauseMs :: pos_integer(), #sweep{}) -> ok.
 scan(After, PauseMs, #sweep{config = #{store := Store, poll_ms := Ms}, now = Now} = Sweep) ->

@@ -78,7 +78,6 @@ run([Message | Others], Number, #batch{deadline = Deadline} = Batch, Data) ->
         {error, overloaded} ->
             {failed, overloaded, refused(Number, Batch, Data)};
         {error, Why} ->
-            _ = Batch#batch.stream =:= none orelse holt_entity_request:refuse_stored_casts(),
             {failed, Why, answer(failed(Number, Why, Batch), Batch, Data)}
     end.
 

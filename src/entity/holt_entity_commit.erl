@@ -11,9 +11,6 @@
 -include("holt_entity_data.hrl").
 -include("holt_entity_change.hrl").
 
-%% The casts to one receiver may take this part of `state_bytes_max'.
--define(RECEIVER_SHARE, 8).
-
 %% The casts that are returned do not fit into the row.  The entity is to send them after the save.
 %% After an error nothing has been handed over or answered.
 -type result() :: {ok, holt_entity_effects:casts(), #data{}} | {error, holt_entity:failure()}.
@@ -65,7 +62,7 @@ store(#change{casts = Casts} = Change, State, Request, #data{config = #{name := 
         false ->
             {Parcels, Outbox} = holt_entity_couriers:append(Casts, {Type, Data#data.id}, Unsent),
             Next = holt_entity_state:set_outbox(Outbox, State),
-            case write(Change, Parcels, Next, Request, Data) of
+            case write(Change, Parcels, row_bytes_max(Casts, Unsent, Data), Next, Request, Data) of
                 no_room when map_size(Casts) > 0, map_size(Unsent) =:= 0 ->
                     store_without_casts(Change, State, Request, Data);
                 no_room ->
@@ -75,14 +72,22 @@ store(#change{casts = Casts} = Change, State, Request, #data{config = #{name := 
             end
     end.
 
+%% Only casts that add to a backlog are refused at `state_bytes_max'.
+-spec row_bytes_max(holt_entity_effects:casts(), holt_entity_outbox:outbox(), #data{}) ->
+    pos_integer().
+row_bytes_max(Casts, Unsent, #data{config = #{state_bytes_max := Max, store := Store}}) ->
+    case map_size(Casts) > 0 andalso map_size(Unsent) > 0 of
+        true -> Max;
+        false -> holt_entity_store:row_bytes_max(Max, Store)
+    end.
+
 %% A refusal would lose the replies to earlier calls.
 -spec is_backed_up(#change{}, holt_entity_outbox:outbox(), #request{}, #data{}) -> boolean().
 is_backed_up(#change{casts = Casts}, _Unsent, _Request, _Data) when map_size(Casts) =:= 0 ->
     false;
 is_backed_up(#change{casts = Casts, replies = Replies}, Unsent, #request{class = Class}, Data) ->
     #data{config = #{state_bytes_max := Max}} = Data,
-    Share = max(1, Max div ?RECEIVER_SHARE),
-    IsBackedUp = fun(To) -> holt_entity_couriers:is_backed_up(To, Class, Share, Unsent) end,
+    IsBackedUp = fun(To) -> holt_entity_couriers:is_backed_up(To, Class, Max, Unsent) end,
     lists:any(IsBackedUp, maps:keys(Casts)) andalso not lists:keymember(earlier, 3, Replies).
 
 %% No amount of waiting would make room for these casts.
@@ -93,9 +98,11 @@ store_without_casts(#change{casts = Casts} = Change, State, Request, Data) ->
         {error, Why} -> {error, Why}
     end.
 
--spec write(#change{}, [holt_entity_outbox:parcel()], state(), #request{}, #data{}) ->
-    result() | no_room.
-write(#change{is_deleted = true, replies = Replies} = Change, Parcels, State, Request, Data) ->
+-spec write(#change{}, Parcels, Max :: pos_integer(), state(), #request{}, #data{}) ->
+    result() | no_room
+when
+    Parcels :: [holt_entity_outbox:parcel()].
+write(#change{is_deleted = true, replies = Replies} = Change, Parcels, Max, State, Request, Data) ->
     Cleared = holt_entity_state:clear(State),
     HasNoReceipt = map_size(receipts(Replies, Data#data.deferred)) =:= 0,
     case HasNoReceipt andalso holt_entity_due:is_needless(holt_entity_state:row(Cleared)) of
@@ -106,10 +113,10 @@ write(#change{is_deleted = true, replies = Replies} = Change, Parcels, State, Re
             {ok, #{}, Data#data{state = holt_entity_state:removed(Cleared), saves = Sent}};
         false ->
             Filled = holt_entity_state:fill(Cleared),
-            write(Change#change{is_deleted = false}, Parcels, Filled, Request, Data)
+            write(Change#change{is_deleted = false}, Parcels, Max, Filled, Request, Data)
     end;
-write(#change{replies = Replies}, Parcels, State, Request, #data{deferred = Deferred} = Data) ->
-    case holt_entity_state:encode(receipts(Replies, Deferred), State) of
+write(#change{replies = Replies}, Parcels, Max, State, Request, Data) ->
+    case holt_entity_state:encode(receipts(Replies, Data#data.deferred), Max, State) of
         {ok, Row, Due, Next} ->
             #data{config = Config, state = Before, saves = Saves} = Data,
             case holt_entity_saves:is_overloaded(holt_writer_lanes:save(Row), Request, Saves) of

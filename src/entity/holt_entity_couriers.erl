@@ -11,6 +11,9 @@
 -export([append/3, hand_over/3, close/2, drop_delivered/1, is_backed_up/4]).
 -export([receivers/0, is_open/2, has_unsent/1, await/2]).
 
+%% The casts to one receiver may take this part of `state_bytes_max'.
+-define(RECEIVER_SHARE, 8).
+
 -type address() :: holt_entity_outbox:address().
 -type outbox() :: holt_entity_outbox:outbox().
 -type waiter() :: holt_writer_copy:waiter().
@@ -90,15 +93,17 @@ drop_delivered(Outbox) ->
     lists:foldl(Drop, Outbox, maps:keys(Outbox)).
 
 %% @doc Returns whether a receiver has more than its share of the row.  Background work is held back
-%% only for a receiver that fails, since it may be what drains a cycle of casts.
--spec is_backed_up(address(), call | background, ShareBytes :: pos_integer(), outbox()) ->
-    boolean().
-is_backed_up(Receiver, Class, ShareBytes, Outbox) ->
-    case holt_entity_outbox:bytes(Receiver, Outbox) > ShareBytes of
-        true when Class =:= call -> true;
-        true -> holt_entity_courier:is_failing((map_get(Receiver, all()))#courier.progress);
-        false -> false
-    end.
+%% only for a receiver that fails, since it may be what drains a cycle of casts.  Those that fail
+%% leave half of the row to the others.
+-spec is_backed_up(address(), call | background, RowBytes :: pos_integer(), outbox()) -> boolean().
+is_backed_up(Receiver, Class, RowBytes, Outbox) when is_map_key(Receiver, Outbox) ->
+    HasItsShare = ?RECEIVER_SHARE * holt_entity_outbox:bytes(Receiver, Outbox) > RowBytes,
+    case holt_entity_courier:is_failing((map_get(Receiver, all()))#courier.progress) of
+        true -> HasItsShare orelse 2 * erlang:external_size(Outbox) > RowBytes;
+        false -> HasItsShare andalso Class =:= call
+    end;
+is_backed_up(_Receiver, _Class, _RowBytes, _Outbox) ->
+    false.
 
 -spec receivers() -> [address()].
 receivers() ->

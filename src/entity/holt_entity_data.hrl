@@ -11,6 +11,7 @@
     saves :: holt_entity_saves:saves(),
     used_ms :: integer(),
     mailbox :: holt_entity_mailbox:mailbox(),
+    deliveries = queue:new() :: queue:queue({holt_entity_request:operation(), #request{}}),
     place = none :: holt_entity_lru:place(),
     %% Calls that await a reply, with their deadlines.
     deferred = #{} :: #{integer() => {#request{}, holt_deadline:deadline()}},

@@ -13,22 +13,27 @@
 -define(LINGER_MS, 6000).
 %% It keeps a reply until its caller's deadline, but no longer than this.
 -define(REPLY_MS_MAX, 60000).
--define(SKEW_MS, 60000).
+%% The time of a blank row has these bits set, so a listing has to read few other rows.
+-define(BLANK_BITS, 255).
 
 -type row() :: holt_entity_row:row().
 
 -spec of_row(row(), ExpireMs :: timeout()) -> holt_store:due().
+of_row(#{marks := #{blank := true}} = Row, _ExpireMs) ->
+    of_blank_row(Row) bor ?BLANK_BITS;
 of_row(#{alarm := Alarm, outbox := Outbox}, _ExpireMs) when map_size(Outbox) > 0 ->
     earlier(Alarm, now_ms() + ?CASTS_MS);
-of_row(#{marks := #{blank := true} = Marks, inbox := Inbox}, _ExpireMs) ->
-    case holt_entity_inbox:count(Inbox) of
-        0 -> max(holt_entity_inbox:closed_ms(Inbox) + ?LINGER_MS, maps:get(kept, Marks, 0));
-        _ -> now_ms() + ?CASTS_MS
-    end;
 of_row(#{alarm := none, marks := #{changed := ChangedMs}}, ExpireMs) when is_integer(ExpireMs) ->
     ChangedMs + ExpireMs;
 of_row(#{alarm := Alarm}, _ExpireMs) ->
     Alarm.
+
+-spec of_blank_row(row()) -> non_neg_integer().
+of_blank_row(#{marks := Marks, outbox := Outbox, inbox := Inbox}) ->
+    case map_size(Outbox) + holt_entity_inbox:count(Inbox) of
+        0 -> max(holt_entity_inbox:closed_ms(Inbox) + ?LINGER_MS, maps:get(kept, Marks, 0));
+        _ -> now_ms() + ?CASTS_MS
+    end.
 
 -spec earlier(holt_store:due(), integer()) -> integer().
 earlier(none, Ms) -> Ms;
@@ -57,7 +62,7 @@ is_needless(_Row) -> false.
 %% @doc Returns whether a row that is due at this time could be blank.
 -spec may_be_blank(holt_store:due()) -> boolean().
 may_be_blank(none) -> false;
-may_be_blank(Due) -> Due =< now_ms() + ?REPLY_MS_MAX + ?SKEW_MS.
+may_be_blank(Due) -> Due band ?BLANK_BITS =:= ?BLANK_BITS.
 
 -spec now_ms() -> integer().
 now_ms() ->

@@ -70,8 +70,8 @@ cast_failed({Name, Id}, {Type, To}, Why, #{failures := Failures, casts := Count}
     case may_say(Name, Id, messages) of
         true ->
             ?LOG_WARNING(
-                "holt: entity ~ts: a stored cast to ~ts has failed ~b times and will be repeated; "
-                "~b casts wait: ~ts",
+                "holt: entity ~ts: a stored cast to ~ts has failed and will be repeated "
+                "(failures: ~b, waiting casts: ~b): ~ts",
                 [subject(Name, Id), subject(Type, To), Failures, Count, summary(Why)],
                 meta(Name, Id, Metadata)
             );
@@ -89,8 +89,8 @@ casts_not_stored(Name, Id, Max) ->
     case may_say(Name, Id, messages) of
         true ->
             ?LOG_WARNING(
-                "holt: entity ~ts: the casts of a callback do not fit beside its state, and are "
-                "sent without being stored; make them smaller or raise state_bytes_max (~b)",
+                "holt: entity ~ts: the casts of a callback do not fit into a row of ~b bytes, "
+                "and are sent without being stored; send fewer or smaller ones per callback",
                 [subject(Name, Id), Max],
                 meta(Name, Id, #{})
             );
@@ -159,8 +159,8 @@ explain({crashed, {calling_self, _}}) ->
 explain({crashed, {{call_cycle, Path}, _}}) ->
     Names = lists:join(" calls ", [subject(Name, Id) || {Name, Id} <- Path]),
     ["its call closes a cycle: ", Names, "; make one of these calls a cast"];
-explain(behind_a_failure) ->
-    "the receiver fails on the casts of other senders";
+explain(receiver_restarts) ->
+    "the casts of other senders keep stopping the receiver";
 explain(queue_full) ->
     "its queue is full and makes no progress";
 explain({crashed, {Reason, [{_, _, _, _} | _] = Stack}}) ->

@@ -63,8 +63,9 @@ flush(#data{saves = Saves} = Data) ->
 
 %% @doc Sends the casts that did not fit into the row.  Their change is stored by now.
 -spec send_oversized(holt_entity_effects:casts(), #data{}) -> ok.
-send_oversized(Casts, #data{config = #{name := Name, state_bytes_max := Max}, id = Id}) ->
-    ok = holt_entity_log:casts_not_stored(Name, Id, Max),
+send_oversized(Casts, #data{config = Config, id = Id}) ->
+    #{name := Name, state_bytes_max := Max, store := Store} = Config,
+    ok = holt_entity_log:casts_not_stored(Name, Id, holt_entity_store:row_bytes_max(Max, Store)),
     holt_entity_effects:send_unsaved(Casts).
 
 -spec admit([holt_writer_lanes:work()], #request{}, #data{}, fun(() -> result())) -> result().

@@ -4,7 +4,7 @@
 -module(holt_entity_request).
 
 -export([parse/2, lateness/2, sent_ms/2, until/1, is_refusable/1]).
--export([waiter/3, reply/2, refuse/2, refuse_queued/1, refuse_stored_casts/0]).
+-export([waiter/3, reply/2, refuse/2, refuse_queued/1]).
 
 -export_type([request/0, operation/0]).
 
@@ -12,9 +12,6 @@
 
 -define(IS_CALL_OR_CAST(Request),
     (element(1, Request) =:= holt_entity andalso tuple_size(element(2, Request)) =:= 2)
-).
--define(IS_STREAM(Request),
-    (element(1, Request) =:= holt_entity andalso element(1, element(2, Request)) =:= stream)
 ).
 %% The longest time for which a store operation is repeated.
 -define(REPEAT_MS_MAX, 60000).
@@ -108,7 +105,7 @@ reply(#request{from = none}, _Reply) -> ok;
 reply(#request{from = From, ms = plain}, Reply) -> gen_server:reply(From, Reply);
 reply(#request{from = From}, Reply) -> gen_server:reply(From, {ok, Reply, self()}).
 
--spec refuse(request(), holt_entity:failure() | expired | delayed) -> ok.
+-spec refuse(request(), holt_entity:failure() | expired | delayed | receiver_restarts) -> ok.
 refuse(#request{ms = plain}, _Why) -> ok;
 refuse(#request{from = From}, Why) -> gen_server:reply(From, {error, Why}).
 
@@ -121,16 +118,5 @@ refuse_queued(Why) ->
         {'$gen_call', From, Request} when ?IS_CALL_OR_CAST(Request) ->
             ok = gen_server:reply(From, {error, Why}),
             refuse_queued(Why)
-    after 0 -> ok
-    end.
-
-%% @doc Makes the couriers in the mailbox pause, because the entity has failed on a stored cast.
-%% They would otherwise all send again at once, and do so after each of their own casts that fails.
--spec refuse_stored_casts() -> ok.
-refuse_stored_casts() ->
-    receive
-        {'$gen_call', From, Request} when ?IS_STREAM(Request) ->
-            ok = gen_server:reply(From, {error, behind_a_failure}),
-            refuse_stored_casts()
     after 0 -> ok
     end.

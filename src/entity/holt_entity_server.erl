@@ -58,8 +58,10 @@ init({#{name := Name, idle_ms := Ms} = Config, Id}) ->
 %% @private
 -spec handle_call(term(), gen_server:from(), #data{}) -> result().
 handle_call(Message, From, Data) ->
-    {Operation, Request} = holt_entity_request:parse(Message, From),
-    serve(Operation, Request, Data).
+    case holt_entity_request:parse(Message, From) of
+        {{stream, _}, _} = Delivery -> {noreply, holt_entity_deliveries:add(Delivery, Data)};
+        {Operation, Request} -> serve(Operation, Request, Data)
+    end.
 
 %% @private
 -spec handle_cast(term(), #data{}) -> result().
@@ -79,6 +81,8 @@ handle_info({holt_writer, _, _, _} = Acknowledgement, Data) ->
     acknowledged(Acknowledgement, Data);
 handle_info({holt_writer, _, process, _, _}, _Data) ->
     holt_entity_saves:exit_without_writer();
+handle_info(holt_entity_deliveries, Data) ->
+    deliver(holt_entity_deliveries:new_turn(), Data);
 handle_info({holt_entity_courier, Receiver}, #data{timers = Timers} = Data) ->
     case is_map_key(idle, Timers) of
         true -> {noreply, holt_entity_upkeep:rested(Receiver, Data)};
@@ -136,6 +140,26 @@ format_status(#{state := #data{config = #{name := Module}, state = State}} = Sta
 
 %%--------------------------------------------------------------------
 %% Requests
+
+-spec deliver(Turn :: holt_deadline:deadline(), #data{}) -> result().
+deliver(Turn, Data) ->
+    case holt_entity_deliveries:take(Turn, Data) of
+        {{Operation, Request}, Rest} ->
+            delivered(serve(Operation, Request, Rest), Turn);
+        none ->
+            ok = holt_entity_deliveries:end_turn(Data),
+            {noreply, Data}
+    end.
+
+-spec delivered(result(), Turn :: holt_deadline:deadline()) -> result().
+delivered({noreply, Data}, Turn) ->
+    deliver(Turn, Data);
+delivered({noreply, Data, Then}, _Turn) ->
+    ok = holt_entity_deliveries:end_turn(Data),
+    {noreply, Data, Then};
+delivered({stop, Reason, Data}, _Turn) ->
+    ok = holt_entity_deliveries:refuse_all(Data),
+    {stop, Reason, Data}.
 
 %% A request that is too late may have been overtaken by changes on another copy of the entity.
 -spec serve(operation(), #request{}, #data{}) -> result().
@@ -349,7 +373,7 @@ expired(idle, #data{config = #{idle_ms := Ms}, used_ms = Used, state = State} = 
 stop_if_idle(#data{deferred = Deferred} = Data) ->
     IsBusy =
         Deferred =/= #{} orelse holt_entity_mailbox:has_requests() orelse
-            holt_entity_audit:is_running(Data),
+            holt_entity_audit:is_running(Data) orelse not holt_entity_deliveries:is_empty(Data),
     HasUnsent = lists:any(fun holt_entity_couriers:has_unsent/1, holt_entity_couriers:receivers()),
     case {IsBusy, HasUnsent} of
         {true, _} -> {noreply, holt_entity_timers:arm_idle(Data)};

@@ -8,12 +8,14 @@
 
 -export([open/3, restore/1, is_restored/1, is_stored/1, row/1]).
 -export([value/1, alarm/1, set_alarm/2, change/2, clear/1, fill/1, removed/1]).
--export([encode/2, encode_again/1]).
+-export([encode/3, encode_again/1]).
 -export([receipt/2, remember/3, forget/2, is_crowded/1]).
 -export([outbox/1, set_outbox/2, inbox/1, set_inbox/2]).
 -export([is_needless/1, is_untidy/1, is_as_loaded/1]).
 
 -export_type([state/0]).
+
+-define(UNLIMITED, (1 bsl 32)).
 
 -record(state, {
     config :: holt_entity_config:config(),
@@ -152,19 +154,31 @@ fill(#state{config = #{name := Module, version := Version}, id = Id, row = Row} 
 removed(State) ->
     State#state{stored = no, is_untidy = false}.
 
-%% @doc Returns the row to write, with these receipts.  `no_room': only its casts make it too large.
--spec encode(receipts(), state()) ->
+%% @doc Returns the row to write, with these receipts.  Its casts may take it beyond
+%% `state_bytes_max', up to `RowMax'.  `no_room': only they make it too large.
+-spec encode(receipts(), RowMax :: pos_integer(), state()) ->
     {ok, Data :: binary(), holt_store:due(), state()} | no_room | failure().
-encode(Receipts, #state{config = #{state_bytes_max := Max, expire_ms := Ms}} = State) ->
+encode(Receipts, RowMax, #state{config = #{state_bytes_max := Max, expire_ms := Ms}} = State) ->
     Kept = holt_entity_due:keep_for(maps:keys(Receipts), State#state.row),
     Row = stamp(Ms, holt_entity_receipts:add(Receipts, Kept)),
-    case holt_entity_receipts:encode(Row, Receipts, Max) of
+    case fit(Row, Receipts, Max, RowMax) of
         {ok, Data} ->
             Saved = State#state{row = Row, stored = saved, is_untidy = false},
             {ok, Data, holt_entity_due:of_row(Row, Ms), Saved};
-        {too_large, _} ->
+        NoRoomOrError ->
+            NoRoomOrError
+    end.
+
+-spec fit(holt_entity_row:row(), receipts(), Max :: pos_integer(), RowMax :: pos_integer()) ->
+    {ok, Data :: binary()} | no_room | failure().
+fit(Row, Receipts, Max, RowMax) ->
+    case holt_entity_receipts:encode(Row, Receipts, Max) of
+        {ok, Data} ->
+            {ok, Data};
+        {too_large, RowBytes} ->
             case holt_entity_receipts:encode(holt_entity_row:without_casts(Row), Receipts, Max) of
-                {ok, _} -> no_room;
+                {ok, _} when RowBytes > RowMax -> no_room;
+                {ok, _} -> {ok, _} = holt_entity_receipts:encode(Row, Receipts, RowMax);
                 {too_large, Bytes} -> {error, {state_too_large, Bytes, Max}}
             end
     end.
@@ -173,11 +187,11 @@ encode(Receipts, #state{config = #{state_bytes_max := Max, expire_ms := Ms}} = S
 %% fail: it may have been written under a larger `state_bytes_max'.
 -spec encode_again(state()) -> {Data :: binary(), holt_store:due(), state()}.
 encode_again(#state{config = Config} = State) ->
-    Unlimited = State#state{config = Config#{state_bytes_max := 1 bsl 32}},
+    Unlimited = State#state{config = Config#{state_bytes_max := ?UNLIMITED}},
     {ok, Data, Due, Saved} =
-        case encode(#{}, State) of
+        case encode(#{}, ?UNLIMITED, State) of
             {ok, _, _, _} = Fitting -> Fitting;
-            _TooLarge -> encode(#{}, Unlimited)
+            _TooLarge -> encode(#{}, ?UNLIMITED, Unlimited)
         end,
     {Data, Due, Saved#state{config = Config}}.
 

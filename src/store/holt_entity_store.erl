@@ -4,12 +4,17 @@
 %% which no caller can take for a missing row.
 -module(holt_entity_store).
 
--export([open/2, with_concurrency/2, for_entity/2, child_specs/1, load/3, offers/2]).
+-export([open/2, with_concurrency/2, for_entity/2, child_specs/1, load/3, row_bytes_max/2, offers/2]).
 -export([call/3, release/1, explain/1]).
 %% For holt_writer
 -export([id/1, writer/1, timeout/1, places/1, is_batching/1, perform/4]).
 
 -export_type([store/0, id/0, result/0]).
+
+-define(IS_OWN(Module),
+    (Module =:= holt_store_map orelse Module =:= 'Elixir.Holt.Store.Map' orelse
+        Module =:= holt_store_postgres orelse Module =:= 'Elixir.Holt.Store.Postgres')
+).
 
 -record(store, {
     id :: reference(),
@@ -89,6 +94,12 @@ load(Works, Classes, Store) ->
      || Work <- Works, Class <- Classes
     ]),
     {lists:sum(Lengths), lists:max(Times)}.
+
+%% @doc Returns the size of the largest row that the store takes.  A user's store has been promised
+%% the type's limit, as `bytes_max' in its context.
+-spec row_bytes_max(Promised :: pos_integer(), store()) -> pos_integer().
+row_bytes_max(_Promised, #store{module = Module}) when ?IS_OWN(Module) -> 16000000;
+row_bytes_max(Promised, _Store) -> Promised.
 
 %% @doc Returns `ok' if the store has the optional callbacks that read its rows.
 -spec offers([{list, 3} | {peek, 2}], store()) -> ok | {invalid, holt_error:cause()}.

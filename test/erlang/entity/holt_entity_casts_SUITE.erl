@@ -35,6 +35,9 @@ all() ->
         crashing_receiver_blocks_no_other,
         crash_makes_the_waiting_senders_pause,
         backlog_of_one_receiver_is_bounded,
+        failing_receivers_leave_room_for_others,
+        call_overtakes_a_herd_of_casts,
+        large_casts_are_stored,
         oversized_casts_are_still_sent,
         many_senders_share_a_small_inbox,
         request_id_is_kept_for_a_repeat
@@ -264,7 +267,7 @@ crashing_receiver_blocks_no_other(Config) ->
     ?assertMatch([#{failures := 1}, #{failures := 2}, #{failures := 3, casts := 2}], Failures),
     [First, Second, Third] = [Ms || #{backoff_ms := Ms} <- Failures],
     ?assert(First < Second andalso Second < Third),
-    ?assertEqual({[], [2], 1}, {log(b), log(c), failing()}),
+    ?assertEqual({[], [2], 1}, {log(b), log(c), metric(entity_casts_failing)}),
     %% Nor does it block another sender, or a call of this one.
     ok = call(d, pay([b], append(other))),
     await_equal([other], fun() -> log(b) end),
@@ -272,7 +275,7 @@ crashing_receiver_blocks_no_other(Config) ->
     ?assertEqual(#{log => [other]}, call(a, Ask)),
     unblock(),
     settle(Config, a),
-    ?assertEqual({[other, 1, 2], 0}, {log(b), failing()}).
+    ?assertEqual({[other, 1, 2], 0}, {log(b), metric(entity_casts_failing)}).
 
 %% If each sender tried again at once, a herd's attempts would grow with the square of its size.
 crash_makes_the_waiting_senders_pause(_Config) ->
@@ -304,11 +307,46 @@ backlog_of_one_receiver_is_bounded(Config) ->
     await_equal(#{first => 1, n => Accepted, queued => 1}, fun() -> call(b, get) end),
     ?assertEqual(#{paid => Accepted + 3}, stored(Config, a)).
 
+failing_receivers_leave_room_for_others(_Config) ->
+    start(#{state_bytes_max => 64000}),
+    block(),
+    Broken = lists:seq(1, 12),
+    ok = call(a, pay(Broken, guarded({add, n}))),
+    await_equal(12, fun() -> metric(entity_casts_failing) end),
+    Pay = fun(To) -> hd(results([async(a, pay([To], padded(1000)))])) end,
+    ?assertEqual([ok, {failed, overloaded}], lists:usort([Pay(To) || _ <- Broken, To <- Broken])),
+    ?assertEqual(ok, Pay(b)),
+    await_equal(#{bytes => 1000}, fun() -> call(b, get) end).
+
+%% The casts are in the mailbox before the call.
+call_overtakes_a_herd_of_casts(_Config) ->
+    start(#{}),
+    #{} = call(b, get),
+    Receiver = holt_entity:whereis(?E, b),
+    true = erlang:suspend_process(Receiver),
+    [ok] = lists:usort(results([async(N, pay([b], {add, n})) || N <- lists:seq(1, 200)])),
+    await_equal({message_queue_len, 200}, fun() -> process_info(Receiver, message_queue_len) end),
+    Read = async(b, get),
+    await_equal({message_queue_len, 201}, fun() -> process_info(Receiver, message_queue_len) end),
+    true = erlang:resume_process(Receiver),
+    ?assertEqual([#{}], results([Read])),
+    await_equal(#{n => 200}, fun() -> call(b, get) end).
+
+large_casts_are_stored(Config) ->
+    start(#{state_bytes_max => 2000, poll_ms => 50}),
+    block(),
+    ok = call(a, pay([b, c], guarded(padded(3000)))),
+    ok = call(a, {set, n, 1}),
+    ?assertEqual([{failed, overloaded}], results([async(a, pay([d], {add, n}))])),
+    kill(a),
+    unblock(),
+    settle(Config, a),
+    ?assertEqual([#{bytes => 3000}, #{bytes => 3000}], [stored(Config, Id) || Id <- [b, c]]).
+
 oversized_casts_are_still_sent(Config) ->
-    start(#{state_bytes_max => 2000}),
-    Large = binary:copy(<<"x">>, 3000),
-    ok = call(a, pay([b], fun(State) -> {noreply, State#{bytes => byte_size(Large)}} end)),
-    await_equal(#{bytes => 3000}, fun() -> call(b, get) end),
+    start(#{}),
+    ok = call(a, pay([b], padded(17000000))),
+    await_equal(#{bytes => 17000000}, fun() -> call(b, get) end),
     ?assertEqual(#{paid => 1}, stored(Config, a)).
 
 many_senders_share_a_small_inbox(Config) ->
@@ -371,6 +409,10 @@ paid(Receivers, Cast, State) ->
 append(Entry) ->
     fun(State) -> {noreply, State#{log => maps:get(log, State, []) ++ [Entry]}} end.
 
+padded(Bytes) ->
+    Padding = binary:copy(<<"x">>, Bytes),
+    fun(State) -> {noreply, State#{bytes => byte_size(Padding)}} end.
+
 log(Id) ->
     maps:get(log, call(Id, get), []).
 
@@ -389,8 +431,8 @@ failure(Sender) ->
         {event, cast_failure, Sender, Measurements} -> Measurements
     end.
 
-failing() ->
-    hd([N || #{name := entity_casts_failing, value := N} <- holt_metrics:collect()]).
+metric(Metric) ->
+    hd([N || #{name := Name, value := N} <- holt_metrics:collect(), Name =:= Metric]).
 
 %% The receiver's handler kills the sender, which thus never learns that its cast was applied.
 deliver_and_kill_sender(Config, Cast) ->

@@ -21,6 +21,7 @@ all() ->
         rows_from_before_the_option_expire,
         longer_expiry_keeps_a_state,
         damaged_row_is_listed_and_deleted,
+        list_reads_few_rows_that_expire_soon,
         list_needs_the_callbacks_of_the_store,
         bad_arguments_are_explained
     ].
@@ -142,6 +143,18 @@ fire_alarm_runs_it_now(Config) ->
     ?assertEqual(ok, holt_entity:fire_alarm(?E, a)),
     ?assertEqual({ok, #{alarm => 1}}, holt_entity:peek(?E, a)),
     ?assertEqual({error, no_alarm}, holt_entity:fire_alarm(?E, a)).
+
+list_reads_few_rows_that_expire_soon(Config) ->
+    start(Config, #{expire_ms => 50000}),
+    [1] = lists:usort(results([async(Id, {add, n}) || Id <- lists:seq(1, 1000)])),
+    Spread = <<"UPDATE holt_store SET due_ms = ~b + token % 1000">>,
+    Soon = os:system_time(millisecond) + 50000,
+    {ok, _} = sql(Config, iolist_to_binary(io_lib:format(Spread, [Soon]))),
+    Statements = counters:new(1, []),
+    Counted = fun(_, _, Run) -> counters:add(Statements, 1, 1), Run() end,
+    ok = holt_ct_postgres:fault({through, Counted}),
+    ?assertEqual(1000, holt_entity:fold(?E, fun(_, Count) -> Count + 1 end, 0)),
+    ?assert(counters:get(Statements, 1) < 100).
 
 damaged_row_is_listed_and_deleted(Config) ->
     start(Config, #{}),
