@@ -191,8 +191,8 @@ wake_all([{Id, Due} | Alarms], #sweep{config = Config, running = Running, tag = 
 %% their number.
 -spec without_slow(#sweep{}) -> #sweep{}.
 without_slow(#sweep{config = #{store := Store}} = Sweep) ->
-    case holt_entity_store:load([acquire, save, large_save], [background], Store) of
-        {0, _Ms} -> Sweep#sweep{tag = make_ref(), running = 0};
+    case holt_entity_store:queued([acquire, save, large_save], [background], Store) of
+        0 -> Sweep#sweep{tag = make_ref(), running = 0};
         _Queued -> Sweep
     end.
 

@@ -30,6 +30,8 @@
 %% @doc Adds a callback's casts to the outbox.  The entity may still drop the result.
 -spec append(holt_entity_effects:casts(), Sender :: address(), outbox()) ->
     {[holt_entity_outbox:parcel()], outbox()}.
+append(Casts, _Sender, Outbox) when map_size(Casts) =:= 0 ->
+    {[], Outbox};
 append(Casts, Sender, Outbox) ->
     Append = fun({Receiver, Messages}, Before) ->
         holt_entity_outbox:append(Receiver, position(Receiver, Sender), Messages, Before)

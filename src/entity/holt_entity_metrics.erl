@@ -20,10 +20,11 @@ index(entity_refusals) -> 2;
 index(entity_casts_failing) -> 3;
 index(entity_alarms_overdue) -> 4.
 
--spec add(module(), counted(), integer()) -> ok.
-add(Type, Metric, Amount) ->
-    #{counters := Counters} = holt_entity_config:find(Type),
-    counters:add(Counters, index(Metric), Amount).
+-spec add(module() | holt_entity_config:config(), counted(), integer()) -> ok.
+add(#{counters := Counters}, Metric, Amount) ->
+    counters:add(Counters, index(Metric), Amount);
+add(Type, Metric, Amount) when is_atom(Type) ->
+    add(holt_entity_config:find(Type), Metric, Amount).
 
 -spec set(module(), counted(), non_neg_integer()) -> ok.
 set(Type, Metric, Value) ->
@@ -69,5 +70,4 @@ active(Sup) ->
 -spec queued(holt_entity_store:store()) -> non_neg_integer().
 queued(Store) ->
     Works = [acquire, save, large_save, renew, delete],
-    {Length, _Ms} = holt_entity_store:load(Works, [call, background], Store),
-    Length.
+    holt_entity_store:queued(Works, [call, background], Store).

@@ -188,8 +188,8 @@ note({holt_writer, Number, Result, Unsent}, Saves) ->
     finished(Result, Saves#saves{done = max(Number, Saves#saves.done)}).
 
 -spec finished(holt_writer_copy:result(), saves()) -> saves().
-finished({saved, Measurements}, #saves{config = #{name := Name}, done = Done} = Saves) ->
-    ok = holt_entity_metrics:add(Name, entity_saves, 1),
+finished({saved, Measurements}, #saves{config = #{name := Name} = Config, done = Done} = Saves) ->
+    ok = holt_entity_metrics:add(Config, entity_saves, 1),
     ok = holt_entity_log:event(Name, Saves#saves.id, save, Measurements, #{}),
     Saves#saves{unsaved = lists:takewhile(fun({N, _}) -> N > Done end, Saves#saves.unsaved)};
 finished({error, Why}, #saves{failure = none} = Saves) ->
@@ -207,7 +207,7 @@ is_overloaded(Work, #request{ms = Ms} = Request, #saves{config = Config, store =
     #{store_queue_max := Max} = Config,
     case holt_entity_request:is_refusable(Request) of
         true ->
-            {Length, WaitMs} = holt_entity_store:load([Work], [call], Store),
+            {Length, WaitMs} = holt_entity_store:load(Work, call, Store),
             Length >= Max orelse 4 * WaitMs > Ms;
         false ->
             false

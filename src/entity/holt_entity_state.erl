@@ -127,11 +127,15 @@ change(Value, #state{config = #{name := Module}, alarm = Alarm, row = Row} = Sta
         {{ok, Same}, #{state := Same, alarm := Alarm}} ->
             {unchanged, State#state{value = Value}};
         {{ok, Dumped}, #{marks := Marks}} ->
-            Next = Row#{state := Dumped, alarm := Alarm, marks := maps:with([alarm], Marks)},
+            Next = Row#{state := Dumped, alarm := Alarm, marks := after_change(Marks)},
             {changed, State#state{value = Value, row = Next}};
         {{error, Why}, _} ->
             {error, Why}
     end.
+
+-spec after_change(holt_entity_row:marks()) -> holt_entity_row:marks().
+after_change(#{alarm := Nonce}) -> #{alarm => Nonce};
+after_change(_Marks) -> #{}.
 
 %% @doc Deletes the state and the alarm.
 -spec clear(state()) -> state().

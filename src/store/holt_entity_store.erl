@@ -4,7 +4,7 @@
 %% which no caller can take for a missing row.
 -module(holt_entity_store).
 
--export([open/2, with_concurrency/2, for_entity/2, child_specs/1, load/3, row_bytes_max/2, offers/2]).
+-export([open/2, with_concurrency/2, for_entity/2, child_specs/1, load/3, queued/3, row_bytes_max/2, offers/2]).
 -export([call/3, release/1, explain/1]).
 %% For holt_writer
 -export([id/1, writer/1, timeout/1, places/1, is_batching/1, perform/4]).
@@ -84,16 +84,16 @@ for_entity(Id, Store) ->
         Owner -> Store#store{owner = Owner}
     end.
 
-%% @doc Returns how many entities wait in these lanes of the store's writer, and the longest time
-%% that a new job would wait in one.
--spec load([holt_writer_lanes:work(), ...], [call | background, ...], store()) ->
+%% @doc Returns the length of a lane of the store's writer, and how long a new job would wait there.
+-spec load(holt_writer_lanes:work(), call | background, store()) ->
     {Length :: non_neg_integer(), Ms :: non_neg_integer()}.
-load(Works, Classes, Store) ->
-    {Lengths, Times} = lists:unzip([
-        holt_writer_lanes:load(writer(Store), {id(Store), Work, Class})
-     || Work <- Works, Class <- Classes
-    ]),
-    {lists:sum(Lengths), lists:max(Times)}.
+load(Work, Class, Store) ->
+    holt_writer_lanes:load(writer(Store), {id(Store), Work, Class}).
+
+%% @doc Returns how many entities wait in these lanes.
+-spec queued([holt_writer_lanes:work()], [call | background], store()) -> non_neg_integer().
+queued(Works, Classes, Store) ->
+    lists:sum([element(1, load(Work, Class, Store)) || Work <- Works, Class <- Classes]).
 
 %% @doc Returns the size of the largest row that the store takes.  A user's store has been promised
 %% the type's limit, as `bytes_max' in its context.
