@@ -4,7 +4,8 @@
 %% which no caller can take for a missing row.
 -module(holt_entity_store).
 
--export([open/2, with_concurrency/2, for_entity/2, child_specs/1, load/3, queued/3, row_bytes_max/2, offers/2]).
+-export([open/2, with_concurrency/2, for_entity/2, child_specs/1]).
+-export([load/3, queued/3, row_bytes_max/2, offers/2]).
 -export([call/3, release/1, explain/1]).
 %% For holt_writer
 -export([id/1, writer/1, timeout/1, places/1, is_batching/1, perform/4]).
