@@ -13,7 +13,7 @@
 -spec list(config(), After :: binary(), Limit :: pos_integer()) -> holt_target:result().
 list(#{store := Store} = Config, After, Limit) ->
     Prefix = holt_entity_sandbox:key_prefix(Config),
-    Own = holt_entity_store:for_entity(holt_entity_sandbox:scope(Config, []), Store),
+    Own = holt_entity_sandbox:store(holt_entity_sandbox:scope(Config, []), Store),
     try
         {ok, pages(Own, Prefix, max(After, Prefix), Limit, [])}
     catch
@@ -65,7 +65,7 @@ peek(#{store := Store} = Config, Id) ->
         {invalid, Cause} ->
             {invalid, Cause};
         Key ->
-            try row(holt_entity_store:for_entity(Id, Store), Key) of
+            try row(holt_entity_sandbox:store(Id, Store), Key) of
                 {ok, Row} -> found(migrate(Config, Id, Row));
                 none -> {ok, error};
                 {error, Why} -> {exit, {undecodable_state, Why}}

@@ -8,7 +8,7 @@
 -module(holt_entity_sandbox).
 
 -export([prepare/1, scope/2, id/1, allow/2]).
--export([owner/1, enter/1, is_closed/1, key_prefix/1]).
+-export([store/2, enter/1, is_closed/1, key_prefix/1]).
 
 -define(TAG, '$holt_sandbox').
 
@@ -63,6 +63,11 @@ forget_after_exit(Owner, Pid) ->
     receive
         {'DOWN', Monitor, process, _, _} -> holt_node_facts:forget({?MODULE, Pid}, Owner)
     end.
+
+%% @doc Returns the store as an entity uses it.
+-spec store(Id :: term(), holt_entity_store:store()) -> holt_entity_store:store().
+store(Id, Store) ->
+    holt_entity_store:with_owner(owner(Id), Store).
 
 -spec owner(Id :: term()) -> pid() | none.
 owner({?TAG, _Run, Owner, _Id}) -> binary_to_term(Owner);

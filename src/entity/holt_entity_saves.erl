@@ -43,7 +43,7 @@
 
 -spec new(holt_entity_config:config(), Id :: term()) -> saves().
 new(#{store := Shared} = Config, Id) ->
-    Store = holt_entity_store:for_entity(Id, Shared),
+    Store = holt_entity_sandbox:store(Id, Shared),
     Writer = holt_writer_sup:find(Store),
     _ = monitor(process, Writer, [{tag, holt_writer}]),
     Key = holt_entity_key:encode(Id),

@@ -36,7 +36,10 @@ local_entities(Type) ->
         ({Id, Pid, _Value}, Found) when node(Pid) =:= node() -> [{Id, Pid} | Found];
         (_Remote, Found) -> Found
     end,
-    holt_registry:fold(Type, Add, []).
+    case holt_read:fold(Type, terms, Add, []) of
+        {ok, Entities} -> Entities;
+        {invalid, _Stopped} -> []
+    end.
 
 -spec measure({Id :: term(), pid(), Reductions :: non_neg_integer()}) -> [holt_entity:busy()].
 measure({Id, Pid, Before}) ->

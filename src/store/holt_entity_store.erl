@@ -4,7 +4,7 @@
 %% which no caller can take for a missing row.
 -module(holt_entity_store).
 
--export([open/2, with_concurrency/2, for_entity/2, child_specs/1]).
+-export([open/2, with_concurrency/2, with_owner/2, child_specs/1]).
 -export([load/3, queued/3, row_bytes_max/2, offers/2]).
 -export([call/3, release/1, explain/1]).
 %% For holt_writer
@@ -77,13 +77,10 @@ not_a_store(Term) ->
 with_concurrency(Concurrency, Store) ->
     Store#store{concurrency = Concurrency}.
 
-%% @doc Returns the store as one entity uses it.  The entities of two tests share no statement.
--spec for_entity(Id :: term(), store()) -> store().
-for_entity(Id, Store) ->
-    case holt_entity_sandbox:owner(Id) of
-        none -> Store;
-        Owner -> Store#store{owner = Owner}
-    end.
+%% @doc Returns the store as the entities of one test use it.  Two tests share no statement.
+-spec with_owner(pid() | none, store()) -> store().
+with_owner(Owner, Store) ->
+    Store#store{owner = Owner}.
 
 %% @doc Returns the length of a lane of the store's writer, and how long a new job would wait there.
 -spec load(holt_writer_lanes:work(), call | background, store()) ->
