@@ -8,8 +8,8 @@ defmodule Holt.EntitySandboxTest do
     # The ownership rules of Ecto's sandbox, on a real database: an owner has one connection with an
     # open transaction, which a process may use if it is the owner or has it among its callers.
     def checkout do
-      {db, _} = connection = :holt_ct_postgres.connect(:persistent_term.get(__MODULE__).port)
-      {:ok, _} = :pgsql.squery(db, "BEGIN")
+      fresh = :holt_ct_postgres.connect(:persistent_term.get(__MODULE__).port)
+      {{:ok, _}, connection} = :holt_ct_postgres.execute("BEGIN", [], fresh)
       {:ok, agent} = Agent.start_link(fn -> connection end)
       :ets.insert(__MODULE__, {self(), agent})
     end
