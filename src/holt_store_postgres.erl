@@ -3,7 +3,8 @@
 %%
 %% The database issues the fencing tokens and refuses writes of a stale copy, so no acknowledged
 %% change is lost in a crash, a freeze or a netsplit. All nodes must use the same primary. A
-%% failover to an asynchronous replica can lose changes and rewind tokens.
+%% failover to an asynchronous replica can lose changes and rewind tokens, and so can a crash of
+%% the server with `synchronous_commit = off'.
 %%
 %% Create the table with the statements of {@link schema/1}. Several entity types and singletons
 %% can share it.
@@ -13,8 +14,12 @@
 %% <ul>
 %% <li>`query': `{Module, Function, Arguments}'. Required. It is called with the SQL text and a list
 %%     of parameters, integers and binaries, appended to `Arguments'. It runs the statement in a
-%%     transaction of its own and returns `{ok, Rows}', `{ok, #{rows := Rows}}' or
-%%     `{error, Reason}'. A row is a list or tuple of integers and binaries.</li>
+%%     transaction of its own and returns `{ok, Rows}', `{error, Reason}', or the result of
+%%     Postgrex, pgo or epgsql. A row is a list or tuple of integers and binaries. Several processes
+%%     call it at once, so it cannot be the function of a bare connection.</li>
+%% <li>`resends': whether that function may send a statement more than once. Nothing is lost either
+%%     way, but with `true' a save that fails has an unknown outcome. Defaults to `true', except for
+%%     `{pgo, query, []}'.</li>
 %% <li>`table': the table's name, with an optional schema: lower-case letters, digits and
 %%     underscores. Defaults to `holt_store'.</li>
 %% </ul>
@@ -40,9 +45,6 @@
 
 -define(DEFAULTS, #{table => <<"holt_store">>}).
 
-%% The token of a key that has no row.  The sequence starts at 1.
--define(NO_ROW, 0).
-
 %% @equiv schema(#{})
 -spec schema() -> [binary()].
 schema() ->
@@ -62,17 +64,40 @@ schema(Options) ->
 -spec init(map(), holt_store:context()) -> {ok, handle()} | {error, holt_store:refusal()}.
 init(Options, #{kind := Kind}) ->
     Query = maps:get(query, Options, undefined),
-    case table({ok, maps:merge(?DEFAULTS, maps:remove(query, Options))}) of
-        {ok, Name, Table} ->
-            Sql = holt_postgres_sql:statements(Table),
-            Expected = "{Module, Function, Arguments} of a function that also takes SQL and "
-                "parameters",
-            case is_query(Query) of
-                true -> {ok, #{query => Query, kind => Kind, table => Name, sql => Sql}};
-                false -> {error, {bad_option, query, Query, Expected}}
-            end;
-        {error, Cause} ->
-            {error, Cause}
+    Resends = maps:get(resends, Options, Query =/= {pgo, query, []}),
+    Others = maps:merge(?DEFAULTS, maps:without([query, resends], Options)),
+    case {table({ok, Others}), check_query(Query)} of
+        {{error, Cause}, _} ->
+            {error, Cause};
+        {_, {expected, Expected}} ->
+            {error, {bad_option, query, Query, Expected}};
+        _ when not is_boolean(Resends) ->
+            {error, {bad_option, resends, Resends, "true or false"}};
+        {{ok, Name, Table}, ok} ->
+            {ok, #{
+                query => Query,
+                resends => Resends,
+                facts => holt_postgres_facts:new(),
+                kind => Kind,
+                table => Name,
+                sql => holt_postgres_sql:statements(Table)
+            }}
+    end.
+
+%% These drivers have no pool and do not reconnect.  With epgsql, two callers on one connection can
+%% even run each other's statement.
+-spec check_query(term()) -> ok | {expected, string()}.
+check_query({Driver, _, _}) when
+    Driver =:= epgsql; Driver =:= epgsqla; Driver =:= epgsqli; Driver =:= pgsql
+->
+    {expected,
+        "a function of your own that gives a connection to one caller at a time and reconnects, "
+        "as under \"Drivers\" in the guide to entities"};
+check_query(Query) ->
+    Expected = "{Module, Function, Arguments} of a function that also takes SQL and parameters",
+    case is_query(Query) of
+        true -> ok;
+        false -> {expected, Expected}
     end.
 
 -spec is_query(term()) -> boolean().
@@ -110,49 +135,40 @@ text(Name) -> iolist_to_binary([Name || io_lib:latin1_char_list(Name)]).
 -spec acquire(handle(), holt_store:key(), pos_integer() | none) ->
     {ok, holt_store:token(), binary() | none} | {error, term()}.
 acquire(Handle, Key, none) ->
-    case holt_postgres_query:with_growing_token(Handle, acquire, [Key]) of
-        {ok, [[Token, Data]]} when is_integer(Token), is_binary(Data) -> {ok, Token, Data};
-        {ok, []} -> {ok, ?NO_ROW, none};
-        Other -> holt_postgres_query:failure(Other)
-    end;
+    hd(batch(Handle, acquire, [[Key, none]]));
 acquire(Handle, Key, LeaseMs) ->
-    case token(holt_postgres_query:with_growing_token(Handle, lease, [Key, LeaseMs])) of
+    Result = holt_postgres_query:with_growing_token(Handle, lease, [Key, LeaseMs]),
+    case token(holt_postgres_facts:take(Result, [Handle])) of
         {ok, Token} -> {ok, Token, none};
         {error, fenced} -> {error, held};
         Error -> Error
     end.
 
 %% @private
--spec save(handle(), holt_store:key(), holt_store:token(), binary(), holt_store:due() | -1) ->
+-spec save(handle(), holt_store:key(), holt_store:token(), binary(), holt_store:due()) ->
     {ok, holt_store:token()} | {error, term()}.
-save(Handle, Key, Token, Data, none) -> save(Handle, Key, Token, Data, -1);
-save(Handle, Key, ?NO_ROW, Data, Due) -> token(query(Handle, insert, [Key, Data, Due]));
-save(Handle, Key, Token, Data, Due) -> token(query(Handle, update, [Key, Token, Data, Due])).
+save(Handle, Key, Token, Data, Due) ->
+    hd(batch(Handle, save, [[Key, Token, Data, Due]])).
 
 %% @private
 -spec renew(handle(), holt_store:key(), holt_store:token(), non_neg_integer() | none) ->
     ok | {error, term()}.
 renew(Handle, Key, Token, none) ->
-    case token(query(Handle, token, [Key])) of
-        {ok, Token} -> ok;
-        {ok, _Other} -> {error, fenced};
-        {error, fenced} when Token =:= ?NO_ROW -> ok;
-        Error -> Error
-    end;
+    hd(batch(Handle, renew, [[Key, Token, none]]));
 renew(Handle, Key, Token, LeaseMs) ->
     done(token(query(Handle, renew, [Key, Token, LeaseMs]))).
 
 %% @private
 -spec delete(handle(), holt_store:key(), holt_store:token()) -> ok | {error, term()}.
-delete(Handle, Key, ?NO_ROW) -> renew(Handle, Key, ?NO_ROW, none);
-delete(Handle, Key, Token) -> done(token(query(Handle, delete, [Key, Token]))).
+delete(Handle, Key, Token) ->
+    hd(batch(Handle, delete, [[Key, Token]])).
 
 %% @private
 -spec due(handle(), integer(), holt_store:alarm(), pos_integer()) ->
     {ok, [holt_store:alarm()]} | {error, term()}.
-due(Handle, Now, {Due, Key}, Max) ->
-    case query(Handle, due, [Now, Due, Key, Max]) of
-        {ok, Rows} -> {ok, lists:map(fun([At, Of]) when is_integer(At) -> {At, Of} end, Rows)};
+due(Handle, Now, After, Max) ->
+    case holt_postgres_due:find(Handle, [{Handle, After}], Now, Max) of
+        {ok, [Alarms]} -> {ok, Alarms};
         Error -> Error
     end.
 
@@ -180,8 +196,14 @@ peek(Handle, Key) ->
 
 %% @private
 -spec batch(handle(), holt_store:operation(), [Arguments :: list()]) -> [Result :: term()].
-batch(Handle, Operation, Calls) ->
-    holt_postgres_batch:run(Handle, Operation, Calls).
+batch(Handle, acquire, Calls) -> holt_postgres_batch:acquire(Handle, Calls);
+batch(Handle, save, Calls) -> holt_postgres_batch:save(Handle, Calls, fun placeholder/0);
+batch(Handle, renew, Calls) -> holt_postgres_batch:renew(Handle, Calls);
+batch(Handle, delete, Calls) -> holt_postgres_batch:delete(Handle, Calls).
+
+-spec placeholder() -> {Data :: binary(), Due :: non_neg_integer()}.
+placeholder() ->
+    {holt_entity_row:placeholder(), holt_entity_due:of_placeholder()}.
 
 %% @private
 -spec classify(handle(), Reason :: term()) -> holt_store:error_class().

@@ -32,7 +32,7 @@ start_database(Script) ->
     Port.
 
 run(Port) ->
-    Store = {holt_store_postgres, #{query => {bank_db, query, []}}},
+    Store = {holt_store_postgres, #{query => {bank_db, query, []}, resends => false}},
     Children = [
         #{id => bank_db, start => {bank_db, start_link, [Port]}},
         holt_entity:child_spec(bank_account, #{store => Store})

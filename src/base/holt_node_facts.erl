@@ -6,7 +6,7 @@
 %% every scheduler.  While the application is stopped, nothing is known and nothing is stored.
 -module(holt_node_facts).
 
--export([new_table/0, get/1, put/2, forget/2]).
+-export([new_table/0, get/1, put/2, put_new/2, forget/2]).
 
 %% @doc Creates the table for the calling process.
 -spec new_table() -> ok.
@@ -30,6 +30,15 @@ put(Key, Value) ->
         true -> ok
     catch
         error:badarg -> ok
+    end.
+
+%% @doc Stores a fact unless it is known, and returns whether it was new.
+-spec put_new(Key :: term(), Value :: term()) -> boolean().
+put_new(Key, Value) ->
+    try
+        ets:insert_new(?MODULE, {Key, Value})
+    catch
+        error:badarg -> false
     end.
 
 %% @doc Removes a fact, unless it has another value by now.

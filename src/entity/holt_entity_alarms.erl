@@ -3,8 +3,9 @@
 %% @doc Wakes the entities of one type whose rows are due ({@link holt_entity_due}).  An active
 %% entity has a timer for its alarm.
 %%
-%% Every `poll_ms' each node pages through the due alarms and wakes the ids that hash to it.  An
-%% alarm stays in the store until its handler's result is saved, so a failed one is found again.
+%% Every `poll_ms' each node gets the due alarms from its {@link holt_poller}, and wakes the ids
+%% that hash to it.  An alarm stays in the store until its handler's result is saved, so a failed
+%% one is found again.
 %%
 %% `all' begins with the oldest alarm.  `recent' takes only those that have become due since its
 %% last poll, so a backlog or failing alarms do not delay a new one.  `undated' finds the rows that
@@ -30,7 +31,7 @@
 -define(SCAN_MS, 86400000).
 
 -type config() :: holt_entity_config:config().
--type poller() :: all | recent | undated.
+-type role() :: all | recent | undated.
 
 -record(sweep, {
     config :: config(),
@@ -46,13 +47,13 @@
 -spec child_specs(config()) -> [supervisor:child_spec()].
 child_specs(Config) ->
     [
-        #{id => {?MODULE, Poller}, start => {?MODULE, start_link, [Poller, Config]}}
-     || Poller <- [all, recent, undated], is_needed(Poller, Config)
+        #{id => {?MODULE, Role}, start => {?MODULE, start_link, [Role, Config]}}
+     || Role <- [all, recent, undated], is_needed(Role, Config)
     ].
 
-%% A poller would have no test's connection.
--spec is_needed(poller(), config()) -> boolean().
-is_needed(_Poller, #{sandbox := true}) ->
+%% A poll would have no test's connection.
+-spec is_needed(role(), config()) -> boolean().
+is_needed(_Role, #{sandbox := true}) ->
     false;
 is_needed(all, _Config) ->
     true;
@@ -61,26 +62,41 @@ is_needed(recent, #{name := Module, expire_ms := Ms}) ->
 is_needed(undated, #{expire_ms := Ms, store := Store}) ->
     Ms =/= infinity andalso holt_entity_store:offers([{list, 3}], Store) =:= ok.
 
--spec start_link(poller(), config()) -> {ok, pid()}.
-start_link(Poller, Config) ->
-    {ok, proc_lib:spawn_link(?MODULE, init, [Poller, Config])}.
+-spec start_link(role(), config()) -> {ok, pid()}.
+start_link(Role, Config) ->
+    {ok, proc_lib:spawn_link(?MODULE, init, [Role, Config])}.
 
 %% @private
--spec init(poller(), config()) -> no_return().
-init(Poller, Config) ->
-    loop(Poller, os:system_time(millisecond), ok, Config).
-
--spec loop(poller(), LastMs :: integer(), Before :: ok | {error, term()}, config()) -> no_return().
-loop(Poller, Last, Before, #{name := Name, poll_ms := Ms} = Config) ->
-    ok = timer:sleep(max(0, min(Ms, Last + Ms - os:system_time(millisecond)))),
-    ok = drop_exits(),
+-spec init(role(), config()) -> no_return().
+init(undated, Config) ->
+    scan_forever(Config);
+init(Role, Config) ->
     Now = os:system_time(millisecond),
-    Result = poll(Poller, Last, Now, Config),
-    case {Poller, Before, Result} of
+    loop(Role, #{began => holt_deadline:new(0), now_ms => Now, result => {ok, []}}, ok, Config).
+
+-spec loop(all | recent, Last :: holt_poller:page(), Before :: ok | {error, term()}, config()) ->
+    no_return().
+loop(Role, Last, Before, #{name := Name, store := Store, poll_ms := Ms} = Config) ->
+    Page = holt_poller:poll(Store, start_of(Role, Last), map_get(began, Last), Ms),
+    ok = drop_exits(),
+    Result = poll(Role, Page, Config),
+    case {Role, Before, Result} of
         {all, ok, {error, Why}} -> ok = holt_entity_log:no_alarms(Name, Why);
         _ -> ok
     end,
-    loop(Poller, Now, Result, Config).
+    loop(Role, Page, Result, Config).
+
+-spec start_of(all | recent, Last :: holt_poller:page()) -> holt_store:alarm().
+start_of(all, _Last) -> {-1, <<>>};
+start_of(recent, #{now_ms := Ms}) -> {Ms, <<>>}.
+
+-spec scan_forever(config()) -> no_return().
+scan_forever(#{poll_ms := Ms} = Config) ->
+    ok = timer:sleep(Ms),
+    ok = drop_exits(),
+    Now = os:system_time(millisecond),
+    ok = scan(<<>>, ?SCAN_MS, new_sweep(Now, holt_deadline:timeout_ms(infinity), Config)),
+    scan_forever(Config).
 
 -spec drop_exits() -> ok.
 drop_exits() ->
@@ -89,22 +105,20 @@ drop_exits() ->
     after 0 -> ok
     end.
 
--spec poll(poller(), LastMs :: integer(), NowMs :: integer(), config()) -> ok | {error, term()}.
-poll(all, _Last, Now, Config) ->
+-spec poll(all | recent, holt_poller:page(), config()) -> ok | {error, term()}.
+poll(all, #{now_ms := Now} = Page, Config) ->
     ok = holt_alarm_backoff:purge(Config),
-    case sweep({-1, <<>>}, new_sweep(Now, holt_deadline:timeout_ms(infinity), Config)) of
+    case sweep(Page, new_sweep(Now, holt_deadline:timeout_ms(infinity), Config)) of
         {ok, #sweep{config = #{name := Name}, overdue = Overdue}} ->
             holt_entity_metrics:set(Name, entity_alarms_overdue, Overdue);
         {error, Why} ->
             {error, Why}
     end;
-poll(recent, Last, Now, Config) ->
-    case sweep({Last, <<>>}, new_sweep(Now, ?RECENT_MS, Config)) of
+poll(recent, #{now_ms := Now} = Page, Config) ->
+    case sweep(Page, new_sweep(Now, ?RECENT_MS, Config)) of
         {ok, _Sweep} -> ok;
         {error, Why} -> {error, Why}
-    end;
-poll(undated, _Last, Now, Config) ->
-    scan(<<>>, ?SCAN_MS, new_sweep(Now, holt_deadline:timeout_ms(infinity), Config)).
+    end.
 
 -spec new_sweep(NowMs :: integer(), Ms :: non_neg_integer(), config()) -> #sweep{}.
 new_sweep(Now, Ms, Config) ->
@@ -116,20 +130,19 @@ new_sweep(Now, Ms, Config) ->
         slow_at = holt_deadline:new(?SLOW_MS)
     }.
 
--spec sweep(After :: holt_store:alarm(), #sweep{}) -> {ok, #sweep{}} | {error, term()}.
-sweep(After, #sweep{config = #{store := Store}, now = Now} = Sweep) ->
-    case holt_entity_store:call(Store, due, [Now, After, ?PAGE]) of
-        {ok, Alarms} ->
-            Own = own(Alarms, Sweep),
-            Overdue = length([Alarm || Alarm <- Own, is_overdue(Alarm, Sweep)]),
-            Counted = Sweep#sweep{overdue = Sweep#sweep.overdue + Overdue},
-            case wake_all(Own, Counted) of
-                {ok, Next} when length(Alarms) >= ?PAGE -> sweep(lists:last(Alarms), Next);
-                _FinishedOrLate -> {ok, Counted}
-            end;
-        {error, Why} ->
-            {error, Why}
-    end.
+%% A later page may have rows that have become due since.  Leaving them out lets the sweep end.
+-spec sweep(holt_poller:page(), #sweep{}) -> {ok, #sweep{}} | {error, term()}.
+sweep(#{result := {ok, Found}}, #sweep{config = #{store := Store}, now = Now} = Sweep) ->
+    Alarms = [Alarm || {Due, _} = Alarm <- Found, Due =< Now],
+    Own = own(Alarms, Sweep),
+    Overdue = length([Alarm || Alarm <- Own, is_overdue(Alarm, Sweep)]),
+    Counted = Sweep#sweep{overdue = Sweep#sweep.overdue + Overdue},
+    case {wake_all(Own, Counted), holt_poller:is_full(Alarms)} of
+        {{ok, Next}, true} -> sweep(holt_poller:page(Store, lists:last(Alarms)), Next);
+        _FinishedOrLate -> {ok, Counted}
+    end;
+sweep(#{result := {error, Why}}, _Sweep) ->
+    {error, Why}.
 
 -spec is_overdue({Id :: term(), Due :: integer()}, #sweep{}) -> boolean().
 is_overdue({Id, Due}, #sweep{config = #{poll_ms := Ms} = Config, now = Now}) ->
@@ -137,7 +150,7 @@ is_overdue({Id, Due}, #sweep{config = #{poll_ms := Ms} = Config, now = Now}) ->
 
 -spec scan(After :: holt_store:key(), PauseMs :: pos_integer(), #sweep{}) -> ok.
 scan(After, PauseMs, #sweep{config = #{store := Store, poll_ms := Ms}, now = Now} = Sweep) ->
-    case holt_entity_store:call(Store, list, [After, ?PAGE]) of
+    case holt_poller:read(Store, {list, After, ?PAGE}) of
         {ok, []} ->
             timer:sleep(PauseMs);
         {ok, Rows} ->

@@ -60,11 +60,10 @@ run_stream({Stream, Proof, First, Messages}, Request, #data{state = State} = Bef
             {ok, wait, Data}
     end.
 
-%% The first write may have reached only this node's replica of a map, so it is repeated.
 -spec repeated(Last :: pos_integer(), #request{}, #data{}) -> result().
 repeated(Last, Request, Data) ->
     Waiters = holt_entity_request:waiter(Request, {applied, Last}, earlier),
-    {ok, wait, holt_entity_upkeep:save(Waiters, Request, Data)}.
+    {ok, wait, holt_entity_upkeep:answer_repeat(Waiters, Request, Data)}.
 
 -spec run([term(), ...], Number :: pos_integer(), #batch{}, #data{}) -> result().
 run([Message | Others], Number, #batch{deadline = Deadline} = Batch, Data) ->

@@ -14,7 +14,7 @@ event(Name, Id, Event, Measurements, Metadata) ->
     holt_bell:tell(Name, [holt, entity, Event], Measurements, Full).
 
 -spec failed(module(), Id :: term(), holt_entity:failure()) -> ok.
-failed(Name, Id, fenced) ->
+failed(Name, Id, Why) when Why =:= fenced; Why =:= {outcome_unknown, fenced} ->
     _ =
         holt_log:may_say(Name, conflicts) andalso
             ?LOG_NOTICE(

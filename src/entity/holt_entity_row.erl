@@ -25,7 +25,7 @@
 %% begin with an atom, since an atom is greater than any time.
 -module(holt_entity_row).
 
--export([blank/1, encode/1, decode/1, without_casts/1]).
+-export([blank/1, placeholder/0, encode/1, decode/1, without_casts/1]).
 
 -export_type([row/0, ticket/0, receipt/0, marks/0]).
 
@@ -63,6 +63,12 @@ blank(Version) ->
         outbox => #{},
         inbox => holt_entity_inbox:new()
     }.
+
+%% @doc Returns the blank row with which PostgreSQL reserves a key for its first save.  It has no
+%% state for release 0.3.0, so its version makes that release refuse it.
+-spec placeholder() -> binary().
+placeholder() ->
+    encode(blank(1 bsl 62)).
 
 -spec without_casts(row()) -> row().
 without_casts(Row) ->

@@ -96,7 +96,7 @@ migrate(#{name := Type, store_ms := Ms} = Config, Id, Row) ->
 
 -spec call(holt_entity_store:store(), list | peek, [term()]) -> term().
 call(Store, Function, Arguments) ->
-    case holt_entity_store:call(Store, Function, Arguments) of
+    case holt_entity_store:call_repeatedly(Store, Function, Arguments) of
         {ok, Result} -> Result;
         {error, Reason} -> throw({?MODULE, Reason})
     end.

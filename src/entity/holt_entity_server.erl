@@ -242,7 +242,8 @@ perform(Operation, #request{ticket = Ticket} = Request, #data{state = State} = D
 
 -spec repeated(holt_entity_row:receipt() | expired, #request{}, #data{}) -> result().
 repeated({reply, Reply}, Request, Data) ->
-    answer_late(Request, Reply, Data);
+    Waiters = holt_entity_request:waiter(Request, Reply, earlier),
+    {noreply, holt_entity_commit:touch(holt_entity_upkeep:answer_repeat(Waiters, Request, Data))};
 repeated(Receipt, #request{ticket = Ticket} = Request, Data) ->
     case {deferred_tag(Ticket, Data), Receipt} of
         {none, deferred} -> refuse({outcome_unknown, reply_lost}, Request, Data);
@@ -413,6 +414,7 @@ fail(Why, Request, #data{config = #{name := Name}, id = Id} = Data) ->
     ok = holt_entity_request:refuse(Request, Why),
     case Why of
         fenced -> timer:sleep(rand:uniform(?FENCED_MS));
+        {outcome_unknown, fenced} -> timer:sleep(rand:uniform(?FENCED_MS));
         _ -> ok
     end,
     {stop, {shutdown, Why}, Data}.

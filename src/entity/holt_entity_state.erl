@@ -11,7 +11,7 @@
 -export([encode/3, encode_again/1]).
 -export([receipt/2, remember/3, forget/2, is_crowded/1]).
 -export([outbox/1, set_outbox/2, inbox/1, set_inbox/2]).
--export([is_needless/1, is_untidy/1, is_as_loaded/1]).
+-export([is_needless/1, is_untidy/1, is_due_outdated/1]).
 
 -export_type([state/0]).
 
@@ -25,7 +25,7 @@
     alarm :: holt_store:due(),
     %% The last row that was loaded or saved, after migration and less what is no longer needed.
     row :: holt_entity_row:row(),
-    stored :: no | loaded | saved,
+    stored :: no | loaded | {saved, holt_store:due()},
     %% The stored row has something that should not stay there.
     is_untidy = false :: boolean()
 }).
@@ -82,9 +82,13 @@ is_restored(none) -> false.
 -spec is_stored(state()) -> boolean().
 is_stored(#state{stored = Stored}) -> Stored =/= no.
 
-%% @doc Returns whether the store has a row that this process has not written.
--spec is_as_loaded(state()) -> boolean().
-is_as_loaded(#state{stored = Stored}) -> Stored =:= loaded.
+%% @doc Returns whether the stored row may be due at another time than a save would give it.  Its
+%% time may be rounded, or rest on another `expire_ms'.
+-spec is_due_outdated(state()) -> boolean().
+is_due_outdated(#state{stored = {saved, Due}, row = Row, id = Id, config = Config}) ->
+    Due =/= holt_entity_due:of_row(Row, Id, Config);
+is_due_outdated(#state{stored = Stored}) ->
+    Stored =:= loaded.
 
 %% @doc Returns whether the store has a blank row that can be removed.
 -spec is_needless(state()) -> boolean().
@@ -167,8 +171,8 @@ encode(Receipts, RowMax, #state{config = #{state_bytes_max := Max, expire_ms := 
     Row = stamp(Ms, holt_entity_receipts:add(Receipts, Kept)),
     case fit(Row, Receipts, Max, RowMax) of
         {ok, Data} ->
-            Saved = State#state{row = Row, stored = saved, is_untidy = false},
-            {ok, Data, holt_entity_due:of_row(Row, Ms), Saved};
+            Due = holt_entity_due:of_row(Row, State#state.id, State#state.config),
+            {ok, Data, Due, State#state{row = Row, stored = {saved, Due}, is_untidy = false}};
         NoRoomOrError ->
             NoRoomOrError
     end.
@@ -205,8 +209,8 @@ stamp(Ms, #{marks := Marks} = Row) when
     Ms =:= infinity; is_map_key(changed, Marks); is_map_key(blank, Marks)
 ->
     Row;
-stamp(_Ms, #{marks := Marks} = Row) ->
-    Row#{marks := Marks#{changed => os:system_time(millisecond)}}.
+stamp(Ms, #{marks := Marks} = Row) ->
+    Row#{marks := Marks#{changed => holt_entity_due:time_of_change(Ms)}}.
 
 %%--------------------------------------------------------------------
 %% Receipts and casts

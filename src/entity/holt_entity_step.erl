@@ -40,7 +40,7 @@ begin_with(Actions, #data{state = State} = Data) ->
     returned(init, Result, holt_entity_effects:take(), #request{}, none, Data).
 
 %% @doc Answers a call whose handler has run earlier.  If the row has its ticket, the reply is
-%% stored too.  The first write may have reached only this node's replica of a map.
+%% stored too.
 -spec answer_late(#request{}, Reply :: term(), #data{}) -> result().
 answer_late(#request{ticket = Ticket} = Request, Reply, #data{state = State} = Data) ->
     IsStored = holt_entity_state:receipt(Ticket, State) =/= new,

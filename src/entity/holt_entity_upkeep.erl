@@ -4,7 +4,7 @@
 %% and removing a row that is no longer needed.
 -module(holt_entity_upkeep).
 
--export([resume_casts/1, rested/2, wake/2, audit/3, save/3, before_stop/1]).
+-export([resume_casts/1, rested/2, wake/2, audit/3, answer_repeat/3, before_stop/1]).
 
 -include("holt_entity_data.hrl").
 
@@ -47,8 +47,7 @@ wake(Request, #data{state = State} = Data) ->
             tidy(Waiters, Request, holt_entity_audit:at_once(Data));
         #{alarm := Alarm} ->
             IsFailing = Alarm =/= none andalso Alarm =< os:system_time(millisecond),
-            case holt_entity_state:is_as_loaded(State) andalso not IsFailing of
-                %% The row's time may rest on another `expire_ms'.
+            case holt_entity_state:is_due_outdated(State) andalso not IsFailing of
                 true -> save(Waiters, Request, Data);
                 false -> tidy(Waiters, Request, Data)
             end
@@ -65,6 +64,15 @@ audit({Receiver, Stream}, Request, Data) ->
         false ->
             Waiters = holt_entity_request:waiter(Request, closed, read),
             answer(Waiters, Request#request{confirm = true}, Data)
+    end.
+
+%% @doc Answers a repeated request whose change is in the row.  The first write may have reached
+%% only this node's replica of a map, so it is repeated.  PostgreSQL shows only what is committed.
+-spec answer_repeat([waiter()], #request{}, #data{}) -> #data{}.
+answer_repeat(Waiters, Request, #data{config = #{store := Store}} = Data) ->
+    case holt_entity_store:is_postgres(Store) of
+        true -> answer(Waiters, Request, Data);
+        false -> save(Waiters, Request, Data)
     end.
 
 %% @doc Leaves as little as possible in the row, since the entity's successor may never come.
@@ -89,7 +97,7 @@ tidy(Waiters, Request, #data{state = State} = Data) ->
         false -> answer(Waiters, Request, Data)
     end.
 
-%% @doc Writes the row again, and then sends these replies.
+%% Writes the row again, and then sends these replies.
 -spec save([waiter()], #request{}, #data{}) -> #data{}.
 save(Waiters, Request, #data{state = State, saves = Saves} = Data) ->
     {Row, Due, Next} = holt_entity_state:encode_again(State),

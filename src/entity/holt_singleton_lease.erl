@@ -285,7 +285,7 @@ leave(Data) ->
 -spec release(Announcements :: [leaving | released], #data{}) -> ok.
 release(Announcements, #data{config = #{store := Store, key := Key, lease := Name}} = Data) ->
     true = ets:delete(Name, token),
-    case holt_entity_store:call(Store, renew, [Key, Data#data.token, 0]) of
+    case holt_entity_store:call_repeatedly(Store, renew, [Key, Data#data.token, 0]) of
         ok ->
             _ = [
                 erlang:send({Name, Node}, {'$gen_cast', Message}, [noconnect, nosuspend])

@@ -2,20 +2,32 @@
 %% @private
 %% @doc Calls a {@link holt_store}.  A store that raises, hangs or returns nonsense yields an error,
 %% which no caller can take for a missing row.
+%%
+%% The PostgreSQL store wraps two kinds of reason, and users see only what is inside:
+%%
+%% ```
+%%   {holt_disconnected, Reason}      the connection was lost; the operation may be repeated
+%%   {holt_in_doubt, Token, Reason}   a write with this token may have run, or may yet run
+%% '''
 -module(holt_entity_store).
 
 -export([open/2, with_concurrency/2, with_owner/2, child_specs/1]).
--export([load/3, queued/3, row_bytes_max/2, offers/2]).
--export([call/3, release/1, explain/1]).
+-export([load/3, queued/3, row_bytes_max/2, offers/2, is_postgres/1]).
+-export([call/3, call_repeatedly/3, release/1, explain/1]).
 %% For holt_writer
--export([id/1, writer/1, timeout/1, places/1, is_batching/1, perform/4]).
+-export([id/1, writer/1, poller/1, timeout/1, places/1, is_batching/1, perform/3]).
 
--export_type([store/0, id/0, result/0]).
+-export_type([store/0, id/0, read/0, result/0]).
 
+-define(IS_POSTGRES(Module),
+    (Module =:= holt_store_postgres orelse Module =:= 'Elixir.Holt.Store.Postgres')
+).
 -define(IS_OWN(Module),
     (Module =:= holt_store_map orelse Module =:= 'Elixir.Holt.Store.Map' orelse
-        Module =:= holt_store_postgres orelse Module =:= 'Elixir.Holt.Store.Postgres')
+        ?IS_POSTGRES(Module))
 ).
+
+-define(PAUSE_MS_MAX, 200).
 
 -record(store, {
     id :: reference(),
@@ -25,6 +37,7 @@
     handle :: holt_store:handle(),
     ms :: pos_integer(),
     writer :: atom(),
+    poller :: atom(),
     is_batching :: boolean(),
     concurrency = 1 :: pos_integer()
 }).
@@ -32,7 +45,12 @@
 -opaque store() :: #store{}.
 -type id() :: reference() | {reference(), Owner :: pid()}.
 -type success() :: ok | {ok, term()} | {ok, holt_store:token(), binary() | none}.
--type result() :: success() | fenced | {holt_store:error_class(), Reason :: term()}.
+-type failure() :: fenced | {holt_store:error_class(), Reason :: term()}.
+-type result() :: success() | failure() | {in_doubt, holt_store:token(), failure()}.
+%% `due' returns a page for each search.  Only PostgreSQL takes several, which share a table.
+-type read() ::
+    {due, [{store(), After :: holt_store:alarm()}, ...], NowMs :: integer(), Max :: pos_integer()}
+    | {list, After :: holt_store:key(), Max :: pos_integer()}.
 
 %% @doc Checks the option `store'.  It does not contact the store.
 -spec open(term(), holt_store:context()) -> {ok, store()} | {error, holt_options:cause()}.
@@ -56,7 +74,8 @@ init(Module, Options, #{timeout := Ms} = Context) ->
                 module = Module,
                 handle = Handle,
                 ms = Ms,
-                writer = writer_name(Module, Options),
+                writer = name(Module, ".writer.", pool(Options)),
+                poller = name(Module, ".poller.", {pool(Options), table(Module, Handle, Context)}),
                 is_batching = erlang:function_exported(Module, batch, 3)
             }};
         {error, Cause} ->
@@ -64,10 +83,20 @@ init(Module, Options, #{timeout := Ms} = Context) ->
     end.
 
 %% Entity types whose options differ only in the table use the same connections.
--spec writer_name(module(), Options :: map()) -> atom().
-writer_name(Module, Options) ->
-    Hash = erlang:phash2(maps:remove(table, Options), 1 bsl 32),
-    holt_atom:derive("holt.", Module, ".writer." ++ integer_to_list(Hash, 36)).
+-spec pool(Options :: map()) -> map().
+pool(Options) ->
+    maps:without([table, resends], Options).
+
+%% Other stores can search only one type at a time, so each type counts as a table.
+-spec table(module(), holt_store:handle(), holt_store:context()) -> binary().
+table(Module, #{table := Table}, _Context) when ?IS_POSTGRES(Module) -> Table;
+table(_Module, _Handle, #{kind := Kind}) -> Kind.
+
+%% Two tables must never share a poller, so the hash is too long for a collision.
+-spec name(module(), Role :: string(), Shared :: term()) -> atom().
+name(Module, Role, Shared) ->
+    <<Hash:64, _/binary>> = erlang:md5(term_to_binary(Shared, [deterministic])),
+    holt_atom:derive("holt.", Module, Role ++ integer_to_list(Hash, 36)).
 
 -spec not_a_store(term()) -> {error, holt_options:cause()}.
 not_a_store(Term) ->
@@ -108,6 +137,10 @@ offers(Callbacks, #store{module = Module}) ->
         [{Name, Arity} | _] -> {invalid, {no_store_callback, Module, Name, Arity}}
     end.
 
+-spec is_postgres(store()) -> boolean().
+is_postgres(#store{module = Module}) ->
+    ?IS_POSTGRES(Module).
+
 -spec child_specs(store()) -> [supervisor:child_spec()].
 child_specs(#store{module = Module, handle = Handle}) ->
     [Spec || erlang:function_exported(Module, child_specs, 1), Spec <- Module:child_specs(Handle)].
@@ -117,12 +150,38 @@ child_specs(#store{module = Module, handle = Handle}) ->
 -spec call(store(), acquire | renew | due | list | peek | release, [term()]) ->
     success() | {error, term()}.
 call(#store{ms = Ms} = Store, Function, Arguments) ->
-    try holt_deadline:within(fun() -> invoke(Store, Function, Arguments) end, Ms) of
-        {ok, Result} -> checked(Function, Result);
-        timeout -> {error, timeout}
-    catch
-        exit:Reason -> {error, Reason}
+    unclassified(attempt(Store, Function, Arguments, Ms)).
+
+%% @doc Like {@link call/3}, but repeats the operation within that limit after a transient error.
+-spec call_repeatedly(store(), renew | list | peek, [term()]) -> success() | {error, term()}.
+call_repeatedly(#store{ms = Ms} = Store, Function, Arguments) ->
+    repeat(fun(Left) -> attempt(Store, Function, Arguments, Left) end, holt_deadline:new(Ms), 1).
+
+-spec repeat(fun((timeout()) -> result()), holt_deadline:deadline(), PauseMs :: pos_integer()) ->
+    success() | {error, term()}.
+repeat(Attempt, Deadline, PauseMs) ->
+    Result = Attempt(holt_deadline:left(Deadline)),
+    case {Result, holt_deadline:left(Deadline) > 2 * PauseMs} of
+        {{transient, _}, true} ->
+            ok = timer:sleep(PauseMs),
+            repeat(Attempt, Deadline, min(2 * PauseMs, ?PAUSE_MS_MAX));
+        _ ->
+            unclassified(Result)
     end.
+
+-spec attempt(store(), atom(), [term()], timeout()) -> result().
+attempt(Store, Function, Arguments, Ms) ->
+    try holt_deadline:within(fun() -> run(Store, Function, Arguments) end, Ms) of
+        {ok, Result} -> Result;
+        timeout -> {unknown, timeout}
+    catch
+        exit:Reason -> {unknown, Reason}
+    end.
+
+-spec unclassified(result()) -> success() | {error, term()}.
+unclassified(fenced) -> {error, fenced};
+unclassified({Class, Reason}) when Class =/= ok -> {error, Reason};
+unclassified(Success) -> Success.
 
 -spec release(store()) -> ok.
 release(#store{module = Module} = Store) ->
@@ -139,6 +198,9 @@ explain({sequence_behind, Table, Reason}) ->
         [" cannot advance it (", holt_error:show(Reason, 20), "); run SELECT setval("],
         ["pg_get_serial_sequence('", Table, "', 'token'), max(token)) FROM ", Table]
     ];
+explain({bad_return, query, Value}) ->
+    ["the query function returned ", holt_error:show(Value, 20), "; return {ok, Rows}, with"
+        " integers for bigint and binaries for bytea"];
 explain(not_synchronized) ->
     "this node's map has yet to receive the states of its peers";
 explain(locked) ->
@@ -158,6 +220,9 @@ id(#store{id = Id, owner = Owner}) -> {Id, Owner}.
 -spec writer(store()) -> atom().
 writer(#store{writer = Name}) -> Name.
 
+-spec poller(store()) -> atom().
+poller(#store{poller = Name}) -> Name.
+
 -spec timeout(store()) -> pos_integer().
 timeout(#store{ms = Ms}) -> Ms.
 
@@ -175,17 +240,35 @@ places(#store{is_batching = true, concurrency = Max}) -> {(Max + 1) div 2, Max};
 places(#store{concurrency = Max}) -> {Max, 2 * Max}.
 
 %% @doc Runs calls of one operation in the calling process, and returns a result for each.
--spec perform(store(), single | batch, holt_store:operation(), Calls :: [[term()], ...]) ->
-    [result(), ...].
-perform(Store, single, Operation, [Arguments]) ->
-    [classified(checked(Operation, invoke(Store, Operation, Arguments)), Store)];
-perform(Store, batch, Operation, Calls) ->
+-spec perform(store(), holt_store:operation() | read, Calls :: [[term()], ...]) -> [result(), ...].
+perform(Store, read, [[Read]]) ->
+    [read(Store, Read)];
+perform(#store{is_batching = false} = Store, Operation, [Arguments]) ->
+    [run(Store, Operation, Arguments)];
+perform(Store, Operation, Calls) ->
     Results =
         case invoke(Store, batch, [Operation, Calls]) of
             Each when length(Each) =:= length(Calls) -> Each;
             Other -> lists:duplicate(length(Calls), checked(batch, Other))
         end,
     [classified(checked(Operation, Result), Store) || Result <- Results].
+
+-spec read(store(), read()) -> result().
+read(Store, {list, After, Max}) ->
+    run(Store, list, [After, Max]);
+read(#store{module = Module} = Store, {due, Searches, Now, Max}) when ?IS_POSTGRES(Module) ->
+    OfHandles = [{Handle, After} || {#store{handle = Handle}, After} <- Searches],
+    Result = invoke(Store#store{module = holt_postgres_due}, find, [OfHandles, Now, Max]),
+    classified(Result, Store);
+read(Store, {due, [{_Store, After}], Now, Max}) ->
+    case run(Store, due, [Now, After, Max]) of
+        {ok, Alarms} -> {ok, [Alarms]};
+        Failure -> Failure
+    end.
+
+-spec run(store(), atom(), [term()]) -> result().
+run(Store, Function, Arguments) ->
+    classified(checked(Function, invoke(Store, Function, Arguments)), Store).
 
 -spec invoke(store(), atom(), [term()]) -> term().
 invoke(#store{module = Module, handle = Handle, owner = Owner}, Function, Arguments) ->
@@ -210,6 +293,10 @@ checked(Function, Other) -> {error, {bad_return, Function, Other}}.
 -spec classified(success() | {error, term()}, store()) -> result().
 classified({error, fenced}, _Store) ->
     fenced;
+classified({error, {holt_disconnected, Reason}}, _Store) ->
+    {transient, Reason};
+classified({error, {holt_in_doubt, Token, Reason}}, Store) ->
+    {in_doubt, Token, classified({error, Reason}, Store)};
 classified({error, Reason}, #store{module = Module} = Store) ->
     case erlang:function_exported(Module, classify, 2) andalso invoke(Store, classify, [Reason]) of
         transient -> {transient, Reason};

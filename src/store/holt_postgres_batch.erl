@@ -1,38 +1,57 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Performs one kind of operation on many rows of {@link holt_store_postgres}.
+%% @doc Performs one kind of operation on the rows of entities in {@link holt_store_postgres}.
+%%
+%% Any statement may run twice, or late.  So a state is written only by an update that presents the
+%% row's token and replaces it, which can succeed once.  An insert has no token to present, and a
+%% late one would bring back a deleted state.  It therefore writes only a placeholder, which means
+%% the same as no row.
 %%
 %% No row holds up another.  One that is locked is skipped, and gets `{error, locked}'.  If a row
 %% makes the statement fail, each half of the rows is tried alone.
 -module(holt_postgres_batch).
 
--export([run/3]).
+-export([acquire/2, save/3, renew/2, delete/2]).
 
-%% As in holt_store_postgres
+%% The token of a key that has no row.  The sequence starts at 1.
 -define(NO_ROW, 0).
 
 -type handle() :: holt_postgres_query:handle().
+%% The arguments of the store's callback, after the handle.
+-type call() :: [term(), ...].
 %% The parameters of a row begin with its key.
 -type row() :: [integer() | binary(), ...].
 %% The other columns that a statement has returned for a key.
 -type found() :: list() | missing | {error, term()}.
+-type token() :: {ok, holt_store:token()} | {error, term()}.
+-type placeholder() :: {Data :: binary(), Due :: non_neg_integer()}.
 
--spec run(handle(), holt_store:operation(), [Arguments :: list()]) -> [Result :: term()].
-run(Handle, acquire, Calls) ->
-    Keys = [Key || [Key, none] <- Calls],
-    Found = find(Handle, acquire, [[Key] || Key <- Keys]),
-    [acquired(map_get(Key, Found)) || Key <- Keys];
-run(Handle, save, Calls) ->
-    New = [[Key, Data, due(Due)] || [Key, ?NO_ROW, Data, Due] <- Calls],
-    Old = [[Key, Token, Data, due(Due)] || [Key, Token, Data, Due] <- Calls, Token =/= ?NO_ROW],
-    Found = maps:merge(find(Handle, insert, New), change(Handle, update, Old)),
-    [saved(map_get(Key, Found)) || [Key | _] <- Calls];
-run(Handle, renew, Calls) ->
-    Found = find(Handle, token, [[Key] || [Key, _, none] <- Calls]),
-    [checked(Token, map_get(Key, Found)) || [Key, Token, none] <- Calls];
-run(Handle, delete, Calls) ->
-    Found = change(Handle, delete, Calls),
-    [checked(Token, map_get(Key, Found)) || [Key, Token] <- Calls].
+-spec acquire(handle(), [call()]) -> [{ok, holt_store:token(), binary() | none} | {error, term()}].
+acquire(Handle, Calls) ->
+    Found = find(Handle, acquire, [[Key] || [Key, none] <- Calls]),
+    [acquired(map_get(Key, Found)) || [Key, none] <- Calls].
+
+-spec save(handle(), [call()], fun(() -> placeholder())) -> [token()].
+save(Handle, Calls, Placeholder) ->
+    Reserved = reserve(Handle, [Key || [Key, ?NO_ROW | _] <- Calls], Placeholder),
+    Rows = [
+        [Key, Token, Data, due(Due)]
+     || [Key, Given, Data, Due] <- Calls, {ok, Token} <- [maps:get(Key, Reserved, {ok, Given})]
+    ],
+    Results = maps:merge(Reserved, write(Handle, update, Rows)),
+    [map_get(Key, Results) || [Key | _] <- Calls].
+
+-spec renew(handle(), [call()]) -> [ok | {error, term()}].
+renew(Handle, Calls) ->
+    Found = find(Handle, token, [[Key] || [Key | _] <- Calls]),
+    [checked(Token, map_get(Key, Found)) || [Key, Token | _] <- Calls].
+
+-spec delete(handle(), [call()]) -> [ok | {error, term()}].
+delete(Handle, Calls) ->
+    {Unstored, Stored} = lists:partition(fun([_, Token]) -> Token =:= ?NO_ROW end, Calls),
+    Checked = lists:zip([Key || [Key, _] <- Unstored], renew(Handle, Unstored)),
+    Results = maps:merge(maps:from_list(Checked), write(Handle, delete, Stored)),
+    [deleted(map_get(Key, Results)) || [Key, _] <- Calls].
 
 -spec due(holt_store:due()) -> integer().
 due(none) -> -1;
@@ -44,11 +63,6 @@ acquired([Token, Data]) when is_integer(Token), is_binary(Data) -> {ok, Token, D
 acquired(missing) -> {ok, ?NO_ROW, none};
 acquired(Other) -> holt_postgres_query:failure(Other).
 
--spec saved(found()) -> {ok, holt_store:token()} | {error, term()}.
-saved([Token]) when is_integer(Token) -> {ok, Token};
-saved(missing) -> {error, fenced};
-saved(Other) -> holt_postgres_query:failure(Other).
-
 -spec checked(holt_store:token(), found()) -> ok | {error, term()}.
 checked(Token, [Token]) -> ok;
 checked(_Token, [Other]) when is_integer(Other) -> {error, fenced};
@@ -56,22 +70,63 @@ checked(?NO_ROW, missing) -> ok;
 checked(_Token, missing) -> {error, fenced};
 checked(_Token, Other) -> holt_postgres_query:failure(Other).
 
-%% A row that the statement has left out is locked if it still has the token.  Otherwise the result
-%% says what is there instead: no row, or one of another copy.
--spec change(handle(), update | delete, [row()]) -> #{holt_store:key() => found()}.
-change(Handle, Name, Rows) ->
-    Found = find(Handle, Name, Rows),
-    Skipped = [{Key, Token} || [Key, Token | _] <- Rows, map_get(Key, Found) =:= missing],
-    Tokens = find(Handle, token, [[Key] || {Key, _} <- Skipped]),
-    Reasons = [{Key, skipped(Token, map_get(Key, Tokens))} || {Key, Token} <- Skipped],
-    maps:merge(Found, maps:from_list(Reasons)).
+-spec deleted(ok | token()) -> ok | {error, term()}.
+deleted({ok, _Token}) -> ok;
+deleted(Result) -> Result.
 
--spec skipped(holt_store:token(), found()) -> found().
-skipped(Token, [Token]) -> {error, locked};
-skipped(_Token, [_Other]) -> {error, fenced};
-skipped(_Token, missing) -> missing;
-%% The row has not changed, and the next attempt finds out why.
-skipped(_Token, _Error) -> {error, locked}.
+%%--------------------------------------------------------------------
+%% Writing
+
+%% A placeholder that is in the way may be this insert's own, or a late one.  Taking it over with a
+%% new token fences any other copy that was about to fill it.
+-spec reserve(handle(), [holt_store:key()], fun(() -> placeholder())) ->
+    #{holt_store:key() => token()}.
+reserve(_Handle, [], _Placeholder) ->
+    #{};
+reserve(Handle, Keys, Placeholder) ->
+    {Data, Due} = Placeholder(),
+    Inserted = find(Handle, insert, [[Key, Data, Due] || Key <- Keys]),
+    Taken = find(Handle, reclaim, [[Key, Data] || Key <- Keys, map_get(Key, Inserted) =:= missing]),
+    maps:map(fun(_Key, Found) -> token(Found) end, maps:merge(Inserted, Taken)).
+
+-spec token(found()) -> token().
+token([Token]) when is_integer(Token) -> {ok, Token};
+token(missing) -> {error, fenced};
+token(Other) -> holt_postgres_query:failure(Other).
+
+-spec write(handle(), update | delete, [row()]) -> #{holt_store:key() => token()}.
+write(Handle, Name, Rows) ->
+    Written = find(Handle, Name, Rows),
+    Current = find(Handle, token, [[Key] || [Key | _] <- Rows, map_get(Key, Written) =:= missing]),
+    Result = fun(Key, Token) ->
+        case map_get(Key, Written) of
+            missing -> {error, skipped(Token, map_get(Key, Current))};
+            Found -> token(Found)
+        end
+    end,
+    maps:from_list([{Key, proven(Result(Key, Token), Token, Handle)} || [Key, Token | _] <- Rows]).
+
+%% A row that the statement has left out is locked if it still has the token.
+-spec skipped(holt_store:token(), Current :: found()) -> locked | fenced.
+skipped(Token, [Token]) -> locked;
+skipped(_Token, [_Other]) -> fenced;
+skipped(_Token, missing) -> fenced;
+%% The next attempt finds out why.
+skipped(_Token, _Error) -> locked.
+
+%% A failure describes one attempt.  If the driver may have made another, that one may have taken
+%% the token, may hold the lock, or may be yet to run.  The row cannot settle it: another copy may
+%% have written the same bytes, or built on these.
+-spec proven(token(), Presented :: holt_store:token(), handle()) -> token().
+proven({error, {holt_disconnected, _} = Reason}, Token, _Handle) ->
+    {error, {holt_in_doubt, Token, Reason}};
+proven({error, Reason}, Token, #{resends := true}) ->
+    {error, {holt_in_doubt, Token, Reason}};
+proven(Result, _Token, _Handle) ->
+    Result.
+
+%%--------------------------------------------------------------------
+%% Statements
 
 -spec find(handle(), atom(), [row()]) -> #{holt_store:key() => found()}.
 find(_Handle, _Name, []) ->
@@ -80,7 +135,7 @@ find(Handle, Name, Rows) ->
     Keys = [Key || [Key | _] <- Rows],
     case query(Handle, Name, Rows) of
         {ok, Returned} ->
-            Found = maps:from_list([{Key, Columns} || [Key | Columns] <- Returned]),
+            Found = maps:from_list(lists:map(fun([Key | Columns]) -> {Key, Columns} end, Returned)),
             maps:merge(maps:from_keys(Keys, missing), Found);
         {error, Reason} ->
             case length(Rows) > 1 andalso holt_postgres_error:is_of_one_row(Reason) of
@@ -93,8 +148,11 @@ find(Handle, Name, Rows) ->
     end.
 
 -spec query(handle(), atom(), [row(), ...]) -> holt_postgres_query:result().
-query(Handle, acquire, [Row]) ->
-    holt_postgres_query:with_growing_token(Handle, {acquire, 1}, Row);
+query(Handle, insert, Rows) ->
+    {Size, Values} = holt_postgres_sql:padded(Rows),
+    holt_postgres_facts:take(holt_postgres_query:run(Handle, {insert, Size}, Values), [Handle]);
+query(Handle, Name, [Row]) ->
+    holt_postgres_query:with_growing_token(Handle, {Name, 1}, Row);
 query(Handle, Name, Rows) ->
     {Size, Values} = holt_postgres_sql:padded(Rows),
     holt_postgres_query:run(Handle, {Name, Size}, Values).

@@ -4,15 +4,19 @@
 %% come after the commit.
 -module(holt_postgres_error).
 
--export([classify/1, is_of_one_row/1, is_missing_table/1, sqlstate/1]).
+-export([classify/1, is_disconnect/1, is_of_one_row/1, is_missing_table/1, sqlstate/1]).
 
 -spec classify(Reason :: term()) -> holt_store:error_class().
 classify(locked) ->
     transient;
 classify({missing_table, _}) ->
     rejected;
-%% The pool has dropped the request before it had a connection.
+classify({holt_in_doubt, _Token, _Reason}) ->
+    unknown;
+%% The pool of Ecto or pgo has dropped the request before it had a connection.
 classify(#{'__struct__' := 'Elixir.DBConnection.ConnectionError', reason := queue_timeout}) ->
+    transient;
+classify(none_available) ->
     transient;
 classify(Reason) ->
     class(sqlstate(Reason)).
@@ -29,6 +33,21 @@ class(Code) ->
         true -> rejected;
         false -> unknown
     end.
+
+%% @doc Returns whether an error may mean a lost connection, so that another one could succeed.
+%% Erlang drivers and pools have too many terms for that to list, so any counts that is not an
+%% answer of the server.
+-spec is_disconnect(Reason :: term()) -> boolean().
+is_disconnect(Reason) ->
+    classify(Reason) =:= unknown andalso is_disconnect(sqlstate(Reason), Reason).
+
+-spec is_disconnect(SqlState :: binary() | none, Reason :: term()) -> boolean().
+%% A connection exception, a server that stops or ends the session, and too many connections
+is_disconnect(<<"08", _/binary>>, _Reason) -> true;
+is_disconnect(<<"57P", _/binary>>, _Reason) -> true;
+is_disconnect(<<"53300">>, _Reason) -> true;
+is_disconnect(none, #{'__struct__' := Name}) -> Name =:= 'Elixir.DBConnection.ConnectionError';
+is_disconnect(Code, _Reason) -> Code =:= none.
 
 %% @doc Returns whether a statement was undone for a reason that may lie in one of its rows.
 -spec is_of_one_row(Reason :: term()) -> boolean().

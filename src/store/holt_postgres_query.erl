@@ -3,12 +3,15 @@
 %% @doc Runs the statements of {@link holt_postgres_sql} through the user's query function.
 -module(holt_postgres_query).
 
--export([run/3, with_growing_token/3, failure/1]).
+-export([run/3, send/3, with_growing_token/3, failure/1]).
 
 -export_type([handle/0, result/0]).
 
 -type handle() :: #{
     query := {module(), atom(), [term()]},
+    %% Whether that function may send a statement more than once.
+    resends := boolean(),
+    facts := holt_postgres_facts:facts(),
     kind := binary(),
     table := binary(),
     sql := #{holt_postgres_sql:name() => binary()}
@@ -17,14 +20,30 @@
 
 -define(DIVISION_BY_ZERO, <<"22012">>).
 
+%% @doc Runs a statement on the handle's kind.
 -spec run(handle(), holt_postgres_sql:name(), [integer() | binary()]) -> result().
-run(#{query := {Module, Function, Arguments}, kind := Kind, sql := Sql} = Handle, Name, Values) ->
-    case apply(Module, Function, Arguments ++ [map_get(Name, Sql), [Kind | Values]]) of
-        {ok, #{rows := Rows}} when is_list(Rows) -> {ok, lists:map(fun columns/1, Rows)};
-        {ok, Rows} when is_list(Rows) -> {ok, lists:map(fun columns/1, Rows)};
+run(#{kind := Kind} = Handle, Name, Values) ->
+    send(Handle, Name, [Kind | Values]).
+
+-spec send(handle(), holt_postgres_sql:name(), Parameters :: [integer() | binary()]) -> result().
+send(#{query := {Module, Function, Arguments}, sql := Statements} = Handle, Name, Parameters) ->
+    Sql = holt_postgres_facts:with_size(map_get(Name, Statements), map_get(facts, Handle)),
+    try apply(Module, Function, Arguments ++ [Sql, Parameters]) of
         {error, Reason} -> {error, explained(Reason, Handle)};
-        Other -> failure(Other)
+        Result -> rows(Result)
+    catch
+        _:Reason -> {error, explained(Reason, Handle)}
     end.
+
+%% After the plain form come those of Postgrex, pgo and epgsql.
+-spec rows(Returned :: term()) -> result().
+rows({ok, Rows}) when is_list(Rows) -> {ok, lists:map(fun columns/1, Rows)};
+rows({ok, #{rows := Rows}}) when is_list(Rows) -> rows({ok, Rows});
+rows(#{rows := Rows}) when is_list(Rows) -> rows({ok, Rows});
+rows({ok, _Columns, Rows}) when is_list(Rows) -> rows({ok, Rows});
+rows({ok, _Count, _Columns, Rows}) when is_list(Rows) -> rows({ok, Rows});
+rows({ok, 0}) -> {ok, []};
+rows(Other) -> failure(Other).
 
 %% @doc Runs a statement that draws a token for one key.  If the sequence is behind that key's
 %% token, it advances the sequence and runs the statement again.
@@ -35,6 +54,7 @@ with_growing_token(#{table := Table} = Handle, Name, [Key | _] = Values) ->
     case is_behind(Result) andalso run(Handle, advance, [Key]) of
         false -> Result;
         {ok, _} -> run(Handle, Name, Values);
+        {error, {holt_disconnected, _}} = Disconnected -> Disconnected;
         {error, Reason} -> {error, {sequence_behind, Table, Reason}}
     end.
 
@@ -53,7 +73,9 @@ columns(Row) -> Row.
 
 -spec explained(Reason :: term(), handle()) -> term().
 explained(Reason, #{table := Table}) ->
-    case holt_postgres_error:is_missing_table(Reason) of
-        true -> {missing_table, Table};
-        false -> Reason
+    IsMissing = holt_postgres_error:is_missing_table(Reason),
+    case {IsMissing, holt_postgres_error:is_disconnect(Reason)} of
+        {true, _} -> {missing_table, Table};
+        {false, true} -> {holt_disconnected, Reason};
+        {false, false} -> Reason
     end.

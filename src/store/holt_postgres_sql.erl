@@ -1,6 +1,6 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc The SQL of {@link holt_store_postgres}.  The first parameter of each statement is the kind.
+%% @doc The SQL of {@link holt_store_postgres}.  The first parameter is the kind, except in `due'.
 %%
 %% A statement for many rows takes them as a `VALUES' list, since a user's query function may know
 %% no arrays.  The lists come in a few sizes, so that a driver can keep them all prepared.
@@ -10,13 +10,12 @@
 
 -export_type([name/0]).
 
--type name() :: atom() | {acquire | insert | update | token | delete, Rows :: pos_integer()}.
+-type name() :: atom() | {atom(), Rows :: pos_integer()}.
 
 %% The largest is that of a batch of holt_writer.
 -define(SIZES, [1, 2, 4, 8, 16, 32, 64, 128]).
 
 -define(ROW, " WHERE kind = $1 AND key = $2").
--define(OWN_ROW, ?ROW " AND token = $3").
 -define(GIVEN_ROW, " WHERE kind = $1 AND key = given.key").
 -define(FROM_NOW(Parameter), "clock_timestamp() + " Parameter "::bigint * interval '1 ms'").
 
@@ -37,13 +36,13 @@ schema(Table) ->
 
 -spec statements(Table :: binary()) -> #{name() => binary()}.
 statements(Table) ->
-    Names = [acquire, insert, update, token, delete],
+    Names = [acquire, insert, reclaim, update, token, delete, due],
     Many = [{{Name, Size}, for_many(Name, Size, Table)} || Name <- Names, Size <- ?SIZES],
     All = maps:merge(for_one(Table), maps:from_list(Many)),
     maps:map(fun(_Name, Parts) -> iolist_to_binary(Parts) end, All).
 
-%% @doc Returns the size of the statement for these rows, and its parameters.  A row begins with its
-%% key, and the rows that fill the list have the empty key, which no id has.
+%% @doc Returns the size of the statement for these rows, and its parameters.  The rows that fill
+%% the list have the empty key and kind, which no entity has.
 -spec padded([[integer() | binary()], ...]) -> {pos_integer(), [integer() | binary()]}.
 padded([First | _] = Rows) ->
     Count = length(Rows),
@@ -61,24 +60,6 @@ for_one(Table) ->
     Old = ["(SELECT token FROM ", Table, ?ROW ")"],
     Sequence = ["pg_get_serial_sequence('", Table, "', 'token')"],
     #{
-        acquire => [
-            ["UPDATE ", Table, " SET token = DEFAULT" ?ROW],
-            [" RETURNING ", grown("token", Old), ", data"]
-        ],
-        insert => [
-            ["INSERT INTO ", Table, " (kind, key, data, due_ms)"],
-            " VALUES ($1, $2, $3, NULLIF($4::bigint, -1)) ON CONFLICT DO NOTHING RETURNING token"
-        ],
-        update => [
-            ["UPDATE ", Table, " SET data = $4, due_ms = NULLIF($5::bigint, -1)"],
-            ?OWN_ROW " RETURNING token"
-        ],
-        token => ["SELECT token FROM ", Table, ?ROW],
-        delete => ["DELETE FROM ", Table, ?OWN_ROW " RETURNING token"],
-        due => [
-            ["SELECT due_ms, key FROM ", Table, " WHERE kind = $1 AND due_ms <= $2"],
-            " AND (due_ms, key) > ($3::bigint, $4::bytea) ORDER BY due_ms, key LIMIT $5"
-        ],
         list => [
             ["SELECT key, coalesce(due_ms, -1) FROM ", Table, " WHERE kind = $1 AND key > $2"],
             " ORDER BY key LIMIT $3"
@@ -88,11 +69,12 @@ for_one(Table) ->
             ["INSERT INTO ", Table, " AS held (kind, key, lease_until)"],
             " VALUES ($1, $2, " ?FROM_NOW("$3") ") ON CONFLICT (kind, key)",
             " DO UPDATE SET token = DEFAULT, lease_until = " ?FROM_NOW("$3"),
-            [" WHERE held.lease_until <= clock_timestamp() RETURNING ", grown("token", Old)]
+            [" WHERE held.lease_until <= clock_timestamp()"],
+            [" RETURNING ", holt_postgres_facts:columns(Table), ", ", grown("token", Old)]
         ],
         renew => [
             ["UPDATE ", Table, " SET lease_until = " ?FROM_NOW("$4")],
-            ?OWN_ROW " AND lease_until > clock_timestamp() RETURNING token"
+            ?ROW " AND token = $3 AND lease_until > clock_timestamp() RETURNING token"
         ],
         %% The margin covers most of the other keys too, without a scan of the table.
         advance => [
@@ -122,15 +104,22 @@ for_many(insert, Size, Table) ->
     [
         given([{"key", "bytea"}, {"data", "bytea"}, {"due", "bigint"}], Size),
         [" INSERT INTO ", Table, " (kind, key, data, due_ms)"],
-        " SELECT $1::text, key, data, NULLIF(due, -1) FROM given WHERE key <> '' ORDER BY key",
-        " ON CONFLICT DO NOTHING RETURNING key, token"
+        " SELECT $1::text, key, data, due FROM given WHERE key <> '' ORDER BY key",
+        [" ON CONFLICT DO NOTHING RETURNING ", holt_postgres_facts:columns(Table), ", key, token"]
+    ];
+for_many(reclaim, Size, Table) ->
+    [
+        given([{"key", "bytea"}, {"data", "bytea"}], Size),
+        [" UPDATE ", Table, " AS stored SET token = DEFAULT"],
+        [" FROM ", unlocked(Table, " AND data = given.data")],
+        " RETURNING stored.key, stored.token"
     ];
 for_many(update, Size, Table) ->
     [
         given([{"key", "bytea"}, {"token", "bigint"}, {"data", "bytea"}, {"due", "bigint"}], Size),
         [" UPDATE ", Table, " AS stored SET data = given.data, due_ms = NULLIF(given.due, -1)"],
-        [" FROM ", unlocked(Table, " AND token = given.token")],
-        " RETURNING stored.key, stored.token"
+        [", token = DEFAULT FROM ", unlocked(Table, " AND token = given.token")],
+        [" RETURNING stored.key, ", grown("stored.token", "given.token")]
     ];
 for_many(token, Size, Table) ->
     [given([{"key", "bytea"}], Size), " ", tokens(Table)];
@@ -139,6 +128,18 @@ for_many(delete, Size, Table) ->
         given([{"key", "bytea"}, {"token", "bigint"}], Size),
         [" DELETE FROM ", Table, " AS stored USING ", unlocked(Table, " AND token = given.token")],
         " RETURNING stored.key, stored.token"
+    ];
+%% The first parameter is the time, and the last the size of a page.  The row numbered 0 carries the
+%% facts when nothing is due.
+for_many(due, Size, Table) ->
+    Columns = [{"search", "bigint"}, {"kind", "text"}, {"due", "bigint"}, {"key", "bytea"}],
+    [
+        given(Columns, Size),
+        [" SELECT ", holt_postgres_facts:columns(Table), ", pages.* FROM"],
+        [" (SELECT search, page.* FROM given, LATERAL (SELECT due_ms, key FROM ", Table],
+        " WHERE kind = given.kind AND due_ms <= $1 AND (due_ms, key) > (given.due, given.key)",
+        [" ORDER BY due_ms, key LIMIT $", integer_to_list(2 + Size * length(Columns)), ") AS page"],
+        " WHERE search > 0 UNION ALL SELECT 0, 0, '') AS pages"
     ].
 
 -spec given([{Column :: string(), Type :: string()}], pos_integer()) -> iodata().

@@ -15,14 +15,14 @@
 
 -behaviour(gen_server).
 
--export([submit/4, confirm/3, cancel/1]).
+-export([submit/4, confirm/3, cancel/1, read/3]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 %% For spawn
--export([perform/4]).
+-export([perform/3, await_read/3]).
 
 -include("holt_writer.hrl").
 
-%% A statement that takes longer may be waiting for a locked row, and lets another one start.
+%% A statement that takes longer lets another one start, since the cause may be its own.
 -define(SLOW_MS, 500).
 -define(BATCH_BYTES, (1 bsl 20)).
 -define(CONFIRM_MS, 5000).
@@ -70,6 +70,30 @@ confirm(Writer, Entity, Waiter) ->
 cancel(Writer) ->
     gen_server:cast(Writer, {cancel, self()}).
 
+%% @doc Runs a read when it is its turn.  Each has a process of its own, because to the writer the
+%% failure of a process's job is final.
+-spec read(Writer :: pid(), holt_entity_store:store(), holt_entity_store:read()) ->
+    {ok, list()} | {error, term()}.
+read(Writer, Store, Read) ->
+    {_, Monitor} = spawn_monitor(?MODULE, await_read, [Writer, Store, Read]),
+    receive
+        {'DOWN', Monitor, process, _, {read, Rows}} -> {ok, Rows};
+        {'DOWN', Monitor, process, _, {error, {store_error, Reason}}} -> {error, Reason};
+        {'DOWN', Monitor, process, _, Reason} -> {error, Reason}
+    end.
+
+%% @private
+-spec await_read(pid(), holt_entity_store:store(), holt_entity_store:read()) -> no_return().
+await_read(Writer, Store, Read) ->
+    Monitor = monitor(process, Writer),
+    Until = holt_deadline:new(holt_entity_store:timeout(Store)),
+    Job = #job{operation = {read, Read}, class = background, until = Until},
+    ok = submit(Writer, Store, <<>>, Job),
+    receive
+        {holt_writer, _, Result, _} -> exit(Result);
+        {'DOWN', Monitor, process, _, Reason} -> exit(Reason)
+    end.
+
 %% The priority keeps its mailbox short among thousands of busy entities.
 -spec start_link(Name :: atom()) -> gen_server:start_ret().
 start_link(Name) ->
@@ -108,7 +132,7 @@ handle_info({'EXIT', Pid, Reason}, #data{statements = All} = Data) when is_map_k
             {results, Each} -> Each;
             _ -> unknown(Reason, Statement)
         end,
-    {noreply, dispatch(finish(Statement, Results, Ended#data{answered = erlang:monotonic_time()}))};
+    {noreply, dispatch(finish(Statement, Results, note_answer(Statement, Ended)))};
 handle_info({timeout, _, {slow, Pid}}, #data{statements = All} = Data) when is_map_key(Pid, All) ->
     #statement{store = Store} = Statement = map_get(Pid, All),
     Ms = max(0, holt_entity_store:timeout(Store) - ?SLOW_MS),
@@ -230,8 +254,7 @@ start(_Lane, _Store, #batch{entities = []}, Data) ->
 start(Lane, Store, #batch{calls = Calls} = Batch, Data) ->
     Began = erlang:monotonic_time(),
     Operation = holt_writer_lanes:operation(Lane),
-    Form = form(Store, Calls, Data),
-    Pid = spawn_link(?MODULE, perform, [Store, Form, Operation, lists:reverse(Calls)]),
+    Pid = spawn_link(?MODULE, perform, [Store, Operation, lists:reverse(Calls)]),
     Ms = min(holt_entity_store:timeout(Store), ?SLOW_MS),
     Statement = #statement{
         lane = Lane,
@@ -242,22 +265,11 @@ start(Lane, Store, #batch{calls = Calls} = Batch, Data) ->
     },
     Data#data{statements = maps:put(Pid, Statement, Data#data.statements)}.
 
-%% A single operation is cheaper than a batch of one, but may wait for a lock.  So a store that has
-%% batches gets at most one of them at a time.
--spec form(holt_entity_store:store(), Calls :: [list()], #data{}) -> single | batch.
-form(_Store, [_], #data{statements = All}) when map_size(All) =:= 0 ->
-    single;
-form(Store, _Calls, _Data) ->
-    case holt_entity_store:is_batching(Store) of
-        true -> batch;
-        false -> single
-    end.
-
 %% @private
--spec perform(holt_entity_store:store(), single | batch, holt_store:operation(), [list(), ...]) ->
+-spec perform(holt_entity_store:store(), holt_store:operation() | read, [list(), ...]) ->
     no_return().
-perform(Store, Form, Operation, Calls) ->
-    exit({results, holt_entity_store:perform(Store, Form, Operation, Calls)}).
+perform(Store, Operation, Calls) ->
+    exit({results, holt_entity_store:perform(Store, Operation, Calls)}).
 
 %%--------------------------------------------------------------------
 %% Results
@@ -270,6 +282,11 @@ end_statement(Pid, #data{statements = All, slow = Slow} = Data) ->
         true -> {Statement, Data#data{statements = Others, slow = Slow - 1}};
         false -> {Statement, Data#data{statements = Others}}
     end.
+
+%% A database can answer polls while all its commits hang.
+-spec note_answer(#statement{}, #data{}) -> #data{}.
+note_answer(#statement{lane = {_, read, _}}, Data) -> Data;
+note_answer(_Statement, Data) -> Data#data{answered = erlang:monotonic_time()}.
 
 -spec unknown(Reason :: term(), #statement{}) -> [holt_entity_store:result()].
 unknown(Reason, #statement{entities = Entities}) ->
@@ -288,6 +305,7 @@ finish(#statement{lane = Lane, entities = Entities, began = Began}, Results, Dat
     Next.
 
 -spec is_served(holt_entity_store:result()) -> boolean().
+is_served({in_doubt, _Token, Failure}) -> is_served(Failure);
 is_served({Class, _Reason}) -> Class =:= ok;
 is_served(_SuccessOrFenced) -> true.
 
@@ -317,6 +335,8 @@ resume_later(Ms, Entities) ->
 %% A store that has answered nothing in all this time would fail the waiting jobs one batch after
 %% another, each with an unknown outcome.
 -spec refuse_if_silent(#statement{}, #data{}) -> #data{}.
+refuse_if_silent(#statement{lane = {_, read, _}}, Data) ->
+    Data;
 refuse_if_silent(#statement{began = Began}, #data{answered = Answered} = Data) when
     Answered > Began
 ->

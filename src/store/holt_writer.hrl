@@ -3,7 +3,13 @@
 %% What an entity hands to its writer.  Jobs that wait together are merged into one.
 -record(job, {
     %% `none' only waits for the earlier jobs.
-    operation :: none | acquire | renew | delete | {save, Data :: binary(), holt_store:due()},
+    operation ::
+        none
+        | acquire
+        | renew
+        | delete
+        | {save, Data :: binary(), holt_store:due()}
+        | {read, holt_entity_store:read()},
     %% The jobs of calls do not queue behind those of casts and alarms.
     class :: call | background,
     %% The replies that wait for the result, the latest first.
@@ -13,5 +19,7 @@
     %% Counts an entity's jobs.  The writer acknowledges that of the latest in a merged job.
     number = 0 :: non_neg_integer(),
     changes = 0 :: non_neg_integer(),
-    attempts = 0 :: non_neg_integer()
+    attempts = 0 :: non_neg_integer(),
+    %% How the first attempt failed that may have been stored all the same.
+    doubt = none :: holt_entity:failure() | none
 }).

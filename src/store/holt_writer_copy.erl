@@ -4,6 +4,9 @@
 %% working on, and one more job, into which all later ones are merged.
 %%
 %% A failure is final.  Later jobs rest on a state that was never stored, so they fail too.
+%%
+%% A write that is in doubt may be repeated with the same token, also merged with later changes,
+%% because the store accepts a token once.  Only a success ends the doubt.
 -module(holt_writer_copy).
 
 -export([new/3, store/1, key/1, lane/1, bytes/1]).
@@ -26,6 +29,7 @@
     ok
     | {loaded, binary() | none}
     | {saved, Measurements :: map()}
+    | {read, list()}
     | cancelled
     | {error, failure()}.
 
@@ -61,6 +65,7 @@ lane(_Copy) ->
 
 -spec work(#job{}) -> holt_writer_lanes:work().
 work(#job{operation = {save, Data, _}}) -> holt_writer_lanes:save(Data);
+work(#job{operation = {read, _}}) -> read;
 work(#job{operation = Operation}) -> Operation.
 
 -spec bytes(copy()) -> non_neg_integer().
@@ -103,11 +108,13 @@ covering(_Earlier, Later) -> Later.
 urgent(background, background) -> background;
 urgent(_, _) -> call.
 
-%% @doc Drops a load that has not started.
+%% @doc Drops a load that has not started.  One that is running is not repeated.
 -spec cancel(copy()) -> copy().
 cancel(#copy{waiting = #job{operation = acquire} = Job} = Copy) ->
     ok = acknowledge(Job, cancelled, Copy),
     Copy#copy{waiting = none};
+cancel(#copy{running = #job{operation = acquire} = Job} = Copy) ->
+    Copy#copy{running = Job#job{until = holt_deadline:new(0)}};
 cancel(Copy) ->
     Copy.
 
@@ -122,7 +129,8 @@ start(_Now, #copy{waiting = Job, key = Key, token = Token} = Copy) ->
             acquire -> [Key, none];
             {save, Data, Due} -> [Key, Token, Data, Due];
             renew -> [Key, Token, none];
-            delete -> [Key, Token]
+            delete -> [Key, Token];
+            {read, Read} -> [Read]
         end,
     {Arguments, Copy#copy{running = Job, waiting = none}}.
 
@@ -136,22 +144,33 @@ finish({ok, Token, Data}, _Duration, Copy) ->
 finish({ok, Token}, Duration, #copy{running = #job{operation = {save, Data, _}} = Job} = Copy) ->
     Measurements = #{duration => Duration, bytes => byte_size(Data), changes => Job#job.changes},
     {ok, succeed({saved, Measurements}, Copy#copy{token = Token})};
+finish({ok, Rows}, _Duration, #copy{running = #job{operation = {read, _}}} = Copy) ->
+    {ok, succeed({read, Rows}, Copy)};
+%% A first save has got a token on its way.  Repeating it with that of a missing row could store it
+%% twice, if another copy has deleted the row meanwhile.
+finish({in_doubt, Token, Failure}, Duration, #copy{running = Job} = Copy) ->
+    finish(Failure, Duration, Copy#copy{token = Token, running = doubt(Failure, Job)});
 finish(fenced, _Duration, Copy) ->
     {ok, fail(fenced, Copy)};
 finish({transient, Reason}, _Duration, #copy{running = Running, waiting = Waiting} = Copy) ->
     #job{attempts = Attempts, until = Until} = Job = merge(Running, Waiting),
     Ms = min(1 bsl min(Attempts, 8), ?PAUSE_MS_MAX),
     Again = Copy#copy{running = none, waiting = Job#job{attempts = Attempts + 1}},
-    %% The callers are to learn that nothing was stored, and not to time out.
+    %% The callers are to learn of the failure, and not to time out.
     case holt_deadline:left(Until) > 2 * Ms of
         true -> {pause, Ms, pause(Again)};
         false -> {ok, refuse(Reason, Again)}
     end;
-finish({Class, Reason}, _Duration, #copy{running = Job} = Copy) ->
-    case Class =:= unknown andalso not lists:member(work(Job), [acquire, renew]) of
-        true -> {ok, fail({outcome_unknown, {store_error, Reason}}, Copy)};
+finish({Class, Reason} = Failure, _Duration, #copy{running = Job} = Copy) ->
+    case Class =:= unknown andalso not lists:member(work(Job), [acquire, renew, read]) of
+        true -> {ok, fail({store_error, Reason}, Copy#copy{running = doubt(Failure, Job)})};
         false -> {ok, fail({store_error, Reason}, Copy)}
     end.
+
+-spec doubt(fenced | {holt_store:error_class(), Reason :: term()}, #job{}) -> #job{}.
+doubt(fenced, #job{doubt = none} = Job) -> Job#job{doubt = fenced};
+doubt({_Class, Reason}, #job{doubt = none} = Job) -> Job#job{doubt = {store_error, Reason}};
+doubt(_Failure, Job) -> Job.
 
 -spec pause(copy()) -> copy().
 pause(Copy) ->
@@ -161,7 +180,7 @@ pause(Copy) ->
 resume(Copy) ->
     Copy#copy{is_paused = false}.
 
-%% @doc Fails the waiting job, which has not reached the store.
+%% @doc Fails the waiting job without another attempt.
 -spec refuse(Reason :: term(), copy()) -> copy().
 refuse(Reason, #copy{waiting = Job} = Copy) ->
     fail({store_error, Reason}, Copy#copy{running = Job, waiting = none}).
@@ -172,7 +191,12 @@ succeed(Result, #copy{running = Job} = Copy) ->
     Copy#copy{running = none}.
 
 -spec fail(failure(), copy()) -> copy().
-fail(Why, #copy{running = Running, waiting = Waiting} = Copy) ->
+fail(Latest, #copy{running = Running, waiting = Waiting} = Copy) ->
+    Why =
+        case Running#job.doubt of
+            none -> Latest;
+            First -> {outcome_unknown, First}
+        end,
     ok = acknowledge(Running, {error, Why}, Copy),
     Failed = Copy#copy{running = none, waiting = none, failure = Why},
     case Waiting of

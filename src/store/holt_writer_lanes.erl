@@ -14,7 +14,7 @@
 
 -type name() :: {holt_entity_store:id(), work(), call | background}.
 %% Small rows do not queue behind large ones.
--type work() :: holt_store:operation() | large_save.
+-type work() :: holt_store:operation() | large_save | read.
 
 -define(LARGE_BYTES, (32 bsl 10)).
 -define(BATCH_MIN, 8).
@@ -51,7 +51,7 @@
 save(Row) when byte_size(Row) > ?LARGE_BYTES -> large_save;
 save(_Row) -> save.
 
--spec operation(name()) -> holt_store:operation().
+-spec operation(name()) -> holt_store:operation() | read.
 operation({_, large_save, _}) -> save;
 operation({_, Operation, _}) -> Operation.
 
@@ -93,6 +93,8 @@ next(#lanes{turns = [Name | _], all = All}) ->
 
 %% @doc Returns how many jobs of a lane may share a statement.
 -spec size_max(name(), lanes()) -> pos_integer().
+size_max({_, read, _}, _Lanes) ->
+    1;
 size_max(Name, #lanes{all = All}) ->
     #lane{store = Store, batch = Size} = map_get(Name, All),
     case holt_entity_store:is_batching(Store) of

@@ -1,12 +1,12 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Supervises the writers.  A writer starts with its first entity, and outlives the entity
+%% @doc Supervises the writers and pollers.  Each starts with its first use, and outlives the entity
 %% types that share it.
 -module(holt_writer_sup).
 
 -behaviour(supervisor).
 
--export([child_spec/0, find/1]).
+-export([child_spec/0, find/1, poller/1]).
 -export([start_link/0, init/1]).
 
 -spec child_spec() -> supervisor:child_spec().
@@ -16,15 +16,23 @@ child_spec() ->
 %% @doc Returns the writer of a store, and starts it if necessary.
 -spec find(holt_entity_store:store()) -> pid().
 find(Store) ->
-    Name = holt_entity_store:writer(Store),
+    find(holt_writer, holt_entity_store:writer(Store)).
+
+%% @doc Returns the poller of a store's table, and starts it if necessary.
+-spec poller(holt_entity_store:store()) -> pid().
+poller(Store) ->
+    find(holt_poller, holt_entity_store:poller(Store)).
+
+-spec find(module(), Name :: atom()) -> pid().
+find(Module, Name) ->
     case whereis(Name) of
-        undefined -> start(Name);
+        undefined -> start(Module, Name);
         Pid -> Pid
     end.
 
--spec start(Name :: atom()) -> pid().
-start(Name) ->
-    case supervisor:start_child(?MODULE, [Name]) of
+-spec start(module(), Name :: atom()) -> pid().
+start(Module, Name) ->
+    case supervisor:start_child(?MODULE, [Module, start_link, [Name]]) of
         {ok, Pid} when is_pid(Pid) -> Pid;
         {error, {already_started, Pid}} -> Pid
     end.
@@ -37,5 +45,10 @@ start_link() ->
 %% @private
 -spec init([]) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
 init([]) ->
-    Writer = #{id => holt_writer, start => {holt_writer, start_link, []}, restart => temporary},
-    {ok, {#{strategy => simple_one_for_one}, [Writer]}}.
+    Server = #{
+        id => server,
+        start => {erlang, apply, []},
+        restart => temporary,
+        modules => [holt_writer, holt_poller]
+    },
+    {ok, {#{strategy => simple_one_for_one}, [Server]}}.

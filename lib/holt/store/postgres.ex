@@ -5,7 +5,8 @@ defmodule Holt.Store.Postgres do
 
   The database issues the fencing tokens and refuses writes of a stale copy, so no acknowledged
   change is lost in a crash, a freeze or a netsplit. All nodes must use the same primary. A failover
-  to an asynchronous replica can lose changes and rewind tokens.
+  to an asynchronous replica can lose changes and rewind tokens, and so can a crash of the server
+  with `synchronous_commit = off`.
 
   Create the table with the statements of `schema/1`. Several entity types and singletons can share
   it.
@@ -16,8 +17,11 @@ defmodule Holt.Store.Postgres do
     * `:query` - instead of `:repo`, `{module, function, arguments}`, such as
       `{Postgrex, :query, [MyPool]}`. It is called with the SQL text and a list of parameters,
       integers and binaries, appended to the arguments. It runs the statement in a transaction of
-      its own and returns `{:ok, rows}`, `{:ok, %{rows: rows}}` or `{:error, reason}`. With
-      `:repo` and with that Postgrex function, holt keeps its statements prepared.
+      its own and returns `{:ok, rows}`, `{:error, reason}`, or the result of Postgrex, pgo or
+      epgsql. With `:repo` and with that Postgrex function, holt keeps its statements prepared.
+    * `:resends` - whether a statement may be sent more than once. Nothing is lost either way, but
+      with `true` a save that fails has an unknown outcome. Defaults to `false` with `:repo`, that
+      Postgrex function and `{:pgo, :query, []}`, and otherwise to `true`.
     * `:table` - the table's name, with an optional schema: lower-case letters, digits and
       underscores. Defaults to `"holt_store"`.
   """
@@ -42,8 +46,7 @@ defmodule Holt.Store.Postgres do
 
   def init(%{repo: repo} = options, context) do
     if is_atom(repo) and Code.ensure_loaded?(repo) and function_exported?(repo, :query, 3) do
-      query = {__MODULE__, :query, [repo, context.timeout]}
-      options |> Map.delete(:repo) |> Map.put(:query, query) |> init(context)
+      init_driver(Map.delete(options, :repo), [repo], context)
     else
       {:error, {:bad_option, :repo, repo, ~c"an Ecto repository with the PostgreSQL adapter"}}
     end
@@ -51,7 +54,7 @@ defmodule Holt.Store.Postgres do
 
   def init(%{query: {Postgrex, :query, [pool]}} = options, context) do
     if Code.ensure_loaded?(Postgrex) do
-      init(%{options | query: {__MODULE__, :query, [Postgrex, pool, context.timeout]}}, context)
+      init_driver(options, [Postgrex, pool], context)
     else
       :holt_store_postgres.init(options, context)
     end
@@ -62,18 +65,33 @@ defmodule Holt.Store.Postgres do
   def init(_options, _context),
     do: {:error, {:bad_option, :repo, nil, ~c"an Ecto repository, unless query is given"}}
 
+  @spec init_driver(map(), [term()], :holt_store.context()) ::
+          {:ok, :holt_store.handle()} | {:error, :holt_store.refusal()}
+  defp init_driver(options, arguments, context) do
+    options
+    |> Map.put(:query, {__MODULE__, :query, arguments ++ [context.timeout]})
+    |> Map.put_new(:resends, false)
+    |> :holt_store_postgres.init(context)
+  end
+
   @doc false
-  # The query log would hold every state. A cached statement saves a round trip.
+  # The query log would hold every state.
   @spec query(module(), timeout(), String.t(), [term()]) :: {:ok, map()} | {:error, term()}
   def query(repo, timeout, sql, parameters),
-    do: repo.query(sql, parameters, log: false, timeout: timeout, cache_statement: name(sql))
+    do: repo.query(sql, parameters, [log: false] ++ query_options(sql, timeout))
 
   @doc false
   @spec query(module(), term(), timeout(), String.t(), [term()]) :: {:ok, map()} | {:error, term()}
   def query(driver, pool, timeout, sql, parameters),
-    do: driver.query(pool, sql, parameters, timeout: timeout, cache_statement: name(sql))
+    do: driver.query(pool, sql, parameters, query_options(sql, timeout))
 
-  defp name(sql), do: "holt_" <> Base.encode16(:erlang.md5(sql))
+  # A cached statement saves a round trip. Without `checkout_retries: 0`, Postgrex sends a statement
+  # again when its connection closes, and reports only the last attempt.
+  @spec query_options(String.t(), timeout()) :: keyword()
+  defp query_options(sql, timeout) do
+    hash = sql |> :holt_postgres_facts.without_size() |> :erlang.md5() |> Base.encode16()
+    [timeout: timeout, cache_statement: "holt_" <> hash, checkout_retries: 0]
+  end
 
   @impl true
   defdelegate acquire(handle, key, lease_ms), to: :holt_store_postgres

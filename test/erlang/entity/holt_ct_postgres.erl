@@ -4,7 +4,7 @@
 
 -export([start/0, start/1, stop/1, crash/1, recover/1, store/1, pool/1, sql/2, sql/3]).
 -export([connect/1, execute/3]).
--export([start_pool/1, query/2, fault/1, take_over/4]).
+-export([start_pool/1, query/2, fault/1, is_poll/1, take_over/4]).
 
 -define(CONNECTIONS, 10).
 
@@ -59,7 +59,8 @@ recover(#{owner := Owner}) ->
     Owner ! {command, self(), "start\n"},
     await(Owner, "started").
 
-store(Options) -> {holt_store_postgres, Options#{query => {?MODULE, query, []}}}.
+store(Options) ->
+    {holt_store_postgres, maps:merge(#{query => {?MODULE, query, []}, resends => false}, Options)}.
 
 pool(#{port := Port}) -> #{id => ?MODULE, start => {?MODULE, start_pool, [Port]}}.
 
@@ -74,6 +75,9 @@ sql(#{port := Port}, Sql, Parameters) ->
 %% `{through, Fun}', each statement is a call of `Fun(Sql, Parameters, Run)'.
 fault(Fault) ->
     persistent_term:put({?MODULE, fault}, Fault).
+
+is_poll(Sql) ->
+    binary:match(Sql, <<"ORDER BY due_ms">>) =/= nomatch.
 
 %% Writes an entity's row as a copy on another node would.
 take_over(Type, Id, Value, Alarm) ->
@@ -106,11 +110,10 @@ query(Sql, Parameters) ->
         {through, Fun} ->
             Fun(Sql, Parameters, fun() -> ask(Sql, Parameters) end);
         no_token_check ->
-            OfOne = binary:replace(Sql, <<"token = $3">>, <<"$3::bigint > 0">>),
-            ask(binary:replace(OfOne, <<"token = given.token">>, <<"true">>), Parameters);
+            ask(binary:replace(Sql, <<"token = given.token">>, <<"true">>), Parameters);
         {lose_reply, OneIn} ->
             Result = ask(Sql, Parameters),
-            IsSave = binary:match(Sql, [<<"SET data">>, <<"key, data">>]) =/= nomatch,
+            IsSave = binary:match(Sql, <<"SET data">>) =/= nomatch andalso Result =/= {ok, []},
             hd([{error, closed} || IsSave, erlang:phash2(Parameters, OneIn) =:= 0] ++ [Result])
     end.
 

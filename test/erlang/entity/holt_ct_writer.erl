@@ -33,23 +33,26 @@ tear_down() ->
 %%--------------------------------------------------------------------
 %% Statements
 
-%% From now on each statement of an entity waits for an order.
+%% From now on each statement of an entity waits for an order, except the insert of a placeholder.
 hold() ->
     Me = self(),
-    Hold = fun
-        (<<"SELECT due_ms", _/binary>>, _, Run) ->
-            Run();
-        (_, _, Run) when self() =:= Me ->
-            Run();
-        (_, _, Run) ->
-            Me ! {held, self()},
-            receive
-                run -> Run();
-                lose_reply -> {ok, _} = Run(), {error, closed};
-                {answer, Result} -> Result
-            end
+    Hold = fun(Sql, _, Run) ->
+        IsInsert = binary:match(Sql, <<"INSERT">>) =/= nomatch,
+        case self() =:= Me orelse IsInsert orelse holt_ct_postgres:is_poll(Sql) of
+            true -> Run();
+            false -> obey(Me, Run)
+        end
     end,
     ok = holt_ct_postgres:fault({through, Hold}).
+
+obey(Test, Run) ->
+    Test ! {held, self()},
+    receive
+        run -> Run();
+        lose_reply -> {ok, _} = Run(), {error, closed};
+        io_error -> {error, [{code, <<"58030">>}]};
+        {answer, Result} -> Result
+    end.
 
 held() ->
     Pid = held(30000),
@@ -71,13 +74,13 @@ release_all() ->
     [release(Pid) || Pid <- processes(), is_statement(Pid)].
 
 is_statement(Pid) ->
-    process_info(Pid, initial_call) =:= {initial_call, {holt_writer, perform, 4}}.
+    process_info(Pid, initial_call) =:= {initial_call, {holt_writer, perform, 3}}.
 
 count_statements() ->
     Count = counters:new(1, []),
-    Counted = fun
-        (<<"SELECT due_ms", _/binary>>, _, Run) -> Run();
-        (_, _, Run) -> counters:add(Count, 1, 1), Run()
+    Counted = fun(Sql, _, Run) ->
+        holt_ct_postgres:is_poll(Sql) orelse counters:add(Count, 1, 1),
+        Run()
     end,
     ok = holt_ct_postgres:fault({through, Counted}),
     Count.

@@ -88,7 +88,7 @@ repeated_call_casts_once(Config) ->
             settle(Config, a),
             ?assertEqual({#{paid => Count}, #{n => Count}}, {stored(Config, a), stored(Config, b)})
         end
-     || {Count, Order} <- [{1, {answer, {error, closed}}}, {2, lose_reply}]
+     || {Count, Order} <- [{1, io_error}, {2, lose_reply}]
     ].
 
 %% Every third callback changes nothing, and some casts go to the sender itself.
@@ -370,7 +370,7 @@ request_id_is_kept_for_a_repeat(_Config) ->
     Call = async(a, fun(_, State) -> {reply, ok, (Tell(State))#{n => 1}} end, ?RETRY),
     Statement = held(),
     ok = holt_ct_postgres:fault(none),
-    Statement ! {answer, {error, closed}},
+    Statement ! io_error,
     [ok] = results([Call]),
     [OfCall] = lists:usort([Id(), Id()]),
     %% A stored cast and an alarm that crash once.

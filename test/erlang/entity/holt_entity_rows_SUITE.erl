@@ -20,6 +20,8 @@ all() ->
         {group, postgres},
         rows_from_before_the_option_expire,
         longer_expiry_keeps_a_state,
+        expiry_rarely_changes_the_indexed_time,
+        early_wake_stores_the_exact_expiry,
         damaged_row_is_listed_and_deleted,
         list_reads_few_rows_that_expire_soon,
         list_needs_the_callbacks_of_the_store,
@@ -104,11 +106,46 @@ rows_from_before_the_option_expire(Config) ->
 longer_expiry_keeps_a_state(Config) ->
     start(Config, #{expire_ms => 100, poll_ms => 60000}),
     1 = call(a, {add, n}),
-    Due = fun() -> sql(Config, <<"SELECT coalesce(due_ms, -1) FROM holt_store">>) end,
-    {ok, [[First]]} = Due(),
-    restart(Config, #{expire_ms => 600100, poll_ms => 20}),
-    await_equal({ok, [[First + 600000]]}, Due),
+    Expiry = changed_ms(Config, a) + 600000,
+    restart(Config, #{expire_ms => 600000, poll_ms => 20}),
+    wait_until(fun() -> hd(due_times(Config)) > Expiry - 600000 div 8 end),
+    ?assert(hd(due_times(Config)) =< Expiry),
+    ?assertEqual(Expiry, changed_ms(Config, a) + 600000),
     ?assertEqual({ok, #{n => 1}}, holt_entity:peek(?E, a)).
+
+%% The saves may span the end of one step.
+expiry_rarely_changes_the_indexed_time(Config) ->
+    start(Config, #{expire_ms => 30 * 86400000}),
+    Times = [call(a, {add, n}) > 0 andalso due_times(Config) || _ <- lists:seq(1, 20)],
+    ?assert(length(lists:usort(Times)) =< 2),
+    ?assertEqual(0, changed_ms(Config, a) rem 1000),
+    %% States that change together are not woken together.
+    [1] = lists:usort(results([async(Id, {add, n}) || Id <- lists:seq(1, 100)])),
+    ?assert(length(lists:usort([Ms div 60000 || Ms <- due_times(Config)])) > 90).
+
+%% A trigger records what is written, since a slow test would find the rows expired.
+early_wake_stores_the_exact_expiry(Config) ->
+    start(Config, #{expire_ms => 4000, poll_ms => 20}),
+    Record = [
+        <<"CREATE TABLE removed (key bytea, data bytea, due_ms bigint, at timestamptz)">>,
+        <<"CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO removed"
+            " VALUES (OLD.key, OLD.data, OLD.due_ms, clock_timestamp()); RETURN NULL; END'">>,
+        <<"CREATE TRIGGER note AFTER DELETE ON holt_store FOR EACH ROW EXECUTE FUNCTION note()">>
+    ],
+    [{ok, _} = sql(Config, Statement) || Statement <- Record],
+    Ids = [{Kind, N} || N <- lists:seq(1, 30), Kind <- [active, passive]],
+    [1 = call(Id, {add, n}) || Id <- Ids],
+    [ok = holt_entity:stop(?E, Id) || {passive, _} = Id <- Ids],
+    await_equal(0, fun() -> rows(Config) end),
+    Select = <<"SELECT key, data, due_ms, (1000 * extract(epoch FROM at))::bigint FROM removed">>,
+    {ok, Removed} = sql(Config, Select),
+    IsExact = fun([_Key, Data, Due, RemovedMs]) ->
+        {ok, #{marks := #{changed := ChangedMs}}} = holt_entity_row:decode(Data),
+        ?assert(Due =< ChangedMs + 4000 andalso ChangedMs + 4000 =< RemovedMs),
+        Due =:= ChangedMs + 4000
+    end,
+    Exact = [holt_entity_key:decode(Key) || [Key | _] <- lists:filter(IsExact, Removed)],
+    ?assertEqual([active, passive], lists:usort([Kind || {ok, {Kind, _}} <- Exact])).
 
 list_pages_through_the_ids(Config) ->
     start(Config, #{}),
@@ -203,6 +240,14 @@ start(Config, Options) ->
 restart(Config, Options) ->
     ok = gen_server:stop('holt.holt_ct_entity.entities'),
     start(Config, Options).
+
+due_times(Config) ->
+    {ok, Rows} = sql(Config, <<"SELECT coalesce(due_ms, -1) FROM holt_store">>),
+    lists:append(Rows).
+
+changed_ms(Config, Id) ->
+    #{marks := #{changed := Ms}} = holt_ct_writer:row(Config, Id),
+    Ms.
 
 %% The ids of all rows, even blank ones.
 keys() ->

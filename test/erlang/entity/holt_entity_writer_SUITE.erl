@@ -38,6 +38,10 @@ all() ->
         casts_are_applied_once_around_failures,
         calls_pass_a_herd_of_casts,
         save_that_did_not_happen_is_repeated,
+        doubt_outlasts_a_later_refusal,
+        repeated_first_save_revives_no_deleted_state,
+        placeholder_of_a_failed_save_is_removed,
+        stop_ends_the_repeats_of_a_load,
         serializable_database_fails_no_call,
         locked_and_bad_rows_hold_no_others,
         lease_does_not_wait_for_entities,
@@ -51,6 +55,7 @@ all() ->
         new_alarm_passes_a_backlog,
         blocked_alarms_hold_no_others,
         tokens_grow_after_an_import,
+        save_advances_a_sequence_that_is_behind,
         errors_of_drivers_are_classified
     ].
 
@@ -131,9 +136,10 @@ failed_save_takes_only_its_own_calls_with_it(Config) ->
     ok = call(a, fun(_, _) -> {reply, ok, #{n => 1, cache => Me}} end),
     hold(),
     Calls = [handled(a, Request) || Request <- [{add, n}, get, {add, n}, get]],
-    held() ! {answer, {error, closed}},
-    NotStored = {failed, {store_error, closed}},
-    Unknown = {failed, {outcome_unknown, {store_error, closed}}},
+    IoError = [{code, <<"58030">>}],
+    held() ! {answer, {error, IoError}},
+    NotStored = {failed, {store_error, IoError}},
+    Unknown = {failed, {outcome_unknown, {store_error, IoError}}},
     ?assertEqual([Unknown, NotStored, NotStored, NotStored], results(Calls)),
     ?assertMatch({shutdown, {outcome_unknown, _}}, receive {terminated, Why} -> Why end),
     ?assertEqual({none, #{n => 1}}, {held(0), stored(Config, a)}).
@@ -277,6 +283,58 @@ save_that_did_not_happen_is_repeated(Config) ->
     ?assertEqual([{failed, {store_error, Dropped}}], results([async(a, {add, n}, 1000)])),
     ?assertEqual(#{n => 2}, stored(Config, a)).
 
+%% The second attempt finds the first one's token, which looks like that of another copy.
+doubt_outlasts_a_later_refusal(Config) ->
+    start(#{}),
+    1 = call(a, {add, n}),
+    hold(),
+    Calls = [handled(a, Request) || Request <- [{add, n}, get]],
+    Statement = held(),
+    ok = holt_ct_postgres:fault(none),
+    Statement ! lose_reply,
+    Closed = {store_error, closed},
+    ?assertEqual([{failed, {outcome_unknown, Closed}}, {failed, Closed}], results(Calls)),
+    ?assertEqual(#{n => 2}, stored(Config, a)).
+
+%% Another copy loads and deletes the state between the two attempts.
+repeated_first_save_revives_no_deleted_state(Config) ->
+    start(#{}),
+    #{} = call(a, get),
+    Lose = fun(Sql, _, Run) ->
+        case {Run(), binary:match(Sql, <<"SET data">>)} of
+            {Result, nomatch} ->
+                Result;
+            {{ok, [_]}, _} ->
+                ok = holt_ct_postgres:fault(none),
+                {ok, _} = sql(Config, <<"DELETE FROM holt_store">>),
+                {error, closed}
+        end
+    end,
+    ok = holt_ct_postgres:fault({through, Lose}),
+    ?assertMatch([{failed, {outcome_unknown, _}}], results([async(a, {add, n})])),
+    ?assertEqual(0, holt_ct_writer:rows(Config)).
+
+placeholder_of_a_failed_save_is_removed(Config) ->
+    start(#{poll_ms => 20}),
+    {ok, _} = sql(Config, <<"ALTER TABLE holt_store ADD CHECK (length(data) < 1000)">>),
+    ?assertMatch([{failed, {store_error, _}}], results([async(a, {set, large, <<0:8000>>})])),
+    ?assertEqual({error, {[], none}}, {holt_entity:peek(?E, a), holt_entity:list(?E)}),
+    await_equal(0, fun() -> holt_ct_writer:rows(Config) end).
+
+stop_ends_the_repeats_of_a_load(_Config) ->
+    start(#{store_ms => 600000}),
+    hold(),
+    Call = async(a, get),
+    Statement = held(),
+    Entity = holt_entity:whereis(?E, a),
+    exit(Entity, shutdown),
+    Cancelled = {current_function, {holt_entity_saves, await, 1}},
+    await_equal(Cancelled, fun() -> process_info(Entity, current_function) end),
+    Statement ! {answer, {error, closed}},
+    wait_until(fun() -> not is_process_alive(Entity) end),
+    release_all(),
+    ?assertEqual([#{}], results([Call])).
+
 serializable_database_fails_no_call(Config) ->
     Set = <<"ALTER DATABASE postgres SET default_transaction_isolation = ">>,
     {ok, _} = sql(Config, <<Set/binary, "serializable">>),
@@ -318,8 +376,11 @@ lease_does_not_wait_for_entities(_Config) ->
     Me = self(),
     Through = fun
         (_Sql, [<<"$singleton">> | _], Run) -> Me ! lease, Run();
-        (<<"SELECT due_ms", _/binary>>, _Parameters, Run) -> Run();
-        (_Sql, _Parameters, _Run) -> Me ! {held, self()}, timer:sleep(infinity)
+        (Sql, _Parameters, Run) ->
+            case holt_ct_postgres:is_poll(Sql) of
+                true -> Run();
+                false -> Me ! {held, self()}, timer:sleep(infinity)
+            end
     end,
     ok = holt_ct_postgres:fault({through, Through}),
     [async(Id, get) || Id <- lists:seq(1, 500)],
@@ -427,13 +488,24 @@ failing_alarm_backs_off(_Config) ->
     Pairs = lists:zip(lists:droplast(Runs), tl(Runs)),
     [?assert(Next >= Ms + Pause andalso More > Pause) || {{Ms, Pause}, {Next, More}} <- Pairs].
 
-%% The loads of the backlog are held, so the store has a queue and the poller of old alarms waits.
+%% The statements of the backlog run one at a time, each after the next poll has joined the queue.
 new_alarm_passes_a_backlog(Config) ->
     [holt_ct_postgres:take_over(?E, Id, #{}, 0) || Id <- lists:seq(1, 500)],
     hold(),
     start(#{poll_ms => 20, store_concurrency => 1}),
-    _Statement = held(),
-    ok = holt_ct_postgres:take_over(?E, healthy, #{}, os:system_time(millisecond) + 200),
+    First = held(),
+    Due = os:system_time(millisecond) + 200,
+    ok = holt_ct_postgres:take_over(?E, healthy, #{}, Due),
+    wait_until(fun() -> os:system_time(millisecond) > Due end),
+    release(First),
+    #{backoff := Claims} = holt_entity_config:find(?E),
+    wait_until(fun() ->
+        Statement = held(),
+        await_equal(1, fun() -> waiting(read, background) end),
+        IsWoken = ets:member(Claims, {claimed, healthy, Due}),
+        IsWoken orelse release(Statement),
+        IsWoken
+    end),
     wait_until(fun() -> is_pid(holt_entity:whereis(?E, healthy)) end),
     ?assert(length(holt_names:registered(?E)) < 500),
     release_all(),
@@ -467,7 +539,7 @@ tokens_grow_after_an_import(Config) ->
     [?assertMatch({ok, T, _} when T > N * 10000000, R) || {N, R} <- lists:enumerate(Results)],
     %% Without the privilege, the token stays and the error says what to run.
     Denied = fun
-        (<<"SELECT setval", _/binary>>, _, _) -> {error, denied};
+        (<<"SELECT setval", _/binary>>, _, _) -> {error, [{code, <<"42501">>}]};
         (_, _, Run) -> Run()
     end,
     ok = holt_ct_postgres:fault({through, Denied}),
@@ -476,6 +548,15 @@ tokens_grow_after_an_import(Config) ->
     [_, Advice] = string:split(iolist_to_binary(holt_entity_store:explain(Why)), "; run "),
     {ok, _} = sql(Config, Advice),
     ?assertMatch({ok, T, _} when T > 50000000, holt_store_postgres:acquire(Handle, <<5:64>>, 100)).
+
+save_advances_a_sequence_that_is_behind(Config) ->
+    start(#{}),
+    [N = call(a, {add, n}) || N <- [1, 2, 3]],
+    {ok, [[Before]]} = sql(Config, <<"SELECT token FROM holt_store">>),
+    {ok, _} = sql(Config, <<"ALTER TABLE holt_store ALTER token RESTART">>),
+    ?assertEqual(4, call(a, {add, n})),
+    {ok, [[After]]} = sql(Config, <<"SELECT token FROM holt_store">>),
+    ?assert(After > Before).
 
 errors_of_drivers_are_classified(_Config) ->
     Postgrex = fun(Code) -> #{postgres => #{code => a_name, pg_code => Code}, query => nil} end,

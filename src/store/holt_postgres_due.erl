@@ -1,0 +1,28 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Finds the due rows of several entity types in one table, with one statement.
+-module(holt_postgres_due).
+
+-export([find/4]).
+
+-type search() :: {holt_postgres_query:handle(), After :: holt_store:alarm()}.
+
+%% @doc Returns a page of at most `Max' rows for each search.
+-spec find(holt_postgres_query:handle(), [search(), ...], Now :: integer(), Max :: pos_integer()) ->
+    {ok, [[holt_store:alarm()]]} | {error, term()}.
+find(Handle, Searches, Now, Max) ->
+    Numbered = lists:enumerate(Searches),
+    Given = [[Number, Kind, Due, Key] || {Number, {#{kind := Kind}, {Due, Key}}} <- Numbered],
+    {Size, Values} = holt_postgres_sql:padded(Given),
+    Result = holt_postgres_query:send(Handle, {due, Size}, [Now | Values] ++ [Max]),
+    case holt_postgres_facts:take(Result, [Searched || {Searched, _} <- Searches]) of
+        {ok, Rows} ->
+            Pages = maps:groups_from_list(fun erlang:hd/1, fun alarm/1, Rows),
+            {ok, [lists:sort(maps:get(Number, Pages, [])) || {Number, _} <- Numbered]};
+        {error, Reason} ->
+            {error, Reason}
+    end.
+
+-spec alarm(Columns :: list()) -> holt_store:alarm().
+alarm([_Number, Due, Key]) when is_integer(Due), is_binary(Key) ->
+    {Due, Key}.
