@@ -465,6 +465,12 @@ test-all:
 	@tools/require test-all
 	@$(CLEAN_ENV) JOBS=$(JOBS) tools/run-tests all
 
+## test-drivers  Run the store's contract with each PostgreSQL driver on ERL_LIBS (OTP=28)
+.PHONY: test-drivers
+test-drivers:
+	@tools/require test
+	@$(CLEAN_ENV) JOBS=$(JOBS) tools/test-drivers
+
 ## flakes        Print each real-node case's failure rate under CPU load (ROUNDS=5, ONLY, OTP)
 .PHONY: flakes
 flakes:

@@ -1,28 +1,64 @@
 # SPDX-License-Identifier: Apache-2.0
-Code.require_file("manual_helper.exs", __DIR__)
+Code.require_file("drivers_helper.exs", __DIR__)
 
 defmodule Holt.EntitySandboxTest do
   use ExUnit.Case
 
-  defmodule Repo do
+  defmodule WithoutEcto do
     # The ownership rules of Ecto's sandbox, on a real database: an owner has one connection with an
     # open transaction, which a process may use if it is the owner or has it among its callers.
+    def start(db), do: :ets.insert(:ets.new(__MODULE__, [:named_table, :public]), {:db, db})
+
     def checkout do
-      fresh = :holt_ct_postgres.connect(:persistent_term.get(__MODULE__).port)
+      fresh = :holt_ct_postgres.connect(:ets.lookup_element(__MODULE__, :db, 2).port)
       {{:ok, _}, connection} = :holt_ct_postgres.execute("BEGIN", [], fresh)
       {:ok, agent} = Agent.start_link(fn -> connection end)
       :ets.insert(__MODULE__, {self(), agent})
     end
 
-    def query(sql, parameters, _options \\ []) do
+    def query(sql, parameters, _options) do
       case Enum.flat_map([self() | Process.get(:"$callers", [])], &:ets.lookup(__MODULE__, &1)) do
         [{_owner, agent} | _] ->
           Agent.get_and_update(agent, &:holt_ct_postgres.execute(sql, parameters, &1))
 
         [] ->
-          :ets.insert(__MODULE__, {:refused, sql})
           raise "cannot find ownership process"
       end
+    end
+  end
+
+  defmodule WithEcto do
+    alias Ecto.Adapters.SQL.Sandbox
+    @compile {:no_warn_undefined, [Sandbox, Holt.Drivers.Repo]}
+
+    def start(db) do
+      Holt.Drivers.start_repo(db.port, pool: Sandbox)
+      Sandbox.mode(Holt.Drivers.Repo, :manual)
+    end
+
+    def checkout, do: :ok = Sandbox.checkout(Holt.Drivers.Repo)
+
+    def query(sql, parameters, options) do
+      case Holt.Drivers.Repo.query(sql, parameters, options) do
+        {:ok, result} -> {:ok, result.rows}
+        {:error, exception} -> raise exception
+      end
+    end
+  end
+
+  # Records the statements for which the sandbox has no connection.
+  defmodule Repo do
+    @sandbox if :ecto in Holt.Drivers.found(), do: WithEcto, else: WithoutEcto
+
+    defdelegate start(db), to: @sandbox
+    defdelegate checkout, to: @sandbox
+
+    def query(sql, parameters, options \\ []) do
+      @sandbox.query(sql, parameters, options)
+    rescue
+      exception ->
+        :ets.insert(__MODULE__, {:refused, sql})
+        reraise exception, __STACKTRACE__
     end
   end
 
@@ -50,6 +86,7 @@ defmodule Holt.EntitySandboxTest do
 
   setup context do
     :ets.new(Repo, [:named_table, :public])
+    Repo.start(:persistent_term.get(Repo))
     store = context[:store] || {Holt.Store.Postgres, repo: Repo}
     start_supervised!({Cart, store: store, sandbox: true, settle_ms: 1})
     :ok

@@ -11,7 +11,7 @@ defmodule Holt.GuideTest do
 
   @run_by_projects ~w(mix_dep rebar_dep erlang exunit eunit ct ready)
   @run_by_entity_test ~w(entity_module entity_calls postgres lease request_id metrics)
-  @run_by_sandbox_test ~w(sandbox)
+  @run_by_driver_tests ~w(sandbox pgo epgsql_module epgsql)
   @run_here ~w(elixir start before after config)
 
   for page <- pages(),
@@ -30,7 +30,7 @@ defmodule Holt.GuideTest do
 
   test "every marked block has a test that runs it" do
     markers = for page <- pages(), block <- blocks(page), block.marker, do: block.marker
-    run = @run_by_projects ++ @run_by_entity_test ++ @run_by_sandbox_test ++ @run_here
+    run = @run_by_projects ++ @run_by_entity_test ++ @run_by_driver_tests ++ @run_here
     assert MapSet.new(markers) == MapSet.new(run)
   end
 
