@@ -20,7 +20,7 @@
 #   fault      the NIF with a fault planted, for the sanitizers to find
 #   fuzz       the same, by clang, and watched by libFuzzer
 #   cover      by clang, and counting which lines are run
-#   timed      the NIF that ships, with a watch on its calls
+#   timed      the NIF that ships, counting the work of each call
 #   check/CC   nothing but warnings, as errors, one tree per compiler
 
 .DEFAULT_GOAL := all
@@ -77,7 +77,7 @@ SIM_SRC  := $(call sources,test/c/sim)
 TEST_NODE_SRC := $(call sources,test/c/node)
 TEST_NIF_SRC := $(call sources,test/c/nif)
 RACES_SRC := test/c/races/races.c
-TIMED_SRC := test/c/timed/timed.c
+TIMED_SRC := $(call sources,test/c/timed)
 WATCH_SRC := test/c/watch/signals.c
 PROGRAM_SRC := test/c/program/puppet.c bench/program/bench_program.c examples/c_sensor/sensor.c
 BENCH_SRC := $(call sources,bench/core)
@@ -162,9 +162,11 @@ asan_FLAGS    := -O1 -DHOLT_VERIFY -fno-omit-frame-pointer \
 tsan_FLAGS    := -O1 -fno-omit-frame-pointer -fsanitize=thread
 fuzz_FLAGS    := $(asan_FLAGS) -fsanitize=fuzzer-no-link
 cover_FLAGS   := -O0 -DHOLT_VERIFY -fprofile-instr-generate -fcoverage-mapping
-# What the VM would call, and what the NIF tells it to call: timed.c is in between.
-timed_FLAGS   := $(release_FLAGS) -Dnif_init=timed_nif_init \
+# The new names put timed.c between the VM and the NIF. A fortified memcpy would bypass work.c.
+timed_FLAGS    = $(release_FLAGS) $(COUNT_BLOCKS) -U_FORTIFY_SOURCE -Dnif_init=timed_nif_init \
                  -Denif_open_resource_type_x=timed_open_resource_type_x
+COUNT_BLOCKS  := -fsanitize-coverage=trace-pc
+$(NATIVE)/timed/test/c/timed/timed.o $(NATIVE)/timed/test/c/timed/work.o: COUNT_BLOCKS :=
 
 # Whatever CC is.
 FUZZ_CC ?= clang
@@ -274,13 +276,14 @@ endef
 $(foreach kind,$(sort release $(NIF_TREE)) verify asan tsan fuzz cover timed,\
   $(eval $(call tree,$(kind))))
 
-# An application around the NIF with a watch, for nodes of its own.
+# A copy of the application for `make stalls`, with the NIF that counts its work.
 TIMED := $(CURDIR)/$(NATIVE)/timed/holt
 
 $(TIMED)/priv/holt_nif.so: $(call objects,timed,$(CORE_SRC) $(NIF_SRC) $(TIMED_SRC))
 	$(say) LD $@
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(NIF_LDFLAGS) $(LDFLAGS) -o $@ $^
+	$(Q)$(CC) $(NIF_LDFLAGS) $(LDFLAGS) -o $@ $^ \
+	  $$(sed -n 's/^WRAP(\([a-z_]*\),.*/-Wl,--wrap=\1/p' test/c/timed/work.c)
 
 # tools/watch-crashes preloads this.
 $(NATIVE)/signals.so: $(call objects,release,$(WATCH_SRC))
@@ -579,7 +582,7 @@ bench:
 	@$(MAKE) --no-print-directory bench-native
 	@EBIN=$(BENCH_EBIN) $(BENCH_TOOLS) bench/run $(ROWS)
 
-## stalls        Look for NIF calls that hold a scheduler over 1 ms (NAMES=1000000)
+## stalls        Check that no NIF call does over 1 ms of work (NAMES=1000000)
 .PHONY: stalls
 stalls:
 	@tools/require bench

@@ -1,14 +1,14 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc Does a call of the NIF keep a scheduler for more than a millisecond, with a million names?
+%% @doc Checks that no NIF call does more than a millisecond's work on a normal scheduler.
 %%
-%% For `make stalls', whose nodes have a NIF that watches its own calls.  With `FULL=1', ETS does
-%% comparable work, for what the machine and the VM make of that.
+%% For `make stalls', whose nodes have a NIF that counts its work (`test/c/timed').  Times are only
+%% printed.  With `FULL=1', ETS does comparable work, to show the pauses of the machine and the VM.
 -module(bench_stalls).
 
 %% On the conductor
 -export([section/1]).
 %% On a node
--export([listen/0, heard/0]).
+-export([listen/0, heard/0, plant/1]).
 -export([fill/2, fill_one/0, look/2, update/2, scan/1, remove/2, copy/1, drop/1, evict/1]).
 
 -define(NAMES, list_to_integer(os:getenv("NAMES", "1000000"))).
@@ -25,64 +25,102 @@
 %% What the VM is to tell of.
 -define(LONG_SCHEDULE_MS, 5).
 
-%% No halt of the machine is as long, and there is one in so much processor time at most.
--define(SURELY_NS, 5000000).
--define(HALTS_APART_NS, 1000000000).
+-define(BUDGET_NS, 1000000).
+%% The price of a block is that of these functions.  In the others, a block takes up to 12 ns.
+-define(BULK_FUNCTIONS, ["deliver/4", "next/3", "poll/1"]).
+-define(OTHER_BLOCKS_MAX, (?BUDGET_NS div 12)).
 
 %% Unless `FULL=1', each node looks up at most this many names.
 -define(LOOKUPS_MAX, 1000000).
 
 -define(SLICE, 500).
 
+-type measures() :: #{cost_ns | blocks | faults | bytes | coded | cpu_ns => non_neg_integer()}.
+-type timing() :: {Calls :: pos_integer(), Sums :: measures(), Maxima :: measures()}.
+%% `Step' is the one with the costliest call.
+-type row() :: {Function :: string(), {timing(), Step :: string()}}.
+
 %%--------------------------------------------------------------------
 %% On the conductor
 
-%% @doc `missed': there were such calls.
+%% @doc Returns `missed' if a call exceeds the budget, or if the check could not have detected one.
 -spec section(bench_nodes:setup()) -> ok | missed.
 section(Setup) ->
+    Planted = planted(Setup),
     Ets = [io_lib:format("; with ets ~b times", [control(S)]) || S <- bench_rows:if_full([Setup])],
     Steps = holt(Setup),
     Holt = lists:sum([Schedules || {_, Schedules, _} <- Steps]),
-    Timings = lists:sort(maps:to_list(lists:foldl(fun add/2, #{}, Steps))),
-    io:format("~nthe NIF on normal schedulers, ~b names, processor time~n", [?NAMES]),
-    io:format("~-22s ~10s ~12s ~10s ~10s  ~s~n", [
-        "function", "calls", "longest", "over 1 ms", "disturbed", "longest when"
-    ]),
-    [
-        io:format("~-22s ~10b ~9b us ~10b ~10b  ~s~n", [
-            called(Call), Calls, Longest div 1000, Long, Disturbed, When
-        ])
-     || {Call, {{Calls, _, Longest, Long, Disturbed}, When}} <- Timings
+    Rows = rows(Steps),
+    io:format("~nthe NIF on normal schedulers, ~b names; cost and cpu in us~n", [?NAMES]),
+    print(Rows ++ Planted),
+    io:format("~nkept a scheduler for over ~b ms: ~b times~s~n", [?LONG_SCHEDULE_MS, Holt, Ets]),
+    Failures = [
+        {"planted calls not detected", [Step || {_, {_, Step}} <- Planted -- over_budget(Planted)]},
+        {"functions not instrumented", [Name || {Name, {{_, _, #{blocks := 0}}, _}} <- Rows]},
+        {"functions with over 1 ms of work", [Name || {Name, _} <- over_budget(Rows)]}
     ],
-    io:format("~nkept a scheduler for over ~b ms: ~b times~s~n", [
-        ?LONG_SCHEDULE_MS, Holt, Ets
-    ]),
-    case [called(Call) || {Call, {Timing, _}} <- Timings, is_long(Timing)] of
-        [] ->
-            io:format("over 1 ms: nothing~n");
-        Long ->
-            io:format("over 1 ms: ~s~n", [lists:join(", ", Long)]),
-            missed
+    [io:format("~s: ~s~n", [What, listed(Names)]) || {What, Names} <- Failures],
+    case [What || {What, [_ | _]} <- Failures] of
+        [] -> ok;
+        _ -> missed
     end.
 
-called({Function, Arity}) -> io_lib:format("~s/~b", [Function, Arity]).
+-spec over_budget([row()]) -> [row()].
+over_budget(Rows) ->
+    [
+        Row
+     || {Name, {{_, _, #{cost_ns := Ns, blocks := Blocks}}, _}} = Row <- Rows,
+        Ns > ?BUDGET_NS orelse
+            (Blocks > ?OTHER_BLOCKS_MAX andalso not lists:member(Name, ?BULK_FUNCTIONS))
+    ].
 
-%% The host of a virtual machine may halt it in any call, and not each time it is noticed.
-is_long({_Calls, Ns, Longest, Long, _Disturbed}) ->
-    Longest > ?SURELY_NS orelse Long * ?HALTS_APART_NS > Ns.
+-spec listed([string()]) -> iodata().
+listed([]) -> "none";
+listed(Names) -> lists:join(", ", Names).
 
-%% The longest call of each function, and the step that it was in.
-add({Step, _, Timings}, All) ->
-    lists:foldl(
-        fun({Function, Arity, {Calls, Ns, Longest, Long, Disturbed}}, Acc) ->
-            {{C, N, L, M, D}, When} = maps:get({Function, Arity}, Acc, {{0, 0, 0, 0, 0}, ""}),
-            {Most, Then} = max({L, When}, {Longest, Step}),
-            Sum = {C + Calls, N + Ns, Most, M + Long, D + Disturbed},
-            Acc#{{Function, Arity} => {Sum, Then}}
-        end,
-        All,
-        Timings
-    ).
+-spec print([row()]) -> ok.
+print(Rows) ->
+    io:format("~29s~-20s~s~n", ["", "| mean", "| maximum"]),
+    Titles = [function, calls, cost, cpu, cost, blocks, faults, bytes, coded, cpu, "costliest in"],
+    io:format("~-19s ~8s ~9s ~9s ~6s ~8s ~6s ~9s ~6s ~6s  ~s~n", Titles),
+    lists:foreach(fun print_row/1, Rows).
+
+-spec print_row(row()) -> ok.
+print_row({Name, {{Calls, Sums, #{cost_ns := Cost, cpu_ns := Cpu} = Maxima}, Step}}) ->
+    Means = [map_get(Key, Sums) / Calls / 1000 || Key <- [cost_ns, cpu_ns]],
+    Counts = [map_get(Key, Maxima) || Key <- [blocks, faults, bytes, coded]],
+    Cells = [Name, Calls | Means] ++ [Cost div 1000 | Counts] ++ [Cpu div 1000, Step],
+    io:format("~-19s ~8b ~9.1f ~9.1f ~6b ~8b ~6b ~9b ~6b ~6b  ~s~n", Cells).
+
+%% Returns one row for each function, over all steps and nodes.
+-spec rows([{Step :: string(), non_neg_integer(), [{atom(), arity(), timing()}]}]) -> [row()].
+rows(Steps) ->
+    Parts = [
+        #{lists:concat([Function, "/", Arity]) => {Timing, Step}}
+     || {Step, _, Timings} <- Steps, {Function, Arity, Timing} <- Timings
+    ],
+    Merge = fun(Part, All) -> maps:merge_with(fun(_, A, B) -> add(A, B) end, Part, All) end,
+    lists:sort(maps:to_list(lists:foldl(Merge, #{}, Parts))).
+
+-spec add(Part, Part) -> Part when Part :: {timing(), Step :: string()}.
+add({{CallsA, SumsA, MaximaA}, StepA}, {{CallsB, SumsB, MaximaB}, StepB}) ->
+    Sums = maps:merge_with(fun(_, A, B) -> A + B end, SumsA, SumsB),
+    Maxima = maps:merge_with(fun(_, A, B) -> max(A, B) end, MaximaA, MaximaB),
+    {_, Step} = max({map_get(cost_ns, MaximaA), StepA}, {map_get(cost_ns, MaximaB), StepB}),
+    {{CallsA + CallsB, Sums, Maxima}, Step}.
+
+%% Makes one long call for each of the four counts.
+-spec planted(bench_nodes:setup()) -> [row()].
+planted(Setup) ->
+    Node = start(Setup, "p", holt),
+    Plant = fun(Kind) ->
+        Name = lists:concat(["planted ", Kind]),
+        Step = step(Name, [Node], fun() -> on([Node], plant, [Kind]) end),
+        {_, _} = lists:keyfind("planted/2", 1, rows([Step]))
+    end,
+    Rows = lists:map(Plant, [loop, pages, copy, encode]),
+    bench_nodes:stop(Node),
+    Rows.
 
 %% All that happens to names.
 holt(Setup) ->
@@ -197,6 +235,13 @@ heard() ->
     receive
         {?MODULE, Count} -> Count
     end.
+
+%% @doc Makes a NIF call that takes a millisecond or a few.
+-spec plant(loop | pages | copy | encode) -> term().
+plant(loop) -> holt_nif:planted(loop, 1000000);
+plant(pages) -> holt_nif:planted(pages, 1000);
+plant(copy) -> byte_size(holt_nif:planted(copy, binary:copy(<<1:8192>>, 32768)));
+plant(encode) -> byte_size(holt_nif:planted(encode, lists:duplicate(100000, {1}))).
 
 %% @doc Give so many names to the processes that there are, unless they have them.
 -spec fill(bench_peers:contender(), pos_integer()) -> ok.

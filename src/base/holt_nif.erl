@@ -107,7 +107,7 @@
 
 %% What `make stalls' asks for.
 -ifdef(NIF_TIMED).
--export([timings/0]).
+-export([timings/0, planted/2]).
 -endif.
 
 -export_type([
@@ -444,16 +444,16 @@ metrics() -> erlang:nif_error(not_loaded).
 samples(_Name, _Queued) -> erlang:nif_error(not_loaded).
 
 -ifdef(NIF_TIMED).
-%% The calls on normal schedulers since the last time: how many, nanoseconds of processor
-%% time in all and of the longest one, how many took over 1 ms, and how many did so because of
-%% the machine, as `test/c/timed/timed.c' says.
--spec timings() -> [{Function :: atom(), arity(), {Calls, Ns, LongestNs, Long, Disturbed}}] when
+%% Returns the work and CPU time of the calls on normal schedulers, and resets the counters.
+-spec timings() -> [{Function :: atom(), arity(), {Calls, Sums, Maxima}}] when
     Calls :: pos_integer(),
-    Ns :: non_neg_integer(),
-    LongestNs :: non_neg_integer(),
-    Long :: non_neg_integer(),
-    Disturbed :: non_neg_integer().
+    Sums :: #{atom() => non_neg_integer()},
+    Maxima :: #{atom() => non_neg_integer()}.
 timings() -> erlang:nif_error(not_loaded).
+
+%% Holds the scheduler on purpose: see `test/c/timed/planted.c'.
+-spec planted(loop | pages | copy | encode, Argument :: term()) -> term().
+planted(_Kind, _Argument) -> erlang:nif_error(not_loaded).
 -endif.
 
 %%--------------------------------------------------------------------

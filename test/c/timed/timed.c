@@ -1,42 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The NIF with a watch on it: how long do its calls keep a normal scheduler?
+/* Records the work and the CPU time of each NIF call on a normal scheduler.
  *
- * The VM finds this nif_init() instead of the NIF's, which has another name in
- * this build, as has what opens a resource's type: see timed_FLAGS in the
- * Makefile.  So all that the VM calls goes through here, and the sources of the
- * NIF know nothing of it.
+ * timed_FLAGS in the Makefile renames the NIF's nif_init() and the function
+ * that opens its resource type.  The VM finds the nif_init() below instead, so
+ * every call and callback passes through here, with no change to the NIF.
  *
- *     VM --> call_107 --> the clock, the NIF's eighth function, the clock
- *
- * Time is processor time of the thread: who waits for a processor has not
- * become slower.  What memory costs, page faults included, is in it.  So is
- * what no clock of a virtual machine can tell from work: its host halts it, or
- * has to find the memory behind a new page.  Such a call is disturbed: the
- * thread was switched, as the tick is overdue after a halt, or it got a few
- * pages, which alone take microseconds.
+ *     VM --> call_107 --> now(), the NIF's eighth function, note()
  *
  * Cost:    a microsecond for each call.
  * Threads: any.
  */
 
-/* Here they are what the VM calls so. */
+/* This file needs the real names. */
 #undef nif_init
 #undef enif_open_resource_type_x
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
-#include <sys/resource.h>
 #include <time.h>
 
 #include <erl_nif.h>
 
-/* What is promised of each call, and more than any disturbance takes. */
-#define LONG_NS 1000000u
-#define DISTURBED_NS_MAX 5000000u
-
-/* A few pages. */
-#define PAGES_FEW 16
+#include "planted.h"
+#include "work.h"
 
 /* Functions, and two kinds of callbacks. */
 #define CALLS_MAX 112u
@@ -49,70 +35,79 @@ ErlNifResourceType *timed_open_resource_type_x(
   ErlNifEnv *env, const char *name, const ErlNifResourceTypeInit *init,
   ErlNifResourceFlags flags, ErlNifResourceFlags *tried);
 
-/* Since somebody has asked. */
+enum measure {
+  COST_NS,
+  BLOCKS,
+  FAULTS,
+  BYTES,
+  CODED,
+  CPU_NS,
+  MEASURES
+};
+
+static const char *const measure_names[MEASURES] = { "cost_ns", "blocks",
+                                                     "faults",  "bytes",
+                                                     "coded",   "cpu_ns" };
+
+/* Since the last call of timings(). */
 static struct {
   _Atomic(uint64_t) count;
-  _Atomic(uint64_t) ns;
-  _Atomic(uint64_t) longest_ns; /* But for those that were disturbed. */
-  _Atomic(uint64_t) long_ones;
-  _Atomic(uint64_t) disturbed; /* And long. */
+  _Atomic(uint64_t) sum[MEASURES];
+  _Atomic(uint64_t) max[MEASURES];
 } calls[CALLS_MAX];
 
-static ErlNifEntry *nif;
+/* The NIF's functions, and then planted(). */
+static ErlNifFunc originals[CALLS_MAX];
 static ErlNifResourceTypeInit resource;
 
 /*--------------------------------------------------------------------
- * The clock */
+ * Measuring */
 
 struct moment {
-  uint64_t ns;
-  long switches;
-  long pages;
+  struct work work;
+  uint64_t cpu_ns;
 };
+
+static uint64_t
+cpu_ns(void)
+{
+  struct timespec time = { .tv_sec = 0 };
+  (void)clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+  return (uint64_t)time.tv_sec * 1000000000u + (uint64_t)time.tv_nsec;
+}
 
 static struct moment
 now(void)
 {
-  struct rusage usage = { .ru_minflt = 0 };
-  struct timespec time = { .tv_sec = 0 };
-  (void)getrusage(RUSAGE_THREAD, &usage);
-  (void)clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
-  return (struct moment){ .ns = (uint64_t)time.tv_sec * 1000000000u +
-                                (uint64_t)time.tv_nsec,
-                          .switches = usage.ru_nvcsw + usage.ru_nivcsw,
-                          .pages = usage.ru_minflt };
+  const struct work work = work_done();
+  return (struct moment){ .work = work, .cpu_ns = cpu_ns() };
 }
 
-static bool
-is_disturbed(const struct moment *start, const struct moment *end)
-{
-  const long pages = end->pages - start->pages;
-  return end->ns - start->ns < DISTURBED_NS_MAX &&
-         (end->switches != start->switches || (pages > 0 && pages < PAGES_FEW));
-}
-
-/* A call that began then is over. */
+/* Records a call that began at `start` and has just returned. */
 static void
 note(unsigned call, const struct moment *start)
 {
-  const struct moment end = now();
-  const uint64_t ns = end.ns - start->ns;
   if (enif_thread_type() != ERL_NIF_THR_NORMAL_SCHEDULER) {
     return;
   }
+  const uint64_t ns = cpu_ns() - start->cpu_ns;
+  const struct work work = work_since(&start->work);
+  const uint64_t values[MEASURES] = {
+    [COST_NS] = work_cost_ns(&work),
+    [BLOCKS] = work.blocks,
+    [FAULTS] = work.faults,
+    [BYTES] = work.bytes,
+    [CODED] = work.coded,
+    [CPU_NS] = ns,
+  };
+  for (unsigned i = 0; i < MEASURES; i++) {
+    (void)atomic_fetch_add(&calls[call].sum[i], values[i]);
+    uint64_t max = atomic_load(&calls[call].max[i]);
+    while (values[i] > max && !atomic_compare_exchange_weak(&calls[call].max[i],
+                                                            &max, values[i])) {
+    }
+  }
   (void)atomic_fetch_add(&calls[call].count, 1);
-  (void)atomic_fetch_add(&calls[call].ns, ns);
-  if (ns > LONG_NS && is_disturbed(start, &end)) {
-    (void)atomic_fetch_add(&calls[call].disturbed, 1);
-    return;
-  }
-  if (ns > LONG_NS) {
-    (void)atomic_fetch_add(&calls[call].long_ones, 1);
-  }
-  uint64_t longest = atomic_load(&calls[call].longest_ns);
-  while (ns > longest &&
-         !atomic_compare_exchange_weak(&calls[call].longest_ns, &longest, ns)) {
-  }
 }
 
 /*--------------------------------------------------------------------
@@ -122,7 +117,7 @@ static ERL_NIF_TERM
 timed(unsigned i, ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
   const struct moment start = now();
-  const ERL_NIF_TERM answer = nif->funcs[i].fptr(env, argc, argv);
+  const ERL_NIF_TERM answer = originals[i].fptr(env, argc, argv);
   note(i, &start);
   return answer;
 }
@@ -157,7 +152,7 @@ timed(unsigned i, ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   static ERL_NIF_TERM call_##number(ErlNifEnv *env, int argc,                  \
                                     const ERL_NIF_TERM argv[])                 \
   {                                                                            \
-    return timed(number - 100, env, argc, argv);                               \
+    return timed((number)-100, env, argc, argv);                               \
   }
 ALL(CALL)
 
@@ -202,7 +197,7 @@ timed_open_resource_type_x(ErlNifEnv *env, const char *name,
 }
 
 /*--------------------------------------------------------------------
- * What has come of it */
+ * Results */
 
 static ERL_NIF_TERM
 number(ErlNifEnv *env, _Atomic(uint64_t) *value)
@@ -210,8 +205,18 @@ number(ErlNifEnv *env, _Atomic(uint64_t) *value)
   return enif_make_uint64(env, atomic_exchange(value, 0));
 }
 
-/* timings() -> [{Function, Arity, {Calls, Ns, LongestNs, Long, Disturbed}}], of
- * normal schedulers, since the last time. */
+static ERL_NIF_TERM
+measures(ErlNifEnv *env, _Atomic(uint64_t) values[MEASURES])
+{
+  ERL_NIF_TERM map = enif_make_new_map(env);
+  for (unsigned i = 0; i < MEASURES; i++) {
+    (void)enif_make_map_put(env, map, enif_make_atom(env, measure_names[i]),
+                            number(env, &values[i]), &map);
+  }
+  return map;
+}
+
+/* timings() -> [{Function, Arity, {Calls, Sums, Maxima}}], and resets them. */
 static ERL_NIF_TERM
 timings(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
@@ -224,14 +229,13 @@ timings(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
     if (atomic_load(&calls[i].count) == 0) {
       continue;
     }
-    if (i < (unsigned)nif->num_of_funcs) {
-      name = nif->funcs[i].name;
-      arity = nif->funcs[i].arity;
+    if (i < FUNCTIONS_MAX) {
+      name = originals[i].name;
+      arity = originals[i].arity;
     }
-    const ERL_NIF_TERM numbers = enif_make_tuple5(
-      env, number(env, &calls[i].count), number(env, &calls[i].ns),
-      number(env, &calls[i].longest_ns), number(env, &calls[i].long_ones),
-      number(env, &calls[i].disturbed));
+    const ERL_NIF_TERM numbers = enif_make_tuple3(
+      env, number(env, &calls[i].count), measures(env, calls[i].sum),
+      measures(env, calls[i].max));
     const ERL_NIF_TERM timing = enif_make_tuple3(
       env, enif_make_atom(env, name), enif_make_uint(env, arity), numbers);
     list = enif_make_list_cell(env, timing, list);
@@ -246,18 +250,20 @@ nif_init(void)
 {
   static ErlNifFunc funcs[FUNCTIONS_MAX + 1];
   static ErlNifEntry entry;
-  nif = timed_nif_init();
+  const ErlNifEntry *const nif = timed_nif_init();
   entry = *nif;
   entry.funcs = funcs;
-  const unsigned count = (unsigned)nif->num_of_funcs;
+  const unsigned count = (unsigned)nif->num_of_funcs + 1;
   if (count > FUNCTIONS_MAX) {
     return NULL;
   }
+  const ErlNifFunc last = { .name = "planted", .arity = 2, .fptr = planted };
   for (unsigned i = 0; i < count; i++) {
-    funcs[i] = nif->funcs[i];
+    originals[i] = i + 1 < count ? nif->funcs[i] : last;
+    funcs[i] = originals[i];
     funcs[i].fptr = functions[i];
   }
   funcs[count] = (ErlNifFunc){ .name = "timings", .fptr = timings };
-  entry.num_of_funcs++;
+  entry.num_of_funcs = (int)count + 1;
   return &entry;
 }
