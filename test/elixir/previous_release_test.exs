@@ -3,23 +3,19 @@ defmodule Holt.PreviousReleaseTest do
   @moduledoc """
   Rolling deploys from an earlier release, which tools/build-released builds, and back.
 
-  The release is 0.3.0, or 0.2.0 with `FROM=0.2.0`, as in `make release-check`.
+  The release is 0.4.0, or an earlier one with `FROM=0.3.0` or `FROM=0.2.0`.
   """
   use ExUnit.Case
   alias Holt.Test
 
-  @release System.get_env("FROM", "0.3.0")
+  @release System.get_env("FROM", "0.4.0")
   @ebin Path.join([System.get_env("HOLT_RELEASES", "none"), @release, "holt/ebin"])
   @old [~c"-pa", to_charlist(@ebin)]
 
   # Release 0.2.0 has no entities, and cannot call a supervisor's child in a move.
-  @called Map.fetch!(
-            %{
-              "0.2.0" => [named: 200, map: 10],
-              "0.3.0" => [named: 100, map: 10, child: 50, via: 50, entity: 50]
-            },
-            @release
-          )
+  @called if @release == "0.2.0",
+            do: [named: 200, map: 10],
+            else: [named: 100, map: 10, child: 50, via: 50, entity: 50]
 
   @account :holt_ct_account
 
@@ -72,35 +68,58 @@ defmodule Holt.PreviousReleaseTest do
   end
 
   if @called[:entity] do
+    # Release 0.3.0 has no `expire_ms`, and its accounts acknowledge payments without making them.
+    @types if @release == "0.3.0", do: [], else: Lab.Changes.types()
+
     # The last step is forward again, because a rollback may leave casts in their rows.
     test "accounts pay each other by casts, forward, back and forward" do
       db = :holt_ct_postgres.start()
       on_exit(fn -> :holt_ct_postgres.stop(db) end)
       type = :holt_entity.child_spec(@account, %{store: :holt_ct_postgres.store(%{})})
-      children = [:holt_ct_postgres.pool(db), type, @account.tellers(:stored)]
+      types = [type | Enum.map(@types, &Lab.Changes.child_spec/1)]
+      children = [:holt_ct_postgres.pool(db) | types] ++ [@account.tellers(:stored)]
       cluster = Lab.cluster(2, children: children, args: @old)
-      for node <- Lab.ready(cluster.nodes, [@account]), do: transfer(node)
+      for node <- Lab.ready(cluster.nodes, [@account | @types]), do: transfer(node)
 
-      nodes =
-        Enum.reduce([[], [], @old, @old, [], []], cluster.nodes, fn args, [oldest, stays] ->
-          new = Test.add_node(cluster, args: args)
-          Lab.ready([oldest, stays, new], [@account])
-          transfer(new)
-          :ok = Test.call(oldest, @account, :pause, [true])
-          :ok = Test.shutdown(oldest)
-          transfer(stays)
-          [stays, new]
-        end)
+      {nodes, paid, changes} =
+        for {args, step} <- Enum.with_index([[], [], @old, @old, [], []], 1),
+            reduce: {cluster.nodes, 0, []} do
+          {[oldest, stays], paid, changes} ->
+            # One round ends before the join, so that each release has rounds to itself.
+            keys = Lab.Changes.keys(@types, step)
+            changes = Lab.Changes.add_all(stays, keys, "step #{step}") ++ changes
+            client = Lab.client(stays, keys, {Lab.Changes, :add, []})
+            new = Test.add_node(cluster, args: args)
+            Lab.ready([oldest, stays, new], [@account | @types])
+            transfer(new)
+            paid = paid + stop_paying(oldest)
+            :ok = Test.shutdown(oldest)
+            results = Task.async(Lab, :results, [client])
+            transfer(stays)
+            {[stays, new], paid, Task.await(results, :infinity) ++ changes}
+        end
 
-      for node <- nodes, do: :ok = Test.call(node, @account, :pause, [true])
-      audit = fn -> Map.take(Test.call(hd(nodes), @account, :audit, []), [:total, :wrong]) end
-      Lab.await(fn -> audit.() == %{total: 0, wrong: []} || audit.() end)
+      paid = paid + Enum.sum(Enum.map(nodes, &stop_paying/1))
+      audit = fn -> Test.call(hd(nodes), @account, :audit, []) end
+      Lab.await(fn -> match?(%{total: 0, wrong: []}, audit.()) || audit.() end)
+
+      if Enum.any?(@types) do
+        assert audit.() == %{total: 0, wrong: [], disorder: 0, transfers: paid}
+        Lab.Changes.audit(hd(nodes), db, changes, [@release, "#{Application.spec(:holt, :vsn)}"])
+      end
+    end
+
+    # Returns the number of payments that were acknowledged to the node's tellers.
+    defp stop_paying(node) do
+      :ok = Test.call(node, @account, :pause, [true])
+      Test.call(node, @account, :transfers, [])
     end
 
     defp transfer(node) do
       :ok = Test.call(node, @account, :pause, [false])
       goal = Test.call(node, @account, :transfers, []) + 300
-      Lab.await(fn -> Test.call(node, @account, :transfers, []) >= goal end)
+      done? = fn -> Test.call(node, @account, :transfers, []) >= goal end
+      assert :holt_deadline.poll(fn -> done?.() || :again end, :holt_deadline.new(60_000), false)
     end
   end
 
@@ -138,14 +157,21 @@ defmodule Holt.PreviousReleaseTest do
     Lab.await(fn -> Enum.map(members.(), &node/1) == [old, old] end)
   end
 
-  test "a hot upgrade of the NIF is refused" do
+  test "a hot upgrade of the NIF is refused unless its sources are the same" do
     %{nodes: [node]} = Lab.cluster(1, args: @old)
     pids = start(node, [{:named, 1}])
     current = :filename.dirname(:code.which(:holt_nif))
     Test.call(node, :logger, :set_primary_config, [:level, :none])
     assert Test.call(node, :code, :replace_path, [:holt, current])
-    assert Test.call(node, :code, :load_file, [:holt_nif]) == {:error, :on_load_failure}
+    same? = nif_sources(Path.dirname(@ebin)) == nif_sources(Path.expand("../..", __DIR__))
+    expected = if same?, do: {:module, :holt_nif}, else: {:error, :on_load_failure}
+    assert Test.call(node, :code, :load_file, [:holt_nif]) == expected
     assert [Test.call(node, :holt, :whereis_name, [1])] == pids
+  end
+
+  defp nif_sources(root) do
+    [_ | _] = paths = Path.wildcard("#{root}/{c_src,include}/{core,nif,holt}/**/*.{c,h}")
+    Enum.map(paths, &File.read!/1)
   end
 
   # Each child specification, with the instance that it starts.
