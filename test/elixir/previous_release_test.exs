@@ -5,7 +5,7 @@ defmodule Holt.PreviousReleaseTest do
 
   The release is 0.4.0, or an earlier one with `FROM=0.3.0` or `FROM=0.2.0`.
   """
-  use ExUnit.Case
+  use ExUnit.Case, async: true
   alias Holt.Test
 
   @release System.get_env("FROM", "0.4.0")
@@ -16,8 +16,6 @@ defmodule Holt.PreviousReleaseTest do
   @called if @release == "0.2.0",
             do: [named: 200, map: 10],
             else: [named: 100, map: 10, child: 50, via: 50, entity: 50]
-
-  @account :holt_ct_account
 
   @moduletag timeout: 300_000
   @moduletag skip: not File.dir?(@ebin) && "git lacks #{@release}; run git fetch --unshallow"
@@ -65,62 +63,6 @@ defmodule Holt.PreviousReleaseTest do
       assert_whole(left, new, workers)
       {left, results}
     end)
-  end
-
-  if @called[:entity] do
-    # Release 0.3.0 has no `expire_ms`, and its accounts acknowledge payments without making them.
-    @types if @release == "0.3.0", do: [], else: Lab.Changes.types()
-
-    # The last step is forward again, because a rollback may leave casts in their rows.
-    test "accounts pay each other by casts, forward, back and forward" do
-      db = :holt_ct_postgres.start()
-      on_exit(fn -> :holt_ct_postgres.stop(db) end)
-      type = :holt_entity.child_spec(@account, %{store: :holt_ct_postgres.store(%{})})
-      types = [type | Enum.map(@types, &Lab.Changes.child_spec/1)]
-      children = [:holt_ct_postgres.pool(db) | types] ++ [@account.tellers(:stored)]
-      cluster = Lab.cluster(2, children: children, args: @old)
-      for node <- Lab.ready(cluster.nodes, [@account | @types]), do: transfer(node)
-
-      {nodes, paid, changes} =
-        for {args, step} <- Enum.with_index([[], [], @old, @old, [], []], 1),
-            reduce: {cluster.nodes, 0, []} do
-          {[oldest, stays], paid, changes} ->
-            # One round ends before the join, so that each release has rounds to itself.
-            keys = Lab.Changes.keys(@types, step)
-            changes = Lab.Changes.add_all(stays, keys, "step #{step}") ++ changes
-            client = Lab.client(stays, keys, {Lab.Changes, :add, []})
-            new = Test.add_node(cluster, args: args)
-            Lab.ready([oldest, stays, new], [@account | @types])
-            transfer(new)
-            paid = paid + stop_paying(oldest)
-            :ok = Test.shutdown(oldest)
-            results = Task.async(Lab, :results, [client])
-            transfer(stays)
-            {[stays, new], paid, Task.await(results, :infinity) ++ changes}
-        end
-
-      paid = paid + Enum.sum(Enum.map(nodes, &stop_paying/1))
-      audit = fn -> Test.call(hd(nodes), @account, :audit, []) end
-      Lab.await(fn -> match?(%{total: 0, wrong: []}, audit.()) || audit.() end)
-
-      if Enum.any?(@types) do
-        assert audit.() == %{total: 0, wrong: [], disorder: 0, transfers: paid}
-        Lab.Changes.audit(hd(nodes), db, changes, [@release, "#{Application.spec(:holt, :vsn)}"])
-      end
-    end
-
-    # Returns the number of payments that were acknowledged to the node's tellers.
-    defp stop_paying(node) do
-      :ok = Test.call(node, @account, :pause, [true])
-      Test.call(node, @account, :transfers, [])
-    end
-
-    defp transfer(node) do
-      :ok = Test.call(node, @account, :pause, [false])
-      goal = Test.call(node, @account, :transfers, []) + 300
-      done? = fn -> Test.call(node, @account, :transfers, []) >= goal end
-      assert :holt_deadline.poll(fn -> done?.() || :again end, :holt_deadline.new(60_000), false)
-    end
   end
 
   for {from, to} <- [old: :new, new: :old], @release != "0.2.0" do
@@ -214,5 +156,76 @@ defmodule Holt.PreviousReleaseTest do
     Lab.await(fn ->
       length(Enum.concat(Lab.all(node, {:holt, :members}, Enum.map(1..50, &[&1])))) == 50
     end)
+  end
+end
+
+defmodule Holt.PreviousReleaseTest.Postgres do
+  @moduledoc "The deploy with entities on PostgreSQL, in its own module to run beside the others."
+  use ExUnit.Case, async: true
+  alias Holt.Test
+
+  @release System.get_env("FROM", "0.4.0")
+  @ebin Path.join([System.get_env("HOLT_RELEASES", "none"), @release, "holt/ebin"])
+
+  @moduletag timeout: 300_000
+  @moduletag skip: not File.dir?(@ebin) && "git lacks #{@release}; run git fetch --unshallow"
+
+  if @release != "0.2.0" do
+    @old [~c"-pa", to_charlist(@ebin)]
+    @account :holt_ct_account
+
+    # Release 0.3.0 has no `expire_ms`, and its accounts acknowledge payments without making them.
+    @types if @release == "0.3.0", do: [], else: Lab.Changes.types()
+
+    # The last step is forward again, because a rollback may leave casts in their rows.
+    test "accounts pay each other by casts, forward, back and forward" do
+      db = :holt_ct_postgres.start()
+      on_exit(fn -> :holt_ct_postgres.stop(db) end)
+      type = :holt_entity.child_spec(@account, %{store: :holt_ct_postgres.store(%{})})
+      types = [type | Enum.map(@types, &Lab.Changes.child_spec/1)]
+      children = [:holt_ct_postgres.pool(db) | types] ++ [@account.tellers(:stored)]
+      cluster = Lab.cluster(2, children: children, args: @old)
+      for node <- Lab.ready(cluster.nodes, [@account | @types]), do: transfer(node)
+
+      {nodes, paid, changes} =
+        for {args, step} <- Enum.with_index([[], [], @old, @old, [], []], 1),
+            reduce: {cluster.nodes, 0, []} do
+          {[oldest, stays], paid, changes} ->
+            # One round ends before the join, so that each release has rounds to itself.
+            keys = Lab.Changes.keys(@types, step)
+            changes = Lab.Changes.add_all(stays, keys, "step #{step}") ++ changes
+            client = Lab.client(stays, keys, {Lab.Changes, :add, []})
+            new = Test.add_node(cluster, args: args)
+            Lab.ready([oldest, stays, new], [@account | @types])
+            transfer(new)
+            paid = paid + stop_paying(oldest)
+            :ok = Test.shutdown(oldest)
+            results = Task.async(Lab, :results, [client])
+            transfer(stays)
+            {[stays, new], paid, Task.await(results, :infinity) ++ changes}
+        end
+
+      paid = paid + Enum.sum(Enum.map(nodes, &stop_paying/1))
+      audit = fn -> Test.call(hd(nodes), @account, :audit, []) end
+      Lab.await(fn -> match?(%{total: 0, wrong: []}, audit.()) || audit.() end)
+
+      if Enum.any?(@types) do
+        assert audit.() == %{total: 0, wrong: [], disorder: 0, transfers: paid}
+        Lab.Changes.audit(hd(nodes), db, changes, [@release, "#{Application.spec(:holt, :vsn)}"])
+      end
+    end
+
+    # Returns the number of payments that were acknowledged to the node's tellers.
+    defp stop_paying(node) do
+      :ok = Test.call(node, @account, :pause, [true])
+      Test.call(node, @account, :transfers, [])
+    end
+
+    defp transfer(node) do
+      :ok = Test.call(node, @account, :pause, [false])
+      goal = Test.call(node, @account, :transfers, []) + 300
+      done? = fn -> Test.call(node, @account, :transfers, []) >= goal end
+      assert :holt_deadline.poll(fn -> done?.() || :again end, :holt_deadline.new(60_000), false)
+    end
   end
 end
