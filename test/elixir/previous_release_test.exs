@@ -181,7 +181,7 @@ defmodule Holt.PreviousReleaseTest.Postgres do
     test "accounts pay each other by casts, forward, back and forward" do
       db = :holt_ct_postgres.start()
       on_exit(fn -> :holt_ct_postgres.stop(db) end)
-      type = :holt_entity.child_spec(@account, %{store: :holt_ct_postgres.store(%{})})
+      type = :holt_entity.child_spec(@account, %{store: Lab.Changes.store()})
       types = [type | Enum.map(@types, &Lab.Changes.child_spec/1)]
       children = [:holt_ct_postgres.pool(db) | types] ++ [@account.tellers(:stored)]
       cluster = Lab.cluster(2, children: children, args: @old)

@@ -24,8 +24,11 @@ defmodule Lab.Changes do
 
   def types, do: Map.keys(@expire_ms)
 
+  @doc "Returns the store with its defaults, since a release refuses the options of later ones."
+  def store, do: {:holt_store_postgres, %{query: {:holt_ct_postgres, :query, []}}}
+
   def child_spec(type) do
-    options = %{store: :holt_ct_postgres.store(%{}), expire_ms: @expire_ms[type], poll_ms: 200}
+    options = %{store: store(), expire_ms: @expire_ms[type], poll_ms: 200}
     :holt_entity.child_spec(type, options)
   end
 
