@@ -48,9 +48,12 @@ rounds(Faults, World) ->
             Transfers
     end.
 
-%% The handlers of the saves that fail run again.
+%% Every copy is fenced, so the handlers of its next save run again.
 casts_before_the_save_are_found_out(Config) ->
-    #{nodes := [A | _] = Nodes} = play(database_restart, postgres_cluster(before_the_save, Config)),
+    #{nodes := [A | _] = Nodes, db := Db} = postgres_cluster(before_the_save, Config),
+    progress(Nodes, 100),
+    {ok, _} = holt_ct_postgres:sql(Db, <<"UPDATE holt_store SET token = DEFAULT">>),
+    progress(Nodes, 100),
     [ok = call(Node, ?A, pause, [true]) || Node <- Nodes],
     wait_until(fun() -> map_get(total, call(A, ?A, audit, [])) > 0 end, ?WAIT_MS).
 
