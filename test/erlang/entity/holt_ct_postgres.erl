@@ -13,9 +13,7 @@ start() ->
     start("off").
 
 start(Fsync) ->
-    {ok, Socket} = gen_tcp:listen(0, [{ip, loopback}]),
-    {ok, Port} = inet:port(Socket),
-    ok = gen_tcp:close(Socket),
+    Port = free_port(),
     Script = filename:join([filename:dirname(?FILE), "..", "..", "..", "tools", "postgres"]),
     Caller = self(),
     Owner = spawn(fun() ->
@@ -26,6 +24,18 @@ start(Fsync) ->
     Server = #{owner => Owner, port => Port},
     [{ok, []} = sql(Server, Statement) || Statement <- holt_store_postgres:schema()],
     Server.
+
+%% Another test's socket could get an ephemeral port before the server binds it, or while it is
+%% down.  These ports are below that range.
+free_port() ->
+    Port = 10000 + erlang:phash2({os:getpid(), erlang:system_time()}, 20000),
+    case gen_tcp:listen(Port, [{ip, loopback}]) of
+        {ok, Socket} ->
+            ok = gen_tcp:close(Socket),
+            Port;
+        {error, eaddrinuse} ->
+            free_port()
+    end.
 
 relay(Script, Caller) ->
     receive
