@@ -177,6 +177,11 @@ void
 holt__repair_ask_unknown(struct holt_replica *replica, struct holt_peer *peer,
                          const struct holt_vector_item *item, uint64_t now_ms)
 {
+  /* The peer has yet to receive that goodbye.  Without shared departures,
+   * nothing would remove a new copy before forget_after_ms. */
+  if (!replica->shares_departures && holt__said_goodbye(replica, item->actor)) {
+    return;
+  }
   holt__repair_ask(replica, peer, item->actor, item->version, now_ms);
   struct holt_repair *const repair = repair_find(replica, item->actor);
   if (repair != NULL && repair->peer == peer && !holt_mutant(AGE_RESET)) {

@@ -195,6 +195,17 @@ holt__voter_goodbye(struct holt_replica *replica,
   (void)holt__voter_release(replica, actor->name_hash);
 }
 
+bool
+holt__said_goodbye(const struct holt_replica *replica, uint64_t actor_id)
+{
+  for (size_t i = 0; i < HOLT_GOODBYES_KEPT; i++) {
+    if (replica->voting.goodbyes[i] == actor_id) {
+      return true;
+    }
+  }
+  return false;
+}
+
 /* A supervisor without a quorum keeps running after most voters have crashed.
  * Once they are replaced it has to forget them, or it never frees their rows
  * and never confirms a claim again. */

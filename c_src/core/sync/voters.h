@@ -17,7 +17,7 @@
 
 #include "wire/packet.h"
 
-/* Goodbyes remembered for voter sets that have yet to arrive. */
+/* Goodbyes remembered for voter sets and vectors that have yet to arrive. */
 #define HOLT_GOODBYES_KEPT 32u
 
 /* Absent voters that nobody replaces are dropped once the membership has been
@@ -83,6 +83,9 @@ void holt__voter_goodbye(struct holt_replica *replica,
                          const struct holt_actor *actor);
 void holt__voter_forgotten(struct holt_replica *replica,
                            const struct holt_actor *actor);
+
+/* Whether this actor is among the last ones that have stopped gracefully. */
+bool holt__said_goodbye(const struct holt_replica *replica, uint64_t actor_id);
 
 /* Whether this side may give up absent voters after forget_after_ms. */
 bool holt__may_forget_voters(const struct holt_replica *replica);

@@ -294,6 +294,38 @@ ended_member_is_freed(void)
   fixture_deinit(&f);
 }
 
+static bool
+loses_all_from_1_to_2(struct pair *pair, unsigned from, unsigned to,
+                      const struct holt_effect *effect)
+{
+  (void)pair;
+  (void)effect;
+  return from == 1 && to == 2;
+}
+
+/* End 2 has yet to receive the goodbye of end 1, and still lists it. */
+static void
+late_peer_does_not_undo_a_goodbye(void)
+{
+  struct fixture f;
+  pair_begin(&f.pair, &f.heap, HOLT_POLICY_UNIQUE_KEEP_NEWEST, 3, 3);
+  CU_ASSERT_EQUAL(pair_register_many(&f.pair, 1, 0, 30), 0);
+  pair_run(&f.pair);
+  f.pair.filter = loses_all_from_1_to_2;
+  holt_replica_goodbye(f.pair.replica[1], HOLT_GOODBYE_ENDED);
+  pair_run(&f.pair);
+  CU_ASSERT_PTR_NULL(pair_copy(&f.pair, 0, 1));
+  pair_wait(&f.pair, f.pair.tuning.vector_interval_ms);
+  CU_ASSERT_PTR_NOT_NULL(pair_copy(&f.pair, 2, 1));
+  CU_ASSERT_PTR_NULL(pair_copy(&f.pair, 0, 1));
+  f.pair.filter = NULL;
+  pair_wait(&f.pair, 3 * f.pair.tuning.vector_interval_ms);
+  CU_ASSERT_PTR_NULL(pair_copy(&f.pair, 2, 1));
+  CU_ASSERT_PTR_NULL(pair_copy(&f.pair, 0, 1));
+  CU_ASSERT(holt_replica_in_sync(f.pair.replica[0]));
+  fixture_deinit(&f);
+}
+
 /* Who pauses is hidden, and its rows are kept; with its next hello it is back,
  * and nothing has to be sent again. */
 static void
@@ -617,6 +649,7 @@ test_peer_suite(void)
   CU_ADD_TEST(suite, silence_is_greeted);
   CU_ADD_TEST(suite, both_silent_greet_once);
   CU_ADD_TEST(suite, ended_member_is_freed);
+  CU_ADD_TEST(suite, late_peer_does_not_undo_a_goodbye);
   CU_ADD_TEST(suite, paused_member_comes_back);
   CU_ADD_TEST(suite, goodbyes_are_undone_and_checked);
   CU_ADD_TEST(suite, goodbye_ends_a_busy_pause);
