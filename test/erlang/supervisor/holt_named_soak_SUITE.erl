@@ -3,7 +3,7 @@
 %% order. After each step every child runs once, holds its name and has its state.
 %%
 %% `REPLACEMENTS', `NETSPLITS' and `SEED' in the environment set the size and the order. The
-%% defaults are a short run for `make test'; `HOLT_SOAK' ends a run after that many seconds.
+%% defaults are a short run for CI; `HOLT_SOAK' ends a run after that many seconds.
 -module(holt_named_soak_SUITE).
 
 -include_lib("stdlib/include/assert.hrl").
