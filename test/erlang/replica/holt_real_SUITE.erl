@@ -8,8 +8,8 @@
 %%   kills, and what is there at rest ----/
 %% '''
 %%
-%% `HOLT_SOAK' is how many seconds all cases together may take; each then has ten times as
-%% many rounds, or as many as fit. A failure prints the seed of the clients; the files of the
+%% `HOLT_SOAK' is how many seconds all cases together may take; each then runs all of
+%% its rounds, or as many as fit. A failure prints the seed of the clients; the files of the
 %% record stay in the case's folder.
 -module(holt_real_SUITE).
 
@@ -527,11 +527,12 @@ daemon_table(At, Daemon, {list, Reg, Options} = Request, Acc) ->
 %%--------------------------------------------------------------------
 %% How much
 
-%% In `make test' a tenth; in `make soak' all, or what fits into the case's share of the time.
+%% Runs a tenth of the rounds, and at most six. `make soak' runs all that fit into the case's share
+%% of the time.
 rounds(Full, Fun) ->
     Count =
         case soak_seconds() of
-            0 -> max(1, Full div 10);
+            0 -> max(1, min(6, Full div 10));
             _ -> Full
         end,
     rounds(1, Count, deadline(), Fun).
