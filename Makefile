@@ -462,7 +462,7 @@ test:
 	@tools/require test
 	@$(CLEAN_ENV) JOBS=$(JOBS) tools/run-tests quick
 
-## test-all      Run the quick and the slow tests; same options
+## test-all      Run all tests; same options
 .PHONY: test-all
 test-all:
 	@tools/require test-all
@@ -487,7 +487,9 @@ release-check:
 
 # What the driver runs, without running it.
 .PHONY: test-unit-native test-node-native test-sim-native test-corpus-native test-races-native
-.PHONY: test-program-native
+.PHONY: test-program-native test-core-native
+test-core-native: $(NATIVE)/libholt.a $(call objects,asan,$(CORE_SRC)) test-sim-native
+	@:
 test-program-native: $(if $(NODE_MISSING),,$(NATIVE)/release/puppet)
 	@:
 test-races-native: $(NATIVE)/races/test_races
@@ -634,12 +636,14 @@ check-c: $(patsubst %.c,$(CHECK)/%.o,$(CORE_SRC) $(NIF_SRC) $(LIB_SRC) $(UNIT_SR
 
 $(patsubst %.c,$(CHECK)/%.o,$(USES_OTP)): $(CHECK)/erts.id
 
-# With optimisation, because half of the warnings come from it.
+# Many of gcc's warnings come from its optimiser. clang's come from its front end.
+CHECK_LEVEL := $(if $(filter %/clang,$(CHECK)),-O0,-O2)
+
 $(CHECK)/%.o: %.c Makefile
 	$(say) CHECK "$< ($(notdir $(firstword $(CC))))"
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(BASE_FLAGS) -O2 -Werror -DHOLT_VERIFY $(call FOLDER_FLAGS,$<) \
-	  $(CFLAGS) -MMD -MP -c -o $@ $<
+	$(Q)$(CC) $(BASE_FLAGS) $(CHECK_LEVEL) -Werror -DHOLT_VERIFY $(call FOLDER_FLAGS,$<) \
+	  $(CFLAGS) -g0 -MMD -MP -c -o $@ $<
 
 .PHONY: check-beam
 check-beam: native
