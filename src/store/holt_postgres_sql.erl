@@ -57,7 +57,7 @@ blank(Value) when is_binary(Value) -> <<>>.
 %% `token = DEFAULT' draws from the sequence, so a key that was deleted never gets a token twice.
 -spec for_one(Table :: binary()) -> #{name() => iodata()}.
 for_one(Table) ->
-    Old = ["(SELECT token FROM ", Table, ?ROW ")"],
+    Old = ["coalesce((SELECT token FROM ", Table, ?ROW "), 0)"],
     Sequence = ["pg_get_serial_sequence('", Table, "', 'token')"],
     #{
         list => [
@@ -87,7 +87,7 @@ for_one(Table) ->
 %% the statement, and unlike a look at the sequence it needs no privilege.
 -spec grown(New :: iodata(), Old :: iodata()) -> iodata().
 grown(New, Old) ->
-    [New, " / (", New, " > coalesce(", Old, ", 0))::int"].
+    [New, " / (", New, " > ", Old, ")::int"].
 
 %% `acquire' leaves out the keys without a row, and returns the token 0 for a row that is locked.
 -spec for_many(atom(), pos_integer(), Table :: binary()) -> iodata().
@@ -113,6 +113,14 @@ for_many(reclaim, Size, Table) ->
         [" UPDATE ", Table, " AS stored SET token = DEFAULT"],
         [" FROM ", unlocked(Table, " AND data = given.data")],
         " RETURNING stored.key, stored.token"
+    ];
+%% One row needs no join, whose planning would slow down a lone save with a driver that prepares
+%% each statement anew.
+for_many(update, 1, Table) ->
+    [
+        ["UPDATE ", Table, " SET data = $4, due_ms = NULLIF($5::bigint, -1), token = DEFAULT"],
+        [" WHERE (tableoid, ctid) = (", lock(Table, ?ROW " AND token = $3"), ")"],
+        [" RETURNING key, ", grown("token", "$3")]
     ];
 for_many(update, Size, Table) ->
     [
@@ -166,7 +174,10 @@ tokens(Table) ->
 -spec unlocked(Table :: binary(), Condition :: string()) -> iodata().
 unlocked(Table, Condition) ->
     [
-        ["given, LATERAL (SELECT tableoid AS part, ctid AS place FROM ", Table, ?GIVEN_ROW],
-        [Condition, " FOR UPDATE SKIP LOCKED) AS free"],
+        ["given, LATERAL (", lock(Table, [?GIVEN_ROW, Condition]), ") AS free (part, place)"],
         " WHERE stored.tableoid = free.part AND stored.ctid = free.place"
     ].
+
+-spec lock(Table :: binary(), Where :: iodata()) -> iodata().
+lock(Table, Where) ->
+    ["SELECT tableoid, ctid FROM ", Table, Where, " FOR UPDATE SKIP LOCKED"].

@@ -120,7 +120,8 @@ query(Sql, Parameters) ->
         {through, Fun} ->
             Fun(Sql, Parameters, fun() -> ask(Sql, Parameters) end);
         no_token_check ->
-            ask(binary:replace(Sql, <<"token = given.token">>, <<"true">>), Parameters);
+            OfOne = binary:replace(Sql, <<"token = $3">>, <<"$3::bigint > 0">>),
+            ask(binary:replace(OfOne, <<"token = given.token">>, <<"true">>), Parameters);
         {lose_reply, OneIn} ->
             Result = ask(Sql, Parameters),
             IsSave = binary:match(Sql, <<"SET data">>) =/= nomatch andalso Result =/= {ok, []},
