@@ -93,6 +93,8 @@ check_query({Driver, _, _}) when
     {expected,
         "a function of your own that gives a connection to one caller at a time and reconnects, "
         "as under \"Drivers\" in the guide to entities"};
+check_query({pgo, query, [_ | _]}) ->
+    {expected, "{pgo, query, []}, or a function of your own that passes pgo its options last"};
 check_query(Query) ->
     Expected = "{Module, Function, Arguments} of a function that also takes SQL and parameters",
     case is_query(Query) of

@@ -199,8 +199,10 @@ explain({sequence_behind, Table, Reason}) ->
         ["pg_get_serial_sequence('", Table, "', 'token'), max(token)) FROM ", Table]
     ];
 explain({bad_return, query, Value}) ->
-    ["the query function returned ", holt_error:show(Value, 20), "; return {ok, Rows}, with"
-        " integers for bigint and binaries for bytea"];
+    [
+        ["the query function returned ", holt_error:show(Value, 20)],
+        "; return {ok, Rows}, where a row is a list or tuple of integers and binaries"
+    ];
 explain(not_synchronized) ->
     "this node's map has yet to receive the states of its peers";
 explain(locked) ->

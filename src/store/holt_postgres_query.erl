@@ -37,6 +37,7 @@ send(#{query := {Module, Function, Arguments}, sql := Statements} = Handle, Name
 
 %% After the plain form come those of Postgrex, pgo and epgsql.
 -spec rows(Returned :: term()) -> result().
+rows({ok, [Row | _]}) when not is_list(Row), not is_tuple(Row) -> failure({ok, [Row]});
 rows({ok, Rows}) when is_list(Rows) -> {ok, lists:map(fun columns/1, Rows)};
 rows({ok, #{rows := Rows}}) when is_list(Rows) -> rows({ok, Rows});
 rows(#{rows := Rows}) when is_list(Rows) -> rows({ok, Rows});

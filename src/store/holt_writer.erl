@@ -87,12 +87,16 @@ read(Writer, Store, Read) ->
 await_read(Writer, Store, Read) ->
     Monitor = monitor(process, Writer),
     Until = holt_deadline:new(holt_entity_store:timeout(Store)),
-    Job = #job{operation = {read, Read}, class = background, until = Until},
+    Job = #job{operation = {read, Read}, class = class(Read), until = Until},
     ok = submit(Writer, Store, <<>>, Job),
     receive
         {holt_writer, _, Result, _} -> exit(Result);
         {'DOWN', Monitor, process, _, Reason} -> exit(Reason)
     end.
+
+-spec class(holt_entity_store:read()) -> poll | background.
+class({due, _Searches, _Now, _Max}) -> poll;
+class({list, _After, _Max}) -> background.
 
 %% The priority keeps its mailbox short among thousands of busy entities.
 -spec start_link(Name :: atom()) -> gen_server:start_ret().

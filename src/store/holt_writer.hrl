@@ -11,7 +11,7 @@
         | {save, Data :: binary(), holt_store:due()}
         | {read, holt_entity_store:read()},
     %% The jobs of calls do not queue behind those of casts and alarms.
-    class :: call | background,
+    class :: holt_writer_lanes:class(),
     %% The replies that wait for the result, the latest first.
     waiters = [] :: [holt_writer_copy:waiter()],
     %% A transient failure is repeated until this time.

@@ -104,7 +104,7 @@ merge(Earlier, Later) ->
 covering(Earlier, Later) when Later =:= none; Later =:= renew -> Earlier;
 covering(_Earlier, Later) -> Later.
 
--spec urgent(Class, Class) -> Class when Class :: call | background.
+-spec urgent(Class, Class) -> Class when Class :: holt_writer_lanes:class().
 urgent(background, background) -> background;
 urgent(_, _) -> call.
 

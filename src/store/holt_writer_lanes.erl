@@ -1,7 +1,8 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc The queues of {@link holt_writer}: one for each entity type, kind of work and class.  They
-%% take turns, so a herd in one of them delays the others by one statement at a time.
+%% @doc The queues of {@link holt_writer}: one for each entity type, kind of work and class.  The
+%% classes take turns, and so do the lanes of a class.  The alarms of any number of types therefore
+%% delay calls and polls by one statement at a time.
 %%
 %% The writer's table shows how long each lane is and how long a new job would wait in it.  Entities
 %% read that to refuse a call before it costs the store anything.
@@ -10,11 +11,13 @@
 -export([save/1, operation/1]).
 -export([new/1, add/4, next/1, size_max/2, out/2, taken/2, finished/5, clear/2, load/2]).
 
--export_type([lanes/0, name/0, work/0]).
+-export_type([lanes/0, name/0, work/0, class/0]).
 
--type name() :: {holt_entity_store:id(), work(), call | background}.
+-type name() :: {holt_entity_store:id(), work(), class()}.
+-type class() :: call | background | poll.
 %% Small rows do not queue behind large ones.
 -type work() :: holt_store:operation() | large_save | read.
+-type turns() :: [{class(), [name(), ...]}].
 
 -define(LARGE_BYTES, (32 bsl 10)).
 -define(BATCH_MIN, 8).
@@ -41,7 +44,7 @@
     table :: atom(),
     all = #{} :: #{name() => #lane{}},
     %% The lanes that have entities, in the order of their turns.
-    turns = [] :: [name()]
+    turns = [] :: turns()
 }).
 
 -opaque lanes() :: #lanes{}.
@@ -75,7 +78,7 @@ add(Name, Store, Entity, #lanes{all = All, turns = Turns} = Lanes) ->
     case maps:get(Name, All, #lane{store = Store}) of
         #lane{length = 0} = Empty ->
             Begun = Empty#lane{since_ms = Now, standing_ms = 0},
-            publish(Name, append(Entity, Now, Begun), Lanes#lanes{turns = Turns ++ [Name]});
+            publish(Name, append(Entity, Now, Begun), Lanes#lanes{turns = join(Name, Turns)});
         Lane ->
             publish(Name, append(Entity, Now, Lane), Lanes)
     end.
@@ -88,7 +91,7 @@ append(Entity, Now, #lane{entities = Entities, length = Length} = Lane) ->
 -spec next(lanes()) -> {name(), holt_entity_store:store()} | none.
 next(#lanes{turns = []}) ->
     none;
-next(#lanes{turns = [Name | _], all = All}) ->
+next(#lanes{turns = [{_, [Name | _]} | _], all = All}) ->
     {Name, (map_get(Name, All))#lane.store}.
 
 %% @doc Returns how many jobs of a lane may share a statement.
@@ -123,10 +126,22 @@ out(Name, #lanes{all = All} = Lanes) ->
 %% @doc Ends the turn of a lane.
 -spec taken(name(), lanes()) -> lanes().
 taken(Name, #lanes{all = All, turns = Turns} = Lanes) ->
-    Others = lists:delete(Name, Turns),
+    Others = leave(Name, Turns),
     case map_get(Name, All) of
         #lane{length = 0} = Lane -> publish(Name, Lane, Lanes#lanes{turns = Others});
-        Lane -> publish(Name, Lane, Lanes#lanes{turns = Others ++ [Name]})
+        Lane -> publish(Name, Lane, Lanes#lanes{turns = join(Name, Others)})
+    end.
+
+-spec join(name(), turns()) -> turns().
+join({_, _, Class} = Name, Turns) ->
+    lists:keystore(Class, 1, Turns, {Class, proplists:get_value(Class, Turns, []) ++ [Name]}).
+
+%% The lane's class has had its turn too.
+-spec leave(name(), turns()) -> turns().
+leave({_, _, Class} = Name, Turns) ->
+    case lists:keytake(Class, 1, Turns) of
+        {value, {_, [Name]}, Others} -> Others;
+        {value, {_, Names}, Others} -> Others ++ [{Class, lists:delete(Name, Names)}]
     end.
 
 %% @doc Notes how a statement of a lane has gone.  A lane that stands because the store fails is not
@@ -156,7 +171,7 @@ resize(Size, Ms, #lane{store = Store, batch = Batch, latency_ms = LatencyMs} = L
 %% @doc Empties the lanes of an entity type, and returns what was in them.
 -spec clear(holt_entity_store:id(), lanes()) -> {[{name(), pid()}], lanes()}.
 clear(Store, #lanes{turns = Turns} = Lanes) ->
-    Names = [Name || {Of, _, _} = Name <- Turns, Of =:= Store],
+    Names = [Name || {_, OfClass} <- Turns, {Of, _, _} = Name <- OfClass, Of =:= Store],
     {Removed, Cleared} = lists:mapfoldl(fun clear_lane/2, Lanes, Names),
     {lists:append(Removed), Cleared}.
 

@@ -57,7 +57,6 @@ defmodule Holt.Drivers do
   end
 
   def start(:pgo, port) do
-    {:ok, _} = Application.ensure_all_started(:pgo)
     on_exit(fn -> Application.stop(:pgo) end)
     evaluate("pgo", Map.put(login(port), :user, ~c"postgres"))
   end

@@ -125,11 +125,15 @@ defmodule Holt.StoreTableTest do
       :holt_ct_postgres.fault({:through, convert})
       assert {@cart.call(id, :add, 30_000), @cart.peek(id)} == {1, {:ok, 1}}
     end
+
+    :holt_ct_postgres.fault({:through, fn _, _, _ -> %{rows: [%{token: 1}]} end})
+    assert {{:store_error, {:bad_return, :query, _}}, _} = catch_exit(@cart.call(:maps, :add))
   end
 
-  test "a bare connection is refused at the start, with the fix" do
+  test "a function that cannot work is refused at the start, with the fix" do
     for {options, message} <- [
           {[query: {:epgsql, :equery, [self()]}], ~r/one caller at a time/},
+          {[query: {:pgo, :query, [:default]}], ~r/its options last/},
           {[query: {:pgsql, :pquery, [self()]}], ~r/one caller at a time/},
           {[query: {:holt_ct_postgres, :query, []}, resends: 0], ~r/resends must be true or false/}
         ] do

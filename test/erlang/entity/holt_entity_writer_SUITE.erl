@@ -501,7 +501,7 @@ new_alarm_passes_a_backlog(Config) ->
     #{backoff := Claims} = holt_entity_config:find(?E),
     wait_until(fun() ->
         Statement = held(),
-        await_equal(1, fun() -> waiting(read, background) end),
+        await_equal(1, fun() -> waiting(read, poll) end),
         IsWoken = ets:member(Claims, {claimed, healthy, Due}),
         IsWoken orelse release(Statement),
         IsWoken
