@@ -101,7 +101,7 @@ rows_from_before_the_option_expire(Config) ->
     start(Config, #{}),
     [1] = lists:usort(results([async(Id, {add, n}) || Id <- lists:seq(1, 1200)])),
     restart(Config, #{expire_ms => 200, poll_ms => 20}),
-    await_equal(0, fun() -> rows(Config) end).
+    holt_ct:wait_until(fun() -> rows(Config) =:= 0 end, 50000).
 
 longer_expiry_keeps_a_state(Config) ->
     start(Config, #{expire_ms => 100, poll_ms => 60000}),
@@ -136,7 +136,7 @@ early_wake_stores_the_exact_expiry(Config) ->
     Ids = [{Kind, N} || N <- lists:seq(1, 30), Kind <- [active, passive]],
     [1 = call(Id, {add, n}) || Id <- Ids],
     [ok = holt_entity:stop(?E, Id) || {passive, _} = Id <- Ids],
-    await_equal(0, fun() -> rows(Config) end),
+    holt_ct:wait_until(fun() -> rows(Config) =:= 0 end, 50000),
     Select = <<"SELECT key, data, due_ms, (1000 * extract(epoch FROM at))::bigint FROM removed">>,
     {ok, Removed} = sql(Config, Select),
     IsExact = fun([_Key, Data, Due, RemovedMs]) ->

@@ -319,7 +319,7 @@ placeholder_of_a_failed_save_is_removed(Config) ->
     {ok, _} = sql(Config, <<"ALTER TABLE holt_store ADD CHECK (length(data) < 1000)">>),
     ?assertMatch([{failed, {store_error, _}}], results([async(a, {set, large, <<0:8000>>})])),
     ?assertEqual({error, {[], none}}, {holt_entity:peek(?E, a), holt_entity:list(?E)}),
-    await_equal(0, fun() -> holt_ct_writer:rows(Config) end).
+    holt_ct:wait_until(fun() -> holt_ct_writer:rows(Config) =:= 0 end, 50000).
 
 stop_ends_the_repeats_of_a_load(_Config) ->
     start(#{store_ms => 600000}),
