@@ -174,7 +174,7 @@ fill({Kind, _} = Name, #lane{pace = Pace} = Lane, Condition, Now, Acc) when
             take([start, urgent, relaxed], Name, Styled, Now, Acc)
     end;
 fill(Name, Lane, _Condition, Now, Acc) ->
-    take([urgent], Name, Lane, Now, Acc).
+    take([urgent, relaxed], Name, Lane, Now, Acc).
 
 %% A class has its turn only when the queues of all earlier ones are empty.
 -spec take([holt_pace:class()], lane(), #lane{}, integer(), Acc) -> Acc when

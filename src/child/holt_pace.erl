@@ -12,6 +12,10 @@
 %% Waits that make no progress are <em>set aside</em>: they keep their slots but leave the window,
 %% and three times as many may follow.  Slow stops therefore run side by side.  The <em>credit</em>
 %% bounds them: as many in one period as the lane can start in that time.
+%%
+%% A wait also makes no progress if its node lacks CPU time, and more waits would then only keep
+%% more callers at closed gates.  So many waits get longer to show progress than few, and moves that
+%% nothing forces follow one window at a time.
 -module(holt_pace).
 
 -export([new/1, set_style/2, hint/2, weigh/2]).
@@ -36,6 +40,8 @@
 %% The interval at which the progress of waits is judged, and the period of the credit.
 -define(BEAT_MS, 100).
 -define(PERIOD_MS, 2000).
+%% A beat lasts a millisecond longer for so many waits.
+-define(WAITS_PER_MS, 4).
 
 %% `urgent': the child has to leave its member.  `relaxed': it can keep running there.
 -type class() :: start | urgent | relaxed.
@@ -102,7 +108,9 @@ has_room(start, #pace{starts = Starts, window = Window}) ->
 has_room(relaxed, #pace{style = unknown, starts = Starts, waits = Waits, aside = Aside}) ->
     %% This member may lack something that the start needs, so one child tries it first.
     Starts + Waits + Aside =:= 0;
-has_room(_Class, #pace{starts = Starts, waits = Waits} = Pace) ->
+has_room(relaxed, #pace{starts = Starts, waits = Waits, window = Window} = Pace) ->
+    Starts + Waits < Window andalso has_room(urgent, Pace);
+has_room(urgent, #pace{starts = Starts, waits = Waits} = Pace) ->
     Starts + Waits < min(limit(Pace), states_max(Pace)).
 
 -spec limit(pace()) -> integer().
@@ -237,7 +245,7 @@ beat(Class, Now, #pace{charged = Charged, period_ms = Since} = Pace) when
 ->
     beat(Class, Now, Pace#pace{charged = 0});
 beat(_Class, Now, #pace{waits = Waits, beat_ms = Since} = Pace) when
-    Waits =:= 0; Now < Since + ?BEAT_MS
+    Waits =:= 0; Now < Since + ?BEAT_MS + Waits div ?WAITS_PER_MS
 ->
     Pace;
 beat(_Class, Now, #pace{waits = Waits, ended = Ended} = Pace) when 4 * Ended >= Waits ->
@@ -258,7 +266,11 @@ beat(_Class, Now, #pace{waits = Waits, aside = Aside, charged = Charged} = Pace)
 
 %% @doc Returns when time alone may make room for a wait of this class.
 -spec due(urgent | relaxed, pace()) -> integer() | infinity.
-due(relaxed, #pace{style = unknown}) -> infinity;
-due(_Class, #pace{waits = Waits, beat_ms = Since}) when Waits > 0 -> Since + ?BEAT_MS;
-due(_Class, #pace{charged = Charged, period_ms = Since}) when Charged > 0 -> Since + ?PERIOD_MS;
-due(_Class, _Pace) -> infinity.
+due(relaxed, #pace{style = unknown}) ->
+    infinity;
+due(_Class, #pace{waits = Waits, beat_ms = Since}) when Waits > 0 ->
+    Since + ?BEAT_MS + Waits div ?WAITS_PER_MS;
+due(_Class, #pace{charged = Charged, period_ms = Since}) when Charged > 0 ->
+    Since + ?PERIOD_MS;
+due(_Class, _Pace) ->
+    infinity.

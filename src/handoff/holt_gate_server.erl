@@ -5,6 +5,9 @@
 %% The server has two roles.  For a local process that is about to move, it sends `close' to every
 %% node, itself included, and collects their `done'.  For the `close' of any node, it marks the
 %% process and waits for the local callers that have entered.
+%%
+%% A stop puts thousands of messages into the mailbox, so the server never searches it.  The `DOWN'
+%% message of a monitor that has been removed finds nothing left to do.
 -module(holt_gate_server).
 
 -behaviour(gen_server).
@@ -52,7 +55,8 @@
 
 -spec start_link() -> gen_server:start_ret().
 start_link() ->
-    gen_server:start_link({local, ?SERVER}, ?MODULE, [], []).
+    Options = [{spawn_opt, [{message_queue_data, off_heap}]}],
+    gen_server:start_link({local, ?SERVER}, ?MODULE, [], Options).
 
 %% @private
 -spec init([]) -> {ok, #data{}}.
@@ -207,7 +211,7 @@ notify_above(_Pid, _Gate) ->
 finish(How, Pid, #data{closed = Closed} = Data) ->
     case maps:take(Pid, Closed) of
         {#gate{monitor = Monitor, move = #{below := Below}} = Gate, Rest} ->
-            true = demonitor(Monitor, [flush]),
+            true = demonitor(Monitor),
             ok = notify_above(Pid, Gate),
             Finished = broadcast({How, Pid}, Data#data{closed = Rest}),
             lists:foldl(fun(Of, Acc) -> finish(How, Of, Acc) end, Finished, Below);
@@ -300,10 +304,10 @@ left(Caller, Pid, #data{awaited = Awaited} = Before) ->
     Data = unjoin(Caller, Pid, Before),
     case maps:take(Caller, maps:get(Pid, Awaited, #{})) of
         {Monitor, Others} when Others =:= #{} ->
-            true = demonitor(Monitor, [flush]),
+            true = demonitor(Monitor),
             answer(done, Pid, Data#data{awaited = maps:remove(Pid, Awaited)});
         {Monitor, Others} ->
-            true = demonitor(Monitor, [flush]),
+            true = demonitor(Monitor),
             Data#data{awaited = Awaited#{Pid := Others}};
         error ->
             Data
@@ -314,7 +318,7 @@ unjoin(Caller, Pid, #data{closed = Closed} = Data) when is_map_key(Pid, Closed) 
     #gate{joined = Joined} = Gate = map_get(Pid, Closed),
     case maps:take(Caller, Joined) of
         {Monitor, Others} ->
-            true = demonitor(Monitor, [flush]),
+            true = demonitor(Monitor),
             Data#data{closed = Closed#{Pid := notify_if_closed(Pid, Gate#gate{joined = Others})}};
         error ->
             Data

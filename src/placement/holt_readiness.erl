@@ -3,7 +3,7 @@
 %% @doc Which members can run a start function.  Each fact is learned once per node, not per child.
 %%
 %% A keeper that lacks a fact parks its job.  The scheduler then has the member asked, and again
-%% each second while jobs are parked and the answer is no.
+%% each second while jobs are parked or queued.
 -module(holt_readiness).
 
 -export([function_name/2, need/2, own/2, verdict/3, is_current/2, has_started/1]).
@@ -186,17 +186,22 @@ reset(Name, Gone) ->
 has_questions(Name) ->
     lists:any(fun({_, {Verdict, _}}) -> Verdict =:= unknown end, known(Name)).
 
-%% @doc Asks all members that are not known to be ready, side by side.  The scheduler is woken for
-%% each answer that has changed.
+%% @doc Asks the members again, side by side.  The scheduler is woken for each answer that has
+%% changed.
 -spec check(Name :: atom()) -> ok.
 check(Name) ->
-    Due = holt_deadline:new(0) - ?FRESH_MS div 2,
+    Now = holt_deadline:new(0),
     Tasks = [
         spawn_monitor(fun() -> check(Name, Member, Need, Before) end)
-     || {{_, Member, Need}, {Before, At}} <- known(Name),
-        Before =:= unknown orelse (Before =/= ready andalso At < Due)
+     || {{_, Member, Need}, {Before, At}} <- known(Name), is_due(Before, Now - At)
     ],
     lists:foreach(fun await_task/1, Tasks).
+
+%% `ready' is renewed before it expires, or a whole queue would be parked for one question.
+-spec is_due(verdict() | unknown, AgeMs :: integer()) -> boolean().
+is_due(unknown, _AgeMs) -> true;
+is_due(ready, AgeMs) when AgeMs >= 2 * ?FRESH_MS -> false;
+is_due(_Verdict, AgeMs) -> AgeMs > ?FRESH_MS div 2.
 
 -spec check(Name :: atom(), holt_nif:member(), need(), Before :: verdict() | unknown) -> ok.
 check(Name, Member, Need, Before) ->

@@ -53,9 +53,14 @@ add({start, Id} = Key, Why, Due, #jobs{name = Name} = Jobs) ->
     end;
 add({Kind, Id} = Key, Why, Due, #jobs{name = Name} = Jobs) ->
     ok = interrupt_relaxed_move(Key, Jobs),
+    Class =
+        case Why =:= balance andalso not holt_keepers:is_drained(Name) of
+            true -> relaxed;
+            false -> urgent
+        end,
     case holt_child:read(Name, Id) of
-        {_, _, Child} -> queue(Key, {{Kind, function_name(Name, Child)}, urgent, Why}, Due, Jobs);
-        none -> queue(Key, {{Kind, none}, urgent, Why}, Due, Jobs)
+        {_, _, Child} -> queue(Key, {{Kind, function_name(Name, Child)}, Class, Why}, Due, Jobs);
+        none -> queue(Key, {{Kind, none}, Class, Why}, Due, Jobs)
     end.
 
 -spec start_lane(start | retry, holt_child:state()) -> start | retry.

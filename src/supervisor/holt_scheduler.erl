@@ -121,6 +121,7 @@ hand_over(Name, Why) ->
 -spec init(holt_children:config()) -> {ok, #data{}, {continue, resume}}.
 init(#{name := Name, attributes := Attributes, distribution := Distribution} = Config) ->
     _ = process_flag(trap_exit, true),
+    _ = process_flag(message_queue_data, off_heap),
     _ = code:ensure_modules_loaded(?MODULES),
     {group_leader, Leader} = process_info(self(), group_leader),
     ok = holt_keepers:open(Name, self(), Leader),
@@ -455,7 +456,7 @@ tick(#data{name = Name, jobs = Before} = Data) ->
     Ticked = interrupt_starts(Data#data{jobs = Jobs}),
     Checked =
         case Counts of
-            #{parked := 0} -> Ticked;
+            #{parked := 0, queued := 0} -> Ticked;
             #{} -> handle(check, Ticked)
         end,
     case holt_transfer:sweep(Name) of
