@@ -11,7 +11,7 @@
 %% most children a process and a function with its arguments.
 -module(holt_child).
 
--export([new/2, encode/2, decode/1, is_restarted/2, is_proper/1]).
+-export([new/2, encode/2, decode/1, is_restarted/2, is_proper/1, is_entity/1]).
 -export([pack/1, unpack/1, is_packed/1]).
 -export([read/2, write/5, fold/3, seen/2, is_owner/3, is_presumed_dead/2]).
 -export([move/1, moving/2, mentions/2]).
@@ -172,6 +172,11 @@ is_shutdown(Shutdown) -> Shutdown =:= brutal_kill orelse Shutdown =:= infinity.
 -spec are_modules(term()) -> boolean().
 are_modules([Module | Rest]) when is_atom(Module), is_list(Rest) -> are_modules(Rest);
 are_modules(Modules) -> Modules =:= [] orelse Modules =:= dynamic.
+
+%% @doc Returns whether a child is an entity, which a move or a failover only passivates.
+-spec is_entity(child()) -> boolean().
+is_entity(#{start := {Module, _, _}}) ->
+    Module =:= holt_entity_server.
 
 %% @doc Is this a list?
 -spec is_proper(term()) -> boolean().

@@ -40,9 +40,9 @@
 %% @doc Returns whether a child without a process can start here with no further question.
 -spec starts_here(Name :: atom(), holt_child:child(), holt_child:move()) -> boolean().
 starts_here(Name, Child, Move) ->
-    #{distribution := Distribution} = Config = holt_children:config(Name),
+    Config = holt_children:config(Name),
     IsChosen = maps:get(to, Move, line) =:= {Name, node()},
-    (IsChosen orelse not holt_distribution:is_module(Distribution)) andalso
+    (IsChosen orelse not is_custom(Name)) andalso
         not holt_keepers:is_drained(Name) andalso not holt_child:is_packed(Child) andalso
         holt_readiness:own(Config, holt_readiness:need(Config, Child)) =:= ready.
 
@@ -92,8 +92,8 @@ choose({request, {_, Node} = To}, #{name := Name, need := Need, child := Child} 
         true -> once_confirmed(to(To, ?ANY, Job), Job);
         false -> {error, {no_code, Node}}
     end;
-choose(rush, #{name := Name, id := Id}) ->
-    case holt_distribution:in_line(Name, Id, []) of
+choose(rush, #{name := Name, id := Id, child := Child}) ->
+    case next(Name, Id, Child, []) of
         {ok, To} -> {to, To, none};
         {error, _} -> {to, line, none}
     end;
@@ -104,6 +104,7 @@ choose(Why, Job) when Why =:= sigterm; Why =:= evacuate; Why =:= stop ->
         {to, _, {_, [ready]}} = Offered -> Offered;
         {to, To, _} -> {to, To, none};
         {checking, _} = Checking -> Checking;
+        {later, Refusal} when Why =:= sigterm -> {wait, Refusal};
         Stays when Why =:= sigterm -> Stays;
         _ -> {to, line, none}
     end;
@@ -136,10 +137,17 @@ tiers(_Why, _Own) -> [[ready]].
 last_resort(Own, #{child := Child} = Job) when Own =:= ready; Own =:= failing; Own =:= stopped ->
     case holt_child:is_packed(Child) of
         true -> unplaced(no_code, Job);
-        false -> here
+        false -> here_if_allowed(Job)
     end;
 last_resort(Own, Job) ->
     unplaced(Own, Job).
+
+-spec here_if_allowed(job()) -> place().
+here_if_allowed(#{name := Name, id := Id, child := Child}) ->
+    case ask_strategy(Name, Id, fun() -> holt_distribution:choose_self(Name, Id, Child) end) of
+        {error, Refusal} -> {later, Refusal};
+        _ -> here
+    end.
 
 %% A child that starts nowhere waits where it has failed first, if that member still takes it.
 -spec return(Home :: holt_nif:member(), job()) -> place().
@@ -210,26 +218,47 @@ to({_, Node} = Member, Accepted, #{name := Name, need := Need}) ->
         false -> {to, Member, none}
     end.
 
-%% A strategy that fails keeps no child down.
 -spec next(atom(), term(), holt_child:child(), Unable :: [holt_nif:member()]) ->
     {ok, holt_nif:member()} | {error, term()}.
 next(Name, Id, Child, Unable) ->
-    Ask = fun() -> holt_distribution:choose(Name, Id, Child, Unable) end,
-    IsCustom = holt_distribution:is_module(map_get(distribution, holt_children:config(Name))),
-    try IsCustom andalso holt_deadline:within(Ask, ?CHOOSE_MS) of
-        false -> holt_distribution:in_line(Name, Id, Unable);
-        {ok, {error, {bad_distribution, _, Why}}} -> fall_back(Name, Id, Unable, Why);
-        {ok, Answer} -> Answer;
-        timeout -> fall_back(Name, Id, Unable, timeout)
-    catch
-        exit:Why -> fall_back(Name, Id, Unable, Why)
+    case ask_strategy(Name, Id, fun() -> holt_distribution:choose(Name, Id, Child, Unable) end) of
+        built_in -> by_share(Name, Id, Child, Unable);
+        failed -> holt_distribution:in_line(Name, Id, Unable);
+        Answer -> Answer
     end.
 
--spec fall_back(atom(), term(), [holt_nif:member()], Why :: term()) ->
+%% The next request activates an entity by hash.  That member has to get the record, because it then
+%% waits for the entity's last writes to the map.
+-spec by_share(atom(), term(), holt_child:child(), Unable :: [holt_nif:member()]) ->
     {ok, holt_nif:member()} | {error, no_node_available}.
-fall_back(Name, Id, Unable, Why) ->
+by_share(Name, Id, Child, Unable) ->
+    Config = holt_children:config(Name),
+    case {holt_child:is_entity(Child), holt_shares:choose(Config, Id) -- Unable} of
+        {false, [Member]} -> {ok, Member};
+        _ -> holt_distribution:in_line(Name, Id, Unable)
+    end.
+
+%% A strategy that fails keeps no child down.
+-spec ask_strategy(Name :: atom(), Id :: term(), fun(() -> term())) ->
+    {ok, holt_nif:member()} | {error, term()} | built_in | failed.
+ask_strategy(Name, Id, Ask) ->
+    try is_custom(Name) andalso holt_deadline:within(Ask, ?CHOOSE_MS) of
+        false -> built_in;
+        {ok, {error, {bad_distribution, _, Why}}} -> strategy_failed(Name, Id, Why);
+        {ok, Answer} -> Answer;
+        timeout -> strategy_failed(Name, Id, timeout)
+    catch
+        exit:Why -> strategy_failed(Name, Id, Why)
+    end.
+
+-spec strategy_failed(Name :: atom(), Id :: term(), Why :: term()) -> failed.
+strategy_failed(Name, Id, Why) ->
     ok = holt_reports:child(Name, Id, {bad_strategy, Why}, #{}),
-    holt_distribution:in_line(Name, Id, Unable).
+    failed.
+
+-spec is_custom(Name :: atom()) -> boolean().
+is_custom(Name) ->
+    holt_distribution:is_module(map_get(distribution, holt_children:config(Name))).
 
 %% @doc Returns the members that are present and take children.
 -spec takers(Name :: atom()) -> [holt_nif:member()].

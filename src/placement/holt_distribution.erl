@@ -13,9 +13,10 @@
 %% <li>A module with this behaviour, or with Elixir's `Holt.DistributionStrategy'.</li>
 %% </ul>
 %%
-%% On a failover or drain, the built-in strategies place a child as `uniform' does. A module is
-%% consulted again, and with `redistribution => active' also when the members change. Members that
-%% cannot load the child's module are skipped.
+%% On a failover, the built-in strategies place a child as `uniform' does. On a stop or drain they
+%% fill the members with the fewest children first, by weight, unless `redistribution' is `active'.
+%% A module is consulted again in all these cases, and with `redistribution => active' also when the
+%% members change. Members that cannot load the child's module are skipped.
 %%
 %% ```
 %%   -module(on_large_nodes).
@@ -44,6 +45,7 @@
 -compile({parse_transform, holt_doc}).
 
 -export([choose/4, in_line/3, tune/1, return/1, is_distribution/1, is_module/1, infos/2]).
+-export([choose_self/3]).
 
 -export_type([distribution/0, info/0]).
 
@@ -174,8 +176,11 @@ choose_among(Name, Id, Child, Tried) ->
             in_line(Name, erlang:phash2(make_ref()), Tried);
         {true, _} ->
             case is_module(Distribution) of
-                true -> by_module(Distribution, Name, Id, Child, Tried);
-                false -> place(Config, Id, Child, Tried)
+                true ->
+                    Infos = infos(Name, Tried),
+                    by_module(Distribution, Id, Child, Infos, Infos);
+                false ->
+                    place(Config, Id, Child, Tried)
             end
     end.
 
@@ -224,12 +229,29 @@ in_line(Name, Key, Tried) ->
 first([Member | _]) -> {ok, Member};
 first([]) -> {error, no_node_available}.
 
--spec by_module(module(), atom(), term(), holt_child:child(), [holt_nif:member()]) ->
+%% @private
+%% @doc Asks the module as if this member were the only one that can take the child.
+-spec choose_self(Name :: atom(), Id :: term(), holt_child:child()) ->
     {ok, holt_nif:member()} | {error, term()}.
-by_module(Module, Name, Id, Child, Tried) ->
-    Infos = infos(Name, Tried),
+choose_self(Name, Id, Child) ->
+    Restrict = fun
+        (#{member := Member, weight := Weight} = Info) when Member =:= {Name, node()} ->
+            Info#{state := present, weight := max(Weight, 1)};
+        (#{state := present} = Info) ->
+            Info#{state := leaving};
+        (Info) ->
+            Info
+    end,
+    #{distribution := Module} = holt_children:config(Name),
+    by_module(Module, Id, Child, lists:map(Restrict, infos(Name, [])), infos(Name, [])).
+
+-spec by_module(module(), Id :: term(), holt_child:child(), Infos, OfQuorum :: Infos) ->
+    {ok, holt_nif:member()} | {error, term()}
+when
+    Infos :: [info()].
+by_module(Module, Id, Child, Infos, OfQuorum) ->
     try
-        holt_strategy:has_quorum(Module, Infos) andalso
+        holt_strategy:has_quorum(Module, OfQuorum) andalso
             holt_strategy:choose(Module, Child#{id => Id}, Infos)
     of
         false ->

@@ -54,6 +54,7 @@
     holt_readiness,
     holt_reports,
     holt_restarts,
+    holt_shares,
     holt_transfer,
     holt_trials,
     holt_value
@@ -398,6 +399,7 @@ note_members(#data{name = Name, members = Before} = Data) ->
         Before ->
             Data;
         Members ->
+            ok = holt_shares:update(Name),
             IsDrained = not holt_attributes:takes_children(Name),
             ok = holt_keepers:set_fact(holt_children:config(Name), drained, IsDrained),
             ok = holt_children:notify_static(Name, members),
