@@ -10,7 +10,7 @@
 
 -include("holt_keeper.hrl").
 
--import(holt_keeper_actions, [step/2, reply/2, note/3]).
+-import(holt_keeper_actions, [step/2, task_done/2, reply/2, note/3]).
 
 -export([start/3, find_or_appoint/2, call/2, notify/2]).
 %% For spawn
@@ -219,8 +219,14 @@ request({review, Task}, [], Data) ->
         {outranked, Reviewed} -> step(outranked, Reviewed);
         {none, Reviewed} -> request(abandon, [], Reviewed)
     end;
-request({replace, Child}, From, #data{notes = Notes} = Data) when not is_map_key(task, Notes) ->
-    step({request, From, replace}, note(replacement, holt_child:unpack(Child), Data));
+request({replace, Child}, From, #data{life = Life} = Data) ->
+    case holt_lifecycle:phase(Life) of
+        Phase when Phase =:= down; Phase =:= running ->
+            step({request, From, replace}, note(replacement, holt_child:unpack(Child), Data));
+        _Busy ->
+            ok = reply(From, again),
+            Data
+    end;
 request(Order, From, Data) when
     Order =:= stop; Order =:= release; Order =:= restart; element(1, Order) =:= move
 ->
@@ -246,8 +252,6 @@ answer(whereis, Pid, _Data) ->
     {ok, Pid};
 answer({groups, Change}, Pid, Data) ->
     holt_keeper_record:change_groups(Change, Pid, Data);
-answer({replace, _}, _Pid, _Data) ->
-    again;
 answer(info, _Pid, #data{life = Life}) ->
     (holt_lifecycle:info(Life))#{replaceable => true};
 answer(which_children, none, #data{id = Id}) ->
@@ -288,12 +292,6 @@ take_lost_names(Pid, Data) ->
         {name_lost, _, _, _, _} = Lost -> take_lost_names(Pid, receive_message(Lost, Pid, Data))
     after 0 -> Data
     end.
-
--spec task_done(holt_lifecycle:event(), #data{}) -> #data{}.
-task_done({placed, _, #{kind := Kind}} = Event, Data) ->
-    step(Event, note(asked, Kind, Data));
-task_done(Event, Data) ->
-    step(Event, Data).
 
 -spec now_ms() -> integer().
 now_ms() ->

@@ -5,7 +5,7 @@
 
 -include("holt_keeper.hrl").
 
--export([step/2, reply/2, note/3]).
+-export([step/2, task_done/2, reply/2, note/3]).
 %% For spawn
 -export([task/1]).
 
@@ -21,12 +21,19 @@ step(Event, #data{name = Name, life = Life} = Data) ->
     Pid = holt_lifecycle:pid(Next),
     lists:foldl(fun(Action, Acc) -> perform(Action, Pid, Acc) end, Data#data{life = Next}, Actions).
 
+%% @doc Applies the event that a task has returned.
+-spec task_done(holt_lifecycle:event(), #data{}) -> #data{}.
+task_done({placed, _, #{kind := Kind}} = Event, Data) ->
+    step(Event, note(asked, Kind, Data));
+task_done(Event, Data) ->
+    step(Event, Data).
+
 %% These actions change the keeper's state.  One that leads to an event at once is the last of its
 %% step, so no action of an earlier phase follows those of a later one.
 -spec perform(holt_lifecycle:action(), pid() | none, #data{}) -> #data{}.
 perform({place, Why}, Pid, Data) ->
     case holt_keeper_record:place(Why, Pid, Data) of
-        here -> step({placed, here, holt_lifecycle:unaware()}, Data);
+        {Placed, Move} -> task_done(Placed, Data#data{move = Move});
         Place -> run(Place, Data)
     end;
 perform(prepare, _Pid, Data) ->

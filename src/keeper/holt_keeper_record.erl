@@ -138,9 +138,9 @@ is_rival(Said, #data{move = Move, life = Life}) ->
     Theirs =/= #{} andalso
         (is_pid(holt_lifecycle:pid(Life)) orelse Theirs =/= maps:with(maps:keys(Theirs), Move)).
 
-%% @doc Returns the task that chooses a member, or `here' if nothing speaks against this one.
--spec place(holt_lifecycle:why(), pid() | none, #data{}) ->
-    here | fun(() -> {holt_lifecycle:event(), holt_child:move()}).
+%% @doc Chooses a member, or returns a task that does so if that may take time.
+-spec place(holt_lifecycle:why(), pid() | none, #data{}) -> Placed | fun(() -> Placed) when
+    Placed :: {holt_lifecycle:event(), holt_child:move()}.
 place(Why, Pid, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
     Record = holt_child:read(Name, Id),
     Specs =
@@ -162,8 +162,13 @@ place(Why, Pid, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) 
         {{placed, Place, Fitted}, mark(Name, Why, Place, maps:remove(pinned, Move))}
     end,
     case Stays of
-        true -> here;
-        false -> Task
+        true ->
+            {{placed, here, holt_lifecycle:unaware()}, Move};
+        false ->
+            case holt_placement:may_wait(Name, Why, Specs) of
+                true -> Task;
+                false -> Task()
+            end
     end.
 
 -spec mark(Name :: atom(), holt_lifecycle:why(), holt_placement:place(), Move) -> Move when

@@ -7,7 +7,7 @@
 %% was chosen does not ask the strategy again, so a child does not go round in circles.
 -module(holt_placement).
 
--export([starts_here/3, place/6, give/3, takers/1, can_decode/2]).
+-export([starts_here/3, may_wait/3, place/6, give/3, takers/1, can_decode/2]).
 %% For other nodes
 -export([has_code/1, can_decode/1]).
 
@@ -45,6 +45,13 @@ starts_here(Name, Child, Move) ->
     (IsChosen orelse not is_custom(Name)) andalso
         not holt_keepers:is_drained(Name) andalso not holt_child:is_packed(Child) andalso
         holt_readiness:own(Config, holt_readiness:need(Config, Child)) =:= ready.
+
+%% @doc Returns whether {@link place/6} may have to wait for a strategy or for another node.
+-spec may_wait(Name :: atom(), holt_lifecycle:why(), [holt_child:child()]) -> boolean().
+may_wait(Name, Why, [Child]) when is_atom(Why), Why =/= rescue ->
+    is_custom(Name) orelse holt_child:is_packed(holt_child:pack(Child));
+may_wait(_Name, _Why, _Specs) ->
+    true.
 
 %% @doc Returns the place, and the profile of the process with the state size that it allows.
 -spec place(atom(), term(), holt_lifecycle:why(), Record :: tuple() | none, Move, Profile) ->
