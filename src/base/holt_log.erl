@@ -43,6 +43,7 @@
     | values
     | stalls
     | starts
+    | removals
     | hangs
     | calls
     | moves

@@ -35,7 +35,8 @@
     shutdown :: holt_child:shutdown(),
     restarts = holt_restarts:new() :: holt_restarts:restarts(),
     %% Why it has no process.
-    status = waiting :: waiting | restarting | quarantined | {blocked, Ms :: pos_integer()},
+    status = waiting ::
+        waiting | restarting | quarantined | {blocked | ignored, LastPauseMs :: pos_integer()},
     reason = none :: term(),
     goal = none :: #goal{} | none,
     excuse = none :: {lost_name | given_state, Until :: integer()} | none,

@@ -9,6 +9,11 @@
 
 -export([exited/4, failed/3]).
 
+%% The first and the last pause before a start that has returned `ignore' is repeated.  They double,
+%% and add up to five seconds.
+-define(IGNORED_MS, 10).
+-define(IGNORED_MAX_MS, 2560).
+
 -type life() :: holt_lifecycle:life().
 -type step() :: holt_lifecycle:step().
 -type config() :: holt_children:config().
@@ -98,6 +103,8 @@ failed(exists, Life, _Config) ->
     give_up(abandon, Life);
 failed(Final, Life, _Config) when Final =:= ignore; Final =:= duplicate ->
     give_up(finish, Life);
+failed({ignored, IsFormerSilent}, Life, _Config) ->
+    ignored(IsFormerSilent, Life);
 failed(killed, Life, _Config) ->
     retry(0, {error, killed}, Life#life{status = restarting, reason = killed});
 failed({taken, Refusal}, Life, _Config) ->
@@ -120,6 +127,21 @@ failed({Kind, Reason, Now}, Life, #{quarantine_ms := QuarantineMs} = Config) ->
 give_up(Why, #life{goal = Goal} = Life) ->
     Replies = holt_life_goal:reply(Goal, {error, not_found}),
     also(Replies, depart(Life#life{goal = #goal{why = Why}})).
+
+%% The child may take its name in a registry that is not holt's, and that may still list its former
+%% process.  If that process's node is silent, it does so until the VM drops the connection.
+-spec ignored(IsFormerSilent :: boolean(), life()) -> step().
+ignored(IsFormerSilent, #life{status = Status} = Life) ->
+    case Status of
+        {ignored, Ms} when Ms < ?IGNORED_MAX_MS, not IsFormerSilent -> repeat(2 * Ms, Life);
+        {ignored, _} when IsFormerSilent -> repeat(?IGNORED_MAX_MS div 2, Life);
+        {ignored, _} -> also([{report, ignored}], give_up(finish, Life));
+        _ -> also([{record, waiting}], repeat(?IGNORED_MS, Life))
+    end.
+
+-spec repeat(Ms :: pos_integer(), life()) -> step().
+repeat(Ms, Life) ->
+    retry(Ms, {error, ignore}, Life#life{status = {ignored, Ms}, reason = ignore}).
 
 %% A stale name is free within milliseconds, so the waits begin short.  The record is written for
 %% the first wait, and the log for the first long one.

@@ -64,8 +64,10 @@
 -type from() :: gen_server:from().
 -type request() :: stop | release | restart | replace | holt_moves:request().
 %% `lasting_error': the child has been failing here for long.  `slow_error': this start took long.
+%% `ignored': the result was `ignore', but the child has not run since a move or a failover.
 -type failure() ::
     ignore
+    | {ignored, IsFormerSilent :: boolean()}
     | killed
     | exists
     | duplicate
@@ -166,7 +168,7 @@ info(#life{restarts = Restarts, reason = Reason} = Life) ->
 
 -spec state(life()) -> running | restarting | waiting | quarantined.
 state(#life{pid = Pid}) when is_pid(Pid) -> running;
-state(#life{status = {blocked, _}}) -> waiting;
+state(#life{status = {_BlockedOrIgnored, _}}) -> waiting;
 state(#life{status = Status}) -> Status.
 
 %% @doc Returns the profile of a process that is not asked, and gets the exit signal only.

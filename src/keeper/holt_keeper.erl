@@ -48,6 +48,8 @@
     pinned => non_neg_integer(),
     %% The process that the record named when the child was taken over.
     former => pid(),
+    %% The child has run under another keeper, and not yet under this one.
+    adopted => true,
     lost => holt_lineage:refusal(),
     dispute => holt_dispute:dispute(),
     twin => holt_dispute:twin(),

@@ -21,7 +21,8 @@ adopt(Name, Id) ->
     case {holt_child:is_presumed_dead(Record, holt_children:config(Name)), Record} of
         {false, {here, Said, Child}} ->
             ok = announce_static(Name, Id, Child),
-            adopt(Name, Id, Said, Child);
+            #data{notes = Notes} = Data = adopt(Name, Id, Said, Child),
+            Data#data{notes = Notes#{adopted => true}};
         {true, _} ->
             _ = holt_nif:child_end(Name, Id),
             leave(Name, Id);

@@ -159,7 +159,8 @@ is_stop(_Message) -> false.
 again(Child, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
     Began = now_ms(),
     Result = run(Name, Id, Child, Move, Notes),
-    Tried = Data#data{start_ms = now_ms() - Began, notes = maps:without([former, dispute], Notes)},
+    Undisputed = maps:remove(dispute, Notes),
+    Tried = Data#data{start_ms = now_ms() - Began, notes = maps:remove(former, Undisputed)},
     case Result of
         {started, Started, _Seq} ->
             restarted(Started, Child, Tried);
@@ -169,6 +170,8 @@ again(Child, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
                     {[{failed, {taken, Refusal}}], Data#data{notes = Notes#{dispute => Dispute}}};
                 {ignore, none, true} ->
                     {[{failed, killed}], Tried};
+                {ignore, none, false} ->
+                    {[{failed, ignored(Child, Notes)}], Data#data{notes = Undisputed}};
                 {{error, Reason}, none, true} ->
                     {[{failed, {error, Reason, now_ms()}}], Tried};
                 {{error, Reason}, none, false} ->
@@ -180,6 +183,18 @@ again(Child, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
             end
     end.
 
+-spec ignored(holt_child:child(), holt_keeper:notes()) -> holt_lifecycle:failure().
+ignored(Child, Notes) ->
+    case {holt_child:is_entity(Child), Notes} of
+        {false, #{former := Pid}} -> {ignored, is_silent(node(Pid))};
+        {false, #{adopted := true}} -> {ignored, false};
+        _ -> ignore
+    end.
+
+-spec is_silent(node()) -> boolean().
+is_silent(Node) ->
+    lists:member(Node, nodes()) andalso holt_heartbeat:state(Node) =/= alive.
+
 -spec restarted(holt_keeper:started(), holt_child:child(), #data{}) ->
     {[holt_lifecycle:event()], #data{}}.
 restarted(Started, #{restart := Restart} = Child, #data{name = Name, id = Id} = Data) ->
@@ -187,7 +202,8 @@ restarted(Started, #{restart := Restart} = Child, #data{name = Name, id = Id} = 
     ok = holt_transfer:forget(Name, Id, Move),
     ok = holt_trials:recovered(Name, Id, Child, Move),
     Running = holt_keeper_record:with_backup(Restart, Data#data{
-        move = maps:with([versions], Move), notes = maps:without([lost, twin, ask, asked], Notes)
+        move = maps:with([versions], Move),
+        notes = maps:without([adopted, lost, twin, ask, asked], Notes)
     }),
     case Move of
         #{state := _} -> {[{given_state, now_ms()}, {started, Started, Ms}], Running};

@@ -129,7 +129,8 @@ observe(_Event, World) ->
 %% A second process is never started, and none after a termination.
 perform(start, #world{is_alive = false, is_terminated = false} = World) ->
     Error = {pick([error, lasting_error, slow_error]), no, 0},
-    Failed = {failed, pick([ignore, killed, exists, {taken, {r, k, self()}}, Error])},
+    Ignored = pick([ignore, {ignored, true}, {ignored, false}]),
+    Failed = {failed, pick([Ignored, killed, exists, {taken, {r, k, self()}}, Error])},
     case pick([{started, {ok, self()}, 1}, {started, {ok, self()}, 1}, Failed]) of
         Failed -> step(Failed, World);
         Started -> step(Started, World#world{is_alive = true, is_closed = false, state = none})
