@@ -11,7 +11,8 @@
 %% most children a process and a function with its arguments.
 -module(holt_child).
 
--export([new/2, encode/2, decode/1, is_restarted/2, is_proper/1, is_entity/1]).
+-export([new/2, parse/2, encode/2, decode/1, is_restarted/2, is_proper/1]).
+-export([is_entity/1, is_patient/1, to_spec/1]).
 -export([pack/1, unpack/1, is_packed/1]).
 -export([read/2, write/5, fold/3, seen/2, is_owner/3, is_presumed_dead/2]).
 -export([move/1, moving/2, mentions/2]).
@@ -33,7 +34,7 @@
     %% Of a named process: see holt_named.
     groups => [term()],
     %% Flags.  A record lists them among the groups, which release 0.2.0 passes on unchanged.
-    more_groups | static | handoff => boolean(),
+    more_groups | static | handoff | shutdown_given => boolean(),
     %% The names that its start has taken, as hashes of 64 bits: see holt_succession.  A record
     %% lists them as a group.  Earlier releases pass that on, and join groups only in a names
     %% instance, whose children have no such list.
@@ -78,7 +79,7 @@
 %% How long a worker may take to end, where its specification does not say, in milliseconds.
 -define(SHUTDOWN_MS, 5000).
 
--define(FLAGS, [more_groups, static, handoff]).
+-define(FLAGS, [more_groups, static, handoff, shutdown_given]).
 
 %% The encoding of `{'$holt_names', Hashes}' up to the size of the binary.  A failover reads each
 %% record several times, so the usual case does without `binary_to_term/1'.
@@ -87,14 +88,23 @@
 %%--------------------------------------------------------------------
 %% Specifications
 
+%% @doc Returns the result of {@link parse/2} without its flag.  Members of all releases compare
+%% their static children by this.
+-spec new(Spec :: term(), options()) -> {ok, Id :: term(), child()} | {error, refusal()}.
+new(Spec, Options) ->
+    case parse(Spec, Options) of
+        {ok, Id, Child} -> {ok, Id, maps:remove(shutdown_given, Child)};
+        {error, Refusal} -> {error, Refusal}
+    end.
+
 %% @doc What a specification says: a map, a tuple of six, or, as Elixir has it, a module with
 %% `child_spec/1', alone or with an argument.
 %%
 %% What that function raises is raised here.
--spec new(Spec :: term(), options()) -> {ok, Id :: term(), child()} | {error, refusal()}.
-new(#{start := Start} = Spec, #{ids := Ids}) ->
+-spec parse(Spec :: term(), options()) -> {ok, Id :: term(), child()} | {error, refusal()}.
+parse(#{start := Start} = Spec, #{ids := Ids}) ->
     Type = maps:get(type, Spec, worker),
-    Child = #{
+    Child = (shutdown_flag(maps:get(shutdown, Spec, none)))#{
         start => Start,
         restart => maps:get(restart, Spec, permanent),
         shutdown => maps:get(shutdown, Spec, default_shutdown(Type)),
@@ -106,22 +116,38 @@ new(#{start := Start} = Spec, #{ids := Ids}) ->
         {_, generated} -> checked(undefined, Child);
         _ -> {error, missing_id}
     end;
-new(Spec, _Options) when is_map(Spec) ->
+parse(Spec, _Options) when is_map(Spec) ->
     {error, missing_start};
-new({Id, Start, Restart, Shutdown, Type, Modules}, _Options) ->
-    checked(Id, #{
+parse({Id, Start, Restart, Shutdown, Type, Modules}, _Options) ->
+    checked(Id, (shutdown_flag(Shutdown))#{
         start => Start,
         restart => Restart,
         shutdown => Shutdown,
         type => Type,
         modules => Modules
     });
-new({Module, Argument} = Form, Options) when is_atom(Module) ->
+parse({Module, Argument} = Form, Options) when is_atom(Module) ->
     of_module(Module, Argument, Form, Options);
-new(Module, Options) when is_atom(Module) ->
+parse(Module, Options) when is_atom(Module) ->
     of_module(Module, [], Module, Options);
-new(Other, _Options) ->
+parse(Other, _Options) ->
     {error, {invalid_child_spec, Other}}.
+
+%% Any other value than the default shows by itself that it was given.
+-spec shutdown_flag(Given :: term()) -> #{shutdown_given => true}.
+shutdown_flag(?SHUTDOWN_MS) -> #{shutdown_given => true};
+shutdown_flag(_Given) -> #{}.
+
+%% @doc Returns whether the user has set no limit to a stop; see {@link holt_patience}.
+-spec is_patient(child()) -> boolean().
+is_patient(#{shutdown_given := _}) -> false;
+is_patient(#{shutdown := Shutdown}) -> Shutdown =:= ?SHUTDOWN_MS orelse Shutdown =:= infinity.
+
+%% @doc Returns a specification, but for the id, from which {@link parse/2} makes this child.
+-spec to_spec(child()) -> map().
+to_spec(#{shutdown_given := _} = Child) -> maps:remove(shutdown_given, Child);
+to_spec(#{shutdown := ?SHUTDOWN_MS} = Child) -> maps:remove(shutdown, Child);
+to_spec(Child) -> Child.
 
 -spec of_module(module(), term(), term(), options()) ->
     {ok, term(), child()} | {error, refusal()}.
@@ -130,8 +156,8 @@ of_module(Module, Argument, Form, Options) ->
     case erlang:function_exported(Module, child_spec, 1) of
         true ->
             case Module:child_spec(Argument) of
-                #{} = Spec -> new(Spec, Options);
-                Spec when tuple_size(Spec) =:= 6 -> new(Spec, Options);
+                #{} = Spec -> parse(Spec, Options);
+                Spec when tuple_size(Spec) =:= 6 -> parse(Spec, Options);
                 Other -> {error, {invalid_child_spec, Other}}
             end;
         false ->

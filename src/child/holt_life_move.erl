@@ -104,7 +104,16 @@ refused(Goal, Life) ->
 -spec close(life(), config()) -> step().
 close(#life{goal = #goal{to = To} = Goal} = Life, Config) ->
     Closing = Life#life{phase = closing, goal = Goal#goal{silent = false}},
-    {Closing, [{close, To}, {timer, calls_ms(Life, Config)}]}.
+    {Closing, [{close, To}, timer(calls_ms(Life, Config), Goal)]}.
+
+%% A process that has to leave would lose its messages, and with them the request for its state.
+-spec timer(Ms :: non_neg_integer(), #goal{}) -> holt_lifecycle:action().
+timer(Ms, #goal{why = Why, process = #{patient := true}}) when
+    Why =:= drain; Why =:= sigterm; Why =:= evacuate; Why =:= stop; Why =:= replace
+->
+    {patient_timer, Ms};
+timer(Ms, _Goal) ->
+    {timer, Ms}.
 
 %% The time for the requests that are under way.  New ones wait meanwhile, so a move that can wait
 %% gives up well before they do.  The survivor of a conflict waits too.
@@ -185,7 +194,7 @@ ask(#life{goal = #goal{process = #{probe := _}} = Goal} = Life, #{handoff_ms := 
     {Life#life{phase = claiming}, [Timer, claim(Goal)]};
 ask(#life{goal = #goal{process = #{ask := Ms, otp := IsOtp}} = Goal} = Life, _Config) ->
     Asking = Life#life{phase = asking, unanswered = none, goal = Goal#goal{silent = IsOtp}},
-    {Asking, with_barrier(ask, IsOtp, Ms)}.
+    {Asking, with_barrier(ask, IsOtp, timer(Ms, Goal))}.
 
 %% The scheduler tells only the keepers that have slots of a verdict.
 -spec awaits_turn(#goal{}) -> boolean().
@@ -197,9 +206,10 @@ claim(#goal{why = Why, process = Profile}) ->
     {claim, Profile, is_forced(Why)}.
 
 %% The reply to the barrier shows that the process has handled the message and carried on.
--spec with_barrier(ask | die, IsOtp :: boolean(), timeout()) -> [holt_lifecycle:action()].
-with_barrier(Message, true, Ms) -> [Message, barrier, {timer, Ms}];
-with_barrier(Message, false, Ms) -> [Message, {timer, Ms}].
+-spec with_barrier(ask | die, IsOtp :: boolean(), Timer :: Action) -> [Action] when
+    Action :: holt_lifecycle:action().
+with_barrier(Message, true, Timer) -> [Message, barrier, Timer];
+with_barrier(Message, false, Timer) -> [Message, Timer].
 
 -spec claiming(holt_lifecycle:event(), #goal{}, life(), config()) -> step().
 claiming({claimed, #{stays := true}}, #goal{why = balance, released = false}, Life, _Config) ->
@@ -303,7 +313,7 @@ dismiss(#life{pid = Pid, goal = #goal{process = #{die := true, otp := IsOtp}} = 
 ->
     Dismissed = Goal#goal{released = true, silent = IsOtp},
     Next = Life#life{phase = dismissing, goal = Dismissed, unanswered = owed(Life)},
-    {Next, with_barrier(die, IsOtp, max(die_ms(Life), ?DIE_MS))};
+    {Next, with_barrier(die, IsOtp, {timer, max(die_ms(Life), ?DIE_MS)})};
 dismiss(#life{goal = #goal{why = Why}} = Life) ->
     signal(holt_life_goal:exit_reason(Why), Life#life{unanswered = owed(Life)}).
 

@@ -137,8 +137,9 @@
     | die
     | {signal, Reason :: term()}
     | kill
-    %% Replaces the one timer.
+    %% Replaces the one timer.  A patient one runs on while the process works off its messages.
     | {timer, timeout()}
+    | {patient_timer, non_neg_integer()}
     | {learn, holt_probe:verdict()}
     | {reply, [from()], term()}
     | {report, term()}

@@ -32,6 +32,7 @@
     guard = none :: pid() | none,
     child = none :: pid() | none,
     backoff = holt_singleton_backoff:new() :: holt_singleton_backoff:backoff(),
+    patience = none :: holt_patience:patience() | none,
     %% The child is to stop, and the lease to be released then.
     is_ending = false :: boolean(),
     %% A release was announced while a request was under way.
@@ -109,10 +110,26 @@ terminate(_Reason, #data{guard = none} = Data) ->
     leave(Data);
 terminate(_Reason, #data{child = none} = Data) ->
     await_child(stop_child(Data));
-terminate(_Reason, #data{guard = Guard} = Data) ->
+terminate(_Reason, #data{guard = Guard, config = #{child := Spec}} = Data) ->
     %% The requests that are under way come first, and later ones wait for the successor.
     ok = holt_singleton_guard:quiesce(Guard),
-    await_child(start_timer(quiet, holt_deadline:new(quiet_ms(Data)), Data)).
+    Ms = quiet_ms(Data),
+    case holt_child:is_patient(Spec) of
+        true -> await_child(be_patient(holt_patience:new(Ms, now_ms(), now_ms()), Data));
+        false -> await_child(start_timer(quiet, holt_deadline:new(Ms), Data))
+    end.
+
+-spec be_patient({non_neg_integer(), holt_patience:patience()} | timeout, #data{}) -> #data{}.
+be_patient({Ms, Patience}, Data) ->
+    start_timer(quiet, holt_deadline:new(Ms), Data#data{patience = Patience});
+be_patient(timeout, Data) ->
+    stop_busy_child(Data).
+
+-spec check_backlog(#data{}) -> #data{}.
+check_backlog(#data{patience = none} = Data) ->
+    stop_busy_child(Data);
+check_backlog(#data{patience = Patience, child = Pid} = Data) ->
+    be_patient(holt_patience:next(holt_patience:backlog(Pid), now_ms(), Patience), Data).
 
 -spec quiet_ms(#data{}) -> pos_integer().
 quiet_ms(#data{config = #{child := #{shutdown := infinity}}}) -> ?QUIET_MS_MAX;
@@ -172,7 +189,7 @@ failed(Reason, #data{config = #{poll_ms := PollMs}, backoff = Backoff} = Data) -
 -spec expired(tick | stop | kill | quiet | shutdown, #data{}) -> #data{}.
 expired(tick, Data) -> tick(Data);
 expired(stop, Data) -> lose("it could not be renewed in time", Data);
-expired(quiet, Data) -> stop_busy_child(Data);
+expired(quiet, Data) -> check_backlog(Data);
 expired(_KillOrShutdown, Data) -> kill_child(Data).
 
 -spec tick(#data{}) -> #data{}.

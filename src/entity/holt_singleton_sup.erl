@@ -37,7 +37,7 @@ parse(Given) ->
     try
         #{child := Spec} = Options = options(Given),
         {Id, Child} =
-            case holt_child:new(Spec, #{ids => unique}) of
+            case holt_child:parse(Spec, #{ids => unique}) of
                 {ok, ItsId, Checked} -> {ItsId, Checked};
                 {error, _} -> refuse({bad_option, child, Spec, "a child specification"})
             end,
@@ -86,7 +86,7 @@ mode(Options, Base, #{id := Id, child := Child}) ->
     ok = only(?OF_MEMBERS ++ ?OF_SUPERVISORS, Options),
     Name = holt_atom:derive("", Base, ".singleton"),
     %% Each node starts the child from its own specification, which may hold funs.
-    Static = Child#{id => Id, start := {?MODULE, start_child, [Id]}},
+    Static = (holt_child:to_spec(Child))#{id => Id, start := {?MODULE, start_child, [Id]}},
     Supervisor = holt_node_filter:with_default_deny(Options#{name => Name, children => [Static]}),
     _ = ok(holt_child_options:parse(Supervisor)),
     #{name => Name, options => Supervisor, store => none}.

@@ -30,6 +30,7 @@
     | {too_large, Bytes :: non_neg_integer(), Max :: pos_integer()}.
 %% `otp': it answers system messages.  `ask': how long its answer is waited for.  `stays': it moves
 %% only if it has to.  `probe': no process of its kind has been asked, and maybe one is `awaited'.
+%% `patient': a stop waits while it works off its messages.
 -type profile() :: #{
     otp := boolean(),
     ask := non_neg_integer() | false,
@@ -37,7 +38,7 @@
     stays := boolean(),
     bytes_max := non_neg_integer(),
     kind | probe => holt_probe:kind(),
-    awaited => boolean()
+    awaited | patient => boolean()
 }.
 
 %% In the dictionary of a keeper: the message for the process that it is starting.

@@ -7,7 +7,7 @@
 %% others wait for the verdict, so that at most one crashes on a message that it does not know.
 -module(holt_probe).
 
--export([profile/4, is_otp/1, claim/3, release/2, learn/3]).
+-export([profile/4, is_otp/1, flush/1, claim/3, release/2, learn/3]).
 
 -export_type([kind/0, verdict/0]).
 
@@ -32,7 +32,8 @@ profile(Name, Pid, Spec, Why) ->
         Config = holt_children:config(Name),
     {Module, IsOtp, MayKnow} = inspect(Pid, ?USES_CALLS(Tag)),
     Kind = {function_name(Spec, Config), Module},
-    Quiet = (holt_lifecycle:unaware())#{otp := IsOtp, bytes_max := Max},
+    IsPatient = lists:any(fun holt_child:is_patient/1, Spec),
+    Quiet = (holt_lifecycle:unaware())#{otp := IsOtp, bytes_max := Max, patient => IsPatient},
     IsWanted = Why =/= abandon andalso (Why =/= conflict orelse ?USES_CALLS(Tag)),
     Asked = Quiet#{ask := IsWanted andalso Ms, die := ?USES_CALLS(Tag), kind => Kind},
     case Spec of
@@ -48,6 +49,19 @@ profile(Name, Pid, Spec, Why) ->
 -spec is_otp(pid()) -> boolean().
 is_otp(Pid) ->
     element(2, inspect(Pid, true)).
+
+%% @doc Returns when those of these processes that answer system messages have handled the messages
+%% that they have now, or have exited.
+-spec flush([pid()]) -> ok.
+flush(Pids) ->
+    Barriers = [{holt_handoff:barrier(Pid), monitor(process, Pid)} || Pid <- Pids, is_otp(Pid)],
+    Await = fun({Barrier, Monitor}) ->
+        receive
+            {Barrier, _} -> demonitor(Monitor);
+            {'DOWN', Monitor, process, _, _} -> true
+        end
+    end,
+    lists:foreach(Await, Barriers).
 
 -spec function_name([holt_child:child()], holt_children:config()) ->
     holt_readiness:function_name() | none.

@@ -39,6 +39,9 @@
 -type notes() :: #{
     timer | barrier | ask | root => reference(),
     task | gate => {pid(), reference()},
+    patience => holt_patience:patience(),
+    %% The named processes below the child, while its gate is closed.
+    below => [pid()],
     offer => {holt_nif:member(), reference()},
     %% The kind of process that is asked to hand over.
     probe | asked => term(),
@@ -168,7 +171,7 @@ receive_message({'DOWN', Ref, process, _, Reason}, _Pid, #data{notes = Notes} = 
         _ -> Data
     end;
 receive_message({timeout, Timer, ?MODULE}, _Pid, #data{notes = #{timer := Timer}} = Data) ->
-    step(timeout, Data);
+    holt_keeper_actions:timer_fired(Data);
 receive_message({Ref, Progress}, _Pid, #data{notes = #{gate := {_, Ref}}} = Data) ->
     step(Progress, Data);
 receive_message({Ref, _}, _Pid, #data{notes = #{barrier := Ref}} = Data) ->

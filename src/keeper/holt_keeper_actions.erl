@@ -5,12 +5,12 @@
 
 -include("holt_keeper.hrl").
 
--export([step/2, task_done/2, reply/2, note/3]).
+-export([step/2, task_done/2, timer_fired/1, reply/2, note/3]).
 %% For spawn
 -export([task/1]).
 
 %% The notes of a start or a move, which `cancel' removes.
--define(TRANSIENT, [timer, task, offer, gate, barrier, probe, replacement, began]).
+-define(TRANSIENT, [timer, patience, task, offer, gate, below, barrier, probe, replacement, began]).
 
 %% A task returns an event, and the move with what it has added.
 -type task() :: fun(() -> {holt_lifecycle:event(), holt_child:move()}).
@@ -27,6 +27,17 @@ task_done({placed, _, #{kind := Kind}} = Event, Data) ->
     step(Event, note(asked, Kind, Data));
 task_done(Event, Data) ->
     step(Event, Data).
+
+%% @doc Applies the event `timeout', unless the timer is a patient one and runs on.
+-spec timer_fired(#data{}) -> #data{}.
+timer_fired(#data{notes = #{patience := Patience, gate := {Pid, _}}} = Data) ->
+    Now = erlang:monotonic_time(millisecond),
+    case holt_patience:next(holt_patience:backlog(Pid), Now, Patience) of
+        {Ms, Next} -> start_timer(Ms, note(patience, Next, Data));
+        timeout -> step(timeout, Data)
+    end;
+timer_fired(Data) ->
+    step(timeout, Data).
 
 %% These actions change the keeper's state.  One that leads to an event at once is the last of its
 %% step, so no action of an earlier phase follows those of a later one.
@@ -58,29 +69,36 @@ perform({close, To}, Pid, Data) ->
     {Moving, Below} = describe_move(Pid, Data),
     Linked = holt_linked:find(Pid),
     Ref = holt_gate:close(Pid, #{moving => Moving, below => Below, linked => Linked}),
-    note(began, erlang:monotonic_time(), note(gate, {Pid, Ref}, Data));
+    note(began, erlang:monotonic_time(), note(gate, {Pid, Ref}, note(below, Below, Data)));
 perform({claim, #{probe := Kind} = Profile, IsForced}, _Pid, #data{name = Name} = Data) ->
     case holt_probe:claim(Name, Profile, IsForced) of
         {first, Claimed} -> step({claimed, Claimed}, note(probe, Kind, Data));
         {ok, Claimed} -> step({claimed, Claimed}, Data);
         taken -> Data
     end;
+perform(barrier, Pid, #data{move = Move, notes = #{below := [_ | _] = Below}} = Data) ->
+    %% A supervisor answers at once, however far behind the named processes below it are.
+    Flush = fun() ->
+        ok = holt_probe:flush([Pid | Below]),
+        {flushed, Move}
+    end,
+    ok = undo_all([task], Data),
+    run(Flush, Data);
 perform(barrier, Pid, Data) ->
     note(barrier, holt_handoff:barrier(Pid), Data);
 perform(ask, Pid, #data{name = Name} = Data) ->
     note(ask, holt_handoff:ask(Pid, holt_children:config(Name)), Data);
 perform({timer, Ms}, _Pid, #data{notes = Notes} = Data) ->
-    ok = cancel_timer(Notes),
-    case Ms of
-        infinity -> note(timer, make_ref(), Data);
-        _ -> note(timer, erlang:start_timer(Ms, self(), holt_keeper), Data)
-    end;
+    start_timer(Ms, Data#data{notes = maps:remove(patience, Notes)});
+perform({patient_timer, Ms}, _Pid, #data{notes = #{began := Began}} = Data) ->
+    BeganMs = erlang:convert_time_unit(Began, native, millisecond),
+    {FirstMs, Patience} = holt_patience:new(Ms, BeganMs, erlang:monotonic_time(millisecond)),
+    start_timer(FirstMs, note(patience, Patience, Data));
 perform({signal, Reason}, Pid, Data) ->
     step({signalled, holt_handoff:signal(Pid, Reason)}, Data);
 perform({cancel, Reason}, Pid, #data{notes = Notes} = Data) ->
-    Transient = maps:with(?TRANSIENT, Notes),
-    maps:foreach(fun(Key, Value) -> undo(Key, Value, Data) end, Transient),
-    case Transient of
+    ok = undo_all(?TRANSIENT, Data),
+    case Notes of
         #{began := _} -> ok = holt_keeper_record:report({called_off, Reason}, Pid, Data);
         #{} -> ok
     end,
@@ -137,6 +155,10 @@ describe_move(Pid, #data{name = Name, id = Id}) ->
         #{} -> holt_marks:moving(Pid, [])
     end.
 
+-spec undo_all(Keys :: [atom()], #data{}) -> ok.
+undo_all(Keys, #data{notes = Notes} = Data) ->
+    maps:foreach(fun(Key, Value) -> undo(Key, Value, Data) end, maps:with(Keys, Notes)).
+
 %% Ends what a note stands for.
 -spec undo(atom(), term(), #data{}) -> term().
 undo(task, {Task, _}, _Data) ->
@@ -151,6 +173,14 @@ undo(timer, _Timer, #data{notes = Notes}) ->
     cancel_timer(Notes);
 undo(_Key, _Value, _Data) ->
     ok.
+
+-spec start_timer(timeout(), #data{}) -> #data{}.
+start_timer(Ms, #data{notes = Notes} = Data) ->
+    ok = cancel_timer(Notes),
+    case Ms of
+        infinity -> note(timer, make_ref(), Data);
+        _ -> note(timer, erlang:start_timer(Ms, self(), holt_keeper), Data)
+    end.
 
 -spec cancel_timer(holt_keeper:notes()) -> ok.
 cancel_timer(#{timer := Timer}) -> erlang:cancel_timer(Timer, [{async, true}, {info, false}]);
@@ -180,7 +210,7 @@ leave(Waiters, Answer, #data{name = Name, id = Id, notes = Notes} = Data) ->
             #{} ->
                 [task, probe]
         end,
-    maps:foreach(fun(Key, Value) -> undo(Key, Value, Data) end, maps:with(Undone, Notes)),
+    ok = undo_all(Undone, Data),
     ok = holt_keepers:leave(Name, Id),
     ok = reply(Waiters, Answer),
     exit({shutdown, {left, Id}}).

@@ -26,10 +26,10 @@ start(Settings, Name, Start, Options) ->
 -spec start(holt_named:settings(), term(), term(), Options :: term(), [holt_nif:member()]) ->
     {ok, pid()} | {error, term()} | {exit, timeout} | invalid().
 start(#{restart := Restart} = Settings, Name, Start, Options, Avoided) ->
-    Defaults = #{restart => Restart, shutdown => 5000, timeout => infinity, handoff => default},
+    Defaults = #{restart => Restart, shutdown => default, timeout => infinity, handoff => default},
     with_options(Options, Defaults, fun(#{timeout := Timeout, handoff := Handoff} = All) ->
-        Spec = All#{id => Name, start => Start},
-        case {holt_child:new(Spec, #{ids => unique}), holt_deadline:timeout_ms(Timeout)} of
+        Spec = without_default_shutdown(All#{id => Name, start => Start}),
+        case {holt_child:parse(Spec, #{ids => unique}), holt_deadline:timeout_ms(Timeout)} of
             {_, error} ->
                 {invalid, not_a_timeout};
             _ when not is_boolean(Handoff), Handoff =/= default ->
@@ -49,6 +49,10 @@ start(#{restart := Restart} = Settings, Name, Start, Options, Avoided) ->
                 {invalid, {not_a_start, Start}}
         end
     end).
+
+-spec without_default_shutdown(map()) -> map().
+without_default_shutdown(#{shutdown := default} = Spec) -> maps:remove(shutdown, Spec);
+without_default_shutdown(Spec) -> Spec.
 
 -spec with_options(term(), Defaults :: map(), fun((map()) -> term())) -> term().
 with_options(Options, Defaults, Do) ->

@@ -49,6 +49,7 @@
     holt_marks,
     holt_named,
     holt_pace,
+    holt_patience,
     holt_placement,
     holt_probe,
     holt_readiness,

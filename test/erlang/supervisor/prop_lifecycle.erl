@@ -182,6 +182,8 @@ perform(barrier, #world{is_alive = true} = World) ->
     owe(barrier, [flushed], World);
 perform({timer, infinity}, #world{owed = Owed} = World) ->
     World#world{owed = maps:remove(timer, Owed)};
+perform({patient_timer, Ms}, #world{is_closed = true} = World) ->
+    perform({timer, Ms}, World);
 perform({timer, _}, World) ->
     owe(timer, [timeout], World);
 perform({signal, Reason}, #world{is_alive = true} = World) ->
@@ -211,6 +213,7 @@ profile() ->
     Profile = (holt_lifecycle:unaware())#{
         bytes_max := 100,
         otp := pick([true, false]),
+        patient => pick([true, false]),
         ask := Asked,
         die := pick([Asked =/= false, false])
     },
