@@ -43,6 +43,8 @@
     needs => holt_readiness:need() | none,
     %% In a call of holt_orders:start/3: members that it is not to start on.
     avoid => [holt_nif:member()],
+    %% In a request: the members that could not start it.
+    tried => [holt_nif:member()],
     %% In a request: the member that it belongs on was not.
     displaced => true
 }.

@@ -24,7 +24,7 @@
 %% For keepers
 -export([enter/2, enter/4, appoint/3, runs/3, says/3, has/2, leave/2]).
 %% Starts that take too long, and keepers that were killed
--export([hurry/3, expire/3, start_failed/2, start_phase/2, bury/3]).
+-export([hurry/3, expire/3, interrupt/3, is_delegated/2, start_failed/2, start_phase/2, bury/3]).
 
 %% How long a start function may go on once the processes that it has linked to are killed.
 -define(INTERRUPT_MS, 1000).
@@ -336,8 +336,8 @@ start_phase(Name, Id) ->
         [] -> none
     end.
 
-%% @doc Interrupts the start of a child that is to be stopped, and returns whether it did.  Only
-%% `start_ms' interrupts a named child, which may be starting under a local supervisor.
+%% @doc Interrupts the start of a child that is to be stopped, and returns whether it did.  A
+%% named child, which may be starting under a local supervisor, has its `start_ms'.
 -spec hurry(Name :: atom(), Id :: term(), Keeper :: pid()) -> boolean().
 hurry(Name, Id, Keeper) ->
     case holt_children:config(Name) of
@@ -345,13 +345,18 @@ hurry(Name, Id, Keeper) ->
         _ -> interrupt(Name, Id, Keeper)
     end.
 
-%% @doc Ends a start after `start_ms'.  A local supervisor completes the start in any case, so a
+%% @doc Returns whether the start of a named child waits for a server, such as a local supervisor.
+-spec is_delegated(Name :: atom(), Id :: term()) -> boolean().
+is_delegated(Name, Id) ->
+    map_get(names, holt_children:config(Name)) =/= none andalso start_phase(Name, Id) =:= in_call.
+
+%% @doc Ends a start that is overdue.  A local supervisor completes the start in any case, so a
 %% keeper that waits for one only loses the child, and lives on to stop the late process.
 -spec expire(Name :: atom(), Id :: term(), Keeper :: pid()) -> term().
 expire(Name, Id, Keeper) ->
     Rows = [Row || {_, Of, starting, _} = Row <- rows(Name, Id), Of =:= Keeper],
     case
-        Rows =/= [] andalso start_phase(Name, Id) =:= in_call andalso
+        Rows =/= [] andalso is_delegated(Name, Id) andalso
             process_info(Keeper, [dictionary, messages])
     of
         [{_, Entries}, {_, Messages}] ->
@@ -372,7 +377,7 @@ expire(Name, Id, Keeper) ->
             interrupt(Name, Id, Keeper)
     end.
 
-%% Kills the processes that the start function has linked to, or else the keeper.
+%% @doc Kills the processes that the start function has linked to, or else the keeper.
 -spec interrupt(Name :: atom(), Id :: term(), Keeper :: pid()) -> boolean().
 interrupt(Name, Id, Keeper) ->
     case rows(Name, Id) of

@@ -23,6 +23,8 @@
 %% `shutdown' is `infinity'.  A supervisor's child gets the same.
 -define(QUIET_MS, 5000).
 -define(QUIET_MS_MAX, 15000).
+%% A start that has been given up so often is not interrupted again.
+-define(HANGS_MAX, 8).
 
 -record(data, {
     config :: holt_singleton_sup:config(),
@@ -32,13 +34,15 @@
     guard = none :: pid() | none,
     child = none :: pid() | none,
     backoff = holt_singleton_backoff:new() :: holt_singleton_backoff:backoff(),
+    %% How often a start has been given up, on any node.
+    hangs = 0 :: non_neg_integer(),
     patience = none :: holt_patience:patience() | none,
     %% The child is to stop, and the lease to be released then.
     is_ending = false :: boolean(),
     %% A release was announced while a request was under way.
     is_woken = false :: boolean(),
     is_failing = false :: boolean(),
-    timers = #{} :: #{tick | stop | kill | quiet | shutdown => reference()}
+    timers = #{} :: #{tick | start | stop | kill | quiet | shutdown => reference()}
 }).
 
 -spec start_link(holt_singleton_sup:config()) -> gen_server:start_ret().
@@ -84,6 +88,8 @@ handle_cast(released, #data{token = none, backoff = Backoff} = Data) ->
     end;
 handle_cast(leaving, #data{backoff = Backoff} = Data) ->
     {noreply, Data#data{backoff = holt_singleton_backoff:resume(Backoff)}};
+handle_cast({hung, Count}, #data{hangs = Hangs} = Data) when is_integer(Count), Count > Hangs ->
+    {noreply, Data#data{hangs = min(Count, ?HANGS_MAX)}};
 handle_cast(_Message, Data) ->
     {noreply, Data}.
 
@@ -109,7 +115,8 @@ terminate(_Reason, #data{token = none}) ->
 terminate(_Reason, #data{guard = none} = Data) ->
     leave(Data);
 terminate(_Reason, #data{child = none} = Data) ->
-    await_child(stop_child(Data));
+    %% The start may hang, and the child's `shutdown' may be `infinity'.
+    await_child(start_timer(start, holt_deadline:new(?QUIET_MS), stop_child(Data)));
 terminate(_Reason, #data{guard = Guard, config = #{child := Spec}} = Data) ->
     %% The requests that are under way come first, and later ones wait for the successor.
     ok = holt_singleton_guard:quiesce(Guard),
@@ -186,8 +193,9 @@ failed(Reason, #data{config = #{poll_ms := PollMs}, backoff = Backoff} = Data) -
     end,
     stand_by(DelayMs, Data#data{backoff = Next}).
 
--spec expired(tick | stop | kill | quiet | shutdown, #data{}) -> #data{}.
+-spec expired(tick | start | stop | kill | quiet | shutdown, #data{}) -> #data{}.
 expired(tick, Data) -> tick(Data);
+expired(start, Data) -> give_up_start(Data);
 expired(stop, Data) -> lose("it could not be renewed in time", Data);
 expired(quiet, Data) -> check_backlog(Data);
 expired(_KillOrShutdown, Data) -> kill_child(Data).
@@ -217,7 +225,7 @@ answered(acquire, {ok, Token, _}, SentMs, #data{config = #{lease_ms := Ms} = Con
     %% This node may have been paused since the store answered.
     case holt_deadline:left(SentMs + Ms div 2) of
         0 -> stand_by(Holding);
-        _ -> Holding#data{guard = holt_singleton_guard:start_link(Config, Token)}
+        _ -> watch_start(Holding#data{guard = holt_singleton_guard:start_link(Config, Token)})
     end;
 answered(acquire, {error, Why}, SentMs, #data{is_woken = true} = Data) ->
     start_timer(tick, SentMs, note(Why, Data));
@@ -230,6 +238,27 @@ answered(renew, {error, fenced}, _SentMs, #data{config = #{lease := Table}} = Da
     kill_child(lose("it has expired or another node has it", Data));
 answered(renew, {error, Why}, SentMs, #data{config = #{lease_ms := Ms}} = Data) ->
     start_timer(tick, SentMs + Ms div 20, note(Why, Data)).
+
+-spec watch_start(#data{}) -> #data{}.
+watch_start(#data{hangs = ?HANGS_MAX} = Data) ->
+    Data;
+watch_start(#data{hangs = Hangs} = Data) ->
+    start_timer(start, holt_deadline:new(holt_hangs:limit_ms(usual, Hangs)), Data).
+
+%% The rule is that of holt_hangs.  The peers learn that the next start gets twice the time.
+-spec give_up_start(#data{}) -> #data{}.
+give_up_start(#data{guard = Guard, child = Child} = Data) when Guard =:= none; is_pid(Child) ->
+    Data;
+give_up_start(#data{is_ending = true} = Data) ->
+    kill_child(Data);
+give_up_start(#data{config = #{name := Registry, poll_ms := Ms}, hangs = Hangs} = Data) ->
+    case holt_nif:members(Registry) of
+        [_, _ | _] ->
+            ok = announce([{hung, Hangs + 1}], Data),
+            kill_child(lose("its start function has not returned", Data#data{hangs = Hangs + 1}));
+        _ ->
+            start_timer(start, holt_deadline:new(Ms), Data)
+    end.
 
 -spec extend(SentMs :: integer(), #data{}) -> #data{}.
 extend(SentMs, #data{config = #{lease := Table, lease_ms := Ms}, token = Token} = Data) ->
@@ -289,9 +318,10 @@ stand_by(#data{config = #{poll_ms := Ms}} = Data) ->
     stand_by(Ms, Data).
 
 -spec stand_by(DelayMs :: non_neg_integer(), #data{}) -> #data{}.
-stand_by(DelayMs, #data{config = Config, backoff = Backoff} = Data) ->
+stand_by(DelayMs, #data{config = Config, backoff = Backoff, hangs = Hangs} = Data) ->
     ok = release([released], Data),
-    start_timer(tick, holt_deadline:new(DelayMs), #data{config = Config, backoff = Backoff}).
+    Idle = #data{config = Config, backoff = Backoff, hangs = Hangs},
+    start_timer(tick, holt_deadline:new(DelayMs), Idle).
 
 %% `leaving' ends the backoff of the peers.  Older versions ignore it, and act on `released'.
 -spec leave(#data{}) -> ok.
@@ -303,15 +333,17 @@ leave(Data) ->
 release(Announcements, #data{config = #{store := Store, key := Key, lease := Name}} = Data) ->
     true = ets:delete(Name, token),
     case holt_entity_store:call_repeatedly(Store, renew, [Key, Data#data.token, 0]) of
-        ok ->
-            _ = [
-                erlang:send({Name, Node}, {'$gen_cast', Message}, [noconnect, nosuspend])
-             || Node <- nodes(), Message <- Announcements
-            ],
-            ok;
-        {error, _} ->
-            ok
+        ok -> announce(Announcements, Data);
+        {error, _} -> ok
     end.
+
+-spec announce([term()], #data{}) -> ok.
+announce(Announcements, #data{config = #{lease := Name}}) ->
+    _ = [
+        erlang:send({Name, Node}, {'$gen_cast', Message}, [noconnect, nosuspend])
+     || Node <- nodes(), Message <- Announcements
+    ],
+    ok.
 
 -spec now_ms() -> integer().
 now_ms() ->

@@ -6,7 +6,7 @@
 -export([new_table/0, sweep/0, lifetime_ms/0]).
 -export([note_exit/2, has_exited_with_noproc/1, condemn/1, is_condemned/1]).
 -export([note_loss/3, has_lost/2, note_loser/2, is_loser/1, note_link/2, linked_to/1]).
--export([note_abandoned/1, is_abandoned/1]).
+-export([note_abandoned/1, is_abandoned/1, note_hang/1, has_hung/1]).
 -export([moving/2, note_move/2, above/1, moved_child/1, moved_holder/2]).
 
 -export_type([moving/0]).
@@ -56,6 +56,15 @@ note_abandoned(Caller) ->
 -spec is_abandoned(Caller :: pid()) -> boolean().
 is_abandoned(Caller) ->
     has({abandoned, Caller}).
+
+%% @doc Notes that a keeper's start is interrupted, so that its child can try another member.
+-spec note_hang(Keeper :: pid()) -> ok.
+note_hang(Keeper) ->
+    mark({hung, Keeper}, true).
+
+-spec has_hung(Keeper :: pid()) -> boolean().
+has_hung(Keeper) ->
+    has({hung, Keeper}).
 
 %% @doc Marks a process, or the keeper of one, that holt is stopping.
 -spec condemn(pid()) -> ok.

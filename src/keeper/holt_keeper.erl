@@ -65,13 +65,23 @@
 start(Name, Id, Child) ->
     Ref = make_ref(),
     Arguments = [Name, Id, {{self(), Ref}, Child}],
-    {_, Monitor} = spawn_opt(?MODULE, init, Arguments, [{monitor, [{tag, Ref}]}, ?HEAP]),
+    {Keeper, Monitor} = spawn_opt(?MODULE, init, Arguments, [{monitor, [{tag, Ref}]}, ?HEAP]),
     receive
         {Ref, Answer} ->
             true = demonitor(Monitor, [flush]),
-            Answer;
+            unless_hung(Answer, Keeper);
         {Ref, Monitor, process, _, Reason} ->
-            {error, Reason}
+            unless_hung({error, Reason}, Keeper)
+    end.
+
+%% The answer of a stopping member makes the caller try another one.
+-spec unless_hung(answer(), Keeper :: pid()) -> answer().
+unless_hung({started, _, _} = Started, _Keeper) ->
+    Started;
+unless_hung(Refused, Keeper) ->
+    case holt_marks:has_hung(Keeper) of
+        true -> {error, no_instance};
+        false -> Refused
     end.
 
 %% @doc Returns the keeper of a child, if it has one or is to run on this member.  A new keeper is

@@ -66,7 +66,7 @@ refuse(Name, Id, From, Child, Refused) ->
             gen_server:reply(From, Answer),
             exit({shutdown, {left, Id}});
         false ->
-            %% The start has overrun `start_ms', and the caller has had its answer.
+            %% The start has been given up, and the caller has had its answer.
             exit(shutdown)
     end.
 
@@ -75,7 +75,9 @@ refuse(Name, Id, From, Child, Refused) ->
 -spec keep(holt_keeper:answer(), Id :: term(), holt_child:child(), holt_children:config()) ->
     holt_keeper:answer().
 keep({error, _} = Error, Id, Child, #{name := Name, in_background := true}) ->
-    case holt_child:write(Name, Id, restarting, Child, true) of
+    case holt_marks:has_hung(self()) orelse holt_child:write(Name, Id, restarting, Child, true) of
+        %% The caller takes it to another member.
+        true -> Error;
         {ok, _Seq} -> {error, already_present};
         exists -> exists;
         {error, _} -> Error
@@ -235,7 +237,13 @@ run(Name, Id, Child, Move, From) ->
     Span = holt_reports:starting(Config, Id),
     ok = holt_lineage:begin_start(Name, Id, From),
     ok = holt_handoff:offer(Move, Config),
+    Watch =
+        case From of
+            {_, _} -> holt_hangs:watch(Config, Id, Child, first);
+            #{} -> holt_hangs:watch(Config, Id, Child, Move)
+        end,
     Returned = holt_named:start(Id, Child, Config),
+    ok = holt_hangs:unwatch(Config, Watch, Returned),
     #{names := Names, refusals := Taken} = Reports = holt_lineage:take_reports(),
     Result =
         case check(Returned, Id, Reports, Config) of

@@ -7,7 +7,7 @@
 %% was chosen does not ask the strategy again, so a child does not go round in circles.
 -module(holt_placement).
 
--export([starts_here/3, may_wait/3, place/6, give/3, takers/1, can_decode/2]).
+-export([starts_here/3, may_wait/3, place/6, has_untried/4, give/3, takers/1, can_decode/2]).
 %% For other nodes
 -export([has_code/1, can_decode/1]).
 
@@ -16,6 +16,8 @@
 %% The time of a strategy to choose, and of a node to say whether it can decode the arguments.
 -define(CHOOSE_MS, 5000).
 -define(DECODE_MS, 1000).
+%% How long a child that fails here waits to learn whether the other members are ready.
+-define(VERDICT_MS, 4000).
 
 %% `to' has the terms of the offer, if the target is to agree first.  `wait' and `checking' last
 %% until a fact or the members change; `later' for a moment.
@@ -64,8 +66,7 @@ place(_Name, _Id, balance, _Record, _Move, #{stays := true} = Profile) ->
 place(_Name, _Id, Why, _Record, _Move, #{awaited := true} = Profile) when Why =/= rush ->
     {{checking, handoff}, Profile};
 place(Name, Id, Why, {here, _, Child}, Move, Profile) when Why =/= conflict, Why =/= replace ->
-    Need = holt_readiness:need(holt_children:config(Name), Child),
-    Job = #{name => Name, id => Id, child => Child, need => Need, move => Move, why => Why},
+    Job = job(Name, Id, Child, Move, Why),
     case choose(Why, Job) of
         {to, To, _} = Place -> {Place, fit(Profile, To, Job)};
         Other -> {Other, Profile}
@@ -75,6 +76,11 @@ place(_Name, _Id, Why, _Record, _Move, Profile) ->
         true -> {{to, here, none}, Profile};
         false -> {{later, not_owner}, Profile}
     end.
+
+-spec job(atom(), term(), holt_child:child(), holt_child:move(), holt_lifecycle:why()) -> job().
+job(Name, Id, Child, Move, Why) ->
+    Need = holt_readiness:need(holt_children:config(Name), Child),
+    #{name => Name, id => Id, child => Child, need => Need, move => Move, why => Why}.
 
 %% On the last member nothing could take the state, and in a rush there is no time to take turns.
 -spec fit(Profile, holt_nif:member() | line, job()) -> Profile when
@@ -122,7 +128,7 @@ choose(rescue, #{name := Name, need := {Function, _} = Need, move := Move} = Job
             ready -> holt_trials:excluded(Name, Function, Move);
             _Broken -> holt_trials:excluded(Name, Function, #{})
         end,
-    case best([ready], [{Name, node()} | Excluded], Job) of
+    case best_other(Excluded, Job) of
         {Stays, _} when Stays =/= checking -> return(holt_trials:home(Name, Move), Job);
         Place -> once_confirmed(Place, Job)
     end;
@@ -132,6 +138,24 @@ choose(Why, #{name := Name, need := Need} = Job) ->
         {wait, _} when Why =:= start -> last_resort(Own, Job);
         Place -> once_confirmed(Place, Job)
     end.
+
+%% If the job were parked until the verdict, the next start would come first, and may hang.
+-spec best_other(Excluded :: [holt_nif:member()], job()) -> place().
+best_other(Excluded, #{name := Name} = Job) ->
+    Try = fun() ->
+        case best([ready], [{Name, node()} | Excluded], Job) of
+            {checking, _} -> again;
+            Place -> Place
+        end
+    end,
+    Deadline = holt_deadline:new(?VERDICT_MS),
+    holt_wait:until([holt_readiness:topic(Name)], Try, Deadline, {checking, members}).
+
+%% @doc Returns whether a member that the child has not tried is ready for it.
+-spec has_untried(Name :: atom(), Id :: term(), holt_child:child(), holt_child:move()) -> boolean().
+has_untried(Name, Id, Child, Move) ->
+    #{need := {Function, _}} = Job = job(Name, Id, Child, Move, rescue),
+    element(1, best_other(holt_trials:excluded(Name, Function, Move), Job)) =:= to.
 
 %% A member whose application does not run is good enough if this one is no better.
 -spec tiers(holt_lifecycle:why(), Own :: holt_readiness:verdict() | unknown) -> [accepted()].

@@ -12,7 +12,7 @@
 -module(holt_health).
 
 -export([started/3, failed/2, doubt/3, blame/3]).
--export([state/2, condition/2, style/2]).
+-export([state/2, is_doubted/2, condition/2, style/2]).
 
 -export_type([outage/0]).
 
@@ -123,6 +123,12 @@ convict_if(true, #health{failing_until = Until, relapses = Before} = Health) ->
 state(Config, Function) ->
     #health{failed_at = At} = Health = read(Config, Function),
     #{is_failing => is_failing(Health), has_just_failed => is_recent(At)}.
+
+%% @doc Returns whether this member is blamed, or its first starts of a function are going wrong.
+-spec is_doubted(config(), function_name()) -> boolean().
+is_doubted(Config, Function) ->
+    #health{doubted_at = At} = Health = read(Config, Function),
+    is_failing(Health) orelse is_recent(At).
 
 %% @doc Returns how the starts of a function are to be paced.  A failing member refuses the offers
 %% in its queue and passes its children on, which need not go one at a time.

@@ -7,7 +7,7 @@
 -module(holt_readiness).
 
 -export([function_name/2, need/2, own/2, verdict/3, is_current/2, has_started/1]).
--export([refused/4, silent/2]).
+-export([refused/4, silent/2, topic/1]).
 %% For the scheduler, and for other nodes
 -export([check/1, has_questions/1, reset/2, ask/2, ask/3]).
 
@@ -150,6 +150,11 @@ verdict(Name, {_, Node} = Member, Need) ->
             unknown
     end.
 
+%% @doc Returns the topic of new verdicts, for {@link holt_wait}.
+-spec topic(Name :: atom()) -> holt_wait:topic().
+topic(Name) ->
+    {?MODULE, Name}.
+
 %% @doc Returns whether a member is known to take offers and states.  Release 0.2.0 does not.
 -spec is_current(Name :: atom(), holt_nif:member()) -> boolean().
 is_current(Name, Member) ->
@@ -208,8 +213,11 @@ check(Name, Member, Need, Before) ->
     Verdict = ask(Name, Member, Need),
     ok = remember(holt_children:config(Name), Member, Need, Verdict),
     case Verdict of
-        Before -> ok;
-        _ -> holt_children:notify(Name, wake)
+        Before ->
+            ok;
+        _ ->
+            ok = holt_wait:wake(?MODULE, Name),
+            holt_children:notify(Name, wake)
     end.
 
 -spec await_task({pid(), reference()}) -> ok.

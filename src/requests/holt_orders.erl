@@ -207,14 +207,14 @@ again(Name, Id, Child, Tried, Try) ->
     holt_nif:member(), atom(), term(), holt_child:child(), [holt_nif:member()], pos_integer()
 ) -> started() | ignore | {error, term()} | holt_nif:invalid().
 start_at(Member, Name, Id, Child, Tried, Try) ->
-    case ask_to_start(Member, Name, Id, Child) of
+    case ask_to_start(Member, Name, Id, Child#{tried => Tried}) of
         {error, {Reason, _}} when
             Try < ?TRIES_MAX andalso (Reason =:= no_instance orelse Reason =:= unreachable)
         ->
             %% It has just ended, or not quite begun.
             again(Name, Id, Child, Tried, Try);
         {error, no_instance} when Try < ?TRIES_MAX ->
-            %% The member is stopping, which this one may not have learned yet.
+            %% The start has hung, or the member is stopping and this one has not learned it yet.
             case choose_other(Name, Id, Child, [Member | Tried]) of
                 {ok, Other} -> start_instead(Other, Name, Id, Child, [Member | Tried], Try);
                 {error, _} -> again(Name, Id, Child, Tried, Try)
@@ -540,7 +540,10 @@ obey(_Name, _Id, _Order, {error, not_running}, _Keeper) ->
     {error, already_present};
 obey(Name, Id, Order, {error, not_found}, Keeper) ->
     _ = holt_children:ask({Name, node()}, {tidy, Keeper}),
-    obey(Name, Id, Order).
+    case holt_marks:has_hung(Keeper) of
+        true -> {error, no_instance};
+        false -> obey(Name, Id, Order)
+    end.
 
 -spec obey_kept(atom(), term(), order(), Keeper :: pid()) -> term().
 obey_kept(Name, Id, stop, Keeper) ->

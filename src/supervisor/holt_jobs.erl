@@ -14,6 +14,8 @@
 
 %% An accepted offer whose child has not arrived so long after its keeper left is void.
 -define(ARRIVAL_MS, 2000).
+%% The head start of the move of a child that has hung, over its next start here.
+-define(RESCUE_MS, 500).
 
 %% Why this member gives all its children away.
 -type mode() :: none | drain | sigterm | evacuate | stop | rush | abandon.
@@ -29,7 +31,9 @@
     lanes = holt_lanes:new() :: holt_lanes:lanes(),
     owners = #{} :: #{holt_lanes:key() => {pid(), Monitor :: reference()}},
     %% The accepted offers whose keepers have left, and until when their children are expected.
-    arriving = #{} :: #{Id :: term() => holt_deadline:deadline()}
+    arriving = #{} :: #{Id :: term() => holt_deadline:deadline()},
+    %% The children whose starts are being interrupted.
+    hung = #{} :: #{Id :: term() => []}
 }).
 
 -opaque jobs() :: #jobs{}.
@@ -43,6 +47,10 @@ new(Name) ->
 
 %% @doc Adds a job of a keeper.  A start is added only for a child that this member owns.
 -spec add(holt_lanes:key(), holt_lifecycle:why() | retry, Due :: now | integer(), jobs()) -> jobs().
+add({start, Id} = Key, _Why, _Due, #jobs{hung = Hung} = Jobs) when is_map_key(Id, Hung) ->
+    %% The move is added only now, because the interruption may have killed the keeper.
+    Moving = add({move, Id}, rescue, now, Jobs#jobs{hung = maps:remove(Id, Hung)}),
+    add(Key, retry, now_ms() + ?RESCUE_MS, Moving);
 add({start, Id} = Key, Why, Due, #jobs{name = Name} = Jobs) ->
     case holt_child:read(Name, Id) of
         {here, State, Child} ->
@@ -115,6 +123,8 @@ handle({enqueue, Key, Why, Ms}, _Takers, Jobs) ->
     add(Key, Why, now_ms() + Ms, Jobs);
 handle({done, Key, Outcome}, _Takers, Jobs) ->
     done(Key, Outcome, Jobs);
+handle({hung, Id}, _Takers, #jobs{hung = Hung} = Jobs) ->
+    Jobs#jobs{hung = Hung#{Id => []}};
 handle({evicted, Id}, _Takers, Jobs) ->
     %% The keeper lives on, but only to stop the process that it is still waiting for.
     Done = fun(Kind, Acc) -> done({Kind, Id}, ok, Acc) end,
@@ -267,13 +277,14 @@ offered(Id, {_, _, {_, Keeper, Ref}} = Offer, #jobs{name = Name, lanes = Lanes} 
     end.
 
 -spec queue_offer(Id :: term(), offer(), jobs()) -> jobs().
-queue_offer(Id, {{Function, _}, Terms, _} = Offer, #jobs{lanes = Lanes} = Jobs) ->
+queue_offer(Id, {{Function, _}, Terms, _} = Offer, #jobs{name = Name, lanes = Lanes} = Jobs) ->
     Lane = {start, Function},
     Hinted =
         case lists:keyfind(started, 1, Terms) of
             {started, {Style, Ms} = Hint} when
                 Style =:= serial orelse Style =:= parallel, is_integer(Ms), Ms >= 0
             ->
+                ok = holt_hangs:note_duration(holt_children:config(Name), Function, Ms),
                 Jobs#jobs{lanes = holt_lanes:hint(Lane, Hint, Lanes)};
             _ ->
                 Jobs

@@ -35,6 +35,7 @@
     holt_dispute,
     holt_exit_cause,
     holt_handoff,
+    holt_hangs,
     holt_health,
     holt_keeper,
     holt_keeper_actions,
@@ -70,13 +71,12 @@
     progress = {0, 0} :: {Owned :: non_neg_integer(), SinceMs :: integer()},
     members = [] :: [{holt_nif:member(), Weight :: non_neg_integer(), Labels :: binary()}],
     takers = [] :: [holt_nif:member()],
-    %% The starts that were under way at the last tick of a hand-over.
-    starting = #{} :: #{Id :: term() => Keeper :: pid()},
+    starts = holt_slow_starts:new() :: holt_slow_starts:starts(),
     will_proceed = false :: boolean(),
     has_quorum = true :: boolean(),
     timers = #{} :: #{tasks | due | tick => {reference(), AtMs :: integer()}},
     %% No child starts while the maps get their first copy, or catch up after the loss of a member.
-    tasks = #{} :: #{reference() => check | catch_up}
+    tasks = #{} :: #{reference() => check | catch_up | judge}
 }).
 
 %% @doc Starts the scheduler, in the root process of the instance, which owns the tables.
@@ -296,8 +296,12 @@ handle(expired, #data{name = Name} = Data) ->
     ok = holt_reports:stop_timed_out(Name, shutdown),
     ok = broadcast(expired, Data),
     Data;
-handle({expired, Id, Keeper}, Data) ->
-    expire_start(Id, Keeper, Data);
+handle({slow_start, Start}, #data{starts = Starts} = Data) ->
+    handle(holding, Data#data{starts = holt_slow_starts:add(Start, Starts)});
+handle({slow_start_ended, Keeper}, #data{starts = Starts} = Data) ->
+    Data#data{starts = holt_slow_starts:remove(Keeper, Starts)};
+handle({expired, Id, Keeper}, #data{name = Name, jobs = Jobs} = Data) ->
+    Data#data{jobs = holt_slow_starts:expire(Name, Id, Keeper, Jobs)};
 handle(tune, #data{name = Name} = Data) ->
     ok = holt_distribution:tune(Name),
     Data;
@@ -323,27 +327,6 @@ pause_while_restoring(Data) ->
 fire(tasks, Data) -> take(Data);
 fire(tick, Data) -> tick(Data);
 fire(due, Data) -> Data.
-
-%% A start has overrun `start_ms'.  Unless it is the child's first, the child is tried elsewhere.
-%% That move is admitted at once, so that it is ahead of the next start.
--spec expire_start(Id :: term(), Keeper :: pid(), #data{}) -> #data{}.
-expire_start(Id, Keeper, #data{name = Name} = Data) ->
-    IsStarting = holt_keepers:start_phase(Name, Id) =/= none,
-    _ = holt_keepers:expire(Name, Id, Keeper),
-    #data{jobs = Jobs} =
-        Freed =
-        case holt_keepers:find(Name, Id) of
-            error -> handle({evicted, Id}, Data);
-            {ok, _} -> Data
-        end,
-    case holt_child:read(Name, Id) of
-        {here, State, Child} when IsStarting ->
-            _ = holt_trials:failed(Name, Id, Child, holt_child:move(State)),
-            ok = holt_reports:child(Name, Id, hangs, #{}),
-            proceed(Freed#data{jobs = holt_jobs:add({move, Id}, rescue, now, Jobs)});
-        _ ->
-            Freed
-    end.
 
 %%--------------------------------------------------------------------
 %% The core's tasks and members
@@ -462,23 +445,19 @@ tick(#data{name = Name, jobs = Before} = Data) ->
             #{parked := 0, queued := 0} -> Ticked;
             #{} -> handle(check, Ticked)
         end,
-    case holt_transfer:sweep(Name) of
+    case holt_transfer:sweep(Name) orelse not holt_slow_starts:is_empty(Checked#data.starts) of
         true -> handle(holding, Checked);
         false -> Checked
     end.
 
-%% A child that has to leave gets a whole tick to finish its start: it may already have taken its
-%% saved state out of a map.
 -spec interrupt_starts(#data{}) -> #data{}.
-interrupt_starts(#data{name = Name, mode = Mode, starting = Before, takers = Takers} = Data) ->
-    case Mode =/= none orelse (holt_keepers:is_drained(Name) andalso Takers =/= []) of
-        true ->
-            Starting = maps:from_list(holt_keepers:starting(Name)),
-            Hurry = fun(Id, Keeper) -> holt_keepers:hurry(Name, Id, Keeper) end,
-            maps:foreach(Hurry, maps:intersect(Before, Starting)),
-            Data#data{starting = Starting};
-        false ->
-            Data#data{starting = #{}}
+interrupt_starts(#data{name = Name, mode = Mode, starts = Before, takers = Takers} = Data) ->
+    IsLeaving = Mode =/= none orelse (holt_keepers:is_drained(Name) andalso Takers =/= []),
+    {Overdue, Starts} = holt_slow_starts:tick(Name, IsLeaving, Before),
+    Ticked = Data#data{starts = Starts},
+    case Overdue =:= [] orelse is_running(judge, Data) of
+        true -> Ticked;
+        false -> run(judge, fun() -> holt_slow_starts:judge(Name, Overdue) end, Ticked)
     end.
 
 %%--------------------------------------------------------------------
@@ -583,12 +562,12 @@ is_busy(Which, #data{jobs = Jobs, tasks = Tasks}) ->
 broadcast(Message, #data{name = Name}) ->
     lists:foreach(fun({_, Pid, _}) -> holt_keeper:notify(Pid, Message) end, holt_keepers:all(Name)).
 
--spec run(check | catch_up, fun(() -> ok), #data{}) -> #data{}.
+-spec run(check | catch_up | judge, fun(() -> ok), #data{}) -> #data{}.
 run(Which, Task, #data{tasks = Tasks} = Data) ->
     {_, Monitor} = spawn_monitor(Task),
     Data#data{tasks = Tasks#{Monitor => Which}}.
 
--spec is_running(check | catch_up, #data{}) -> boolean().
+-spec is_running(check | catch_up | judge, #data{}) -> boolean().
 is_running(Which, #data{tasks = Tasks}) ->
     lists:member(Which, maps:values(Tasks)).
 
