@@ -14,6 +14,7 @@
 -module(holt_lanes).
 
 -export([new/0, add/4, admit/3, done/4, drop/2, drop_delayed/2, wake/1, hint/3, weigh/3]).
+-export([set_aside/2, expedite/2]).
 -export([tick/3, due/1, overdue/2, suspects/2, find/2, is_busy/2, counts/1]).
 
 -export_type([lanes/0, kind/0, key/0, lane/0, job/0, outcome/0, condition/0]).
@@ -168,10 +169,10 @@ fill({Kind, _} = Name, #lane{pace = Pace} = Lane, Condition, Now, Acc) when
         paused ->
             take([], Name, Lane, Now, Acc);
         doubted ->
-            take([start, urgent], Name, Lane, Now, Acc);
+            take([wanted, start, urgent], Name, Lane, Now, Acc);
         Style ->
             Styled = Lane#lane{pace = holt_pace:set_style(Style, Pace)},
-            take([start, urgent, relaxed], Name, Styled, Now, Acc)
+            take([wanted, start, urgent, relaxed], Name, Styled, Now, Acc)
     end;
 fill(Name, Lane, _Condition, Now, Acc) ->
     take([urgent, relaxed], Name, Lane, Now, Acc).
@@ -281,7 +282,7 @@ weigh(Id, Bytes, #lanes{active = Active} = All) ->
 -spec tick(Now :: integer(), IsInCall :: fun((Id :: term()) -> boolean()), lanes()) -> lanes().
 tick(Now, IsInCall, #lanes{active = Active} = Before) ->
     Starts = [Job || {{start, _}, _} = Job <- maps:to_list(Active)],
-    All = lists:foldl(fun(Start, Acc) -> set_aside(Start, Now, Acc) end, Before, Starts),
+    All = lists:foldl(fun(Start, Acc) -> review_start(Start, Now, Acc) end, Before, Starts),
     Tick = fun
         (_Name, #lane{size = 0}) ->
             false;
@@ -295,17 +296,34 @@ tick(Now, IsInCall, #lanes{active = Active} = Before) ->
 
 %% A start leaves the window if later ones have succeeded, or if it is overdue and holds up children
 %% that cannot wait.
--spec set_aside({key(), #active{}}, Now :: integer(), lanes()) -> lanes().
-set_aside({Key, #active{job = {Name, _, _}, slot = Slot, since = Since} = Running}, Now, All) ->
+-spec review_start({key(), #active{}}, Now :: integer(), lanes()) -> lanes().
+review_start({Key, #active{job = {Name, _, _}, slot = Slot, since = Since}}, Now, All) ->
     #lane{pace = Pace} = Lane = lane(Name, All),
     IsOverdue = Since + ?OVERDUE_MS < Now,
     case holt_pace:is_overtaken(Slot, Pace) orelse (IsOverdue andalso is_urgent(Lane)) of
-        true ->
+        true -> set_aside(Key, All);
+        false -> All
+    end.
+
+%% @doc Takes a start out of the window, if it is active.
+-spec set_aside(key(), lanes()) -> lanes().
+set_aside(Key, #lanes{active = Active} = All) ->
+    case Active of
+        #{Key := #active{job = {Name, _, _}, slot = Slot} = Running} ->
+            #lane{pace = Pace} = Lane = lane(Name, All),
             {Aside, Freed} = holt_pace:set_aside(Slot, Pace),
-            Active = (All#lanes.active)#{Key := Running#active{slot = Aside}},
-            store(Name, Lane#lane{pace = Freed}, All#lanes{active = Active});
-        false ->
+            Next = All#lanes{active = Active#{Key := Running#active{slot = Aside}}},
+            store(Name, Lane#lane{pace = Freed}, Next);
+        #{} ->
             All
+    end.
+
+%% @doc Has a start admitted next, whatever the window, if it is queued.
+-spec expedite(key(), lanes()) -> lanes().
+expedite(Key, #lanes{queued = Queued} = All) ->
+    case Queued of
+        #{Key := {Name, start, Data}} -> add(Key, {Name, wanted, Data}, now, All);
+        #{} -> All
     end.
 
 -spec is_urgent(#lane{}) -> boolean().

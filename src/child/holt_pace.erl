@@ -43,8 +43,9 @@
 %% A beat lasts a millisecond longer for so many waits.
 -define(WAITS_PER_MS, 4).
 
+%% `wanted': a start that another one waits for.  It is never in the window.
 %% `urgent': the child has to leave its member.  `relaxed': it can keep running there.
--type class() :: start | urgent | relaxed.
+-type class() :: wanted | start | urgent | relaxed.
 %% `unknown': no start has succeeded here yet.  `serial': the starts go through one server, such as
 %% a local supervisor.  `fixed': the lane starts nothing.
 -type style() :: unknown | serial | parallel | fixed.
@@ -103,6 +104,8 @@ weigh(Bytes, #pace{state_bytes = Before} = Pace) ->
 %% Slots
 
 -spec has_room(class(), pace()) -> boolean().
+has_room(wanted, _Pace) ->
+    true;
 has_room(start, #pace{starts = Starts, window = Window}) ->
     Starts < Window;
 has_room(relaxed, #pace{style = unknown, starts = Starts, waits = Waits, aside = Aside}) ->
@@ -148,6 +151,8 @@ states_max(#pace{state_bytes = Bytes}) ->
     ?WINDOW_BYTES div Bytes + 1.
 
 -spec take(class(), Now :: integer(), pace()) -> {slot(), pace()}.
+take(wanted, _Now, Pace) ->
+    {aside, Pace};
 take(start, Now, #pace{starts = Starts} = Pace) ->
     {{start, Now}, Pace#pace{starts = Starts + 1}};
 take(_Class, Now, #pace{waits = 0, generation = Generation} = Pace) ->

@@ -85,6 +85,7 @@ start(#{registry := Registry, supervisor := Sup, start_ms := StartMs}, Name, Chi
 await_process(Try, {named, Sup, _, Name} = Address) ->
     case Try() of
         again ->
+            ok = holt_start_wait:announce({holt_target_process, Address}),
             Topics = holt_target_process:topics(Address),
             case holt_wait:until(Topics, Try, holt_deadline:new(?PRESENT_MS), again) of
                 again ->

@@ -168,5 +168,6 @@ sleep(Topics, IsNeeded, Ms, #call{target = Target, sender = Sender}) ->
             false -> ok
         end
     end,
+    ok = holt_start_wait:announce(Target),
     _ = holt_wait:await([holt_backlog:topic(Target, Sender) | Topics], Check, Ms),
     ok.

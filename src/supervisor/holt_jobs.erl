@@ -123,6 +123,10 @@ handle({enqueue, Key, Why, Ms}, _Takers, Jobs) ->
     add(Key, Why, now_ms() + Ms, Jobs);
 handle({done, Key, Outcome}, _Takers, Jobs) ->
     done(Key, Outcome, Jobs);
+handle({start_waits, Id}, _Takers, #jobs{lanes = Lanes} = Jobs) ->
+    Jobs#jobs{lanes = holt_lanes:set_aside({start, Id}, Lanes)};
+handle({start_wanted, Id}, _Takers, #jobs{lanes = Lanes} = Jobs) ->
+    Jobs#jobs{lanes = holt_lanes:expedite({start, Id}, Lanes)};
 handle({hung, Id}, _Takers, #jobs{hung = Hung} = Jobs) ->
     Jobs#jobs{hung = Hung#{Id => []}};
 handle({evicted, Id}, _Takers, Jobs) ->

@@ -1,0 +1,75 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Keeps a start that waits for another child from blocking the queue that this child is in.
+%%
+%% The waiting start gives up its slot.  The other child skips the queue too, because the slots may
+%% be held by starts that call the waiting one, and those are not known to wait.
+-module(holt_start_wait).
+
+-export([announce/1]).
+
+%% @doc To be called before the caller waits for a target.  Does nothing unless the caller is part
+%% of a start.  The messages are hints: one that is lost is sent again with the next wait.
+-spec announce(holt_target:target()) -> ok.
+announce(Target) ->
+    case own_start([self() | ancestors()]) of
+        {Name, Id} ->
+            ok = holt_children:notify(Name, {start_waits, Id}),
+            lists:foreach(fun want/1, children(Target));
+        none ->
+            ok
+    end.
+
+-spec ancestors() -> [term()].
+ancestors() ->
+    case get('$ancestors') of
+        Ancestors when is_list(Ancestors) -> Ancestors;
+        _ -> []
+    end.
+
+%% The ancestors of a child end with its keeper and the name of its supervisor.
+-spec own_start(Lineage :: [term()]) -> {Name :: atom(), Id :: term()} | none.
+own_start([Keeper, Name]) ->
+    case holt_children:find_config(Name) of
+        {ok, Config} ->
+            case holt_keepers:start_of(Config, Keeper) of
+                {ok, Id} -> {Name, Id};
+                error -> none
+            end;
+        error ->
+            none
+    end;
+own_start([_ | Ancestors]) ->
+    own_start(Ancestors);
+own_start(_End) ->
+    none.
+
+%% A singleton has a queue of its own, and an entity is started by its caller.
+-spec children(holt_target:target()) -> [{Supervisor :: atom(), Id :: term()}].
+children({holt_target_process, {child, Sup, Id}}) ->
+    [{Sup, Id}];
+children({holt_target_process, {named, Sup, Registry, Name}}) ->
+    case holt_nif:child_get(Sup, Name) of
+        none -> holders(Sup, {Registry, Name});
+        _ -> [{Sup, Name}]
+    end;
+children({holt_target_process, {via, Sup, Module, Name}}) ->
+    holders(Sup, holt_target_process:registry_key(Module, Name));
+children(_Other) ->
+    [].
+
+-spec holders(Sup, {Registry :: atom(), Key :: term()} | none) -> [{Sup, Id :: term()}] when
+    Sup :: atom().
+holders(Sup, {Registry, Key}) ->
+    [{Sup, Id} || Id <- holt_reservations:holders(Sup, holt_child:name_hash(Registry, Key))];
+holders(_Sup, none) ->
+    [].
+
+-spec want({Supervisor :: atom(), Id :: term()}) -> term().
+want({Sup, Id}) ->
+    case holt_nif:child_get(Sup, Id) of
+        {Owner, _, {_, _} = Member, _, _, _, _} when Owner =/= absent ->
+            erlang:send(holt_children:at(Member), {start_wanted, Id}, [noconnect, nosuspend]);
+        _ ->
+            ok
+    end.
