@@ -41,7 +41,7 @@
 -define(BEAT_MS, 100).
 -define(PERIOD_MS, 2000).
 %% A beat lasts a millisecond longer for so many waits.
--define(WAITS_PER_MS, 4).
+-define(WAITS_PER_MS, 5).
 
 %% `wanted': a start that another one waits for.  It is never in the window.
 %% `urgent': the child has to leave its member.  `relaxed': it can keep running there.

@@ -5,7 +5,8 @@ defmodule Kinds do
 
   @singletons [:singleton, :leased]
 
-  def all, do: [:child, :generated, :named, :inside_child, :inside_named | @singletons]
+  def all, do: dynamic() ++ @singletons
+  def dynamic, do: [:child, :generated, :named, :inside_child, :inside_named]
   def keys(count, kinds \\ all()), do: for(kind <- kinds, n <- 1..count, do: {kind, n})
 
   @doc "For `setup_all`: starts the database of the leases."
@@ -56,6 +57,30 @@ defmodule Kinds do
   def start(node, keys, options) do
     arguments = for {kind, _} = key <- keys, kind not in @singletons, do: [key, options]
     Lab.all(node, {Lab.Kinds, :start}, arguments)
+  end
+
+  @doc "Adds a node with these settings for `Lab.set/3`, and waits until it has met the others."
+  def add_node(cluster, others, settings \\ []) do
+    default = Test.call(hd(others), Application, :get_env, [:holt, :default])
+    node = Test.add_node(cluster, env: [lab: settings, holt: [default: default]])
+    ready([node | others])
+
+    for {name, _} <- Test.call(node, :holt_nif, :instances, []),
+        String.ends_with?("#{name}", [".singleton", ".lease"]),
+        do: Lab.ready([node | others], [name])
+
+    node
+  end
+
+  @doc "Takes all kinds off a node at the same time. A stop would take them in turn."
+  def empty(node, keys) do
+    drains =
+      for name <- [:holt_default, Lab.Unique, Lab.Dynamic], do: [Holt.Supervisor, :drain, [name]]
+
+    stops =
+      for {kind, _} = key <- keys, kind in @singletons, do: [Lab.Kinds, :stop_singleton, [key]]
+
+    [:ok] = Enum.uniq(Lab.all(node, {:erlang, :apply}, drains ++ stops))
   end
 
   @doc "Calls each process, and returns the results by key."

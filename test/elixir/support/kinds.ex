@@ -42,6 +42,16 @@ defmodule Lab.Kinds do
     end
   end
 
+  @doc "Stops what runs a singleton on this node, without a restart and without blocking the tree."
+  def stop_singleton(key) do
+    %{name: name} = :holt_singleton_sup.find(key)
+    supervisor = :holt_atom.derive(~c"holt.", name, ~c".sup")
+
+    Enum.each(Supervisor.which_children(supervisor), fn {id, _, _, _} ->
+      :ok = Supervisor.terminate_child(supervisor, id)
+    end)
+  end
+
   @doc "Returns the name for a plain `GenServer` call."
   def via({kind, _} = key) when kind in [:named, :inside_named], do: {:via, Holt, key}
   def via({kind, _} = key) when kind in [:singleton, :leased], do: {:via, :holt_singleton, key}

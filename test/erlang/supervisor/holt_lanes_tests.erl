@@ -18,6 +18,15 @@ slow_stops_run_side_by_side_test() ->
     Hinted = holt_lanes:hint(?STARTS, {parallel, 1}, add(offer, urgent, 8000, holt_lanes:new())),
     ?assertEqual(8000, admitted_until(1000, unknown, Hinted)).
 
+moves_that_nothing_forces_follow_one_window_at_a_time_test() ->
+    Hinted = holt_lanes:hint(?STARTS, {parallel, 1}, add(offer, relaxed, 8000, holt_lanes:new())),
+    ?assertEqual(320, admitted_until(1000, parallel, Hinted)).
+
+start_that_waits_frees_its_slot_and_the_awaited_one_needs_none_test() ->
+    {[{First, 1}], Full} = admit(0, unknown, add(start, start, 100, holt_lanes:new())),
+    ?assertMatch({[{_, 2}], _}, admit(0, unknown, holt_lanes:set_aside(First, Full))),
+    ?assertMatch({[{_, 100}], _}, admit(0, unknown, holt_lanes:expedite({start, 100}, Full))).
+
 credit_follows_the_time_of_a_start_test() ->
     Hinted = holt_lanes:hint(?STARTS, {serial, 100}, add(offer, urgent, 8000, holt_lanes:new())),
     ?assertEqual(20, admitted_until(1900, unknown, Hinted)),

@@ -56,6 +56,19 @@ slow_failure_tries_another_member_at_once_test() ->
         [Job || {enqueue, _, _, _} = Job <- Slow]
     ).
 
+ignore_is_repeated_for_five_seconds_or_while_the_former_node_is_silent_test() ->
+    Start = [{admitted, start, start}, {placed, here, holt_lifecycle:unaware()}, prepared],
+    Attempt = fun(IsSilent, Life) ->
+        {Next, Actions} = play(Start ++ [{failed, {ignored, IsSilent}}], Life),
+        {lists:last(Actions), Next}
+    end,
+    Down = holt_lifecycle:new(waiting, permanent, 5000),
+    {Lasts, _} = lists:mapfoldl(Attempt, Down, lists:duplicate(10, false)),
+    ?assertEqual(5110, lists:sum([Ms || {enqueue, start, retry, Ms} <- Lasts])),
+    ?assertEqual({finish, []}, lists:last(Lasts)),
+    {_, Waiting} = lists:mapfoldl(Attempt, Down, lists:duplicate(50, true) ++ [false]),
+    ?assertEqual(down, holt_lifecycle:phase(Waiting)).
+
 running(Shutdown) ->
     holt_lifecycle:new(self(), transient, Shutdown).
 

@@ -1,0 +1,88 @@
+# SPDX-License-Identifier: Apache-2.0
+Code.require_file("kinds_helper.exs", __DIR__)
+
+defmodule Holt.PlacementTest do
+  @moduledoc "Where each kind of process goes when its node has gone, and that it starts there."
+  use ExUnit.Case
+  alias Holt.Test
+
+  @moduletag timeout: 180_000
+  setup_all do: Kinds.database()
+
+  test "ignore after a move or a failover is repeated, and a removal is logged", %{db: db} do
+    keys = Kinds.keys(1)
+    worker = [restart: :permanent, in_init: {Lab.Starts, :ignore, []}]
+    options = [worker: worker, lease: [lease_ms: 3000, poll_ms: 100]]
+    %{nodes: [a]} = cluster = Kinds.cluster(1, db, keys, options)
+    b = Kinds.add_node(cluster, [a], ignores: 3)
+    :ok = Test.shutdown(a)
+    Kinds.once([b], keys)
+
+    c = Kinds.add_node(cluster, [b], ignores: 3)
+    :ok = Test.kill(b)
+    Kinds.once([c], keys)
+
+    d = Kinds.add_node(cluster, [c], ignores: 1000)
+    Lab.record_logs(d, logs = Lab.book(d))
+    :ok = Test.kill(c)
+    Lab.await(fn -> length(Lab.logs(logs, "is removed")) >= length(Kinds.dynamic()) end)
+
+    for name <- [:holt_default, Lab.Unique, Lab.Dynamic],
+        do: Lab.await(fn -> Test.call(d, Holt.Supervisor, :which_children, [name]) == [] end)
+  end
+
+  test "children wait while their strategy refuses every member", %{db: db} do
+    keys = Kinds.keys(1, Kinds.all() -- [:leased])
+    options = [supervisor: [distribution: Lab.Starts], default: [redistribution: :passive]]
+    %{nodes: [first]} = cluster = Kinds.cluster(1, db, keys, options)
+    web = Kinds.add_node(cluster, [first])
+    for node <- [first, web], do: Lab.set(node, :excluded, [web])
+
+    Enum.reduce([:kill, :shutdown], first, fn how, large ->
+      :ok = apply(Test, how, [large])
+      Lab.await(fn -> with 6 <- count_refused(web), do: true end)
+      next = Kinds.add_node(cluster, [web], excluded: [web])
+      Kinds.once([next], keys)
+      next
+    end)
+
+    assert Lab.metric(web, :child_starts) == 0
+  end
+
+  defp count_refused(node) do
+    keepers =
+      for {name, _} <- Test.call(node, :holt_nif, :instances, []),
+          Test.call(node, :holt_keepers, :has_any, [name]),
+          {_id, keeper, _} <- Test.call(node, :holt_keepers, :all, [name]),
+          do: Test.call(node, :holt_keeper, :call, [keeper, :info])
+
+    Enum.count(keepers, &match?(%{state: :waiting, reason: :no_node_available}, &1))
+  end
+
+  test "a start that waits for another child does not keep it from starting", %{db: db} do
+    %{nodes: [a]} = cluster = Kinds.cluster(1, db, [], default: [redistribution: :passive])
+    keys = Kinds.keys(200, Kinds.dynamic())
+
+    for {_, level} <- Enum.sort(Enum.group_by(keys, &length(Integer.digits(elem(&1, 1))))),
+        result <- Kinds.start(a, level, in_init: {Lab.Starts, :call_parent, []}),
+        do: assert({:ok, _} = result)
+
+    b = Kinds.add_node(cluster, [a])
+    :ok = Test.kill(a)
+    Lab.await(fn -> Lab.metric(b, :child_starts) == length(keys) end)
+    assert Lab.metric(b, :child_start_failures) == 0
+  end
+
+  test "a stop gives its children to the member that has the fewest", %{db: db} do
+    %{nodes: [a, b]} = cluster = Kinds.cluster(2, db, [], default: [redistribution: :passive])
+    keys = Kinds.keys(400, Kinds.dynamic())
+    for result <- Kinds.start(a, keys, []), do: {:ok, _} = result
+    new = Kinds.add_node(cluster, [a, b])
+    :ok = Test.shutdown(a)
+    Lab.await(fn -> length(Lab.alive([b, new])) == length(keys) end)
+
+    # Hashing would give it 100 of each kind.
+    counts = Enum.frequencies(for {{kind, _}, _} <- Lab.alive([new]), do: kind)
+    for kind <- Kinds.dynamic(), do: assert(counts[kind] in 150..250)
+  end
+end

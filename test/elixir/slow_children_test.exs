@@ -1,0 +1,106 @@
+# SPDX-License-Identifier: Apache-2.0
+Code.require_file("kinds_helper.exs", __DIR__)
+
+# These tests mostly wait for holt's time limits, so their modules run side by side.
+defmodule Holt.HangingStartsTest do
+  use ExUnit.Case, async: true
+  alias Holt.Test
+
+  @moduletag timeout: 180_000
+  setup_all do: Kinds.database()
+
+  test "a start that hangs is tried on another member", %{db: db} do
+    keys = Kinds.keys(1)
+    %{nodes: [old]} = cluster = Kinds.cluster(1, db, keys)
+    broken = Kinds.add_node(cluster, [old], init_ms: :infinity)
+    Lab.record_logs(broken, logs = Lab.book(broken))
+    :ok = Test.shutdown(old)
+    Lab.await(fn -> length(Lab.alive([broken])) == length(keys) end)
+
+    new_keys = Kinds.keys(2, Kinds.dynamic()) -- keys
+    callers = Task.async(fn -> Kinds.start(broken, new_keys, []) end)
+    Lab.await(fn -> length(Lab.alive([broken])) == length(keys ++ new_keys) end)
+
+    healthy = Kinds.add_node(cluster, [broken])
+    for result <- Task.await(callers, 60_000), do: assert({:ok, _} = result)
+    Kinds.once([healthy], keys ++ new_keys)
+    assert Lab.logs(logs, "has not returned") != []
+  end
+end
+
+defmodule Holt.SlowStartsTest do
+  use ExUnit.Case, async: true
+  alias Holt.Test
+
+  @moduletag timeout: 180_000
+  setup_all do: Kinds.database()
+
+  test "a start that is slow everywhere finishes", %{db: db} do
+    keys = Kinds.keys(1)
+    options = [worker: [in_init: {Lab.Starts, :note, []}], default: [redistribution: :passive]]
+    %{nodes: [old]} = cluster = Kinds.cluster(1, db, keys, options)
+    a = Kinds.add_node(cluster, [old], init_ms: 13_000)
+    Lab.set(a, :book, book = Lab.book(a))
+    b = Kinds.add_node(cluster, [old, a], init_ms: 13_000, book: book)
+    :ok = Test.shutdown(old)
+
+    Lab.await(fn -> with [] <- keys -- Lab.notes(book), do: true end)
+    assert Kinds.call(b, keys, :ops) == Map.new(keys, &{&1, %{}})
+    assert Enum.sort(Lab.notes(book)) == Enum.sort(keys)
+  end
+
+  test "a start that hangs does not hold a stop", %{db: db} do
+    keys = Kinds.keys(1)
+    worker = [shutdown: :infinity, restart: :permanent]
+    options = [worker: worker, default: [start_ms: 600_000], lease: [poll_ms: 100]]
+    %{nodes: [old]} = cluster = Kinds.cluster(1, db, keys, options)
+    broken = Kinds.add_node(cluster, [old], init_ms: :infinity)
+    :ok = Test.kill(old)
+    {:ok, _} = :holt_ct_postgres.sql(db, "DELETE FROM holt_store")
+    Lab.await(fn -> length(Lab.alive([broken])) == length(keys) end)
+
+    healthy = Kinds.add_node(cluster, [broken])
+    Kinds.empty(broken, keys)
+    Kinds.once([healthy], keys)
+  end
+end
+
+defmodule Holt.BacklogTest do
+  use ExUnit.Case, async: true
+  alias Holt.Test
+
+  @moduletag timeout: 180_000
+  setup_all do: Kinds.database()
+
+  test "a stop waits while a mailbox shrinks", %{db: db} do
+    %{node: node, finished: finished, logs: logs} = stop_behind(db, 8, [])
+    assert Enum.sort(finished) == Enum.sort(Kinds.keys(1))
+    assert logs == []
+    assert Enum.uniq(Map.values(Kinds.call(node, [child: 1, named: 1], :ops))) == [%{last: 1}]
+  end
+
+  test "a stop does not wait beyond a shutdown that was given", %{db: db} do
+    %{finished: finished, logs: logs} = stop_behind(db, 24, shutdown: 5000)
+    assert finished == []
+    assert length(logs) == length(Kinds.all())
+  end
+
+  defp stop_behind(db, seconds, worker) do
+    keys = Kinds.keys(1)
+    options = [worker: worker, default: [redistribution: :passive]]
+    %{nodes: [old]} = cluster = Kinds.cluster(1, db, keys, options)
+    new = Kinds.add_node(cluster, [old])
+    Lab.record_logs(old, book = Lab.book(old))
+
+    for {key, pid} <- Kinds.once([old], keys) do
+      Lab.all(old, {GenServer, :cast}, List.duplicate([pid, {:sleep, 100}], 10 * seconds))
+      Test.call(old, GenServer, :cast, [pid, {:add, :last}])
+      Test.call(old, :erlang, :send, [pid, {:reply, {book, key}, :finished}])
+    end
+
+    Kinds.empty(old, keys)
+    Kinds.once([new], keys)
+    finished = for {key, :finished} <- Lab.notes(book), do: key
+    %{node: new, finished: finished, logs: Lab.logs(book, "still in its mailbox")}
+  end
+end
