@@ -36,8 +36,8 @@
     %% Flags.  A record lists them among the groups, which release 0.2.0 passes on unchanged.
     more_groups | static | handoff | shutdown_given => boolean(),
     %% The names that its start has taken, as hashes of 64 bits: see holt_succession.  A record
-    %% lists them as a group.  Earlier releases pass that on, and join groups only in a names
-    %% instance, whose children have no such list.
+    %% lists them as a group.  Releases before 0.4.0 pass that on.  In a names instance they also
+    %% join it, which is harmless, as nothing is published there.
     names => binary(),
     %% In a request: the member is to refuse if it is not ready for this.
     needs => holt_readiness:need() | none,

@@ -92,8 +92,7 @@ start_of(Keeper) ->
     Dictionary = [Entries || {dictionary, Entries} <- [process_info(Keeper, dictionary)]],
     proplists:get_value(?STARTING, lists:append(Dictionary)).
 
-%% @doc Returns the child whose start the calling process is part of.  In a names instance it
-%% returns `none', because there the id is the name.
+%% @doc Returns the child whose start the calling process is part of.
 -spec current_start() -> {Supervisor :: atom(), Id :: term(), Keeper :: pid()} | none.
 current_start() ->
     case get('$ancestors') of
@@ -104,7 +103,7 @@ current_start() ->
 -spec current_start(Ancestors :: term()) -> {atom(), term(), pid()} | none.
 current_start([Keeper, Name]) when is_pid(Keeper) ->
     case holt_children:find_config(Name) of
-        {ok, #{names := none} = Config} ->
+        {ok, Config} ->
             case holt_keepers:start_of(Config, Keeper) of
                 {ok, Id} -> {Name, Id, Keeper};
                 error -> none
