@@ -211,9 +211,13 @@ registered(Instance) ->
 %% dropped.
 -spec send(instance(), name(), Message :: term()) -> ok.
 send(Instance, Name, Message) ->
-    Address = {named, holt_parts:supervisor(Instance), Instance, Name},
-    _ = holt_outbox:send({holt_target_process, Address}, Message),
-    ok.
+    case address(Instance, Name) of
+        {invalid, _} ->
+            ok;
+        Address ->
+            _ = holt_outbox:send({holt_target_process, Address}, Message),
+            ok
+    end.
 
 %% @doc Sends a cast to `Name' and returns `ok'. It waits during a move, as with {@link send/3}.
 -spec cast(instance(), name(), Request :: term()) -> ok.
@@ -363,13 +367,27 @@ find_or_start(#{registry := Registry} = Parts, Name, Start, Timeout) ->
 list(#{registry := Registry}) ->
     valid(holt_read:list(Registry, terms), fun(All) -> [{Name, Pid} || {Name, Pid, _} <- All] end).
 
-%% The lookup of the name finds an instance that has stopped.
 -spec do_call(instance() | term(), name(), term(), term()) -> holt_target:result().
 do_call(Instance, Name, Request, Timeout) ->
-    case {holt_parts:supervisor(Instance), holt_deadline:timeout_ms(Timeout)} of
-        {Instance, _} -> {invalid, no_instance};
+    case {address(Instance, Name), holt_deadline:timeout_ms(Timeout)} of
+        {{invalid, Cause}, _} -> {invalid, Cause};
         {_, error} -> {invalid, not_a_timeout};
-        {Sup, Ms} -> holt_target_process:call({named, Sup, Instance, Name}, Request, Ms)
+        {Address, Ms} -> holt_target_process:call(Address, Request, Ms)
+    end.
+
+-spec address(instance() | term(), name()) -> holt_target_process:address() | invalid().
+address(Instance, Name) ->
+    case holt_parts:supervisor(Instance) of
+        Instance -> unstarted_address(Instance, Name);
+        Sup -> {named, Sup, Instance, Name}
+    end.
+
+%% The instance may come later in this node's tree than the caller.
+-spec unstarted_address(term(), name()) -> holt_target_process:address() | invalid().
+unstarted_address(Instance, Name) ->
+    case is_atom(Instance) andalso holt_elsewhere:is_expected() of
+        true -> {named, holt_parts:name(Instance, processes), Instance, Name};
+        false -> {invalid, no_instance}
     end.
 
 -spec do_members(holt_named:settings(), group()) -> [pid()] | invalid().

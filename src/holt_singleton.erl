@@ -165,8 +165,8 @@ cast(Id, Request) ->
 %% The singleton may come later in the tree of a booting node than its caller.
 -spec is_known(Id :: term()) -> boolean().
 is_known(Id) ->
-    holt_singleton_sup:find(Id) =/= none orelse holt_elsewhere:is_booting() orelse
-        (holt_elsewhere:is_expected() andalso is_pid(holt_target_singleton:find_elsewhere(Id))).
+    holt_singleton_sup:find(Id) =/= none orelse holt_elsewhere:is_starting() orelse
+        (holt_elsewhere:is_expected() andalso holt_target_singleton:is_elsewhere(Id)).
 
 %% @doc Returns `{ok, Token}' if this node holds a valid lease for the singleton, or else `error'.
 %%

@@ -268,14 +268,11 @@ call(Sup, Child, Request) ->
 -spec call(Sup :: atom(), {via, module(), term()} | Id :: term(), Request :: term(), timeout()) ->
     term().
 call(Sup, Child, Request, Timeout) ->
-    Name = holt_parts:supervisor(Sup),
     Result =
-        case {holt_nif:children_quorate(Name), holt_deadline:timeout_ms(Timeout), Child} of
-            {{invalid, _} = Invalid, _, _} -> Invalid;
-            {_, error, _} -> {invalid, not_a_timeout};
-            {_, Ms, {via, M, Via}} -> holt_target_process:call({via, Name, M, Via}, Request, Ms);
-            {_, Ms, _} when is_pid(Child) -> call_pid(Name, Child, Request, Ms);
-            {_, Ms, _} -> holt_target_process:call({child, Name, Child}, Request, Ms)
+        case {called_supervisor(Sup), holt_deadline:timeout_ms(Timeout)} of
+            {{invalid, _} = Invalid, _} -> Invalid;
+            {_, error} -> {invalid, not_a_timeout};
+            {{ok, Name}, Ms} -> do_call(Name, Child, Request, Ms)
         end,
     case Result of
         {ok, Reply} -> Reply;
@@ -283,11 +280,28 @@ call(Sup, Child, Request, Timeout) ->
         {invalid, Cause} -> ?BADARG(Cause, [Sup, Child, Request, Timeout])
     end.
 
+-spec called_supervisor(term()) -> {ok, atom()} | holt_nif:invalid().
+called_supervisor(Sup) ->
+    Name = holt_parts:supervisor(Sup),
+    case holt_nif:children_quorate(Name) of
+        {invalid, no_instance} -> holt_lookup_elsewhere:supervisor(Sup);
+        {invalid, Cause} -> {invalid, Cause};
+        _ -> {ok, Name}
+    end.
+
+-spec do_call(atom(), Child :: term(), term(), holt_remote:timeout_ms()) -> holt_target:result().
+do_call(Name, {via, Module, Via}, Request, Ms) ->
+    holt_target_process:call({via, Name, Module, Via}, Request, Ms);
+do_call(Name, Pid, Request, Ms) when is_pid(Pid) ->
+    call_pid(Name, Pid, Request, Ms);
+do_call(Name, Id, Request, Ms) ->
+    holt_target_process:call({child, Name, Id}, Request, Ms).
+
 %% A registry shows a pid while the first start runs, and the child has a record only after that.
 -spec call_pid(atom(), pid(), term(), holt_remote:timeout_ms()) -> holt_target:result().
 call_pid(Name, Pid, Request, Ms) ->
     Deadline = holt_deadline:new(Ms),
-    case holt_child_id:id_of(Name, Pid) of
+    case called_id(Name, Pid) of
         {ok, Id} ->
             Await = fun() -> await_record(Name, Id, Deadline) end,
             case holt_wait:until([holt_reservations:topic(Name, Id)], Await, Deadline, late) of
@@ -297,15 +311,27 @@ call_pid(Name, Pid, Request, Ms) ->
                 late ->
                     {exit, timeout}
             end;
-        _ ->
-            {exit, noproc}
+        {error, not_found} ->
+            {exit, noproc};
+        {invalid, Cause} ->
+            {invalid, Cause}
+    end.
+
+-spec called_id(atom(), pid()) -> {ok, Id :: term()} | {error, not_found} | holt_nif:invalid().
+called_id(Name, Pid) ->
+    IsJoining = holt_joining:unmet(Name) =/= [],
+    case holt_child_id:id_of(Name, Pid) of
+        {ok, Id} -> {ok, Id};
+        {error, not_found} when not IsJoining -> {error, not_found};
+        Miss -> holt_lookup_elsewhere:id_of(Name, Pid, Miss)
     end.
 
 %% The keeper answers when the start has returned.
 -spec await_record(atom(), term(), holt_deadline:deadline()) -> ok | again.
 await_record(Name, Id, Deadline) ->
     Ask = fun() -> holt_orders:give(Name, Id, info) end,
-    IsStarting = holt_child:read(Name, Id) =:= none andalso not holt_keepers:is_own_start(Name, Id),
+    IsStarting =
+        holt_nif:child_get(Name, Id) =:= none andalso not holt_keepers:is_own_start(Name, Id),
     case IsStarting andalso holt_deadline:within(Ask, holt_deadline:left(Deadline)) of
         {ok, #{}} -> again;
         timeout -> again;

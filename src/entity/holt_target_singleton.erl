@@ -6,7 +6,7 @@
 
 -behaviour(holt_target).
 
--export([find/1, find_elsewhere/1]).
+-export([find/1, is_elsewhere/1]).
 -export([resolve/2, absent/4, topics/1, message/5, judge/4, late/2]).
 -export([confirms_casts/0, cast_request/2, is_moving/1, instance/1, recast/2, dropped/3]).
 
@@ -37,7 +37,13 @@ newest([]) -> again;
 newest({invalid, _}) -> elsewhere;
 newest(Holders) -> element(1, lists:last(lists:keysort(2, Holders))).
 
-%% @doc Returns the process that another node's replica shows.
+%% @doc Returns whether the singleton is in the tree of another node.
+-spec is_elsewhere(Id :: term()) -> boolean().
+is_elsewhere(Id) ->
+    Configs = holt_elsewhere:ask(holt_singleton_sup, find, [Id]),
+    lists:any(fun({_Node, Config}) -> Config =/= none end, Configs).
+
+%% Returns the process that another node's replica shows.
 -spec find_elsewhere(Id :: term()) -> pid() | again.
 find_elsewhere(Id) ->
     case [Pid || {_, Pid} <- holt_elsewhere:ask(holt_singleton, whereis, [Id]), is_pid(Pid)] of
@@ -62,7 +68,9 @@ is_last(Id) ->
 
 -spec absent(term(), Id :: term(), request(), holt_deadline:deadline()) -> holt_target:step().
 absent(elsewhere, Id, Request, Deadline) ->
-    IsAlone = fun() -> nodes() =:= [] andalso not holt_elsewhere:is_booting() end,
+    IsAlone = fun() ->
+        nodes() =:= [] andalso not holt_elsewhere:is_starting() andalso find(Id) =:= elsewhere
+    end,
     case holt_target_process:choose(find_elsewhere(Id), IsAlone, Request) of
         Pid when is_pid(Pid) -> {send, Pid, Request};
         wait -> {pause, Request};

@@ -135,6 +135,8 @@ note_move(Pid, {child, Id, Hashes}) when length(Hashes) >= 0 ->
     _ = [mark({holder, Hash}, Pid) || Hash <- Hashes],
     mark({child, Pid}, Id);
 note_move(Pid, {below, Child}) when is_pid(Child) ->
+    %% The description of a named process lists no names.  The local replicas still show them.
+    _ = [mark({holder, name_hash(Of, Key)}, Child) || {Of, Key} <- holt_lineage:names(Pid)],
     mark({below, Pid}, Child);
 note_move(_Pid, _None) ->
     ok.

@@ -8,7 +8,7 @@
 %% for one waits for the successor, or is refused if the other child is in backoff or quarantine.
 -module(holt_succession).
 
--export([await_turn/3]).
+-export([await_turn/3, note_name/3, claimants/3, is_expected/3]).
 %% For other nodes
 -export([probe/3]).
 
@@ -27,7 +27,10 @@ await_turn(Registry, Key, Pid) ->
     case holt_lineage:current_start() of
         {Sup, Id, Keeper} ->
             ok = holt_lineage:wanted(Keeper, Registry, Key, Pid),
-            IsNew = holt_nif:child_get(Sup, Id) =:= none,
+            %% In a names instance, the id alone keeps a process from starting twice.
+            IsNew =
+                map_get(names, holt_children:config(Sup)) =:= none andalso
+                    holt_nif:child_get(Sup, Id) =:= none,
             %% A registry with duplicate keys answers `{invalid, _}'.
             case IsNew andalso not is_tuple(holt_nif:whereis(Registry, Key)) of
                 true -> await_others(Sup, Keeper, {Registry, Key}, holt_deadline:new(?WAIT_MS));
@@ -36,6 +39,26 @@ await_turn(Registry, Key, Pid) ->
         none ->
             ok
     end.
+
+%% @doc Has a name listed in the record of the child whose start the caller is part of, if any.
+-spec note_name(Registry :: atom(), Key :: term(), pid()) -> ok.
+note_name(Registry, Key, Pid) ->
+    case holt_lineage:current_start() of
+        {_Sup, _Id, Keeper} -> holt_lineage:wanted(Keeper, Registry, Key, Pid);
+        none -> ok
+    end.
+
+%% @doc Returns the children whose last start took a name, or that had it when a move began.  The
+%% latter may have ended since.
+-spec claimants(Supervisor :: atom(), Registry :: atom(), Key :: term()) -> [Id :: term()].
+claimants(Sup, Registry, Key) ->
+    Moved = lists:flatmap(fun holt_marks:moved_child/1, holt_marks:moved_holder(Registry, Key)),
+    lists:uniq(holt_reservations:holders(Sup, holt_child:name_hash(Registry, Key)) ++ Moved).
+
+%% @doc Returns false if a claimant has ended, or runs without the name.  It may ask that node.
+-spec is_expected(Supervisor :: atom(), Id :: term(), name()) -> boolean().
+is_expected(Sup, Id, Name) ->
+    standing(Sup, Id, Name) =/= free.
 
 -spec await_others(atom(), Keeper :: pid(), name(), holt_deadline:deadline()) ->
     ok | {taken, pid()}.

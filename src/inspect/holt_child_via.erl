@@ -57,7 +57,7 @@ above(Name, Pid) ->
 %% @doc Returns the child whose record lists the name, or that had it when its move began.
 -spec claimant(Name :: atom(), module(), Via :: term()) -> found().
 claimant(Name, Module, Via) ->
-    Ids = claimants(Name, registry_key(Module, Via)),
+    Ids = claimants(Name, holt_lookup:registry_key(Module, Via)),
     case [Id || Id <- Ids, holt_child:read(Name, Id) =/= none] of
         [Id | _] -> {ok, Id};
         [] -> {error, not_found}
@@ -69,18 +69,6 @@ claimants(_Name, none) ->
     [];
 claimants(Name, {Registry, Key}) ->
     case holt_parts:supervisor(Registry) of
-        Name ->
-            [Key];
-        _ ->
-            Moved = holt_marks:moved_holder(Registry, Key),
-            holt_reservations:holders(Name, holt_child:name_hash(Registry, Key)) ++
-                lists:flatmap(fun holt_marks:moved_child/1, Moved)
-    end.
-
-%% A module with `use Holt' is both the via module and the instance.
--spec registry_key(module(), Via :: term()) -> {Registry :: atom(), Key :: term()} | none.
-registry_key(Module, Via) ->
-    case holt_parts:settings(Module) of
-        #{} -> {Module, Via};
-        {invalid, _} -> holt_target_process:registry_key(Module, Via)
+        Name -> [Key | holt_succession:claimants(Name, Registry, Key)];
+        _ -> holt_succession:claimants(Name, Registry, Key)
     end.

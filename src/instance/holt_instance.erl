@@ -206,6 +206,7 @@ init(#{name := Name, orphan_ms := OrphanMs} = Config) ->
     ok = await_children(whereis(holt_children:process_name(Name))),
     ok = holt_parts:publish(Config),
     ok = holt_legacy:publish(Name, [], true),
+    ok = holt_joining:note(Config, starting),
     Ids = ids(Config),
     start_children(Ids, #data{config = Config, ids = Ids}).
 
@@ -369,7 +370,8 @@ type_of(processes) -> supervisor;
 type_of(_) -> worker.
 
 -spec start_children([id()], #data{}) -> {ok, #data{}} | {stop, term()}.
-start_children([], Data) ->
+start_children([], #data{config = Config} = Data) ->
+    ok = holt_joining:note(Config, started),
     {ok, Data};
 start_children([Id | Ids], Data) ->
     case start_child(Id, Data) of

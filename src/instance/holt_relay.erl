@@ -113,22 +113,17 @@ serve(Operation, Instance, Name, {Program, _} = From, Message) ->
 -spec target(Supervisor :: atom(), Instance :: atom(), term()) -> holt_target:target() | none.
 target(Sup, Instance, Name) ->
     Named = {named, Sup, Instance, Name},
-    Resolved = holt_target_process:resolve(Named, holt_target_process:cast_request([Name], none)),
-    case {holt_entity_config:find(Instance), Resolved} of
-        {#{}, _} -> {holt_target_entity, {Instance, Name}};
-        {_, none} when Instance =:= holt_default -> singleton(Name);
-        {_, none} -> none;
+    case is_map(holt_entity_config:find(Instance)) orelse holt_lookup:find(Named) of
+        true -> {holt_target_entity, {Instance, Name}};
+        none when Instance =:= holt_default -> singleton(Name);
+        none -> none;
         _ -> {holt_target_process, Named}
     end.
 
 %% The tree of this node may have yet to start.
 -spec singleton(Id :: term()) -> holt_target:target() | none.
 singleton(Id) ->
-    IsElsewhere = fun({_Node, Config}) -> Config =/= none end,
-    case
-        holt_singleton_sup:find(Id) =/= none orelse
-            lists:any(IsElsewhere, holt_elsewhere:ask(holt_singleton_sup, find, [Id]))
-    of
+    case holt_singleton_sup:find(Id) =/= none orelse holt_target_singleton:is_elsewhere(Id) of
         true -> {holt_target_singleton, Id};
         false -> none
     end.

@@ -133,6 +133,7 @@ register(#{registry := Registry, supervisor := Sup}, Name, Pid) when is_pid(Pid)
             {ok, Options} = holt_write:options(#{pid => Pid}),
             case holt_write:register(Registry, Name, <<>>, Options) of
                 ok ->
+                    ok = holt_succession:note_name(Registry, Name, Pid),
                     yes;
                 {error, Reason} ->
                     ok = holt_lineage:refused(Registry, Name, Reason),

@@ -4,24 +4,26 @@
 %% where a child without a record is starting.
 -module(holt_arrival).
 
--export([process/2, phase/1, is_moving/1, is_possible/1, has_ended/1, starter/2]).
+-export([process/2, process/1, phase/1, is_moving/1, is_possible/1, has_ended/1, starter/2]).
 
 %% @doc Returns the process in a child's record, `again' if it has none now, or `none' if there is
 %% no record.  A member that takes a child over leaves the lost pid there until it has started it.
 -spec process(Name :: atom(), Id :: term()) -> pid() | again | none.
 process(Name, Id) ->
-    case holt_nif:child_get(Name, Id) of
-        {absent, _, _, _, _, _, _} ->
-            again;
-        {_, Value, {_, Owner}, _, _, _, _} ->
-            case holt_child:decode(Value) of
-                {Pid, _} when node(Pid) =:= Owner -> Pid;
-                {Pid, _} when is_pid(Pid) -> if_linked(Pid);
-                _ -> again
-            end;
-        _ ->
-            none
-    end.
+    process(holt_nif:child_get(Name, Id)).
+
+%% @doc Does the same for a record that any node has read.
+-spec process(holt_nif:child() | none | holt_nif:invalid()) -> pid() | again | none.
+process({absent, _, _, _, _, _, _}) ->
+    again;
+process({_, Value, {_, Owner}, _, _, _, _}) ->
+    case holt_child:decode(Value) of
+        {Pid, _} when node(Pid) =:= Owner -> Pid;
+        {Pid, _} when is_pid(Pid) -> if_linked(Pid);
+        _ -> again
+    end;
+process(_NoRecord) ->
+    none.
 
 -spec if_linked(pid()) -> pid() | again.
 if_linked(Pid) ->
@@ -88,10 +90,12 @@ is_responsive(Node) ->
 is_possible(Name) ->
     holt_nif:children_quorate(Name) =:= true andalso holt_placement:takers(Name) =/= [].
 
-%% @doc Returns whether the last member is stopping, so that no child will start again.
+%% @doc Returns whether the last member is stopping, so that no child will start again.  A
+%% replica that has closed shows no members, so that is ruled out after the look at them.
 -spec has_ended(Name :: atom()) -> boolean().
 has_ended(Name) ->
-    not holt_keepers:is_open(Name) andalso holt_placement:takers(Name) =:= [].
+    not holt_joining:is_starting(Name) andalso not holt_keepers:is_open(Name) andalso
+        holt_placement:takers(Name) =:= [] andalso holt_nif:is_open(Name).
 
 %% @doc Returns the member that has a keeper for a child of which this member has no record.  A
 %% child gets its record when its first start returns, but its names are visible before that.

@@ -6,15 +6,31 @@
 
 -compile({no_auto_import, [nodes/1]}).
 
--export([is_expected/0, is_booting/0, nodes/1, node_of/1, forget/2, ask/3]).
+-export([is_expected/0, is_starting/0, is_booting/0]).
+-export([nodes/1, running/1, candidates/1, node_of/1, forget/2, ask/3, ask/4]).
 
 -define(ASK_MS, 1000).
+%% The application controller does not answer while it stops an application.
+-define(APPLICATIONS_MS, 200).
 
 %% @doc Returns whether the caller may expect an instance that has never run here to start soon.
 %% For any other caller such a name is a mistake.
 -spec is_expected() -> boolean().
 is_expected() ->
-    is_booting() orelse holt_lineage:child_of(self()) =/= none.
+    holt_lineage:child_of(self()) =/= none orelse is_starting().
+
+%% @doc Returns whether the node is booting or starting an application.
+-spec is_starting() -> boolean().
+is_starting() ->
+    case is_booting() orelse holt_deadline:within(fun starting_applications/0, ?APPLICATIONS_MS) of
+        true -> true;
+        {ok, Applications} -> Applications =/= [];
+        timeout -> false
+    end.
+
+-spec starting_applications() -> [tuple()].
+starting_applications() ->
+    proplists:get_value(starting, application:info(), []).
 
 -spec is_booting() -> boolean().
 is_booting() ->
@@ -27,14 +43,26 @@ is_booting() ->
 %% of an earlier release before them.
 -spec nodes(Instance :: atom()) -> [node()].
 nodes(Instance) ->
-    Running = [Node || {Node, true} <- ask(holt_nif, is_open, [Instance])],
     Ranked = [
         {Phase =:= stopping, holt_peer_clock:convert(Node, 0) =:= none, Node}
-     || {Node, {Phase, _}} <- ask(Running, init, get_status, [])
+     || {Node, {Phase, _}} <- ask(running(Instance), init, get_status, [])
     ],
     [Node || {_, _, Node} <- lists:sort(Ranked)].
 
-%% @doc Returns one such node, and the same one until it is forgotten.
+%% @doc Returns the same nodes in any order.
+-spec running(Instance :: atom()) -> [node()].
+running(Instance) ->
+    [Node || {Node, true} <- ask(holt_nif, is_open, [Instance])].
+
+%% @doc Returns the connected nodes that an instance of this node would accept as members.
+-spec candidates(Instance :: atom()) -> [node()].
+candidates(Instance) ->
+    case holt_members:load(Instance) of
+        {ok, Members} -> [N || N <- erlang:nodes(), holt_members:on_node(N, Members) =/= []];
+        error -> []
+    end.
+
+%% @doc Returns one node that runs an instance, and the same one until it is forgotten.
 -spec node_of(Instance :: atom()) -> {ok, node()} | error.
 node_of(Instance) ->
     case holt_node_facts:get({?MODULE, Instance}) of
@@ -56,14 +84,19 @@ forget(Instance, Node) ->
 %% @doc Calls a function on all other responsive nodes that run holt, and returns their results.
 -spec ask(module(), atom(), [term()]) -> [{node(), Result :: term()}].
 ask(Module, Function, Arguments) ->
-    Nodes = [Node || Node <- erlang:nodes(), holt_heartbeat:state(Node) =:= alive],
-    ask(lists:filter(fun holt_gate:has_gate/1, Nodes), Module, Function, Arguments).
+    ask(lists:filter(fun holt_gate:has_gate/1, erlang:nodes()), Module, Function, Arguments).
+
+%% @doc Calls a function on those of the given nodes that are connected and responsive.
+-spec ask([node()], module(), atom(), [term()]) -> [{node(), Result :: term()}].
+ask(Nodes, Module, Function, Arguments) ->
+    Alive = [N || N <- erlang:nodes(), lists:member(N, Nodes), holt_heartbeat:state(N) =:= alive],
+    multicall(Alive, Module, Function, Arguments).
 
 %% Another process asks, because a full connection suspends the sender.
--spec ask([node()], module(), atom(), [term()]) -> [{node(), Result :: term()}].
-ask([], _Module, _Function, _Arguments) ->
+-spec multicall([node()], module(), atom(), [term()]) -> [{node(), Result :: term()}].
+multicall([], _Module, _Function, _Arguments) ->
     [];
-ask(Nodes, Module, Function, Arguments) ->
+multicall(Nodes, Module, Function, Arguments) ->
     Ask = fun() -> erpc:multicall(Nodes, Module, Function, Arguments, ?ASK_MS) end,
     case holt_deadline:within(Ask, 2 * ?ASK_MS) of
         {ok, Answers} -> [{Node, Result} || {Node, {ok, Result}} <- lists:zip(Nodes, Answers)];

@@ -115,17 +115,13 @@ await_room({Kind, Address} = Target, Message) ->
         false -> holt_wait:until([holt_backlog:room_topic(Target)], Try, stall_time(), ok)
     end.
 
-%% @doc Passes the casts to the named processes of a supervisor that stops to another member.
+%% @doc Waits for the casts to the named processes of a supervisor whose last member stops.  If
+%% there is another member, the couriers carry on through that one.
 -spec flush(Supervisor :: atom()) -> ok.
 flush(Name) ->
     case holt_placement:takers(Name) of
-        [] -> ok = holt_outbox_drain:await(Name, last);
+        [] -> holt_outbox_drain:await(Name, last);
         _ -> ok
-    end,
-    try gen_server:call(?MODULE, {take, Name}, infinity) of
-        Taken -> holt_recast:pass_on(Taken)
-    catch
-        exit:{_, {gen_server, call, _}} -> ok
     end.
 
 -spec stall_time() -> holt_deadline:deadline().
@@ -155,14 +151,6 @@ handle_call({{named, _, _, _} = Address, Message, Bytes}, {Sender, _} = From, Da
     Request = {cast, {holt_target_process, Address}, Message, Bytes, Sender},
     {reply, _, Next} = handle_call(Request, From, Data),
     {reply, ok, Next};
-handle_call({take, Name}, _From, #data{queues = Queues} = Data) ->
-    Targets = [
-        Target
-     || {{holt_target_process, _} = Target, #queue{instance = Of}} <- maps:to_list(Queues),
-        Of =:= Name
-    ],
-    {Taken, Next} = take(Targets, Data),
-    {reply, Taken, Next};
 handle_call(_Request, _From, Data) ->
     {reply, {error, unsupported}, Data}.
 
@@ -183,9 +171,8 @@ handle_info(_Message, Data) ->
 %% @private
 %% The applications that use holt have stopped, so no sender is left whose order could suffer.
 -spec terminate(term(), #data{}) -> ok.
-terminate(_Reason, #data{queues = Queues} = Data) ->
-    {Taken, _Empty} = take(maps:keys(Queues), Data),
-    holt_recast:pass_on(Taken).
+terminate(_Reason, Data) ->
+    holt_recast:pass_on(take_all(Data)).
 
 %% @private
 -spec code_change(term(), #data{}, term()) -> {ok, #data{}}.
@@ -371,19 +358,18 @@ lost(_Why, #queue{batch = [First | Others], casts = Casts}) ->
 %%--------------------------------------------------------------------
 %% Giving queues away
 
-%% Removes queues, and returns the casts in them that are safe to deliver again.  A courier that
+%% Removes all queues, and returns their casts that are safe to deliver again.  A courier that
 %% waits for an acknowledgement gets a moment for it, and is then interrupted.
--spec take([holt_target:target()], #data{}) -> {holt_recast:queues(), #data{}}.
-take(Targets, #data{couriers = Couriers} = Data) ->
-    Chosen = maps:from_keys(Targets, []),
-    Recalled = maps:filter(fun(_Pid, Target) -> is_map_key(Target, Chosen) end, Couriers),
+-spec take_all(#data{}) -> holt_recast:queues().
+take_all(#data{queues = Queues, couriers = Recalled} = Data) ->
     maps:foreach(fun(Pid, Target) -> holt_backlog:recall(Target, Pid) end, Recalled),
     {Waiting, Returned} = await_couriers(Recalled, holt_deadline:new(?RECALL_MS), Data),
     _ = [exit(Pid, interrupted) || {Pid, {K, _}} <- maps:to_list(Waiting), K:confirms_casts()],
     {Stuck, Interrupted} = await_couriers(Waiting, stall_time(), Returned),
     maps:foreach(fun(Pid, _Target) -> exit(Pid, kill) end, Stuck),
     {_None, Quiet} = await_couriers(Stuck, stall_time(), Interrupted),
-    lists:mapfoldl(fun remove/2, Quiet, Targets).
+    {Taken, _Empty} = lists:mapfoldl(fun remove/2, Quiet, maps:keys(Queues)),
+    Taken.
 
 %% Returns the couriers that are left at the deadline.
 -spec await_couriers(Couriers, holt_deadline:deadline(), #data{}) -> {Couriers, #data{}} when

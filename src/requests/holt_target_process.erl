@@ -4,21 +4,21 @@
 %% a names instance, or one that has a via name in or below a child.
 %%
 %% A request waits for the successor of such a process.  It is sent again only if the process had
-%% exited before the request came.
+%% exited before the request came.  While its instance does not run on this node, other nodes look
+%% the process up.
 -module(holt_target_process).
 
 -behaviour(holt_target).
 
--export([call/3, call_request/1, choose/3, registry_key/2]).
+-export([call/3, call_request/1, choose/3]).
 -export([resolve/2, absent/4, topics/1, message/5, judge/4, late/2]).
 -export([confirms_casts/0, cast_request/2, is_moving/1, instance/1, recast/2, dropped/3]).
 
+-include_lib("kernel/include/logger.hrl").
+
 -export_type([address/0, request/0]).
 
--type address() ::
-    {named, Supervisor :: atom(), Registry :: atom(), Name :: term()}
-    | {child, Supervisor :: atom(), Id :: term()}
-    | {via, Supervisor :: atom(), module(), Name :: term()}.
+-type address() :: holt_lookup:address().
 
 -record(request, {
     message :: {call, term()} | {messages, [term(), ...]},
@@ -27,7 +27,8 @@
 }).
 
 -opaque request() :: #request{}.
--type resolved() :: pid() | wait | none | {successor, pid()} | holt_nif:invalid().
+%% `joining': the target is unknown to a replica that has just started.
+-type resolved() :: holt_lookup:found() | wait | {successor, pid()} | elsewhere | joining.
 
 %% @doc Calls a process, and waits for it while it moves or restarts.
 -spec call(address(), Request :: term(), holt_remote:timeout_ms()) -> holt_target:result().
@@ -42,27 +43,37 @@ call_request(Request) ->
 %% Finding the process
 
 -spec resolve(address(), request()) -> resolved().
-resolve(Address, #request{dead = none} = Request) ->
-    case find(Address) of
-        Pid when is_pid(Pid) -> Pid;
-        Found -> resolve(Found, Address, Request)
-    end;
-resolve(Address, Request) ->
-    resolve(find(Address), Address, Request).
+resolve(Address, #request{dead = Dead} = Request) ->
+    case holt_lookup:find(Address) of
+        Pid when is_pid(Pid), Dead =:= none -> Pid;
+        _ -> resolve(replica_state(instance(Address)), Address, Request)
+    end.
 
-%% Casts wait in any case: if the instance stops, another node gets them.
--spec resolve(pid() | again | none | holt_nif:invalid(), address(), request()) -> resolved().
-resolve({invalid, no_instance} = Invalid, _Address, #request{message = {messages, _}}) ->
-    case init:get_status() of
-        {stopping, _} -> wait;
-        _ -> Invalid
-    end;
-resolve(Found, Address, Request) ->
-    choose(Found, fun() -> is_last(Address) end, Request).
+%% The instance may start or stop at any moment.  A miss therefore counts only if the replica was
+%% complete before the lookup, and is still open after it.
+-spec resolve(closed | joining | complete, address(), request()) -> resolved().
+resolve(closed, _Address, _Request) ->
+    elsewhere;
+resolve(State, Address, Request) ->
+    Chosen = choose(holt_lookup:find(Address), fun() -> is_last(Address) end, Request),
+    case {Chosen, holt_nif:is_open(instance(Address))} of
+        {{invalid, no_instance}, _} -> elsewhere;
+        {_, false} -> elsewhere;
+        {none, true} when State =:= joining -> joining;
+        {_, true} -> Chosen
+    end.
+
+-spec replica_state(Supervisor :: atom()) -> closed | joining | complete.
+replica_state(Sup) ->
+    case holt_nif:is_open(Sup) andalso holt_joining:unmet(Sup) of
+        false -> closed;
+        [] -> complete;
+        [_ | _] -> joining
+    end.
 
 %% @doc Turns the result of a lookup into that of resolve/2.  The local replica may show a process
 %% for a while after its exit.
--spec choose(pid() | again | none | holt_nif:invalid(), IsLast, request()) -> resolved() when
+-spec choose(holt_lookup:found(), IsLast, request()) -> resolved() when
     IsLast :: fun(() -> boolean()).
 choose(Found, IsLast, #request{dead = Dead, message = {Form, _}}) when
     Found =:= again; is_pid(Found), Found =:= Dead
@@ -76,27 +87,6 @@ choose(Pid, _IsLast, #request{dead = Dead}) when is_pid(Pid), is_pid(Dead) ->
 choose(Found, _IsLast, _Request) ->
     Found.
 
-%% Returns `again' if the target has no process now, or `none' if it is unknown.
--spec find(address()) -> pid() | again | none | holt_nif:invalid().
-find({named, Sup, Registry, Name}) ->
-    case holt_nif:whereis(Registry, Name) of
-        undefined ->
-            %% The name is free between two processes, but the record stays.
-            case holt_child:read(Sup, Name) of
-                none -> none;
-                {_, _, _} -> again
-            end;
-        Found ->
-            Found
-    end;
-find({child, Sup, Id}) ->
-    holt_arrival:process(Sup, Id);
-find({via, _Sup, Module, Name}) ->
-    case Module:whereis_name(Name) of
-        Pid when is_pid(Pid) -> Pid;
-        _ -> again
-    end.
-
 %% Returns whether no successor can come in time: the last member is stopping, or the caller is
 %% being stopped and no other child will take the name.  That caller has its state to save.
 -spec is_last(address()) -> boolean().
@@ -105,41 +95,14 @@ is_last(Address) ->
 
 -spec is_unclaimed_for_condemned(address()) -> boolean().
 is_unclaimed_for_condemned({via, Sup, Module, Name}) ->
-    case registry_key(Module, Name) of
+    case holt_lookup:registry_key(Module, Name) of
         {Registry, Key} ->
-            holt_marks:is_condemned(self()) andalso not is_claimed(Sup, Registry, Key);
+            holt_marks:is_condemned(self()) andalso not holt_lookup:is_claimed(Sup, Registry, Key);
         none ->
             false
     end;
 is_unclaimed_for_condemned(_Address) ->
     false.
-
-%% A record lists the names of the child's start, and a move notes those that it had by then.  The
-%% caller's own tree has to stop before it can have a successor.
--spec is_claimed(Supervisor :: atom(), Registry :: atom(), Key :: term()) -> boolean().
-is_claimed(Sup, Registry, Key) ->
-    Moved = lists:flatmap(fun holt_marks:moved_child/1, holt_marks:moved_holder(Registry, Key)),
-    Listed = holt_reservations:holders(Sup, holt_child:name_hash(Registry, Key)),
-    Own = [Id || #{supervisor := Of, id := Id} <- [holt_lineage:child_of(self())], Of =:= Sup],
-    WillStart = fun(Id) ->
-        case holt_child:read(Sup, Id) of
-            none -> false;
-            {_, State, _} -> State =/= quarantined andalso not lists:member(Id, Own)
-        end
-    end,
-    lists:any(WillStart, Moved ++ Listed).
-
-%% @doc Returns the registry and key of a via name, or `none' if it is not one of a holt registry.
--spec registry_key(module(), Name :: term()) -> {Registry :: atom(), Key :: term()} | none.
-registry_key(Module, Name) when Module =:= holt; Module =:= 'Elixir.Holt' ->
-    {holt_default, Name};
-registry_key(_Module, Name) when tuple_size(Name) >= 2, is_atom(element(1, Name)) ->
-    case holt_nif:is_open(element(1, Name)) of
-        true -> {element(1, Name), element(2, Name)};
-        false -> none
-    end;
-registry_key(_Module, _Name) ->
-    none.
 
 %% `noproc' means that the process had exited before the request came, unless the process handled
 %% the request and then exited with that very reason.  Its parent has noted which by the time that
@@ -150,6 +113,21 @@ absent({successor, _}, _Address, #request{dead = Dead} = Request, Deadline) ->
         true -> {again, Request#request{dead = none}};
         false -> {done, {exit, noproc}}
     end;
+absent(elsewhere, Address, Request, Deadline) ->
+    IsCondemned = holt_marks:is_condemned(self()),
+    Find = fun() -> holt_lookup_elsewhere:find(Address, IsCondemned) end,
+    case holt_deadline:within(Find, holt_deadline:left(Deadline)) of
+        {ok, nowhere} -> runs_nowhere(Address, Request);
+        {ok, Found} -> found_elsewhere(Found, Address, Request, Deadline);
+        timeout -> {again, Request}
+    end;
+absent(joining, Address, Request, Deadline) ->
+    IsExpected = fun() -> holt_joining:has_unmet_peer(instance(Address)) end,
+    unknown_unless(IsExpected, none, Address, Request, Deadline);
+absent({inside, Ids} = Inside, {named, Sup, Registry, Name} = Address, Request, Deadline) ->
+    %% A successor's record can arrive before its names, and a crash shows in the names first.
+    WillHave = fun(Id) -> holt_succession:is_expected(Sup, Id, {Registry, Name}) end,
+    unknown_unless(fun() -> lists:any(WillHave, Ids) end, Inside, Address, Request, Deadline);
 absent(none, _Address, #request{message = {messages, Messages}}, _Deadline) ->
     %% The name has been removed, and a message to an unknown name is dropped.
     {done, {ok, length(Messages)}};
@@ -157,6 +135,55 @@ absent(none, _Address, _Request, _Deadline) ->
     {done, {exit, noproc}};
 absent({invalid, Cause}, _Address, _Request, _Deadline) ->
     {done, {invalid, Cause}}.
+
+-spec found_elsewhere(pid() | again | none, address(), request(), holt_deadline:deadline()) ->
+    holt_target:step().
+found_elsewhere(Found, Address, Request, Deadline) ->
+    case choose(Found, fun() -> false end, Request) of
+        Pid when is_pid(Pid) -> {send, Pid, Request};
+        wait -> {pause, Request};
+        Resolved -> absent(Resolved, Address, Request, Deadline)
+    end.
+
+%% `IsExpected' asks other nodes.  The target may arrive meanwhile, so the miss is confirmed.
+-spec unknown_unless(IsExpected, Miss :: resolved(), address(), request(), Deadline) ->
+    holt_target:step()
+when
+    IsExpected :: fun(() -> boolean()), Deadline :: holt_deadline:deadline().
+unknown_unless(IsExpected, Miss, Address, Request, Deadline) ->
+    Answer = holt_deadline:within(IsExpected, holt_deadline:left(Deadline)),
+    case {Answer, resolve(complete, Address, Request)} of
+        {{ok, false}, Miss} -> absent(none, Address, Request, Deadline);
+        {_, Miss} -> {pause, Request};
+        _ -> {again, Request}
+    end.
+
+%% The instance may be next in this node's tree, or may have started while the others were asked.
+-spec runs_nowhere(address(), request()) -> holt_target:step().
+runs_nowhere(Address, Request) ->
+    IsNext = may_await_start(Request) andalso holt_elsewhere:is_starting(),
+    case {IsNext orelse resolve(Address, Request) =/= elsewhere, init:get_status(), Address} of
+        {true, _, _} ->
+            {pause, Request};
+        {false, {stopping, _}, _} ->
+            {done, {exit, noproc}};
+        {false, _, {via, _, Module, Name}} ->
+            %% If it is the registry that is missing, this raises the error that names it.
+            _ = Module:whereis_name(Name),
+            {done, {invalid, no_instance}};
+        {false, _, _} ->
+            {done, {invalid, no_instance}}
+    end.
+
+%% Any caller but a running child may be the one that holds up the start of the tree.
+-spec may_await_start(request()) -> boolean().
+may_await_start(#request{message = {messages, _}}) ->
+    true;
+may_await_start(#request{}) ->
+    case holt_lineage:child_of(self()) of
+        #{role := Role} -> Role =/= starting;
+        none -> false
+    end.
 
 -spec was_dead(pid(), holt_remote:timeout_ms()) -> boolean().
 was_dead(Pid, Ms) ->
@@ -172,7 +199,7 @@ topics({named, Sup, Registry, Name}) ->
 topics({child, Sup, Id}) ->
     [holt_reservations:topic(Sup, Id)];
 topics({via, Sup, Module, Name}) ->
-    case registry_key(Module, Name) of
+    case holt_lookup:registry_key(Module, Name) of
         %% The scheduler wakes all waiters of its supervisor when the last member stops.
         {Registry, Key} -> [holt_events:topic(Registry, Key), {Sup, members}];
         none -> none
@@ -201,9 +228,11 @@ judge({ok, 0}, _Pid, _Address, #request{message = {messages, _}} = Request) ->
 judge({exit, noproc}, Pid, _Address, Request) ->
     {again, Request#request{dead = Pid}};
 judge(closed, _Pid, Address, Request) ->
-    case resolve(again, Address, Request) of
-        wait -> {wait, Request};
-        none -> {done, {exit, noproc}}
+    Chosen = choose(again, fun() -> is_last(Address) end, Request),
+    case {Chosen, holt_nif:is_open(instance(Address))} of
+        {_, false} -> {pause, Request};
+        {wait, _} -> {wait, Request};
+        {none, _} -> {done, {exit, noproc}}
     end;
 judge(Outcome, _Pid, _Address, _Request) ->
     {done, Outcome}.
@@ -213,7 +242,7 @@ judge(Outcome, _Pid, _Address, _Request) ->
 late(_Address, #request{dead = Dead}) when is_pid(Dead) ->
     {exit, noproc};
 late({via, _, _, _} = Address, _Request) ->
-    case find(Address) of
+    case holt_lookup:find(Address) of
         again -> {exit, noproc};
         _Pid -> {exit, timeout}
     end;
@@ -233,10 +262,13 @@ cast_request(Messages, none) ->
 
 -spec is_moving(address()) -> boolean().
 is_moving({named, Sup, Registry, Name}) ->
-    case {holt_nif:whereis(Registry, Name), holt_nif:child_get(Sup, Name)} of
-        {Pid, _} when is_pid(Pid) -> holt_gate:is_closed(Pid);
-        {_, {_, _, _, _, _, _, _} = Record} -> holt_arrival:is_moving(Record);
-        _ -> false
+    case holt_nif:whereis(Registry, Name) of
+        Pid when is_pid(Pid) ->
+            holt_gate:is_closed(Pid);
+        _ ->
+            Ids = [Name | holt_succession:claimants(Sup, Registry, Name)],
+            Records = [holt_nif:child_get(Sup, Id) || Id <- Ids],
+            lists:any(fun holt_arrival:is_moving/1, [R || {_, _, _, _, _, _, _} = R <- Records])
     end.
 
 -spec instance(address()) -> atom().
@@ -248,5 +280,21 @@ recast({named, _Sup, Registry, Name}, Message) ->
     {holt_names, send, [Registry, Name, Message]}.
 
 -spec dropped(address(), pos_integer(), term()) -> ok.
-dropped({named, Sup, _Registry, Name}, Count, _Why) ->
-    holt_reports:child(Sup, Name, {dropped, Count}, #{}).
+dropped({named, Sup, Registry, Name}, Count, _Why) ->
+    case holt_children:find_config(Sup) of
+        {ok, _} -> holt_reports:child(Sup, Name, {dropped, Count}, #{});
+        error -> log_unstarted(Registry, Count)
+    end.
+
+-spec log_unstarted(Instance :: atom(), Count :: pos_integer()) -> ok.
+log_unstarted(Instance, Count) ->
+    case holt_log:may_say(Instance, messages) of
+        true ->
+            ?LOG_WARNING(
+                "holt: instance ~ts has not started on this node, so ~b messages to it are dropped",
+                [holt_log:instance(Instance), Count],
+                holt_log:meta()
+            );
+        false ->
+            ok
+    end.

@@ -1,0 +1,67 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Tells whether a supervisor that has just started may still lack the records of its peers.
+%% Until it has them, a miss in its replica does not show that a target is unknown.
+-module(holt_joining).
+
+-export([note/2, is_starting/1, unmet/1, has_unmet_peer/1]).
+
+%% A node that has not answered the greeting by then has refused it.  One that has answered is
+%% waited for until its records are here.
+-define(GREET_MS, 3000).
+
+%% @doc Notes that the root of an instance begins to start its processes, or has started them.
+-spec note(holt_options:config(), starting | started) -> ok.
+note(#{children := none}, _Phase) ->
+    ok;
+note(#{name := Sup}, starting) ->
+    holt_node_facts:put({?MODULE, Sup}, starting);
+note(#{name := Sup}, started) ->
+    holt_node_facts:put({?MODULE, Sup}, holt_deadline:new(?GREET_MS)).
+
+-spec is_starting(Supervisor :: atom()) -> boolean().
+is_starting(Sup) ->
+    holt_node_facts:get({?MODULE, Sup}) =:= starting.
+
+%% @doc Returns the nodes that may have records or names which have yet to arrive.
+-spec unmet(Supervisor :: atom()) -> [node()].
+unmet(Sup) ->
+    case holt_node_facts:get({?MODULE, Sup}) of
+        none -> [];
+        starting -> nodes();
+        Deadline -> unmet(Sup, Deadline)
+    end.
+
+-spec unmet(Supervisor :: atom(), holt_deadline:deadline()) -> [node()].
+unmet(Sup, Deadline) ->
+    IsGreeting = holt_deadline:left(Deadline) > 0,
+    case lists:usort([Node || Name <- replicas(Sup), Node <- behind(Name, IsGreeting)]) of
+        [] when not IsGreeting ->
+            ok = holt_node_facts:forget({?MODULE, Sup}, Deadline),
+            [];
+        Nodes ->
+            Nodes
+    end.
+
+-spec replicas(Supervisor :: atom()) -> [atom()].
+replicas(Sup) ->
+    case holt_children:config(Sup) of
+        #{names := #{registry := Registry}} -> [Sup, Registry];
+        #{} -> [Sup]
+    end.
+
+-spec behind(Instance :: atom(), IsGreeting :: boolean()) -> [node()].
+behind(Name, IsGreeting) ->
+    Met = [
+        {Node, IsShown andalso IsCaughtUp}
+     || #{actors := Actors} <- [holt_nif:info(Name)],
+        #{member := {_, Node}, sight := connected} = Actor <- Actors,
+        #{shown := IsShown, caught_up := IsCaughtUp} <- [Actor]
+    ],
+    Greeted = [Node || IsGreeting, Node <- holt_elsewhere:candidates(Name)],
+    [Node || {Node, false} <- Met] ++ (Greeted -- [Node || {Node, _} <- Met]).
+
+%% @doc Asks those nodes, and returns whether one of them runs the supervisor.
+-spec has_unmet_peer(Supervisor :: atom()) -> boolean().
+has_unmet_peer(Sup) ->
+    lists:keymember(true, 2, holt_elsewhere:ask(unmet(Sup), holt_nif, is_open, [Sup])).
