@@ -578,6 +578,7 @@ on({Name, Node}, Function, Arguments, Do, Timeout) when is_atom(Name), Node =:= 
 on({Name, Node}, Function, Arguments, _Do, Timeout) when is_atom(Name), is_atom(Node) ->
     All = [Name | Arguments],
     try
+        ok = pass_history(Function, Name, Node),
         erpc:call(Node, ?MODULE, Function, All, Timeout)
     catch
         %% As if it had been called here.
@@ -596,6 +597,17 @@ on(Root, Function, Arguments, Do, Timeout) when is_pid(Root) ->
     end;
 on(_Other, _Function, _Arguments, _Do, _Timeout) ->
     {invalid, no_instance}.
+
+-spec pass_history(Function :: atom(), Name :: atom(), node()) -> ok.
+pass_history(Function, Name, Node) when Function =:= start_child; Function =:= restart_child ->
+    try
+        erpc:call(Node, holt_causal, inherit, [holt_causal:history(Name)])
+    catch
+        %% The node runs release 0.4.0 or an earlier one.
+        error:{exception, undef, _} -> ok
+    end;
+pass_history(_Function, _Name, _Node) ->
+    ok.
 
 %% Nothing but a supervisor: the name may be that of a registry.
 -spec do_stop(atom(), term(), timeout()) -> ok | holt_nif:invalid() | {invalid, not_a_timeout}.

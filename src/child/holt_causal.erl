@@ -6,11 +6,14 @@
 %% child wrote to a registry or a map.  Such a message therefore carries the sender's versions of
 %% its other instances, and the receiver waits until its own replicas have reached them.
 %%
+%% A request to start a child carries versions too, so that the start sees what its caller wrote.
+%%
 %% Every wait has a deadline.  A missed deadline is logged, and the caller goes on.
 -module(holt_causal).
 
 -include_lib("kernel/include/logger.hrl").
 
+-export([new_table/0, sweep/0, note/1, history/1, inherit/1]).
 -export([versions/1, pending/1, await/1, release_names/1, await_release/1, flush/2]).
 -export([maps/0, is_ready/2, has_new_map/0, is_incomplete/1, catch_up/1]).
 -export([is_restoring/0, await_restored/0]).
@@ -27,6 +30,67 @@
 
 %% Other processes may keep exiting, so the removal of dead processes' names needs a bound.
 -define(REAPS_MAX, 10000).
+
+%% @doc Creates the table of {@link note/1} for the calling process.  It has a row per actor:
+%% `{Actor, Version, Deadline}'.
+-spec new_table() -> ok.
+new_table() ->
+    ?MODULE = ets:new(?MODULE, [named_table, public]),
+    ok.
+
+%% @doc Notes writes that were made for a caller on this node, maybe by another node.  They are kept
+%% for as long as a wait for them could last.
+-spec note(versions() | term()) -> ok.
+note(Versions) when is_map(Versions) -> maps:foreach(fun note/2, Versions);
+note(_Malformed) -> ok.
+
+%% Concurrent callers must not lower a version.  If the row expires between the first two steps,
+%% the third one inserts it.
+-spec note(Actor :: term(), Version :: term()) -> term().
+note(Actor, {_Name, _Node, Seq} = Version) when is_integer(Actor), is_integer(Seq) ->
+    Row = {Actor, Version, holt_deadline:new(?WAIT_MS)},
+    Raise = [{{Actor, {'_', '_', '$1'}, '_'}, [{'<', '$1', Seq}], [{const, Row}]}],
+    try
+        ets:insert_new(?MODULE, Row) orelse ets:select_replace(?MODULE, Raise) =:= 1 orelse
+            ets:insert_new(?MODULE, Row)
+    catch
+        %% The application is stopped.
+        error:badarg -> false
+    end;
+note(_Actor, _Malformed) ->
+    false.
+
+%% @doc Returns what a start has to see that a caller on this node asks of this supervisor.
+-spec history(Supervisor :: atom()) -> versions().
+history(Name) ->
+    maps:merge(noted(), versions(Name)).
+
+-spec noted() -> versions().
+noted() ->
+    try
+        case ets:info(?MODULE, size) of
+            0 ->
+                #{};
+            _ ->
+                ok = sweep(),
+                maps:from_list([{Actor, Version} || {Actor, Version, _} <- ets:tab2list(?MODULE)])
+        end
+    catch
+        error:badarg -> #{}
+    end.
+
+%% @doc Deletes the old notes.
+-spec sweep() -> ok.
+sweep() ->
+    Old = [{{'_', '_', '$1'}, [{'<', '$1', holt_deadline:new(0)}], [true]}],
+    _ = ets:select_delete(?MODULE, Old),
+    ok.
+
+%% @doc Takes on the history of a caller on another node, before a start on its behalf.
+-spec inherit(versions() | term()) -> ok.
+inherit(Versions) ->
+    ok = note(Versions),
+    await(Versions).
 
 %% @doc Returns what this node has written to all instances but `Except'.
 -spec versions(Except :: atom()) -> versions().

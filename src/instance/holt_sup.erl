@@ -29,6 +29,7 @@ init(Sources) ->
     ok = holt_events_table:new(),
     ok = holt_log:new_table(),
     ok = holt_gate:new_tables(),
+    ok = holt_causal:new_table(),
     ok = holt_marks:new_table(),
     ok = holt_heartbeat:new_table(),
     Heartbeat = #{id => holt_heartbeat, start => {holt_heartbeat, start_link, []}},

@@ -20,6 +20,8 @@
 %% Callers stop waiting when a node goes silent, but their requests may still arrive much later.  So
 %% a batch carries the time at which it was sent, and the receiver of an old one has the sender
 %% confirm that each request is still wanted.
+%%
+%% A batch with starts also carries what their callers have written, and they wait here for that.
 -module(holt_courier).
 
 -behaviour(gen_server).
@@ -45,6 +47,8 @@
     {order, reference(), Id :: term(), holt_orders:order()}
     | {answer, reference(), answer()}
     | {sent, SystemMs :: integer()}
+    %% What the starts of this batch have to see.  Release 0.4.0 ignores it.
+    | {history, holt_causal:versions()}
     | {confirm | confirmed, reference(), Id :: term(), holt_orders:order()}
     %% What the sender had written to its other instances when it answered.
     | {versions, holt_causal:versions()}.
@@ -139,8 +143,10 @@ handle_info({holt_orders, {Name, Node} = Member, Items}, Data) when
     is_atom(Name), is_atom(Node), length(Items) > 0
 ->
     Open = fun(Item, Acc) -> open(Item, Member, Acc) end,
-    {Answered, Next} = lists:foldl(Open, {[], Data}, mark_late(Items)),
-    go_on(see(Node, Answered, proplists:get_value(versions, Items, #{}), Next));
+    {Answered, Next} = lists:foldl(Open, {[], Data}, mark_late(defer_starts(Member, Items))),
+    Versions = value(versions, Items),
+    ok = note_changes(Answered, Versions),
+    go_on(see(Node, Answered, Versions, Next));
 handle_info({{worker, Member, Ref}, _Monitor, process, _, Exit}, #data{name = Name} = Data) ->
     go_on(put({answer, Ref, holt_remote:with_version(result(Exit), Name)}, Member, Data));
 handle_info({again, Member, Items}, #data{boxes = Boxes} = Data) ->
@@ -193,7 +199,8 @@ send({Peer, Node} = Member, Items, #data{name = Name} = Data) ->
     Written = lists:keymember(answer, 1, Items) andalso holt_causal:versions(Name),
     Versions = [{versions, Written} || is_map(Written), map_size(Written) > 0],
     Sent = [{sent, os:system_time(millisecond)} || lists:keymember(order, 1, Items)],
-    Message = {holt_orders, {Name, node()}, Sent ++ Versions ++ lists:reverse(Items)},
+    History = [{history, holt_causal:history(Name)} || lists:any(fun is_start/1, Items)],
+    Message = {holt_orders, {Name, node()}, Sent ++ History ++ Versions ++ lists:reverse(Items)},
     case erlang:send({Courier, Node}, Message, [noconnect, nosuspend]) of
         nosuspend ->
             _ = erlang:send_after(?BUSY_MS, self(), {again, Member, Items}),
@@ -251,6 +258,41 @@ wanted(Member, Items, #data{asked = Asked}) ->
 
 %%--------------------------------------------------------------------
 %% Receiving
+
+-spec value(history | versions, [item() | term()]) -> Versions :: term().
+value(Tag, Items) ->
+    case lists:keyfind(Tag, 1, Items) of
+        {Tag, Versions} -> Versions;
+        _ -> #{}
+    end.
+
+-spec is_start(item() | term()) -> boolean().
+is_start({order, _Ref, _Id, Order}) -> holt_orders:is_start(Order);
+is_start(_Item) -> false.
+
+%% Returns the items that need not wait.  The others come back as a batch with the original time,
+%% since their callers may give up meanwhile.
+-spec defer_starts(member(), Items) -> Items when Items :: [item() | term()].
+defer_starts(Member, Items) ->
+    case holt_causal:pending(value(history, Items)) of
+        Pending when map_size(Pending) =:= 0 ->
+            Items;
+        Pending ->
+            {Starts, Others} = lists:partition(fun is_start/1, Items),
+            Batch = {holt_orders, Member, [Sent || {sent, _} = Sent <- Items] ++ Starts},
+            Courier = self(),
+            _ = spawn_link(fun() ->
+                ok = holt_causal:await(Pending),
+                Courier ! Batch
+            end),
+            Others
+    end.
+
+%% A termination frees names, and the caller's next start may go to a third member.
+-spec note_changes([{gen_server:from(), {ok, answer()}}], Versions :: term()) -> ok.
+note_changes([], _Versions) -> ok;
+note_changes([{_, {ok, {{done, ok, _}, _, _}}} | _], Versions) -> holt_causal:note(Versions);
+note_changes([_ | Answered], Versions) -> note_changes(Answered, Versions).
 
 %% A clock that is behind only causes needless confirmations.
 -spec mark_late([item() | term()]) -> [item() | term()].

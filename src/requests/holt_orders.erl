@@ -13,7 +13,7 @@
 -module(holt_orders).
 
 -export([start_or_await/3]).
--export([start/3, replace/3, give/3, give_pid/3, obey/3, is_order/1, await_ready/1]).
+-export([start/3, replace/3, give/3, give_pid/3, obey/3, is_order/1, is_start/1, await_ready/1]).
 
 -export_type([order/0]).
 
@@ -42,6 +42,8 @@
 -define(PAUSE_MS, 50).
 
 -define(RELAY_MS, 5000).
+
+-define(IS_END(Order), (Order =:= stop orelse Order =:= delete orelse Order =:= release)).
 
 %% How long a caller waits for a child that is between two processes or two members, and how long
 %% if no member could start it.
@@ -393,6 +395,7 @@ ask({Name, Node}, Name, Id, Order) when Node =:= node() ->
     case obey(Name, Id, Order) of
         {done, Answer, Seq} ->
             ok = await_ack(Name, Seq),
+            ok = note_end(Order, Name),
             Answer;
         Answer ->
             Answer
@@ -404,9 +407,14 @@ ask({_, Node} = Member, Name, Id, Order) ->
             IsHere = fun() -> holt_nif:reached(Name, Actor, Seq) =:= true end,
             _ = IsHere() orelse holt_replica:await(Name, Node, Actor, Seq, ?FOREVER_MS),
             case IsHere() of
-                true -> Answer;
+                true when ?IS_END(Order) ->
+                    ok = holt_causal:note(#{Actor => {Name, Node, Seq}}),
+                    Answer;
+                true ->
+                    Answer;
                 %% It was lost before we had heard what it has done, and maybe nobody has.
-                false -> {error, {unreachable, Node}}
+                false ->
+                    {error, {unreachable, Node}}
             end;
         {ok, {Answer, _, _}} ->
             Answer;
@@ -417,6 +425,16 @@ ask({_, Node} = Member, Name, Id, Order) ->
             {error, Reason}
     end.
 
+%% A member that still had the record would start a new child of that id in vain.
+-spec note_end(order(), Name :: atom()) -> ok.
+note_end(Order, Name) when ?IS_END(Order) ->
+    case holt_nif:version(Name) of
+        {invalid, _} -> ok;
+        {Actor, Seq} -> holt_causal:note(#{Actor => {Name, node(), Seq}})
+    end;
+note_end(_Order, _Name) ->
+    ok.
+
 %% The courier of a member that relays an order waits for its own replicas only.
 -spec send(holt_nif:member(), atom(), term(), order()) -> {ok, term()} | holt_remote:failure().
 send({_, Node} = Member, Name, Id, Order) ->
@@ -424,11 +442,25 @@ send({_, Node} = Member, Name, Id, Order) ->
         true ->
             holt_courier:ask(Name, Member, Id, Order);
         false ->
+            ok = relay_history(Member, Name, is_start(Order)),
             Answer = holt_remote:relay(Name, Member, {order, Id, Order}, ?FOREVER_MS),
             {_, Versions} = holt_remote:relay(Name, Member, versions, ?RELAY_MS),
-            ok = holt_causal:await(Versions),
+            ok = holt_causal:inherit(Versions),
             Answer
     end.
+
+%% Earlier releases have this request too.
+-spec relay_history(holt_nif:member(), Name :: atom(), IsStart :: boolean()) -> ok.
+relay_history(_Member, _Name, false) ->
+    ok;
+relay_history({_, Target}, Name, true) ->
+    Deadline = holt_deadline:new(?RELAY_MS),
+    Await = fun(Actor, {Instance, Node, Seq}) ->
+        Ms = holt_deadline:left(Deadline),
+        Request = {await, {reached, Node, Actor, Seq}, Ms},
+        holt_remote:relay(Instance, {Instance, Target}, Request, Ms)
+    end,
+    maps:foreach(Await, holt_causal:history(Name)).
 
 -spec await_ack(atom(), holt_nif:seq() | 0) -> ok.
 await_ack(Name, Seq) ->
@@ -452,6 +484,12 @@ is_order({resolve, State}) ->
     is_binary(State);
 is_order(Order) ->
     is_change(Order) orelse lists:member(Order, [stop, delete, restart, info, id, release]).
+
+%% @doc Returns whether a request runs a start function on the member that gets it.
+-spec is_start(order() | term()) -> boolean().
+is_start({start, _Child}) -> true;
+is_start({replace, _Child}) -> true;
+is_start(Order) -> Order =:= restart.
 
 -spec is_change(term()) -> boolean().
 is_change({groups, {Action, _Group}}) -> Action =:= join orelse Action =:= leave;
@@ -483,7 +521,7 @@ obey(Name, Id, Order) ->
     case holt_keepers:find(Name, Id) of
         {ok, Keeper} ->
             obey_kept(Name, Id, Order, Keeper);
-        error when Order =:= stop; Order =:= delete; Order =:= release ->
+        error when ?IS_END(Order) ->
             stop_record(Name, Id);
         error ->
             %% Its start may be waiting in the scheduler.
