@@ -139,6 +139,7 @@ sweep() ->
     Dead = [Caller || {Caller, _, _} <- ets:tab2list(?CALLERS), not is_process_alive(Caller)],
     lists:foreach(fun(Caller) -> ets:delete(?CALLERS, Caller) end, Dead),
     ok = holt_wait:sweep(),
+    ok = holt_causal:sweep(),
     holt_marks:sweep().
 
 %%--------------------------------------------------------------------

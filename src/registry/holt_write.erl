@@ -510,6 +510,7 @@ barrier(Name, TimeoutMs) ->
 -spec await(atom(), node(), holt_nif:actor(), holt_nif:seq(), integer()) ->
     ok | {error, {unreachable, node()}} | invalid().
 await(Name, Node, Actor, Seq, Deadline) ->
+    ok = holt_causal:note(#{Actor => {Name, Node, Seq}}),
     case waited(Name, holt_replica:await(Name, Node, Actor, Seq, left(Deadline))) of
         {error, timeout} -> {error, {unreachable, Node}};
         Answer -> Answer
