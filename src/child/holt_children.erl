@@ -6,6 +6,7 @@
 -export([process_name/1, set_config/1, config/1, find_config/1]).
 %% For keepers and their callers
 -export([at/1, notify/2, static_name/1, notify_static/2, ask/2, offer/5, withdraw/3]).
+-export([notify_observer/2]).
 
 -export_type([config/0]).
 
@@ -65,6 +66,14 @@ static_name(Name) ->
 notify_static(Name, Message) ->
     _ = [Pid ! Message || Pid <- [whereis(static_name(Name))], is_pid(Pid)],
     ok.
+
+%% @doc Tells a singleton that its process has exited, or that a keeper is about to end its record.
+-spec notify_observer(Name :: atom(), {exited, Reason :: term()} | {ended, Keeper :: pid()}) -> ok.
+notify_observer(Name, Event) ->
+    case config(Name) of
+        #{observer := Observer} -> gen_server:cast(Observer, Event);
+        #{} -> ok
+    end.
 
 %% @doc Asks a scheduler, and waits as long as it takes.  Returns `down' if there is none.
 -spec ask(holt_nif:member(), term()) -> term().

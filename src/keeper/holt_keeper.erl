@@ -158,6 +158,7 @@ loop(Data) ->
 receive_message({'EXIT', Pid, Reason}, Pid, #data{name = Name, id = Id} = Data) ->
     ok = holt_keepers:says(Name, Id, ended),
     ok = holt_marks:note_exit(Pid, Reason),
+    ok = holt_children:notify_observer(Name, {exited, Reason}),
     ok = holt_causal:release_names(Pid),
     Exit = holt_exit_cause:describe(Name, Pid, Reason),
     step({exited, Reason, Exit}, forget_gate(take_lost_names(Pid, Data)));

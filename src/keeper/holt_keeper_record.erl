@@ -295,6 +295,7 @@ inherited(_Move, _Notes) ->
 -spec finish(#data{}) -> changed().
 finish(#data{name = Name, id = Id} = Data) ->
     ok = report(ended, none, Data),
+    ok = holt_children:notify_observer(Name, {ended, self()}),
     case holt_keepers:has(Name, Id) of
         true -> changed(holt_named:end_record(Name, Id));
         false -> {error, not_found}

@@ -31,6 +31,7 @@
     spec_bytes_max := pos_integer(),
     %% Set for a singleton: no caller waits for the static children or learns of a failed start.
     in_background := boolean(),
+    observer => atom(),
     %% Set if the supervisor is part of a holt_names instance.
     names := none | holt_named:settings(),
     restart_temporary_on_node_down := boolean()
