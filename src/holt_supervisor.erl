@@ -33,7 +33,7 @@
 -export([which_children/1, which_children/2, count_children/1, explain/2]).
 -export([call/3, call/4]).
 %% For holt_initial
--export([start_static/2, start_for_singleton/1]).
+-export([start_static/2, start_for_singleton/2]).
 %% Moving children
 -export([move/3, rebalance/2, rebalance/3]).
 %% This member
@@ -161,10 +161,11 @@ start_link(Options) ->
 
 %% @private
 %% @doc Starts a supervisor that does not wait for its static children.  The options are valid.
--spec start_for_singleton(Options :: map()) -> {ok, pid()} | {error, term()}.
-start_for_singleton(Options) ->
+-spec start_for_singleton(Options :: map(), Observer :: atom()) -> {ok, pid()} | {error, term()}.
+start_for_singleton(Options, Observer) ->
     {ok, #{children := Children} = Config} = holt_child_options:parse(Options),
-    holt_instance:start_link(Config#{children := Children#{in_background := true}}).
+    Own = #{in_background => true, restart_temporary_on_node_down => true, observer => Observer},
+    holt_instance:start_link(Config#{children := maps:merge(Children, Own)}).
 
 %% @doc Starts a supervisor with options computed by `Module'.
 %%

@@ -13,7 +13,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([new_table/0, sweep/0, note/1, history/1, inherit/1]).
+-export([new_table/0, sweep/0, note/1, note_own/1, history/1, inherit/1]).
 -export([versions/1, pending/1, await/1, release_names/1, await_release/1, flush/2]).
 -export([maps/0, is_ready/2, has_new_map/0, is_incomplete/1, catch_up/1]).
 -export([is_restoring/0, await_restored/0]).
@@ -43,6 +43,14 @@ new_table() ->
 -spec note(versions() | term()) -> ok.
 note(Versions) when is_map(Versions) -> maps:foreach(fun note/2, Versions);
 note(_Malformed) -> ok.
+
+%% @doc Notes this node's writes to a supervisor, which {@link history/1} otherwise leaves out.
+-spec note_own(Supervisor :: atom()) -> ok.
+note_own(Name) ->
+    case holt_nif:version(Name) of
+        {invalid, _} -> ok;
+        {Actor, Seq} -> note(#{Actor => {Name, node(), Seq}})
+    end.
 
 %% Concurrent callers must not lower a version.  If the row expires between the first two steps,
 %% the third one inserts it.

@@ -26,6 +26,11 @@
 %% A start that has been given up so often is not interrupted again.
 -define(HANGS_MAX, 8).
 
+%% A start that follows another copy may return `ignore' because that copy's names are still taken.
+%% It is tried so often, at this interval.
+-define(TAKEOVER_TRIES, 6).
+-define(TAKEOVER_MS, 1000).
+
 -record(data, {
     config :: holt_singleton_sup:config(),
     token = none :: holt_store:token() | none,
@@ -37,6 +42,8 @@
     %% How often a start has been given up, on any node.
     hangs = 0 :: non_neg_integer(),
     patience = none :: holt_patience:patience() | none,
+    %% The node stops competing after so many results of `ignore', until the child runs elsewhere.
+    tries = 1 :: non_neg_integer(),
     %% The child is to stop, and the lease to be released then.
     is_ending = false :: boolean(),
     %% A release was announced while a request was under way.
@@ -87,7 +94,7 @@ handle_cast(released, #data{token = none, backoff = Backoff} = Data) ->
         {wait, Next} -> {noreply, Data#data{backoff = Next}}
     end;
 handle_cast(leaving, #data{backoff = Backoff} = Data) ->
-    {noreply, Data#data{backoff = holt_singleton_backoff:resume(Backoff)}};
+    {noreply, Data#data{backoff = holt_singleton_backoff:resume(Backoff), tries = ?TAKEOVER_TRIES}};
 handle_cast({hung, Count}, #data{hangs = Hangs} = Data) when is_integer(Count), Count > Hangs ->
     {noreply, Data#data{hangs = min(Count, ?HANGS_MAX)}};
 handle_cast(_Message, Data) ->
@@ -146,9 +153,15 @@ quiet_ms(#data{config = #{child := #{shutdown := Ms}}}) -> max(Ms, ?QUIET_MS).
 -spec await_child(#data{}) -> ok.
 await_child(#data{guard = Guard} = Data) ->
     receive
-        {'EXIT', Guard, _} -> leave(Data);
-        {quiet, Guard} -> await_child(stop_child(Data));
-        Message -> await_child(handle(Message, Data))
+        {'EXIT', Guard, {exited, Why}} when not Data#data.is_ending ->
+            ok = holt_singleton_outcome:finished(Data#data.config, Why),
+            leave(Data);
+        {'EXIT', Guard, _} ->
+            leave(Data);
+        {quiet, Guard} ->
+            await_child(stop_child(Data));
+        Message ->
+            await_child(handle(Message, Data))
     end.
 
 -spec handle(term(), #data{}) -> #data{}.
@@ -170,14 +183,20 @@ handle(_Message, Data) ->
 -spec ended(Reason :: term(), #data{}) -> #data{}.
 ended(_Reason, #data{is_ending = true} = Data) ->
     stand_by(Data);
-ended(ignore, Data) ->
+ended(finished, Data) ->
     Data;
+ended(ignore, #data{tries = 1} = Data) ->
+    stand_by(Data#data{tries = 0});
+ended(ignore, #data{tries = Tries} = Data) ->
+    %% Nodes that woke each other would use up their tries at once.
+    stand_by([], ?TAKEOVER_MS, Data#data{tries = Tries - 1});
 ended({exited, Why}, #data{config = #{child := #{restart := Restart}}} = Data) ->
     case holt_child:is_restarted(Restart, Why) of
         true ->
             failed(Why, Data);
         false ->
             ok = log_exit(Why, Data),
+            ok = holt_singleton_outcome:finished(Data#data.config, Why),
             Data
     end;
 ended(Reason, Data) ->
@@ -191,7 +210,7 @@ failed(Reason, #data{config = #{poll_ms := PollMs}, backoff = Backoff} = Data) -
         {repeated, Count} -> log_failures(Count, DelayMs, Reason, Data);
         none -> ok
     end,
-    stand_by(DelayMs, Data#data{backoff = Next}).
+    stand_by([released], DelayMs, Data#data{backoff = Next}).
 
 -spec expired(tick | start | stop | kill | quiet | shutdown, #data{}) -> #data{}.
 expired(tick, Data) -> tick(Data);
@@ -201,12 +220,21 @@ expired(quiet, Data) -> check_backlog(Data);
 expired(_KillOrShutdown, Data) -> kill_child(Data).
 
 -spec tick(#data{}) -> #data{}.
-tick(#data{task = none, token = none, config = #{key := Key, lease_ms := Ms}} = Data) ->
-    request(acquire, [Key, Ms], Data);
+tick(#data{task = none, token = none, config = #{name := Registry}} = Data) ->
+    case holt_read:lookup(Registry, holder) of
+        [_ | _] -> compete(Data#data{tries = ?TAKEOVER_TRIES});
+        _ -> compete(Data)
+    end;
 tick(#data{task = none, token = Token, config = #{key := Key, lease_ms := Ms}} = Data) ->
     request(renew, [Key, Token, Ms], Data);
 tick(Data) ->
     Data.
+
+-spec compete(#data{}) -> #data{}.
+compete(#data{tries = 0, config = #{poll_ms := Ms}} = Data) ->
+    start_timer(tick, holt_deadline:new(Ms), Data);
+compete(#data{config = #{key := Key, lease_ms := Ms}} = Data) ->
+    request(acquire, [Key, Ms], Data).
 
 -spec request(acquire | renew, [term()], #data{}) -> #data{}.
 request(Request, Arguments, #data{config = #{store := Store}} = Data) ->
@@ -315,12 +343,12 @@ kill_child(#data{guard = Guard} = Data) ->
 %% This node sits out one poll.
 -spec stand_by(#data{}) -> #data{}.
 stand_by(#data{config = #{poll_ms := Ms}} = Data) ->
-    stand_by(Ms, Data).
+    stand_by([released], Ms, Data).
 
--spec stand_by(DelayMs :: non_neg_integer(), #data{}) -> #data{}.
-stand_by(DelayMs, #data{config = Config, backoff = Backoff, hangs = Hangs} = Data) ->
-    ok = release([released], Data),
-    Idle = #data{config = Config, backoff = Backoff, hangs = Hangs},
+-spec stand_by(Announcements :: [released], DelayMs :: non_neg_integer(), #data{}) -> #data{}.
+stand_by(Announcements, DelayMs, #data{config = Config, backoff = Backoff, tries = Tries} = Data) ->
+    ok = release(Announcements, Data),
+    Idle = #data{config = Config, backoff = Backoff, hangs = Data#data.hangs, tries = Tries},
     start_timer(tick, holt_deadline:new(DelayMs), Idle).
 
 %% `leaving' ends the backoff of the peers.  Older versions ignore it, and act on `released'.

@@ -2,6 +2,7 @@
 %% @private
 %% @doc The parent of a singleton that holds a lease.  It runs the start function, which may block,
 %% and exits once the child has: with `{exited, Reason}', `ignore' or `{start_error, Reason}'.
+%% It exits with `finished' instead of starting a child that has finished before.
 %% It takes its orders from {@link holt_singleton_guard}.
 -module(holt_singleton_parent).
 
@@ -13,10 +14,17 @@ start_link(Config, Token) ->
 
 %% @private
 -spec init(Guard :: pid(), holt_singleton_sup:config(), holt_store:token()) -> no_return().
-init(Guard, #{id := Id, name := Registry}, Token) ->
+init(Guard, Config, Token) ->
+    case holt_singleton_outcome:has_finished(Config) of
+        true -> exit(finished);
+        false -> start(Guard, Config, Token)
+    end.
+
+-spec start(Guard :: pid(), holt_singleton_sup:config(), holt_store:token()) -> no_return().
+start(Guard, #{name := Registry} = Config, Token) ->
     _ = process_flag(trap_exit, true),
     Pid =
-        try holt_singleton_sup:start_child(Id) of
+        try holt_singleton_sup:run(Config) of
             {ok, Started} when is_pid(Started) -> Started;
             {ok, Started, _} when is_pid(Started) -> Started;
             ignore -> exit(ignore);

@@ -9,7 +9,7 @@
 -behaviour(supervisor).
 
 -export([parse/1, start_link/1, find/1, all/0, topics/1]).
--export([init/1, start_child/1]).
+-export([init/1, start_child/1, run/1]).
 
 -export_type([config/0]).
 
@@ -24,7 +24,9 @@
     lease_ms := pos_integer(),
     poll_ms := pos_integer(),
     %% The name of the lease process and of its table.
-    lease := atom()
+    lease := atom(),
+    %% The name of the process of holt_singleton_outcome.
+    outcome := atom()
 }.
 
 -define(OF_MEMBERS, [members, node_allow, node_deny, settle_ms]).
@@ -49,6 +51,7 @@ parse(Given) ->
             key => Key,
             child => Child,
             lease => holt_atom:derive("holt.", Base, ".lease.holder"),
+            outcome => holt_atom:derive("holt.", Base, ".singleton.outcome"),
             lease_ms => maps:get(lease_ms, Options, 15000),
             poll_ms => maps:get(poll_ms, Options, 1000)
         },
@@ -135,22 +138,34 @@ topics(Id) ->
 
 %% @private
 -spec init(config()) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
-init(#{id := Id, store := Store, options := Options} = Config) ->
+init(#{id := Id, store := Store, options := Options, outcome := Outcome} = Config) ->
     ok = persistent_term:put({?MODULE, Id}, Config),
     Spec = fun(M, Arg) -> #{id => M, start => {M, start_link, [Arg]}, type => supervisor} end,
     Children =
         case Store of
             none ->
-                Start = {holt_supervisor, start_for_singleton, [Options]},
+                Start = {holt_supervisor, start_for_singleton, [Options, Outcome]},
                 [#{id => holt_supervisor, start => Start, type => supervisor}];
             _ ->
                 holt_entity_store:child_specs(Store) ++
                     [Spec(holt_registry, Options), Spec(holt_singleton_lease, Config)]
         end,
-    {ok, {#{strategy => rest_for_one, intensity => 5, period => 10}, Children}}.
+    First = #{id => outcome, start => {holt_singleton_outcome, start_link, [Config]}},
+    Last = #{id => greet, start => {holt_singleton_outcome, greet, [Config]}, restart => transient},
+    {ok, {#{strategy => rest_for_one, intensity => 5, period => 10}, [First | Children] ++ [Last]}}.
 
 %% @private
+%% The start function in the record of a singleton without a store.
 -spec start_child(Id :: term()) -> term().
 start_child(Id) ->
-    #{child := #{start := {Module, Function, Arguments}}} = find(Id),
+    Config = find(Id),
+    ok = holt_singleton_outcome:starting(Config),
+    case holt_singleton_outcome:has_finished(Config) of
+        true -> ignore;
+        false -> run(Config)
+    end.
+
+%% @doc Runs the start function of this node's specification.
+-spec run(config()) -> term().
+run(#{child := #{start := {Module, Function, Arguments}}}) ->
     apply(Module, Function, Arguments).

@@ -71,7 +71,7 @@ start_each(Name, [Spec | Rest] = Specs) ->
 wait(Name, Specs) ->
     try
         _ = holt_supervisor:wait_for_quorum(Name, infinity),
-        start_each(Name, Specs)
+        start_each(Name, unfinished(Specs))
     of
         ok ->
             ok;
@@ -88,6 +88,13 @@ wait(Name, Specs) ->
         %% The supervisor has ended.
         error:badarg -> ok
     end.
+
+%% A member of an earlier release would run a finished singleton again.
+-spec unfinished(Specs) -> Specs when Specs :: [holt_supervisor:child_spec()].
+unfinished([#{start := {holt_singleton_sup, start_child, [Id]}} = Spec]) ->
+    [Spec || not holt_singleton_outcome:has_finished(holt_singleton_sup:find(Id))];
+unfinished(Specs) ->
+    Specs.
 
 -spec pause(atom(), [holt_supervisor:child_spec()]) -> ok.
 pause(Name, Specs) ->

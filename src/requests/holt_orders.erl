@@ -279,8 +279,10 @@ with_needs(_Config, Child) ->
     maps:remove(needs, Child).
 
 %% The member runs another release; or the application whose supervisor is to start a named process
-%% has not started there yet, or has stopped.
+%% has not started there yet, or has stopped.  A singleton may be switched on for some members only.
+%% All callers try the members in the same order, so they still meet at one.
 -spec is_unable(atom(), Answer :: term()) -> boolean().
+is_unable(Name, ignore) -> map_get(in_background, holt_children:config(Name));
 is_unable(_Name, {error, {undef, [{_, _, _, _} | _]}}) -> true;
 is_unable(_Name, {error, Why}) when Why =:= undecodable_arguments; Why =:= not_ready -> true;
 is_unable(Name, {error, {noproc, _}}) -> map_get(names, holt_children:config(Name)) =/= none;
@@ -427,13 +429,8 @@ ask({_, Node} = Member, Name, Id, Order) ->
 
 %% A member that still had the record would start a new child of that id in vain.
 -spec note_end(order(), Name :: atom()) -> ok.
-note_end(Order, Name) when ?IS_END(Order) ->
-    case holt_nif:version(Name) of
-        {invalid, _} -> ok;
-        {Actor, Seq} -> holt_causal:note(#{Actor => {Name, node(), Seq}})
-    end;
-note_end(_Order, _Name) ->
-    ok.
+note_end(Order, Name) when ?IS_END(Order) -> holt_causal:note_own(Name);
+note_end(_Order, _Name) -> ok.
 
 %% The courier of a member that relays an order waits for its own replicas only.
 -spec send(holt_nif:member(), atom(), term(), order()) -> {ok, term()} | holt_remote:failure().
