@@ -382,10 +382,11 @@ address(Instance, Name) ->
         Sup -> {named, Sup, Instance, Name}
     end.
 
-%% The instance may come later in this node's tree than the caller.
+%% The instance may come later in this node's tree than the caller, and may start meanwhile.
 -spec unstarted_address(term(), name()) -> holt_target_process:address() | invalid().
 unstarted_address(Instance, Name) ->
-    case is_atom(Instance) andalso holt_elsewhere:is_expected() of
+    IsKnown = holt_elsewhere:is_expected() orelse holt_parts:supervisor(Instance) =/= Instance,
+    case is_atom(Instance) andalso IsKnown of
         true -> {named, holt_parts:name(Instance, processes), Instance, Name};
         false -> {invalid, no_instance}
     end.

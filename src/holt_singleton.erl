@@ -162,11 +162,14 @@ cast(Id, Request) ->
         false -> ?BADARG(no_singleton, [Id, Request])
     end.
 
-%% The singleton may come later in the tree of a booting node than its caller.
+%% The singleton may come later in the tree of a booting node than its caller.  The boot may also
+%% end between the first look and the others.
 -spec is_known(Id :: term()) -> boolean().
 is_known(Id) ->
-    holt_singleton_sup:find(Id) =/= none orelse holt_elsewhere:is_starting() orelse
-        (holt_elsewhere:is_expected() andalso holt_target_singleton:is_elsewhere(Id)).
+    holt_singleton_sup:find(Id) =/= none orelse holt_elsewhere:is_booting() orelse
+        holt_elsewhere:may_await_start() orelse
+        (holt_elsewhere:is_expected() andalso holt_target_singleton:is_elsewhere(Id)) orelse
+        holt_singleton_sup:find(Id) =/= none.
 
 %% @doc Returns `{ok, Token}' if this node holds a valid lease for the singleton, or else `error'.
 %%

@@ -71,6 +71,7 @@ start_each(Name, [Spec | Rest] = Specs) ->
 wait(Name, Specs) ->
     try
         _ = holt_supervisor:wait_for_quorum(Name, infinity),
+        ok = holt_orders:await_ready(Name),
         start_each(Name, unfinished(Specs))
     of
         ok ->

@@ -6,7 +6,7 @@
 
 -compile({no_auto_import, [nodes/1]}).
 
--export([is_expected/0, is_starting/0, is_booting/0]).
+-export([is_expected/0, may_await_start/0, is_starting/0, is_booting/0]).
 -export([nodes/1, running/1, candidates/1, node_of/1, forget/2, ask/3, ask/4]).
 
 -define(ASK_MS, 1000).
@@ -18,6 +18,15 @@
 -spec is_expected() -> boolean().
 is_expected() ->
     holt_lineage:child_of(self()) =/= none orelse is_starting().
+
+%% @doc Returns whether the caller may wait for the rest of this node's tree.  Any caller but a
+%% running child may be the one that holds it up.
+-spec may_await_start() -> boolean().
+may_await_start() ->
+    case holt_lineage:child_of(self()) of
+        #{role := Role} -> Role =/= starting andalso is_starting();
+        none -> false
+    end.
 
 %% @doc Returns whether the node is booting or starting an application.
 -spec is_starting() -> boolean().

@@ -14,7 +14,7 @@ supervisor(Instance) when is_atom(Instance) ->
     Sup = holt_parts:supervisor(Instance),
     case holt_children:find_config(Sup) of
         {ok, _HasStopped} -> {ok, Sup};
-        error -> unstarted(Instance, holt_elsewhere:is_expected())
+        error -> unstarted(Instance, holt_elsewhere:is_expected() orelse holt_nif:is_open(Sup))
     end;
 supervisor(_Instance) ->
     {invalid, no_instance}.

@@ -161,7 +161,7 @@ unknown_unless(IsExpected, Miss, Address, Request, Deadline) ->
 %% The instance may be next in this node's tree, or may have started while the others were asked.
 -spec runs_nowhere(address(), request()) -> holt_target:step().
 runs_nowhere(Address, Request) ->
-    IsNext = may_await_start(Request) andalso holt_elsewhere:is_starting(),
+    IsNext = may_await_start(Request),
     case {IsNext orelse resolve(Address, Request) =/= elsewhere, init:get_status(), Address} of
         {true, _, _} ->
             {pause, Request};
@@ -175,15 +175,9 @@ runs_nowhere(Address, Request) ->
             {done, {invalid, no_instance}}
     end.
 
-%% Any caller but a running child may be the one that holds up the start of the tree.
 -spec may_await_start(request()) -> boolean().
-may_await_start(#request{message = {messages, _}}) ->
-    true;
-may_await_start(#request{}) ->
-    case holt_lineage:child_of(self()) of
-        #{role := Role} -> Role =/= starting;
-        none -> false
-    end.
+may_await_start(#request{message = {messages, _}}) -> holt_elsewhere:is_starting();
+may_await_start(#request{message = {call, _}}) -> holt_elsewhere:may_await_start().
 
 -spec was_dead(pid(), holt_remote:timeout_ms()) -> boolean().
 was_dead(Pid, Ms) ->
