@@ -44,12 +44,18 @@ new_table() ->
 note(Versions) when is_map(Versions) -> maps:foreach(fun note/2, Versions);
 note(_Malformed) -> ok.
 
-%% @doc Notes this node's writes to a supervisor, which {@link history/1} otherwise leaves out.
+%% @doc Notes this node's writes to a supervisor and, in a names instance, to its registry.  Each
+%% start writes to these, so {@link history/1} has only their noted versions.  Otherwise every start
+%% would wait for those of other callers.
 -spec note_own(Supervisor :: atom()) -> ok.
 note_own(Name) ->
-    case holt_nif:version(Name) of
-        {invalid, _} -> ok;
-        {Actor, Seq} -> note(#{Actor => {Name, node(), Seq}})
+    note(versions_of(written_by_starts(Name))).
+
+-spec written_by_starts(Supervisor :: atom()) -> [Instance :: atom()].
+written_by_starts(Name) ->
+    case holt_children:find_config(Name) of
+        {ok, #{names := #{registry := Registry}}} -> [Name, Registry];
+        _ -> [Name]
     end.
 
 %% Concurrent callers must not lower a version.  If the row expires between the first two steps,
@@ -71,7 +77,7 @@ note(_Actor, _Malformed) ->
 %% @doc Returns what a start has to see that a caller on this node asks of this supervisor.
 -spec history(Supervisor :: atom()) -> versions().
 history(Name) ->
-    maps:merge(noted(), versions(Name)).
+    maps:merge(noted(), versions_of(instances() -- written_by_starts(Name))).
 
 -spec noted() -> versions().
 noted() ->
@@ -103,10 +109,13 @@ inherit(Versions) ->
 %% @doc Returns what this node has written to all instances but `Except'.
 -spec versions(Except :: atom()) -> versions().
 versions(Except) ->
+    versions_of(lists:delete(Except, instances())).
+
+-spec versions_of(Instances :: [atom()]) -> versions().
+versions_of(Names) ->
     maps:from_list([
         {Actor, {Name, node(), Seq}}
-     || Name <- instances(),
-        Name =/= Except,
+     || Name <- Names,
         {Actor, Seq} <- [holt_nif:version(Name)],
         is_integer(Seq),
         Seq > 0
@@ -115,8 +124,8 @@ versions(Except) ->
 %% @doc Returns the versions that this node has yet to reach.  They come from a peer: malformed
 %% entries are left out, and so are instances that do not run here.
 -spec pending(versions() | term()) -> versions().
-pending(Versions) when is_map(Versions) -> maps:filter(fun is_pending/2, Versions);
-pending(_Malformed) -> #{}.
+pending(Versions) when map_size(Versions) > 0 -> maps:filter(fun is_pending/2, Versions);
+pending(_NoneOrMalformed) -> #{}.
 
 -spec is_pending(term(), term()) -> boolean().
 is_pending(Actor, {Name, Node, Seq}) when is_atom(Name) ->

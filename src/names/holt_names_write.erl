@@ -35,8 +35,7 @@ start(#{restart := Restart} = Settings, Name, Start, Options, Avoided) ->
             _ when not is_boolean(Handoff), Handoff =/= default ->
                 {invalid, {bad_option, handoff, Handoff, "true or false"}};
             {{ok, _, Plain}, _} ->
-                More = [{avoid, Avoided} | [{handoff, Handoff} || is_boolean(Handoff)]],
-                Child = maps:merge(Plain, maps:from_list(More)),
+                Child = with_handoff(Handoff, Plain#{avoid => Avoided}),
                 case holt_deadline:within(fun() -> start(Settings, Name, Child) end, Timeout) of
                     {ok, Result} -> Result;
                     timeout -> {exit, timeout}
@@ -54,7 +53,13 @@ start(#{restart := Restart} = Settings, Name, Start, Options, Avoided) ->
 without_default_shutdown(#{shutdown := default} = Spec) -> maps:remove(shutdown, Spec);
 without_default_shutdown(Spec) -> Spec.
 
+-spec with_handoff(boolean() | default, Child) -> Child when Child :: holt_child:child().
+with_handoff(default, Child) -> Child;
+with_handoff(IsOn, Child) -> Child#{handoff => IsOn}.
+
 -spec with_options(term(), Defaults :: map(), fun((map()) -> term())) -> term().
+with_options(Options, Defaults, Do) when Options =:= #{} ->
+    Do(Defaults);
 with_options(Options, Defaults, Do) ->
     case holt_options:merge(Options, Defaults) of
         {ok, All} when map_size(All) =:= map_size(Defaults) -> Do(All);
@@ -134,6 +139,7 @@ register(#{registry := Registry, supervisor := Sup}, Name, Pid) when is_pid(Pid)
             case holt_write:register(Registry, Name, <<>>, Options) of
                 ok ->
                     ok = holt_succession:note_name(Registry, Name, Pid),
+                    ok = holt_causal:note_own(Sup),
                     yes;
                 {error, Reason} ->
                     ok = holt_lineage:refused(Registry, Name, Reason),
@@ -168,12 +174,14 @@ is_started_for(Keeper) ->
 %% @doc Removes a name.
 -spec unregister(holt_named:settings(), Name :: term(), Options :: term()) ->
     ok | {error, term()} | invalid().
-unregister(Settings, Name, Options) ->
-    with_options(Options, #{stop => false}, fun
+unregister(#{supervisor := Sup} = Settings, Name, Options) ->
+    Result = with_options(Options, #{stop => false}, fun
         (#{stop := true}) -> remove(Settings, Name, stop);
         (#{stop := false}) -> remove(Settings, Name, release);
         (#{stop := Other}) -> {invalid, {bad_option, stop, Other, "true or false"}}
-    end).
+    end),
+    ok = holt_causal:note_own(Sup),
+    Result.
 
 -spec remove(holt_named:settings(), term(), stop | release) -> ok | {error, term()} | invalid().
 remove(#{registry := Registry, supervisor := Sup}, Name, Order) ->

@@ -46,6 +46,8 @@
 -type item() ::
     {order, reference(), Id :: term(), holt_orders:order()}
     | {answer, reference(), answer()}
+    %% An answer that has yet to get its version.  It is never sent.
+    | {result, reference(), Answer :: term()}
     | {sent, SystemMs :: integer()}
     %% What the starts of this batch have to see.  Release 0.4.0 ignores it.
     | {history, holt_causal:versions()}
@@ -147,8 +149,8 @@ handle_info({holt_orders, {Name, Node} = Member, Items}, Data) when
     Versions = value(versions, Items),
     ok = note_changes(Answered, Versions),
     go_on(see(Node, Answered, Versions, Next));
-handle_info({{worker, Member, Ref}, _Monitor, process, _, Exit}, #data{name = Name} = Data) ->
-    go_on(put({answer, Ref, holt_remote:with_version(result(Exit), Name)}, Member, Data));
+handle_info({{worker, Member, Ref}, _Monitor, process, _, Exit}, Data) ->
+    go_on(put({result, Ref, result(Exit)}, Member, Data));
 handle_info({again, Member, Items}, #data{boxes = Boxes} = Data) ->
     Newer = maps:get(Member, Boxes, []),
     go_on(Data#data{boxes = Boxes#{Member => Newer ++ wanted(Member, Items, Data)}});
@@ -196,11 +198,9 @@ send({Peer, Node} = Member, Items, #data{name = Name} = Data) ->
             Name -> map_get(courier, holt_children:config(Name));
             _ -> process_name(Peer)
         end,
-    Written = lists:keymember(answer, 1, Items) andalso holt_causal:versions(Name),
-    Versions = [{versions, Written} || is_map(Written), map_size(Written) > 0],
     Sent = [{sent, os:system_time(millisecond)} || lists:keymember(order, 1, Items)],
     History = [{history, holt_causal:history(Name)} || lists:any(fun is_start/1, Items)],
-    Message = {holt_orders, {Name, node()}, Sent ++ History ++ Versions ++ lists:reverse(Items)},
+    Message = {holt_orders, {Name, node()}, Sent ++ History ++ with_versions(Name, Items)},
     case erlang:send({Courier, Node}, Message, [noconnect, nosuspend]) of
         nosuspend ->
             _ = erlang:send_after(?BUSY_MS, self(), {again, Member, Items}),
@@ -208,6 +208,23 @@ send({Peer, Node} = Member, Items, #data{name = Name} = Data) ->
         _ ->
             Data
     end.
+
+%% Returns the items in the order in which they came.  One look at the versions serves all answers.
+-spec with_versions(Name :: atom(), NewestFirst :: [item()]) -> [item()].
+with_versions(Name, Items) ->
+    case lists:keymember(result, 1, Items) of
+        true ->
+            Own = holt_nif:version(Name),
+            Answers = [with_version(Item, Own) || Item <- lists:reverse(Items)],
+            [{versions, holt_causal:versions(Name)} | Answers];
+        false ->
+            lists:reverse(Items)
+    end.
+
+-spec with_version(item(), {holt_nif:actor(), non_neg_integer()} | holt_nif:invalid()) -> item().
+with_version({result, Ref, _Answer}, {invalid, _} = Invalid) -> {answer, Ref, Invalid};
+with_version({result, Ref, Answer}, {Actor, Seq}) -> {answer, Ref, {Answer, Actor, Seq}};
+with_version(Item, _Version) -> Item.
 
 -spec watch(member(), #data{}) -> #data{}.
 watch(Member, #data{asked = Asked} = Data) when is_map_key(Member, Asked) ->
@@ -325,8 +342,7 @@ open({Tag, Ref, Id, Order}, Member, {Answered, #data{name = Name} = Data}) when
             _ = spawn_opt(?MODULE, work, [Name, Id, Order], Options),
             {Answered, Data};
         false ->
-            Refusal = holt_remote:with_version({error, unsupported}, Name),
-            {Answered, put({answer, Ref, Refusal}, Member, Data)}
+            {Answered, put({result, Ref, {error, unsupported}}, Member, Data)}
     end;
 open({answer, Ref, Answer}, Member, {Answered, #data{asked = Asked} = Data}) ->
     case Asked of
@@ -352,6 +368,8 @@ result(Reason) -> {error, {request_crashed, Reason}}.
 %% Whoever is told that something was done is to find it done.  The last change is seen after all
 %% others.
 -spec see(node(), [{gen_server:from(), {ok, answer()}}], Versions :: term(), #data{}) -> #data{}.
+see(_Node, [], _Versions, Data) ->
+    Data;
 see(Node, Answered, Versions, #data{name = Name, replica = Replica, unseen = Unseen} = Data) ->
     Changes = [{Actor, Seq} || {_, {ok, {{done, _, Seq}, Actor, _}}} <- Answered],
     {Actor, Seq} = lists:max([{0, 0} | Changes]),

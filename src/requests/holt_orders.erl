@@ -405,10 +405,7 @@ ask({Name, Node}, Name, Id, Order) when Node =:= node() ->
 ask({_, Node} = Member, Name, Id, Order) ->
     case send(Member, Name, Id, Order) of
         {ok, {{done, Answer, Seq}, Actor, _}} ->
-            %% By a link it nearly always is here already.
-            IsHere = fun() -> holt_nif:reached(Name, Actor, Seq) =:= true end,
-            _ = IsHere() orelse holt_replica:await(Name, Node, Actor, Seq, ?FOREVER_MS),
-            case IsHere() of
+            case has_arrived(Name, Node, Actor, Seq) of
                 true when ?IS_END(Order) ->
                     ok = holt_causal:note(#{Actor => {Name, Node, Seq}}),
                     Answer;
@@ -425,6 +422,17 @@ ask({_, Node} = Member, Name, Id, Order) ->
             {error, {no_instance, Node}};
         {error, Reason} ->
             {error, Reason}
+    end.
+
+%% Over a direct connection, the courier has waited for the change already.
+-spec has_arrived(Name :: atom(), node(), holt_nif:actor(), holt_nif:seq() | 0) -> boolean().
+has_arrived(Name, Node, Actor, Seq) ->
+    case holt_nif:reached(Name, Actor, Seq) of
+        true ->
+            true;
+        _ ->
+            _ = holt_replica:await(Name, Node, Actor, Seq, ?FOREVER_MS),
+            holt_nif:reached(Name, Actor, Seq) =:= true
     end.
 
 %% A member that still had the record would start a new child of that id in vain.

@@ -69,31 +69,31 @@ defmodule Holt.ReachTest do
   test "a start sees what its caller has written, on whichever node", %{db: db} do
     %{nodes: [a, slow, c] = nodes} = cluster(3, db, Kinds.tree(db, [], @options))
     Kinds.ready(nodes)
-    replica = Test.call(slow, Process, :whereis, [:"holt.Elixir.Lab.Names"])
     {:ok, _} = Test.call(a, Lab.Kinds, :start, [{:child, 0}, []])
     {:ok, _} = Test.call(a, Holt.Supervisor, :move, [Lab.Unique, {:child, 0}, c])
 
-    for {name, node} <- [own: a, remote: c],
-        do:
-          :yes =
-            Test.call(node, :holt_registry, :register_name, [{Lab.Names, name}, Lab.book(node)])
+    for {name, node} <- [own: a, remote: c, default: a], registry <- [Lab.Names, :holt_default] do
+      :yes = Test.call(node, :holt_registry, :register_name, [{registry, name}, Lab.book(node)])
+    end
 
     for node <- [a, c], sup <- [:holt_default, Lab.Unique, Lab.Dynamic] do
       if sup != Lab.Unique or node != c, do: drain(node, sup)
     end
 
-    for {name, module, function, instance} <- [
-          {{:child, 0}, Holt.Supervisor, :terminate_child, Lab.Unique},
-          {:own, Holt.Registry, :unregister, Lab.Names},
-          {:remote, Holt.Registry, :unregister, Lab.Names}
+    for {registry, name, {module, function, instance}} <- [
+          {Lab.Names, {:child, 0}, {Holt.Supervisor, :terminate_child, Lab.Unique}},
+          {Lab.Names, :own, {Holt.Registry, :unregister, Lab.Names}},
+          {Lab.Names, :remote, {Holt.Registry, :unregister, Lab.Names}},
+          {:holt_default, :default, {Holt.Names, :unregister_name, :holt_default}}
         ] do
-      :ok = Test.await_in_sync(Lab.Names, 30_000)
+      :ok = Test.await_in_sync(registry, 30_000)
+      replica = Test.call(slow, Process, :whereis, [:holt_replica.process_name(registry)])
       :ok = Test.call(slow, :sys, :suspend, [replica])
       :ok = Test.call(a, module, function, [instance, name])
       drain(c, Lab.Unique)
 
       book = Lab.book(a)
-      options = [in_init: {Lab.Reach, :look, [book, name]}]
+      options = [in_init: {Lab.Reach, :look, [book, {registry, name}]}]
       keys = for kind <- Kinds.all() -- [:singleton, :leased], do: {kind, name}
       for key <- keys, do: Test.call(a, :erlang, :spawn, [Lab.Kinds, :start, [key, options]])
       addressed = [{Lab.Unique, slow}, worker({:addressed, name}, options)]

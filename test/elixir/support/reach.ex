@@ -52,7 +52,7 @@ defmodule Lab.Reach do
   end
 
   @doc "For `in_init`: sends a book the holder of a name."
-  def look(book, name), do: send(book, {node(), Holt.Registry.whereis_name({Lab.Names, name})})
+  def look(book, name), do: send(book, {node(), Holt.Registry.whereis_name(name)})
 
   @doc "Starts a worker if this node has switched it on, and notes the attempt in a book."
   def start_if_on(book, key) do
