@@ -229,6 +229,8 @@ defmodule Holt do
   The request is handled at most once, and never by a process that has handed over its state. The
   caller exits with `{:noproc, _}` for an unknown name. As with any call, it also exits on a
   timeout, if the process exits without replying, or if its node is lost.
+
+  The name may also be the via name of a server inside a named supervisor.
   """
   @spec call(name(), term(), timeout()) :: term()
   defdelegate call(name, request, timeout), to: :holt

@@ -234,6 +234,8 @@ call(Instance, Name, Request) ->
 %% The request is handled at most once, and never by a process that has handed over its state. The
 %% caller exits with `{noproc, _}' for an unknown name. As with any call, it also exits on a
 %% timeout, if the process exits without replying, or if its node is lost.
+%%
+%% The name may also be the via name of a server inside a named supervisor.
 -spec call(instance(), name(), Request :: term(), timeout()) -> term().
 call(Instance, Name, Request, Timeout) ->
     ?RESULT(do_call(Instance, Name, Request, Timeout), [Instance, Name, Request, Timeout]).

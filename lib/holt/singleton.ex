@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.Singleton do
   @moduledoc """
-  Runs one child on one node of the cluster. Put it in the same place in every node's tree.
+  Runs one child on one node of the cluster. Put it in every node's tree.
 
   Without a store the singleton is eventually consistent: during a netsplit each side runs a copy,
   and one stops when the cluster heals.
@@ -30,6 +30,10 @@ defmodule Holt.Singleton do
   Returns `{:ok, pid}` without waiting for the child. An invalid option raises `ArgumentError`. The
   child restarts according to its restart type, and a start that fails is repeated. Neither reaches
   the caller.
+
+  A child of any restart type fails over. If it returns `:ignore`, the other nodes are asked, and so
+  is each node that starts later. One that exits without a crash and is not to be restarted stays
+  finished, for as long as any node has the singleton in its tree.
 
   With a store, a node on which the child fails twice in a row backs off, for up to 30 seconds. A
   run of five seconds ends the row. The lease is released only when the processes below the child
@@ -108,7 +112,8 @@ defmodule Holt.Singleton do
 
   With a store, a child that is down is `:waiting`, and the members are asked for their leases. The
   `:reason` is `:lease_held` if the child is starting or has ended on `:member`, or `:no_lease` if
-  no member that answers holds one. The members' logs then show the store's or the child's error.
+  no member that answers holds one. Unless the child has returned `:ignore`, the members' logs then
+  show the store's or the child's error.
 
       iex> child = Supervisor.child_spec({Agent, fn -> 42 end}, id: Doc.Explained)
       iex> {:ok, _} = Holt.Singleton.start_link(child: child, settle_ms: 1)

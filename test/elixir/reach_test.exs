@@ -94,7 +94,7 @@ defmodule Holt.ReachTest do
 
       book = Lab.book(a)
       options = [in_init: {Lab.Reach, :look, [book, {registry, name}]}]
-      keys = for kind <- Kinds.all() -- [:singleton, :leased], do: {kind, name}
+      keys = for kind <- Kinds.dynamic(), do: {kind, name}
       for key <- keys, do: Test.call(a, :erlang, :spawn, [Lab.Kinds, :start, [key, options]])
       addressed = [{Lab.Unique, slow}, worker({:addressed, name}, options)]
       Test.call(a, :erlang, :spawn, [Holt.Supervisor, :start_child, addressed])
