@@ -7,6 +7,7 @@ defmodule Holt.ReachTest do
   alias Holt.Test
 
   @moduletag timeout: 180_000
+  @processes :"holt_default.processes"
   @options [supervisor: [settle_ms: 100], lease: [lease_ms: 3000, poll_ms: 100]]
 
   setup_all do: Kinds.database()
@@ -55,11 +56,22 @@ defmodule Holt.ReachTest do
     # This node has seen no move, so only the records tell it of the names inside the trees.
     third = Test.add_node(cluster)
     Kinds.once(Kinds.ready([second, third]), keys)
+    scheduler = :holt_children.process_name(@processes)
+    :ok = Test.call(third, :sys, :suspend, [scheduler])
     :ok = Test.kill(second)
     gone = &(&1 == nil or node(&1) != second)
     found = fn -> Lab.all(third, {GenServer, :whereis}, Enum.map(keys, &[Lab.Kinds.via(&1)])) end
     Lab.await(fn -> Enum.all?(found.(), gone) end)
+    assert call_named_briefly(third) == [exit: :timeout, exit: :timeout]
+    :ok = Test.call(third, :sys, :resume, [scheduler])
     assert Test.call(third, Lab.Reach, :visit, [Lab.book(third), keys, :op]) == {:op, []}
+
+    # An instance that has started, but has no records yet, does not take the names for unknown.
+    replicas = for name <- [:holt_default, @processes], do: [:holt_replica.process_name(name)]
+    [:ok, :ok] = Lab.all(third, {:sys, :suspend}, replicas)
+    {:ok, _} = Test.call(stopped, Supervisor, :restart_child, [:holt_sup, :holt_default])
+    assert call_named_briefly(stopped) == [exit: :timeout, exit: :timeout]
+    [:ok, :ok] = Lab.all(third, {:sys, :resume}, replicas)
 
     inner = {:inside_named, 1}
     :ok = Test.call(third, Holt, :unregister_name, [inner])
@@ -164,6 +176,10 @@ defmodule Holt.ReachTest do
     wrap = fn %{id: {kind, _}} = spec -> Holt.Singleton.child_spec([child: spec] ++ more[kind]) end
     [:holt_ct_postgres.pool(db) | Enum.map(specs, wrap)]
   end
+
+  defp call_named_briefly(node),
+    do:
+      Lab.all(node, {Holt, :call}, for(kind <- [:named, :inside_named], do: [{kind, 1}, :ops, 100]))
 
   defp drain(node, sup), do: :ok = Test.call(node, :holt_supervisor, :drain, [sup, %{}])
   defp worker(id, options), do: %{id: id, start: {Lab.Worker, :start_link, [options]}}
