@@ -12,37 +12,13 @@
 %% of a start.  The messages are hints: one that is lost is sent again with the next wait.
 -spec announce(holt_target:target()) -> ok.
 announce(Target) ->
-    case own_start([self() | ancestors()]) of
-        {Name, Id} ->
+    case holt_lineage:current_start() of
+        {Name, Id, _Keeper} ->
             ok = holt_children:notify(Name, {start_waits, Id}),
             lists:foreach(fun want/1, children(Target));
         none ->
             ok
     end.
-
--spec ancestors() -> [term()].
-ancestors() ->
-    case get('$ancestors') of
-        Ancestors when is_list(Ancestors) -> Ancestors;
-        _ -> []
-    end.
-
-%% The ancestors of a child end with its keeper and the name of its supervisor.
--spec own_start(Lineage :: [term()]) -> {Name :: atom(), Id :: term()} | none.
-own_start([Keeper, Name]) ->
-    case holt_children:find_config(Name) of
-        {ok, Config} ->
-            case holt_keepers:start_of(Config, Keeper) of
-                {ok, Id} -> {Name, Id};
-                error -> none
-            end;
-        error ->
-            none
-    end;
-own_start([_ | Ancestors]) ->
-    own_start(Ancestors);
-own_start(_End) ->
-    none.
 
 %% A singleton has a queue of its own, and an entity is started by its caller.
 -spec children(holt_target:target()) -> [{Supervisor :: atom(), Id :: term()}].
@@ -54,14 +30,14 @@ children({holt_target_process, {named, Sup, Registry, Name}}) ->
         _ -> [{Sup, Name}]
     end;
 children({holt_target_process, {via, Sup, Module, Name}}) ->
-    holders(Sup, holt_target_process:registry_key(Module, Name));
+    holders(Sup, holt_lookup:registry_key(Module, Name));
 children(_Other) ->
     [].
 
 -spec holders(Sup, {Registry :: atom(), Key :: term()} | none) -> [{Sup, Id :: term()}] when
     Sup :: atom().
 holders(Sup, {Registry, Key}) ->
-    [{Sup, Id} || Id <- holt_reservations:holders(Sup, holt_child:name_hash(Registry, Key))];
+    [{Sup, Id} || Id <- holt_succession:claimants(Sup, Registry, Key)];
 holders(_Sup, none) ->
     [].
 
