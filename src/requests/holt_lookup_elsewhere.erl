@@ -109,8 +109,14 @@ without_process(_Nodes, {via, _Sup, _Module, _Name}, false) ->
 if_claimed(_Nodes, _Sup, none) ->
     again;
 if_claimed(Nodes, Sup, {Registry, Key}) ->
-    Listed = ask(Nodes, holt_reservations, holders, [Sup, holt_child:name_hash(Registry, Key)]),
-    Ids = lists:uniq(lists:append([holt_succession:claimants(Sup, Registry, Key) | Listed])),
+    Hash = holt_child:name_hash(Registry, Key),
+    Claims =
+        case ask(Nodes, holt_succession, claimants, [Sup, Registry, Key]) of
+            %% Release 0.4.0 knows only the names in the records.
+            [] -> ask(Nodes, holt_reservations, holders, [Sup, Hash]);
+            Answers -> Answers
+        end,
+    Ids = lists:uniq(lists:append([holt_succession:claimants(Sup, Registry, Key) | Claims])),
     case lists:any(fun(Id) -> has_record(Nodes, Sup, Id) end, Ids) of
         true -> again;
         false -> none
