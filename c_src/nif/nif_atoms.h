@@ -17,6 +17,7 @@
   XX(actors)                                                                   \
   XX(adopted)                                                                  \
   XX(again)                                                                    \
+  XX(age)                                                                      \
   XX(all)                                                                      \
   XX(already_registered)                                                       \
   XX(back)                                                                     \
@@ -40,10 +41,12 @@
   XX(early)                                                                    \
   XX(encoded)                                                                  \
   XX(ended)                                                                    \
+  XX(epoch)                                                                    \
   XX(error)                                                                    \
   XX(exists)                                                                   \
   XX(exit)                                                                     \
   XX(fingerprint)                                                              \
+  XX(first)                                                                    \
   XX(flap_ms_max)                                                              \
   XX(forget_after_ms)                                                          \
   XX(fun_in_key)                                                               \

@@ -197,6 +197,62 @@ nif_child_get(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
                : answer;
 }
 
+/* child_rank(Name, Id) ->
+ *     new | {age | first | epoch, Number} | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_child_rank(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  struct nif_call call;
+  ERL_NIF_TERM answer;
+  if (!nif_call_begin(&call, env, NIF_CHILDREN, argc, argv, "child_rank",
+                      nif_child_rank, &answer)) {
+    return answer;
+  }
+  if (!nif_read_lock(call.instance)) {
+    return nif_call_closed(&call);
+  }
+  const struct holt_rank rank =
+    holt_child_rank(call.instance->replica, holt_key_bytes(&call.key),
+                    holt_key_size(&call.key));
+  nif_read_unlock(call.instance);
+  nif_call_end(&call);
+  const ERL_NIF_TERM tags[] = { [HOLT_RANK_AGE] = nif_atoms.age,
+                                [HOLT_RANK_FIRST] = nif_atoms.first,
+                                [HOLT_RANK_EPOCH] = nif_atoms.epoch };
+  return rank.type == HOLT_RANK_PLAIN
+           ? nif_atoms.new
+           : enif_make_tuple2(env, tags[rank.type],
+                              enif_make_uint64(env, rank.number));
+}
+
+/* child_displaced(Name, Id) -> {ok, Member} | none | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_child_displaced(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  struct nif_call call;
+  ERL_NIF_TERM answer;
+  if (!nif_call_begin(&call, env, NIF_CHILDREN, argc, argv, "child_displaced",
+                      nif_child_displaced, &answer)) {
+    return answer;
+  }
+  if (!nif_read_lock(call.instance)) {
+    return nif_call_closed(&call);
+  }
+  const struct holt_replica *const replica = call.instance->replica;
+  struct holt_child child;
+  const struct holt_member *const member =
+    holt_child_get(replica, holt_key_bytes(&call.key), holt_key_size(&call.key),
+                   &child)
+      ? holt_child_displaced(replica, &child)
+      : NULL;
+  answer = member != NULL
+             ? enif_make_tuple2(env, nif_atoms.ok, nif_member_term(env, member))
+             : nif_atoms.none;
+  nif_read_unlock(call.instance);
+  nif_call_end(&call);
+  return answer;
+}
+
 /* child_may_move(Name, Id) -> boolean() | {invalid, Reason}. */
 ERL_NIF_TERM
 nif_child_may_move(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])

@@ -10,6 +10,10 @@
 
 ERL_NIF_TERM nif_child_run(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_child_end(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_child_rank(ErlNifEnv *env, int argc,
+                            const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_child_displaced(ErlNifEnv *env, int argc,
+                                 const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_child_renew(ErlNifEnv *env, int argc,
                              const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_child_give(ErlNifEnv *env, int argc,

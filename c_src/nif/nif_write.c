@@ -15,6 +15,7 @@ struct claim {
   ErlNifPid pid;
   struct nif_local process;
   uint8_t flags;
+  struct holt_rank rank;
   ErlNifUInt64 replaces_actor;
   ErlNifUInt64 replaces_birth;
   bool for_caller; /* Where only owners may, it is for nobody else. */
@@ -62,8 +63,8 @@ claim_row(struct nif_call *call, struct claim *claim)
     .replaces_actor = claim->replaces_actor,
     .replaces_birth = claim->replaces_birth
   };
-  return holt_replica_register(call->instance->replica, &now, &registration,
-                               &claim->seq);
+  return holt_replica_register_ranked(call->instance->replica, &now,
+                                      &registration, claim->rank, &claim->seq);
 }
 
 /* Has the holder just ended, unheard of?  Then its name is free from now on. */
@@ -238,7 +239,30 @@ claim_call(struct claim *claim, ErlNifEnv *env, int argc,
   return claimed;
 }
 
-/* register(Name, Key, ValueBin, Pid) ->
+/* new | {age | first | epoch, Number}. */
+static bool
+rank_of(ErlNifEnv *env, ERL_NIF_TERM term, struct holt_rank *rank)
+{
+  int arity;
+  const ERL_NIF_TERM *parts;
+  ErlNifUInt64 number;
+  *rank = (struct holt_rank){ .type = HOLT_RANK_PLAIN };
+  if (enif_get_tuple(env, term, &arity, &parts) == 0 || arity != 2 ||
+      enif_get_uint64(env, parts[1], &number) == 0) {
+    return term == nif_atoms.new;
+  }
+  rank->number = number;
+  if (parts[0] == nif_atoms.age) {
+    rank->type = HOLT_RANK_AGE;
+  } else if (parts[0] == nif_atoms.first) {
+    rank->type = HOLT_RANK_FIRST;
+  } else if (parts[0] == nif_atoms.epoch) {
+    rank->type = HOLT_RANK_EPOCH;
+  }
+  return rank->type != HOLT_RANK_PLAIN;
+}
+
+/* register(Name, Key, ValueBin, Pid[, Rank]) ->
  *     {ok, ReplicaPid} | {error, {already_registered, Pid}} |
  *     {error, not_alive | not_owner | no_quorum} |
  *     {error, {too_large, Bytes, Max}} | {invalid, Reason}. */
@@ -246,6 +270,9 @@ ERL_NIF_TERM
 nif_register(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
   struct claim claim = { .for_caller = true };
+  if (argc == 5 && !rank_of(env, argv[4], &claim.rank)) {
+    return enif_make_badarg(env);
+  }
   ERL_NIF_TERM answer;
   return claim_call(&claim, env, argc, argv, "register", nif_register, &answer)
            ? enif_make_tuple2(env, nif_atoms.ok,
@@ -253,11 +280,11 @@ nif_register(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
            : answer;
 }
 
-/* new | standby | {replace, Actor, Birth}. */
+/* Rank | standby | {replace, Actor, Birth}. */
 static bool
 claim_kind_of(ErlNifEnv *env, ERL_NIF_TERM term, struct claim *claim)
 {
-  if (term == nif_atoms.new || term == nif_atoms.standby) {
+  if (rank_of(env, term, &claim->rank) || term == nif_atoms.standby) {
     claim->flags = term == nif_atoms.standby ? HOLT_REGISTER_STANDBY : 0;
     return true;
   }
@@ -277,7 +304,7 @@ written(ErlNifEnv *env, uint64_t actor, uint64_t seq)
                           enif_make_uint64(env, seq));
 }
 
-/* claim(Name, Key, ValueBin, Pid, new | standby | {replace, Actor, Birth}) ->
+/* claim(Name, Key, ValueBin, Pid, Rank | standby | {replace, Actor, Birth}) ->
  *     {ok, Actor, Seq} | {error, not_found | changed | unsupported} |
  *     what register/4 refuses. */
 ERL_NIF_TERM
@@ -291,6 +318,44 @@ nif_claim(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return claim_call(&claim, env, argc, argv, "claim", nif_claim, &answer)
            ? written(env, claim.actor, claim.seq)
            : answer;
+}
+
+/* rerank(Name, Key, Pid, Rank) -> ok | none | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_rerank(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  ErlNifPid pid;
+  struct holt_rank rank;
+  if (enif_get_local_pid(env, argv[2], &pid) == 0 ||
+      !rank_of(env, argv[3], &rank)) {
+    return enif_make_badarg(env);
+  }
+  struct nif_call call;
+  ERL_NIF_TERM answer;
+  if (!nif_call_begin(&call, env, NIF_NAMES, argc, argv, "rerank", nif_rerank,
+                      &answer)) {
+    return answer;
+  }
+  if (!nif_lock(call.instance)) {
+    return nif_call_closed(&call);
+  }
+  struct holt_view view;
+  const bool found = nif_call_find_own(&call, &pid, &view);
+  const bool heavy = found && nif_too_heavy(view.value_size);
+  int rv = HOLT_ERR_NOT_FOUND;
+  if (found && !heavy) {
+    const struct holt_time now = nif_now(env);
+    rv = holt_replica_rerank(call.instance->replica, &now, view.birth, rank);
+  }
+  nif_unlock_wake(env, call.instance);
+  nif_call_end(&call);
+  if (heavy) {
+    return nif_go_dirty(env, "rerank", nif_rerank, argc, argv);
+  }
+  if (rv == HOLT_ERR_NOMEM) {
+    return nif_invalid(env, nif_atoms.no_memory);
+  }
+  return rv == 0 ? nif_atoms.ok : nif_atoms.none;
 }
 
 /*--------------------------------------------------------------------

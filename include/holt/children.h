@@ -86,6 +86,18 @@ HOLT_API void holt_child_of_view(const struct holt_replica *replica,
 HOLT_API void holt_child_origin(const struct holt_child *child, uint64_t *actor,
                                 uint64_t *seq);
 
+/* Returns the rank for the names of a child that runs or starts here.  With it,
+ * a registry prefers the copy of the child that has the better claim.  If the
+ * rank of a running child rises, the host gets a RUN task. */
+HOLT_API struct holt_rank holt_child_rank(const struct holt_replica *replica,
+                                          const uint8_t *id, size_t id_size);
+
+/* Returns the present peer from which the child was taken without a majority,
+ * or NULL.  That peer may still run the child, and then restores its claim.
+ * `child` must come from holt_child_get() or holt_child_of_view(). */
+HOLT_API const struct holt_member *holt_child_displaced(
+  const struct holt_replica *replica, const struct holt_child *child);
+
 /* It runs here.  Of a child that is ours this is its new value; one whose owner
  * is not there is taken over.  If a user has just started it (anew), then a
  * child that is not known, or has ended, begins with that.  *seq is what others

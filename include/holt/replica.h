@@ -233,6 +233,34 @@ HOLT_API int holt_replica_register(struct holt_replica *replica,
                                    const struct holt_registration *registration,
                                    uint64_t *birth);
 
+/* How a unique name ranks against the names of other copies of its process.
+ * holt_child_rank() returns one. */
+enum holt_rank_type {
+  HOLT_RANK_PLAIN, /* By the policy, as registered now. */
+  HOLT_RANK_AGE,   /* Below all older rows.  number: a stamp, or 0 for now. */
+  HOLT_RANK_FIRST, /* Likewise, but by the policy against a hidden row. */
+  HOLT_RANK_EPOCH  /* Above the rows of earlier epochs.  number: the epoch. */
+};
+
+struct holt_rank {
+  enum holt_rank_type type;
+  uint64_t number;
+};
+
+/* Registers as holt_replica_register() does.  The rank has no effect on
+ * duplicate keys, or on a registration with flags. */
+HOLT_API int holt_replica_register_ranked(
+  struct holt_replica *replica, const struct holt_time *now,
+  const struct holt_registration *registration, struct holt_rank rank,
+  uint64_t *birth);
+
+/* Replaces a local registration with one of this rank and a new birth, unless
+ * it has the rank, is a standby or has a duplicate key.  The name is never
+ * without its holder.  HOLT_ERR_NOT_FOUND, HOLT_ERR_NOMEM. */
+HOLT_API int holt_replica_rerank(struct holt_replica *replica,
+                                 const struct holt_time *now, uint64_t birth,
+                                 struct holt_rank rank);
+
 /* Take a registration of a local process away.  *seq becomes the version at
  * which it is gone.  HOLT_ERR_NOT_FOUND: there is none of this birth. */
 HOLT_API int holt_replica_unregister(struct holt_replica *replica,

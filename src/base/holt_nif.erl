@@ -14,7 +14,9 @@
 %% Names: called by any process.
 -export([
     register/4,
+    register/5,
     claim/5,
+    rerank/4,
     unregister/3,
     drop/2,
     reap/2,
@@ -63,6 +65,8 @@
 -export([
     child_run/4,
     child_end/2,
+    child_rank/2,
+    child_displaced/2,
     child_renew/2,
     child_give/3,
     child_may_move/2,
@@ -120,6 +124,7 @@
     birth/0,
     seq/0,
     refusal/0,
+    rank/0,
     claimed/0,
     rival/0,
     explained/0,
@@ -190,7 +195,9 @@
 }.
 %% What a claim is: a new registration; one that waits behind the others of its name; one
 %% that takes the place of another.
--type claimed() :: new | standby | {replace, actor(), birth()}.
+-type claimed() :: rank() | standby | {replace, actor(), birth()}.
+%% `struct holt_rank' of include/holt/replica.h.
+-type rank() :: new | {age | first, Stamp :: non_neg_integer()} | {epoch, pos_integer()}.
 %% A registration of a name, with all that its rank is made of.
 -type explained() :: #{
     actor := actor(),
@@ -258,6 +265,15 @@ priv_dir() ->
 -spec register(Name :: atom(), Key :: term(), Value :: binary(), pid()) ->
     {ok, Replica :: pid()} | refusal() | invalid().
 register(_Name, _Key, _Value, _Pid) -> erlang:nif_error(not_loaded).
+
+%% @doc Does the same with a rank.
+-spec register(Name :: atom(), Key :: term(), Value :: binary(), pid(), rank()) ->
+    {ok, Replica :: pid()} | refusal() | invalid().
+register(_Name, _Key, _Value, _Pid, _Rank) -> erlang:nif_error(not_loaded).
+
+%% @doc Gives the name of a local process another rank.
+-spec rerank(Name :: atom(), Key :: term(), pid(), rank()) -> ok | none | invalid().
+rerank(_Name, _Key, _Pid, _Rank) -> erlang:nif_error(not_loaded).
 
 %% @doc Register a key for a process of this node.
 %%
@@ -517,6 +533,14 @@ child_end(_Name, _Id) -> erlang:nif_error(not_loaded).
 -spec child_renew(Name :: atom(), Id :: term()) ->
     {ok, seq()} | {error, not_found | exists} | invalid().
 child_renew(_Name, _Id) -> erlang:nif_error(not_loaded).
+
+%% @doc Returns the rank for the names of a child that runs or starts here.
+-spec child_rank(Name :: atom(), Id :: term()) -> rank() | invalid().
+child_rank(_Name, _Id) -> erlang:nif_error(not_loaded).
+
+%% @doc Returns the present peer from which a child was taken without a majority.
+-spec child_displaced(Name :: atom(), Id :: term()) -> {ok, member()} | none | invalid().
+child_displaced(_Name, _Id) -> erlang:nif_error(not_loaded).
 
 %% @doc A child that was ours does not run here any more: this actor is to run it; 0: the first
 %% in line.

@@ -7,6 +7,7 @@
  *     attributes.c what members say of themselves: weights, labels
  *     hearing.c    what was taken over waits until the others have been heard
  *     standing.c   claims that most members agree to are confirmed
+ *     rank.c       the names of a child rank as its claim does
  *     waking.c     a member that was paused gives way to its successors
  *
  * A record is two entries of the map under the child's id.  A start creates an
@@ -125,6 +126,7 @@ struct holt_children {
   bool caught_up;             /* We have what those who are there had. */
   bool minority;              /* No majority of the voters is present. */
   uint64_t steady_ms;         /* Nobody has come or gone for a while, then. */
+  uint64_t minority_stamp;    /* The clock when a majority was last missing. */
 
   /* hearing.c */
   struct holt_notices taken; /* These wait. */
@@ -315,5 +317,12 @@ bool holt__is_waking(const struct holt_replica *replica);
 /* Whether this rival claim may have been written during the host's pause. */
 bool holt__slept_through(const struct holt_replica *replica,
                          const struct holt_map_entry *rival);
+
+/* rank.c */
+
+/* Whether confirming this local claim raises the rank of the child's names
+ * above those of an absent copy. */
+bool holt__rank_rises(const struct holt_replica *replica,
+                      const struct holt_map_entry *entry);
 
 #endif /* HOLT_CORE_CHILDREN_STATE_H */

@@ -153,7 +153,9 @@ confirm(struct holt_replica *replica, const struct holt_map_entry *entry)
     return HOLT_ERR_NOMEM;
   }
   /* A confirmed child may move. */
-  holt__notice_add(replica, entry->bytes, entry->key_size, HOLT_CAUSE_DUE);
+  holt__notice_add(replica, entry->bytes, entry->key_size,
+                   holt__rank_rises(replica, entry) ? HOLT_CAUSE_ASKED
+                                                    : HOLT_CAUSE_DUE);
   claim.basis = claim.epoch;
   claim.former = 0;
   return holt__child_reclaim(replica, &siblings, &claim);

@@ -516,6 +516,9 @@ holt__vacancies_look(struct holt_replica *replica, const struct holt_time *now)
   if (now->mono_ms >= children->ring_at_ms) {
     ring_make(replica);
   }
+  if (children->minority) {
+    children->minority_stamp = replica->clock.last;
+  }
   children->minority = !holt__has_majority(replica);
   if (children->minority && !holt__may_forget_voters(replica)) {
     replica->forgets_since_ms = UINT64_MAX;

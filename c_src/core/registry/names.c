@@ -128,10 +128,58 @@ register_stamp(struct holt_replica *replica, const struct holt_time *now,
                                                       : stamp;
 }
 
+/* Whether an absent member has a row of this key. */
+static bool
+has_hidden_row(struct holt_rows *rows, const struct holt_row_spec *spec)
+{
+  struct holt_walk walk = { .active = false };
+  holt_walk_start(rows, &walk, holt_rows_first(rows, spec->key, spec->key_size),
+                  HOLT_WALK_KEY);
+  while (walk.at != 0 &&
+         holt_row_actor(rows, holt_row_at(rows, walk.at))->shown) {
+    holt_walk_leap(rows, &walk);
+  }
+  const bool found = walk.at != 0;
+  holt_walk_stop(rows, &walk);
+  return found;
+}
+
+/* Expresses a rank in the stamp and flags of a plain row, which is all that
+ * peers compare.  Under every rule, early rows rank by age. */
+static void
+apply_rank(struct holt_replica *replica, struct holt_rank rank,
+           struct holt_row_spec *spec)
+{
+  const bool keeps_oldest = replica->self->rule == HOLT_RULE_OLDEST;
+  if (rank.type == HOLT_RANK_EPOCH && keeps_oldest) {
+    /* The first minutes of 1970, and earlier for each later epoch. */
+    spec->stamp = (UINT64_C(1) << 32) - (uint32_t)rank.number;
+  } else if (rank.type == HOLT_RANK_AGE || rank.type == HOLT_RANK_FIRST) {
+    if (rank.number != 0) {
+      spec->stamp = holt_earlier(spec->stamp, rank.number);
+    }
+    /* A first start beside a hidden row follows a child that has ended. */
+    if (!keeps_oldest &&
+        (rank.type == HOLT_RANK_AGE || !has_hidden_row(&replica->rows, spec))) {
+      spec->flags |= HOLT_ROW_EARLY;
+    }
+  }
+}
+
 int
 holt_replica_register(struct holt_replica *replica, const struct holt_time *now,
                       const struct holt_registration *registration,
                       uint64_t *birth)
+{
+  const struct holt_rank plain = { .type = HOLT_RANK_PLAIN };
+  return holt_replica_register_ranked(replica, now, registration, plain, birth);
+}
+
+int
+holt_replica_register_ranked(struct holt_replica *replica,
+                             const struct holt_time *now,
+                             const struct holt_registration *registration,
+                             struct holt_rank rank, uint64_t *birth)
 {
   const uint32_t winner =
     replica->rows.kind != HOLT_KIND_UNIQUE
@@ -149,7 +197,7 @@ holt_replica_register(struct holt_replica *replica, const struct holt_time *now,
   const struct holt_row *const replaced = replaces ? holder : NULL;
   const uint8_t flags = register_flags(replica, registration, replaced);
   const uint64_t seq = replica->self->version + 1;
-  const struct holt_row_spec spec = {
+  struct holt_row_spec spec = {
     .seq = seq,
     .birth = seq,
     .stamp = register_stamp(replica, now, replaced, flags),
@@ -163,6 +211,9 @@ holt_replica_register(struct holt_replica *replica, const struct holt_time *now,
     .replaces_actor = replaces ? registration->replaces_actor : 0,
     .replaces_birth = replaces ? registration->replaces_birth : 0
   };
+  if (replica->rows.kind == HOLT_KIND_UNIQUE && registration->flags == 0) {
+    apply_rank(replica, rank, &spec);
+  }
   uint32_t row;
   rv = holt_rows_put(&replica->rows, replica->self, &spec, &row);
   if (rv != 0) {
@@ -196,6 +247,54 @@ own_born(const struct holt_replica *replica, uint64_t birth)
     ref != 0 &&
     !holt_row_local(&replica->rows, holt_row_at(&replica->rows, ref))->dead;
   return alive ? ref : 0;
+}
+
+/* Whether a row with the fields `next` would rank as `row` does.  Where the
+ * newest wins, a row that is not early already beats its predecessors. */
+static bool
+has_rank(const struct holt_replica *replica, const struct holt_row *row,
+         const struct holt_row_spec *next)
+{
+  const bool early = (next->flags & HOLT_ROW_EARLY) != 0;
+  if (replica->self->rule == HOLT_RULE_OLDEST) {
+    return row->stamp == next->stamp;
+  }
+  return early == ((row->birth_flags & HOLT_ROW_EARLY) != 0) &&
+         (!early || row->stamp == next->stamp);
+}
+
+int
+holt_replica_rerank(struct holt_replica *replica, const struct holt_time *now,
+                    uint64_t birth, struct holt_rank rank)
+{
+  struct holt_rows *const rows = &replica->rows;
+  const uint32_t old = own_born(replica, birth);
+  if (old == 0) {
+    return HOLT_ERR_NOT_FOUND;
+  }
+  struct holt_row_spec spec;
+  holt_row_spec_of(rows, holt_row_at(rows, old), &spec);
+  if (rows->kind != HOLT_KIND_UNIQUE || (spec.flags & HOLT_ROW_STANDBY) != 0) {
+    return 0;
+  }
+  spec.seq = replica->self->version + 1;
+  spec.birth = spec.seq;
+  spec.stamp = holt_clock_tick(&replica->clock, now->mono_ms, now->wall_ms);
+  spec.flags = HOLT_ROW_REPLACES | (replica->met ? 0 : HOLT_ROW_EARLY);
+  spec.replaces_actor = replica->self->id;
+  spec.replaces_birth = birth;
+  apply_rank(replica, rank, &spec);
+  if (has_rank(replica, holt_row_at(rows, old), &spec)) {
+    return 0;
+  }
+  uint32_t row;
+  const int rv = holt_rows_put(rows, replica->self, &spec, &row);
+  if (rv == 0) {
+    holt__own_put(replica, &spec);
+    holt__own_remove(replica, old, HOLT_REASON_GIVEN_AWAY);
+    holt__key_settle(replica, row);
+  }
+  return rv;
 }
 
 static int

@@ -83,6 +83,7 @@
   XX(hearing)                                                                  \
   XX(attributes)                                                               \
   XX(standing)                                                                 \
+  XX(rank)                                                                     \
   XX(waking)                                                                   \
   XX(voters)                                                                   \
   XX(voters_packet)                                                            \

@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The names of a child rank as its claim does.
+ *
+ * A registry orders rows by fields that never change, and knows nothing of
+ * claims.  So the owner of a child chooses those fields such that the rows of
+ * two copies have the order of their claims:
+ *
+ *     EPOCH   a takeover or a move that a majority confirms; it beats the
+ *             copies that came before it
+ *     AGE     a claim without a majority; it beats only later ones of its kind
+ *     FIRST   a child that has never changed its owner; the other side of a
+ *             netsplit may start the same id, and the older start wins
+ *
+ * While all members are present there is no other copy to rank against. */
+#include "children/children_state.h"
+
+static bool
+is_absent(const struct holt_actor *actor)
+{
+  return actor != NULL && holt_is_member(actor) && !holt_present(actor);
+}
+
+static bool
+lacks_a_member(const struct holt_replica *replica)
+{
+  const struct holt_actor *actor = replica->rows.actor_list;
+  while (actor != NULL && !is_absent(actor)) {
+    actor = actor->next;
+  }
+  return actor != NULL;
+}
+
+/* The present member that may still restore its claim, or NULL. */
+static const struct holt_actor *
+displaced(const struct holt_replica *replica, const struct holt_claim *claim)
+{
+  return claim->former != claim->owner && claim->former != replica->self->id &&
+             holt__is_there(replica, claim->former)
+           ? holt_rows_actor(&replica->rows, claim->former)
+           : NULL;
+}
+
+/* When a netsplit heals, a minority sees its peers before it has their claims.
+ * So a claim from that time needs more than the presence of a majority. */
+static bool
+lacks_a_majority(const struct holt_replica *replica,
+                 const struct holt_claim *claim, uint64_t stamp)
+{
+  const struct holt_children *const children = holt_children_of(replica);
+  if (children->minority || displaced(replica, claim) != NULL) {
+    return true;
+  }
+  return stamp <= children->minority_stamp &&
+         !(holt_claim_is_confirmed(claim) && children->caught_up);
+}
+
+struct holt_rank
+holt_child_rank(const struct holt_replica *replica, const uint8_t *id,
+                size_t id_size)
+{
+  struct holt_view view;
+  struct holt_claim claim = { .owner = replica->self->id,
+                              .epoch = 1,
+                              .basis = 1 };
+  uint64_t stamp = 0;
+  if (holt_map_get(replica, id, id_size, &view)) {
+    claim = holt_claim_read(view.value - HOLT_CLAIM_BYTES);
+    stamp = view.stamp;
+    if (claim.owner != replica->self->id || holt__is_waking(replica)) {
+      return (struct holt_rank){ .type = HOLT_RANK_AGE };
+    }
+    if (lacks_a_majority(replica, &claim, stamp)) {
+      return (struct holt_rank){ .type = claim.epoch == 1 ? HOLT_RANK_FIRST
+                                                          : HOLT_RANK_AGE,
+                                 .number = stamp };
+    }
+  }
+  if (!lacks_a_member(replica)) {
+    return (struct holt_rank){ .type = HOLT_RANK_PLAIN };
+  }
+  if (claim.epoch == 1) {
+    return (struct holt_rank){ .type = HOLT_RANK_FIRST, .number = stamp };
+  }
+  return (struct holt_rank){ .type = HOLT_RANK_EPOCH, .number = claim.epoch };
+}
+
+bool
+holt__rank_rises(const struct holt_replica *replica,
+                 const struct holt_map_entry *entry)
+{
+  return entry->stamp <= holt_children_of(replica)->minority_stamp &&
+         is_absent(
+           holt_rows_actor(&replica->rows, holt_claim_of(entry).former));
+}
+
+const struct holt_member *
+holt_child_displaced(const struct holt_replica *replica,
+                     const struct holt_child *child)
+{
+  const struct holt_claim claim =
+    holt_claim_read(child->value - HOLT_CLAIM_BYTES);
+  const struct holt_actor *const actor = displaced(replica, &claim);
+  return actor != NULL ? &actor->member : NULL;
+}
