@@ -18,7 +18,7 @@
 -include("holt_lineage.hrl").
 
 -export([new/1, bequeath/2, open/3, close/1, is_open/1, is_drained/1]).
--export([find/2, process/2, child_of/2, has_any/1, all/1]).
+-export([find/2, process/2, child_of/2, id_of/2, has_any/1, all/1]).
 -export([starting/1, start_of/2, is_own_start/2, tree/1]).
 -export([fact/2, facts/2, set_fact/3, swap_fact/4, forget_facts/2]).
 %% For keepers
@@ -156,6 +156,11 @@ child_of(Name, Pid) ->
         [{_, Id, Keeper}] -> {ok, Id, Keeper};
         [] -> error
     end.
+
+%% @doc Returns the id of a keeper's child.
+-spec id_of(config(), Keeper :: pid()) -> {ok, Id :: term()} | error.
+id_of(#{keepers := Keepers}, Keeper) ->
+    ?OR_ELSE({ok, ets:lookup_element(Keepers, Keeper, 2)}, error).
 
 %% @doc Returns whether this instance is a supervisor with children on this node.
 -spec has_any(Name :: atom()) -> boolean().
