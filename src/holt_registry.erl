@@ -978,9 +978,10 @@ decode(Binary) -> holt_value:decode(Binary).
 -spec register_local(registry(), key(), binary(), pid()) ->
     {ok, Replica :: pid()} | holt_nif:refusal() | holt_nif:invalid().
 register_local(Registry, Key, Value, Pid) ->
-    case holt_nif:register(Registry, Key, Value, Pid) of
+    Rank = holt_name_rank:for_caller(Pid),
+    case holt_nif:register(Registry, Key, Value, Pid, Rank) of
         {error, no_quorum} ->
-            Again = fun() -> holt_nif:register(Registry, Key, Value, Pid) end,
+            Again = fun() -> holt_nif:register(Registry, Key, Value, Pid, Rank) end,
             holt_write:await_votes(Registry, Again);
         Result ->
             Result

@@ -10,7 +10,7 @@
 -module(holt_dispute).
 
 -export([are_known_copies/4, are_copies/4, blame/2, judge/3, await_stale/1]).
--export([is_other_child/4]).
+-export([is_other_child/4, winning_record/2]).
 %% For other members
 -export([describe/1, renew/2]).
 
@@ -34,6 +34,38 @@
 
 -define(ASK_MS, 2000).
 -define(SETTLED_MS, 100).
+
+%% @doc Returns the record of the copy that requests are to reach.
+%%
+%% A takeover by a minority overwrites the owner's claim.  When the netsplit heals, the owner
+%% restores its claim in the step that applies the takeover, but a third member has only the loser's
+%% record until that write arrives.  Meanwhile it reads the record of the displaced owner.
+-spec winning_record(Name :: atom(), Id :: term()) ->
+    holt_nif:child() | none | unknown | holt_nif:invalid().
+winning_record(Name, Id) ->
+    case holt_nif:child_get(Name, Id) of
+        {present, _, _, _, _, _, false} = Unconfirmed ->
+            %% The restored claim may arrive between the reads.
+            case {holt_nif:child_displaced(Name, Id), holt_nif:child_get(Name, Id)} of
+                {{ok, Member}, _} -> record_at(Member, Id);
+                {_, Unconfirmed} -> Unconfirmed;
+                {_, _Changed} -> winning_record(Name, Id)
+            end;
+        Record ->
+            Record
+    end.
+
+-spec record_at(holt_nif:member(), Id :: term()) -> holt_nif:child() | unknown.
+record_at({Peer, Node}, Id) ->
+    try
+        holt_remote:is_linked(Node) andalso
+            holt_remote:rpc(Node, holt_nif, child_get, [Peer, Id], holt_heartbeat:late_ms())
+    of
+        {_, _, _, _, _, _, _} = Record -> Record;
+        _ -> unknown
+    catch
+        exit:_ -> unknown
+    end.
 
 %% @doc Returns whether the local replicas show that a rival is another copy of this child.
 -spec are_known_copies(holt_lineage:child(), Registry :: atom(), Key :: term(), holt_nif:rival()) ->

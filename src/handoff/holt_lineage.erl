@@ -9,7 +9,7 @@
 
 -include("../child/holt_lineage.hrl").
 
--export([child_of/1, is_below/1, current_start/0, names/1]).
+-export([child_of/1, is_below/1, current_start/0, current_child/0, names/1]).
 %% For keepers
 -export([begin_start/3, take_reports/0, end_start/0]).
 %% For registries
@@ -95,25 +95,45 @@ start_of(Keeper) ->
 %% @doc Returns the child whose start the calling process is part of.
 -spec current_start() -> {Supervisor :: atom(), Id :: term(), Keeper :: pid()} | none.
 current_start() ->
-    case get('$ancestors') of
-        [Name] -> current_start([self(), Name]);
-        Ancestors -> current_start(Ancestors)
-    end.
-
--spec current_start(Ancestors :: term()) -> {atom(), term(), pid()} | none.
-current_start([Keeper, Name]) when is_pid(Keeper) ->
-    case holt_children:find_config(Name) of
-        {ok, Config} ->
+    case current_keeper() of
+        {Keeper, #{name := Name} = Config} ->
             case holt_keepers:start_of(Config, Keeper) of
                 {ok, Id} -> {Name, Id, Keeper};
                 error -> none
             end;
         _ ->
             none
+    end.
+
+%% @doc Returns the child that the calling process belongs to by its `$ancestors'.
+-spec current_child() -> {Supervisor :: atom(), Id :: term()} | none.
+current_child() ->
+    case current_keeper() of
+        {Keeper, #{name := Name} = Config} ->
+            case holt_keepers:id_of(Config, Keeper) of
+                {ok, Id} -> {Name, Id};
+                error -> none
+            end;
+        none ->
+            none
+    end.
+
+-spec current_keeper() -> {pid(), holt_children:config()} | none.
+current_keeper() ->
+    case get('$ancestors') of
+        [Name] -> keeper_among([self(), Name]);
+        Ancestors -> keeper_among(Ancestors)
+    end.
+
+-spec keeper_among(Ancestors :: term()) -> {pid(), holt_children:config()} | none.
+keeper_among([Keeper, Name]) when is_pid(Keeper), is_atom(Name) ->
+    case holt_children:find_config(Name) of
+        {ok, Config} -> {Keeper, Config};
+        error -> none
     end;
-current_start([_ | [_, _ | _] = Ancestors]) ->
-    current_start(Ancestors);
-current_start(_Ancestors) ->
+keeper_among([_ | [_, _ | _] = Ancestors]) ->
+    keeper_among(Ancestors);
+keeper_among(_Ancestors) ->
     none.
 
 %% @doc Returns whether this process has spawned the calling one, or is among its ancestors.

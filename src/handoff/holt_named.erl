@@ -81,12 +81,16 @@ run(#{start := {Module, Function, Arguments}}, #{extra_arguments := Extra}) ->
 %% groups that the process joined during its start.
 -spec attach(Id :: term(), pid(), holt_child:child(), holt_children:config()) ->
     {ok, holt_child:child()} | {error, term()}.
-attach(_Id, _Pid, Child, #{names := none}) ->
+attach(_Id, _Pid, #{names := _Registered} = Child, #{names := none}) ->
+    {ok, Child};
+attach(Id, Pid, Child, #{name := Name, names := none}) ->
+    ok = holt_name_rank:align(Name, Id, Pid),
     {ok, Child};
 attach(Id, Pid, Child, #{names := #{registry := Registry, groups := Scope}} = Config) ->
     Joined = [{join, Group} || Group <- groups(Scope, Pid)],
     _ = [apply_change(Scope, {join, Group}, Pid) || Group <- all_groups(Registry, Id, Child)],
-    case holt_nif:claim(Registry, Id, term_to_binary(self()), Pid, new) of
+    Rank = holt_name_rank:of_child(map_get(name, Config), Id),
+    case holt_nif:claim(Registry, Id, term_to_binary(self()), Pid, Rank) of
         %% The keeper is about to get the exit signal of a process that is dead already.
         {_, Reason} when Reason =/= not_alive -> refused(Registry, Id, Reason);
         _ ->

@@ -134,7 +134,7 @@ sibling(#{pid := Pid} = Row) ->
         case Row of
             #{visible := false} -> "hidden (its member is absent):";
             #{standby := true} -> "standby";
-            #{early := true} -> "outranked (registered before its node had synchronized):";
+            #{early := true} -> "outranked (registered before a first sync, or in a netsplit):";
             _ -> "outranked"
         end,
     [line(Role, Pid, Row), rank(Row)].

@@ -6,7 +6,7 @@
 %% their names.  holt's children outlive their registry, so their rows are set aside when it closes.
 -module(holt_reclaim).
 
--export([save/1, restore/1]).
+-export([save/1, restore/1, rows/1]).
 
 -type row() :: {Key :: term(), pid(), Value :: binary()}.
 -type conflict() :: {Loser :: pid(), Key :: term(), Value :: binary(), Winner :: pid()}.
@@ -14,10 +14,18 @@
 %% @doc Sets aside the rows of this node's children, and of the processes below them.
 -spec save(Instance :: atom()) -> ok.
 save(Registry) ->
+    case rows(Registry) of
+        [] -> ok;
+        Found -> save(Registry, Found)
+    end.
+
+%% @doc Returns the rows of this node's children, and of the processes below them.
+-spec rows(Instance :: atom()) -> [{Supervisor :: atom(), row()}].
+rows(Registry) ->
     HasChildren = lists:any(fun({Name, _}) -> holt_keepers:has_any(Name) end, holt_nif:instances()),
     case holt_nif:count_node(Registry, node()) of
-        Count when is_integer(Count), Count > 0, HasChildren -> save(Registry, rows(Registry, 0));
-        _ -> ok
+        Count when is_integer(Count), Count > 0, HasChildren -> rows(Registry, 0);
+        _ -> []
     end.
 
 -spec save(atom(), [{Supervisor :: atom(), row()}]) -> ok.
@@ -56,7 +64,7 @@ restore(Registry) ->
 restore(_Registry, [], Conflicts) ->
     {done, Conflicts};
 restore(Registry, [{Key, Pid, Value} | Rest] = Rows, Conflicts) ->
-    case holt_nif:claim(Registry, Key, Value, Pid, new) of
+    case holt_nif:claim(Registry, Key, Value, Pid, holt_name_rank:of_process(Pid)) of
         {error, no_quorum} ->
             ok = set_aside(Registry, Rows),
             {no_quorum, Conflicts};

@@ -63,6 +63,14 @@ handle({info, {holt_meta, Peer, Pid}}, Name, _Contests) when is_atom(Peer), is_p
      || {ok, All} <- [holt_members:load(Name)], holt_members:is_member({Peer, node(Pid)}, All)
     ],
     ok;
+handle(woke, Name, _Contests) ->
+    %% This process answers no hello meanwhile, so a peer that has hidden the names shows them
+    %% again only with their new rank.
+    Demote = fun({_Sup, {Key, Pid, _Value}}) -> holt_name_rank:demote(Name, Key, Pid) end,
+    case holt_nif:whereis(Name, []) of
+        {invalid, duplicate_keys} -> ok;
+        _ -> lists:foreach(Demote, holt_reclaim:rows(Name))
+    end;
 handle({met, Replica, Links}, Name, _Contests) ->
     holt_meta:tell(Name, Replica, Links);
 handle(_Event, _Name, _Contests) ->

@@ -276,6 +276,8 @@ claim(Name, Key, Value, Pid, How, Deadline) ->
     await_votes(Name, Claim, Deadline, ?VOTES_TRIES).
 
 -spec claim_once(atom(), term(), binary(), pid(), holt_nif:claimed(), integer()) -> claimed().
+claim_once(Name, Key, Value, Pid, new, _Deadline) when node(Pid) =:= node() ->
+    refused(holt_nif:claim(Name, Key, Value, Pid, holt_name_rank:for_caller(Pid)));
 claim_once(Name, Key, Value, Pid, How, _Deadline) when node(Pid) =:= node() ->
     refused(holt_nif:claim(Name, Key, Value, Pid, How));
 claim_once(Name, Key, Value, Pid, How, Deadline) ->

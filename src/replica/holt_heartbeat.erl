@@ -6,7 +6,7 @@
 %% decides when a node is `suspect' or `silent' (include/holt/detector.h). Replica processes get
 %% `{holt_node, Node, {silent, LagMs} | alive}', and other processes read {@link state/1}.
 %%
-%% It also notices when this node itself was paused, and tells the supervisors.
+%% It also notices when this node itself was paused, and notifies the supervisors and registries.
 %%
 %% The process never waits for a connection, and never opens or closes one.
 -module(holt_heartbeat).
@@ -235,6 +235,7 @@ report_pause(#data{ticked_ms = TickedMs} = Data) ->
     Now = erlang:monotonic_time(millisecond),
     case is_long_pause(Now - TickedMs) of
         true ->
+            ok = notify(node(), woke),
             PausedMs = min(Now - TickedMs, 1 bsl 31),
             %% The other kinds of instance refuse the call.
             Report = fun({Name, _}) ->
@@ -358,7 +359,7 @@ close_ms() ->
         ignored -> 75000
     end.
 
--spec notify(node(), alive | {silent, non_neg_integer()}) -> ok.
+-spec notify(node(), alive | woke | {silent, non_neg_integer()}) -> ok.
 notify(Node, Change) ->
     _ = [
         Replica ! {holt_node, Node, Change}

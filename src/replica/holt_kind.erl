@@ -18,7 +18,9 @@
     | {greeting, holt_nif:member(), holt_links:links()}
     | {met, Replica :: pid(), holt_links:links()}
     %% This node is still connected, but its members have been dropped.
-    | {silent, node()}.
+    | {silent, node()}
+    %% The local node was paused for so long that its peers may have taken over.
+    | woke.
 
 %% Called once the native replica is open, before any peer is met.
 -callback init(ok | adopted, holt_options:config()) -> {ok, State :: term()} | {error, term()}.

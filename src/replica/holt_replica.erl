@@ -408,6 +408,8 @@ handle_message({holt_node, Node, {silent, LagMs}}, #data{links = Links} = Data) 
 ->
     Left = Data#data{links = holt_links:node_silent(Node, LagMs, Links)},
     {noreply, work(notify({silent, Node}, Left))};
+handle_message({holt_node, Node, woke}, Data) when Node =:= node() ->
+    {noreply, work(notify(woke, Data))};
 handle_message({holt_node, Node, alive}, #data{links = Links} = Data) ->
     case holt_remote:is_linked(Node) of
         true -> {noreply, work(meet(Node, Data#data{links = holt_links:node_back(Node, Links)}))};

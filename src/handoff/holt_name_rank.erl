@@ -1,0 +1,75 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Gives the names of a supervised process the rank of its child's claim.
+%%
+%% When two copies of a child meet, every replica of a registry then shows the copy that the
+%% supervisor keeps.  `c_src/core/children/rank.c' has the rule.
+-module(holt_name_rank).
+
+-export([for_caller/1, of_process/1, of_child/2]).
+-export([align/3, promote/3, demote/3]).
+
+%% @doc Returns the rank for a name that the calling process registers for `Pid'.  Every
+%% registration calls this, so a caller outside any child only reads its process dictionary.
+-spec for_caller(pid()) -> holt_nif:rank().
+for_caller(Pid) ->
+    case holt_lineage:current_child() of
+        none -> new;
+        {Sup, Id} when Pid =:= self() -> of_child(Sup, Id);
+        {_Sup, _Id} -> of_process(Pid)
+    end.
+
+%% @doc Returns the rank for a name of any process.
+-spec of_process(pid()) -> holt_nif:rank().
+of_process(Pid) ->
+    case holt_lineage:child_of(Pid) of
+        #{supervisor := Sup, id := Id} -> of_child(Sup, Id);
+        none -> new
+    end.
+
+%% @doc Returns the rank for a name of a local child, or of a process below it.
+-spec of_child(Supervisor :: atom(), Id :: term()) -> holt_nif:rank().
+of_child(Sup, Id) ->
+    case {holt_nif:child_rank(Sup, Id), holt_children:config(Sup)} of
+        %% No other member can start a generated id.
+        {{first, 0}, #{ids := generated}} -> new;
+        {{invalid, _}, _} -> new;
+        {Rank, _} -> Rank
+    end.
+
+%% @doc Ranks the names of a child that has just started.  A process that another supervisor has
+%% spawned for the start function could not know its child when it registered them.
+-spec align(Supervisor :: atom(), Id :: term(), pid()) -> ok.
+align(Sup, Id, Pid) ->
+    case of_child(Sup, Id) of
+        new -> ok;
+        Rank -> rerank_tree(Pid, Rank)
+    end.
+
+%% @doc Raises the names of a child that was taken over without a majority, once one has confirmed
+%% the claim.  For any other child it changes nothing that decides between copies.
+-spec promote(Supervisor :: atom(), Id :: term(), pid() | none) -> ok.
+promote(Sup, Id, Pid) ->
+    case of_child(Sup, Id) of
+        {epoch, _} = Rank when is_pid(Pid) -> rerank_tree(Pid, Rank);
+        _ -> ok
+    end.
+
+%% @doc Lowers a name after a pause of this node.  Like its child's claim, it then gives way to a
+%% takeover that happened during the pause, but not to a later one without a majority.
+-spec demote(Registry :: atom(), Key :: term(), pid()) -> ok.
+demote(Registry, Key, Pid) ->
+    _ = holt_nif:rerank(Registry, Key, Pid, {age, 0}),
+    ok.
+
+-spec rerank_tree(pid(), holt_nif:rank()) -> ok.
+rerank_tree(Top, Rank) ->
+    _ = [
+        holt_nif:rerank(Registry, Key, Pid, Rank)
+     || node(Top) =:= node(),
+        Pid <- holt_keepers:tree(Top),
+        {Registry, _} <- holt_nif:instances(),
+        [_ | _] = Keys <- [holt_nif:keys(Registry, Pid)],
+        Key <- Keys
+    ],
+    ok.
