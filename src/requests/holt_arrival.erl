@@ -10,7 +10,10 @@
 %% no record.  A member that takes a child over leaves the lost pid there until it has started it.
 -spec process(Name :: atom(), Id :: term()) -> pid() | again | none.
 process(Name, Id) ->
-    process(holt_nif:child_get(Name, Id)).
+    case holt_dispute:winning_record(Name, Id) of
+        unknown -> again;
+        Record -> process(Record)
+    end.
 
 %% @doc Does the same for a record that any node has read.
 -spec process(holt_nif:child() | none | holt_nif:invalid()) -> pid() | again | none.
