@@ -1,4 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
+Code.require_file("netsplit_helper.exs", __DIR__)
+
 defmodule Holt.PreviousReleaseTest do
   @moduledoc """
   Rolling deploys from an earlier release, which tools/build-released builds, and back.
@@ -84,6 +86,34 @@ defmodule Holt.PreviousReleaseTest do
       assert {:ok, _} = Task.await(move, 60_000)
       handled = fn -> Test.call(stays, Lab.Ledger, :read, [ledger, 1]) end
       Lab.await(fn -> handled.() == Enum.to_list(1..100) || handled.() end)
+    end
+  end
+
+  # A minority of the earlier release does not lower the rank of its names, so its copies can
+  # answer until they have stopped. They then hand their states to the winners.
+  for {majority, minority} <- [old: :new, new: :old], @release == "0.4.0" do
+    test "a netsplit between two #{majority} nodes and one #{minority} node loses nothing" do
+      args = %{old: @old, new: []}
+      {children, instances} = Enum.unzip(tree())
+      options = [children: children, default: [redistribution: :passive]]
+      cluster = Lab.cluster(2, [args: args[unquote(majority)]] ++ options)
+      [a, b, c] = nodes = cluster.nodes ++ [Test.add_node(cluster, args: args[unquote(minority)])]
+      Lab.ready(nodes, [:holt_default | instances])
+      targets = for kind <- [:child, :named, :via], key <- 1..20, do: {kind, key}
+      start(a, targets)
+      Netsplit.settle(nodes)
+
+      :ok = Test.partition([a, b], [c])
+      Lab.await(fn -> length(Lab.alive(nodes)) == 2 * length(targets) end)
+      Netsplit.await_confirmed([a, b])
+      winners = Enum.sort(Lab.alive([a, b]))
+      clients = for node <- [a, b], do: Lab.client(node, targets, {Lab.Deploy, :add, []})
+      :ok = Test.heal()
+      Lab.await(fn -> Enum.sort(Lab.alive(nodes)) == winners end)
+
+      results = Enum.flat_map(clients, &Lab.results/1)
+      assert Enum.sort(Enum.uniq(for {target, _, :ok} <- results, do: target)) == targets
+      Lab.await(fn -> with [] <- Netsplit.lost(results, winners), do: true end)
     end
   end
 

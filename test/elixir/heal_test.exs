@@ -1,0 +1,184 @@
+# SPDX-License-Identifier: Apache-2.0
+Code.require_file("kinds_helper.exs", __DIR__)
+Code.require_file("netsplit_helper.exs", __DIR__)
+
+defmodule Holt.HealTest do
+  @moduledoc """
+  When a netsplit heals, requests reach the copy that the supervisor keeps.
+
+  The losers' schedulers are suspended during the heal, so both copies run for as long as a test
+  needs them.
+  """
+  use ExUnit.Case, async: true
+  alias Holt.Test
+
+  @moduletag timeout: 240_000
+  @keys Kinds.keys(12, Kinds.all() -- [:singleton, :leased]) ++
+          Kinds.keys(6, [:singleton]) ++ Kinds.keys(2, [:leased])
+
+  setup_all do: Kinds.database()
+
+  for rule <- [:keep_newest, :keep_oldest] do
+    test "the majority's copies answer under #{rule}", %{db: db} do
+      %{nodes: [a, b, c], daemons: [daemon]} = cluster = cluster(3, db, unquote(rule), holtd: 1)
+      split(cluster, [[a, b, daemon], [c]])
+      Netsplit.await_confirmed([a, b])
+
+      for kind <- [:child, :named], n <- [1, 2], do: move({kind, n}, [a, b])
+      restart([a, b], 2..4)
+      restart([c], 4..8)
+
+      # Of two first starts the older wins, whichever side it is on.
+      fresh = for kind <- [:child, :named, :inside_child, :inside_named], do: {kind, :fresh}
+      for node <- [a, c], result <- Kinds.start(node, fresh, []), do: {:ok, _} = result
+      Netsplit.await_confirmed([a, b])
+
+      assert_winners(cluster, [a, b], [c], fresh ++ @keys, fn -> :ok = Test.heal() end)
+    end
+  end
+
+  test "a third member finds the winner before its owner has restored the record", %{db: db} do
+    %{nodes: [a, b, c]} = cluster = cluster(3, db, :keep_newest)
+    owned = Test.call(a, Lab.Heal, :children, [])
+    keys = for {key, _} <- Lab.alive([a]), do: key
+    split(cluster, [[a, b], [c]])
+    Netsplit.await_confirmed([a, b])
+
+    assert_winners(cluster, [a, b], [c], @keys, fn ->
+      Test.call(a, Lab.Heal, :control, [:suspend, :holt_replica])
+      :ok = Test.heal()
+      Lab.await(fn -> Test.call(b, Lab.Heal, :claims, [owned]) == [{c, false}] end)
+      assert Kinds.call(b, keys, {:apply, :erlang, :node, []}) == Map.new(keys, &{&1, a})
+      assert Enum.uniq(for {_, pid} <- lookups(b, keys), do: node(pid)) == [a]
+      Test.call(a, Lab.Heal, :control, [:resume, :holt_replica])
+    end)
+  end
+
+  test "a takeover wins if a majority confirms it later", %{db: db} do
+    %{nodes: [a, b, c]} = cluster = cluster(3, db, :keep_newest)
+    split(cluster, [[a], [b], [c]])
+    :ok = Test.heal(a, b)
+    Kinds.once([a, b], copied(@keys))
+    Netsplit.await_confirmed([a, b])
+    assert_winners(cluster, [a, b], [c], @keys, fn -> :ok = Test.heal() end)
+  end
+
+  test "of two nodes the owner wins after a netsplit, but not after a pause", %{db: db} do
+    %{nodes: [a, b] = nodes} = cluster = cluster(2, db, :keep_newest, silence_ms: 2000)
+    keys = for {key, _} <- Lab.alive([a]), do: key
+    split(cluster, [[a], [b]])
+    restart([a], 1..6)
+    assert_winners(cluster, [a], [b], keys, fn -> :ok = Test.heal() end)
+
+    Kinds.once(nodes, @keys)
+    Netsplit.settle(nodes)
+    Test.call(a, Lab.Heal, :control, [:suspend, :holt_children])
+    :ok = Test.freeze(a)
+    winners = Kinds.once([b], copied(keys))
+    assert_heal(cluster, [b], [a], winners, fn -> :ok = Test.thaw(a) end)
+  end
+
+  defp cluster(count, db, rule, options \\ []) do
+    {:ok, _} = :holt_ct_postgres.sql(db, "TRUNCATE holt_store")
+    {env, options} = Keyword.split(options, [:silence_ms])
+    children = Kinds.tree(db, @keys, []) -- [Holt.Registry.child_spec(name: Lab.Names)]
+
+    defaults = [
+      instances: [%{name: Lab.Names, conflict: rule}],
+      children: children,
+      env: [holt: [default: [redistribution: :passive]] ++ env]
+    ]
+
+    %{nodes: nodes} = cluster = Lab.cluster(count, defaults ++ options)
+    for node <- Kinds.ready(nodes),
+ do: Test.call(node, :logger, :set_primary_config, [:level, :none])
+    for result <- Kinds.start(hd(nodes), @keys, restart: :permanent), do: {:ok, _} = result
+    Kinds.once(nodes, @keys)
+    Netsplit.settle(nodes)
+    cluster
+  end
+
+  # The database stays reachable, so a singleton with a lease gets no second copy.
+  defp copied(keys), do: Enum.reject(keys, &match?({:leased, _}, &1))
+
+  defp split(cluster, sides) do
+    for left <- sides, right <- sides, left < right, do: :ok = Test.partition(left, right)
+    for side <- sides, do: Kinds.once(side -- cluster.daemons, copied(@keys))
+  end
+
+  defp move({kind, _} = key, side) do
+    [to] = side -- [node(Kinds.once(side, [key])[key])]
+
+    case kind do
+      :child -> {:ok, _} = Test.call(to, Holt.Supervisor, :move, [Lab.Unique, key, to])
+      :named -> {:ok, _} = Test.call(to, Holt, :move, [key, to])
+    end
+  end
+
+  defp restart(side, numbers) do
+    keys = for {_, n} = key <- copied(@keys), n in numbers, do: key
+    for {_, pid} <- Kinds.once(side, keys), do: Test.call(node(pid), Process, :exit, [pid, :kill])
+    Kinds.once(side, keys)
+  end
+
+  defp assert_winners(cluster, winning, losing, keys, heal) do
+    leased = Map.take(Map.new(Lab.alive(cluster.nodes)), keys -- copied(keys))
+    winners = Map.merge(Kinds.once(winning, copied(keys)), leased)
+    for node <- losing, do: Test.call(node, Lab.Heal, :control, [:suspend, :holt_children])
+    assert_heal(cluster, winning, losing, winners, heal)
+  end
+
+  # The writes are checked before a loser can hand its state over, and again when it has stopped.
+  defp assert_heal(cluster, winning, losing, winners, heal) do
+    keys = Map.keys(winners)
+
+    while_writing(winning, winners, fn ->
+      heal.()
+      for name <- [Lab.Names, :holt_default], do: await_members(cluster.nodes, name)
+      for node <- cluster.nodes, do: await_view(winners, fn -> lookups(node, keys) end)
+      for daemon <- cluster.daemons, do: assert_daemon(hd(winning), daemon, winners)
+      assert copied(keys) -- Enum.map(Lab.alive(losing), &elem(&1, 0)) == []
+    end)
+
+    while_writing(winning, winners, fn ->
+      for node <- losing, do: Test.call(node, Lab.Heal, :control, [:resume, :holt_children])
+      assert Kinds.once(cluster.nodes, keys) == winners
+    end)
+  end
+
+  defp while_writing(nodes, winners, fun) do
+    clients =
+      for node <- nodes,
+          {_kind, keys} <- Enum.group_by(Map.keys(winners), &elem(&1, 0)),
+          how <- [:holt, :via],
+          do: Lab.client(node, keys, {Lab.Heal, :add, [how]})
+
+    fun.()
+    results = Enum.flat_map(clients, &Lab.results/1)
+    assert Netsplit.lost(results, winners) == []
+    assert copied(for {key, _, result} <- results, result != :ok, do: key) == []
+  end
+
+  defp await_members(nodes, name) do
+    for node <- nodes, peer <- nodes do
+      {actor, seq} = Test.call(peer, :holt_nif, :version, [name])
+      Lab.await(fn -> Test.call(node, :holt_nif, :reached, [name, actor, seq]) end)
+      Lab.await(fn -> {name, peer} in Test.call(node, :holt_nif, :members, [name]) end)
+    end
+  end
+
+  defp await_view(winners, view),
+    do: Lab.await(fn -> with [] <- view.() -- Map.to_list(winners), do: true end, 20_000)
+
+  defp lookups(node, keys),
+    do: Enum.zip(keys, Lab.all(node, {GenServer, :whereis}, Enum.map(keys, &[Lab.Kinds.via(&1)])))
+
+  defp assert_daemon(node, daemon, winners) do
+    ask = &Test.call(node, GenServer, :call, [{:holtd, daemon}, {&1, Lab.Names, &2}])
+
+    for {{kind, _} = key, pid} <- winners, kind in [:child, :generated, :inside_child] do
+      Lab.await(fn -> Enum.count(ask.(:explain, key), & &1.visible) == 2 end)
+      assert ask.(:whereis, key) == pid
+    end
+  end
+end

@@ -1,0 +1,28 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Lab.Heal do
+  @moduledoc "What the netsplit tests do on a node."
+
+  def add(key, op, :holt), do: Lab.Kinds.call(key, {:add, op})
+  def add(key, op, :via), do: GenServer.call(Lab.Kinds.via(key), {:add, op}, 60_000)
+
+  def instances, do: Enum.map(:holt_nif.instances(), &elem(&1, 0))
+  def supervisors, do: Enum.filter(instances(), &(:holt_children.find_config(&1) != :error))
+
+  @doc "Suspends or resumes the scheduler or the replica process of every supervisor."
+  def control(action, module),
+    do: Enum.each(supervisors(), &apply(:sys, action, [module.process_name(&1)]))
+
+  @doc "Returns the supervisor and id of each child that has a keeper here."
+  def children, do: for(sup <- supervisors(), {id, _, _} <- :holt_keepers.all(sup), do: {sup, id})
+
+  @doc "Returns what the local records of these children say, as `{owner's node, confirmed?}`."
+  def claims(children) do
+    for {sup, id} <- children, uniq: true do
+      with {_, _, {_, node}, _, _, _, confirmed?} <- :holt_nif.child_get(sup, id),
+           do: {node, confirmed?}
+    end
+  end
+
+  def confirmed?, do: claims(children()) -- [{node(), true}] == []
+  def votes, do: Enum.uniq(Enum.map(supervisors(), &:holt_nif.census/1))
+end
