@@ -15,7 +15,7 @@
 
 -export([new/0, add/4, admit/3, done/4, drop/2, drop_delayed/2, wake/1, hint/3, weigh/3]).
 -export([set_aside/2, expedite/2]).
--export([tick/3, due/1, overdue/2, suspects/2, find/2, is_busy/2, counts/1]).
+-export([wake/2, tick/3, due/1, overdue/2, suspects/2, find/2, is_busy/2, counts/1]).
 
 -export_type([lanes/0, kind/0, key/0, lane/0, job/0, outcome/0, condition/0]).
 
@@ -123,6 +123,14 @@ drop_delayed(Key, #lanes{delayed = Delayed, calendar = Calendar} = All) ->
 wake(#lanes{active = Active, parked = Parked} = All) ->
     Marked = maps:map(fun(_Key, Running) -> mark_stale(Running) end, Active),
     maps:fold(fun enqueue/3, All#lanes{active = Marked, parked = #{}}, Parked).
+
+%% @doc Queues one job again, if it is parked.
+-spec wake(key(), lanes()) -> lanes().
+wake(Key, #lanes{parked = Parked} = All) ->
+    case Parked of
+        #{Key := Job} -> add(Key, Job, now, All);
+        #{} -> All
+    end.
 
 -spec mark_stale(#active{}) -> #active{}.
 mark_stale(#active{mark = none} = Running) -> Running#active{mark = stale};
@@ -356,10 +364,11 @@ due(#lanes{lanes = Lanes} = All) ->
     lists:min([Due | [At || #lane{due = At} <- maps:values(Lanes)]]).
 
 -spec find(key(), lanes()) -> {active | queued, Data :: term()} | none.
-find(Key, #lanes{active = Active, queued = Queued}) ->
-    case {Active, Queued} of
-        {#{Key := #active{job = {_, _, Data}}}, _} -> {active, Data};
-        {_, #{Key := {_, _, Data}}} -> {queued, Data};
+find(Key, #lanes{active = Active, queued = Queued, parked = Parked}) ->
+    case {Active, Queued, Parked} of
+        {#{Key := #active{job = {_, _, Data}}}, _, _} -> {active, Data};
+        {_, #{Key := {_, _, Data}}, _} -> {queued, Data};
+        {_, _, #{Key := {_, _, Data}}} when element(1, Key) =:= offer -> {queued, Data};
         _ -> none
     end.
 

@@ -112,7 +112,7 @@ left(Id, #jobs{name = Name, lanes = Lanes} = Jobs) ->
         error ->
             Keys = [{start, Id}, {move, Id}, {conflict, Id}],
             Dropped = lists:foldl(fun holt_lanes:drop_delayed/2, Lanes, Keys),
-            add({start, Id}, start, now, Jobs#jobs{lanes = Dropped})
+            add({start, Id}, start, now, Jobs#jobs{lanes = holt_lanes:wake({offer, Id}, Dropped)})
     end.
 
 %% @doc Handles a message about a job, and ignores any other.  `Takers' are the members that stay.
@@ -205,8 +205,13 @@ admit(Mode, IsPaused, #jobs{name = Name, lanes = Lanes} = Jobs) ->
     end.
 
 -spec begin_job(holt_lanes:key(), Data :: term(), mode(), jobs()) -> jobs().
-begin_job({offer, Id} = Key, {_, _, {_, Keeper, Ref}} = Offer, _Mode, #jobs{name = Name} = Jobs) ->
+begin_job({offer, Id} = Key, {_, Terms, {_, Keeper, Ref}} = Offer, _Mode, Jobs) ->
+    #jobs{name = Name} = Jobs,
+    HasCopy = lists:member(relaxed, Terms) andalso holt_keepers:process(Name, Id) =/= [],
     case judge(Name, Offer) of
+        able when HasCopy ->
+            %% If the winner of a netsplit stopped first, the loser would get its requests.
+            done(Key, park, Jobs);
         able ->
             ok = post(Keeper, {Ref, accepted}),
             own(Key, Keeper, Jobs);
