@@ -21,6 +21,7 @@ defmodule Holt.HealTest do
   for rule <- [:keep_newest, :keep_oldest] do
     test "the majority's copies answer under #{rule}", %{db: db} do
       %{nodes: [a, b, c], daemons: [daemon]} = cluster = cluster(3, db, unquote(rule), holtd: 1)
+      originals = Lab.alive([a])
       split(cluster, [[a, b, daemon], [c]])
       Netsplit.await_confirmed([a, b])
 
@@ -33,25 +34,31 @@ defmodule Holt.HealTest do
       for node <- [a, c], result <- Kinds.start(node, fresh, []), do: {:ok, _} = result
       Netsplit.await_confirmed([a, b])
 
-      assert_winners(cluster, [a, b], [c], fresh ++ @keys, fn -> :ok = Test.heal() end)
+      assert_winners(cluster, [a, b], [c], fresh ++ @keys, fn ->
+        heal_before_restore(a, b, c, originals -- (originals -- Lab.alive([a])))
+      end)
     end
   end
 
-  test "a third member finds the winner before its owner has restored the record", %{db: db} do
-    %{nodes: [a, b, c]} = cluster = cluster(3, db, :keep_newest)
-    owned = Test.call(a, Lab.Heal, :children, [])
-    keys = for {key, _} <- Lab.alive([a]), do: key
-    split(cluster, [[a, b], [c]])
+  test "a winner moves back only when the loser there has stopped", %{db: db} do
+    keys = Kinds.keys(12, Kinds.all() -- [:singleton, :leased])
+    options = [supervisor: [redistribution: :active], worker: [restart: :permanent]]
+    %{nodes: [a, b, c] = nodes} = Kinds.cluster(3, db, keys, options)
+    Netsplit.settle(nodes)
+    [_ | _] = own = for {key, _} <- Lab.alive([c]), do: key
+    :ok = Test.partition([a, b], [c])
+    winners = Kinds.once([a, b], own)
+    Kinds.once([c], keys)
     Netsplit.await_confirmed([a, b])
+    holder = Test.call(c, Lab.Heal, :hold_keepers, [])
 
-    assert_winners(cluster, [a, b], [c], @keys, fn ->
-      Test.call(a, Lab.Heal, :control, [:suspend, :holt_replica])
+    while_writing([a, b], winners, fn ->
       :ok = Test.heal()
-      Lab.await(fn -> Test.call(b, Lab.Heal, :claims, [owned]) == [{c, false}] end)
-      assert Kinds.call(b, keys, {:apply, :erlang, :node, []}) == Map.new(keys, &{&1, a})
-      assert Enum.uniq(for {_, pid} <- lookups(b, keys), do: node(pid)) == [a]
-      Test.call(a, Lab.Heal, :control, [:resume, :holt_replica])
+      Lab.await(fn -> Test.call(c, Lab.Heal, :parked, []) == length(own) end, 20_000)
     end)
+
+    Test.call(c, Process, :exit, [holder, :kill])
+    Lab.await(fn -> Enum.all?(Kinds.once(nodes, own), fn {_, pid} -> node(pid) == c end) end)
   end
 
   test "a takeover wins if a majority confirms it later", %{db: db} do
@@ -90,8 +97,10 @@ defmodule Holt.HealTest do
     ]
 
     %{nodes: nodes} = cluster = Lab.cluster(count, defaults ++ options)
+
     for node <- Kinds.ready(nodes),
- do: Test.call(node, :logger, :set_primary_config, [:level, :none])
+        do: Test.call(node, :logger, :set_primary_config, [:level, :none])
+
     for result <- Kinds.start(hd(nodes), @keys, restart: :permanent), do: {:ok, _} = result
     Kinds.once(nodes, @keys)
     Netsplit.settle(nodes)
@@ -119,6 +128,18 @@ defmodule Holt.HealTest do
     keys = for {_, n} = key <- copied(@keys), n in numbers, do: key
     for {_, pid} <- Kinds.once(side, keys), do: Test.call(node(pid), Process, :exit, [pid, :kill])
     Kinds.once(side, keys)
+  end
+
+  # The third member gets the minority's takeovers, and the owner cannot answer them yet.
+  defp heal_before_restore(owner, third, minority, untouched) do
+    keys = Enum.map(untouched, &elem(&1, 0))
+    owned = for {_, id} = child <- Test.call(owner, Lab.Heal, :children, []), id in keys, do: child
+    Test.call(owner, Lab.Heal, :control, [:suspend, :holt_replica])
+    :ok = Test.heal()
+    Lab.await(fn -> Test.call(third, Lab.Heal, :claims, [owned]) -- [{minority, false}] == [] end)
+    assert Kinds.call(third, keys, {:apply, :erlang, :self, []}) == Map.new(untouched)
+    assert lookups(third, keys) == untouched
+    Test.call(owner, Lab.Heal, :control, [:resume, :holt_replica])
   end
 
   defp assert_winners(cluster, winning, losing, keys, heal) do

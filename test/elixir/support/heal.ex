@@ -23,6 +23,17 @@ defmodule Lab.Heal do
     end
   end
 
+  @doc "Suspends all keepers until the returned process exits."
+  def hold_keepers do
+    keepers = for sup <- supervisors(), {_, keeper, _} <- :holt_keepers.all(sup), do: keeper
+    {:ok, holder} = Agent.start(fn -> Enum.each(keepers, &:erlang.suspend_process/1) end)
+    holder
+  end
+
+  @doc "Returns the number of jobs that the schedulers have parked."
+  def parked,
+    do: Enum.sum(for sup <- supervisors(), do: :holt_children.ask({sup, node()}, :jobs).parked)
+
   def confirmed?, do: claims(children()) -- [{node(), true}] == []
   def votes, do: Enum.uniq(Enum.map(supervisors(), &:holt_nif.census/1))
 end
