@@ -320,6 +320,28 @@ nif_claim(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
            : answer;
 }
 
+static bool
+keep_first(void *user, const struct holt_view *view)
+{
+  *(struct holt_view *)user = *view;
+  return false;
+}
+
+/* Finds the row of a process under a unique key, even if it is outranked.  Any
+ * further local rows of that key are standbys. */
+static bool
+find_local(const struct nif_call *call, const ErlNifPid *pid,
+           struct holt_view *view)
+{
+  *view = (struct holt_view){ .local = false };
+  if (!call->instance->duplicate) {
+    (void)holt_replica_members(
+      call->instance->replica, holt_key_bytes(&call->key),
+      holt_key_size(&call->key), true, keep_first, view);
+  }
+  return view->local && view->host == nif_host_of(pid);
+}
+
 /* rerank(Name, Key, Pid, Rank) -> ok | none | {invalid, Reason}. */
 ERL_NIF_TERM
 nif_rerank(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
@@ -340,7 +362,7 @@ nif_rerank(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
     return nif_call_closed(&call);
   }
   struct holt_view view;
-  const bool found = nif_call_find_own(&call, &pid, &view);
+  const bool found = find_local(&call, &pid, &view);
   const bool heavy = found && nif_too_heavy(view.value_size);
   int rv = HOLT_ERR_NOT_FOUND;
   if (found && !heavy) {

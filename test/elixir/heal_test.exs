@@ -54,7 +54,8 @@ defmodule Holt.HealTest do
 
     while_writing([a, b], winners, fn ->
       :ok = Test.heal()
-      Lab.await(fn -> Test.call(c, Lab.Heal, :parked, []) == length(own) end, 20_000)
+      parked = fn -> Test.call(c, Lab.Heal, :parked, []) end
+      Lab.await(fn -> parked.() == length(own) || {parked.(), own} end, 20_000)
     end)
 
     Test.call(c, Process, :exit, [holder, :kill])
@@ -111,7 +112,16 @@ defmodule Holt.HealTest do
   defp copied(keys), do: Enum.reject(keys, &match?({:leased, _}, &1))
 
   defp split(cluster, sides) do
+    # The connections close one by one, and no member is to take over in between.
+    for node <- cluster.nodes, do: Test.call(node, Lab.Heal, :control, [:suspend, :holt_children])
     for left <- sides, right <- sides, left < right, do: :ok = Test.partition(left, right)
+
+    for side <- sides, node <- side -- cluster.daemons do
+      votes = [{length(cluster.nodes), length(side -- cluster.daemons)}]
+      Lab.await(fn -> Test.call(node, Lab.Heal, :votes, []) == votes end)
+      Test.call(node, Lab.Heal, :control, [:resume, :holt_children])
+    end
+
     for side <- sides, do: Kinds.once(side -- cluster.daemons, copied(@keys))
   end
 

@@ -126,7 +126,7 @@ struct holt_children {
   bool caught_up;             /* We have what those who are there had. */
   bool minority;              /* No majority of the voters is present. */
   uint64_t steady_ms;         /* Nobody has come or gone for a while, then. */
-  uint64_t minority_stamp;    /* The clock when a majority was last missing. */
+  uint64_t minority_stamp;    /* The clock when a majority was last in doubt. */
 
   /* hearing.c */
   struct holt_notices taken; /* These wait. */

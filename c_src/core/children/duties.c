@@ -103,6 +103,10 @@ holt__notices_release(struct holt_replica *replica, uint64_t seq,
   while (children->taken.first != NULL &&
          (children->taken.first->seq <= seq ||
           children->taken.first->since_ms + hold_ms <= replica->mono_ms)) {
+    if (children->taken.first->seq > seq) {
+      /* Peers that have not answered may be behind a netsplit. */
+      children->minority_stamp = replica->clock.last;
+    }
     append(&children->notices, take_first(&children->taken));
   }
 }

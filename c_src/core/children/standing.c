@@ -124,6 +124,21 @@ may_object(const struct holt_replica *replica, uint64_t former, uint64_t seq)
                holt__version(replica, actor) < reported->written;
 }
 
+/* A confirmed child may move.  If its names rise in rank, the host gets a RUN
+ * task, which must not overtake the child's hearing. */
+static void
+announce(struct holt_replica *replica, const struct holt_map_entry *entry)
+{
+  if (!holt__rank_rises(replica, entry)) {
+    holt__notice_add(replica, entry->bytes, entry->key_size, HOLT_CAUSE_DUE);
+  } else if (holt_children_of(replica)->taken.first == NULL) {
+    holt__notice_add(replica, entry->bytes, entry->key_size,
+                     HOLT_CAUSE_CHANGED);
+  } else {
+    holt__notice_hold(replica, entry->bytes, entry->key_size);
+  }
+}
+
 /* HOLT_ERR_NOMEM. */
 static int
 confirm(struct holt_replica *replica, const struct holt_map_entry *entry)
@@ -152,10 +167,7 @@ confirm(struct holt_replica *replica, const struct holt_map_entry *entry)
   if (holt__notice_reserve(replica, entry->key_size) != 0) {
     return HOLT_ERR_NOMEM;
   }
-  /* A confirmed child may move. */
-  holt__notice_add(replica, entry->bytes, entry->key_size,
-                   holt__rank_rises(replica, entry) ? HOLT_CAUSE_ASKED
-                                                    : HOLT_CAUSE_DUE);
+  announce(replica, entry);
   claim.basis = claim.epoch;
   claim.former = 0;
   return holt__child_reclaim(replica, &siblings, &claim);

@@ -209,6 +209,41 @@ same_rank_writes_nothing(void)
   }
 }
 
+static bool
+loses_all(struct pair *pair, unsigned from, unsigned to,
+          const struct holt_effect *effect)
+{
+  (void)pair;
+  (void)effect;
+  return from == 2 || to == 2;
+}
+
+/* End 2 loses the owner, and its other peer is present but silent. */
+static void
+unanswered_takeover_ranks_low_until_it_is_confirmed(void)
+{
+  struct fixture f;
+  begin(&f, HOLT_POLICY_UNIQUE_KEEP_NEWEST, 3);
+  start(&f, 0);
+  f.hosts.idle[1] = true;
+  f.hosts.pair.filter = loses_all;
+  cut_off(&f, 0);
+  pass(&f, 10000);
+  CU_ASSERT_EQUAL(hosts_where(&f.hosts, CHILD), 5);
+  CU_ASSERT_EQUAL(rank_at(&f, 2).type, HOLT_RANK_AGE);
+  take_name(&f, 2);
+
+  const unsigned runs = f.hosts.tasks[2][HOLT_TASK_RUN];
+  f.hosts.pair.filter = NULL;
+  pass(&f, 40000);
+  CU_ASSERT(f.hosts.tasks[2][HOLT_TASK_RUN] > runs);
+  const struct holt_time now = pair_time(&f.names, 2);
+  CU_ASSERT_EQUAL(
+    holt_replica_rerank(f.names.replica[2], &now, f.birth[2], rank_at(&f, 2)),
+    0);
+  heal(&f, 0, 2);
+}
+
 void test_rank_suite(void);
 
 void
@@ -220,4 +255,5 @@ test_rank_suite(void)
   CU_ADD_TEST(suite, new_start_beats_the_hidden_name_of_an_ended_child);
   CU_ADD_TEST(suite, woken_member_lowers_its_name);
   CU_ADD_TEST(suite, same_rank_writes_nothing);
+  CU_ADD_TEST(suite, unanswered_takeover_ranks_low_until_it_is_confirmed);
 }
