@@ -41,7 +41,8 @@ defmodule Holt.HealTest do
   end
 
   test "a winner moves back only when the loser there has stopped", %{db: db} do
-    keys = Kinds.keys(12, Kinds.all() -- [:singleton, :leased])
+    # Redistribution moves neither a singleton nor a tree that cannot hand its state over.
+    keys = Kinds.keys(12, [:child, :generated, :named])
     options = [supervisor: [redistribution: :active], worker: [restart: :permanent]]
     %{nodes: [a, b, c] = nodes} = Kinds.cluster(3, db, keys, options)
     Netsplit.settle(nodes)
@@ -54,8 +55,7 @@ defmodule Holt.HealTest do
 
     while_writing([a, b], winners, fn ->
       :ok = Test.heal()
-      parked = fn -> Test.call(c, Lab.Heal, :parked, []) end
-      Lab.await(fn -> parked.() == length(own) || {parked.(), own} end, 20_000)
+      Lab.await(fn -> Test.call(c, Lab.Heal, :parked, []) == length(own) end, 20_000)
     end)
 
     Test.call(c, Process, :exit, [holder, :kill])
