@@ -35,7 +35,7 @@ defmodule Holt.HealTest do
       Netsplit.await_confirmed([a, b])
 
       assert_winners(cluster, [a, b], [c], fresh ++ @keys, fn ->
-        heal_before_restore(a, b, c, originals -- (originals -- Lab.alive([a])))
+        heal_before_restore(a, b, c, Enum.filter(Lab.alive([a]), &(&1 in originals)))
       end)
     end
   end

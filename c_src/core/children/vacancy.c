@@ -104,9 +104,10 @@ ring_make(struct holt_replica *replica)
   int rv = put_names(replica, &names, &count);
   struct holt_ring_member *const members =
     rv == 0 ? holt_mem_zalloc(replica->mem, count * sizeof *members) : NULL;
-  const size_t slots = count * HOLT_RING_SLOT_BYTES;
+  const size_t slots = (size_t)count * HOLT_RING_SLOT_BYTES;
   struct holt_buf *const ring = &children->ring;
-  if (members != NULL && holt_buf_reserve(ring, slots + 8 * count) == 0) {
+  if (members != NULL &&
+      holt_buf_reserve(ring, slots + (size_t)count * 8) == 0) {
     members_of(replica, &names, members);
     holt_buf_clear(ring);
     ring->size = slots;
