@@ -8,7 +8,7 @@
 -export([stops/2, neighbours/2]).
 %% On a node
 -export([boot/1, fill/2, keep_starting/0, spoil/0, drain/1, open_polls/0, slowest_call/0]).
--export([first_calls/1]).
+-export([first_calls/1, register_herd/0, slowest_call_in_join/1, await_started/1]).
 %% The application and its supervisor
 -export([start/2, stop/1, init/1]).
 
@@ -18,6 +18,8 @@
 -define(ROOMS, 10).
 -define(PING_MS, 15000).
 -define(ACTIVATIONS, 15000).
+-define(HERD, 50000).
+-define(IDLE, 30000).
 %% By then a child that cannot start has been tried on the other member too.
 -define(SPOIL_MS, 8000).
 -define(WAIT_MS, 120000).
@@ -34,6 +36,9 @@ stops(Setup, Rounds) ->
     bench_rows:title("stops", "from SIGTERM until the node has exited, beside a second member"),
     Few = min(Rounds, ?ROUNDS_MAX),
     _ = [slow_terminate_row(Setup, Few, Count) || Count <- [1000 | bench_rows:if_full([8000])]],
+    Leaves = bench_rows:rounds(Few, [terminate, kill], fun(How) -> idle_leave(Setup, How) end),
+    Idle = "30k idle via-named children run again",
+    bench_rows:row(Idle, time, terminate, [{kill, "after SIGKILL"}], #{kill => 3}, Leaves),
     limit_row("refused starts under way", 5000, Few, fun() -> refused_starts(Setup) end).
 
 -spec neighbours(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
@@ -44,6 +49,7 @@ neighbours(Setup, Rounds) ->
     Drain = "drain of 3k beside one that cannot start",
     bench_rows:row(Drain, time, mixed, [{healthy, "without it"}], #{healthy => 1.5}, Drains),
     limit_row("slowest call beside a long poll, after join", 500, Few, fun() -> polls(Setup) end),
+    limit_row("slowest call while a node joins 50k names", 500, Few, fun() -> herd(Setup) end),
     Bursts = bench_rows:rounds(Few, [fresh, warm], fun(State) -> activations(Setup, State) end),
     Burst = "15k first activations on a fresh node",
     bench_rows:row(Burst, time, fresh, [{warm, "a warm node"}], #{warm => 2}, Bursts).
@@ -72,6 +78,28 @@ slow_terminate(Setup, Count) ->
     ok = join([Old, New], ?SUP),
     Ns = bench_nodes:terminate(Old),
     ok = bench_nodes:kill(New),
+    Ns.
+
+-spec idle_leave(bench_nodes:setup(), terminate | kill) -> integer().
+idle_leave(Setup, How) ->
+    [Old, New] = Nodes = [member(Setup), member(Setup)],
+    ok = on(Old, fill, [?IDLE, plain]),
+    ok = join(Nodes, ?SUP),
+    ok = join(Nodes, bench),
+    Start = bench_names:now_ns(),
+    Leaving = erpc:send_request(node(), bench_nodes, How, [Old]),
+    ok = on(New, await_started, [?IDLE]),
+    Ns = bench_names:now_ns() - Start,
+    _ = erpc:receive_response(Leaving),
+    ok = bench_nodes:kill(New),
+    Ns.
+
+-spec herd(bench_nodes:setup()) -> integer().
+herd(Setup) ->
+    [Old, New] = Nodes = [member(Setup), member(Setup)],
+    ok = on(Old, register_herd, []),
+    Ns = on(Old, slowest_call_in_join, [bench_nodes:name(New)]),
+    lists:foreach(fun bench_nodes:kill/1, Nodes),
     Ns.
 
 -spec refused_starts(bench_nodes:setup()) -> integer().
@@ -180,6 +208,21 @@ drain(Target) ->
     ok = bench_names:await(HaveMoved, true),
     bench_names:now_ns() - Start.
 
+-spec await_started(Count :: pos_integer()) -> ok.
+await_started(Count) ->
+    bench_names:await(fun() -> bench_neighbour:started() >= Count end, true).
+
+-spec register_herd() -> ok.
+register_herd() ->
+    Start = fun(N) -> {ok, _} = holt:register_name(N, bench_neighbour, start_link, [N, plain]) end,
+    lists:foreach(Start, lists:seq(1, ?HERD)).
+
+%% @doc Connects to a node, and calls random names for 15 s. Returns the nanoseconds of the slowest.
+-spec slowest_call_in_join(node()) -> integer().
+slowest_call_in_join(Node) ->
+    true = net_kernel:connect_node(Node),
+    slowest_call(fun(_Caller) -> rand:uniform(?HERD) end).
+
 -spec open_polls() -> ok.
 open_polls() ->
     Open = fun(Room) ->
@@ -191,17 +234,21 @@ open_polls() ->
 %% @doc Calls every room for 15 s, and returns the nanoseconds of the slowest call.
 -spec slowest_call() -> integer().
 slowest_call() ->
-    End = bench_names:now_ns() + ?PING_MS * ?NS_PER_MS,
-    lists:max(side_by_side(fun(Room) -> ping(Room, End, 0) end, ?ROOMS)).
+    slowest_call(fun(Room) -> Room end).
 
--spec ping(term(), EndNs :: integer(), SlowestNs :: integer()) -> integer().
-ping(Room, End, Slowest) ->
+-spec slowest_call(Choose :: fun((Caller :: pos_integer()) -> term())) -> integer().
+slowest_call(Choose) ->
+    End = bench_names:now_ns() + ?PING_MS * ?NS_PER_MS,
+    lists:max(side_by_side(fun(Caller) -> ping(fun() -> Choose(Caller) end, End, 0) end, ?ROOMS)).
+
+-spec ping(Choose :: fun(() -> term()), EndNs :: integer(), SlowestNs :: integer()) -> integer().
+ping(Choose, End, Slowest) ->
     case bench_names:now_ns() of
         Start when Start < End ->
-            pong = holt:call(Room, ping, ?WAIT_MS),
+            pong = holt:call(Choose(), ping, ?WAIT_MS),
             Ns = bench_names:now_ns() - Start,
             timer:sleep(20),
-            ping(Room, End, max(Ns, Slowest));
+            ping(Choose, End, max(Ns, Slowest));
         _ ->
             Slowest
     end.
