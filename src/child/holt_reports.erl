@@ -74,7 +74,7 @@ line({name_taken, {Registry, Key, Holder}}, _) ->
 line({duplicate, Other}, _) ->
     {notice, conflicts, "is dropped as a duplicate of ~ts, which has taken its name", [Other]};
 line(ignored, _) ->
-    {warning, removals, "is removed, because its start returns ignore since it left its node", []};
+    {warning, removals, "is removed, because its start returns ignore on this node", []};
 line({stays, Why}, _) when Why =/= ignored ->
     {warning, moves, "stays on this node, because its handoff failed: ~ts", [Why]};
 line({stops, Why}, _) ->

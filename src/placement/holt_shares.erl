@@ -75,5 +75,7 @@ choose(Config, Id) ->
     end.
 
 -spec pick(Point :: float(), shares()) -> holt_nif:member().
-pick(Point, [{_, Fraction} | [_ | _] = Rest]) when Point >= Fraction -> pick(Point - Fraction, Rest);
-pick(_Point, [{Member, _} | _]) -> Member.
+pick(Point, [{_, Fraction} | [_ | _] = Rest]) when Point >= Fraction ->
+    pick(Point - Fraction, Rest);
+pick(_Point, [{Member, _} | _]) ->
+    Member.
