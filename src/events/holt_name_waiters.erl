@@ -67,7 +67,7 @@ add(Key, Deadline, {Pid, _} = From, #waiters{all = All, keys = Keys} = Waiters) 
 remove(Id, #waiters{all = All, keys = Keys} = Waiters) ->
     case maps:take(Id, All) of
         {#waiter{monitor = Monitor, timer = Timer, key = Key}, Rest} ->
-            true = erlang:demonitor(Monitor, [flush]),
+            true = erlang:demonitor(Monitor),
             _ = Timer =/= undefined andalso erlang:cancel_timer(Timer),
             #{Key := Ids} = Keys,
             Left =

@@ -118,7 +118,7 @@ restore(Id, {Pid, Kind, Filter, _HasMissed}, Subscribers) ->
 remove(Id, #subscribers{all = All, routes = Routes, slow = Slow} = Subscribers) ->
     case maps:take(Id, All) of
         {#subscriber{monitor = Monitor}, Rest} ->
-            true = erlang:demonitor(Monitor, [flush]),
+            true = erlang:demonitor(Monitor),
             ok = holt_events_table:delete(Subscribers#subscribers.name, Id),
             Subscribers#subscribers{
                 all = Rest,
