@@ -140,7 +140,7 @@ mark_stale(Running) -> Running.
 %% Admission
 
 %% @doc Returns the jobs that are due and have room, and makes them active.  `Condition' is asked
-%% about the lanes that start processes.
+%% about the lanes that start or move processes.
 -spec admit(Now :: integer(), Condition :: fun((lane()) -> condition()), lanes()) ->
     {admitted(), lanes()}.
 admit(Now, Condition, Before) ->
@@ -182,8 +182,13 @@ fill({Kind, _} = Name, #lane{pace = Pace} = Lane, Condition, Now, Acc) when
             Styled = Lane#lane{pace = holt_pace:set_style(Style, Pace)},
             take([wanted, start, urgent, relaxed], Name, Styled, Now, Acc)
     end;
+fill({move, _} = Name, Lane, Condition, Now, Acc) ->
+    case Condition(Name) of
+        paused -> take([], Name, Lane, Now, Acc);
+        _ -> take([urgent, relaxed], Name, Lane, Now, Acc)
+    end;
 fill(Name, Lane, _Condition, Now, Acc) ->
-    take([urgent, relaxed], Name, Lane, Now, Acc).
+    take([urgent], Name, Lane, Now, Acc).
 
 %% A class has its turn only when the queues of all earlier ones are empty.
 -spec take([holt_pace:class()], lane(), #lane{}, integer(), Acc) -> Acc when

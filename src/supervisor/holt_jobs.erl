@@ -188,12 +188,14 @@ done(Key, Outcome, #jobs{lanes = Lanes, owners = Owners} = Jobs) ->
 %%--------------------------------------------------------------------
 %% Admission
 
-%% @doc Admits all jobs that have room.  While `IsPaused', no child starts.
--spec admit(mode(), IsPaused :: boolean(), jobs()) -> jobs().
+%% @doc Admits all jobs that have room, unless their kind of lane is paused.
+-spec admit(mode(), IsPaused :: fun((start | retry | move) -> boolean()), jobs()) -> jobs().
 admit(Mode, IsPaused, #jobs{name = Name, lanes = Lanes} = Jobs) ->
-    Condition = fun
-        (_Lane) when IsPaused -> paused;
-        ({_, Function}) -> holt_health:condition(holt_children:config(Name), Function)
+    Condition = fun({Kind, Function}) ->
+        case IsPaused(Kind) of
+            true -> paused;
+            false -> holt_health:condition(holt_children:config(Name), Function)
+        end
     end,
     case holt_lanes:admit(now_ms(), Condition, Lanes) of
         {[], Next} ->

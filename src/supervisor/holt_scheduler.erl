@@ -62,6 +62,8 @@
     holt_value
 ]).
 
+-type task() :: check | catch_up | judge | heal.
+
 -record(data, {
     name :: atom(),
     jobs :: holt_jobs:jobs(),
@@ -71,12 +73,14 @@
     progress = {0, 0} :: {Owned :: non_neg_integer(), SinceMs :: integer()},
     members = [] :: [{holt_nif:member(), Weight :: non_neg_integer(), Labels :: binary()}],
     takers = [] :: [holt_nif:member()],
+    %% The members that were lost without a stop, and may run copies of this member's children.
+    lost = [] :: [holt_nif:member()],
     starts = holt_slow_starts:new() :: holt_slow_starts:starts(),
     will_proceed = false :: boolean(),
     has_quorum = true :: boolean(),
     timers = #{} :: #{tasks | due | tick => {reference(), AtMs :: integer()}},
     %% No child starts while the maps get their first copy, or catch up after the loss of a member.
-    tasks = #{} :: #{reference() => check | catch_up | judge}
+    tasks = #{} :: #{reference() => task()}
 }).
 
 %% @doc Starts the scheduler, in the root process of the instance, which owns the tables.
@@ -396,7 +400,9 @@ note_members(#data{name = Name, members = Before} = Data) ->
             Lost = [Member || {Member, _, _} <- Before, not lists:keymember(Member, 1, Members)],
             ok = holt_readiness:reset(Name, Lost),
             Takers = [Member || {Member, Weight, _} <- Members, Weight > 0],
-            Noted = handle(wake, Data#data{members = Members, takers = Takers}),
+            Active = [Member || Member <- Lost, lists:member(Member, Data#data.takers)],
+            AllLost = holt_healing:add_lost(Active, Data#data.lost),
+            Noted = handle(wake, Data#data{members = Members, takers = Takers, lost = AllLost}),
             case holt_causal:maps() of
                 [] -> Noted;
                 _ -> update_maps(Before, Lost, Noted)
@@ -426,12 +432,26 @@ update_maps(_Before, Lost, Data) ->
 
 %% Admits what there is room for, answers a hand-over that is complete, and sets the timers.
 -spec proceed(#data{}) -> #data{}.
-proceed(#data{jobs = Before, mode = Mode} = Data) ->
-    Jobs = holt_jobs:admit(Mode, is_running(catch_up, Data), Before),
+proceed(#data{jobs = Before, mode = Mode} = Unchecked) ->
+    Data = await_returned(Unchecked),
+    IsPaused = fun
+        (move) -> Mode =/= rush andalso is_running(heal, Data);
+        (_StartOrRetry) -> is_running(catch_up, Data)
+    end,
+    Jobs = holt_jobs:admit(Mode, IsPaused, Before),
     Timed = set_timer(due, holt_jobs:due(Jobs), answer_waiters(Data#data{jobs = Jobs})),
     case {holt_jobs:counts(Jobs), Timed#data.mode} of
         {#{lanes := 0, parked := 0}, none} -> Timed;
         _ -> set_timer(tick, now_ms() + ?TICK_MS, Timed)
+    end.
+
+-spec await_returned(#data{}) -> #data{}.
+await_returned(#data{name = Name, lost = Lost} = Data) ->
+    case holt_healing:split_returned(Lost) of
+        {[], _} ->
+            Data;
+        {Back, Rest} ->
+            run(heal, fun() -> holt_healing:await_losers(Name, Back) end, Data#data{lost = Rest})
     end.
 
 -spec tick(#data{}) -> #data{}.
@@ -562,12 +582,12 @@ is_busy(Which, #data{jobs = Jobs, tasks = Tasks}) ->
 broadcast(Message, #data{name = Name}) ->
     lists:foreach(fun({_, Pid, _}) -> holt_keeper:notify(Pid, Message) end, holt_keepers:all(Name)).
 
--spec run(check | catch_up | judge, fun(() -> ok), #data{}) -> #data{}.
+-spec run(task(), fun(() -> ok), #data{}) -> #data{}.
 run(Which, Task, #data{tasks = Tasks} = Data) ->
     {_, Monitor} = spawn_monitor(Task),
     Data#data{tasks = Tasks#{Monitor => Which}}.
 
--spec is_running(check | catch_up | judge, #data{}) -> boolean().
+-spec is_running(task(), #data{}) -> boolean().
 is_running(Which, #data{tasks = Tasks}) ->
     lists:member(Which, maps:values(Tasks)).
 

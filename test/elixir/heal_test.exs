@@ -62,6 +62,25 @@ defmodule Holt.HealTest do
     Lab.await(fn -> Enum.all?(Kinds.once(nodes, own), fn {_, pid} -> node(pid) == c end) end)
   end
 
+  test "a member that leaves during the heal waits for the losers", %{db: db} do
+    %{nodes: [a, b, c] = nodes} = cluster = cluster(3, db, :keep_newest)
+    split(cluster, [[a, b], [c]])
+    Netsplit.await_confirmed([a, b])
+    winners = Kinds.once([a, b], copied(@keys))
+    names = Enum.uniq(for {name, _id} <- Test.call(b, Lab.Heal, :children, []), do: name)
+    holder = Test.call(c, Lab.Heal, :hold_keepers, [])
+    :ok = Test.heal()
+
+    for name <- names do
+      Test.call(b, :erlang, :spawn, [:holt_scheduler, :hand_over, [name, :drain]])
+      Lab.await(fn -> Test.call(b, :holt_children, :ask, [{name, b}, :jobs]).queued > 0 end)
+    end
+
+    assert Kinds.call(a, copied(@keys), {:apply, :erlang, :self, []}) == winners
+    Test.call(c, Process, :exit, [holder, :kill])
+    Kinds.once(nodes -- [b], copied(@keys))
+  end
+
   test "a takeover wins if a majority confirms it later", %{db: db} do
     %{nodes: [a, b, c]} = cluster = cluster(3, db, :keep_newest)
     split(cluster, [[a], [b], [c]])
