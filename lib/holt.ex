@@ -106,7 +106,7 @@ defmodule Holt do
     * `{:already_registered, pid}` - the name is taken.
     * `:no_node_available` - no member can take the process, or there is no quorum.
     * `:not_running` - the name belongs to a process that has stayed down for ten seconds.
-    * `:start_timeout` - the function did not return within `:start_ms`.
+    * `:start_timeout` - the function did not return within `:start_ms` on up to three nodes.
     * `{:invalid_return, value}`, or the function's own error.
   """
   @spec register_name(name(), module(), atom(), [term()]) :: started()

@@ -112,7 +112,7 @@ stop(Instance) ->
 %% <li>`{already_registered, Pid}': the name is taken.</li>
 %% <li>`no_node_available': no member can take the process, or there is no quorum.</li>
 %% <li>`not_running': the name belongs to a process that has stayed down for ten seconds.</li>
-%% <li>`start_timeout': the function did not return within `start_ms'.</li>
+%% <li>`start_timeout': the function did not return within `start_ms' on up to three nodes.</li>
 %% <li>`{invalid_return, Value}', or the function's own error.</li>
 %% </ul>
 -spec register_name(instance(), name(), module(), atom(), [term()]) -> started().

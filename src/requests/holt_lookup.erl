@@ -3,7 +3,7 @@
 %% @doc Looks up the process of an address in this node's replicas.
 -module(holt_lookup).
 
--export([find/1, is_claimed/3, registry_key/2]).
+-export([find/1, owners/1, is_claimed/3, registry_key/2]).
 
 -export_type([address/0, found/0]).
 
@@ -17,7 +17,7 @@
 -type found() :: pid() | again | none | {inside, Ids :: [term(), ...]} | holt_nif:invalid().
 
 -spec find(address()) -> found().
-find({named, Sup, Registry, Name}) ->
+find({named, Sup, Registry, Name} = Address) ->
     case holt_nif:whereis(Registry, Name) of
         undefined ->
             %% The name is free between two processes, but the record stays.
@@ -25,14 +25,16 @@ find({named, Sup, Registry, Name}) ->
                 {_, _, _, _, _, _, _} -> again;
                 _ -> inside(Sup, claimants(Sup, Registry, Name))
             end;
-        Found ->
-            Found
+        Pid when is_pid(Pid) ->
+            unless_loser(Pid, Address);
+        Invalid ->
+            Invalid
     end;
 find({child, Sup, Id}) ->
     holt_arrival:process(Sup, Id);
-find({via, _Sup, Module, Name}) ->
+find({via, _Sup, Module, Name} = Address) ->
     try Module:whereis_name(Name) of
-        Pid when is_pid(Pid) -> Pid;
+        Pid when is_pid(Pid) -> unless_loser(Pid, Address);
         _ -> again
     catch
         error:badarg:Stack ->
@@ -40,6 +42,53 @@ find({via, _Sup, Module, Name}) ->
                 #{module := holt_error, cause := no_instance} -> {invalid, no_instance};
                 _ -> erlang:raise(error, badarg, Stack)
             end
+    end.
+
+%% While the winning copy of a child moves or restarts, its name shows a loser that has yet to stop.
+%% So a process on a node that returns from a netsplit counts only if the record agrees.
+-spec unless_loser(pid(), address()) -> pid() | again.
+unless_loser(Pid, _Address) when node(Pid) =:= node() ->
+    Pid;
+unless_loser(Pid, Address) ->
+    Sup = element(2, Address),
+    case may_have_losers(Sup, node(Pid)) andalso is_loser(Pid, Sup, owners(Address)) of
+        true ->
+            %% An idle scheduler has not noticed that the node is back.
+            ok = holt_children:notify(Sup, proceed),
+            again;
+        false ->
+            Pid
+    end.
+
+-spec may_have_losers(Supervisor :: atom(), node()) -> boolean().
+may_have_losers(Sup, Node) ->
+    case holt_children:find_config(Sup) of
+        {ok, Config} ->
+            Nodes = holt_keepers:fact(Config, may_have_losers),
+            is_list(Nodes) andalso lists:member(Node, Nodes);
+        error ->
+            false
+    end.
+
+-spec is_loser(pid(), Supervisor :: atom(), Ids :: [term()]) -> boolean().
+is_loser(Pid, Sup, Ids) ->
+    Recorded = [Found || Id <- Ids, Found <- [holt_arrival:process(Sup, Id)], Found =/= none],
+    IsOnSameNode = fun(Found) -> is_pid(Found) andalso node(Found) =:= node(Pid) end,
+    Recorded =/= [] andalso not lists:any(IsOnSameNode, Recorded).
+
+%% @doc Returns the ids of the children that an address may belong to.
+-spec owners(address()) -> [Id :: term()].
+owners({child, _Sup, Id}) ->
+    [Id];
+owners({named, Sup, Registry, Name}) ->
+    case holt_nif:child_get(Sup, Name) of
+        none -> holt_succession:claimants(Sup, Registry, Name);
+        _ -> [Name]
+    end;
+owners({via, Sup, Module, Name}) ->
+    case registry_key(Module, Name) of
+        {Registry, Key} -> holt_succession:claimants(Sup, Registry, Key);
+        none -> []
     end.
 
 -spec inside(Supervisor :: atom(), Ids :: [term()]) -> found().

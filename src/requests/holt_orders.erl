@@ -41,6 +41,9 @@
 -define(TRIES_MAX, 8).
 -define(PAUSE_MS, 50).
 
+%% On how many members the first start of a named process may overrun `start_ms'.
+-define(TIMEOUTS_MAX, 3).
+
 -define(RELAY_MS, 5000).
 
 -define(IS_END(Order), (Order =:= stop orelse Order =:= delete orelse Order =:= release)).
@@ -209,6 +212,7 @@ again(Name, Id, Child, Tried, Try) ->
     holt_nif:member(), atom(), term(), holt_child:child(), [holt_nif:member()], pos_integer()
 ) -> started() | ignore | {error, term()} | holt_nif:invalid().
 start_at(Member, Name, Id, Child, Tried, Try) ->
+    Began = holt_deadline:new(0),
     case ask_to_start(Member, Name, Id, Child#{tried => Tried}) of
         {error, {Reason, _}} when
             Try < ?TRIES_MAX andalso (Reason =:= no_instance orelse Reason =:= unreachable)
@@ -220,6 +224,12 @@ start_at(Member, Name, Id, Child, Tried, Try) ->
             case choose_other(Name, Id, Child, [Member | Tried]) of
                 {ok, Other} -> start_instead(Other, Name, Id, Child, [Member | Tried], Try);
                 {error, _} -> again(Name, Id, Child, Tried, Try)
+            end;
+        {error, killed} when length(Tried) < ?TIMEOUTS_MAX - 1 ->
+            Skip = [Member | Tried],
+            case has_expired(Name, Began) andalso holt_distribution:choose(Name, Id, Child, Skip) of
+                {ok, Other} -> start_instead(Other, Name, Id, Child, Skip, Try);
+                _ -> {error, killed}
             end;
         exists when Try < ?TRIES_MAX ->
             %% Another member was faster, and we are about to hear of it.
@@ -236,6 +246,13 @@ start_at(Member, Name, Id, Child, Tried, Try) ->
                 _ ->
                     Answer
             end
+    end.
+
+-spec has_expired(Name :: atom(), BeganMs :: integer()) -> boolean().
+has_expired(Name, Began) ->
+    case holt_children:config(Name) of
+        #{names := #{start_ms := Ms}} when is_integer(Ms) -> holt_deadline:left(Began + Ms) =:= 0;
+        #{} -> false
     end.
 
 %% `local' has no second choice of its own.

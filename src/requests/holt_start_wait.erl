@@ -22,23 +22,9 @@ announce(Target) ->
 
 %% A singleton has a queue of its own, and an entity is started by its caller.
 -spec children(holt_target:target()) -> [{Supervisor :: atom(), Id :: term()}].
-children({holt_target_process, {child, Sup, Id}}) ->
-    [{Sup, Id}];
-children({holt_target_process, {named, Sup, Registry, Name}}) ->
-    case holt_nif:child_get(Sup, Name) of
-        none -> holders(Sup, {Registry, Name});
-        _ -> [{Sup, Name}]
-    end;
-children({holt_target_process, {via, Sup, Module, Name}}) ->
-    holders(Sup, holt_lookup:registry_key(Module, Name));
+children({holt_target_process, Address}) ->
+    [{element(2, Address), Id} || Id <- holt_lookup:owners(Address)];
 children(_Other) ->
-    [].
-
--spec holders(Sup, {Registry :: atom(), Key :: term()} | none) -> [{Sup, Id :: term()}] when
-    Sup :: atom().
-holders(Sup, {Registry, Key}) ->
-    [{Sup, Id} || Id <- holt_succession:claimants(Sup, Registry, Key)];
-holders(_Sup, none) ->
     [].
 
 -spec want({Supervisor :: atom(), Id :: term()}) -> term().

@@ -62,7 +62,7 @@
     holt_value
 ]).
 
--type task() :: check | catch_up | judge | heal.
+-type task() :: check | catch_up | judge | {heal, [holt_nif:member()]}.
 
 -record(data, {
     name :: atom(),
@@ -286,6 +286,7 @@ handle(check, #data{name = Name} = Data) ->
 handle({'DOWN', Monitor, process, _, _}, #data{name = Name, tasks = Tasks} = Data) ->
     %% A keeper may have asked while the last check was under way.
     Done = Data#data{tasks = maps:remove(Monitor, Tasks)},
+    ok = publish_lost(Done),
     case holt_readiness:has_questions(Name) of
         true -> handle(check, Done);
         false -> Done
@@ -403,6 +404,7 @@ note_members(#data{name = Name, members = Before} = Data) ->
             Active = [Member || Member <- Lost, lists:member(Member, Data#data.takers)],
             AllLost = holt_healing:add_lost(Active, Data#data.lost),
             Noted = handle(wake, Data#data{members = Members, takers = Takers, lost = AllLost}),
+            ok = publish_lost(Noted),
             case holt_causal:maps() of
                 [] -> Noted;
                 _ -> update_maps(Before, Lost, Noted)
@@ -435,7 +437,7 @@ update_maps(_Before, Lost, Data) ->
 proceed(#data{jobs = Before, mode = Mode} = Unchecked) ->
     Data = await_returned(Unchecked),
     IsPaused = fun
-        (move) -> Mode =/= rush andalso is_running(heal, Data);
+        (move) -> Mode =/= rush andalso lists:keymember(heal, 1, maps:values(Data#data.tasks));
         (_StartOrRetry) -> is_running(catch_up, Data)
     end,
     Jobs = holt_jobs:admit(Mode, IsPaused, Before),
@@ -445,13 +447,21 @@ proceed(#data{jobs = Before, mode = Mode} = Unchecked) ->
         _ -> set_timer(tick, now_ms() + ?TICK_MS, Timed)
     end.
 
+%% Callers check the processes on these nodes against the records; see holt_lookup.
+-spec publish_lost(#data{}) -> ok.
+publish_lost(#data{name = Name, lost = Lost, tasks = Tasks}) ->
+    Healing = lists:append([Members || {heal, Members} <- maps:values(Tasks)]),
+    Nodes = [Node || {_, Node} <- Lost ++ Healing],
+    holt_keepers:set_fact(holt_children:config(Name), may_have_losers, Nodes).
+
 -spec await_returned(#data{}) -> #data{}.
 await_returned(#data{name = Name, lost = Lost} = Data) ->
     case holt_healing:split_returned(Lost) of
         {[], _} ->
             Data;
         {Back, Rest} ->
-            run(heal, fun() -> holt_healing:await_losers(Name, Back) end, Data#data{lost = Rest})
+            Await = fun() -> holt_healing:await_losers(Name, Back) end,
+            run({heal, Back}, Await, Data#data{lost = Rest})
     end.
 
 -spec tick(#data{}) -> #data{}.

@@ -81,6 +81,31 @@ defmodule Holt.HealTest do
     Kinds.once(nodes -- [b], copied(@keys))
   end
 
+  test "a call waits for a winner that restarts during the heal", %{db: db} do
+    %{nodes: [a, b, c] = nodes} = cluster = cluster(3, db, :keep_newest)
+    keys = Kinds.keys(12, Kinds.dynamic())
+    split(cluster, [[a, b], [c]])
+    Netsplit.await_confirmed([a, b])
+
+    winners =
+      for node <- [a, b],
+          name <- [Test.call(a, :holt, :supervisor, []), Lab.Unique, Lab.Dynamic],
+          {_id, _keeper, pid} <- Test.call(node, :holt_keepers, :all, [name]),
+          do: pid
+
+    losers = Kinds.once([c], keys)
+    holder = Test.call(c, Lab.Heal, :hold_keepers, [])
+    :ok = Test.heal()
+    for name <- [Lab.Names, :holt_default], do: await_members(nodes, name)
+    Lab.all(a, {Process, :exit}, for(pid <- winners, do: [pid, :kill]))
+    await_view(losers, fn -> lookups(a, keys) end)
+
+    results = Lab.all(a, {Lab.Kinds, :call}, for(key <- keys, do: [key, :ops, 100]))
+    assert Enum.reject(results, &match?({:exit, _}, &1)) == []
+    Test.call(c, Process, :exit, [holder, :kill])
+    assert Kinds.once([a, b], keys) == Kinds.call(a, keys, {:apply, :erlang, :self, []})
+  end
+
   test "a takeover wins if a majority confirms it later", %{db: db} do
     %{nodes: [a, b, c]} = cluster = cluster(3, db, :keep_newest)
     split(cluster, [[a], [b], [c]])

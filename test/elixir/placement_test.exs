@@ -31,6 +31,12 @@ defmodule Holt.PlacementTest do
         do: Lab.await(fn -> Test.call(d, Holt.Supervisor, :which_children, [name]) == [] end)
   end
 
+  test "a first start that overruns start_ms is tried on another member" do
+    %{nodes: [a, b]} = Lab.cluster(2, default: [start_ms: 1000, redistribution: :passive])
+    Lab.set(b, :init_ms, :infinity)
+    assert Lab.register(a, 1..20) == Lab.once([a], 1..20)
+  end
+
   test "children wait while their strategy refuses every member", %{db: db} do
     keys = Kinds.keys(1, Kinds.all() -- [:leased])
     options = [supervisor: [distribution: Lab.Starts], default: [redistribution: :passive]]
