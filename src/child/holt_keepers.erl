@@ -17,7 +17,7 @@
 
 -include("holt_lineage.hrl").
 
--export([new/1, bequeath/2, open/3, close/1, is_open/1, is_drained/1]).
+-export([new/1, bequeath/2, open/3, close/1, is_open/1, is_drained/1, lost_nodes/1]).
 -export([find/2, process/2, child_of/2, id_of/2, has_any/1, all/1]).
 -export([starting/1, start_of/2, is_own_start/2, tree/1]).
 -export([fact/2, facts/2, set_fact/3, swap_fact/4, forget_facts/2]).
@@ -95,6 +95,14 @@ is_open(Name) ->
 -spec is_drained(Name :: atom()) -> boolean().
 is_drained(Name) ->
     fact(holt_children:config(Name), drained) =:= true.
+
+%% @doc Returns the nodes of lost members, until they have returned and stopped their losing copies.
+-spec lost_nodes(config()) -> [node()].
+lost_nodes(Config) ->
+    case fact(Config, may_have_losers) of
+        none -> [];
+        Nodes -> Nodes
+    end.
 
 %%--------------------------------------------------------------------
 %% Facts.  One that is not known is `none'.

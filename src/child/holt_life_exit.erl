@@ -103,8 +103,8 @@ failed(exists, Life, _Config) ->
     give_up(abandon, Life);
 failed(Final, Life, _Config) when Final =:= ignore; Final =:= duplicate ->
     give_up(finish, Life);
-failed({ignored, IsFormerSilent}, Life, _Config) ->
-    ignored(IsFormerSilent, Life);
+failed({ignored, MayHaveCopy}, Life, _Config) ->
+    ignored(MayHaveCopy, Life);
 failed(killed, Life, _Config) ->
     retry(0, {error, killed}, Life#life{status = restarting, reason = killed});
 failed({taken, Refusal}, Life, _Config) ->
@@ -129,12 +129,12 @@ give_up(Why, #life{goal = Goal} = Life) ->
     also(Replies, depart(Life#life{goal = #goal{why = Why}})).
 
 %% The child may take its name in a registry that is not holt's, and that may still list its former
-%% process.  If that process's node is silent, it does so until the VM drops the connection.
--spec ignored(IsFormerSilent :: boolean(), life()) -> step().
-ignored(IsFormerSilent, #life{status = Status} = Life) ->
+%% process.  The time does not run out while another copy may still hold the name.
+-spec ignored(MayHaveCopy :: boolean(), life()) -> step().
+ignored(MayHaveCopy, #life{status = Status} = Life) ->
     case Status of
-        {ignored, Ms} when Ms < ?IGNORED_MAX_MS, not IsFormerSilent -> repeat(2 * Ms, Life);
-        {ignored, _} when IsFormerSilent -> repeat(?IGNORED_MAX_MS div 2, Life);
+        {ignored, Ms} when Ms < ?IGNORED_MAX_MS, not MayHaveCopy -> repeat(2 * Ms, Life);
+        {ignored, _} when MayHaveCopy -> repeat(?IGNORED_MAX_MS div 2, Life);
         {ignored, _} -> also([{report, ignored}], give_up(finish, Life));
         _ -> also([{record, waiting}], repeat(?IGNORED_MS, Life))
     end.

@@ -64,10 +64,10 @@
 -type from() :: gen_server:from().
 -type request() :: stop | release | restart | replace | holt_moves:request().
 %% `lasting_error': the child has been failing here for long.  `slow_error': this start took long.
-%% `ignored': the result was `ignore', but the child has not run since a move or a failover.
+%% `ignored': the result was `ignore', but that may be due to a move, a failover or a netsplit.
 -type failure() ::
     ignore
-    | {ignored, IsFormerSilent :: boolean()}
+    | {ignored, MayHaveCopy :: boolean()}
     | killed
     | exists
     | duplicate

@@ -51,8 +51,8 @@
     pinned => non_neg_integer(),
     %% The process that the record named when the child was taken over.
     former => pid(),
-    %% The child has run under another keeper, and not yet under this one.
-    adopted => true,
+    %% Until the next start succeeds, another copy's names may make it return `ignore'.
+    doubts_ignore => true,
     lost => holt_lineage:refusal(),
     dispute => holt_dispute:dispute(),
     twin => holt_dispute:twin(),

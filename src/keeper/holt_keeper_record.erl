@@ -22,7 +22,7 @@ adopt(Name, Id) ->
         {false, {here, Said, Child}} ->
             ok = announce_static(Name, Id, Child),
             #data{notes = Notes} = Data = adopt(Name, Id, Said, Child),
-            Data#data{notes = Notes#{adopted => true}};
+            Data#data{notes = Notes#{doubts_ignore => true}};
         {true, _} ->
             _ = holt_nif:child_end(Name, Id),
             leave(Name, Id);

@@ -173,7 +173,8 @@ again(Child, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
                 {ignore, none, true} ->
                     {[{failed, killed}], Tried};
                 {ignore, none, false} ->
-                    {[{failed, ignored(Child, Notes)}], Data#data{notes = Undisputed}};
+                    Failure = ignored(Child, Data),
+                    {[{failed, Failure}], Data#data{notes = Undisputed#{doubts_ignore => true}}};
                 {{error, Reason}, none, true} ->
                     {[{failed, {error, Reason, now_ms()}}], Tried};
                 {{error, Reason}, none, false} ->
@@ -185,17 +186,15 @@ again(Child, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
             end
     end.
 
--spec ignored(holt_child:child(), holt_keeper:notes()) -> holt_lifecycle:failure().
-ignored(Child, Notes) ->
-    case {holt_child:is_entity(Child), Notes} of
-        {false, #{former := Pid}} -> {ignored, is_silent(node(Pid))};
-        {false, #{adopted := true}} -> {ignored, false};
+%% A lost node that is connected is silent, or has returned with a copy that may hold the names.
+-spec ignored(holt_child:child(), #data{}) -> holt_lifecycle:failure().
+ignored(Child, #data{name = Name, notes = Notes}) ->
+    Lost = holt_keepers:lost_nodes(holt_children:config(Name)),
+    MayHaveCopy = lists:any(fun(Node) -> lists:member(Node, nodes()) end, Lost),
+    case holt_child:is_entity(Child) of
+        false when MayHaveCopy; is_map_key(doubts_ignore, Notes) -> {ignored, MayHaveCopy};
         _ -> ignore
     end.
-
--spec is_silent(node()) -> boolean().
-is_silent(Node) ->
-    lists:member(Node, nodes()) andalso holt_heartbeat:state(Node) =/= alive.
 
 -spec restarted(holt_keeper:started(), holt_child:child(), #data{}) ->
     {[holt_lifecycle:event()], #data{}}.
@@ -205,7 +204,7 @@ restarted(Started, #{restart := Restart} = Child, #data{name = Name, id = Id} = 
     ok = holt_trials:recovered(Name, Id, Child, Move),
     Running = holt_keeper_record:with_backup(Restart, Data#data{
         move = maps:with([versions], Move),
-        notes = maps:without([adopted, lost, twin, ask, asked], Notes)
+        notes = maps:without([doubts_ignore, lost, twin, ask, asked], Notes)
     }),
     case Move of
         #{state := _} -> {[{given_state, now_ms()}, {started, Started, Ms}], Running};

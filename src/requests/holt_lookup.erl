@@ -63,11 +63,8 @@ unless_loser(Pid, Address) ->
 -spec may_have_losers(Supervisor :: atom(), node()) -> boolean().
 may_have_losers(Sup, Node) ->
     case holt_children:find_config(Sup) of
-        {ok, Config} ->
-            Nodes = holt_keepers:fact(Config, may_have_losers),
-            is_list(Nodes) andalso lists:member(Node, Nodes);
-        error ->
-            false
+        {ok, Config} -> lists:member(Node, holt_keepers:lost_nodes(Config));
+        error -> false
     end.
 
 -spec is_loser(pid(), Supervisor :: atom(), Ids :: [term()]) -> boolean().

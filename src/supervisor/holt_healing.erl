@@ -10,8 +10,8 @@
 
 %% Most lost members have crashed and never return, so only the latest are remembered.
 -define(LOST_MAX, 32).
-%% A stop cannot wait for ever for a loser that is slow to terminate.
--define(WAIT_MS, 5000).
+%% A peer on which some first start is always under way never shows that it has no loser.
+-define(WAIT_MS, 60000).
 
 -type members() :: [holt_nif:member()].
 

@@ -26,6 +26,8 @@
 -define(TICK_MS, 1000).
 %% A hand-over returns if no child has left for so long.
 -define(STALL_MS, 60000).
+%% How long moves wait for the losers of a netsplit, which may be slow to terminate.
+-define(HEAL_MS, 5000).
 
 %% Where code is loaded at its first call, the first children that come would be down for so long.
 -define(MODULES, [
@@ -62,7 +64,7 @@
     holt_value
 ]).
 
--type task() :: check | catch_up | judge | {heal, [holt_nif:member()]}.
+-type task() :: check | catch_up | judge | {heal, [holt_nif:member()], holt_deadline:deadline()}.
 
 -record(data, {
     name :: atom(),
@@ -437,7 +439,7 @@ update_maps(_Before, Lost, Data) ->
 proceed(#data{jobs = Before, mode = Mode} = Unchecked) ->
     Data = await_returned(Unchecked),
     IsPaused = fun
-        (move) -> Mode =/= rush andalso lists:keymember(heal, 1, maps:values(Data#data.tasks));
+        (move) -> Mode =/= rush andalso lists:any(fun holds_moves/1, maps:values(Data#data.tasks));
         (_StartOrRetry) -> is_running(catch_up, Data)
     end,
     Jobs = holt_jobs:admit(Mode, IsPaused, Before),
@@ -447,10 +449,14 @@ proceed(#data{jobs = Before, mode = Mode} = Unchecked) ->
         _ -> set_timer(tick, now_ms() + ?TICK_MS, Timed)
     end.
 
+-spec holds_moves(task()) -> boolean().
+holds_moves({heal, _Members, Deadline}) -> holt_deadline:left(Deadline) > 0;
+holds_moves(_Task) -> false.
+
 %% Callers check the processes on these nodes against the records; see holt_lookup.
 -spec publish_lost(#data{}) -> ok.
 publish_lost(#data{name = Name, lost = Lost, tasks = Tasks}) ->
-    Healing = lists:append([Members || {heal, Members} <- maps:values(Tasks)]),
+    Healing = lists:append([Members || {heal, Members, _} <- maps:values(Tasks)]),
     Nodes = [Node || {_, Node} <- Lost ++ Healing],
     holt_keepers:set_fact(holt_children:config(Name), may_have_losers, Nodes).
 
@@ -461,7 +467,7 @@ await_returned(#data{name = Name, lost = Lost} = Data) ->
             Data;
         {Back, Rest} ->
             Await = fun() -> holt_healing:await_losers(Name, Back) end,
-            run({heal, Back}, Await, Data#data{lost = Rest})
+            run({heal, Back, holt_deadline:new(?HEAL_MS)}, Await, Data#data{lost = Rest})
     end.
 
 -spec tick(#data{}) -> #data{}.
@@ -579,9 +585,10 @@ has_stopped(#data{name = Name} = Data) ->
 
 %% A parked job may be woken by a task that is under way.
 -spec is_busy(children | all, #data{}) -> boolean().
-is_busy(Which, #data{jobs = Jobs, tasks = Tasks}) ->
+is_busy(Which, #data{jobs = Jobs} = Data) ->
+    MayWake = is_running(check, Data) orelse is_running(catch_up, Data),
     case holt_jobs:counts(Jobs) of
-        #{parked := Parked} when Parked > 0, Tasks =/= #{} -> true;
+        #{parked := Parked} when Parked > 0, MayWake -> true;
         #{} -> holt_jobs:is_busy(Which, Jobs)
     end.
 
