@@ -58,7 +58,7 @@ child_of(const struct holt_replica *replica, const struct holt_claim *claim)
   return (struct holt_child){ .owner = claim->owner,
                               .member = actor != NULL ? &actor->member : NULL,
                               .generation = 1,
-                              .epoch = claim->epoch,
+                              .epoch = holt_claim_owners(claim),
                               .confirmed = holt_claim_is_confirmed(claim),
                               .here = is_ours(replica, claim),
                               .present =
@@ -215,6 +215,23 @@ tick(struct holt_replica *replica, const struct holt_time *now)
   return holt_clock_tick(&replica->clock, now->mono_ms, now->wall_ms);
 }
 
+static uint32_t
+most_owners(const struct holt_replica *replica,
+            const struct holt_siblings *siblings)
+{
+  uint32_t most = 0;
+  for (size_t i = 0; i < siblings->count; i++) {
+    const struct holt_map_entry *const entry =
+      holt_entry_at(holt_entries_of(replica), siblings->visible[i]);
+    if (entry->type == HOLT_ENTRY_CLAIM) {
+      const struct holt_claim claim = holt_claim_of(entry);
+      const uint32_t owners = holt_claim_owners(&claim);
+      most = owners > most ? owners : most;
+    }
+  }
+  return most;
+}
+
 /* Changes a known child's owner, with an epoch beyond those of all siblings. */
 static int
 assign(struct holt_replica *replica, const struct holt_time *now,
@@ -226,15 +243,15 @@ assign(struct holt_replica *replica, const struct holt_time *now,
   if (claim.former == 0 && !is_ours(replica, &claim)) {
     claim.former = claim.owner;
   }
-  for (size_t i = 0; i < siblings.count; i++) {
-    const struct holt_map_entry *const entry =
-      holt_entry_at(holt_entries_of(replica), siblings.visible[i]);
-    if (entry->type == HOLT_ENTRY_CLAIM &&
-        holt_claim_of(entry).epoch > claim.epoch) {
-      claim.epoch = holt_claim_of(entry).epoch;
-    }
-  }
+  const bool is_move = is_ours(replica, &claim) && claim.former == 0 &&
+                       owner != 0 && owner != claim.owner;
+  const bool leads =
+    holt_claim_leads(&claim) || (is_move && holt__move_needs_lead(replica));
+  claim.epoch = most_owners(replica, &siblings);
   claim.epoch += claim.epoch == UINT32_MAX || holt_mutant(NOT_LATER) ? 0 : 1;
+  if (leads && claim.epoch <= UINT32_MAX - HOLT_CLAIM_LEAD) {
+    claim.epoch += HOLT_CLAIM_LEAD;
+  }
   claim.owner = owner;
   return put(replica, &siblings, child, &claim, tick(replica, now));
 }

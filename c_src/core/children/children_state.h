@@ -84,6 +84,7 @@ struct holt_children_actor {
   struct holt_map_actor map;
   bool known;                  /* It has been looked at, */
   bool there;                  /* and was there then. */
+  bool was_absent;             /* At any time. */
   struct holt_vacancy vacancy; /* Since it is not there. */
   struct holt_peer_set told;   /* Peers that have lost it too. */
   uint64_t vector;             /* The last vector that listed it. */
@@ -319,6 +320,9 @@ bool holt__slept_through(const struct holt_replica *replica,
                          const struct holt_map_entry *rival);
 
 /* rank.c */
+
+/* Whether a move has to outrank takeovers by a minority (claim.h). */
+bool holt__move_needs_lead(const struct holt_replica *replica);
 
 /* Whether confirming this local claim raises the rank of the child's names
  * above those of an absent copy. */

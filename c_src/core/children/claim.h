@@ -19,6 +19,25 @@ holt_claim_is_confirmed(const struct holt_claim *claim)
   return claim->basis == claim->epoch;
 }
 
+/* A move is unconfirmed until its target has asked a majority, and so ranks as
+ * a takeover on the other side of a netsplit does.  For that time a majority
+ * adds this lead to the epoch, which every release compares. */
+#define HOLT_CLAIM_LEAD 1024u
+
+static inline bool
+holt_claim_leads(const struct holt_claim *claim)
+{
+  return claim->epoch > claim->basis &&
+         claim->epoch - claim->basis > HOLT_CLAIM_LEAD;
+}
+
+/* The epoch without a lead: the number of owners. */
+static inline uint32_t
+holt_claim_owners(const struct holt_claim *claim)
+{
+  return claim->epoch - (holt_claim_leads(claim) ? HOLT_CLAIM_LEAD : 0);
+}
+
 /* The later confirmation wins, then a confirmed claim over its unconfirmed
  * successors, then the later epoch.  A minority therefore evicts nobody. */
 static inline bool

@@ -81,7 +81,29 @@ holt_child_rank(const struct holt_replica *replica, const uint8_t *id,
   if (claim.epoch == 1) {
     return (struct holt_rank){ .type = HOLT_RANK_FIRST, .number = stamp };
   }
-  return (struct holt_rank){ .type = HOLT_RANK_EPOCH, .number = claim.epoch };
+  return (struct holt_rank){ .type = HOLT_RANK_EPOCH,
+                             .number = holt_claim_owners(&claim) };
+}
+
+/* A member that has returned is present before its takeovers arrive. */
+static bool
+may_have_taken_over(const struct holt_actor *actor)
+{
+  return holt_is_member(actor) &&
+         (!holt_present(actor) || holt_children_actor(actor)->was_absent);
+}
+
+/* A target of release 0.4.0 or earlier confirms the epoch with its lead, which
+ * users can see.  So moves have none in a cluster that has stayed whole. */
+bool
+holt__move_needs_lead(const struct holt_replica *replica)
+{
+  const struct holt_actor *actor = replica->rows.actor_list;
+  while (actor != NULL && !may_have_taken_over(actor)) {
+    actor = actor->next;
+  }
+  return actor != NULL && holt__has_majority(replica) &&
+         !holt__is_waking(replica);
 }
 
 bool

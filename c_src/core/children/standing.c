@@ -168,6 +168,7 @@ confirm(struct holt_replica *replica, const struct holt_map_entry *entry)
     return HOLT_ERR_NOMEM;
   }
   announce(replica, entry);
+  claim.epoch = holt_claim_owners(&claim);
   claim.basis = claim.epoch;
   claim.former = 0;
   return holt__child_reclaim(replica, &siblings, &claim);

@@ -458,6 +458,7 @@ actor_look(struct holt_replica *replica, struct holt_actor *actor)
   const uint64_t wait_ms = state->known ? 0 : holt__takeover_ms(replica);
   state->known = true;
   state->there = is_there(actor);
+  state->was_absent = state->was_absent || !state->there;
   state->vacancy =
     (struct holt_vacancy){ .since_ms = replica->mono_ms + wait_ms,
                            .level_ms = level_at_ms(replica),

@@ -244,6 +244,42 @@ unanswered_takeover_ranks_low_until_it_is_confirmed(void)
   heal(&f, 0, 2);
 }
 
+/* The target has yet to claim the child when the minority's takeover arrives. */
+static void
+move_under_way_outranks_a_takeover(void)
+{
+  struct fixture f;
+  begin(&f, HOLT_POLICY_UNIQUE_KEEP_NEWEST, 3);
+  start(&f, 0);
+  cut_off(&f, 2);
+  CU_ASSERT_EQUAL(hosts_where(&f.hosts, CHILD), 5);
+
+  struct pair *const pair = &f.hosts.pair;
+  const struct holt_time now = pair_time(pair, 0);
+  uint8_t id[64];
+  const size_t size = hosts_id(CHILD, id);
+  uint64_t seq;
+  f.hosts.idle[1] = true;
+  f.hosts.runs[0][CHILD] = false;
+  CU_ASSERT_EQUAL(holt_child_give(pair->replica[0], &now, id, size,
+                                  pair->replica[1]->self->id, &seq),
+                  0);
+  CU_ASSERT_EQUAL(pair_connect(pair, 2, 0), 0);
+  CU_ASSERT_EQUAL(pair_connect(pair, 2, 1), 0);
+  pass(&f, 10000);
+  struct holt_child child;
+  CU_ASSERT(hosts_get(&f.hosts, 2, CHILD, &child));
+  CU_ASSERT_EQUAL(child.epoch, 2);
+
+  f.hosts.idle[1] = false;
+  pass(&f, 10000);
+  CU_ASSERT_EQUAL(hosts_where(&f.hosts, CHILD), 2);
+  CU_ASSERT(hosts_get(&f.hosts, 2, CHILD, &child) && child.confirmed);
+  CU_ASSERT_EQUAL(child.epoch, 3); /* A disputed move is claimed again. */
+  pair_end(&f.names, &f.heap);
+  hosts_deinit(&f.hosts);
+}
+
 void test_rank_suite(void);
 
 void
@@ -254,6 +290,7 @@ test_rank_suite(void)
   CU_ADD_TEST(suite, older_of_two_first_starts_has_the_name);
   CU_ADD_TEST(suite, new_start_beats_the_hidden_name_of_an_ended_child);
   CU_ADD_TEST(suite, woken_member_lowers_its_name);
+  CU_ADD_TEST(suite, move_under_way_outranks_a_takeover);
   CU_ADD_TEST(suite, same_rank_writes_nothing);
   CU_ADD_TEST(suite, unanswered_takeover_ranks_low_until_it_is_confirmed);
 }
