@@ -2,6 +2,7 @@
 /* The library as the BEAM sees it: load, upgrade, unload, the functions. */
 #include <erl_nif.h>
 
+#include "nif_admission.h"
 #include "nif_atoms.h"
 #include "nif_changes.h"
 #include "nif_children.h"
@@ -127,6 +128,9 @@ static ErlNifFunc functions[] = {
   { "evict", 2, nif_evict, 0 },
   { "lose", 5, nif_lose, 0 },
   { "defer_conflicts", 1, nif_defer_conflicts, 0 },
+  { "require_admission", 2, nif_require_admission, 0 },
+  { "admission", 2, nif_admission, 0 },
+  { "admit", 4, nif_admit, 0 },
   { "reap", 2, nif_reap, 0 },
   { "count_node", 2, nif_count_node, 0 },
   { "explain", 2, nif_explain, 0 },

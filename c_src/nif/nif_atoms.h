@@ -128,6 +128,7 @@
   XX(send)                                                                     \
   XX(seq)                                                                      \
   XX(caught_up)                                                                \
+  XX(written)                                                                  \
   XX(shown)                                                                    \
   XX(sight)                                                                    \
   XX(stamp)                                                                    \

@@ -98,6 +98,7 @@ gather_actor(void *user, const struct holt_actor_info *actor)
   put(env, &map, nif_atoms.member, member);
   put_number(env, &map, nif_atoms.version, actor->version);
   put_number(env, &map, nif_atoms.cursor, actor->cursor);
+  put_number(env, &map, nif_atoms.written, actor->cursor + actor->behind);
   put_number(env, &map, nif_atoms.fingerprint, actor->fingerprint);
   put_number(env, &map, nif_atoms.rows, actor->rows);
   put(env, &map, nif_atoms.sight, term_of_sight(actor));

@@ -482,6 +482,23 @@ HOLT_API void holt_replica_mirror(struct holt_replica *replica,
  * with loser.local set.  If the winner goes first, the row regains the name. */
 HOLT_API void holt_replica_defer_conflicts(struct holt_replica *replica);
 
+/* From now on, the names of a member that may come from a netsplit stay hidden
+ * until the host admits it, or for limit_ms.  HOLT_NEWS_UP or HOLT_NEWS_BACK
+ * announces each such member. */
+HOLT_API void holt_replica_require_admission(struct holt_replica *replica,
+                                             uint64_t limit_ms);
+
+/* Returns the ticket of an actor that waits for admission, or 0.  Each return
+ * from a netsplit has another ticket. */
+HOLT_API uint64_t holt_replica_admission(const struct holt_replica *replica,
+                                         uint64_t id);
+
+/* Shows the actor's names once the local copy has reached this version.  An
+ * outdated ticket is ignored. */
+HOLT_API void holt_replica_admit(struct holt_replica *replica,
+                                 const struct holt_time *now, uint64_t id,
+                                 uint64_t ticket, uint64_t version);
+
 /* Our row of this birth gives way to the row of winner_actor that was born at
  * winner_birth, if both are there, under one unique key: it is removed as after
  * any conflict (HOLT_EFFECT_CONFLICT), or, with stand_by, becomes one that

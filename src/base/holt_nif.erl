@@ -106,6 +106,9 @@
     declare/2,
     evict/2,
     defer_conflicts/1,
+    require_admission/2,
+    admission/2,
+    admit/4,
     lose/5
 ]).
 
@@ -743,6 +746,19 @@ evict(_Name, _Member) -> erlang:nif_error(not_loaded).
 %% `outranked'.
 -spec defer_conflicts(Name :: atom()) -> ok | invalid().
 defer_conflicts(_Name) -> erlang:nif_error(not_loaded).
+
+%% @doc Hides the names of a member that may come from a netsplit, until {@link admit/4}.
+-spec require_admission(Name :: atom(), LimitMs :: non_neg_integer()) -> ok | invalid().
+require_admission(_Name, _LimitMs) -> erlang:nif_error(not_loaded).
+
+%% @doc Returns the ticket of a member that waits for admission.
+-spec admission(Name :: atom(), actor()) -> pos_integer() | none | invalid().
+admission(_Name, _Actor) -> erlang:nif_error(not_loaded).
+
+%% @doc Shows a member's names once its writes up to `Seq' are here, unless the ticket is outdated.
+-spec admit(Name :: atom(), actor(), Ticket :: pos_integer(), Seq :: non_neg_integer()) ->
+    ok | invalid().
+admit(_Name, _Actor, _Ticket, _Seq) -> erlang:nif_error(not_loaded).
 
 %% @doc The verdict of a contest: a registration of this node gives way to another one; `exit':
 %% as in a conflict, or it becomes a standby.

@@ -14,9 +14,9 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([new_table/0, sweep/0, note/1, note_own/1, history/1, inherit/1]).
--export([versions/1, pending/1, await/1, release_names/1, await_release/1, flush/2]).
+-export([versions/1, pending/1, await/1, release_names/1, release_names/2, await_release/1]).
 -export([maps/0, is_ready/2, has_new_map/0, is_incomplete/1, catch_up/1]).
--export([is_restoring/0, await_restored/0]).
+-export([is_restoring/0, await_restored/0, flush/2]).
 
 -export_type([versions/0]).
 
@@ -264,9 +264,14 @@ response(Request, Deadline) ->
 %% their removal.  The replica processes would remove them a moment later.
 -spec release_names(pid()) -> ok.
 release_names(Pid) when node(Pid) =:= node() ->
-    lists:foreach(fun(Name) -> reap(Name, Pid, ?REAPS_MAX) end, instances());
+    lists:foreach(fun(Name) -> release_names(Name, Pid) end, instances());
 release_names(_Remote) ->
     ok.
+
+%% @doc Removes the names of a local process from one registry, as if it had exited.
+-spec release_names(Registry :: atom(), pid()) -> ok.
+release_names(Name, Pid) ->
+    reap(Name, Pid, ?REAPS_MAX).
 
 -spec reap(atom(), pid(), non_neg_integer()) -> ok.
 reap(Name, Pid, Left) ->

@@ -17,9 +17,9 @@
 
 -include("holt_lineage.hrl").
 
--export([new/1, bequeath/2, open/3, close/1, is_open/1, is_drained/1, lost_nodes/1]).
+-export([new/1, bequeath/2, open/3, close/1, is_open/1, is_drained/1]).
 -export([find/2, process/2, child_of/2, id_of/2, has_any/1, all/1]).
--export([starting/1, start_of/2, is_own_start/2, tree/1]).
+-export([starting/1, start_of/2, is_own_start/2, tree/1, spawned/1]).
 -export([fact/2, facts/2, set_fact/3, swap_fact/4, forget_facts/2]).
 %% For keepers
 -export([enter/2, enter/4, appoint/3, runs/3, says/3, has/2, leave/2]).
@@ -95,14 +95,6 @@ is_open(Name) ->
 -spec is_drained(Name :: atom()) -> boolean().
 is_drained(Name) ->
     fact(holt_children:config(Name), drained) =:= true.
-
-%% @doc Returns the nodes of lost members, until they have returned and stopped their losing copies.
--spec lost_nodes(config()) -> [node()].
-lost_nodes(Config) ->
-    case fact(Config, may_have_losers) of
-        none -> [];
-        Nodes -> Nodes
-    end.
 
 %%--------------------------------------------------------------------
 %% Facts.  One that is not known is `none'.
@@ -206,16 +198,21 @@ is_own_start(Name, Id) ->
 %% @doc Returns a local process and, if it is a supervisor, the processes below it.
 -spec tree(pid()) -> [pid(), ...].
 tree(Pid) ->
-    Below = [
+    case node(Pid) =:= node() andalso proc_lib:initial_call(Pid) of
+        {supervisor, _, _} -> [Pid | lists:flatmap(fun tree/1, spawned(Pid))];
+        _ -> [Pid]
+    end.
+
+%% @doc Returns the processes that a local process has spawned and is linked to.
+-spec spawned(pid()) -> [pid()].
+spawned(Pid) ->
+    [
         Link
-     || node(Pid) =:= node(),
-        {supervisor, _, _} <- [proc_lib:initial_call(Pid)],
-        {links, Links} <- [process_info(Pid, links)],
+     || {links, Links} <- [process_info(Pid, links)],
         Link <- Links,
         is_pid(Link) andalso node(Link) =:= node(),
         process_info(Link, parent) =:= {parent, Pid}
-    ],
-    [Pid | lists:flatmap(fun tree/1, Below)].
+    ].
 
 %% @doc Makes the calling process the keeper of a new child, and a process of this instance.
 -spec enter(Name :: atom(), Id :: term()) ->

@@ -182,7 +182,7 @@ fill({Kind, _} = Name, #lane{pace = Pace} = Lane, Condition, Now, Acc) when
             Styled = Lane#lane{pace = holt_pace:set_style(Style, Pace)},
             take([wanted, start, urgent, relaxed], Name, Styled, Now, Acc)
     end;
-fill({move, _} = Name, Lane, Condition, Now, Acc) ->
+fill({Kind, _} = Name, Lane, Condition, Now, Acc) when Kind =:= move; Kind =:= conflict ->
     case Condition(Name) of
         paused -> take([], Name, Lane, Now, Acc);
         _ -> take([urgent, relaxed], Name, Lane, Now, Acc)

@@ -31,10 +31,17 @@ of_process(Pid) ->
 -spec of_child(Supervisor :: atom(), Id :: term()) -> holt_nif:rank().
 of_child(Sup, Id) ->
     case {holt_nif:child_rank(Sup, Id), holt_children:config(Sup)} of
-        %% No other member can start a generated id.
-        {{first, 0}, #{ids := generated}} -> new;
+        {{first, 0}, #{ids := generated}} -> of_generated(Sup);
         {{invalid, _}, _} -> new;
         {Rank, _} -> Rank
+    end.
+
+%% No other member can start a generated id, but the majority may start another child of that name.
+-spec of_generated(Supervisor :: atom()) -> holt_nif:rank().
+of_generated(Sup) ->
+    case holt_nif:census(Sup) of
+        {Voters, Present} when is_integer(Voters), 2 * Present < Voters -> {age, 0};
+        _ -> new
     end.
 
 %% @doc Ranks the names of a child that has just started.  A process that another supervisor has

@@ -53,6 +53,8 @@
     former => pid(),
     %% Until the next start succeeds, another copy's names may make it return `ignore'.
     doubts_ignore => true,
+    %% The process has lost its names, so it stops even if the winner is lost in the meantime.
+    dismissed => true,
     lost => holt_lineage:refusal(),
     dispute => holt_dispute:dispute(),
     twin => holt_dispute:twin(),
@@ -229,6 +231,8 @@ request(abandon, [], #data{life = Life} = Data) ->
     step({abandon, holt_probe:profile(Data#data.name, Pid, Spec, abandon)}, Data);
 request(ended, [], #data{notes = Notes} = Data) ->
     request({review, stop}, [], Data#data{notes = maps:remove(backup, Notes)});
+request(dismissed, [], Data) ->
+    step(outranked, note(dismissed, true, Data));
 request({review, Task}, [], Data) ->
     case holt_keeper_record:review(Task, Data) of
         {owner, Reviewed} -> Reviewed;

@@ -135,6 +135,8 @@ reassert(Said, Child, IsConfirmed, #data{name = Name, id = Id, life = Life} = Da
 %% A move that this keeper has not seen, with a state or the versions of a saved one, comes from
 %% another copy.  That copy has won, and was moved here before this one had been stopped.
 -spec is_rival(holt_child:state(), #data{}) -> boolean().
+is_rival(_Said, #data{notes = #{dismissed := true}}) ->
+    true;
 is_rival(Said, #data{move = Move, life = Life}) ->
     Theirs = maps:with([state, held, versions], holt_child:move(Said)),
     Theirs =/= #{} andalso

@@ -186,11 +186,9 @@ again(Child, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
             end
     end.
 
-%% A lost node that is connected is silent, or has returned with a copy that may hold the names.
 -spec ignored(holt_child:child(), #data{}) -> holt_lifecycle:failure().
 ignored(Child, #data{name = Name, notes = Notes}) ->
-    Lost = holt_keepers:lost_nodes(holt_children:config(Name)),
-    MayHaveCopy = lists:any(fun(Node) -> lists:member(Node, nodes()) end, Lost),
+    MayHaveCopy = holt_lost_nodes:may_hold_names(holt_children:config(Name)),
     case holt_child:is_entity(Child) of
         false when MayHaveCopy; is_map_key(doubts_ignore, Notes) -> {ignored, MayHaveCopy};
         _ -> ignore

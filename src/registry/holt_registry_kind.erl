@@ -15,6 +15,7 @@
 -spec init(ok | adopted, holt_options:config()) -> {ok, state()}.
 init(_Opened, #{name := Name} = Config) ->
     ok = holt_lineage:defer_conflicts(Name),
+    ok = holt_admission:enable(Name),
     {ok, {Name, reclaim(Name, holt_contest:new(Name, Config))}}.
 
 %% A child whose name was taken while the registry was down has lost a conflict.
@@ -48,6 +49,8 @@ handle({effect, {outranked, Own, Winner}}, _Name, Contests) ->
     {ok, holt_contest:outranked(Own, Winner, Contests)};
 handle({effect, {contest, Own, Other}}, _Name, Contests) ->
     {ok, holt_contest:contest(Own, Other, Contests)};
+handle({effect, {news, What, Member, _, _, _}}, Name, _Contests) when What =:= up; What =:= back ->
+    holt_admission:arrived(Name, Member);
 handle({info, {'DOWN', Monitor, process, _Pid, Reason}}, _Name, Contests) ->
     {ok, holt_contest:down(Monitor, Reason, Contests)};
 handle({info, holt_reclaim}, Name, Contests) ->

@@ -716,7 +716,7 @@ perform({send, Targets, Body, Changes}, Data) ->
     Sent;
 perform({news, _, _, _, _, _} = News, #data{name = Name} = Data) ->
     ok = holt_news:tell(Name, News),
-    Data;
+    notify({effect, News}, Data);
 perform({hello, Id, Bytes}, #data{links = Links} = Data) ->
     case {holt_links:pid(Id, Links), holt_links:member(Id, Links)} of
         {carried, _} ->

@@ -17,7 +17,7 @@
 -type found() :: pid() | again | none | {inside, Ids :: [term(), ...]} | holt_nif:invalid().
 
 -spec find(address()) -> found().
-find({named, Sup, Registry, Name} = Address) ->
+find({named, Sup, Registry, Name}) ->
     case holt_nif:whereis(Registry, Name) of
         undefined ->
             %% The name is free between two processes, but the record stays.
@@ -25,16 +25,14 @@ find({named, Sup, Registry, Name} = Address) ->
                 {_, _, _, _, _, _, _} -> again;
                 _ -> inside(Sup, claimants(Sup, Registry, Name))
             end;
-        Pid when is_pid(Pid) ->
-            unless_loser(Pid, Address);
-        Invalid ->
-            Invalid
+        PidOrInvalid ->
+            PidOrInvalid
     end;
 find({child, Sup, Id}) ->
     holt_arrival:process(Sup, Id);
-find({via, _Sup, Module, Name} = Address) ->
+find({via, _Sup, Module, Name}) ->
     try Module:whereis_name(Name) of
-        Pid when is_pid(Pid) -> unless_loser(Pid, Address);
+        Pid when is_pid(Pid) -> Pid;
         _ -> again
     catch
         error:badarg:Stack ->
@@ -43,35 +41,6 @@ find({via, _Sup, Module, Name} = Address) ->
                 _ -> erlang:raise(error, badarg, Stack)
             end
     end.
-
-%% While the winning copy of a child moves or restarts, its name shows a loser that has yet to stop.
-%% So a process on a node that returns from a netsplit counts only if the record agrees.
--spec unless_loser(pid(), address()) -> pid() | again.
-unless_loser(Pid, _Address) when node(Pid) =:= node() ->
-    Pid;
-unless_loser(Pid, Address) ->
-    Sup = element(2, Address),
-    case may_have_losers(Sup, node(Pid)) andalso is_loser(Pid, Sup, owners(Address)) of
-        true ->
-            %% An idle scheduler has not noticed that the node is back.
-            ok = holt_children:notify(Sup, proceed),
-            again;
-        false ->
-            Pid
-    end.
-
--spec may_have_losers(Supervisor :: atom(), node()) -> boolean().
-may_have_losers(Sup, Node) ->
-    case holt_children:find_config(Sup) of
-        {ok, Config} -> lists:member(Node, holt_keepers:lost_nodes(Config));
-        error -> false
-    end.
-
--spec is_loser(pid(), Supervisor :: atom(), Ids :: [term()]) -> boolean().
-is_loser(Pid, Sup, Ids) ->
-    Recorded = [Found || Id <- Ids, Found <- [holt_arrival:process(Sup, Id)], Found =/= none],
-    IsOnSameNode = fun(Found) -> is_pid(Found) andalso node(Found) =:= node(Pid) end,
-    Recorded =/= [] andalso not lists:any(IsOnSameNode, Recorded).
 
 %% @doc Returns the ids of the children that an address may belong to.
 -spec owners(address()) -> [Id :: term()].

@@ -189,7 +189,7 @@ done(Key, Outcome, #jobs{lanes = Lanes, owners = Owners} = Jobs) ->
 %% Admission
 
 %% @doc Admits all jobs that have room, unless their kind of lane is paused.
--spec admit(mode(), IsPaused :: fun((start | retry | move) -> boolean()), jobs()) -> jobs().
+-spec admit(mode(), IsPaused :: fun((Lane :: atom()) -> boolean()), jobs()) -> jobs().
 admit(Mode, IsPaused, #jobs{name = Name, lanes = Lanes} = Jobs) ->
     Condition = fun({Kind, Function}) ->
         case IsPaused(Kind) of

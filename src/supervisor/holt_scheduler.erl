@@ -26,7 +26,7 @@
 -define(TICK_MS, 1000).
 %% A hand-over returns if no child has left for so long.
 -define(STALL_MS, 60000).
-%% How long moves wait for the losers of a netsplit, which may be slow to terminate.
+%% How long moves and losers wait for a registry to admit a member.
 -define(HEAL_MS, 5000).
 
 %% Where code is loaded at its first call, the first children that come would be down for so long.
@@ -64,7 +64,7 @@
     holt_value
 ]).
 
--type task() :: check | catch_up | judge | {heal, [holt_nif:member()], holt_deadline:deadline()}.
+-type task() :: check | catch_up | judge | {heal, holt_deadline:deadline()}.
 
 -record(data, {
     name :: atom(),
@@ -75,8 +75,6 @@
     progress = {0, 0} :: {Owned :: non_neg_integer(), SinceMs :: integer()},
     members = [] :: [{holt_nif:member(), Weight :: non_neg_integer(), Labels :: binary()}],
     takers = [] :: [holt_nif:member()],
-    %% The members that were lost without a stop, and may run copies of this member's children.
-    lost = [] :: [holt_nif:member()],
     starts = holt_slow_starts:new() :: holt_slow_starts:starts(),
     will_proceed = false :: boolean(),
     has_quorum = true :: boolean(),
@@ -288,11 +286,12 @@ handle(check, #data{name = Name} = Data) ->
 handle({'DOWN', Monitor, process, _, _}, #data{name = Name, tasks = Tasks} = Data) ->
     %% A keeper may have asked while the last check was under way.
     Done = Data#data{tasks = maps:remove(Monitor, Tasks)},
-    ok = publish_lost(Done),
     case holt_readiness:has_questions(Name) of
         true -> handle(check, Done);
         false -> Done
     end;
+handle({healing, Check}, #data{tasks = Tasks} = Data) ->
+    Data#data{tasks = Tasks#{monitor(process, Check) => {heal, holt_deadline:new(?HEAL_MS)}}};
 handle(balance, #data{name = Name, jobs = Jobs} = Data) ->
     Add = fun({Id, _, _}, Acc) -> holt_jobs:add({move, Id}, balance, now, Acc) end,
     Data#data{jobs = lists:foldl(Add, Jobs, holt_keepers:all(Name))};
@@ -403,10 +402,9 @@ note_members(#data{name = Name, members = Before} = Data) ->
             Lost = [Member || {Member, _, _} <- Before, not lists:keymember(Member, 1, Members)],
             ok = holt_readiness:reset(Name, Lost),
             Takers = [Member || {Member, Weight, _} <- Members, Weight > 0],
-            Active = [Member || Member <- Lost, lists:member(Member, Data#data.takers)],
-            AllLost = holt_healing:add_lost(Active, Data#data.lost),
-            Noted = handle(wake, Data#data{members = Members, takers = Takers, lost = AllLost}),
-            ok = publish_lost(Noted),
+            Active = [Node || {_, Node} = Member <- Lost, lists:member(Member, Data#data.takers)],
+            ok = holt_lost_nodes:add(Active, holt_children:config(Name)),
+            Noted = handle(wake, Data#data{members = Members, takers = Takers}),
             case holt_causal:maps() of
                 [] -> Noted;
                 _ -> update_maps(Before, Lost, Noted)
@@ -436,39 +434,25 @@ update_maps(_Before, Lost, Data) ->
 
 %% Admits what there is room for, answers a hand-over that is complete, and sets the timers.
 -spec proceed(#data{}) -> #data{}.
-proceed(#data{jobs = Before, mode = Mode} = Unchecked) ->
-    Data = await_returned(Unchecked),
-    IsPaused = fun
-        (move) -> Mode =/= rush andalso lists:any(fun holds_moves/1, maps:values(Data#data.tasks));
-        (_StartOrRetry) -> is_running(catch_up, Data)
-    end,
-    Jobs = holt_jobs:admit(Mode, IsPaused, Before),
+proceed(#data{name = Name, jobs = Before, mode = Mode} = Data) ->
+    ok = holt_lost_nodes:note_returns(holt_children:config(Name)),
+    Jobs = holt_jobs:admit(Mode, fun(Lane) -> is_paused(Lane, Data) end, Before),
     Timed = set_timer(due, holt_jobs:due(Jobs), answer_waiters(Data#data{jobs = Jobs})),
     case {holt_jobs:counts(Jobs), Timed#data.mode} of
         {#{lanes := 0, parked := 0}, none} -> Timed;
         _ -> set_timer(tick, now_ms() + ?TICK_MS, Timed)
     end.
 
--spec holds_moves(task()) -> boolean().
-holds_moves({heal, _Members, Deadline}) -> holt_deadline:left(Deadline) > 0;
-holds_moves(_Task) -> false.
-
-%% Callers check the processes on these nodes against the records; see holt_lookup.
--spec publish_lost(#data{}) -> ok.
-publish_lost(#data{name = Name, lost = Lost, tasks = Tasks}) ->
-    Healing = lists:append([Members || {heal, Members, _} <- maps:values(Tasks)]),
-    Nodes = [Node || {_, Node} <- Lost ++ Healing],
-    holt_keepers:set_fact(holt_children:config(Name), may_have_losers, Nodes).
-
--spec await_returned(#data{}) -> #data{}.
-await_returned(#data{name = Name, lost = Lost} = Data) ->
-    case holt_healing:split_returned(Lost) of
-        {[], _} ->
-            Data;
-        {Back, Rest} ->
-            Await = fun() -> holt_healing:await_losers(Name, Back) end,
-            run({heal, Back, holt_deadline:new(?HEAL_MS)}, Await, Data#data{lost = Rest})
-    end.
+%% While a registry hides a member's names (holt_admission), callers would find neither the winners
+%% there nor a child that has moved there.
+-spec is_paused(Lane :: atom(), #data{}) -> boolean().
+is_paused(Lane, Data) when Lane =:= start; Lane =:= retry ->
+    is_running(catch_up, Data);
+is_paused(_MoveOrConflict, #data{mode = rush}) ->
+    false;
+is_paused(_MoveOrConflict, #data{tasks = Tasks}) ->
+    Deadlines = [Deadline || {heal, Deadline} <- maps:values(Tasks)],
+    lists:any(fun(Deadline) -> holt_deadline:left(Deadline) > 0 end, Deadlines).
 
 -spec tick(#data{}) -> #data{}.
 tick(#data{name = Name, jobs = Before} = Data) ->

@@ -7,7 +7,7 @@ defmodule Holt.HealTest do
   When a netsplit heals, requests reach the copy that the supervisor keeps.
 
   The losers' schedulers are suspended during the heal, so both copies run for as long as a test
-  needs them.
+  needs them. The members are admitted at once, so the ranks of the names alone decide.
   """
   use ExUnit.Case, async: true
   alias Holt.Test
@@ -62,50 +62,6 @@ defmodule Holt.HealTest do
     Lab.await(fn -> Enum.all?(Kinds.once(nodes, own), fn {_, pid} -> node(pid) == c end) end)
   end
 
-  test "a member that leaves during the heal waits for the losers", %{db: db} do
-    %{nodes: [a, b, c] = nodes} = cluster = cluster(3, db, :keep_newest)
-    split(cluster, [[a, b], [c]])
-    Netsplit.await_confirmed([a, b])
-    winners = Kinds.once([a, b], copied(@keys))
-    names = Enum.uniq(for {name, _id} <- Test.call(b, Lab.Heal, :children, []), do: name)
-    holder = Test.call(c, Lab.Heal, :hold_keepers, [])
-    :ok = Test.heal()
-
-    for name <- names do
-      Test.call(b, :erlang, :spawn, [:holt_scheduler, :hand_over, [name, :drain]])
-      Lab.await(fn -> Test.call(b, :holt_children, :ask, [{name, b}, :jobs]).queued > 0 end)
-    end
-
-    assert Kinds.call(a, copied(@keys), {:apply, :erlang, :self, []}) == winners
-    Test.call(c, Process, :exit, [holder, :kill])
-    Kinds.once(nodes -- [b], copied(@keys))
-  end
-
-  test "a call waits for a winner that restarts during the heal", %{db: db} do
-    %{nodes: [a, b, c] = nodes} = cluster = cluster(3, db, :keep_newest)
-    keys = Kinds.keys(12, Kinds.dynamic())
-    split(cluster, [[a, b], [c]])
-    Netsplit.await_confirmed([a, b])
-
-    winners =
-      for node <- [a, b],
-          name <- [Test.call(a, :holt, :supervisor, []), Lab.Unique, Lab.Dynamic],
-          {_id, _keeper, pid} <- Test.call(node, :holt_keepers, :all, [name]),
-          do: pid
-
-    losers = Kinds.once([c], keys)
-    holder = Test.call(c, Lab.Heal, :hold_keepers, [])
-    :ok = Test.heal()
-    for name <- [Lab.Names, :holt_default], do: await_members(nodes, name)
-    Lab.all(a, {Process, :exit}, for(pid <- winners, do: [pid, :kill]))
-    await_view(losers, fn -> lookups(a, keys) end)
-
-    results = Lab.all(a, {Lab.Kinds, :call}, for(key <- keys, do: [key, :ops, 100]))
-    assert Enum.reject(results, &match?({:exit, _}, &1)) == []
-    Test.call(c, Process, :exit, [holder, :kill])
-    assert Kinds.once([a, b], keys) == Kinds.call(a, keys, {:apply, :erlang, :self, []})
-  end
-
   test "a takeover wins if a majority confirms it later", %{db: db} do
     %{nodes: [a, b, c]} = cluster = cluster(3, db, :keep_newest)
     split(cluster, [[a], [b], [c]])
@@ -147,6 +103,7 @@ defmodule Holt.HealTest do
         do: Test.call(node, :logger, :set_primary_config, [:level, :none])
 
     for result <- Kinds.start(hd(nodes), @keys, restart: :permanent), do: {:ok, _} = result
+    for node <- nodes, do: Test.call(node, Lab.Heal, :admit_all, [])
     Kinds.once(nodes, @keys)
     Netsplit.settle(nodes)
     cluster
@@ -156,16 +113,7 @@ defmodule Holt.HealTest do
   defp copied(keys), do: Enum.reject(keys, &match?({:leased, _}, &1))
 
   defp split(cluster, sides) do
-    # The connections close one by one, and no member is to take over in between.
-    for node <- cluster.nodes, do: Test.call(node, Lab.Heal, :control, [:suspend, :holt_children])
-    for left <- sides, right <- sides, left < right, do: :ok = Test.partition(left, right)
-
-    for side <- sides, node <- side -- cluster.daemons do
-      votes = [{length(cluster.nodes), length(side -- cluster.daemons)}]
-      Lab.await(fn -> Test.call(node, Lab.Heal, :votes, []) == votes end)
-      Test.call(node, Lab.Heal, :control, [:resume, :holt_children])
-    end
-
+    Netsplit.split(sides, cluster.daemons)
     for side <- sides, do: Kinds.once(side -- cluster.daemons, copied(@keys))
   end
 
@@ -222,14 +170,7 @@ defmodule Holt.HealTest do
   end
 
   defp while_writing(nodes, winners, fun) do
-    clients =
-      for node <- nodes,
-          {_kind, keys} <- Enum.group_by(Map.keys(winners), &elem(&1, 0)),
-          how <- [:holt, :via],
-          do: Lab.client(node, keys, {Lab.Heal, :add, [how]})
-
-    fun.()
-    results = Enum.flat_map(clients, &Lab.results/1)
+    results = Netsplit.writing(nodes, Map.keys(winners), fun)
     assert Netsplit.lost(results, winners) == []
     assert copied(for {key, _, result} <- results, result != :ok, do: key) == []
   end

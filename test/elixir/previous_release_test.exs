@@ -89,8 +89,8 @@ defmodule Holt.PreviousReleaseTest do
     end
   end
 
-  # A minority of the earlier release does not lower the rank of its names, so its copies can
-  # answer until they have stopped. They then hand their states to the winners.
+  # The writes are checked before the losers hand their states over, and after. A call by id on a
+  # node of the earlier release follows the minority's record until the owner has restored its own.
   for {majority, minority} <- [old: :new, new: :old], @release == "0.4.0" do
     test "a netsplit between two #{majority} nodes and one #{minority} node loses nothing" do
       args = %{old: @old, new: []}
@@ -107,11 +107,20 @@ defmodule Holt.PreviousReleaseTest do
       Lab.await(fn -> length(Lab.alive(nodes)) == 2 * length(targets) end)
       Netsplit.await_confirmed([a, b])
       winners = Enum.sort(Lab.alive([a, b]))
+      holder = Test.call(c, Lab.Heal, :hold_keepers, [])
       clients = for node <- [a, b], do: Lab.client(node, targets, {Lab.Deploy, :add, []})
       :ok = Test.heal()
-      Lab.await(fn -> Enum.sort(Lab.alive(nodes)) == winners end)
+      Netsplit.await_replicated(nodes)
+      early = Enum.flat_map(clients, &Lab.results/1)
+      missed = Enum.uniq(for {kind, _} <- Netsplit.lost(early, winners), do: kind)
+      assert missed -- %{old: [:child], new: []}[unquote(majority)] == []
 
-      results = Enum.flat_map(clients, &Lab.results/1)
+      clients = for node <- [a, b], do: Lab.client(node, targets, {Lab.Deploy, :add, []})
+      Test.call(c, Process, :exit, [holder, :kill])
+      Lab.await(fn -> Enum.sort(Lab.alive(nodes)) == winners end)
+      Lab.ready(nodes, [:holt_default | instances])
+
+      results = early ++ Enum.flat_map(clients, &Lab.results/1)
       assert Enum.sort(Enum.uniq(for {target, _, :ok} <- results, do: target)) == targets
       Lab.await(fn -> with [] <- Netsplit.lost(results, winners), do: true end)
     end

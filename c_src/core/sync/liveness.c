@@ -91,6 +91,7 @@ come_back(struct holt_replica *replica, struct holt_actor *actor,
     replica->counters.flaps++;
   }
   presence->hold_ms = now_ms + wait_ms;
+  holt__admission_begin(replica, actor, now_ms);
 }
 
 void
@@ -391,7 +392,7 @@ holt__liveness_expire(struct holt_replica *replica, const struct holt_time *now)
     if (!holt_present(actor) && now_ms >= forget_ms(replica, actor)) {
       holt__actor_end(replica, actor);
       holt__voter_forgotten(replica, actor);
-    } else if (!actor->shown && now_ms >= holt_presence_of(actor)->hold_ms) {
+    } else if (!actor->shown && now_ms >= holt__hidden_until_ms(actor)) {
       holt__actor_show(replica, actor, now);
     }
   }
@@ -424,8 +425,8 @@ holt__liveness_due_ms(const struct holt_replica *replica)
       break;
     }
     if (holt_present(actor) && !actor->shown &&
-        presence->hold_ms > replica->mono_ms) {
-      due_ms = holt_earlier(due_ms, presence->hold_ms);
+        holt__hidden_until_ms(actor) > replica->mono_ms) {
+      due_ms = holt_earlier(due_ms, holt__hidden_until_ms(actor));
     }
   }
   return due_ms;
@@ -441,6 +442,7 @@ first_met(struct holt_replica *replica, const struct holt_time *now)
 {
   if (!replica->met) {
     replica->met = true;
+    replica->met_ms = now->mono_ms;
     holt_clock_settle(&replica->clock, now->mono_ms, now->wall_ms);
   }
 }
@@ -464,10 +466,11 @@ holt__actor_show(struct holt_replica *replica, struct holt_actor *actor,
   /* What we hold of it is all it had when it came, so no ghosts come back with
    * it; or nothing yet, and its rows come in as they come. */
   const bool fresh = actor->cursor == 0 && actor->row_count == 0;
-  if (!actor->shown && now->mono_ms >= holt_presence_of(actor)->hold_ms &&
+  if (!actor->shown && now->mono_ms >= holt__hidden_until_ms(actor) &&
       (fresh || caught_up || holt_mutant(GHOSTS))) {
     holt_rows_show(&replica->rows, actor, true);
     holt_presence_of(actor)->shown_at_ms = now->mono_ms;
+    holt_presence_of(actor)->admit_ms = 0;
   }
 }
 

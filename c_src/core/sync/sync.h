@@ -92,6 +92,9 @@ struct holt_replica {
   bool undecided;      /* Something was said about somebody's presence. */
   uint64_t decided_ms; /* Else that of all stands as of then. */
 
+  uint64_t met_ms;       /* When `met` was set. */
+  uint64_t admission_ms; /* The longest wait for admission; 0: none. */
+
   struct holt_peer *peers;
   struct holt_peer_set peer_slots; /* Those in use. */
   size_t peer_count;

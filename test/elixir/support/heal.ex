@@ -34,6 +34,9 @@ defmodule Lab.Heal do
   def parked,
     do: Enum.sum(for sup <- supervisors(), do: :holt_children.ask({sup, node()}, :jobs).parked)
 
+  @doc "Makes the registries show a member at once, as `holtd` does."
+  def admit_all, do: Enum.each(instances(), &:holt_nif.require_admission(&1, 0))
+
   def confirmed?, do: claims(children()) -- [{node(), true}] == []
   def votes, do: Enum.uniq(Enum.map(supervisors(), &:holt_nif.census/1))
 end

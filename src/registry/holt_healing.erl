@@ -1,0 +1,175 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Waits until the supervisors have decided between the copies of children after a netsplit,
+%% and has {@link holt_losers} remove the losers' names.
+-module(holt_healing).
+
+-export([clear/3, exempt/1, is_exempt/1]).
+%% For other nodes
+-export([clear_here/3, supervisors/0]).
+
+%% Two supervisors may not list each other, although the registries of their nodes do.
+-define(GREET_MS, 3000).
+
+%% Calls a function on the node that has returned.
+-type remote() :: fun((module(), atom(), [term()]) -> term()).
+%% A supervisor of this node, and its peer on that one.
+-type pair() :: {Sup :: atom(), Theirs :: atom()}.
+%% A version of the member that has no names of losers.  `none': there is nothing to wait for.
+-type cleared() :: {holt_nif:actor(), non_neg_integer()} | holt_nif:invalid() | none.
+
+%% @doc Leaves out a registry or a supervisor whose stale copies are fenced by a store.
+-spec exempt(Instance :: atom()) -> ok.
+exempt(Name) ->
+    holt_node_facts:put({?MODULE, Name}, exempt).
+
+-spec is_exempt(Instance :: atom()) -> boolean().
+is_exempt(Name) ->
+    holt_node_facts:get({?MODULE, Name}) =:= exempt.
+
+%% @doc Returns the supervisors of this node that have records of children.
+-spec supervisors() -> [atom()].
+supervisors() ->
+    [Name || {Name, _} <- holt_nif:instances(), has_children(Name)].
+
+-spec has_children(Instance :: atom()) -> boolean().
+has_children(Name) ->
+    case {holt_nif:children_count(Name), holt_children:find_config(Name)} of
+        {{Known, _}, {ok, _}} when is_integer(Known), Known > 0 -> not is_exempt(Name);
+        _ -> false
+    end.
+
+%% @doc Removes the losers' names from a member of a registry.  Exits if a connection is lost or the
+%% time is over.  `Others' are the nodes on this side of the netsplit.
+-spec clear(holt_nif:member(), Others :: [node()], holt_deadline:deadline()) -> cleared().
+clear({Peer, Node} = Member, Others, Deadline) ->
+    case route(Node, Deadline) of
+        false ->
+            none;
+        Remote ->
+            Resolved = resolve_all(pairs(Node), Member, Remote, Deadline),
+            ok = delegate(supervisors(Remote) -- Resolved, Others, Member, Deadline),
+            Remote(holt_nif, version, [Peer])
+    end.
+
+%% Up to release 0.4.0, a node does not know the question.
+-spec supervisors(remote()) -> [atom()].
+supervisors(Remote) ->
+    try
+        Remote(?MODULE, supervisors, [])
+    catch
+        exit:{failed, Reason} when element(1, Reason) =:= exception -> []
+    end.
+
+%% A node may run the registry without the supervisor.  It asks other nodes until one runs it.
+-spec delegate(Supervisors :: [atom()], [node()], holt_nif:member(), Deadline) -> ok when
+    Deadline :: holt_deadline:deadline().
+delegate([_ | _] = Supervisors, [Node | Nodes], Member, Deadline) ->
+    Ms = holt_deadline:left(Deadline),
+    Resolved =
+        try
+            holt_remote:rpc(Node, ?MODULE, clear_here, [Supervisors, Member, Ms], Ms)
+        catch
+            exit:_EarlierReleaseOrNoConnection -> []
+        end,
+    delegate(Supervisors -- Resolved, Nodes, Member, Deadline);
+delegate(_Supervisors, _Nodes, _Member, _Deadline) ->
+    ok.
+
+%% @doc Does the work for those of the member's supervisors that have a peer here, and returns them.
+-spec clear_here(Supervisors :: [atom()], holt_nif:member(), Ms :: non_neg_integer()) -> [atom()].
+clear_here(Supervisors, {_, Node} = Member, Ms) ->
+    Deadline = holt_deadline:new(Ms),
+    Pairs = [Pair || {_, Theirs} = Pair <- pairs(Node), lists:member(Theirs, Supervisors)],
+    case Pairs =/= [] andalso route(Node, Deadline) of
+        false -> [];
+        Remote -> resolve_all(Pairs, Member, Remote, Deadline)
+    end.
+
+%% The connections come back one by one, so the member may be reachable only through a third node.
+-spec route(node(), holt_deadline:deadline()) -> remote() | false.
+route(Node, Deadline) ->
+    Ms = holt_deadline:left(Deadline),
+    Call = fun(On, M, F, A) -> holt_remote:rpc(On, M, F, A, holt_deadline:left(Deadline)) end,
+    Reaches = fun(Third) ->
+        holt_remote:is_linked(Third) andalso lists:member(Node, Call(Third, erlang, nodes, []))
+    end,
+    case holt_remote:is_linked(Node) orelse lists:search(Reaches, nodes()) of
+        true -> fun(M, F, A) -> Call(Node, M, F, A) end;
+        {value, Third} -> fun(M, F, A) -> Call(Third, erpc, call, [Node, M, F, A, Ms]) end;
+        false -> false
+    end.
+
+-spec pairs(node()) -> [pair()].
+pairs(Node) ->
+    [
+        {Sup, Theirs}
+     || Sup <- supervisors(),
+        {ok, Members} <- [holt_members:load(Sup)],
+        {Theirs, _} <- holt_members:on_node(Node, Members)
+    ].
+
+-spec resolve_all([pair()], holt_nif:member(), remote(), holt_deadline:deadline()) -> [atom()].
+resolve_all(Pairs, Member, Remote, Deadline) ->
+    lists:foreach(fun(Pair) -> resolve(Pair, Member, Remote, Deadline) end, Pairs),
+    [Theirs || {_, Theirs} <- Pairs].
+
+%% An owner restores its claim in the step that applies a minority's takeover.  So every conflict is
+%% decided once all members have the takeovers, and their answers have reached the minority.
+-spec resolve(pair(), holt_nif:member(), remote(), holt_deadline:deadline()) -> ok.
+resolve({Sup, Theirs}, {Peer, Node}, Remote, Deadline) ->
+    case await_greeting(Sup, {Theirs, Node}, Remote) of
+        true ->
+            ok = await_version(Sup, Remote(holt_nif, version, [Theirs]), Deadline),
+            ok = exchange(Sup, Deadline),
+            ok = exchange(Sup, Deadline),
+            await(fun() -> holt_losers:remove_names(Remote, Theirs, Peer) end, Deadline);
+        false ->
+            ok
+    end.
+
+%% A member goes on taking children over until it sees their owners.  Returns whether it is a peer.
+-spec await_greeting(Sup :: atom(), holt_nif:member(), remote()) -> boolean().
+await_greeting(Sup, {Theirs, _} = Member, Remote) ->
+    Try = fun() ->
+        case {members(holt_nif:members(Sup)), members(Remote(holt_nif, members, [Theirs]))} of
+            {_, []} -> false;
+            {Here, There} -> (lists:member(Member, Here) andalso Here -- There =:= []) orelse again
+        end
+    end,
+    case holt_deadline:poll(Try, holt_deadline:new(?GREET_MS), late) of
+        late -> lists:member(Member, members(holt_nif:members(Sup)));
+        IsPeer -> IsPeer
+    end.
+
+-spec members([holt_nif:member()] | holt_nif:invalid()) -> [holt_nif:member()].
+members({invalid, _}) -> [];
+members(Members) -> Members.
+
+%% Waits until the peers have this member's records, and it has what they had written by then.
+-spec exchange(Sup :: atom(), holt_deadline:deadline()) -> ok.
+exchange(Sup, Deadline) ->
+    _ = holt_nif:fence(Sup, false),
+    case {holt_replica:barrier(Sup, holt_deadline:left(Deadline)), holt_nif:info(Sup)} of
+        {{error, timeout}, _} ->
+            exit(timeout);
+        {_, #{actors := Actors}} ->
+            Versions = [{Actor, Seq} || #{actor := Actor, written := Seq} <- Actors],
+            lists:foreach(fun(Version) -> await_version(Sup, Version, Deadline) end, Versions);
+        {_, {invalid, _}} ->
+            ok
+    end.
+
+%% The last writes of a member that is lost may never arrive.
+-spec await_version(Sup :: atom(), Version :: tuple(), holt_deadline:deadline()) -> ok.
+await_version(Sup, {Actor, Seq}, Deadline) when is_integer(Seq), Seq > 0 ->
+    await(fun() -> holt_nif:reached(Sup, Actor, Seq) =/= false end, Deadline);
+await_version(_Sup, _EmptyOrStopped, _Deadline) ->
+    ok.
+
+-spec await(Condition :: fun(() -> boolean()), holt_deadline:deadline()) -> ok.
+await(Condition, Deadline) ->
+    case holt_deadline:poll(fun() -> Condition() orelse again end, Deadline, false) of
+        true -> ok;
+        false -> exit(timeout)
+    end.
