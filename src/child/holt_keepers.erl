@@ -321,8 +321,8 @@ leave(Name, Id, Keeper) ->
 %% Starts that take too long, and keepers that were killed
 
 %% @doc Notes that the calling keeper's start has failed, and returns whether {@link hurry/3} has
-%% interrupted it.  If so, waits for the processes below an interrupted supervisor, which have names
-%% and may yet save their state.
+%% interrupted it.  If so, waits for the processes of that start, since those below a supervisor may
+%% yet save their state.  It then removes their names, so that this node's versions cover that.
 -spec start_failed(Name :: atom(), Id :: term()) -> IsHurried :: boolean().
 start_failed(Name, Id) ->
     IsHurried = lists:keymember(hurried, 3, rows(Name, Id)),
@@ -396,7 +396,7 @@ interrupt(Name, Id, Keeper) ->
             Scheduler = whereis(holt_children:process_name(Name)),
             Links = [Pid || {links, All} <- [process_info(Keeper, links)], Pid <- All, is_pid(Pid)],
             Begun = Links -- [Scheduler],
-            Keeper ! {orphans, lists:flatmap(fun tree/1, Begun) -- Begun},
+            Keeper ! {orphans, [Pid || Top <- Begun, node(Top) =:= node(), Pid <- tree(Top)]},
             _ = [exit(Pid, kill) || Pid <- Begun ++ [Keeper || Begun =:= []]],
             _ = spawn(fun() ->
                 timer:sleep(?INTERRUPT_MS),

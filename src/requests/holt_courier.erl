@@ -305,11 +305,18 @@ defer_starts(Member, Items) ->
             Others
     end.
 
-%% A termination frees names, and the caller's next start may go to a third member.
+%% The caller's next start may go to a third member, and may need the names that were freed.
 -spec note_changes([{gen_server:from(), {ok, answer()}}], Versions :: term()) -> ok.
-note_changes([], _Versions) -> ok;
-note_changes([{_, {ok, {{done, ok, _}, _, _}}} | _], Versions) -> holt_causal:note(Versions);
-note_changes([_ | Answered], Versions) -> note_changes(Answered, Versions).
+note_changes(Answered, Versions) ->
+    case lists:any(fun frees_names/1, Answered) of
+        true -> holt_causal:note(Versions);
+        false -> ok
+    end.
+
+-spec frees_names({gen_server:from(), {ok, answer()}}) -> boolean().
+frees_names({_, {ok, {{done, Result, _}, _, _}}}) -> Result =:= ok;
+frees_names({_, {ok, {Answer, _, _}}}) -> holt_orders:is_interrupted(Answer);
+frees_names(_Invalid) -> false.
 
 %% A clock that is behind only causes needless confirmations.
 -spec mark_late([item() | term()]) -> [item() | term()].

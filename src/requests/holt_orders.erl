@@ -12,7 +12,7 @@
 %% held by this member and one more, if there is one.
 -module(holt_orders).
 
--export([start_or_await/3]).
+-export([start_or_await/3, is_interrupted/1]).
 -export([start/3, replace/3, give/3, give_pid/3, obey/3, is_order/1, is_start/1, await_ready/1]).
 
 -export_type([order/0]).
@@ -417,6 +417,7 @@ ask({Name, Node}, Name, Id, Order) when Node =:= node() ->
             ok = note_end(Order, Name),
             Answer;
         Answer ->
+            ok = note_interruption(Answer, Name),
             Answer
     end;
 ask({_, Node} = Member, Name, Id, Order) ->
@@ -456,6 +457,20 @@ has_arrived(Name, Node, Actor, Seq) ->
 -spec note_end(order(), Name :: atom()) -> ok.
 note_end(Order, Name) when ?IS_END(Order) -> holt_causal:note_own(Name);
 note_end(_Order, _Name) -> ok.
+
+-spec note_interruption(Answer :: term(), Name :: atom()) -> ok.
+note_interruption(Answer, Name) ->
+    case is_interrupted(Answer) of
+        true -> holt_causal:note_own(Name);
+        false -> ok
+    end.
+
+%% @doc Returns whether this answer may be that of an interrupted start.  Its caller asks the next
+%% member at once.  That request could overtake the removal of the names that the start had taken,
+%% so it has to carry the versions of the first member.
+-spec is_interrupted(Answer :: term()) -> boolean().
+is_interrupted(Answer) ->
+    Answer =:= {error, no_instance} orelse Answer =:= {error, killed}.
 
 %% The courier of a member that relays an order waits for its own replicas only.
 -spec send(holt_nif:member(), atom(), term(), order()) -> {ok, term()} | holt_remote:failure().

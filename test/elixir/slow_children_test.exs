@@ -28,6 +28,47 @@ defmodule Holt.HangingStartsTest do
   end
 end
 
+defmodule Holt.InterruptedStartsTest do
+  use ExUnit.Case, async: true
+  alias Holt.Test
+
+  @moduletag timeout: 180_000
+  setup_all do: Kinds.database()
+
+  for place <- [:local, :remote] do
+    test "the names of a #{place} start that was interrupted are free for the next", %{db: db} do
+      %{nodes: [broken, other] = nodes} = cluster = Kinds.cluster(2, db, [])
+      Kinds.empty(other, [])
+      keys = Kinds.keys(1, Kinds.dynamic())
+      caller = Map.fetch!(%{local: broken, remote: other}, unquote(place))
+      options = [in_init: {Lab.Starts, :claim_and_hang, [broken]}]
+      callers = Task.async(fn -> Kinds.start(caller, keys, options) end)
+      Lab.await(fn -> length(Lab.alive([broken])) == length(keys) end)
+
+      healthy = Kinds.add_node(cluster, nodes)
+      registries = [Lab.Names, :holt_default]
+      for name <- registries, do: :ok = Test.await_in_sync(cluster, name, 30_000)
+      replicas = for name <- registries, do: [:holt_replica.process_name(name)]
+
+      # One node is late to remove the names, and the other one to learn of that.
+      for node <- [broken, healthy], do: [:ok, :ok] = Lab.all(node, {:sys, :suspend}, replicas)
+      drain = Task.async(fn -> Kinds.empty(broken, []) end)
+      Lab.await(fn -> Lab.alive([broken]) == [] end)
+
+      # The pauses give a start that does not wait the time to fail.
+      for replica <- replicas, node <- [broken, healthy] do
+        Process.sleep(200)
+        :ok = Test.call(node, :sys, :resume, replica)
+      end
+
+      results = Enum.zip(keys, Task.await(callers, 60_000))
+      assert Enum.reject(results, &match?({_, {:ok, _}}, &1)) == []
+      Task.await(drain, 60_000)
+      Kinds.once([healthy], keys)
+    end
+  end
+end
+
 defmodule Holt.SlowStartsTest do
   use ExUnit.Case, async: true
   alias Holt.Test

@@ -29,4 +29,10 @@ defmodule Lab.Starts do
     allowed = Enum.reject(members, fn %{name: {_, node}} -> node in excluded end)
     Holt.UniformDistribution.choose_node(spec, allowed)
   end
+
+  @doc "For `in_init`: takes a second name, and then hangs if it runs on this node."
+  def claim_and_hang(node) do
+    Lab.claim({:claimed, Process.get(Lab)})
+    if node() == node, do: Process.sleep(:infinity)
+  end
 end
