@@ -41,6 +41,8 @@
     backoff = holt_singleton_backoff:new() :: holt_singleton_backoff:backoff(),
     %% How often a start has been given up, on any node.
     hangs = 0 :: non_neg_integer(),
+    %% The start under this lease has been given up.
+    has_hung = false :: boolean(),
     patience = none :: holt_patience:patience() | none,
     %% The node stops competing after so many results of `ignore', until the child runs elsewhere.
     tries = 1 :: non_neg_integer(),
@@ -181,6 +183,10 @@ handle(_Message, Data) ->
 
 %% If the child is not to be restarted, this node keeps the lease, so that no other one starts it.
 -spec ended(Reason :: term(), #data{}) -> #data{}.
+ended(_Reason, #data{has_hung = true, config = #{lease_ms := Ms, poll_ms := PollMs}} = Data) ->
+    %% A busy peer may need more than a poll to take the lease.  If this node took it back, the
+    %% start would hang here again, for twice as long.  A release by a peer ends the wait.
+    stand_by([released], max(Ms, PollMs), Data);
 ended(_Reason, #data{is_ending = true} = Data) ->
     stand_by(Data);
 ended(finished, Data) ->
@@ -283,7 +289,8 @@ give_up_start(#data{config = #{name := Registry, poll_ms := Ms}, hangs = Hangs} 
     case holt_nif:members(Registry) of
         [_, _ | _] ->
             ok = announce([{hung, Hangs + 1}], Data),
-            kill_child(lose("its start function has not returned", Data#data{hangs = Hangs + 1}));
+            Hung = Data#data{hangs = Hangs + 1, has_hung = true},
+            kill_child(lose("its start function has not returned", Hung));
         _ ->
             start_timer(start, holt_deadline:new(Ms), Data)
     end.

@@ -22,7 +22,16 @@ defmodule Holt.HangingStartsTest do
     Lab.await(fn -> length(Lab.alive([broken])) == length(keys ++ new_keys) end)
 
     healthy = Kinds.add_node(cluster, [broken])
+    %{lease: lease} = Test.call(healthy, :holt_singleton_sup, :find, [{:leased, 1}])
+    :ok = Test.call(healthy, :sys, :suspend, [lease])
     for result <- Task.await(callers, 60_000), do: assert({:ok, _} = result)
+
+    # The lease waits for a member that is late by more than a poll.
+    Lab.await(fn -> not List.keymember?(Lab.alive([broken]), {:leased, 1}, 0) end)
+    Process.sleep(1500)
+    refute List.keymember?(Lab.alive([broken]), {:leased, 1}, 0)
+    :ok = Test.call(healthy, :sys, :resume, [lease])
+
     Kinds.once([healthy], keys ++ new_keys)
     assert Lab.logs(logs, "has not returned") != []
   end
