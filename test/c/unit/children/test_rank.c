@@ -244,7 +244,7 @@ unanswered_takeover_ranks_low_until_it_is_confirmed(void)
   heal(&f, 0, 2);
 }
 
-/* The target has yet to claim the child when the minority's takeover arrives. */
+/* The minority's takeover arrives before the target claims the child. */
 static void
 move_under_way_outranks_a_takeover(void)
 {
