@@ -128,6 +128,8 @@ defmodule Holt.Cluster do
 
   The change applies locally at once and spreads to the other members. Concurrent changes merge per
   member, and the last write wins. A removed member keeps its own names and continues alone.
+  The removal of a node that is still connecting waits, for at most ten seconds, and a later list
+  that names the node cancels it. So a listener may pass the connected nodes on every change.
 
   Returns `:ok`, `{:error, :timeout}` if the local replica does not respond, or
   `{:error, :no_instance}` if it stops during the call. The third argument exists for compatibility

@@ -21,6 +21,7 @@
 
 %% The list
 -export([new/2, set/2, join/3, leave/1, merge/2, renamed/2, with_names/2]).
+-export([listed/1, restore/3]).
 -export([list/1, declared/1, is_member/2, on_node/2, has_left/1, is_out/1, export/1]).
 %% The node filter
 -export([with_filter/2, admits/2]).
@@ -71,17 +72,36 @@ new(Self, List) ->
     Marks = maps:from_keys([Self | List], {Stamp, true}),
     #members{self = Self, mode = {Stamp, list}, marks = Marks}.
 
-%% @doc Have these and no others.
+%% @doc Replaces the list.  A mark of removal overrides the additions of peers that this member has
+%% yet to hear of.  So it is not renewed, and an unconnected member of the start options gets none.
 -spec set(auto | [member()], members()) -> members().
 set(auto, Members) ->
     Members#members{mode = {next(Members), auto}, left = undefined};
 set(List, #members{marks = Marks} = Members) ->
     Stamp = next(Members),
-    Out = maps:map(fun(_, _) -> {Stamp, false} end, Marks),
+    Connected = nodes([this, connected]),
+    Remove = fun
+        ({_, Node}, {{0, _}, _}) -> lists:member(Node, Connected) andalso {true, {Stamp, false}};
+        (_, {_, true}) -> {true, {Stamp, false}};
+        (_, {_, false}) -> true
+    end,
+    Out = maps:filtermap(Remove, Marks),
     In = maps:from_keys(List, {Stamp, true}),
     Members#members{
         mode = {Stamp, list}, marks = maps:merge(Out, In), left = undefined
     }.
+
+%% @doc Gives these members the marks that they had in an earlier list.
+-spec restore([member()], Earlier :: members(), members()) -> members().
+restore(List, #members{marks = Earlier}, #members{marks = Marks} = Members) ->
+    %% The start options have no timestamp that could be exported.
+    Shared = maps:filter(fun(_, {Stamp, _}) -> is_stamp(Stamp) end, maps:with(List, Earlier)),
+    Members#members{marks = maps:merge(maps:without(List, Marks), Shared)}.
+
+%% @doc Returns the members that are marked as in, whatever the mode and the node filter.
+-spec listed(members()) -> [member()].
+listed(#members{marks = Marks}) ->
+    [Member || {Member, {_, true}} <- maps:to_list(Marks)].
 
 %% @doc Have these, too.  Present: who is there, where nobody has said who may be.
 -spec join([member()], Present :: [member()], members()) -> members().

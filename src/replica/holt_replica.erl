@@ -392,7 +392,8 @@ handle_message({holt_silent, Member}, #data{links = Links} = Data) ->
 handle_message(holt_tick, #data{links = Links, roll = Roll} = Data) ->
     {noreply, work(Data#data{roll = holt_roll:tick(Links, Roll)})};
 handle_message({nodeup, Node, _Info}, Data) ->
-    Connected = Data#data{connected_at = erlang:monotonic_time(millisecond)},
+    Roll = holt_roll:connected(Node, Data#data.roll),
+    Connected = Data#data{connected_at = erlang:monotonic_time(millisecond), roll = Roll},
     {noreply, work(meet_in_time(Node, Connected))};
 handle_message({holt_meet, Node}, Data) ->
     case lists:member(Node, nodes(connected)) of

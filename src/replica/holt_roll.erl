@@ -17,7 +17,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([new/3, change/3, told/4, left/3, tick/2, refused/4, renamed/2, follow/2]).
--export([members/1, present/1, greeting/1]).
+-export([members/1, present/1, greeting/1, connected/2]).
 
 -export_type([roll/0, change/0]).
 
@@ -41,6 +41,7 @@
     %% Reads the members of the instance that this one follows.
     follows :: none | {module(), atom(), [term()]},
     members :: holt_members:members(),
+    newcomers = holt_newcomers:new() :: holt_newcomers:newcomers(),
     untold = #{} :: #{pid() => TriesLeft :: pos_integer()},
     %% Those who may not take part any more, until they are forgotten.
     strangers = {[], 0} :: {[member()], TriesLeft :: non_neg_integer()},
@@ -101,6 +102,11 @@ present(#roll{name = Name, members = Members}) ->
 greeting(#roll{members = Members}) ->
     [Export || Export <- [holt_members:export(Members)], Export =/= none].
 
+%% @doc Notes that a node has connected.
+-spec connected(node(), roll()) -> roll().
+connected(Node, #roll{newcomers = Newcomers} = Roll) ->
+    Roll#roll{newcomers = holt_newcomers:connected(Node, Newcomers)}.
+
 %% @doc This node has another name now.
 -spec renamed(holt_nif:member(), roll()) -> roll().
 renamed(Self, #roll{members = Members} = Roll) ->
@@ -126,9 +132,29 @@ log_exclusion(#roll{name = Name, follows = Follows, members = Members} = Roll) -
     {holt_links:links(), roll()} | unknown.
 change(Change, Links, #roll{members = Members} = Roll) ->
     case is_change(Change) andalso is_admitted(Change, Members) of
-        true -> adopt(changed(Change, Members, Roll), Links, Roll);
+        true -> apply_change(Change, Links, Roll);
         false -> unknown
     end.
+
+-spec apply_change(change(), holt_links:links(), roll()) -> {holt_links:links(), roll()}.
+apply_change({set, List}, Links, #roll{members = Members} = Roll) when is_list(List) ->
+    Newcomers = holt_newcomers:listed(List, Roll#roll.newcomers),
+    Wanted = holt_members:set(List, Members),
+    Delay = fun({_, Node}) -> holt_newcomers:delay_ms(Node, Newcomers) end,
+    Spared = [Member || Member <- holt_members:listed(Members), Delay(Member) > 0],
+    case lists:map(Delay, Spared) of
+        [] -> ok;
+        Delays -> merge_later(lists:max(Delays), self(), holt_members:export(Wanted))
+    end,
+    adopt(holt_members:restore(Spared, Members, Wanted), Links, Roll#roll{newcomers = Newcomers});
+apply_change(Change, Links, #roll{members = Members} = Roll) ->
+    adopt(changed(Change, Members, Roll), Links, Roll).
+
+%% The replica process passes the message to told/4.
+-spec merge_later(pos_integer(), From :: pid(), holt_members:export() | none) -> ok.
+merge_later(Ms, From, Export) ->
+    _ = erlang:send_after(Ms, self(), {holt_members, From, Export}),
+    ok.
 
 %% An excluded node cannot change the list by calling holt_cluster:join/2.
 -spec is_admitted(change(), holt_members:members()) -> boolean().
@@ -150,8 +176,8 @@ is_change(Change) ->
     Change =:= leave.
 
 -spec changed(change(), Members, roll()) -> Members when Members :: holt_members:members().
-changed({set, List}, Members, _Roll) ->
-    holt_members:set(List, Members);
+changed({set, auto}, Members, _Roll) ->
+    holt_members:set(auto, Members);
 changed({join, List, none}, Members, Roll) ->
     holt_members:join(List, present(Roll), Members);
 changed({join, List, Theirs}, Members, Roll) ->
@@ -198,21 +224,46 @@ known(Name) ->
 -spec told(pid(), holt_members:export(), holt_links:links(), roll()) ->
     {holt_links:links(), roll()}.
 told(Pid, Theirs, Links, #roll{members = Members} = Roll) ->
-    case holt_members:admits(node(Pid), Members) of
-        true -> merge(Pid, Theirs, Links, Roll);
-        false -> {Links, Roll}
+    case holt_members:admits(node(Pid), Members) andalso delay_ms(Pid, Theirs, Links, Roll) of
+        false ->
+            {Links, Roll};
+        0 ->
+            merge(Pid, Theirs, Links, Roll);
+        Ms ->
+            ok = merge_later(Ms, Pid, Theirs),
+            {Links, Roll}
+    end.
+
+%% A newcomer's list waits if it would remove this member or one of its peers.
+-spec delay_ms(pid(), holt_members:export(), holt_links:links(), roll()) -> non_neg_integer().
+delay_ms(Pid, Theirs, Links, #roll{members = Members, newcomers = Newcomers}) ->
+    Merged = holt_members:merge(Theirs, Members),
+    IsRemoved = fun({Peer, _}) -> not holt_members:is_member(Peer, Merged) end,
+    case holt_members:is_out(Merged) orelse lists:any(IsRemoved, holt_links:processes(Links)) of
+        true -> holt_newcomers:delay_ms(node(Pid), Newcomers);
+        false -> 0
     end.
 
 -spec merge(pid(), holt_members:export(), holt_links:links(), roll()) ->
     {holt_links:links(), roll()}.
 merge(Pid, Theirs, Links, #roll{members = Members} = Roll) ->
-    {Left, Adopted} = adopt(holt_members:merge(Theirs, Members), Links, Roll),
+    Merged = holt_members:merge(Theirs, Members),
+    Newcomers = holt_newcomers:announced(added(Members, Merged), Roll#roll.newcomers),
+    {Left, Adopted} = adopt(Merged, Links, Roll#roll{newcomers = Newcomers}),
     case holt_members:export(Adopted#roll.members) of
         Theirs ->
             {Left, Adopted#roll{untold = maps:remove(Pid, Adopted#roll.untold)}};
         _ ->
             ok = tell(Pid, Left, Adopted),
             {Left, Adopted}
+    end.
+
+%% A first shared list replaces that of the start options, so all its members are new.
+-spec added(Before :: holt_members:members(), holt_members:members()) -> [member()].
+added(Before, Members) ->
+    case holt_members:export(Before) of
+        none -> holt_members:listed(Members);
+        _ -> holt_members:listed(Members) -- holt_members:listed(Before)
     end.
 
 %% @doc A member of an instance without a list says that it is none any more.
