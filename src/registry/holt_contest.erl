@@ -378,30 +378,42 @@ blame(What, #contest{own = #{key := Key}}, #contests{rule = Rule} = Contests) ->
 
 %% @doc Another member tells the verdict on a process of this node.  `gone': it has lost
 %% already; `not_yet': the one to which it is to give way is not seen here.
--spec lose(Name :: atom(), Key :: term(), {holt_nif:birth(), Winner, exit | standby}) ->
+-spec lose(Key :: term(), {holt_nif:birth(), Winner, exit | standby}, contests()) ->
     ok | gone | not_yet | holt_nif:invalid()
 when
     Winner :: {holt_nif:actor(), holt_nif:birth()}.
-lose(Name, Key, {Birth, {Actor, WinnerBirth}, How}) ->
-    case holt_nif:lose(Name, Birth, Actor, WinnerBirth, How) of
-        none ->
-            case {holt_nif:info(Name), holt_nif:explain(Name, Key)} of
-                {#{actor := Self}, Rows} when is_list(Rows) ->
-                    Own = [
-                        Row
-                     || #{actor := Actor0, birth := Birth0} = Row <- Rows,
-                        {Actor0, Birth0} =:= {Self, Birth}
-                    ],
-                    case Own of
-                        [#{standby := false}] -> not_yet;
-                        _ -> gone
-                    end;
-                _ ->
-                    not_yet
-            end;
-        Answer ->
-            Answer
+lose(Key, {Birth, {Actor, WinnerBirth} = Winner, How}, #contests{name = Name} = Contests) ->
+    {Self, _} = holt_nif:version(Name),
+    Own = claims(Name, Key, {Self, Birth}),
+    Other = claims(Name, Key, Winner),
+    case {holt_nif:lose(Name, Birth, Actor, WinnerBirth, How), Own} of
+        {ok, _} when How =:= exit -> repeat_resolver(Key, Own ++ Other, Contests);
+        {none, [#{standby := false}]} -> not_yet;
+        {none, _} -> gone;
+        {Answer, _} -> Answer
     end.
+
+-spec claims(atom(), Key :: term(), {Actor :: term(), holt_nif:birth()}) -> [map()].
+claims(Name, Key, Id) ->
+    case holt_nif:explain(Name, Key) of
+        {invalid, _} -> [];
+        Rows -> [Row || #{actor := Actor, birth := Birth} = Row <- Rows, {Actor, Birth} =:= Id]
+    end.
+
+%% Without an exit signal the function has to stop the loser.  One that was written for syn does
+%% that only on the loser's node.
+-spec repeat_resolver(Key :: term(), Claims :: [map()], contests()) -> ok.
+repeat_resolver(Key, [Loser, #{pid := Pid} = Winner], #contests{exit = none} = Contests) when
+    is_tuple(Contests#contests.rule), node(Pid) =/= node()
+->
+    #contests{name = Name, rule = Rule} = Contests,
+    holt_resolver:repeat(Rule, Name, rival(Key, Loser), rival(Key, Winner));
+repeat_resolver(_Key, _Claims, _Contests) ->
+    ok.
+
+-spec rival(Key :: term(), Claim :: map()) -> holt_nif:rival().
+rival(Key, Claim) ->
+    (maps:with([pid, value, stamp, actor, birth, member], Claim))#{key => Key}.
 
 %%--------------------------------------------------------------------
 %% The log

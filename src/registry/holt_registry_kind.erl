@@ -40,8 +40,8 @@ handle(Event, {Name, Contests} = State) ->
     ok | {ok, holt_contest:contests()} | unknown.
 handle({call, {last_conflict, Key}, From}, _Name, Contests) ->
     holt_remote:reply(From, holt_contest:last(Key, Contests));
-handle({call, Request, From}, Name, _Contests) ->
-    holt_requests:serve(Request, From, Name);
+handle({call, Request, From}, Name, Contests) ->
+    holt_requests:serve(Request, From, Name, Contests);
 handle({effect, {conflict, Loser, Key, Value, Winner, Replaced}}, _Name, Contests) ->
     {ok, holt_contest:conflict({Loser, Key, Value, Winner}, Replaced, Contests)};
 handle({effect, {outranked, Own, Winner}}, _Name, Contests) ->

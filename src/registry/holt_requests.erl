@@ -4,7 +4,7 @@
 -module(holt_requests).
 
 -export([register_at/7, unregister_at/5, update_at/6, await_at/5]).
--export([serve/3, update/4]).
+-export([serve/4, update/4]).
 
 -import(holt_remote, [call/4, reply/2, aside/2, with_version/2]).
 
@@ -94,6 +94,14 @@ await_at(Name, Where, What, {Node, Actor, Seq}, TimeoutMs) ->
     end.
 
 %% @doc Answers another member's request in the replica process.
+-spec serve(term(), gen_server:from(), Name :: atom(), holt_contest:contests()) -> ok | unknown.
+serve({lose, Key, Birth, {Actor, WinnerBirth} = Winner, How}, From, _Name, Contests) when
+    ?IS_UINT64(Birth), ?IS_UINT64(Actor), ?IS_UINT64(WinnerBirth), ?IS_LOSS(How)
+->
+    reply(From, holt_contest:lose(Key, {Birth, Winner, How}, Contests));
+serve(Request, From, Name, _Contests) ->
+    serve(Request, From, Name).
+
 -spec serve(Request :: term(), gen_server:from(), Name :: atom()) -> ok | unknown.
 serve({claim, Key, Value, Pid, How}, From, Name) when
     is_binary(Value), is_pid(Pid), ?IS_CLAIM(How)
@@ -109,10 +117,6 @@ serve({update, Key, Pid, Fun}, From, Name) when node(Pid) =:= node(), is_functio
             Answer -> Answer
         end
     end);
-serve({lose, Key, Birth, {Actor, WinnerBirth} = Winner, How}, From, Name) when
-    ?IS_UINT64(Birth), ?IS_UINT64(Actor), ?IS_UINT64(WinnerBirth), ?IS_LOSS(How)
-->
-    reply(From, holt_contest:lose(Name, Key, {Birth, Winner, How}));
 serve({describe, Pid}, From, _Name) when is_pid(Pid) ->
     aside(From, fun() -> holt_dispute:describe(Pid) end);
 serve(_Request, _From, _Name) ->

@@ -7,7 +7,7 @@
 %% still terminating. If such a process won, the survivor would be left without the name.
 -module(holt_resolver).
 
--export([judge/4, limit_ms/0]).
+-export([judge/4, limit_ms/0, repeat/4]).
 %% For spawn_monitor/3
 -export([call/4]).
 
@@ -32,6 +32,16 @@ judge({_Module, _Function} = Rule, Name, #{pid := Pid} = Own, Other) ->
     end;
 judge(_Rule, _Name, _Own, _Other) ->
     {verdict, own, said}.
+
+%% @doc Runs the function on the loser's node, so that it can stop a local process.  Returns at
+%% once.  The result and any exception are ignored.
+-spec repeat({module(), atom()}, atom(), Loser :: holt_nif:rival(), holt_nif:rival()) -> ok.
+repeat(Rule, Name, Loser, Winner) ->
+    _ = spawn(fun() ->
+        {Pid, _} = Function = spawn_monitor(?MODULE, call, [Rule, Name, Loser, Winner]),
+        stop(Pid, result(Function, limit_ms()))
+    end),
+    ok.
 
 %% @doc Returns the longest time that {@link judge/4} waits.
 -spec limit_ms() -> pos_integer().
