@@ -623,7 +623,7 @@ do_stop(Name, Reason, Timeout) ->
 do_start(Name, Spec, Flags) ->
     case holt_children:find_config(Name) of
         {ok, Config} ->
-            case holt_child:parse(Spec, Config) of
+            case holt_distribution:parse_child(Spec, Config) of
                 {ok, Id, Child} ->
                     Local = fun() -> start_here(Name, Id, maps:merge(Child, Flags), Config) end,
                     holt_upgrade:start_child(Name, Id, Child, Local);

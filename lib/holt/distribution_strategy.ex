@@ -35,6 +35,8 @@ defmodule Holt.DistributionStrategy do
   @doc """
   Returns `{:ok, member}` with an `:alive` member that should run the child.
 
+  The specification includes any keys of your own, also at a failover or a move.
+
   For a new child, `{:error, reason}` becomes the result of `Holt.DynamicSupervisor.start_child/2`.
   """
   @callback choose_node(Supervisor.child_spec(), [member()]) ::

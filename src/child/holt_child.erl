@@ -31,7 +31,7 @@
     shutdown := shutdown(),
     type := worker | supervisor,
     modules := [module()] | dynamic,
-    %% Of a named process: see holt_named.
+    %% Of a named process: see holt_named.  Of any other child: see holt_extra_keys.
     groups => [term()],
     %% Flags.  A record lists them among the groups, which release 0.2.0 passes on unchanged.
     more_groups | static | handoff | shutdown_given => boolean(),
@@ -70,7 +70,7 @@
     failed => true
 }.
 -type name_hash() :: non_neg_integer().
--type options() :: #{ids := unique | generated, _ => _}.
+-type options() :: #{ids := unique | generated, extra_keys => boolean(), _ => _}.
 %% The words of supervisor and of Elixir's DynamicSupervisor.
 -type refusal() ::
     missing_id
@@ -104,15 +104,20 @@ new(Spec, Options) ->
 %%
 %% What that function raises is raised here.
 -spec parse(Spec :: term(), options()) -> {ok, Id :: term(), child()} | {error, refusal()}.
-parse(#{start := Start} = Spec, #{ids := Ids}) ->
+parse(#{start := Start} = Spec, #{ids := Ids} = Options) ->
     Type = maps:get(type, Spec, worker),
-    Child = (shutdown_flag(maps:get(shutdown, Spec, none)))#{
+    Standard = (shutdown_flag(maps:get(shutdown, Spec, none)))#{
         start => Start,
         restart => maps:get(restart, Spec, permanent),
         shutdown => maps:get(shutdown, Spec, default_shutdown(Type)),
         type => Type,
         modules => maps:get(modules, Spec, default_modules(Start))
     },
+    Child =
+        case Options of
+            #{extra_keys := true} -> holt_extra_keys:store(Spec, Standard);
+            #{} -> Standard
+        end,
     case {Spec, Ids} of
         {#{id := Id}, _} -> checked(Id, Child);
         {_, generated} -> checked(undefined, Child);

@@ -39,7 +39,7 @@ parse(Given) ->
     try
         #{child := Spec} = Options = options(Given),
         {Id, Child} =
-            case holt_child:parse(Spec, #{ids => unique}) of
+            case holt_child:parse(Spec, #{ids => unique, extra_keys => true}) of
                 {ok, ItsId, Checked} -> {ItsId, Checked};
                 {error, _} -> refuse({bad_option, child, Spec, "a child specification"})
             end,
@@ -89,7 +89,8 @@ mode(Options, Base, #{id := Id, child := Child}) ->
     ok = only(?OF_MEMBERS ++ ?OF_SUPERVISORS, Options),
     Name = holt_atom:derive("", Base, ".singleton"),
     %% Each node starts the child from its own specification, which may hold funs.
-    Static = (holt_child:to_spec(Child))#{id => Id, start := {?MODULE, start_child, [Id]}},
+    Spec = holt_extra_keys:expand(holt_child:to_spec(Child)),
+    Static = Spec#{id => Id, start := {?MODULE, start_child, [Id]}},
     Supervisor = holt_node_filter:with_default_deny(Options#{name => Name, children => [Static]}),
     _ = ok(holt_child_options:parse(Supervisor)),
     #{name => Name, options => Supervisor, store => none}.

@@ -85,7 +85,7 @@ review(Name, {Id, Owner, Child}, Listed, Logged) ->
         {false, here, [New | _]} ->
             Text = "its child ~ts is restarted, because no member lists its specification any more",
             ok = holt_reports:log(notice, Name, Text, [Id]),
-            _ = holt_orders:replace(Name, Id, New#{static => true}),
+            _ = holt_orders:replace(Name, Id, with_extra_keys(Name, Id, New#{static => true})),
             again;
         {false, here, []} ->
             unlisted(Name, Id, lists:member(Id, Logged));
@@ -93,6 +93,15 @@ review(Name, {Id, Owner, Child}, Listed, Logged) ->
             ok;
         _ ->
             again
+    end.
+
+%% Members compare their specifications without the extra keys.
+-spec with_extra_keys(atom(), Id :: term(), holt_child:child()) -> holt_child:child().
+with_extra_keys(Name, Id, Child) ->
+    #{children := Specs} = Config = holt_children:config(Name),
+    case lists:keyfind(Id, 2, [holt_distribution:parse_child(Spec, Config) || Spec <- Specs]) of
+        {ok, Id, Own} -> Child#{groups => maps:get(groups, Own, [])};
+        _ -> Child
     end.
 
 %% A termination would also end the child on the other side of a netsplit, which may list it.

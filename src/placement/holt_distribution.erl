@@ -32,6 +32,8 @@
 %%   has_quorum(_Members) -> true.
 %% '''
 %%
+%% `choose/2' gets the child's specification, including any keys of your own.
+%%
 %% For a new child, both callbacks run in the caller, and an exception or invalid result becomes the
 %% error of {@link holt_supervisor:start_child/2}. Every member also calls `has_quorum/1' twice a
 %% second, and stops its children while the result is `false'. Failover from a silent host waits for
@@ -45,7 +47,7 @@
 -compile({parse_transform, holt_doc}).
 
 -export([choose/4, in_line/3, tune/1, return/1, is_distribution/1, is_module/1, infos/2]).
--export([choose_self/3]).
+-export([choose_self/3, parse_child/2]).
 
 -export_type([distribution/0, info/0]).
 
@@ -98,6 +100,14 @@ is_distribution(_) ->
 is_module(Distribution) ->
     is_atom(Distribution) andalso
         not lists:member(Distribution, [uniform, uniform_quorum, uniform_random, local]).
+
+%% @private
+%% @doc Parses a specification, and keeps its extra keys if a module could read them.
+-spec parse_child(Spec :: term(), holt_children:config()) ->
+    {ok, Id :: term(), holt_child:child()} | {error, holt_child:refusal()}.
+parse_child(Spec, #{ids := Ids, distribution := Distribution, names := Names}) ->
+    AreRead = Names =:= none andalso is_module(Distribution),
+    holt_child:parse(Spec, #{ids => Ids, extra_keys => AreRead}).
 
 %% @private
 %% @doc Have the native code know without whom nothing runs: when a supervisor starts, and whenever
@@ -252,7 +262,7 @@ when
 by_module(Module, Id, Child, Infos, OfQuorum) ->
     try
         holt_strategy:has_quorum(Module, OfQuorum) andalso
-            holt_strategy:choose(Module, Child#{id => Id}, Infos)
+            holt_strategy:choose(Module, holt_extra_keys:expand(Child#{id => Id}), Infos)
     of
         false ->
             {error, no_quorum};
