@@ -247,7 +247,7 @@ merge(_Move, _Data) ->
 
 -spec next_spec(holt_child:child(), holt_keeper:notes()) -> holt_child:child().
 next_spec(Child, #{replacement := New}) ->
-    maps:merge(New, maps:with([groups, more_groups, names], Child));
+    maps:merge(maps:with([groups, more_groups, names], Child), New);
 next_spec(Child, _Notes) ->
     Child.
 
