@@ -8,7 +8,8 @@
 %% '''
 %%
 %% Each delay is somewhat random, so that what has crashed together does not come back together.
-%% They begin anew when a child has not crashed for a period.
+%% It grows with the number of restarts within the period.  For that count the time in backoff is
+%% left out, or the delay of a child that keeps crashing could never exceed the period.
 -module(holt_restarts).
 
 -export([new/0, next/3, quarantine_ms/2, count/1]).
@@ -23,9 +24,9 @@
     _ => _
 }.
 
-%% When it was started again, the last time first, in milliseconds, as far as that counts; and how
-%% many times in a row.
--opaque restarts() :: {Times :: [integer()], Row :: non_neg_integer()}.
+%% The times of the recent restarts in milliseconds, the latest first: as they were, for the limit,
+%% and moved forward by each later delay, for the backoff.
+-opaque restarts() :: {Times :: [integer()], Shifted :: [integer()]}.
 
 %% The powers of a factor are floats, which end somewhere.
 -define(ROW_MAX, 64).
@@ -33,23 +34,21 @@
 %% @doc It has not crashed yet.
 -spec new() -> restarts().
 new() ->
-    {[], 0}.
+    {[], []}.
 
 %% @doc It has crashed at this time: after how many milliseconds is it to be started again?
 -spec next(NowMs :: integer(), limits(), restarts()) ->
     {again, DelayMs :: non_neg_integer(), restarts()} | too_often.
-next(Now, #{max_restarts := Max, max_seconds := Seconds, backoff := Backoff}, {Times, Row}) ->
-    case [At || At <- Times, At > Now - Seconds * 1000] of
-        Recent when length(Recent) >= Max -> too_often;
-        [] -> later(Now, 0, [], Backoff);
-        Recent -> later(Now, Row, Recent, Backoff)
+next(Now, #{max_restarts := Max, max_seconds := Seconds, backoff := Backoff}, {Times, Shifted}) ->
+    IsRecent = fun(At) -> At > Now - Seconds * 1000 end,
+    case lists:filter(IsRecent, Times) of
+        Recent when length(Recent) >= Max ->
+            too_often;
+        Recent ->
+            Counted = lists:sublist(lists:filter(IsRecent, Shifted), ?ROW_MAX),
+            Delay = delay(length(Counted), Backoff, Now),
+            {again, Delay, {[Now + Delay | Recent], [At + Delay || At <- [Now | Counted]]}}
     end.
-
--spec later(integer(), non_neg_integer(), [integer()], map()) ->
-    {again, non_neg_integer(), restarts()}.
-later(Now, Row, Recent, Backoff) ->
-    Delay = delay(Row, Backoff, Now),
-    {again, Delay, {[Now + Delay | Recent], min(Row + 1, ?ROW_MAX)}}.
 
 -spec delay(non_neg_integer(), map(), integer()) -> non_neg_integer().
 delay(0, _Backoff, _Now) ->
@@ -69,5 +68,5 @@ jitter(Most, Now) ->
 
 %% @doc How often has it been started again, as far as that counts?
 -spec count(restarts()) -> non_neg_integer().
-count({Times, _Row}) ->
+count({Times, _Shifted}) ->
     length(Times).
