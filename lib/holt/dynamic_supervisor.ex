@@ -211,7 +211,7 @@ defmodule Holt.DynamicSupervisor do
   Returns the result of the child's start function, such as `{:ok, pid}` or `:ignore`. By then a
   second member, if there is one, has the specification, and the caller's node sees the names that
   the child registered while starting. There is no timeout. A new supervisor first waits
-  `:settle_ms` for peers, unless all members of its member list are present.
+  `:settle_ms` for peers, unless all listed members are present or the node is not distributed.
 
   ## Names
 

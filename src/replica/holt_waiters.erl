@@ -268,8 +268,18 @@ is_ready(settle, Settle, Now, Actors, #{met_at := MetAt} = Surroundings) ->
     MetAt + settle_ms(Settle, Surroundings) =< Now andalso Hidden =:= [].
 
 -spec settle_ms(atom() | non_neg_integer(), surroundings()) -> non_neg_integer().
-settle_ms(Default, #{settle_ms := Ms}) when is_atom(Default) -> Ms;
-settle_ms(Ms, _) -> Ms.
+settle_ms(Default, #{settle_ms := Ms} = Surroundings) when is_atom(Default) ->
+    case may_have_peers(Surroundings) of
+        true -> Ms;
+        false -> 0
+    end;
+settle_ms(Ms, _) ->
+    Ms.
+
+%% Without distribution, a peer is a listed local instance or uses the application's transport.
+-spec may_have_peers(surroundings()) -> boolean().
+may_have_peers(#{declared := Declared, nodes := Nodes}) ->
+    is_alive() orelse Declared() > 1 orelse Nodes() =/= [].
 
 %% Members whose names are seen here.
 -spec shown([map()]) -> non_neg_integer().
