@@ -23,10 +23,14 @@
 -export([peers/1, in_sync/1, info/0, info/1, overview/0]).
 
 -export_type([member/0, member_info/0, peer_info/0, refused/0, named/0, ready_options/0]).
--export_type([attributes/0, new_attributes/0, readiness_options/0, not_ready/0]).
+-export_type([attributes/0, new_attributes/0, readiness_options/0, not_ready/0, instance/0]).
 
 -type member() :: {Name :: atom(), node()}.
 %% One node's part of an instance: the instance's name there, and the node.
+
+-type instance() :: atom() | member() | pid().
+%% An instance's local name, its `{Name, Node}', or the pid of its root process. The call runs on
+%% that node, and the caller exits if the node does not answer.
 
 -type named() :: member() | node() | atom().
 %% A member, or an abbreviation for one. A node name means the instance of the same name on that
@@ -158,6 +162,7 @@
 
 -define(READY_MS, 5000).
 -define(JOIN_MS, 5000).
+-define(REMOTE_MS, 10000).
 
 %%--------------------------------------------------------------------
 %% Who takes part
@@ -172,7 +177,10 @@
 %%   2> holt_cluster:members(doc_members) =:= [{doc_members, node()}].
 %%   true
 %% '''
--spec members(Instance :: atom()) -> [member()].
+-spec members(instance()) -> [member()].
+members(Instance) when not is_atom(Instance) ->
+    Call = {?MODULE, members, []},
+    ?ANSWER(holt_address:on(Instance, Call, fun members/1, ?REMOTE_MS), [Instance]);
 members(Instance) ->
     case holt_nif:members(Instance) of
         {invalid, Cause} -> ?BADARG(Cause, [Instance]);
@@ -231,7 +239,11 @@ beam_members(Instance) ->
 %%   3> [Name || {Name, _} <- holt_cluster:members(doc_set_members)].
 %%   [doc_other_member, doc_set_members]
 %% '''
--spec set_members(Instance :: atom(), auto | [named()]) -> ok | {error, timeout | no_instance}.
+-spec set_members(instance(), auto | [named()]) -> ok | {error, timeout | no_instance}.
+set_members(Instance, Members) when not is_atom(Instance) ->
+    Call = {?MODULE, set_members, [Members]},
+    Local = fun(Name) -> set_members(Name, Members) end,
+    ?ANSWER(holt_address:on(Instance, Call, Local, ?REMOTE_MS), [Instance, Members]);
 set_members(Instance, Members) ->
     is_running(Instance) orelse ?BADARG(no_instance, [Instance, Members]),
     case Members =:= auto orelse holt_options:members(Instance, Members) of

@@ -173,14 +173,14 @@ child_spec(Options) ->
     holt_instance:child_spec(?MODULE, Options).
 
 %% @equiv stop(Registry, normal, infinity)
--spec stop(registry()) -> ok.
+-spec stop(holt_cluster:instance()) -> ok.
 stop(Registry) ->
-    ?ANSWER(holt_instance:stop(Registry, normal, infinity), [Registry]).
+    ?ANSWER(do_stop(Registry, normal, infinity), [Registry]).
 
 %% @equiv stop(Registry, Reason, infinity)
--spec stop(registry(), Reason :: term()) -> ok.
+-spec stop(holt_cluster:instance(), Reason :: term()) -> ok.
 stop(Registry, Reason) ->
-    ?ANSWER(holt_instance:stop(Registry, Reason, infinity), [Registry, Reason]).
+    ?ANSWER(do_stop(Registry, Reason, infinity), [Registry, Reason]).
 
 %% @doc Stops the registry on this node and returns `ok'.
 %%
@@ -193,9 +193,14 @@ stop(Registry, Reason) ->
 %%   2> holt_registry:stop(doc_stop).
 %%   ok
 %% '''
--spec stop(registry(), Reason :: term(), timeout()) -> ok.
+-spec stop(holt_cluster:instance(), Reason :: term(), timeout()) -> ok.
 stop(Registry, Reason, Timeout) ->
-    ?ANSWER(holt_instance:stop(Registry, Reason, Timeout), [Registry, Reason, Timeout]).
+    ?ANSWER(do_stop(Registry, Reason, Timeout), [Registry, Reason, Timeout]).
+
+-spec do_stop(holt_cluster:instance(), term(), timeout()) -> ok | {invalid, holt_error:cause()}.
+do_stop(Registry, Reason, Timeout) ->
+    Local = fun(Name) -> holt_instance:stop(Name, Reason, Timeout) end,
+    holt_address:on(Registry, {?MODULE, stop, [Reason, Timeout]}, Local, infinity).
 
 %%--------------------------------------------------------------------
 %% Via

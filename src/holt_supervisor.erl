@@ -85,8 +85,8 @@
 
 -type started() :: {ok, pid()} | {ok, pid(), Info :: term()}.
 
-%% How long who asks for the root's name waits.
--define(NAME_MS, 5000).
+%% How long a drain waits for the peers to acknowledge its moves.
+-define(BARRIER_MS, 5000).
 
 -define(DRAIN_MS, 60000).
 -define(CALL_MS, 5000).
@@ -569,35 +569,13 @@ on(Sup, Function, Arguments, Do) ->
 
 -spec on(term(), atom(), [term()], fun((atom()) -> Result), timeout()) ->
     Result | holt_nif:invalid().
-on(Name, Function, _Arguments, Do, _Timeout) when is_atom(Name) ->
-    case Function of
-        stop -> Do(Name);
-        _ -> Do(holt_parts:supervisor(Name))
-    end;
-on({Name, Node}, Function, Arguments, Do, Timeout) when is_atom(Name), Node =:= node() ->
-    on(Name, Function, Arguments, Do, Timeout);
-on({Name, Node}, Function, Arguments, _Do, Timeout) when is_atom(Name), is_atom(Node) ->
-    All = [Name | Arguments],
-    try
-        ok = pass_history(Function, Name, Node),
-        erpc:call(Node, ?MODULE, Function, All, Timeout)
-    catch
-        %% As if it had been called here.
-        error:{exception, badarg, [{?MODULE, Function, _, Info} | _]} ->
-            {error_info, #{cause := Cause}} = lists:keyfind(error_info, 1, Info),
-            {invalid, Cause};
-        error:{erpc, timeout} ->
-            exit({timeout, {?MODULE, Function, All}});
-        error:{erpc, _} ->
-            exit({{nodedown, Node}, {?MODULE, Function, All}})
-    end;
-on(Root, Function, Arguments, Do, Timeout) when is_pid(Root) ->
-    case holt_instance:member(Root, ?NAME_MS) of
-        {ok, Member} -> on(Member, Function, Arguments, Do, Timeout);
-        {error, _} -> {invalid, no_instance}
-    end;
-on(_Other, _Function, _Arguments, _Do, _Timeout) ->
-    {invalid, no_instance}.
+on(Sup, Function, Arguments, Do, Timeout) ->
+    Local = fun
+        (Name) when Function =:= stop -> Do(Name);
+        (Name) -> Do(holt_parts:supervisor(Name))
+    end,
+    Prepare = fun({Name, Node}) -> pass_history(Function, Name, Node) end,
+    holt_address:on(Sup, {?MODULE, Function, Arguments}, Local, Timeout, Prepare).
 
 -spec pass_history(Function :: atom(), Name :: atom(), node()) -> ok.
 pass_history(Function, Name, Node) when Function =:= start_child; Function =:= restart_child ->
@@ -794,7 +772,7 @@ do_drain(Name, Options) ->
 %% Those who have got them know that.
 -spec drained(Answer, atom()) -> Answer | {error, {left, pos_integer()}}.
 drained(ok, Name) ->
-    _ = holt_replica:barrier(Name, ?NAME_MS),
+    _ = holt_replica:barrier(Name, ?BARRIER_MS),
     ok;
 drained({error, timeout}, Name) ->
     case holt_nif:children_count(Name) of

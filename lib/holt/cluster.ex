@@ -93,7 +93,7 @@ defmodule Holt.Cluster do
       iex> Holt.Cluster.members(Doc.Members) == [{Doc.Members, node()}]
       true
   """
-  @spec members(instance :: atom()) :: [member()]
+  @spec members(:holt_cluster.instance()) :: [member()]
   defdelegate members(instance), to: :holt_cluster
 
   @doc """
@@ -143,7 +143,7 @@ defmodule Holt.Cluster do
       iex> for {name, _node} <- Holt.Cluster.members(Doc.SetMembers), do: name
       [Doc.OtherMember, Doc.SetMembers]
   """
-  @spec set_members(instance :: atom(), [member_like()] | :auto, timeout()) ::
+  @spec set_members(:holt_cluster.instance(), [member_like()] | :auto, timeout()) ::
           :ok | {:error, :timeout | :no_instance}
   def set_members(instance, members, _timeout \\ 5_000) do
     :holt_cluster.set_members(instance, members)

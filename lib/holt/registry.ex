@@ -190,7 +190,7 @@ defmodule Holt.Registry do
       iex> Holt.Registry.stop(Doc.Stop)
       :ok
   """
-  @spec stop(registry(), reason :: term(), timeout()) :: :ok
+  @spec stop(:holt_cluster.instance(), reason :: term(), timeout()) :: :ok
   defdelegate stop(registry, reason \\ :normal, timeout \\ :infinity), to: :holt_registry
 
   ## Giving names

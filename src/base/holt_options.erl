@@ -108,6 +108,7 @@
     meta,
     partitions,
     compressed,
+    distribution_strategy,
     delta_crdt_options
 ]).
 -define(OF_MAPS, [on_diffs, crdt, sync_interval, max_sync_size]).
@@ -333,7 +334,7 @@ is_good(members, List) ->
     members(name, List) =/= error;
 is_good(Key, Patterns) when Key =:= node_allow; Key =:= node_deny ->
     holt_node_filter:is_patterns(Patterns);
-is_good(meta, Meta) when is_map(Meta) ->
+is_good(meta, Meta) when is_map(Meta); Meta =:= nil ->
     true;
 is_good(meta, List) ->
     is_list(List) andalso length_of(List) =/= improper andalso
@@ -443,7 +444,8 @@ is_node(Atom) ->
 listeners(Module) when is_atom(Module) -> [{module, Module}];
 listeners(List) -> lists:uniq(List).
 
--spec pairs(map() | [{term(), term()}]) -> [{term(), term()}].
+-spec pairs(nil | map() | [{term(), term()}]) -> [{term(), term()}].
+pairs(nil) -> [];
 pairs(Map) when is_map(Map) -> maps:to_list(Map);
 pairs(List) -> List.
 
@@ -514,6 +516,7 @@ kind(voters) -> later;
 kind(partitions) -> useless;
 kind(compressed) -> useless;
 kind(delta_crdt_options) -> useless;
+kind(distribution_strategy) -> useless;
 kind(crdt) -> useless;
 kind(sync_interval) -> useless;
 kind(max_sync_size) -> useless;

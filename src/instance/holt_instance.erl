@@ -220,6 +220,11 @@ handle_call(Request, From, #data{config = #{name := Name, keys := children}} = D
     %% There may be a million children.
     _ = spawn(fun() -> gen_server:reply(From, describe(Request, Name)) end),
     {noreply, Data};
+handle_call({Function, Child}, From, #data{config = #{name := Name, keys := children}} = Data) when
+    Function =:= start_child; Function =:= terminate_child
+->
+    _ = spawn(fun() -> gen_server:reply(From, change_child(Function, Name, Child)) end),
+    {noreply, Data};
 handle_call(which_children, _From, #data{ids = Ids, children = Children} = Data) ->
     Answer = [
         {Id, maps:get(Id, Children, restarting), type_of(Id), [module_of(Id)]}
@@ -315,6 +320,15 @@ describe(which_children, Name) ->
 describe(count_children, Name) ->
     Counts = holt_supervisor:count_children(Name),
     [{Key, maps:get(Key, Counts)} || Key <- [specs, active, supervisors, workers]].
+
+%% OTP's functions wait without a timeout, so a failure needs an answer too.
+-spec change_child(start_child | terminate_child, Supervisor :: atom(), Child :: term()) -> term().
+change_child(Function, Name, Child) ->
+    try
+        holt_supervisor:Function(Name, Child)
+    catch
+        _:Reason:Stack -> {error, {Reason, Stack}}
+    end.
 
 %% What an instance begins with.
 -spec ids(holt_options:config()) -> [id()].
