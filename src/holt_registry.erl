@@ -129,6 +129,8 @@
 %% <li>`listeners': names of local processes that receive `{register, Registry, Key, Pid, Value}'
 %%     and `{unregister, Registry, Key, Pid}' for all nodes, or a module with syn's callbacks.</li>
 %% <li>`meta': default metadata, as a map or a list of pairs; see {@link put_meta/3}.</li>
+%% <li>`compat': `horde' for Horde's behaviour (docs/guides/migrate-from-horde.md), or `none'.
+%%     With unique keys, it defaults to the application setting.</li>
 %% <li>`settle_ms': how long a starting member waits for peers. Defaults to 1,000.</li>
 %% <li>`orphan_ms': how long names survive a crash of the root process. Defaults to 10,000.</li>
 %% <li>`key_bytes_max', `value_bytes_max': limits on the encoded size of a key and a value. They
@@ -148,7 +150,7 @@
 -spec start_link(options()) ->
     {ok, pid()} | {error, {already_started, pid()} | {not_started, holt} | term()}.
 start_link(Options) ->
-    case holt_options:parse(Options) of
+    case parse_options(#{}, Options) of
         {ok, Config} -> holt_instance:start_link(Config);
         {error, Cause} -> ?BADARG(Cause, [Options])
     end.
@@ -160,10 +162,15 @@ start_link(Options) ->
 -spec start_link(module(), Argument :: term(), options()) ->
     {ok, pid()} | ignore | {error, {already_started, pid()} | {not_started, holt} | term()}.
 start_link(Module, Argument, Options) ->
-    Parse = fun holt_options:parse/2,
+    Parse = fun parse_options/2,
     ?ANSWER(
         holt_instance:start_link(Module, Argument, Options, Parse), [Module, Argument, Options]
     ).
+
+-spec parse_options(OfInit :: term(), OfStart :: term()) ->
+    {ok, holt_options:config()} | {error, holt_options:cause()}.
+parse_options(OfInit, OfStart) ->
+    holt_compat:parse(registry, fun holt_options:parse/1, OfInit, OfStart).
 
 %% @doc Returns a specification to start a registry under a supervisor.
 %%
@@ -254,15 +261,18 @@ whereis_name(Name) ->
 
 %% @doc Sends `Message' to every process registered under a via name, and returns one of the pids.
 %%
-%% Raises `badarg' if the name is not registered.
--spec send(name(), Message :: term()) -> pid().
+%% Raises `badarg' if the name is not registered. With `compat => horde' it returns `Message'.
+-spec send(name(), Message) -> pid() | Message.
 send(Name, Message) ->
     case split(Name) of
         {Registry, Key, _} ->
             case holders(Registry, Key) of
                 [Pid | _] = Pids ->
                     lists:foreach(fun(To) -> To ! Message end, Pids),
-                    Pid;
+                    case holt_compat:is_horde(Registry) of
+                        true -> Message;
+                        false -> Pid
+                    end;
                 [] ->
                     ?BADARG(no_such_name, [Name, Message]);
                 {invalid, Cause} ->

@@ -145,6 +145,8 @@
 %%     `keep'.</li>
 %% <li>`spec_bytes_max': the limit on the encoded size of a child specification. Defaults to
 %%     1,048,576.</li>
+%% <li>`compat': `horde' for Horde's behaviour (docs/guides/migrate-from-horde.md), or `none'.
+%%     With generated ids, it defaults to the application setting.</li>
 %% <li>`debug': if `true', logs every start, move and stop. Defaults to the application
 %%     setting.</li>
 %% </ul>
@@ -154,7 +156,7 @@
 -spec start_link(options()) ->
     {ok, pid()} | {error, {already_started, pid()} | {not_started, holt} | term()}.
 start_link(Options) ->
-    case holt_child_options:parse(Options) of
+    case parse_options(#{}, Options) of
         {ok, Config} -> holt_instance:start_link(Config);
         {error, Cause} -> ?BADARG(Cause, [Options])
     end.
@@ -173,10 +175,15 @@ start_for_singleton(Options, Observer) ->
 %% over `Options' and passed to {@link start_link/1}. If it returns `ignore', so does this function.
 -spec start_link(module(), Argument :: term(), options()) -> {ok, pid()} | ignore | {error, term()}.
 start_link(Module, Argument, Options) ->
-    Parse = fun holt_child_options:parse/2,
+    Parse = fun parse_options/2,
     ?ANSWER(
         holt_instance:start_link(Module, Argument, Options, Parse), [Module, Argument, Options]
     ).
+
+-spec parse_options(OfInit :: term(), OfStart :: term()) ->
+    {ok, holt_options:config()} | {error, holt_options:cause()}.
+parse_options(OfInit, OfStart) ->
+    holt_compat:parse(supervisor, fun holt_child_options:parse/1, OfInit, OfStart).
 
 %% @doc Returns a specification to start this supervisor under another. See {@link start_link/1}.
 -spec child_spec(options()) -> supervisor:child_spec().

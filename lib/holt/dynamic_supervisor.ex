@@ -153,6 +153,8 @@ defmodule Holt.DynamicSupervisor do
     * `:handoff_bytes_max` - the limit on the encoded size of a state. Defaults to 64 MiB.
     * `:spec_bytes_max` - the limit on the encoded size of a child specification. Defaults to
       1,048,576.
+    * `:compat` - `:horde` for [Horde's behaviour](docs/guides/migrate-from-horde.md), or `:none`.
+      For a dynamic supervisor, it defaults to the application setting.
     * `:debug` - if `true`, logs every start, move and stop. Defaults to the application setting.
 
   The [option reference](docs/reference/options.md) adds the options common to all instances, those

@@ -144,6 +144,8 @@ defmodule Holt.Registry do
     * `:listeners` - names of local processes that receive `{:register, registry, key, pid, value}`
       and `{:unregister, registry, key, pid}` for all nodes, or a module with syn's callbacks.
     * `:meta` - default metadata, as a map or a list of pairs; see `put_meta/3`.
+    * `:compat` - `:horde` for [Horde's behaviour](docs/guides/migrate-from-horde.md), or `:none`.
+      With unique keys, it defaults to the application setting.
     * `:settle_ms` - how long a starting member waits for peers. Defaults to 1,000.
     * `:orphan_ms` - how long names survive a crash of the root process. Defaults to 10,000.
     * `:key_bytes_max`, `:value_bytes_max` - limits on the encoded size of a key and a value. They
@@ -450,18 +452,26 @@ defmodule Holt.Registry do
   @doc """
   Returns the pid registered under a via tuple, or `:undefined`, as in Horde 0.2.
 
+  With `compat: :horde`, it returns the list of `lookup/2`, as in Horde 0.10.
+
   ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.LookupVia)
       iex> Holt.Registry.lookup({:via, Holt.Registry, {Doc.LookupVia, "hello"}})
       :undefined
   """
-  @spec lookup({:via, module(), name()}) :: pid() | :undefined
-  def lookup({:via, _module, name}), do: :holt_registry.whereis_name(name)
+  @spec lookup({:via, module(), name()}) :: pid() | :undefined | [{pid(), value()}]
+  def lookup({:via, _module, name}) when tuple_size(name) in 2..3 do
+    if :holt_compat.is_horde(elem(name, 0)),
+      do: lookup(elem(name, 0), elem(name, 1)),
+      else: whereis_name(name)
+  end
 
-  @doc "Returns the pid registered under a via tuple, or `:undefined`. Same as `lookup/1`."
-  @spec whereis({:via, module(), name()}) :: pid() | :undefined
-  def whereis({:via, _module, name}), do: :holt_registry.whereis_name(name)
+  def lookup({:via, _module, invalid}), do: whereis_name(invalid)
+
+  @doc "Looks up a via tuple. Same as `lookup/1`."
+  @spec whereis({:via, module(), name()}) :: pid() | :undefined | [{pid(), value()}]
+  def whereis(via), do: lookup(via)
 
   @doc """
   Returns `true` if any process is registered under `key`.
@@ -912,6 +922,6 @@ defmodule Holt.Registry do
   defdelegate whereis_name(name), to: :holt_registry
 
   @doc false
-  @spec send(name(), message :: term()) :: pid()
+  @spec send(name(), message) :: pid() | message when message: term()
   defdelegate send(name, message), to: :holt_registry
 end

@@ -9,7 +9,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([parse/1, parse/2, parse_scope/1, parse_scope/2, parse_map/1, parse_children/2]).
+-export([parse/1, parse_scope/1, parse_scope/2, parse_map/1, parse_children/2]).
 -export([of_meta/2, native/1, name/1, merge/2, members/2]).
 
 -export_type([options/0, config/0, cause/0, keys/0, conflict/0, conflict_exit/0, listener/0]).
@@ -40,6 +40,8 @@
     children := none | holt_child_options:options(),
     %% Of a holt_names instance: the instances that its root supervises.
     parts => #{holt_parts:id() => config()},
+    %% See holt_compat.
+    compat => horde,
     settle_ms := pos_integer(),
     orphan_ms := pos_integer(),
     subscriber_messages_max := pos_integer(),
@@ -172,15 +174,7 @@ parse(Options, Unknown, Defaults) ->
         throw:{?MODULE, Cause} -> {error, Cause}
     end.
 
-%% @doc Check all options of two sets; the first has the last word.
--spec parse(term(), term()) -> {ok, config()} | {error, cause()}.
-parse(First, Second) ->
-    case merge(First, Second) of
-        {ok, Options} -> parse(Options);
-        {error, Cause} -> {error, Cause}
-    end.
-
-%% @doc The same for a scope of groups, where there is no choice of keys.
+%% @doc Checks all options of a scope of groups, where there is no choice of keys.
 -spec parse_scope(term()) -> {ok, config()} | {error, cause()}.
 parse_scope(Options) ->
     parse_scope(Options, #{}).
@@ -197,7 +191,7 @@ parse_scope(First, Second) ->
 -spec of_meta(Name :: atom(), config()) -> config().
 of_meta(Name, #{name := Registry, native := Native} = Config) ->
     OfMap = (maps:with(?OF_NAMES, defaults()))#{keys := map},
-    maps:merge(maps:remove(parts, Config), (maps:remove(meta, OfMap))#{
+    maps:merge(maps:without([parts, compat], Config), (maps:remove(meta, OfMap))#{
         name => Name,
         meta_of => Registry,
         native => maps:merge(maps:without([policy, owner_only, quorum], Native), rules(OfMap))
@@ -208,7 +202,7 @@ of_meta(Name, #{name := Registry, native := Native} = Config) ->
 %% of changes and what data there were at first may be different by then.
 -spec native(config()) -> #{atom() => pos_integer()}.
 native(#{native := Native, orphan_ms := OrphanMs} = Config) ->
-    Free = [native, members, node_filter, listeners, on_diffs, meta, children, parts],
+    Free = [native, members, node_filter, listeners, on_diffs, meta, children, parts, compat],
     Hash = erlang:phash2(maps:without(Free, Config)),
     Native#{orphan_ms => OrphanMs, options_hash => Hash + 1}.
 

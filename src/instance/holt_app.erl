@@ -49,7 +49,9 @@ settings() ->
     ShowLog = show_log(),
     Debug = application:get_env(holt, debug, false),
     Drain = application:get_env(holt, drain_on_sigterm, true),
+    Compat = holt_compat:setting(),
     [
+        {compat, Compat, holt_compat:is_mode(Compat)},
         {drain_on_sigterm, Drain, is_boolean(Drain)},
         {debug, Debug, is_boolean(Debug)},
         {telemetry, Telemetry, holt_handlers:is_setting(Telemetry)},

@@ -20,6 +20,8 @@
 -behaviour(gen_server).
 -behaviour(holt_janitor).
 
+-include_lib("kernel/include/logger.hrl").
+
 %% API
 -export([start_link/1, start_link/4, child_spec/2, root/1, member/2, stop/3]).
 -export([close_all/1]).
@@ -62,6 +64,29 @@
 -spec start_link(holt_options:config()) ->
     {ok, pid()} | {error, {already_started, pid()} | {not_started, holt} | term()}.
 start_link(#{name := Name} = Config) ->
+    case whereis(holt_janitor) =/= undefined orelse start_application(Config) of
+        true ->
+            start_root(Config);
+        false ->
+            %% Without holt's log domain, which OTP's default handler drops until holt has started.
+            ?LOG_ERROR(
+                "holt: instance ~ts cannot start, because the application holt is not running. "
+                "Add it to your dependencies, or call Application.ensure_all_started(:holt) first",
+                [holt_log:instance(Name)]
+            ),
+            {error, {not_started, holt}}
+    end.
+
+%% Horde has no application that needs to be started, so its users' tests start none.
+-spec start_application(holt_options:config()) -> IsStarted :: boolean().
+start_application(#{compat := horde}) ->
+    {Phase, _} = init:get_status(),
+    Phase =/= stopping andalso element(1, application:ensure_all_started(holt)) =:= ok;
+start_application(_Config) ->
+    false.
+
+-spec start_root(holt_options:config()) -> {ok, pid()} | {error, term()}.
+start_root(#{name := Name} = Config) ->
     case whereis(holt_janitor) of
         undefined ->
             {error, {not_started, holt}};
@@ -77,11 +102,11 @@ start_link(#{name := Name} = Config) ->
 %% be stopping.
 -spec start_nested(holt_options:config()) -> {ok, pid()} | {error, term()}.
 start_nested(Config) ->
-    case start_link(Config) of
+    case start_root(Config) of
         {error, {already_started, Former}} ->
             Monitor = erlang:monitor(process, Former),
             receive
-                {'DOWN', Monitor, process, Former, _} -> start_link(Config)
+                {'DOWN', Monitor, process, Former, _} -> start_root(Config)
             after ?END_MS ->
                 true = erlang:demonitor(Monitor, [flush]),
                 {error, {already_started, Former}}
@@ -204,6 +229,7 @@ init(#{name := Name, orphan_ms := OrphanMs} = Config) ->
     ok = await_predecessor(whereis(holt_events:process_name(Name))),
     ok = await_predecessor(whereis(holt_telemetry:process_name(Name))),
     ok = await_children(whereis(holt_children:process_name(Name))),
+    ok = holt_compat:publish(Config),
     ok = holt_parts:publish(Config),
     ok = holt_legacy:publish(Name, [], true),
     ok = holt_joining:note(Config, starting),

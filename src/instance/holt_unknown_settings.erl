@@ -13,6 +13,7 @@
 known() ->
     [
         clock_offset_ms,
+        compat,
         debug,
         default,
         discovery,
