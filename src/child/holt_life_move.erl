@@ -314,6 +314,11 @@ dismiss(#life{pid = Pid, goal = #goal{process = #{die := true, otp := IsOtp}} = 
     Dismissed = Goal#goal{released = true, silent = IsOtp},
     Next = Life#life{phase = dismissing, goal = Dismissed, unanswered = owed(Life)},
     {Next, with_barrier(die, IsOtp, {timer, max(die_ms(Life), ?DIE_MS)})};
+dismiss(#life{pid = Pid, goal = #goal{process = #{conflict_exit := true}} = Goal} = Life) when
+    is_pid(Pid)
+->
+    Next = Life#life{phase = dismissing, goal = Goal#goal{released = true}},
+    {Next, [{timer, infinity}, conflict_exit]};
 dismiss(#life{goal = #goal{why = Why}} = Life) ->
     signal(holt_life_goal:exit_reason(Why), Life#life{unanswered = owed(Life)}).
 
@@ -341,6 +346,8 @@ signal(Reason, #life{shutdown = Shutdown} = Life) ->
 ending(dismissing, flushed, #goal{silent = true} = Goal, Life) ->
     {Life#life{goal = Goal#goal{silent = false}}, [{timer, ?DIE_MS}]};
 ending(dismissing, timeout, #goal{silent = false, why = Why}, Life) ->
+    signal(holt_life_goal:exit_reason(Why), Life);
+ending(dismissing, grace_over, #goal{why = Why}, Life) ->
     signal(holt_life_goal:exit_reason(Why), Life);
 ending(stopping, {signalled, How}, Goal, Life) ->
     {Life#life{goal = Goal#goal{signal = How}}, []};

@@ -100,6 +100,8 @@
     | handoff_verdict
     | {answered, answer()}
     | timeout
+    %% The process has had its time to act on `conflict_exit'.
+    | grace_over
     | {signalled, traps | obeys | dead}
     | {given_state, Now :: integer()}
     | {lost_name, Until :: integer()}
@@ -135,6 +137,7 @@
     | barrier
     | ask
     | die
+    | conflict_exit
     | {signal, Reason :: term()}
     | kill
     %% Replaces the one timer.  A patient one runs on while the process works off its messages.

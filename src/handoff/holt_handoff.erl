@@ -30,7 +30,8 @@
     | {too_large, Bytes :: non_neg_integer(), Max :: pos_integer()}.
 %% `otp': it answers system messages.  `ask': how long its answer is waited for.  `stays': it moves
 %% only if it has to.  `probe': no process of its kind has been asked, and maybe one is `awaited'.
-%% `patient': a stop waits while it works off its messages.
+%% `patient': a stop waits while it works off its messages.  `conflict_exit': it gets Horde's exit
+%% before that of its keeper.
 -type profile() :: #{
     otp := boolean(),
     ask := non_neg_integer() | false,
@@ -38,7 +39,7 @@
     stays := boolean(),
     bytes_max := non_neg_integer(),
     kind | probe => holt_probe:kind(),
-    awaited | patient => boolean()
+    awaited | patient | conflict_exit => boolean()
 }.
 
 %% In the dictionary of a keeper: the message for the process that it is starting.

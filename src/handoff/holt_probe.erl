@@ -33,7 +33,12 @@ profile(Name, Pid, Spec, Why) ->
     {Module, IsOtp, MayKnow} = inspect(Pid, ?USES_CALLS(Tag)),
     Kind = {function_name(Spec, Config), Module},
     IsPatient = lists:any(fun holt_child:is_patient/1, Spec),
-    Quiet = (holt_lifecycle:unaware())#{otp := IsOtp, bytes_max := Max, patient => IsPatient},
+    Quiet = (holt_lifecycle:unaware())#{
+        otp := IsOtp,
+        bytes_max := Max,
+        patient => IsPatient,
+        conflict_exit => Why =:= conflict andalso holt_compat:is_horde(Name)
+    },
     IsWanted = Why =/= abandon andalso (Why =/= conflict orelse ?USES_CALLS(Tag)),
     Asked = Quiet#{ask := IsWanted andalso Ms, die := ?USES_CALLS(Tag), kind => Kind},
     case Spec of

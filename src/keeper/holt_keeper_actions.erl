@@ -88,6 +88,14 @@ perform(barrier, Pid, Data) ->
     note(barrier, holt_handoff:barrier(Pid), Data);
 perform(ask, Pid, #data{name = Name} = Data) ->
     note(ask, holt_handoff:ask(Pid, holt_children:config(Name)), Data);
+perform(conflict_exit, Pid, #data{name = Name, id = Id, move = Move} = Data) ->
+    Deliver = fun() ->
+        ok = holt_conflict_exit:deliver(Name, Id, Pid),
+        {grace_over, Move}
+    end,
+    ok = holt_marks:condemn(self()),
+    ok = undo_all([task], Data),
+    run(Deliver, Data);
 perform({timer, Ms}, _Pid, #data{notes = Notes} = Data) ->
     start_timer(Ms, Data#data{notes = maps:remove(patience, Notes)});
 perform({patient_timer, Ms}, _Pid, #data{notes = #{began := Began}} = Data) ->

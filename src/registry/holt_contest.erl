@@ -151,11 +151,12 @@ conflict({Loser, Key, Binary, Winner}, false, #contests{} = Contests) ->
         none ->
             ok;
         _ ->
+            Reason = holt_conflict_exit:reason(Exit, Conflict),
             ok = holt_marks:note_loss(Loser, Name, Key),
             ok = holt_duplicate:note_loss(Loser, GraceMs),
-            ok = holt_lineage:lost(Loser, {Name, Key, Winner}, wrap(Exit, Conflict), GraceMs),
+            ok = holt_lineage:lost(Loser, {Name, Key, Winner}, Reason, GraceMs),
             %% Who watches hears of it first.
-            ok = holt_events:exit_after(Name, Loser, wrap(Exit, Conflict)),
+            ok = holt_events:exit_after(Name, Loser, Reason),
             _ = erlang:send_after(GraceMs, self(), {holt_grace, Loser}),
             ok
     end,
@@ -167,10 +168,6 @@ conflict({Loser, Key, Binary, Winner}, false, #contests{} = Contests) ->
     Text = "name conflict: ~p has lost the name ~ts to ~p on ~ts",
     ok = say(Text, [Loser, holt_error:show(Key, 12), Winner, node(Winner)], Metadata, Contests),
     remember(Key, Last, Contests).
-
--spec wrap(wrapped | bare, term()) -> term().
-wrap(wrapped, Conflict) -> {shutdown, Conflict};
-wrap(bare, Conflict) -> Conflict.
 
 %% @doc The grace time of a loser is over.
 -spec grace(pid(), contests()) -> contests().
