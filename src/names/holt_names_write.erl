@@ -79,9 +79,14 @@ start(#{registry := Registry, supervisor := Sup, start_ms := StartMs}, Name, Chi
         end
     end,
     Result = await_process(Try, {named, Sup, Registry, Name}),
-    case Result =:= {error, killed} andalso holt_deadline:new(0) - Began >= StartMs of
-        true -> {error, start_timeout};
-        false -> Result
+    case {Result, holt_deadline:new(0) - Began} of
+        {{error, killed}, Ms} when Ms >= StartMs ->
+            {error, start_timeout};
+        {{error, no_node_available}, _} ->
+            ok = holt_roll:log_exclusion(warning, Registry),
+            Result;
+        _ ->
+            Result
     end.
 
 %% The time runs from the first answer, and again after a start that was under way.

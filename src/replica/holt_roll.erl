@@ -17,7 +17,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([new/3, change/3, told/4, left/3, tick/2, refused/4, renamed/2, follow/2]).
--export([members/1, present/1, greeting/1, connected/2]).
+-export([members/1, present/1, greeting/1, connected/2, log_exclusion/2]).
 
 -export_type([roll/0, change/0]).
 
@@ -113,16 +113,35 @@ renamed(Self, #roll{members = Members} = Roll) ->
     log_exclusion(keep(holt_members:renamed(Self, Members), Roll)).
 
 -spec log_exclusion(roll()) -> roll().
-log_exclusion(#roll{name = Name, follows = Follows, members = Members} = Roll) ->
-    _ =
-        Follows =:= none andalso not holt_members:admits(node(), Members) andalso
-            ?LOG_NOTICE(
+log_exclusion(#roll{name = Name, follows = none} = Roll) ->
+    ok = log_exclusion(notice, Name),
+    Roll;
+log_exclusion(Roll) ->
+    Roll.
+
+%% @doc Logs the cause and the remedy if an instance's node filter excludes this node.
+-spec log_exclusion(notice | warning, Name :: atom()) -> ok.
+log_exclusion(Level, Name) ->
+    case is_excluded(Name) andalso holt_log:may_say(Name, members) of
+        true ->
+            ?LOG(
+                Level,
                 "holt: instance ~ts: node_allow or node_deny excludes this node (~ts); "
-                "it has no peers and runs no children",
+                "it has no peers and can start no children. For a member that only hosts none, "
+                "remove it from the filter and set the option attributes to weight: 0",
                 [holt_log:instance(Name), node()],
                 holt_log:meta(Name, #{})
-            ),
-    Roll.
+            );
+        false ->
+            ok
+    end.
+
+-spec is_excluded(Name :: atom()) -> boolean().
+is_excluded(Name) ->
+    case holt_members:load(Name) of
+        {ok, Members} -> not holt_members:admits(node(), Members);
+        error -> false
+    end.
 
 %%--------------------------------------------------------------------
 %% Changes
