@@ -637,7 +637,9 @@ give(Name, Function, Child, Order) ->
 give(Name, Pid, Order) when is_pid(Pid) ->
     case holt_child_id:id_of(Name, Pid) of
         {ok, Id} ->
-            case holt_orders:give(Name, Id, Order) of
+            IsStopping = Order =:= stop andalso holt_conflict_exit:is_loser(Name, Id, Pid),
+            case IsStopping orelse holt_orders:give(Name, Id, Order) of
+                true -> ok;
                 %% A child has no record until its first start has returned.
                 {error, not_found} -> or_not_found(holt_orders:give_pid(Name, Pid, Order));
                 Answer -> Answer

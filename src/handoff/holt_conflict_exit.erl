@@ -6,18 +6,13 @@
 %% to stop, and would never pass it to `handle_info/2'.
 -module(holt_conflict_exit).
 
--export([reason/2, deliver/3]).
+-export([reason/2, deliver/3, is_loser/3]).
 
 %% How long the registry may be behind the supervisor in showing the winner.
 -define(WINNER_MS, 2000).
+-define(ASK_MS, 2000).
 
--record(name, {
-    pid :: pid(),
-    registry :: atom(),
-    key :: term(),
-    form :: wrapped | bare,
-    grace_ms :: pos_integer()
-}).
+-type signal() :: {Loser :: pid(), Reason :: tuple(), GraceMs :: pos_integer()}.
 
 %% @doc Returns the exit reason for a value of the option `conflict_exit'.
 -spec reason(wrapped | bare, Conflict :: tuple()) -> tuple().
@@ -28,54 +23,84 @@ reason(bare, Conflict) -> Conflict.
 %% have exited, or after their registries' `conflict_grace_ms'.
 -spec deliver(Supervisor :: atom(), Id :: term(), Loser :: pid()) -> ok.
 deliver(Sup, Id, Loser) ->
-    Names = lists:flatmap(fun names/1, lists:filter(fun is_worker/1, holt_keepers:tree(Loser))),
-    Deadline = holt_deadline:new(?WINNER_MS),
-    Find = fun(Name) ->
-        holt_deadline:poll(fun() -> conflict(Sup, Id, Name) end, Deadline, none)
-    end,
-    Conflicts = [{Name, Find(Name)} || Name <- Names],
-    Signalled = [signal(Name, Conflict) || {Name, Conflict} <- Conflicts, Conflict =/= none],
-    lists:foreach(fun await_exit/1, Signalled).
+    Tree = holt_keepers:tree(Loser),
+    Find = fun() -> find_signals(holt_child:read(Sup, Id), Tree) end,
+    Signals = holt_deadline:poll(Find, holt_deadline:new(?WINNER_MS), []),
+    ok = holt_marks:note_loser(Loser, holt_marks:lifetime_ms()),
+    lists:foreach(fun await_exit/1, lists:map(fun send/1, Signals)).
+
+%% @doc Returns whether a process of any node is a copy of this child that {@link deliver/3} has
+%% dealt with.  In Horde such a copy is a child of its own, so terminating it spares the winner.
+-spec is_loser(Supervisor :: atom(), Id :: term(), pid()) -> boolean().
+is_loser(Sup, Id, Pid) ->
+    case holt_compat:is_horde(Sup) andalso holt_nif:child_get(Sup, Id) of
+        {_, _, {_, Node}, _, _, _, _} when Node =/= node(Pid) ->
+            ask(Pid, holt_marks, is_loser, false);
+        _ ->
+            false
+    end.
+
+%% A registry lists a name only for its holder, which may be either copy.
+-spec find_signals(Record :: tuple() | none, Tree :: [pid()]) -> [signal()] | again.
+find_signals({Owner, Winner, _}, Tree) when Owner =/= here, is_pid(Winner) ->
+    Winners =
+        case Tree of
+            [_Worker] -> [Winner];
+            _ -> ask(Winner, holt_keepers, tree, [Winner])
+        end,
+    Losers = lists:filter(fun is_worker/1, Tree),
+    Own = names(Losers),
+    Names = lists:uniq(Own ++ names(Winners)),
+    case lists:flatmap(fun(Name) -> signals(Name, Losers, Winners) end, Names) of
+        [] when Own =/= [] -> again;
+        Signals -> Signals
+    end;
+find_signals({Owner, _Down, _}, _Tree) when Owner =/= here ->
+    again;
+find_signals(_Record, _Tree) ->
+    [].
+
+-spec ask(pid(), module(), Function :: atom(), Default :: term()) -> term().
+ask(Pid, Module, Function, Default) ->
+    try
+        holt_remote:rpc(node(Pid), Module, Function, [Pid], ?ASK_MS)
+    catch
+        exit:_ -> Default
+    end.
 
 %% A supervisor would ignore the signal.
 -spec is_worker(pid()) -> boolean().
 is_worker(Pid) ->
     node(Pid) =:= node() andalso element(1, proc_lib:translate_initial_call(Pid)) =/= supervisor.
 
--spec names(pid()) -> [#name{}].
-names(Pid) ->
-    [
-        #name{pid = Pid, registry = Registry, key = Key, form = Form, grace_ms = GraceMs}
-     || {Registry, _} <- holt_nif:instances(),
-        {Form, GraceMs} <- [holt_compat:conflict_rules(Registry)],
-        Form =/= none,
-        [_ | _] = Keys <- [holt_nif:keys(Registry, Pid)],
-        Key <- Keys
-    ].
+-spec names([pid()]) -> [{Registry :: atom(), Key :: term()}].
+names(Pids) ->
+    [Name || Pid <- Pids, {Of, _} = Name <- holt_lineage:names(Pid), holt_compat:is_horde(Of)].
 
-%% There may be more than two copies, so the winner is the one on the node that owns the child.
--spec conflict(Supervisor :: atom(), Id :: term(), #name{}) -> tuple() | again | none.
-conflict(Sup, Id, #name{pid = Loser, registry = Registry, key = Key}) ->
-    case {holt_nif:child_get(Sup, Id), holt_nif:explain(Registry, Key)} of
-        {{Owner, _, {_, Node}, _, _, _, _}, [_ | _] = Claims} when Owner =/= here ->
-            {Own, Others} = lists:partition(fun(#{pid := Pid}) -> Pid =:= Loser end, Claims),
-            Winners = [Pid || #{pid := Pid, visible := true} <- Others, node(Pid) =:= Node],
-            case {Own, Winners} of
-                {[#{value := Value} | _], [Winner | _]} ->
-                    {name_conflict, {Key, holt_value:decode(Value)}, Registry, Winner};
-                {[], _} ->
-                    none;
-                {_, []} ->
-                    again
-            end;
+-spec signals({atom(), term()}, Losers :: [pid()], Winners :: [pid()]) -> [signal()].
+signals({Registry, Key}, Losers, Winners) ->
+    case {holt_compat:conflict_rules(Registry), holt_nif:explain(Registry, Key)} of
+        {{Form, GraceMs}, Claims} when Form =/= none, is_list(Claims) ->
+            [
+                {Loser, reason(Form, {name_conflict, {Key, Value}, Registry, Winner}), GraceMs}
+             || {Loser, Value} <- claims_of(Losers, Claims),
+                {Winner, _} <- claims_of(Winners, Claims)
+            ];
         _ ->
-            none
+            []
     end.
 
--spec signal(#name{}, Conflict :: tuple()) -> {reference(), holt_deadline:deadline()}.
-signal(#name{pid = Pid, form = Form, grace_ms = GraceMs}, Conflict) ->
-    true = exit(Pid, reason(Form, Conflict)),
-    {monitor(process, Pid), holt_deadline:new(GraceMs)}.
+-spec claims_of([pid()], Claims :: [map()]) -> [{pid(), Value :: term()}].
+claims_of(Pids, Claims) ->
+    [
+        {Pid, holt_value:decode(Value)}
+     || #{pid := Pid, value := Value} <- Claims, lists:member(Pid, Pids)
+    ].
+
+-spec send(signal()) -> {reference(), holt_deadline:deadline()}.
+send({Loser, Reason, GraceMs}) ->
+    true = exit(Loser, Reason),
+    {monitor(process, Loser), holt_deadline:new(GraceMs)}.
 
 -spec await_exit({reference(), holt_deadline:deadline()}) -> ok.
 await_exit({Monitor, Deadline}) ->
