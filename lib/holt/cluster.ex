@@ -94,7 +94,11 @@ defmodule Holt.Cluster do
       true
   """
   @spec members(:holt_cluster.instance()) :: [member()]
-  defdelegate members(instance), to: :holt_cluster
+  def members(instance) do
+    if own_server?(instance),
+      do: GenServer.call(instance, :members),
+      else: :holt_cluster.members(instance)
+  end
 
   @doc """
   Returns a `t:member_info/0` for every known member, including absent ones.
@@ -132,8 +136,11 @@ defmodule Holt.Cluster do
   that names the node cancels it. So a listener may pass the connected nodes on every change.
 
   Returns `:ok`, `{:error, :timeout}` if the local replica does not respond, or
-  `{:error, :no_instance}` if it stops during the call. The third argument exists for compatibility
-  with Horde and is ignored.
+  `{:error, :no_instance}` if it stops during the call.
+
+  With the application setting `compat: :horde`, `instance` may be the name of a server of your own.
+  It gets the call `{:set_members, members}`, and `:members` from `members/1`. The timeout applies
+  only to such a server.
 
   ## Examples
 
@@ -145,8 +152,15 @@ defmodule Holt.Cluster do
   """
   @spec set_members(:holt_cluster.instance(), [member_like()] | :auto, timeout()) ::
           :ok | {:error, :timeout | :no_instance}
-  def set_members(instance, members, _timeout \\ 5_000) do
-    :holt_cluster.set_members(instance, members)
+  def set_members(instance, members, timeout \\ 5_000) do
+    if own_server?(instance),
+      do: GenServer.call(instance, {:set_members, members}, timeout),
+      else: :holt_cluster.set_members(instance, members)
+  end
+
+  defp own_server?(name) do
+    is_atom(name) and :holt_compat.setting() == :horde and is_pid(Process.whereis(name)) and
+      :holt_instance.root(name) == :undefined
   end
 
   @doc """

@@ -11,10 +11,13 @@ defmodule Holt.NodeListener do
         {Holt.Registry, name: MyApp.Registry},
         {Holt.NodeListener, MyApp.Registry}
       ]
+
+  A listener that starts before its instance first sets the list when the nodes change, or on the
+  cast `:initial_set`.
   """
   use GenServer
 
-  @doc "Starts a listener for `instance`, which must be running, and links it to the caller."
+  @doc "Starts a listener for `instance` and links it to the caller."
   @spec start_link(instance :: atom()) :: GenServer.on_start()
   def start_link(instance) do
     GenServer.start_link(__MODULE__, instance, name: Module.concat(instance, NodeListener))
@@ -38,7 +41,12 @@ defmodule Holt.NodeListener do
   end
 
   @impl true
-  def handle_continue(:set, instance), do: set(instance)
+  def handle_continue(:set, instance) do
+    if Process.whereis(instance), do: set(instance), else: {:noreply, instance}
+  end
+
+  @impl true
+  def handle_cast(:initial_set, instance), do: set(instance)
 
   @impl true
   def handle_info({change, _node, _info}, instance) when change in [:nodeup, :nodedown] do
