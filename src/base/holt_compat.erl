@@ -48,11 +48,12 @@ defaults(registry, _Options) -> #{conflict_exit => bare};
 defaults(supervisor, _Options) -> #{restart_temporary_on_node_down => true}.
 
 %% The options that holt knows, but that have no effect in Horde.
--spec is_ignored(kind(), {Key :: term(), Value :: term()}) -> boolean().
-is_ignored(registry, {distribution_strategy, _}) -> true;
-is_ignored(supervisor, {shutdown, _}) -> true;
-is_ignored(supervisor, {debug, Value}) -> is_list(Value);
-is_ignored(_Kind, _Option) -> false.
+-spec is_ignored(kind(), Key :: term(), Options :: map()) -> boolean().
+is_ignored(registry, distribution_strategy, _) -> true;
+is_ignored(supervisor, shutdown, _) -> true;
+is_ignored(supervisor, children, #{ids := generated}) -> true;
+is_ignored(supervisor, debug, #{debug := Value}) -> is_list(Value);
+is_ignored(_Kind, _Key, _Options) -> false.
 
 %% Horde takes the name from the start options, whatever `init/1' returns.
 -spec with_name(OfStart :: term(), map()) -> map().
@@ -64,7 +65,7 @@ with_name(OfStart, Options) ->
 
 -spec parse_horde(kind(), parser(), map()) -> parsed().
 parse_horde(Kind, Parse, Options) ->
-    Ignored = [Key || {Key, _} = Option <- maps:to_list(Options), is_ignored(Kind, Option)],
+    Ignored = [Key || Key <- maps:keys(Options), is_ignored(Kind, Key, Options)],
     parse_without(Ignored, Parse, maps:merge(defaults(Kind, Options), Options)).
 
 %% Horde also ignores every option that it does not know.
