@@ -43,9 +43,9 @@ default_mode(supervisor, #{ids := generated}) -> setting();
 default_mode(supervisor, _Options) -> none.
 
 -spec defaults(kind(), Options :: map()) -> map().
-defaults(registry, #{keys := Keys}) when Keys =/= unique -> #{};
-defaults(registry, _Options) -> #{conflict_exit => bare};
-defaults(supervisor, _Options) -> #{restart_temporary_on_node_down => true}.
+defaults(registry, #{keys := Keys}) when Keys =/= unique -> #{members => []};
+defaults(registry, _Options) -> #{members => [], conflict_exit => bare};
+defaults(supervisor, _Options) -> #{members => [], restart_temporary_on_node_down => true}.
 
 %% The options that holt knows, but that have no effect in Horde.
 -spec is_ignored(kind(), Key :: term(), Options :: map()) -> boolean().

@@ -43,7 +43,7 @@ defmodule Holt.PortedClusterTest do
   end
 
   test "a strategy gets extra keys at a start and at the failover of a temporary child" do
-    tree = [supervisor(distribution_strategy: Lab.Ported, compat: :horde)]
+    tree = [supervisor(distribution_strategy: Lab.Ported, members: :auto, compat: :horde)]
     %{nodes: [a, b] = nodes} = Test.start_cluster(2, children: tree)
     Lab.ready(nodes, [Lab.Dynamic])
     spec = Map.merge(Lab.Worker.child_spec(key: 1), %{prefer: [b, a], restart: :temporary})
@@ -59,9 +59,10 @@ defmodule Holt.PortedClusterTest do
 
   test "after a netsplit, Horde's merge clause and syn's resolver deal with the duplicates" do
     tree = [
-      {Holt.Registry, name: Lab.Names, conflict_grace_ms: 1000},
-      {Holt.Registry, name: :scope, conflict: {Lab.Ported, :resolve}, conflict_exit: :none},
-      supervisor([])
+      {Holt.Registry, name: Lab.Names, members: :auto, conflict_grace_ms: 1000},
+      {Holt.Registry,
+       name: :scope, compat: :none, conflict: {Lab.Ported, :resolve}, conflict_exit: :none},
+      supervisor(members: :auto)
     ]
 
     %{nodes: [a, b] = nodes} = Test.start_cluster(2, children: tree, env: [holt: [compat: :horde]])
@@ -84,6 +85,15 @@ defmodule Holt.PortedClusterTest do
         do: assert(Test.call(a, :sys, :get_state, [survivors[key]]) == nodes)
   end
 
+  test "as in Horde, an instance without members is alone and waits for no peer" do
+    tree = [{Holt.DynamicSupervisor, name: Lab.Dynamic, compat: :horde, settle_ms: 3_600_000}]
+
+    for node <- Test.start_cluster(2, children: tree).nodes do
+      assert node(start_child(node, {Lab.Worker, key: 1})) == node
+      assert members(node) == [node]
+    end
+  end
+
   test "a start on a node that denies itself logs the remedy" do
     %{nodes: [node]} = Test.start_cluster(1, env: [holt: [node_deny: ["."]]])
     book = Lab.book(node)
@@ -97,7 +107,7 @@ defmodule Holt.PortedClusterTest do
     paths = for app <- [:holt, :elixir], do: :filename.join(:code.lib_dir(app), ~c"ebin")
     args = [~c"-kernel", ~c"logger_level", ~c"none", ~c"-pa" | paths]
     {:ok, peer, _} = :peer.start_link(%{connection: :standard_io, args: args})
-    options = [name: Alone, compat: :horde, settle_ms: 3_600_000]
+    options = [name: Alone, members: :auto, compat: :horde, settle_ms: 3_600_000]
     spec = Holt.DynamicSupervisor.child_spec(options)
     assert {:ok, _} = :peer.call(peer, :supervisor, :start_child, [:kernel_safe_sup, spec], 30_000)
     arguments = [Alone, {Agent, &Map.new/0}]
