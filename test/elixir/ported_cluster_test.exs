@@ -38,6 +38,9 @@ defmodule Holt.PortedClusterTest do
     Lab.ready(nodes, [Lab.Dynamic])
     assert Lab.alive([b]) == [{1, child}]
 
+    # No later list cancels this removal of a node that has just connected.
+    :ok = Test.cut(b, new)
+    :ok = Test.heal(b, new)
     set_members(new, [a, new])
     Lab.await(fn -> members(a) == [a, new] and Lab.alive([b]) == [] end)
   end
