@@ -75,10 +75,11 @@ defmodule Holt.GuideTest do
 
     for page <- pages(), %{code: code} <- blocks(page, "config") do
       assert [holt: settings] = Config.Reader.eval!(page, "import Config\n" <> code)
-      known = [:gossip, :discovery, :default, :node_deny, :silence_ms]
+      known = [:compat, :gossip, :discovery, :default, :node_deny, :silence_ms]
       assert Keyword.keys(settings) -- known == []
       :ok = Holt.Test.call(node, :application, :set_env, [[holt: settings]])
       assert Holt.Test.call(node, :holt_heartbeat, :setting_errors, []) == []
+      assert :holt_compat.is_mode(Holt.Test.call(node, :holt_compat, :setting, []))
       assert {:ok, _} = Holt.Test.call(node, :holt_discovery_options, :sources, [])
       assert {:ok, _} = Holt.Test.call(node, :holt_names_options, :of_default, [])
     end
