@@ -85,8 +85,8 @@
 
 -type started() :: {ok, pid()} | {ok, pid(), Info :: term()}.
 
-%% How long who asks for the root's name waits.
--define(NAME_MS, 5000).
+%% How long a drain waits for the peers to acknowledge its moves.
+-define(BARRIER_MS, 5000).
 
 -define(DRAIN_MS, 60000).
 -define(CALL_MS, 5000).
@@ -145,6 +145,8 @@
 %%     `keep'.</li>
 %% <li>`spec_bytes_max': the limit on the encoded size of a child specification. Defaults to
 %%     1,048,576.</li>
+%% <li>`compat': `horde' for Horde's behaviour (docs/guides/migrate-from-horde.md), or `none'.
+%%     With generated ids, it defaults to the application setting.</li>
 %% <li>`debug': if `true', logs every start, move and stop. Defaults to the application
 %%     setting.</li>
 %% </ul>
@@ -154,7 +156,7 @@
 -spec start_link(options()) ->
     {ok, pid()} | {error, {already_started, pid()} | {not_started, holt} | term()}.
 start_link(Options) ->
-    case holt_child_options:parse(Options) of
+    case parse_options(#{}, Options) of
         {ok, Config} -> holt_instance:start_link(Config);
         {error, Cause} -> ?BADARG(Cause, [Options])
     end.
@@ -173,10 +175,15 @@ start_for_singleton(Options, Observer) ->
 %% over `Options' and passed to {@link start_link/1}. If it returns `ignore', so does this function.
 -spec start_link(module(), Argument :: term(), options()) -> {ok, pid()} | ignore | {error, term()}.
 start_link(Module, Argument, Options) ->
-    Parse = fun holt_child_options:parse/2,
+    Parse = fun parse_options/2,
     ?ANSWER(
         holt_instance:start_link(Module, Argument, Options, Parse), [Module, Argument, Options]
     ).
+
+-spec parse_options(OfInit :: term(), OfStart :: term()) ->
+    {ok, holt_options:config()} | {error, holt_options:cause()}.
+parse_options(OfInit, OfStart) ->
+    holt_compat:parse(supervisor, fun holt_child_options:parse/1, OfInit, OfStart).
 
 %% @doc Returns a specification to start this supervisor under another. See {@link start_link/1}.
 -spec child_spec(options()) -> supervisor:child_spec().
@@ -208,7 +215,7 @@ stop(Sup, Reason, Timeout) ->
 %% Returns the result of the child's start function, such as `{ok, Pid}' or `ignore'. By then a
 %% second member, if there is one, has the specification, and the caller's node sees the names that
 %% the child registered while starting. There is no timeout. A new supervisor first waits
-%% `settle_ms' for peers, unless all members of its member list are present.
+%% `settle_ms' for peers, unless all listed members are present or the node is not distributed.
 %%
 %% == Names ==
 %%
@@ -569,35 +576,13 @@ on(Sup, Function, Arguments, Do) ->
 
 -spec on(term(), atom(), [term()], fun((atom()) -> Result), timeout()) ->
     Result | holt_nif:invalid().
-on(Name, Function, _Arguments, Do, _Timeout) when is_atom(Name) ->
-    case Function of
-        stop -> Do(Name);
-        _ -> Do(holt_parts:supervisor(Name))
-    end;
-on({Name, Node}, Function, Arguments, Do, Timeout) when is_atom(Name), Node =:= node() ->
-    on(Name, Function, Arguments, Do, Timeout);
-on({Name, Node}, Function, Arguments, _Do, Timeout) when is_atom(Name), is_atom(Node) ->
-    All = [Name | Arguments],
-    try
-        ok = pass_history(Function, Name, Node),
-        erpc:call(Node, ?MODULE, Function, All, Timeout)
-    catch
-        %% As if it had been called here.
-        error:{exception, badarg, [{?MODULE, Function, _, Info} | _]} ->
-            {error_info, #{cause := Cause}} = lists:keyfind(error_info, 1, Info),
-            {invalid, Cause};
-        error:{erpc, timeout} ->
-            exit({timeout, {?MODULE, Function, All}});
-        error:{erpc, _} ->
-            exit({{nodedown, Node}, {?MODULE, Function, All}})
-    end;
-on(Root, Function, Arguments, Do, Timeout) when is_pid(Root) ->
-    case holt_instance:member(Root, ?NAME_MS) of
-        {ok, Member} -> on(Member, Function, Arguments, Do, Timeout);
-        {error, _} -> {invalid, no_instance}
-    end;
-on(_Other, _Function, _Arguments, _Do, _Timeout) ->
-    {invalid, no_instance}.
+on(Sup, Function, Arguments, Do, Timeout) ->
+    Local = fun
+        (Name) when Function =:= stop -> Do(Name);
+        (Name) -> Do(holt_parts:supervisor(Name))
+    end,
+    Prepare = fun({Name, Node}) -> pass_history(Function, Name, Node) end,
+    holt_address:on(Sup, {?MODULE, Function, Arguments}, Local, Timeout, Prepare).
 
 -spec pass_history(Function :: atom(), Name :: atom(), node()) -> ok.
 pass_history(Function, Name, Node) when Function =:= start_child; Function =:= restart_child ->
@@ -623,7 +608,7 @@ do_stop(Name, Reason, Timeout) ->
 do_start(Name, Spec, Flags) ->
     case holt_children:find_config(Name) of
         {ok, Config} ->
-            case holt_child:parse(Spec, Config) of
+            case holt_distribution:parse_child(Spec, Config) of
                 {ok, Id, Child} ->
                     Local = fun() -> start_here(Name, Id, maps:merge(Child, Flags), Config) end,
                     holt_upgrade:start_child(Name, Id, Child, Local);
@@ -652,7 +637,9 @@ give(Name, Function, Child, Order) ->
 give(Name, Pid, Order) when is_pid(Pid) ->
     case holt_child_id:id_of(Name, Pid) of
         {ok, Id} ->
-            case holt_orders:give(Name, Id, Order) of
+            IsStopping = Order =:= stop andalso holt_conflict_exit:is_loser(Name, Id, Pid),
+            case IsStopping orelse holt_orders:give(Name, Id, Order) of
+                true -> ok;
                 %% A child has no record until its first start has returned.
                 {error, not_found} -> or_not_found(holt_orders:give_pid(Name, Pid, Order));
                 Answer -> Answer
@@ -794,7 +781,7 @@ do_drain(Name, Options) ->
 %% Those who have got them know that.
 -spec drained(Answer, atom()) -> Answer | {error, {left, pos_integer()}}.
 drained(ok, Name) ->
-    _ = holt_replica:barrier(Name, ?NAME_MS),
+    _ = holt_replica:barrier(Name, ?BARRIER_MS),
     ok;
 drained({error, timeout}, Name) ->
     case holt_nif:children_count(Name) of

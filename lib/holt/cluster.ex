@@ -93,8 +93,12 @@ defmodule Holt.Cluster do
       iex> Holt.Cluster.members(Doc.Members) == [{Doc.Members, node()}]
       true
   """
-  @spec members(instance :: atom()) :: [member()]
-  defdelegate members(instance), to: :holt_cluster
+  @spec members(:holt_cluster.instance()) :: [member()]
+  def members(instance) do
+    if own_server?(instance),
+      do: GenServer.call(instance, :members),
+      else: :holt_cluster.members(instance)
+  end
 
   @doc """
   Returns a `t:member_info/0` for every known member, including absent ones.
@@ -128,10 +132,15 @@ defmodule Holt.Cluster do
 
   The change applies locally at once and spreads to the other members. Concurrent changes merge per
   member, and the last write wins. A removed member keeps its own names and continues alone.
+  The removal of a node that is still connecting waits, for at most ten seconds, and a later list
+  that names the node cancels it. So a listener may pass the connected nodes on every change.
 
   Returns `:ok`, `{:error, :timeout}` if the local replica does not respond, or
-  `{:error, :no_instance}` if it stops during the call. The third argument exists for compatibility
-  with Horde and is ignored.
+  `{:error, :no_instance}` if it stops during the call.
+
+  With the application setting `compat: :horde`, `instance` may be the name of a server of your own.
+  It gets the call `{:set_members, members}`, and `:members` from `members/1`. The timeout applies
+  only to such a server.
 
   ## Examples
 
@@ -141,10 +150,17 @@ defmodule Holt.Cluster do
       iex> for {name, _node} <- Holt.Cluster.members(Doc.SetMembers), do: name
       [Doc.OtherMember, Doc.SetMembers]
   """
-  @spec set_members(instance :: atom(), [member_like()] | :auto, timeout()) ::
+  @spec set_members(:holt_cluster.instance(), [member_like()] | :auto, timeout()) ::
           :ok | {:error, :timeout | :no_instance}
-  def set_members(instance, members, _timeout \\ 5_000) do
-    :holt_cluster.set_members(instance, members)
+  def set_members(instance, members, timeout \\ 5_000) do
+    if own_server?(instance),
+      do: GenServer.call(instance, {:set_members, members}, timeout),
+      else: :holt_cluster.set_members(instance, members)
+  end
+
+  defp own_server?(name) do
+    is_atom(name) and :holt_compat.setting() == :horde and is_pid(Process.whereis(name)) and
+      :holt_instance.root(name) == :undefined
   end
 
   @doc """

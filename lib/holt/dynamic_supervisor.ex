@@ -153,6 +153,8 @@ defmodule Holt.DynamicSupervisor do
     * `:handoff_bytes_max` - the limit on the encoded size of a state. Defaults to 64 MiB.
     * `:spec_bytes_max` - the limit on the encoded size of a child specification. Defaults to
       1,048,576.
+    * `:compat` - `:horde` for [Horde's behaviour](docs/guides/migrate-from-horde.md), or `:none`.
+      For a dynamic supervisor, it defaults to the application setting.
     * `:debug` - if `true`, logs every start, move and stop. Defaults to the application setting.
 
   The [option reference](docs/reference/options.md) adds the options common to all instances, those
@@ -211,7 +213,7 @@ defmodule Holt.DynamicSupervisor do
   Returns the result of the child's start function, such as `{:ok, pid}` or `:ignore`. By then a
   second member, if there is one, has the specification, and the caller's node sees the names that
   the child registered while starting. There is no timeout. A new supervisor first waits
-  `:settle_ms` for peers, unless all members of its member list are present.
+  `:settle_ms` for peers, unless all listed members are present or the node is not distributed.
 
   ## Names
 

@@ -151,11 +151,12 @@ conflict({Loser, Key, Binary, Winner}, false, #contests{} = Contests) ->
         none ->
             ok;
         _ ->
+            Reason = holt_conflict_exit:reason(Exit, Conflict),
             ok = holt_marks:note_loss(Loser, Name, Key),
             ok = holt_duplicate:note_loss(Loser, GraceMs),
-            ok = holt_lineage:lost(Loser, {Name, Key, Winner}, wrap(Exit, Conflict), GraceMs),
+            ok = holt_lineage:lost(Loser, {Name, Key, Winner}, Reason, GraceMs),
             %% Who watches hears of it first.
-            ok = holt_events:exit_after(Name, Loser, wrap(Exit, Conflict)),
+            ok = holt_events:exit_after(Name, Loser, Reason),
             _ = erlang:send_after(GraceMs, self(), {holt_grace, Loser}),
             ok
     end,
@@ -167,10 +168,6 @@ conflict({Loser, Key, Binary, Winner}, false, #contests{} = Contests) ->
     Text = "name conflict: ~p has lost the name ~ts to ~p on ~ts",
     ok = say(Text, [Loser, holt_error:show(Key, 12), Winner, node(Winner)], Metadata, Contests),
     remember(Key, Last, Contests).
-
--spec wrap(wrapped | bare, term()) -> term().
-wrap(wrapped, Conflict) -> {shutdown, Conflict};
-wrap(bare, Conflict) -> Conflict.
 
 %% @doc The grace time of a loser is over.
 -spec grace(pid(), contests()) -> contests().
@@ -378,30 +375,42 @@ blame(What, #contest{own = #{key := Key}}, #contests{rule = Rule} = Contests) ->
 
 %% @doc Another member tells the verdict on a process of this node.  `gone': it has lost
 %% already; `not_yet': the one to which it is to give way is not seen here.
--spec lose(Name :: atom(), Key :: term(), {holt_nif:birth(), Winner, exit | standby}) ->
+-spec lose(Key :: term(), {holt_nif:birth(), Winner, exit | standby}, contests()) ->
     ok | gone | not_yet | holt_nif:invalid()
 when
     Winner :: {holt_nif:actor(), holt_nif:birth()}.
-lose(Name, Key, {Birth, {Actor, WinnerBirth}, How}) ->
-    case holt_nif:lose(Name, Birth, Actor, WinnerBirth, How) of
-        none ->
-            case {holt_nif:info(Name), holt_nif:explain(Name, Key)} of
-                {#{actor := Self}, Rows} when is_list(Rows) ->
-                    Own = [
-                        Row
-                     || #{actor := Actor0, birth := Birth0} = Row <- Rows,
-                        {Actor0, Birth0} =:= {Self, Birth}
-                    ],
-                    case Own of
-                        [#{standby := false}] -> not_yet;
-                        _ -> gone
-                    end;
-                _ ->
-                    not_yet
-            end;
-        Answer ->
-            Answer
+lose(Key, {Birth, {Actor, WinnerBirth} = Winner, How}, #contests{name = Name} = Contests) ->
+    {Self, _} = holt_nif:version(Name),
+    Own = claims(Name, Key, {Self, Birth}),
+    Other = claims(Name, Key, Winner),
+    case {holt_nif:lose(Name, Birth, Actor, WinnerBirth, How), Own} of
+        {ok, _} when How =:= exit -> repeat_resolver(Key, Own ++ Other, Contests);
+        {none, [#{standby := false}]} -> not_yet;
+        {none, _} -> gone;
+        {Answer, _} -> Answer
     end.
+
+-spec claims(atom(), Key :: term(), {Actor :: term(), holt_nif:birth()}) -> [map()].
+claims(Name, Key, Id) ->
+    case holt_nif:explain(Name, Key) of
+        {invalid, _} -> [];
+        Rows -> [Row || #{actor := Actor, birth := Birth} = Row <- Rows, {Actor, Birth} =:= Id]
+    end.
+
+%% Without an exit signal the function has to stop the loser.  One that was written for syn does
+%% that only on the loser's node.
+-spec repeat_resolver(Key :: term(), Claims :: [map()], contests()) -> ok.
+repeat_resolver(Key, [Loser, #{pid := Pid} = Winner], #contests{exit = none} = Contests) when
+    is_tuple(Contests#contests.rule), node(Pid) =/= node()
+->
+    #contests{name = Name, rule = Rule} = Contests,
+    holt_resolver:repeat(Rule, Name, rival(Key, Loser), rival(Key, Winner));
+repeat_resolver(_Key, _Claims, _Contests) ->
+    ok.
+
+-spec rival(Key :: term(), Claim :: map()) -> holt_nif:rival().
+rival(Key, Claim) ->
+    (maps:with([pid, value, stamp, actor, birth, member], Claim))#{key => Key}.
 
 %%--------------------------------------------------------------------
 %% The log
