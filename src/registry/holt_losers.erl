@@ -34,13 +34,17 @@ have_stopped(Remote, Sup) ->
         {_, Owned} -> Remote(ets, info, [holt_children:process_name(Sup), size]) =< Owned
     end.
 
-%% @doc Removes the names of this member's losers.  Returns false if some copy is undecided.
+%% @doc Removes the names of this member's losers.  Returns false if some may be left.
 -spec remove_names(Supervisor :: atom(), Registry :: atom()) -> IsDone :: boolean().
 remove_names(Sup, Registry) ->
     case holt_keepers:has_any(Sup) of
         true ->
             Rows = [Row || Row <- holt_keepers:all(Sup), standing(Sup, Row) =/= other],
-            remove_all(Rows, Sup, Registry);
+            case holt_compat:is_horde(Sup) of
+                %% holt_conflict_exit needs a loser's registrations, so they last until it exits.
+                true -> Rows =:= [];
+                false -> remove_all(Rows, Sup, Registry)
+            end;
         false ->
             true
     end.
