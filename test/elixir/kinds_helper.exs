@@ -93,7 +93,8 @@ defmodule Kinds do
   def once(nodes, keys) do
     Lab.await(fn ->
       alive = Enum.group_by(Lab.alive(nodes), &elem(&1, 0), &elem(&1, 1))
-      with [] <- Enum.reject(keys, &(alive[&1] == found(nodes, &1))), do: true
+      once? = &(match?([_], alive[&1]) and alive[&1] == found(nodes, &1))
+      with [] <- Enum.reject(keys, once?), do: true
     end)
 
     Map.take(Map.new(Lab.alive(nodes)), keys)
