@@ -113,7 +113,8 @@
   XX(95, NEVER_PINGS, "a node without heartbeats is not pinged")               \
   XX(96, NEVER_WAKES, "a local change does not wake resting links")            \
   XX(97, RESTS_BEHIND, "a link rests although the digests differ")             \
-  XX(98, NOT_HELD, "a takeover does not wait for a silent minority to stop")
+  XX(98, NOT_HELD, "a takeover does not wait for a silent minority to stop")   \
+  XX(99, ANY_TICKET, "an outdated ticket admits a member")
 
 /* True in the build of that mutant only. */
 #define holt_mutant(name) (HOLT_MUTANT == HOLT_MUTANT_##name)

@@ -4,6 +4,7 @@
  * A member that returns from a netsplit may run stale copies of supervised
  * children.  Only the host can know, since the supervisor is another replica.
  * The member's rows are replicated meanwhile, but hidden. */
+#include "base/mutant.h"
 #include "sync/liveness.h"
 
 void
@@ -60,7 +61,8 @@ void
 holt_replica_admit(struct holt_replica *replica, const struct holt_time *now,
                    uint64_t id, uint64_t ticket, uint64_t version)
 {
-  if (ticket == 0 || ticket != holt_replica_admission(replica, id)) {
+  const uint64_t current = holt_replica_admission(replica, id);
+  if (current == 0 || (ticket != current && !holt_mutant(ANY_TICKET))) {
     return;
   }
   struct holt_actor *const actor = holt_rows_actor(&replica->rows, id);

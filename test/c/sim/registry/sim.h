@@ -287,6 +287,7 @@ struct sim_options {
   unsigned duplicate_percent;
   unsigned busy_percent;
   unsigned nomem_permille; /* Of calls in which a request is refused. */
+  unsigned admission_ms;   /* 0: members are shown without an admission. */
   uint64_t delay_max_ms;
   size_t value_bytes_max;
   size_t budget_max;
@@ -392,6 +393,7 @@ struct sim_total {
   uint64_t lapsed;
   uint64_t forwards;
   uint64_t flaps;
+  uint64_t admissions;
   uint64_t forgotten;
   uint64_t news;
   uint64_t rests;      /* With links cut. */

@@ -443,6 +443,7 @@ sim_poll(struct sim *sim, unsigned at, uint64_t number)
     return;
   }
   struct holt_effect effect;
+  sim_admission_act(sim, at);
   ask_replica(sim, at, &effect);
   switch (effect.type) {
   case HOLT_EFFECT_HELLO:

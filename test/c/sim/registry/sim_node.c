@@ -72,6 +72,7 @@ replica_new(struct sim *sim, unsigned at)
   if (holt_replica_new(&node->replica, &config, &now) != 0) {
     abort();
   }
+  holt_replica_require_admission(node->replica, sim->options.admission_ms);
   sim_mirror_new(sim, at);
   node->log = sim_log_new(sim, config.actor, at, node->creation);
   node->clock = (struct sim_clock){ .met = false };

@@ -349,11 +349,12 @@ sim_total_print(const struct sim_total *total, double seconds)
          " stood by, %" PRIu64 " too late\n",
          total->contests, total->verdicts[0], total->verdicts[1],
          total->verdicts[2]);
-  printf("presence: %" PRIu64 " asks, %" PRIu64 " probes, %" PRIu64
-         " vouches, %" PRIu64 " lapsed, %" PRIu64 " forwarded, %" PRIu64
-         " flaps, %" PRIu64 " forgotten, %" PRIu64 " news\n",
-         total->asks, total->probes, total->vouches, total->lapsed,
-         total->forwards, total->flaps, total->forgotten, total->news);
+  printf(
+    "presence: %" PRIu64 " asks, %" PRIu64 " probes, %" PRIu64
+    " vouches, %" PRIu64 " lapsed, %" PRIu64 " forwarded, %" PRIu64
+    " flaps, %" PRIu64 " forgotten, %" PRIu64 " news, %" PRIu64 " admissions\n",
+    total->asks, total->probes, total->vouches, total->lapsed, total->forwards,
+    total->flaps, total->forgotten, total->news, total->admissions);
   printf("sights: %" PRIu64 " suspect, %" PRIu64 " vouched, %" PRIu64
          " connected, %" PRIu64 " absent; %" PRIu64
          " rests with links cut, %" PRIu64 " vouched for there\n",

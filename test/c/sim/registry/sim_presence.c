@@ -328,6 +328,7 @@ sim_presence_look(struct sim *sim, unsigned at)
     struct sim_log *const log = sim_log_find(sim, copy.id);
     if (log != NULL && !copy.self && !copy.gone) {
       look_at(sim, at, &copy, log);
+      sim_admission_look(sim, at, &copy, log);
     }
   }
   for (struct sim_log *log = sim->logs; log != NULL && !sim->failed;

@@ -34,7 +34,15 @@
 
 struct sim;
 struct sim_copy;
+struct sim_log;
 struct sim_message;
+
+/* What a host knows of an actor that waits for admission. */
+struct sim_admission {
+  uint64_t ticket; /* Or 0.  It is also the time at which the wait ends. */
+  uint64_t outdated;
+  uint64_t version; /* With which the actor was admitted. */
+};
 
 /* An actor, as one node has seen it.  Kept in the actor's log. */
 struct sim_seen {
@@ -50,6 +58,7 @@ struct sim_seen {
   uint64_t could_ms;  /* Somebody could have vouched for it, then. */
   uint64_t shows_ms[SIM_SHOWS];
   unsigned shows;
+  struct sim_admission admission;
 };
 
 /* What one node has asked another, and what came back. */
@@ -120,6 +129,13 @@ void sim_presence_sent(struct sim *sim, unsigned at, unsigned to,
                        const uint8_t *bytes, size_t size);
 void sim_presence_taken(struct sim *sim, unsigned at,
                         const struct sim_message *message);
+
+/* Before a poll, the host may admit the actors that wait. */
+void sim_admission_act(struct sim *sim, unsigned at);
+
+/* Checks an actor that has become visible, and notes its ticket. */
+void sim_admission_look(struct sim *sim, unsigned at,
+                        const struct sim_copy *copy, struct sim_log *log);
 
 /* The node that has this handle at another; SIM_NODES_MAX: none has. */
 unsigned sim_node_of_peer(const struct sim *sim, unsigned at, uint32_t peer);

@@ -262,6 +262,9 @@ sim_script_draw(struct sim_script *script, uint64_t seed)
       step->op = SIM_OP_BULK;
     }
   }
+  if (!options->duplicate && prng_chance(&prng, 1, 4)) {
+    script->options.admission_ms = 50 + (unsigned)prng_below(&prng, 1000);
+  }
 }
 
 static void

@@ -85,6 +85,7 @@ cut_options(struct sim_cut *cut)
   cut_number(cut, &options->duplicate_percent);
   cut_number(cut, &options->busy_percent);
   cut_number(cut, &options->nomem_permille);
+  cut_number(cut, &options->admission_ms);
   cut_number(cut, &options->rests);
   const struct sim_options before = *options;
   options->faithful = true;

@@ -81,7 +81,7 @@ sim_print_options(const struct sim_options *options)
     "message %zu, window %zu, budget %zu, vectors %" PRIu64
     " ms, restart %" PRIu64 " ms, forget %" PRIu64 " ms, clock %" PRIu64
     " ms,\nprobe %" PRIu64 " ms, vouch %" PRIu64 " ms, flap %" PRIu64
-    " ms, rests %u (%x, %x), speaking",
+    " ms, admission %u ms, rests %u (%x, %x), speaking",
     options->nodes, options->members, options->keys,
     options->duplicate ? (options->big ? ", duplicate, big" : ", duplicate")
     : options->big     ? ", big"
@@ -91,8 +91,8 @@ sim_print_options(const struct sim_options *options)
     options->delay_max_ms, tuning->message_bytes_max, tuning->window_bytes,
     options->budget_max, tuning->vector_interval_ms, tuning->replica_restart_ms,
     tuning->forget_after_ms, tuning->clock_bound_ms, tuning->probe_ms,
-    tuning->vouch_ms, tuning->flap_ms_max, options->rests,
-    options->rest_cuts[0], options->rest_cuts[1]);
+    tuning->vouch_ms, tuning->flap_ms_max, options->admission_ms,
+    options->rests, options->rest_cuts[0], options->rest_cuts[1]);
   for (unsigned i = 0; i < options->nodes; i++) {
     fprintf(stderr, " %u-%u%s", options->speaks_min[i], options->speaks_max[i],
             options->oldest[i] ? " oldest"
