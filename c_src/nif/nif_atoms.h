@@ -107,6 +107,7 @@
   XX(prefix)                                                                   \
   XX(present)                                                                  \
   XX(probe_ms)                                                                 \
+  XX(promote)                                                                  \
   XX(protocol)                                                                 \
   XX(quorum)                                                                   \
   XX(reached)                                                                  \

@@ -564,11 +564,11 @@ nif_children_news(struct nif_instance *instance, ErlNifPid *process)
 }
 
 static ERL_NIF_TERM
-term_of_type(enum holt_task_type type)
+term_of_type(const struct holt_task *task)
 {
-  switch (type) {
+  switch (task->type) {
   case HOLT_TASK_RUN:
-    return nif_atoms.run;
+    return task->promoted ? nif_atoms.promote : nif_atoms.run;
   case HOLT_TASK_STOP:
     return nif_atoms.stop;
   case HOLT_TASK_MOVE:
@@ -591,7 +591,7 @@ term_of_pause(ErlNifEnv *env, const struct holt_task *task)
 }
 
 /* children_next(Name) ->
- *     {[{run | stop | move, Id}], again | NextMs | infinity} |
+ *     {[{run | promote | stop | move, Id}], again | NextMs | infinity} |
  *     {invalid, Reason}.
  *
  * Whoever attends is told again after an answer that is not `again'. */
@@ -622,7 +622,7 @@ nif_children_next(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
     if (task.type != HOLT_TASK_NONE &&
         nif_term_of(env, task.child.id, task.child.id_size, &id)) {
       tasks = enif_make_list_cell(
-        env, enif_make_tuple2(env, term_of_type(task.type), id), tasks);
+        env, enif_make_tuple2(env, term_of_type(&task), id), tasks);
       count++;
     }
     more = task.type != HOLT_TASK_NONE || task.more;

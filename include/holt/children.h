@@ -88,7 +88,7 @@ HOLT_API void holt_child_origin(const struct holt_child *child, uint64_t *actor,
 
 /* Returns the rank for the names of a child that runs or starts here.  With it,
  * a registry prefers the copy of the child that has the better claim.  If the
- * rank of a running child rises, the host gets a RUN task. */
+ * rank of a running child rises, the host gets a RUN task with `promoted`. */
 HOLT_API struct holt_rank holt_child_rank(const struct holt_replica *replica,
                                           const uint8_t *id, size_t id_size);
 
@@ -208,6 +208,7 @@ struct holt_task {
   enum holt_task_type type;
   uint64_t timeout_ms;     /* Of NONE; UINT64_MAX: not by itself. */
   bool more;               /* Of NONE: the budget was used up; call again. */
+  bool promoted;           /* Of RUN: its names now rank by child.epoch. */
   struct holt_child child; /* As it is now.  Of STOP it may be unknown: then
                             * only the id is there. */
 };

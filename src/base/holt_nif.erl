@@ -239,7 +239,8 @@
 -type child() ::
     {child_state(), Value :: binary(), member() | undefined, actor() | 0,
         Generation :: pos_integer(), Epoch :: pos_integer(), IsConfirmed :: boolean()}.
--type task() :: {run | stop | move, Id :: term()}.
+%% `promote' is `run' for a takeover that a majority has confirmed late.
+-type task() :: {run | promote | stop | move, Id :: term()}.
 
 -spec load() -> ok | {error, term()}.
 load() ->

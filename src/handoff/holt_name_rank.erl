@@ -54,11 +54,11 @@ align(Sup, Id, Pid) ->
     end.
 
 %% @doc Raises the names of a child that was taken over without a majority, once one has confirmed
-%% the claim.  For any other child it changes nothing that decides between copies.
+%% the claim.  The netsplit may be healing by now, when {@link of_child/2} gives another rank.
 -spec promote(Supervisor :: atom(), Id :: term(), pid() | none) -> ok.
 promote(Sup, Id, Pid) ->
-    case of_child(Sup, Id) of
-        {epoch, _} = Rank when is_pid(Pid) -> rerank_tree(Pid, Rank);
+    case holt_nif:child_get(Sup, Id) of
+        {here, _, _, _, _, Epoch, true} when is_pid(Pid) -> rerank_tree(Pid, {epoch, Epoch});
         _ -> ok
     end.
 

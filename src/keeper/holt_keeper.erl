@@ -233,6 +233,9 @@ request(ended, [], #data{notes = Notes} = Data) ->
     request({review, stop}, [], Data#data{notes = maps:remove(backup, Notes)});
 request(dismissed, [], Data) ->
     step(outranked, note(dismissed, true, Data));
+request(promote, [], #data{name = Name, id = Id, life = Life} = Data) ->
+    ok = holt_name_rank:promote(Name, Id, holt_lifecycle:pid(Life)),
+    Data;
 request({review, Task}, [], Data) ->
     case holt_keeper_record:review(Task, Data) of
         {owner, Reviewed} -> Reviewed;

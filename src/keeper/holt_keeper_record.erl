@@ -116,7 +116,6 @@ reassert(Said, Child, IsConfirmed, #data{name = Name, id = Id, life = Life} = Da
     Config = holt_children:config(Name),
     Pid = holt_lifecycle:pid(Life),
     _ = holt_named:repair_groups(Id, Pid, Child, Config),
-    ok = holt_name_rank:promote(Name, Id, Pid),
     State =
         case Pid of
             none -> Said;

@@ -357,6 +357,12 @@ take(#data{name = Name} = Before) ->
 -spec perform(holt_nif:task(), Name :: atom(), holt_jobs:jobs()) -> holt_jobs:jobs().
 perform({run, Id}, _Name, Jobs) ->
     holt_jobs:look(Id, Jobs);
+perform({promote, Id}, Name, Jobs) ->
+    case holt_keepers:find(Name, Id) of
+        {ok, Keeper} -> ok = holt_keeper:notify(Keeper, promote);
+        error -> ok
+    end,
+    holt_jobs:look(Id, Jobs);
 perform({stop, Id}, Name, Jobs) ->
     case holt_keepers:find(Name, Id) of
         {ok, Keeper} ->

@@ -43,9 +43,12 @@
 
 /* Why an id is in the queue. */
 enum holt_cause {
-  HOLT_CAUSE_DUE,    /* There is something to be done. */
-  HOLT_CAUSE_ASKED,  /* Or not: what is to be so is to be said. */
-  HOLT_CAUSE_CHANGED /* Likewise; it has become ours just now, or is no more. */
+  HOLT_CAUSE_DUE,   /* There is something to be done. */
+  HOLT_CAUSE_ASKED, /* Or not: what is to be so is to be said. */
+  /* Likewise; it has become ours just now, or is no more. */
+  HOLT_CAUSE_CHANGED,
+  /* As CHANGED; a majority has confirmed a takeover that began without one. */
+  HOLT_CAUSE_PROMOTED
 };
 
 /* An id in a queue. */
@@ -210,7 +213,7 @@ void holt__notice_add(struct holt_replica *replica, const uint8_t *id,
 /* The same for a child that we have just taken over: it waits for a hearing.
  * Then it is for all to see. */
 void holt__notice_hold(struct holt_replica *replica, const uint8_t *id,
-                       size_t size);
+                       size_t size, enum holt_cause cause);
 
 /* Releases the held children claimed up to seq, or at least hold_ms ago. */
 void holt__notices_release(struct holt_replica *replica, uint64_t seq,

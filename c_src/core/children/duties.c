@@ -89,10 +89,10 @@ holt__notice_add(struct holt_replica *replica, const uint8_t *id, size_t size,
 }
 
 void
-holt__notice_hold(struct holt_replica *replica, const uint8_t *id, size_t size)
+holt__notice_hold(struct holt_replica *replica, const uint8_t *id, size_t size,
+                  enum holt_cause cause)
 {
-  enqueue(replica, &holt_children_of(replica)->taken, id, size,
-          HOLT_CAUSE_CHANGED);
+  enqueue(replica, &holt_children_of(replica)->taken, id, size, cause);
 }
 
 void
@@ -306,7 +306,7 @@ duty_of_ours(struct holt_replica *replica, const struct holt_child *child,
     return HOLT_TASK_NONE; /* It is said later. */
   }
   if (is_to_move(replica, child)) {
-    if (cause != HOLT_CAUSE_CHANGED) {
+    if (cause == HOLT_CAUSE_DUE || cause == HOLT_CAUSE_ASKED) {
       return HOLT_TASK_MOVE;
     }
     look_later(replica, holt__takeover_ms(replica));
@@ -326,7 +326,7 @@ take_over(struct holt_replica *replica, const struct holt_time *now,
     holt_children_of(replica)->hushed = false;
   }
   if (rv == 0) {
-    holt__notice_hold(replica, child->id, child->id_size);
+    holt__notice_hold(replica, child->id, child->id_size, HOLT_CAUSE_CHANGED);
   }
   return rv;
 }
@@ -364,6 +364,8 @@ look_at(struct holt_replica *replica, const struct holt_time *now,
   }
   task->child.id = id; /* A takeover frees the record's own copy. */
   task->type = duty_of(replica, now, &task->child, notice->cause);
+  task->promoted = task->type == HOLT_TASK_RUN && task->child.confirmed &&
+                   notice->cause == HOLT_CAUSE_PROMOTED;
   if (task->type == HOLT_TASK_MOVE && holt_mutant(GIVEN_EARLY)) {
     uint64_t seq;
     (void)holt_child_give(replica, now, id, notice->size, 0, &seq);

@@ -125,7 +125,8 @@ may_object(const struct holt_replica *replica, uint64_t former, uint64_t seq)
 }
 
 /* A confirmed child may move.  If its names rise in rank, the host gets a RUN
- * task, which must not overtake the child's hearing. */
+ * task, which must not overtake the child's hearing.  The task itself says so:
+ * by the time that the host acts, the former owner may have returned. */
 static void
 announce(struct holt_replica *replica, const struct holt_map_entry *entry)
 {
@@ -133,9 +134,10 @@ announce(struct holt_replica *replica, const struct holt_map_entry *entry)
     holt__notice_add(replica, entry->bytes, entry->key_size, HOLT_CAUSE_DUE);
   } else if (holt_children_of(replica)->taken.first == NULL) {
     holt__notice_add(replica, entry->bytes, entry->key_size,
-                     HOLT_CAUSE_CHANGED);
+                     HOLT_CAUSE_PROMOTED);
   } else {
-    holt__notice_hold(replica, entry->bytes, entry->key_size);
+    holt__notice_hold(replica, entry->bytes, entry->key_size,
+                      HOLT_CAUSE_PROMOTED);
   }
 }
 

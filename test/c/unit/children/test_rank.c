@@ -220,23 +220,46 @@ loses_all(struct pair *pair, unsigned from, unsigned to,
 
 /* End 2 loses the owner, and its other peer is present but silent. */
 static void
+take_over_unanswered(struct fixture *f)
+{
+  begin(f, HOLT_POLICY_UNIQUE_KEEP_NEWEST, 3);
+  start(f, 0);
+  f->hosts.idle[1] = true;
+  f->hosts.pair.filter = loses_all;
+  cut_off(f, 0);
+  pass(f, 10000);
+  CU_ASSERT_EQUAL(hosts_where(&f->hosts, CHILD), 5);
+  CU_ASSERT_EQUAL(rank_at(f, 2).type, HOLT_RANK_AGE);
+  CU_ASSERT_EQUAL(f->hosts.promotions[2], 0);
+  take_name(f, 2);
+  f->hosts.pair.filter = NULL;
+}
+
+static void
+promotion_is_announced_although_the_owner_has_returned(void)
+{
+  struct fixture f;
+  take_over_unanswered(&f);
+  f.hosts.idle[2] = true;
+  pass(&f, 40000);
+  pair_connect(&f.hosts.pair, 0, 1);
+  pair_connect(&f.hosts.pair, 0, 2);
+  pass(&f, 3000);
+  f.hosts.idle[2] = false;
+  pass(&f, 3000);
+  CU_ASSERT_EQUAL(rank_at(&f, 2).type, HOLT_RANK_PLAIN);
+  CU_ASSERT_EQUAL(f.hosts.promotions[2], 1);
+  pair_end(&f.names, &f.heap);
+  hosts_deinit(&f.hosts);
+}
+
+static void
 unanswered_takeover_ranks_low_until_it_is_confirmed(void)
 {
   struct fixture f;
-  begin(&f, HOLT_POLICY_UNIQUE_KEEP_NEWEST, 3);
-  start(&f, 0);
-  f.hosts.idle[1] = true;
-  f.hosts.pair.filter = loses_all;
-  cut_off(&f, 0);
-  pass(&f, 10000);
-  CU_ASSERT_EQUAL(hosts_where(&f.hosts, CHILD), 5);
-  CU_ASSERT_EQUAL(rank_at(&f, 2).type, HOLT_RANK_AGE);
-  take_name(&f, 2);
-
-  const unsigned runs = f.hosts.tasks[2][HOLT_TASK_RUN];
-  f.hosts.pair.filter = NULL;
+  take_over_unanswered(&f);
   pass(&f, 40000);
-  CU_ASSERT(f.hosts.tasks[2][HOLT_TASK_RUN] > runs);
+  CU_ASSERT_EQUAL(f.hosts.promotions[2], 1);
   const struct holt_time now = pair_time(&f.names, 2);
   CU_ASSERT_EQUAL(
     holt_replica_rerank(f.names.replica[2], &now, f.birth[2], rank_at(&f, 2)),
@@ -293,4 +316,5 @@ test_rank_suite(void)
   CU_ADD_TEST(suite, move_under_way_outranks_a_takeover);
   CU_ADD_TEST(suite, same_rank_writes_nothing);
   CU_ADD_TEST(suite, unanswered_takeover_ranks_low_until_it_is_confirmed);
+  CU_ADD_TEST(suite, promotion_is_announced_although_the_owner_has_returned);
 }

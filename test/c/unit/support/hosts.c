@@ -120,6 +120,7 @@ step(struct hosts *hosts, unsigned at)
   struct holt_task task;
   holt_children_next(hosts->pair.replica[at], &now, 10, &task);
   hosts->tasks[at][task.type]++;
+  hosts->promotions[at] += task.promoted ? 1 : 0;
   if (task.type == HOLT_TASK_NONE) {
     return task.more;
   }
