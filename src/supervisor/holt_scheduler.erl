@@ -410,7 +410,8 @@ note_members(#data{name = Name, members = Before} = Data) ->
             Takers = [Member || {Member, Weight, _} <- Members, Weight > 0],
             Active = [Node || {_, Node} = Member <- Lost, lists:member(Member, Data#data.takers)],
             ok = holt_lost_nodes:add(Active, holt_children:config(Name)),
-            Noted = handle(wake, Data#data{members = Members, takers = Takers}),
+            %% In a drain the ticks interrupt first starts, which are not jobs and cause none.
+            Noted = handle(holding, handle(wake, Data#data{members = Members, takers = Takers})),
             case holt_causal:maps() of
                 [] -> Noted;
                 _ -> update_maps(Before, Lost, Noted)

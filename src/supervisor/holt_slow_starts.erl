@@ -28,9 +28,10 @@ add(#{keeper := Keeper} = Start, #starts{slow = Slow} = Starts) ->
 remove(Keeper, #starts{slow = Slow} = Starts) ->
     Starts#starts{slow = maps:remove(Keeper, Slow)}.
 
+%% @doc Returns whether no start needs a further tick.
 -spec is_empty(starts()) -> boolean().
-is_empty(#starts{slow = Slow}) ->
-    Slow =:= #{}.
+is_empty(#starts{slow = Slow, under_way = UnderWay}) ->
+    Slow =:= #{} andalso UnderWay =:= #{}.
 
 %% @doc To be called once a second.  Returns the starts that {@link judge/2} has to look at.
 -spec tick(Name :: atom(), IsLeaving :: boolean(), starts()) -> {[holt_hangs:start()], starts()}.

@@ -76,6 +76,19 @@ defmodule Holt.InterruptedStartsTest do
       Kinds.once([healthy], keys)
     end
   end
+
+  test "a drain interrupts a first start before that counts as slow", %{db: db} do
+    %{nodes: [drained, other] = nodes} = Kinds.cluster(2, db, [])
+    keys = Kinds.keys(12, Kinds.dynamic())
+    Lab.set(drained, :init_ms, 9500)
+    callers = Task.async(fn -> Kinds.start(other, keys, []) end)
+    Lab.await(fn -> length(Lab.alive(nodes)) == length(keys) end)
+    assert Lab.alive([drained]) != []
+    Kinds.empty(drained, [])
+
+    assert Enum.uniq(for {:ok, pid} <- Task.await(callers, 60_000), do: node(pid)) == [other]
+    Kinds.once([other], keys)
+  end
 end
 
 defmodule Holt.SlowStartsTest do
