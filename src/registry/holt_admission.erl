@@ -16,6 +16,8 @@
 
 %% After this time the names become visible in any case.
 -define(LIMIT_MS, 30000).
+%% The core's own limit is for a check that has crashed.  A check that runs has to log first.
+-define(CORE_LIMIT_MS, 35000).
 
 -record(arrival, {
     registry :: atom(),
@@ -34,7 +36,7 @@ enable(Registry) ->
         {invalid, _DuplicateKeys} ->
             ok;
         _ ->
-            _ = holt_nif:require_admission(Registry, ?LIMIT_MS),
+            _ = holt_nif:require_admission(Registry, ?CORE_LIMIT_MS),
             ok
     end.
 

@@ -138,8 +138,30 @@ await_greeting(Sup, {Theirs, _} = Member, Remote) ->
         end
     end,
     case holt_deadline:poll(Try, holt_deadline:new(?GREET_MS), late) of
-        late -> lists:member(Member, members(holt_nif:members(Sup)));
+        late -> is_peer(Sup, Member, Remote);
         IsPeer -> IsPeer
+    end.
+
+%% A former peer that still lists this member is only slow, so the check has to be repeated.
+-spec is_peer(Sup :: atom(), holt_nif:member(), remote()) -> boolean().
+is_peer(Sup, {Theirs, _} = Member, Remote) ->
+    Sights = [
+        Sight
+     || #{actors := Actors} <- [holt_nif:info(Sup)],
+        #{member := Of, sight := Sight} <- Actors,
+        Of =:= Member
+    ],
+    case lists:usort(Sights) of
+        [] -> false;
+        [absent] -> is_listed({Sup, node()}, Theirs, Remote) andalso exit(timeout);
+        _Present -> true
+    end.
+
+-spec is_listed(holt_nif:member(), Theirs :: atom(), remote()) -> boolean().
+is_listed(Member, Theirs, Remote) ->
+    case Remote(holt_members, load, [Theirs]) of
+        {ok, Members} -> Remote(holt_members, is_member, [Member, Members]);
+        error -> false
     end.
 
 -spec members([holt_nif:member()] | holt_nif:invalid()) -> [holt_nif:member()].

@@ -79,6 +79,38 @@ defmodule Holt.AdmissionTest do
     finish(context, [a, b, c])
   end
 
+  test "the names stay hidden while a supervisor is late to greet", %{nodes: nodes} = context do
+    [a, _, c] = nodes
+    Test.call(c, Lab.Heal, :control, [:suspend, :holt_replica])
+    :ok = Test.heal()
+    unadmitted = fn -> Test.call(a, :holt_losers, :unadmitted, [Lab.Names]) end
+    Lab.await(fn -> unadmitted.() != [] end)
+
+    # A supervisor that has never been a peer is given up after three seconds.
+    Process.sleep(4000)
+    assert [{{Lab.Names, ^c}, _, _}] = unadmitted.()
+    Test.call(c, Lab.Heal, :control, [:resume, :holt_replica])
+    Lab.ready(nodes, @registries)
+    finish(context, nodes)
+  end
+
+  test "moves wait for the check of a member", %{nodes: [a, b, c]} = context do
+    keys = for {{:child, _} = key, _} <- Lab.alive([b]), do: key
+    winners = Kinds.once([b], keys)
+    check = Lab.book(b)
+    :ok = Test.call(b, :holt_children, :notify, [Lab.Unique, {:healing, check}])
+    drain = Task.async(fn -> Test.call(b, Holt.Supervisor, :drain, [Lab.Unique]) end)
+    jobs = fn -> Test.call(b, :holt_children, :ask, [{Lab.Unique, b}, :jobs]) end
+    Lab.await(fn -> match?(%{queued: queued, active: 0} when queued > 0, jobs.()) end)
+    assert Kinds.once([b], keys) == winners
+
+    Test.call(b, Process, :exit, [check, :kill])
+    assert Task.await(drain, 60_000) == :ok
+    Kinds.once([a], keys)
+    :ok = Test.heal()
+    finish(context, [a, b, c])
+  end
+
   test "the heal begins while children move", %{nodes: [a, b, c] = nodes} = context do
     [_ | _] = moving = for {key, _} <- Lab.alive([b]), do: key
     Lab.set(a, :init_ms, 1000)
