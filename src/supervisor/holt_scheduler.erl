@@ -450,10 +450,7 @@ is_paused(Lane, Data) when Lane =:= start; Lane =:= retry ->
     is_running(catch_up, Data);
 is_paused(_MoveOrConflict, #data{mode = rush}) ->
     false;
-is_paused(conflict, #data{name = Name} = Data) ->
-    %% Under `compat => horde' the peer waits for these losers to exit.
-    not holt_compat:is_horde(Name) andalso is_paused(move, Data);
-is_paused(move, #data{tasks = Tasks}) ->
+is_paused(_MoveOrConflict, #data{tasks = Tasks}) ->
     Deadlines = [Deadline || {heal, Deadline} <- maps:values(Tasks)],
     lists:any(fun(Deadline) -> holt_deadline:left(Deadline) > 0 end, Deadlines).
 
