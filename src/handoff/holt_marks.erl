@@ -6,6 +6,7 @@
 -export([new_table/0, sweep/0, lifetime_ms/0]).
 -export([note_exit/2, has_exited_with_noproc/1, condemn/1, is_condemned/1]).
 -export([note_loss/3, has_lost/2, note_loser/2, is_loser/1, note_link/2, linked_to/1]).
+-export([note_registrations/2, registrations/1]).
 -export([note_abandoned/1, is_abandoned/1, note_hang/1, has_hung/1]).
 -export([moving/2, note_move/2, above/1, moved_child/1, moved_holder/2]).
 
@@ -34,6 +35,7 @@ sweep() ->
     Old = [{{'$1', '$2', '_'}, [{'<', '$2', holt_deadline:new(0)}], ['$1']}],
     IsNeeded = fun
         ({condemned, Pid}) -> is_process_alive(Pid);
+        ({registrations, Pid}) -> is_process_alive(Pid);
         (_) -> false
     end,
     _ = [ets:delete(?MODULE, Key) || Key <- ets:select(?MODULE, Old), not IsNeeded(Key)],
@@ -94,6 +96,24 @@ note_loser(Pid, Ms) ->
 -spec is_loser(pid()) -> boolean().
 is_loser(Pid) ->
     lists:any(fun(Deadline) -> holt_deadline:left(Deadline) > 0 end, find({loser, Pid})).
+
+%% @doc Notes the registrations of a local loser until it exits.  Only the first note counts, because
+%% the names may be gone when a later one is made.
+-spec note_registrations(Loser :: pid(), [holt_conflict_exit:registration()]) -> ok.
+note_registrations(Loser, Registrations) ->
+    Row = {{registrations, Loser}, holt_deadline:new(?LIFETIME_MS), Registrations},
+    try ets:insert_new(?MODULE, Row) of
+        _IsFirst -> ok
+    catch
+        error:badarg -> ok
+    end.
+
+-spec registrations(Loser :: pid()) -> [holt_conflict_exit:registration()] | none.
+registrations(Loser) ->
+    case find({registrations, Loser}) of
+        [Registrations] -> Registrations;
+        [] -> none
+    end.
 
 %% @doc Notes that the exit of a process that is about to move would reach this one.
 -spec note_link(pid(), Moving :: pid()) -> ok.

@@ -34,17 +34,13 @@ have_stopped(Remote, Sup) ->
         {_, Owned} -> Remote(ets, info, [holt_children:process_name(Sup), size]) =< Owned
     end.
 
-%% @doc Removes the names of this member's losers.  Returns false if some may be left.
+%% @doc Removes the names of this member's losers.  Returns false if some copy is undecided.
 -spec remove_names(Supervisor :: atom(), Registry :: atom()) -> IsDone :: boolean().
 remove_names(Sup, Registry) ->
     case holt_keepers:has_any(Sup) of
         true ->
             Rows = [Row || Row <- holt_keepers:all(Sup), standing(Sup, Row) =/= other],
-            case holt_compat:is_horde(Sup) of
-                %% holt_conflict_exit needs a loser's registrations, so they last until it exits.
-                true -> Rows =:= [];
-                false -> remove_all(Rows, Sup, Registry)
-            end;
+            remove_all(Rows, Sup, Registry);
         false ->
             true
     end.
@@ -57,18 +53,10 @@ remove_all(Rows, Sup, Registry) ->
     _ = holt_deadline:poll(SeesWinners, holt_deadline:new(?WINNERS_MS), false),
     %% Peers wait for the names, so the stops of the losers must not compete for the CPU yet.
     ok = holt_children:notify(Sup, {healing, self()}),
-    Remove = fun(Row, IsDone) ->
-        case standing(Sup, Row) of
-            loser ->
-                ok = dismiss(Row, Registry),
-                IsDone;
-            undecided ->
-                false;
-            other ->
-                IsDone
-        end
-    end,
-    lists:foldl(Remove, true, Rows).
+    {Losers, Others} = lists:partition(fun(Row) -> standing(Sup, Row) =:= loser end, Rows),
+    ok = holt_conflict_exit:save_names(Sup, [{Id, Pid} || {Id, _, Pid} <- Losers, is_pid(Pid)]),
+    lists:foreach(fun(Row) -> dismiss(Row, Registry) end, Losers),
+    lists:all(fun(Row) -> standing(Sup, Row) =:= other end, Others).
 
 %% A record of this member that does not name the running process has come from the winner, which
 %% was moved here.  But it looks the same just after a start, so only the keeper can tell.
