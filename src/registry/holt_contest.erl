@@ -381,8 +381,9 @@ when
     Winner :: {holt_nif:actor(), holt_nif:birth()}.
 lose(Key, {Birth, {Actor, WinnerBirth} = Winner, How}, #contests{name = Name} = Contests) ->
     {Self, _} = holt_nif:version(Name),
-    Own = claims(Name, Key, {Self, Birth}),
-    Other = claims(Name, Key, Winner),
+    Claims = holt_nif:explain(Name, Key),
+    Own = with_id({Self, Birth}, Claims),
+    Other = with_id(Winner, Claims),
     case {holt_nif:lose(Name, Birth, Actor, WinnerBirth, How), Own} of
         {ok, _} when How =:= exit -> repeat_resolver(Key, Own ++ Other, Contests);
         {none, [#{standby := false}]} -> not_yet;
@@ -390,12 +391,11 @@ lose(Key, {Birth, {Actor, WinnerBirth} = Winner, How}, #contests{name = Name} = 
         {Answer, _} -> Answer
     end.
 
--spec claims(atom(), Key :: term(), {Actor :: term(), holt_nif:birth()}) -> [map()].
-claims(Name, Key, Id) ->
-    case holt_nif:explain(Name, Key) of
-        {invalid, _} -> [];
-        Rows -> [Row || #{actor := Actor, birth := Birth} = Row <- Rows, {Actor, Birth} =:= Id]
-    end.
+-spec with_id({Actor :: term(), holt_nif:birth()}, [map()] | holt_nif:invalid()) -> [map()].
+with_id(_Id, {invalid, _}) ->
+    [];
+with_id(Id, Claims) ->
+    [Claim || #{actor := Actor, birth := Birth} = Claim <- Claims, {Actor, Birth} =:= Id].
 
 %% Without an exit signal the function has to stop the loser.  One that was written for syn does
 %% that only on the loser's node.
