@@ -35,7 +35,9 @@ defmodule Holt.DistributionStrategy do
   @doc """
   Returns `{:ok, member}` with an `:alive` member that should run the child.
 
-  The specification includes any keys of your own, also at a failover or a move.
+  The specification includes any keys of your own, also at a failover or a move. The key
+  `:holt_extra_keys` then lists them. They are dropped, with a warning, from a specification that
+  they would make larger than `:spec_bytes_max`.
 
   For a new child, `{:error, reason}` becomes the result of `Holt.DynamicSupervisor.start_child/2`.
   """

@@ -8,7 +8,8 @@ defmodule Holt.UniformDistribution do
   @behaviour Holt.DistributionStrategy
 
   @doc """
-  Returns the `:alive` member that the child specification hashes to, ignoring its id.
+  Returns the `:alive` member that the child specification hashes to, ignoring its id and the
+  keys that `:holt_extra_keys` lists.
 
   Each member's share is proportional to its weight. Returns `{:error, :no_alive_nodes}` if there is
   no candidate. The built-in strategy hashes differently, so this does not predict its choice.
@@ -27,8 +28,10 @@ defmodule Holt.UniformDistribution do
     alive = Enum.filter(members, &(&1.status == :alive))
     ring = :holt_ring.new(for member <- alive, do: {member.name, Map.get(member, :weight, 1)})
 
+    ignored = [:id, :holt_extra_keys | Map.get(child_spec, :holt_extra_keys, [])]
+
     # A specification may hold funs, which are no keys.
-    case :holt_ring.owner(ring, :erlang.phash2(Map.delete(child_spec, :id))) do
+    case :holt_ring.owner(ring, :erlang.phash2(Map.drop(child_spec, ignored))) do
       :undefined -> {:error, :no_alive_nodes}
       name -> {:ok, Enum.find(alive, &(&1.name == name))}
     end

@@ -388,10 +388,23 @@ write(Name, Id, State, Child, IsNew) ->
     case holt_nif:child_run(Name, Id, encode(State, Child), IsNew) of
         {ok, Seq} -> {ok, Seq};
         {error, Lost} when Lost =:= exists; Lost =:= not_found -> exists;
-        %% The names must not cost a child its place whose specification only just fits.
-        {error, {too_large, _, _}} when is_map_key(names, Child) ->
-            write(Name, Id, State, maps:remove(names, Child), IsNew);
+        {error, {too_large, _, _}} = Error -> write_less(Name, Id, State, Child, IsNew, Error);
         {_, Reason} -> {error, Reason}
+    end.
+
+%% Extra keys and names must not cost a child its place whose specification fits without them.
+-spec write_less(atom(), Id :: term(), state(), child(), IsNew :: boolean(), {error, term()}) ->
+    {ok, holt_nif:seq()} | exists | {error, term()}.
+write_less(Name, Id, State, Child, IsNew, Error) ->
+    case holt_extra_keys:remove(Child) of
+        Child when is_map_key(names, Child) ->
+            write(Name, Id, State, maps:remove(names, Child), IsNew);
+        Child ->
+            Error;
+        Plain ->
+            Written = write(Name, Id, State, Plain, IsNew),
+            _ = [holt_extra_keys:log_removal(Name, Id) || {ok, _} <- [Written]],
+            Written
     end.
 
 -spec is_owner(Name :: atom(), Id :: term(), holt_nif:member()) -> boolean().

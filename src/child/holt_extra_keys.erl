@@ -7,7 +7,9 @@
 %% unchanged.  They stay encoded, so that a member that cannot decode them can still run the child.
 -module(holt_extra_keys).
 
--export([store/2, expand/1]).
+-include_lib("kernel/include/logger.hrl").
+
+-export([store/2, read/1, remove/1, log_removal/2]).
 
 -define(STANDARD, [id, start, restart, shutdown, type, modules]).
 
@@ -19,12 +21,28 @@ store(Spec, Child) ->
         Extra -> Child#{groups => [{'$holt_extra', term_to_binary(Extra)}]}
     end.
 
-%% @doc Returns the child with its extra keys at the top level, as the user gave them.
--spec expand(Child :: map()) -> map().
-expand(#{groups := [{'$holt_extra', Bytes}]} = Child) when is_binary(Bytes) ->
+%% @doc Returns the extra keys of a child, as the user gave them.
+-spec read(Child :: map()) -> map().
+read(#{groups := [{'$holt_extra', Bytes}]}) when is_binary(Bytes) ->
     case holt_value:open(Bytes) of
-        {_, #{} = Extra} -> maps:merge(maps:remove(groups, Child), Extra);
-        _Undecodable -> maps:remove(groups, Child)
+        {_, #{} = Extra} -> Extra;
+        _Undecodable -> #{}
     end;
-expand(Child) ->
-    Child.
+read(_Child) ->
+    #{}.
+
+-spec remove(Child) -> Child when Child :: map().
+remove(#{groups := [{'$holt_extra', _}]} = Child) -> maps:remove(groups, Child);
+remove(Child) -> Child.
+
+-spec log_removal(Supervisor :: atom(), Id :: term()) -> ok.
+log_removal(Name, Id) ->
+    _ =
+        holt_log:may_say(Name, starts) andalso
+            ?LOG_WARNING(
+                "holt: supervisor ~ts: the extra keys of child ~ts exceed spec_bytes_max, so the "
+                "strategy will not get them at a failover or a move; raise that option",
+                [holt_log:instance(Name), holt_error:show(Id, 30)],
+                holt_log:meta(Name, #{})
+            ),
+    ok.

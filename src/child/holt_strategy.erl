@@ -9,7 +9,7 @@
 %% '''
 -module(holt_strategy).
 
--export([is_strategy/1, builtin/1, choose/3, has_quorum/2]).
+-export([is_strategy/1, builtin/1, spec/2, choose/3, has_quorum/2]).
 
 %% @doc Can this module decide?
 -spec is_strategy(module()) -> boolean().
@@ -23,6 +23,27 @@ builtin('Elixir.Holt.UniformDistribution') -> uniform;
 builtin('Elixir.Holt.UniformQuorumDistribution') -> uniform_quorum;
 builtin('Elixir.Holt.UniformRandomDistribution') -> uniform_random;
 builtin(Distribution) -> Distribution.
+
+%% @doc Returns the specification that a module gets.  `Holt.UniformDistribution' hashes it without
+%% the keys in `holt_extra_keys', and the rest has to be the same in all releases.
+-spec spec(Id :: term(), holt_child:child()) -> map().
+spec(Id, Child) ->
+    Spec = (as_released(Child))#{id => Id},
+    case holt_extra_keys:read(Child) of
+        Extra when map_size(Extra) =:= 0 -> Spec;
+        Extra -> maps:merge(Spec, Extra#{holt_extra_keys => maps:keys(Extra)})
+    end.
+
+%% A record has the key `groups' as soon as it has a flag, and release 0.4.0 has one flag less.
+-spec as_released(holt_child:child()) -> map().
+as_released(Child) ->
+    Plain = holt_extra_keys:remove(maps:remove(shutdown_given, Child)),
+    HasFlags = maps:with([more_groups, static, handoff], Child) =/= #{},
+    case Child of
+        #{groups := _} when HasFlags -> maps:merge(#{groups => []}, Plain);
+        #{groups := [], shutdown_given := _} -> maps:remove(groups, Plain);
+        #{} -> Plain
+    end.
 
 %% @doc Which member is to start this child?  What is no answer comes back as it is.
 -spec choose(module(), ChildSpec :: map(), [holt_distribution:info()]) ->

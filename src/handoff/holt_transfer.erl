@@ -36,7 +36,9 @@ bytes_max(Name, To, Child) ->
 -spec room(atom(), holt_child:child()) -> integer().
 room(Name, Child) ->
     #{spec_bytes_max := Max} = holt_children:config(Name),
-    Max - ?TARGET_BYTES - byte_size(holt_child:encode({moving, line}, Child)).
+    %% A record drops its extra keys if it needs their room.
+    Record = holt_child:encode({moving, line}, holt_extra_keys:remove(Child)),
+    Max - ?TARGET_BYTES - byte_size(Record).
 
 -spec is_direct(atom(), holt_nif:member() | line | here) -> boolean().
 is_direct(Name, {_, Node} = Member) ->

@@ -32,7 +32,9 @@
 %%   has_quorum(_Members) -> true.
 %% '''
 %%
-%% `choose/2' gets the child's specification, including any keys of your own.
+%% `choose/2' gets the child's specification, including any keys of your own. The key
+%% `holt_extra_keys' then lists them. They are dropped, with a warning, from a specification that
+%% they would make larger than `spec_bytes_max'.
 %%
 %% For a new child, both callbacks run in the caller, and an exception or invalid result becomes the
 %% error of {@link holt_supervisor:start_child/2}. Every member also calls `has_quorum/1' twice a
@@ -262,7 +264,7 @@ when
 by_module(Module, Id, Child, Infos, OfQuorum) ->
     try
         holt_strategy:has_quorum(Module, OfQuorum) andalso
-            holt_strategy:choose(Module, holt_extra_keys:expand(Child#{id => Id}), Infos)
+            holt_strategy:choose(Module, holt_strategy:spec(Id, Child), Infos)
     of
         false ->
             {error, no_quorum};
