@@ -21,7 +21,7 @@
 
 %% The list
 -export([new/2, set/2, join/3, leave/1, merge/2, renamed/2, with_names/2]).
--export([listed/1, restore/3]).
+-export([listed/1, postpone/3, postponed/1, apply_postponed/1]).
 -export([list/1, declared/1, is_member/2, on_node/2, has_left/1, is_out/1, export/1]).
 %% The node filter
 -export([with_filter/2, admits/2]).
@@ -52,6 +52,8 @@
     self :: member(),
     mode :: {stamp(), auto | list},
     marks = #{} :: #{member() => {stamp(), IsIn :: boolean()}},
+    %% This member's removals that have yet to take effect.  A later mark cancels one.
+    postponed = #{} :: #{member() => {stamp(), false}},
     %% When this member left an instance without a list.
     left = undefined :: undefined | stamp(),
     %% Local to this member: it is applied when the list is read, and never exported.
@@ -91,12 +93,24 @@ set(List, #members{marks = Marks} = Members) ->
         mode = {Stamp, list}, marks = maps:merge(Out, In), left = undefined
     }.
 
-%% @doc Gives these members the marks that they had in an earlier list.
--spec restore([member()], Earlier :: members(), members()) -> members().
-restore(List, #members{marks = Earlier}, #members{marks = Marks} = Members) ->
+%% @doc Gives these removed members the marks that they had in an earlier list.
+-spec postpone([member()], Earlier :: members(), members()) -> members().
+postpone(List, #members{marks = Earlier}, #members{marks = Marks} = Members) ->
     %% The start options have no timestamp that could be exported.
     Shared = maps:filter(fun(_, {Stamp, _}) -> is_stamp(Stamp) end, maps:with(List, Earlier)),
-    Members#members{marks = maps:merge(maps:without(List, Marks), Shared)}.
+    Members#members{
+        marks = maps:merge(maps:without(List, Marks), Shared), postponed = maps:with(List, Marks)
+    }.
+
+%% @doc Returns the members that are still in only because of {@link postpone/3}.
+-spec postponed(members()) -> [member()].
+postponed(Members) ->
+    listed(Members) -- listed(apply_postponed(Members)).
+
+-spec apply_postponed(members()) -> members().
+apply_postponed(#members{marks = Marks, postponed = Postponed} = Members) ->
+    Later = fun(_Member, Mark, Removal) -> max(Mark, Removal) end,
+    Members#members{marks = maps:merge_with(Later, Marks, Postponed), postponed = #{}}.
 
 %% @doc Returns the members that are marked as in, whatever the mode and the node filter.
 -spec listed(members()) -> [member()].
@@ -110,7 +124,7 @@ join(List, Present, #members{self = Self, marks = Marks} = Members) ->
     Own =
         case list(Members) of
             auto -> [Self | Present];
-            Declared -> Declared
+            Declared -> Declared -- postponed(Members)
         end,
     In = maps:from_keys(Own ++ List, {Stamp, true}),
     Members#members{
@@ -194,6 +208,7 @@ with_names(Fun, #members{self = Self, mode = {Stamp, Mode}, marks = Marks, left 
             {Member(Marked), {At(Made), IsIn}}
          || {Marked, {Made, IsIn}} <- maps:to_list(Marks)
         ]),
+        postponed = #{},
         left =
             case Left of
                 undefined -> undefined;

@@ -42,6 +42,8 @@
     follows :: none | {module(), atom(), [term()]},
     members :: holt_members:members(),
     newcomers = holt_newcomers:new() :: holt_newcomers:newcomers(),
+    %% The latest list of each node that waits to be merged.
+    delayed = #{} :: #{node() => {Timer :: reference(), holt_members:export()}},
     untold = #{} :: #{pid() => TriesLeft :: pos_integer()},
     %% Those who may not take part any more, until they are forgotten.
     strangers = {[], 0} :: {[member()], TriesLeft :: non_neg_integer()},
@@ -63,7 +65,8 @@ new(Kind, Opened, #{name := Name, members := Said, node_filter := Filter}, none)
         case Opened =:= adopted andalso holt_members:load(Name) of
             {ok, Kept} ->
                 case holt_members:export(Kept) =/= none orelse holt_members:has_left(Kept) of
-                    true -> Kept;
+                    %% The timers of postponed removals ended with the previous process.
+                    true -> holt_members:apply_postponed(Kept);
                     false -> New
                 end;
             _ ->
@@ -94,7 +97,7 @@ present(#roll{name = Name, members = Members}) ->
     case {holt_members:list(Members), holt_nif:members(Name)} of
         {auto, Present} when is_list(Present) -> Present;
         {auto, _} -> [];
-        {List, _} -> List
+        {List, _} -> List -- holt_members:postponed(Members)
     end.
 
 %% @doc What a hello says of the list: nothing, or one element.
@@ -161,19 +164,29 @@ apply_change({set, List}, Links, #roll{members = Members} = Roll) when is_list(L
     Wanted = holt_members:set(List, Members),
     Delay = fun({_, Node}) -> holt_newcomers:delay_ms(Node, Newcomers) end,
     Spared = [Member || Member <- holt_members:listed(Members), Delay(Member) > 0],
-    case lists:map(Delay, Spared) of
-        [] -> ok;
-        Delays -> merge_later(lists:max(Delays), self(), holt_members:export(Wanted))
-    end,
-    adopt(holt_members:restore(Spared, Members, Wanted), Links, Roll#roll{newcomers = Newcomers});
+    Timed =
+        case lists:map(Delay, Spared) of
+            [] -> Roll;
+            Delays -> merge_later(lists:max(Delays), self(), holt_members:export(Wanted), Roll)
+        end,
+    adopt(holt_members:postpone(Spared, Members, Wanted), Links, Timed#roll{newcomers = Newcomers});
 apply_change(Change, Links, #roll{members = Members} = Roll) ->
     adopt(changed(Change, Members, Roll), Links, Roll).
 
-%% The replica process passes the message to told/4.
--spec merge_later(pos_integer(), From :: pid(), holt_members:export() | none) -> ok.
-merge_later(Ms, From, Export) ->
-    _ = erlang:send_after(Ms, self(), {holt_members, From, Export}),
-    ok.
+%% The replica process passes the message to told/4.  A node's list includes its earlier ones, so
+%% each node has one timer.
+-spec merge_later(pos_integer(), From :: pid(), holt_members:export() | none, roll()) -> roll().
+merge_later(Ms, From, Export, #roll{delayed = Delayed} = Roll) ->
+    Node = node(From),
+    Running = maps:filter(fun(_, {Timer, _}) -> erlang:read_timer(Timer) =/= false end, Delayed),
+    case Running of
+        #{Node := {_, Export}} ->
+            Roll;
+        #{} ->
+            _ = [erlang:cancel_timer(Timer) || #{Node := {Timer, _}} <- [Running]],
+            New = erlang:send_after(Ms, self(), {holt_members, From, Export}),
+            Roll#roll{delayed = Running#{Node => {New, Export}}}
+    end.
 
 %% An excluded node cannot change the list by calling holt_cluster:join/2.
 -spec is_admitted(change(), holt_members:members()) -> boolean().
@@ -249,8 +262,7 @@ told(Pid, Theirs, Links, #roll{members = Members} = Roll) ->
         0 ->
             merge(Pid, Theirs, Links, Roll);
         Ms ->
-            ok = merge_later(Ms, Pid, Theirs),
-            {Links, Roll}
+            {Links, merge_later(Ms, Pid, Theirs, Roll)}
     end.
 
 %% A newcomer's list waits if it would remove this member or one of its peers.

@@ -106,7 +106,7 @@ listed(Instance, Present) ->
         {ok, Members} ->
             case holt_members:list(Members) of
                 auto -> Present;
-                List -> List
+                List -> List -- holt_members:postponed(Members)
             end;
         error ->
             Present
