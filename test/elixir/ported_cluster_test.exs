@@ -17,7 +17,8 @@ defmodule Holt.PortedClusterTest do
     set_members(a, nodes)
     Lab.await(fn -> members(new) == nodes end)
     set_members(new, [a, new])
-    assert members(new) == nodes
+    assert members(new) == [a, new]
+    assert effective_members(new) == nodes
     :ok = Test.heal(b, new)
     set_members(new, nodes)
     Lab.ready(nodes, [Lab.Dynamic])
@@ -42,7 +43,44 @@ defmodule Holt.PortedClusterTest do
     :ok = Test.cut(b, new)
     :ok = Test.heal(b, new)
     set_members(new, [a, new])
+    assert members(new) == [a, new]
     Lab.await(fn -> members(a) == [a, new] and Lab.alive([b]) == [] end)
+  end
+
+  test "a later list does not bring back a member whose removal waits" do
+    options = [children: [supervisor(members: [])]]
+    %{nodes: [a, b] = nodes} = Test.start_cluster(2, options)
+    set_members(a, [:"absent@127.0.0.1" | nodes])
+    Lab.await(fn -> length(members(b)) == 3 end)
+    set_members(b, nodes)
+    for _ <- 1..100, do: set_members(b, members(b))
+    assert members(b) == nodes
+    Lab.await(fn -> members(a) == nodes end, 30_000)
+  end
+
+  test "extra keys change neither the size limit nor the choice of UniformDistribution" do
+    tree = [supervisor(distribution_strategy: Lab.Ported, spec_bytes_max: 1000)]
+    %{nodes: [node]} = Test.start_cluster(1, children: tree)
+    book = Lab.book(node)
+    Lab.record_logs(node, book)
+    extra = %{prefer: [node], notes: String.duplicate("a", 1000)}
+    assert is_pid(start_child(node, Map.merge(Lab.Worker.child_spec(key: 1), extra)))
+    assert Lab.logs(book, "exceed spec_bytes_max") == [node]
+
+    members = for n <- 1..8, do: %{name: {Lab.Dynamic, :"n#{n}@host"}, status: :alive}
+    choose = &Holt.UniformDistribution.choose_node(&1, members)
+
+    for n <- 1..50 do
+      start = {Agent, :start_link, [n]}
+      spec = %{start: start, restart: :permanent, shutdown: 5000, type: :worker, modules: [Agent]}
+      options = %{ids: :generated, extra_keys: true}
+      {:ok, id, child} = :holt_child.parse(Map.put(spec, :tenant, n), options)
+      {_, stored} = :holt_child.decode(:holt_child.encode(:restarting, child))
+      for each <- [child, stored], do: assert(choose.(:holt_strategy.spec(id, each)) == choose.(spec))
+    end
+
+    # A strategy may pass keys of its own to be hashed.
+    assert length(Enum.uniq(for n <- 1..50, do: choose.(%{tenant: n}))) > 1
   end
 
   test "a strategy gets extra keys at a start and at the failover of a temporary child" do
@@ -88,6 +126,40 @@ defmodule Holt.PortedClusterTest do
         do: assert(Test.call(a, :sys, :get_state, [survivors[key]]) == nodes)
   end
 
+  test "a slow loser hides no other name, and gets its exit after its names are gone" do
+    tree = [{Holt.Registry, name: Lab.Names, members: :auto}, supervisor(members: :auto)]
+    options = [children: tree, env: [holt: [compat: :horde]]]
+    %{nodes: [a, b, c] = nodes} = Test.start_cluster(3, options)
+    Lab.ready(nodes, [Lab.Names, Lab.Dynamic])
+    :ok = Test.call(c, Holt.Cluster, :attributes, [Lab.Dynamic, [weight: 0]])
+    for key <- [:stops, :tree], do: start_child(c, Lab.Ported.spec(key))
+    :ok = Test.call(c, Holt.Cluster, :attributes, [Lab.Dynamic, [weight: 1]])
+    Lab.ready(nodes, [Lab.Names, Lab.Dynamic])
+    winners = Lab.alive([a, b])
+    :ok = Test.partition([a, b], [c])
+    Lab.await(fn -> length(Lab.alive([c])) == 2 end)
+    losers = Lab.alive([c])
+
+    name = Lab.Ported.via(:other)
+    {:ok, other} = Test.call(c, Agent, :start, [Map, :new, [], [name: name]])
+    holder = Test.call(c, Lab.Heal, :hold_keepers, [])
+    :ok = Test.heal()
+    Lab.await(fn -> Test.call(a, GenServer, :whereis, [name]) == other end, 20_000)
+    assert Lab.alive([c]) == losers
+
+    for {key, _} <- losers do
+      claims = Test.call(c, :holt_nif, :explain, [Lab.Names, key])
+      assert Enum.filter(claims, &(node(&1.pid) == c)) == []
+    end
+
+    Test.call(c, Process, :exit, [holder, :kill])
+    Lab.await(fn -> Lab.alive(nodes) == winners end)
+    assert [below: _, stops: _] = Enum.sort(winners)
+
+    for {_, pid} <- winners,
+        do: assert(Test.call(a, :sys, :get_state, [pid]) == Enum.sort([node(pid), c]))
+  end
+
   test "as in Horde, an instance without members is alone and waits for no peer" do
     tree = [{Holt.DynamicSupervisor, name: Lab.Dynamic, compat: :horde, settle_ms: 3_600_000}]
 
@@ -127,6 +199,11 @@ defmodule Holt.PortedClusterTest do
 
   defp set_members(node, nodes),
     do: :ok = Test.call(node, Holt.Cluster, :set_members, [Lab.Dynamic, nodes])
+
+  defp effective_members(node) do
+    {:ok, members} = Test.call(node, :holt_members, :load, [Lab.Dynamic])
+    Keyword.values(:holt_members.list(members))
+  end
 
   defp members(node), do: Keyword.values(Test.call(node, Holt.Cluster, :members, [Lab.Dynamic]))
 end
