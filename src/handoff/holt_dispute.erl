@@ -34,6 +34,7 @@
 
 -define(ASK_MS, 2000).
 -define(SETTLED_MS, 100).
+-define(RECORD_MS, 250).
 
 %% @doc Returns the record of the copy that requests are to reach.
 %%
@@ -88,7 +89,7 @@ are_copies(#{supervisor := Name, id := Id, keeper := Keeper}, Registry, Key, Riv
         #{supervisor := Other, id := Id} ->
             is_peer(Name, {Other, node(Rival)});
         Description when is_map(Description) ->
-            case lacks_record(Name, Description) of
+            case lacks_record(Name, Description) andalso still_lacks_record(Name, Description) of
                 true ->
                     true;
                 false ->
@@ -106,6 +107,13 @@ lacks_record(Name, #{supervisor := Other, id := OtherId, runs := {Pid, _}}) ->
     is_peer(Name, {Other, node(Pid)}) andalso holt_nif:child_get(Name, OtherId) =:= none;
 lacks_record(_Name, _Description) ->
     false.
+
+%% When two members meet, a name may arrive just before its child's record.  The loser would otherwise
+%% run until the registry asks again.
+-spec still_lacks_record(atom(), description()) -> boolean().
+still_lacks_record(Name, #{id := OtherId} = Description) ->
+    ok = holt_reservations:await_change(Name, OtherId, none, ?RECORD_MS),
+    lacks_record(Name, Description).
 
 -spec note_twin(Keeper :: pid(), twin() | none) -> ok.
 note_twin(_Keeper, none) ->

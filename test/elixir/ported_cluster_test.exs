@@ -160,6 +160,25 @@ defmodule Holt.PortedClusterTest do
         do: assert(Test.call(a, :sys, :get_state, [pid]) == Enum.sort([node(pid), c]))
   end
 
+  test "a conflict waits for the winner's record, and not for the registry's next check" do
+    tree = [{Holt.Registry, name: Lab.Names}, supervisor([])]
+    options = [children: tree, env: [holt: [compat: :horde]]]
+    %{nodes: [a, b] = nodes} = Test.start_cluster(2, options)
+    winner = start_child(b, Lab.Ported.spec(:stops))
+    start_child(a, Lab.Ported.spec(:stops))
+    [{id, _, _}] = Test.call(b, :holt_keepers, :all, [Lab.Dynamic])
+    replica = :holt_remote.process_name(Lab.Dynamic)
+    :ok = Test.call(b, :sys, :suspend, [replica])
+    set_members(a, nodes)
+    :ok = Test.call(a, Holt.Cluster, :set_members, [Lab.Names, nodes])
+
+    waiter = {{Lab.Dynamic, id, :_}, :_}
+    Lab.await(fn -> Test.call(a, :ets, :match_object, [:holt_wait, waiter]) != [] end, 30_000)
+    assert length(Lab.alive(nodes)) == 2
+    :ok = Test.call(b, :sys, :resume, [replica])
+    Lab.await(fn -> Lab.alive(nodes) == [stops: winner] end)
+  end
+
   test "as in Horde, an instance without members is alone and waits for no peer" do
     tree = [{Holt.DynamicSupervisor, name: Lab.Dynamic, compat: :horde, settle_ms: 3_600_000}]
 
