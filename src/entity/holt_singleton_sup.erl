@@ -89,7 +89,8 @@ mode(Options, Base, #{id := Id, child := Child}) ->
     ok = only(?OF_MEMBERS ++ ?OF_SUPERVISORS, Options),
     Name = holt_atom:derive("", Base, ".singleton"),
     %% Each node starts the child from its own specification, which may hold funs.
-    Spec = maps:merge(holt_extra_keys:remove(holt_child:to_spec(Child)), holt_extra_keys:read(Child)),
+    Standard = holt_extra_keys:remove(holt_child:to_spec(Child)),
+    Spec = maps:merge(Standard, holt_extra_keys:read(Child)),
     Static = Spec#{id => Id, start := {?MODULE, start_child, [Id]}},
     Supervisor = holt_node_filter:with_default_deny(Options#{name => Name, children => [Static]}),
     _ = ok(holt_child_options:parse(Supervisor)),

@@ -108,8 +108,8 @@ lacks_record(Name, #{supervisor := Other, id := OtherId, runs := {Pid, _}}) ->
 lacks_record(_Name, _Description) ->
     false.
 
-%% When two members meet, a name may arrive just before its child's record.  The loser would otherwise
-%% run until the registry asks again.
+%% When two members meet, a name may arrive just before its child's record.  The loser would
+%% otherwise run until the registry asks again.
 -spec still_lacks_record(atom(), description()) -> boolean().
 still_lacks_record(Name, #{id := OtherId} = Description) ->
     ok = holt_reservations:await_change(Name, OtherId, none, ?RECORD_MS),

@@ -97,8 +97,8 @@ note_loser(Pid, Ms) ->
 is_loser(Pid) ->
     lists:any(fun(Deadline) -> holt_deadline:left(Deadline) > 0 end, find({loser, Pid})).
 
-%% @doc Notes the registrations of a local loser until it exits.  Only the first note counts, because
-%% the names may be gone when a later one is made.
+%% @doc Notes the registrations of a local loser until it exits.  Only the first note counts,
+%% because the names may be gone when a later one is made.
 -spec note_registrations(Loser :: pid(), [holt_conflict_exit:registration()]) -> ok.
 note_registrations(Loser, Registrations) ->
     Row = {{registrations, Loser}, holt_deadline:new(?LIFETIME_MS), Registrations},

@@ -76,7 +76,9 @@ defmodule Holt.PortedClusterTest do
       options = %{ids: :generated, extra_keys: true}
       {:ok, id, child} = :holt_child.parse(Map.put(spec, :tenant, n), options)
       {_, stored} = :holt_child.decode(:holt_child.encode(:restarting, child))
-      for each <- [child, stored], do: assert(choose.(:holt_strategy.spec(id, each)) == choose.(spec))
+
+      for each <- [child, stored],
+          do: assert(choose.(:holt_strategy.spec(id, each)) == choose.(spec))
     end
 
     # A strategy may pass keys of its own to be hashed.
