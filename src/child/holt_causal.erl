@@ -15,7 +15,7 @@
 
 -export([new_table/0, sweep/0, note/1, note_own/1, history/1, inherit/1]).
 -export([versions/1, pending/1, await/1, release_names/1, release_names/2, await_release/1]).
--export([maps/0, is_ready/2, has_new_map/0, is_incomplete/1, catch_up/1]).
+-export([maps/0, is_ready/2, has_new_map/0, is_incomplete/1, catch_up/2]).
 -export([is_restoring/0, await_restored/0, flush/2]).
 
 -export_type([versions/0]).
@@ -224,8 +224,9 @@ await_restored() ->
     ok.
 
 %% @doc Waits until the local maps have all that a surviving member has from these lost nodes.
--spec catch_up(Lost :: [node()]) -> ok.
-catch_up(Lost) ->
+%% `Returned' has nodes that are back, although a map may have yet to see them.
+-spec catch_up(Lost :: [node()], Returned :: [node()]) -> ok.
+catch_up(Lost, Returned) ->
     Deadline = holt_deadline:new(?ASK_MS),
     Has = fun(Name, Actor, Seq, Survivor) ->
         fun() ->
@@ -237,9 +238,9 @@ catch_up(Lost) ->
     Requests = [
         {Name, Node, erpc:send_request(Node, holt_nif, info, [Peer])}
      || Name <- maps(),
-        Peers <- [holt_nif:members(Name)],
-        is_list(Peers),
-        {Peer, Node} <- Peers,
+        #{actors := Peers} <- [holt_nif:info(Name)],
+        #{member := {Peer, Node}, sight := Sight} <- Peers,
+        Sight =/= absent orelse lists:member(Node, Returned),
         lists:member(Node, nodes() -- Lost)
     ],
     _ = [

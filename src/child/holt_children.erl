@@ -16,7 +16,7 @@
     root := pid(),
     process := atom(),
     courier := atom(),
-    table | pids | settings | states => ets:tid(),
+    table | pids | settings | states | provisional => ets:tid(),
     atom() => term()
 }.
 

@@ -8,6 +8,7 @@
 %%   holt.my_sup.children.keepers   a keeper --> the id of its child
 %%   holt.my_sup.children.settings  facts that all keepers share
 %%   holt.my_sup.children.states    see holt_transfer
+%%   holt.my_sup.children.minority  see holt_provisional
 %% '''
 %%
 %% The root of the instance owns them, so the keepers outlive a crash of the scheduler.  When the
@@ -46,14 +47,15 @@
 
 %% @doc Returns the tables, and creates missing ones for the calling process.  Access by identifier
 %% saves the lock that access by name takes.
--spec new(Name :: atom()) -> #{table | pids | keepers | settings | states => ets:tid()}.
+-spec new(Name :: atom()) -> #{table | pids | keepers | settings | states | provisional => ets:tid()}.
 new(Name) ->
     #{
         table => table(Name, ".children", [{write_concurrency, true}]),
         pids => table(Name, ".children.pids", [ordered_set]),
         keepers => table(Name, ".children.keepers", [{write_concurrency, true}]),
         settings => table(Name, ".children.settings", [{read_concurrency, true}]),
-        states => table(Name, ".children.states", [])
+        states => table(Name, ".children.states", []),
+        provisional => table(Name, ".children.minority", [])
     }.
 
 -spec table(atom(), string(), [atom() | tuple()]) -> ets:tid().
@@ -70,7 +72,8 @@ table(Name) ->
 
 -spec bequeath(Name :: atom(), Heir :: pid()) -> ok.
 bequeath(Name, Heir) ->
-    Tables = maps:with([table, pids, keepers, settings, states], holt_children:config(Name)),
+    Keys = [table, pids, keepers, settings, states, provisional],
+    Tables = maps:with(Keys, holt_children:config(Name)),
     maps:foreach(fun(_, Table) -> true = ets:setopts(Table, {heir, Heir, none}) end, Tables).
 
 %% @doc Lets new children start under this scheduler.

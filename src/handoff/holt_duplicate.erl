@@ -6,7 +6,7 @@
 %% stops the process: the conflict itself, or a stop of the node that comes before it.
 -module(holt_duplicate).
 
--export([is_duplicate/0, note_loss/2]).
+-export([is_duplicate/0, note_loss/2, note_copy/1]).
 
 %% A supervisor whose child cannot get its name back gives up within the grace time and this margin.
 -define(ESCALATION_MS, 1000).
@@ -29,6 +29,11 @@ note_loss(Loser, GraceMs) ->
             ok
     end.
 
+%% @doc Notes that a child's process is stopped as a copy, even if this member gets the child back.
+-spec note_copy(pid()) -> ok.
+note_copy(Pid) ->
+    holt_marks:note_loser(Pid, holt_marks:lifetime_ms()).
+
 %% The calling process and those above it.  An ancestor with a local name is listed by that name.
 -spec lineage() -> [pid()].
 lineage() ->
@@ -41,12 +46,13 @@ resolve(Name) when is_atom(Name) -> whereis(Name);
 resolve(Other) -> Other.
 
 %% A record of this member that does not name the running process has come from the other copy,
-%% which was moved here.  Just after a start it does not name it either, but no gate is closed then.
+%% which was moved here or lost.  Just after a start it does not name it either, but no gate is
+%% closed then.
 -spec is_outranked(holt_lineage:child() | none) -> boolean().
 is_outranked(#{role := Role, supervisor := Name, id := Id}) when Role =/= starting ->
     case {holt_child:read(Name, Id), holt_keepers:process(Name, Id)} of
         {none, _} -> false;
-        {{here, {moving, _}, _}, [Pid]} -> holt_gate:is_closed(Pid);
+        {{here, Said, _}, [Pid]} when Said =/= Pid -> holt_gate:is_closed(Pid);
         {{here, _, _}, _} -> false;
         {{_Elsewhere, _, _}, _} -> true
     end;

@@ -53,7 +53,7 @@
     former => pid(),
     %% Until the next start succeeds, another copy's names may make it return `ignore'.
     doubts_ignore => true,
-    %% The process has lost its names, so it stops even if the winner is lost in the meantime.
+    %% The process is a duplicate, and stops even if the winner is lost in the meantime.
     dismissed => true,
     lost => holt_lineage:refusal(),
     dispute => holt_dispute:dispute(),
@@ -232,7 +232,7 @@ request(abandon, [], #data{life = Life} = Data) ->
 request(ended, [], #data{notes = Notes} = Data) ->
     request({review, stop}, [], Data#data{notes = maps:remove(backup, Notes)});
 request(dismissed, [], Data) ->
-    step(outranked, note(dismissed, true, Data));
+    step(outranked, holt_keeper_record:dismiss(Data));
 request(promote, [], #data{name = Name, id = Id, life = Life} = Data) ->
     ok = holt_name_rank:promote(Name, Id, holt_lifecycle:pid(Life)),
     Data;

@@ -42,11 +42,10 @@ timer_fired(Data) ->
 %% These actions change the keeper's state.  One that leads to an event at once is the last of its
 %% step, so no action of an earlier phase follows those of a later one.
 -spec perform(holt_lifecycle:action(), pid() | none, #data{}) -> #data{}.
+perform({place, conflict}, Pid, Data) ->
+    place(conflict, Pid, holt_keeper_record:note_conflict(Data));
 perform({place, Why}, Pid, Data) ->
-    case holt_keeper_record:place(Why, Pid, Data) of
-        {Placed, Move} -> task_done(Placed, Data#data{move = Move});
-        Place -> run(Place, Data)
-    end;
+    place(Why, Pid, Data);
 perform(prepare, _Pid, Data) ->
     case holt_keeper_start:prepare(Data) of
         prepared -> step(prepared, Data);
@@ -122,6 +121,13 @@ perform(pin, _Pid, Data) ->
 perform(Action, Pid, Data) ->
     _ = effect(Action, Pid, Data),
     Data.
+
+-spec place(holt_lifecycle:why(), pid() | none, #data{}) -> #data{}.
+place(Why, Pid, Data) ->
+    case holt_keeper_record:place(Why, Pid, Data) of
+        {Placed, Move} -> task_done(Placed, Data#data{move = Move});
+        Place -> run(Place, Data)
+    end.
 
 -spec effect(holt_lifecycle:action(), pid() | none, #data{}) -> term().
 effect(die, Pid, #data{name = Name}) ->

@@ -5,7 +5,7 @@
 
 -include("holt_keeper.hrl").
 
--export([adopt/2, spec/1, with_backup/2, review/2, place/3, pin/1, pause/2, change_groups/3]).
+-export([adopt/2, spec/1, with_backup/2, review/2, dismiss/1, note_conflict/1, place/3, pin/1, pause/2, change_groups/3]).
 -export([announce_static/3, depart/3, finish/1, report/3]).
 
 %% A child that moves again within this time takes along the versions of its previous move.
@@ -21,6 +21,7 @@ adopt(Name, Id) ->
     case {holt_child:is_presumed_dead(Record, holt_children:config(Name)), Record} of
         {false, {here, Said, Child}} ->
             ok = announce_static(Name, Id, Child),
+            _ = holt_child:is_entity(Child) orelse holt_provisional:add(Name, Id),
             #data{notes = Notes} = Data = adopt(Name, Id, Said, Child),
             Data#data{notes = Notes#{doubts_ignore => true}};
         {true, _} ->
@@ -89,7 +90,7 @@ review(Task, #data{name = Name, id = Id, life = Life, notes = Notes} = Data) ->
         {{here, Value, _, _, _, _, IsConfirmed}, true} ->
             {Said, Child} = holt_child:decode(Value),
             case is_rival(Said, Data) of
-                true -> {outranked, Data};
+                true -> {outranked, dismiss(Data)};
                 false -> {reassert(Said, Child, IsConfirmed, Data), Data}
             end;
         {{absent, _, _, _, _, _, _}, true} when Task =:= run ->
@@ -131,15 +132,38 @@ reassert(Said, Child, IsConfirmed, #data{name = Name, id = Id, life = Life} = Da
             end
     end.
 
-%% A move that this keeper has not seen, with a state or the versions of a saved one, comes from
-%% another copy.  That copy has won, and was moved here before this one had been stopped.
+%% Returns whether a record of this member comes from another copy.  That copy has won.  It was then
+%% moved here, or its node was lost, before this one had been stopped.
 -spec is_rival(holt_child:state(), #data{}) -> boolean().
 is_rival(_Said, #data{notes = #{dismissed := true}}) ->
     true;
+is_rival(Said, #data{life = Life}) when is_pid(Said) ->
+    not lists:member(holt_lifecycle:pid(Life), [Said, none]);
 is_rival(Said, #data{move = Move, life = Life}) ->
     Theirs = maps:with([state, held, versions], holt_child:move(Said)),
     Theirs =/= #{} andalso
         (is_pid(holt_lifecycle:pid(Life)) orelse Theirs =/= maps:with(maps:keys(Theirs), Move)).
+
+%% @doc Makes the process a duplicate for good, whatever the record says from now on.
+-spec dismiss(#data{}) -> #data{}.
+dismiss(#data{life = Life, notes = Notes} = Data) ->
+    _ = [holt_duplicate:note_copy(Pid) || Pid <- [holt_lifecycle:pid(Life)], is_pid(Pid)],
+    Data#data{notes = Notes#{dismissed => true}}.
+
+%% @doc Dismisses the process when its turn to stop has come, unless the record names it again.
+-spec note_conflict(#data{}) -> #data{}.
+note_conflict(#data{name = Name, id = Id} = Data) ->
+    case holt_child:read(Name, Id) of
+        {here, Said, _} ->
+            case is_rival(Said, Data) of
+                true -> dismiss(Data);
+                false -> Data
+            end;
+        {_Elsewhere, _, _} ->
+            dismiss(Data);
+        none ->
+            Data
+    end.
 
 %% @doc Chooses a member, or returns a task that does so if that may take time.
 -spec place(holt_lifecycle:why(), pid() | none, #data{}) -> Placed | fun(() -> Placed) when
@@ -155,7 +179,7 @@ place(Why, Pid, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) 
         case {Why, Record} of
             {start, {here, _, Child}} -> holt_placement:starts_here(Name, Child, Move);
             {start, _} -> true;
-            {conflict, {here, Said, _}} -> not is_rival(Said, Data);
+            {conflict, {_, _, _}} -> not is_map_key(dismissed, Notes);
             {balance, _} -> is_map_key(pinned, Notes) andalso pin(Data) =:= Data;
             _ -> false
         end,

@@ -58,21 +58,27 @@ remove_all(Rows, Sup, Registry) ->
     lists:foreach(fun(Row) -> dismiss(Row, Registry) end, Losers),
     lists:all(fun(Row) -> standing(Sup, Row) =:= other end, Others).
 
-%% A record of this member that does not name the running process has come from the winner, which
-%% was moved here.  But it looks the same just after a start, so only the keeper can tell.
 -spec standing(Supervisor :: atom(), row()) -> loser | undecided | other.
 standing(Sup, {Id, _Keeper, Doing}) ->
+    %% A review changes the record before the child ceases to be pending.
+    IsPending = holt_provisional:is_pending(Sup, Id),
     case holt_child:read(Sup, Id) of
-        {present, _, _} ->
-            loser;
-        {here, {moving, _}, _} when node(Doing) =:= node() ->
-            case is_process_alive(Doing) of
-                true -> undecided;
-                false -> other
-            end;
-        _ ->
-            other
+        none -> other;
+        {here, Said, _} -> own_standing(Doing, IsPending orelse Said =/= Doing);
+        {_Elsewhere, _, _} -> loser
     end.
+
+%% A record of this member that does not name the running process has come from the winner, which
+%% was moved here or lost.  But it looks the same just after a start, so only the keeper can tell.
+-spec own_standing(Doing :: pid() | atom(), IsInDoubt :: boolean()) -> loser | undecided | other.
+own_standing(Pid, true) when node(Pid) =:= node() ->
+    case {is_process_alive(Pid), holt_marks:is_loser(Pid)} of
+        {false, _} -> other;
+        {true, true} -> loser;
+        {true, false} -> undecided
+    end;
+own_standing(_Doing, _IsInDoubt) ->
+    other.
 
 %% The keeper is told first.  If the winner's node crashed now, it would otherwise go on with a
 %% nameless process.  The child may have a new keeper by now, so only this row's processes count.

@@ -11,8 +11,23 @@
 -spec process(Name :: atom(), Id :: term()) -> pid() | again | none.
 process(Name, Id) ->
     case holt_dispute:winning_record(Name, Id) of
-        unknown -> again;
-        Record -> process(Record)
+        unknown ->
+            again;
+        {present, _, {_, Owner}, _, _, Epoch, _} = Record when Epoch > 1 ->
+            case is_unchecked(Name, Owner) of
+                true -> again;
+                false -> process(Record)
+            end;
+        Record ->
+            process(Record)
+    end.
+
+%% A child that has changed its owner may be a stale copy there.
+-spec is_unchecked(Name :: atom(), Owner :: node()) -> boolean().
+is_unchecked(Name, Owner) ->
+    case holt_children:find_config(Name) of
+        {ok, Config} -> holt_lost_nodes:is_unchecked(Owner, Config);
+        error -> false
     end.
 
 %% @doc Does the same for a record that any node has read.

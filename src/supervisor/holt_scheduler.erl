@@ -55,6 +55,7 @@
     holt_patience,
     holt_placement,
     holt_probe,
+    holt_provisional,
     holt_readiness,
     holt_reports,
     holt_restarts,
@@ -64,7 +65,7 @@
     holt_value
 ]).
 
--type task() :: check | catch_up | judge | {heal, holt_deadline:deadline()}.
+-type task() :: check | catch_up | judge | {heal, holt_deadline:deadline()} | {return, node()}.
 
 -record(data, {
     name :: atom(),
@@ -284,6 +285,10 @@ handle(check, #data{name = Name} = Data) ->
         false -> run(check, fun() -> holt_readiness:check(Name) end, Data)
     end;
 handle({'DOWN', Monitor, process, _, _}, #data{name = Name, tasks = Tasks} = Data) ->
+    case Tasks of
+        #{Monitor := {return, Node}} -> ok = holt_lost_nodes:checked(Node, holt_children:config(Name));
+        #{} -> ok
+    end,
     %% A keeper may have asked while the last check was under way.
     Done = Data#data{tasks = maps:remove(Monitor, Tasks)},
     case holt_readiness:has_questions(Name) of
@@ -412,10 +417,8 @@ note_members(#data{name = Name, members = Before} = Data) ->
             ok = holt_lost_nodes:add(Active, holt_children:config(Name)),
             %% In a drain the ticks interrupt first starts, which are not jobs and cause none.
             Noted = handle(holding, handle(wake, Data#data{members = Members, takers = Takers})),
-            case holt_causal:maps() of
-                [] -> Noted;
-                _ -> update_maps(Before, Lost, Noted)
-            end
+            Joined = [Member || {Member, _, _} <- Members, not lists:keymember(Member, 1, Before)],
+            note_losses(Before, Lost, Joined, Noted)
     end.
 
 -spec members(Name :: atom()) -> [{holt_nif:member(), non_neg_integer(), binary()}].
@@ -426,15 +429,35 @@ members(Name) ->
     end.
 
 %% A child that starts after a change of members has to find its saved state in the maps.
--spec update_maps(Before :: list(), Lost :: [holt_nif:member()], #data{}) -> #data{}.
-update_maps([_Alone], _Lost, #data{members = [_, _ | _]} = Data) ->
-    %% The maps of a node that has been alone are as incomplete as new ones.
-    _ = holt_map_kind:note_start(),
-    Data;
-update_maps(_Before, [], Data) ->
-    Data;
-update_maps(_Before, Lost, Data) ->
-    run(catch_up, fun() -> holt_causal:catch_up([Node || {_, Node} <- Lost]) end, Data).
+-spec note_losses(Before :: list(), Lost :: Members, Joined :: Members, #data{}) -> #data{} when
+    Members :: [holt_nif:member()].
+note_losses(Before, Lost, Joined, #data{name = Name, tasks = Tasks} = Data) ->
+    Config = holt_children:config(Name),
+    LostNodes = [Node || {_, Node} <- Lost],
+    Returned = [Member || {_, Node} = Member <- Joined, holt_lost_nodes:is_unchecked(Node, Config)],
+    %% The end of an earlier check says nothing about the next return.
+    IsCurrent = fun(_, Task) -> not lists:member(Task, [{return, Node} || Node <- LostNodes]) end,
+    Checking = lists:foldl(fun check/2, Data#data{tasks = maps:filter(IsCurrent, Tasks)}, Returned),
+    case holt_causal:maps() of
+        [] ->
+            Checking;
+        _ ->
+            ok = holt_lost_nodes:add_unchecked(LostNodes, Config),
+            %% The maps of a node that has been alone are as incomplete as new ones.
+            _ = length(Before) =:= 1 andalso Joined =/= [] andalso holt_map_kind:note_start(),
+            case Lost ++ Returned of
+                [] -> Checking;
+                _ -> catch_up(LostNodes, Checking)
+            end
+    end.
+
+-spec check(Returned :: holt_nif:member(), #data{}) -> #data{}.
+check({_, Node} = Member, #data{name = Name} = Data) ->
+    run({return, Node}, fun() -> holt_provisional:await_peer(Name, Member) end, Data).
+
+-spec catch_up(Lost :: [node()], #data{}) -> #data{}.
+catch_up(Lost, #data{name = Name} = Data) ->
+    run(catch_up, fun() -> holt_provisional:review(Name, Lost) end, Data).
 
 %%--------------------------------------------------------------------
 %% Progress
@@ -466,7 +489,7 @@ tick(#data{name = Name, jobs = Before} = Data) ->
     Jobs = holt_jobs:tick(Before),
     Counts = holt_jobs:counts(Jobs),
     ok = holt_reports:queue(Name, Counts),
-    Ticked = interrupt_starts(Data#data{jobs = Jobs}),
+    Ticked = review_provisional(interrupt_starts(Data#data{jobs = Jobs})),
     Checked =
         case Counts of
             #{parked := 0, queued := 0} -> Ticked;
@@ -475,6 +498,19 @@ tick(#data{name = Name, jobs = Before} = Data) ->
     case holt_transfer:sweep(Name) orelse not holt_slow_starts:is_empty(Checked#data.starts) of
         true -> handle(holding, Checked);
         false -> Checked
+    end.
+
+%% The core gives no task when it confirms a claim, or when the voters change.
+-spec review_provisional(#data{}) -> #data{}.
+review_provisional(#data{name = Name} = Data) ->
+    case {holt_provisional:has_any(Name), holt_provisional:needs_review(Name)} of
+        {false, _} -> Data;
+        {true, false} -> handle(holding, Data);
+        {true, true} ->
+            case is_running(catch_up, Data) of
+                true -> handle(holding, Data);
+                false -> handle(holding, catch_up([], Data))
+            end
     end.
 
 -spec interrupt_starts(#data{}) -> #data{}.

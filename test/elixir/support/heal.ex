@@ -37,6 +37,7 @@ defmodule Lab.Heal do
   @doc "Makes the registries show a member at once, as `holtd` does."
   def admit_all, do: Enum.each(instances(), &:holt_nif.require_admission(&1, 0))
 
+  def provisional?, do: Enum.any?(supervisors(), &:holt_provisional.has_any/1)
   def confirmed?, do: claims(children()) -- [{node(), true}] == []
   def votes, do: Enum.uniq(Enum.map(supervisors(), &:holt_nif.census/1))
 end

@@ -1,0 +1,213 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Restarts a copy from a minority that has missed the map writes of a lost node.
+%%
+%% A child that a member starts without a majority is <em>provisional</em>.  When the netsplit
+%% heals, it normally loses to the copy that the majority has served.  If that copy's node is lost
+%% first, the provisional one wins, and would overwrite the newer state in the maps with its own.
+%% The maps show this: the heal brings writes of a node that is still lost.  The provisional copies
+%% then stop as duplicates, and their successors read the maps again.
+%%
+%% Until that is decided, the other side sends them no request.  It waits for {@link await_peer/2}
+%% before a call by id, and for {@link holt_admission} before it shows their names.
+-module(holt_provisional).
+
+-export([add/2, is_pending/2, has_any/1, needs_review/1, review/2, await_peer/2]).
+%% For other nodes
+-export([await/3]).
+
+%% A peer that has not decided by then gets its requests in any case.
+-define(LIMIT_MS, 30000).
+%% In a partial netsplit a peer may never see all members that this one does.
+-define(GREET_MS, 3000).
+
+%% The members that were absent when the provisional children started, and the maps' versions of the
+%% writers on their nodes.
+-record(loss, {absent = [] :: [holt_nif:actor()], writes = #{} :: writes()}).
+
+-type writes() :: #{{Map :: atom(), holt_nif:actor()} => non_neg_integer()}.
+-type row() :: {Id :: term(), Keeper :: pid()}.
+-type config() :: holt_children:config().
+
+%% @doc Notes the calling keeper's child, which it is about to start, if that is provisional.
+-spec add(Name :: atom(), Id :: term()) -> ok.
+add(Name, Id) ->
+    #{provisional := Table} = Config = holt_children:config(Name),
+    try
+        map_size((loss(Config))#loss.writes) > 0 andalso not has_majority(Name) andalso
+            ets:insert(Table, {Id, self()})
+    of
+        _ -> ok
+    catch
+        %% The table ends with its instance.
+        error:badarg -> ok
+    end.
+
+%% @doc Returns whether a child is provisional, and a review is about to decide on it.
+-spec is_pending(Name :: atom(), Id :: term()) -> boolean().
+is_pending(Name, Id) ->
+    needs_review(Name) andalso ets:member(map_get(provisional, holt_children:config(Name)), Id).
+
+-spec has_any(Name :: atom()) -> boolean().
+has_any(Name) ->
+    Size = ets:info(map_get(provisional, holt_children:config(Name)), size),
+    is_integer(Size) andalso Size > 0.
+
+-spec needs_review(Name :: atom()) -> boolean().
+needs_review(Name) ->
+    has_any(Name) andalso has_majority(Name).
+
+-spec has_majority(Name :: atom()) -> boolean().
+has_majority(Name) ->
+    case holt_nif:census(Name) of
+        {Voters, Present} when is_integer(Voters) -> 2 * Present > Voters;
+        {invalid, _} -> false
+    end.
+
+%%--------------------------------------------------------------------
+%% The review
+
+%% @doc Waits until the maps have caught up with the lost nodes, and then decides on the provisional
+%% children.  Runs in a task of the scheduler, which admits no start meanwhile.
+-spec review(Name :: atom(), JustLost :: [node()]) -> ok.
+review(Name, JustLost) ->
+    Config = holt_children:config(Name),
+    %% A member that comes during the wait may confirm claims, and have writes that the maps lack.
+    %% So the claims are read before the members.
+    {Open, Decided} = lists:partition(fun(Row) -> is_open(Name, Row) end, rows(Config)),
+    {Survivors, Missing} = members(Name),
+    ok = holt_causal:catch_up(lost_nodes(JustLost, Survivors, Missing), maps:values(Survivors)),
+    {Present, Absent} = members(Name),
+    Writes = writes(lost_nodes(JustLost, Present, Absent)),
+    Before = loss(Config),
+    case has_missed(Before, Present, Writes) of
+        true -> lists:foreach(fun(Row) -> restart(Config, Row) end, Open ++ Decided);
+        false -> lists:foreach(fun(Row) -> remove(Config, Row) end, Decided)
+    end,
+    Now = #loss{absent = maps:keys(Absent), writes = Writes},
+    case has_any(Name) of
+        true -> holt_keepers:set_fact(Config, loss, extend(Before, Now));
+        false -> holt_keepers:set_fact(Config, loss, Now)
+    end.
+
+%% A member that has returned may be lost again before its claims are restored.
+-spec extend(#loss{}, #loss{}) -> #loss{}.
+extend(#loss{absent = Earlier, writes = Known}, #loss{absent = Absent, writes = Writes}) ->
+    #loss{absent = lists:usort(Earlier ++ Absent), writes = maps:merge(Writes, Known)}.
+
+-spec rows(config()) -> [row()].
+rows(#{provisional := Table}) ->
+    try
+        ets:tab2list(Table)
+    catch
+        error:badarg -> []
+    end.
+
+%% Returns whether the child runs, and a former owner may yet restore its claim or be lost again.
+-spec is_open(Name :: atom(), row()) -> boolean().
+is_open(Name, {Id, _Keeper}) ->
+    case holt_nif:child_get(Name, Id) of
+        {here, _, _, _, _, _, false} -> holt_keepers:process(Name, Id) =/= [];
+        _ -> false
+    end.
+
+-spec members(Name :: atom()) -> {Present :: Members, Absent :: Members} when
+    Members :: #{holt_nif:actor() => node()}.
+members(Name) ->
+    All = [Actor || #{actors := Actors} <- [holt_nif:info(Name)], Actor <- Actors],
+    {Absent, Present} = lists:partition(fun(#{sight := Sight}) -> Sight =:= absent end, All),
+    Nodes = fun(Actors) ->
+        maps:from_list([{Actor, Node} || #{actor := Actor, member := {_, Node}} <- Actors])
+    end,
+    {Nodes(Present), Nodes(Absent)}.
+
+%% A node that has restarted under its name is both absent and present.
+-spec lost_nodes(JustLost :: [node()], Present :: map(), Absent :: map()) -> [node()].
+lost_nodes(JustLost, Present, Absent) ->
+    lists:usort(JustLost ++ (maps:values(Absent) -- maps:values(Present))).
+
+%% A node whose supervisor alone has stopped goes on writing.
+-spec writes(Lost :: [node()]) -> writes().
+writes(Lost) ->
+    Unreachable = [Node || Node <- Lost, not holt_remote:is_linked(Node)],
+    maps:from_list([
+        {{Map, Actor}, Seq}
+     || Map <- holt_causal:maps(),
+        #{actors := Actors} <- [holt_nif:info(Map)],
+        #{actor := Actor, member := {_, Node}, version := Seq} <- Actors,
+        lists:member(Node, Unreachable)
+    ]).
+
+-spec loss(config()) -> #loss{}.
+loss(Config) ->
+    case holt_keepers:fact(Config, loss) of
+        none -> #loss{};
+        Loss -> Loss
+    end.
+
+%% Unless a member has returned, late writes come only from `holtd', and are no reason to restart
+%% children that have run since.  A writer that is not known has joined the other side.
+-spec has_missed(#loss{}, Present :: map(), writes()) -> boolean().
+has_missed(#loss{absent = Absent, writes = Known}, Present, Writes) ->
+    IsNewer = fun({Writer, Seq}) -> Seq > maps:get(Writer, Known, 0) end,
+    maps:with(Absent, Present) =/= #{} andalso lists:any(IsNewer, maps:to_list(Writes)).
+
+%% The record must not name the process any more, even if that is slow to stop.  The keeper is told
+%% first, so that it does not write the process there again.
+-spec restart(config(), row()) -> ok.
+restart(#{name := Name} = Config, {Id, Keeper} = Row) ->
+    case {holt_keepers:find(Name, Id), holt_child:read(Name, Id)} of
+        {{ok, Keeper}, {here, Said, Child}} ->
+            ok = holt_keeper:notify(Keeper, dismissed),
+            lists:foreach(fun holt_duplicate:note_copy/1, holt_keepers:process(Name, Id)),
+            Waiting = holt_child:moving(line, #{}),
+            _ = is_pid(Said) andalso holt_child:write(Name, Id, Waiting, Child, false),
+            remove(Config, Row);
+        _ ->
+            remove(Config, Row)
+    end.
+
+-spec remove(config(), row()) -> ok.
+remove(#{provisional := Table}, Row) ->
+    try ets:delete_object(Table, Row) of
+        true -> ok
+    catch
+        error:badarg -> ok
+    end.
+
+%%--------------------------------------------------------------------
+%% The other side
+
+%% @doc Waits until a member that has returned has decided on its provisional children, and this
+%% member has its records.
+-spec await_peer(Name :: atom(), holt_nif:member()) -> ok.
+await_peer(Name, {Peer, Node}) ->
+    Deadline = holt_deadline:new(?LIMIT_MS),
+    {Present, _Absent} = members(Name),
+    try holt_remote:rpc(Node, ?MODULE, await, [Peer, maps:keys(Present), ?LIMIT_MS], ?LIMIT_MS) of
+        {Actor, Seq} when is_integer(Seq) ->
+            _ = holt_replica:wait(Name, {reached, Node, Actor, Seq}, holt_deadline:left(Deadline)),
+            ok;
+        {invalid, _} ->
+            ok
+    catch
+        exit:_EarlierReleaseOrNoConnection -> ok
+    end.
+
+%% @private
+%% The other side counts towards a majority only when its members have greeted and answered.
+-spec await(Name :: atom(), OtherSide :: [holt_nif:actor()], Ms :: pos_integer()) ->
+    {holt_nif:actor(), non_neg_integer()} | holt_nif:invalid().
+await(Name, OtherSide, Ms) ->
+    Deadline = holt_deadline:new(Ms),
+    HasMet = fun() -> OtherSide -- maps:keys(element(1, members(Name))) =:= [] orelse again end,
+    IsDecided = fun() -> not needs_review(Name) orelse again end,
+    case has_any(Name) of
+        true ->
+            _ = holt_deadline:poll(HasMet, holt_deadline:new(?GREET_MS), false),
+            _ = holt_replica:barrier(Name, holt_deadline:left(Deadline)),
+            _ = holt_deadline:poll(IsDecided, Deadline, false),
+            holt_nif:version(Name);
+        false ->
+            holt_nif:version(Name)
+    end.
