@@ -47,7 +47,8 @@
 
 %% @doc Returns the tables, and creates missing ones for the calling process.  Access by identifier
 %% saves the lock that access by name takes.
--spec new(Name :: atom()) -> #{table | pids | keepers | settings | states | provisional => ets:tid()}.
+-spec new(Name :: atom()) ->
+    #{table | pids | keepers | settings | states | provisional => ets:tid()}.
 new(Name) ->
     #{
         table => table(Name, ".children", [{write_concurrency, true}]),

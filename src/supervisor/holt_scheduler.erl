@@ -285,10 +285,7 @@ handle(check, #data{name = Name} = Data) ->
         false -> run(check, fun() -> holt_readiness:check(Name) end, Data)
     end;
 handle({'DOWN', Monitor, process, _, _}, #data{name = Name, tasks = Tasks} = Data) ->
-    case Tasks of
-        #{Monitor := {return, Node}} -> ok = holt_lost_nodes:checked(Node, holt_children:config(Name));
-        #{} -> ok
-    end,
+    ok = task_ended(maps:get(Monitor, Tasks, none), Name),
     %% A keeper may have asked while the last check was under way.
     Done = Data#data{tasks = maps:remove(Monitor, Tasks)},
     case holt_readiness:has_questions(Name) of
@@ -320,6 +317,10 @@ handle({offer, _, _, _} = Offer, Data) ->
     handle_job(Offer, pause_while_restoring(Data));
 handle(Message, Data) ->
     handle_job(Message, Data).
+
+-spec task_ended(task() | none, Name :: atom()) -> ok.
+task_ended({return, Node}, Name) -> holt_lost_nodes:checked(Node, holt_children:config(Name));
+task_ended(_Other, _Name) -> ok.
 
 -spec handle_job(term(), #data{}) -> #data{}.
 handle_job(Message, #data{jobs = Jobs, takers = Takers} = Data) ->
@@ -503,14 +504,11 @@ tick(#data{name = Name, jobs = Before} = Data) ->
 %% The core gives no task when it confirms a claim, or when the voters change.
 -spec review_provisional(#data{}) -> #data{}.
 review_provisional(#data{name = Name} = Data) ->
-    case {holt_provisional:has_any(Name), holt_provisional:needs_review(Name)} of
-        {false, _} -> Data;
-        {true, false} -> handle(holding, Data);
-        {true, true} ->
-            case is_running(catch_up, Data) of
-                true -> handle(holding, Data);
-                false -> handle(holding, catch_up([], Data))
-            end
+    IsDue = holt_provisional:needs_review(Name) andalso not is_running(catch_up, Data),
+    case holt_provisional:has_any(Name) of
+        true when IsDue -> handle(holding, catch_up([], Data));
+        true -> handle(holding, Data);
+        false -> Data
     end.
 
 -spec interrupt_starts(#data{}) -> #data{}.
