@@ -40,7 +40,9 @@ new(Ms, Began, Now) ->
 next(Messages, Now, #patience{earliest_end = Earliest, latest_end = Latest} = Patience) ->
     StuckAt =
         case Patience of
-            _ when Messages =:= 0 -> Now;
+            #patience{messages = 0} when Messages =:= 0 -> Now;
+            %% The process has taken its last message, and may be about to answer it.
+            _ when Messages =:= 0 -> Now + ?MEASURE_MS;
             #patience{messages = Before} when Messages < Before -> Now + ?STUCK_MS;
             #patience{stuck_at = At} -> At
         end,

@@ -61,6 +61,22 @@ defmodule Holt.CopiesTest do
     end)
   end
 
+  test "a duplicate is not listed as running while it waits for its removal" do
+    %{nodes: [a, b, c] = nodes} = Lab.cluster(3, children: Lab.tree())
+    Lab.ready(nodes, Lab.instances())
+    :ok = Test.partition([a, b], [c])
+    for node <- [a, c], k <- 1..20, do: {:ok, _} = start_child(node, key: k, name: via(k))
+    scheduler = Test.call(c, :holt_children, :process_name, [Lab.Dynamic])
+    :ok = Test.heal()
+    Lab.ready(nodes, [Lab.Dynamic])
+    :ok = Test.call(c, :sys, :suspend, [scheduler])
+    Lab.await(fn -> length(Lab.alive(nodes)) == 20 end)
+
+    active = fn -> Test.call(a, Holt.DynamicSupervisor, :count_children, [Lab.Dynamic]).active end
+    Lab.await(fn -> with 20 <- active.(), do: true end)
+    :ok = Test.call(c, :sys, :resume, [scheduler])
+  end
+
   for event <- [:shutdown, :kill] do
     test "a new child does not take the name of one that is between processes after a #{event}" do
       %{nodes: [a, _, c] = nodes} = Lab.cluster(3, children: Lab.tree())

@@ -64,12 +64,10 @@ defmodule Holt.LostWinnerTest do
     Lab.await(fn -> Test.call(c, Lab.Heal, :claims, [children]) == [{b, true}] end)
     :ok = Test.partition([a, c], [b])
     Lab.await(fn -> not List.keymember?(Test.call(c, Lab.Heal, :claims, [children]), b, 0) end)
-    losers = Lab.alive([c])
+    losers = Enum.filter(Lab.alive([c]), fn {key, _} -> key in keys end)
     Test.call(c, Process, :exit, [holder, :kill])
 
-    Lab.await(fn ->
-      Enum.filter(losers -- losers -- Lab.alive([c]), &(elem(&1, 0) in keys)) == []
-    end)
+    Lab.await(fn -> Lab.alive([c]) -- losers == Lab.alive([c]) end)
 
     assert_saved([a, c], keys, fn -> :ok end)
   end
