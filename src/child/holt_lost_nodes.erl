@@ -17,10 +17,19 @@
 
 -type config() :: holt_children:config().
 
-%% @doc Runs in the scheduler.
--spec add([node()], config()) -> ok.
-add(New, Config) ->
-    add(lost_nodes, New, Config).
+%% @doc Runs in the scheduler, which may not have seen that a member was draining for a stop.  The
+%% core does not list a member that has stopped as absent.
+-spec add(Gone :: [holt_nif:member()], config()) -> ok.
+add([], _Config) ->
+    ok;
+add(Gone, #{name := Name} = Config) ->
+    Lost = [
+        Node
+     || #{actors := Actors} <- [holt_nif:info(Name)],
+        #{member := {_, Node} = Member, sight := absent} <- Actors,
+        lists:member(Member, Gone)
+    ],
+    add(lost_nodes, lists:usort(Lost), Config).
 
 %% @doc Runs in the scheduler.
 -spec add_unchecked([node()], config()) -> ok.

@@ -414,7 +414,7 @@ note_members(#data{name = Name, members = Before} = Data) ->
             Lost = [Member || {Member, _, _} <- Before, not lists:keymember(Member, 1, Members)],
             ok = holt_readiness:reset(Name, Lost),
             Takers = [Member || {Member, Weight, _} <- Members, Weight > 0],
-            Active = [Node || {_, Node} = Member <- Lost, lists:member(Member, Data#data.takers)],
+            Active = [Member || Member <- Lost, lists:member(Member, Data#data.takers)],
             ok = holt_lost_nodes:add(Active, holt_children:config(Name)),
             %% In a drain the ticks interrupt first starts, which are not jobs and cause none.
             Noted = handle(holding, handle(wake, Data#data{members = Members, takers = Takers})),

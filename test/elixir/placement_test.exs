@@ -31,6 +31,27 @@ defmodule Holt.PlacementTest do
         do: Lab.await(fn -> Test.call(d, Holt.Supervisor, :which_children, [name]) == [] end)
   end
 
+  test "a member that has stopped is no reason to repeat an ignored start for longer" do
+    %{nodes: [a, stopped, crashed] = nodes} = Lab.cluster(3)
+    spec = Map.put(Holt.Supervisor.child_spec(name: Lab.Unique), :restart, :temporary)
+    for node <- nodes, do: Test.call(node, DynamicSupervisor, :start_child, [Lab.Local, spec])
+    Lab.ready(nodes, [Lab.Unique])
+    config = Test.call(a, :holt_children, :config, [Lab.Unique])
+
+    # The scheduler reports a member like this if it has missed the drain.
+    may_hold_names? = fn node ->
+      Lab.await(fn -> {Lab.Unique, node} not in Test.call(a, :holt_nif, :members, [Lab.Unique]) end)
+      :ok = Test.call(a, :holt_lost_nodes, :add, [[{Lab.Unique, node}], config])
+      Test.call(a, :holt_lost_nodes, :may_hold_names, [config])
+    end
+
+    :ok = Test.call(stopped, Holt.Supervisor, :stop, [Lab.Unique])
+    refute may_hold_names?.(stopped)
+    root = Test.call(crashed, Process, :whereis, [Lab.Unique])
+    Test.call(crashed, Process, :exit, [root, :kill])
+    assert may_hold_names?.(crashed)
+  end
+
   test "a first start that overruns start_ms is tried on another member" do
     %{nodes: [a, b]} = Lab.cluster(2, default: [start_ms: 1000, redistribution: :passive])
     Lab.set(b, :init_ms, :infinity)
