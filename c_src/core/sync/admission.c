@@ -31,6 +31,7 @@ void
 holt__admission_begin(struct holt_replica *replica, struct holt_actor *actor,
                       uint64_t now_ms)
 {
+  holt_presence_of(actor)->admitted = 0;
   if (replica->admission_ms != 0 &&
       may_come_from_a_netsplit(replica, actor, now_ms)) {
     holt_presence_of(actor)->admit_ms = now_ms + replica->admission_ms;
@@ -41,7 +42,7 @@ uint64_t
 holt__hidden_until_ms(const struct holt_actor *actor)
 {
   const struct holt_presence *const presence = holt_presence_of(actor);
-  const bool has_written = actor->wanted_version != 0;
+  const bool has_written = actor->wanted_version != 0 || actor->row_count != 0;
   return has_written && presence->admit_ms > presence->hold_ms
            ? presence->admit_ms
            : presence->hold_ms;
@@ -67,8 +68,7 @@ holt_replica_admit(struct holt_replica *replica, const struct holt_time *now,
   }
   struct holt_actor *const actor = holt_rows_actor(&replica->rows, id);
   holt_presence_of(actor)->admit_ms = 0;
-  if (version > actor->wanted_version) {
-    actor->wanted_version = version;
-  }
+  /* Not in wanted_version, which a hello that is on its way would lower. */
+  holt_presence_of(actor)->admitted = version;
   holt__actor_show(replica, actor, now);
 }

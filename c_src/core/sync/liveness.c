@@ -467,6 +467,7 @@ holt__actor_show(struct holt_replica *replica, struct holt_actor *actor,
    * it; or nothing yet, and its rows come in as they come. */
   const bool fresh = actor->cursor == 0 && actor->row_count == 0;
   if (!actor->shown && now->mono_ms >= holt__hidden_until_ms(actor) &&
+      actor->version >= holt_presence_of(actor)->admitted &&
       (fresh || caught_up || holt_mutant(GHOSTS))) {
     holt_rows_show(&replica->rows, actor, true);
     holt_presence_of(actor)->shown_at_ms = now->mono_ms;

@@ -71,6 +71,7 @@ struct holt_presence {
   uint64_t shown_at_ms;        /* When it was shown last. */
   uint64_t hold_ms;            /* Not to be shown again before. */
   uint64_t admit_ms;           /* Nor before this, unless it is admitted. */
+  uint64_t admitted;           /* Nor before the copy has this version. */
   uint64_t release_ms;         /* It has ended, and is forgotten then. */
   uint64_t silent_ms;          /* It went silent, and may run until then; */
   uint64_t reported_ms;        /* the same, going by the vectors of peers. */
