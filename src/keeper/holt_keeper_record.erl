@@ -137,12 +137,32 @@ reassert(Said, Child, IsConfirmed, #data{name = Name, id = Id, life = Life} = Da
 -spec is_rival(holt_child:state(), #data{}) -> boolean().
 is_rival(_Said, #data{notes = #{dismissed := true}}) ->
     true;
-is_rival(Said, #data{life = Life}) when is_pid(Said) ->
-    not lists:member(holt_lifecycle:pid(Life), [Said, none]);
+is_rival(Said, #data{name = Name, life = Life}) when is_pid(Said) ->
+    case holt_lifecycle:pid(Life) of
+        Pid when Pid =:= Said; Pid =:= none -> false;
+        Pid -> not is_renamed(Said, Pid, Name)
+    end;
 is_rival(Said, #data{move = Move, life = Life}) ->
     Theirs = maps:with([state, held, versions], holt_child:move(Said)),
     Theirs =/= #{} andalso
         (is_pid(holt_lifecycle:pid(Life)) orelse Theirs =/= maps:with(maps:keys(Theirs), Move)).
+
+%% After distribution has started or stopped, the record has the process under the node's former
+%% name.  Its number is the same, but so may be that of a process on a peer.
+-spec is_renamed(Said :: pid(), pid(), Name :: atom()) -> boolean().
+is_renamed(Said, Pid, Name) ->
+    [_, SaidNumber] = string:split(pid_to_list(Said), "."),
+    [_, Number] = string:split(pid_to_list(Pid), "."),
+    SaidNumber =:= Number andalso not lists:member(node(Said), peer_nodes(Name)).
+
+-spec peer_nodes(Name :: atom()) -> [node()].
+peer_nodes(Name) ->
+    [
+        Node
+     || #{actors := Actors} <- [holt_nif:info(Name)],
+        #{member := {_, Node}} <- Actors,
+        Node =/= node()
+    ].
 
 %% @doc Makes the process a duplicate for good, whatever the record says from now on.
 -spec dismiss(#data{}) -> #data{}.
