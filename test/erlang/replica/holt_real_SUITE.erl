@@ -24,6 +24,9 @@
 %% log of deaths, and what its allocators keep.
 -define(CHURN, 10000).
 -define(FROZEN_BYTES_MAX, 32 bsl 20).
+%% In a partial netsplit, a node that pauses for longer than `probe_ms' is rightly hidden. The five
+%% VMs of a case share two processors with another suite, so the default of 500 ms is too short.
+-define(SLOW_PROBES, #{probe_ms => 4000, vouch_ms => 16000}).
 
 all() ->
     [
@@ -55,7 +58,7 @@ suite() ->
 
 %% Any two lose each other, again and again, the daemon among them: a third one sees both.
 partial_cuts_split_no_names(Config) ->
-    with_world(Config, 3, #{}, fun(World) ->
+    with_world(Config, 3, ?SLOW_PROBES, fun(World) ->
         #{nodes := Nodes, daemons := [Daemon]} = World,
         Stable = register_stable(World),
         _ = [await_found(At, Stable, World) || At <- Nodes],
@@ -93,7 +96,7 @@ halves_meet_again(Config) ->
 
 %% No Erlang node has links with both halves: it is by the daemon's word that they are whole.
 daemon_sees_both_halves(Config) ->
-    with_world(Config, 4, #{}, fun(World) ->
+    with_world(Config, 4, ?SLOW_PROBES, fun(World) ->
         #{nodes := [A, B, C, D] = Nodes, daemons := [Daemon]} = World,
         Stable = register_stable(World),
         _ = [await_found(At, Stable, World) || At <- Nodes],
@@ -320,7 +323,8 @@ with_world(Config, Count, Options, Fun) ->
     _ = rand:seed(exsss, Seed),
     ct:pal("seed ~b, record in ~ts", [Seed, Dir]),
     %% Whoever comes and goes so often would wait for long.
-    Instance = #{name => Reg, vector_interval_ms => 200, flap_ms_max => 500},
+    Timeouts = maps:with([probe_ms, vouch_ms], Options),
+    Instance = Timeouts#{name => Reg, vector_interval_ms => 200, flap_ms_max => 500},
     Clocks = maps:with([clock_offset_ms, env], Options),
     Cluster = holt_test:start_cluster(Count, Clocks#{
         holtd => 1, instances => [Instance], seed => Seed
@@ -460,7 +464,10 @@ await_found(At, Stable, World) ->
 nothing_missed(Watchers) ->
     Seen = [holt_ct:missed(Watcher) || Watcher <- Watchers],
     ct:pal("looked ~w times", [[Rounds || {_, Rounds} <- Seen]]),
-    Missing = lists:append([maps:to_list(Missed) || {Missed, _} <- Seen]),
+    Missing = [
+        {At, Key, Ms}
+     || {{At, _}, {Missed, _}} <- lists:zip(Watchers, Seen), {Key, Ms} <- maps:to_list(Missed)
+    ],
     Missing =:= [] orelse
         holt_ct_watch:violation({missing, length(Missing), lists:sublist(Missing, 3)}).
 
