@@ -27,6 +27,7 @@ defmodule Holt.DeploysTest do
     lost = Enum.count(pids, fn {_, pid} -> node(pid) == a end)
     assert Enum.frequencies(Lab.notes(book)) == %{nil => 60, 2 => lost}
     :ok = Test.kill(b)
+    Lab.await(fn -> length(Test.call(c, Holt.Cluster, :members, [Lab.Saved])) == 1 end)
     alone = fn -> Test.call(c, Holt.Crdt, :await_replication, [Lab.Saved, 60_000]) end
     assert alone.() == {:error, :no_peers}
   end

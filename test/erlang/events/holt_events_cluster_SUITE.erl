@@ -362,6 +362,8 @@ contested_name_after_a_cut(Config) ->
     ok = heal(Config),
     ok = await_name(Nodes, Reg, key, Newer),
     holt_ct:wait_until(fun() -> replayed(OfA) =:= #{key => {Newer, newer}} end),
+    %% The subscriber looks the name up at `member_up', so the event of the name may come later.
+    holt_ct:wait_until(fun() -> length(of_names(OfA)) > 1 end),
     ?assertEqual(
         [
             {initial, key, {Older, older}},
