@@ -3,12 +3,10 @@
 %% @doc Remembers the nodes that a supervisor has lost without a stop.
 %%
 %% Such a node may run copies of children.  While it is connected, a registry that is not holt's may
-%% list them under the children's names.  It is <em>unchecked</em> until it has returned and has
-%% decided on its provisional children ({@link holt_provisional}).
+%% list them under the children's names.
 -module(holt_lost_nodes).
 
 -export([add/2, note_returns/1, may_hold_names/1]).
--export([add_unchecked/2, checked/2, is_unchecked/2]).
 
 %% Most lost nodes have crashed and never return, so only the latest are remembered.
 -define(LOST_MAX, 32).
@@ -29,23 +27,8 @@ add(Gone, #{name := Name} = Config) ->
         #{member := {_, Node} = Member, sight := absent} <- Actors,
         lists:member(Member, Gone)
     ],
-    add(lost_nodes, lists:usort(Lost), Config).
-
-%% @doc Runs in the scheduler.
--spec add_unchecked([node()], config()) -> ok.
-add_unchecked(New, Config) ->
-    add(unchecked_nodes, New, Config).
-
-%% @doc Runs in the scheduler.
--spec checked(node(), config()) -> ok.
-checked(Node, #{name := Name} = Config) ->
-    Left = lists:delete(Node, list(unchecked_nodes, Config)),
-    ok = holt_keepers:set_fact(Config, unchecked_nodes, Left),
-    holt_wait:wake_all(Name).
-
--spec is_unchecked(node(), config()) -> boolean().
-is_unchecked(Node, Config) ->
-    lists:member(Node, list(unchecked_nodes, Config)).
+    Latest = lists:usort(Lost) ++ (lost(Config) -- Lost),
+    holt_keepers:set_fact(Config, lost_nodes, lists:sublist(Latest, ?LOST_MAX)).
 
 %% @doc Runs in the scheduler.
 -spec note_returns(config()) -> ok.
@@ -67,17 +50,9 @@ may_hold_names(Config) ->
         Deadline -> IsConnected orelse holt_deadline:left(Deadline) > 0
     end.
 
--spec add(lost_nodes | unchecked_nodes, [node()], config()) -> ok.
-add(Key, New, Config) ->
-    holt_keepers:set_fact(Config, Key, lists:sublist(New ++ (list(Key, Config) -- New), ?LOST_MAX)).
-
 -spec lost(config()) -> [node()].
 lost(Config) ->
-    list(lost_nodes, Config).
-
--spec list(lost_nodes | unchecked_nodes, config()) -> [node()].
-list(Key, Config) ->
-    case holt_keepers:fact(Config, Key) of
+    case holt_keepers:fact(Config, lost_nodes) of
         none -> [];
         Nodes -> Nodes
     end.

@@ -9,10 +9,12 @@
 %% then stop as duplicates, and their successors read the maps again.
 %%
 %% Until that is decided, the other side sends them no request.  It waits for {@link await_peer/2}
-%% before a call by id, and for {@link holt_admission} before it shows their names.
+%% before a call by id, and for {@link holt_admission} before it shows their names.  A member that
+%% looks new may have joined the minority, so it is checked like one that returns.
 -module(holt_provisional).
 
--export([add/2, is_pending/2, has_any/1, needs_review/1, review/2, await_peer/2]).
+-export([add/2, is_pending/2, has_any/1, needs_review/1, review/2, has_absent/1]).
+-export([await_peer/2, set_checked/3, is_checked/2]).
 %% For other nodes
 -export([await/3]).
 
@@ -34,13 +36,28 @@
 add(Name, Id) ->
     #{provisional := Table} = Config = holt_children:config(Name),
     try
-        map_size((loss(Config))#loss.writes) > 0 andalso not has_majority(Name) andalso
+        not has_majority(Name) andalso map_size((current_loss(Config))#loss.writes) > 0 andalso
             ets:insert(Table, {Id, self()})
     of
         _ -> ok
     catch
         %% The table ends with its instance.
         error:badarg -> ok
+    end.
+
+%% A member that has joined a minority has lost no member itself, and so may have had no review.  Of
+%% keepers that get here together the first counts, since its child may have missed later writes.
+-spec current_loss(config()) -> #loss{}.
+current_loss(#{name := Name} = Config) ->
+    case holt_keepers:fact(Config, loss) of
+        #loss{absent = [_ | _]} = Loss ->
+            Loss;
+        Empty ->
+            {Present, Absent} = members(Name),
+            Writes = writes(lost_nodes([], Present, Absent)),
+            First = #loss{absent = maps:keys(Absent), writes = Writes},
+            _ = Absent =/= #{} andalso holt_keepers:swap_fact(Config, loss, Empty, First),
+            loss(Config)
     end.
 
 %% @doc Returns whether a child is provisional, and a review is about to decide on it.
@@ -56,6 +73,12 @@ has_any(Name) ->
 -spec needs_review(Name :: atom()) -> boolean().
 needs_review(Name) ->
     has_any(Name) andalso has_majority(Name).
+
+%% @doc Returns whether a member is lost.  One that has stopped is not.
+-spec has_absent(Name :: atom()) -> boolean().
+has_absent(Name) ->
+    {_Present, Absent} = members(Name),
+    map_size(Absent) > 0.
 
 -spec has_majority(Name :: atom()) -> boolean().
 has_majority(Name) ->
@@ -124,7 +147,7 @@ members(Name) ->
 %% A node that has restarted under its name is both absent and present.
 -spec lost_nodes(JustLost :: [node()], Present :: map(), Absent :: map()) -> [node()].
 lost_nodes(JustLost, Present, Absent) ->
-    lists:usort(JustLost ++ (maps:values(Absent) -- maps:values(Present))).
+    lists:usort(JustLost ++ (lists:usort(maps:values(Absent)) -- maps:values(Present))).
 
 %% A node whose supervisor alone has stopped goes on writing.
 -spec writes(Lost :: [node()]) -> writes().
@@ -178,7 +201,27 @@ remove(#{provisional := Table}, Row) ->
 %%--------------------------------------------------------------------
 %% The other side
 
-%% @doc Waits until a member that has returned has decided on its provisional children, and this
+%% @doc Notes whether calls by id may go to these nodes.  Runs in the scheduler.
+-spec set_checked([node()], IsChecked :: boolean(), config()) -> ok.
+set_checked(Nodes, true, #{name := Name} = Config) ->
+    ok = holt_keepers:set_fact(Config, checked_nodes, lists:usort(Nodes ++ checked(Config))),
+    holt_wait:wake_all(Name);
+set_checked(Nodes, false, Config) ->
+    holt_keepers:set_fact(Config, checked_nodes, checked(Config) -- Nodes).
+
+%% @doc Returns false while a node may run provisional children.  Without maps there are none.
+-spec is_checked(node(), config()) -> boolean().
+is_checked(Node, Config) ->
+    lists:member(Node, [node() | checked(Config)]) orelse holt_causal:maps() =:= [].
+
+-spec checked(config()) -> [node()].
+checked(Config) ->
+    case holt_keepers:fact(Config, checked_nodes) of
+        none -> [];
+        Nodes -> Nodes
+    end.
+
+%% @doc Waits until a member that has arrived has decided on its provisional children, and this
 %% member has its records.
 -spec await_peer(Name :: atom(), holt_nif:member()) -> ok.
 await_peer(Name, {Peer, Node}) ->

@@ -26,7 +26,7 @@ process(Name, Id) ->
 -spec is_unchecked(Name :: atom(), Owner :: node()) -> boolean().
 is_unchecked(Name, Owner) ->
     case holt_children:find_config(Name) of
-        {ok, Config} -> holt_lost_nodes:is_unchecked(Owner, Config);
+        {ok, Config} -> not holt_provisional:is_checked(Owner, Config);
         error -> false
     end.
 

@@ -65,7 +65,7 @@
     holt_value
 ]).
 
--type task() :: check | catch_up | judge | {heal, holt_deadline:deadline()} | {return, node()}.
+-type task() :: check | catch_up | judge | {heal, holt_deadline:deadline()} | {arrival, node()}.
 
 -record(data, {
     name :: atom(),
@@ -319,8 +319,10 @@ handle(Message, Data) ->
     handle_job(Message, Data).
 
 -spec task_ended(task() | none, Name :: atom()) -> ok.
-task_ended({return, Node}, Name) -> holt_lost_nodes:checked(Node, holt_children:config(Name));
-task_ended(_Other, _Name) -> ok.
+task_ended({arrival, Node}, Name) ->
+    holt_provisional:set_checked([Node], true, holt_children:config(Name));
+task_ended(_Other, _Name) ->
+    ok.
 
 -spec handle_job(term(), #data{}) -> #data{}.
 handle_job(Message, #data{jobs = Jobs, takers = Takers} = Data) ->
@@ -435,26 +437,35 @@ members(Name) ->
 note_losses(Before, Lost, Joined, #data{name = Name, tasks = Tasks} = Data) ->
     Config = holt_children:config(Name),
     LostNodes = [Node || {_, Node} <- Lost],
-    Returned = [Member || {_, Node} = Member <- Joined, holt_lost_nodes:is_unchecked(Node, Config)],
-    %% The end of an earlier check says nothing about the next return.
-    IsCurrent = fun(_, Task) -> not lists:member(Task, [{return, Node} || Node <- LostNodes]) end,
-    Checking = lists:foldl(fun check/2, Data#data{tasks = maps:filter(IsCurrent, Tasks)}, Returned),
+    ok = holt_provisional:set_checked(LostNodes, false, Config),
+    %% The end of an earlier check says nothing about the next arrival.
+    Outdated = [{arrival, Node} || Node <- LostNodes],
+    Current = Data#data{tasks = maps:filter(fun(_, T) -> not lists:member(T, Outdated) end, Tasks)},
+    Peers = Joined -- [{Name, node()}],
     case holt_causal:maps() of
         [] ->
-            Checking;
+            ok = holt_provisional:set_checked([Node || {_, Node} <- Peers], true, Config),
+            Current;
         _ ->
-            ok = holt_lost_nodes:add_unchecked(LostNodes, Config),
             %% The maps of a node that has been alone are as incomplete as new ones.
             _ = length(Before) =:= 1 andalso Joined =/= [] andalso holt_map_kind:note_start(),
-            case Lost ++ Returned of
-                [] -> Checking;
-                _ -> catch_up(LostNodes, Checking)
+            Checking = lists:foldl(fun check/2, Current, Peers),
+            case Lost =/= [] orelse may_bring_writes(Peers, Name) of
+                true -> catch_up(LostNodes, Checking);
+                false -> Checking
             end
     end.
 
--spec check(Returned :: holt_nif:member(), #data{}) -> #data{}.
+%% A member that arrives may hold writes of one that is still lost, or end a minority.
+-spec may_bring_writes(Arrived :: [holt_nif:member()], Name :: atom()) -> boolean().
+may_bring_writes([], _Name) ->
+    false;
+may_bring_writes(_Arrived, Name) ->
+    holt_provisional:has_any(Name) orelse holt_provisional:has_absent(Name).
+
+-spec check(Arrived :: holt_nif:member(), #data{}) -> #data{}.
 check({_, Node} = Member, #data{name = Name} = Data) ->
-    run({return, Node}, fun() -> holt_provisional:await_peer(Name, Member) end, Data).
+    run({arrival, Node}, fun() -> holt_provisional:await_peer(Name, Member) end, Data).
 
 -spec catch_up(Lost :: [node()], #data{}) -> #data{}.
 catch_up(Lost, #data{name = Name} = Data) ->
@@ -606,7 +617,7 @@ has_stopped(#data{will_proceed = true}) ->
 has_stopped(#data{name = Name, mode = abandon}) ->
     not holt_keepers:has_any(Name);
 has_stopped(#data{name = Name} = Data) ->
-    not (holt_keepers:has_any(Name) orelse is_busy(all, Data)).
+    not (is_busy(all, Data) orelse holt_keepers:has_any(Name)).
 
 %% A parked job may be woken by a task that is under way.
 -spec is_busy(children | all, #data{}) -> boolean().

@@ -34,7 +34,7 @@ defmodule Holt.LostWinnerTest do
     keys = for {key, _} <- Lab.alive([b]), do: key
     [:ok] = Enum.uniq(Lab.all(a, {Lab.Saving, :add}, for(key <- keys, do: [key, :first, :holt])))
     :ok = Test.call(b, :holt_replica, :barrier, [Lab.Saved, 60_000])
-    [nodes: nodes, keys: keys]
+    [cluster: cluster, nodes: nodes, keys: keys]
   end
 
   test "the winners' node crashes during the netsplit", %{nodes: [a, b, c], keys: keys} do
@@ -43,6 +43,24 @@ defmodule Holt.LostWinnerTest do
     Test.call(a, Lab.Heal, :control, [:resume, :holt_children])
     Kinds.once([a], keys)
     assert_saved([a, c], keys, fn -> :ok = Test.heal(a, c) end)
+  end
+
+  test "the stale copies have moved to a node that joined the minority", context do
+    %{cluster: cluster, nodes: [a, b, c], keys: keys} = context
+    d = Test.add_node(cluster, connect: false)
+    :ok = Test.partition([a, b], [d])
+    :ok = Test.heal(c, d)
+    Netsplit.await_replicated([c, d])
+    # The singletons stay, because `c` would lose its vote with them.
+    movable = Kinds.keys(12, Kinds.dynamic())
+    Kinds.empty(c, movable)
+    Kinds.once([d], movable)
+
+    Test.call(a, Lab.Heal, :control, [:suspend, :holt_children])
+    :ok = Test.kill(b)
+    Test.call(a, Lab.Heal, :control, [:resume, :holt_children])
+    Kinds.once([a], keys)
+    assert_saved([a, c, d], keys, fn -> :ok = Test.heal() end)
   end
 
   test "it is cut off before it has restored its claims", %{nodes: [a, b, c], keys: keys} do
