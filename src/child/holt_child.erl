@@ -86,6 +86,8 @@
 %% The encoding of `{'$holt_names', Hashes}' up to the size of the binary.  A failover reads each
 %% record several times, so the usual case does without `binary_to_term/1'.
 -define(NAMES, 131, 104, 2, 119, 11, "$holt_names", 109).
+%% The encoding of the end of a list.
+-define(NIL, 106).
 
 %%--------------------------------------------------------------------
 %% Specifications
@@ -283,8 +285,17 @@ with_names(Hashes, Child) -> Child#{names => <<<<Hash:64>> || Hash <- Hashes>>}.
 has_same_names(Value, Other) ->
     from_names(Value) =:= from_names(Other).
 
+%% Most children have one name, and a search would compile its pattern for each record.
 -spec from_names(Value :: binary()) -> binary().
 from_names(Value) ->
+    Skip = byte_size(Value) - byte_size(<<?NAMES, 8:32, 0:64, ?NIL>>),
+    case Value of
+        <<_:Skip/binary, ?NAMES, 8:32, Hash:8/binary, ?NIL>> -> Hash;
+        _ -> search_names(Value)
+    end.
+
+-spec search_names(Value :: binary()) -> binary().
+search_names(Value) ->
     case binary:match(Value, <<"$holt_names">>) of
         {At, _} -> binary:part(Value, At, byte_size(Value) - At);
         nomatch -> <<>>
