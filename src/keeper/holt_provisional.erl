@@ -201,24 +201,24 @@ remove(#{provisional := Table}, Row) ->
 %%--------------------------------------------------------------------
 %% The other side
 
-%% @doc Notes whether calls by id may go to these nodes.  Runs in the scheduler.
--spec set_checked([node()], IsChecked :: boolean(), config()) -> ok.
-set_checked(Nodes, true, #{name := Name} = Config) ->
-    ok = holt_keepers:set_fact(Config, checked_nodes, lists:usort(Nodes ++ checked(Config))),
+%% @doc Notes whether calls by id may go to these members.  Runs in the scheduler.
+-spec set_checked([holt_nif:member()], IsChecked :: boolean(), config()) -> ok.
+set_checked(Members, true, #{name := Name} = Config) ->
+    ok = holt_keepers:set_fact(Config, checked_members, lists:usort(Members ++ checked(Config))),
     holt_wait:wake_all(Name);
-set_checked(Nodes, false, Config) ->
-    holt_keepers:set_fact(Config, checked_nodes, checked(Config) -- Nodes).
+set_checked(Members, false, Config) ->
+    holt_keepers:set_fact(Config, checked_members, checked(Config) -- Members).
 
-%% @doc Returns false while a node may run provisional children.  Without maps there are none.
--spec is_checked(node(), config()) -> boolean().
-is_checked(Node, Config) ->
-    lists:member(Node, [node() | checked(Config)]) orelse holt_causal:maps() =:= [].
+%% @doc Returns false while a peer may run provisional children.  Without maps there are none.
+-spec is_checked(holt_nif:member(), config()) -> boolean().
+is_checked(Member, #{name := Name} = Config) ->
+    lists:member(Member, [{Name, node()} | checked(Config)]) orelse holt_causal:maps() =:= [].
 
--spec checked(config()) -> [node()].
+-spec checked(config()) -> [holt_nif:member()].
 checked(Config) ->
-    case holt_keepers:fact(Config, checked_nodes) of
+    case holt_keepers:fact(Config, checked_members) of
         none -> [];
-        Nodes -> Nodes
+        Members -> Members
     end.
 
 %% @doc Waits until a member that has arrived has decided on its provisional children, and this
@@ -227,11 +227,14 @@ checked(Config) ->
 await_peer(Name, {Peer, Node}) ->
     Deadline = holt_deadline:new(?LIMIT_MS),
     {Present, _Absent} = members(Name),
-    try holt_remote:rpc(Node, ?MODULE, await, [Peer, maps:keys(Present), ?LIMIT_MS], ?LIMIT_MS) of
+    try
+        Remote = holt_route:find(Node, Deadline),
+        Remote =/= false andalso Remote(?MODULE, await, [Peer, maps:keys(Present), ?LIMIT_MS])
+    of
         {Actor, Seq} when is_integer(Seq) ->
             _ = holt_replica:wait(Name, {reached, Node, Actor, Seq}, holt_deadline:left(Deadline)),
             ok;
-        {invalid, _} ->
+        _UnreachableOrStopped ->
             ok
     catch
         exit:_EarlierReleaseOrNoConnection -> ok

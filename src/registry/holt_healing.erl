@@ -12,7 +12,7 @@
 -define(GREET_MS, 3000).
 
 %% Calls a function on the node that has returned.
--type remote() :: fun((module(), atom(), [term()]) -> term()).
+-type remote() :: holt_route:remote().
 %% A supervisor of this node, and its peer on that one.
 -type pair() :: {Sup :: atom(), Theirs :: atom()}.
 %% A version of the member that has no names of losers.  `none': there is nothing to wait for.
@@ -43,7 +43,7 @@ has_children(Name) ->
 %% time is over.  `Others' are the nodes on this side of the netsplit.
 -spec clear(holt_nif:member(), Others :: [node()], holt_deadline:deadline()) -> cleared().
 clear({Peer, Node} = Member, Others, Deadline) ->
-    case route(Node, Deadline) of
+    case holt_route:find(Node, Deadline) of
         false ->
             none;
         Remote ->
@@ -81,23 +81,9 @@ delegate(_Supervisors, _Nodes, _Member, _Deadline) ->
 clear_here(Supervisors, {_, Node} = Member, Ms) ->
     Deadline = holt_deadline:new(Ms),
     Pairs = [Pair || {_, Theirs} = Pair <- pairs(Node), lists:member(Theirs, Supervisors)],
-    case Pairs =/= [] andalso route(Node, Deadline) of
+    case Pairs =/= [] andalso holt_route:find(Node, Deadline) of
         false -> [];
         Remote -> resolve_all(Pairs, Member, Remote, Deadline)
-    end.
-
-%% The connections come back one by one, so the member may be reachable only through a third node.
--spec route(node(), holt_deadline:deadline()) -> remote() | false.
-route(Node, Deadline) ->
-    Ms = holt_deadline:left(Deadline),
-    Call = fun(On, M, F, A) -> holt_remote:rpc(On, M, F, A, holt_deadline:left(Deadline)) end,
-    Reaches = fun(Third) ->
-        holt_remote:is_linked(Third) andalso lists:member(Node, Call(Third, erlang, nodes, []))
-    end,
-    case holt_remote:is_linked(Node) orelse lists:search(Reaches, nodes()) of
-        true -> fun(M, F, A) -> Call(Node, M, F, A) end;
-        {value, Third} -> fun(M, F, A) -> Call(Third, erpc, call, [Node, M, F, A, Ms]) end;
-        false -> false
     end.
 
 -spec pairs(node()) -> [pair()].

@@ -18,7 +18,7 @@
 
 %% @doc Calls {@link remove_names/2} on another node.
 -spec remove_names(Remote, Supervisor :: atom(), Registry :: atom()) -> IsDone :: boolean() when
-    Remote :: fun((module(), atom(), [term()]) -> term()).
+    Remote :: holt_route:remote().
 remove_names(Remote, Sup, Registry) ->
     case Remote(code, ensure_loaded, [?MODULE]) of
         {module, _} -> Remote(?MODULE, remove_names, [Sup, Registry]);
@@ -27,7 +27,7 @@ remove_names(Remote, Sup, Registry) ->
 
 %% Up to release 0.4.0, a loser keeps its names until it exits.  The losers are the keepers that a
 %% member has beyond the children that it owns.
--spec have_stopped(fun((module(), atom(), [term()]) -> term()), Supervisor :: atom()) -> boolean().
+-spec have_stopped(holt_route:remote(), Supervisor :: atom()) -> boolean().
 have_stopped(Remote, Sup) ->
     case Remote(holt_nif, children_count, [Sup]) of
         {invalid, _} -> true;

@@ -13,7 +13,7 @@ process(Name, Id) ->
     case holt_dispute:winning_record(Name, Id) of
         unknown ->
             again;
-        {present, _, {_, Owner}, _, _, Epoch, _} = Record when Epoch > 1 ->
+        {present, _, Owner, _, _, Epoch, _} = Record when Epoch > 1 ->
             case is_unchecked(Name, Owner) of
                 true -> again;
                 false -> process(Record)
@@ -23,7 +23,7 @@ process(Name, Id) ->
     end.
 
 %% A child that has changed its owner may be a stale copy there.
--spec is_unchecked(Name :: atom(), Owner :: node()) -> boolean().
+-spec is_unchecked(Name :: atom(), Owner :: holt_nif:member()) -> boolean().
 is_unchecked(Name, Owner) ->
     case holt_children:find_config(Name) of
         {ok, Config} -> not holt_provisional:is_checked(Owner, Config);

@@ -65,7 +65,8 @@
     holt_value
 ]).
 
--type task() :: check | catch_up | judge | {heal, holt_deadline:deadline()} | {arrival, node()}.
+-type task() ::
+    check | catch_up | judge | {heal, holt_deadline:deadline()} | {arrival, holt_nif:member()}.
 
 -record(data, {
     name :: atom(),
@@ -319,8 +320,8 @@ handle(Message, Data) ->
     handle_job(Message, Data).
 
 -spec task_ended(task() | none, Name :: atom()) -> ok.
-task_ended({arrival, Node}, Name) ->
-    holt_provisional:set_checked([Node], true, holt_children:config(Name));
+task_ended({arrival, Member}, Name) ->
+    holt_provisional:set_checked([Member], true, holt_children:config(Name));
 task_ended(_Other, _Name) ->
     ok.
 
@@ -436,22 +437,21 @@ members(Name) ->
     Members :: [holt_nif:member()].
 note_losses(Before, Lost, Joined, #data{name = Name, tasks = Tasks} = Data) ->
     Config = holt_children:config(Name),
-    LostNodes = [Node || {_, Node} <- Lost],
-    ok = holt_provisional:set_checked(LostNodes, false, Config),
+    ok = holt_provisional:set_checked(Lost, false, Config),
     %% The end of an earlier check says nothing about the next arrival.
-    Outdated = [{arrival, Node} || Node <- LostNodes],
+    Outdated = [{arrival, Member} || Member <- Lost],
     Current = Data#data{tasks = maps:filter(fun(_, T) -> not lists:member(T, Outdated) end, Tasks)},
     Peers = Joined -- [{Name, node()}],
     case holt_causal:maps() of
         [] ->
-            ok = holt_provisional:set_checked([Node || {_, Node} <- Peers], true, Config),
+            ok = holt_provisional:set_checked(Peers, true, Config),
             Current;
         _ ->
             %% The maps of a node that has been alone are as incomplete as new ones.
             _ = length(Before) =:= 1 andalso Joined =/= [] andalso holt_map_kind:note_start(),
             Checking = lists:foldl(fun check/2, Current, Peers),
             case Lost =/= [] orelse may_bring_writes(Peers, Name) of
-                true -> catch_up(LostNodes, Checking);
+                true -> catch_up([Node || {_, Node} <- Lost], Checking);
                 false -> Checking
             end
     end.
@@ -464,8 +464,8 @@ may_bring_writes(_Arrived, Name) ->
     holt_provisional:has_any(Name) orelse holt_provisional:has_absent(Name).
 
 -spec check(Arrived :: holt_nif:member(), #data{}) -> #data{}.
-check({_, Node} = Member, #data{name = Name} = Data) ->
-    run({arrival, Node}, fun() -> holt_provisional:await_peer(Name, Member) end, Data).
+check(Member, #data{name = Name} = Data) ->
+    run({arrival, Member}, fun() -> holt_provisional:await_peer(Name, Member) end, Data).
 
 -spec catch_up(Lost :: [node()], #data{}) -> #data{}.
 catch_up(Lost, #data{name = Name} = Data) ->
