@@ -368,9 +368,9 @@ function_decides_many(Config) ->
     ],
     await_agreement(Nodes, Reg),
     ?assertEqual(?MANY, calls(Nodes)),
-    #{conflicts := OnA} = holt_ct:call(A, holt_cluster, info, [Reg]),
-    #{conflicts := OnB} = holt_ct:call(B, holt_cluster, info, [Reg]),
-    ?assertEqual(?MANY, OnA + OnB),
+    %% A conflict is counted when its loser is removed, which may be after the winner is visible.
+    Counted = fun(Node) -> map_get(conflicts, holt_ct:call(Node, holt_cluster, info, [Reg])) end,
+    holt_ct:wait_until(fun() -> Counted(A) + Counted(B) =:= ?MANY end),
     List = holt_ct:call(A, fun() -> lists:sort(holt_registry:to_list(Reg)) end),
     ?assertEqual(List, holt_ct:call(B, fun() -> lists:sort(holt_registry:to_list(Reg)) end)).
 
