@@ -233,6 +233,10 @@ request(ended, [], #data{notes = Notes} = Data) ->
     request({review, stop}, [], Data#data{notes = maps:remove(backup, Notes)});
 request(dismissed, [], Data) ->
     step(outranked, holt_keeper_record:dismiss(Data));
+request({stale, To}, From, Data) ->
+    ok = holt_keeper_record:withdraw(To, Data),
+    ok = reply(From, ok),
+    request(dismissed, [], Data);
 request(promote, [], #data{name = Name, id = Id, life = Life} = Data) ->
     ok = holt_name_rank:promote(Name, Id, holt_lifecycle:pid(Life)),
     Data;

@@ -5,7 +5,7 @@
 
 -include("holt_keeper.hrl").
 
--export([adopt/2, spec/1, with_backup/2, review/2, dismiss/1, note_conflict/1, place/3, pin/1]).
+-export([adopt/2, spec/1, with_backup/2, review/2, dismiss/1, withdraw/2, note_conflict/1, place/3, pin/1]).
 -export([pause/2, change_groups/3, announce_static/3, depart/3, finish/1, report/3]).
 
 %% A child that moves again within this time takes along the versions of its previous move.
@@ -169,6 +169,20 @@ peer_nodes(Name) ->
 dismiss(#data{life = Life, notes = Notes} = Data) ->
     _ = [holt_duplicate:note_copy(Pid) || Pid <- [holt_lifecycle:pid(Life)], is_pid(Pid)],
     Data#data{notes = Notes#{dismissed => true}}.
+
+%% @doc Takes a stale process out of the record, since it may be slow to stop.  If another member
+%% runs a copy, that member gets the child.
+-spec withdraw(To :: holt_nif:member() | here, #data{}) -> ok.
+withdraw(To, #data{name = Name, id = Id} = Data) ->
+    case holt_child:read(Name, Id) of
+        {here, Said, Child} when is_pid(Said) ->
+            lists:foreach(fun holt_duplicate:note_copy/1, holt_keepers:process(Name, Id)),
+            Written = say(moving(To, #{}), Child, false, Data),
+            _ = [holt_placement:give(Name, Id, To) || To =/= here, {ok, _} <- [Written]],
+            ok;
+        _ ->
+            ok
+    end.
 
 %% @doc Dismisses the process when its turn to stop has come, unless the record names it again.
 -spec note_conflict(#data{}) -> #data{}.

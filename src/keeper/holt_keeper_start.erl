@@ -153,6 +153,7 @@ again_unless_stopped(Child, #data{name = Name, id = Id} = Data) ->
 
 -spec is_stop(Message :: term()) -> boolean().
 is_stop({'$gen_call', _From, stop}) -> true;
+is_stop({'$gen_call', _From, {stale, _}}) -> true;
 is_stop({'$gen_cast', ended}) -> true;
 is_stop({'$gen_cast', {review, stop}}) -> true;
 is_stop(_Message) -> false.

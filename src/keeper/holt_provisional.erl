@@ -6,7 +6,8 @@
 %% heals, it normally loses to the copy that the majority has served.  If that copy's node is lost
 %% first, the provisional one wins, and would overwrite the newer state in the maps with its own.
 %% The maps show this: the heal brings writes of a node that is still lost.  The provisional copies
-%% then stop as duplicates, and their successors read the maps again.
+%% then stop as duplicates.  A child that also runs on the other side goes on there, and the
+%% successors of the others read the maps again.
 %%
 %% Until that is decided, the other side sends them no request.  It waits for {@link await_peer/2}
 %% before a call by id, and for {@link holt_admission} before it shows their names.  A member that
@@ -14,7 +15,7 @@
 -module(holt_provisional).
 
 -export([add/2, is_pending/2, has_any/1, needs_review/1, review/2, has_absent/1]).
--export([await_peer/2, set_checked/3, is_checked/2]).
+-export([await_peer/2, needs_checks/1, add_checked/2, remove_checked/2, is_checked/2]).
 %% For other nodes
 -export([await/3]).
 
@@ -22,6 +23,8 @@
 -define(LIMIT_MS, 30000).
 %% In a partial netsplit a peer may never see all members that this one does.
 -define(GREET_MS, 3000).
+%% How long a review waits for a peer, and for the keepers.
+-define(ASK_MS, 2000).
 
 %% The members that were absent when the provisional children started, and the maps' versions of the
 %% writers on their nodes.
@@ -104,7 +107,7 @@ review(Name, JustLost) ->
     Writes = writes(lost_nodes(JustLost, Present, Absent)),
     Before = loss(Config),
     case has_missed(Before, Present, Writes) of
-        true -> lists:foreach(fun(Row) -> restart(Config, Row) end, Open ++ Decided);
+        true -> restart(Open ++ Decided, returned(Name, Before), Config);
         false -> lists:foreach(fun(Row) -> remove(Config, Row) end, Decided)
     end,
     Now = #loss{absent = maps:keys(Absent), writes = Writes},
@@ -112,6 +115,15 @@ review(Name, JustLost) ->
         true -> holt_keepers:set_fact(Config, loss, extend(Before, Now));
         false -> holt_keepers:set_fact(Config, loss, Now)
     end.
+
+-spec returned(Name :: atom(), #loss{}) -> [holt_nif:member()].
+returned(Name, #loss{absent = Absent}) ->
+    [
+        Member
+     || #{actors := Actors} <- [holt_nif:info(Name)],
+        #{actor := Actor, member := Member, sight := Sight} <- Actors,
+        Sight =/= absent andalso lists:member(Actor, Absent)
+    ].
 
 %% A member that has returned may be lost again before its claims are restored.
 -spec extend(#loss{}, #loss{}) -> #loss{}.
@@ -175,19 +187,41 @@ has_missed(#loss{absent = Absent, writes = Known}, Present, Writes) ->
     IsNewer = fun({Writer, Seq}) -> Seq > maps:get(Writer, Known, 0) end,
     maps:with(Absent, Present) =/= #{} andalso lists:any(IsNewer, maps:to_list(Writes)).
 
-%% The record must not name the process any more, even if that is slow to stop.  The keeper is told
-%% first, so that it does not write the process there again.
--spec restart(config(), row()) -> ok.
-restart(#{name := Name} = Config, {Id, Keeper} = Row) ->
-    case {holt_keepers:find(Name, Id), holt_child:read(Name, Id)} of
-        {{ok, Keeper}, {here, Said, Child}} ->
-            ok = holt_keeper:notify(Keeper, dismissed),
-            lists:foreach(fun holt_duplicate:note_copy/1, holt_keepers:process(Name, Id)),
-            Waiting = holt_child:moving(line, #{}),
-            _ = is_pid(Said) andalso holt_child:write(Name, Id, Waiting, Child, false),
-            remove(Config, Row);
-        _ ->
-            remove(Config, Row)
+%% Only a keeper writes its record, since it could otherwise overwrite the change with its process.
+%% A child therefore stays provisional until its keeper has answered.  The next review asks again.
+-spec restart([row()], Returned :: [holt_nif:member()], config()) -> ok.
+restart([], _Returned, _Config) ->
+    ok;
+restart(Rows, Returned, #{name := Name} = Config) ->
+    Copies = maps:from_list(lists:flatmap(fun copies_on/1, Returned)),
+    Ask = fun({Id, Keeper} = Row, Requests) ->
+        Asked = gen_server:send_request(Keeper, {stale, maps:get(Id, Copies, here)}, Row, Requests),
+        _ = holt_keepers:hurry(Name, Id, Keeper),
+        Asked
+    end,
+    Requests = lists:foldl(Ask, gen_server:reqids_new(), Rows),
+    remove_answered(Requests, holt_deadline:new(?ASK_MS), Config).
+
+%% Returns the children that have a keeper on a member.  Their copies there have the newer state.
+-spec copies_on(holt_nif:member()) -> [{Id :: term(), holt_nif:member()}].
+copies_on({Peer, Node} = Member) ->
+    try
+        case holt_route:find(Node, holt_deadline:new(?ASK_MS)) of
+            false -> [];
+            Remote -> [{Id, Member} || {Id, _, _} <- Remote(holt_keepers, all, [Peer])]
+        end
+    catch
+        exit:_StoppedOrNoConnection -> []
+    end.
+
+-spec remove_answered(gen_server:request_id_collection(), holt_deadline:deadline(), config()) -> ok.
+remove_answered(Requests, Deadline, Config) ->
+    case gen_server:receive_response(Requests, {abs, Deadline}, true) of
+        {_AnswerOrExit, Row, Left} ->
+            ok = remove(Config, Row),
+            remove_answered(Left, Deadline, Config);
+        _NoneLeftOrTimeout ->
+            ok
     end.
 
 -spec remove(config(), row()) -> ok.
@@ -201,18 +235,26 @@ remove(#{provisional := Table}, Row) ->
 %%--------------------------------------------------------------------
 %% The other side
 
-%% @doc Notes whether calls by id may go to these members.  Runs in the scheduler.
--spec set_checked([holt_nif:member()], IsChecked :: boolean(), config()) -> ok.
-set_checked(Members, true, #{name := Name} = Config) ->
-    ok = holt_keepers:set_fact(Config, checked_members, lists:usort(Members ++ checked(Config))),
-    holt_wait:wake_all(Name);
-set_checked(Members, false, Config) ->
+%% @doc Lets calls by id go to a member.  Runs in the scheduler.
+-spec add_checked(holt_nif:member(), config()) -> ok.
+add_checked(Member, #{name := Name} = Config) ->
+    ok = holt_keepers:set_fact(Config, checked_members, lists:usort([Member | checked(Config)])),
+    holt_wait:wake_all(Name).
+
+%% @doc Makes members that are lost need another check.  Runs in the scheduler.
+-spec remove_checked([holt_nif:member()], config()) -> ok.
+remove_checked(Members, Config) ->
     holt_keepers:set_fact(Config, checked_members, checked(Config) -- Members).
 
-%% @doc Returns false while a peer may run provisional children.  Without maps there are none.
+%% @doc Returns whether peers need a check.  A store fences the stale copies of entities.
+-spec needs_checks(Name :: atom()) -> boolean().
+needs_checks(Name) ->
+    not holt_healing:is_exempt(Name) andalso holt_causal:maps() =/= [].
+
+%% @doc Returns false while a peer may run provisional children.
 -spec is_checked(holt_nif:member(), config()) -> boolean().
 is_checked(Member, #{name := Name} = Config) ->
-    lists:member(Member, [{Name, node()} | checked(Config)]) orelse holt_causal:maps() =:= [].
+    lists:member(Member, [{Name, node()} | checked(Config)]) orelse not needs_checks(Name).
 
 -spec checked(config()) -> [holt_nif:member()].
 checked(Config) ->

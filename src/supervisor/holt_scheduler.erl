@@ -321,7 +321,7 @@ handle(Message, Data) ->
 
 -spec task_ended(task() | none, Name :: atom()) -> ok.
 task_ended({arrival, Member}, Name) ->
-    holt_provisional:set_checked([Member], true, holt_children:config(Name));
+    holt_provisional:add_checked(Member, holt_children:config(Name));
 task_ended(_Other, _Name) ->
     ok.
 
@@ -437,19 +437,18 @@ members(Name) ->
     Members :: [holt_nif:member()].
 note_losses(Before, Lost, Joined, #data{name = Name, tasks = Tasks} = Data) ->
     Config = holt_children:config(Name),
-    ok = holt_provisional:set_checked(Lost, false, Config),
+    ok = holt_provisional:remove_checked(Lost, Config),
     %% The end of an earlier check says nothing about the next arrival.
     Outdated = [{arrival, Member} || Member <- Lost],
     Current = Data#data{tasks = maps:filter(fun(_, T) -> not lists:member(T, Outdated) end, Tasks)},
     Peers = Joined -- [{Name, node()}],
+    Checking = lists:foldl(fun check/2, Current, Peers),
     case holt_causal:maps() of
         [] ->
-            ok = holt_provisional:set_checked(Peers, true, Config),
-            Current;
+            Checking;
         _ ->
             %% The maps of a node that has been alone are as incomplete as new ones.
             _ = length(Before) =:= 1 andalso Joined =/= [] andalso holt_map_kind:note_start(),
-            Checking = lists:foldl(fun check/2, Current, Peers),
             case Lost =/= [] orelse may_bring_writes(Peers, Name) of
                 true -> catch_up([Node || {_, Node} <- Lost], Checking);
                 false -> Checking
@@ -465,7 +464,13 @@ may_bring_writes(_Arrived, Name) ->
 
 -spec check(Arrived :: holt_nif:member(), #data{}) -> #data{}.
 check(Member, #data{name = Name} = Data) ->
-    run({arrival, Member}, fun() -> holt_provisional:await_peer(Name, Member) end, Data).
+    case holt_provisional:needs_checks(Name) of
+        true ->
+            run({arrival, Member}, fun() -> holt_provisional:await_peer(Name, Member) end, Data);
+        false ->
+            ok = holt_provisional:add_checked(Member, holt_children:config(Name)),
+            Data
+    end.
 
 -spec catch_up(Lost :: [node()], #data{}) -> #data{}.
 catch_up(Lost, #data{name = Name} = Data) ->

@@ -32,8 +32,7 @@ defmodule Holt.LostWinnerTest do
     Kinds.once([c], @keys)
     Netsplit.await_confirmed([a, b])
     keys = for {key, _} <- Lab.alive([b]), do: key
-    [:ok] = Enum.uniq(Lab.all(a, {Lab.Saving, :add}, for(key <- keys, do: [key, :first, :holt])))
-    :ok = Test.call(b, :holt_replica, :barrier, [Lab.Saved, 60_000])
+    save(nodes, keys, :first)
     [cluster: cluster, nodes: nodes, keys: keys]
   end
 
@@ -55,6 +54,8 @@ defmodule Holt.LostWinnerTest do
     movable = Kinds.keys(12, Kinds.dynamic())
     Kinds.empty(c, movable)
     Kinds.once([d], movable)
+    # The move has saved the stale states, and the map keeps the later value.
+    save([a, b], keys, :second)
 
     Test.call(a, Lab.Heal, :control, [:suspend, :holt_children])
     :ok = Test.kill(b)
@@ -63,10 +64,33 @@ defmodule Holt.LostWinnerTest do
     assert_saved([a, c, d], keys, fn -> :ok = Test.heal() end)
   end
 
+  test "a keeper reviews its record just before it is told that its copy is stale", context do
+    %{nodes: [a, b, c], keys: keys} = context
+    Test.call(a, Lab.Heal, :control, [:suspend, :holt_children])
+    :ok = Test.kill(b)
+    Test.call(a, Lab.Heal, :control, [:resume, :holt_children])
+    Kinds.once([a], keys)
+    keepers = Test.call(c, Lab.Heal, :hold_keepers, [])
+    Test.call(c, Lab.Heal, :request_reviews, [])
+    # Both the stale copies and the newer ones, which have the lower rank, are slow to stop.
+    holders = for node <- [a, c], do: Test.call(node, Lab.Heal, :hold_losers, [])
+
+    assert_saved([a, c], keys, fn ->
+      :ok = Test.heal(a, c)
+      Lab.await(fn -> Test.call(c, Lab.Heal, :told_stale?, []) end)
+      Test.call(c, Process, :exit, [keepers, :kill])
+      items = Kinds.call(a, keys, {:apply, Lab.Saving, :items, []})
+      assert Enum.reject(keys, &(:first in items[&1])) == []
+      for holder <- holders, do: release(holder, a)
+    end)
+
+    assert Enum.reject(keys, &List.keymember?(Lab.alive([a]), &1, 0)) == []
+  end
+
   test "it is cut off before it has restored its claims", %{nodes: [a, b, c], keys: keys} do
     children = Test.call(b, Lab.Heal, :children, [])
     Test.call(b, Lab.Heal, :control, [:suspend, :holt_replica])
-    holder = Test.call(c, Lab.Heal, :hold_keepers, [])
+    holder = Test.call(c, Lab.Heal, :hold_losers, [])
     :ok = Test.heal()
     Lab.await(fn -> {c, false} in Test.call(a, Lab.Heal, :claims, [children]) end)
     :ok = Test.partition([a, c], [b])
@@ -117,6 +141,11 @@ defmodule Holt.LostWinnerTest do
     Netsplit.await_confirmed([a, c])
     for node <- [a, c], do: Lab.await(fn -> not Test.call(node, Lab.Heal, :provisional?, []) end)
     assert Map.to_list(Kinds.once([a, c], @keys)) -- copies == []
+  end
+
+  defp save([a, b | _], keys, item) do
+    [:ok] = Enum.uniq(Lab.all(a, {Lab.Saving, :add}, for(key <- keys, do: [key, item, :holt])))
+    :ok = Test.call(b, :holt_replica, :barrier, [Lab.Saved, 60_000])
   end
 
   # The stale copies go on running until the registries of `node` have admitted their member.

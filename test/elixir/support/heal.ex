@@ -25,10 +25,26 @@ defmodule Lab.Heal do
 
   @doc "Suspends all keepers until the returned process exits."
   def hold_keepers do
-    keepers = for sup <- supervisors(), {_, keeper, _} <- :holt_keepers.all(sup), do: keeper
-    {:ok, holder} = Agent.start(fn -> Enum.each(keepers, &:erlang.suspend_process/1) end)
+    {:ok, holder} = Agent.start(fn -> Enum.each(keepers(), &:erlang.suspend_process/1) end)
     holder
   end
+
+  @doc "Delays the stops of losing copies until the returned process exits, as an admission does."
+  def hold_losers do
+    {:ok, holder} = Agent.start(fn -> nil end)
+    for sup <- supervisors(), do: :holt_children.notify(sup, {:healing, holder})
+    holder
+  end
+
+  def request_reviews, do: Enum.each(keepers(), &:holt_keeper.notify(&1, {:review, :run}))
+
+  @doc "Returns whether a keeper has yet to read that its copy is stale."
+  def told_stale? do
+    messages = for keeper <- keepers(), {_, all} <- [Process.info(keeper, :messages)], do: all
+    Enum.any?(Enum.concat(messages), &match?({:"$gen_call", _, {:stale, _}}, &1))
+  end
+
+  defp keepers, do: for(sup <- supervisors(), {_, keeper, _} <- :holt_keepers.all(sup), do: keeper)
 
   @doc "Returns the number of jobs that the schedulers have parked."
   def parked,
