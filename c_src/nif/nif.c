@@ -80,6 +80,7 @@ static ErlNifFunc functions[] = {
   { "pids", 3, nif_pids, 0 },
   { "spread", 2, nif_spread, 0 },
   { "keys", 2, nif_keys, 0 },
+  { "claimed_keys", 2, nif_claimed_keys, 0 },
   { "next", 3, nif_next, 0 },
   { "put", 3, nif_put, 0 },
   { "put", 4, nif_put, 0 },

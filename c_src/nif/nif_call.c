@@ -462,14 +462,15 @@ tour_begun(int rv, const struct nif_list *list, struct nif_instance *instance,
 
 int
 nif_tour_process(struct nif_list *list, struct nif_instance *instance,
-                 const struct holt_process *process, holt_view_fn visit,
-                 void *user)
+                 const struct holt_process *process, bool claims,
+                 holt_view_fn visit, void *user)
 {
   if (!nif_lock(instance)) {
     return HOLT_ERR_NOT_FOUND;
   }
   struct holt_tour *tour = NULL;
-  const int rv = holt_tour_start(instance->replica, process, &tour);
+  const int rv = (claims ? holt_tour_start_claims
+                         : holt_tour_start)(instance->replica, process, &tour);
   return tour_begun(rv, list, instance, tour, visit, user);
 }
 

@@ -163,11 +163,12 @@ bool nif_list_entry(void *list, const struct holt_view *view);
 
 /* Visit the names of a process, or all rows of a key, or, own, those of this
  * member's processes, in slices.  The replica may change between two of them.
+ * `claims` includes the names of the process that another one holds.
  * 0, NIF_NEEDS_DIRTY, HOLT_ERR_NOT_FOUND (the instance is closed),
  * HOLT_ERR_NOMEM. */
 int nif_tour_process(struct nif_list *list, struct nif_instance *instance,
-                     const struct holt_process *process, holt_view_fn visit,
-                     void *user);
+                     const struct holt_process *process, bool claims,
+                     holt_view_fn visit, void *user);
 int nif_tour_key(struct nif_list *list, const struct nif_call *call, bool own,
                  holt_view_fn visit, void *user);
 

@@ -25,6 +25,8 @@ ERL_NIF_TERM nif_count_node(ErlNifEnv *env, int argc,
                             const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_count_key(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_keys(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_claimed_keys(ErlNifEnv *env, int argc,
+                              const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_next(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 
 #endif /* HOLT_NIF_NAMES_H */

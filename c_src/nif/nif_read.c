@@ -359,7 +359,7 @@ nif_entries(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   nif_list_init(&entries.list, env, call.instance);
   const int rv =
     call.instance->duplicate
-      ? nif_tour_process(&entries.list, call.instance, &process.process,
+      ? nif_tour_process(&entries.list, call.instance, &process.process, false,
                          list_entry, &entries)
       : nif_tour_key(&entries.list, &call, false, list_entry, &entries);
   nif_call_end(&call);
@@ -459,12 +459,8 @@ list_key(void *user, const struct holt_view *view)
   return true;
 }
 
-/* keys(Name, Pid) -> [Key] | {invalid, Reason}.
- *
- * A process with more than TOUR_NAMES names is served on a dirty scheduler,
- * because the list alone takes longer to make than a normal one allows. */
-ERL_NIF_TERM
-nif_keys(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+static ERL_NIF_TERM
+keys_of(ErlNifEnv *env, bool claims, int argc, const ERL_NIF_TERM argv[])
 {
   struct nif_process process;
   if (!nif_process_of(env, argv[1], &process)) {
@@ -478,10 +474,29 @@ nif_keys(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   }
   struct nif_list list;
   nif_list_init(&list, env, instance);
-  const int rv =
-    nif_tour_process(&list, instance, &process.process, list_key, &list);
+  const int rv = nif_tour_process(&list, instance, &process.process, claims,
+                                  list_key, &list);
   nif_instance_put(instance);
-  return nif_list_answer(&list, rv, "keys", nif_keys, argc, argv);
+  return claims ? nif_list_answer(&list, rv, "claimed_keys", nif_claimed_keys,
+                                  argc, argv)
+                : nif_list_answer(&list, rv, "keys", nif_keys, argc, argv);
+}
+
+/* keys(Name, Pid) -> [Key] | {invalid, Reason}.
+ *
+ * A process with more than TOUR_NAMES names is served on a dirty scheduler,
+ * because the list alone takes longer to make than a normal one allows. */
+ERL_NIF_TERM
+nif_keys(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  return keys_of(env, false, argc, argv);
+}
+
+/* claimed_keys(Name, Pid) also lists the keys that another process holds. */
+ERL_NIF_TERM
+nif_claimed_keys(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  return keys_of(env, true, argc, argv);
 }
 
 /*--------------------------------------------------------------------

@@ -388,6 +388,11 @@ HOLT_API int holt_tour_start_key(struct holt_replica *replica,
                                  const uint8_t *key, size_t key_size,
                                  struct holt_tour **out);
 
+/* The names of a process, with those that are outranked or standbys. */
+HOLT_API int holt_tour_start_claims(struct holt_replica *replica,
+                                    const struct holt_process *process,
+                                    struct holt_tour **out);
+
 /* The rows of a key that are of our own processes. */
 HOLT_API int holt_tour_start_own(struct holt_replica *replica,
                                  const uint8_t *key, size_t key_size,

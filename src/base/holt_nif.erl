@@ -28,6 +28,7 @@
     fetch/3,
     update/5,
     keys/2,
+    claimed_keys/2,
     count/1,
     count_key/2,
     count_key/3,
@@ -346,6 +347,10 @@ update(_Name, _Key, _Pid, _Token, _Value) -> erlang:nif_error(not_loaded).
 
 -spec keys(Name :: atom(), pid()) -> [Key :: term()] | invalid().
 keys(_Name, _Pid) -> erlang:nif_error(not_loaded).
+
+%% @doc Returns the keys of a process, with those that are outranked or standbys.
+-spec claimed_keys(Name :: atom(), pid()) -> [Key :: term()] | invalid().
+claimed_keys(_Name, _Pid) -> erlang:nif_error(not_loaded).
 
 -spec count(Name :: atom()) -> non_neg_integer() | invalid().
 count(_Name) -> erlang:nif_error(not_loaded).

@@ -69,6 +69,7 @@ demote(Registry, Key, Pid) ->
     _ = holt_nif:rerank(Registry, Key, Pid, {age, 0}),
     ok.
 
+%% Another copy's name may have arrived, and hold the key until this one has its rank.
 -spec rerank_tree(pid(), holt_nif:rank()) -> ok.
 rerank_tree(Top, Rank) ->
     _ = [
@@ -76,7 +77,7 @@ rerank_tree(Top, Rank) ->
      || node(Top) =:= node(),
         Pid <- holt_keepers:tree(Top),
         {Registry, _} <- holt_nif:instances(),
-        [_ | _] = Keys <- [holt_nif:keys(Registry, Pid)],
+        [_ | _] = Keys <- [holt_nif:claimed_keys(Registry, Pid)],
         Key <- Keys
     ],
     ok.

@@ -68,7 +68,29 @@ defmodule Holt.HealTest do
     :ok = Test.heal(a, b)
     Kinds.once([a, b], copied(@keys))
     Netsplit.await_confirmed([a, b])
+    # The keepers raise the ranks of the names a moment after the confirmation.
+    for node <- [a, b], do: Lab.await(fn -> Test.call(node, Lab.Heal, :promoted?, []) end)
     assert_winners(cluster, [a, b], [c], @keys, fn -> :ok = Test.heal() end)
+  end
+
+  test "a name gets its rank even if its rival's name has arrived first", %{db: db} do
+    %{nodes: [a, b, c] = nodes} = cluster = cluster(3, db, :keep_newest)
+    keys = copied(for {key, _} <- Lab.alive([c]), do: key)
+    split(cluster, [[a], [b], [c]])
+    holders = for node <- [a, b], do: Test.call(node, Lab.Heal, :hold_keepers, [])
+    :ok = Test.heal(a, b)
+    children = Test.call(a, Lab.Heal, :children, [])
+    confirmed? = &Enum.all?(Test.call(&1, Lab.Heal, :claims, [children]), fn c -> elem(c, 1) end)
+    for node <- [a, b], do: Lab.await(fn -> confirmed?.(node) end)
+
+    Test.call(c, Lab.Heal, :control, [:suspend, :holt_children])
+    :ok = Test.heal()
+    Netsplit.await_replicated(nodes)
+    for holder <- holders, do: Test.call(node(holder), Process, :exit, [holder, :kill])
+    winners = Kinds.once([a, b], keys)
+    await_view(winners, fn -> lookups(c, keys) end)
+    Test.call(c, Lab.Heal, :control, [:resume, :holt_children])
+    assert Kinds.once(nodes, keys) == winners
   end
 
   test "of two nodes the owner wins after a netsplit, but not after a pause", %{db: db} do

@@ -185,7 +185,8 @@ holt_replica_scan_prefix(const struct holt_replica *replica, uint64_t cursor,
  * Tours */
 
 struct holt_tour {
-  bool own; /* Of a key: our own rows only. */
+  bool own;    /* Of a key: our own rows only. */
+  bool claims; /* Of a process: also the names that another one holds. */
   size_t count;
   size_t at;
 
@@ -254,6 +255,18 @@ holt_tour_start(struct holt_replica *replica,
   return 0;
 }
 
+int
+holt_tour_start_claims(struct holt_replica *replica,
+                       const struct holt_process *process,
+                       struct holt_tour **out)
+{
+  const int rv = holt_tour_start(replica, process, out);
+  if (rv == 0) {
+    (*out)->claims = true;
+  }
+  return rv;
+}
+
 static int
 tour_start_at(struct holt_replica *replica, uint32_t row, bool own,
               struct holt_tour **out)
@@ -319,13 +332,13 @@ tour_leaves_out(const struct holt_replica *replica,
 /* In the view: visible, and, of a unique key that is not toured itself, the
  * holder. */
 static bool
-tour_shows(const struct holt_replica *replica, const struct holt_walk *walk,
-           uint32_t ref)
+tour_shows(const struct holt_replica *replica, const struct holt_tour *tour,
+           const struct holt_walk *walk, uint32_t ref)
 {
   const struct holt_rows *const rows = &replica->rows;
   return holt_row_visible(rows, holt_row_at(rows, ref)) &&
          (rows->kind == HOLT_KIND_DUPLICATE || walk->over == HOLT_WALK_KEY ||
-          holt_rows_winner_beside(rows, ref) == ref);
+          tour->claims || holt_rows_winner_beside(rows, ref) == ref);
 }
 
 bool
@@ -344,7 +357,7 @@ holt_tour_next(const struct holt_replica *replica, struct holt_tour *tour,
     }
     const uint32_t ref = walk->at;
     holt_walk_next(&replica->rows, walk);
-    if (tour_shows(replica, walk, ref)) {
+    if (tour_shows(replica, tour, walk, ref)) {
       struct holt_view view;
       holt_row_view(&replica->rows, holt_row_at(&replica->rows, ref), &view);
       if (!visit(user, &view)) {

@@ -53,6 +53,20 @@ defmodule Lab.Heal do
   @doc "Makes the registries show a member at once, as `holtd` does."
   def admit_all, do: Enum.each(instances(), &:holt_nif.require_admission(&1, 0))
 
+  @doc "Returns whether no child that was taken over has a name with a minority's rank."
+  def promoted? do
+    early =
+      for {sup, id} <- children(),
+          {:here, _, _, _, _, epoch, _} when epoch > 1 <- [:holt_nif.child_get(sup, id)],
+          top <- :holt_keepers.process(sup, id),
+          pid <- :holt_keepers.tree(top),
+          {registry, key} <- :holt_lineage.names(pid),
+          %{pid: ^pid, early: true} <- :holt_nif.explain(registry, key),
+          do: key
+
+    early == []
+  end
+
   def provisional?, do: Enum.any?(supervisors(), &:holt_provisional.has_any/1)
   def confirmed?, do: claims(children()) -- [{node(), true}] == []
   def votes, do: Enum.uniq(Enum.map(supervisors(), &:holt_nif.census/1))

@@ -246,6 +246,7 @@ name_is_claimed_by_a_standby(Config) ->
     {ok, Actor, Seq} = holt_nif:claim(Name, key, <<"standby">>, Self, standby),
     ?assertEqual(Holder, holt_nif:whereis(Name, key)),
     ?assertEqual([], holt_nif:keys(Name, Self)),
+    ?assertEqual([key], holt_nif:claimed_keys(Name, Self)),
     ?assertEqual([{<<"standby">>, Seq, Seq}], holt_nif:entries(Name, key, Self)),
     %% The holder is watched from then on.
     poll(Name),

@@ -401,6 +401,44 @@ deferred_conflicts_wait_for_the_host(void)
   }
 }
 
+static bool
+count_view(void *user, const struct holt_view *view)
+{
+  *(unsigned *)user += view->local ? 1 : 0;
+  return true;
+}
+
+static void
+outranked_names_are_claims(void)
+{
+  struct fixture f;
+  fixture_with(&f, HOLT_POLICY_UNIQUE_KEEP_NEWEST, 2, 0);
+  f.pair.judge = note_outranked;
+  struct holt_replica *const replica = f.pair.replica[0];
+  holt_replica_defer_conflicts(replica);
+  meet(&f);
+  pair_wait(&f.pair, 100);
+  CU_ASSERT_EQUAL(pair_holder(&f.pair, 0, "x"), 11);
+  const struct holt_process process = { .node = (const uint8_t *)"a@x",
+                                        .node_size = 3,
+                                        .creation = 1,
+                                        .id = 1 };
+  for (unsigned claims = 0; claims < 2; claims++) {
+    struct holt_tour *tour = NULL;
+    const int rv = claims == 1
+                     ? holt_tour_start_claims(replica, &process, &tour)
+                     : holt_tour_start(replica, &process, &tour);
+    CU_ASSERT_EQUAL(rv, 0);
+    if (rv == 0) {
+      unsigned count = 0;
+      CU_ASSERT_FALSE(holt_tour_next(replica, tour, 10, count_view, &count));
+      CU_ASSERT_EQUAL(count, claims);
+      holt_tour_stop(replica, tour);
+    }
+  }
+  fixture_deinit(&f);
+}
+
 void test_contest_suite(void);
 
 void
@@ -416,4 +454,5 @@ test_contest_suite(void)
   CU_ADD_TEST(suite, other_rules_are_not_contested);
   CU_ADD_TEST(suite, contests_wait_for_memory);
   CU_ADD_TEST(suite, deferred_conflicts_wait_for_the_host);
+  CU_ADD_TEST(suite, outranked_names_are_claims);
 }
