@@ -18,8 +18,8 @@ start_link(#{name := Name} = Config) ->
 init(#{store := Store, names := Names} = Config) ->
     ok = holt_entity_sandbox:prepare(Config),
     ok = holt_entity_config:publish(Config),
-    ok = holt_healing:exempt(map_get(name, Config)),
-    ok = holt_healing:exempt(map_get(supervisor, Config)),
+    ok = holt_fenced:add(map_get(name, Config)),
+    ok = holt_fenced:add(map_get(supervisor, Config)),
     ok = holt_entity_lru:new(Config),
     ok = holt_alarm_backoff:new(Config),
     Drain = #{id => drain, start => {holt_entity_drain, start_link, [Config]}, shutdown => 30000},

@@ -5,7 +5,8 @@
 
 -include("holt_keeper.hrl").
 
--export([adopt/2, spec/1, with_backup/2, review/2, dismiss/1, withdraw/2, note_conflict/1, place/3, pin/1]).
+-export([adopt/2, spec/1, with_backup/2, review/2, dismiss/1, note_conflict/1, place/3, pin/1]).
+-export([withdraw/2]).
 -export([pause/2, change_groups/3, announce_static/3, depart/3, finish/1, report/3]).
 
 %% A child that moves again within this time takes along the versions of its previous move.

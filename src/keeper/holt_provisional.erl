@@ -246,10 +246,10 @@ add_checked(Member, #{name := Name} = Config) ->
 remove_checked(Members, Config) ->
     holt_keepers:set_fact(Config, checked_members, checked(Config) -- Members).
 
-%% @doc Returns whether peers need a check.  A store fences the stale copies of entities.
+%% @doc Returns whether peers may run provisional children.  Without maps there are none.
 -spec needs_checks(Name :: atom()) -> boolean().
 needs_checks(Name) ->
-    not holt_healing:is_exempt(Name) andalso holt_causal:maps() =/= [].
+    not holt_fenced:is_fenced(Name) andalso holt_causal:maps() =/= [].
 
 %% @doc Returns false while a peer may run provisional children.
 -spec is_checked(holt_nif:member(), config()) -> boolean().

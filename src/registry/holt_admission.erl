@@ -30,7 +30,7 @@
 %% @doc Makes a registry with unique keys wait for {@link arrived/2}.
 -spec enable(Registry :: atom()) -> ok.
 enable(Registry) ->
-    case holt_healing:is_exempt(Registry) orelse holt_nif:whereis(Registry, []) of
+    case holt_fenced:is_fenced(Registry) orelse holt_nif:whereis(Registry, []) of
         true ->
             ok;
         {invalid, _DuplicateKeys} ->

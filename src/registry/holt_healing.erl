@@ -4,7 +4,7 @@
 %% and has {@link holt_losers} remove the losers' names.
 -module(holt_healing).
 
--export([clear/3, exempt/1, is_exempt/1]).
+-export([clear/3]).
 %% For other nodes
 -export([clear_here/3, supervisors/0]).
 
@@ -18,15 +18,6 @@
 %% A version of the member that has no names of losers.  `none': there is nothing to wait for.
 -type cleared() :: {holt_nif:actor(), non_neg_integer()} | holt_nif:invalid() | none.
 
-%% @doc Leaves out a registry or a supervisor whose stale copies are fenced by a store.
--spec exempt(Instance :: atom()) -> ok.
-exempt(Name) ->
-    holt_node_facts:put({?MODULE, Name}, exempt).
-
--spec is_exempt(Instance :: atom()) -> boolean().
-is_exempt(Name) ->
-    holt_node_facts:get({?MODULE, Name}) =:= exempt.
-
 %% @doc Returns the supervisors of this node that have records of children.
 -spec supervisors() -> [atom()].
 supervisors() ->
@@ -35,7 +26,7 @@ supervisors() ->
 -spec has_children(Instance :: atom()) -> boolean().
 has_children(Name) ->
     case {holt_nif:children_count(Name), holt_children:find_config(Name)} of
-        {{Known, _}, {ok, _}} when is_integer(Known), Known > 0 -> not is_exempt(Name);
+        {{Known, _}, {ok, _}} when is_integer(Known), Known > 0 -> not holt_fenced:is_fenced(Name);
         _ -> false
     end.
 
