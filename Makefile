@@ -420,7 +420,7 @@ ifeq ($(ELIXIRC),)
 endif
 
 # All of them at once: there are few, and elixirc knows their order.
-$(EBIN)/.elixir: $(ELIXIR_SRC) $(wildcard src/*.erl src/*/*.erl) $(NATIVE)/release/erts.id | erlang
+$(EBIN)/.elixir: $(ELIXIR_SRC) $(shell find src -name "*.erl") $(NATIVE)/release/erts.id | erlang
 	$(say) ELIXIR "$(words $(ELIXIR_SRC)) files"
 	@rm -f $(EBIN)/Elixir.*.beam
 	$(Q)elixirc $(ELIXIRC_FLAGS) --ignore-module-conflict -pa $(EBIN) -o $(EBIN) \
