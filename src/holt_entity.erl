@@ -84,7 +84,7 @@
     | {no_callback, handle_alarm}
     | {undecodable_state, Why :: term()}
     | {newer_version | no_migration, Stored :: integer(), Own :: integer()}
-    | {state_too_large, Bytes :: integer(), Max :: integer()}
+    | {state_too_large | backlog_too_large, Bytes :: integer(), Max :: integer()}
     | no_node_available
     | sandbox_closed
     | calling_self
@@ -243,7 +243,7 @@ cast(Module, Id, Request) ->
     case {is_reachable(Module), holt_entity_key:encode(Scoped)} of
         {false, _} -> ?BADARG(no_instance, [Module, Id, Request]);
         {_, {invalid, Cause}} -> ?BADARG(Cause, [Module, Id, Request]);
-        {true, _} -> holt_entity_effects:cast({Module, Scoped}, Request)
+        {true, _} -> holt_entity_context:cast({Module, Scoped}, Request)
     end.
 
 %% @doc Returns the pid of an active entity, or `undefined'. It starts nothing.
@@ -265,8 +265,8 @@ stop(Module, Id) ->
 %% same write as its casts.
 -spec delete(module(), id()) -> ok.
 delete(Module, Id) ->
-    IsSelf = holt_entity_identity:current() =:= {Module, scope(Module, Id)},
-    case IsSelf andalso holt_entity_effects:delete() of
+    IsSelf = holt_entity_context:current() =:= {Module, scope(Module, Id)},
+    case IsSelf andalso holt_entity_context:delete() of
         ok -> ok;
         _OtherOrOutside -> ?RESULT(finish(Module, Id, delete), [Module, Id])
     end.
@@ -275,7 +275,7 @@ delete(Module, Id) ->
 %% process.
 -spec id() -> id().
 id() ->
-    case holt_entity_identity:current() of
+    case holt_entity_context:current() of
         {_Module, Id} -> holt_entity_sandbox:id(Id);
         undefined -> ?BADARG(outside_entity, [])
     end.
@@ -286,7 +286,7 @@ id() ->
 %% new each time. Raises `badarg' outside a callback that can change the state.
 -spec request_id() -> binary().
 request_id() ->
-    case holt_entity_effects:request_id() of
+    case holt_entity_context:request_id() of
         outside_callback -> ?BADARG(outside_entity, []);
         RequestId -> RequestId
     end.
@@ -386,7 +386,7 @@ is_reachable(Module) ->
                 (holt_elsewhere:is_booting() orelse holt_elsewhere:node_of(Module) =/= error)
     end.
 
--spec request(module(), id(), holt_entity_request:operation(), Options) -> holt_target:result() when
+-spec request(module(), id(), holt_entity_protocol:operation(), Options) -> holt_target:result() when
     Options :: holt_target_entity:options() | {invalid, holt_error:cause()}.
 request(_Module, _Id, _Operation, {invalid, Cause}) ->
     {invalid, Cause};
@@ -397,7 +397,7 @@ request(Module, Id, Operation, Options) ->
         false -> {invalid, no_instance}
     end.
 
--spec send(module(), term(), holt_entity_request:operation(), holt_target_entity:options()) ->
+-spec send(module(), term(), holt_entity_protocol:operation(), holt_target_entity:options()) ->
     holt_target:result().
 send(Module, Id, Operation, Options) ->
     case {Operation, holt_entity_span:is_wanted(Module)} of

@@ -199,13 +199,13 @@ peek(Handle, Key) ->
 %% @private
 -spec batch(handle(), holt_store:operation(), [Arguments :: list()]) -> [Result :: term()].
 batch(Handle, acquire, Calls) -> holt_postgres_batch:acquire(Handle, Calls);
-batch(Handle, save, Calls) -> holt_postgres_batch:save(Handle, Calls, fun placeholder/0);
+batch(Handle, save, Calls) -> holt_postgres_batch:save(Handle, Calls, placeholder());
 batch(Handle, renew, Calls) -> holt_postgres_batch:renew(Handle, Calls);
 batch(Handle, delete, Calls) -> holt_postgres_batch:delete(Handle, Calls).
 
 -spec placeholder() -> {Data :: binary(), Due :: non_neg_integer()}.
 placeholder() ->
-    {holt_entity_row:placeholder(), holt_entity_due:of_placeholder()}.
+    {holt_entity_row:placeholder(), holt_entity_due:of_placeholder(os:system_time(millisecond))}.
 
 %% @private
 -spec classify(handle(), Reason :: term()) -> holt_store:error_class().

@@ -100,7 +100,14 @@ defmodule Holt.Entity do
 
       @doc "Starts this entity type. See `Holt.Entity.start_link/2`."
       def start_link(options \\ []),
-        do: Holt.Entity.start_link(__MODULE__, Holt.Entity.merge(options, unquote(defaults)))
+        do: Holt.Entity.start_link(__MODULE__, Holt.Entity.merge(options, __entity_defaults__()))
+
+      defp __entity_defaults__,
+        do: Holt.Entity.merge([version: &__MODULE__.__entity_version__/0], unquote(defaults))
+
+      # holt asks before each callback, so that it notices a recompile.
+      @doc false
+      def __entity_version__, do: unquote(version(defaults))
 
       @doc "Waits until this type has synchronized. See `Holt.Entity.await_ready/2`."
       def await_ready(options \\ []), do: Holt.Entity.await_ready(__MODULE__, options)
@@ -124,6 +131,19 @@ defmodule Holt.Entity do
       defoverridable child_spec: 1, start_link: 0, start_link: 1, call: 2, call: 3, cast: 2
       defoverridable await_ready: 0, await_ready: 1, whereis: 1, stop: 1, delete: 1
     end
+  end
+
+  defp version(defaults) do
+    if Keyword.keyword?(defaults),
+      do: Keyword.get(defaults, :version, 1),
+      else: quote(do: Holt.Entity.declared_version(unquote(defaults)))
+  end
+
+  @doc false
+  @spec declared_version(options()) :: term()
+  def declared_version(defaults) do
+    {:ok, %{version: version}} = :holt_options.merge(defaults, %{version: 1})
+    version
   end
 
   # The module may define or import functions of these names, with any arity.

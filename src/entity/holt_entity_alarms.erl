@@ -107,7 +107,7 @@ drop_exits() ->
 
 -spec poll(all | recent, holt_poller:page(), config()) -> ok | {error, term()}.
 poll(all, #{now_ms := Now} = Page, Config) ->
-    ok = holt_alarm_backoff:purge(Config),
+    ok = holt_alarm_table:purge(Config),
     case sweep(Page, new_sweep(Now, holt_deadline:timeout_ms(infinity), Config)) of
         {ok, #sweep{config = #{name := Name}, overdue = Overdue}} ->
             holt_entity_metrics:set(Name, entity_alarms_overdue, Overdue);
@@ -146,7 +146,7 @@ sweep(#{result := {error, Why}}, _Sweep) ->
 
 -spec is_overdue({Id :: term(), Due :: integer()}, #sweep{}) -> boolean().
 is_overdue({Id, Due}, #sweep{config = #{poll_ms := Ms} = Config, now = Now}) ->
-    Due + 2 * Ms < Now andalso not holt_alarm_backoff:is_attended(Config, Id, Due).
+    Due + 2 * Ms < Now andalso not holt_alarm_table:is_attended(Config, Id, Due).
 
 -spec scan(After :: holt_store:key(), PauseMs :: pos_integer(), #sweep{}) -> ok.
 scan(After, PauseMs, #sweep{config = #{store := Store, poll_ms := Ms}, now = Now} = Sweep) ->
@@ -192,7 +192,7 @@ wake_all(Alarms, #sweep{running = ?WORKERS_MAX, tag = Tag, deadline = Deadline} 
             end
     end;
 wake_all([{Id, Due} | Alarms], #sweep{config = Config, running = Running, tag = Tag} = Sweep) ->
-    case holt_alarm_backoff:claim(Config, Id, Due, ?WAKE_MS) of
+    case holt_alarm_table:claim(Config, Id, Due, ?WAKE_MS) of
         true ->
             _ = spawn_opt(?MODULE, wake, [Config, Id, Due], [link, {monitor, [{tag, Tag}]}]),
             wake_all(Alarms, Sweep#sweep{running = Running + 1});
@@ -217,10 +217,10 @@ wake(#{name := Name} = Config, Id, Due) ->
         {ok, {later, AlarmMs}} ->
             OverdueMs = os:system_time(millisecond) - Due,
             Ms = lists:min([AlarmMs, max(0, OverdueMs div 2), ?LATER_MS_MAX]),
-            true = holt_alarm_backoff:postpone(Config, Id, Due, Ms),
+            true = holt_alarm_table:postpone(Config, Id, Due, Ms),
             ok;
         {ok, _} ->
             ok;
         {_ExitOrInvalid, Why} ->
-            holt_alarm_backoff:failed(Config, Id, Due, Why)
+            holt_alarm_table:failed(Config, Id, Due, Why)
     end.

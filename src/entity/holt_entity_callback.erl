@@ -1,13 +1,167 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Calls the functions of an entity's module, among them those that turn a row into a value.
+%%
+%% The module may be reloaded at any moment.  A value belongs to the version under which its entity
+%% has started, so no function of another version gets it, and no result of one is stored.
 -module(holt_entity_callback).
 
--export([call/3, init/2, migrate/2, convert/3]).
+-export([run/5, migrate/2, is_defined/3]).
 
+-include("core/holt_entity.hrl").
+
+-dialyzer({no_improper_lists, [arguments/2, take_replies/1]}).
+
+-type config() :: holt_entity_config:config().
 -type failure() :: {error, holt_entity:failure()}.
 
-%% @doc Calls a function.  A thrown value is its result, as in gen_server.
+%% @doc Runs a callback for the machine.  `Alias' takes the replies to the `From' of calls.
+-spec run(#run{}, config(), Id :: term(), Alias :: reference(), holt_entity_delivery:couriers()) ->
+    {ok, #outcome{}} | failure() | outdated.
+run(Run, #{name := Module} = Config, Id, Alias, Couriers) ->
+    case is_current(Config) of
+        true ->
+            ok = holt_entity_context:enter({Module, Id}, Run, Couriers),
+            Applied = invoke(Run, Config, Id, Alias),
+            Held = holt_entity_context:leave({Module, Id}),
+            %% An exit signal between the save and the reply would have the request sent again.
+            _ = process_flag(trap_exit, true),
+            checked(complete(Applied, Held, Run, Module, Alias), Config);
+        false ->
+            outdated
+    end.
+
+-spec is_current(config()) -> boolean().
+is_current(#{version_fun := none}) -> true;
+is_current(#{version := Version} = Config) -> holt_entity_config:version(Config) =:= Version.
+
+-spec checked({ok, #outcome{}} | failure(), config()) -> {ok, #outcome{}} | failure().
+checked(Result, Config) ->
+    case is_current(Config) of
+        true -> Result;
+        false -> {error, {crashed, version_changed}}
+    end.
+
+-spec invoke(#run{}, config(), Id :: term(), Alias :: reference()) -> {ok, #outcome{}} | failure().
+invoke(#run{callback = restore, arguments = [#{marks := #{blank := true}}]}, Config, Id, _Alias) ->
+    init(map_get(name, Config), Id);
+invoke(#run{callback = restore, arguments = [Row]}, #{name := Module} = Config, _Id, _Alias) ->
+    case migrate(Config, Row) of
+        {ok, Dumped} -> load(Module, Dumped);
+        {error, Why} -> {error, Why}
+    end;
+invoke(#run{callback = fill}, #{name := Module}, Id, _Alias) ->
+    init(Module, Id);
+invoke(#run{callback = Callback, value = Value} = Run, #{name := Module}, _Id, Alias) ->
+    IsOptional = Callback =:= terminate orelse Callback =:= handle_info,
+    IsSkipped = IsOptional andalso not is_defined(Module, Callback, 2),
+    case IsSkipped orelse call(Module, Callback, arguments(Run, Alias)) of
+        true -> {ok, #outcome{value = Value}};
+        {ok, _} when Callback =:= terminate -> {ok, #outcome{value = Value}};
+        {ok, Result} -> holt_entity_result:parse(Callback, Result);
+        {error, Why} -> {error, Why}
+    end.
+
+-spec arguments(#run{}, Alias :: reference()) -> [term()].
+arguments(#run{arguments = [Message], caller = {Caller, Tag}, value = Value}, Alias) ->
+    [Message, {Caller, [[alias | Alias] | Tag]}, Value];
+arguments(#run{arguments = Arguments, value = Value}, _Alias) ->
+    Arguments ++ [Value].
+
+-spec init(module(), Id :: term()) -> {ok, #outcome{}} | failure().
+init(Module, Id) ->
+    case call(Module, init, [holt_entity_sandbox:id(Id)]) of
+        {ok, {ok, Value}} -> initial(Module, Value, []);
+        {ok, {ok, Value, Actions}} -> initial(Module, Value, Actions);
+        {ok, {stop, Reason}} -> {error, {init_stopped, Reason}};
+        {ok, Other} -> {error, {bad_return, init, Other}};
+        {error, Why} -> {error, Why}
+    end.
+
+-spec initial(module(), Value :: term(), Actions :: term()) -> {ok, #outcome{}} | failure().
+initial(Module, Value, Actions) ->
+    case holt_entity_result:parse(init, {noreply, Value, Actions}) of
+        {ok, Outcome} -> dump(Module, Outcome);
+        {error, Why} -> {error, Why}
+    end.
+
+-spec load(module(), Dumped :: term()) -> {ok, #outcome{}} | failure().
+load(Module, Dumped) ->
+    case convert(Module, load, Dumped) of
+        {ok, Value} -> {ok, #outcome{value = Value, dumped = {dumped, Dumped}}};
+        {error, Why} -> {error, Why}
+    end.
+
+%% Adds what the callback has done besides returning, and the stored form of its value.
+-spec complete({ok, #outcome{}} | failure(), Held, #run{}, module(), Alias :: reference()) ->
+    {ok, #outcome{}} | failure()
+when
+    Held :: {holt_entity_outbox:casts(), IsDeleted :: boolean()}.
+complete({error, Why}, _Held, _Run, _Module, _Alias) ->
+    {error, Why};
+complete({ok, Outcome}, _Held, #run{callback = Callback}, _Module, _Alias) when
+    Callback =:= fill; Callback =:= terminate
+->
+    {ok, Outcome};
+complete({ok, Outcome}, {Casts, IsDeleted}, #run{value = Before} = Run, Module, Alias) ->
+    #outcome{reply = Reply, value = Value, dumped = Dumped, actions = Actions} = Outcome,
+    Replies =
+        case Run#run.has_deferred orelse (Reply =:= noreply andalso Run#run.caller =/= none) of
+            true -> take_replies(Alias);
+            false -> []
+        end,
+    Whole = Outcome#outcome{casts = Casts, is_deleted = IsDeleted, replies = Replies},
+    SetsAlarm = [When || {alarm, When} <- Actions, When =/= cancel] =/= [],
+    case SetsAlarm andalso not is_defined(Module, handle_alarm, 1) of
+        true -> {error, {no_callback, handle_alarm}};
+        false when IsDeleted; Dumped =/= same; Value =:= Before -> {ok, Whole};
+        false -> dump(Module, Whole)
+    end.
+
+-spec take_replies(Alias :: reference()) -> [{Tag :: integer(), Reply :: term()}].
+take_replies(Alias) ->
+    receive
+        {[[alias | Alias] | Tag], Reply} -> [{Tag, Reply} | take_replies(Alias)]
+    after 0 -> []
+    end.
+
+-spec dump(module(), #outcome{}) -> {ok, #outcome{}} | failure().
+dump(Module, #outcome{value = Value} = Outcome) ->
+    case convert(Module, dump, Value) of
+        {ok, Dumped} -> {ok, Outcome#outcome{dumped = {dumped, Dumped}}};
+        {error, Why} -> {error, Why}
+    end.
+
+%% @doc Returns the stored form of a row's state in this node's version.
+-spec migrate(config(), holt_entity_row:row()) -> {ok, term()} | failure().
+migrate(#{version := Own}, #{version := Own, state := State}) ->
+    {ok, State};
+migrate(#{version := Own}, #{version := Stored}) when Stored > Own ->
+    {error, {newer_version, Stored, Own}};
+migrate(#{name := Module, version := Own}, #{version := Stored, state := State}) ->
+    case is_defined(Module, migrate, 2) andalso call(Module, migrate, [Stored, State]) of
+        false -> {error, {no_migration, Stored, Own}};
+        {ok, {ok, Migrated}} -> {ok, Migrated};
+        {ok, Other} -> {error, {bad_return, migrate, Other}};
+        {error, Why} -> {error, Why}
+    end.
+
+-spec convert(module(), dump | load, term()) -> {ok, term()} | failure().
+convert(Module, Function, State) ->
+    case is_defined(Module, Function, 1) of
+        true -> call(Module, Function, [State]);
+        false -> {ok, State}
+    end.
+
+%% @doc Returns whether an optional callback is to be called.  A recompile unloads the module.  If
+%% it cannot be loaded, the call has to fail, since the callback must not be skipped.
+-spec is_defined(module(), atom(), arity()) -> boolean().
+is_defined(Module, Function, Arity) ->
+    erlang:function_exported(Module, Function, Arity) orelse
+        code:ensure_loaded(Module) =/= {module, Module} orelse
+        erlang:function_exported(Module, Function, Arity).
+
+%% A thrown value is the function's result, as in gen_server.
 -spec call(module(), atom(), [term()]) -> {ok, term()} | failure().
 call(Module, Function, Arguments) ->
     try
@@ -23,44 +177,3 @@ own_frames([Top | Stack]) ->
     [Top | lists:takewhile(fun(Frame) -> element(1, Frame) =/= ?MODULE end, Stack)];
 own_frames([]) ->
     [].
-
-%% @doc Returns the first value of an entity, its stored form, and the actions of `init/1'.
--spec init(module(), Id :: term()) -> {ok, term(), Dumped :: term(), Actions :: term()} | failure().
-init(Module, Id) ->
-    case call(Module, init, [holt_entity_sandbox:id(Id)]) of
-        {ok, {ok, Value}} -> initial(Module, Value, []);
-        {ok, {ok, Value, Actions}} -> initial(Module, Value, Actions);
-        {ok, {stop, Reason}} -> {error, {init_stopped, Reason}};
-        {ok, Other} -> {error, {bad_return, init, Other}};
-        {error, Why} -> {error, Why}
-    end.
-
--spec initial(module(), term(), Actions :: term()) -> {ok, term(), term(), term()} | failure().
-initial(Module, Value, Actions) ->
-    case convert(Module, dump, Value) of
-        {ok, Dumped} -> {ok, Value, Dumped, Actions};
-        {error, Why} -> {error, Why}
-    end.
-
-%% @doc Returns the stored form of a row's state in this node's version.
--spec migrate(holt_entity_config:config(), holt_entity_row:row()) -> {ok, term()} | failure().
-migrate(#{version := Own}, #{version := Own, state := State}) ->
-    {ok, State};
-migrate(#{version := Own}, #{version := Stored}) when Stored > Own ->
-    {error, {newer_version, Stored, Own}};
-migrate(#{name := Module, version := Own}, #{version := Stored, state := State}) ->
-    IsDefined = erlang:function_exported(Module, migrate, 2),
-    case IsDefined andalso call(Module, migrate, [Stored, State]) of
-        false -> {error, {no_migration, Stored, Own}};
-        {ok, {ok, Migrated}} -> {ok, Migrated};
-        {ok, Other} -> {error, {bad_return, migrate, Other}};
-        {error, Why} -> {error, Why}
-    end.
-
-%% @doc Converts between a value and its stored form.
--spec convert(module(), dump | load, term()) -> {ok, term()} | failure().
-convert(Module, Function, State) ->
-    case erlang:function_exported(Module, Function, 1) of
-        true -> call(Module, Function, [State]);
-        false -> {ok, State}
-    end.

@@ -3,7 +3,8 @@
 %% @doc Checks the options of an entity type, and publishes them on this node.
 -module(holt_entity_config).
 
--export([parse/2, publish/1, find/1, check/2, is_entity/1]).
+-export([parse/2, publish/1, find/1, current/1, version/1, kind/1, renamed/2]).
+-export([check/2, is_entity/1]).
 
 -export_type([config/0]).
 
@@ -15,6 +16,12 @@
     sandbox := boolean(),
     counters := holt_entity_metrics:counters(),
     version := non_neg_integer(),
+    %% Returns the version of the code that is loaded now.
+    version_fun := fun(() -> term()) | none,
+    kind := holt_entity_outbox:kind(),
+    is_postgres := boolean(),
+    row_bytes_max := pos_integer(),
+    store_ms := pos_integer(),
     max_active := pos_integer() | infinity,
     state_bytes_max := pos_integer(),
     store_queue_max := pos_integer(),
@@ -53,13 +60,19 @@ parse(Module, Options) ->
         _ = is_entity(Module) orelse throw({?MODULE, not_an_entity}),
         All = ok(holt_options:merge(Options, ?DEFAULTS)),
         Names = (maps:with(?OF_MEMBERS ++ ?OF_PLACEMENT, All))#{name => Module},
-        Own = maps:without(?OF_MEMBERS ++ ?OF_PLACEMENT, All),
+        {Version, VersionFun} = version_option(map_get(version, All)),
+        Own = maps:without(?OF_MEMBERS ++ ?OF_PLACEMENT, All#{version := Version}),
         maps:foreach(fun(Key, Value) -> ok(check(Key, Value)) end, Own),
         _ = ok(holt_names_options:parse(Names)),
-        Store = ok(holt_entity_store:open(map_get(store, Own), context(Module, All))),
+        #{kind := Kind, bytes_max := Bytes} = Context = context(Module, All),
+        Store = ok(holt_entity_store:open(map_get(store, Own), Context)),
         {ok, Own#{
             name => Module,
             names => Names,
+            version_fun => VersionFun,
+            kind => Kind,
+            is_postgres => holt_entity_store:is_postgres(Store),
+            row_bytes_max => holt_entity_store:row_bytes_max(Bytes, Store),
             counters => holt_entity_metrics:new(),
             store := holt_entity_store:with_concurrency(map_get(store_concurrency, Own), Store),
             supervisor => holt_parts:name(Module, processes),
@@ -68,6 +81,14 @@ parse(Module, Options) ->
         }}
     catch
         throw:{?MODULE, Cause} -> {error, Cause}
+    end.
+
+%% Only a function of a module follows a reload.
+-spec version_option(term()) -> {Version :: term(), fun(() -> term()) | none}.
+version_option(Option) ->
+    case is_function(Option, 0) andalso erlang:fun_info(Option, type) of
+        {type, external} -> {version(#{version => Option, version_fun => Option}), Option};
+        _ -> {Option, none}
     end.
 
 -spec ok({ok, Result} | {error, holt_error:cause()}) -> Result.
@@ -116,7 +137,8 @@ rule(Key, Ms) when Key =:= store_ms; Key =:= poll_ms ->
 rule(Key, Count) when Key =:= store_concurrency; Key =:= store_queue_max ->
     {between(1, 1 bsl 32, Count), "an integer from 1 on"};
 rule(version, Version) ->
-    {is_integer(Version) andalso Version >= 0, "an integer from 0 on"};
+    Expected = "an integer from 0 on, or a fun Module:Name/0 that returns one",
+    {is_integer(Version) andalso Version >= 0, Expected};
 rule(max_active, Max) ->
     {Max =:= infinity orelse between(1, 1 bsl 32, Max), "an integer from 1 on or infinity"};
 rule(state_bytes_max, Bytes) ->
@@ -133,10 +155,53 @@ between(Min, Max, Number) ->
     is_integer(Number) andalso Number >= Min andalso Number =< Max.
 
 -spec publish(config()) -> ok.
-publish(#{name := Name} = Config) ->
+publish(#{name := Name, kind := Kind} = Config) ->
+    ok = persistent_term:put({?MODULE, kind, Kind}, Name),
     persistent_term:put({?MODULE, Name}, Config).
 
 %% @doc Returns the configuration of a type that runs, or has run, on this node.
 -spec find(module() | term()) -> config() | {invalid, no_instance}.
 find(Name) ->
     persistent_term:get({?MODULE, Name}, {invalid, no_instance}).
+
+%% @doc Like {@link find/1}, but with the version that the type's code has now.
+-spec current(module()) -> config().
+current(Name) ->
+    #{version := Known} = Config = find(Name),
+    case version(Config) of
+        Known ->
+            Config;
+        Version ->
+            ok = publish(Config#{version := Version}),
+            Config#{version := Version}
+    end.
+
+%% @doc Returns the version of the loaded code.  Its module may be missing during a recompile, and
+%% then the next callback fails.
+-spec version(#{version := term(), version_fun := fun(() -> term()) | none, _ => _}) -> term().
+version(#{version := Version, version_fun := none}) ->
+    Version;
+version(#{version := Known, version_fun := Fun}) ->
+    try Fun() of
+        Version when is_integer(Version), Version >= 0; is_function(Known) -> Version;
+        _Invalid -> Known
+    catch
+        _:_ -> Known
+    end.
+
+%% @doc Returns a type's name in the store.
+-spec kind(module()) -> holt_entity_outbox:kind().
+kind(Type) ->
+    case find(Type) of
+        #{kind := Kind} -> Kind;
+        {invalid, _} -> atom_to_binary(Type)
+    end.
+
+%% @doc Returns the type that has taken over the rows of one that this node does not know.  While
+%% the node boots, that one may be yet to start, with the same name in another table.
+-spec renamed(module(), holt_entity_outbox:kind()) -> module().
+renamed(Type, Kind) ->
+    case is_map(find(Type)) orelse holt_elsewhere:is_booting() of
+        true -> Type;
+        false -> persistent_term:get({?MODULE, kind, Kind}, Type)
+    end.

@@ -5,13 +5,22 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([event/5, failed/3, overloaded/2, dropped/4, no_alarms/2]).
--export([cast_failed/4, casts_not_stored/3]).
+-export([event/5, notice/3, failed/3, dropped/4, no_alarms/2, cast_failed/4]).
 
 -spec event(module(), Id :: term(), Event :: atom(), Measurements :: map(), map()) -> ok.
 event(Name, Id, Event, Measurements, Metadata) ->
     Full = Metadata#{id => holt_entity_sandbox:id(Id)},
     holt_bell:tell(Name, [holt, entity, Event], Measurements, Full).
+
+-spec notice(holt_entity_config:config(), Id :: term(), holt_entity_machine:notice()) -> ok.
+notice(#{name := Name}, Id, {passivated, Reason}) ->
+    event(Name, Id, passivate, #{count => 1}, #{reason => Reason});
+notice(#{name := Name}, Id, {failed, Why}) ->
+    failed(Name, Id, Why);
+notice(#{name := Name}, Id, overloaded) ->
+    overloaded(Name, Id);
+notice(#{name := Name, row_bytes_max := Max}, Id, casts_not_stored) ->
+    casts_not_stored(Name, Id, Max).
 
 -spec failed(module(), Id :: term(), holt_entity:failure()) -> ok.
 failed(Name, Id, Why) when Why =:= fenced; Why =:= {outcome_unknown, fenced} ->
@@ -150,6 +159,12 @@ explain({state_too_large, Bytes, Max}) ->
     io_lib:format("the new state takes ~b bytes; shrink it or raise state_bytes_max (~b)", [
         Bytes, Max
     ]);
+explain({backlog_too_large, Bytes, Max}) ->
+    io_lib:format("its unsent casts make a row of ~b bytes, over the limit of ~b; ~s", [
+        Bytes, Max, "cast less, or repair their receivers"
+    ]);
+explain({crashed, version_changed}) ->
+    "its module was reloaded with another version during the callback";
 explain({bad_return, Callback, Value}) ->
     io_lib:format("~p returned the invalid value ~ts", [Callback, holt_error:show(Value, 20)]);
 explain({no_callback, handle_alarm}) ->

@@ -5,6 +5,8 @@
 
 -export([list/3, peek/2]).
 
+-include("core/holt_entity.hrl").
+
 -type config() :: holt_entity_config:config().
 
 -define(PAGE_MAX, 1000).
@@ -15,28 +17,28 @@ list(#{store := Store} = Config, After, Limit) ->
     Prefix = holt_entity_sandbox:key_prefix(Config),
     Own = holt_entity_sandbox:store(holt_entity_sandbox:scope(Config, []), Store),
     try
-        {ok, pages(Own, Prefix, max(After, Prefix), Limit, [])}
+        {ok, pages(Config#{store := Own}, Prefix, max(After, Prefix), Limit, [])}
     catch
         throw:{?MODULE, Reason} -> {exit, {store_error, Reason}}
     end.
 
--spec pages(holt_entity_store:store(), Prefix :: binary(), binary(), non_neg_integer(), [term()]) ->
+-spec pages(config(), Prefix :: binary(), binary(), non_neg_integer(), [term()]) ->
     {[term()], binary() | none}.
-pages(_Store, _Prefix, After, 0, Ids) ->
+pages(_Config, _Prefix, After, 0, Ids) ->
     {lists:reverse(Ids), After};
-pages(Store, Prefix, After, Limit, Ids) ->
+pages(#{store := Store} = Config, Prefix, After, Limit, Ids) ->
     Max = min(Limit, ?PAGE_MAX),
     Rows = [Row || {Key, _} = Row <- call(Store, list, [After, Max]), has_prefix(Key, Prefix)],
     Found = [
         holt_entity_sandbox:id(Id)
-     || {Key, Due} <- Rows, has_state(Store, Key, Due), {ok, Id} <- [holt_entity_key:decode(Key)]
+     || {Key, Due} <- Rows, has_state(Config, Key, Due), {ok, Id} <- [holt_entity_key:decode(Key)]
     ],
     case length(Rows) < Max of
         true ->
             {lists:reverse(Ids, Found), none};
         false ->
             {Last, _} = lists:last(Rows),
-            pages(Store, Prefix, Last, Limit - length(Found), lists:reverse(Found, Ids))
+            pages(Config, Prefix, Last, Limit - length(Found), lists:reverse(Found, Ids))
     end.
 
 -spec has_prefix(binary(), Prefix :: binary()) -> boolean().
@@ -44,29 +46,38 @@ has_prefix(Key, Prefix) ->
     binary:longest_common_prefix([Key, Prefix]) =:= byte_size(Prefix).
 
 %% A damaged row is listed, so that it can be found and deleted.
--spec has_state(holt_entity_store:store(), holt_store:key(), holt_store:due()) -> boolean().
-has_state(Store, Key, Due) ->
-    not holt_entity_due:may_be_blank(Due) orelse row(Store, Key) =/= none.
+-spec has_state(config(), holt_store:key(), holt_store:due()) -> boolean().
+has_state(#{expire_ms := Ms} = Config, Key, Due) ->
+    MayHaveExpired = Ms =/= infinity andalso is_integer(Due) andalso Due =< now_ms(),
+    not (holt_entity_due:may_be_blank(Due) orelse MayHaveExpired) orelse row(Config, Key) =/= none.
 
--spec row(holt_entity_store:store(), holt_store:key()) ->
-    {ok, holt_entity_row:row()} | none | {error, term()}.
-row(Store, Key) ->
+-spec row(config(), holt_store:key()) -> {ok, holt_entity_row:row()} | none | {error, term()}.
+row(#{store := Store, expire_ms := Ms}, Key) ->
     Data = call(Store, peek, [Key]),
     case Data =/= none andalso holt_entity_row:decode(Data) of
         false -> none;
         {ok, #{marks := #{blank := true}}} -> none;
-        Decoded -> Decoded
+        {ok, Row} -> unless_expired(Row, holt_entity_due:is_expired(Row, Ms, now_ms()));
+        {error, Why} -> {error, Why}
     end.
+
+-spec unless_expired(Row, IsExpired :: boolean()) -> {ok, Row} | none.
+unless_expired(_Row, true) -> none;
+unless_expired(Row, false) -> {ok, Row}.
+
+-spec now_ms() -> integer().
+now_ms() ->
+    os:system_time(millisecond).
 
 %% @doc Returns the stored form of a state, in this node's version.
 -spec peek(config(), Id :: term()) -> holt_target:result().
-peek(#{store := Store} = Config, Id) ->
+peek(#{name := Type, store := Store} = Config, Id) ->
     case holt_entity_key:encode(Id) of
         {invalid, Cause} ->
             {invalid, Cause};
         Key ->
-            try row(holt_entity_sandbox:store(Id, Store), Key) of
-                {ok, Row} -> found(migrate(Config, Id, Row));
+            try row(Config#{store := holt_entity_sandbox:store(Id, Store)}, Key) of
+                {ok, Row} -> found(migrate(holt_entity_config:current(Type), Id, Row));
                 none -> {ok, error};
                 {error, Why} -> {exit, {undecodable_state, Why}}
             catch
@@ -85,8 +96,9 @@ migrate(#{version := Own}, _Id, #{version := Own, state := State}) ->
     {ok, State};
 migrate(#{name := Type, store_ms := Ms} = Config, Id, Row) ->
     Migrate = fun() ->
-        ok = holt_entity_identity:assume(Type, Id),
-        ok = holt_entity_effects:collect(none),
+        ok = holt_entity_context:assume(Type, Id),
+        Run = #run{callback = restore, outbox = holt_entity_outbox:new()},
+        ok = holt_entity_context:enter({Type, Id}, Run, #{}),
         holt_entity_callback:migrate(Config, Row)
     end,
     case holt_deadline:within(Migrate, Ms) of

@@ -1,463 +1,361 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc The process of an entity.  It loads on the first request and runs the user's callbacks.  A
-%% reply leaves when the state that its call has seen is stored.
+%% @doc The process of an entity.  It turns messages into events for {@link holt_entity_machine},
+%% and carries out the effects.
 %%
-%% Every request that it has begun to handle is answered before it exits, if only with an error, and
-%% it always exits with `shutdown' or `{shutdown, _}'.  A caller that sees such an exit knows that
-%% its request was never handled, and sends it again.
+%% Requests and plain messages stay in the mailbox until their turn, as in any gen_server, so a
+%% handler can still take one out.
 -module(holt_entity_server).
 
 -behaviour(gen_server).
 
 -export([start_link/2]).
--export([init/1, handle_call/3, handle_cast/2, handle_info/2, handle_continue/2, terminate/2]).
--export([format_status/1]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2, format_status/1]).
 
--include("holt_entity_data.hrl").
+-include("core/holt_entity.hrl").
+-include("../store/core/holt_writer.hrl").
 
 -dialyzer({no_improper_lists, handle_info/2}).
 
-%% A copy that was fenced keeps its name for up to this time.  The two sides of a netsplit then
-%% take turns, and each gets work done.
--define(FENCED_MS, 100).
-%% The caller that has started an entity gets at least this time for its request.
--define(FIRST_MS, 1000).
+%% A survey reads every message, so the next one follows after this multiple of its duration.
+-define(SURVEY_SPACING, 10).
 
--type operation() :: holt_entity_prepare:operation().
--type result() ::
-    {noreply, #data{}}
-    | {noreply, #data{}, hibernate | {continue, term()}}
-    | {stop, term(), #data{}}.
+-record(data, {
+    config :: holt_entity_config:config(),
+    id :: term(),
+    machine :: holt_entity_machine:machine(),
+    %% The `From' that a handler gets leads here, so a deferred reply also waits for the save.
+    alias :: reference(),
+    writer :: pid(),
+    profile :: #profile{},
+    key :: binary(),
+    couriers = #{} :: holt_entity_delivery:couriers(),
+    timer = none :: reference() | none,
+    place = none :: holt_entity_lru:place(),
+    survey_at :: integer(),
+    members_changed_ms = none :: integer() | none,
+    %% When the load or the restore began, in native units.
+    began = none :: integer() | none,
+    %% What to do when the machine has nothing left.
+    then = wait :: wait | hibernate | {exit, Reason :: term()}
+}).
+
+-type event() :: holt_entity_machine:event().
+-type result() :: {noreply, #data{}} | {noreply, #data{}, hibernate} | {stop, term(), #data{}}.
 
 %% @doc Starts an entity for a caller.  In a move or failover the child has a record already; then
 %% it is not started, and stays passive until its next request.
 -spec start_link(module(), Id :: term()) -> gen_server:start_ret().
 start_link(Name, Id) ->
-    #{supervisor := Sup} = Config = holt_entity_config:find(Name),
+    #{supervisor := Sup} = holt_entity_config:find(Name),
     case holt_nif:child_get(Sup, Id) of
         {here, _, _, _, _, _, _} -> ignore;
-        _ -> gen_server:start_link(?MODULE, {Config, Id}, [])
+        _ -> gen_server:start_link(?MODULE, {Name, Id}, [])
     end.
 
 %% @private
--spec init({holt_entity_config:config(), term()}) -> {ok, #data{}}.
-init({#{name := Name, idle_ms := Ms} = Config, Id}) ->
+-spec init({module(), term()}) -> {ok, #data{}}.
+init({Name, Id}) ->
     _ = process_flag(trap_exit, true),
-    ok = holt_entity_identity:assume(Name, Id),
+    ok = holt_entity_context:assume(Name, Id),
+    #{store := Shared} = Config = holt_entity_config:current(Name),
+    Store = holt_entity_sandbox:store(Id, Shared),
+    Writer = holt_writer_sup:find(Store),
+    _ = monitor(process, Writer, [{tag, holt_writer}]),
+    Alias = alias(),
+    #now{ms = Ms, unix_ms = UnixMs} = Now = read_clocks(),
+    Identity = #{
+        config => Config,
+        id => Id,
+        self => self(),
+        seed => {Alias, UnixMs},
+        failed_alarm => holt_alarm_table:failed_alarm(Config, Id)
+    },
+    {Machine, Effects} = holt_entity_machine:new(Identity, Now),
     Data = #data{
         config = Config,
         id = Id,
-        alias = alias(),
-        saves = holt_entity_saves:new(Config, Id),
-        mailbox = holt_entity_mailbox:new(),
-        used_ms = holt_deadline:new(0)
+        machine = Machine,
+        alias = Alias,
+        writer = Writer,
+        profile = holt_entity_store:profile(Store),
+        key = holt_entity_key:encode(Id),
+        survey_at = Ms
     },
-    {ok, holt_entity_timers:start(idle, max(Ms, ?FIRST_MS), Data)}.
+    {ok, execute(Effects, Data)}.
 
 %% @private
 -spec handle_call(term(), gen_server:from(), #data{}) -> result().
 handle_call(Message, From, Data) ->
-    case holt_entity_request:parse(Message, From) of
-        {{stream, _}, _} = Delivery -> {noreply, holt_entity_deliveries:add(Delivery, Data)};
-        {Operation, Request} -> serve(Operation, Request, Data)
-    end.
+    serve({'$gen_call', From, Message}, Data).
 
 %% @private
 -spec handle_cast(term(), #data{}) -> result().
-handle_cast({holt_entity, received, Ticket}, #data{state = State} = Data) when State =/= none ->
-    {noreply, Data#data{state = holt_entity_state:forget(Ticket, State)}};
 handle_cast(Message, Data) ->
-    serve({cast, Message}, #request{}, Data).
-
-%% @private
--spec handle_continue(term(), #data{}) -> result().
-handle_continue(Term, Data) ->
-    run(handle_continue, [Term], #request{}, Data).
+    serve({'$gen_cast', Message}, Data).
 
 %% @private
 -spec handle_info(term(), #data{}) -> result().
-handle_info({holt_writer, _, _, _} = Acknowledgement, Data) ->
-    acknowledged(Acknowledgement, Data);
-handle_info({holt_writer, _, process, _, _}, _Data) ->
-    holt_entity_saves:exit_without_writer();
-handle_info(holt_entity_deliveries, Data) ->
-    deliver(holt_entity_deliveries:new_turn(), Data);
-handle_info({holt_entity_courier, Receiver}, #data{timers = Timers} = Data) ->
-    case is_map_key(idle, Timers) of
-        true -> {noreply, holt_entity_upkeep:rested(Receiver, Data)};
-        false -> {noreply, holt_entity_timers:arm_idle(holt_entity_upkeep:rested(Receiver, Data))}
-    end;
-handle_info({holt_entity_couriers, _, process, _, Reason}, Data) ->
-    fail({crashed, {courier, Reason}}, #request{}, Data);
-handle_info({holt_entity_sandbox, _, process, _, _}, Data) ->
-    {stop, {shutdown, sandbox_closed}, Data};
-handle_info({[[alias | Alias] | Tag], Reply}, #data{alias = Alias, deferred = Deferred} = Data) ->
-    case maps:take(Tag, Deferred) of
-        {{Request, _}, Rest} -> answer_late(Request, Reply, Data#data{deferred = Rest});
-        error -> {noreply, Data}
-    end;
-handle_info({timeout, _, {holt_entity_timers, _}} = Timeout, Data) ->
-    case holt_entity_timers:take(Timeout, Data) of
-        {Kind, Next} -> expired(Kind, Next);
-        cancelled -> {noreply, Data}
-    end;
-handle_info({holt_entity_lru, Place}, #data{place = Place} = Data) ->
-    {stop, {shutdown, max_active}, Data};
-handle_info({holt_entity_lru, _UsedSince}, Data) ->
-    {noreply, Data};
-handle_info({'EXIT', _, normal}, Data) ->
-    {noreply, Data};
-handle_info({'EXIT', _, Reason}, Data) ->
-    stop(Reason, Data);
-handle_info(Message, #data{config = #{name := Module}} = Data) ->
-    case erlang:function_exported(Module, handle_info, 2) of
-        true -> handle({info, Message}, #request{}, Data);
-        false -> {noreply, Data}
-    end.
+handle_info({[[alias | Alias] | Tag], Reply}, #data{alias = Alias} = Data) ->
+    serve({?MODULE, {reply, Tag, Reply}}, Data);
+handle_info(Message, Data) ->
+    serve(Message, Data).
 
 %% @private
 -spec terminate(term(), #data{}) -> ok.
-terminate(Reason, #data{config = #{store := Store} = Config, deferred = Deferred} = Data) ->
-    Stopped = {outcome_unknown, stopped},
-    _ = [holt_entity_request:refuse(Request, Stopped) || {Request, _} <- maps:values(Deferred)],
-    none = holt_entity_lru:remove(Data#data.place, Config),
-    Saved = finish_saves(Data),
-    ok = call_terminate(Reason, Saved),
-    ok = holt_entity_store:release(Store),
-    report_passivation(Reason, Saved).
+terminate(Reason, #data{id = Id} = Data) ->
+    Closed = [{?MODULE, store_closed} || holt_entity_sandbox:is_closed(Id)],
+    Stop = fun(Message, Before) -> element(3, {stop, _, _} = serve(Message, Before)) end,
+    _ = lists:foldl(Stop, Data, Closed ++ [{?MODULE, {terminate, Reason}}]),
+    holt_entity_store:release(map_get(store, Data#data.config)).
 
 %% @private
 %% Shows the state as a gen_server of the entity's module would.
 -spec format_status(gen_server:format_status()) -> gen_server:format_status().
-format_status(#{state := #data{config = #{name := Module}, state = State}} = Status) ->
-    IsDefined = erlang:function_exported(Module, format_status, 1),
-    case {holt_entity_state:is_restored(State), IsDefined} of
-        {true, true} -> Module:format_status(Status#{state := holt_entity_state:value(State)});
-        {true, false} -> Status#{state := holt_entity_state:value(State)};
-        {false, _} -> Status#{state := not_loaded}
+format_status(#{state := #data{config = #{name := Module}, machine = Machine}} = Status) ->
+    IsDefined = holt_entity_callback:is_defined(Module, format_status, 1),
+    case {holt_entity_machine:value(Machine), IsDefined} of
+        {{ok, Value}, true} -> Module:format_status(Status#{state := Value});
+        {{ok, Value}, false} -> Status#{state := Value};
+        {error, _} -> Status#{state := not_loaded}
     end.
 
 %%--------------------------------------------------------------------
-%% Requests
+%% Messages
 
--spec deliver(Turn :: holt_deadline:deadline(), #data{}) -> result().
-deliver(Turn, Data) ->
-    case holt_entity_deliveries:take(Turn, Data) of
-        {{Operation, Request}, Rest} ->
-            delivered(serve(Operation, Request, Rest), Turn);
-        none ->
-            ok = holt_entity_deliveries:end_turn(Data),
-            {noreply, Data}
+%% After a bug in holt, `terminate/2' would get the machine from before this message, and could
+%% write that row over a later one.
+-spec serve(Message :: term(), #data{}) -> result().
+serve(Message, #data{config = #{name := Name}, id = Id} = Data) ->
+    try
+        settle(take(Message, Data))
+    catch
+        error:Reason:Stack ->
+            ok = holt_entity_log:failed(Name, Id, {crashed, {Reason, Stack}}),
+            kill()
     end.
 
--spec delivered(result(), Turn :: holt_deadline:deadline()) -> result().
-delivered({noreply, Data}, Turn) ->
-    deliver(Turn, Data);
-delivered({noreply, Data, Then}, _Turn) ->
-    ok = holt_entity_deliveries:end_turn(Data),
-    {noreply, Data, Then};
-delivered({stop, Reason, Data}, _Turn) ->
-    ok = holt_entity_deliveries:refuse_all(Data),
-    {stop, Reason, Data}.
-
-%% A request that is too late may have been overtaken by changes on another copy of the entity.
--spec serve(operation(), #request{}, #data{}) -> result().
-serve(Operation, #request{chain = Chain} = Request, Data) ->
-    Now = holt_deadline:new(0),
-    case {holt_entity_request:lateness(Request, Now), Chain} of
-        {in_time, []} when Operation =:= wake; element(1, Operation) =:= audit ->
-            handle(Operation, Request, Data);
-        {in_time, []} ->
-            handle(Operation, Request, Data#data{used_ms = Now});
-        {in_time, _} ->
-            ok = holt_entity_chain:enter(Chain, holt_entity_request:sent_ms(Request, Now)),
-            Result = handle(Operation, Request, Data#data{used_ms = Now}),
-            ok = holt_entity_chain:leave(),
-            Result;
-        {Late, _} ->
-            refuse(Late, Request, Data)
+-spec settle(#data{}) -> result().
+settle(#data{machine = Machine, then = Then} = Data) ->
+    case {holt_entity_machine:awaits(Machine), Then} of
+        {nothing, wait} -> {noreply, Data};
+        {nothing, hibernate} -> {noreply, Data#data{then = wait}, hibernate};
+        {exit, {exit, Reason}} -> {stop, Reason, Data};
+        {What, _} -> settle(take(await(What), Data))
     end.
 
--spec handle(operation(), #request{}, #data{}) -> result().
-handle(stop, Request, Data) ->
-    ok = holt_entity_request:reply(Request, self()),
-    {stop, {shutdown, stop}, Data};
-handle(probe, Request, Data) ->
-    ok = holt_entity_request:reply(Request, current),
-    {noreply, Data};
-handle(Operation, Request, Data) ->
-    case holt_entity_prepare:for(Operation, Request, cancel_timeout(Operation, Data)) of
-        {ready, Admitted, Ready} ->
-            perform(Operation, Admitted, Ready);
-        {refused, Why, Next} ->
-            refuse(Why, Request, Next);
-        {interrupted, Reason, Next} ->
-            stop(Reason, Next);
-        {not_loaded, Why, Next} ->
-            ok = holt_entity_request:refuse_queued(Why),
-            fail(Why, Request, Next);
-        {failed, Why, Next} ->
-            fail(Why, #request{}, Next)
+%% An exit signal ends the wait for room, and then takes its turn behind the earlier messages.
+-spec await(store | load | casts | room) -> Message :: term().
+await(What) ->
+    HasCouriers = What =:= casts orelse What =:= room,
+    receive
+        {holt_writer, _, _, _} = Message -> Message;
+        {holt_writer, _, process, _, _} = Message -> Message;
+        {timeout, _, ?MODULE} = Message -> Message;
+        {holt_entity_delivery, _} = Message when HasCouriers -> Message;
+        {holt_entity_delivery, _, process, _, _} = Message when HasCouriers -> Message;
+        {holt_entity_sandbox, _, process, _, _} = Message when HasCouriers -> Message;
+        {?MODULE, turn} = Message when What =:= room -> Message;
+        {'$gen_call', _, Request} = Message when
+            What =:= room,
+            element(1, Request) =:= holt_entity,
+            element(1, element(2, Request)) =:= stream
+        ->
+            Message;
+        {'EXIT', _, Reason} = Message when What =:= load, Reason =/= normal -> Message;
+        {'EXIT', _, Reason} = Message when What =:= room, Reason =/= normal ->
+            self() ! Message,
+            {?MODULE, leaving}
     end.
 
--spec cancel_timeout(operation(), #data{}) -> #data{}.
-cancel_timeout(Operation, Data) when Operation =:= alarm; Operation =:= wake -> Data;
-cancel_timeout({audit, _}, Data) -> Data;
-cancel_timeout(_Operation, Data) -> holt_entity_timers:cancel(timeout, Data).
-
--spec perform(operation(), #request{}, #data{}) -> result().
-perform(delete, Request, Data) ->
-    stepped(holt_entity_step:delete(Request, Data), Request, Data);
-perform({audit, Question}, Request, Data) ->
-    {noreply, holt_entity_upkeep:audit(Question, Request, Data)};
-perform({stream, Delivery}, Request, Data) ->
-    cast(holt_entity_casts:run_stream(Delivery, Request, Data));
-perform(fire_alarm, Request, #data{state = State} = Data) ->
-    case holt_entity_state:alarm(State) of
-        none ->
-            ok = holt_entity_request:reply(Request, {error, no_alarm}),
-            {noreply, Data};
-        _Set ->
-            ring(Request, Data)
+-spec take(Message :: term(), #data{}) -> #data{}.
+take({'$gen_call', From, Message}, #data{profile = #profile{store = Store}} = Data) ->
+    #now{ms = Ms} = Now = read_clocks(),
+    case holt_entity_protocol:parse(Message, From, Ms) of
+        {ok, Request} ->
+            Load = holt_entity_store:load(Store),
+            step({request, Request#request{load = Load}}, Now, observe(Now, Data));
+        {late, Why} ->
+            ok = gen_server:reply(From, {error, Why}),
+            Data
     end;
-perform(Operation, #request{ticket = Ticket} = Request, #data{state = State} = Data) ->
-    case {holt_entity_state:receipt(Ticket, State), Operation} of
-        {new, {call, Message}} ->
-            case deferred_tag(Ticket, Data) of
-                none -> run(handle_call, [Message], Request, Data);
-                Tag -> {noreply, holt_entity_step:defer(Tag, Request, Data)}
-            end;
-        {new, {cast, Message}} ->
-            cast(holt_entity_casts:run([Message], Request, Data));
-        {new, {casts, Messages}} ->
-            cast(holt_entity_casts:run(Messages, Request, Data));
-        {new, {info, Message}} ->
-            run(handle_info, [Message], Request, Data);
-        {new, WakeOrAlarm} ->
-            wake(WakeOrAlarm, Request, Data);
-        {Receipt, _} ->
-            repeated(Receipt, Request, Data)
+take({'$gen_cast', {holt_entity, received, Ticket}}, Data) ->
+    step({received, Ticket}, Data);
+take({'$gen_cast', Message}, Data) ->
+    begin_work({request, #request{operation = {casts, [Message]}}}, Data);
+take({holt_writer, Number, Result, Unsent}, Data) ->
+    ok = acknowledged(Result, Unsent, Data),
+    step({stored, Number, Result}, Data);
+take({holt_writer, _, process, _, _}, _Data) ->
+    kill();
+take({timeout, _, ?MODULE}, Data) ->
+    begin_work(timer, Data);
+take({?MODULE, turn}, Data) ->
+    begin_work(turn, Data);
+take({?MODULE, Event}, Data) ->
+    step(Event, Data);
+take({holt_entity_delivery, Event}, Data) ->
+    step(Event, Data);
+take({holt_entity_delivery, _, process, _, Reason}, Data) ->
+    step({stop, {courier, Reason}}, Data);
+take({holt_entity_sandbox, _, process, _, _}, Data) ->
+    step(store_closed, Data);
+take({holt_entity_lru, Place}, #data{place = Place} = Data) ->
+    step({stop, {shutdown, max_active}}, Data);
+take({holt_entity_lru, _UsedSince}, Data) ->
+    Data;
+take({'EXIT', _, normal}, Data) ->
+    Data;
+take({'EXIT', _, Reason}, Data) ->
+    step({stop, Reason}, Data);
+take(Message, #data{config = #{name := Module}} = Data) ->
+    case holt_entity_callback:is_defined(Module, handle_info, 2) of
+        true -> begin_work({request, #request{operation = {info, Message}}}, Data);
+        false -> Data
     end.
 
--spec repeated(holt_entity_row:receipt() | expired, #request{}, #data{}) -> result().
-repeated({reply, Reply}, Request, Data) ->
-    Waiters = holt_entity_request:waiter(Request, Reply, earlier),
-    {noreply, holt_entity_commit:touch(holt_entity_upkeep:answer_repeat(Waiters, Request, Data))};
-repeated(Receipt, #request{ticket = Ticket} = Request, Data) ->
-    case {deferred_tag(Ticket, Data), Receipt} of
-        {none, deferred} -> refuse({outcome_unknown, reply_lost}, Request, Data);
-        {none, expired} -> refuse({outcome_unknown, clock_skew}, Request, Data);
-        {Tag, _} -> {noreply, holt_entity_step:defer(Tag, Request, Data)}
+-spec begin_work(event(), #data{}) -> #data{}.
+begin_work(Event, Data) ->
+    Now = read_clocks(),
+    step(Event, Now, observe(Now, Data)).
+
+%% Gives the machine what has changed around it.
+-spec observe(#now{}, #data{}) -> #data{}.
+observe(Now, #data{config = #{name := Name}, members_changed_ms = Known} = Data) ->
+    case holt_news:changed_ms(Name) of
+        Ms when Ms =:= Known; Ms =:= none -> survey(Now, Data);
+        Ms -> survey(Now, step({members_changed, Ms}, Now, Data#data{members_changed_ms = Ms}))
     end.
 
--spec deferred_tag(holt_entity_row:ticket() | none, #data{}) -> integer() | none.
-deferred_tag(none, _Data) ->
-    none;
-deferred_tag(Ticket, #data{deferred = Deferred}) ->
-    case [Tag || {Tag, {#request{ticket = Its}, _}} <- maps:to_list(Deferred), Its =:= Ticket] of
-        [Tag] -> Tag;
-        [] -> none
+-spec survey(#now{}, #data{}) -> #data{}.
+survey(#now{ms = Ms}, #data{survey_at = At} = Data) when Ms < At ->
+    Data;
+survey(#now{ms = Ms} = Now, #data{machine = Machine} = Data) ->
+    case holt_entity_machine:awaits(Machine) of
+        nothing ->
+            Step = fun(Event, Next) -> step(Event, Now, Next) end,
+            Began = erlang:monotonic_time(microsecond),
+            Surveyed = lists:foldl(Step, Data, holt_entity_mailbox:survey(Ms)),
+            Pause = ?SURVEY_SPACING * (erlang:monotonic_time(microsecond) - Began) div 1000,
+            Surveyed#data{survey_at = Ms + max(1, Pause)};
+        _Waiting ->
+            Data
     end.
 
--spec answer_late(#request{}, Reply :: term(), #data{}) -> result().
-answer_late(Request, Reply, Data) ->
-    case holt_entity_step:answer_late(Request, Reply, Data) of
-        {ok, wait, Next} ->
-            {noreply, Next};
-        {error, Why} ->
-            ok = holt_entity_request:refuse(Request, {outcome_unknown, Why}),
-            fail(Why, #request{}, Data)
-    end.
-
--spec wake(wake | alarm, #request{}, #data{}) -> result().
-wake(Cause, Request, #data{config = #{expire_ms := Ms}, state = State} = Data) ->
-    Row = holt_entity_state:row(State),
-    IsOver = holt_entity_due:is_expired(Row, Ms) orelse is_left_over(State),
-    case {holt_entity_timers:alarm_in(Data), Cause} of
-        {0, _} ->
-            ring(Request, Data);
-        {_Later, alarm} ->
-            {noreply, holt_entity_timers:arm_alarm(Data)};
-        {_Later, wake} when IsOver, map_size(Data#data.deferred) =:= 0 ->
-            perform(delete, Request, Data);
-        {_Later, wake} ->
-            {noreply, holt_entity_commit:touch(holt_entity_upkeep:wake(Request, Data))}
-    end.
-
-%% A dormant entity has been started only for its row.
--spec is_left_over(holt_entity_state:state()) -> boolean().
-is_left_over(State) ->
-    holt_entity_state:is_needless(State) andalso not holt_entity_state:is_restored(State).
-
--spec ring(#request{}, #data{}) -> result().
-ring(Request, #data{config = #{name := Type} = Config, id = Id, state = State} = Data) ->
-    #{alarm := Due, marks := Marks} = holt_entity_state:row(State),
-    Source = {Type, holt_entity_key:encode(Id), Due, maps:get(alarm, Marks, none)},
-    Cleared = Data#data{state = holt_entity_state:set_alarm(none, State)},
-    case holt_entity_step:run(handle_alarm, [], Request#request{source = Source}, Cleared) of
-        {ok, Then, Next} ->
-            proceed(Then, Next);
-        {error, Why} ->
-            ok = holt_alarm_backoff:failed(Config, Id, Due, Why),
-            fail(Why, Request, Data)
-    end.
-
--spec run(Callback :: atom(), [term()], #request{}, #data{}) -> result().
-run(Callback, Arguments, Request, Data) ->
-    stepped(holt_entity_step:run(Callback, Arguments, Request, Data), Request, Data).
-
-%% A refused change is dropped.  Stopping would cost the overloaded store a load.
--spec stepped(holt_entity_step:result(), #request{}, Before :: #data{}) -> result().
-stepped({ok, Then, Next}, _Request, _Before) ->
-    proceed(Then, Next);
-stepped({error, overloaded}, Request, Before) ->
-    refuse(overloaded, Request, holt_entity_timers:arm_alarm(Before));
-stepped({error, Why}, Request, Before) ->
-    fail(Why, Request, Before).
-
--spec cast(holt_entity_casts:result()) -> result().
-cast({ok, Then, Next}) -> proceed(Then, Next);
-cast({failed, Why, Next}) -> stepped({error, Why}, #request{}, Next).
-
-%% A continuation may rely on the save, and its acknowledgement would end a hibernation.
--spec proceed(holt_entity_step:then(), #data{}) -> result().
-proceed(wait, Data) ->
-    {noreply, Data};
-proceed(Then, Data) ->
-    case {holt_entity_prepare:flush(Data), Then} of
-        {{ok, Saved}, {send, Casts, Next}} ->
-            ok = holt_entity_prepare:send_oversized(Casts, Saved),
-            proceed(Next, Saved);
-        {{ok, Saved}, {stop, Reason}} -> stop(Reason, Saved);
-        {{ok, Saved}, _} -> {noreply, Saved, Then};
-        {{failed, Why, Failed}, _} -> fail(Why, #request{}, Failed)
-    end.
-
--spec acknowledged(Message :: tuple(), #data{}) -> result().
-acknowledged(Message, #data{saves = Saves} = Data) ->
-    case holt_entity_saves:acknowledged(Message, Saves) of
-        {ok, Next} -> {noreply, Data#data{saves = Next}};
-        {{error, Why}, Failed} -> fail(Why, #request{}, Data#data{saves = Failed})
-    end.
-
--spec refuse(holt_entity:failure() | expired | delayed, #request{}, #data{}) -> result().
-refuse(Why, Request, #data{config = #{name := Name}, id = Id} = Data) ->
-    ok = holt_entity_request:refuse(Request, Why),
-    case Why of
-        overloaded -> ok = holt_entity_log:overloaded(Name, Id);
-        _ -> ok
-    end,
-    case Data#data.state of
-        none -> {noreply, holt_entity_timers:arm_idle(Data)};
-        _ -> {noreply, Data}
-    end.
+%% Without the writer nobody knows which calls are stored.  An exit that is not a shutdown tells
+%% their callers so, and a kill skips `terminate/2', which would wait for it.
+-spec kill() -> no_return().
+kill() ->
+    true = exit(self(), kill),
+    exit(killed).
 
 %%--------------------------------------------------------------------
-%% Timers
+%% Effects
 
--spec expired(holt_entity_timers:kind(), #data{}) -> result().
-expired(alarm, Data) ->
-    handle(alarm, #request{}, Data);
-expired(timeout, Data) ->
-    handle_info(timeout, Data);
-expired(deferred, Data) ->
-    {noreply, holt_entity_step:watch_deferred(drop_abandoned(Data))};
-expired(idle, #data{config = #{idle_ms := Ms}, used_ms = Used, state = State} = Data) ->
-    case holt_entity_state:is_restored(State) andalso holt_deadline:left(Used + Ms) of
-        Left when Left =:= false; Left =:= 0 -> stop_if_idle(drop_abandoned(Data));
-        Left -> {noreply, holt_entity_timers:start(idle, Left, Data)}
+-spec read_clocks() -> #now{}.
+read_clocks() ->
+    #now{ms = erlang:monotonic_time(millisecond), unix_ms = os:system_time(millisecond)}.
+
+-spec step(event(), #data{}) -> #data{}.
+step(Event, Data) ->
+    step(Event, read_clocks(), Data).
+
+-spec step(event(), #now{}, #data{}) -> #data{}.
+step(Event, Now, #data{machine = Machine} = Data) ->
+    {Next, Effects} = holt_entity_machine:step(Event, Now, Machine),
+    execute(Effects, Data#data{machine = Next}).
+
+-spec execute([holt_entity_machine:effect()], #data{}) -> #data{}.
+execute([], Data) ->
+    Data;
+execute([{run, #run{callback = restore}}] = Effects, #data{began = none} = Data) ->
+    execute(Effects, Data#data{began = erlang:monotonic_time()});
+execute([{run, Run}], #data{config = Config, id = Id, alias = Alias, couriers = Couriers} = Data) ->
+    step({returned, holt_entity_callback:run(Run, Config, Id, Alias, Couriers)}, Data);
+execute([{flush, Job}], #data{writer = Writer, profile = Profile, key = Key} = Data) ->
+    case holt_writer:flush(Writer, Profile, Key, Job) of
+        no_writer -> kill();
+        {Number, {error, _} = Failure} -> step({stored, Number, Failure}, take_acks(Data));
+        {Number, Result} -> step({stored, Number, Result}, Data)
+    end;
+execute([{exit, Reason}], Data) ->
+    take_acks(Data#data{then = {exit, Reason}});
+execute([Effect | Effects], Data) ->
+    execute(Effects, effect(Effect, Data)).
+
+-spec effect(holt_entity_machine:effect(), #data{}) -> #data{}.
+effect({reply, From, Reply}, Data) ->
+    ok = gen_server:reply(From, Reply),
+    Data;
+effect({store, #job{waiters = Waiters} = Job, Releases}, Before) ->
+    {Released, #data{writer = Writer, profile = Profile, key = Key} = Data} = address(Releases, Before),
+    ok = holt_writer:submit(Writer, Profile, Key, Job#job{waiters = Released ++ Waiters}),
+    case Job#job.operation of
+        acquire -> Data#data{began = erlang:monotonic_time()};
+        _ -> Data
+    end;
+effect({release, Releases}, Before) ->
+    {Released, Data} = address(Releases, Before),
+    lists:foreach(fun({{Pid, Tag}, Message, _Role}) -> Pid ! {Tag, Message} end, Released),
+    Data;
+effect({timer, Ms}, #data{timer = Timer} = Data) ->
+    _ = Timer =:= none orelse erlang:cancel_timer(Timer, [{async, true}, {info, false}]),
+    Data#data{timer = erlang:start_timer(Ms, self(), ?MODULE)};
+effect({used, true}, #data{config = Config, place = Place} = Data) ->
+    Data#data{place = holt_entity_lru:touch(Place, Config)};
+effect({used, false}, #data{config = Config, place = Place} = Data) ->
+    Data#data{place = holt_entity_lru:remove(Place, Config)};
+effect(hibernate, Data) ->
+    Data#data{then = hibernate};
+effect(Effect, Data) ->
+    ok = perform(Effect, Data),
+    Data.
+
+-spec perform(holt_entity_machine:effect(), #data{}) -> ok.
+perform(yield, _Data) ->
+    self() ! {?MODULE, turn},
+    ok;
+perform(cancel_load, #data{writer = Writer}) ->
+    holt_writer:cancel(Writer);
+perform({cast, Casts}, _Data) ->
+    holt_entity_context:send_unsaved(Casts);
+perform({audit, Streams}, _Data) ->
+    holt_entity_delivery:audit(Streams);
+perform({refuse_waiting, Why}, _Data) ->
+    holt_entity_mailbox:refuse_all(Why);
+perform({check_callers, Callers}, _Data) ->
+    Gone = [Tag || {Tag, Pid} <- Callers, node(Pid) =:= node(), not is_process_alive(Pid)],
+    _ = Gone =:= [] orelse (self() ! {?MODULE, {abandoned, Gone}}),
+    ok;
+perform({emit, {activated, IsStored}}, #data{config = #{name := Name}, id = Id, began = Began}) ->
+    Measurements = #{duration => erlang:monotonic_time() - Began},
+    holt_entity_log:event(Name, Id, activate, Measurements, #{stored => IsStored});
+perform({emit, {alarm_failed, Due, Why}}, #data{config = Config, id = Id}) ->
+    holt_alarm_table:alarm_failed(Config, Id, Due, Why);
+perform({emit, Notice}, #data{config = Config, id = Id}) ->
+    holt_entity_log:notice(Config, Id, Notice).
+
+-spec address([holt_entity_effects:release()], #data{}) -> {[holt_writer_copy:waiter()], #data{}}.
+address([], Data) ->
+    {[], Data};
+address(Releases, #data{config = #{name := Type}, id = Id, writer = Writer} = Data) ->
+    {Waiters, Couriers} = holt_entity_delivery:address(Releases, {Type, Id}, Writer, Data#data.couriers),
+    {Waiters, Data#data{couriers = Couriers}}.
+
+-spec take_acks(#data{}) -> #data{}.
+take_acks(Data) ->
+    receive
+        {holt_writer, _, _, _} = Message -> take_acks(take(Message, Data))
+    after 0 -> Data
     end.
 
-%% The report of a courier starts the timer again.
--spec stop_if_idle(#data{}) -> result().
-stop_if_idle(#data{deferred = Deferred} = Data) ->
-    IsBusy =
-        Deferred =/= #{} orelse holt_entity_mailbox:has_requests() orelse
-            holt_entity_audit:is_running(Data) orelse not holt_entity_deliveries:is_empty(Data),
-    HasUnsent = lists:any(fun holt_entity_couriers:has_unsent/1, holt_entity_couriers:receivers()),
-    case {IsBusy, HasUnsent} of
-        {true, _} -> {noreply, holt_entity_timers:arm_idle(Data)};
-        {false, true} -> {noreply, Data};
-        {false, false} -> {stop, {shutdown, idle}, Data}
-    end.
-
-%% An entity that no longer owes a reply can be evicted again.
--spec drop_abandoned(#data{}) -> #data{}.
-drop_abandoned(#data{deferred = Deferred} = Data) ->
-    case maps:filter(fun(_, Call) -> is_awaited(Call) end, Deferred) of
-        Awaited when map_size(Awaited) =:= map_size(Deferred) -> Data;
-        Awaited -> holt_entity_commit:touch(Data#data{deferred = Awaited})
-    end.
-
--spec is_awaited({#request{}, holt_deadline:deadline()}) -> boolean().
-is_awaited({#request{from = {Pid, _}}, Deadline}) ->
-    holt_deadline:left(Deadline) > 0 andalso (node(Pid) =/= node() orelse is_process_alive(Pid)).
-
-%%--------------------------------------------------------------------
-%% Stopping
-
--spec stop(Reason :: term(), #data{}) -> result().
-stop(normal, Data) ->
-    {stop, {shutdown, normal}, Data};
-stop({name_conflict, _, _, _} = Reason, Data) ->
-    {stop, {shutdown, Reason}, Data};
-stop(Reason, Data) ->
-    case holt_error:is_orderly(Reason) of
-        true -> {stop, Reason, Data};
-        false -> fail({crashed, Reason}, #request{}, Data)
-    end.
-
--spec fail(holt_entity:failure(), #request{}, #data{}) -> result().
-fail(Why, Request, #data{config = #{name := Name}, id = Id} = Data) ->
-    ok = holt_entity_log:failed(Name, Id, Why),
-    ok = holt_entity_request:refuse(Request, Why),
-    case Why of
-        fenced -> timer:sleep(rand:uniform(?FENCED_MS));
-        {outcome_unknown, fenced} -> timer:sleep(rand:uniform(?FENCED_MS));
-        _ -> ok
-    end,
-    {stop, {shutdown, Why}, Data}.
-
-%% The calls that wait for a save are answered before this process exits.
--spec finish_saves(#data{}) -> #data{}.
-finish_saves(#data{config = #{name := Name}, id = Id, saves = Saves} = Data) ->
-    HadFailed = holt_entity_saves:has_failed(Saves),
-    case holt_entity_prepare:flush(tidy(Data)) of
-        {ok, Saved} ->
-            Saved;
-        {failed, _Logged, Failed} when HadFailed ->
-            Failed;
-        {failed, Why, Failed} ->
-            ok = holt_entity_log:failed(Name, Id, Why),
-            Failed
-    end.
-
--spec tidy(#data{}) -> #data{}.
-tidy(#data{id = Id, state = State, saves = Saves} = Data) ->
-    CannotWrite = holt_entity_saves:has_failed(Saves) orelse holt_entity_sandbox:is_closed(Id),
-    case State =:= none orelse CannotWrite of
-        true -> Data;
-        false -> holt_entity_upkeep:before_stop(Data)
-    end.
-
--spec call_terminate(Reason :: term(), #data{}) -> ok.
-call_terminate(Reason, #data{config = #{name := Module}, id = Id, state = State} = Data) ->
-    IsDefined = erlang:function_exported(Module, terminate, 2),
-    case IsDefined andalso holt_entity_state:is_restored(State) of
-        true ->
-            Value = holt_entity_saves:stored_value(holt_entity_state:value(State), Data#data.saves),
-            case holt_entity_callback:call(Module, terminate, [Reason, Value]) of
-                {ok, _} -> ok;
-                {error, Why} -> holt_entity_log:failed(Module, Id, Why)
-            end;
-        false ->
+-spec acknowledged(holt_writer_copy:result(), Unsent :: [{gen_server:from(), term()}], #data{}) -> ok.
+acknowledged(Result, Unsent, #data{config = #{name := Name} = Config, id = Id}) ->
+    lists:foreach(fun({From, Reply}) -> gen_server:reply(From, Reply) end, Unsent),
+    case Result of
+        {saved, Measurements, _Ms} ->
+            ok = holt_entity_metrics:add(Config, entity_saves, 1),
+            holt_entity_log:event(Name, Id, save, Measurements, #{});
+        _ ->
             ok
-    end.
-
--spec report_passivation(Reason :: term(), #data{}) -> ok.
-report_passivation(Reason, #data{config = #{name := Name}, id = Id, state = State}) ->
-    case holt_entity_state:is_restored(State) of
-        true -> holt_entity_log:event(Name, Id, passivate, #{count => 1}, #{reason => Reason});
-        false -> ok
     end.

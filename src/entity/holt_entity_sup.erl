@@ -21,7 +21,7 @@ init(#{store := Store, names := Names} = Config) ->
     ok = holt_fenced:add(map_get(name, Config)),
     ok = holt_fenced:add(map_get(supervisor, Config)),
     ok = holt_entity_lru:new(Config),
-    ok = holt_alarm_backoff:new(Config),
+    ok = holt_alarm_table:new(Config),
     Drain = #{id => drain, start => {holt_entity_drain, start_link, [Config]}, shutdown => 30000},
     Own = [names_spec(Names), Drain | holt_entity_alarms:child_specs(Config)],
     Children = holt_entity_store:child_specs(Store) ++ Own,

@@ -4,8 +4,7 @@
 %%
 %% A request that was never handled is always sent again.  One whose outcome is unknown is sent
 %% again only with `retry', under a ticket by which the entity recognises it.  Casts travel as
-%% such a call ({@link holt_entity_casts}), because a plain message could arrive just as its entity
-%% is passivated.
+%% such a call, because a plain message could arrive just as its entity is passivated.
 -module(holt_target_entity).
 
 -behaviour(holt_target).
@@ -13,7 +12,7 @@
 -export([request/4, request/5, deliver/3, return_ticket/2, abandon/2, await_exit/3]).
 -export([resolve/2, absent/4, topics/1, message/5, judge/4, late/2]).
 -export([confirms_casts/0, cast_request/2, is_moving/1, instance/1]).
--export([recast/2, dropped/3]).
+-export([is_outage/2, recast/2, dropped/3]).
 
 -export_type([options/0]).
 
@@ -29,10 +28,10 @@
 ).
 
 -record(request, {
-    operation :: holt_entity_request:operation(),
+    operation :: holt_entity_protocol:operation(),
     ticket :: holt_entity_row:ticket() | none,
     confirm = false :: boolean(),
-    chain = [] :: holt_entity_chain:chain(),
+    chain = [] :: holt_entity_context:chain(),
     %% The process that makes the call for a C program.
     proxy = none :: pid() | none,
     %% False once an entity has taken the deadline for passed, although the caller still waited.
@@ -53,17 +52,17 @@
 -type resolved() :: pid() | wait | passive | no_quorum | elsewhere | too_old | holt_nif:invalid().
 
 %% @doc Delivers a request of the calling process.
--spec request(module(), Id :: term(), holt_entity_request:operation(), options()) ->
+-spec request(module(), Id :: term(), holt_entity_protocol:operation(), options()) ->
     holt_target:result().
 request(Type, Id, Operation, Options) ->
     request(Type, Id, Operation, Options, self()).
 
 %% @doc Delivers a request on behalf of another process.
--spec request(module(), term(), holt_entity_request:operation(), options(), Sender :: pid()) ->
+-spec request(module(), term(), holt_entity_protocol:operation(), options(), Sender :: pid()) ->
     holt_target:result().
 request(Type, Id, Operation, #{timeout := Ms, retry := IsRetried, confirm := Confirm}, Sender) ->
     Entity = {Type, Id},
-    Caller = holt_entity_identity:current(),
+    Caller = holt_entity_context:current(),
     case chain(Caller, Entity, Ms) of
         {ok, Chain} ->
             Request = #request{
@@ -87,12 +86,12 @@ after_casts(undefined, _Callee, Ms) ->
     Ms;
 after_casts(_Caller, Callee, Ms) ->
     Deadline = holt_deadline:new(Ms),
-    ok = holt_entity_effects:send_earlier(Callee, Ms),
+    ok = holt_entity_context:send_earlier(Callee, Ms),
     holt_deadline:left(Deadline).
 
 %% @doc Delivers one of holt's own requests that release 0.3.0 does not know.  The result has the
-%% entity's process, and its reply or `{old, Last}' ({@link holt_entity_old_receiver}).
--spec deliver(address(), holt_entity_request:operation(), non_neg_integer()) ->
+%% entity's process, and its reply or `{old, Last}' ({@link holt_entity_compat}).
+-spec deliver(address(), holt_entity_protocol:operation(), non_neg_integer()) ->
     holt_target:result().
 deliver(Entity, Operation, Ms) ->
     holt_call:run({?MODULE, Entity}, #request{operation = Operation, ticket = none}, Ms).
@@ -118,9 +117,9 @@ note_abandoned(Node, Proxy) ->
     end.
 
 -spec chain(Caller :: address() | undefined, address(), non_neg_integer()) ->
-    {ok, holt_entity_chain:chain()} | {cycle, [address()]}.
+    {ok, holt_entity_context:chain()} | {cycle, [address()]}.
 chain(undefined, _Callee, _Ms) -> {ok, []};
-chain(Caller, Callee, Ms) -> holt_entity_chain:extend(Caller, Callee, Ms).
+chain(Caller, Callee, Ms) -> holt_entity_context:extend_chain(Caller, Callee, Ms).
 
 -spec ticket(IsRetried :: boolean(), non_neg_integer()) -> holt_entity_row:ticket() | none.
 ticket(true, Ms) -> {os:system_time(millisecond) + Ms, make_ref()};
@@ -236,58 +235,43 @@ message(Pid, _Entity, #request{operation = {Kind, _}} = Request, _, _) when ?ARE
 message(Pid, _Entity, Request, Deadline, Ms) ->
     {call, envelope(Pid, Request, Deadline, Ms)}.
 
-%% An entity of release 0.3.0 knows only the shorter form, and its node sends no time.
+%% A node that has sent no time runs release 0.3.0, or has just connected.
 -spec envelope(pid(), #request{}, holt_deadline:deadline(), non_neg_integer()) -> tuple().
 envelope(Pid, Request, Deadline, Ms) ->
     #request{operation = Operation, ticket = Ticket, confirm = Confirm} = Request,
     #request{chain = Chain, proxy = Proxy} = Request,
+    Untimed = {holt_entity, Operation, Ticket, Confirm, Ms, none, Chain, Proxy},
     case holt_peer_clock:convert(node(Pid), Deadline) of
         none when ?IS_NEW(Operation), Request#request.current =/= Pid ->
-            {holt_entity, wake, probe(Operation), false, Ms};
+            holt_entity_compat:probe(Operation, Ms);
         none ->
-            {holt_entity, single(Operation), Ticket, Confirm, Ms};
+            holt_entity_compat:narrow(Untimed);
         Converted when Request#request.is_timed ->
             {holt_entity, Operation, Ticket, Confirm, Ms, Converted, Chain, Proxy};
         _Converted ->
-            {holt_entity, Operation, Ticket, Confirm, Ms, none, Chain, Proxy}
+            Untimed
     end.
-
-%% The node may also have just connected.  An entity of this release replies `current' to this
-%% ticket.  One of release 0.3.0 replies with the number in its receipt, or else `ok'.
--spec probe(holt_entity_request:operation()) -> {stream, holt_entity_outbox:stream() | none}.
-probe({stream, {Stream, _Proof, _First, _Messages}}) -> {stream, Stream};
-probe(_Operation) -> {stream, none}.
-
-%% An entity of release 0.3.0 handles one cast, and replies `ok'.  If it has a receipt instead, it
-%% replies with the number in that.
--spec single(holt_entity_request:operation()) -> holt_entity_request:operation().
-single({casts, [First | _]}) -> {cast, First};
-single(Operation) -> Operation.
-
--spec count(Reply :: ok | pos_integer()) -> pos_integer().
-count(ok) -> 1;
-count(Count) -> Count.
 
 -spec judge(holt_target:outcome(), pid(), address(), #request{}) -> holt_target:step().
 judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, #request{operation = {casts, _}} = Request) ->
     %% A courier that is interrupted has its casts repeated, for which the receipt must be there.
     _ = process_flag(trap_exit, true),
     ok = received(Pid, Request),
-    {done, {ok, count(Reply)}};
+    {done, {ok, holt_entity_compat:count(Reply)}};
 judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, #request{operation = New} = Request) when
     ?IS_NEW(New)
 ->
     case Reply of
         current -> {send, Pid, Request#request{current = Pid}};
-        ok -> {done, {ok, {Pid, {old, 0}}}};
-        Last when is_integer(Last) -> {done, {ok, {Pid, {old, Last}}}};
-        _ -> {done, {ok, {Pid, Reply}}}
+        _ -> {done, {ok, {Pid, holt_entity_compat:probed(Reply)}}}
     end;
 judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, Request) ->
     ok = received(Pid, Request),
     {done, {ok, Reply}};
 judge({ok, {error, expired}}, _Pid, _Entity, Request) ->
     {again, Request#request{is_timed = false}};
+judge({ok, {error, delayed}}, _Pid, _Entity, #request{operation = {casts, _}} = Request) ->
+    {pause, Request#request{failure = overloaded}};
 judge({ok, {error, delayed}}, _Pid, _Entity, Request) ->
     {pause, Request};
 judge({ok, {error, Why}}, _Pid, _Entity, Request) ->
@@ -377,6 +361,18 @@ is_moving(_Entity) ->
 -spec instance(address()) -> module().
 instance({Type, _Id}) ->
     Type.
+
+%% The store is down or another copy has the row, or the entity has no room for what the casts do.
+-spec is_outage(address(), Why :: term()) -> boolean().
+is_outage(Entity, {outcome_unknown, Why}) ->
+    is_outage(Entity, Why);
+is_outage({Type, _Id}, {store_error, Reason}) ->
+    case holt_entity_config:find(Type) of
+        #{store := Store} -> not holt_entity_store:is_of_row(Reason, Store);
+        {invalid, _} -> false
+    end;
+is_outage(_Entity, Why) ->
+    Why =:= fenced orelse Why =:= overloaded.
 
 -spec recast(address(), term()) -> {module(), atom(), [term()]}.
 recast({Type, Id}, Message) ->

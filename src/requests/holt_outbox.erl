@@ -29,7 +29,7 @@
 
 %% A sender waits so long for room.  A queue that has delivered nothing for so long is stalled.
 -define(STALL_MS, 5000).
-%% A courier gives up after this time.
+%% A courier gives up after this time.  Another one takes over if the cause is an outage.
 -define(KEEP_MS, 60000).
 %% A courier that is recalled is interrupted after this time.
 -define(RECALL_MS, 1000).
@@ -48,7 +48,9 @@
     %% The casts that the courier has, and those behind them.
     batch = [] :: [#cast{}],
     ticket = none :: holt_target:ticket() | none,
-    %% Another node has sent the batch before.
+    %% The position of the first cast in the queue, for the next ticket.
+    position :: holt_cast_ticket:position(),
+    %% Another node or courier has sent the batch before.
     is_repeat = false :: boolean(),
     casts = queue:new() :: queue:queue(#cast{}),
     bytes = 0 :: non_neg_integer(),
@@ -164,7 +166,11 @@ handle_cast(_Message, Data) ->
 handle_info({'EXIT', Pid, Reason}, #data{couriers = Couriers} = Data) when
     is_map_key(Pid, Couriers)
 ->
-    {noreply, dispatch(map_get(Pid, Couriers), courier_exited(Pid, Reason, Data))};
+    Target = map_get(Pid, Couriers),
+    case outage(Target, Reason) of
+        {ok, Why} -> {noreply, keep(Target, Why, Data#data{couriers = maps:remove(Pid, Couriers)})};
+        none -> {noreply, dispatch(Target, courier_exited(Pid, Reason, Data))}
+    end;
 handle_info(_Message, Data) ->
     {noreply, Data}.
 
@@ -214,7 +220,11 @@ is_full(#queue{bytes = Bytes}, #data{bytes = Total}) ->
 open(Target, #data{queues = Queues} = Data) when is_map_key(Target, Queues) ->
     Data;
 open({Kind, Address} = Target, #data{queues = Queues, bytes = Total} = Data) ->
-    Queue = #queue{instance = Kind:instance(Address), stalls_at = stall_time()},
+    Queue = #queue{
+        instance = Kind:instance(Address),
+        position = holt_cast_ticket:first(make_ref()),
+        stalls_at = stall_time()
+    },
     ok = count(Target, Queue, 1, 0),
     Data#data{queues = Queues#{Target => Queue}, bytes = Total + ?QUEUE_BYTES}.
 
@@ -246,17 +256,21 @@ release(Target, Casts, #data{queues = Queues, bytes = Total} = Data) ->
 
 %% Gives the first casts to a courier, unless one is under way.
 -spec dispatch(holt_target:target(), #data{}) -> #data{}.
-dispatch({Kind, _} = Target, #data{queues = Queues, couriers = Couriers} = Data) ->
+dispatch({Kind, _} = Target, #data{queues = Queues} = Data) ->
     case map_get(Target, Queues) of
         #queue{batch = [_ | _]} ->
             Data;
         #queue{bytes = 0} ->
             close(Target, Data);
         Queue ->
-            #queue{batch = Batch, ticket = Ticket} = Next = batch(Kind, Queue),
-            Pid = spawn_link(?MODULE, courier, [Target, messages(Batch), Ticket]),
-            Data#data{queues = Queues#{Target := Next}, couriers = Couriers#{Pid => Target}}
+            start_courier(Target, batch(Kind, Queue), Data)
     end.
+
+-spec start_courier(holt_target:target(), #queue{}, #data{}) -> #data{}.
+start_courier(Target, #queue{batch = Batch, ticket = Ticket} = Queue, Data) ->
+    #data{queues = Queues, couriers = Couriers} = Data,
+    Pid = spawn_link(?MODULE, courier, [Target, messages(Batch), Ticket]),
+    Data#data{queues = Queues#{Target := Queue}, couriers = Couriers#{Pid => Target}}.
 
 -spec batch(Kind :: module(), #queue{}) -> #queue{}.
 batch(Kind, #queue{casts = Casts} = Queue) ->
@@ -266,7 +280,8 @@ batch(Kind, #queue{casts = Casts} = Queue) ->
             Queue#queue{batch = Batch, casts = Rest, ticket = Ticket, is_repeat = true};
         {_, true} ->
             {Batch, Rest} = first(Casts, ?CONFIRMED_BYTES_MAX, []),
-            Ticket = {os:system_time(millisecond) + ?KEEP_MS, make_ref()},
+            Deadline = os:system_time(millisecond) + ?KEEP_MS,
+            Ticket = holt_cast_ticket:new(Deadline, Queue#queue.position),
             Queue#queue{batch = Batch, casts = Rest, ticket = Ticket, is_repeat = false};
         {_, false} ->
             {Batch, Rest} = first(Casts, ?BATCH_BYTES_MAX, []),
@@ -298,6 +313,29 @@ courier({Kind, _} = Target, Messages, Ticket) ->
     ok = holt_backlog:note_use(),
     exit({result, holt_call:run(Target, Kind:cast_request(Messages, Ticket), ?KEEP_MS)}).
 
+-spec outage(holt_target:target(), ExitReason :: term()) -> {ok, Why :: term()} | none.
+outage({Kind, Address}, {result, {exit, Why}}) ->
+    case Kind:confirms_casts() andalso Kind:is_outage(Address, Why) of
+        true -> {ok, Why};
+        false -> none
+    end;
+outage(_Target, _Reason) ->
+    none.
+
+%% Casts that may have been applied keep their ticket, and others get one with a later deadline.
+-spec keep(holt_target:target(), Why :: term(), #data{}) -> #data{}.
+keep(Target, Why, #data{queues = Queues} = Data) ->
+    case {Why, map_get(Target, Queues)} of
+        {{outcome_unknown, _}, Queue} ->
+            start_courier(Target, Queue#queue{is_repeat = true}, Data);
+        {_, #queue{is_repeat = true} = Queue} ->
+            start_courier(Target, Queue, Data);
+        {_, #queue{ticket = Ticket} = Queue} ->
+            Deadline = os:system_time(millisecond) + ?KEEP_MS,
+            Later = holt_cast_ticket:new(Deadline, holt_cast_ticket:position(0, Ticket)),
+            start_courier(Target, Queue#queue{ticket = Later}, Data)
+    end.
+
 -spec courier_exited(pid(), Reason :: term(), #data{}) -> #data{}.
 courier_exited(Pid, Reason, #data{couriers = Couriers} = Data) ->
     {Target, Others} = maps:take(Pid, Couriers),
@@ -305,6 +343,9 @@ courier_exited(Pid, Reason, #data{couriers = Couriers} = Data) ->
     case Reason of
         {result, {ok, Count}} -> delivered(Target, Count, Next);
         {result, {recalled, {exit, {outcome_unknown, _}}}} -> interrupted(Target, Next);
+        %% Their handlers have run, and the next ones are to get the same request ids.
+        {result, {recalled, {exit, {store_error, _}}}} -> interrupted(Target, Next);
+        {result, {recalled, {exit, fenced}}} -> interrupted(Target, Next);
         {result, {recalled, _NotSent}} -> recalled(Target, Next);
         {result, {_ExitOrInvalid, Why}} -> failed(Target, Why, Next);
         interrupted -> interrupted(Target, Next);
@@ -330,16 +371,23 @@ delivered(Target, Count, #data{queues = Queues} = Data) ->
     #queue{batch = Batch, casts = Casts} = Queue = map_get(Target, Queues),
     {Sent, Unsent} = lists:split(Count, Batch),
     Restored = lists:foldr(fun queue:in_r/2, Casts, Unsent),
-    Next = Queue#queue{batch = [], casts = Restored, stalls_at = stall_time()},
+    Next = (advance(Count, Queue))#queue{casts = Restored, stalls_at = stall_time()},
     ok = count(Target, Queue, 0, Count),
     release(Target, Sent, Data#data{queues = Queues#{Target := Next}}).
+
+%% Ends a batch, of which so many casts have left the queue.
+-spec advance(Count :: non_neg_integer(), #queue{}) -> #queue{}.
+advance(_Count, #queue{ticket = none} = Queue) ->
+    Queue#queue{batch = []};
+advance(Count, #queue{ticket = Ticket} = Queue) ->
+    Queue#queue{batch = [], position = holt_cast_ticket:position(Count, Ticket)}.
 
 -spec failed(holt_target:target(), Why :: term(), #data{}) -> #data{}.
 failed({Kind, Address} = Target, Why, #data{queues = Queues} = Data) ->
     Queue = map_get(Target, Queues),
     {Lost, Kept} = lost(Why, Queue),
     ok = Kind:dropped(Address, length(Lost), Why),
-    Next = Queue#queue{batch = [], casts = Kept},
+    Next = (advance(length(Lost), Queue))#queue{casts = Kept},
     release(Target, Lost, Data#data{queues = Queues#{Target := Next}}).
 
 %% Plain messages fail only if the target has stayed down, and that holds for all of them.  A

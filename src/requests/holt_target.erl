@@ -11,7 +11,7 @@
 -export_type([target/0, result/0, outcome/0, step/0, message/0, ticket/0]).
 
 -type target() :: {Kind :: module(), Address :: term()}.
--type ticket() :: {UnixDeadlineMs :: integer(), reference()}.
+-type ticket() :: holt_cast_ticket:ticket().
 -type result() :: {ok, Reply :: term()} | {exit, Reason :: term()} | {invalid, holt_error:cause()}.
 %% `closed': nothing was sent, because the gate is closed or the node is suspect.
 -type outcome() :: {ok, Reply :: term()} | {exit, Reason :: term()} | closed.
@@ -54,6 +54,8 @@
 -callback cast_request([Cast :: term(), ...], ticket() | none) -> Request :: term().
 %% Returns whether the target is in a move, which is no reason to refuse casts.
 -callback is_moving(Address :: term()) -> boolean().
+%% For a target that acknowledges casts: returns whether they are kept after this failure.
+-callback is_outage(Address :: term(), Why :: term()) -> boolean().
 %% Returns the instance that the target belongs to.
 -callback instance(Address :: term()) -> atom().
 %% Returns a function call that makes the same cast on another node.  That node may run the last
@@ -61,3 +63,5 @@
 -callback recast(Address :: term(), Cast :: term()) -> {module(), atom(), [term()]}.
 %% Logs that casts were given up.
 -callback dropped(Address :: term(), Count :: pos_integer(), Why :: term()) -> ok.
+
+-optional_callbacks([is_outage/2]).

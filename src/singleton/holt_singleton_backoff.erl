@@ -60,7 +60,7 @@ failed(Now, PollMs, #backoff{failed_at = At}) when At =:= none; Now - At >= ?FOR
     {PollMs, first, #backoff{failures = 1, failed_at = Now, released_at = Now}};
 failed(Now, PollMs, #backoff{failures = Before} = Backoff) ->
     Count = Before + 1,
-    DelayMs = pause_ms(min(PollMs, ?FIRST_PAUSE_MS_MAX), Count - 2),
+    DelayMs = holt_backoff:pause(Count - 2, {min(PollMs, ?FIRST_PAUSE_MS_MAX), 2, ?PAUSE_MS_MAX}),
     Next = Backoff#backoff{
         failures = Count, failed_at = Now, released_at = Now, paused_until = Now + DelayMs
     },
@@ -70,11 +70,6 @@ failed(Now, PollMs, #backoff{failures = Before} = Backoff) ->
         _ ->
             {DelayMs, none, Next}
     end.
-
--spec pause_ms(Ms :: pos_integer(), Doublings :: non_neg_integer()) -> pos_integer().
-pause_ms(Ms, _Doublings) when Ms >= ?PAUSE_MS_MAX -> ?PAUSE_MS_MAX;
-pause_ms(Ms, 0) -> Ms;
-pause_ms(Ms, Doublings) -> pause_ms(2 * Ms, Doublings - 1).
 
 %% @doc Notes that a peer has released the lease, and returns whether this node is to take it.
 %%

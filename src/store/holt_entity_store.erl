@@ -12,12 +12,14 @@
 -module(holt_entity_store).
 
 -export([open/2, with_concurrency/2, with_owner/2, child_specs/1]).
--export([load/3, queued/3, row_bytes_max/2, offers/2, is_postgres/1]).
+-export([load/1, queued/3, row_bytes_max/2, offers/2, is_postgres/1, is_of_row/2]).
 -export([call/3, call_repeatedly/3, release/1, explain/1]).
 %% For holt_writer
--export([id/1, writer/1, poller/1, timeout/1, places/1, is_batching/1, perform/3]).
+-export([profile/1, writer/1, poller/1, timeout/1, perform/3]).
 
 -export_type([store/0, id/0, read/0, result/0]).
+
+-include("core/holt_writer.hrl").
 
 -define(IS_POSTGRES(Module),
     (Module =:= holt_store_postgres orelse Module =:= 'Elixir.Holt.Store.Postgres')
@@ -27,7 +29,7 @@
         ?IS_POSTGRES(Module))
 ).
 
--define(PAUSE_MS_MAX, 200).
+-define(BACKOFF, {1, 2, 200}).
 
 -record(store, {
     id :: reference(),
@@ -111,16 +113,21 @@ with_concurrency(Concurrency, Store) ->
 with_owner(Owner, Store) ->
     Store#store{owner = Owner}.
 
-%% @doc Returns the length of a lane of the store's writer, and how long a new job would wait there.
--spec load(holt_writer_lanes:work(), call | background, store()) ->
-    {Length :: non_neg_integer(), Ms :: non_neg_integer()}.
-load(Work, Class, Store) ->
-    holt_writer_lanes:load(writer(Store), {id(Store), Work, Class}).
+%% @doc Returns what waits in the store's lanes of its writer.
+-spec load(store()) -> holt_writer_lanes:load().
+load(#store{writer = Writer} = Store) ->
+    try ets:lookup(Writer, id(Store)) of
+        [{_, Load}] -> Load;
+        [] -> #{}
+    catch
+        error:badarg -> #{}
+    end.
 
 %% @doc Returns how many entities wait in these lanes.
--spec queued([holt_writer_lanes:work()], [call | background], store()) -> non_neg_integer().
+-spec queued([holt_writer_lanes:work()], [holt_writer_lanes:class()], store()) -> non_neg_integer().
 queued(Works, Classes, Store) ->
-    lists:sum([element(1, load(Work, Class, Store)) || Work <- Works, Class <- Classes]).
+    Lanes = maps:with([{Work, Class} || Work <- Works, Class <- Classes], load(Store)),
+    lists:sum([Length || {Length, _Ms} <- maps:values(Lanes)]).
 
 %% @doc Returns the size of the largest row that the store takes.  A user's store has been promised
 %% the type's limit, as `bytes_max' in its context.
@@ -141,6 +148,13 @@ offers(Callbacks, #store{module = Module}) ->
 is_postgres(#store{module = Module}) ->
     ?IS_POSTGRES(Module).
 
+%% @doc Returns whether an error comes from what a row holds, so that waiting does not help.
+-spec is_of_row(Reason :: term(), store()) -> boolean().
+is_of_row(Reason, #store{module = Module}) when ?IS_POSTGRES(Module) ->
+    holt_postgres_error:is_of_one_row(Reason);
+is_of_row(Reason, Store) ->
+    classified({error, Reason}, Store) =:= {rejected, Reason}.
+
 -spec child_specs(store()) -> [supervisor:child_spec()].
 child_specs(#store{module = Module, handle = Handle}) ->
     [Spec || erlang:function_exported(Module, child_specs, 1), Spec <- Module:child_specs(Handle)].
@@ -155,16 +169,17 @@ call(#store{ms = Ms} = Store, Function, Arguments) ->
 %% @doc Like {@link call/3}, but repeats the operation within that limit after a transient error.
 -spec call_repeatedly(store(), renew | list | peek, [term()]) -> success() | {error, term()}.
 call_repeatedly(#store{ms = Ms} = Store, Function, Arguments) ->
-    repeat(fun(Left) -> attempt(Store, Function, Arguments, Left) end, holt_deadline:new(Ms), 1).
+    repeat(fun(Left) -> attempt(Store, Function, Arguments, Left) end, holt_deadline:new(Ms), 0).
 
--spec repeat(fun((timeout()) -> result()), holt_deadline:deadline(), PauseMs :: pos_integer()) ->
+-spec repeat(fun((timeout()) -> result()), holt_deadline:deadline(), non_neg_integer()) ->
     success() | {error, term()}.
-repeat(Attempt, Deadline, PauseMs) ->
+repeat(Attempt, Deadline, Failures) ->
+    PauseMs = holt_backoff:pause(Failures, ?BACKOFF),
     Result = Attempt(holt_deadline:left(Deadline)),
     case {Result, holt_deadline:left(Deadline) > 2 * PauseMs} of
         {{transient, _}, true} ->
             ok = timer:sleep(PauseMs),
-            repeat(Attempt, Deadline, min(2 * PauseMs, ?PAUSE_MS_MAX));
+            repeat(Attempt, Deadline, Failures + 1);
         _ ->
             unclassified(Result)
     end.
@@ -205,6 +220,8 @@ explain({bad_return, query, Value}) ->
     ];
 explain(not_synchronized) ->
     "this node's map has yet to receive the states of its peers";
+explain(unconfirmed) ->
+    "it has not confirmed the sender's token";
 explain(locked) ->
     "another transaction has kept the row locked";
 explain(timeout) ->
@@ -214,6 +231,11 @@ explain(Reason) ->
 
 %%--------------------------------------------------------------------
 %% For the writer
+
+-spec profile(store()) -> #profile{}.
+profile(#store{ms = Ms, is_batching = IsBatching} = Store) ->
+    Places = places(Store),
+    #profile{id = id(Store), store = Store, ms = Ms, places = Places, is_batching = IsBatching}.
 
 -spec id(store()) -> id().
 id(#store{id = Id, owner = none}) -> Id;
@@ -228,12 +250,8 @@ poller(#store{poller = Name}) -> Name.
 -spec timeout(store()) -> pos_integer().
 timeout(#store{ms = Ms}) -> Ms.
 
--spec is_batching(store()) -> boolean().
-is_batching(#store{is_batching = IsBatching}) -> IsBatching.
-
-%% @doc Returns how many statements may run at once, without and with those that are slow.  Fewer
-%% statements make larger batches.  The map has no connections to run out of, and a test has its
-%% own.
+%% Fewer statements make larger batches.  The map has no connections to run out of, and a test has
+%% its own.
 -spec places(store()) -> {pos_integer(), pos_integer()} | unlimited.
 places(#store{owner = Owner}) when is_pid(Owner) -> unlimited;
 places(#store{module = holt_store_map}) -> unlimited;

@@ -31,12 +31,15 @@ acquire(Handle, Calls) ->
     Found = find(Handle, acquire, [[Key] || [Key, none] <- Calls]),
     [acquired(map_get(Key, Found)) || [Key, none] <- Calls].
 
--spec save(handle(), [call()], fun(() -> placeholder())) -> [token()].
-save(Handle, Calls, Placeholder) ->
+%% A first save of the placeholder itself needs no update.
+-spec save(handle(), [call()], placeholder()) -> [token()].
+save(Handle, Calls, {Blank, _Due} = Placeholder) ->
     Reserved = reserve(Handle, [Key || [Key, ?NO_ROW | _] <- Calls], Placeholder),
     Rows = [
         [Key, Token, Data, due(Due)]
-     || [Key, Given, Data, Due] <- Calls, {ok, Token} <- [maps:get(Key, Reserved, {ok, Given})]
+     || [Key, Given, Data, Due] <- Calls,
+        {Given, Data} =/= {?NO_ROW, Blank},
+        {ok, Token} <- [maps:get(Key, Reserved, {ok, Given})]
     ],
     Results = maps:merge(Reserved, write(Handle, update, Rows)),
     [map_get(Key, Results) || [Key | _] <- Calls].
@@ -79,12 +82,10 @@ deleted(Result) -> Result.
 
 %% A placeholder that is in the way may be this insert's own, or a late one.  Taking it over with a
 %% new token fences any other copy that was about to fill it.
--spec reserve(handle(), [holt_store:key()], fun(() -> placeholder())) ->
-    #{holt_store:key() => token()}.
+-spec reserve(handle(), [holt_store:key()], placeholder()) -> #{holt_store:key() => token()}.
 reserve(_Handle, [], _Placeholder) ->
     #{};
-reserve(Handle, Keys, Placeholder) ->
-    {Data, Due} = Placeholder(),
+reserve(Handle, Keys, {Data, Due}) ->
     Inserted = find(Handle, insert, [[Key, Data, Due] || Key <- Keys]),
     Taken = find(Handle, reclaim, [[Key, Data] || Key <- Keys, map_get(Key, Inserted) =:= missing]),
     maps:map(fun(_Key, Found) -> token(Found) end, maps:merge(Inserted, Taken)).

@@ -33,14 +33,14 @@ tear_down() ->
 %%--------------------------------------------------------------------
 %% Statements
 
-%% From now on each statement of an entity waits for an order, except the insert of a placeholder.
+%% From now on each statement of an entity waits for an order, except the insert of a placeholder
+%% and those that only read.
 hold() ->
     Me = self(),
     Hold = fun(Sql, _, Run) ->
-        IsInsert = binary:match(Sql, <<"INSERT">>) =/= nomatch,
-        case self() =:= Me orelse IsInsert orelse holt_ct_postgres:is_poll(Sql) of
-            true -> Run();
-            false -> obey(Me, Run)
+        case self() =/= Me andalso binary:match(Sql, [<<"UPDATE">>, <<"DELETE">>]) of
+            {_, _} -> obey(Me, Run);
+            _ -> Run()
         end
     end,
     ok = holt_ct_postgres:fault({through, Hold}).
@@ -79,15 +79,18 @@ is_statement(Pid) ->
 count_statements() ->
     Count = counters:new(1, []),
     Counted = fun(Sql, _, Run) ->
-        holt_ct_postgres:is_poll(Sql) orelse counters:add(Count, 1, 1),
+        holt_ct_postgres:is_poll(Sql) orelse is_check(Sql) orelse counters:add(Count, 1, 1),
         Run()
     end,
     ok = holt_ct_postgres:fault({through, Counted}),
     Count.
 
+is_check(Sql) ->
+    binary:match(Sql, <<"found.token">>) =/= nomatch andalso
+        binary:match(Sql, <<"UPDATE">>) =:= nomatch.
+
 waiting(Operation, Class) ->
-    Lane = {holt_entity_store:id(store()), Operation, Class},
-    element(1, holt_writer_lanes:load(holt_entity_store:writer(store()), Lane)).
+    holt_entity_store:queued([Operation], [Class], store()).
 
 %%--------------------------------------------------------------------
 %% Calls
@@ -141,6 +144,11 @@ row(Config, Id) ->
     {ok, [[Data]]} = holt_ct_postgres:sql(db(Config), Select, [holt_entity_key:encode(Id)]),
     {ok, Row} = holt_entity_row:decode(Data),
     Row.
+
+%% The casts in an entity's row, by their receivers.
+unsent(Config, Id) ->
+    Parcels = holt_entity_outbox:parcels(map_get(outbox, row(Config, Id))),
+    maps:from_list([{Receiver, Parcel} || #{receiver := Receiver} = Parcel <- Parcels]).
 
 rows(Config) ->
     {ok, [[Count]]} = sql(Config, <<"SELECT count(*) FROM holt_store">>),

@@ -8,7 +8,7 @@
 
 -import(holt_ct, [await_equal/2]).
 -import(holt_ct_writer, [hold/0, held/0, release/1, start/1, call/2, async/2, async/3, results/1]).
--import(holt_ct_writer, [db/1, stored/2, row/2, rows/1]).
+-import(holt_ct_writer, [db/1, stored/2, row/2, rows/1, unsent/2]).
 
 -define(E, holt_ct_entity).
 -define(RETRY, #{retry => true, timeout => 30000}).
@@ -27,8 +27,7 @@ all() ->
         slow_sender_delays_no_cast,
         poller_finishes_for_a_killed_sender,
         applied_cast_is_not_applied_again,
-        outdated_sender_is_stopped_by_the_horizon,
-        late_cast_passes_the_horizon,
+        outdated_sender_is_stopped_by_the_challenge,
         deleted_sender_still_delivers,
         deleted_receiver_remembers_its_casts,
         repeated_self_delete_casts_once,
@@ -160,12 +159,12 @@ applied_cast_is_not_applied_again(Config) ->
     await_equal(0, fun() -> streams(Config, b) end).
 
 %% Another copy of the sender has delivered the cast and closed the stream.
-outdated_sender_is_stopped_by_the_horizon(Config) ->
+outdated_sender_is_stopped_by_the_challenge(Config) ->
     start(#{}),
     block(),
     ok = call(a, pay([b], guarded({add, n}))),
     _ = failure(a),
-    #{outbox := #{{?E, b} := {Stream, 1, [Cast]}}} = row(Config, a),
+    #{{?E, b} := #{stream := Stream, first := 1, casts := [Cast]}} = unsent(Config, a),
     unblock(),
     settle(Config, a),
     await_equal(0, fun() -> streams(Config, b) end),
@@ -181,22 +180,6 @@ outdated_sender_is_stopped_by_the_horizon(Config) ->
     receive
         {'DOWN', Monitor, _, _, Reason} -> ?assertEqual({shutdown, fenced}, Reason)
     end.
-
-late_cast_passes_the_horizon(Config) ->
-    start(#{}),
-    block(),
-    ok = call(a, pay([b], guarded({add, late}))),
-    _ = failure(a),
-    %% The receiver misses the end of a stream if the failing cast has just crashed it.
-    holt_ct:wait_until(fun() ->
-        ok = call(c, pay([b], fun(State) -> {noreply, State#{other => true}} end)),
-        settle(Config, c),
-        _ = streams(Config, b),
-        holt_entity_inbox:closed_ms(map_get(inbox, row(Config, b))) > 0
-    end),
-    unblock(),
-    settle(Config, a),
-    ?assertEqual(#{late => 1, other => true}, stored(Config, b)).
 
 deleted_sender_still_delivers(Config) ->
     start(#{poll_ms => 50}),
@@ -225,11 +208,13 @@ deleted_receiver_remembers_its_casts(Config) ->
         {noreply, State}
     end,
     deliver_and_kill_sender(Config, Close),
+    await_equal(#{closed => 1}, fun() -> call(c, get) end),
+    await_equal(#{}, fun() -> call(b, get) end),
+    Pid = holt_entity:whereis(?E, b),
     settle(Config, a),
     holt_ct:wait_until(fun() -> rows(Config) =:= 2 end, 30000),
     ?assertEqual(#{closed => 1}, stored(Config, c)),
-    %% The repeated cast has activated the receiver, which carries on without a row.
-    Pid = holt_entity:whereis(?E, b),
+    %% The receiver is active, and carries on without a row.
     ok = call(b, {set, n, 1}),
     ?assertEqual({Pid, #{n => 1}}, {holt_entity:whereis(?E, b), stored(Config, b)}).
 
@@ -281,16 +266,12 @@ crashing_receiver_blocks_no_other(Config) ->
 crash_makes_the_waiting_senders_pause(_Config) ->
     start(#{}),
     block(),
-    #{} = call(b, get),
-    Receiver = holt_entity:whereis(?E, b),
-    true = erlang:suspend_process(Receiver),
-    [ok] = lists:usort(results([async(N, pay([b], guarded({add, n}))) || N <- lists:seq(1, 200)])),
-    await_equal({message_queue_len, 200}, fun() -> process_info(Receiver, message_queue_len) end),
+    Receiver = suspend_with_herd(guarded({add, n})),
     1 = erlang:trace(Receiver, true, [send]),
     true = erlang:resume_process(Receiver),
     [receive {trace, Receiver, send, {_, {error, _}}, _} -> ok end || _ <- lists:seq(1, 199)],
     unblock(),
-    await_equal(#{n => 200}, fun() -> call(b, get) end).
+    await_equal(#{ready => true, n => 200}, fun() -> call(b, get) end).
 
 backlog_of_one_receiver_is_bounded(Config) ->
     start(#{state_bytes_max => 16000}),
@@ -321,16 +302,12 @@ failing_receivers_leave_room_for_others(_Config) ->
 %% The casts are in the mailbox before the call.
 call_overtakes_a_herd_of_casts(_Config) ->
     start(#{}),
-    #{} = call(b, get),
-    Receiver = holt_entity:whereis(?E, b),
-    true = erlang:suspend_process(Receiver),
-    [ok] = lists:usort(results([async(N, pay([b], {add, n})) || N <- lists:seq(1, 200)])),
-    await_equal({message_queue_len, 200}, fun() -> process_info(Receiver, message_queue_len) end),
+    Receiver = suspend_with_herd({add, n}),
     Read = async(b, get),
-    await_equal({message_queue_len, 201}, fun() -> process_info(Receiver, message_queue_len) end),
+    await_equal(201, fun() -> waiting_calls(Receiver) end),
     true = erlang:resume_process(Receiver),
-    ?assertEqual([#{}], results([Read])),
-    await_equal(#{n => 200}, fun() -> call(b, get) end).
+    ?assertEqual([#{ready => true}], results([Read])),
+    await_equal(#{ready => true, n => 200}, fun() -> call(b, get) end).
 
 large_casts_are_stored(Config) ->
     start(#{state_bytes_max => 2000, poll_ms => 50}),
@@ -406,6 +383,30 @@ paid(Receivers, Cast, State) ->
     [ok = holt_entity:cast(?E, To, Cast) || To <- Receivers],
     maps:update_with(paid, fun(Count) -> Count + 1 end, 1, State).
 
+%% Returns the suspended receiver b, which has a cast of 200 senders with their proofs in its mailbox.
+suspend_with_herd(Cast) ->
+    ok = call(b, {set, ready, true}),
+    Receiver = holt_entity:whereis(?E, b),
+    true = erlang:suspend_process(Receiver),
+    [ok] = lists:usort(results([async(N, pay([b], Cast)) || N <- lists:seq(1, 200)])),
+    await_equal(200, fun() -> waiting_calls(Receiver) end),
+    %% The couriers get their challenges, but no confirmations.
+    Writer = whereis(holt_entity_store:writer(holt_ct_writer:store())),
+    ok = sys:suspend(Writer),
+    true = erlang:resume_process(Receiver),
+    Confirms = fun() -> [x || {_, {confirm, _, _}} <- mailbox(Writer)] end,
+    await_equal(200, fun() -> length(Confirms()) end),
+    true = erlang:suspend_process(Receiver),
+    ok = sys:resume(Writer),
+    await_equal(200, fun() -> waiting_calls(Receiver) end),
+    Receiver.
+
+waiting_calls(Pid) ->
+    length([Call || {'$gen_call', _, _} = Call <- mailbox(Pid)]).
+
+mailbox(Pid) ->
+    element(2, process_info(Pid, messages)).
+
 append(Entry) ->
     fun(State) -> {noreply, State#{log => maps:get(log, State, []) ++ [Entry]}} end.
 
@@ -446,7 +447,7 @@ deliver_and_kill_sender(Config, Cast) ->
     end,
     ok = call(a, pay([b], Handle)),
     receive
-        killed -> ?assertEqual(1, map_size(map_get(outbox, row(Config, a))))
+        killed -> ?assertEqual(1, map_size(unsent(Config, a)))
     end.
 
 kill(Id) ->
@@ -454,7 +455,7 @@ kill(Id) ->
 
 %% Waits until the sender's row has no casts.
 settle(Config, Id) ->
-    await_equal(#{}, fun() -> map_get(outbox, row(Config, Id)) end).
+    await_equal(#{}, fun() -> unsent(Config, Id) end).
 
 %% The streams that an entity remembers, as of its next write.
 streams(Config, Id) ->

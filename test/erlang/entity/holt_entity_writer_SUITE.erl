@@ -328,8 +328,9 @@ stop_ends_the_repeats_of_a_load(_Config) ->
     Statement = held(),
     Entity = holt_entity:whereis(?E, a),
     exit(Entity, shutdown),
-    Cancelled = {current_function, {holt_entity_saves, await, 1}},
-    await_equal(Cancelled, fun() -> process_info(Entity, current_function) end),
+    %% The entity has cancelled its load when it waits for the writer.
+    InCall = {current_function, {gen, do_call, 4}},
+    await_equal(InCall, fun() -> process_info(Entity, current_function) end),
     Statement ! {answer, {error, closed}},
     wait_until(fun() -> not is_process_alive(Entity) end),
     release_all(),

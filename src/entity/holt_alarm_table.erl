@@ -2,25 +2,39 @@
 %% @private
 %% @doc Remembers on this node which alarms of an entity type have failed, and when each may run
 %% again.  Nothing of it is stored, so a deploy tries every alarm with its new code at once.
--module(holt_alarm_backoff).
+-module(holt_alarm_table).
 
--export([new/1, not_before/3, claim/4, postpone/4, is_attended/3, failed/4, purge/1]).
+%% For entities
+-export([failed_alarm/2, alarm_failed/4]).
+%% For holt_entity_alarms
+-export([new/1, claim/4, postpone/4, is_attended/3, failed/4, purge/1]).
 
 -define(BACKOFF_MS_MAX, 300000).
 
 -type config() :: holt_entity_config:config().
 
 %% A row is `{{failed | claimed | later, Id, Due}, Failures, NotBefore, ForgetAt}', in Unix
-%% milliseconds.
+%% milliseconds, or `{{alarm, Id}, Due, NotBefore, ForgetAt}' for an entity's own failure.
 -spec new(config()) -> ok.
 new(#{backoff := Table}) ->
     Table = ets:new(Table, [named_table, public]),
     ok.
 
-%% @doc Returns the earliest time at which an alarm may run.
--spec not_before(config(), Id :: term(), Due :: integer()) -> integer().
-not_before(Config, Id, Due) ->
-    element(2, find(Config, {failed, Id, Due})).
+%% @doc Returns the alarm whose handler has last failed, and the earliest time at which it may run.
+-spec failed_alarm(config(), Id :: term()) -> {Due :: integer(), NotBefore :: integer()} | none.
+failed_alarm(#{backoff := Table}, Id) ->
+    case ets:lookup(Table, {alarm, Id}) of
+        [{_, Due, NotBefore, _}] -> {Due, NotBefore};
+        [] -> none
+    end.
+
+%% @doc Makes an alarm pause whose handler has failed.  Only that lets requests go ahead of it.
+-spec alarm_failed(config(), Id :: term(), Due :: integer(), Why :: term()) -> ok.
+alarm_failed(#{backoff := Table} = Config, Id, Due, Why) ->
+    ok = failed(Config, Id, Due, Why),
+    {_Failures, NotBefore} = find(Config, {failed, Id, Due}),
+    true = ets:insert(Table, {{alarm, Id}, Due, NotBefore, NotBefore}),
+    ok.
 
 %% @doc Returns whether the caller is to wake an entity, and keeps others from it for this time.
 -spec claim(config(), Id :: term(), Due :: integer(), Ms :: pos_integer()) -> boolean().
@@ -49,19 +63,14 @@ failed(#{backoff := Table, poll_ms := PollMs} = Config, Id, Due, Why) ->
     true = ets:delete(Table, {claimed, Id, Due}),
     case find(Config, {failed, Id, Due}) of
         {Failures, NotBefore} when NotBefore =< Now; Failures =:= 0 ->
-            Ms = pause(Failures, PollMs),
+            Longest = holt_backoff:pause(Failures, {PollMs, 4, ?BACKOFF_MS_MAX}),
+            Ms = holt_backoff:jitter(Longest, make_ref()),
             Row = {{failed, Id, Due}, Failures + 1, Now + Ms, Now + Ms + ?BACKOFF_MS_MAX},
             true = ets:insert(Table, Row),
             report(Config, Id, Why, #{count => 1, failures => Failures + 1, backoff_ms => Ms});
         _Reported ->
             ok
     end.
-
-%% The jitter spreads alarms that have failed together.
--spec pause(Failures :: non_neg_integer(), PollMs :: pos_integer()) -> pos_integer().
-pause(Failures, PollMs) ->
-    Ms = min(PollMs bsl min(2 * Failures, 20), ?BACKOFF_MS_MAX),
-    Ms - erlang:phash2(make_ref(), max(1, Ms div 4)).
 
 %% After a timeout the handler may still be running.
 -spec report(config(), Id :: term(), Why :: term(), Measurements :: map()) -> ok.

@@ -4,19 +4,24 @@
 %% classes take turns, and so do the lanes of a class.  The alarms of any number of types therefore
 %% delay calls and polls by one statement at a time.
 %%
-%% The writer's table shows how long each lane is and how long a new job would wait in it.  Entities
+%% The writer publishes how long each lane is and how long a new job would wait in it.  Entities
 %% read that to refuse a call before it costs the store anything.
 -module(holt_writer_lanes).
 
 -export([save/1, operation/1]).
--export([new/1, add/4, next/1, size_max/2, out/2, taken/2, finished/5, clear/2, load/2]).
+-export([new/0, add/5, next/1, size_max/2, out/3, taken/2, finished/5, clear/2, changed_loads/2]).
 
--export_type([lanes/0, name/0, work/0, class/0]).
+-export_type([lanes/0, name/0, work/0, class/0, load/0]).
+
+-include("holt_writer.hrl").
 
 -type name() :: {holt_entity_store:id(), work(), class()}.
 -type class() :: call | background | poll.
 %% Small rows do not queue behind large ones.
 -type work() :: holt_store:operation() | large_save | read.
+%% The lanes of a store that have entities: their length, and how long a new job would wait.
+-type load() :: #{{work(), class()} => {Length :: pos_integer(), Ms :: non_neg_integer()}}.
+-type entity() :: term().
 -type turns() :: [{class(), [name(), ...]}].
 
 -define(LARGE_BYTES, (32 bsl 10)).
@@ -26,9 +31,9 @@
 -define(STATEMENT_MS, 100).
 
 -record(lane, {
-    store :: holt_entity_store:store(),
+    profile :: #profile{},
     %% Each entity comes with the time of its arrival and its position at that time.
-    entities = queue:new() :: queue:queue({pid(), Ms :: integer(), pos_integer()}),
+    entities = queue:new() :: queue:queue({entity(), Ms :: integer(), pos_integer()}),
     length = 0 :: non_neg_integer(),
     batch = ?BATCH_FIRST :: pos_integer(),
     %% The duration of the last statement that had few rows.
@@ -41,7 +46,7 @@
 }).
 
 -record(lanes, {
-    table :: atom(),
+    loads = #{} :: #{holt_entity_store:id() => load()},
     all = #{} :: #{name() => #lane{}},
     %% The lanes that have entities, in the order of their turns.
     turns = [] :: turns()
@@ -58,24 +63,22 @@ save(_Row) -> save.
 operation({_, large_save, _}) -> save;
 operation({_, Operation, _}) -> Operation.
 
--spec new(Writer :: atom()) -> lanes().
-new(Writer) ->
-    #lanes{table = ets:new(Writer, [named_table])}.
+-spec new() -> lanes().
+new() ->
+    #lanes{}.
 
-%% @doc Returns the length of a writer's lane and the milliseconds that a new job would wait.
--spec load(Writer :: atom(), name()) -> {non_neg_integer(), non_neg_integer()}.
-load(Writer, Name) ->
-    try ets:lookup(Writer, Name) of
-        [{_, Length, Ms}] -> {Length, Ms};
-        [] -> {0, 0}
-    catch
-        error:badarg -> {0, 0}
-    end.
+%% @doc Returns the stores whose load differs between two moments, with the later one.
+-spec changed_loads(Before :: lanes(), lanes()) -> [{holt_entity_store:id(), load()}].
+changed_loads(#lanes{loads = Same}, #lanes{loads = Same}) ->
+    [];
+changed_loads(#lanes{loads = Before}, #lanes{loads = After}) ->
+    Emptied = [{Store, #{}} || Store <- maps:keys(Before), not is_map_key(Store, After)],
+    IsNew = fun({Store, Load}) -> maps:get(Store, Before, #{}) =/= Load end,
+    Emptied ++ lists:filter(IsNew, maps:to_list(After)).
 
--spec add(name(), holt_entity_store:store(), pid(), lanes()) -> lanes().
-add(Name, Store, Entity, #lanes{all = All, turns = Turns} = Lanes) ->
-    Now = holt_deadline:new(0),
-    case maps:get(Name, All, #lane{store = Store}) of
+-spec add(name(), #profile{}, entity(), NowMs :: integer(), lanes()) -> lanes().
+add(Name, Profile, Entity, Now, #lanes{all = All, turns = Turns} = Lanes) ->
+    case maps:get(Name, All, #lane{profile = Profile}) of
         #lane{length = 0} = Empty ->
             Begun = Empty#lane{since_ms = Now, standing_ms = 0},
             publish(Name, append(Entity, Now, Begun), Lanes#lanes{turns = join(Name, Turns)});
@@ -83,35 +86,33 @@ add(Name, Store, Entity, #lanes{all = All, turns = Turns} = Lanes) ->
             publish(Name, append(Entity, Now, Lane), Lanes)
     end.
 
--spec append(pid(), NowMs :: integer(), #lane{}) -> #lane{}.
+-spec append(entity(), NowMs :: integer(), #lane{}) -> #lane{}.
 append(Entity, Now, #lane{entities = Entities, length = Length} = Lane) ->
     Lane#lane{entities = queue:in({Entity, Now, Length + 1}, Entities), length = Length + 1}.
 
 %% @doc Returns the lane whose turn it is.
--spec next(lanes()) -> {name(), holt_entity_store:store()} | none.
+-spec next(lanes()) -> {name(), #profile{}} | none.
 next(#lanes{turns = []}) ->
     none;
 next(#lanes{turns = [{_, [Name | _]} | _], all = All}) ->
-    {Name, (map_get(Name, All))#lane.store}.
+    {Name, (map_get(Name, All))#lane.profile}.
 
 %% @doc Returns how many jobs of a lane may share a statement.
 -spec size_max(name(), lanes()) -> pos_integer().
 size_max({_, read, _}, _Lanes) ->
     1;
 size_max(Name, #lanes{all = All}) ->
-    #lane{store = Store, batch = Size} = map_get(Name, All),
-    case holt_entity_store:is_batching(Store) of
-        true -> Size;
-        false -> 1
+    case map_get(Name, All) of
+        #lane{profile = #profile{is_batching = true}, batch = Size} -> Size;
+        _ -> 1
     end.
 
 %% @doc Removes the first entity of a lane.  {@link taken/2} must follow the last such call.
--spec out(name(), lanes()) -> {pid(), lanes()} | empty.
-out(Name, #lanes{all = All} = Lanes) ->
+-spec out(name(), NowMs :: integer(), lanes()) -> {entity(), lanes()} | empty.
+out(Name, Now, #lanes{all = All} = Lanes) ->
     #lane{entities = Entities, length = Length, since_ms = Since} = Lane = map_get(Name, All),
     case queue:out(Entities) of
         {{value, {Entity, ArrivedMs, Position}}, Rest} ->
-            Now = holt_deadline:new(0),
             Shorter = Lane#lane{
                 entities = Rest,
                 length = Length - 1,
@@ -146,13 +147,13 @@ leave({_, _, Class} = Name, Turns) ->
 
 %% @doc Notes how a statement of a lane has gone.  A lane that stands because the store fails is not
 %% overloaded: its callers may be waiting for the end of an outage.
--spec finished(name(), Size :: pos_integer(), Ms :: integer(), IsServed :: boolean(), lanes()) ->
-    lanes().
-finished(Name, Size, Ms, IsServed, #lanes{all = All} = Lanes) ->
+-spec finished(name(), Statement, IsServed :: boolean(), NowMs :: integer(), lanes()) -> lanes() when
+    Statement :: {Size :: pos_integer(), Ms :: integer()}.
+finished(Name, {Size, Ms}, IsServed, Now, #lanes{all = All} = Lanes) ->
     Lane = resize(Size, Ms, map_get(Name, All)),
     case IsServed of
         true -> Lanes#lanes{all = All#{Name := Lane}};
-        false -> publish(Name, Lane#lane{since_ms = holt_deadline:new(0), standing_ms = 0}, Lanes)
+        false -> publish(Name, Lane#lane{since_ms = Now, standing_ms = 0}, Lanes)
     end.
 
 %% A long statement keeps all lanes waiting.  That is worth it only if a short one is not much
@@ -160,8 +161,8 @@ finished(Name, Size, Ms, IsServed, #lanes{all = All} = Lanes) ->
 -spec resize(Size :: pos_integer(), Ms :: integer(), #lane{}) -> #lane{}.
 resize(Size, Ms, #lane{latency_ms = LatencyMs} = Lane) when Size =< ?BATCH_MIN, Ms =/= LatencyMs ->
     resize(Size, Ms, Lane#lane{latency_ms = Ms});
-resize(Size, Ms, #lane{store = Store, batch = Batch, latency_ms = LatencyMs} = Lane) ->
-    LimitMs = min(max(?STATEMENT_MS, 2 * LatencyMs), holt_entity_store:timeout(Store) div 2),
+resize(Size, Ms, #lane{profile = Profile, batch = Batch, latency_ms = LatencyMs} = Lane) ->
+    LimitMs = min(max(?STATEMENT_MS, 2 * LatencyMs), Profile#profile.ms div 2),
     case Ms > LimitMs of
         true -> Lane#lane{batch = max(?BATCH_MIN, Batch div 2)};
         false when Size =:= Batch -> Lane#lane{batch = min(?BATCH_MAX, 2 * Batch)};
@@ -169,13 +170,13 @@ resize(Size, Ms, #lane{store = Store, batch = Batch, latency_ms = LatencyMs} = L
     end.
 
 %% @doc Empties the lanes of an entity type, and returns what was in them.
--spec clear(holt_entity_store:id(), lanes()) -> {[{name(), pid()}], lanes()}.
+-spec clear(holt_entity_store:id(), lanes()) -> {[{name(), entity()}], lanes()}.
 clear(Store, #lanes{turns = Turns} = Lanes) ->
     Names = [Name || {_, OfClass} <- Turns, {Of, _, _} = Name <- OfClass, Of =:= Store],
     {Removed, Cleared} = lists:mapfoldl(fun clear_lane/2, Lanes, Names),
     {lists:append(Removed), Cleared}.
 
--spec clear_lane(name(), lanes()) -> {[{name(), pid()}], lanes()}.
+-spec clear_lane(name(), lanes()) -> {[{name(), entity()}], lanes()}.
 clear_lane(Name, #lanes{all = All} = Lanes) ->
     #lane{entities = Entities} = Lane = map_get(Name, All),
     Emptied = Lanes#lanes{all = All#{Name := Lane#lane{entities = queue:new(), length = 0}}},
@@ -184,7 +185,17 @@ clear_lane(Name, #lanes{all = All} = Lanes) ->
 %% The first jobs after a pause of the store make a lane look much slower than it is.  So the
 %% expected wait is never more than the time for which the lane has stood.
 -spec publish(name(), #lane{}, lanes()) -> lanes().
-publish(Name, #lane{length = Length} = Lane, #lanes{table = Table, all = All} = Lanes) ->
-    Ms = min(round(Length * Lane#lane.pace_ms), Lane#lane.standing_ms),
-    true = ets:insert(Table, {Name, Length, Ms}),
-    Lanes#lanes{all = All#{Name => Lane}}.
+publish({Store, Work, Class} = Name, Lane, #lanes{loads = Loads, all = All} = Lanes) ->
+    #lane{length = Length, pace_ms = PaceMs, standing_ms = StandingMs} = Lane,
+    Others = maps:remove({Work, Class}, maps:get(Store, Loads, #{})),
+    Published =
+        case Length of
+            0 when map_size(Others) =:= 0 ->
+                maps:remove(Store, Loads);
+            0 ->
+                Loads#{Store => Others};
+            _ ->
+                Ms = min(round(Length * PaceMs), StandingMs),
+                Loads#{Store => Others#{{Work, Class} => {Length, Ms}}}
+        end,
+    Lanes#lanes{loads = Published, all = All#{Name => Lane}}.

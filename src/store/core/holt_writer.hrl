@@ -12,14 +12,28 @@
         | {read, holt_entity_store:read()},
     %% The jobs of calls do not queue behind those of casts and alarms.
     class :: holt_writer_lanes:class(),
-    %% The replies that wait for the result, the latest first.
+    %% The replies that wait until the earlier writes are stored, the latest first.
     waiters = [] :: [holt_writer_copy:waiter()],
+    %% Those that also need the store to confirm the token.
+    checkers = [] :: [holt_writer_copy:waiter()],
     %% A transient failure is repeated until this time.
-    until :: holt_deadline:deadline(),
-    %% Counts an entity's jobs.  The writer acknowledges that of the latest in a merged job.
+    until :: integer(),
+    %% Counts an entity's jobs.  The writer acknowledges that of the latest in a merged job.  The
+    %% job of a courier has none.
     number = 0 :: non_neg_integer(),
     changes = 0 :: non_neg_integer(),
     attempts = 0 :: non_neg_integer(),
     %% How the first attempt failed that may have been stored all the same.
     doubt = none :: holt_entity:failure() | none
+}).
+
+%% What the writer has to know of an entity type's store.
+-record(profile, {
+    id :: holt_entity_store:id(),
+    store :: holt_entity_store:store(),
+    %% The time limit of a statement.
+    ms :: pos_integer(),
+    %% How many statements may run at once, without and with those that are slow.
+    places :: {pos_integer(), pos_integer()} | unlimited,
+    is_batching :: boolean()
 }).

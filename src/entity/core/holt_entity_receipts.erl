@@ -6,7 +6,7 @@
 %% is not returned expires.  A reply for which there is no room is left out, and its ticket stays.
 -module(holt_entity_receipts).
 
--export([find/2, add/2, encode/3, is_crowded/1, is_worth_a_write/2]).
+-export([find/2, add/3, encode/3, is_crowded/1, is_worth_a_write/3]).
 
 -export_type([receipts/0]).
 
@@ -31,9 +31,9 @@ find({Deadline, _} = Ticket, #{receipts := Receipts, horizon := Horizon}) ->
     end.
 
 %% @doc Adds receipts, and removes those that have expired.
--spec add(receipts(), row()) -> row().
-add(New, #{receipts := Old, horizon := Horizon} = Row) ->
-    Limit = os:system_time(millisecond) - ?SKEW_MS,
+-spec add(receipts(), UnixMs :: integer(), row()) -> row().
+add(New, Now, #{receipts := Old, horizon := Horizon} = Row) ->
+    Limit = Now - ?SKEW_MS,
     Expired = [Ticket || {Deadline, _} = Ticket <- maps:keys(Old), Deadline < Limit],
     Row#{
         receipts := maps:merge(maps:without(Expired, Old), New),
@@ -82,7 +82,6 @@ is_crowded(#{receipts := Receipts}) ->
 
 %% @doc Returns whether a receipt that its caller has returned should be gone from the store before
 %% the entity stops.  Its successor cannot know of the return.
--spec is_worth_a_write(ticket(), holt_entity_row:receipt()) -> boolean().
-is_worth_a_write({Deadline, _}, Receipt) ->
-    Deadline > os:system_time(millisecond) + ?SOON_MS orelse
-        erlang:external_size(Receipt) > ?SMALL_BYTES.
+-spec is_worth_a_write(ticket(), holt_entity_row:receipt(), UnixMs :: integer()) -> boolean().
+is_worth_a_write({Deadline, _}, Receipt, Now) ->
+    Deadline > Now + ?SOON_MS orelse erlang:external_size(Receipt) > ?SMALL_BYTES.

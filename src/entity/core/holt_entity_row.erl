@@ -9,10 +9,10 @@
 %% The tuple is in the external term format.  `Entries' is a map:
 %%
 %% ```
-%%   {DeadlineMs, Reference}   a receipt (holt_entity_receipts)
+%%   {DeadlineMs, Unique}      a receipt (holt_entity_receipts)
 %%   {0, marks}                the marks, below
-%%   {holt, outbox}            unsent casts (holt_entity_outbox)
-%%   {Atom, _}                 what has been applied of others' casts (holt_entity_inbox)
+%%   {Atom, _}                 unsent casts (holt_entity_outbox), and what has been applied of
+%%                             others' casts (holt_entity_inbox)
 %% '''
 %%
 %% A receipt records the reply to a request that the caller may repeat, until some time after that
@@ -29,7 +29,7 @@
 
 -export_type([row/0, ticket/0, receipt/0, marks/0]).
 
--type ticket() :: {DeadlineMs :: integer(), reference()}.
+-type ticket() :: {DeadlineMs :: integer(), Unique :: term()}.
 -type receipt() :: {reply, term()} | deferred.
 %% `blank': the entity has no state, and the row exists only for casts, or for its receipts until
 %% the time `kept'.  The state in it is for release 0.3.0.  `changed': when the state last changed,
@@ -48,7 +48,6 @@
 
 -define(FORMAT, 1).
 -define(MARKS, {0, marks}).
--define(OUTBOX, {holt, outbox}).
 
 %% @doc Returns the row of an entity of which nothing is stored.
 -spec blank(Version :: non_neg_integer()) -> row().
@@ -60,19 +59,19 @@ blank(Version) ->
         receipts => #{},
         horizon => 0,
         marks => #{blank => true},
-        outbox => #{},
+        outbox => holt_entity_outbox:new(),
         inbox => holt_entity_inbox:new()
     }.
 
-%% @doc Returns the blank row with which PostgreSQL reserves a key for its first save.  It has no
-%% state for release 0.3.0, so its version makes that release refuse it.
+%% @doc Returns the blank row that reserves a key for its first save.  It has no state for release
+%% 0.3.0, so its version makes that release refuse it.
 -spec placeholder() -> binary().
 placeholder() ->
     encode(blank(1 bsl 62)).
 
 -spec without_casts(row()) -> row().
 without_casts(Row) ->
-    Row#{outbox := #{}, inbox := holt_entity_inbox:new()}.
+    Row#{outbox := holt_entity_outbox:new(), inbox := holt_entity_inbox:new()}.
 
 -spec encode(row()) -> binary().
 encode(#{version := Version, state := State, alarm := Alarm, horizon := Horizon} = Row) ->
@@ -81,12 +80,11 @@ encode(#{version := Version, state := State, alarm := Alarm, horizon := Horizon}
 
 -spec entries(row()) -> map().
 entries(#{receipts := Receipts, marks := Marks, outbox := Outbox, inbox := Inbox}) ->
-    Entries = maps:merge(holt_entity_inbox:to_entries(Inbox), Receipts),
-    put_unless_empty(?MARKS, Marks, put_unless_empty(?OUTBOX, Outbox, Entries)).
-
--spec put_unless_empty(Key :: tuple(), Value :: map(), Entries :: map()) -> map().
-put_unless_empty(_Key, Value, Entries) when map_size(Value) =:= 0 -> Entries;
-put_unless_empty(Key, Value, Entries) -> Entries#{Key => Value}.
+    Casts = maps:merge(holt_entity_inbox:to_entries(Inbox), holt_entity_outbox:to_entries(Outbox)),
+    case map_size(Marks) of
+        0 -> maps:merge(Casts, Receipts);
+        _ -> maps:merge(Casts#{?MARKS => Marks}, Receipts)
+    end.
 
 -spec decode(binary()) -> {ok, row()} | {error, {newer_format, byte()} | corrupt | unknown_term}.
 decode(<<"holt", ?FORMAT, Crc:32, Body/binary>>) ->
@@ -99,7 +97,7 @@ decode(<<"holt", ?FORMAT, Crc:32, Body/binary>>) ->
                 receipts => maps:filter(fun is_receipt/2, Entries),
                 horizon => Horizon,
                 marks => maps:get(?MARKS, Entries, #{}),
-                outbox => maps:get(?OUTBOX, Entries, #{}),
+                outbox => holt_entity_outbox:from_entries(Entries),
                 inbox => holt_entity_inbox:from_entries(Entries)
             }};
         _ ->

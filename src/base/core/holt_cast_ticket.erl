@@ -1,0 +1,30 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc The ticket of a batch of ordinary casts to an entity.
+%%
+%% An entity may handle only the first casts of a batch, and the others then get a new ticket.  A
+%% ticket names the position of its first cast, so each cast keeps its identity in any batch.
+-module(holt_cast_ticket).
+
+-export([first/1, new/2, position/2]).
+
+-export_type([ticket/0, position/0]).
+
+%% A series of casts, and the number of those in it that come before this one.
+-type position() :: {Series :: term(), Offset :: non_neg_integer()}.
+%% The tickets of earlier releases have a reference in place of the position.
+-type ticket() :: {UnixDeadlineMs :: integer(), position() | reference()}.
+
+%% @doc Returns the start of a series, given a term that no other series has.
+-spec first(Series :: term()) -> position().
+first(Series) ->
+    {Series, 0}.
+
+-spec new(UnixDeadlineMs :: integer(), position()) -> ticket().
+new(DeadlineMs, Position) ->
+    {DeadlineMs, Position}.
+
+%% @doc Returns the position of the cast that follows so many others of a batch.
+-spec position(Count :: non_neg_integer(), ticket()) -> position().
+position(Count, {_DeadlineMs, {Series, Offset}}) -> {Series, Offset + Count};
+position(Count, {_DeadlineMs, Reference}) -> {Reference, Count}.

@@ -1,0 +1,71 @@
+%% SPDX-License-Identifier: Apache-2.0
+
+%% Both clocks, read once for each event.
+-record(now, {
+    ms :: integer(),
+    unix_ms :: integer()
+}).
+
+%% The casts of a request that have yet to be handled.
+-record(batch, {
+    stream :: holt_entity_outbox:stream() | none,
+    %% The number of the first of them, in its stream or else in its request.
+    number :: pos_integer(),
+    messages :: [term(), ...],
+    %% After this time the other requests get their turn.
+    until_ms :: integer()
+}).
+
+%% A piece of work for an entity.  A plain message, an alarm or a continuation has no caller.
+-record(request, {
+    operation :: holt_entity_machine:operation(),
+    origin = other :: holt_entity_admission:origin(),
+    class = background :: call | background,
+    from = none :: gen_server:from() | none,
+    ticket = none :: holt_entity_row:ticket() | none,
+    confirm = false :: boolean(),
+    %% The caller's timeout.  `plain': a gen_server call by pid, which takes the bare reply.
+    ms = plain :: non_neg_integer() | plain,
+    %% When the caller gives up, if its node has said so.
+    deadline = none :: integer() | none,
+    chain = [] :: holt_entity_context:chain(),
+    %% The writer's queues when the request arrived.
+    load = #{} :: holt_writer_lanes:load(),
+    %% It has waited for a load or a save, and the writer's queues no longer refuse it.
+    is_admitted = false :: boolean(),
+    %% It has waited for the store to confirm the token.
+    is_checked = false :: boolean(),
+    %% It has let an alarm or `init/1' go first.
+    has_yielded = false :: boolean(),
+    batch = none :: #batch{} | none
+}).
+
+%% A callback that the entity's process is to run.  `restore' makes a value from a row, and `fill'
+%% runs `init/1' only for its result.
+-record(run, {
+    callback :: atom(),
+    %% Those before the `From' of a call and the value.
+    arguments = [] :: [term()],
+    value :: term(),
+    %% Whatever is the same each time a request is handled.  `none': it is handled only once.
+    source = none :: term(),
+    %% The caller of a call, and the tag of a reply to its `From'.
+    caller = none :: {pid(), Tag :: integer()} | none,
+    %% The entities that wait for this callback, each with its deadline.
+    chain = [] :: holt_entity_context:chain(),
+    outbox :: holt_entity_outbox:outbox(),
+    has_deferred = false :: boolean()
+}).
+
+%% What a callback has done.
+-record(outcome, {
+    reply = noreply :: {reply, term()} | noreply,
+    value :: term(),
+    %% The stored form of the value, if that may have changed.
+    dumped = same :: {dumped, term()} | same,
+    actions = [] :: [holt_entity_result:action()],
+    casts = #{} :: holt_entity_outbox:casts(),
+    is_deleted = false :: boolean(),
+    %% What it has sent to the `From' of calls.
+    replies = [] :: [{Tag :: integer(), Reply :: term()}]
+}).

@@ -1,0 +1,265 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Turns what a callback has done into one write: its change or the entity's deletion, its
+%% casts and its replies.  The entity goes on to its next call, and the writer replies once the
+%% state that a call has seen is stored.
+-module(holt_entity_commit).
+
+-export([commit/3, defer/3]).
+
+-export_type([result/0]).
+
+-include("holt_entity_machine.hrl").
+-include("../../store/core/holt_writer.hrl").
+
+%% How often an entity that has deferred calls drops those that nobody waits for.
+-define(DEFERRED_MS, 1000).
+-define(PLAIN_CALL_MS, 86400000).
+
+%% The casts that are returned do not fit into the row, and are to be sent after the save.  Any
+%% other result leaves the machine as it was.  `fill': the row of a deleted entity has to stay, and
+%% the outcome is to come again with the result of `init/1'.
+-type result() ::
+    {ok, holt_entity_outbox:casts(), #machine{}} | fill | refuse | {error, holt_entity:failure()}.
+%% A reply to the request that is being handled, or to a call whose handler has run earlier.
+-type reply() :: {#request{}, Reply :: term(), current | earlier}.
+-type state() :: holt_entity_state:state().
+
+-spec commit(#outcome{}, #request{}, #machine{}) -> result().
+commit(#outcome{value = Value, actions = Actions} = Outcome, Given, Before) ->
+    {Replies, Machine} = replies(Outcome, Given, Before),
+    Request = protect(Replies, Given, Before),
+    #machine{state = State} = Machine,
+    Noted = note_progress(Request, holt_entity_state:set_value(Value, State)),
+    case Outcome of
+        #outcome{is_deleted = true} ->
+            delete(Outcome, Replies, holt_entity_state:clear(Noted), Request, Machine);
+        #outcome{dumped = Dumped} ->
+            Set = set_alarm(Actions, Request, Noted, Machine),
+            {Change, Next} = holt_entity_state:change(Dumped, holt_entity_state:alarm(State), Set),
+            case Change =:= changed orelse must_store(Outcome, Request, Machine) of
+                true -> store(Outcome, Replies, Next, Request, Machine);
+                false -> answer(Outcome, Replies, Request, Machine#machine{state = Next})
+            end
+    end.
+
+%% The replies that a handler has sent to the `From' of a call go into the same write as its change.
+-spec replies(#outcome{}, #request{}, #machine{}) -> {[reply()], #machine{}}.
+replies(#outcome{reply = Reply, replies = Sent}, Request, #machine{counter = Tag} = Machine) ->
+    Own =
+        case {Reply, Request} of
+            {{reply, Term}, _} -> {[{Request, Term, current}], Machine};
+            {noreply, #request{operation = {call, _}}} -> {[], defer(Tag, Request, Machine)};
+            {noreply, #request{batch = #batch{}}} -> {[], Machine};
+            {noreply, #request{from = none}} -> {[], Machine};
+            {noreply, _} -> {[{Request, done, current}], Machine}
+        end,
+    lists:foldl(fun take_deferred/2, Own, Sent).
+
+-spec take_deferred({Tag :: integer(), Reply :: term()}, Taken) -> Taken when
+    Taken :: {[reply()], #machine{}}.
+take_deferred({Tag, Reply}, {Replies, #machine{deferred = Deferred} = Machine}) ->
+    case maps:take(Tag, Deferred) of
+        {{Call, _}, Rest} -> {[{Call, Reply, earlier} | Replies], Machine#machine{deferred = Rest}};
+        error -> {Replies, Machine}
+    end.
+
+%% @doc Keeps a call until a reply with this tag comes, or its caller has given up.
+-spec defer(Tag :: integer(), #request{}, #machine{}) -> #machine{}.
+defer(Tag, Request, #machine{deferred = Deferred, timers = Timers, now = #now{ms = Now}} = Machine) ->
+    Deadline =
+        case Request of
+            #request{ms = plain} -> Now + ?PLAIN_CALL_MS;
+            #request{ms = Ms} -> Now + Ms
+        end,
+    Kept = Request#request{operation = {call, deferred}},
+    Next = Machine#machine{deferred = Deferred#{Tag => {Kept, Deadline}}},
+    case is_map_key(deferred, Timers) of
+        true -> Next;
+        false -> holt_entity_effects:set_timer(deferred, ?DEFERRED_MS, Next)
+    end.
+
+%% A refusal discards the handler's result, and would lose the replies to earlier calls with it.
+%% The handler may also have passed the `From' of one of those on.
+-spec protect([reply()], #request{}, Before :: #machine{}) -> #request{}.
+protect(_Replies, Request, #machine{deferred = Deferred}) when map_size(Deferred) =:= 0 ->
+    Request;
+protect(Replies, #request{origin = Origin} = Request, _Before) ->
+    case lists:keymember(earlier, 3, Replies) andalso lists:member(Origin, [call, cast]) of
+        true -> Request#request{origin = other};
+        false -> Request#request{is_admitted = true}
+    end.
+
+%% A stopping sender may have another node repeat casts that have changed nothing.
+-spec note_progress(#request{}, state()) -> state().
+note_progress(#request{batch = none}, State) ->
+    State;
+note_progress(#request{batch = #batch{stream = none, number = Count}, ticket = Ticket}, State) ->
+    holt_entity_state:remember(Ticket, Count, State);
+note_progress(#request{batch = #batch{stream = Stream, number = Number}}, State) ->
+    Inbox = holt_entity_inbox:applied(Stream, Number, holt_entity_state:inbox(State)),
+    holt_entity_state:set_inbox(Inbox, State).
+
+%% Saving the result of `handle_alarm/1' clears the alarm, unless that sets another.
+-spec set_alarm([holt_entity_result:action()], #request{}, state(), #machine{}) -> state().
+set_alarm([], #request{operation = Operation}, State, _Machine) when Operation =/= alarm ->
+    State;
+set_alarm(Actions, #request{operation = Operation}, State, Machine) ->
+    #machine{seed = Seed, counter = Counter, now = #now{unix_ms = Now}} = Machine,
+    Times = [none || Operation =:= alarm] ++ [time(When, Now) || {alarm, When} <- Actions],
+    Set = fun(At, Next) -> holt_entity_state:set_alarm(At, {Seed, Counter}, Now, Next) end,
+    lists:foldl(Set, State, Times).
+
+-spec time(cancel | {at, integer()} | non_neg_integer(), UnixMs :: integer()) -> holt_store:due().
+time(cancel, _Now) -> none;
+time({at, At}, _Now) -> At;
+time(Ms, Now) -> Now + Ms.
+
+%% A stored cast is saved even if it changes nothing, or a repeat could meet a later state.  So is
+%% the late reply to a call whose ticket is in the row.  Casts leave unsaved only if the state that
+%% they rest on is stored, and they overtake none.
+-spec must_store(#outcome{}, #request{}, #machine{}) -> boolean().
+must_store(_Outcome, #request{operation = {stream, _}}, _Machine) ->
+    true;
+must_store(_Outcome, #request{operation = {reply, _, _}, ticket = Ticket}, #machine{state = State}) ->
+    holt_entity_state:receipt(Ticket, State) =/= new;
+must_store(#outcome{casts = Casts}, _Request, _Machine) when map_size(Casts) =:= 0 ->
+    false;
+must_store(#outcome{casts = Casts}, _Request, #machine{state = State, saves = Saves}) ->
+    Outbox = holt_entity_state:outbox(State),
+    HasUnsent = fun(Receiver) -> holt_entity_outbox:unsent(Receiver, Outbox) =/= none end,
+    holt_entity_saves:is_writing(Saves) orelse lists:any(HasUnsent, maps:keys(Casts)).
+
+%%--------------------------------------------------------------------
+%% Without a write
+
+-spec answer(#outcome{}, [reply()], #request{}, #machine{}) -> result().
+answer(#outcome{casts = Casts}, Replies, Request, #machine{config = Config} = Machine) ->
+    IsConfirmed = is_confirmed(Replies),
+    Full = holt_entity_admission:store([renew || IsConfirmed], Request, Config),
+    case holt_entity_admission:decide(Request#request.origin, Full) of
+        run ->
+            Waiters = waiters(Replies, read, Machine),
+            Asked = Request#request{confirm = IsConfirmed},
+            {ok, #{}, holt_entity_effects:answer(Waiters, [], Asked, cast(Casts, Machine))};
+        refuse ->
+            refuse
+    end.
+
+-spec is_confirmed([reply()]) -> boolean().
+is_confirmed([{#request{confirm = Confirm}, _, _} | Replies]) -> Confirm orelse is_confirmed(Replies);
+is_confirmed([]) -> false.
+
+-spec cast(holt_entity_outbox:casts(), #machine{}) -> #machine{}.
+cast(Casts, Machine) when map_size(Casts) =:= 0 -> Machine;
+cast(Casts, Machine) -> holt_entity_effects:add({cast, Casts}, Machine).
+
+-spec waiters([reply()], Current :: change | read, #machine{}) -> [holt_writer_copy:waiter()].
+waiters([], _Current, _Machine) ->
+    [];
+waiters([{Request, Reply, current} | Replies], Current, Machine) ->
+    holt_entity_effects:waiter(Request, Reply, Current, Machine) ++ waiters(Replies, Current, Machine);
+waiters([{Request, Reply, earlier} | Replies], Current, Machine) ->
+    holt_entity_effects:waiter(Request, Reply, earlier, Machine) ++ waiters(Replies, Current, Machine).
+
+%%--------------------------------------------------------------------
+%% With a write
+
+%% A row stays for its casts and receipts, and for those of a continuation.
+-spec delete(#outcome{}, [reply()], Cleared :: state(), #request{}, #machine{}) -> result().
+delete(#outcome{dumped = same, casts = Casts} = Outcome, Replies, State, Request, Machine) ->
+    IsNeeded =
+        map_size(Casts) > 0 orelse map_size(receipts(Replies, Machine)) > 0 orelse
+            lists:keymember(continue, 1, Outcome#outcome.actions),
+    Now = (Machine#machine.now)#now.unix_ms,
+    case IsNeeded orelse not holt_entity_due:is_needless(holt_entity_state:row(State), Now) of
+        true -> fill;
+        false -> {ok, #{}, holt_entity_effects:remove(State, job(Replies, Request, Machine), Machine)}
+    end;
+delete(#outcome{dumped = {dumped, Dumped}} = Outcome, Replies, State, Request, Machine) ->
+    #machine{config = #{version := Version}} = Machine,
+    store(Outcome, Replies, holt_entity_state:fill(Dumped, Version, State), Request, Machine).
+
+-spec store(#outcome{}, [reply()], state(), #request{}, #machine{}) -> result().
+store(#outcome{casts = Casts} = Outcome, Replies, State, Request, Machine) ->
+    #machine{config = Config, id = Id, now = #now{unix_ms = Now}} = Machine,
+    Earlier = holt_entity_state:outbox(State),
+    {Releases, Next} = append(Casts, State, Machine),
+    case holt_entity_state:encode(receipts(Replies, Machine), Id, Now, Config, Next) of
+        {ok, Data, Due, Encoded} ->
+            Full = [
+                holt_entity_admission:store([holt_writer_lanes:save(Data)], Request, Config),
+                backlog(Casts, Earlier, byte_size(Data), Config)
+            ],
+            Job = job(Replies, Request, Machine),
+            Saved = holt_entity_effects:save({Data, Due, Encoded}, Job, Releases, Machine),
+            admit([holt_entity_admission:decide(Request#request.origin, F) || F <- Full], Saved);
+        {error, {backlog_too_large, _, _} = Why} ->
+            case map_size(Casts) > 0 andalso holt_entity_outbox:is_empty(Earlier) of
+                true -> store_without_casts(Outcome, Replies, State, Request, Machine);
+                false -> no_room(holt_entity_admission:decide(Request#request.origin, row), Why)
+            end;
+        {error, Why} ->
+            {error, Why}
+    end.
+
+-spec append(holt_entity_outbox:casts(), state(), #machine{}) ->
+    {[holt_entity_effects:release()], state()}.
+append(Casts, State, _Machine) when map_size(Casts) =:= 0 ->
+    {[], State};
+append(Casts, State, #machine{config = #{name := Type, kind := Kind}, id = Id} = Machine) ->
+    #machine{seed = Seed, counter = Counter, now = #now{unix_ms = Now}} = Machine,
+    NewStream = fun(Receiver) ->
+        holt_entity_outbox:new_stream({Type, Id}, Kind, {Seed, Counter, Receiver}, Now)
+    end,
+    {Parcels, Outbox} = holt_entity_outbox:append(Casts, NewStream, holt_entity_state:outbox(State)),
+    Releases = [{Stream, {parcel, Parcel}} || #{stream := Stream} = Parcel <- Parcels],
+    {Releases, holt_entity_state:set_outbox(Outbox, State)}.
+
+%% Only casts that add to earlier ones count, so one callback may cast any amount.
+-spec backlog(holt_entity_outbox:casts(), Earlier, RowBytes :: pos_integer(), Config) ->
+    backlog | failing | none
+when
+    Earlier :: holt_entity_outbox:outbox(), Config :: holt_entity_config:config().
+backlog(Casts, Earlier, RowBytes, #{state_bytes_max := Max}) ->
+    case map_size(Casts) =:= 0 orelse holt_entity_outbox:is_empty(Earlier) of
+        true ->
+            none;
+        false ->
+            case holt_entity_admission:backlog(maps:keys(Casts), Earlier, Max) of
+                none when RowBytes > Max -> backlog;
+                Full -> Full
+            end
+    end.
+
+-spec admit([holt_entity_admission:verdict()], Saved :: #machine{}) -> result().
+admit(Verdicts, Saved) ->
+    case {lists:member(refuse, Verdicts), lists:member(postpone, Verdicts)} of
+        {true, _} -> refuse;
+        {false, true} -> {ok, #{}, holt_entity_streams:throttle(Saved)};
+        {false, false} -> {ok, #{}, Saved}
+    end.
+
+-spec no_room(holt_entity_admission:verdict(), holt_entity:failure()) -> result().
+no_room(refuse, _Why) -> refuse;
+no_room(fail, Why) -> {error, Why}.
+
+%% No amount of waiting would make room for these casts.
+-spec store_without_casts(#outcome{}, [reply()], state(), #request{}, #machine{}) -> result().
+store_without_casts(#outcome{casts = Casts} = Outcome, Replies, State, Request, Machine) ->
+    case store(Outcome#outcome{casts = #{}}, Replies, State, Request, Machine) of
+        {ok, _None, Next} -> {ok, Casts, Next};
+        NotStored -> NotStored
+    end.
+
+-spec job([reply()], #request{}, #machine{}) -> #job{}.
+job(Replies, Request, Machine) ->
+    (holt_entity_effects:job(Request, Machine))#job{waiters = waiters(Replies, change, Machine)}.
+
+%% A change may belong to any call that is still deferred, so none of those is handled again.
+-spec receipts([reply()], #machine{}) -> holt_entity_receipts:receipts().
+receipts(Replies, #machine{deferred = Deferred}) ->
+    maps:from_list(
+        [{T, {reply, Reply}} || {#request{ticket = {_, _} = T}, Reply, _} <- Replies] ++
+            [{T, deferred} || {#request{ticket = {_, _} = T}, _} <- maps:values(Deferred)]
+    ).

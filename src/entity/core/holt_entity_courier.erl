@@ -1,0 +1,202 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Decides how the casts of one stream are delivered, in order ({@link holt_entity_streams}).
+%%
+%% A courier needs nothing from its entity, which may be in a long callback.  After a failure it has
+%% the store confirm the entity's token, so the courier of an outdated copy stops.  One whose entity
+%% has exited delivers what it can, and leaves the rest to the entity's successor.
+-module(holt_entity_courier).
+
+-export([new/2, step/3, wait_ms/2]).
+
+-export_type([courier/0, event/0, effect/0, report/0, condition/0]).
+
+-define(BATCH_BYTES, (16 bsl 10)).
+%% A stream that has had no cast for so long may be closed.
+-define(IDLE_MS, 500).
+-define(BACKOFF, {100, 2, 30000}).
+%% Fewer failures that are not the receiver's own are part of any failover.
+-define(USUAL_FAILURES, 3).
+
+%% `paused' follows a failure, and `failing' one that is the receiver's own or is not the first.
+-type condition() :: moving | resting | paused | failing.
+-type report() ::
+    {holt_entity_outbox:address(), holt_entity_outbox:stream(), Applied :: integer(), condition()}.
+-type event() ::
+    {parcel, holt_entity_outbox:parcel()}
+    | close
+    | confirmed
+    | unconfirmed
+    | {await, Waiter :: term(), Number :: pos_integer()}
+    | {result, holt_entity_streams:reply() | closed | {error, Why :: term()}}
+    | sender_exited
+    | timeout.
+%% The process answers `deliver' and `close' with a `result'.
+-type effect() ::
+    {deliver, holt_entity_streams:delivery()}
+    | close
+    | confirm
+    | {report, report()}
+    | {notify, Waiter :: term()}
+    | {failing, boolean()}
+    | {failed, Why :: term(), Figures :: map()}
+    | exit.
+-type cast() :: {Number :: pos_integer(), binary()}.
+
+-record(courier, {
+    receiver :: holt_entity_outbox:address(),
+    stream :: holt_entity_outbox:stream(),
+    %% `resting': the entity knows that the queue is empty.
+    mode = resting :: resting | ready | delivering | confirming | paused | closing,
+    %% When a courier that is ready but has no casts comes to rest, or when a pause ends.
+    until_ms = 0 :: integer(),
+    casts = queue:new() :: queue:queue(cast()),
+    applied = 0 :: non_neg_integer(),
+    proof = none :: holt_entity_inbox:proof(),
+    failures = 0 :: non_neg_integer(),
+    is_failing = false :: boolean(),
+    has_sender = true :: boolean(),
+    %% The entity waits for this cast.
+    awaited = none :: {Waiter :: term(), Number :: pos_integer()} | none
+}).
+
+-opaque courier() :: #courier{}.
+-type step() :: {courier(), [effect()]}.
+
+-spec new(holt_entity_outbox:address(), holt_entity_outbox:stream()) -> courier().
+new(Receiver, Stream) ->
+    #courier{receiver = Receiver, stream = Stream}.
+
+%% @doc Returns the time without another event after which `timeout' is due.  Parcels that have
+%% arrived together thus leave together.
+-spec wait_ms(NowMs :: integer(), courier()) -> timeout().
+wait_ms(Now, #courier{mode = closing, until_ms = Until}) ->
+    max(0, Until - Now);
+wait_ms(_Now, #courier{has_sender = false}) ->
+    0;
+wait_ms(Now, #courier{mode = Mode, casts = Casts, until_ms = Until}) ->
+    case {Mode, queue:is_empty(Casts)} of
+        {ready, false} -> 0;
+        _ when Mode =:= ready; Mode =:= paused -> max(0, Until - Now);
+        _ -> infinity
+    end.
+
+-spec step(event(), NowMs :: integer(), courier()) -> step().
+step(Event, Now, Before) ->
+    {Courier, Effects} = event(Event, Now, Before),
+    case Courier of
+        #courier{awaited = {Waiter, Number}, applied = Applied, is_failing = IsFailing} when
+            Applied >= Number; IsFailing
+        ->
+            {Courier#courier{awaited = none}, [{notify, Waiter} | Effects]};
+        _ ->
+            {Courier, Effects}
+    end.
+
+-spec event(event(), NowMs :: integer(), courier()) -> step().
+event({parcel, #{first := First, casts := New}}, _Now, #courier{casts = Casts} = Courier) ->
+    Longer = Courier#courier{casts = lists:foldl(fun queue:in/2, Casts, lists:enumerate(First, New))},
+    case Courier#courier.mode of
+        resting -> {Longer#courier{mode = ready}, []};
+        _ -> {Longer, []}
+    end;
+event({await, Waiter, Number}, _Now, Courier) ->
+    {Courier#courier{awaited = {Waiter, Number}}, []};
+event(sender_exited, _Now, Courier) ->
+    {Courier#courier{has_sender = false}, []};
+event(close, _Now, Courier) ->
+    {Courier#courier{mode = closing}, [close]};
+event(confirmed, _Now, Courier) ->
+    {Courier#courier{mode = ready}, []};
+event(unconfirmed, Now, Courier) ->
+    failed({store_error, unconfirmed}, Now, Courier);
+event(timeout, _Now, Courier) ->
+    next(Courier);
+event({result, Result}, Now, #courier{mode = closing} = Courier) ->
+    closed(Result, Now, Courier);
+event({result, {applied, Last}}, Now, Courier) ->
+    {Next, Effects} = applied(Last, Courier#courier{mode = ready, until_ms = Now + ?IDLE_MS}),
+    {Next, [report(moving, Next) | Effects]};
+event({result, {failed, Last, Why}}, Now, Courier) ->
+    {Advanced, Effects} = applied(Last, Courier),
+    {Next, More} = failed(Why, Now, Advanced),
+    {Next, Effects ++ More};
+event({result, {challenge, Challenge}}, _Now, Courier) ->
+    {Courier#courier{mode = confirming, proof = Challenge}, [confirm]};
+event({result, {error, Why}}, Now, Courier) ->
+    failed(Why, Now, Courier).
+
+-spec next(courier()) -> step().
+next(#courier{mode = closing} = Courier) ->
+    {Courier, [close]};
+next(#courier{mode = Mode, casts = Casts, has_sender = HasSender} = Courier) ->
+    case {Mode, queue:is_empty(Casts)} of
+        {ready, false} -> deliver(Courier);
+        _ when not HasSender -> {Courier, [{failing, false} || Courier#courier.is_failing] ++ [exit]};
+        {ready, true} -> {Courier#courier{mode = resting}, [report(resting, Courier)]};
+        {paused, _} -> {Courier#courier{mode = confirming}, [confirm]}
+    end.
+
+%% A courier is ready only after a confirmation that has followed its last challenge.
+-spec deliver(courier()) -> step().
+deliver(#courier{stream = Stream, proof = Proof, casts = Casts} = Courier) ->
+    [{First, _} | _] = Batch = first(Casts, ?BATCH_BYTES),
+    Messages = [binary_to_term(Cast) || {_, Cast} <- Batch],
+    {Courier#courier{mode = delivering}, [{deliver, {Stream, Proof, First, Messages}}]}.
+
+-spec first(queue:queue(cast()), Bytes :: integer()) -> [cast()].
+first(Casts, Bytes) ->
+    case Bytes > 0 andalso queue:out(Casts) of
+        {{value, {_, Term} = Cast}, Rest} -> [Cast | first(Rest, Bytes - byte_size(Term))];
+        _FullOrEmpty -> []
+    end.
+
+%% The receiver may have applied more than this batch, from the courier of an earlier copy.
+-spec applied(Last :: non_neg_integer(), courier()) -> step().
+applied(Last, #courier{casts = Casts, is_failing = WasFailing} = Courier) ->
+    case queue:out(Casts) of
+        {{value, {Number, _}}, Rest} when Number =< Last ->
+            Shorter = Courier#courier{casts = Rest, applied = Number, failures = 0, is_failing = false},
+            {Next, _} = applied(Last, Shorter),
+            {Next, [{failing, false} || WasFailing]};
+        _ ->
+            {Courier, []}
+    end.
+
+-spec failed(Why :: term(), NowMs :: integer(), courier()) -> step().
+failed(_Why, _Now, #courier{has_sender = false} = Courier) ->
+    {Courier#courier{mode = paused}, []};
+failed(Why, Now, #courier{failures = Before, is_failing = WasFailing, casts = Casts} = Courier) ->
+    Paused = pause(Now, Courier#courier{mode = paused}),
+    case WasFailing orelse is_of_receiver(Why) orelse Before >= ?USUAL_FAILURES of
+        true ->
+            Ms = Paused#courier.until_ms - Now,
+            Figures = #{failures => Before + 1, backoff_ms => Ms, casts => queue:len(Casts)},
+            Effects = [{failed, Why, Figures}, report(failing, Paused)],
+            {Paused#courier{is_failing = true}, [{failing, true} || not WasFailing] ++ Effects};
+        false ->
+            {Paused, [report(paused, Paused)]}
+    end.
+
+-spec pause(NowMs :: integer(), courier()) -> courier().
+pause(Now, #courier{stream = Stream, failures = Before} = Courier) ->
+    Ms = holt_backoff:jitter(holt_backoff:pause(Before, ?BACKOFF), {Stream, Before}),
+    Courier#courier{until_ms = Now + Ms, failures = Before + 1}.
+
+-spec is_of_receiver(Why :: term()) -> boolean().
+is_of_receiver(Why) when is_tuple(Why) ->
+    Kinds = [crashed, bad_return, no_callback, init_stopped, no_migration, undecodable_state],
+    lists:member(element(1, Why), [state_too_large, backlog_too_large | Kinds]);
+is_of_receiver(_Why) ->
+    false.
+
+%% A receiver that stays out of reach finds the stream in an audit.
+-spec closed(closed | {error, term()}, NowMs :: integer(), courier()) -> step().
+closed({error, _Why}, Now, #courier{failures = Before} = Courier) when Before < ?USUAL_FAILURES ->
+    {pause(Now, Courier), []};
+closed(_Result, _Now, Courier) ->
+    {Courier, [exit]}.
+
+-spec report(condition(), courier()) -> effect().
+report(Condition, #courier{receiver = Receiver, stream = Stream, applied = Applied}) ->
+    {report, {Receiver, Stream, Applied, Condition}}.

@@ -1,0 +1,115 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Decides when a row next needs its entity.  The store indexes that time, and
+%% {@link holt_entity_alarms} wakes the entity then: for its alarm, for casts that a lost node has
+%% left, or to remove the row.  All times are Unix milliseconds.
+-module(holt_entity_due).
+
+-export([of_row/4, of_placeholder/1, stamp/3]).
+-export([keep_for/3, is_expired/3, is_needless/2, may_be_blank/1]).
+
+%% An entity that lives has dealt with its casts by then.
+-define(CASTS_MS, 2000).
+%% A blank row keeps a reply until its caller's deadline, but no longer than this.
+-define(REPLY_MS_MAX, 60000).
+%% The time of a blank row has these bits set, so a listing has to read few other rows.
+-define(BLANK_BITS, 255).
+%% A placeholder that its save has not filled by then is removed.
+-define(PLACEHOLDER_MS, 5000).
+%% The indexed time of an expiry changes so many times in `expire_ms'.
+-define(EXPIRY_STEPS, 8).
+%% The time of a change is rounded up by at most this share of `expire_ms', and at most this time.
+-define(CHANGE_STEPS, 10000).
+-define(CHANGE_MS_MAX, 1000).
+
+-type row() :: holt_entity_row:row().
+
+-spec of_row(row(), Id :: term(), Now :: integer(), holt_entity_config:config()) -> holt_store:due().
+of_row(#{marks := #{blank := true} = Marks} = Row, _Id, Now, _Config) ->
+    case has_streams(Row) of
+        true -> (Now + ?CASTS_MS) bor ?BLANK_BITS;
+        false -> max(Now, maps:get(kept, Marks, 0)) bor ?BLANK_BITS
+    end;
+of_row(#{alarm := Alarm, outbox := Outbox} = Row, Id, Now, Config) ->
+    case holt_entity_outbox:is_empty(Outbox) of
+        true -> of_state(Row, Id, Now, Config);
+        false -> earlier(Alarm, Now + ?CASTS_MS)
+    end.
+
+-spec of_state(row(), Id :: term(), Now :: integer(), holt_entity_config:config()) ->
+    holt_store:due().
+of_state(#{alarm := none, marks := #{changed := ChangedMs}}, Id, Now, Config) when
+    is_integer(map_get(expire_ms, Config))
+->
+    #{expire_ms := Ms} = Config,
+    case Config of
+        #{is_postgres := true} -> of_expiry(ChangedMs + Ms, max(1, Ms div ?EXPIRY_STEPS), Id, Now);
+        #{is_postgres := false} -> ChangedMs + Ms
+    end;
+of_state(#{alarm := Alarm}, _Id, _Now, _Config) ->
+    Alarm.
+
+%% A save that changes an indexed column costs PostgreSQL several times as much.  So the time is
+%% rounded down, and the entity stores the exact one when it is woken early.  Each id has steps of
+%% its own, or all rows of a step would be woken at once.
+-spec of_expiry(ExactMs :: integer(), StepMs :: pos_integer(), term(), integer()) -> integer().
+of_expiry(ExactMs, StepMs, Id, Now) ->
+    Offset = erlang:phash2(Id, min(StepMs, 1 bsl 32)),
+    Rounded = ExactMs - (ExactMs + Offset) rem StepMs,
+    case Rounded > Now of
+        true -> Rounded;
+        false -> ExactMs
+    end.
+
+%% @doc Marks the time from which a state expires.  A row has none after a change, or if it was
+%% written without `expire_ms'.  The mark ends the row, and PostgreSQL logs a row up to its last
+%% changed byte, so the saves of a busy entity share one time.
+-spec stamp(ExpireMs :: timeout(), Now :: integer(), row()) -> row().
+stamp(ExpireMs, _Now, #{marks := Marks} = Row) when
+    ExpireMs =:= infinity; is_map_key(changed, Marks); is_map_key(blank, Marks)
+->
+    Row;
+stamp(ExpireMs, Now, #{marks := Marks} = Row) ->
+    StepMs = max(1, min(ExpireMs div ?CHANGE_STEPS, ?CHANGE_MS_MAX)),
+    Row#{marks := Marks#{changed => (Now + StepMs - 1) div StepMs * StepMs}}.
+
+-spec of_placeholder(Now :: integer()) -> non_neg_integer().
+of_placeholder(Now) ->
+    (Now + ?PLACEHOLDER_MS) bor ?BLANK_BITS.
+
+-spec has_streams(row()) -> boolean().
+has_streams(#{outbox := Outbox, inbox := Inbox}) ->
+    not holt_entity_outbox:is_empty(Outbox) orelse holt_entity_inbox:count(Inbox) > 0.
+
+-spec earlier(holt_store:due(), integer()) -> integer().
+earlier(none, Ms) -> Ms;
+earlier(Alarm, Ms) -> min(Alarm, Ms).
+
+%% @doc Keeps a blank row while the callers of these tickets may repeat their calls.
+-spec keep_for([holt_entity_row:ticket()], Now :: integer(), row()) -> row().
+keep_for([_ | _] = Tickets, Now, #{marks := #{blank := true} = Marks} = Row) ->
+    {Deadline, _} = lists:max(Tickets),
+    Until = min(Deadline, Now + ?REPLY_MS_MAX),
+    Row#{marks := Marks#{kept => max(Until, maps:get(kept, Marks, 0))}};
+keep_for(_Tickets, _Now, Row) ->
+    Row.
+
+-spec is_expired(row(), ExpireMs :: timeout(), Now :: integer()) -> boolean().
+is_expired(_Row, infinity, _Now) ->
+    false;
+is_expired(#{alarm := none, marks := #{changed := ChangedMs}, outbox := Outbox}, ExpireMs, Now) ->
+    ChangedMs + ExpireMs =< Now andalso holt_entity_outbox:is_empty(Outbox);
+is_expired(_Row, _ExpireMs, _Now) ->
+    false.
+
+%% @doc Returns whether a row holds nothing that is still needed.
+-spec is_needless(row(), Now :: integer()) -> boolean().
+is_needless(#{marks := #{blank := true} = Marks} = Row, Now) ->
+    maps:get(kept, Marks, 0) =< Now andalso not has_streams(Row);
+is_needless(_Row, _Now) ->
+    false.
+
+%% @doc Returns whether a row that is due at this time could be blank.
+-spec may_be_blank(holt_store:due()) -> boolean().
+may_be_blank(none) -> false;
+may_be_blank(Due) -> Due band ?BLANK_BITS =:= ?BLANK_BITS.

@@ -1,0 +1,161 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Adds effects to a step of {@link holt_entity_machine}: replies, jobs for the writer and
+%% timers.
+-module(holt_entity_effects).
+
+-export([add/2, reply/3, refuse/3, waiter/4]).
+-export([job/2, submit/3, answer/4, save/4, remove/3]).
+-export([set_timer/3, cancel_timer/2, take_timers/1, arm_alarm/1, alarm_in/1, touch/1]).
+
+-export_type([timer/0, release/0]).
+
+-include("holt_entity_machine.hrl").
+-include("../../store/core/holt_writer.hrl").
+
+%% The longest time for which a store operation is repeated.
+-define(REPEAT_MS_MAX, 60000).
+-define(ALARM_MS_MAX, 86400000).
+%% A handler's `receive' may have taken the message of a timer that is so late.
+-define(LOST_MS, 100).
+
+-type timer() :: idle | alarm | timeout | deferred | tidy | stall | wait.
+%% A message to the courier of a stream.  It waits in the writer as a reply does, so the courier
+%% gets it when the row is stored, even during a later callback, and never if the save fails.
+-type release() :: {holt_entity_outbox:stream(), {parcel, holt_entity_outbox:parcel()} | close}.
+-type waiter() :: holt_writer_copy:waiter().
+
+-spec add(holt_entity_machine:effect(), #machine{}) -> #machine{}.
+add(Effect, #machine{effects = Effects} = Machine) ->
+    Machine#machine{effects = [Effect | Effects]}.
+
+%%--------------------------------------------------------------------
+%% Replies
+
+%% @doc Replies at once.
+-spec reply(#request{}, Reply :: term(), #machine{}) -> #machine{}.
+reply(Request, Reply, Machine) ->
+    send(waiter(Request, Reply, read, Machine), Machine).
+
+%% @doc Refuses a request by id.  A caller that gets `expired' or `delayed' sends it again.
+-spec refuse(#request{}, Why :: term(), #machine{}) -> #machine{}.
+refuse(#request{ms = plain}, _Why, Machine) -> Machine;
+refuse(#request{from = From}, Why, Machine) -> add({reply, From, {error, Why}}, Machine).
+
+%% @doc Returns a reply in the form that waits in the writer, or nothing if there is no caller.
+-spec waiter(#request{}, Reply :: term(), change | read | earlier, #machine{}) -> [waiter()].
+waiter(#request{from = none}, _Reply, _Role, _Machine) -> [];
+waiter(#request{from = From, ms = plain}, Reply, _Role, _Machine) -> [{From, Reply, plain}];
+waiter(#request{from = From}, Reply, Role, #machine{self = Pid}) -> [{From, {ok, Reply, Pid}, Role}].
+
+-spec send([waiter()], #machine{}) -> #machine{}.
+send([], Machine) -> Machine;
+send([{From, Reply, _Role} | Waiters], Machine) -> add({reply, From, Reply}, send(Waiters, Machine)).
+
+%%--------------------------------------------------------------------
+%% Jobs
+
+%% @doc Returns a job without an operation, which is worth trying as long as the request is.
+-spec job(#request{}, #machine{}) -> #job{}.
+job(#request{class = Class} = Request, #machine{now = #now{ms = Now}}) ->
+    #job{operation = none, class = Class, until = min(until(Request, Now), Now + ?REPEAT_MS_MAX)}.
+
+-spec until(#request{}, NowMs :: integer()) -> integer().
+until(#request{ms = plain}, Now) -> Now + ?REPEAT_MS_MAX;
+until(#request{deadline = none, ms = Ms}, Now) -> Now + Ms;
+until(#request{deadline = Deadline}, _Now) -> Deadline.
+
+%% @doc Hands a job to the writer, and returns its number.  A write must be submitted before the
+%% machine takes its state, so that `terminate/2' can get the value from before if it fails.
+-spec submit(#job{}, [release()], #machine{}) -> {pos_integer(), #machine{}}.
+submit(Job, Releases, #machine{state = State, saves = Saves, effects = Effects} = Machine) ->
+    Before = State =/= none andalso holt_entity_state:value(State),
+    {Numbered, Sent} = holt_entity_saves:submit(Job, Before, Saves),
+    Effect = {store, Numbered, Releases},
+    {Numbered#job.number, Machine#machine{saves = Sent, effects = [Effect | Effects]}}.
+
+%% @doc Sends replies and releases once the state that they rest on is stored.
+-spec answer([waiter()], [release()], #request{}, #machine{}) -> #machine{}.
+answer([], [], _Request, Machine) ->
+    Machine;
+answer(Waiters, Releases, #request{confirm = true} = Request, Machine) ->
+    Job = (job(Request, Machine))#job{operation = renew, checkers = Waiters},
+    element(2, submit(Job, Releases, Machine));
+answer(Waiters, Releases, Request, #machine{saves = Saves} = Machine) ->
+    case holt_entity_saves:is_writing(Saves) of
+        true -> element(2, submit((job(Request, Machine))#job{waiters = Waiters}, Releases, Machine));
+        false when Releases =:= [] -> send(Waiters, Machine);
+        false -> add({release, Releases}, send(Waiters, Machine))
+    end.
+
+%% @doc Writes a row, and then sends the job's replies and the releases.
+-spec save({binary(), holt_store:due(), holt_entity_state:state()}, #job{}, [release()], Machine) ->
+    Machine
+when
+    Machine :: #machine{}.
+save({Data, Due, State}, Job, Releases, Machine) ->
+    {_, Sent} = submit(Job#job{operation = {save, Data, Due}, changes = 1}, Releases, Machine),
+    Sent#machine{state = State}.
+
+%% @doc Removes the row, and closes its streams.  The token is of no use afterwards.
+-spec remove(holt_entity_state:state(), #job{}, #machine{}) -> #machine{}.
+remove(State, Job, Machine) ->
+    {Closed, Outbox} = holt_entity_outbox:close(all, holt_entity_state:outbox(State)),
+    {_, Sent} = submit(Job#job{operation = delete}, [{Stream, close} || Stream <- Closed], Machine),
+    Sent#machine{state = holt_entity_state:removed(holt_entity_state:set_outbox(Outbox, State))}.
+
+%%--------------------------------------------------------------------
+%% Timers
+
+%% @doc Sets or replaces a timer.  The process has one for all kinds, which may fire for nothing.
+-spec set_timer(timer(), timeout(), #machine{}) -> #machine{}.
+set_timer(Kind, infinity, Machine) ->
+    cancel_timer(Kind, Machine);
+set_timer(Kind, Ms, #machine{timers = Timers, now = #now{ms = Now}} = Machine) ->
+    arm(Now + Ms, Machine#machine{timers = Timers#{Kind => Now + Ms}}).
+
+-spec arm(AtMs :: integer(), #machine{}) -> #machine{}.
+arm(At, #machine{armed_ms = Armed, now = #now{ms = Now}} = Machine) when
+    Armed =/= none, Armed =< At
+->
+    case Now - Armed < ?LOST_MS of
+        true -> Machine;
+        false -> add({timer, 0}, Machine#machine{armed_ms = Now})
+    end;
+arm(At, #machine{now = #now{ms = Now}} = Machine) ->
+    add({timer, max(0, At - Now)}, Machine#machine{armed_ms = At}).
+
+-spec cancel_timer(timer(), #machine{}) -> #machine{}.
+cancel_timer(Kind, #machine{timers = Timers} = Machine) when is_map_key(Kind, Timers) ->
+    Machine#machine{timers = maps:remove(Kind, Timers)};
+cancel_timer(_Kind, Machine) ->
+    Machine.
+
+%% @doc Removes the timers that are due, after the process's timer has fired.
+-spec take_timers(#machine{}) -> {[timer()], #machine{}}.
+take_timers(#machine{timers = Timers, now = #now{ms = Now}} = Machine) ->
+    Due = lists:sort([Kind || {Kind, At} <- maps:to_list(Timers), At =< Now]),
+    Later = maps:without(Due, Timers),
+    Fired = Machine#machine{timers = Later, armed_ms = none},
+    case maps:values(Later) of
+        [] -> {Due, Fired};
+        Times -> {Due, arm(lists:min(Times), Fired)}
+    end.
+
+-spec arm_alarm(#machine{}) -> #machine{}.
+arm_alarm(Machine) ->
+    set_timer(alarm, alarm_in(Machine), Machine).
+
+%% @doc Returns the time until the alarm is due, and past its backoff if it has failed before.
+-spec alarm_in(#machine{}) -> timeout().
+alarm_in(#machine{state = State, failed_alarm = Failed, now = #now{unix_ms = Now}}) ->
+    case {holt_entity_state:alarm(State), Failed} of
+        {none, _} -> infinity;
+        {Due, {Due, NotBefore}} -> min(max(0, max(Due, NotBefore) - Now), ?ALARM_MS_MAX);
+        {Due, _} -> min(max(0, Due - Now), ?ALARM_MS_MAX)
+    end.
+
+%% @doc Notes a use for `max_active'.  An entity that has deferred a reply is not evicted.
+-spec touch(#machine{}) -> #machine{}.
+touch(#machine{config = #{max_active := infinity}} = Machine) -> Machine;
+touch(#machine{deferred = Deferred} = Machine) -> add({used, map_size(Deferred) =:= 0}, Machine).

@@ -1,0 +1,80 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Decides when a copy of an entity asks the store whether its token is still good.
+%%
+%% A copy that the cluster does not know, as in a script, can take the row over at any time.  Saves
+%% are fenced then, but a call that changes nothing would never notice.  So a callback runs only
+%% with a token that was confirmed in the last seconds, and since the last change of members.  A
+%% copy that is in use asks in the background before that time is over.
+%%
+%% While the store gives no answer, the copy keeps asking, but no request waits for that.
+-module(holt_entity_freshness).
+
+-export([new/0, need/2, confirmed/2, members_changed/2, asked/2, overdue/2, failed/2]).
+
+-export_type([freshness/0]).
+
+-define(FRESH_MS, 3000).
+-define(REFRESH_MS, 1500).
+%% The pause after a check that has failed.
+-define(AGAIN_MS, 500).
+%% A handler's `receive' may have taken the answer to a check.
+-define(LOST_MS, 30000).
+
+-record(freshness, {
+    confirmed_ms = none :: time(),
+    changed_ms = none :: time(),
+    %% The start of a check that is under way.
+    asked_ms = none :: time(),
+    %% When a check has last gone unanswered, unless the token was confirmed since.
+    failed_ms = none :: time()
+}).
+
+-opaque freshness() :: #freshness{}.
+-type time() :: integer() | none.
+
+-spec new() -> freshness().
+new() ->
+    #freshness{}.
+
+%% @doc Returns whether a request is to wait for a check, or only to start one.
+-spec need(NowMs :: integer(), freshness()) -> none | refresh | check.
+need(Now, #freshness{failed_ms = none, confirmed_ms = Ms, changed_ms = ChangedMs} = Freshness) ->
+    IsOutdated = ChangedMs =/= none andalso ChangedMs >= Ms,
+    case Now - Ms of
+        Age when IsOutdated; Age >= ?FRESH_MS -> check;
+        Age when Age >= ?REFRESH_MS, Freshness#freshness.asked_ms =:= none -> refresh;
+        _ -> none
+    end;
+need(Now, #freshness{asked_ms = AskedMs}) when AskedMs =/= none, Now - AskedMs < ?LOST_MS ->
+    none;
+need(Now, #freshness{failed_ms = FailedMs}) ->
+    case Now - FailedMs of
+        Age when Age >= ?FRESH_MS -> check;
+        Age when Age >= ?AGAIN_MS -> refresh;
+        _ -> none
+    end.
+
+%% @doc Notes that a statement which began at this time has found the token good.
+-spec confirmed(Ms :: integer(), freshness()) -> freshness().
+confirmed(Ms, #freshness{confirmed_ms = Later} = Freshness) when Later =/= none, Later > Ms ->
+    Freshness;
+confirmed(Ms, #freshness{changed_ms = ChangedMs}) ->
+    #freshness{confirmed_ms = Ms, changed_ms = ChangedMs}.
+
+-spec members_changed(Ms :: integer(), freshness()) -> freshness().
+members_changed(Ms, Freshness) ->
+    Freshness#freshness{changed_ms = Ms}.
+
+-spec asked(NowMs :: integer(), freshness()) -> freshness().
+asked(Now, Freshness) ->
+    Freshness#freshness{asked_ms = Now}.
+
+%% @doc Notes that a request has stopped waiting for the check that is under way.
+-spec overdue(NowMs :: integer(), freshness()) -> freshness().
+overdue(Now, Freshness) ->
+    Freshness#freshness{failed_ms = Now}.
+
+-spec failed(NowMs :: integer(), freshness()) -> freshness().
+failed(Now, Freshness) ->
+    Freshness#freshness{asked_ms = none, failed_ms = Now}.

@@ -1,0 +1,966 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Decides everything that one entity does.  An event and the time go in, and effects come
+%% out, which {@link holt_entity_server} carries out.
+%%
+%% ```
+%%   request --> load --> check the token --> what is due --> restore --> catch up --> wait for room
+%%                                                                                        |
+%%   reply <-- writer <-- holt_entity_commit <-- returned <-- run the callback <----------'
+%% '''
+%%
+%% A request that has to wait stays first on the agenda, and afterwards passes each stage again.  So
+%% no stage relies on what was true before a wait.  Meanwhile the process passes on only what
+%% {@link awaits/1} names, and other messages stay in its mailbox.
+%%
+%% Every request whose callback has begun is answered before the entity exits, if only with an
+%% error, and it always exits with `shutdown' or `{shutdown, _}'.  A caller that sees such an exit
+%% knows that its request was never handled, and sends it again.
+-module(holt_entity_machine).
+
+-export([new/2, step/3, awaits/1, value/1]).
+
+-export_type([machine/0, event/0, effect/0, operation/0, task/0, wait/0, notice/0]).
+
+-include("holt_entity_machine.hrl").
+-include("../../store/core/holt_writer.hrl").
+
+%% The caller that has started an entity gets at least this time for its request, and a process
+%% without a value waits so long for another.
+-define(UNUSED_MS, 1000).
+%% An entity that is idle but has work looks again after at least this time.
+-define(BUSY_MS, 100).
+%% After this time the rest of a batch of casts lets the other requests go first.
+-define(BATCH_MS, 50).
+%% A check of the token is repeated only so long, since a request may be waiting for it.
+-define(CHECK_REPEAT_MS, 100).
+-define(DEFERRED_MS, 1000).
+%% A copy that was fenced keeps its name for up to this time.  The two sides of a netsplit then
+%% take turns, and each gets work done.
+-define(FENCED_MS, 100).
+%% A stopping entity waits so long for its casts.  Those that take longer stay in its row.
+-define(STOP_MS, 200).
+
+-define(IS_UPKEEP(Operation),
+    (Operation =:= wake orelse element(1, Operation) =:= audit orelse
+        element(1, Operation) =:= close)
+).
+
+-type machine() :: #machine{}.
+-type operation() ::
+    {call | info | continue, term()}
+    | {casts, [term(), ...]}
+    | {stream, holt_entity_streams:delivery()}
+    | {close, holt_entity_outbox:stream()}
+    | {audit, holt_entity_outbox:stream(), IfClosed :: atom()}
+    | {reply, Tag :: integer(), Reply :: term()}
+    | init
+    | alarm
+    | fire_alarm
+    | wake
+    | delete
+    | stop
+    | probe.
+%% `outdated': the module has another version by now, and the callback has not run.
+-type returned() :: {ok, #outcome{}} | {error, holt_entity:failure()} | outdated.
+-type event() ::
+    {request, #request{}}
+    | {returned, returned()}
+    | {stored, Number :: non_neg_integer(), holt_writer_copy:result()}
+    | {reply, Tag :: integer(), Reply :: term()}
+    | {abandoned, Tags :: [integer()]}
+    | {received, Ticket :: tuple()}
+    | {report, holt_entity_courier:report()}
+    | {mailbox, Calls :: non_neg_integer(), LastSentMs :: integer()}
+    | {members_changed, Ms :: integer()}
+    | audited
+    | turn
+    | timer
+    | store_closed
+    | leaving
+    | {stop | terminate, Reason :: term()}.
+%% `run' and `flush' come last, and their results are the next event.  `yield' asks for `turn',
+%% behind the messages in the mailbox.
+-type effect() ::
+    {run, #run{}}
+    | {flush, #job{}}
+    | {store, #job{}, [holt_entity_effects:release()]}
+    | cancel_load
+    | {reply, gen_server:from(), term()}
+    | {refuse_waiting, holt_entity:failure()}
+    | {release, [holt_entity_effects:release()]}
+    | {cast, holt_entity_outbox:casts()}
+    | {audit, [holt_entity_outbox:stream()]}
+    | {check_callers, [{Tag :: integer(), pid()}]}
+    | {timer, Ms :: non_neg_integer()}
+    | {used, IsEvictable :: boolean()}
+    | {emit, notice()}
+    | yield
+    | hibernate
+    | {exit, Reason :: term()}.
+-type notice() ::
+    {activated, IsStored :: boolean()}
+    | {passivated, Reason :: term()}
+    | {failed, holt_entity:failure()}
+    | {alarm_failed, Due :: integer(), holt_entity:failure()}
+    | overloaded
+    | casts_not_stored.
+-type task() ::
+    #request{}
+    | started
+    | hibernate
+    | reload
+    | {send, holt_entity_outbox:casts()}
+    | {stop, Reason :: term()}
+    | {pause | await_casts, UntilMs :: integer()}
+    | tidy
+    | terminate
+    | exit.
+-type wait() ::
+    none
+    | {callback, For :: term()}
+    | {load | flush, Number :: pos_integer()}
+    | {check, Number :: pos_integer(), UntilMs :: integer()}
+    | room
+    | casts
+    | exited.
+
+%% @doc Returns an entity that has yet to load its row.
+-spec new(Identity, #now{}) -> {machine(), [effect()]} when
+    Identity :: #{config := map(), id := term(), self := term(), seed := term(), failed_alarm := _}.
+new(#{config := #{idle_ms := IdleMs} = Config} = Identity, #now{ms = Ms} = Now) ->
+    Machine = #machine{
+        config = Config,
+        id = map_get(id, Identity),
+        self = map_get(self, Identity),
+        seed = map_get(seed, Identity),
+        failed_alarm = map_get(failed_alarm, Identity),
+        now = Now,
+        saves = holt_entity_saves:new(),
+        freshness = holt_entity_freshness:new(),
+        pace = holt_entity_pace:new(Ms),
+        streams = holt_entity_streams:new(),
+        used_ms = Ms
+    },
+    take_effects(holt_entity_effects:set_timer(idle, max(IdleMs, ?UNUSED_MS), Machine)).
+
+-spec step(event(), #now{}, machine()) -> {machine(), [effect()]}.
+step(Event, Now, Machine) ->
+    take_effects(advance(resume(event(Event, Machine#machine{now = Now})))).
+
+-spec take_effects(machine()) -> {machine(), [effect()]}.
+take_effects(#machine{effects = Effects} = Machine) ->
+    {Machine#machine{effects = []}, lists:reverse(Effects)}.
+
+%% @doc Returns what the entity waits for before it takes its next message.  It always takes the
+%% writer's answers and its timer.  For `casts' it also takes its couriers' reports, and for `room'
+%% deliveries and their turns as well.  An exit signal ends the waits for `load' and `room'.
+-spec awaits(machine()) -> nothing | store | load | casts | room | exit.
+awaits(#machine{waits = none}) -> nothing;
+awaits(#machine{waits = {load, _}}) -> load;
+awaits(#machine{waits = Streams}) when Streams =:= casts; Streams =:= room -> Streams;
+awaits(#machine{waits = exited}) -> exit;
+awaits(_Machine) -> store.
+
+-spec value(machine()) -> {ok, term()} | error.
+value(#machine{state = State}) ->
+    case holt_entity_state:is_restored(State) of
+        true -> {ok, holt_entity_state:value(State)};
+        false -> error
+    end.
+
+%%--------------------------------------------------------------------
+%% Events
+
+-spec event(event(), machine()) -> machine().
+event({request, Request}, #machine{phase = Phase} = Machine) when is_atom(Phase) ->
+    arrive(Request, Machine);
+event({returned, Result}, #machine{waits = {callback, For}} = Machine) ->
+    returned(Result, For, Machine#machine{waits = none});
+event(_Event, #machine{waits = exited} = Machine) ->
+    Machine;
+event({stored, Number, Result}, Machine) ->
+    stored(Result, Number, Machine);
+event({report, Report}, Machine) ->
+    holt_entity_streams:report(Report, Machine);
+event({received, Ticket}, #machine{state = State, now = Now} = Machine) when State =/= none ->
+    Machine#machine{state = holt_entity_state:forget(Ticket, Now#now.unix_ms, State)};
+event(store_closed, #machine{saves = Saves} = Machine) ->
+    stop({shutdown, sandbox_closed}, Machine#machine{saves = holt_entity_saves:failed(0, Saves)});
+event(timer, #machine{phase = {stopping, _}} = Machine) ->
+    element(2, holt_entity_effects:take_timers(Machine));
+event(_Event, #machine{phase = {stopping, _}} = Machine) ->
+    Machine;
+event(timer, Machine) ->
+    {Due, Next} = holt_entity_effects:take_timers(Machine),
+    lists:foldl(fun expired/2, Next, Due);
+event(turn, Machine) ->
+    holt_entity_streams:begin_turn(Machine);
+event({reply, Tag, Reply}, #machine{deferred = Deferred} = Machine) when is_map_key(Tag, Deferred) ->
+    append(#request{operation = {reply, Tag, Reply}}, Machine);
+event({abandoned, Tags}, Machine) ->
+    abandon(Tags, Machine);
+event({mailbox, Calls, LastSentMs}, #machine{pace = Pace, now = #now{ms = Now}} = Machine) ->
+    Machine#machine{pace = holt_entity_pace:surveyed(Calls, LastSentMs, Now, Pace)};
+event({members_changed, Ms}, #machine{freshness = Freshness} = Machine) ->
+    Machine#machine{freshness = holt_entity_freshness:members_changed(Ms, Freshness)};
+event(audited, Machine) ->
+    holt_entity_streams:audited(Machine);
+event(leaving, Machine) ->
+    holt_entity_streams:unthrottle(Machine);
+event({stop, Reason}, Machine) ->
+    exit_with(Reason, Machine);
+event({terminate, Reason}, Machine) ->
+    stop(Reason, Machine);
+event(_Late, Machine) ->
+    Machine.
+
+-spec arrive(#request{}, machine()) -> machine().
+arrive(#request{operation = {stream, _}} = Request, #machine{now = #now{ms = Now}} = Machine) ->
+    holt_entity_streams:enqueue(Request, Machine#machine{used_ms = Now});
+arrive(#request{operation = Operation} = Request, Machine) when ?IS_UPKEEP(Operation) ->
+    append(Request, Machine);
+arrive(#request{operation = {info, _}} = Request, Machine) ->
+    append(Request, holt_entity_effects:cancel_timer(timeout, Machine));
+arrive(#request{origin = Origin} = Request, #machine{pace = Pace, now = #now{ms = Now}} = Machine) ->
+    #machine{config = #{store_queue_max := Max}, agenda = Agenda} = Machine,
+    IsFull = holt_entity_pace:is_full(Request, Now, Max, Pace),
+    case IsFull andalso holt_entity_admission:decide(Origin, mailbox) of
+        refuse ->
+            overloaded(Request, Machine#machine{pace = holt_entity_pace:refused(Now, Pace)});
+        _RoomOrRun ->
+            Served = holt_entity_pace:served(Pace),
+            Next = Machine#machine{pace = Served, used_ms = Now, agenda = Agenda ++ [Request]},
+            holt_entity_effects:cancel_timer(timeout, Next)
+    end.
+
+-spec stored(holt_writer_copy:result(), Number :: non_neg_integer(), machine()) -> machine().
+stored({error, Why}, Number, #machine{saves = Saves} = Machine) ->
+    Next = Machine#machine{saves = holt_entity_saves:failed(Number, Saves)},
+    case holt_entity_saves:has_failed(Saves) of
+        true -> Next;
+        false -> store_failed(Why, Next)
+    end;
+stored(Result, Number, #machine{saves = Saves, freshness = Freshness, now = Now} = Machine) ->
+    Next = Machine#machine{
+        saves = holt_entity_saves:finished(Number, Saves),
+        freshness = freshness(Result, Now#now.ms, Freshness)
+    },
+    case Machine#machine.waits of
+        {load, Awaited} when Awaited =< Number -> loaded(Result, Next#machine{waits = none});
+        _ -> Next
+    end.
+
+-spec freshness(holt_writer_copy:result(), NowMs :: integer(), Freshness) -> Freshness when
+    Freshness :: holt_entity_freshness:freshness().
+freshness({_LoadedOrSaved, _, Ms}, _Now, Known) -> holt_entity_freshness:confirmed(Ms, Known);
+freshness({confirmed, Ms}, _Now, Known) -> holt_entity_freshness:confirmed(Ms, Known);
+freshness(unconfirmed, Now, Known) -> holt_entity_freshness:failed(Now, Known);
+freshness(_Other, _Now, Known) -> Known.
+
+-spec expired(holt_entity_effects:timer(), machine()) -> machine().
+expired(_Kind, #machine{phase = {stopping, _}} = Machine) ->
+    Machine;
+expired(alarm, Machine) ->
+    append(#request{operation = alarm}, Machine);
+expired(timeout, Machine) ->
+    append(#request{operation = {info, timeout}}, Machine);
+expired(tidy, Machine) ->
+    holt_entity_streams:tidy(resting, [], #request{operation = wake}, Machine);
+expired(stall, Machine) ->
+    holt_entity_streams:stalled(Machine);
+expired(wait, Machine) ->
+    Machine;
+expired(deferred, #machine{deferred = Deferred} = Machine) when map_size(Deferred) =:= 0 ->
+    Machine;
+expired(deferred, #machine{deferred = Deferred, now = #now{ms = Now}} = Machine) ->
+    Calls = maps:to_list(Deferred),
+    Callers = [{Tag, Pid} || {Tag, {#request{from = {Pid, _}}, Until}} <- Calls, Until > Now],
+    Next = abandon([Tag || {Tag, {_, Until}} <- Calls, Until =< Now], Machine),
+    holt_entity_effects:set_timer(deferred, ?DEFERRED_MS, add({check_callers, Callers}, Next));
+expired(idle, #machine{used_ms = UsedMs, state = State, now = #now{ms = Now}} = Machine) ->
+    Ms = idle_ms(Machine),
+    case {holt_entity_state:is_restored(State) andalso UsedMs + Ms > Now, is_busy(Machine)} of
+        {true, _} -> holt_entity_effects:set_timer(idle, UsedMs + Ms - Now, Machine);
+        {false, true} -> holt_entity_effects:set_timer(idle, max(Ms, ?BUSY_MS), Machine);
+        {false, false} -> stop({shutdown, idle}, Machine)
+    end.
+
+-spec idle_ms(machine()) -> timeout().
+idle_ms(#machine{config = #{idle_ms := Ms}, state = State}) ->
+    case holt_entity_state:is_restored(State) of
+        true -> Ms;
+        false -> ?UNUSED_MS
+    end.
+
+-spec arm_idle(machine()) -> machine().
+arm_idle(Machine) ->
+    holt_entity_effects:set_timer(idle, idle_ms(Machine), Machine).
+
+-spec is_busy(machine()) -> boolean().
+is_busy(#machine{agenda = Agenda, deferred = Deferred, pace = Pace} = Machine) ->
+    Agenda =/= [] orelse map_size(Deferred) > 0 orelse holt_entity_pace:waiting(Pace) > 0 orelse
+        Machine#machine.waits =/= none orelse holt_entity_streams:is_busy(Machine).
+
+%% An entity that no longer owes a reply can be evicted again.
+-spec abandon(Tags :: [integer()], machine()) -> machine().
+abandon([], Machine) ->
+    Machine;
+abandon(Tags, #machine{deferred = Deferred} = Machine) ->
+    holt_entity_effects:touch(Machine#machine{deferred = maps:without(Tags, Deferred)}).
+
+%%--------------------------------------------------------------------
+%% The agenda
+
+%% Ends a wait that may be over.  Its task finds out whether it has to wait again.
+-spec resume(machine()) -> machine().
+resume(#machine{waits = Streams} = Machine) when Streams =:= room; Streams =:= casts ->
+    Machine#machine{waits = none};
+resume(#machine{waits = {flush, Number}, saves = Saves} = Machine) ->
+    case holt_entity_saves:is_done(Number, Saves) of
+        true -> Machine#machine{waits = none};
+        false -> Machine
+    end;
+resume(#machine{waits = {check, Number, Until}, saves = Saves, now = #now{ms = Now}} = Machine) ->
+    case holt_entity_saves:is_done(Number, Saves) of
+        true ->
+            holt_entity_effects:cancel_timer(wait, Machine#machine{waits = none});
+        false when Now >= Until ->
+            Overdue = holt_entity_freshness:overdue(Now, Machine#machine.freshness),
+            Machine#machine{waits = none, freshness = Overdue};
+        false ->
+            Machine
+    end;
+resume(Machine) ->
+    Machine.
+
+-spec advance(machine()) -> machine().
+advance(#machine{waits = none, agenda = [Task | Later]} = Machine) ->
+    advance(work(Task, Machine#machine{agenda = Later}));
+advance(#machine{waits = none} = Machine) ->
+    case holt_entity_streams:next_delivery(Machine) of
+        {none, Next} -> Next;
+        {Delivery, Next} -> advance(serve(Delivery, Next))
+    end;
+advance(Machine) ->
+    Machine.
+
+-spec work(task(), machine()) -> machine().
+work(#request{} = Request, Machine) ->
+    serve(Request, Machine);
+work(started, Machine) ->
+    holt_entity_effects:cancel_timer(timeout, Machine#machine{phase = running});
+work(Task, #machine{phase = {stopping, Reason}} = Machine) ->
+    wind_down(Task, Reason, Machine);
+work(Task, #machine{saves = Saves} = Machine) ->
+    case holt_entity_saves:is_writing(Saves) of
+        true -> flush(Task, Machine);
+        false -> after_save(Task, Machine)
+    end.
+
+%% An acknowledgement would end a hibernation.
+-spec after_save(task(), machine()) -> machine().
+after_save(hibernate, Machine) ->
+    add(hibernate, Machine);
+after_save({send, Casts}, Machine) ->
+    add({cast, Casts}, add({emit, casts_not_stored}, Machine));
+after_save(reload, Machine) ->
+    acquire(#request{operation = wake}, Machine);
+after_save({stop, Reason}, #machine{phase = starting} = Machine) ->
+    not_loaded({init_stopped, Reason}, Machine);
+after_save({stop, Reason}, Machine) ->
+    exit_with(Reason, Machine).
+
+-spec append(task(), machine()) -> machine().
+append(Task, #machine{agenda = Agenda} = Machine) ->
+    Machine#machine{agenda = Agenda ++ [Task]}.
+
+-spec prepend([task()], machine()) -> machine().
+prepend([], Machine) -> Machine;
+prepend(Tasks, #machine{agenda = Agenda} = Machine) -> Machine#machine{agenda = Tasks ++ Agenda}.
+
+-spec wait(wait(), task(), machine()) -> machine().
+wait(For, Task, #machine{agenda = Agenda} = Machine) ->
+    Machine#machine{waits = For, agenda = [Task | Agenda]}.
+
+%% Waits for all jobs.  Asking the writer anew also moves background work ahead, and holds if a
+%% handler has taken an acknowledgement out of the mailbox.
+-spec flush(task(), machine()) -> machine().
+flush(Task, #machine{saves = Saves, now = #now{ms = Now}} = Machine) ->
+    {Job, Sent} = holt_entity_saves:submit(#job{operation = none, class = call, until = Now}, [], Saves),
+    wait({flush, Job#job.number}, Task, add({flush, Job}, Machine#machine{saves = Sent})).
+
+-spec add(effect(), machine()) -> machine().
+add(Effect, #machine{effects = Effects} = Machine) ->
+    Machine#machine{effects = [Effect | Effects]}.
+
+%%--------------------------------------------------------------------
+%% From a request to its callback
+
+%% A request that is too late may have been overtaken by changes on another copy of the entity.
+-spec serve(#request{}, machine()) -> machine().
+serve(#request{deadline = Deadline} = Request, #machine{now = #now{ms = Now}} = Machine) when
+    is_integer(Deadline), Deadline < Now
+->
+    refuse(expired, Request, Machine);
+serve(#request{operation = stop} = Request, #machine{self = Pid} = Machine) ->
+    stop({shutdown, stop}, holt_entity_effects:reply(Request, Pid, Machine));
+serve(#request{operation = probe} = Request, Machine) ->
+    holt_entity_effects:reply(Request, current, Machine);
+serve(Request, #machine{state = none} = Machine) ->
+    load(Request, Machine);
+serve(#request{operation = {close, Stream}} = Request, Machine) ->
+    holt_entity_effects:reply(Request, forgotten, event({received, {stream, Stream}}, Machine));
+serve(#request{operation = {audit, Stream, IfClosed}} = Request, Machine) ->
+    holt_entity_streams:answer_audit(Stream, IfClosed, Request, Machine);
+serve(#request{operation = {reply, Tag, Reply}}, Machine) ->
+    answer_late(Tag, Reply, Machine);
+serve(#request{operation = {continue, _}} = Request, Machine) ->
+    catch_up(Request, Machine);
+serve(#request{operation = {stream, {Stream, _, _, _}}} = Request, Machine) ->
+    case holt_entity_streams:admit(Request, Machine) of
+        {ok, Number, Messages, Next} -> check(batch(Stream, Number, Messages, Request, Next), Next);
+        {answered, Next} -> Next
+    end;
+serve(#request{operation = {casts, Messages}} = Request, Machine) ->
+    check(batch(none, 1, Messages, Request, Machine), Machine);
+serve(Request, Machine) ->
+    check(Request, Machine).
+
+-spec batch(holt_entity_outbox:stream() | none, pos_integer(), [term(), ...], #request{}, machine()) ->
+    #request{}.
+batch(Stream, Number, Messages, Request, #machine{now = #now{ms = Now}}) ->
+    Batch = #batch{stream = Stream, number = Number, messages = Messages, until_ms = Now + ?BATCH_MS},
+    Request#request{batch = Batch}.
+
+%% A call is not refused after its load, so quick loads could flood the queue of saves.  A call that
+%% needs a load is therefore admitted only if both queues have room.
+-spec load(#request{}, machine()) -> machine().
+load(#request{origin = Origin} = Request, #machine{config = Config} = Machine) ->
+    Full = holt_entity_admission:store([acquire, save], Request, Config),
+    case holt_entity_admission:decide(Origin, Full) of
+        run ->
+            Admitted = Request#request{is_admitted = true, is_checked = true},
+            prepend([Admitted], acquire(Request, Machine));
+        refuse ->
+            overloaded(Request, Machine)
+    end.
+
+-spec acquire(#request{}, machine()) -> machine().
+acquire(Request, Machine) ->
+    Job = (holt_entity_effects:job(Request, Machine))#job{operation = acquire},
+    {Number, Sent} = holt_entity_effects:submit(Job, [], Machine),
+    Sent#machine{waits = {load, Number}}.
+
+-spec loaded(holt_writer_copy:result(), machine()) -> machine().
+loaded({loaded, Data, _Ms}, #machine{state = none} = Machine) ->
+    open(Data, Machine);
+loaded(cancelled, #machine{state = none, agenda = [Request | Later]} = Machine) ->
+    refuse(expired, Request, Machine#machine{agenda = Later});
+%% The entity has removed its row.  If it finds one again, another copy has written that.
+loaded({loaded, none, _Ms}, Machine) ->
+    Machine;
+loaded({loaded, _Data, _Ms}, Machine) ->
+    stored({error, fenced}, 0, Machine);
+loaded(cancelled, Machine) ->
+    exit_with(normal, Machine).
+
+-spec open(binary() | none | unreadable, machine()) -> machine().
+open(Data, #machine{config = #{version := Version}, agenda = [Request | _]} = Machine) ->
+    case holt_entity_state:open(Version, Data) of
+        {ok, State} -> arm_idle(holt_entity_streams:resume(Machine#machine{state = State}));
+        {error, _} when Request#request.operation =:= delete -> open(unreadable, Machine);
+        {error, Why} -> not_loaded(Why, Machine)
+    end.
+
+%% The poller has seen an alarm that an outdated copy may not have.  Such a copy also leaves a
+%% delete to its successor.
+-spec check(#request{}, machine()) -> machine().
+check(#request{is_checked = true} = Request, Machine) ->
+    due_first(Request, Machine);
+check(#request{operation = Operation} = Request, Machine) when
+    Operation =:= wake; Operation =:= delete
+->
+    await_check(Request, Machine);
+check(Request, #machine{freshness = Freshness, now = #now{ms = Now}} = Machine) ->
+    case holt_entity_freshness:need(Now, Freshness) of
+        none -> due_first(Request, Machine);
+        refresh -> due_first(Request, element(2, ask(background, Machine)));
+        check -> await_check(Request, Machine)
+    end.
+
+%% A request gives the store half of its time, or none if that is overloaded.
+-spec await_check(#request{}, machine()) -> machine().
+await_check(Request, #machine{config = #{store_ms := StoreMs} = Config, now = Now} = Machine) ->
+    Ms =
+        case {holt_entity_admission:store([renew], Request, Config), Request} of
+            {store, _} -> 0;
+            {none, #request{ms = plain}} -> StoreMs;
+            {none, #request{deadline = none, ms = Timeout}} -> min(StoreMs, Timeout div 2);
+            {none, #request{deadline = Deadline}} -> min(StoreMs, (Deadline - Now#now.ms) div 2)
+        end,
+    {Number, Asked} = ask(Request#request.class, Machine),
+    Timed = holt_entity_effects:set_timer(wait, Ms, Asked),
+    wait({check, Number, Now#now.ms + Ms}, Request#request{is_checked = true}, Timed).
+
+-spec ask(call | background, machine()) -> {Number :: pos_integer(), machine()}.
+ask(Class, #machine{freshness = Freshness, now = #now{ms = Now}} = Machine) ->
+    Job = #job{operation = renew, class = Class, until = Now + ?CHECK_REPEAT_MS},
+    Asked = Machine#machine{freshness = holt_entity_freshness:asked(Now, Freshness)},
+    holt_entity_effects:submit(Job, [], Asked).
+
+%% An expired state is deleted, and the request goes to the entity's successor.
+-spec due_first(#request{}, machine()) -> machine().
+due_first(#request{operation = delete} = Request, Machine) ->
+    delete(Request, Machine);
+due_first(#request{operation = wake} = Request, Machine) ->
+    wake(Request, Machine);
+due_first(#request{operation = fire_alarm} = Request, #machine{state = State} = Machine) ->
+    case holt_entity_state:alarm(State) of
+        none -> holt_entity_effects:reply(Request, {error, no_alarm}, Machine);
+        _Set -> restore(Request, Machine)
+    end;
+due_first(#request{operation = alarm} = Request, Machine) ->
+    case holt_entity_effects:alarm_in(Machine) of
+        0 -> restore(Request, Machine);
+        _Later -> holt_entity_effects:reply(Request, done, holt_entity_effects:arm_alarm(Machine))
+    end;
+due_first(#request{has_yielded = true} = Request, Machine) ->
+    restore(Request, Machine);
+due_first(Request, Machine) ->
+    case {is_expired(Machine), holt_entity_effects:alarm_in(Machine)} of
+        {true, _} ->
+            delete(#request{operation = delete, class = Request#request.class}, Machine);
+        {false, 0} ->
+            Alarm = #request{operation = alarm, origin = due_alarm, is_checked = true},
+            prepend([Alarm, Request#request{has_yielded = true}], Machine);
+        {false, _Later} ->
+            restore(Request, Machine)
+    end.
+
+-spec is_expired(machine()) -> boolean().
+is_expired(#machine{config = #{expire_ms := Ms}, state = State, deferred = Deferred, now = Now}) ->
+    holt_entity_due:is_expired(holt_entity_state:row(State), Ms, Now#now.unix_ms) andalso
+        map_size(Deferred) =:= 0.
+
+-spec restore(#request{}, machine()) -> machine().
+restore(Request, #machine{state = State} = Machine) ->
+    case holt_entity_state:is_restored(State) of
+        true ->
+            catch_up(Request, Machine);
+        false ->
+            Starting = prepend([started, Request#request{has_yielded = true}], Machine),
+            Run = new_run(restore, [holt_entity_state:row(State)], Machine),
+            run(Run, restore, Starting#machine{phase = starting})
+    end.
+
+%% Only calls and casts by id, and calls by pid, run ahead of the store.  Any other callback may
+%% rely on the change that has caused it being stored.
+-spec catch_up(#request{}, machine()) -> machine().
+catch_up(#request{operation = Operation} = Request, #machine{saves = Saves} = Machine) ->
+    MayRunAhead =
+        Request#request.from =/= none andalso Operation =/= alarm andalso Operation =/= fire_alarm,
+    IsBehind =
+        holt_entity_saves:is_writing(Saves) andalso
+            (not MayRunAhead orelse holt_entity_saves:is_far_ahead(Saves) orelse
+                holt_entity_receipts:is_crowded(holt_entity_state:row(Machine#machine.state))),
+    case IsBehind of
+        true -> flush(Request#request{is_admitted = true}, Machine);
+        false -> await_room(Request, Machine)
+    end.
+
+-spec await_room(#request{}, machine()) -> machine().
+await_room(#request{origin = Origin} = Request, Machine) ->
+    case holt_entity_admission:decide(Origin, backlog) of
+        postpone -> postpone(holt_entity_streams:hold(Machine), Request);
+        _RunOrRefuseLater -> perform(Request, Machine)
+    end.
+
+%% Stored casts go on meanwhile, but nothing comes between a callback and its continuation.
+-spec postpone({run | wait, machine()}, #request{}) -> machine().
+postpone({run, Machine}, Request) ->
+    perform(Request, Machine);
+postpone({wait, Machine}, #request{operation = {continue, _}} = Request) ->
+    wait(room, Request, Machine);
+postpone({wait, Machine}, Request) ->
+    Again = Request#request{is_checked = false},
+    case holt_entity_streams:next_delivery(Machine) of
+        {none, Next} -> wait(room, Again, Next);
+        {Delivery, Next} -> prepend([Delivery, Again], Next)
+    end.
+
+-spec perform(#request{}, machine()) -> machine().
+perform(#request{operation = {info, Message}} = Request, Machine) ->
+    run(new_run(handle_info, [Message], Machine), Request, Machine);
+perform(#request{operation = {continue, Term}} = Request, Machine) ->
+    run(new_run(handle_continue, [Term], Machine), Request, Machine);
+perform(#request{operation = Alarm} = Request, #machine{config = Config} = Machine) when
+    Alarm =:= alarm; Alarm =:= fire_alarm
+->
+    #{alarm := Due, marks := Marks} = holt_entity_state:row(Machine#machine.state),
+    Key = holt_entity_key:encode(Machine#machine.id),
+    Run = (new_run(handle_alarm, [], Machine))#run{
+        source = {map_get(name, Config), Key, Due, maps:get(alarm, Marks, none)},
+        chain = Request#request.chain
+    },
+    run(Run, Request#request{operation = alarm}, Machine);
+perform(#request{ticket = Ticket} = Request, #machine{state = State} = Machine) ->
+    case {deferred_tag(Ticket, Machine), holt_entity_state:receipt(Ticket, State)} of
+        {none, new} -> handle(Request, Machine);
+        {none, {reply, Reply}} -> repeat(Reply, Request, Machine);
+        {none, deferred} -> refuse({outcome_unknown, reply_lost}, Request, Machine);
+        {none, expired} -> refuse({outcome_unknown, clock_skew}, Request, Machine);
+        {Tag, _} -> holt_entity_commit:defer(Tag, Request, Machine)
+    end.
+
+-spec repeat(Reply :: term(), #request{}, machine()) -> machine().
+repeat(Reply, Request, Machine) ->
+    holt_entity_effects:touch(holt_entity_streams:repeat(Reply, Request, Machine)).
+
+-spec deferred_tag(holt_entity_row:ticket() | none, machine()) -> integer() | none.
+deferred_tag(none, _Machine) ->
+    none;
+deferred_tag(Ticket, #machine{deferred = Deferred}) ->
+    case [Tag || {Tag, {#request{ticket = Its}, _}} <- maps:to_list(Deferred), Its =:= Ticket] of
+        [Tag] -> Tag;
+        [] -> none
+    end.
+
+-spec handle(#request{}, machine()) -> machine().
+handle(#request{operation = {call, Message}, from = {Caller, _}} = Request, Machine) ->
+    Run = (new_run(handle_call, [Message], Machine))#run{
+        source = Request#request.ticket,
+        caller = {Caller, Machine#machine.counter + 1},
+        chain = Request#request.chain
+    },
+    run(Run, Request, Machine);
+handle(#request{batch = #batch{messages = [Message | _]}} = Request, Machine) ->
+    Run = (new_run(handle_cast, [Message], Machine))#run{source = source(Request)},
+    run(Run, Request, holt_entity_effects:cancel_timer(timeout, Machine)).
+
+-spec source(#request{}) -> term().
+source(#request{batch = #batch{stream = none}, ticket = none}) ->
+    none;
+source(#request{batch = #batch{stream = none, number = Count}, ticket = Ticket}) ->
+    holt_cast_ticket:position(Count - 1, Ticket);
+source(#request{batch = #batch{stream = Stream, number = Number}}) ->
+    {Stream, Number}.
+
+-spec new_run(Callback :: atom(), Arguments :: [term()], machine()) -> #run{}.
+new_run(Callback, Arguments, #machine{state = State, deferred = Deferred}) ->
+    #run{
+        callback = Callback,
+        arguments = Arguments,
+        value = holt_entity_state:value(State),
+        outbox = holt_entity_state:outbox(State),
+        has_deferred = map_size(Deferred) > 0
+    }.
+
+-spec run(#run{}, For :: term(), machine()) -> machine().
+run(Run, For, #machine{counter = Counter, effects = Effects} = Machine) ->
+    Machine#machine{waits = {callback, For}, counter = Counter + 1, effects = [{run, Run} | Effects]}.
+
+%%--------------------------------------------------------------------
+%% From a callback to its reply
+
+-spec returned(returned(), For :: term(), machine()) -> machine().
+returned({ok, Outcome}, #request{} = Request, #machine{phase = deleted} = Machine) ->
+    commit(Outcome#outcome{is_deleted = true, dumped = same}, Request, Machine);
+returned({ok, Outcome}, #request{} = Request, Machine) ->
+    commit(Outcome, Request, Machine);
+returned({error, Why}, #request{} = Request, Machine) ->
+    failed(Why, Request, Machine);
+returned({ok, #outcome{value = Value, dumped = {dumped, Dumped}} = Outcome}, restore, Machine) ->
+    #machine{config = #{version := Version}, state = Dormant, now = #now{ms = Now}} = Machine,
+    #{marks := Marks} = holt_entity_state:row(Dormant),
+    State = holt_entity_state:restore(Value, Dumped, Version, Dormant),
+    Restored = holt_entity_effects:arm_alarm(arm_idle(Machine#machine{state = State, used_ms = Now})),
+    Active = add({emit, {activated, not is_map_key(blank, Marks)}}, Restored),
+    commit(Outcome#outcome{dumped = same}, #request{operation = init}, Active);
+returned({error, Why}, restore, Machine) ->
+    not_loaded(Why, Machine);
+returned({ok, #outcome{dumped = Dumped}}, {fill, Outcome, Request}, Machine) ->
+    commit(Outcome#outcome{dumped = Dumped}, Request, Machine);
+%% The next load shows why `init/1' has failed.
+returned(_Failed, {fill, Outcome, Request}, Machine) ->
+    commit(Outcome#outcome{dumped = {dumped, undefined}}, Request, Machine);
+returned({error, Why}, {terminate, Reason}, Machine) ->
+    returned(outdated, {terminate, Reason}, add({emit, {failed, Why}}, Machine));
+returned(_Result, {terminate, Reason}, Machine) ->
+    add({emit, {passivated, Reason}}, Machine);
+returned(outdated, #request{} = Request, Machine) ->
+    returned(outdated, restore, put_off(delayed, Request, Machine));
+returned(outdated, restore, Machine) ->
+    stop({shutdown, version_changed}, Machine).
+
+-spec commit(#outcome{}, #request{}, machine()) -> machine().
+commit(Outcome, Request, Machine) ->
+    case holt_entity_commit:commit(Outcome, Request, Machine) of
+        {ok, Unsaved, Next} -> committed(Outcome, Unsaved, Request, Next);
+        fill -> run(new_run(fill, [], Machine), {fill, Outcome, Request}, Machine);
+        refuse -> overloaded(Request, Machine);
+        {error, Why} -> failed(Why, Request, Machine)
+    end.
+
+-spec committed(#outcome{}, Unsaved :: holt_entity_outbox:casts(), #request{}, machine()) ->
+    machine().
+committed(#outcome{actions = [], is_deleted = false}, Unsaved, Request, Machine) when
+    map_size(Unsaved) =:= 0
+->
+    next_cast(Request, holt_entity_effects:touch(Machine));
+committed(#outcome{actions = Actions, is_deleted = IsDeleted}, Unsaved, Request, Machine) ->
+    Tasks =
+        [{send, Unsaved} || map_size(Unsaved) > 0] ++
+            [#request{operation = Continue} || {continue, _} = Continue <- Actions] ++
+            [{stop, {shutdown, deleted}} || IsDeleted] ++
+            [Stop || {stop, _} = Stop <- Actions] ++
+            [hibernate || lists:member(hibernate, Actions)],
+    Next = lists:foldl(fun act/2, note_deletion(IsDeleted, Machine), Actions),
+    case Tasks of
+        [] -> next_cast(Request, Next);
+        _ -> prepend(Tasks, end_batch(Request, Next))
+    end.
+
+-spec note_deletion(IsDeleted :: boolean(), machine()) -> machine().
+note_deletion(true, #machine{phase = running} = Machine) -> Machine#machine{phase = deleted};
+note_deletion(_IsDeleted, Machine) -> holt_entity_effects:touch(Machine).
+
+-spec act(holt_entity_result:action(), machine()) -> machine().
+act({alarm, _}, Machine) -> holt_entity_effects:arm_alarm(Machine);
+act({timeout, Ms}, Machine) -> holt_entity_effects:set_timer(timeout, Ms, Machine);
+act(_Task, Machine) -> Machine.
+
+%% The casts of a batch share a write.  The entity handles as many as it likes, and its reply says
+%% how far it has got.
+-spec next_cast(#request{}, machine()) -> machine().
+next_cast(#request{batch = #batch{messages = [_ | [_ | _] = Others]} = Batch} = Request, Machine) ->
+    #batch{number = Number, until_ms = Until} = Batch,
+    IsPostponed =
+        holt_entity_admission:decide(Request#request.origin, backlog) =:= postpone andalso
+            element(1, holt_entity_streams:hold(Machine)) =:= wait,
+    IsOver = (Machine#machine.now)#now.ms >= Until orelse holt_entity_effects:alarm_in(Machine) =:= 0,
+    case IsOver orelse IsPostponed of
+        true -> end_batch(Request, Machine);
+        false -> handle(Request#request{batch = Batch#batch{number = Number + 1, messages = Others}}, Machine)
+    end;
+next_cast(Request, Machine) ->
+    end_batch(Request, Machine).
+
+-spec end_batch(#request{}, machine()) -> machine().
+end_batch(#request{batch = none}, Machine) ->
+    Machine;
+end_batch(#request{batch = #batch{stream = none, number = Count}} = Request, Machine) ->
+    answer_batch(Count, Request, Machine);
+end_batch(#request{batch = #batch{number = Number}} = Request, Machine) ->
+    answer_batch({applied, Number}, Request, Machine).
+
+-spec answer_batch(pos_integer() | holt_entity_streams:reply(), #request{}, machine()) -> machine().
+answer_batch(Reply, Request, Machine) ->
+    Waiters = holt_entity_effects:waiter(Request, Reply, earlier, Machine),
+    holt_entity_effects:answer(Waiters, [], Request, Machine).
+
+-spec answer_late(Tag :: integer(), Reply :: term(), machine()) -> machine().
+answer_late(Tag, Reply, #machine{deferred = Deferred, state = State} = Machine) ->
+    case Deferred of
+        #{Tag := {Call, _}} ->
+            Outcome = #outcome{value = holt_entity_state:value(State), replies = [{Tag, Reply}]},
+            Request = #request{
+                operation = {reply, Tag, Reply}, class = call, ticket = Call#request.ticket
+            },
+            commit(Outcome, Request, Machine);
+        #{} ->
+            Machine
+    end.
+
+-spec delete(#request{}, machine()) -> machine().
+delete(Request, #machine{state = State, self = Pid} = Machine) ->
+    Value = holt_entity_state:value(State),
+    commit(#outcome{reply = {reply, Pid}, value = Value, is_deleted = true}, Request, Machine).
+
+%% The poller has found the row due.  If the entity has work with it, the reply says how long it can
+%% do without another such request.
+-spec wake(#request{}, machine()) -> machine().
+wake(Request, #machine{state = State, now = #now{unix_ms = Now}} = Machine) ->
+    IsNeedless = holt_entity_state:is_needless(Now, State) andalso not holt_entity_streams:is_busy(Machine),
+    case {holt_entity_effects:alarm_in(Machine), is_expired(Machine), IsNeedless} of
+        {0, _, _} ->
+            restore(Request#request{operation = alarm}, Machine);
+        {_, true, _} ->
+            delete(Request, Machine);
+        {_, _, true} ->
+            Waiters = holt_entity_effects:waiter(Request, done, change, Machine),
+            Job = (holt_entity_effects:job(Request, Machine))#job{waiters = Waiters},
+            prepend([after_removal(State)], holt_entity_effects:remove(State, Job, Machine));
+        {AlarmMs, _, _} ->
+            Waiters = holt_entity_effects:waiter(Request, {later, AlarmMs}, read, Machine),
+            holt_entity_streams:tidy(resting, Waiters, Request, review(Machine))
+    end.
+
+%% An entity that has a value carries on without a row, for which it needs another token.
+-spec after_removal(holt_entity_state:state()) -> task().
+after_removal(State) ->
+    case holt_entity_state:is_restored(State) of
+        true -> reload;
+        false -> {stop, {shutdown, deleted}}
+    end.
+
+%% The stored row may be due at another time than a save would give it: that time may be rounded, or
+%% rest on another `expire_ms'.
+-spec review(machine()) -> machine().
+review(#machine{config = Config, id = Id, state = State, now = #now{unix_ms = Now}} = Machine) ->
+    #{alarm := Alarm, marks := Marks, outbox := Outbox} = Row = holt_entity_state:row(State),
+    IsAttended = not holt_entity_outbox:is_empty(Outbox) orelse (Alarm =/= none andalso Alarm =< Now),
+    IsCurrent = holt_entity_state:stored_due(State) =:= holt_entity_due:of_row(Row, Id, Now, Config),
+    case {is_map_key(blank, Marks), IsAttended orelse IsCurrent} of
+        {true, _} -> holt_entity_streams:audit(urgent, Machine);
+        {false, true} -> Machine;
+        {false, false} -> Machine#machine{state = holt_entity_state:mark_untidy(State)}
+    end.
+
+%%--------------------------------------------------------------------
+%% Refusals and failures
+
+-spec refuse(Why :: term(), #request{}, machine()) -> machine().
+refuse(Why, Request, #machine{state = none} = Machine) ->
+    arm_idle(holt_entity_effects:refuse(Request, Why, Machine));
+refuse(Why, Request, Machine) ->
+    holt_entity_effects:refuse(Request, Why, Machine).
+
+%% The entity goes on, since a stop would cost the overloaded store a load.
+-spec overloaded(#request{}, machine()) -> machine().
+overloaded(Request, Machine) ->
+    put_off(overloaded, Request, add({emit, overloaded}, Machine)).
+
+%% Answers a request that has had no effect.  Casts stay with their sender.
+-spec put_off(overloaded | delayed, #request{}, machine()) -> machine().
+put_off(Why, #request{batch = none} = Request, Machine) ->
+    refuse(Why, Request, Machine);
+put_off(_Why, #request{batch = #batch{stream = none, number = 1}} = Request, Machine) ->
+    refuse(delayed, Request, Machine);
+put_off(_Why, #request{batch = #batch{stream = none, number = Count}} = Request, Machine) ->
+    answer_batch(Count - 1, Request, Machine);
+put_off(Why, #request{batch = #batch{number = Number}} = Request, Machine) ->
+    answer_batch({failed, Number - 1, Why}, Request, Machine).
+
+%% An ordinary cast that fails counts as handled.  A stored one is delivered again.
+-spec failed(holt_entity:failure(), #request{}, machine()) -> machine().
+failed(Why, _Request, #machine{phase = starting} = Machine) ->
+    not_loaded(Why, Machine);
+failed(Why, #request{operation = alarm} = Request, #machine{state = State} = Machine) ->
+    Reported = add({emit, {alarm_failed, holt_entity_state:alarm(State), Why}}, Machine),
+    fail(Why, holt_entity_effects:refuse(Request, Why, Reported));
+failed(Why, #request{batch = none} = Request, Machine) ->
+    fail(Why, holt_entity_effects:refuse(Request, Why, Machine));
+failed(Why, #request{batch = #batch{stream = none}} = Request, Machine) ->
+    fail(Why, end_batch(Request, Machine));
+failed(Why, #request{batch = #batch{number = Number}} = Request, Machine) ->
+    fail(Why, answer_batch({failed, Number - 1, Why}, Request, Machine)).
+
+-spec store_failed(holt_entity:failure(), machine()) -> machine().
+store_failed(_Why, #machine{phase = {stopping, _}, state = none} = Machine) ->
+    Machine;
+store_failed(Why, #machine{phase = {stopping, _}} = Machine) ->
+    add({emit, {failed, Why}}, Machine);
+store_failed(Why, #machine{phase = Phase, state = State} = Machine) when
+    Phase =:= starting; State =:= none
+->
+    not_loaded(Why, Machine);
+store_failed(Why, Machine) ->
+    fail(Why, Machine).
+
+%% The requests that wait would meet the same failure.  The entity gets no `terminate/2'.
+-spec not_loaded(holt_entity:failure(), machine()) -> machine().
+not_loaded(Why, #machine{agenda = Agenda} = Machine) ->
+    {Deliveries, Emptied} = holt_entity_streams:take_deliveries(Machine),
+    Refused = refuse_all([Request || #request{} = Request <- Agenda] ++ Deliveries, Why, Emptied),
+    Next =
+        case Why of
+            {outcome_unknown, _} -> Refused;
+            _ -> add({refuse_waiting, Why}, Refused)
+        end,
+    fail(Why, Next#machine{phase = starting}).
+
+-spec refuse_all([#request{}], Why :: term(), machine()) -> machine().
+refuse_all(Requests, Why, Machine) ->
+    lists:foldl(fun(Request, Next) -> holt_entity_effects:refuse(Request, Why, Next) end, Machine, Requests).
+
+-spec fail(holt_entity:failure(), machine()) -> machine().
+fail(Why, #machine{seed = Seed, now = #now{ms = Now}} = Machine) ->
+    Stopping = stop({shutdown, Why}, add({emit, {failed, Why}}, Machine)),
+    case Why =:= fenced orelse Why =:= {outcome_unknown, fenced} of
+        true -> prepend([{pause, Now + 1 + erlang:phash2(Seed, ?FENCED_MS)}], Stopping);
+        false -> Stopping
+    end.
+
+%%--------------------------------------------------------------------
+%% Stopping
+
+-spec exit_with(Reason :: term(), machine()) -> machine().
+exit_with(normal, Machine) -> stop({shutdown, normal}, Machine);
+exit_with(shutdown, Machine) -> stop(shutdown, Machine);
+exit_with({shutdown, _} = Reason, Machine) -> stop(Reason, Machine);
+exit_with({name_conflict, _, _, _} = Reason, Machine) -> stop({shutdown, Reason}, Machine);
+exit_with(Reason, Machine) -> fail({crashed, Reason}, Machine).
+
+%% If a delivery has stopped the entity, the waiting couriers are made to pause.  They would
+%% otherwise all send again at once, and do so after each further delivery that stops it.
+-spec stop(Reason :: term(), machine()) -> machine().
+stop(_Reason, #machine{phase = {stopping, _}} = Machine) ->
+    Machine;
+stop(Reason, #machine{waits = {load, _}} = Machine) ->
+    stop(Reason, add(cancel_load, Machine#machine{waits = none}));
+stop(Reason, #machine{deferred = Deferred, phase = Phase, now = #now{ms = Now}} = Machine) ->
+    {Deliveries, Emptied} = holt_entity_streams:take_deliveries(Machine),
+    Calls = [Call || {Call, _} <- maps:values(Deferred)],
+    Paused = refuse_all(Deliveries, receiver_restarts, Emptied),
+    (add({used, false}, refuse_all(Calls, {outcome_unknown, stopped}, Paused)))#machine{
+        phase = {stopping, Reason},
+        agenda = [{await_casts, Now + ?STOP_MS}, tidy] ++ [terminate || Phase =/= starting] ++ [exit],
+        waits = none,
+        deferred = #{},
+        timers = #{}
+    }.
+
+%% The entity leaves as little as possible in its row, since its successor may never come.
+-spec wind_down(task(), Reason :: term(), machine()) -> machine().
+wind_down({pause, Until} = Task, _Reason, Machine) ->
+    wait_until(Until, Task, Machine);
+wind_down({await_casts, Until} = Task, _Reason, Machine) ->
+    case can_write(Machine) andalso holt_entity_streams:moving_bytes(Machine) > 0 of
+        true -> wait_until(Until, Task, Machine);
+        false -> Machine
+    end;
+wind_down(tidy, _Reason, #machine{state = State, now = #now{unix_ms = Now}} = Machine) ->
+    Request = #request{operation = stop, ms = 0},
+    case can_write(Machine) andalso {ok, holt_entity_state:is_needless(Now, State)} of
+        {ok, true} -> holt_entity_effects:remove(State, holt_entity_effects:job(Request, Machine), Machine);
+        {ok, false} -> holt_entity_streams:tidy(all, [], Request, Machine);
+        false -> Machine
+    end;
+wind_down(Task, Reason, #machine{saves = Saves} = Machine) ->
+    case holt_entity_saves:is_awaited(Saves) of
+        true -> flush(Task, Machine);
+        false when Task =:= terminate -> terminate(Reason, Machine);
+        false -> add({exit, Reason}, Machine#machine{waits = exited})
+    end.
+
+-spec wait_until(Ms :: integer(), task(), machine()) -> machine().
+wait_until(Until, Task, #machine{now = #now{ms = Now}} = Machine) when Now < Until ->
+    wait(casts, Task, holt_entity_effects:set_timer(wait, Until - Now, Machine));
+wait_until(_Until, _Task, Machine) ->
+    Machine.
+
+-spec can_write(machine()) -> boolean().
+can_write(#machine{state = State, saves = Saves}) ->
+    State =/= none andalso not holt_entity_saves:has_failed(Saves).
+
+-spec terminate(Reason :: term(), machine()) -> machine().
+terminate(Reason, #machine{saves = Saves} = Machine) ->
+    case value(Machine) of
+        {ok, Latest} ->
+            Value = holt_entity_saves:stored_value(Latest, Saves),
+            Run = (new_run(terminate, [Reason], Machine))#run{value = Value},
+            run(Run, {terminate, Reason}, Machine);
+        error ->
+            Machine
+    end.

@@ -1,0 +1,40 @@
+%% SPDX-License-Identifier: Apache-2.0
+
+-include("holt_entity.hrl").
+
+%% The state of holt_entity_machine, which holt_entity_commit, holt_entity_effects and
+%% holt_entity_streams share.
+-record(machine, {
+    config :: holt_entity_config:config(),
+    id :: term(),
+    %% The entity's process, which its replies name.
+    self :: term(),
+    %% No other process has this seed.  With the counter it makes ids, and the tags of calls.
+    seed :: term(),
+    counter = 0 :: non_neg_integer(),
+    now :: #now{},
+
+    %% What comes before the next message, and what the first of that waits for.
+    agenda = [] :: [holt_entity_machine:task()],
+    waits = none :: holt_entity_machine:wait(),
+    %% `starting' lasts through the continuations of `init/1', and `deleted' through those of the
+    %% callback that has deleted the entity.
+    phase = running :: starting | running | deleted | {stopping, Reason :: term()},
+
+    state = none :: holt_entity_state:state() | none,
+    saves :: holt_entity_saves:saves(),
+    freshness :: holt_entity_freshness:freshness(),
+    pace :: holt_entity_pace:pace(),
+    streams :: holt_entity_streams:streams(),
+    %% The calls that await a reply, by their tags, with their deadlines.
+    deferred = #{} :: #{integer() => {#request{}, Ms :: integer()}},
+    %% An alarm that has failed on this node, and when it may run again, in Unix milliseconds.
+    failed_alarm :: {Due :: integer(), NotBefore :: integer()} | none,
+    used_ms :: integer(),
+
+    timers = #{} :: #{holt_entity_effects:timer() => Ms :: integer()},
+    %% When the process's one timer fires.
+    armed_ms = none :: integer() | none,
+    %% The latest first.
+    effects = [] :: [holt_entity_machine:effect()]
+}).

@@ -1,0 +1,57 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Checks what an entity's callback has returned, and brings it into one form.
+-module(holt_entity_result).
+
+-export([parse/2]).
+
+-export_type([action/0]).
+
+-include("holt_entity.hrl").
+
+-type action() ::
+    {alarm, cancel | {at, UnixMs :: integer()} | (Ms :: non_neg_integer())}
+    | {timeout, timeout()}
+    | hibernate
+    | {continue | stop, term()}.
+
+%% An alarm's time fits a signed 64-bit column, also as the sum of two of these.
+-define(IS_TIME(Ms), (is_integer(Ms) andalso Ms >= 0 andalso Ms < 1 bsl 62)).
+
+-spec parse(Callback :: atom(), Result :: term()) ->
+    {ok, #outcome{}} | {error, holt_entity:failure()}.
+parse(handle_call, {reply, Reply, Value}) ->
+    {ok, #outcome{reply = {reply, Reply}, value = Value}};
+parse(Callback, Result) ->
+    try
+        {ok, outcome(Callback, Result)}
+    catch
+        throw:invalid -> {error, {bad_return, Callback, Result}}
+    end.
+
+-spec outcome(Callback :: atom(), Result :: term()) -> #outcome{}.
+outcome(handle_call, {reply, Reply, Value, Actions}) ->
+    #outcome{reply = {reply, Reply}, value = Value, actions = actions(Actions)};
+outcome(handle_call, {stop, Reason, Reply, Value}) ->
+    #outcome{reply = {reply, Reply}, value = Value, actions = [{stop, Reason}]};
+outcome(_Callback, {noreply, Value}) ->
+    #outcome{value = Value};
+outcome(_Callback, {noreply, Value, Actions}) ->
+    #outcome{value = Value, actions = actions(Actions)};
+outcome(_Callback, {stop, Reason, Value}) ->
+    #outcome{value = Value, actions = [{stop, Reason}]};
+outcome(_Callback, _Other) ->
+    throw(invalid).
+
+-spec actions(term()) -> [action()].
+actions(Actions) when length(Actions) >= 0 -> lists:map(fun action/1, Actions);
+actions(Action) -> [action(Action)].
+
+-spec action(term()) -> action().
+action({alarm, cancel} = Action) -> Action;
+action({alarm, {at, At}} = Action) when ?IS_TIME(At) -> Action;
+action({alarm, Ms} = Action) when ?IS_TIME(Ms) -> Action;
+action(Ms) when Ms =:= infinity; is_integer(Ms), Ms >= 0, Ms < 1 bsl 32 -> {timeout, Ms};
+action(hibernate) -> hibernate;
+action({continue, _} = Action) -> Action;
+action(_Other) -> throw(invalid).

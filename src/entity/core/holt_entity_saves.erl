@@ -1,0 +1,80 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc How far the writer has got with an entity's jobs.  An acknowledgement covers all earlier
+%% jobs, so it may come twice, or after a later one.
+-module(holt_entity_saves).
+
+-export([new/0, submit/3, finished/2, failed/2]).
+-export([is_done/2, is_writing/1, is_awaited/1, is_far_ahead/1, has_failed/1, stored_value/2]).
+
+-export_type([saves/0]).
+
+-include("../../store/core/holt_writer.hrl").
+
+%% An entity waits for the store when it has handed over so many jobs.
+-define(AHEAD_MAX, 128).
+
+-record(saves, {
+    %% The numbers of the last job, and of the last one that the writer has finished.
+    sent = 0 :: non_neg_integer(),
+    done = 0 :: non_neg_integer(),
+    %% Those of the last write, and of the last job that is more than a check in the background.
+    written = 0 :: non_neg_integer(),
+    awaited = 0 :: non_neg_integer(),
+    %% The writes that are under way, the latest first, each with the value from before its change.
+    unsaved = [] :: [{pos_integer(), Value :: term()}],
+    has_failed = false :: boolean()
+}).
+
+-opaque saves() :: #saves{}.
+
+-spec new() -> saves().
+new() ->
+    #saves{}.
+
+%% @doc Gives a job its number.
+-spec submit(#job{}, Before :: term(), saves()) -> {#job{}, saves()}.
+submit(Job, Before, #saves{sent = Last} = Saves) ->
+    Number = Last + 1,
+    {Job#job{number = Number}, note(Job, Before, Saves#saves{sent = Number})}.
+
+-spec note(#job{}, Before :: term(), saves()) -> saves().
+note(#job{operation = renew, waiters = [], checkers = []}, _Before, Saves) ->
+    Saves;
+note(#job{operation = Operation}, Before, #saves{sent = Number, unsaved = Unsaved} = Saves) when
+    Operation =:= delete; element(1, Operation) =:= save
+->
+    Saves#saves{written = Number, awaited = Number, unsaved = [{Number, Before} | Unsaved]};
+note(_Job, _Before, #saves{sent = Number} = Saves) ->
+    Saves#saves{awaited = Number}.
+
+-spec finished(Number :: non_neg_integer(), saves()) -> saves().
+finished(Number, #saves{done = Done, unsaved = Unsaved} = Saves) ->
+    Later = lists:takewhile(fun({Its, _}) -> Its > Number end, Unsaved),
+    Saves#saves{done = max(Number, Done), unsaved = Later}.
+
+%% @doc Notes that a job has failed, and that no later write will be stored.
+-spec failed(Number :: non_neg_integer(), saves()) -> saves().
+failed(Number, #saves{done = Done} = Saves) ->
+    Saves#saves{done = max(Number, Done), has_failed = true}.
+
+-spec is_done(Number :: pos_integer(), saves()) -> boolean().
+is_done(Number, #saves{done = Done}) -> Number =< Done.
+
+-spec is_writing(saves()) -> boolean().
+is_writing(#saves{written = Number, done = Done}) -> Number > Done.
+
+%% @doc Returns whether the entity has to wait for the writer before it exits.
+-spec is_awaited(saves()) -> boolean().
+is_awaited(#saves{awaited = Number, done = Done}) -> Number > Done.
+
+-spec is_far_ahead(saves()) -> boolean().
+is_far_ahead(#saves{awaited = Number, done = Done}) -> Number - Done >= ?AHEAD_MAX.
+
+-spec has_failed(saves()) -> boolean().
+has_failed(#saves{has_failed = HasFailed}) -> HasFailed.
+
+%% @doc Returns the last value that is known to be stored, given the entity's latest.
+-spec stored_value(Latest :: term(), saves()) -> term().
+stored_value(Latest, #saves{unsaved = []}) -> Latest;
+stored_value(_Latest, #saves{unsaved = Unsaved}) -> element(2, lists:last(Unsaved)).

@@ -1,0 +1,228 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc An entity's copy of its row, and the value that its callbacks see.
+%%
+%% An entity that is only to finish its casts or to remove its row has no use for a value.  It stays
+%% dormant, and calls none of the user's functions, until it is restored for a request.
+-module(holt_entity_state).
+
+-export([open/2, restore/4, is_restored/1, is_stored/1, is_untidy/1, is_needless/2, row/1]).
+-export([value/1, set_value/2, alarm/1, set_alarm/4, change/3, clear/1, fill/3]).
+-export([reserved/1, removed/1, encode/5, encode_again/4, stored_due/1, mark_untidy/1]).
+-export([receipt/2, remember/3, forget/3, outbox/1, set_outbox/2, inbox/1, set_inbox/2]).
+
+-export_type([state/0]).
+
+-define(UNLIMITED, (1 bsl 32)).
+
+-record(state, {
+    is_restored = false :: boolean(),
+    value :: term(),
+    %% The last row that was loaded or saved, after migration and less what is no longer needed.
+    row :: holt_entity_row:row(),
+    stored :: no | loaded | {saved, holt_store:due()},
+    %% The stored row has something that should not stay there.
+    is_untidy = false :: boolean()
+}).
+
+-opaque state() :: #state{}.
+-type config() :: holt_entity_config:config().
+-type receipts() :: holt_entity_receipts:receipts().
+-type too_large() :: {state_too_large | backlog_too_large, Bytes :: integer(), Max :: integer()}.
+
+%% @doc Makes a dormant state from what the store has.  `unreadable' stands for a row that is only
+%% to be deleted.
+-spec open(Version :: non_neg_integer(), binary() | none | unreadable) ->
+    {ok, state()} | {error, holt_entity:failure()}.
+open(Version, none) ->
+    {ok, #state{row = holt_entity_row:blank(Version), stored = no}};
+open(Version, unreadable) ->
+    {ok, #state{row = holt_entity_row:blank(Version), stored = loaded}};
+open(_Version, Data) ->
+    case holt_entity_row:decode(Data) of
+        {ok, Row} -> {ok, #state{row = Row, stored = loaded}};
+        {error, Why} -> {error, {undecodable_state, Why}}
+    end.
+
+%% @doc Takes the value that the callbacks have made from the row, or that of `init/1'.
+-spec restore(Value :: term(), Dumped :: term(), Version :: non_neg_integer(), state()) -> state().
+restore(Value, Dumped, Version, State) ->
+    fill(Dumped, Version, State#state{is_restored = true, value = Value}).
+
+-spec is_restored(state() | none) -> boolean().
+is_restored(#state{is_restored = IsRestored}) -> IsRestored;
+is_restored(none) -> false.
+
+%% @doc Returns whether the store has a row, if only a blank one, or will after the pending writes.
+-spec is_stored(state()) -> boolean().
+is_stored(#state{stored = Stored}) -> Stored =/= no.
+
+-spec is_untidy(state()) -> boolean().
+is_untidy(#state{is_untidy = IsUntidy} = State) -> IsUntidy andalso is_stored(State).
+
+%% @doc Returns whether the store has a blank row that can be removed.
+-spec is_needless(UnixMs :: integer(), state()) -> boolean().
+is_needless(Now, #state{row = Row} = State) ->
+    is_stored(State) andalso holt_entity_due:is_needless(Row, Now).
+
+%% @doc Returns when the stored row is due, if this copy has written it.
+-spec stored_due(state()) -> holt_store:due() | unknown.
+stored_due(#state{stored = {saved, Due}}) -> Due;
+stored_due(_State) -> unknown.
+
+-spec row(state()) -> holt_entity_row:row().
+row(#state{row = Row}) -> Row.
+
+-spec value(state()) -> term().
+value(#state{value = Value}) -> Value.
+
+%%--------------------------------------------------------------------
+%% Changes
+
+-spec set_value(term(), state()) -> state().
+set_value(Value, State) ->
+    State#state{value = Value}.
+
+-spec alarm(state()) -> holt_store:due().
+alarm(#state{row = #{alarm := Alarm}}) -> Alarm.
+
+%% @doc Sets the alarm.  Only a time that has come can be that of an alarm which has fired, and is
+%% told from that by a mark.
+-spec set_alarm(holt_store:due(), Unique :: term(), UnixMs :: integer(), state()) -> state().
+set_alarm(Alarm, _Unique, _Now, #state{row = #{alarm := Alarm}} = State) ->
+    State;
+set_alarm(Alarm, Unique, Now, #state{row = #{marks := Marks} = Row} = State) ->
+    Next =
+        case is_integer(Alarm) andalso Alarm =< Now of
+            true -> Marks#{alarm => binary:part(erlang:md5(term_to_binary(Unique)), 0, 8)};
+            false -> maps:remove(alarm, Marks)
+        end,
+    State#state{row = Row#{alarm := Alarm, marks := Next}}.
+
+%% @doc Takes the stored form of a value, and says whether it or the alarm has changed.
+-spec change({dumped, term()} | same, AlarmBefore :: holt_store:due(), state()) ->
+    {changed | unchanged, state()}.
+change(same, Alarm, #state{row = #{alarm := Alarm}} = State) ->
+    {unchanged, State};
+change(same, Alarm, #state{row = #{state := Dumped}} = State) ->
+    change({dumped, Dumped}, Alarm, State);
+change({dumped, Dumped}, Alarm, #state{row = #{state := Dumped, alarm := Alarm}} = State) ->
+    {unchanged, State};
+change({dumped, Dumped}, _Alarm, #state{row = #{marks := Marks} = Row} = State) ->
+    {changed, State#state{row = Row#{state := Dumped, marks := maps:with([alarm], Marks)}}}.
+
+%% @doc Deletes the state and the alarm.
+-spec clear(state()) -> state().
+clear(#state{row = #{marks := Marks} = Row} = State) ->
+    State#state{row = Row#{alarm := none, marks := (maps:with([kept], Marks))#{blank => true}}}.
+
+%% @doc Puts a state into the row, which stays blank if it is.
+-spec fill(Dumped :: term(), Version :: non_neg_integer(), state()) -> state().
+fill(Dumped, Version, #state{row = Row} = State) ->
+    State#state{row = Row#{version := Version, state := Dumped}}.
+
+%% @doc Notes that a placeholder is being stored.
+-spec reserved(state()) -> state().
+reserved(State) ->
+    State#state{stored = loaded}.
+
+%% @doc Notes that the row is being removed.  The token of a missing row becomes valid again, so it
+%% proves nothing about the challenges.
+-spec removed(state()) -> state().
+removed(State) ->
+    Inbox = holt_entity_inbox:without_challenges(inbox(State)),
+    set_inbox(Inbox, State#state{stored = no, is_untidy = false}).
+
+%% @doc Returns the row to write, with these receipts.  Its casts may take it beyond
+%% `state_bytes_max', up to `row_bytes_max'.
+-spec encode(receipts(), Id :: term(), UnixMs :: integer(), config(), state()) ->
+    {ok, Data :: binary(), holt_store:due(), state()} | {error, too_large()}.
+encode(Receipts, Id, Now, #{expire_ms := ExpireMs} = Config, State) ->
+    Kept = holt_entity_due:keep_for(maps:keys(Receipts), Now, State#state.row),
+    Row = holt_entity_due:stamp(ExpireMs, Now, holt_entity_receipts:add(Receipts, Now, Kept)),
+    case fit(Row, Receipts, Config) of
+        {ok, Data} ->
+            Due = holt_entity_due:of_row(Row, Id, Now, Config),
+            {ok, Data, Due, State#state{row = Row, stored = {saved, Due}, is_untidy = false}};
+        {error, Why} ->
+            {error, Why}
+    end.
+
+-spec fit(holt_entity_row:row(), receipts(), config()) -> {ok, binary()} | {error, too_large()}.
+fit(Row, Receipts, #{state_bytes_max := Max, row_bytes_max := RowMax}) ->
+    Bare = holt_entity_row:without_casts(Row),
+    case holt_entity_receipts:encode(Row, Receipts, Max) of
+        {ok, Data} ->
+            {ok, Data};
+        {too_large, RowBytes} ->
+            case holt_entity_receipts:encode(Bare, Receipts, Max) of
+                {ok, _} when RowBytes > RowMax -> {error, {backlog_too_large, RowBytes, RowMax}};
+                {ok, _} -> {ok, _} = holt_entity_receipts:encode(Row, Receipts, RowMax);
+                {too_large, Bytes} -> {error, {state_too_large, Bytes, Max}}
+            end
+    end.
+
+%% @doc Returns the row to write when nothing has been added to it.  Its size is then no reason to
+%% fail: it may have been written under a larger `state_bytes_max'.
+-spec encode_again(Id :: term(), UnixMs :: integer(), config(), state()) ->
+    {ok, Data :: binary(), holt_store:due(), state()}.
+encode_again(Id, Now, Config, State) ->
+    Unlimited = Config#{row_bytes_max := ?UNLIMITED},
+    case encode(#{}, Id, Now, Unlimited, State) of
+        {ok, _, _, _} = Fitting ->
+            Fitting;
+        {error, _TooLarge} ->
+            {ok, _, _, _} = encode(#{}, Id, Now, Unlimited#{state_bytes_max := ?UNLIMITED}, State)
+    end.
+
+%%--------------------------------------------------------------------
+%% Receipts and casts
+
+%% @doc Returns what is known of an earlier attempt of a request.
+-spec receipt(holt_entity_row:ticket() | none, state()) ->
+    holt_entity_row:receipt() | new | expired.
+receipt(none, _State) -> new;
+receipt(Ticket, #state{row = Row}) -> holt_entity_receipts:find(Ticket, Row).
+
+%% @doc Notes how many casts of a ticket are handled, whether or not they lead to a write.
+-spec remember(holt_entity_row:ticket() | none, Count :: pos_integer(), state()) -> state().
+remember(none, _Count, State) ->
+    State;
+remember(Ticket, Count, #state{row = #{receipts := Receipts} = Row} = State) ->
+    State#state{row = Row#{receipts := Receipts#{Ticket => {reply, Count}}}}.
+
+%% @doc Leaves a receipt or a closed stream out of the next write.
+-spec forget(Ticket, UnixMs :: integer(), state()) -> state() when
+    Ticket :: holt_entity_row:ticket() | {stream, holt_entity_outbox:stream()}.
+forget({stream, Stream}, _Now, State) ->
+    case holt_entity_inbox:close(Stream, inbox(State)) of
+        {ok, Smaller} -> mark_untidy(set_inbox(Smaller, State));
+        unknown -> State
+    end;
+forget(Ticket, Now, #state{row = #{receipts := Receipts} = Row, is_untidy = WasUntidy} = State) ->
+    case maps:take(Ticket, Receipts) of
+        {Receipt, Others} ->
+            IsWorth = holt_entity_receipts:is_worth_a_write(Ticket, Receipt, Now),
+            State#state{row = Row#{receipts := Others}, is_untidy = WasUntidy orelse IsWorth};
+        error ->
+            State
+    end.
+
+-spec outbox(state()) -> holt_entity_outbox:outbox().
+outbox(#state{row = #{outbox := Outbox}}) -> Outbox.
+
+-spec set_outbox(holt_entity_outbox:outbox(), state()) -> state().
+set_outbox(Outbox, #state{row = Row} = State) ->
+    State#state{row = Row#{outbox := Outbox}}.
+
+-spec inbox(state()) -> holt_entity_inbox:inbox().
+inbox(#state{row = #{inbox := Inbox}}) -> Inbox.
+
+-spec set_inbox(holt_entity_inbox:inbox(), state()) -> state().
+set_inbox(Inbox, #state{row = Row} = State) ->
+    State#state{row = Row#{inbox := Inbox}}.
+
+%% @doc Notes that the stored row has something that this copy has dropped.
+-spec mark_untidy(state()) -> state().
+mark_untidy(State) ->
+    State#state{is_untidy = true}.

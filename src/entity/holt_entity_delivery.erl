@@ -1,0 +1,205 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc The processes that send an entity's requests about streams, so that it never waits for
+%% another entity: a courier for each open stream, which {@link holt_entity_courier} directs, and
+%% one process for an audit.  They send it `{holt_entity_delivery, Event}'.
+-module(holt_entity_delivery).
+
+%% For the entity
+-export([address/4, await/4, audit/1]).
+%% For spawn
+-export([deliver/1, ask_senders/2]).
+
+-export_type([couriers/0]).
+
+%% The time to find the receiver.  A batch in its mailbox waits there as long as it lives.
+-define(ATTEMPT_MS, 5000).
+
+-type stream() :: holt_entity_outbox:stream().
+-type address() :: holt_entity_outbox:address().
+-type couriers() :: #{stream() => {pid(), Monitor :: reference()}}.
+
+-record(data, {
+    sender :: address(),
+    entity :: pid(),
+    writer :: pid(),
+    receiver :: address(),
+    kind :: holt_entity_outbox:kind(),
+    stream :: stream(),
+    courier :: holt_entity_courier:courier(),
+    tickets = holt_entity_compat:no_tickets() :: holt_entity_compat:tickets()
+}).
+
+%%--------------------------------------------------------------------
+%% For the entity
+
+%% @doc Returns the replies that take releases to their couriers, and starts those if necessary.
+-spec address([holt_entity_effects:release()], Sender :: address(), Writer :: pid(), couriers()) ->
+    {[holt_writer_copy:waiter()], couriers()}.
+address(Releases, Sender, Writer, Couriers) ->
+    Address = fun({Stream, Message}, Before) ->
+        {Pid, After} = courier(Stream, Message, {Sender, Writer}, Before),
+        {{{Pid, ?MODULE}, Message, plain}, After}
+    end,
+    lists:mapfoldl(Address, Couriers, Releases).
+
+-spec courier(stream(), {parcel, map()} | close, {address(), Writer :: pid()}, couriers()) ->
+    {pid(), couriers()}.
+courier(Stream, close, _Owner, Couriers) ->
+    {{Pid, Monitor}, Others} = maps:take(Stream, Couriers),
+    true = demonitor(Monitor),
+    {Pid, Others};
+courier(Stream, _Parcel, _Owner, Couriers) when is_map_key(Stream, Couriers) ->
+    {element(1, map_get(Stream, Couriers)), Couriers};
+courier(Stream, {parcel, #{receiver := Receiver, kind := Kind}}, {Sender, Writer}, Couriers) ->
+    Data = #data{
+        sender = Sender,
+        entity = self(),
+        writer = Writer,
+        receiver = Receiver,
+        kind = Kind,
+        stream = Stream,
+        courier = holt_entity_courier:new(Receiver, Stream)
+    },
+    {Pid, _} = Started = spawn_opt(?MODULE, deliver, [Data], [{monitor, [{tag, ?MODULE}]}]),
+    {Pid, Couriers#{Stream => Started}}.
+
+%% @doc Waits for at most this time, until a cast is applied or its stream is failing.
+-spec await(stream(), Number :: pos_integer(), Ms :: non_neg_integer(), couriers()) -> ok.
+await(Stream, Number, Ms, Couriers) ->
+    {Pid, _} = map_get(Stream, Couriers),
+    Alias = monitor(process, Pid, [{alias, demonitor}]),
+    Pid ! {?MODULE, {await, Alias, Number}},
+    receive
+        {Alias, done} -> ok;
+        {'DOWN', Alias, process, _, _} -> ok
+    after Ms -> ok
+    end,
+    true = demonitor(Alias, [flush]),
+    receive
+        {Alias, done} -> ok
+    after 0 -> ok
+    end.
+
+%% @doc Has the senders of these streams asked whether they are closed.
+-spec audit([stream()]) -> ok.
+audit(Streams) ->
+    _ = spawn(?MODULE, ask_senders, [self(), Streams]),
+    ok.
+
+%% @private
+-spec ask_senders(Entity :: pid(), [stream()]) -> ok.
+ask_senders(Entity, Streams) ->
+    try
+        lists:foreach(fun(Stream) -> is_process_alive(Entity) andalso ask(Entity, Stream) end, Streams)
+    after
+        Entity ! {?MODULE, audited}
+    end.
+
+-spec ask(Entity :: pid(), stream()) -> ok.
+ask(Entity, Stream) ->
+    {Sender, Kind} = holt_entity_outbox:sender(Stream),
+    case request(Sender, Kind, holt_entity_protocol:audit(Stream)) of
+        {ok, {_Pid, confirmed}} -> holt_target_entity:return_ticket(Entity, {stream, Stream});
+        _OpenOrUnknown -> ok
+    end.
+
+-spec request(address(), holt_entity_outbox:kind(), holt_entity_protocol:operation()) ->
+    holt_target:result().
+request({Type, Id}, Kind, Operation) ->
+    holt_target_entity:deliver({holt_entity_config:renamed(Type, Kind), Id}, Operation, ?ATTEMPT_MS).
+
+%%--------------------------------------------------------------------
+%% A courier
+
+%% @private
+-spec deliver(#data{}) -> no_return().
+deliver(#data{entity = Entity} = Data) ->
+    _ = monitor(process, Entity),
+    loop(Data).
+
+-spec loop(#data{}) -> no_return().
+loop(#data{entity = Entity, courier = Courier, tickets = Tickets} = Data) ->
+    receive
+        {?MODULE, {parcel, #{base := Base}} = Event} ->
+            loop(step(Event, Data#data{tickets = holt_entity_compat:return_before(Base, Tickets)}));
+        {?MODULE, Event} ->
+            loop(step(Event, Data));
+        {'DOWN', _, process, Entity, _} ->
+            loop(step(sender_exited, Data));
+        _Late ->
+            loop(Data)
+    after holt_entity_courier:wait_ms(holt_deadline:new(0), Courier) -> loop(step(timeout, Data))
+    end.
+
+-spec step(holt_entity_courier:event(), #data{}) -> #data{}.
+step(Event, #data{courier = Courier} = Data) ->
+    {Next, Effects} = holt_entity_courier:step(Event, holt_deadline:new(0), Courier),
+    lists:foldl(fun execute/2, Data#data{courier = Next}, Effects).
+
+-spec execute(holt_entity_courier:effect(), #data{}) -> #data{}.
+execute({deliver, {Stream, _, First, Messages} = Delivery}, #data{tickets = Tickets} = Data) ->
+    ok = await_unsaved(Data),
+    case request(Data#data.receiver, Data#data.kind, {stream, Delivery}) of
+        {ok, {Pid, {old, Last}}} ->
+            Casts = lists:enumerate(First, Messages),
+            {Reply, More} = holt_entity_compat:deliver(Pid, Stream, Last, Casts, Tickets),
+            step({result, Reply}, Data#data{tickets = More});
+        {ok, {_Pid, Reply}} ->
+            step({result, Reply}, Data);
+        {_ExitOrInvalid, Why} ->
+            step({result, {error, Why}}, Data)
+    end;
+execute(close, #data{tickets = Tickets} = Data) ->
+    step({result, close(Data)}, Data#data{tickets = holt_entity_compat:return_before(all, Tickets)});
+execute(exit, _Data) ->
+    exit(normal);
+execute(Effect, Data) ->
+    ok = perform(Effect, Data),
+    Data.
+
+-spec perform(holt_entity_courier:effect(), #data{}) -> ok.
+perform(confirm, #data{entity = Entity, writer = Writer}) ->
+    holt_writer:confirm(Writer, Entity, {{self(), ?MODULE}, confirmed, courier});
+perform({report, _} = Event, #data{entity = Entity}) ->
+    Entity ! {?MODULE, Event},
+    ok;
+perform({notify, Alias}, _Data) ->
+    Alias ! {Alias, done},
+    ok;
+perform({failing, true}, #data{sender = {Type, _}}) ->
+    holt_entity_metrics:add(Type, entity_casts_failing, 1);
+perform({failing, false}, #data{sender = {Type, _}}) ->
+    holt_entity_metrics:add(Type, entity_casts_failing, -1);
+perform({failed, Why, Figures}, #data{sender = Sender, receiver = Receiver}) ->
+    holt_entity_log:cast_failed(Sender, Receiver, Why, Figures).
+
+%% An earlier release forgets a stream for a message to its process.  A type that runs nowhere, or
+%% a test that has ended, is not worth another attempt.
+-spec close(#data{}) -> closed | {error, Why :: term()}.
+close(#data{receiver = Receiver, kind = Kind, stream = Stream}) ->
+    case request(Receiver, Kind, holt_entity_protocol:close(Stream)) of
+        {ok, {_Pid, forgotten}} ->
+            closed;
+        {ok, {Pid, _OfEarlierRelease}} ->
+            ok = holt_target_entity:return_ticket(Pid, {stream, Stream}),
+            closed;
+        {exit, Why} when Why =/= sandbox_closed ->
+            {error, Why};
+        _Gone ->
+            closed
+    end.
+
+%% The casts of an earlier callback that changed nothing are in the node's queue, which logs them
+%% if it gives up.
+-spec await_unsaved(#data{}) -> ok.
+await_unsaved(#data{entity = Entity, receiver = Receiver}) ->
+    Target = {holt_target_entity, Receiver},
+    Try = fun() ->
+        case holt_backlog:standing(Target, Entity) of
+            behind -> again;
+            _ -> ok
+        end
+    end,
+    Never = holt_deadline:new(holt_deadline:timeout_ms(infinity)),
+    holt_wait:until([holt_backlog:topic(Target, Entity)], Try, Never, ok).

@@ -1,0 +1,234 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc What the writer keeps for one entity process: its token, the job that the store is working
+%% on, and one more job, into which all later ones are merged.
+%%
+%% A failure is final.  Later jobs rest on a state that was never stored, so they fail too.  The
+%% exception is a check of the token that gets no answer, since no job rests on it.
+%%
+%% A write that is in doubt may be repeated with the same token, also merged with later changes,
+%% because the store accepts a token once.  Only a success ends the doubt.
+-module(holt_writer_copy).
+
+-export([new/2, profile/1, key/1, lane/1, bytes/1]).
+-export([submit/2, cancel/1, start/2, finish/4, pause/1, resume/1, refuse/2]).
+
+-export_type([copy/0, waiter/0, result/0, ack/0]).
+
+-include("holt_writer.hrl").
+
+-define(BACKOFF, {1, 2, 200}).
+
+%% The role says what a failure means to the caller.  `change': its change is in this job.  `read':
+%% it has changed nothing.  `earlier': its change was in an earlier job.  `plain': it knows no
+%% errors, and learns of a failure by the entity's exit.  `courier': it gets `unconfirmed'.
+-type waiter() :: {from(), Reply :: term(), change | read | earlier | plain | courier}.
+%% A process that has made no call gets `{Tag, Reply}'.
+-type from() :: gen_server:from() | {pid(), Tag :: atom()}.
+-type failure() :: holt_entity:failure().
+%% `Ms' is when the statement began.  The token was good at some later moment.
+-type result() ::
+    ok
+    | {loaded, binary() | none, Ms :: integer()}
+    | {saved, Measurements :: map(), Ms :: integer()}
+    | {confirmed, Ms :: integer()}
+    | unconfirmed
+    | {read, list()}
+    | cancelled
+    | {error, failure()}.
+%% The replies must leave before the entity gets the result, because a caller takes the entity's
+%% exit for a sign that its request was never handled.
+-type ack() :: {Number :: non_neg_integer(), result(), Replies :: [{from(), term()}]}.
+
+-record(copy, {
+    profile :: #profile{},
+    key :: binary(),
+    token = none :: holt_store:token() | none,
+    running = none :: #job{} | none,
+    began_ms = 0 :: integer(),
+    waiting = none :: #job{} | none,
+    is_paused = false :: boolean(),
+    failure = none :: failure() | none
+}).
+
+-opaque copy() :: #copy{}.
+
+-spec new(#profile{}, Key :: binary()) -> copy().
+new(Profile, Key) ->
+    #copy{profile = Profile, key = Key}.
+
+-spec profile(copy()) -> #profile{}.
+profile(#copy{profile = Profile}) -> Profile.
+
+-spec key(copy()) -> binary().
+key(#copy{key = Key}) -> Key.
+
+%% @doc Returns the lane for the waiting job, if that can start.
+-spec lane(copy()) -> holt_writer_lanes:name() | none.
+lane(#copy{running = none, waiting = #job{} = Job, is_paused = false, profile = Profile}) ->
+    {Profile#profile.id, work(Job), Job#job.class};
+lane(_Copy) ->
+    none.
+
+-spec work(#job{}) -> holt_writer_lanes:work().
+work(#job{operation = {save, Data, _}}) -> holt_writer_lanes:save(Data);
+work(#job{operation = {read, _}}) -> read;
+work(#job{operation = Operation}) -> Operation.
+
+-spec bytes(copy()) -> non_neg_integer().
+bytes(#copy{waiting = #job{operation = {save, Data, _}}}) -> byte_size(Data);
+bytes(_Copy) -> 0.
+
+-spec submit(#job{}, copy()) -> {[ack()], copy()}.
+submit(Job, #copy{failure = Why} = Copy) when Why =/= none ->
+    {[{Job#job.number, {error, Why}, replies(Job, {error, not_stored(Why)})}], Copy};
+submit(Job, #copy{waiting = #job{} = Waiting} = Copy) ->
+    {[], Copy#copy{waiting = merge(Waiting, Job)}};
+submit(#job{operation = none} = Job, #copy{running = #job{} = Running} = Copy) ->
+    {[], Copy#copy{running = merge(Running, Job)}};
+submit(#job{operation = none} = Job, Copy) ->
+    {[ack(Job, ok)], Copy};
+submit(Job, Copy) ->
+    {[], Copy#copy{waiting = Job}}.
+
+-spec merge(Earlier :: #job{}, Later :: #job{} | none) -> #job{}.
+merge(Earlier, none) ->
+    Earlier;
+merge(Earlier, Later) ->
+    Earlier#job{
+        operation = covering(Earlier#job.operation, Later#job.operation),
+        class = urgent(Earlier#job.class, Later#job.class),
+        waiters = Later#job.waiters ++ Earlier#job.waiters,
+        checkers = Later#job.checkers ++ Earlier#job.checkers,
+        until = max(Earlier#job.until, Later#job.until),
+        number = max(Earlier#job.number, Later#job.number),
+        changes = Earlier#job.changes + Later#job.changes
+    }.
+
+%% A save or a delete replaces the whole row, and checks the token too.
+-spec covering(Earlier :: Operation, Later :: Operation) -> Operation when Operation :: term().
+covering(Earlier, Later) when Later =:= none; Later =:= renew -> Earlier;
+covering(_Earlier, Later) -> Later.
+
+-spec urgent(Class, Class) -> Class when Class :: holt_writer_lanes:class().
+urgent(background, background) -> background;
+urgent(_, _) -> call.
+
+%% @doc Drops a load that has not started.  One that is running is not repeated.
+-spec cancel(copy()) -> {[ack()], copy()}.
+cancel(#copy{waiting = #job{operation = acquire} = Job} = Copy) ->
+    {[ack(Job, cancelled)], Copy#copy{waiting = none}};
+cancel(#copy{running = #job{operation = acquire} = Job, began_ms = BeganMs} = Copy) ->
+    {[], Copy#copy{running = Job#job{until = BeganMs}}};
+cancel(Copy) ->
+    {[], Copy}.
+
+%% @doc Returns the arguments of the store's callback for the waiting job.  A late save still
+%% starts, since the entity would otherwise have to stop and load its state again.
+-spec start(NowMs :: integer(), copy()) -> {[term()], copy()} | expired.
+start(Now, #copy{waiting = #job{operation = acquire, until = Until}}) when Until < Now ->
+    expired;
+start(Now, #copy{waiting = Job, key = Key, token = Token} = Copy) ->
+    Arguments =
+        case Job#job.operation of
+            acquire -> [Key, none];
+            {save, Data, Due} -> [Key, Token, Data, Due];
+            renew -> [Key, Token, none];
+            delete -> [Key, Token];
+            {read, Read} -> [Read]
+        end,
+    {Arguments, Copy#copy{running = Job, began_ms = Now, waiting = none}}.
+
+%% @doc Applies the store's result, or returns the milliseconds after which to {@link resume/1}.
+-spec finish(holt_entity_store:result(), Duration :: integer(), NowMs :: integer(), copy()) ->
+    {[ack()], copy()} | {pause, pos_integer(), copy()}.
+finish(ok, _Duration, _Now, #copy{began_ms = Ms} = Copy) ->
+    succeed({confirmed, Ms}, Copy);
+finish({ok, Token, Data}, _Duration, _Now, #copy{began_ms = Ms} = Copy) ->
+    succeed({loaded, Data, Ms}, Copy#copy{token = Token});
+finish({ok, Token}, Duration, _Now, #copy{running = #job{operation = {save, Data, _}}} = Copy) ->
+    #copy{running = #job{changes = Changes}, began_ms = Ms} = Copy,
+    Measurements = #{duration => Duration, bytes => byte_size(Data), changes => Changes},
+    succeed({saved, Measurements, Ms}, Copy#copy{token = Token});
+finish({ok, Rows}, _Duration, _Now, #copy{running = #job{operation = {read, _}}} = Copy) ->
+    succeed({read, Rows}, Copy);
+%% A first save has got a token on its way.  Repeating it with that of a missing row could store it
+%% twice, if another copy has deleted the row meanwhile.
+finish({in_doubt, Token, Failure}, Duration, Now, #copy{running = Job} = Copy) ->
+    finish(Failure, Duration, Now, Copy#copy{token = Token, running = doubt(Failure, Job)});
+finish(fenced, _Duration, _Now, Copy) ->
+    fail(fenced, Copy);
+finish({transient, Reason}, _Duration, Now, #copy{running = Running, waiting = Waiting} = Copy) ->
+    #job{attempts = Attempts, until = Until} = Job = merge(Running, Waiting),
+    Ms = holt_backoff:pause(Attempts, ?BACKOFF),
+    Again = Copy#copy{running = none, waiting = Job#job{attempts = Attempts + 1}},
+    %% The callers are to learn of the failure, and not to time out.
+    case Until - Now > 2 * Ms of
+        true -> {pause, Ms, pause(Again)};
+        false -> refuse(Reason, Again)
+    end;
+finish({Class, Reason} = Failure, _Duration, _Now, #copy{running = Job} = Copy) ->
+    case Class =:= unknown andalso not lists:member(work(Job), [acquire, renew, read]) of
+        true -> fail({store_error, Reason}, Copy#copy{running = doubt(Failure, Job)});
+        false -> fail({store_error, Reason}, Copy)
+    end.
+
+-spec doubt(fenced | {holt_store:error_class(), Reason :: term()}, #job{}) -> #job{}.
+doubt(fenced, #job{doubt = none} = Job) -> Job#job{doubt = fenced};
+doubt({_Class, Reason}, #job{doubt = none} = Job) -> Job#job{doubt = {store_error, Reason}};
+doubt(_Failure, Job) -> Job.
+
+-spec pause(copy()) -> copy().
+pause(Copy) ->
+    Copy#copy{is_paused = true}.
+
+-spec resume(copy()) -> copy().
+resume(Copy) ->
+    Copy#copy{is_paused = false}.
+
+%% @doc Fails the waiting job without another attempt.
+-spec refuse(Reason :: term(), copy()) -> {[ack()], copy()}.
+refuse(Reason, #copy{waiting = Job} = Copy) ->
+    fail({store_error, Reason}, Copy#copy{running = Job, waiting = none}).
+
+-spec succeed(result(), copy()) -> {[ack()], copy()}.
+succeed(Result, #copy{running = Job} = Copy) ->
+    {[ack(Job, Result)], Copy#copy{running = none}}.
+
+-spec fail(failure(), copy()) -> {[ack()], copy()}.
+fail({store_error, _} = Why, #copy{running = #job{operation = renew} = Job} = Copy) ->
+    Replies = replies(Job#job{checkers = []}, ok) ++ replies(Job#job{waiters = []}, {error, Why}),
+    {[{Job#job.number, unconfirmed, Replies}], Copy#copy{running = none}};
+fail(Latest, #copy{running = Running, waiting = Waiting} = Copy) ->
+    Why =
+        case Running#job.doubt of
+            none -> Latest;
+            First -> {outcome_unknown, First}
+        end,
+    Failed = Copy#copy{running = none, waiting = none, failure = Why},
+    {Later, _} =
+        case Waiting of
+            none -> {[], Failed};
+            _ -> submit(Waiting, Failed)
+        end,
+    {[ack(Running, {error, Why}) | Later], Failed}.
+
+-spec not_stored(failure()) -> failure().
+not_stored({outcome_unknown, Why}) -> Why;
+not_stored(Why) -> Why.
+
+-spec ack(#job{}, result()) -> ack().
+ack(#job{number = Number} = Job, Result) ->
+    {Number, Result, replies(Job, Result)}.
+
+-spec replies(#job{}, result()) -> [{from(), term()}].
+replies(#job{waiters = Waiters, checkers = Checkers}, Result) ->
+    lists:flatmap(fun(Waiter) -> reply(Waiter, Result) end, lists:reverse(Checkers ++ Waiters)).
+
+-spec reply(waiter(), result()) -> [{from(), term()}].
+reply({From, _, change}, {error, Why}) -> [{From, {error, Why}}];
+reply({From, _, read}, {error, Why}) -> [{From, {error, not_stored(Why)}}];
+reply({From, _, earlier}, {error, Why}) -> [{From, {error, {outcome_unknown, not_stored(Why)}}}];
+reply({From, _, courier}, {error, _}) -> [{From, unconfirmed}];
+reply({_From, _, plain}, {error, _}) -> [];
+reply({From, Reply, _Role}, _Success) -> [{From, Reply}].
