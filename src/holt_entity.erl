@@ -150,7 +150,8 @@
 %%     alarm or unsent casts. Defaults to `infinity'.</li>
 %% <li>`max_active': the number of entities per node above which the least recently used is
 %%     passivated. Defaults to `infinity'.</li>
-%% <li>`version': the version of the state. Defaults to 1.</li>
+%% <li>`version': the version of the state, or `fun Module:Name/0' that returns it and so follows
+%%     a code reload. Defaults to 1.</li>
 %% <li>`state_bytes_max': the size limit of a stored state. Defaults to 1 MiB.</li>
 %% <li>`store_ms': the time limit of a store operation. Defaults to 4,000.</li>
 %% <li>`store_concurrency': the number of store operations that this node runs at once. Defaults
@@ -220,7 +221,7 @@ call(Module, Id, Request) ->
 %%     and its change is stored once. The handler may run more than once. Otherwise it runs at most
 %%     once.</li>
 %% <li>`confirm': if `true', a call that changes nothing first checks with the store that no other
-%%     copy has taken over. Otherwise a stale copy may answer it during a netsplit.</li>
+%%     copy has taken over. Otherwise a stale copy may answer it for a few seconds.</li>
 %% </ul>
 -spec call(module(), id(), Request :: term(), timeout() | options()) -> term().
 call(Module, Id, Request, Options) ->
@@ -282,7 +283,7 @@ id() ->
 
 %% @doc Returns an idempotency key for what the running callback handles: 32 hexadecimal digits.
 %%
-%% It is the same each time one call, stored cast or alarm is handled again. For anything else it is
+%% It is the same each time one call, cast or alarm is handled again. For anything else it is
 %% new each time. Raises `badarg' outside a callback that can change the state.
 -spec request_id() -> binary().
 request_id() ->

@@ -218,7 +218,7 @@ defmodule Holt.Entity do
       alarm or unsent casts. Defaults to `:infinity`.
     * `:max_active` - the number of entities per node above which the least recently used is
       passivated. Defaults to `:infinity`.
-    * `:version` - the version of the state. Defaults to 1.
+    * `:version` - the version of the state. Given to `use`, it follows a recompile. Defaults to 1.
     * `:state_bytes_max` - the size limit of a stored state. Defaults to 1 MiB.
     * `:store_ms` - the time limit of a store operation. Defaults to 4,000.
     * `:store_concurrency` - the number of store operations that this node runs at once. Defaults
@@ -266,7 +266,7 @@ defmodule Holt.Entity do
       and its change is stored once. The handler may run more than once. Otherwise it runs at most
       once.
     * `:confirm` - if `true`, a call that changes nothing first checks with the store that no other
-      copy has taken over. Otherwise a stale copy may answer it during a netsplit.
+      copy has taken over. Otherwise a stale copy may answer it for a few seconds.
   """
   @spec call(module(), id(), term(), timeout() | options()) :: term()
   defdelegate call(module, id, request, options \\ 5000), to: :holt_entity
@@ -314,7 +314,7 @@ defmodule Holt.Entity do
   @doc """
   Returns an idempotency key for what the running callback handles: 32 hexadecimal digits.
 
-  It is the same each time one call, stored cast or alarm is handled again. For anything else it is
+  It is the same each time one call, cast or alarm is handled again. For anything else it is
   new each time. Raises outside a callback that can change the state.
   """
   @spec request_id() :: String.t()
