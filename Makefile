@@ -563,6 +563,7 @@ fuzz-cover: $(addprefix $(NATIVE)/cover/fuzz_,$(TARGETS))
 .PHONY: mutants
 mutants: $(NATIVE)/verify/test_sim $(NATIVE)/verify/test_unit
 	@tools/mutants
+	@$(if $(MUTANTS),:,$(CLEAN_ENV) JOBS=$(JOBS) tools/build-tests && tools/mutants-entity)
 
 ## model         Model-check the protocol with spin (MODELS=stream)
 .PHONY: model

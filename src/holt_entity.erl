@@ -387,7 +387,9 @@ is_reachable(Module) ->
                 (holt_elsewhere:is_booting() orelse holt_elsewhere:node_of(Module) =/= error)
     end.
 
--spec request(module(), id(), holt_entity_protocol:operation(), Options) -> holt_target:result() when
+-spec request(module(), id(), holt_entity_protocol:operation(), Options) ->
+    holt_target:result()
+when
     Options :: holt_target_entity:options() | {invalid, holt_error:cause()}.
 request(_Module, _Id, _Operation, {invalid, Cause}) ->
     {invalid, Cause};

@@ -78,5 +78,5 @@ deliver(Pid, Stream, Last, [{Number, Message} | Casts], Tickets) ->
 return_before(Base, Tickets) ->
     IsNeeded = fun({_, {cast, {_, Number}}}) -> Base =/= all andalso Number >= Base end,
     {Needed, Returned} = lists:splitwith(IsNeeded, Tickets),
-    lists:foreach(fun({Pid, Ticket}) -> holt_target_entity:return_ticket(Pid, Ticket) end, Returned),
+    _ = [holt_target_entity:return_ticket(Pid, Ticket) || {Pid, Ticket} <- Returned],
     Needed.

@@ -87,7 +87,8 @@ cast(Receiver, Message) ->
     end.
 
 %% Casts to a renamed type join those that are still under way to its former name.
--spec stream_address(address(), holt_entity_outbox:outbox()) -> {address(), holt_entity_outbox:kind()}.
+-spec stream_address(address(), holt_entity_outbox:outbox()) ->
+    {address(), holt_entity_outbox:kind()}.
 stream_address({Type, Id} = Receiver, Outbox) ->
     Former = [
         {{Other, Id}, Kind}
@@ -103,11 +104,12 @@ stream_address({Type, Id} = Receiver, Outbox) ->
 send_earlier(Receiver, Ms) ->
     case get(?KEY) of
         #context{address = Own, run = #run{outbox = Outbox}, casts = Casts} = Context ->
+            #context{couriers = Couriers} = Context,
             {Address, Kind} = stream_address(Receiver, Outbox),
             {_, Messages} = maps:get(Address, Casts, {Kind, []}),
             _ = put(?KEY, Context#context{casts = maps:remove(Address, Casts)}),
             case Receiver =/= Own andalso holt_entity_outbox:unsent(Address, Outbox) of
-                {Stream, Last} -> holt_entity_delivery:await(Stream, Last, Ms, Context#context.couriers);
+                {Stream, Last} -> holt_entity_delivery:await(Stream, Last, Ms, Couriers);
                 _NoneOrOwn -> ok
             end,
             send(Receiver, Messages);

@@ -91,7 +91,8 @@ audit(Streams) ->
 -spec ask_senders(Entity :: pid(), [stream()]) -> ok.
 ask_senders(Entity, Streams) ->
     try
-        lists:foreach(fun(Stream) -> is_process_alive(Entity) andalso ask(Entity, Stream) end, Streams)
+        _ = [ask(Entity, Stream) || Stream <- Streams, is_process_alive(Entity)],
+        ok
     after
         Entity ! {?MODULE, audited}
     end.
@@ -107,7 +108,8 @@ ask(Entity, Stream) ->
 -spec request(address(), holt_entity_outbox:kind(), holt_entity_protocol:operation()) ->
     holt_target:result().
 request({Type, Id}, Kind, Operation) ->
-    holt_target_entity:deliver({holt_entity_config:renamed(Type, Kind), Id}, Operation, ?ATTEMPT_MS).
+    Address = {holt_entity_config:renamed(Type, Kind), Id},
+    holt_target_entity:deliver(Address, Operation, ?ATTEMPT_MS).
 
 %%--------------------------------------------------------------------
 %% A courier
@@ -151,7 +153,8 @@ execute({deliver, {Stream, _, First, Messages} = Delivery}, #data{tickets = Tick
             step({result, {error, Why}}, Data)
     end;
 execute(close, #data{tickets = Tickets} = Data) ->
-    step({result, close(Data)}, Data#data{tickets = holt_entity_compat:return_before(all, Tickets)});
+    None = holt_entity_compat:return_before(all, Tickets),
+    step({result, close(Data)}, Data#data{tickets = None});
 execute(exit, _Data) ->
     exit(normal);
 execute(Effect, Data) ->

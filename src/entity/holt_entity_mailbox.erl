@@ -11,7 +11,8 @@
 %% Deliveries and audits leave the mailbox at no cost.
 -define(IS_OF_STREAM(Request),
     (element(1, Request) =:= holt_entity andalso
-        (element(1, element(2, Request)) =:= stream orelse element(1, element(2, Request)) =:= audit))
+        (element(1, element(2, Request)) =:= stream orelse
+            element(1, element(2, Request)) =:= audit))
 ).
 
 -record(contents, {

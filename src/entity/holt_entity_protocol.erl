@@ -6,12 +6,14 @@
 %%   {holt_entity, Operation, Ticket, Confirm, Ms, Deadline, Chain, Proxy}
 %% '''
 %%
+%% For casts, `Confirm' says that an earlier attempt with this ticket may still be under way.
+%%
 %% Release 0.4.0 crashes on an operation that it does not know.  So a close and an audit have the
 %% form of its audit, about a receiver that no entity has.  It answers both with `closed', which
 %% means nothing, and later releases with `forgotten', `open' or `confirmed'.
 -module(holt_entity_protocol).
 
--export([close/1, audit/1, parse/3, sent_ms/2]).
+-export([close/1, audit/1, parse/4, sent_ms/2]).
 
 -export_type([operation/0]).
 
@@ -41,9 +43,10 @@ audit(Stream) ->
 
 %% @doc Unpacks the message of a `gen_server' call.  A caller that is refused as late may still be
 %% waiting after all, and then sends its request again.
--spec parse(Message :: term(), gen_server:from(), NowMs :: integer()) ->
+-spec parse(Message :: term(), gen_server:from(), holt_writer_lanes:load(), NowMs :: integer()) ->
     {ok, #request{}} | {late, expired | delayed}.
-parse({holt_entity, Sent, Ticket, Confirm, Ms, Deadline, Chain, Proxy} = Message, From, Now) ->
+parse({holt_entity, _, _, _, _, _, _, _} = Message, From, Load, Now) ->
+    {holt_entity, Sent, Ticket, Confirm, Ms, Deadline, Chain, Proxy} = Message,
     SentMs = sent_ms(Message, Now),
     case Deadline =/= none andalso lateness(From, Proxy, SentMs) of
         Late when Late =:= expired; Late =:= delayed ->
@@ -59,13 +62,14 @@ parse({holt_entity, Sent, Ticket, Confirm, Ms, Deadline, Chain, Proxy} = Message
                 confirm = Confirm,
                 ms = Ms,
                 deadline = Deadline,
+                load = Load,
                 chain = [{Entity, SentMs + Left} || {Entity, Left} <- Chain]
             }}
     end;
-parse({holt_entity, _, _, _, _} = Message, From, Now) ->
-    parse(holt_entity_compat:widen(Message), From, Now);
-parse(Message, From, _Now) ->
-    {ok, #request{operation = {call, Message}, class = call, from = From}}.
+parse({holt_entity, _, _, _, _} = Message, From, Load, Now) ->
+    parse(holt_entity_compat:widen(Message), From, Load, Now);
+parse(Message, From, Load, _Now) ->
+    {ok, #request{operation = {call, Message}, class = call, from = From, load = Load}}.
 
 -spec operation(operation()) ->
     {holt_entity_machine:operation(), holt_entity_admission:origin(), call | background}.
@@ -100,5 +104,7 @@ delay(Node, SentMs) ->
 
 %% @doc Returns when the message of a call was sent, if it says so.
 -spec sent_ms(Message :: term(), NowMs :: integer()) -> integer().
-sent_ms({holt_entity, _, _, _, Ms, Deadline, _, _}, _Now) when is_integer(Deadline) -> Deadline - Ms;
-sent_ms(_Message, Now) -> Now.
+sent_ms({holt_entity, _, _, _, Ms, Deadline, _, _}, _Now) when is_integer(Deadline) ->
+    Deadline - Ms;
+sent_ms(_Message, Now) ->
+    Now.

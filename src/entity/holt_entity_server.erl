@@ -9,6 +9,8 @@
 
 -behaviour(gen_server).
 
+-compile([inline, {inline_size, 40}]).
+
 -export([start_link/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2, format_status/1]).
 
@@ -32,8 +34,11 @@
     couriers = #{} :: holt_entity_delivery:couriers(),
     timer = none :: reference() | none,
     place = none :: holt_entity_lru:place(),
-    survey_at :: integer(),
+    %% What the process has last seen around it, and when.
+    observed_ms = none :: integer() | none,
+    load = #{} :: holt_writer_lanes:load(),
     members_changed_ms = none :: integer() | none,
+    survey_at :: integer(),
     %% When the load or the restore began, in native units.
     began = none :: integer() | none,
     %% What to do when the machine has nothing left.
@@ -169,12 +174,12 @@ await(What) ->
     end.
 
 -spec take(Message :: term(), #data{}) -> #data{}.
-take({'$gen_call', From, Message}, #data{profile = #profile{store = Store}} = Data) ->
+take({'$gen_call', From, Message}, Before) ->
     #now{ms = Ms} = Now = read_clocks(),
-    case holt_entity_protocol:parse(Message, From, Ms) of
+    #data{load = Load} = Data = observe(Now, Before),
+    case holt_entity_protocol:parse(Message, From, Load, Ms) of
         {ok, Request} ->
-            Load = holt_entity_store:load(Store),
-            step({request, Request#request{load = Load}}, Now, observe(Now, Data));
+            step({request, Request}, Now, Data);
         {late, Why} ->
             ok = gen_server:reply(From, {error, Why}),
             Data
@@ -219,9 +224,13 @@ begin_work(Event, Data) ->
     Now = read_clocks(),
     step(Event, Now, observe(Now, Data)).
 
-%% Gives the machine what has changed around it.
+%% Gives the machine what has changed around it, at most once in a millisecond.
 -spec observe(#now{}, #data{}) -> #data{}.
-observe(Now, #data{config = #{name := Name}, members_changed_ms = Known} = Data) ->
+observe(#now{ms = Ms}, #data{observed_ms = Ms} = Data) ->
+    Data;
+observe(Now, #data{config = #{name := Name}, members_changed_ms = Known} = Before) ->
+    Load = holt_entity_store:load((Before#data.profile)#profile.store),
+    Data = Before#data{observed_ms = Now#now.ms, load = Load},
     case holt_news:changed_ms(Name) of
         Ms when Ms =:= Known; Ms =:= none -> survey(Now, Data);
         Ms -> survey(Now, step({members_changed, Ms}, Now, Data#data{members_changed_ms = Ms}))
@@ -288,7 +297,8 @@ effect({reply, From, Reply}, Data) ->
     ok = gen_server:reply(From, Reply),
     Data;
 effect({store, #job{waiters = Waiters} = Job, Releases}, Before) ->
-    {Released, #data{writer = Writer, profile = Profile, key = Key} = Data} = address(Releases, Before),
+    {Released, #data{writer =
+        Writer, profile = Profile, key = Key} = Data} = address(Releases, Before),
     ok = holt_writer:submit(Writer, Profile, Key, Job#job{waiters = Released ++ Waiters}),
     case Job#job.operation of
         acquire -> Data#data{began = erlang:monotonic_time()};
@@ -339,7 +349,8 @@ perform({emit, Notice}, #data{config = Config, id = Id}) ->
 address([], Data) ->
     {[], Data};
 address(Releases, #data{config = #{name := Type}, id = Id, writer = Writer} = Data) ->
-    {Waiters, Couriers} = holt_entity_delivery:address(Releases, {Type, Id}, Writer, Data#data.couriers),
+    {Waiters, Couriers} =
+        holt_entity_delivery:address(Releases, {Type, Id}, Writer, Data#data.couriers),
     {Waiters, Data#data{couriers = Couriers}}.
 
 -spec take_acks(#data{}) -> #data{}.
@@ -349,7 +360,8 @@ take_acks(Data) ->
     after 0 -> Data
     end.
 
--spec acknowledged(holt_writer_copy:result(), Unsent :: [{gen_server:from(), term()}], #data{}) -> ok.
+-spec acknowledged(holt_writer_copy:result(), Unsent :: [{gen_server:from(), term()}], #data{}) ->
+    ok.
 acknowledged(Result, Unsent, #data{config = #{name := Name} = Config, id = Id}) ->
     lists:foreach(fun({From, Reply}) -> gen_server:reply(From, Reply) end, Unsent),
     case Result of

@@ -231,7 +231,8 @@ topics({Type, Id}) ->
     holt_target:message().
 message(Pid, _Entity, #request{operation = {Kind, _}} = Request, _, _) when ?ARE_CASTS(Kind) ->
     Ms = holt_deadline:timeout_ms(infinity),
-    {call, envelope(Pid, Request, holt_deadline:new(Ms), Ms), Ms};
+    Repeat = Request#request{confirm = Request#request.is_unsure},
+    {call, envelope(Pid, Repeat, holt_deadline:new(Ms), Ms), Ms};
 message(Pid, _Entity, Request, Deadline, Ms) ->
     {call, envelope(Pid, Request, Deadline, Ms)}.
 
@@ -349,9 +350,11 @@ give_up(#request{failure = Why}) -> {exit, Why}.
 confirms_casts() ->
     true.
 
+%% A ticket is used after its deadline only if an earlier courier has left its outcome unknown.
 -spec cast_request([term(), ...], holt_target:ticket() | none) -> #request{}.
 cast_request(Messages, Ticket) ->
-    #request{operation = {casts, Messages}, ticket = Ticket}.
+    IsUnsure = Ticket =/= none andalso element(1, Ticket) =< os:system_time(millisecond),
+    #request{operation = {casts, Messages}, ticket = Ticket, is_unsure = IsUnsure}.
 
 %% An entity does not move: it is passivated, which is quick.
 -spec is_moving(address()) -> false.

@@ -31,8 +31,8 @@
 submit(Writer, Profile, Key, Job) ->
     gen_server:cast(Writer, {submit, self(), Profile, Key, Job}).
 
-%% @doc Like {@link submit/4}, but also waits for the job.  Unlike a wait for the message, this takes
-%% no longer in a full mailbox.
+%% @doc Like {@link submit/4}, but also waits for the job.  Unlike a wait for the message, this
+%% takes no longer in a full mailbox.
 -spec flush(Writer :: pid(), #profile{}, Key :: binary(), #job{}) ->
     {Number :: pos_integer(), holt_writer_copy:result()} | no_writer.
 flush(Writer, Profile, Key, Job) ->
@@ -95,7 +95,8 @@ init(Name) ->
 -spec handle_call(term(), gen_server:from(), #data{}) ->
     {noreply, #data{}} | {reply, {error, unsupported}, #data{}}.
 handle_call({submit, Entity, _, _, #job{number = Number}} = Event, From, Data) ->
-    {noreply, step(Event, Data#data{flushes = maps:put(Entity, {Number, From}, Data#data.flushes)})};
+    Flushes = maps:put(Entity, {Number, From}, Data#data.flushes),
+    {noreply, step(Event, Data#data{flushes = Flushes})};
 handle_call(_Request, _From, Data) ->
     {reply, {error, unsupported}, Data}.
 

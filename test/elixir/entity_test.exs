@@ -47,6 +47,37 @@ defmodule Holt.EntityTest do
     assert Counter.call("a", :get) == {"a", {"a", 0}}
   end
 
+  @tag :capture_log
+  test "a recompile with another version migrates each state once" do
+    lot = __MODULE__.Lot
+    call = &Holt.Entity.call(lot, &1, &2)
+    compile_lot(lot, 1, 1)
+    start_supervised!({lot, settle_ms: 1})
+    for id <- [:active, :stored], do: :ok = call.(id, {:price, 5})
+    :ok = Holt.Entity.stop(lot, :stored)
+
+    compile_lot(lot, 2, 100)
+    :ok = call.(:new, {:price, 5})
+    ids = [:active, :stored, :new]
+    assert Enum.map(ids, &call.(&1, :cents)) == [500, 500, 500]
+    assert Enum.map(ids, &Holt.Entity.peek(lot, &1)) == List.duplicate({:ok, 500}, 3)
+  end
+
+  defp compile_lot(module, version, unit) do
+    :code.purge(module)
+    :code.delete(module)
+
+    Code.compile_string("""
+    defmodule #{inspect(module)} do
+      use Holt.Entity, version: #{version}
+      def init(_id), do: {:ok, 0}
+      def migrate(1, euros), do: {:ok, euros * 100}
+      def handle_call({:price, euros}, _from, _price), do: {:reply, :ok, euros * #{unit}}
+      def handle_call(:cents, _from, price), do: {:reply, div(price * 100, #{unit}), price}
+    end
+    """)
+  end
+
   test "bad options are explained" do
     for {options, text} <- [
           {[store: {Holt.Store.Postgres, repo: Enum}], "repo must be an Ecto repository"},

@@ -55,7 +55,8 @@ store(_Works, #request{load = Load, is_admitted = IsAdmitted}, _Config) when
     none;
 store(Works, #request{load = Load, ms = Ms}, #{store_queue_max := Max}) ->
     Lanes = maps:values(maps:with([{Work, call} || Work <- Works], Load)),
-    IsFull = fun({Length, WaitMs}) -> Length >= Max orelse (Ms =/= plain andalso 4 * WaitMs > Ms) end,
+    IsFull =
+        fun({Length, WaitMs}) -> Length >= Max orelse (Ms =/= plain andalso 4 * WaitMs > Ms) end,
     case lists:any(IsFull, Lanes) of
         true -> store;
         false -> none
@@ -67,7 +68,8 @@ store(Works, #request{load = Load, ms = Ms}, #{store_queue_max := Max}) ->
     backlog | failing | none.
 backlog(Receivers, Outbox, Max) ->
     IsFailing = fun(Receiver) -> holt_entity_outbox:is_failing(Receiver, Outbox) end,
-    HasShare = fun(Receiver) -> ?RECEIVER_SHARE * holt_entity_outbox:bytes(Receiver, Outbox) > Max end,
+    HasShare =
+        fun(Receiver) -> ?RECEIVER_SHARE * holt_entity_outbox:bytes(Receiver, Outbox) > Max end,
     {Failing, Healthy} = lists:partition(IsFailing, Receivers),
     IsCrowded = Failing =/= [] andalso 2 * holt_entity_outbox:failing_bytes(Outbox) > Max,
     case {IsCrowded orelse lists:any(HasShare, Failing), lists:any(HasShare, Healthy)} of

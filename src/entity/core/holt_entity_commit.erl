@@ -5,7 +5,7 @@
 %% state that a call has seen is stored.
 -module(holt_entity_commit).
 
--export([commit/3, defer/3]).
+-export([commit/3, defer/3, store_count/3]).
 
 -export_type([result/0]).
 
@@ -30,7 +30,7 @@ commit(#outcome{value = Value, actions = Actions} = Outcome, Given, Before) ->
     {Replies, Machine} = replies(Outcome, Given, Before),
     Request = protect(Replies, Given, Before),
     #machine{state = State} = Machine,
-    Noted = note_progress(Request, holt_entity_state:set_value(Value, State)),
+    Noted = note_progress(Request, holt_entity_state:set_value(Value, State), Machine),
     case Outcome of
         #outcome{is_deleted = true} ->
             delete(Outcome, Replies, holt_entity_state:clear(Noted), Request, Machine);
@@ -66,7 +66,8 @@ take_deferred({Tag, Reply}, {Replies, #machine{deferred = Deferred} = Machine}) 
 
 %% @doc Keeps a call until a reply with this tag comes, or its caller has given up.
 -spec defer(Tag :: integer(), #request{}, #machine{}) -> #machine{}.
-defer(Tag, Request, #machine{deferred = Deferred, timers = Timers, now = #now{ms = Now}} = Machine) ->
+defer(Tag, Request, #machine{deferred = Deferred, timers = Timers} = Machine) ->
+    #now{ms = Now} = Machine#machine.now,
     Deadline =
         case Request of
             #request{ms = plain} -> Now + ?PLAIN_CALL_MS;
@@ -90,15 +91,19 @@ protect(Replies, #request{origin = Origin} = Request, _Before) ->
         false -> Request#request{is_admitted = true}
     end.
 
-%% A stopping sender may have another node repeat casts that have changed nothing.
--spec note_progress(#request{}, state()) -> state().
-note_progress(#request{batch = none}, State) ->
+%% A stopping sender may have another node repeat casts that have changed nothing.  A cast of the
+%% entity to itself leaves the row in the same write, which makes room for what it leads to.
+-spec note_progress(#request{}, state(), #machine{}) -> state().
+note_progress(#request{batch = none}, State, _Machine) ->
     State;
-note_progress(#request{batch = #batch{stream = none, number = Count}, ticket = Ticket}, State) ->
+note_progress(#request{batch = #batch{stream = none, number = Count}, ticket = Ticket}, State, _) ->
     holt_entity_state:remember(Ticket, Count, State);
-note_progress(#request{batch = #batch{stream = Stream, number = Number}}, State) ->
+note_progress(#request{batch = #batch{stream = Stream, number = Number}}, State, Machine) ->
+    #machine{config = #{name := Type}, id = Id} = Machine,
     Inbox = holt_entity_inbox:applied(Stream, Number, holt_entity_state:inbox(State)),
-    holt_entity_state:set_inbox(Inbox, State).
+    Report = {{Type, Id}, Stream, Number, moving},
+    {_, Outbox} = holt_entity_outbox:report(Report, holt_entity_state:outbox(State)),
+    holt_entity_state:set_outbox(Outbox, holt_entity_state:set_inbox(Inbox, State)).
 
 %% Saving the result of `handle_alarm/1' clears the alarm, unless that sets another.
 -spec set_alarm([holt_entity_result:action()], #request{}, state(), #machine{}) -> state().
@@ -121,8 +126,8 @@ time(Ms, Now) -> Now + Ms.
 -spec must_store(#outcome{}, #request{}, #machine{}) -> boolean().
 must_store(_Outcome, #request{operation = {stream, _}}, _Machine) ->
     true;
-must_store(_Outcome, #request{operation = {reply, _, _}, ticket = Ticket}, #machine{state = State}) ->
-    holt_entity_state:receipt(Ticket, State) =/= new;
+must_store(_Outcome, #request{operation = {reply, _, _}, ticket = Ticket}, Machine) ->
+    holt_entity_state:receipt(Ticket, Machine#machine.state) =/= new;
 must_store(#outcome{casts = Casts}, _Request, _Machine) when map_size(Casts) =:= 0 ->
     false;
 must_store(#outcome{casts = Casts}, _Request, #machine{state = State, saves = Saves}) ->
@@ -147,20 +152,20 @@ answer(#outcome{casts = Casts}, Replies, Request, #machine{config = Config} = Ma
     end.
 
 -spec is_confirmed([reply()]) -> boolean().
-is_confirmed([{#request{confirm = Confirm}, _, _} | Replies]) -> Confirm orelse is_confirmed(Replies);
-is_confirmed([]) -> false.
+is_confirmed(Replies) ->
+    lists:any(fun({#request{confirm = Confirm}, _, _}) -> Confirm end, Replies).
 
 -spec cast(holt_entity_outbox:casts(), #machine{}) -> #machine{}.
 cast(Casts, Machine) when map_size(Casts) =:= 0 -> Machine;
 cast(Casts, Machine) -> holt_entity_effects:add({cast, Casts}, Machine).
 
 -spec waiters([reply()], Current :: change | read, #machine{}) -> [holt_writer_copy:waiter()].
-waiters([], _Current, _Machine) ->
-    [];
-waiters([{Request, Reply, current} | Replies], Current, Machine) ->
-    holt_entity_effects:waiter(Request, Reply, Current, Machine) ++ waiters(Replies, Current, Machine);
-waiters([{Request, Reply, earlier} | Replies], Current, Machine) ->
-    holt_entity_effects:waiter(Request, Reply, earlier, Machine) ++ waiters(Replies, Current, Machine).
+waiters(Replies, Current, Machine) ->
+    Waiter = fun
+        ({Request, Reply, current}) -> holt_entity_effects:waiter(Request, Reply, Current, Machine);
+        ({Request, Reply, earlier}) -> holt_entity_effects:waiter(Request, Reply, earlier, Machine)
+    end,
+    lists:flatmap(Waiter, Replies).
 
 %%--------------------------------------------------------------------
 %% With a write
@@ -170,11 +175,14 @@ waiters([{Request, Reply, earlier} | Replies], Current, Machine) ->
 delete(#outcome{dumped = same, casts = Casts} = Outcome, Replies, State, Request, Machine) ->
     IsNeeded =
         map_size(Casts) > 0 orelse map_size(receipts(Replies, Machine)) > 0 orelse
-            lists:keymember(continue, 1, Outcome#outcome.actions),
+            lists:keymember(continue, 1, Outcome#outcome.actions) orelse
+            (Request#request.batch =/= none andalso Request#request.confirm),
     Now = (Machine#machine.now)#now.unix_ms,
     case IsNeeded orelse not holt_entity_due:is_needless(holt_entity_state:row(State), Now) of
-        true -> fill;
-        false -> {ok, #{}, holt_entity_effects:remove(State, job(Replies, Request, Machine), Machine)}
+        true ->
+            fill;
+        false ->
+            {ok, #{}, holt_entity_effects:remove(State, job(Replies, Request, Machine), Machine)}
     end;
 delete(#outcome{dumped = {dumped, Dumped}} = Outcome, Replies, State, Request, Machine) ->
     #machine{config = #{version := Version}} = Machine,
@@ -212,7 +220,8 @@ append(Casts, State, #machine{config = #{name := Type, kind := Kind}, id = Id} =
     NewStream = fun(Receiver) ->
         holt_entity_outbox:new_stream({Type, Id}, Kind, {Seed, Counter, Receiver}, Now)
     end,
-    {Parcels, Outbox} = holt_entity_outbox:append(Casts, NewStream, holt_entity_state:outbox(State)),
+    {Parcels, Outbox} =
+        holt_entity_outbox:append(Casts, NewStream, holt_entity_state:outbox(State)),
     Releases = [{Stream, {parcel, Parcel}} || #{stream := Stream} = Parcel <- Parcels],
     {Releases, holt_entity_state:set_outbox(Outbox, State)}.
 
@@ -251,6 +260,17 @@ store_without_casts(#outcome{casts = Casts} = Outcome, Replies, State, Request, 
         {ok, _None, Next} -> {ok, Casts, Next};
         NotStored -> NotStored
     end.
+
+%% @doc Answers ordinary casts once their count is stored, even if they have changed nothing.  An
+%% earlier attempt may still reach another copy.  Without the receipt it would go on to the rest of
+%% the casts, which their sender now delivers under a new ticket.
+-spec store_count(Count :: pos_integer(), #request{}, #machine{}) -> #machine{}.
+store_count(Count, #request{ticket = Ticket} = Request, #machine{state = State} = Machine) ->
+    #machine{config = Config, id = Id, now = #now{unix_ms = Now}} = Machine,
+    {ok, Data, Due, Next} =
+        holt_entity_state:encode_again(#{Ticket => {reply, Count}}, Id, Now, Config, State),
+    Job = job([{Request, Count, earlier}], Request, Machine),
+    holt_entity_effects:save({Data, Due, Next}, Job, [], Machine).
 
 -spec job([reply()], #request{}, #machine{}) -> #job{}.
 job(Replies, Request, Machine) ->

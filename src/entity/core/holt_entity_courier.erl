@@ -95,7 +95,8 @@ step(Event, Now, Before) ->
 
 -spec event(event(), NowMs :: integer(), courier()) -> step().
 event({parcel, #{first := First, casts := New}}, _Now, #courier{casts = Casts} = Courier) ->
-    Longer = Courier#courier{casts = lists:foldl(fun queue:in/2, Casts, lists:enumerate(First, New))},
+    Longer =
+        Courier#courier{casts = lists:foldl(fun queue:in/2, Casts, lists:enumerate(First, New))},
     case Courier#courier.mode of
         resting -> {Longer#courier{mode = ready}, []};
         _ -> {Longer, []}
@@ -105,7 +106,12 @@ event({await, Waiter, Number}, _Now, Courier) ->
 event(sender_exited, _Now, Courier) ->
     {Courier#courier{has_sender = false}, []};
 event(close, _Now, Courier) ->
-    {Courier#courier{mode = closing}, [close]};
+    Effects = [{failing, false} || Courier#courier.is_failing] ++ [close],
+    {Courier#courier{mode = closing, is_failing = false}, Effects};
+event(Late, _Now, #courier{mode = closing} = Courier) when
+    Late =:= confirmed; Late =:= unconfirmed
+->
+    {Courier, []};
 event(confirmed, _Now, Courier) ->
     {Courier#courier{mode = ready}, []};
 event(unconfirmed, Now, Courier) ->
@@ -130,9 +136,10 @@ event({result, {error, Why}}, Now, Courier) ->
 next(#courier{mode = closing} = Courier) ->
     {Courier, [close]};
 next(#courier{mode = Mode, casts = Casts, has_sender = HasSender} = Courier) ->
+    #courier{is_failing = IsFailing} = Courier,
     case {Mode, queue:is_empty(Casts)} of
         {ready, false} -> deliver(Courier);
-        _ when not HasSender -> {Courier, [{failing, false} || Courier#courier.is_failing] ++ [exit]};
+        _ when not HasSender -> {Courier, [{failing, false} || IsFailing] ++ [exit]};
         {ready, true} -> {Courier#courier{mode = resting}, [report(resting, Courier)]};
         {paused, _} -> {Courier#courier{mode = confirming}, [confirm]}
     end.
@@ -156,7 +163,8 @@ first(Casts, Bytes) ->
 applied(Last, #courier{casts = Casts, is_failing = WasFailing} = Courier) ->
     case queue:out(Casts) of
         {{value, {Number, _}}, Rest} when Number =< Last ->
-            Shorter = Courier#courier{casts = Rest, applied = Number, failures = 0, is_failing = false},
+            Shorter =
+                Courier#courier{casts = Rest, applied = Number, failures = 0, is_failing = false},
             {Next, _} = applied(Last, Shorter),
             {Next, [{failing, false} || WasFailing]};
         _ ->

@@ -24,7 +24,8 @@
 
 -type row() :: holt_entity_row:row().
 
--spec of_row(row(), Id :: term(), Now :: integer(), holt_entity_config:config()) -> holt_store:due().
+-spec of_row(row(), Id :: term(), Now :: integer(), holt_entity_config:config()) ->
+    holt_store:due().
 of_row(#{marks := #{blank := true} = Marks} = Row, _Id, Now, _Config) ->
     case has_streams(Row) of
         true -> (Now + ?CASTS_MS) bor ?BLANK_BITS;

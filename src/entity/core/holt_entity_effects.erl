@@ -1,10 +1,11 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Adds effects to a step of {@link holt_entity_machine}: replies, jobs for the writer and
-%% timers.
+%% @doc Adds to a step of {@link holt_entity_machine}: tasks, callbacks, replies, jobs for the
+%% writer and timers.
 -module(holt_entity_effects).
 
--export([add/2, reply/3, refuse/3, waiter/4]).
+-export([add/2, append/2, prepend/2, wait/3, flush/2, new_run/3, run/3]).
+-export([reply/3, refuse/3, refuse_all/3, waiter/4]).
 -export([job/2, submit/3, answer/4, save/4, remove/3]).
 -export([set_timer/3, cancel_timer/2, take_timers/1, arm_alarm/1, alarm_in/1, touch/1]).
 
@@ -23,11 +24,49 @@
 %% A message to the courier of a stream.  It waits in the writer as a reply does, so the courier
 %% gets it when the row is stored, even during a later callback, and never if the save fails.
 -type release() :: {holt_entity_outbox:stream(), {parcel, holt_entity_outbox:parcel()} | close}.
+-type task() :: holt_entity_machine:task().
 -type waiter() :: holt_writer_copy:waiter().
 
 -spec add(holt_entity_machine:effect(), #machine{}) -> #machine{}.
 add(Effect, #machine{effects = Effects} = Machine) ->
     Machine#machine{effects = [Effect | Effects]}.
+
+-spec append(task(), #machine{}) -> #machine{}.
+append(Task, #machine{agenda = Agenda} = Machine) ->
+    Machine#machine{agenda = Agenda ++ [Task]}.
+
+-spec prepend([task()], #machine{}) -> #machine{}.
+prepend([], Machine) -> Machine;
+prepend(Tasks, #machine{agenda = Agenda} = Machine) -> Machine#machine{agenda = Tasks ++ Agenda}.
+
+%% @doc Puts a task back, to be tried again after a wait.
+-spec wait(holt_entity_machine:wait(), task(), #machine{}) -> #machine{}.
+wait(For, Task, #machine{agenda = Agenda} = Machine) ->
+    Machine#machine{waits = For, agenda = [Task | Agenda]}.
+
+%% @doc Waits for all jobs.  Asking the writer anew also moves background work ahead, and holds if a
+%% handler has taken an acknowledgement out of the mailbox.
+-spec flush(task(), #machine{}) -> #machine{}.
+flush(Task, #machine{saves = Saves, now = #now{ms = Now}} = Machine) ->
+    Last = #job{operation = none, class = call, until = Now},
+    {Job, Sent} = holt_entity_saves:submit(Last, none, Saves),
+    wait({flush, Job#job.number}, Task, add({flush, Job}, Machine#machine{saves = Sent})).
+
+-spec new_run(Callback :: atom(), Arguments :: [term()], #machine{}) -> #run{}.
+new_run(Callback, Arguments, #machine{state = State, deferred = Deferred}) ->
+    #run{
+        callback = Callback,
+        arguments = Arguments,
+        value = holt_entity_state:value(State),
+        outbox = holt_entity_state:outbox(State),
+        has_deferred = map_size(Deferred) > 0
+    }.
+
+-spec run(#run{}, For :: term(), #machine{}) -> #machine{}.
+run(Run, For, #machine{counter = Counter, effects = Effects} = Machine) ->
+    Machine#machine{
+        waits = {callback, For}, counter = Counter + 1, effects = [{run, Run} | Effects]
+    }.
 
 %%--------------------------------------------------------------------
 %% Replies
@@ -42,15 +81,19 @@ reply(Request, Reply, Machine) ->
 refuse(#request{ms = plain}, _Why, Machine) -> Machine;
 refuse(#request{from = From}, Why, Machine) -> add({reply, From, {error, Why}}, Machine).
 
+-spec refuse_all([#request{}], Why :: term(), #machine{}) -> #machine{}.
+refuse_all(Requests, Why, Machine) ->
+    lists:foldl(fun(Request, Next) -> refuse(Request, Why, Next) end, Machine, Requests).
+
 %% @doc Returns a reply in the form that waits in the writer, or nothing if there is no caller.
 -spec waiter(#request{}, Reply :: term(), change | read | earlier, #machine{}) -> [waiter()].
 waiter(#request{from = none}, _Reply, _Role, _Machine) -> [];
 waiter(#request{from = From, ms = plain}, Reply, _Role, _Machine) -> [{From, Reply, plain}];
-waiter(#request{from = From}, Reply, Role, #machine{self = Pid}) -> [{From, {ok, Reply, Pid}, Role}].
+waiter(#request{from = From}, Reply, Role, #machine{self = Me}) -> [{From, {ok, Reply, Me}, Role}].
 
 -spec send([waiter()], #machine{}) -> #machine{}.
 send([], Machine) -> Machine;
-send([{From, Reply, _Role} | Waiters], Machine) -> add({reply, From, Reply}, send(Waiters, Machine)).
+send([{From, Reply, _} | Waiters], Machine) -> add({reply, From, Reply}, send(Waiters, Machine)).
 
 %%--------------------------------------------------------------------
 %% Jobs
@@ -83,9 +126,13 @@ answer(Waiters, Releases, #request{confirm = true} = Request, Machine) ->
     element(2, submit(Job, Releases, Machine));
 answer(Waiters, Releases, Request, #machine{saves = Saves} = Machine) ->
     case holt_entity_saves:is_writing(Saves) of
-        true -> element(2, submit((job(Request, Machine))#job{waiters = Waiters}, Releases, Machine));
-        false when Releases =:= [] -> send(Waiters, Machine);
-        false -> add({release, Releases}, send(Waiters, Machine))
+        true ->
+            Job = (job(Request, Machine))#job{waiters = Waiters},
+            element(2, submit(Job, Releases, Machine));
+        false when Releases =:= [] ->
+            send(Waiters, Machine);
+        false ->
+            add({release, Releases}, send(Waiters, Machine))
     end.
 
 %% @doc Writes a row, and then sends the job's replies and the releases.

@@ -18,9 +18,13 @@
 %% knows that its request was never handled, and sends it again.
 -module(holt_entity_machine).
 
+-compile([inline, {inline_size, 40}]).
+
 -export([new/2, step/3, awaits/1, value/1]).
 
 -export_type([machine/0, event/0, effect/0, operation/0, task/0, wait/0, notice/0]).
+
+-import(holt_entity_effects, [add/2, append/2, prepend/2, wait/3, flush/2, new_run/3, run/3]).
 
 -include("holt_entity_machine.hrl").
 -include("../../store/core/holt_writer.hrl").
@@ -35,11 +39,6 @@
 %% A check of the token is repeated only so long, since a request may be waiting for it.
 -define(CHECK_REPEAT_MS, 100).
 -define(DEFERRED_MS, 1000).
-%% A copy that was fenced keeps its name for up to this time.  The two sides of a netsplit then
-%% take turns, and each gets work done.
--define(FENCED_MS, 100).
-%% A stopping entity waits so long for its casts.  Those that take longer stay in its row.
--define(STOP_MS, 200).
 
 -define(IS_UPKEEP(Operation),
     (Operation =:= wake orelse element(1, Operation) =:= audit orelse
@@ -145,7 +144,33 @@ new(#{config := #{idle_ms := IdleMs} = Config} = Identity, #now{ms = Ms} = Now) 
     take_effects(holt_entity_effects:set_timer(idle, max(IdleMs, ?UNUSED_MS), Machine)).
 
 -spec step(event(), #now{}, machine()) -> {machine(), [effect()]}.
+step({returned, {ok, #outcome{reply = {reply, Reply}} = Outcome}} = Event, Now, Machine) ->
+    case is_plain_read(Outcome, Machine) of
+        true -> answer_read(Reply, Now, Machine);
+        false -> full_step(Event, Now, Machine)
+    end;
 step(Event, Now, Machine) ->
+    full_step(Event, Now, Machine).
+
+%% The most frequent step, which has nothing to commit and nothing left to do.
+-spec is_plain_read(#outcome{}, machine()) -> boolean().
+is_plain_read(
+    #outcome{dumped = same, actions = [], casts = Casts, is_deleted = false, replies = []},
+    #machine{waits = {callback, #request{confirm = false}}, agenda = [], phase = running} = Machine
+) ->
+    #machine{config = #{max_active := MaxActive}, saves = Saves, streams = Streams} = Machine,
+    map_size(Casts) =:= 0 andalso MaxActive =:= infinity andalso
+        not holt_entity_saves:is_writing(Saves) andalso not holt_entity_streams:has_turn(Streams);
+is_plain_read(_Outcome, _Machine) ->
+    false.
+
+-spec answer_read(Reply :: term(), #now{}, machine()) -> {machine(), [effect()]}.
+answer_read(Reply, Now, #machine{waits = {callback, Request}} = Machine) ->
+    [{From, Message, _Role}] = holt_entity_effects:waiter(Request, Reply, read, Machine),
+    {Machine#machine{waits = none, now = Now}, [{reply, From, Message}]}.
+
+-spec full_step(event(), #now{}, machine()) -> {machine(), [effect()]}.
+full_step(Event, Now, Machine) ->
     take_effects(advance(resume(event(Event, Machine#machine{now = Now})))).
 
 -spec take_effects(machine()) -> {machine(), [effect()]}.
@@ -186,7 +211,8 @@ event({report, Report}, Machine) ->
 event({received, Ticket}, #machine{state = State, now = Now} = Machine) when State =/= none ->
     Machine#machine{state = holt_entity_state:forget(Ticket, Now#now.unix_ms, State)};
 event(store_closed, #machine{saves = Saves} = Machine) ->
-    stop({shutdown, sandbox_closed}, Machine#machine{saves = holt_entity_saves:failed(0, Saves)});
+    Closed = Machine#machine{saves = holt_entity_saves:failed(0, Saves)},
+    holt_entity_stop:stop({shutdown, sandbox_closed}, Closed);
 event(timer, #machine{phase = {stopping, _}} = Machine) ->
     element(2, holt_entity_effects:take_timers(Machine));
 event(_Event, #machine{phase = {stopping, _}} = Machine) ->
@@ -196,7 +222,7 @@ event(timer, Machine) ->
     lists:foldl(fun expired/2, Next, Due);
 event(turn, Machine) ->
     holt_entity_streams:begin_turn(Machine);
-event({reply, Tag, Reply}, #machine{deferred = Deferred} = Machine) when is_map_key(Tag, Deferred) ->
+event({reply, Tag, Reply}, Machine) when is_map_key(Tag, Machine#machine.deferred) ->
     append(#request{operation = {reply, Tag, Reply}}, Machine);
 event({abandoned, Tags}, Machine) ->
     abandon(Tags, Machine);
@@ -209,9 +235,9 @@ event(audited, Machine) ->
 event(leaving, Machine) ->
     holt_entity_streams:unthrottle(Machine);
 event({stop, Reason}, Machine) ->
-    exit_with(Reason, Machine);
+    holt_entity_stop:exit_with(Reason, Machine);
 event({terminate, Reason}, Machine) ->
-    stop(Reason, Machine);
+    holt_entity_stop:stop(Reason, Machine);
 event(_Late, Machine) ->
     Machine.
 
@@ -222,8 +248,8 @@ arrive(#request{operation = Operation} = Request, Machine) when ?IS_UPKEEP(Opera
     append(Request, Machine);
 arrive(#request{operation = {info, _}} = Request, Machine) ->
     append(Request, holt_entity_effects:cancel_timer(timeout, Machine));
-arrive(#request{origin = Origin} = Request, #machine{pace = Pace, now = #now{ms = Now}} = Machine) ->
-    #machine{config = #{store_queue_max := Max}, agenda = Agenda} = Machine,
+arrive(#request{origin = Origin} = Request, #machine{now = #now{ms = Now}} = Machine) ->
+    #machine{config = #{store_queue_max := Max}, agenda = Agenda, pace = Pace} = Machine,
     IsFull = holt_entity_pace:is_full(Request, Now, Max, Pace),
     case IsFull andalso holt_entity_admission:decide(Origin, mailbox) of
         refuse ->
@@ -239,7 +265,7 @@ stored({error, Why}, Number, #machine{saves = Saves} = Machine) ->
     Next = Machine#machine{saves = holt_entity_saves:failed(Number, Saves)},
     case holt_entity_saves:has_failed(Saves) of
         true -> Next;
-        false -> store_failed(Why, Next)
+        false -> holt_entity_stop:store_failed(Why, Next)
     end;
 stored(Result, Number, #machine{saves = Saves, freshness = Freshness, now = Now} = Machine) ->
     Next = Machine#machine{
@@ -283,7 +309,7 @@ expired(idle, #machine{used_ms = UsedMs, state = State, now = #now{ms = Now}} = 
     case {holt_entity_state:is_restored(State) andalso UsedMs + Ms > Now, is_busy(Machine)} of
         {true, _} -> holt_entity_effects:set_timer(idle, UsedMs + Ms - Now, Machine);
         {false, true} -> holt_entity_effects:set_timer(idle, max(Ms, ?BUSY_MS), Machine);
-        {false, false} -> stop({shutdown, idle}, Machine)
+        {false, false} -> holt_entity_stop:stop({shutdown, idle}, Machine)
     end.
 
 -spec idle_ms(machine()) -> timeout().
@@ -302,12 +328,15 @@ is_busy(#machine{agenda = Agenda, deferred = Deferred, pace = Pace} = Machine) -
     Agenda =/= [] orelse map_size(Deferred) > 0 orelse holt_entity_pace:waiting(Pace) > 0 orelse
         Machine#machine.waits =/= none orelse holt_entity_streams:is_busy(Machine).
 
-%% An entity that no longer owes a reply can be evicted again.
+%% The caller may be frozen, and must not take the entity's exit for a sign that its call was never
+%% handled.  An entity that no longer owes a reply can be evicted again.
 -spec abandon(Tags :: [integer()], machine()) -> machine().
 abandon([], Machine) ->
     Machine;
 abandon(Tags, #machine{deferred = Deferred} = Machine) ->
-    holt_entity_effects:touch(Machine#machine{deferred = maps:without(Tags, Deferred)}).
+    Calls = [Call || {Call, _} <- maps:values(maps:with(Tags, Deferred))],
+    Refused = holt_entity_effects:refuse_all(Calls, {outcome_unknown, timeout}, Machine),
+    holt_entity_effects:touch(Refused#machine{deferred = maps:without(Tags, Deferred)}).
 
 %%--------------------------------------------------------------------
 %% The agenda
@@ -351,7 +380,7 @@ work(#request{} = Request, Machine) ->
 work(started, Machine) ->
     holt_entity_effects:cancel_timer(timeout, Machine#machine{phase = running});
 work(Task, #machine{phase = {stopping, Reason}} = Machine) ->
-    wind_down(Task, Reason, Machine);
+    holt_entity_stop:wind_down(Task, Reason, Machine);
 work(Task, #machine{saves = Saves} = Machine) ->
     case holt_entity_saves:is_writing(Saves) of
         true -> flush(Task, Machine);
@@ -367,32 +396,9 @@ after_save({send, Casts}, Machine) ->
 after_save(reload, Machine) ->
     acquire(#request{operation = wake}, Machine);
 after_save({stop, Reason}, #machine{phase = starting} = Machine) ->
-    not_loaded({init_stopped, Reason}, Machine);
+    holt_entity_stop:not_loaded({init_stopped, Reason}, Machine);
 after_save({stop, Reason}, Machine) ->
-    exit_with(Reason, Machine).
-
--spec append(task(), machine()) -> machine().
-append(Task, #machine{agenda = Agenda} = Machine) ->
-    Machine#machine{agenda = Agenda ++ [Task]}.
-
--spec prepend([task()], machine()) -> machine().
-prepend([], Machine) -> Machine;
-prepend(Tasks, #machine{agenda = Agenda} = Machine) -> Machine#machine{agenda = Tasks ++ Agenda}.
-
--spec wait(wait(), task(), machine()) -> machine().
-wait(For, Task, #machine{agenda = Agenda} = Machine) ->
-    Machine#machine{waits = For, agenda = [Task | Agenda]}.
-
-%% Waits for all jobs.  Asking the writer anew also moves background work ahead, and holds if a
-%% handler has taken an acknowledgement out of the mailbox.
--spec flush(task(), machine()) -> machine().
-flush(Task, #machine{saves = Saves, now = #now{ms = Now}} = Machine) ->
-    {Job, Sent} = holt_entity_saves:submit(#job{operation = none, class = call, until = Now}, [], Saves),
-    wait({flush, Job#job.number}, Task, add({flush, Job}, Machine#machine{saves = Sent})).
-
--spec add(effect(), machine()) -> machine().
-add(Effect, #machine{effects = Effects} = Machine) ->
-    Machine#machine{effects = [Effect | Effects]}.
+    holt_entity_stop:exit_with(Reason, Machine).
 
 %%--------------------------------------------------------------------
 %% From a request to its callback
@@ -404,7 +410,7 @@ serve(#request{deadline = Deadline} = Request, #machine{now = #now{ms = Now}} = 
 ->
     refuse(expired, Request, Machine);
 serve(#request{operation = stop} = Request, #machine{self = Pid} = Machine) ->
-    stop({shutdown, stop}, holt_entity_effects:reply(Request, Pid, Machine));
+    holt_entity_stop:stop({shutdown, stop}, holt_entity_effects:reply(Request, Pid, Machine));
 serve(#request{operation = probe} = Request, Machine) ->
     holt_entity_effects:reply(Request, current, Machine);
 serve(Request, #machine{state = none} = Machine) ->
@@ -427,10 +433,11 @@ serve(#request{operation = {casts, Messages}} = Request, Machine) ->
 serve(Request, Machine) ->
     check(Request, Machine).
 
--spec batch(holt_entity_outbox:stream() | none, pos_integer(), [term(), ...], #request{}, machine()) ->
+-spec batch(Stream :: binary() | none, pos_integer(), [term(), ...], #request{}, machine()) ->
     #request{}.
 batch(Stream, Number, Messages, Request, #machine{now = #now{ms = Now}}) ->
-    Batch = #batch{stream = Stream, number = Number, messages = Messages, until_ms = Now + ?BATCH_MS},
+    Batch =
+        #batch{stream = Stream, number = Number, messages = Messages, until_ms = Now + ?BATCH_MS},
     Request#request{batch = Batch}.
 
 %% A call is not refused after its load, so quick loads could flood the queue of saves.  A call that
@@ -463,14 +470,14 @@ loaded({loaded, none, _Ms}, Machine) ->
 loaded({loaded, _Data, _Ms}, Machine) ->
     stored({error, fenced}, 0, Machine);
 loaded(cancelled, Machine) ->
-    exit_with(normal, Machine).
+    holt_entity_stop:exit_with(normal, Machine).
 
 -spec open(binary() | none | unreadable, machine()) -> machine().
 open(Data, #machine{config = #{version := Version}, agenda = [Request | _]} = Machine) ->
     case holt_entity_state:open(Version, Data) of
         {ok, State} -> arm_idle(holt_entity_streams:resume(Machine#machine{state = State}));
         {error, _} when Request#request.operation =:= delete -> open(unreadable, Machine);
-        {error, Why} -> not_loaded(Why, Machine)
+        {error, Why} -> holt_entity_stop:not_loaded(Why, Machine)
     end.
 
 %% The poller has seen an alarm that an outdated copy may not have.  Such a copy also leaves a
@@ -646,20 +653,6 @@ source(#request{batch = #batch{stream = none, number = Count}, ticket = Ticket})
 source(#request{batch = #batch{stream = Stream, number = Number}}) ->
     {Stream, Number}.
 
--spec new_run(Callback :: atom(), Arguments :: [term()], machine()) -> #run{}.
-new_run(Callback, Arguments, #machine{state = State, deferred = Deferred}) ->
-    #run{
-        callback = Callback,
-        arguments = Arguments,
-        value = holt_entity_state:value(State),
-        outbox = holt_entity_state:outbox(State),
-        has_deferred = map_size(Deferred) > 0
-    }.
-
--spec run(#run{}, For :: term(), machine()) -> machine().
-run(Run, For, #machine{counter = Counter, effects = Effects} = Machine) ->
-    Machine#machine{waits = {callback, For}, counter = Counter + 1, effects = [{run, Run} | Effects]}.
-
 %%--------------------------------------------------------------------
 %% From a callback to its reply
 
@@ -674,11 +667,12 @@ returned({ok, #outcome{value = Value, dumped = {dumped, Dumped}} = Outcome}, res
     #machine{config = #{version := Version}, state = Dormant, now = #now{ms = Now}} = Machine,
     #{marks := Marks} = holt_entity_state:row(Dormant),
     State = holt_entity_state:restore(Value, Dumped, Version, Dormant),
-    Restored = holt_entity_effects:arm_alarm(arm_idle(Machine#machine{state = State, used_ms = Now})),
+    Restored =
+        holt_entity_effects:arm_alarm(arm_idle(Machine#machine{state = State, used_ms = Now})),
     Active = add({emit, {activated, not is_map_key(blank, Marks)}}, Restored),
     commit(Outcome#outcome{dumped = same}, #request{operation = init}, Active);
 returned({error, Why}, restore, Machine) ->
-    not_loaded(Why, Machine);
+    holt_entity_stop:not_loaded(Why, Machine);
 returned({ok, #outcome{dumped = Dumped}}, {fill, Outcome, Request}, Machine) ->
     commit(Outcome#outcome{dumped = Dumped}, Request, Machine);
 %% The next load shows why `init/1' has failed.
@@ -691,7 +685,7 @@ returned(_Result, {terminate, Reason}, Machine) ->
 returned(outdated, #request{} = Request, Machine) ->
     returned(outdated, restore, put_off(delayed, Request, Machine));
 returned(outdated, restore, Machine) ->
-    stop({shutdown, version_changed}, Machine).
+    holt_entity_stop:stop({shutdown, version_changed}, Machine).
 
 -spec commit(#outcome{}, #request{}, machine()) -> machine().
 commit(Outcome, Request, Machine) ->
@@ -738,10 +732,14 @@ next_cast(#request{batch = #batch{messages = [_ | [_ | _] = Others]} = Batch} = 
     IsPostponed =
         holt_entity_admission:decide(Request#request.origin, backlog) =:= postpone andalso
             element(1, holt_entity_streams:hold(Machine)) =:= wait,
-    IsOver = (Machine#machine.now)#now.ms >= Until orelse holt_entity_effects:alarm_in(Machine) =:= 0,
+    IsOver =
+        (Machine#machine.now)#now.ms >= Until orelse holt_entity_effects:alarm_in(Machine) =:= 0,
     case IsOver orelse IsPostponed of
-        true -> end_batch(Request, Machine);
-        false -> handle(Request#request{batch = Batch#batch{number = Number + 1, messages = Others}}, Machine)
+        true ->
+            end_batch(Request, Machine);
+        false ->
+            Rest = Batch#batch{number = Number + 1, messages = Others},
+            handle(Request#request{batch = Rest}, Machine)
     end;
 next_cast(Request, Machine) ->
     end_batch(Request, Machine).
@@ -755,6 +753,8 @@ end_batch(#request{batch = #batch{number = Number}} = Request, Machine) ->
     answer_batch({applied, Number}, Request, Machine).
 
 -spec answer_batch(pos_integer() | holt_entity_streams:reply(), #request{}, machine()) -> machine().
+answer_batch(Count, #request{confirm = true, ticket = {_, _}} = Request, Machine) ->
+    holt_entity_commit:store_count(Count, Request, Machine);
 answer_batch(Reply, Request, Machine) ->
     Waiters = holt_entity_effects:waiter(Request, Reply, earlier, Machine),
     holt_entity_effects:answer(Waiters, [], Request, Machine).
@@ -781,7 +781,8 @@ delete(Request, #machine{state = State, self = Pid} = Machine) ->
 %% do without another such request.
 -spec wake(#request{}, machine()) -> machine().
 wake(Request, #machine{state = State, now = #now{unix_ms = Now}} = Machine) ->
-    IsNeedless = holt_entity_state:is_needless(Now, State) andalso not holt_entity_streams:is_busy(Machine),
+    IsNeedless =
+        holt_entity_state:is_needless(Now, State) andalso not holt_entity_streams:is_busy(Machine),
     case {holt_entity_effects:alarm_in(Machine), is_expired(Machine), IsNeedless} of
         {0, _, _} ->
             restore(Request#request{operation = alarm}, Machine);
@@ -809,8 +810,10 @@ after_removal(State) ->
 -spec review(machine()) -> machine().
 review(#machine{config = Config, id = Id, state = State, now = #now{unix_ms = Now}} = Machine) ->
     #{alarm := Alarm, marks := Marks, outbox := Outbox} = Row = holt_entity_state:row(State),
-    IsAttended = not holt_entity_outbox:is_empty(Outbox) orelse (Alarm =/= none andalso Alarm =< Now),
-    IsCurrent = holt_entity_state:stored_due(State) =:= holt_entity_due:of_row(Row, Id, Now, Config),
+    IsAttended =
+        not holt_entity_outbox:is_empty(Outbox) orelse (Alarm =/= none andalso Alarm =< Now),
+    IsCurrent =
+        holt_entity_state:stored_due(State) =:= holt_entity_due:of_row(Row, Id, Now, Config),
     case {is_map_key(blank, Marks), IsAttended orelse IsCurrent} of
         {true, _} -> holt_entity_streams:audit(urgent, Machine);
         {false, true} -> Machine;
@@ -845,122 +848,13 @@ put_off(Why, #request{batch = #batch{number = Number}} = Request, Machine) ->
 %% An ordinary cast that fails counts as handled.  A stored one is delivered again.
 -spec failed(holt_entity:failure(), #request{}, machine()) -> machine().
 failed(Why, _Request, #machine{phase = starting} = Machine) ->
-    not_loaded(Why, Machine);
+    holt_entity_stop:not_loaded(Why, Machine);
 failed(Why, #request{operation = alarm} = Request, #machine{state = State} = Machine) ->
     Reported = add({emit, {alarm_failed, holt_entity_state:alarm(State), Why}}, Machine),
-    fail(Why, holt_entity_effects:refuse(Request, Why, Reported));
+    holt_entity_stop:fail(Why, holt_entity_effects:refuse(Request, Why, Reported));
 failed(Why, #request{batch = none} = Request, Machine) ->
-    fail(Why, holt_entity_effects:refuse(Request, Why, Machine));
+    holt_entity_stop:fail(Why, holt_entity_effects:refuse(Request, Why, Machine));
 failed(Why, #request{batch = #batch{stream = none}} = Request, Machine) ->
-    fail(Why, end_batch(Request, Machine));
+    holt_entity_stop:fail(Why, end_batch(Request, Machine));
 failed(Why, #request{batch = #batch{number = Number}} = Request, Machine) ->
-    fail(Why, answer_batch({failed, Number - 1, Why}, Request, Machine)).
-
--spec store_failed(holt_entity:failure(), machine()) -> machine().
-store_failed(_Why, #machine{phase = {stopping, _}, state = none} = Machine) ->
-    Machine;
-store_failed(Why, #machine{phase = {stopping, _}} = Machine) ->
-    add({emit, {failed, Why}}, Machine);
-store_failed(Why, #machine{phase = Phase, state = State} = Machine) when
-    Phase =:= starting; State =:= none
-->
-    not_loaded(Why, Machine);
-store_failed(Why, Machine) ->
-    fail(Why, Machine).
-
-%% The requests that wait would meet the same failure.  The entity gets no `terminate/2'.
--spec not_loaded(holt_entity:failure(), machine()) -> machine().
-not_loaded(Why, #machine{agenda = Agenda} = Machine) ->
-    {Deliveries, Emptied} = holt_entity_streams:take_deliveries(Machine),
-    Refused = refuse_all([Request || #request{} = Request <- Agenda] ++ Deliveries, Why, Emptied),
-    Next =
-        case Why of
-            {outcome_unknown, _} -> Refused;
-            _ -> add({refuse_waiting, Why}, Refused)
-        end,
-    fail(Why, Next#machine{phase = starting}).
-
--spec refuse_all([#request{}], Why :: term(), machine()) -> machine().
-refuse_all(Requests, Why, Machine) ->
-    lists:foldl(fun(Request, Next) -> holt_entity_effects:refuse(Request, Why, Next) end, Machine, Requests).
-
--spec fail(holt_entity:failure(), machine()) -> machine().
-fail(Why, #machine{seed = Seed, now = #now{ms = Now}} = Machine) ->
-    Stopping = stop({shutdown, Why}, add({emit, {failed, Why}}, Machine)),
-    case Why =:= fenced orelse Why =:= {outcome_unknown, fenced} of
-        true -> prepend([{pause, Now + 1 + erlang:phash2(Seed, ?FENCED_MS)}], Stopping);
-        false -> Stopping
-    end.
-
-%%--------------------------------------------------------------------
-%% Stopping
-
--spec exit_with(Reason :: term(), machine()) -> machine().
-exit_with(normal, Machine) -> stop({shutdown, normal}, Machine);
-exit_with(shutdown, Machine) -> stop(shutdown, Machine);
-exit_with({shutdown, _} = Reason, Machine) -> stop(Reason, Machine);
-exit_with({name_conflict, _, _, _} = Reason, Machine) -> stop({shutdown, Reason}, Machine);
-exit_with(Reason, Machine) -> fail({crashed, Reason}, Machine).
-
-%% If a delivery has stopped the entity, the waiting couriers are made to pause.  They would
-%% otherwise all send again at once, and do so after each further delivery that stops it.
--spec stop(Reason :: term(), machine()) -> machine().
-stop(_Reason, #machine{phase = {stopping, _}} = Machine) ->
-    Machine;
-stop(Reason, #machine{waits = {load, _}} = Machine) ->
-    stop(Reason, add(cancel_load, Machine#machine{waits = none}));
-stop(Reason, #machine{deferred = Deferred, phase = Phase, now = #now{ms = Now}} = Machine) ->
-    {Deliveries, Emptied} = holt_entity_streams:take_deliveries(Machine),
-    Calls = [Call || {Call, _} <- maps:values(Deferred)],
-    Paused = refuse_all(Deliveries, receiver_restarts, Emptied),
-    (add({used, false}, refuse_all(Calls, {outcome_unknown, stopped}, Paused)))#machine{
-        phase = {stopping, Reason},
-        agenda = [{await_casts, Now + ?STOP_MS}, tidy] ++ [terminate || Phase =/= starting] ++ [exit],
-        waits = none,
-        deferred = #{},
-        timers = #{}
-    }.
-
-%% The entity leaves as little as possible in its row, since its successor may never come.
--spec wind_down(task(), Reason :: term(), machine()) -> machine().
-wind_down({pause, Until} = Task, _Reason, Machine) ->
-    wait_until(Until, Task, Machine);
-wind_down({await_casts, Until} = Task, _Reason, Machine) ->
-    case can_write(Machine) andalso holt_entity_streams:moving_bytes(Machine) > 0 of
-        true -> wait_until(Until, Task, Machine);
-        false -> Machine
-    end;
-wind_down(tidy, _Reason, #machine{state = State, now = #now{unix_ms = Now}} = Machine) ->
-    Request = #request{operation = stop, ms = 0},
-    case can_write(Machine) andalso {ok, holt_entity_state:is_needless(Now, State)} of
-        {ok, true} -> holt_entity_effects:remove(State, holt_entity_effects:job(Request, Machine), Machine);
-        {ok, false} -> holt_entity_streams:tidy(all, [], Request, Machine);
-        false -> Machine
-    end;
-wind_down(Task, Reason, #machine{saves = Saves} = Machine) ->
-    case holt_entity_saves:is_awaited(Saves) of
-        true -> flush(Task, Machine);
-        false when Task =:= terminate -> terminate(Reason, Machine);
-        false -> add({exit, Reason}, Machine#machine{waits = exited})
-    end.
-
--spec wait_until(Ms :: integer(), task(), machine()) -> machine().
-wait_until(Until, Task, #machine{now = #now{ms = Now}} = Machine) when Now < Until ->
-    wait(casts, Task, holt_entity_effects:set_timer(wait, Until - Now, Machine));
-wait_until(_Until, _Task, Machine) ->
-    Machine.
-
--spec can_write(machine()) -> boolean().
-can_write(#machine{state = State, saves = Saves}) ->
-    State =/= none andalso not holt_entity_saves:has_failed(Saves).
-
--spec terminate(Reason :: term(), machine()) -> machine().
-terminate(Reason, #machine{saves = Saves} = Machine) ->
-    case value(Machine) of
-        {ok, Latest} ->
-            Value = holt_entity_saves:stored_value(Latest, Saves),
-            Run = (new_run(terminate, [Reason], Machine))#run{value = Value},
-            run(Run, {terminate, Reason}, Machine);
-        error ->
-            Machine
-    end.
+    holt_entity_stop:fail(Why, answer_batch({failed, Number - 1, Why}, Request, Machine)).

@@ -82,7 +82,7 @@ served(#pace{waiting = 0} = Pace) ->
 served(#pace{waiting = Waiting, served = Served} = Pace) ->
     Pace#pace{waiting = Waiting - 1, served = Served + 1}.
 
-%% @doc Begins a new period, or else refusals would make the entity look slow and cause more of them.
+%% @doc Begins a new period, or refusals would make the entity look slow and cause more of them.
 -spec refused(NowMs :: integer(), pace()) -> pace().
 refused(Now, #pace{waiting = Waiting} = Pace) ->
     Pace#pace{waiting = max(0, Waiting - 1), since_ms = Now, served = 0}.

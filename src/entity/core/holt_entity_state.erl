@@ -8,7 +8,7 @@
 
 -export([open/2, restore/4, is_restored/1, is_stored/1, is_untidy/1, is_needless/2, row/1]).
 -export([value/1, set_value/2, alarm/1, set_alarm/4, change/3, clear/1, fill/3]).
--export([reserved/1, removed/1, encode/5, encode_again/4, stored_due/1, mark_untidy/1]).
+-export([reserved/1, removed/1, encode/5, encode_again/5, stored_due/1, mark_untidy/1]).
 -export([receipt/2, remember/3, forget/3, outbox/1, set_outbox/2, inbox/1, set_inbox/2]).
 
 -export_type([state/0]).
@@ -162,17 +162,18 @@ fit(Row, Receipts, #{state_bytes_max := Max, row_bytes_max := RowMax}) ->
             end
     end.
 
-%% @doc Returns the row to write when nothing has been added to it.  Its size is then no reason to
-%% fail: it may have been written under a larger `state_bytes_max'.
--spec encode_again(Id :: term(), UnixMs :: integer(), config(), state()) ->
+%% @doc Returns the row to write when only these receipts have been added.  Its size is then no
+%% reason to fail: it may have been written under a larger `state_bytes_max'.
+-spec encode_again(receipts(), Id :: term(), UnixMs :: integer(), config(), state()) ->
     {ok, Data :: binary(), holt_store:due(), state()}.
-encode_again(Id, Now, Config, State) ->
+encode_again(Receipts, Id, Now, Config, State) ->
     Unlimited = Config#{row_bytes_max := ?UNLIMITED},
-    case encode(#{}, Id, Now, Unlimited, State) of
+    case encode(Receipts, Id, Now, Unlimited, State) of
         {ok, _, _, _} = Fitting ->
             Fitting;
         {error, _TooLarge} ->
-            {ok, _, _, _} = encode(#{}, Id, Now, Unlimited#{state_bytes_max := ?UNLIMITED}, State)
+            AnySize = Unlimited#{state_bytes_max := ?UNLIMITED},
+            {ok, _, _, _} = encode(Receipts, Id, Now, AnySize, State)
     end.
 
 %%--------------------------------------------------------------------

@@ -18,8 +18,8 @@
 
 -export([new/0]).
 %% The receiver
--export([enqueue/2, begin_turn/1, next_delivery/1, take_deliveries/1, admit/2, repeat/3]).
--export([audit/2, audited/1, is_busy/1]).
+-export([enqueue/2, begin_turn/1, has_turn/1, next_delivery/1, take_deliveries/1]).
+-export([admit/2, repeat/3, audit/2, audited/1, is_busy/1]).
 %% The sender
 -export([resume/1, report/2, tidy/4, answer_audit/4, moving_bytes/1]).
 -export([throttle/1, unthrottle/1, hold/1, stalled/1]).
@@ -89,6 +89,10 @@ yield(#machine{streams = Streams} = Machine) ->
 begin_turn(#machine{streams = Streams, now = #now{ms = Now}} = Machine) ->
     Machine#machine{streams = Streams#streams{turn = {until, Now + ?TURN_MS}}}.
 
+-spec has_turn(streams()) -> boolean().
+has_turn(#streams{turn = Turn}) ->
+    is_tuple(Turn).
+
 -spec next_delivery(#machine{}) -> {#request{} | none, #machine{}}.
 next_delivery(#machine{streams = #streams{turn = {until, Until}} = Streams} = Machine) ->
     case queue:out(Streams#streams.deliveries) of
@@ -104,7 +108,8 @@ next_delivery(Machine) ->
 
 %% @doc Removes the waiting deliveries, and returns them if it is their turn.
 -spec take_deliveries(#machine{}) -> {[#request{}], #machine{}}.
-take_deliveries(#machine{streams = #streams{deliveries = Queue, turn = Turn} = Streams} = Machine) ->
+take_deliveries(#machine{streams = Streams} = Machine) ->
+    #streams{deliveries = Queue, turn = Turn} = Streams,
     Emptied = Machine#machine{streams = Streams#streams{deliveries = queue:new(), turn = none}},
     case Turn of
         {until, _} -> {queue:to_list(Queue), Emptied};
@@ -148,12 +153,13 @@ challenge(Stream, Request, #machine{state = State, seed = Seed, counter = Counte
     Challenge = {Seed, Counter + 1},
     Now = (Machine#machine.now)#now.ms,
     Inbox = holt_entity_inbox:challenge(Stream, Challenge, Now, holt_entity_state:inbox(State)),
-    Next = Machine#machine{state = holt_entity_state:set_inbox(Inbox, State), counter = Counter + 1},
+    Next =
+        Machine#machine{state = holt_entity_state:set_inbox(Inbox, State), counter = Counter + 1},
     Waiters = holt_entity_effects:waiter(Request, {challenge, Challenge}, read, Next),
     holt_entity_effects:answer(Waiters, [], Request, Next).
 
-%% @doc Answers a repeated request whose change is in the row.  The first write may have reached only
-%% this node's replica of a map, so it is repeated.  PostgreSQL shows only what is committed.
+%% @doc Answers a repeated request whose change is in the row.  The first write may have reached
+%% only this node's replica of a map, so it is repeated.  PostgreSQL shows only what is committed.
 -spec repeat(Reply :: term(), #request{}, #machine{}) -> #machine{}.
 repeat(Reply, Request, #machine{config = #{is_postgres := IsPostgres}} = Machine) ->
     Waiters = holt_entity_effects:waiter(Request, Reply, earlier, Machine),
@@ -173,7 +179,8 @@ audit(Urgency, #machine{state = State, streams = Streams, now = Now} = Machine) 
         end,
     case holt_entity_inbox:count(Inbox) >= Min andalso may_audit(Streams, Now#now.ms - Ms) of
         true ->
-            IsOld = fun(Stream) -> abs(Now#now.unix_ms - holt_entity_outbox:opened_ms(Stream)) > Ms end,
+            IsOld =
+                fun(Stream) -> abs(Now#now.unix_ms - holt_entity_outbox:opened_ms(Stream)) > Ms end,
             start_audit(lists:filter(IsOld, holt_entity_inbox:streams(Inbox)), Machine);
         false ->
             Machine
@@ -187,7 +194,8 @@ may_audit(#streams{audit = Audit}, _Before) -> Audit =:= none.
 start_audit([], Machine) ->
     audited(Machine);
 start_audit(Old, #machine{streams = Streams} = Machine) ->
-    holt_entity_effects:add({audit, Old}, Machine#machine{streams = Streams#streams{audit = running}}).
+    Running = Machine#machine{streams = Streams#streams{audit = running}},
+    holt_entity_effects:add({audit, Old}, Running).
 
 -spec audited(#machine{}) -> #machine{}.
 audited(#machine{streams = Streams, now = #now{ms = Now}} = Machine) ->
@@ -250,7 +258,7 @@ tidy(Which, Waiters, Request, #machine{state = State} = Machine) ->
 -spec save_again([waiter()], [holt_entity_effects:release()], #request{}, #machine{}) -> #machine{}.
 save_again(Waiters, Releases, Request, #machine{config = Config, id = Id, now = Now} = Machine) ->
     {ok, Data, Due, State} =
-        holt_entity_state:encode_again(Id, Now#now.unix_ms, Config, Machine#machine.state),
+        holt_entity_state:encode_again(#{}, Id, Now#now.unix_ms, Config, Machine#machine.state),
     Job = (holt_entity_effects:job(Request, Machine))#job{waiters = Waiters},
     holt_entity_effects:save({Data, Due, State}, Job, Releases, Machine).
 
@@ -294,7 +302,8 @@ hold(#machine{config = #{state_bytes_max := Max}, streams = Streams} = Machine) 
     case Streams of
         #streams{allowed_bytes = Allowed} when 2 * Bytes =< Max; Bytes =< Allowed ->
             Kept = min(Allowed, 2 * Bytes),
-            Released = Machine#machine{streams = Streams#streams{throttle = off, allowed_bytes = Kept}},
+            Released =
+                Machine#machine{streams = Streams#streams{throttle = off, allowed_bytes = Kept}},
             {run, holt_entity_effects:cancel_timer(stall, Released)};
         #streams{throttle = on} ->
             Waiting = Machine#machine{streams = Streams#streams{throttle = {waiting, Bytes}}},
@@ -303,8 +312,8 @@ hold(#machine{config = #{state_bytes_max := Max}, streams = Streams} = Machine) 
             {wait, Machine}
     end.
 
-%% @doc Allows twice the backlog if it has not shrunk.  Its receivers may be waiting for this entity,
-%% which takes no stored cast between a callback and its continuation.
+%% @doc Allows twice the backlog if it has not shrunk.  Its receivers may be waiting for this
+%% entity, which takes no stored cast between a callback and its continuation.
 -spec stalled(#machine{}) -> #machine{}.
 stalled(#machine{streams = #streams{throttle = {waiting, Before}} = Streams} = Machine) ->
     case moving_bytes(Machine) of

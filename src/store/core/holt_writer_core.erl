@@ -78,10 +78,10 @@ new(Now) ->
 
 -spec step(event(), NowMs :: integer(), writer()) -> {writer(), [effect()]}.
 step(Event, Now, #writer{lanes = Before} = Writer) ->
-    #writer{effects = Effects} = Next = tick_later(dispatch(event(Event, Writer#writer{now = Now}))),
+    Next = tick_later(dispatch(event(Event, Writer#writer{now = Now}))),
     Changed = holt_writer_lanes:changed_loads(Before, Next#writer.lanes),
     Published = [{publish, Store, Load} || {Store, Load} <- Changed],
-    {Next#writer{effects = []}, Published ++ lists:reverse(Effects)}.
+    {Next#writer{effects = []}, Published ++ lists:reverse(Next#writer.effects)}.
 
 -spec event(event(), #writer{}) -> #writer{}.
 event({submit, Entity, Profile, Key, Job}, Writer) ->
@@ -292,7 +292,8 @@ finish(#statement{lane = Lane, entities = Entities} = Statement, Results, Durati
     #writer{now = Now, lanes = Lanes} = Writer,
     Measured = {length(Entities), Now - Statement#statement.began_ms},
     IsServed = lists:any(fun is_served/1, Results),
-    Resized = Writer#writer{lanes = holt_writer_lanes:finished(Lane, Measured, IsServed, Now, Lanes)},
+    Resized =
+        Writer#writer{lanes = holt_writer_lanes:finished(Lane, Measured, IsServed, Now, Lanes)},
     Apply = fun(Row, Applied) -> apply_result(Row, Duration, Applied) end,
     {Paused, Next} = lists:foldl(Apply, {#{}, Resized}, lists:zip(Entities, Results)),
     maps:fold(fun resume_later/3, Next, Paused).

@@ -147,7 +147,9 @@ leave({_, _, Class} = Name, Turns) ->
 
 %% @doc Notes how a statement of a lane has gone.  A lane that stands because the store fails is not
 %% overloaded: its callers may be waiting for the end of an outage.
--spec finished(name(), Statement, IsServed :: boolean(), NowMs :: integer(), lanes()) -> lanes() when
+-spec finished(name(), Statement, IsServed :: boolean(), NowMs :: integer(), lanes()) ->
+    lanes()
+when
     Statement :: {Size :: pos_integer(), Ms :: integer()}.
 finished(Name, {Size, Ms}, IsServed, Now, #lanes{all = All} = Lanes) ->
     Lane = resize(Size, Ms, map_get(Name, All)),

@@ -31,6 +31,7 @@ handle_info(timeout, #{cache := Pid} = State) -> {noreply, State#{cache := Pid !
 handle_info(Message, State) -> {noreply, add(Message, State)}.
 
 handle_continue(stop, State) -> {stop, normal, State};
+handle_continue(Fun, State) when is_function(Fun) -> Fun(State);
 handle_continue(Term, State) -> {noreply, add(Term, State)}.
 
 handle_alarm(#{poison := _}) -> error(poison);

@@ -39,7 +39,16 @@ all() ->
         large_casts_are_stored,
         oversized_casts_are_still_sent,
         many_senders_share_a_small_inbox,
-        request_id_is_kept_for_a_repeat
+        request_id_is_kept_for_a_repeat,
+        ordinary_cast_keeps_its_request_id,
+        casts_outlast_a_long_outage,
+        late_delivery_finds_no_row_and_is_not_applied,
+        casts_to_itself_drain_a_full_row,
+        continuations_and_messages_wait_for_room,
+        stop_lets_a_waiting_continuation_finish,
+        stopping_receiver_forgets_its_streams,
+        full_inbox_asks_its_senders,
+        casts_reach_a_renamed_receiver
     ].
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
@@ -374,7 +383,167 @@ request_id_is_kept_for_a_repeat(_Config) ->
     ?assertEqual(6, length(lists:usort([OfCall, OfCast, OfAlarm, OfNextAlarm, One, Other]))),
     ?assertError(badarg, holt_entity:request_id()).
 
+%% The first cast of a batch is stored, and the second only under the next ticket.
+ordinary_cast_keeps_its_request_id(Config) ->
+    start(#{}),
+    1 = call(a, {add, n}),
+    Me = self(),
+    Cast = fun(Key) ->
+        fun(State) -> Me ! {Key, holt_entity:request_id()}, {noreply, State#{Key => done}} end
+    end,
+    hold(),
+    ok = holt_entity:cast(?E, a, {add, n}),
+    Before = held(),
+    [ok = holt_entity:cast(?E, a, Cast(Key)) || Key <- [first, second]],
+    release(Before),
+    Ids = [receive {Key, Id} -> Id end || Key <- [first, second]],
+    release(held()),
+    Statement = held(),
+    ok = holt_ct_postgres:fault(none),
+    Statement ! io_error,
+    ?assertEqual(lists:last(Ids), receive {second, Again} -> Again end),
+    ?assertEqual(2, length(lists:usort(Ids))),
+    await_equal(#{n => 2, first => done, second => done}, fun() -> stored(Config, a) end).
+
+%% The courier of the node's queue ends as it does after a minute.
+casts_outlast_a_long_outage(_Config) ->
+    start(#{}),
+    Closed = {store_error, closed},
+    ok = holt_ct_postgres:fault({through, fun(_, _, _) -> {error, closed} end}),
+    [ok = holt_entity:cast(?E, a, {add, n}) || _ <- [1, 2, 3]],
+    IsCourier = {initial_call, {holt_outbox, courier, 3}},
+    Couriers = fun() -> [P || P <- processes(), process_info(P, initial_call) =:= IsCourier] end,
+    [
+        begin
+            [Courier] = Couriers(),
+            exit(Courier, {result, {exit, Why}}),
+            await_equal(1, fun() -> length(Couriers() -- [Courier]) end)
+        end
+     || Why <- [{outcome_unknown, Closed}, Closed]
+    ],
+    ok = holt_ct_postgres:fault(none),
+    ?assertEqual(#{n => 3}, holt_entity:call(?E, a, get, ?RETRY)).
+
+%% A frozen copy of the sender would send this after the receiver has deleted itself.
+late_delivery_finds_no_row_and_is_not_applied(Config) ->
+    start(#{poll_ms => 50}),
+    block(),
+    Payout = fun(State) ->
+        ok = holt_entity:delete(?E, b),
+        {noreply, paid([wallet], {add, n}, State)}
+    end,
+    ok = call(a, pay([b], guarded(Payout))),
+    #{{?E, b} := #{stream := Stream, casts := [Cast]}} = unsent(Config, a),
+    unblock(),
+    await_equal({ok, #{n => 1}}, fun() -> holt_entity:peek(?E, wallet) end),
+    holt_ct:wait_until(fun() -> rows(Config) =:= 2 end, 30000),
+    Deliver = fun(Proof) ->
+        Late = {stream, {Stream, Proof, 1, [binary_to_term(Cast)]}},
+        {ok, {_, Reply}} = holt_target_entity:deliver({?E, b}, Late, 30000),
+        Reply
+    end,
+    {challenge, Challenge} = Deliver(none),
+    %% The receiver has a token now, and a challenge does not outlast its process.
+    ?assertEqual(3, rows(Config)),
+    ok = holt_entity:stop(?E, b),
+    ?assertMatch({challenge, _}, Deliver(Challenge)),
+    ?assertEqual(#{n => 1}, call(wallet, get)).
+
+casts_to_itself_drain_a_full_row(Config) ->
+    start(#{state_bytes_max => 20000}),
+    Padding = binary:copy(<<"x">>, 500),
+    Row = fun(State) -> {noreply, paid([total], {add, byte_size(Padding)}, State)} end,
+    ok = call(a, pay(lists:duplicate(200, a), Row)),
+    await_equal(#{500 => 200}, fun() -> call(total, get) end),
+    settle(Config, a).
+
+continuations_and_messages_wait_for_room(Config) ->
+    start(#{state_bytes_max => 20000}),
+    [
+        begin
+            Mailer = suspended(To),
+            Sender = Begin(To),
+            InWait = {current_function, {holt_entity_server, await, 1}},
+            await_equal(InWait, fun() -> process_info(Sender, current_function) end),
+            ?assert(erlang:external_size(unsent(Config, a)) < 100000),
+            true = erlang:resume_process(Mailer),
+            await_equal(#{letters => 200}, fun() -> call(To, get) end),
+            ?assertEqual(Sender, holt_entity:whereis(?E, a))
+        end
+     || {To, Begin} <- [{continued, fun start_campaign/1}, {messaged, fun send_campaign/1}]
+    ].
+
+stop_lets_a_waiting_continuation_finish(_Config) ->
+    start(#{state_bytes_max => 20000, poll_ms => 50}),
+    Mailer = suspended(b),
+    Sender = start_campaign(b),
+    Monitor = monitor(process, Sender),
+    exit(Sender, shutdown),
+    ?assertEqual(shutdown, receive {'DOWN', Monitor, _, _, Reason} -> Reason end),
+    true = erlang:resume_process(Mailer),
+    await_equal(#{letters => 200}, fun() -> call(b, get) end).
+
+stopping_receiver_forgets_its_streams(Config) ->
+    start(#{state_bytes_max => 1024}),
+    Credit = fun(State) -> {stop, normal, element(2, ?E:handle_cast({add, n}, State))} end,
+    [ok = call(N, pay([b], Credit)) || N <- lists:seq(1, 8)],
+    await_equal({ok, #{n => 8}}, fun() -> holt_entity:peek(?E, b) end),
+    await_equal(0, fun() -> holt_entity_inbox:count(map_get(inbox, row(Config, b))) end).
+
+%% The receiver is killed before it has stored that the first stream is closed.
+full_inbox_asks_its_senders(Config) ->
+    start(#{state_bytes_max => 300}),
+    ok = call(a, pay([b], {add, n})),
+    settle(Config, a),
+    IsCourier = {initial_call, {holt_entity_delivery, deliver, 1}},
+    Couriers = fun() -> [P || P <- processes(), process_info(P, initial_call) =:= IsCourier] end,
+    await_equal([], Couriers),
+    kill(b),
+    ?assertEqual(1, holt_entity_inbox:count(map_get(inbox, row(Config, b)))),
+    ok = call(c, pay([b], {add, n})),
+    await_equal(#{n => 2}, fun() -> call(b, get) end).
+
+%% The row is from before the rename, and a later cast keeps its place behind the earlier ones.
+casts_reach_a_renamed_receiver(Config) ->
+    Kind = <<"wallets">>,
+    Stream = fun(_) -> holt_entity_outbox:new_stream({former, a}, Kind, make_ref(), 0) end,
+    Casts = #{{former, b} => {Kind, [guarded(append(1))]}},
+    {_, Outbox} = holt_entity_outbox:append(Casts, Stream, holt_entity_outbox:new()),
+    Row = (holt_entity_row:blank(1))#{state := #{}, marks := #{}, outbox := Outbox},
+    Insert = <<"INSERT INTO holt_store (kind, key, data) VALUES ($1, $2, $3)">>,
+    Values = [Kind, holt_entity_key:encode(a), holt_entity_row:encode(Row)],
+    {ok, _} = holt_ct_postgres:sql(db(Config), Insert, Values),
+    block(),
+    start(#{stored_as => Kind}),
+    ok = call(a, pay([b], append(2))),
+    _ = failure(a),
+    unblock(),
+    await_equal([1, 2], fun() -> log(b) end).
+
 %%--------------------------------------------------------------------
+
+suspended(Id) ->
+    #{} = call(Id, get),
+    Pid = holt_entity:whereis(?E, Id),
+    true = erlang:suspend_process(Pid),
+    Pid.
+
+%% Each of these has entity a cast 200 letters, ten at a time, and returns its process.
+start_campaign(To) ->
+    call(a, fun(_, State) -> {reply, self(), State, {continue, campaign(To, 20)}} end).
+
+send_campaign(To) ->
+    Pid = call(a, fun(_, State) -> {reply, self(), State} end),
+    [Pid ! fun(State) -> {noreply, letters(To, State)} end || _ <- lists:seq(1, 20)],
+    Pid.
+
+campaign(_To, 0) -> fun(State) -> {noreply, State} end;
+campaign(To, N) -> fun(State) -> {noreply, letters(To, State), {continue, campaign(To, N - 1)}} end.
+
+letters(To, State) ->
+    Text = binary:copy(<<"x">>, 1000),
+    Letter = fun(Mailer) -> byte_size(Text) > 0 andalso ?E:handle_cast({add, letters}, Mailer) end,
+    paid(lists:duplicate(10, To), Letter, State).
 
 pay(Receivers, Cast) ->
     fun(_From, State) -> {reply, ok, paid(Receivers, Cast, State)} end.
@@ -383,7 +552,7 @@ paid(Receivers, Cast, State) ->
     [ok = holt_entity:cast(?E, To, Cast) || To <- Receivers],
     maps:update_with(paid, fun(Count) -> Count + 1 end, 1, State).
 
-%% Returns the suspended receiver b, which has a cast of 200 senders with their proofs in its mailbox.
+%% Returns the suspended receiver b, whose mailbox has the casts and proofs of 200 senders.
 suspend_with_herd(Cast) ->
     ok = call(b, {set, ready, true}),
     Receiver = holt_entity:whereis(?E, b),

@@ -1,0 +1,127 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc How {@link holt_entity_machine} stops: it waits a moment for its casts, tidies its row,
+%% waits for the writer, runs `terminate/2' and exits.
+-module(holt_entity_stop).
+
+-export([stop/2, exit_with/2, fail/2, store_failed/2, not_loaded/2, wind_down/3]).
+
+-import(holt_entity_effects, [add/2, prepend/2, wait/3, flush/2, new_run/3, run/3, refuse_all/3]).
+
+-include("holt_entity_machine.hrl").
+
+%% A copy that was fenced keeps its name for up to this time.  The two sides of a netsplit then
+%% take turns, and each gets work done.
+-define(FENCED_MS, 100).
+%% A stopping entity waits so long for its casts.  Those that take longer stay in its row.
+-define(STOP_MS, 200).
+
+-type machine() :: #machine{}.
+
+%% @doc Stops an entity whose load or write has failed.
+-spec store_failed(holt_entity:failure(), machine()) -> machine().
+store_failed(_Why, #machine{phase = {stopping, _}, state = none} = Machine) ->
+    Machine;
+store_failed(Why, #machine{phase = {stopping, _}} = Machine) ->
+    add({emit, {failed, Why}}, Machine);
+store_failed(Why, #machine{phase = Phase, state = State} = Machine) when
+    Phase =:= starting; State =:= none
+->
+    not_loaded(Why, Machine);
+store_failed(Why, Machine) ->
+    fail(Why, Machine).
+
+%% @doc Stops an entity that has got no value, and so gets no `terminate/2'.  The requests that wait
+%% would meet the same failure.
+-spec not_loaded(holt_entity:failure(), machine()) -> machine().
+not_loaded(Why, #machine{agenda = Agenda} = Machine) ->
+    {Deliveries, Emptied} = holt_entity_streams:take_deliveries(Machine),
+    Refused = refuse_all([Request || #request{} = Request <- Agenda] ++ Deliveries, Why, Emptied),
+    Next =
+        case Why of
+            {outcome_unknown, _} -> Refused;
+            _ -> add({refuse_waiting, Why}, Refused)
+        end,
+    fail(Why, Next#machine{phase = starting}).
+
+-spec fail(holt_entity:failure(), machine()) -> machine().
+fail(Why, #machine{seed = Seed, now = #now{ms = Now}} = Machine) ->
+    Stopping = stop({shutdown, Why}, add({emit, {failed, Why}}, Machine)),
+    case Why =:= fenced orelse Why =:= {outcome_unknown, fenced} of
+        true -> prepend([{pause, Now + 1 + erlang:phash2(Seed, ?FENCED_MS)}], Stopping);
+        false -> Stopping
+    end.
+
+%% @doc Stops an entity for the reason of an exit signal or a callback.
+-spec exit_with(Reason :: term(), machine()) -> machine().
+exit_with(normal, Machine) -> stop({shutdown, normal}, Machine);
+exit_with(shutdown, Machine) -> stop(shutdown, Machine);
+exit_with({shutdown, _} = Reason, Machine) -> stop(Reason, Machine);
+exit_with({name_conflict, _, _, _} = Reason, Machine) -> stop({shutdown, Reason}, Machine);
+exit_with(Reason, Machine) -> fail({crashed, Reason}, Machine).
+
+%% @doc Replaces the agenda.  If a delivery has stopped the entity, the waiting couriers are made to
+%% pause.  They would otherwise all send again at once, and do so after each further such delivery.
+-spec stop(Reason :: term(), machine()) -> machine().
+stop(_Reason, #machine{phase = {stopping, _}} = Machine) ->
+    Machine;
+stop(Reason, #machine{waits = {load, _}} = Machine) ->
+    stop(Reason, add(cancel_load, Machine#machine{waits = none}));
+stop(Reason, #machine{deferred = Deferred, phase = Phase, now = #now{ms = Now}} = Machine) ->
+    {Deliveries, Emptied} = holt_entity_streams:take_deliveries(Machine),
+    Calls = [Call || {Call, _} <- maps:values(Deferred)],
+    Paused = refuse_all(Deliveries, receiver_restarts, Emptied),
+    Last = [terminate || Phase =/= starting] ++ [exit],
+    (add({used, false}, refuse_all(Calls, {outcome_unknown, stopped}, Paused)))#machine{
+        phase = {stopping, Reason},
+        agenda = [{await_casts, Now + ?STOP_MS}, tidy | Last],
+        waits = none,
+        deferred = #{},
+        timers = #{}
+    }.
+
+%% @doc Takes one step of the stop.  The entity leaves as little as possible in its row, since its
+%% successor may never come.
+-spec wind_down(holt_entity_machine:task(), Reason :: term(), machine()) -> machine().
+wind_down({pause, Until} = Task, _Reason, Machine) ->
+    wait_until(Until, Task, Machine);
+wind_down({await_casts, Until} = Task, _Reason, Machine) ->
+    case can_write(Machine) andalso holt_entity_streams:moving_bytes(Machine) > 0 of
+        true -> wait_until(Until, Task, Machine);
+        false -> Machine
+    end;
+wind_down(tidy, _Reason, #machine{state = State, now = #now{unix_ms = Now}} = Machine) ->
+    Request = #request{operation = stop, ms = 0},
+    Job = holt_entity_effects:job(Request, Machine),
+    case can_write(Machine) andalso {ok, holt_entity_state:is_needless(Now, State)} of
+        {ok, true} -> holt_entity_effects:remove(State, Job, Machine);
+        {ok, false} -> holt_entity_streams:tidy(all, [], Request, Machine);
+        false -> Machine
+    end;
+wind_down(Task, Reason, #machine{saves = Saves} = Machine) ->
+    case holt_entity_saves:is_awaited(Saves) of
+        true -> flush(Task, Machine);
+        false when Task =:= terminate -> terminate(Reason, Machine);
+        false -> add({exit, Reason}, Machine#machine{waits = exited})
+    end.
+
+-spec wait_until(Ms :: integer(), holt_entity_machine:task(), machine()) -> machine().
+wait_until(Until, Task, #machine{now = #now{ms = Now}} = Machine) when Now < Until ->
+    wait(casts, Task, holt_entity_effects:set_timer(wait, Until - Now, Machine));
+wait_until(_Until, _Task, Machine) ->
+    Machine.
+
+-spec can_write(machine()) -> boolean().
+can_write(#machine{state = State, saves = Saves}) ->
+    State =/= none andalso not holt_entity_saves:has_failed(Saves).
+
+-spec terminate(Reason :: term(), machine()) -> machine().
+terminate(Reason, #machine{state = State, saves = Saves} = Machine) ->
+    case holt_entity_state:is_restored(State) of
+        true ->
+            Value = holt_entity_saves:stored_value(holt_entity_state:value(State), Saves),
+            Run = (new_run(terminate, [Reason], Machine))#run{value = Value},
+            run(Run, {terminate, Reason}, Machine);
+        false ->
+            Machine
+    end.

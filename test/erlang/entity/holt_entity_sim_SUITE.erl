@@ -1,0 +1,25 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Runs holt_sim for `RUNS' seeds from `SEED'.
+-module(holt_entity_sim_SUITE).
+
+-include_lib("stdlib/include/assert.hrl").
+
+-compile([export_all, nowarn_export_all]).
+
+suite() ->
+    [{timetrap, {minutes, 5 + runs() div 2000}}].
+
+all() ->
+    [no_seed_breaks_a_rule, a_seed_replays].
+
+no_seed_breaks_a_rule(_Config) ->
+    ?assertEqual(ok, holt_sim:search(list_to_integer(os:getenv("SEED", "1")), runs())).
+
+a_seed_replays(_Config) ->
+    true = os:unsetenv("HOLT_DEBUG"),
+    Play = fun() -> lists:map(fun holt_sim:run/1, lists:seq(1, 20)) end,
+    Results = Play(),
+    ?assertEqual({20, Results}, {length(lists:usort(Results)), Play()}).
+
+runs() ->
+    list_to_integer(os:getenv("RUNS", "3000")).

@@ -1,0 +1,103 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc The simulator's couriers and audits, in the place of holt_entity_delivery.
+-module(holt_sim_courier).
+
+-export([find/2, post/2, sender_exited/1, audit/2]).
+
+-import(holt_sim, [at/3, fetch/2]).
+
+-include("entity/core/holt_entity.hrl").
+
+-record(process, {sender, node, receiver, stream, courier, mailbox = [], is_busy = false, timer}).
+
+%% Returns the courier for a release, and starts it if necessary.
+find(Sender, {Stream, Event}) ->
+    case {fetch({couriers, Sender}, #{}), Event} of
+        {#{Stream := Id}, _} ->
+            Id;
+        {Others, {parcel, #{receiver := {_, Entity} = Receiver}}} ->
+            Id = holt_sim:id(),
+            put({courier, Id}, #process{
+                sender = Sender,
+                node = holt_sim_entity:node_of(Sender),
+                receiver = Entity,
+                stream = Stream,
+                courier = holt_entity_courier:new(Receiver, Stream)
+            }),
+            put({couriers, Sender}, Others#{Stream => Id}),
+            Id
+    end.
+
+sender_exited(Sender) ->
+    [post(Id, sender_exited) || Id <- lists:sort(maps:values(fetch({couriers, Sender}, #{})))].
+
+post(Id, Event) ->
+    case get({courier, Id}) of
+        #process{mailbox = Mailbox, node = Node} = Process ->
+            put({courier, Id}, Process#process{mailbox = Mailbox ++ [Event]}),
+            at(0, Node, fun() -> drain(Id) end);
+        undefined ->
+            ok
+    end.
+
+drain(Id) ->
+    case get({courier, Id}) of
+        #process{is_busy = false, mailbox = [Event | Later]} = Process ->
+            step(Id, Event, Process#process{mailbox = Later});
+        #process{is_busy = false, node = Node, courier = Courier} = Process ->
+            Timer = holt_sim:id(),
+            put({courier, Id}, Process#process{timer = Timer}),
+            Ms = holt_entity_courier:wait_ms(holt_sim:now(), Courier),
+            TimeOut = fun() -> time_out(Id, Timer, get({courier, Id})) end,
+            Ms =:= infinity orelse at(Ms, Node, TimeOut);
+        _BusyOrGone ->
+            ok
+    end.
+
+time_out(Id, Timer, #process{timer = Timer, mailbox = []} = Process) -> step(Id, timeout, Process);
+time_out(_Id, _Timer, _Process) -> ok.
+
+step(Id, Event, #process{courier = Courier} = Process) ->
+    {Next, Effects} = holt_entity_courier:step(Event, holt_sim:now(), Courier),
+    holt_sim:trace("courier ~p: ~0P ~0P", [Id, Event, 12, Effects, 12]),
+    put({courier, Id}, Process#process{courier = Next, timer = none, is_busy = false}),
+    lists:foreach(fun(Effect) -> execute(Effect, Id, get({courier, Id})) end, Effects),
+    drain(Id).
+
+execute({deliver, Delivery} = Effect, Id, #process{node = Node, receiver = Entity} = Process) ->
+    put({courier, Id}, Process#process{is_busy = true}),
+    Request = #request{operation = {stream, Delivery}, origin = stored_cast},
+    case holt_sim_client:has_queued(Node, Process#process.sender, Entity) of
+        true -> at(300, Node, fun() -> execute(Effect, Id, get({courier, Id})) end);
+        false -> request(Id, Request, Process)
+    end;
+execute(close, Id, #process{stream = Stream} = Process) ->
+    put({courier, Id}, Process#process{is_busy = true}),
+    request(Id, #request{operation = {close, Stream}}, Process);
+execute(confirm, Id, #process{node = Node, sender = Sender}) ->
+    holt_sim_store:to_writer(Node, {confirm, Sender, {{courier, Id}, confirmed, courier}});
+execute({report, _} = Event, _Id, #process{sender = Sender}) ->
+    holt_sim_entity:post(Sender, Event);
+execute(exit, Id, _Process) ->
+    erase({courier, Id});
+execute(_Other, _Id, _Process) ->
+    ok.
+
+request(Id, Request, #process{node = Node, receiver = Entity}) ->
+    holt_sim_client:call(Node, Entity, Request, fun(Result) ->
+        step(Id, {result, result(Result)}, get({courier, Id}))
+    end).
+
+result({ok, forgotten}) -> closed;
+result({ok, Reply}) -> Reply;
+result({_RefusedOrUnknown, Why}) -> {error, Why}.
+
+audit(Copy, []) ->
+    holt_sim_entity:post(Copy, audited);
+audit(Copy, [Stream | Streams]) ->
+    {{_, Sender}, _Kind} = holt_entity_outbox:sender(Stream),
+    Request = #request{operation = {audit, Stream, confirmed}},
+    holt_sim_client:call(holt_sim_entity:node_of(Copy), Sender, Request, fun(Result) ->
+        Result =:= {ok, confirmed} andalso holt_sim_entity:post(Copy, {received, {stream, Stream}}),
+        audit(Copy, Streams)
+    end).

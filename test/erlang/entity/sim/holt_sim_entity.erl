@@ -1,0 +1,216 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc The simulator's copies of entities.  Each is a machine with a mailbox, in the place of
+%% holt_entity_server.  Placement is an adversary, which may run several copies of one entity.
+-module(holt_sim_entity).
+
+-export([place/1, node_of/1, post/2, acknowledge/3, node_lost/1, shut_down/1]).
+
+-import(holt_sim, [at/3, fetch/2, update/3, one_of/1]).
+
+-include("entity/core/holt_entity.hrl").
+-include("store/core/holt_writer.hrl").
+
+-record(copy, {
+    id,
+    node,
+    entity,
+    machine,
+    mailbox = [],
+    %% `callback', `{flush, Number}' or `no'.
+    is_busy = no,
+    timer
+}).
+
+%%--------------------------------------------------------------------
+%% Placement
+
+place(Entity) ->
+    case choose(Entity) of
+        new -> start(Entity);
+        Copy -> Copy
+    end.
+
+choose(Entity) ->
+    Copies = fetch({copies, Entity}, []),
+    Awake = [Copy || Copy <- Copies, not holt_sim:is_frozen(node_of(Copy))],
+    case {holt_sim:is_troubled(second_copy), Copies -- Awake, Awake} of
+        {true, _, _} when Copies =/= [] -> one_of([new | Copies]);
+        {_, [Frozen | _], []} -> one_of([new, new, Frozen]);
+        {_, _, [Latest | _]} -> Latest;
+        _ -> new
+    end.
+
+node_of(Id) ->
+    get({node_of, Id}).
+
+start(Entity) ->
+    Nodes = holt_sim:nodes(),
+    Node =
+        case [Awake || Awake <- Nodes, not holt_sim:is_frozen(Awake)] of
+            [] -> one_of(Nodes);
+            Some -> one_of(Some)
+        end,
+    Id = holt_sim:id(),
+    Identity = #{
+        config => holt_sim:setting(config),
+        id => Entity,
+        self => Id,
+        seed => Id,
+        failed_alarm => fetch({failed_alarm, Node, Entity}, none)
+    },
+    {Machine, Effects} = holt_entity_machine:new(Identity, holt_sim:clocks(Node)),
+    put({copy, Id}, #copy{id = Id, node = Node, entity = Entity, machine = Machine}),
+    put({node_of, Id}, Node),
+    update({copies, Entity}, [], fun(Copies) -> [Id | Copies] end),
+    execute(Effects, Id),
+    Id.
+
+on(Node) ->
+    Entities = lists:seq(1, holt_sim:setting(entities)),
+    [Id || Entity <- Entities, Id <- fetch({copies, Entity}, []), node_of(Id) =:= Node].
+
+node_lost(Node) ->
+    [remove(Id, nodedown) || Id <- on(Node)],
+    [post(Id, {members_changed, holt_sim:now()}) || Other <- holt_sim:nodes(), Id <- on(Other)].
+
+shut_down(Node) ->
+    [post(Id, {stop, shutdown}) || Id <- on(Node)].
+
+remove(Id, Reason) ->
+    #copy{entity = Entity, node = Node} = erase({copy, Id}),
+    update({copies, Entity}, [], fun(Copies) -> Copies -- [Id] end),
+    holt_sim_store:to_writer(Node, {exited, Id}),
+    holt_sim_courier:sender_exited(Id),
+    holt_sim_client:down(Id, Reason).
+
+%%--------------------------------------------------------------------
+%% The mailbox
+
+post(Id, Event) ->
+    case get({copy, Id}) of
+        #copy{mailbox = Mailbox, node = Node} = Copy ->
+            put({copy, Id}, Copy#copy{mailbox = Mailbox ++ [Event]}),
+            at(0, Node, fun() -> drain(Id) end);
+        undefined ->
+            ok
+    end.
+
+%% The result of a flush overtakes the acknowledgements in the mailbox.
+acknowledge(Id, Number, Result) ->
+    post(Id, {stored, Number, Result}),
+    case get({copy, Id}) of
+        #copy{is_busy = {flush, Awaited}, node = Node} = Copy when Awaited =< Number ->
+            put({copy, Id}, Copy#copy{is_busy = callback}),
+            at(0, Node, fun() -> return(Id, {stored, Number, Result}) end);
+        _ ->
+            ok
+    end.
+
+return(Id, Event) ->
+    put({copy, Id}, (get({copy, Id}))#copy{is_busy = no}),
+    step(Id, Event),
+    drain(Id).
+
+drain(Id) ->
+    case get({copy, Id}) of
+        #copy{is_busy = no, machine = Machine, mailbox = Mailbox} = Copy ->
+            What = holt_entity_machine:awaits(Machine),
+            case lists:splitwith(fun(Event) -> not is_taken(Event, What) end, Mailbox) of
+                {_, []} ->
+                    ok;
+                {Before, [{stop, _} = Signal | After]} when What =:= room ->
+                    put({copy, Id}, Copy#copy{mailbox = Before ++ After ++ [Signal]}),
+                    return(Id, leaving);
+                {Before, [Event | After]} ->
+                    put({copy, Id}, Copy#copy{mailbox = Before ++ After}),
+                    What =:= nothing andalso survey(Event, Id, After),
+                    step(Id, with_load(Event, Copy)),
+                    drain(Id)
+            end;
+        _BusyOrGone ->
+            ok
+    end.
+
+is_taken(_Event, nothing) -> true;
+is_taken({stored, _, _}, _What) -> true;
+is_taken(timer, _What) -> true;
+is_taken({report, _}, What) -> What =:= casts orelse What =:= room;
+is_taken(audited, What) -> What =:= casts orelse What =:= room;
+is_taken(turn, What) -> What =:= room;
+is_taken({request, #request{operation = {stream, _}}}, What) -> What =:= room;
+is_taken({stop, _}, What) -> What =:= load orelse What =:= room;
+is_taken(_Event, _What) -> false.
+
+with_load({request, #request{from = {_, _}} = Request}, #copy{node = Node}) ->
+    {request, Request#request{load = holt_sim_store:load(Node)}};
+with_load(Event, _Copy) ->
+    Event.
+
+%% As in holt_entity_mailbox, some events come ahead of their turn too.
+survey(Event, Id, Mailbox) when Event =:= timer; Event =:= turn; element(1, Event) =:= request ->
+    Calls = [x || {request, #request{origin = Origin}} <- Mailbox, Origin =:= call],
+    IsEarly = holt_sim:chance(30),
+    Early = [Later || IsEarly, Later <- Mailbox, is_early(Later)],
+    [step(Id, Seen) || Seen <- [{mailbox, length(Calls), holt_sim:now()} | Early]];
+survey(_Event, _Id, _Mailbox) ->
+    ok.
+
+is_early({stored, _, {saved, _, _}}) -> true;
+is_early({Tag, _}) -> Tag =:= report orelse Tag =:= received;
+is_early(_Event) -> false.
+
+%%--------------------------------------------------------------------
+%% Effects
+
+step(Id, Event) ->
+    #copy{node = Node, entity = Entity, machine = Machine} = Copy = get({copy, Id}),
+    {Next, Effects} = holt_entity_machine:step(Event, holt_sim:clocks(Node), Machine),
+    holt_sim:trace("copy ~p of ~p: ~0P~n          ~0P", [Id, Entity, Event, 25, Effects, 30]),
+    put({copy, Id}, Copy#copy{machine = Next}),
+    holt_sim_check:stepped(Id, Entity, Event, Effects),
+    execute(Effects, Id).
+
+execute(Effects, Id) ->
+    lists:foreach(fun(Effect) -> effect(Effect, get({copy, Id})) end, Effects).
+
+effect({run, Run}, #copy{id = Id, node = Node, entity = Entity} = Copy) ->
+    put({copy, Id}, Copy#copy{is_busy = callback}),
+    Result = holt_sim_handler:run(Run, Id, Entity),
+    at(one_of([0, 0, 0, 0, 0, 1, 5, 30, 300]), Node, fun() -> return(Id, {returned, Result}) end);
+effect({flush, #job{number = Number} = Job}, #copy{id = Id, node = Node, entity = Entity} = Copy) ->
+    put({copy, Id}, Copy#copy{is_busy = {flush, Number}}),
+    holt_sim_store:submit(Node, Id, Entity, Job);
+effect({store, #job{waiters = Waiters} = Job, Releases}, #copy{id = Id, node = Node} = Copy) ->
+    Released =
+        [{{courier, holt_sim_courier:find(Id, R)}, Event, plain} || {_, Event} = R <- Releases],
+    holt_sim_store:submit(Node, Id, Copy#copy.entity, Job#job{waiters = Released ++ Waiters});
+effect({release, Releases}, #copy{id = Id}) ->
+    [holt_sim_courier:post(holt_sim_courier:find(Id, R), Event) || {_, Event} = R <- Releases];
+effect(cancel_load, #copy{id = Id, node = Node}) ->
+    holt_sim_store:to_writer(Node, {cancel, Id});
+effect({reply, From, Reply}, _Copy) ->
+    holt_sim_client:reply(From, Reply);
+effect({refuse_waiting, Why}, #copy{id = Id, mailbox = Mailbox} = Copy) ->
+    Calls = [Call || {request, #request{from = {_, _}, operation = {_, _}}} = Call <- Mailbox],
+    put({copy, Id}, Copy#copy{mailbox = Mailbox -- Calls}),
+    [holt_sim_client:reply(From, {error, Why}) || {request, #request{from = From}} <- Calls];
+effect({cast, Casts}, #copy{id = Id, node = Node}) ->
+    [
+        holt_sim_client:cast(Node, Id, Receiver, Message)
+     || {{_, Receiver}, {_, Messages}} <- maps:to_list(Casts), Message <- lists:reverse(Messages)
+    ];
+effect({audit, Streams}, #copy{id = Id}) ->
+    holt_sim_courier:audit(Id, Streams);
+effect({timer, Ms}, #copy{id = Id, node = Node} = Copy) ->
+    Timer = holt_sim:id(),
+    put({copy, Id}, Copy#copy{timer = Timer}),
+    IsArmed = fun() -> [x || #copy{timer = Its} <- [get({copy, Id})], Its =:= Timer] =/= [] end,
+    at(Ms, Node, fun() -> IsArmed() andalso post(Id, timer) end);
+effect(yield, #copy{id = Id}) ->
+    post(Id, turn);
+effect({emit, {alarm_failed, Due, _Why}}, #copy{node = Node, entity = Entity}) ->
+    put({failed_alarm, Node, Entity}, {Due, (holt_sim:clocks(Node))#now.unix_ms + 1000});
+effect({exit, Reason}, #copy{id = Id}) ->
+    remove(Id, Reason);
+effect(_Other, _Copy) ->
+    ok.
