@@ -34,6 +34,7 @@ groups() ->
         read_leaves_no_row,
         versions_migrate_and_never_go_back,
         format_1_opens,
+        casts_of_release_0_4_0_arrive_once,
         undecodable_state_is_kept,
         missing_table_is_named,
         slow_or_stopped_store_is_an_error,
@@ -240,17 +241,28 @@ versions_migrate_and_never_go_back(Config) ->
     ?assertEqual({newer_version, 3, 2}, failure(a, {add, n}, ?RETRY)),
     ?assertEqual(New, rows(Config)).
 
-%% Never regenerate the fixture: it stands for the rows that users have.
 format_1_opens(Config) ->
-    Directory = proplists:get_value(data_dir, Config),
-    {ok, Dump} = file:read_file(filename:join(Directory, "format_1.sql")),
-    Statements = binary:split(Dump, <<";\n">>, [global, trim_all]),
-    [{ok, []} = sql(Config, Statement, []) || Statement <- Statements],
+    insert_fixture(Config, "format_1.sql"),
     start(Config, #{store => store(#{table => format_1}), version => 2, stored_as => <<"cart">>}),
     Id = {cart, <<"é"/utf8>>, 7},
     Expected = #{items => [<<"tea">>, 1.5, 1 bsl 70], alarm => 1},
     wait_until(fun() -> is_pid(holt_entity:whereis(?E, Id)) end),
     await_equal(Expected, fun() -> call(Id, get) end).
+
+%% The payee has applied the first of three casts, and the payer has one to itself.
+casts_of_release_0_4_0_arrive_once(Config) ->
+    insert_fixture(Config, "casts_0.4.0.sql"),
+    start(Config, #{poll_ms => 20}),
+    await_equal({ok, #{paid => 3, own => 1}}, fun() -> holt_entity:peek(?E, payer) end),
+    Due = <<"SELECT count(*) FROM holt_store WHERE due_ms IS NOT NULL">>,
+    await_equal({ok, [[0]]}, fun() -> sql(Config, Due, []) end),
+    ?assertEqual(#{first => 1, second => 1, third => 1}, call(payee, get)).
+
+%% Never regenerate a fixture: it stands for the rows that users have.
+insert_fixture(Config, Name) ->
+    {ok, Dump} = file:read_file(filename:join(proplists:get_value(data_dir, Config), Name)),
+    Statements = binary:split(Dump, <<";\n">>, [global, trim_all]),
+    [{ok, []} = sql(Config, Statement, []) || Statement <- Statements].
 
 undecodable_state_is_kept(Config) ->
     start(Config, #{}),

@@ -5,7 +5,7 @@
 %% state, so every reply shows at once whether an increment was lost or doubled.
 %%
 %% `INCREMENTS=1000000' repeats the PostgreSQL faults, in an order drawn from `SEED', until so many
-%% increments were acknowledged.  It also plays all of them under overload, and not only three.
+%% increments were acknowledged.  It also plays all of them under overload, and not only a deploy.
 -module(holt_entity_faults_SUITE).
 
 -include_lib("stdlib/include/assert.hrl").
@@ -78,7 +78,7 @@ overload_loses_and_doubles_nothing(Config) ->
     wait_until(fun() -> is_map_key(overloaded, load_results(Nodes)) end, ?WAIT_MS),
     Faults =
         case increments() of
-            0 -> [kill, database_restart, deploy];
+            0 -> [deploy];
             _ -> ?FAULTS
         end,
     Play = fun(Fault, Before) ->

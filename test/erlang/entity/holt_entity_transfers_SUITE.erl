@@ -1,7 +1,8 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc Accounts on three real nodes pay each other by stored casts, through faults.
 %%
-%% `TRANSFERS=200000' repeats the faults, in an order drawn from `SEED', until so many were made.
+%% The first round has three of the faults, since holt_sim plays them all.  `TRANSFERS=200000' goes
+%% on with every fault, in an order drawn from `SEED', until so many transfers were made.
 -module(holt_entity_transfers_SUITE).
 
 -include_lib("stdlib/include/assert.hrl").
@@ -34,7 +35,7 @@ init_per_testcase(_Case, Config) ->
 
 each_transfer_arrives_once(Config) ->
     rand:seed(exsss, list_to_integer(os:getenv("SEED", "1"))),
-    Transfers = rounds(?FAULTS, postgres_cluster(stored, Config)),
+    Transfers = rounds([kill, freeze, deploy], postgres_cluster(stored, Config)),
     io:format(user, "~b transfers arrived once and in order~n", [Transfers]).
 
 rounds(Faults, World) ->
