@@ -90,8 +90,10 @@ line(hangs, _) ->
 line(overdue_calls, _) ->
     {warning, calls, "has to leave with calls that got no reply in time", []};
 line(overdue_messages, _) ->
-    Fix = "raise its shutdown, or an entity type's handoff_ms",
-    {warning, calls, "has to leave with messages still in its mailbox; ~ts", [Fix]};
+    Format =
+        "has to leave with messages still in its mailbox; "
+        "raise its shutdown, or an entity type's handoff_ms",
+    {warning, calls, Format, []};
 line({dropped, Count}, _) ->
     {warning, messages, "has stayed down, so ~ts messages to it are dropped", [Count]};
 line({bad_strategy, Why}, _) ->

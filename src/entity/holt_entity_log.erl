@@ -49,8 +49,8 @@ overloaded(Name, Id) ->
     case holt_log:may_say(Name, calls) of
         true ->
             ?LOG_WARNING(
-                "holt: entity ~ts refuses a call, because too many are waiting for it or its store"
-                ", or too many of its casts are unsent",
+                "holt: entity ~ts refuses a call or puts off a cast, because "
+                "too many are waiting for it or its store, or too many of its casts are unsent",
                 [subject(Name, Id)],
                 meta(Name, Id, #{})
             );

@@ -135,7 +135,7 @@ serve(Message, #data{config = #{name := Name}, id = Id} = Data) ->
     try
         settle(take(Message, Data))
     catch
-        error:Reason:Stack ->
+        _:Reason:Stack ->
             ok = holt_entity_log:failed(Name, Id, {crashed, {Reason, Stack}}),
             kill()
     end.

@@ -15,6 +15,8 @@
 %% How often an entity that has deferred calls drops those that nobody waits for.
 -define(DEFERRED_MS, 1000).
 -define(PLAIN_CALL_MS, 86400000).
+%% A backlog is long if it takes this part of `state_bytes_max'.
+-define(GATHER_SHARE, 8).
 
 %% The casts that are returned do not fit into the row, and are to be sent after the save.  Any
 %% other result leaves the machine as it was.  `fill': the row of a deleted entity has to stay, and
@@ -189,7 +191,32 @@ delete(#outcome{dumped = {dumped, Dumped}} = Outcome, Replies, State, Request, M
     store(Outcome, Replies, holt_entity_state:fill(Dumped, Version, State), Request, Machine).
 
 -spec store(#outcome{}, [reply()], state(), #request{}, #machine{}) -> result().
-store(#outcome{casts = Casts} = Outcome, Replies, State, Request, Machine) ->
+store(Outcome, Replies, State, Request, Machine) ->
+    case may_gather(Outcome, Replies, State, Request, Machine) of
+        true ->
+            {ok, #{}, holt_entity_streams:gather(State, Machine)};
+        false ->
+            Written = holt_entity_streams:write_gathered(Request, Machine),
+            write(Outcome, Replies, State, Request, Written)
+    end.
+
+%% Encoding a long backlog for each stored cast would take time in the square of its length.  So the
+%% plain results of a batch are encoded together then, before the batch is answered.  A result with
+%% casts cannot wait, because the next handler may call their receiver.
+-spec may_gather(#outcome{}, [reply()], state(), #request{}, #machine{}) -> boolean().
+may_gather(#outcome{actions = [], is_deleted = false} = Outcome, [], State, Request, Machine) when
+    Request#request.origin =:= stored_cast,
+    map_size(Outcome#outcome.casts) =:= 0,
+    map_size(Machine#machine.deferred) =:= 0
+->
+    #machine{config = #{state_bytes_max := Max} = Config} = Machine,
+    ?GATHER_SHARE * holt_entity_outbox:bytes(holt_entity_state:outbox(State)) > Max andalso
+        holt_entity_state:surely_fits(Config, State);
+may_gather(_Outcome, _Replies, _State, _Request, _Machine) ->
+    false.
+
+-spec write(#outcome{}, [reply()], state(), #request{}, #machine{}) -> result().
+write(#outcome{casts = Casts} = Outcome, Replies, State, Request, Machine) ->
     #machine{config = Config, id = Id, now = #now{unix_ms = Now}} = Machine,
     Earlier = holt_entity_state:outbox(State),
     {Releases, Next} = append(Casts, State, Machine),

@@ -11,7 +11,9 @@
 
 -export_type([courier/0, event/0, effect/0, report/0, condition/0]).
 
--define(BATCH_BYTES, (16 bsl 10)).
+%% A batch grows while its receiver takes all of it, and shrinks otherwise.
+-define(BATCH_BYTES_MIN, (16 bsl 10)).
+-define(BATCH_BYTES_MAX, (256 bsl 10)).
 %% A stream that has had no cast for so long may be closed.
 -define(IDLE_MS, 500).
 -define(BACKOFF, {100, 2, 30000}).
@@ -52,6 +54,9 @@
     until_ms = 0 :: integer(),
     casts = queue:new() :: queue:queue(cast()),
     applied = 0 :: non_neg_integer(),
+    batch_bytes = ?BATCH_BYTES_MIN :: pos_integer(),
+    %% The last cast of the last batch.
+    sent = 0 :: non_neg_integer(),
     proof = none :: holt_entity_inbox:proof(),
     failures = 0 :: non_neg_integer(),
     is_failing = false :: boolean(),
@@ -121,7 +126,8 @@ event(timeout, _Now, Courier) ->
 event({result, Result}, Now, #courier{mode = closing} = Courier) ->
     closed(Result, Now, Courier);
 event({result, {applied, Last}}, Now, Courier) ->
-    {Next, Effects} = applied(Last, Courier#courier{mode = ready, until_ms = Now + ?IDLE_MS}),
+    Ready = (resize(Last, Courier))#courier{mode = ready, until_ms = Now + ?IDLE_MS},
+    {Next, Effects} = applied(Last, Ready),
     {Next, [report(moving, Next) | Effects]};
 event({result, {failed, Last, Why}}, Now, Courier) ->
     {Advanced, Effects} = applied(Last, Courier),
@@ -147,9 +153,16 @@ next(#courier{mode = Mode, casts = Casts, has_sender = HasSender} = Courier) ->
 %% A courier is ready only after a confirmation that has followed its last challenge.
 -spec deliver(courier()) -> step().
 deliver(#courier{stream = Stream, proof = Proof, casts = Casts} = Courier) ->
-    [{First, _} | _] = Batch = first(Casts, ?BATCH_BYTES),
+    [{First, _} | _] = Batch = first(Casts, Courier#courier.batch_bytes),
     Messages = [binary_to_term(Cast) || {_, Cast} <- Batch],
-    {Courier#courier{mode = delivering}, [{deliver, {Stream, Proof, First, Messages}}]}.
+    Delivering = Courier#courier{mode = delivering, sent = First + length(Batch) - 1},
+    {Delivering, [{deliver, {Stream, Proof, First, Messages}}]}.
+
+-spec resize(Applied :: non_neg_integer(), courier()) -> courier().
+resize(Applied, #courier{sent = Sent, batch_bytes = Bytes} = Courier) when Applied >= Sent ->
+    Courier#courier{batch_bytes = min(2 * Bytes, ?BATCH_BYTES_MAX)};
+resize(_Applied, #courier{batch_bytes = Bytes} = Courier) ->
+    Courier#courier{batch_bytes = max(Bytes div 2, ?BATCH_BYTES_MIN)}.
 
 -spec first(queue:queue(cast()), Bytes :: integer()) -> [cast()].
 first(Casts, Bytes) ->

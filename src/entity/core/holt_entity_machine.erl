@@ -757,7 +757,8 @@ answer_batch(Count, #request{confirm = true, ticket = {_, _}} = Request, Machine
     holt_entity_commit:store_count(Count, Request, Machine);
 answer_batch(Reply, Request, Machine) ->
     Waiters = holt_entity_effects:waiter(Request, Reply, earlier, Machine),
-    holt_entity_effects:answer(Waiters, [], Request, Machine).
+    Written = holt_entity_streams:write_gathered(Request, Machine),
+    holt_entity_effects:answer(Waiters, [], Request, Written).
 
 -spec answer_late(Tag :: integer(), Reply :: term(), machine()) -> machine().
 answer_late(Tag, Reply, #machine{deferred = Deferred, state = State} = Machine) ->

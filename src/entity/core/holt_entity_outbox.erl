@@ -21,7 +21,7 @@
 -export([new/0, from_entries/1, to_entries/1, new_stream/4, opened_ms/1, sender/1]).
 -export([append/3, parcels/1, report/2, close/2]).
 -export([is_empty/1, is_open/2, unsent/2, kinds/1]).
--export([bytes/2, is_failing/2, failing_bytes/1, moving_bytes/2]).
+-export([bytes/1, bytes/2, is_failing/2, failing_bytes/1, moving_bytes/2]).
 
 -export_type([outbox/0, stream/0, address/0, kind/0, casts/0, parcel/0]).
 
@@ -224,6 +224,10 @@ unsent(Receiver, #outbox{unsent = Unsent}) ->
 -spec kinds(outbox()) -> #{module() => kind()}.
 kinds(#outbox{kinds = Kinds}) ->
     Kinds.
+
+-spec bytes(outbox()) -> non_neg_integer().
+bytes(#outbox{bytes = Bytes}) ->
+    Bytes.
 
 -spec bytes(address(), outbox()) -> non_neg_integer().
 bytes(Receiver, #outbox{unsent = Unsent}) ->

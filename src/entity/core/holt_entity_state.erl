@@ -9,6 +9,7 @@
 -export([open/2, restore/4, is_restored/1, is_stored/1, is_untidy/1, is_needless/2, row/1]).
 -export([value/1, set_value/2, alarm/1, set_alarm/4, change/3, clear/1, fill/3]).
 -export([reserved/1, removed/1, encode/5, encode_again/5, stored_due/1, mark_untidy/1]).
+-export([surely_fits/2]).
 -export([receipt/2, remember/3, forget/3, outbox/1, set_outbox/2, inbox/1, set_inbox/2]).
 
 -export_type([state/0]).
@@ -149,18 +150,28 @@ encode(Receipts, Id, Now, #{expire_ms := ExpireMs} = Config, State) ->
     end.
 
 -spec fit(holt_entity_row:row(), receipts(), config()) -> {ok, binary()} | {error, too_large()}.
-fit(Row, Receipts, #{state_bytes_max := Max, row_bytes_max := RowMax}) ->
-    Bare = holt_entity_row:without_casts(Row),
-    case holt_entity_receipts:encode(Row, Receipts, Max) of
-        {ok, Data} ->
-            {ok, Data};
-        {too_large, RowBytes} ->
-            case holt_entity_receipts:encode(Bare, Receipts, Max) of
-                {ok, _} when RowBytes > RowMax -> {error, {backlog_too_large, RowBytes, RowMax}};
-                {ok, _} -> {ok, _} = holt_entity_receipts:encode(Row, Receipts, RowMax);
-                {too_large, Bytes} -> {error, {state_too_large, Bytes, Max}}
-            end
+fit(#{outbox := Outbox} = Row, Receipts, #{state_bytes_max := Max} = Config) ->
+    MayFit = holt_entity_outbox:bytes(Outbox) < Max,
+    case MayFit andalso holt_entity_receipts:encode(Row, Receipts, Max) of
+        {ok, Data} -> {ok, Data};
+        _Larger -> fit_with_casts(Row, Receipts, Config)
     end.
+
+-spec fit_with_casts(holt_entity_row:row(), receipts(), config()) ->
+    {ok, binary()} | {error, too_large()}.
+fit_with_casts(Row, Receipts, #{state_bytes_max := Max, row_bytes_max := RowMax}) ->
+    Bare = holt_entity_receipts:encode(holt_entity_row:without_casts(Row), Receipts, Max),
+    case {Bare, holt_entity_receipts:encode(Row, Receipts, RowMax)} of
+        {{too_large, Bytes}, _} -> {error, {state_too_large, Bytes, Max}};
+        {_, {too_large, Bytes}} -> {error, {backlog_too_large, Bytes, RowMax}};
+        {_, {ok, Data}} -> {ok, Data}
+    end.
+
+%% @doc Returns true only if the row is within both limits, without encoding its casts.
+-spec surely_fits(config(), state()) -> boolean().
+surely_fits(#{state_bytes_max := Max, row_bytes_max := RowMax}, #state{row = Row}) ->
+    Bare = holt_entity_receipts:encode(holt_entity_row:without_casts(Row), #{}, Max),
+    element(1, Bare) =:= ok andalso erlang:external_size(Row) =< RowMax.
 
 %% @doc Returns the row to write when only these receipts have been added.  Its size is then no
 %% reason to fail: it may have been written under a larger `state_bytes_max'.

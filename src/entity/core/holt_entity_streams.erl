@@ -19,7 +19,7 @@
 -export([new/0]).
 %% The receiver
 -export([enqueue/2, begin_turn/1, has_turn/1, next_delivery/1, take_deliveries/1]).
--export([admit/2, repeat/3, audit/2, audited/1, is_busy/1]).
+-export([admit/2, repeat/3, gather/2, write_gathered/2, audit/2, audited/1, is_busy/1]).
 %% The sender
 -export([resume/1, report/2, tidy/4, answer_audit/4, moving_bytes/1]).
 -export([throttle/1, unthrottle/1, hold/1, stalled/1]).
@@ -55,6 +55,8 @@
     %% Each courier has at most one.
     deliveries = queue:new() :: queue:queue(#request{}),
     turn = none :: none | requested | {until, Ms :: integer()},
+    %% The value from before those results of the current batch that have yet to be written.
+    gathered = none :: {Before :: term()} | none,
     audit = none :: none | running | {ended, Ms :: integer()},
     %% `leaving': the entity is about to stop, and postpones nothing.
     throttle = off :: off | on | {waiting, Bytes :: pos_integer()} | leaving,
@@ -167,6 +169,29 @@ repeat(Reply, Request, #machine{config = #{is_postgres := IsPostgres}} = Machine
         true -> holt_entity_effects:answer(Waiters, [], Request, Machine);
         false -> save_again(Waiters, [], Request, Machine)
     end.
+
+%% @doc Takes the result of a stored cast without writing it.  {@link write_gathered/2} must follow
+%% before the batch is answered.
+-spec gather(holt_entity_state:state(), #machine{}) -> #machine{}.
+gather(Next, #machine{state = State, streams = #streams{gathered = none} = Streams} = Machine) ->
+    Before = holt_entity_state:value(State),
+    Machine#machine{state = Next, streams = Streams#streams{gathered = {Before}}};
+gather(Next, Machine) ->
+    Machine#machine{state = Next}.
+
+-spec write_gathered(#request{}, #machine{}) -> #machine{}.
+write_gathered(_Request, #machine{streams = #streams{gathered = none}} = Machine) ->
+    Machine;
+write_gathered(Request, #machine{state = State, streams = Streams, now = Now} = Machine) ->
+    #machine{config = Config, id = Id} = Machine,
+    {Before} = Streams#streams.gathered,
+    {ok, Data, Due, Next} = holt_entity_state:encode_again(#{}, Id, Now#now.unix_ms, Config, State),
+    Unwritten = Machine#machine{
+        state = holt_entity_state:set_value(Before, State),
+        streams = Streams#streams{gathered = none}
+    },
+    Job = holt_entity_effects:job(Request, Machine),
+    holt_entity_effects:save({Data, Due, Next}, Job, [], Unwritten).
 
 %% @doc Starts an audit, unless there is nothing to ask or the last one was too recent.
 -spec audit(usual | urgent, #machine{}) -> #machine{}.

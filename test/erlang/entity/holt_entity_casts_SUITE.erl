@@ -44,6 +44,7 @@ all() ->
         casts_outlast_a_long_outage,
         late_delivery_finds_no_row_and_is_not_applied,
         casts_to_itself_drain_a_full_row,
+        long_backlog_is_encoded_once_per_batch,
         continuations_and_messages_wait_for_room,
         stop_lets_a_waiting_continuation_finish,
         stopping_receiver_forgets_its_streams,
@@ -456,6 +457,17 @@ casts_to_itself_drain_a_full_row(Config) ->
     ok = call(a, pay(lists:duplicate(200, a), Row)),
     await_equal(#{500 => 200}, fun() -> call(total, get) end),
     settle(Config, a).
+
+long_backlog_is_encoded_once_per_batch(_Config) ->
+    start(#{}),
+    #{} = call(a, get),
+    Encode = {holt_entity_state, encode, 5},
+    1 = erlang:trace_pattern(Encode, true, [call_count]),
+    ok = call(a, pay(lists:duplicate(2000, a), {add, binary:copy(<<"x">>, 500)})),
+    await_equal([1, 2000], fun() -> lists:sort(maps:values(call(a, get))) end),
+    {call_count, Count} = erlang:trace_info(Encode, call_count),
+    1 = erlang:trace_pattern(Encode, false, [call_count]),
+    ?assert(Count < 1000, Count).
 
 continuations_and_messages_wait_for_room(Config) ->
     start(#{state_bytes_max => 20000}),

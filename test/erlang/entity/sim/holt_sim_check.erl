@@ -100,10 +100,32 @@ concluded(#{id := Id, callback := Callback} = Run, Copy, Effects) ->
         [] ->
             #{amount := Amount, deletes := Deletes, owes := Owes} = Run,
             update({owed, Copy}, [], fun(Owed) -> Owed ++ Owes end),
-            MustWrite = Amount > 0 orelse Deletes orelse get({sent, Id}) =/= undefined,
-            ensure(not MustWrite orelse Writes =/= [], {result_dropped, Id}),
-            MustWrite andalso carry(Copy, hd(Writes), {run, Run})
+            accepted(Run, Amount > 0 orelse Deletes, Writes, Copy)
     end.
+
+%% The results of stored casts may share a later write, whose inbox shows them.
+accepted(#{id := Id} = Run, HasChanged, Writes, Copy) ->
+    case get({sent, Id}) of
+        undefined ->
+            ensure(not HasChanged orelse Writes =/= [], {result_dropped, Id}),
+            HasChanged andalso carry(Copy, hd(Writes), {run, Run});
+        _Stored ->
+            update({gathered, Copy}, [], fun(Runs) -> Runs ++ [Run] end)
+    end.
+
+carry_gathered(Copy, #job{number = Number, operation = {save, Data, _}}) ->
+    IsInRow = fun(#{id := Id}) ->
+        {Stream, Position} = get({source, Id}),
+        case holt_entity_inbox:admit(Stream, none, 1, map_get(inbox, decode(Data))) of
+            {ok, Last} -> Last >= Position;
+            _NoRecord -> false
+        end
+    end,
+    {Written, Later} = lists:splitwith(IsInRow, fetch({gathered, Copy}, [])),
+    put({gathered, Copy}, Later),
+    [carry(Copy, Number, {run, Run}) || Run <- Written];
+carry_gathered(_Copy, _Job) ->
+    ok.
 
 is_failure({failed, _}) -> true;
 is_failure({alarm_failed, _, _}) -> true;
@@ -116,6 +138,7 @@ carry(Copy, Number, Item) ->
     update({carried, Copy}, [], fun(Items) -> Items ++ [{Number, Item}] end).
 
 effect({store, #job{number = Number, operation = Operation} = Job, Releases}, Copy, Entity) ->
+    carry_gathered(Copy, Job),
     Casts = [
         {element(1, binary_to_term(Cast)), {Entity, Receiver}}
      || {_, {parcel, #{receiver := {_, Receiver}, casts := Stored}}} <- Releases, Cast <- Stored
@@ -132,6 +155,7 @@ effect({emit, {failed, Why}}, Copy, _Entity) ->
 effect({emit, {alarm_failed, _, _}}, _Copy, _Entity) ->
     put(has_failed_alarm, true);
 effect({exit, _}, Copy, _Entity) ->
+    ensure(fetch({gathered, Copy}, []) =:= [], {result_dropped, Copy}),
     Owed = fetch({owed, Copy}, []),
     ensure(Owed =:= [] orelse get({has_failed, Copy}) =:= true, {continuation_or_cast_lost, Owed});
 effect(_Other, _Copy, _Entity) ->
