@@ -366,6 +366,7 @@ instance({Type, _Id}) ->
     Type.
 
 %% The store is down or another copy has the row, or the entity has no room for what the casts do.
+%% They may also have spent their time behind another request that waited for the store.
 -spec is_outage(address(), Why :: term()) -> boolean().
 is_outage(Entity, {outcome_unknown, Why}) ->
     is_outage(Entity, Why);
@@ -375,7 +376,7 @@ is_outage({Type, _Id}, {store_error, Reason}) ->
         {invalid, _} -> false
     end;
 is_outage(_Entity, Why) ->
-    Why =:= fenced orelse Why =:= overloaded.
+    lists:member(Why, [fenced, overloaded, timeout]).
 
 -spec recast(address(), term()) -> {module(), atom(), [term()]}.
 recast({Type, Id}, Message) ->

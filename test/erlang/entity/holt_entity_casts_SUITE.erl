@@ -420,7 +420,7 @@ casts_outlast_a_long_outage(_Config) ->
             exit(Courier, {result, {exit, Why}}),
             await_equal(1, fun() -> length(Couriers() -- [Courier]) end)
         end
-     || Why <- [{outcome_unknown, Closed}, Closed]
+     || Why <- [{outcome_unknown, Closed}, Closed, timeout]
     ],
     ok = holt_ct_postgres:fault(none),
     ?assertEqual(#{n => 3}, holt_entity:call(?E, a, get, ?RETRY)).
