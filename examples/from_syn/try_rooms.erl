@@ -38,6 +38,8 @@ run() ->
     {ok, Quiet} = rooms(A, open, [bar, 3]),
     {ok, Crowded} = rooms(B, open, [bar, 7]),
     ok = holt_test:heal(),
+    %% Lookups show the newer room even before the resolver has decided, so wait for the loser.
+    await(fun() -> loser(A, bar) =:= Quiet end),
     [await(fun() -> rooms(Node, pid, [bar]) =:= Crowded end) || Node <- [A, B]],
     true = holt_test:call(A, erlang, is_process_alive, [Quiet]),
     io:format("of two bars the one with seven guests has stayed; the other lives on, unnamed~n"),
@@ -54,6 +56,12 @@ run() ->
 
 rooms(Node, Function, Arguments) ->
     holt_test:call(Node, rooms, Function, Arguments).
+
+loser(Node, Name) ->
+    case holt_test:call(Node, holt_registry, explain, [rooms, Name]) of
+        #{last_conflict := #{lost := Pid}} -> Pid;
+        #{last_conflict := none} -> undefined
+    end.
 
 told(Node) ->
     holt_test:call(Node, rooms_events, all, []).
