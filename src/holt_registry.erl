@@ -387,7 +387,8 @@ standby(Registry, Key) ->
 %% holder goes.
 %%
 %% If the key is free, the caller gets it at once. Of several standbys, the oldest is first. A
-%% standby receives no message when it takes over; use {@link subscribe/3} for that.
+%% standby takes over just after the holder's exit, so a lookup in between finds nobody. It receives
+%% no message; use {@link subscribe/3} or {@link await/3} for that.
 %%
 %% Returns `ok', or an error as for {@link register/3}. {@link unregister/2} removes only the
 %% holder. To withdraw, the standby calls {@link unregister_name/1}.
@@ -401,7 +402,7 @@ standby(Registry, Key) ->
 %%   5> holt_registry:whereis_name({doc_standby, leader}) =:= Worker.
 %%   true
 %%   6> gen_event:stop(Worker).
-%%   7> holt_registry:lookup(doc_standby, leader) =:= [{self(), second}].
+%%   7> holt_registry:await(doc_standby, leader, 5000) =:= {self(), second}.
 %%   true
 %% '''
 -spec standby(registry(), key(), value()) -> ok | {error, refusal()}.
