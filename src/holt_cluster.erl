@@ -75,6 +75,7 @@
     | {restarting, Instance :: atom()}
     | {not_synchronized, Instance :: atom(), [node()]}
     | {admitting_voter, Instance :: atom()}
+    | {no_store, EntityType :: module(), Reason :: term()}
     | {too_few_members, Found :: pos_integer(), Required :: pos_integer()}.
 %% A reason why this node is not ready; see {@link readiness/1}.
 
@@ -349,7 +350,7 @@ leave(Instance) ->
 
 -spec leave_part(atom()) -> ok | {error, timeout | no_instance}.
 leave_part(Instance) ->
-    ok = holt_scheduler:hand_over(Instance),
+    ok = holt_entity_children:hand_over(Instance, evacuate),
     ok = holt_causal:flush(Instance, pause),
     Left = holt_replica:change_members(Instance, leave),
     %% For when it is back.
@@ -427,7 +428,7 @@ attributes(Supervisor) ->
 -spec attributes(Supervisor :: atom(), new_attributes()) -> ok.
 attributes(Supervisor, Attributes) ->
     Name = holt_parts:supervisor(Supervisor),
-    ?ANSWER(holt_attributes:set(Name, Attributes), [Supervisor, Attributes]).
+    ?ANSWER(holt_entity_children:set_attributes(Name, Attributes), [Supervisor, Attributes]).
 
 %% @doc Waits until this node's member has synchronized with the cluster.
 %%
@@ -533,6 +534,8 @@ readiness() ->
 %% <li>`{restarting, Instance}': the instance is starting, or has crashed.</li>
 %% <li>`{not_synchronized, Instance, Nodes}': the data of these nodes has yet to arrive.</li>
 %% <li>`{admitting_voter, Instance}': a new member has yet to get its vote.</li>
+%% <li>`{no_store, Type, Reason}': an entity type has never reached its store from this node, or
+%%     has lost it while other nodes have it.</li>
 %% <li>`{too_few_members, Found, Required}': see the option `members'.</li>
 %% </ul>
 -spec readiness(readiness_options()) -> ok | {error, [not_ready(), ...]}.

@@ -182,13 +182,13 @@ whereis_or_register_name(Instance, Name, M, F, A, Timeout) ->
 %% If holt started the process, it leaves its groups and is no longer moved or restarted.
 -spec unregister_name(instance(), name()) -> ok | {error, term()}.
 unregister_name(Instance, Name) ->
-    ?WITH_PARTS(holt_names_write:unregister(Parts, Name, #{}), [Instance, Name]).
+    ?WITH_PARTS(remove_name(Parts, Name, #{}), [Instance, Name]).
 
 %% @doc Removes a name as {@link unregister_name/2} does. With `stop => true', a process that holt
 %% started is stopped.
 -spec unregister_name(instance(), name(), options()) -> ok | {error, term()}.
 unregister_name(Instance, Name, Options) ->
-    ?WITH_PARTS(holt_names_write:unregister(Parts, Name, Options), [Instance, Name, Options]).
+    ?WITH_PARTS(remove_name(Parts, Name, Options), [Instance, Name, Options]).
 
 %% @doc Returns the pid of `Name' from the local replica, or `undefined'.
 %%
@@ -292,12 +292,18 @@ handoff(Instance, Name, State) ->
 %% {@link holt_supervisor:move/3} describes the handoff and the errors.
 -spec move(instance(), name(), node()) -> started().
 move(Instance, Name, Node) ->
-    ?WITH_PARTS(holt_moves:move(map_get(supervisor, Parts), Name, Node), [Instance, Name, Node]).
+    ?WITH_PARTS(
+        holt_entity_children:move(map_get(supervisor, Parts), Name, Node),
+        [Instance, Name, Node]
+    ).
 
 %% @doc Plans or runs a rebalance as {@link rebalance/3} does, with the default options.
 -spec rebalance(instance(), plan | run) -> holt_supervisor:rebalanced().
 rebalance(Instance, Mode) ->
-    ?WITH_PARTS(holt_moves:rebalance(map_get(supervisor, Parts), Mode, #{}), [Instance, Mode]).
+    ?WITH_PARTS(
+        holt_entity_children:rebalance(map_get(supervisor, Parts), Mode, #{}),
+        [Instance, Mode]
+    ).
 
 %% @doc Plans or runs the moves that bring all processes to the nodes that own their names.
 %%
@@ -305,7 +311,7 @@ rebalance(Instance, Mode) ->
 -spec rebalance(instance(), plan | run, options()) -> holt_supervisor:rebalanced().
 rebalance(Instance, Mode, Options) ->
     ?WITH_PARTS(
-        holt_moves:rebalance(map_get(supervisor, Parts), Mode, Options),
+        holt_entity_children:rebalance(map_get(supervisor, Parts), Mode, Options),
         [Instance, Mode, Options]
     ).
 
@@ -314,7 +320,7 @@ rebalance(Instance, Mode, Options) ->
 %% Call it before stopping a local supervisor that such processes run under. Returns `ok'.
 -spec drain(instance()) -> ok.
 drain(Instance) ->
-    ?WITH_PARTS(holt_scheduler:hand_over(map_get(supervisor, Parts), drain), [Instance]).
+    ?WITH_PARTS(holt_entity_children:hand_over(map_get(supervisor, Parts), drain), [Instance]).
 
 %% @doc Returns the name of the underlying {@link holt_supervisor}, whose child ids are the process
 %% names.
@@ -363,6 +369,15 @@ find_or_start(#{registry := Registry} = Parts, Name, Start, Timeout) ->
         true -> {ok, Found};
         {error, {already_registered, Pid}} -> {ok, Pid};
         Result -> Result
+    end.
+
+%% An entity cannot live on without its name.
+-spec remove_name(holt_named:settings(), name(), Options :: term()) ->
+    ok | {error, term()} | invalid().
+remove_name(#{supervisor := Sup} = Parts, Name, Options) ->
+    case holt_entity_children:find(Sup, Name) of
+        {ok, Name, Pid} -> holt_entity_children:passivate(Sup, Name, Pid);
+        _ -> holt_names_write:unregister(Parts, Name, Options)
     end.
 
 -spec list(holt_named:settings()) -> [{name(), pid()}] | invalid().

@@ -2,9 +2,10 @@
 %% @doc Stores entities in a replicated map. This is the default store, and it takes no options.
 %%
 %% Every node of the entity type holds all states in memory. A save returns once a second member
-%% has it, or at once on a node that is alone. The state survives the crash of one node at a time
-%% and rolling deploys. A netsplit or a frozen node can lose acknowledged changes, and stopping all
-%% nodes loses everything; use {@link holt_store_postgres} where that matters.
+%% has it, or at once on a node that is alone or whose peers are still receiving the map. The state
+%% survives the crash of one node at a time and rolling deploys. A netsplit or a frozen node can
+%% lose acknowledged changes, and stopping all nodes loses everything; use
+%% {@link holt_store_postgres} where that matters.
 %%
 %% When nodes that were not connected have each created a state for one id, the state created first
 %% stays, unless it was deleted. The changes to the other are discarded, logged and counted.
@@ -17,7 +18,7 @@
 -behaviour(holt_store).
 
 -export([init/2, child_specs/1, acquire/3, save/5, renew/4, delete/3, due/4, release/1]).
--export([list/3, peek/2, start_link/1]).
+-export([list/3, peek/2, start_link/1, is_complete/1]).
 
 %% An entry is `Key => {Token, Due, Data}'.  Each save issues a new token, so a copy is fenced as
 %% soon as another copy's write has reached its node.
@@ -31,6 +32,7 @@
 }.
 
 -define(RELEASE_MS, 1000).
+-define(SLICE_MS, 100).
 
 %% @private
 -spec init(map(), holt_store:context()) -> {ok, handle()} | {error, holt_store:refusal()}.
@@ -83,8 +85,8 @@ start_link(#{name := Name, options := Options}) ->
 %% @private
 -spec acquire(handle(), holt_store:key(), none) ->
     {ok, holt_store:token(), binary() | none} | {error, term()}.
-acquire(#{name := Name, supervisor := Sup, conflicts := Conflicts} = Handle, Key, none) ->
-    case await(fun() -> is_complete(Name, Sup) end, Handle) of
+acquire(#{conflicts := Conflicts} = Handle, Key, none) ->
+    case await(fun() -> is_complete(Handle) end, Handle) of
         ok ->
             ok = holt_store_map_conflicts:catch_up(Conflicts),
             read(Handle, Key);
@@ -102,9 +104,10 @@ await(IsSynchronized, #{timeout := Ms}) ->
     end,
     holt_deadline:poll(Try, holt_deadline:new(Ms * 9 div 10), {error, not_synchronized}).
 
-%% A node that has just joined may be given entities before its map has their states.
--spec is_complete(Map :: atom(), Supervisor :: atom()) -> boolean().
-is_complete(Name, Sup) ->
+%% @private
+%% Returns whether this node's map has the states of the members that it has met.
+-spec is_complete(handle()) -> boolean().
+is_complete(#{name := Name, supervisor := Sup}) ->
     Met = [Node || Members <- [holt_nif:members(Name)], is_list(Members), {_, Node} <- Members],
     Missing = [Node || {_, Node} <- holt_placement:takers(Sup), not lists:member(Node, Met)],
     (Missing =:= [] orelse length(Met) > 1) andalso holt_nif:restoring(Name) =:= 0.
@@ -191,11 +194,8 @@ write(Handle, Key, Token, Write) ->
     end.
 
 -spec replicate(Written :: ok | {error, term()}, handle()) -> ok | {error, term()}.
-replicate(ok, #{name := Name, timeout := Ms}) ->
-    case holt_crdt:await_replication(Name, Ms) of
-        {error, no_peers} -> ok;
-        Result -> Result
-    end;
+replicate(ok, #{timeout := Ms} = Handle) ->
+    await_copies(one, Handle, Ms);
 replicate(Error, _Handle) ->
     Error.
 
@@ -208,9 +208,9 @@ due(#{conflicts := Conflicts}, Now, After, Max) ->
 %% @private
 -spec list(handle(), holt_store:key(), pos_integer()) ->
     {ok, [{holt_store:key(), holt_store:due()}]} | {error, term()}.
-list(#{name := Name, supervisor := Sup, conflicts := Conflicts} = Handle, After, Max) ->
+list(#{conflicts := Conflicts} = Handle, After, Max) ->
     Read = fun(Index) -> holt_store_map_index:list(After, Max, Index) end,
-    case await(fun() -> is_complete(Name, Sup) end, Handle) of
+    case await(fun() -> is_complete(Handle) end, Handle) of
         ok -> {ok, holt_store_map_conflicts:read_index(Conflicts, Read)};
         Error -> Error
     end.
@@ -227,5 +227,35 @@ peek(Handle, Key) ->
 %% @private
 %% A save has reached one other member, and the next activation may be on any.
 -spec release(handle()) -> ok | {error, term()}.
-release(#{name := Name}) ->
-    holt_replica:barrier(Name, ?RELEASE_MS).
+release(Handle) ->
+    await_copies(all, Handle, ?RELEASE_MS).
+
+-spec await_copies(one | all, handle(), Ms :: pos_integer()) -> ok | {error, timeout}.
+await_copies(Whom, #{name := Name} = Handle, Ms) ->
+    {_Actor, Seq} = holt_nif:version(Name),
+    await_copies(Whom, Seq, Handle, holt_deadline:new(Ms)).
+
+%% A peer may turn out to be a joiner during the wait, which therefore goes in slices.
+-spec await_copies(one | all, holt_nif:seq(), handle(), holt_deadline:deadline()) ->
+    ok | {error, timeout}.
+await_copies(Whom, Seq, #{name := Name} = Handle, Deadline) ->
+    case {has_copies(Whom, holt_nif:acks(Name, Seq), Handle), holt_deadline:left(Deadline)} of
+        {true, _} ->
+            ok;
+        {false, 0} ->
+            {error, timeout};
+        {false, Ms} ->
+            _ = holt_replica:await_acks(Name, Seq, Whom, min(Ms, ?SLICE_MS)),
+            await_copies(Whom, Seq, Handle, Deadline)
+    end.
+
+%% A joiner acknowledges nothing until it has the whole map.  Before it starts an entity it gets the
+%% writes that have not waited for it (holt_entity_sync).
+-spec has_copies(one | all, {Peers :: integer(), Acked :: integer()}, handle()) -> boolean().
+has_copies(_Whom, {Peers, Peers}, _Handle) when is_integer(Peers) ->
+    true;
+has_copies(one, {_Peers, Acked}, _Handle) when is_integer(Acked), Acked > 0 ->
+    true;
+has_copies(_Whom, {Peers, Acked}, #{supervisor := Sup}) when is_integer(Peers) ->
+    Statuses = maps:values(maps:remove(node(), holt_attributes:statuses(Sup))),
+    Acked >= Peers - length([Status || Status <- Statuses, Status =:= withheld]).

@@ -300,10 +300,12 @@ called_supervisor(Sup) ->
 -spec do_call(atom(), Child :: term(), term(), holt_remote:timeout_ms()) -> holt_target:result().
 do_call(Name, {via, Module, Via}, Request, Ms) ->
     holt_target_process:call({via, Name, Module, Via}, Request, Ms);
-do_call(Name, Pid, Request, Ms) when is_pid(Pid) ->
-    call_pid(Name, Pid, Request, Ms);
-do_call(Name, Id, Request, Ms) ->
-    holt_target_process:call({child, Name, Id}, Request, Ms).
+do_call(Name, Child, Request, Ms) ->
+    case holt_entity_children:find(Name, Child) of
+        {ok, Id, _Pid} -> holt_entity_children:call(Name, Id, Request, Ms);
+        error when is_pid(Child) -> call_pid(Name, Child, Request, Ms);
+        error -> holt_target_process:call({child, Name, Child}, Request, Ms)
+    end.
 
 %% A registry shows a pid while the first start runs, and the child has a record only after that.
 -spec call_pid(atom(), pid(), term(), holt_remote:timeout_ms()) -> holt_target:result().
@@ -507,7 +509,9 @@ explain(Sup, Child) ->
 %% </ul>
 -spec move(supervisor(), pid() | Id :: term(), node()) -> {ok, pid()} | {error, Reason :: term()}.
 move(Sup, Child, Node) ->
-    Move = fun(Name) -> by_id(Name, Child, fun(Id) -> holt_moves:move(Name, Id, Node) end) end,
+    Move = fun(Name) ->
+        by_id(Name, Child, fun(Id) -> holt_entity_children:move(Name, Id, Node) end)
+    end,
     ?ANSWER(on(Sup, move, [Child, Node], Move), [Sup, Child, Node]).
 
 %% @equiv rebalance(Sup, Mode, #{})
@@ -535,7 +539,7 @@ rebalance(Sup, Mode) ->
 %% '''
 -spec rebalance(supervisor(), plan | run, options()) -> rebalanced().
 rebalance(Sup, Mode, Options) ->
-    Rebalance = fun(Name) -> holt_moves:rebalance(Name, Mode, Options) end,
+    Rebalance = fun(Name) -> holt_entity_children:rebalance(Name, Mode, Options) end,
     ?ANSWER(on(Sup, rebalance, [Mode, Options], Rebalance), [Sup, Mode, Options]).
 
 %%--------------------------------------------------------------------
@@ -630,7 +634,11 @@ start_here(Name, _Id, Child, Config) ->
 
 -spec give(atom(), Function :: atom(), pid() | term(), holt_orders:order()) -> term().
 give(Name, Function, Child, Order) ->
-    holt_upgrade:forward(Name, Function, Child, fun() -> give(Name, Child, Order) end).
+    case holt_entity_children:find(Name, Child) of
+        {ok, Id, Pid} when Order =:= stop -> holt_entity_children:passivate(Name, Id, Pid);
+        {ok, _Id, _Pid} -> {error, running};
+        error -> holt_upgrade:forward(Name, Function, Child, fun() -> give(Name, Child, Order) end)
+    end.
 
 %% A request by id follows the child if it moves or fails over meanwhile.
 -spec give(atom(), pid() | term(), holt_orders:order()) -> term().
@@ -677,7 +685,7 @@ with_old(Function, Read) ->
 -spec children(atom()) -> [child()] | holt_nif:invalid().
 children(Name) ->
     Add = fun(Id, State, Value, List) -> [child(Name, Id, State, Value) | List] end,
-    holt_child:fold(Name, Add, []).
+    holt_child:fold(Name, Add, holt_entity_children:list(Name)).
 
 -spec with_missing(atom()) -> {[child()], [node()]} | holt_nif:invalid().
 with_missing(Name) ->
@@ -689,7 +697,7 @@ with_missing(Name) ->
             end,
         {[child(Name, Id, State, Value) | Children], More}
     end,
-    case holt_child:fold(Name, Add, {[], #{}}) of
+    case holt_child:fold(Name, Add, {holt_entity_children:list(Name), #{}}) of
         {invalid, Cause} -> {invalid, Cause};
         {Children, Missing} -> {Children, maps:keys(Missing)}
     end.
@@ -708,7 +716,9 @@ count(Name) ->
             specs := Specs + 1, active := Active + length([Pid || is_pid(Pid)]), Kind := Count + 1
         }
     end,
-    holt_child:fold(Name, Add, #{specs => 0, active => 0, supervisors => 0, workers => 0}).
+    Entities = holt_entity_children:count(Name),
+    OfEntities = #{specs => Entities, active => Entities, supervisors => 0, workers => Entities},
+    holt_child:fold(Name, Add, OfEntities).
 
 -spec child(atom(), term(), holt_nif:child_state(), binary()) -> child().
 child(Name, Id, State, Value) ->
@@ -738,7 +748,7 @@ unless_lost(Name, Id, Pid) ->
 
 -spec by_id(atom(), pid() | term(), fun((Id :: term()) -> term())) -> term().
 by_id(Name, Pid, Do) when is_pid(Pid) ->
-    case holt_child_id:id_of(Name, Pid) of
+    case holt_entity_children:id_of(Name, Pid) of
         {ok, Id} -> Do(Id);
         Error -> Error
     end;
@@ -769,7 +779,7 @@ do_drain(Name, Options) ->
     case holt_options:merge(Options, #{timeout => ?DRAIN_MS}) of
         {ok, #{timeout := Timeout} = All} when map_size(All) =:= 1 ->
             case holt_nif:children_tune(Name, weight, 0) of
-                ok -> drained(await(Name, drained, Timeout), Name);
+                ok -> drained(await_drained(Name, Timeout), Name);
                 Invalid -> Invalid
             end;
         {ok, All} ->
@@ -779,15 +789,24 @@ do_drain(Name, Options) ->
     end.
 
 %% Those who have got them know that.
+-spec await_drained(atom(), Timeout :: term()) ->
+    ok | {error, timeout} | holt_nif:invalid() | {invalid, not_a_timeout}.
+await_drained(Name, Timeout) ->
+    Began = holt_deadline:new(0),
+    case await(Name, drained, Timeout) of
+        ok -> holt_entity_children:drain(Name, Began + holt_deadline:timeout_ms(Timeout));
+        Failure -> Failure
+    end.
+
 -spec drained(Answer, atom()) -> Answer | {error, {left, pos_integer()}}.
 drained(ok, Name) ->
     _ = holt_replica:barrier(Name, ?BARRIER_MS),
     ok;
 drained({error, timeout}, Name) ->
-    case holt_nif:children_count(Name) of
-        {_, 0} -> ok;
-        {_, Left} when is_integer(Left) -> {error, {left, Left}};
-        Invalid -> Invalid
+    case {holt_nif:children_count(Name), holt_entity_children:count_local(Name)} of
+        {{invalid, Cause}, _} -> {invalid, Cause};
+        {{_, 0}, 0} -> ok;
+        {{_, Children}, Entities} -> {error, {left, Children + Entities}}
     end;
 drained(Invalid, _Name) ->
     Invalid.

@@ -4,15 +4,23 @@
 %%
 %% The native code has a weight for each, and bytes that it does not read.  These are what the user
 %% has said, the weight too: a member that is drained weighs 0, and gets its own weight back.
+%%
+%% The bytes are the term `{Weight, Labels}'.  A member of an entity type has `{Weight, Status}' in
+%% the place of the weight, which releases up to 0.4.0 read only from their own bytes.
 -module(holt_attributes).
 
 -export([parse/1, set/2, begin_with/2, restore/1, all/1, takes_children/1]).
+-export([given_weight/1, set_status/2, status/1, status_of/2, statuses/1]).
+
+-export_type([status/0]).
 
 %% HOLT_LABELS_BYTES_MAX of include/holt/children.h, less what stands around them.
 -define(LABELS_BYTES_MAX, 1000).
 -define(WEIGHT_MAX, 16#ffffffff).
 
 -type said() :: #{weight => non_neg_integer(), labels => map()}.
+%% See holt_entity_hosting.
+-type status() :: able | unable | withheld | none.
 
 %% @doc Check what a user says.
 -spec parse(term()) -> {ok, said()} | {error, holt_options:cause()}.
@@ -43,8 +51,8 @@ set(Name, Attributes) ->
     case parse(Attributes) of
         {ok, Said} ->
             {_, Before} = own(Name),
-            #{weight := Weight, labels := Labels} = maps:merge(decode(Before), Said),
-            case holt_nif:children_tune(Name, labels, term_to_binary({Weight, Labels})) of
+            #{weight := Weight} = All = maps:merge(decode(Before), Said),
+            case holt_nif:children_tune(Name, labels, encode(All, status(Before))) of
                 ok when is_map_key(weight, Said) -> holt_nif:children_tune(Name, weight, Weight);
                 Answer -> Answer
             end;
@@ -63,9 +71,41 @@ begin_with(Name, Attributes) ->
 %% @doc If it is a supervisor, and was drained, it takes its share again.
 -spec restore(Name :: atom()) -> ok.
 restore(Name) ->
-    {_, Said} = own(Name),
-    _ = holt_nif:children_tune(Name, weight, maps:get(weight, decode(Said))),
+    _ = holt_nif:children_tune(Name, weight, given_weight(Name)),
     ok.
+
+%% @doc Returns the weight that this member has unless it is drained.
+-spec given_weight(Name :: atom()) -> non_neg_integer().
+given_weight(Name) ->
+    {_, Said} = own(Name),
+    map_get(weight, decode(Said)).
+
+-spec set_status(Name :: atom(), status()) -> ok | holt_nif:invalid().
+set_status(Name, Status) ->
+    {_, Said} = own(Name),
+    holt_nif:children_tune(Name, labels, encode(decode(Said), Status)).
+
+%% @doc Returns the status in a member's bytes.
+-spec status(Said :: binary()) -> status().
+status(Said) ->
+    case read(Said) of
+        {{_, Status}, _} when Status =:= able; Status =:= unable; Status =:= withheld -> Status;
+        _ -> none
+    end.
+
+-spec status_of(Name :: atom(), node()) -> status().
+status_of(Name, Node) ->
+    Members = holt_nif:children_members(Name),
+    case is_list(Members) andalso lists:keyfind({Name, Node}, 1, Members) of
+        {_, _, _, Said} -> status(Said);
+        false -> none
+    end.
+
+%% @doc Returns the status of each member that is present.
+-spec statuses(Name :: atom()) -> #{node() => status()}.
+statuses(Name) ->
+    Members = holt_nif:children_members(Name),
+    maps:from_list([{Node, status(Said)} || is_list(Members), {{_, Node}, _, _, Said} <- Members]).
 
 %% @doc Those of all members that are present.
 -spec all(Name :: atom()) ->
@@ -94,14 +134,24 @@ own(Name) ->
         false -> {0, <<>>}
     end.
 
-%% They may be those of a peer.  Who says nonsense has said nothing.
+-spec encode(holt_cluster:attributes(), status()) -> binary().
+encode(#{weight := Weight, labels := Labels}, none) -> term_to_binary({Weight, Labels});
+encode(#{weight := Weight, labels := Labels}, Status) -> term_to_binary({{Weight, Status}, Labels}).
+
 -spec decode(binary()) -> holt_cluster:attributes().
 decode(Said) ->
+    case read(Said) of
+        {{Weight, _Status}, Labels} -> #{weight => Weight, labels => Labels};
+        {Weight, Labels} -> #{weight => Weight, labels => Labels}
+    end.
+
+%% The bytes may be those of a peer.  Invalid ones stand for the defaults.
+-spec read(binary()) -> {term(), Labels :: map()}.
+read(Said) ->
     try
         %% A pair, and so not compressed.
         <<131, 104, 2, _/binary>> = Said,
-        {Weight, #{} = Labels} = binary_to_term(Said),
-        #{weight => Weight, labels => Labels}
+        {_, #{}} = binary_to_term(Said)
     catch
-        error:_ -> #{weight => 1, labels => #{}}
+        error:_ -> {1, #{}}
     end.

@@ -6,7 +6,7 @@
 -export([process_name/1, set_config/1, config/1, find_config/1]).
 %% For keepers and their callers
 -export([at/1, notify/2, static_name/1, notify_static/2, ask/2, offer/5, withdraw/3]).
--export([notify_observer/2]).
+-export([notify_observer/2, host_name/1, notify_host/1]).
 
 -export_type([config/0]).
 
@@ -65,6 +65,17 @@ static_name(Name) ->
 -spec notify_static(Name :: atom(), members | {static, Id :: term()}) -> ok.
 notify_static(Name, Message) ->
     _ = [Pid ! Message || Pid <- [whereis(static_name(Name))], is_pid(Pid)],
+    ok.
+
+%% @doc Returns the registered name of the process that hosts the entities of a type's supervisor.
+-spec host_name(Name :: atom()) -> atom().
+host_name(Name) ->
+    holt_atom:derive("holt.", Name, ".host").
+
+%% @doc Notifies that process, if there is one, that the members or the quorum have changed.
+-spec notify_host(Name :: atom()) -> ok.
+notify_host(Name) ->
+    _ = [Pid ! members || Pid <- [whereis(host_name(Name))], is_pid(Pid)],
     ok.
 
 %% @doc Tells a singleton that its process has exited, or that a keeper is about to end its record.

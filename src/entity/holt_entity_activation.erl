@@ -1,33 +1,216 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Starts the process of an entity for a request.  Runs in the caller.
+%% @doc Starts the process of an entity for a request.  Runs in the caller, which chooses a member
+%% and spawns the process there.  The member may refuse ({@link holt_entity_gate}).
 -module(holt_entity_activation).
 
--export([here/4, elsewhere/3, older_members/3]).
+-export([new/0, here/5, on_this_node/2, await_name/3, elsewhere/3, older_members/3, child/2]).
 
--export_type([failure/0]).
+-export_type([attempts/0, result/0, failure/0]).
 
 -type failure() :: {error, Reason :: term()} | {exit, timeout} | {invalid, holt_error:cause()}.
 
 -define(ASK_MS, 2000).
+%% The members' views of each other agree within this time, except in a partial netsplit.
+-define(AGREE_MS, 1000).
+%% The interval at which the caller looks whether the member has fallen silent.
+-define(SILENT_MS, 500).
+-define(NAME_MS, 1000).
+
+-record(attempts, {
+    %% Until then the caller waits for the views to agree.  Afterwards it goes by its own, and
+    %% passes over the members that have refused.
+    patient_until = none :: holt_deadline:deadline() | none,
+    refusers = [] :: [holt_nif:member()]
+}).
+
+-opaque attempts() :: #attempts{}.
+%% After `named' the local registry shows the entity, or is about to.
+-type result() :: {ok, holt_entity_gate:holder()} | named | {refused, attempts()} | failure().
+-type config() :: holt_entity_config:config().
+-type answer() :: {ok, holt_entity_gate:holder()} | named | holt_entity_gate:refusal() | failure().
+
+-spec new() -> attempts().
+new() ->
+    #attempts{}.
 
 %% @doc Finds or starts an entity through this node's instance of the type.
--spec here(module(), Id :: term(), Avoided :: [holt_nif:member()], holt_deadline:deadline()) ->
-    {ok, pid()} | failure().
-here(Type, Id, Avoided, Deadline) ->
+-spec here(module(), Id :: term(), Avoided, attempts(), holt_deadline:deadline()) -> result() when
+    Avoided :: [holt_nif:member()].
+here(Type, Id, Avoided, Attempts, Deadline) ->
     case {holt_entity_key:encode(Id), holt_parts:settings(Type)} of
-        {{invalid, Cause}, _} ->
-            {invalid, Cause};
-        {_, {invalid, Cause}} ->
-            {invalid, Cause};
-        {_, Parts} ->
-            Start = {holt_entity_server, start_link, [Type, Id]},
-            Options = #{timeout => holt_deadline:left(Deadline)},
-            case holt_names_write:start(Parts, Id, Start, Options, Avoided) of
-                {error, {already_registered, Pid}} -> {ok, Pid};
-                Result -> Result
-            end
+        {{invalid, Cause}, _} -> {invalid, Cause};
+        {_, {invalid, Cause}} -> {invalid, Cause};
+        _ -> activate(holt_entity_config:find(Type), Id, Avoided, Attempts, Deadline)
     end.
+
+-spec activate(config(), term(), [holt_nif:member()], attempts(), holt_deadline:deadline()) ->
+    result().
+activate(Config, Id, Avoided, #attempts{patient_until = Until} = Attempts, Deadline) ->
+    IsPatient = Until =:= none orelse holt_deadline:left(Until) > 0,
+    Skipped = Avoided ++ [Member || not IsPatient, Member <- Attempts#attempts.refusers],
+    case choose(Config, Id, Skipped, Deadline) of
+        {ok, Member} ->
+            Check = check(IsPatient, Config, Skipped),
+            answered(start(Member, Config, Id, Check, Skipped, Deadline), Member, Attempts);
+        {error, no_node_available} when Skipped =/= Avoided ->
+            {refused, Attempts#attempts{refusers = []}};
+        {error, no_quorum} ->
+            {error, no_node_available};
+        Failure ->
+            Failure
+    end.
+
+-spec answered(answer(), holt_nif:member(), attempts()) -> result().
+answered(Refusal, Member, #attempts{patient_until = none} = Attempts) when
+    Refusal =:= closed; Refusal =:= pending; Refusal =:= not_first
+->
+    answered(Refusal, Member, Attempts#attempts{patient_until = holt_deadline:new(?AGREE_MS)});
+answered(closed, Member, #attempts{refusers = Refusers} = Attempts) ->
+    {refused, Attempts#attempts{refusers = lists:usort([Member | Refusers])}};
+answered(Refusal, _Member, Attempts) when Refusal =:= pending; Refusal =:= not_first ->
+    {refused, Attempts};
+answered(Result, _Member, _Attempts) ->
+    Result.
+
+%% `local' has no second choice of its own.
+-spec choose(config(), Id :: term(), Skipped :: [holt_nif:member()], holt_deadline:deadline()) ->
+    {ok, holt_nif:member()} | failure().
+choose(#{name := Type, supervisor := Sup, placement := Placement}, Id, Skipped, Deadline) ->
+    Choose = fun() -> holt_distribution:choose(Sup, Id, child(Type, Id), Skipped) end,
+    case Placement of
+        custom ->
+            case holt_deadline:within(Choose, holt_deadline:left(Deadline)) of
+                {ok, Choice} -> Choice;
+                timeout -> {exit, timeout}
+            end;
+        local ->
+            case holt_attributes:takes_children(Sup) andalso Choose() of
+                {ok, Member} -> {ok, Member};
+                {error, no_quorum} -> {error, no_quorum};
+                _ -> holt_distribution:in_line(Sup, Id, Skipped)
+            end;
+        _BuiltIn ->
+            Choose()
+    end.
+
+%% @doc Returns the child that a placement strategy sees for an entity.
+-spec child(module(), Id :: term()) -> holt_child:child().
+child(Type, Id) ->
+    #{
+        start => {holt_entity_server, start_link, [Type, Id]},
+        restart => temporary,
+        shutdown => 5000,
+        type => worker,
+        modules => [holt_entity_server]
+    }.
+
+%% The choice has passed over the members that seem to have frozen.
+-spec check(IsPatient :: boolean(), config(), [holt_nif:member()]) -> holt_entity_gate:check().
+check(true, #{placement := hash, supervisor := Sup}, Skipped) ->
+    {first, Skipped ++ [{Sup, Node} || Node <- holt_heartbeat:suspects()]};
+check(_IsPatient, _Config, _Skipped) ->
+    any.
+
+-spec start(holt_nif:member(), config(), term(), holt_entity_gate:check(), Skipped, integer()) ->
+    answer()
+when
+    Skipped :: [holt_nif:member()].
+start({_, Node}, #{name := Type}, Id, Check, _Skipped, Deadline) when Node =:= node() ->
+    spawn_on(Node, Type, Id, Check, Deadline);
+start({Sup, Node}, #{name := Type}, Id, Check, Skipped, Deadline) ->
+    case holt_remote:is_linked(Node) andalso holt_attributes:status_of(Sup, Node) of
+        false -> closed;
+        none -> start_as_child(Type, Id, Skipped, Deadline);
+        _ThisRelease -> spawn_on(Node, Type, Id, Check, Deadline)
+    end.
+
+-spec spawn_on(node(), module(), term(), holt_entity_gate:check(), holt_deadline:deadline()) ->
+    answer().
+spawn_on(Node, Type, Id, Check, Deadline) ->
+    Alias = alias([reply]),
+    Options = [{monitor, [{tag, Alias}]}, {reply_tag, Alias}, {reply, error_only}],
+    Arguments = [Type, Id, Check, Alias],
+    Request = spawn_request(Node, holt_entity_server, activate, Arguments, Options),
+    Answer = await_answer(Alias, Node, Deadline),
+    _ = spawn_request_abandon(Request) orelse demonitor(Request),
+    _ = unalias(Alias),
+    ok = flush(Alias),
+    Answer.
+
+-spec await_answer(Alias :: reference(), node(), holt_deadline:deadline()) -> answer().
+await_answer(Alias, Node, Deadline) ->
+    receive
+        {Alias, Answer} -> reachable(Answer);
+        {Alias, _, error, system_limit} -> {error, system_limit};
+        {Alias, _, error, _NoConnection} -> closed;
+        {Alias, _, process, _, _Exit} -> closed
+    after min(?SILENT_MS, holt_deadline:left(Deadline)) ->
+        case {holt_deadline:left(Deadline), holt_remote:is_linked(Node)} of
+            {0, _} -> {exit, timeout};
+            {_, true} -> await_answer(Alias, Node, Deadline);
+            {_, false} -> closed
+        end
+    end.
+
+-spec flush(Alias :: reference()) -> ok.
+flush(Alias) ->
+    receive
+        {Alias, _} -> flush(Alias);
+        {Alias, _, _, _} -> flush(Alias);
+        {Alias, _, _, _, _} -> flush(Alias)
+    after 0 -> ok
+    end.
+
+%% The member may still show the name of an entity whose node this one has lost.
+-spec reachable(answer()) -> answer().
+reachable({ok, {Pid, _Actor, _Seq}} = Answer) ->
+    case holt_remote:is_linked(node(Pid)) of
+        true -> Answer;
+        false -> pending
+    end;
+reachable(Refusal) ->
+    Refusal.
+
+%% @doc Activates an entity for a caller that has chosen this node.  After `not_ready' that caller
+%% tries another.
+-spec on_this_node(module(), Id :: term()) -> {ok, pid()} | {error, not_ready}.
+on_this_node(Type, Id) ->
+    Deadline = holt_deadline:new(?ASK_MS),
+    Try = fun() ->
+        case spawn_on(node(), Type, Id, any, Deadline) of
+            {ok, {Pid, _Actor, _Seq}} -> {ok, Pid};
+            pending -> again;
+            _ClosedOrLate -> {error, not_ready}
+        end
+    end,
+    holt_deadline:poll(Try, Deadline, {error, not_ready}).
+
+%% Up to release 0.4.0 an entity is a child of the type's supervisor.
+-spec start_as_child(module(), Id :: term(), [holt_nif:member()], holt_deadline:deadline()) ->
+    named | failure().
+start_as_child(Type, Id, Skipped, Deadline) ->
+    #{start := Start} = child(Type, Id),
+    Options = #{timeout => holt_deadline:left(Deadline)},
+    case holt_parts:settings(Type) of
+        {invalid, Cause} -> {invalid, Cause};
+        Parts -> named(holt_names_write:start(Parts, Id, Start, Options, Skipped))
+    end.
+
+-spec named({ok, pid()} | failure()) -> named | failure().
+named({ok, _Pid}) -> named;
+named({error, {already_registered, _Pid}}) -> named;
+named(Failure) -> Failure.
+
+%% @doc Waits until this node shows the name of an entity that has answered, so that the caller
+%% finds it with `whereis'.  The name has usually overtaken the answer.
+-spec await_name(module(), holt_entity_gate:holder(), holt_deadline:deadline()) -> ok.
+await_name(Type, {Pid, Actor, Seq}, Deadline) ->
+    Ms = min(?NAME_MS, holt_deadline:left(Deadline)),
+    _ =
+        node(Pid) =:= node() orelse holt_nif:reached(Type, Actor, Seq) =:= true orelse
+            holt_replica:wait(Type, {reached, node(Pid), Actor, Seq}, Ms),
+    ok.
 
 %% @doc Has another node find or start an entity, while the type does not run on this one.  Returns
 %% `again' if that node has stopped too.

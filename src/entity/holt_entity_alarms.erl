@@ -4,8 +4,8 @@
 %% entity has a timer for its alarm.
 %%
 %% Every `poll_ms' each node gets the due alarms from its {@link holt_poller}, and wakes the ids
-%% that hash to it.  An alarm stays in the store until its handler's result is saved, so a failed
-%% one is found again.
+%% that hash to it, unless another cluster has the {@link holt_entity_lease}.  An alarm stays in the
+%% store until its handler's result is saved, so a failed one is found again.
 %%
 %% `all' begins with the oldest alarm.  `recent' takes only those that have become due since its
 %% last poll, so a backlog or failing alarms do not delay a new one.  `undated' finds the rows that
@@ -77,7 +77,7 @@ init(Role, Config) ->
 -spec loop(all | recent, Last :: holt_poller:page(), Before :: ok | {error, term()}, config()) ->
     no_return().
 loop(Role, Last, Before, #{name := Name, store := Store, poll_ms := Ms} = Config) ->
-    Page = holt_poller:poll(Store, start_of(Role, Last), map_get(began, Last), Ms),
+    Page = holt_poller:ask(Store, {due, start_of(Role, Last)}, {map_get(began, Last), Ms}),
     ok = drop_exits(),
     Result = poll(Role, Page, Config),
     case {Role, Before, Result} of
@@ -138,11 +138,15 @@ sweep(#{result := {ok, Found}}, #sweep{config = #{store := Store}, now = Now} = 
     Overdue = length([Alarm || Alarm <- Own, is_overdue(Alarm, Sweep)]),
     Counted = Sweep#sweep{overdue = Sweep#sweep.overdue + Overdue},
     case {wake_all(Own, Counted), holt_poller:is_full(Alarms)} of
-        {{ok, Next}, true} -> sweep(holt_poller:page(Store, lists:last(Alarms)), Next);
+        {{ok, Next}, true} -> sweep(next_page(Store, Alarms), Next);
         _FinishedOrLate -> {ok, Counted}
     end;
 sweep(#{result := {error, Why}}, _Sweep) ->
     {error, Why}.
+
+-spec next_page(holt_entity_store:store(), [holt_store:alarm(), ...]) -> holt_poller:page().
+next_page(Store, Alarms) ->
+    holt_poller:ask(Store, {due, lists:last(Alarms)}, at_once).
 
 -spec is_overdue({Id :: term(), Due :: integer()}, #sweep{}) -> boolean().
 is_overdue({Id, Due}, #sweep{config = #{poll_ms := Ms} = Config, now = Now}) ->
@@ -168,10 +172,11 @@ scan(After, PauseMs, #sweep{config = #{store := Store, poll_ms := Ms}, now = Now
     end.
 
 -spec own([holt_store:alarm()], #sweep{}) -> [{Id :: term(), Due :: integer()}].
-own(Alarms, #sweep{config = #{supervisor := Sup}}) ->
+own(Alarms, #sweep{config = #{supervisor := Sup} = Config}) ->
     [
         {Id, Due}
-     || {Due, Key} <- Alarms,
+     || holt_entity_lease:is_held(Config),
+        {Due, Key} <- Alarms,
         {ok, Id} <- [holt_entity_key:decode(Key)],
         holt_distribution:in_line(Sup, Id, []) =:= {ok, {Sup, node()}}
     ].

@@ -26,10 +26,15 @@
     state_bytes_max := pos_integer(),
     store_queue_max := pos_integer(),
     poll_ms := pos_integer(),
+    handoff_ms := pos_integer(),
+    placement := hash | random | local | custom,
+    %% When the entities that belong on other members are passivated.
+    balance := always | on_skew | never,
     %% The options of the names instance.
     names := map(),
-    %% The names of its supervisor and of its tables.
+    %% The names of its supervisor and of its tables.  The host has that of its table.
     supervisor := atom(),
+    host := atom(),
     lru := atom(),
     backoff := atom(),
     atom() => term()
@@ -63,7 +68,9 @@ parse(Module, Options) ->
         {Version, VersionFun} = version_option(map_get(version, All)),
         Own = maps:without(?OF_MEMBERS ++ ?OF_PLACEMENT, All#{version := Version}),
         maps:foreach(fun(Key, Value) -> ok(check(Key, Value)) end, Own),
-        _ = ok(holt_names_options:parse(Names)),
+        #{parts := #{processes := Processes}} = ok(holt_names_options:parse(Names)),
+        #{name := Sup, children := #{distribution := Distribution} = Children} = Processes,
+        Placement = placement(Distribution),
         #{kind := Kind, bytes_max := Bytes} = Context = context(Module, All),
         Store = ok(holt_entity_store:open(map_get(store, Own), Context)),
         {ok, Own#{
@@ -75,13 +82,36 @@ parse(Module, Options) ->
             row_bytes_max => holt_entity_store:row_bytes_max(Bytes, Store),
             counters => holt_entity_metrics:new(),
             store := holt_entity_store:with_concurrency(map_get(store_concurrency, Own), Store),
-            supervisor => holt_parts:name(Module, processes),
+            handoff_ms => map_get(handoff_ms, Children),
+            placement => Placement,
+            balance => balance(All, Placement),
+            supervisor => Sup,
+            host => holt_children:host_name(Sup),
             lru => holt_atom:derive("holt.", Module, ".lru"),
             backoff => holt_atom:derive("holt.", Module, ".backoff")
         }}
     catch
         throw:{?MODULE, Cause} -> {error, Cause}
     end.
+
+-spec placement(holt_distribution:distribution()) -> hash | random | local | custom.
+placement(uniform_random) ->
+    random;
+placement(local) ->
+    local;
+placement(Distribution) ->
+    case holt_distribution:is_module(Distribution) of
+        true -> custom;
+        false -> hash
+    end.
+
+%% An entity that is never idle may have been made so for its timers or connections.
+-spec balance(Options :: map(), hash | random | local | custom) -> always | on_skew | never.
+balance(#{redistribution := active}, _Placement) -> always;
+balance(#{redistribution := passive}, _Placement) -> never;
+balance(#{idle_ms := infinity}, _Placement) -> never;
+balance(_Options, Placement) when Placement =:= local; Placement =:= custom -> never;
+balance(_Options, _Placement) -> on_skew.
 
 %% Only a function of a module follows a reload.
 -spec version_option(term()) -> {Version :: term(), fun(() -> term()) | none}.

@@ -6,6 +6,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([event/5, notice/3, failed/3, dropped/4, no_alarms/2, cast_failed/4]).
+-export([status/2, killed/3, shared_table/1]).
 
 -spec event(module(), Id :: term(), Event :: atom(), Measurements :: map(), map()) -> ok.
 event(Name, Id, Event, Measurements, Metadata) ->
@@ -112,6 +113,46 @@ no_alarms(Name, Reason) ->
     ?LOG_WARNING(
         "holt: entity type ~ts cannot read its alarms from the store, and keeps trying: ~ts",
         [holt_error:name(Name), holt_entity_store:explain(Reason)],
+        holt_log:meta(Name, #{})
+    ).
+
+%% @doc Logs that this node has no weight for lack of a database.  A joiner's lack of the map is
+%% part of every deploy.
+-spec status(holt_entity_config:config(), holt_attributes:status()) -> ok.
+status(#{name := Name} = Config, Status) ->
+    case {Status, holt_entity_probe:last(Config)} of
+        {withheld, {error, Reason}} ->
+            ?LOG_WARNING(
+                "holt: entity type ~ts leaves its entities and alarms to the other nodes, "
+                "until this node reaches the store as they do: ~ts",
+                [holt_error:name(Name), holt_entity_store:explain(Reason)],
+                holt_log:meta(Name, #{})
+            );
+        _ ->
+            ok
+    end.
+
+-spec killed(holt_entity_config:config(), pid(), Messages :: non_neg_integer()) -> ok.
+killed(#{name := Name} = Config, Pid, Messages) ->
+    case holt_log:may_say(Name, hangs) andalso holt_entity_names:find(Config, Pid) of
+        {ok, Id, _Pid} ->
+            ?LOG_WARNING(
+                "holt: entity ~ts has not stopped in time, and is killed with ~b messages still in "
+                "its mailbox; shorten its callbacks, or raise the type's handoff_ms",
+                [subject(Name, Id), Messages],
+                meta(Name, Id, #{})
+            );
+        _ ->
+            ok
+    end.
+
+-spec shared_table(module()) -> ok.
+shared_table(Name) ->
+    ?LOG_WARNING(
+        "holt: two clusters share the table of the entity type ~ts; the other one runs its "
+        "alarms, and a call on either side takes an entity from the other; connect this node to "
+        "that cluster, or give each its own table",
+        [holt_error:name(Name)],
         holt_log:meta(Name, #{})
     ).
 

@@ -3,7 +3,7 @@
 %% @doc The metrics of an entity type on this node.
 -module(holt_entity_metrics).
 
--export([new/0, add/3, set/3, metrics/0, samples/1]).
+-export([new/0, add/3, get/2, set/3, metrics/0, samples/1]).
 
 -export_type([counters/0]).
 
@@ -26,6 +26,10 @@ add(#{counters := Counters}, Metric, Amount) ->
 add(Type, Metric, Amount) when is_atom(Type) ->
     add(holt_entity_config:find(Type), Metric, Amount).
 
+-spec get(holt_entity_config:config(), counted()) -> integer().
+get(#{counters := Counters}, Metric) ->
+    counters:get(Counters, index(Metric)).
+
 -spec set(module(), counted(), non_neg_integer()) -> ok.
 set(Type, Metric, Value) ->
     #{counters := Counters} = holt_entity_config:find(Type),
@@ -47,24 +51,17 @@ metrics() ->
 -spec samples(Name :: atom()) -> [{Metric :: atom(), none, integer()}].
 samples(Name) ->
     case holt_entity_config:find(Name) of
-        #{counters := Counters, store := Store, supervisor := Sup} ->
+        #{counters := Counters, store := Store} = Config ->
             Counted = [entity_saves, entity_refusals, entity_casts_failing, entity_alarms_overdue],
             [
                 {states_discarded, none, holt_store_map_conflicts:discarded(Name)},
-                {entities_active, none, active(Sup)},
+                {entities_active, none, holt_entity_names:count(Config, node())},
                 {entity_store_queue, none, queued(Store)}
                 %% A courier may outlive a restart of its type, and subtract from the new counter.
                 | [{Of, none, max(0, counters:get(Counters, index(Of)))} || Of <- Counted]
             ];
         {invalid, _} ->
             []
-    end.
-
--spec active(Supervisor :: atom()) -> non_neg_integer().
-active(Sup) ->
-    case holt_nif:children_count(Sup) of
-        {invalid, _} -> 0;
-        {_Known, Here} -> Here
     end.
 
 -spec queued(holt_entity_store:store()) -> non_neg_integer().

@@ -11,7 +11,9 @@
 
 -compile([inline, {inline_size, 40}]).
 
--export([start_link/2]).
+-export([make_way/1]).
+%% For holt_entity_activation, also that of earlier releases
+-export([activate/4, start/2, start_link/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2, format_status/1]).
 
 -include("core/holt_entity.hrl").
@@ -21,6 +23,8 @@
 
 %% A survey reads every message, so the next one follows after this multiple of its duration.
 -define(SURVEY_SPACING, 10).
+%% An entity that has had no message for so long gives back the unused part of its heap.
+-define(HIBERNATE_MS, 2000).
 
 -record(data, {
     config :: holt_entity_config:config(),
@@ -48,20 +52,52 @@
 -type event() :: holt_entity_machine:event().
 -type result() :: {noreply, #data{}} | {noreply, #data{}, hibernate} | {stop, term(), #data{}}.
 
-%% @doc Starts an entity for a caller.  In a move or failover the child has a record already; then
-%% it is not started, and stays passive until its next request.
--spec start_link(module(), Id :: term()) -> gen_server:start_ret().
-start_link(Name, Id) ->
-    #{supervisor := Sup} = holt_entity_config:find(Name),
-    case holt_nif:child_get(Sup, Id) of
-        {here, _, _, _, _, _, _} -> ignore;
-        _ -> gen_server:start_link(?MODULE, {Name, Id}, [])
+%% @doc Passivates an entity that belongs on another node, unless a caller waits for its reply.
+-spec make_way(pid()) -> ok.
+make_way(Pid) ->
+    Pid ! {?MODULE, make_way},
+    ok.
+
+%% @doc Makes a new process an entity.  The caller learns which process has the name.
+-spec activate(module(), Id :: term(), holt_entity_gate:check(), Caller :: reference()) ->
+    no_return().
+activate(Name, Id, Check, Caller) ->
+    _ = process_flag(trap_exit, true),
+    case enter(holt_entity_config:find(Name), Id, Check) of
+        {entered, Holder} ->
+            Caller ! {Caller, {ok, Holder}},
+            {ok, Data} = init({Name, Id}),
+            gen_server:enter_loop(?MODULE, [{hibernate_after, ?HIBERNATE_MS}], Data);
+        {taken, Holder} ->
+            refuse(Caller, {ok, Holder});
+        Refusal ->
+            refuse(Caller, Refusal)
     end.
+
+-spec enter(holt_entity_config:config() | holt_nif:invalid(), term(), holt_entity_gate:check()) ->
+    {entered | taken, holt_entity_gate:holder()} | holt_entity_gate:refusal().
+enter({invalid, _}, _Id, _Check) -> closed;
+enter(Config, Id, Check) -> holt_entity_gate:enter(Config, Id, Check).
+
+-spec refuse(Caller :: reference(), Answer :: term()) -> no_return().
+refuse(Caller, Answer) ->
+    Caller ! {Caller, Answer},
+    exit(shutdown).
+
+%% @doc Activates an entity for a caller that has asked the type's supervisor for a child.
+-spec start(module(), Id :: term()) -> {ok, pid()} | {error, not_ready}.
+start(Name, Id) ->
+    holt_entity_activation:on_this_node(Name, Id).
+
+%% @doc The start function of that child.  It runs only when one of an earlier release moves or
+%% fails over to this node, and the entity then stays passive until its next request.
+-spec start_link(module(), Id :: term()) -> ignore.
+start_link(_Name, _Id) ->
+    ignore.
 
 %% @private
 -spec init({module(), term()}) -> {ok, #data{}}.
 init({Name, Id}) ->
-    _ = process_flag(trap_exit, true),
     ok = holt_entity_context:assume(Name, Id),
     #{store := Shared} = Config = holt_entity_config:current(Name),
     Store = holt_entity_sandbox:store(Id, Shared),

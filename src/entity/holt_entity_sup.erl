@@ -22,8 +22,11 @@ init(#{store := Store, names := Names} = Config) ->
     ok = holt_fenced:add(map_get(supervisor, Config)),
     ok = holt_entity_lru:new(Config),
     ok = holt_alarm_table:new(Config),
+    ok = holt_entity_gate:new_table(Config),
+    Host = #{id => host, start => {holt_entity_host, start_link, [Config]}, shutdown => infinity},
     Drain = #{id => drain, start => {holt_entity_drain, start_link, [Config]}, shutdown => 30000},
-    Own = [names_spec(Names), Drain | holt_entity_alarms:child_specs(Config)],
+    Polls = holt_entity_probe:child_specs(Config) ++ holt_entity_alarms:child_specs(Config),
+    Own = [names_spec(Names), Host, Drain | Polls],
     Children = holt_entity_store:child_specs(Store) ++ Own,
     {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.
 

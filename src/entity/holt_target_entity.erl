@@ -42,6 +42,9 @@
     current = none :: pid() | none,
     %% A process that has exited without handling the request.
     gone = none :: pid() | none,
+    attempts = holt_entity_activation:new() :: holt_entity_activation:attempts(),
+    %% The entity that this request has activated, whose name this node may not show yet.
+    activated = none :: {holt_entity_gate:holder(), holt_deadline:deadline()} | none,
     %% Members whose code is older than the entity's stored state.
     older = [] :: [holt_nif:member()] | unknown,
     %% The last failure, and whether any attempt may have been stored.
@@ -158,8 +161,8 @@ resolve({Type, Id}, #request{gone = Gone}) ->
         Found -> Found
     end.
 
-%% An entity with a record is starting or stopping, or its node was lost.  Below a quorum that can
-%% last.
+%% Up to release 0.4.0 an entity has a record.  Without a name it is starting or stopping, or its
+%% node was lost.  Below a quorum that can last.
 -spec without_name(Supervisor :: atom(), Id :: term()) -> wait | passive | no_quorum.
 without_name(Sup, Id) ->
     case {holt_child:read(Sup, Id), holt_nif:children_quorate(Sup)} of
@@ -171,14 +174,11 @@ without_name(Sup, Id) ->
 -spec absent(resolved(), address(), #request{}, holt_deadline:deadline()) -> holt_target:step().
 absent(passive, _Entity, #request{operation = stop}, _Deadline) ->
     {done, {ok, none}};
-absent(passive, {Type, Id}, #request{older = Older} = Request, Deadline) ->
+absent(passive, {Type, Id}, #request{older = Older, attempts = Attempts} = Request, Deadline) ->
     IsClosed = holt_entity_sandbox:is_closed(Id),
-    case IsClosed orelse holt_entity_activation:here(Type, Id, Older, Deadline) of
+    case IsClosed orelse holt_entity_activation:here(Type, Id, Older, Attempts, Deadline) of
         true -> {done, {exit, sandbox_closed}};
-        {ok, _Pid} -> {again, Request#request{is_elsewhere = false}};
-        %% The type has just stopped on this node, or its supervisor has.
-        {invalid, no_instance} -> {pause, Request};
-        Failure -> not_activated(Failure, Request)
+        Result -> activated(Result, Request#request{is_elsewhere = false}, Deadline)
     end;
 absent(elsewhere, {Type, Id}, Request, Deadline) ->
     case holt_entity_activation:elsewhere(Type, Id, Deadline) of
@@ -196,6 +196,29 @@ absent(no_quorum, _Entity, Request, _Deadline) ->
     {pause, Request#request{failure = no_node_available}};
 absent({invalid, Cause}, _Entity, _Request, _Deadline) ->
     {done, {invalid, Cause}}.
+
+-spec activated(holt_entity_activation:result(), #request{}, holt_deadline:deadline()) ->
+    holt_target:step().
+activated({ok, {Gone, _, _}}, #request{gone = Gone} = Request, _Deadline) ->
+    {pause, Request};
+activated({ok, {Pid, _, _} = Holder}, Request, Deadline) ->
+    Fresh = holt_entity_activation:new(),
+    {send, Pid, forget_refusal(Request#request{activated = {Holder, Deadline}, attempts = Fresh})};
+activated(named, Request, _Deadline) ->
+    {again, forget_refusal(Request)};
+activated({refused, Attempts}, #request{failure = timeout} = Request, _Deadline) ->
+    {pause, Request#request{attempts = Attempts, failure = no_node_available}};
+activated({refused, Attempts}, Request, _Deadline) ->
+    {pause, Request#request{attempts = Attempts}};
+%% The type has just stopped on this node, or its supervisor has.
+activated({invalid, no_instance}, Request, _Deadline) ->
+    {pause, Request};
+activated(Failure, Request, _Deadline) ->
+    not_activated(Failure, Request).
+
+-spec forget_refusal(#request{}) -> #request{}.
+forget_refusal(#request{failure = no_node_available} = Request) -> Request#request{failure = timeout};
+forget_refusal(Request) -> Request.
 
 -spec not_activated(holt_entity_activation:failure(), #request{}) -> holt_target:step().
 not_activated({error, no_node_available}, Request) ->
@@ -254,6 +277,10 @@ envelope(Pid, Request, Deadline, Ms) ->
     end.
 
 -spec judge(holt_target:outcome(), pid(), address(), #request{}) -> holt_target:step().
+judge({ok, {ok, _, _}} = Answer, Pid, {Type, _} = Entity, #request{activated = {_, _}} = Request) ->
+    {Holder, Deadline} = Request#request.activated,
+    ok = holt_entity_activation:await_name(Type, Holder, Deadline),
+    judge(Answer, Pid, Entity, Request#request{activated = none});
 judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, #request{operation = {casts, _}} = Request) ->
     %% A courier that is interrupted has its casts repeated, for which the receipt must be there.
     _ = process_flag(trap_exit, true),

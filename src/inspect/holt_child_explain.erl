@@ -29,7 +29,7 @@ explain(Name, Child) ->
 
 -spec by_pid_or_id(atom(), pid() | term()) -> result().
 by_pid_or_id(Name, Pid) when is_pid(Pid) ->
-    by_found(Name, holt_child_id:id_of(Name, Pid));
+    by_found(Name, holt_entity_children:id_of(Name, Pid));
 by_pid_or_id(Name, Id) ->
     by_id(Name, Id).
 
@@ -58,7 +58,7 @@ by_id(Name, Id) ->
         {invalid, Cause} ->
             {invalid, Cause};
         none ->
-            first_start(Name, Id);
+            without_record(Name, Id);
         {Known, _Value, Member, _Actor, Generation, Epoch, IsConfirmed} = Record ->
             State = holt_child:seen(Known, holt_nif:children_quorate(Name)),
             {Shown, Pid} = state(State, Record),
@@ -74,6 +74,13 @@ by_id(Name, Id) ->
                 confirmed => IsConfirmed
             },
             maps:merge(Explanation, ask_keeper(State, Name, Id))
+    end.
+
+-spec without_record(atom(), term()) -> result().
+without_record(Name, Id) ->
+    case holt_entity_children:find(Name, Id) of
+        {ok, Id, Pid} -> holt_entity_children:explain(Name, Id, Pid);
+        _ -> first_start(Name, Id)
     end.
 
 -spec first_start(atom(), term()) -> result().

@@ -127,8 +127,23 @@ read(Title, Name, Kind) ->
     case holt_nif:children_quorate(Name) of
         _ when Kind =:= leased -> Instance#{counts => leased(Name, Title)};
         {invalid, _} -> Instance;
-        HasQuorum -> maps:merge(Instance#{has_quorum => HasQuorum}, children(Name, HasQuorum))
+        HasQuorum when Kind =:= entity -> with_entities(with_children(Instance, HasQuorum));
+        HasQuorum -> with_children(Instance, HasQuorum)
     end.
+
+-spec with_children(instance(), HasQuorum :: boolean()) -> instance().
+with_children(#{name := Name} = Instance, HasQuorum) ->
+    maps:merge(Instance#{has_quorum => HasQuorum}, children(Name, HasQuorum)).
+
+%% Every running entity has a name, but only those of earlier releases have records.
+-spec with_entities(instance()) -> instance().
+with_entities(#{title := Type, members := Members, counts := Counts} = Instance) ->
+    Config = holt_entity_config:find(Type),
+    Running = [
+        {{Member, running}, holt_entity_names:count(Config, Node)}
+     || #{member := {_, Node} = Member} <- Members
+    ],
+    Instance#{counts := maps:merge(Counts, maps:from_list(Running))}.
 
 -spec leased(Registry :: atom(), Id :: term()) -> counts().
 leased(Registry, Id) ->

@@ -81,7 +81,7 @@ start_sup(Sources) ->
 prep_stop(State) ->
     _ = whereis(holt_sup) =/= undefined andalso supervisor:terminate_child(holt_sup, holt_default),
     %% A child may write to any instance while it stops.
-    ok = each_instance(fun holt_scheduler:hand_over/1),
+    ok = each_instance(fun(Name) -> holt_entity_children:hand_over(Name, evacuate) end),
     ok = each_instance(fun(Name) -> holt_causal:flush(Name, pause) end),
     ok = each_instance(fun holt_replica:pause/1),
     State.

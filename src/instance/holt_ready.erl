@@ -56,7 +56,7 @@ reasons(Options) ->
         {_, undefined, _} -> [holt_not_running];
         %% The applications that have yet to start may have more instances.
         {{starting, Progress}, _, _} when Progress =/= started -> [starting];
-        _ -> reasons_of_running(Options)
+        _ -> reasons_of_running(Options) ++ holt_entity_readiness:reasons()
     end.
 
 -spec reasons_of_running(options()) -> [reason()].
@@ -284,7 +284,12 @@ log(Reasons) ->
 %% The other reasons are part of every boot.
 -spec level([reason()]) -> warning | notice.
 level(Reasons) ->
-    case lists:keymember(refused, 1, Reasons) of
+    IsFault = fun
+        ({refused, _}) -> true;
+        ({no_store, _, Why}) -> Why =/= not_synchronized;
+        (_) -> false
+    end,
+    case lists:any(IsFault, Reasons) of
         true -> warning;
         false -> notice
     end.
@@ -313,5 +318,7 @@ explain({admitting_voter, Name}) ->
 explain({not_synchronized, Name, Nodes}) ->
     Names = lists:join(", ", lists:map(fun atom_to_list/1, Nodes)),
     [holt_log:instance(Name), " is not synchronized with ", Names];
+explain({no_store, Type, Reason}) ->
+    [holt_log:instance(Type), " cannot use its store: ", holt_entity_store:explain(Reason)];
 explain({too_few_members, Found, Count}) ->
     io_lib:format("~b of the ~b required members are present and synchronized", [Found, Count]).

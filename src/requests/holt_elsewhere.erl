@@ -17,7 +17,15 @@
 %% For any other caller such a name is a mistake.
 -spec is_expected() -> boolean().
 is_expected() ->
-    holt_lineage:child_of(self()) =/= none orelse is_starting().
+    holt_lineage:child_of(self()) =/= none orelse is_of_entity() orelse is_starting().
+
+%% An entity's type is the last of its ancestors, which it passes on to its tasks.
+-spec is_of_entity() -> boolean().
+is_of_entity() ->
+    case get('$ancestors') of
+        [_ | _] = Ancestors -> holt_fenced:is_fenced(lists:last(Ancestors));
+        _ -> false
+    end.
 
 %% @doc Returns whether the caller may wait for the rest of this node's tree.  Any caller but a
 %% running child may be the one that holds it up.
@@ -25,7 +33,7 @@ is_expected() ->
 may_await_start() ->
     case holt_lineage:child_of(self()) of
         #{role := Role} -> Role =/= starting andalso is_starting();
-        none -> false
+        none -> is_of_entity() andalso is_starting()
     end.
 
 %% @doc Returns whether the node is booting or starting an application.

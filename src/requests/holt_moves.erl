@@ -3,9 +3,9 @@
 %% @doc Moves of children on request: one child, or all that are not where they belong.
 -module(holt_moves).
 
--export([move/3, order/3, hand_off/3, rebalance/3]).
+-export([move/3, order/3, hand_off/3, home/4, rebalance/4]).
 
--export_type([request/0, error/0, step/0, report/0]).
+-export_type([request/0, error/0, step/0, report/0, result/0]).
 
 %% The target, and the state if the caller supplies it.
 -type request() :: {move, holt_nif:member(), ask | binary()}.
@@ -21,6 +21,8 @@
 -type step() :: {Id :: term(), From :: node(), To :: node()}.
 -type report() :: #{moved := [step()], failed := [{step(), error()}]}.
 -type result() :: {ok, pid()} | {error, error()} | {invalid, holt_error:cause()}.
+%% Lists further steps, of processes that have no record; and makes any step.
+-type mover() :: {Plan :: fun(() -> [step()]), Move :: fun((Id :: term(), node()) -> result())}.
 
 %% For the stop and the start, beyond `handoff_ms'.
 -define(MOVE_MS, 30000).
@@ -137,7 +139,8 @@ arrival(Name, Id) ->
 arrived(Pid) when is_pid(Pid) -> {ok, Pid};
 arrived(_NoProcess) -> again.
 
-%% `local' and `uniform_random' give a child no particular place, so its id decides.
+%% @doc Returns where a child belongs.  `local' and `uniform_random' give it no particular place, so
+%% its id decides.
 -spec home(atom(), term(), holt_child:child(), Excluded :: [holt_nif:member()]) ->
     {ok, holt_nif:member()} | {error, term()}.
 home(Name, Id, Child, Excluded) ->
@@ -152,20 +155,20 @@ home(Name, Id, Child, Excluded) ->
 %% Rebalancing
 
 %% @doc Plans or runs the moves that bring all running children to where they belong.
--spec rebalance(Name :: atom(), plan | run | term(), Options :: term()) ->
+-spec rebalance(Name :: atom(), plan | run | term(), Options :: term(), mover()) ->
     {ok, [step()] | report()} | {invalid, holt_error:cause()}.
-rebalance(Name, Mode, Options) when Mode =:= plan; Mode =:= run ->
+rebalance(Name, Mode, Options, {Plan, Move}) when Mode =:= plan; Mode =:= run ->
     case options(Options) of
         {ok, #{max_moves := Max, rate := Rate}} ->
-            case plan(Name, Max) of
+            case plan(Name, Plan(), Max) of
                 {invalid, Cause} -> {invalid, Cause};
                 Steps when Mode =:= plan -> {ok, Steps};
-                Steps -> {ok, run(Name, Steps, Rate)}
+                Steps -> {ok, run(Move, Steps, Rate)}
             end;
         {error, Cause} ->
             {invalid, Cause}
     end;
-rebalance(_Name, _Mode, _Options) ->
+rebalance(_Name, _Mode, _Options, _Mover) ->
     {invalid, not_plan_or_run}.
 
 -spec options(term()) -> {ok, map()} | {error, holt_options:cause()}.
@@ -183,8 +186,8 @@ wrong(Key, _) when not is_map_key(Key, ?DEFAULTS) -> [{unknown_option, Key}];
 wrong(_Key, Value) when Value =:= infinity; is_integer(Value), Value > 0 -> [];
 wrong(Key, Value) -> [{bad_option, Key, Value, "an integer from 1 on or infinity"}].
 
--spec plan(atom(), pos_integer() | infinity) -> [step()] | holt_nif:invalid().
-plan(Name, Max) ->
+-spec plan(atom(), Further :: [step()], pos_integer() | infinity) -> [step()] | holt_nif:invalid().
+plan(Name, Further, Max) ->
     Add = fun(Id, Owner, Value, Steps) ->
         {Pid, Child} = holt_child:decode(Value),
         case Owner =/= absent andalso is_pid(Pid) andalso home(Name, Id, Child, []) of
@@ -192,18 +195,18 @@ plan(Name, Max) ->
             _ -> Steps
         end
     end,
-    case holt_child:fold(Name, Add, []) of
+    case holt_child:fold(Name, Add, Further) of
         Steps when length(Steps) > Max -> lists:sublist(Steps, Max);
         Result -> Result
     end.
 
--spec run(atom(), [step()], pos_integer() | infinity) -> report().
-run(Name, Steps, Rate) ->
+-spec run(fun((term(), node()) -> result()), [step()], pos_integer() | infinity) -> report().
+run(Move, Steps, Rate) ->
     Began = holt_deadline:new(0),
     Begin = fun({Count, {Id, _, To} = Step}, {Moving, Report}) ->
         {Fewer, Next} = collect(Moving, ?MOVING_MAX - 1, Report),
         _ = Rate =:= infinity orelse timer:sleep(holt_deadline:left(Began + Count * 1000 div Rate)),
-        {erpc:send_request(node(), ?MODULE, move, [Name, Id, To], Step, Fewer), Next}
+        {erpc:send_request(node(), erlang, apply, [Move, [Id, To]], Step, Fewer), Next}
     end,
     Empty = {erpc:reqids_new(), #{moved => [], failed => []}},
     {Moving, Report} = lists:foldl(Begin, Empty, lists:enumerate(0, Steps)),

@@ -540,6 +540,13 @@ obey(Name, Id, {start, #{needs := Need} = Child}) ->
         ready -> obey(Name, Id, {start, maps:remove(needs, Child)});
         _ -> {error, not_ready}
     end;
+%% An entity gets no keeper and no record.
+obey(_Name, _Id, {start, #{start := {holt_entity_server = Module, _, _}} = Child}) ->
+    #{start := {_, _, Arguments}} = holt_child:unpack(Child),
+    case apply(Module, start, Arguments) of
+        {ok, Pid} -> {done, {ok, Pid}, 0};
+        {error, Reason} -> {error, Reason}
+    end;
 obey(Name, Id, {start, Child}) ->
     case holt_keeper:start(Name, Id, holt_child:unpack(Child)) of
         {started, Started, Seq} -> {done, Started, Seq};

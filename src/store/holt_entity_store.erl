@@ -13,6 +13,7 @@
 
 -export([open/2, with_concurrency/2, with_owner/2, child_specs/1]).
 -export([load/1, queued/3, row_bytes_max/2, offers/2, is_postgres/1, is_of_row/2]).
+-export([map/1, is_complete/1]).
 -export([call/3, call_repeatedly/3, release/1, explain/1]).
 %% For holt_writer
 -export([profile/1, writer/1, poller/1, timeout/1, perform/3]).
@@ -24,10 +25,8 @@
 -define(IS_POSTGRES(Module),
     (Module =:= holt_store_postgres orelse Module =:= 'Elixir.Holt.Store.Postgres')
 ).
--define(IS_OWN(Module),
-    (Module =:= holt_store_map orelse Module =:= 'Elixir.Holt.Store.Map' orelse
-        ?IS_POSTGRES(Module))
-).
+-define(IS_MAP(Module), (Module =:= holt_store_map orelse Module =:= 'Elixir.Holt.Store.Map')).
+-define(IS_OWN(Module), (?IS_MAP(Module) orelse ?IS_POSTGRES(Module))).
 
 -define(BACKOFF, {1, 2, 200}).
 
@@ -52,6 +51,7 @@
 %% `due' returns a page for each search.  Only PostgreSQL takes several, which share a table.
 -type read() ::
     {due, [{store(), After :: holt_store:alarm()}, ...], NowMs :: integer(), Max :: pos_integer()}
+    | {lease, [{store(), holt_postgres_lease:claim()}, ...]}
     | {list, After :: holt_store:key(), Max :: pos_integer()}.
 
 %% @doc Checks the option `store'.  It does not contact the store.
@@ -148,6 +148,18 @@ offers(Callbacks, #store{module = Module}) ->
 is_postgres(#store{module = Module}) ->
     ?IS_POSTGRES(Module).
 
+%% @doc Returns the instance that holds the states, if the store is the replicated map.
+-spec map(store()) -> atom() | none.
+map(#store{module = Module, handle = #{name := Map}}) when ?IS_MAP(Module) -> Map;
+map(_Store) -> none.
+
+%% @doc Returns false while this node's map has yet to receive the states of its peers.
+-spec is_complete(store()) -> boolean().
+is_complete(#store{module = Module, handle = Handle}) when ?IS_MAP(Module) ->
+    holt_store_map:is_complete(Handle);
+is_complete(_Store) ->
+    true.
+
 %% @doc Returns whether an error comes from what a row holds, so that waiting does not help.
 -spec is_of_row(Reason :: term(), store()) -> boolean().
 is_of_row(Reason, #store{module = Module}) when ?IS_POSTGRES(Module) ->
@@ -199,6 +211,9 @@ unclassified({Class, Reason}) when Class =/= ok -> {error, Reason};
 unclassified(Success) -> Success.
 
 -spec release(store()) -> ok.
+release(#store{module = Module} = Store) when ?IS_MAP(Module) ->
+    _ = invoke(Store, release, []),
+    ok;
 release(#store{module = Module} = Store) ->
     _ = erlang:function_exported(Module, release, 1) andalso call(Store, release, []),
     ok.
@@ -254,8 +269,7 @@ timeout(#store{ms = Ms}) -> Ms.
 %% its own.
 -spec places(store()) -> {pos_integer(), pos_integer()} | unlimited.
 places(#store{owner = Owner}) when is_pid(Owner) -> unlimited;
-places(#store{module = holt_store_map}) -> unlimited;
-places(#store{module = 'Elixir.Holt.Store.Map'}) -> unlimited;
+places(#store{module = Module}) when ?IS_MAP(Module) -> unlimited;
 places(#store{is_batching = true, concurrency = Max}) -> {(Max + 1) div 2, Max};
 places(#store{concurrency = Max}) -> {Max, 2 * Max}.
 
@@ -276,6 +290,9 @@ perform(Store, Operation, Calls) ->
 -spec read(store(), read()) -> result().
 read(Store, {list, After, Max}) ->
     run(Store, list, [After, Max]);
+read(Store, {lease, Claims}) ->
+    OfHandles = [{Handle, Claim} || {#store{handle = Handle}, Claim} <- Claims],
+    classified(invoke(Store#store{module = holt_postgres_lease}, renew, [OfHandles]), Store);
 read(#store{module = Module} = Store, {due, Searches, Now, Max}) when ?IS_POSTGRES(Module) ->
     OfHandles = [{Handle, After} || {#store{handle = Handle}, After} <- Searches],
     Result = invoke(Store#store{module = holt_postgres_due}, find, [OfHandles, Now, Max]),

@@ -1,35 +1,42 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Searches a table for due rows, on behalf of all entity types on this node that use it.
+%% @doc Searches a table for due rows and renews the leases for that, on behalf of all entity types
+%% on this node that use it.
 %%
 %% Polls of the same interval fall on the same moments, and the searches that are ready share one
 %% statement.  One statement runs at a time, in a place of the store's {@link holt_writer}.  Each
-%% caller waits for its result, so the queue holds at most two searches per type.
+%% caller waits for its result, so the queue holds a few searches per type.
 -module(holt_poller).
 
 -behaviour(gen_server).
 
--export([poll/4, page/2, is_full/1, read/2]).
+-export([ask/3, is_full/1, read/2]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
--export_type([page/0]).
+-export_type([page/0, time/0]).
 
 -define(PAGE, 500).
 %% The size of the largest statement.
 -define(SEARCHES_MAX, 128).
 
-%% The rows that were due at `now_ms' of the system clock, which was `began' on the monotonic one.
+%% The claim of a lease is made when its statement begins.
+-type question() ::
+    {due, After :: holt_store:alarm()} | {lease, fun(() -> holt_postgres_lease:claim())}.
+%% As soon as possible, or at the first poll of this interval after a monotonic time.
+-type time() :: at_once | {Since :: integer(), IntervalMs :: pos_integer()}.
+%% The rows that were due, or whether the lease was held, at `now_ms' of the system clock.  That was
+%% `began' on the monotonic one.
 -type page() :: #{
     began := integer(),
     now_ms := integer(),
-    result := {ok, [holt_store:alarm()]} | {error, term()}
+    result := {ok, [holt_store:alarm()] | boolean()} | {error, term()}
 }.
 
 -record(search, {
     at :: holt_deadline:deadline(),
     from :: gen_server:from(),
     store :: holt_entity_store:store(),
-    previous :: holt_store:alarm()
+    question :: question()
 }).
 
 -record(data, {
@@ -38,16 +45,9 @@
     searches = [] :: [#search{}]
 }).
 
-%% @doc Waits for the first poll of this interval after the monotonic time `Since'.
--spec poll(holt_entity_store:store(), holt_store:alarm(), Since :: integer(), pos_integer()) ->
-    page().
-poll(Store, After, Since, IntervalMs) ->
-    gen_server:call(holt_writer_sup:poller(Store), {Store, After, {Since, IntervalMs}}, infinity).
-
-%% @doc Reads a further page as soon as possible.
--spec page(holt_entity_store:store(), After :: holt_store:alarm()) -> page().
-page(Store, After) ->
-    gen_server:call(holt_writer_sup:poller(Store), {Store, After, at_once}, infinity).
+-spec ask(holt_entity_store:store(), question(), time()) -> page().
+ask(Store, Question, When) ->
+    gen_server:call(holt_writer_sup:poller(Store), {Store, Question, When}, infinity).
 
 %% @doc Returns whether another page may follow these rows.
 -spec is_full([holt_store:alarm()]) -> boolean().
@@ -70,8 +70,8 @@ init([]) ->
 
 %% @private
 -spec handle_call(tuple(), gen_server:from(), #data{}) -> {noreply, #data{}, timeout()}.
-handle_call({Store, After, When}, From, #data{searches = Searches} = Data) ->
-    Search = #search{at = time(When, Data), from = From, store = Store, previous = After},
+handle_call({Store, Question, When}, From, #data{searches = Searches} = Data) ->
+    Search = #search{at = time(When, Data), from = From, store = Store, question = Question},
     wait(Data#data{searches = lists:keymerge(#search.at, Searches, [Search])}).
 
 %% @private
@@ -88,7 +88,7 @@ handle_info(timeout, #data{searches = Searches} = Data) ->
 handle_info(_Message, Data) ->
     wait(Data).
 
--spec time(at_once | {Since :: integer(), IntervalMs :: pos_integer()}, #data{}) -> integer().
+-spec time(time(), #data{}) -> integer().
 time(at_once, _Data) ->
     holt_deadline:new(0);
 time({Since, IntervalMs}, #data{started = Started}) ->
@@ -108,20 +108,27 @@ is_awaited(#search{from = {Pid, _}}) ->
 -spec serve([#search{}], Began :: integer()) -> [#search{}].
 serve([], _Began) ->
     [];
-serve([First | _] = Ready, Began) ->
-    {Served, Others} = lists:split(min(length(Ready), searches_max(First)), Ready),
+serve([#search{question = {Kind, _}} = First | _] = Ready, Began) ->
+    {Alike, Unlike} = lists:partition(fun(#search{question = {Its, _}}) -> Its =:= Kind end, Ready),
+    {Served, Others} = lists:split(min(length(Alike), searches_max(First)), Alike),
     Now = os:system_time(millisecond),
-    Searches = [{Store, After} || #search{store = Store, previous = After} <- Served],
     Results =
-        case read(most_patient(Served), {due, Searches, Now, ?PAGE}) of
-            {ok, Pages} -> [{ok, Alarms} || Alarms <- Pages];
+        case read(most_patient(Served), statement(Kind, Served, Now)) of
+            {ok, Answers} -> [{ok, Answer} || Answer <- Answers];
             {error, Reason} -> [{error, Reason} || _ <- Served]
         end,
     Reply = fun({#search{from = From}, Result}) ->
         gen_server:reply(From, #{began => Began, now_ms => Now, result => Result})
     end,
     lists:foreach(Reply, lists:zip(Served, Results)),
-    Others.
+    lists:keymerge(#search.at, Unlike, Others).
+
+-spec statement(due | lease, [#search{}, ...], NowMs :: integer()) -> holt_entity_store:read().
+statement(due, Searches, Now) ->
+    Pages = [{Store, After} || #search{store = Store, question = {_, After}} <- Searches],
+    {due, Pages, Now, ?PAGE};
+statement(lease, Searches, _Now) ->
+    {lease, [{Store, Claim()} || #search{store = Store, question = {_, Claim}} <- Searches]}.
 
 -spec searches_max(#search{}) -> pos_integer().
 searches_max(#search{store = Store}) ->

@@ -78,6 +78,7 @@ await_read(Writer, Store, Read) ->
 
 -spec class(holt_entity_store:read()) -> poll | background.
 class({due, _Searches, _Now, _Max}) -> poll;
+class({lease, _Claims}) -> poll;
 class({list, _After, _Max}) -> background.
 
 %% The priority keeps its mailbox short among thousands of busy entities.

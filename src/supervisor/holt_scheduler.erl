@@ -13,7 +13,7 @@
 
 -behaviour(gen_server).
 
--export([start_link/1, hand_over/1, hand_over/2]).
+-export([start_link/1, hand_over/2]).
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export([code_change/3, format_status/2]).
 
@@ -103,11 +103,6 @@ start_link(#{name := Name, children := Options}) ->
         ignore ->
             {error, ignore}
     end.
-
-%% @doc Gives all children to other members, before these lose sight of this one.
--spec hand_over(Name :: atom()) -> ok.
-hand_over(Name) ->
-    hand_over(Name, evacuate).
 
 %% @doc Moves children off this member, if it is a supervisor and another member takes children.
 %% Returns when no more can move.
@@ -395,6 +390,7 @@ note_quorum(#data{name = Name, has_quorum = HadQuorum} = Data) ->
             Data;
         HasQuorum ->
             ok = holt_reports:quorum(Name, HasQuorum),
+            ok = holt_children:notify_host(Name),
             Data#data{has_quorum = HasQuorum}
     end.
 
@@ -408,6 +404,7 @@ note_members(#data{name = Name, members = Before} = Data) ->
             IsDrained = not holt_attributes:takes_children(Name),
             ok = holt_keepers:set_fact(holt_children:config(Name), drained, IsDrained),
             ok = holt_children:notify_static(Name, members),
+            ok = holt_children:notify_host(Name),
             ok = holt_wait:wake_all(Name),
             %% A member of release 0.2.0 needs the groups in the records.
             case holt_named:has_earlier_member(Name) of

@@ -12,8 +12,6 @@
 -include("holt_entity_machine.hrl").
 -include("../../store/core/holt_writer.hrl").
 
-%% How often an entity that has deferred calls drops those that nobody waits for.
--define(DEFERRED_MS, 1000).
 -define(PLAIN_CALL_MS, 86400000).
 %% A backlog is long if it takes this part of `state_bytes_max'.
 -define(GATHER_SHARE, 8).

@@ -7,8 +7,8 @@
 %% can still deliver its casts, after any length of time.  So an entity cannot know whether a stream
 %% without a record is new.  It sends a challenge, which the courier returns after the store has
 %% confirmed the sender's token.  The stream was then still open, later than the challenge was made.
-%% Whoever has applied its casts since has taken the row over and fenced this copy, or was this
-%% copy, which has dropped the challenge.
+%% If another copy has applied the stream's casts since then, it has taken over the row and fenced
+%% this copy.  If this copy has applied them, it has dropped the challenge.
 %%
 %% ```
 %%   {stream, Stream}  =>  {reply, Last}       entries of the row, in the form of receipts

@@ -38,7 +38,6 @@
 -define(BATCH_MS, 50).
 %% A check of the token is repeated only so long, since a request may be waiting for it.
 -define(CHECK_REPEAT_MS, 100).
--define(DEFERRED_MS, 1000).
 
 -define(IS_UPKEEP(Operation),
     (Operation =:= wake orelse element(1, Operation) =:= audit orelse
@@ -77,6 +76,7 @@
     | timer
     | store_closed
     | leaving
+    | make_way
     | {stop | terminate, Reason :: term()}.
 %% `run' and `flush' come last, and their results are the next event.  `yield' asks for `turn',
 %% behind the messages in the mailbox.
@@ -234,6 +234,8 @@ event(audited, Machine) ->
     holt_entity_streams:audited(Machine);
 event(leaving, Machine) ->
     holt_entity_streams:unthrottle(Machine);
+event(make_way, #machine{deferred = Deferred} = Machine) when map_size(Deferred) =:= 0 ->
+    holt_entity_stop:stop({shutdown, rebalance}, Machine);
 event({stop, Reason}, Machine) ->
     holt_entity_stop:exit_with(Reason, Machine);
 event({terminate, Reason}, Machine) ->

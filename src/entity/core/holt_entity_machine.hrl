@@ -2,6 +2,9 @@
 
 -include("holt_entity.hrl").
 
+%% How often an entity that has deferred calls drops those that nobody waits for.
+-define(DEFERRED_MS, 1000).
+
 %% The state of holt_entity_machine, which holt_entity_commit, holt_entity_effects and
 %% holt_entity_streams share.
 -record(machine, {

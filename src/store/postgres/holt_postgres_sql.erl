@@ -36,7 +36,7 @@ schema(Table) ->
 
 -spec statements(Table :: binary()) -> #{name() => binary()}.
 statements(Table) ->
-    Names = [acquire, insert, reclaim, update, token, delete, due],
+    Names = [acquire, insert, reclaim, update, token, delete, due, pollers],
     Many = [{{Name, Size}, for_many(Name, Size, Table)} || Name <- Names, Size <- ?SIZES],
     All = maps:merge(for_one(Table), maps:from_list(Many)),
     maps:map(fun(_Name, Parts) -> iolist_to_binary(Parts) end, All).
@@ -136,6 +136,23 @@ for_many(delete, Size, Table) ->
         given([{"key", "bytea"}, {"token", "bigint"}], Size),
         [" DELETE FROM ", Table, " AS stored USING ", unlocked(Table, " AND token = given.token")],
         " RETURNING stored.key, stored.token"
+    ];
+%% It returns the leases that are free or this cluster's, also if a peer is renewing one just now.
+for_many(pollers, Size, Table) ->
+    Columns = [{"key", "bytea"}, {"members", "bytea"}, {"known", "bytea"}, {"ms", "bigint"}],
+    [
+        given(Columns, Size),
+        ", ours AS (SELECT given.*, held.data IS NULL AS is_new FROM given LEFT JOIN LATERAL",
+        [" (SELECT data, lease_until FROM ", Table, ?GIVEN_ROW " LIMIT 1) AS held ON true"],
+        " WHERE given.key <> '' AND (held.data IS NULL OR held.lease_until <= clock_timestamp()",
+        " OR position(substring(given.known for 8) in held.data) > 0",
+        " OR position(substring(held.data for 8) in given.known) > 0))",
+        [", added AS (INSERT INTO ", Table, " (kind, key, data, lease_until)"],
+        " SELECT $1::text, key, members, " ?FROM_NOW("ms") " FROM ours WHERE is_new ORDER BY key",
+        " ON CONFLICT DO NOTHING)",
+        [", renewed AS (UPDATE ", Table, " AS stored SET lease_until = " ?FROM_NOW("given.ms")],
+        [", data = given.members FROM ours AS ", unlocked(Table, ""), ")"],
+        " SELECT key FROM ours"
     ];
 %% The first parameter is the time, and the last the size of a page.  The row numbered 0 carries the
 %% facts when nothing is due.

@@ -1,0 +1,228 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Decides whether this node runs the entities of a type.  {@link holt_entity_host} carries
+%% out the effects.
+%%
+%% Each member publishes a status beside its weight:
+%%
+%% ```
+%%   able       it has the store: a complete map, or a database that answers
+%%   unable     it lacks the store, but has only just begun to, or no other member has it
+%%   withheld   it lacks the store while another member has it, so its weight is 0
+%% '''
+%%
+%% Entities start only while the <em>gate</em> is open, and it opens for one view of the members.
+%% After each change the host first synchronizes with its peers ({@link holt_entity_sync}).  Two
+%% members that are first for an id, each in its own view, therefore do not both start it: the later
+%% one has the name of the earlier one's entity.
+-module(holt_entity_hosting).
+
+-export([new/1, step/3]).
+
+-export_type([hosting/0, view/0, gate/0, probe/0, event/0, effect/0]).
+
+%% A member that lacks the store for less than this time keeps its weight, and its callers wait.
+-define(GRACE_MS, 300).
+%% An outage may reach one node before another, so one probe does not single this node out.
+-define(PROBES_ALONE, 2).
+-define(RESTORING_MS, 10).
+
+-type member() :: #{weight := non_neg_integer(), status := holt_attributes:status()}.
+-type view() :: #{
+    %% What an entity compares, to learn whether this is still the view.
+    id := term(),
+    %% The run of the registry that holds the names of the local entities.
+    incarnation := term(),
+    has_quorum := boolean(),
+    %% A local map has yet to get the entries of its peers.
+    is_restoring := boolean(),
+    own := member(),
+    %% The weight that the user has set, which a drain does not change.
+    given_weight := non_neg_integer(),
+    peers := [member()],
+    nodes := [node()]
+}.
+%% A caller waits for a gate that is `pending', and goes elsewhere if it is `closed'.
+-type gate() :: {open, ViewId :: term()} | pending | closed.
+%% `alone': this node's probe has failed, and then that of a peer has succeeded.
+-type probe() :: ok | failed | alone.
+-type event() :: {view, view()} | {probed, probe()} | {synchronized, pos_integer()} | drained.
+-type effect() ::
+    {gate, gate()}
+    | {status, holt_attributes:status()}
+    | {weight, withhold | restore}
+    | {synchronize, Number :: pos_integer(), Lost :: [node()]}
+    | {evict, boolean()}
+    | evict_nameless
+    | {look, Ms :: non_neg_integer()}.
+
+-record(hosting, {
+    view = none :: view() | none,
+    gate = pending :: gate(),
+    is_evicting = false :: boolean(),
+
+    has_database :: boolean(),
+    probes_alone = 0 :: non_neg_integer(),
+    %% The maps have been complete while a peer was present.  Each later member also makes them
+    %% wait for a moment, which must not take this one out of service.
+    has_joined = false :: boolean(),
+    lacks_since = none :: integer() | none,
+    %% The user has drained this member, so it gets no weight back with the store.
+    is_drained = false :: boolean(),
+
+    %% Counts the views.  One that returns, as after a short netsplit, gets a new number.
+    number = 0 :: non_neg_integer(),
+    %% The numbers of the views for which a synchronization is running, and has last ended.
+    synchronizing = none :: pos_integer() | none,
+    synchronized = none :: pos_integer() | none,
+    %% The nodes that have gone since the last synchronization began.
+    lost = [] :: [node()]
+}).
+
+-opaque hosting() :: #hosting{}.
+
+%% @doc Returns the state of a host that has yet to see a view.
+-spec new(IsProbed :: boolean()) -> hosting().
+new(IsProbed) ->
+    #hosting{has_database = not IsProbed}.
+
+%% @doc The first event is a view.  After the effects `status' and `weight' the next one is, too.
+-spec step(event(), NowMs :: integer(), hosting()) -> {hosting(), [effect()]}.
+step(Event, Now, Before) ->
+    Noted = note_lack(Now, event(Event, Before)),
+    {Published, OfStatus} = publish(status(Now, Noted), Noted),
+    {Gated, OfGate} = set_gate(gate(OfStatus, Published), Published),
+    {Synchronizing, OfPeers} = synchronize(OfStatus, Gated),
+    {Next, OfEntities} = evict(Before, Synchronizing),
+    %% The gate shuts before the peers can learn of a weight of 0.
+    {Next, OfGate ++ OfStatus ++ OfPeers ++ OfEntities ++ look(Now, Next)}.
+
+-spec event(event(), hosting()) -> hosting().
+event({view, View}, Hosting) ->
+    HasJoined = map_get(peers, View) =/= [] andalso not map_get(is_restoring, View),
+    Counted = count_view(View, Hosting),
+    Counted#hosting{view = View, has_joined = Hosting#hosting.has_joined orelse HasJoined};
+event({probed, ok}, Hosting) ->
+    Hosting#hosting{has_database = true, probes_alone = 0};
+event({probed, failed}, Hosting) ->
+    Hosting#hosting{probes_alone = 0};
+event({probed, alone}, #hosting{probes_alone = Count} = Hosting) when Count + 1 < ?PROBES_ALONE ->
+    Hosting#hosting{probes_alone = Count + 1};
+event({probed, alone}, Hosting) ->
+    Hosting#hosting{has_database = false};
+event({synchronized, Number}, #hosting{synchronizing = Number} = Hosting) ->
+    Hosting#hosting{synchronizing = none, synchronized = Number};
+event({synchronized, _Repeated}, Hosting) ->
+    Hosting;
+event(drained, Hosting) ->
+    Hosting#hosting{is_drained = true}.
+
+-spec count_view(view(), hosting()) -> hosting().
+count_view(#{id := Id}, #hosting{view = #{id := Id}} = Hosting) ->
+    Hosting;
+count_view(#{nodes := Nodes}, #hosting{view = Former, number = Number, lost = Lost} = Hosting) ->
+    Gone = [Node || #{nodes := Known} <- [Former], Node <- Known -- Nodes],
+    Hosting#hosting{number = Number + 1, lost = lists:usort(Gone ++ Lost)}.
+
+%%--------------------------------------------------------------------
+%% The status
+
+-spec note_lack(NowMs :: integer(), hosting()) -> hosting().
+note_lack(Now, #hosting{has_database = HasDatabase, lacks_since = Since} = Hosting) ->
+    case HasDatabase andalso not is_joining(Hosting) of
+        true -> Hosting#hosting{lacks_since = none};
+        false when Since =:= none -> Hosting#hosting{lacks_since = Now};
+        false -> Hosting
+    end.
+
+-spec is_joining(hosting()) -> boolean().
+is_joining(#hosting{view = #{is_restoring := IsRestoring}, has_joined = HasJoined}) ->
+    IsRestoring andalso not HasJoined.
+
+-spec status(NowMs :: integer(), hosting()) -> holt_attributes:status().
+status(_Now, #hosting{lacks_since = none}) ->
+    able;
+status(Now, #hosting{lacks_since = Since} = Hosting) ->
+    case Now - Since >= ?GRACE_MS andalso has_able_peer(Hosting) of
+        true -> withheld;
+        false -> unable
+    end.
+
+%% A member of an earlier release has no status.
+-spec has_able_peer(hosting()) -> boolean().
+has_able_peer(#hosting{view = #{peers := Peers}}) ->
+    IsAble = fun(#{weight := Weight, status := Status}) ->
+        Weight > 0 andalso (Status =:= able orelse Status =:= none)
+    end,
+    lists:any(IsAble, Peers).
+
+-spec publish(holt_attributes:status(), hosting()) -> {hosting(), [effect()]}.
+publish(withheld, #hosting{view = #{own := #{status := withheld, weight := 0}}} = Hosting) ->
+    {Hosting, []};
+publish(withheld, #hosting{view = #{own := #{weight := Weight}} = View} = Hosting) ->
+    IsDrained = Weight =:= 0 andalso map_get(given_weight, View) > 0,
+    {Hosting#hosting{is_drained = IsDrained}, [{status, withheld}, {weight, withhold}]};
+publish(Status, #hosting{view = #{own := #{status := Status}}} = Hosting) ->
+    {Hosting, []};
+publish(Status, #hosting{view = #{own := #{status := withheld}}, is_drained = false} = Hosting) ->
+    {Hosting, [{weight, restore}, {status, Status}]};
+publish(Status, Hosting) ->
+    {Hosting, [{status, Status}]}.
+
+%% Nothing announces that a map is complete, or that the grace is over.
+-spec look(NowMs :: integer(), hosting()) -> [effect()].
+look(Now, #hosting{lacks_since = Since} = Hosting) ->
+    case is_joining(Hosting) of
+        true -> [{look, ?RESTORING_MS}];
+        false when Since =/= none, Now - Since < ?GRACE_MS -> [{look, Since + ?GRACE_MS - Now}];
+        false -> []
+    end.
+
+%%--------------------------------------------------------------------
+%% The gate
+
+-spec gate(Changes :: [effect()], hosting()) -> gate().
+gate([_ | _], _Hosting) ->
+    pending;
+gate([], #hosting{view = #{has_quorum := false}}) ->
+    closed;
+gate([], #hosting{view = #{own := #{weight := 0}}}) ->
+    closed;
+gate([], #hosting{view = #{id := Id}, number = Number, synchronized = Number} = Hosting) ->
+    case Hosting#hosting.lacks_since =/= none andalso has_able_peer(Hosting) of
+        true -> pending;
+        false -> {open, Id}
+    end;
+gate([], _Hosting) ->
+    pending.
+
+-spec set_gate(gate(), hosting()) -> {hosting(), [effect()]}.
+set_gate(Gate, #hosting{gate = Gate} = Hosting) -> {Hosting, []};
+set_gate(Gate, Hosting) -> {Hosting#hosting{gate = Gate}, [{gate, Gate}]}.
+
+-spec synchronize(Changes :: [effect()], hosting()) -> {hosting(), [effect()]}.
+synchronize([], #hosting{gate = pending, synchronizing = none, number = Number} = Hosting) when
+    Hosting#hosting.synchronized =/= Number
+->
+    Effect = {synchronize, Number, Hosting#hosting.lost},
+    {Hosting#hosting{synchronizing = Number, lost = []}, [Effect]};
+synchronize(_Changes, Hosting) ->
+    {Hosting, []}.
+
+%%--------------------------------------------------------------------
+%% The running entities
+
+-spec evict(Before :: hosting(), hosting()) -> {hosting(), [effect()]}.
+evict(#hosting{view = Former, is_evicting = WasEvicting}, #hosting{view = View} = Hosting) ->
+    IsEvicting = must_evict(View),
+    HasLostNames =
+        Former =/= none andalso map_get(incarnation, Former) =/= map_get(incarnation, View),
+    Changed = [{evict, IsEvicting} || IsEvicting =/= WasEvicting],
+    {Hosting#hosting{is_evicting = IsEvicting}, Changed ++ [evict_nameless || HasLostNames]}.
+
+%% The last member keeps its entities when it is drained.
+-spec must_evict(view()) -> boolean().
+must_evict(#{has_quorum := false}) ->
+    true;
+must_evict(#{own := #{weight := Weight}, peers := Peers}) ->
+    Weight =:= 0 andalso lists:any(fun(#{weight := Theirs}) -> Theirs > 0 end, Peers).

@@ -1,0 +1,43 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Reads the active entities of a type from its registry.
+%%
+%% Up to release 0.4.0 an entity is a child of the type's supervisor, and its name has its keeper's
+%% pid as the value.  Those are left out, since the supervisor's records describe them.
+-module(holt_entity_names).
+
+-export([find/2, fold/3, count/2]).
+
+-type config() :: holt_entity_config:config().
+
+%% @doc Finds an entity by its id or its pid.
+-spec find(config(), pid() | Id :: term()) -> {ok, Id :: term(), pid()} | error.
+find(#{name := Type} = Config, Pid) when is_pid(Pid) ->
+    case holt_nif:keys(Type, Pid) of
+        [Id | _] when not is_pid(Id) -> find(Config, Id);
+        _ -> error
+    end;
+find(#{name := Type}, Id) ->
+    case holt_nif:lookup(Type, Id) of
+        [{Pid, <<>>}] -> {ok, Id, Pid};
+        _ -> error
+    end.
+
+-spec fold(config(), fun((Id :: term(), pid(), Acc) -> Acc), Acc) -> Acc.
+fold(#{name := Type}, Fun, Empty) ->
+    Add = fun
+        ({_Id, _Pid, Keeper}, Acc) when is_pid(Keeper) -> Acc;
+        ({Id, Pid, _None}, Acc) -> Fun(Id, Pid, Acc)
+    end,
+    case holt_read:fold(Type, terms, Add, Empty) of
+        {ok, Result} -> Result;
+        {invalid, _Stopped} -> Empty
+    end.
+
+%% @doc Counts the entities of a node, of whichever release.
+-spec count(config(), node()) -> non_neg_integer().
+count(#{name := Type}, Node) ->
+    case holt_nif:count_node(Type, Node) of
+        {invalid, _Stopped} -> 0;
+        Count -> Count
+    end.

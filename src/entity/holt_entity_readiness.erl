@@ -1,0 +1,41 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc What the entity types of this node have to say against its readiness.
+-module(holt_entity_readiness).
+
+-export([reasons/0]).
+
+%% A check waits so long for the first probes of the stores.
+-define(PROBE_MS, 150).
+
+-type config() :: holt_entity_config:config().
+
+%% @doc Returns the types that have never reached their store, or have lost it while others have it.
+-spec reasons() -> [holt_cluster:not_ready()].
+reasons() ->
+    Configs = [
+        Config
+     || {Name, _OrphanMs} <- holt_nif:instances(),
+        #{} = Config <- [holt_entity_config:find(Name)],
+        is_pid(whereis(map_get(host, Config)))
+    ],
+    Deadline = holt_deadline:new(?PROBE_MS),
+    lists:flatmap(fun(Config) -> reasons(Config, Deadline) end, Configs).
+
+-spec reasons(config(), holt_deadline:deadline()) -> [holt_cluster:not_ready()].
+reasons(#{name := Type, supervisor := Sup} = Config, Deadline) ->
+    Try = fun() ->
+        case {holt_attributes:status_of(Sup, node()), holt_entity_probe:last(Config)} of
+            {able, _} -> [];
+            {_, {error, Reason}} -> [{no_store, Type, Reason}];
+            _AboutToChange -> again
+        end
+    end,
+    holt_deadline:poll(Try, Deadline, [{no_store, Type, why_late(Config)}]).
+
+-spec why_late(config()) -> timeout | not_synchronized.
+why_late(Config) ->
+    case holt_entity_probe:is_needed(Config) andalso holt_entity_probe:last(Config) =:= none of
+        true -> timeout;
+        false -> not_synchronized
+    end.

@@ -1,0 +1,155 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Passivates the entities of a host, a window of them at a time, and kills those that hang.
+%% Runs in the host.  An entity that has not had its turn goes on serving requests.
+-module(holt_entity_eviction).
+
+-export([new/1, add/2, add_running/1, set_all/2, handle/2, finish/1]).
+
+-export_type([eviction/0]).
+
+-define(WINDOW, 256).
+%% At each tick the entities that are still stopping leave the window, so they delay no others.
+-define(TICK_MS, 50).
+%% The time to stop, beyond `handoff_ms'.
+-define(SHUTDOWN_MS, 5000).
+
+-record(eviction, {
+    config :: holt_entity_config:config(),
+    %% Whether every entity is to go, and those of them that have not had their turn.
+    is_of_all = false :: boolean(),
+    running = [] :: [pid()],
+    %% The entities that go in any case.
+    chosen = [] :: [pid()],
+    stopping = #{} :: #{pid() => []},
+    window = #{} :: #{pid() => []},
+    %% The others that are stopping, with the time of the next look at each.
+    slow = queue:new() :: queue:queue({integer(), pid(), holt_patience:patience()}),
+    is_ticking = false :: boolean()
+}).
+
+-opaque eviction() :: #eviction{}.
+
+-spec new(holt_entity_config:config()) -> eviction().
+new(Config) ->
+    #eviction{config = Config}.
+
+%% @doc Passivates one entity.
+-spec add(pid(), eviction()) -> eviction().
+add(Pid, #eviction{chosen = Chosen} = Eviction) ->
+    proceed(Eviction#eviction{chosen = [Pid | Chosen]}).
+
+%% @doc Passivates the entities that run now.
+-spec add_running(eviction()) -> eviction().
+add_running(Eviction) ->
+    proceed(Eviction#eviction{chosen = running(Eviction)}).
+
+%% @doc Begins to passivate all entities, or spares those that have not had their turn.
+-spec set_all(boolean(), eviction()) -> eviction().
+set_all(true, Eviction) ->
+    tick_later(proceed(Eviction#eviction{is_of_all = true, running = running(Eviction)}));
+set_all(false, Eviction) ->
+    Eviction#eviction{is_of_all = false, running = []}.
+
+%% @doc Passivates all entities, and returns when they have exited.
+-spec finish(eviction()) -> ok.
+finish(Eviction) ->
+    await_all(set_all(true, Eviction)).
+
+-spec await_all(eviction()) -> ok.
+await_all(#eviction{stopping = Stopping} = Eviction) ->
+    case map_size(Stopping) =:= 0 andalso running(Eviction) =:= [] of
+        true ->
+            ok;
+        false ->
+            receive
+                Message -> await_all(handle(Message, Eviction))
+            end
+    end.
+
+%% @doc Takes a message of the host.
+-spec handle(Message :: term(), eviction()) -> eviction().
+handle({'EXIT', Pid, _Reason}, #eviction{stopping = Stopping, window = Window} = Eviction) when
+    is_map_key(Pid, Stopping)
+->
+    Fewer = Eviction#eviction{stopping = maps:remove(Pid, Stopping)},
+    proceed(Fewer#eviction{window = maps:remove(Pid, Window)});
+handle(?MODULE, Eviction) ->
+    Now = holt_deadline:new(0),
+    Watched = watch(Now, empty_window(Now, Eviction#eviction{is_ticking = false})),
+    proceed(add_latecomers(Watched));
+handle(_Other, Eviction) ->
+    Eviction.
+
+-spec running(eviction()) -> [pid()].
+running(#eviction{stopping = Stopping}) ->
+    [{links, Links}, {parent, Supervisor}] = process_info(self(), [links, parent]),
+    [Pid || Pid <- Links, is_pid(Pid), Pid =/= Supervisor, not is_map_key(Pid, Stopping)].
+
+%% The link of an entity that has just passed the gate may have been on its way.
+-spec add_latecomers(eviction()) -> eviction().
+add_latecomers(#eviction{is_of_all = true, running = []} = Eviction) ->
+    Eviction#eviction{running = running(Eviction)};
+add_latecomers(Eviction) ->
+    Eviction.
+
+-spec proceed(eviction()) -> eviction().
+proceed(#eviction{window = Window} = Eviction) when map_size(Window) >= ?WINDOW ->
+    tick_later(Eviction);
+proceed(#eviction{chosen = [Pid | Chosen]} = Eviction) ->
+    proceed(stop(Pid, Eviction#eviction{chosen = Chosen}));
+proceed(#eviction{running = [Pid | Running]} = Eviction) ->
+    proceed(stop(Pid, Eviction#eviction{running = Running}));
+proceed(#eviction{stopping = Stopping, slow = Slow} = Eviction) ->
+    case map_size(Stopping) =:= 0 andalso queue:is_empty(Slow) of
+        true -> Eviction;
+        false -> tick_later(Eviction)
+    end.
+
+%% The entity may have exited already.  Then the link brings another exit signal.
+-spec stop(pid(), eviction()) -> eviction().
+stop(Pid, #eviction{stopping = Stopping} = Eviction) when is_map_key(Pid, Stopping) ->
+    Eviction;
+stop(Pid, #eviction{stopping = Stopping, window = Window} = Eviction) ->
+    true = link(Pid),
+    true = exit(Pid, shutdown),
+    Eviction#eviction{stopping = Stopping#{Pid => []}, window = Window#{Pid => []}}.
+
+-spec tick_later(eviction()) -> eviction().
+tick_later(#eviction{is_ticking = true} = Eviction) ->
+    Eviction;
+tick_later(Eviction) ->
+    _ = erlang:send_after(?TICK_MS, self(), ?MODULE),
+    Eviction#eviction{is_ticking = true}.
+
+-spec empty_window(NowMs :: integer(), eviction()) -> eviction().
+empty_window(Now, #eviction{config = #{handoff_ms := HandoffMs}, window = Window} = Eviction) ->
+    {Ms, Patience} = holt_patience:new(HandoffMs + ?SHUTDOWN_MS, Now, Now),
+    Add = fun(Pid, [], Slow) -> queue:in({Now + Ms, Pid, Patience}, Slow) end,
+    Eviction#eviction{window = #{}, slow = maps:fold(Add, Eviction#eviction.slow, Window)}.
+
+-spec watch(NowMs :: integer(), eviction()) -> eviction().
+watch(Now, #eviction{slow = Slow} = Eviction) ->
+    case queue:out(Slow) of
+        {{value, {At, Pid, Patience}}, Others} when At =< Now ->
+            Length = process_info(Pid, message_queue_len),
+            watch(Now, judge(Length, {Pid, Patience}, Now, Eviction#eviction{slow = Others}));
+        _EmptyOrEarly ->
+            Eviction
+    end.
+
+-spec judge({message_queue_len, non_neg_integer()} | undefined, Entity, integer(), eviction()) ->
+    eviction()
+when
+    Entity :: {pid(), holt_patience:patience()}.
+judge(undefined, _Exited, _Now, Eviction) ->
+    Eviction;
+judge({message_queue_len, Length}, {Pid, Patience}, Now, #eviction{slow = Slow} = Eviction) ->
+    case holt_patience:next(Length, Now, Patience) of
+        {Ms, Next} ->
+            Eviction#eviction{slow = queue:in({Now + Ms, Pid, Next}, Slow)};
+        timeout ->
+            ok = holt_entity_log:killed(Eviction#eviction.config, Pid, Length),
+            true = exit(Pid, kill),
+            Eviction
+    end.

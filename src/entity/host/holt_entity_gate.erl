@@ -1,0 +1,112 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Lets the calling process become an entity of this node: it links to the type's host and
+%% takes the name.  The host sets the gate ({@link holt_entity_hosting}), and is not asked.
+-module(holt_entity_gate).
+
+%% For the host
+-export([new_table/1, set/2, view_id/1]).
+%% For entities
+-export([enter/3]).
+
+-export_type([check/0, holder/0, refusal/0]).
+
+%% How long a process waits for a gate that is pending, before its caller chooses again.
+-define(PENDING_MS, 200).
+
+-type config() :: holt_entity_config:config().
+%% With `first', this member has to be the first in line for the id, apart from those listed.
+-type check() :: {first, Skipped :: [holt_nif:member()]} | any.
+%% An entity, and the change of the registry that has given it its name.
+-type holder() :: {pid(), holt_nif:actor(), holt_nif:seq()}.
+%% `closed': this member takes no entities.  `pending': it is about to.  `not_first': it knows of
+%% a member that the caller does not.
+-type refusal() :: closed | pending | not_first.
+
+-spec new_table(config()) -> ok.
+new_table(#{host := Table}) ->
+    Table = ets:new(Table, [named_table, public, {read_concurrency, true}]),
+    ok.
+
+%% @doc Sets the gate of the calling host.
+-spec set(holt_entity_hosting:gate(), config()) -> ok.
+set(Gate, #{host := Table}) ->
+    true = ets:insert(Table, {gate, Gate, self(), group_leader()}),
+    holt_wait:wake(Table, gate).
+
+%% @doc Returns everything about the members that a change of view may alter.  The registry and
+%% the supervisor learn of a lost node independently, and either may be first.
+-spec view_id(config()) -> term().
+view_id(#{name := Type, supervisor := Sup}) ->
+    {holt_nif:children_members(Sup), holt_nif:members(Type), holt_nif:children_quorate(Sup)}.
+
+%% @doc A process that does not get `entered' has to exit with `shutdown', since it may have had
+%% the name for a moment.
+-spec enter(config(), Id :: term(), check()) -> {entered | taken, holder()} | refusal().
+enter(#{host := Table} = Config, Id, Check) ->
+    Try = fun() -> try_enter(read(Table), Config, Id, Check) end,
+    holt_wait:until([{Table, gate}], Try, holt_deadline:new(?PENDING_MS), pending).
+
+-spec read(Table :: atom()) -> {holt_entity_hosting:gate(), Host :: pid(), Leader :: pid()} | none.
+read(Table) ->
+    try ets:lookup(Table, gate) of
+        [{gate, Gate, Host, Leader}] -> {Gate, Host, Leader};
+        [] -> none
+    catch
+        error:badarg -> none
+    end.
+
+%% A request that has waited out a freeze of this node would take the name from the entity's
+%% successor.
+-spec try_enter(Gate :: tuple() | none, config(), Id :: term(), check()) ->
+    {entered | taken, holder()} | refusal() | again.
+try_enter({{open, ViewId}, Host, _Leader} = Gate, Config, Id, Check) ->
+    case {holt_heartbeat:waking_ms(), view_id(Config)} of
+        {0, ViewId} ->
+            claim_if_first(Gate, Config, Id, Check);
+        {0, _Changed} ->
+            Host ! members,
+            again;
+        {_Waking, _} ->
+            pending
+    end;
+try_enter({pending, _Host, _Leader}, _Config, _Id, _Check) ->
+    again;
+try_enter(_ClosedOrNone, _Config, _Id, _Check) ->
+    closed.
+
+-spec claim_if_first(Gate :: tuple(), config(), Id :: term(), check()) ->
+    {entered | taken, holder()} | refusal().
+claim_if_first(Gate, Config, Id, any) ->
+    claim(Gate, Config, Id);
+claim_if_first(Gate, #{supervisor := Sup} = Config, Id, {first, Skipped}) ->
+    case holt_distribution:in_line(Sup, Id, Skipped) of
+        {ok, {Sup, Node}} when Node =:= node() -> claim(Gate, Config, Id);
+        _ -> not_first
+    end.
+
+-spec claim(Gate :: tuple(), config(), Id :: term()) -> {entered | taken, holder()} | refusal().
+claim(Gate, #{name := Type} = Config, Id) ->
+    case holt_nif:claim(Type, Id, <<>>, self(), new) of
+        {ok, Actor, Seq} -> confirm(Gate, {self(), Actor, Seq}, Config);
+        {error, {already_registered, _}} -> holder(holt_nif:locate(Type, Id));
+        _StoppedOrNoQuorum -> closed
+    end.
+
+%% The process takes its name and link, and then looks again.  A peer that synchronizes, or a host
+%% that evicts, does the reverse.  So one of the two sees the other.
+-spec confirm(Gate :: tuple(), holder(), config()) -> {entered, holder()} | pending.
+confirm({{open, ViewId}, Host, Leader} = Gate, Holder, #{name := Type, host := Table} = Config) ->
+    true = link(Host),
+    case read(Table) =:= Gate andalso view_id(Config) =:= ViewId of
+        true ->
+            true = group_leader(Leader, self()),
+            _ = put('$ancestors', [Host, Type]),
+            {entered, Holder};
+        false ->
+            pending
+    end.
+
+-spec holder(Located :: tuple() | none) -> {taken, holder()} | pending.
+holder({Pid, _Value, Actor, _Birth, Seq}) -> {taken, {Pid, Actor, Seq}};
+holder(_JustExited) -> pending.

@@ -1,0 +1,163 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc The parent of the entities of one type on this node.  It carries out what
+%% {@link holt_entity_hosting} decides, and passivates them all before it exits.
+%%
+%% Its links are its only record of them.  It links to no other process but its supervisor.
+-module(holt_entity_host).
+
+-behaviour(gen_server).
+
+-export([passivate/2, note_drain/1, note_probe/2, set_attributes/2]).
+-export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+
+-type config() :: holt_entity_config:config().
+
+-record(data, {
+    config :: config(),
+    hosting :: holt_entity_hosting:hosting(),
+    eviction :: holt_entity_eviction:eviction(),
+    balancer = none :: pid() | none,
+    timer = none :: reference() | none
+}).
+
+%% @doc Has an entity of any node stopped as if its node did, and killed if it takes too long.
+-spec passivate(config(), Entity :: pid()) -> ok.
+passivate(#{host := Host}, Pid) ->
+    gen_server:cast({Host, node(Pid)}, {passivate, Pid}).
+
+%% @doc Announces that the user has drained this member.
+-spec note_drain(config()) -> ok.
+note_drain(#{host := Host}) ->
+    gen_server:cast(Host, drained).
+
+-spec note_probe(holt_entity_hosting:probe(), config()) -> ok.
+note_probe(Probe, #{host := Host}) ->
+    gen_server:cast(Host, {probed, Probe}).
+
+%% @doc Changes this member's attributes.  They share their bytes with its status, so one process
+%% writes both.
+-spec set_attributes(config(), Attributes :: term()) -> ok | {invalid, holt_error:cause()}.
+set_attributes(#{host := Host, supervisor := Sup}, Attributes) ->
+    try
+        gen_server:call(Host, {attributes, Attributes}, infinity)
+    catch
+        exit:_NoHost -> holt_attributes:set(Sup, Attributes)
+    end.
+
+-spec start_link(config()) -> gen_server:start_ret().
+start_link(#{host := Host} = Config) ->
+    gen_server:start_link({local, Host}, ?MODULE, Config, []).
+
+%% @private
+-spec init(config()) -> {ok, #data{}}.
+init(Config) ->
+    _ = process_flag(trap_exit, true),
+    _ = process_flag(message_queue_data, off_heap),
+    ok = holt_entity_gate:set(pending, Config),
+    Data = #data{
+        config = Config,
+        hosting = holt_entity_hosting:new(holt_entity_probe:is_needed(Config)),
+        eviction = holt_entity_eviction:new(Config)
+    },
+    {ok, look(Data)}.
+
+%% @private
+-spec handle_call(term(), gen_server:from(), #data{}) -> {reply, term(), #data{}}.
+handle_call({attributes, Attributes}, _From, #data{config = #{supervisor := Sup}} = Data) ->
+    Result = holt_attributes:set(Sup, Attributes),
+    {reply, Result, look(Data)};
+handle_call(_Request, _From, Data) ->
+    {reply, {error, unsupported}, Data}.
+
+%% @private
+-spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
+handle_cast({passivate, Pid}, #data{eviction = Eviction} = Data) when node(Pid) =:= node() ->
+    {noreply, Data#data{eviction = holt_entity_eviction:add(Pid, Eviction)}};
+handle_cast(drained, Data) ->
+    {noreply, step(drained, look(Data))};
+handle_cast({probed, _} = Event, Data) ->
+    {noreply, step(Event, look(Data))};
+handle_cast(_Message, Data) ->
+    {noreply, Data}.
+
+%% @private
+-spec handle_info(term(), #data{}) -> {noreply, #data{}}.
+handle_info(members, Data) ->
+    {noreply, look(Data)};
+handle_info({timeout, Timer, look}, #data{timer = Timer} = Data) ->
+    {noreply, look(Data#data{timer = none})};
+handle_info({{synchronized, _} = Event, _Monitor, process, _, _}, Data) ->
+    {noreply, step(Event, look(Data))};
+handle_info(Message, #data{eviction = Eviction} = Data) ->
+    {noreply, Data#data{eviction = holt_entity_eviction:handle(Message, Eviction)}}.
+
+%% @private
+%% After a crash this member keeps its weight, for the next host.
+-spec terminate(term(), #data{}) -> ok.
+terminate(Reason, #data{config = #{supervisor := Sup} = Config} = Data) ->
+    #data{eviction = Eviction} = effect({gate, closed}, Data),
+    _ = Reason =:= shutdown andalso holt_nif:children_tune(Sup, weight, 0),
+    ok = holt_entity_eviction:finish(Eviction),
+    holt_entity_lease:release(Config).
+
+%% The scheduler announces the members again when a supervisor that is closed has restarted.
+-spec look(#data{}) -> #data{}.
+look(#data{config = Config} = Data) ->
+    step({view, view(Config)}, Data).
+
+-spec view(config()) -> holt_entity_hosting:view().
+view(#{name := Type, supervisor := Sup, store := Store} = Config) ->
+    Id = holt_entity_gate:view_id(Config),
+    {OfSupervisor, OfRegistry, HasQuorum} = Id,
+    Members = maps:from_list([
+        {Member, #{weight => Weight, status => holt_attributes:status(Said)}}
+     || is_list(OfSupervisor), {Member, _Actor, Weight, Said} <- OfSupervisor
+    ]),
+    Named = [Node || is_list(OfRegistry), {_, Node} <- OfRegistry],
+    #{
+        id => Id,
+        incarnation => element(1, holt_nif:version(Type)),
+        has_quorum => HasQuorum =:= true,
+        is_restoring => holt_causal:is_restoring() orelse not holt_entity_store:is_complete(Store),
+        own => maps:get({Sup, node()}, Members, #{weight => 0, status => none}),
+        given_weight => holt_attributes:given_weight(Sup),
+        peers => maps:values(maps:remove({Sup, node()}, Members)),
+        %% A node counts as lost as soon as either instance has lost it.
+        nodes => [Node || {_, Node} <- maps:keys(Members), lists:member(Node, Named)]
+    }.
+
+-spec step(holt_entity_hosting:event(), #data{}) -> #data{}.
+step(Event, #data{hosting = Hosting} = Data) ->
+    {Next, Effects} = holt_entity_hosting:step(Event, holt_deadline:new(0), Hosting),
+    lists:foldl(fun effect/2, Data#data{hosting = Next}, Effects).
+
+-spec effect(holt_entity_hosting:effect(), #data{}) -> #data{}.
+effect({gate, Gate}, #data{config = Config, balancer = Balancer} = Data) ->
+    ok = holt_entity_gate:set(Gate, Config),
+    _ = Balancer =:= none orelse exit(Balancer, kill),
+    case Gate of
+        {open, _} -> Data#data{balancer = holt_entity_balance:start(Config)};
+        _ -> Data#data{balancer = none}
+    end;
+effect({status, Status}, #data{config = #{supervisor := Sup} = Config} = Data) ->
+    _ = holt_attributes:set_status(Sup, Status) =:= ok andalso (self() ! members),
+    ok = holt_entity_log:status(Config, Status),
+    Data;
+effect({weight, withhold}, #data{config = #{supervisor := Sup}} = Data) ->
+    _ = holt_nif:children_tune(Sup, weight, 0),
+    Data;
+effect({weight, restore}, #data{config = #{supervisor := Sup}} = Data) ->
+    ok = holt_attributes:restore(Sup),
+    Data;
+effect({synchronize, Number, Lost}, #data{config = Config} = Data) ->
+    Options = [{monitor, [{tag, {synchronized, Number}}]}],
+    _ = spawn_opt(holt_entity_sync, run, [Config, Lost], Options),
+    Data;
+effect({evict, IsOn}, #data{eviction = Eviction} = Data) ->
+    Data#data{eviction = holt_entity_eviction:set_all(IsOn, Eviction)};
+effect(evict_nameless, #data{eviction = Eviction} = Data) ->
+    Data#data{eviction = holt_entity_eviction:add_running(Eviction)};
+effect({look, Ms}, #data{timer = Timer} = Data) ->
+    _ = Timer =:= none orelse erlang:cancel_timer(Timer),
+    Data#data{timer = erlang:start_timer(Ms, self(), look)}.

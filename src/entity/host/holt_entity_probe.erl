@@ -1,0 +1,109 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Finds out for a host whether this node reaches the type's store, and if not, whether another
+%% node does.  With PostgreSQL the probe is the renewal of the {@link holt_entity_lease}.
+-module(holt_entity_probe).
+
+-export([is_needed/1, child_specs/1, start_link/1, last/1]).
+%% For spawn and for other nodes
+-export([init/1, read/1]).
+
+-define(INTERVAL_MS, 1500).
+-define(AFTER_FAILURE_MS, 500).
+
+-type config() :: holt_entity_config:config().
+-type result() :: ok | {error, Reason :: term()}.
+
+%% @doc The map cannot be out of reach, and a probe would have no test's connection.
+-spec is_needed(config()) -> boolean().
+is_needed(#{sandbox := IsSandbox, store := Store}) ->
+    not IsSandbox andalso holt_entity_store:map(Store) =:= none.
+
+-spec child_specs(config()) -> [supervisor:child_spec()].
+child_specs(Config) ->
+    [#{id => probe, start => {?MODULE, start_link, [Config]}} || is_needed(Config)].
+
+-spec start_link(config()) -> {ok, pid()}.
+start_link(Config) ->
+    {ok, proc_lib:spawn_link(?MODULE, init, [Config])}.
+
+%% @doc Returns the result of the last probe.
+-spec last(config()) -> result() | none.
+last(#{host := Table}) ->
+    try
+        ets:lookup_element(Table, probe, 2)
+    catch
+        error:badarg -> none
+    end.
+
+%% @private
+-spec init(config()) -> no_return().
+init(Config) ->
+    loop(at_once, holt_entity_lease:new(), Config).
+
+-spec loop(holt_poller:time(), holt_entity_lease:lease(), config()) -> no_return().
+loop(When, Lease, #{host := Table} = Config) ->
+    Saves = holt_entity_metrics:get(Config, entity_saves),
+    {Result, Next} = probe(When, Lease, Config),
+    true = ets:insert(Table, {probe, Result}),
+    ok = holt_entity_host:note_probe(judge(Result, Saves, Config), Config),
+    case Result of
+        ok -> loop({holt_deadline:new(0), ?INTERVAL_MS}, Next, Config);
+        {error, _} -> loop({holt_deadline:new(0), ?AFTER_FAILURE_MS}, Next, Config)
+    end.
+
+%% A table may refuse the lease's row, as one that is partitioned by kind does, and yet serve the
+%% entities.
+-spec probe(holt_poller:time(), Lease, config()) -> {result(), Lease} when
+    Lease :: holt_entity_lease:lease().
+probe(When, Lease, Config) ->
+    case holt_entity_lease:renew(When, Lease, Config) of
+        {ok, Next} ->
+            {ok, Next};
+        unsupported ->
+            {read(When, Config), Lease};
+        {error, timeout} ->
+            {{error, timeout}, Lease};
+        {error, _} ->
+            Result = read(at_once, Config),
+            _ = Result =:= ok andalso holt_entity_lease:do_without(Config),
+            {Result, Lease}
+    end.
+
+%% Under overload a probe can time out while saves go through.
+-spec judge(result(), SavesBefore :: integer(), config()) -> holt_entity_hosting:probe().
+judge(ok, _Saves, _Config) ->
+    ok;
+judge({error, _}, Saves, Config) ->
+    HasSaved = holt_entity_metrics:get(Config, entity_saves) > Saves,
+    case not HasSaved andalso is_reached_by_peer(Config) of
+        true -> alone;
+        false -> failed
+    end.
+
+%% Asks one peer, so that an outage of a large cluster costs one more statement for each node.
+-spec is_reached_by_peer(config()) -> boolean().
+is_reached_by_peer(#{name := Type, supervisor := Sup, store_ms := Ms}) ->
+    Able = [Node || {Node, able} <- maps:to_list(holt_attributes:statuses(Sup))],
+    Linked = lists:filter(fun holt_remote:is_linked/1, Able -- [node()]),
+    Ask = fun(Node) -> erpc:call(Node, ?MODULE, read, [Type]) end,
+    %% The choice lasts for a while, since it takes two probes in a row.
+    Turn = os:system_time(second) div 30,
+    case lists:sort([{erlang:phash2({Turn, node(), Node}), Node} || Node <- Linked]) of
+        [{_, Peer} | _] -> holt_parallel:map(Ask, [Peer], Ms) =:= [{Peer, ok}];
+        [] -> false
+    end.
+
+%% @private
+-spec read(module()) -> result().
+read(Type) ->
+    read(at_once, holt_entity_config:find(Type)).
+
+%% No row is due after the present time, so the page is empty.
+-spec read(holt_poller:time(), config()) -> result().
+read(When, #{store := Store}) ->
+    Later = os:system_time(millisecond) + 10 * ?INTERVAL_MS,
+    case holt_poller:ask(Store, {due, {Later, <<>>}}, When) of
+        #{result := {ok, _}} -> ok;
+        #{result := {error, Reason}} -> {error, Reason}
+    end.
