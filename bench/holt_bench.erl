@@ -67,6 +67,7 @@ section(moves, Setup, Rounds) -> bench_moves:section(Setup, Rounds);
 section(lifecycle, Setup, Rounds) -> bench_lifecycle:section(Setup, Rounds);
 section(casts, Setup, Rounds) -> bench_casts:section(Setup, Rounds);
 section(entities, Setup, Rounds) -> bench_entities:section(Setup, Rounds);
+section(many_entities, Setup, Rounds) -> bench_many_entities:section(Setup, Rounds);
 section(crdt, Setup, Rounds) -> bench_crdt:section(Setup, Rounds);
 section(ring, Setup, Rounds) -> bench_ring:section(Setup, Rounds);
 section(snapshots, Setup, Rounds) -> bench_snapshot:section(Setup, Rounds);
