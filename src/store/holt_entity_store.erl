@@ -235,6 +235,8 @@ explain({bad_return, query, Value}) ->
     ];
 explain(not_synchronized) ->
     "this node's map has yet to receive the states of its peers";
+explain(holt_not_running) ->
+    "the holt application is not running";
 explain(unconfirmed) ->
     "it has not confirmed the sender's token";
 explain(locked) ->

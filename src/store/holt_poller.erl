@@ -18,6 +18,7 @@
 -define(PAGE, 500).
 %% The size of the largest statement.
 -define(SEARCHES_MAX, 128).
+-define(NO_POLLER_MS, 100).
 
 %% The claim of a lease is made when its statement begins.
 -type question() ::
@@ -45,9 +46,17 @@
     searches = [] :: [#search{}]
 }).
 
+%% @doc An entity type outlives a stop of the holt application, and with it of the poller.
 -spec ask(holt_entity_store:store(), question(), time()) -> page().
 ask(Store, Question, When) ->
-    gen_server:call(holt_writer_sup:poller(Store), {Store, Question, When}, infinity).
+    try
+        gen_server:call(holt_writer_sup:poller(Store), {Store, Question, When}, infinity)
+    catch
+        exit:_ ->
+            ok = timer:sleep(?NO_POLLER_MS),
+            Now = os:system_time(millisecond),
+            #{began => holt_deadline:new(0), now_ms => Now, result => {error, holt_not_running}}
+    end.
 
 %% @doc Returns whether another page may follow these rows.
 -spec is_full([holt_store:alarm()]) -> boolean().
@@ -57,7 +66,11 @@ is_full(Alarms) ->
 %% @doc Runs a read in the background, within the bound of the store's writer.
 -spec read(holt_entity_store:store(), holt_entity_store:read()) -> {ok, list()} | {error, term()}.
 read(Store, Read) ->
-    holt_writer:read(holt_writer_sup:find(Store), Store, Read).
+    try holt_writer_sup:find(Store) of
+        Writer -> holt_writer:read(Writer, Store, Read)
+    catch
+        exit:_ -> {error, holt_not_running}
+    end.
 
 -spec start_link(Name :: atom()) -> gen_server:start_ret().
 start_link(Name) ->

@@ -23,8 +23,9 @@
 
 %% A member that lacks the store for less than this time keeps its weight, and its callers wait.
 -define(GRACE_MS, 300).
-%% An outage may reach one node before another, so one probe does not single this node out.
--define(PROBES_ALONE, 2).
+%% An outage may reach one node before another, and leave it later.  So the probes have to single
+%% this node out for this time.
+-define(ALONE_MS, 2000).
 -define(RESTORING_MS, 10).
 
 -type member() :: #{weight := non_neg_integer(), status := holt_attributes:status()}.
@@ -62,7 +63,7 @@
     is_evicting = false :: boolean(),
 
     has_database :: boolean(),
-    probes_alone = 0 :: non_neg_integer(),
+    alone_since = none :: integer() | none,
     %% The maps have been complete while a peer was present.  Each later member also makes them
     %% wait for a moment, which must not take this one out of service.
     has_joined = false :: boolean(),
@@ -89,7 +90,7 @@ new(IsProbed) ->
 %% @doc The first event is a view.  After the effects `status' and `weight' the next one is, too.
 -spec step(event(), NowMs :: integer(), hosting()) -> {hosting(), [effect()]}.
 step(Event, Now, Before) ->
-    Noted = note_lack(Now, event(Event, Before)),
+    Noted = note_lack(Now, event(Event, Now, Before)),
     {Published, OfStatus} = publish(status(Now, Noted), Noted),
     {Gated, OfGate} = set_gate(gate(OfStatus, Published), Published),
     {Synchronizing, OfPeers} = synchronize(OfStatus, Gated),
@@ -97,25 +98,31 @@ step(Event, Now, Before) ->
     %% The gate shuts before the peers can learn of a weight of 0.
     {Next, OfGate ++ OfStatus ++ OfPeers ++ OfEntities ++ look(Now, Next)}.
 
--spec event(event(), hosting()) -> hosting().
-event({view, View}, Hosting) ->
+-spec event(event(), NowMs :: integer(), hosting()) -> hosting().
+event({view, View}, _Now, Hosting) ->
     HasJoined = map_get(peers, View) =/= [] andalso not map_get(is_restoring, View),
     Counted = count_view(View, Hosting),
     Counted#hosting{view = View, has_joined = Hosting#hosting.has_joined orelse HasJoined};
-event({probed, ok}, Hosting) ->
-    Hosting#hosting{has_database = true, probes_alone = 0};
-event({probed, failed}, Hosting) ->
-    Hosting#hosting{probes_alone = 0};
-event({probed, alone}, #hosting{probes_alone = Count} = Hosting) when Count + 1 < ?PROBES_ALONE ->
-    Hosting#hosting{probes_alone = Count + 1};
-event({probed, alone}, Hosting) ->
-    Hosting#hosting{has_database = false};
-event({synchronized, Number}, #hosting{synchronizing = Number} = Hosting) ->
+event({probed, Probe}, Now, Hosting) ->
+    probed(Probe, Now, Hosting);
+event({synchronized, Number}, _Now, #hosting{synchronizing = Number} = Hosting) ->
     Hosting#hosting{synchronizing = none, synchronized = Number};
-event({synchronized, _Repeated}, Hosting) ->
+event({synchronized, _Repeated}, _Now, Hosting) ->
     Hosting;
-event(drained, Hosting) ->
+event(drained, _Now, Hosting) ->
     Hosting#hosting{is_drained = true}.
+
+-spec probed(probe(), NowMs :: integer(), hosting()) -> hosting().
+probed(ok, _Now, Hosting) ->
+    Hosting#hosting{has_database = true, alone_since = none};
+probed(failed, _Now, Hosting) ->
+    Hosting#hosting{alone_since = none};
+probed(alone, Now, #hosting{alone_since = none} = Hosting) ->
+    Hosting#hosting{alone_since = Now};
+probed(alone, Now, #hosting{alone_since = Since} = Hosting) when Now - Since >= ?ALONE_MS ->
+    Hosting#hosting{has_database = false};
+probed(alone, _Now, Hosting) ->
+    Hosting.
 
 -spec count_view(view(), hosting()) -> hosting().
 count_view(#{id := Id}, #hosting{view = #{id := Id}} = Hosting) ->

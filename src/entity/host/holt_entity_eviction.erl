@@ -57,14 +57,14 @@ finish(Eviction) ->
     await_all(set_all(true, Eviction)).
 
 -spec await_all(eviction()) -> ok.
-await_all(#eviction{stopping = Stopping} = Eviction) ->
-    case map_size(Stopping) =:= 0 andalso running(Eviction) =:= [] of
-        true ->
-            ok;
-        false ->
-            receive
-                Message -> await_all(handle(Message, Eviction))
-            end
+await_all(#eviction{stopping = Stopping} = Eviction) when map_size(Stopping) > 0 ->
+    receive
+        Message -> await_all(handle(Message, Eviction))
+    end;
+await_all(Eviction) ->
+    case running(Eviction) of
+        [] -> ok;
+        _Latecomers -> finish(Eviction)
     end.
 
 %% @doc Takes a message of the host.

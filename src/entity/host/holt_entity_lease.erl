@@ -8,17 +8,20 @@
 %% sides of a netsplit go on.  Nothing but the place of an alarm depends on the lease.
 -module(holt_entity_lease).
 
--export([is_held/1, new/0, renew/3, do_without/1, release/1]).
+-export([is_held/1, new/0, renew/3, after_read/3, is_sought/1, release/1]).
 
 -export_type([lease/0]).
 
--define(LEASE_MS, 5000).
+%% Outlasts the pause between two probes and one that times out.
+-define(LEASE_MS, 6000).
 -define(RELEASE_MS, 500).
 %% A node that has just started is refused until it has connected to its cluster.
 -define(WARN_MS, 10000).
 
 -type config() :: holt_entity_config:config().
--opaque lease() :: held | {refused, SinceMs :: integer()} | warned.
+%% `yielding': after an outage, the cluster that held the lease gets this time to renew it.
+-opaque lease() ::
+    unknown | held | {refused, SinceMs :: integer()} | warned | {yielding, holt_deadline:deadline()}.
 
 %% @doc Returns whether this node is to wake the entities whose rows are due.
 -spec is_held(config()) -> boolean().
@@ -27,43 +30,65 @@ is_held(#{host := Table}) -> ets:member(Table, lease).
 
 -spec new() -> lease().
 new() ->
-    held.
+    unknown.
 
-%% @doc A member without a quorum can wake no entity, so it keeps no other cluster from that.
--spec renew(holt_poller:time(), lease(), config()) -> {ok, lease()} | unsupported | {error, term()}.
-renew(When, Lease, #{is_postgres := IsPostgres, supervisor := Sup, store := Store} = Config) ->
-    case IsPostgres andalso holt_nif:children_quorate(Sup) of
+%% @doc Returns `skipped' if no statement was sent.
+-spec renew(holt_poller:time(), lease(), config()) -> {ok | skipped | {error, term()}, lease()}.
+renew(When, Lease, #{supervisor := Sup, store := Store} = Config) ->
+    case may_claim(Lease, Config) of
         true ->
             Claim = fun() -> claim(actors(Sup), ?LEASE_MS) end,
             renewed(map_get(result, holt_poller:ask(Store, {lease, Claim}, When)), Lease, Config);
-        _ ->
-            unsupported
+        false ->
+            {skipped, Lease}
     end.
 
+%% A member without a quorum can wake no entity, so it keeps no other cluster from that.
+-spec may_claim(lease(), config()) -> boolean().
+may_claim(_Lease, #{is_postgres := false}) -> false;
+may_claim({yielding, Until}, _Config) -> holt_deadline:left(Until) =:= 0;
+may_claim(_Lease, #{supervisor := Sup}) -> holt_nif:children_quorate(Sup) =:= true.
+
 -spec renewed({ok, IsHeld :: boolean()} | {error, term()}, lease(), config()) ->
-    {ok, lease()} | {error, term()}.
+    {ok | {error, term()}, lease()}.
 renewed({ok, true}, _Lease, #{host := Table}) ->
     true = ets:insert(Table, {lease}),
     {ok, held};
 renewed({ok, false}, Lease, #{name := Type, host := Table}) ->
     true = ets:delete(Table, lease),
     {ok, refused(Lease, holt_deadline:new(0), Type)};
-renewed({error, Reason}, _Lease, _Config) ->
-    {error, Reason}.
+renewed({error, Reason}, Lease, _Config) ->
+    {{error, Reason}, yield(Lease)}.
 
 -spec refused(lease(), NowMs :: integer(), module()) -> lease().
-refused(held, Now, _Type) ->
-    {refused, Now};
 refused({refused, Since}, Now, Type) when Now - Since >= ?WARN_MS ->
     ok = holt_entity_log:shared_table(Type),
     warned;
-refused(Lease, _Now, _Type) ->
-    Lease.
+refused(Lease, _Now, _Type) when Lease =:= warned; element(1, Lease) =:= refused ->
+    Lease;
+refused(_Lease, Now, _Type) ->
+    {refused, Now}.
 
-%% @doc Has this node wake entities although it cannot write the lease.
--spec do_without(config()) -> true.
-do_without(#{host := Table}) ->
-    ets:insert(Table, {lease}).
+-spec yield(lease()) -> lease().
+yield(Lease) when Lease =:= unknown; Lease =:= held -> Lease;
+yield(_OfOtherCluster) -> {yielding, holt_deadline:new(?LEASE_MS)}.
+
+%% @doc Takes the result of a read that has stood in for a renewal.  A table may serve the entities
+%% and yet refuse the lease's row, as one that is partitioned by kind does.  Then every node wakes
+%% entities.
+-spec after_read({Renewal :: skipped | refused, Read :: term()}, lease(), config()) -> lease().
+after_read({refused, ok}, Lease, #{host := Table}) ->
+    true = ets:insert(Table, {lease}),
+    Lease;
+after_read({skipped, ok}, Lease, _Config) ->
+    Lease;
+after_read({_Renewal, {error, _}}, Lease, _Config) ->
+    yield(Lease).
+
+%% @doc Returns whether this node has been refused for only a moment, and should ask again soon.
+-spec is_sought(lease()) -> boolean().
+is_sought({refused, _Since}) -> true;
+is_sought(_Lease) -> false.
 
 %% @doc Leaves the lease to the other members, or ends it if this is the last.
 -spec release(config()) -> ok.
@@ -75,8 +100,7 @@ release(#{is_postgres := IsPostgres, supervisor := Sup, store := Store} = Config
         end
     end,
     Release = fun() -> holt_poller:ask(Store, {lease, Claim}, at_once) end,
-    IsHeld = IsPostgres andalso is_held(Config),
-    _ = [holt_parallel:map(fun(_) -> Release() end, [lease], ?RELEASE_MS) || IsHeld],
+    _ = IsPostgres andalso is_held(Config) andalso holt_deadline:within(Release, ?RELEASE_MS),
     ok.
 
 -spec claim(Actors :: tuple(), Ms :: pos_integer()) -> holt_postgres_lease:claim().

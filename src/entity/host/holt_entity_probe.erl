@@ -9,7 +9,7 @@
 -export([init/1, read/1]).
 
 -define(INTERVAL_MS, 1500).
--define(AFTER_FAILURE_MS, 500).
+-define(SOON_MS, 500).
 
 -type config() :: holt_entity_config:config().
 -type result() :: ok | {error, Reason :: term()}.
@@ -47,28 +47,33 @@ loop(When, Lease, #{host := Table} = Config) ->
     {Result, Next} = probe(When, Lease, Config),
     true = ets:insert(Table, {probe, Result}),
     ok = holt_entity_host:note_probe(judge(Result, Saves, Config), Config),
-    case Result of
-        ok -> loop({holt_deadline:new(0), ?INTERVAL_MS}, Next, Config);
-        {error, _} -> loop({holt_deadline:new(0), ?AFTER_FAILURE_MS}, Next, Config)
+    case Result =:= ok andalso not holt_entity_lease:is_sought(Next) of
+        true -> loop({holt_deadline:new(0), ?INTERVAL_MS}, Next, Config);
+        false -> loop({holt_deadline:new(0), ?SOON_MS}, Next, Config)
     end.
 
-%% A table may refuse the lease's row, as one that is partitioned by kind does, and yet serve the
-%% entities.
 -spec probe(holt_poller:time(), Lease, config()) -> {result(), Lease} when
     Lease :: holt_entity_lease:lease().
 probe(When, Lease, Config) ->
     case holt_entity_lease:renew(When, Lease, Config) of
-        {ok, Next} ->
-            {ok, Next};
-        unsupported ->
-            {read(When, Config), Lease};
-        {error, timeout} ->
-            {{error, timeout}, Lease};
-        {error, _} ->
-            Result = read(at_once, Config),
-            _ = Result =:= ok andalso holt_entity_lease:do_without(Config),
-            {Result, Lease}
+        {ok, Next} -> {ok, Next};
+        {skipped, Next} -> read_instead(skipped, When, Next, Config);
+        {{error, Reason}, Next} -> failed(Reason, Next, Config)
     end.
+
+-spec failed(Reason :: term(), Lease, config()) -> {result(), Lease} when
+    Lease :: holt_entity_lease:lease().
+failed(Reason, Lease, #{store := Store} = Config) ->
+    case holt_entity_store:is_of_row(Reason, Store) of
+        true -> read_instead(refused, at_once, Lease, Config);
+        false -> {{error, Reason}, Lease}
+    end.
+
+-spec read_instead(skipped | refused, holt_poller:time(), Lease, config()) -> {result(), Lease} when
+    Lease :: holt_entity_lease:lease().
+read_instead(Renewal, When, Lease, Config) ->
+    Result = read(When, Config),
+    {Result, holt_entity_lease:after_read({Renewal, Result}, Lease, Config)}.
 
 %% Under overload a probe can time out while saves go through.
 -spec judge(result(), SavesBefore :: integer(), config()) -> holt_entity_hosting:probe().
@@ -99,10 +104,10 @@ is_reached_by_peer(#{name := Type, supervisor := Sup, store_ms := Ms}) ->
 read(Type) ->
     read(at_once, holt_entity_config:find(Type)).
 
-%% No row is due after the present time, so the page is empty.
+%% The page is empty, since it begins after the time of the search.
 -spec read(holt_poller:time(), config()) -> result().
 read(When, #{store := Store}) ->
-    Later = os:system_time(millisecond) + 10 * ?INTERVAL_MS,
+    Later = os:system_time(millisecond) + timer:hours(1),
     case holt_poller:ask(Store, {due, {Later, <<>>}}, When) of
         #{result := {ok, _}} -> ok;
         #{result := {error, Reason}} -> {error, Reason}

@@ -41,14 +41,14 @@ minority_ms(Distribution, _Lost) when
 minority_ms(_WithQuorum, Lost) ->
     lists:max([0 | [Ms || Node <- Lost, Ms <- [holt_heartbeat:lag_ms(Node)], Ms =/= none]]).
 
-%% A member that is receiving the map is slow to answer, and starts no entities.  A daemon is a
-%% hidden node.
+%% A member without the store starts no entities, and is slow to answer if it is receiving the map.
+%% A daemon is a hidden node.
 -spec peers(Supervisor :: atom()) -> [node()].
 peers(Sup) ->
     [
         Node
      || {Node, Status} <- maps:to_list(holt_attributes:statuses(Sup)),
-        Status =:= able orelse Status =:= none,
+        Status =/= withheld,
         lists:member(Node, nodes()) andalso holt_remote:is_linked(Node)
     ].
 

@@ -4,7 +4,7 @@
 
 -export([start/0, start/1, stop/1, crash/1, recover/1, store/1, pool/1, sql/2, sql/3]).
 -export([connect/1, execute/3]).
--export([start_pool/1, query/2, fault/1, is_poll/1, take_over/4]).
+-export([start_pool/1, query/2, fault/1, is_poll/1, is_lease/1, take_over/4]).
 
 -define(CONNECTIONS, 10).
 
@@ -88,6 +88,9 @@ fault(Fault) ->
 
 is_poll(Sql) ->
     binary:match(Sql, <<"ORDER BY due_ms">>) =/= nomatch.
+
+is_lease(Sql) ->
+    binary:match(Sql, <<"given.members">>) =/= nomatch.
 
 %% Writes an entity's row as a copy on another node would.
 take_over(Type, Id, Value, Alarm) ->

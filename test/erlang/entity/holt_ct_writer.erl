@@ -38,7 +38,8 @@ tear_down() ->
 hold() ->
     Me = self(),
     Hold = fun(Sql, _, Run) ->
-        case self() =/= Me andalso binary:match(Sql, [<<"UPDATE">>, <<"DELETE">>]) of
+        IsOfEntity = self() =/= Me andalso not holt_ct_postgres:is_lease(Sql),
+        case IsOfEntity andalso binary:match(Sql, [<<"UPDATE">>, <<"DELETE">>]) of
             {_, _} -> obey(Me, Run);
             _ -> Run()
         end
@@ -79,7 +80,8 @@ is_statement(Pid) ->
 count_statements() ->
     Count = counters:new(1, []),
     Counted = fun(Sql, _, Run) ->
-        holt_ct_postgres:is_poll(Sql) orelse is_check(Sql) orelse counters:add(Count, 1, 1),
+        IsPoll = holt_ct_postgres:is_poll(Sql) orelse holt_ct_postgres:is_lease(Sql),
+        IsPoll orelse is_check(Sql) orelse counters:add(Count, 1, 1),
         Run()
     end,
     ok = holt_ct_postgres:fault({through, Counted}),
@@ -151,5 +153,5 @@ unsent(Config, Id) ->
     maps:from_list([{Receiver, Parcel} || #{receiver := Receiver} = Parcel <- Parcels]).
 
 rows(Config) ->
-    {ok, [[Count]]} = sql(Config, <<"SELECT count(*) FROM holt_store">>),
+    {ok, [[Count]]} = sql(Config, <<"SELECT count(*) FROM holt_store WHERE lease_until IS NULL">>),
     Count.

@@ -277,7 +277,8 @@ undecodable_state_is_kept(Config) ->
     [
         begin
             ok = holt_entity:stop(?E, a),
-            {ok, _} = sql(Config, <<"UPDATE holt_store SET data = $1">>, [Data]),
+            Damage = <<"UPDATE holt_store SET data = $1 WHERE lease_until IS NULL">>,
+            {ok, _} = sql(Config, Damage, [Data]),
             ?assertEqual({undecodable_state, Why}, failure(a, {add, n})),
             ?assertEqual([Data], rows(Config))
         end
@@ -402,7 +403,7 @@ children() -> map_get(specs, holt_supervisor:count_children(holt_names:superviso
 call(Id, Request) -> holt_entity:call(?E, Id, Request, 30000).
 
 rows(Config) ->
-    {ok, Rows} = sql(Config, <<"SELECT data FROM holt_store">>, []),
+    {ok, Rows} = sql(Config, <<"SELECT data FROM holt_store WHERE lease_until IS NULL">>, []),
     lists:append(Rows).
 
 failure(Id, Request) -> failure(Id, Request, 30000).

@@ -163,22 +163,19 @@ late_joiner_does_not_take_its_empty_map_for_the_state(_Config) ->
     call(A, fun() -> [1 = holt_entity:call(?E, Id, {add, n}, ?RETRY) || Id <- Ids] end),
     call(A, fun() -> [ok = holt_entity:stop(?E, Id) || Id <- Ids] end),
     New = holt_test:add_node(Cluster, #{connect => false}),
-    IsSettled = fun() ->
-        #{} = holt_entity:call(?E, {alone, erlang:unique_integer()}, get, ?RETRY),
-        not holt_causal:has_new_map()
-    end,
-    wait_until(fun() -> call(New, IsSettled) end, ?WAIT_MS),
+    ?assertEqual(#{}, call(New, holt_entity, call, [?E, alone, get, ?RETRY])),
     Replica = holt_replica:process_name('holt_ct_entity.state'),
     ok = call(New, sys, suspend, [Replica]),
     ok = holt_test:heal(),
     ok = call(New, holt_cluster, await_ready, [?E, #{members => 4, timeout => 50000}]),
-    Sup = call(New, holt_names, supervisor, [?E]),
-    Owner = fun(Id) -> call(New, holt_distribution, in_line, [Sup, Id, []]) end,
-    {value, Id} = lists:search(fun(Id) -> Owner(Id) =:= {ok, {Sup, New}} end, Ids),
-    Refused = call(New, fun() -> catch holt_entity:call(?E, Id, {add, n}, 50000) end),
-    ?assertMatch({'EXIT', {{store_error, _}, _}}, Refused),
+    Add = fun() -> [holt_entity:call(?E, Id, {add, n}, 50000) || Id <- Ids] end,
+    ?assertEqual([2], lists:usort(call(New, Add))),
+    ?assertEqual([], [Id || Id <- Ids, node(call(New, holt_entity, whereis, [?E, Id])) =:= New]),
     ok = call(New, sys, resume, [Replica]),
-    ?assertEqual(2, call(New, holt_entity, call, [?E, Id, {add, n}, ?RETRY])).
+    Sup = call(A, holt_names, supervisor, [?E]),
+    wait_until(fun() -> length(call(A, holt_placement, takers, [Sup])) =:= 4 end, ?WAIT_MS),
+    call(A, fun() -> [ok = holt_entity:stop(?E, Id) || Id <- Ids] end),
+    ?assertEqual([3], lists:usort(call(New, Add))).
 
 upgraded_entities_avoid_older_nodes(_Config) ->
     #{nodes := [Old | _] = Olds, cluster := Cluster} = cluster([], #{}),

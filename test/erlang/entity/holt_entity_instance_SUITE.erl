@@ -47,6 +47,7 @@ all() ->
         running_handler_replies_when_the_type_stops,
         terminate_gets_a_shutdown_reason,
         type_recovers_when_its_instance_is_killed,
+        entities_do_not_outlive_their_names,
         holt_application_stops_and_starts,
         static_quorum_stops_a_minority,
         uniform_quorum_stops_a_minority,
@@ -60,18 +61,9 @@ end_per_suite(Config) ->
     ok = holt_test:stop(map_get(cluster, proplists:get_value(hung, Config))),
     holt_test:stop(proplists:get_value(cluster, Config)).
 
-%% The check at the end of a case covers all clusters, and would wait for the hung handler.
-init_per_testcase(_Case, Config) ->
-    #{entity := {_, Pid}} = proplists:get_value(hung, Config),
-    ok = holt_ct_rest:expect([Kind || is_alive(Pid), Kind <- [gates, slots]]),
-    Config.
-
-%% The type stops faster without active entities.
 end_per_testcase(_Case, Config) ->
     #{nodes := Nodes} = Cluster = proplists:get_value(cluster, Config),
     ok = holt_test:heal(Cluster),
-    Passivate = fun() -> [holt_entity:stop(?E, Id) || {Id, _} <- holt_names:registered(?E)] end,
-    [call(Node, fun() -> catch Passivate() end) || Node <- Nodes],
     lists:foreach(fun stop_type/1, Nodes).
 
 %%--------------------------------------------------------------------
@@ -562,6 +554,14 @@ type_recovers_when_its_instance_is_killed(Config) ->
     Root = call(C, erlang, whereis, [?E]),
     true = call(C, erlang, exit, [Root, kill]),
     wait_until(fun() -> not lists:member(call(C, erlang, whereis, [?E]), [Root, undefined]) end),
+    _ = call(C, sys, get_state, [?E]),
+    assert_recovered(Nodes, C, Active),
+    assert_undisturbed(A, Active -- on(C, Active)).
+
+entities_do_not_outlive_their_names(Config) ->
+    [A, _, C] = Nodes = start(Config, #{}),
+    Active = activate(Nodes, ids(30)),
+    ok = call(C, holt_registry, stop, [?E]),
     await_exits(on(C, Active)),
     assert_recovered(Nodes, C, Active),
     assert_undisturbed(A, Active -- on(C, Active)).
@@ -569,20 +569,18 @@ type_recovers_when_its_instance_is_killed(Config) ->
 holt_application_stops_and_starts(Config) ->
     [A, B, C] = Nodes = start(Config, #{}),
     Active = activate(Nodes, ids(30)),
-    Pause = fun() ->
-        ok = call(C, application, stop, [holt]),
-        try
-            ?assertEqual({error, [holt_not_running]}, call(C, holt_cluster, readiness, [])),
-            await_exits(on(C, Active)),
-            assert_kept(A, Active),
-            ?assertEqual(lists:sort([A, B]), hosts(A, keys(Active) ++ ids(20)))
-        after
-            ok = call(C, application, start, [holt])
-        end,
-        await_weight([A, B], C, 1)
+    Tree = call(C, erlang, whereis, ['holt.holt_ct_entity.entities']),
+    ok = call(C, application, stop, [holt]),
+    try
+        ?assertEqual({error, [holt_not_running]}, call(C, holt_cluster, readiness, [])),
+        await_exits(on(C, Active)),
+        assert_kept(A, Active),
+        ?assertEqual(lists:sort([A, B]), hosts(A, keys(Active) ++ ids(20)))
+    after
+        ok = call(C, application, start, [holt])
     end,
-    %% The type's polls for alarms may crash while the application is stopped.
-    _ = holt_ct_watch:take_crashes(C, Pause),
+    await_weight([A, B], C, 1),
+    ?assert(is_alive(Tree)),
     assert_recovered(Nodes, C, Active),
     assert_undisturbed(A, Active -- on(C, Active)).
 
@@ -768,9 +766,8 @@ cluster(Size) ->
         args => ["-kernel", "logger_level", "none"]
     }).
 
-%% A type may exit while the holt application is stopped, and cannot restart until that is back.
 init([]) ->
-    {ok, {#{intensity => 1000000}, []}}.
+    {ok, {#{}, []}}.
 
 start(Config, Options) ->
     #{nodes := Nodes} = proplists:get_value(cluster, Config),

@@ -184,7 +184,7 @@ fire_alarm_runs_it_now(Config) ->
 list_reads_few_rows_that_expire_soon(Config) ->
     start(Config, #{expire_ms => 50000}),
     [1] = lists:usort(results([async(Id, {add, n}) || Id <- lists:seq(1, 1000)])),
-    Spread = <<"UPDATE holt_store SET due_ms = ~b + token % 1000">>,
+    Spread = <<"UPDATE holt_store SET due_ms = ~b + token % 1000 WHERE lease_until IS NULL">>,
     Soon = os:system_time(millisecond) + 50000,
     {ok, _} = sql(Config, iolist_to_binary(io_lib:format(Spread, [Soon]))),
     Statements = counters:new(1, []),
@@ -197,7 +197,8 @@ damaged_row_is_listed_and_deleted(Config) ->
     start(Config, #{}),
     ok = call(a, {alarm, 30000}),
     ok = holt_entity:stop(?E, a),
-    {ok, [_]} = sql(Config, <<"UPDATE holt_store SET data = 'x' RETURNING token">>),
+    Damage = <<"UPDATE holt_store SET data = 'x' WHERE lease_until IS NULL RETURNING token">>,
+    {ok, [_]} = sql(Config, Damage),
     ?assertEqual({[a], none}, holt_entity:list(?E)),
     ?assertExit({{undecodable_state, corrupt}, _}, holt_entity:peek(?E, a)),
     ok = holt_entity:delete(?E, a),
@@ -242,7 +243,8 @@ restart(Config, Options) ->
     start(Config, Options).
 
 due_times(Config) ->
-    {ok, Rows} = sql(Config, <<"SELECT coalesce(due_ms, -1) FROM holt_store">>),
+    Select = <<"SELECT coalesce(due_ms, -1) FROM holt_store WHERE lease_until IS NULL">>,
+    {ok, Rows} = sql(Config, Select),
     lists:append(Rows).
 
 changed_ms(Config, Id) ->

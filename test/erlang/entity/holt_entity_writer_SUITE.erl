@@ -80,13 +80,13 @@ herd_shares_few_statements(Config) ->
             lists:foreach(fun holt_ct_writer:release/1, Held),
             ?assertEqual([Round], lists:usort(results(Calls))),
             ?assert(counters:get(Count, 1) < 500),
-            ?assertEqual({ok, [[1000]]}, sql(Config, <<"SELECT count(*) FROM holt_store">>)),
+            ?assertEqual(1000, holt_ct_writer:rows(Config)),
             results([spawn_call(fun() -> holt_entity:stop(?E, Id) end) || Id <- Ids])
         end
      || Round <- [1, 2]
     ],
     ?assertEqual([ok], lists:usort(results([async_delete(Id) || Id <- Ids]))),
-    ?assertEqual({ok, [[0]]}, sql(Config, <<"SELECT count(*) FROM holt_store">>)).
+    ?assertEqual(0, holt_ct_writer:rows(Config)).
 
 waiting_calls_share_a_save(Config) ->
     start(#{}),
@@ -464,7 +464,7 @@ deleted_entity_stays_deleted(Config) ->
     ok = holt_entity:delete(?E, alarmed),
     ok = holt_entity_alarms:wake(holt_entity_config:find(?E), alarmed, 0),
     await_equal(undefined, fun() -> holt_entity:whereis(?E, alarmed) end),
-    ?assertEqual({ok, [[0]]}, sql(Config, <<"SELECT count(*) FROM holt_store">>)).
+    ?assertEqual(0, holt_ct_writer:rows(Config)).
 
 alarm_fires_past_a_stale_copy(Config) ->
     start(#{poll_ms => 20}),
@@ -553,10 +553,10 @@ tokens_grow_after_an_import(Config) ->
 save_advances_a_sequence_that_is_behind(Config) ->
     start(#{}),
     [N = call(a, {add, n}) || N <- [1, 2, 3]],
-    {ok, [[Before]]} = sql(Config, <<"SELECT token FROM holt_store">>),
+    {ok, [[Before]]} = sql(Config, <<"SELECT token FROM holt_store WHERE lease_until IS NULL">>),
     {ok, _} = sql(Config, <<"ALTER TABLE holt_store ALTER token RESTART">>),
     ?assertEqual(4, call(a, {add, n})),
-    {ok, [[After]]} = sql(Config, <<"SELECT token FROM holt_store">>),
+    {ok, [[After]]} = sql(Config, <<"SELECT token FROM holt_store WHERE lease_until IS NULL">>),
     ?assert(After > Before).
 
 errors_of_drivers_are_classified(_Config) ->

@@ -32,6 +32,11 @@ reaches_entities(Config) ->
         ?assertMatch({ok, #{c := 50}, _}, run(C, call, ?TYPE, {cart, 7}, get)),
         ?assertEqual(#{c => 50}, call(A, holt_entity, call, [?TYPE, {cart, 7}, get])),
 
+        %% A plain message reaches only an active entity.
+        {ok, _, _} = run(C, send, ?TYPE, new, plain),
+        holt_ct:await(A, fun() -> holt_entity:call(?TYPE, new, get) =:= #{c => 2, plain => 1} end),
+        ?assertMatch({not_found, _, _}, run(C, send, ?TYPE, passive, plain)),
+
         Refused = {shutdown, {init_stopped, no_such_account}},
         ?assertMatch({exited, _, Refused}, run(C, call, ?TYPE, refused, get)),
         [?assertMatch({exited, _, _}, run(C, F, ?TYPE, Self, get)) || F <- [call, cast]],

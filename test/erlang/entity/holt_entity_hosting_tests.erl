@@ -1,0 +1,262 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc A seeded simulation of three hosts.  Weights and names travel on separate channels, each in
+%% order and with any delay.  Nodes lose and regain the database, are drained and weighed, and one
+%% may be killed.
+-module(holt_entity_hosting_tests).
+
+-include_lib("eunit/include/eunit.hrl").
+
+-define(NODES, [a, b, c]).
+-define(SEEDS, 400).
+-define(STEPS, 600).
+
+-record(node, {
+    hosting = holt_entity_hosting:new(true),
+    %% What this node has published, the latest first, and how much of each peer's it has seen.
+    entries = [#{weight => 1, status => none}],
+    seen = #{a => 1, b => 1, c => 1},
+    claims = [],
+    seen_claims = #{a => 0, b => 0, c => 0},
+    running = [],
+    given_weight = 1,
+    is_drained = false,
+    has_database = true,
+    gate = pending,
+    %% The number, the lost nodes, and what is still awaited of each peer.
+    sync = none,
+    caught_up = []
+}).
+
+no_seed_breaks_a_rule_test_() ->
+    {timeout, 120, fun() ->
+        Starts = [play(Seed, fun(Effect) -> Effect end) || Seed <- lists:seq(1, ?SEEDS)],
+        ?assert(lists:sum(Starts) > 5 * ?SEEDS)
+    end}.
+
+entities_start_twice_without_the_synchronization_test() ->
+    Skip = fun
+        ({synchronize, Number, Lost}) -> {skip_peers, Number, Lost};
+        (Effect) -> Effect
+    end,
+    ?assertError({started_twice, _}, [play(Seed, Skip) || Seed <- lists:seq(1, ?SEEDS)]).
+
+outage_of_all_nodes_changes_nothing_test() ->
+    rand:seed(exsss, 1),
+    Before = settle(new(fun(Effect) -> Effect end)),
+    Lose = fun(Name, World) -> change(Name, fun(N) -> N#node{has_database = false} end, World) end,
+    After = settle(lists:foldl(Lose, Before, ?NODES)),
+    [?assertEqual((node_of(N, Before))#node.entries, (node_of(N, After))#node.entries) || N <- ?NODES].
+
+play(Seed, Fault) ->
+    rand:seed(exsss, Seed),
+    Step = fun(_, World) -> act(pick(actions()), pick(names(World)), World) end,
+    Played = lists:foldl(Step, new(Fault), lists:seq(1, ?STEPS)),
+    ok = check_at_rest(Seed, settle(Played)),
+    lists:sum([length((node_of(Name, Played))#node.claims) || Name <- names(Played)]).
+
+new(Fault) ->
+    World = #{now => 0, fault => Fault, nodes => maps:from_keys(?NODES, #node{})},
+    lists:foldl(fun look/2, World, ?NODES).
+
+actions() ->
+    Common = [look, probe, tick, {deliver, entry}, {deliver, entry}, sync, sync, start, start],
+    case rand:uniform(25) of
+        1 -> [database, database, drain, {weigh, 1}, {weigh, 5}, {weigh, 0}, {weigh, 2}, kill];
+        2 -> [passivate];
+        Number when Number < 5 -> [{deliver, claim}];
+        _ -> Common
+    end.
+
+%% Time passes and every message arrives.
+settle(World) ->
+    Actions = [probe, tick, {deliver, entry}, {deliver, claim}, look, sync],
+    Steps = [{Action, Name} || _ <- lists:seq(1, 60), Action <- Actions, Name <- names(World)],
+    Step = fun
+        ({{deliver, Kind}, Name}, Next) -> deliver_all(Kind, Name, Next);
+        ({Action, Name}, Next) -> act(Action, Name, Next)
+    end,
+    lists:foldl(Step, World, Steps).
+
+deliver_all(Kind, Name, World) ->
+    lists:foldl(fun(Peer, Next) -> deliver(Kind, Peer, Name, Next) end, World, ?NODES -- [Name]).
+
+%% A node with the database has its weight unless it is drained.  One without it has none, if a node
+%% with the database takes entities.
+check_at_rest(Seed, World) ->
+    Nodes = [node_of(Name, World) || Name <- names(World)],
+    Takers = [Node || #node{has_database = true, entries = [#{weight := W} | _]} = Node <- Nodes, W > 0],
+    Check = fun(#node{entries = [#{weight := Weight} | _], gate = Gate} = Node) ->
+        case Node of
+            #node{is_drained = true} -> ?assertEqual(0, Weight, Seed);
+            #node{has_database = false} when Takers =/= [] -> ?assertEqual(0, Weight, Seed);
+            #node{has_database = true} -> ?assertEqual(Node#node.given_weight, Weight, Seed);
+            #node{has_database = false} -> ok
+        end,
+        ?assertEqual(Weight =:= 0, Gate =:= closed, Seed),
+        Node#node.has_database andalso ?assertNotEqual(pending, Gate, Seed)
+    end,
+    lists:foreach(Check, Nodes).
+
+%%--------------------------------------------------------------------
+%% Actions
+
+act(tick, _Name, #{now := Now} = World) ->
+    World#{now := Now + rand:uniform(200)};
+act(look, Name, World) ->
+    look(Name, World);
+act(probe, Name, World) ->
+    Others = [(node_of(Peer, World))#node.has_database || Peer <- names(World), Peer =/= Name],
+    case {(node_of(Name, World))#node.has_database, lists:member(true, Others)} of
+        {true, _} -> step({probed, ok}, Name, look(Name, World));
+        {false, true} -> step({probed, alone}, Name, look(Name, World));
+        {false, false} -> step({probed, failed}, Name, look(Name, World))
+    end;
+act({deliver, Kind}, Name, World) ->
+    deliver(Kind, pick(?NODES -- [Name]), Name, World);
+act(sync, Name, World) ->
+    synchronize((node_of(Name, World))#node.sync, Name, World);
+act(start, Name, World) ->
+    start(rand:uniform(30), Name, World);
+act(passivate, Name, World) ->
+    change(Name, fun(Node) -> Node#node{running = []} end, World);
+act(database, Name, World) ->
+    change(Name, fun(Node) -> Node#node{has_database = not Node#node.has_database} end, World);
+act(drain, Name, World) ->
+    Drained = change(Name, fun(N) -> publish(#{weight => 0}, N#node{is_drained = true}) end, World),
+    step(drained, Name, look(Name, Drained));
+act({weigh, Weight}, Name, World) ->
+    Weigh = fun(N) -> publish(#{weight => Weight}, N#node{given_weight = Weight, is_drained = false}) end,
+    look(Name, change(Name, Weigh, World));
+act(kill, Name, #{nodes := Nodes} = World) when map_size(Nodes) =:= 3 ->
+    World#{nodes := maps:remove(Name, Nodes)};
+act(kill, _Name, World) ->
+    World.
+
+deliver(Kind, Peer, Name, #{nodes := Nodes} = World) ->
+    #node{seen = Seen, seen_claims = Claims} = Node = node_of(Name, World),
+    Next =
+        case {Kind, Nodes} of
+            {entry, #{Peer := #node{entries = All}}} ->
+                Node#node{seen = Seen#{Peer := min(length(All), map_get(Peer, Seen) + 1)}};
+            {claim, #{Peer := #node{claims = All}}} ->
+                Node#node{seen_claims = Claims#{Peer := min(length(All), map_get(Peer, Claims) + 1)}};
+            {entry, _Killed} ->
+                Node#node{seen = maps:remove(Peer, Seen)};
+            {claim, _Killed} ->
+                Node
+        end,
+    replace(Name, Next, World).
+
+%% As holt_entity_sync: the peer gets this node's entry, and then this node the peer's names.
+synchronize(none, _Name, World) ->
+    World;
+synchronize({Number, Lost, []}, Name, World) ->
+    Ended = fun(Node) -> Node#node{sync = none, caught_up = Lost ++ Node#node.caught_up} end,
+    step({synchronized, Number}, Name, look(Name, change(Name, Ended, World)));
+synchronize({Number, Lost, Waits}, Name, World) ->
+    Left = lists:flatmap(fun(Wait) -> await(Wait, Name, World) end, Waits),
+    change(Name, fun(Node) -> Node#node{sync = {Number, Lost, Left}} end, World).
+
+await({Peer, _, _}, _Name, #{nodes := Nodes}) when not is_map_key(Peer, Nodes) ->
+    [];
+await({Peer, entry, Count} = Wait, Name, World) ->
+    case node_of(Peer, World) of
+        #node{seen = #{Name := Seen}, claims = All} when Seen >= Count -> [{Peer, claim, length(All)}];
+        _ -> [Wait]
+    end;
+await({Peer, claim, Count} = Wait, Name, World) ->
+    [Wait || map_get(Peer, (node_of(Name, World))#node.seen_claims) < Count].
+
+%% As holt_entity_gate.
+start(Id, Name, World) ->
+    #node{gate = Gate, claims = Claims, running = Running} = Node = node_of(Name, World),
+    Members = members(Name, World),
+    Copies = [Host || Host <- names(World), lists:member(Id, (node_of(Host, World))#node.running)],
+    IsFree = not lists:any(fun(Host) -> is_shown(Id, Host, Name, World) end, Copies),
+    case Gate =:= {open, Members} andalso first(Id, Members) =:= Name andalso IsFree of
+        true when Copies =/= [] ->
+            error({started_twice, {Id, Name, Copies}});
+        true ->
+            ?assertEqual([], (?NODES -- maps:keys(Members)) -- Node#node.caught_up),
+            replace(Name, Node#node{claims = [Id | Claims], running = [Id | Running]}, World);
+        false ->
+            World
+    end.
+
+is_shown(_Id, Name, Name, _World) ->
+    true;
+is_shown(Id, Host, Name, World) ->
+    Number = length(lists:dropwhile(fun(Other) -> Other =/= Id end, (node_of(Host, World))#node.claims)),
+    map_get(Host, (node_of(Name, World))#node.seen_claims) >= Number.
+
+%% Weighted rendezvous hashing.
+first(Id, Members) ->
+    Scores = [
+        {-Weight / math:log((1 + erlang:phash2({Id, Name}, 999)) / 1001), Name}
+     || {Name, #{weight := Weight}} <- maps:to_list(Members), Weight > 0
+    ],
+    element(2, lists:max([{0, none} | Scores])).
+
+%%--------------------------------------------------------------------
+%% The host
+
+%% The last entry of a killed node does not matter, since its entities are gone.
+members(Name, #{nodes := Nodes} = World) ->
+    Entry = fun
+        (Own, _Count) when Own =:= Name -> hd((node_of(Name, World))#node.entries);
+        (Peer, _Count) when not is_map_key(Peer, Nodes) -> #{weight => 1, status => able};
+        (Peer, Count) -> lists:nth(Count, lists:reverse((node_of(Peer, World))#node.entries))
+    end,
+    maps:map(Entry, (node_of(Name, World))#node.seen).
+
+look(Name, World) ->
+    Members = members(Name, World),
+    View = #{
+        id => Members,
+        incarnation => 1,
+        has_quorum => true,
+        is_restoring => false,
+        own => map_get(Name, Members),
+        given_weight => (node_of(Name, World))#node.given_weight,
+        peers => maps:values(maps:remove(Name, Members)),
+        nodes => maps:keys(Members)
+    },
+    step({view, View}, Name, World).
+
+step(Event, Name, #{now := Now, fault := Fault} = World) ->
+    #node{hosting = Hosting, entries = Entries} = Node = node_of(Name, World),
+    {Next, Effects} = holt_entity_hosting:step(Event, Now, Hosting),
+    Run = fun(Effect, Before) -> effect(Fault(Effect), members(Name, World), Name, Before) end,
+    case lists:foldl(Run, Node#node{hosting = Next}, Effects) of
+        #node{entries = Entries} = After -> replace(Name, After, World);
+        Published -> look(Name, replace(Name, Published, World))
+    end.
+
+effect({gate, Gate}, _Members, _Name, Node) ->
+    Node#node{gate = Gate};
+effect({status, Status}, _Members, _Name, Node) ->
+    publish(#{status => Status}, Node);
+effect({weight, withhold}, _Members, _Name, Node) ->
+    publish(#{weight => 0}, Node#node{running = []});
+effect({weight, restore}, _Members, _Name, Node) ->
+    publish(#{weight => Node#node.given_weight}, Node);
+effect({synchronize, Number, Lost}, Members, Name, #node{sync = none} = Node) ->
+    Peers = [Peer || {Peer, #{status := S}} <- maps:to_list(Members), S =/= withheld] -- [Name],
+    Node#node{sync = {Number, Lost, [{Peer, entry, length(Node#node.entries)} || Peer <- Peers]}};
+effect({skip_peers, Number, Lost}, _Members, _Name, Node) ->
+    Node#node{sync = {Number, Lost, []}};
+effect({evict, true}, _Members, _Name, Node) ->
+    Node#node{running = []};
+effect({Other, _}, _Members, _Name, Node) when Other =:= evict; Other =:= look ->
+    Node.
+
+publish(Change, #node{entries = [Last | _] = Entries} = Node) ->
+    Node#node{entries = [maps:merge(Last, Change) | Entries]}.
+
+%%--------------------------------------------------------------------
+
+names(#{nodes := Nodes}) -> lists:sort(maps:keys(Nodes)).
+node_of(Name, #{nodes := Nodes}) -> map_get(Name, Nodes).
+replace(Name, Node, #{nodes := Nodes} = World) -> World#{nodes := Nodes#{Name := Node}}.
+change(Name, Fun, World) -> replace(Name, Fun(node_of(Name, World)), World).
+pick(List) -> lists:nth(rand:uniform(length(List)), List).

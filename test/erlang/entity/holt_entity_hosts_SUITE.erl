@@ -1,0 +1,272 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Where entities run, and what they cost their node and the others.
+-module(holt_entity_hosts_SUITE).
+
+-include_lib("stdlib/include/assert.hrl").
+
+-compile([export_all, nowarn_export_all]).
+
+-import(holt_ct, [wait_until/2]).
+-import(holt_test, [call/2, call/4]).
+
+-define(E, holt_ct_entity).
+-define(SUP, 'holt_ct_entity.processes').
+-define(MAP, 'holt_ct_entity.state').
+-define(TREE, 'holt.holt_ct_entity.entities').
+-define(WAIT_MS, 30000).
+
+suite() ->
+    [{timetrap, {minutes, 3}}].
+
+all() ->
+    [
+        entity_is_a_process_and_a_name,
+        node_without_the_database_takes_nothing,
+        unconnected_node_leaves_the_alarms_to_the_cluster,
+        table_that_refuses_the_lease_has_its_alarms,
+        joiner_is_not_awaited_until_it_has_the_map,
+        activation_waits_for_the_writes_of_a_lost_node,
+        skew_evens_out_unless_the_user_objects
+    ].
+
+init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
+end_per_suite(Config) -> holt_ct_postgres:stop(proplists:get_value(db, Config)).
+
+init_per_testcase(_Case, Config) ->
+    ok = holt_ct_load:reset(proplists:get_value(db, Config)),
+    Config.
+
+end_per_testcase(_Case, _Config) ->
+    holt_test:stop().
+
+%% Neither an activation nor a stop nor a kill writes to the supervisor, so the peers have no work.
+entity_is_a_process_and_a_name(Config) ->
+    #{nodes := [A, B, C]} = cluster(3, postgres(Config)),
+    Ids = lists:seq(1, 1500),
+    Records = fun() -> call(C, holt_nif, children_count, [?SUP]) end,
+    Processes = fun() -> call(A, erlang, system_info, [process_count]) end,
+    Before = Processes(),
+    ?assertEqual([1], add(C, Ids)),
+    ?assertEqual({0, 0}, Records()),
+    Own = [Pid || {_, Pid} <- call(C, holt_names, registered, [?E]), node(Pid) =:= A],
+    wait_until(fun() -> Processes() - Before < length(Own) + 50 end, ?WAIT_MS),
+    Bytes = fun() -> lists:max([element(2, process_info(Pid, memory)) || Pid <- Own]) end,
+    wait_until(fun() -> call(A, Bytes) < 4000 end, ?WAIT_MS),
+
+    %% More entities than are passivated at a time wait in a handler, and delay no other.
+    {Slow, [_ | _]} = lists:split(300, Own),
+    Wait = fun(State) -> receive continue -> {noreply, State} end end,
+    [call(A, erlang, send, [Pid, Wait]) || Pid <- Slow],
+    _ = call(A, erlang, spawn, [gen_server, stop, [?TREE, shutdown, infinity]]),
+    wait_until(fun() -> call(A, lists, filter, [fun is_process_alive/1, Own]) =:= Slow end, 4000),
+    call(A, fun() -> [Pid ! continue || Pid <- Slow] end),
+    ?assertEqual([2], add(C, Ids)),
+    ok = holt_test:kill(B),
+    wait_until(fun() -> hosts(C) -- [A] =:= [C] end, ?WAIT_MS),
+    ?assertEqual([3], add(C, Ids)),
+    ?assertEqual({0, 0}, Records()).
+
+node_without_the_database_takes_nothing(Config) ->
+    #{nodes := [A, B], cluster := Cluster} = cluster(2, postgres(Config)),
+    Cut = #{id => cut, start => {?MODULE, cut_database, []}},
+    New = holt_test:add_node(Cluster, #{children => [Cut | postgres(Config)]}),
+    Nodes = ready([A, B, New]),
+    Ids = lists:seq(1, 60),
+    ?assertEqual([1], add(New, Ids)),
+    ?assertEqual(lists:sort([A, B]), hosts(New)),
+    ?assertEqual({error, [{no_store, ?E, econnrefused}]}, call(New, holt_cluster, readiness, [])),
+    await_alarms(A, Ids, 1),
+
+    %% It takes its share when it has the database.  One that loses it gives its share up.
+    ok = call(New, holt_ct_postgres, fault, [none]),
+    wait_until(fun() -> is_ready(New) andalso takers(A) =:= Nodes end, ?WAIT_MS),
+    ?assertEqual([2], add(A, Ids)),
+    ?assertEqual(Nodes, hosts(A)),
+    ok = holt_ct_log:record(B),
+    ignore = call(B, ?MODULE, cut_database, []),
+    wait_until(fun() -> hosts(A) =:= Nodes -- [B] end, ?WAIT_MS),
+    ?assertEqual([3], add(B, Ids)),
+    ?assertNot(is_ready(B)),
+    ?assertMatch([_], holt_ct_log:lines(B, "leaves its entities and alarms to the other nodes")),
+
+    %% When no node has it, nothing moves.
+    Active = lists:sort(call(A, holt_names, registered, [?E])),
+    ok = cut_and_count(Nodes),
+    wait_until(fun() -> lists:min([renewals(Node) || Node <- Nodes]) >= 7 end, ?WAIT_MS),
+    ?assertEqual(Active, lists:sort(call(A, holt_names, registered, [?E]))),
+    ?assertEqual([true, true], [is_ready(A), is_ready(New)]).
+
+cut_database() ->
+    holt_ct_postgres:fault({through, fun(_Sql, _Parameters, _Run) -> {error, econnrefused} end}),
+    ignore.
+
+%% Cuts the database off these nodes, and counts their attempts to renew the lease.
+cut_and_count(Nodes) ->
+    Cut = fun() ->
+        Counter = counters:new(1, []),
+        ok = persistent_term:put(?MODULE, Counter),
+        Fail = fun(_Sql, [First | _], _Run) ->
+            First =:= <<"$holt_pollers">> andalso counters:add(Counter, 1, 1),
+            {error, econnrefused}
+        end,
+        holt_ct_postgres:fault({through, Fail})
+    end,
+    lists:foreach(fun(Node) -> ok = call(Node, Cut) end, Nodes).
+
+renewals(Node) ->
+    call(Node, fun() -> counters:get(persistent_term:get(?MODULE), 1) end).
+
+unconnected_node_leaves_the_alarms_to_the_cluster(Config) ->
+    #{nodes := [A], cluster := Cluster} = cluster(1, postgres(Config)),
+    wait_until(fun() -> is_ready(A) end, ?WAIT_MS),
+    Console = holt_test:add_node(Cluster, #{connect => false}),
+    ok = holt_ct_log:record(Console),
+    Ids = lists:seq(1, 30),
+    await_alarms(A, Ids, 1),
+    Warnings = fun() -> holt_ct_log:lines(Console, "two clusters share the table") end,
+    wait_until(fun() -> Warnings() =/= [] end, ?WAIT_MS),
+    ?assertEqual([], hosts(Console)),
+
+    %% The lease expires in an outage, from which the other node is the first to recover.
+    ok = cut_and_count([A, Console]),
+    Expire = <<"UPDATE holt_store SET lease_until = now() WHERE lease_until IS NOT NULL">>,
+    wait_until(fun() -> renewals(Console) > 0 end, ?WAIT_MS),
+    {ok, _} = holt_ct_postgres:sql(proplists:get_value(db, Config), Expire),
+    ok = call(Console, holt_ct_postgres, fault, [none]),
+    Probe = fun() -> holt_entity_probe:last(holt_entity_config:find(?E)) end,
+    wait_until(fun() -> call(Console, Probe) =:= ok end, ?WAIT_MS),
+    ok = call(A, holt_ct_postgres, fault, [none]),
+    await_alarms(A, Ids, 2),
+    ?assertEqual([], hosts(Console)),
+
+    ok = call(A, holt_entity, call, [?E, last, {alarm, 500}]),
+    ok = holt_test:shutdown(A),
+    wait_until(fun() -> call(Console, holt_entity, peek, [?E, last]) =:= {ok, #{alarm => 1}} end, ?WAIT_MS).
+
+table_that_refuses_the_lease_has_its_alarms(Config) ->
+    Check = <<"ALTER TABLE holt_store ADD CHECK (kind = 'holt_ct_entity')">>,
+    {ok, _} = holt_ct_postgres:sql(proplists:get_value(db, Config), Check),
+    #{nodes := [A]} = cluster(1, postgres(Config)),
+    await_alarms(A, [1, 2], 1),
+    ?assert(is_ready(A)).
+
+joiner_is_not_awaited_until_it_has_the_map(_Config) ->
+    #{nodes := [A], cluster := Cluster} = cluster(1, [type(#{})]),
+    Ids = lists:seq(1, 40),
+    ?assertEqual([1], add(A, Ids)),
+    New = holt_test:add_node(Cluster, #{connect => false}),
+
+    %% The two maps meet, and the joiner's then gets none of the states.
+    ok = call(New, ?MODULE, stall_after_greeting, []),
+    ok = holt_test:heal(),
+    wait_until(fun() -> length(call(A, holt_nif, members, [?MAP])) =:= 2 end, ?WAIT_MS),
+    ?assertEqual([2], add(A, Ids)),
+    call(A, fun() -> [ok = holt_entity:stop(?E, Id) || Id <- Ids] end),
+    ?assertEqual([3], add(New, Ids)),
+    ?assertEqual({[A], false}, {hosts(New), is_ready(New)}),
+
+    ok = call(New, persistent_term, put, [?MODULE, resumed]),
+    wait_until(fun() -> is_ready(New) andalso length(takers(A)) =:= 2 end, ?WAIT_MS),
+    ok = holt_test:shutdown(A),
+    ?assertEqual([4], add(New, Ids)).
+
+%% Holds the map's replica process at the first message that has a state of an entity.
+stall_after_greeting() ->
+    Stall = fun(State, Event, _Name) ->
+        HasState = binary:match(term_to_binary(Event), <<"holt", 1>>) =/= nomatch,
+        IsResumed = fun() -> persistent_term:get(?MODULE, none) =:= resumed end,
+        HasState andalso wait_until(IsResumed, ?WAIT_MS),
+        State
+    end,
+    sys:install(holt_replica:process_name(?MAP), {Stall, none}).
+
+%% The save has reached B, and the entity's next node C gets it only from B.
+activation_waits_for_the_writes_of_a_lost_node(_Config) ->
+    #{nodes := [A, B, C]} = cluster(3, [type(#{})]),
+    IsOfAThenC = fun(Id) -> call(B, holt_nif, child_line, [?SUP, Id, 2]) =:= [{?SUP, A}, {?SUP, C}] end,
+    {value, Id} = lists:search(IsOfAThenC, lists:seq(1, 1000)),
+    ?assertEqual([1], add(B, [Id])),
+    ok = holt_test:await_in_sync(?MAP, ?WAIT_MS),
+    Replica = holt_replica:process_name(?MAP),
+    ok = call(C, sys, suspend, [Replica]),
+    ?assertEqual([2], add(B, [Id])),
+    ok = holt_test:kill(A),
+    wait_until(fun() -> takers(B) =:= lists:sort([B, C]) end, ?WAIT_MS),
+    Early = call(B, fun() -> catch holt_entity:call(?E, Id, get, 500) end),
+    ?assertMatch({'EXIT', {_, {holt_entity, call, _}}}, Early),
+    ok = call(C, sys, resume, [Replica]),
+    ?assertEqual([3], add(B, [Id])).
+
+%% The types differ only in their options, and all their entities begin on one node.
+skew_evens_out_unless_the_user_objects(_Config) ->
+    Objections = [#{redistribution => passive}, #{idle_ms => infinity}, #{distribution => local}],
+    Types = lists:zip([?E, passive_type, lasting_type, local_type], [#{} | Objections]),
+    Specs = [holt_entity:child_spec(Type, Options#{settle_ms => 200}) || {Type, Options} <- Types],
+    Define = #{id => define, start => {?MODULE, define, [[Type || {Type, _} <- tl(Types)]]}},
+    #{nodes := [A], cluster := Cluster} = cluster(1, [Define | Specs]),
+    Ids = lists:seq(1, 200),
+    Touch = fun() -> [holt_entity:call(Type, Id, get) || {Type, _} <- Types, Id <- Ids] end,
+    call(A, Touch),
+    Defer = fun(_From, State) -> {noreply, State} end,
+    Waiting = [{waiting, N} || N <- lists:seq(1, 20)],
+    call(A, fun() -> [spawn(holt_entity, call, [?E, Id, Defer, infinity]) || Id <- Waiting] end),
+    wait_until(fun() -> call(A, holt_nif, count, [?E]) =:= 220 end, ?WAIT_MS),
+    New = holt_test:add_node(Cluster),
+    IsEven = fun() -> call(A, Touch) =/= [] andalso call(A, holt_nif, count_node, [?E, New]) > 70 end,
+    wait_until(IsEven, ?WAIT_MS),
+    ?assertEqual([A], lists:usort([node(call(A, holt_entity, whereis, [?E, Id])) || Id <- Waiting])),
+    ?assertEqual([0, 0, 0], [call(A, holt_nif, count_node, [Type, New]) || {Type, _} <- tl(Types)]).
+
+define(Types) ->
+    Source = "-module('@Type'). -export([init/1, handle_call/3]). "
+        "init(_) -> {ok, 0}. handle_call(get, _, 0) -> {reply, 0, 0}.",
+    Load = fun(Type) -> merl:compile_and_load(merl:qquote(Source, [{'Type', merl:term(Type)}])) end,
+    [{ok, _} = Load(Type) || Type <- Types],
+    ignore.
+
+%%--------------------------------------------------------------------
+
+cluster(Size, Children) ->
+    #{nodes := Nodes} =
+        Cluster = holt_test:start_cluster(Size, #{
+            children => Children,
+            env => [{holt, [{default, false}]}],
+            args => ["-kernel", "logger_level", "warning"]
+        }),
+    #{nodes => ready(Nodes), cluster => Cluster}.
+
+postgres(Config) ->
+    Options = #{store => holt_ct_postgres:store(#{}), poll_ms => 100},
+    [holt_ct_postgres:pool(proplists:get_value(db, Config)), type(Options)].
+
+type(Options) ->
+    holt_entity:child_spec(?E, Options#{settle_ms => 200}).
+
+ready(Nodes) ->
+    Options = #{members => length(Nodes), timeout => ?WAIT_MS},
+    [ok = call(Node, holt_entity, await_ready, [?E, Options]) || Node <- Nodes],
+    lists:sort(Nodes).
+
+is_ready(Node) ->
+    call(Node, holt_cluster, is_ready, []).
+
+takers(Node) ->
+    lists:sort([Taker || {_, Taker} <- call(Node, holt_placement, takers, [?SUP])]).
+
+hosts(Node) ->
+    lists:usort([node(Pid) || {_, Pid} <- call(Node, holt_names, registered, [?E])]).
+
+%% Calls without `retry', and returns the distinct counts.
+add(Node, Ids) ->
+    Add = fun(Id) -> holt_entity:call(?E, Id, {add, n}, ?WAIT_MS) end,
+    lists:usort([Count || {_, Count} <- call(Node, holt_parallel, map, [Add, Ids, ?WAIT_MS])]).
+
+%% Sets alarms, passivates the entities, and waits until each has had so many alarms.
+await_alarms(Node, Ids, Count) ->
+    Set = fun(Id) ->
+        ok = holt_entity:call(?E, Id, {alarm, 300}, #{retry => true, timeout => ?WAIT_MS}),
+        holt_entity:stop(?E, Id)
+    end,
+    ok = call(Node, lists, foreach, [Set, Ids]),
+    Fired = fun() -> [Id || Id <- Ids, {ok, #{alarm := N}} <- [holt_entity:peek(?E, Id)], N =:= Count] end,
+    wait_until(fun() -> call(Node, Fired) =:= Ids end, ?WAIT_MS).
