@@ -137,7 +137,7 @@
 %% @doc Starts the entity type `Module' on this node and links it to the caller.
 %%
 %% Returns `{ok, Pid}', or `{error, {already_started, Pid}}'. An unknown or invalid option raises
-%% `badarg'. The store is not contacted until an entity needs it.
+%% `badarg'. The start does not wait for the store.
 %%
 %% == Options ==
 %%
@@ -166,7 +166,7 @@
 %%
 %% It also takes `distribution', `redistribution', `attributes', `takeover_ms', `handoff_ms',
 %% `members', `node_allow', `node_deny' and `settle_ms', as {@link holt_supervisor:start_link/1}
-%% does.
+%% does. Without `redistribution', entities are passivated to even out a large skew.
 -spec start_link(module(), options()) -> {ok, pid()} | ignore | {error, term()}.
 start_link(Module, Options) ->
     case holt_entity_config:parse(Module, Options) of
@@ -187,7 +187,7 @@ await_ready(Module) ->
 %% @doc Waits until the type has synchronized with the cluster on this node.
 %%
 %% It takes the options and returns the results of {@link holt_cluster:await_ready/2}. It does not
-%% check a database.
+%% check a database; {@link holt_cluster:is_ready/1} does.
 -spec await_ready(module(), holt_cluster:ready_options()) -> ok | {error, timeout | no_instance}.
 await_ready(Module, Options) ->
     is_map(running(Module)) orelse ?BADARG(no_instance, [Module, Options]),

@@ -18,7 +18,7 @@
 -behaviour(holt_store).
 
 -export([init/2, child_specs/1, acquire/3, save/5, renew/4, delete/3, due/4, release/1]).
--export([list/3, peek/2, start_link/1, is_complete/1]).
+-export([list/3, peek/2, start_link/1]).
 
 %% An entry is `Key => {Token, Due, Data}'.  Each save issues a new token, so a copy is fenced as
 %% soon as another copy's write has reached its node.
@@ -32,7 +32,6 @@
 }.
 
 -define(RELEASE_MS, 1000).
--define(SLICE_MS, 100).
 
 %% @private
 -spec init(map(), holt_store:context()) -> {ok, handle()} | {error, holt_store:refusal()}.
@@ -86,7 +85,7 @@ start_link(#{name := Name, options := Options}) ->
 -spec acquire(handle(), holt_store:key(), none) ->
     {ok, holt_store:token(), binary() | none} | {error, term()}.
 acquire(#{conflicts := Conflicts} = Handle, Key, none) ->
-    case await(fun() -> is_complete(Handle) end, Handle) of
+    case await(fun() -> holt_store_map_peers:is_complete(Handle) end, Handle) of
         ok ->
             ok = holt_store_map_conflicts:catch_up(Conflicts),
             read(Handle, Key);
@@ -103,14 +102,6 @@ await(IsSynchronized, #{timeout := Ms}) ->
         end
     end,
     holt_deadline:poll(Try, holt_deadline:new(Ms * 9 div 10), {error, not_synchronized}).
-
-%% @private
-%% Returns whether this node's map has the states of the members that it has met.
--spec is_complete(handle()) -> boolean().
-is_complete(#{name := Name, supervisor := Sup}) ->
-    Met = [Node || Members <- [holt_nif:members(Name)], is_list(Members), {_, Node} <- Members],
-    Missing = [Node || {_, Node} <- holt_placement:takers(Sup), not lists:member(Node, Met)],
-    (Missing =:= [] orelse length(Met) > 1) andalso holt_nif:restoring(Name) =:= 0.
 
 -spec read(handle(), holt_store:key()) ->
     {ok, holt_store:token(), binary() | none} | {error, term()}.
@@ -195,7 +186,7 @@ write(Handle, Key, Token, Write) ->
 
 -spec replicate(Written :: ok | {error, term()}, handle()) -> ok | {error, term()}.
 replicate(ok, #{timeout := Ms} = Handle) ->
-    await_copies(one, Handle, Ms);
+    holt_store_map_peers:await_copies(one, Handle, Ms);
 replicate(Error, _Handle) ->
     Error.
 
@@ -210,7 +201,7 @@ due(#{conflicts := Conflicts}, Now, After, Max) ->
     {ok, [{holt_store:key(), holt_store:due()}]} | {error, term()}.
 list(#{conflicts := Conflicts} = Handle, After, Max) ->
     Read = fun(Index) -> holt_store_map_index:list(After, Max, Index) end,
-    case await(fun() -> is_complete(Handle) end, Handle) of
+    case await(fun() -> holt_store_map_peers:is_complete(Handle) end, Handle) of
         ok -> {ok, holt_store_map_conflicts:read_index(Conflicts, Read)};
         Error -> Error
     end.
@@ -228,34 +219,4 @@ peek(Handle, Key) ->
 %% A save has reached one other member, and the next activation may be on any.
 -spec release(handle()) -> ok | {error, term()}.
 release(Handle) ->
-    await_copies(all, Handle, ?RELEASE_MS).
-
--spec await_copies(one | all, handle(), Ms :: pos_integer()) -> ok | {error, timeout}.
-await_copies(Whom, #{name := Name} = Handle, Ms) ->
-    {_Actor, Seq} = holt_nif:version(Name),
-    await_copies(Whom, Seq, Handle, holt_deadline:new(Ms)).
-
-%% A peer may turn out to be a joiner during the wait, which therefore goes in slices.
--spec await_copies(one | all, holt_nif:seq(), handle(), holt_deadline:deadline()) ->
-    ok | {error, timeout}.
-await_copies(Whom, Seq, #{name := Name} = Handle, Deadline) ->
-    case {has_copies(Whom, holt_nif:acks(Name, Seq), Handle), holt_deadline:left(Deadline)} of
-        {true, _} ->
-            ok;
-        {false, 0} ->
-            {error, timeout};
-        {false, Ms} ->
-            _ = holt_replica:await_acks(Name, Seq, Whom, min(Ms, ?SLICE_MS)),
-            await_copies(Whom, Seq, Handle, Deadline)
-    end.
-
-%% A joiner acknowledges nothing until it has the whole map.  Before it starts an entity it gets the
-%% writes that have not waited for it (holt_entity_sync).
--spec has_copies(one | all, {Peers :: integer(), Acked :: integer()}, handle()) -> boolean().
-has_copies(_Whom, {Peers, Peers}, _Handle) when is_integer(Peers) ->
-    true;
-has_copies(one, {_Peers, Acked}, _Handle) when is_integer(Acked), Acked > 0 ->
-    true;
-has_copies(_Whom, {Peers, Acked}, #{supervisor := Sup}) when is_integer(Peers) ->
-    Statuses = maps:values(maps:remove(node(), holt_attributes:statuses(Sup))),
-    Acked >= Peers - length([Status || Status <- Statuses, Status =:= withheld]).
+    holt_store_map_peers:await_copies(all, Handle, ?RELEASE_MS).

@@ -206,7 +206,7 @@ defmodule Holt.Entity do
   Starts the entity type `module` on this node and links it to the caller.
 
   Returns `{:ok, pid}`, or `{:error, {:already_started, pid}}`. An unknown or invalid option raises
-  `ArgumentError`. The store is not contacted until an entity needs it.
+  `ArgumentError`. The start does not wait for the store.
 
   ## Options
 

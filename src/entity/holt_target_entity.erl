@@ -217,8 +217,10 @@ activated(Failure, Request, _Deadline) ->
     not_activated(Failure, Request).
 
 -spec forget_refusal(#request{}) -> #request{}.
-forget_refusal(#request{failure = no_node_available} = Request) -> Request#request{failure = timeout};
-forget_refusal(Request) -> Request.
+forget_refusal(#request{failure = no_node_available} = Request) ->
+    Request#request{failure = timeout};
+forget_refusal(Request) ->
+    Request.
 
 -spec not_activated(holt_entity_activation:failure(), #request{}) -> holt_target:step().
 not_activated({error, no_node_available}, Request) ->

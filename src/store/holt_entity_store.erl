@@ -156,7 +156,7 @@ map(_Store) -> none.
 %% @doc Returns false while this node's map has yet to receive the states of its peers.
 -spec is_complete(store()) -> boolean().
 is_complete(#store{module = Module, handle = Handle}) when ?IS_MAP(Module) ->
-    holt_store_map:is_complete(Handle);
+    holt_store_map_peers:is_complete(Handle);
 is_complete(_Store) ->
     true.
 

@@ -52,7 +52,7 @@ defmodule Holt.StoreContractTest do
         assert each(1..200, &call(&1, :items, confirm: true)) == [[bytes, :tea]]
         assert Enum.sort(Cart.stream()) == Enum.to_list(1..200)
         assert each(1..201, &Cart.delete/1) == [:ok]
-        assert sql(db, "SELECT count(*) FROM holt_store") == [[0]]
+        assert sql(db, "SELECT count(*) FROM holt_store WHERE lease_until IS NULL") == [[0]]
       end
 
       test "an alarm wakes a passive entity" do
@@ -123,7 +123,8 @@ defmodule Holt.StoreContractTest do
       test "a change that is yet to arrive is never called refused", %{db: db} do
         :ok = call(1, {:add, :tea})
         sql(db, "CREATE SEQUENCE attempts OWNED BY holt_store.data")
-        sql(db, "ALTER TABLE holt_store ADD CHECK (nextval('attempts') > 1) NOT VALID")
+        check = "CASE WHEN lease_until IS NULL THEN nextval('attempts') > 1 END"
+        sql(db, "ALTER TABLE holt_store ADD CHECK (#{check}) NOT VALID")
         PostgresProxy.plan("slow item", [:hold])
         assert {:failed, {:outcome_unknown, _}} = call(1, {:add, "slow item"})
         assert PostgresProxy.deliver_held() == 1

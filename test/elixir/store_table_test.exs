@@ -50,12 +50,30 @@ defmodule Holt.StoreTableTest do
     eventually(shared?, 30_000)
   end
 
+  test "all types renew their leases in one statement" do
+    start(@types, [])
+    test = self()
+    kinds = Enum.map(@types, &Atom.to_string/1)
+
+    report = fn sql, parameters, run ->
+      if :holt_ct_postgres.is_lease(sql), do: send(test, {:missing, kinds -- parameters})
+      run.()
+    end
+
+    :holt_ct_postgres.fault({:through, report})
+    assert_receive {:missing, []}
+  end
+
   test "a poll that hangs takes one place of the writer, whatever the number of types" do
     test = self()
 
     hold = fn sql, _parameters, run ->
-      send(test, {:held, :holt_ct_postgres.is_poll(sql), self()})
-      receive do: (:run -> run.())
+      if not :holt_ct_postgres.is_lease(sql) do
+        send(test, {:held, :holt_ct_postgres.is_poll(sql), self()})
+        receive do: (:run -> :ok)
+      end
+
+      run.()
     end
 
     :holt_ct_postgres.fault({:through, hold})
@@ -151,7 +169,7 @@ defmodule Holt.StoreTableTest do
     test = self()
 
     report = fn sql, parameters, run ->
-      send(test, {:statement, sql, parameters})
+      if not :holt_ct_postgres.is_lease(sql), do: send(test, {:statement, sql, parameters})
       run.()
     end
 

@@ -21,7 +21,7 @@
 -type config() :: holt_entity_config:config().
 %% `yielding': after an outage, the cluster that held the lease gets this time to renew it.
 -opaque lease() ::
-    unknown | held | {refused, SinceMs :: integer()} | warned | {yielding, holt_deadline:deadline()}.
+    unknown | held | {refused, SinceMs :: integer()} | warned | {yielding, UntilMs :: integer()}.
 
 %% @doc Returns whether this node is to wake the entities whose rows are due.
 -spec is_held(config()) -> boolean().
@@ -51,8 +51,9 @@ may_claim(_Lease, #{supervisor := Sup}) -> holt_nif:children_quorate(Sup) =:= tr
 
 -spec renewed({ok, IsHeld :: boolean()} | {error, term()}, lease(), config()) ->
     {ok | {error, term()}, lease()}.
-renewed({ok, true}, _Lease, #{host := Table}) ->
+renewed({ok, true}, _Lease, #{host := Table, supervisor := Sup}) ->
     true = ets:insert(Table, {lease}),
+    ok = holt_node_facts:put({?MODULE, Sup}, element(1, holt_nif:version(Sup))),
     {ok, held};
 renewed({ok, false}, Lease, #{name := Type, host := Table}) ->
     true = ets:delete(Table, lease),
@@ -107,6 +108,7 @@ release(#{is_postgres := IsPostgres, supervisor := Sup, store := Store} = Config
 claim({Own, Peers, Known}, Ms) ->
     {encode([Own | Peers]), encode([Own | Known]), Ms}.
 
+%% A type that has crashed on this node has not released its lease, and goes on with it.
 -spec actors(Supervisor :: atom()) -> {Own :: Actor, Present :: [Actor], Known :: [Actor]} when
     Actor :: holt_nif:actor() | 0.
 actors(Sup) ->
@@ -114,7 +116,9 @@ actors(Sup) ->
         #{actor := Own, actors := All} ->
             %% A daemon's actor is even: include/holt/member.h.
             Others = [{A, S} || #{actor := A, sight := S} <- All, A =/= Own, A rem 2 =:= 1],
-            {Own, [Actor || {Actor, Sight} <- Others, Sight =/= absent], [A || {A, _} <- Others]};
+            Former = [A || A <- [holt_node_facts:get({?MODULE, Sup})], is_integer(A)],
+            Present = [Actor || {Actor, Sight} <- Others, Sight =/= absent],
+            {Own, Present, Former ++ [Actor || {Actor, _} <- Others]};
         {invalid, _} ->
             {0, [], []}
     end.

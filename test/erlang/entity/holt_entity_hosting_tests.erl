@@ -45,7 +45,8 @@ outage_of_all_nodes_changes_nothing_test() ->
     Before = settle(new(fun(Effect) -> Effect end)),
     Lose = fun(Name, World) -> change(Name, fun(N) -> N#node{has_database = false} end, World) end,
     After = settle(lists:foldl(Lose, Before, ?NODES)),
-    [?assertEqual((node_of(N, Before))#node.entries, (node_of(N, After))#node.entries) || N <- ?NODES].
+    Entries = fun(World) -> [(node_of(Name, World))#node.entries || Name <- ?NODES] end,
+    ?assertEqual(Entries(Before), Entries(After)).
 
 play(Seed, Fault) ->
     rand:seed(exsss, Seed),
@@ -84,7 +85,7 @@ deliver_all(Kind, Name, World) ->
 %% with the database takes entities.
 check_at_rest(Seed, World) ->
     Nodes = [node_of(Name, World) || Name <- names(World)],
-    Takers = [Node || #node{has_database = true, entries = [#{weight := W} | _]} = Node <- Nodes, W > 0],
+    Takers = [W || #node{has_database = true, entries = [#{weight := W} | _]} <- Nodes, W > 0],
     Check = fun(#node{entries = [#{weight := Weight} | _], gate = Gate} = Node) ->
         case Node of
             #node{is_drained = true} -> ?assertEqual(0, Weight, Seed);
@@ -125,7 +126,9 @@ act(drain, Name, World) ->
     Drained = change(Name, fun(N) -> publish(#{weight => 0}, N#node{is_drained = true}) end, World),
     step(drained, Name, look(Name, Drained));
 act({weigh, Weight}, Name, World) ->
-    Weigh = fun(N) -> publish(#{weight => Weight}, N#node{given_weight = Weight, is_drained = false}) end,
+    Weigh = fun(Node) ->
+        publish(#{weight => Weight}, Node#node{given_weight = Weight, is_drained = false})
+    end,
     look(Name, change(Name, Weigh, World));
 act(kill, Name, #{nodes := Nodes} = World) when map_size(Nodes) =:= 3 ->
     World#{nodes := maps:remove(Name, Nodes)};
@@ -139,7 +142,8 @@ deliver(Kind, Peer, Name, #{nodes := Nodes} = World) ->
             {entry, #{Peer := #node{entries = All}}} ->
                 Node#node{seen = Seen#{Peer := min(length(All), map_get(Peer, Seen) + 1)}};
             {claim, #{Peer := #node{claims = All}}} ->
-                Node#node{seen_claims = Claims#{Peer := min(length(All), map_get(Peer, Claims) + 1)}};
+                Count = min(length(All), map_get(Peer, Claims) + 1),
+                Node#node{seen_claims = Claims#{Peer := Count}};
             {entry, _Killed} ->
                 Node#node{seen = maps:remove(Peer, Seen)};
             {claim, _Killed} ->
@@ -161,8 +165,10 @@ await({Peer, _, _}, _Name, #{nodes := Nodes}) when not is_map_key(Peer, Nodes) -
     [];
 await({Peer, entry, Count} = Wait, Name, World) ->
     case node_of(Peer, World) of
-        #node{seen = #{Name := Seen}, claims = All} when Seen >= Count -> [{Peer, claim, length(All)}];
-        _ -> [Wait]
+        #node{seen = #{Name := Seen}, claims = All} when Seen >= Count ->
+            [{Peer, claim, length(All)}];
+        _ ->
+            [Wait]
     end;
 await({Peer, claim, Count} = Wait, Name, World) ->
     [Wait || map_get(Peer, (node_of(Name, World))#node.seen_claims) < Count].
@@ -186,7 +192,8 @@ start(Id, Name, World) ->
 is_shown(_Id, Name, Name, _World) ->
     true;
 is_shown(Id, Host, Name, World) ->
-    Number = length(lists:dropwhile(fun(Other) -> Other =/= Id end, (node_of(Host, World))#node.claims)),
+    #node{claims = Claims} = node_of(Host, World),
+    Number = length(lists:dropwhile(fun(Other) -> Other =/= Id end, Claims)),
     map_get(Host, (node_of(Name, World))#node.seen_claims) >= Number.
 
 %% Weighted rendezvous hashing.

@@ -41,7 +41,8 @@ end_per_testcase(_Case, _Config) ->
 
 %% Neither an activation nor a stop nor a kill writes to the supervisor, so the peers have no work.
 entity_is_a_process_and_a_name(Config) ->
-    #{nodes := [A, B, C]} = cluster(3, postgres(Config)),
+    Pool = holt_ct_postgres:pool(proplists:get_value(db, Config)),
+    #{nodes := [A, B, C]} = cluster(3, [Pool, type(#{store => holt_ct_postgres:store(#{})})]),
     Ids = lists:seq(1, 1500),
     Records = fun() -> call(C, holt_nif, children_count, [?SUP]) end,
     Processes = fun() -> call(A, erlang, system_info, [process_count]) end,
@@ -80,6 +81,7 @@ node_without_the_database_takes_nothing(Config) ->
     %% It takes its share when it has the database.  One that loses it gives its share up.
     ok = call(New, holt_ct_postgres, fault, [none]),
     wait_until(fun() -> is_ready(New) andalso takers(A) =:= Nodes end, ?WAIT_MS),
+    call(A, fun() -> [ok = holt_entity:stop(?E, Id) || Id <- Ids] end),
     ?assertEqual([2], add(A, Ids)),
     ?assertEqual(Nodes, hosts(A)),
     ok = holt_ct_log:record(B),
@@ -92,7 +94,7 @@ node_without_the_database_takes_nothing(Config) ->
     %% When no node has it, nothing moves.
     Active = lists:sort(call(A, holt_names, registered, [?E])),
     ok = cut_and_count(Nodes),
-    wait_until(fun() -> lists:min([renewals(Node) || Node <- Nodes]) >= 7 end, ?WAIT_MS),
+    wait_until(fun() -> lists:min([renewals(Node) || Node <- Nodes]) >= 4 end, ?WAIT_MS),
     ?assertEqual(Active, lists:sort(call(A, holt_names, registered, [?E]))),
     ?assertEqual([true, true], [is_ready(A), is_ready(New)]).
 
@@ -141,7 +143,8 @@ unconnected_node_leaves_the_alarms_to_the_cluster(Config) ->
 
     ok = call(A, holt_entity, call, [?E, last, {alarm, 500}]),
     ok = holt_test:shutdown(A),
-    wait_until(fun() -> call(Console, holt_entity, peek, [?E, last]) =:= {ok, #{alarm => 1}} end, ?WAIT_MS).
+    HasFired = fun() -> call(Console, holt_entity, peek, [?E, last]) =:= {ok, #{alarm => 1}} end,
+    wait_until(HasFired, ?WAIT_MS).
 
 table_that_refuses_the_lease_has_its_alarms(Config) ->
     Check = <<"ALTER TABLE holt_store ADD CHECK (kind = 'holt_ct_entity')">>,
@@ -183,7 +186,8 @@ stall_after_greeting() ->
 %% The save has reached B, and the entity's next node C gets it only from B.
 activation_waits_for_the_writes_of_a_lost_node(_Config) ->
     #{nodes := [A, B, C]} = cluster(3, [type(#{})]),
-    IsOfAThenC = fun(Id) -> call(B, holt_nif, child_line, [?SUP, Id, 2]) =:= [{?SUP, A}, {?SUP, C}] end,
+    Line = [{?SUP, A}, {?SUP, C}],
+    IsOfAThenC = fun(Id) -> call(B, holt_nif, child_line, [?SUP, Id, 2]) =:= Line end,
     {value, Id} = lists:search(IsOfAThenC, lists:seq(1, 1000)),
     ?assertEqual([1], add(B, [Id])),
     ok = holt_test:await_in_sync(?MAP, ?WAIT_MS),
@@ -212,10 +216,11 @@ skew_evens_out_unless_the_user_objects(_Config) ->
     call(A, fun() -> [spawn(holt_entity, call, [?E, Id, Defer, infinity]) || Id <- Waiting] end),
     wait_until(fun() -> call(A, holt_nif, count, [?E]) =:= 220 end, ?WAIT_MS),
     New = holt_test:add_node(Cluster),
-    IsEven = fun() -> call(A, Touch) =/= [] andalso call(A, holt_nif, count_node, [?E, New]) > 70 end,
-    wait_until(IsEven, ?WAIT_MS),
-    ?assertEqual([A], lists:usort([node(call(A, holt_entity, whereis, [?E, Id])) || Id <- Waiting])),
-    ?assertEqual([0, 0, 0], [call(A, holt_nif, count_node, [Type, New]) || {Type, _} <- tl(Types)]).
+    OnNew = fun(Type) -> call(A, holt_nif, count_node, [Type, New]) end,
+    wait_until(fun() -> call(A, Touch) =/= [] andalso OnNew(?E) > 70 end, ?WAIT_MS),
+    Kept = [call(A, holt_entity, whereis, [?E, Id]) || Id <- Waiting],
+    ?assertEqual([A], lists:usort([node(Pid) || Pid <- Kept])),
+    ?assertEqual([0, 0, 0], [OnNew(Type) || {Type, _} <- tl(Types)]).
 
 define(Types) ->
     Source = "-module('@Type'). -export([init/1, handle_call/3]). "
@@ -235,8 +240,9 @@ cluster(Size, Children) ->
         }),
     #{nodes => ready(Nodes), cluster => Cluster}.
 
+%% In an outage each poll lasts for `store_ms', and a probe waits for it.
 postgres(Config) ->
-    Options = #{store => holt_ct_postgres:store(#{}), poll_ms => 100},
+    Options = #{store => holt_ct_postgres:store(#{}), poll_ms => 100, store_ms => 1000},
     [holt_ct_postgres:pool(proplists:get_value(db, Config)), type(Options)].
 
 type(Options) ->
@@ -268,5 +274,6 @@ await_alarms(Node, Ids, Count) ->
         holt_entity:stop(?E, Id)
     end,
     ok = call(Node, lists, foreach, [Set, Ids]),
-    Fired = fun() -> [Id || Id <- Ids, {ok, #{alarm := N}} <- [holt_entity:peek(?E, Id)], N =:= Count] end,
-    wait_until(fun() -> call(Node, Fired) =:= Ids end, ?WAIT_MS).
+    Alarms = fun(Id) -> maps:get(alarm, element(2, holt_entity:peek(?E, Id)), 0) end,
+    Counts = fun() -> lists:usort(call(Node, lists, map, [Alarms, Ids])) end,
+    wait_until(fun() -> Counts() =:= [Count] end, ?WAIT_MS).
