@@ -233,6 +233,7 @@ defmodule Holt.Entity do
 
   It also takes `:distribution`, `:redistribution`, `:attributes`, `:takeover_ms`, `:handoff_ms`,
   `:members`, `:node_allow`, `:node_deny` and `:settle_ms`, as `Holt.Supervisor.start_link/1` does.
+  Without `:redistribution`, entities are passivated to even out a large skew.
   """
   @spec start_link(module(), options()) :: Supervisor.on_start()
   defdelegate start_link(module, options \\ []), to: :holt_entity
