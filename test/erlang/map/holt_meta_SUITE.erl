@@ -195,6 +195,8 @@ registries_of_two_names_are_joined(Config) ->
         _ = start_registry(A, #{name => Reg}),
         _ = start_registry(A, #{name => Other}),
         _ = start_registry(B, #{name => Other}),
+        %% A join lists only the members that have met by then.
+        ok = call(B, holt_cluster, await_ready, [Other, #{members => 2}]),
         ok = call(B, holt_registry, put_meta, [Other, key, 1]),
         ok = call(A, holt_cluster, join, [Reg, {Other, B}]),
         await_meta([A], Reg, key, {ok, 1}),
