@@ -186,7 +186,7 @@ write(Handle, Key, Token, Write) ->
 
 -spec replicate(Written :: ok | {error, term()}, handle()) -> ok | {error, term()}.
 replicate(ok, #{timeout := Ms} = Handle) ->
-    holt_store_map_peers:await_copies(one, Handle, Ms);
+    holt_store_map_peers:await_save(Handle, Ms);
 replicate(Error, _Handle) ->
     Error.
 
@@ -219,4 +219,4 @@ peek(Handle, Key) ->
 %% A save has reached one other member, and the next activation may be on any.
 -spec release(handle()) -> ok | {error, term()}.
 release(Handle) ->
-    holt_store_map_peers:await_copies(all, Handle, ?RELEASE_MS).
+    holt_store_map_peers:await_all(Handle, ?RELEASE_MS).

@@ -33,12 +33,12 @@ local(Type, Count) ->
 -spec local_entities(module()) -> [{Id :: term(), pid()}].
 local_entities(Type) ->
     Add = fun
-        ({Id, Pid, _Value}, Found) when node(Pid) =:= node() -> [{Id, Pid} | Found];
-        (_Remote, Found) -> Found
+        (Id, Pid, Found) when node(Pid) =:= node() -> [{Id, Pid} | Found];
+        (_Id, _Remote, Found) -> Found
     end,
-    case holt_read:fold(Type, terms, Add, []) of
-        {ok, Entities} -> Entities;
-        {invalid, _Stopped} -> []
+    case holt_entity_config:find(Type) of
+        {invalid, _} -> [];
+        Config -> holt_entity_names:fold(Config, Add, [])
     end.
 
 -spec measure({Id :: term(), pid(), Reductions :: non_neg_integer()}) -> [holt_entity:busy()].

@@ -26,6 +26,9 @@
 %% An outage may reach one node before another, and leave it later.  So the probes have to single
 %% this node out for this time.
 -define(ALONE_MS, 2000).
+%% Each joiner makes the others' maps wait for a moment, which must not take them out of service.
+%% But for this time a member may have met only others that are as new as it is.
+-define(JOINED_MS, 5000).
 -define(RESTORING_MS, 10).
 
 -type member() :: #{weight := non_neg_integer(), status := holt_attributes:status()}.
@@ -64,9 +67,9 @@
 
     has_database :: boolean(),
     alone_since = none :: integer() | none,
-    %% The maps have been complete while a peer was present.  Each later member also makes them
-    %% wait for a moment, which must not take this one out of service.
-    has_joined = false :: boolean(),
+    %% Since when the maps have been complete, while a peer took entities.
+    joined_at = none :: integer() | none,
+    is_joining = false :: boolean(),
     lacks_since = none :: integer() | none,
     %% The user has drained this member, so it gets no weight back with the store.
     is_drained = false :: boolean(),
@@ -99,10 +102,8 @@ step(Event, Now, Before) ->
     {Next, OfGate ++ OfStatus ++ OfPeers ++ OfEntities ++ look(Now, Next)}.
 
 -spec event(event(), NowMs :: integer(), hosting()) -> hosting().
-event({view, View}, _Now, Hosting) ->
-    HasJoined = map_get(peers, View) =/= [] andalso not map_get(is_restoring, View),
-    Counted = count_view(View, Hosting),
-    Counted#hosting{view = View, has_joined = Hosting#hosting.has_joined orelse HasJoined};
+event({view, View}, Now, Hosting) ->
+    note_join(Now, (count_view(View, Hosting))#hosting{view = View});
 event({probed, Probe}, Now, Hosting) ->
     probed(Probe, Now, Hosting);
 event({synchronized, Number}, _Now, #hosting{synchronizing = Number} = Hosting) ->
@@ -134,17 +135,28 @@ count_view(#{nodes := Nodes}, #hosting{view = Former, number = Number, lost = Lo
 %%--------------------------------------------------------------------
 %% The status
 
+-spec note_join(NowMs :: integer(), hosting()) -> hosting().
+note_join(Now, #hosting{joined_at = At} = Hosting) when At =/= none, Now - At >= ?JOINED_MS ->
+    Hosting;
+note_join(_Now, #hosting{view = #{is_restoring := true}} = Hosting) ->
+    Hosting#hosting{is_joining = true, joined_at = none};
+note_join(Now, #hosting{view = #{peers := Peers}, joined_at = At} = Hosting) ->
+    case At =:= none andalso lists:any(fun takes_entities/1, Peers) of
+        true -> Hosting#hosting{is_joining = false, joined_at = Now};
+        false -> Hosting#hosting{is_joining = false}
+    end.
+
+-spec takes_entities(member()) -> boolean().
+takes_entities(#{weight := Weight}) ->
+    Weight > 0.
+
 -spec note_lack(NowMs :: integer(), hosting()) -> hosting().
 note_lack(Now, #hosting{has_database = HasDatabase, lacks_since = Since} = Hosting) ->
-    case HasDatabase andalso not is_joining(Hosting) of
+    case HasDatabase andalso not Hosting#hosting.is_joining of
         true -> Hosting#hosting{lacks_since = none};
         false when Since =:= none -> Hosting#hosting{lacks_since = Now};
         false -> Hosting
     end.
-
--spec is_joining(hosting()) -> boolean().
-is_joining(#hosting{view = #{is_restoring := IsRestoring}, has_joined = HasJoined}) ->
-    IsRestoring andalso not HasJoined.
 
 -spec status(NowMs :: integer(), hosting()) -> holt_attributes:status().
 status(_Now, #hosting{lacks_since = none}) ->
@@ -179,7 +191,7 @@ publish(Status, Hosting) ->
 %% Nothing announces that a map is complete, or that the grace is over.
 -spec look(NowMs :: integer(), hosting()) -> [effect()].
 look(Now, #hosting{lacks_since = Since} = Hosting) ->
-    case is_joining(Hosting) of
+    case Hosting#hosting.is_joining of
         true -> [{look, ?RESTORING_MS}];
         false when Since =/= none, Now - Since < ?GRACE_MS -> [{look, Since + ?GRACE_MS - Now}];
         false -> []
@@ -232,4 +244,4 @@ evict(#hosting{view = Former, is_evicting = WasEvicting}, #hosting{view = View} 
 must_evict(#{has_quorum := false}) ->
     true;
 must_evict(#{own := #{weight := Weight}, peers := Peers}) ->
-    Weight =:= 0 andalso lists:any(fun(#{weight := Theirs}) -> Theirs > 0 end, Peers).
+    Weight =:= 0 andalso lists:any(fun takes_entities/1, Peers).

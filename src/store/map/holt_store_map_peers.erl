@@ -3,9 +3,10 @@
 %% @doc What the map store waits for from its peers: their states, and their copies of its writes.
 -module(holt_store_map_peers).
 
--export([is_complete/1, await_copies/3]).
+-export([is_complete/1, await_save/2, await_all/2]).
 
 -define(SLICE_MS, 100).
+-define(EARLIER_RELEASE_MS, 250).
 
 -type handle() :: #{name := atom(), supervisor := atom(), atom() => term()}.
 
@@ -16,11 +17,37 @@ is_complete(#{name := Name, supervisor := Sup}) ->
     Missing = [Node || {_, Node} <- holt_placement:takers(Sup), not lists:member(Node, Met)],
     (Missing =:= [] orelse length(Met) > 1) andalso holt_nif:restoring(Name) =:= 0.
 
-%% @doc Waits until one peer or all have this node's writes.
--spec await_copies(one | all, handle(), Ms :: pos_integer()) -> ok | {error, timeout}.
-await_copies(Whom, #{name := Name} = Handle, Ms) ->
+%% @doc Waits until one peer has this node's writes.
+%%
+%% If this node is lost, a member of release 0.4.0 or earlier activates its entities without asking
+%% the others for their last saves.  So such a member gets a moment to receive them too.
+-spec await_save(handle(), Ms :: pos_integer()) -> ok | {error, timeout}.
+await_save(#{name := Name} = Handle, Ms) ->
     {_Actor, Seq} = holt_nif:version(Name),
-    await_copies(Whom, Seq, Handle, holt_deadline:new(Ms)).
+    Result = await_copies(one, Seq, Handle, holt_deadline:new(Ms)),
+    _ =
+        case holt_nif:acks(Name, Seq) of
+            {Peers, Acked} when Acked > 0, Acked < Peers ->
+                Deadline = holt_deadline:new(min(Ms div 4, ?EARLIER_RELEASE_MS)),
+                has_earlier_taker(Handle) andalso await_copies(all, Seq, Handle, Deadline);
+            _AllOrNone ->
+                false
+        end,
+    Result.
+
+-spec has_earlier_taker(handle()) -> boolean().
+has_earlier_taker(#{supervisor := Sup}) ->
+    IsEarlier = fun({_Member, _Actor, Weight, Said}) ->
+        Weight > 0 andalso holt_attributes:status(Said) =:= none
+    end,
+    Members = holt_nif:children_members(Sup),
+    is_list(Members) andalso lists:any(IsEarlier, Members).
+
+%% @doc Waits until all peers have this node's writes.
+-spec await_all(handle(), Ms :: pos_integer()) -> ok | {error, timeout}.
+await_all(#{name := Name} = Handle, Ms) ->
+    {_Actor, Seq} = holt_nif:version(Name),
+    await_copies(all, Seq, Handle, holt_deadline:new(Ms)).
 
 %% A peer may turn out to be a joiner during the wait, which therefore goes in slices.
 -spec await_copies(one | all, holt_nif:seq(), handle(), holt_deadline:deadline()) ->

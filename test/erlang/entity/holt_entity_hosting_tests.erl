@@ -48,6 +48,19 @@ outage_of_all_nodes_changes_nothing_test() ->
     Entries = fun(World) -> [(node_of(Name, World))#node.entries || Name <- ?NODES] end,
     ?assertEqual(Entries(Before), Entries(After)).
 
+only_a_member_that_has_just_joined_gives_way_for_its_map_test() ->
+    Able = #{weight => 1, status => able},
+    View = fun(IsRestoring) ->
+        {view, (view(a, #{a => Able, b => Able}, 1))#{is_restoring := IsRestoring}}
+    end,
+    Effects = fun(Ms) ->
+        {Joined, _} = holt_entity_hosting:step(View(false), 0, holt_entity_hosting:new(false)),
+        {Restoring, _} = holt_entity_hosting:step(View(true), Ms, Joined),
+        element(2, holt_entity_hosting:step(View(true), Ms + 1000, Restoring))
+    end,
+    ?assert(lists:member({weight, withhold}, Effects(100))),
+    ?assertEqual([], Effects(60000)).
+
 play(Seed, Fault) ->
     rand:seed(exsss, Seed),
     Step = fun(_, World) -> act(pick(actions()), pick(names(World)), World) end,
@@ -217,18 +230,20 @@ members(Name, #{nodes := Nodes} = World) ->
     maps:map(Entry, (node_of(Name, World))#node.seen).
 
 look(Name, World) ->
-    Members = members(Name, World),
-    View = #{
+    View = view(Name, members(Name, World), (node_of(Name, World))#node.given_weight),
+    step({view, View}, Name, World).
+
+view(Name, Members, GivenWeight) ->
+    #{
         id => Members,
         incarnation => 1,
         has_quorum => true,
         is_restoring => false,
         own => map_get(Name, Members),
-        given_weight => (node_of(Name, World))#node.given_weight,
+        given_weight => GivenWeight,
         peers => maps:values(maps:remove(Name, Members)),
         nodes => maps:keys(Members)
-    },
-    step({view, View}, Name, World).
+    }.
 
 step(Event, Name, #{now := Now, fault := Fault} = World) ->
     #node{hosting = Hosting, entries = Entries} = Node = node_of(Name, World),
