@@ -25,10 +25,10 @@
 }).
 
 -opaque attempts() :: #attempts{}.
-%% After `named' the local registry shows the entity, or is about to.
--type result() :: {ok, holt_entity_gate:holder()} | named | {refused, attempts()} | failure().
+%% After `again' the local registry may show the entity.
+-type result() :: {ok, holt_entity_gate:holder()} | again | {refused, attempts()} | failure().
 -type config() :: holt_entity_config:config().
--type answer() :: {ok, holt_entity_gate:holder()} | named | holt_entity_gate:refusal() | failure().
+-type answer() :: {ok, holt_entity_gate:holder()} | again | holt_entity_gate:refusal() | failure().
 
 -spec new() -> attempts().
 new() ->
@@ -39,9 +39,24 @@ new() ->
     Avoided :: [holt_nif:member()].
 here(Type, Id, Avoided, Attempts, Deadline) ->
     case {holt_entity_key:encode(Id), holt_parts:settings(Type)} of
-        {{invalid, Cause}, _} -> {invalid, Cause};
-        {_, {invalid, Cause}} -> {invalid, Cause};
-        _ -> activate(holt_entity_config:find(Type), Id, Avoided, Attempts, Deadline)
+        {{invalid, Cause}, _} ->
+            {invalid, Cause};
+        {_, {invalid, Cause}} ->
+            {invalid, Cause};
+        {_, #{supervisor := Sup}} ->
+            case holt_orders:is_ready(Sup) of
+                true -> activate(holt_entity_config:find(Type), Id, Avoided, Attempts, Deadline);
+                false -> await_peers(Sup, Deadline)
+            end
+    end.
+
+%% A node that has just started does not know yet which entities are active.
+-spec await_peers(Supervisor :: atom(), holt_deadline:deadline()) -> again | {exit, timeout}.
+await_peers(Sup, Deadline) ->
+    Await = fun() -> holt_orders:await_ready(Sup) end,
+    case holt_deadline:within(Await, holt_deadline:left(Deadline)) of
+        {ok, ok} -> again;
+        timeout -> {exit, timeout}
     end.
 
 -spec activate(config(), term(), [holt_nif:member()], attempts(), holt_deadline:deadline()) ->
@@ -118,11 +133,26 @@ when
     Skipped :: [holt_nif:member()].
 start({_, Node}, #{name := Type}, Id, Check, _Skipped, Deadline) when Node =:= node() ->
     spawn_on(Node, Type, Id, Check, Deadline);
-start({Sup, Node}, #{name := Type}, Id, Check, Skipped, Deadline) ->
-    case holt_remote:is_linked(Node) andalso holt_attributes:status_of(Sup, Node) of
+start({Sup, Node} = Member, #{name := Type}, Id, Check, Skipped, Deadline) ->
+    case holt_remote:is_linked(Node) andalso release(Sup, Member) of
         false -> closed;
-        none -> start_as_child(Type, Id, Skipped, Deadline);
-        _ThisRelease -> spawn_on(Node, Type, Id, Check, Deadline)
+        unknown -> pending;
+        earlier -> start_as_child(Type, Id, Skipped, Deadline);
+        current -> spawn_on(Node, Type, Id, Check, Deadline)
+    end.
+
+%% A member shows a moment before its status does.  That may arrive between the two reads.
+-spec release(Supervisor :: atom(), holt_nif:member()) -> current | earlier | unknown.
+release(Sup, {_, Node} = Member) ->
+    case holt_attributes:status_of(Sup, Node) =:= none andalso holt_nif:info(Sup) of
+        false ->
+            current;
+        Info ->
+            Synced = [M || #{actors := All} <- [Info], #{member := M, caught_up := true} <- All],
+            case lists:member(Member, Synced) andalso holt_attributes:status_of(Sup, Node) of
+                none -> earlier;
+                _ -> unknown
+            end
     end.
 
 -spec spawn_on(node(), module(), term(), holt_entity_gate:check(), holt_deadline:deadline()) ->
@@ -188,7 +218,7 @@ on_this_node(Type, Id) ->
 
 %% Up to release 0.4.0 an entity is a child of the type's supervisor.
 -spec start_as_child(module(), Id :: term(), [holt_nif:member()], holt_deadline:deadline()) ->
-    named | failure().
+    again | failure().
 start_as_child(Type, Id, Skipped, Deadline) ->
     #{start := Start} = child(Type, Id),
     Options = #{timeout => holt_deadline:left(Deadline)},
@@ -197,9 +227,9 @@ start_as_child(Type, Id, Skipped, Deadline) ->
         Parts -> named(holt_names_write:start(Parts, Id, Start, Options, Skipped))
     end.
 
--spec named({ok, pid()} | failure()) -> named | failure().
-named({ok, _Pid}) -> named;
-named({error, {already_registered, _Pid}}) -> named;
+-spec named({ok, pid()} | failure()) -> again | failure().
+named({ok, _Pid}) -> again;
+named({error, {already_registered, _Pid}}) -> again;
 named(Failure) -> Failure.
 
 %% @doc Waits until this node shows the name of an entity that has answered, so that the caller

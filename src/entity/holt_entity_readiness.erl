@@ -33,9 +33,9 @@ reasons(#{name := Type, supervisor := Sup} = Config, Deadline) ->
     end,
     holt_deadline:poll(Try, Deadline, [{no_store, Type, why_late(Config)}]).
 
--spec why_late(config()) -> timeout | not_synchronized.
+-spec why_late(config()) -> not_checked | not_synchronized.
 why_late(Config) ->
     case holt_entity_probe:is_needed(Config) andalso holt_entity_probe:last(Config) =:= none of
-        true -> timeout;
+        true -> not_checked;
         false -> not_synchronized
     end.

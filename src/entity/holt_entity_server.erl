@@ -11,7 +11,7 @@
 
 -compile([inline, {inline_size, 40}]).
 
--export([make_way/1]).
+-export([make_way/1, part/2]).
 %% For holt_entity_activation, also that of earlier releases
 -export([activate/4, start/2, start_link/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2, format_status/1]).
@@ -58,12 +58,18 @@ make_way(Pid) ->
     Pid ! {?MODULE, make_way},
     ok.
 
+%% @doc Passivates an entity when it has sent its deferred replies, or else after this time.
+-spec part(pid(), Ms :: non_neg_integer()) -> ok.
+part(Pid, Ms) ->
+    Pid ! {?MODULE, {part, Ms}},
+    ok.
+
 %% @doc Makes a new process an entity.  The caller learns which process has the name.
 -spec activate(module(), Id :: term(), holt_entity_gate:check(), Caller :: reference()) ->
     no_return().
 activate(Name, Id, Check, Caller) ->
     _ = process_flag(trap_exit, true),
-    case enter(holt_entity_config:find(Name), Id, Check) of
+    case enter(holt_entity_config:find(Name), Id, Check, node(Caller)) of
         {entered, Holder} ->
             Caller ! {Caller, {ok, Holder}},
             {ok, Data} = init({Name, Id}),
@@ -74,10 +80,12 @@ activate(Name, Id, Check, Caller) ->
             refuse(Caller, Refusal)
     end.
 
--spec enter(holt_entity_config:config() | holt_nif:invalid(), term(), holt_entity_gate:check()) ->
-    {entered | taken, holt_entity_gate:holder()} | holt_entity_gate:refusal().
-enter({invalid, _}, _Id, _Check) -> closed;
-enter(Config, Id, Check) -> holt_entity_gate:enter(Config, Id, Check).
+-spec enter(Config, Id :: term(), holt_entity_gate:check(), Caller :: node()) ->
+    {entered | taken, holt_entity_gate:holder()} | holt_entity_gate:refusal()
+when
+    Config :: holt_entity_config:config() | holt_nif:invalid().
+enter({invalid, _}, _Id, _Check, _Caller) -> closed;
+enter(Config, Id, Check, Caller) -> holt_entity_gate:enter(Config, Id, Check, Caller).
 
 -spec refuse(Caller :: reference(), Answer :: term()) -> no_return().
 refuse(Caller, Answer) ->
@@ -185,7 +193,7 @@ settle(#data{machine = Machine, then = Then} = Data) ->
         {What, _} -> settle(take(await(What), Data))
     end.
 
-%% An exit signal ends the wait for room, and then takes its turn behind the earlier messages.
+%% A request to stop ends the wait for room, and then takes its turn behind the earlier messages.
 -spec await(store | load | casts | room) -> Message :: term().
 await(What) ->
     HasCouriers = What =:= casts orelse What =:= room,
@@ -205,6 +213,10 @@ await(What) ->
             Message;
         {'EXIT', _, Reason} = Message when What =:= load, Reason =/= normal -> Message;
         {'EXIT', _, Reason} = Message when What =:= room, Reason =/= normal ->
+            self() ! Message,
+            {?MODULE, leaving};
+        {?MODULE, {part, _}} = Message when What =:= load -> Message;
+        {?MODULE, {part, _}} = Message when What =:= room ->
             self() ! Message,
             {?MODULE, leaving}
     end.

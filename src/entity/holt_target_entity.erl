@@ -203,9 +203,9 @@ activated({ok, {Gone, _, _}}, #request{gone = Gone} = Request, _Deadline) ->
     {pause, Request};
 activated({ok, {Pid, _, _} = Holder}, Request, Deadline) ->
     Fresh = holt_entity_activation:new(),
-    {send, Pid, forget_refusal(Request#request{activated = {Holder, Deadline}, attempts = Fresh})};
-activated(named, Request, _Deadline) ->
-    {again, forget_refusal(Request)};
+    {send, Pid, Request#request{activated = {Holder, Deadline}, attempts = Fresh}};
+activated(again, Request, _Deadline) ->
+    {again, Request};
 activated({refused, Attempts}, #request{failure = timeout} = Request, _Deadline) ->
     {pause, Request#request{attempts = Attempts, failure = no_node_available}};
 activated({refused, Attempts}, Request, _Deadline) ->
@@ -215,12 +215,6 @@ activated({invalid, no_instance}, Request, _Deadline) ->
     {pause, Request};
 activated(Failure, Request, _Deadline) ->
     not_activated(Failure, Request).
-
--spec forget_refusal(#request{}) -> #request{}.
-forget_refusal(#request{failure = no_node_available} = Request) ->
-    Request#request{failure = timeout};
-forget_refusal(Request) ->
-    Request.
 
 -spec not_activated(holt_entity_activation:failure(), #request{}) -> holt_target:step().
 not_activated({error, no_node_available}, Request) ->
@@ -313,7 +307,9 @@ judge(closed, _Pid, {Type, _}, Request) ->
         false -> {pause, Request#request{failure = no_node_available}};
         _ -> {wait, Request}
     end;
-judge({exit, timeout}, _Pid, _Entity, #request{failure = timeout}) ->
+judge({exit, timeout}, _Pid, _Entity, #request{failure = Why}) when
+    Why =:= timeout; Why =:= no_node_available
+->
     {done, {exit, timeout}};
 judge({exit, timeout}, _Pid, _Entity, Request) ->
     {done, give_up(Request#request{is_unsure = true})};

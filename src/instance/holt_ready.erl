@@ -286,7 +286,7 @@ log(Reasons) ->
 level(Reasons) ->
     IsFault = fun
         ({refused, _}) -> true;
-        ({no_store, _, Why}) -> Why =/= not_synchronized;
+        ({no_store, _, Why}) -> Why =/= not_synchronized andalso Why =/= not_checked;
         (_) -> false
     end,
     case lists:any(IsFault, Reasons) of

@@ -14,9 +14,9 @@
 -export([open/2, with_concurrency/2, with_owner/2, child_specs/1]).
 -export([load/1, queued/3, row_bytes_max/2, offers/2, is_postgres/1, is_of_row/2]).
 -export([map/1, is_complete/1]).
--export([call/3, call_repeatedly/3, release/1, explain/1]).
+-export([call/3, call_repeatedly/3, probe/2, release/1, explain/1]).
 %% For holt_writer
--export([profile/1, writer/1, poller/1, timeout/1, perform/3]).
+-export([profile/1, writer/1, poller/2, timeout/1, perform/3]).
 
 -export_type([store/0, id/0, read/0, result/0]).
 
@@ -39,6 +39,7 @@
     ms :: pos_integer(),
     writer :: atom(),
     poller :: atom(),
+    prober :: atom(),
     is_batching :: boolean(),
     concurrency = 1 :: pos_integer()
 }).
@@ -71,13 +72,15 @@ open(Other, _Context) ->
 init(Module, Options, #{timeout := Ms} = Context) ->
     case Module:init(Options, Context) of
         {ok, Handle} ->
+            Table = {pool(Options), table(Module, Handle, Context)},
             {ok, #store{
                 id = make_ref(),
                 module = Module,
                 handle = Handle,
                 ms = Ms,
                 writer = name(Module, ".writer.", pool(Options)),
-                poller = name(Module, ".poller.", {pool(Options), table(Module, Handle, Context)}),
+                poller = name(Module, ".poller.", Table),
+                prober = name(Module, ".prober.", Table),
                 is_batching = erlang:function_exported(Module, batch, 3)
             }};
         {error, Cause} ->
@@ -178,6 +181,11 @@ child_specs(#store{module = Module, handle = Handle}) ->
 call(#store{ms = Ms} = Store, Function, Arguments) ->
     unclassified(attempt(Store, Function, Arguments, Ms)).
 
+%% @doc Runs a read at once and only once, with the store's time limit.
+-spec probe(store(), read()) -> {ok, list()} | {error, term()}.
+probe(#store{ms = Ms} = Store, Read) ->
+    unclassified(within(fun() -> read(Store, Read) end, Ms)).
+
 %% @doc Like {@link call/3}, but repeats the operation within that limit after a transient error.
 -spec call_repeatedly(store(), renew | list | peek, [term()]) -> success() | {error, term()}.
 call_repeatedly(#store{ms = Ms} = Store, Function, Arguments) ->
@@ -198,7 +206,11 @@ repeat(Attempt, Deadline, Failures) ->
 
 -spec attempt(store(), atom(), [term()], timeout()) -> result().
 attempt(Store, Function, Arguments, Ms) ->
-    try holt_deadline:within(fun() -> run(Store, Function, Arguments) end, Ms) of
+    within(fun() -> run(Store, Function, Arguments) end, Ms).
+
+-spec within(fun(() -> result()), timeout()) -> result().
+within(Operation, Ms) ->
+    try holt_deadline:within(Operation, Ms) of
         {ok, Result} -> Result;
         timeout -> {unknown, timeout}
     catch
@@ -235,6 +247,8 @@ explain({bad_return, query, Value}) ->
     ];
 explain(not_synchronized) ->
     "this node's map has yet to receive the states of its peers";
+explain(not_checked) ->
+    "it has yet to answer the first check";
 explain(holt_not_running) ->
     "the holt application is not running";
 explain(unconfirmed) ->
@@ -261,8 +275,9 @@ id(#store{id = Id, owner = Owner}) -> {Id, Owner}.
 -spec writer(store()) -> atom().
 writer(#store{writer = Name}) -> Name.
 
--spec poller(store()) -> atom().
-poller(#store{poller = Name}) -> Name.
+-spec poller(holt_poller:role(), store()) -> atom().
+poller(alarms, #store{poller = Name}) -> Name;
+poller(probes, #store{prober = Name}) -> Name.
 
 -spec timeout(store()) -> pos_integer().
 timeout(#store{ms = Ms}) -> Ms.

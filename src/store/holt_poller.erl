@@ -5,21 +5,25 @@
 %%
 %% Polls of the same interval fall on the same moments, and the searches that are ready share one
 %% statement.  One statement runs at a time, in a place of the store's {@link holt_writer}.  Each
-%% caller waits for its result, so the queue holds a few searches per type.
+%% caller waits for its result, so the queue holds at most two searches per type.
+%%
+%% A second poller runs the probes, among them the renewals.  Its statement bypasses the writer and
+%% is not repeated, so that neither a queue nor a retry hides an outage.
 -module(holt_poller).
 
 -behaviour(gen_server).
 
--export([ask/3, is_full/1, read/2]).
+-export([ask/3, probe/3, is_full/1, read/2]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
--export_type([page/0, time/0]).
+-export_type([role/0, page/0, time/0]).
 
 -define(PAGE, 500).
 %% The size of the largest statement.
 -define(SEARCHES_MAX, 128).
 -define(NO_POLLER_MS, 100).
 
+-type role() :: alarms | probes.
 %% The claim of a lease is made when its statement begins.
 -type question() ::
     {due, After :: holt_store:alarm()} | {lease, fun(() -> holt_postgres_lease:claim())}.
@@ -37,6 +41,7 @@
     at :: holt_deadline:deadline(),
     from :: gen_server:from(),
     store :: holt_entity_store:store(),
+    role :: role(),
     question :: question()
 }).
 
@@ -46,11 +51,20 @@
     searches = [] :: [#search{}]
 }).
 
-%% @doc An entity type outlives a stop of the holt application, and with it of the poller.
--spec ask(holt_entity_store:store(), question(), time()) -> page().
+-spec ask(holt_entity_store:store(), {due, After :: holt_store:alarm()}, time()) -> page().
 ask(Store, Question, When) ->
+    call(alarms, Store, Question, When).
+
+-spec probe(holt_entity_store:store(), question(), time()) -> page().
+probe(Store, Question, When) ->
+    call(probes, Store, Question, When).
+
+%% An entity type outlives a stop of the holt application, and with it of the poller.
+-spec call(role(), holt_entity_store:store(), question(), time()) -> page().
+call(Role, Store, Question, When) ->
     try
-        gen_server:call(holt_writer_sup:poller(Store), {Store, Question, When}, infinity)
+        Poller = holt_writer_sup:poller(Role, Store),
+        gen_server:call(Poller, {Role, Store, Question, When}, infinity)
     catch
         exit:_ ->
             ok = timer:sleep(?NO_POLLER_MS),
@@ -83,8 +97,9 @@ init([]) ->
 
 %% @private
 -spec handle_call(tuple(), gen_server:from(), #data{}) -> {noreply, #data{}, timeout()}.
-handle_call({Store, Question, When}, From, #data{searches = Searches} = Data) ->
-    Search = #search{at = time(When, Data), from = From, store = Store, question = Question},
+handle_call({Role, Store, Question, When}, From, #data{searches = Searches} = Data) ->
+    At = time(When, Data),
+    Search = #search{at = At, from = From, store = Store, role = Role, question = Question},
     wait(Data#data{searches = lists:keymerge(#search.at, Searches, [Search])}).
 
 %% @private
@@ -126,7 +141,7 @@ serve([#search{question = {Kind, _}} = First | _] = Ready, Began) ->
     {Served, Others} = lists:split(min(length(Alike), searches_max(First)), Alike),
     Now = os:system_time(millisecond),
     Results =
-        case read(most_patient(Served), statement(Kind, Served, Now)) of
+        case run(First#search.role, most_patient(Served), statement(Kind, Served, Now)) of
             {ok, Answers} -> [{ok, Answer} || Answer <- Answers];
             {error, Reason} -> [{error, Reason} || _ <- Served]
         end,
@@ -135,6 +150,11 @@ serve([#search{question = {Kind, _}} = First | _] = Ready, Began) ->
     end,
     lists:foreach(Reply, lists:zip(Served, Results)),
     lists:keymerge(#search.at, Unlike, Others).
+
+-spec run(role(), holt_entity_store:store(), holt_entity_store:read()) ->
+    {ok, list()} | {error, term()}.
+run(alarms, Store, Read) -> read(Store, Read);
+run(probes, Store, Read) -> holt_entity_store:probe(Store, Read).
 
 -spec statement(due | lease, [#search{}, ...], NowMs :: integer()) -> holt_entity_store:read().
 statement(due, Searches, Now) ->

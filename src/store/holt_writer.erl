@@ -68,7 +68,7 @@ read(Writer, Store, Read) ->
 -spec await_read(pid(), holt_entity_store:store(), holt_entity_store:read()) -> no_return().
 await_read(Writer, Store, Read) ->
     Monitor = monitor(process, Writer),
-    Until = holt_deadline:new(repeat_ms(Read, Store)),
+    Until = holt_deadline:new(holt_entity_store:timeout(Store)),
     Job = #job{operation = {read, Read}, class = class(Read), until = Until, number = 1},
     ok = submit(Writer, holt_entity_store:profile(Store), <<>>, Job),
     receive
@@ -76,14 +76,8 @@ await_read(Writer, Store, Read) ->
         {'DOWN', Monitor, process, _, Reason} -> exit(Reason)
     end.
 
-%% The renewal of a lease is also a probe of the store, which must not hide an outage.
--spec repeat_ms(holt_entity_store:read(), holt_entity_store:store()) -> non_neg_integer().
-repeat_ms({lease, _Claims}, _Store) -> 0;
-repeat_ms(_Read, Store) -> holt_entity_store:timeout(Store).
-
 -spec class(holt_entity_store:read()) -> poll | background.
 class({due, _Searches, _Now, _Max}) -> poll;
-class({lease, _Claims}) -> poll;
 class({list, _After, _Max}) -> background.
 
 %% The priority keeps its mailbox short among thousands of busy entities.

@@ -6,7 +6,7 @@
 
 -behaviour(supervisor).
 
--export([child_spec/0, find/1, poller/1]).
+-export([child_spec/0, find/1, poller/2]).
 -export([start_link/0, init/1]).
 
 -spec child_spec() -> supervisor:child_spec().
@@ -18,10 +18,10 @@ child_spec() ->
 find(Store) ->
     find(holt_writer, holt_entity_store:writer(Store)).
 
-%% @doc Returns the poller of a store's table, and starts it if necessary.
--spec poller(holt_entity_store:store()) -> pid().
-poller(Store) ->
-    find(holt_poller, holt_entity_store:poller(Store)).
+%% @doc Returns a poller of a store's table, and starts it if necessary.
+-spec poller(holt_poller:role(), holt_entity_store:store()) -> pid().
+poller(Role, Store) ->
+    find(holt_poller, holt_entity_store:poller(Role, Store)).
 
 -spec find(module(), Name :: atom()) -> pid().
 find(Module, Name) ->

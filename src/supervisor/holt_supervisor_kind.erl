@@ -7,8 +7,17 @@
 
 -export([init/2, handle/2, members_changed/3, holds/2]).
 
+%% A member of an entity type has a status before it meets a peer, which would otherwise take it for
+%% one of an earlier release.
 -spec init(ok | adopted, holt_options:config()) -> {ok, Name :: atom()}.
-init(_Opened, #{name := Name}) ->
+init(Opened, #{name := Name, children := #{attributes := Attributes}}) ->
+    case Opened =:= ok andalso holt_fenced:is_fenced(Name) of
+        true ->
+            ok = holt_attributes:begin_with(Name, Attributes),
+            ok = holt_attributes:set_status(Name, unable);
+        false ->
+            ok
+    end,
     {ok, Name}.
 
 -spec handle(holt_kind:event(), Name :: atom()) -> {ok, atom()} | unknown.

@@ -19,7 +19,7 @@
 
 -export([new/1, step/3]).
 
--export_type([hosting/0, view/0, gate/0, probe/0, event/0, effect/0]).
+-export_type([hosting/0, view/0, gate/0, probe/0, eviction/0, event/0, effect/0]).
 
 %% A member that lacks the store for less than this time keeps its weight, and its callers wait.
 -define(GRACE_MS, 300).
@@ -50,26 +50,30 @@
 -type gate() :: {open, ViewId :: term()} | pending | closed.
 %% `alone': this node's probe has failed, and then that of a peer has succeeded.
 -type probe() :: ok | failed | alone.
--type event() :: {view, view()} | {probed, probe()} | {synchronized, pos_integer()} | drained.
+-type eviction() :: stay | after_replies | at_once.
+-type event() ::
+    {view, view()} | {probed, probe()} | warmed_up | {synchronized, pos_integer()} | drained.
 -type effect() ::
     {gate, gate()}
     | {status, holt_attributes:status()}
     | {weight, withhold | restore}
-    | {synchronize, Number :: pos_integer(), Lost :: [node()]}
-    | {evict, boolean()}
+    | warm_up
+    | {synchronize, Number :: pos_integer(), Lost :: [node()], IsNew :: boolean()}
+    | {evict, eviction()}
     | evict_nameless
     | {look, Ms :: non_neg_integer()}.
 
 -record(hosting, {
     view = none :: view() | none,
     gate = pending :: gate(),
-    is_evicting = false :: boolean(),
+    eviction = stay :: eviction(),
 
     has_database :: boolean(),
     alone_since = none :: integer() | none,
     %% Since when the maps have been complete, while a peer took entities.
     joined_at = none :: integer() | none,
-    is_joining = false :: boolean(),
+    %% A map that has its first copy has yet to index it, and to get the writes since.
+    join = done :: restoring | restored | warming_up | done,
     lacks_since = none :: integer() | none,
     %% The user has drained this member, so it gets no weight back with the store.
     is_drained = false :: boolean(),
@@ -80,7 +84,9 @@
     synchronizing = none :: pos_integer() | none,
     synchronized = none :: pos_integer() | none,
     %% The nodes that have gone since the last synchronization began.
-    lost = [] :: [node()]
+    lost = [] :: [node()],
+    %% This member has lacked the store since then, so its peers' saves may not have waited for it.
+    is_new = true :: boolean()
 }).
 
 -opaque hosting() :: #hosting{}.
@@ -93,19 +99,24 @@ new(IsProbed) ->
 %% @doc The first event is a view.  After the effects `status' and `weight' the next one is, too.
 -spec step(event(), NowMs :: integer(), hosting()) -> {hosting(), [effect()]}.
 step(Event, Now, Before) ->
-    Noted = note_lack(Now, event(Event, Now, Before)),
+    {Joining, OfMaps} = warm_up(event(Event, Now, Before)),
+    Noted = note_lack(Now, Joining),
     {Published, OfStatus} = publish(status(Now, Noted), Noted),
     {Gated, OfGate} = set_gate(gate(OfStatus, Published), Published),
     {Synchronizing, OfPeers} = synchronize(OfStatus, Gated),
     {Next, OfEntities} = evict(Before, Synchronizing),
     %% The gate shuts before the peers can learn of a weight of 0.
-    {Next, OfGate ++ OfStatus ++ OfPeers ++ OfEntities ++ look(Now, Next)}.
+    {Next, OfGate ++ OfStatus ++ OfMaps ++ OfPeers ++ OfEntities ++ look(Now, Next)}.
 
 -spec event(event(), NowMs :: integer(), hosting()) -> hosting().
 event({view, View}, Now, Hosting) ->
     note_join(Now, (count_view(View, Hosting))#hosting{view = View});
 event({probed, Probe}, Now, Hosting) ->
     probed(Probe, Now, Hosting);
+event(warmed_up, _Now, #hosting{join = warming_up} = Hosting) ->
+    Hosting#hosting{join = done};
+event(warmed_up, _Now, Hosting) ->
+    Hosting;
 event({synchronized, Number}, _Now, #hosting{synchronizing = Number} = Hosting) ->
     Hosting#hosting{synchronizing = none, synchronized = Number};
 event({synchronized, _Repeated}, _Now, Hosting) ->
@@ -139,12 +150,18 @@ count_view(#{nodes := Nodes}, #hosting{view = Former, number = Number, lost = Lo
 note_join(Now, #hosting{joined_at = At} = Hosting) when At =/= none, Now - At >= ?JOINED_MS ->
     Hosting;
 note_join(_Now, #hosting{view = #{is_restoring := true}} = Hosting) ->
-    Hosting#hosting{is_joining = true, joined_at = none};
+    Hosting#hosting{join = restoring, joined_at = none};
+note_join(Now, #hosting{join = restoring} = Hosting) ->
+    note_join(Now, Hosting#hosting{join = restored});
 note_join(Now, #hosting{view = #{peers := Peers}, joined_at = At} = Hosting) ->
     case At =:= none andalso lists:any(fun takes_entities/1, Peers) of
-        true -> Hosting#hosting{is_joining = false, joined_at = Now};
-        false -> Hosting#hosting{is_joining = false}
+        true -> Hosting#hosting{joined_at = Now};
+        false -> Hosting
     end.
+
+-spec warm_up(hosting()) -> {hosting(), [effect()]}.
+warm_up(#hosting{join = restored} = Hosting) -> {Hosting#hosting{join = warming_up}, [warm_up]};
+warm_up(Hosting) -> {Hosting, []}.
 
 -spec takes_entities(member()) -> boolean().
 takes_entities(#{weight := Weight}) ->
@@ -152,10 +169,10 @@ takes_entities(#{weight := Weight}) ->
 
 -spec note_lack(NowMs :: integer(), hosting()) -> hosting().
 note_lack(Now, #hosting{has_database = HasDatabase, lacks_since = Since} = Hosting) ->
-    case HasDatabase andalso not Hosting#hosting.is_joining of
+    case HasDatabase andalso Hosting#hosting.join =:= done of
         true -> Hosting#hosting{lacks_since = none};
-        false when Since =:= none -> Hosting#hosting{lacks_since = Now};
-        false -> Hosting
+        false when Since =:= none -> Hosting#hosting{lacks_since = Now, is_new = true};
+        false -> Hosting#hosting{is_new = true}
     end.
 
 -spec status(NowMs :: integer(), hosting()) -> holt_attributes:status().
@@ -191,7 +208,7 @@ publish(Status, Hosting) ->
 %% Nothing announces that a map is complete, or that the grace is over.
 -spec look(NowMs :: integer(), hosting()) -> [effect()].
 look(Now, #hosting{lacks_since = Since} = Hosting) ->
-    case Hosting#hosting.is_joining of
+    case Hosting#hosting.join =:= restoring of
         true -> [{look, ?RESTORING_MS}];
         false when Since =/= none, Now - Since < ?GRACE_MS -> [{look, Since + ?GRACE_MS - Now}];
         false -> []
@@ -223,8 +240,8 @@ set_gate(Gate, Hosting) -> {Hosting#hosting{gate = Gate}, [{gate, Gate}]}.
 synchronize([], #hosting{gate = pending, synchronizing = none, number = Number} = Hosting) when
     Hosting#hosting.synchronized =/= Number
 ->
-    Effect = {synchronize, Number, Hosting#hosting.lost},
-    {Hosting#hosting{synchronizing = Number, lost = []}, [Effect]};
+    Effect = {synchronize, Number, Hosting#hosting.lost, Hosting#hosting.is_new},
+    {Hosting#hosting{synchronizing = Number, lost = [], is_new = false}, [Effect]};
 synchronize(_Changes, Hosting) ->
     {Hosting, []}.
 
@@ -232,16 +249,19 @@ synchronize(_Changes, Hosting) ->
 %% The running entities
 
 -spec evict(Before :: hosting(), hosting()) -> {hosting(), [effect()]}.
-evict(#hosting{view = Former, is_evicting = WasEvicting}, #hosting{view = View} = Hosting) ->
-    IsEvicting = must_evict(View),
+evict(#hosting{view = Former, eviction = Last}, #hosting{view = View} = Hosting) ->
+    Eviction = eviction(View),
     HasLostNames =
         Former =/= none andalso map_get(incarnation, Former) =/= map_get(incarnation, View),
-    Changed = [{evict, IsEvicting} || IsEvicting =/= WasEvicting],
-    {Hosting#hosting{is_evicting = IsEvicting}, Changed ++ [evict_nameless || HasLostNames]}.
+    Changed = [{evict, Eviction} || Eviction =/= Last],
+    {Hosting#hosting{eviction = Eviction}, Changed ++ [evict_nameless || HasLostNames]}.
 
 %% The last member keeps its entities when it is drained.
--spec must_evict(view()) -> boolean().
-must_evict(#{has_quorum := false}) ->
-    true;
-must_evict(#{own := #{weight := Weight}, peers := Peers}) ->
-    Weight =:= 0 andalso lists:any(fun takes_entities/1, Peers).
+-spec eviction(view()) -> eviction().
+eviction(#{has_quorum := false}) ->
+    at_once;
+eviction(#{own := #{weight := Weight}, peers := Peers}) ->
+    case Weight =:= 0 andalso lists:any(fun takes_entities/1, Peers) of
+        true -> after_replies;
+        false -> stay
+    end.

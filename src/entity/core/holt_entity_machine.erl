@@ -77,6 +77,7 @@
     | store_closed
     | leaving
     | make_way
+    | {part, Ms :: non_neg_integer()}
     | {stop | terminate, Reason :: term()}.
 %% `run' and `flush' come last, and their results are the next event.  `yield' asks for `turn',
 %% behind the messages in the mailbox.
@@ -179,7 +180,8 @@ take_effects(#machine{effects = Effects} = Machine) ->
 
 %% @doc Returns what the entity waits for before it takes its next message.  It always takes the
 %% writer's answers and its timer.  For `casts' it also takes its couriers' reports, and for `room'
-%% deliveries and their turns as well.  An exit signal ends the waits for `load' and `room'.
+%% deliveries and their turns as well.  An exit signal, or `part', ends the waits for `load' and
+%% `room'.
 -spec awaits(machine()) -> nothing | store | load | casts | room | exit.
 awaits(#machine{waits = none}) -> nothing;
 awaits(#machine{waits = {load, _}}) -> load;
@@ -236,6 +238,10 @@ event(leaving, Machine) ->
     holt_entity_streams:unthrottle(Machine);
 event(make_way, #machine{deferred = Deferred} = Machine) when map_size(Deferred) =:= 0 ->
     holt_entity_stop:stop({shutdown, rebalance}, Machine);
+event({part, _Ms}, #machine{deferred = Deferred} = Machine) when map_size(Deferred) =:= 0 ->
+    holt_entity_stop:stop(shutdown, Machine);
+event({part, Ms}, #machine{is_parting = false} = Machine) ->
+    holt_entity_effects:set_timer(part, Ms, Machine#machine{is_parting = true});
 event({stop, Reason}, Machine) ->
     holt_entity_stop:exit_with(Reason, Machine);
 event({terminate, Reason}, Machine) ->
@@ -250,6 +256,8 @@ arrive(#request{operation = Operation} = Request, Machine) when ?IS_UPKEEP(Opera
     append(Request, Machine);
 arrive(#request{operation = {info, _}} = Request, Machine) ->
     append(Request, holt_entity_effects:cancel_timer(timeout, Machine));
+arrive(#request{origin = call} = Request, #machine{is_parting = true} = Machine) ->
+    refuse(delayed, Request, Machine);
 arrive(#request{origin = Origin} = Request, #machine{now = #now{ms = Now}} = Machine) ->
     #machine{config = #{store_queue_max := Max}, agenda = Agenda, pace = Pace} = Machine,
     IsFull = holt_entity_pace:is_full(Request, Now, Max, Pace),
@@ -299,6 +307,8 @@ expired(stall, Machine) ->
     holt_entity_streams:stalled(Machine);
 expired(wait, Machine) ->
     Machine;
+expired(part, Machine) ->
+    holt_entity_stop:stop(shutdown, Machine);
 expired(deferred, #machine{deferred = Deferred} = Machine) when map_size(Deferred) =:= 0 ->
     Machine;
 expired(deferred, #machine{deferred = Deferred, now = #now{ms = Now}} = Machine) ->
@@ -368,6 +378,10 @@ resume(Machine) ->
 -spec advance(machine()) -> machine().
 advance(#machine{waits = none, agenda = [Task | Later]} = Machine) ->
     advance(work(Task, Machine#machine{agenda = Later}));
+advance(#machine{waits = none, is_parting = true, deferred = Deferred} = Machine) when
+    map_size(Deferred) =:= 0
+->
+    advance(holt_entity_stop:stop(shutdown, Machine#machine{is_parting = false}));
 advance(#machine{waits = none} = Machine) ->
     case holt_entity_streams:next_delivery(Machine) of
         {none, Next} -> Next;

@@ -11,15 +11,16 @@
 -define(WINDOW, 256).
 %% At each tick the entities that are still stopping leave the window, so they delay no others.
 -define(TICK_MS, 50).
-%% The time to stop, beyond `handoff_ms'.
+%% The least time for deferred replies, and the time to stop after that.
+-define(REPLIES_MS_MIN, 5000).
 -define(SHUTDOWN_MS, 5000).
 
 -record(eviction, {
     config :: holt_entity_config:config(),
     %% Whether every entity is to go, and those of them that have not had their turn.
-    is_of_all = false :: boolean(),
+    all = stay :: holt_entity_hosting:eviction(),
     running = [] :: [pid()],
-    %% The entities that go in any case.
+    %% The entities that go in any case, and at once.
     chosen = [] :: [pid()],
     stopping = #{} :: #{pid() => []},
     window = #{} :: #{pid() => []},
@@ -45,16 +46,16 @@ add_running(Eviction) ->
     proceed(Eviction#eviction{chosen = running(Eviction)}).
 
 %% @doc Begins to passivate all entities, or spares those that have not had their turn.
--spec set_all(boolean(), eviction()) -> eviction().
-set_all(true, Eviction) ->
-    tick_later(proceed(Eviction#eviction{is_of_all = true, running = running(Eviction)}));
-set_all(false, Eviction) ->
-    Eviction#eviction{is_of_all = false, running = []}.
+-spec set_all(holt_entity_hosting:eviction(), eviction()) -> eviction().
+set_all(stay, Eviction) ->
+    Eviction#eviction{all = stay, running = []};
+set_all(How, Eviction) ->
+    tick_later(proceed(Eviction#eviction{all = How, running = running(Eviction)})).
 
 %% @doc Passivates all entities, and returns when they have exited.
 -spec finish(eviction()) -> ok.
 finish(Eviction) ->
-    await_all(set_all(true, Eviction)).
+    await_all(set_all(after_replies, Eviction)).
 
 -spec await_all(eviction()) -> ok.
 await_all(#eviction{stopping = Stopping} = Eviction) when map_size(Stopping) > 0 ->
@@ -88,7 +89,7 @@ running(#eviction{stopping = Stopping}) ->
 
 %% The link of an entity that has just passed the gate may have been on its way.
 -spec add_latecomers(eviction()) -> eviction().
-add_latecomers(#eviction{is_of_all = true, running = []} = Eviction) ->
+add_latecomers(#eviction{all = How, running = []} = Eviction) when How =/= stay ->
     Eviction#eviction{running = running(Eviction)};
 add_latecomers(Eviction) ->
     Eviction.
@@ -97,9 +98,9 @@ add_latecomers(Eviction) ->
 proceed(#eviction{window = Window} = Eviction) when map_size(Window) >= ?WINDOW ->
     tick_later(Eviction);
 proceed(#eviction{chosen = [Pid | Chosen]} = Eviction) ->
-    proceed(stop(Pid, Eviction#eviction{chosen = Chosen}));
-proceed(#eviction{running = [Pid | Running]} = Eviction) ->
-    proceed(stop(Pid, Eviction#eviction{running = Running}));
+    proceed(stop(Pid, at_once, Eviction#eviction{chosen = Chosen}));
+proceed(#eviction{running = [Pid | Running], all = How} = Eviction) ->
+    proceed(stop(Pid, How, Eviction#eviction{running = Running}));
 proceed(#eviction{stopping = Stopping, slow = Slow} = Eviction) ->
     case map_size(Stopping) =:= 0 andalso queue:is_empty(Slow) of
         true -> Eviction;
@@ -107,13 +108,21 @@ proceed(#eviction{stopping = Stopping, slow = Slow} = Eviction) ->
     end.
 
 %% The entity may have exited already.  Then the link brings another exit signal.
--spec stop(pid(), eviction()) -> eviction().
-stop(Pid, #eviction{stopping = Stopping} = Eviction) when is_map_key(Pid, Stopping) ->
+-spec stop(pid(), at_once | after_replies, eviction()) -> eviction().
+stop(Pid, _How, #eviction{stopping = Stopping} = Eviction) when is_map_key(Pid, Stopping) ->
     Eviction;
-stop(Pid, #eviction{stopping = Stopping, window = Window} = Eviction) ->
+stop(Pid, How, #eviction{stopping = Stopping, window = Window} = Eviction) ->
     true = link(Pid),
-    true = exit(Pid, shutdown),
+    _ =
+        case How of
+            at_once -> exit(Pid, shutdown);
+            after_replies -> holt_entity_server:part(Pid, replies_ms(Eviction))
+        end,
     Eviction#eviction{stopping = Stopping#{Pid => []}, window = Window#{Pid => []}}.
+
+-spec replies_ms(eviction()) -> pos_integer().
+replies_ms(#eviction{config = #{handoff_ms := Ms}}) ->
+    max(Ms, ?REPLIES_MS_MIN).
 
 -spec tick_later(eviction()) -> eviction().
 tick_later(#eviction{is_ticking = true} = Eviction) ->
@@ -123,8 +132,8 @@ tick_later(Eviction) ->
     Eviction#eviction{is_ticking = true}.
 
 -spec empty_window(NowMs :: integer(), eviction()) -> eviction().
-empty_window(Now, #eviction{config = #{handoff_ms := HandoffMs}, window = Window} = Eviction) ->
-    {Ms, Patience} = holt_patience:new(HandoffMs + ?SHUTDOWN_MS, Now, Now),
+empty_window(Now, #eviction{window = Window} = Eviction) ->
+    {Ms, Patience} = holt_patience:new(replies_ms(Eviction) + ?SHUTDOWN_MS, Now, Now),
     Add = fun(Pid, [], Slow) -> queue:in({Now + Ms, Pid, Patience}, Slow) end,
     Eviction#eviction{window = #{}, slow = maps:fold(Add, Eviction#eviction.slow, Window)}.
 

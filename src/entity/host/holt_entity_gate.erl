@@ -7,7 +7,7 @@
 %% For the host
 -export([new_table/1, set/2, view_id/1]).
 %% For entities
--export([enter/3]).
+-export([enter/4]).
 
 -export_type([check/0, holder/0, refusal/0]).
 
@@ -42,9 +42,10 @@ view_id(#{name := Type, supervisor := Sup}) ->
 
 %% @doc A process that does not get `entered' has to exit with `shutdown', since it may have had
 %% the name for a moment.
--spec enter(config(), Id :: term(), check()) -> {entered | taken, holder()} | refusal().
-enter(#{host := Table} = Config, Id, Check) ->
-    Try = fun() -> try_enter(read(Table), Config, Id, Check) end,
+-spec enter(config(), Id :: term(), check(), Caller :: node()) ->
+    {entered | taken, holder()} | refusal().
+enter(#{host := Table} = Config, Id, Check, Caller) ->
+    Try = fun() -> try_enter(if_met(Caller, read(Table)), Config, Id, Check) end,
     holt_wait:until([{Table, gate}], Try, holt_deadline:new(?PENDING_MS), pending).
 
 -spec read(Table :: atom()) -> {holt_entity_hosting:gate(), Host :: pid(), Leader :: pid()} | none.
@@ -55,6 +56,17 @@ read(Table) ->
     catch
         error:badarg -> none
     end.
+
+%% The caller may have met this member first.  Until this one has met the caller's, it may take
+%% itself for alone, and its empty map for complete.
+-spec if_met(Caller :: node(), Gate) -> Gate when Gate :: tuple() | none.
+if_met(Caller, {{open, {Members, _Named, _HasQuorum}}, Host, Leader} = Gate) ->
+    case lists:any(fun({{_, Node}, _, _, _}) -> Node =:= Caller end, Members) of
+        true -> Gate;
+        false -> {pending, Host, Leader}
+    end;
+if_met(_Caller, Gate) ->
+    Gate.
 
 %% A request that has waited out a freeze of this node would take the name from the entity's
 %% successor.

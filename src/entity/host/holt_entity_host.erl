@@ -87,7 +87,7 @@ handle_info(members, Data) ->
     {noreply, look(Data)};
 handle_info({timeout, Timer, look}, #data{timer = Timer} = Data) ->
     {noreply, look(Data#data{timer = none})};
-handle_info({{synchronized, _} = Event, _Monitor, process, _, _}, Data) ->
+handle_info({{done, Event}, _Monitor, process, _, _}, Data) ->
     {noreply, step(Event, look(Data))};
 handle_info(Message, #data{eviction = Eviction} = Data) ->
     {noreply, Data#data{eviction = holt_entity_eviction:handle(Message, Eviction)}}.
@@ -150,12 +150,15 @@ effect({weight, withhold}, #data{config = #{supervisor := Sup}} = Data) ->
 effect({weight, restore}, #data{config = #{supervisor := Sup}} = Data) ->
     ok = holt_attributes:restore(Sup),
     Data;
-effect({synchronize, Number, Lost}, #data{config = Config} = Data) ->
-    Options = [{monitor, [{tag, {synchronized, Number}}]}],
-    _ = spawn_opt(holt_entity_sync, run, [Config, Lost], Options),
+effect(warm_up, #data{config = Config} = Data) ->
+    _ = spawn_opt(holt_entity_sync, warm_up, [Config], [{monitor, [{tag, {done, warmed_up}}]}]),
     Data;
-effect({evict, IsOn}, #data{eviction = Eviction} = Data) ->
-    Data#data{eviction = holt_entity_eviction:set_all(IsOn, Eviction)};
+effect({synchronize, Number, Lost, IsNew}, #data{config = Config} = Data) ->
+    Options = [{monitor, [{tag, {done, {synchronized, Number}}}]}],
+    _ = spawn_opt(holt_entity_sync, run, [Config, Lost, IsNew], Options),
+    Data;
+effect({evict, How}, #data{eviction = Eviction} = Data) ->
+    Data#data{eviction = holt_entity_eviction:set_all(How, Eviction)};
 effect(evict_nameless, #data{eviction = Eviction} = Data) ->
     Data#data{eviction = holt_entity_eviction:add_running(Eviction)};
 effect({look, Ms}, #data{timer = Timer} = Data) ->

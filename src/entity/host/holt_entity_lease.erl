@@ -38,7 +38,8 @@ renew(When, Lease, #{supervisor := Sup, store := Store} = Config) ->
     case may_claim(Lease, Config) of
         true ->
             Claim = fun() -> claim(actors(Sup), ?LEASE_MS) end,
-            renewed(map_get(result, holt_poller:ask(Store, {lease, Claim}, When)), Lease, Config);
+            #{result := Result} = holt_poller:probe(Store, {lease, Claim}, When),
+            renewed(Result, Lease, Config);
         false ->
             {skipped, Lease}
     end.
@@ -100,7 +101,7 @@ release(#{is_postgres := IsPostgres, supervisor := Sup, store := Store} = Config
             {Own, Peers, Known} -> {encode(Peers), encode([Own | Known]), ?LEASE_MS}
         end
     end,
-    Release = fun() -> holt_poller:ask(Store, {lease, Claim}, at_once) end,
+    Release = fun() -> holt_poller:probe(Store, {lease, Claim}, at_once) end,
     _ = IsPostgres andalso is_held(Config) andalso holt_deadline:within(Release, ?RELEASE_MS),
     ok.
 

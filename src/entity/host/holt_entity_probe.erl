@@ -108,7 +108,7 @@ read(Type) ->
 -spec read(holt_poller:time(), config()) -> result().
 read(When, #{store := Store}) ->
     Later = os:system_time(millisecond) + timer:hours(1),
-    case holt_poller:ask(Store, {due, {Later, <<>>}}, When) of
+    case holt_poller:probe(Store, {due, {Later, <<>>}}, When) of
         #{result := {ok, _}} -> ok;
         #{result := {error, Reason}} -> {error, Reason}
     end.

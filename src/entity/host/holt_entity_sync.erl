@@ -2,24 +2,40 @@
 %% @private
 %% @doc What a host waits for after a change of the members, before it starts entities again.
 %%
-%% A peer that does not answer in time is left out.  The worst result is a second copy of an
-%% entity, which its store fences as in a netsplit.
+%% A peer that does not send its names in time is left out.  The worst result is a second copy of an
+%% entity, as in a netsplit.  A missing write to the map could lose a change, so that wait is long.
 -module(holt_entity_sync).
 
--export([run/2]).
+-export([run/3, warm_up/1]).
 
--define(PEER_MS, 1000).
+-define(NAMES_MS, 1000).
+-define(MAP_MS, 30000).
 
 -type config() :: holt_entity_config:config().
 
-%% @doc Runs in a process of its own.
--spec run(config(), Lost :: [node()]) -> ok.
-run(#{supervisor := Sup} = Config, Lost) ->
-    ok = holt_orders:await_ready(Sup),
-    _ = holt_causal:has_new_map() andalso holt_causal:await_restored(),
+%% @doc Runs in a process of its own.  The saves of the peers have waited for this member, unless it
+%% is new.
+-spec run(config(), Lost :: [node()], IsNew :: boolean()) -> ok.
+run(#{name := Type, supervisor := Sup, store := Store} = Config, Lost, IsNew) ->
+    _ = IsNew andalso holt_causal:has_new_map() andalso holt_causal:await_restored(),
     ok = await_lost(Config, Lost),
-    _ = holt_parallel:map(fun(Node) -> await_peer(Config, Node) end, peers(Sup), ?PEER_MS),
-    ok.
+    ok = each_peer(fun(Node) -> await_names(Type, Sup, Node) end, Sup, ?NAMES_MS),
+    case IsNew andalso holt_entity_store:map(Store) of
+        Map when Map =:= false; Map =:= none -> ok;
+        Map -> each_peer(fun(Node) -> await_writes(Map, Sup, Node, ?MAP_MS) end, Sup, ?MAP_MS)
+    end.
+
+%% @doc Does most of a joiner's work with a large map, before callers can wait for it.
+-spec warm_up(config()) -> ok.
+warm_up(#{supervisor := Sup, store := Store}) ->
+    case holt_entity_store:map(Store) of
+        none ->
+            ok;
+        Map ->
+            ok = holt_store_map_conflicts:catch_up(holt_store_map_conflicts:process_name(Map)),
+            ok = each_peer(fun(Node) -> await_writes(Map, Sup, Node, ?MAP_MS) end, Sup, ?MAP_MS),
+            holt_store_map_conflicts:catch_up(holt_store_map_conflicts:process_name(Map))
+    end.
 
 %% A save to the map has reached one other member, which need not be this one.
 -spec await_lost(config(), Lost :: [node()]) -> ok.
@@ -43,27 +59,47 @@ minority_ms(_WithQuorum, Lost) ->
 
 %% A member without the store starts no entities, and is slow to answer if it is receiving the map.
 %% A daemon is a hidden node.
--spec peers(Supervisor :: atom()) -> [node()].
-peers(Sup) ->
-    [
+-spec each_peer(fun((node()) -> ok), Supervisor :: atom(), Ms :: pos_integer()) -> ok.
+each_peer(Await, Sup, Ms) ->
+    Peers = [
         Node
      || {Node, Status} <- maps:to_list(holt_attributes:statuses(Sup)),
         Status =/= withheld,
         lists:member(Node, nodes()) andalso holt_remote:is_linked(Node)
-    ].
+    ],
+    _ = holt_parallel:map(Await, Peers, Ms),
+    ok.
+
+%% A joiner may not have met all members yet.  Its view changes when it does, and it waits again.
+-spec await_names(module(), Supervisor :: atom(), node()) -> ok.
+await_names(Type, Sup, Node) ->
+    ok = await_writes(Type, Sup, Node, ?NAMES_MS),
+    HasMetAll = fun() ->
+        Unmet = holt_remote:rpc(Node, holt_nif, members, [Sup], ?NAMES_MS) -- holt_nif:members(Sup),
+        case [At || {_, At} <- Unmet, lists:member(At, nodes()), holt_remote:is_linked(At)] of
+            [] -> ok;
+            _ -> again
+        end
+    end,
+    holt_deadline:poll(HasMetAll, holt_deadline:new(?NAMES_MS), ok).
 
 %% Once the peer has this member's weight and status, it starts no entity that belongs here, and
 %% its saves wait for this member.  This member then needs what the peer has written until then.
 %% Earlier releases have these functions too.
--spec await_peer(config(), node()) -> ok.
-await_peer(#{name := Type, supervisor := Sup, store := Store}, Node) ->
-    {Actor, Seq} = holt_nif:version(Sup),
-    _ = erpc:call(Node, holt_replica, wait, [Sup, {reached, node(), Actor, Seq}, ?PEER_MS]),
-    Instances = [Type | [Map || Map <- [holt_entity_store:map(Store)], Map =/= none]],
-    _ = [
-        holt_replica:wait(Instance, {reached, Node, Theirs, Version}, ?PEER_MS)
-     || Instance <- Instances,
-        {Theirs, Version} <- [erpc:call(Node, holt_nif, version, [Instance])],
-        is_integer(Version) andalso Version > 0
-    ],
-    ok.
+-spec await_writes(Instance :: atom(), Supervisor :: atom(), node(), Ms :: pos_integer()) -> ok.
+await_writes(Instance, Sup, Node, Ms) ->
+    {Own, Seq} = holt_nif:version(Sup),
+    _ = holt_remote:rpc(Node, holt_replica, wait, [Sup, {reached, node(), Own, Seq}, Ms], Ms),
+    {Actor, Version} = holt_remote:rpc(Node, holt_nif, version, [Instance], Ms),
+    Try = fun() ->
+        IsDone = Version =:= 0 orelse holt_nif:reached(Instance, Actor, Version) =:= true,
+        case IsDone orelse not is_member(Sup, Node) of
+            true -> ok;
+            false -> again
+        end
+    end,
+    holt_deadline:poll(Try, holt_deadline:new(Ms), ok).
+
+-spec is_member(Supervisor :: atom(), node()) -> boolean().
+is_member(Sup, Node) ->
+    lists:keymember(Node, 2, holt_nif:members(Sup)).

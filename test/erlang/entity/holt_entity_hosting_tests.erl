@@ -35,7 +35,7 @@ no_seed_breaks_a_rule_test_() ->
 
 entities_start_twice_without_the_synchronization_test() ->
     Skip = fun
-        ({synchronize, Number, Lost}) -> {skip_peers, Number, Lost};
+        ({synchronize, Number, Lost, _IsNew}) -> {skip_peers, Number, Lost};
         (Effect) -> Effect
     end,
     ?assertError({started_twice, _}, [play(Seed, Skip) || Seed <- lists:seq(1, ?SEEDS)]).
@@ -262,12 +262,12 @@ effect({weight, withhold}, _Members, _Name, Node) ->
     publish(#{weight => 0}, Node#node{running = []});
 effect({weight, restore}, _Members, _Name, Node) ->
     publish(#{weight => Node#node.given_weight}, Node);
-effect({synchronize, Number, Lost}, Members, Name, #node{sync = none} = Node) ->
+effect({synchronize, Number, Lost, _IsNew}, Members, Name, #node{sync = none} = Node) ->
     Peers = [Peer || {Peer, #{status := S}} <- maps:to_list(Members), S =/= withheld] -- [Name],
     Node#node{sync = {Number, Lost, [{Peer, entry, length(Node#node.entries)} || Peer <- Peers]}};
 effect({skip_peers, Number, Lost}, _Members, _Name, Node) ->
     Node#node{sync = {Number, Lost, []}};
-effect({evict, true}, _Members, _Name, Node) ->
+effect({evict, after_replies}, _Members, _Name, Node) ->
     Node#node{running = []};
 effect({Other, _}, _Members, _Name, Node) when Other =:= evict; Other =:= look ->
     Node.

@@ -21,6 +21,8 @@ suite() ->
 all() ->
     [
         entity_is_a_process_and_a_name,
+        stop_waits_for_deferred_replies,
+        joiner_serves_before_it_has_settled,
         node_without_the_database_takes_nothing,
         unconnected_node_leaves_the_alarms_to_the_cluster,
         table_that_refuses_the_lease_has_its_alarms,
@@ -67,6 +69,44 @@ entity_is_a_process_and_a_name(Config) ->
     ?assertEqual([3], add(C, Ids)),
     ?assertEqual({0, 0}, Records()).
 
+stop_waits_for_deferred_replies(_Config) ->
+    #{nodes := [A, B]} = cluster(2, [type(#{distribution => local})]),
+    Defer = fun(From, State) -> {noreply, State#{cache => From}} end,
+    Answer = fun(#{cache := From} = State) ->
+        ok = gen_server:reply(From, done),
+        {noreply, State}
+    end,
+    ?assertEqual([1], add(A, [owing])),
+    ?assertEqual([1], add(A, [idle])),
+    [Owing, Idle] = [call(A, holt_entity, whereis, [?E, Id]) || Id <- [owing, idle]],
+    wait_until(fun() -> call(B, holt_entity, whereis, [?E, owing]) =:= Owing end, ?WAIT_MS),
+    First = async(B, owing, Defer),
+    Read = fun() -> call(A, holt_entity, call, [?E, owing, get]) end,
+    wait_until(fun() -> is_map_key(cache, Read()) end, ?WAIT_MS),
+    _ = call(A, erlang, spawn, [gen_server, stop, [?TREE, shutdown, infinity]]),
+    wait_until(fun() -> not call(A, erlang, is_process_alive, [Idle]) end, ?WAIT_MS),
+
+    %% A later call waits for the successor, since it could otherwise defer its reply too.
+    Later = async(B, owing, fun(_From, Any) -> {reply, node(), Any} end),
+    _ = call(A, erlang, send, [Owing, Answer]),
+    ?assertEqual([done, B], [receive {Caller, Reply} -> Reply end || Caller <- [First, Later]]).
+
+async(Node, Id, Request) ->
+    Test = self(),
+    Call = fun() -> catch holt_entity:call(?E, Id, Request, ?WAIT_MS) end,
+    spawn_link(fun() -> Test ! {self(), call(Node, Call)} end).
+
+joiner_serves_before_it_has_settled(_Config) ->
+    #{nodes := [A], cluster := Cluster} = cluster(1, [type(#{})]),
+    Unsettled = holt_entity:child_spec(?E, #{settle_ms => 10 * ?WAIT_MS}),
+    New = holt_test:add_node(Cluster, #{children => [Unsettled]}),
+    wait_until(fun() -> length(takers(A)) =:= 2 end, ?WAIT_MS),
+    IsServing = fun() ->
+        ?assertEqual([1], add(A, [erlang:unique_integer() || _ <- lists:seq(1, 10)])),
+        lists:member(New, hosts(A))
+    end,
+    wait_until(IsServing, ?WAIT_MS).
+
 node_without_the_database_takes_nothing(Config) ->
     #{nodes := [A, B], cluster := Cluster} = cluster(2, postgres(Config)),
     Cut = #{id => cut, start => {?MODULE, cut_database, []}},
@@ -94,7 +134,7 @@ node_without_the_database_takes_nothing(Config) ->
     %% When no node has it, nothing moves.
     Active = lists:sort(call(A, holt_names, registered, [?E])),
     ok = cut_and_count(Nodes),
-    wait_until(fun() -> lists:min([renewals(Node) || Node <- Nodes]) >= 4 end, ?WAIT_MS),
+    wait_until(fun() -> lists:min([renewals(Node) || Node <- Nodes]) >= 6 end, ?WAIT_MS),
     ?assertEqual(Active, lists:sort(call(A, holt_names, registered, [?E]))),
     ?assertEqual([true, true], [is_ready(A), is_ready(New)]).
 
@@ -158,6 +198,11 @@ joiner_is_not_awaited_until_it_has_the_map(_Config) ->
     Ids = lists:seq(1, 40),
     ?assertEqual([1], add(A, Ids)),
     New = holt_test:add_node(Cluster, #{connect => false}),
+
+    %% It takes no entity from a node that it has yet to meet.
+    Enter = fun() -> holt_entity_gate:enter(holt_entity_config:find(?E), 1, any, A) end,
+    ?assertEqual(#{}, call(New, holt_entity, call, [?E, alone, get])),
+    ?assertEqual(pending, call(New, Enter)),
 
     %% The two maps meet, and the joiner's then gets none of the states.
     ok = call(New, ?MODULE, stall_after_greeting, []),
@@ -240,9 +285,8 @@ cluster(Size, Children) ->
         }),
     #{nodes => ready(Nodes), cluster => Cluster}.
 
-%% In an outage each poll lasts for `store_ms', and a probe waits for it.
 postgres(Config) ->
-    Options = #{store => holt_ct_postgres:store(#{}), poll_ms => 100, store_ms => 1000},
+    Options = #{store => holt_ct_postgres:store(#{}), poll_ms => 100},
     [holt_ct_postgres:pool(proplists:get_value(db, Config)), type(Options)].
 
 type(Options) ->

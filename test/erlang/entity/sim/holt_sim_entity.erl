@@ -74,7 +74,8 @@ node_lost(Node) ->
     [post(Id, {members_changed, holt_sim:now()}) || Other <- holt_sim:nodes(), Id <- on(Other)].
 
 shut_down(Node) ->
-    [post(Id, {stop, shutdown}) || Id <- on(Node)].
+    Stops = {{stop, shutdown}, {part, 50}, {part, 5000}},
+    [post(Id, element(1 + erlang:phash2(Id, 3), Stops)) || Id <- on(Node)].
 
 remove(Id, Reason) ->
     #copy{entity = Entity, node = Node} = erase({copy, Id}),
@@ -118,7 +119,9 @@ drain(Id) ->
             case lists:splitwith(fun(Event) -> not is_taken(Event, What) end, Mailbox) of
                 {_, []} ->
                     ok;
-                {Before, [{stop, _} = Signal | After]} when What =:= room ->
+                {Before, [{Stop, _} = Signal | After]} when
+                    What =:= room, Stop =:= stop orelse Stop =:= part
+                ->
                     put({copy, Id}, Copy#copy{mailbox = Before ++ After ++ [Signal]}),
                     return(Id, leaving);
                 {Before, [Event | After]} ->
@@ -139,6 +142,7 @@ is_taken(audited, What) -> What =:= casts orelse What =:= room;
 is_taken(turn, What) -> What =:= room;
 is_taken({request, #request{operation = {stream, _}}}, What) -> What =:= room;
 is_taken({stop, _}, What) -> What =:= load orelse What =:= room;
+is_taken({part, _}, What) -> What =:= load orelse What =:= room;
 is_taken(_Event, _What) -> false.
 
 with_load({request, #request{from = {_, _}} = Request}, #copy{node = Node}) ->
