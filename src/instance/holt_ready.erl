@@ -270,16 +270,21 @@ log(Reasons) ->
     New =
         case holt_node_facts:get({?MODULE, logged}) of
             none -> Reasons;
-            Logged -> Reasons -- Logged
+            Logged -> [Reason || Reason <- Reasons, not lists:member(topic(Reason), Logged)]
         end,
     case New =/= [] andalso holt_log:may_say(holt_cluster, members) of
         true ->
             Text = lists:join("; ", lists:map(fun explain/1, New)),
             ?LOG(level(New), "holt: this node is not ready: ~ts", [Text], holt_log:meta()),
-            holt_node_facts:put({?MODULE, logged}, Reasons);
+            holt_node_facts:put({?MODULE, logged}, lists:map(fun topic/1, Reasons));
         false ->
             ok
     end.
+
+%% The text of a driver's error may differ at each attempt.
+-spec topic(reason()) -> term().
+topic({no_store, Type, _Why} = Reason) -> {no_store, Type, level([Reason])};
+topic(Reason) -> Reason.
 
 %% The other reasons are part of every boot.
 -spec level([reason()]) -> warning | notice.
