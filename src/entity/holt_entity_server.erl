@@ -69,6 +69,8 @@ part(Pid, Ms) ->
     no_return().
 activate(Name, Id, Check, Caller) ->
     _ = process_flag(trap_exit, true),
+    %% Only the first heap is large.
+    _ = process_flag(min_heap_size, element(2, erlang:system_info(min_heap_size))),
     case enter(holt_entity_config:find(Name), Id, Check, node(Caller)) of
         {entered, Holder} ->
             Caller ! {Caller, {ok, Holder}},
