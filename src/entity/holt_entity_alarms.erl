@@ -57,8 +57,8 @@ is_needed(_Role, #{sandbox := true}) ->
     false;
 is_needed(all, _Config) ->
     true;
-is_needed(recent, #{name := Module, expire_ms := Ms}) ->
-    Ms =/= infinity orelse erlang:function_exported(Module, handle_alarm, 1);
+is_needed(recent, Config) ->
+    holt_entity_config:has_deadlines(Config);
 is_needed(undated, #{expire_ms := Ms, store := Store}) ->
     Ms =/= infinity andalso holt_entity_store:offers([{list, 3}], Store) =:= ok.
 
@@ -175,7 +175,7 @@ scan(After, PauseMs, #sweep{config = #{store := Store, poll_ms := Ms}, now = Now
 own(Alarms, #sweep{config = #{supervisor := Sup} = Config}) ->
     [
         {Id, Due}
-     || holt_entity_lease:is_held(Config),
+     || Alarms =/= [] andalso holt_entity_lease:may_wake(Config),
         {Due, Key} <- Alarms,
         {ok, Id} <- [holt_entity_key:decode(Key)],
         holt_distribution:in_line(Sup, Id, []) =:= {ok, {Sup, node()}}

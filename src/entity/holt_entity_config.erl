@@ -4,7 +4,7 @@
 -module(holt_entity_config).
 
 -export([parse/2, publish/1, find/1, current/1, version/1, kind/1, renamed/2]).
--export([check/2, is_entity/1]).
+-export([check/2, is_entity/1, has_deadlines/1]).
 
 -export_type([config/0]).
 
@@ -129,6 +129,11 @@ ok({error, Cause}) -> throw({?MODULE, Cause}).
 is_entity(Module) ->
     is_atom(Module) andalso code:ensure_loaded(Module) =:= {module, Module} andalso
         erlang:function_exported(Module, init, 1).
+
+%% @doc Returns whether a type's entities can have alarms or expire.
+-spec has_deadlines(config()) -> boolean().
+has_deadlines(#{name := Module, expire_ms := Ms}) ->
+    Ms =/= infinity orelse erlang:function_exported(Module, handle_alarm, 1).
 
 -spec context(module(), map()) -> holt_store:context().
 context(Module, #{stored_as := StoredAs, store_ms := Ms, state_bytes_max := Bytes} = All) ->

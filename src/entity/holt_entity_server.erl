@@ -351,8 +351,13 @@ effect({store, #job{waiters = Waiters} = Job, Releases}, Before) ->
         Writer, profile = Profile, key = Key} = Data} = address(Releases, Before),
     ok = holt_writer:submit(Writer, Profile, Key, Job#job{waiters = Released ++ Waiters}),
     case Job#job.operation of
-        acquire -> Data#data{began = erlang:monotonic_time()};
-        _ -> Data
+        acquire ->
+            Data#data{began = erlang:monotonic_time()};
+        {save, _Row, Due} when Due =/= none ->
+            ok = holt_entity_lease:note_due_row(Data#data.config),
+            Data;
+        _ ->
+            Data
     end;
 effect({release, Releases}, Before) ->
     {Released, Data} = address(Releases, Before),

@@ -258,8 +258,8 @@ next(Name, Id, Child, Unable) ->
         Answer -> Answer
     end.
 
-%% The next request activates an entity by hash.  That member has to get the record, because it then
-%% waits for the entity's last writes to the map.
+%% An entity of release 0.4.0 or earlier has a record, and its next request activates it by hash.  A
+%% member of that release has to get the record, to wait for the entity's last writes to the map.
 -spec by_share(atom(), term(), holt_child:child(), Unable :: [holt_nif:member()]) ->
     {ok, holt_nif:member()} | {error, no_node_available}.
 by_share(Name, Id, Child, Unable) ->

@@ -50,6 +50,24 @@ defmodule Holt.StoreTableTest do
     eventually(shared?, 30_000)
   end
 
+  defmodule Payer do
+    use Holt.Entity, settle_ms: 1, poll_ms: 10
+    def init(_id), do: {:ok, 0}
+    def handle_call(:add, _from, count), do: {:reply, :ok, count + 1}
+    def handle_call({:pay, to}, _from, count), do: {:reply, cast(to, :credit), count - 1}
+    def handle_cast(:credit, count), do: {:noreply, count + 1}
+  end
+
+  test "a type without alarms has no lease until it stores a cast", %{db: db} do
+    leases = fn -> sql(db, "SELECT key FROM holt_store WHERE kind = '$holt_pollers'") end
+    start([Payer], [])
+    :ok = Payer.call(1, :add)
+    eventually(fn -> :holt_entity_probe.last(:holt_entity_config.find(Payer)) == :ok end, 30_000)
+    assert leases.() == {:ok, []}
+    :ok = Payer.call(1, {:pay, 2})
+    eventually(fn -> leases.() == {:ok, [[Atom.to_string(Payer)]]} end, 30_000)
+  end
+
   test "all types renew their leases in one statement" do
     start(@types, [])
     test = self()

@@ -6,9 +6,12 @@
 %% The lease is a row that lists the members of a cluster, and every member renews it.  A node may
 %% do so if the row lists it, or was written by a member that it knows, even a lost one.  So both
 %% sides of a netsplit go on.  Nothing but the place of an alarm depends on the lease.
+%%
+%% A type without alarms and expiry has due rows only for stored casts.  So a node claims its lease
+%% only from when it has written such a row, or has found one.
 -module(holt_entity_lease).
 
--export([is_held/1, new/0, renew/3, after_read/3, is_sought/1, release/1]).
+-export([may_wake/1, note_due_row/1, new/0, renew/3, after_read/3, is_sought/1, release/1]).
 
 -export_type([lease/0]).
 
@@ -23,10 +26,35 @@
 -opaque lease() ::
     unknown | held | {refused, SinceMs :: integer()} | warned | {yielding, UntilMs :: integer()}.
 
-%% @doc Returns whether this node is to wake the entities whose rows are due.
--spec is_held(config()) -> boolean().
-is_held(#{is_postgres := false}) -> true;
-is_held(#{host := Table}) -> ets:member(Table, lease).
+%% @doc Returns whether this node is to wake the entities whose rows it has found due.
+-spec may_wake(config()) -> boolean().
+may_wake(#{is_postgres := false}) ->
+    true;
+may_wake(#{host := Table} = Config) ->
+    case is_wanted(Config) of
+        true ->
+            ok;
+        false ->
+            ok = note_due_row(Config),
+            _ = renew(at_once, new(), Config),
+            ok
+    end,
+    is_held(Table).
+
+%% The table is gone if the type's supervisor was killed.
+-spec is_held(Table :: atom()) -> boolean().
+is_held(Table) ->
+    ets:whereis(Table) =/= undefined andalso ets:member(Table, lease).
+
+%% @doc Notes that the type has a row which is, or will be, due.
+-spec note_due_row(config()) -> ok.
+note_due_row(#{host := Table}) ->
+    _ = ets:member(Table, wanted) orelse ets:insert(Table, {wanted}),
+    ok.
+
+-spec is_wanted(config()) -> boolean().
+is_wanted(#{host := Table} = Config) ->
+    holt_entity_config:has_deadlines(Config) orelse ets:member(Table, wanted).
 
 -spec new() -> lease().
 new() ->
@@ -46,9 +74,12 @@ renew(When, Lease, #{supervisor := Sup, store := Store} = Config) ->
 
 %% A member without a quorum can wake no entity, so it keeps no other cluster from that.
 -spec may_claim(lease(), config()) -> boolean().
-may_claim(_Lease, #{is_postgres := false}) -> false;
-may_claim({yielding, Until}, _Config) -> holt_deadline:left(Until) =:= 0;
-may_claim(_Lease, #{supervisor := Sup}) -> holt_nif:children_quorate(Sup) =:= true.
+may_claim(_Lease, #{is_postgres := false}) ->
+    false;
+may_claim({yielding, Until}, _Config) ->
+    holt_deadline:left(Until) =:= 0;
+may_claim(_Lease, #{supervisor := Sup} = Config) ->
+    is_wanted(Config) andalso holt_nif:children_quorate(Sup) =:= true.
 
 -spec renewed({ok, IsHeld :: boolean()} | {error, term()}, lease(), config()) ->
     {ok | {error, term()}, lease()}.
@@ -94,7 +125,7 @@ is_sought(_Lease) -> false.
 
 %% @doc Leaves the lease to the other members, or ends it if this is the last.
 -spec release(config()) -> ok.
-release(#{is_postgres := IsPostgres, supervisor := Sup, store := Store} = Config) ->
+release(#{host := Table, supervisor := Sup, store := Store}) ->
     Claim = fun() ->
         case actors(Sup) of
             {Own, [], Known} -> {<<>>, encode([Own | Known]), 0};
@@ -102,7 +133,7 @@ release(#{is_postgres := IsPostgres, supervisor := Sup, store := Store} = Config
         end
     end,
     Release = fun() -> holt_poller:probe(Store, {lease, Claim}, at_once) end,
-    _ = IsPostgres andalso is_held(Config) andalso holt_deadline:within(Release, ?RELEASE_MS),
+    _ = is_held(Table) andalso holt_deadline:within(Release, ?RELEASE_MS),
     ok.
 
 -spec claim(Actors :: tuple(), Ms :: pos_integer()) -> holt_postgres_lease:claim().

@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Finds out for a host whether this node reaches the type's store, and if not, whether another
-%% node does.  With PostgreSQL the probe is the renewal of the {@link holt_entity_lease}.
+%% node does.  The probe is the renewal of the {@link holt_entity_lease}, or else a search.
 -module(holt_entity_probe).
 
 -export([is_needed/1, child_specs/1, start_link/1, last/1]).
@@ -10,6 +10,7 @@
 
 -define(INTERVAL_MS, 1500).
 -define(SOON_MS, 500).
+-define(PEERS_MAX, 3).
 
 -type config() :: holt_entity_config:config().
 -type result() :: ok | {error, Reason :: term()}.
@@ -86,18 +87,14 @@ judge({error, _}, Saves, Config) ->
         false -> failed
     end.
 
-%% Asks one peer, so that an outage of a large cluster costs one more statement for each node.
+%% Asks a few peers at random, so that the cost of an outage does not grow with the cluster.
 -spec is_reached_by_peer(config()) -> boolean().
 is_reached_by_peer(#{name := Type, supervisor := Sup, store_ms := Ms}) ->
     Able = [Node || {Node, able} <- maps:to_list(holt_attributes:statuses(Sup))],
     Linked = lists:filter(fun holt_remote:is_linked/1, Able -- [node()]),
     Ask = fun(Node) -> erpc:call(Node, ?MODULE, read, [Type]) end,
-    %% The choice lasts for a while, since it takes two probes in a row.
-    Turn = os:system_time(second) div 30,
-    case lists:sort([{erlang:phash2({Turn, node(), Node}), Node} || Node <- Linked]) of
-        [{_, Peer} | _] -> holt_parallel:map(Ask, [Peer], Ms) =:= [{Peer, ok}];
-        [] -> false
-    end.
+    Shuffled = [Node || {_, Node} <- lists:sort([{rand:uniform(), Node} || Node <- Linked])],
+    lists:keymember(ok, 2, holt_parallel:map(Ask, lists:sublist(Shuffled, ?PEERS_MAX), Ms)).
 
 %% @private
 -spec read(module()) -> result().

@@ -70,6 +70,11 @@ has_copies(_Whom, {Peers, Peers}, _Handle) when is_integer(Peers) ->
     true;
 has_copies(one, {_Peers, Acked}, _Handle) when is_integer(Acked), Acked > 0 ->
     true;
-has_copies(_Whom, {Peers, Acked}, #{supervisor := Sup}) when is_integer(Peers) ->
-    Statuses = maps:values(maps:remove(node(), holt_attributes:statuses(Sup))),
-    Acked >= Peers - length([Status || Status <- Statuses, Status =:= withheld]).
+has_copies(_Whom, {Peers, Acked}, #{name := Name, supervisor := Sup}) when is_integer(Peers) ->
+    Statuses = holt_attributes:statuses(Sup),
+    Awaited = [
+        Node
+     || {_, Node} <- lists:delete({Name, node()}, holt_nif:members(Name)),
+        maps:get(Node, Statuses, none) =/= withheld
+    ],
+    Acked >= length(Awaited).

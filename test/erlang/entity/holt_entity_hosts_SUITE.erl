@@ -27,6 +27,7 @@ all() ->
         unconnected_node_leaves_the_alarms_to_the_cluster,
         table_that_refuses_the_lease_has_its_alarms,
         joiner_is_not_awaited_until_it_has_the_map,
+        save_waits_for_a_member_while_another_joins,
         activation_waits_for_the_writes_of_a_lost_node,
         skew_evens_out_unless_the_user_objects
     ].
@@ -227,6 +228,20 @@ stall_after_greeting() ->
         State
     end,
     sys:install(holt_replica:process_name(?MAP), {Stall, none}).
+
+save_waits_for_a_member_while_another_joins(_Config) ->
+    #{nodes := [A, B], cluster := Cluster} = cluster(2, [type(#{distribution => local})]),
+    ?assertEqual([1], add(A, [own])),
+    New = holt_test:add_node(Cluster, #{connect => false}),
+    Replica = holt_replica:process_name(?MAP),
+    ok = call(New, sys, suspend, [Replica]),
+    ok = holt_test:heal(),
+    Status = fun() -> call(A, holt_attributes, status_of, [?SUP, New]) end,
+    wait_until(fun() -> Status() =:= withheld end, ?WAIT_MS),
+    ok = call(B, sys, suspend, [Replica]),
+    Early = call(A, fun() -> catch holt_entity:call(?E, own, {add, n}, 500) end),
+    [ok = call(Node, sys, resume, [Replica]) || Node <- [B, New]],
+    ?assertMatch({'EXIT', {timeout, _}}, Early).
 
 %% The save has reached B, and the entity's next node C gets it only from B.
 activation_waits_for_the_writes_of_a_lost_node(_Config) ->
