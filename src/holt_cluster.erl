@@ -214,12 +214,11 @@ beam_members(Instance) ->
         {invalid, Cause} ->
             ?BADARG(Cause, [Instance]);
         #{actors := Actors} ->
-            %% A daemon's actor is even: include/holt/member.h.
             lists:usort([
                 Member
              || #{member := Member, actor := Actor, sight := Sight} <- Actors,
                 Sight =/= absent,
-                Actor rem 2 =:= 1
+                not holt_actor:is_daemon(Actor)
             ])
     end.
 

@@ -113,14 +113,20 @@ state(#{state := paused}, _Instance, _Answers) ->
 state(#{state := legacy}, _Instance, _Answers) ->
     "up, release 0.1.0".
 
-%% A daemon's actor is even: include/holt/member.h.
 -spec presence(holt_overview:member(), Answer :: term()) -> text().
-presence(#{contact := vouched}, _Answer) -> "reached only by other members";
-presence(#{actor := Actor}, _Answer) when Actor rem 2 =:= 0 -> "up, holtd";
-presence(_Info, #{}) -> "up";
-presence(_Info, not_asked) -> "up";
-presence(_Info, {error, {exception, undef, _}}) -> "up, earlier release";
-presence(_Info, {error, _}) -> "no answer".
+presence(#{contact := vouched}, _Answer) ->
+    "reached only by other members";
+presence(#{actor := Actor}, Answer) ->
+    case holt_actor:is_daemon(Actor) of
+        true -> "up, holtd";
+        false -> answered(Answer)
+    end.
+
+-spec answered(Answer :: term()) -> text().
+answered(#{}) -> "up";
+answered(not_asked) -> "up";
+answered({error, {exception, undef, _}}) -> "up, earlier release";
+answered({error, _}) -> "no answer".
 
 -spec fact(Key :: tuple(), node(), answers()) -> term().
 fact(Key, Node, Answers) ->

@@ -126,8 +126,10 @@ read(Name) ->
                 actor = Own,
                 members = Members,
                 present = maps:from_list(Present ++ [{Member, IsImported} || Member <- Old]),
-                %% A daemon's actor is even: include/holt/member.h.
-                daemons = [Node || #{member := {_, Node}, actor := A} <- Others, A rem 2 =:= 0],
+                daemons = [
+                    Node
+                 || #{member := {_, Node}, actor := Actor} <- Others, holt_actor:is_daemon(Actor)
+                ],
                 is_admitting = IsAdmitting
             };
         {{invalid, _}, _, _} ->

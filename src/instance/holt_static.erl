@@ -67,7 +67,8 @@ review(Name, Ids, Logged) ->
             %% A daemon has an even actor, and lists nothing.
             Peers = [
                 Member
-             || {Member, Actor, _, _} <- holt_nif:children_members(Name), Actor rem 2 =:= 1
+             || {Member, Actor, _, _} <- holt_nif:children_members(Name),
+                not holt_actor:is_daemon(Actor)
             ],
             Listed = Own ++ lists:flatmap(fun listed/1, lists:sort(Peers) -- [{Name, node()}]),
             Results = [review(Name, Child, Listed, Logged) || Child <- Children],

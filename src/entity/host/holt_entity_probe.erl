@@ -40,21 +40,21 @@ last(#{host := Table}) ->
 %% @private
 -spec init(config()) -> no_return().
 init(Config) ->
-    loop(at_once, holt_entity_lease:new(), Config).
+    loop(at_once, holt_entity_leasing:new(), Config).
 
--spec loop(holt_poller:time(), holt_entity_lease:lease(), config()) -> no_return().
+-spec loop(holt_poller:time(), holt_entity_leasing:lease(), config()) -> no_return().
 loop(When, Lease, #{host := Table} = Config) ->
     Saves = holt_entity_metrics:get(Config, entity_saves),
     {Result, Next} = probe(When, Lease, Config),
     true = ets:insert(Table, {probe, Result}),
     ok = holt_entity_host:note_probe(judge(Result, Saves, Config), Config),
-    case Result =:= ok andalso not holt_entity_lease:is_sought(Next) of
+    case Result =:= ok andalso not holt_entity_leasing:is_sought(Next) of
         true -> loop({holt_deadline:new(0), ?INTERVAL_MS}, Next, Config);
         false -> loop({holt_deadline:new(0), ?SOON_MS}, Next, Config)
     end.
 
 -spec probe(holt_poller:time(), Lease, config()) -> {result(), Lease} when
-    Lease :: holt_entity_lease:lease().
+    Lease :: holt_entity_leasing:lease().
 probe(When, Lease, Config) ->
     case holt_entity_lease:renew(When, Lease, Config) of
         {ok, Next} -> {ok, Next};
@@ -63,7 +63,7 @@ probe(When, Lease, Config) ->
     end.
 
 -spec failed(Reason :: term(), Lease, config()) -> {result(), Lease} when
-    Lease :: holt_entity_lease:lease().
+    Lease :: holt_entity_leasing:lease().
 failed(Reason, Lease, #{store := Store} = Config) ->
     case holt_entity_store:is_of_row(Reason, Store) of
         true -> read_instead(refused, at_once, Lease, Config);
@@ -71,7 +71,7 @@ failed(Reason, Lease, #{store := Store} = Config) ->
     end.
 
 -spec read_instead(skipped | refused, holt_poller:time(), Lease, config()) -> {result(), Lease} when
-    Lease :: holt_entity_lease:lease().
+    Lease :: holt_entity_leasing:lease().
 read_instead(Renewal, When, Lease, Config) ->
     Result = read(When, Config),
     {Result, holt_entity_lease:after_read({Renewal, Result}, Lease, Config)}.

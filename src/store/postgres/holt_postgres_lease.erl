@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Renews the polling leases of several entity types in one table, with one statement.  See
-%% {@link holt_entity_lease}.
+%% {@link holt_entity_leasing}.
 %%
 %% The row of a lease has the kind `$holt_pollers', and the type's kind as its key.  Its data are
 %% the members of the cluster that holds it, as actors of 8 bytes, the writer first.
