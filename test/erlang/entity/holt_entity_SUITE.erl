@@ -303,8 +303,8 @@ slow_or_stopped_store_is_an_error(Config) ->
     ok = holt_ct_postgres:fault(none),
     #{n := 1} = call(a, get),
     ok = holt_ct_postgres:crash(db(Config)),
-    ?assertMatch({outcome_unknown, {store_error, _}}, failure(a, {add, n})),
-    ?assertMatch({store_error, _}, failure(a, get)),
+    ?assertMatch({outcome_unknown, {store_error, _}}, failure(a, {add, n}, 5000)),
+    ?assertMatch({store_error, _}, failure(a, get, 5000)),
     ok = holt_ct_postgres:recover(db(Config)),
     ?assertEqual(2, holt_entity:call(?E, a, {add, n}, ?RETRY)).
 
