@@ -130,6 +130,8 @@
 -optional_callbacks([handle_call/3, handle_cast/2, handle_info/2, handle_continue/2]).
 -optional_callbacks([handle_alarm/1, migrate/2, dump/1, load/1, terminate/2, format_status/1]).
 
+%% How long `stop' and `delete' wait for the exit of an entity that has agreed to stop.
+-define(EXIT_MS, 5000).
 -define(CALL, #{timeout => 5000, retry => false, confirm => false}).
 -define(LIST, #{limit => 100, 'after' => none}).
 -define(FOLD_PAGE, 1000).
@@ -460,7 +462,7 @@ fold_pages(Module, Fun, Acc, After) ->
 -spec finish(module(), id(), stop | delete) -> holt_target:result().
 finish(Module, Id, Operation) ->
     case request(Module, Id, Operation, ?CALL) of
-        {ok, Pid} -> holt_target_entity:await_exit(Module, scope(Module, Id), Pid);
+        {ok, Pid} -> holt_target_entity:await_exit(Module, scope(Module, Id), Pid, ?EXIT_MS);
         Failure -> Failure
     end.
 

@@ -371,13 +371,14 @@ find_or_start(#{registry := Registry} = Parts, Name, Start, Timeout) ->
         Result -> Result
     end.
 
-%% An entity cannot live on without its name.
 -spec remove_name(holt_named:settings(), name(), Options :: term()) ->
     ok | {error, term()} | invalid().
 remove_name(#{supervisor := Sup} = Parts, Name, Options) ->
-    case holt_entity_children:find(Sup, Name) of
-        {ok, Name, Pid} -> holt_entity_children:passivate(Sup, Name, Pid);
-        _ -> holt_names_write:unregister(Parts, Name, Options)
+    case {holt_names_write:removal(Options), holt_entity_children:find(Sup, Name)} of
+        {{invalid, Cause}, _} -> {invalid, Cause};
+        {stop, {ok, Name, Pid}} -> holt_entity_children:passivate(Sup, Name, Pid);
+        {release, {ok, Name, Pid}} -> holt_entity_children:release(Parts, Name, Pid);
+        {Order, _} -> holt_names_write:unregister(Parts, Name, Order)
     end.
 
 -spec list(holt_named:settings()) -> [{name(), pid()}] | invalid().

@@ -356,8 +356,9 @@ await_record(Name, Id, Deadline) ->
 %% pid, and so is a child that has moved within the last minute. A child that has restarted or
 %% failed over has a new pid: look it up again, or use its id. A child that traps exits may
 %% terminate itself, or a child that is terminating it, also in `terminate/2'; such a call returns
-%% at once.
--spec terminate_child(supervisor(), pid() | Id :: term()) -> ok | {error, not_found}.
+%% at once. An entity is passivated; if it still runs after a minute, the result is
+%% `{error, timeout}'.
+-spec terminate_child(supervisor(), pid() | Id :: term()) -> ok | {error, not_found | timeout}.
 terminate_child(Sup, Child) ->
     Terminate = fun(Name) -> give(Name, terminate_child, Child, stop) end,
     ?ANSWER(on(Sup, terminate_child, [Child], Terminate), [Sup, Child]).
@@ -788,7 +789,6 @@ do_drain(Name, Options) ->
             {invalid, Cause}
     end.
 
-%% Those who have got them know that.
 -spec await_drained(atom(), Timeout :: term()) ->
     ok | {error, timeout} | holt_nif:invalid() | {invalid, not_a_timeout}.
 await_drained(Name, Timeout) ->
@@ -798,6 +798,7 @@ await_drained(Name, Timeout) ->
         Failure -> Failure
     end.
 
+%% The barrier lets the members that have taken the children see that they have left this one.
 -spec drained(Answer, atom()) -> Answer | {error, {left, pos_integer()}}.
 drained(ok, Name) ->
     _ = holt_replica:barrier(Name, ?BARRIER_MS),

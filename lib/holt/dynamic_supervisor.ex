@@ -277,7 +277,7 @@ defmodule Holt.DynamicSupervisor do
       iex> Holt.DynamicSupervisor.terminate_child(Doc.Terminate, pid)
       {:error, :not_found}
   """
-  @spec terminate_child(supervisor(), pid()) :: :ok | {:error, :not_found}
+  @spec terminate_child(supervisor(), pid()) :: :ok | {:error, :not_found | :timeout}
   defdelegate terminate_child(supervisor, pid), to: :holt_supervisor
 
   @doc """

@@ -184,7 +184,8 @@ defmodule Holt.Supervisor do
       iex> Holt.Supervisor.which_children(Doc.TerminateOne)
       []
   """
-  @spec terminate_child(supervisor(), id :: term() | pid()) :: :ok | {:error, :not_found}
+  @spec terminate_child(supervisor(), id :: term() | pid()) ::
+          :ok | {:error, :not_found | :timeout}
   defdelegate terminate_child(supervisor, id), to: :holt_supervisor
 
   @doc """

@@ -15,7 +15,7 @@
 
 -export([new_table/0, sweep/0, note/1, note_own/1, history/1, inherit/1]).
 -export([versions/1, pending/1, await/1, release_names/1, release_names/2, await_release/1]).
--export([maps/0, is_ready/2, has_new_map/0, is_incomplete/1, catch_up/2]).
+-export([maps/0, is_ready/2, has_new_map/0, is_incomplete/1, catch_up/2, catch_up/3]).
 -export([is_restoring/0, await_restored/0, flush/2]).
 
 -export_type([versions/0]).
@@ -227,6 +227,13 @@ await_restored() ->
 %% `Returned' has nodes that are back, although a map may have yet to see them.
 -spec catch_up(Lost :: [node()], Returned :: [node()]) -> ok.
 catch_up(Lost, Returned) ->
+    _Late = catch_up(maps(), Lost, Returned),
+    ok.
+
+%% @doc Waits as {@link catch_up/2} does, for these maps.  Returns the survivors that have not
+%% answered, or whose entries have not arrived in time.
+-spec catch_up(Maps :: [atom()], Lost :: [node()], Returned :: [node()]) -> Late :: [node()].
+catch_up(Maps, Lost, Returned) ->
     Deadline = holt_deadline:new(?ASK_MS),
     Has = fun(Name, Actor, Seq, Survivor) ->
         fun() ->
@@ -237,21 +244,22 @@ catch_up(Lost, Returned) ->
     end,
     Requests = [
         {Name, Node, erpc:send_request(Node, holt_nif, info, [Peer])}
-     || Name <- maps(),
+     || Name <- Maps,
         #{actors := Peers} <- [holt_nif:info(Name)],
         #{member := {Peer, Node}, sight := Sight} <- Peers,
         Sight =/= absent orelse lists:member(Node, Returned),
         lists:member(Node, nodes() -- Lost)
     ],
-    _ = [
-        holt_deadline:poll(Has(Name, Actor, Seq, Node), Deadline + ?RESTORE_MS, false) orelse
-            late(Name, Node)
-     || {Name, Node, Request} <- Requests,
-        #{actors := Actors} <- [response(Request, Deadline)],
+    Answers = [{Name, Node, response(Request, Deadline)} || {Name, Node, Request} <- Requests],
+    Behind = [
+        {Name, Node}
+     || {Name, Node, #{actors := Actors}} <- Answers,
         #{actor := Actor, member := {_, Of}, version := Seq} <- Actors,
-        Seq > 0 andalso lists:member(Of, Lost)
+        Seq > 0 andalso lists:member(Of, Lost),
+        not holt_deadline:poll(Has(Name, Actor, Seq, Node), Deadline + ?RESTORE_MS, false)
     ],
-    ok.
+    lists:foreach(fun({Name, Node}) -> late(Name, Node) end, Behind),
+    lists:usort([Node || {_, Node} <- Behind] ++ [Node || {_, Node, none} <- Answers]).
 
 -spec response(erpc:request_id(), holt_deadline:deadline()) -> term().
 response(Request, Deadline) ->

@@ -7,13 +7,14 @@
 %% Each function takes any supervisor, and finds no entities in one that is not a type's.
 -module(holt_entity_children).
 
--export([find/2, id_of/2, list/1, count/1, explain/3, call/4, passivate/3, move/3, rebalance/3]).
+-export([find/2, id_of/2, list/1, count/1, is_confirmed/4, call/4]).
+-export([passivate/3, release/3, move/3, rebalance/3]).
 -export([drain/2, count_local/1, hand_over/2, set_attributes/2]).
 
-%% How many of the members that are next in line `explain' lists.
--define(NEXT_MAX, 3).
 %% A hand-over returns after this time, as one of children does when none leaves.
 -define(HAND_OVER_MS, 60000).
+-define(PASSIVATE_MS, 60000).
+-define(NOTE_MS, 1000).
 -define(BARRIER_MS, 5000).
 
 -spec config(Supervisor :: term()) -> holt_entity_config:config() | none.
@@ -49,7 +50,7 @@ id_of(Sup, Pid) ->
 count(Sup) ->
     case config(Sup) of
         none -> 0;
-        Config -> holt_entity_names:fold(Config, fun(_Id, _Pid, Count) -> Count + 1 end, 0)
+        Config -> holt_entity_names:count(Config)
     end.
 
 -spec list(Supervisor :: atom()) -> [holt_supervisor:child()].
@@ -60,23 +61,20 @@ list(Sup) ->
         Config -> holt_entity_names:fold(Config, Add, [])
     end.
 
--spec explain(Supervisor :: atom(), Id :: term(), pid()) -> holt_supervisor:explanation().
-explain(Sup, Id, Pid) ->
-    Member = {Sup, node(Pid)},
-    Line = [Next || [_ | _] = All <- [holt_nif:child_line(Sup, Id, ?NEXT_MAX)], Next <- All],
-    #{
-        supervisor => Sup,
-        id => Id,
-        state => running,
-        pid => Pid,
-        member => Member,
-        next => lists:delete(Member, Line),
-        generation => 1,
-        epoch => 1,
-        confirmed => true,
-        restarts => 0,
-        reason => none
-    }.
+%% @doc Returns whether a majority has the name of an entity.  Only its node knows that.
+-spec is_confirmed(Supervisor :: atom(), Id :: term(), pid(), Ms :: pos_integer()) -> boolean().
+is_confirmed(Sup, Id, Pid, Ms) ->
+    #{name := Type} = config(Sup),
+    case holt_nif:locate(Type, Id) of
+        {Pid, _Value, _Actor, _Birth, Seq} ->
+            try
+                holt_remote:rpc(node(Pid), holt_nif, majority_acked, [Type, Seq], Ms) =:= true
+            catch
+                exit:_NoAnswer -> false
+            end;
+        _JustExited ->
+            false
+    end.
 
 %% @doc Calls an active entity as any gen_server.
 -spec call(Supervisor :: atom(), Id :: term(), Request :: term(), non_neg_integer()) ->
@@ -86,17 +84,23 @@ call(Sup, Id, Request, Ms) ->
 
 %% @doc Passivates an entity, and returns when this node no longer shows it.  One that asks for
 %% that itself stops after its callback.
--spec passivate(Supervisor :: atom(), Id :: term(), pid()) -> ok.
+-spec passivate(Supervisor :: atom(), Id :: term(), pid()) -> ok | {error, timeout}.
 passivate(Sup, Id, Pid) ->
     #{name := Type} = Config = config(Sup),
     ok = holt_entity_host:passivate(Config, Pid),
-    Try = fun() ->
-        case Pid =/= self() andalso holt_nif:whereis(Type, Id) of
-            Pid -> again;
-            _ -> ok
-        end
-    end,
-    holt_wait:until([holt_events:topic(Type, Id)], Try, holt_deadline:new(?HAND_OVER_MS), ok).
+    case Pid =:= self() orelse holt_target_entity:await_exit(Type, Id, Pid, ?PASSIVATE_MS) of
+        {exit, timeout} -> {error, timeout};
+        _SelfOrGone -> ok
+    end.
+
+%% @doc Takes its name and its groups from an entity.  The process runs until it is idle, and the
+%% store fences it once a request has activated its successor.
+-spec release(holt_named:settings(), Id :: term(), pid()) ->
+    ok | {error, term()} | {invalid, holt_error:cause()}.
+release(#{registry := Type, groups := Scope}, Id, Pid) ->
+    Groups = [Group || [_ | _] = All <- [holt_nif:keys(Scope, Pid)], Group <- All],
+    lists:foreach(fun(Group) -> holt_write:leave(Scope, Group, Pid) end, Groups),
+    holt_write:unregister(Type, Id).
 
 %% @doc Moves a child.  An entity is passivated instead, and so is not found on the target.
 -spec move(Supervisor :: atom(), Id :: term(), node() | term()) -> holt_moves:result().
@@ -110,12 +114,10 @@ move(Sup, Child, Node) ->
 
 -spec move_entity(Supervisor :: atom(), Id :: term(), pid(), node()) -> holt_moves:result().
 move_entity(Sup, Id, Pid, Node) ->
-    case lists:keymember(Node, 2, holt_placement:takers(Sup)) of
-        true ->
-            ok = passivate(Sup, Id, Pid),
-            {error, not_found};
-        false ->
-            {error, {no_node_available, Node}}
+    case lists:keymember(Node, 2, holt_placement:takers(Sup)) andalso passivate(Sup, Id, Pid) of
+        ok -> {error, not_found};
+        {error, timeout} -> {error, timeout};
+        false -> {error, {no_node_available, Node}}
     end.
 
 %% @doc Plans or runs the moves of the children and the entities that belong elsewhere.
@@ -131,11 +133,15 @@ rebalance(Sup, Mode, Options) ->
     end,
     Move = fun(Id, To) ->
         case find(Sup, Id) of
-            {ok, Id, Pid} -> {passivate(Sup, Id, Pid), Pid};
+            {ok, Id, Pid} -> moved(passivate(Sup, Id, Pid), Pid);
             error -> holt_moves:move(Sup, Id, To)
         end
     end,
     holt_moves:rebalance(Sup, Mode, Options, {Plan, Move}).
+
+-spec moved(ok | {error, timeout}, pid()) -> holt_moves:result().
+moved(ok, Pid) -> {ok, Pid};
+moved({error, timeout}, _Pid) -> {error, timeout}.
 
 %% @doc Waits until this member, whose weight the caller has set to 0, runs no entity.
 -spec drain(Supervisor :: atom(), holt_deadline:deadline()) -> ok | {error, timeout}.
@@ -153,7 +159,13 @@ count_local(Sup) ->
 %% member takes any.  Returns when no more can go.
 -spec hand_over(Supervisor :: atom(), drain | evacuate) -> ok.
 hand_over(Sup, Why) ->
-    ok = holt_scheduler:hand_over(Sup, Why),
+    case holt_scheduler:hand_over(Sup, Why) of
+        ok -> await_handed_over(Sup);
+        no_takers -> ok
+    end.
+
+-spec await_handed_over(Supervisor :: atom()) -> ok.
+await_handed_over(Sup) ->
     CanGo = fun() ->
         Takers = holt_placement:takers(Sup),
         Takers =/= [] andalso not lists:member({Sup, node()}, Takers)
@@ -166,7 +178,7 @@ hand_over(Sup, Why) ->
 await_none(none, _CanGo, _Deadline) ->
     ok;
 await_none(#{name := Type} = Config, CanGo, Deadline) ->
-    ok = holt_entity_host:note_drain(Config),
+    ok = holt_entity_host:note_drain(Config, ?NOTE_MS),
     Try = fun() ->
         case holt_entity_names:count(Config, node()) > 0 andalso CanGo() of
             true -> again;

@@ -6,7 +6,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([event/5, notice/3, failed/3, dropped/4, no_alarms/2, cast_failed/4]).
--export([status/2, killed/3, shared_table/1]).
+-export([status/2, not_synchronized/2, killed/3, shared_table/1]).
 
 -spec event(module(), Id :: term(), Event :: atom(), Measurements :: map(), map()) -> ok.
 event(Name, Id, Event, Measurements, Metadata) ->
@@ -131,6 +131,18 @@ status(#{name := Name} = Config, Status) ->
         _ ->
             ok
     end.
+
+-spec not_synchronized(holt_entity_config:config(), Reason :: term()) -> ok.
+not_synchronized(#{name := Name}, Reason) ->
+    _ =
+        holt_log:may_say(Name, members) andalso
+            ?LOG_WARNING(
+                "holt: entity type ~ts has not caught up with the other nodes, and starts no "
+                "entities on this one until it has: ~0tP",
+                [holt_error:name(Name), Reason, 20],
+                holt_log:meta(Name, #{})
+            ),
+    ok.
 
 -spec killed(holt_entity_config:config(), pid(), Messages :: non_neg_integer()) -> ok.
 killed(#{name := Name} = Config, Pid, Messages) ->

@@ -6,7 +6,7 @@
 %% pid as the value.  Those are left out, since the supervisor's records describe them.
 -module(holt_entity_names).
 
--export([find/2, fold/3, count/2]).
+-export([find/2, fold/3, count/1, count/2]).
 
 -type config() :: holt_entity_config:config().
 
@@ -32,6 +32,14 @@ fold(#{name := Type}, Fun, Empty) ->
     case holt_read:fold(Type, terms, Add, Empty) of
         {ok, Result} -> Result;
         {invalid, _Stopped} -> Empty
+    end.
+
+%% @doc Counts what {@link fold/3} finds.  Without records, no name is of an earlier release.
+-spec count(config()) -> non_neg_integer().
+count(#{name := Type, supervisor := Sup} = Config) ->
+    case {holt_nif:children_count(Sup), holt_nif:count(Type)} of
+        {{0, _Local}, Count} when is_integer(Count) -> Count;
+        _ -> fold(Config, fun(_Id, _Pid, Count) -> Count + 1 end, 0)
     end.
 
 %% @doc Counts the entities of a node, of whichever release.

@@ -9,7 +9,7 @@
 
 -behaviour(holt_target).
 
--export([request/4, request/5, deliver/3, return_ticket/2, abandon/2, await_exit/3]).
+-export([request/4, request/5, deliver/3, return_ticket/2, abandon/2, await_exit/4]).
 -export([resolve/2, absent/4, topics/1, message/5, judge/4, late/2]).
 -export([confirms_casts/0, cast_request/2, is_moving/1, instance/1]).
 -export([is_outage/2, recast/2, dropped/3]).
@@ -19,7 +19,6 @@
 -type address() :: {Type :: module(), Id :: term()}.
 -type options() :: #{timeout := non_neg_integer(), retry := boolean(), confirm := boolean()}.
 
--define(EXIT_MS, 5000).
 -define(ARE_CASTS(Kind), (Kind =:= casts orelse Kind =:= stream)).
 %% The operations of deliver/3.
 -define(IS_NEW(Operation),
@@ -129,15 +128,16 @@ ticket(true, Ms) -> {os:system_time(millisecond) + Ms, make_ref()};
 ticket(false, _Ms) -> none.
 
 %% @doc Waits until this node no longer shows the process of an entity that has agreed to stop.
--spec await_exit(module(), Id :: term(), pid() | none) -> holt_target:result().
-await_exit(_Type, _Id, none) ->
+-spec await_exit(module(), Id :: term(), pid() | none, Ms :: pos_integer()) ->
+    {ok, ok} | {exit, timeout}.
+await_exit(_Type, _Id, none, _Ms) ->
     {ok, ok};
-await_exit(Type, Id, Pid) ->
-    Deadline = holt_deadline:new(?EXIT_MS),
+await_exit(Type, Id, Pid, Ms) ->
+    Deadline = holt_deadline:new(Ms),
     Monitor = monitor(process, Pid),
     receive
         {'DOWN', Monitor, _, _, _} -> true
-    after ?EXIT_MS -> demonitor(Monitor, [flush])
+    after Ms -> demonitor(Monitor, [flush])
     end,
     Try = fun() ->
         case holt_nif:whereis(Type, Id) of

@@ -9,7 +9,7 @@
 
 %% How many of the members that would take over are listed.
 -define(NEXT_MAX, 3).
-%% How long a keeper has to answer.
+%% How long a keeper, or the node of an entity, has to answer.
 -define(INFO_MS, 1000).
 
 -type result() ::
@@ -62,44 +62,54 @@ by_id(Name, Id) ->
         {Known, _Value, Member, _Actor, Generation, Epoch, IsConfirmed} = Record ->
             State = holt_child:seen(Known, holt_nif:children_quorate(Name)),
             {Shown, Pid} = state(State, Record),
-            Explanation = #{
-                supervisor => Name,
-                id => Id,
-                state => Shown,
-                pid => Pid,
-                member => Member,
-                next => lists:delete(Member, holt_nif:child_line(Name, Id, ?NEXT_MAX)),
-                generation => Generation,
-                epoch => Epoch,
-                confirmed => IsConfirmed
+            Explanation = (explanation(Name, Id, Member))#{
+                state := Shown,
+                pid := Pid,
+                generation := Generation,
+                epoch := Epoch,
+                confirmed := IsConfirmed
             },
             maps:merge(Explanation, ask_keeper(State, Name, Id))
     end.
 
+%% Describes a child that waits for its first start.
+-spec explanation(atom(), term(), holt_nif:member()) -> holt_supervisor:explanation().
+explanation(Name, Id, Member) ->
+    Line = [Next || [_ | _] = All <- [holt_nif:child_line(Name, Id, ?NEXT_MAX)], Next <- All],
+    #{
+        supervisor => Name,
+        id => Id,
+        state => waiting,
+        pid => undefined,
+        member => Member,
+        next => lists:delete(Member, Line),
+        generation => 1,
+        epoch => 1,
+        confirmed => false
+    }.
+
 -spec without_record(atom(), term()) -> result().
 without_record(Name, Id) ->
     case holt_entity_children:find(Name, Id) of
-        {ok, Id, Pid} -> holt_entity_children:explain(Name, Id, Pid);
+        {ok, Id, Pid} -> entity(Name, Id, Pid);
         _ -> first_start(Name, Id)
     end.
+
+-spec entity(atom(), term(), pid()) -> holt_supervisor:explanation().
+entity(Name, Id, Pid) ->
+    (explanation(Name, Id, {Name, node(Pid)}))#{
+        state := running,
+        pid := Pid,
+        confirmed := holt_entity_children:is_confirmed(Name, Id, Pid, ?INFO_MS),
+        restarts => 0,
+        reason => none
+    }.
 
 -spec first_start(atom(), term()) -> result().
 first_start(Name, Id) ->
     case holt_arrival:starter(Name, Id) of
-        {ok, Member} ->
-            #{
-                supervisor => Name,
-                id => Id,
-                state => waiting,
-                pid => undefined,
-                member => Member,
-                next => lists:delete(Member, holt_nif:child_line(Name, Id, ?NEXT_MAX)),
-                generation => 1,
-                epoch => 1,
-                confirmed => false
-            };
-        error ->
-            {error, not_found}
+        {ok, Member} -> explanation(Name, Id, Member);
+        error -> {error, not_found}
     end.
 
 %% A record keeps the old pid during an immediate restart and during a failover.

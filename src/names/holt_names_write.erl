@@ -6,7 +6,7 @@
 %% keeper.  A name that was registered for a pid is a plain entry of the registry.
 -module(holt_names_write).
 
--export([start/4, start/5, register/3, unregister/3, change_groups/4]).
+-export([start/4, start/5, register/3, removal/1, unregister/3, change_groups/4]).
 
 -type invalid() :: {invalid, holt_error:cause()}.
 
@@ -176,15 +176,20 @@ is_started_for(Keeper) ->
         undefined -> false
     end.
 
-%% @doc Removes a name.
--spec unregister(holt_named:settings(), Name :: term(), Options :: term()) ->
-    ok | {error, term()} | invalid().
-unregister(#{supervisor := Sup} = Settings, Name, Options) ->
-    Result = with_options(Options, #{stop => false}, fun
-        (#{stop := true}) -> remove(Settings, Name, stop);
-        (#{stop := false}) -> remove(Settings, Name, release);
+%% @doc Checks the options for the removal of a name, and returns what becomes of its process.
+-spec removal(Options :: term()) -> stop | release | invalid().
+removal(Options) ->
+    with_options(Options, #{stop => false}, fun
+        (#{stop := true}) -> stop;
+        (#{stop := false}) -> release;
         (#{stop := Other}) -> {invalid, {bad_option, stop, Other, "true or false"}}
-    end),
+    end).
+
+%% @doc Removes a name.
+-spec unregister(holt_named:settings(), Name :: term(), stop | release) ->
+    ok | {error, term()} | invalid().
+unregister(#{supervisor := Sup} = Settings, Name, Order) ->
+    Result = remove(Settings, Name, Order),
     ok = holt_causal:note_own(Sup),
     Result.
 

@@ -106,7 +106,7 @@ start_link(#{name := Name, children := Options}) ->
 
 %% @doc Moves children off this member, if it is a supervisor and another member takes children.
 %% Returns when no more can move.
--spec hand_over(Name :: atom(), drain | sigterm | evacuate) -> ok.
+-spec hand_over(Name :: atom(), drain | sigterm | evacuate) -> ok | no_takers.
 hand_over(Name, Why) ->
     Takers = lists:delete({Name, node()}, holt_placement:takers(Name)),
     case {Takers, holt_nif:children_quorate(Name)} of
@@ -114,7 +114,7 @@ hand_over(Name, Why) ->
             _ = holt_children:ask({Name, node()}, {hand_over, Why}),
             ok;
         _ ->
-            ok
+            no_takers
     end.
 
 %%--------------------------------------------------------------------

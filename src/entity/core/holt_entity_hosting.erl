@@ -15,11 +15,14 @@
 %% After each change the host first synchronizes with its peers ({@link holt_entity_sync}).  Two
 %% members that are first for an id, each in its own view, therefore do not both start it: the later
 %% one has the name of the earlier one's entity.
+%%
+%% After a synchronization has failed, the map may lack saves.  The member then joins anew, so the
+%% others take its entities until it has caught up.
 -module(holt_entity_hosting).
 
 -export([new/1, step/3]).
 
--export_type([hosting/0, view/0, gate/0, probe/0, eviction/0, event/0, effect/0]).
+-export_type([hosting/0, view/0, gate/0, probe/0, eviction/0, job/0, event/0, effect/0]).
 
 %% A member that lacks the store for less than this time keeps its weight, and its callers wait.
 -define(GRACE_MS, 300).
@@ -51,13 +54,13 @@
 %% `alone': this node's probe has failed, and then that of a peer has succeeded.
 -type probe() :: ok | failed | alone.
 -type eviction() :: stay | after_replies | at_once.
--type event() ::
-    {view, view()} | {probed, probe()} | warmed_up | {synchronized, pos_integer()} | drained.
+-type job() :: warm_up | {synchronize, Number :: pos_integer()}.
+-type event() :: {view, view()} | {probed, probe()} | {done | failed, job()} | drained.
 -type effect() ::
     {gate, gate()}
     | {status, holt_attributes:status()}
     | {weight, withhold | restore}
-    | warm_up
+    | {warm_up, Lost :: [node()]}
     | {synchronize, Number :: pos_integer(), Lost :: [node()], IsNew :: boolean()}
     | {evict, eviction()}
     | evict_nameless
@@ -80,10 +83,11 @@
 
     %% Counts the views.  One that returns, as after a short netsplit, gets a new number.
     number = 0 :: non_neg_integer(),
-    %% The numbers of the views for which a synchronization is running, and has last ended.
-    synchronizing = none :: pos_integer() | none,
+    %% The synchronization that is running, with the lost nodes that it waits for.
+    synchronizing = none :: {Number :: pos_integer(), Lost :: [node()]} | none,
+    %% The number of the view for which one has last succeeded.
     synchronized = none :: pos_integer() | none,
-    %% The nodes that have gone since the last synchronization began.
+    %% The nodes that have gone, and that no synchronization has waited for.
     lost = [] :: [node()],
     %% This member has lacked the store since then, so its peers' saves may not have waited for it.
     is_new = true :: boolean()
@@ -101,7 +105,7 @@ new(IsProbed) ->
 step(Event, Now, Before) ->
     {Joining, OfMaps} = warm_up(event(Event, Now, Before)),
     Noted = note_lack(Now, Joining),
-    {Published, OfStatus} = publish(status(Now, Noted), Noted),
+    {Published, OfStatus} = publish(Event, status(Now, Noted), Noted),
     {Gated, OfGate} = set_gate(gate(OfStatus, Published), Published),
     {Synchronizing, OfPeers} = synchronize(OfStatus, Gated),
     {Next, OfEntities} = evict(Before, Synchronizing),
@@ -113,16 +117,26 @@ event({view, View}, Now, Hosting) ->
     note_join(Now, (count_view(View, Hosting))#hosting{view = View});
 event({probed, Probe}, Now, Hosting) ->
     probed(Probe, Now, Hosting);
-event(warmed_up, _Now, #hosting{join = warming_up} = Hosting) ->
+event({done, warm_up}, _Now, #hosting{join = warming_up} = Hosting) ->
     Hosting#hosting{join = done};
-event(warmed_up, _Now, Hosting) ->
-    Hosting;
-event({synchronized, Number}, _Now, #hosting{synchronizing = Number} = Hosting) ->
+event({failed, warm_up}, _Now, #hosting{join = warming_up} = Hosting) ->
+    Hosting#hosting{join = restored};
+event({done, {synchronize, Number}}, _Now, #hosting{synchronizing = {Number, _}} = Hosting) ->
     Hosting#hosting{synchronizing = none, synchronized = Number};
-event({synchronized, _Repeated}, _Now, Hosting) ->
+event({failed, {synchronize, Number}}, _Now, #hosting{synchronizing = {Number, _}} = Hosting) ->
+    join_anew(Hosting#hosting{synchronizing = none, lost = unawaited(Hosting)});
+event({Outcome, _OutdatedJob}, _Now, Hosting) when Outcome =:= done; Outcome =:= failed ->
     Hosting;
 event(drained, _Now, Hosting) ->
     Hosting#hosting{is_drained = true}.
+
+-spec join_anew(hosting()) -> hosting().
+join_anew(#hosting{join = done} = Hosting) -> Hosting#hosting{join = restored};
+join_anew(Joining) -> Joining.
+
+-spec unawaited(hosting()) -> [node()].
+unawaited(#hosting{synchronizing = {_, Taken}, lost = Lost}) -> lists:usort(Taken ++ Lost);
+unawaited(#hosting{synchronizing = none, lost = Lost}) -> Lost.
 
 -spec probed(probe(), NowMs :: integer(), hosting()) -> hosting().
 probed(ok, _Now, Hosting) ->
@@ -160,8 +174,10 @@ note_join(Now, #hosting{view = #{peers := Peers}, joined_at = At} = Hosting) ->
     end.
 
 -spec warm_up(hosting()) -> {hosting(), [effect()]}.
-warm_up(#hosting{join = restored} = Hosting) -> {Hosting#hosting{join = warming_up}, [warm_up]};
-warm_up(Hosting) -> {Hosting, []}.
+warm_up(#hosting{join = restored} = Hosting) ->
+    {Hosting#hosting{join = warming_up}, [{warm_up, unawaited(Hosting)}]};
+warm_up(Hosting) ->
+    {Hosting, []}.
 
 -spec takes_entities(member()) -> boolean().
 takes_entities(#{weight := Weight}) ->
@@ -191,6 +207,11 @@ has_able_peer(#hosting{view = #{peers := Peers}}) ->
         Weight > 0 andalso (Status =:= able orelse Status =:= none)
     end,
     lists:any(IsAble, Peers).
+
+%% The host may have restored the weight just after the user has set it to 0.
+-spec publish(event(), holt_attributes:status(), hosting()) -> {hosting(), [effect()]}.
+publish(drained, _Status, Hosting) -> {Hosting, [{weight, withhold}]};
+publish(_Event, Status, Hosting) -> publish(Status, Hosting).
 
 -spec publish(holt_attributes:status(), hosting()) -> {hosting(), [effect()]}.
 publish(withheld, #hosting{view = #{own := #{status := withheld, weight := 0}}} = Hosting) ->
@@ -240,8 +261,9 @@ set_gate(Gate, Hosting) -> {Hosting#hosting{gate = Gate}, [{gate, Gate}]}.
 synchronize([], #hosting{gate = pending, synchronizing = none, number = Number} = Hosting) when
     Hosting#hosting.synchronized =/= Number
 ->
-    Effect = {synchronize, Number, Hosting#hosting.lost, Hosting#hosting.is_new},
-    {Hosting#hosting{synchronizing = Number, lost = [], is_new = false}, [Effect]};
+    #hosting{lost = Lost, is_new = IsNew} = Hosting,
+    Effect = {synchronize, Number, Lost, IsNew},
+    {Hosting#hosting{synchronizing = {Number, Lost}, lost = [], is_new = false}, [Effect]};
 synchronize(_Changes, Hosting) ->
     {Hosting, []}.
 

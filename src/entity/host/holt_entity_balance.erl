@@ -56,14 +56,12 @@ passivate([Pid | Pids], Batch, Sent, Monitor) ->
 
 %% Returns whether a member has under half of its share, or over one and a half times that.
 -spec is_skewed(config()) -> boolean().
-is_skewed(#{name := Type, supervisor := Sup}) ->
+is_skewed(#{supervisor := Sup} = Config) ->
     Loads = [
-        {Weight, Count}
+        {Weight, holt_entity_names:count(Config, Node)}
      || [_ | _] = Members <- [holt_nif:children_members(Sup)],
         {{_, Node}, _Actor, Weight, _Said} <- Members,
-        Weight > 0,
-        Count <- [holt_nif:count_node(Type, Node)],
-        is_integer(Count)
+        Weight > 0
     ],
     {Weights, Counts} = lists:unzip(Loads),
     IsOff = fun({Weight, Count}) ->

@@ -8,8 +8,10 @@
 
 -behaviour(gen_server).
 
--export([passivate/2, note_drain/1, note_probe/2, set_attributes/2]).
+-export([passivate/2, note_drain/2, note_probe/2, set_attributes/2]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+
+-define(RETRY_MS, 100).
 
 -type config() :: holt_entity_config:config().
 
@@ -21,15 +23,21 @@
     timer = none :: reference() | none
 }).
 
-%% @doc Has an entity of any node stopped as if its node did, and killed if it takes too long.
+%% @doc Has an entity of any node stopped, and killed if it takes too long.  Unlike in a stop of its
+%% node, the entity does not wait to send its deferred replies.
 -spec passivate(config(), Entity :: pid()) -> ok.
 passivate(#{host := Host}, Pid) ->
     gen_server:cast({Host, node(Pid)}, {passivate, Pid}).
 
-%% @doc Announces that the user has drained this member.
--spec note_drain(config()) -> ok.
-note_drain(#{host := Host}) ->
-    gen_server:cast(Host, drained).
+%% @doc Announces that the user has drained this member.  The caller waits, so that a weight which
+%% it sets afterwards is not withheld.
+-spec note_drain(config(), Ms :: non_neg_integer()) -> ok.
+note_drain(#{host := Host}, Ms) ->
+    try
+        gen_server:call(Host, drained, Ms)
+    catch
+        exit:_StoppedOrStopping -> ok
+    end.
 
 -spec note_probe(holt_entity_hosting:probe(), config()) -> ok.
 note_probe(Probe, #{host := Host}) ->
@@ -55,6 +63,7 @@ init(Config) ->
     _ = process_flag(trap_exit, true),
     _ = process_flag(message_queue_data, off_heap),
     ok = holt_entity_gate:set(pending, Config),
+    ok = holt_entity_code:load(),
     Data = #data{
         config = Config,
         hosting = holt_entity_hosting:new(holt_entity_probe:is_needed(Config)),
@@ -67,6 +76,8 @@ init(Config) ->
 handle_call({attributes, Attributes}, _From, #data{config = #{supervisor := Sup}} = Data) ->
     Result = holt_attributes:set(Sup, Attributes),
     {reply, Result, look(Data)};
+handle_call(drained, _From, Data) ->
+    {reply, ok, look(step(drained, look(Data)))};
 handle_call(_Request, _From, Data) ->
     {reply, {error, unsupported}, Data}.
 
@@ -74,8 +85,6 @@ handle_call(_Request, _From, Data) ->
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
 handle_cast({passivate, Pid}, #data{eviction = Eviction} = Data) when node(Pid) =:= node() ->
     {noreply, Data#data{eviction = holt_entity_eviction:add(Pid, Eviction)}};
-handle_cast(drained, Data) ->
-    {noreply, step(drained, look(Data))};
 handle_cast({probed, _} = Event, Data) ->
     {noreply, step(Event, look(Data))};
 handle_cast(_Message, Data) ->
@@ -87,8 +96,11 @@ handle_info(members, Data) ->
     {noreply, look(Data)};
 handle_info({timeout, Timer, look}, #data{timer = Timer} = Data) ->
     {noreply, look(Data#data{timer = none})};
-handle_info({{done, Event}, _Monitor, process, _, _}, Data) ->
-    {noreply, step(Event, look(Data))};
+handle_info({{done, Job}, _Monitor, process, _, normal}, Data) ->
+    {noreply, step({done, Job}, look(Data))};
+handle_info({{done, Job}, _Monitor, process, _, Reason}, #data{config = Config} = Data) ->
+    ok = holt_entity_log:not_synchronized(Config, Reason),
+    {noreply, step({failed, Job}, look(Data))};
 handle_info(Message, #data{eviction = Eviction} = Data) ->
     {noreply, Data#data{eviction = holt_entity_eviction:handle(Message, Eviction)}}.
 
@@ -150,12 +162,11 @@ effect({weight, withhold}, #data{config = #{supervisor := Sup}} = Data) ->
 effect({weight, restore}, #data{config = #{supervisor := Sup}} = Data) ->
     ok = holt_attributes:restore(Sup),
     Data;
-effect(warm_up, #data{config = Config} = Data) ->
-    _ = spawn_opt(holt_entity_sync, warm_up, [Config], [{monitor, [{tag, {done, warmed_up}}]}]),
+effect({warm_up, Lost}, #data{config = Config} = Data) ->
+    ok = start_job(warm_up, fun() -> holt_entity_sync:warm_up(Config, Lost) end),
     Data;
 effect({synchronize, Number, Lost, IsNew}, #data{config = Config} = Data) ->
-    Options = [{monitor, [{tag, {done, {synchronized, Number}}}]}],
-    _ = spawn_opt(holt_entity_sync, run, [Config, Lost, IsNew], Options),
+    ok = start_job({synchronize, Number}, fun() -> holt_entity_sync:run(Config, Lost, IsNew) end),
     Data;
 effect({evict, How}, #data{eviction = Eviction} = Data) ->
     Data#data{eviction = holt_entity_eviction:set_all(How, Eviction)};
@@ -164,3 +175,18 @@ effect(evict_nameless, #data{eviction = Eviction} = Data) ->
 effect({look, Ms}, #data{timer = Timer} = Data) ->
     _ = Timer =:= none orelse erlang:cancel_timer(Timer),
     Data#data{timer = erlang:start_timer(Ms, self(), look)}.
+
+%% A job that fails is repeated, so it pauses first.
+-spec start_job(holt_entity_hosting:job(), fun(() -> ok)) -> ok.
+start_job(Job, Run) ->
+    Try = fun() ->
+        try
+            Run()
+        catch
+            _:Reason ->
+                ok = timer:sleep(?RETRY_MS),
+                exit(Reason)
+        end
+    end,
+    _ = spawn_opt(Try, [{monitor, [{tag, {done, Job}}]}]),
+    ok.

@@ -3,13 +3,15 @@
 %% @doc What a host waits for after a change of the members, before it starts entities again.
 %%
 %% A peer that does not send its names in time is left out.  The worst result is a second copy of an
-%% entity, as in a netsplit.  A missing write to the map could lose a change, so that wait is long.
+%% entity, as in a netsplit.  A missing write to the map could lose a change.  So if the map stays
+%% behind, these functions exit with `{behind, Nodes}', and the host tries again.
 -module(holt_entity_sync).
 
--export([run/3, warm_up/1]).
+-export([run/3, warm_up/2]).
 
 -define(NAMES_MS, 1000).
 -define(MAP_MS, 30000).
+-define(ASK_AGAIN_MS, 10).
 
 -type config() :: holt_entity_config:config().
 
@@ -17,66 +19,95 @@
 %% is new.
 -spec run(config(), Lost :: [node()], IsNew :: boolean()) -> ok.
 run(#{name := Type, supervisor := Sup, store := Store} = Config, Lost, IsNew) ->
+    Map = holt_entity_store:map(Store),
     _ = IsNew andalso holt_causal:has_new_map() andalso holt_causal:await_restored(),
-    ok = await_lost(Config, Lost),
-    ok = each_peer(fun(Node) -> await_names(Type, Sup, Node) end, Sup, ?NAMES_MS),
-    case IsNew andalso holt_entity_store:map(Store) of
-        Map when Map =:= false; Map =:= none -> ok;
-        Map -> each_peer(fun(Node) -> await_writes(Map, Sup, Node, ?MAP_MS) end, Sup, ?MAP_MS)
+    ok = timer:sleep(minority_ms(Config, Lost)),
+    ok = await_lost(Map, Lost),
+    _Late = each_peer(fun(Node) -> await_names(Type, Sup, Node) end, Sup, ?NAMES_MS),
+    case IsNew andalso Map =/= none of
+        true -> await_map(Map, Sup);
+        false -> ok
     end.
 
 %% @doc Does most of a joiner's work with a large map, before callers can wait for it.
--spec warm_up(config()) -> ok.
-warm_up(#{supervisor := Sup, store := Store}) ->
+-spec warm_up(config(), Lost :: [node()]) -> ok.
+warm_up(#{supervisor := Sup, store := Store}, Lost) ->
     case holt_entity_store:map(Store) of
         none ->
             ok;
         Map ->
             ok = holt_store_map_conflicts:catch_up(holt_store_map_conflicts:process_name(Map)),
-            ok = each_peer(fun(Node) -> await_writes(Map, Sup, Node, ?MAP_MS) end, Sup, ?MAP_MS),
+            ok = await_lost(Map, Lost),
+            ok = await_map(Map, Sup),
             holt_store_map_conflicts:catch_up(holt_store_map_conflicts:process_name(Map))
     end.
 
 %% A save to the map has reached one other member, which need not be this one.
--spec await_lost(config(), Lost :: [node()]) -> ok.
-await_lost(_Config, []) ->
+-spec await_lost(Map :: atom() | none, Lost :: [node()]) -> ok.
+await_lost(Map, Lost) when Map =:= none; Lost =:= [] ->
     ok;
-await_lost(#{supervisor := Sup, store := Store}, Lost) ->
-    ok = timer:sleep(minority_ms(map_get(distribution, holt_children:config(Sup)), Lost)),
-    case holt_entity_store:map(Store) of
-        none -> ok;
-        _Map -> holt_causal:catch_up(Lost, [])
+await_lost(Map, Lost) ->
+    ask_survivors(Map, Lost, holt_deadline:new(?MAP_MS)).
+
+%% A survivor that is busy or frozen misses a single request.
+-spec ask_survivors(Map :: atom(), Lost :: [node()], holt_deadline:deadline()) -> ok.
+ask_survivors(Map, Lost, Deadline) ->
+    Late = holt_causal:catch_up([Map], Lost, []),
+    case lists:any(fun is_connected/1, Late) andalso holt_deadline:left(Deadline) > 0 of
+        true ->
+            ok = timer:sleep(?ASK_AGAIN_MS),
+            ask_survivors(Map, Lost, Deadline);
+        false ->
+            unless_behind(Late)
+    end.
+
+-spec await_map(Map :: atom(), Supervisor :: atom()) -> ok.
+await_map(Map, Sup) ->
+    unless_behind(each_peer(fun(Node) -> await_writes(Map, Sup, Node, ?MAP_MS) end, Sup, ?MAP_MS)).
+
+%% The loss of a peer changes the view, and the next synchronization waits for its writes.
+-spec unless_behind(Late :: [node()]) -> ok.
+unless_behind(Late) ->
+    case lists:filter(fun is_connected/1, Late) of
+        [] -> ok;
+        Nodes -> exit({behind, Nodes})
     end.
 
 %% A silent minority notices later that it has lost its quorum, and stops its entities only then.
--spec minority_ms(holt_distribution:distribution(), Lost :: [node()]) -> non_neg_integer().
-minority_ms(Distribution, _Lost) when
-    Distribution =:= uniform; Distribution =:= uniform_random; Distribution =:= local
-->
+-spec minority_ms(config(), Lost :: [node()]) -> non_neg_integer().
+minority_ms(_Config, []) ->
     0;
-minority_ms(_WithQuorum, Lost) ->
-    lists:max([0 | [Ms || Node <- Lost, Ms <- [holt_heartbeat:lag_ms(Node)], Ms =/= none]]).
+minority_ms(#{supervisor := Sup}, Lost) ->
+    #{distribution := Distribution} = holt_children:config(Sup),
+    case lists:member(Distribution, [uniform, uniform_random, local]) of
+        true -> 0;
+        false -> lists:max([0 | [Ms || N <- Lost, Ms <- [holt_heartbeat:lag_ms(N)], Ms =/= none]])
+    end.
 
 %% A member without the store starts no entities, and is slow to answer if it is receiving the map.
-%% A daemon is a hidden node.
--spec each_peer(fun((node()) -> ok), Supervisor :: atom(), Ms :: pos_integer()) -> ok.
+-spec each_peer(fun((node()) -> ok | late), Supervisor :: atom(), Ms :: pos_integer()) ->
+    Late :: [node()].
 each_peer(Await, Sup, Ms) ->
     Peers = [
         Node
      || {Node, Status} <- maps:to_list(holt_attributes:statuses(Sup)),
         Status =/= withheld,
-        lists:member(Node, nodes()) andalso holt_remote:is_linked(Node)
+        is_connected(Node)
     ],
-    _ = holt_parallel:map(Await, Peers, Ms),
-    ok.
+    [Node || {Node, Result} <- holt_parallel:map(Await, Peers, Ms), Result =/= ok].
+
+%% A daemon is a hidden node.
+-spec is_connected(node()) -> boolean().
+is_connected(Node) ->
+    lists:member(Node, nodes()) andalso holt_remote:is_linked(Node).
 
 %% A joiner may not have met all members yet.  Its view changes when it does, and it waits again.
 -spec await_names(module(), Supervisor :: atom(), node()) -> ok.
 await_names(Type, Sup, Node) ->
-    ok = await_writes(Type, Sup, Node, ?NAMES_MS),
+    _ = await_writes(Type, Sup, Node, ?NAMES_MS),
     HasMetAll = fun() ->
         Unmet = holt_remote:rpc(Node, holt_nif, members, [Sup], ?NAMES_MS) -- holt_nif:members(Sup),
-        case [At || {_, At} <- Unmet, lists:member(At, nodes()), holt_remote:is_linked(At)] of
+        case [At || {_, At} <- Unmet, is_connected(At)] of
             [] -> ok;
             _ -> again
         end
@@ -86,19 +117,26 @@ await_names(Type, Sup, Node) ->
 %% Once the peer has this member's weight and status, it starts no entity that belongs here, and
 %% its saves wait for this member.  This member then needs what the peer has written until then.
 %% Earlier releases have these functions too.
--spec await_writes(Instance :: atom(), Supervisor :: atom(), node(), Ms :: pos_integer()) -> ok.
+-spec await_writes(Instance :: atom(), Supervisor :: atom(), node(), Ms :: pos_integer()) ->
+    ok | late.
 await_writes(Instance, Sup, Node, Ms) ->
     {Own, Seq} = holt_nif:version(Sup),
     _ = holt_remote:rpc(Node, holt_replica, wait, [Sup, {reached, node(), Own, Seq}, Ms], Ms),
-    {Actor, Version} = holt_remote:rpc(Node, holt_nif, version, [Instance], Ms),
+    Version = holt_remote:rpc(Node, holt_nif, version, [Instance], Ms),
     Try = fun() ->
-        IsDone = Version =:= 0 orelse holt_nif:reached(Instance, Actor, Version) =:= true,
-        case IsDone orelse not is_member(Sup, Node) of
+        case has_reached(Instance, Version) orelse not is_member(Sup, Node) of
             true -> ok;
             false -> again
         end
     end,
-    holt_deadline:poll(Try, holt_deadline:new(Ms), ok).
+    holt_deadline:poll(Try, holt_deadline:new(Ms), late).
+
+%% A peer lacks the map if its type has another store.
+-spec has_reached(Instance :: atom(), Version) -> boolean() when
+    Version :: {holt_nif:actor(), non_neg_integer()} | holt_nif:invalid().
+has_reached(_Instance, {invalid, _}) -> true;
+has_reached(_Instance, {_Actor, 0}) -> true;
+has_reached(Instance, {Actor, Seq}) -> holt_nif:reached(Instance, Actor, Seq) =:= true.
 
 -spec is_member(Supervisor :: atom(), node()) -> boolean().
 is_member(Sup, Node) ->

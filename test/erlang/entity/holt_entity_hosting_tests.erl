@@ -1,14 +1,14 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc A seeded simulation of three hosts.  Weights and names travel on separate channels, each in
 %% order and with any delay.  Nodes lose and regain the database, are drained and weighed, and one
-%% may be killed.
+%% may be killed.  A synchronization or a warm-up may fail.
 -module(holt_entity_hosting_tests).
 
 -include_lib("eunit/include/eunit.hrl").
 
 -define(NODES, [a, b, c]).
 -define(SEEDS, 400).
--define(STEPS, 600).
+-define(STEPS, 800).
 
 -record(node, {
     hosting = holt_entity_hosting:new(true),
@@ -24,6 +24,7 @@
     gate = pending,
     %% The number, the lost nodes, and what is still awaited of each peer.
     sync = none,
+    is_warming_up = false,
     caught_up = []
 }).
 
@@ -76,7 +77,7 @@ actions() ->
     Common = [look, probe, tick, {deliver, entry}, {deliver, entry}, sync, sync, start, start],
     case rand:uniform(25) of
         1 -> [database, database, drain, {weigh, 1}, {weigh, 5}, {weigh, 0}, {weigh, 2}, kill];
-        2 -> [passivate];
+        2 -> [passivate, passivate, passivate, fail];
         Number when Number < 5 -> [{deliver, claim}];
         _ -> Common
     end.
@@ -128,7 +129,9 @@ act(probe, Name, World) ->
 act({deliver, Kind}, Name, World) ->
     deliver(Kind, pick(?NODES -- [Name]), Name, World);
 act(sync, Name, World) ->
-    synchronize((node_of(Name, World))#node.sync, Name, World);
+    end_warm_up(done, Name, synchronize((node_of(Name, World))#node.sync, Name, World));
+act(fail, Name, World) ->
+    fail((node_of(Name, World))#node.sync, Name, end_warm_up(failed, Name, World));
 act(start, Name, World) ->
     start(rand:uniform(30), Name, World);
 act(passivate, Name, World) ->
@@ -169,10 +172,25 @@ synchronize(none, _Name, World) ->
     World;
 synchronize({Number, Lost, []}, Name, World) ->
     Ended = fun(Node) -> Node#node{sync = none, caught_up = Lost ++ Node#node.caught_up} end,
-    step({synchronized, Number}, Name, look(Name, change(Name, Ended, World)));
+    step({done, {synchronize, Number}}, Name, look(Name, change(Name, Ended, World)));
 synchronize({Number, Lost, Waits}, Name, World) ->
     Left = lists:flatmap(fun(Wait) -> await(Wait, Name, World) end, Waits),
     change(Name, fun(Node) -> Node#node{sync = {Number, Lost, Left}} end, World).
+
+fail(none, _Name, World) ->
+    World;
+fail({Number, _Lost, _Waits}, Name, World) ->
+    Ended = change(Name, fun(Node) -> Node#node{sync = none} end, World),
+    step({failed, {synchronize, Number}}, Name, look(Name, Ended)).
+
+end_warm_up(Outcome, Name, World) ->
+    case node_of(Name, World) of
+        #node{is_warming_up = true} = Node ->
+            Ended = replace(Name, Node#node{is_warming_up = false}, World),
+            step({Outcome, warm_up}, Name, look(Name, Ended));
+        #node{is_warming_up = false} ->
+            World
+    end.
 
 await({Peer, _, _}, _Name, #{nodes := Nodes}) when not is_map_key(Peer, Nodes) ->
     [];
@@ -265,6 +283,8 @@ effect({weight, restore}, _Members, _Name, Node) ->
 effect({synchronize, Number, Lost, _IsNew}, Members, Name, #node{sync = none} = Node) ->
     Peers = [Peer || {Peer, #{status := S}} <- maps:to_list(Members), S =/= withheld] -- [Name],
     Node#node{sync = {Number, Lost, [{Peer, entry, length(Node#node.entries)} || Peer <- Peers]}};
+effect({warm_up, _Lost}, _Members, _Name, #node{is_warming_up = false} = Node) ->
+    Node#node{is_warming_up = true};
 effect({skip_peers, Number, Lost}, _Members, _Name, Node) ->
     Node#node{sync = {Number, Lost, []}};
 effect({evict, after_replies}, _Members, _Name, Node) ->

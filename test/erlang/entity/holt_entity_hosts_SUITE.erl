@@ -21,6 +21,7 @@ suite() ->
 all() ->
     [
         entity_is_a_process_and_a_name,
+        first_call_loads_no_code_of_entities,
         stop_waits_for_deferred_replies,
         joiner_serves_before_it_has_settled,
         node_without_the_database_takes_nothing,
@@ -29,6 +30,7 @@ all() ->
         joiner_is_not_awaited_until_it_has_the_map,
         save_waits_for_a_member_while_another_joins,
         activation_waits_for_the_writes_of_a_lost_node,
+        node_that_cannot_catch_up_leaves_its_entities_to_the_others,
         skew_evens_out_unless_the_user_objects
     ].
 
@@ -69,6 +71,15 @@ entity_is_a_process_and_a_name(Config) ->
     wait_until(fun() -> hosts(C) -- [A] =:= [C] end, ?WAIT_MS),
     ?assertEqual([3], add(C, Ids)),
     ?assertEqual({0, 0}, Records()).
+
+first_call_loads_no_code_of_entities(_Config) ->
+    #{nodes := [A]} = cluster(1, [type(#{})]),
+    Loaded = fun() -> [atom_to_list(Module) || Module <- call(A, erlang, loaded, [])] end,
+    wait_until(fun() -> lists:member("holt_entity_balance", Loaded()) end, ?WAIT_MS),
+    Before = [?MODULE_STRING | Loaded()],
+    ?assertEqual([1], add(A, [first])),
+    Prefixes = ["holt_entity", "holt_store", "holt_target", "holt_writer"],
+    ?assertEqual([], [M || M <- Loaded() -- Before, P <- Prefixes, lists:prefix(P, M)]).
 
 stop_waits_for_deferred_replies(_Config) ->
     #{nodes := [A, B]} = cluster(2, [type(#{distribution => local})]),
@@ -243,23 +254,44 @@ save_waits_for_a_member_while_another_joins(_Config) ->
     [ok = call(Node, sys, resume, [Replica]) || Node <- [B, New]],
     ?assertMatch({'EXIT', {timeout, _}}, Early).
 
-%% The save has reached B, and the entity's next node C gets it only from B.
 activation_waits_for_the_writes_of_a_lost_node(_Config) ->
+    {Id, B, C} = lose_node_ahead_of_its_successor(),
+    Early = call(B, fun() -> catch holt_entity:call(?E, Id, get, 500) end),
+    ?assertMatch({'EXIT', {_, {holt_entity, call, _}}}, Early),
+    ok = call(C, sys, resume, [holt_replica:process_name(?MAP)]),
+    ?assertEqual([3], add(B, [Id])).
+
+%% The kill stands for the timeout of the wait.
+node_that_cannot_catch_up_leaves_its_entities_to_the_others(_Config) ->
+    {Id, B, C} = lose_node_ahead_of_its_successor(),
+    ok = holt_ct_log:record(C),
+    Fail = fun() ->
+        #{host := Host} = holt_entity_config:find(?E),
+        {monitors, Jobs} = process_info(whereis(Host), monitors),
+        [exit(Pid, kill) || {process, Pid} <- Jobs, is_pid(Pid)]
+    end,
+    Warnings = fun() -> holt_ct_log:lines(C, "has not caught up with the other nodes") end,
+    wait_until(fun() -> is_list(call(C, Fail)) andalso Warnings() =/= [] end, ?WAIT_MS),
+    ?assertEqual([3], add(B, [Id])),
+    ?assertEqual({[B], false}, {takers(B), is_ready(C)}),
+    ok = call(C, sys, resume, [holt_replica:process_name(?MAP)]),
+    wait_until(fun() -> takers(B) =:= [B, C] end, ?WAIT_MS),
+    ok = call(B, holt_entity, stop, [?E, Id]),
+    ?assertEqual({[4], [C]}, {add(B, [Id]), hosts(B)}).
+
+%% An entity's last save has reached B, and its next node C can get it only from B.
+lose_node_ahead_of_its_successor() ->
     #{nodes := [A, B, C]} = cluster(3, [type(#{})]),
     Line = [{?SUP, A}, {?SUP, C}],
     IsOfAThenC = fun(Id) -> call(B, holt_nif, child_line, [?SUP, Id, 2]) =:= Line end,
     {value, Id} = lists:search(IsOfAThenC, lists:seq(1, 1000)),
     ?assertEqual([1], add(B, [Id])),
     ok = holt_test:await_in_sync(?MAP, ?WAIT_MS),
-    Replica = holt_replica:process_name(?MAP),
-    ok = call(C, sys, suspend, [Replica]),
+    ok = call(C, sys, suspend, [holt_replica:process_name(?MAP)]),
     ?assertEqual([2], add(B, [Id])),
     ok = holt_test:kill(A),
-    wait_until(fun() -> takers(B) =:= lists:sort([B, C]) end, ?WAIT_MS),
-    Early = call(B, fun() -> catch holt_entity:call(?E, Id, get, 500) end),
-    ?assertMatch({'EXIT', {_, {holt_entity, call, _}}}, Early),
-    ok = call(C, sys, resume, [Replica]),
-    ?assertEqual([3], add(B, [Id])).
+    wait_until(fun() -> takers(B) =:= [B, C] end, ?WAIT_MS),
+    {Id, B, C}.
 
 %% The types differ only in their options, and all their entities begin on one node.
 skew_evens_out_unless_the_user_objects(_Config) ->

@@ -26,9 +26,11 @@ all() ->
         names_list_the_active_entities,
         supervisor_lists_the_active_entities,
         explain_describes_an_active_entity,
+        explain_shows_whether_a_majority_has_the_name,
         terminate_child_passivates,
         active_entity_is_not_deleted_or_restarted,
         unregister_name_with_stop_passivates,
+        unregister_name_leaves_the_process_running,
         requests_by_name_reach_only_an_active_entity,
         move_keeps_the_state,
         rebalance_brings_entities_to_their_hash_member,
@@ -125,6 +127,19 @@ explain_describes_an_active_entity(Config) ->
     ok = call(Other, holt_entity, stop, [?E, Id]),
     [await_equal({error, not_found}, fun() -> Explain(Child) end) || Child <- [Id, Pid, unknown]].
 
+explain_shows_whether_a_majority_has_the_name(Config) ->
+    [A | Others] = Nodes = start(Config, #{distribution => local}),
+    await_readiness(Nodes),
+    Replica = holt_replica:process_name(?E),
+    IsConfirmed = fun(Node, Id) -> map_get(confirmed, supervisor(Node, explain, [Id])) end,
+    [ok = call(Node, sys, suspend, [Replica]) || Node <- Others],
+    [{Id, _Pid}] = Active = activate_more(A, ids(1)),
+    Early = IsConfirmed(A, Id),
+    [ok = call(Node, sys, resume, [Replica]) || Node <- Others],
+    ?assertNot(Early),
+    await_active(Nodes, Active),
+    [await_equal(true, fun() -> IsConfirmed(Node, Id) end) || Node <- Nodes].
+
 %%--------------------------------------------------------------------
 %% One entity
 
@@ -167,6 +182,23 @@ unregister_name_with_stop_passivates(Config) ->
     await_exits(Active),
     await_active(Nodes, []),
     assert_kept(A, Active).
+
+unregister_name_leaves_the_process_running(Config) ->
+    [A | _] = Nodes = start(Config, #{}),
+    Active = activate(Nodes, ids(12)),
+    Members = fun() -> lists:sort(call(A, holt_names, members, [?E, room])) end,
+    [ok = call(A, holt_names, join, [?E, room, Pid]) || {_, Pid} <- Active],
+    await_equal(lists:sort([Pid || {_, Pid} <- Active]), Members),
+    Unregister = fun(Id) ->
+        ?assertError(badarg, holt_names:unregister_name(?E, Id, #{stop => maybe_not})),
+        ?assertEqual(ok, holt_names:unregister_name(?E, Id)),
+        ?assertEqual(undefined, holt_entity:whereis(?E, Id))
+    end,
+    call(A, lists, foreach, [Unregister, keys(Active)]),
+    await_active(Nodes, []),
+    await_equal([], Members),
+    assert_kept(A, Active),
+    ?assertEqual(Active, [Entity || {_, Pid} = Entity <- Active, is_alive(Pid)]).
 
 requests_by_name_reach_only_an_active_entity(Config) ->
     [A | _] = Nodes = start(Config, #{}),

@@ -1,0 +1,48 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Loads the code that an activation runs.  Where code is loaded at its first call, each
+%% process of a herd would otherwise ask the code server for each of these modules.
+-module(holt_entity_code).
+
+-export([load/0]).
+
+-define(MODULES, [
+    holt_call,
+    holt_entity_activation,
+    holt_entity_admission,
+    holt_entity_callback,
+    holt_entity_commit,
+    holt_entity_context,
+    holt_entity_due,
+    holt_entity_effects,
+    holt_entity_freshness,
+    holt_entity_inbox,
+    holt_entity_key,
+    holt_entity_machine,
+    holt_entity_mailbox,
+    holt_entity_outbox,
+    holt_entity_pace,
+    holt_entity_protocol,
+    holt_entity_receipts,
+    holt_entity_result,
+    holt_entity_row,
+    holt_entity_saves,
+    holt_entity_server,
+    holt_entity_span,
+    holt_entity_state,
+    holt_entity_streams,
+    holt_news,
+    holt_orders,
+    holt_peer_clock,
+    holt_store_map_token,
+    holt_target_entity,
+    holt_writer,
+    holt_writer_copy,
+    holt_writer_core,
+    holt_writer_lanes
+]).
+
+-spec load() -> ok.
+load() ->
+    _ = code:ensure_modules_loaded(?MODULES),
+    ok.
