@@ -7,8 +7,10 @@ defmodule Holt.Cluster do
   By default, every connected node that runs an instance of the same name is a member. The
   `:members` option or `set_members/3` restricts the instance to a list.
 
-  Read functions return this node's view and contact no other node. A function raises
-  `ArgumentError` if an argument is invalid or the instance is not running on this node.
+  Read functions return this node's view. Only these contact other nodes: `overview/0`, `ready?/1`
+  and `readiness/1` may ask the connected nodes, and `members/1` asks the instance's node if it is
+  given a remote member or pid. A function raises `ArgumentError` if an argument is invalid or the
+  instance is not running on this node.
 
   See the [clustering guide](docs/guides/clustering.md).
   """
