@@ -17,6 +17,8 @@ defmodule Holt.EntityTest do
   import Holt.Manual
 
   @guide "docs/guides/entities.md"
+  @reference "docs/reference/entities.md"
+  @singletons "docs/guides/singletons.md"
 
   defmodule Counter do
     use Holt.Entity, settle_ms: 1, version: 2
@@ -91,9 +93,9 @@ defmodule Holt.EntityTest do
     end
   end
 
-  test "the guide's Erlang module runs" do
-    [%{code: module}] = blocks(@guide, "entity_module")
-    [%{code: calls}] = blocks(@guide, "entity_calls")
+  test "the reference's Erlang module runs" do
+    [%{code: module}] = blocks(@reference, "entity_module")
+    [%{code: calls}] = blocks(@reference, "entity_calls")
     forms = for form <- tokens(module), do: elem(:erl_parse.parse_form(form), 1)
     {:ok, :cart, beam} = :compile.forms(forms, [:warnings_as_errors])
     {:module, :cart} = :code.load_binary(:cart, ~c"cart", beam)
@@ -106,12 +108,12 @@ defmodule Holt.EntityTest do
     on_exit(fn -> :holt_ct_postgres.stop(db) end)
     :persistent_term.put(MyApp.Repo, db)
 
-    for %{code: "defmodule " <> name = code} <- blocks(@guide, nil),
+    for %{code: "defmodule " <> name = code} <- blocks(@guide, nil) ++ blocks(@singletons, nil),
         String.starts_with?(name, ["MyApp.Cart", "MyApp.Billing"]),
         do: Code.eval_string(code)
 
     [%{code: postgres}] = blocks(@guide, "postgres")
-    [%{code: lease}] = blocks(@guide, "lease")
+    [%{code: lease}] = blocks(@singletons, "lease")
     {entities, binding} = Code.eval_string(postgres)
     {singletons, _} = Code.eval_string(lease, binding)
     for child <- Enum.uniq(entities ++ singletons), do: start_supervised!(child)
@@ -128,6 +130,19 @@ defmodule Holt.EntityTest do
 
     assert {Holt.Singleton.whereis(MyApp.Billing), Holt.Singleton.token(MyApp.Billing)} ==
              {nil, :error}
+  end
+
+  test "the guide's account refunds a credit that it cannot take" do
+    [code] = for %{code: "defmodule MyApp.Account" <> _ = code} <- blocks(@guide, nil), do: code
+    [module, _calls] = String.split(code, ~r/^end\n\K/m, parts: 2)
+    Code.eval_string(String.replace(module, "MyApp.Account", "MyApp.Refunding"))
+    start_supervised!({MyApp.Refunding, settle_ms: 1})
+
+    for payer <- 1..10, do: :ok = Holt.Entity.call(MyApp.Refunding, payer, {:pay, :bob, 100})
+    ids = [:bob | Enum.to_list(1..10)]
+    balances = fn -> for id <- ids, do: Holt.Entity.peek(MyApp.Refunding, id) end
+    expected = List.duplicate({:ok, 0}, 9) ++ [{:ok, 100}, {:ok, 1000}]
+    Holt.Eventually.eventually(fn -> Enum.sort(balances.()) == expected end, 30_000)
   end
 
   test "the guide's insert happens once for a cast that is handled twice" do
@@ -162,8 +177,8 @@ defmodule Holt.EntityTest do
     assert :holt_ct_postgres.sql(db, "SELECT amount FROM credits") == {:ok, [[5]]}
   end
 
-  test "the guide's metrics name events and their measurements" do
-    [%{code: code}] = blocks(@guide, "metrics")
+  test "the reference's metrics name events and their measurements" do
+    [%{code: code}] = blocks(@reference, "metrics")
     rows = String.split(read("docs/reference/observability.md"), "\n")
 
     for {_kind, _, [name, _options]} <- Code.string_to_quoted!(code) do
