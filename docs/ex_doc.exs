@@ -7,6 +7,7 @@
 renamed = %{
   "examples/README.md" => "examples.md",
   "bench/README.md" => "benchmarks.md",
+  "docs/reference/entities.md" => "entity-reference.md",
   "docs/internals/testing.md" => "how-holt-is-tested.md"
 }
 

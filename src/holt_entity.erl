@@ -156,8 +156,8 @@
 %%     a code reload. Defaults to 1.</li>
 %% <li>`state_bytes_max': the size limit of a stored state. Defaults to 1 MiB.</li>
 %% <li>`store_ms': the time limit of a store operation. Defaults to 4,000.</li>
-%% <li>`store_concurrency': the number of store operations that this node runs at once. Defaults
-%%     to 4.</li>
+%% <li>`store_concurrency': the number of store operations that this node runs at once, besides a
+%%     health check. Defaults to 4.</li>
 %% <li>`store_queue_max': the number of calls that may wait for a load or a save on this node.
 %%     Further ones fail with `overloaded'. Defaults to 50,000.</li>
 %% <li>`poll_ms': how often the store is searched for due alarms. Defaults to 1,000.</li>
@@ -166,9 +166,9 @@
 %% <li>`stored_as': the type's name in a database, a binary. Defaults to the module's name.</li>
 %% </ul>
 %%
-%% It also takes `distribution', `redistribution', `attributes', `takeover_ms', `handoff_ms',
-%% `members', `node_allow', `node_deny' and `settle_ms', as {@link holt_supervisor:start_link/1}
-%% does. Without `redistribution', entities are passivated to even out a large skew.
+%% It also takes `distribution', `redistribution', `attributes', `handoff_ms', `members',
+%% `node_allow', `node_deny' and `settle_ms', as {@link holt_supervisor:start_link/1} does, and
+%% ignores `takeover_ms'. Without `redistribution', entities are passivated to even out a large skew.
 -spec start_link(module(), options()) -> {ok, pid()} | ignore | {error, term()}.
 start_link(Module, Options) ->
     case holt_entity_config:parse(Module, Options) of
@@ -238,8 +238,9 @@ call(Module, Id, Request, Options) ->
 %% sender to one entity keep their order. A queued cast is lost if this node crashes, and a full
 %% queue makes the sender wait (docs/reference/consistency.md).
 %%
-%% A cast from an entity's callback is stored with that callback's change, leaves after the save and
-%% is applied once. It is repeated until its handler succeeds.
+%% A cast from a callback that changes its entity's state is stored with that change, leaves after
+%% the save and is applied once. It is repeated until its handler succeeds. The entity reference
+%% (docs/reference/entities.md) lists the exceptions.
 -spec cast(module(), id(), Request :: term()) -> ok.
 cast(Module, Id, Request) ->
     Scoped = scope(Module, Id),

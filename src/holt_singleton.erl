@@ -9,16 +9,16 @@
 %% {@link token/1} with each write, and have the receiver refuse a token lower than one it has seen.
 %%
 %% {@link call/3} and {@link cast/2} address the child by the id of its specification, and wait for
-%% it during a deploy. `{via, holt_singleton, Id}' does not wait. See the entities guide
-%% (docs/guides/entities.md).
+%% it during a deploy. `{via, holt_singleton, Id}' does not wait. See the singleton guide
+%% (docs/guides/singletons.md).
 %%
 %% ```
 %%   1> Child = #{id => doc_billing, start => {gen_event, start_link, []}}.
 %%   2> {ok, _} = holt_singleton:start_link(#{child => Child, settle_ms => 1}).
 %%   3> holt_singleton:await(doc_billing, 5000) =:= {ok, holt_singleton:whereis(doc_billing)}.
 %%   true
-%%   4> holt_singleton:token(doc_billing).
-%%   error
+%%   4> gen_event:which_handlers({via, holt_singleton, doc_billing}).
+%%   []
 %% '''
 -module(holt_singleton).
 

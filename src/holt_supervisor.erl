@@ -10,7 +10,7 @@
 %% the cluster heals.
 %%
 %% A function raises `badarg' if an argument is invalid or the supervisor is not running. See the
-%% supervisor guide (docs/guides/supervisor.md) for the guarantees.
+%% supervisor guide (docs/guides/supervisor.md) and its reference (docs/reference/supervision.md).
 %%
 %% ```
 %%   1> {ok, _} = holt_supervisor:start_link(#{name => my_sup}).

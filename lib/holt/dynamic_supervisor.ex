@@ -45,7 +45,8 @@ defmodule Holt.DynamicSupervisor do
 
   `use Holt.DynamicSupervisor` defines an overridable `child_spec/1` and merges its options into it.
 
-  See the [supervisor guide](docs/guides/supervisor.md) for the guarantees, and [migrating from
+  See the [supervisor guide](docs/guides/supervisor.md), its
+  [reference](docs/reference/supervision.md), and [migrating from
   Horde](docs/guides/migrate-from-horde.md) for the differences.
   """
 
@@ -401,7 +402,7 @@ defmodule Holt.DynamicSupervisor do
 
   It may also reply `:restart` to move without state, or `:ignore` to stay. `:resolve_conflict`
   brings the state of the copy that is stopped when a netsplit heals. These are the messages for
-  `handoff_tag: :holt`; the [handoff guide](docs/guides/names.md#handoff) has those of other tags.
+  `handoff_tag: :holt`; the [reference](docs/reference/supervision.md#handoff) has the others.
 
   Under active redistribution, a moved child stays in place until the members change.
 

@@ -221,8 +221,8 @@ defmodule Holt.Entity do
     * `:version` - the version of the state. Given to `use`, it follows a recompile. Defaults to 1.
     * `:state_bytes_max` - the size limit of a stored state. Defaults to 1 MiB.
     * `:store_ms` - the time limit of a store operation. Defaults to 4,000.
-    * `:store_concurrency` - the number of store operations that this node runs at once. Defaults
-      to 4.
+    * `:store_concurrency` - the number of store operations that this node runs at once, besides a
+      health check. Defaults to 4.
     * `:store_queue_max` - the number of calls that may wait for a load or a save on this node.
       Further ones fail with `:overloaded`. Defaults to 50,000.
     * `:poll_ms` - how often the store is searched for due alarms. Defaults to 1,000.
@@ -231,9 +231,9 @@ defmodule Holt.Entity do
     * `:stored_as` - the type's name in a database, a string. Defaults to the module's full name,
       such as `"Elixir.Cart"`.
 
-  It also takes `:distribution`, `:redistribution`, `:attributes`, `:takeover_ms`, `:handoff_ms`,
-  `:members`, `:node_allow`, `:node_deny` and `:settle_ms`, as `Holt.Supervisor.start_link/1` does.
-  Without `:redistribution`, entities are passivated to even out a large skew.
+  It also takes `:distribution`, `:redistribution`, `:attributes`, `:handoff_ms`, `:members`,
+  `:node_allow`, `:node_deny` and `:settle_ms`, as `Holt.Supervisor.start_link/1` does, and ignores
+  `:takeover_ms`. Without `:redistribution`, entities are passivated to even out a large skew.
   """
   @spec start_link(module(), options()) :: Supervisor.on_start()
   defdelegate start_link(module, options \\ []), to: :holt_entity
@@ -279,9 +279,9 @@ defmodule Holt.Entity do
   one sender to one entity keep their order. A queued cast is lost if this node crashes, and a
   [full queue](docs/reference/consistency.md#calls-and-casts) makes the sender wait.
 
-  A cast from an entity's callback is [stored](docs/guides/entities.md#change-two-entities) with
-  that callback's change, leaves after the save and is applied once. It is repeated until its
-  handler succeeds.
+  A cast from a callback that changes its entity's state is
+  [stored](docs/reference/entities.md#stored-casts) with that change, leaves after the save and is
+  applied once. It is repeated until its handler succeeds.
   """
   @spec cast(module(), id(), term()) :: :ok
   defdelegate cast(module, id, request), to: :holt_entity

@@ -12,7 +12,7 @@ defmodule Holt.Singleton do
 
   `call/3` and `cast/2` address the child by the id of its specification, and wait for it during a
   deploy. `{:via, Holt.Singleton, id}` does not wait. See the
-  [entities guide](docs/guides/entities.md#singletons).
+  [singleton guide](docs/guides/singletons.md).
 
       iex> child = Supervisor.child_spec({Agent, fn -> 42 end}, id: Doc.Billing)
       iex> {:ok, _} = Supervisor.start_link([{Holt.Singleton, child}], strategy: :one_for_one)

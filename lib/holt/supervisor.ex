@@ -22,7 +22,7 @@ defmodule Holt.Supervisor do
 
   During a netsplit a child can run on both sides, and one copy is stopped when the cluster heals.
   The options and errors are those of `Holt.DynamicSupervisor`. See the [supervisor
-  guide](docs/guides/supervisor.md) for the guarantees.
+  guide](docs/guides/supervisor.md) and its [reference](docs/reference/supervision.md).
 
   ## Module-based supervisors
 

@@ -10,10 +10,10 @@
 %% Without the library, set the application setting `telemetry' to a function of event, measurements
 %% and metadata.
 %%
-%% Handlers run in one process per instance, so a slow or crashing handler does not affect callers.
-%% If it falls behind, events are dropped and `[holt, events, missed]' is emitted. The telemetry
-%% reference (docs/reference/observability.md) lists all events. Only the span of a call to an
-%% entity runs in the caller.
+%% Handlers of `[holt, entity, call, _]' run in the caller, and a slow one delays the call. All
+%% others run in one process per instance. If that falls behind, events are dropped and
+%% `[holt, events, missed]' is emitted. The telemetry reference (docs/reference/observability.md)
+%% lists all events.
 -module(holt_telemetry).
 
 -compile({parse_transform, holt_doc}).

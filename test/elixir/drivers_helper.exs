@@ -108,7 +108,7 @@ defmodule Holt.Drivers do
   defp load(marker), do: {:ok, _} = :merl.compile_and_load(:merl.quote(recipe(marker)))
 
   defp recipe(marker) do
-    [%{code: code}] = Holt.Manual.blocks("docs/guides/entities.md", marker)
+    [%{code: code}] = Holt.Manual.blocks("docs/reference/entities.md", marker)
     String.to_charlist(code)
   end
 end
