@@ -168,7 +168,8 @@
 %%
 %% It also takes `distribution', `redistribution', `attributes', `handoff_ms', `members',
 %% `node_allow', `node_deny' and `settle_ms', as {@link holt_supervisor:start_link/1} does, and
-%% ignores `takeover_ms'. Without `redistribution', entities are passivated to even out a large skew.
+%% ignores `takeover_ms'. Without `redistribution', entities are passivated to even out a large
+%% skew.
 -spec start_link(module(), options()) -> {ok, pid()} | ignore | {error, term()}.
 start_link(Module, Options) ->
     case holt_entity_config:parse(Module, Options) of
