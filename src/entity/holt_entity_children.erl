@@ -98,7 +98,7 @@ passivate(Sup, Id, Pid) ->
 -spec release(holt_named:settings(), Id :: term(), pid()) ->
     ok | {error, term()} | {invalid, holt_error:cause()}.
 release(#{registry := Type, groups := Scope}, Id, Pid) ->
-    Groups = [Group || [_ | _] = All <- [holt_nif:keys(Scope, Pid)], Group <- All],
+    Groups = holt_named:groups(Scope, Pid),
     lists:foreach(fun(Group) -> holt_write:leave(Scope, Group, Pid) end, Groups),
     holt_write:unregister(Type, Id).
 

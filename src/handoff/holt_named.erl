@@ -10,7 +10,7 @@
 
 -include("../child/holt_if.hrl").
 
--export([start/3, attach/4, detach/3]).
+-export([start/3, attach/4, detach/3, groups/2]).
 -export([change_groups/6, repair_groups/4, for_target/4, end_record/2]).
 -export([has_earlier_member/1, for_members/3]).
 %% For other nodes
@@ -154,7 +154,8 @@ detach(Id, Pid, #{names := #{registry := Registry, groups := Scope}}) ->
     _ = [holt_nif:unregister(Scope, Group, Pid) || Group <- groups(Scope, Pid)],
     ok.
 
--spec groups(atom(), pid()) -> [term()].
+%% @doc Returns the groups that the local replica shows for a process.
+-spec groups(Scope :: atom(), pid()) -> [term()].
 groups(Scope, Pid) ->
     [Group || Groups <- [holt_nif:keys(Scope, Pid)], is_list(Groups), Group <- Groups].
 
