@@ -34,10 +34,16 @@
 %% <li>`handle_alarm(State)' runs at least once when the alarm is due, and returns as
 %%     `handle_cast/2' does. Saving its result clears the alarm, unless it sets another. If it
 %%     fails, it runs again after a growing pause.</li>
+%% <li>`after_save(State)' gets a state that is stored: after each write that changes it, and after
+%%     each load. Changes that share a write share one run, and their replies do not wait for it.
+%%     Its result is ignored. If it raises, holt logs that and the entity goes on.</li>
 %% <li>`migrate(OldVersion, State)' returns `{ok, NewState}' for the current `version'.</li>
 %% <li>`dump(State)' returns what to store, and `load(Stored)' turns that back into a state. Use
 %%     them for a state that holds pids or caches.</li>
-%% <li>`format_status(Status)' chooses what `sys:get_status/1' shows, as in `gen_server'.</li>
+%% <li>`format_status(Status)' chooses what `sys:get_status/1' shows, as in `gen_server'. What it
+%%     hides of the state or the message is also left out of the reason and stack of a crash.</li>
+%% <li>`code_change(OldVsn, State, Extra)' runs in `sys:change_code/4'. Passive entities miss it, so
+%%     use `migrate/2' to change the state's shape.</li>
 %% </ul>
 -module(holt_entity).
 
@@ -51,10 +57,13 @@
 -export([id/0, request_id/0]).
 %% Looking inside
 -export([list/1, list/2, fold/3, peek/2, top/2]).
+%% Failing casts and alarms
+-export([stuck/1, stuck/2, retry_cast/2, discard_cast/2]).
 %% Tests
--export([allow/3, fire_alarm/2]).
+-export([allow/3, fire_alarm/2, await_casts/1, await_casts/2]).
 
 -export_type([id/0, options/0, action/0, actions/0, failure/0, cursor/0, busy/0]).
+-export_type([stuck/0, stuck_ref/0]).
 
 -type id() :: term().
 %% Any term without pids, ports, references or functions, of at most 2,048 bytes when encoded.
@@ -63,12 +72,12 @@
 %% A map or proplist.
 
 -type action() ::
-    {alarm, Ms :: non_neg_integer() | {at, UnixMs :: non_neg_integer()} | cancel}
+    {alarm, Ms :: integer() | {at, (UnixMs :: integer()) | (DateTime :: map())} | cancel}
     | timeout()
     | hibernate
     | {continue, term()}.
-%% Sets or clears the entity's one alarm, in the same write as the state. The other actions are
-%% those of `gen_server'.
+%% Sets or clears the entity's one alarm, in the same write as the state. A time in the past is
+%% due now, and `DateTime' is Elixir's. The other actions are those of `gen_server'.
 
 -type actions() :: action() | [action()].
 %% The optional last element of a callback's result.
@@ -105,6 +114,23 @@
 }.
 %% An active entity in {@link top/2}.
 
+-type stuck() :: #{
+    kind := cast | alarm,
+    sender := {module(), id()},
+    receiver := {module(), id()},
+    message := term(),
+    waiting := non_neg_integer(),
+    attempts := pos_integer(),
+    last_error := failure() | term(),
+    next_attempt := UnixMs :: integer(),
+    ref := stuck_ref()
+}.
+%% A failing stored cast or alarm in {@link stuck/2}. `waiting' counts the casts behind it. For an
+%% alarm, its entity is both sender and receiver, and the message is `alarm'.
+
+-type stuck_ref() :: term().
+%% Names a failing cast or alarm on any node, as long as it is stored.
+
 -type noreply() ::
     {noreply, State :: term()}
     | {noreply, State :: term(), actions()}
@@ -121,19 +147,24 @@
 -callback handle_info(Message :: term(), State :: term()) -> noreply().
 -callback handle_continue(Continue :: term(), State :: term()) -> noreply().
 -callback handle_alarm(State :: term()) -> noreply().
+-callback after_save(State :: term()) -> term().
 -callback migrate(OldVersion :: non_neg_integer(), Stored :: term()) -> {ok, term()}.
 -callback dump(State :: term()) -> Stored :: term().
 -callback load(Stored :: term()) -> State :: term().
 -callback terminate(Reason :: term(), State :: term()) -> term().
 -callback format_status(Status :: map()) -> map().
+-callback code_change(OldVsn :: term(), State :: term(), Extra :: term()) ->
+    {ok, term()} | {error, term()}.
 
 -optional_callbacks([handle_call/3, handle_cast/2, handle_info/2, handle_continue/2]).
 -optional_callbacks([handle_alarm/1, migrate/2, dump/1, load/1, terminate/2, format_status/1]).
+-optional_callbacks([after_save/1, code_change/3]).
 
 %% How long `stop' and `delete' wait for the exit of an entity that has agreed to stop.
 -define(EXIT_MS, 5000).
 -define(CALL, #{timeout => 5000, retry => false, confirm => false}).
 -define(LIST, #{limit => 100, 'after' => none}).
+-define(STUCK, #{limit => 100}).
 -define(FOLD_PAGE, 1000).
 
 %% @doc Starts the entity type `Module' on this node and links it to the caller.
@@ -163,6 +194,8 @@
 %% <li>`poll_ms': how often the store is searched for due alarms. Defaults to 1,000.</li>
 %% <li>`sandbox': if `true', each test process gets entities of its own; see {@link allow/3}.
 %%     Defaults to `false'.</li>
+%% <li>`metadata': the keys of a caller's Logger metadata that the handler of its call gets.
+%%     Defaults to `[]'.</li>
 %% <li>`stored_as': the type's name in a database, a binary. Defaults to the module's name.</li>
 %% </ul>
 %%
@@ -344,6 +377,35 @@ top(Module, Count) ->
         _ -> ?BADARG(not_a_count, [Module, Count])
     end.
 
+%% @equiv stuck(Module, #{})
+-spec stuck(module()) -> [stuck()].
+stuck(Module) ->
+    ?RESULT(find_stuck(running(Module), {ok, ?STUCK}), [Module]).
+
+%% @doc Returns the cluster's failing stored casts from or to this type, and its failing alarms.
+%%
+%% Those with the most attempts come first. The option `limit' is the most to return, and defaults
+%% to 100. A member that does not answer within 5 s is left out.
+-spec stuck(module(), options()) -> [stuck()].
+stuck(Module, Options) ->
+    ?RESULT(find_stuck(running(Module), holt_options:merge(Options, ?STUCK)), [Module, Options]).
+
+%% @doc Starts the next attempt of a cast or alarm from {@link stuck/2} now.
+%%
+%% It does not wait for the result. Returns `{error, not_found}' if the cast or alarm is no longer
+%% stored. The caller exits on a failure, as in {@link call/4}.
+-spec retry_cast(module(), stuck_ref()) -> ok | {error, not_found}.
+retry_cast(Module, Ref) ->
+    ?RESULT(repair(Module, retry, Ref), [Module, Ref]).
+
+%% @doc Removes a cast or alarm from {@link stuck/2}, logs it, and returns `ok' once that is stored.
+%%
+%% The casts behind it are then delivered. An attempt that has already begun is not cancelled. The
+%% other results are those of {@link retry_cast/2}.
+-spec discard_cast(module(), stuck_ref()) -> ok | {error, not_found}.
+discard_cast(Module, Ref) ->
+    ?RESULT(repair(Module, discard, Ref), [Module, Ref]).
+
 %% @doc Lets `Pid' use the entities of the test process `Owner', until that exits.
 %%
 %% This holds for every type with the option `sandbox'. A process that has the test among its
@@ -364,6 +426,19 @@ allow(Module, Owner, Pid) ->
 -spec fire_alarm(module(), id()) -> ok | {error, no_alarm}.
 fire_alarm(Module, Id) ->
     ?RESULT(fired(request(Module, Id, fire_alarm, ?CALL)), [Module, Id]).
+
+%% @equiv await_casts(Module, 5000)
+-spec await_casts(module()) -> ok | {error, timeout}.
+await_casts(Module) ->
+    ?RESULT(casts_applied(running(Module), 5000), [Module]).
+
+%% @doc Waits until the calling test's casts, and those that they lead to, are applied.
+%%
+%% This covers every type with the option `sandbox'. There, a call already waits for up to a second
+%% until the casts that it has caused are applied or have failed.
+-spec await_casts(module(), timeout()) -> ok | {error, timeout}.
+await_casts(Module, Timeout) ->
+    ?RESULT(casts_applied(running(Module), holt_deadline:timeout_ms(Timeout)), [Module, Timeout]).
 
 %%--------------------------------------------------------------------
 %% Internal
@@ -400,9 +475,24 @@ request(_Module, _Id, _Operation, {invalid, Cause}) ->
 request(Module, Id, Operation, Options) ->
     Config = holt_entity_config:find(Module),
     case is_map(Config) orelse is_known(Module) of
-        true -> send(Module, holt_entity_sandbox:scope(Config, Id), Operation, Options);
+        true -> send_as(Config, Module, Id, Operation, Options);
         false -> {invalid, no_instance}
     end.
+
+-spec send_as(Config, module(), id(), holt_entity_protocol:operation(), Options) ->
+    holt_target:result()
+when
+    Config :: holt_entity_config:config() | holt_nif:invalid(),
+    Options :: holt_target_entity:options().
+send_as(#{metadata := [_ | _] = Keys} = Config, Module, Id, {call, _} = Call, Options) when
+    not is_map_key(metadata, Options)
+->
+    send_as(Config, Module, Id, Call, Options#{metadata => Keys});
+send_as(#{sandbox := true} = Config, Module, Id, Operation, Options) ->
+    Scoped = holt_entity_sandbox:scope(Config, Id),
+    holt_sandbox_work:around(Module, Scoped, fun() -> send(Module, Scoped, Operation, Options) end);
+send_as(_Config, Module, Id, Operation, Options) ->
+    send(Module, Id, Operation, Options).
 
 -spec send(module(), term(), holt_entity_protocol:operation(), holt_target_entity:options()) ->
     holt_target:result().
@@ -424,6 +514,39 @@ fired({ok, {_Pid, done}}) -> {ok, ok};
 fired({ok, {_Pid, {error, no_alarm}}}) -> {ok, {error, no_alarm}};
 fired({ok, {Pid, {old, _}}}) -> {exit, {older_release, node(Pid)}};
 fired(Failure) -> Failure.
+
+-spec find_stuck(holt_entity_config:config() | holt_nif:invalid(), Options) ->
+    holt_target:result()
+when
+    Options :: {ok, map()} | {error, holt_error:cause()}.
+find_stuck({invalid, Cause}, _Options) ->
+    {invalid, Cause};
+find_stuck(_Config, {error, Cause}) ->
+    {invalid, Cause};
+find_stuck(_Config, {ok, Options}) when map_size(Options) > 1 ->
+    {invalid, {unknown_option, hd(maps:keys(maps:remove(limit, Options)))}};
+find_stuck(_Config, {ok, #{limit := Limit}}) when not is_integer(Limit); Limit < 1 ->
+    {invalid, {bad_option, limit, Limit, "an integer from 1 on"}};
+find_stuck(Config, {ok, #{limit := Limit}}) ->
+    {ok, holt_entity_stuck:list(Config, Limit)}.
+
+-spec repair(module(), retry | discard, stuck_ref()) -> holt_target:result().
+repair(Module, Action, Ref) ->
+    case running(Module) of
+        {invalid, Cause} -> {invalid, Cause};
+        _ -> holt_entity_stuck:repair(Module, Action, Ref)
+    end.
+
+-spec casts_applied(holt_entity_config:config() | holt_nif:invalid(), non_neg_integer() | error) ->
+    holt_target:result().
+casts_applied({invalid, Cause}, _Ms) ->
+    {invalid, Cause};
+casts_applied(#{sandbox := false}, _Ms) ->
+    {invalid, no_sandbox};
+casts_applied(_Config, error) ->
+    {invalid, not_a_timeout};
+casts_applied(Config, Ms) ->
+    {ok, holt_sandbox_work:await_casts(holt_entity_sandbox:owner_of_caller(Config), Ms)}.
 
 -spec read(module(), Callbacks :: [{list, 3} | {peek, 2}], Read) -> holt_target:result() when
     Read :: fun((holt_entity_config:config()) -> holt_target:result()).

@@ -23,8 +23,9 @@ defmodule Holt.Entity do
 
   `use Holt.Entity` takes the options of `start_link/2`. It defines `child_spec/1`, `start_link/1`,
   `await_ready/1`, `call/3`, `cast/2`, `whereis/1`, `stop/1`, `delete/1`, `list/1`, `stream/0`,
-  `peek/1`, `top/1`, `allow/2` and `fire_alarm/1`, which are this module's functions without their
-  first argument. Start the type on every node that calls or runs its entities.
+  `peek/1`, `top/1`, `stuck/1`, `retry_cast/1`, `discard_cast/1`, `allow/2`, `fire_alarm/1` and
+  `await_casts/1`, which are this module's functions without their first argument. Start the type on
+  every node that calls or runs its entities.
 
   The state is saved after each callback that changes it, except `c:terminate/2`. A result may end
   with an `t:action/0` or a list of them.
@@ -35,16 +36,32 @@ defmodule Holt.Entity do
   @type options :: :holt_entity.options()
 
   @typedoc """
-  Sets or clears the entity's one alarm, in the same write as the state. The other actions are those
-  of `GenServer`.
+  Sets or clears the entity's one alarm, in the same write as the state. A time in the past is due
+  now. The other actions are those of `GenServer`.
   """
   @type action ::
-          {:alarm, (ms :: non_neg_integer()) | {:at, unix_ms :: non_neg_integer()} | :cancel}
+          {:alarm, (ms :: integer()) | {:at, DateTime.t() | (unix_ms :: integer())} | :cancel}
           | timeout()
           | :hibernate
           | {:continue, term()}
   @type actions :: action() | [action()]
   @type noreply :: {:noreply, term()} | {:noreply, term(), actions()} | {:stop, term(), term()}
+
+  @typedoc """
+  A failing stored cast or alarm. `:waiting` counts the casts behind it. For an alarm, its entity is
+  both sender and receiver, and the message is `:alarm`.
+  """
+  @type stuck :: %{
+          kind: :cast | :alarm,
+          sender: {module(), id()},
+          receiver: {module(), id()},
+          message: term(),
+          waiting: non_neg_integer(),
+          attempts: pos_integer(),
+          last_error: term(),
+          next_attempt: DateTime.t(),
+          ref: :holt_entity.stuck_ref()
+        }
 
   @doc """
   Returns the first state. It runs only when the store has none, and its result is not stored until
@@ -71,6 +88,14 @@ defmodule Holt.Entity do
   @doc "Handles the alarm, at least once. Saving the result clears it, unless that sets another."
   @callback handle_alarm(state :: term()) :: noreply()
 
+  @doc """
+  Gets a state that is stored: after each write that changes it, and after each load.
+
+  Changes that share a write share one run, and their replies do not wait for it. Its result is
+  ignored. If it raises, holt logs that and the entity goes on.
+  """
+  @callback after_save(state :: term()) :: term()
+
   @doc "Converts a state that was stored under an older `:version` to the current one."
   @callback migrate(old_version :: non_neg_integer(), stored :: term()) :: {:ok, term()}
 
@@ -83,11 +108,19 @@ defmodule Holt.Entity do
   @doc "Cleans up before the process exits. It cannot change the stored state."
   @callback terminate(reason :: term(), state :: term()) :: term()
 
-  @doc "Chooses what `:sys.get_status/1` shows, as in a `GenServer`."
+  @doc """
+  Chooses what `:sys.get_status/1` shows, as in a `GenServer`. What it hides of the state or the
+  message is also left out of the reason and stack trace of a crash.
+  """
   @callback format_status(status :: map()) :: map()
+
+  @doc "Runs in `:sys.change_code/4`. Passive entities miss it, so prefer `c:migrate/2`."
+  @callback code_change(old_vsn :: term(), state :: term(), extra :: term()) ::
+              {:ok, term()} | {:error, term()}
 
   @optional_callbacks handle_call: 3, handle_cast: 2, handle_info: 2, handle_continue: 2
   @optional_callbacks handle_alarm: 1, migrate: 2, dump: 1, load: 1, terminate: 2, format_status: 1
+  @optional_callbacks after_save: 1, code_change: 3
 
   defmacro __using__(defaults) do
     quote location: :keep do
@@ -176,6 +209,26 @@ defmodule Holt.Entity do
           @doc "Returns the busiest active entities. See `Holt.Entity.top/2`."
           def top(count \\ 10), do: Holt.Entity.top(__MODULE__, count)
         end,
+      stuck:
+        quote do
+          @doc "Returns the failing stored casts and alarms. See `Holt.Entity.stuck/2`."
+          def stuck(options \\ []), do: Holt.Entity.stuck(__MODULE__, options)
+        end,
+      retry_cast:
+        quote do
+          @doc "Tries a failing cast or alarm now. See `Holt.Entity.retry_cast/2`."
+          def retry_cast(ref), do: Holt.Entity.retry_cast(__MODULE__, ref)
+        end,
+      discard_cast:
+        quote do
+          @doc "Removes a failing cast or alarm. See `Holt.Entity.discard_cast/2`."
+          def discard_cast(ref), do: Holt.Entity.discard_cast(__MODULE__, ref)
+        end,
+      await_casts:
+        quote do
+          @doc "Waits for the casts of a test. See `Holt.Entity.await_casts/2`."
+          def await_casts(timeout \\ 5000), do: Holt.Entity.await_casts(__MODULE__, timeout)
+        end,
       allow:
         quote do
           @doc "Lets `pid` use the entities of a test. See `Holt.Entity.allow/3`."
@@ -228,6 +281,8 @@ defmodule Holt.Entity do
     * `:poll_ms` - how often the store is searched for due alarms. Defaults to 1,000.
     * `:sandbox` - if `true`, each test process gets entities of its own; see `allow/3`. Defaults
       to `false`.
+    * `:metadata` - the keys of a caller's Logger metadata that the handler of its call gets.
+      Defaults to `[]`.
     * `:stored_as` - the type's name in a database, a string. Defaults to the module's full name,
       such as `"Elixir.Cart"`.
 
@@ -366,6 +421,36 @@ defmodule Holt.Entity do
   defdelegate top(module, count \\ 10), to: :holt_entity
 
   @doc """
+  Returns the cluster's failing stored casts from or to this type, and its failing alarms.
+
+  Those with the most attempts come first. The option `:limit` is the most to return, and defaults
+  to 100. A member that does not answer within 5 s is left out.
+  """
+  @spec stuck(module(), options()) :: [stuck()]
+  def stuck(module, options \\ []) do
+    for entry <- :holt_entity.stuck(module, options),
+        do: Map.update!(entry, :next_attempt, &DateTime.from_unix!(&1, :millisecond))
+  end
+
+  @doc """
+  Starts the next attempt of a cast or alarm from `stuck/2` now.
+
+  It does not wait for the result. Returns `{:error, :not_found}` if the cast or alarm is no longer
+  stored. The caller exits on a failure, as in `call/4`.
+  """
+  @spec retry_cast(module(), :holt_entity.stuck_ref()) :: :ok | {:error, :not_found}
+  defdelegate retry_cast(module, ref), to: :holt_entity
+
+  @doc """
+  Removes a cast or alarm from `stuck/2`, logs it, and returns `:ok` once that is stored.
+
+  The casts behind it are then delivered. An attempt that has already begun is not cancelled. The
+  other results are those of `retry_cast/2`.
+  """
+  @spec discard_cast(module(), :holt_entity.stuck_ref()) :: :ok | {:error, :not_found}
+  defdelegate discard_cast(module, ref), to: :holt_entity
+
+  @doc """
   Lets `pid` use the entities of the test process `owner`, until that exits.
 
   This holds for every type with `sandbox: true`. A process that has the test among its `$callers`,
@@ -381,4 +466,13 @@ defmodule Holt.Entity do
   """
   @spec fire_alarm(module(), id()) :: :ok | {:error, :no_alarm}
   defdelegate fire_alarm(module, id), to: :holt_entity
+
+  @doc """
+  Waits until the calling test's casts, and those that they lead to, are applied.
+
+  This covers every type with `sandbox: true`. There, a call already waits for up to a second until
+  the casts that it has caused are applied or have failed.
+  """
+  @spec await_casts(module(), timeout()) :: :ok | {:error, :timeout}
+  defdelegate await_casts(module, timeout \\ 5000), to: :holt_entity
 end

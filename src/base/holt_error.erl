@@ -57,6 +57,7 @@
     | no_sandbox
     | not_an_owner
     | not_a_count
+    | not_stuck_ref
     | {no_store_callback, module(), Name :: atom(), arity()}
     | no_singleton
     | not_an_id
@@ -175,6 +176,10 @@ roles(holt_entity, list, _) -> [instance, options];
 roles(holt_entity, fold, _) -> [instance, function, accumulator];
 roles(holt_entity, allow, _) -> [instance, owner, pid];
 roles(holt_entity, top, _) -> [instance, choice];
+roles(holt_entity, stuck, _) -> [instance, options];
+roles(holt_entity, retry_cast, _) -> [instance, choice];
+roles(holt_entity, discard_cast, _) -> [instance, choice];
+roles(holt_entity, await_casts, _) -> [instance, choice];
 roles(holt_entity, _, _) -> [instance, key, request, options];
 roles(holt_singleton, await, _) -> [key, choice];
 roles(holt_singleton, Function, _) when Function =:= call; Function =:= cast ->
@@ -263,6 +268,7 @@ role(no_sandbox) -> instance;
 role({no_store_callback, _, _, _}) -> instance;
 role(not_an_owner) -> owner;
 role(not_a_count) -> choice;
+role(not_stuck_ref) -> choice;
 role(no_singleton) -> instance;
 role(not_an_id) -> key;
 role({id_too_large, _, _}) -> key;
@@ -452,6 +458,8 @@ text(not_an_owner, _) ->
     "not a pid; pass the process of the test";
 text(not_a_count, _) ->
     "not a number of entities: an integer >= 1";
+text(not_stuck_ref, _) ->
+    "not a reference to a failing cast or alarm; pass the ref of an entry that stuck returns";
 text(no_sandbox, _) ->
     "the entity type was started without a sandbox; give it the option sandbox in tests";
 text({no_store_callback, Store, Name, Arity}, _) ->

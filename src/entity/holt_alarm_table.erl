@@ -7,7 +7,7 @@
 %% For entities
 -export([failed_alarm/2, alarm_failed/4]).
 %% For holt_entity_alarms
--export([new/1, claim/4, postpone/4, is_attended/3, failed/4, purge/1]).
+-export([new/1, claim/4, postpone/4, is_attended/3, wake_failed/4, purge/1]).
 
 -define(BACKOFF_MS_MAX, 300000).
 
@@ -34,7 +34,23 @@ alarm_failed(#{backoff := Table} = Config, Id, Due, Why) ->
     ok = failed(Config, Id, Due, Why),
     {_Failures, NotBefore} = find(Config, {failed, Id, Due}),
     true = ets:insert(Table, {{alarm, Id}, Due, NotBefore, NotBefore}),
-    ok.
+    note_stuck(Config, Id, Due, Why).
+
+%% @doc Makes the poller pause after it has failed to wake an entity.  If the handler has failed on
+%% this node, the entity has listed that.  After a timeout the handler may still be running.
+-spec wake_failed(config(), Id :: term(), Due :: integer(), Why :: term()) -> ok.
+wake_failed(Config, Id, Due, Why) ->
+    ok = failed(Config, Id, Due, Why),
+    case Why =/= timeout andalso failed_alarm(Config, Id) of
+        none -> note_stuck(Config, Id, Due, Why);
+        _ListedOrRunning -> ok
+    end.
+
+-spec note_stuck(config(), Id :: term(), Due :: integer(), Why :: term()) -> ok.
+note_stuck(#{name := Name} = Config, Id, Due, Why) ->
+    {Failures, NotBefore} = find(Config, {failed, Id, Due}),
+    Failure = #{receiver => {Name, Id}, waiting => 0, why => Why, next_attempt => NotBefore},
+    holt_entity_stuck:note({{Name, Id}, {alarm, Due}}, Failures, Failure).
 
 %% @doc Returns whether the caller is to wake an entity, and keeps others from it for this time.
 -spec claim(config(), Id :: term(), Due :: integer(), Ms :: pos_integer()) -> boolean().
@@ -55,8 +71,8 @@ postpone(#{backoff := Table}, Id, Due, Ms) ->
 is_attended(#{backoff := Table}, Id, Due) ->
     ets:member(Table, {later, Id, Due}) andalso not ets:member(Table, {failed, Id, Due}).
 
-%% @doc Makes an alarm pause, four times as long as before.  The entity and its poller may both
-%% report one failure, and only the first report counts.
+%% Makes an alarm pause, four times as long as before.  The entity and its poller may both report
+%% one failure, and only the first report counts.
 -spec failed(config(), Id :: term(), Due :: integer(), Why :: term()) -> ok.
 failed(#{backoff := Table, poll_ms := PollMs} = Config, Id, Due, Why) ->
     Now = os:system_time(millisecond),
@@ -83,7 +99,7 @@ report(#{name := Name}, Id, Why, Measurements) ->
 purge(#{backoff := Table}) ->
     IsOld = {'<', '$1', os:system_time(millisecond)},
     _ = ets:select_delete(Table, [{{'_', '_', '_', '$1'}, [IsOld], [true]}]),
-    ok.
+    holt_entity_stuck:purge().
 
 -spec find(config(), {failed | claimed | later, Id :: term(), Due :: integer()}) ->
     {Failures :: non_neg_integer(), NotBefore :: integer()}.

@@ -223,9 +223,10 @@ wake(#{name := Name} = Config, Id, Due) ->
             OverdueMs = os:system_time(millisecond) - Due,
             Ms = lists:min([AlarmMs, max(0, OverdueMs div 2), ?LATER_MS_MAX]),
             true = holt_alarm_table:postpone(Config, Id, Due, Ms),
+            _ = AlarmMs =:= infinity andalso holt_entity_stuck:forget({{Name, Id}, alarm}),
             ok;
         {ok, _} ->
-            ok;
+            holt_entity_stuck:forget({{Name, Id}, {alarm, Due}});
         {_ExitOrInvalid, Why} ->
-            holt_alarm_table:failed(Config, Id, Due, Why)
+            holt_alarm_table:wake_failed(Config, Id, Due, Why)
     end.

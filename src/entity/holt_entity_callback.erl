@@ -6,7 +6,7 @@
 %% has started, so no function of another version gets it, and no result of one is stored.
 -module(holt_entity_callback).
 
--export([run/5, migrate/2, is_defined/3]).
+-export([run/5, migrate/2, code_change/4, is_defined/3]).
 
 -include("core/holt_entity.hrl").
 
@@ -18,7 +18,17 @@
 %% @doc Runs a callback for the machine.  `Alias' takes the replies to the `From' of calls.
 -spec run(#run{}, config(), Id :: term(), Alias :: reference(), holt_entity_delivery:couriers()) ->
     {ok, #outcome{}} | failure() | outdated.
-run(Run, #{name := Module} = Config, Id, Alias, Couriers) ->
+run(#run{callback = after_save, value = Value} = Run, Config, Id, Alias, Couriers) ->
+    case is_defined(map_get(name, Config), after_save, 1) of
+        true -> run_current(Run, Config, Id, Alias, Couriers);
+        false -> {ok, #outcome{value = Value}}
+    end;
+run(Run, Config, Id, Alias, Couriers) ->
+    run_current(Run, Config, Id, Alias, Couriers).
+
+-spec run_current(#run{}, config(), term(), reference(), holt_entity_delivery:couriers()) ->
+    {ok, #outcome{}} | failure() | outdated.
+run_current(Run, #{name := Module} = Config, Id, Alias, Couriers) ->
     case is_current(Config) of
         true ->
             ok = holt_entity_context:enter({Module, Id}, Run, Couriers),
@@ -26,7 +36,7 @@ run(Run, #{name := Module} = Config, Id, Alias, Couriers) ->
             Held = holt_entity_context:leave({Module, Id}),
             %% An exit signal between the save and the reply would have the request sent again.
             _ = process_flag(trap_exit, true),
-            checked(complete(Applied, Held, Run, Module, Alias), Config);
+            checked(complete(Applied, Held, Run, Module, Alias), Run, Config);
         false ->
             outdated
     end.
@@ -35,12 +45,18 @@ run(Run, #{name := Module} = Config, Id, Alias, Couriers) ->
 is_current(#{version_fun := none}) -> true;
 is_current(#{version := Version} = Config) -> holt_entity_config:version(Config) =:= Version.
 
--spec checked({ok, #outcome{}} | failure(), config()) -> {ok, #outcome{}} | failure().
-checked(Result, Config) ->
-    case is_current(Config) of
-        true -> Result;
-        false -> {error, {crashed, version_changed}}
+-spec checked({ok, #outcome{}} | failure(), #run{}, config()) -> {ok, #outcome{}} | failure().
+checked(Result, Run, #{name := Module} = Config) ->
+    case {is_current(Config), Result} of
+        {true, {ok, _}} -> Result;
+        {true, {error, Why}} -> {error, holt_entity_redaction:failure(Why, Module, subjects(Run))};
+        {false, _} -> {error, {crashed, version_changed}}
     end.
+
+-spec subjects(#run{}) -> holt_entity_redaction:subjects().
+subjects(#run{callback = restore, arguments = [#{state := Stored}]}) -> {stored, Stored};
+subjects(#run{arguments = [Message], value = Value}) -> #{state => Value, message => Message};
+subjects(#run{value = Value}) -> #{state => Value}.
 
 -spec invoke(#run{}, config(), Id :: term(), Alias :: reference()) -> {ok, #outcome{}} | failure().
 invoke(#run{callback = restore, arguments = [#{marks := #{blank := true}}]}, Config, Id, _Alias) ->
@@ -52,15 +68,37 @@ invoke(#run{callback = restore, arguments = [Row]}, #{name := Module} = Config, 
     end;
 invoke(#run{callback = fill}, #{name := Module}, Id, _Alias) ->
     init(Module, Id);
+invoke(#run{callback = replace, arguments = [Value]}, _Config, _Id, _Alias) ->
+    {ok, #outcome{value = Value}};
 invoke(#run{callback = Callback, value = Value} = Run, #{name := Module}, _Id, Alias) ->
     IsOptional = Callback =:= terminate orelse Callback =:= handle_info,
     IsSkipped = IsOptional andalso not is_defined(Module, Callback, 2),
     case IsSkipped orelse call(Module, Callback, arguments(Run, Alias)) of
         true -> {ok, #outcome{value = Value}};
-        {ok, _} when Callback =:= terminate -> {ok, #outcome{value = Value}};
-        {ok, Result} -> holt_entity_result:parse(Callback, Result);
+        {ok, _} when ?STORES_NOTHING(Callback) -> {ok, #outcome{value = Value}};
+        {ok, Result} -> parse(Callback, Result);
         {error, Why} -> {error, Why}
     end.
+
+-spec parse(Callback :: atom(), Result :: term()) -> {ok, #outcome{}} | failure().
+parse(Callback, Result) ->
+    case holt_entity_result:parse(Callback, Result) of
+        {ok, #outcome{actions = [_ | _] = Actions} = Outcome} ->
+            try
+                {ok, Outcome#outcome{actions = lists:map(fun in_unix_ms/1, Actions)}}
+            catch
+                error:_ -> {error, {bad_return, Callback, Result}}
+            end;
+        Parsed ->
+            Parsed
+    end.
+
+%% Rounds up, so that the handler does not find its deadline still ahead.
+-spec in_unix_ms(holt_entity_result:action()) -> holt_entity_result:action().
+in_unix_ms({alarm, {at, #{'__struct__' := Module} = DateTime}}) ->
+    {alarm, {at, max(0, (Module:to_unix(DateTime, microsecond) + 999) div 1000)}};
+in_unix_ms(Action) ->
+    Action.
 
 -spec arguments(#run{}, Alias :: reference()) -> [term()].
 arguments(#run{arguments = [Message], caller = {Caller, Tag}, value = Value}, Alias) ->
@@ -80,7 +118,7 @@ init(Module, Id) ->
 
 -spec initial(module(), Value :: term(), Actions :: term()) -> {ok, #outcome{}} | failure().
 initial(Module, Value, Actions) ->
-    case holt_entity_result:parse(init, {noreply, Value, Actions}) of
+    case parse(init, {noreply, Value, Actions}) of
         {ok, Outcome} -> dump(Module, Outcome);
         {error, Why} -> {error, Why}
     end.
@@ -100,7 +138,7 @@ when
 complete({error, Why}, _Held, _Run, _Module, _Alias) ->
     {error, Why};
 complete({ok, Outcome}, _Held, #run{callback = Callback}, _Module, _Alias) when
-    Callback =:= fill; Callback =:= terminate
+    Callback =:= fill; ?STORES_NOTHING(Callback)
 ->
     {ok, Outcome};
 complete({ok, Outcome}, {Casts, IsDeleted}, #run{value = Before} = Run, Module, Alias) ->
@@ -144,6 +182,14 @@ migrate(#{name := Module, version := Own}, #{version := Stored, state := State})
         {ok, {ok, Migrated}} -> {ok, Migrated};
         {ok, Other} -> {error, {bad_return, migrate, Other}};
         {error, Why} -> {error, Why}
+    end.
+
+%% @doc Calls the module's `code_change/3', if it has one and the value is of its version.
+-spec code_change(config(), OldVsn :: term(), Value :: term(), Extra :: term()) -> term().
+code_change(#{name := Module} = Config, OldVsn, Value, Extra) ->
+    case is_current(Config) andalso is_defined(Module, code_change, 3) of
+        true -> Module:code_change(OldVsn, Value, Extra);
+        false -> {ok, Value}
     end.
 
 -spec convert(module(), dump | load, term()) -> {ok, term()} | failure().

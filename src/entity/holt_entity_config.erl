@@ -14,6 +14,7 @@
     idle_ms := timeout(),
     expire_ms := timeout(),
     sandbox := boolean(),
+    metadata := [atom()],
     counters := holt_entity_metrics:counters(),
     version := non_neg_integer(),
     %% Returns the version of the code that is loaded now.
@@ -46,6 +47,7 @@
     idle_ms => 120000,
     expire_ms => infinity,
     sandbox => false,
+    metadata => [],
     version => 1,
     max_active => infinity,
     state_bytes_max => 1048576,
@@ -165,6 +167,8 @@ rule(idle_ms, Ms) ->
     {Ms =:= infinity orelse between(1, 16#ffffffff, Ms), "milliseconds from 1 on or infinity"};
 rule(expire_ms, Ms) ->
     {Ms =:= infinity orelse between(1, 1 bsl 48, Ms), "milliseconds from 1 on or infinity"};
+rule(metadata, Keys) ->
+    {are_atoms(Keys), "a list of Logger metadata keys, such as [request_id]"};
 rule(sandbox, Flag) ->
     {is_boolean(Flag), "true or false"};
 rule(Key, Ms) when Key =:= store_ms; Key =:= poll_ms ->
@@ -180,6 +184,10 @@ rule(state_bytes_max, Bytes) ->
     {between(1, 16000000, Bytes), "an integer from 1 to 16000000"};
 rule(_Key, _Value) ->
     unknown.
+
+-spec are_atoms(term()) -> boolean().
+are_atoms([Key | Keys]) -> is_atom(Key) andalso are_atoms(Keys);
+are_atoms(End) -> End =:= [].
 
 -spec has_zero(binary()) -> boolean().
 has_zero(Text) ->

@@ -33,8 +33,7 @@
     is_deleted = false :: boolean()
 }).
 
-%% `terminate/2' can store nothing.
--define(IS_COLLECTING(Run), (Run =/= none andalso Run#run.callback =/= terminate)).
+-define(IS_COLLECTING(Run), (Run =/= none andalso not ?STORES_NOTHING(Run#run.callback))).
 
 %% @doc Makes the calling process that entity, also for the tools that show processes and logs.
 %% OTP 27 reads a process's label from this key.
@@ -123,9 +122,12 @@ send_unsaved(Casts) ->
     maps:foreach(fun(Receiver, {_Kind, Messages}) -> send(Receiver, Messages) end, Casts).
 
 -spec send(address(), LatestFirst :: [term()]) -> ok.
-send(Receiver, Messages) ->
+send(_Receiver, []) ->
+    ok;
+send({_Type, Id} = Receiver, Messages) ->
     Send = fun(Message) -> ok = holt_outbox:send({holt_target_entity, Receiver}, Message) end,
-    lists:foreach(Send, lists:reverse(Messages)).
+    lists:foreach(Send, lists:reverse(Messages)),
+    holt_sandbox_work:note(Id, {queued, {self(), Receiver}}).
 
 %%--------------------------------------------------------------------
 %% The running callback

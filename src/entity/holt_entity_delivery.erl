@@ -7,6 +7,8 @@
 
 %% For the entity
 -export([address/4, await/4, audit/1]).
+%% For the sandbox
+-export([await/3, await_unsaved/3]).
 %% For spawn
 -export([deliver/1, ask_senders/2]).
 
@@ -39,17 +41,18 @@
 address(Releases, Sender, Writer, Couriers) ->
     Address = fun({Stream, Message}, Before) ->
         {Pid, After} = courier(Stream, Message, {Sender, Writer}, Before),
+        _ = Message =:= close orelse holt_sandbox_work:note(element(2, Sender), {courier, Pid}),
         {{{Pid, ?MODULE}, Message, plain}, After}
     end,
     lists:mapfoldl(Address, Couriers, Releases).
 
--spec courier(stream(), {parcel, map()} | close, {address(), Writer :: pid()}, couriers()) ->
+-spec courier(stream(), holt_entity_courier:order(), {address(), Writer :: pid()}, couriers()) ->
     {pid(), couriers()}.
 courier(Stream, close, _Owner, Couriers) ->
     {{Pid, Monitor}, Others} = maps:take(Stream, Couriers),
     true = demonitor(Monitor),
     {Pid, Others};
-courier(Stream, _Parcel, _Owner, Couriers) when is_map_key(Stream, Couriers) ->
+courier(Stream, _Order, _Owner, Couriers) when is_map_key(Stream, Couriers) ->
     {element(1, map_get(Stream, Couriers)), Couriers};
 courier(Stream, {parcel, #{receiver := Receiver, kind := Kind}}, {Sender, Writer}, Couriers) ->
     Data = #data{
@@ -59,27 +62,57 @@ courier(Stream, {parcel, #{receiver := Receiver, kind := Kind}}, {Sender, Writer
         receiver = Receiver,
         kind = Kind,
         stream = Stream,
-        courier = holt_entity_courier:new(Receiver, Stream)
+        courier = holt_entity_courier:new(Receiver, Stream, closing(Sender))
     },
     {Pid, _} = Started = spawn_opt(?MODULE, deliver, [Data], [{monitor, [{tag, ?MODULE}]}]),
     {Pid, Couriers#{Stream => Started}}.
+
+%% A test waits for the last statement about its casts.
+-spec closing(Sender :: address()) -> when_idle | at_once.
+closing({_Type, Id}) ->
+    case holt_entity_sandbox:owner(Id) of
+        none -> when_idle;
+        _Test -> at_once
+    end.
 
 %% @doc Waits for at most this time, until a cast is applied or its stream is failing.
 -spec await(stream(), Number :: pos_integer(), Ms :: non_neg_integer(), couriers()) -> ok.
 await(Stream, Number, Ms, Couriers) ->
     {Pid, _} = map_get(Stream, Couriers),
+    _ = await(Pid, Number, Ms),
+    ok.
+
+%% @doc Like {@link await/4}.  The courier's exit also ends the wait.
+-spec await(Courier :: pid(), Number :: pos_integer() | infinity, Ms :: non_neg_integer()) ->
+    ok | timeout.
+await(Pid, Number, Ms) ->
     Alias = monitor(process, Pid, [{alias, demonitor}]),
     Pid ! {?MODULE, {await, Alias, Number}},
-    receive
-        {Alias, done} -> ok;
-        {'DOWN', Alias, process, _, _} -> ok
-    after Ms -> ok
-    end,
+    Result =
+        receive
+            {Alias, done} -> ok;
+            {'DOWN', Alias, process, _, _} -> ok
+        after Ms -> timeout
+        end,
     true = demonitor(Alias, [flush]),
     receive
         {Alias, done} -> ok
-    after 0 -> ok
+    after 0 -> Result
     end.
+
+%% @doc Waits until a process of this node has no ordinary cast queued for an entity.  The queue
+%% logs those that it gives up.
+-spec await_unsaved(Sender :: pid(), Receiver :: address(), Ms :: non_neg_integer()) ->
+    ok | timeout.
+await_unsaved(Sender, Receiver, Ms) ->
+    Target = {holt_target_entity, Receiver},
+    Try = fun() ->
+        case holt_backlog:standing(Target, Sender) of
+            behind -> again;
+            _ -> ok
+        end
+    end,
+    holt_wait:until([holt_backlog:topic(Target, Sender)], Try, holt_deadline:new(Ms), timeout).
 
 %% @doc Has the senders of these streams asked whether they are closed.
 -spec audit([stream()]) -> ok.
@@ -141,7 +174,8 @@ step(Event, #data{courier = Courier} = Data) ->
 
 -spec execute(holt_entity_courier:effect(), #data{}) -> #data{}.
 execute({deliver, {Stream, _, First, Messages} = Delivery}, #data{tickets = Tickets} = Data) ->
-    ok = await_unsaved(Data),
+    %% An earlier callback may have cast without a change.
+    _ = await_unsaved(Data#data.entity, Data#data.receiver, holt_deadline:timeout_ms(infinity)),
     case request(Data#data.receiver, Data#data.kind, {stream, Delivery}) of
         {ok, {Pid, {old, Last}}} ->
             Casts = lists:enumerate(First, Messages),
@@ -155,7 +189,8 @@ execute({deliver, {Stream, _, First, Messages} = Delivery}, #data{tickets = Tick
 execute(close, #data{tickets = Tickets} = Data) ->
     None = holt_entity_compat:return_before(all, Tickets),
     step({result, close(Data)}, Data#data{tickets = None});
-execute(exit, _Data) ->
+execute(exit, #data{sender = {_, Id}}) ->
+    ok = holt_sandbox_work:forget(Id, {courier, self()}),
     exit(normal);
 execute(Effect, Data) ->
     ok = perform(Effect, Data),
@@ -170,11 +205,18 @@ perform({report, _} = Event, #data{entity = Entity}) ->
 perform({notify, Alias}, _Data) ->
     Alias ! {Alias, done},
     ok;
-perform({failing, true}, #data{sender = {Type, _}}) ->
-    holt_entity_metrics:add(Type, entity_casts_failing, 1);
-perform({failing, false}, #data{sender = {Type, _}}) ->
-    holt_entity_metrics:add(Type, entity_casts_failing, -1);
-perform({failed, Why, Figures}, #data{sender = Sender, receiver = Receiver}) ->
+perform({passed, Number}, #data{sender = Sender, stream = Stream}) ->
+    holt_entity_stuck:forget({Sender, {cast, Stream, Number}});
+perform({failed, {Number, Cast}, Why, Figures}, #data{sender = Sender} = Data) ->
+    #data{receiver = Receiver, stream = Stream} = Data,
+    #{failures := Failures, casts := Count, backoff_ms := Ms} = Figures,
+    ok = holt_entity_stuck:note({Sender, {cast, Stream, Number}}, Failures, #{
+        receiver => Receiver,
+        cast => Cast,
+        waiting => Count - 1,
+        why => Why,
+        next_attempt => os:system_time(millisecond) + Ms
+    }),
     holt_entity_log:cast_failed(Sender, Receiver, Why, Figures).
 
 %% An earlier release forgets a stream for a message to its process.  A type that runs nowhere, or
@@ -192,17 +234,3 @@ close(#data{receiver = Receiver, kind = Kind, stream = Stream}) ->
         _Gone ->
             closed
     end.
-
-%% The casts of an earlier callback that changed nothing are in the node's queue, which logs them
-%% if it gives up.
--spec await_unsaved(#data{}) -> ok.
-await_unsaved(#data{entity = Entity, receiver = Receiver}) ->
-    Target = {holt_target_entity, Receiver},
-    Try = fun() ->
-        case holt_backlog:standing(Target, Entity) of
-            behind -> again;
-            _ -> ok
-        end
-    end,
-    Never = holt_deadline:new(holt_deadline:timeout_ms(infinity)),
-    holt_wait:until([holt_backlog:topic(Target, Entity)], Try, Never, ok).

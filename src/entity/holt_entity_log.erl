@@ -16,8 +16,10 @@ event(Name, Id, Event, Measurements, Metadata) ->
 -spec notice(holt_entity_config:config(), Id :: term(), holt_entity_machine:notice()) -> ok.
 notice(#{name := Name}, Id, {passivated, Reason}) ->
     event(Name, Id, passivate, #{count => 1}, #{reason => Reason});
-notice(#{name := Name}, Id, {failed, Why}) ->
-    failed(Name, Id, Why);
+notice(#{name := Name}, Id, {after_save_failed, Why}) ->
+    after_save_failed(Name, Id, Why);
+notice(#{name := Name}, Id, {discarded, What}) ->
+    discarded(Name, Id, What);
 notice(#{name := Name}, Id, overloaded) ->
     overloaded(Name, Id);
 notice(#{name := Name, row_bytes_max := Max}, Id, casts_not_stored) ->
@@ -42,6 +44,33 @@ failed(Name, Id, Why) ->
                 meta(Name, Id, with_crash_reason(Why))
             ),
     ok.
+
+-spec after_save_failed(module(), Id :: term(), holt_entity:failure()) -> ok.
+after_save_failed(Name, Id, Why) ->
+    _ =
+        may_say(Name, Id, values) andalso
+            ?LOG_ERROR(
+                "holt: entity ~ts goes on, although its after_save/1 has failed: ~ts",
+                [subject(Name, Id), explain(Why)],
+                meta(Name, Id, with_crash_reason(Why))
+            ),
+    ok.
+
+%% This is the only record of what an operator has removed, so it has no rate limit.
+-spec discarded(module(), Id :: term(), holt_entity_machine:discarded()) -> ok.
+discarded(Name, Id, What) ->
+    ?LOG_WARNING(
+        "holt: entity ~ts discards, as discard_cast has asked, ~ts",
+        [subject(Name, Id), describe(What)],
+        meta(Name, Id, #{})
+    ).
+
+-spec describe(holt_entity_machine:discarded()) -> unicode:chardata().
+describe({cast, {Type, To}, Cast}) ->
+    Message = holt_entity_redaction:message(binary_to_term(Cast), Type),
+    ["its stored cast to ", subject(Type, To), ": ", holt_error:show(Message, 100)];
+describe(alarm) ->
+    "its alarm".
 
 -spec overloaded(module(), Id :: term()) -> ok.
 overloaded(Name, Id) ->
@@ -169,7 +198,7 @@ shared_table(Name) ->
     ).
 
 %% A test that has ended has taken its connection with it.
--spec may_say(module(), Id :: term(), messages | states) -> boolean().
+-spec may_say(module(), Id :: term(), messages | states | values) -> boolean().
 may_say(Name, Id, Topic) ->
     not holt_entity_sandbox:is_closed(Id) andalso holt_log:may_say(Name, Topic).
 
@@ -219,7 +248,8 @@ explain({backlog_too_large, Bytes, Max}) ->
 explain({crashed, version_changed}) ->
     "its module was reloaded with another version during the callback";
 explain({bad_return, Callback, Value}) ->
-    io_lib:format("~p returned the invalid value ~ts", [Callback, holt_error:show(Value, 20)]);
+    Shown = holt_error:show(Value, 20),
+    io_lib:format("~p returned the invalid value ~ts~s", [Callback, Shown, alarm_hint(Value)]);
 explain({no_callback, handle_alarm}) ->
     "it set an alarm; define handle_alarm/1";
 explain({crashed, {calling_self, _}}) ->
@@ -242,3 +272,12 @@ explain({crashed, Reason}) ->
     ["it crashed: ", holt_error:show(Reason, 30)];
 explain(Other) ->
     holt_error:show(Other, 20).
+
+-spec alarm_hint(Result :: term()) -> string().
+alarm_hint(Result) when tuple_size(Result) > 0 ->
+    case element(tuple_size(Result), Result) of
+        {alarm, _} -> "; an alarm takes whole milliseconds, {at, UnixMs}, {at, DateTime} or cancel";
+        _ -> ""
+    end;
+alarm_hint(_Result) ->
+    "".

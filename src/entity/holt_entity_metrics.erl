@@ -8,17 +8,16 @@
 -export_type([counters/0]).
 
 -type counters() :: counters:counters_ref().
--type counted() :: entity_saves | entity_refusals | entity_casts_failing | entity_alarms_overdue.
+-type counted() :: entity_saves | entity_refusals | entity_alarms_overdue.
 
 -spec new() -> counters().
 new() ->
-    counters:new(4, []).
+    counters:new(3, []).
 
 -spec index(counted()) -> pos_integer().
 index(entity_saves) -> 1;
 index(entity_refusals) -> 2;
-index(entity_casts_failing) -> 3;
-index(entity_alarms_overdue) -> 4.
+index(entity_alarms_overdue) -> 3.
 
 -spec add(module() | holt_entity_config:config(), counted(), integer()) -> ok.
 add(#{counters := Counters}, Metric, Amount) ->
@@ -52,13 +51,13 @@ metrics() ->
 samples(Name) ->
     case holt_entity_config:find(Name) of
         #{counters := Counters, store := Store} = Config ->
-            Counted = [entity_saves, entity_refusals, entity_casts_failing, entity_alarms_overdue],
+            Counted = [entity_saves, entity_refusals, entity_alarms_overdue],
             [
                 {states_discarded, none, holt_store_map_conflicts:discarded(Name)},
                 {entities_active, none, holt_entity_names:count(Config, node())},
-                {entity_store_queue, none, queued(Store)}
-                %% A courier may outlive a restart of its type, and subtract from the new counter.
-                | [{Of, none, max(0, counters:get(Counters, index(Of)))} || Of <- Counted]
+                {entity_store_queue, none, queued(Store)},
+                {entity_casts_failing, none, holt_entity_stuck:count(Name, cast)}
+                | [{Of, none, counters:get(Counters, index(Of))} || Of <- Counted]
             ];
         {invalid, _} ->
             []

@@ -6,7 +6,7 @@
 %% pid as the value.  Those are left out, since the supervisor's records describe them.
 -module(holt_entity_names).
 
--export([find/2, fold/3, count/1, count/2]).
+-export([find/2, fold/3, count/1, count/2, linked_nodes/1]).
 
 -type config() :: holt_entity_config:config().
 
@@ -49,3 +49,9 @@ count(#{name := Type}, Node) ->
         {invalid, _Stopped} -> 0;
         Count -> Count
     end.
+
+%% @doc Returns this node, and those of the type's members that it is connected to.
+-spec linked_nodes(module()) -> [node(), ...].
+linked_nodes(Type) ->
+    Nodes = [Node || Members <- [holt_nif:members(Type)], is_list(Members), {_, Node} <- Members],
+    lists:usort([node() | lists:filter(fun holt_remote:is_linked/1, Nodes)]).

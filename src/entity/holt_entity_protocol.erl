@@ -10,14 +10,18 @@
 %%
 %% Release 0.4.0 crashes on an operation that it does not know.  So a close and an audit have the
 %% form of its audit, about a receiver that no entity has.  It answers both with `closed', which
-%% means nothing, and later releases with `forgotten', `open' or `confirmed'.
+%% means nothing, and later releases with `forgotten', `open' or `confirmed'.  A repair has that
+%% form too.  The caller's Logger metadata ends the chain, as an entity that has given up long ago.
 -module(holt_entity_protocol).
 
--export([close/1, audit/1, parse/4, sent_ms/2]).
+-export([close/1, audit/1, repair/2, with_metadata/2, parse/4, sent_ms/2]).
 
 -export_type([operation/0]).
 
 -include("core/holt_entity.hrl").
+
+-define(METADATA, '$logger_metadata').
+-define(LONG_AGO_MS, -(1 bsl 32)).
 
 -type stream() :: holt_entity_outbox:stream().
 -type operation() ::
@@ -25,6 +29,7 @@
     | {casts, [term(), ...]}
     | {stream, holt_entity_streams:delivery()}
     | {audit, {close | any | holt_entity_outbox:address(), stream()}}
+    | {audit, {repair, {retry | discard, holt_entity_repair:item()}}}
     | probe
     | fire_alarm
     | wake
@@ -40,6 +45,26 @@ close(Stream) ->
 -spec audit(stream()) -> operation().
 audit(Stream) ->
     {audit, {any, Stream}}.
+
+%% @doc Returns the operation that has an entity retry or discard a stored cast or its alarm.
+-spec repair(retry | discard, holt_entity_repair:item()) -> operation().
+repair(Action, Item) ->
+    {audit, {repair, {Action, Item}}}.
+
+%% @doc Adds to a chain what the calling process's Logger metadata has of these keys.
+-spec with_metadata(Keys :: [atom()], holt_entity_context:chain()) -> holt_entity_context:chain().
+with_metadata([], Chain) ->
+    Chain;
+with_metadata(Keys, Chain) ->
+    case logger:get_process_metadata() of
+        undefined -> Chain;
+        Metadata -> Chain ++ [{{?METADATA, maps:with(Keys, Metadata)}, ?LONG_AGO_MS}]
+    end.
+
+-spec metadata(holt_entity_context:chain()) -> logger:metadata() | none.
+metadata([]) -> none;
+metadata([{{?METADATA, Metadata}, _}]) -> Metadata;
+metadata([_Entity | Chain]) -> metadata(Chain).
 
 %% @doc Unpacks the message of a `gen_server' call.  A caller that is refused as late may still be
 %% waiting after all, and then sends its request again.
@@ -63,6 +88,7 @@ parse({holt_entity, _, _, _, _, _, _, _} = Message, From, Load, Now) ->
                 ms = Ms,
                 deadline = Deadline,
                 load = Load,
+                metadata = metadata(Chain),
                 chain = [{Entity, SentMs + Left} || {Entity, Left} <- Chain]
             }}
     end;
@@ -78,6 +104,7 @@ operation({cast, Message}) -> {{casts, [Message]}, cast, background};
 operation({casts, _} = Casts) -> {Casts, cast, background};
 operation({stream, _} = Delivery) -> {Delivery, stored_cast, background};
 operation({audit, {close, Stream}}) -> {{close, Stream}, other, background};
+operation({audit, {repair, {Action, Item}}}) -> {{repair, Action, Item}, other, call};
 operation({audit, {any, Stream}}) -> {{audit, Stream, confirmed}, other, background};
 operation({audit, {_Receiver, Stream}}) -> {{audit, Stream, closed}, other, background};
 operation(wake) -> {wake, other, background};

@@ -7,7 +7,7 @@
 %% The wrapper also names this run of the VM, in which the same pids come again.
 -module(holt_entity_sandbox).
 
--export([prepare/1, scope/2, id/1, allow/2]).
+-export([prepare/1, scope/2, id/1, owner/1, owner_of_caller/1, callers/0, allow/2]).
 -export([store/2, enter/1, is_closed/1, key_prefix/1]).
 
 -define(TAG, '$holt_sandbox').
@@ -23,18 +23,39 @@ prepare(#{sandbox := IsSandbox}) ->
 %% @doc Returns what an id stands for in the calling process.
 -spec scope(holt_entity_config:config() | holt_nif:invalid(), Id :: term()) -> term().
 scope(#{sandbox := true}, Id) ->
-    {?TAG, persistent_term:get(?MODULE), term_to_binary(owner_of_caller()), Id};
+    Owner = owner_among(callers()),
+    _ = Owner =:= self() andalso put(?MODULE, hooked) =:= undefined andalso hook_into_exunit(),
+    {?TAG, persistent_term:get(?MODULE), term_to_binary(Owner), Id};
 scope(_Config, Id) ->
     Id.
 
-%% The test is the last of the callers, unless it has allowed one of them.
--spec owner_of_caller() -> pid().
-owner_of_caller() ->
-    case get('$callers') of
-        [_ | _] = Callers -> owner_among([self() | Callers]);
-        _ -> owner_among([self()])
+%% ExUnit runs these callbacks in reverse order, so the entities are gone before the test's set-up
+%% takes the connection back.  It refuses a process that is no test.
+-spec hook_into_exunit() -> ok.
+hook_into_exunit() ->
+    Owner = self(),
+    ExUnit = 'Elixir.ExUnit.Callbacks',
+    AwaitExits = fun() -> holt_sandbox_work:await_exits(Owner) end,
+    try whereis('Elixir.ExUnit.Server') =/= undefined andalso ExUnit:on_exit(AwaitExits) of
+        _ -> ok
+    catch
+        _:_ -> ok
     end.
 
+%% @doc Returns the test whose entities the calling process uses.
+-spec owner_of_caller(holt_entity_config:config()) -> pid() | none.
+owner_of_caller(Config) ->
+    owner(scope(Config, any)).
+
+%% @doc Returns the calling process, and those that it works for.
+-spec callers() -> [pid(), ...].
+callers() ->
+    case get('$callers') of
+        [_ | _] = Callers -> [self() | Callers];
+        _ -> [self()]
+    end.
+
+%% The test is the last of the callers, unless it has allowed one of them.
 -spec owner_among([pid(), ...]) -> pid().
 owner_among([Pid | Callers]) ->
     Owner = holt_node_facts:get({?MODULE, Pid}),
@@ -69,6 +90,7 @@ forget_after_exit(Owner, Pid) ->
 store(Id, Store) ->
     holt_entity_store:with_owner(owner(Id), Store).
 
+%% @doc Returns the test that an id belongs to.
 -spec owner(Id :: term()) -> pid() | none.
 owner({?TAG, _Run, Owner, _Id}) -> binary_to_term(Owner);
 owner(_Id) -> none.
@@ -83,7 +105,7 @@ enter(Id) ->
         Owner ->
             _ = put('$callers', [Owner]),
             _ = monitor(process, Owner, [{tag, ?MODULE}]),
-            ok
+            holt_sandbox_work:note(Id, {entity, self()})
     end.
 
 %% @doc Returns whether an id belongs to a test that has ended.

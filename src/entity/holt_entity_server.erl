@@ -4,27 +4,26 @@
 %% and carries out the effects.
 %%
 %% Requests and plain messages stay in the mailbox until their turn, as in any gen_server, so a
-%% handler can still take one out.
+%% handler can still take one out.  {@link holt_entity_loop} receives them.
 -module(holt_entity_server).
-
--behaviour(gen_server).
 
 -compile([inline, {inline_size, 40}]).
 
 -export([make_way/1, part/2]).
 %% For holt_entity_activation, also that of earlier releases
 -export([activate/4, start/2, start_link/2]).
--export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2, format_status/1]).
+%% For holt_entity_loop
+-export([serve/2, next/1, terminate/2, config/1, value/1, restore/1, replace/2]).
+
+-export_type([server/0]).
 
 -include("core/holt_entity.hrl").
 -include("../store/core/holt_writer.hrl").
 
--dialyzer({no_improper_lists, handle_info/2}).
+-dialyzer({no_improper_lists, take/2}).
 
 %% A survey reads every message, so the next one follows after this multiple of its duration.
 -define(SURVEY_SPACING, 10).
-%% An entity that has had no message for so long gives back the unused part of its heap.
--define(HIBERNATE_MS, 2000).
 
 -record(data, {
     config :: holt_entity_config:config(),
@@ -45,12 +44,14 @@
     survey_at :: integer(),
     %% When the load or the restore began, in native units.
     began = none :: integer() | none,
+    %% The Logger keys of the call that is being handled, and the process's own values for them.
+    carried = none :: {Keys :: [atom()], Own :: logger:metadata()} | none,
     %% What to do when the machine has nothing left.
     then = wait :: wait | hibernate | {exit, Reason :: term()}
 }).
 
 -type event() :: holt_entity_machine:event().
--type result() :: {noreply, #data{}} | {noreply, #data{}, hibernate} | {stop, term(), #data{}}.
+-opaque server() :: #data{}.
 
 %% @doc Passivates an entity that belongs on another node, unless a caller waits for its reply.
 -spec make_way(pid()) -> ok.
@@ -74,8 +75,8 @@ activate(Name, Id, Check, Caller) ->
     case enter(holt_entity_config:find(Name), Id, Check, node(Caller)) of
         {entered, Holder} ->
             Caller ! {Caller, {ok, Holder}},
-            {ok, Data} = init({Name, Id}),
-            gen_server:enter_loop(?MODULE, [{hibernate_after, ?HIBERNATE_MS}], Data);
+            [Host | _] = get('$ancestors'),
+            holt_entity_loop:enter(Host, init(Name, Id));
         {taken, Holder} ->
             refuse(Caller, {ok, Holder});
         Refusal ->
@@ -105,9 +106,8 @@ start(Name, Id) ->
 start_link(_Name, _Id) ->
     ignore.
 
-%% @private
--spec init({module(), term()}) -> {ok, #data{}}.
-init({Name, Id}) ->
+-spec init(module(), Id :: term()) -> #data{}.
+init(Name, Id) ->
     ok = holt_entity_context:assume(Name, Id),
     #{store := Shared} = Config = holt_entity_config:current(Name),
     Store = holt_entity_sandbox:store(Id, Shared),
@@ -133,66 +133,66 @@ init({Name, Id}) ->
         key = holt_entity_key:encode(Id),
         survey_at = Ms
     },
-    {ok, execute(Effects, Data)}.
+    execute(Effects, Data).
 
-%% @private
--spec handle_call(term(), gen_server:from(), #data{}) -> result().
-handle_call(Message, From, Data) ->
-    serve({'$gen_call', From, Message}, Data).
+%%--------------------------------------------------------------------
+%% For the loop
 
-%% @private
--spec handle_cast(term(), #data{}) -> result().
-handle_cast(Message, Data) ->
-    serve({'$gen_cast', Message}, Data).
+%% @doc Returns what the process is to do after a message.
+-spec next(server()) -> wait | {hibernate, server()} | {exit, Reason :: term()}.
+next(#data{then = hibernate} = Data) -> {hibernate, Data#data{then = wait}};
+next(#data{then = Then}) -> Then.
 
-%% @private
--spec handle_info(term(), #data{}) -> result().
-handle_info({[[alias | Alias] | Tag], Reply}, #data{alias = Alias} = Data) ->
-    serve({?MODULE, {reply, Tag, Reply}}, Data);
-handle_info(Message, Data) ->
-    serve(Message, Data).
-
-%% @private
--spec terminate(term(), #data{}) -> ok.
+%% @doc Stops the machine, unless it has stopped, and exits.
+-spec terminate(Reason :: term(), server()) -> no_return().
 terminate(Reason, #data{id = Id} = Data) ->
     Closed = [{?MODULE, store_closed} || holt_entity_sandbox:is_closed(Id)],
-    Stop = fun(Message, Before) -> element(3, {stop, _, _} = serve(Message, Before)) end,
-    _ = lists:foldl(Stop, Data, Closed ++ [{?MODULE, {terminate, Reason}}]),
-    holt_entity_store:release(map_get(store, Data#data.config)).
+    _ = lists:foldl(fun serve/2, Data, Closed ++ [{?MODULE, {terminate, Reason}}]),
+    ok = holt_entity_store:release(map_get(store, Data#data.config)),
+    ok = holt_sandbox_work:forget(Id, {entity, self()}),
+    exit(Reason).
 
-%% @private
-%% Shows the state as a gen_server of the entity's module would.
--spec format_status(gen_server:format_status()) -> gen_server:format_status().
-format_status(#{state := #data{config = #{name := Module}, machine = Machine}} = Status) ->
-    IsDefined = holt_entity_callback:is_defined(Module, format_status, 1),
-    case {holt_entity_machine:value(Machine), IsDefined} of
-        {{ok, Value}, true} -> Module:format_status(Status#{state := Value});
-        {{ok, Value}, false} -> Status#{state := Value};
-        {error, _} -> Status#{state := not_loaded}
+-spec config(server()) -> holt_entity_config:config().
+config(#data{config = Config}) ->
+    Config.
+
+-spec value(server()) -> {ok, term()} | error.
+value(#data{machine = Machine}) ->
+    holt_entity_machine:value(Machine).
+
+%% @doc Gives the entity its value, unless it has one or fails to get one.
+-spec restore(server()) -> server().
+restore(Data) ->
+    case value(Data) of
+        {ok, _} -> Data;
+        error -> serve({?MODULE, {request, #request{operation = restore, class = call}}}, Data)
     end.
+
+%% @doc Takes a value as if a callback had returned it.
+-spec replace(Value :: term(), server()) -> server().
+replace(Value, Data) ->
+    serve({?MODULE, {request, #request{operation = {replace, Value}, class = call}}}, Data).
 
 %%--------------------------------------------------------------------
 %% Messages
 
-%% After a bug in holt, `terminate/2' would get the machine from before this message, and could
-%% write that row over a later one.
--spec serve(Message :: term(), #data{}) -> result().
+%% @doc Handles a message, and whatever the machine then waits for.  After a bug in holt the process
+%% must not go on with the machine from before, which could write its row over a later one.
+-spec serve(Message :: term(), server()) -> server().
 serve(Message, #data{config = #{name := Name}, id = Id} = Data) ->
     try
         settle(take(Message, Data))
     catch
         _:Reason:Stack ->
-            ok = holt_entity_log:failed(Name, Id, {crashed, {Reason, Stack}}),
+            ok = holt_entity_log:failed(Name, Id, redacted({crashed, {Reason, Stack}}, Data)),
             kill()
     end.
 
--spec settle(#data{}) -> result().
-settle(#data{machine = Machine, then = Then} = Data) ->
-    case {holt_entity_machine:awaits(Machine), Then} of
-        {nothing, wait} -> {noreply, Data};
-        {nothing, hibernate} -> {noreply, Data#data{then = wait}, hibernate};
-        {exit, {exit, Reason}} -> {stop, Reason, Data};
-        {What, _} -> settle(take(await(What), Data))
+-spec settle(#data{}) -> #data{}.
+settle(#data{machine = Machine} = Data) ->
+    case holt_entity_machine:awaits(Machine) of
+        Done when Done =:= nothing; Done =:= exit -> carry(none, Data);
+        What -> settle(take(await(What), Data))
     end.
 
 %% A request to stop ends the wait for room, and then takes its turn behind the earlier messages.
@@ -225,8 +225,7 @@ await(What) ->
 
 -spec take(Message :: term(), #data{}) -> #data{}.
 take({'$gen_call', From, Message}, Before) ->
-    #now{ms = Ms} = Now = read_clocks(),
-    #data{load = Load} = Data = observe(Now, Before),
+    {#now{ms = Ms} = Now, #data{load = Load} = Data} = observe(read_clocks(), Before),
     case holt_entity_protocol:parse(Message, From, Load, Ms) of
         {ok, Request} ->
             step({request, Request}, Now, Data);
@@ -238,6 +237,8 @@ take({'$gen_cast', {holt_entity, received, Ticket}}, Data) ->
     step({received, Ticket}, Data);
 take({'$gen_cast', Message}, Data) ->
     begin_work({request, #request{operation = {casts, [Message]}}}, Data);
+take({[[alias | Alias] | Tag], Reply}, #data{alias = Alias} = Data) ->
+    step({reply, Tag, Reply}, Data);
 take({holt_writer, Number, Result, Unsent}, Data) ->
     ok = acknowledged(Result, Unsent, Data),
     step({stored, Number, Result}, Data);
@@ -270,21 +271,25 @@ take(Message, #data{config = #{name := Module}} = Data) ->
     end.
 
 -spec begin_work(event(), #data{}) -> #data{}.
-begin_work(Event, Data) ->
-    Now = read_clocks(),
-    step(Event, Now, observe(Now, Data)).
+begin_work(Event, Before) ->
+    {Now, Data} = observe(read_clocks(), Before),
+    step(Event, Now, Data).
 
-%% Gives the machine what has changed around it, at most once in a millisecond.
--spec observe(#now{}, #data{}) -> #data{}.
-observe(#now{ms = Ms}, #data{observed_ms = Ms} = Data) ->
-    Data;
+%% Gives the machine what has changed around it, at most once in a millisecond.  Returns the time
+%% after that, since it may have run `after_save/1'.
+-spec observe(#now{}, #data{}) -> {#now{}, #data{}}.
+observe(#now{ms = Ms} = Now, #data{observed_ms = Ms} = Data) ->
+    {Now, Data};
 observe(Now, #data{config = #{name := Name}, members_changed_ms = Known} = Before) ->
     Load = holt_entity_store:load((Before#data.profile)#profile.store),
     Data = Before#data{observed_ms = Now#now.ms, load = Load},
-    case holt_news:changed_ms(Name) of
-        Ms when Ms =:= Known; Ms =:= none -> survey(Now, Data);
-        Ms -> survey(Now, step({members_changed, Ms}, Now, Data#data{members_changed_ms = Ms}))
-    end.
+    Informed =
+        case holt_news:changed_ms(Name) of
+            Ms when Ms =:= Known; Ms =:= none -> Data;
+            Ms -> step({members_changed, Ms}, Now, Data#data{members_changed_ms = Ms})
+        end,
+    Surveyed = survey(Now, Informed),
+    {read_clocks(), Surveyed}.
 
 -spec survey(#now{}, #data{}) -> #data{}.
 survey(#now{ms = Ms}, #data{survey_at = At} = Data) when Ms < At ->
@@ -292,17 +297,18 @@ survey(#now{ms = Ms}, #data{survey_at = At} = Data) when Ms < At ->
 survey(#now{ms = Ms} = Now, #data{machine = Machine} = Data) ->
     case holt_entity_machine:awaits(Machine) of
         nothing ->
-            Step = fun(Event, Next) -> step(Event, Now, Next) end,
             Began = erlang:monotonic_time(microsecond),
-            Surveyed = lists:foldl(Step, Data, holt_entity_mailbox:survey(Ms)),
+            {Events, Stored} = holt_entity_mailbox:survey(Ms),
+            Taken = lists:foldl(fun(Event, Next) -> step(Event, Now, Next) end, Data, Events),
             Pause = ?SURVEY_SPACING * (erlang:monotonic_time(microsecond) - Began) div 1000,
+            Surveyed = lists:foldl(fun step/2, Taken, Stored),
             Surveyed#data{survey_at = Ms + max(1, Pause)};
         _Waiting ->
             Data
     end.
 
 %% Without the writer nobody knows which calls are stored.  An exit that is not a shutdown tells
-%% their callers so, and a kill skips `terminate/2', which would wait for it.
+%% their callers so.
 -spec kill() -> no_return().
 kill() ->
     true = exit(self(), kill),
@@ -329,7 +335,9 @@ execute([], Data) ->
     Data;
 execute([{run, #run{callback = restore}}] = Effects, #data{began = none} = Data) ->
     execute(Effects, Data#data{began = erlang:monotonic_time()});
-execute([{run, Run}], #data{config = Config, id = Id, alias = Alias, couriers = Couriers} = Data) ->
+execute([{run, Run}], Before) ->
+    #data{config = Config, id = Id, alias = Alias, couriers = Couriers} =
+        Data = carry(Run#run.metadata, Before),
     step({returned, holt_entity_callback:run(Run, Config, Id, Alias, Couriers)}, Data);
 execute([{flush, Job}], #data{writer = Writer, profile = Profile, key = Key} = Data) ->
     case holt_writer:flush(Writer, Profile, Key, Job) of
@@ -397,8 +405,42 @@ perform({emit, {activated, IsStored}}, #data{config = #{name := Name}, id = Id, 
     holt_entity_log:event(Name, Id, activate, Measurements, #{stored => IsStored});
 perform({emit, {alarm_failed, Due, Why}}, #data{config = Config, id = Id}) ->
     holt_alarm_table:alarm_failed(Config, Id, Due, Why);
+perform({emit, alarm_ended}, #data{config = #{name := Name}, id = Id}) ->
+    holt_entity_stuck:forget({{Name, Id}, alarm});
+perform({emit, {failed, Why}}, #data{config = #{name := Name}, id = Id} = Data) ->
+    holt_entity_log:failed(Name, Id, redacted(Why, Data));
+perform({emit, {passivated, {shutdown, Why}}}, #data{config = Config, id = Id} = Data) ->
+    holt_entity_log:notice(Config, Id, {passivated, {shutdown, redacted(Why, Data)}});
 perform({emit, Notice}, #data{config = Config, id = Id}) ->
     holt_entity_log:notice(Config, Id, Notice).
+
+%% For the reasons of a stop and of a linked process.  Those of a crash are redacted already.
+-spec redacted(Why :: term(), #data{}) -> term().
+redacted(Why, #data{config = #{name := Module}} = Data) ->
+    case value(Data) of
+        {ok, Value} -> holt_entity_redaction:failure(Why, Module, #{state => Value});
+        error -> holt_entity_redaction:failure(Why, Module, {stored, none})
+    end.
+
+%% A caller's Logger metadata lasts until the next callback, so the log of a crash has it too.
+-spec carry(logger:metadata() | none, #data{}) -> #data{}.
+carry(none, #data{carried = none} = Data) ->
+    Data;
+carry(Metadata, #data{carried = none} = Data) ->
+    Keys = maps:keys(Metadata),
+    Own = process_metadata(),
+    ok = logger:set_process_metadata(maps:merge(Own, Metadata)),
+    Data#data{carried = {Keys, maps:with(Keys, Own)}};
+carry(Metadata, #data{carried = {Keys, Own}} = Data) ->
+    ok = logger:set_process_metadata(maps:merge(maps:without(Keys, process_metadata()), Own)),
+    carry(Metadata, Data#data{carried = none}).
+
+-spec process_metadata() -> logger:metadata().
+process_metadata() ->
+    case logger:get_process_metadata() of
+        undefined -> #{};
+        Metadata -> Metadata
+    end.
 
 -spec address([holt_entity_effects:release()], #data{}) -> {[holt_writer_copy:waiter()], #data{}}.
 address([], Data) ->

@@ -22,6 +22,7 @@ init(#{store := Store, names := Names} = Config) ->
     ok = holt_fenced:add(map_get(supervisor, Config)),
     ok = holt_entity_lru:new(Config),
     ok = holt_alarm_table:new(Config),
+    ok = holt_entity_stuck:clear(map_get(name, Config)),
     ok = holt_entity_gate:new_table(Config),
     Host = #{id => host, start => {holt_entity_host, start_link, [Config]}, shutdown => infinity},
     Drain = #{id => drain, start => {holt_entity_drain, start_link, [Config]}, shutdown => 30000},

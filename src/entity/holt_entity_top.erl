@@ -14,8 +14,7 @@
 %% @doc Asks every member.  One that does not answer, or runs release 0.3.0, is left out.
 -spec top(module(), Count :: pos_integer()) -> [holt_entity:busy()].
 top(Type, Count) ->
-    Nodes = [Node || Members <- [holt_nif:members(Type)], is_list(Members), {_, Node} <- Members],
-    Linked = lists:usort([node() | lists:filter(fun holt_remote:is_linked/1, Nodes)]),
+    Linked = holt_entity_names:linked_nodes(Type),
     Answers = erpc:multicall(Linked, ?MODULE, local, [Type, Count], ?ASK_MS),
     busiest(lists:append([Entities || {ok, Entities} <- Answers]), Count).
 

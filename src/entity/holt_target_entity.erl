@@ -17,7 +17,13 @@
 -export_type([options/0]).
 
 -type address() :: {Type :: module(), Id :: term()}.
--type options() :: #{timeout := non_neg_integer(), retry := boolean(), confirm := boolean()}.
+-type options() :: #{
+    timeout := non_neg_integer(),
+    retry := boolean(),
+    confirm := boolean(),
+    %% The keys of the caller's Logger metadata that the handler gets.
+    metadata => [atom()]
+}.
 
 -define(ARE_CASTS(Kind), (Kind =:= casts orelse Kind =:= stream)).
 %% The operations of deliver/3.
@@ -31,6 +37,7 @@
     ticket :: holt_entity_row:ticket() | none,
     confirm = false :: boolean(),
     chain = [] :: holt_entity_context:chain(),
+    metadata = [] :: [atom()],
     %% The process that makes the call for a C program.
     proxy = none :: pid() | none,
     %% False once an entity has taken the deadline for passed, although the caller still waited.
@@ -62,7 +69,8 @@ request(Type, Id, Operation, Options) ->
 %% @doc Delivers a request on behalf of another process.
 -spec request(module(), term(), holt_entity_protocol:operation(), options(), Sender :: pid()) ->
     holt_target:result().
-request(Type, Id, Operation, #{timeout := Ms, retry := IsRetried, confirm := Confirm}, Sender) ->
+request(Type, Id, Operation, Options, Sender) ->
+    #{timeout := Ms, retry := IsRetried, confirm := Confirm} = Options,
     Entity = {Type, Id},
     Caller = holt_entity_context:current(),
     case chain(Caller, Entity, Ms) of
@@ -72,6 +80,7 @@ request(Type, Id, Operation, #{timeout := Ms, retry := IsRetried, confirm := Con
                 ticket = ticket(IsRetried, Ms),
                 confirm = Confirm,
                 chain = Chain,
+                metadata = maps:get(metadata, Options, []),
                 proxy = proxy(Sender)
             },
             holt_call:run({?MODULE, Entity}, Request, after_casts(Caller, Entity, Ms), Sender);
@@ -259,7 +268,8 @@ message(Pid, _Entity, Request, Deadline, Ms) ->
 -spec envelope(pid(), #request{}, holt_deadline:deadline(), non_neg_integer()) -> tuple().
 envelope(Pid, Request, Deadline, Ms) ->
     #request{operation = Operation, ticket = Ticket, confirm = Confirm} = Request,
-    #request{chain = Chain, proxy = Proxy} = Request,
+    #request{chain = Callers, metadata = Keys, proxy = Proxy} = Request,
+    Chain = holt_entity_protocol:with_metadata(Keys, Callers),
     Untimed = {holt_entity, Operation, Ticket, Confirm, Ms, none, Chain, Proxy},
     case holt_peer_clock:convert(node(Pid), Deadline) of
         none when ?IS_NEW(Operation), Request#request.current =/= Pid ->

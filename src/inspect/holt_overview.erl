@@ -237,8 +237,10 @@ label(Name, Id) ->
 questions(#{members := Members} = Instance) ->
     Connected = nodes([this, visible]),
     [
-        {Node, question(Member, Instance)}
-     || #{member := {_, Node} = Member} <- Members, lists:member(Node, Connected)
+        {Node, Question}
+     || #{member := {_, Node} = Member} <- Members,
+        lists:member(Node, Connected),
+        Question <- [question(Member, Instance) | about_entities(Instance)]
     ];
 questions(_Unreadable) ->
     [].
@@ -250,3 +252,7 @@ question({Name, _} = Member, #{down := Down}) ->
     {children, Name, [Id || #{id := Id, member := Owner} <- Down, Owner =:= Member]};
 question(_Member, _Instance) ->
     none.
+
+-spec about_entities(instance()) -> [holt_overview_probe:question()].
+about_entities(#{kind := entity, title := Type}) -> [{stuck, Type}];
+about_entities(_Instance) -> [].

@@ -12,11 +12,13 @@
 %% A keeper does not answer while a start function runs.
 -define(KEEPER_MS, 500).
 
--type question() :: {children, Sup :: atom(), Ids :: [term()]} | {lease, Id :: term()} | none.
+-type question() ::
+    {children, Sup :: atom(), Ids :: [term()]} | {lease, Id :: term()} | {stuck, module()} | none.
 -type answer() :: #{
     {child, Sup :: atom(), Id :: term()} => holt_keeper:info() | busy,
     %% The number of start functions that are running.
     {starting, Sup :: atom()} => non_neg_integer(),
+    {stuck, module(), cast | alarm} => non_neg_integer(),
     %% Present on the node that holds the lease.
     {lease, Id :: term()} => held
 }.
@@ -48,5 +50,7 @@ fact({children, Sup, _Ids}) ->
 fact({lease, Id}) ->
     Config = holt_singleton_sup:find(Id),
     [{{lease, Id}, held} || Config =/= none, holt_singleton_lease:token(Config) =/= error];
+fact({stuck, Type}) ->
+    [{{stuck, Type, Kind}, holt_entity_stuck:count(Type, Kind)} || Kind <- [cast, alarm]];
 fact(_Other) ->
     [].

@@ -33,7 +33,7 @@ instance(#{members := Members} = Instance, Answers) ->
      || #{member := Member} = Info <- Members
     ],
     Heading = [title(Instance), ": ", lists:join(", ", summary(Instance)), $\n],
-    [Heading, table([Head | Rows]), down(Instance, Answers)].
+    [Heading, table([Head | Rows]), down(Instance, Answers), stuck(Instance, Answers)].
 
 %%--------------------------------------------------------------------
 %% The heading
@@ -155,6 +155,19 @@ down(#{down := [_ | _] = Down} = Instance, Answers) ->
     Rest = [io_lib:format("  ... and ~b more~n", [More]) || More > 0],
     [$\n, table([["down", "member", "why"] | Rows]), Rest];
 down(_Instance, _Answers) ->
+    [].
+
+-spec stuck(instance(), answers()) -> text().
+stuck(#{kind := entity, title := Type}, Answers) ->
+    Total = fun(Kind) ->
+        Counts = [fact({stuck, Type, Kind}, Node, Answers) || Node <- maps:keys(Answers)],
+        lists:sum(lists:filter(fun erlang:is_integer/1, Counts))
+    end,
+    case [Total(cast), Total(alarm)] of
+        [0, 0] -> [];
+        Totals -> io_lib:format("  stuck: stored casts ~b, alarms ~b~n", Totals)
+    end;
+stuck(_Instance, _Answers) ->
     [].
 
 -spec why(holt_overview:down(), answers()) -> text().

@@ -31,6 +31,8 @@ init(Sources) ->
     ok = holt_gate:new_tables(),
     ok = holt_causal:new_table(),
     ok = holt_marks:new_table(),
+    ok = holt_entity_stuck:new_table(),
+    ok = holt_sandbox_work:new_table(),
     ok = holt_heartbeat:new_table(),
     Heartbeat = #{id => holt_heartbeat, start => {holt_heartbeat, start_link, []}},
     Janitor = #{id => holt_janitor, start => {holt_janitor, start_link, [holt_instance]}},

@@ -71,8 +71,12 @@ defmodule Holt.EntitySandboxTest do
     def handle_call(:items, _from, cart), do: {:reply, cart.items, cart}
     def handle_call(:remind, _from, cart), do: {:reply, :ok, cart, {:alarm, :timer.hours(1)}}
     def handle_call({:run, fun}, _from, cart), do: {:reply, fun.(), add(cart, :ran)}
+    def handle_call({:then, fun}, _from, cart), do: {:reply, :ok, cart, {:continue, fun}}
+
+    def handle_continue(fun, cart), do: handle_cast({:run, fun}, cart)
 
     def handle_cast({:add, item}, cart), do: {:noreply, add(cart, item)}
+    def handle_cast({:run, fun}, cart), do: fun.() && {:noreply, add(cart, :ran)}
     def handle_alarm(cart), do: {:noreply, add(cart, :reminder)}
 
     defp add(cart, item), do: %{cart | items: [item | cart.items]}
@@ -124,7 +128,6 @@ defmodule Holt.EntitySandboxTest do
     test =
       as_test(fn ->
         :ok = Cart.call(1, {:run, fn -> Cart.cast(2, {:add, :tea}) end})
-        eventually(fn -> Cart.call(2, :items) == [:tea] end)
         [Cart.whereis(1), Cart.whereis(2)]
       end)
 
@@ -134,6 +137,58 @@ defmodule Holt.EntitySandboxTest do
     end
 
     assert :ets.lookup(Repo, :refused) == []
+  end
+
+  test "a call returns after the casts that it has caused" do
+    Repo.checkout()
+    slow_query = fn -> Repo.query("SELECT 1 FROM pg_sleep(0.02)", []) end
+    relay = fn -> slow_query.() && Cart.cast(3, {:add, :tea}) end
+
+    for {way, count} <- [run: 1, then: 2] do
+      :ok = Cart.call(1, {way, fn -> slow_query.() && Cart.cast(2, {:run, relay}) end})
+      assert Cart.peek(3) == {:ok, %{id: 3, items: List.duplicate(:tea, count)}}
+    end
+  end
+
+  @tag :capture_log
+  test "a call does not wait for a cast that has failed, but await_casts does" do
+    Repo.checkout()
+    gate = :atomics.new(1, [])
+    guarded = fn -> 1 = :atomics.get(gate, 1) end
+    :ok = Cart.call(1, {:run, fn -> Cart.cast(2, {:run, guarded}) end})
+    assert [%{sender: {Cart, 1}, receiver: {Cart, 2}, ref: ref}] = Cart.stuck()
+    assert result(as_test(fn -> {Cart.stuck(), Cart.await_casts(0)} end)) == {[], :ok}
+    assert Cart.await_casts(20) == {:error, :timeout}
+    :atomics.put(gate, 1, 1)
+    Cart.retry_cast(ref)
+    assert {Cart.await_casts(30_000), Cart.peek(2)} == {:ok, {:ok, %{id: 2, items: [:ran]}}}
+  end
+
+  test "a call waits for a slow cast only so long, and await_casts covers ordinary casts" do
+    Repo.checkout()
+    test = self()
+    slow = fn -> send(test, {:running, self()}) && receive(do: (:go -> :ok)) end
+    :ok = Cart.call(1, {:run, fn -> Cart.cast(2, {:run, slow}) end})
+    :ok = Cart.cast(2, {:run, fn -> Cart.cast(3, {:add, :tea}) end})
+    assert_receive {:running, pid}, 30_000
+    send(pid, :go)
+    assert Cart.await_casts(30_000) == :ok
+    assert Cart.peek(3) == {:ok, %{id: 3, items: [:tea]}}
+  end
+
+  # The callbacks of on_exit run in reverse order, and Phoenix returns the connection in one.
+  @tag store: Holt.Store.Map
+  test "a test's entities exit before its earlier on_exit callbacks run" do
+    test = self()
+    {:ok, agent} = Agent.start(fn -> nil end)
+    stop_supervised!(Cart)
+    {:ok, type} = Cart.start_link(sandbox: true, settle_ms: 1)
+    Process.unlink(type)
+    on_exit(fn -> Supervisor.stop(type) && Agent.stop(agent) end)
+    on_exit(fn -> refute Process.alive?(Agent.get(agent, & &1)) end)
+    Cart.cast(1, {:run, fn -> send(test, {:running, self()}) && Process.sleep(200) end})
+    assert_receive {:running, pid}, 30_000
+    Agent.update(agent, fn _ -> pid end)
   end
 
   test "a handler's queries run in the test's transaction" do
@@ -194,7 +249,4 @@ defmodule Holt.EntitySandboxTest do
     assert {:shutdown, result} = reason
     result
   end
-
-  defp eventually(condition),
-    do: :holt_test.wait_until(condition, System.monotonic_time(:millisecond) + 30_000)
 end

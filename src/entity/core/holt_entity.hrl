@@ -29,6 +29,7 @@
     %% When the caller gives up, if its node has said so.
     deadline = none :: integer() | none,
     chain = [] :: holt_entity_context:chain(),
+    metadata = none :: logger:metadata() | none,
     %% The writer's queues when the request arrived.
     load = #{} :: holt_writer_lanes:load(),
     %% It has waited for a load or a save, and the writer's queues no longer refuse it.
@@ -40,8 +41,10 @@
     batch = none :: #batch{} | none
 }).
 
+-define(STORES_NOTHING(Callback), (Callback =:= terminate orelse Callback =:= after_save)).
+
 %% A callback that the entity's process is to run.  `restore' makes a value from a row, and `fill'
-%% runs `init/1' only for its result.
+%% runs `init/1' only for its result.  `replace' returns its argument.
 -record(run, {
     callback :: atom(),
     %% Those before the `From' of a call and the value.
@@ -53,6 +56,8 @@
     caller = none :: {pid(), Tag :: integer()} | none,
     %% The entities that wait for this callback, each with its deadline.
     chain = [] :: holt_entity_context:chain(),
+    %% What the caller's Logger metadata has of the type's keys.
+    metadata = none :: logger:metadata() | none,
     outbox :: holt_entity_outbox:outbox(),
     has_deferred = false :: boolean()
 }).

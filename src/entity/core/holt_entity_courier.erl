@@ -7,9 +7,9 @@
 %% has exited delivers what it can, and leaves the rest to the entity's successor.
 -module(holt_entity_courier).
 
--export([new/2, step/3, wait_ms/2]).
+-export([new/3, step/3, wait_ms/2]).
 
--export_type([courier/0, event/0, effect/0, report/0, condition/0]).
+-export_type([courier/0, order/0, event/0, effect/0, report/0, condition/0]).
 
 %% A batch grows while its receiver takes all of it, and shrinks otherwise.
 -define(BATCH_BYTES_MIN, (16 bsl 10)).
@@ -24,30 +24,33 @@
 -type condition() :: moving | resting | paused | failing.
 -type report() ::
     {holt_entity_outbox:address(), holt_entity_outbox:stream(), Applied :: integer(), condition()}.
+%% What the entity sends.  `skip': it has discarded this cast.  `retry' ends a pause.
+-type order() :: {parcel, holt_entity_outbox:parcel()} | close | {skip, pos_integer()} | retry.
 -type event() ::
-    {parcel, holt_entity_outbox:parcel()}
-    | close
+    order()
     | confirmed
     | unconfirmed
-    | {await, Waiter :: term(), Number :: pos_integer()}
+    | {await, Waiter :: term(), Number :: pos_integer() | infinity}
     | {result, holt_entity_streams:reply() | closed | {error, Why :: term()}}
     | sender_exited
     | timeout.
-%% The process answers `deliver' and `close' with a `result'.
+%% The process answers `deliver' and `close' with a `result'.  `passed': the casts up to this one
+%% are applied or discarded.
 -type effect() ::
     {deliver, holt_entity_streams:delivery()}
     | close
     | confirm
     | {report, report()}
     | {notify, Waiter :: term()}
-    | {failing, boolean()}
-    | {failed, Why :: term(), Figures :: map()}
+    | {passed, Number :: pos_integer()}
+    | {failed, cast(), Why :: term(), Figures :: map()}
     | exit.
 -type cast() :: {Number :: pos_integer(), binary()}.
 
 -record(courier, {
     receiver :: holt_entity_outbox:address(),
     stream :: holt_entity_outbox:stream(),
+    idle_ms :: non_neg_integer(),
     %% `resting': the entity knows that the queue is empty.
     mode = resting :: resting | ready | delivering | confirming | paused | closing,
     %% When a courier that is ready but has no casts comes to rest, or when a pause ends.
@@ -61,16 +64,20 @@
     failures = 0 :: non_neg_integer(),
     is_failing = false :: boolean(),
     has_sender = true :: boolean(),
-    %% The entity waits for this cast.
-    awaited = none :: {Waiter :: term(), Number :: pos_integer()} | none
+    %% Each waits until its cast is applied, or the stream is failing.
+    awaited = [] :: [{Waiter :: term(), Number :: pos_integer() | infinity}]
 }).
 
 -opaque courier() :: #courier{}.
 -type step() :: {courier(), [effect()]}.
 
--spec new(holt_entity_outbox:address(), holt_entity_outbox:stream()) -> courier().
-new(Receiver, Stream) ->
-    #courier{receiver = Receiver, stream = Stream}.
+%% @doc Returns a courier.  `at_once' closes its stream without waiting for further casts.
+-spec new(holt_entity_outbox:address(), holt_entity_outbox:stream(), when_idle | at_once) ->
+    courier().
+new(Receiver, Stream, when_idle) ->
+    #courier{receiver = Receiver, stream = Stream, idle_ms = ?IDLE_MS};
+new(Receiver, Stream, at_once) ->
+    #courier{receiver = Receiver, stream = Stream, idle_ms = 0}.
 
 %% @doc Returns the time without another event after which `timeout' is due.  Parcels that have
 %% arrived together thus leave together.
@@ -89,14 +96,11 @@ wait_ms(Now, #courier{mode = Mode, casts = Casts, until_ms = Until}) ->
 -spec step(event(), NowMs :: integer(), courier()) -> step().
 step(Event, Now, Before) ->
     {Courier, Effects} = event(Event, Now, Before),
-    case Courier of
-        #courier{awaited = {Waiter, Number}, applied = Applied, is_failing = IsFailing} when
-            Applied >= Number; IsFailing
-        ->
-            {Courier#courier{awaited = none}, [{notify, Waiter} | Effects]};
-        _ ->
-            {Courier, Effects}
-    end.
+    #courier{awaited = Awaited, applied = Applied, is_failing = IsFailing} = Courier,
+    IsOver = fun({_Waiter, Number}) -> Applied >= Number orelse IsFailing end,
+    {Over, Waiting} = lists:partition(IsOver, Awaited),
+    %% A waiter is to find the failure listed.  An exit ends the effects, and every wait.
+    {Courier#courier{awaited = Waiting}, Effects ++ [{notify, Waiter} || {Waiter, _} <- Over]}.
 
 -spec event(event(), NowMs :: integer(), courier()) -> step().
 event({parcel, #{first := First, casts := New}}, _Now, #courier{casts = Casts} = Courier) ->
@@ -106,13 +110,20 @@ event({parcel, #{first := First, casts := New}}, _Now, #courier{casts = Casts} =
         resting -> {Longer#courier{mode = ready}, []};
         _ -> {Longer, []}
     end;
-event({await, Waiter, Number}, _Now, Courier) ->
-    {Courier#courier{awaited = {Waiter, Number}}, []};
+event({await, Waiter, Number}, _Now, #courier{awaited = Awaited} = Courier) ->
+    {Courier#courier{awaited = [{Waiter, Number} | Awaited]}, []};
+event(retry, Now, #courier{mode = paused} = Courier) ->
+    {Courier#courier{until_ms = Now}, []};
+event(retry, _Now, Courier) ->
+    {Courier, []};
+event({skip, Number}, Now, Courier) ->
+    {Shorter, Effects} = applied(Number, Courier),
+    {Next, []} = event(retry, Now, Shorter),
+    {Next, Effects};
 event(sender_exited, _Now, Courier) ->
     {Courier#courier{has_sender = false}, []};
 event(close, _Now, Courier) ->
-    Effects = [{failing, false} || Courier#courier.is_failing] ++ [close],
-    {Courier#courier{mode = closing, is_failing = false}, Effects};
+    {Courier#courier{mode = closing, is_failing = false}, [close]};
 event(Late, _Now, #courier{mode = closing} = Courier) when
     Late =:= confirmed; Late =:= unconfirmed
 ->
@@ -125,8 +136,8 @@ event(timeout, _Now, Courier) ->
     next(Courier);
 event({result, Result}, Now, #courier{mode = closing} = Courier) ->
     closed(Result, Now, Courier);
-event({result, {applied, Last}}, Now, Courier) ->
-    Ready = (resize(Last, Courier))#courier{mode = ready, until_ms = Now + ?IDLE_MS},
+event({result, {applied, Last}}, Now, #courier{idle_ms = IdleMs} = Courier) ->
+    Ready = (resize(Last, Courier))#courier{mode = ready, until_ms = Now + IdleMs},
     {Next, Effects} = applied(Last, Ready),
     {Next, [report(moving, Next) | Effects]};
 event({result, {failed, Last, Why}}, Now, Courier) ->
@@ -142,10 +153,9 @@ event({result, {error, Why}}, Now, Courier) ->
 next(#courier{mode = closing} = Courier) ->
     {Courier, [close]};
 next(#courier{mode = Mode, casts = Casts, has_sender = HasSender} = Courier) ->
-    #courier{is_failing = IsFailing} = Courier,
     case {Mode, queue:is_empty(Casts)} of
         {ready, false} -> deliver(Courier);
-        _ when not HasSender -> {Courier, [{failing, false} || IsFailing] ++ [exit]};
+        _ when not HasSender -> {Courier, [exit]};
         {ready, true} -> {Courier#courier{mode = resting}, [report(resting, Courier)]};
         {paused, _} -> {Courier#courier{mode = confirming}, [confirm]}
     end.
@@ -173,29 +183,34 @@ first(Casts, Bytes) ->
 
 %% The receiver may have applied more than this batch, from the courier of an earlier copy.
 -spec applied(Last :: non_neg_integer(), courier()) -> step().
-applied(Last, #courier{casts = Casts, is_failing = WasFailing} = Courier) ->
+applied(Last, #courier{applied = Before} = Courier) ->
+    #courier{applied = After} = Shorter = drop(Last, Courier),
+    {Shorter, [{passed, After} || After > Before]}.
+
+-spec drop(Last :: non_neg_integer(), courier()) -> courier().
+drop(Last, #courier{casts = Casts} = Courier) ->
     case queue:out(Casts) of
         {{value, {Number, _}}, Rest} when Number =< Last ->
-            Shorter =
-                Courier#courier{casts = Rest, applied = Number, failures = 0, is_failing = false},
-            {Next, _} = applied(Last, Shorter),
-            {Next, [{failing, false} || WasFailing]};
+            Shorter = Courier#courier{casts = Rest, applied = Number},
+            drop(Last, Shorter#courier{failures = 0, is_failing = false});
         _ ->
-            {Courier, []}
+            Courier
     end.
 
+%% The queue is empty if its last cast has been discarded.
 -spec failed(Why :: term(), NowMs :: integer(), courier()) -> step().
 failed(_Why, _Now, #courier{has_sender = false} = Courier) ->
     {Courier#courier{mode = paused}, []};
 failed(Why, Now, #courier{failures = Before, is_failing = WasFailing, casts = Casts} = Courier) ->
     Paused = pause(Now, Courier#courier{mode = paused}),
-    case WasFailing orelse is_of_receiver(Why) orelse Before >= ?USUAL_FAILURES of
-        true ->
+    IsFailing = WasFailing orelse is_of_receiver(Why) orelse Before >= ?USUAL_FAILURES,
+    case IsFailing andalso queue:peek(Casts) of
+        {value, Cast} ->
             Ms = Paused#courier.until_ms - Now,
             Figures = #{failures => Before + 1, backoff_ms => Ms, casts => queue:len(Casts)},
-            Effects = [{failed, Why, Figures}, report(failing, Paused)],
-            {Paused#courier{is_failing = true}, [{failing, true} || not WasFailing] ++ Effects};
-        false ->
+            Effects = [{failed, Cast, Why, Figures}, report(failing, Paused)],
+            {Paused#courier{is_failing = true}, Effects};
+        _UsualOrEmpty ->
             {Paused, [report(paused, Paused)]}
     end.
 

@@ -23,7 +23,7 @@
 -type timer() :: idle | alarm | timeout | deferred | tidy | stall | wait | part.
 %% A message to the courier of a stream.  It waits in the writer as a reply does, so the courier
 %% gets it when the row is stored, even during a later callback, and never if the save fails.
--type release() :: {holt_entity_outbox:stream(), {parcel, holt_entity_outbox:parcel()} | close}.
+-type release() :: {holt_entity_outbox:stream(), holt_entity_courier:order()}.
 -type task() :: holt_entity_machine:task().
 -type waiter() :: holt_writer_copy:waiter().
 
@@ -141,15 +141,19 @@ answer(Waiters, Releases, Request, #machine{saves = Saves} = Machine) ->
 when
     Machine :: #machine{}.
 save({Data, Due, State}, Job, Releases, Machine) ->
-    {_, Sent} = submit(Job#job{operation = {save, Data, Due}, changes = 1}, Releases, Machine),
-    Sent#machine{state = State}.
+    {Number, Sent} = submit(Job#job{operation = {save, Data, Due}, changes = 1}, Releases, Machine),
+    AfterSave = holt_entity_after_save:writes(Number, State, Sent#machine.after_save),
+    Sent#machine{state = State, after_save = AfterSave}.
 
 %% @doc Removes the row, and closes its streams.  The token is of no use afterwards.
 -spec remove(holt_entity_state:state(), #job{}, #machine{}) -> #machine{}.
 remove(State, Job, Machine) ->
     {Closed, Outbox} = holt_entity_outbox:close(all, holt_entity_state:outbox(State)),
-    {_, Sent} = submit(Job#job{operation = delete}, [{Stream, close} || Stream <- Closed], Machine),
-    Sent#machine{state = holt_entity_state:removed(holt_entity_state:set_outbox(Outbox, State))}.
+    {Number, Sent} = submit(Job#job{operation = delete}, [{S, close} || S <- Closed], Machine),
+    Sent#machine{
+        state = holt_entity_state:removed(holt_entity_state:set_outbox(Outbox, State)),
+        after_save = holt_entity_after_save:writes(Number, State, Sent#machine.after_save)
+    }.
 
 %%--------------------------------------------------------------------
 %% Timers

@@ -22,7 +22,7 @@
 
 -export([new/2, step/3, awaits/1, value/1]).
 
--export_type([machine/0, event/0, effect/0, operation/0, task/0, wait/0, notice/0]).
+-export_type([machine/0, event/0, effect/0, operation/0, task/0, wait/0, notice/0, discarded/0]).
 
 -import(holt_entity_effects, [add/2, append/2, prepend/2, wait/3, flush/2, new_run/3, run/3]).
 
@@ -52,6 +52,9 @@
     | {close, holt_entity_outbox:stream()}
     | {audit, holt_entity_outbox:stream(), IfClosed :: atom()}
     | {reply, Tag :: integer(), Reply :: term()}
+    | {replace, Value :: term()}
+    | holt_entity_repair:operation()
+    | restore
     | init
     | alarm
     | fire_alarm
@@ -103,8 +106,12 @@
     | {passivated, Reason :: term()}
     | {failed, holt_entity:failure()}
     | {alarm_failed, Due :: integer(), holt_entity:failure()}
+    | alarm_ended
+    | {after_save_failed, holt_entity:failure()}
+    | {discarded, discarded()}
     | overloaded
     | casts_not_stored.
+-type discarded() :: {cast, Receiver :: holt_entity_outbox:address(), Cast :: binary()} | alarm.
 -type task() ::
     #request{}
     | started
@@ -137,6 +144,7 @@ new(#{config := #{idle_ms := IdleMs} = Config} = Identity, #now{ms = Ms} = Now) 
         failed_alarm = map_get(failed_alarm, Identity),
         now = Now,
         saves = holt_entity_saves:new(),
+        after_save = holt_entity_after_save:new(),
         freshness = holt_entity_freshness:new(),
         pace = holt_entity_pace:new(Ms),
         streams = holt_entity_streams:new(),
@@ -161,7 +169,9 @@ is_plain_read(
 ) ->
     #machine{config = #{max_active := MaxActive}, saves = Saves, streams = Streams} = Machine,
     map_size(Casts) =:= 0 andalso MaxActive =:= infinity andalso
-        not holt_entity_saves:is_writing(Saves) andalso not holt_entity_streams:has_turn(Streams);
+        not holt_entity_saves:is_writing(Saves) andalso
+        not holt_entity_streams:has_turn(Streams) andalso
+        not holt_entity_after_save:is_due(Machine#machine.after_save);
 is_plain_read(_Outcome, _Machine) ->
     false.
 
@@ -280,6 +290,7 @@ stored({error, Why}, Number, #machine{saves = Saves} = Machine) ->
 stored(Result, Number, #machine{saves = Saves, freshness = Freshness, now = Now} = Machine) ->
     Next = Machine#machine{
         saves = holt_entity_saves:finished(Number, Saves),
+        after_save = holt_entity_after_save:stored(Number, Machine#machine.after_save),
         freshness = freshness(Result, Now#now.ms, Freshness)
     },
     case Machine#machine.waits of
@@ -375,20 +386,36 @@ resume(#machine{waits = {check, Number, Until}, saves = Saves, now = #now{ms = N
 resume(Machine) ->
     Machine.
 
+%% `after_save/1' goes ahead of all work but that for which a caller is waiting.
 -spec advance(machine()) -> machine().
-advance(#machine{waits = none, agenda = [Task | Later]} = Machine) ->
-    advance(work(Task, Machine#machine{agenda = Later}));
-advance(#machine{waits = none, is_parting = true, deferred = Deferred} = Machine) when
-    map_size(Deferred) =:= 0
-->
-    advance(holt_entity_stop:stop(shutdown, Machine#machine{is_parting = false}));
-advance(#machine{waits = none} = Machine) ->
-    case holt_entity_streams:next_delivery(Machine) of
-        {none, Next} -> Next;
-        {Delivery, Next} -> advance(serve(Delivery, Next))
+advance(#machine{waits = none, agenda = Agenda, after_save = AfterSave} = Machine) ->
+    case holt_entity_after_save:is_due(AfterSave) andalso not lists:any(fun has_caller/1, Agenda) of
+        true ->
+            {Value, Taken} = holt_entity_after_save:take(AfterSave),
+            Run = (new_run(after_save, [], Machine))#run{value = Value},
+            run(Run, after_save, Machine#machine{after_save = Taken});
+        false ->
+            next_task(Machine)
     end;
 advance(Machine) ->
     Machine.
+
+-spec has_caller(task()) -> boolean().
+has_caller(#request{from = From}) -> From =/= none;
+has_caller(_Task) -> false.
+
+-spec next_task(machine()) -> machine().
+next_task(#machine{agenda = [Task | Later]} = Machine) ->
+    advance(work(Task, Machine#machine{agenda = Later}));
+next_task(#machine{is_parting = true, deferred = Deferred} = Machine) when
+    map_size(Deferred) =:= 0
+->
+    advance(holt_entity_stop:stop(shutdown, Machine#machine{is_parting = false}));
+next_task(Machine) ->
+    case holt_entity_streams:next_delivery(Machine) of
+        {none, Next} -> Next;
+        {Delivery, Next} -> advance(serve(Delivery, Next))
+    end.
 
 -spec work(task(), machine()) -> machine().
 work(#request{} = Request, Machine) ->
@@ -400,20 +427,20 @@ work(Task, #machine{phase = {stopping, Reason}} = Machine) ->
 work(Task, #machine{saves = Saves} = Machine) ->
     case holt_entity_saves:is_writing(Saves) of
         true -> flush(Task, Machine);
-        false -> after_save(Task, Machine)
+        false -> when_saved(Task, Machine)
     end.
 
 %% An acknowledgement would end a hibernation.
--spec after_save(task(), machine()) -> machine().
-after_save(hibernate, Machine) ->
+-spec when_saved(task(), machine()) -> machine().
+when_saved(hibernate, Machine) ->
     add(hibernate, Machine);
-after_save({send, Casts}, Machine) ->
+when_saved({send, Casts}, Machine) ->
     add({cast, Casts}, add({emit, casts_not_stored}, Machine));
-after_save(reload, Machine) ->
+when_saved(reload, Machine) ->
     acquire(#request{operation = wake}, Machine);
-after_save({stop, Reason}, #machine{phase = starting} = Machine) ->
+when_saved({stop, Reason}, #machine{phase = starting} = Machine) ->
     holt_entity_stop:not_loaded({init_stopped, Reason}, Machine);
-after_save({stop, Reason}, Machine) ->
+when_saved({stop, Reason}, Machine) ->
     holt_entity_stop:exit_with(Reason, Machine).
 
 %%--------------------------------------------------------------------
@@ -437,6 +464,9 @@ serve(#request{operation = {audit, Stream, IfClosed}} = Request, Machine) ->
     holt_entity_streams:answer_audit(Stream, IfClosed, Request, Machine);
 serve(#request{operation = {reply, Tag, Reply}}, Machine) ->
     answer_late(Tag, Reply, Machine);
+%% The value has been made from the current one, so no other callback may come first.
+serve(#request{operation = {replace, Value}} = Request, Machine) ->
+    run(new_run(replace, [Value], Machine), Request, Machine);
 serve(#request{operation = {continue, _}} = Request, Machine) ->
     catch_up(Request, Machine);
 serve(#request{operation = {stream, {Stream, _, _, _}}} = Request, Machine) ->
@@ -497,19 +527,20 @@ open(Data, #machine{config = #{version := Version}, agenda = [Request | _]} = Ma
     end.
 
 %% The poller has seen an alarm that an outdated copy may not have.  Such a copy also leaves a
-%% delete to its successor.
+%% delete or a repair to its successor.
 -spec check(#request{}, machine()) -> machine().
 check(#request{is_checked = true} = Request, Machine) ->
     due_first(Request, Machine);
 check(#request{operation = Operation} = Request, Machine) when
-    Operation =:= wake; Operation =:= delete
+    Operation =:= wake; Operation =:= delete; element(1, Operation) =:= repair
 ->
     await_check(Request, Machine);
 check(Request, #machine{freshness = Freshness, now = #now{ms = Now}} = Machine) ->
-    case holt_entity_freshness:need(Now, Freshness) of
-        none -> due_first(Request, Machine);
-        refresh -> due_first(Request, element(2, ask(background, Machine)));
-        check -> await_check(Request, Machine)
+    case {holt_entity_freshness:need(Now, Freshness), Machine#machine.config} of
+        {none, _} -> due_first(Request, Machine);
+        %% A check in the background could outlast the test that owns the connection.
+        {refresh, #{sandbox := false}} -> due_first(Request, element(2, ask(background, Machine)));
+        _Check -> await_check(Request, Machine)
     end.
 
 %% A request gives the store half of its time, or none if that is overloaded.
@@ -538,6 +569,8 @@ due_first(#request{operation = delete} = Request, Machine) ->
     delete(Request, Machine);
 due_first(#request{operation = wake} = Request, Machine) ->
     wake(Request, Machine);
+due_first(#request{operation = {repair, _, _}} = Request, Machine) ->
+    holt_entity_repair:repair(Request, Machine);
 due_first(#request{operation = fire_alarm} = Request, #machine{state = State} = Machine) ->
     case holt_entity_state:alarm(State) of
         none -> holt_entity_effects:reply(Request, {error, no_alarm}, Machine);
@@ -613,6 +646,8 @@ postpone({wait, Machine}, Request) ->
     end.
 
 -spec perform(#request{}, machine()) -> machine().
+perform(#request{operation = restore}, Machine) ->
+    Machine;
 perform(#request{operation = {info, Message}} = Request, Machine) ->
     run(new_run(handle_info, [Message], Machine), Request, Machine);
 perform(#request{operation = {continue, Term}} = Request, Machine) ->
@@ -654,7 +689,8 @@ handle(#request{operation = {call, Message}, from = {Caller, _}} = Request, Mach
     Run = (new_run(handle_call, [Message], Machine))#run{
         source = Request#request.ticket,
         caller = {Caller, Machine#machine.counter + 1},
-        chain = Request#request.chain
+        chain = Request#request.chain,
+        metadata = Request#request.metadata
     },
     run(Run, Request, Machine);
 handle(#request{batch = #batch{messages = [Message | _]}} = Request, Machine) ->
@@ -683,8 +719,9 @@ returned({ok, #outcome{value = Value, dumped = {dumped, Dumped}} = Outcome}, res
     #machine{config = #{version := Version}, state = Dormant, now = #now{ms = Now}} = Machine,
     #{marks := Marks} = holt_entity_state:row(Dormant),
     State = holt_entity_state:restore(Value, Dumped, Version, Dormant),
-    Restored =
-        holt_entity_effects:arm_alarm(arm_idle(Machine#machine{state = State, used_ms = Now})),
+    AfterSave = holt_entity_after_save:loaded(State, Machine#machine.after_save),
+    Loaded = Machine#machine{state = State, after_save = AfterSave, used_ms = Now},
+    Restored = holt_entity_effects:arm_alarm(arm_idle(Loaded)),
     Active = add({emit, {activated, not is_map_key(blank, Marks)}}, Restored),
     commit(Outcome#outcome{dumped = same}, #request{operation = init}, Active);
 returned({error, Why}, restore, Machine) ->
@@ -694,22 +731,41 @@ returned({ok, #outcome{dumped = Dumped}}, {fill, Outcome, Request}, Machine) ->
 %% The next load shows why `init/1' has failed.
 returned(_Failed, {fill, Outcome, Request}, Machine) ->
     commit(Outcome#outcome{dumped = {dumped, undefined}}, Request, Machine);
+returned({ok, _Ignored}, after_save, Machine) ->
+    Machine;
+returned({error, Why}, after_save, Machine) ->
+    add({emit, {after_save_failed, Why}}, Machine);
 returned({error, Why}, {terminate, Reason}, Machine) ->
     returned(outdated, {terminate, Reason}, add({emit, {failed, Why}}, Machine));
 returned(_Result, {terminate, Reason}, Machine) ->
     add({emit, {passivated, Reason}}, Machine);
 returned(outdated, #request{} = Request, Machine) ->
     returned(outdated, restore, put_off(delayed, Request, Machine));
-returned(outdated, restore, Machine) ->
+returned(outdated, _RestoreOrAfterSave, Machine) ->
     holt_entity_stop:stop({shutdown, version_changed}, Machine).
 
 -spec commit(#outcome{}, #request{}, machine()) -> machine().
 commit(Outcome, Request, Machine) ->
     case holt_entity_commit:commit(Outcome, Request, Machine) of
-        {ok, Unsaved, Next} -> committed(Outcome, Unsaved, Request, Next);
-        fill -> run(new_run(fill, [], Machine), {fill, Outcome, Request}, Machine);
-        refuse -> overloaded(Request, Machine);
-        {error, Why} -> failed(Why, Request, Machine)
+        {ok, Unsaved, Next} ->
+            Alarm = holt_entity_state:alarm(Machine#machine.state),
+            committed(Outcome, Unsaved, Request, note_alarm(Alarm, Request, Next));
+        fill ->
+            run(new_run(fill, [], Machine), {fill, Outcome, Request}, Machine);
+        refuse ->
+            overloaded(Request, Machine);
+        {error, Why} ->
+            failed(Why, Request, Machine)
+    end.
+
+%% The alarm may be listed as failing.
+-spec note_alarm(Before :: holt_store:due(), #request{}, machine()) -> machine().
+note_alarm(none, _Request, Machine) ->
+    Machine;
+note_alarm(Before, #request{operation = Operation}, #machine{state = State} = Machine) ->
+    case Operation =:= alarm orelse holt_entity_state:alarm(State) =/= Before of
+        true -> add({emit, alarm_ended}, Machine);
+        false -> Machine
     end.
 
 -spec committed(#outcome{}, Unsaved :: holt_entity_outbox:casts(), #request{}, machine()) ->

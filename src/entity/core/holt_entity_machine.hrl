@@ -26,6 +26,7 @@
 
     state = none :: holt_entity_state:state() | none,
     saves :: holt_entity_saves:saves(),
+    after_save :: holt_entity_after_save:after_save(),
     freshness :: holt_entity_freshness:freshness(),
     pace :: holt_entity_pace:pace(),
     streams :: holt_entity_streams:streams(),

@@ -20,7 +20,7 @@
 
 -export([new/0, from_entries/1, to_entries/1, new_stream/4, opened_ms/1, sender/1]).
 -export([append/3, parcels/1, report/2, close/2]).
--export([is_empty/1, is_open/2, unsent/2, kinds/1]).
+-export([is_empty/1, is_open/2, unsent/2, find/3, kinds/1]).
 -export([bytes/1, bytes/2, is_failing/2, failing_bytes/1, moving_bytes/2]).
 
 -export_type([outbox/0, stream/0, address/0, kind/0, casts/0, parcel/0]).
@@ -219,6 +219,16 @@ unsent(Receiver, #outbox{unsent = Unsent}) ->
     case Unsent of
         #{Receiver := {Stream, Last, _}} -> {Stream, Last};
         #{} -> none
+    end.
+
+%% @doc Returns a cast with its receiver, unless it has left the outbox.
+-spec find(stream(), Number :: integer(), outbox()) -> {ok, address(), Cast :: binary()} | error.
+find(Stream, Number, #outbox{unsent = Unsent}) ->
+    case [Entry || {_, {Its, _, _}} = Entry <- maps:to_list(Unsent), Its =:= Stream] of
+        [{Receiver, {_, Last, Casts}}] when Number =< Last, Last - Number < length(Casts) ->
+            {ok, Receiver, lists:nth(1 + Last - Number, Casts)};
+        _ ->
+            error
     end.
 
 -spec kinds(outbox()) -> #{module() => kind()}.

@@ -9,14 +9,15 @@
 
 -include("holt_entity.hrl").
 
+%% holt_entity_callback converts a `DateTime' before the machine gets it.
 -type action() ::
-    {alarm, cancel | {at, UnixMs :: integer()} | (Ms :: non_neg_integer())}
+    {alarm, cancel | {at, (UnixMs :: integer()) | map()} | (Ms :: non_neg_integer())}
     | {timeout, timeout()}
     | hibernate
     | {continue | stop, term()}.
 
 %% An alarm's time fits a signed 64-bit column, also as the sum of two of these.
--define(IS_TIME(Ms), (is_integer(Ms) andalso Ms >= 0 andalso Ms < 1 bsl 62)).
+-define(IS_TIME(Ms), (is_integer(Ms) andalso Ms < 1 bsl 62)).
 
 -spec parse(Callback :: atom(), Result :: term()) ->
     {ok, #outcome{}} | {error, holt_entity:failure()}.
@@ -49,8 +50,9 @@ actions(Action) -> [action(Action)].
 
 -spec action(term()) -> action().
 action({alarm, cancel} = Action) -> Action;
-action({alarm, {at, At}} = Action) when ?IS_TIME(At) -> Action;
-action({alarm, Ms} = Action) when ?IS_TIME(Ms) -> Action;
+action({alarm, {at, At}}) when ?IS_TIME(At) -> {alarm, {at, max(0, At)}};
+action({alarm, {at, #{'__struct__' := 'Elixir.DateTime'}}} = Action) -> Action;
+action({alarm, Ms}) when ?IS_TIME(Ms) -> {alarm, max(0, Ms)};
 action(Ms) when Ms =:= infinity; is_integer(Ms), Ms >= 0, Ms < 1 bsl 32 -> {timeout, Ms};
 action(hibernate) -> hibernate;
 action({continue, _} = Action) -> Action;

@@ -21,7 +21,7 @@
 -export([enqueue/2, begin_turn/1, has_turn/1, next_delivery/1, take_deliveries/1]).
 -export([admit/2, repeat/3, gather/2, write_gathered/2, audit/2, audited/1, is_busy/1]).
 %% The sender
--export([resume/1, report/2, tidy/4, answer_audit/4, moving_bytes/1]).
+-export([resume/1, report/2, tidy/4, save_again/4, answer_audit/4, moving_bytes/1]).
 -export([throttle/1, unthrottle/1, hold/1, stalled/1]).
 
 -export_type([streams/0, delivery/0, reply/0]).
@@ -280,6 +280,7 @@ tidy(Which, Waiters, Request, #machine{state = State} = Machine) ->
         false -> holt_entity_effects:answer(Waiters, Releases, Request, Next)
     end.
 
+%% @doc Writes a row whose state has not changed.
 -spec save_again([waiter()], [holt_entity_effects:release()], #request{}, #machine{}) -> #machine{}.
 save_again(Waiters, Releases, Request, #machine{config = Config, id = Id, now = Now} = Machine) ->
     {ok, Data, Due, State} =

@@ -32,6 +32,9 @@ all() ->
         deleted_receiver_remembers_its_casts,
         repeated_self_delete_casts_once,
         crashing_receiver_blocks_no_other,
+        stuck_cast_is_listed_and_retried,
+        discarded_cast_stays_discarded,
+        stuck_cast_to_itself_is_discarded,
         crash_makes_the_waiting_senders_pause,
         backlog_of_one_receiver_is_bounded,
         failing_receivers_leave_room_for_others,
@@ -271,6 +274,61 @@ crashing_receiver_blocks_no_other(Config) ->
     unblock(),
     settle(Config, a),
     ?assertEqual({[other, 1, 2], 0}, {log(b), metric(entity_casts_failing)}).
+
+stuck_cast_is_listed_and_retried(Config) ->
+    start(#{}),
+    block(),
+    Message = guarded(append(1)),
+    ok = call(a, pay([b], Message)),
+    ok = call(a, pay([b], append(2))),
+    #{ref := Ref} = stuck(1),
+    %% Without the retries, the pauses between so many attempts would take minutes.
+    [ok = holt_entity:retry_cast(?E, map_get(ref, stuck(N))) || N <- lists:seq(1, 14)],
+    #{next_attempt := Next} = Stuck = stuck(15),
+    ?assertMatch(#{kind := cast, sender := {?E, a}, receiver := {?E, b}, ref := Ref}, Stuck),
+    ?assertMatch(#{message := Message, waiting := 1, last_error := {crashed, _}}, Stuck),
+    ?assert(Next > os:system_time(millisecond)),
+    unblock(),
+    ok = holt_entity:retry_cast(?E, Ref),
+    settle(Config, a),
+    ?assertEqual({[1, 2], []}, {log(b), holt_entity:stuck(?E)}),
+    ?assertEqual({error, not_found}, holt_entity:retry_cast(?E, Ref)),
+    ?assertEqual({error, not_found}, holt_entity:discard_cast(?E, Ref)).
+
+%% The reference outlasts the sender's process.
+discarded_cast_stays_discarded(Config) ->
+    start(#{}),
+    block(),
+    [ok = call(a, pay([b], Cast)) || Cast <- [guarded(append(1)), append(2), guarded(append(3))]],
+    #{ref := First} = stuck(1),
+    ok = holt_entity:stop(?E, a),
+    ok = holt_entity:discard_cast(?E, First),
+    await_equal([2], fun() -> log(b) end),
+    #{ref := Third, waiting := 0} = stuck(1),
+    ?assertEqual({error, not_found}, holt_entity:discard_cast(?E, First)),
+    ok = holt_entity:discard_cast(?E, Third),
+    exit(holt_entity:whereis(?E, a), kill),
+    ?assert(holt_entity_outbox:is_empty(map_get(outbox, row(Config, a)))),
+    unblock(),
+    ok = holt_entity:call(?E, a, pay([b], append(4)), ?RETRY),
+    settle(Config, a),
+    ?assertEqual({[2, 4], []}, {log(b), holt_entity:stuck(?E)}).
+
+%% Each attempt stops the sender, and its courier with it.
+stuck_cast_to_itself_is_discarded(Config) ->
+    start(#{}),
+    block(),
+    [ok = call(a, pay([a], Cast)) || Cast <- [guarded(append(1)), append(2)]],
+    ok = holt_entity:retry_cast(?E, map_get(ref, stuck(1))),
+    ok = holt_entity:discard_cast(?E, map_get(ref, stuck(2))),
+    settle(Config, a),
+    ?assertEqual({[2], []}, {log(a), holt_entity:stuck(?E)}).
+
+stuck(Attempts) ->
+    Find = fun() -> [S || #{attempts := N} = S <- holt_entity:stuck(?E), N >= Attempts] end,
+    holt_ct:wait_until(fun() -> Find() =/= [] end, 10000),
+    [Stuck] = Find(),
+    Stuck.
 
 %% If each sender tried again at once, a herd's attempts would grow with the square of its size.
 crash_makes_the_waiting_senders_pause(_Config) ->

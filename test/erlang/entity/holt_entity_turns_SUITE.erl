@@ -20,6 +20,8 @@ suite() ->
 all() ->
     [
         continuation_always_runs,
+        after_save_gets_each_stored_state_once,
+        after_save_gets_a_save_whose_answer_was_lost,
         due_alarm_comes_before_a_call,
         one_alarm_comes_before_a_call,
         expired_state_is_not_served,
@@ -48,6 +50,52 @@ continuation_always_runs(_Config) ->
     ok = call(a, fun(_, State) -> {reply, holt_entity:delete(?E, a), State, Last} end),
     await_equal(#{first => 1, second => 1, gone => 1}, fun() -> call(b, get) end),
     ?assertEqual(#{}, call(a, get)).
+
+%% The second and third change wait for the first write, and then share one.
+after_save_gets_each_stored_state_once(_Config) ->
+    start(?NO_POLL),
+    ok = call(a, {set, viewer, self()}),
+    ?assertEqual(#{}, shown()),
+    holt_ct_writer:hold(),
+    First = async(a, {add, n}, 30000),
+    Statement = holt_ct_writer:held(),
+    Others = [async(a, {add, n}, 30000) || _ <- [2, 3]],
+    Pid = holt_entity:whereis(?E, a),
+    await_equal(3, fun() -> map_get(n, sys:get_state(Pid)) end),
+    Statement ! run,
+    ?assertEqual(#{n => 1}, shown()),
+    Shared = holt_ct_writer:held(),
+    ok = holt_ct_postgres:fault(none),
+    Shared ! run,
+    ?assertEqual({#{n => 3}, [1, 2, 3]}, {shown(), lists:sort(results([First | Others]))}),
+    #{} = call(a, get),
+    ok = call(a, {alarm, 3600000}),
+    ok = holt_entity:delete(?E, a),
+    ?assertEqual({messages, []}, process_info(self(), messages)).
+
+after_save_gets_a_save_whose_answer_was_lost(_Config) ->
+    start(?NO_POLL),
+    ok = call(a, {set, viewer, self()}),
+    [
+        begin
+            ?assertEqual(#{}, shown()),
+            holt_ct_writer:hold(),
+            Call = async(a, {add, Order}, 30000),
+            Statement = holt_ct_writer:held(),
+            ok = holt_ct_postgres:fault(none),
+            Statement ! Order,
+            ?assertMatch([{failed, _}], results([Call])),
+            #{} = holt_entity:call(?E, a, get, #{retry => true})
+        end
+     || Order <- [io_error, lose_reply]
+    ],
+    ?assertEqual(#{lose_reply => 1}, shown()).
+
+shown() ->
+    receive
+        {shown, State} -> State
+    after 30000 -> error(nothing_shown)
+    end.
 
 due_alarm_comes_before_a_call(_Config) ->
     start(?NO_POLL),

@@ -92,6 +92,7 @@ draw_settings() ->
         row_bytes_max => one_of([16000000, 16000000, 16000000, 16000000, max(Bytes, 2500)]),
         store_queue_max => one_of([2, 50000, 50000]),
         store_ms => 4000,
+        sandbox => chance(10),
         is_postgres => chance(80)
     },
     #{
@@ -102,7 +103,9 @@ draw_settings() ->
         faults => [Fault || Fault <- ?FAULTS, chance(45)],
         %% The percentage of statements, messages or callbacks that a fault meets.
         rate => one_of([2, 8, 20]),
-        deletes => chance(50)
+        deletes => chance(50),
+        %% Some stored casts and alarms always crash, and an operator repairs what fails.
+        operator => chance(25)
     }.
 
 setting(Key) ->

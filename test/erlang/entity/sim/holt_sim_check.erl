@@ -7,9 +7,9 @@
 -module(holt_sim_check).
 
 %% Callers
--export([called/2, answered/2]).
+-export([called/2, answered/2, repaired/3]).
 %% Callbacks and machines
--export([restores/2, runs/3, ran/2, stepped/4]).
+-export([restores/2, runs/3, ran/2, after_save/2, stepped/4]).
 %% The database
 -export([taken_over/2, written/3]).
 %% The end
@@ -41,18 +41,45 @@ answered(Id, {refused, _}) ->
 answered(_Id, {unknown, _}) ->
     ok.
 
+repaired(discard, {cast, Stream, Number}, {ok, done}) ->
+    ensure(get({left_row, Stream, Number}) =:= true, {discard_not_stored, Number});
+repaired(_Action, _Item, _Result) ->
+    ok.
+
 %%--------------------------------------------------------------------
 %% Callbacks
 
 unix_ms(Copy) ->
     (holt_sim:clocks(holt_sim_entity:node_of(Copy)))#now.unix_ms.
 
-restores(Copy, #{alarm := Alarm, marks := Marks, outbox := Outbox}) ->
+restores(Copy, #{alarm := Alarm, marks := Marks, outbox := Outbox} = Row) ->
     #{expire_ms := Ms} = holt_sim:setting(config),
     Now = unix_ms(Copy),
     MayExpire = Ms =/= infinity andalso Alarm =:= none andalso holt_entity_outbox:is_empty(Outbox),
     ensure(not MayExpire orelse maps:get(changed, Marks, Now) + Ms > Now, {expired_state, Copy}),
-    put({has_waited, Copy}, Alarm =:= none orelse Alarm > Now).
+    put({has_waited, Copy}, Alarm =:= none orelse Alarm > Now),
+    put({is_restored, Copy}, true),
+    in_store(Copy, Row).
+
+%% Notes a state that this copy has loaded or written.  A job that is merged into a later one does
+%% not get here.
+in_store(Copy, #{marks := #{blank := true}}) ->
+    erase({unshown, Copy}),
+    erase({last_state, Copy});
+in_store(Copy, #{state := Value}) ->
+    update({states, Copy}, [], fun(Values) -> Values ++ [Value] end),
+    put({last_state, Copy}, Value) =:= Value orelse put({unshown, Copy}, Value).
+
+%% The values come in the order in which they were stored.
+after_save(Copy, Value) ->
+    Stored = lists:dropwhile(fun(Other) -> Other =/= Value end, fetch({states, Copy}, [])),
+    ensure(Stored =/= [], {after_save_of_unstored_state, Copy}),
+    put({states, Copy}, tl(Stored)),
+    get({unshown, Copy}) =:= Value andalso erase({unshown, Copy}).
+
+%% Only a failure of the store lets a copy exit without showing its last state.
+has_shown_all(Copy) ->
+    get({unshown, Copy}) =:= undefined orelse get({store_failed, Copy}) =:= true.
 
 runs(Copy, Id, #run{callback = Callback, source = Source, value = {_, Alarm}}) ->
     put({running, Copy}, #{id => Id, callback => Callback}),
@@ -83,10 +110,20 @@ ran(Copy, Run) ->
 stepped(Copy, Entity, Event, Effects) ->
     case {Event, Effects} of
         {{returned, _}, [{run, #run{callback = fill}}]} -> ok;
+        {{stored, _, {error, _}}, _} -> put({store_failed, Copy}, true);
         {{returned, _}, _} -> concluded(erase({running, Copy}), Copy, Effects);
         _ -> ok
     end,
+    [
+        carry(Copy, Number, {discard, element(1, binary_to_term(Cast)), Stream, Position})
+     || [{emit, {discarded, {cast, _, Cast}}}, {store, #job{number = Number}, Orders} | _] <-
+            tails(Effects),
+        {Stream, {skip, Position}} <- Orders
+    ],
     lists:foreach(fun(Effect) -> effect(Effect, Copy, Entity) end, Effects).
+
+tails([]) -> [];
+tails(List) -> [List | tails(tl(List))].
 
 concluded(undefined, _Copy, _Effects) ->
     ok;
@@ -155,6 +192,7 @@ effect({emit, {failed, Why}}, Copy, _Entity) ->
 effect({emit, {alarm_failed, _, _}}, _Copy, _Entity) ->
     put(has_failed_alarm, true);
 effect({exit, _}, Copy, _Entity) ->
+    ensure(has_shown_all(Copy), {stored_state_not_shown, Copy}),
     ensure(fetch({gathered, Copy}, []) =:= [], {result_dropped, Copy}),
     Owed = fetch({owed, Copy}, []),
     ensure(Owed =:= [] orelse get({has_failed, Copy}) =:= true, {continuation_or_cast_lost, Owed});
@@ -163,6 +201,9 @@ effect(_Other, _Copy, _Entity) ->
 
 is_blank(delete) -> true;
 is_blank({save, Data, _Due}) -> is_map_key(blank, map_get(marks, decode(Data))).
+
+row(none) -> holt_entity_row:blank(1);
+row(Data) -> decode(Data).
 
 decode(Data) ->
     {ok, Row} = holt_entity_row:decode(Data),
@@ -183,6 +224,7 @@ written({Copy, Number}, Key, Data) ->
     {Items, Later} = lists:splitwith(fun({N, _}) -> N =< Number end, fetch({carried, Copy}, [])),
     put({carried, Copy}, Later),
     [commit(Item, Entity) || {_, Item} <- Items],
+    get({is_restored, Copy}) =:= true andalso in_store(Copy, row(Data)),
     Sum =
         case Data =:= none orelse decode(Data) of
             #{marks := Marks, state := {Stored, _}} when not is_map_key(blank, Marks) -> Stored;
@@ -199,6 +241,11 @@ commit(clear, Entity) ->
 commit({cast, Id, Pair}, _Entity) ->
     put({sent, Id}, Pair),
     update(unapplied, [], fun(Ids) -> Ids ++ [Id] end);
+%% An attempt that is under way may still apply the cast, but only once.
+commit({discard, Id, Stream, Number}, _Entity) ->
+    put({left_row, Stream, Number}, true),
+    put({sent, Id}, discarded),
+    put(unapplied, get(unapplied) -- [Id]);
 commit({run, #{id := Id, amount := Amount, deletes := Deletes} = Run}, Entity) ->
     update({sum, Entity}, 0, fun(Sum) -> Sum + Amount end),
     IsRepeated = put({stored, Id}, true) =:= true,
@@ -208,6 +255,8 @@ commit({run, #{id := Id, amount := Amount, deletes := Deletes} = Run}, Entity) -
             MayRepeat = get({was_deleted, Entity}) =:= true andalso get({is_once, Id}) =/= true,
             IsRequest = lists:member(map_get(callback, Run), [handle_call, handle_cast]),
             ensure(not IsRepeated orelse (MayRepeat andalso IsRequest), {stored_twice, Id});
+        discarded ->
+            ensure(not IsRepeated, {cast_applied_twice, Id});
         Pair ->
             ensure(not IsRepeated, {cast_applied_twice, Id}),
             [Next | _] = [Other || Other <- get(unapplied), get({sent, Other}) =:= Pair],

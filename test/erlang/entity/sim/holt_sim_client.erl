@@ -3,7 +3,7 @@
 %% follow the rules of holt_target_entity, holt_outbox and holt_entity_alarms.
 -module(holt_sim_client).
 
--export([act/0, call/4, cast/4, has_queued/3, start_poller/1]).
+-export([act/0, call/4, cast/4, has_queued/3, start_poller/1, repair/2]).
 -export([reply/2, down/2, node_lost/1, open_requests/0]).
 
 -import(holt_sim, [at/3, between/2, fetch/2, one_of/1, update/3]).
@@ -46,6 +46,16 @@ act(Kind, Node, Entity) ->
     },
     holt_sim_check:called(Id, Ticket),
     call(Node, Entity, Request, fun(Result) -> holt_sim_check:answered(Id, Result) end).
+
+%% The operator has seen a cast or an alarm fail.  The request may come long after that.
+repair(Entity, Item) ->
+    Action = one_of([retry, discard, discard]),
+    Ask = fun() ->
+        Request = #request{operation = {repair, Action, Item}, class = call},
+        Then = fun(Result) -> holt_sim_check:repaired(Action, Item, Result) end,
+        call(one_of(holt_sim:nodes()), Entity, Request, Then)
+    end,
+    holt_sim:setting(operator) andalso at(one_of([0, 5, 300, 10000]), world, Ask).
 
 unix_ms(Node) ->
     (holt_sim:clocks(Node))#now.unix_ms.

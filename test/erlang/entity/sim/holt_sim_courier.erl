@@ -17,12 +17,14 @@ find(Sender, {Stream, Event}) ->
             Id;
         {Others, {parcel, #{receiver := {_, Entity} = Receiver}}} ->
             Id = holt_sim:id(),
+            #{sandbox := IsSandbox} = holt_sim:setting(config),
+            Closing = hd([at_once || IsSandbox] ++ [when_idle]),
             put({courier, Id}, #process{
                 sender = Sender,
                 node = holt_sim_entity:node_of(Sender),
                 receiver = Entity,
                 stream = Stream,
-                courier = holt_entity_courier:new(Receiver, Stream)
+                courier = holt_entity_courier:new(Receiver, Stream, Closing)
             }),
             put({couriers, Sender}, Others#{Stream => Id}),
             Id
@@ -78,6 +80,9 @@ execute(confirm, Id, #process{node = Node, sender = Sender}) ->
     holt_sim_store:to_writer(Node, {confirm, Sender, {{courier, Id}, confirmed, courier}});
 execute({report, _} = Event, _Id, #process{sender = Sender}) ->
     holt_sim_entity:post(Sender, Event);
+execute({failed, {Number, _}, _Why, _Figures}, _Id, #process{stream = Stream}) ->
+    {{_, Sender}, _Kind} = holt_entity_outbox:sender(Stream),
+    holt_sim_client:repair(Sender, {cast, Stream, Number});
 execute(exit, Id, _Process) ->
     erase({courier, Id});
 execute(_Other, _Id, _Process) ->

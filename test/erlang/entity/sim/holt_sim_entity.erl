@@ -213,7 +213,8 @@ effect({timer, Ms}, #copy{id = Id, node = Node} = Copy) ->
 effect(yield, #copy{id = Id}) ->
     post(Id, turn);
 effect({emit, {alarm_failed, Due, _Why}}, #copy{node = Node, entity = Entity}) ->
-    put({failed_alarm, Node, Entity}, {Due, (holt_sim:clocks(Node))#now.unix_ms + 1000});
+    put({failed_alarm, Node, Entity}, {Due, (holt_sim:clocks(Node))#now.unix_ms + 1000}),
+    holt_sim_client:repair(Entity, {alarm, Due});
 effect({exit, Reason}, #copy{id = Id}) ->
     remove(Id, Reason);
 effect(_Other, _Copy) ->

@@ -29,6 +29,7 @@ script(Depth) ->
         infos => Next(8),
         alarms => [{one_of([0, 10, 3000]), Script} || Script <- Next(12)],
         deletes => holt_sim:setting(deletes) andalso chance(20),
+        is_poison => holt_sim:setting(operator) andalso chance(15),
         defers => chance(8),
         then => one_of([stop, hibernate | lists:duplicate(10, none)])
     }.
@@ -41,6 +42,12 @@ run(#run{callback = restore, arguments = [Row]}, Copy, _Entity) ->
     end;
 run(#run{callback = fill}, _Copy, _Entity) ->
     initial({0, none});
+run(#run{callback = after_save, value = Value}, Copy, _Entity) ->
+    holt_sim_check:after_save(Copy, Value),
+    case holt_sim:is_troubled(crash) of
+        true -> {error, {crashed, boom}};
+        false -> {ok, #outcome{value = Value}}
+    end;
 run(#run{callback = terminate, value = Value}, _Copy, _Entity) ->
     {ok, #outcome{value = Value}};
 run(#run{callback = handle_alarm, value = {Sum, {_At, Id}}} = Run, Copy, Entity) ->
@@ -53,7 +60,9 @@ initial(Value) ->
 
 handle(Id, Run, Copy, Entity) ->
     holt_sim_check:runs(Copy, Id, Run),
-    case holt_sim:is_troubled(crash) of
+    IsRepeated = Run#run.callback =:= handle_alarm orelse get({sent, Id}) =/= undefined,
+    IsPoison = IsRepeated andalso map_get(is_poison, get({script, Id})),
+    case IsPoison orelse holt_sim:is_troubled(crash) of
         true -> {error, {crashed, boom}};
         false -> play(Id, get({script, Id}), Run, Copy, Entity)
     end.

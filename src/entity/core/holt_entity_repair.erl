@@ -1,0 +1,72 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc How {@link holt_entity_machine} retries or discards one of its stored casts, or its alarm.
+%%
+%% Neither runs a callback first, so both work on an entity whose state cannot be restored.  The
+%% reply is `done', or `not_found' if the cast or that alarm has left the row.
+-module(holt_entity_repair).
+
+-export([repair/2]).
+
+-export_type([operation/0, item/0]).
+
+-include("holt_entity_machine.hrl").
+
+-type operation() :: {repair, retry | discard, item()}.
+%% A cast is named only while it is the first of its stream, so all before it are applied.
+-type item() ::
+    {cast, holt_entity_outbox:stream(), Number :: pos_integer()} | {alarm, Due :: integer()}.
+
+-spec repair(#request{}, #machine{}) -> #machine{}.
+repair(#request{operation = {repair, Action, Item}} = Request, #machine{state = State} = Machine) ->
+    case {find(Item, State), Action} of
+        {error, _} -> not_found(Request, Machine);
+        {{ok, _}, retry} -> retry(Item, holt_entity_effects:reply(Request, done, Machine));
+        {{ok, Found}, discard} -> discard(Item, Found, Request, Machine)
+    end.
+
+-spec find(item(), holt_entity_state:state()) -> {ok, holt_entity_machine:discarded()} | error.
+find({cast, Stream, Number}, State) ->
+    case holt_entity_outbox:find(Stream, Number, holt_entity_state:outbox(State)) of
+        {ok, Receiver, Cast} -> {ok, {cast, Receiver, Cast}};
+        error -> error
+    end;
+find({alarm, Due}, State) ->
+    case holt_entity_state:alarm(State) of
+        Due -> {ok, alarm};
+        _OtherOrNone -> error
+    end.
+
+%% The write that removes the item may still be under way, and fail.
+-spec not_found(#request{}, #machine{}) -> #machine{}.
+not_found(Request, Machine) ->
+    Waiters = holt_entity_effects:waiter(Request, not_found, read, Machine),
+    holt_entity_effects:answer(Waiters, [], Request, Machine).
+
+-spec retry(item(), #machine{}) -> #machine{}.
+retry({cast, Stream, _Number}, Machine) ->
+    holt_entity_effects:add({release, [{Stream, retry}]}, Machine);
+retry({alarm, _Due}, Machine) ->
+    holt_entity_effects:append(#request{operation = alarm}, Machine#machine{failed_alarm = none}).
+
+%% The courier skips the cast only after the save.  Otherwise the cast could stay in the row, and
+%% yet be overtaken by the next.  The receiver accepts a gap in the numbers.
+-spec discard(item(), holt_entity_machine:discarded(), #request{}, #machine{}) -> #machine{}.
+discard({cast, Stream, Number}, {cast, Receiver, _} = Found, Request, Machine) ->
+    #machine{state = State} = Machine,
+    Report = {Receiver, Stream, Number, moving},
+    {true, Outbox} = holt_entity_outbox:report(Report, holt_entity_state:outbox(State)),
+    Next = Machine#machine{state = holt_entity_state:set_outbox(Outbox, State)},
+    save(Found, [{Stream, {skip, Number}}], Request, Next);
+discard({alarm, _Due}, alarm, Request, #machine{state = State, now = Now} = Machine) ->
+    Next = Machine#machine{state = holt_entity_state:set_alarm(none, none, Now#now.unix_ms, State)},
+    save(alarm, [], Request, holt_entity_effects:cancel_timer(alarm, Next)).
+
+-spec save(holt_entity_machine:discarded(), [holt_entity_effects:release()], #request{}, Machine) ->
+    Machine
+when
+    Machine :: #machine{}.
+save(Found, Releases, Request, Machine) ->
+    Waiters = holt_entity_effects:waiter(Request, done, change, Machine),
+    Logged = holt_entity_effects:add({emit, {discarded, Found}}, Machine),
+    holt_entity_streams:save_again(Waiters, Releases, Request, Logged).

@@ -1,0 +1,117 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc The receive loop of an entity, and its system messages.  It behaves as a `gen_server' of the
+%% entity's module would: `sys' sees the entity's own state, and not that of
+%% {@link holt_entity_server}.
+-module(holt_entity_loop).
+
+-export([enter/2]).
+%% For hibernate and sys
+-export([loop/3, system_continue/3, system_terminate/4, system_code_change/4]).
+-export([system_get_state/1, system_replace_state/2, format_status/2]).
+
+%% An entity that has had no message for so long gives back the unused part of its heap.
+-define(HIBERNATE_MS, 2000).
+
+-type server() :: holt_entity_server:server().
+-type debug() :: [sys:dbg_opt()].
+
+-spec enter(Parent :: pid(), server()) -> no_return().
+enter(Parent, Server) ->
+    loop(Parent, [], Server).
+
+%% @private
+-spec loop(Parent :: pid(), debug(), server()) -> no_return().
+loop(Parent, Debug, Server) ->
+    receive
+        {system, From, Request} ->
+            sys:handle_system_msg(Request, From, Parent, ?MODULE, Debug, prepare(Request, Server));
+        {'EXIT', Parent, Reason} ->
+            holt_entity_server:terminate(Reason, Server);
+        Message when Debug =:= [] ->
+            system_continue(Parent, Debug, holt_entity_server:serve(Message, Server));
+        Message ->
+            Logged = sys:handle_debug(Debug, fun print/3, self(), {in, Message}),
+            system_continue(Parent, Logged, holt_entity_server:serve(Message, Server))
+    after ?HIBERNATE_MS ->
+        erlang:hibernate(?MODULE, loop, [Parent, Debug, Server])
+    end.
+
+%% An entity that is active only to deliver its casts has no value yet.
+-spec prepare(Request :: term(), server()) -> server().
+prepare(Request, Server) when Request =:= get_state; element(1, Request) =:= replace_state ->
+    holt_entity_server:restore(Server);
+prepare(_Request, Server) ->
+    Server.
+
+-spec print(io:device(), {in, Message :: term()}, pid()) -> ok.
+print(Device, {in, Message}, Pid) ->
+    io:format(Device, "*DBG* ~p got ~tp~n", [Pid, Message]).
+
+%% @private
+-spec system_continue(Parent :: pid(), debug(), server()) -> no_return().
+system_continue(Parent, Debug, Server) ->
+    case holt_entity_server:next(Server) of
+        wait -> loop(Parent, Debug, Server);
+        {hibernate, Next} -> erlang:hibernate(?MODULE, loop, [Parent, Debug, Next]);
+        {exit, Reason} -> holt_entity_server:terminate(Reason, Server)
+    end.
+
+%% @private
+-spec system_terminate(Reason :: term(), Parent :: pid(), debug(), server()) -> no_return().
+system_terminate(Reason, _Parent, _Debug, Server) ->
+    holt_entity_server:terminate(Reason, Server).
+
+%% @private
+-spec system_get_state(server()) -> {ok, term()}.
+system_get_state(Server) ->
+    case holt_entity_server:value(Server) of
+        {ok, Value} -> {ok, Value};
+        error -> {ok, not_loaded}
+    end.
+
+%% @private
+%% `sys' goes on with the earlier server if the function raises, so that runs before any step.
+-spec system_replace_state(fun((term()) -> term()), server()) -> {ok, term(), server()}.
+system_replace_state(Fun, Server) ->
+    case holt_entity_server:value(Server) of
+        {ok, Value} ->
+            New = Fun(Value),
+            {ok, New, holt_entity_server:replace(New, Server)};
+        error ->
+            exit(not_loaded)
+    end.
+
+%% @private
+%% An entity whose module has another `version' by now is passivated, and migrates when it loads.
+-spec system_code_change(server(), module(), OldVsn :: term(), Extra :: term()) ->
+    {ok, server()} | (Refusal :: term()).
+system_code_change(Server, _Module, OldVsn, Extra) ->
+    Config = holt_entity_server:config(Server),
+    case holt_entity_server:value(Server) of
+        {ok, Value} ->
+            case holt_entity_callback:code_change(Config, OldVsn, Value, Extra) of
+                {ok, New} -> {ok, holt_entity_server:replace(New, Server)};
+                Refusal -> Refusal
+            end;
+        error ->
+            {ok, Server}
+    end.
+
+%% @private
+-spec format_status(normal | terminate, [term()]) -> [tuple()].
+format_status(_When, [_Dictionary, SysState, Parent, Debug, Server]) ->
+    #{state := State, log := Log} = show(holt_entity_server:value(Server), Debug, Server),
+    [
+        {header, "Status for generic server " ++ pid_to_list(self())},
+        {data, [{"Status", SysState}, {"Parent", Parent}, {"Logged events", Log}]},
+        {data, [{"State", State}]}
+    ].
+
+-spec show({ok, Value :: term()} | error, debug(), server()) -> #{state | log => term()}.
+show({ok, Value}, Debug, Server) ->
+    Status = #{state => Value, log => sys:get_log(Debug)},
+    Shown = holt_entity_redaction:status(Status, map_get(name, holt_entity_server:config(Server))),
+    maps:merge(#{state => hidden, log => []}, Shown);
+show(error, _Debug, _Server) ->
+    #{state => not_loaded, log => []}.

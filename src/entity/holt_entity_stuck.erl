@@ -1,0 +1,197 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Lists the stored casts and alarms that keep failing, and has them retried or discarded.
+%%
+%% Each node has a table of the failures that it has seen.  An entry outlasts its courier, because a
+%% failing cast to the sender itself stops both.  It is removed when this node sees the work
+%% succeed.  If the entity has moved, it expires some time after its next attempt was due.
+-module(holt_entity_stuck).
+
+%% For holt_entity and the metrics
+-export([list/2, repair/3, count/2]).
+%% For entities, couriers and pollers
+-export([new_table/0, note/3, forget/1, clear/1, purge/0]).
+%% For other nodes
+-export([local/3]).
+
+-export_type([ref/0]).
+
+%% The poller may leave a passive sender alone for a minute.
+-define(KEEP_MS, 70000).
+-define(ASK_MS, 5000).
+%% A larger reason is kept without its data.
+-define(REASON_BYTES_MAX, 4096).
+
+-type address() :: holt_entity_outbox:address().
+-type ref() :: {Sender :: address(), holt_entity_repair:item()}.
+-type key() :: {cast, holt_entity_outbox:stream()} | {alarm, address()}.
+-type failure() :: #{
+    receiver := address(),
+    %% As an external term.
+    cast => binary(),
+    waiting := non_neg_integer(),
+    why := term(),
+    next_attempt := UnixMs :: integer()
+}.
+
+-record(entry, {
+    key :: key() | '_' | '$1' | {atom(), '_'},
+    ref :: ref() | '_',
+    %% The types of the sender and the receiver, and their test.
+    scope :: {module(), module(), Owner :: pid() | none} | '_',
+    attempts :: pos_integer() | '_' | '$2',
+    expires_ms :: integer() | '_' | '$3',
+    failure :: failure() | '_'
+}).
+
+%%--------------------------------------------------------------------
+%% The cluster
+
+%% @doc Asks every member.  One that does not answer, or runs an earlier release, is left out.
+-spec list(holt_entity_config:config(), Limit :: pos_integer()) -> [holt_entity:stuck()].
+list(#{name := Type} = Config, Limit) ->
+    Owner = holt_entity_sandbox:owner_of_caller(Config),
+    Nodes = holt_entity_names:linked_nodes(Type),
+    Answers = erpc:multicall(Nodes, ?MODULE, local, [Type, Owner, Limit], ?ASK_MS),
+    %% Two nodes may have seen one failure.  The later attempt comes last, and stays.
+    ByTime = lists:sort([{At, S} || {ok, All} <- Answers, #{next_attempt := At} = S <- All]),
+    Latest = maps:from_list([{key(Ref), Stuck} || {_, #{ref := Ref} = Stuck} <- ByTime]),
+    Ranked = lists:sort([{-Count, Stuck} || #{attempts := Count} = Stuck <- maps:values(Latest)]),
+    [Stuck || {_, Stuck} <- lists:sublist(Ranked, Limit)].
+
+-spec repair(module(), retry | discard, ref() | term()) -> holt_target:result().
+repair(Type, Action, {{Sender, _}, {cast, Stream, Number}} = Ref) when
+    is_atom(Sender), is_binary(Stream), is_integer(Number)
+->
+    ask_sender(Type, Action, Ref);
+repair(Type, Action, {{Sender, _}, {alarm, Due}} = Ref) when is_atom(Sender), is_integer(Due) ->
+    ask_sender(Type, Action, Ref);
+repair(_Type, _Action, _Other) ->
+    {invalid, not_stuck_ref}.
+
+-spec ask_sender(module(), retry | discard, ref()) -> holt_target:result().
+ask_sender(Type, Action, {Sender, Item} = Ref) ->
+    case holt_target_entity:deliver(Sender, holt_entity_protocol:repair(Action, Item), ?ASK_MS) of
+        {ok, {_Pid, done}} when Action =:= retry -> {ok, ok};
+        {ok, {_Pid, done}} -> forget_everywhere(Type, Ref, ok);
+        {ok, {_Pid, not_found}} -> forget_everywhere(Type, Ref, {error, not_found});
+        {ok, {Pid, _OfEarlierRelease}} -> {exit, {older_release, node(Pid)}};
+        Failure -> Failure
+    end.
+
+-spec forget_everywhere(module(), ref(), Reply) -> {ok, Reply}.
+forget_everywhere(Type, Ref, Reply) ->
+    _ = erpc:multicall(holt_entity_names:linked_nodes(Type), ?MODULE, forget, [Ref], ?ASK_MS),
+    {ok, Reply}.
+
+%%--------------------------------------------------------------------
+%% This node
+
+-spec new_table() -> ok.
+new_table() ->
+    ?MODULE = ets:new(?MODULE, [named_table, public, {keypos, #entry.key}]),
+    ok.
+
+%% @doc Records a failed attempt, which has had at least so many predecessors on this node.
+-spec note(ref(), Attempts :: pos_integer(), failure()) -> ok.
+note({{Type, Id}, _} = Ref, Attempts, #{receiver := {To, _}, why := Why} = Failure) ->
+    Earlier = [Count || #entry{ref = Its, attempts = Count} <- lookup(key(Ref)), Its =:= Ref],
+    Entry = #entry{
+        key = key(Ref),
+        ref = Ref,
+        scope = {Type, To, holt_entity_sandbox:owner(Id)},
+        attempts = max(Attempts, 1 + lists:sum(Earlier)),
+        expires_ms = map_get(next_attempt, Failure) + ?KEEP_MS,
+        failure = Failure#{why := bounded(Why)}
+    },
+    true = if_running(fun() -> ets:insert(?MODULE, Entry) end, true),
+    ok.
+
+-spec bounded(Why :: term()) -> term().
+bounded(Why) ->
+    case erlang:external_size(Why) > ?REASON_BYTES_MAX of
+        true -> holt_entity_redaction:without_data(Why);
+        false -> Why
+    end.
+
+%% @doc Removes the entry of a cast or of one before it, or that of an alarm.
+-spec forget(ref() | {address(), alarm}) -> ok.
+forget(Ref) ->
+    Delete = fun(Entry) -> if_running(fun() -> ets:delete_object(?MODULE, Entry) end, true) end,
+    lists:foreach(Delete, [Entry || Entry <- lookup(key(Ref)), covers(Ref, Entry#entry.ref)]).
+
+-spec covers(ref() | {address(), alarm}, ref()) -> boolean().
+covers({_, {cast, _, Last}}, {_, {cast, _, Number}}) -> Number =< Last;
+covers({_, alarm}, _Alarm) -> true;
+covers(Alarm, Its) -> Alarm =:= Its.
+
+-spec key(ref() | {address(), alarm}) -> key().
+key({_Sender, {cast, Stream, _Number}}) -> {cast, Stream};
+key({Entity, _Alarm}) -> {alarm, Entity}.
+
+%% @doc Removes the entries of a type that starts anew.
+-spec clear(module()) -> ok.
+clear(Type) ->
+    Own = #entry{scope = {Type, '_', '_'}, _ = '_'},
+    true = if_running(fun() -> ets:match_delete(?MODULE, Own) end, true),
+    ok.
+
+-spec purge() -> ok.
+purge() ->
+    IsExpired = {'<', '$3', os:system_time(millisecond)},
+    Expired = [{#entry{expires_ms = '$3', _ = '_'}, [IsExpired], [true]}],
+    _ = if_running(fun() -> ets:select_delete(?MODULE, Expired) end, 0),
+    ok.
+
+%% @doc Counts the failing alarms of a type, or the streams whose senders are of that type.
+-spec count(module(), cast | alarm) -> non_neg_integer().
+count(Type, Kind) ->
+    Head = #entry{key = {Kind, '_'}, scope = {Type, '_', '_'}, expires_ms = '$3', _ = '_'},
+    IsCurrent = {'>=', '$3', os:system_time(millisecond)},
+    if_running(fun() -> ets:select_count(?MODULE, [{Head, [IsCurrent], [true]}]) end, 0).
+
+%% @private
+-spec local(module(), Owner :: pid() | none, Limit :: pos_integer()) -> [holt_entity:stuck()].
+local(Type, Owner, Limit) ->
+    ok = purge(),
+    Heads = [
+        #entry{key = '$1', scope = Scope, attempts = '$2', _ = '_'}
+     || Scope <- [{Type, '_', Owner}, {'_', Type, Owner}]
+    ],
+    Ranked = lists:sort(ets:select(?MODULE, [{H, [], [{{{'-', '$2'}, '$1'}}]} || H <- Heads])),
+    [describe(Entry) || {_, Key} <- lists:sublist(Ranked, Limit), Entry <- lookup(Key)].
+
+-spec describe(#entry{}) -> holt_entity:stuck().
+describe(#entry{key = {Kind, _}, ref = {Sender, _} = Ref, failure = Failure} = Entry) ->
+    #{
+        kind => Kind,
+        sender => shown(Sender),
+        receiver => shown(map_get(receiver, Failure)),
+        message => message(Failure),
+        waiting => map_get(waiting, Failure),
+        attempts => Entry#entry.attempts,
+        last_error => map_get(why, Failure),
+        next_attempt => map_get(next_attempt, Failure),
+        ref => Ref
+    }.
+
+-spec message(failure()) -> term().
+message(#{cast := Cast}) -> binary_to_term(Cast);
+message(#{}) -> alarm.
+
+-spec shown(address()) -> address().
+shown({Type, Id}) ->
+    {Type, holt_entity_sandbox:id(Id)}.
+
+-spec lookup(key()) -> [#entry{}].
+lookup(Key) ->
+    if_running(fun() -> ets:lookup(?MODULE, Key) end, []).
+
+%% A courier may outlive the application.
+-spec if_running(fun(() -> Result), Default :: Result) -> Result.
+if_running(Use, Default) ->
+    try
+        Use()
+    catch
+        error:badarg -> Default
+    end.

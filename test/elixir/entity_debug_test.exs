@@ -1,0 +1,231 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.EntityDebugTest do
+  use ExUnit.Case
+  import ExUnit.CaptureLog
+
+  @moduletag :capture_log
+
+  defmodule Lot do
+    use Holt.Entity, metadata: [:request_id], poll_ms: 3_600_000
+
+    def init(_id), do: {:ok, %{}}
+    def handle_call({:set, state, actions}, _from, _state), do: {:reply, :ok, state, actions}
+    def handle_call(fun, _from, state), do: {:reply, fun.(), state}
+    def handle_cast(fun, state), do: fun.() && {:noreply, state}
+    def handle_continue(fun, state), do: handle_cast(fun, state)
+    def handle_alarm(%{alarm: fun} = state), do: handle_cast(fun, state)
+    def after_save(state), do: Map.get(state, :after_save, & &1).(state)
+    def code_change(old, state, extra), do: {:ok, Map.put(state, old, extra)}
+  end
+
+  defmodule Session do
+    use Holt.Entity, version: 2
+
+    def init(_id), do: {:ok, nil}
+    def format_status(status), do: Map.new(status, &hide/1)
+    def handle_call({:login, user}, _from, _user), do: {:reply, :ok, user}
+    def handle_call({:run, fun}, _from, user), do: fun.(user)
+    def handle_call({:relay, message}, _from, _user), do: {:reply, cast(2, message), :relayed}
+    def handle_cast({:known, _}, user), do: {:noreply, user}
+    def load(%{is_old: true} = user), do: user.locale
+    def load(user), do: user
+
+    defp hide({:state, _user}), do: {:state, :hidden}
+    defp hide({:message, {:password, _}}), do: {:message, {:password, :hidden}}
+    defp hide(other), do: other
+  end
+
+  setup do
+    :ets.delete(:holt_log, {Lot, :states})
+    for type <- [Lot, Session], do: start_supervised!({type, settle_ms: 1})
+    :ok
+  end
+
+  test "a reply does not wait for after_save, and the entity outlives its crash" do
+    test = self()
+    show = fn _state -> send(test, {:shows, self()}) && receive(do: (:go -> raise("no page"))) end
+
+    log =
+      capture_log(fn ->
+        for _changed_or_loaded <- 1..2 do
+          assert Lot.call(1, {:set, %{after_save: show}, []}) == :ok
+          assert_receive {:shows, pid}, 30_000
+          send(pid, :go)
+          assert Lot.call(1, &self/0) == pid
+          Lot.stop(1)
+        end
+      end)
+
+    assert log =~ "Lot 1 goes on, although its after_save/1 has failed: it crashed"
+    assert log =~ "no page"
+  end
+
+  test "an alarm takes a DateTime, and one in the past is due now" do
+    test = self()
+    state = %{alarm: fn -> send(test, {:fired, DateTime.utc_now()}) end}
+    soon = DateTime.add(DateTime.utc_now(), 50_500, :microsecond)
+    in_summer = %{DateTime.add(soon, 7200) | utc_offset: 3600, std_offset: 3600}
+    :ok = Lot.call(1, {:set, state, {:alarm, {:at, in_summer}}})
+    assert_receive {:fired, at}, 30_000
+    assert DateTime.compare(at, soon) != :lt
+
+    for past <- [-1, -(10 ** 30), {:at, -5}, {:at, soon}, {:at, ~U[1900-01-01 00:00:00Z]}] do
+      :ok = Lot.call(1, {:set, state, {:alarm, past}})
+      assert_receive {:fired, _}, 30_000
+    end
+
+    naive = {:set, state, {:alarm, {:at, DateTime.to_naive(soon)}}}
+    log = capture_log(fn -> assert {{:bad_return, _, _}, _} = fail(Lot, 1, naive) end)
+    assert log =~ "an alarm takes whole milliseconds"
+  end
+
+  test "a failing alarm is listed, retried and discarded" do
+    fails = :atomics.new(1, [])
+    state = %{alarm: fn -> 1 = :atomics.get(fails, 1) end}
+    for id <- 1..2, do: :ok = Lot.call(id, {:set, state, {:alarm, 0}})
+    eventually(fn -> length(Lot.stuck()) == 2 end)
+    [%{receiver: {Lot, id}, ref: ref} = stuck] = Lot.stuck(limit: 1)
+    assert %{kind: :alarm, message: :alarm, attempts: 1, last_error: {:crashed, _}} = stuck
+    assert DateTime.compare(stuck.next_attempt, DateTime.utc_now()) == :gt
+    assert Session.stuck() == []
+    assert ExUnit.CaptureIO.capture_io(&Holt.Cluster.overview/0) =~ "stored casts 0, alarms 2"
+
+    :ok = Lot.retry_cast(ref)
+    eventually(fn -> match?([%{ref: ^ref, attempts: 2}, %{attempts: 1}], Lot.stuck()) end)
+    assert capture_log(fn -> :ok = Lot.discard_cast(ref) end) =~ "has asked, its alarm"
+
+    assert {Lot.fire_alarm(id), Lot.discard_cast(ref)} ==
+             {{:error, :no_alarm}, {:error, :not_found}}
+
+    :atomics.put(fails, 1, 1)
+    [%{ref: other}] = Lot.stuck()
+    :ok = Lot.retry_cast(other)
+    eventually(fn -> Lot.stuck() == [] end)
+    assert Lot.fire_alarm(3 - id) == {:error, :no_alarm}
+  end
+
+  test "bad arguments are explained" do
+    assert_raise ArgumentError, ~r/pass the ref of an entry/, fn -> Lot.discard_cast(%{}) end
+    assert_raise ArgumentError, ~r/limit.*from 1 on/s, fn -> Lot.stuck(limit: 0) end
+    assert_raise ArgumentError, ~r/without a sandbox/, fn -> Lot.await_casts() end
+    assert_raise ArgumentError, ~r/metadata.*list of/s, fn -> Lot.start_link(metadata: :id) end
+  end
+
+  test "sys gets, replaces and converts the entity's own state" do
+    :ok = Lot.call(1, {:set, %{price: 1}, []})
+    pid = Lot.whereis(1)
+    assert :sys.get_state(pid) == %{price: 1}
+    assert {:callback_failed, _, _} = catch_error(:sys.replace_state(pid, &Map.fetch!(&1, :none)))
+    assert :sys.replace_state(pid, &%{&1 | price: 2}) == %{price: 2}
+    :ok = :sys.suspend(pid)
+    assert :sys.change_code(pid, Lot, :old, :extra) == :ok
+    :ok = :sys.resume(pid)
+    assert Lot.call(1, &self/0) == pid
+    assert Lot.peek(1) == {:ok, %{price: 2, old: :extra}}
+  end
+
+  test "sys gets the state of an entity that has not restored it yet" do
+    :ok = Lot.call(1, {:set, %{price: 1}, []})
+    :ok = Lot.stop(1)
+    {:ok, pid} = :holt_entity_server.start(Lot, 1)
+    assert :sys.get_state(pid) == %{price: 1}
+  end
+
+  test "the handler of a call gets the listed keys of the caller's metadata" do
+    keys = fn -> Keyword.take(Logger.metadata(), [:request_id, :user, :entity_id]) |> Map.new() end
+    Logger.metadata(request_id: "r1", user: 5)
+    assert Lot.call(1, keys) == %{request_id: "r1", entity_id: 1}
+    assert Lot.call(2, fn -> Lot.call(1, keys) end) == %{request_id: "r1", entity_id: 1}
+    assert Task.await(Task.async(fn -> Lot.call(1, keys) end)) == %{entity_id: 1}
+    assert Session.call(1, {:run, &{:reply, keys.(), &1}}) == %{entity_id: 1}
+
+    test = self()
+    :ok = Lot.call(1, {:set, %{}, {:continue, fn -> send(test, keys.()) end}})
+    assert_receive %{entity_id: 1} = later, 30_000
+    refute later[:request_id]
+    crash = fn -> fail(Lot, 1, fn -> raise "boom" end) end
+    assert capture_log([metadata: [:request_id]], crash) =~ "request_id=r1"
+  end
+
+  test "what format_status hides is in no failure and no log" do
+    user = %{token: "made-up-token", pin: 987_654, role: :auditor, key: <<200, 201, 202, 203>>}
+
+    crashes = [
+      & &1.locale,
+      &(:none = &1.token),
+      &String.to_integer(&1.token),
+      &raise("bad user #{&1.token}"),
+      &raise("bad pin #{&1.pin}"),
+      &raise("bad key #{inspect(&1.key)}"),
+      &exit({:denied, [binary_part(&1.token, 0, 7)], &1.role}),
+      &exit(to_charlist(&1.token)),
+      &{:bad, Map.put(&1, :fresh, "new-secret")},
+      &{:stop, {:denied, &1.token}, &1}
+    ]
+
+    for crash <- crashes do
+      {failure, log} = with_logs(fn -> login_and_fail(user, {:run, crash}) end)
+      assert log =~ "stops and keeps its stored state"
+      refute inspect(failure) <> log =~ ~r/made-up|987654|auditor|200, 201|new-secret/
+    end
+
+    assert {{:crashed, {%{message: "closed"}, [{__MODULE__, _, 1, _} | _]}}, _} =
+             with_logs(fn -> login_and_fail(user, {:run, fn _ -> raise "closed" end}) end)
+
+    assert {{:crashed, {{:badkey, :locale, :hidden}, _}}, _} =
+             with_logs(fn -> login_and_fail(user, {:run, & &1.locale}) end)
+
+    {failure, log} = with_logs(fn -> login_and_fail(Map.put(user, :is_old, true), :any) end)
+    assert log =~ ":locale not found"
+    refute inspect(failure) <> log =~ "made-up"
+  end
+
+  test "a hidden message is not in the logs of its cast, or of its removal" do
+    {:ok, log} =
+      with_logs(fn ->
+        :ok = Session.call(1, {:relay, {:password, "made-up"}})
+        eventually(fn -> Session.stuck() != [] end)
+        Session.discard_cast(hd(Session.stuck()).ref)
+      end)
+
+    assert log =~ "its stored cast to Holt.EntityDebugTest.Session 2: {:password, :hidden}"
+    refute log =~ "made-up"
+  end
+
+  defp login_and_fail(user, request) do
+    :ok = Session.call(1, {:login, user})
+    :ok = Session.stop(1)
+    elem(fail(Session, 1, request), 0)
+  end
+
+  # The entity logs its crash after it has replied.
+  defp fail(type, id, request) do
+    failure = catch_exit(type.call(id, request))
+    eventually(fn -> type.whereis(id) == nil end)
+    failure
+  end
+
+  # Returns the text and the metadata.  The rate limit starts anew.
+  defp with_logs(fun) do
+    for topic <- [:states, :messages], do: :ets.delete(:holt_log, {Session, topic})
+    :ok = :logger.add_handler(:copy, __MODULE__, %{config: self()})
+    result = fun.()
+    :ok = :logger.remove_handler(:copy)
+    {result, logged()}
+  end
+
+  def log(event, %{config: test}), do: send(test, {:logged, event})
+
+  defp logged do
+    receive do
+      {:logged, event} ->
+        text = :logger_formatter.format(event, %{template: [:msg]})
+        IO.chardata_to_string(text) <> inspect(event.meta, limit: :infinity) <> logged()
+    after
+      0 -> ""
+    end
+  end
+
+  defp eventually(condition),
+    do: :holt_test.wait_until(condition, System.monotonic_time(:millisecond) + 30_000)
+end
