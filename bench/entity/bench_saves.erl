@@ -7,7 +7,7 @@
 %% On a node
 -export([open/1, open/2, run/1]).
 
--type work() :: {holt | bare, many | hot | herd | alone | transfers}.
+-type work() :: {holt | bare, many | hot | viewed | herd | alone | transfers}.
 
 -define(TYPE, bench_entities).
 -define(CALLERS, 64).
@@ -40,6 +40,9 @@ section(Setup, Rounds) ->
     Measured = bench_rows:rounds(Rounds, [transfers, many], Measure),
     Beside = [{many, "a saving call"}],
     bench_rows:row("a transfer, 64 callers", time, transfers, Beside, #{many => 3}, Measured),
+    Hot = bench_rows:rounds(Rounds, [viewed, hot], Measure),
+    Without = [{hot, "without it"}],
+    bench_rows:row("one hot entity with after_save", time, viewed, Without, #{hot => 1.25}, Hot),
     bench_nodes:stop(Node),
     holt_ct_postgres:stop(Db).
 
@@ -55,6 +58,7 @@ open(Store, Query) ->
     {ok, _} = application:ensure_all_started(holt),
     {ok, Type} = holt_entity:start_link(?TYPE, #{store => Store}),
     true = unlink(Type),
+    ok = bench_viewed:start(Store),
     ok = persistent_term:put(?MODULE, Query),
     Insert = <<
         "INSERT INTO holt_store (kind, key) SELECT 'bare', int8send(n)"
@@ -87,6 +91,8 @@ run({holt, transfers}) ->
     (bench_names:now_ns() - Start) / Count;
 run({holt, hot}) ->
     timed(?CALLERS, 500, fun(_) -> add(holt, 1) end);
+run({holt, viewed}) ->
+    timed(?CALLERS, 500, fun(_) -> holt_entity:call(bench_viewed, 1, add, 30000) end);
 run({bare, hot}) ->
     timed(?CALLERS, 50, fun(_) -> add(bare, 1) end);
 run({holt, herd}) ->

@@ -227,12 +227,13 @@ await_restored() ->
 %% `Returned' has nodes that are back, although a map may have yet to see them.
 -spec catch_up(Lost :: [node()], Returned :: [node()]) -> ok.
 catch_up(Lost, Returned) ->
-    _Late = catch_up(maps(), Lost, Returned),
-    ok.
+    {Behind, _Silent} = catch_up(maps(), Lost, Returned),
+    lists:foreach(fun({Name, Node}) -> late(Name, Node) end, Behind).
 
-%% @doc Waits as {@link catch_up/2} does, for these maps.  Returns the survivors that have not
-%% answered, or whose entries have not arrived in time.
--spec catch_up(Maps :: [atom()], Lost :: [node()], Returned :: [node()]) -> Late :: [node()].
+%% @doc Waits as {@link catch_up/2} does, for these maps.  Returns the survivors whose entries have
+%% not arrived in time, and those that have not answered.
+-spec catch_up(Maps :: [atom()], Lost :: [node()], Returned :: [node()]) ->
+    {Behind :: [{Map :: atom(), node()}], Silent :: [node()]}.
 catch_up(Maps, Lost, Returned) ->
     Deadline = holt_deadline:new(?ASK_MS),
     Has = fun(Name, Actor, Seq, Survivor) ->
@@ -258,8 +259,7 @@ catch_up(Maps, Lost, Returned) ->
         Seq > 0 andalso lists:member(Of, Lost),
         not holt_deadline:poll(Has(Name, Actor, Seq, Node), Deadline + ?RESTORE_MS, false)
     ],
-    lists:foreach(fun({Name, Node}) -> late(Name, Node) end, Behind),
-    lists:usort([Node || {_, Node} <- Behind] ++ [Node || {_, Node, none} <- Answers]).
+    {Behind, [Node || {_, Node, none} <- Answers]}.
 
 -spec response(erpc:request_id(), holt_deadline:deadline()) -> term().
 response(Request, Deadline) ->

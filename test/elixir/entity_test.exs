@@ -145,6 +145,45 @@ defmodule Holt.EntityTest do
     Holt.Eventually.eventually(fn -> Enum.sort(balances.()) == expected end, 30_000)
   end
 
+  test "the guide's after_save broadcasts a stored state" do
+    [%{code: callback}] = blocks(@guide, "after_save")
+
+    Code.eval_string("""
+    defmodule MyApp.Shown do
+      use Holt.Entity, settle_ms: 1
+      def init(_id), do: {:ok, []}
+      def handle_call(item, _from, items), do: {:reply, :ok, [item | items]}
+      #{String.replace(callback, "Phoenix.PubSub.", "")}
+      defp broadcast(name, topic, message), do: send(name, {topic, message})
+    end
+    """)
+
+    Process.register(self(), MyApp.PubSub)
+    start_supervised!(MyApp.Shown)
+    :ok = Holt.Entity.call(MyApp.Shown, 7, :tea)
+    assert_receive {"cart:7", {:cart, [:tea]}}, 30_000
+  end
+
+  @tag :capture_log
+  test "the guide's commands remove a stuck cast" do
+    [%{code: commands}] = blocks(@guide, "stuck")
+
+    Code.eval_string("""
+    defmodule MyApp.Payer do
+      use Holt.Entity, settle_ms: 1
+      def init(_id), do: {:ok, 0}
+      def handle_call(amount, _from, paid), do: {:reply, cast(:payee, amount), paid + 1}
+      def handle_cast(amount, balance), do: {:noreply, balance + amount}
+    end
+    """)
+
+    start_supervised!(MyApp.Payer)
+    for amount <- [:poison, 5], do: :ok = Holt.Entity.call(MyApp.Payer, 1, amount)
+    Holt.Eventually.eventually(fn -> Holt.Entity.stuck(MyApp.Payer) != [] end, 30_000)
+    Code.eval_string(String.replace(commands, "MyApp.Account", "MyApp.Payer"))
+    Holt.Eventually.eventually(fn -> Holt.Entity.peek(MyApp.Payer, :payee) == {:ok, 5} end, 30_000)
+  end
+
   test "the guide's insert happens once for a cast that is handled twice" do
     db = :holt_ct_postgres.start()
     on_exit(fn -> :holt_ct_postgres.stop(db) end)

@@ -10,7 +10,8 @@ defmodule Holt.GuideTest do
   import Holt.Manual
 
   @run_by_projects ~w(mix_dep rebar_dep erlang exunit eunit ct ready)
-  @run_by_entity_test ~w(entity_module entity_calls postgres lease request_id metrics)
+  @run_by_entity_test ~w(entity_module entity_calls postgres lease request_id metrics
+                         after_save stuck)
   @run_by_driver_tests ~w(sandbox pgo epgsql_module epgsql)
   @run_here ~w(elixir start before after config)
 

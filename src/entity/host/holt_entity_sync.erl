@@ -52,7 +52,8 @@ await_lost(Map, Lost) ->
 %% A survivor that is busy or frozen misses a single request.
 -spec ask_survivors(Map :: atom(), Lost :: [node()], holt_deadline:deadline()) -> ok.
 ask_survivors(Map, Lost, Deadline) ->
-    Late = holt_causal:catch_up([Map], Lost, []),
+    {Behind, Silent} = holt_causal:catch_up([Map], Lost, []),
+    Late = lists:usort([Node || {_, Node} <- Behind] ++ Silent),
     case lists:any(fun is_connected/1, Late) andalso holt_deadline:left(Deadline) > 0 of
         true ->
             ok = timer:sleep(?ASK_AGAIN_MS),
