@@ -254,6 +254,33 @@ defmodule Holt.PreviousReleaseTest.Postgres do
       end
     end
 
+    test "an entity of the earlier release takes a call with metadata, and refuses a repair" do
+      type = :holt_ct_entity
+      cluster = Lab.cluster(1, args: @old)
+      [old, new] = nodes = cluster.nodes ++ [Test.add_node(cluster, args: [])]
+
+      for {node, options} <- [{old, %{}}, {new, %{metadata: [:request_id]}}] do
+        spec = :holt_entity.child_spec(type, Map.put(options, :distribution, :local))
+        {:ok, _} = Test.call(node, :supervisor, :start_child, [:kernel_safe_sup, spec])
+      end
+
+      Lab.ready(nodes, [type])
+      1 = Test.call(old, :holt_entity, :call, [type, 1, {:add, :n}])
+      Lab.await(fn -> is_pid(Test.call(new, :holt_entity, :whereis, [type, 1])) end)
+      pid = Test.call(new, :holt_entity, :whereis, [type, 1])
+
+      code = """
+      :logger.set_process_metadata(%{request_id: "r1"})
+      count = :holt_entity.call(:holt_ct_entity, 1, {:add, :n})
+      ref = {{:holt_ct_entity, 1}, {:alarm, 5}}
+      {count, try(do: :holt_entity.discard_cast(:holt_ct_entity, ref), catch: (:exit, e -> e))}
+      """
+
+      assert {{2, {{:older_release, ^old}, _}}, _} = Test.call(new, Code, :eval_string, [code])
+      assert Test.call(old, :holt_entity, :whereis, [type, 1]) == pid
+      assert Test.call(new, :holt_entity, :stuck, [type]) == []
+    end
+
     # Returns the number of payments that were acknowledged to the node's tellers.
     defp stop_paying(node) do
       :ok = Test.call(node, @account, :pause, [true])
