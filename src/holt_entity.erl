@@ -236,7 +236,8 @@ await_ready(Module, Options) ->
 %% @equiv call(Module, Id, Request, 5000)
 -spec call(module(), id(), Request :: term()) -> term().
 call(Module, Id, Request) ->
-    ?RESULT(request(Module, Id, {call, Request}, ?CALL), [Module, Id, Request]).
+    Result = request(Module, Id, {call, Request}, ?CALL),
+    ?RESULT(Result, [Module, Id, shown(Result, Module, Request)]).
 
 %% @doc Calls the entity `Id', starting it if necessary, and returns its reply.
 %%
@@ -261,10 +262,8 @@ call(Module, Id, Request) ->
 %% </ul>
 -spec call(module(), id(), Request :: term(), timeout() | options()) -> term().
 call(Module, Id, Request, Options) ->
-    ?RESULT(
-        request(Module, Id, {call, Request}, call_options(Options)),
-        [Module, Id, Request, Options]
-    ).
+    Result = request(Module, Id, {call, Request}, call_options(Options)),
+    ?RESULT(Result, [Module, Id, shown(Result, Module, Request), Options]).
 
 %% @doc Queues `Request' for the entity's `handle_cast/2' and returns `ok'.
 %%
@@ -385,7 +384,7 @@ stuck(Module) ->
 %% @doc Returns the cluster's failing stored casts from or to this type, and its failing alarms.
 %%
 %% Those with the most attempts come first. The option `limit' is the most to return, and defaults
-%% to 100. A member that does not answer within 5 s is left out.
+%% to 100. A member that does not answer within 5 s, or runs an earlier release, is left out.
 -spec stuck(module(), options()) -> [stuck()].
 stuck(Module, Options) ->
     ?RESULT(find_stuck(running(Module), holt_options:merge(Options, ?STUCK)), [Module, Options]).
@@ -435,7 +434,8 @@ await_casts(Module) ->
 %% @doc Waits until the calling test's casts, and those that they lead to, are applied.
 %%
 %% This covers every type with the option `sandbox'. There, a call already waits for up to a second
-%% until the casts that it has caused are applied or have failed.
+%% until the casts that it has caused are applied or have failed. A cast that keeps failing makes
+%% this function return `{error, timeout}'; {@link stuck/2} shows it.
 -spec await_casts(module(), timeout()) -> ok | {error, timeout}.
 await_casts(Module, Timeout) ->
     ?RESULT(casts_applied(running(Module), holt_deadline:timeout_ms(Timeout)), [Module, Timeout]).
@@ -504,6 +504,11 @@ send(Module, Id, Operation, Options) ->
         _ ->
             holt_target_entity:request(Module, Id, Operation, Options)
     end.
+
+%% A caller that is an entity has its exit logged.
+-spec shown(holt_target:result(), module(), Request :: term()) -> term().
+shown({exit, _}, Module, Request) -> holt_entity_redaction:message(Request, Module);
+shown(_Result, _Module, Request) -> Request.
 
 -spec scope(module(), id()) -> term().
 scope(Module, Id) ->

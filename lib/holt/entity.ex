@@ -424,7 +424,7 @@ defmodule Holt.Entity do
   Returns the cluster's failing stored casts from or to this type, and its failing alarms.
 
   Those with the most attempts come first. The option `:limit` is the most to return, and defaults
-  to 100. A member that does not answer within 5 s is left out.
+  to 100. A member that does not answer within 5 s, or runs an earlier release, is left out.
   """
   @spec stuck(module(), options()) :: [stuck()]
   def stuck(module, options \\ []) do
@@ -471,7 +471,8 @@ defmodule Holt.Entity do
   Waits until the calling test's casts, and those that they lead to, are applied.
 
   This covers every type with `sandbox: true`. There, a call already waits for up to a second until
-  the casts that it has caused are applied or have failed.
+  the casts that it has caused are applied or have failed. A cast that keeps failing makes this
+  function return `{:error, :timeout}`; `stuck/2` shows it.
   """
   @spec await_casts(module(), timeout()) :: :ok | {:error, :timeout}
   defdelegate await_casts(module, timeout \\ 5000), to: :holt_entity

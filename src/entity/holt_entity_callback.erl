@@ -187,9 +187,10 @@ migrate(#{name := Module, version := Own}, #{version := Stored, state := State})
 %% @doc Calls the module's `code_change/3', if it has one and the value is of its version.
 -spec code_change(config(), OldVsn :: term(), Value :: term(), Extra :: term()) -> term().
 code_change(#{name := Module} = Config, OldVsn, Value, Extra) ->
-    case is_current(Config) andalso is_defined(Module, code_change, 3) of
-        true -> Module:code_change(OldVsn, Value, Extra);
-        false -> {ok, Value}
+    case {is_current(Config), is_defined(Module, code_change, 3)} of
+        {true, true} -> Module:code_change(OldVsn, Value, Extra);
+        {true, false} -> {ok, Value};
+        {false, _} -> outdated
     end.
 
 -spec convert(module(), dump | load, term()) -> {ok, term()} | failure().

@@ -160,12 +160,18 @@ loop(#data{entity = Entity, courier = Courier, tickets = Tickets} = Data) ->
             loop(step(Event, Data#data{tickets = holt_entity_compat:return_before(Base, Tickets)}));
         {?MODULE, Event} ->
             loop(step(Event, Data));
-        {'DOWN', _, process, Entity, _} ->
+        {'DOWN', _, process, Entity, Reason} ->
+            _ = is_move(Reason) andalso holt_entity_stuck:forget_stream(Data#data.stream),
             loop(step(sender_exited, Data));
         _Late ->
             loop(Data)
     after holt_entity_courier:wait_ms(holt_deadline:new(0), Courier) -> loop(step(timeout, Data))
     end.
+
+%% The entity's next node lists the cast if it fails there too.
+-spec is_move(ExitReason :: term()) -> boolean().
+is_move(Reason) ->
+    Reason =:= shutdown orelse Reason =:= {shutdown, rebalance}.
 
 -spec step(holt_entity_courier:event(), #data{}) -> #data{}.
 step(Event, #data{courier = Courier} = Data) ->

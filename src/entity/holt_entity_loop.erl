@@ -77,7 +77,7 @@ system_replace_state(Fun, Server) ->
     case holt_entity_server:value(Server) of
         {ok, Value} ->
             New = Fun(Value),
-            {ok, New, holt_entity_server:replace(New, Server)};
+            {ok, New, replace(New, Server)};
         error ->
             exit(not_loaded)
     end.
@@ -91,11 +91,21 @@ system_code_change(Server, _Module, OldVsn, Extra) ->
     case holt_entity_server:value(Server) of
         {ok, Value} ->
             case holt_entity_callback:code_change(Config, OldVsn, Value, Extra) of
-                {ok, New} -> {ok, holt_entity_server:replace(New, Server)};
+                {ok, New} -> {ok, replace(New, Server)};
+                outdated -> {ok, holt_entity_server:replace(Value, Server)};
                 Refusal -> Refusal
             end;
         error ->
             {ok, Server}
+    end.
+
+%% If the save fails, the entity exits without an answer, and its caller gets the reason.
+-spec replace(Value :: term(), server()) -> server().
+replace(Value, Server) ->
+    Next = holt_entity_server:replace(Value, Server),
+    case holt_entity_server:next(Next) of
+        {exit, Reason} -> holt_entity_server:terminate(Reason, Next);
+        _Saved -> Next
     end.
 
 %% @private

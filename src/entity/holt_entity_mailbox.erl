@@ -25,15 +25,13 @@
 
 %% @doc Counts the waiting calls.  Also returns the events that should not wait behind them, since
 %% the row would swell with receipts and casts.  Their messages stay, because taking each one out
-%% would scan the mailbox again, and so these events come twice.  The writer's last success is
-%% apart, since it may lead to a callback.
--spec survey(NowMs :: integer()) -> {Events, Stored :: Events} when
-    Events :: [holt_entity_machine:event()].
+%% would scan the mailbox again, and so these events come twice.
+-spec survey(NowMs :: integer()) -> [holt_entity_machine:event()].
 survey(Now) ->
     {messages, Messages} = process_info(self(), messages),
     #contents{calls = Calls, last_call = Last, stored = Stored, events = Events} =
         lists:foldl(fun note/2, #contents{}, Messages),
-    {[{mailbox, Calls, holt_entity_protocol:sent_ms(Last, Now)} | lists:reverse(Events)], Stored}.
+    [{mailbox, Calls, holt_entity_protocol:sent_ms(Last, Now)} | Stored ++ lists:reverse(Events)].
 
 -spec note(Message :: term(), #contents{}) -> #contents{}.
 note({'$gen_call', _, Request}, Contents) when ?IS_OF_STREAM(Request) ->
@@ -47,7 +45,7 @@ note({holt_entity_delivery, {report, _} = Event}, #contents{events = Events} = C
 note({holt_writer, Number, Result, _}, Contents) when
     Result =:= ok; element(1, Result) =:= saved; element(1, Result) =:= confirmed
 ->
-    Contents#contents{stored = [{stored, Number, Result}]};
+    Contents#contents{stored = [{stored_early, Number, Result}]};
 note({holt_writer, Number, {error, _} = Result, _}, #contents{events = Events} = Contents) ->
     Contents#contents{events = [{stored, Number, Result} | Events]};
 note(_Other, Contents) ->

@@ -143,13 +143,16 @@ init(Name, Id) ->
 next(#data{then = hibernate} = Data) -> {hibernate, Data#data{then = wait}};
 next(#data{then = Then}) -> Then.
 
-%% @doc Stops the machine, unless it has stopped, and exits.
+%% @doc Stops the machine, unless it has stopped, and exits.  It does so by a signal, which `sys'
+%% cannot catch.
 -spec terminate(Reason :: term(), server()) -> no_return().
 terminate(Reason, #data{id = Id} = Data) ->
     Closed = [{?MODULE, store_closed} || holt_entity_sandbox:is_closed(Id)],
     _ = lists:foldl(fun serve/2, Data, Closed ++ [{?MODULE, {terminate, Reason}}]),
     ok = holt_entity_store:release(map_get(store, Data#data.config)),
     ok = holt_sandbox_work:forget(Id, {entity, self()}),
+    _ = process_flag(trap_exit, false),
+    true = exit(self(), Reason),
     exit(Reason).
 
 -spec config(server()) -> holt_entity_config:config().
@@ -168,7 +171,7 @@ restore(Data) ->
         error -> serve({?MODULE, {request, #request{operation = restore, class = call}}}, Data)
     end.
 
-%% @doc Takes a value as if a callback had returned it.
+%% @doc Takes a value as if a callback had returned it, and waits for its save.
 -spec replace(Value :: term(), server()) -> server().
 replace(Value, Data) ->
     serve({?MODULE, {request, #request{operation = {replace, Value}, class = call}}}, Data).
@@ -225,7 +228,8 @@ await(What) ->
 
 -spec take(Message :: term(), #data{}) -> #data{}.
 take({'$gen_call', From, Message}, Before) ->
-    {#now{ms = Ms} = Now, #data{load = Load} = Data} = observe(read_clocks(), Before),
+    #now{ms = Ms} = Now = read_clocks(),
+    #data{load = Load} = Data = observe(Now, Before),
     case holt_entity_protocol:parse(Message, From, Load, Ms) of
         {ok, Request} ->
             step({request, Request}, Now, Data);
@@ -271,25 +275,21 @@ take(Message, #data{config = #{name := Module}} = Data) ->
     end.
 
 -spec begin_work(event(), #data{}) -> #data{}.
-begin_work(Event, Before) ->
-    {Now, Data} = observe(read_clocks(), Before),
-    step(Event, Now, Data).
+begin_work(Event, Data) ->
+    Now = read_clocks(),
+    step(Event, Now, observe(Now, Data)).
 
-%% Gives the machine what has changed around it, at most once in a millisecond.  Returns the time
-%% after that, since it may have run `after_save/1'.
--spec observe(#now{}, #data{}) -> {#now{}, #data{}}.
-observe(#now{ms = Ms} = Now, #data{observed_ms = Ms} = Data) ->
-    {Now, Data};
+%% Gives the machine what has changed around it, at most once in a millisecond.
+-spec observe(#now{}, #data{}) -> #data{}.
+observe(#now{ms = Ms}, #data{observed_ms = Ms} = Data) ->
+    Data;
 observe(Now, #data{config = #{name := Name}, members_changed_ms = Known} = Before) ->
     Load = holt_entity_store:load((Before#data.profile)#profile.store),
     Data = Before#data{observed_ms = Now#now.ms, load = Load},
-    Informed =
-        case holt_news:changed_ms(Name) of
-            Ms when Ms =:= Known; Ms =:= none -> Data;
-            Ms -> step({members_changed, Ms}, Now, Data#data{members_changed_ms = Ms})
-        end,
-    Surveyed = survey(Now, Informed),
-    {read_clocks(), Surveyed}.
+    case holt_news:changed_ms(Name) of
+        Ms when Ms =:= Known; Ms =:= none -> survey(Now, Data);
+        Ms -> survey(Now, step({members_changed, Ms}, Now, Data#data{members_changed_ms = Ms}))
+    end.
 
 -spec survey(#now{}, #data{}) -> #data{}.
 survey(#now{ms = Ms}, #data{survey_at = At} = Data) when Ms < At ->
@@ -297,11 +297,10 @@ survey(#now{ms = Ms}, #data{survey_at = At} = Data) when Ms < At ->
 survey(#now{ms = Ms} = Now, #data{machine = Machine} = Data) ->
     case holt_entity_machine:awaits(Machine) of
         nothing ->
+            Step = fun(Event, Next) -> step(Event, Now, Next) end,
             Began = erlang:monotonic_time(microsecond),
-            {Events, Stored} = holt_entity_mailbox:survey(Ms),
-            Taken = lists:foldl(fun(Event, Next) -> step(Event, Now, Next) end, Data, Events),
+            Surveyed = lists:foldl(Step, Data, holt_entity_mailbox:survey(Ms)),
             Pause = ?SURVEY_SPACING * (erlang:monotonic_time(microsecond) - Began) div 1000,
-            Surveyed = lists:foldl(fun step/2, Taken, Stored),
             Surveyed#data{survey_at = Ms + max(1, Pause)};
         _Waiting ->
             Data
@@ -346,7 +345,7 @@ execute([{flush, Job}], #data{writer = Writer, profile = Profile, key = Key} = D
         {Number, Result} -> step({stored, Number, Result}, Data)
     end;
 execute([{exit, Reason}], Data) ->
-    take_acks(Data#data{then = {exit, Reason}});
+    take_acks(Data#data{then = {exit, redacted(Reason, Data)}});
 execute([Effect | Effects], Data) ->
     execute(Effects, effect(Effect, Data)).
 
@@ -409,13 +408,17 @@ perform({emit, alarm_ended}, #data{config = #{name := Name}, id = Id}) ->
     holt_entity_stuck:forget({{Name, Id}, alarm});
 perform({emit, {failed, Why}}, #data{config = #{name := Name}, id = Id} = Data) ->
     holt_entity_log:failed(Name, Id, redacted(Why, Data));
-perform({emit, {passivated, {shutdown, Why}}}, #data{config = Config, id = Id} = Data) ->
-    holt_entity_log:notice(Config, Id, {passivated, {shutdown, redacted(Why, Data)}});
+perform({emit, {passivated, Reason}}, #data{config = Config, id = Id} = Data) ->
+    holt_entity_log:notice(Config, Id, {passivated, redacted(Reason, Data)});
+perform({emit, alarm_due}, #data{config = #{name := Name}, id = Id}) ->
+    holt_sandbox_work:note(Id, {alarm, {Name, Id}});
 perform({emit, Notice}, #data{config = Config, id = Id}) ->
     holt_entity_log:notice(Config, Id, Notice).
 
 %% For the reasons of a stop and of a linked process.  Those of a crash are redacted already.
 -spec redacted(Why :: term(), #data{}) -> term().
+redacted({shutdown, Why}, Data) ->
+    {shutdown, redacted(Why, Data)};
 redacted(Why, #data{config = #{name := Module}} = Data) ->
     case value(Data) of
         {ok, Value} -> holt_entity_redaction:failure(Why, Module, #{state => Value});

@@ -4,13 +4,13 @@
 %%
 %% Each node has a table of the failures that it has seen.  An entry outlasts its courier, because a
 %% failing cast to the sender itself stops both.  It is removed when this node sees the work
-%% succeed.  If the entity has moved, it expires some time after its next attempt was due.
+%% succeed.  If that happens on another node, it expires some time after its next attempt.
 -module(holt_entity_stuck).
 
 %% For holt_entity and the metrics
 -export([list/2, repair/3, count/2]).
 %% For entities, couriers and pollers
--export([new_table/0, note/3, forget/1, clear/1, purge/0]).
+-export([new_table/0, note/3, forget/1, forget_stream/1, clear/1, purge/0]).
 %% For other nodes
 -export([local/3]).
 
@@ -71,17 +71,18 @@ repair(_Type, _Action, _Other) ->
 
 -spec ask_sender(module(), retry | discard, ref()) -> holt_target:result().
 ask_sender(Type, Action, {Sender, Item} = Ref) ->
+    Nodes = holt_entity_names:linked_nodes(Type),
     case holt_target_entity:deliver(Sender, holt_entity_protocol:repair(Action, Item), ?ASK_MS) of
-        {ok, {_Pid, done}} when Action =:= retry -> {ok, ok};
-        {ok, {_Pid, done}} -> forget_everywhere(Type, Ref, ok);
-        {ok, {_Pid, not_found}} -> forget_everywhere(Type, Ref, {error, not_found});
+        {ok, {Pid, done}} when Action =:= retry -> forget_on(Nodes -- [node(Pid)], Ref, ok);
+        {ok, {_Pid, done}} -> forget_on(Nodes, Ref, ok);
+        {ok, {_Pid, not_found}} -> forget_on(Nodes, Ref, {error, not_found});
         {ok, {Pid, _OfEarlierRelease}} -> {exit, {older_release, node(Pid)}};
         Failure -> Failure
     end.
 
--spec forget_everywhere(module(), ref(), Reply) -> {ok, Reply}.
-forget_everywhere(Type, Ref, Reply) ->
-    _ = erpc:multicall(holt_entity_names:linked_nodes(Type), ?MODULE, forget, [Ref], ?ASK_MS),
+-spec forget_on([node()], ref(), Reply) -> {ok, Reply}.
+forget_on(Nodes, Ref, Reply) ->
+    _ = erpc:multicall(Nodes, ?MODULE, forget, [Ref], ?ASK_MS),
     {ok, Reply}.
 
 %%--------------------------------------------------------------------
@@ -119,6 +120,11 @@ bounded(Why) ->
 forget(Ref) ->
     Delete = fun(Entry) -> if_running(fun() -> ets:delete_object(?MODULE, Entry) end, true) end,
     lists:foreach(Delete, [Entry || Entry <- lookup(key(Ref)), covers(Ref, Entry#entry.ref)]).
+
+-spec forget_stream(holt_entity_outbox:stream()) -> ok.
+forget_stream(Stream) ->
+    true = if_running(fun() -> ets:delete(?MODULE, {cast, Stream}) end, true),
+    ok.
 
 -spec covers(ref() | {address(), alarm}, ref()) -> boolean().
 covers({_, {cast, _, Last}}, {_, {cast, _, Number}}) -> Number =< Last;

@@ -18,8 +18,11 @@
 -define(EXIT_MS, 5000).
 
 -type address() :: holt_entity_outbox:address().
-%% `queued': ordinary casts in their node's queue.
--type work() :: {entity | courier, pid()} | {queued, {Sender :: pid(), Receiver :: address()}}.
+%% `queued': ordinary casts in their node's queue.  `alarm': one that was due when it was set.
+-type work() ::
+    {entity | courier, pid()}
+    | {queued, {Sender :: pid(), Receiver :: address()}}
+    | {alarm, address()}.
 %% `tried': a stored cast that has failed counts as done.
 -type goal() :: tried | applied.
 -type noted() :: {work(), Stamp :: pos_integer()}.
@@ -68,7 +71,7 @@ delete(Owner, Work) ->
     ok.
 
 %% @private
-%% Returns the casts that were noted after a stamp, and the stamp for the next such question.
+%% Returns the casts and alarms that were noted after a stamp, and the stamp to ask with next.
 -spec since(Owner :: pid(), Stamp :: non_neg_integer()) -> {[noted()], Next :: pos_integer()}.
 since(Owner, Stamp) ->
     Next = stamp(),
@@ -83,8 +86,8 @@ stamp() ->
 %%--------------------------------------------------------------------
 %% Waiting
 
-%% @doc Makes a request, and then waits for its continuations and the casts that it has caused.  An
-%% entity does not wait, and nor does its task, since they may be handling one of those casts.
+%% @doc Makes a request, and then waits for the continuations, due alarms and casts that it has
+%% caused.  An entity does not wait, and nor does its task, since they may be handling one of those.
 -spec around(module(), Id :: term(), fun(() -> holt_target:result())) -> holt_target:result().
 around(Type, Id, Request) ->
     Owner = holt_entity_sandbox:owner(Id),
@@ -135,6 +138,15 @@ await_one({{courier, Pid}, _}, _Owner, tried, Deadline) ->
     holt_entity_delivery:await(Pid, infinity, holt_deadline:left(Deadline)) =:= ok;
 await_one({{courier, Pid}, _}, _Owner, applied, Deadline) ->
     await_exit(Pid, Deadline);
+await_one({{alarm, {Type, Id} = Entity}, _} = Noted, Owner, _Goal, Deadline) ->
+    Options = #{timeout => holt_deadline:left(Deadline), retry => false, confirm => false},
+    case holt_target_entity:request(Type, Id, wake, Options) of
+        {exit, timeout} ->
+            false;
+        _RunOrFailed ->
+            ok = update(Owner, delete, Noted),
+            await_idle(Entity, Deadline) =:= ok
+    end;
 await_one({{queued, {Sender, Receiver}}, _} = Noted, Owner, _Goal, Deadline) ->
     case on_node_of(Sender, await_queue, [Sender, Receiver, holt_deadline:left(Deadline)], ok) of
         ok ->

@@ -165,7 +165,7 @@ stuck(#{kind := entity, title := Type}, Answers) ->
     end,
     case [Total(cast), Total(alarm)] of
         [0, 0] -> [];
-        Totals -> io_lib:format("  stuck: stored casts ~b, alarms ~b~n", Totals)
+        Totals -> io_lib:format("~n  stuck: stored casts ~b, alarms ~b~n", Totals)
     end;
 stuck(_Instance, _Answers) ->
     [].

@@ -122,6 +122,9 @@ defmodule Holt.EntityDebugTest do
     :ok = :sys.resume(pid)
     assert Lot.call(1, &self/0) == pid
     assert Lot.peek(1) == {:ok, %{price: 2, old: :extra}}
+
+    grow = fn _state -> %{large: :binary.copy("x", 2_000_000)} end
+    assert {{:shutdown, {:state_too_large, _, _}}, _} = catch_exit(:sys.replace_state(pid, grow))
   end
 
   test "sys gets the state of an entity that has not restored it yet" do
@@ -178,6 +181,39 @@ defmodule Holt.EntityDebugTest do
     {failure, log} = with_logs(fn -> login_and_fail(Map.put(user, :is_old, true), :any) end)
     assert log =~ ":locale not found"
     refute inspect(failure) <> log =~ "made-up"
+  end
+
+  test "secrets are in no exit reason, of a caller or of the entity" do
+    {failure, log} =
+      with_logs(fn -> fail(Lot, 1, fn -> Session.call(1, {:password, "made-up"}) end) end)
+
+    assert log =~ "{:password, :hidden}"
+    refute inspect(failure) <> log =~ "made-up"
+
+    :ok = Session.call(1, {:login, "made-up"})
+    monitor = Process.monitor(Session.whereis(1))
+    :ok = Session.call(1, {:run, &{:stop, {:denied, &1}, :ok, &1}})
+    assert_receive {:DOWN, ^monitor, _, _, {:shutdown, {:crashed, {:denied, :hidden}}}}, 30_000
+  end
+
+  test "calls that wait share one run of after_save" do
+    test = self()
+    show = &send(test, {:shown, &1.count})
+    :ok = Lot.call(1, {:set, %{after_save: show, count: 0}, []})
+    assert_receive {:shown, 0}, 30_000
+    pid = Lot.whereis(1)
+    :erlang.suspend_process(pid)
+
+    # The reads give the writer the time to finish each change before the next.
+    requests =
+      for count <- 1..5,
+          request <- [{:set, %{after_save: show, count: count}, []}, fn -> Process.sleep(5) end],
+          do: :gen_server.send_request(pid, request)
+
+    :erlang.resume_process(pid)
+    for request <- requests, do: {:reply, :ok} = :gen_server.receive_response(request, 30_000)
+    assert_receive {:shown, count}, 30_000
+    assert count > 1
   end
 
   test "a hidden message is not in the logs of its cast, or of its removal" do

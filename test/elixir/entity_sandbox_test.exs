@@ -73,10 +73,15 @@ defmodule Holt.EntitySandboxTest do
     def handle_call({:run, fun}, _from, cart), do: {:reply, fun.(), add(cart, :ran)}
     def handle_call({:then, fun}, _from, cart), do: {:reply, :ok, cart, {:continue, fun}}
 
+    def handle_call({:alarm, fun}, _from, cart), do: {:reply, :ok, add(cart, fun), {:alarm, 0}}
     def handle_continue(fun, cart), do: handle_cast({:run, fun}, cart)
 
     def handle_cast({:add, item}, cart), do: {:noreply, add(cart, item)}
     def handle_cast({:run, fun}, cart), do: fun.() && {:noreply, add(cart, :ran)}
+
+    def handle_alarm(%{items: [fun | _]} = cart) when is_function(fun),
+      do: handle_cast({:run, fun}, cart)
+
     def handle_alarm(cart), do: {:noreply, add(cart, :reminder)}
 
     defp add(cart, item), do: %{cart | items: [item | cart.items]}
@@ -144,7 +149,7 @@ defmodule Holt.EntitySandboxTest do
     slow_query = fn -> Repo.query("SELECT 1 FROM pg_sleep(0.02)", []) end
     relay = fn -> slow_query.() && Cart.cast(3, {:add, :tea}) end
 
-    for {way, count} <- [run: 1, then: 2] do
+    for {way, count} <- [run: 1, then: 2, alarm: 3] do
       :ok = Cart.call(1, {way, fn -> slow_query.() && Cart.cast(2, {:run, relay}) end})
       assert Cart.peek(3) == {:ok, %{id: 3, items: List.duplicate(:tea, count)}}
     end

@@ -6,7 +6,7 @@
 %% that one has been in the store.
 -module(holt_entity_after_save).
 
--export([new/0, loaded/2, writes/3, stored/2, is_due/1, take/1]).
+-export([new/0, loaded/2, writes/3, stored/2, release/1, is_due/1, take/1]).
 
 -export_type([after_save/0]).
 
@@ -15,7 +15,8 @@
     last = none :: {Dumped :: term()} | none,
     %% The writes under way that change or remove the state, the latest first.
     writes = [] :: [{Number :: pos_integer(), {Value :: term()} | removed}],
-    due = none :: {Value :: term()} | none
+    unshown = none :: {Value :: term()} | none,
+    is_due = false :: boolean()
 }).
 
 -opaque after_save() :: #after_save{}.
@@ -31,7 +32,8 @@ loaded(State, AfterSave) ->
         #{marks := #{blank := true}} ->
             AfterSave;
         #{state := Dumped} ->
-            AfterSave#after_save{last = {Dumped}, due = {holt_entity_state:value(State)}}
+            Value = holt_entity_state:value(State),
+            release(AfterSave#after_save{last = {Dumped}, unshown = {Value}})
     end.
 
 %% @doc Notes the state that a job writes.  Many writes change only casts, receipts or the alarm.
@@ -55,13 +57,18 @@ stored(Number, #after_save{writes = Writes} = AfterSave) ->
     case lists:splitwith(fun({Its, _}) -> Its > Number end, Writes) of
         {_All, []} -> AfterSave;
         {Later, [{_, removed} | _]} -> AfterSave#after_save{writes = Later};
-        {Later, [{_, {_} = Value} | _]} -> AfterSave#after_save{writes = Later, due = Value}
+        {Later, [{_, {_} = Value} | _]} -> AfterSave#after_save{writes = Later, unshown = Value}
     end.
 
+%% @doc Lets the callback get the last stored value, unless it has had that.
+-spec release(after_save()) -> after_save().
+release(#after_save{unshown = none} = AfterSave) -> AfterSave;
+release(AfterSave) -> AfterSave#after_save{is_due = true}.
+
 -spec is_due(after_save()) -> boolean().
-is_due(#after_save{due = Due}) ->
-    Due =/= none.
+is_due(#after_save{is_due = IsDue}) ->
+    IsDue.
 
 -spec take(after_save()) -> {Value :: term(), after_save()}.
-take(#after_save{due = {Value}} = AfterSave) ->
-    {Value, AfterSave#after_save{due = none}}.
+take(#after_save{unshown = {Value}} = AfterSave) ->
+    {Value, AfterSave#after_save{unshown = none, is_due = false}}.

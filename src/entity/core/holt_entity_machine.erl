@@ -64,10 +64,11 @@
     | probe.
 %% `outdated': the module has another version by now, and the callback has not run.
 -type returned() :: {ok, #outcome{}} | {error, holt_entity:failure()} | outdated.
+%% `stored_early' comes ahead of the messages before it, and again as `stored'.
 -type event() ::
     {request, #request{}}
     | {returned, returned()}
-    | {stored, Number :: non_neg_integer(), holt_writer_copy:result()}
+    | {stored | stored_early, Number :: non_neg_integer(), holt_writer_copy:result()}
     | {reply, Tag :: integer(), Reply :: term()}
     | {abandoned, Tags :: [integer()]}
     | {received, Ticket :: tuple()}
@@ -106,6 +107,7 @@
     | {passivated, Reason :: term()}
     | {failed, holt_entity:failure()}
     | {alarm_failed, Due :: integer(), holt_entity:failure()}
+    | alarm_due
     | alarm_ended
     | {after_save_failed, holt_entity:failure()}
     | {discarded, discarded()}
@@ -115,6 +117,7 @@
 -type task() ::
     #request{}
     | started
+    | await_save
     | hibernate
     | reload
     | {send, holt_entity_outbox:casts()}
@@ -216,7 +219,11 @@ event({returned, Result}, #machine{waits = {callback, For}} = Machine) ->
     returned(Result, For, Machine#machine{waits = none});
 event(_Event, #machine{waits = exited} = Machine) ->
     Machine;
+%% `after_save/1' takes its turn in the mailbox, so the calls before it share one run.
 event({stored, Number, Result}, Machine) ->
+    #machine{after_save = AfterSave} = Next = stored(Result, Number, Machine),
+    Next#machine{after_save = holt_entity_after_save:release(AfterSave)};
+event({stored_early, Number, Result}, Machine) ->
     stored(Result, Number, Machine);
 event({report, Report}, Machine) ->
     holt_entity_streams:report(Report, Machine);
@@ -434,6 +441,8 @@ work(Task, #machine{saves = Saves} = Machine) ->
 -spec when_saved(task(), machine()) -> machine().
 when_saved(hibernate, Machine) ->
     add(hibernate, Machine);
+when_saved(await_save, Machine) ->
+    Machine;
 when_saved({send, Casts}, Machine) ->
     add({cast, Casts}, add({emit, casts_not_stored}, Machine));
 when_saved(reload, Machine) ->
@@ -466,7 +475,7 @@ serve(#request{operation = {reply, Tag, Reply}}, Machine) ->
     answer_late(Tag, Reply, Machine);
 %% The value has been made from the current one, so no other callback may come first.
 serve(#request{operation = {replace, Value}} = Request, Machine) ->
-    run(new_run(replace, [Value], Machine), Request, Machine);
+    run(new_run(replace, [Value], Machine), Request, prepend([await_save], Machine));
 serve(#request{operation = {continue, _}} = Request, Machine) ->
     catch_up(Request, Machine);
 serve(#request{operation = {stream, {Stream, _, _, _}}} = Request, Machine) ->
@@ -792,9 +801,15 @@ note_deletion(true, #machine{phase = running} = Machine) -> Machine#machine{phas
 note_deletion(_IsDeleted, Machine) -> holt_entity_effects:touch(Machine).
 
 -spec act(holt_entity_result:action(), machine()) -> machine().
-act({alarm, _}, Machine) -> holt_entity_effects:arm_alarm(Machine);
-act({timeout, Ms}, Machine) -> holt_entity_effects:set_timer(timeout, Ms, Machine);
-act(_Task, Machine) -> Machine.
+act({alarm, _}, Machine) ->
+    case holt_entity_effects:alarm_in(Machine) of
+        0 -> add({emit, alarm_due}, holt_entity_effects:arm_alarm(Machine));
+        _Later -> holt_entity_effects:arm_alarm(Machine)
+    end;
+act({timeout, Ms}, Machine) ->
+    holt_entity_effects:set_timer(timeout, Ms, Machine);
+act(_Task, Machine) ->
+    Machine.
 
 %% The casts of a batch share a write.  The entity handles as many as it likes, and its reply says
 %% how far it has got.

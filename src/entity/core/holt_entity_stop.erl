@@ -76,6 +76,7 @@ stop(Reason, #machine{deferred = Deferred, phase = Phase, now = #now{ms = Now}} 
         phase = {stopping, Reason},
         agenda = [{await_casts, Now + ?STOP_MS}, tidy | Last],
         waits = none,
+        after_save = holt_entity_after_save:release(Machine#machine.after_save),
         deferred = #{},
         timers = #{}
     }.

@@ -154,10 +154,13 @@ with_load(Event, _Copy) ->
 survey(Event, Id, Mailbox) when Event =:= timer; Event =:= turn; element(1, Event) =:= request ->
     Calls = [x || {request, #request{origin = Origin}} <- Mailbox, Origin =:= call],
     IsEarly = holt_sim:chance(30),
-    Early = [Later || IsEarly, Later <- Mailbox, is_early(Later)],
+    Early = [early(Later) || IsEarly, Later <- Mailbox, is_early(Later)],
     [step(Id, Seen) || Seen <- [{mailbox, length(Calls), holt_sim:now()} | Early]];
 survey(_Event, _Id, _Mailbox) ->
     ok.
+
+early({stored, Number, Result}) -> {stored_early, Number, Result};
+early(Event) -> Event.
 
 is_early({stored, _, {saved, _, _}}) -> true;
 is_early({Tag, _}) -> Tag =:= report orelse Tag =:= received;
