@@ -6,5 +6,17 @@
     "{bench,test,tools}/**/*.{ex,exs}",
     "examples/**/*.{ex,exs}"
   ],
+  # For Phoenix and Ecto in examples/auction.
+  locals_without_parens: [
+    add: 3,
+    create: 1,
+    create: 2,
+    embed_templates: 1,
+    from: 2,
+    live: 2,
+    pipe_through: 1,
+    plug: :*,
+    socket: 3
+  ],
   line_length: 100
 ]

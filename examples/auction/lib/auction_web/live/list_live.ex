@@ -1,0 +1,30 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule AuctionWeb.ListLive do
+  use AuctionWeb, :live_view
+
+  @impl true
+  def mount(params, _session, socket) do
+    {:ok, assign(socket, lots: Auction.Listings.by_status(params["status"] || "open"))}
+  end
+
+  @impl true
+  def handle_event("open", %{"title" => title, "minutes" => minutes}, socket) do
+    id = Ecto.UUID.generate()
+    ends_at = DateTime.add(DateTime.utc_now(), String.to_integer(minutes), :minute)
+    :ok = Auction.Lot.call(id, {:open, title, 100, ends_at}, retry: true)
+    {:noreply, push_navigate(socket, to: ~p"/lots/#{id}")}
+  end
+
+  @impl true
+  def render(assigns) do
+    ~H"""
+    <form id="sell" phx-submit="open">
+      <label>Sell <input name="title" required /></label>
+      <label>for <input name="minutes" type="number" min="1" value="1" required /> minutes</label>
+      <button>Open</button>
+    </form>
+    <p><a href="/">Open lots</a> | <a href="/?status=sold">Sold lots</a></p>
+    <p :for={lot <- @lots}><a href={~p"/lots/#{lot.id}"}>{lot.title}</a> ${lot.price}</p>
+    """
+  end
+end
