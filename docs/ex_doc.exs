@@ -48,7 +48,8 @@ end
   extras: for(page <- pages, do: copy.(page, Path.dirname(page), relink.(page))),
   skip_code_autolink_to: internal?,
   groups_for_extras: [
-    Guides: ~r"/docs/guides/(?!migrate)",
+    Tutorial: ~r"/docs/guides/tutorial",
+    Guides: ~r"/docs/guides/(?!migrate|tutorial)",
     Migration: ~r"/docs/(guides/migrate|compat)",
     Reference: ~r"/docs/(reference/|performance)",
     Internals: ~r"/docs/internals/"

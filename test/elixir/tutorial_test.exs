@@ -1,0 +1,162 @@
+# SPDX-License-Identifier: Apache-2.0
+Code.require_file("manual_helper.exs", __DIR__)
+
+# Stand-ins for the two modules that need Phoenix or Ecto.
+defmodule Phoenix.PubSub do
+  def subscribe(pubsub, topic), do: Registry.register(pubsub, topic, nil)
+
+  def broadcast(pubsub, topic, message) do
+    for {pid, nil} <- Registry.lookup(pubsub, topic), do: send(pid, message)
+    :ok
+  end
+end
+
+defmodule Auction.Listings do
+  def put(lot), do: Phoenix.PubSub.broadcast(Auction.PubSub, "listing:#{lot.id}", {:listed, lot})
+end
+
+# One at a time, the modules would warn about their calls to each other.
+{:ok, _modules, _warnings} =
+  ~w(gateway indexer lot payment)
+  |> Enum.map(&Holt.Manual.path("examples/auction/lib/auction/#{&1}.ex"))
+  |> Kernel.ParallelCompiler.require(return_diagnostics: true)
+
+defmodule Holt.TutorialTest do
+  # Runs the entities of examples/auction, and compares the tutorial with the example's files.
+  use ExUnit.Case
+
+  alias Auction.{Gateway, Indexer, Lot, Payment}
+
+  setup %{test: id} do
+    Application.put_env(:auction, :charge_ms, 0)
+    start_supervised!({Registry, keys: :duplicate, name: Auction.PubSub})
+    options = [sandbox: true, settle_ms: 1]
+    for type <- [Indexer, Payment, Lot], do: start_supervised!({type, options})
+    for topic <- ["lot:#{id}", "listing:#{id}"], do: Phoenix.PubSub.subscribe(Auction.PubSub, topic)
+    [id: id]
+  end
+
+  test "only the next bid on an open lot is accepted", %{id: id} do
+    assert Lot.call(id, {:bid, "ann", 10}) == {:error, :closed}
+    assert open(id) == :ok
+    assert open(id) == {:error, :exists}
+    assert Lot.call(id, {:bid, "ann", 110}) == :ok
+
+    for amount <- [110, 130, 120.0, "120"] do
+      assert Lot.call(id, {:bid, "bob", amount}) == {:error, :outbid}
+    end
+
+    assert {:ok, %{price: 110, bidder: "ann", revision: 2}} = Lot.peek(id)
+  end
+
+  test "a stored bid is broadcast, and again when the lot is loaded", %{id: id} do
+    :ok = open(id)
+    :ok = Lot.call(id, {:bid, "ann", 110})
+    assert_receive {:lot, %{price: 110} = lot}
+    assert {pid, ^lot} = Lot.call(id, :read)
+    assert pid == Lot.whereis(id)
+
+    :ok = Lot.stop(id)
+    assert {new_pid, ^lot} = Lot.call(id, :read)
+    assert new_pid != pid
+    assert_receive {:lot, ^lot}
+  end
+
+  test "a lot without bids is unsold at its deadline", %{id: id} do
+    :ok = open(id, ms: 50)
+    assert_receive {:lot, %{status: :unsold}}
+    assert Payment.peek(id) == :error
+  end
+
+  test "a bid after the deadline is refused", %{id: id} do
+    :ok = open(id, ms: -1)
+    assert Lot.call(id, {:bid, "ann", 110}) == {:error, :closed}
+  end
+
+  test "the winner is charged, and every revision is listed in order", %{id: id} do
+    close(id, 100)
+    assert {_pid, %{status: :sold, bidder: "ann"}} = Lot.call(id, :read)
+
+    for expected <- [{1, :open, 100}, {2, :open, 110}, {3, :charging, 110}, {4, :sold, 110}] do
+      assert_received {:listed, lot}
+      assert {lot.revision, lot.status, lot.price} == expected
+    end
+  end
+
+  test "a declined payment leaves the lot unsold", %{id: id} do
+    close(id, 1_000)
+    assert_received {:listed, %{status: :unsold, price: 1_010}}
+  end
+
+  test "the lot answers during a charge, which is repeated with the same key", %{id: id} do
+    :erlang.trace_pattern({Gateway, :charge, 3}, true, [])
+    :erlang.trace(:new_processes, true, [:call])
+    Application.put_env(:auction, :charge_ms, :infinity)
+    :ok = open(id)
+    :ok = Lot.call(id, {:bid, "ann", 110})
+    closing = Task.async(fn -> Lot.fire_alarm(id) end)
+    assert_receive {:trace, worker, :call, {Gateway, :charge, ["ann", 110, key]}}
+    assert {:ok, %{status: :charging}} = Lot.peek(id)
+    assert Lot.call(id, {:bid, "bob", 120}) == {:error, :closed}
+
+    Application.put_env(:auction, :charge_ms, 0)
+    Process.exit(worker, :kill)
+    assert_receive {:trace, _worker, :call, {Gateway, :charge, ["ann", 110, ^key]}}
+    assert_receive {:lot, %{status: :sold}}
+    assert Task.await(closing) == :ok
+  after
+    :erlang.trace(:all, false, [:call])
+  end
+
+  test "each block of the tutorial is a file of the example, or a part of one" do
+    for {path, place, code} <- blocks() do
+      file = String.replace(Holt.Manual.read("examples/auction/" <> path), header(), "")
+
+      if place == "",
+        do: assert({path, code} == {path, file}),
+        else: assert(unindent(file) =~ unindent(code))
+    end
+  end
+
+  test "the tutorial shows every file of the example that the generator does not write" do
+    generated = ~w(
+      config/config.exs config/dev.exs config/prod.exs lib/auction/repo.ex lib/auction_web.ex
+      lib/auction_web/components/layouts.ex lib/auction_web/controllers/error_html.ex
+      test/support/conn_case.ex test/test_helper.exs
+    )
+
+    files =
+      for glob <- ["*.{exs,cfg,sh}", "{config,lib,priv,rel,test}/**/*.*"],
+          file <- Holt.Manual.files("examples/auction/" <> glob),
+          do: Path.relative_to(file, "examples/auction")
+
+    shown = for {path, _place, _code} <- blocks(), uniq: true, do: path
+    assert Enum.sort(files) == Enum.sort(shown ++ generated)
+  end
+
+  defp open(id, options \\ []) do
+    ends_at = DateTime.add(DateTime.utc_now(), options[:ms] || 3_600_000, :millisecond)
+    Lot.call(id, {:open, "Teapot", options[:price] || 100, ends_at})
+  end
+
+  defp close(id, price) do
+    :ok = open(id, price: price)
+    :ok = Lot.call(id, {:bid, "ann", price + 10})
+    :ok = Lot.fire_alarm(id)
+    :ok = Lot.await_casts()
+  end
+
+  # A block's first line is a comment with a path and, for a part of a file, the place in it.
+  defp blocks do
+    clone = ~s(git: "file:///path/to/holt", branch: "main")
+    page = String.replace(Holt.Manual.read("docs/guides/tutorial.md"), clone, ~s(path: "../.."))
+
+    for [_, first, code] <- Regex.scan(~r/^```\w+\n([^\n]*)\n(.*?)^```$/ms, page) do
+      assert [_, path, place] = Regex.run(~r/^(?:#|<%!--) ([^\s,]+)(, .+|)/, first)
+      {path, place, code}
+    end
+  end
+
+  defp header, do: ~r/\A.*SPDX-License-Identifier.*\n(# shellcheck .*\n)?/
+  defp unindent(code), do: "\n" <> String.replace(code, ~r/^ +/m, "")
+end
