@@ -379,7 +379,7 @@ top(Module, Count) ->
 %% @equiv stuck(Module, #{})
 -spec stuck(module()) -> [stuck()].
 stuck(Module) ->
-    ?RESULT(find_stuck(running(Module), {ok, ?STUCK}), [Module]).
+    ?ANSWER(find_stuck(running(Module), {ok, ?STUCK}), [Module]).
 
 %% @doc Returns the cluster's failing stored casts from or to this type, and its failing alarms.
 %%
@@ -387,7 +387,7 @@ stuck(Module) ->
 %% to 100. A member that does not answer within 5 s, or runs an earlier release, is left out.
 -spec stuck(module(), options()) -> [stuck()].
 stuck(Module, Options) ->
-    ?RESULT(find_stuck(running(Module), holt_options:merge(Options, ?STUCK)), [Module, Options]).
+    ?ANSWER(find_stuck(running(Module), holt_options:merge(Options, ?STUCK)), [Module, Options]).
 
 %% @doc Starts the next attempt of a cast or alarm from {@link stuck/2} now.
 %%
@@ -429,7 +429,7 @@ fire_alarm(Module, Id) ->
 %% @equiv await_casts(Module, 5000)
 -spec await_casts(module()) -> ok | {error, timeout}.
 await_casts(Module) ->
-    ?RESULT(casts_applied(running(Module), 5000), [Module]).
+    ?ANSWER(casts_applied(running(Module), 5000), [Module]).
 
 %% @doc Waits until the calling test's casts, and those that they lead to, are applied.
 %%
@@ -438,7 +438,7 @@ await_casts(Module) ->
 %% this function return `{error, timeout}'; {@link stuck/2} shows it.
 -spec await_casts(module(), timeout()) -> ok | {error, timeout}.
 await_casts(Module, Timeout) ->
-    ?RESULT(casts_applied(running(Module), holt_deadline:timeout_ms(Timeout)), [Module, Timeout]).
+    ?ANSWER(casts_applied(running(Module), holt_deadline:timeout_ms(Timeout)), [Module, Timeout]).
 
 %%--------------------------------------------------------------------
 %% Internal
@@ -521,7 +521,7 @@ fired({ok, {Pid, {old, _}}}) -> {exit, {older_release, node(Pid)}};
 fired(Failure) -> Failure.
 
 -spec find_stuck(holt_entity_config:config() | holt_nif:invalid(), Options) ->
-    holt_target:result()
+    [stuck()] | {invalid, holt_error:cause()}
 when
     Options :: {ok, map()} | {error, holt_error:cause()}.
 find_stuck({invalid, Cause}, _Options) ->
@@ -533,7 +533,7 @@ find_stuck(_Config, {ok, Options}) when map_size(Options) > 1 ->
 find_stuck(_Config, {ok, #{limit := Limit}}) when not is_integer(Limit); Limit < 1 ->
     {invalid, {bad_option, limit, Limit, "an integer from 1 on"}};
 find_stuck(Config, {ok, #{limit := Limit}}) ->
-    {ok, holt_entity_stuck:list(Config, Limit)}.
+    holt_entity_stuck:list(Config, Limit).
 
 -spec repair(module(), retry | discard, stuck_ref()) -> holt_target:result().
 repair(Module, Action, Ref) ->
@@ -543,7 +543,7 @@ repair(Module, Action, Ref) ->
     end.
 
 -spec casts_applied(holt_entity_config:config() | holt_nif:invalid(), non_neg_integer() | error) ->
-    holt_target:result().
+    ok | {error, timeout} | {invalid, holt_error:cause()}.
 casts_applied({invalid, Cause}, _Ms) ->
     {invalid, Cause};
 casts_applied(#{sandbox := false}, _Ms) ->
@@ -551,7 +551,7 @@ casts_applied(#{sandbox := false}, _Ms) ->
 casts_applied(_Config, error) ->
     {invalid, not_a_timeout};
 casts_applied(Config, Ms) ->
-    {ok, holt_sandbox_work:await_casts(holt_entity_sandbox:owner_of_caller(Config), Ms)}.
+    holt_sandbox_work:await_casts(holt_entity_sandbox:owner_of_caller(Config), Ms).
 
 -spec read(module(), Callbacks :: [{list, 3} | {peek, 2}], Read) -> holt_target:result() when
     Read :: fun((holt_entity_config:config()) -> holt_target:result()).

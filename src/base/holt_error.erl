@@ -453,7 +453,7 @@ text(not_an_entity, _) ->
 text(no_singleton, _) ->
     "no singleton with this id is in this node's supervision tree; add it, or check the id";
 text(outside_entity, _) ->
-    "the caller is not an entity; call this from an entity's callback";
+    "the caller is not an entity, or its callback stores nothing; call this from a handler";
 text(not_an_owner, _) ->
     "not a pid; pass the process of the test";
 text(not_a_count, _) ->

@@ -38,7 +38,7 @@
     key :: key() | '_' | '$1' | {atom(), '_'},
     ref :: ref() | '_',
     %% The types of the sender and the receiver, and their test.
-    scope :: {module(), module(), Owner :: pid() | none} | '_',
+    scope :: {module(), module(), Owner :: pid() | none | '_'} | '_',
     attempts :: pos_integer() | '_' | '$2',
     expires_ms :: integer() | '_' | '$3',
     failure :: failure() | '_'

@@ -95,8 +95,9 @@ draw_settings() ->
         sandbox => chance(10),
         is_postgres => chance(80)
     },
-    #{
+    focus(chance(10), #{
         config => Config,
+        load => [call, call, retry, retry, confirm, casts, casts, info, stop, delete],
         entities => between(1, 5),
         load_ms => LoadMs,
         faults_ms => LoadMs + one_of([100, 3000, 30000]),
@@ -106,7 +107,14 @@ draw_settings() ->
         deletes => chance(50),
         %% Some stored casts and alarms always crash, and an operator repairs what fails.
         operator => chance(25)
-    }.
+    }).
+
+%% Some runs have only batches of casts for one entity, whose attempts reach several copies.
+focus(true, Settings) ->
+    Faults = [freeze, messages, second_copy, passivation],
+    Settings#{load := [casts], entities := 1, faults := Faults, rate := 20, deletes := false};
+focus(false, Settings) ->
+    Settings.
 
 setting(Key) ->
     map_get(Key, get(settings)).

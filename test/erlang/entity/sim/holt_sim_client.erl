@@ -22,7 +22,7 @@
 
 act() ->
     {Node, Entity} = {one_of(holt_sim:nodes()), between(1, holt_sim:setting(entities))},
-    Kind = one_of([call, call, retry, retry, confirm, casts, casts, info, stop, delete]),
+    Kind = one_of(holt_sim:setting(load)),
     at(0, Node, fun() -> act(Kind, Node, Entity) end).
 
 act(casts, Node, Entity) ->

@@ -21,13 +21,10 @@ defmodule AuctionWeb.LotLive do
 
   @impl true
   def handle_info({:lot, lot}, socket), do: {:noreply, keep_newest(socket, lot)}
-  def handle_info(:read, socket), do: {:noreply, read(socket)}
 
-  def handle_info({:DOWN, _, :process, _, _}, socket) do
-    # Not at once: when a test ends, its lots may stop just before its pages.
-    Process.send_after(self(), :read, 250)
-    {:noreply, socket}
-  end
+  # When a test ends, its lots may stop just before its pages.
+  def handle_info({:DOWN, _, _, _, {:shutdown, :sandbox_closed}}, socket), do: {:noreply, socket}
+  def handle_info({:DOWN, _, :process, _, _}, socket), do: {:noreply, read(socket)}
 
   defp read(socket) do
     {pid, lot} = Lot.call(socket.assigns.id, :read, @patient)
