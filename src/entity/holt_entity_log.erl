@@ -48,7 +48,7 @@ failed(Name, Id, Why) ->
 -spec after_save_failed(module(), Id :: term(), holt_entity:failure()) -> ok.
 after_save_failed(Name, Id, Why) ->
     _ =
-        may_say(Name, Id, values) andalso
+        may_say(Name, Id, callbacks) andalso
             ?LOG_ERROR(
                 "holt: entity ~ts goes on, although its after_save/1 has failed: ~ts",
                 [subject(Name, Id), explain(Why)],
@@ -198,7 +198,7 @@ shared_table(Name) ->
     ).
 
 %% A test that has ended has taken its connection with it.
--spec may_say(module(), Id :: term(), messages | states | values) -> boolean().
+-spec may_say(module(), Id :: term(), messages | states | callbacks) -> boolean().
 may_say(Name, Id, Topic) ->
     not holt_entity_sandbox:is_closed(Id) andalso holt_log:may_say(Name, Topic).
 
@@ -254,7 +254,7 @@ explain({no_callback, handle_alarm}) ->
     "it set an alarm; define handle_alarm/1";
 explain({crashed, {calling_self, _}}) ->
     "it called itself; use a cast or a plain function";
-explain({crashed, {{call_cycle, Path}, _}}) ->
+explain({crashed, {{call_cycle, Path}, _}}) when is_list(Path) ->
     Names = lists:join(" calls ", [subject(Name, Id) || {Name, Id} <- Path]),
     ["its call closes a cycle: ", Names, "; make one of these calls a cast"];
 explain(receiver_restarts) ->
@@ -264,9 +264,14 @@ explain(queue_full) ->
 explain({crashed, {Reason, [{_, _, _, _} | _] = Stack}}) ->
     Elixir = 'Elixir.Exception',
     %% Where Elixir runs, its kernel is loaded, but that module may not be yet.
-    case erlang:module_loaded('Elixir.Kernel') of
-        true -> ["it crashed\n", Elixir:format(error, Reason, Stack)];
-        false -> ["it crashed\n", erl_error:format_exception(error, Reason, Stack)]
+    try
+        case erlang:module_loaded('Elixir.Kernel') of
+            true -> ["it crashed\n", Elixir:format(error, Reason, Stack)];
+            false -> ["it crashed\n", erl_error:format_exception(error, Reason, Stack)]
+        end
+    catch
+        %% A redacted reason may lack the parts that its formatter expects.
+        error:_ -> ["it crashed: ", holt_error:show({Reason, Stack}, 30)]
     end;
 explain({crashed, Reason}) ->
     ["it crashed: ", holt_error:show(Reason, 30)];

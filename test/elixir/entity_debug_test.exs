@@ -161,6 +161,10 @@ defmodule Holt.EntityDebugTest do
       &raise("bad pin #{&1.pin}"),
       &raise("bad key #{inspect(&1.key)}"),
       &exit({:denied, [binary_part(&1.token, 0, 7)], &1.role}),
+      &apply(fn -> :ok end, [&1]),
+      &exit({{:call_cycle, [{Session, &1.token}]}, :call}),
+      &Enum.to_list(&1.token),
+      &Map.new([&1.token]),
       &exit(to_charlist(&1.token)),
       &{:bad, Map.put(&1, :fresh, "new-secret")},
       &{:stop, {:denied, &1.token}, &1}
