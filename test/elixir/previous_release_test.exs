@@ -5,12 +5,12 @@ defmodule Holt.PreviousReleaseTest do
   @moduledoc """
   Rolling deploys from an earlier release, which tools/build-released builds, and back.
 
-  The release is 0.4.0, or an earlier one with `FROM=0.3.0` or `FROM=0.2.0`.
+  The release is 0.5.0, or an earlier one with `FROM=0.4.0`, `FROM=0.3.0` or `FROM=0.2.0`.
   """
   use ExUnit.Case, async: true
   alias Holt.Test
 
-  @release System.get_env("FROM", "0.4.0")
+  @release System.get_env("FROM", "0.5.0")
   @ebin Path.join([System.get_env("HOLT_RELEASES", "none"), @release, "holt/ebin"])
   @old [~c"-pa", to_charlist(@ebin)]
 
@@ -90,8 +90,10 @@ defmodule Holt.PreviousReleaseTest do
   end
 
   # The writes are checked before the losers hand their states over, and after. A call by id on a
-  # node of the earlier release follows the minority's record until the owner has restored its own.
-  for {majority, minority} <- [old: :new, new: :old], @release == "0.4.0" do
+  # node of release 0.4.0 follows the minority's record until the owner has restored its own.
+  for {majority, minority} <- [old: :new, new: :old], @release not in ["0.2.0", "0.3.0"] do
+    may_miss = if {majority, @release} == {:old, "0.4.0"}, do: [:child], else: []
+
     test "a netsplit between two #{majority} nodes and one #{minority} node loses nothing" do
       args = %{old: @old, new: []}
       {children, instances} = Enum.unzip(tree())
@@ -113,7 +115,7 @@ defmodule Holt.PreviousReleaseTest do
       Netsplit.await_replicated(nodes)
       early = Enum.flat_map(clients, &Lab.results/1)
       missed = Enum.uniq(for {kind, _} <- Netsplit.lost(early, winners), do: kind)
-      assert missed -- %{old: [:child], new: []}[unquote(majority)] == []
+      assert missed -- unquote(may_miss) == []
 
       clients = for node <- [a, b], do: Lab.client(node, targets, {Lab.Deploy, :add, []})
       Test.call(c, Process, :exit, [holder, :kill])
@@ -203,7 +205,7 @@ defmodule Holt.PreviousReleaseTest.Postgres do
   use ExUnit.Case, async: true
   alias Holt.Test
 
-  @release System.get_env("FROM", "0.4.0")
+  @release System.get_env("FROM", "0.5.0")
   @ebin Path.join([System.get_env("HOLT_RELEASES", "none"), @release, "holt/ebin"])
 
   @moduletag timeout: 300_000
@@ -254,7 +256,7 @@ defmodule Holt.PreviousReleaseTest.Postgres do
       end
     end
 
-    test "an entity of the earlier release takes a call with metadata, and refuses a repair" do
+    test "an entity of the earlier release takes a call with metadata, and survives a repair" do
       type = :holt_ct_entity
       cluster = Lab.cluster(1, args: @old)
       [old, new] = nodes = cluster.nodes ++ [Test.add_node(cluster, args: [])]
@@ -276,7 +278,12 @@ defmodule Holt.PreviousReleaseTest.Postgres do
       {count, try(do: :holt_entity.discard_cast(:holt_ct_entity, ref), catch: (:exit, e -> e))}
       """
 
-      assert {{2, {{:older_release, ^old}, _}}, _} = Test.call(new, Code, :eval_string, [code])
+      assert {{2, repair}, _} = Test.call(new, Code, :eval_string, [code])
+
+      if @release in ["0.3.0", "0.4.0"],
+        do: assert({{:older_release, ^old}, _} = repair),
+        else: assert(repair == {:error, :not_found})
+
       assert Test.call(old, :holt_entity, :whereis, [type, 1]) == pid
       assert Test.call(new, :holt_entity, :stuck, [type]) == []
     end
