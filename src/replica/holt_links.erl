@@ -26,7 +26,7 @@
 -export([node_silent/3, node_back/2]).
 -export([send/3, is_lost/2, received/2, reload_loss/1]).
 -export([carry/2, put/3, take/2, brought/3, silent/2, is_carried/2]).
--export([member/2, pid/2, members/1, nodes/1, processes/1]).
+-export([member/2, pid/2, members/1, nodes/1, processes/1, ungreeted/1]).
 
 -export_type([links/0]).
 
@@ -437,3 +437,8 @@ processes(#links{peers = Peers}) ->
 -spec nodes(links()) -> [node()].
 nodes(Links) ->
     lists:usort([node(Pid) || {_, Pid} <- processes(Links)]).
+
+%% @doc Returns the nodes of the peers whose current process has not greeted.
+-spec ungreeted(links()) -> [node()].
+ungreeted(#links{peers = Peers}) ->
+    [Node || #peer{member = {_, Node}, pid = undefined} <- maps:values(Peers)].

@@ -139,7 +139,7 @@ close(Name) ->
 %% Waiting
 
 %% @doc Return when this node sees what the actor of `Node' wrote as its change `Seq',
-%% or sees nothing of that node any more.
+%% or when that actor is gone.
 -spec await(
     Name :: atom(), node(), Actor :: non_neg_integer(), Seq :: non_neg_integer(),
     holt_remote:timeout_ms()
@@ -788,6 +788,7 @@ surroundings(#data{name = Name, links = Links, roll = Roll} = Data) ->
         name => Name,
         kind => Data#data.kind,
         nodes => fun() -> [Node || {_, Node} <- holt_links:members(Links)] end,
+        ungreeted => fun() -> holt_links:ungreeted(Links) end,
         declared => fun() -> holt_members:declared(holt_roll:members(Roll)) end,
         settle_ms => Data#data.settle_ms,
         connected_at => Data#data.connected_at,

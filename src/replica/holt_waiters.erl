@@ -17,7 +17,7 @@
 %% What an actor of a node wrote.
 -type change() :: {node(), holt_nif:actor(), holt_nif:seq()}.
 -type condition() ::
-    %% What an actor wrote up to this change is seen here, or nothing of its node any more.
+    %% What an actor wrote up to this change is visible here, or the actor is gone.
     {seen, node(), holt_nif:actor(), Seq :: non_neg_integer()}
     %% The same for an actor that need not be a peer: an unknown one is waited for only while a
     %% first greeting may be on its way.
@@ -50,6 +50,8 @@
     kind := module(),
     %% The nodes of its peers.
     nodes := fun(() -> [node()]),
+    %% The nodes of the peers whose greeting has yet to arrive.
+    ungreeted := fun(() -> [node()]),
     %% How many members were declared; 0 where nobody did.
     declared := fun(() -> non_neg_integer()),
     %% The default of `settle', in milliseconds.
@@ -193,17 +195,17 @@ due(#{met_at := MetAt} = Surroundings, #waiters{lines = Lines}) ->
     lists:min([infinity | Settled]).
 
 -spec is_met(condition(), integer(), surroundings()) -> boolean().
-is_met({seen, Node, Actor, Seq}, _Now, #{name := Name, nodes := Nodes}) ->
+is_met({seen, Node, Actor, Seq}, _Now, #{name := Name} = Surroundings) ->
     case holt_nif:reached(Name, Actor, Seq) of
         false -> false;
         %% The names of a member that is gone are gone, too.
-        absent -> not lists:member(Node, Nodes());
+        absent -> not may_greet(Node, Surroundings);
         _ -> true
     end;
-is_met({reached, Node, Actor, Seq}, Now, #{name := Name, nodes := Nodes} = Surroundings) ->
+is_met({reached, Node, Actor, Seq}, Now, #{name := Name} = Surroundings) ->
     #{connected_at := ConnectedAt, settle_ms := SettleMs} = Surroundings,
     case holt_nif:reached(Name, Actor, Seq) of
-        absent -> ConnectedAt + SettleMs =< Now orelse not lists:member(Node, Nodes());
+        absent -> ConnectedAt + SettleMs =< Now orelse not may_greet(Node, Surroundings);
         Reached -> Reached =/= false
     end;
 is_met({acked, Seq, all}, _Now, #{name := Name}) ->
@@ -248,6 +250,16 @@ is_met({ready, Ready}, Now, #{name := Name} = Surroundings) ->
         _ ->
             false
     end.
+
+%% An absent actor can still arrive only by a greeting from its node.  Once every peer there has
+%% greeted, the actor belongs to an earlier start of that node or instance.
+%%
+%% Actors are random, so the members cannot show which of two is newer: the previous actor of a
+%% restarted node stays a member while it is suspected.  Its greeting does not count here, because
+%% it ended with its connection or its replica process.
+-spec may_greet(node(), surroundings()) -> boolean().
+may_greet(Node, #{ungreeted := Ungreeted}) ->
+    lists:member(Node, Ungreeted()).
 
 -spec is_ready(atom(), term(), integer(), [map()], surroundings()) -> boolean().
 is_ready(members, Count, _Now, Actors, _) ->

@@ -43,6 +43,7 @@ groups() ->
             ready_when_all_are_here,
             ready_alone,
             herd_awaits_readiness,
+            absent_actor_is_awaited_until_its_node_greets,
             minority_refuses,
             forming_cluster_refuses_nothing,
             list_decides_what_a_majority_is,
@@ -573,6 +574,40 @@ herd_awaits_readiness(Config) ->
 waiters(Replica) ->
     {monitored_by, Watchers} = process_info(Replica, monitored_by),
     min(3000, length(Watchers)).
+
+%% The settle time does not end within the test.
+absent_actor_is_awaited_until_its_node_greets(Config) ->
+    Reg = registry(Config),
+    [A, B | _] = nodes_of(Config),
+    Options = #{name => Reg, settle_ms => 3600000},
+    _ = [holt_ct:start_registry(Node, Options) || Node <- [A, B]],
+    {Former, _} = holt_ct:call(B, holt_nif, version, [Reg]),
+    Wait = fun(Actor, Ms) ->
+        [
+            holt_ct:call(A, holt_replica, wait, [Reg, {Kind, B, Actor, 1}, Ms])
+         || Kind <- [seen, reached]
+        ]
+    end,
+    await_agreement([A, B], Reg),
+    ok = stop_registry(B, Reg),
+    Root = holt_ct:start_registry(B, Options),
+    await_agreement([A, B], Reg),
+    ?assertEqual([ok, ok], Wait(Former, 10000)),
+
+    %% B's actor stays a member without its replica process.  An unknown one may be its successor.
+    ok = holt_ct:call(B, fun() ->
+        ok = sys:suspend(Root),
+        true = exit(whereis(holt_replica:process_name(Reg)), kill),
+        ok
+    end),
+    holt_ct:await(A, fun() ->
+        [] =:= [Peer || #{up := true} = Peer <- map_get(peers, holt_nif:info(Reg))]
+    end),
+    Unknown = Former bxor 2,
+    Early = Wait(Unknown, 50),
+    ok = holt_ct:call(B, sys, resume, [Root]),
+    ?assertEqual([{error, timeout}, {error, timeout}], Early),
+    ?assertEqual([ok, ok], Wait(Unknown, 10000)).
 
 %% Returns the distinct settle times that the replica process applies while Fun runs.
 settle_times(Reg, Fun) ->
