@@ -26,7 +26,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([new/2, outranked/3, conflict/3, grace/2, contest/3, down/3, lose/3, last/2, counts/1]).
--export([last_conflict/2]).
+-export([last_conflict/2, tidy/2]).
 %% For spawn_monitor/3
 -export([finish/1]).
 
@@ -35,13 +35,13 @@
 %% Losers that are remembered.
 -define(LAST_MAX, 1000).
 
-%% Functions that run at a time; who finds no room is asked about again.
+%% Functions that run at a time.  Further conflicts wait.
 -define(RUNNING_MAX, 1000).
 %% Rivals whose nodes are asked at a time whether they are copies of a local child.
 -define(ASKING_MAX, 64).
 %% How long it takes to tell another member, in milliseconds.
 -define(TELL_MS, 5000).
-%% Verdicts that nobody has asked for in this time are forgotten.
+%% A verdict that has not been asked for in this time is forgotten, at most as long again later.
 -define(FORGET_MS, 60000).
 
 %% Places in the tally.
@@ -73,13 +73,17 @@
     rule :: keep_newest | keep_oldest | {module(), atom()},
     exit :: wrapped | bare | none,
     grace_ms :: pos_integer(),
+    %% The timer of tidy/2 runs exactly while there are pairs.
     pairs = #{} :: #{pair() => #contest{}},
     running = #{} :: #{reference() => pair()},
+    %% The pairs that wait for one of those processes to exit, and their keys.
+    waiting = #{} :: #{pair() => term()},
     doubts = #{} :: #{holt_nif:birth() => fun(() -> term())},
     asking = #{} :: #{reference() => []},
     %% The last conflicts, and their keys from the oldest on.
     last = #{} :: #{term() => {pos_integer(), last()}},
     order = queue:new() :: queue:queue({term(), pos_integer()}),
+    %% How many conflicts there have been.
     count = 0 :: non_neg_integer(),
     tally :: counters:counters_ref()
 }).
@@ -213,10 +217,11 @@ remember(Key, Last, #contests{last = All, order = Order, count = Count} = Contes
         count = Next
     }).
 
-%% A key may be in the queue several times; its last place counts.
+%% A key may be in the queue several times; its last place counts.  Each conflict adds one place, so
+%% the count shows whether the queue is full.  `queue:len/1' would walk it.
 -spec forget_oldest(contests()) -> contests().
-forget_oldest(#contests{last = All, order = Order} = Contests) ->
-    case queue:len(Order) > ?LAST_MAX of
+forget_oldest(#contests{last = All, order = Order, count = Count} = Contests) ->
+    case Count > ?LAST_MAX of
         true ->
             {{value, {Key, Number}}, Rest} = queue:out(Order),
             Left =
@@ -244,26 +249,57 @@ contest(Own, Other, #contests{pairs = Pairs, running = Running} = Contests) ->
         #{Pair := _} ->
             Contests;
         #{} when map_size(Running) >= ?RUNNING_MAX ->
-            Contests;
+            Contests#contests{waiting = (Contests#contests.waiting)#{Pair => map_get(key, Own)}};
         #{} ->
-            decide(Pair, #contest{own = Own, other = Other, touched_ms = Now}, tidy(Now, Contests))
+            _ = map_size(Pairs) =:= 0 andalso tidy_later(),
+            decide(Pair, #contest{own = Own, other = Other, touched_ms = Now}, Contests)
     end.
 
 -spec pair(holt_nif:rival(), holt_nif:rival()) -> pair().
 pair(#{actor := Actor, birth := Birth}, #{actor := OtherActor, birth := OtherBirth}) ->
     {Actor, Birth, OtherActor, OtherBirth}.
 
--spec tidy(integer(), contests()) -> contests().
-tidy(Now, #contests{pairs = Pairs} = Contests) when map_size(Pairs) >= ?RUNNING_MAX ->
+%% The native code repeats a contest only once a second, which would limit the rate of verdicts to
+%% ?RUNNING_MAX in that time.
+-spec start_waiting(contests()) -> contests().
+start_waiting(#contests{running = Running} = Contests) when map_size(Running) >= ?RUNNING_MAX ->
+    Contests;
+start_waiting(#contests{waiting = Waiting} = Contests) ->
+    case maps:next(maps:iterator(Waiting)) of
+        {Pair, Key, _} ->
+            Rest = Contests#contests{waiting = maps:remove(Pair, Waiting)},
+            start_waiting(contest_if_open(Pair, Key, Rest));
+        none ->
+            Contests
+    end.
+
+%% A registration may have changed or ended during the wait.  The function must not run then, as it
+%% could stop the only process that is left.
+-spec contest_if_open(pair(), Key :: term(), contests()) -> contests().
+contest_if_open({OwnActor, OwnBirth, Actor, Birth}, Key, #contests{name = Name} = Contests) ->
+    Claims = holt_nif:explain(Name, Key),
+    case {with_id({OwnActor, OwnBirth}, Claims), with_id({Actor, Birth}, Claims)} of
+        {[#{winner := true} = Own], [#{visible := true} = Other]} ->
+            contest(rival(Key, Own), rival(Key, Other), Contests);
+        _ ->
+            Contests
+    end.
+
+%% @doc Forgets the old verdicts.  The replica process calls this when it gets `holt_tidy'.
+-spec tidy(NowMs :: integer(), contests()) -> contests().
+tidy(Now, #contests{pairs = Pairs} = Contests) ->
     Left = maps:filter(
         fun(_, #contest{running = Running, touched_ms = Ms}) ->
             Running =/= undefined orelse Ms + ?FORGET_MS > Now
         end,
         Pairs
     ),
-    Contests#contests{pairs = Left};
-tidy(_Now, Contests) ->
-    Contests.
+    _ = map_size(Left) > 0 andalso tidy_later(),
+    Contests#contests{pairs = Left}.
+
+-spec tidy_later() -> reference().
+tidy_later() ->
+    erlang:send_after(?FORGET_MS, self(), holt_tidy).
 
 %% In a process of its own, which ends with the verdict.
 -spec decide(pair(), #contest{}, contests()) -> contests().
@@ -322,12 +358,8 @@ down(Monitor, Reason, #contests{running = Running, pairs = Pairs} = Contests) ->
     case maps:take(Monitor, Running) of
         {Pair, Rest} ->
             #{Pair := Contest} = Pairs,
-            ended(
-                Pair,
-                Contest#contest{running = undefined},
-                Reason,
-                Contests#contests{running = Rest}
-            );
+            Idle = Contest#contest{running = undefined},
+            start_waiting(ended(Pair, Idle, Reason, Contests#contests{running = Rest}));
         error ->
             Contests
     end.

@@ -55,6 +55,8 @@ handle({info, {'DOWN', Monitor, process, _Pid, Reason}}, _Name, Contests) ->
     {ok, holt_contest:down(Monitor, Reason, Contests)};
 handle({info, holt_reclaim}, Name, Contests) ->
     {ok, reclaim(Name, Contests)};
+handle({info, holt_tidy}, _Name, Contests) ->
+    {ok, holt_contest:tidy(erlang:monotonic_time(millisecond), Contests)};
 handle({info, {holt_grace, Loser}}, _Name, Contests) when is_pid(Loser) ->
     {ok, holt_contest:grace(Loser, Contests)};
 handle({info, {holt_overdue, Decider}}, _Name, _Contests) when is_pid(Decider) ->

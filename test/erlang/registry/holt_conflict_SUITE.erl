@@ -37,6 +37,8 @@ all() ->
         function_hangs,
         function_decides_beyond_a_cut,
         function_decides_many,
+        remembered_verdicts_cost_nothing,
+        waiting_conflict_takes_the_next_free_process,
         other_name_loses,
         conflict_is_explained,
         log_is_not_flooded
@@ -377,6 +379,67 @@ function_decides_many(Config) ->
 %% Odd ones are worth more on one side, even ones on the other.
 value(N, Side) ->
     (N + Side) rem 2.
+
+remembered_verdicts_cost_nothing(Config) ->
+    {Reg, _, [A | _]} = given(Config, #{}),
+    holt_ct:call(A, fun() ->
+        Empty = contests(Reg),
+        {First, Few} = cost_of_contests(lists:seq(1, 500), Empty),
+        {_, Many} = cost_of_contests(lists:seq(501, 1500), Few),
+        {Last, All} = cost_of_contests(lists:seq(1501, 2000), Many),
+        ?assert(Last < 2 * First, {First, Last}),
+        Now = erlang:monotonic_time(millisecond),
+        ?assertNotEqual(Empty, holt_contest:tidy(Now, All)),
+        ?assertEqual(Empty, holt_contest:tidy(Now + 60000, All))
+    end).
+
+%% The test stands in for the replica process, and reports each conflict only once.
+waiting_conflict_takes_the_next_free_process(Config) ->
+    {Reg, _, [_, B, _]} = Case = given(Config, #{}),
+    _ = two_watched(Case, #{conflict => {?MODULE, hang}}, []),
+    holt_ct:call(B, fun() ->
+        holt_ct:wait_until(fun() -> length(holt_nif:explain(Reg, key)) =:= 2 end),
+        ok = sys:suspend(holt_replica:process_name(Reg)),
+        [Own, Other] = holt_nif:explain(Reg, key),
+        Full = lists:foldl(fun unregistered_contest/2, contests(Reg), lists:seq(1, 1000)),
+        Waiting = holt_contest:contest(Own#{key => key}, Other, unregistered_contest(gone, Full)),
+        Before = map_get(contests, holt_contest:counts(Reg)),
+        _ = run_contests(Waiting),
+        ?assertEqual(1001, map_get(contests, holt_contest:counts(Reg)) - Before),
+        sys:resume(holt_replica:process_name(Reg))
+    end).
+
+contests(Reg) ->
+    Rules = #{conflict => keep_newest, conflict_exit => wrapped, conflict_grace_ms => 1000},
+    holt_contest:new(Reg, Rules).
+
+%% Returns the reductions that the calling process spends on these conflicts.
+cost_of_contests(Keys, Contests) ->
+    Decide = fun(Key, Acc) -> run_contests(unregistered_contest(Key, Acc)) end,
+    {reductions, Before} = process_info(self(), reductions),
+    Decided = lists:foldl(Decide, Contests, Keys),
+    {reductions, After} = process_info(self(), reductions),
+    {After - Before, Decided}.
+
+%% The rival's node does not exist, so the verdict is kept for another try.
+unregistered_contest(Key, Contests) ->
+    Own = #{key => Key, pid => self(), actor => 1, birth => erlang:unique_integer([positive])},
+    Other = #{pid => self(), actor => 3, birth => 1, member => {none, none@localhost}},
+    holt_contest:contest(Own, Other, Contests).
+
+%% Handles exits until no process is left that decides a conflict or sends a verdict.
+run_contests(Contests) ->
+    case process_info(self(), [message_queue_len, monitors]) of
+        [{message_queue_len, 0}, {monitors, []}] -> Contests;
+        _ -> await_contest(Contests)
+    end.
+
+await_contest(Contests) ->
+    receive
+        {'DOWN', Monitor, process, _, Reason} ->
+            run_contests(holt_contest:down(Monitor, Reason, Contests))
+    after 10000 -> error(no_verdict)
+    end.
 
 %% Members of different names on one node settle it likewise.
 other_name_loses(Config) ->
