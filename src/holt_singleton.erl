@@ -28,11 +28,11 @@
 -include("holt_badarg.hrl").
 
 -export([start_link/1, child_spec/1, whereis/1, await/2, call/2, call/3, cast/2, token/1]).
--export([explain/1]).
+-export([explain/1, restart/1]).
 %% Via tuples
 -export([whereis_name/1, send/2]).
 
--export_type([options/0, explanation/0]).
+-export_type([options/0, explanation/0, finished/0]).
 
 -type options() :: holt_supervisor:child_spec() | #{atom() => term()} | [{atom(), term()}].
 %% A child specification, or a map or proplist with one under `child'.
@@ -43,9 +43,13 @@
     pid := pid() | undefined,
     member := holt_cluster:member() | undefined,
     reason => term(),
+    finished => finished(),
     atom() => term()
 }.
 %% See {@link explain/1}.
+
+-type finished() :: #{reason := term(), time := binary() | unknown}.
+%% The exit reason of a finished child, and the time of its exit in RFC 3339 format, in UTC.
 
 %% @doc Makes this node a candidate for running the child, and links to the caller.
 %%
@@ -55,7 +59,7 @@
 %%
 %% A child of any restart type fails over. If it returns `ignore', the other nodes are asked, and so
 %% is each node that starts later. One that exits without a crash and is not to be restarted stays
-%% finished, for as long as any node has the singleton in its tree.
+%% finished until {@link restart/1}, for as long as any node has the singleton in its tree.
 %%
 %% With a store, a node on which the child fails twice in a row backs off, for up to 30 seconds. A
 %% run of five seconds ends the row. The lease is released only when the processes below the child
@@ -200,6 +204,10 @@ token(Id) ->
 %% member that answers holds one. Unless the child has returned `ignore', the members' logs then
 %% show the store's or the child's error.
 %%
+%% A singleton that has finished also has the key `finished', a map with the exit `reason' and the
+%% `time'. A reason of over 1 kB becomes `{shutdown, {truncated, Text}}'. Both are `unknown' if only
+%% nodes of release 0.5.0 have seen the exit. See {@link restart/1}.
+%%
 %% ```
 %%   1> Child = #{id => doc_explained, start => {gen_event, start_link, []}}.
 %%   2> {ok, _} = holt_singleton:start_link(#{child => Child, settle_ms => 1}).
@@ -212,6 +220,41 @@ explain(Id) ->
     case holt_singleton_explain:explain(Id) of
         {invalid, _} -> erlang:error(badarg, [Id], holt_explain_error:info(no_singleton));
         Explanation -> Explanation
+    end.
+
+%% @doc Starts a singleton that has finished, and returns `ok' without waiting for the child.
+%%
+%% A transient or temporary child has finished once it has exited with `normal', `shutdown' or
+%% `{shutdown, _}', and {@link explain/1} then has the key `finished'. It starts on any member, with
+%% a new lease if it has a store. {@link call/3} and {@link await/2} wait for it.
+%%
+%% Returns `{error, not_finished}' for any other singleton, such as one that is running. Returns
+%% `{error, {older_release, Node}}' while a member runs release 0.5.0; finish the deploy first. An
+%% id that is not in this node's tree raises `badarg'.
+%%
+%% ```
+%%   1> Child = #{id => doc_import, start => {gen_event, start_link, []}, restart => transient}.
+%%   2> {ok, _} = holt_singleton:start_link(#{child => Child, settle_ms => 1}).
+%%   3> holt_singleton:restart(doc_import).
+%%   {error, not_finished}
+%% '''
+-spec restart(Id :: term()) -> ok | {error, not_finished | {older_release, node()}}.
+restart(Id) ->
+    case do_restart(holt_singleton_sup:find(Id)) of
+        no_singleton -> erlang:error(badarg, [Id], holt_explain_error:info(no_singleton));
+        Result -> Result
+    end.
+
+-spec do_restart(holt_singleton_sup:config() | none) ->
+    ok | {error, not_finished | {older_release, node()}} | no_singleton.
+do_restart(none) ->
+    no_singleton;
+do_restart(Config) ->
+    try
+        holt_singleton_outcome:restart(Config)
+    catch
+        %% The configuration outlives the singleton's tree.
+        exit:{_, {gen_server, call, _}} -> no_singleton
     end.
 
 %% @private

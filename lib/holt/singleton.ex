@@ -33,7 +33,7 @@ defmodule Holt.Singleton do
 
   A child of any restart type fails over. If it returns `:ignore`, the other nodes are asked, and so
   is each node that starts later. One that exits without a crash and is not to be restarted stays
-  finished, for as long as any node has the singleton in its tree.
+  finished until `restart/1`, for as long as any node has the singleton in its tree.
 
   With a store, a node on which the child fails twice in a row backs off, for up to 30 seconds. A
   run of five seconds ends the row. The lease is released only when the processes below the child
@@ -115,6 +115,10 @@ defmodule Holt.Singleton do
   no member that answers holds one. Unless the child has returned `:ignore`, the members' logs then
   show the store's or the child's error.
 
+  A singleton that has finished also has the key `:finished`, a map with the exit `:reason` and the
+  `:time` in RFC 3339 format. A reason of over 1 kB becomes `{:shutdown, {:truncated, text}}`. Both
+  are `:unknown` if only nodes of release 0.5.0 have seen the exit. See `restart/1`.
+
       iex> child = Supervisor.child_spec({Agent, fn -> 42 end}, id: Doc.Explained)
       iex> {:ok, _} = Holt.Singleton.start_link(child: child, settle_ms: 1)
       iex> {:ok, _pid} = Holt.Singleton.await(Doc.Explained)
@@ -123,6 +127,25 @@ defmodule Holt.Singleton do
   """
   @spec explain(term()) :: :holt_singleton.explanation()
   defdelegate explain(id), to: :holt_singleton
+
+  @doc """
+  Starts a singleton that has finished, and returns `:ok` without waiting for the child.
+
+  A transient or temporary child has finished once it has exited with `:normal`, `:shutdown` or
+  `{:shutdown, _}`, and `explain/1` then has the key `:finished`. It starts on any member, with a
+  new lease if it has a store. `call/3` and `await/2` wait for it.
+
+  Returns `{:error, :not_finished}` for any other singleton, such as one that is running. Returns
+  `{:error, {:older_release, node}}` while a member runs release 0.5.0; finish the deploy first. An
+  id that is not in this node's tree raises `ArgumentError`.
+
+      iex> child = Supervisor.child_spec({Agent, fn -> 42 end}, id: Doc.Import, restart: :transient)
+      iex> {:ok, _} = Holt.Singleton.start_link(child: child, settle_ms: 1)
+      iex> Holt.Singleton.restart(Doc.Import)
+      {:error, :not_finished}
+  """
+  @spec restart(term()) :: :ok | {:error, :not_finished | {:older_release, node()}}
+  defdelegate restart(id), to: :holt_singleton
 
   @doc false
   defdelegate whereis_name(id), to: :holt_singleton

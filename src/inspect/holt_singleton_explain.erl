@@ -21,8 +21,8 @@ is_singleton(Id) ->
 explain(Id) ->
     case holt_singleton_sup:find(Id) of
         none -> {invalid, no_instance};
-        #{store := none, name := Sup} -> supervised(Sup, Id);
-        #{name := Registry} -> leased(Registry, Id)
+        #{store := none, name := Sup} = Config -> with_finish(supervised(Sup, Id), Config);
+        #{name := Registry} = Config -> with_finish(leased(Registry, Id), Config)
     end.
 
 %% @doc Describes the singleton if `Child' is its id, its pid or a via name of it.
@@ -33,9 +33,31 @@ explain(Id, {via, Module, Id}) when Module =:= holt_singleton; Module =:= 'Elixi
     explain(Id);
 explain(Id, Child) ->
     case holt_singleton_sup:find(Id) of
-        #{store := none, name := Sup} -> holt_child_explain:explain(Sup, Child);
-        _ -> if_process(process(Child), explain(Id))
+        #{store := none, name := Sup} = Config ->
+            with_finish(holt_child_explain:explain(Sup, Child), Config);
+        _ ->
+            if_process(process(Child), explain(Id))
     end.
+
+-spec with_finish(Result, holt_singleton_sup:config()) -> Result when
+    Result :: result() | {error, not_found}.
+with_finish(#{} = Explanation, Config) ->
+    try holt_singleton_outcome:finish(Config) of
+        none -> Explanation;
+        Finish -> Explanation#{finished => finished(Finish)}
+    catch
+        %% The singleton's tree has just stopped.
+        exit:_ -> Explanation
+    end;
+with_finish(Error, _Config) ->
+    Error.
+
+-spec finished(holt_singleton_outcome:finish()) -> holt_singleton:finished().
+finished(unknown) ->
+    #{reason => unknown, time => unknown};
+finished({TimeMs, Reason}) ->
+    Time = calendar:system_time_to_rfc3339(TimeMs, [{unit, millisecond}, {offset, "Z"}]),
+    #{reason => Reason, time => list_to_binary(Time)}.
 
 -spec process(Child :: term()) -> term().
 process({via, Module, Via}) -> holt_child_via:whereis(Module, Via);

@@ -97,6 +97,8 @@ handle_cast(released, #data{token = none, backoff = Backoff} = Data) ->
     end;
 handle_cast(leaving, #data{backoff = Backoff} = Data) ->
     {noreply, Data#data{backoff = holt_singleton_backoff:resume(Backoff), tries = ?TAKEOVER_TRIES}};
+handle_cast(restarted, #data{token = Token, guard = none} = Data) when Token =/= none ->
+    {noreply, release_if_restarted(Data)};
 handle_cast({hung, Count}, #data{hangs = Hangs} = Data) when is_integer(Count), Count > Hangs ->
     {noreply, Data#data{hangs = min(Count, ?HANGS_MAX)}};
 handle_cast(_Message, Data) ->
@@ -190,7 +192,8 @@ ended(_Reason, #data{has_hung = true, config = #{lease_ms := Ms, poll_ms := Poll
 ended(_Reason, #data{is_ending = true} = Data) ->
     stand_by(Data);
 ended(finished, Data) ->
-    Data;
+    %% A restart that has come since the parent's check was ignored, as the guard was still there.
+    release_if_restarted(Data);
 ended(ignore, #data{tries = 1} = Data) ->
     stand_by(Data#data{tries = 0});
 ended(ignore, #data{tries = Tries} = Data) ->
@@ -207,6 +210,14 @@ ended({exited, Why}, #data{config = #{child := #{restart := Restart}}} = Data) -
     end;
 ended(Reason, Data) ->
     failed(Reason, Data).
+
+%% The next run gets a lease of its own, and so a greater token.
+-spec release_if_restarted(#data{}) -> #data{}.
+release_if_restarted(#data{config = Config} = Data) ->
+    case holt_singleton_outcome:finish(Config) of
+        none -> stand_by([released], 0, Data);
+        _Finished -> Data
+    end.
 
 -spec failed(Reason :: term(), #data{}) -> #data{}.
 failed(Reason, #data{config = #{poll_ms := PollMs}, backoff = Backoff} = Data) ->

@@ -143,6 +143,13 @@ defmodule Holt.ReachTest do
 
     awaited = Lab.all(last, {Holt.Singleton, :await}, for(key <- done, do: [key, 300]))
     assert Enum.zip(done, awaited) == for(key <- done, do: {key, {:error, :timeout}})
+
+    for key <- done do
+      assert %{finished: %{reason: :normal}} = Test.call(last, Holt.Singleton, :explain, [key])
+      assert Test.call(last, Holt.Singleton, :restart, [key]) == :ok
+    end
+
+    Kinds.once([last], running ++ done)
   end
 
   test "an ignored singleton starts on any node that has switched it on", %{db: db} do
