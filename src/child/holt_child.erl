@@ -59,7 +59,11 @@
     %% What its predecessor handed over, encoded.
     state => binary(),
     %% The members that hold that state instead.
-    held => {holt_transfer:token(), [holt_nif:member()]},
+    held => {holt_custody:token(), [holt_nif:member()]},
+    %% The token of a state that is in the record.
+    token => holt_custody:token(),
+    %% The states that its predecessors were given.
+    history => holt_custody:history(),
     %% The members on which its start has failed, and since when on this one.  That time stays in
     %% the keeper.
     tried => [holt_nif:member() | node()],

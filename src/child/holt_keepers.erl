@@ -7,7 +7,7 @@
 %%   holt.my_sup.children.pids      the latest process of a child --> its id and its keeper
 %%   holt.my_sup.children.keepers   a keeper --> the id of its child
 %%   holt.my_sup.children.settings  facts that all keepers share
-%%   holt.my_sup.children.states    see holt_transfer
+%%   holt.my_sup.children.states    see holt_held_states
 %%   holt.my_sup.children.minority  see holt_provisional
 %% '''
 %%

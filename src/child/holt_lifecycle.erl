@@ -21,7 +21,7 @@
 
 -include("holt_life.hrl").
 
--export([new/3, step/3, phase/1, pid/1, info/1, unaware/0, is_forced/1]).
+-export([new/3, step/3, phase/1, pid/1, takes_state/1, info/1, unaware/0, is_forced/1]).
 
 -export_type([life/0, step/0, phase/0, why/0, event/0, action/0, failure/0, answer/0, exit/0]).
 
@@ -165,6 +165,11 @@ phase(#life{phase = Phase}) -> Phase.
 
 -spec pid(life()) -> pid() | none.
 pid(#life{pid = Pid}) -> Pid.
+
+%% @doc Returns false if there is no process, or if its successor's state is settled already.
+-spec takes_state(life()) -> boolean().
+takes_state(#life{goal = #goal{released = true}}) -> false;
+takes_state(#life{pid = Pid}) -> is_pid(Pid).
 
 -spec info(life()) -> holt_keeper:info().
 info(#life{restarts = Restarts, reason = Reason} = Life) ->

@@ -81,6 +81,8 @@ line({stops, Why}, _) ->
     {warning, states, "stops without handing over its state: ~ts", [Why]};
 line({lost, Nodes}, _) ->
     {warning, states, "starts without its state, which none of the nodes ~ts can supply", [Nodes]};
+line({unmerged, Why}, _) ->
+    {warning, states, "may lack a state that was handed over, which cannot be merged: ~ts", [Why]};
 line(rejected, _) ->
     {warning, states, "has crashed on the state that it was given, and restarts without it", []};
 line(by_link, _) ->
@@ -115,7 +117,7 @@ events({called_off, Reason}, Notes) ->
 events({moved, To, Move}, Notes) ->
     Bytes = byte_size(maps:get(state, Move, <<>>)),
     [{[move, stop], (since(Notes))#{state_bytes => Bytes}, #{to => node_of(To)}}];
-events({Lost, Why}, _) when Lost =:= lost; Lost =:= stops ->
+events({Lost, Why}, _) when Lost =:= lost; Lost =:= stops; Lost =:= unmerged ->
     [{[state_lost], #{count => 1}, #{reason => Why}}];
 events(rejected, _) ->
     [{[state_lost], #{count => 1}, #{reason => crashed}}];

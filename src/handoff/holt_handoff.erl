@@ -167,14 +167,13 @@ deliver(Pid) ->
             end
     end.
 
-%% @doc Sends the surviving copy the state of the other one.
--spec resolve(Winner :: pid(), Packed :: binary(), holt_children:config()) -> ok.
-resolve(Winner, Packed, #{name := Name, handoff_tag := Tag}) ->
-    _ = [
-        gen_server:cast(Winner, {Tag, resolve_conflict, State})
-     || ?USES_CALLS(Tag), State <- unpack(Name, Packed)
-    ],
-    ok.
+%% @doc Sends a running process another state of its child, if its tag has a message for that.
+-spec resolve(pid(), Packed :: binary(), holt_children:config()) -> ok | unsupported.
+resolve(Pid, Packed, #{name := Name, handoff_tag := Tag}) when ?USES_CALLS(Tag) ->
+    _ = [gen_server:cast(Pid, {Tag, resolve_conflict, State}) || State <- unpack(Name, Packed)],
+    ok;
+resolve(_Pid, _Packed, _Config) ->
+    unsupported.
 
 %% @doc Returns whether a process crashed on one of these messages.
 -spec caused(Reason :: term(), holt_children:config()) -> boolean().

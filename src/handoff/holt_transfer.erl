@@ -3,24 +3,15 @@
 %% @doc Takes the state of a moving child to its next process.
 %%
 %% The source sends the state to the target's scheduler, and the record only names the members that
-%% hold it.  Each keeps its copy while the record does, so a member that takes over from a lost
-%% target can fetch it.  A state travels in the record if there is no target, or if the target runs
-%% release 0.2.0.
+%% hold it ({@link holt_held_states}).  A member that takes over from a lost target can therefore
+%% fetch it.  A state travels in the record if there is no target, or if the target runs release
+%% 0.2.0.  The source keeps a copy of that too, because a takeover may replace the record.
 -module(holt_transfer).
 
--export([bytes_max/3, send/5, stored/1, load/3, forget/3]).
-%% For the scheduler
--export([keep/4, fetch/3, sweep/1]).
-
--export_type([token/0]).
-
--type token() :: {node(), integer()}.
+-export([bytes_max/3, send/5, send_to_winner/3, stored/1, load/3, acknowledge/3]).
 
 %% Room in the record for the target's name.
 -define(TARGET_BYTES, 600).
-%% How long a copy waits for the record that names it: if a peer has sent it and otherwise.
--define(RECORD_MS, 30000).
--define(PAUSE_MS, 1000).
 %% A connection sends a larger message in fragments, which later messages can overtake.
 -define(FRAGMENT_BYTES, 32768).
 
@@ -50,26 +41,81 @@ is_direct(_Name, _NoMember) ->
 -spec send(atom(), term(), holt_nif:member() | line | here, holt_child:child(), Move) -> Move when
     Move :: holt_child:move().
 send(Name, Id, To, Child, Move) ->
-    Without = maps:without([state, held], Move),
+    case load(Name, Id, Move) of
+        #{state := State} = Loaded ->
+            {Token, History} = label(Name, Loaded),
+            Carried = carry(Name, {Id, Token}, State, To, Child),
+            %% The post may take long, and a copy waits only briefly for its record.
+            ok = holt_held_states:keep(Name, {Id, Token}, State, History),
+            ok = holt_children:notify(Name, holding),
+            Rest = maps:without([state, held, token], Loaded),
+            with_history(History, maps:merge(Rest, Carried));
+        Stateless ->
+            Stateless
+    end.
+
+-spec carry(atom(), holt_held_states:key(), binary(), holt_nif:member() | line | here, Child) ->
+    holt_child:move()
+when
+    Child :: holt_child:child().
+carry(Name, {Id, Token}, State, To, Child) ->
+    case is_direct(Name, To) of
+        true ->
+            _ = post(To, {state, Id, Token, State}),
+            #{held => {Token, [To, {Name, node()}]}};
+        false ->
+            case byte_size(State) =< room(Name, Child) of
+                true -> #{state => State, token => Token};
+                false -> #{held => {Token, [{Name, node()}]}}
+            end
+    end.
+
+%% A state that is passed on keeps its token.  A member of an earlier release would start a process
+%% with the state and send no receipt, so beside such a member the token says that none is due.
+-spec label(Name :: atom(), holt_child:move()) -> {holt_custody:token(), holt_custody:history()}.
+label(Name, Move) ->
+    History = maps:get(history, Move, []),
+    case {holt_custody:token(Move), holt_readiness:all_send_receipts(Name)} of
+        {Token, true} when is_integer(Token) -> {Token, History};
+        {Former, true} -> {new_token(), holt_custody:remember(Former, History)};
+        {Former, false} -> {{node(), new_token()}, holt_custody:remember(Former, History)}
+    end.
+
+%% A token has to differ from the others of its child, also from those of other nodes and of this
+%% node's earlier runs.  It is a small integer, since histories stay in memory.
+-spec new_token() -> integer().
+new_token() ->
+    Unique = {node(), erlang:system_time(), erlang:unique_integer()},
+    (erlang:phash2(Unique, 1 bsl 32) bsl 27) bor erlang:phash2([Unique]).
+
+-spec with_history(holt_custody:history(), Move) -> Move when Move :: holt_child:move().
+with_history([], Move) -> Move;
+with_history(History, Move) -> Move#{history => History}.
+
+%% @doc Queues the state of a copy that has lost a conflict, to be merged into the winner.
+-spec send_to_winner(Name :: atom(), Id :: term(), holt_child:move()) -> ok.
+send_to_winner(_Name, _Id, #{held := {Token, _}} = Move) when
+    is_integer(Token), not is_map_key(state, Move)
+->
+    %% No process here has had the state, so its holders still wait for a receipt.
+    ok;
+send_to_winner(Name, Id, Move) ->
     case load(Name, Id, Move) of
         #{state := State} ->
-            Token = {node(), erlang:unique_integer()},
-            IsDirect = is_direct(Name, To),
-            case not IsDirect andalso byte_size(State) =< room(Name, Child) of
-                true ->
-                    Without#{state => State};
-                false ->
-                    true = keep(Name, {Id, Token}, State, own),
-                    _ = IsDirect andalso post(To, {state, Id, Token, State}),
-                    ok = holt_children:notify(Name, holding),
-                    Without#{held => {Token, [To || IsDirect] ++ [{Name, node()}]}}
-            end;
-        _ ->
-            Without
+            Key =
+                case holt_custody:token(Move) of
+                    none -> {Id, new_token()};
+                    Token -> {Id, Token}
+                end,
+            ok = holt_held_states:keep_for_winner(Name, Key, State, maps:get(history, Move, [])),
+            ok = holt_children:notify(Name, {merge, Key}),
+            holt_children:notify(Name, holding);
+        #{} ->
+            ok
     end.
 
 %% The state has to be there before the record, as this node may be gone by then.
--spec post(holt_nif:member(), {state, term(), token(), binary()}) -> term().
+-spec post(holt_nif:member(), {state, term(), holt_custody:token(), binary()}) -> term().
 post(To, {_, _, _, State} = Message) when byte_size(State) < ?FRAGMENT_BYTES ->
     erlang:send(holt_children:at(To), Message, [noconnect]);
 post(To, Message) ->
@@ -80,7 +126,8 @@ post(To, Message) ->
 stored(#{held := _} = Move) -> maps:remove(state, Move);
 stored(Move) -> Move.
 
-%% @doc Adds the state to a move whose record only names its holders.  A lost state is logged.
+%% @doc Adds the state to a move whose record only names its holders.  If none can be reached, that
+%% is logged and the child goes on without the state.  A holder that returns merges it.
 -spec load(Name :: atom(), Id :: term(), Move) -> Move when Move :: holt_child:move().
 load(Name, Id, #{held := {Token, Holders}} = Move) when not is_map_key(state, Move) ->
     Present = [Member || Members <- [holt_nif:members(Name)], is_list(Members), Member <- Members],
@@ -95,49 +142,27 @@ load(Name, Id, #{held := {Token, Holders}} = Move) when not is_map_key(state, Mo
         (_Holder, Found) when is_binary(Found) -> Found;
         (Holder, _) -> holt_children:ask(Holder, {fetch, Id, Token})
     end,
-    case lists:foldl(Fetch, fetch(Name, Id, Token), Reachable) of
+    case lists:foldl(Fetch, holt_held_states:fetch(Name, {Id, Token}), Reachable) of
         State when is_binary(State) ->
             Move#{state => State};
         _ ->
             ok = holt_reports:child(Name, Id, {lost, [Node || {_, Node} <- Holders]}, #{}),
-            maps:remove(held, Move)
+            maps:without([held, token, history], Move)
     end;
 load(_Name, _Id, Move) ->
     Move.
 
-%% @doc Deletes the local copy of a state that a process has been given.
--spec forget(Name :: atom(), Id :: term(), holt_child:move()) -> ok.
-forget(Name, Id, Move) ->
-    _ = [ets:delete(table(Name), {Id, Token}) || #{held := {Token, _}} <- [Move]],
+%% @doc Deletes the local copy of a state that a process has been given, and sends the other holders
+%% a receipt.  A holder that gets none sends the state again, and the keeper ignores it.
+-spec acknowledge(Name :: atom(), Id :: term(), holt_child:move()) -> ok.
+acknowledge(Name, Id, #{held := {Token, Holders}}) ->
+    %% A full connection must not hold up the keeper.
+    Send = fun(Holder) ->
+        spawn(erlang, send, [holt_children:at(Holder), {receipt, Id, Token}, [noconnect]])
+    end,
+    lists:foreach(Send, [Holder || is_integer(Token), Holder <- Holders -- [{Name, node()}]]),
+    holt_held_states:delete(Name, {Id, Token});
+acknowledge(Name, Id, #{token := Token}) ->
+    holt_held_states:delete(Name, {Id, Token});
+acknowledge(_Name, _Id, #{}) ->
     ok.
-
-%% @doc Stores a copy.  One from a peer has to wait for its record.
--spec keep(Name :: atom(), {Id :: term(), token()}, binary(), own | peer) -> true.
-keep(Name, Key, State, peer) ->
-    ets:insert(table(Name), {Key, holt_deadline:new(?RECORD_MS), State});
-keep(Name, Key, State, own) ->
-    ets:insert(table(Name), {Key, holt_deadline:new(?PAUSE_MS), State}).
-
--spec fetch(Name :: atom(), Id :: term(), token()) -> binary() | none.
-fetch(Name, Id, Token) ->
-    case ets:lookup(table(Name), {Id, Token}) of
-        [{_, _, State}] -> State;
-        [] -> none
-    end.
-
-%% @doc Deletes the copies that no record names, and returns whether any is left.
--spec sweep(Name :: atom()) -> boolean().
-sweep(Name) ->
-    Table = table(Name),
-    Old = [{{'$1', '$2', '_'}, [{'<', '$2', holt_deadline:new(0)}], ['$1']}],
-    _ = [
-        ets:delete(Table, Key)
-     || {Id, Token} = Key <- ets:select(Table, Old),
-        [] =:=
-            [T || {_, {moving, #{held := {T, _}}}, _} <- [holt_child:read(Name, Id)], T =:= Token]
-    ],
-    ets:info(Table, size) > 0.
-
--spec table(atom()) -> ets:tid().
-table(Name) ->
-    map_get(states, holt_children:config(Name)).

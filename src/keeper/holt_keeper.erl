@@ -55,6 +55,7 @@
     doubts_ignore => true,
     %% The process is a duplicate, and stops even if the winner is lost in the meantime.
     dismissed => true,
+    history => holt_custody:history(),
     lost => holt_lineage:refusal(),
     dispute => holt_dispute:dispute(),
     twin => holt_dispute:twin(),
@@ -258,12 +259,17 @@ request(Order, From, Data) when
     Order =:= stop; Order =:= release; Order =:= restart; element(1, Order) =:= move
 ->
     step({request, From, Order}, Data);
-request({resolve, Packed}, From, #data{name = Name, life = Life, notes = Notes} = Data) ->
-    case holt_lifecycle:pid(Life) of
-        Pid when is_pid(Pid), not is_map_key(gate, Notes) ->
-            ok = reply(From, holt_handoff:resolve(Pid, Packed, holt_children:config(Name))),
-            step({given_state, now_ms()}, Data);
-        _ ->
+request({resolve, State}, From, Data) ->
+    request({resolve, State, {none, [], any}}, From, Data);
+request({resolve, State, Label}, From, Data) ->
+    case holt_keeper_history:merge(State, Label, Data) of
+        {merged, Merged} ->
+            ok = reply(From, ok),
+            step({given_state, now_ms()}, Merged);
+        ignored ->
+            ok = reply(From, ok),
+            Data;
+        again ->
             ok = reply(From, again),
             Data
     end;

@@ -271,12 +271,8 @@ change_groups(Change, Pid, #data{name = Name, id = Id} = Data) ->
 %% @doc Passes on a child whose process has exited.  If the target has gone, the child stays for
 %% another keeper to place.  If another copy has won, that copy gets the state.
 -spec depart(target(), State :: binary() | none, #data{}) -> changed().
-depart(To, State, #data{name = Name, id = Id, move = Before, notes = Notes} = Data) ->
-    Move =
-        case State of
-            none -> Before;
-            _ -> (maps:remove(held, Before))#{state => State}
-        end,
+depart(To, State, #data{name = Name, id = Id, notes = Notes} = Data) ->
+    Move = holt_keeper_history:next_move(State, Data),
     Target =
         case To =:= line orelse lists:member(To, holt_placement:takers(Name)) of
             true -> To;
@@ -299,10 +295,8 @@ depart(To, State, #data{name = Name, id = Id, move = Before, notes = Notes} = Da
     end.
 
 -spec merge(holt_child:move(), #data{}) -> changed().
-merge(Move, #data{name = Name, id = Id}) when is_map_key(state, Move); is_map_key(held, Move) ->
-    ok = holt_children:notify(Name, {merge, Id, Move}),
-    {ok, 0};
-merge(_Move, _Data) ->
+merge(Move, #data{name = Name, id = Id}) ->
+    ok = holt_transfer:send_to_winner(Name, Id, Move),
     {ok, 0}.
 
 -spec next_spec(holt_child:child(), holt_keeper:notes()) -> holt_child:child().
@@ -333,7 +327,7 @@ write_move(To, Child, Move, #data{name = Name, id = Id, notes = Notes} = Data) -
         {error, {too_large, _, _}} ->
             %% The record has no room for the versions, so the sender waits for them.
             _ = [holt_replica:barrier(Of, ?INHERIT_MS) || {Of, _, _} <- maps:values(Versions)],
-            _ = say(moving(To, maps:remove(versions, Sent)), Spec, false, Data),
+            _ = say(moving(To, maps:without([versions, history], Sent)), Spec, false, Data),
             ok;
         _ ->
             ok

@@ -198,8 +198,7 @@ ignored(Child, #data{name = Name, notes = Notes}) ->
 -spec restarted(holt_keeper:started(), holt_child:child(), #data{}) ->
     {[holt_lifecycle:event()], #data{}}.
 restarted(Started, #{restart := Restart} = Child, #data{name = Name, id = Id} = Data) ->
-    #data{start_ms = Ms, move = Move, notes = Notes} = Data,
-    ok = holt_transfer:forget(Name, Id, Move),
+    #data{start_ms = Ms, move = Move, notes = Notes} = holt_keeper_history:started(Data),
     ok = holt_trials:recovered(Name, Id, Child, Move),
     Running = holt_keeper_record:with_backup(Restart, Data#data{
         move = maps:with([versions], Move),

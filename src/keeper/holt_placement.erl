@@ -82,16 +82,29 @@ job(Name, Id, Child, Move, Why) ->
     Need = holt_readiness:need(holt_children:config(Name), Child),
     #{name => Name, id => Id, child => Child, need => Need, move => Move, why => Why}.
 
-%% On the last member nothing could take the state, and in a rush there is no time to take turns.
+%% On the last member nothing could take the state, and in a rush there is no time to take turns.  A
+%% member that has chosen a target, or has begun to evacuate, had peers and may only be cut off.
 -spec fit(Profile, holt_nif:member() | line, job()) -> Profile when
     Profile :: holt_handoff:profile().
 fit(Profile, To, #{name := Name, child := Child, why := Why}) ->
-    Fitted = Profile#{bytes_max := holt_transfer:bytes_max(Name, To, Child)},
-    case holt_nif:members(Name) =:= [{Name, node()}] of
+    Fitted = Profile#{bytes_max := holt_transfer:bytes_max(Name, state_place(Why, To), Child)},
+    MayBeLast = To =:= line andalso Why =/= evacuate,
+    case MayBeLast andalso holt_nif:members(Name) =:= [{Name, node()}] of
         true -> Fitted#{ask := false};
         false when Why =:= rush -> maps:remove(probe, Fitted);
         false -> Fitted
     end.
+
+%% A child that has to leave does so even if its target is cut off.  A state that is too large for
+%% the record then waits on this member.
+-spec state_place(holt_lifecycle:why(), holt_nif:member() | line) -> holt_nif:member() | line | here.
+state_place(Why, {_, Node} = To) ->
+    case holt_lifecycle:is_forced(Why) andalso not holt_remote:is_linked(Node) of
+        true -> here;
+        false -> To
+    end;
+state_place(_Why, line) ->
+    line.
 
 -spec choose(holt_lifecycle:why(), job()) -> place().
 choose({request, {Name, Node}}, #{name := Name, child := Child}) when Node =:= node() ->

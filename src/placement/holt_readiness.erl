@@ -7,7 +7,7 @@
 -module(holt_readiness).
 
 -export([function_name/2, need/2, own/2, verdict/3, is_current/2, has_started/1]).
--export([refused/4, silent/2, topic/1]).
+-export([all_send_receipts/1, refused/4, silent/2, topic/1]).
 %% For the scheduler, and for other nodes
 -export([check/1, has_questions/1, reset/2, ask/2, ask/3]).
 
@@ -160,6 +160,18 @@ topic(Name) ->
 is_current(Name, Member) ->
     holt_keepers:fact(holt_children:config(Name), {current, Member}) =:= true.
 
+%% @doc Returns false if a member is known to start processes with states and send no receipts, as
+%% releases up to 0.5.0 do.  Peers recognise a later release by this export.
+-spec all_send_receipts(Name :: atom()) -> boolean().
+all_send_receipts(Name) ->
+    case holt_nif:members(Name) of
+        {invalid, _} ->
+            true;
+        Members ->
+            Config = holt_children:config(Name),
+            lists:all(fun(M) -> holt_keepers:fact(Config, {receipts, M}) =/= false end, Members)
+    end.
+
 %% @doc Notes that a member has refused an offer.
 -spec refused(Name :: atom(), holt_nif:member(), need(), verdict()) -> ok.
 refused(Name, Member, Need, Verdict) ->
@@ -183,7 +195,10 @@ known(Name) ->
 %% @doc Forgets the verdicts after a change of members, and all about the members that have gone.
 -spec reset(Name :: atom(), Gone :: [holt_nif:member()]) -> ok.
 reset(Name, Gone) ->
-    OfGone = [Pattern || Member <- Gone, Pattern <- [{current, Member}, {outage, Member, '_'}]],
+    OfGone = [
+        Pattern
+     || Member <- Gone, Pattern <- [{current, Member}, {receipts, Member}, {outage, Member, '_'}]
+    ],
     Patterns = [{member, '_', '_'} | OfGone],
     lists:foreach(fun(P) -> holt_keepers:forget_facts(holt_children:config(Name), P) end, Patterns).
 
@@ -245,6 +260,8 @@ ask(Name, {_, Node} = Member, Need) ->
 -spec ask_linked(holt_children:config(), holt_nif:member(), need()) -> verdict().
 ask_linked(Config, {Peer, Node} = Member, Need) ->
     IsCurrent = call(Node, code, ensure_loaded, [?MODULE]) =:= {module, ?MODULE},
+    SendsReceipts = call(Node, erlang, function_exported, [?MODULE, all_send_receipts, 1]),
+    ok = holt_keepers:set_fact(Config, {receipts, Member}, SendsReceipts),
     ok = holt_keepers:set_fact(Config, {current, Member}, IsCurrent),
     case IsCurrent of
         true -> call(Node, ?MODULE, ask, [Peer, Need]);

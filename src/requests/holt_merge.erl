@@ -1,41 +1,63 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Gives the state of a copy that has lost to the winner, which may be moving or down.
+%% @doc Gives a held state to the process of its child, which may be moving or down.
 -module(holt_merge).
 
--export([run/4]).
+-export([run/3]).
 
-%% The longest pause between two attempts.  A member that stops gives up when it is reached.
+%% The pauses between attempts double up to this length.  After that the scheduler's sweep queues
+%% the state again when the child has a process, and a member that stops gives up.
 -define(PAUSE_MS, 1000).
 
-%% @doc Makes one attempt, after a pause of this length.  Exits with `{later, Move, PauseMs}' if the
-%% scheduler is to queue another, so a winner that stays down holds no slot.
--spec run(Name :: atom(), Id :: term(), holt_child:move(), PauseMs :: non_neg_integer()) -> ok.
-run(Name, Id, Move, PauseMs) ->
-    case holt_transfer:load(Name, Id, Move) of
-        #{state := State} ->
-            MayWait = PauseMs < ?PAUSE_MS orelse holt_keepers:is_open(Name),
-            NextMs = min(2 * PauseMs + 1, ?PAUSE_MS),
-            case deliver(Name, Id, State) of
-                ok -> ok;
-                down when MayWait -> exit({later, #{state => State}, NextMs});
-                _ -> holt_reports:child(Name, Id, {stops, no_winner}, #{})
-            end;
-        #{} ->
-            ok
+%% @doc Makes one attempt, after a pause of this length.  Exits with `{later, PauseMs}' if the
+%% scheduler is to queue another, so a child that stays down holds no slot.
+-spec run(Name :: atom(), holt_held_states:key(), PauseMs :: non_neg_integer()) -> ok.
+run(Name, {Id, _Token} = Key, PauseMs) ->
+    case attempt(Name, Id, holt_held_states:review(Name, Key)) of
+        keep ->
+            ok;
+        done ->
+            holt_held_states:delete(Name, Key);
+        {failed, Report} ->
+            give_up(Name, Key, Report);
+        down when PauseMs < ?PAUSE_MS ->
+            exit({later, min(2 * PauseMs + 1, ?PAUSE_MS)});
+        down ->
+            case holt_keepers:is_open(Name) of
+                true -> ok;
+                false -> give_up(Name, Key, {stops, no_winner})
+            end
     end.
 
-%% The winner's member is asked only if the record names a process.
--spec deliver(Name :: atom(), Id :: term(), State :: binary()) -> ok | down | ended.
-deliver(Name, Id, State) ->
-    case holt_child:read(Name, Id) of
-        {_, Pid, _} when is_pid(Pid) ->
-            case holt_orders:give(Name, Id, {resolve, State}) of
-                ok -> ok;
-                _ -> down
-            end;
-        {_, _Down, _} ->
-            down;
-        none ->
-            ended
+-spec attempt(Name :: atom(), Id :: term(), Review) -> keep | done | down | {failed, term()} when
+    Review :: {holt_custody:verdict(), holt_custody:copy(), State :: binary()} | none.
+attempt(Name, Id, {merge, Copy, State}) -> deliver(Name, Id, Copy, State);
+attempt(_Name, _Id, {wait, _, _}) -> down;
+attempt(_Name, _Id, {ended, #{kind := losing}, _}) -> {failed, {stops, no_winner}};
+attempt(_Name, _Id, {ended, _, _}) -> done;
+attempt(_Name, _Id, {release, _, _}) -> done;
+attempt(_Name, _Id, {keep, _, _}) -> keep;
+attempt(_Name, _Id, none) -> keep.
+
+%% A keeper of release 0.5.0 or earlier has no history.  Its process cannot have the state of a
+%% loser, but it may have a moving one.
+-spec deliver(Name :: atom(), Id :: term(), holt_custody:copy(), State :: binary()) ->
+    done | down | {failed, Report :: term()}.
+deliver(Name, Id, #{token := Token, history := History, origin := Origin, kind := Kind}, State) ->
+    case holt_orders:give(Name, Id, {resolve, State, {Token, History, Origin}}) of
+        {error, unsupported} when Kind =:= losing ->
+            outcome(holt_orders:give(Name, Id, {resolve, State}));
+        {error, unsupported} ->
+            {failed, {unmerged, earlier_release}};
+        Answer ->
+            outcome(Answer)
     end.
+
+-spec outcome(Answer :: term()) -> done | down.
+outcome(ok) -> done;
+outcome(_AgainOrError) -> down.
+
+-spec give_up(Name :: atom(), holt_held_states:key(), Report :: term()) -> ok.
+give_up(Name, {Id, _Token} = Key, Report) ->
+    ok = holt_held_states:delete(Name, Key),
+    holt_reports:child(Name, Id, Report, #{}).

@@ -27,7 +27,8 @@
     | release
     | holt_moves:request()
     | {groups, holt_named:change()}
-    %% The state of a copy that has lost against this one.
+    %% A state to merge into the process.  Releases up to 0.5.0 know only the second form.
+    | {resolve, binary(), holt_custody:label()}
     | {resolve, binary()}
     %% Another specification for the same child.
     | {replace, holt_child:child()}
@@ -525,6 +526,8 @@ is_order({process, Pid, Order}) ->
     is_pid(Pid) andalso (is_atom(Order) orelse is_change(Order)) andalso is_order(Order);
 is_order({move, {Name, Node}, State}) ->
     is_atom(Name) andalso is_atom(Node) andalso (State =:= ask orelse is_binary(State));
+is_order({resolve, State, {_Token, History, _Origin}}) ->
+    is_binary(State) andalso holt_child:is_proper(History);
 is_order({resolve, State}) ->
     is_binary(State);
 is_order(Order) ->

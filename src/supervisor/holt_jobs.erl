@@ -138,8 +138,8 @@ handle({{slot, Key}, Monitor, process, _, Reason}, _Takers, #jobs{owners = Owner
         #{Key := {_, Monitor}} -> owner_exited(Key, Reason, Jobs);
         #{} -> Jobs
     end;
-handle({merge, Id, Move}, _Takers, Jobs) ->
-    queue({merge, {Id, make_ref()}}, {{merge, none}, urgent, {Move, 0}}, now, Jobs);
+handle({merge, {_Id, _Token} = Held}, _Takers, Jobs) ->
+    queue({merge, Held}, {{merge, none}, urgent, 0}, now, Jobs);
 handle(wake, _Takers, #jobs{lanes = Lanes} = Jobs) ->
     Jobs#jobs{lanes = holt_lanes:wake(Lanes)};
 handle({offer, Id, {{{_, _, _}, Apps}, Terms}, {{_, _}, Keeper, _}} = Offer, Takers, Jobs) when
@@ -162,8 +162,8 @@ handle(_Message, _Takers, Jobs) ->
 -spec owner_exited(holt_lanes:key(), Reason :: term(), jobs()) -> jobs().
 owner_exited({offer, Id}, {shutdown, {left, Id}}, #jobs{arriving = Arriving} = Jobs) ->
     Jobs#jobs{arriving = Arriving#{Id => holt_deadline:new(?ARRIVAL_MS)}};
-owner_exited({merge, _} = Key, {later, Move, Ms}, Jobs) ->
-    queue(Key, {{merge, none}, urgent, {Move, Ms}}, now_ms() + Ms, done(Key, ok, Jobs));
+owner_exited({merge, _} = Key, {later, Ms}, Jobs) ->
+    queue(Key, {{merge, none}, urgent, Ms}, now_ms() + Ms, done(Key, ok, Jobs));
 owner_exited(Key, _Reason, Jobs) ->
     done(Key, ok, Jobs).
 
@@ -220,10 +220,10 @@ begin_job({offer, Id} = Key, {_, Terms, {_, Keeper, Ref}} = Offer, _Mode, Jobs) 
         refused ->
             release(Id, Jobs)
     end;
-begin_job({merge, {Id, _}} = Key, {Move, PauseMs}, _Mode, #jobs{name = Name} = Jobs) ->
+begin_job({merge, Held} = Key, PauseMs, _Mode, #jobs{name = Name} = Jobs) ->
     %% The process may exit at once, and a later monitor would miss its reason.
     Options = [{monitor, [{tag, {slot, Key}}]}],
-    Owner = spawn_opt(holt_merge, run, [Name, Id, Move, PauseMs], Options),
+    Owner = spawn_opt(holt_merge, run, [Name, Held, PauseMs], Options),
     Jobs#jobs{owners = (Jobs#jobs.owners)#{Key => Owner}};
 begin_job({Kind, Id} = Key, Asked, Mode, #jobs{name = Name} = Jobs) ->
     case keeper(Kind, Name, Id, Mode) of

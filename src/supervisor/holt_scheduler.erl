@@ -33,14 +33,17 @@
 -define(MODULES, [
     holt_causal,
     holt_child,
+    holt_custody,
     holt_deadline,
     holt_dispute,
     holt_exit_cause,
     holt_handoff,
     holt_hangs,
     holt_health,
+    holt_held_states,
     holt_keeper,
     holt_keeper_actions,
+    holt_keeper_history,
     holt_keeper_record,
     holt_keeper_start,
     holt_life_exit,
@@ -173,7 +176,7 @@ answer({keeper, Id}, _From, #data{name = Name, jobs = Jobs, mode = none}) ->
         _ -> []
     end;
 answer({fetch, Id, Token}, _From, #data{name = Name}) ->
-    holt_transfer:fetch(Name, Id, Token);
+    holt_held_states:fetch(Name, {Id, Token});
 answer(jobs, _From, #data{jobs = Jobs}) ->
     holt_jobs:counts(Jobs);
 answer(which_children, _From, #data{name = Name}) ->
@@ -268,8 +271,11 @@ handle({outage, Member, {_, _, _} = Function, Change}, #data{name = Name} = Data
     ok = holt_trials:note_outage(Name, Member, Function, Change),
     Data;
 handle({state, Id, Token, State}, #data{name = Name} = Data) when is_binary(State) ->
-    true = holt_transfer:keep(Name, {Id, Token}, State, peer),
+    ok = holt_held_states:keep_sent(Name, {Id, Token}, State),
     handle(holding, handle({weigh, Id, byte_size(State)}, Data));
+handle({receipt, Id, Token}, #data{name = Name} = Data) ->
+    ok = holt_held_states:note_receipt(Name, {Id, Token}),
+    Data;
 handle(holding, Data) ->
     set_timer(tick, now_ms() + ?TICK_MS, Data);
 handle(handoff_verdict, #data{jobs = Jobs} = Data) ->
@@ -509,10 +515,16 @@ tick(#data{name = Name, jobs = Before} = Data) ->
             #{parked := 0, queued := 0} -> Ticked;
             #{} -> handle(check, Ticked)
         end,
-    case holt_transfer:sweep(Name) orelse not holt_slow_starts:is_empty(Checked#data.starts) of
-        true -> handle(holding, Checked);
-        false -> Checked
+    Swept = sweep_states(periodic, Checked),
+    case holt_held_states:is_empty(Name) andalso holt_slow_starts:is_empty(Swept#data.starts) of
+        true -> Swept;
+        false -> handle(holding, Swept)
     end.
+
+-spec sweep_states(periodic | last, #data{}) -> #data{}.
+sweep_states(When, #data{name = Name} = Data) ->
+    Queue = fun(Key, Acc) -> handle_job({merge, Key}, Acc) end,
+    lists:foldl(Queue, Data, holt_held_states:sweep(Name, When)).
 
 %% The core gives no task when it confirms a claim, or when the voters change.
 -spec review_provisional(#data{}) -> #data{}.
@@ -595,15 +607,17 @@ stop(Mode, #data{name = Name} = Data) ->
         #{} ->
             ok
     end,
-    ok = wind_down(proceed(give_up(Mode, Data))),
+    Empty = wind_down(proceed(give_up(Mode, Data))),
+    %% The held states end with this member.
+    _ = Mode =:= stop andalso wind_down(proceed(sweep_states(last, Empty))),
     holt_outbox:flush(Name).
 
 %% Serves messages as usual, until the last child has left.
--spec wind_down(#data{}) -> ok.
+-spec wind_down(#data{}) -> #data{}.
 wind_down(Data) ->
     case has_stopped(Data) of
         true ->
-            ok;
+            Data;
         false ->
             {noreply, Next} =
                 receive
