@@ -41,6 +41,7 @@ end
 Code.require_file("test/elixir/test_helper.exs")
 ExUnit.configure(autorun: false, seed: String.to_integer(System.get_env("SEED", "1")))
 ExUnit.configure(formatters: [ExUnit.CLIFormatter, Holt.CasesFormatter])
+if System.get_env("HOLT_SKIP_EXTENDED", "") != "", do: ExUnit.configure(exclude: [:extended])
 for number <- line, do: ExUnit.configure(exclude: [:test], include: [line: number])
 
 warnings = load.(file)

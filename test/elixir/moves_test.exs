@@ -27,6 +27,7 @@ defmodule Holt.MovesTest do
 
   @slow_beam slow_beam
 
+  @tag :extended
   test "the share of many names moves to a new node while calls are answered" do
     %{nodes: [a, b]} = cluster = Lab.cluster(2)
     keys = Enum.to_list(1..6000)
@@ -93,6 +94,7 @@ defmodule Holt.MovesTest do
     Lab.await(fn -> Lab.notes(book) == [:started] and Lab.alive([a]) == [] end)
   end
 
+  @tag :extended
   test "large states go to their target only, and a state over the limit is logged" do
     options = [handoff_bytes_max: 8_000_000, distribution: :local, redistribution: :passive]
     %{nodes: [a, b, c]} = Lab.cluster(3, default: options)
@@ -429,6 +431,7 @@ defmodule Holt.MovesTest do
     assert Task.await(second, 60_000) == {:error, :killed}
   end
 
+  @tag :extended
   test "a stop takes thousands of workers with a slow terminate/2 side by side" do
     %{nodes: [a, b]} = Lab.cluster(2, default: [distribution: :local, redistribution: :passive])
     options = [shutdown: 60_000, in_terminate: {Process, :sleep, [:infinity]}]

@@ -130,6 +130,7 @@ defmodule Holt.OverviewTest do
   end
 
   @tag skip: not File.dir?(@previous) && "git lacks 0.3.0; run git fetch --unshallow"
+  @tag :extended
   test "a member of the previous release is shown as such" do
     cluster = Test.start_cluster(1, cluster_options(%{}, []))
     old = Test.add_node(cluster, args: [~c"-pa", to_charlist(@previous)])
@@ -163,6 +164,7 @@ defmodule Holt.OverviewTest do
     refute Enum.any?(lines, &(&1 =~ "down:"))
   end
 
+  @tag :extended
   test "50,000 children are counted without a call for each" do
     [a, b] = cluster(2)
     Test.call(b, Operator, :start_children, [Lab.Unique, 1..50_000])

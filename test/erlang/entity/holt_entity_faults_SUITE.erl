@@ -39,7 +39,6 @@ all() ->
             Case
          || increments() =:= 0,
             Case <- [
-                overload_does_not_lower_the_rate_of_success,
                 stale_copy_checks_its_token_after_a_heal,
                 netsplit_loses_changes_without_the_token_check,
                 map_survives_a_kill_and_a_deploy,
@@ -47,6 +46,7 @@ all() ->
                 minority_runs_no_entities_with_a_quorum,
                 upgraded_entities_avoid_older_nodes,
                 retried_calls_leave_a_frozen_node
+                | holt_ct:extended([overload_does_not_lower_the_rate_of_success])
             ]
         ].
 
@@ -59,7 +59,8 @@ init_per_testcase(_Case, Config) ->
 
 postgres_loses_and_doubles_nothing(Config) ->
     rand:seed(exsss, list_to_integer(os:getenv("SEED", "1"))),
-    Total = rounds(?FAULTS, postgres_cluster(Config), 0),
+    Faults = holt_ct:extended(?FAULTS, [kill, netsplit, database_restart, lost_replies]),
+    Total = rounds(Faults, postgres_cluster(Config), 0),
     io:format(user, "~b increments acknowledged, none lost or doubled~n", [Total]).
 
 rounds([], World, Total) ->

@@ -22,9 +22,8 @@ suite() ->
 all() ->
     [
         each_transfer_arrives_once,
-        casts_before_the_save_are_found_out,
-        map_survives_a_kill_and_a_deploy
-    ].
+        casts_before_the_save_are_found_out
+    ] ++ holt_ct:extended([map_survives_a_kill_and_a_deploy]).
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(proplists:get_value(db, Config)).

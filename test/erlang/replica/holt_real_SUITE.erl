@@ -32,14 +32,16 @@ all() ->
     [
         partial_cuts_split_no_names,
         halves_meet_again,
-        daemon_sees_both_halves,
-        node_is_killed_and_restarted,
-        replicas_are_killed_under_load,
-        a_third_of_the_messages_is_lost,
-        a_frozen_node_costs_nobody,
-        roots_are_killed,
-        clocks_are_an_hour_apart
-    ].
+        roots_are_killed
+    ] ++
+        holt_ct:extended([
+            daemon_sees_both_halves,
+            node_is_killed_and_restarted,
+            replicas_are_killed_under_load,
+            a_third_of_the_messages_is_lost,
+            a_frozen_node_costs_nobody,
+            clocks_are_an_hour_apart
+        ]).
 
 init_per_testcase(Case, Config) ->
     case holt_ct_daemon:init_suite(Config) of

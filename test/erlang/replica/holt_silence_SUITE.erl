@@ -26,9 +26,8 @@ all() ->
         goodbye_waits_for_a_suspect,
         goodbye_does_not_wait_for_a_silent_node,
         children_do_not_wait_for_a_silent_target,
-        previous_release_stays_a_member,
         wrong_setting_is_refused
-    ].
+    ] ++ holt_ct:extended([previous_release_stays_a_member]).
 
 end_per_testcase(_Case, _Config) ->
     holt_test:stop().

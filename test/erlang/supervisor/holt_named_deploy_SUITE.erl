@@ -17,15 +17,17 @@
 all() ->
     [
         rolling_deploy,
-        rolling_deploy_with_active_redistribution,
-        rolling_deploy_keeps_the_quorum,
         rolling_kill_keeps_the_quorum,
-        scale_to_one,
         saved_state_follows_a_move,
-        saved_state_follows_active_redistribution,
         shutdown_flushes_the_map,
         last_node_beside_holtd_stops
-    ].
+    ] ++
+        holt_ct:extended([
+            rolling_deploy_with_active_redistribution,
+            rolling_deploy_keeps_the_quorum,
+            scale_to_one,
+            saved_state_follows_active_redistribution
+        ]).
 
 suite() ->
     [{timetrap, {minutes, 3}}].

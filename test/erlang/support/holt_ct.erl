@@ -7,6 +7,8 @@
 
 -behaviour(gen_server).
 
+%% Selection
+-export([extended/1, extended/2]).
 %% Waiting
 -export([wait_until/1, wait_until/2, exit_of/1, kill/1]).
 %% Wrong use
@@ -29,6 +31,22 @@
 
 %% A node, or what speaks with one that has no name yet.
 -type test_node() :: node() | pid().
+
+%%--------------------------------------------------------------------
+%% Selection
+
+%% @doc Returns the cases, or none under `SKIP=extended', as in CI.
+-spec extended([Case]) -> [Case].
+extended(Cases) ->
+    extended(Cases, []).
+
+%% @doc Returns `Full', or `Short' under `SKIP=extended'.
+-spec extended(Full, Short) -> Full | Short.
+extended(Full, Short) ->
+    case os:getenv("HOLT_SKIP_EXTENDED", "") of
+        "" -> Full;
+        _ -> Short
+    end.
 
 %%--------------------------------------------------------------------
 %% Waiting
