@@ -17,7 +17,8 @@ started(#data{name = Name, id = Id, move = Move} = Data) ->
 
 %% @doc Sends the process `resolve_conflict', unless it has had this state or is a later child.
 %% After `ignored' the sender may delete the state too.
--spec merge(State :: binary(), holt_custody:label(), #data{}) -> {merged, #data{}} | ignored | again.
+-spec merge(State :: binary(), holt_custody:label(), #data{}) ->
+    {merged, #data{}} | ignored | again.
 merge(State, Label, #data{name = Name, id = Id} = Data) ->
     case holt_custody:accept(Label, holt_nif:child_origin(Name, Id), history(Data)) of
         {merge, History} -> resolve(State, History, Data);

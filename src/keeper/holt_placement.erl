@@ -97,7 +97,8 @@ fit(Profile, To, #{name := Name, child := Child, why := Why}) ->
 
 %% A child that has to leave does so even if its target is cut off.  A state that is too large for
 %% the record then waits on this member.
--spec state_place(holt_lifecycle:why(), holt_nif:member() | line) -> holt_nif:member() | line | here.
+-spec state_place(holt_lifecycle:why(), holt_nif:member() | line) ->
+    holt_nif:member() | line | here.
 state_place(Why, {_, Node} = To) ->
     case holt_lifecycle:is_forced(Why) andalso not holt_remote:is_linked(Node) of
         true -> here;
