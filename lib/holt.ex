@@ -188,8 +188,8 @@ defmodule Holt do
   defdelegate whereis_name(name), to: :holt
 
   @doc """
-  Returns whether holt stops the calling process because another copy of it has won, as after a
-  netsplit. The survivor's state is newer, so such a process must not save its own:
+  Returns whether holt stops the calling process because another copy of it has won, or has saved
+  a newer state, as after a netsplit. Such a process must not save its own:
 
       def terminate(_reason, cart), do: unless(Holt.duplicate?(), do: save(cart))
 

@@ -197,8 +197,9 @@ drain() ->
 supervisor() ->
     holt_names:supervisor(?INSTANCE).
 
-%% @doc Returns whether holt stops the calling process because another copy of it has won, as after
-%% a netsplit.  Call it in `terminate/2', and save no state if it is true: the survivor's is newer.
+%% @doc Returns whether holt stops the calling process because another copy of it has won, or has
+%% saved a newer state, as after a netsplit.  Call it in `terminate/2', and save no state if it is
+%% true.
 %%
 %% It works in a child of any holt supervisor, in a process below one, and in any process that has
 %% lost its name in a registry.  Elsewhere it returns false.

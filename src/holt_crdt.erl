@@ -214,9 +214,11 @@ get(Map, Key, Default) ->
 %% '''
 -spec delete(map_name(), key()) -> ok.
 delete(Map, Key) ->
-    case holt_nif:delete(name(Map), Key) of
+    Name = name(Map),
+    case holt_nif:delete(Name, Key) of
         {invalid, Cause} -> ?BADARG(Cause, [Map, Key]);
-        _ -> ok
+        ok -> holt_map_reads:renew(Name, Key);
+        none -> ok
     end.
 
 %% @doc Waits until another member has all writes that this node has made so far.
@@ -257,7 +259,7 @@ await_replication(Map, Timeout) ->
 %% '''
 -spec count(map_name()) -> non_neg_integer().
 count(Map) ->
-    ?ANSWER(holt_nif:size(name(Map)), [Map]).
+    ?ANSWER(holt_nif:size(read_all(Map)), [Map]).
 
 %% @doc Returns all `{Key, Value}' entries in no particular order.
 %%
@@ -271,7 +273,7 @@ count(Map) ->
 %% '''
 -spec to_list(map_name()) -> [{key(), value()}].
 to_list(Map) ->
-    ?ANSWER(holt_read:pairs(name(Map)), [Map]).
+    ?ANSWER(holt_read:pairs(read_all(Map)), [Map]).
 
 %% @doc Folds `Fun' over all `{Key, Value}' entries and returns the final accumulator.
 %%
@@ -285,7 +287,7 @@ to_list(Map) ->
 %% '''
 -spec fold(map_name(), fun(({key(), value()}, Acc) -> Acc), Acc) -> Acc.
 fold(Map, Fun, Acc) when is_function(Fun, 2) ->
-    case holt_read:fold_pairs(name(Map), Fun, Acc) of
+    case holt_read:fold_pairs(read_all(Map), Fun, Acc) of
         {ok, Result} -> Result;
         {invalid, Cause} -> ?BADARG(Cause, [Map, Fun, Acc])
     end;
@@ -408,15 +410,24 @@ name(Pid) when is_pid(Pid), node(Pid) =:= node() ->
 name(Map) ->
     Map.
 
+%% Returns the name of a map that the calling process is about to read as a whole.
+-spec read_all(term()) -> term().
+read_all(Map) ->
+    Name = name(Map),
+    ok = holt_map_reads:note_all(Name),
+    Name.
+
 %% Nothing but a map: the name may be that of a registry.
 %% A child whose start began before the map's must not take its saved state for missing.
 -spec entry(term(), key()) -> {ok, value()} | error | holt_nif:invalid().
 entry(Name, Key) ->
+    ok = holt_map_reads:note_key(Name, Key),
     Found = holt_read:entry(Name, Key),
     IsEarly = Found =:= error andalso holt_causal:is_incomplete(Name),
     case IsEarly andalso holt_lineage:child_of(self()) of
         #{role := starting} ->
             ok = holt_causal:await_restored(),
+            ok = holt_map_reads:renew(Name, Key),
             holt_read:entry(Name, Key);
         _ ->
             Found

@@ -827,6 +827,7 @@ count_select(Registry, Spec) ->
 %% '''
 -spec meta(registry(), key()) -> {ok, value()} | error.
 meta(Registry, Key) ->
+    _ = is_atom(Registry) andalso holt_map_reads:note_key(holt_meta:name(Registry), Key),
     ?ANSWER(holt_meta:get(Registry, Key), [Registry, Key]).
 
 %% @doc Stores `Value' under `Key' in the registry's metadata, which is replicated to all members.
@@ -859,7 +860,8 @@ put_meta(Registry, Key, Value) ->
 %% '''
 -spec delete_meta(registry(), key()) -> ok.
 delete_meta(Registry, Key) ->
-    ?ANSWER(holt_meta:delete(Registry, Key), [Registry, Key]).
+    ok = ?ANSWER(holt_meta:delete(Registry, Key), [Registry, Key]),
+    holt_map_reads:renew(holt_meta:name(Registry), Key).
 
 %%--------------------------------------------------------------------
 %% Waiting and watching

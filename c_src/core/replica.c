@@ -3,6 +3,7 @@
 #include "replica.h"
 
 #include "base/invariant.h"
+#include "sync/admission.h"
 #include "sync/liveness.h"
 #include "sync/repair.h"
 
@@ -235,16 +236,29 @@ background(struct holt_replica *replica, const struct holt_time *now)
   }
   if (holt_has_children(replica)) {
     holt__vacancies_look(replica, now);
+    holt__settling_poll(replica, now);
     holt__standing_poll(replica, &budget);
   }
+  holt__admission_poll(replica, now);
   return holt__background_waits(replica);
 }
 
 static uint64_t
-timeout_ms(const struct holt_replica *replica, uint64_t now_ms)
+children_due_ms(const struct holt_replica *replica)
 {
-  const uint64_t due_ms = holt_is_map(replica) ? holt__map_due_ms(replica)
-                                               : holt__contest_due_ms(replica);
+  return holt_earlier(holt__standing_due_ms(replica),
+                      holt__settling_due_ms(replica));
+}
+
+static uint64_t
+timeout_ms(struct holt_replica *replica, uint64_t now_ms)
+{
+  uint64_t due_ms = holt_is_map(replica) ? holt__map_due_ms(replica)
+                                         : holt__contest_due_ms(replica);
+  if (holt_has_children(replica)) {
+    holt_children_of(replica)->poll_ms = children_due_ms(replica);
+    due_ms = holt_earlier(due_ms, holt_children_of(replica)->poll_ms);
+  }
   return holt_earlier(holt__sync_timeout_ms(replica, now_ms),
                       holt_until(due_ms, now_ms));
 }
@@ -264,12 +278,20 @@ holt_replica_poll(struct holt_replica *replica, const struct holt_time *now,
   /* A row may give way while contests are looked at. */
   if (holt__contest_send(replica, effect, now_ms) ||
       holt__conflict_send(replica, effect) ||
+      holt__settled_effect(replica, effect) ||
       holt__sync_send(replica, effect, now)) {
     return;
   }
   effect->timeout_ms = more ? 0 : timeout_ms(replica, now_ms);
   replica->quiet = effect->timeout_ms > 0;
   replica->undecided = replica->undecided || !replica->quiet;
+}
+
+static bool
+children_need_poll(const struct holt_replica *replica)
+{
+  return holt__duties_wait(replica) ||
+         children_due_ms(replica) < holt_children_of(replica)->poll_ms;
 }
 
 bool
@@ -280,8 +302,8 @@ holt_replica_wake(struct holt_replica *replica)
   }
   const bool work =
     holt_registry_of(replica)->conflicts != NULL || replica->news ||
-    holt__contest_due_ms(replica) == 0 ||
-    (holt_has_children(replica) && holt__duties_wait(replica)) ||
+    holt__contest_due_ms(replica) == 0 || holt_settled_is_due(replica) ||
+    (holt_has_children(replica) && children_need_poll(replica)) ||
     holt__background_waits(replica) || holt__sync_wants(replica);
   replica->quiet = !work;
   return work;

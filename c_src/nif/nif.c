@@ -16,6 +16,7 @@
 #include "nif_owners.h"
 #include "nif_replica.h"
 #include "nif_ring.h"
+#include "nif_settling.h"
 #include "nif_value.h"
 
 static int
@@ -132,6 +133,16 @@ static ErlNifFunc functions[] = {
   { "require_admission", 2, nif_require_admission, 0 },
   { "admission", 2, nif_admission, 0 },
   { "admit", 4, nif_admit, 0 },
+  { "settled", 2, nif_settled, 0 },
+  { "children_settle", 1, nif_children_settle, 0 },
+  { "children_settlement", 1, nif_children_settlement, 0 },
+  { "child_verdict", 2, nif_child_verdict, 0 },
+  { "child_is_unsettled", 2, nif_child_is_unsettled, 0 },
+  { "catch_up", 1, nif_catch_up, 0 },
+  { "caught_up", 2, nif_caught_up, 0 },
+  { "map_mark", 1, nif_map_mark, 0 },
+  { "key_mark", 2, nif_key_mark, 0 },
+  { "has_missed", 3, nif_has_missed, 0 },
   { "reap", 2, nif_reap, 0 },
   { "count_node", 2, nif_count_node, 0 },
   { "explain", 2, nif_explain, 0 },

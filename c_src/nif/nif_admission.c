@@ -1,16 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "nif_admission.h"
 
+#include <holt/children.h>
+
 #include "nif_atoms.h"
 #include "nif_call.h"
 #include "nif_instance.h"
 
-/* Returns the registry, locked; or NULL and the answer. */
+/* Returns the registry or the supervisor, locked; or NULL and the answer. */
 static struct nif_instance *
 begin(ErlNifEnv *env, ERL_NIF_TERM name, ERL_NIF_TERM *answer)
 {
-  struct nif_instance *const instance =
-    nif_instance_of(env, name, NIF_NAMES, answer);
+  struct nif_instance *instance =
+    nif_instance_of(env, name, NIF_CHILDREN, answer);
+  if (instance == NULL) {
+    instance = nif_instance_of(env, name, NIF_NAMES, answer);
+  }
   if (instance != NULL && !nif_lock(instance)) {
     nif_instance_put(instance);
     *answer = nif_invalid(env, nif_atoms.no_instance);
@@ -42,10 +47,16 @@ nif_require_admission(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
     return answer;
   }
   holt_replica_require_admission(instance->replica, limit_ms);
+  holt_replica_await_settled(instance->replica, limit_ms);
+  if (instance->kind == NIF_CHILDREN) {
+    holt_children_require_settling(instance->replica);
+  } else {
+    holt_replica_defer_settled(instance->replica);
+  }
   return finish(env, instance);
 }
 
-/* admission(Name, Actor) -> Ticket | none | {invalid, Reason}. */
+/* admission(Name, Actor) -> {Ticket, CanReport} | none | {invalid, Reason}. */
 ERL_NIF_TERM
 nif_admission(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
@@ -54,15 +65,17 @@ nif_admission(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   if (enif_get_uint64(env, argv[1], &actor) == 0) {
     return enif_make_badarg(env);
   }
-  ERL_NIF_TERM answer;
-  struct nif_instance *const instance =
-    nif_read_begin_of(env, argv[0], NIF_NAMES, &answer);
+  struct nif_instance *const instance = nif_read_begin(env, argv[0]);
   if (instance == NULL) {
-    return answer;
+    return nif_invalid(env, nif_atoms.no_instance);
   }
   const uint64_t ticket = holt_replica_admission(instance->replica, actor);
+  const bool is_old = holt_replica_cannot_report(instance->replica, actor);
   nif_read_end(instance);
-  return ticket == 0 ? nif_atoms.none : enif_make_uint64(env, ticket);
+  return ticket == 0
+           ? nif_atoms.none
+           : enif_make_tuple2(env, enif_make_uint64(env, ticket),
+                              is_old ? nif_atoms.is_false : nif_atoms.is_true);
 }
 
 /* admit(Name, Actor, Ticket, Seq) -> ok | {invalid, Reason}. */
@@ -85,5 +98,29 @@ nif_admit(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   }
   const struct holt_time now = nif_now(env);
   holt_replica_admit(instance->replica, &now, actor, ticket, seq);
+  return finish(env, instance);
+}
+
+/* settled(Name, Number) -> ok | {invalid, Reason}.
+ *
+ * Of a registry's `settle' effect, or of a supervisor's check. */
+ERL_NIF_TERM
+nif_settled(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  ErlNifUInt64 number;
+  if (enif_get_uint64(env, argv[1], &number) == 0) {
+    return enif_make_badarg(env);
+  }
+  ERL_NIF_TERM answer;
+  struct nif_instance *const instance = begin(env, argv[0], &answer);
+  if (instance == NULL) {
+    return answer;
+  }
+  if (instance->kind == NIF_CHILDREN) {
+    holt_children_checked(instance->replica, number);
+  } else {
+    holt_replica_settled(instance->replica, number);
+  }
   return finish(env, instance);
 }

@@ -9,5 +9,6 @@ ERL_NIF_TERM nif_require_admission(ErlNifEnv *env, int argc,
                                    const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_admission(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_admit(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_settled(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 
 #endif /* HOLT_NIF_ADMISSION_H */

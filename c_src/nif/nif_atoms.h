@@ -73,6 +73,7 @@
   XX(lag_ms)                                                                   \
   XX(left)                                                                     \
   XX(link)                                                                     \
+  XX(lost)                                                                     \
   XX(member)                                                                   \
   XX(member_down)                                                              \
   XX(member_up)                                                                \
@@ -128,20 +129,25 @@
   XX(self)                                                                     \
   XX(send)                                                                     \
   XX(seq)                                                                      \
+  XX(settle)                                                                   \
   XX(caught_up)                                                                \
   XX(written)                                                                  \
   XX(shown)                                                                    \
   XX(sight)                                                                    \
   XX(stamp)                                                                    \
   XX(standby)                                                                  \
+  XX(stays)                                                                    \
   XX(stop)                                                                     \
+  XX(superseded)                                                               \
   XX(suspect)                                                                  \
   XX(takeover_ms)                                                              \
   XX(terms)                                                                    \
   XX(too_large)                                                                \
   XX(too_many_puts)                                                            \
+  XX(undecided)                                                                \
   XX(undefined)                                                                \
   XX(unknown)                                                                  \
+  XX(unrecorded)                                                               \
   XX(unregistered)                                                             \
   XX(unsupported)                                                              \
   XX(up)                                                                       \

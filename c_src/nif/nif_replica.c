@@ -515,6 +515,10 @@ term_of_effect(ErlNifEnv *env, const struct nif_instance *instance,
     return term_of_conflict(env, effect, term);
   case HOLT_EFFECT_CONTEST:
     return term_of_contest(env, instance, effect, term);
+  case HOLT_EFFECT_SETTLE:
+    *term = enif_make_tuple2(env, nif_atoms.settle,
+                             enif_make_uint64(env, effect->changes));
+    return true;
   case HOLT_EFFECT_NEWS:
     *term = term_of_news(env, effect);
     return true;

@@ -100,8 +100,9 @@ HOLT_API const struct holt_member *holt_child_displaced(
 
 /* It runs here.  Of a child that is ours this is its new value; one whose owner
  * is not there is taken over.  If a user has just started it (anew), then a
- * child that is not known, or has ended, begins with that.  *seq is what others
- * acknowledge (holt_replica_acks()).
+ * child that is not known, or has ended, begins with that, and is confirmed
+ * when a majority has agreed.  *seq is what others acknowledge
+ * (holt_replica_acks()).
  *
  * HOLT_ERR_EXISTS     somebody else runs it, who is there: stop it.
  * HOLT_ERR_NOT_FOUND  it has ended while it was started again: stop it.
@@ -148,6 +149,58 @@ HOLT_API bool holt_child_may_move(const struct holt_replica *replica,
 HOLT_API size_t holt_child_line(const struct holt_replica *replica,
                                 const uint8_t *id, size_t id_size,
                                 const struct holt_member **members, size_t max);
+
+/*--------------------------------------------------------------------
+ * After a netsplit
+ *
+ * A member settles its claims in rounds: when it regains a majority or meets
+ * the other side, and when a peer or the host asks for one.  In a round it gets
+ * the others' claims.  If it has met the other side, the host then checks:
+ *
+ *     1. It lets its maps catch up (holt_map_catch_up()).
+ *     2. It stops each SUPERSEDED process as a duplicate.  So it does with each
+ *        SUSPECT one, and each first start under way, that has read a key and
+ *        missed a write to it (holt_map_has_missed()).  Such a child goes to
+ *        holt_child_displaced(), or else restarts here.
+ *     3. It calls holt_children_checked(). */
+
+/* Turns the rounds on.  Without this a member counts as settled. */
+HOLT_API void holt_children_require_settling(struct holt_replica *replica);
+
+/* Asks for a round.  It has ended when `settled` has reached the result. */
+HOLT_API uint64_t holt_children_settle(struct holt_replica *replica);
+
+struct holt_settlement {
+  uint64_t settled; /* The last round that has ended. */
+  uint64_t check;   /* The round that waits for the host, or 0. */
+  bool away;        /* It has lacked a majority, and not settled with one. */
+  bool reunited;    /* It has met the other side, and a check is to come. */
+};
+
+/* The host asks after each holt_children_next() that has found no task. */
+HOLT_API void holt_children_settlement(const struct holt_replica *replica,
+                                       struct holt_settlement *settlement);
+HOLT_API void holt_children_checked(struct holt_replica *replica,
+                                    uint64_t round);
+
+/* What becomes of a process that runs here. */
+enum holt_verdict {
+  HOLT_VERDICT_STAYS,
+  HOLT_VERDICT_SUSPECT,    /* It stays unless it has missed a write. */
+  HOLT_VERDICT_LOST,       /* It stops as a duplicate. */
+  HOLT_VERDICT_UNDECIDED,  /* It has lost to a copy that may be stale. */
+  HOLT_VERDICT_UNRECORDED, /* It is a first start, or its child has ended. */
+  HOLT_VERDICT_SUPERSEDED  /* Likewise, but the other side may have ended it
+                            * with a newer state.  Then it is a duplicate. */
+};
+
+HOLT_API enum holt_verdict holt_child_verdict(
+  const struct holt_replica *replica, const uint8_t *id, size_t id_size);
+
+/* Whether the child may be a stale copy on a member that has yet to settle.
+ * Requests to it wait.  Needs holt_replica_await_settled(). */
+HOLT_API bool holt_child_is_unsettled(const struct holt_replica *replica,
+                                      const struct holt_child *child);
 
 /*--------------------------------------------------------------------
  * This member */

@@ -72,6 +72,25 @@ HOLT_API uint64_t holt_map_scan(const struct holt_replica *replica,
  * HOLT_ERR_NOT_FOUND: there has never been a write.  HOLT_ERR_NOMEM. */
 HOLT_API int holt_map_fence(struct holt_replica *replica);
 
+/* Begins to catch up with the other members, with an empty write.  Once
+ * holt_map_caught_up() is true for *seq, this replica has all that they had at
+ * this call.  After ten vector intervals a majority is enough.  The host asks
+ * after each poll.  HOLT_ERR_NOMEM. */
+HOLT_API int holt_map_catch_up(struct holt_replica *replica,
+                               const struct holt_time *now, uint64_t *seq);
+HOLT_API bool holt_map_caught_up(const struct holt_replica *replica,
+                                 uint64_t seq);
+
+/* Returns a mark of a key's value, or of the whole map if key is NULL.  A
+ * reader takes it before it reads.  holt_map_has_missed() then says whether the
+ * key has since been deleted or has a peer's newer value; or whether a peer has
+ * changed any key. */
+HOLT_API uint64_t holt_map_mark(const struct holt_replica *replica,
+                                const uint8_t *key, size_t key_size);
+HOLT_API bool holt_map_has_missed(const struct holt_replica *replica,
+                                  const uint8_t *key, size_t key_size,
+                                  uint64_t mark);
+
 /* A hash of the whole state.  Every write changes it.  O(1). */
 HOLT_API uint64_t holt_map_digest(const struct holt_replica *replica);
 

@@ -504,6 +504,26 @@ HOLT_API void holt_replica_admit(struct holt_replica *replica,
                                  const struct holt_time *now, uint64_t id,
                                  uint64_t ticket, uint64_t version);
 
+/* As holt_replica_require_admission(), but the replica admits a member by
+ * itself, once that member reports that it has settled its children.  A member
+ * that speaks an earlier protocol cannot report.  It is left to the host if
+ * that has required admission too, and is otherwise admitted at once.
+ *
+ * A supervisor hides nothing: see holt_child_is_unsettled(). */
+HOLT_API void holt_replica_await_settled(struct holt_replica *replica,
+                                         uint64_t limit_ms);
+HOLT_API bool holt_replica_cannot_report(const struct holt_replica *replica,
+                                         uint64_t id);
+
+/* From now on, a registry reports that it has settled only when the host says
+ * so.  The host gets HOLT_EFFECT_SETTLE, with a number in `changes`.  It then
+ * settles its supervisors (holt/children.h), removes the names of the copies
+ * that have lost, and passes that number to holt_replica_settled().  Until then
+ * it gets no further such effect. */
+HOLT_API void holt_replica_defer_settled(struct holt_replica *replica);
+HOLT_API void holt_replica_settled(struct holt_replica *replica,
+                                   uint64_t number);
+
 /* Our row of this birth gives way to the row of winner_actor that was born at
  * winner_birth, if both are there, under one unique key: it is removed as after
  * any conflict (HOLT_EFFECT_CONFLICT), or, with stand_by, becomes one that
@@ -628,7 +648,8 @@ enum holt_effect_type {
   HOLT_EFFECT_CONFLICT, /* A local process has lost a name: tell it. */
   HOLT_EFFECT_CONTEST,  /* Ours has a name that another row claims: have it
                        * decided.  It comes again about every second. */
-  HOLT_EFFECT_NEWS      /* Of a member, for who keeps a log; nothing to do. */
+  HOLT_EFFECT_NEWS,     /* Of a member, for who keeps a log; nothing to do. */
+  HOLT_EFFECT_SETTLE    /* Only after holt_replica_defer_settled(). */
 };
 
 /* What has become of another member, in the order in which it did.  One that

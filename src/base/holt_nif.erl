@@ -81,6 +81,9 @@
 ]).
 %% What is to be done about them: called by {@link holt_children}.
 -export([children_attend/1, children_next/1, children_tune/3]).
+%% After a netsplit: called by {@link holt_settling} and {@link holt_map_reads}.
+-export([children_settle/1, children_settlement/1, child_verdict/2, child_is_unsettled/2]).
+-export([catch_up/1, caught_up/2, map_mark/1, key_mark/2, has_missed/3]).
 %% Rings: values of whoever calls.
 -export([ring/1, owner/3, owners/4]).
 %% What has changed: called by the process that watches.
@@ -110,6 +113,7 @@
     require_admission/2,
     admission/2,
     admit/4,
+    settled/2,
     lose/5
 ]).
 
@@ -182,6 +186,8 @@
     | {contest, Own :: rival(), Other :: rival()}
     %% See {@link defer_conflicts/1}.
     | {outranked, Own :: rival(), Winner :: rival()}
+    %% A peer waits for {@link settled/2}.
+    | {settle, Number :: pos_integer()}
     | {news, news(), member(), Names :: non_neg_integer(), Changes :: non_neg_integer(),
         TookMs :: non_neg_integer()}.
 %% What has become of a member.  The last two numbers are those of a repair: what has come,
@@ -515,6 +521,25 @@ restoring(_Name) -> erlang:nif_error(not_loaded).
 -spec fence(Name :: atom(), IsFinal :: boolean()) -> boolean() | invalid().
 fence(_Name, _IsFinal) -> erlang:nif_error(not_loaded).
 
+%% @doc Begins to get all that the other members of a map have now.
+-spec catch_up(Name :: atom()) -> seq() | invalid().
+catch_up(_Name) -> erlang:nif_error(not_loaded).
+
+-spec caught_up(Name :: atom(), seq()) -> boolean() | invalid().
+caught_up(_Name, _Seq) -> erlang:nif_error(not_loaded).
+
+%% @doc Returns a number that changes when a peer changes any key.
+-spec map_mark(Name :: atom()) -> non_neg_integer() | invalid().
+map_mark(_Name) -> erlang:nif_error(not_loaded).
+
+%% @doc Returns the mark of a key's value, or 0 if it has none.
+-spec key_mark(Name :: atom(), Key :: term()) -> non_neg_integer() | invalid().
+key_mark(_Name, _Key) -> erlang:nif_error(not_loaded).
+
+%% @doc Returns whether a key has been deleted, or has a peer's value, since it had this mark.
+-spec has_missed(Name :: atom(), Key :: term(), Mark :: non_neg_integer()) -> boolean() | invalid().
+has_missed(_Name, _Key, _Mark) -> erlang:nif_error(not_loaded).
+
 %% @doc Some of the entries, perhaps none, and where to go on; begin at 0.
 -spec pairs(Name :: atom(), Cursor :: non_neg_integer(), all | terms) ->
     {
@@ -550,6 +575,26 @@ child_rank(_Name, _Id) -> erlang:nif_error(not_loaded).
 %% @doc Returns the present peer from which a child was taken without a majority.
 -spec child_displaced(Name :: atom(), Id :: term()) -> {ok, member()} | none | invalid().
 child_displaced(_Name, _Id) -> erlang:nif_error(not_loaded).
+
+%% @doc Asks for a round of settling, and returns its number.
+-spec children_settle(Name :: atom()) -> Round :: non_neg_integer() | invalid().
+children_settle(_Name) -> erlang:nif_error(not_loaded).
+
+%% @doc Returns the fields of `struct holt_settlement' in `include/holt/children.h'.
+-spec children_settlement(Name :: atom()) ->
+    {Settled :: Round, Check :: Round, IsAway :: boolean(), IsReunited :: boolean()} | invalid()
+when
+    Round :: non_neg_integer().
+children_settlement(_Name) -> erlang:nif_error(not_loaded).
+
+%% @doc Returns what becomes of a child's process on this member: see `enum holt_verdict'.
+-spec child_verdict(Name :: atom(), Id :: term()) ->
+    stays | suspect | lost | undecided | unrecorded | superseded | invalid().
+child_verdict(_Name, _Id) -> erlang:nif_error(not_loaded).
+
+%% @doc Returns whether a child may be a stale copy on a member that has yet to settle.
+-spec child_is_unsettled(Name :: atom(), Id :: term()) -> boolean() | invalid().
+child_is_unsettled(_Name, _Id) -> erlang:nif_error(not_loaded).
 
 %% @doc A child that was ours does not run here any more: this actor is to run it; 0: the first
 %% in line.
@@ -753,18 +798,25 @@ evict(_Name, _Member) -> erlang:nif_error(not_loaded).
 -spec defer_conflicts(Name :: atom()) -> ok | invalid().
 defer_conflicts(_Name) -> erlang:nif_error(not_loaded).
 
-%% @doc Hides the names of a member that may come from a netsplit, until {@link admit/4}.
+%% @doc Makes a registry or a supervisor wait for a member that may come from a netsplit, until that
+%% has settled or until {@link admit/4}.  This member then reports only what it has settled itself.
 -spec require_admission(Name :: atom(), LimitMs :: non_neg_integer()) -> ok | invalid().
 require_admission(_Name, _LimitMs) -> erlang:nif_error(not_loaded).
 
-%% @doc Returns the ticket of a member that waits for admission.
--spec admission(Name :: atom(), actor()) -> pos_integer() | none | invalid().
+%% @doc Returns the ticket of a member that waits for admission.  A member of an earlier release
+%% cannot report that it has settled.
+-spec admission(Name :: atom(), actor()) ->
+    {Ticket :: pos_integer(), CanReport :: boolean()} | none | invalid().
 admission(_Name, _Actor) -> erlang:nif_error(not_loaded).
 
 %% @doc Shows a member's names once its writes up to `Seq' are here, unless the ticket is outdated.
 -spec admit(Name :: atom(), actor(), Ticket :: pos_integer(), Seq :: non_neg_integer()) ->
     ok | invalid().
 admit(_Name, _Actor, _Ticket, _Seq) -> erlang:nif_error(not_loaded).
+
+%% @doc Ends the work for a registry's `settle' effect, or the check of a supervisor's round.
+-spec settled(Name :: atom(), Number :: pos_integer()) -> ok | invalid().
+settled(_Name, _Number) -> erlang:nif_error(not_loaded).
 
 %% @doc The verdict of a contest: a registration of this node gives way to another one; `exit':
 %% as in a conflict, or it becomes a standby.

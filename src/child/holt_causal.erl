@@ -223,15 +223,23 @@ await_restored() ->
     _ = IsOld andalso holt_map_kind:forget_start(StartedMs),
     ok.
 
-%% @doc Waits until the local maps have all that a surviving member has from these lost nodes.
-%% `Returned' has nodes that are back, although a map may have yet to see them.
--spec catch_up(Lost :: [node()], Returned :: [node()]) -> ok.
-catch_up(Lost, Returned) ->
-    {Behind, _Silent} = catch_up(maps(), Lost, Returned),
+%% @doc Waits until the local maps have all that a surviving member has from the nodes that a
+%% supervisor has lost.  A node that has restarted under its name is both absent and present.
+-spec catch_up(Supervisor :: atom(), JustLost :: [node()]) -> ok.
+catch_up(Sup, JustLost) ->
+    Sights = [
+        {Node, Sight}
+     || #{actors := Actors} <- [holt_nif:info(Sup)],
+        #{member := {_, Node}, sight := Sight} <- Actors
+    ],
+    Present = [Node || {Node, Sight} <- Sights, Sight =/= absent],
+    Absent = lists:usort([Node || {Node, absent} <- Sights]) -- Present,
+    {Behind, _Silent} = catch_up(maps(), lists:usort(JustLost ++ Absent), Present),
     lists:foreach(fun({Name, Node}) -> late(Name, Node) end, Behind).
 
-%% @doc Waits as {@link catch_up/2} does, for these maps.  Returns the survivors whose entries have
-%% not arrived in time, and those that have not answered.
+%% @doc Waits as {@link catch_up/2} does, for these maps and nodes.  `Returned' has nodes that are
+%% back, although a map may have yet to see them.  Returns the survivors whose entries have not
+%% arrived in time, and those that have not answered.
 -spec catch_up(Maps :: [atom()], Lost :: [node()], Returned :: [node()]) ->
     {Behind :: [{Map :: atom(), node()}], Silent :: [node()]}.
 catch_up(Maps, Lost, Returned) ->

@@ -64,6 +64,8 @@
     token => holt_custody:token(),
     %% The states that its predecessors were given.
     history => holt_custody:history(),
+    %% The maps that the state comes from, if its predecessor's member lacked a majority.
+    read => [atom()],
     %% The members on which its start has failed, and since when on this one.  That time stays in
     %% the keeper.
     tried => [holt_nif:member() | node()],

@@ -16,7 +16,7 @@
     root := pid(),
     process := atom(),
     courier := atom(),
-    table | pids | settings | states | provisional => ets:tid(),
+    table | pids | settings | states | reads => ets:tid(),
     atom() => term()
 }.
 

@@ -8,7 +8,7 @@
 %%   holt.my_sup.children.keepers   a keeper --> the id of its child
 %%   holt.my_sup.children.settings  facts that all keepers share
 %%   holt.my_sup.children.states    see holt_held_states
-%%   holt.my_sup.children.minority  see holt_provisional
+%%   holt.my_sup.children.reads     see holt_map_reads
 %% '''
 %%
 %% The root of the instance owns them, so the keepers outlive a crash of the scheduler.  When the
@@ -48,7 +48,7 @@
 %% @doc Returns the tables, and creates missing ones for the calling process.  Access by identifier
 %% saves the lock that access by name takes.
 -spec new(Name :: atom()) ->
-    #{table | pids | keepers | settings | states | provisional => ets:tid()}.
+    #{table | pids | keepers | settings | states | reads => ets:tid()}.
 new(Name) ->
     #{
         table => table(Name, ".children", [{write_concurrency, true}]),
@@ -56,7 +56,7 @@ new(Name) ->
         keepers => table(Name, ".children.keepers", [{write_concurrency, true}]),
         settings => table(Name, ".children.settings", [{read_concurrency, true}]),
         states => table(Name, ".children.states", []),
-        provisional => table(Name, ".children.minority", [])
+        reads => table(Name, ".children.reads", [bag])
     }.
 
 -spec table(atom(), string(), [atom() | tuple()]) -> ets:tid().
@@ -73,7 +73,7 @@ table(Name) ->
 
 -spec bequeath(Name :: atom(), Heir :: pid()) -> ok.
 bequeath(Name, Heir) ->
-    Keys = [table, pids, keepers, settings, states, provisional],
+    Keys = [table, pids, keepers, settings, states, reads],
     Tables = maps:with(Keys, holt_children:config(Name)),
     maps:foreach(fun(_, Table) -> true = ets:setopts(Table, {heir, Heir, none}) end, Tables).
 
@@ -275,7 +275,8 @@ insert(Name, {Id, Keeper, _, _} = Row) ->
 
 -spec unindex(Name :: atom(), Keeper :: pid()) -> ok.
 unindex(Name, Keeper) ->
-    _ = ?OR_ELSE(ets:delete(map_get(keepers, holt_children:config(Name)), Keeper), false),
+    #{keepers := Keepers, reads := Reads} = holt_children:config(Name),
+    _ = ?OR_ELSE(ets:delete(Keepers, Keeper) andalso ets:delete(Reads, Keeper), false),
     ok.
 
 %% @doc Enters the new process of the calling keeper's child.  Returns the result of {@link has/2}.

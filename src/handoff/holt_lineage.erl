@@ -9,7 +9,7 @@
 
 -include("../child/holt_lineage.hrl").
 
--export([child_of/1, is_below/1, current_start/0, current_child/0, names/1]).
+-export([child_of/1, is_below/1, current_start/0, current_child/0, current_keeper/0, names/1]).
 %% For keepers
 -export([begin_start/3, take_reports/0, end_start/0]).
 %% For registries
@@ -118,6 +118,7 @@ current_child() ->
             none
     end.
 
+%% @doc Returns the keeper that is last but one among the `$ancestors' of the calling process.
 -spec current_keeper() -> {pid(), holt_children:config()} | none.
 current_keeper() ->
     case get('$ancestors') of

@@ -31,17 +31,10 @@ of_process(Pid) ->
 -spec of_child(Supervisor :: atom(), Id :: term()) -> holt_nif:rank().
 of_child(Sup, Id) ->
     case {holt_nif:child_rank(Sup, Id), holt_children:config(Sup)} of
-        {{first, 0}, #{ids := generated}} -> of_generated(Sup);
+        %% No other member can start that id, but the majority may start another child of that name.
+        {{first, 0}, #{ids := generated}} -> {age, 0};
         {{invalid, _}, _} -> new;
         {Rank, _} -> Rank
-    end.
-
-%% No other member can start a generated id, but the majority may start another child of that name.
--spec of_generated(Supervisor :: atom()) -> holt_nif:rank().
-of_generated(Sup) ->
-    case holt_nif:census(Sup) of
-        {Voters, Present} when is_integer(Voters), 2 * Present < Voters -> {age, 0};
-        _ -> new
     end.
 
 %% @doc Ranks the names of a child that has just started.  A process that another supervisor has
@@ -53,7 +46,7 @@ align(Sup, Id, Pid) ->
         Rank -> rerank_tree(Pid, Rank)
     end.
 
-%% @doc Raises the names of a child that was taken over without a majority, once one has confirmed
+%% @doc Raises the names of a child that was claimed without a majority, once one has confirmed
 %% the claim.  The netsplit may be healing by now, when {@link of_child/2} gives another rank.
 -spec promote(Supervisor :: atom(), Id :: term(), pid() | none) -> ok.
 promote(Sup, Id, Pid) ->

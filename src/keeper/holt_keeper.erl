@@ -231,22 +231,18 @@ request(abandon, [], #data{life = Life} = Data) ->
     Spec = holt_keeper_record:spec(Data),
     step({abandon, holt_probe:profile(Data#data.name, Pid, Spec, abandon)}, Data);
 request(ended, [], #data{notes = Notes} = Data) ->
-    request({review, stop}, [], Data#data{notes = maps:remove(backup, Notes)});
+    review(ended, Data#data{notes = maps:remove(backup, Notes)});
 request(dismissed, [], Data) ->
     step(outranked, holt_keeper_record:dismiss(Data));
-request({stale, To}, From, Data) ->
-    ok = holt_keeper_record:withdraw(To, Data),
+request(settle, From, Data) ->
+    Settled = dismiss_if_stale(review(stop, Data)),
     ok = reply(From, ok),
-    request(dismissed, [], Data);
+    Settled;
 request(promote, [], #data{name = Name, id = Id, life = Life} = Data) ->
     ok = holt_name_rank:promote(Name, Id, holt_lifecycle:pid(Life)),
     Data;
 request({review, Task}, [], Data) ->
-    case holt_keeper_record:review(Task, Data) of
-        {owner, Reviewed} -> Reviewed;
-        {outranked, Reviewed} -> step(outranked, Reviewed);
-        {none, Reviewed} -> request(abandon, [], Reviewed)
-    end;
+    review(Task, Data);
 request({replace, Child}, From, #data{life = Life} = Data) ->
     case holt_lifecycle:phase(Life) of
         Phase when Phase =:= down; Phase =:= running ->
@@ -276,6 +272,27 @@ request({resolve, State, Label}, From, Data) ->
 request(Question, From, #data{life = Life} = Data) ->
     ok = reply(From, answer(Question, holt_lifecycle:pid(Life), Data)),
     Data.
+
+-spec review(run | stop | ended, #data{}) -> #data{}.
+review(Task, Data) ->
+    case holt_keeper_record:review(Task, Data) of
+        {owner, Reviewed} -> Reviewed;
+        {outranked, Reviewed} -> step(outranked, Reviewed);
+        {none, Reviewed} -> request(abandon, [], Reviewed)
+    end.
+
+%% The review comes first, because it may write the record of a temporary child again.
+-spec dismiss_if_stale(#data{}) -> #data{}.
+dismiss_if_stale(#data{name = Name, id = Id, life = Life} = Data) ->
+    Pids = [Pid || Pid <- [holt_lifecycle:pid(Life)], is_pid(Pid)],
+    IsSuspect = Pids =/= [] andalso holt_nif:child_verdict(Name, Id) =:= suspect,
+    case IsSuspect andalso holt_settling:is_stale(holt_children:config(Name), self(), Pids) of
+        true ->
+            ok = holt_keeper_record:withdraw(Data),
+            request(dismissed, [], Data);
+        false ->
+            Data
+    end.
 
 %% The questions of tools to a supervisor are answered too.
 -spec answer(term(), pid() | none, #data{}) -> term().

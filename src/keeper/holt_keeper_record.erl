@@ -6,7 +6,7 @@
 -include("holt_keeper.hrl").
 
 -export([adopt/2, spec/1, with_backup/2, review/2, dismiss/1, note_conflict/1, place/3, pin/1]).
--export([withdraw/2]).
+-export([withdraw/1]).
 -export([pause/2, change_groups/3, announce_static/3, depart/3, finish/1, report/3]).
 
 %% A child that moves again within this time takes along the versions of its previous move.
@@ -22,7 +22,6 @@ adopt(Name, Id) ->
     case {holt_child:is_presumed_dead(Record, holt_children:config(Name)), Record} of
         {false, {here, Said, Child}} ->
             ok = announce_static(Name, Id, Child),
-            _ = holt_child:is_entity(Child) orelse holt_provisional:add(Name, Id),
             #data{notes = Notes} = Data = adopt(Name, Id, Said, Child),
             Data#data{notes = Notes#{doubts_ignore => true}};
         {true, _} ->
@@ -83,8 +82,9 @@ with_backup(Restart, #data{name = Name, id = Id, notes = Notes} = Data) ->
     end.
 
 %% @doc Compares the record with the process after a task of the core.  A netsplit may have changed
-%% the record.  `outranked': another copy has won.  `none': the child may not run here.
--spec review(Task :: run | stop, #data{}) -> {owner | outranked | none, #data{}}.
+%% the record.  `outranked': another copy has won.  `none': the child may not run here.  The task is
+%% `ended' if this node has ended the record.
+-spec review(Task :: run | stop | ended, #data{}) -> {owner | outranked | none, #data{}}.
 review(Task, #data{name = Name, id = Id, life = Life, notes = Notes} = Data) ->
     Pid = holt_lifecycle:pid(Life),
     case {holt_nif:child_get(Name, Id), holt_nif:children_quorate(Name)} of
@@ -104,6 +104,11 @@ review(Task, #data{name = Name, id = Id, life = Life, notes = Notes} = Data) ->
             {_, Child} = holt_child:decode(map_get(backup, Notes)),
             case say(Pid, Child, true, Data) of
                 {ok, _} -> {owner, Data};
+                _ -> {none, Data}
+            end;
+        {none, true} when Task =/= ended ->
+            case holt_nif:child_verdict(Name, Id) of
+                superseded -> {none, dismiss(Data)};
                 _ -> {none, Data}
             end;
         _ ->
@@ -172,9 +177,14 @@ dismiss(#data{life = Life, notes = Notes} = Data) ->
     Data#data{notes = Notes#{dismissed => true}}.
 
 %% @doc Takes a stale process out of the record, since it may be slow to stop.  If another member
-%% runs a copy, that member gets the child.
--spec withdraw(To :: holt_nif:member() | here, #data{}) -> ok.
-withdraw(To, #data{name = Name, id = Id} = Data) ->
+%% may run a copy, that member gets the child.
+-spec withdraw(#data{}) -> ok.
+withdraw(#data{name = Name, id = Id} = Data) ->
+    To =
+        case holt_nif:child_displaced(Name, Id) of
+            {ok, Member} -> Member;
+            _ -> here
+        end,
     case holt_child:read(Name, Id) of
         {here, Said, Child} when is_pid(Said) ->
             lists:foreach(fun holt_duplicate:note_copy/1, holt_keepers:process(Name, Id)),
@@ -218,10 +228,12 @@ place(Why, Pid, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) 
             {balance, _} -> is_map_key(pinned, Notes) andalso pin(Data) =:= Data;
             _ -> false
         end,
+    Keeper = self(),
     Task = fun() ->
         Profile = holt_probe:profile(Name, Pid, Specs, Why),
         {Place, Fitted} = holt_placement:place(Name, Id, Why, Record, Move, Profile),
-        {{placed, Place, Fitted}, mark(Name, Why, Place, maps:remove(pinned, Move))}
+        Next = with_read(holt_settling:read_maps(Name, Keeper, Pid), maps:remove(pinned, Move)),
+        {{placed, Place, Fitted}, mark(Name, Why, Place, Next)}
     end,
     case Stays of
         true ->
@@ -232,6 +244,10 @@ place(Why, Pid, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) 
                 false -> Task()
             end
     end.
+
+-spec with_read(Maps :: [atom()], Move) -> Move when Move :: holt_child:move().
+with_read([], Move) -> Move;
+with_read(Maps, Move) -> Move#{read => Maps}.
 
 -spec mark(Name :: atom(), holt_lifecycle:why(), holt_placement:place(), Move) -> Move when
     Move :: holt_child:move().

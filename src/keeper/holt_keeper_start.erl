@@ -34,6 +34,7 @@ first_try(Name, Id, From, #{restart := Restart, shutdown := Shutdown} = Child) -
         true -> ok = holt_causal:await_restored();
         false -> ok
     end,
+    ok = holt_settling:await_maps(Name),
     case run(Name, Id, Child, #{}, From) of
         {started, Started, Seq} ->
             gen_server:reply(From, {started, Started, Seq}),
@@ -153,7 +154,6 @@ again_unless_stopped(Child, #data{name = Name, id = Id} = Data) ->
 
 -spec is_stop(Message :: term()) -> boolean().
 is_stop({'$gen_call', _From, stop}) -> true;
-is_stop({'$gen_call', _From, {stale, _}}) -> true;
 is_stop({'$gen_cast', ended}) -> true;
 is_stop({'$gen_cast', {review, stop}}) -> true;
 is_stop(_Message) -> false.
@@ -234,6 +234,8 @@ run(Name, Id, Child, Move, From) ->
     Span = holt_reports:starting(Config, Id),
     ok = holt_lineage:begin_start(Name, Id, From),
     ok = holt_handoff:offer(Move, Config),
+    ok = holt_map_reads:reset(Config, inherited_reads(Move)),
+    LastCheck = holt_settling:last_check(Config),
     Watch =
         case From of
             {_, _} -> holt_hangs:watch(Config, Id, Child, first);
@@ -245,7 +247,8 @@ run(Name, Id, Child, Move, From) ->
     Result =
         case check(Returned, Id, Reports, Config) of
             {own, Started} ->
-                install(Id, Started, holt_child:with_names(Names, Child), is_tuple(From), Config);
+                Named = holt_child:with_names(Names, Child),
+                install(Id, Started, Named, {is_tuple(From), LastCheck}, Config);
             NotStarted ->
                 NotStarted
         end,
@@ -254,12 +257,19 @@ run(Name, Id, Child, Move, From) ->
         {started, _, _} ->
             ok = holt_reports:started(Config, Id, Child, Result, Span),
             Result;
+        stale ->
+            ok = holt_reports:started(Config, Id, Child, {error, killed}, Span),
+            run(Name, Id, Child, Move, From);
         Refused ->
             %% The keeper of a named child asks for the name after the start function.
             #{refusals := Later} = holt_lineage:take_reports(),
             ok = holt_reports:started(Config, Id, Child, reason(Refused), Span),
             {failed, Refused, blame(Refused, Later ++ Taken ++ still_lost(From))}
     end.
+
+-spec inherited_reads(holt_child:move()) -> Maps :: [atom()].
+inherited_reads(#{state := _, read := Maps}) -> Maps;
+inherited_reads(_Move) -> [].
 
 %% A start function may answer a taken name with its holder.  That process keeps its own keeper.
 -spec check(Returned, Id :: term(), holt_lineage:reports(), holt_children:config()) ->
@@ -295,14 +305,34 @@ reason(Refused) -> Refused.
 blame(exists, _Refusals) -> none;
 blame(Refused, Refusals) -> holt_dispute:blame(reason(Refused), Refusals).
 
-%% The process gets the state of its predecessor before it gets its name.
--spec install(term(), holt_keeper:started(), holt_child:child(), boolean(), Config) ->
-    {started, holt_keeper:started(), holt_nif:seq()} | exists | {error, term()}
+%% A check after a netsplit cannot wait for a start function.  If there has been one since the start
+%% began, the keeper checks the process itself, before any caller can find it.
+-spec install(term(), holt_keeper:started(), holt_child:child(), Start, holt_children:config()) ->
+    {started, holt_keeper:started(), holt_nif:seq()} | stale | exists | {error, term()}
 when
-    Config :: holt_children:config().
-install(Id, Started, #{shutdown := Shutdown} = Child, IsNew, #{name := Name} = Config) ->
+    Start :: {IsNew :: boolean(), LastCheck :: term()}.
+install(Id, Started, #{shutdown := Shutdown} = Child, {IsNew, LastCheck}, Config) ->
     Pid = element(2, Started),
     IsKeeper = holt_keepers:runs(Config, Id, Pid),
+    IsChecked = IsKeeper andalso holt_settling:last_check(Config) =/= LastCheck,
+    case IsChecked andalso holt_settling:is_stale(Config, self(), [Pid]) of
+        true ->
+            ok = holt_duplicate:note_copy(Pid),
+            ok = discard(Pid, Shutdown),
+            ok = holt_causal:release_names(Pid),
+            ok = holt_keepers:says(map_get(name, Config), Id, starting),
+            stale;
+        false ->
+            record(Id, Started, Child, {IsNew, IsKeeper}, Config)
+    end.
+
+%% The process gets the state of its predecessor before it gets its name.
+-spec record(term(), holt_keeper:started(), holt_child:child(), Start, holt_children:config()) ->
+    {started, holt_keeper:started(), holt_nif:seq()} | exists | {error, term()}
+when
+    Start :: {IsNew :: boolean(), IsKeeper :: boolean()}.
+record(Id, Started, #{shutdown := Shutdown} = Child, {IsNew, IsKeeper}, #{name := Name} = Config) ->
+    Pid = element(2, Started),
     ok = holt_handoff:deliver(Pid),
     Written =
         case IsKeeper andalso holt_named:attach(Id, Pid, Child, Config) of

@@ -1,11 +1,12 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Waits until the supervisors have decided between the copies of children after a netsplit,
-%% and has {@link holt_losers} remove the losers' names.
+%% @doc Checks a member of release 0.5.0 or earlier after a netsplit, which cannot report that it
+%% has settled.  Waits until the supervisors have decided between the copies of children, and has
+%% that member remove the losers' names.
 -module(holt_healing).
 
 -export([clear/3]).
-%% For other nodes
+%% For nodes of release 0.5.0
 -export([clear_here/3, supervisors/0]).
 
 %% Two supervisors may not list each other, although the registries of their nodes do.
@@ -18,30 +19,32 @@
 %% A version of the member that has no names of losers.  `none': there is nothing to wait for.
 -type cleared() :: {holt_nif:actor(), non_neg_integer()} | holt_nif:invalid() | none.
 
-%% @doc Returns the supervisors of this node that have records of children.
 -spec supervisors() -> [atom()].
 supervisors() ->
-    [Name || {Name, _} <- holt_nif:instances(), has_children(Name)].
-
--spec has_children(Instance :: atom()) -> boolean().
-has_children(Name) ->
-    case {holt_nif:children_count(Name), holt_children:find_config(Name)} of
-        {{Known, _}, {ok, _}} when is_integer(Known), Known > 0 -> not holt_fenced:is_fenced(Name);
-        _ -> false
-    end.
+    holt_admission:supervisors().
 
 %% @doc Removes the losers' names from a member of a registry.  Exits if a connection is lost or the
-%% time is over.  `Others' are the nodes on this side of the netsplit.
--spec clear(holt_nif:member(), Others :: [node()], holt_deadline:deadline()) -> cleared().
-clear({Peer, Node} = Member, Others, Deadline) ->
+%% time is over.
+-spec clear(Registry :: atom(), holt_nif:member(), holt_deadline:deadline()) -> cleared().
+clear(Registry, {Peer, Node} = Member, Deadline) ->
     case holt_route:find(Node, Deadline) of
         false ->
             none;
         Remote ->
             Resolved = resolve_all(pairs(Node), Member, Remote, Deadline),
-            ok = delegate(supervisors(Remote) -- Resolved, Others, Member, Deadline),
+            ok = delegate(supervisors(Remote) -- Resolved, admitted(Registry), Member, Deadline),
             Remote(holt_nif, version, [Peer])
     end.
+
+%% Returns the nodes on this side of the netsplit.
+-spec admitted(Registry :: atom()) -> [node()].
+admitted(Registry) ->
+    [
+        Node
+     || #{actors := Actors} <- [holt_nif:info(Registry)],
+        #{member := {_, Node}, shown := true} <- Actors,
+        lists:member(Node, nodes())
+    ].
 
 %% Up to release 0.4.0, a node does not know the question.
 -spec supervisors(remote()) -> [atom()].
@@ -100,9 +103,25 @@ resolve({Sup, Theirs}, {Peer, Node}, Remote, Deadline) ->
             ok = await_version(Sup, Remote(holt_nif, version, [Theirs]), Deadline),
             ok = exchange(Sup, Deadline),
             ok = exchange(Sup, Deadline),
-            await(fun() -> holt_losers:remove_names(Remote, Theirs, Peer) end, Deadline);
+            await(fun() -> remove_names(Remote, Theirs, Peer) end, Deadline);
         false ->
             ok
+    end.
+
+-spec remove_names(remote(), Supervisor :: atom(), Registry :: atom()) -> IsDone :: boolean().
+remove_names(Remote, Sup, Registry) ->
+    case Remote(code, ensure_loaded, [holt_losers]) of
+        {module, _} -> Remote(holt_losers, remove_names, [Sup, Registry]);
+        {error, _} -> have_stopped(Remote, Sup)
+    end.
+
+%% Up to release 0.4.0, a loser keeps its names until it exits.  The losers are the keepers that a
+%% member has beyond the children that it owns.
+-spec have_stopped(remote(), Supervisor :: atom()) -> boolean().
+have_stopped(Remote, Sup) ->
+    case Remote(holt_nif, children_count, [Sup]) of
+        {invalid, _} -> true;
+        {_, Owned} -> Remote(ets, info, [holt_children:process_name(Sup), size]) =< Owned
     end.
 
 %% A member goes on taking children over until it sees their owners.  Returns whether it is a peer.

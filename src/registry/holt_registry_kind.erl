@@ -50,7 +50,10 @@ handle({effect, {outranked, Own, Winner}}, _Name, Contests) ->
 handle({effect, {contest, Own, Other}}, _Name, Contests) ->
     {ok, holt_contest:contest(Own, Other, Contests)};
 handle({effect, {news, What, Member, _, _, _}}, Name, _Contests) when What =:= up; What =:= back ->
-    holt_admission:arrived(Name, Member);
+    holt_admission:arrived(Name, Member, fun holt_healing:clear/3);
+handle({effect, {settle, Number}}, Name, _Contests) ->
+    _ = spawn(holt_losers, report, [Name, Number]),
+    ok;
 handle({info, {'DOWN', Monitor, process, _Pid, Reason}}, _Name, Contests) ->
     {ok, holt_contest:down(Monitor, Reason, Contests)};
 handle({info, holt_reclaim}, Name, Contests) ->

@@ -15,7 +15,7 @@
 -module(holt_remote).
 
 %% Asking
--export([call/4, call_member/4, relay/4, process_name/1, is_linked/1, vouchers/2]).
+-export([call/4, call_member/4, relay/4, process_name/1, wake/1, is_linked/1, vouchers/2]).
 -export([server_call/3, rpc/5, call_and_exit/3, rpc_and_exit/5]).
 %% Answering
 -export([serve/2, pass_on/3, reply/2, aside/2, with_version/2]).
@@ -43,6 +43,12 @@
 -spec process_name(Name :: atom()) -> atom().
 process_name(Name) ->
     holt_atom:derive("holt.", Name, "").
+
+%% @doc Has the local replica process poll, and look at its waiters.
+-spec wake(Name :: atom()) -> ok.
+wake(Name) ->
+    {process_name(Name), node()} ! holt_wake,
+    ok.
 
 %% @doc Ask the member on a node; of several the one that has this key, if one has it.
 -spec call(Name :: atom(), {node(), Key :: term()}, request(), timeout_ms()) ->

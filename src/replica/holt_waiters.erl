@@ -32,6 +32,10 @@
     | greeted
     %% No name of this process is visible, and none of its node if that is unreachable.
     | {released, pid()}
+    %% A member's admission with this ticket is over.  `reported': or the member cannot report.
+    | {admitted | reported, holt_nif:actor(), Ticket :: pos_integer()}
+    %% A supervisor has settled in this round; a map has caught up (see holt_settling).
+    | {settled | caught_up, non_neg_integer()}
     %% See holt_kind.
     | {kind, atom()}
     | {ready, ready()}.
@@ -99,6 +103,10 @@ is_condition({ready, Ready}) when is_map(Ready) ->
         end,
         maps:to_list(Ready)
     );
+is_condition({Kind, Actor, Ticket}) when Kind =:= admitted; Kind =:= reported ->
+    is_uint64(Actor) andalso is_uint64(Ticket);
+is_condition({Kind, Number}) when Kind =:= settled; Kind =:= caught_up ->
+    is_uint64(Number);
 is_condition({kind, Condition}) ->
     is_atom(Condition);
 is_condition({released, Pid}) ->
@@ -224,6 +232,17 @@ is_met(greeted, _Now, #{name := Name}) ->
     nodes(connected) =:= [] orelse holt_nif:members(Name) =/= [{Name, node()}];
 is_met({released, Pid}, _Now, #{name := Name}) ->
     is_released(Name, Pid);
+is_met({admitted, Actor, Ticket}, _Now, #{name := Name}) ->
+    not lists:member(holt_nif:admission(Name, Actor), [{Ticket, true}, {Ticket, false}]);
+is_met({reported, Actor, Ticket}, _Now, #{name := Name}) ->
+    holt_nif:admission(Name, Actor) =/= {Ticket, true};
+is_met({settled, Round}, _Now, #{name := Name}) ->
+    case holt_nif:children_settlement(Name) of
+        {Settled, _, _, _} -> Settled >= Round;
+        {invalid, _} -> true
+    end;
+is_met({caught_up, Seq}, _Now, #{name := Name}) ->
+    holt_nif:caught_up(Name, Seq) =/= false;
 is_met({kind, Condition}, _Now, #{name := Name, kind := Kind}) ->
     holt_kind:optional(Kind, holds, [Name, Condition], false);
 is_met({acked, Seq, quorum}, _Now, #{name := Name, declared := Declared}) ->

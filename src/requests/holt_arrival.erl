@@ -5,6 +5,7 @@
 -module(holt_arrival).
 
 -export([process/2, process/1, phase/1, is_moving/1, is_possible/1, has_ended/1, starter/2]).
+-export([is_unsettled/3]).
 
 %% @doc Returns the process in a child's record, `again' if it has none now, or `none' if there is
 %% no record.  A member that takes a child over leaves the lost pid there until it has started it.
@@ -13,22 +14,20 @@ process(Name, Id) ->
     case holt_dispute:winning_record(Name, Id) of
         unknown ->
             again;
-        {present, _, Owner, _, _, Epoch, _} = Record when Epoch > 1 ->
-            case is_unchecked(Name, Owner) of
+        Record ->
+            case is_unsettled(Name, Id, Record) of
                 true -> again;
                 false -> process(Record)
-            end;
-        Record ->
-            process(Record)
+            end
     end.
 
-%% A child that has changed its owner may be a stale copy there.
--spec is_unchecked(Name :: atom(), Owner :: holt_nif:member()) -> boolean().
-is_unchecked(Name, Owner) ->
-    case holt_children:find_config(Name) of
-        {ok, Config} -> not holt_provisional:is_checked(Owner, Config);
-        error -> false
-    end.
+%% @doc Returns whether a child may be a stale copy on a member that has yet to settle.
+-spec is_unsettled(Name :: atom(), Id :: term(), holt_nif:child() | none | holt_nif:invalid()) ->
+    boolean().
+is_unsettled(Name, Id, {present, _, _, _, _, Epoch, IsConfirmed}) when Epoch > 1; not IsConfirmed ->
+    holt_nif:child_is_unsettled(Name, Id) =:= true;
+is_unsettled(_Name, _Id, _Record) ->
+    false.
 
 %% @doc Does the same for a record that any node has read.
 -spec process(holt_nif:child() | none | holt_nif:invalid()) -> pid() | again | none.

@@ -98,7 +98,8 @@ await_taken(Name, Id, Child, Taken) ->
 await_process(Name, Id, Deadline) ->
     case holt_nif:child_get(Name, Id) of
         {_, _, _, _, _, _, _} = Record ->
-            case holt_arrival:phase(Record) of
+            case holt_arrival:is_unsettled(Name, Id, Record) orelse holt_arrival:phase(Record) of
+                true -> await_process(Name, Id, Record, lost, Deadline);
                 {running, Pid} -> {ok, Pid};
                 Phase -> await_process(Name, Id, Record, Phase, Deadline)
             end;

@@ -52,24 +52,24 @@
     holt_lifecycle,
     holt_lineage,
     holt_linked,
+    holt_map_reads,
     holt_marks,
     holt_named,
     holt_pace,
     holt_patience,
     holt_placement,
     holt_probe,
-    holt_provisional,
     holt_readiness,
     holt_reports,
     holt_restarts,
+    holt_settling,
     holt_shares,
     holt_transfer,
     holt_trials,
     holt_value
 ]).
 
--type task() ::
-    check | catch_up | judge | {heal, holt_deadline:deadline()} | {arrival, holt_nif:member()}.
+-type task() :: check | catch_up | settle | judge | {heal, holt_deadline:deadline()}.
 
 -record(data, {
     name :: atom(),
@@ -83,6 +83,8 @@
     starts = holt_slow_starts:new() :: holt_slow_starts:starts(),
     will_proceed = false :: boolean(),
     has_quorum = true :: boolean(),
+    %% The maps may lack the writes of the other side of a netsplit.
+    is_unsettled = false :: boolean(),
     timers = #{} :: #{tasks | due | tick => {reference(), AtMs :: integer()}},
     %% No child starts while the maps get their first copy, or catch up after the loss of a member.
     tasks = #{} :: #{reference() => task()}
@@ -287,9 +289,8 @@ handle(check, #data{name = Name} = Data) ->
         false -> run(check, fun() -> holt_readiness:check(Name) end, Data)
     end;
 handle({'DOWN', Monitor, process, _, _}, #data{name = Name, tasks = Tasks} = Data) ->
-    ok = task_ended(maps:get(Monitor, Tasks, none), Name),
+    Done = note_settlement(Data#data{tasks = maps:remove(Monitor, Tasks)}),
     %% A keeper may have asked while the last check was under way.
-    Done = Data#data{tasks = maps:remove(Monitor, Tasks)},
     case holt_readiness:has_questions(Name) of
         true -> handle(check, Done);
         false -> Done
@@ -320,12 +321,6 @@ handle({offer, _, _, _} = Offer, Data) ->
 handle(Message, Data) ->
     handle_job(Message, Data).
 
--spec task_ended(task() | none, Name :: atom()) -> ok.
-task_ended({arrival, Member}, Name) ->
-    holt_provisional:add_checked(Member, holt_children:config(Name));
-task_ended(_Other, _Name) ->
-    ok.
-
 -spec handle_job(term(), #data{}) -> #data{}.
 handle_job(Message, #data{jobs = Jobs, takers = Takers} = Data) ->
     Data#data{jobs = holt_jobs:handle(Message, Takers, Jobs)}.
@@ -354,7 +349,7 @@ take(#data{name = Name} = Before) ->
         {invalid, _} ->
             Before;
         {Tasks, Next} ->
-            #data{jobs = Jobs} = Noted = note_members(note_quorum(Before)),
+            #data{jobs = Jobs} = Noted = note_settlement(note_members(note_quorum(Before))),
             Perform = fun(Task, Acc) -> perform(Task, Name, Acc) end,
             Data = Noted#data{jobs = lists:foldl(Perform, Jobs, Tasks)},
             case Next of
@@ -400,6 +395,17 @@ note_quorum(#data{name = Name, has_quorum = HadQuorum} = Data) ->
             Data#data{has_quorum = HasQuorum}
     end.
 
+-spec note_settlement(#data{}) -> #data{}.
+note_settlement(#data{name = Name} = Data) ->
+    State = holt_settling:state(Name),
+    Noted = Data#data{is_unsettled = State =/= settled andalso holt_causal:maps() =/= []},
+    case {State, is_running(settle, Data)} of
+        {{check, Round}, false} ->
+            run(settle, fun() -> holt_settling:check(Name, Round) end, Noted);
+        _ ->
+            Noted
+    end.
+
 -spec note_members(#data{}) -> #data{}.
 note_members(#data{name = Name, members = Before} = Data) ->
     case members(Name) of
@@ -438,46 +444,26 @@ members(Name) ->
 %% A child that starts after a change of members has to find its saved state in the maps.
 -spec note_losses(Before :: list(), Lost :: Members, Joined :: Members, #data{}) -> #data{} when
     Members :: [holt_nif:member()].
-note_losses(Before, Lost, Joined, #data{name = Name, tasks = Tasks} = Data) ->
-    Config = holt_children:config(Name),
-    ok = holt_provisional:remove_checked(Lost, Config),
-    %% The end of an earlier check says nothing about the next arrival.
-    Outdated = [{arrival, Member} || Member <- Lost],
-    Current = Data#data{tasks = maps:filter(fun(_, T) -> not lists:member(T, Outdated) end, Tasks)},
-    Peers = Joined -- [{Name, node()}],
-    Checking = lists:foldl(fun check/2, Current, Peers),
+note_losses(Before, Lost, Joined, #data{name = Name} = Data) ->
     case holt_causal:maps() of
         [] ->
-            Checking;
+            Data;
         _ ->
             %% The maps of a node that has been alone are as incomplete as new ones.
             _ = length(Before) =:= 1 andalso Joined =/= [] andalso holt_map_kind:note_start(),
-            case Lost =/= [] orelse may_bring_writes(Peers, Name) of
-                true -> catch_up([Node || {_, Node} <- Lost], Checking);
-                false -> Checking
+            %% A member that arrives may hold writes of one that is still lost.
+            case Lost =/= [] orelse (Joined -- [{Name, node()}] =/= [] andalso has_absent(Name)) of
+                true ->
+                    Nodes = [Node || {_, Node} <- Lost],
+                    run(catch_up, fun() -> holt_causal:catch_up(Name, Nodes) end, Data);
+                false ->
+                    Data
             end
     end.
 
-%% A member that arrives may hold writes of one that is still lost, or end a minority.
--spec may_bring_writes(Arrived :: [holt_nif:member()], Name :: atom()) -> boolean().
-may_bring_writes([], _Name) ->
-    false;
-may_bring_writes(_Arrived, Name) ->
-    holt_provisional:has_any(Name) orelse holt_provisional:has_absent(Name).
-
--spec check(Arrived :: holt_nif:member(), #data{}) -> #data{}.
-check(Member, #data{name = Name} = Data) ->
-    case holt_provisional:needs_checks(Name) of
-        true ->
-            run({arrival, Member}, fun() -> holt_provisional:await_peer(Name, Member) end, Data);
-        false ->
-            ok = holt_provisional:add_checked(Member, holt_children:config(Name)),
-            Data
-    end.
-
--spec catch_up(Lost :: [node()], #data{}) -> #data{}.
-catch_up(Lost, #data{name = Name} = Data) ->
-    run(catch_up, fun() -> holt_provisional:review(Name, Lost) end, Data).
+-spec has_absent(Name :: atom()) -> boolean().
+has_absent(Name) ->
+    [] =/= [A || #{actors := All} <- [holt_nif:info(Name)], #{sight := absent} = A <- All].
 
 %%--------------------------------------------------------------------
 %% Progress
@@ -497,7 +483,7 @@ proceed(#data{name = Name, jobs = Before, mode = Mode} = Data) ->
 %% there nor a child that has moved there.
 -spec is_paused(Lane :: atom(), #data{}) -> boolean().
 is_paused(Lane, Data) when Lane =:= start; Lane =:= retry ->
-    is_running(catch_up, Data);
+    Data#data.is_unsettled orelse is_running(catch_up, Data);
 is_paused(_MoveOrConflict, #data{mode = rush}) ->
     false;
 is_paused(_MoveOrConflict, #data{tasks = Tasks}) ->
@@ -509,7 +495,7 @@ tick(#data{name = Name, jobs = Before} = Data) ->
     Jobs = holt_jobs:tick(Before),
     Counts = holt_jobs:counts(Jobs),
     ok = holt_reports:queue(Name, Counts),
-    Ticked = review_provisional(interrupt_starts(Data#data{jobs = Jobs})),
+    Ticked = interrupt_starts(Data#data{jobs = Jobs}),
     Checked =
         case Counts of
             #{parked := 0, queued := 0} -> Ticked;
@@ -525,16 +511,6 @@ tick(#data{name = Name, jobs = Before} = Data) ->
 sweep_states(When, #data{name = Name} = Data) ->
     Queue = fun(Key, Acc) -> handle_job({merge, Key}, Acc) end,
     lists:foldl(Queue, Data, holt_held_states:sweep(Name, When)).
-
-%% The core gives no task when it confirms a claim, or when the voters change.
--spec review_provisional(#data{}) -> #data{}.
-review_provisional(#data{name = Name} = Data) ->
-    IsDue = holt_provisional:needs_review(Name) andalso not is_running(catch_up, Data),
-    case holt_provisional:has_any(Name) of
-        true when IsDue -> handle(holding, catch_up([], Data));
-        true -> handle(holding, Data);
-        false -> Data
-    end.
 
 -spec interrupt_starts(#data{}) -> #data{}.
 interrupt_starts(#data{name = Name, mode = Mode, starts = Before, takers = Takers} = Data) ->

@@ -18,6 +18,7 @@ init(Opened, #{name := Name, children := #{attributes := Attributes}}) ->
         false ->
             ok
     end,
+    ok = holt_admission:enable(Name),
     {ok, Name}.
 
 -spec handle(holt_kind:event(), Name :: atom()) -> {ok, atom()} | unknown.
@@ -28,6 +29,8 @@ handle({call, {relay, {Peer, Node} = Member, {order, Id, Order}, _}, From}, Name
 ->
     Ask = fun() -> holt_courier:ask(Name, Member, Id, Order) end,
     {holt_remote:pass_on(From, Node, Ask), Name};
+handle({effect, {news, What, Member, _, _, _}}, Name) when What =:= up; What =:= back ->
+    {holt_admission:arrived(Name, Member, fun holt_provisional:await_peer/3), Name};
 handle({silent, Node}, Name) ->
     {holt_courier:node_silent(Name, Node), Name};
 handle(Event, Name) ->
@@ -40,8 +43,10 @@ members_changed(Name, Before, Members) ->
         false -> holt_distribution:tune(Name)
     end.
 
-%% `quorate': enough members are present.  `drained': this member owns no child.
+%% `quorate': enough members are present.  `drained': this member owns no child.  `checked': it
+%% has no check to come after a netsplit.
 -spec holds(Name :: atom(), atom()) -> boolean().
 holds(Name, quorate) -> holt_nif:children_quorate(Name) =:= true;
 holds(Name, drained) -> element(2, holt_nif:children_count(Name)) =:= 0;
+holds(Name, checked) -> holt_settling:state(Name) =:= settled;
 holds(_Name, _Unknown) -> false.

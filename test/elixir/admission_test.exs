@@ -83,7 +83,7 @@ defmodule Holt.AdmissionTest do
     [a, _, c] = nodes
     Test.call(c, Lab.Heal, :control, [:suspend, :holt_replica])
     :ok = Test.heal()
-    unadmitted = fn -> Test.call(a, :holt_losers, :unadmitted, [Lab.Names]) end
+    unadmitted = fn -> Test.call(a, :holt_admission, :pending, [Lab.Names]) end
     Lab.await(fn -> unadmitted.() != [] end)
 
     # A supervisor that has never been a peer is given up after three seconds.

@@ -29,9 +29,9 @@ defmodule Holt.HealTest do
       restart([a, b], 2..4)
       restart([c], 4..8)
 
-      # Of two first starts the older wins, whichever side it is on.
+      # Of two first starts the majority's wins, although it is the later one.
       fresh = for kind <- [:child, :named, :inside_child, :inside_named], do: {kind, :fresh}
-      for node <- [a, c], result <- Kinds.start(node, fresh, []), do: {:ok, _} = result
+      for node <- [c, a], result <- Kinds.start(node, fresh, []), do: {:ok, _} = result
       Netsplit.await_confirmed([a, b])
 
       assert_winners(cluster, [a, b], [c], fresh ++ @keys, fn ->
@@ -215,7 +215,8 @@ defmodule Holt.HealTest do
     ask = &Test.call(node, GenServer, :call, [{:holtd, daemon}, {&1, Lab.Names, &2}])
 
     for {{kind, _} = key, pid} <- winners, kind in [:child, :generated, :inside_child] do
-      Lab.await(fn -> Enum.count(ask.(:explain, key), & &1.visible) == 2 end)
+      # The daemon hides the losers' member, whose scheduler cannot settle it.
+      Lab.await(fn -> Enum.sort(Enum.map(ask.(:explain, key), & &1.visible)) == [false, true] end)
       assert ask.(:whereis, key) == pid
     end
   end

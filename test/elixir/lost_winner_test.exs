@@ -139,7 +139,7 @@ defmodule Holt.LostWinnerTest do
     :ok = Test.heal(a, c)
     Kinds.once([a, c], @keys)
     Netsplit.await_confirmed([a, c])
-    for node <- [a, c], do: Lab.await(fn -> not Test.call(node, Lab.Heal, :provisional?, []) end)
+    for node <- [a, c], do: Lab.await(fn -> Test.call(node, Lab.Heal, :settled?, []) end)
     assert Map.to_list(Kinds.once([a, c], @keys)) -- copies == []
   end
 
@@ -151,7 +151,7 @@ defmodule Holt.LostWinnerTest do
   # The stale copies go on running until the registries of `node` have admitted their member.
   defp release(holder, node) do
     for name <- [Lab.Names, :holt_default] do
-      Lab.await(fn -> Test.call(node, :holt_losers, :unadmitted, [name]) == [] end)
+      Lab.await(fn -> Test.call(node, :holt_admission, :pending, [name]) == [] end)
     end
 
     Test.call(node(holder), Process, :exit, [holder, :kill])
@@ -165,7 +165,7 @@ defmodule Holt.LostWinnerTest do
 
     fun.()
     Kinds.once(nodes, keys)
-    for node <- nodes, do: Lab.await(fn -> not Test.call(node, Lab.Heal, :provisional?, []) end)
+    for node <- nodes, do: Lab.await(fn -> Test.call(node, Lab.Heal, :settled?, []) end)
     added = for client <- clients, {key, item, :ok} <- Lab.results(client), do: {key, item}
     items = Kinds.call(a, keys, {:apply, Lab.Saving, :items, []})
     expected = Enum.map(keys, &{&1, :first}) ++ added

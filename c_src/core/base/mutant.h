@@ -114,7 +114,16 @@
   XX(96, NEVER_WAKES, "a local change does not wake resting links")            \
   XX(97, RESTS_BEHIND, "a link rests although the digests differ")             \
   XX(98, NOT_HELD, "a takeover does not wait for a silent minority to stop")   \
-  XX(99, ANY_TICKET, "an outdated ticket admits a member")
+  XX(99, ANY_TICKET, "an outdated ticket admits a member")                     \
+  XX(100, START_CONFIRMED, "a first start counts as confirmed at once")        \
+  XX(101, STALE_START, "a minority's first start stays with a stale state")    \
+  XX(102, MINORITY_RANKS, "the names of a minority rank as the majority's")    \
+  XX(103, SHOWN_UNSETTLED, "a member is admitted before it has settled")       \
+  XX(104, STALE_TAKEOVER, "a minority's takeover stays with a stale state")    \
+  XX(105, SETTLED_UNHEARD, "a member settles before it has the claims")        \
+  XX(106, MAP_BEHIND, "reads are checked before the map has caught up")        \
+  XX(107, ENDED_SAVES, "a copy that the majority has ended is no duplicate")   \
+  XX(108, SILENCE_MISSED, "an unnoticed netsplit causes no check")
 
 /* True in the build of that mutant only. */
 #define holt_mutant(name) (HOLT_MUTANT == HOLT_MUTANT_##name)

@@ -32,6 +32,9 @@ holt__children_renamed(struct holt_replica *replica)
   /* The new origin counts its writes from 1. */
   children->claimed = 0;
   children->urgent = 0;
+  children->hurried = 0;
+  children->settling.round = 0;
+  children->settling.checking = false;
   children->original = 0;
   children->returned = 0;
   holt__notices_release(replica, UINT64_MAX, 0);
@@ -174,7 +177,11 @@ child_changed(struct holt_replica *replica, const struct holt_map_entry *before,
       HOLT_LEVEL_INTERVALS * replica->tuning.vector_interval_ms;
   }
   if (is && !given && !holt_claim_is_confirmed(&claim)) {
-    holt__standing_claimed(replica);
+    if (claim.epoch == 1) {
+      holt__standing_started(replica);
+    } else {
+      holt__standing_claimed(replica);
+    }
   }
   if (now != NULL && !is && !holt__is_there(replica, claim.owner)) {
     /* An unreachable member that takes a child away is alive.  Its vacancy
@@ -299,10 +306,12 @@ run(struct holt_replica *replica, const struct holt_time *now,
   const struct holt_map_entry *const record =
     holt__map_winner(replica, &siblings);
   if (record == NULL) {
-    /* A member that has met no other cannot know that the child is new. */
+    /* This member may be in a netsplit that it has not noticed yet, so only a
+     * majority can confirm that the child is new. */
+    const bool assumes = replica->met && holt_mutant(START_CONFIRMED);
     const struct holt_claim first = { .owner = replica->self->id,
                                       .epoch = 1,
-                                      .basis = replica->met ? 1 : 0 };
+                                      .basis = assumes ? 1 : 0 };
     return anew || holt_mutant(RISEN)
              ? put(replica, &siblings, child, &first, tick(replica, now))
              : HOLT_ERR_NOT_FOUND;
@@ -446,6 +455,30 @@ reasserts(const struct holt_replica *replica,
            !holt__slept_through(replica, winner) && !holt_mutant(EVICTED)));
 }
 
+/* The owner of a beaten claim counts as displaced.  If the winning copy turns
+ * out to be stale, that member gets the child, and its copy runs on. */
+static void
+note_rival(const struct holt_replica *replica, struct holt_map_entry *entry,
+           const struct holt_siblings *siblings)
+{
+  struct holt_claim claim = holt_claim_of(entry);
+  if (!holt_children_of(replica)->settling.away || !is_ours(replica, &claim) ||
+      holt_claim_is_confirmed(&claim)) {
+    return;
+  }
+  for (size_t i = 0; i < siblings->count; i++) {
+    const struct holt_map_entry *const sibling =
+      holt_entry_at(holt_entries_of(replica), siblings->visible[i]);
+    const uint64_t owner =
+      sibling->type == HOLT_ENTRY_CLAIM ? holt_claim_of(sibling).owner : 0;
+    if (owner != claim.owner && holt__is_there(replica, owner) &&
+        !holt__is_there(replica, claim.former)) {
+      claim.former = owner;
+    }
+  }
+  holt_claim_write(entry->bytes + entry->key_size + HOLT_ANCHOR_BYTES, &claim);
+}
+
 bool
 holt__gift_is_disputed(struct holt_replica *replica,
                        const struct holt_child *child)
@@ -463,6 +496,17 @@ holt__gift_is_disputed(struct holt_replica *replica,
 /*--------------------------------------------------------------------
  * The interface to replication and the map */
 
+/* A new session begins with a member that this one has never counted as lost.
+ * That member may have noticed a netsplit first. */
+static bool
+was_dropped_by(const struct holt_replica *replica, const struct holt_peer *peer)
+{
+  const struct holt_actor *const actor =
+    holt_rows_actor(&replica->rows, peer->actor);
+  return actor != NULL && holt_present(actor) &&
+         holt_presence_of(actor)->sight != HOLT_SIGHT_VOUCHED;
+}
+
 static void
 on_event(struct holt_replica *replica, enum holt_sync_event event,
          struct holt_actor *actor, struct holt_peer *peer)
@@ -471,7 +515,9 @@ on_event(struct holt_replica *replica, enum holt_sync_event event,
   if (event == HOLT_PEER_SESSION) {
     holt_children_peer(peer)->lost_at = 1;
     holt_children_peer(peer)->agreed_at = 0;
-    peer->vector_asked = false;
+    if (was_dropped_by(replica, peer)) {
+      holt__settling_was_cut_off(replica);
+    }
   } else if (event == HOLT_PEER_DROPPED) {
     for (actor = replica->rows.actor_list; actor != NULL; actor = actor->next) {
       holt_links_remove(&holt_children_actor(actor)->told, peer);
@@ -492,6 +538,14 @@ on_vector(struct holt_replica *replica, const struct holt_message *message,
 {
   holt__vacancy_vector(replica, message, peer);
   holt__standing_vector(replica, message, peer);
+  holt__catch_up_vector(replica, message, peer);
+}
+
+static bool
+wants_vector(const struct holt_replica *replica, const struct holt_peer *peer)
+{
+  return holt__standing_wants(replica, peer) ||
+         holt__catch_up_wants(replica, peer);
 }
 
 /* Claims are confirmed, and vacancies opened, by the vectors of peers. */
@@ -500,7 +554,8 @@ is_waiting(const struct holt_replica *replica)
 {
   const struct holt_children *const children = holt_children_of(replica);
   return children->claimed > children->agreed || children->returning ||
-         children->taken.first != NULL || !holt__lost_are_level(replica);
+         children->settling.round != 0 || children->taken.first != NULL ||
+         !holt__lost_are_level(replica);
 }
 
 static const struct holt_map_hooks map_hooks = {
@@ -508,12 +563,13 @@ static const struct holt_map_hooks map_hooks = {
   .reserve = holt__notice_reserve,
   .changed = child_changed,
   .reasserts = reasserts,
+  .amend = note_rival,
 };
 
 const struct holt_kind_ops holt__children_kind = {
   .row_received = holt__attributes_received,
   .event = on_event,
-  .wants_vector = holt__standing_wants,
+  .wants_vector = wants_vector,
   .is_waiting = is_waiting,
   .vector = on_vector,
   .channel = &holt__map_channel,

@@ -7,6 +7,7 @@
  *     attributes.c what members say of themselves: weights, labels
  *     hearing.c    what was taken over waits until the others have been heard
  *     standing.c   claims that most members agree to are confirmed
+ *     settling.c   a member settles its own claims after a netsplit
  *     rank.c       the names of a child rank as its claim does
  *     waking.c     a member that was paused gives way to its successors
  *
@@ -101,6 +102,22 @@ struct holt_children_peer {
   uint64_t agreed_at; /* It saw no member that this one does not; or 0. */
 };
 
+/* settling.c.  Rounds have increasing numbers. */
+struct holt_settling {
+  bool away;     /* It has lacked a majority, and not settled with one since. */
+  bool outvoted; /* Another side may have had a majority meanwhile. */
+  bool reunited; /* It has met the other side, and has yet to settle with it. */
+  uint64_t wanted;   /* The last round that was asked for, */
+  uint64_t settled;  /* and the last that has ended. */
+  uint64_t retry_ms; /* After a lack of memory. */
+
+  uint64_t round;    /* Under way, or 0. */
+  uint64_t seq;      /* Of its empty write. */
+  uint64_t requests; /* It answers the peers' requests up to this number. */
+  bool checking;     /* It has heard the others, and waits for the host. */
+  bool had_majority; /* Among those. */
+};
+
 struct holt_children {
   size_t here; /* Children that are to run on this member. */
   uint32_t quorum;
@@ -146,6 +163,13 @@ struct holt_children {
   uint64_t original;  /* Later unconfirmed claims only repeat earlier ones. */
   uint64_t asked_offset;  /* The end of the log when `asked` was set, */
   uint64_t asked_vectors; /* and `vectors` then. */
+  uint64_t hurried;       /* The newest urgent claim that is not a first one. */
+  uint64_t paced_ms; /* First claims alone are not asked about before this. */
+  uint64_t late_ms;  /* A majority that agrees later was cut off; or 0. */
+  bool has_agreed;   /* A majority has agreed at least once. */
+
+  struct holt_settling settling;
+  uint64_t poll_ms; /* The last poll asked for another by then. */
 
   /* waking.c */
   uint64_t paused_wall_ms; /* The host's last pause began then, */
@@ -299,6 +323,9 @@ uint64_t holt__hearing_due_ms(const struct holt_replica *replica);
 void holt__standing_claimed(struct holt_replica *replica);
 void holt__standing_anew(struct holt_replica *replica);
 
+/* As holt__standing_claimed(), for the first claim of a child. */
+void holt__standing_started(struct holt_replica *replica);
+
 /* Whether the peer is to be asked for its vector now. */
 bool holt__standing_wants(const struct holt_replica *replica,
                           const struct holt_peer *peer);
@@ -311,6 +338,30 @@ void holt__standing_vector(struct holt_replica *replica,
 /* Confirm some claims; is there something to be done. */
 void holt__standing_poll(struct holt_replica *replica, size_t *budget);
 bool holt__standing_waits(const struct holt_replica *replica);
+
+/* Tells settling.c if a majority that has now answered is late. */
+void holt__standing_answered(struct holt_replica *replica);
+
+/* When first claims are to be asked about, or UINT64_MAX. */
+uint64_t holt__standing_due_ms(const struct holt_replica *replica);
+
+/*--------------------------------------------------------------------
+ * settling.c */
+
+/* A member that was absent is present again. */
+void holt__settling_returned(struct holt_replica *replica);
+
+/* This member may have been cut off, or paused, without noticing. */
+void holt__settling_was_cut_off(struct holt_replica *replica);
+void holt__settling_woke(struct holt_replica *replica);
+
+/* Notes whether this member has a majority. */
+void holt__settling_look(struct holt_replica *replica);
+
+/* Advances the rounds; returns when the next one begins, or UINT64_MAX. */
+void holt__settling_poll(struct holt_replica *replica,
+                         const struct holt_time *now);
+uint64_t holt__settling_due_ms(const struct holt_replica *replica);
 
 /*--------------------------------------------------------------------
  * waking.c */

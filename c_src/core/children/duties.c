@@ -199,7 +199,11 @@ static bool
 is_agreed(const struct holt_replica *replica, const struct holt_child *child)
 {
   const struct holt_children *const children = holt_children_of(replica);
-  return child->confirmed || holt_mutant(PASSED_ON) ||
+  /* A first start has displaced no owner.  Those that this member made before
+   * it met the cluster are decided by the first agreement. */
+  const bool is_new =
+    child->epoch == 1 && children->has_agreed && !children->minority;
+  return child->confirmed || is_new || holt_mutant(PASSED_ON) ||
          (children->minority && replica->mono_ms >= children->steady_ms);
 }
 
@@ -210,7 +214,7 @@ holt_child_may_move(const struct holt_replica *replica,
 {
   const struct holt_children *const children = holt_children_of(replica);
   return child->here && children->caught_up && !children->returning &&
-         is_agreed(replica, child);
+         !children->settling.reunited && is_agreed(replica, child);
 }
 
 /* Another one is to run what we run. */

@@ -5,11 +5,11 @@
  * claims.  So the owner of a child chooses those fields such that the rows of
  * two copies have the order of their claims:
  *
- *     EPOCH   a takeover or a move that a majority confirms; it beats the
- *             copies that came before it
- *     AGE     a claim without a majority; it beats only later ones of its kind
- *     FIRST   a child that has never changed its owner; the other side of a
- *             netsplit may start the same id, and the older start wins
+ *     EPOCH   a claim that a majority confirms; it beats the copies that came
+ *             before it, and those of a minority
+ *     AGE     a takeover or a move without a majority; it beats only later
+ *             claims without one
+ *     FIRST   likewise, for a child that has never changed its owner
  *
  * While all members are present there is no other copy to rank against. */
 #include "children/children_state.h"
@@ -59,27 +59,23 @@ holt_child_rank(const struct holt_replica *replica, const uint8_t *id,
                 size_t id_size)
 {
   struct holt_view view;
-  struct holt_claim claim = { .owner = replica->self->id,
-                              .epoch = 1,
-                              .basis = 1 };
-  uint64_t stamp = 0;
+  struct holt_claim claim = { .owner = replica->self->id, .epoch = 1 };
   if (holt_map_get(replica, id, id_size, &view)) {
     claim = holt_claim_read(view.value - HOLT_CLAIM_BYTES);
-    stamp = view.stamp;
     if (claim.owner != replica->self->id || holt__is_waking(replica)) {
       return (struct holt_rank){ .type = HOLT_RANK_AGE };
     }
-    if (lacks_a_majority(replica, &claim, stamp)) {
+    if (lacks_a_majority(replica, &claim, view.stamp) &&
+        !holt_mutant(MINORITY_RANKS)) {
       return (struct holt_rank){ .type = claim.epoch == 1 ? HOLT_RANK_FIRST
                                                           : HOLT_RANK_AGE,
-                                 .number = stamp };
+                                 .number = view.stamp };
     }
+  } else if (holt_children_of(replica)->minority) {
+    return (struct holt_rank){ .type = HOLT_RANK_FIRST };
   }
   if (!lacks_a_member(replica)) {
     return (struct holt_rank){ .type = HOLT_RANK_PLAIN };
-  }
-  if (claim.epoch == 1) {
-    return (struct holt_rank){ .type = HOLT_RANK_FIRST, .number = stamp };
   }
   return (struct holt_rank){ .type = HOLT_RANK_EPOCH,
                              .number = holt_claim_owners(&claim) };
@@ -111,8 +107,7 @@ holt__rank_rises(const struct holt_replica *replica,
                  const struct holt_map_entry *entry)
 {
   return entry->stamp <= holt_children_of(replica)->minority_stamp &&
-         is_absent(
-           holt_rows_actor(&replica->rows, holt_claim_of(entry).former));
+         lacks_a_member(replica);
 }
 
 const struct holt_member *

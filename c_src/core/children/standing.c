@@ -16,8 +16,18 @@
 #include "base/mutant.h"
 #include "children/children_state.h"
 
+/* A majority that takes this many vector intervals to agree was cut off. */
+#define LATE_INTERVALS 2u
+
 void
 holt__standing_claimed(struct holt_replica *replica)
+{
+  holt__standing_started(replica);
+  holt_children_of(replica)->hurried = holt_map_written(replica);
+}
+
+void
+holt__standing_started(struct holt_replica *replica)
 {
   holt_children_of(replica)->claimed = holt_map_written(replica);
   holt_children_of(replica)->urgent = holt_map_written(replica);
@@ -33,6 +43,9 @@ ask(struct holt_replica *replica)
   holt_children_of(replica)->asked = holt_map_written(replica);
   holt_children_of(replica)->asked_vectors = holt_children_of(replica)->vectors;
   holt_children_of(replica)->asked_offset = holt_map_of(replica)->log.end;
+  /* A round costs a vector from each peer, so many starts share one. */
+  holt_children_of(replica)->paced_ms =
+    replica->mono_ms + HOLT_VECTOR_SOON_MS * replica->peer_count;
   for (struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
     holt_children_peer(peer)->agreed_at = 0;
@@ -59,6 +72,7 @@ holt__standing_anew(struct holt_replica *replica)
 {
   struct holt_children *const children = holt_children_of(replica);
   children->asked = 0;
+  children->paced_ms = 0;
   children->agreed = 0;
   children->looked_to = 0;
   holt_entries_of(replica)->cursors[HOLT_CURSOR_CLAIMS] = 0;
@@ -203,37 +217,89 @@ confirm_some(struct holt_replica *replica, size_t *budget)
   return false;
 }
 
-static bool
-wants_to_ask(const struct holt_children *children)
+uint64_t
+holt__standing_due_ms(const struct holt_replica *replica)
 {
-  return children->asked == 0 && children->claimed > children->agreed &&
-         (children->urgent > children->agreed ||
-          children->vectors != children->asked_vectors);
+  const struct holt_children *const children = holt_children_of(replica);
+  if (children->asked != 0 || children->claimed <= children->agreed) {
+    return UINT64_MAX;
+  }
+  if (children->urgent <= children->agreed) {
+    return children->vectors != children->asked_vectors ? 0 : UINT64_MAX;
+  }
+  return children->hurried > children->agreed ? 0 : children->paced_ms;
+}
+
+static bool
+wants_to_ask(const struct holt_replica *replica)
+{
+  return holt__standing_due_ms(replica) <= replica->mono_ms;
+}
+
+/* A confirmed claim is not checked, so a member that was away settles first. */
+static bool
+wants_to_confirm(const struct holt_children *children)
+{
+  return children->looked_to < children->agreed && !children->settling.away;
 }
 
 bool
 holt__standing_waits(const struct holt_replica *replica)
 {
-  const struct holt_children *const children = holt_children_of(replica);
-  return children->looked_to < children->agreed || wants_to_ask(children);
+  return wants_to_confirm(holt_children_of(replica)) || wants_to_ask(replica);
+}
+
+/* A netsplit can begin and heal without any member being counted as lost.  Its
+ * only trace is a majority that is late to agree. */
+static void
+note_delay(struct holt_replica *replica)
+{
+  struct holt_children *const children = holt_children_of(replica);
+  if (children->asked == 0 || !replica->met || children->minority) {
+    children->late_ms = 0;
+  } else if (children->late_ms == 0) {
+    children->late_ms =
+      replica->mono_ms + LATE_INTERVALS * replica->tuning.vector_interval_ms;
+  }
+}
+
+void
+holt__standing_answered(struct holt_replica *replica)
+{
+  struct holt_children *const children = holt_children_of(replica);
+  if (children->late_ms != 0 && replica->mono_ms >= children->late_ms &&
+      !holt_mutant(SILENCE_MISSED)) {
+    holt__settling_was_cut_off(replica);
+  }
+  children->late_ms = 0;
+}
+
+static void
+note_agreement(struct holt_replica *replica)
+{
+  struct holt_children *const children = holt_children_of(replica);
+  holt__standing_answered(replica);
+  children->agreed = children->asked;
+  children->asked = 0;
+  children->has_agreed = true;
+  if (children->returning) {
+    holt__duties_look(replica, HOLT_SAY_NEWS);
+  }
 }
 
 void
 holt__standing_poll(struct holt_replica *replica, size_t *budget)
 {
   struct holt_children *const children = holt_children_of(replica);
-  if (wants_to_ask(children)) {
-    ask(replica); /* Who is alone agrees with himself, at once. */
+  if (wants_to_ask(replica)) {
+    ask(replica);
   }
+  note_delay(replica);
   if (children->asked != 0 && !holt__is_waking(replica) &&
       most_agree(replica)) {
-    children->agreed = children->asked;
-    children->asked = 0;
-    if (children->returning) {
-      holt__duties_look(replica, HOLT_SAY_NEWS);
-    }
+    note_agreement(replica);
   }
-  if (children->looked_to < children->agreed && confirm_some(replica, budget)) {
+  if (wants_to_confirm(children) && confirm_some(replica, budget)) {
     children->looked_to = children->agreed;
   }
 }

@@ -456,6 +456,9 @@ actor_look(struct holt_replica *replica, struct holt_actor *actor)
     return;
   }
   const uint64_t wait_ms = state->known ? 0 : holt__takeover_ms(replica);
+  if (state->was_absent && is_there(actor)) {
+    holt__settling_returned(replica);
+  }
   state->known = true;
   state->there = is_there(actor);
   state->was_absent = state->was_absent || !state->there;
@@ -522,6 +525,7 @@ holt__vacancies_look(struct holt_replica *replica, const struct holt_time *now)
     children->minority_stamp = replica->clock.last;
   }
   children->minority = !holt__has_majority(replica);
+  holt__settling_look(replica);
   if (children->minority && !holt__may_forget_voters(replica)) {
     replica->forgets_since_ms = UINT64_MAX;
   } else if (replica->forgets_since_ms == UINT64_MAX) {

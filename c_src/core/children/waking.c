@@ -23,6 +23,7 @@ holt_children_woke(struct holt_replica *replica, const struct holt_time *now,
       holt_until(now->mono_ms, paused_ms) >= children->waking_ms) {
     children->paused_wall_ms = holt_until(now->wall_ms, paused_ms);
   }
+  holt__settling_woke(replica);
   children->woke_wall_ms = now->wall_ms;
   children->waking_ms =
     now->mono_ms + HOLT_LEVEL_INTERVALS * replica->tuning.vector_interval_ms;

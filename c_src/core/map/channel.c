@@ -70,6 +70,7 @@ holt__map_event(struct holt_replica *replica, enum holt_sync_event event,
     holt__pull_abandon(replica); /* The same chunk would be refused again. */
   } else if (event == HOLT_PEER_SESSION || event == HOLT_PEER_DROPPED) {
     struct holt_map_peer *const state = holt_map_peer(peer);
+    peer->vector_asked = false;
     if (map->pull.peer == peer) {
       holt__pull_abandon(replica);
     } else if (map->pull.actor == peer->actor) {
@@ -102,6 +103,7 @@ holt__map_poll(struct holt_replica *replica, const struct holt_time *now,
   for (struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
     starved = holt__inbox_apply(replica, peer, now, budget) != 0 || starved;
+    holt__catch_up_poll(replica, peer);
     const struct holt_map_peer *const state = holt_map_peer(peer);
     if (!peer->up ||
         (now->mono_ms >= state->push.expires_ms &&
@@ -119,8 +121,9 @@ uint64_t
 holt__map_due_ms(const struct holt_replica *replica)
 {
   const struct holt_map *const map = holt_map_of(replica);
-  return holt_earlier(map->pull.due_ms,
-                      map->memory_ms != 0 ? map->memory_ms : UINT64_MAX);
+  return holt_earlier(
+    holt_earlier(map->pull.due_ms, holt__catch_up_due_ms(replica)),
+    map->memory_ms != 0 ? map->memory_ms : UINT64_MAX);
 }
 
 /*--------------------------------------------------------------------
@@ -291,5 +294,7 @@ row_received(struct holt_replica *replica, struct holt_actor *actor,
 const struct holt_kind_ops holt__map_kind = {
   .row_received = row_received,
   .event = holt__map_event,
+  .wants_vector = holt__catch_up_wants,
+  .vector = holt__catch_up_vector,
   .channel = &holt__map_channel,
 };

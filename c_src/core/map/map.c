@@ -181,11 +181,46 @@ holt_map_scan(const struct holt_replica *replica, uint64_t cursor,
   return cursor < HOLT_INDEX_SCAN_END ? cursor : 0;
 }
 
+/* The dot of a key's value, as a nonzero number that is small for a host. */
+static uint64_t
+mark_of(const struct holt_view *view)
+{
+  return holt__hash_mix(view->actor + holt__hash_mix(view->seq)) >> 6 | 1;
+}
+
+uint64_t
+holt_map_mark(const struct holt_replica *replica, const uint8_t *key,
+              size_t key_size)
+{
+  struct holt_view view;
+  if (key == NULL) {
+    return holt_map_of(replica)->peer_changes;
+  }
+  return holt_map_get(replica, key, key_size, &view) ? mark_of(&view) : 0;
+}
+
+bool
+holt_map_has_missed(const struct holt_replica *replica, const uint8_t *key,
+                    size_t key_size, uint64_t mark)
+{
+  struct holt_view view;
+  const bool is_own = key != NULL &&
+                      holt_map_get(replica, key, key_size, &view) &&
+                      view.actor == replica->self->id;
+  return !is_own && holt_map_mark(replica, key, key_size) != mark;
+}
+
 int
-holt_map_fence(struct holt_replica *replica)
+holt__map_write_nothing(struct holt_replica *replica)
 {
   static const struct holt_siblings none;
   static const struct holt_payload empty;
+  return holt__map_write(replica, &none, &empty, NULL);
+}
+
+int
+holt_map_fence(struct holt_replica *replica)
+{
   const struct holt_map *const map = holt_map_of(replica);
   if (holt__frontier_size(map) == 0) {
     return HOLT_ERR_NOT_FOUND;
@@ -196,7 +231,7 @@ holt_map_fence(struct holt_replica *replica)
     covered = covered && (!peer->up || holt_map_peer(peer)->digest ==
                                          map->entries.context.digest);
   }
-  return covered ? 0 : holt__map_write(replica, &none, &empty, NULL);
+  return covered ? 0 : holt__map_write_nothing(replica);
 }
 
 uint64_t

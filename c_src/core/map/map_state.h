@@ -20,7 +20,8 @@
  *     update.c    changing one key    push.c      sending a snapshot
  *     map.c       the public API      snapshot.c  encoding a snapshot
  *     save.c      snapshots on disk   merge.c     applying a snapshot
- *     channel.c   the interface to replication */
+ *     channel.c   the interface to replication
+ *     catch_up.c  when this replica has all that the others had */
 #ifndef HOLT_CORE_MAP_STATE_H
 #define HOLT_CORE_MAP_STATE_H
 
@@ -146,6 +147,10 @@ struct holt_map_peer {
   uint64_t synced; /* This replica has all that the peer had at that status, */
   uint64_t synced_applied; /* which included the local dots up to here. */
 
+  /* catch_up.c */
+  bool has_vector; /* In this session. */
+  uint64_t unseen; /* An actor that only the peer reached then, or 0. */
+
   /* pull.c */
   struct holt_dot stuck_at; /* An origin that has not advanced beyond this */
   uint64_t stuck_ms;        /* since then, though the peer has more. */
@@ -177,7 +182,9 @@ struct holt_map {
   unsigned open_snapshots;
   struct holt_snapshot *saving;
   struct holt_buf saved;
-  uint32_t drained; /* Origins that holt__map_drain() has emptied. */
+  uint64_t peer_changes; /* Keys whose winners a peer has changed, ever. */
+  uint64_t catch_up_ms;  /* The limit of the last catch-up; 0: none yet. */
+  uint32_t drained;      /* Origins that holt__map_drain() has emptied. */
 };
 
 /* Implemented by a kind whose entries are claims: holt_kind_ops.extension. */
@@ -199,6 +206,11 @@ struct holt_map_hooks {
   bool (*reasserts)(const struct holt_replica *replica,
                     const struct holt_map_entry *entry,
                     const struct holt_map_entry *winner);
+
+  /* May change the claim in such an entry, before it replaces the siblings. */
+  void (*amend)(const struct holt_replica *replica,
+                struct holt_map_entry *entry,
+                const struct holt_siblings *siblings);
 };
 
 static inline bool
@@ -265,6 +277,9 @@ holt_spend(size_t *budget, size_t units)
 
 void holt__map_find(const struct holt_replica *replica, const uint8_t *key,
                     size_t key_size, struct holt_siblings *siblings);
+
+/* Takes a seq, and changes no key.  HOLT_ERR_NOMEM. */
+int holt__map_write_nothing(struct holt_replica *replica);
 
 /* The sibling that reads return, or NULL. */
 const struct holt_map_entry *holt__map_winner(
@@ -421,6 +436,24 @@ bool holt__push_wants(const struct holt_replica *replica,
 bool holt__push_send(struct holt_replica *replica, struct holt_peer *peer,
                      struct holt_effect *effect);
 void holt__push_end(struct holt_replica *replica, struct holt_peer *peer);
+
+/* catch_up.c */
+
+/* Implement holt_kind_ops.vector and holt_kind_ops.wants_vector. */
+void holt__catch_up_vector(struct holt_replica *replica,
+                           const struct holt_message *message,
+                           struct holt_peer *peer);
+bool holt__catch_up_wants(const struct holt_replica *replica,
+                          const struct holt_peer *peer);
+
+void holt__catch_up_poll(const struct holt_replica *replica,
+                         struct holt_peer *peer);
+
+/* As holt_map_caught_up(), but with a majority of the voters. */
+bool holt__majority_answered(const struct holt_replica *replica, uint64_t seq);
+
+/* When time alone may end a catch-up, or UINT64_MAX. */
+uint64_t holt__catch_up_due_ms(const struct holt_replica *replica);
 
 /* channel.c */
 

@@ -111,7 +111,8 @@ notify(struct holt_replica *replica, const struct holt_map_entry *before,
   replica->watch(replica->watch_user, &change);
 }
 
-static void
+/* Returns whether the key's winner has changed. */
+static bool
 update_commit(struct holt_replica *replica, const struct update *update)
 {
   struct holt_map *const map = holt_map_of(replica);
@@ -126,7 +127,8 @@ update_commit(struct holt_replica *replica, const struct update *update)
     holt__map_winner(replica, update->before);
   const struct holt_map_entry *const now =
     holt__map_winner(replica, &update->after);
-  if (before != now) {
+  const bool changed = before != now;
+  if (changed) {
     notify(replica, before, now);
   }
   for (size_t i = 0; i < update->before->count; i++) {
@@ -134,6 +136,7 @@ update_commit(struct holt_replica *replica, const struct update *update)
       holt__map_remove(map, update->before->visible[i]);
     }
   }
+  return changed;
 }
 
 static int
@@ -209,7 +212,7 @@ publish(struct holt_replica *replica, struct update *update,
   holt__map_advance(map, map->self, seq);
   holt__frontier_clear(map);
   holt__frontier_add(map, map->self, seq);
-  update_commit(replica, update);
+  (void)update_commit(replica, update);
 }
 
 static bool
@@ -459,8 +462,12 @@ static void
 remote_commit(struct holt_replica *replica, const struct update *update,
               uint32_t reply)
 {
-  update_commit(replica, update);
+  if (update_commit(replica, update)) {
+    holt_map_of(replica)->peer_changes++;
+  }
   if (reply != 0) {
+    holt_map_hooks(replica)->amend(
+      replica, holt_entry_at(holt_entries_of(replica), reply), &update->after);
     overwrite(replica, &update->after, reply, 0);
   } else if (is_crowded(&update->after)) {
     prune(replica, &update->after, HOLT_SIBLINGS_KEPT);

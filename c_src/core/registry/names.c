@@ -152,8 +152,11 @@ apply_rank(struct holt_replica *replica, struct holt_rank rank,
 {
   const bool keeps_oldest = replica->self->rule == HOLT_RULE_OLDEST;
   if (rank.type == HOLT_RANK_EPOCH && keeps_oldest) {
-    /* The first minutes of 1970, and earlier for each later epoch. */
-    spec->stamp = (UINT64_C(1) << 32) - (uint32_t)rank.number;
+    /* The first minutes of 1970, and earlier for each later epoch.  A first
+     * start is no successor of a hidden row, which therefore stays older. */
+    if (rank.number > 1 || !has_hidden_row(&replica->rows, spec)) {
+      spec->stamp = (UINT64_C(1) << 32) - (uint32_t)rank.number;
+    }
   } else if (rank.type == HOLT_RANK_AGE || rank.type == HOLT_RANK_FIRST) {
     if (rank.number != 0) {
       spec->stamp = holt_earlier(spec->stamp, rank.number);

@@ -1,16 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The host admits a member before its names become visible.
+/* Hides a member that may come from a netsplit, and admits it.  See
+ * admission.h.
  *
- * A member that returns from a netsplit may run stale copies of supervised
- * children.  Only the host can know, since the supervisor is another replica.
- * The member's rows are replicated meanwhile, but hidden. */
+ * A supervisor hides nothing, because two halves would wait for each other.
+ * Its host reads the ticket before it sends a request to a child. */
+#include "sync/admission.h"
+
 #include "base/mutant.h"
+#include "sync/kind.h"
 #include "sync/liveness.h"
 
 void
 holt_replica_require_admission(struct holt_replica *replica, uint64_t limit_ms)
 {
   replica->admission_ms = limit_ms;
+  replica->host_admits = true;
+}
+
+void
+holt_replica_await_settled(struct holt_replica *replica, uint64_t limit_ms)
+{
+  replica->admission_ms = limit_ms;
+  replica->requests_admission = true;
 }
 
 /* An unknown member may have joined the other side during the netsplit.  But to
@@ -31,31 +42,68 @@ void
 holt__admission_begin(struct holt_replica *replica, struct holt_actor *actor,
                       uint64_t now_ms)
 {
-  holt_presence_of(actor)->admitted = 0;
+  struct holt_presence *const presence = holt_presence_of(actor);
+  presence->admitted = 0;
+  presence->request_ms = now_ms;
+  presence->cannot_report = false;
   if (replica->admission_ms != 0 &&
       may_come_from_a_netsplit(replica, actor, now_ms)) {
-    holt_presence_of(actor)->admit_ms = now_ms + replica->admission_ms;
+    presence->admit_ms = now_ms + replica->admission_ms;
   }
 }
 
 uint64_t
-holt__hidden_until_ms(const struct holt_actor *actor)
+holt__hidden_until_ms(const struct holt_replica *replica,
+                      const struct holt_actor *actor)
 {
   const struct holt_presence *const presence = holt_presence_of(actor);
-  const bool has_written = actor->wanted_version != 0 || actor->row_count != 0;
-  return has_written && presence->admit_ms > presence->hold_ms
+  const bool has_names = holt_channel(replica) == NULL &&
+                         (actor->wanted_version != 0 || actor->row_count != 0);
+  return has_names && presence->admit_ms > presence->hold_ms
            ? presence->admit_ms
            : presence->hold_ms;
+}
+
+static uint64_t
+ticket_of(const struct holt_replica *replica, const struct holt_actor *actor)
+{
+  const uint64_t admit_ms = holt_presence_of(actor)->admit_ms;
+  const bool waits =
+    holt_channel(replica) == NULL ? !actor->shown : replica->mono_ms < admit_ms;
+  return holt_present(actor) && waits ? admit_ms : 0;
 }
 
 uint64_t
 holt_replica_admission(const struct holt_replica *replica, uint64_t id)
 {
   const struct holt_actor *const actor = holt_rows_actor(&replica->rows, id);
-  if (actor == NULL || actor->shown || !holt_present(actor)) {
-    return 0;
+  return actor == NULL ? 0 : ticket_of(replica, actor);
+}
+
+bool
+holt_replica_cannot_report(const struct holt_replica *replica, uint64_t id)
+{
+  const struct holt_actor *const actor = holt_rows_actor(&replica->rows, id);
+  return actor != NULL && holt_presence_of(actor)->cannot_report;
+}
+
+static void
+admit(struct holt_replica *replica, struct holt_actor *actor,
+      const struct holt_time *now)
+{
+  holt_presence_of(actor)->admit_ms = 0;
+  holt__actor_show(replica, actor, now);
+}
+
+/* A supervisor's ticket stays until it has the records of that version. */
+static void
+admit_if_reached(struct holt_replica *replica, struct holt_actor *actor,
+                 const struct holt_time *now)
+{
+  if (holt_channel(replica) == NULL ||
+      holt__version(replica, actor) >= holt_presence_of(actor)->admitted) {
+    admit(replica, actor, now);
   }
-  return holt_presence_of(actor)->admit_ms;
 }
 
 void
@@ -67,8 +115,101 @@ holt_replica_admit(struct holt_replica *replica, const struct holt_time *now,
     return;
   }
   struct holt_actor *const actor = holt_rows_actor(&replica->rows, id);
-  holt_presence_of(actor)->admit_ms = 0;
   /* Not in wanted_version, which a hello that is on its way would lower. */
   holt_presence_of(actor)->admitted = version;
-  holt__actor_show(replica, actor, now);
+  admit_if_reached(replica, actor, now);
+}
+
+/*--------------------------------------------------------------------
+ * Requests */
+
+/* The member, or its voucher, speaks an earlier protocol. */
+static void
+leave_to_host(struct holt_replica *replica, struct holt_actor *actor,
+              const struct holt_time *now)
+{
+  holt_presence_of(actor)->cannot_report = true;
+  if (!replica->host_admits) {
+    admit(replica, actor, now);
+  }
+}
+
+static bool
+needs_report(const struct holt_replica *replica, const struct holt_actor *actor)
+{
+  const struct holt_presence *const presence = holt_presence_of(actor);
+  return replica->requests_admission && ticket_of(replica, actor) != 0 &&
+         presence->admitted == 0 && !presence->cannot_report;
+}
+
+static void
+request(struct holt_replica *replica, struct holt_actor *actor,
+        const struct holt_time *now)
+{
+  uint64_t version;
+  struct holt_peer *const peer =
+    holt_connected(actor)
+      ? holt_way(actor)
+      : holt__voucher(replica, actor, now->mono_ms, &version);
+  const struct holt_admission message = { .type = HOLT_ADMISSION_REQUEST,
+                                          .requester = replica->self->id,
+                                          .member = actor->id,
+                                          .ticket = ticket_of(replica, actor) };
+  holt_presence_of(actor)->request_ms =
+    now->mono_ms + 1 + replica->tuning.probe_ms;
+  if (peer == NULL) {
+    return;
+  }
+  if (peer->protocol < HOLT_PROTOCOL_ADMISSION) {
+    leave_to_host(replica, actor, now);
+  } else {
+    holt__settled_post(replica, peer, &message);
+  }
+}
+
+void
+holt__admission_poll(struct holt_replica *replica, const struct holt_time *now)
+{
+  if (replica->admission_ms == 0) {
+    return;
+  }
+  for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
+       actor = actor->next) {
+    const struct holt_presence *const presence = holt_presence_of(actor);
+    if (presence->admit_ms == 0) {
+      continue;
+    }
+    if (presence->admitted != 0) {
+      admit_if_reached(replica, actor, now);
+    } else if (needs_report(replica, actor) &&
+               now->mono_ms >= presence->request_ms) {
+      request(replica, actor, now);
+    }
+  }
+}
+
+uint64_t
+holt__admission_due_ms(const struct holt_replica *replica)
+{
+  uint64_t due_ms = UINT64_MAX;
+  for (const struct holt_actor *actor = replica->rows.actor_list;
+       actor != NULL && replica->admission_ms != 0; actor = actor->next) {
+    if (needs_report(replica, actor)) {
+      due_ms = holt_earlier(due_ms, holt_presence_of(actor)->request_ms);
+    }
+  }
+  return due_ms;
+}
+
+void
+holt__admission_replied(struct holt_replica *replica,
+                        const struct holt_admission *reply,
+                        const struct holt_time *now)
+{
+  if (reply->type == HOLT_ADMISSION_SETTLED) {
+    holt_replica_admit(replica, now, reply->member, reply->ticket,
+                       reply->version);
+  } else if (holt_replica_admission(replica, reply->member) == reply->ticket) {
+    leave_to_host(replica, holt_rows_actor(&replica->rows, reply->member), now);
+  }
 }

@@ -7,6 +7,7 @@
 #include "sync/liveness.h"
 #include "base/invariant.h"
 #include "base/mutant.h"
+#include "sync/admission.h"
 #include "sync/forward.h"
 #include "sync/kind.h"
 #include "sync/repair.h"
@@ -392,7 +393,8 @@ holt__liveness_expire(struct holt_replica *replica, const struct holt_time *now)
     if (!holt_present(actor) && now_ms >= forget_ms(replica, actor)) {
       holt__actor_end(replica, actor);
       holt__voter_forgotten(replica, actor);
-    } else if (!actor->shown && now_ms >= holt__hidden_until_ms(actor)) {
+    } else if (!actor->shown &&
+               now_ms >= holt__hidden_until_ms(replica, actor)) {
       holt__actor_show(replica, actor, now);
     }
   }
@@ -425,8 +427,8 @@ holt__liveness_due_ms(const struct holt_replica *replica)
       break;
     }
     if (holt_present(actor) && !actor->shown &&
-        holt__hidden_until_ms(actor) > replica->mono_ms) {
-      due_ms = holt_earlier(due_ms, holt__hidden_until_ms(actor));
+        holt__hidden_until_ms(replica, actor) > replica->mono_ms) {
+      due_ms = holt_earlier(due_ms, holt__hidden_until_ms(replica, actor));
     }
   }
   return due_ms;
@@ -466,12 +468,15 @@ holt__actor_show(struct holt_replica *replica, struct holt_actor *actor,
   /* What we hold of it is all it had when it came, so no ghosts come back with
    * it; or nothing yet, and its rows come in as they come. */
   const bool fresh = actor->cursor == 0 && actor->row_count == 0;
-  if (!actor->shown && now->mono_ms >= holt__hidden_until_ms(actor) &&
-      actor->version >= holt_presence_of(actor)->admitted &&
+  const bool hides = holt_channel(replica) == NULL; /* See admission.c. */
+  if (!actor->shown && now->mono_ms >= holt__hidden_until_ms(replica, actor) &&
+      (!hides || actor->version >= holt_presence_of(actor)->admitted) &&
       (fresh || caught_up || holt_mutant(GHOSTS))) {
     holt_rows_show(&replica->rows, actor, true);
     holt_presence_of(actor)->shown_at_ms = now->mono_ms;
-    holt_presence_of(actor)->admit_ms = 0;
+    if (hides) {
+      holt_presence_of(actor)->admit_ms = 0;
+    }
   }
 }
 

@@ -52,13 +52,6 @@ void holt__actor_end(struct holt_replica *replica, struct holt_actor *actor);
 void holt__actor_show(struct holt_replica *replica, struct holt_actor *actor,
                       const struct holt_time *now);
 
-/* admission.c: a member has become present, and may need the host's consent. */
-void holt__admission_begin(struct holt_replica *replica,
-                           struct holt_actor *actor, uint64_t now_ms);
-
-/* The end of the member's flap damping, or of its wait for admission. */
-uint64_t holt__hidden_until_ms(const struct holt_actor *actor);
-
 /* Frees actors that are gone, and their rows, within the budget. */
 void holt__free_gone_actors(struct holt_replica *replica, size_t *budget);
 

@@ -17,6 +17,7 @@
 
 #include "base/invariant.h"
 #include "base/mutant.h"
+#include "sync/admission.h"
 #include "sync/forward.h"
 #include "sync/kind.h"
 #include "sync/liveness.h"
@@ -82,8 +83,9 @@ slot_take(struct holt_replica *replica, struct holt_peer *peer)
 
 /* What goes on over this link, but for the stream of our own rows, ends. */
 static void
-links_end(struct holt_replica *replica, const struct holt_peer *peer)
+links_end(struct holt_replica *replica, struct holt_peer *peer)
 {
+  holt__settled_clear(replica, peer);
   holt__serves_end(replica, peer, NULL);
   holt__repairs_end(replica, peer, NULL);
   holt__forwards_end(replica, peer, NULL);
@@ -283,6 +285,7 @@ session_begin(struct holt_replica *replica, struct holt_peer *peer,
   peer->rest = (struct holt_rest){ .allowed = false };
   peer->hello_due = true;
   peer->hello_count = 0;
+  peer->greeted_ms = now_ms;
   peer->hello_at_ms = now_ms;
   peer->ack_due = false;
   peer->goodbye_due = false;

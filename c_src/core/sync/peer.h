@@ -3,6 +3,7 @@
 #ifndef HOLT_CORE_PEER_H
 #define HOLT_CORE_PEER_H
 
+#include "base/queue.h"
 #include "sync/presence.h"
 #include "wire/packet.h"
 
@@ -90,6 +91,7 @@ enum holt_last {
   LAST_FORWARD_LOST,
   LAST_REACHED,
   LAST_VOTERS,
+  LAST_ADMISSION,
   LAST_MAP_DELTAS,
   LAST_MAP_STATUS,
   LAST_MAP_PULL,
@@ -143,6 +145,7 @@ struct holt_peer {
   uint8_t stalls;       /* In a row, of repairs of those we do not know yet. */
   uint32_t hello_count; /* Unanswered. */
   uint64_t hello_at_ms;
+  uint64_t greeted_ms; /* When this session began. */
   uint64_t vector_at_ms;
   uint32_t vector_slot; /* Where the next vector begins, if one is not enough */
   uint64_t lost_at_ms;
@@ -170,6 +173,10 @@ struct holt_peer {
   bool voters_ask;        /* The next message asks for a reply. */
   uint64_t voters_digest; /* Of its last reported state; 0: none yet. */
   uint64_t voters_view;
+
+  /* Messages about admissions that are to be sent: settled.c. */
+  struct holt_queue admissions;
+  struct holt_admission last_admission;
 
   /* Our stream to it. */
   bool lost;       /* It needs a repair before it can be streamed to. */

@@ -58,6 +58,13 @@ struct holt_vouch_kept {
   uint64_t version; /* The voucher's copy of it. */
 };
 
+/* An actor's last request that this replica settle: settled.c. */
+struct holt_request_kept {
+  uint64_t ticket;
+  uint64_t number; /* Among all requests; 0: there has been none. */
+  uint32_t peer;   /* The id of the link that it came on. */
+};
+
 struct holt_presence {
   enum holt_sight sight;
   enum holt_news said;         /* Of it, last: news.c. */
@@ -83,6 +90,11 @@ struct holt_presence {
   uint64_t asked_ms;             /* When anybody was asked last. */
   bool listed;                   /* In the answer that is being taken. */
   struct holt_vouch_kept vouches[HOLT_VOUCHES_MAX];
+
+  /* Its admission here, and that of this replica there: admission.h. */
+  uint64_t request_ms; /* When the next request is due. */
+  bool cannot_report;  /* It or its voucher speaks an earlier protocol. */
+  struct holt_request_kept request;
 
   /* What it streams to us, and we forward: forward.c. */
   struct holt_relay *relay; /* NULL: nobody follows. */

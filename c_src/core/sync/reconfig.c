@@ -573,6 +573,10 @@ holt__reconfig_apply(struct holt_replica *replica,
   voting->due_ms = 0;
   struct holt_actor *const actor = holt_rows_actor(&replica->rows, peer->actor);
   if (actor != NULL) {
+    voting->missed_epoch =
+      voting->missed_epoch || (holt_presence_of(actor)->unreported &&
+                               head->term.founder == voting->term.founder &&
+                               head->term.epoch > voting->term.epoch);
     holt_presence_of(actor)->unreported = false;
   }
   if (peer->voters_digest == voting->digest ||
@@ -584,8 +588,9 @@ holt__reconfig_apply(struct holt_replica *replica,
                            peer->actor == head->term.promised.owner);
   apply_goodbyes(replica, &current);
   apply_goodbyes(replica, &next);
-  if (is_older_cluster(&head->term, &voting->term) ||
-      merge(voting, &head->term, &current, &next)) {
+  const bool joins = is_older_cluster(&head->term, &voting->term);
+  voting->joined_older = voting->joined_older || joins;
+  if (joins || merge(voting, &head->term, &current, &next)) {
     voting->term = head->term;
     voting->current = current;
     voting->next = next;

@@ -4,6 +4,7 @@
 
 #include "base/invariant.h"
 #include "base/mutant.h"
+#include "sync/admission.h"
 #include "sync/forward.h"
 #include "sync/kind.h"
 #include "sync/liveness.h"
@@ -439,6 +440,7 @@ serve(struct holt_replica *replica, struct holt_peer *peer,
     return holt__reconfig_send(replica, peer, effect, now_ms);
   }
   return holt__liveness_send(replica, peer, effect, now_ms) ||
+         holt__settled_send(replica, peer, effect, now_ms) ||
          (peer->ack_due && send_ack(replica, peer, effect, now_ms)) ||
          (now_ms >= peer->vector_at_ms &&
           holt__vector_send(replica, peer, effect, now)) ||
@@ -508,7 +510,7 @@ wants_now(const struct holt_replica *replica, const struct holt_peer *peer)
          peer->voters_due || peer->ack_due || wants_delta(replica, peer) ||
          holt__repair_wants(replica, peer) ||
          holt__serve_wants(replica, peer) || holt__follow_wants(peer) ||
-         holt__forward_wants(peer) ||
+         holt__forward_wants(peer) || holt_queue_size(&peer->admissions) > 0 ||
          (holt_channel(replica) != NULL &&
           holt_channel(replica)->wants(replica, peer));
 }
@@ -560,6 +562,8 @@ holt__sync_timeout_ms(const struct holt_replica *replica, uint64_t now_ms)
   timeout =
     holt_earlier(timeout, holt_until(holt__liveness_due_ms(replica), now_ms));
   timeout =
+    holt_earlier(timeout, holt_until(holt__admission_due_ms(replica), now_ms));
+  timeout =
     holt_earlier(timeout, holt_until(holt__serves_due_ms(replica), now_ms));
   timeout =
     holt_earlier(timeout, holt_until(holt__repairs_due_ms(replica), now_ms));
@@ -594,17 +598,10 @@ delta_undo(struct holt_replica *replica, struct holt_peer *peer)
   holt_walk_stop(&replica->rows, &peer->walk);
 }
 
-/* Nothing was lost but the time: what the last effect did is undone. */
-void
-holt_replica_peer_busy(struct holt_replica *replica, uint32_t id,
-                       const struct holt_time *now)
+static void
+undo_last(struct holt_replica *replica, struct holt_peer *peer,
+          const struct holt_time *now)
 {
-  struct holt_peer *const peer = holt__peer_by_id(replica, id);
-  if (peer == NULL) {
-    return;
-  }
-  peer_wait(peer, now->mono_ms);
-  replica->counters.messages_busy++;
   switch (peer->last) {
   case LAST_NOTHING:
     break;
@@ -622,6 +619,9 @@ holt_replica_peer_busy(struct holt_replica *replica, uint32_t id,
   case LAST_VOTERS:
     peer->voters_due = true;
     peer->vector_asked = false;
+    break;
+  case LAST_ADMISSION:
+    holt__settled_post(replica, peer, &peer->last_admission);
     break;
   case LAST_LOST:
     peer->lost_at_ms = now->mono_ms;
@@ -665,5 +665,19 @@ holt_replica_peer_busy(struct holt_replica *replica, uint32_t id,
     holt__forward_busy(replica, peer);
     break;
   }
+}
+
+/* Nothing was lost but the time: what the last effect did is undone. */
+void
+holt_replica_peer_busy(struct holt_replica *replica, uint32_t id,
+                       const struct holt_time *now)
+{
+  struct holt_peer *const peer = holt__peer_by_id(replica, id);
+  if (peer == NULL) {
+    return;
+  }
+  peer_wait(peer, now->mono_ms);
+  replica->counters.messages_busy++;
+  undo_last(replica, peer, now);
   peer->last = LAST_NOTHING;
 }

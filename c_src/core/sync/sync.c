@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What arrives from peers. */
 #include "base/mutant.h"
+#include "sync/admission.h"
 #include "sync/forward.h"
 #include "sync/kind.h"
 #include "sync/liveness.h"
@@ -392,6 +393,8 @@ apply_one(struct holt_replica *replica, struct holt_message *message,
                                             budget);
   case HOLT_PACKET_VOTERS:
     return holt__reconfig_apply(replica, message, peer);
+  case HOLT_PACKET_ADMISSION:
+    return holt__settled_apply(replica, &message->u.admission, peer, now);
   case HOLT_PACKET_REACHED:
     return holt__reached_apply(replica, peer, &message->u.reached);
   }

@@ -11,6 +11,7 @@
  *     news.c      membership events
  *     peer.h      links and sessions: peer.c, lag.c
  *     liveness.h  failure detection: liveness.c, ask.c, vouch.c
+ *     admission.h members that return: admission.c, settled.c
  *     repair.h    anti-entropy: repair.c, serve.c
  *     forward.h   relaying: forward.c, follow.c
  *     voters.h    majorities: voters.c, seating.c, reconfig.c
@@ -78,6 +79,18 @@ struct holt_stillness {
  * intervals. */
 #define HOLT_REST_INTERVALS 30u
 
+/* The peers' requests that this replica settle, numbered from 1: settled.c. */
+struct holt_requests {
+  enum {
+    HOLT_ANSWERER_NONE, /* There is nothing to settle. */
+    HOLT_ANSWERER_HOST,
+    HOLT_ANSWERER_KIND
+  } answerer;
+  uint64_t count;
+  uint64_t announced; /* To the host. */
+  uint64_t answered;
+};
+
 struct holt_replica {
   struct holt_mem *mem;
   struct holt_tuning tuning;
@@ -92,8 +105,11 @@ struct holt_replica {
   bool undecided;      /* Something was said about somebody's presence. */
   uint64_t decided_ms; /* Else that of all stands as of then. */
 
-  uint64_t met_ms;       /* When `met` was set. */
-  uint64_t admission_ms; /* The longest wait for admission; 0: none. */
+  uint64_t met_ms;         /* When `met` was set. */
+  uint64_t admission_ms;   /* The longest wait for admission; 0: none. */
+  bool host_admits;        /* See holt_replica_require_admission(), */
+  bool requests_admission; /* and holt_replica_await_settled(). */
+  struct holt_requests requests;
 
   struct holt_peer *peers;
   struct holt_peer_set peer_slots; /* Those in use. */

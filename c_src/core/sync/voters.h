@@ -38,6 +38,10 @@ struct holt_voting {
   uint64_t goodbyes[HOLT_GOODBYES_KEPT]; /* Actor ids, a ring. */
   size_t goodbye_count;
 
+  /* For the kind, which resets them. */
+  bool missed_epoch; /* A peer has arrived with a later voter set. */
+  bool joined_older; /* The set of an older cluster has been adopted. */
+
   uint64_t view;       /* Digest of the present members, */
   uint64_t view_ms;    /* unchanged since this time. */
   uint64_t links;      /* Digest of how they are reached. */

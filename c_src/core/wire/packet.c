@@ -305,6 +305,18 @@ holt_reached_encode(struct holt_buf *out, const struct holt_reached *reached)
   return out->error;
 }
 
+int
+holt_admission_encode(struct holt_buf *out,
+                      const struct holt_admission *admission)
+{
+  body_begin(out, HOLT_PACKET_ADMISSION, admission->member);
+  holt_buf_put_u64be(out, admission->requester);
+  holt_buf_put_u8(out, (uint8_t)admission->type);
+  holt_buf_put_varint(out, admission->ticket);
+  holt_buf_put_varint(out, admission->version);
+  return out->error;
+}
+
 /*--------------------------------------------------------------------
  * Opening */
 
@@ -485,6 +497,23 @@ open_reached(struct holt_reached *reached, struct holt_reader *reader)
   }
 }
 
+static void
+open_admission(struct holt_admission *admission, struct holt_reader *reader)
+{
+  admission->member = holt_read_u64be(reader);
+  admission->requester = holt_read_u64be(reader);
+  const uint8_t type = holt_read_u8(reader);
+  admission->type = (enum holt_admission_type)type;
+  admission->ticket = holt_read_varint(reader);
+  admission->version = holt_read_varint(reader);
+  if (admission->member == 0 || admission->requester == 0 ||
+      admission->member == admission->requester ||
+      type > HOLT_ADMISSION_UNSUPPORTED || admission->ticket == 0 ||
+      admission->version > HOLT_SEQ_MAX) {
+    holt_read_fail(reader, HOLT_ERR_MALFORMED);
+  }
+}
+
 static int
 open_body(struct holt_message *message)
 {
@@ -527,6 +556,9 @@ open_body(struct holt_message *message)
     break;
   case HOLT_PACKET_REACHED:
     open_reached(&message->u.reached, &reader);
+    break;
+  case HOLT_PACKET_ADMISSION:
+    open_admission(&message->u.admission, &reader);
     break;
   case HOLT_PACKET_MAP_DELTAS:
   case HOLT_PACKET_MAP_STATUS:

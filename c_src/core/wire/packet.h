@@ -15,6 +15,7 @@
  *     echo     I am
  *     reached  how far another has come with the receiver's rows
  *     voters   the sender's voter set and ballots (protocol 2)
+ *     admission  has a member settled its children; it has (protocol 4)
  *
  * A hello travels alone.  The others are a header, made for one receiver, and
  * a body that names actors by id and stands by itself, so that it is encoded
@@ -66,7 +67,7 @@
 /* The protocols spoken here; a hello names the range its sender can speak, and
  * the highest common one is used. */
 #define HOLT_PROTOCOL_MIN 1u
-#define HOLT_PROTOCOL_MAX 3u
+#define HOLT_PROTOCOL_MAX 4u
 
 /* The first protocol with the voters packet, and the largest set in one. */
 #define HOLT_PROTOCOL_VOTERS 2u
@@ -77,6 +78,9 @@
 
 /* The first protocol with the vector flags silent, settled and final. */
 #define HOLT_PROTOCOL_REST 3u
+
+/* The first protocol with the admission packet. */
+#define HOLT_PROTOCOL_ADMISSION 4u
 
 /* Maps and supervisors need this protocol: see map_packet.h. */
 #define HOLT_PROTOCOL_MAP 2u
@@ -108,7 +112,8 @@ enum holt_packet_kind {
   HOLT_PACKET_MAP_DELTAS = 14,
   HOLT_PACKET_MAP_STATUS = 15,
   HOLT_PACKET_MAP_PULL = 16,
-  HOLT_PACKET_MAP_CHUNK = 17
+  HOLT_PACKET_MAP_CHUNK = 17,
+  HOLT_PACKET_ADMISSION = 18
 };
 
 struct holt_hello {
@@ -222,6 +227,21 @@ struct holt_reached {
   uint64_t cursor; /* So far has it come with the receiver's rows. */
 };
 
+enum holt_admission_type {
+  HOLT_ADMISSION_REQUEST = 0,
+  HOLT_ADMISSION_SETTLED = 1,
+  HOLT_ADMISSION_UNSUPPORTED = 2 /* From a voucher: the member is too old. */
+};
+
+/* See sync/admission.h. */
+struct holt_admission {
+  enum holt_admission_type type;
+  uint64_t requester; /* Actors. */
+  uint64_t member;
+  uint64_t ticket;  /* The requester's; it grows with each return. */
+  uint64_t version; /* SETTLED: of the member, without its losers. */
+};
+
 struct holt_bye {
   uint64_t actor; /* The sender's. */
   enum holt_goodbye goodbye;
@@ -307,6 +327,8 @@ int holt_probe_encode(struct holt_buf *out, enum holt_packet_kind kind,
                       const struct holt_probe *probe);
 int holt_reached_encode(struct holt_buf *out,
                         const struct holt_reached *reached);
+int holt_admission_encode(struct holt_buf *out,
+                          const struct holt_admission *admission);
 
 /*--------------------------------------------------------------------
  * Writing a delta: begin, rows and deaths in order of seq, end. */
@@ -428,6 +450,7 @@ struct holt_message {
     struct holt_vouch vouch;
     struct holt_probe probe; /* Or an echo. */
     struct holt_reached reached;
+    struct holt_admission admission;
     struct holt_voters voters;
     struct holt_map_packet map;
   } u;

@@ -99,6 +99,9 @@ actor_id(const struct instance *instance, uint64_t random)
            : (random | 1u) << 1;
 }
 
+/* How long the names of a member that has not settled stay hidden. */
+#define ADMISSION_MS 30000u
+
 /* Creates the replica, replacing the registry that is there, if any. */
 static int
 replica_make(struct instance *instance, uint64_t policy)
@@ -122,6 +125,9 @@ replica_make(struct instance *instance, uint64_t policy)
   const int rv = holt_replica_new(&replica, &config, &time);
   if (rv != 0) {
     return rv;
+  }
+  if ((policy & 0xffu) == HOLT_POLICY_UNIQUE_KEEP_NEWEST) {
+    holt_replica_await_settled(replica, ADMISSION_MS);
   }
   /* The weight must be 0 before a peer can assign children to this member. */
   if ((policy == HOLT_POLICY_CHILDREN &&

@@ -407,6 +407,8 @@ sim_core_kind(uint8_t kind)
     return "voters";
   case HOLT_PACKET_REACHED:
     return "reached";
+  case HOLT_PACKET_ADMISSION:
+    return "admission";
   default:
     return "something";
   }

@@ -41,7 +41,7 @@ defmodule Lab.Heal do
   @doc "Returns whether a keeper has yet to read that its copy is stale."
   def told_stale? do
     messages = for keeper <- keepers(), {_, all} <- [Process.info(keeper, :messages)], do: all
-    Enum.any?(Enum.concat(messages), &match?({:"$gen_call", _, {:stale, _}}, &1))
+    Enum.any?(Enum.concat(messages), &match?({:"$gen_call", _, :settle}, &1))
   end
 
   defp keepers, do: for(sup <- supervisors(), {_, keeper, _} <- :holt_keepers.all(sup), do: keeper)
@@ -50,7 +50,7 @@ defmodule Lab.Heal do
   def parked,
     do: Enum.sum(for sup <- supervisors(), do: :holt_children.ask({sup, node()}, :jobs).parked)
 
-  @doc "Makes the registries show a member at once, as `holtd` does."
+  @doc "Makes the registries show a member at once, as an older `holtd` does."
   def admit_all, do: Enum.each(instances(), &:holt_nif.require_admission(&1, 0))
 
   @doc "Returns whether no child that was taken over has a name with a minority's rank."
@@ -67,7 +67,9 @@ defmodule Lab.Heal do
     early == []
   end
 
-  def provisional?, do: Enum.any?(supervisors(), &:holt_provisional.has_any/1)
+  @doc "Returns whether no supervisor has a check to come."
+  def settled?, do: Enum.all?(supervisors(), &(:holt_settling.state(&1) == :settled))
+
   def confirmed?, do: claims(children()) -- [{node(), true}] == []
   def votes, do: Enum.uniq(Enum.map(supervisors(), &:holt_nif.census/1))
 end

@@ -365,7 +365,7 @@ daemon_tells_of_peers(Config) ->
         begin
             ?assertEqual(Keys, lists:sort(maps:keys(Peer))),
             ?assertMatch(
-                #{state := up, lag := 0, protocol := 3, in_sync := true, refused := Refused}
+                #{state := up, lag := 0, protocol := 4, in_sync := true, refused := Refused}
                 when Refused =:= #{}, Peer),
             ?assert(abs(maps:get(clock_ms, Peer)) < 5000)
         end

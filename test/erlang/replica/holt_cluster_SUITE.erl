@@ -486,7 +486,7 @@ three_nodes_know_how_far_they_are(Config) ->
                     acked := 100,
                     version := 100,
                     in_flight_bytes := 0,
-                    protocol := 3,
+                    protocol := 4,
                     in_sync := true,
                     refused := Refused
                 } when Refused =:= #{},

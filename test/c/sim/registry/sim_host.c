@@ -457,6 +457,7 @@ sim_poll(struct sim *sim, unsigned at, uint64_t number)
     sim_contest(sim, at, &effect);
     break;
   case HOLT_EFFECT_NEWS:
+  case HOLT_EFFECT_SETTLE:
   case HOLT_EFFECT_NONE:
     check_all_told(sim, at);
     break;
