@@ -3,12 +3,12 @@
  * (child_world.h) and names (sim.h), then random runs, from seed 1
  * on: who sees one fail that did not knows that the change did it.
  *
- *     SIM_WORLD=maps   this one only; or children, names or quorum
+ *     SIM_WORLD=maps   this one only; or children, netsplits, names,
+ *                      quorum or silence
  *     SIM_NEW=1        random runs that nobody has seen, to find what is left
  *     SEED=n           one random run, from this seed, of names if not said
  *     RUNS=n           so many random runs of each
- *     SIM_SECONDS=n    random runs for so long, an eighth of it of maps and
- *                      a quarter of children
+ *     SIM_SECONDS=n    random runs for so long, times each world's `share`
  *     SHRINK=0         a run that fails is not cut down
  *     SIM_SCENARIOS=0  no scenarios
  *     SIM_TRACE=name   trace this scenario of maps or children
@@ -262,9 +262,10 @@ play_here(const struct sim_runs *world, const struct config *config,
 int
 main(void)
 {
-  static const struct sim_runs *const worlds[] = { &sim_silence, &sim_quorum,
-                                                   &sim_maps, &sim_children,
-                                                   &sim_names };
+  static const struct sim_runs *const worlds[] = {
+    &sim_silence,  &sim_quorum,    &sim_maps,
+    &sim_children, &sim_netsplits, &sim_names
+  };
   const char *wanted = getenv("SIM_WORLD");
   if (wanted == NULL && number_of("SEED", 0) != 0) {
     wanted = sim_names.name;

@@ -29,10 +29,11 @@ struct sim_runs {
   void (*shrink)(uint64_t seed, unsigned seconds_max);
 };
 
-extern const struct sim_runs sim_names;    /* sim_shrink.c */
-extern const struct sim_runs sim_maps;     /* map_game.c */
-extern const struct sim_runs sim_children; /* child_play.c */
-extern const struct sim_runs sim_quorum;   /* quorum_game.c */
-extern const struct sim_runs sim_silence;  /* silence_game.c */
+extern const struct sim_runs sim_names;     /* sim_shrink.c */
+extern const struct sim_runs sim_maps;      /* map_game.c */
+extern const struct sim_runs sim_children;  /* child_play.c */
+extern const struct sim_runs sim_netsplits; /* split_play.c */
+extern const struct sim_runs sim_quorum;    /* quorum_game.c */
+extern const struct sim_runs sim_silence;   /* silence_game.c */
 
 #endif /* HOLT_TEST_SIM_RUNS_H */

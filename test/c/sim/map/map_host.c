@@ -70,6 +70,9 @@ take_link(struct map_world *world, unsigned at, unsigned from, bool up)
   const struct holt_time now = map_time(world, at);
   uint32_t peer;
   node->linked[from] = up;
+  if (world->options.use->link != NULL) {
+    world->options.use->link(world, at, from, up);
+  }
   if (node->start_ms != 0) {
     return; /* Its process will look. */
   }
@@ -185,6 +188,9 @@ map_take(struct map_world *world, unsigned at, unsigned from,
     take_process_down(world, at, from);
   } else if (message->kind == MAP_WORD) {
     world->options.use->word(world, at, from, message->bytes, message->size);
+    if (world->options.use->word_polls_itself) {
+      return;
+    }
   } else if (message->kind == MAP_HELLO) {
     map_memory_arm(world, at);
     take_hello(world, at, from, message);

@@ -89,11 +89,14 @@ map_script_draw(struct map_script *script, const struct map_game *game,
   for (unsigned i = 0; i < game->deed_count + MAP_TROUBLES; i++) {
     const unsigned percent = deed_of(game, i)->percent;
     has[i] = percent == 0 || prng_chance(&prng, percent, 100);
+    has[i] = has[i] && (i < game->deed_count || !game->has_own_troubles);
   }
   const unsigned nodes = script->options.nodes;
   const uint64_t pause_max_ms = 1 + prng_below(&prng, 100);
   const unsigned trouble_percent = 5 + (unsigned)prng_below(&prng, 30);
-  script->count = 40 + (unsigned)prng_below(&prng, MAP_STEPS_MAX - 39);
+  script->count = game->steps != 0
+                    ? game->steps
+                    : 40 + (unsigned)prng_below(&prng, MAP_STEPS_MAX - 39);
   for (unsigned i = 0; i < script->count; i++) {
     const bool trouble = prng_chance(&prng, trouble_percent, 100);
     const unsigned at = (unsigned)prng_below(&prng, nodes);
@@ -125,6 +128,9 @@ map_script_play(const struct map_script *script, bool tracing, void *total,
       deed_of(game, step->deed)->play(world, step);
       map_run(world, step->pause_ms);
     }
+  }
+  if (game->calm != NULL) {
+    game->calm(world);
   }
   if (!world->failed) {
     map_rest_well(world);

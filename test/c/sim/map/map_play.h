@@ -37,6 +37,8 @@ struct map_game {
   const struct map_use *use;
   const struct map_deed *deeds; /* Beside the troubles. */
   unsigned deed_count;
+  bool has_own_troubles; /* It plays none of map_troubles. */
+  unsigned steps;        /* Of each script; 0: their number is drawn. */
 
   /* Change what has been drawn for all games; big: much happens. */
   void (*draw)(struct prng *prng, struct map_options *options, bool big);
@@ -46,6 +48,9 @@ struct map_game {
   struct map_world *(*begin)(uint64_t seed, const struct map_options *options,
                              bool tracing);
   void (*end)(struct map_world *world, void *total);
+
+  /* Optional: ends the game's own troubles before the last rest. */
+  void (*calm)(struct map_world *world);
 };
 
 extern const struct map_game map_game;   /* map_game.c */

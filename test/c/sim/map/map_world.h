@@ -101,6 +101,10 @@ struct map_use {
   void (*work)(struct map_world *world, unsigned at);
   void (*word)(struct map_world *world, unsigned at, unsigned from,
                const uint8_t *bytes, size_t size);
+  bool word_polls_itself; /* `word` has the replica polled, if need be. */
+
+  /* The node learns that a link has come or gone. */
+  void (*link)(struct map_world *world, unsigned at, unsigned from, bool up);
 
   /* The replica is about to say goodbye. */
   void (*leave)(struct map_world *world, unsigned at);
@@ -148,9 +152,18 @@ struct child_options {
   bool balance;
 };
 
+/* For split_world.h. */
+struct split_options {
+  bool admits; /* The registry hides a member until it has settled. */
+  bool keeps_oldest;
+  bool saves_on_stop;
+  uint64_t host_max_ms; /* So long a host may take for a step of settling. */
+};
+
 struct map_options {
   const struct map_use *use;
   struct child_options children;
+  struct split_options split;
   unsigned nodes;
   unsigned keys;
   bool fresh_names; /* A node that starts again has a new name. */
