@@ -74,14 +74,14 @@ holt__settling_look(struct holt_replica *replica)
     return;
   }
   /* A deploy may have replaced every member of the other side. */
-  if (replica->voting.missed_epoch) {
+  if (replica->voting.met_other_side) {
     holt__settling_returned(replica);
   }
   /* A member that has started children before it joined was on its own side. */
   if (replica->voting.joined_older && holt_children_of(replica)->here > 0) {
     holt__settling_was_cut_off(replica);
   }
-  replica->voting.missed_epoch = false;
+  replica->voting.met_other_side = false;
   replica->voting.joined_older = false;
   if (holt_children_of(replica)->minority) {
     struct holt_census votes;

@@ -128,20 +128,23 @@ register_stamp(struct holt_replica *replica, const struct holt_time *now,
                                                       : stamp;
 }
 
-/* Whether an absent member has a row of this key. */
-static bool
-has_hidden_row(struct holt_rows *rows, const struct holt_row_spec *spec)
+/* The latest stamp of the absent members' rows of this key, or 0. */
+static uint64_t
+hidden_stamp(struct holt_rows *rows, const struct holt_row_spec *spec)
 {
   struct holt_walk walk = { .active = false };
+  uint64_t latest = 0;
   holt_walk_start(rows, &walk, holt_rows_first(rows, spec->key, spec->key_size),
                   HOLT_WALK_KEY);
-  while (walk.at != 0 &&
-         holt_row_actor(rows, holt_row_at(rows, walk.at))->shown) {
+  while (walk.at != 0) {
+    const struct holt_row *const row = holt_row_at(rows, walk.at);
+    if (!holt_row_actor(rows, row)->shown && row->stamp > latest) {
+      latest = row->stamp;
+    }
     holt_walk_leap(rows, &walk);
   }
-  const bool found = walk.at != 0;
   holt_walk_stop(rows, &walk);
-  return found;
+  return latest;
 }
 
 /* Expresses a rank in the stamp and flags of a plain row, which is all that
@@ -154,16 +157,17 @@ apply_rank(struct holt_replica *replica, struct holt_rank rank,
   if (rank.type == HOLT_RANK_EPOCH && keeps_oldest) {
     /* The first minutes of 1970, and earlier for each later epoch.  A first
      * start is no successor of a hidden row, which therefore stays older. */
-    if (rank.number > 1 || !has_hidden_row(&replica->rows, spec)) {
-      spec->stamp = (UINT64_C(1) << 32) - (uint32_t)rank.number;
-    }
+    const uint64_t hidden =
+      rank.number == 1 ? hidden_stamp(&replica->rows, spec) : 0;
+    spec->stamp = hidden != 0 ? holt_earlier(spec->stamp, hidden + 1)
+                              : (UINT64_C(1) << 32) - (uint32_t)rank.number;
   } else if (rank.type == HOLT_RANK_AGE || rank.type == HOLT_RANK_FIRST) {
     if (rank.number != 0) {
       spec->stamp = holt_earlier(spec->stamp, rank.number);
     }
     /* A first start beside a hidden row follows a child that has ended. */
-    if (!keeps_oldest &&
-        (rank.type == HOLT_RANK_AGE || !has_hidden_row(&replica->rows, spec))) {
+    if (!keeps_oldest && (rank.type == HOLT_RANK_AGE ||
+                          hidden_stamp(&replica->rows, spec) == 0)) {
       spec->flags |= HOLT_ROW_EARLY;
     }
   }

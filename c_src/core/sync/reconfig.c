@@ -549,6 +549,19 @@ merge(struct holt_voting *voting, const struct holt_term *term,
   return false;
 }
 
+/* A member that arrives with this cluster's voter set has met the cluster
+ * before.  A newcomer on this side would have no vote and no later set. */
+static bool
+comes_from_other_side(const struct holt_voting *voting,
+                      const struct holt_actor *actor,
+                      const struct holt_voters *head)
+{
+  return holt_presence_of(actor)->unreported &&
+         head->term.founder == voting->term.founder &&
+         (head->term.epoch > voting->term.epoch ||
+          holt__has_vote(&voting->current, actor->name_hash));
+}
+
 int
 holt__reconfig_apply(struct holt_replica *replica,
                      const struct holt_message *message, struct holt_peer *peer)
@@ -573,10 +586,8 @@ holt__reconfig_apply(struct holt_replica *replica,
   voting->due_ms = 0;
   struct holt_actor *const actor = holt_rows_actor(&replica->rows, peer->actor);
   if (actor != NULL) {
-    voting->missed_epoch =
-      voting->missed_epoch || (holt_presence_of(actor)->unreported &&
-                               head->term.founder == voting->term.founder &&
-                               head->term.epoch > voting->term.epoch);
+    voting->met_other_side =
+      voting->met_other_side || comes_from_other_side(voting, actor, head);
     holt_presence_of(actor)->unreported = false;
   }
   if (peer->voters_digest == voting->digest ||

@@ -39,8 +39,8 @@ struct holt_voting {
   size_t goodbye_count;
 
   /* For the kind, which resets them. */
-  bool missed_epoch; /* A peer has arrived with a later voter set. */
-  bool joined_older; /* The set of an older cluster has been adopted. */
+  bool met_other_side; /* A peer has come from the rest of this cluster. */
+  bool joined_older;   /* The set of an older cluster has been adopted. */
 
   uint64_t view;       /* Digest of the present members, */
   uint64_t view_ms;    /* unchanged since this time. */

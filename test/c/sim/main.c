@@ -7,6 +7,7 @@
  *                      quorum or silence
  *     SIM_NEW=1        random runs that nobody has seen, to find what is left
  *     SEED=n           one random run, from this seed, of names if not said
+ *     FIRST_SEED=n     random runs from this seed on, to share them out
  *     RUNS=n           so many random runs of each
  *     SIM_SECONDS=n    random runs for so long, times each world's `share`
  *     SHRINK=0         a run that fails is not cut down
@@ -119,7 +120,7 @@ config_get(const struct sim_runs *world)
                            .runs_max = UINT64_MAX,
                            .seconds_max = 1e9 };
   const bool draws = config.replay || number_of("SIM_NEW", 0) != 0;
-  config.seed = draws ? prng_seed() : 1;
+  config.seed = draws ? prng_seed() : number_of("FIRST_SEED", 1);
   config.shrink = number_of("SHRINK", 1) != 0 && !config.quick;
   if (config.replay) {
     config.runs_max = 1;

@@ -451,7 +451,8 @@ check_child(struct map_world *world, unsigned at, unsigned id)
     map_fail(world, "n%u's name and record of child %u differ", at, id);
   }
   if ((items & ~split_saved(world, at, id)) != 0) {
-    map_fail(world, "n%u's map has lost a write of child %u", at, id);
+    map_fail(world, "n%u's map has lost items %" PRIx64 " of child %u", at,
+             items & ~split_saved(world, at, id), id);
   }
   if (process->stage == SPLIT_RUNNING && (items & ~process->items) != 0) {
     map_fail(world, "n%u runs child %u with a stale state", at, id);

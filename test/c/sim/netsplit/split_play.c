@@ -192,7 +192,7 @@ play_join(struct map_world *world, const struct map_step *step)
     return;
   }
   for (unsigned i = 0; i < world->options.nodes; i++) {
-    if (i == step->other || world->linked[step->other][i]) {
+    if (i != step->at && (i == step->other || world->linked[step->other][i])) {
       (void)map_heal(world, step->at, i);
     }
   }
@@ -431,6 +431,7 @@ print(const void *of, double seconds)
 const struct sim_runs sim_netsplits = { .name = "netsplits",
                                         .share = 0.25,
                                         .runs = 2000,
+                                        .finders = { 5183, 7359, 8836 },
                                         .play = play_seed,
                                         .print = print,
                                         .total_size =
