@@ -31,7 +31,8 @@
  * clock, the cap goes on as it was; from the next median on the new time is one
  * vote of many.  Without peers the last median stays, and a clock that never
  * had any believes its own wall clock.  A stamp beyond the cap still orders as
- * it was written.
+ * it was written.  A delayed packet makes its sender's clock look slow, so when
+ * the median falls, the cap stands still for bound_ms before it follows.
  *
  * Order:   stamps are integers; two clocks may make equal ones, so writers
  *          break ties by actor.
@@ -75,6 +76,8 @@ struct holt_clock {
   bool median_known;
   uint64_t refused; /* Stamps observed beyond the cap. */
   uint64_t capped;  /* Stamps made while our wall clock was beyond it. */
+  uint64_t held_ms; /* The cap before the median fell, */
+  uint64_t held_until_ms; /* which is valid until this monotonic time. */
 };
 
 /* Prepare a clock that has seen nothing.  A bound above HOLT_CLOCK_BOUND_MS_MAX

@@ -49,6 +49,32 @@ offsets_up_to(const int64_t offsets_ms[], size_t count, int64_t own_ms,
   return found;
 }
 
+static uint64_t
+median_cap_ms(const struct holt_clock *clock, uint64_t mono_ms)
+{
+  const int64_t ms = (int64_t)clock_reading(mono_ms) + clock->median_ms;
+  return clock_reading(ms < 0 ? 0 : (uint64_t)ms) + clock->bound_ms;
+}
+
+static uint64_t
+held_cap_ms(const struct holt_clock *clock, uint64_t mono_ms)
+{
+  return mono_ms < clock->held_until_ms ? clock->held_ms : 0;
+}
+
+/* A link that has been silent delivers old packets first, and their senders'
+ * clocks look slow.  If the cap fell at once, a write would be stamped in the
+ * past, and would lose to an earlier one from the other side of a netsplit. */
+static void
+hold_cap(struct holt_clock *clock, uint64_t mono_ms)
+{
+  const uint64_t cap_ms = median_cap_ms(clock, mono_ms);
+  if (clock->median_known && cap_ms > held_cap_ms(clock, mono_ms)) {
+    clock->held_ms = cap_ms;
+    clock->held_until_ms = clock_reading(mono_ms) + clock->bound_ms;
+  }
+}
+
 void
 holt_clock_median(struct holt_clock *clock, const int64_t offsets_ms[],
                   size_t count, uint64_t mono_ms, uint64_t wall_ms)
@@ -77,6 +103,7 @@ holt_clock_median(struct holt_clock *clock, const int64_t offsets_ms[],
       low = middle + 1;
     }
   }
+  hold_cap(clock, mono_ms);
   clock->median_ms = low;
   clock->median_known = true;
 }
@@ -88,8 +115,9 @@ holt_clock_cap_ms(const struct holt_clock *clock, uint64_t mono_ms,
   if (!clock->median_known) {
     return clock_reading(wall_ms) + clock->bound_ms;
   }
-  const int64_t ms = (int64_t)clock_reading(mono_ms) + clock->median_ms;
-  return clock_reading(ms < 0 ? 0 : (uint64_t)ms) + clock->bound_ms;
+  const uint64_t cap_ms = median_cap_ms(clock, mono_ms);
+  const uint64_t held_ms = held_cap_ms(clock, mono_ms);
+  return cap_ms > held_ms ? cap_ms : held_ms;
 }
 
 uint64_t
@@ -128,6 +156,7 @@ holt_clock_observe(struct holt_clock *clock, uint64_t stamp, uint64_t mono_ms,
 void
 holt_clock_settle(struct holt_clock *clock, uint64_t mono_ms, uint64_t wall_ms)
 {
+  clock->held_until_ms = 0;
   const uint64_t cap_ms = holt_clock_cap_ms(clock, mono_ms, wall_ms);
   if (holt_clock_stamp_ms(clock->last) > cap_ms) {
     clock->last = holt_clock_stamp_at(cap_ms);

@@ -431,7 +431,7 @@ print(const void *of, double seconds)
 const struct sim_runs sim_netsplits = { .name = "netsplits",
                                         .share = 0.25,
                                         .runs = 2000,
-                                        .finders = { 5183, 7359, 8836 },
+                                        .finders = { 5183, 7359, 8836, 19032 },
                                         .play = play_seed,
                                         .print = print,
                                         .total_size =

@@ -172,6 +172,23 @@ step_of_the_wall_clock_leaves_the_cap(void)
   CU_ASSERT_EQUAL(clock.last, holt_clock_stamp_at(6050));
 }
 
+/* Packets that were 9 s on their way do not date the next write back.  Clocks
+ * that stay behind do lower the cap. */
+static void
+cap_stands_still_before_it_falls(void)
+{
+  struct holt_clock clock;
+  holt_clock_init(&clock, 1000);
+  const int64_t fresh[] = { 50000, 50000 };
+  const int64_t late[] = { 41000, 41000 };
+  holt_clock_median(&clock, fresh, 2, 0, 50000);
+  holt_clock_median(&clock, late, 2, 9000, 59000);
+  holt_clock_median(&clock, late, 2, 9500, 59500);
+  CU_ASSERT_EQUAL(holt_clock_tick(&clock, 9999, 59999),
+                  holt_clock_stamp_at(59999));
+  CU_ASSERT_EQUAL(holt_clock_cap_ms(&clock, 10000, 60000), 52000);
+}
+
 /* Who stamped in the future while alone goes on from the cap once it meets
  * others; who did not goes on as before. */
 static void
@@ -345,6 +362,7 @@ test_clock_suite(void)
   CU_ADD_TEST(suite, median_is_the_lower_one);
   CU_ADD_TEST(suite, tick_is_capped_by_the_median);
   CU_ADD_TEST(suite, step_of_the_wall_clock_leaves_the_cap);
+  CU_ADD_TEST(suite, cap_stands_still_before_it_falls);
   CU_ADD_TEST(suite, settle_returns_to_the_cap);
   CU_ADD_TEST(suite, median_with_absurd_clocks_does_not_wrap);
   CU_ADD_TEST(suite, prop_median_equals_sorting);
