@@ -141,18 +141,34 @@ name_follows_the_claim_through_restarts(void)
   }
 }
 
+/* Ends 0 and 1 start the same child while end 0 is cut off. */
 static void
-older_of_two_first_starts_has_the_name(void)
+start_twice(uint64_t policy, unsigned ends, unsigned older, unsigned winner)
 {
-  for (size_t i = 0; i < 2 * POLICIES; i++) {
-    const unsigned older = i % 2 == 0 ? 0 : 1;
-    struct fixture f;
-    begin(&f, policies[i / 2], 3);
-    cut_off(&f, 0);
-    start(&f, older);
-    start(&f, 1 - older);
-    take_name(&f, older);
-    heal(&f, 0, older);
+  struct fixture f;
+  begin(&f, policy, ends);
+  cut_off(&f, 0);
+  start(&f, older);
+  start(&f, 1 - older);
+  take_name(&f, older);
+  heal(&f, 0, winner);
+}
+
+static void
+first_start_of_the_majority_has_the_name(void)
+{
+  for (size_t i = 0; i < POLICIES; i++) {
+    start_twice(policies[i], 3, 0, 1);
+    start_twice(policies[i], 3, 1, 1);
+  }
+}
+
+static void
+older_first_start_has_the_name_without_a_majority(void)
+{
+  for (size_t i = 0; i < POLICIES; i++) {
+    start_twice(policies[i], 2, 0, 0);
+    start_twice(policies[i], 2, 1, 1);
   }
 }
 
@@ -310,7 +326,8 @@ test_rank_suite(void)
 {
   CU_pSuite suite = CU_add_suite("rank", NULL, NULL);
   CU_ADD_TEST(suite, name_follows_the_claim_through_restarts);
-  CU_ADD_TEST(suite, older_of_two_first_starts_has_the_name);
+  CU_ADD_TEST(suite, first_start_of_the_majority_has_the_name);
+  CU_ADD_TEST(suite, older_first_start_has_the_name_without_a_majority);
   CU_ADD_TEST(suite, new_start_beats_the_hidden_name_of_an_ended_child);
   CU_ADD_TEST(suite, woken_member_lowers_its_name);
   CU_ADD_TEST(suite, move_under_way_outranks_a_takeover);

@@ -598,10 +598,10 @@ foreign_messages_are_refused(void)
   sample_init(&sample);
   put_body(&sample.body, HOLT_PACKET_ACK);
   struct holt_message *message;
-  for (unsigned version = 0; version < 5; version++) {
+  for (unsigned version = 0; version < 6; version++) {
     sample.header[0] = (uint8_t)version;
     CU_ASSERT_EQUAL(open_body(&sample),
-                    version >= 1 && version <= 3 ? 0 : HOLT_ERR_VERSION);
+                    version >= 1 && version <= 4 ? 0 : HOLT_ERR_VERSION);
   }
   sample.header[0] = 1;
   for (size_t size = 0; size < HOLT_HEADER_BYTES; size++) {
@@ -610,7 +610,7 @@ foreign_messages_are_refused(void)
                     HOLT_ERR_MALFORMED);
   }
   for (unsigned kind = 0; kind < 256; kind++) {
-    if (kind < HOLT_PACKET_DELTA || kind > HOLT_PACKET_MAP_CHUNK) {
+    if (kind < HOLT_PACKET_DELTA || kind > HOLT_PACKET_ADMISSION) {
       const uint8_t unknown = (uint8_t)kind;
       CU_ASSERT_EQUAL(sample_open(&sample, &unknown, 1, &message),
                       HOLT_ERR_UNSUPPORTED);
@@ -694,21 +694,19 @@ wrong_hellos_are_refused(void)
   sample_init(&sample);
   struct holt_hello read;
   CU_ASSERT_EQUAL(holt_hello_encode(&sample.body, &hello_full), 0);
-  const uint8_t ranges[][2] = { { 1, 1 },
-                                { 0, 1 },
-                                { 4, 5 },
-                                { 0, 0 },
-                                { 3, 1 } };
-  const int expected[] = { 0, 0, HOLT_ERR_VERSION, HOLT_ERR_VERSION,
-                           HOLT_ERR_MALFORMED };
-  for (unsigned i = 0; i < 5; i++) {
+  const uint8_t ranges[][2] = { { 1, 1 }, { 0, 1 }, { 4, 5 },
+                                { 5, 6 }, { 0, 0 }, { 3, 1 } };
+  const int expected[] = {
+    0, 0, 0, HOLT_ERR_VERSION, HOLT_ERR_VERSION, HOLT_ERR_MALFORMED
+  };
+  for (unsigned i = 0; i < 6; i++) {
     sample.body.data[1] = ranges[i][0];
     sample.body.data[2] = ranges[i][1];
     CU_ASSERT_EQUAL(
       holt_hello_decode(sample.body.data, sample.body.size, &read),
       expected[i]);
   }
-  CU_ASSERT_EQUAL(holt_hello_decode((const uint8_t *)"H\x04\x05", 3, &read),
+  CU_ASSERT_EQUAL(holt_hello_decode((const uint8_t *)"H\x05\x06", 3, &read),
                   HOLT_ERR_VERSION);
   for (unsigned i = 0; i < 4; i++) {
     struct holt_hello hello = hello_full;
