@@ -3,7 +3,7 @@
  * stranger makes up is said in the name of one of them, between what they have
  * to say to each other.
  *
- *     head    kind of keys, and rule
+ *     head    kind of keys, rule, and whether members wait for admission
  *     step    operation, and a piece: bytes, or nothing
  *
  * A message that is taken says the same when it is written again, and writing
@@ -22,6 +22,8 @@
 enum {
   ENDS = 3,
   STEPS_MAX = 24,
+  ADMITTING = 0x20, /* In the head: a member that returns has to settle. */
+  ADMISSION_MS = 3000,
   PATIENT = 0x40, /* In the head: wait, and look whether it is as it was. */
   PATIENCE_MS = 6000
 };
@@ -194,6 +196,8 @@ encode(struct holt_buf *out, struct holt_message *message)
     return encode_voters(out, message);
   case HOLT_PACKET_REACHED:
     return holt_reached_encode(out, &message->u.reached);
+  case HOLT_PACKET_ADMISSION:
+    return holt_admission_encode(out, &message->u.admission);
   case HOLT_PACKET_MAP_DELTAS:
   case HOLT_PACKET_MAP_STATUS:
   case HOLT_PACKET_MAP_PULL:
@@ -350,7 +354,10 @@ apply(struct talk *talk, unsigned at, const uint8_t *header, struct hex *body)
     hex_delete(body);
     *body = moved;
   }
-  FUZZ_CHECK(rv == 0 || rv == HOLT_ERR_STALE || rv == HOLT_ERR_MALFORMED);
+  /* A registry refuses map packets, and admissions before protocol 4. */
+  FUZZ_CHECK(
+    rv == 0 || rv == HOLT_ERR_STALE || rv == HOLT_ERR_MALFORMED ||
+    (rv == HOLT_ERR_UNSUPPORTED && message->kind >= HOLT_PACKET_MAP_DELTAS));
   holt_message_close(message);
 }
 
@@ -478,6 +485,9 @@ talk_init(struct talk *talk, uint8_t head)
   heap_init(&talk->heap);
   FUZZ_CHECK(
     pair_init_ends(pair, &talk->heap.mem, policies[head % 4 % 3], ENDS) == 0);
+  for (unsigned i = 0; i < ENDS && (head & ADMITTING) != 0; i++) {
+    holt_replica_await_settled(pair->replica[i], ADMISSION_MS);
+  }
   FUZZ_CHECK(pair_connect(pair, 0, 1) == 0);
   FUZZ_CHECK(pair_connect(pair, 0, 2) == 0);
   pair_run(pair);
@@ -557,8 +567,43 @@ converse(struct pair *pair)
   pair_forget(pair, 1);
   FUZZ_CHECK(pair_connect(pair, 0, 1) == 0);
   pair_wait(pair, 1500);
+  pair_disconnect(pair, 0, 1);
+  pair_disconnect(pair, 1, 2);
+  pair_wait(pair, 3000);
+  FUZZ_CHECK(pair_connect(pair, 0, 1) == 0);
+  pair_wait(pair, 1500);
   holt_replica_goodbye(pair->replica[1], HOLT_GOODBYE_PAUSED);
   pair_run(pair);
+}
+
+/* End 0 gets each type of message as member, requester and relay. */
+static void
+seed_admissions(fuzz_seed seed, struct holt_mem *mem)
+{
+  static const uint64_t routes[][2] = { { 11, 10 },
+                                        { 10, 11 },
+                                        { 11, 12 },
+                                        { 12, 11 } };
+  struct holt_buf all;
+  struct holt_buf body;
+  holt_buf_init(&all, mem, 0);
+  holt_buf_init(&body, mem, 0);
+  holt_buf_put_u8(&all, ADMITTING | PATIENT);
+  for (unsigned i = 0; i < 12; i++) {
+    const struct holt_admission admission = {
+      .type = (enum holt_admission_type)(i / 4),
+      .requester = routes[i % 4][0],
+      .member = routes[i % 4][1],
+      .ticket = 1 + i
+    };
+    holt_buf_clear(&body);
+    FUZZ_CHECK(holt_admission_encode(&body, &admission) == 0);
+    holt_buf_put_u8(&all, 1);
+    fuzz_put_piece(&all, body.data, body.size);
+  }
+  seed("admissions", all.data, all.size);
+  holt_buf_deinit(&body);
+  holt_buf_deinit(&all);
 }
 
 void
@@ -566,11 +611,12 @@ fuzz_seeds(fuzz_seed seed)
 {
   struct heap heap;
   heap_init(&heap);
-  for (unsigned policy = 0; policy < 3; policy++) {
+  for (unsigned policy = 0; policy < 4; policy++) {
+    const uint8_t head = (uint8_t)(policy < 3 ? policy : ADMITTING);
     struct holt_buf all[PAIR_KINDS + 1];
     for (unsigned i = 0; i <= PAIR_KINDS; i++) {
       holt_buf_init(&all[i], &heap.mem, 0);
-      holt_buf_put_u8(&all[i], (uint8_t)policy);
+      holt_buf_put_u8(&all[i], head);
     }
     heard = &all[PAIR_KINDS];
     for (unsigned i = 0; i < PAIR_KINDS; i++) {
@@ -578,7 +624,7 @@ fuzz_seeds(fuzz_seed seed)
     }
     struct talk *const talk = malloc(sizeof *talk);
     FUZZ_CHECK(talk != NULL);
-    talk_init(talk, (uint8_t)policy);
+    talk_init(talk, head);
     talk->pair.filter = listen;
     converse(&talk->pair);
     pair_deinit(&talk->pair);
@@ -594,5 +640,6 @@ fuzz_seeds(fuzz_seed seed)
       holt_buf_deinit(&all[i]);
     }
   }
+  seed_admissions(seed, &heap.mem);
   fuzz_heap_end(&heap);
 }

@@ -57,6 +57,8 @@
   XX(ask)                                                                      \
   XX(vouch)                                                                    \
   XX(liveness)                                                                 \
+  XX(admission)                                                                \
+  XX(settled)                                                                  \
   XX(repair)                                                                   \
   XX(forward)                                                                  \
   XX(follow)                                                                   \
@@ -76,6 +78,7 @@
   XX(outbox)                                                                   \
   XX(inbox)                                                                    \
   XX(status)                                                                   \
+  XX(catch_up)                                                                 \
   XX(map_packet)                                                               \
   XX(children)                                                                 \
   XX(duties)                                                                   \
@@ -83,6 +86,7 @@
   XX(hearing)                                                                  \
   XX(attributes)                                                               \
   XX(standing)                                                                 \
+  XX(settling)                                                                 \
   XX(rank)                                                                     \
   XX(waking)                                                                   \
   XX(voters)                                                                   \

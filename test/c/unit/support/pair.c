@@ -286,6 +286,9 @@ pair_step(struct pair *pair, unsigned at)
     if (pair->judge != NULL) {
       pair->judge(pair, at, &effect);
     }
+  } else if (effect.type == HOLT_EFFECT_SETTLE) {
+    pair->settles[at]++;
+    pair->settle_number[at] = effect.changes;
   } else if (effect.type != HOLT_EFFECT_NONE) {
     pair_send(pair, at, &effect);
   }

@@ -73,9 +73,11 @@ struct pair {
   size_t bytes_sent[PAIR_KINDS];
   unsigned conflicts[PAIR_ENDS];
   unsigned contests[PAIR_ENDS];
-  unsigned replaced[PAIR_ENDS]; /* Those that were on purpose. */
-  uint64_t last_loser;          /* The host word of the last conflict. */
-  int refused;                  /* The last error of hello or apply. */
+  unsigned replaced[PAIR_ENDS];      /* Those that were on purpose. */
+  unsigned settles[PAIR_ENDS];       /* HOLT_EFFECT_SETTLE: how many, */
+  uint64_t settle_number[PAIR_ENDS]; /* and the number in the last. */
+  uint64_t last_loser;               /* The host word of the last conflict. */
+  int refused;                       /* The last error of hello or apply. */
   /* The last message that was sent. */
   uint8_t header[HOLT_HEADER_BYTES];
   uint8_t bytes[PAIR_BYTES_MAX];

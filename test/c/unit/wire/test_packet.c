@@ -170,6 +170,20 @@ put_voters(struct holt_buf *body)
   (void)holt_voters_encode(body, &head, voters, voters);
 }
 
+static const struct holt_admission admission_full = { .type =
+                                                        HOLT_ADMISSION_SETTLED,
+                                                      .requester = 77,
+                                                      .member = 78,
+                                                      .ticket = UINT64_MAX,
+                                                      .version = HOLT_SEQ_MAX };
+
+/* Skips the kinds that test_map_packet.c covers. */
+static unsigned
+next_kind(unsigned kind)
+{
+  return kind == HOLT_PACKET_VOTERS ? HOLT_PACKET_ADMISSION : kind + 1;
+}
+
 static void
 put_body(struct holt_buf *body, enum holt_packet_kind kind)
 {
@@ -224,6 +238,9 @@ put_body(struct holt_buf *body, enum holt_packet_kind kind)
   case HOLT_PACKET_REACHED:
     (void)holt_reached_encode(
       body, &(struct holt_reached){ .actor = 77, .cursor = HOLT_SEQ_MAX });
+    break;
+  case HOLT_PACKET_ADMISSION:
+    (void)holt_admission_encode(body, &admission_full);
     break;
   default:
     CU_FAIL("test_map_packet.c covers this kind");
@@ -334,6 +351,16 @@ check_voters(const struct holt_message *message)
 }
 
 static void
+check_admission(const struct holt_admission *admission)
+{
+  CU_ASSERT_EQUAL(admission->type, HOLT_ADMISSION_SETTLED);
+  CU_ASSERT_EQUAL(admission->requester, 77);
+  CU_ASSERT_EQUAL(admission->member, 78);
+  CU_ASSERT_EQUAL(admission->ticket, UINT64_MAX);
+  CU_ASSERT_EQUAL(admission->version, HOLT_SEQ_MAX);
+}
+
+static void
 check_body(struct holt_message *message)
 {
   switch (message->kind) {
@@ -394,6 +421,9 @@ check_body(struct holt_message *message)
     CU_ASSERT_EQUAL(message->u.reached.actor, 77);
     CU_ASSERT_EQUAL(message->u.reached.cursor, HOLT_SEQ_MAX);
     break;
+  case HOLT_PACKET_ADMISSION:
+    check_admission(&message->u.admission);
+    break;
   default:
     CU_FAIL("test_map_packet.c covers this kind");
   }
@@ -405,7 +435,8 @@ each_kind_round_trips(void)
 {
   struct sample sample;
   sample_init(&sample);
-  for (unsigned kind = HOLT_PACKET_DELTA; kind <= HOLT_PACKET_VOTERS; kind++) {
+  for (unsigned kind = HOLT_PACKET_DELTA; kind <= HOLT_PACKET_ADMISSION;
+       kind = next_kind(kind)) {
     put_body(&sample.body, (enum holt_packet_kind)kind);
     CU_ASSERT_EQUAL(sample.body.error, 0);
     struct holt_message *message;
@@ -435,7 +466,8 @@ each_truncation_is_refused(void)
   struct sample sample;
   sample_init(&sample);
   struct holt_message *message;
-  for (unsigned kind = HOLT_PACKET_DELTA; kind <= HOLT_PACKET_VOTERS; kind++) {
+  for (unsigned kind = HOLT_PACKET_DELTA; kind <= HOLT_PACKET_ADMISSION;
+       kind = next_kind(kind)) {
     put_body(&sample.body, (enum holt_packet_kind)kind);
     for (size_t size = 0; size < sample.body.size; size++) {
       /* A block of its own, so that a byte too far is seen. */
@@ -516,7 +548,8 @@ each_mutation_does_no_harm(void)
   sample_init(&sample);
   unsigned taken = 0;
   bool good = true;
-  for (unsigned kind = HOLT_PACKET_DELTA; kind <= HOLT_PACKET_VOTERS; kind++) {
+  for (unsigned kind = HOLT_PACKET_DELTA; kind <= HOLT_PACKET_ADMISSION;
+       kind = next_kind(kind)) {
     put_body(&sample.body, (enum holt_packet_kind)kind);
     uint8_t *const bytes = malloc(sample.body.size);
     memcpy(bytes, sample.body.data, sample.body.size);
@@ -585,6 +618,56 @@ vectors_are_bounded(void)
                                            .version = HOLT_SEQ_MAX + i };
     CU_ASSERT_EQUAL(holt_vector_item_encode(&sample.body, &item), 0);
     CU_ASSERT_EQUAL(open_body(&sample), HOLT_ERR_MALFORMED);
+  }
+  sample_deinit(&sample);
+}
+
+static void
+admission_has_the_documented_layout(void)
+{
+  static const uint8_t expected[] = "\x12"
+                                    "\0\0\0\0\0\0\0\x09"
+                                    "\0\0\0\0\0\0\0\x08"
+                                    "\x01\x07\x06";
+  const struct holt_admission admission = { .type = HOLT_ADMISSION_SETTLED,
+                                            .member = 9,
+                                            .requester = 8,
+                                            .ticket = 7,
+                                            .version = 6 };
+  struct sample sample;
+  sample_init(&sample);
+  CU_ASSERT_EQUAL(holt_admission_encode(&sample.body, &admission), 0);
+  CU_ASSERT_EQUAL_FATAL(sample.body.size, sizeof expected - 1);
+  CU_ASSERT_EQUAL(memcmp(sample.body.data, expected, sample.body.size), 0);
+  sample_deinit(&sample);
+}
+
+static void
+impossible_admissions_are_refused(void)
+{
+  /* Type, requester, member, ticket, version. */
+  static const struct {
+    struct holt_admission admission;
+    int expected;
+  } cases[] = {
+    { { HOLT_ADMISSION_REQUEST, 1, 2, 1, 0 }, 0 },
+    { { HOLT_ADMISSION_SETTLED, 1, 2, 1, 0 }, 0 },
+    { { HOLT_ADMISSION_UNSUPPORTED, 1, 2, 1, 0 }, 0 },
+    { { (enum holt_admission_type)3, 1, 2, 1, 0 }, HOLT_ERR_MALFORMED },
+    { { HOLT_ADMISSION_REQUEST, 0, 2, 1, 0 }, HOLT_ERR_MALFORMED },
+    { { HOLT_ADMISSION_REQUEST, 1, 0, 1, 0 }, HOLT_ERR_MALFORMED },
+    { { HOLT_ADMISSION_REQUEST, 2, 2, 1, 0 }, HOLT_ERR_MALFORMED },
+    { { HOLT_ADMISSION_UNSUPPORTED, 1, 2, 0, 0 }, HOLT_ERR_MALFORMED },
+    { { HOLT_ADMISSION_SETTLED, 1, 2, 1, HOLT_SEQ_MAX + 1 },
+      HOLT_ERR_MALFORMED },
+  };
+  struct sample sample;
+  sample_init(&sample);
+  for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    holt_buf_clear(&sample.body);
+    CU_ASSERT_EQUAL(holt_admission_encode(&sample.body, &cases[i].admission),
+                    0);
+    CU_ASSERT_EQUAL(open_body(&sample), cases[i].expected);
   }
   sample_deinit(&sample);
 }
@@ -784,6 +867,8 @@ test_packet_suite(void)
   CU_ADD_TEST(suite, each_truncation_is_refused);
   CU_ADD_TEST(suite, each_mutation_does_no_harm);
   CU_ADD_TEST(suite, vectors_are_bounded);
+  CU_ADD_TEST(suite, admission_has_the_documented_layout);
+  CU_ADD_TEST(suite, impossible_admissions_are_refused);
   CU_ADD_TEST(suite, foreign_messages_are_refused);
   CU_ADD_TEST(suite, hello_round_trip);
   CU_ADD_TEST(suite, wrong_hellos_are_refused);
