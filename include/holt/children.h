@@ -159,9 +159,9 @@ HOLT_API size_t holt_child_line(const struct holt_replica *replica,
  *
  *     1. It lets its maps catch up (holt_map_catch_up()).
  *     2. It stops each SUPERSEDED process as a duplicate.  So it does with each
- *        SUSPECT one, and each first start under way, that has read a key and
- *        missed a write to it (holt_map_has_missed()).  Such a child goes to
- *        holt_child_displaced(), or else restarts here.
+ *        SUSPECT or UNDECIDED one, and each first start under way, that has
+ *        read a key and missed a write to it (holt_map_has_missed()).  A
+ *        SUSPECT child goes to holt_child_displaced(), or else restarts here.
  *     3. It calls holt_children_checked(). */
 
 /* Turns the rounds on.  Without this a member counts as settled. */

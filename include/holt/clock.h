@@ -74,9 +74,9 @@ struct holt_clock {
   uint64_t bound_ms; /* How far beyond the median a stamp may be. */
   int64_t median_ms; /* Over the monotonic clock, if median_known. */
   bool median_known;
-  uint64_t refused; /* Stamps observed beyond the cap. */
-  uint64_t capped;  /* Stamps made while our wall clock was beyond it. */
-  uint64_t held_ms; /* The cap before the median fell, */
+  uint64_t refused;       /* Stamps observed beyond the cap. */
+  uint64_t capped;        /* Stamps made while our wall clock was beyond it. */
+  uint64_t held_ms;       /* The cap before the median fell, */
   uint64_t held_until_ms; /* which is valid until this monotonic time. */
 };
 

@@ -74,8 +74,8 @@ HOLT_API int holt_map_fence(struct holt_replica *replica);
 
 /* Begins to catch up with the other members, with an empty write.  Once
  * holt_map_caught_up() is true for *seq, this replica has all that they had at
- * this call.  After ten vector intervals a majority is enough.  The host asks
- * after each poll.  HOLT_ERR_NOMEM. */
+ * this call.  Ten vector intervals after the latest call, a majority is enough.
+ * The host asks after each poll.  HOLT_ERR_NOMEM. */
 HOLT_API int holt_map_catch_up(struct holt_replica *replica,
                                const struct holt_time *now, uint64_t *seq);
 HOLT_API bool holt_map_caught_up(const struct holt_replica *replica,

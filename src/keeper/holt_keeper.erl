@@ -285,7 +285,7 @@ review(Task, Data) ->
 -spec dismiss_if_stale(#data{}) -> #data{}.
 dismiss_if_stale(#data{name = Name, id = Id, life = Life} = Data) ->
     Pids = [Pid || Pid <- [holt_lifecycle:pid(Life)], is_pid(Pid)],
-    IsSuspect = Pids =/= [] andalso holt_nif:child_verdict(Name, Id) =:= suspect,
+    IsSuspect = Pids =/= [] andalso holt_settling:is_in_doubt(holt_nif:child_verdict(Name, Id)),
     case IsSuspect andalso holt_settling:is_stale(holt_children:config(Name), self(), Pids) of
         true ->
             ok = holt_keeper_record:withdraw(Data),

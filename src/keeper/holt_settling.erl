@@ -11,7 +11,7 @@
 
 -export([settle/2, state/1, check/2, ask_keepers/2]).
 %% For keepers
--export([await_maps/1, last_check/1, is_stale/3, read_maps/3]).
+-export([await_maps/1, last_check/1, is_in_doubt/1, is_stale/3, read_maps/3]).
 
 %% A check goes on after this time, whatever it is waiting for.
 -define(LIMIT_MS, 30000).
@@ -87,8 +87,9 @@ catch_up(Maps, Deadline) ->
 -spec is_for_keeper(row(), config()) -> boolean().
 is_for_keeper({Id, Keeper, Pid}, #{name := Name} = Config) when is_pid(Pid) ->
     case holt_nif:child_verdict(Name, Id) of
-        suspect -> is_stale(Config, Keeper, [Pid]);
-        Verdict -> Verdict =:= unrecorded orelse Verdict =:= superseded
+        unrecorded -> true;
+        superseded -> true;
+        Verdict -> is_in_doubt(Verdict) andalso is_stale(Config, Keeper, [Pid])
     end;
 is_for_keeper({_Id, Keeper, starting}, Config) ->
     Pids = holt_keepers:spawned(Keeper),
@@ -128,6 +129,12 @@ await_maps(Name) ->
 -spec last_check(config()) -> term().
 last_check(Config) ->
     holt_keepers:fact(Config, last_check).
+
+%% @doc Returns whether a process with this verdict has to stop if it is stale.  An undecided one
+%% gets its child back if the winner is stale, which may be found after the check here.
+-spec is_in_doubt(Verdict :: term()) -> boolean().
+is_in_doubt(Verdict) ->
+    Verdict =:= suspect orelse Verdict =:= undecided.
 
 %% @doc Returns whether a child with these processes has read a map and missed a write.
 -spec is_stale(config(), Keeper :: pid(), [pid()]) -> boolean().

@@ -107,6 +107,7 @@ struct holt_settling {
   bool away;     /* It has lacked a majority, and not settled with one since. */
   bool outvoted; /* Another side may have had a majority meanwhile. */
   bool reunited; /* It has met the other side, and has yet to settle with it. */
+  uint64_t arrival;  /* Rounds up to this one began before that meeting. */
   uint64_t wanted;   /* The last round that was asked for, */
   uint64_t settled;  /* and the last that has ended. */
   uint64_t retry_ms; /* After a lack of memory. */

@@ -48,7 +48,7 @@ holt__settling_returned(struct holt_replica *replica)
   struct holt_settling *const settling = settling_of(replica);
   if (settling->away) {
     settling->reunited = true;
-    settling->wanted++;
+    settling->arrival = ++settling->wanted;
   }
 }
 
@@ -125,7 +125,7 @@ end_round(struct holt_replica *replica)
   if (settling->reunited) {
     holt__duties_look(replica, HOLT_SAY_NEWS); /* Some may have to move. */
   }
-  if (settling->wanted == settling->round) {
+  if (settling->round > settling->arrival) {
     settling->reunited = false;
     settling->away = settling->away && !settling->had_majority;
     settling->outvoted = settling->outvoted && settling->away;

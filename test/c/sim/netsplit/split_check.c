@@ -7,7 +7,8 @@
  * *excused* from that in four cases:
  *
  *   - A loser has saved later, for a caller on its own side or when it stopped,
- *     before its member could have settled.
+ *     before its member could have settled.  Timestamps do not order the puts
+ *     of one millisecond, so each of those counts as the later one.
  *   - It has reached no survivor, or none that the next owner could reach.
  *   - A first start has missed it by an ordinary delay: the member has noticed
  *     no netsplit, and a majority has confirmed the start in time.
@@ -139,13 +140,21 @@ split_written(struct map_world *world, unsigned at, unsigned id)
 {
   struct split_world *const split = split_of(world);
   const struct holt_replica *const map = split_replica(world, at, SPLIT_MAP);
+  for (unsigned i = 0; i < split->write_count; i++) {
+    const struct split_write *const other = &split->writes[i];
+    if (other->id == id && other->at != at &&
+        other->written_ms == world->now_ms) {
+      excuse(world, split_new_item(world), "a rival's put at the same time");
+    }
+  }
   split->writes[split->write_count++] =
     (struct split_write){ .id = id,
                           .at = at,
                           .owner = world->nodes[at].actor,
                           .number = split->hosts[at].processes[id].number,
                           .actor = map->self->id,
-                          .seq = holt_map_written(map) };
+                          .seq = holt_map_written(map),
+                          .written_ms = world->now_ms };
   split->total.writes++;
 }
 

@@ -428,12 +428,13 @@ print(const void *of, double seconds)
          total->stale, total->superseded);
 }
 
-const struct sim_runs sim_netsplits = { .name = "netsplits",
-                                        .share = 0.25,
-                                        .runs = 2000,
-                                        .finders = { 5183, 7359, 8836, 19032 },
-                                        .play = play_seed,
-                                        .print = print,
-                                        .total_size =
-                                          sizeof(struct split_total),
-                                        .shrink = shrink_seed };
+const struct sim_runs sim_netsplits = {
+  .name = "netsplits",
+  .share = 0.25,
+  .runs = 2000,
+  .finders = { 5183, 7359, 8836, 19032, 22768 },
+  .play = play_seed,
+  .print = print,
+  .total_size = sizeof(struct split_total),
+  .shrink = shrink_seed
+};

@@ -77,7 +77,8 @@ check_process(struct map_world *world, unsigned at, unsigned id)
   uint8_t key[MAP_KEY_BYTES];
   const bool is_first = process->stage == SPLIT_STARTING && process->is_first;
   if (process->stage >= SPLIT_STARTING && split_uses_map(id) &&
-      (verdict == HOLT_VERDICT_SUSPECT || is_first) &&
+      (verdict == HOLT_VERDICT_SUSPECT || verdict == HOLT_VERDICT_UNDECIDED ||
+       is_first) &&
       holt_map_has_missed(split_replica(world, at, SPLIT_MAP), key,
                           map_key(id, key), process->mark)) {
     withdraw(world, at, id);

@@ -144,6 +144,7 @@ struct split_write {
   uint32_t number;
   uint64_t actor; /* The map's, */
   uint64_t seq;   /* and the put. */
+  uint64_t written_ms;
   uint64_t acknowledged_ms;
   uint32_t holders; /* The nodes that had it then. */
 };

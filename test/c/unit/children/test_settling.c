@@ -260,6 +260,23 @@ member_that_returns_during_a_check_causes_another(void)
 }
 
 static void
+requests_during_checks_do_not_keep_it_unsettled(void)
+{
+  struct hosts f;
+  begin(&f, 3, 3);
+  start_apart(&f);
+  uint64_t round = 0;
+  for (unsigned i = 0; i < 10; i++) {
+    round = holt_children_settle(f.pair.replica[0]);
+    holt_children_checked(f.pair.replica[0], settlement_at(&f, 0).check);
+    hosts_wait(&f, 100);
+  }
+  CU_ASSERT(settlement_at(&f, 0).settled >= round);
+  CU_ASSERT(is_settled(&f, 0));
+  hosts_deinit(&f);
+}
+
+static void
 round_begins_when_there_is_memory_again(void)
 {
   struct hosts f;
@@ -525,6 +542,7 @@ test_settling_suite(void)
   CU_ADD_TEST(suite, first_start_of_a_minority_is_suspect_until_it_is_checked);
   CU_ADD_TEST(suite, check_waits_for_the_claims_of_the_other_side);
   CU_ADD_TEST(suite, member_that_returns_during_a_check_causes_another);
+  CU_ADD_TEST(suite, requests_during_checks_do_not_keep_it_unsettled);
   CU_ADD_TEST(suite, round_begins_when_there_is_memory_again);
   CU_ADD_TEST(suite, rename_begins_a_round_anew);
   CU_ADD_TEST(suite, takeover_of_a_minority_is_suspect);
