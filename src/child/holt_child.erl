@@ -13,7 +13,7 @@
 
 -export([new/2, parse/2, encode/2, decode/1, is_restarted/2, is_proper/1]).
 -export([is_entity/1, is_patient/1, to_spec/1]).
--export([pack/1, unpack/1, is_packed/1]).
+-export([pack/1, unpack/1, is_packed/1, token/1, token/2]).
 -export([read/2, write/5, fold/3, seen/2, is_owner/3, is_presumed_dead/2]).
 -export([move/1, moving/2, mentions/2]).
 -export([name_hash/2, names/1, with_names/2, has_same_names/2]).
@@ -45,6 +45,8 @@
     avoid => [holt_nif:member()],
     %% In a request: the members that could not start it.
     tried => [holt_nif:member()],
+    %% In a request from another member: see holt_twins.
+    token => holt_twins:token(),
     %% In a request: the member that it belongs on was not.
     displaced => true
 }.
@@ -94,6 +96,8 @@
 -define(NAMES, 131, 104, 2, 119, 11, "$holt_names", 109).
 %% The encoding of the end of a list.
 -define(NIL, 106).
+%% Precedes the token of a start request in a record.
+-define(TOKEN_MARK, "$t").
 
 %%--------------------------------------------------------------------
 %% Specifications
@@ -386,6 +390,37 @@ unpack(Child) ->
 is_packed(#{start := {_, _, Arguments}}) ->
     not is_list(Arguments).
 
+%% The token follows the encoded arguments, within their binary.  Earlier releases ignore those
+%% bytes.  They would pass a flag or a group on to a strategy, which may hash it.  Arguments that
+%% this VM could not decode still have their token.
+-spec with_token(holt_twins:token() | none, child()) -> child().
+with_token(Token, #{start := {Module, Function, Arguments}} = Child) when
+    is_binary(Token), is_list(Arguments)
+->
+    Bytes = iolist_to_binary([term_to_binary(Arguments), ?TOKEN_MARK, Token]),
+    Child#{start := {Module, Function, {holt_encoded, Bytes}}};
+with_token(_Token, Child) ->
+    Child.
+
+%% @doc Returns the token of the request that has started a child; see {@link holt_twins}.
+-spec token(Name :: atom(), Id :: term()) -> holt_twins:token() | none.
+token(Name, Id) ->
+    case holt_nif:child_get(Name, Id) of
+        {_, Value, _, _, _, _, _} -> token(Value);
+        _ -> none
+    end.
+
+-spec token(Value :: binary()) -> holt_twins:token() | none.
+token(Value) ->
+    try
+        {holt_encoded, Bytes} = element(4, binary_to_term(Value)),
+        Skip = byte_size(Bytes) - byte_size(<<?TOKEN_MARK, 0:64>>),
+        <<_:Skip/binary, ?TOKEN_MARK, Token:8/binary>> = Bytes,
+        Token
+    catch
+        error:_NoTokenOrMalformed -> none
+    end.
+
 %% @doc Reads the record of a child, and where its owner is.
 -spec read(Name :: atom(), Id :: term()) -> {here | present | absent, state(), child()} | none.
 read(Name, Id) ->
@@ -402,11 +437,25 @@ read(Name, Id) ->
 -spec write(Name :: atom(), Id :: term(), state(), child(), IsNew :: boolean()) ->
     {ok, holt_nif:seq()} | exists | {error, term()}.
 write(Name, Id, State, Child, IsNew) ->
-    case holt_nif:child_run(Name, Id, encode(State, Child), IsNew) of
+    Token =
+        case IsNew of
+            true -> maps:get(token, Child, none);
+            false -> token(Name, Id)
+        end,
+    case run(Name, Id, State, Child, Token, IsNew) of
         {ok, Seq} -> {ok, Seq};
         {error, Lost} when Lost =:= exists; Lost =:= not_found -> exists;
         {error, {too_large, _, _}} = Error -> write_less(Name, Id, State, Child, IsNew, Error);
         {_, Reason} -> {error, Reason}
+    end.
+
+%% A record that has no room for its token does without.
+-spec run(atom(), Id :: term(), state(), child(), holt_twins:token() | none, IsNew :: boolean()) ->
+    {ok, holt_nif:seq()} | {error | invalid, term()}.
+run(Name, Id, State, Child, Token, IsNew) ->
+    case holt_nif:child_run(Name, Id, encode(State, with_token(Token, Child)), IsNew) of
+        {error, {too_large, _, _}} when Token =/= none -> run(Name, Id, State, Child, none, IsNew);
+        Written -> Written
     end.
 
 %% Extra keys and names must not cost a child its place whose specification fits without them.

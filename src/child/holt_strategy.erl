@@ -37,7 +37,7 @@ spec(Id, Child) ->
 %% A record has the key `groups' as soon as it has a flag, and release 0.4.0 has one flag less.
 -spec as_released(holt_child:child()) -> map().
 as_released(Child) ->
-    Plain = holt_extra_keys:remove(maps:remove(shutdown_given, Child)),
+    Plain = holt_extra_keys:remove(maps:without([shutdown_given, token], Child)),
     HasFlags = maps:with([more_groups, static, handoff], Child) =/= #{},
     case Child of
         #{groups := _} when HasFlags -> maps:merge(#{groups => []}, Plain);

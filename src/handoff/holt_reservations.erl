@@ -1,18 +1,20 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Finds the children of a supervisor by the hashes of their names, and announces changes of
-%% records to {@link holt_wait}.  There is one server per supervisor.
+%% records to {@link holt_wait} and {@link holt_twins}.  There is one server per supervisor.
 %%
 %% The index is built at the first request, and then follows the change log.  A request reads the
-%% log first.  Otherwise it is read once a second, or at once while a process waits.
+%% log first.  Otherwise it is read once a second, or at once while a process waits.  While a twin
+%% may appear, the pause is short.
 -module(holt_reservations).
 
 -behaviour(gen_server).
 
--export([holders/2, topic/2, await_change/4]).
+-export([holders/2, topic/2, await_change/4, expect_twin/3]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2, code_change/3]).
 
 -define(PAUSE_MS, 1000).
+-define(TWIN_PAUSE_MS, 10).
 -define(BATCH, 256).
 
 -record(data, {
@@ -23,7 +25,8 @@
     position = none :: non_neg_integer() | none,
     %% Until this time, changes are announced to the waiters of holt_wait.
     follows_until :: holt_deadline:deadline(),
-    is_pausing = false :: boolean()
+    is_pausing = false :: boolean(),
+    twins = holt_twins:new() :: holt_twins:twins()
 }).
 
 %% @doc Returns the children whose records list a name.
@@ -52,6 +55,16 @@ await_change(Name, Id, Record, Ms) ->
         end
     end,
     holt_wait:until([topic(Name, Id)], Try, holt_deadline:new(Ms), ok).
+
+%% @doc Has {@link holt_twins} look for this token in all later changes.
+-spec expect_twin(Name :: atom(), holt_twins:token(), holt_twins:stop()) -> ok.
+expect_twin(Name, Token, Stop) ->
+    try
+        gen_server:call(process_name(Name), {expect_twin, Token, Stop}, infinity)
+    catch
+        %% The supervisor is stopping.
+        exit:_ -> ok
+    end.
 
 -spec process_name(Name :: atom()) -> atom().
 process_name(Name) ->
@@ -83,6 +96,10 @@ handle_call({holders, _} = Request, From, #data{index = none} = Data) ->
 handle_call({holders, Hash}, _From, Data) ->
     #data{index = Index} = Current = catch_up(Data),
     {reply, [Id || {_, Id} <- ets:lookup(Index, Hash)], Current};
+handle_call({expect_twin, Token, Stop}, _From, Data) ->
+    %% A twin that has appeared before the retry's child does not show that this child has ended.
+    #data{twins = Twins} = Current = catch_up(Data),
+    {reply, ok, Current#data{twins = holt_twins:add(Token, Stop, Twins)}};
 handle_call(_Request, _From, Data) ->
     {reply, {error, unsupported}, Data}.
 
@@ -96,13 +113,13 @@ handle_cast(_Message, Data) ->
 %% @private
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
 handle_info(holt_changes, #data{follows_until = Until} = Data) ->
-    case {holt_deadline:left(Until), Data} of
-        {0, #data{is_pausing = false, index = Index}} when Index =/= none ->
-            _ = erlang:send_after(?PAUSE_MS, self(), resume),
-            {noreply, Data#data{is_pausing = true}};
-        {0, #data{index = none}} ->
+    case {holt_deadline:left(Until), pause_ms(Data), Data#data.is_pausing} of
+        {0, infinity, _} ->
             {noreply, Data#data{position = none}};
-        {0, _} ->
+        {0, Ms, false} ->
+            _ = erlang:send_after(Ms, self(), resume),
+            {noreply, Data#data{is_pausing = true}};
+        {0, _, true} ->
             {noreply, Data};
         _ ->
             {noreply, catch_up(Data)}
@@ -116,6 +133,15 @@ handle_info(_Message, Data) ->
 -spec code_change(term(), #data{}, term()) -> {ok, #data{}}.
 code_change(_OldVersion, Data, _Extra) ->
     {ok, Data}.
+
+%% Returns how long the log may stay unread while no process waits.
+-spec pause_ms(#data{}) -> pos_integer() | infinity.
+pause_ms(#data{index = Index, twins = Twins}) ->
+    case {holt_twins:is_empty(Twins), Index} of
+        {false, _} -> ?TWIN_PAUSE_MS;
+        {true, none} -> infinity;
+        {true, _} -> ?PAUSE_MS
+    end.
 
 %% Reads the changes that are in the log now.  Later ones must not keep a request waiting.
 -spec catch_up(#data{}) -> #data{}.
@@ -137,7 +163,8 @@ read(Head, #data{name = Name, position = Position} = Data) ->
         {Changes, Next} ->
             lists:foreach(fun(Change) -> apply_change(Change, Data#data.index) end, Changes),
             ok = holt_wait:wake_changed(Name, Changes),
-            Applied = Data#data{position = Next},
+            Twins = holt_twins:review(Name, Changes, Data#data.twins),
+            Applied = Data#data{position = Next, twins = Twins},
             case Next < Head of
                 true -> read(Head, Applied);
                 false -> expect_changes(Applied)

@@ -14,12 +14,16 @@
 
 -export([start_or_await/3, is_interrupted/1, is_ready/1]).
 -export([start/3, replace/3, give/3, give_pid/3, obey/3, is_order/1, is_start/1, await_ready/1]).
+%% For holt_twins
+-export([stop_twin/3]).
 
 -export_type([order/0]).
 
 -type order() ::
     {start, holt_child:child()}
     | stop
+    %% Stop it if its record has this token.  Releases up to 0.5.0 do not know this.
+    | {stop_twin, holt_twins:token()}
     | delete
     | restart
     | info
@@ -223,12 +227,15 @@ again(Name, Id, Child, Tried, Try) ->
 ) -> started() | ignore | {error, term()} | holt_nif:invalid().
 start_at(Member, Name, Id, Child, Tried, Try) ->
     Began = holt_deadline:new(0),
-    case ask_to_start(Member, Name, Id, Child#{tried => Tried}) of
+    Request = with_token(Member, Name, Child#{tried => Tried}),
+    case ask_to_start(Member, Name, Id, Request) of
         {error, {Reason, _}} when
             Try < ?TRIES_MAX andalso (Reason =:= no_instance orelse Reason =:= unreachable)
         ->
-            %% It has just ended, or not quite begun.
-            again(Name, Id, Child, Tried, Try);
+            %% It has just ended, or not quite begun.  Or it is cut off, and has started the child.
+            Result = again(Name, Id, Child, Tried, Try),
+            ok = note_retry(Name, Id, Request, Result),
+            Result;
         {error, no_instance} when Try < ?TRIES_MAX ->
             %% The start has hung, or the member is stopping and this one has not learned it yet.
             case choose_other(Name, Id, Child, [Member | Tried]) of
@@ -257,6 +264,26 @@ start_at(Member, Name, Id, Child, Tried, Try) ->
                     Answer
             end
     end.
+
+%% Only another member's answer can be lost, and an entity has no record.
+-spec with_token(holt_nif:member(), Name :: atom(), holt_child:child()) -> holt_child:child().
+with_token(Member, Name, Child) ->
+    case Member =:= {Name, node()} orelse holt_child:is_entity(Child) of
+        true -> Child;
+        false -> Child#{token => holt_twins:new_token(Name)}
+    end.
+
+-spec note_retry(Name :: atom(), Id :: term(), holt_child:child(), Result :: term()) -> ok.
+note_retry(Name, Id, #{token := Token}, Result) ->
+    holt_twins:retried(Name, Id, Token, fun ?MODULE:stop_twin/3, Result);
+note_retry(_Name, _Id, _Request, _Result) ->
+    ok.
+
+%% @doc Stops the child of an unanswered request.  That child may end, and its id start anew, before
+%% the order arrives.  So the owner compares the token.
+-spec stop_twin(Name :: atom(), Id :: term(), holt_twins:token()) -> term().
+stop_twin(Name, Id, Token) ->
+    give(Name, Id, {stop_twin, Token}).
 
 -spec has_expired(Name :: atom(), BeganMs :: integer()) -> boolean().
 has_expired(Name, Began) ->
@@ -531,6 +558,8 @@ is_order({resolve, State, {_Token, History, _Origin}}) ->
     is_binary(State) andalso holt_child:is_proper(History);
 is_order({resolve, State}) ->
     is_binary(State);
+is_order({stop_twin, Token}) ->
+    is_binary(Token);
 is_order(Order) ->
     is_change(Order) orelse lists:member(Order, [stop, delete, restart, info, id, release]).
 
@@ -573,6 +602,14 @@ obey(Name, _Id, {process, Pid, Order}) ->
     end;
 obey(_Name, Id, id) ->
     {ok, Id};
+obey(Name, Id, {stop_twin, Token}) ->
+    %% The keeper is found first, so it is not that of a later child.
+    Found = holt_keepers:find(Name, Id),
+    case {holt_child:token(Name, Id), Found} of
+        {Token, {ok, Keeper}} -> ended(holt_keeper:call(Keeper, stop));
+        {Token, error} -> stop_record(Name, Id);
+        _OtherChild -> refuse_twin(holt_nif:child_get(Name, Id))
+    end;
 obey(Name, Id, Order) ->
     case holt_keepers:find(Name, Id) of
         {ok, Keeper} ->
@@ -586,6 +623,11 @@ obey(Name, Id, Order) ->
                 _ -> obey_record(Name, Id, Order)
             end
     end.
+
+%% After `not_found' the caller asks again, since the twin's record may be on its way here.
+-spec refuse_twin(holt_nif:child() | none | holt_nif:invalid()) -> {error, not_found | other_child}.
+refuse_twin(none) -> {error, not_found};
+refuse_twin(_Record) -> {error, other_child}.
 
 %% A member that is leaving interrupts slow starts, and a node that stops takes away what they need.
 %% The caller then tries another member, where an error of the child's own occurs again.

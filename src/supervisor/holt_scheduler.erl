@@ -66,6 +66,7 @@
     holt_shares,
     holt_transfer,
     holt_trials,
+    holt_twins,
     holt_value
 ]).
 
