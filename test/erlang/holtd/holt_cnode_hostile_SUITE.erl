@@ -320,14 +320,16 @@ hostile_member(Config) ->
             <<10>>,
             <<11, 1, 1>>,
             <<12, Actor:64>>,
-            <<12, 0:64, 1>>
+            <<12, 0:64, 1>>,
+            %% admission: cut
+            <<18, Actor:64>>
         ]},
         {limit, [
             <<3, 1, 0:64, 0, 16#ff, 16#ff, 16#7f>>,
             <<8, 7:64, 16#ff, 16#ff, 16#7f>>,
             <<9, 7:64, 0, 16#ff, 16#ff, 16#7f>>
         ]},
-        {unsupported, [<<0>>, <<18, Actor:64>>, <<255>>]},
+        {unsupported, [<<0>>, <<19, Actor:64>>, <<255>>]},
         {too_large, [{bytes, 20 bsl 20}]},
         %% In form, and about somebody else, or nothing that there is.
         {stale, [
