@@ -178,6 +178,7 @@ child_changed(struct holt_replica *replica, const struct holt_map_entry *before,
   }
   if (is && !given && !holt_claim_is_confirmed(&claim)) {
     if (claim.epoch == 1) {
+      children->started_alone = children->started_alone || !replica->met;
       holt__standing_started(replica);
     } else {
       holt__standing_claimed(replica);

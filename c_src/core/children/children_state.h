@@ -165,9 +165,9 @@ struct holt_children {
   uint64_t asked_offset;  /* The end of the log when `asked` was set, */
   uint64_t asked_vectors; /* and `vectors` then. */
   uint64_t hurried;       /* The newest urgent claim that is not a first one. */
-  uint64_t paced_ms; /* First claims alone are not asked about before this. */
-  uint64_t late_ms;  /* A majority that agrees later was cut off; or 0. */
-  bool has_agreed;   /* A majority has agreed at least once. */
+  uint64_t paced_ms;  /* First claims alone are not asked about before this. */
+  uint64_t late_ms;   /* A majority that agrees later was cut off; or 0. */
+  bool started_alone; /* Before it met a peer; no majority has agreed yet. */
 
   struct holt_settling settling;
   uint64_t poll_ms; /* The last poll asked for another by then. */

@@ -202,7 +202,7 @@ is_agreed(const struct holt_replica *replica, const struct holt_child *child)
   /* A first start has displaced no owner.  Those that this member made before
    * it met the cluster are decided by the first agreement. */
   const bool is_new =
-    child->epoch == 1 && children->has_agreed && !children->minority;
+    child->epoch == 1 && !children->started_alone && !children->minority;
   return child->confirmed || is_new || holt_mutant(PASSED_ON) ||
          (children->minority && replica->mono_ms >= children->steady_ms);
 }

@@ -138,14 +138,17 @@ may_object(const struct holt_replica *replica, uint64_t former, uint64_t seq)
                holt__version(replica, actor) < reported->written;
 }
 
-/* A confirmed child may move.  If its names rise in rank, the host gets a RUN
- * task, which must not overtake the child's hearing.  The task itself says so:
- * by the time that the host acts, the former owner may have returned. */
+/* A confirmed takeover may move; a first start stays where the host has put it
+ * until the members change.  If a child's names rise in rank, the host gets a
+ * RUN task, which must not overtake the child's hearing.  The task itself says
+ * so: by the time that the host acts, the former owner may have returned. */
 static void
 announce(struct holt_replica *replica, const struct holt_map_entry *entry)
 {
   if (!holt__rank_rises(replica, entry)) {
-    holt__notice_add(replica, entry->bytes, entry->key_size, HOLT_CAUSE_DUE);
+    if (holt_claim_of(entry).epoch > 1) {
+      holt__notice_add(replica, entry->bytes, entry->key_size, HOLT_CAUSE_DUE);
+    }
   } else if (holt_children_of(replica)->taken.first == NULL) {
     holt__notice_add(replica, entry->bytes, entry->key_size,
                      HOLT_CAUSE_PROMOTED);
@@ -281,10 +284,10 @@ note_agreement(struct holt_replica *replica)
   holt__standing_answered(replica);
   children->agreed = children->asked;
   children->asked = 0;
-  children->has_agreed = true;
-  if (children->returning) {
+  if (children->returning || children->started_alone) {
     holt__duties_look(replica, HOLT_SAY_NEWS);
   }
+  children->started_alone = false;
 }
 
 void

@@ -100,6 +100,24 @@ weightless_member_is_emptied(void)
   hosts_deinit(&f);
 }
 
+/* The host has chosen the place, and a confirmation is no reason to move. */
+static void
+first_starts_stay_where_they_are(void)
+{
+  struct hosts f;
+  hosts_init(&f, 3, 3);
+  for (unsigned at = 0; at < 3; at++) {
+    holt_children_balance(f.pair.replica[at], true);
+  }
+  hosts_wait(&f, 3000);
+  for (unsigned child = 0; child < CHILDREN; child++) {
+    CU_ASSERT_EQUAL(hosts_start(&f, 0, child), 0);
+  }
+  hosts_wait(&f, 10000);
+  CU_ASSERT_EQUAL(hosts_count(&f, 0, CHILDREN), CHILDREN);
+  hosts_deinit(&f);
+}
+
 /* Who comes gets his share where children move for that, and nothing else
  * moves; where they do not, nothing does. */
 static void
@@ -212,6 +230,7 @@ test_duties_suite(void)
   CU_ADD_TEST(suite, review_says_all_again);
   CU_ADD_TEST(suite, minority_runs_nothing);
   CU_ADD_TEST(suite, weightless_member_is_emptied);
+  CU_ADD_TEST(suite, first_starts_stay_where_they_are);
   CU_ADD_TEST(suite, members_that_come_get_a_share);
   CU_ADD_TEST(suite, budget_is_kept);
   CU_ADD_TEST(suite, stop_of_what_is_forgotten);
