@@ -29,7 +29,7 @@
 
 %% The time is in milliseconds since 1970.  It is `unknown' if release 0.5.0 has seen the exit.
 -type finish() :: {TimeMs :: integer(), Reason :: term()} | unknown.
-%% Outcomes rank in term order: by restarts, then `none' < `unknown' < a known exit.
+%% Outcomes rank in term order: by restarts, then `none', `unknown' and a known exit, rising.
 -type outcome() :: {Restarts :: non_neg_integer(), none | finish()}.
 
 -record(data, {
