@@ -427,7 +427,7 @@ daemon_tells_of_peers(Config) ->
         "\tin_sync\trefused",
         Head
     ),
-    Up = "\tup\t0\t0\t0\t0\t0\t0\t3\t-?[0-9]+\ttrue\t#{}$",
+    Up = "\tup\t0\t0\t0\t0\t0\t0\t4\t-?[0-9]+\ttrue\t#{}$",
     ?assertMatch({match, _}, re:run(hd(PeerLines), Up)),
     ?assertEqual({0, "true\n"}, InSync(["in_sync", Name])),
     ?assertEqual({0, "true\n"}, InSync(["--json", "in_sync", Name])),
