@@ -146,7 +146,7 @@ limit(Name, Waiting) ->
     end,
     maps:foreach(Limit, ById).
 
--spec record(Name :: atom(), Id :: term()) -> holt_custody:record().
+-spec record(Name :: atom(), Id :: term()) -> holt_custody:child_record().
 record(Name, Id) ->
     case {holt_child:read(Name, Id), holt_nif:child_origin(Name, Id)} of
         {{Owner, State, _}, {Actor, _} = Origin} when is_integer(Actor) -> {Owner, State, Origin};

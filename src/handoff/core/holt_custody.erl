@@ -13,7 +13,7 @@
 
 -export([verdict/3, surplus/1, accept/3, remember/2, token/1]).
 
--export_type([token/0, history/0, origin/0, kind/0, copy/0, record/0, verdict/0, label/0]).
+-export_type([token/0, history/0, origin/0, kind/0, copy/0, child_record/0, verdict/0, label/0]).
 
 %% The time for a record or a receipt that is on its way.
 -define(PAUSE_MS, 1000).
@@ -40,7 +40,7 @@
     from := own | peer,
     since := integer()
 }.
--type record() :: {holt_nif:child_state(), holt_child:state(), origin()} | none.
+-type child_record() :: {holt_nif:child_state(), holt_child:state(), origin()} | none.
 %% `keep': the record names it, or may be about to.  `wait': the child has no process to merge it
 %% into.  `ended': the child has been terminated.
 -type verdict() :: keep | wait | merge | release | ended.
@@ -48,18 +48,18 @@
 -type label() :: {token() | none, history(), origin() | any}.
 
 %% @doc Returns what to do with a copy.  With `settled' for the age, nothing more is waited for.
--spec verdict(copy(), record(), AgeMs :: integer() | settled) -> verdict().
+-spec verdict(copy(), child_record(), AgeMs :: integer() | settled) -> verdict().
 verdict(#{token := Token, from := From} = Copy, Record, AgeMs) ->
     case is_named(Token, Record) of
         true -> keep;
         false -> unless_early(unnamed(Copy, Record), From, AgeMs)
     end.
 
--spec is_named(token(), record()) -> boolean().
+-spec is_named(token(), child_record()) -> boolean().
 is_named(Token, {_Owner, {moving, #{} = Move}, _Origin}) -> token(Move) =:= Token;
 is_named(_Token, _Record) -> false.
 
--spec unnamed(copy(), record()) -> verdict().
+-spec unnamed(copy(), child_record()) -> verdict().
 unnamed(#{kind := spare}, _Record) ->
     release;
 unnamed(_Copy, none) ->
