@@ -502,7 +502,12 @@ tick(#data{name = Name, jobs = Before} = Data) ->
             #{parked := 0, queued := 0} -> Ticked;
             #{} -> handle(check, Ticked)
         end,
-    Swept = sweep_states(periodic, Checked),
+    %% A sweep starts the attempts of a merge over, so one that keeps failing would block a stop.
+    Swept =
+        case holt_keepers:is_open(Name) of
+            true -> sweep_states(periodic, Checked);
+            false -> Checked
+        end,
     case holt_held_states:is_empty(Name) andalso holt_slow_starts:is_empty(Swept#data.starts) of
         true -> Swept;
         false -> handle(holding, Swept)

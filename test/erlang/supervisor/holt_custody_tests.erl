@@ -48,7 +48,7 @@ memory_is_bounded_test() ->
     Waiting = [copy(#{since => Since}) || Since <- lists:seq(1, 10)],
     ?assertMatch([#{since := 2}, #{since := 1}], holt_custody:surplus(Waiting)).
 
--spec verdict(map(), holt_custody:record()) -> holt_custody:verdict().
+-spec verdict(map(), holt_custody:child_record()) -> holt_custody:verdict().
 verdict(Changes, Record) ->
     holt_custody:verdict(copy(Changes), Record, ?YEAR_MS).
 
