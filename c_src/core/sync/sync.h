@@ -105,10 +105,8 @@ struct holt_replica {
   bool undecided;      /* Something was said about somebody's presence. */
   uint64_t decided_ms; /* Else that of all stands as of then. */
 
-  uint64_t met_ms;         /* When `met` was set. */
-  uint64_t admission_ms;   /* The longest wait for admission; 0: none. */
-  bool host_admits;        /* See holt_replica_require_admission(), */
-  bool requests_admission; /* and holt_replica_await_settled(). */
+  uint64_t met_ms;       /* When `met` was set. */
+  uint64_t admission_ms; /* The longest wait for admission; 0: none. */
   struct holt_requests requests;
 
   struct holt_peer *peers;
@@ -131,6 +129,8 @@ struct holt_replica {
   bool forgets_by_majority;  /* Absence counts only on the majority side, */
   uint64_t forgets_since_ms; /* from this time; UINT64_MAX: not now. */
   bool needs_quorum;         /* The instance stops working without a quorum. */
+  bool host_admits;          /* See holt_replica_require_admission(), */
+  bool requests_admission;   /* and holt_replica_await_settled(). */
 
   holt_change_fn watch; /* Who is told of changes, or NULL. */
   void *watch_user;

@@ -164,7 +164,7 @@ is_acknowledged(struct map_world *world, const struct split_write *write,
 {
   bool is = holt_replica_majority_acked(
     split_replica(world, write->at, SPLIT_MAP), write->seq);
-  unsigned count = 0;
+  size_t count = 0;
   for (unsigned at = 0; at < world->options.nodes && is; at++) {
     struct holt_child record;
     if ((side >> at & 1) != 0) {
@@ -346,7 +346,7 @@ look_at_process(struct map_world *world, unsigned at, unsigned id,
   const uint64_t missed = items_of(split, id) & ~process->items;
   const uint64_t late_ms =
     LATE_INTERVALS * world->options.tuning.vector_interval_ms +
-    HOLT_VECTOR_SOON_MS * world->options.nodes;
+    (uint64_t)HOLT_VECTOR_SOON_MS * world->options.nodes;
   excuse(world, missed & out_of_reach(world, side_of(world, at)),
          "out of reach");
   if (!process->was_away && world->now_ms <= process->claimed_ms + late_ms) {
