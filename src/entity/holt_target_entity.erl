@@ -2,9 +2,8 @@
 %% @private
 %% @doc The kind of target that is an entity.  A request activates it if necessary.
 %%
-%% A request that was never handled is always sent again.  One whose outcome is unknown is sent
-%% again only with `retry', under a ticket by which the entity recognises it.  Casts travel as
-%% such a call, because a plain message could arrive just as its entity is passivated.
+%% {@link holt_entity_retry} decides when a request is sent again.  Casts travel as a call with
+%% `retry', because a plain message could arrive just as its entity is passivated.
 -module(holt_target_entity).
 
 -behaviour(holt_target).
@@ -53,9 +52,7 @@
     activated = none :: {holt_entity_gate:holder(), holt_deadline:deadline()} | none,
     %% Members whose code is older than the entity's stored state.
     older = [] :: [holt_nif:member()] | unknown,
-    %% The last failure, and whether any attempt may have been stored.
-    failure = timeout :: term(),
-    is_unsure = false :: boolean()
+    history = holt_entity_retry:new() :: holt_entity_retry:history()
 }).
 
 -type resolved() :: pid() | wait | passive | no_quorum | elsewhere | too_old | holt_nif:invalid().
@@ -193,16 +190,17 @@ absent(elsewhere, {Type, Id}, Request, Deadline) ->
     case holt_entity_activation:elsewhere(Type, Id, Deadline) of
         {ok, Pid} -> {send, Pid, Request#request{is_elsewhere = true}};
         again -> {pause, Request};
-        {invalid, no_instance} -> runs_nowhere(Request#request{failure = no_instance});
+        {invalid, no_instance} -> runs_nowhere(note(no_instance, Request));
         Failure -> not_activated(Failure, Request)
     end;
-absent(too_old, {Type, _}, #request{failure = {newer_version, Stored, _}} = Request, Deadline) ->
+absent(too_old, {Type, _}, #request{history = History} = Request, Deadline) ->
+    {newer_version, Stored, _} = holt_entity_retry:failure(History),
     case holt_entity_activation:older_members(Type, Stored, Deadline) of
         all -> {done, give_up(Request)};
         Older -> {pause, Request#request{older = Older}}
     end;
 absent(no_quorum, _Entity, Request, _Deadline) ->
-    {pause, Request#request{failure = no_node_available}};
+    {pause, note(no_node_available, Request)};
 absent({invalid, Cause}, _Entity, _Request, _Deadline) ->
     {done, {invalid, Cause}}.
 
@@ -215,10 +213,11 @@ activated({ok, {Pid, _, _} = Holder}, Request, Deadline) ->
     {send, Pid, Request#request{activated = {Holder, Deadline}, attempts = Fresh}};
 activated(again, Request, _Deadline) ->
     {again, Request};
-activated({refused, Attempts}, #request{failure = timeout} = Request, _Deadline) ->
-    {pause, Request#request{attempts = Attempts, failure = no_node_available}};
-activated({refused, Attempts}, Request, _Deadline) ->
-    {pause, Request#request{attempts = Attempts}};
+activated({refused, Attempts}, #request{history = History} = Request, _Deadline) ->
+    case holt_entity_retry:failure(History) of
+        timeout -> {pause, note(no_node_available, Request#request{attempts = Attempts})};
+        _Earlier -> {pause, Request#request{attempts = Attempts}}
+    end;
 %% The type has just stopped on this node, or its supervisor has.
 activated({invalid, no_instance}, Request, _Deadline) ->
     {pause, Request};
@@ -227,9 +226,9 @@ activated(Failure, Request, _Deadline) ->
 
 -spec not_activated(holt_entity_activation:failure(), #request{}) -> holt_target:step().
 not_activated({error, no_node_available}, Request) ->
-    {pause, Request#request{failure = no_node_available}};
+    {pause, note(no_node_available, Request)};
 not_activated({error, Reason}, Request) ->
-    {pause, Request#request{failure = {not_activated, Reason}}};
+    {pause, note({not_activated, Reason}, Request)};
 not_activated({exit, timeout}, Request) ->
     {done, give_up(Request)};
 not_activated({invalid, Cause}, _Request) ->
@@ -259,7 +258,7 @@ topics({Type, Id}) ->
     holt_target:message().
 message(Pid, _Entity, #request{operation = {Kind, _}} = Request, _, _) when ?ARE_CASTS(Kind) ->
     Ms = holt_deadline:timeout_ms(infinity),
-    Repeat = Request#request{confirm = Request#request.is_unsure},
+    Repeat = Request#request{confirm = holt_entity_retry:is_unsure(Request#request.history)},
     {call, envelope(Pid, Repeat, holt_deadline:new(Ms), Ms), Ms};
 message(Pid, _Entity, Request, Deadline, Ms) ->
     {call, envelope(Pid, Request, Deadline, Ms)}.
@@ -302,41 +301,26 @@ judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, #request{operation = New} = Request
 judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, Request) ->
     ok = received(Pid, Request),
     {done, {ok, Reply}};
-judge({ok, {error, expired}}, _Pid, _Entity, Request) ->
-    {again, Request#request{is_timed = false}};
-judge({ok, {error, delayed}}, _Pid, _Entity, #request{operation = {casts, _}} = Request) ->
-    {pause, Request#request{failure = overloaded}};
-judge({ok, {error, delayed}}, _Pid, _Entity, Request) ->
-    {pause, Request};
-judge({ok, {error, Why}}, _Pid, _Entity, Request) ->
-    failed(Why, Request);
+judge({ok, {error, _} = Refusal}, Pid, _Entity, Request) ->
+    failed(Refusal, Pid, Request);
 judge(closed, _Pid, _Entity, #request{is_elsewhere = true} = Request) ->
     {pause, Request};
 judge(closed, _Pid, {Type, _}, Request) ->
     case holt_nif:children_quorate(holt_parts:supervisor(Type)) of
-        false -> {pause, Request#request{failure = no_node_available}};
+        false -> {pause, note(no_node_available, Request)};
         _ -> {wait, Request}
     end;
-judge({exit, timeout}, _Pid, _Entity, #request{failure = Why}) when
-    Why =:= timeout; Why =:= no_node_available
-->
-    {done, {exit, timeout}};
-judge({exit, timeout}, _Pid, _Entity, Request) ->
-    {done, give_up(Request#request{is_unsure = true})};
-judge({exit, Reason}, Pid, _Entity, Request) ->
-    %% An entity answers each request that it has begun to handle, and then exits with `shutdown'.
-    case Reason of
-        noproc -> unhandled(Pid, Request);
-        shutdown -> unhandled(Pid, Request);
-        {shutdown, _} -> unhandled(Pid, Request);
-        _ -> failed({outcome_unknown, Reason}, Request)
-    end.
+judge({exit, _} = Exit, Pid, _Entity, Request) ->
+    failed(Exit, Pid, Request).
 
-%% If an earlier attempt may still be on its way, the receipt has to stay.
 -spec received(pid(), #request{}) -> ok.
-received(_Pid, #request{ticket = none}) -> ok;
-received(_Pid, #request{is_unsure = true}) -> ok;
-received(Pid, #request{ticket = Ticket}) -> return_ticket(Pid, Ticket).
+received(_Pid, #request{ticket = none}) ->
+    ok;
+received(Pid, #request{ticket = Ticket, history = History}) ->
+    case holt_entity_retry:is_unsure(History) of
+        true -> ok;
+        false -> return_ticket(Pid, Ticket)
+    end.
 
 %% @doc Tells an entity that it may forget a receipt or a stream.
 -spec return_ticket(pid(), Ticket :: tuple()) -> ok.
@@ -347,36 +331,27 @@ return_ticket(Pid, Ticket) ->
 unhandled(_Pid, #request{is_elsewhere = true} = Request) -> {pause, Request};
 unhandled(Pid, Request) -> {again, Request#request{gone = Pid}}.
 
--spec failed(holt_entity:failure(), #request{}) -> holt_target:step().
-failed({newer_version, _, _} = Why, Request) ->
-    {again, Request#request{failure = Why, older = unknown}};
-%% Only a repeat can still find out what has become of an earlier attempt.
-failed(overloaded, #request{is_unsure = true} = Request) ->
-    {pause, Request};
-failed(Why, #request{ticket = Ticket} = Request) ->
-    Failed =
-        case Why of
-            {outcome_unknown, Cause} -> Request#request{failure = Cause, is_unsure = true};
-            _ -> Request#request{failure = Why}
-        end,
-    case Ticket =/= none andalso is_transient(Why) of
-        true -> {pause, Failed};
-        false -> {done, give_up(Failed)}
+-spec failed({error | exit, term()}, pid(), #request{}) -> holt_target:step().
+failed(Failure, Pid, #request{operation = Operation, ticket = Ticket} = Request) ->
+    case holt_entity_retry:judge(Failure, Operation, Ticket, Request#request.history) of
+        {done, Result} -> {done, Result};
+        {pause, History} -> {pause, Request#request{history = History}};
+        {expired, History} -> {again, Request#request{history = History, is_timed = false}};
+        {unhandled, History} -> unhandled(Pid, Request#request{history = History});
+        {newer_version, History} -> {again, Request#request{history = History, older = unknown}}
     end.
 
--spec is_transient(holt_entity:failure()) -> boolean().
-is_transient({outcome_unknown, Why}) -> Why =/= reply_lost andalso Why =/= clock_skew;
-is_transient({store_error, _}) -> true;
-is_transient(Why) -> Why =:= fenced.
+-spec note(Why :: term(), #request{}) -> #request{}.
+note(Why, #request{history = History} = Request) ->
+    Request#request{history = holt_entity_retry:note(Why, History)}.
 
 -spec late(address(), #request{}) -> holt_target:result().
 late(_Entity, Request) ->
     give_up(Request).
 
 -spec give_up(#request{}) -> holt_target:result().
-give_up(#request{failure = Why, is_unsure = true}) -> {exit, {outcome_unknown, Why}};
-give_up(#request{failure = no_instance}) -> {invalid, no_instance};
-give_up(#request{failure = Why}) -> {exit, Why}.
+give_up(#request{history = History}) ->
+    holt_entity_retry:give_up(History).
 
 %%--------------------------------------------------------------------
 %% Casts
@@ -385,11 +360,10 @@ give_up(#request{failure = Why}) -> {exit, Why}.
 confirms_casts() ->
     true.
 
-%% A ticket is used after its deadline only if an earlier courier has left its outcome unknown.
 -spec cast_request([term(), ...], holt_target:ticket() | none) -> #request{}.
 cast_request(Messages, Ticket) ->
-    IsUnsure = Ticket =/= none andalso element(1, Ticket) =< os:system_time(millisecond),
-    #request{operation = {casts, Messages}, ticket = Ticket, is_unsure = IsUnsure}.
+    History = holt_entity_retry:of_casts(Ticket, os:system_time(millisecond)),
+    #request{operation = {casts, Messages}, ticket = Ticket, history = History}.
 
 %% An entity does not move: it is passivated, which is quick.
 -spec is_moving(address()) -> false.
@@ -400,18 +374,16 @@ is_moving(_Entity) ->
 instance({Type, _Id}) ->
     Type.
 
-%% The store is down or another copy has the row, or the entity has no room for what the casts do.
-%% They may also have spent their time behind another request that waited for the store.
 -spec is_outage(address(), Why :: term()) -> boolean().
-is_outage(Entity, {outcome_unknown, Why}) ->
-    is_outage(Entity, Why);
-is_outage({Type, _Id}, {store_error, Reason}) ->
-    case holt_entity_config:find(Type) of
-        #{store := Store} -> not holt_entity_store:is_of_row(Reason, Store);
-        {invalid, _} -> false
-    end;
-is_outage(_Entity, Why) ->
-    lists:member(Why, [fenced, overloaded, timeout]).
+is_outage({Type, _Id}, Why) ->
+    case holt_entity_retry:is_outage(Why) of
+        {store_error, Reason} -> is_of_store(Reason, holt_entity_config:find(Type));
+        IsOutage -> IsOutage
+    end.
+
+-spec is_of_store(Reason :: term(), holt_entity_config:config() | holt_nif:invalid()) -> boolean().
+is_of_store(Reason, #{store := Store}) -> not holt_entity_store:is_of_row(Reason, Store);
+is_of_store(_Reason, {invalid, _}) -> false.
 
 -spec recast(address(), term()) -> {module(), atom(), [term()]}.
 recast({Type, Id}, Message) ->

@@ -27,6 +27,7 @@
     holt_entity_protocol,
     holt_entity_receipts,
     holt_entity_result,
+    holt_entity_retry,
     holt_entity_row,
     holt_entity_saves,
     holt_entity_server,

@@ -1,0 +1,113 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Decides whether a caller sends its request to an entity again, and how the request fails.
+%%
+%% A request that was never handled is always sent again.  One whose outcome is unknown is sent
+%% again only under a ticket, by which the entity recognises it.
+-module(holt_entity_retry).
+
+-export([new/0, of_casts/2, judge/4, note/2, failure/1, is_unsure/1, give_up/1, is_outage/1]).
+
+-export_type([history/0, verdict/0]).
+
+%% The last failure, and whether any attempt may have been stored.
+-record(history, {
+    failure = timeout :: term(),
+    is_unsure = false :: boolean()
+}).
+
+-opaque history() :: #history{}.
+-type ticket() :: holt_entity_row:ticket() | none.
+%% `pause': send it again after a backoff.  The others need none.  `expired': the entity has taken
+%% the deadline for passed.  `unhandled': its process has exited.  `newer_version': its code is
+%% older than the stored state.
+-type verdict() ::
+    {done, {exit, Reason :: term()} | {invalid, no_instance}}
+    | {pause | expired | unhandled | newer_version, history()}.
+
+-spec new() -> history().
+new() ->
+    #history{}.
+
+%% @doc Returns the history of a batch of casts.  A ticket is used after its deadline only if an
+%% earlier courier has left its outcome unknown.
+-spec of_casts(ticket(), UnixMs :: integer()) -> history().
+of_casts({DeadlineMs, _}, Now) -> #history{is_unsure = DeadlineMs =< Now};
+of_casts(none, _Now) -> #history{}.
+
+%% @doc Judges an attempt that the entity has refused, or that has ended without a reply.
+-spec judge({error | exit, term()}, Operation :: term(), ticket(), history()) -> verdict().
+judge({error, expired}, _Operation, _Ticket, History) ->
+    {expired, History};
+judge({error, delayed}, {casts, _}, _Ticket, History) ->
+    {pause, note(overloaded, History)};
+judge({error, delayed}, _Operation, _Ticket, History) ->
+    {pause, History};
+judge({error, Why}, _Operation, Ticket, History) ->
+    failed(Why, Ticket, History);
+judge({exit, timeout}, _Operation, _Ticket, #history{failure = Why}) when
+    Why =:= timeout; Why =:= no_node_available
+->
+    {done, {exit, timeout}};
+judge({exit, timeout}, _Operation, _Ticket, History) ->
+    {done, give_up(History#history{is_unsure = true})};
+judge({exit, Reason}, _Operation, Ticket, History) ->
+    %% An entity answers each request that it has begun to handle, and then exits with `shutdown'.
+    case Reason of
+        noproc -> {unhandled, History};
+        shutdown -> {unhandled, History};
+        {shutdown, _} -> {unhandled, History};
+        _ -> failed({outcome_unknown, Reason}, Ticket, History)
+    end.
+
+-spec failed(holt_entity:failure(), ticket(), history()) -> verdict().
+failed({newer_version, _, _} = Why, _Ticket, History) ->
+    {newer_version, note(Why, History)};
+%% Only a repeat can still find out what has become of an earlier attempt.
+failed(overloaded, _Ticket, #history{is_unsure = true} = History) ->
+    {pause, History};
+failed(Why, Ticket, History) ->
+    Failed =
+        case Why of
+            {outcome_unknown, Cause} -> #history{failure = Cause, is_unsure = true};
+            _ -> note(Why, History)
+        end,
+    case Ticket =/= none andalso is_transient(Why) of
+        true -> {pause, Failed};
+        false -> {done, give_up(Failed)}
+    end.
+
+-spec is_transient(holt_entity:failure()) -> boolean().
+is_transient({outcome_unknown, Why}) -> Why =/= reply_lost andalso Why =/= clock_skew;
+is_transient({store_error, _}) -> true;
+is_transient(Why) -> Why =:= fenced.
+
+%% @doc Notes a failure that has stored nothing.
+-spec note(Why :: term(), history()) -> history().
+note(Why, History) ->
+    History#history{failure = Why}.
+
+%% @doc Returns the last failure, or `timeout' if there has been none.
+-spec failure(history()) -> term().
+failure(#history{failure = Why}) ->
+    Why.
+
+%% @doc Returns whether an earlier attempt may have been stored, or may still be on its way.  Its
+%% receipt then has to stay in the row.
+-spec is_unsure(history()) -> boolean().
+is_unsure(#history{is_unsure = IsUnsure}) ->
+    IsUnsure.
+
+%% @doc Returns the result of a request that gets no further attempt.
+-spec give_up(history()) -> {exit, Reason :: term()} | {invalid, no_instance}.
+give_up(#history{failure = Why, is_unsure = true}) -> {exit, {outcome_unknown, Why}};
+give_up(#history{failure = no_instance}) -> {invalid, no_instance};
+give_up(#history{failure = Why}) -> {exit, Why}.
+
+%% @doc Returns whether casts stay queued after this result, or the store's reason if that decides.
+%% They stay if the store is down or another copy has the row, or if the entity has no room for what
+%% they do.  They may also have spent their time behind another request that waited for the store.
+-spec is_outage(Why :: term()) -> boolean() | {store_error, Reason :: term()}.
+is_outage({outcome_unknown, Why}) -> is_outage(Why);
+is_outage({store_error, _} = Why) -> Why;
+is_outage(Why) -> lists:member(Why, [fenced, overloaded, timeout]).
