@@ -1,0 +1,213 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Decides whether this node can write to a store, or has lost it while a peer has not.
+%% {@link holt_store_monitor} carries out the effects.
+%%
+%% ```
+%%                one success            a peer has passed its checks
+%%                                       while this node failed its own
+%%   unproven ---------------> able --------------------------------> lost
+%%                               ^                                      |
+%%                               '----- several successes in a row -----'
+%% '''
+%%
+%% A <em>check</em> asks the store whether this node may write, and is the same on every node.  The
+%% entities' statements differ between nodes, so a failed one only raises a <em>doubt</em>.  A node
+%% runs checks only while it is not able, is in doubt, or is asked by a peer that is.  Any write or
+%% check that succeeds ends the doubt.
+%%
+%% A node in doubt asks its peers for the counts of their checks.  Two reports of one peer enclose a
+%% period.  The node is lost if the peer has passed many checks in that period and failed none,
+%% while the node has failed many and passed none.  Nodes that fail at random, at any equal rate,
+%% get that result for under one period in 50 million.
+%%
+%% A peer's last report comes after the asker's first failed check, and before its own.  So the node
+%% that was the last to begin failing has no such report, and stays able however late messages are.
+-module(holt_store_health).
+
+-export([new/1, step/3, verdict/1, awaits/1, timeout/2]).
+
+-export_type([health/0, verdict/0, event/0, effect/0, check_id/0, doubt_id/0, counts/0]).
+
+%% From the start of one check to that of the next.
+-define(AFTER_SUCCESS_MS, 200).
+-define(AFTER_FAILURE_MS, 500).
+%% A check without an answer counts as failed after this time, and another starts beside it.
+-define(LATE_MS, 1250).
+-define(RUNNING_MAX, 3).
+%% A node goes on checking for so long after a peer has asked.
+-define(ASKED_MS, 3000).
+
+-define(OWN_FAILURES, 8).
+-define(PEER_SUCCESSES, 24).
+-define(SUCCESSES_TO_RETURN, 12).
+
+-type verdict() :: unproven | able | lost.
+-type check_id() :: pos_integer().
+-type doubt_id() :: pos_integer().
+%% One run of a peer's monitor.
+-type peer() :: term().
+%% All checks of a peer that have failed or were late, and those that have passed in time.
+-type counts() :: {Failed :: non_neg_integer(), Passed :: non_neg_integer()}.
+%% `observed': the result of another statement than a check.  `ok' is only for a write.
+-type event() ::
+    timeout
+    | {checked, check_id(), ok | error}
+    | {observed, ok | error}
+    | {ask, peer(), doubt_id()}
+    | {report, peer(), doubt_id(), counts()}.
+%% `ask' goes to each peer that is able and takes entities.
+-type effect() :: {check, check_id()} | {ask, doubt_id()} | {report, peer(), doubt_id(), counts()}.
+
+-record(doubt, {
+    id :: doubt_id(),
+    failures = 0 :: non_neg_integer(),
+    %% Each peer's first report since its last failure, and this node's failures until then.
+    periods = #{} :: #{peer() => {counts(), Failures :: non_neg_integer()}}
+}).
+
+-record(health, {
+    verdict :: verdict(),
+    doubt = none :: #doubt{} | none,
+    %% The checks that have passed in a row since this node was lost.
+    streak = 0 :: non_neg_integer(),
+    counts = {0, 0} :: counts(),
+    asked_until :: integer(),
+    %% The check whose answer is awaited, or the earliest time of the next.
+    turn :: {awaiting, check_id(), BeganMs :: integer()} | {resting, UntilMs :: integer()},
+    running = [] :: [check_id()],
+    next_id = 1 :: pos_integer()
+}).
+
+-opaque health() :: #health{}.
+
+-spec new(NowMs :: integer()) -> health().
+new(Now) ->
+    #health{verdict = unproven, asked_until = Now, turn = {resting, Now}}.
+
+-spec verdict(health()) -> verdict().
+verdict(#health{verdict = Verdict}) ->
+    Verdict.
+
+%% @doc Returns the only result of other statements that would change anything.
+-spec awaits(health()) -> ok | error | nothing.
+awaits(#health{verdict = able, doubt = none}) -> error;
+awaits(#health{verdict = lost}) -> nothing;
+awaits(_UnprovenOrInDoubt) -> ok.
+
+%% @doc Returns the time until the event `timeout' is due.
+-spec timeout(NowMs :: integer(), health()) -> timeout().
+timeout(Now, #health{turn = {awaiting, _Id, Began}}) ->
+    max(0, Began + ?LATE_MS - Now);
+timeout(Now, #health{turn = {resting, Until}} = Health) ->
+    case needs_check(Now, Health) of
+        true -> max(0, Until - Now);
+        false -> infinity
+    end.
+
+-spec step(event(), NowMs :: integer(), health()) -> {health(), [effect()]}.
+step(Event, Now, Health) ->
+    {Informed, OfEvent} = event(Event, Now, Health),
+    {Next, Checks} = check(Now, Informed),
+    {Next, OfEvent ++ Checks}.
+
+-spec event(event(), NowMs :: integer(), health()) -> {health(), [effect()]}.
+event(timeout, Now, #health{turn = {awaiting, _Id, Began}} = Health) when Now - Began >= ?LATE_MS ->
+    count_failure(Health#health{turn = {resting, Now}});
+event(timeout, _Now, Health) ->
+    {Health, []};
+event({checked, Id, Result}, _Now, #health{running = Running} = Health) ->
+    case lists:member(Id, Running) of
+        true -> checked(Id, Result, note_result(Result, Health#health{running = Running -- [Id]}));
+        false -> {Health, []}
+    end;
+event({observed, ok}, _Now, #health{verdict = lost} = Health) ->
+    {Health, []};
+event({observed, ok}, _Now, Health) ->
+    {note_result(ok, Health), []};
+event({observed, error}, _Now, Health) ->
+    {begin_doubt(Health), []};
+event({ask, Peer, DoubtId}, Now, #health{verdict = able, counts = Counts} = Health) ->
+    {Health#health{asked_until = Now + ?ASKED_MS}, [{report, Peer, DoubtId, Counts}]};
+event({ask, _Peer, _DoubtId}, _Now, Health) ->
+    {Health, []};
+event({report, Peer, Id, Counts}, _Now, #health{doubt = #doubt{id = Id}} = Health) ->
+    {compare(Peer, Counts, Health), []};
+event({report, _Peer, _OfEarlierDoubt, _Counts}, _Now, Health) ->
+    {Health, []}.
+
+%%--------------------------------------------------------------------
+%% This node's checks
+
+-spec needs_check(NowMs :: integer(), health()) -> boolean().
+needs_check(Now, #health{verdict = able, doubt = none, asked_until = Until}) -> Now < Until;
+needs_check(_Now, _Health) -> true.
+
+%% While all places are taken by checks that hang, a turn has no check and ends as late.
+-spec check(NowMs :: integer(), health()) -> {health(), [effect()]}.
+check(Now, #health{turn = {resting, Until}, running = Running, next_id = Id} = Health) when
+    Now >= Until
+->
+    Awaiting = Health#health{turn = {awaiting, Id, Now}, next_id = Id + 1},
+    case needs_check(Now, Health) of
+        true when length(Running) < ?RUNNING_MAX ->
+            {Awaiting#health{running = [Id | Running]}, [{check, Id}]};
+        true ->
+            {Awaiting, []};
+        false ->
+            {Health, []}
+    end;
+check(_Now, Health) ->
+    {Health, []}.
+
+%% A late check has been counted already.
+-spec checked(check_id(), ok | error, health()) -> {health(), [effect()]}.
+checked(Id, ok, #health{turn = {awaiting, Id, Began}, counts = {Failed, Passed}} = Health) ->
+    {Health#health{turn = {resting, Began + ?AFTER_SUCCESS_MS}, counts = {Failed, Passed + 1}}, []};
+checked(Id, error, #health{turn = {awaiting, Id, Began}} = Health) ->
+    count_failure(Health#health{turn = {resting, Began + ?AFTER_FAILURE_MS}});
+checked(_Late, _Result, Health) ->
+    {Health, []}.
+
+%% A success counts even if it is late, so that a node with a slow link has its store.
+-spec note_result(ok | error, health()) -> health().
+note_result(ok, #health{verdict = lost, streak = Streak} = Health) when
+    Streak + 1 < ?SUCCESSES_TO_RETURN
+->
+    Health#health{streak = Streak + 1};
+note_result(ok, Health) ->
+    Health#health{verdict = able, doubt = none, streak = 0};
+note_result(error, Health) ->
+    Health#health{streak = 0}.
+
+-spec count_failure(health()) -> {health(), [effect()]}.
+count_failure(#health{counts = {Failed, Passed}} = Health) ->
+    case begin_doubt(Health#health{counts = {Failed + 1, Passed}}) of
+        #health{doubt = #doubt{id = Id, failures = Failures} = Doubt} = Counted ->
+            {Counted#health{doubt = Doubt#doubt{failures = Failures + 1}}, [{ask, Id}]};
+        UnprovenOrLost ->
+            {UnprovenOrLost, []}
+    end.
+
+-spec begin_doubt(health()) -> health().
+begin_doubt(#health{verdict = able, doubt = none, next_id = Id} = Health) ->
+    Health#health{doubt = #doubt{id = Id}, next_id = Id + 1};
+begin_doubt(Health) ->
+    Health.
+
+%%--------------------------------------------------------------------
+%% The peers' reports
+
+-spec compare(peer(), counts(), health()) -> health().
+compare(Peer, {Failed, Passed} = Counts, #health{doubt = Doubt} = Health) ->
+    #doubt{failures = Failures, periods = Periods} = Doubt,
+    case Periods of
+        #{Peer := {{Failed, PassedBefore}, FailuresBefore}} when
+            Passed - PassedBefore >= ?PEER_SUCCESSES, Failures - FailuresBefore >= ?OWN_FAILURES
+        ->
+            Health#health{verdict = lost, doubt = none};
+        #{Peer := {{FailedBefore, _}, _}} when Failed =< FailedBefore ->
+            Health;
+        #{} ->
+            Health#health{doubt = Doubt#doubt{periods = Periods#{Peer => {Counts, Failures}}}}
+    end.
