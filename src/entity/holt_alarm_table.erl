@@ -9,11 +9,9 @@
 %% For holt_entity_alarms
 -export([new/1, claim/4, postpone/4, is_attended/3, wake_failed/4, purge/1]).
 
--define(BACKOFF_MS_MAX, 300000).
-
 -type config() :: holt_entity_config:config().
 
-%% A row is `{{failed | claimed | later, Id, Due}, Failures, NotBefore, ForgetAt}', in Unix
+%% A row is `{{failed | claimed | later, Id, Due}, Backoff | none, NotBefore, ForgetAt}', in Unix
 %% milliseconds, or `{{alarm, Id}, Due, NotBefore, ForgetAt}' for an entity's own failure.
 -spec new(config()) -> ok.
 new(#{backoff := Table}) ->
@@ -31,16 +29,19 @@ failed_alarm(#{backoff := Table}, Id) ->
 %% @doc Makes an alarm pause whose handler has failed.  Only that lets requests go ahead of it.
 -spec alarm_failed(config(), Id :: term(), Due :: integer(), Why :: term()) -> ok.
 alarm_failed(#{backoff := Table} = Config, Id, Due, Why) ->
-    ok = failed(Config, Id, Due, Why),
-    {_Failures, NotBefore} = find(Config, {failed, Id, Due}),
+    ok = failed(entity, Config, Id, Due, Why),
+    NotBefore = not_before(Config, {failed, Id, Due}),
     true = ets:insert(Table, {{alarm, Id}, Due, NotBefore, NotBefore}),
     note_stuck(Config, Id, Due, Why).
 
 %% @doc Makes the poller pause after it has failed to wake an entity.  If the handler has failed on
 %% this node, the entity has listed that.  After a timeout the handler may still be running.
 -spec wake_failed(config(), Id :: term(), Due :: integer(), Why :: term()) -> ok.
-wake_failed(Config, Id, Due, Why) ->
-    ok = failed(Config, Id, Due, Why),
+wake_failed(#{name := Name} = Config, Id, Due, Why) ->
+    case holt_target_entity:is_outage({Name, Id}, Why) of
+        true -> ok = failed(outage, Config, Id, Due, Why);
+        false -> ok = failed(entity, Config, Id, Due, Why)
+    end,
     case Why =/= timeout andalso failed_alarm(Config, Id) of
         none -> note_stuck(Config, Id, Due, Why);
         _ListedOrRunning -> ok
@@ -48,22 +49,24 @@ wake_failed(Config, Id, Due, Why) ->
 
 -spec note_stuck(config(), Id :: term(), Due :: integer(), Why :: term()) -> ok.
 note_stuck(#{name := Name} = Config, Id, Due, Why) ->
-    {Failures, NotBefore} = find(Config, {failed, Id, Due}),
+    Backoff = backoff(Config, Id, Due),
+    NotBefore = holt_alarm_backoff:not_before(Backoff),
     Failure = #{receiver => {Name, Id}, waiting => 0, why => Why, next_attempt => NotBefore},
-    holt_entity_stuck:note({{Name, Id}, {alarm, Due}}, Failures, Failure).
+    holt_entity_stuck:note({{Name, Id}, {alarm, Due}}, holt_alarm_backoff:failures(Backoff), Failure).
 
 %% @doc Returns whether the caller is to wake an entity, and keeps others from it for this time.
 -spec claim(config(), Id :: term(), Due :: integer(), Ms :: pos_integer()) -> boolean().
 claim(#{backoff := Table} = Config, Id, Due, Ms) ->
     Now = os:system_time(millisecond),
-    Times = [element(2, find(Config, {Kind, Id, Due})) || Kind <- [failed, claimed, later]],
-    lists:max(Times) =< Now andalso ets:insert(Table, {{claimed, Id, Due}, 0, Now + Ms, Now + Ms}).
+    Times = [not_before(Config, {Kind, Id, Due}) || Kind <- [failed, claimed, later]],
+    lists:max(Times) =< Now andalso
+        ets:insert(Table, {{claimed, Id, Due}, none, Now + Ms, Now + Ms}).
 
 %% @doc Keeps the pollers for this time from waking an entity that is at work on its row.
 -spec postpone(config(), Id :: term(), Due :: integer(), Ms :: non_neg_integer()) -> true.
 postpone(#{backoff := Table}, Id, Due, Ms) ->
     Until = os:system_time(millisecond) + Ms,
-    true = ets:insert(Table, {{later, Id, Due}, 0, Until, Until + ?BACKOFF_MS_MAX}),
+    true = ets:insert(Table, {{later, Id, Due}, none, Until, forget_at(Until)}),
     ets:delete(Table, {claimed, Id, Due}).
 
 %% @doc Returns whether the entity of a due row is at work on it, and has no alarm that fails.
@@ -71,22 +74,22 @@ postpone(#{backoff := Table}, Id, Due, Ms) ->
 is_attended(#{backoff := Table}, Id, Due) ->
     ets:member(Table, {later, Id, Due}) andalso not ets:member(Table, {failed, Id, Due}).
 
-%% Makes an alarm pause, four times as long as before.  The entity and its poller may both report
-%% one failure, and only the first report counts.
--spec failed(config(), Id :: term(), Due :: integer(), Why :: term()) -> ok.
-failed(#{backoff := Table, poll_ms := PollMs} = Config, Id, Due, Why) ->
+-spec failed(holt_alarm_backoff:cause(), config(), Id :: term(), Due :: integer(), term()) -> ok.
+failed(Cause, #{backoff := Table, poll_ms := PollMs} = Config, Id, Due, Why) ->
     Now = os:system_time(millisecond),
     true = ets:delete(Table, {claimed, Id, Due}),
-    case find(Config, {failed, Id, Due}) of
-        {Failures, NotBefore} when NotBefore =< Now; Failures =:= 0 ->
-            Longest = holt_backoff:pause(Failures, {PollMs, 4, ?BACKOFF_MS_MAX}),
-            Ms = holt_backoff:jitter(Longest, make_ref()),
-            Row = {{failed, Id, Due}, Failures + 1, Now + Ms, Now + Ms + ?BACKOFF_MS_MAX},
-            true = ets:insert(Table, Row),
-            report(Config, Id, Why, #{count => 1, failures => Failures + 1, backoff_ms => Ms});
-        _Reported ->
+    case holt_alarm_backoff:failed(Cause, Now, {PollMs, make_ref()}, backoff(Config, Id, Due)) of
+        {pause, Ms, Backoff} ->
+            true = ets:insert(Table, {{failed, Id, Due}, Backoff, Now + Ms, forget_at(Now + Ms)}),
+            Failures = holt_alarm_backoff:failures(Backoff),
+            report(Config, Id, Why, #{count => 1, failures => Failures, backoff_ms => Ms});
+        duplicate ->
             ok
     end.
+
+-spec forget_at(NotBefore :: integer()) -> integer().
+forget_at(NotBefore) ->
+    NotBefore + holt_alarm_backoff:longest_ms().
 
 %% After a timeout the handler may still be running.
 -spec report(config(), Id :: term(), Why :: term(), Measurements :: map()) -> ok.
@@ -101,10 +104,16 @@ purge(#{backoff := Table}) ->
     _ = ets:select_delete(Table, [{{'_', '_', '_', '$1'}, [IsOld], [true]}]),
     holt_entity_stuck:purge().
 
--spec find(config(), {failed | claimed | later, Id :: term(), Due :: integer()}) ->
-    {Failures :: non_neg_integer(), NotBefore :: integer()}.
-find(#{backoff := Table}, {_, _, Due} = Key) ->
+-spec not_before(config(), {failed | claimed | later, Id :: term(), Due :: integer()}) -> integer().
+not_before(#{backoff := Table}, {_, _, Due} = Key) ->
     case ets:lookup(Table, Key) of
-        [{_, Failures, NotBefore, _}] -> {Failures, NotBefore};
-        [] -> {0, Due}
+        [{_, _, NotBefore, _}] -> NotBefore;
+        [] -> Due
+    end.
+
+-spec backoff(config(), Id :: term(), Due :: integer()) -> holt_alarm_backoff:backoff().
+backoff(#{backoff := Table}, Id, Due) ->
+    case ets:lookup(Table, {failed, Id, Due}) of
+        [{_, Backoff, _, _}] -> Backoff;
+        [] -> holt_alarm_backoff:new(Due)
     end.
