@@ -244,7 +244,7 @@ event(turn, Machine) ->
 event({reply, Tag, Reply}, Machine) when is_map_key(Tag, Machine#machine.deferred) ->
     append(#request{operation = {reply, Tag, Reply}}, Machine);
 event({abandoned, Tags}, Machine) ->
-    abandon(Tags, Machine);
+    abandon(Tags, timeout, Machine);
 event({mailbox, Calls, LastSentMs}, #machine{pace = Pace, now = #now{ms = Now}} = Machine) ->
     Machine#machine{pace = holt_entity_pace:surveyed(Calls, LastSentMs, Now, Pace)};
 event({members_changed, Ms}, #machine{freshness = Freshness} = Machine) ->
@@ -332,7 +332,7 @@ expired(deferred, #machine{deferred = Deferred} = Machine) when map_size(Deferre
 expired(deferred, #machine{deferred = Deferred, now = #now{ms = Now}} = Machine) ->
     Calls = maps:to_list(Deferred),
     Callers = [{Tag, Pid} || {Tag, {#request{from = {Pid, _}}, Until}} <- Calls, Until > Now],
-    Next = abandon([Tag || {Tag, {_, Until}} <- Calls, Until =< Now], Machine),
+    Next = abandon([Tag || {Tag, {_, Until}} <- Calls, Until =< Now], timeout, Machine),
     holt_entity_effects:set_timer(deferred, ?DEFERRED_MS, add({check_callers, Callers}, Next));
 expired(idle, #machine{used_ms = UsedMs, state = State, now = #now{ms = Now}} = Machine) ->
     Ms = idle_ms(Machine),
@@ -360,12 +360,12 @@ is_busy(#machine{agenda = Agenda, deferred = Deferred, pace = Pace} = Machine) -
 
 %% The caller may be frozen, and must not take the entity's exit for a sign that its call was never
 %% handled.  An entity that no longer owes a reply can be evicted again.
--spec abandon(Tags :: [integer()], machine()) -> machine().
-abandon([], Machine) ->
+-spec abandon(Tags :: [integer()], Why :: timeout | stopped, machine()) -> machine().
+abandon([], _Why, Machine) ->
     Machine;
-abandon(Tags, #machine{deferred = Deferred} = Machine) ->
+abandon(Tags, Why, #machine{deferred = Deferred} = Machine) ->
     Calls = [Call || {Call, _} <- maps:values(maps:with(Tags, Deferred))],
-    Refused = holt_entity_effects:refuse_all(Calls, {outcome_unknown, timeout}, Machine),
+    Refused = holt_entity_effects:refuse_all(Calls, {outcome_unknown, Why}, Machine),
     holt_entity_effects:touch(Refused#machine{deferred = maps:without(Tags, Deferred)}).
 
 %%--------------------------------------------------------------------
@@ -595,7 +595,7 @@ due_first(#request{has_yielded = true} = Request, Machine) ->
 due_first(Request, Machine) ->
     case {is_expired(Machine), holt_entity_effects:alarm_in(Machine)} of
         {true, _} ->
-            delete(#request{operation = delete, class = Request#request.class}, Machine);
+            expire(#request{operation = delete, class = Request#request.class}, Machine);
         {false, 0} ->
             Alarm = #request{operation = alarm, origin = due_alarm, is_checked = true},
             prepend([Alarm, Request#request{has_yielded = true}], Machine);
@@ -604,9 +604,19 @@ due_first(Request, Machine) ->
     end.
 
 -spec is_expired(machine()) -> boolean().
-is_expired(#machine{config = #{expire_ms := Ms}, state = State, deferred = Deferred, now = Now}) ->
-    holt_entity_due:is_expired(holt_entity_state:row(State), Ms, Now#now.unix_ms) andalso
-        map_size(Deferred) =:= 0.
+is_expired(#machine{config = #{expire_ms := Ms}, state = State, now = Now}) ->
+    holt_entity_due:is_expired(holt_entity_state:row(State), Ms, Now#now.unix_ms).
+
+%% A deferred call without a receipt has changed nothing, and the expiry is not its change either.
+%% It gets no receipt now, so a repeat reaches the entity's successor.
+-spec expire(#request{}, machine()) -> machine().
+expire(Request, #machine{deferred = Deferred, state = State} = Machine) ->
+    Tags = [
+        Tag
+     || {Tag, {#request{ticket = Ticket}, _}} <- maps:to_list(Deferred),
+        holt_entity_state:receipt(Ticket, State) =:= new
+    ],
+    delete(Request, abandon(Tags, stopped, Machine)).
 
 -spec restore(#request{}, machine()) -> machine().
 restore(Request, #machine{state = State} = Machine) ->
@@ -875,7 +885,7 @@ wake(Request, #machine{state = State, now = #now{unix_ms = Now}} = Machine) ->
         {0, _, _} ->
             restore(Request#request{operation = alarm}, Machine);
         {_, true, _} ->
-            delete(Request, Machine);
+            expire(Request, Machine);
         {_, _, true} ->
             Waiters = holt_entity_effects:waiter(Request, done, change, Machine),
             Job = (holt_entity_effects:job(Request, Machine))#job{waiters = Waiters},

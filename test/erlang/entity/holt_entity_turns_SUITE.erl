@@ -25,6 +25,8 @@ all() ->
         due_alarm_comes_before_a_call,
         one_alarm_comes_before_a_call,
         expired_state_is_not_served,
+        deferred_read_postpones_no_expiry,
+        expiry_repeats_no_deferred_change,
         outdated_copy_leaves_the_call_to_a_fresh_one,
         busy_copy_checks_its_token_in_the_background,
         reads_go_on_without_the_store,
@@ -128,6 +130,34 @@ expired_state_is_not_served(Config) ->
     await_equal({[], none}, fun() -> holt_entity:list(?E) end),
     ?assertEqual({error, 2}, {holt_entity:peek(?E, passive), holt_ct_writer:rows(Config)}),
     ?assertEqual([1, 1], [call(Id, {add, n}) || Id <- [active, passive]]).
+
+%% Nothing but the poller comes to these entities while their calls are open.
+deferred_read_postpones_no_expiry(Config) ->
+    start(#{expire_ms => 1000, poll_ms => 50}),
+    Me = self(),
+    Poll = fun
+        (_, #{n := 1} = State) -> Me ! polling, {noreply, State};
+        (_, State) -> {reply, State, State}
+    end,
+    Polls = [
+        begin
+            1 = call(Id, {add, n}),
+            Call = async(Id, Poll, #{retry => IsRetried, timeout => 30000}),
+            receive polling -> Call end
+        end
+     || {Id, IsRetried} <- [{a, false}, {b, true}]
+    ],
+    ?assertEqual([{failed, {outcome_unknown, stopped}}, #{}], results(Polls)),
+    await_equal(0, fun() -> holt_ct_writer:rows(Config) end).
+
+expiry_repeats_no_deferred_change(_Config) ->
+    start(maps:put(expire_ms, 100, ?NO_POLL)),
+    Me = self(),
+    Change = fun(_, State) -> Me ! changing, {noreply, State#{n => 1}} end,
+    Call = async(a, Change, #{retry => true, timeout => 30000}),
+    receive changing -> ok end,
+    await_equal(#{}, fun() -> call(a, get) end),
+    ?assertEqual([{failed, {outcome_unknown, reply_lost}}], results([Call])).
 
 outdated_copy_leaves_the_call_to_a_fresh_one(Config) ->
     start(?NO_POLL),
