@@ -128,9 +128,10 @@ save(#{name := Name} = Handle, Key, Token, Data, Due) ->
 -spec next_token(Map :: atom(), holt_store:key(), holt_store:token()) -> holt_store:token().
 next_token(Name, Key, 0) ->
     Deleted = holt_store_map_tombstones:token(Name, Key),
-    holt_store_map_token:first(Deleted, holt_store_map_clock:founded(Name));
+    Founded = holt_store_map_clock:founded(Name),
+    holt_store_map_token:first(Deleted, Founded, os:system_time(nanosecond));
 next_token(_Name, _Key, Token) ->
-    holt_store_map_token:next(Token).
+    holt_store_map_token:next(Token, os:system_time(nanosecond)).
 
 %% @private
 %% While this node joins, the state that fences the token may be on its way.

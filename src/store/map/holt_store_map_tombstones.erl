@@ -35,13 +35,7 @@ token(Map, Key) ->
 %% @doc Returns whether the state with this token, or a successor of it, has been deleted.
 -spec is_deleted(Map :: atom(), holt_store:key(), holt_store:token()) -> boolean().
 is_deleted(Map, Key, Token) ->
-    case token(Map, Key) of
-        none ->
-            false;
-        Deleted ->
-            not (holt_store_map_token:is_independent(Token, Deleted) orelse
-                holt_store_map_token:outranks(Token, Deleted))
-    end.
+    holt_store_map_token:is_deleted(Token, token(Map, Key)).
 
 -spec new() -> known().
 new() ->

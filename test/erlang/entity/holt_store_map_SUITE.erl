@@ -21,19 +21,17 @@ suite() ->
 all() ->
     [
         tokens_rank_states,
+        load_needs_every_save_and_delete_of_all_nodes_but_one,
         early_writes_cannot_hide_the_states_of_a_previous_release,
         first_state_stays_after_a_netsplit
     ].
 
 tokens_rank_states(_Config) ->
-    Previous = os:system_time(nanosecond),
-    First = holt_store_map_token:first(none, 1),
-    ok = timer:sleep(1),
-    Second = holt_store_map_token:first(none, 1),
-    ok = timer:sleep(1),
-    Recreated = holt_store_map_token:first(First, 1),
-    ok = timer:sleep(1),
-    Next = fun holt_store_map_token:next/1,
+    Previous = 1000,
+    First = holt_store_map_token:first(none, 1, 2000),
+    Second = holt_store_map_token:first(none, 1, 3000),
+    Recreated = holt_store_map_token:first(First, 1, 4000),
+    Next = fun(Token) -> holt_store_map_token:next(Token, 5000) end,
     [
         ?assertEqual({true, false}, {outranks(Kept, Other), outranks(Other, Kept)})
      || {Kept, Other} <- [
@@ -44,10 +42,27 @@ tokens_rank_states(_Config) ->
             {Second, Recreated},
             {Previous, First},
             {Next(Previous), First},
-            {holt_store_map_token:first(Previous, 0), Previous},
-            {Previous + 3600000000000, holt_store_map_token:first(Previous, 0)}
+            {holt_store_map_token:first(Previous, 0, 5000), Previous},
+            {Previous + 3600000000000, holt_store_map_token:first(Previous, 0, 5000)}
         ]
     ].
+
+load_needs_every_save_and_delete_of_all_nodes_but_one(_Config) ->
+    First = holt_store_map_token:first(none, 1, 1000),
+    Saved = holt_store_map_token:next(First, 2000),
+    Again = holt_store_map_token:first(Saved, 1, 3000),
+    History = [{none, none}, {First, none}, {Saved, none}, {none, Saved}, {Again, Saved}],
+    Numbered = lists:enumerate(History),
+    [
+        ?assertEqual({Own, Theirs, N < M}, {Own, Theirs, holt_store_map_quorum:is_behind(Own, Theirs)})
+     || {N, Own} <- Numbered, {M, Theirs} <- Numbered
+    ],
+    %% A delete that has ended after its tombstone leaves the state.
+    ?assertNot(holt_store_map_quorum:is_behind({Saved, Saved}, {Saved, Saved})),
+    Enough = fun holt_store_map_quorum:has_heard_enough/3,
+    ?assertEqual([true, false], [Enough(Peers, Peers, []) || Peers <- [[a], [a, b]]]),
+    ?assertEqual([true, false], [Enough(Peers, [a, b], [a]) || Peers <- [[a, b], [a, b, gone]]]),
+    ?assert(Enough([a, gone, gone_too], [a], [a])).
 
 %% Without its conflicts process, and with these tokens, a node acts as one of release 0.3.0.
 early_writes_cannot_hide_the_states_of_a_previous_release(_Config) ->
@@ -226,7 +241,8 @@ save_until_fenced(Key, Token) ->
 %% It does not wait for a second member, as a save would.
 put_new(Key, Row) -> holt_store_map_clock:put(?MAP, Key, {new_token(), none, Row}).
 
-new_token() -> holt_store_map_token:first(none, holt_store_map_clock:founded(?MAP)).
+new_token() ->
+    holt_store_map_token:first(none, holt_store_map_clock:founded(?MAP), os:system_time(nanosecond)).
 
 sweep(Conflicts) ->
     Conflicts ! sweep,

@@ -14,7 +14,7 @@
 %% them 0 in the states that it creates, which therefore count as the oldest.
 -module(holt_store_map_token).
 
--export([first/2, next/1, outranks/2, is_independent/2, founded/1]).
+-export([first/3, next/2, outranks/2, is_independent/2, is_deleted/2, founded/1]).
 
 -define(BITS, 64).
 -define(MASK, 16#ffffffffffffffff).
@@ -22,17 +22,16 @@
 -type token() :: holt_store:token().
 
 %% @doc Returns the token of a new state, given the last token of its deleted predecessor.
--spec first(Deleted :: token() | none, Founded :: non_neg_integer()) -> token().
-first(none, Founded) ->
-    Now = os:system_time(nanosecond),
+-spec first(Deleted :: token() | none, Founded :: non_neg_integer(), Now :: integer()) -> token().
+first(none, Founded, Now) ->
     pack(Now, Now, Founded);
-first(Deleted, Founded) ->
-    pack(max(os:system_time(nanosecond), saved(Deleted) + 1), lineage(Deleted), Founded).
+first(Deleted, Founded, Now) ->
+    pack(max(Now, saved(Deleted) + 1), lineage(Deleted), Founded).
 
 %% @doc Returns the token of the next save.
--spec next(token()) -> token().
-next(Token) ->
-    Token + max(1, os:system_time(nanosecond) - saved(Token)).
+-spec next(token(), Now :: integer()) -> token().
+next(Token, Now) ->
+    Token + max(1, Now - saved(Token)).
 
 %% @doc Returns whether the state with the first token stays when it meets the other.
 %%
@@ -51,6 +50,11 @@ outranks(Token, Other) ->
 -spec is_independent(token(), token()) -> boolean().
 is_independent(Token, Other) ->
     lineage(Token) =/= lineage(Other).
+
+%% @doc Returns whether a tombstone is that of this state, or of a successor of it.
+-spec is_deleted(token(), Tombstone :: token() | none) -> boolean().
+is_deleted(_Token, none) -> false;
+is_deleted(Token, Deleted) -> not (is_independent(Token, Deleted) orelse outranks(Token, Deleted)).
 
 -spec founded(token()) -> integer().
 founded(Token) -> (Token bsr ?BITS) band ?MASK.
