@@ -190,7 +190,9 @@ listed([Key, Due]) when is_integer(Due) -> {Key, Due}.
 %% @private
 -spec peek(handle(), holt_store:key()) -> {ok, binary() | none} | {error, term()}.
 peek(Handle, Key) ->
+    Placeholder = holt_entity_row:placeholder(),
     case query(Handle, peek, [Key]) of
+        {ok, [[Placeholder]]} -> {ok, none};
         {ok, [[Data]]} when is_binary(Data) -> {ok, Data};
         {ok, []} -> {ok, none};
         Other -> holt_postgres_query:failure(Other)
@@ -198,10 +200,14 @@ peek(Handle, Key) ->
 
 %% @private
 -spec batch(handle(), holt_store:operation(), [Arguments :: list()]) -> [Result :: term()].
-batch(Handle, acquire, Calls) -> holt_postgres_batch:acquire(Handle, Calls);
-batch(Handle, save, Calls) -> holt_postgres_batch:save(Handle, Calls, placeholder());
-batch(Handle, renew, Calls) -> holt_postgres_batch:renew(Handle, Calls);
-batch(Handle, delete, Calls) -> holt_postgres_batch:delete(Handle, Calls).
+batch(Handle, acquire, Calls) ->
+    holt_postgres_batch:acquire(Handle, Calls, holt_entity_row:placeholder());
+batch(Handle, save, Calls) ->
+    holt_postgres_batch:save(Handle, Calls, placeholder());
+batch(Handle, renew, Calls) ->
+    holt_postgres_batch:renew(Handle, Calls);
+batch(Handle, delete, Calls) ->
+    holt_postgres_batch:delete(Handle, Calls).
 
 -spec placeholder() -> {Data :: binary(), Due :: non_neg_integer()}.
 placeholder() ->

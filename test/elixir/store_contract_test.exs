@@ -24,6 +24,31 @@ defmodule Holt.StoreContractTest do
     def handle_alarm(items), do: {:noreply, items ++ [:reminder]}
   end
 
+  # Compresses each row, and so cannot read one that it has not written.
+  defmodule Packed do
+    alias Holt.Store.Postgres
+
+    defdelegate renew(handle, key, token, ms), to: Postgres
+    defdelegate delete(handle, key, token), to: Postgres
+    defdelegate due(handle, now, previous, max), to: Postgres
+    defdelegate list(handle, previous, max), to: Postgres
+    defdelegate classify(handle, reason), to: Postgres
+
+    def init(%{inner: {module, options}}, context), do: module.init(Map.new(options), context)
+    def acquire(handle, key, ms), do: unpack(Postgres.acquire(handle, key, ms))
+    def peek(handle, key), do: unpack(Postgres.peek(handle, key))
+
+    def batch(handle, operation, calls),
+      do: handle |> Postgres.batch(operation, Enum.map(calls, &pack/1)) |> Enum.map(&unpack/1)
+
+    defp pack([key, token, data, due]), do: [key, token, :zlib.zip(data), due]
+    defp pack(call), do: call
+
+    defp unpack({:ok, token, <<data::binary>>}), do: {:ok, token, :zlib.unzip(data)}
+    defp unpack({:ok, <<data::binary>>}), do: {:ok, :zlib.unzip(data)}
+    defp unpack(result), do: result
+  end
+
   setup_all do
     db = :holt_ct_postgres.start()
     on_exit(fn -> :holt_ct_postgres.stop(db) end)
@@ -117,6 +142,29 @@ defmodule Holt.StoreContractTest do
         PostgresProxy.plan(:holt_entity_row.placeholder(), [:lose_reply])
         assert call(1, {:add, :tea}) == :ok
         assert {PostgresProxy.faults_left(), Cart.peek(1)} == {[], {:ok, [:tea]}}
+      end
+
+      test "a wrapping store never gets the placeholder of a first save", %{db: db} = context do
+        restart = fn poll_ms ->
+          stop_supervised!(Cart)
+          start_supervised!({Cart, store: {Packed, inner: context.store}, poll_ms: poll_ms})
+        end
+
+        rows = fn -> sql(db, "SELECT count(*) FROM holt_store WHERE lease_until IS NULL") end
+        restart.(3_600_000)
+        :ok = call(0, {:add, :tea})
+        sql(db, "ALTER TABLE holt_store ADD CHECK (length(data) < 1000)")
+        assert [{:failed, _} | _] = each(1..6, &call(&1, {:add, :rand.bytes(2000)}))
+        assert rows.() == [[7]]
+
+        assert {Cart.peek(1), Cart.list()} == {:error, {[0], nil}}
+        assert each(1..4, &call(&1, {:add, :milk})) == [:ok]
+        assert each(1..4, &Cart.peek/1) == [{:ok, [:milk]}]
+        assert Cart.delete(5) == :ok
+
+        sql(db, "UPDATE holt_store SET due_ms = 1 WHERE due_ms IS NOT NULL")
+        restart.(100)
+        eventually(fn -> rows.() == [[5]] end, 30_000)
       end
 
       # The database rejects the repeat, and then accepts the original.

@@ -5,13 +5,14 @@
 %% Any statement may run twice, or late.  So a state is written only by an update that presents the
 %% row's token and replaces it, which can succeed once.  An insert has no token to present, and a
 %% late one would bring back a deleted state.  It therefore writes only a placeholder, which means
-%% the same as no row.
+%% the same as no row.  No caller gets to see it: a store that wraps this one has not written those
+%% bytes, and may be unable to read them.
 %%
 %% No row holds up another.  One that is locked is skipped, and gets `{error, locked}'.  If a row
 %% makes the statement fail, each half of the rows is tried alone.
 -module(holt_postgres_batch).
 
--export([acquire/2, save/3, renew/2, delete/2]).
+-export([acquire/3, save/3, renew/2, delete/2]).
 
 %% The token of a key that has no row.  The sequence starts at 1.
 -define(NO_ROW, 0).
@@ -24,12 +25,18 @@
 %% The other columns that a statement has returned for a key.
 -type found() :: list() | missing | {error, term()}.
 -type token() :: {ok, holt_store:token()} | {error, term()}.
+-type acquired() :: {ok, holt_store:token(), binary() | none} | {error, term()}.
 -type placeholder() :: {Data :: binary(), Due :: non_neg_integer()}.
 
--spec acquire(handle(), [call()]) -> [{ok, holt_store:token(), binary() | none} | {error, term()}].
-acquire(Handle, Calls) ->
+%% A placeholder is removed, since an entity that has loaded nothing would leave it there for good.
+%% The copy that was about to fill it is fenced either way.
+-spec acquire(handle(), [call()], Blank :: binary()) -> [acquired()].
+acquire(Handle, Calls, Blank) ->
     Found = find(Handle, acquire, [[Key] || [Key, none] <- Calls]),
-    [acquired(map_get(Key, Found)) || [Key, none] <- Calls].
+    Placeholders = [[Key, Token] || {Key, [Token, Data]} <- maps:to_list(Found), Data =:= Blank],
+    Removed = maps:map(fun(_Key, Row) -> removed(Row) end, find(Handle, delete, Placeholders)),
+    Results = maps:merge(Found, Removed),
+    [acquired(map_get(Key, Results)) || [Key, none] <- Calls].
 
 %% A first save of the placeholder itself needs no update.
 -spec save(handle(), [call()], placeholder()) -> [token()].
@@ -60,7 +67,14 @@ delete(Handle, Calls) ->
 due(none) -> -1;
 due(Ms) -> Ms.
 
--spec acquired(found()) -> {ok, holt_store:token(), binary() | none} | {error, term()}.
+%% A placeholder that the delete has left out is locked, or another copy has taken it meanwhile.
+%% The next attempt finds out what is there.
+-spec removed(Deleted :: found()) -> missing | {error, term()}.
+removed([_Token]) -> missing;
+removed(missing) -> {error, locked};
+removed(Other) -> holt_postgres_query:failure(Other).
+
+-spec acquired(found()) -> acquired().
 acquired([0, _]) -> {error, locked};
 acquired([Token, Data]) when is_integer(Token), is_binary(Data) -> {ok, Token, Data};
 acquired(missing) -> {ok, ?NO_ROW, none};
