@@ -16,8 +16,6 @@
 %% The interval at which the caller looks whether the member has fallen silent.
 -define(SILENT_MS, 500).
 -define(NAME_MS, 1000).
-%% An activation would otherwise reach this size in several garbage collections.
--define(FIRST_HEAP_WORDS, 1598).
 
 -record(attempts, {
     %% Until then the caller waits for the views to agree.  Afterwards it goes by its own, and
@@ -161,12 +159,7 @@ release(Sup, {_, Node} = Member) ->
     answer().
 spawn_on(Node, Type, Id, Check, Deadline) ->
     Alias = alias([reply]),
-    Options = [
-        {monitor, [{tag, Alias}]},
-        {reply_tag, Alias},
-        {reply, error_only},
-        {min_heap_size, ?FIRST_HEAP_WORDS}
-    ],
+    Options = [{monitor, [{tag, Alias}]}, {reply_tag, Alias}, {reply, error_only}],
     Arguments = [Type, Id, Check, Alias],
     Request = spawn_request(Node, holt_entity_server, activate, Arguments, Options),
     Answer = await_answer(Alias, Node, Deadline),

@@ -8,16 +8,19 @@
 
 -export([run/5, migrate/2, code_change/4, is_defined/3]).
 
+-export_type([result/0]).
+
 -include("core/holt_entity.hrl").
 
 -dialyzer({no_improper_lists, [arguments/2, take_replies/1]}).
 
 -type config() :: holt_entity_config:config().
 -type failure() :: {error, holt_entity:failure()}.
+-type result() :: {ok, #outcome{}} | failure() | outdated.
 
 %% @doc Runs a callback for the machine.  `Alias' takes the replies to the `From' of calls.
 -spec run(#run{}, config(), Id :: term(), Alias :: reference(), holt_entity_delivery:couriers()) ->
-    {ok, #outcome{}} | failure() | outdated.
+    result().
 run(#run{callback = after_save, value = Value} = Run, Config, Id, Alias, Couriers) ->
     case is_defined(map_get(name, Config), after_save, 1) of
         true -> run_current(Run, Config, Id, Alias, Couriers);
@@ -27,7 +30,7 @@ run(Run, Config, Id, Alias, Couriers) ->
     run_current(Run, Config, Id, Alias, Couriers).
 
 -spec run_current(#run{}, config(), term(), reference(), holt_entity_delivery:couriers()) ->
-    {ok, #outcome{}} | failure() | outdated.
+    result().
 run_current(Run, #{name := Module} = Config, Id, Alias, Couriers) ->
     case is_current(Config) of
         true ->

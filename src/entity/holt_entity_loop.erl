@@ -7,7 +7,7 @@
 
 -export([enter/2]).
 %% For hibernate and sys
--export([loop/3, system_continue/3, system_terminate/4, system_code_change/4]).
+-export([loop/2, system_continue/3, system_terminate/4, system_code_change/4]).
 -export([system_get_state/1, system_replace_state/2, format_status/2]).
 
 %% An entity that has had no message for so long gives back the unused part of its heap.
@@ -18,23 +18,21 @@
 
 -spec enter(Parent :: pid(), server()) -> no_return().
 enter(Parent, Server) ->
-    loop(Parent, [], Server).
+    loop(Parent, Server).
 
 %% @private
--spec loop(Parent :: pid(), debug(), server()) -> no_return().
-loop(Parent, Debug, Server) ->
+-spec loop(Parent :: pid(), server()) -> no_return().
+loop(Parent, Server) ->
     receive
         {system, From, Request} ->
+            Debug = holt_entity_server:debug(Server),
             sys:handle_system_msg(Request, From, Parent, ?MODULE, Debug, prepare(Request, Server));
         {'EXIT', Parent, Reason} ->
             holt_entity_server:terminate(Reason, Server);
-        Message when Debug =:= [] ->
-            system_continue(Parent, Debug, holt_entity_server:serve(Message, Server));
         Message ->
-            Logged = sys:handle_debug(Debug, fun print/3, self(), {in, Message}),
-            system_continue(Parent, Logged, holt_entity_server:serve(Message, Server))
+            continue(Parent, holt_entity_server:serve(Message, Server))
     after ?HIBERNATE_MS ->
-        erlang:hibernate(?MODULE, loop, [Parent, Debug, Server])
+        erlang:hibernate(?MODULE, loop, [Parent, Server])
     end.
 
 %% An entity that is active only to deliver its casts has no value yet.
@@ -44,18 +42,18 @@ prepare(Request, Server) when Request =:= get_state; element(1, Request) =:= rep
 prepare(_Request, Server) ->
     Server.
 
--spec print(io:device(), {in, Message :: term()}, pid()) -> ok.
-print(Device, {in, Message}, Pid) ->
-    io:format(Device, "*DBG* ~p got ~tp~n", [Pid, Message]).
+-spec continue(Parent :: pid(), server()) -> no_return().
+continue(Parent, Server) ->
+    case holt_entity_server:next(Server) of
+        wait -> loop(Parent, Server);
+        {hibernate, Next} -> erlang:hibernate(?MODULE, loop, [Parent, Next]);
+        {exit, Reason} -> holt_entity_server:terminate(Reason, Server)
+    end.
 
 %% @private
 -spec system_continue(Parent :: pid(), debug(), server()) -> no_return().
 system_continue(Parent, Debug, Server) ->
-    case holt_entity_server:next(Server) of
-        wait -> loop(Parent, Debug, Server);
-        {hibernate, Next} -> erlang:hibernate(?MODULE, loop, [Parent, Debug, Next]);
-        {exit, Reason} -> holt_entity_server:terminate(Reason, Server)
-    end.
+    continue(Parent, holt_entity_server:set_debug(Debug, Server)).
 
 %% @private
 -spec system_terminate(Reason :: term(), Parent :: pid(), debug(), server()) -> no_return().

@@ -5,8 +5,11 @@
 %% A reason or a stack trace often has the state or the message in it, whole or in part, or printed
 %% into a text.  The secrets are their atoms, numbers and strings that `format_status/1' has left
 %% out.  If there are any, a failure keeps its form, and those of its small values that have nothing
-%% in common with a secret.  Arguments, maps and large values go in any case, since a handler may
-%% have derived them from a secret.
+%% in common with a secret.  Arguments and large values go in any case, since a handler may have
+%% derived them from a secret.
+%%
+%% A map may be the next state, with secrets that are not known yet.  So it stays only if it has no
+%% field that is hidden, and only in a reason that the user's code has built.
 -module(holt_entity_redaction).
 
 -export([failure/3, status/2, message/2, without_data/1]).
@@ -18,13 +21,44 @@
 -define(DEPTH_MAX, 5).
 %% A shorter text occurs in many others by chance.
 -define(PART_BYTES_MIN, 3).
--define(NO_SECRETS, #secrets{texts = #{}, joined = <<>>}).
+-define(STAND_IN_FIELDS_MAX, 32).
+-define(NO_SECRETS, #secrets{texts = #{}, joined = <<>>, fields = all}).
+%% These errors quote whichever value the code had at hand.
+-define(QUOTING_ERRORS, [
+    bad_filter,
+    bad_generator,
+    badarg,
+    badarity,
+    badbool,
+    badfun,
+    badkey,
+    badmap,
+    badmatch,
+    badrecord,
+    badstruct,
+    case_clause,
+    else_clause,
+    try_clause,
+    with_clause,
+    'Elixir.BadMapError',
+    'Elixir.CaseClauseError',
+    'Elixir.FunctionClauseError',
+    'Elixir.KeyError',
+    'Elixir.MatchError',
+    'Elixir.Protocol.UndefinedError',
+    'Elixir.WithClauseError'
+]).
 -define(HAS_DATA(Why),
     ({element(1, Why), tuple_size(Why)} =:= {crashed, 2} orelse
         {element(1, Why), tuple_size(Why)} =:= {bad_return, 3})
 ).
 
--record(secrets, {texts :: #{binary() => []}, joined :: binary()}).
+-record(secrets, {
+    texts :: #{binary() => []},
+    joined :: binary(),
+    %% The keys whose values are hidden.  With `all', every map is.
+    fields :: #{term() => []} | all
+}).
 
 %% `stored': the state is still in its stored form, which `format_status/1' does not expect.
 -type subjects() :: #{state => term(), message => term()} | {stored, term()}.
@@ -42,19 +76,54 @@ failure(Why, _Module, _Subjects) ->
 %% @doc Returns what a module shows of a status.  A function that fails has shown nothing.
 -spec status(Status :: map(), module()) -> map().
 status(Status, Module) ->
-    IsDefined = holt_entity_callback:is_defined(Module, format_status, 1),
-    try IsDefined andalso Module:format_status(maps:merge(#{log => []}, Status)) of
-        false when not IsDefined -> Status;
-        #{} = Shown -> Shown;
-        _Invalid -> #{}
-    catch
-        _:_ -> #{}
+    case format(Status, Module) of
+        {ok, Shown} -> Shown;
+        {error, _} -> #{}
     end.
 
-%% @doc Returns a message as its receiver would show it.
+-spec format(Status :: map(), module()) -> {ok, Shown :: map()} | {error, Reason :: term()}.
+format(Status, Module) ->
+    IsDefined = holt_entity_callback:is_defined(Module, format_status, 1),
+    try IsDefined andalso Module:format_status(maps:merge(#{log => []}, Status)) of
+        false when not IsDefined -> {ok, Status};
+        #{} = Shown -> {ok, Shown};
+        _Invalid -> {error, bad_return}
+    catch
+        _:Reason -> {error, Reason}
+    end.
+
+%% @doc Returns a message as its receiver would show it.  The sender does not have the state, so it
+%% looks for a stand-in that `format_status/1' accepts.  If there is none, the message is hidden.
 -spec message(Message :: term(), module()) -> term().
 message(Message, Module) ->
-    maps:get(message, status(#{state => undefined, message => Message}, Module), hidden).
+    maps:get(message, with_stand_in(undefined, Message, Module), hidden).
+
+%% After `undefined' comes a map, which gets each key that the function asks for.
+-spec with_stand_in(State :: undefined | map(), Message :: term(), module()) -> Shown :: map().
+with_stand_in(State, Message, Module) ->
+    case format(#{state => State, message => Message}, Module) of
+        {ok, Shown} ->
+            Shown;
+        {error, _} when State =:= undefined ->
+            with_stand_in(#{}, Message, Module);
+        {error, Reason} when
+            element(1, Reason) =:= badkey,
+            not is_map_key(element(2, Reason), State),
+            map_size(State) < ?STAND_IN_FIELDS_MAX
+        ->
+            with_stand_in(State#{element(2, Reason) => undefined}, Message, Module);
+        {error, _} ->
+            without_state(Message, Module)
+    end.
+
+%% A function that maps over the status needs no state.  But one that fails only beside the message
+%% has a clause for the two together, which a status without the state would pass by.
+-spec without_state(Message :: term(), module()) -> Shown :: map().
+without_state(Message, Module) ->
+    case format(#{state => undefined}, Module) of
+        {ok, _} -> #{};
+        {error, _} -> status(#{message => Message}, Module)
+    end.
 
 %% @doc Returns a failure without arguments, maps and large values.
 -spec without_data(Why :: term()) -> term().
@@ -63,7 +132,7 @@ without_data(Why) ->
 
 -spec redact(holt_entity:failure(), module(), subjects()) -> holt_entity:failure().
 redact(Why, _Module, {stored, State}) ->
-    scrub_failure(Why, secrets(#{state => State}, #{}));
+    scrub_failure(Why, without_maps(secrets(#{state => State}, #{})));
 redact({crashed, Reason} = Why, Module, Subjects) ->
     Status = Subjects#{reason => Reason},
     Shown = status(Status, Module),
@@ -75,16 +144,41 @@ redact(BadReturn, Module, Subjects) ->
     Shown = status(Subjects, Module),
     case maps:with(maps:keys(Subjects), Shown) of
         Subjects -> BadReturn;
-        _ -> scrub_failure(BadReturn, secrets(Subjects, Shown))
+        _ -> scrub_failure(BadReturn, without_maps(secrets(Subjects, Shown)))
     end.
 
 -spec secrets(Subjects :: map(), Shown :: map()) -> #secrets{}.
 secrets(Subjects, Shown) ->
+    Texts = left_out(fun texts/2, Subjects, Shown),
+    Fields = [Key || {Key, _Value} <- left_out(fun fields/2, Subjects, Shown)],
+    #secrets{
+        texts = maps:from_keys(Texts, []),
+        joined = iolist_to_binary(Texts),
+        fields = maps:from_keys(Fields, [])
+    }.
+
+-spec left_out(fun((term(), [Part]) -> [Part]), Subjects :: map(), Shown :: map()) -> [Part].
+left_out(Parts, Subjects, Shown) ->
     Hidden = fun({Key, Subject}) ->
-        lists:usort(texts(Subject, [])) -- texts(maps:get(Key, Shown, []), [])
+        lists:usort(Parts(Subject, [])) -- Parts(maps:get(Key, Shown, []), [])
     end,
-    Texts = lists:flatmap(Hidden, maps:to_list(Subjects)),
-    #secrets{texts = maps:from_keys(Texts, []), joined = iolist_to_binary(Texts)}.
+    lists:flatmap(Hidden, maps:to_list(Subjects)).
+
+-spec without_maps(#secrets{}) -> #secrets{}.
+without_maps(Secrets) ->
+    Secrets#secrets{fields = all}.
+
+%% Returns the entries of all maps in a term.
+-spec fields(term(), [Field]) -> [Field] when Field :: {Key :: term(), Value :: term()}.
+fields([Head | Tail], Fields) ->
+    fields(Tail, fields(Head, Fields));
+fields(Tuple, Fields) when is_tuple(Tuple) ->
+    fields(tuple_to_list(Tuple), Fields);
+fields(#{} = Map, Fields) ->
+    Entries = maps:to_list(maps:remove('__struct__', Map)),
+    fields(Entries, Entries ++ Fields);
+fields(_Other, Fields) ->
+    Fields.
 
 %% The names of a struct and of fields are code, and no data.
 -spec texts(term(), [binary()]) -> [binary()].
@@ -135,9 +229,11 @@ scrub([{Module, Function, _, Location} | _] = Stack, _Depth, _Secrets) when
     is_atom(Module), is_atom(Function), is_list(Location), length(Stack) > 0
 ->
     lists:filtermap(fun frame/1, Stack);
-scrub(Tuple, Depth, Secrets) when tuple_size(Tuple) =< ?TUPLE_SIZE_MAX ->
+scrub(Tuple, Depth, Outer) when tuple_size(Tuple) > 0, tuple_size(Tuple) =< ?TUPLE_SIZE_MAX ->
+    Secrets = within(element(1, Tuple), Outer),
     list_to_tuple([scrub(Element, Depth - 1, Secrets) || Element <- tuple_to_list(Tuple)]);
-scrub(#{'__exception__' := true} = Exception, Depth, Secrets) ->
+scrub(#{'__exception__' := true, '__struct__' := Error} = Exception, Depth, Outer) ->
+    Secrets = within(Error, Outer),
     Field = fun
         ('__struct__', Name) -> Name;
         (message, Text) when is_binary(Text) -> unless_secret(Text, <<"(hidden)">>, Secrets);
@@ -146,6 +242,13 @@ scrub(#{'__exception__' := true} = Exception, Depth, Secrets) ->
     maps:map(Field, Exception);
 scrub(Value, _Depth, Secrets) ->
     unless_secret(Value, hidden, Secrets).
+
+-spec within(Error :: term(), #secrets{}) -> #secrets{}.
+within(Error, Secrets) ->
+    case lists:member(Error, ?QUOTING_ERRORS) of
+        true -> without_maps(Secrets);
+        false -> Secrets
+    end.
 
 %% The `error_info' of a location may quote the arguments.
 -spec frame(term()) -> {true, tuple()} | false.
@@ -159,17 +262,17 @@ frame(_Other) ->
 -spec unless_secret(Value :: term(), Replacement :: term(), #secrets{}) -> term().
 unless_secret(Value, Replacement, Secrets) ->
     IsSafe =
-        erlang:external_size(Value) =< ?VALUE_BYTES_MAX andalso not has_map(Value) andalso
-            not reveals(Value, Secrets),
+        erlang:external_size(Value) =< ?VALUE_BYTES_MAX andalso
+            not has_hidden_field(Value, Secrets) andalso not reveals(Value, Secrets),
     case IsSafe of
         true -> Value;
         false -> Replacement
     end.
 
--spec has_map(term()) -> boolean().
-has_map([Head | Tail]) -> has_map(Head) orelse has_map(Tail);
-has_map(Tuple) when is_tuple(Tuple) -> has_map(tuple_to_list(Tuple));
-has_map(Other) -> is_map(Other).
+-spec has_hidden_field(term(), #secrets{}) -> boolean().
+has_hidden_field(Value, #secrets{fields = Hidden}) ->
+    IsHidden = fun({Key, _}) -> Hidden =:= all orelse is_map_key(Key, Hidden) end,
+    lists:any(IsHidden, fields(Value, [])).
 
 %% An atom cannot be made from a secret by accident.  A printed binary does not have its bytes.
 -spec reveals(term(), #secrets{}) -> boolean().

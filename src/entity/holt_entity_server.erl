@@ -12,8 +12,11 @@
 -export([make_way/1, part/2]).
 %% For holt_entity_activation, also that of earlier releases
 -export([activate/4, start/2, start_link/2]).
+%% For proc_lib
+-export([become/5]).
 %% For holt_entity_loop
 -export([serve/2, next/1, terminate/2, config/1, value/1, restore/1, replace/2]).
+-export([debug/1, set_debug/2]).
 
 -export_type([server/0]).
 
@@ -24,6 +27,8 @@
 
 %% A survey reads every message, so the next one follows after this multiple of its duration.
 -define(SURVEY_SPACING, 10).
+%% An activation would otherwise reach this size in several garbage collections.
+-define(FIRST_HEAP_WORDS, 1598).
 
 -record(data, {
     config :: holt_entity_config:config(),
@@ -46,6 +51,7 @@
     began = none :: integer() | none,
     %% The Logger keys of the call that is being handled, and the process's own values for them.
     carried = none :: {Keys :: [atom()], Own :: logger:metadata()} | none,
+    debug = [] :: [sys:dbg_opt()],
     %% What to do when the machine has nothing left.
     then = wait :: wait | hibernate | {exit, Reason :: term()}
 }).
@@ -65,22 +71,47 @@ part(Pid, Ms) ->
     Pid ! {?MODULE, {part, Ms}},
     ok.
 
-%% @doc Makes a new process an entity.  The caller learns which process has the name.
--spec activate(module(), Id :: term(), holt_entity_gate:check(), Caller :: reference()) ->
-    no_return().
+%% @doc Starts an entity, and tells the caller which process has the name.  Runs in a process that
+%% the caller has spawned, which stands between the two: libraries look values up in the
+%% dictionaries of a process's parents, and an entity serves every caller.
+-spec activate(module(), Id :: term(), holt_entity_gate:check(), Caller :: reference()) -> ok.
 activate(Name, Id, Check, Caller) ->
+    Arguments = [Name, Id, Check, node(Caller), self()],
+    Options = [monitor, {min_heap_size, ?FIRST_HEAP_WORDS}],
+    try proc_lib:spawn_opt(?MODULE, become, Arguments, Options) of
+        {Pid, Monitor} ->
+            Caller ! {Caller, await_answer(Pid, Monitor)},
+            ok
+    catch
+        error:system_limit ->
+            Caller ! {Caller, {error, system_limit}},
+            ok
+    end.
+
+-spec await_answer(pid(), Monitor :: reference()) ->
+    {ok, holt_entity_gate:holder()} | holt_entity_gate:refusal().
+await_answer(Pid, Monitor) ->
+    receive
+        {Pid, Answer} -> Answer;
+        {'DOWN', Monitor, process, _, _} -> closed
+    end.
+
+%% @private
+-spec become(module(), Id :: term(), holt_entity_gate:check(), Caller :: node(), Parent :: pid()) ->
+    no_return().
+become(Name, Id, Check, Caller, Parent) ->
     _ = process_flag(trap_exit, true),
     %% Only the first heap is large.
     _ = process_flag(min_heap_size, element(2, erlang:system_info(min_heap_size))),
-    case enter(holt_entity_config:find(Name), Id, Check, node(Caller)) of
+    case enter(holt_entity_config:find(Name), Id, Check, Caller) of
         {entered, Holder} ->
-            Caller ! {Caller, {ok, Holder}},
+            Parent ! {self(), {ok, Holder}},
             [Host | _] = get('$ancestors'),
             holt_entity_loop:enter(Host, init(Name, Id));
         {taken, Holder} ->
-            refuse(Caller, {ok, Holder});
+            refuse(Parent, {ok, Holder});
         Refusal ->
-            refuse(Caller, Refusal)
+            refuse(Parent, Refusal)
     end.
 
 -spec enter(Config, Id :: term(), holt_entity_gate:check(), Caller :: node()) ->
@@ -90,9 +121,9 @@ when
 enter({invalid, _}, _Id, _Check, _Caller) -> closed;
 enter(Config, Id, Check, Caller) -> holt_entity_gate:enter(Config, Id, Check, Caller).
 
--spec refuse(Caller :: reference(), Answer :: term()) -> no_return().
-refuse(Caller, Answer) ->
-    Caller ! {Caller, Answer},
+-spec refuse(Parent :: pid(), Answer :: term()) -> no_return().
+refuse(Parent, Answer) ->
+    Parent ! {self(), Answer},
     exit(shutdown).
 
 %% @doc Activates an entity for a caller that has asked the type's supervisor for a child.
@@ -146,7 +177,10 @@ next(#data{then = Then}) -> Then.
 %% @doc Stops the machine, unless it has stopped, and exits.  It does so by a signal, which `sys'
 %% cannot catch.
 -spec terminate(Reason :: term(), server()) -> no_return().
-terminate(Reason, #data{id = Id} = Data) ->
+terminate(Reason, #data{config = #{name := Name}, id = Id} = Data) ->
+    _ =
+        holt_error:is_orderly(Reason) orelse
+            holt_entity_log:failed(Name, Id, redacted({crashed, Reason}, Data)),
     Closed = [{?MODULE, store_closed} || holt_entity_sandbox:is_closed(Id)],
     _ = lists:foldl(fun serve/2, Data, Closed ++ [{?MODULE, {terminate, Reason}}]),
     ok = holt_entity_store:release(map_get(store, Data#data.config)),
@@ -158,6 +192,14 @@ terminate(Reason, #data{id = Id} = Data) ->
 -spec config(server()) -> holt_entity_config:config().
 config(#data{config = Config}) ->
     Config.
+
+-spec debug(server()) -> [sys:dbg_opt()].
+debug(#data{debug = Debug}) ->
+    Debug.
+
+-spec set_debug([sys:dbg_opt()], server()) -> server().
+set_debug(Debug, Data) ->
+    Data#data{debug = Debug}.
 
 -spec value(server()) -> {ok, term()} | error.
 value(#data{machine = Machine}) ->
@@ -271,7 +313,7 @@ take({'EXIT', _, Reason}, Data) ->
 take(Message, #data{config = #{name := Module}} = Data) ->
     case holt_entity_callback:is_defined(Module, handle_info, 2) of
         true -> begin_work({request, #request{operation = {info, Message}}}, Data);
-        false -> Data
+        false -> Data#data{debug = holt_entity_trace:ignored(Message, Data#data.debug)}
     end.
 
 -spec begin_work(event(), #data{}) -> #data{}.
@@ -334,10 +376,13 @@ execute([], Data) ->
     Data;
 execute([{run, #run{callback = restore}}] = Effects, #data{began = none} = Data) ->
     execute(Effects, Data#data{began = erlang:monotonic_time()});
+execute([{run, Run}], #data{debug = []} = Before) ->
+    Data = carry(Run#run.metadata, Before),
+    step({returned, run(Run, Data)}, Data);
 execute([{run, Run}], Before) ->
-    #data{config = Config, id = Id, alias = Alias, couriers = Couriers} =
-        Data = carry(Run#run.metadata, Before),
-    step({returned, holt_entity_callback:run(Run, Config, Id, Alias, Couriers)}, Data);
+    Data = carry(Run#run.metadata, Before),
+    {Result, Debug} = holt_entity_trace:around(Run, fun() -> run(Run, Data) end, Data#data.debug),
+    step({returned, Result}, Data#data{debug = Debug});
 execute([{flush, Job}], #data{writer = Writer, profile = Profile, key = Key} = Data) ->
     case holt_writer:flush(Writer, Profile, Key, Job) of
         no_writer -> kill();
@@ -348,6 +393,10 @@ execute([{exit, Reason}], Data) ->
     take_acks(Data#data{then = {exit, redacted(Reason, Data)}});
 execute([Effect | Effects], Data) ->
     execute(Effects, effect(Effect, Data)).
+
+-spec run(#run{}, #data{}) -> holt_entity_callback:result().
+run(Run, #data{config = Config, id = Id, alias = Alias, couriers = Couriers}) ->
+    holt_entity_callback:run(Run, Config, Id, Alias, Couriers).
 
 -spec effect(holt_entity_machine:effect(), #data{}) -> #data{}.
 effect({reply, From, Reply}, Data) ->

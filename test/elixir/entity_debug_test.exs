@@ -35,9 +35,30 @@ defmodule Holt.EntityDebugTest do
     defp hide(other), do: other
   end
 
+  defmodule Declined do
+    defexception [:details, message: "declined"]
+  end
+
+  defmodule Wallet do
+    use Holt.Entity
+
+    def init(_id), do: {:ok, %{key: "made-up-key", balance: 0}}
+    def handle_call({_tag, fun}, _from, wallet), do: fun.(wallet)
+
+    # A test chooses the function that runs in the caller.
+    def format_status(status), do: Process.get(:format, &over_status/1).(status)
+
+    defp over_status(status) do
+      Map.new(status, fn
+        {:state, wallet} -> {:state, Map.delete(wallet, :key)}
+        other -> other
+      end)
+    end
+  end
+
   setup do
     :ets.delete(:holt_log, {Lot, :states})
-    for type <- [Lot, Session], do: start_supervised!({type, settle_ms: 1})
+    for type <- [Lot, Session, Wallet], do: start_supervised!({type, settle_ms: 1})
     :ok
   end
 
@@ -132,6 +153,96 @@ defmodule Holt.EntityDebugTest do
     :ok = Lot.stop(1)
     {:ok, pid} = :holt_entity_server.start(Lot, 1)
     assert :sys.get_state(pid) == %{price: 1}
+  end
+
+  test "sys traces, logs and counts what it would for a GenServer" do
+    :ok = Lot.call(1, {:set, %{}, []})
+    {test, pid} = {self(), Lot.whereis(1)}
+    :ok = :sys.log(pid, true)
+    :ok = :sys.statistics(pid, true)
+    {set, cast} = {{:set, %{price: 1}, []}, fn -> true end}
+
+    trace =
+      ExUnit.CaptureIO.capture_io(fn ->
+        Process.group_leader(pid, Process.group_leader())
+        :ok = :sys.trace(pid, true)
+        :ok = Lot.call(1, set)
+        GenServer.cast(pid, cast)
+        :ok = :sys.trace(pid, false)
+      end)
+
+    assert trace =~ "got call {set,\#{price => 1},[]} from #{:erlang.pid_to_list(test)}"
+    assert trace =~ "sent ok to #{:erlang.pid_to_list(test)}, new state \#{price => 1}"
+
+    assert {:ok,
+            [
+              {:in, {:"$gen_call", {^test, _} = from, ^set}},
+              {:out, :ok, from, %{price: 1}},
+              {:in, {:"$gen_cast", ^cast}},
+              {:noreply, %{price: 1}}
+            ]} = :sys.log(pid, :get)
+
+    {:ok, statistics} = :sys.statistics(pid, :get)
+    assert {statistics[:messages_in], statistics[:messages_out]} == {2, 1}
+  end
+
+  test "a stop for an abnormal reason is logged, without secrets" do
+    stop = fn reason ->
+      :ok = Session.call(1, {:login, "made-up"})
+      {:ok, log} = with_logs(fn -> GenServer.stop(Session.whereis(1), reason) end)
+      log
+    end
+
+    assert Enum.map([:normal, :shutdown, {:shutdown, :why}], stop) == ["", "", ""]
+    log = stop.({:why, "made-up"})
+    assert log =~ "Session 1 stops and keeps its stored state"
+    assert log =~ "crash_reason: {{:why, :hidden}, []}"
+    refute log =~ "made-up"
+  end
+
+  test "a failed call has its request unless format_status hides it" do
+    request = {:pin, fn _wallet -> exit(:refused) end}
+
+    shown = fn format ->
+      Process.put(:format, format)
+      {_, {:holt_entity, :call, [Wallet, 1, shown]}} = fail(Wallet, 1, request)
+      shown
+    end
+
+    in_record = &put_elem(&1, 1, :hidden)
+
+    over = fn change ->
+      &Map.new(&1, fn
+        {:state, state} -> {:state, change.(state)}
+        other -> other
+      end)
+    end
+
+    for change <- [&Map.delete(&1, :key), &%{&1 | key: nil, balance: &1.balance}] do
+      assert shown.(over.(change)) == request
+      assert shown.(&%{&1 | state: change.(&1.state)}) == request
+      assert shown.(&%{&1 | state: change.(&1.state), message: :secret}) == :secret
+    end
+
+    assert shown.(over.(in_record)) == request
+
+    together = fn
+      %{state: state, message: _} = status -> %{status | state: in_record.(state), message: nil}
+      status -> status
+    end
+
+    assert shown.(together) == :hidden
+  end
+
+  test "a crash keeps the maps of its reason that have nothing hidden" do
+    reason = fn crash -> elem(elem(fail(Wallet, 1, {:run, crash}), 0), 1) end
+    details = fn build -> elem(reason.(&raise(Declined, details: build.(&1))), 0).details end
+    assert details.(fn _ -> %{code: 51} end) == %{code: 51}
+    assert reason.(fn _ -> exit({:declined, [%{code: 51}]}) end) == {:declined, [%{code: 51}]}
+
+    assert details.(&%{copy: &1.key}) == :hidden
+    assert details.(&%{next: %{&1 | key: "fresh"}}) == :hidden
+    assert {{:badkey, :id, :hidden}, _} = reason.(&Map.new(pin: &1.balance + 1234).id)
   end
 
   test "the handler of a call gets the listed keys of the caller's metadata" do

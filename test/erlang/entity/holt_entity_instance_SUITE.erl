@@ -48,6 +48,7 @@ all() ->
         entity_is_in_its_groups_until_it_is_passivated,
         running_handler_replies_when_the_type_stops,
         terminate_gets_a_shutdown_reason,
+        entity_does_not_descend_from_its_first_caller,
         type_recovers_when_its_instance_is_killed,
         entities_do_not_outlive_their_names,
         holt_application_stops_and_starts,
@@ -579,6 +580,22 @@ terminate_gets_a_shutdown_reason(Config) ->
     await_weight(Nodes, C, 0),
     weigh(Nodes, C, 1),
     Check(fun(_) -> ok = supervisor:terminate_child({?MODULE, C}, ?E) end).
+
+%% Tools look at `$initial_call' only in a process of proc_lib.
+entity_does_not_descend_from_its_first_caller(Config) ->
+    [A | _] = Nodes = start(Config, #{}),
+    Describe = fun(_From, State) ->
+        {reply, {node(), process_info(self(), [parent, initial_call])}, State}
+    end,
+    Activate = fun() -> {self(), [holt_entity:call(?E, Id, Describe) || Id <- ids(30)]} end,
+    {Caller, Entities} = call(A, Activate),
+    ?assertEqual(lists:sort(Nodes), lists:usort([Node || {Node, _} <- Entities])),
+    Check = fun({Node, [{parent, Parent}, {initial_call, InitialCall}]}) ->
+        ?assertNotEqual(Caller, Parent),
+        ?assertEqual({proc_lib, init_p, 5}, InitialCall),
+        wait_until(fun() -> not call(Node, erlang, is_process_alive, [Parent]) end)
+    end,
+    lists:foreach(Check, Entities).
 
 type_recovers_when_its_instance_is_killed(Config) ->
     [A, _, C] = Nodes = start(Config, #{}),
