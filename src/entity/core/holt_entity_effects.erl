@@ -100,8 +100,14 @@ send([{From, Reply, _} | Waiters], Machine) -> add({reply, From, Reply}, send(Wa
 
 %% @doc Returns a job without an operation, which is worth trying as long as the request is.
 -spec job(#request{}, #machine{}) -> #job{}.
-job(#request{class = Class} = Request, #machine{now = #now{ms = Now}}) ->
-    #job{operation = none, class = Class, until = min(until(Request, Now), Now + ?REPEAT_MS_MAX)}.
+job(#request{class = Class} = Request, #machine{now = #now{ms = Now}} = Machine) ->
+    Until = until(Request, Now),
+    Job = #job{operation = none, class = Class, until = min(Until, Now + ?REPEAT_MS_MAX)},
+    %% A refused write stops the entity, whose deferred calls would be lost.
+    case holt_entity_admission:decide(Request#request.origin, store) of
+        refuse when map_size(Machine#machine.deferred) =:= 0 -> Job#job{deadline = Until};
+        _ -> Job
+    end.
 
 -spec until(#request{}, NowMs :: integer()) -> integer().
 until(#request{ms = plain}, Now) -> Now + ?REPEAT_MS_MAX;

@@ -519,6 +519,8 @@ loaded({loaded, Data, _Ms}, #machine{state = none} = Machine) ->
     open(Data, Machine);
 loaded(cancelled, #machine{state = none, agenda = [Request | Later]} = Machine) ->
     refuse(expired, Request, Machine#machine{agenda = Later});
+loaded(overloaded, #machine{state = none, agenda = [Request | Later]} = Machine) ->
+    overloaded(Request, Machine#machine{agenda = Later});
 %% The entity has removed its row.  If it finds one again, another copy has written that.
 loaded({loaded, none, _Ms}, Machine) ->
     Machine;

@@ -28,6 +28,8 @@ store_failed(Why, #machine{phase = Phase, state = State} = Machine) when
     Phase =:= starting; State =:= none
 ->
     not_loaded(Why, Machine);
+store_failed(overloaded, Machine) ->
+    fail(overloaded, add({emit, overloaded}, Machine));
 store_failed(Why, Machine) ->
     fail(Why, Machine).
 

@@ -18,6 +18,8 @@
     checkers = [] :: [holt_writer_copy:waiter()],
     %% A transient failure is repeated until this time.
     until :: integer(),
+    %% When the last of its callers gives up, if all of them may be refused as overloaded.
+    deadline = none :: integer() | none,
     %% Counts an entity's jobs.  The writer acknowledges that of the latest in a merged job.  The
     %% job of a courier has none.
     number = 0 :: non_neg_integer(),

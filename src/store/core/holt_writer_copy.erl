@@ -10,8 +10,8 @@
 %% because the store accepts a token once.  Only a success ends the doubt.
 -module(holt_writer_copy).
 
--export([new/2, profile/1, key/1, lane/1, bytes/1]).
--export([submit/2, cancel/1, start/2, finish/4, pause/1, resume/1, refuse/2]).
+-export([new/2, profile/1, key/1, lane/1, bytes/1, deadline/1]).
+-export([submit/2, cancel/1, start/2, finish/4, pause/1, resume/1, refuse/2, shed/1]).
 
 -export_type([copy/0, waiter/0, result/0, ack/0]).
 
@@ -35,6 +35,7 @@
     | unconfirmed
     | {read, list()}
     | cancelled
+    | overloaded
     | {error, failure()}.
 %% The replies must leave before the entity gets the result, because a caller takes the entity's
 %% exit for a sign that its request was never handled.
@@ -79,6 +80,12 @@ work(#job{operation = Operation}) -> Operation.
 bytes(#copy{waiting = #job{operation = {save, Data, _}}}) -> byte_size(Data);
 bytes(_Copy) -> 0.
 
+%% @doc Returns when the callers of the waiting job give up, if {@link shed/1} may refuse it.  A job
+%% that is being repeated waits for the end of a failure, and may have been stored.
+-spec deadline(copy()) -> integer() | none.
+deadline(#copy{waiting = #job{deadline = Deadline, attempts = 0}}) -> Deadline;
+deadline(_Copy) -> none.
+
 -spec submit(#job{}, copy()) -> {[ack()], copy()}.
 submit(Job, #copy{failure = Why} = Copy) when Why =/= none ->
     {[{Job#job.number, {error, Why}, replies(Job, {error, not_stored(Why)})}], Copy};
@@ -101,9 +108,19 @@ merge(Earlier, Later) ->
         waiters = Later#job.waiters ++ Earlier#job.waiters,
         checkers = Later#job.checkers ++ Earlier#job.checkers,
         until = max(Earlier#job.until, Later#job.until),
+        deadline = later_deadline(Earlier, Later),
         number = max(Earlier#job.number, Later#job.number),
         changes = Earlier#job.changes + Later#job.changes
     }.
+
+%% A check of the token has no change that a refusal could lose.
+-spec later_deadline(Earlier :: #job{}, Later :: #job{}) -> integer() | none.
+later_deadline(#job{operation = renew}, #job{deadline = Deadline}) -> Deadline;
+later_deadline(#job{deadline = Deadline}, #job{operation = renew}) -> Deadline;
+later_deadline(#job{deadline = One}, #job{deadline = Other}) when One =:= none; Other =:= none ->
+    none;
+later_deadline(#job{deadline = One}, #job{deadline = Other}) ->
+    max(One, Other).
 
 %% A save or a delete replaces the whole row, and checks the token too.
 -spec covering(Earlier :: Operation, Later :: Operation) -> Operation when Operation :: term().
@@ -190,6 +207,13 @@ resume(Copy) ->
 -spec refuse(Reason :: term(), copy()) -> {[ack()], copy()}.
 refuse(Reason, #copy{waiting = Job} = Copy) ->
     fail({store_error, Reason}, Copy#copy{running = Job, waiting = none}).
+
+%% @doc Refuses the waiting job as overloaded.  Only an entity that was to be loaded can go on.
+-spec shed(copy()) -> {[ack()], copy()}.
+shed(#copy{waiting = #job{operation = acquire} = Job} = Copy) ->
+    {[ack(Job, overloaded)], Copy#copy{waiting = none}};
+shed(#copy{waiting = Job} = Copy) ->
+    fail(overloaded, Copy#copy{running = Job, waiting = none}).
 
 -spec succeed(result(), copy()) -> {[ack()], copy()}.
 succeed(Result, #copy{running = Job} = Copy) ->

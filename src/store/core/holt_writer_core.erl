@@ -21,6 +21,8 @@
 -define(SLOW_MS, 500).
 %% How often the running statements are looked at.
 -define(TICK_MS, 50).
+%% A forecast reads all jobs that wait, so the next one follows a millisecond later for so many.
+-define(FORECAST_JOBS_PER_MS, 100).
 -define(BATCH_BYTES, (1 bsl 20)).
 -define(CONFIRM_MS, 5000).
 
@@ -67,6 +69,8 @@
     is_ticking = false :: boolean(),
     %% When the store has last answered.
     answered_ms :: integer(),
+    forecast = holt_writer_forecast:new() :: holt_writer_forecast:forecast(),
+    next_forecast_ms :: integer(),
     effects = [] :: [effect()]
 }).
 
@@ -74,7 +78,7 @@
 
 -spec new(NowMs :: integer()) -> writer().
 new(Now) ->
-    #writer{now = Now, answered_ms = Now}.
+    #writer{now = Now, answered_ms = Now, next_forecast_ms = Now}.
 
 -spec step(event(), NowMs :: integer(), writer()) -> {writer(), [effect()]}.
 step(Event, Now, #writer{lanes = Before} = Writer) ->
@@ -104,7 +108,7 @@ event({finished, Id, Results, Duration}, #writer{statements = All} = Writer) whe
 event({finished, _Killed, _Results, _Duration}, Writer) ->
     Writer;
 event({timer, tick}, #writer{statements = All} = Writer) ->
-    maps:fold(fun watch/3, Writer#writer{is_ticking = false}, All);
+    maps:fold(fun watch/3, shed(Writer#writer{is_ticking = false}), All);
 event({timer, {resume, Entities}}, Writer) ->
     Resume = fun(Copy) -> {[], holt_writer_copy:resume(Copy)} end,
     lists:foldl(fun(Entity, Next) -> update(Entity, Resume, Next) end, Writer, Entities).
@@ -140,7 +144,8 @@ replace(Entity, Before, {Acks, Copy}, #writer{copies = Copies, lanes = Lanes} = 
         {_, Lane} ->
             Profile = holt_writer_copy:profile(Copy),
             Longer = holt_writer_lanes:add(Lane, Profile, Entity, Writer#writer.now, Lanes),
-            Replaced#writer{lanes = Longer}
+            Forecast = holt_writer_forecast:queued(Lane, Writer#writer.forecast),
+            Replaced#writer{lanes = Longer, forecast = Forecast}
     end.
 
 -spec add(effect(), #writer{}) -> #writer{}.
@@ -270,6 +275,33 @@ refuse_if_silent(#statement{lane = {Store, _, _}}, #writer{lanes = Lanes} = Writ
     lists:foldl(Refuse, Writer#writer{lanes = Cleared}, Listed).
 
 %%--------------------------------------------------------------------
+%% Overload
+
+%% Refuses the calls that would time out.  All places are taken while a job waits.
+-spec shed(#writer{}) -> #writer{}.
+shed(#writer{now = Now, next_forecast_ms = Next} = Writer) when Now < Next ->
+    Writer;
+shed(#writer{now = Now, statements = All, forecast = Before} = Writer) ->
+    Lanes = [
+        {Work, Max, jobs(Lane, Listed, Writer)}
+     || {{_, Work, _} = Lane, Max, Listed} <- holt_writer_lanes:of_calls(Writer#writer.lanes)
+    ],
+    {Late, Forecast} = holt_writer_forecast:late(Lanes, max(1, map_size(All)), Now, Before),
+    Pause = lists:sum([length(Jobs) || {_, _, Jobs} <- Lanes]) div ?FORECAST_JOBS_PER_MS,
+    Next = Writer#writer{forecast = Forecast, next_forecast_ms = Now + Pause},
+    Shed = fun(Entity, Shorter) -> update(Entity, fun holt_writer_copy:shed/1, Shorter) end,
+    %% An entity can be listed twice.
+    lists:foldl(Shed, Next, lists:usort(Late)).
+
+-spec jobs(holt_writer_lanes:name(), [{entity(), ArrivedMs :: integer()}], #writer{}) ->
+    [holt_writer_forecast:job()].
+jobs(Lane, Listed, Writer) ->
+    [
+        {Entity, ArrivedMs, holt_writer_copy:deadline(Copy)}
+     || {Entity, ArrivedMs} <- Listed, Copy <- [waiting(Lane, Entity, Writer)], Copy =/= none
+    ].
+
+%%--------------------------------------------------------------------
 %% Results
 
 -spec end_statement(statement_id(), #writer{}) -> {#statement{}, #writer{}}.
@@ -292,11 +324,20 @@ finish(#statement{lane = Lane, entities = Entities} = Statement, Results, Durati
     #writer{now = Now, lanes = Lanes} = Writer,
     Measured = {length(Entities), Now - Statement#statement.began_ms},
     IsServed = lists:any(fun is_served/1, Results),
-    Resized =
-        Writer#writer{lanes = holt_writer_lanes:finished(Lane, Measured, IsServed, Now, Lanes)},
+    Resized = Writer#writer{
+        lanes = holt_writer_lanes:finished(Lane, Measured, IsServed, Now, Lanes),
+        forecast = forecast(IsServed, Statement, Writer)
+    },
     Apply = fun(Row, Applied) -> apply_result(Row, Duration, Applied) end,
     {Paused, Next} = lists:foldl(Apply, {#{}, Resized}, lists:zip(Entities, Results)),
     maps:fold(fun resume_later/3, Next, Paused).
+
+-spec forecast(IsServed :: boolean(), #statement{}, #writer{}) -> holt_writer_forecast:forecast().
+forecast(true, Statement, #writer{now = Now, forecast = Forecast}) ->
+    #statement{lane = Lane, entities = Entities, began_ms = BeganMs} = Statement,
+    holt_writer_forecast:served(Lane, length(Entities), BeganMs, Now, Forecast);
+forecast(false, _Statement, #writer{forecast = Forecast}) ->
+    Forecast.
 
 -spec is_served(holt_entity_store:result()) -> boolean().
 is_served({in_doubt, _Token, Failure}) -> is_served(Failure);

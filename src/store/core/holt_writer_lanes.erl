@@ -2,7 +2,8 @@
 %% @private
 %% @doc The queues of {@link holt_writer}: one for each entity type, kind of work and class.  The
 %% classes take turns, and so do the lanes of a class.  The alarms of any number of types therefore
-%% delay calls and polls by one statement at a time.
+%% delay calls and polls by one statement at a time.  The loads of calls take their turns as a class
+%% of their own, so a call that has been loaded does not wait behind the loads of all other types.
 %%
 %% The writer publishes how long each lane is and how long a new job would wait in it.  Entities
 %% read that to refuse a call before it costs the store anything.
@@ -10,6 +11,7 @@
 
 -export([save/1, operation/1]).
 -export([new/0, add/5, next/1, size_max/2, out/3, taken/2, finished/5, clear/2, changed_loads/2]).
+-export([of_calls/1]).
 
 -export_type([lanes/0, name/0, work/0, class/0, load/0]).
 
@@ -22,7 +24,7 @@
 %% The lanes of a store that have entities: their length, and how long a new job would wait.
 -type load() :: #{{work(), class()} => {Length :: pos_integer(), Ms :: non_neg_integer()}}.
 -type entity() :: term().
--type turns() :: [{class(), [name(), ...]}].
+-type turns() :: [{class() | load, [name(), ...]}].
 
 -define(LARGE_BYTES, (32 bsl 10)).
 -define(BATCH_MIN, 8).
@@ -36,8 +38,6 @@
     entities = queue:new() :: queue:queue({entity(), Ms :: integer(), pos_integer()}),
     length = 0 :: non_neg_integer(),
     batch = ?BATCH_FIRST :: pos_integer(),
-    %% The duration of the last statement that had few rows.
-    latency_ms = 0 :: non_neg_integer(),
     %% Since when the lane has had entities while the store has worked.
     since_ms = 0 :: integer(),
     %% As of the last entity that has left: the time per position, and since `since_ms'.
@@ -48,6 +48,8 @@
 -record(lanes, {
     loads = #{} :: #{holt_entity_store:id() => load()},
     all = #{} :: #{name() => #lane{}},
+    %% The duration of the last statement that had few rows, of whichever type.
+    latencies = #{} :: #{work() => Ms :: integer()},
     %% The lanes that have entities, in the order of their turns.
     turns = [] :: turns()
 }).
@@ -107,6 +109,22 @@ size_max(Name, #lanes{all = All}) ->
         _ -> 1
     end.
 
+%% @doc Returns the lanes in which calls wait for a load or a write, in the order of their turns.
+%% Each comes with the size to which its statements can grow, and its entities with their arrivals.
+-spec of_calls(lanes()) -> [{name(), pos_integer(), [{entity(), Ms :: integer()}]}].
+of_calls(#lanes{turns = Turns, all = All}) ->
+    [
+        {Name, size_limit(Profile), [{Entity, Ms} || {Entity, Ms, _} <- queue:to_list(Entities)]}
+     || {_, Names} <- Turns,
+        {_, Work, call} = Name <- Names,
+        Work =/= renew,
+        #lane{profile = Profile, entities = Entities} <- [map_get(Name, All)]
+    ].
+
+-spec size_limit(#profile{}) -> pos_integer().
+size_limit(#profile{is_batching = true}) -> ?BATCH_MAX;
+size_limit(#profile{is_batching = false}) -> 1.
+
 %% @doc Removes the first entity of a lane.  {@link taken/2} must follow the last such call.
 -spec out(name(), NowMs :: integer(), lanes()) -> {entity(), lanes()} | empty.
 out(Name, Now, #lanes{all = All} = Lanes) ->
@@ -134,16 +152,22 @@ taken(Name, #lanes{all = All, turns = Turns} = Lanes) ->
     end.
 
 -spec join(name(), turns()) -> turns().
-join({_, _, Class} = Name, Turns) ->
+join(Name, Turns) ->
+    Class = turn_class(Name),
     lists:keystore(Class, 1, Turns, {Class, proplists:get_value(Class, Turns, []) ++ [Name]}).
 
 %% The lane's class has had its turn too.
 -spec leave(name(), turns()) -> turns().
-leave({_, _, Class} = Name, Turns) ->
+leave(Name, Turns) ->
+    Class = turn_class(Name),
     case lists:keytake(Class, 1, Turns) of
         {value, {_, [Name]}, Others} -> Others;
         {value, {_, Names}, Others} -> Others ++ [{Class, lists:delete(Name, Names)}]
     end.
+
+-spec turn_class(name()) -> class() | load.
+turn_class({_, acquire, call}) -> load;
+turn_class({_, _, Class}) -> Class.
 
 %% @doc Notes how a statement of a lane has gone.  A lane that stands because the store fails is not
 %% overloaded: its callers may be waiting for the end of an outage.
@@ -151,19 +175,24 @@ leave({_, _, Class} = Name, Turns) ->
     lanes()
 when
     Statement :: {Size :: pos_integer(), Ms :: integer()}.
-finished(Name, {Size, Ms}, IsServed, Now, #lanes{all = All} = Lanes) ->
-    Lane = resize(Size, Ms, map_get(Name, All)),
+finished({_, Work, _} = Name, {Size, Ms}, IsServed, Now, Before) ->
+    #lanes{all = All, latencies = Latencies} = Lanes = note_latency(Work, Size, Ms, Before),
+    Lane = resize(Size, Ms, maps:get(Work, Latencies, 0), map_get(Name, All)),
     case IsServed of
         true -> Lanes#lanes{all = All#{Name := Lane}};
         false -> publish(Name, Lane#lane{since_ms = Now, standing_ms = 0}, Lanes)
     end.
 
+-spec note_latency(work(), Size :: pos_integer(), Ms :: integer(), lanes()) -> lanes().
+note_latency(Work, Size, Ms, #lanes{latencies = Latencies} = Lanes) when Size =< ?BATCH_MIN ->
+    Lanes#lanes{latencies = Latencies#{Work => Ms}};
+note_latency(_Work, _Size, _Ms, Lanes) ->
+    Lanes.
+
 %% A long statement keeps all lanes waiting.  That is worth it only if a short one is not much
 %% quicker, as with a distant database.
--spec resize(Size :: pos_integer(), Ms :: integer(), #lane{}) -> #lane{}.
-resize(Size, Ms, #lane{latency_ms = LatencyMs} = Lane) when Size =< ?BATCH_MIN, Ms =/= LatencyMs ->
-    resize(Size, Ms, Lane#lane{latency_ms = Ms});
-resize(Size, Ms, #lane{profile = Profile, batch = Batch, latency_ms = LatencyMs} = Lane) ->
+-spec resize(Size :: pos_integer(), Ms :: integer(), LatencyMs :: integer(), #lane{}) -> #lane{}.
+resize(Size, Ms, LatencyMs, #lane{profile = Profile, batch = Batch} = Lane) ->
     LimitMs = min(max(?STATEMENT_MS, 2 * LatencyMs), Profile#profile.ms div 2),
     case Ms > LimitMs of
         true -> Lane#lane{batch = max(?BATCH_MIN, Batch div 2)};

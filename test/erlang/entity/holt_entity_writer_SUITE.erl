@@ -30,6 +30,7 @@ all() ->
         failed_save_takes_only_its_own_calls_with_it,
         full_queue_refuses_changes_and_answers_reads,
         full_queue_refuses_loads,
+        excess_of_a_herd_is_refused,
         full_mailbox_refuses_calls,
         backlog_beyond_the_timeout_is_refused,
         short_backlog_of_slow_calls_is_refused,
@@ -177,6 +178,25 @@ full_queue_refuses_loads(_Config) ->
     release(Statement),
     ?assertEqual([#{}, #{}, #{}, #{}], results([First | Loads])),
     await_equal(undefined, fun() -> holt_entity:whereis(?E, i) end).
+
+%% Ten statements fit into the timeout.  The first herd waits for its loads, and the second, which is
+%% active, for its saves.  A few calls may time out if the machine slows down at the end.
+excess_of_a_herd_is_refused(_Config) ->
+    start(#{store_concurrency => 1}),
+    Ids = lists:seq(1, 2000),
+    [
+        begin
+            ok = holt_ct_postgres:fault({through, fun(_, _, Run) -> timer:sleep(200), Run() end}),
+            Results = lists:zip(Ids, results([async(Id, {add, Key}, 2000) || Id <- Ids])),
+            ok = holt_ct_postgres:fault(none),
+            Refused = [Id || {Id, {failed, overloaded}} <- Results],
+            Late = [Id || {Id, {failed, Why}} <- Results, Why =/= overloaded],
+            ?assert(5 * length(Late) < length(Refused), {length(Late), length(Refused)}),
+            Counts = lists:zip(Ids, results([async(Id, {add, Key}) || Id <- Ids])),
+            ?assertEqual([], Refused -- [Id || {Id, 1} <- Counts])
+        end
+     || Key <- [passive, active]
+    ].
 
 full_mailbox_refuses_calls(Config) ->
     start(#{store_queue_max => 100}),
