@@ -1,11 +1,12 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc Stores entities in a replicated map. This is the default store, and it takes no options.
 %%
-%% Every node of the entity type holds all states in memory. A save returns once a second member
-%% has it, or at once on a node that is alone or whose peers are still receiving the map. The state
-%% survives the crash of one node at a time and rolling deploys. A netsplit or a frozen node can
-%% lose acknowledged changes, and stopping all nodes loses everything; use
-%% {@link holt_store_postgres} where that matters.
+%% Every node of the entity type holds all states in memory. A save returns once a second node
+%% has it, or at once on a node that is alone or whose peers are still receiving the map. A `holtd'
+%% counts only while no other node has the map. An activation waits until its node has the entity's
+%% last save, however far that node lags. The state survives the crash of one node at a time and
+%% rolling deploys. A netsplit or a frozen node can lose acknowledged changes, and stopping all
+%% nodes loses everything; use {@link holt_store_postgres} where that matters.
 %%
 %% When nodes that were not connected have each created a state for one id, the state created first
 %% stays, unless it was deleted. The changes to the other are discarded, logged and counted.
@@ -18,7 +19,7 @@
 -behaviour(holt_store).
 
 -export([init/2, child_specs/1, acquire/3, save/5, renew/4, delete/3, due/4, release/1]).
--export([list/3, peek/2, start_link/1]).
+-export([list/3, peek/2, classify/2, start_link/1]).
 
 %% An entry is `Key => {Token, Due, Data}'.  Each save issues a new token, so a copy is fenced as
 %% soon as another copy's write has reached its node.
@@ -26,12 +27,11 @@
     type := module(),
     name := atom(),
     conflicts := atom(),
+    loads := atom(),
     supervisor := atom(),
     timeout := integer(),
     options := map()
 }.
-
--define(RELEASE_MS, 1000).
 
 %% @private
 -spec init(map(), holt_store:context()) -> {ok, handle()} | {error, holt_store:refusal()}.
@@ -53,6 +53,7 @@ init(_Options, #{name := Type, timeout := Ms, members := Given}) ->
         type => Type,
         name => Name,
         conflicts => holt_store_map_conflicts:process_name(Name),
+        loads => holt_store_map_trust:table(Name),
         supervisor => holt_parts:name(Type, processes),
         timeout => Ms,
         options => Options
@@ -69,10 +70,12 @@ members(Members) -> [{state_name(Type), Node} || {Type, Node} <- Members].
 %% @private
 -spec child_specs(handle()) -> [supervisor:child_spec()].
 child_specs(#{type := Type, name := Name} = Handle) ->
-    Conflicts = holt_store_map_conflicts,
+    {Loads, Conflicts} = {holt_store_map_loads, holt_store_map_conflicts},
+    %% The last process waits up to 30 s for an heir when it stops.
     [
         #{id => ?MODULE, start => {?MODULE, start_link, [Handle]}, type => supervisor},
-        #{id => Conflicts, start => {Conflicts, start_link, [Type, Name]}}
+        #{id => Loads, start => {Loads, start_link, [Handle]}},
+        #{id => Conflicts, start => {Conflicts, start_link, [Type, Name]}, shutdown => 40000}
     ].
 
 %% @private
@@ -84,14 +87,24 @@ start_link(#{name := Name, options := Options}) ->
 %% @private
 -spec acquire(handle(), holt_store:key(), none) ->
     {ok, holt_store:token(), binary() | none} | {error, term()}.
-acquire(#{conflicts := Conflicts} = Handle, Key, none) ->
-    case await(fun() -> holt_store_map_peers:is_complete(Handle) end, Handle) of
-        ok ->
-            ok = holt_store_map_conflicts:catch_up(Conflicts),
-            read(Handle, Key);
-        Error ->
-            Error
+acquire(#{timeout := Ms} = Handle, Key, none) ->
+    Deadline = holt_deadline:new(Ms * 9 div 10),
+    case await_complete(Handle) of
+        ok -> load(holt_store_map_loads:await_last_save(Handle, Key, Deadline), Handle, Key);
+        Error -> Error
     end.
+
+-spec load(Awaited :: ok | {error, term()}, handle(), holt_store:key()) ->
+    {ok, holt_store:token(), binary() | none} | {error, term()}.
+load(ok, #{conflicts := Conflicts} = Handle, Key) ->
+    ok = holt_store_map_conflicts:catch_up(Conflicts),
+    read(Handle, Key);
+load(Error, _Handle, _Key) ->
+    Error.
+
+-spec await_complete(handle()) -> ok | {error, not_synchronized}.
+await_complete(Handle) ->
+    await(fun() -> holt_store_map_peers:is_complete(Handle) end, Handle).
 
 -spec await(fun(() -> boolean()), handle()) -> ok | {error, not_synchronized}.
 await(IsSynchronized, #{timeout := Ms}) ->
@@ -187,7 +200,7 @@ write(Handle, Key, Token, Write) ->
 
 -spec replicate(Written :: ok | {error, term()}, handle()) -> ok | {error, term()}.
 replicate(ok, #{timeout := Ms} = Handle) ->
-    holt_store_map_peers:await_save(Handle, Ms);
+    holt_store_map_copies:await_save(Handle, Ms);
 replicate(Error, _Handle) ->
     Error.
 
@@ -202,22 +215,27 @@ due(#{conflicts := Conflicts}, Now, After, Max) ->
     {ok, [{holt_store:key(), holt_store:due()}]} | {error, term()}.
 list(#{conflicts := Conflicts} = Handle, After, Max) ->
     Read = fun(Index) -> holt_store_map_index:list(After, Max, Index) end,
-    case await(fun() -> holt_store_map_peers:is_complete(Handle) end, Handle) of
+    case await_complete(Handle) of
         ok -> {ok, holt_store_map_conflicts:read_index(Conflicts, Read)};
         Error -> Error
     end.
 
 %% @private
-%% Taking over a row changes nothing in the map.
 -spec peek(handle(), holt_store:key()) -> {ok, binary() | none} | {error, term()}.
 peek(Handle, Key) ->
-    case acquire(Handle, Key, none) of
+    case load(await_complete(Handle), Handle, Key) of
         {ok, _Token, Data} -> {ok, Data};
         Error -> Error
     end.
 
 %% @private
-%% A save has reached one other member, and the next activation may be on any.
+%% A load waits for a lagging replica as long as its callers do.
+-spec classify(handle(), Reason :: term()) -> holt_store:error_class().
+classify(_Handle, replica_behind) -> transient;
+classify(_Handle, _Reason) -> unknown.
+
+%% @private
+%% The entity's successor waits for its last save, unless it runs an earlier release.
 -spec release(handle()) -> ok | {error, term()}.
-release(Handle) ->
-    holt_store_map_peers:await_all(Handle, ?RELEASE_MS).
+release(#{timeout := Ms} = Handle) ->
+    holt_store_map_copies:await_earlier_releases(Handle, Ms).

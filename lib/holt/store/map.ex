@@ -45,4 +45,7 @@ defmodule Holt.Store.Map do
 
   @impl true
   defdelegate release(handle), to: :holt_store_map
+
+  @impl true
+  defdelegate classify(handle, reason), to: :holt_store_map
 end

@@ -46,7 +46,13 @@ view_id(#{name := Type, supervisor := Sup}) ->
     {entered | taken, holder()} | refusal().
 enter(#{host := Table} = Config, Id, Check, Caller) ->
     Try = fun() -> try_enter(if_met(Caller, read(Table)), Config, Id, Check) end,
-    holt_wait:until([{Table, gate}], Try, holt_deadline:new(?PENDING_MS), pending).
+    case holt_wait:until([{Table, gate}], Try, holt_deadline:new(?PENDING_MS), pending) of
+        {entered, _} = Entered when Check =/= {first, []} ->
+            ok = holt_entity_settling:note_start(Config, Id),
+            Entered;
+        Result ->
+            Result
+    end.
 
 -spec read(Table :: atom()) -> {holt_entity_hosting:gate(), Host :: pid(), Leader :: pid()} | none.
 read(Table) ->

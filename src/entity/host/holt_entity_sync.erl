@@ -24,10 +24,8 @@ run(#{name := Type, supervisor := Sup, store := Store} = Config, Lost, IsNew) ->
     ok = timer:sleep(minority_ms(Config, Lost)),
     ok = await_lost(Map, Lost),
     _Late = each_peer(fun(Node) -> await_names(Type, Sup, Node) end, Sup, ?NAMES_MS),
-    case IsNew andalso Map =/= none of
-        true -> await_map(Map, Sup);
-        false -> ok
-    end.
+    _ = IsNew andalso Map =/= none andalso await_map(Map, Sup),
+    holt_entity_settling:start(Config, fun(Node, Ms) -> await_writes(Type, Sup, Node, Ms) end).
 
 %% @doc Does most of a joiner's work with a large map, before callers can wait for it.
 -spec warm_up(config(), Lost :: [node()]) -> ok.

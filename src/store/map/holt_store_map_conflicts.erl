@@ -27,6 +27,7 @@
 -define(SWEEP_MS, 60000).
 -define(READ_MS, 5).
 -define(LEAVE_MS, 1000).
+-define(HEIR_MS, 30000).
 -define(SAME_MERGE_MS, 10000).
 
 -type entry() :: {holt_store:token(), holt_store:due(), Data :: binary()}.
@@ -122,17 +123,15 @@ handle_info(_Message, Data) ->
     {noreply, Data}.
 
 %% @private
-%% This node may be the last that can put back the states which a new member has hidden.
+%% This node may be the last that has a save, or that can put back the states which a new member has
+%% hidden.
 -spec terminate(term(), #data{}) -> ok.
-terminate(_Reason, #data{map = Map} = Data) ->
+terminate(Reason, #data{type = Type, map = Map} = Data) ->
     ok = holt_deadline:poll(fun() -> has_met_peers(Map) end, holt_deadline:new(?LEAVE_MS), ok),
     _ = read_log(Data),
-    case holt_nif:version(Map) of
-        {invalid, _} ->
-            ok;
-        {_, Seq} ->
-            _ = holt_replica:await_acks(Map, Seq, one, ?LEAVE_MS),
-            ok
+    case Reason of
+        shutdown -> holt_store_map_copies:await_heir(Map, holt_parts:name(Type, processes), ?HEIR_MS);
+        _Crash -> ok
     end.
 
 -spec has_met_peers(Map :: atom()) -> ok | again.

@@ -1,14 +1,37 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc What the map store waits for from its peers: their states, and their copies of its writes.
+%% @doc The peers of the map store, and whether this node has their states.
 -module(holt_store_map_peers).
 
--export([is_complete/1, await_save/2, await_all/2]).
+-export([present/1, by_reach/1, others/1, is_complete/1, catch_up/3]).
 
--define(SLICE_MS, 100).
--define(EARLIER_RELEASE_MS, 250).
+-export_type([peer/0]).
 
 -type handle() :: #{name := atom(), supervisor := atom(), atom() => term()}.
+%% One run of the map on another BEAM node.
+-type peer() :: {holt_nif:actor(), holt_nif:member()}.
+
+-spec present(Map :: atom()) -> [peer()].
+present(Map) ->
+    {Reachable, Unreachable} = by_reach(Map),
+    Reachable ++ Unreachable.
+
+%% @doc Returns the present peers to which this node has a working connection, and the others.
+-spec by_reach(Map :: atom()) -> {Reachable :: [peer()], Unreachable :: [peer()]}.
+by_reach(Map) ->
+    Peers = [
+        {{Actor, Member}, Sight =:= connected andalso holt_remote:is_linked(Node)}
+     || #{actor := Actor, member := {_, Node} = Member, sight := Sight} <- others(holt_nif:info(Map)),
+        not holt_actor:is_daemon(Actor)
+    ],
+    {[Peer || {Peer, true} <- Peers], [Peer || {Peer, false} <- Peers]}.
+
+%% @doc Returns the other members that are present, daemons included.
+-spec others(Info :: map() | holt_nif:invalid()) -> [Actor :: map()].
+others(#{actors := Actors}) ->
+    [Actor || #{sight := Sight} = Actor <- Actors, Sight =/= self, Sight =/= absent];
+others({invalid, _}) ->
+    [].
 
 %% @doc Returns whether this node's map has the states of the members that it has met.
 -spec is_complete(handle()) -> boolean().
@@ -17,64 +40,34 @@ is_complete(#{name := Name, supervisor := Sup}) ->
     Missing = [Node || {_, Node} <- holt_placement:takers(Sup), not lists:member(Node, Met)],
     (Missing =:= [] orelse length(Met) > 1) andalso holt_nif:restoring(Name) =:= 0.
 
-%% @doc Waits until one peer has this node's writes.
-%%
-%% If this node is lost, a member of release 0.4.0 or earlier activates its entities without asking
-%% the others for their last saves.  So such a member gets a moment to receive them too.
--spec await_save(handle(), Ms :: pos_integer()) -> ok | {error, timeout}.
-await_save(#{name := Name} = Handle, Ms) ->
-    {_Actor, Seq} = holt_nif:version(Name),
-    Result = await_copies(one, Seq, Handle, holt_deadline:new(Ms)),
-    _ =
-        case holt_nif:acks(Name, Seq) of
-            {Peers, Acked} when Acked > 0, Acked < Peers ->
-                Deadline = holt_deadline:new(min(Ms div 4, ?EARLIER_RELEASE_MS)),
-                has_earlier_taker(Handle) andalso await_copies(all, Seq, Handle, Deadline);
-            _AllOrNone ->
-                false
-        end,
-    Result.
-
--spec has_earlier_taker(handle()) -> boolean().
-has_earlier_taker(#{supervisor := Sup}) ->
-    IsEarlier = fun({_Member, _Actor, Weight, Said}) ->
-        Weight > 0 andalso holt_attributes:status(Said) =:= none
-    end,
-    Members = holt_nif:children_members(Sup),
-    is_list(Members) andalso lists:any(IsEarlier, Members).
-
-%% @doc Waits until all peers have this node's writes.
--spec await_all(handle(), Ms :: pos_integer()) -> ok | {error, timeout}.
-await_all(#{name := Name} = Handle, Ms) ->
-    {_Actor, Seq} = holt_nif:version(Name),
-    await_copies(all, Seq, Handle, holt_deadline:new(Ms)).
-
-%% A peer may turn out to be a joiner during the wait, which therefore goes in slices.
--spec await_copies(one | all, holt_nif:seq(), handle(), holt_deadline:deadline()) ->
-    ok | {error, timeout}.
-await_copies(Whom, Seq, #{name := Name} = Handle, Deadline) ->
-    case {has_copies(Whom, holt_nif:acks(Name, Seq), Handle), holt_deadline:left(Deadline)} of
-        {true, _} ->
-            ok;
-        {false, 0} ->
-            {error, timeout};
-        {false, Ms} ->
-            _ = holt_replica:await_acks(Name, Seq, Whom, min(Ms, ?SLICE_MS)),
-            await_copies(Whom, Seq, Handle, Deadline)
+%% @doc Waits until this node has all that a peer has now, also of members that have left.
+-spec catch_up(Map :: atom(), peer(), Ms :: pos_integer()) -> ok | late.
+catch_up(Map, {_Actor, {Name, Node}}, Ms) ->
+    Deadline = holt_deadline:new(Ms),
+    try
+        ok = fence(Name, Node, Ms),
+        holt_remote:rpc(Node, holt_nif, version, [Name], Ms)
+    of
+        {invalid, _} -> late;
+        {_, 0} -> ok;
+        Version -> holt_deadline:poll(fun() -> has_reached(Map, Version, Node) end, Deadline, late)
+    catch
+        exit:_NoAnswer -> late
     end.
 
-%% A joiner acknowledges nothing until it has the whole map.  Before it starts an entity it gets the
-%% writes that have not waited for it (holt_entity_sync).
--spec has_copies(one | all, {Peers :: integer(), Acked :: integer()}, handle()) -> boolean().
-has_copies(_Whom, {Peers, Peers}, _Handle) when is_integer(Peers) ->
-    true;
-has_copies(one, {_Peers, Acked}, _Handle) when is_integer(Acked), Acked > 0 ->
-    true;
-has_copies(_Whom, {Peers, Acked}, #{name := Name, supervisor := Sup}) when is_integer(Peers) ->
-    Statuses = holt_attributes:statuses(Sup),
-    Awaited = [
-        Node
-     || {_, Node} <- lists:delete({Name, node()}, holt_nif:members(Name)),
-        maps:get(Node, Statuses, none) =/= withheld
-    ],
-    Acked >= length(Awaited).
+%% Makes the peer's version depend on all that it has.  Release 0.3.0 cannot do that.
+-spec fence(Name :: atom(), node(), Ms :: pos_integer()) -> ok.
+fence(Name, Node, Ms) ->
+    try holt_remote:rpc(Node, holt_nif, fence, [Name, false], Ms) of
+        _HasEntries -> ok
+    catch
+        exit:{failed, {exception, undef, _}} -> ok
+    end.
+
+-spec has_reached(Map :: atom(), {holt_nif:actor(), holt_nif:seq()}, node()) -> ok | again | late.
+has_reached(Map, {Actor, Seq}, Node) ->
+    case {holt_nif:reached(Map, Actor, Seq), holt_remote:is_linked(Node)} of
+        {true, _} -> ok;
+        {false, true} -> again;
+        _GoneOrStopped -> late
+    end.

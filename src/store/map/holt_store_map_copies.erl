@@ -1,0 +1,169 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Waits until the peers of the map store have copies of this node's writes.
+-module(holt_store_map_copies).
+
+-export([await_save/2, await_earlier_releases/2, await_heir/3]).
+
+-define(SLICE_MS, 100).
+-define(ASK_MS, 1000).
+-define(EARLIER_RELEASE_MS, 250).
+%% With an earlier protocol, a node loads a state without asking its peers.
+-define(ASKING_PROTOCOL, 4).
+
+-type handle() :: #{name := atom(), supervisor := atom(), atom() => term()}.
+%% The peers that a write waits for: any node, all members, or the nodes of earlier releases.
+-type whom() :: one | all | earlier.
+
+%% @doc Waits until a second node has this node's writes.
+%%
+%% If this node is lost, a member of release 0.4.0 or earlier activates its entities without asking
+%% the others for their last saves.  So such a member gets a moment to receive them too.
+-spec await_save(handle(), Ms :: pos_integer()) -> ok | {error, timeout}.
+await_save(#{name := Name} = Handle, Ms) ->
+    {_Actor, Seq} = holt_nif:version(Name),
+    Result = await_copies(one, Seq, Handle, holt_deadline:new(Ms)),
+    _ =
+        case holt_nif:acks(Name, Seq) of
+            {Peers, Acked} when Acked > 0, Acked < Peers ->
+                Deadline = holt_deadline:new(min(Ms div 4, ?EARLIER_RELEASE_MS)),
+                has_earlier_taker(Handle) andalso await_copies(all, Seq, Handle, Deadline);
+            _AllOrNone ->
+                false
+        end,
+    Result.
+
+-spec has_earlier_taker(handle()) -> boolean().
+has_earlier_taker(#{supervisor := Sup}) ->
+    IsEarlier = fun({_Member, _Actor, Weight, Said}) ->
+        Weight > 0 andalso holt_attributes:status(Said) =:= none
+    end,
+    Members = holt_nif:children_members(Sup),
+    is_list(Members) andalso lists:any(IsEarlier, Members).
+
+%% @doc Waits until the nodes of release 0.5.0 or earlier have this node's writes.
+-spec await_earlier_releases(handle(), Ms :: pos_integer()) -> ok | {error, timeout}.
+await_earlier_releases(#{name := Name} = Handle, Ms) ->
+    {_Actor, Seq} = holt_nif:version(Name),
+    await_copies(earlier, Seq, Handle, holt_deadline:new(Ms)).
+
+%% @doc Waits, before the map stops, until a node that stays has all that this one has.  A node whose
+%% supervisor still runs has yet to do the same.
+-spec await_heir(Map :: atom(), Supervisor :: atom(), Ms :: pos_integer()) -> ok.
+await_heir(Map, Sup, Ms) ->
+    case holt_nif:fence(Map, false) =:= true andalso holt_nif:version(Map) of
+        {_Actor, Seq} when is_integer(Seq) ->
+            holt_deadline:poll(fun() -> find_heir(Map, Sup, Seq) end, holt_deadline:new(Ms), ok);
+        _EmptyOrStopped ->
+            ok
+    end.
+
+%% A peer that is slow to say whether it stays is neither taken for the heir nor given up.
+-spec find_heir(Map :: atom(), Supervisor :: atom(), Seq :: non_neg_integer()) -> ok | again.
+find_heir(Map, Sup, Seq) ->
+    Behind = behind(holt_nif:info(Map), Seq),
+    {Reachable, _Unreachable} = holt_store_map_peers:by_reach(Map),
+    IsBehind = fun({_Actor, Member}) -> is_map_key(Member, Behind) end,
+    {Lagging, Ahead} = lists:partition(IsBehind, Reachable),
+    case Lagging =:= [] orelse lists:member(true, ask_who_stays(Ahead, Sup)) of
+        true ->
+            ok;
+        false ->
+            case lists:usort(ask_who_stays(Lagging, Sup)) of
+                [false] -> ok;
+                _OneMayStay -> again
+            end
+    end.
+
+-spec ask_who_stays([holt_store_map_peers:peer()], Supervisor :: atom()) ->
+    [boolean() | {error, term()}].
+ask_who_stays(Peers, Sup) ->
+    Ask = fun({_Actor, {_, Node}}) -> holt_remote:rpc(Node, holt_nif, is_open, [Sup], ?ASK_MS) end,
+    [Answer || {_Peer, Answer} <- holt_parallel:map(Ask, Peers, ?ASK_MS)].
+
+%% Returns the connected members that have yet to acknowledge a write, with their protocols.
+-spec behind(Info :: map() | holt_nif:invalid(), Seq :: non_neg_integer()) ->
+    #{holt_nif:member() => Protocol :: non_neg_integer()}.
+behind(Info, Seq) ->
+    maps:from_list([
+        {Member, Protocol}
+     || #{peers := Peers} <- [Info],
+        #{member := Member, up := true, acked := Acked, protocol := Protocol} <- Peers,
+        Acked < Seq
+    ]).
+
+-spec await_copies(whom(), holt_nif:seq(), handle(), holt_deadline:deadline()) ->
+    ok | {error, timeout}.
+await_copies(Whom, Seq, Handle, Deadline) ->
+    await_copies(Whom, Seq, Handle, Deadline, 2).
+
+%% The replica announces only the first acknowledgement and the last.  A peer may also turn out to
+%% be a joiner during the wait.  So the wait goes in slices.
+-spec await_copies(whom(), holt_nif:seq(), handle(), holt_deadline:deadline(), pos_integer()) ->
+    ok | {error, timeout}.
+await_copies(Whom, Seq, #{name := Name} = Handle, Deadline, SliceMs) ->
+    Acks = holt_nif:acks(Name, Seq),
+    case {has_copies(Whom, Acks, Seq, Handle), holt_deadline:left(Deadline), Acks} of
+        {true, _, _} ->
+            ok;
+        {false, 0, _} ->
+            {error, timeout};
+        {false, Ms, {_Peers, 0}} ->
+            _ = holt_replica:await_acks(Name, Seq, one, min(Ms, ?SLICE_MS)),
+            await_copies(Whom, Seq, Handle, Deadline, SliceMs);
+        {false, Ms, _} ->
+            _ = holt_replica:await_acks(Name, Seq, all, min(Ms, SliceMs)),
+            await_copies(Whom, Seq, Handle, Deadline, min(2 * SliceMs, ?SLICE_MS))
+    end.
+
+-spec has_copies(whom(), {Peers :: integer(), Acked :: integer()}, holt_nif:seq(), handle()) ->
+    boolean().
+has_copies(_Whom, {Peers, Peers}, _Seq, _Handle) when is_integer(Peers) ->
+    true;
+has_copies(one, {Peers, Acked}, Seq, #{name := Name} = Handle) when is_integer(Peers) ->
+    %% A daemon is a hidden node, so most saves need no more than the counts.  But one that has
+    %% acknowledged may have just gone.
+    Members = holt_nif:members(Name),
+    case [Node || {_, Node} <- Members] -- [node() | nodes()] of
+        [] when Acked > 0 -> length(Members) =:= Peers + 1;
+        [] -> awaited(Members, Handle) =:= [];
+        _MaybeDaemons -> is_saved(Peers, Acked, Seq, Handle)
+    end;
+has_copies(all, {Peers, Acked}, _Seq, #{name := Name} = Handle) when is_integer(Peers) ->
+    Acked >= length(awaited(holt_nif:members(Name), Handle));
+has_copies(earlier, {Peers, _Acked}, Seq, #{name := Name} = Handle) when is_integer(Peers) ->
+    Info = holt_nif:info(Name),
+    Others = holt_store_map_peers:others(Info),
+    Behind = behind(Info, Seq),
+    Earlier = [
+        Member
+     || #{actor := Actor, member := Member} <- Others,
+        not holt_actor:is_daemon(Actor),
+        maps:get(Member, Behind, ?ASKING_PROTOCOL) < ?ASKING_PROTOCOL
+    ],
+    awaited(Earlier, Handle) =:= [].
+
+%% The acknowledgement of a member without a connection shows only in the count.  So every daemon
+%% that is not known to be behind is subtracted from that, unless the members have changed since.
+-spec is_saved(Peers :: integer(), Acked :: integer(), holt_nif:seq(), handle()) -> boolean().
+is_saved(Peers, Acked, Seq, #{name := Name} = Handle) ->
+    Info = holt_nif:info(Name),
+    Others = holt_store_map_peers:others(Info),
+    Behind = behind(Info, Seq),
+    Members = [Member || #{member := Member} <- Others],
+    Daemons = [M || #{actor := Actor, member := M} <- Others, holt_actor:is_daemon(Actor)],
+    OfDaemons = min(Acked, length([Daemon || Daemon <- Daemons, not is_map_key(Daemon, Behind)])),
+    Nodes = {length(awaited(Members -- Daemons, Handle)), Acked - OfDaemons},
+    length(Members) =:= Peers andalso
+        holt_store_map_quorum:is_saved(Nodes, {length(Daemons), OfDaemons}).
+
+%% A joiner acknowledges nothing until it has the whole map.  Before it starts an entity it gets the
+%% writes that have not waited for it (holt_entity_sync).
+-spec awaited([holt_nif:member()], handle()) -> [holt_nif:member()].
+awaited(Members, #{name := Name, supervisor := Sup}) ->
+    Statuses = holt_attributes:statuses(Sup),
+    [
+        Member
+     || {_, Node} = Member <- lists:delete({Name, node()}, Members),
+        maps:get(Node, Statuses, none) =/= withheld
+    ].
