@@ -282,22 +282,27 @@ by_module(Module, Id, Child, Infos, OfQuorum) ->
     end.
 
 %% @private
-%% @doc What a module is told of the members.
+%% @doc What a module is told of the members.  There are none if the instance has just stopped.
 -spec infos(Name :: atom(), Tried :: [holt_nif:member()]) -> [info()].
 infos(Name, Tried) ->
-    Present = holt_attributes:all(Name),
-    {Voters, Others} = voters_and_others(Name, maps:keys(Present)),
-    Members = lists:sort([{M, true} || M <- Voters] ++ [{M, false} || M <- Others]),
-    [(info(Member, Present, Tried))#{voter => IsVoter} || {Member, IsVoter} <- Members].
+    case {holt_attributes:all(Name), holt_members:load(Name), holt_nif:voters(Name)} of
+        {#{} = Present, {ok, Listed}, {_, _, _} = Votes} ->
+            {Voters, Others} = voters_and_others(Name, maps:keys(Present), Listed, Votes),
+            Members = lists:sort([{M, true} || M <- Voters] ++ [{M, false} || M <- Others]),
+            [(info(Member, Present, Tried))#{voter => IsVoter} || {Member, IsVoter} <- Members];
+        _Stopped ->
+            []
+    end.
 
 %% With a list, all listed members vote, even those never seen.
--spec voters_and_others(atom(), Present :: Members) -> {Members, Members} when
-    Members :: [holt_nif:member()].
-voters_and_others(Name, Present) ->
-    {ok, Members} = holt_members:load(Name),
-    case holt_members:list(Members) of
+-spec voters_and_others(atom(), Present :: Members, holt_members:members(), Votes) ->
+    {Members, Members}
+when
+    Members :: [holt_nif:member()],
+    Votes :: {non_neg_integer(), Members, boolean()}.
+voters_and_others(Name, Present, Listed, {Count, Incarnations, _IsAdmitting}) ->
+    case holt_members:list(Listed) of
         auto ->
-            {Count, Incarnations, _} = holt_nif:voters(Name),
             Named = lists:usort(Incarnations),
             Unnamed = lists:duplicate(max(0, Count - length(Named)), {Name, undefined}),
             {Named ++ Unnamed, Present -- Named};

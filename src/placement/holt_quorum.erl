@@ -28,8 +28,14 @@ go_on(Name, Module, Before) ->
 %% @doc Asks now.  An exception is logged, and changes nothing.
 -spec look(Name :: atom(), module()) -> ok.
 look(Name, Module) ->
+    look(Name, Module, holt_distribution:infos(Name, [])).
+
+-spec look(Name :: atom(), module(), [holt_distribution:info()]) -> ok.
+look(_Name, _Module, []) ->
+    ok;
+look(Name, Module, Infos) ->
     Config = holt_children:config(Name),
-    try not holt_strategy:has_quorum(Module, holt_distribution:infos(Name, [])) of
+    try not holt_strategy:has_quorum(Module, Infos) of
         IsLacking ->
             Before = holt_keepers:fact(Config, lacks_quorum) =:= true,
             ok = holt_keepers:set_fact(Config, lacks_quorum, IsLacking),

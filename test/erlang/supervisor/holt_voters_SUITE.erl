@@ -15,11 +15,17 @@ all() ->
     [
         joiners_inherit_the_absence_age,
         replacements_keep_the_majority,
-        newcomers_give_a_minority_no_quorum
+        newcomers_give_a_minority_no_quorum,
+        stopped_supervisor_has_no_members
     ].
 
 end_per_testcase(_Case, _Config) ->
     holt_test:stop().
+
+%% A caller that is choosing a member may see its instance stop between two lookups.
+stopped_supervisor_has_no_members(_Config) ->
+    #{nodes := [A]} = holt_test:start_cluster(1),
+    ?assertEqual([], call(A, holt_distribution, infos, [stopped, []])).
 
 %% A member joins and leaves over and over, much faster than `forget_after_ms'.
 joiners_inherit_the_absence_age(_Config) ->
