@@ -17,7 +17,7 @@
 %%     the store. The context's `kind' is the namespace of the keys.</li>
 %% <li>`acquire(Handle, Key, none)' takes over an entity's row and returns `{ok, Token, Data}'. If
 %%     there is no row, `Data' is `none', `Token' is one that no row has, such as 0, and no row is
-%%     created.</li>
+%%     created. holt checks that a node can write by acquiring the id `$holt_check'.</li>
 %% <li>`acquire(Handle, Key, LeaseMs)' takes a lease and returns `{ok, Token, none}', or
 %%     `{error, held}' until the previous lease has expired by the store's clock. The tokens of a
 %%     key must grow.</li>

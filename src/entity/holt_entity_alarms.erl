@@ -77,7 +77,7 @@ init(Role, Config) ->
 -spec loop(all | recent, Last :: holt_poller:page(), Before :: ok | {error, term()}, config()) ->
     no_return().
 loop(Role, Last, Before, #{name := Name, store := Store, poll_ms := Ms} = Config) ->
-    Page = holt_poller:ask(Store, {due, start_of(Role, Last)}, {map_get(began, Last), Ms}),
+    Page = holt_poller:ask(Store, start_of(Role, Last), {map_get(began, Last), Ms}),
     ok = drop_exits(),
     Result = poll(Role, Page, Config),
     case {Role, Before, Result} of
@@ -137,16 +137,24 @@ sweep(#{result := {ok, Found}}, #sweep{config = #{store := Store}, now = Now} = 
     Own = own(Alarms, Sweep),
     Overdue = length([Alarm || Alarm <- Own, is_overdue(Alarm, Sweep)]),
     Counted = Sweep#sweep{overdue = Sweep#sweep.overdue + Overdue},
-    case {wake_all(Own, Counted), holt_poller:is_full(Alarms)} of
+    case {wake_all(if_writable(Own, Store), Counted), holt_poller:is_full(Alarms)} of
         {{ok, Next}, true} -> sweep(next_page(Store, Alarms), Next);
         _FinishedOrLate -> {ok, Counted}
     end;
 sweep(#{result := {error, Why}}, _Sweep) ->
     {error, Why}.
 
+%% While the store fails its checks, each poll would activate all these entities in vain.
+-spec if_writable([Alarm], holt_entity_store:store()) -> [Alarm].
+if_writable(Alarms, Store) ->
+    case holt_store_evidence:last(Store) of
+        {error, _} -> [];
+        _PassedOrUnchecked -> Alarms
+    end.
+
 -spec next_page(holt_entity_store:store(), [holt_store:alarm(), ...]) -> holt_poller:page().
 next_page(Store, Alarms) ->
-    holt_poller:ask(Store, {due, lists:last(Alarms)}, at_once).
+    holt_poller:ask(Store, lists:last(Alarms), at_once).
 
 -spec is_overdue({Id :: term(), Due :: integer()}, #sweep{}) -> boolean().
 is_overdue({Id, Due}, #sweep{config = #{poll_ms := Ms} = Config, now = Now}) ->

@@ -5,12 +5,12 @@
 
 -export([reasons/0]).
 
-%% A check waits so long for the first probes of the stores.
--define(PROBE_MS, 150).
+%% A check waits so long for the first checks of the stores.
+-define(CHECK_MS, 150).
 
 -type config() :: holt_entity_config:config().
 
-%% @doc Returns the types that have never reached their store, or have lost it while others have it.
+%% @doc Returns the types that were never able to write, or have lost that while others have not.
 -spec reasons() -> [holt_cluster:not_ready()].
 reasons() ->
     Configs = [
@@ -19,13 +19,13 @@ reasons() ->
         #{} = Config <- [holt_entity_config:find(Name)],
         is_pid(whereis(map_get(host, Config)))
     ],
-    Deadline = holt_deadline:new(?PROBE_MS),
+    Deadline = holt_deadline:new(?CHECK_MS),
     lists:flatmap(fun(Config) -> reasons(Config, Deadline) end, Configs).
 
 -spec reasons(config(), holt_deadline:deadline()) -> [holt_cluster:not_ready()].
-reasons(#{name := Type, supervisor := Sup} = Config, Deadline) ->
+reasons(#{name := Type, supervisor := Sup, store := Store} = Config, Deadline) ->
     Try = fun() ->
-        case {holt_attributes:status_of(Sup, node()), holt_entity_probe:last(Config)} of
+        case {holt_attributes:status_of(Sup, node()), holt_store_evidence:last(Store)} of
             {able, _} -> [];
             {_, {error, Reason}} -> [{no_store, Type, Reason}];
             _AboutToChange -> again
@@ -34,8 +34,8 @@ reasons(#{name := Type, supervisor := Sup} = Config, Deadline) ->
     holt_deadline:poll(Try, Deadline, [{no_store, Type, why_late(Config)}]).
 
 -spec why_late(config()) -> not_checked | not_synchronized.
-why_late(Config) ->
-    case holt_entity_probe:is_needed(Config) andalso holt_entity_probe:last(Config) =:= none of
+why_late(#{store := Store} = Config) ->
+    case holt_store_monitor:is_needed(Config) andalso holt_store_evidence:last(Store) =:= none of
         true -> not_checked;
         false -> not_synchronized
     end.

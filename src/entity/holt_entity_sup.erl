@@ -26,8 +26,7 @@ init(#{store := Store, names := Names} = Config) ->
     ok = holt_entity_gate:new_table(Config),
     Host = #{id => host, start => {holt_entity_host, start_link, [Config]}, shutdown => infinity},
     Drain = #{id => drain, start => {holt_entity_drain, start_link, [Config]}, shutdown => 30000},
-    Polls = holt_entity_probe:child_specs(Config) ++ holt_entity_alarms:child_specs(Config),
-    Own = [names_spec(Names), Host, Drain | Polls],
+    Own = [names_spec(Names), Host, Drain | holt_entity_alarms:child_specs(Config)],
     Children = holt_entity_store:child_specs(Store) ++ Own,
     {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.
 

@@ -14,9 +14,9 @@
 -export([open/2, with_concurrency/2, with_owner/2, child_specs/1]).
 -export([load/1, queued/3, row_bytes_max/2, offers/2, is_postgres/1, is_of_row/2]).
 -export([map/1, is_complete/1]).
--export([call/3, call_repeatedly/3, probe/2, release/1, explain/1]).
-%% For holt_writer
--export([profile/1, writer/1, poller/2, timeout/1, perform/3]).
+-export([call/3, call_repeatedly/3, check/2, claim/1, release/1, explain/1]).
+%% For the processes that the types of a store share
+-export([profile/1, writer/1, poller/1, monitor/1, leases/1, timeout/1, most_patient/1, perform/3]).
 
 -export_type([store/0, id/0, read/0, result/0]).
 
@@ -29,6 +29,8 @@
 -define(IS_OWN(Module), (?IS_MAP(Module) orelse ?IS_POSTGRES(Module))).
 
 -define(BACKOFF, {1, 2, 200}).
+%% The id of a row that does not exist.
+-define(CHECK_ID, '$holt_check').
 
 -record(store, {
     id :: reference(),
@@ -39,7 +41,8 @@
     ms :: pos_integer(),
     writer :: atom(),
     poller :: atom(),
-    prober :: atom(),
+    monitor :: atom(),
+    leases :: atom(),
     is_batching :: boolean(),
     concurrency = 1 :: pos_integer()
 }).
@@ -52,7 +55,6 @@
 %% `due' returns a page for each search.  Only PostgreSQL takes several, which share a table.
 -type read() ::
     {due, [{store(), After :: holt_store:alarm()}, ...], NowMs :: integer(), Max :: pos_integer()}
-    | {lease, [{store(), holt_postgres_lease:claim()}, ...]}
     | {list, After :: holt_store:key(), Max :: pos_integer()}.
 
 %% @doc Checks the option `store'.  It does not contact the store.
@@ -80,7 +82,8 @@ init(Module, Options, #{timeout := Ms} = Context) ->
                 ms = Ms,
                 writer = name(Module, ".writer.", pool(Options)),
                 poller = name(Module, ".poller.", Table),
-                prober = name(Module, ".prober.", Table),
+                monitor = name(Module, ".monitor.", Table),
+                leases = name(Module, ".leases.", Table),
                 is_batching = erlang:function_exported(Module, batch, 3)
             }};
         {error, Cause} ->
@@ -181,10 +184,30 @@ child_specs(#store{module = Module, handle = Handle}) ->
 call(#store{ms = Ms} = Store, Function, Arguments) ->
     unclassified(attempt(Store, Function, Arguments, Ms)).
 
-%% @doc Runs a read at once and only once, with the store's time limit.
--spec probe(store(), read()) -> {ok, list()} | {error, term()}.
-probe(#store{ms = Ms} = Store, Read) ->
-    unclassified(within(fun() -> read(Store, Read) end, Ms)).
+%% @doc Finds out whether this node may write to the store, without changing anything.  A user's
+%% store has no callback for that, so it takes over a row that does not exist.
+-spec check(store(), MaxMs :: timeout()) -> ok | {error, term()}.
+check(#store{ms = Ms} = Store, MaxMs) when MaxMs < Ms ->
+    check(Store#store{ms = MaxMs}, MaxMs);
+check(#store{module = Module} = Store, _MaxMs) when ?IS_POSTGRES(Module) ->
+    call_helper(holt_postgres_check, run, [], Store);
+check(Store, _MaxMs) ->
+    case call(Store, acquire, [holt_entity_key:encode(?CHECK_ID), none]) of
+        {error, Reason} -> {error, Reason};
+        _Acquired -> ok
+    end.
+
+%% @doc Sends claims for the leases of one table, at once and only once.  Returns for each whether
+%% it was granted.
+-spec claim([{store(), holt_postgres_lease:claim()}, ...]) -> {ok, [boolean()]} | {error, term()}.
+claim(Claims) ->
+    OfHandles = [{Handle, Claim} || {#store{handle = Handle}, Claim} <- Claims],
+    call_helper(holt_postgres_lease, renew, [OfHandles], most_patient([Store || {Store, _} <- Claims])).
+
+-spec call_helper(module(), atom(), [term()], store()) -> success() | {error, term()}.
+call_helper(Module, Function, Arguments, #store{ms = Ms} = Store) ->
+    Run = fun() -> classified(invoke(Store#store{module = Module}, Function, Arguments), Store) end,
+    unclassified(within(Run, Ms)).
 
 %% @doc Like {@link call/3}, but repeats the operation within that limit after a transient error.
 -spec call_repeatedly(store(), renew | list | peek, [term()]) -> success() | {error, term()}.
@@ -247,6 +270,10 @@ explain({bad_return, query, Value}) ->
     ];
 explain(not_synchronized) ->
     "this node's map has yet to receive the states of its peers";
+explain(read_only) ->
+    "this node's connections are read-only; connect it to the primary";
+explain({no_privilege, Table}) ->
+    ["this node's role may not select, insert and update the rows of ", Table];
 explain(not_checked) ->
     "it has yet to answer the first check";
 explain(holt_not_running) ->
@@ -261,7 +288,7 @@ explain(Reason) ->
     holt_error:show(Reason, 20).
 
 %%--------------------------------------------------------------------
-%% For the writer
+%% For the shared processes
 
 -spec profile(store()) -> #profile{}.
 profile(#store{ms = Ms, is_batching = IsBatching} = Store) ->
@@ -275,12 +302,23 @@ id(#store{id = Id, owner = Owner}) -> {Id, Owner}.
 -spec writer(store()) -> atom().
 writer(#store{writer = Name}) -> Name.
 
--spec poller(holt_poller:role(), store()) -> atom().
-poller(alarms, #store{poller = Name}) -> Name;
-poller(probes, #store{prober = Name}) -> Name.
+-spec poller(store()) -> atom().
+poller(#store{poller = Name}) -> Name.
+
+-spec monitor(store()) -> atom().
+monitor(#store{monitor = Name}) -> Name.
+
+-spec leases(store()) -> atom().
+leases(#store{leases = Name}) -> Name.
 
 -spec timeout(store()) -> pos_integer().
 timeout(#store{ms = Ms}) -> Ms.
+
+%% @doc Returns the store to run a shared statement with.  The short `store_ms' of one type must not
+%% fail it for the others.
+-spec most_patient([store(), ...]) -> store().
+most_patient(Stores) ->
+    lists:last(lists:keysort(#store.ms, Stores)).
 
 %% Fewer statements make larger batches.  The map has no connections to run out of, and a test has
 %% its own.
@@ -307,9 +345,6 @@ perform(Store, Operation, Calls) ->
 -spec read(store(), read()) -> result().
 read(Store, {list, After, Max}) ->
     run(Store, list, [After, Max]);
-read(Store, {lease, Claims}) ->
-    OfHandles = [{Handle, Claim} || {#store{handle = Handle}, Claim} <- Claims],
-    classified(invoke(Store#store{module = holt_postgres_lease}, renew, [OfHandles]), Store);
 read(#store{module = Module} = Store, {due, Searches, Now, Max}) when ?IS_POSTGRES(Module) ->
     OfHandles = [{Handle, After} || {#store{handle = Handle}, After} <- Searches],
     Result = invoke(Store#store{module = holt_postgres_due}, find, [OfHandles, Now, Max]),

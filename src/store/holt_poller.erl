@@ -1,48 +1,38 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Searches a table for due rows and renews the leases for that, on behalf of all entity types
-%% on this node that use it.
+%% @doc Searches a table for due rows, on behalf of all entity types on this node that use it.
 %%
 %% Polls of the same interval fall on the same moments, and the searches that are ready share one
 %% statement.  One statement runs at a time, in a place of the store's {@link holt_writer}.  Each
 %% caller waits for its result, so the queue holds at most two searches per type.
-%%
-%% A second poller runs the probes, among them the renewals.  Its statement bypasses the writer and
-%% is not repeated, so that neither a queue nor a retry hides an outage.
 -module(holt_poller).
 
 -behaviour(gen_server).
 
--export([ask/3, probe/3, is_full/1, read/2]).
+-export([ask/3, is_full/1, read/2, tick/3]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
--export_type([role/0, page/0, time/0]).
+-export_type([page/0, time/0]).
 
 -define(PAGE, 500).
 %% The size of the largest statement.
 -define(SEARCHES_MAX, 128).
 -define(NO_POLLER_MS, 100).
 
--type role() :: alarms | probes.
-%% The claim of a lease is made when its statement begins.
--type question() ::
-    {due, After :: holt_store:alarm()} | {lease, fun(() -> holt_postgres_lease:claim())}.
 %% As soon as possible, or at the first poll of this interval after a monotonic time.
 -type time() :: at_once | {Since :: integer(), IntervalMs :: pos_integer()}.
-%% The rows that were due, or whether the lease was held, at `now_ms' of the system clock.  That was
-%% `began' on the monotonic one.
+%% The rows that were due at `now_ms' of the system clock.  That was `began' on the monotonic one.
 -type page() :: #{
     began := integer(),
     now_ms := integer(),
-    result := {ok, [holt_store:alarm()] | boolean()} | {error, term()}
+    result := {ok, [holt_store:alarm()]} | {error, term()}
 }.
 
 -record(search, {
     at :: holt_deadline:deadline(),
     from :: gen_server:from(),
     store :: holt_entity_store:store(),
-    role :: role(),
-    question :: question()
+    start :: holt_store:alarm()
 }).
 
 -record(data, {
@@ -51,20 +41,13 @@
     searches = [] :: [#search{}]
 }).
 
--spec ask(holt_entity_store:store(), {due, After :: holt_store:alarm()}, time()) -> page().
-ask(Store, Question, When) ->
-    call(alarms, Store, Question, When).
-
--spec probe(holt_entity_store:store(), question(), time()) -> page().
-probe(Store, Question, When) ->
-    call(probes, Store, Question, When).
-
-%% An entity type outlives a stop of the holt application, and with it of the poller.
--spec call(role(), holt_entity_store:store(), question(), time()) -> page().
-call(Role, Store, Question, When) ->
+%% @doc Returns the due rows that follow `After'.  An entity type outlives a stop of the holt
+%% application, and with it of the poller.
+-spec ask(holt_entity_store:store(), After :: holt_store:alarm(), time()) -> page().
+ask(Store, After, When) ->
     try
-        Poller = holt_writer_sup:poller(Role, Store),
-        gen_server:call(Poller, {Role, Store, Question, When}, infinity)
+        Poller = holt_writer_sup:find(?MODULE, holt_entity_store:poller(Store)),
+        gen_server:call(Poller, {Store, After, When}, infinity)
     catch
         exit:_ ->
             ok = timer:sleep(?NO_POLLER_MS),
@@ -97,9 +80,8 @@ init([]) ->
 
 %% @private
 -spec handle_call(tuple(), gen_server:from(), #data{}) -> {noreply, #data{}, timeout()}.
-handle_call({Role, Store, Question, When}, From, #data{searches = Searches} = Data) ->
-    At = time(When, Data),
-    Search = #search{at = At, from = From, store = Store, role = Role, question = Question},
+handle_call({Store, After, When}, From, #data{searches = Searches} = Data) ->
+    Search = #search{at = time(When, Data), from = From, store = Store, start = After},
     wait(Data#data{searches = lists:keymerge(#search.at, Searches, [Search])}).
 
 %% @private
@@ -120,6 +102,11 @@ handle_info(_Message, Data) ->
 time(at_once, _Data) ->
     holt_deadline:new(0);
 time({Since, IntervalMs}, #data{started = Started}) ->
+    tick(Started, Since, IntervalMs).
+
+%% @doc Returns the first time after `Since' at which a whole number of intervals has passed.
+-spec tick(Started :: integer(), Since :: integer(), IntervalMs :: pos_integer()) -> integer().
+tick(Started, Since, IntervalMs) ->
     Started + (max(0, Since - Started) div IntervalMs + 1) * IntervalMs.
 
 %% The timeout comes only when the mailbox is empty, so a statement takes every ready search.
@@ -136,12 +123,13 @@ is_awaited(#search{from = {Pid, _}}) ->
 -spec serve([#search{}], Began :: integer()) -> [#search{}].
 serve([], _Began) ->
     [];
-serve([#search{question = {Kind, _}} = First | _] = Ready, Began) ->
-    {Alike, Unlike} = lists:partition(fun(#search{question = {Its, _}}) -> Its =:= Kind end, Ready),
-    {Served, Others} = lists:split(min(length(Alike), searches_max(First)), Alike),
+serve([First | _] = Ready, Began) ->
+    {Served, Others} = lists:split(min(length(Ready), searches_max(First)), Ready),
     Now = os:system_time(millisecond),
+    Pages = [{Store, After} || #search{store = Store, start = After} <- Served],
+    Patient = holt_entity_store:most_patient([Store || {Store, _After} <- Pages]),
     Results =
-        case run(First#search.role, most_patient(Served), statement(Kind, Served, Now)) of
+        case read(Patient, {due, Pages, Now, ?PAGE}) of
             {ok, Answers} -> [{ok, Answer} || Answer <- Answers];
             {error, Reason} -> [{error, Reason} || _ <- Served]
         end,
@@ -149,19 +137,7 @@ serve([#search{question = {Kind, _}} = First | _] = Ready, Began) ->
         gen_server:reply(From, #{began => Began, now_ms => Now, result => Result})
     end,
     lists:foreach(Reply, lists:zip(Served, Results)),
-    lists:keymerge(#search.at, Unlike, Others).
-
--spec run(role(), holt_entity_store:store(), holt_entity_store:read()) ->
-    {ok, list()} | {error, term()}.
-run(alarms, Store, Read) -> read(Store, Read);
-run(probes, Store, Read) -> holt_entity_store:probe(Store, Read).
-
--spec statement(due | lease, [#search{}, ...], NowMs :: integer()) -> holt_entity_store:read().
-statement(due, Searches, Now) ->
-    Pages = [{Store, After} || #search{store = Store, question = {_, After}} <- Searches],
-    {due, Pages, Now, ?PAGE};
-statement(lease, Searches, _Now) ->
-    {lease, [{Store, Claim()} || #search{store = Store, question = {_, Claim}} <- Searches]}.
+    Others.
 
 -spec searches_max(#search{}) -> pos_integer().
 searches_max(#search{store = Store}) ->
@@ -169,9 +145,3 @@ searches_max(#search{store = Store}) ->
         true -> ?SEARCHES_MAX;
         false -> 1
     end.
-
-%% The short `store_ms' of one type must not fail the searches of the others.
--spec most_patient([#search{}, ...]) -> holt_entity_store:store().
-most_patient(Searches) ->
-    Limits = [{holt_entity_store:timeout(Store), Store} || #search{store = Store} <- Searches],
-    element(2, lists:last(lists:keysort(1, Limits))).

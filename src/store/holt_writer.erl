@@ -16,10 +16,17 @@
 
 -include("core/holt_writer.hrl").
 
+-record(statement, {
+    id :: holt_writer_core:statement_id(),
+    store :: holt_entity_store:store(),
+    operation :: holt_store:operation() | read,
+    began :: integer()
+}).
+
 -record(data, {
     table :: atom(),
     core :: holt_writer_core:writer(),
-    statements = #{} :: #{pid() => {holt_writer_core:statement_id(), Began :: integer()}},
+    statements = #{} :: #{pid() => #statement{}},
     pids = #{} :: #{holt_writer_core:statement_id() => pid()},
     %% The entities that wait in flush/4, with the numbers of their jobs.
     flushes = #{} :: #{pid() => {pos_integer(), gen_server:from()}}
@@ -110,8 +117,10 @@ handle_cast(_Message, Data) -> {noreply, Data}.
 %% @private
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
 handle_info({'EXIT', Pid, Reason}, #data{statements = All} = Data) when is_map_key(Pid, All) ->
-    {{Id, Began}, Others} = maps:take(Pid, All),
-    Event = {finished, Id, results(Reason), erlang:monotonic_time() - Began},
+    {#statement{id = Id, began = Began} = Statement, Others} = maps:take(Pid, All),
+    Results = results(Reason),
+    ok = note(Statement, Results),
+    Event = {finished, Id, Results, erlang:monotonic_time() - Began},
     {noreply, step(Event, Data#data{statements = Others, pids = maps:remove(Id, Data#data.pids)})};
 handle_info({timeout, _, Timer}, Data) ->
     {noreply, step({timer, Timer}, Data)};
@@ -130,6 +139,12 @@ perform(Store, Operation, Calls) ->
 results({results, Results}) -> Results;
 results(Reason) -> {crashed, Reason}.
 
+-spec note(#statement{}, [holt_entity_store:result()] | {crashed, term()}) -> ok.
+note(Statement, {crashed, Reason}) ->
+    note(Statement, [{unknown, Reason}]);
+note(#statement{store = Store, operation = Operation}, Results) ->
+    holt_store_evidence:note(Store, Operation, Results).
+
 -spec step(holt_writer_core:event(), #data{}) -> #data{}.
 step(Event, #data{core = Core} = Data) ->
     {Next, Effects} = holt_writer_core:step(Event, now_ms(), Core),
@@ -138,8 +153,9 @@ step(Event, #data{core = Core} = Data) ->
 -spec execute(holt_writer_core:effect(), #data{}) -> #data{}.
 execute({start, Id, _Entities, {Store, Operation, Calls}}, #data{statements = All} = Data) ->
     Began = erlang:monotonic_time(),
+    Statement = #statement{id = Id, store = Store, operation = Operation, began = Began},
     Pid = spawn_link(?MODULE, perform, [Store, Operation, Calls]),
-    Data#data{statements = All#{Pid => {Id, Began}}, pids = maps:put(Id, Pid, Data#data.pids)};
+    Data#data{statements = All#{Pid => Statement}, pids = maps:put(Id, Pid, Data#data.pids)};
 execute({acknowledge, Entity, {Number, Result, Replies}}, Data) ->
     ok = notify(Entity, Number, Result, [Reply || Reply <- Replies, send(Reply) =:= nosuspend]),
     end_flush(Entity, Number, Result, Data);

@@ -1,12 +1,12 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Supervises the writers and pollers.  Each starts with its first use, and outlives the entity
-%% types that share it.
+%% @doc Supervises the processes that the entity types of one store share, such as its writer.  Each
+%% starts with its first use.
 -module(holt_writer_sup).
 
 -behaviour(supervisor).
 
--export([child_spec/0, find/1, poller/2]).
+-export([child_spec/0, find/1, find/2]).
 -export([start_link/0, init/1]).
 
 -spec child_spec() -> supervisor:child_spec().
@@ -18,11 +18,7 @@ child_spec() ->
 find(Store) ->
     find(holt_writer, holt_entity_store:writer(Store)).
 
-%% @doc Returns a poller of a store's table, and starts it if necessary.
--spec poller(holt_poller:role(), holt_entity_store:store()) -> pid().
-poller(Role, Store) ->
-    find(holt_poller, holt_entity_store:poller(Role, Store)).
-
+%% @doc Returns the server of this name, and starts it with `Module:start_link(Name)' if necessary.
 -spec find(module(), Name :: atom()) -> pid().
 find(Module, Name) ->
     case whereis(Name) of
@@ -49,6 +45,6 @@ init([]) ->
         id => server,
         start => {erlang, apply, []},
         restart => temporary,
-        modules => [holt_writer, holt_poller]
+        modules => [holt_writer, holt_poller, holt_store_monitor, holt_entity_lease]
     },
     {ok, {#{strategy => simple_one_for_one}, [Server]}}.

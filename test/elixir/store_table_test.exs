@@ -62,7 +62,8 @@ defmodule Holt.StoreTableTest do
     leases = fn -> sql(db, "SELECT key FROM holt_store WHERE kind = '$holt_pollers'") end
     start([Payer], [])
     :ok = Payer.call(1, :add)
-    eventually(fn -> :holt_entity_probe.last(:holt_entity_config.find(Payer)) == :ok end, 30_000)
+    report_statements()
+    for _poll <- 1..3, do: assert_receive({:statement, _sql, _parameters})
     assert leases.() == {:ok, []}
     :ok = Payer.call(1, {:pay, 2})
     eventually(fn -> leases.() == {:ok, [[Atom.to_string(Payer)]]} end, 30_000)
@@ -86,7 +87,7 @@ defmodule Holt.StoreTableTest do
     test = self()
 
     hold = fn sql, _parameters, run ->
-      if not :holt_ct_postgres.is_lease(sql) do
+      if not :holt_ct_postgres.is_upkeep(sql) do
         send(test, {:held, :holt_ct_postgres.is_poll(sql), self()})
         receive do: (:run -> :ok)
       end
@@ -187,7 +188,7 @@ defmodule Holt.StoreTableTest do
     test = self()
 
     report = fn sql, parameters, run ->
-      if not :holt_ct_postgres.is_lease(sql), do: send(test, {:statement, sql, parameters})
+      if not :holt_ct_postgres.is_upkeep(sql), do: send(test, {:statement, sql, parameters})
       run.()
     end
 

@@ -14,6 +14,7 @@ defmodule Holt.Store.Postgres do
   ## Options
 
     * `:repo` - an Ecto repository with the PostgreSQL adapter. Start it before the entity type.
+      Its query events have `holt: true` in the `:options` of their metadata for holt's statements.
     * `:query` - instead of `:repo`, `{module, function, arguments}`, such as
       `{Postgrex, :query, [MyPool]}`. It is called with the SQL text and a list of parameters,
       integers and binaries, appended to the arguments. It runs the statement in a transaction of
@@ -77,8 +78,10 @@ defmodule Holt.Store.Postgres do
   @doc false
   # The query log would hold every state.
   @spec query(module(), timeout(), String.t(), [term()]) :: {:ok, map()} | {:error, term()}
-  def query(repo, timeout, sql, parameters),
-    do: repo.query(sql, parameters, [log: false] ++ query_options(sql, timeout))
+  def query(repo, timeout, sql, parameters) do
+    options = [log: false, telemetry_options: [holt: true]] ++ query_options(sql, timeout)
+    repo.query(sql, parameters, options)
+  end
 
   @doc false
   @spec query(module(), term(), timeout(), String.t(), [term()]) :: {:ok, map()} | {:error, term()}

@@ -6,7 +6,7 @@
 %% Each member publishes a status beside its weight:
 %%
 %% ```
-%%   able       it has the store: a complete map, or a database that answers
+%%   able       it has the store: a complete map, or a database by {@link holt_store_health}
 %%   unable     it lacks the store, but has only just begun to, or no other member has it
 %%   withheld   it lacks the store while another member has it, so its weight is 0
 %% '''
@@ -22,13 +22,10 @@
 
 -export([new/1, step/3]).
 
--export_type([hosting/0, view/0, gate/0, probe/0, eviction/0, job/0, event/0, effect/0]).
+-export_type([hosting/0, view/0, gate/0, eviction/0, job/0, event/0, effect/0]).
 
 %% A member that lacks the store for less than this time keeps its weight, and its callers wait.
 -define(GRACE_MS, 300).
-%% An outage may reach one node before another, and leave it later.  So the probes have to single
-%% this node out for this time.
--define(ALONE_MS, 2000).
 %% Each joiner makes the others' maps wait for a moment, which must not take them out of service.
 %% But for this time a member may have met only others that are as new as it is.
 -define(JOINED_MS, 5000).
@@ -51,11 +48,9 @@
 }.
 %% A caller waits for a gate that is `pending', and goes elsewhere if it is `closed'.
 -type gate() :: {open, ViewId :: term()} | pending | closed.
-%% `alone': this node's probe has failed, and then that of a peer has succeeded.
--type probe() :: ok | failed | alone.
 -type eviction() :: stay | after_replies | at_once.
 -type job() :: warm_up | {synchronize, Number :: pos_integer()}.
--type event() :: {view, view()} | {probed, probe()} | {done | failed, job()} | drained.
+-type event() :: {view, view()} | {has_database, boolean()} | {done | failed, job()} | drained.
 -type effect() ::
     {gate, gate()}
     | {status, holt_attributes:status()}
@@ -72,7 +67,6 @@
     eviction = stay :: eviction(),
 
     has_database :: boolean(),
-    alone_since = none :: integer() | none,
     %% Since when the maps have been complete, while a peer took entities.
     joined_at = none :: integer() | none,
     %% A map that has its first copy has yet to index it, and to get the writes since.
@@ -96,9 +90,9 @@
 -opaque hosting() :: #hosting{}.
 
 %% @doc Returns the state of a host that has yet to see a view.
--spec new(IsProbed :: boolean()) -> hosting().
-new(IsProbed) ->
-    #hosting{has_database = not IsProbed}.
+-spec new(IsMonitored :: boolean()) -> hosting().
+new(IsMonitored) ->
+    #hosting{has_database = not IsMonitored}.
 
 %% @doc The first event is a view.  After the effects `status' and `weight' the next one is, too.
 -spec step(event(), NowMs :: integer(), hosting()) -> {hosting(), [effect()]}.
@@ -115,8 +109,8 @@ step(Event, Now, Before) ->
 -spec event(event(), NowMs :: integer(), hosting()) -> hosting().
 event({view, View}, Now, Hosting) ->
     note_join(Now, (count_view(View, Hosting))#hosting{view = View});
-event({probed, Probe}, Now, Hosting) ->
-    probed(Probe, Now, Hosting);
+event({has_database, HasDatabase}, _Now, Hosting) ->
+    Hosting#hosting{has_database = HasDatabase};
 event({done, warm_up}, _Now, #hosting{join = warming_up} = Hosting) ->
     Hosting#hosting{join = done};
 event({failed, warm_up}, _Now, #hosting{join = warming_up} = Hosting) ->
@@ -137,18 +131,6 @@ join_anew(Joining) -> Joining.
 -spec unawaited(hosting()) -> [node()].
 unawaited(#hosting{synchronizing = {_, Taken}, lost = Lost}) -> lists:usort(Taken ++ Lost);
 unawaited(#hosting{synchronizing = none, lost = Lost}) -> Lost.
-
--spec probed(probe(), NowMs :: integer(), hosting()) -> hosting().
-probed(ok, _Now, Hosting) ->
-    Hosting#hosting{has_database = true, alone_since = none};
-probed(failed, _Now, Hosting) ->
-    Hosting#hosting{alone_since = none};
-probed(alone, Now, #hosting{alone_since = none} = Hosting) ->
-    Hosting#hosting{alone_since = Now};
-probed(alone, Now, #hosting{alone_since = Since} = Hosting) when Now - Since >= ?ALONE_MS ->
-    Hosting#hosting{has_database = false};
-probed(alone, _Now, Hosting) ->
-    Hosting.
 
 -spec count_view(view(), hosting()) -> hosting().
 count_view(#{id := Id}, #hosting{view = #{id := Id}} = Hosting) ->

@@ -8,7 +8,7 @@
 
 -behaviour(gen_server).
 
--export([passivate/2, note_drain/2, note_probe/2, set_attributes/2]).
+-export([passivate/2, note_drain/2, set_attributes/2]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(RETRY_MS, 100).
@@ -39,10 +39,6 @@ note_drain(#{host := Host}, Ms) ->
         exit:_StoppedOrStopping -> ok
     end.
 
--spec note_probe(holt_entity_hosting:probe(), config()) -> ok.
-note_probe(Probe, #{host := Host}) ->
-    gen_server:cast(Host, {probed, Probe}).
-
 %% @doc Changes this member's attributes.  They share their bytes with its status, so one process
 %% writes both.
 -spec set_attributes(config(), Attributes :: term()) -> ok | {invalid, holt_error:cause()}.
@@ -64,9 +60,11 @@ init(Config) ->
     _ = process_flag(message_queue_data, off_heap),
     ok = holt_entity_gate:set(pending, Config),
     ok = holt_entity_code:load(),
+    IsMonitored = holt_store_monitor:is_needed(Config),
+    _ = IsMonitored andalso holt_store_monitor:subscribe(Config),
     Data = #data{
         config = Config,
-        hosting = holt_entity_hosting:new(holt_entity_probe:is_needed(Config)),
+        hosting = holt_entity_hosting:new(IsMonitored),
         eviction = holt_entity_eviction:new(Config)
     },
     {ok, look(Data)}.
@@ -85,8 +83,11 @@ handle_call(_Request, _From, Data) ->
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
 handle_cast({passivate, Pid}, #data{eviction = Eviction} = Data) when node(Pid) =:= node() ->
     {noreply, Data#data{eviction = holt_entity_eviction:add(Pid, Eviction)}};
-handle_cast({probed, _} = Event, Data) ->
+handle_cast({has_database, _} = Event, Data) ->
     {noreply, step(Event, look(Data))};
+handle_cast({ask_store_monitor, Ask}, #data{config = Config} = Data) ->
+    ok = holt_store_monitor:ask(Ask, Config),
+    {noreply, Data};
 handle_cast(_Message, Data) ->
     {noreply, Data}.
 
@@ -94,6 +95,11 @@ handle_cast(_Message, Data) ->
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
 handle_info(members, Data) ->
     {noreply, look(Data)};
+%% A restart of the holt application ends the claims for the lease too.
+handle_info({holt_store_monitor, _Monitor, process, _, _Reason}, #data{config = Config} = Data) ->
+    ok = holt_store_monitor:subscribe(Config),
+    ok = holt_entity_lease:review(Config),
+    {noreply, Data};
 handle_info({timeout, Timer, look}, #data{timer = Timer} = Data) ->
     {noreply, look(Data#data{timer = none})};
 handle_info({{done, Job}, _Monitor, process, _, normal}, Data) ->
@@ -147,6 +153,7 @@ step(Event, #data{hosting = Hosting} = Data) ->
 -spec effect(holt_entity_hosting:effect(), #data{}) -> #data{}.
 effect({gate, Gate}, #data{config = Config, balancer = Balancer} = Data) ->
     ok = holt_entity_gate:set(Gate, Config),
+    _ = Gate =:= pending orelse holt_entity_lease:review(Config),
     _ = Balancer =:= none orelse exit(Balancer, kill),
     case Gate of
         {open, _} -> Data#data{balancer = holt_entity_balance:start(Config)};

@@ -1,119 +1,281 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Sends the claims that {@link holt_entity_leasing} decides on, and notes whether this node
-%% wakes the type's entities.
+%% @doc Sends the claims that {@link holt_entity_leasing} decides on, for all entity types of one
+%% PostgreSQL table, and notes for each whether this node wakes its entities.
 %%
 %% A type without alarms and expiry has due rows only for stored casts.  So a node claims its lease
 %% only from when it has written such a row, or has found one.
 -module(holt_entity_lease).
 
--export([may_wake/1, note_due_row/1, renew/3, after_read/3, release/1]).
+-behaviour(gen_server).
+
+-export([may_wake/1, note_due_row/1, review/1, release/1]).
+-export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(RELEASE_MS, 500).
+%% The size of the largest statement.
+-define(CLAIMS_MAX, 128).
 
 -type config() :: holt_entity_config:config().
--type lease() :: holt_entity_leasing:lease().
+%% After `release' and `forget' the server no longer knows the type.
+-type plan() :: claim | yield | release | forget.
 
-%% @doc Returns whether this node is to wake the entities whose rows it has found due.
+-record(type, {
+    config :: config(),
+    %% Tells one run of the type from the next.
+    host :: pid() | undefined,
+    lease = holt_entity_leasing:new() :: holt_entity_leasing:lease(),
+    %% The time of its next claim, and the callers that wait for that.
+    at :: integer(),
+    callers = [] :: [gen_server:from()],
+    is_stopping = false :: boolean()
+}).
+
+-record(data, {started :: integer(), types = #{} :: #{module() => #type{}}}).
+
+%% @doc Returns whether this node is to wake the entities whose rows it has found due.  Without the
+%% lease it claims that first, since its next claim could come after the next poll.
 -spec may_wake(config()) -> boolean().
 may_wake(#{is_postgres := false}) ->
     true;
-may_wake(#{host := Table} = Config) ->
-    case is_wanted(Config) of
-        true ->
-            ok;
-        false ->
-            ok = note_due_row(Config),
-            _ = renew(at_once, holt_entity_leasing:new(), Config),
-            ok
-    end,
-    is_held(Table).
+may_wake(Config) ->
+    _ = is_held(Config) orelse claim_now(Config),
+    is_held(Config).
 
-%% The table is gone if the type's supervisor was killed.
--spec is_held(Table :: atom()) -> boolean().
-is_held(Table) ->
-    ets:whereis(Table) =/= undefined andalso ets:member(Table, lease).
+-spec claim_now(config()) -> ok.
+claim_now(#{host := Table} = Config) ->
+    true = ets:insert(Table, {wanted}),
+    call(claim, Config, infinity).
 
 %% @doc Notes that the type has a row which is, or will be, due.
 -spec note_due_row(config()) -> ok.
-note_due_row(#{host := Table}) ->
-    _ = ets:member(Table, wanted) orelse ets:insert(Table, {wanted}),
-    ok.
-
--spec is_wanted(config()) -> boolean().
-is_wanted(#{host := Table} = Config) ->
-    holt_entity_config:has_deadlines(Config) orelse ets:member(Table, wanted).
-
-%% @doc Returns `skipped' if no statement was sent.
--spec renew(holt_poller:time(), lease(), config()) -> {ok | skipped | {error, term()}, lease()}.
-renew(When, Lease, #{supervisor := Sup, store := Store} = Config) ->
-    case may_claim(Lease, Config) of
-        true ->
-            Claim = fun() -> holt_entity_leasing:claim(actors(Sup)) end,
-            #{result := Result} = holt_poller:probe(Store, {lease, Claim}, When),
-            renewed(Result, Lease, Config);
-        false ->
-            {skipped, Lease}
+note_due_row(#{host := Table} = Config) ->
+    case is_wanted(Config) orelse not ets:insert_new(Table, {wanted}) of
+        true -> ok;
+        false -> review(Config)
     end.
 
-%% A member without a quorum can wake no entity, so it keeps no other cluster from that.
--spec may_claim(lease(), config()) -> boolean().
-may_claim(_Lease, #{is_postgres := false}) ->
-    false;
-may_claim(Lease, #{supervisor := Sup} = Config) ->
-    holt_entity_leasing:may_claim(holt_deadline:new(0), Lease) andalso is_wanted(Config) andalso
-        holt_nif:children_quorate(Sup) =:= true.
-
--spec renewed({ok, IsHeld :: boolean()} | {error, term()}, lease(), config()) ->
-    {ok | {error, term()}, lease()}.
-renewed({ok, true}, Lease, Config) -> {ok, step(granted, Lease, Config)};
-renewed({ok, false}, Lease, Config) -> {ok, step(denied, Lease, Config)};
-renewed({error, Reason}, Lease, Config) -> {{error, Reason}, step(failed, Lease, Config)}.
-
-%% @doc Takes the result of a read that has stood in for a renewal.
--spec after_read({Renewal :: skipped | refused, Read :: term()}, lease(), config()) -> lease().
-after_read({refused, ok}, Lease, Config) -> step(unsupported, Lease, Config);
-after_read({skipped, ok}, Lease, _Config) -> Lease;
-after_read({_Renewal, {error, _}}, Lease, Config) -> step(failed, Lease, Config).
-
--spec step(holt_entity_leasing:event(), lease(), config()) -> lease().
-step(Event, Lease, Config) ->
-    {Next, Effects} = holt_entity_leasing:step(Event, holt_deadline:new(0), Lease),
-    lists:foreach(fun(Effect) -> perform(Effect, Config) end, Effects),
-    Next.
-
--spec perform(holt_entity_leasing:effect(), config()) -> ok.
-perform(wake_entities, #{host := Table, supervisor := Sup}) ->
-    true = ets:insert(Table, {lease}),
-    holt_node_facts:put({?MODULE, Sup}, element(1, holt_nif:version(Sup)));
-perform(wake_none, #{host := Table}) ->
-    true = ets:delete(Table, lease),
-    ok;
-perform(warn, #{name := Type}) ->
-    holt_entity_log:shared_table(Type).
+%% @doc Begins or ends the claims, if this member has begun or ceased to take entities.
+-spec review(config()) -> ok.
+review(#{is_postgres := true, sandbox := false} = Config) ->
+    try
+        gen_server:cast(server(Config), {review, Config})
+    catch
+        exit:_HoltNotRunning -> ok
+    end;
+review(_Config) ->
+    ok.
 
 %% @doc Leaves the lease to the other members, or ends it if this is the last.
 -spec release(config()) -> ok.
-release(#{host := Table, supervisor := Sup, store := Store}) ->
-    Claim = fun() -> holt_entity_leasing:release(actors(Sup)) end,
-    Release = fun() -> holt_poller:probe(Store, {lease, Claim}, at_once) end,
-    _ = is_held(Table) andalso holt_deadline:within(Release, ?RELEASE_MS),
-    ok.
+release(Config) ->
+    case is_held(Config) of
+        true -> call(release, Config, ?RELEASE_MS);
+        false -> ok
+    end.
+
+-spec call(claim | release, config(), timeout()) -> ok.
+call(Request, Config, Ms) ->
+    try
+        gen_server:call(server(Config), {Request, Config}, Ms)
+    catch
+        exit:_LateOrHoltNotRunning -> ok
+    end.
+
+-spec server(config()) -> pid().
+server(#{store := Store}) ->
+    holt_writer_sup:find(?MODULE, holt_entity_store:leases(Store)).
+
+-spec is_held(config()) -> boolean().
+is_held(Config) ->
+    has_row(lease, Config).
+
+-spec is_wanted(config()) -> boolean().
+is_wanted(Config) ->
+    holt_entity_config:has_deadlines(Config) orelse has_row(wanted, Config).
+
+%% The table goes with the type's supervisor, which may be killed at any time.
+-spec has_row(lease | wanted, config()) -> boolean().
+has_row(Key, #{host := Table}) ->
+    try
+        ets:member(Table, Key)
+    catch
+        error:badarg -> false
+    end.
+
+-spec set_held(boolean(), config()) -> ok.
+set_held(IsHeld, #{host := Table}) ->
+    try
+        case IsHeld of
+            true -> true = ets:insert(Table, {lease});
+            false -> true = ets:delete(Table, lease)
+        end,
+        ok
+    catch
+        error:badarg -> ok
+    end.
+
+%%--------------------------------------------------------------------
+%% The server
+
+-spec start_link(Name :: atom()) -> gen_server:start_ret().
+start_link(Name) ->
+    gen_server:start_link({local, Name}, ?MODULE, [], []).
+
+%% @private
+-spec init([]) -> {ok, #data{}}.
+init([]) ->
+    {ok, #data{started = holt_deadline:new(0)}}.
+
+%% @private
+-spec handle_call({claim | release, config()}, gen_server:from(), #data{}) ->
+    {noreply, #data{}, timeout()}.
+handle_call({Request, Config}, From, Data) ->
+    #type{callers = Callers} = Type = find(Config, Data),
+    IsStopping = Type#type.is_stopping orelse Request =:= release,
+    Due = Type#type{at = holt_deadline:new(0), callers = [From | Callers], is_stopping = IsStopping},
+    wait(store(Due, Data)).
+
+%% @private
+-spec handle_cast(term(), #data{}) -> {noreply, #data{}, timeout()}.
+handle_cast({review, Config}, Data) ->
+    Type = find(Config, Data),
+    Now = holt_deadline:new(0),
+    case plan(Now, Type) of
+        Plan when Plan =:= claim; Plan =:= yield -> wait(store(Type, Data));
+        _Ends -> wait(store(Type#type{at = Now}, Data))
+    end;
+handle_cast(_Message, Data) ->
+    wait(Data).
+
+%% @private
+-spec handle_info(term(), #data{}) -> {noreply, #data{}, timeout()}.
+handle_info(timeout, #data{types = Types} = Data) ->
+    Now = holt_deadline:new(0),
+    Due = [Type || #type{at = At} = Type <- maps:values(Types), At =< Now],
+    Planned = [{plan(Now, Type), Type} || Type <- lists:sublist(Due, ?CLAIMS_MAX)],
+    Finish = fun({Plan, Type, Event}, Next) -> finish(Plan, Event, Type, Now, Next) end,
+    wait(lists:foldl(Finish, Data, send(Planned)));
+handle_info(_Message, Data) ->
+    wait(Data).
+
+%% The timeout comes only when the mailbox is empty, so a statement takes every claim that is due.
+-spec wait(#data{}) -> {noreply, #data{}, timeout()}.
+wait(#data{types = Types} = Data) ->
+    Times = [holt_deadline:left(At) || #type{at = At} <- maps:values(Types)],
+    {noreply, Data, lists:min([infinity | Times])}.
+
+-spec find(config(), #data{}) -> #type{}.
+find(#{name := Name, host := HostName} = Config, #data{types = Types}) ->
+    Host = whereis(HostName),
+    case Types of
+        #{Name := #type{host = Host} = Type} -> Type;
+        #{Name := #type{callers = Callers}} -> (new(Config, Host))#type{callers = Callers};
+        #{} -> new(Config, Host)
+    end.
+
+-spec new(config(), Host :: pid() | undefined) -> #type{}.
+new(Config, Host) ->
+    #type{config = Config, host = Host, at = holt_deadline:new(0)}.
+
+-spec store(#type{}, #data{}) -> #data{}.
+store(#type{config = #{name := Name}} = Type, #data{types = Types} = Data) ->
+    Data#data{types = Types#{Name => Type}}.
+
+%% A member that can wake no entity must not keep another cluster from that.  Without a quorum it
+%% leaves the row alone, since the other side of a netsplit may be renewing it.
+-spec plan(NowMs :: integer(), #type{}) -> plan().
+plan(Now, #type{config = #{supervisor := Sup, host := HostName} = Config, host = Host} = Type) ->
+    IsRunning = is_pid(Host) andalso whereis(HostName) =:= Host,
+    IsMember = IsRunning andalso is_wanted(Config) andalso holt_nif:children_quorate(Sup) =:= true,
+    IsLeaving = Type#type.is_stopping orelse not holt_attributes:takes_children(Sup),
+    MayClaim = holt_entity_leasing:may_claim(Now, Type#type.lease),
+    case {IsMember, IsLeaving, is_held(Config)} of
+        {true, false, _} when MayClaim -> claim;
+        {true, false, _} -> yield;
+        {true, true, true} -> release;
+        _NoMemberOrNothingToRelease -> forget
+    end.
+
+-spec send([{plan(), #type{}}]) -> [{plan(), #type{}, holt_entity_leasing:event() | none}].
+send(Planned) ->
+    IsSent = fun({Plan, _Type}) -> Plan =:= claim orelse Plan =:= release end,
+    {Sent, Unsent} = lists:partition(IsSent, Planned),
+    Events = events([claim(Plan, Config) || {Plan, #type{config = Config}} <- Sent]),
+    [{Plan, Type, Event} || {{Plan, Type}, Event} <- lists:zip(Sent, Events)] ++
+        [{Plan, Type, none} || {Plan, Type} <- Unsent].
+
+-spec claim(claim | release, config()) -> {holt_entity_store:store(), holt_postgres_lease:claim()}.
+claim(claim, #{store := Store, supervisor := Sup, poll_ms := PollMs}) ->
+    {Store, holt_entity_leasing:claim(actors(Sup), PollMs)};
+claim(release, #{store := Store, supervisor := Sup, poll_ms := PollMs}) ->
+    {Store, holt_entity_leasing:release(actors(Sup), PollMs)}.
+
+-spec events([{holt_entity_store:store(), holt_postgres_lease:claim()}]) ->
+    [holt_entity_leasing:event()].
+events([]) ->
+    [];
+events([{Store, _Claim} | _] = Claims) ->
+    case holt_entity_store:claim(Claims) of
+        {ok, Grants} -> lists:map(fun event/1, Grants);
+        {error, Reason} -> lists:duplicate(length(Claims), failure(Reason, Store))
+    end.
+
+-spec event(IsGranted :: boolean()) -> granted | denied.
+event(true) -> granted;
+event(false) -> denied.
+
+-spec failure(Reason :: term(), holt_entity_store:store()) -> unsupported | failed.
+failure(Reason, Store) ->
+    case holt_entity_store:is_of_row(Reason, Store) of
+        true ->
+            unsupported;
+        false ->
+            ok = holt_store_evidence:note(Store, renew, [{unknown, Reason}]),
+            failed
+    end.
+
+-spec finish(plan(), holt_entity_leasing:event() | none, #type{}, Began :: integer(), #data{}) ->
+    #data{}.
+finish(claim, Event, #type{config = #{poll_ms := PollMs} = Config} = Type, Began, Data) ->
+    {Lease, Effects} = holt_entity_leasing:step(Event, holt_deadline:new(0), PollMs, Type#type.lease),
+    lists:foreach(fun(Effect) -> perform(Effect, Config) end, Effects),
+    claim_later(reply(Type#type{lease = Lease}), Began, Data);
+finish(yield, none, Type, Began, Data) ->
+    claim_later(reply(Type), Began, Data);
+finish(_Ends, _Event, #type{config = #{name := Name} = Config} = Type, _Began, Data) ->
+    ok = set_held(false, Config),
+    _ = reply(Type),
+    Data#data{types = maps:remove(Name, Data#data.types)}.
+
+-spec claim_later(#type{}, Began :: integer(), #data{}) -> #data{}.
+claim_later(#type{config = #{poll_ms := PollMs}, lease = Lease} = Type, Began, Data) ->
+    At = holt_poller:tick(Data#data.started, Began, holt_entity_leasing:interval_ms(PollMs, Lease)),
+    store(Type#type{at = At}, Data).
+
+-spec reply(#type{}) -> #type{}.
+reply(#type{callers = Callers} = Type) ->
+    lists:foreach(fun(From) -> gen_server:reply(From, ok) end, Callers),
+    Type#type{callers = []}.
+
+-spec perform(holt_entity_leasing:effect(), config()) -> ok.
+perform(wake_entities, #{supervisor := Sup} = Config) ->
+    ok = set_held(true, Config),
+    holt_node_facts:put({?MODULE, Sup}, element(1, holt_nif:version(Sup)));
+perform(wake_none, Config) ->
+    set_held(false, Config);
+perform(warn, #{name := Type}) ->
+    holt_entity_log:shared_table(Type).
 
 %% A type that has crashed on this node has not released its lease, and goes on with it.
 -spec actors(Supervisor :: atom()) -> holt_entity_leasing:actors().
 actors(Sup) ->
-    case holt_nif:info(Sup) of
-        #{actor := Own, actors := All} ->
-            Others = [
-                {Actor, Sight}
-             || #{actor := Actor, sight := Sight} <- All,
-                Actor =/= Own,
-                not holt_actor:is_daemon(Actor)
-            ],
+    case {holt_nif:info(Sup), holt_nif:children_members(Sup)} of
+        {#{actor := Own, actors := All}, Members} when is_list(Members) ->
+            IsPeer = fun(Actor) -> Actor =/= Own andalso not holt_actor:is_daemon(Actor) end,
+            Takers = [Actor || {_, Actor, Weight, _} <- Members, Weight > 0, IsPeer(Actor)],
             Former = [A || A <- [holt_node_facts:get({?MODULE, Sup})], is_integer(A)],
-            Present = [Actor || {Actor, Sight} <- Others, Sight =/= absent],
-            {Own, Present, Former ++ [Actor || {Actor, _} <- Others]};
-        {invalid, _} ->
+            {Own, Takers, Former ++ [Actor || #{actor := Actor} <- All, IsPeer(Actor)]};
+        _Stopped ->
             {0, [], []}
     end.

@@ -34,7 +34,9 @@
 -define(AFTER_FAILURE_MS, 500).
 %% A check without an answer counts as failed after this time, and another starts beside it.
 -define(LATE_MS, 1250).
--define(RUNNING_MAX, 3).
+%% One check at a time has the store's own time limit.  Those beside it have this one, so at most
+%% three run at once, and checks that hang do not hide a recovery.
+-define(BESIDE_MS, 2400).
 %% A node goes on checking for so long after a peer has asked.
 -define(ASKED_MS, 3000).
 
@@ -57,7 +59,10 @@
     | {ask, peer(), doubt_id()}
     | {report, peer(), doubt_id(), counts()}.
 %% `ask' goes to each peer that is able and takes entities.
--type effect() :: {check, check_id()} | {ask, doubt_id()} | {report, peer(), doubt_id(), counts()}.
+-type effect() ::
+    {check, check_id(), LimitMs :: timeout()}
+    | {ask, doubt_id()}
+    | {report, peer(), doubt_id(), counts()}.
 
 -record(doubt, {
     id :: doubt_id(),
@@ -75,7 +80,8 @@
     asked_until :: integer(),
     %% The check whose answer is awaited, or the earliest time of the next.
     turn :: {awaiting, check_id(), BeganMs :: integer()} | {resting, UntilMs :: integer()},
-    running = [] :: [check_id()],
+    %% The running check that has the store's time limit.
+    patient = none :: check_id() | none,
     next_id = 1 :: pos_integer()
 }).
 
@@ -116,11 +122,10 @@ event(timeout, Now, #health{turn = {awaiting, _Id, Began}} = Health) when Now - 
     count_failure(Health#health{turn = {resting, Now}});
 event(timeout, _Now, Health) ->
     {Health, []};
-event({checked, Id, Result}, _Now, #health{running = Running} = Health) ->
-    case lists:member(Id, Running) of
-        true -> checked(Id, Result, note_result(Result, Health#health{running = Running -- [Id]}));
-        false -> {Health, []}
-    end;
+event({checked, Id, Result}, _Now, #health{patient = Id} = Health) ->
+    checked(Id, Result, note_result(Result, Health#health{patient = none}));
+event({checked, Id, Result}, _Now, Health) ->
+    checked(Id, Result, note_result(Result, Health));
 event({observed, ok}, _Now, #health{verdict = lost} = Health) ->
     {Health, []};
 event({observed, ok}, _Now, Health) ->
@@ -143,19 +148,13 @@ event({report, _Peer, _OfEarlierDoubt, _Counts}, _Now, Health) ->
 needs_check(Now, #health{verdict = able, doubt = none, asked_until = Until}) -> Now < Until;
 needs_check(_Now, _Health) -> true.
 
-%% While all places are taken by checks that hang, a turn has no check and ends as late.
 -spec check(NowMs :: integer(), health()) -> {health(), [effect()]}.
-check(Now, #health{turn = {resting, Until}, running = Running, next_id = Id} = Health) when
-    Now >= Until
-->
+check(Now, #health{turn = {resting, Until}, next_id = Id} = Health) when Now >= Until ->
     Awaiting = Health#health{turn = {awaiting, Id, Now}, next_id = Id + 1},
-    case needs_check(Now, Health) of
-        true when length(Running) < ?RUNNING_MAX ->
-            {Awaiting#health{running = [Id | Running]}, [{check, Id}]};
-        true ->
-            {Awaiting, []};
-        false ->
-            {Health, []}
+    case {needs_check(Now, Health), Health#health.patient} of
+        {true, none} -> {Awaiting#health{patient = Id}, [{check, Id, infinity}]};
+        {true, _Running} -> {Awaiting, [{check, Id, ?BESIDE_MS}]};
+        {false, _} -> {Health, []}
     end;
 check(_Now, Health) ->
     {Health, []}.

@@ -59,7 +59,16 @@ blank(Value) when is_binary(Value) -> <<>>.
 for_one(Table) ->
     Old = ["coalesce((SELECT token FROM ", Table, ?ROW "), 0)"],
     Sequence = ["pg_get_serial_sequence('", Table, "', 'token')"],
+    May = fun(Column, Right) ->
+        ["has_column_privilege('", Table, "', '", Column, "', '", Right, "')"]
+    end,
     #{
+        %% A standby's transactions are read-only too.
+        check => [
+            "SELECT (current_setting('transaction_read_only') = 'on')::int::bigint,",
+            [" (", May("data", "select"), " AND ", May("due_ms", "insert"), " AND "],
+            [May("token", "update"), ")::int::bigint WHERE $1::text IS NOT NULL"]
+        ],
         list => [
             ["SELECT key, coalesce(due_ms, -1) FROM ", Table, " WHERE kind = $1 AND key > $2"],
             " ORDER BY key LIMIT $3"

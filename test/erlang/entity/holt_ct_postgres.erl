@@ -4,7 +4,8 @@
 
 -export([start/0, start/1, stop/1, crash/1, recover/1, store/1, pool/1, sql/2, sql/3]).
 -export([connect/1, execute/3]).
--export([start_pool/1, query/2, fault/1, is_poll/1, is_lease/1, take_over/4]).
+-export([start_pool/1, query/2, fault/1, read_only/1, take_over/4]).
+-export([is_poll/1, is_lease/1, is_health_check/1, is_upkeep/1]).
 
 -define(CONNECTIONS, 10).
 
@@ -86,11 +87,26 @@ sql(#{port := Port}, Sql, Parameters) ->
 fault(Fault) ->
     persistent_term:put({?MODULE, fault}, Fault).
 
+%% Makes this node's connections read-only, as those to a standby are.
+read_only(IsReadOnly) ->
+    Sql = <<"SELECT set_config('default_transaction_read_only', $1::text, false)">>,
+    Set = fun({Worker, Load}) ->
+        counters:add(Load, 1, 1),
+        {ok, {ok, _}} = gen:call(Worker, query, {Sql, [atom_to_binary(IsReadOnly)]}, infinity)
+    end,
+    lists:foreach(Set, persistent_term:get(?MODULE)).
+
 is_poll(Sql) ->
     binary:match(Sql, <<"ORDER BY due_ms">>) =/= nomatch.
 
 is_lease(Sql) ->
     binary:match(Sql, <<"given.members">>) =/= nomatch.
+
+is_health_check(Sql) ->
+    binary:match(Sql, <<"transaction_read_only">>) =/= nomatch.
+
+is_upkeep(Sql) ->
+    is_lease(Sql) orelse is_health_check(Sql).
 
 %% Writes an entity's row as a copy on another node would.
 take_over(Type, Id, Value, Alarm) ->

@@ -80,7 +80,7 @@ is_statement(Pid) ->
 count_statements() ->
     Count = counters:new(1, []),
     Counted = fun(Sql, _, Run) ->
-        IsPoll = holt_ct_postgres:is_poll(Sql) orelse holt_ct_postgres:is_lease(Sql),
+        IsPoll = holt_ct_postgres:is_poll(Sql) orelse holt_ct_postgres:is_upkeep(Sql),
         IsPoll orelse is_check(Sql) orelse counters:add(Count, 1, 1),
         Run()
     end,

@@ -122,9 +122,8 @@ act(look, Name, World) ->
 act(probe, Name, World) ->
     Others = [(node_of(Peer, World))#node.has_database || Peer <- names(World), Peer =/= Name],
     case {(node_of(Name, World))#node.has_database, lists:member(true, Others)} of
-        {true, _} -> step({probed, ok}, Name, look(Name, World));
-        {false, true} -> step({probed, alone}, Name, look(Name, World));
-        {false, false} -> step({probed, failed}, Name, look(Name, World))
+        {false, false} -> World;
+        {HasDatabase, _} -> step({has_database, HasDatabase}, Name, look(Name, World))
     end;
 act({deliver, Kind}, Name, World) ->
     deliver(Kind, pick(?NODES -- [Name]), Name, World);

@@ -145,8 +145,8 @@ node_without_the_database_takes_nothing(Config) ->
 
     %% When no node has it, nothing moves.
     Active = lists:sort(call(A, holt_names, registered, [?E])),
-    ok = cut_and_count(Nodes),
-    wait_until(fun() -> lists:min([renewals(Node) || Node <- Nodes]) >= 6 end, ?WAIT_MS),
+    ok = cut_and_count(Nodes, fun holt_ct_postgres:is_health_check/1),
+    wait_until(fun() -> lists:min([counted(Node) || Node <- Nodes]) >= 12 end, ?WAIT_MS),
     ?assertEqual(Active, lists:sort(call(A, holt_names, registered, [?E]))),
     ?assertEqual([true, true], [is_ready(A), is_ready(New)]).
 
@@ -154,20 +154,20 @@ cut_database() ->
     holt_ct_postgres:fault({through, fun(_Sql, _Parameters, _Run) -> {error, econnrefused} end}),
     ignore.
 
-%% Cuts the database off these nodes, and counts their attempts to renew the lease.
-cut_and_count(Nodes) ->
+%% Cuts the database off these nodes, and counts some of their statements.
+cut_and_count(Nodes, IsCounted) ->
     Cut = fun() ->
         Counter = counters:new(1, []),
         ok = persistent_term:put(?MODULE, Counter),
-        Fail = fun(_Sql, [First | _], _Run) ->
-            First =:= <<"$holt_pollers">> andalso counters:add(Counter, 1, 1),
+        Fail = fun(Sql, _Parameters, _Run) ->
+            IsCounted(Sql) andalso counters:add(Counter, 1, 1),
             {error, econnrefused}
         end,
         holt_ct_postgres:fault({through, Fail})
     end,
     lists:foreach(fun(Node) -> ok = call(Node, Cut) end, Nodes).
 
-renewals(Node) ->
+counted(Node) ->
     call(Node, fun() -> counters:get(persistent_term:get(?MODULE), 1) end).
 
 unconnected_node_leaves_the_alarms_to_the_cluster(Config) ->
@@ -182,13 +182,13 @@ unconnected_node_leaves_the_alarms_to_the_cluster(Config) ->
     ?assertEqual([], hosts(Console)),
 
     %% The lease expires in an outage, from which the other node is the first to recover.
-    ok = cut_and_count([A, Console]),
+    ok = cut_and_count([A, Console], fun holt_ct_postgres:is_lease/1),
     Expire = <<"UPDATE holt_store SET lease_until = now() WHERE lease_until IS NOT NULL">>,
-    wait_until(fun() -> renewals(Console) > 0 end, ?WAIT_MS),
+    wait_until(fun() -> counted(Console) > 0 end, ?WAIT_MS),
     {ok, _} = holt_ct_postgres:sql(proplists:get_value(db, Config), Expire),
     ok = call(Console, holt_ct_postgres, fault, [none]),
-    Probe = fun() -> holt_entity_probe:last(holt_entity_config:find(?E)) end,
-    wait_until(fun() -> call(Console, Probe) =:= ok end, ?WAIT_MS),
+    Finding = fun() -> holt_store_evidence:last(map_get(store, holt_entity_config:find(?E))) end,
+    wait_until(fun() -> call(Console, Finding) =:= ok end, ?WAIT_MS),
     ok = call(A, holt_ct_postgres, fault, [none]),
     await_alarms(A, Ids, 2),
     ?assertEqual([], hosts(Console)),

@@ -9,6 +9,7 @@
 -define(TICKS, 1500).
 -define(TICK_MS, 100).
 -define(CONSOLE, 1).
+-define(POLL_MS, 1000).
 
 -record(node, {
     lease = holt_entity_leasing:new(),
@@ -25,14 +26,21 @@
 -record(world, {now = 0, row = none, nodes = #{}, next = 3, repeats = [], step}).
 
 no_seed_breaks_a_rule_test_() ->
-    {timeout, 60, fun() -> play_all(fun holt_entity_leasing:step/3) end}.
+    {timeout, 60, fun() -> play_all(fun holt_entity_leasing:step/4) end}.
 
 console_wins_after_an_outage_unless_it_yields_test_() ->
     Step = fun
-        (failed, _Now, Lease) -> {Lease, []};
-        (Event, Now, Lease) -> holt_entity_leasing:step(Event, Now, Lease)
+        (failed, _Now, _PollMs, Lease) -> {Lease, []};
+        (Event, Now, PollMs, Lease) -> holt_entity_leasing:step(Event, Now, PollMs, Lease)
     end,
     {timeout, 60, ?_assertError({console_wakes, _}, play_all(Step))}.
+
+lease_outlasts_two_intervals_of_whole_polls_test() ->
+    Times = fun(PollMs) ->
+        {_, _, LeaseMs} = holt_entity_leasing:claim({1, [], []}, PollMs),
+        {holt_entity_leasing:interval_ms(PollMs, holt_entity_leasing:new()), LeaseMs}
+    end,
+    ?assertEqual([{1500, 6000}, {2000, 6000}, {60000, 120000}], lists:map(Times, [100, 1000, 60000])).
 
 play_all(Step) ->
     lists:foreach(fun(Seed) -> play(Seed, Step) end, lists:seq(1, ?SEEDS)).
@@ -129,7 +137,8 @@ stop(Actor, #world{now = Now} = World) ->
     #node{wakes = Wakes, cut_until = Until} = Node = node_of(Actor, World),
     case Wakes andalso Now >= Until of
         true ->
-            {_IsGranted, Released} = send(holt_entity_leasing:release(actors(Actor, Node)), World),
+            Release = holt_entity_leasing:release(actors(Actor, Node), ?POLL_MS),
+            {_IsGranted, Released} = send(Release, World),
             remove(Actor, Released);
         false ->
             remove(Actor, World)
@@ -143,7 +152,7 @@ forget(Actor, #world{nodes = Nodes} = World) ->
     World#world{nodes = maps:map(Forget, Nodes)}.
 
 %%--------------------------------------------------------------------
-%% The probes, as in holt_entity_probe and holt_entity_lease
+%% The claims, as in holt_entity_lease
 
 wait(Ms, World) ->
     lists:foldl(fun(_, Next) -> tick(Next) end, World, lists:seq(1, Ms div ?TICK_MS)).
@@ -162,9 +171,9 @@ probe(Actor, #world{now = Now} = World) ->
         {false, _} ->
             step(failed, Actor, World);
         {true, false} ->
-            replace(Actor, Node#node{probe_at = Now + 1500}, World);
+            replace(Actor, Node#node{probe_at = Now + pause(Lease)}, World);
         {true, true} ->
-            case send(holt_entity_leasing:claim(actors(Actor, Node)), World) of
+            case send(holt_entity_leasing:claim(actors(Actor, Node), ?POLL_MS), World) of
                 {true, Next} -> step(granted, Actor, Next);
                 {false, Next} -> step(denied, Actor, Next)
             end
@@ -172,14 +181,13 @@ probe(Actor, #world{now = Now} = World) ->
 
 step(Event, Actor, #world{now = Now, step = Step} = World) ->
     Node = node_of(Actor, World),
-    {Lease, Effects} = Step(Event, Now, Node#node.lease),
-    Ms =
-        case Event =:= failed orelse holt_entity_leasing:is_sought(Lease) of
-            true -> 500;
-            false -> 1500
-        end,
-    Next = lists:foldl(fun effect/2, Node#node{lease = Lease, probe_at = Now + Ms}, Effects),
-    replace(Actor, Next, World).
+    {Lease, Effects} = Step(Event, Now, ?POLL_MS, Node#node.lease),
+    Stepped = Node#node{lease = Lease, probe_at = Now + pause(Lease)},
+    replace(Actor, lists:foldl(fun effect/2, Stepped, Effects), World).
+
+%% A node also claims the lease when a poll has found a due row.
+pause(Lease) ->
+    pick([?POLL_MS, holt_entity_leasing:interval_ms(?POLL_MS, Lease)]).
 
 effect(wake_entities, Node) -> Node#node{wakes = true};
 effect(wake_none, Node) -> Node#node{wakes = false};

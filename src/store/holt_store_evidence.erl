@@ -1,0 +1,56 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Passes the results of statements to the store's {@link holt_store_monitor}, and its findings
+%% to their readers.  The monitor gets only a result that it awaits, so a busy or a failing store
+%% does not fill its mailbox.
+-module(holt_store_evidence).
+
+-export([note/3, last/1]).
+%% For the monitor
+-export([publish/3, withdraw/1]).
+
+-export_type([finding/0]).
+
+-type store() :: holt_entity_store:store().
+%% The error of the last check, until the node is able and has no doubt.  `none' before the first.
+-type finding() :: ok | {error, Reason :: term()} | none.
+
+%% @doc Takes the results of one statement.
+-spec note(store(), holt_store:operation() | read, [holt_entity_store:result()]) -> ok.
+note(Store, Operation, Results) ->
+    case holt_node_facts:get({?MODULE, holt_entity_store:monitor(Store)}) of
+        {Monitor, ok, _Finding} when Operation =:= acquire; Operation =:= save ->
+            send_if(lists:any(fun is_success/1, Results), Monitor, ok);
+        {Monitor, error, _Finding} ->
+            send_if(lists:all(fun is_failure/1, Results), Monitor, error);
+        _NotAwaited ->
+            ok
+    end.
+
+-spec send_if(boolean(), Monitor :: pid(), ok | error) -> ok.
+send_if(true, Monitor, Result) -> gen_server:cast(Monitor, {observed, Result});
+send_if(false, _Monitor, _Result) -> ok.
+
+-spec is_success(holt_entity_store:result()) -> boolean().
+is_success(Result) ->
+    is_tuple(Result) andalso element(1, Result) =:= ok.
+
+%% An error that lies in one row costs one needless check.
+-spec is_failure(holt_entity_store:result()) -> boolean().
+is_failure(Result) ->
+    is_tuple(Result) andalso element(1, Result) =/= ok.
+
+-spec last(store()) -> finding().
+last(Store) ->
+    case holt_node_facts:get({?MODULE, holt_entity_store:monitor(Store)}) of
+        {_Monitor, _Awaited, Finding} -> Finding;
+        none -> none
+    end.
+
+-spec publish(Name :: atom(), Awaited :: ok | error | nothing, finding()) -> ok.
+publish(Name, Awaited, Finding) ->
+    holt_node_facts:put({?MODULE, Name}, {self(), Awaited, Finding}).
+
+-spec withdraw(Name :: atom()) -> ok.
+withdraw(Name) ->
+    holt_node_facts:put({?MODULE, Name}, none).

@@ -1,0 +1,158 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc A database that answers but takes no writes, and what an idle node sends to a healthy one.
+-module(holt_store_monitor_SUITE).
+
+-include_lib("stdlib/include/assert.hrl").
+
+-compile([export_all, nowarn_export_all]).
+
+-import(holt_ct, [wait_until/2]).
+-import(holt_test, [call/4]).
+-import(holt_entity_hosts_SUITE, [cluster/2, type/1, is_ready/1, hosts/1, add/2]).
+
+-define(E, holt_ct_entity).
+-define(WAIT_MS, 30000).
+
+suite() ->
+    [{timetrap, {minutes, 3}}].
+
+all() ->
+    [
+        only_a_node_that_is_worse_off_gives_up,
+        role_without_a_privilege_is_not_ready,
+        idle_node_sends_only_its_polls,
+        drained_cluster_leaves_the_alarms_to_another,
+        store_errors_do_not_lengthen_the_pause_of_an_alarm
+    ].
+
+init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
+end_per_suite(Config) -> holt_ct_postgres:stop(proplists:get_value(db, Config)).
+
+init_per_testcase(_Case, Config) ->
+    ok = holt_ct_load:reset(proplists:get_value(db, Config)),
+    Config.
+
+end_per_testcase(_Case, _Config) ->
+    holt_test:stop().
+
+only_a_node_that_is_worse_off_gives_up(Config) ->
+    #{nodes := [A, B], cluster := Cluster} = cluster(2, children(Config, #{poll_ms => 100})),
+    Ids = lists:seq(1, 40),
+    ?assertEqual([1], add(A, Ids)),
+    Active = fun() -> lists:sort(call(A, holt_names, registered, [?E])) end,
+    wait_until(fun() -> length(Active()) =:= 40 end, ?WAIT_MS),
+    Before = Active(),
+
+    %% Both fail more checks than a node that gives up, and a new node never becomes ready.
+    [ok = call(Node, ?MODULE, record_statements, []) || Node <- [A, B]],
+    [ok = call(Node, holt_ct_postgres, read_only, [true]) || Node <- [A, B]],
+    [Pool, Type] = children(Config, #{}),
+    Standby = #{id => standby, start => {?MODULE, connect_to_standby, []}},
+    New = holt_test:add_node(Cluster, #{children => [Pool, Standby, Type]}),
+    wait_until(fun() -> lists:min([length(checks(Node)) || Node <- [A, B]]) >= 12 end, ?WAIT_MS),
+    ?assertEqual([true, true], [is_ready(A), is_ready(B)]),
+    ?assertEqual([#{n => 1}], lists:usort([call(B, holt_entity, call, [?E, Id, get]) || Id <- Ids])),
+    ?assertEqual(Before, Active()),
+    wait_until(fun() -> readiness(New) =:= {error, [{no_store, ?E, read_only}]} end, ?WAIT_MS),
+
+    ok = call(A, holt_ct_postgres, read_only, [false]),
+    wait_until(fun() -> hosts(A) =:= [A] end, ?WAIT_MS),
+    ?assertEqual({error, [{no_store, ?E, read_only}]}, readiness(B)),
+    ?assertEqual([2], add(B, Ids)).
+
+connect_to_standby() ->
+    ok = holt_ct_postgres:read_only(true),
+    ignore.
+
+role_without_a_privilege_is_not_ready(Config) ->
+    Db = proplists:get_value(db, Config),
+    {ok, _} = holt_ct_postgres:sql(Db, <<"CREATE ROLE reader">>),
+    {ok, _} = holt_ct_postgres:sql(Db, <<"GRANT SELECT, INSERT ON holt_store TO reader">>),
+    Store = {holt_store_postgres, #{query => {?MODULE, query_as_reader, [map_get(port, Db)]}}},
+    #{nodes := [A]} = holt_test:start_cluster(1, #{children => [type(#{store => Store})]}),
+    Refusal = {error, [{no_store, ?E, {no_privilege, <<"holt_store">>}}]},
+    wait_until(fun() -> readiness(A) =:= Refusal end, ?WAIT_MS),
+    {ok, _} = holt_ct_postgres:sql(Db, <<"GRANT UPDATE ON holt_store TO reader">>),
+    wait_until(fun() -> is_ready(A) end, ?WAIT_MS).
+
+query_as_reader(Port, Sql, Parameters) ->
+    SetRole = <<"SELECT set_config('role', $1::text, false)">>,
+    {_, Reader} = holt_ct_postgres:execute(SetRole, [<<"reader">>], holt_ct_postgres:connect(Port)),
+    {Result, {Db, _}} = holt_ct_postgres:execute(Sql, Parameters, Reader),
+    ok = pgsql:terminate(Db),
+    Result.
+
+%% The polls of a type without alarms measure the time.
+idle_node_sends_only_its_polls(Config) ->
+    [Pool, Type] = children(Config, #{poll_ms => timer:hours(1)}),
+    Define = #{id => define, start => {holt_entity_hosts_SUITE, define, [[clock_type]]}},
+    Clock = holt_entity:child_spec(clock_type, #{store => holt_ct_postgres:store(#{})}),
+    #{nodes := [A]} = cluster(1, [Pool, Define, Type, Clock]),
+    wait_until(fun() -> is_ready(A) andalso leases(Config) =:= 1 end, ?WAIT_MS),
+    ok = call(A, ?MODULE, record_statements, []),
+    wait_until(fun() -> length(statements(A)) >= 3 end, ?WAIT_MS),
+    ?assertEqual([], [Sql || Sql <- statements(A), not holt_ct_postgres:is_poll(Sql)]).
+
+drained_cluster_leaves_the_alarms_to_another(Config) ->
+    #{nodes := [Blue], cluster := Cluster} = cluster(1, children(Config, #{poll_ms => 60000})),
+    wait_until(fun() -> leases(Config) =:= 1 end, ?WAIT_MS),
+    Children = children(Config, #{poll_ms => 100}),
+    Green = holt_test:add_node(Cluster, #{connect => false, children => Children}),
+    ok = call(Blue, holt_supervisor, drain, [?E, #{}]),
+    holt_entity_hosts_SUITE:await_alarms(Green, [1, 2, 3], 1),
+
+    %% It claims the lease again when it takes entities again.
+    ok = holt_test:shutdown(Green),
+    ?assertEqual(0, leases(Config)),
+    ok = call(Blue, holt_cluster, attributes, [?E, #{weight => 1}]),
+    wait_until(fun() -> leases(Config) =:= 1 end, ?WAIT_MS).
+
+%% Only the loads fail, so the node's checks pass and it goes on trying.
+store_errors_do_not_lengthen_the_pause_of_an_alarm(Config) ->
+    #{nodes := [A]} = cluster(1, children(Config, #{poll_ms => 50})),
+    ok = call(A, ?MODULE, reject_loads, []),
+    ok = call(A, holt_ct_postgres, take_over, [?E, late, #{}, 0]),
+    Failures = fun() -> [Count || #{attempts := Count} <- call(A, holt_entity, stuck, [?E])] end,
+    %% The pauses of a crashing handler would add up to 18 minutes.
+    wait_until(fun() -> lists:sum(Failures()) >= 10 end, ?WAIT_MS),
+    ok = call(A, holt_ct_postgres, fault, [none]),
+    HasFired = fun() -> call(A, holt_entity, peek, [?E, late]) =:= {ok, #{alarm => 1}} end,
+    wait_until(HasFired, ?WAIT_MS).
+
+reject_loads() ->
+    Reject = fun(Sql, _Parameters, Run) ->
+        IsOfWriter = holt_ct_writer:is_statement(self()) andalso not holt_ct_postgres:is_poll(Sql),
+        case IsOfWriter of
+            true -> {error, #{code => <<"25006">>}};
+            false -> Run()
+        end
+    end,
+    holt_ct_postgres:fault({through, Reject}).
+
+%%--------------------------------------------------------------------
+
+children(Config, Options) ->
+    Pool = holt_ct_postgres:pool(proplists:get_value(db, Config)),
+    [Pool, type(Options#{store => holt_ct_postgres:store(#{})})].
+
+readiness(Node) ->
+    call(Node, holt_cluster, readiness, []).
+
+leases(Config) ->
+    Sql = <<"SELECT count(*) FROM holt_store WHERE lease_until > clock_timestamp()">>,
+    {ok, [[Count]]} = holt_ct_postgres:sql(proplists:get_value(db, Config), Sql),
+    Count.
+
+record_statements() ->
+    ?MODULE = ets:new(?MODULE, [named_table, public, duplicate_bag, {heir, whereis(init), none}]),
+    Record = fun(Sql, _Parameters, Run) ->
+        true = ets:insert(?MODULE, {Sql}),
+        Run()
+    end,
+    holt_ct_postgres:fault({through, Record}).
+
+statements(Node) ->
+    [Sql || {Sql} <- call(Node, ets, tab2list, [?MODULE])].
+
+checks(Node) ->
+    lists:filter(fun holt_ct_postgres:is_health_check/1, statements(Node)).
