@@ -533,8 +533,8 @@ readiness() ->
 %% <li>`{restarting, Instance}': the instance is starting, or has crashed.</li>
 %% <li>`{not_synchronized, Instance, Nodes}': the data of these nodes has yet to arrive.</li>
 %% <li>`{admitting_voter, Instance}': a new member has yet to get its vote.</li>
-%% <li>`{no_store, Type, Reason}': an entity type has never reached its store from this node, or
-%%     has lost it while other nodes have it.</li>
+%% <li>`{no_store, Type, Reason}': this node has never been able to write to an entity type's store,
+%%     or has lost it while other nodes have it.</li>
 %% <li>`{too_few_members, Found, Required}': see the option `members'.</li>
 %% </ul>
 -spec readiness(readiness_options()) -> ok | {error, [not_ready(), ...]}.

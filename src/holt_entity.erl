@@ -187,8 +187,8 @@
 %%     a code reload. Defaults to 1.</li>
 %% <li>`state_bytes_max': the size limit of a stored state. Defaults to 1 MiB.</li>
 %% <li>`store_ms': the time limit of a store operation. Defaults to 4,000.</li>
-%% <li>`store_concurrency': the number of store operations that this node runs at once, besides a
-%%     health check. Defaults to 4.</li>
+%% <li>`store_concurrency': the number of store operations that this node runs at once, besides
+%%     health checks. Defaults to 4.</li>
 %% <li>`store_queue_max': the number of calls that may wait for a load or a save on this node.
 %%     Further ones fail with `overloaded'. Defaults to 50,000.</li>
 %% <li>`poll_ms': how often the store is searched for due alarms. Defaults to 1,000.</li>

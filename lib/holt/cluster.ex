@@ -297,8 +297,8 @@ defmodule Holt.Cluster do
     * `{:restarting, instance}` - the instance is starting, or has crashed.
     * `{:not_synchronized, instance, nodes}` - the data of these nodes has yet to arrive.
     * `{:admitting_voter, instance}` - a new member has yet to get its vote.
-    * `{:no_store, type, reason}` - an entity type has never reached its store from this node, or
-      has lost it while other nodes have it.
+    * `{:no_store, type, reason}` - this node has never been able to write to an entity type's
+      store, or has lost it while other nodes have it.
     * `{:too_few_members, found, required}` - see the option `:members`.
   """
   @spec readiness(keyword() | map()) :: :ok | {:error, [:holt_cluster.not_ready(), ...]}

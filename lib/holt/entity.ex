@@ -274,8 +274,8 @@ defmodule Holt.Entity do
     * `:version` - the version of the state. Given to `use`, it follows a recompile. Defaults to 1.
     * `:state_bytes_max` - the size limit of a stored state. Defaults to 1 MiB.
     * `:store_ms` - the time limit of a store operation. Defaults to 4,000.
-    * `:store_concurrency` - the number of store operations that this node runs at once, besides a
-      health check. Defaults to 4.
+    * `:store_concurrency` - the number of store operations that this node runs at once, besides
+      health checks. Defaults to 4.
     * `:store_queue_max` - the number of calls that may wait for a load or a save on this node.
       Further ones fail with `:overloaded`. Defaults to 50,000.
     * `:poll_ms` - how often the store is searched for due alarms. Defaults to 1,000.

@@ -31,6 +31,8 @@ defmodule Holt.Store do
   The data is `:none` for a lease, and if there is no row; then no row is created. A lease is
   refused with `{:error, :held}` until the previous one has expired by the store's clock, and its
   tokens must grow.
+
+  holt checks that a node can write by acquiring the id `:"$holt_check"`, which has no row.
   """
   @callback acquire(handle(), key(), lease_ms :: pos_integer() | :none) ::
               {:ok, token(), binary() | :none} | {:error, term()}
