@@ -82,7 +82,7 @@ init(Module, Options, #{timeout := Ms} = Context) ->
                 ms = Ms,
                 writer = name(Module, ".writer.", pool(Options)),
                 poller = name(Module, ".poller.", Table),
-                monitor = name(Module, ".monitor.", Table),
+                monitor = name(Module, ".monitor.", maps:remove(resends, Options)),
                 leases = name(Module, ".leases.", Table),
                 is_batching = erlang:function_exported(Module, batch, 3)
             }};
