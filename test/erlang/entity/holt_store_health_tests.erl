@@ -22,8 +22,9 @@
     running = 0,
     succeeded_at = none,
     failed_since = none,
-    checked_at = 0,
-    %% Each `{Ms, Verdict}', the latest first.
+    %% When its checks began, each `{Ms, Result}' of them, and each `{Ms, Verdict}'; the latest first.
+    began = [],
+    results = [],
     verdicts = []
 }).
 
@@ -134,7 +135,7 @@ play(Seed, Weathers, Link) ->
     World = run(maps:fold(Start, #world{seed = Seed, nodes = Nodes, link = Link}, Nodes)),
 
     %% After the faults every node is able, and none sends a statement of its own.
-    AtRest = [{verdict(Node), Node#node.checked_at < ?END - 5000} || Node <- all(World)],
+    AtRest = [{verdict(Node), hd(Node#node.began) < ?END - 5000} || Node <- all(World)],
     ?assertEqual([{able, true}], lists:usort(AtRest), Seed),
     World.
 
@@ -155,9 +156,15 @@ handle({send, Statement, EveryMs} = Again, Name, #world{now = Now} = World) ->
     later(EveryMs, Name, Again, later(Ms, Name, {ended, Statement, Result}, World));
 handle({ended, poll, ok}, _Name, World) ->
     World;
-handle({ended, {check, Id}, Result}, Name, World) ->
-    #node{running = Running} = Node = note(Result, node_of(Name, World), World),
-    step({checked, Id, Result}, Name, replace(Name, Node#node{running = Running - 1}, World));
+handle({ended, {check, Id, Ms}, Result}, Name, World) ->
+    #node{running = Running, results = Results} = Node = note(Result, node_of(Name, World), World),
+    Outcome =
+        case Result of
+            error when Ms >= 1250 -> late_error;
+            _ -> Result
+        end,
+    Ended = Node#node{running = Running - 1, results = [{World#world.now, Outcome} | Results]},
+    step({checked, Id, Result}, Name, replace(Name, Ended, World));
 handle({ended, _Statement, Result}, Name, Before) ->
     #node{health = Health} = Node = note(Result, node_of(Name, Before), Before),
     World = replace(Name, Node, Before),
@@ -192,22 +199,37 @@ step(Event, Name, #world{now = Now, count = Timer} = World) ->
         end,
     lists:foldl(fun(Effect, Later) -> effect(Effect, Name, Later) end, Timed, Effects).
 
+check_change({_Now, able}, #node{verdicts = [_, {_, lost} | _], results = Results}, World) ->
+    Last = [Result || {_, Result} <- lists:sublist(Results, 12)],
+    ?assertEqual(lists:duplicate(12, ok), Last, World#world.seed);
 check_change({Now, able}, #node{succeeded_at = At}, #world{seed = Seed}) ->
     ?assertEqual(Now, At, Seed);
-check_change({Now, lost}, #node{succeeded_at = At}, #world{seed = Seed} = World) ->
-    ?assert(Now - At >= 4500, Seed),
+%% Since the node's last success it has tried often, and a peer has passed many checks in a row.
+check_change({_Now, lost}, #node{succeeded_at = At, began = Began}, #world{seed = Seed} = World) ->
+    ?assert(length([Ms || Ms <- Began, Ms >= At]) >= 8, Seed),
+    ?assert(lists:max([longest_streak(At, Peer) || Peer <- all(World)]) >= 24, Seed),
     ?assert(lists:member(able, lists:map(fun verdict/1, all(World))), Seed).
 
+%% A check that fails late was counted as failed when it became late, so it ends no streak.
+longest_streak(Since, #node{results = Results}) ->
+    Count = fun
+        (ok, {Streak, Longest}) -> {Streak + 1, max(Streak + 1, Longest)};
+        (error, {_Streak, Longest}) -> {0, Longest};
+        (late_error, Counts) -> Counts
+    end,
+    element(2, lists:foldl(Count, {0, 0}, [Result || {Ms, Result} <- Results, Ms >= Since])).
+
 effect({check, Id, LimitMs}, Name, #world{now = Now, seed = Seed} = World) ->
-    #node{running = Running} = Node = node_of(Name, World),
+    #node{running = Running, began = Began} = Node = node_of(Name, World),
     ?assert(Running < 3, Seed),
     {Result, Ms} = within(LimitMs, outcome(check, Now, Node)),
-    Busier = replace(Name, Node#node{running = Running + 1, checked_at = Now}, World),
-    later(Ms, Name, {ended, {check, Id}, Result}, Busier);
+    Busier = replace(Name, Node#node{running = Running + 1, began = [Now | Began]}, World),
+    later(Ms, Name, {ended, {check, Id, Ms}, Result}, Busier);
 effect({ask, DoubtId}, Name, #world{nodes = Nodes} = World) ->
     Ask = fun(Peer, Next) -> transmit(Peer, {ask, Name, DoubtId}, Next) end,
     lists:foldl(Ask, World, maps:keys(Nodes) -- [Name]);
-effect({report, Peer, DoubtId, Counts}, Name, World) ->
+effect({report, Peer, DoubtId, Counts}, Name, #world{seed = Seed} = World) ->
+    ?assertEqual(able, verdict(node_of(Name, World)), Seed),
     transmit(Peer, {report, Name, DoubtId, Counts}, World).
 
 within(LimitMs, {_Result, Ms}) when Ms > LimitMs -> {error, LimitMs};
