@@ -13,7 +13,7 @@
 %% {@link holt_gate} is closed.  Nothing has been sent then.
 -module(holt_call).
 
--export([run/3, run/4, try_once/3]).
+-export([run/3, run/4, offer/3, try_once/3]).
 
 %% Pauses double up to the first time, and then grow by an eighth up to the second.
 -define(PAUSE_MS_QUICK, 200).
@@ -25,11 +25,12 @@
     %% The process that the target sees as the caller, and whose casts come first.
     sender :: pid(),
     deadline :: holt_deadline:deadline(),
-    pause_ms = 4 :: pos_integer()
+    pause_ms = 4 :: pos_integer(),
+    waits_for_room = true :: boolean()
 }).
 
 %% Only the courier of a queue is recalled.  It gets the result that the deadline would have had.
--type result() :: holt_target:result() | {recalled, holt_target:result()}.
+-type result() :: holt_target:result() | {recalled, holt_target:result()} | no_room.
 
 %% @doc Delivers a request of the calling process.
 -spec run(holt_target:target(), Request :: term(), holt_remote:timeout_ms()) -> result().
@@ -41,6 +42,14 @@ run(Target, Request, Ms) ->
 run(Target, Request, Ms, Sender) ->
     Deadline = holt_deadline:new(Ms),
     attempt(Ms, #call{target = Target, request = Request, sender = Sender, deadline = Deadline}).
+
+%% @doc Like {@link run/3}, but returns `no_room' as soon as the target has put the request off, if
+%% it is certain that no attempt has had an effect.
+-spec offer(holt_target:target(), Request :: term(), holt_remote:timeout_ms()) -> result().
+offer(Target, Request, Ms) ->
+    Deadline = holt_deadline:new(Ms),
+    Call = #call{target = Target, request = Request, sender = self(), deadline = Deadline},
+    attempt(Ms, Call#call{waits_for_room = false}).
 
 %% @doc Sends plain messages if nothing has to be waited for.  Returns `sent', or else what the kind
 %% has resolved the target to.
@@ -107,8 +116,12 @@ follow({done, Result}, _Call) ->
     Result;
 follow({again, Request}, Call) ->
     again(Call#call{request = Request});
-follow({pause, Request}, Call) ->
-    pause(Call#call{request = Request});
+follow({pause, Request}, #call{waits_for_room = WaitsForRoom} = Before) ->
+    Call = Before#call{request = Request},
+    case WaitsForRoom orelse late(Call) =/= {exit, overloaded} of
+        true -> pause(Call);
+        false -> no_room
+    end;
 follow({send, Pid, Request}, #call{deadline = Deadline} = Call) ->
     case holt_deadline:left(Deadline) of
         0 -> late(Call#call{request = Request});

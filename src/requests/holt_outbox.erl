@@ -4,7 +4,8 @@
 %%
 %% Each queue has a courier of its own, a process that takes the first casts through
 %% {@link holt_call}.  So a slow target holds nothing that another one needs.  While a sender has
-%% casts in a queue, its other requests to that target wait behind them.
+%% casts in a queue, its other requests to that target wait behind them.  A cast that
+%% the target has no room for holds up only its own sender ({@link holt_cast_queue}).
 %%
 %% A cast is queued first, and then its sender waits if the queue or the node is full.  It waits
 %% only for its own queue, which needs no room to make progress.  So no sender blocks another.
@@ -36,23 +37,16 @@
 
 -include("holt_outbox.hrl").
 
--record(cast, {
-    message :: term(),
-    bytes :: pos_integer(),
-    sender :: pid(),
-    number :: non_neg_integer()
-}).
-
 -record(queue, {
     instance :: atom(),
     %% The casts that the courier has, and those behind them.
     batch = [] :: [#cast{}],
     ticket = none :: holt_target:ticket() | none,
-    %% The position of the first cast in the queue, for the next ticket.
-    position :: holt_cast_ticket:position(),
     %% Another node or courier has sent the batch before.
     is_repeat = false :: boolean(),
-    casts = queue:new() :: queue:queue(#cast{}),
+    casts = holt_cast_queue:new() :: holt_cast_queue:queue(),
+    %% For the next turn of a held sender.
+    timer = none :: reference() | none,
     bytes = 0 :: non_neg_integer(),
     stalls_at :: holt_deadline:deadline()
 }).
@@ -97,24 +91,26 @@ enqueue({Kind, Address} = Target, Message, Sender) ->
     Bytes = erlang:external_size(Message) + ?CAST_BYTES,
     try gen_server:call(?MODULE, {cast, Target, Message, Bytes, Sender}, infinity) of
         ok -> ok;
-        full -> await_room(Target, Message);
+        full -> await_room(Target, Message, Sender);
         refused -> Kind:dropped(Address, 1, queue_full)
     catch
         exit:{_, {gen_server, call, _}} -> Kind:dropped(Address, 1, node_stops)
     end.
 
-%% A process that casts to itself may be the one that has to make the room.
--spec await_room(holt_target:target(), Message :: term()) -> ok.
-await_room({Kind, Address} = Target, Message) ->
+%% A process that casts to itself may be the one that has to make the room.  The casts of held
+%% senders can keep a queue full, so the others wait only for their own.
+-spec await_room(holt_target:target(), Message :: term(), Sender :: pid()) -> ok.
+await_room({Kind, Address} = Target, Message, Sender) ->
     Try = fun() ->
-        case holt_backlog:is_full(Target) of
+        case holt_backlog:is_full(Target) andalso holt_backlog:standing(Target, Sender) =/= clear of
             true -> again;
             false -> ok
         end
     end,
+    Topics = [holt_backlog:room_topic(Target), holt_backlog:topic(Target, Sender)],
     case Kind:resolve(Address, Kind:cast_request([Message], none)) =:= self() of
         true -> ok;
-        false -> holt_wait:until([holt_backlog:room_topic(Target)], Try, stall_time(), ok)
+        false -> holt_wait:until(Topics, Try, stall_time(), ok)
     end.
 
 %% @doc Waits for the casts to the named processes of a supervisor whose last member stops.  If
@@ -130,6 +126,10 @@ flush(Name) ->
 stall_time() ->
     holt_deadline:new(?STALL_MS).
 
+-spec now_ms() -> integer().
+now_ms() ->
+    erlang:monotonic_time(millisecond).
+
 %%--------------------------------------------------------------------
 %% The server
 
@@ -144,7 +144,7 @@ init([]) ->
 -spec handle_call(term(), gen_server:from(), #data{}) -> {reply, term(), #data{}}.
 handle_call({cast, Target, Message, Bytes, Sender}, _From, #data{next = Number} = Data) ->
     Cast = #cast{message = Message, bytes = Bytes, sender = Sender, number = Number},
-    case is_refused(Target, Data) of
+    case is_refused(Target, Sender, Data) of
         true -> {reply, refused, Data};
         false -> add(Target, Cast, Data#data{next = Number + 1})
     end;
@@ -171,6 +171,8 @@ handle_info({'EXIT', Pid, Reason}, #data{couriers = Couriers} = Data) when
         {ok, Why} -> {noreply, keep(Target, Why, Data#data{couriers = maps:remove(Pid, Couriers)})};
         none -> {noreply, dispatch(Target, courier_exited(Pid, Reason, Data))}
     end;
+handle_info({timeout, _, Target}, #data{queues = Queues} = Data) when is_map_key(Target, Queues) ->
+    {noreply, dispatch(Target, Data)};
 handle_info(_Message, Data) ->
     {noreply, Data}.
 
@@ -186,15 +188,30 @@ code_change(_OldVersion, Data, _Extra) ->
     {ok, Data}.
 
 %% Each sender that gives up waiting adds a cast to a full queue, so a stalled one has to refuse.
--spec is_refused(holt_target:target(), #data{}) -> boolean().
-is_refused({Kind, Address} = Target, #data{queues = Queues, bytes = Total}) ->
+-spec is_refused(holt_target:target(), Sender :: pid(), #data{}) -> boolean().
+is_refused({Kind, Address} = Target, Sender, #data{queues = Queues} = Data) ->
     case Queues of
-        #{Target := Queue} when
-            Queue#queue.bytes > ?QUEUE_BYTES_MAX; Total > 2 * ?NODE_BYTES_MAX
-        ->
-            holt_deadline:left(Queue#queue.stalls_at) =:= 0 andalso not Kind:is_moving(Address);
+        #{Target := Queue} ->
+            is_over_limit(Queue, Data) andalso is_stalled(Sender, Queue) andalso
+                not Kind:is_moving(Address);
         #{} ->
             false
+    end.
+
+-spec is_over_limit(#queue{}, #data{}) -> boolean().
+is_over_limit(#queue{bytes = Bytes}, #data{bytes = Total}) ->
+    Bytes > ?QUEUE_BYTES_MAX orelse Total > 2 * ?NODE_BYTES_MAX.
+
+-spec is_stalled(Sender :: pid(), #queue{}) -> boolean().
+is_stalled(Sender, #queue{casts = Casts, stalls_at = StallsAt}) ->
+    holt_deadline:left(StallsAt) =:= 0 orelse
+        (holt_cast_queue:is_held(Sender, Casts) andalso has_held_too_long(Casts)).
+
+-spec has_held_too_long(holt_cast_queue:queue()) -> boolean().
+has_held_too_long(Casts) ->
+    case holt_cast_queue:held_since(Casts) of
+        none -> false;
+        Ms -> now_ms() - Ms >= ?STALL_MS
     end.
 
 -spec add(holt_target:target(), #cast{}, #data{}) -> {reply, ok | full, #data{}}.
@@ -202,7 +219,7 @@ add(Target, #cast{bytes = Bytes} = Cast, Data) ->
     #data{queues = #{Target := Queue} = Queues, bytes = Total} = Opened = open(Target, Data),
     ok = holt_backlog:queued(Target, Cast#cast.sender, Cast#cast.number),
     #queue{casts = Casts, bytes = Before} = Queue,
-    Longer = Queue#queue{casts = queue:in(Cast, Casts), bytes = Before + Bytes},
+    Longer = Queue#queue{casts = holt_cast_queue:in(Cast, Casts), bytes = Before + Bytes},
     Added = Opened#data{queues = Queues#{Target := Longer}, bytes = Total + Bytes},
     case is_full(Longer, Added) of
         true ->
@@ -220,11 +237,7 @@ is_full(#queue{bytes = Bytes}, #data{bytes = Total}) ->
 open(Target, #data{queues = Queues} = Data) when is_map_key(Target, Queues) ->
     Data;
 open({Kind, Address} = Target, #data{queues = Queues, bytes = Total} = Data) ->
-    Queue = #queue{
-        instance = Kind:instance(Address),
-        position = holt_cast_ticket:first(make_ref()),
-        stalls_at = stall_time()
-    },
+    Queue = #queue{instance = Kind:instance(Address), stalls_at = stall_time()},
     ok = count(Target, Queue, 1, 0),
     Data#data{queues = Queues#{Target => Queue}, bytes = Total + ?QUEUE_BYTES}.
 
@@ -254,7 +267,7 @@ release(Target, Casts, #data{queues = Queues, bytes = Total} = Data) ->
 %%--------------------------------------------------------------------
 %% Couriers
 
-%% Gives the first casts to a courier, unless one is under way.
+%% Gives the next casts to a courier, unless one is under way.
 -spec dispatch(holt_target:target(), #data{}) -> #data{}.
 dispatch({Kind, _} = Target, #data{queues = Queues} = Data) ->
     case map_get(Target, Queues) of
@@ -262,56 +275,75 @@ dispatch({Kind, _} = Target, #data{queues = Queues} = Data) ->
             Data;
         #queue{bytes = 0} ->
             close(Target, Data);
-        Queue ->
-            start_courier(Target, batch(Kind, Queue), Data)
+        #queue{casts = Casts} = Queue ->
+            case holt_cast_queue:take(batch_bytes(Kind), make_ref(), now_ms(), Casts) of
+                {{wait, Ms}, Rest} -> resume_later(Target, Ms, Queue#queue{casts = Rest}, Data);
+                {Batch, Rest} -> start_courier(Target, batch(Kind, Batch, Rest, Queue), Data)
+            end
     end.
+
+%% A timer that is running may be for a pause that has been cut short.
+-spec resume_later(holt_target:target(), Ms :: pos_integer(), #queue{}, #data{}) -> #data{}.
+resume_later(Target, Ms, #queue{timer = Earlier} = Queue, #data{queues = Queues} = Data) ->
+    _ = Earlier =:= none orelse erlang:cancel_timer(Earlier, [{async, true}, {info, false}]),
+    Timer = erlang:start_timer(Ms, self(), Target),
+    Data#data{queues = Queues#{Target := Queue#queue{timer = Timer}}}.
 
 -spec start_courier(holt_target:target(), #queue{}, #data{}) -> #data{}.
 start_courier(Target, #queue{batch = Batch, ticket = Ticket} = Queue, Data) ->
     #data{queues = Queues, couriers = Couriers} = Data,
-    Pid = spawn_link(?MODULE, courier, [Target, messages(Batch), Ticket]),
+    Pid = spawn_link(?MODULE, courier, [Target, messages(Batch), {Ticket, Queue#queue.is_repeat}]),
     Data#data{queues = Queues#{Target := Queue}, couriers = Couriers#{Pid => Target}}.
 
--spec batch(Kind :: module(), #queue{}) -> #queue{}.
-batch(Kind, #queue{casts = Casts} = Queue) ->
-    case {queue:get(Casts), Kind:confirms_casts()} of
-        {#cast{message = {?REPEAT, Ticket, Messages}} = Packed, true} ->
-            {Batch, Rest} = {unpack(Messages, Packed), queue:drop(Casts)},
-            Queue#queue{batch = Batch, casts = Rest, ticket = Ticket, is_repeat = true};
-        {_, true} ->
-            {Batch, Rest} = first(Casts, ?CONFIRMED_BYTES_MAX, []),
-            Deadline = os:system_time(millisecond) + ?KEEP_MS,
-            Ticket = holt_cast_ticket:new(Deadline, Queue#queue.position),
-            Queue#queue{batch = Batch, casts = Rest, ticket = Ticket, is_repeat = false};
-        {_, false} ->
-            {Batch, Rest} = first(Casts, ?BATCH_BYTES_MAX, []),
-            Queue#queue{batch = Batch, casts = Rest}
+-spec batch_bytes(Kind :: module()) -> pos_integer().
+batch_bytes(Kind) ->
+    case Kind:confirms_casts() of
+        true -> ?CONFIRMED_BYTES_MAX;
+        false -> ?BATCH_BYTES_MAX
     end.
+
+-spec batch(Kind :: module(), [#cast{}, ...], Rest :: holt_cast_queue:queue(), #queue{}) -> #queue{}.
+batch(Kind, [First | _] = Batch, Rest, Before) ->
+    Queue = Before#queue{batch = Batch, casts = Rest},
+    case {First, Kind:confirms_casts()} of
+        {#cast{message = {?REPEAT, Ticket, _}}, true} ->
+            Queue#queue{batch = unpack(First), ticket = Ticket, is_repeat = true};
+        {_, true} ->
+            Queue#queue{ticket = new_ticket(Batch), is_repeat = false};
+        {_, false} ->
+            Queue
+    end.
+
+-spec new_ticket([#cast{}, ...]) -> holt_target:ticket().
+new_ticket([#cast{position = Position} | _]) ->
+    holt_cast_ticket:new(os:system_time(millisecond) + ?KEEP_MS, Position).
 
 %% A queue with no bytes counts as empty, so each cast gets some.
--spec unpack(Messages :: [term(), ...], Packed :: #cast{}) -> [#cast{}, ...].
-unpack([First | Others], #cast{bytes = Bytes} = Packed) ->
-    Rest = [Packed#cast{message = Message, bytes = 1} || Message <- Others],
-    [Packed#cast{message = First, bytes = Bytes - length(Others)} | Rest].
-
--spec first(Casts, Bytes :: integer(), [#cast{}]) -> {[#cast{}], Casts} when
-    Casts :: queue:queue(#cast{}).
-first(Casts, Bytes, Taken) ->
-    case Bytes > 0 andalso queue:out(Casts) of
-        {{value, #cast{message = {?REPEAT, _, _}}}, _} -> {lists:reverse(Taken), Casts};
-        {{value, Cast}, Rest} -> first(Rest, Bytes - Cast#cast.bytes, [Cast | Taken]);
-        _ -> {lists:reverse(Taken), Casts}
-    end.
+-spec unpack(Packed :: #cast{}) -> [#cast{}, ...].
+unpack(#cast{message = {?REPEAT, Ticket, Messages}, bytes = Bytes} = Packed) ->
+    [First | Others] = [
+        Packed#cast{message = Message, bytes = 1, position = holt_cast_ticket:position(N, Ticket)}
+     || {N, Message} <- lists:zip(lists:seq(0, length(Messages) - 1), Messages)
+    ],
+    [First#cast{bytes = Bytes - length(Others)} | Others].
 
 -spec messages([#cast{}]) -> [term()].
 messages(Casts) ->
     [Message || #cast{message = Message} <- Casts].
 
 %% @private
--spec courier(holt_target:target(), [term(), ...], holt_target:ticket() | none) -> no_return().
-courier({Kind, _} = Target, Messages, Ticket) ->
+%% A batch that may have been applied has to stay as it is, until the target says how far it has got.
+-spec courier(holt_target:target(), [term(), ...], {Ticket, IsRepeat :: boolean()}) ->
+    no_return()
+when
+    Ticket :: holt_target:ticket() | none.
+courier({Kind, _} = Target, Messages, {Ticket, IsRepeat}) ->
     ok = holt_backlog:note_use(),
-    exit({result, holt_call:run(Target, Kind:cast_request(Messages, Ticket), ?KEEP_MS)}).
+    Request = Kind:cast_request(Messages, Ticket),
+    case Ticket =:= none orelse IsRepeat of
+        true -> exit({result, holt_call:run(Target, Request, ?KEEP_MS)});
+        false -> exit({result, holt_call:offer(Target, Request, ?KEEP_MS)})
+    end.
 
 -spec outage(holt_target:target(), ExitReason :: term()) -> {ok, Why :: term()} | none.
 outage({Kind, Address}, {result, {exit, Why}}) ->
@@ -330,10 +362,8 @@ keep(Target, Why, #data{queues = Queues} = Data) ->
             start_courier(Target, Queue#queue{is_repeat = true}, Data);
         {_, #queue{is_repeat = true} = Queue} ->
             start_courier(Target, Queue, Data);
-        {_, #queue{ticket = Ticket} = Queue} ->
-            Deadline = os:system_time(millisecond) + ?KEEP_MS,
-            Later = holt_cast_ticket:new(Deadline, holt_cast_ticket:position(0, Ticket)),
-            start_courier(Target, Queue#queue{ticket = Later}, Data)
+        {_, #queue{batch = Batch} = Queue} ->
+            start_courier(Target, Queue#queue{ticket = new_ticket(Batch)}, Data)
     end.
 
 -spec courier_exited(pid(), Reason :: term(), #data{}) -> #data{}.
@@ -342,6 +372,7 @@ courier_exited(Pid, Reason, #data{couriers = Couriers} = Data) ->
     Next = Data#data{couriers = Others},
     case Reason of
         {result, {ok, Count}} -> delivered(Target, Count, Next);
+        {result, no_room} -> no_room(Target, Next);
         {result, {recalled, {exit, {outcome_unknown, _}}}} -> interrupted(Target, Next);
         %% Their handlers have run, and the next ones are to get the same request ids.
         {result, {recalled, {exit, {store_error, _}}}} -> interrupted(Target, Next);
@@ -368,40 +399,53 @@ interrupted(Target, #data{queues = Queues} = Data) ->
 
 -spec delivered(holt_target:target(), Count :: non_neg_integer(), #data{}) -> #data{}.
 delivered(Target, Count, #data{queues = Queues} = Data) ->
-    #queue{batch = Batch, casts = Casts} = Queue = map_get(Target, Queues),
-    {Sent, Unsent} = lists:split(Count, Batch),
-    Restored = lists:foldr(fun queue:in_r/2, Casts, Unsent),
-    Next = (advance(Count, Queue))#queue{casts = Restored, stalls_at = stall_time()},
+    Queue = map_get(Target, Queues),
+    {Sent, Next} = end_batch(Count, Queue#queue{stalls_at = stall_time()}),
     ok = count(Target, Queue, 0, Count),
     release(Target, Sent, Data#data{queues = Queues#{Target := Next}}).
 
-%% Ends a batch, of which so many casts have left the queue.
--spec advance(Count :: non_neg_integer(), #queue{}) -> #queue{}.
-advance(_Count, #queue{ticket = none} = Queue) ->
-    Queue#queue{batch = []};
-advance(Count, #queue{ticket = Ticket} = Queue) ->
-    Queue#queue{batch = [], position = holt_cast_ticket:position(Count, Ticket)}.
+%% Ends a batch, and returns those of its casts that leave the queue.
+-spec end_batch(Count :: non_neg_integer(), #queue{}) -> {[#cast{}], #queue{}}.
+end_batch(0, #queue{batch = Batch, casts = Casts} = Queue) ->
+    {[], Queue#queue{batch = [], casts = holt_cast_queue:put_back(Batch, Casts)}};
+end_batch(Count, #queue{batch = [#cast{sender = Sender} | _] = Batch, casts = Casts} = Queue) ->
+    {Gone, Unsent} = lists:split(Count, Batch),
+    Rest = holt_cast_queue:passed(Sender, holt_cast_queue:put_back(Unsent, Casts)),
+    {Gone, Queue#queue{batch = [], casts = Rest}}.
+
+%% A queue that refuses the casts of its held senders takes no further sender either.
+-spec no_room(holt_target:target(), #data{}) -> #data{}.
+no_room(Target, #data{queues = Queues} = Data) ->
+    #queue{batch = [#cast{sender = Sender} | _], casts = Casts} = Queue = map_get(Target, Queues),
+    IsStalled = is_over_limit(Queue, Data) andalso has_held_too_long(Casts),
+    case IsStalled andalso not holt_cast_queue:is_held(Sender, Casts) of
+        true ->
+            failed(Target, queue_full, Data);
+        false ->
+            {[], Next} = end_batch(0, Queue#queue{stalls_at = stall_time()}),
+            Held = holt_cast_queue:hold(Sender, now_ms(), Next#queue.casts),
+            Data#data{queues = Queues#{Target := Next#queue{casts = Held}}}
+    end.
 
 -spec failed(holt_target:target(), Why :: term(), #data{}) -> #data{}.
 failed({Kind, Address} = Target, Why, #data{queues = Queues} = Data) ->
-    Queue = map_get(Target, Queues),
-    {Lost, Kept} = lost(Why, Queue),
+    {Lost, Next} = lost(Why, map_get(Target, Queues)),
     ok = Kind:dropped(Address, length(Lost), Why),
-    Next = (advance(length(Lost), Queue))#queue{casts = Kept},
     release(Target, Lost, Data#data{queues = Queues#{Target := Next}}).
 
 %% Plain messages fail only if the target has stayed down, and that holds for all of them.  A
 %% confirmed cast may fail for a reason of its own.  The rest of its batch gets a new ticket, unless
 %% some of it may have been applied under the old one.
--spec lost(Why :: term(), #queue{}) -> {[#cast{}], Kept :: queue:queue(#cast{})}.
-lost(_Why, #queue{ticket = none, batch = Batch, casts = Casts}) ->
-    {Batch ++ queue:to_list(Casts), queue:new()};
-lost({outcome_unknown, _}, #queue{batch = Batch, casts = Casts}) ->
-    {Batch, Casts};
-lost(_Why, #queue{is_repeat = true, batch = Batch, casts = Casts}) ->
-    {Batch, Casts};
-lost(_Why, #queue{batch = [First | Others], casts = Casts}) ->
-    {[First], lists:foldr(fun queue:in_r/2, Casts, Others)}.
+-spec lost(Why :: term(), #queue{}) -> {[#cast{}], #queue{}}.
+lost(_Why, #queue{ticket = none, batch = Batch, casts = Casts} = Queue) ->
+    Lost = Batch ++ holt_cast_queue:to_list(Casts),
+    {Lost, Queue#queue{batch = [], casts = holt_cast_queue:new()}};
+lost({outcome_unknown, _}, #queue{batch = Batch} = Queue) ->
+    end_batch(length(Batch), Queue);
+lost(_Why, #queue{is_repeat = true, batch = Batch} = Queue) ->
+    end_batch(length(Batch), Queue);
+lost(_Why, Queue) ->
+    end_batch(1, Queue).
 
 %%--------------------------------------------------------------------
 %% Giving queues away
@@ -436,5 +480,5 @@ await_couriers(Recalled, Deadline, Data) ->
 -spec remove(holt_target:target(), #data{}) -> {holt_recast:queue(), #data{}}.
 remove(Target, #data{queues = Queues} = Data) ->
     #queue{casts = Waiting, bytes = Bytes} = map_get(Target, Queues),
-    Casts = queue:to_list(Waiting),
+    Casts = holt_cast_queue:to_list(Waiting),
     {{Target, Bytes, messages(Casts)}, close(Target, release(Target, Casts, Data))}.

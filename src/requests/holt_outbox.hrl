@@ -2,3 +2,12 @@
 
 %% `{?REPEAT, Ticket, Messages}' stands for casts whose delivery was interrupted.
 -define(REPEAT, '$holt_repeat').
+
+-record(cast, {
+    message :: term(),
+    bytes :: pos_integer(),
+    sender :: pid(),
+    number :: non_neg_integer(),
+    %% It gets this with its first batch, and keeps it, since its request id is made from it.
+    position = none :: holt_cast_ticket:position() | none
+}).

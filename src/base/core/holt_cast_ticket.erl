@@ -6,7 +6,7 @@
 %% ticket names the position of its first cast, so each cast keeps its identity in any batch.
 -module(holt_cast_ticket).
 
--export([first/1, new/2, position/2]).
+-export([first/1, next/1, new/2, position/2]).
 
 -export_type([ticket/0, position/0]).
 
@@ -19,6 +19,10 @@
 -spec first(Series :: term()) -> position().
 first(Series) ->
     {Series, 0}.
+
+-spec next(position()) -> position().
+next({Series, Offset}) ->
+    {Series, Offset + 1}.
 
 -spec new(UnixDeadlineMs :: integer(), position()) -> ticket().
 new(DeadlineMs, Position) ->

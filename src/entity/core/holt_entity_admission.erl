@@ -3,37 +3,40 @@
 %% @doc The overload policy of entities: what becomes of a piece of work when something is full.
 %%
 %% ```
-%%                   store, mailbox   backlog    failing    row
-%%   call            refuse           refuse     refuse     refuse
-%%   cast            run              postpone   refuse     refuse
-%%   stored_cast     run              run        run        fail
-%%   due_alarm       run              run        run        fail
-%%   other           run              postpone   run        fail
+%%                   store, mailbox   backlog    failing    crashing   row
+%%   call            refuse           refuse     refuse     refuse     refuse
+%%   cast            run              postpone   refuse     refuse     refuse
+%%   stored_cast     run              run        run        refuse     fail
+%%   due_alarm       run              run        run        run        fail
+%%   other           run              postpone   run        run        fail
 %% '''
 %%
-%% `refuse': the result is dropped.  The caller of a call is told, and a cast stays in its node's
-%% queue.  `postpone': the result is stored, and the next such work waits until the backlog has
-%% shrunk.  `fail': the callback counts as crashed.
+%% `refuse': the result is dropped.  The caller of a call is told, and a cast stays with its
+%% sender, ahead of that sender's later ones.  `postpone': the result is stored, and the next such
+%% work waits until the backlog has shrunk.  `fail': the callback counts as crashed.
 %%
-%% A stored cast is never held back, because it drains another entity's backlog, which this one's
-%% may be waiting for.  Neither is an alarm that runs ahead of a request.
+%% A stored cast drains another entity's backlog, which this one's may be waiting for.  So it is held
+%% back only for a receiver that crashes, and thus waits for no backlog.  An alarm that runs ahead of
+%% a request is never held back.
 -module(holt_entity_admission).
 
--export([decide/2, store/3, backlog/3]).
+-export([decide/2, store/3, failing/4, backlog/4]).
 
 -export_type([origin/0, resource/0, verdict/0]).
 
 -include("holt_entity.hrl").
 
-%% The casts to one receiver may take this part of `state_bytes_max'.
+%% The casts to one receiver may take this part of the room for all.
 -define(RECEIVER_SHARE, 8).
 
 %% `call' and `cast' come by id.  `other' is what nobody repeats or waits for with an error in mind:
 %% plain messages, requests by pid, continuations and timers.
 -type origin() :: call | cast | stored_cast | due_alarm | other.
 %% `store': the writer's queue.  `backlog': the unsent casts.  `failing': those to receivers that
-%% keep failing.  `row': the largest row that the store takes.
--type resource() :: store | mailbox | backlog | failing | row.
+%% keep failing, and `crashing' if by their own fault.  `row': the largest row that the store takes.
+-type resource() :: store | mailbox | backlog | failing | crashing | row.
+-type address() :: holt_entity_outbox:address().
+-type outbox() :: holt_entity_outbox:outbox().
 -type verdict() :: run | postpone | refuse | fail.
 
 -spec decide(origin(), Full :: resource() | none) -> verdict().
@@ -41,7 +44,9 @@ decide(_Origin, none) -> run;
 decide(call, _Full) -> refuse;
 decide(cast, backlog) -> postpone;
 decide(cast, failing) -> refuse;
+decide(cast, crashing) -> refuse;
 decide(cast, row) -> refuse;
+decide(stored_cast, crashing) -> refuse;
 decide(other, backlog) -> postpone;
 decide(_Origin, row) -> fail;
 decide(_Origin, _Full) -> run.
@@ -62,18 +67,46 @@ store(Works, #request{load = Load, ms = Ms}, #{store_queue_max := Max}) ->
         false -> none
     end.
 
-%% @doc Returns whether one of these receivers has more than its share of the row.  Those that fail
-%% leave half of the row to the others.
--spec backlog([holt_entity_outbox:address()], holt_entity_outbox:outbox(), Max :: pos_integer()) ->
-    backlog | failing | none.
-backlog(Receivers, Outbox, Max) ->
-    IsFailing = fun(Receiver) -> holt_entity_outbox:is_failing(Receiver, Outbox) end,
-    HasShare =
-        fun(Receiver) -> ?RECEIVER_SHARE * holt_entity_outbox:bytes(Receiver, Outbox) > Max end,
-    {Failing, Healthy} = lists:partition(IsFailing, Receivers),
+%% @doc Returns whether casts to these receivers would add to a full backlog of failing ones.  That
+%% leaves half of the row to the others.  Only a caller can be told of a refusal, so other work gets
+%% the room of the largest row.
+-spec failing(origin(), [address()], outbox(), holt_entity_config:config()) ->
+    failing | crashing | none.
+failing(Origin, Receivers, Outbox, #{state_bytes_max := StateMax, row_bytes_max := RowMax}) ->
+    Failing = [To || To <- Receivers, holt_entity_outbox:failure(To, Outbox) =/= none],
+    Max =
+        case Origin of
+            call -> StateMax;
+            _ -> RowMax
+        end,
     IsCrowded = Failing =/= [] andalso 2 * holt_entity_outbox:failing_bytes(Outbox) > Max,
-    case {IsCrowded orelse lists:any(HasShare, Failing), lists:any(HasShare, Healthy)} of
-        {true, _} -> failing;
-        {false, true} -> backlog;
-        {false, false} -> none
+    IsCrashing = fun(Receiver) -> holt_entity_outbox:failure(Receiver, Outbox) =:= crashing end,
+    case {IsCrowded orelse has_share(Failing, Outbox, Max), lists:any(IsCrashing, Failing)} of
+        {true, true} -> crashing;
+        {true, false} -> failing;
+        {false, _} -> none
     end.
+
+%% @doc Returns whether one of these receivers has more than its share of the row, or the new row is
+%% too large.  The casts to failing receivers do not count.  Nor do casts that add to no earlier
+%% ones, so one callback may cast any amount.
+-spec backlog([address()], Earlier :: outbox(), RowBytes, holt_entity_config:config()) ->
+    backlog | none
+when
+    RowBytes :: pos_integer().
+backlog([], _Earlier, _RowBytes, _Config) ->
+    none;
+backlog(Receivers, Earlier, RowBytes, #{state_bytes_max := Max}) ->
+    Healthy = [To || To <- Receivers, holt_entity_outbox:failure(To, Earlier) =:= none],
+    IsTooLarge =
+        RowBytes > Max andalso
+            holt_entity_outbox:bytes(Earlier) > holt_entity_outbox:failing_bytes(Earlier) andalso
+            RowBytes - holt_entity_outbox:failing_size(Earlier) > Max,
+    case IsTooLarge orelse has_share(Healthy, Earlier, Max) of
+        true -> backlog;
+        false -> none
+    end.
+
+-spec has_share([address()], outbox(), Max :: pos_integer()) -> boolean().
+has_share(Receivers, Outbox, Max) ->
+    lists:any(fun(To) -> ?RECEIVER_SHARE * holt_entity_outbox:bytes(To, Outbox) > Max end, Receivers).

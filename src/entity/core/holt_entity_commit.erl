@@ -86,7 +86,7 @@ defer(Tag, Request, #machine{deferred = Deferred, timers = Timers} = Machine) ->
 protect(_Replies, Request, #machine{deferred = Deferred}) when map_size(Deferred) =:= 0 ->
     Request;
 protect(Replies, #request{origin = Origin} = Request, _Before) ->
-    case lists:keymember(earlier, 3, Replies) andalso lists:member(Origin, [call, cast]) of
+    case lists:keymember(earlier, 3, Replies) andalso Origin =/= due_alarm of
         true -> Request#request{origin = other};
         false -> Request#request{is_admitted = true}
     end.
@@ -190,13 +190,25 @@ delete(#outcome{dumped = {dumped, Dumped}} = Outcome, Replies, State, Request, M
 
 -spec store(#outcome{}, [reply()], state(), #request{}, #machine{}) -> result().
 store(Outcome, Replies, State, Request, Machine) ->
+    IsRefused = is_refused(Outcome#outcome.casts, State, Request, Machine),
     case may_gather(Outcome, Replies, State, Request, Machine) of
         true ->
             {ok, #{}, holt_entity_streams:gather(State, Machine)};
+        false when IsRefused ->
+            refuse;
         false ->
             Written = holt_entity_streams:write_gathered(Request, Machine),
             write(Outcome, Replies, State, Request, Written)
     end.
+
+%% This comes before the row is encoded, so that refusals are quick however long the backlog is.
+-spec is_refused(holt_entity_outbox:casts(), state(), #request{}, #machine{}) -> boolean().
+is_refused(Casts, _State, _Request, _Machine) when map_size(Casts) =:= 0 ->
+    false;
+is_refused(Casts, State, #request{origin = Origin}, #machine{config = Config}) ->
+    Outbox = holt_entity_state:outbox(State),
+    Full = holt_entity_admission:failing(Origin, maps:keys(Casts), Outbox, Config),
+    holt_entity_admission:decide(Origin, Full) =:= refuse.
 
 %% Encoding a long backlog for each stored cast would take time in the square of its length.  So the
 %% plain results of a batch are encoded together then, before the batch is answered.  A result with
@@ -222,7 +234,7 @@ write(#outcome{casts = Casts} = Outcome, Replies, State, Request, Machine) ->
         {ok, Data, Due, Encoded} ->
             Full = [
                 holt_entity_admission:store([holt_writer_lanes:save(Data)], Request, Config),
-                backlog(Casts, Earlier, byte_size(Data), Config)
+                holt_entity_admission:backlog(maps:keys(Casts), Earlier, byte_size(Data), Config)
             ],
             Job = job(Replies, Request, Machine),
             Saved = holt_entity_effects:save({Data, Due, Encoded}, Job, Releases, Machine),
@@ -250,22 +262,6 @@ append(Casts, State, #machine{config = #{name := Type, kind := Kind}, id = Id} =
     Releases = [{Stream, {parcel, Parcel}} || #{stream := Stream} = Parcel <- Parcels],
     {Releases, holt_entity_state:set_outbox(Outbox, State)}.
 
-%% Only casts that add to earlier ones count, so one callback may cast any amount.
--spec backlog(holt_entity_outbox:casts(), Earlier, RowBytes :: pos_integer(), Config) ->
-    backlog | failing | none
-when
-    Earlier :: holt_entity_outbox:outbox(), Config :: holt_entity_config:config().
-backlog(Casts, Earlier, RowBytes, #{state_bytes_max := Max}) ->
-    case map_size(Casts) =:= 0 orelse holt_entity_outbox:is_empty(Earlier) of
-        true ->
-            none;
-        false ->
-            case holt_entity_admission:backlog(maps:keys(Casts), Earlier, Max) of
-                none when RowBytes > Max -> backlog;
-                Full -> Full
-            end
-    end.
-
 -spec admit([holt_entity_admission:verdict()], Saved :: #machine{}) -> result().
 admit(Verdicts, Saved) ->
     case {lists:member(refuse, Verdicts), lists:member(postpone, Verdicts)} of
@@ -289,7 +285,7 @@ store_without_casts(#outcome{casts = Casts} = Outcome, Replies, State, Request, 
 %% @doc Answers ordinary casts once their count is stored, even if they have changed nothing.  An
 %% earlier attempt may still reach another copy.  Without the receipt it would go on to the rest of
 %% the casts, which their sender now delivers under a new ticket.
--spec store_count(Count :: pos_integer(), #request{}, #machine{}) -> #machine{}.
+-spec store_count(Count :: non_neg_integer(), #request{}, #machine{}) -> #machine{}.
 store_count(Count, #request{ticket = Ticket} = Request, #machine{state = State} = Machine) ->
     #machine{config = Config, id = Id, now = #now{unix_ms = Now}} = Machine,
     {ok, Data, Due, Next} =

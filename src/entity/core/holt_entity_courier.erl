@@ -21,7 +21,8 @@
 -define(USUAL_FAILURES, 3).
 
 %% `paused' follows a failure, and `failing' one that is the receiver's own or is not the first.
--type condition() :: moving | resting | paused | failing.
+%% `crashing' is a failure of the receiver's own that no delivery of its backlog would end.
+-type condition() :: moving | resting | paused | failing | crashing.
 -type report() ::
     {holt_entity_outbox:address(), holt_entity_outbox:stream(), Applied :: integer(), condition()}.
 %% What the entity sends.  `skip': it has discarded this cast.  `retry' ends a pause.
@@ -208,7 +209,7 @@ failed(Why, Now, #courier{failures = Before, is_failing = WasFailing, casts = Ca
         {value, Cast} ->
             Ms = Paused#courier.until_ms - Now,
             Figures = #{failures => Before + 1, backoff_ms => Ms, casts => queue:len(Casts)},
-            Effects = [{failed, Cast, Why, Figures}, report(failing, Paused)],
+            Effects = [{failed, Cast, Why, Figures}, report(condition(Why), Paused)],
             {Paused#courier{is_failing = true}, Effects};
         _UsualOrEmpty ->
             {Paused, [report(paused, Paused)]}
@@ -218,6 +219,15 @@ failed(Why, Now, #courier{failures = Before, is_failing = WasFailing, casts = Ca
 pause(Now, #courier{stream = Stream, failures = Before} = Courier) ->
     Ms = holt_backoff:jitter(holt_backoff:pause(Before, ?BACKOFF), {Stream, Before}),
     Courier#courier{until_ms = Now + Ms, failures = Before + 1}.
+
+-spec condition(Why :: term()) -> failing | crashing.
+condition({backlog_too_large, _, _}) ->
+    failing;
+condition(Why) ->
+    case is_of_receiver(Why) of
+        true -> crashing;
+        false -> failing
+    end.
 
 -spec is_of_receiver(Why :: term()) -> boolean().
 is_of_receiver(Why) when is_tuple(Why) ->

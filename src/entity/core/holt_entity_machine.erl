@@ -851,7 +851,8 @@ end_batch(#request{batch = #batch{stream = none, number = Count}} = Request, Mac
 end_batch(#request{batch = #batch{number = Number}} = Request, Machine) ->
     answer_batch({applied, Number}, Request, Machine).
 
--spec answer_batch(pos_integer() | holt_entity_streams:reply(), #request{}, machine()) -> machine().
+-spec answer_batch(non_neg_integer() | holt_entity_streams:reply(), #request{}, machine()) ->
+    machine().
 answer_batch(Count, #request{confirm = true, ticket = {_, _}} = Request, Machine) ->
     holt_entity_commit:store_count(Count, Request, Machine);
 answer_batch(Reply, Request, Machine) ->
@@ -938,7 +939,11 @@ overloaded(Request, Machine) ->
 -spec put_off(overloaded | delayed, #request{}, machine()) -> machine().
 put_off(Why, #request{batch = none} = Request, Machine) ->
     refuse(Why, Request, Machine);
-put_off(_Why, #request{batch = #batch{stream = none, number = 1}} = Request, Machine) ->
+%% A repeated batch keeps the casts of all its senders waiting, until its receipt says that no
+%% attempt has applied any.
+put_off(Why, #request{batch = #batch{stream = none, number = 1}} = Request, Machine) when
+    Why =:= delayed; not Request#request.confirm
+->
     refuse(delayed, Request, Machine);
 put_off(_Why, #request{batch = #batch{stream = none, number = Count}} = Request, Machine) ->
     answer_batch(Count - 1, Request, Machine);

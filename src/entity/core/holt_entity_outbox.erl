@@ -21,7 +21,7 @@
 -export([new/0, from_entries/1, to_entries/1, new_stream/4, opened_ms/1, sender/1]).
 -export([append/3, parcels/1, report/2, close/2]).
 -export([is_empty/1, is_open/2, unsent/2, find/3, kinds/1]).
--export([bytes/1, bytes/2, is_failing/2, failing_bytes/1, moving_bytes/2]).
+-export([bytes/1, bytes/2, failure/2, failing_bytes/1, failing_size/1, moving_bytes/2]).
 
 -export_type([outbox/0, stream/0, address/0, kind/0, casts/0, parcel/0]).
 
@@ -49,7 +49,7 @@
     kinds = #{} :: #{module() => kind()},
     %% The rest is not stored.  The streams that have no casts, and may get more or be closed:
     drained = #{} :: #{address() => {stream(), Last :: pos_integer(), IsResting :: boolean()}},
-    failing = #{} :: #{address() => []},
+    failing = #{} :: #{address() => failing | crashing},
     %% What the unsent casts and the ids of their streams take.
     bytes = 0 :: non_neg_integer()
 }).
@@ -187,8 +187,10 @@ keep(Count, Receiver, {Stream, Last, Casts}, Condition, Outbox) ->
         unsent = Unsent#{Receiver := {Stream, Last, Kept}},
         failing =
             case Condition of
-                failing -> Failing#{Receiver => []};
-                _ -> maps:remove(Receiver, Failing)
+                _ when Condition =:= failing; Condition =:= crashing ->
+                    Failing#{Receiver => Condition};
+                _ ->
+                    maps:remove(Receiver, Failing)
             end,
         bytes = Bytes - iolist_size(Dropped)
     }.
@@ -246,19 +248,27 @@ bytes(Receiver, #outbox{unsent = Unsent}) ->
         #{} -> 0
     end.
 
--spec is_failing(address(), outbox()) -> boolean().
-is_failing(Receiver, #outbox{failing = Failing}) ->
-    is_map_key(Receiver, Failing).
+-spec failure(address(), outbox()) -> failing | crashing | none.
+failure(Receiver, #outbox{failing = Failing}) ->
+    maps:get(Receiver, Failing, none).
 
 -spec failing_bytes(outbox()) -> non_neg_integer().
 failing_bytes(#outbox{failing = Failing} = Outbox) ->
     lists:sum([bytes(Receiver, Outbox) || Receiver <- maps:keys(Failing)]).
 
+%% @doc Returns what the casts to failing receivers add to the encoded row, which is more than their
+%% bytes.
+-spec failing_size(outbox()) -> non_neg_integer().
+failing_size(#outbox{failing = Failing}) when map_size(Failing) =:= 0 ->
+    0;
+failing_size(#outbox{unsent = Unsent, failing = Failing}) ->
+    erlang:external_size(maps:with(maps:keys(Failing), Unsent)).
+
 %% @doc Returns the size of the casts that are worth waiting for: neither those that keep failing,
 %% nor those to the sender itself.
 -spec moving_bytes(Sender :: address(), outbox()) -> non_neg_integer().
 moving_bytes(Sender, #outbox{failing = Failing, bytes = Bytes} = Outbox) ->
-    Bytes - failing_bytes(Outbox#outbox{failing = Failing#{Sender => []}}).
+    Bytes - failing_bytes(Outbox#outbox{failing = Failing#{Sender => failing}}).
 
 -spec size_of({stream(), Last :: pos_integer(), [binary(), ...]}) -> pos_integer().
 size_of({Stream, _Last, Casts}) ->

@@ -38,6 +38,10 @@ all() ->
         crash_makes_the_waiting_senders_pause,
         backlog_of_one_receiver_is_bounded,
         failing_receivers_leave_room_for_others,
+        failing_receiver_holds_no_cast_while_the_row_has_room,
+        full_backlog_holds_only_the_senders_that_add_to_it,
+        repeated_batch_holds_no_other_sender,
+        full_queue_of_a_held_sender_takes_other_casts,
         call_overtakes_a_herd_of_casts,
         large_casts_are_stored,
         oversized_casts_are_still_sent,
@@ -367,6 +371,89 @@ failing_receivers_leave_room_for_others(_Config) ->
     ?assertEqual(ok, Pay(b)),
     await_equal(#{bytes => 1000}, fun() -> call(b, get) end).
 
+%% The backlog to b exceeds `state_bytes_max' several times.
+failing_receiver_holds_no_cast_while_the_row_has_room(_Config) ->
+    start(#{state_bytes_max => 16000}),
+    fail_receiver(b, {add, first}),
+    [ok = holt_entity:cast(?E, a, relay(b, padded(1000))) || _ <- lists:seq(1, 100)],
+    ok = holt_entity:cast(?E, a, relay(c, {add, n})),
+    ok = call(a, pay([c], {add, n})),
+    await_equal(#{n => 2}, fun() -> call(c, get) end).
+
+%% Two processes and an entity each add to a full backlog, and only b recovers at first.
+full_backlog_holds_only_the_senders_that_add_to_it(Config) ->
+    start(#{}),
+    fail_receiver(b, padded(2100000)),
+    fail_receiver(c, padded(2100000)),
+    Me = self(),
+    Tell = fun(Entry, To) ->
+        fun(State) -> Me ! {Entry, holt_entity:request_id()}, (relay(To, append(Entry)))(State) end
+    end,
+    Send = fun(Casts) -> as_another(fun() -> [holt_entity:cast(?E, a, C) || C <- Casts] end) end,
+    Send([Tell(to_c, c)]),
+    Send([Tell(to_b, b), relay(d, append(later))]),
+    ok = call(till, pay([a], relay(b, append(stored)))),
+    _ = failure(till),
+    ok = holt_entity:cast(?E, a, Tell(other, d)),
+    ok = call(a, pay([d], append(call))),
+    await_equal([other, call], fun() -> log(d) end),
+    ?assertEqual(#{paid => 4}, stored(Config, a)),
+    [Ref] = [R || #{receiver := {_, b}, ref := R} <- holt_entity:stuck(?E)],
+    ok = holt_entity:discard_cast(?E, Ref),
+    await_equal([other, call, later], fun() -> log(d) end),
+    await_equal([stored, to_b], fun() -> lists:sort(log(b)) end),
+    unblock(),
+    [holt_entity:retry_cast(?E, R) || #{ref := R} <- holt_entity:stuck(?E)],
+    await_equal([to_c], fun() -> log(c) end),
+    %% Each cast has kept a request id of its own through all attempts.
+    {messages, Messages} = process_info(self(), messages),
+    {Entries, Ids} = lists:unzip(lists:usort([M || {_, <<_/binary>>} = M <- Messages])),
+    ?assertEqual({[other, to_b, to_c], 3}, {Entries, length(lists:usort(Ids))}).
+
+%% A stopping node has passed on a batch whose delivery it had to interrupt.
+repeated_batch_holds_no_other_sender(_Config) ->
+    start(#{}),
+    fail_receiver(b, padded(2100000)),
+    Ticket = holt_cast_ticket:new(os:system_time(millisecond), holt_cast_ticket:first(make_ref())),
+    Repeat = {'$holt_repeat', Ticket, [relay(b, append(1)), relay(b, append(2))]},
+    as_another(fun() -> holt_outbox:send({holt_target_entity, {?E, a}}, Repeat) end),
+    ok = holt_entity:cast(?E, a, {add, n}),
+    ?assertEqual(#{paid => 1, n => 1}, call(a, get)),
+    #{ref := Ref} = stuck(1),
+    ok = holt_entity:discard_cast(?E, Ref),
+    await_equal([1, 2], fun() -> log(b) end).
+
+%% The sender's second cast fills the queue, and its third comes when that counts as stalled.
+full_queue_of_a_held_sender_takes_other_casts(_Config) ->
+    start(#{}),
+    fail_receiver(b, padded(2100000)),
+    Large = padded(65 bsl 20),
+    as_another(fun() ->
+        ok = holt_entity:cast(?E, a, relay(b, append(1))),
+        as_another(fun() -> holt_entity:cast(?E, a, {add, n}), call(a, get) end),
+        [holt_entity:cast(?E, a, Cast) || Cast <- [Large, {add, dropped}]]
+    end),
+    as_another(fun() -> holt_entity:cast(?E, a, relay(b, append(dropped))) end),
+    [ok = holt_entity:cast(?E, a, {add, n}) || _ <- lists:seq(2, 10)],
+    ?assertEqual(#{paid => 1, n => 10}, call(a, get)),
+    #{ref := Ref} = stuck(1),
+    ok = holt_entity:discard_cast(?E, Ref),
+    await_equal(#{paid => 2, n => 10, bytes => 65 bsl 20}, fun() -> call(a, get) end),
+    await_equal([1], fun() -> log(b) end).
+
+%% Has entity a store a cast that its receiver fails to handle, and returns when a knows that.
+fail_receiver(Receiver, Cast) ->
+    block(),
+    ok = call(a, pay([Receiver], guarded(Cast))),
+    IsKnown = fun(#{receiver := {_, To}, attempts := N}) -> To =:= Receiver andalso N > 1 end,
+    holt_ct:wait_until(fun() -> lists:any(IsKnown, holt_entity:stuck(?E)) end).
+
+relay(Receiver, Cast) ->
+    fun(State) -> {noreply, paid([Receiver], Cast, State)} end.
+
+as_another(Fun) ->
+    [_] = results([holt_ct_writer:spawn_call(Fun)]).
+
 %% The casts are in the mailbox before the call.
 call_overtakes_a_herd_of_casts(_Config) ->
     start(#{}),
@@ -379,12 +466,12 @@ call_overtakes_a_herd_of_casts(_Config) ->
 
 large_casts_are_stored(Config) ->
     start(#{state_bytes_max => 2000, poll_ms => 50}),
-    block(),
-    ok = call(a, pay([b, c], guarded(padded(3000)))),
+    Receivers = [suspended(Id) || Id <- [b, c]],
+    ok = call(a, pay([b, c], padded(3000))),
     ok = call(a, {set, n, 1}),
     ?assertEqual([{failed, overloaded}], results([async(a, pay([d], {add, n}))])),
     kill(a),
-    unblock(),
+    [true = erlang:resume_process(Pid) || Pid <- Receivers],
     settle(Config, a),
     ?assertEqual([#{bytes => 3000}, #{bytes => 3000}], [stored(Config, Id) || Id <- [b, c]]).
 
@@ -650,7 +737,7 @@ append(Entry) ->
     fun(State) -> {noreply, State#{log => maps:get(log, State, []) ++ [Entry]}} end.
 
 padded(Bytes) ->
-    Padding = binary:copy(<<"x">>, Bytes),
+    Padding = <<0:Bytes/unit:8>>,
     fun(State) -> {noreply, State#{bytes => byte_size(Padding)}} end.
 
 log(Id) ->
