@@ -80,6 +80,25 @@ defmodule Holt.StoreContractTest do
         assert sql(db, "SELECT count(*) FROM holt_store WHERE lease_until IS NULL") == [[0]]
       end
 
+      test "the health check tells a writable table from a missing one", %{db: db} do
+        %{store: store} = :holt_entity_config.find(Cart)
+        eventually(fn -> :holt_entity_store.check(store, :infinity) == :ok end, 30_000)
+        sql(db, "ALTER TABLE holt_store RENAME TO renamed")
+        result = :holt_entity_store.check(store, :infinity)
+        sql(db, "ALTER TABLE renamed RENAME TO holt_store")
+        assert result == {:error, {:missing_table, "holt_store"}}
+      end
+
+      if driver == :ecto do
+        test "the query event marks holt's statements" do
+          handler =
+            :telemetry_test.attach_event_handlers(self(), [[:holt, :drivers, :repo, :query]])
+
+          on_exit(fn -> :telemetry.detach(handler) end)
+          assert_receive {_event, ^handler, _measurements, %{options: [holt: true]}}, 30_000
+        end
+      end
+
       test "an alarm wakes a passive entity" do
         :ok = call(1, :remind)
         :ok = Cart.stop(1)
