@@ -148,12 +148,12 @@ no_alarms(Name, Reason) ->
 %% @doc Logs that this node has no weight for lack of a database.  A joiner's lack of the map is
 %% part of every deploy.
 -spec status(holt_entity_config:config(), holt_attributes:status()) -> ok.
-status(#{name := Name} = Config, Status) ->
-    case {Status, holt_entity_probe:last(Config)} of
+status(#{name := Name, store := Store}, Status) ->
+    case {Status, holt_store_evidence:last(Store)} of
         {withheld, {error, Reason}} ->
             ?LOG_WARNING(
                 "holt: entity type ~ts leaves its entities and alarms to the other nodes, "
-                "until this node reaches the store as they do: ~ts",
+                "until this node can write to the store as they can: ~ts",
                 [holt_error:name(Name), holt_entity_store:explain(Reason)],
                 holt_log:meta(Name, #{})
             );

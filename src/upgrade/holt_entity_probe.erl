@@ -4,11 +4,8 @@
 -module(holt_entity_probe).
 
 -export([read/1]).
--export([last/1]).
 
 -spec read(Type :: module()) -> ok | {error, term()}.
 read(Type) ->
     #{store := Store} = holt_entity_config:find(Type),
     holt_entity_store:check(Store, infinity).
-
-last(#{store := Store}) -> holt_store_evidence:last(Store).
