@@ -274,6 +274,8 @@ explain(read_only) ->
     "this node's connections are read-only; connect it to the primary";
 explain({no_privilege, Table}) ->
     ["this node's role may not select, insert and update the rows of ", Table];
+explain(replica_behind) ->
+    "this node's map has yet to receive the entity's last save";
 explain(not_checked) ->
     "it has yet to answer the first check";
 explain(holt_not_running) ->

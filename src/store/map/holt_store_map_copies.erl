@@ -3,7 +3,7 @@
 %% @doc Waits until the peers of the map store have copies of this node's writes.
 -module(holt_store_map_copies).
 
--export([await_save/2, await_earlier_releases/2, await_heir/3]).
+-export([await_save/2, await_earlier_releases/2, await_heir/3, fence/1]).
 
 -define(SLICE_MS, 100).
 -define(ASK_MS, 1000).
@@ -51,11 +51,16 @@ await_earlier_releases(#{name := Name} = Handle, Ms) ->
 %% supervisor still runs has yet to do the same.
 -spec await_heir(Map :: atom(), Supervisor :: atom(), Ms :: pos_integer()) -> ok.
 await_heir(Map, Sup, Ms) ->
+    Seq = fence(Map),
+    holt_deadline:poll(fun() -> find_heir(Map, Sup, Seq) end, holt_deadline:new(Ms), ok).
+
+%% @doc Returns a change of this member that a peer acknowledges only when it has all that this one
+%% has now, also of other writers.
+-spec fence(Map :: atom()) -> Seq :: non_neg_integer().
+fence(Map) ->
     case holt_nif:fence(Map, false) =:= true andalso holt_nif:version(Map) of
-        {_Actor, Seq} when is_integer(Seq) ->
-            holt_deadline:poll(fun() -> find_heir(Map, Sup, Seq) end, holt_deadline:new(Ms), ok);
-        _EmptyOrStopped ->
-            ok
+        {_Actor, Seq} when is_integer(Seq) -> Seq;
+        _EmptyOrStopped -> 0
     end.
 
 %% A peer that is slow to say whether it stays is neither taken for the heir nor given up.

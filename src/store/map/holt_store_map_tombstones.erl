@@ -4,7 +4,8 @@
 %%
 %% A node that has missed a delete and the next creation sees one state replace the other. It would
 %% put the older one back, unless the new one has its lineage, which the tombstone passes on.
-%% Tombstones are therefore kept while a member is absent.
+%% A load on a node that has missed only the delete learns of it from a peer's tombstone.  Tombstones
+%% are therefore kept while a member is absent or lags.
 -module(holt_store_map_tombstones).
 
 -export([add/3, token/2, is_deleted/3]).
@@ -12,11 +13,12 @@
 
 -export_type([known/0]).
 
-%% More than this many do not wait for an absent member.
+%% More than this many do not wait for such a member.
 -define(WAITING_MAX, 100000).
 
 -type keys() :: #{holt_store:key() => []}.
--opaque known() :: {SinceLastSweep :: keys(), Older :: keys()}.
+%% A member that has acknowledged `Seq' has the older ones.
+-opaque known() :: {SinceLastSweep :: keys(), Older :: keys(), Seq :: non_neg_integer()}.
 
 -spec add(Map :: atom(), holt_store:key(), holt_store:token()) -> ok | {error, term()}.
 add(Map, Key, Token) ->
@@ -39,7 +41,7 @@ is_deleted(Map, Key, Token) ->
 
 -spec new() -> known().
 new() ->
-    {#{}, #{}}.
+    {#{}, #{}, 0}.
 
 %% @doc Finds all tombstones by reading the whole map.
 -spec scan(Map :: atom()) -> known().
@@ -54,22 +56,31 @@ scan(Map) ->
     end.
 
 -spec seen(holt_store:key(), known()) -> known().
-seen(Key, {Recent, Older}) ->
-    {Recent#{Key => []}, maps:remove(Key, Older)}.
+seen(Key, {Recent, Older, Seq}) ->
+    {Recent#{Key => []}, maps:remove(Key, Older), Seq}.
 
 -spec is_empty(known()) -> boolean().
-is_empty({Recent, Older}) ->
+is_empty({Recent, Older, _Seq}) ->
     map_size(Recent) + map_size(Older) =:= 0.
 
-%% @doc Removes the tombstones that were there at the last sweep, unless a member is absent.
+%% @doc Removes the tombstones that were there at the last sweep, unless a member may lack them.
 -spec sweep(Map :: atom(), known()) -> known().
-sweep(Map, {Recent, Older}) ->
-    case map_size(Older) =< ?WAITING_MAX andalso has_absent_member(Map) of
+sweep(Map, {Recent, Older, Seq}) ->
+    case map_size(Older) =< ?WAITING_MAX andalso (has_absent_member(Map) orelse lags(Map, Seq)) of
         true ->
-            {#{}, maps:merge(Older, Recent)};
+            {#{}, maps:merge(Older, Recent), holt_store_map_copies:fence(Map)};
         false ->
             maps:foreach(fun(Key, []) -> holt_nif:delete(Map, {deleted, Key}) end, Older),
-            {#{}, Recent}
+            {#{}, Recent, holt_store_map_copies:fence(Map)}
+    end.
+
+-spec lags(Map :: atom(), Seq :: non_neg_integer()) -> boolean().
+lags(_Map, 0) ->
+    false;
+lags(Map, Seq) ->
+    case holt_nif:acks(Map, Seq) of
+        {Members, Members} -> false;
+        _FewerOrStopped -> true
     end.
 
 -spec has_absent_member(Map :: atom()) -> boolean().

@@ -154,8 +154,10 @@ first_state_stays_after_a_netsplit(_Config) ->
     wait_until(fun() -> call(C, Due) =:= {ok, [{1 bsl 50, key(alarm)}]} end),
     ?assert(discarded(C) >= ?MANY + 3),
 
-    %% Two sweeps leave nothing of the conflicts and the deletes.
-    [Conflicts = call(C, fun() -> sweep(Conflicts) end) || _ <- [1, 2]],
+    %% Two sweeps leave nothing of the conflicts and the deletes, if no member lags between them.
+    Conflicts = call(C, fun() -> sweep(Conflicts) end),
+    ok = holt_test:await_in_sync(?MAP, ?WAIT_MS),
+    Conflicts = call(C, fun() -> sweep(Conflicts) end),
     Keys = call(C, fun() -> [Key || {Key, _} <- holt_crdt:to_list(?MAP)] end),
     ?assertEqual([], [Key || Key <- Keys, not is_binary(Key)]).
 

@@ -40,6 +40,9 @@ drain_and_stop_lose_nothing(_Config) ->
     lag(C),
     [2 = add(B, Id) || Id <- [Changed, Healthy]],
     ok = call(B, holt_entity, delete, [?E, Deleted]),
+    %% The tombstone outlasts the sweeps of a node that has not written it.
+    Sweep = fun() -> holt_store_map_SUITE:sweep(holt_store_map_conflicts:process_name(?MAP)) end,
+    [call(Node, Sweep) || Node <- [A, B], _ <- [1, 2, 3]],
     ok = call(A, holt_supervisor, drain, [?E, #{}]),
     ?assertEqual([3, 1], [add(B, Healthy), count(B, Unchanged)]),
     Waiting = [add_behind(B, Id, C) || Id <- [Changed, Deleted]],
