@@ -67,25 +67,31 @@ store(Works, #request{load = Load, ms = Ms}, #{store_queue_max := Max}) ->
         false -> none
     end.
 
-%% @doc Returns whether casts to these receivers would add to a full backlog of failing ones.  That
-%% leaves half of the row to the others.  Only a caller can be told of a refusal, so other work gets
-%% the room of the largest row.
+%% @doc Returns whether casts to these receivers would add to a full backlog of failing ones.
 -spec failing(origin(), [address()], outbox(), holt_entity_config:config()) ->
     failing | crashing | none.
-failing(Origin, Receivers, Outbox, #{state_bytes_max := StateMax, row_bytes_max := RowMax}) ->
+failing(Origin, Receivers, Outbox, Config) ->
     Failing = [To || To <- Receivers, holt_entity_outbox:failure(To, Outbox) =/= none],
-    Max =
-        case Origin of
-            call -> StateMax;
-            _ -> RowMax
-        end,
-    IsCrowded = Failing =/= [] andalso 2 * holt_entity_outbox:failing_bytes(Outbox) > Max,
+    {Each, All} = failing_room(Origin, Config),
+    IsCrowded = Failing =/= [] andalso holt_entity_outbox:failing_bytes(Outbox) > All,
     IsCrashing = fun(Receiver) -> holt_entity_outbox:failure(Receiver, Outbox) =:= crashing end,
-    case {IsCrowded orelse has_share(Failing, Outbox, Max), lists:any(IsCrashing, Failing)} of
+    case {IsCrowded orelse exceeds(Each, Failing, Outbox), lists:any(IsCrashing, Failing)} of
         {true, true} -> crashing;
         {true, false} -> failing;
         {false, _} -> none
     end.
+
+%% Half of the row is always left to the other receivers.  A caller can be told of a refusal, so it
+%% gets the least room.  Ordinary casts get no more than a slow receiver's backlog may take, because
+%% the row is encoded for each of them, while the other senders wait.
+-spec failing_room(origin(), holt_entity_config:config()) ->
+    {EachBytes :: non_neg_integer(), AllBytes :: non_neg_integer()}.
+failing_room(call, #{state_bytes_max := Max}) ->
+    {Max div ?RECEIVER_SHARE, Max div 2};
+failing_room(cast, #{state_bytes_max := Max, row_bytes_max := RowMax}) ->
+    {min(Max, RowMax div ?RECEIVER_SHARE), min(Max, RowMax div 2)};
+failing_room(_Origin, #{row_bytes_max := RowMax}) ->
+    {RowMax div ?RECEIVER_SHARE, RowMax div 2}.
 
 %% @doc Returns whether one of these receivers has more than its share of the row, or the new row is
 %% too large.  The casts to failing receivers do not count.  Nor do casts that add to no earlier
@@ -102,11 +108,11 @@ backlog(Receivers, Earlier, RowBytes, #{state_bytes_max := Max}) ->
         RowBytes > Max andalso
             holt_entity_outbox:bytes(Earlier) > holt_entity_outbox:failing_bytes(Earlier) andalso
             RowBytes - holt_entity_outbox:failing_size(Earlier) > Max,
-    case IsTooLarge orelse has_share(Healthy, Earlier, Max) of
+    case IsTooLarge orelse exceeds(Max div ?RECEIVER_SHARE, Healthy, Earlier) of
         true -> backlog;
         false -> none
     end.
 
--spec has_share([address()], outbox(), Max :: pos_integer()) -> boolean().
-has_share(Receivers, Outbox, Max) ->
-    lists:any(fun(To) -> ?RECEIVER_SHARE * holt_entity_outbox:bytes(To, Outbox) > Max end, Receivers).
+-spec exceeds(Bytes :: non_neg_integer(), [address()], outbox()) -> boolean().
+exceeds(Bytes, Receivers, Outbox) ->
+    lists:any(fun(Receiver) -> holt_entity_outbox:bytes(Receiver, Outbox) > Bytes end, Receivers).

@@ -371,11 +371,11 @@ failing_receivers_leave_room_for_others(_Config) ->
     ?assertEqual(ok, Pay(b)),
     await_equal(#{bytes => 1000}, fun() -> call(b, get) end).
 
-%% The backlog to b exceeds `state_bytes_max' several times.
+%% The backlog to b outgrows a caller's share, and then `state_bytes_max'.
 failing_receiver_holds_no_cast_while_the_row_has_room(_Config) ->
     start(#{state_bytes_max => 16000}),
     fail_receiver(b, {add, first}),
-    [ok = holt_entity:cast(?E, a, relay(b, padded(1000))) || _ <- lists:seq(1, 100)],
+    [ok = holt_entity:cast(?E, a, relay(b, padded(Bytes))) || Bytes <- [10000, 50000]],
     ok = holt_entity:cast(?E, a, relay(c, {add, n})),
     ok = call(a, pay([c], {add, n})),
     await_equal(#{n => 2}, fun() -> call(c, get) end).
