@@ -114,11 +114,16 @@ move(Sup, Child, Node) ->
 
 -spec move_entity(Supervisor :: atom(), Id :: term(), pid(), node()) -> holt_moves:result().
 move_entity(Sup, Id, Pid, Node) ->
-    case lists:keymember(Node, 2, holt_placement:takers(Sup)) andalso passivate(Sup, Id, Pid) of
+    case lists:keymember(Node, 2, holt_placement:takers(Sup)) andalso displace(Sup, Id, Pid) of
         ok -> {error, not_found};
         {error, timeout} -> {error, timeout};
         false -> {error, {no_node_available, Node}}
     end.
+
+-spec displace(Supervisor :: atom(), Id :: term(), pid()) -> ok | {error, timeout}.
+displace(Sup, Id, Pid) ->
+    ok = holt_entity_eviction:announce_move(config(Sup), Pid),
+    passivate(Sup, Id, Pid).
 
 %% @doc Plans or runs the moves of the children and the entities that belong elsewhere.
 -spec rebalance(Supervisor :: atom(), Mode :: term(), Options :: term()) ->
@@ -133,7 +138,7 @@ rebalance(Sup, Mode, Options) ->
     end,
     Move = fun(Id, To) ->
         case find(Sup, Id) of
-            {ok, Id, Pid} -> moved(passivate(Sup, Id, Pid), Pid);
+            {ok, Id, Pid} -> moved(displace(Sup, Id, Pid), Pid);
             error -> holt_moves:move(Sup, Id, To)
         end
     end,

@@ -171,7 +171,7 @@ loop(#data{entity = Entity, courier = Courier, tickets = Tickets} = Data) ->
 %% The entity's next node lists the cast if it fails there too.
 -spec is_move(ExitReason :: term()) -> boolean().
 is_move(Reason) ->
-    Reason =:= shutdown orelse Reason =:= {shutdown, rebalance}.
+    Reason =:= shutdown orelse Reason =:= {shutdown, process_redistribution}.
 
 -spec step(holt_entity_courier:event(), #data{}) -> #data{}.
 step(Event, #data{courier = Courier} = Data) ->

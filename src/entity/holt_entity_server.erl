@@ -9,7 +9,7 @@
 
 -compile([inline, {inline_size, 40}]).
 
--export([make_way/1, part/2]).
+-export([make_way/1, part/3]).
 %% For holt_entity_activation, also that of earlier releases
 -export([activate/4, start/2, start_link/2]).
 %% For proc_lib
@@ -29,6 +29,7 @@
 -define(SURVEY_SPACING, 10).
 %% An activation would otherwise reach this size in several garbage collections.
 -define(FIRST_HEAP_WORDS, 1598).
+-define(IS_PARTING(Kind), (Kind =:= part orelse Kind =:= move)).
 
 -record(data, {
     config :: holt_entity_config:config(),
@@ -65,10 +66,11 @@ make_way(Pid) ->
     Pid ! {?MODULE, make_way},
     ok.
 
-%% @doc Passivates an entity when it has sent its deferred replies, or else after this time.
--spec part(pid(), Ms :: non_neg_integer()) -> ok.
-part(Pid, Ms) ->
-    Pid ! {?MODULE, {part, Ms}},
+%% @doc Passivates an entity when it has sent its deferred replies, or else after this time.  With
+%% `part' its type stops on this node, and with `move' it only makes way.
+-spec part(pid(), part | move, Ms :: non_neg_integer()) -> ok.
+part(Pid, Kind, Ms) ->
+    Pid ! {?MODULE, {Kind, Ms}},
     ok.
 
 %% @doc Starts an entity, and tells the caller which process has the name.  Runs in a process that
@@ -262,8 +264,8 @@ await(What) ->
         {'EXIT', _, Reason} = Message when What =:= room, Reason =/= normal ->
             self() ! Message,
             {?MODULE, leaving};
-        {?MODULE, {part, _}} = Message when What =:= load -> Message;
-        {?MODULE, {part, _}} = Message when What =:= room ->
+        {?MODULE, {Kind, _}} = Message when What =:= load, ?IS_PARTING(Kind) -> Message;
+        {?MODULE, {Kind, _}} = Message when What =:= room, ?IS_PARTING(Kind) ->
             self() ! Message,
             {?MODULE, leaving}
     end.
@@ -309,12 +311,21 @@ take({holt_entity_lru, _UsedSince}, Data) ->
 take({'EXIT', _, normal}, Data) ->
     Data;
 take({'EXIT', _, Reason}, Data) ->
-    step({stop, Reason}, Data);
+    step({stop, stop_reason(Reason, Data)}, Data);
 take(Message, #data{config = #{name := Module}} = Data) ->
     case holt_entity_callback:is_defined(Module, handle_info, 2) of
         true -> begin_work({request, #request{operation = {info, Message}}}, Data);
         false -> Data#data{debug = holt_entity_trace:ignored(Message, Data#data.debug)}
     end.
+
+%% An entity that has lost its own name after a netsplit goes on as the winner, on another node.
+-spec stop_reason(ExitReason :: term(), #data{}) -> term().
+stop_reason({shutdown, {name_conflict, {Id, _}, Name, _}}, #data{config = Config, id = Id}) when
+    map_get(name, Config) =:= Name
+->
+    {shutdown, process_redistribution};
+stop_reason(Reason, _Data) ->
+    Reason.
 
 -spec begin_work(event(), #data{}) -> #data{}.
 begin_work(Event, Data) ->

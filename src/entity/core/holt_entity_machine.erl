@@ -81,7 +81,7 @@
     | store_closed
     | leaving
     | make_way
-    | {part, Ms :: non_neg_integer()}
+    | {part | move, Ms :: non_neg_integer()}
     | {stop | terminate, Reason :: term()}.
 %% `run' and `flush' come last, and their results are the next event.  `yield' asks for `turn',
 %% behind the messages in the mailbox.
@@ -193,8 +193,8 @@ take_effects(#machine{effects = Effects} = Machine) ->
 
 %% @doc Returns what the entity waits for before it takes its next message.  It always takes the
 %% writer's answers and its timer.  For `casts' it also takes its couriers' reports, and for `room'
-%% deliveries and their turns as well.  An exit signal, or `part', ends the waits for `load' and
-%% `room'.
+%% deliveries and their turns as well.  An exit signal, `part' or `move' ends the waits for `load'
+%% and `room'.
 -spec awaits(machine()) -> nothing | store | load | casts | room | exit.
 awaits(#machine{waits = none}) -> nothing;
 awaits(#machine{waits = {load, _}}) -> load;
@@ -254,16 +254,24 @@ event(audited, Machine) ->
 event(leaving, Machine) ->
     holt_entity_streams:unthrottle(Machine);
 event(make_way, #machine{deferred = Deferred} = Machine) when map_size(Deferred) =:= 0 ->
-    holt_entity_stop:stop({shutdown, rebalance}, Machine);
-event({part, _Ms}, #machine{deferred = Deferred} = Machine) when map_size(Deferred) =:= 0 ->
-    holt_entity_stop:stop(shutdown, Machine);
-event({part, Ms}, #machine{is_parting = false} = Machine) ->
-    holt_entity_effects:set_timer(part, Ms, Machine#machine{is_parting = true});
+    holt_entity_stop:stop({shutdown, process_redistribution}, Machine);
+event({part, Ms}, Machine) ->
+    part(shutdown, Ms, Machine);
+event({move, Ms}, Machine) ->
+    part({shutdown, process_redistribution}, Ms, Machine);
 event({stop, Reason}, Machine) ->
     holt_entity_stop:exit_with(Reason, Machine);
 event({terminate, Reason}, Machine) ->
     holt_entity_stop:stop(Reason, Machine);
 event(_Late, Machine) ->
+    Machine.
+
+-spec part(Reason :: term(), Ms :: non_neg_integer(), machine()) -> machine().
+part(Reason, _Ms, #machine{deferred = Deferred} = Machine) when map_size(Deferred) =:= 0 ->
+    holt_entity_stop:stop(Reason, Machine);
+part(Reason, Ms, #machine{parting = none} = Machine) ->
+    holt_entity_effects:set_timer(part, Ms, Machine#machine{parting = Reason});
+part(_Reason, _Ms, Machine) ->
     Machine.
 
 -spec arrive(#request{}, machine()) -> machine().
@@ -273,7 +281,7 @@ arrive(#request{operation = Operation} = Request, Machine) when ?IS_UPKEEP(Opera
     append(Request, Machine);
 arrive(#request{operation = {info, _}} = Request, Machine) ->
     append(Request, holt_entity_effects:cancel_timer(timeout, Machine));
-arrive(#request{origin = call} = Request, #machine{is_parting = true} = Machine) ->
+arrive(#request{origin = call} = Request, #machine{parting = Why} = Machine) when Why =/= none ->
     refuse(delayed, Request, Machine);
 arrive(#request{origin = Origin} = Request, #machine{now = #now{ms = Now}} = Machine) ->
     #machine{config = #{store_queue_max := Max}, agenda = Agenda, pace = Pace} = Machine,
@@ -325,8 +333,8 @@ expired(stall, Machine) ->
     holt_entity_streams:stalled(Machine);
 expired(wait, Machine) ->
     Machine;
-expired(part, Machine) ->
-    holt_entity_stop:stop(shutdown, Machine);
+expired(part, #machine{parting = Reason} = Machine) ->
+    holt_entity_stop:stop(Reason, Machine);
 expired(deferred, #machine{deferred = Deferred} = Machine) when map_size(Deferred) =:= 0 ->
     Machine;
 expired(deferred, #machine{deferred = Deferred, now = #now{ms = Now}} = Machine) ->
@@ -414,10 +422,10 @@ has_caller(_Task) -> false.
 -spec next_task(machine()) -> machine().
 next_task(#machine{agenda = [Task | Later]} = Machine) ->
     advance(work(Task, Machine#machine{agenda = Later}));
-next_task(#machine{is_parting = true, deferred = Deferred} = Machine) when
-    map_size(Deferred) =:= 0
+next_task(#machine{parting = Reason, deferred = Deferred} = Machine) when
+    Reason =/= none, map_size(Deferred) =:= 0
 ->
-    advance(holt_entity_stop:stop(shutdown, Machine#machine{is_parting = false}));
+    advance(holt_entity_stop:stop(Reason, Machine#machine{parting = none}));
 next_task(Machine) ->
     case holt_entity_streams:next_delivery(Machine) of
         {none, Next} -> Next;

@@ -33,7 +33,7 @@
     %% The calls that await a reply, by their tags, with their deadlines.
     deferred = #{} :: #{integer() => {#request{}, Ms :: integer()}},
     %% The entity stops as soon as it has answered those, and takes no further call by id.
-    is_parting = false :: boolean(),
+    parting = none :: none | shutdown | {shutdown, process_redistribution},
     %% An alarm that has failed on this node, and when it may run again, in Unix milliseconds.
     failed_alarm :: {Due :: integer(), NotBefore :: integer()} | none,
     used_ms :: integer(),

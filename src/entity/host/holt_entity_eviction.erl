@@ -4,6 +4,8 @@
 %% Runs in the host.  An entity that has not had its turn goes on serving requests.
 -module(holt_entity_eviction).
 
+-export([announce_move/2]).
+%% For the host
 -export([new/1, add/2, add_running/1, set_all/2, handle/2, finish/1]).
 
 -export_type([eviction/0]).
@@ -18,7 +20,7 @@
 -record(eviction, {
     config :: holt_entity_config:config(),
     %% Whether every entity is to go, and those of them that have not had their turn.
-    all = stay :: holt_entity_hosting:eviction(),
+    all = stay :: stay | how(),
     running = [] :: [pid()],
     %% The entities that go in any case, and at once.
     chosen = [] :: [pid()],
@@ -30,6 +32,16 @@
 }).
 
 -opaque eviction() :: #eviction{}.
+%% `moved' and `after_replies' give the reason `{shutdown, process_redistribution}', and the others
+%% `shutdown'.  `before_stop' waits for deferred replies too.
+-type how() :: at_once | moved | after_replies | before_stop.
+
+%% @doc Tells the host of an entity that the passivation which the caller asks for next is a move.
+%% A host of release 0.5.0 ignores this.
+-spec announce_move(holt_entity_config:config(), Entity :: pid()) -> ok.
+announce_move(#{host := Host}, Pid) ->
+    {Host, node(Pid)} ! {?MODULE, moved, Pid},
+    ok.
 
 -spec new(holt_entity_config:config()) -> eviction().
 new(Config) ->
@@ -46,7 +58,7 @@ add_running(Eviction) ->
     proceed(Eviction#eviction{chosen = running(Eviction)}).
 
 %% @doc Begins to passivate all entities, or spares those that have not had their turn.
--spec set_all(holt_entity_hosting:eviction(), eviction()) -> eviction().
+-spec set_all(stay | how(), eviction()) -> eviction().
 set_all(stay, Eviction) ->
     Eviction#eviction{all = stay, running = []};
 set_all(How, Eviction) ->
@@ -55,7 +67,7 @@ set_all(How, Eviction) ->
 %% @doc Passivates all entities, and returns when they have exited.
 -spec finish(eviction()) -> ok.
 finish(Eviction) ->
-    await_all(set_all(after_replies, Eviction)).
+    await_all(set_all(before_stop, Eviction)).
 
 -spec await_all(eviction()) -> ok.
 await_all(#eviction{stopping = Stopping} = Eviction) when map_size(Stopping) > 0 ->
@@ -75,6 +87,8 @@ handle({'EXIT', Pid, _Reason}, #eviction{stopping = Stopping, window = Window} =
 ->
     Fewer = Eviction#eviction{stopping = maps:remove(Pid, Stopping)},
     proceed(Fewer#eviction{window = maps:remove(Pid, Window)});
+handle({?MODULE, moved, Pid}, Eviction) when node(Pid) =:= node() ->
+    proceed(stop(Pid, moved, Eviction));
 handle(?MODULE, Eviction) ->
     Now = holt_deadline:new(0),
     Watched = watch(Now, empty_window(Now, Eviction#eviction{is_ticking = false})),
@@ -108,7 +122,7 @@ proceed(#eviction{stopping = Stopping, slow = Slow} = Eviction) ->
     end.
 
 %% The entity may have exited already.  Then the link brings another exit signal.
--spec stop(pid(), at_once | after_replies, eviction()) -> eviction().
+-spec stop(pid(), how(), eviction()) -> eviction().
 stop(Pid, _How, #eviction{stopping = Stopping} = Eviction) when is_map_key(Pid, Stopping) ->
     Eviction;
 stop(Pid, How, #eviction{stopping = Stopping, window = Window} = Eviction) ->
@@ -116,7 +130,9 @@ stop(Pid, How, #eviction{stopping = Stopping, window = Window} = Eviction) ->
     _ =
         case How of
             at_once -> exit(Pid, shutdown);
-            after_replies -> holt_entity_server:part(Pid, replies_ms(Eviction))
+            moved -> exit(Pid, {shutdown, process_redistribution});
+            after_replies -> holt_entity_server:part(Pid, move, replies_ms(Eviction));
+            before_stop -> holt_entity_server:part(Pid, part, replies_ms(Eviction))
         end,
     Eviction#eviction{stopping = Stopping#{Pid => []}, window = Window#{Pid => []}}.
 

@@ -16,6 +16,7 @@
 -define(E, holt_ct_entity).
 -define(WAIT_MS, 20000).
 -define(HANDOFF_MS, 200).
+-define(MOVED, {shutdown, process_redistribution}).
 
 suite() ->
     [{timetrap, {minutes, 2}}].
@@ -47,7 +48,9 @@ all() ->
         active_redistribution_follows_a_join,
         entity_is_in_its_groups_until_it_is_passivated,
         running_handler_replies_when_the_type_stops,
-        terminate_gets_a_shutdown_reason,
+        terminate_tells_a_move_from_a_stop,
+        rebalance_is_a_move,
+        loser_of_a_netsplit_exits_as_in_a_move,
         entity_does_not_descend_from_its_first_caller,
         type_recovers_when_its_instance_is_killed,
         entities_do_not_outlive_their_names,
@@ -479,8 +482,10 @@ minority_stops([A, B, C] = Nodes, Config) ->
     await_stored(Nodes, Active),
     [{Own, _} | _] = Lost = on(A, Active),
     [{Remote, _} | _] = Kept = Active -- Lost,
+    Watcher = watch(element(2, hd(Lost))),
     ok = holt_test:partition([A], [B, C]),
     await_exits(Lost),
+    ?assertEqual(shutdown, reason(Watcher)),
     ?assertEqual({error, timeout}, supervisor(A, wait_for_quorum, [0])),
     Failure = fun(Id) ->
         {'EXIT', {Why, _}} = call(A, fun() -> catch holt_entity:call(?E, Id, get, 100) end),
@@ -558,28 +563,85 @@ hang(#{nodes := [A, B] = Nodes} = Cluster) ->
     Stopper = async(fun() -> timer:tc(fun() -> stop_type(B) end) end),
     #{cluster => Cluster, entity => Entity, caller => Caller, stopper => Stopper}.
 
-terminate_gets_a_shutdown_reason(Config) ->
-    [A, B, C] = Nodes = start(Config, #{}),
-    Check = fun(Passivate) ->
-        [{Id, _} | _] = on(C, activate_more(A, ids(30))),
-        Reason = call(A, fun() ->
-            ok = holt_entity:call(?E, Id, {set, cache, self()}),
-            _ = Passivate(Id),
-            receive
-                {terminated, Why} -> Why
-            after ?WAIT_MS -> not_terminated
-            end
-        end),
-        ?assert(Reason =:= shutdown orelse element(1, Reason) =:= shutdown, Reason)
-    end,
-    Check(fun(Id) -> ok = holt_entity:stop(?E, Id) end),
-    Check(fun(Id) -> ok = holt_supervisor:terminate_child(?E, Id) end),
-    Check(fun(Id) -> ok = holt_names:unregister_name(?E, Id, #{stop => true}) end),
-    Check(fun(Id) -> holt_supervisor:move(?E, Id, B) end),
-    Check(fun(_) -> ok = holt_supervisor:drain({?E, C}, #{}) end),
+terminate_tells_a_move_from_a_stop(Config) ->
+    [A, B, C] = Nodes = start(Config, #{distribution => local}),
+    Reason = fun(Passivate) -> terminate_reason(C, Passivate) end,
+    ?assertEqual({shutdown, stop}, Reason(fun(Id) -> call(A, holt_entity, stop, [?E, Id]) end)),
+    ?assertEqual(shutdown, Reason(fun(Id) -> supervisor(A, terminate_child, [Id]) end)),
+    Unregister = fun(Id) -> call(A, holt_names, unregister_name, [?E, Id, #{stop => true}]) end,
+    ?assertEqual(shutdown, Reason(Unregister)),
+    ?assertEqual(?MOVED, Reason(fun(Id) -> supervisor(A, move, [Id, B]) end)),
+    ?assertEqual(?MOVED, Reason(fun(_Id) -> supervisor(C, drain, [#{}]) end)),
     await_weight(Nodes, C, 0),
     weigh(Nodes, C, 1),
-    Check(fun(_) -> ok = supervisor:terminate_child({?MODULE, C}, ?E) end).
+    ?assertEqual(?MOVED, Reason(fun(Id) -> drain_before_reply(Nodes, C, Id) end)),
+    weigh(Nodes, C, 1),
+    ?assertEqual(?MOVED, terminate_reason(B, fun(_Id) -> call(B, holt_cluster, leave, [?E]) end)),
+    ?assertEqual(shutdown, Reason(fun(_Id) -> stop_type(C) end)).
+
+%% The entity owes a reply when it is told to go.  The exit of the later entity shows that it was.
+drain_before_reply(Nodes, Node, Id) ->
+    Defer = fun(From, State) -> {noreply, State#{from => From}} end,
+    Answer = fun(#{from := From} = State) ->
+        ok = gen_server:reply(From, done),
+        {noreply, State}
+    end,
+    [{Id, Pid}, Later] = pids(Node, [Id | ids(1)]),
+    _ = call(Node, erlang, spawn, [holt_entity, call, [?E, Id, Defer, ?WAIT_MS]]),
+    wait_until(fun() -> is_map_key(from, call(Node, sys, get_state, [Pid])) end),
+    weigh(Nodes, Node, 0),
+    await_exits([Later]),
+    call(Node, erlang, send, [Pid, Answer]).
+
+%% Activates an entity on `Node', and returns what its `terminate/2' gets after the function.
+terminate_reason(Node, Passivate) ->
+    [{Id, Pid}] = pids(Node, ids(1)),
+    Shows = fun(Member) -> call(Member, holt_entity, whereis, [?E, Id]) =:= Pid end,
+    wait_until(fun() -> lists:all(Shows, maps:keys(attributes(Node))) end),
+    Watcher = watch(Pid),
+    _ = Passivate(Id),
+    reason(Watcher).
+
+%% Returns a process that keeps the argument of an entity's `terminate/2'.
+watch(Pid) ->
+    Keep = fun() ->
+        Reason = receive {terminated, Why} -> Why end,
+        receive {'$gen_call', From, reason} -> gen_server:reply(From, Reason) end
+    end,
+    Watcher = call(node(Pid), erlang, spawn, [Keep]),
+    ok = call(node(Pid), gen_server, call, [Pid, {set, cache, Watcher}, ?WAIT_MS]),
+    Watcher.
+
+reason(Watcher) ->
+    call(node(Watcher), gen_server, call, [Watcher, reason, ?WAIT_MS]).
+
+rebalance_is_a_move(Config) ->
+    Check = fun(Options, Rebalance) ->
+        [A, _, C] = Nodes = start(Config, Options),
+        [Id | _] = [Id || {Id, Home} <- homes(Nodes, ids(30)), Home =:= C],
+        weigh(Nodes, C, 0),
+        [{Id, Pid}] = activate(Nodes, [Id]),
+        Watcher = watch(Pid),
+        weigh(Nodes, C, 1),
+        _ = Rebalance(A),
+        ?assertEqual(?MOVED, reason(Watcher)),
+        lists:foreach(fun stop_type/1, Nodes)
+    end,
+    Check(#{}, fun(Node) -> supervisor(Node, rebalance, [run]) end),
+    Check(#{redistribution => active}, fun(_Node) -> by_itself end).
+
+loser_of_a_netsplit_exits_as_in_a_move(Config) ->
+    [A, B, C] = Nodes = start(Config, #{distribution => local}),
+    [{Id, First}] = Active = activate(Nodes, ids(1)),
+    await_stored(Nodes, Active),
+    ok = holt_test:partition([A], [B, C]),
+    await_equal(undefined, fun() -> call(B, holt_entity, whereis, [?E, Id]) end),
+    [{Id, Second}] = pids(B, [Id]),
+    Watchers = [{Pid, watch(Pid)} || Pid <- [First, Second]],
+    ok = holt_test:heal(proplists:get_value(cluster, Config)),
+    Reasons = fun() -> [reason(Watcher) || {Pid, Watcher} <- Watchers, not is_alive(Pid)] end,
+    wait_until(fun() -> not (is_alive(First) andalso is_alive(Second)) end),
+    ?assertEqual([?MOVED], Reasons()).
 
 %% Tools look at `$initial_call' only in a process of proc_lib.
 entity_does_not_descend_from_its_first_caller(Config) ->
