@@ -749,7 +749,8 @@ returned({ok, #outcome{value = Value, dumped = {dumped, Dumped}} = Outcome}, res
     #{marks := Marks} = holt_entity_state:row(Dormant),
     State = holt_entity_state:restore(Value, Dumped, Version, Dormant),
     AfterSave = holt_entity_after_save:loaded(State, Machine#machine.after_save),
-    Loaded = Machine#machine{state = State, after_save = AfterSave, used_ms = Now},
+    Saves = holt_entity_saves:restored(Value, Machine#machine.saves),
+    Loaded = Machine#machine{state = State, saves = Saves, after_save = AfterSave, used_ms = Now},
     Restored = holt_entity_effects:arm_alarm(arm_idle(Loaded)),
     Active = add({emit, {activated, not is_map_key(blank, Marks)}}, Restored),
     commit(Outcome#outcome{dumped = same}, #request{operation = init}, Active);
@@ -780,7 +781,9 @@ commit(Outcome, Request, Machine) ->
             Alarm = holt_entity_state:alarm(Machine#machine.state),
             committed(Outcome, Unsaved, Request, note_alarm(Alarm, Request, Next));
         fill ->
-            run(new_run(fill, [], Machine), {fill, Outcome, Request}, Machine);
+            %% The counter is still the tag of the call, which its handler may have deferred.
+            Filling = run(new_run(fill, [], Machine), {fill, Outcome, Request}, Machine),
+            Filling#machine{counter = Machine#machine.counter};
         refuse ->
             overloaded(Request, Machine);
         {error, Why} ->

@@ -4,7 +4,7 @@
 %% jobs, so it may come twice, or after a later one.
 -module(holt_entity_saves).
 
--export([new/0, submit/3, finished/2, failed/2]).
+-export([new/0, submit/3, restored/2, finished/2, failed/2]).
 -export([is_done/2, is_writing/1, is_awaited/1, is_far_ahead/1, has_failed/1, stored_value/2]).
 
 -export_type([saves/0]).
@@ -47,6 +47,12 @@ note(#job{operation = Operation}, Before, #saves{sent = Number, unsaved = Unsave
     Saves#saves{written = Number, awaited = Number, unsaved = [{Number, Before} | Unsaved]};
 note(_Job, _Before, #saves{sent = Number} = Saves) ->
     Saves#saves{awaited = Number}.
+
+%% @doc Notes the value that the entity has made from its row.  The writes that are under way have
+%% left that as it was.
+-spec restored(Value :: term(), saves()) -> saves().
+restored(Value, #saves{unsaved = Unsaved} = Saves) ->
+    Saves#saves{unsaved = [{Number, Value} || {Number, _NoValue} <- Unsaved]}.
 
 -spec finished(Number :: non_neg_integer(), saves()) -> saves().
 finished(Number, #saves{done = Done, unsaved = Unsaved} = Saves) ->

@@ -160,14 +160,23 @@ challenge(Stream, Request, #machine{state = State, seed = Seed, counter = Counte
     Waiters = holt_entity_effects:waiter(Request, {challenge, Challenge}, read, Next),
     holt_entity_effects:answer(Waiters, [], Request, Next).
 
-%% @doc Answers a repeated request whose change is in the row.  The first write may have reached
-%% only this node's replica of a map, so it is repeated.  PostgreSQL shows only what is committed.
+%% @doc Answers a repeated request whose change is in the row.
 -spec repeat(Reply :: term(), #request{}, #machine{}) -> #machine{}.
-repeat(Reply, Request, #machine{config = #{is_postgres := IsPostgres}} = Machine) ->
-    Waiters = holt_entity_effects:waiter(Request, Reply, earlier, Machine),
-    case IsPostgres of
-        true -> holt_entity_effects:answer(Waiters, [], Request, Machine);
-        false -> save_again(Waiters, [], Request, Machine)
+repeat(Reply, Request, Machine) ->
+    when_safe(holt_entity_effects:waiter(Request, Reply, earlier, Machine), [], Request, Machine).
+
+%% Sends what rests on the row as it was loaded.  An earlier copy's write that has timed out may have
+%% reached only this node's replica of a map, so it is repeated.  PostgreSQL shows only what is
+%% committed.
+-spec when_safe([waiter()], [holt_entity_effects:release()], #request{}, #machine{}) -> #machine{}.
+when_safe(Waiters, Releases, Request, #machine{config = Config, state = State} = Machine) ->
+    case {Config, holt_entity_state:is_stored(State)} of
+        {#{is_postgres := true}, _} ->
+            holt_entity_effects:answer(Waiters, Releases, Request, Machine);
+        {_, true} ->
+            save_again(Waiters, Releases, Request, Machine);
+        {_, false} ->
+            holt_entity_effects:answer(Waiters, Releases, Request, reserve(Request, Machine))
     end.
 
 %% @doc Takes the result of a stored cast without writing it.  {@link write_gathered/2} must follow
@@ -249,7 +258,7 @@ resume(#machine{state = State} = Machine) ->
             Machine;
         Parcels ->
             Releases = [{Stream, {parcel, Parcel}} || #{stream := Stream} = Parcel <- Parcels],
-            holt_entity_effects:add({release, Releases}, Machine)
+            when_safe([], Releases, #request{operation = wake}, Machine)
     end.
 
 %% @doc Drops the casts that are applied.  The row is written for that only when their courier has
@@ -297,7 +306,7 @@ answer_audit(Stream, IfClosed, Request, #machine{state = State} = Machine) ->
             holt_entity_effects:reply(Request, open, Machine);
         false ->
             Waiters = holt_entity_effects:waiter(Request, IfClosed, read, Machine),
-            holt_entity_effects:answer(Waiters, [], Request#request{confirm = true}, Machine)
+            when_safe(Waiters, [], Request#request{confirm = true}, Machine)
     end.
 
 -spec moving_bytes(#machine{}) -> non_neg_integer().
