@@ -8,7 +8,7 @@
 %% slow replica holds up only its own loads of the keys that it lacks.
 -module(holt_store_map_quorum).
 
--export([is_saved/2, has_heard_enough/3, is_behind/2]).
+-export([is_saved/2, has_heard_enough/4, is_behind/2]).
 
 -export_type([copies/0, version/0]).
 
@@ -25,9 +25,23 @@ is_saved({_Nodes, Acked}, _Daemons) -> Acked > 0.
 
 %% @doc Returns whether a load has enough answers.  `Peers' includes those that have gone since this
 %% node last had all their writes.  With one of them, every peer that is reachable has to answer.
--spec has_heard_enough(Peers :: [Peer], Reachable :: [Peer], Answered :: [Peer]) -> boolean().
-has_heard_enough(Peers, Reachable, Answered) ->
-    length(Peers -- Answered) =< 1 orelse Reachable -- Answered =:= [].
+%%
+%% So they have before the load finds no state.  A first save that has timed out may be on one node
+%% alone.  It would outrank the state that this load leads to, and with it acknowledged changes.
+-spec has_heard_enough(Peers :: [Peer], Reachable :: [Peer], Own :: version(), Answers) -> boolean()
+when
+    Answers :: #{Peer => version()}.
+has_heard_enough(Peers, Reachable, Own, Answers) ->
+    Answered = maps:keys(Answers),
+    Reachable -- Answered =:= [] orelse
+        (length(Peers -- Answered) =< 1 andalso has_state([Own | maps:values(Answers)])).
+
+-spec has_state([version()]) -> boolean().
+has_state(Versions) ->
+    IsDeleted = fun(State) ->
+        lists:any(fun({_, Deleted}) -> holt_store_map_token:is_deleted(State, Deleted) end, Versions)
+    end,
+    lists:any(fun({State, _}) -> State =/= none andalso not IsDeleted(State) end, Versions).
 
 %% @doc Returns whether a replica lacks a save or a delete that a peer has.
 -spec is_behind(Own :: version(), Theirs :: version()) -> boolean().

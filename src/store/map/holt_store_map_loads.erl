@@ -66,7 +66,7 @@ ask_peers(#{name := Map, loads := Server}, Key, Deadline) ->
     {Reachable, Unreachable} = holt_store_map_peers:by_reach(Map),
     Peers = lists:usort(Reachable ++ Unreachable ++ holt_store_map_trust:known_peers(Server)),
     IsEnough = fun(Answers) ->
-        holt_store_map_quorum:has_heard_enough(Peers, Reachable, maps:keys(Answers))
+        holt_store_map_quorum:has_heard_enough(Peers, Reachable, version(Map, Key), Answers)
     end,
     case IsEnough(#{}) of
         true ->

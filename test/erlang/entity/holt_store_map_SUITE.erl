@@ -59,10 +59,17 @@ load_needs_every_save_and_delete_of_all_nodes_but_one(_Config) ->
     ],
     %% A delete that has ended after its tombstone leaves the state.
     ?assertNot(holt_store_map_quorum:is_behind({Saved, Saved}, {Saved, Saved})),
-    Enough = fun holt_store_map_quorum:has_heard_enough/3,
+    Heard = fun holt_store_map_quorum:has_heard_enough/4,
+    Enough = fun(Peers, Reachable, Answered) ->
+        Heard(Peers, Reachable, {First, none}, maps:from_keys(Answered, {none, none}))
+    end,
     ?assertEqual([true, false], [Enough(Peers, Peers, []) || Peers <- [[a], [a, b]]]),
     ?assertEqual([true, false], [Enough(Peers, [a, b], [a]) || Peers <- [[a, b], [a, b, gone]]]),
-    ?assert(Enough([a, gone, gone_too], [a], [a])).
+    ?assert(Enough([a, gone, gone_too], [a], [a])),
+
+    %% Every peer has to answer before a load finds no state.
+    Found = [{{none, none}, {none, none}}, {{First, none}, {none, Saved}}, {{none, none}, {First, none}}],
+    ?assertEqual([false, false, true], [Heard([a, b], [a, b], Own, #{a => A}) || {Own, A} <- Found]).
 
 %% Without its conflicts process, and with these tokens, a node acts as one of release 0.3.0.
 early_writes_cannot_hide_the_states_of_a_previous_release(_Config) ->

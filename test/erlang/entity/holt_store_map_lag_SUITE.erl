@@ -22,6 +22,7 @@ all() ->
         drain_and_stop_lose_nothing,
         rebalance_and_strays_lose_nothing,
         passivation_loses_nothing_with_local_placement,
+        first_save_that_timed_out_replaces_no_later_state,
         daemon_is_no_second_copy_beside_a_node
     ] ++
         holt_ct:extended([
@@ -97,6 +98,18 @@ passivation_loses_nothing_with_local_placement(_Config) ->
     ?assertMatch({'EXIT', _}, call(C, fun() -> catch holt_entity:call(?E, lagging, get, 400) end)),
     resume(C),
     ?assertEqual(2, result(Waiting)).
+
+%% A's replica sends nothing, so its save stays there alone.
+first_save_that_timed_out_replaces_no_later_state(_Config) ->
+    [A, C] = cluster(2, #{distribution => local, store_ms => 300}),
+    lag(A),
+    Unknown = call(A, fun() -> catch holt_entity:call(?E, new, {add, other}, ?WAIT_MS) end),
+    ?assertMatch({'EXIT', {{outcome_unknown, _}, _}}, Unknown),
+    wait_until(fun() -> [call(N, holt_nif, count, [?E]) || N <- [A, C]] =:= [0, 0] end),
+    Waiting = add_behind(C, new, C),
+    resume(A),
+    ?assertEqual(1, result(Waiting)),
+    ?assertEqual(#{n => 1, other => 1}, call(C, holt_entity, call, [?E, new, get])).
 
 daemon_is_no_second_copy_beside_a_node(_Config) ->
     [A, B] = cluster(2, #{distribution => local}),
