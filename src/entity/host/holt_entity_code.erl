@@ -39,6 +39,7 @@
     holt_orders,
     holt_peer_clock,
     holt_sandbox_work,
+    holt_store_evidence,
     holt_store_map_copies,
     holt_store_map_loads,
     holt_store_map_quorum,
@@ -48,6 +49,7 @@
     holt_writer,
     holt_writer_copy,
     holt_writer_core,
+    holt_writer_forecast,
     holt_writer_lanes
 ]).
 
