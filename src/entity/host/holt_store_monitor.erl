@@ -12,6 +12,8 @@
 
 -export([is_needed/1, subscribe/1, ask/2]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+%% For spawn
+-export([check/2]).
 
 -define(NO_MONITOR_MS, 100).
 
@@ -142,12 +144,10 @@ set_timer(infinity, none) ->
 set_timer(Ms, none) ->
     erlang:start_timer(Ms, self(), ?MODULE).
 
--dialyzer({no_return, perform/2}).
 -spec perform(holt_store_health:effect(), [config(), ...]) -> ok.
 perform({check, Id, LimitMs}, Configs) ->
     Store = holt_entity_store:most_patient([Store || #{store := Store} <- Configs]),
-    Check = fun() -> exit(holt_entity_store:check(Store, LimitMs)) end,
-    _ = spawn_opt(Check, [{monitor, [{tag, {check, Id}}]}]),
+    _ = spawn_opt(?MODULE, check, [Store, LimitMs], [{monitor, [{tag, {check, Id}}]}]),
     ok;
 perform({ask, DoubtId}, Configs) ->
     Peers = maps:from_list([
@@ -158,6 +158,11 @@ perform({ask, DoubtId}, Configs) ->
     maps:foreach(fun(Node, Host) -> send({Host, Node}, Ask) end, maps:remove(node(), Peers));
 perform({report, Peer, DoubtId, Counts}, _Configs) ->
     send(Peer, {report, self(), DoubtId, Counts}).
+
+%% @private
+-spec check(holt_entity_store:store(), LimitMs :: timeout()) -> no_return().
+check(Store, LimitMs) ->
+    exit(holt_entity_store:check(Store, LimitMs)).
 
 -spec able_takers(Supervisor :: atom()) -> [node()].
 able_takers(Sup) ->
