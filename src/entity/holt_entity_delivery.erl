@@ -157,7 +157,8 @@ deliver(#data{entity = Entity} = Data) ->
 loop(#data{entity = Entity, courier = Courier, tickets = Tickets} = Data) ->
     receive
         {?MODULE, {parcel, #{base := Base}} = Event} ->
-            loop(step(Event, Data#data{tickets = holt_entity_compat:return_before(Base, Tickets)}));
+            Returned = Data#data{tickets = holt_entity_compat:return_before(Base, Tickets)},
+            loop(resume_pause(step(Event, Returned)));
         {?MODULE, Event} ->
             loop(step(Event, Data));
         {'DOWN', _, process, Entity, Reason} ->
@@ -166,6 +167,13 @@ loop(#data{entity = Entity, courier = Courier, tickets = Tickets} = Data) ->
         _Late ->
             loop(Data)
     after holt_entity_courier:wait_ms(holt_deadline:new(0), Courier) -> loop(step(timeout, Data))
+    end.
+
+-spec resume_pause(#data{}) -> #data{}.
+resume_pause(#data{stream = Stream} = Data) ->
+    case holt_entity_stuck:failure(Stream) of
+        {ok, Failure} -> step({failed_before, Failure}, Data);
+        none -> Data
     end.
 
 %% The entity's next node lists the cast if it fails there too.

@@ -10,7 +10,7 @@
 %% For holt_entity and the metrics
 -export([list/2, repair/3, count/2]).
 %% For entities, couriers and pollers
--export([new_table/0, note/3, forget/1, forget_stream/1, clear/1, purge/0]).
+-export([new_table/0, note/3, failure/1, forget/1, forget_stream/1, clear/1, purge/0]).
 %% For other nodes
 -export([local/3]).
 
@@ -107,6 +107,17 @@ note({{Type, Id}, _} = Ref, Attempts, #{receiver := {To, _}, why := Why} = Failu
     },
     true = if_running(fun() -> ets:insert(?MODULE, Entry) end, true),
     ok.
+
+%% @doc Returns how the first cast of a stream has last failed on this node.
+-spec failure(holt_entity_outbox:stream()) -> {ok, holt_entity_courier:failure()} | none.
+failure(Stream) ->
+    case lookup({cast, Stream}) of
+        [#entry{ref = {_, {cast, _, Number}}, attempts = Attempts, failure = Failure}] ->
+            #{why := Why, next_attempt := At} = Failure,
+            {ok, {Number, Attempts, Why, At - os:system_time(millisecond)}};
+        [] ->
+            none
+    end.
 
 -spec bounded(Why :: term()) -> term().
 bounded(Why) ->

@@ -9,7 +9,7 @@
 
 -export([new/3, step/3, wait_ms/2]).
 
--export_type([courier/0, order/0, event/0, effect/0, report/0, condition/0]).
+-export_type([courier/0, order/0, event/0, effect/0, report/0, condition/0, failure/0]).
 
 %% A batch grows while its receiver takes all of it, and shrinks otherwise.
 -define(BATCH_BYTES_MIN, (16 bsl 10)).
@@ -27,11 +27,14 @@
     {holt_entity_outbox:address(), holt_entity_outbox:stream(), Applied :: integer(), condition()}.
 %% What the entity sends.  `skip': it has discarded this cast.  `retry' ends a pause.
 -type order() :: {parcel, holt_entity_outbox:parcel()} | close | {skip, pos_integer()} | retry.
+%% What an earlier courier has left of a cast: its failures, the last reason, the rest of the pause.
+-type failure() :: {Number :: pos_integer(), Failures :: pos_integer(), Why :: term(), integer()}.
 -type event() ::
     order()
     | confirmed
     | unconfirmed
     | {await, Waiter :: term(), Number :: pos_integer() | infinity}
+    | {failed_before, failure()}
     | {result, holt_entity_streams:reply() | closed | {error, Why :: term()}}
     | sender_exited
     | timeout.
@@ -111,6 +114,22 @@ event({parcel, #{first := First, casts := New}}, _Now, #courier{casts = Casts} =
         resting -> {Longer#courier{mode = ready}, []};
         _ -> {Longer, []}
     end;
+%% A sender that crashes gets new couriers.  If they began at once, casts that crash each other's
+%% senders would never pause, and would end each copy before it has served another stream.
+event({failed_before, {Number, Failures, Why, Ms}}, Now, #courier{mode = ready} = Courier) ->
+    IsQueued = lists:keymember(Number, 1, queue:to_list(Courier#courier.casts)),
+    case IsQueued andalso is_of_receiver(Why) of
+        true ->
+            Until = Now + max(0, min(Ms, holt_backoff:pause(Failures, ?BACKOFF))),
+            Paused = (drop(Number - 1, Courier))#courier{
+                mode = paused, until_ms = Until, failures = Failures, is_failing = true
+            },
+            {Paused, [report(condition(Why), Paused)]};
+        false ->
+            {Courier, []}
+    end;
+event({failed_before, _Failure}, _Now, Courier) ->
+    {Courier, []};
 event({await, Waiter, Number}, _Now, #courier{awaited = Awaited} = Courier) ->
     {Courier#courier{awaited = [{Waiter, Number} | Awaited]}, []};
 event(retry, Now, #courier{mode = paused} = Courier) ->

@@ -43,9 +43,10 @@ not_found(Request, Machine) ->
     Waiters = holt_entity_effects:waiter(Request, not_found, read, Machine),
     holt_entity_effects:answer(Waiters, [], Request, Machine).
 
+%% The order must not overtake the casts of a row that has just been loaded.
 -spec retry(item(), #machine{}) -> #machine{}.
 retry({cast, Stream, _Number}, Machine) ->
-    holt_entity_effects:add({release, [{Stream, retry}]}, Machine);
+    holt_entity_effects:answer([], [{Stream, retry}], #request{operation = wake}, Machine);
 retry({alarm, _Due}, Machine) ->
     holt_entity_effects:append(#request{operation = alarm}, Machine#machine{failed_alarm = none}).
 
