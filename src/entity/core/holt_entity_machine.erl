@@ -866,6 +866,12 @@ end_batch(#request{batch = #batch{number = Number}} = Request, Machine) ->
     machine().
 answer_batch(Count, #request{confirm = true, ticket = {_, _}} = Request, Machine) ->
     holt_entity_commit:store_count(Count, Request, Machine);
+%% An earlier copy may have applied the casts before the one that has failed.
+answer_batch(
+    {failed, Last, _} = Reply, #request{operation = {stream, {_, _, First, _}}} = Request, Machine
+) when Last >= First ->
+    Written = holt_entity_streams:write_gathered(Request, Machine),
+    holt_entity_streams:repeat(Reply, Request, Written);
 answer_batch(Reply, Request, Machine) ->
     Waiters = holt_entity_effects:waiter(Request, Reply, earlier, Machine),
     Written = holt_entity_streams:write_gathered(Request, Machine),

@@ -165,8 +165,8 @@ challenge(Stream, Request, #machine{state = State, seed = Seed, counter = Counte
 repeat(Reply, Request, Machine) ->
     when_safe(holt_entity_effects:waiter(Request, Reply, earlier, Machine), [], Request, Machine).
 
-%% Sends what rests on the row as it was loaded.  An earlier copy's write that has timed out may have
-%% reached only this node's replica of a map, so it is repeated.  PostgreSQL shows only what is
+%% Sends what rests on the row as it was loaded.  An earlier copy's write that has timed out may
+%% have reached only this node's replica of a map, so it is repeated.  PostgreSQL shows only what is
 %% committed.
 -spec when_safe([waiter()], [holt_entity_effects:release()], #request{}, #machine{}) -> #machine{}.
 when_safe(Waiters, Releases, Request, #machine{config = Config, state = State} = Machine) ->
