@@ -7,7 +7,8 @@
 -module(holt_sim).
 
 -export([search/2, run/1]).
--export([now/0, clocks/1, at/3, setting/1, is_troubled/1, nodes/0, is_alive/1, is_frozen/1]).
+-export([now/0, clocks/1, at/3, setting/1, has_fault/1, is_troubled/1, note_trouble/1]).
+-export([is_graceful/0, nodes/0, takers/0, is_alive/1, is_frozen/1]).
 -export([freeze/1, id/0, between/2, chance/1, one_of/1, delay/0, fetch/2, update/3, trace/2]).
 
 -include("entity/core/holt_entity.hrl").
@@ -17,7 +18,10 @@
 -define(UNIX_MS, 1800000000000).
 -define(DRAIN_MS, 1200000).
 -define(FULL_MS, 30000).
--define(FAULTS, [kill, freeze, clock, store, messages, second_copy, passivation, crash]).
+-define(FAULTS, [kill, stop, clock, messages, passivation, members, crash]).
+%% The map may lose changes if a node freezes or two copies run.
+-define(SQL_FAULTS, [freeze, store, slow, outage, second_copy]).
+-define(FOCUSES, [batches, batches, streams, streams, outage, backlog, herd]).
 
 %% Returns `ok', or a seed that fails and why.
 search(First, Count) ->
@@ -65,22 +69,26 @@ run(Seed) ->
 
 play(Seed) ->
     rand:seed(exsss, Seed),
-    [put(Key, Value) || {Key, Value} <- [{now, 0}, {id, 0}, {nodes, []}, {heap, gb_trees:empty()}]],
+    [put(Key, Value) || {Key, Value} <- [{nodes, []}, {heap, gb_trees:empty()}]],
+    [put(Key, 0) || Key <- [now, id, trouble_ms]],
     put(is_traced, os:getenv("HOLT_DEBUG") =:= "1"),
     put(settings, draw_settings()),
     trace("~p", [get(settings)]),
     [start_node() || _ <- lists:seq(1, between(2, 3))],
+    has_fault(lag) andalso inject(lag, one_of(nodes())),
     LoadMs = setting(load_ms),
-    [at(between(0, LoadMs), world, fun holt_sim_client:act/0) || _ <- lists:seq(1, between(3, 25))],
+    [at(between(0, LoadMs), world, fun holt_sim_client:act/0) || _ <- lists:seq(1, setting(acts))],
     [at(between(0, LoadMs), world, fun inject/0) || _ <- lists:seq(1, between(0, 6))],
     at(setting(faults_ms), world, fun await_rest/0),
     loop(),
-    holt_sim_check:finish(),
+    holt_sim_replies:finish(),
     erlang:phash2({now(), get(id), holt_sim_store:rows()}).
 
 draw_settings() ->
     LoadMs = one_of([20, 300, 3000, 20000]),
     Bytes = one_of([300, 600, 600, 2000, 1048576]),
+    Share = one_of([15, 45, 45, 45]),
+    Store = one_of([postgres, postgres, postgres, postgres, postgres, custom, map, map, map]),
     Config = #{
         name => sim,
         kind => <<"sim">>,
@@ -93,27 +101,103 @@ draw_settings() ->
         store_queue_max => one_of([2, 50000, 50000]),
         store_ms => 4000,
         sandbox => chance(10),
-        is_postgres => chance(80)
+        is_postgres => Store =:= postgres
     },
-    focus(chance(10), #{
+    focus(hd([one_of(?FOCUSES) || Store =/= map, chance(42)] ++ [none]), #{
         config => Config,
-        load => [call, call, retry, retry, confirm, casts, casts, info, stop, delete],
+        store => Store,
+        load => [call, call, retry, retry, confirm, confirm, casts, casts, info, other],
+        acts => between(3, 25),
         entities => between(1, 5),
+        %% The handlers of further entities leave the value as it is.
+        stateful => infinity,
         load_ms => LoadMs,
         faults_ms => LoadMs + one_of([100, 3000, 30000]),
-        faults => [Fault || Fault <- ?FAULTS, chance(45)],
+        faults => [lag || Store =:= map] ++ [F || F <- faults(Store), chance(Share)],
         %% The percentage of statements, messages or callbacks that a fault meets.
         rate => one_of([2, 8, 20]),
+        %% How late a late message or statement is, and how often its sender notices.
+        delays => [50, 2000, 15000, 100000],
+        drops => 75,
+        outages => [1000, 10000, 10000, 70000],
+        slow_ms => one_of([30, 200, 700, 1500]),
+        %% How far messages lead to further ones, and the percentages of some things that they do.
+        depth => one_of([1, 2, 3]),
+        changes => one_of([30, 80, 80]),
+        alarms => one_of([10, 10, 40]),
+        defers => one_of([8, 8, 40]),
         deletes => chance(50),
         %% Some stored casts and alarms always crash, and an operator repairs what fails.
-        operator => chance(25)
+        operator => one_of([none, none, none, none, none, none, prompt, patient])
     }).
 
-%% Some runs have only batches of casts for one entity, whose attempts reach several copies.
-focus(true, Settings) ->
-    Faults = [freeze, messages, second_copy, passivation],
-    Settings#{load := [casts], entities := 1, faults := Faults, rate := 20, deletes := false};
-focus(false, Settings) ->
+faults(map) -> ?FAULTS;
+faults(_Sql) -> ?FAULTS ++ ?SQL_FAULTS.
+
+%% Batches of casts for one entity, whose attempts reach several copies.
+focus(batches, Settings) ->
+    Settings#{
+        load := [casts],
+        entities := 1,
+        depth := 1,
+        faults := [freeze, messages, second_copy, passivation],
+        changes := 50,
+        delays := [300, 800, 800, 100000],
+        drops := 100,
+        rate := 35,
+        deletes := false,
+        operator := none
+    };
+%% A few stored casts that come late, to entities that stay active and often have no row.
+focus(streams, #{config := Config, faults := Faults} = Settings) ->
+    Settings#{
+        config := Config#{idle_ms := 120000},
+        acts := between(4, 10),
+        entities := between(2, 3),
+        stateful := 1,
+        depth := 1,
+        alarms := 0,
+        operator := none,
+        faults := [messages | [Fault || Fault <- Faults, chance(30)]],
+        delays := [2000, 100000],
+        drops := 40,
+        rate := 20
+    };
+%% Alarms that fall due in an outage.
+focus(outage, #{config := Config} = Settings) ->
+    Settings#{
+        config := Config#{idle_ms := 50},
+        load := [call],
+        acts := between(3, 8),
+        depth := 1,
+        alarms := 80,
+        operator := none,
+        load_ms := 3000,
+        faults_ms := 3100,
+        faults := [outage],
+        outages := [70000]
+    };
+%% Casts that fail, and others that add to their backlog in a small row.
+focus(backlog, #{config := Config} = Settings) ->
+    Settings#{
+        config := Config#{state_bytes_max := 600, row_bytes_max := 2500},
+        load := [call, casts, casts],
+        acts := between(8, 16),
+        entities := between(2, 3),
+        depth := 2,
+        operator := prompt
+    };
+%% More calls than a slow store can serve.
+focus(herd, #{faults := Faults} = Settings) ->
+    Settings#{
+        load := [call, call, call, retry, confirm, casts, info],
+        acts := between(30, 80),
+        entities := one_of([2, 8, 20]),
+        depth := 0,
+        faults := [slow | Faults],
+        faults_ms := map_get(load_ms, Settings) + 10000
+    };
+focus(none, Settings) ->
     Settings.
 
 setting(Key) ->
@@ -165,35 +249,81 @@ is_alive(Node) ->
 is_frozen(Node) ->
     get({frozen, Node}) =/= undefined.
 
+%% Returns the nodes that start entities and poll for them.
+takers() ->
+    Awake = [Node || Node <- nodes(), not is_frozen(Node), Node =/= get(leaving)],
+    Able = lists:filter(fun holt_sim_monitor:is_able/1, Awake),
+    hd([Some || [_ | _] = Some <- [Able, Awake, nodes()]]).
+
 start_node() ->
     Node = id(),
     put(nodes, [Node | nodes()]),
+    erase(leaving),
+    inject(members, Node),
+    case setting(store) of
+        map -> holt_sim_map:joined(Node);
+        _ -> holt_sim_monitor:start(Node)
+    end,
     holt_sim_store:start_writer(Node),
-    holt_sim_client:start_poller(Node).
+    holt_sim_alarms:start_poller(Node).
 
 %% Returns whether this fault meets the current statement, message or callback.
 is_troubled(Fault) ->
-    has_fault(Fault) andalso chance(setting(rate)).
+    has_fault(Fault) andalso chance(setting(rate)) andalso note_trouble(0) =:= ok.
 
 has_fault(Fault) ->
     now() < setting(faults_ms) andalso lists:member(Fault, setting(faults)).
 
+%% Notes that a fault lasts for this time.
+note_trouble(Ms) ->
+    update(trouble_ms, 0, fun(Until) -> max(Until, now() + Ms) end).
+
+is_graceful() ->
+    setting(faults) -- [stop, passivation, members] =:= [] andalso setting(operator) =:= none.
+
 inject() ->
-    Fault = one_of([kill, freeze, clock, passivation, passivation]),
+    Fault = one_of([passivation | setting(faults)]),
     has_fault(Fault) andalso inject(Fault, one_of(nodes())).
 
-inject(kill, Node) ->
-    trace("node ~p is killed", [Node]),
-    put(nodes, nodes() -- [Node]),
-    holt_sim_entity:node_lost(Node),
-    holt_sim_client:node_lost(Node),
-    start_node();
+%% One node goes at a time, and another takes its place.
+inject(Fault, Node) when Fault =:= kill; Fault =:= stop ->
+    get(leaving) =:= undefined andalso leave(Fault, Node);
+inject(members, _Node) ->
+    put(members_changed_ms, now());
 inject(freeze, Node) ->
     freeze(Node);
 inject(clock, Node) ->
     put({skew, Node}, one_of([-1, 1]) * one_of([300, 8000, 90000]));
 inject(passivation, Node) ->
-    holt_sim_entity:shut_down(Node).
+    holt_sim_entity:shut_down(Node, [{stop, shutdown}, {part, 50}, {move, 5000}, make_way]);
+inject(crash, Node) ->
+    note_trouble(0),
+    holt_sim_entity:kill([Copy || Copy <- holt_sim_entity:on(Node), chance(50)]);
+inject(outage, Node) ->
+    holt_sim_sql:begin_outage(Node);
+inject(lag, Node) ->
+    holt_sim_map:lag(Node);
+inject(_OfEachMessage, _Node) ->
+    ok.
+
+%% A node that stops passivates its entities, finishes its requests, and leaves its map to an heir.
+leave(stop, Node) ->
+    put(leaving, Node),
+    holt_sim_entity:shut_down(Node, [{part, 5000}]),
+    IsIdle = holt_sim_entity:on(Node) =:= [] andalso holt_sim_client:open_requests(Node) =:= 0,
+    case IsIdle andalso holt_sim_map:has_heir(Node) of
+        true -> leave(kill, Node);
+        false -> at(one_of([20, 1000]), world, fun() -> leave(stop, Node) end)
+    end;
+leave(kill, Node) ->
+    trace("node ~p goes", [Node]),
+    put(leaving, Node),
+    put(nodes, nodes() -- [Node]),
+    note_trouble(0),
+    inject(members, Node),
+    holt_sim_map:gone(Node),
+    holt_sim_entity:node_lost(Node),
+    at(one_of([0, 300, 3000]), world, fun start_node/0).
 
 freeze(Node) ->
     case is_frozen(Node) of
@@ -202,7 +332,9 @@ freeze(Node) ->
         false ->
             trace("node ~p freezes", [Node]),
             put({frozen, Node}, []),
-            at(one_of([100, 3000, 20000, 200000]), world, fun() -> thaw(Node) end)
+            Ms = one_of([100, 3000, 20000, 200000]),
+            note_trouble(Ms),
+            at(Ms, world, fun() -> thaw(Node) end)
     end.
 
 thaw(Node) ->
@@ -224,9 +356,8 @@ chance(Percent) ->
 one_of(List) ->
     lists:nth(rand:uniform(length(List)), List).
 
-%% How late a late message or statement is.
 delay() ->
-    one_of([50, 2000, 15000, 100000]).
+    one_of(setting(delays)).
 
 fetch(Key, Default) ->
     case get(Key) of

@@ -1,10 +1,10 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc The simulator's callers, the nodes' queues of casts, the pollers and the network.  They
-%% follow the rules of holt_target_entity, holt_outbox and holt_entity_alarms.
+%% @doc The simulator's callers, its operator and the network, in the place of holt_call.
+%% holt_entity_retry decides what becomes of a failed attempt.
 -module(holt_sim_client).
 
--export([act/0, call/4, cast/4, has_queued/3, start_poller/1, repair/2]).
--export([reply/2, down/2, node_lost/1, open_requests/0]).
+-export([act/0, call/4, offer/4, repair/2]).
+-export([reply/2, down/2, open_requests/1]).
 
 -import(holt_sim, [at/3, between/2, fetch/2, one_of/1, update/3]).
 
@@ -12,10 +12,9 @@
 
 -define(CALL_MS, 5000).
 -define(KEEP_MS, 60000).
--define(POLL_MS, 2000).
 -define(NEVER_MS, (1 bsl 32)).
 
--record(call, {node, entity, request, then, deadline, is_unsure = false, pause_ms = 4}).
+-record(call, {node, entity, request, then, deadline, history, is_offer, pause_ms = 4}).
 
 %%--------------------------------------------------------------------
 %% Load
@@ -26,36 +25,57 @@ act() ->
     at(0, Node, fun() -> act(Kind, Node, Entity) end).
 
 act(casts, Node, Entity) ->
-    [cast(Node, user, Entity, holt_sim_handler:new_message()) || _ <- lists:seq(1, between(1, 4))];
+    [
+        holt_sim_queue:cast(Node, {user, Node}, Entity, holt_sim_handler:new_message())
+     || _ <- lists:seq(1, between(1, 4))
+    ];
 act(info, _Node, Entity) ->
     Request = #request{operation = {info, holt_sim_handler:new_message()}},
     holt_sim_entity:post(holt_sim_entity:place(Entity), {request, Request});
+act(other, Node, Entity) ->
+    act(one_of([stop, fire_alarm, by_pid | [delete || holt_sim:setting(deletes)]]), Node, Entity);
+act(by_pid, Node, Entity) ->
+    Message = holt_sim_handler:new_message(),
+    Request = #request{operation = {call, Message}, class = call, from = {Node, holt_sim:id()}},
+    holt_sim_entity:post(holt_sim_entity:place(Entity), {request, Request});
+act(fire_alarm, Node, Entity) ->
+    call(Node, Entity, #request{operation = fire_alarm, origin = call, class = call}, fun ignore/1);
 act(Operation, Node, Entity) when Operation =:= stop; Operation =:= delete ->
-    Request = #request{operation = Operation, class = call},
-    (Operation =:= stop orelse holt_sim:setting(deletes)) andalso
-        call(Node, Entity, Request, fun(_) -> ok end);
+    call(Node, Entity, #request{operation = Operation, class = call}, fun ignore/1);
 act(Kind, Node, Entity) ->
     {Id, _} = Message = holt_sim_handler:new_message(),
-    Ticket = hd([{unix_ms(Node) + ?CALL_MS, Id} || Kind =:= retry] ++ [none]),
+    IsRetried = Kind =:= retry orelse (Kind =:= confirm andalso holt_sim:chance(30)),
+    IsRetried andalso put({ticket, Id}, {unix_ms(Node) + ?CALL_MS, Id}),
     Request = #request{
         operation = {call, Message},
         origin = call,
         class = call,
-        ticket = Ticket,
+        ticket = fetch({ticket, Id}, none),
         confirm = Kind =:= confirm
     },
-    holt_sim_check:called(Id, Ticket),
-    call(Node, Entity, Request, fun(Result) -> holt_sim_check:answered(Id, Result) end).
+    call(Node, Entity, Request, fun(Result) -> holt_sim_replies:returned(Id, Result) end).
+
+ignore(_Result) ->
+    ok.
 
 %% The operator has seen a cast or an alarm fail.  The request may come long after that.
 repair(Entity, Item) ->
     Action = one_of([retry, discard, discard]),
     Ask = fun() ->
         Request = #request{operation = {repair, Action, Item}, class = call},
-        Then = fun(Result) -> holt_sim_check:repaired(Action, Item, Result) end,
-        call(one_of(holt_sim:nodes()), Entity, Request, Then)
+        call(one_of(holt_sim:nodes()), Entity, Request, fun ignore/1)
     end,
-    holt_sim:setting(operator) andalso at(one_of([0, 5, 300, 10000]), world, Ask).
+    is_repaired(holt_sim:setting(operator), Item) andalso
+        at(one_of([0, 5, 300, 10000]), world, Ask).
+
+%% A patient operator waits until nothing is left but the casts that a failing one holds up.  In a
+%% small row those may be any, and their streams may fill an inbox.
+is_repaired(patient, {cast, _, _}) ->
+    #{row_bytes_max := RowMax, state_bytes_max := Max} = holt_sim:setting(config),
+    RowMax < 1000000 orelse Max < 2000 orelse
+        (holt_sim_queue:are_all_held() andalso holt_sim_casts:are_all_held());
+is_repaired(Operator, _Item) ->
+    Operator =/= none.
 
 unix_ms(Node) ->
     (holt_sim:clocks(Node))#now.unix_ms.
@@ -63,27 +83,36 @@ unix_ms(Node) ->
 %%--------------------------------------------------------------------
 %% Calls
 
-%% Calls `Then' with `{ok, Reply}', `{refused, Why}' or `{unknown, Why}'.
-call(Node, Entity, #request{origin = Origin} = Request, Then) ->
+%% Calls `Then' with `{ok, Reply}' or `{exit, Why}'.
+call(Node, Entity, Request, Then) ->
+    start(#call{node = Node, entity = Entity, request = Request, then = Then, is_offer = false}).
+
+%% Also calls it with `no_room', if the entity has refused casts of which it has applied none.
+offer(Node, Entity, Request, Then) ->
+    start(#call{node = Node, entity = Entity, request = Request, then = Then, is_offer = true}).
+
+start(#call{node = Node, request = #request{origin = Origin} = Request, then = Then} = Call) ->
     Ms = hd([?KEEP_MS || Origin =:= cast] ++ [?CALL_MS]),
     IsUsers = Request#request.class =:= call,
     IsUsers andalso count(Node, 1),
     Finish = fun(Result) -> IsUsers andalso count(Node, -1), Then(Result) end,
-    Deadline = holt_sim:now() + Ms,
-    Call = #call{node = Node, entity = Entity, request = Request, then = Finish},
-    IsUnsure = Origin =:= cast andalso Request#request.confirm,
-    attempt(Call#call{deadline = Deadline, is_unsure = IsUnsure}).
+    History =
+        case Origin of
+            cast -> holt_entity_retry:of_casts(Request#request.ticket, unix_ms(Node));
+            _ -> holt_entity_retry:new()
+        end,
+    attempt(Call#call{then = Finish, deadline = holt_sim:now() + Ms, history = History}).
 
 count(Node, Step) ->
-    update({open, Node}, 0, fun(Count) -> Count + Step end).
+    update({requests, Node}, 0, fun(Count) -> Count + Step end).
 
-open_requests() ->
-    lists:sum([fetch({open, Node}, 0) || Node <- holt_sim:nodes()]).
+open_requests(Node) ->
+    fetch({requests, Node}, 0) + holt_sim_queue:count(Node).
 
-attempt(#call{deadline = Deadline} = Call) ->
+attempt(#call{deadline = Deadline, history = History, then = Then} = Call) ->
     case Deadline - holt_sim:now() of
         Ms when Ms > 0 -> send(Ms, Call);
-        _ -> give_up(timeout, Call)
+        _ -> Then(holt_entity_retry:give_up(History))
     end.
 
 %% A cast waits in a mailbox as long as its entity lives.
@@ -97,17 +126,18 @@ send(Left, #call{node = Node, entity = Entity, request = Request} = Call) ->
         from = {Node, Ref},
         ms = Ms,
         deadline = holt_sim:now() + Ms,
-        confirm = Request#request.confirm orelse (Origin =:= cast andalso Call#call.is_unsure)
+        confirm = Request#request.confirm orelse (Origin =:= cast andalso is_unsure(Call))
     },
     Deliver = fun() -> holt_sim_entity:post(Copy, {request, Sent}) end,
     case holt_sim:is_troubled(messages) of
         true ->
             at(holt_sim:delay(), world, Deliver),
-            at(between(1, 3000), world, fun() -> settle(Ref, {down, nodedown}) end);
+            Drop = fun() -> settle(Ref, {exit, nodedown}) end,
+            holt_sim:chance(holt_sim:setting(drops)) andalso at(one_of([5, 300, 3000]), world, Drop);
         false ->
             at(between(0, 2), world, Deliver)
     end,
-    Ms < ?NEVER_MS andalso at(Ms, Node, fun() -> settle(Ref, {down, timeout}) end),
+    Ms < ?NEVER_MS andalso at(Ms, Node, fun() -> settle(Ref, {exit, timeout}) end),
     watch(Ref, Copy).
 
 %% A caller stops waiting for a node that is silent.
@@ -115,19 +145,20 @@ watch(Ref, Copy) ->
     at(3000, world, fun() ->
         case {get({pending, Ref}), holt_sim:is_frozen(holt_sim_entity:node_of(Copy))} of
             {undefined, _} -> ok;
-            {_, true} -> settle(Ref, {down, nodedown});
+            {_, true} -> settle(Ref, {exit, nodedown});
             {_, false} -> watch(Ref, Copy)
         end
     end).
 
-reply({_Node, Ref}, Reply) ->
+reply({_Node, Ref} = From, Reply) ->
+    holt_sim_replies:sent(From, Reply),
     case holt_sim:is_troubled(messages) of
-        true -> settle(Ref, {down, nodedown});
+        true -> settle(Ref, {exit, nodedown});
         false -> settle(Ref, Reply)
     end.
 
 down(Copy, Reason) ->
-    [settle(Ref, {down, Reason}) || Ref <- fetch({callers, Copy}, [])].
+    [settle(Ref, {exit, Reason}) || Ref <- fetch({callers, Copy}, [])].
 
 settle(Ref, Outcome) ->
     case erase({pending, Ref}) of
@@ -138,93 +169,22 @@ settle(Ref, Outcome) ->
     end.
 
 judge({ok, Reply, Copy}, Copy, #call{request = #request{ticket = Ticket}, then = Then} = Call) ->
-    IsKept = Ticket =:= none orelse Call#call.is_unsure,
-    IsKept orelse holt_sim_entity:post(Copy, {received, Ticket}),
+    Ticket =:= none orelse is_unsure(Call) orelse holt_sim_entity:post(Copy, {received, Ticket}),
     Then({ok, Reply});
-judge({error, Again}, _Copy, Call) when Again =:= expired; Again =:= delayed ->
-    pause(Call);
-judge({error, overloaded}, _Copy, #call{is_unsure = true} = Call) ->
-    pause(Call);
-judge({error, {outcome_unknown, Why}}, _Copy, Call) ->
-    failed(Why, Why =/= reply_lost andalso Why =/= clock_skew, Call#call{is_unsure = true});
-judge({error, {store_error, _} = Why}, _Copy, Call) ->
-    failed(Why, true, Call);
-judge({error, Why}, _Copy, Call) ->
-    failed(Why, Why =:= fenced, Call);
-judge({down, Reason}, _Copy, Call) when Reason =:= shutdown; element(1, Reason) =:= shutdown ->
-    attempt(Call);
-judge({down, Why}, _Copy, Call) ->
-    failed(Why, true, Call#call{is_unsure = true}).
-
-failed(_Why, true, #call{request = #request{ticket = {_, _}}} = Call) -> pause(Call);
-failed(Why, _IsTransient, Call) -> give_up(Why, Call).
-
-pause(#call{node = Node, pause_ms = Ms} = Call) ->
-    at(between(Ms div 2, Ms), Node, fun() -> attempt(Call#call{pause_ms = min(2 * Ms, 2000)}) end).
-
-give_up(Why, #call{is_unsure = true, then = Then}) -> Then({unknown, Why});
-give_up(Why, #call{then = Then}) -> Then({refused, Why}).
-
-%%--------------------------------------------------------------------
-%% Ordinary casts
-
-cast(Node, Sender, Entity, Message) ->
-    count(Node, 1),
-    case get({queue, Node, Entity}) of
-        undefined ->
-            put({queue, Node, Entity}, [{Sender, Message}]),
-            First = holt_cast_ticket:first(holt_sim:id()),
-            at(0, Node, fun() -> next_batch(Node, Entity, First) end);
-        Queue ->
-            put({queue, Node, Entity}, Queue ++ [{Sender, Message}])
+judge(Failure, _Copy, #call{request = Request, history = Before, then = Then} = Call) ->
+    #request{operation = Operation, ticket = Ticket} = Request,
+    case holt_entity_retry:judge(Failure, Operation, Ticket, Before) of
+        {done, Result} -> Then(Result);
+        {pause, History} -> pause(Call#call{history = History});
+        {_AtOnce, History} -> attempt(Call#call{history = History})
     end.
 
-has_queued(Node, Sender, Entity) ->
-    lists:keymember(Sender, 1, fetch({queue, Node, Entity}, [])).
+is_unsure(#call{history = History}) ->
+    holt_entity_retry:is_unsure(History).
 
-next_batch(Node, Entity, Position) ->
-    case get({queue, Node, Entity}) of
-        [] ->
-            erase({queue, Node, Entity});
-        Queue ->
-            Ticket = holt_cast_ticket:new(unix_ms(Node) + ?KEEP_MS, Position),
-            Casts = {casts, [Message || {_, Message} <- Queue]},
-            send_batch(Node, Entity, #request{operation = Casts, origin = cast, ticket = Ticket})
+pause(#call{node = Node, pause_ms = Ms, history = History, then = Then} = Call) ->
+    Again = fun() -> attempt(Call#call{pause_ms = min(2 * Ms, 2000)}) end,
+    case Call#call.is_offer andalso holt_entity_retry:give_up(History) of
+        {exit, overloaded} -> Then(no_room);
+        _ -> at(between(Ms div 2, Ms), Node, Again)
     end.
-
-send_batch(Node, Entity, #request{operation = {casts, Messages}, ticket = Ticket} = Request) ->
-    Drop = fun(Count) ->
-        count(Node, -Count),
-        update({queue, Node, Entity}, [], fun(Queue) -> lists:nthtail(Count, Queue) end),
-        next_batch(Node, Entity, holt_cast_ticket:position(Count, Ticket))
-    end,
-    call(Node, Entity, Request, fun
-        ({ok, Count}) ->
-            [holt_sim_check:answered(Id, {ok, cast}) || {Id, _} <- lists:sublist(Messages, Count)],
-            Drop(Count);
-        ({_, Why}) when Why =:= reply_lost; Why =:= clock_skew ->
-            Drop(length(Messages));
-        ({Outcome, _Outage}) ->
-            send_batch(Node, Entity, Request#request{confirm = Outcome =:= unknown})
-    end).
-
-node_lost(Node) ->
-    erase({open, Node}).
-
-%%--------------------------------------------------------------------
-%% Polls
-
-start_poller(Node) ->
-    at(between(1, ?POLL_MS), Node, fun() -> poll(Node) end).
-
-poll(Node) ->
-    Now = unix_ms(Node),
-    Nodes = [Awake || Awake <- holt_sim:nodes(), not holt_sim:is_frozen(Awake)],
-    [
-        call(Node, Entity, #request{operation = wake}, fun(_) -> ok end)
-     || {Key, {_, _, Due}} <- lists:sort(maps:to_list(holt_sim_store:rows())),
-        Due =/= none andalso Due =< Now,
-        {ok, Entity} <- [holt_entity_key:decode(Key)],
-        lists:nth(1 + Entity rem length(Nodes), Nodes) =:= Node
-    ],
-    at(?POLL_MS, Node, fun() -> poll(Node) end).

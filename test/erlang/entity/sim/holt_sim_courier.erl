@@ -45,7 +45,7 @@ post(Id, Event) ->
 drain(Id) ->
     case get({courier, Id}) of
         #process{is_busy = false, mailbox = [Event | Later]} = Process ->
-            step(Id, Event, Process#process{mailbox = Later});
+            step(Id, Event, Process#process{mailbox = failed_before(Event, Process) ++ Later});
         #process{is_busy = false, node = Node, courier = Courier} = Process ->
             Timer = holt_sim:id(),
             put({courier, Id}, Process#process{timer = Timer}),
@@ -55,6 +55,15 @@ drain(Id) ->
         _BusyOrGone ->
             ok
     end.
+
+%% A node remembers how a stream has last failed, as in holt_entity_stuck.
+failed_before({parcel, _}, #process{node = Node, stream = Stream}) ->
+    [
+        {failed_before, {Number, Failures, Why, UntilMs - holt_sim:now()}}
+     || {Number, Failures, Why, UntilMs} <- [get({stuck, Node, Stream})]
+    ];
+failed_before(_Event, _Process) ->
+    [].
 
 time_out(Id, Timer, #process{timer = Timer, mailbox = []} = Process) -> step(Id, timeout, Process);
 time_out(_Id, _Timer, _Process) -> ok.
@@ -69,7 +78,7 @@ step(Id, Event, #process{courier = Courier} = Process) ->
 execute({deliver, Delivery} = Effect, Id, #process{node = Node, receiver = Entity} = Process) ->
     put({courier, Id}, Process#process{is_busy = true}),
     Request = #request{operation = {stream, Delivery}, origin = stored_cast},
-    case holt_sim_client:has_queued(Node, Process#process.sender, Entity) of
+    case holt_sim_queue:has_queued(Process#process.sender, Entity) of
         true -> at(300, Node, fun() -> execute(Effect, Id, get({courier, Id})) end);
         false -> request(Id, Request, Process)
     end;
@@ -80,7 +89,9 @@ execute(confirm, Id, #process{node = Node, sender = Sender}) ->
     holt_sim_store:to_writer(Node, {confirm, Sender, {{courier, Id}, confirmed, courier}});
 execute({report, _} = Event, _Id, #process{sender = Sender}) ->
     holt_sim_entity:post(Sender, Event);
-execute({failed, {Number, _}, _Why, _Figures}, _Id, #process{stream = Stream}) ->
+execute({failed, {Number, _}, Why, Figures}, _Id, #process{node = Node, stream = Stream}) ->
+    #{failures := Failures, backoff_ms := Ms} = Figures,
+    put({stuck, Node, Stream}, {Number, Failures, Why, holt_sim:now() + Ms}),
     {{_, Sender}, _Kind} = holt_entity_outbox:sender(Stream),
     holt_sim_client:repair(Sender, {cast, Stream, Number});
 execute(exit, Id, _Process) ->
@@ -95,7 +106,7 @@ request(Id, Request, #process{node = Node, receiver = Entity}) ->
 
 result({ok, forgotten}) -> closed;
 result({ok, Reply}) -> Reply;
-result({_RefusedOrUnknown, Why}) -> {error, Why}.
+result({exit, Why}) -> {error, Why}.
 
 audit(Copy, []) ->
     holt_sim_entity:post(Copy, audited);

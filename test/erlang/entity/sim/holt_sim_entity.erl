@@ -3,12 +3,15 @@
 %% holt_entity_server.  Placement is an adversary, which may run several copies of one entity.
 -module(holt_sim_entity).
 
--export([place/1, node_of/1, post/2, acknowledge/3, node_lost/1, shut_down/1]).
+-export([place/1, node_of/1, entity_of/1, unix_ms/1, is_alive/1, on/1, unfinished/0]).
+-export([post/2, acknowledge/3, node_lost/1, shut_down/2, kill/1]).
 
 -import(holt_sim, [at/3, fetch/2, update/3, one_of/1]).
 
 -include("entity/core/holt_entity.hrl").
 -include("store/core/holt_writer.hrl").
+
+-define(IS_STOP(Tag), (Tag =:= stop orelse Tag =:= part orelse Tag =:= move)).
 
 -record(copy, {
     id,
@@ -18,6 +21,7 @@
     mailbox = [],
     %% `callback', `{flush, Number}' or `no'.
     is_busy = no,
+    members_changed_ms,
     timer
 }).
 
@@ -43,12 +47,31 @@ choose(Entity) ->
 node_of(Id) ->
     get({node_of, Id}).
 
+entity_of(Id) ->
+    get({entity_of, Id}).
+
+is_alive(Id) ->
+    get({copy, Id}) =/= undefined.
+
+unix_ms(Id) ->
+    (holt_sim:clocks(node_of(Id)))#now.unix_ms.
+
+%% Returns the copies that are at work, or have yet to be passivated.
+unfinished() ->
+    #{idle_ms := IdleMs} = holt_sim:setting(config),
+    [
+        Id
+     || Node <- holt_sim:nodes(),
+        Id <- on(Node),
+        #copy{machine = Machine} <- [get({copy, Id})],
+        IdleMs < 10000 orelse holt_entity_machine:awaits(Machine) =/= nothing
+    ].
+
 start(Entity) ->
-    Nodes = holt_sim:nodes(),
     Node =
-        case [Awake || Awake <- Nodes, not holt_sim:is_frozen(Awake)] of
-            [] -> one_of(Nodes);
-            Some -> one_of(Some)
+        case holt_sim_map:pinned_node(holt_entity_key:encode(Entity)) of
+            none -> one_of(holt_sim:takers());
+            Holder -> Holder
         end,
     Id = holt_sim:id(),
     Identity = #{
@@ -56,12 +79,15 @@ start(Entity) ->
         id => Entity,
         self => Id,
         seed => Id,
-        failed_alarm => fetch({failed_alarm, Node, Entity}, none)
+        failed_alarm => holt_sim_alarms:failed_alarm(Node, Entity)
     },
     {Machine, Effects} = holt_entity_machine:new(Identity, holt_sim:clocks(Node)),
     put({copy, Id}, #copy{id = Id, node = Node, entity = Entity, machine = Machine}),
     put({node_of, Id}, Node),
+    put({entity_of, Id}, Entity),
+    holt_sim_turns:started(Id, map_get(failed_alarm, Identity)),
     update({copies, Entity}, [], fun(Copies) -> [Id | Copies] end),
+    holt_sim_check:stepped(Id, started, Effects),
     execute(Effects, Id),
     Id.
 
@@ -70,12 +96,13 @@ on(Node) ->
     [Id || Entity <- Entities, Id <- fetch({copies, Entity}, []), node_of(Id) =:= Node].
 
 node_lost(Node) ->
-    [remove(Id, nodedown) || Id <- on(Node)],
-    [post(Id, {members_changed, holt_sim:now()}) || Other <- holt_sim:nodes(), Id <- on(Other)].
+    [remove(Id, nodedown) || Id <- on(Node)].
 
-shut_down(Node) ->
-    Stops = {{stop, shutdown}, {part, 50}, {part, 5000}},
-    [post(Id, element(1 + erlang:phash2(Id, 3), Stops)) || Id <- on(Node)].
+shut_down(Node, Events) ->
+    [post(Id, one_of(Events)) || Id <- on(Node)].
+
+kill(Copies) ->
+    [remove(Id, killed) || Id <- Copies, is_alive(Id)].
 
 remove(Id, Reason) ->
     #copy{entity = Entity, node = Node} = erase({copy, Id}),
@@ -108,26 +135,33 @@ acknowledge(Id, Number, Result) ->
     end.
 
 return(Id, Event) ->
-    put({copy, Id}, (get({copy, Id}))#copy{is_busy = no}),
-    step(Id, Event),
-    drain(Id).
+    case get({copy, Id}) of
+        undefined ->
+            ok;
+        Copy ->
+            put({copy, Id}, Copy#copy{is_busy = no}),
+            step(Id, Event),
+            drain(Id)
+    end.
 
 drain(Id) ->
     case get({copy, Id}) of
         #copy{is_busy = no, machine = Machine, mailbox = Mailbox} = Copy ->
             What = holt_entity_machine:awaits(Machine),
+            What =:= room andalso holt_sim_alarms:excuse(Copy#copy.entity),
             case lists:splitwith(fun(Event) -> not is_taken(Event, What) end, Mailbox) of
                 {_, []} ->
-                    ok;
+                    What =:= nothing andalso holt_sim_check:rests(Id);
                 {Before, [{Stop, _} = Signal | After]} when
-                    What =:= room, Stop =:= stop orelse Stop =:= part
+                    What =:= room, ?IS_STOP(Stop)
                 ->
                     put({copy, Id}, Copy#copy{mailbox = Before ++ After ++ [Signal]}),
                     return(Id, leaving);
                 {Before, [Event | After]} ->
                     put({copy, Id}, Copy#copy{mailbox = Before ++ After}),
-                    What =:= nothing andalso survey(Event, Id, After),
-                    step(Id, with_load(Event, Copy)),
+                    Taken = with_load(Event, Copy),
+                    What =:= nothing andalso begin_turn(Taken, Id, After),
+                    step(Id, Taken),
                     drain(Id)
             end;
         _BusyOrGone ->
@@ -141,8 +175,7 @@ is_taken({report, _}, What) -> What =:= casts orelse What =:= room;
 is_taken(audited, What) -> What =:= casts orelse What =:= room;
 is_taken(turn, What) -> What =:= room;
 is_taken({request, #request{operation = {stream, _}}}, What) -> What =:= room;
-is_taken({stop, _}, What) -> What =:= load orelse What =:= room;
-is_taken({part, _}, What) -> What =:= load orelse What =:= room;
+is_taken({Stop, _}, What) when ?IS_STOP(Stop) -> What =:= load orelse What =:= room;
 is_taken(_Event, _What) -> false.
 
 with_load({request, #request{from = {_, _}} = Request}, #copy{node = Node}) ->
@@ -150,12 +183,20 @@ with_load({request, #request{from = {_, _}} = Request}, #copy{node = Node}) ->
 with_load(Event, _Copy) ->
     Event.
 
+begin_turn(Event, Id, Mailbox) ->
+    survey(Event, Id, Mailbox),
+    holt_sim_turns:begins(Id, Event).
+
 %% As in holt_entity_mailbox, some events come ahead of their turn too.
 survey(Event, Id, Mailbox) when Event =:= timer; Event =:= turn; element(1, Event) =:= request ->
     Calls = [x || {request, #request{origin = Origin}} <- Mailbox, Origin =:= call],
     IsEarly = holt_sim:chance(30),
     Early = [early(Later) || IsEarly, Later <- Mailbox, is_early(Later)],
-    [step(Id, Seen) || Seen <- [{mailbox, length(Calls), holt_sim:now()} | Early]];
+    #copy{members_changed_ms = Known} = Copy = get({copy, Id}),
+    Ms = get(members_changed_ms),
+    put({copy, Id}, Copy#copy{members_changed_ms = Ms}),
+    Changed = [{members_changed, Ms} || Ms =/= Known],
+    [step(Id, Seen) || Seen <- Changed ++ [{mailbox, length(Calls), holt_sim:now()} | Early]];
 survey(_Event, _Id, _Mailbox) ->
     ok.
 
@@ -174,15 +215,15 @@ step(Id, Event) ->
     {Next, Effects} = holt_entity_machine:step(Event, holt_sim:clocks(Node), Machine),
     holt_sim:trace("copy ~p of ~p: ~0P~n          ~0P", [Id, Entity, Event, 25, Effects, 30]),
     put({copy, Id}, Copy#copy{machine = Next}),
-    holt_sim_check:stepped(Id, Entity, Event, Effects),
+    holt_sim_check:stepped(Id, Event, Effects),
     execute(Effects, Id).
 
 execute(Effects, Id) ->
     lists:foreach(fun(Effect) -> effect(Effect, get({copy, Id})) end, Effects).
 
-effect({run, Run}, #copy{id = Id, node = Node, entity = Entity} = Copy) ->
+effect({run, Run}, #copy{id = Id, node = Node} = Copy) ->
     put({copy, Id}, Copy#copy{is_busy = callback}),
-    Result = holt_sim_handler:run(Run, Id, Entity),
+    Result = holt_sim_handler:run(Run, Id),
     at(one_of([0, 0, 0, 0, 0, 1, 5, 30, 300]), Node, fun() -> return(Id, {returned, Result}) end);
 effect({flush, #job{number = Number} = Job}, #copy{id = Id, node = Node, entity = Entity} = Copy) ->
     put({copy, Id}, Copy#copy{is_busy = {flush, Number}}),
@@ -198,12 +239,15 @@ effect(cancel_load, #copy{id = Id, node = Node}) ->
 effect({reply, From, Reply}, _Copy) ->
     holt_sim_client:reply(From, Reply);
 effect({refuse_waiting, Why}, #copy{id = Id, mailbox = Mailbox} = Copy) ->
-    Calls = [Call || {request, #request{from = {_, _}, operation = {_, _}}} = Call <- Mailbox],
+    Calls = [
+        Call
+     || {request, #request{operation = {_, _}, ms = Ms}} = Call <- Mailbox, Ms =/= plain
+    ],
     put({copy, Id}, Copy#copy{mailbox = Mailbox -- Calls}),
     [holt_sim_client:reply(From, {error, Why}) || {request, #request{from = From}} <- Calls];
 effect({cast, Casts}, #copy{id = Id, node = Node}) ->
     [
-        holt_sim_client:cast(Node, Id, Receiver, Message)
+        holt_sim_queue:cast(Node, Id, Receiver, Message)
      || {{_, Receiver}, {_, Messages}} <- maps:to_list(Casts), Message <- lists:reverse(Messages)
     ];
 effect({audit, Streams}, #copy{id = Id}) ->
@@ -216,7 +260,7 @@ effect({timer, Ms}, #copy{id = Id, node = Node} = Copy) ->
 effect(yield, #copy{id = Id}) ->
     post(Id, turn);
 effect({emit, {alarm_failed, Due, _Why}}, #copy{node = Node, entity = Entity}) ->
-    put({failed_alarm, Node, Entity}, {Due, (holt_sim:clocks(Node))#now.unix_ms + 1000}),
+    holt_sim_alarms:alarm_failed(Node, Entity, Due),
     holt_sim_client:repair(Entity, {alarm, Due});
 effect({exit, Reason}, #copy{id = Id}) ->
     remove(Id, Reason);

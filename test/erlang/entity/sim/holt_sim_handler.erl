@@ -1,16 +1,16 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc The simulator's callbacks.  A message is `{Id, Padding}', and its id names a script: what
-%% its handler does each time.  A value is `{Sum, Alarm}', and each change adds a number of its own.
+%% its handler does each time.  A value is 0, or the key of the result that has made it.
 -module(holt_sim_handler).
 
--export([new_message/0, run/3]).
+-export([new_message/0, run/2]).
 
--import(holt_sim, [between/2, chance/1, one_of/1]).
+-import(holt_sim, [between/2, chance/1, one_of/1, setting/1]).
 
--include("entity/core/holt_entity.hrl").
+-include("holt_sim.hrl").
 
 new_message() ->
-    message(script(between(0, 3))).
+    message(script(between(0, setting(depth)))).
 
 message(Script) ->
     Id = holt_sim:id(),
@@ -20,98 +20,142 @@ message(Script) ->
 script(Depth) ->
     Next = fun(Percent) -> [script(Depth - 1) || Depth > 0, chance(Percent)] end,
     Count = hd([one_of([0, 1, 1, 1, 2, 4]) || Depth > 0] ++ [0]),
-    Receiver = fun() -> between(1, holt_sim:setting(entities)) end,
+    Alarms = [{one_of([at, in]), one_of([0, 10, 3000]), Later} || Later <- Next(setting(alarms))],
     #{
         bytes => one_of([0, 0, 40, 200]),
-        changes => chance(80),
-        casts => [{Receiver(), script(Depth - 1)} || _ <- lists:seq(1, Count)],
+        changes => chance(setting(changes)),
+        casts => [{between(1, setting(entities)), script(Depth - 1)} || _ <- lists:seq(1, Count)],
         continues => Next(20),
         infos => Next(8),
-        alarms => [{one_of([0, 10, 3000]), Script} || Script <- Next(12)],
-        deletes => holt_sim:setting(deletes) andalso chance(20),
-        is_poison => holt_sim:setting(operator) andalso chance(15),
-        defers => chance(8),
-        then => one_of([stop, hibernate | lists:duplicate(10, none)])
+        alarm => hd(Alarms ++ [cancel || chance(4)] ++ [keep]),
+        deletes => setting(deletes) andalso chance(20),
+        is_poison => setting(operator) =/= none andalso chance(15),
+        defers => chance(setting(defers)),
+        answers => chance(30),
+        then => one_of([stop, hibernate, grow | lists:duplicate(17, none)])
     }.
 
-run(#run{callback = restore, arguments = [Row]}, Copy, _Entity) ->
-    holt_sim_check:restores(Copy, Row),
-    case Row of
-        #{marks := #{blank := true}} -> initial({0, none});
-        #{state := Value} -> initial(Value)
+run(#run{callback = restore, arguments = [Row]}, Copy) ->
+    case holt_sim:is_troubled(crash) andalso chance(30) of
+        true -> {error, {crashed, boom}};
+        false -> restore(Row, Copy)
     end;
-run(#run{callback = fill}, _Copy, _Entity) ->
-    initial({0, none});
-run(#run{callback = after_save, value = Value}, Copy, _Entity) ->
-    holt_sim_check:after_save(Copy, Value),
+run(#run{callback = fill}, _Copy) ->
+    {ok, #outcome{value = 0, dumped = {dumped, 0}}};
+run(#run{callback = after_save, value = Value}, Copy) ->
+    holt_sim_states:after_save(Copy, Value),
     case holt_sim:is_troubled(crash) of
         true -> {error, {crashed, boom}};
         false -> {ok, #outcome{value = Value}}
     end;
-run(#run{callback = terminate, value = Value}, _Copy, _Entity) ->
+run(#run{callback = terminate, value = Value}, Copy) ->
+    holt_sim_turns:terminates(Copy, Value),
     {ok, #outcome{value = Value}};
-run(#run{callback = handle_alarm, value = {Sum, {_At, Id}}} = Run, Copy, Entity) ->
-    handle(Id, Run#run{value = {Sum, none}}, Copy, Entity);
-run(#run{arguments = [{Id, _Padding}]} = Run, Copy, Entity) ->
-    handle(Id, Run, Copy, Entity).
+run(#run{callback = handle_alarm} = Run, Copy) ->
+    #state{alarm = Alarm} = holt_sim_states:of_copy(Copy),
+    ?ENSURE(Alarm =/= none, {alarm_not_set, Copy}),
+    handle(element(2, Alarm), Run, Copy);
+run(#run{arguments = [{Id, _Padding}]} = Run, Copy) ->
+    handle(Id, Run, Copy).
 
-initial(Value) ->
-    {ok, #outcome{value = Value, dumped = {dumped, Value}}}.
+restore(Row, Copy) ->
+    holt_sim_states:restores(Copy, Row),
+    holt_sim_turns:restores(Copy, Row),
+    case Row of
+        #{marks := #{blank := true}} -> init(Copy);
+        #{state := Value} -> {ok, #outcome{value = Value, dumped = {dumped, Value}}}
+    end.
 
-handle(Id, Run, Copy, Entity) ->
+init(Copy) ->
+    Continued = [message((script(0))#{deletes := false, then := none}) || chance(5)],
+    holt_sim_turns:accepted(#result{value = 0, continues = [Id || {Id, _} <- Continued]}, Copy),
+    {ok, #outcome{value = 0, dumped = {dumped, 0}, actions = [{continue, M} || M <- Continued]}}.
+
+handle(Id, Run, Copy) ->
     holt_sim_check:runs(Copy, Id, Run),
-    IsRepeated = Run#run.callback =:= handle_alarm orelse get({sent, Id}) =/= undefined,
+    IsRepeated = Run#run.callback =:= handle_alarm orelse holt_sim_casts:is_stored(Id),
     IsPoison = IsRepeated andalso map_get(is_poison, get({script, Id})),
     case IsPoison orelse holt_sim:is_troubled(crash) of
         true -> {error, {crashed, boom}};
-        false -> play(Id, get({script, Id}), Run, Copy, Entity)
+        false -> play(Id, get({script, Id}), Run, Copy)
     end.
 
-play(Id, Script, #run{callback = Callback, value = {Sum, Alarm} = Before} = Run, Copy, Entity) ->
-    #{changes := Changes, deletes := Deletes, continues := Continues, alarms := Alarms} = Script,
-    #now{unix_ms = Now} = holt_sim:clocks(holt_sim_entity:node_of(Copy)),
-    Amount = hd([holt_sim:id() || Changes] ++ [0]),
-    Set = [{Now + Ms, element(1, message(Later))} || {Ms, Later} <- Alarms],
-    Value = {Sum + Amount, hd(Set ++ [Alarm])},
-    Continued = [message(Later) || Later <- Continues],
+play(Id, #{deletes := Deletes} = Script, #run{callback = Callback} = Run, Copy) ->
+    Key = holt_sim:id(),
+    Value = value(Key, Script, Run, Copy),
+    Alarm = alarm(map_get(alarm, Script), holt_sim_entity:unix_ms(Copy)),
+    Continued = [message(Later) || Later <- map_get(continues, Script)],
+    Casts = [{To, message(Later)} || {To, Later} <- map_get(casts, Script)],
+    Deferred = maps:to_list(holt_sim_replies:deferred(Copy)),
+    Answered = [Call || map_get(answers, Script), Call <- Deferred],
     Actions =
         [{continue, Message} || Message <- Continued] ++
-            [{alarm, {at, At}} || {At, _} <- Set] ++
+            [{alarm, action(Alarm)} || Alarm =/= keep] ++
             [hibernate || map_get(then, Script) =:= hibernate],
-    Casts = [{{sim, To}, message(Later)} || {To, Later} <- map_get(casts, Script)],
     [
         holt_sim_entity:post(Copy, {request, #request{operation = {info, message(Later)}}})
      || Later <- map_get(infos, Script)
     ],
-    {ok, Outcome} = holt_entity_result:parse(Callback, result(Script, Value, Actions, Run, Copy)),
-    holt_sim_check:ran(Copy, #{
-        id => Id,
-        entity => Entity,
-        callback => Callback,
-        amount => Amount,
-        deletes => Deletes,
-        owes => [Owed || {_, {Owed, _}} <- Casts] ++ [Owed || {Owed, _} <- Continued]
+    Returned = returned(Script, {Id, Key, Value}, Actions, Run, Copy),
+    {ok, #outcome{reply = Reply} = Outcome} = holt_entity_result:parse(Callback, Returned),
+    holt_sim_check:ran(Copy, #result{
+        key = Key,
+        id = Id,
+        callback = Callback,
+        value = Value,
+        alarm = Alarm,
+        deletes = Deletes,
+        casts = [{Cast, To} || {To, {Cast, _}} <- Casts],
+        continues = [Next || {Next, _} <- Continued],
+        answers = [Id || Reply =/= noreply] ++ [Call || {Call, _Tag} <- Answered],
+        defers = hd([Tag || Reply =:= noreply, {_, Tag} <- [Run#run.caller]] ++ [false])
     }),
-    IsSame = Value =:= Before andalso Callback =/= handle_alarm,
     {ok, Outcome#outcome{
-        dumped = hd([same || Deletes orelse IsSame] ++ [{dumped, Value}]),
+        dumped = hd([same || Deletes orelse Value =:= Run#run.value] ++ [{dumped, Value}]),
         casts = lists:foldl(fun add_cast/2, #{}, Casts),
-        is_deleted = Deletes
+        is_deleted = Deletes,
+        replies = [{Tag, {Call, Key, Value}} || {Call, Tag} <- Answered]
     }}.
 
-add_cast({Receiver, Message}, Casts) ->
-    {Kind, Earlier} = maps:get(Receiver, Casts, {<<"sim">>, []}),
-    Casts#{Receiver => {Kind, [Message | Earlier]}}.
+value(Key, Script, #run{callback = Callback, value = Before} = Run, Copy) ->
+    case holt_sim_entity:entity_of(Copy) > setting(stateful) of
+        true when Callback =/= handle_alarm -> Before;
+        _ -> value(Key, Script, Run)
+    end.
 
-result(#{defers := true}, Value, Actions, #run{caller = {_, Tag}}, Copy) ->
-    Reply = fun() -> holt_sim_entity:post(Copy, {reply, Tag, ok}) end,
-    holt_sim:at(one_of([0, 100, 8000]), world, Reply),
+%% A value that grows is too large to be stored.  An alarm that changed nothing and set its own time
+%% again would be the same alarm.
+value(Key, #{then := grow, deletes := false, defers := false}, #run{callback = handle_call}) ->
+    #{state_bytes_max := Max} = setting(config),
+    hd([binary:copy(<<"x">>, Max) || Max < 10000] ++ [Key]);
+value(Key, #{changes := true}, _Run) ->
+    Key;
+value(Key, #{alarm := {_, _, _}}, #run{callback = handle_alarm}) ->
+    Key;
+value(_Key, _Script, #run{value = Value}) ->
+    Value.
+
+alarm({at, Ms, Script}, Now) -> {at, Now + Ms, element(1, message(Script))};
+alarm({in, Ms, Script}, _Now) -> {in, Ms, element(1, message(Script))};
+alarm(KeepOrCancel, _Now) -> KeepOrCancel.
+
+action({at, At, _Id}) -> {at, At};
+action({in, Ms, _Id}) -> Ms;
+action(cancel) -> cancel.
+
+add_cast({To, Message}, Casts) ->
+    {Kind, Earlier} = maps:get({sim, To}, Casts, {<<"sim">>, []}),
+    Casts#{{sim, To} => {Kind, [Message | Earlier]}}.
+
+returned(#{defers := true}, {_, _, Value} = Reply, Actions, #run{caller = {_, Tag}}, Copy) ->
+    Answer = fun() -> holt_sim_entity:post(Copy, {reply, Tag, Reply}) end,
+    holt_sim:at(one_of([0, 100, 1000, 8000]), world, Answer),
     {noreply, Value, Actions};
-result(#{then := stop}, Value, [], #run{caller = {_, _}}, _Copy) ->
-    {stop, normal, ok, Value};
-result(#{then := stop}, Value, [], _Run, _Copy) ->
+returned(#{then := stop}, {_, _, Value} = Reply, [], #run{caller = {_, _}}, _Copy) ->
+    {stop, normal, Reply, Value};
+returned(#{then := stop}, {_, _, Value}, [], _Run, _Copy) ->
     {stop, normal, Value};
-result(_Script, Value, Actions, #run{caller = {_, _}}, _Copy) ->
-    {reply, ok, Value, Actions};
-result(_Script, Value, Actions, _Run, _Copy) ->
+returned(_Script, {_, _, Value} = Reply, Actions, #run{caller = {_, _}}, _Copy) ->
+    {reply, Reply, Value, Actions};
+returned(_Script, {_, _, Value}, Actions, _Run, _Copy) ->
     {noreply, Value, Actions}.

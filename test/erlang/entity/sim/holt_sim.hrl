@@ -1,0 +1,32 @@
+%% SPDX-License-Identifier: Apache-2.0
+
+-include("entity/core/holt_entity.hrl").
+-include("store/core/holt_writer.hrl").
+
+%% Ends the run unless the condition holds.
+-define(ENSURE(Condition, Violation), ((Condition) orelse error({violation, Violation}))).
+
+%% What a callback has done.  One that changes the value returns its `key' as the new one.
+-record(result, {
+    key,
+    %% The id of its message.
+    id,
+    callback,
+    value,
+    alarm = keep :: keep | cancel | {at | in, Ms :: integer(), Id :: integer()},
+    deletes = false,
+    casts = [] :: [{Id :: integer(), Receiver :: integer()}],
+    continues = [] :: [Id :: integer()],
+    %% The calls that it has answered, and the tag of its own if it has deferred that.
+    answers = [] :: [Id :: integer()],
+    defers = false
+}).
+
+%% The state that an entity should have after a result, a delete or a discard, whose key it takes.
+-record(state, {
+    key = 0,
+    value = 0,
+    alarm = none :: {UnixMs :: integer(), Id :: integer()} | none,
+    %% In Unix milliseconds.  `none': the entity has no state.
+    changed_ms = none
+}).

@@ -1,0 +1,173 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc The rules about casts, and about how often a message is handled.
+-module(holt_sim_casts).
+
+-export([queued/3, event/2, runs/3, accepted/3, effect/2, applied/1]).
+-export([is_stored/1, is_done/1, is_in_row/1, is_applied_in/2, unapplied/0, are_all_held/0]).
+
+-import(holt_sim, [fetch/2, update/3]).
+
+-include("holt_sim.hrl").
+
+%% Returns whether a message is a stored cast.
+is_stored(Id) ->
+    get({pair, Id}) =/= undefined.
+
+is_done(Id) ->
+    not lists:member(Id, unapplied()).
+
+%% Returns whether the stored row of a stream's sender has casts of it.
+is_in_row(Stream) ->
+    {{_, Sender}, _Kind} = holt_entity_outbox:sender(Stream),
+    holt_entity_outbox:is_open(Stream, fetch({outbox, Sender}, holt_entity_outbox:new())).
+
+is_applied_in(Inbox, Id) ->
+    {Stream, Position} = get({source, Id}),
+    case holt_entity_inbox:admit(Stream, none, 1, Inbox) of
+        {ok, Last} -> Last >= Position;
+        _NoRecord -> false
+    end.
+
+unapplied() ->
+    fetch(unapplied, []).
+
+%% Returns whether each stream waits for a cast that always crashes, or for an ordinary cast.
+are_all_held() ->
+    First = maps:from_list([{get({pair, Id}), Id} || Id <- lists:reverse(unapplied())]),
+    lists:all(fun is_held/1, maps:values(First)).
+
+is_held(Id) ->
+    {Sender, Receiver} = get({pair, Id}),
+    IsBehind = fun(Copy) -> holt_sim_queue:has_queued(Copy, Receiver) end,
+    map_get(is_poison, get({script, Id})) orelse lists:any(IsBehind, fetch({copies, Sender}, [])).
+
+%% An ordinary cast enters its node's queue.
+queued(Id, Sender, Receiver) ->
+    put({ticket, Id}, batch),
+    put({route, Id}, {Sender, Receiver}).
+
+%% The source of a run makes its request id.
+runs(Copy, Id, #run{source = Source, callback = Callback}) ->
+    Earlier = put({source, Id}, Source),
+    MayRepeat =
+        get({ticket, Id}) =/= undefined orelse is_stored(Id) orelse Callback =:= handle_alarm,
+    ?ENSURE(Earlier =:= undefined orelse MayRepeat, {handled_twice, Id}),
+    ?ENSURE(Earlier =:= undefined orelse Earlier =:= Source, {request_id_changed, Id}),
+    ?ENSURE(Source =/= none orelse not MayRepeat, {no_request_id, Id}),
+    IsOwn = Source =:= none orelse lists:member(put({owner, Source}, Id), [undefined, Id]),
+    ?ENSURE(IsOwn orelse Callback =:= handle_alarm, {request_id_shared, Id}),
+    IsDelivered = is_tuple(Source) andalso is_binary(element(1, Source)),
+    ?ENSURE(is_stored(Id) orelse not IsDelivered, {cast_before_its_save, Id}),
+    ?ENSURE(not IsDelivered orelse is_known(element(1, Source), Copy), {stream_unproven, Id}).
+
+accepted(#result{id = Id, casts = Casts}, HasChanged, Copy) ->
+    #state{key = Key} = holt_sim_states:of_copy(Copy),
+    Owed = maps:from_list([{Cast, {Key, HasChanged orelse is_stored(Id)}} || {Cast, _} <- Casts]),
+    update({owed, Copy}, #{}, fun(Earlier) -> maps:merge(Earlier, Owed) end).
+
+effect({reply, _, _} = Effect, Copy) ->
+    note_challenges(Effect, Copy);
+effect({store, #job{number = Number, operation = Operation}, Releases} = Effect, Copy) ->
+    Operation =:= delete andalso put({streams, Copy}, #{}),
+    note_challenges(Effect, Copy),
+    [release(Release, Number, Copy) || Release <- Releases];
+effect({emit, casts_not_stored}, Copy) ->
+    put({too_large, Copy}, map_get(row_bytes_max, holt_sim:setting(config)) < 16000000);
+effect({cast, Casts}, Copy) ->
+    IsTooLarge = erase({too_large, Copy}) =:= true,
+    [leaves(Id, IsTooLarge, Copy) || {_, Messages} <- maps:values(Casts), {Id, _} <- Messages];
+effect({emit, {discarded, {cast, _, Cast}}}, Copy) ->
+    put({discarded_cast, Copy}, id(Cast));
+effect({exit, _}, Copy) ->
+    Owed = fetch({owed, Copy}, #{}),
+    ?ENSURE(map_size(Owed) =:= 0 orelse get({store_failed, Copy}) =:= true, {cast_lost, Owed});
+effect(_Other, _Copy) ->
+    ok.
+
+id(Cast) ->
+    element(1, binary_to_term(Cast)).
+
+%% Only the casts of an accepted result leave, and each only once.
+leaves(Id, IsTooLarge, Copy) ->
+    Owed = fetch({owed, Copy}, #{}),
+    ?ENSURE(is_map_key(Id, Owed), {cast_of_discarded_result, Id}),
+    {{Key, MustBeStored}, Others} = maps:take(Id, Owed),
+    put({owed, Copy}, Others),
+    ?ENSURE(IsTooLarge orelse not MustBeStored, {cast_not_stored, Id}),
+    ?ENSURE(holt_sim_states:is_stored(Key), {cast_before_its_save, Id}).
+
+%% A parcel may also have the casts of a row that the copy has loaded.
+release({_Stream, {parcel, #{receiver := {_, Receiver}, casts := Casts}}}, Number, Copy) ->
+    Owed = fetch({owed, Copy}, #{}),
+    Ids = [Id || Id <- lists:map(fun id/1, Casts), is_map_key(Id, Owed)],
+    put({owed, Copy}, maps:without(Ids, Owed)),
+    holt_sim_states:carry(Copy, Number, fun() -> [stored(Id, Copy, Receiver) || Id <- Ids] end);
+release({Stream, {skip, Position}}, Number, Copy) ->
+    Id = erase({discarded_cast, Copy}),
+    IsAsked = holt_sim_turns:operation(Copy) =:= {repair, discard, {cast, Stream, Position}},
+    ?ENSURE(IsAsked, {cast_lost, Id}),
+    holt_sim_states:carry(Copy, Number, fun() -> discarded(Id, Stream, Position) end);
+release(_Close, _Number, _Copy) ->
+    ok.
+
+stored(Id, Copy, Receiver) ->
+    put({pair, Id}, {holt_sim_entity:entity_of(Copy), Receiver}),
+    put({route, Id}, {Copy, Receiver}),
+    put(unapplied, unapplied() ++ [Id]).
+
+%% An attempt that is under way may still apply the cast, but only once.
+discarded(Id, Stream, Position) ->
+    put({left_row, Stream, Position}, true),
+    put({pair, Id}, discarded),
+    put({has_failed, Id}, true),
+    put(unapplied, unapplied() -- [Id]).
+
+%% A copy applies a stream of which its row has a record, or whose sender has returned a challenge
+%% that the copy has made since it last had no row.  Otherwise another copy may have applied the
+%% stream, and removed its row again.
+event({stored, _, {loaded, Data, _}}, Copy) ->
+    Streams = holt_entity_inbox:streams(map_get(inbox, holt_sim_states:row(Data))),
+    put({streams, Copy}, maps:from_keys(Streams, recorded));
+event({request, #request{operation = {stream, {_Stream, Proof, _, _}}}}, Copy) ->
+    put({is_returned, Copy, Proof}, true);
+event(_Other, _Copy) ->
+    ok.
+
+note_challenges(Effect, Copy) ->
+    [
+        update({streams, Copy}, #{}, fun(Streams) -> Streams#{Stream => Challenge} end)
+     || {{_, Ref}, {ok, {challenge, Challenge}, _}} <- holt_sim_replies:replies(Effect),
+        {_, #request{operation = {stream, {Stream, _, _, _}}}} <- [get({request, Ref})]
+    ].
+
+is_known(Stream, Copy) ->
+    case get({streams, Copy}) of
+        #{Stream := recorded} -> true;
+        #{Stream := Challenge} -> get({is_returned, Copy, Challenge}) =:= true;
+        #{} -> false
+    end.
+
+%% The result of a message is stored for the first time.
+applied(#result{id = Id, callback = Callback}) ->
+    IsNew = Callback =/= handle_alarm orelse put({is_fired, get({source, Id})}, true) =/= true,
+    ?ENSURE(IsNew, {request_id_shared, Id}),
+    case get({pair, Id}) of
+        {_Sender, _Receiver} = Pair ->
+            [Next | _] = [Other || Other <- unapplied(), get({pair, Other}) =:= Pair],
+            ?ENSURE(Next =:= Id, {cast_out_of_order, Id}),
+            put(unapplied, unapplied() -- [Id]);
+        _OrdinaryOrDiscarded ->
+            ok
+    end,
+    keeps_order(Id, get({route, Id})).
+
+%% The casts of one process keep their order, stored or not, but its successor can overtake them.
+%% A repeat may store a cast that has failed or changed nothing before.
+keeps_order(_Id, undefined) ->
+    ok;
+keeps_order(Id, {Sender, _Receiver} = Route) ->
+    IsNext = Id > fetch({last_applied, Route}, 0),
+    IsRepeat = get({has_failed, Id}) =:= true orelse length(get({results, Id})) > 1,
+    ?ENSURE(IsNext orelse IsRepeat, {cast_out_of_order, Id}),
+    IsOwn = not is_stored(Id) orelse get({loader, holt_sim_entity:entity_of(Sender)}) =:= Sender,
+    IsNext andalso IsOwn andalso put({last_applied, Route}, Id).

@@ -1,0 +1,274 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc The rules about what is stored, with a model of the state of each copy and of each row.
+%%
+%% It notes which job carries each state, and takes the state for stored when the store has that job
+%% or a later one of the same copy.  Comparing the row with the model shows that this is true.
+-module(holt_sim_states).
+
+-export([of_copy/1, stored/1, is_stored/1, was_current/3, is_expired/3, row/1]).
+-export([event/2, failed/3, accepted/3, effect/2, carry/3, carried_in/2, written/3]).
+-export([restores/2, after_save/2]).
+
+-import(holt_sim, [fetch/2, update/3]).
+-import(holt_sim_entity, [entity_of/1, unix_ms/1]).
+
+-include("holt_sim.hrl").
+
+%% Returns the latest state of a copy, which may not be stored yet.
+of_copy(Copy) ->
+    fetch({state, Copy}, #state{}).
+
+stored(Entity) ->
+    fetch({stored, Entity}, #state{}).
+
+is_stored(Key) ->
+    Key =:= 0 orelse get({is_stored, Key}) =:= true.
+
+%% Returns whether the store has had this value at some time since an id was made.
+was_current(Entity, Value, Id) ->
+    fetch({replaced, Entity, Value}, Id) >= Id.
+
+is_expired(#state{alarm = Alarm, changed_ms = ChangedMs}, Outbox, Now) ->
+    #{expire_ms := Ms} = holt_sim:setting(config),
+    Ms =/= infinity andalso ChangedMs =/= none andalso ChangedMs + Ms =< Now andalso
+        Alarm =:= none andalso holt_entity_outbox:is_empty(Outbox).
+
+row(none) ->
+    holt_entity_row:blank(1);
+row(Data) ->
+    {ok, Row} = holt_entity_row:decode(Data),
+    Row.
+
+%%--------------------------------------------------------------------
+%% Copies
+
+%% A copy loads again only after it has removed its row.  It waits only for its own saves, although
+%% the map may show it one that has timed out.
+event({stored, _, {loaded, Data, _}}, Copy) ->
+    put({loader, entity_of(Copy)}, Copy),
+    State = (fetch({state_in, entity_of(Copy), Data}, #state{}))#state{key = 0},
+    get({state, Copy}) =:= undefined andalso [put({Of, Copy}, State) || Of <- [state, written]];
+event(_Other, _Copy) ->
+    ok.
+
+%% The writer fails a job, and so all later ones.  It may refuse only those of calls.
+failed(Copy, Number, Why) ->
+    Lost = [Cause || {N, {Cause, _, _}} <- fetch({carried, Copy}, []), N =< Number],
+    IsRefused = put({store_failed, Copy}, true) =/= true andalso Why =:= overloaded,
+    ?ENSURE(not IsRefused orelse lists:all(fun is_refusable/1, Lost), {result_dropped, Copy}).
+
+%% A call may have found its entity expired.
+is_refusable(#result{id = Id}) -> get({is_by_id, Id}) =:= true;
+is_refusable(Cause) -> Cause =:= clear.
+
+%% Takes a result, and returns whether it has changed the state.  The results of stored casts may
+%% share a later write, whose inbox shows them.
+accepted(#result{id = Id, key = Key, value = Value} = Result, Copy, Effects) ->
+    ?ENSURE(is_integer(Value), {state_too_large, Id}),
+    Before = of_copy(Copy),
+    Deletes = Result#result.deletes orelse get({is_deleted, Copy}) =:= true,
+    Deletes andalso put({is_deleted, Copy}, true),
+    After = next(Result#result{deletes = Deletes}, Before, unix_ms(Copy)),
+    HasChanged = Deletes orelse After =/= Before,
+    Writes = [Job || {store, #job{operation = Operation} = Job, _} <- Effects, is_write(Operation)],
+    HasCasts = [x || {store, _, Releases} <- Effects, {_, {parcel, _}} <- Releases] =/= [],
+    Change = {Result#result{deletes = Deletes}, Before, After#state{key = Key}},
+    case {holt_sim_casts:is_stored(Id), HasChanged orelse HasCasts} of
+        {true, _} ->
+            put({state, Copy}, After#state{key = Key}),
+            update({gathered, Copy}, [], fun(Changes) -> Changes ++ [Change] end);
+        {false, true} ->
+            ?ENSURE(Writes =/= [], {result_dropped, Id}),
+            put({state, Copy}, After#state{key = Key}),
+            carry(Copy, (hd(Writes))#job.number, Change);
+        {false, false} ->
+            ok
+    end,
+    HasChanged.
+
+next(#result{deletes = true}, _Before, _Now) ->
+    #state{};
+next(#result{callback = Callback, value = Value, alarm = Action}, Before, Now) ->
+    Kept = hd([none || Callback =:= handle_alarm] ++ [Before#state.alarm]),
+    case Before#state{value = Value, alarm = alarm(Action, Kept, Now)} of
+        Before -> Before;
+        Changed -> Changed#state{changed_ms = Now}
+    end.
+
+alarm(keep, Alarm, _Now) -> Alarm;
+alarm(cancel, _Alarm, _Now) -> none;
+alarm({in, Ms, Id}, Alarm, Now) -> alarm({at, Now + Ms, Id}, Alarm, Now);
+alarm({at, At, _Id}, {At, _} = Same, _Now) -> Same;
+alarm({at, At, Id}, _Alarm, _Now) -> {At, Id}.
+
+is_write({save, _, _}) -> true;
+is_write(Operation) -> Operation =:= delete.
+
+effect({store, #job{number = Number, operation = delete}, _}, Copy) ->
+    writes(Number, row(none), Copy);
+effect({store, #job{number = Number, operation = {save, Data, _}}, _}, Copy) ->
+    #{row_bytes_max := Max} = holt_sim:setting(config),
+    #{receipts := Receipts} = Row = row(Data),
+    %% Tickets may take a row a little beyond its limit.
+    ?ENSURE(byte_size(Data) =< Max orelse map_size(Receipts) > 0, {row_too_large, Copy}),
+    writes(Number, Row, Copy);
+effect({emit, {discarded, alarm}}, Copy) ->
+    #state{alarm = {At, _}} = Before = of_copy(Copy),
+    ?ENSURE(holt_sim_turns:operation(Copy) =:= {repair, discard, {alarm, At}}, {alarm_lost, Copy}),
+    put({discarded, Copy}, {discard, Before, Before#state{key = holt_sim:id(), alarm = none}});
+effect({exit, _}, Copy) ->
+    HasShownAll = get({unshown, Copy}) =:= undefined orelse get({store_failed, Copy}) =:= true,
+    ?ENSURE(HasShownAll, {stored_state_not_shown, Copy}),
+    ?ENSURE(fetch({gathered, Copy}, []) =:= [], {result_dropped, Copy});
+effect(_Other, _Copy) ->
+    ok.
+
+writes(Number, #{inbox := Inbox} = Row, Copy) ->
+    IsInRow = fun({#result{id = Id}, _, _}) -> holt_sim_casts:is_applied_in(Inbox, Id) end,
+    {Written, Later} = lists:splitwith(IsInRow, stamp(fetch({gathered, Copy}, []), Copy)),
+    put({gathered, Copy}, Later),
+    [carry(Copy, Number, Change) || Change <- Written],
+    case {erase({discarded, Copy}), Row, of_copy(Copy)} of
+        {{_, _, After} = Discard, _, _} ->
+            put({state, Copy}, After),
+            carry(Copy, Number, Discard);
+        {_, #{marks := #{blank := true}}, #state{changed_ms = Ms} = Before} when Ms =/= none ->
+            Later =:= [] andalso clears(Number, Before, Row, Copy);
+        _ ->
+            ok
+    end.
+
+%% The time of a change is that of its write.
+stamp(Gathered, Copy) ->
+    Stamp = fun
+        (#state{changed_ms = none} = Blank) -> Blank;
+        (State) -> State#state{changed_ms = unix_ms(Copy)}
+    end,
+    case [x || {_, Before, After} <- Gathered, Before#state{key = 0} =/= After#state{key = 0}] of
+        [] ->
+            Gathered;
+        _Changes ->
+            put({state, Copy}, Stamp(of_copy(Copy))),
+            [{Result, Before, Stamp(After)} || {Result, Before, After} <- Gathered]
+    end.
+
+%% Only a delete or an expiry removes a state.
+clears(Number, Before, #{outbox := Outbox}, Copy) ->
+    IsDeleted = holt_sim_turns:operation(Copy) =:= delete,
+    ?ENSURE(IsDeleted orelse is_expired(Before, Outbox, unix_ms(Copy)), {state_removed, Copy}),
+    After = #state{key = holt_sim:id()},
+    put({state, Copy}, After),
+    carry(Copy, Number, {clear, Before, After}).
+
+%% Notes that a job carries a change, or a function to run when it is stored.
+carry(Copy, Number, Item) ->
+    update({carried, Copy}, [], fun(Items) -> Items ++ [{Number, Item}] end).
+
+%%--------------------------------------------------------------------
+%% Rows
+
+%% Notes which state a row has that the store begins to show.
+carried_in({Copy, Number}, Data) ->
+    Entity = entity_of(Copy),
+    States = [After || {N, {_, _, After}} <- fetch({carried, Copy}, []), N =< Number],
+    State = lists:last([get({written, Copy}) | States]),
+    Data =:= none orelse put({state_in, Entity, Data}, State).
+
+%% The store has a job for good.
+written({Copy, Number}, Data, Due) ->
+    Entity = entity_of(Copy),
+    {Items, Later} = lists:splitwith(fun({N, _}) -> N =< Number end, fetch({carried, Copy}, [])),
+    put({carried, Copy}, Later),
+    [commit(Item, Entity) || {_, Item} <- Items],
+    Data =:= none andalso
+        update({cleared, Entity}, {0, none}, fun({_, By}) -> {holt_sim:id(), By} end),
+    Row = row(Data),
+    put({written, Copy}, stored(Entity)),
+    put({outbox, Entity}, map_get(outbox, Row)),
+    get({is_restored, Copy}) =:= true andalso in_store(Copy, Row),
+    ?ENSURE(has_state(Row, stored(Entity)), {wrong_state, Entity}),
+    ?ENSURE(Data =:= none orelse Due =< latest_due(Row, stored(Entity)), {due_late, Entity}).
+
+has_state(#{marks := #{blank := true}, alarm := At}, #state{changed_ms = Ms}) ->
+    At =:= none andalso Ms =:= none;
+has_state(#{state := Value, alarm := At}, #state{changed_ms = Ms} = State) ->
+    Ms =/= none andalso Value =:= State#state.value andalso At =:= alarm_ms(State).
+
+alarm_ms(#state{alarm = none}) -> none;
+alarm_ms(#state{alarm = {At, _Id}}) -> At.
+
+%% A blank row, and one with casts, is due at some time.  `none' is later than any.
+latest_due(#{outbox := Outbox}, #state{alarm = Alarm, changed_ms = ChangedMs} = State) ->
+    #{expire_ms := Ms} = holt_sim:setting(config),
+    case ChangedMs =/= none andalso holt_entity_outbox:is_empty(Outbox) of
+        false -> min(alarm_ms(State), 1 bsl 62);
+        true when Alarm =:= none, Ms =/= infinity -> ChangedMs + Ms;
+        true -> alarm_ms(State)
+    end.
+
+commit({Cause, Before, #state{key = Key, value = Value} = After}, Entity) ->
+    #state{value = Old, alarm = Alarm} = stored(Entity),
+    ?ENSURE({Old, Alarm} =:= {Before#state.value, Before#state.alarm}, {change_lost, Entity}),
+    put({replaced, Entity, Old}, holt_sim:id()),
+    erase({replaced, Entity, Value}),
+    put({stored, Entity}, After),
+    put({is_stored, Key}, true),
+    case Cause of
+        #result{deletes = Deletes} ->
+            stored_once(Cause, Entity),
+            Deletes andalso put({cleared, Entity}, {holt_sim:id(), Cause#result.id});
+        clear ->
+            put({cleared, Entity}, {holt_sim:id(), none});
+        discard ->
+            ok
+    end;
+commit(Fun, _Entity) ->
+    Fun().
+
+stored_once(#result{id = Id, callback = Callback} = Result, Entity) ->
+    case put({stored_at, Id}, holt_sim:id()) of
+        undefined -> holt_sim_casts:applied(Result);
+        When -> ?ENSURE(may_repeat(Id, Callback, When, Entity), {stored_twice, Id})
+    end.
+
+%% A delete also removes the receipts.  That of a call which has deleted its entity stays until the
+%% call's deadline.
+may_repeat(Id, Callback, When, Entity) ->
+    case {get({ticket, Id}), fetch({cleared, Entity}, {0, none})} of
+        {undefined, _} ->
+            false;
+        {{DeadlineMs, _}, {_, Id}} when Callback =:= handle_call ->
+            #now{unix_ms = Now} = holt_sim:clocks(world),
+            Now >= DeadlineMs orelse lists:member(clock, holt_sim:setting(faults));
+        {_Ticket, {ClearedAt, _}} ->
+            ClearedAt > When
+    end.
+
+%%--------------------------------------------------------------------
+%% after_save/1
+
+restores(Copy, Row) ->
+    ?ENSURE(has_state(Row, of_copy(Copy)), {wrong_state_restored, Copy}),
+    put({is_restored, Copy}, true),
+    in_store(Copy, Row).
+
+%% Notes a state that this copy has loaded or written.  A job that is merged into a later one does
+%% not get here.
+in_store(Copy, #{marks := #{blank := true}}) ->
+    erase({unshown, Copy}),
+    erase({last_value, Copy});
+in_store(Copy, #{state := Value}) ->
+    case put({last_value, Copy}, Value) of
+        Value ->
+            ok;
+        _Other ->
+            update({values, Copy}, [], fun(Values) -> Values ++ [Value] end),
+            put({unshown, Copy}, Value)
+    end.
+
+%% The values come at most once, and in the order in which they were stored.
+after_save(Copy, Value) ->
+    Stored = lists:dropwhile(fun(Other) -> Other =/= Value end, fetch({values, Copy}, [])),
+    ?ENSURE(Stored =/= [], {after_save_of_unstored_state, Copy}),
+    put({values, Copy}, tl(Stored)),
+    get({unshown, Copy}) =:= Value andalso erase({unshown, Copy}).

@@ -1,0 +1,205 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc The rules about when a callback runs, what it sees, and when its entity stops.
+%%
+%% A turn lasts from a message that a copy takes while it waits for nothing until the next one.
+-module(holt_sim_turns).
+
+-export([started/2, begins/2, request/1, operation/1, confirmed/1]).
+-export([event/2, effect/2, restores/2, runs/3, accepted/2, terminates/2, rests/1]).
+
+-import(holt_sim_entity, [unix_ms/1]).
+
+-include("holt_sim.hrl").
+
+-define(FRESH_MS, 3000).
+
+-record(copy, {
+    %% The turn, and the handlers that have run in it.  `has_yielded': its request has let an alarm
+    %% or a restore go first.
+    began_ms = 0,
+    request = none,
+    handlers = [],
+    has_yielded = false,
+    %% `none' until the restore.
+    restored = none,
+    value = none,
+    continues = [],
+    has_failed = false,
+    failed_alarm,
+    timer_ms = none,
+    used_ms = 0,
+    %% When the store has last found the token good, and when the members have last changed.
+    confirmed_ms = none,
+    changed_ms = 0,
+    %% The number of the last check, until the store has answered it, and when a request may stop
+    %% waiting for that.
+    check = none :: integer() | failed | none,
+    patience_ms = 0
+}).
+
+change(Id, Fun) ->
+    put({turns, Id}, Fun(get({turns, Id}))).
+
+started(Id, FailedAlarm) ->
+    put({turns, Id}, #copy{failed_alarm = FailedAlarm}).
+
+begins(Id, Event) ->
+    Request = hd([Request || {request, Request} <- [Event]] ++ [none]),
+    #copy{check = Check, patience_ms = Earlier} = Copy = get({turns, Id}),
+    put({turns, Id}, Copy#copy{
+        began_ms = holt_sim:now(),
+        request = Request,
+        handlers = [],
+        has_yielded = false,
+        patience_ms = lists:min([patience_ms(Request) | [Earlier || Check =/= none]])
+    }).
+
+%% A request gives the store half of its time, or none if that has a queue.  A delivery has its turn
+%% later.
+patience_ms(#request{load = Load}) when map_size(Load) > 0 ->
+    holt_sim:now();
+patience_ms(#request{deadline = Deadline}) when is_integer(Deadline) ->
+    min((holt_sim:now() + Deadline) div 2, patience_ms(none));
+patience_ms(_Other) ->
+    holt_sim:now() + map_get(store_ms, holt_sim:setting(config)).
+
+request(Id) ->
+    (get({turns, Id}))#copy.request.
+
+operation(Id) ->
+    case request(Id) of
+        #request{operation = Operation} -> Operation;
+        none -> none
+    end.
+
+%% The store finds the token of a copy good.
+confirmed(Id) ->
+    put({confirmed_at, Id}, holt_sim:id()),
+    change(Id, fun(Copy) -> Copy#copy{confirmed_ms = holt_sim:now()} end).
+
+event({members_changed, Ms}, Id) ->
+    change(Id, fun(Copy) -> Copy#copy{changed_ms = Ms} end);
+event({request, #request{operation = {repair, retry, {alarm, _}}}}, Id) ->
+    change(Id, fun(Copy) -> Copy#copy{failed_alarm = retried} end);
+event({request, #request{operation = {stream, _}}}, Id) ->
+    change(Id, fun(Copy) -> Copy#copy{used_ms = holt_sim:now()} end);
+event({Stored, Number, Result}, Id) when Stored =:= stored; Stored =:= stored_early ->
+    change(Id, fun(Copy) -> Copy#copy{check = check(Number, Result, Copy#copy.check)} end);
+event(timer, Id) ->
+    change(Id, fun(Copy) -> Copy#copy{timer_ms = none} end);
+event(_Other, _Id) ->
+    ok.
+
+check(_Number, unconfirmed, _Check) -> failed;
+check(_Number, {error, _}, Check) -> Check;
+check(_Number, Other, Check) when is_atom(Other) -> Check;
+check(Number, _Confirmed, Check) when Check =:= failed; Check =< Number -> none;
+check(_Earlier, _Confirmed, Check) -> Check.
+
+effect({store, #job{operation = renew, number = Number}, _}, Id) ->
+    change(Id, fun
+        (#copy{check = failed} = Copy) -> Copy#copy{check = Number, patience_ms = 0};
+        (Copy) -> Copy#copy{check = Number}
+    end);
+%% An outdated copy would tell the poller that nothing is due.
+effect({reply, _, {ok, {later, _}, _}}, Id) ->
+    #copy{began_ms = BeganMs} = Copy = get({turns, Id}),
+    ?ENSURE(is_fresh(Copy#copy{changed_ms = BeganMs}), {token_not_checked, wake});
+effect({timer, Ms}, Id) ->
+    change(Id, fun(Copy) -> Copy#copy{timer_ms = holt_sim:now() + Ms} end);
+effect({emit, {failed, _}}, Id) ->
+    change(Id, fun(Copy) -> Copy#copy{has_failed = true} end);
+effect({exit, Reason}, Id) ->
+    #copy{continues = Continues, has_failed = HasFailed} = Copy = get({turns, Id}),
+    #{idle_ms := IdleMs} = holt_sim:setting(config),
+    ?ENSURE(Reason =:= shutdown orelse element(1, Reason) =:= shutdown, {exit_reason, Reason}),
+    ?ENSURE(Continues =:= [] orelse HasFailed, {continuation_lost, Continues}),
+    IsIdle = Copy#copy.value =:= none orelse Copy#copy.used_ms + IdleMs =< holt_sim:now(),
+    ?ENSURE(Reason =/= {shutdown, idle} orelse IsIdle, {passivated_early, Id});
+effect(_Other, _Id) ->
+    ok.
+
+%%--------------------------------------------------------------------
+%% Callbacks
+
+restores(Id, #{outbox := Outbox}) ->
+    #state{value = Value} = State = holt_sim_states:of_copy(Id),
+    ?ENSURE(not holt_sim_states:is_expired(State, Outbox, unix_ms(Id)), {expired_state_seen, Id}),
+    Copy = get({turns, Id}),
+    HasYielded = not is_due(State, Copy, unix_ms(Id)),
+    put({turns, Id}, Copy#copy{restored = Value, value = Value, has_yielded = HasYielded}).
+
+runs(Id, Message, #run{callback = Callback, value = Value} = Run) ->
+    #copy{continues = Continues, handlers = Handlers} = Copy = get({turns, Id}),
+    ?ENSURE(not Copy#copy.has_failed, {runs_after_failure, Message}),
+    ?ENSURE(Value =:= Copy#copy.value, {wrong_value_seen, Message}),
+    ?ENSURE(Continues =:= [] orelse Continues =:= [Message], {ahead_of_continuation, Message}),
+    State = holt_sim_states:of_copy(Id),
+    MayRunAhead = Callback =:= handle_call orelse Callback =:= handle_cast,
+    IsStored = holt_sim_states:is_stored(State#state.key),
+    ?ENSURE(MayRunAhead orelse IsStored, {ahead_of_save, Message}),
+    ?ENSURE(Callback =:= handle_continue orelse is_fresh(Copy), {token_not_checked, Message}),
+    put({is_by_id, Message}, is_by_id(Callback, Copy#copy.request)),
+    Next = Copy#copy{continues = [], handlers = [Callback | Handlers]},
+    put({turns, Id}, runs(Run, Message, State, unix_ms(Id), Next)).
+
+runs(#run{callback = handle_continue}, _Message, _State, _Now, Copy) ->
+    Copy;
+runs(#run{callback = handle_alarm}, Message, #state{alarm = {At, _}} = State, Now, Copy) ->
+    IsFired = get({is_by_id, Message}),
+    IsRetried = Copy#copy.failed_alarm =:= retried andalso At =< Now,
+    ?ENSURE(IsFired orelse IsRetried orelse is_due(State, Copy, Now), {alarm_early, Message}),
+    Copy#copy{has_yielded = true};
+runs(#run{callback = Callback, outbox = Outbox}, Message, State, Now, Copy) ->
+    #copy{has_yielded = HasYielded, handlers = Handlers} = Copy,
+    ?ENSURE(HasYielded orelse not is_due(State, Copy, Now), {ahead_of_alarm, Message}),
+    IsFirst = not HasYielded andalso Handlers =:= [Callback],
+    IsExpired = IsFirst andalso holt_sim_states:is_expired(State, Outbox, Now),
+    ?ENSURE(not IsExpired, {expired_state_seen, Message}),
+    case {Callback, Copy#copy.request} of
+        {handle_call, #request{origin = call, deadline = Deadline}} ->
+            ?ENSURE(holt_sim:now() =< Deadline, {handled_after_timeout, Message}),
+            ?ENSURE(length([x || handle_alarm <- Handlers]) < 2, {behind_two_alarms, Message}),
+            Copy#copy{used_ms = Copy#copy.began_ms};
+        {handle_cast, #request{origin = cast}} ->
+            Copy#copy{used_ms = max(Copy#copy.used_ms, Copy#copy.began_ms)};
+        _ ->
+            Copy
+    end.
+
+is_by_id(handle_call, #request{origin = Origin}) -> Origin =:= call;
+is_by_id(handle_alarm, #request{operation = Operation}) -> Operation =:= fire_alarm;
+is_by_id(_Callback, _Request) -> false.
+
+is_due(#state{alarm = none}, _Copy, _Now) -> false;
+is_due(_State, #copy{failed_alarm = retried}, _Now) -> false;
+is_due(#state{alarm = {At, _}}, Copy, Now) -> due_ms(At, Copy) =< Now.
+
+due_ms(At, #copy{failed_alarm = {At, NotBefore}}) -> max(At, NotBefore);
+due_ms(At, _Copy) -> At.
+
+is_fresh(#copy{check = failed}) ->
+    true;
+is_fresh(#copy{began_ms = BeganMs, confirmed_ms = Ms, changed_ms = ChangedMs} = Copy) ->
+    IsUnanswered = Copy#copy.check =/= none andalso holt_sim:now() >= Copy#copy.patience_ms,
+    IsUnanswered orelse (Ms >= BeganMs - ?FRESH_MS andalso Ms >= ChangedMs).
+
+accepted(#result{value = Value, continues = Continues}, Id) ->
+    change(Id, fun(Copy) -> Copy#copy{value = Value, continues = Continues} end).
+
+terminates(Id, Value) ->
+    #copy{value = Latest, has_failed = HasFailed, restored = Restored} = get({turns, Id}),
+    IsStored = Value =:= Restored orelse holt_sim_states:is_stored(Value),
+    ?ENSURE(IsStored andalso (HasFailed orelse Value =:= Latest), {wrong_value_at_terminate, Id}).
+
+%% An entity that has its value needs no poll for its alarm.
+rests(Id) ->
+    #copy{value = Value, timer_ms = TimerMs, failed_alarm = Failed} = Copy = get({turns, Id}),
+    ?ENSURE(Copy#copy.continues =:= [], {continuation_lost, Id}),
+    case holt_sim_states:of_copy(Id) of
+        #state{alarm = {At, _}} when Value =/= none, Failed =/= retried ->
+            IsArmed = TimerMs =< holt_sim:now() + max(0, due_ms(At, Copy) - unix_ms(Id)),
+            ?ENSURE(IsArmed orelse lists:member(clock, holt_sim:setting(faults)), {no_timer, Id});
+        _ ->
+            ok
+    end.
