@@ -35,6 +35,7 @@ all() ->
         stuck_cast_is_listed_and_retried,
         discarded_cast_stays_discarded,
         stuck_cast_to_itself_is_discarded,
+        crashing_sender_keeps_its_pause,
         crash_makes_the_waiting_senders_pause,
         backlog_of_one_receiver_is_bounded,
         failing_receivers_leave_room_for_others,
@@ -327,6 +328,16 @@ stuck_cast_to_itself_is_discarded(Config) ->
     ok = holt_entity:discard_cast(?E, map_get(ref, stuck(2))),
     settle(Config, a),
     ?assertEqual({[2], []}, {log(a), holt_entity:stuck(?E)}).
+
+%% Each attempt ends the sender and its courier, and another sender's delivery activates it again.
+crashing_sender_keeps_its_pause(_Config) ->
+    start(#{}),
+    block(),
+    [ok = call(a, pay([a], Cast)) || Cast <- [append(1), guarded(append(2))]],
+    ?assertMatch(#{failures := 1}, failure(a)),
+    ok = call(b, pay([a], append(other))),
+    ?assertMatch(#{failures := 2}, failure(a)),
+    await_equal([1, other], fun() -> log(a) end).
 
 stuck(Attempts) ->
     Find = fun() -> [S || #{attempts := N} = S <- holt_entity:stuck(?E), N >= Attempts] end,

@@ -133,7 +133,8 @@ send(Left, #call{node = Node, entity = Entity, request = Request} = Call) ->
         true ->
             at(holt_sim:delay(), world, Deliver),
             Drop = fun() -> settle(Ref, {exit, nodedown}) end,
-            holt_sim:chance(holt_sim:setting(drops)) andalso at(one_of([5, 300, 3000]), world, Drop);
+            holt_sim:chance(holt_sim:setting(drops)) andalso
+                at(one_of([5, 300, 3000]), world, Drop);
         false ->
             at(between(0, 2), world, Deliver)
     end,

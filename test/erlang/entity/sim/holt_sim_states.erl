@@ -240,6 +240,9 @@ may_repeat(Id, Callback, When, Entity) ->
         {{DeadlineMs, _}, {_, Id}} when Callback =:= handle_call ->
             #now{unix_ms = Now} = holt_sim:clocks(world),
             Now >= DeadlineMs orelse lists:member(clock, holt_sim:setting(faults));
+        %% Each of the batches that have had this cast has lost its receipt.
+        {batch, {ClearedAt, _}} ->
+            ClearedAt > Id;
         {_Ticket, {ClearedAt, _}} ->
             ClearedAt > When
     end.
