@@ -700,7 +700,10 @@ perform(#request{ticket = Ticket} = Request, #machine{state = State} = Machine) 
         {Tag, _} -> holt_entity_commit:defer(Tag, Request, Machine)
     end.
 
+%% The count of casts that have changed nothing may not be stored yet.
 -spec repeat(Reply :: term(), #request{}, machine()) -> machine().
+repeat(Count, #request{batch = #batch{}, confirm = true} = Request, Machine) ->
+    holt_entity_effects:touch(holt_entity_commit:store_count(Count, Request, Machine));
 repeat(Reply, Request, Machine) ->
     holt_entity_effects:touch(holt_entity_streams:repeat(Reply, Request, Machine)).
 

@@ -135,7 +135,12 @@ succeeds({call, {Id, _}}, Reply, #request{from = {_, Ref}, confirm = Confirm}, C
         holt_sim:setting(store) =:= map orelse
             holt_sim_states:was_current(entity_of(Copy), State#state.value, Id),
     ?ENSURE(not Confirm orelse (IsCurrent andalso is_confirmed(Ref, Copy)), {not_confirmed, Id});
-succeeds({casts, Messages}, Count, _Request, _Copy) ->
+%% An earlier attempt of a repeated batch may still reach another copy, and has to find its count.
+%% A delete that shares the write removes that.
+succeeds({casts, Messages}, Count, #request{from = {_, Ref}, ticket = Ticket} = Request, Copy) ->
+    {ClearedAt, _} = fetch({cleared, entity_of(Copy)}, {0, none}),
+    IsSafe = get({has_receipt, Ticket}) =:= true orelse ClearedAt > Ref,
+    ?ENSURE(IsSafe orelse not Request#request.confirm, {count_not_stored, Ticket}),
     [
         ?ENSURE(is_handled(Id), {acknowledged_but_not_stored, Id})
      || {Id, _} <- lists:sublist(Messages, Count)
