@@ -34,8 +34,8 @@
 -record(data, {
     config :: holt_singleton_sup:config(),
     token = none :: holt_store:token() | none,
-    %% The request to the store that is under way, and when it was sent.
-    task = none :: {pid(), acquire | renew, SentMs :: integer()} | none,
+    %% The request to the store that is under way, and when its task was started.
+    task = none :: {pid(), acquire | renew, StartedMs :: integer()} | none,
     guard = none :: pid() | none,
     child = none :: pid() | none,
     backoff = holt_singleton_backoff:new() :: holt_singleton_backoff:backoff(),
@@ -117,8 +117,10 @@ handle_info(Message, Data) ->
 %% The lease is renewed for as long as the child takes to stop.
 -spec terminate(term(), #data{}) -> ok.
 terminate(_Reason, #data{token = none, task = {Pid, acquire, _}} = Data) ->
+    %% This ends the attempt only if it still waits for its turn.
+    true = exit(Pid, shutdown),
     receive
-        {'EXIT', Pid, {result, {ok, Token, _}}} -> leave(Data#data{token = Token});
+        {'EXIT', Pid, {result, {ok, Token, _}, _SentMs}} -> leave(Data#data{token = Token});
         {'EXIT', Pid, _} -> ok
     end;
 terminate(_Reason, #data{token = none}) ->
@@ -171,10 +173,10 @@ await_child(#data{guard = Guard} = Data) ->
 -spec handle(term(), #data{}) -> #data{}.
 handle({timeout, Ref, Kind}, #data{timers = Timers} = Data) when map_get(Kind, Timers) =:= Ref ->
     expired(Kind, Data#data{timers = maps:remove(Kind, Timers)});
-handle({'EXIT', Pid, {result, Result}}, #data{task = {Pid, Request, SentMs}} = Data) ->
+handle({'EXIT', Pid, {result, Result, SentMs}}, #data{task = {Pid, Request, _}} = Data) ->
     answered(Request, Result, SentMs, Data#data{task = none});
-handle({'EXIT', Pid, Reason}, #data{task = {Pid, Request, SentMs}} = Data) ->
-    answered(Request, {error, Reason}, SentMs, Data#data{task = none});
+handle({'EXIT', Pid, Reason}, #data{task = {Pid, Request, StartedMs}} = Data) ->
+    answered(Request, {error, Reason}, StartedMs, Data#data{task = none});
 handle({started, Guard, Pid}, #data{guard = Guard, backoff = Backoff} = Data) ->
     Data#data{child = Pid, backoff = holt_singleton_backoff:started(now_ms(), Backoff)};
 handle({'EXIT', Guard, Reason}, #data{guard = Guard, backoff = Backoff} = Data) ->
@@ -255,14 +257,22 @@ compete(#data{config = #{key := Key, lease_ms := Ms}} = Data) ->
 
 -spec request(acquire | renew, [term()], #data{}) -> #data{}.
 request(Request, Arguments, #data{config = #{store := Store}} = Data) ->
-    SentMs = now_ms(),
     Pid = spawn_link(task(Store, Request, Arguments)),
-    Data#data{task = {Pid, Request, SentMs}, is_woken = false}.
+    Data#data{task = {Pid, Request, now_ms()}, is_woken = false}.
 
 -dialyzer({no_return, task/3}).
 -spec task(holt_entity_store:store(), acquire | renew, [term()]) -> fun(() -> no_return()).
 task(Store, Request, Arguments) ->
-    fun() -> exit({result, holt_entity_store:call(Store, Request, Arguments)}) end.
+    fun() ->
+        ok = await_turn(Request, Store),
+        SentMs = now_ms(),
+        exit({result, holt_entity_store:call(Store, Request, Arguments), SentMs})
+    end.
+
+%% A renewal that waited behind another singleton's attempt could lose the lease.
+-spec await_turn(acquire | renew, holt_entity_store:store()) -> ok.
+await_turn(acquire, Store) -> holt_singleton_queue:await_turn(Store);
+await_turn(renew, _Store) -> ok.
 
 -spec answered(acquire | renew, term(), SentMs :: integer(), #data{}) -> #data{}.
 answered(acquire, {ok, Token, _}, SentMs, #data{config = #{lease_ms := Ms} = Config} = Data) ->

@@ -17,7 +17,7 @@ suite() ->
     [{timetrap, {minutes, 2}}].
 
 all() ->
-    [failing_nodes_back_off, the_tree_is_dead_at_the_release].
+    [failing_nodes_back_off, the_tree_is_dead_at_the_release, attempts_take_turns].
 
 failing_nodes_back_off(_Config) ->
     [A, B] = Nodes = cluster(2),
@@ -61,6 +61,54 @@ the_tree_is_dead_at_the_release(_Config) ->
     ?assertEqual({slow, [], []}, call(Node, ?MODULE, play, [slow])),
     ?assertMatch([_ | _], call(Node, ets, lookup, [seen, terminated])),
     ?assertEqual([], call(Node, ?MODULE, exit_normally, [])).
+
+attempts_take_turns(_Config) ->
+    [Node] = cluster(1),
+    ok = call(Node, ?MODULE, take_turns, []).
+
+take_turns() ->
+    true = register(attempts, self()),
+    Start = fun(Id, Ms) ->
+        Child = #{id => Id, start => {gen_event, start_link, []}},
+        start(Child, #{lease_ms => Ms, poll_ms => ?HOUR_MS}, by_hand)
+    end,
+    Holder = Start(holder, 1000),
+    ok = grant(attempt(holder)),
+    {ok, _} = holt_singleton:await(holder, 10000),
+    _ = Start(hanging, ?HOUR_MS),
+    Hanging = attempt(hanging),
+    [{_, Queue, _, _}] = supervisor:which_children(holt_writer_sup),
+    Enqueue = fun({Id, Place}) ->
+        Singleton = Start(Id, 1000),
+        wait_until(fun() -> length(sys:get_state(Queue)) =:= Place end),
+        Singleton
+    end,
+    [Stopped, _, _] = lists:map(Enqueue, [{stopped, 2}, {second, 3}, {third, 4}]),
+    ok = gen_server:stop(Stopped),
+
+    %% Six renewals take longer than the whole lease of the singletons that wait.
+    Renewals = length(seen(renewed)),
+    wait_until(fun() -> length(seen(renewed)) > Renewals + 6 end),
+    ok = gen_server:stop(Holder),
+    ?assertEqual([holt_entity_key:encode(holder)], seen(released)),
+    ?assertEqual({messages, []}, process_info(self(), messages)),
+
+    ok = grant(Hanging),
+    [ok = grant(attempt(Id)) || Id <- [second, third]],
+    [{ok, _} = holt_singleton:await(Id, 10000) || Id <- [hanging, second, third]],
+    ok.
+
+attempt(Id) ->
+    receive
+        {attempt, Key, Pid} ->
+            ?assertEqual(holt_entity_key:encode(Id), Key),
+            Pid
+    after 10000 -> error({no_attempt, Id})
+    end.
+
+grant(Attempt) ->
+    Attempt ! granted,
+    ok.
 
 %% The reason `normal' does not end a linked process.
 exit_normally() ->
@@ -169,12 +217,21 @@ seen(Key) ->
 init(#{node := Node}, _Context) ->
     {ok, Node}.
 
+acquire(by_hand, Key, _Ms) ->
+    attempts ! {attempt, Key, self()},
+    receive
+        granted -> {ok, 1, none}
+    end;
 acquire(Node, _Key, _Ms) ->
     case erpc:call(Node, ets, insert_new, [store, {lease, held}]) of
         true -> {ok, 1, none};
         false -> {error, held}
     end.
 
+renew(by_hand, Key, _Token, 0) ->
+    see(released, Key);
+renew(by_hand, Key, _Token, _Ms) ->
+    see(renewed, Key);
 renew(Node, _Key, _Token, Ms) ->
     erpc:call(Node, ?MODULE, renew, [Ms]).
 
