@@ -231,6 +231,8 @@ explain({outcome_unknown, Why}) ->
     [explain(Why), "; the last change may have been stored"];
 explain({store_error, Reason}) ->
     ["the store failed: ", holt_entity_store:explain(Reason)];
+explain(overloaded) ->
+    "its store is too slow for the saves that wait, so this one was refused";
 explain({newer_version, Stored, Own}) ->
     io_lib:format("the state has version ~b and this node ~b; deploy newer code", [Stored, Own]);
 explain({no_migration, Stored, Own}) ->

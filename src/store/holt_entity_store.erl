@@ -14,7 +14,7 @@
 -export([open/2, with_concurrency/2, with_owner/2, child_specs/1]).
 -export([load/1, queued/3, row_bytes_max/2, offers/2, is_postgres/1, is_of_row/2]).
 -export([map/1, is_complete/1]).
--export([call/3, call_repeatedly/3, check/2, claim/1, release/1, explain/1]).
+-export([call/3, call_repeatedly/3, check/3, claim/1, release/1, explain/1]).
 %% For the processes that the types of a store share
 -export([profile/1, writer/1, poller/1, monitor/1, leases/1, timeout/1, most_patient/1, perform/3]).
 
@@ -186,12 +186,12 @@ call(#store{ms = Ms} = Store, Function, Arguments) ->
 
 %% @doc Finds out whether this node may write to the store, without changing anything.  A user's
 %% store has no callback for that, so it takes over a row that does not exist.
--spec check(store(), MaxMs :: timeout()) -> ok | {error, term()}.
-check(#store{ms = Ms} = Store, MaxMs) when MaxMs < Ms ->
-    check(Store#store{ms = MaxMs}, MaxMs);
-check(#store{module = Module} = Store, _MaxMs) when ?IS_POSTGRES(Module) ->
-    call_helper(holt_postgres_check, run, [], Store);
-check(Store, _MaxMs) ->
+-spec check(store(), first | usual, MaxMs :: timeout()) -> ok | {error, term()}.
+check(#store{ms = Ms} = Store, Kind, MaxMs) when MaxMs < Ms ->
+    check(Store#store{ms = MaxMs}, Kind, MaxMs);
+check(#store{module = Module} = Store, Kind, _MaxMs) when ?IS_POSTGRES(Module) ->
+    call_helper(holt_postgres_check, run, [Kind], Store);
+check(Store, _Kind, _MaxMs) ->
     case call(Store, acquire, [holt_entity_key:encode(?CHECK_ID), none]) of
         {error, Reason} -> {error, Reason};
         _Acquired -> ok

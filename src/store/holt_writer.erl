@@ -9,7 +9,7 @@
 
 -behaviour(gen_server).
 
--export([submit/4, flush/4, confirm/3, cancel/1, read/3]).
+-export([submit/4, flush/4, confirm/3, cancel/1, abandon/1, read/3]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 %% For spawn
 -export([perform/3, await_read/3]).
@@ -58,6 +58,12 @@ confirm(Writer, Entity, Waiter) ->
 -spec cancel(Writer :: pid()) -> ok.
 cancel(Writer) ->
     gen_server:cast(Writer, {cancel, self()}).
+
+%% @doc Fails the jobs of a type whose entities are to stop, if the store has answered nothing for
+%% the time limit of a statement.  Otherwise each type of a stopping node would wait out that limit.
+-spec abandon(holt_entity_store:store()) -> ok.
+abandon(Store) ->
+    gen_server:cast(holt_entity_store:writer(Store), {abandon, holt_entity_store:profile(Store)}).
 
 %% @doc Runs a read when it is its turn.  Each has a process of its own, because to the writer the
 %% failure of a process's job is final.
@@ -112,6 +118,7 @@ handle_call(_Request, _From, Data) ->
 handle_cast({submit, _, _, _, _} = Event, Data) -> {noreply, step(Event, Data)};
 handle_cast({confirm, _, _} = Event, Data) -> {noreply, step(Event, Data)};
 handle_cast({cancel, _} = Event, Data) -> {noreply, step(Event, Data)};
+handle_cast({abandon, _} = Event, Data) -> {noreply, step(Event, Data)};
 handle_cast(_Message, Data) -> {noreply, Data}.
 
 %% @private

@@ -8,4 +8,4 @@
 -spec read(Type :: module()) -> ok | {error, term()}.
 read(Type) ->
     #{store := Store} = holt_entity_config:find(Type),
-    holt_entity_store:check(Store, infinity).
+    holt_entity_store:check(Store, usual, infinity).

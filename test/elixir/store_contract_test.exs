@@ -82,9 +82,9 @@ defmodule Holt.StoreContractTest do
 
       test "the health check tells a writable table from a missing one", %{db: db} do
         %{store: store} = :holt_entity_config.find(Cart)
-        eventually(fn -> :holt_entity_store.check(store, :infinity) == :ok end, 30_000)
+        eventually(fn -> :holt_entity_store.check(store, :first, :infinity) == :ok end, 30_000)
         sql(db, "ALTER TABLE holt_store RENAME TO renamed")
-        result = :holt_entity_store.check(store, :infinity)
+        result = :holt_entity_store.check(store, :first, :infinity)
         sql(db, "ALTER TABLE renamed RENAME TO holt_store")
         assert result == {:error, {:missing_table, "holt_store"}}
       end

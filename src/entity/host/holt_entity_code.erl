@@ -50,7 +50,8 @@
     holt_writer_copy,
     holt_writer_core,
     holt_writer_forecast,
-    holt_writer_lanes
+    holt_writer_lanes,
+    holt_writer_outage
 ]).
 
 -spec load() -> ok.

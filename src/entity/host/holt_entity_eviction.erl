@@ -91,10 +91,19 @@ handle({?MODULE, moved, Pid}, Eviction) when node(Pid) =:= node() ->
     proceed(stop(Pid, moved, Eviction));
 handle(?MODULE, Eviction) ->
     Now = holt_deadline:new(0),
+    ok = abandon_jobs(Eviction),
     Watched = watch(Now, empty_window(Now, Eviction#eviction{is_ticking = false})),
     proceed(add_latecomers(Watched));
 handle(_Other, Eviction) ->
     Eviction.
+
+%% An entity that waits for a database in an outage would hold up the stop until it is killed.
+-spec abandon_jobs(eviction()) -> ok.
+abandon_jobs(#eviction{all = How, stopping = Stopping, config = #{store := Store} = Config}) ->
+    case How =/= stay andalso map_size(Stopping) > 0 andalso holt_store_monitor:is_needed(Config) of
+        true -> holt_writer:abandon(Store);
+        false -> ok
+    end.
 
 -spec running(eviction()) -> [pid()].
 running(#eviction{stopping = Stopping}) ->

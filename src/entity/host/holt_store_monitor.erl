@@ -13,7 +13,7 @@
 -export([is_needed/1, subscribe/1, ask/2]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 %% For spawn
--export([check/2]).
+-export([check/3]).
 
 -define(NO_MONITOR_MS, 100).
 
@@ -120,7 +120,7 @@ step(Event, #data{health = Before, hosts = Hosts} = Data) ->
     ok = holt_store_evidence:publish(Data#data.name, Awaited, Finding),
     _ = Verdict =:= holt_store_health:verdict(Before) orelse
         maps:foreach(fun(Host, _Config) -> notify(Host, Verdict) end, Hosts),
-    lists:foreach(fun(Effect) -> perform(Effect, maps:values(Hosts)) end, Effects),
+    lists:foreach(fun(Effect) -> perform(Effect, Verdict, maps:values(Hosts)) end, Effects),
     Timer = set_timer(holt_store_health:timeout(Now, Health), Data#data.timer),
     Data#data{health = Health, finding = Finding, timer = Timer}.
 
@@ -144,25 +144,27 @@ set_timer(infinity, none) ->
 set_timer(Ms, none) ->
     erlang:start_timer(Ms, self(), ?MODULE).
 
--spec perform(holt_store_health:effect(), [config(), ...]) -> ok.
-perform({check, Id, LimitMs}, Configs) ->
+-spec perform(holt_store_health:effect(), holt_store_health:verdict(), [config(), ...]) -> ok.
+perform({check, Id, LimitMs}, Verdict, Configs) ->
     Store = holt_entity_store:most_patient([Store || #{store := Store} <- Configs]),
-    _ = spawn_opt(?MODULE, check, [Store, LimitMs], [{monitor, [{tag, {check, Id}}]}]),
+    _ = spawn_opt(?MODULE, check, [Store, Verdict, LimitMs], [{monitor, [{tag, {check, Id}}]}]),
     ok;
-perform({ask, DoubtId}, Configs) ->
+perform({ask, DoubtId}, _Verdict, Configs) ->
     Peers = maps:from_list([
         {Node, Host}
      || #{supervisor := Sup, host := Host} <- Configs, Node <- able_takers(Sup)
     ]),
     Ask = {ask_store_monitor, {ask, self(), DoubtId}},
     maps:foreach(fun(Node, Host) -> send({Host, Node}, Ask) end, maps:remove(node(), Peers));
-perform({report, Peer, DoubtId, Counts}, _Configs) ->
+perform({report, Peer, DoubtId, Counts}, _Verdict, _Configs) ->
     send(Peer, {report, self(), DoubtId, Counts}).
 
 %% @private
--spec check(holt_entity_store:store(), LimitMs :: timeout()) -> no_return().
-check(Store, LimitMs) ->
-    exit(holt_entity_store:check(Store, LimitMs)).
+%% A node that is unproven reports to no peer, so its question may be stricter than theirs.
+-spec check(holt_entity_store:store(), holt_store_health:verdict(), LimitMs :: timeout()) ->
+    no_return().
+check(Store, unproven, LimitMs) -> exit(holt_entity_store:check(Store, first, LimitMs));
+check(Store, _Verdict, LimitMs) -> exit(holt_entity_store:check(Store, usual, LimitMs)).
 
 -spec able_takers(Supervisor :: atom()) -> [node()].
 able_takers(Sup) ->

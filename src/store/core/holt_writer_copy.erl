@@ -10,7 +10,7 @@
 %% because the store accepts a token once.  Only a success ends the doubt.
 -module(holt_writer_copy).
 
--export([new/2, profile/1, key/1, lane/1, bytes/1, deadline/1]).
+-export([new/2, profile/1, key/1, lane/1, bytes/1, deadline/1, is_waiting/2]).
 -export([submit/2, cancel/1, start/2, finish/4, pause/1, resume/1, refuse/2, shed/1]).
 
 -export_type([copy/0, waiter/0, result/0, ack/0]).
@@ -70,6 +70,14 @@ lane(#copy{running = none, waiting = #job{} = Job, is_paused = false, profile = 
     {Profile#profile.id, work(Job), Job#job.class};
 lane(_Copy) ->
     none.
+
+%% @doc Returns whether an entity of this store has a job that waits for a place or in a pause.  A
+%% poll serves other stores too.
+-spec is_waiting(holt_entity_store:id(), copy()) -> boolean().
+is_waiting(Store, #copy{running = none, waiting = #job{} = Job, profile = #profile{id = Store}}) ->
+    work(Job) =/= read;
+is_waiting(_Store, _Copy) ->
+    false.
 
 -spec work(#job{}) -> holt_writer_lanes:work().
 work(#job{operation = {save, Data, _}}) -> holt_writer_lanes:save(Data);

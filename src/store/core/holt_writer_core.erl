@@ -34,6 +34,7 @@
     {submit, entity(), #profile{}, Key :: binary(), #job{}}
     | {confirm, entity(), holt_writer_copy:waiter()}
     | {cancel | exited, entity()}
+    | {abandon, #profile{}}
     | {finished, statement_id(), results(), Duration :: integer()}
     | {timer, timer()}.
 -type effect() ::
@@ -69,6 +70,7 @@
     is_ticking = false :: boolean(),
     %% When the store has last answered.
     answered_ms :: integer(),
+    outage :: holt_writer_outage:outage(),
     forecast = holt_writer_forecast:new() :: holt_writer_forecast:forecast(),
     next_forecast_ms :: integer(),
     effects = [] :: [effect()]
@@ -78,7 +80,7 @@
 
 -spec new(NowMs :: integer()) -> writer().
 new(Now) ->
-    #writer{now = Now, answered_ms = Now, next_forecast_ms = Now}.
+    #writer{now = Now, answered_ms = Now, outage = holt_writer_outage:new(Now), next_forecast_ms = Now}.
 
 -spec step(event(), NowMs :: integer(), writer()) -> {writer(), [effect()]}.
 step(Event, Now, #writer{lanes = Before} = Writer) ->
@@ -100,6 +102,11 @@ event({cancel, Entity}, Writer) ->
 %% Its waiting job is dropped, since a late load would fence its successor.
 event({exited, Entity}, #writer{copies = Copies} = Writer) ->
     Writer#writer{copies = maps:remove(Entity, Copies)};
+event({abandon, #profile{id = Store, ms = Ms}}, #writer{now = Now, outage = Outage} = Writer) ->
+    case holt_writer_outage:has_lasted(Ms, Now, Outage) of
+        true -> abandon(Store, Writer);
+        false -> Writer
+    end;
 event({finished, Id, Results, Duration}, #writer{statements = All} = Writer) when
     is_map_key(Id, All)
 ->
@@ -245,8 +252,7 @@ tick_later(Writer) ->
 watch(Id, #statement{began_ms = BeganMs} = Statement, #writer{now = Now} = Writer) when
     Now - BeganMs >= Statement#statement.limit_ms
 ->
-    {Statement, Ended} = end_statement(Id, add({kill, Id}, Writer)),
-    refuse_if_silent(Statement, finish(Statement, {crashed, timeout}, 0, Ended));
+    refuse_if_silent(Statement, kill(Id, Writer));
 watch(Id, #statement{began_ms = BeganMs, is_slow = false} = Statement, Writer) when
     Writer#writer.now - BeganMs >= ?SLOW_MS
 ->
@@ -273,6 +279,28 @@ refuse_if_silent(#statement{lane = {Store, _, _}}, #writer{lanes = Lanes} = Writ
         end
     end,
     lists:foldl(Refuse, Writer#writer{lanes = Cleared}, Listed).
+
+%% Ends all jobs of one entity type as their time limits would.
+-spec abandon(holt_entity_store:id(), #writer{}) -> #writer{}.
+abandon(Store, #writer{copies = Copies, statements = All} = Writer) ->
+    Refuse = fun(Entity, Copy, Next) ->
+        case holt_writer_copy:is_waiting(Store, Copy) of
+            true -> replace(Entity, Copy, holt_writer_copy:refuse(timeout, Copy), Next);
+            false -> Next
+        end
+    end,
+    Kill = fun
+        (Id, #statement{lane = {Its, Work, _}}, Next) when Its =:= Store, Work =/= read ->
+            kill(Id, Next);
+        (_Id, _OfOtherTypeOrShared, Next) ->
+            Next
+    end,
+    maps:fold(Kill, maps:fold(Refuse, Writer, Copies), All).
+
+-spec kill(statement_id(), #writer{}) -> #writer{}.
+kill(Id, Writer) ->
+    {Statement, Ended} = end_statement(Id, add({kill, Id}, Writer)),
+    finish(Statement, {crashed, timeout}, 0, Ended).
 
 %%--------------------------------------------------------------------
 %% Overload
@@ -326,7 +354,8 @@ finish(#statement{lane = Lane, entities = Entities} = Statement, Results, Durati
     IsServed = lists:any(fun is_served/1, Results),
     Resized = Writer#writer{
         lanes = holt_writer_lanes:finished(Lane, Measured, IsServed, Now, Lanes),
-        forecast = forecast(IsServed, Statement, Writer)
+        forecast = forecast(IsServed, Statement, Writer),
+        outage = outage(Statement, Results, Writer)
     },
     Apply = fun(Row, Applied) -> apply_result(Row, Duration, Applied) end,
     {Paused, Next} = lists:foldl(Apply, {#{}, Resized}, lists:zip(Entities, Results)),
@@ -338,6 +367,13 @@ forecast(true, Statement, #writer{now = Now, forecast = Forecast}) ->
     holt_writer_forecast:served(Lane, length(Entities), BeganMs, Now, Forecast);
 forecast(false, _Statement, #writer{forecast = Forecast}) ->
     Forecast.
+
+%% Polls and checks of tokens go on while a table takes no writes.
+-spec outage(#statement{}, [holt_entity_store:result()], #writer{}) -> holt_writer_outage:outage().
+outage(#statement{lane = {_, Work, _}}, _Results, Writer) when Work =:= read; Work =:= renew ->
+    Writer#writer.outage;
+outage(#statement{began_ms = BeganMs}, Results, #writer{now = Now, outage = Outage}) ->
+    holt_writer_outage:note(Results, BeganMs, Now, Outage).
 
 -spec is_served(holt_entity_store:result()) -> boolean().
 is_served({in_doubt, _Token, Failure}) -> is_served(Failure);

@@ -1,14 +1,26 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Asks PostgreSQL whether this node may write to holt's table.  The statement writes nothing
-%% and takes no lock, so it neither waits for a `CREATE INDEX' nor holds a connection meanwhile.
+%% @doc Asks PostgreSQL whether this node may write to holt's table, and writes nothing.
+%%
+%% The usual check takes no lock, so it neither waits for a `CREATE INDEX' nor holds a connection
+%% meanwhile.  A new node also runs an update of no row, which does wait: it must not take entities
+%% that it cannot load.
 -module(holt_postgres_check).
 
--export([run/1]).
+-export([run/2]).
 
--spec run(holt_postgres_query:handle()) -> ok | {error, term()}.
-run(#{table := Table} = Handle) ->
-    case holt_postgres_query:run(Handle, check, []) of
+-spec run(holt_postgres_query:handle(), first | usual) -> ok | {error, term()}.
+run(Handle, usual) ->
+    ask(Handle, check);
+run(Handle, first) ->
+    case ask(Handle, check) of
+        ok -> ask(Handle, write_check);
+        Error -> Error
+    end.
+
+-spec ask(holt_postgres_query:handle(), check | write_check) -> ok | {error, term()}.
+ask(#{table := Table} = Handle, Statement) ->
+    case holt_postgres_query:run(Handle, Statement, []) of
         {ok, [[0, 1]]} -> ok;
         {ok, [[0, 0]]} -> {error, {no_privilege, Table}};
         {ok, [[1, _IsAllowed]]} -> {error, read_only};

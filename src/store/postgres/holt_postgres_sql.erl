@@ -62,13 +62,15 @@ for_one(Table) ->
     May = fun(Column, Right) ->
         ["has_column_privilege('", Table, "', '", Column, "', '", Right, "')"]
     end,
+    %% A standby's transactions are read-only too.
+    Check = [
+        "SELECT (current_setting('transaction_read_only') = 'on')::int::bigint,",
+        [" (", May("data", "select"), " AND ", May("due_ms", "insert"), " AND "],
+        [May("token", "update"), ")::int::bigint WHERE $1::text IS NOT NULL"]
+    ],
     #{
-        %% A standby's transactions are read-only too.
-        check => [
-            "SELECT (current_setting('transaction_read_only') = 'on')::int::bigint,",
-            [" (", May("data", "select"), " AND ", May("due_ms", "insert"), " AND "],
-            [May("token", "update"), ")::int::bigint WHERE $1::text IS NOT NULL"]
-        ],
+        check => Check,
+        write_check => ["WITH nothing AS (UPDATE ", Table, " SET due_ms = NULL WHERE false) ", Check],
         list => [
             ["SELECT key, coalesce(due_ms, -1) FROM ", Table, " WHERE kind = $1 AND key > $2"],
             " ORDER BY key LIMIT $3"

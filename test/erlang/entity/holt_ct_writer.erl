@@ -38,7 +38,7 @@ tear_down() ->
 hold() ->
     Me = self(),
     Hold = fun(Sql, _, Run) ->
-        IsOfEntity = self() =/= Me andalso not holt_ct_postgres:is_lease(Sql),
+        IsOfEntity = self() =/= Me andalso not holt_ct_postgres:is_upkeep(Sql),
         case IsOfEntity andalso binary:match(Sql, [<<"UPDATE">>, <<"DELETE">>]) of
             {_, _} -> obey(Me, Run);
             _ -> Run()

@@ -398,7 +398,7 @@ lease_does_not_wait_for_entities(_Config) ->
     Through = fun
         (_Sql, [<<"$singleton">> | _], Run) -> Me ! lease, Run();
         (Sql, _Parameters, Run) ->
-            case holt_ct_postgres:is_poll(Sql) orelse holt_ct_postgres:is_lease(Sql) of
+            case holt_ct_postgres:is_poll(Sql) orelse holt_ct_postgres:is_upkeep(Sql) of
                 true -> Run();
                 false -> Me ! {held, self()}, timer:sleep(infinity)
             end

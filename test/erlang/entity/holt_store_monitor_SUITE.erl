@@ -11,6 +11,7 @@
 -import(holt_entity_hosts_SUITE, [cluster/2, type/1, is_ready/1, hosts/1, add/2]).
 
 -define(E, holt_ct_entity).
+-define(TREE, 'holt.holt_ct_entity.entities').
 -define(WAIT_MS, 30000).
 
 suite() ->
@@ -20,6 +21,7 @@ all() ->
     [
         only_a_node_that_is_worse_off_gives_up,
         role_without_a_privilege_is_not_ready,
+        locked_table_delays_a_start_and_no_stop,
         idle_node_sends_only_its_polls,
         drained_cluster_leaves_the_alarms_to_another,
         store_errors_do_not_lengthen_the_pause_of_an_alarm
@@ -81,6 +83,37 @@ query_as_reader(Port, Sql, Parameters) ->
     {Result, {Db, _}} = holt_ct_postgres:execute(Sql, Parameters, Reader),
     ok = pgsql:terminate(Db),
     Result.
+
+%% The lock is that of a `CREATE INDEX'.  The calls would wait for it much longer than the test does.
+locked_table_delays_a_start_and_no_stop(Config) ->
+    Options = #{store_ms => 500, handoff_ms => 10 * ?WAIT_MS},
+    #{nodes := [A], cluster := Cluster} = cluster(1, children(Config, Options)),
+    Ids = lists:seq(1, 20),
+    ?assertEqual([1], add(A, Ids)),
+    #{port := Port} = proplists:get_value(db, Config),
+    {Locker, _} = holt_ct_postgres:connect(Port),
+    {ok, _} = pgsql:squery(Locker, "BEGIN; LOCK holt_store IN SHARE MODE"),
+    New = holt_test:add_node(Cluster),
+    wait_until(fun() -> readiness(New) =:= {error, [{no_store, ?E, timeout}]} end, ?WAIT_MS),
+
+    %% Each statement now fails as when Ecto's own time limit is the first to end, and is repeated.
+    ok = call(A, ?MODULE, cancel_statements, []),
+    [call(A, erlang, spawn, [holt_entity, call, [?E, Id, {add, n}, 60000]]) || Id <- Ids],
+    wait_until(fun() -> statements(A) =/= [] end, ?WAIT_MS),
+    _ = call(A, erlang, spawn, [gen_server, stop, [?TREE, shutdown, infinity]]),
+    wait_until(fun() -> call(A, erlang, whereis, [?TREE]) =:= undefined end, ?WAIT_MS),
+    ok = pgsql:terminate(Locker),
+    wait_until(fun() -> is_ready(New) end, ?WAIT_MS),
+    ?assertEqual([2], add(New, Ids)).
+
+cancel_statements() ->
+    ok = record_statements(),
+    Cancel = fun(Sql, _Parameters, _Run) ->
+        _ = holt_ct_writer:is_statement(self()) andalso not holt_ct_postgres:is_poll(Sql) andalso
+            ets:insert(?MODULE, {Sql}),
+        {error, #{code => <<"57014">>}}
+    end,
+    holt_ct_postgres:fault({through, Cancel}).
 
 %% The polls of a type without alarms measure the time.
 idle_node_sends_only_its_polls(Config) ->
