@@ -52,7 +52,8 @@ note_stuck(#{name := Name} = Config, Id, Due, Why) ->
     Backoff = backoff(Config, Id, Due),
     NotBefore = holt_alarm_backoff:not_before(Backoff),
     Failure = #{receiver => {Name, Id}, waiting => 0, why => Why, next_attempt => NotBefore},
-    holt_entity_stuck:note({{Name, Id}, {alarm, Due}}, holt_alarm_backoff:failures(Backoff), Failure).
+    Failures = holt_alarm_backoff:failures(Backoff),
+    holt_entity_stuck:note({{Name, Id}, {alarm, Due}}, Failures, Failure).
 
 %% @doc Returns whether the caller is to wake an entity, and keeps others from it for this time.
 -spec claim(config(), Id :: term(), Due :: integer(), Ms :: pos_integer()) -> boolean().

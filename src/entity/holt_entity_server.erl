@@ -53,6 +53,8 @@
     %% The Logger keys of the call that is being handled, and the process's own values for them.
     carried = none :: {Keys :: [atom()], Own :: logger:metadata()} | none,
     debug = [] :: [sys:dbg_opt()],
+    %% A write has failed, and may yet take effect.
+    is_in_doubt = false :: boolean(),
     %% What to do when the machine has nothing left.
     then = wait :: wait | hibernate | {exit, Reason :: term()}
 }).
@@ -184,8 +186,10 @@ terminate(Reason, #data{config = #{name := Name}, id = Id} = Data) ->
         holt_error:is_orderly(Reason) orelse
             holt_entity_log:failed(Name, Id, redacted({crashed, Reason}, Data)),
     Closed = [{?MODULE, store_closed} || holt_entity_sandbox:is_closed(Id)],
-    _ = lists:foldl(fun serve/2, Data, Closed ++ [{?MODULE, {terminate, Reason}}]),
-    ok = holt_entity_store:release(map_get(store, Data#data.config)),
+    Stopped = lists:foldl(fun serve/2, Data, Closed ++ [{?MODULE, {terminate, Reason}}]),
+    #data{config = #{store := Store}, is_in_doubt = IsInDoubt} = Stopped,
+    _ = IsInDoubt andalso holt_entity_store:await_late_write(Store),
+    ok = holt_entity_store:release(Store),
     ok = holt_sandbox_work:forget(Id, {entity, self()}),
     _ = process_flag(trap_exit, false),
     true = exit(self(), Reason),
@@ -437,6 +441,9 @@ effect({used, true}, #data{config = Config, place = Place} = Data) ->
     Data#data{place = holt_entity_lru:touch(Place, Config)};
 effect({used, false}, #data{config = Config, place = Place} = Data) ->
     Data#data{place = holt_entity_lru:remove(Place, Config)};
+effect({emit, {failed, {outcome_unknown, _}}} = Effect, Data) ->
+    ok = perform(Effect, Data),
+    Data#data{is_in_doubt = true};
 effect(hibernate, Data) ->
     Data#data{then = hibernate};
 effect(Effect, Data) ->

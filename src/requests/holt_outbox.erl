@@ -302,7 +302,8 @@ batch_bytes(Kind) ->
         false -> ?BATCH_BYTES_MAX
     end.
 
--spec batch(Kind :: module(), [#cast{}, ...], Rest :: holt_cast_queue:queue(), #queue{}) -> #queue{}.
+-spec batch(Kind :: module(), [#cast{}, ...], Rest :: holt_cast_queue:queue(), #queue{}) ->
+    #queue{}.
 batch(Kind, [First | _] = Batch, Rest, Before) ->
     Queue = Before#queue{batch = Batch, casts = Rest},
     case {First, Kind:confirms_casts()} of
@@ -332,7 +333,7 @@ messages(Casts) ->
     [Message || #cast{message = Message} <- Casts].
 
 %% @private
-%% A batch that may have been applied has to stay as it is, until the target says how far it has got.
+%% A batch that may have been applied stays as it is, until the target says how far it has got.
 -spec courier(holt_target:target(), [term(), ...], {Ticket, IsRepeat :: boolean()}) ->
     no_return()
 when

@@ -14,7 +14,8 @@
 -export([open/2, with_concurrency/2, with_owner/2, child_specs/1]).
 -export([load/1, queued/3, row_bytes_max/2, offers/2, is_postgres/1, is_of_row/2]).
 -export([map/1, is_complete/1]).
--export([call/3, call_repeatedly/3, check/3, claim/1, release/1, explain/1]).
+-export([call/3, call_repeatedly/3, check/3, claim/1, await_late_write/1, release/1]).
+-export([explain/1]).
 %% For the processes that the types of a store share
 -export([profile/1, writer/1, poller/1, monitor/1, leases/1, timeout/1, most_patient/1, perform/3]).
 
@@ -202,7 +203,8 @@ check(Store, _Kind, _MaxMs) ->
 -spec claim([{store(), holt_postgres_lease:claim()}, ...]) -> {ok, [boolean()]} | {error, term()}.
 claim(Claims) ->
     OfHandles = [{Handle, Claim} || {#store{handle = Handle}, Claim} <- Claims],
-    call_helper(holt_postgres_lease, renew, [OfHandles], most_patient([Store || {Store, _} <- Claims])).
+    Patient = most_patient([Store || {Store, _Claim} <- Claims]),
+    call_helper(holt_postgres_lease, renew, [OfHandles], Patient).
 
 -spec call_helper(module(), atom(), [term()], store()) -> success() | {error, term()}.
 call_helper(Module, Function, Arguments, #store{ms = Ms} = Store) ->
@@ -244,6 +246,15 @@ within(Operation, Ms) ->
 unclassified(fenced) -> {error, fenced};
 unclassified({Class, Reason}) when Class =/= ok -> {error, Reason};
 unclassified(Success) -> Success.
+
+%% @doc Waits until the next load on any node finds a write that has timed out.  A database fences
+%% such a write.  The map cannot: it would arrive later, and undo the successor's delete.  So the
+%% entity keeps its name until a second node has the write, or no other node is left.
+-spec await_late_write(store()) -> ok.
+await_late_write(#store{module = Module, handle = Handle}) when ?IS_MAP(Module) ->
+    holt_store_map_copies:await_second_node(Handle);
+await_late_write(_Store) ->
+    ok.
 
 -spec release(store()) -> ok.
 release(#store{module = Module} = Store) when ?IS_MAP(Module) ->

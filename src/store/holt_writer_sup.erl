@@ -45,6 +45,8 @@ init([]) ->
         id => server,
         start => {erlang, apply, []},
         restart => temporary,
-        modules => [holt_writer, holt_poller, holt_store_monitor, holt_entity_lease]
+        modules => [
+            holt_writer, holt_poller, holt_store_monitor, holt_entity_lease, holt_singleton_queue
+        ]
     },
     {ok, {#{strategy => simple_one_for_one}, [Server]}}.

@@ -15,9 +15,9 @@
 %% sender, ahead of that sender's later ones.  `postpone': the result is stored, and the next such
 %% work waits until the backlog has shrunk.  `fail': the callback counts as crashed.
 %%
-%% A stored cast drains another entity's backlog, which this one's may be waiting for.  So it is held
-%% back only for a receiver that crashes, and thus waits for no backlog.  An alarm that runs ahead of
-%% a request is never held back.
+%% A stored cast drains another entity's backlog, which this one's may be waiting for.  So it is
+%% held back only for a receiver that crashes, and thus waits for no backlog.  An alarm that runs
+%% ahead of a request is never held back.
 -module(holt_entity_admission).
 
 -export([decide/2, store/3, failing/4, backlog/4]).

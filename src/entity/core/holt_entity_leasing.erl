@@ -17,8 +17,8 @@
 -define(INTERVAL_MS_MIN, 1500).
 %% Outlasts the usual interval and a statement that times out.
 -define(LEASE_MS_MIN, 6000).
-%% A node is also refused until it has connected to its cluster, or until the lease of a cluster that
-%% was killed has expired.  So it warns only this long after that.
+%% A node is also refused until it has connected to its cluster, or until the lease of a cluster
+%% that was killed has expired.  So it warns only this long after that.
 -define(WARN_MS, 4000).
 
 %% `renewing': the last renewal has failed.

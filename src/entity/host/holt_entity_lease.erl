@@ -133,8 +133,8 @@ init([]) ->
 handle_call({Request, Config}, From, Data) ->
     #type{callers = Callers} = Type = find(Config, Data),
     IsStopping = Type#type.is_stopping orelse Request =:= release,
-    Due = Type#type{at = holt_deadline:new(0), callers = [From | Callers], is_stopping = IsStopping},
-    wait(store(Due, Data)).
+    Now = holt_deadline:new(0),
+    wait(store(Type#type{at = Now, callers = [From | Callers], is_stopping = IsStopping}, Data)).
 
 %% @private
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}, timeout()}.
@@ -238,7 +238,8 @@ failure(Reason, Store) ->
 -spec finish(plan(), holt_entity_leasing:event() | none, #type{}, Began :: integer(), #data{}) ->
     #data{}.
 finish(claim, Event, #type{config = #{poll_ms := PollMs} = Config} = Type, Began, Data) ->
-    {Lease, Effects} = holt_entity_leasing:step(Event, holt_deadline:new(0), PollMs, Type#type.lease),
+    Now = holt_deadline:new(0),
+    {Lease, Effects} = holt_entity_leasing:step(Event, Now, PollMs, Type#type.lease),
     lists:foreach(fun(Effect) -> perform(Effect, Config) end, Effects),
     claim_later(reply(Type#type{lease = Lease}), Began, Data);
 finish(yield, none, Type, Began, Data) ->

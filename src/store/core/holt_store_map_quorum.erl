@@ -38,10 +38,11 @@ has_heard_enough(Peers, Reachable, Own, Answers) ->
 
 -spec has_state([version()]) -> boolean().
 has_state(Versions) ->
+    {States, Tombstones} = lists:unzip(Versions),
     IsDeleted = fun(State) ->
-        lists:any(fun({_, Deleted}) -> holt_store_map_token:is_deleted(State, Deleted) end, Versions)
+        lists:any(fun(Deleted) -> holt_store_map_token:is_deleted(State, Deleted) end, Tombstones)
     end,
-    lists:any(fun({State, _}) -> State =/= none andalso not IsDeleted(State) end, Versions).
+    lists:any(fun(State) -> State =/= none andalso not IsDeleted(State) end, States).
 
 %% @doc Returns whether a replica lacks a save or a delete that a peer has.
 -spec is_behind(Own :: version(), Theirs :: version()) -> boolean().

@@ -80,7 +80,8 @@
 
 -spec new(NowMs :: integer()) -> writer().
 new(Now) ->
-    #writer{now = Now, answered_ms = Now, outage = holt_writer_outage:new(Now), next_forecast_ms = Now}.
+    Outage = holt_writer_outage:new(Now),
+    #writer{now = Now, answered_ms = Now, outage = Outage, next_forecast_ms = Now}.
 
 -spec step(event(), NowMs :: integer(), writer()) -> {writer(), [effect()]}.
 step(Event, Now, #writer{lanes = Before} = Writer) ->

@@ -51,7 +51,7 @@ queued(_Lane, Forecast) ->
     Forecast.
 
 %% @doc Notes a statement that the store has served.
--spec served(holt_writer_lanes:name(), Size, BeganMs :: integer(), NowMs :: integer(), forecast()) ->
+-spec served(holt_writer_lanes:name(), Size, BeganMs :: integer(), Now :: integer(), forecast()) ->
     forecast()
 when
     Size :: pos_integer().

@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Tells for how long a store has answered none of a writer's loads and writes.  A refusal, or a
-%% row that is locked, is an answer.
+%% @doc Tells for how long a store has answered none of a writer's loads and writes.  A refusal, or
+%% a row that is locked, is an answer.
 -module(holt_writer_outage).
 
 -export([new/1, note/4, has_lasted/3]).
@@ -11,7 +11,8 @@
 %% Two failures belong to one outage if the second statement began within this time of the first.
 -define(GAP_MS, 1000).
 
--opaque outage() :: {answered, Ms :: integer()} | {failing, SinceMs :: integer(), LastMs :: integer()}.
+-opaque outage() ::
+    {answered, Ms :: integer()} | {failing, SinceMs :: integer(), LastMs :: integer()}.
 
 -spec new(NowMs :: integer()) -> outage().
 new(Now) ->

@@ -3,7 +3,7 @@
 %% @doc Waits until the peers of the map store have copies of this node's writes.
 -module(holt_store_map_copies).
 
--export([await_save/2, await_earlier_releases/2, await_heir/3, fence/1]).
+-export([await_save/2, await_second_node/1, await_earlier_releases/2, await_heir/3, fence/1]).
 
 -define(SLICE_MS, 100).
 -define(ASK_MS, 1000).
@@ -32,6 +32,16 @@ await_save(#{name := Name} = Handle, Ms) ->
                 false
         end,
     Result.
+
+%% @doc Like {@link await_save/2}, without a time limit.  It returns if the map stops.
+-spec await_second_node(handle()) -> ok.
+await_second_node(#{name := Name} = Handle) ->
+    try
+        {_Actor, Seq} = holt_nif:version(Name),
+        ok = await_copies(one, Seq, Handle, holt_deadline:new(holt_deadline:timeout_ms(infinity)))
+    catch
+        error:_MapHasStopped -> ok
+    end.
 
 -spec has_earlier_taker(handle()) -> boolean().
 has_earlier_taker(#{supervisor := Sup}) ->

@@ -70,7 +70,7 @@ for_one(Table) ->
     ],
     #{
         check => Check,
-        write_check => ["WITH nothing AS (UPDATE ", Table, " SET due_ms = NULL WHERE false) ", Check],
+        write_check => ["WITH probe AS (UPDATE ", Table, " SET due_ms = NULL WHERE false) ", Check],
         list => [
             ["SELECT key, coalesce(due_ms, -1) FROM ", Table, " WHERE kind = $1 AND key > $2"],
             " ORDER BY key LIMIT $3"

@@ -40,7 +40,8 @@ lease_outlasts_two_intervals_of_whole_polls_test() ->
         {_, _, LeaseMs} = holt_entity_leasing:claim({1, [], []}, PollMs),
         {holt_entity_leasing:interval_ms(PollMs, holt_entity_leasing:new()), LeaseMs}
     end,
-    ?assertEqual([{1500, 6000}, {2000, 6000}, {60000, 120000}], lists:map(Times, [100, 1000, 60000])).
+    Expected = [{1500, 6000}, {2000, 6000}, {60000, 120000}],
+    ?assertEqual(Expected, lists:map(Times, [100, 1000, 60000])).
 
 play_all(Step) ->
     lists:foreach(fun(Seed) -> play(Seed, Step) end, lists:seq(1, ?SEEDS)).

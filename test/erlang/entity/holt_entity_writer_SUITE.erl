@@ -179,8 +179,8 @@ full_queue_refuses_loads(_Config) ->
     ?assertEqual([#{}, #{}, #{}, #{}], results([First | Loads])),
     await_equal(undefined, fun() -> holt_entity:whereis(?E, i) end).
 
-%% Ten statements fit into the timeout.  The first herd waits for its loads, and the second, which is
-%% active, for its saves.  A few calls may time out if the machine slows down at the end.
+%% Ten statements fit into the timeout.  The first herd waits for its loads, and the second, which
+%% is active, for its saves.  A few calls may time out if the machine slows down at the end.
 excess_of_a_herd_is_refused(_Config) ->
     start(#{store_concurrency => 1}),
     Ids = lists:seq(1, 2000),

@@ -2,8 +2,8 @@
 %% @doc A seeded simulation of the store monitors of two to five nodes.  `HEALTH_RUNS' sets the
 %% number of seeds for each pattern of failures.
 %%
-%% A node's <em>weather</em> is a list of `{FromMs, Condition}'.  Its condition decides the result and
-%% the duration of each statement.
+%% A node's <em>weather</em> is a list of `{FromMs, Condition}'.  Its condition decides the result
+%% and the duration of each statement.
 -module(holt_store_health_tests).
 
 -include_lib("eunit/include/eunit.hrl").
@@ -22,7 +22,7 @@
     running = 0,
     succeeded_at = none,
     failed_since = none,
-    %% When its checks began, each `{Ms, Result}' of them, and each `{Ms, Verdict}'; the latest first.
+    %% The starts of its checks, each `{Ms, Result}', and each `{Ms, Verdict}'; the latest first.
     began = [],
     results = [],
     verdicts = []
@@ -244,7 +244,8 @@ transmit(To, Event, #world{link = bad} = World) ->
 
 %%--------------------------------------------------------------------
 
-times(Verdict, #node{verdicts = Verdicts}) -> lists:sort([At || {At, V} <- Verdicts, V =:= Verdict]).
+times(Verdict, #node{verdicts = Verdicts}) ->
+    lists:sort([At || {At, V} <- Verdicts, V =:= Verdict]).
 verdict(#node{health = Health}) -> holt_store_health:verdict(Health).
 all(#world{nodes = Nodes}) -> [Node || {_, Node} <- lists:sort(maps:to_list(Nodes))].
 node_of(Name, #world{nodes = Nodes}) -> map_get(Name, Nodes).

@@ -53,8 +53,9 @@ load_needs_every_save_and_delete_of_all_nodes_but_one(_Config) ->
     Again = holt_store_map_token:first(Saved, 1, 3000),
     History = [{none, none}, {First, none}, {Saved, none}, {none, Saved}, {Again, Saved}],
     Numbered = lists:enumerate(History),
+    IsBehind = fun holt_store_map_quorum:is_behind/2,
     [
-        ?assertEqual({Own, Theirs, N < M}, {Own, Theirs, holt_store_map_quorum:is_behind(Own, Theirs)})
+        ?assertEqual({Own, Theirs, N < M}, {Own, Theirs, IsBehind(Own, Theirs)})
      || {N, Own} <- Numbered, {M, Theirs} <- Numbered
     ],
     %% A delete that has ended after its tombstone leaves the state.
@@ -68,8 +69,9 @@ load_needs_every_save_and_delete_of_all_nodes_but_one(_Config) ->
     ?assert(Enough([a, gone, gone_too], [a], [a])),
 
     %% Every peer has to answer before a load finds no state.
-    Found = [{{none, none}, {none, none}}, {{First, none}, {none, Saved}}, {{none, none}, {First, none}}],
-    ?assertEqual([false, false, true], [Heard([a, b], [a, b], Own, #{a => A}) || {Own, A} <- Found]).
+    ?assertNot(Heard([a, b], [a, b], {none, none}, #{a => {none, none}})),
+    ?assertNot(Heard([a, b], [a, b], {First, none}, #{a => {none, Saved}})),
+    ?assert(Heard([a, b], [a, b], {none, none}, #{a => {First, none}})).
 
 %% Without its conflicts process, and with these tokens, a node acts as one of release 0.3.0.
 early_writes_cannot_hide_the_states_of_a_previous_release(_Config) ->
@@ -251,7 +253,8 @@ save_until_fenced(Key, Token) ->
 put_new(Key, Row) -> holt_store_map_clock:put(?MAP, Key, {new_token(), none, Row}).
 
 new_token() ->
-    holt_store_map_token:first(none, holt_store_map_clock:founded(?MAP), os:system_time(nanosecond)).
+    Founded = holt_store_map_clock:founded(?MAP),
+    holt_store_map_token:first(none, Founded, os:system_time(nanosecond)).
 
 sweep(Conflicts) ->
     Conflicts ! sweep,

@@ -23,6 +23,7 @@ all() ->
         rebalance_and_strays_lose_nothing,
         passivation_loses_nothing_with_local_placement,
         first_save_that_timed_out_replaces_no_later_state,
+        save_that_timed_out_undoes_no_delete,
         daemon_is_no_second_copy_beside_a_node
     ] ++
         holt_ct:extended([
@@ -105,11 +106,28 @@ first_save_that_timed_out_replaces_no_later_state(_Config) ->
     lag(A),
     Unknown = call(A, fun() -> catch holt_entity:call(?E, new, {add, other}, ?WAIT_MS) end),
     ?assertMatch({'EXIT', {{outcome_unknown, _}, _}}, Unknown),
+    true = call(A, fun() -> exit(holt_entity:whereis(?E, new), kill) end),
     wait_until(fun() -> [call(N, holt_nif, count, [?E]) || N <- [A, C]] =:= [0, 0] end),
     Waiting = add_behind(C, new, C),
     resume(A),
     ?assertEqual(1, result(Waiting)),
     ?assertEqual(#{n => 1, other => 1}, call(C, holt_entity, call, [?E, new, get])).
+
+%% The entity keeps its name until a load on another node is sure to find that save.
+save_that_timed_out_undoes_no_delete(_Config) ->
+    [A, B] = cluster(2, #{distribution => local, store_ms => 300}),
+    1 = add(A, doomed),
+    Pid = call(A, holt_entity, whereis, [?E, doomed]),
+    lag(A),
+    Unknown = call(A, fun() -> catch holt_entity:call(?E, doomed, {add, n}, ?WAIT_MS) end),
+    ?assertMatch({'EXIT', {{outcome_unknown, _}, _}}, Unknown),
+    ?assertMatch({'EXIT', _}, call(B, fun() -> catch holt_entity:call(?E, doomed, get, 300) end)),
+    ?assertEqual(Pid, call(B, holt_entity, whereis, [?E, doomed])),
+    Deleting = async(fun() -> call(B, holt_entity, delete, [?E, doomed]) end),
+    resume(A),
+    ok = result(Deleting),
+    ok = holt_test:await_in_sync(?MAP, ?WAIT_MS),
+    ?assertEqual([0, 0], [count(Node, doomed) || Node <- [A, B]]).
 
 daemon_is_no_second_copy_beside_a_node(_Config) ->
     [A, B] = cluster(2, #{distribution => local}),

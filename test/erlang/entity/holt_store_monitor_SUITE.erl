@@ -53,7 +53,8 @@ only_a_node_that_is_worse_off_gives_up(Config) ->
     New = holt_test:add_node(Cluster, #{children => [Pool, Standby, Type]}),
     wait_until(fun() -> lists:min([length(checks(Node)) || Node <- [A, B]]) >= 12 end, ?WAIT_MS),
     ?assertEqual([true, true], [is_ready(A), is_ready(B)]),
-    ?assertEqual([#{n => 1}], lists:usort([call(B, holt_entity, call, [?E, Id, get]) || Id <- Ids])),
+    States = [call(B, holt_entity, call, [?E, Id, get]) || Id <- Ids],
+    ?assertEqual([#{n => 1}], lists:usort(States)),
     ?assertEqual(Before, Active()),
     wait_until(fun() -> readiness(New) =:= {error, [{no_store, ?E, read_only}]} end, ?WAIT_MS),
 
@@ -84,7 +85,7 @@ query_as_reader(Port, Sql, Parameters) ->
     ok = pgsql:terminate(Db),
     Result.
 
-%% The lock is that of a `CREATE INDEX'.  The calls would wait for it much longer than the test does.
+%% The lock is that of a `CREATE INDEX'.  The calls would wait for it longer than the test does.
 locked_table_delays_a_start_and_no_stop(Config) ->
     Options = #{store_ms => 500, handoff_ms => 10 * ?WAIT_MS},
     #{nodes := [A], cluster := Cluster} = cluster(1, children(Config, Options)),

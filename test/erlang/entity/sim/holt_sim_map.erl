@@ -216,9 +216,10 @@ replace(#write{key = Key, id = Id, origin = Origin, holders = Holders} = Write) 
     IsLast = fun(Node) -> last(Node, Key) =:= Id end,
     Nodes -- Holders =:= [] andalso lists:all(IsLast, Nodes) andalso store(Id).
 
-%% Returns the node on which the next copy has to start, or `none'.  A save that has timed out still
-%% arrives.  As after a netsplit, it then undoes a delete on another node, and with a fast clock
-%% also a later save.  So in such runs an entity moves only once a second node has that save.
+%% Returns the node on which the next copy has to start, or `none'.  An entity whose save has timed
+%% out keeps its name until a second node has that save (holt_entity_store:await_late_write/1).  The
+%% model lets the next copy start earlier on the same node, as after a kill.  It may start anywhere
+%% in runs in which a late save can do no harm, which are those without deletes and fast clocks.
 pinned_node(Key) ->
     #{expire_ms := Ms} = holt_sim:setting(config),
     MayUndo =
