@@ -310,6 +310,7 @@ inject(_OfEachMessage, _Node) ->
 leave(stop, Node) ->
     put(leaving, Node),
     holt_sim_entity:shut_down(Node, [{part, 5000}]),
+    setting(store) =:= map orelse holt_sim_store:abandon(Node),
     IsIdle = holt_sim_entity:on(Node) =:= [] andalso holt_sim_client:open_requests(Node) =:= 0,
     case IsIdle andalso holt_sim_map:has_heir(Node) of
         true -> leave(kill, Node);

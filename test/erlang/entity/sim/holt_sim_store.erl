@@ -2,7 +2,7 @@
 %% @doc The simulator's writers, whose statements go to holt_sim_sql or holt_sim_map.
 -module(holt_sim_store).
 
--export([start_writer/1, submit/4, to_writer/2, load/1, poll/1, rows/0]).
+-export([start_writer/1, submit/4, to_writer/2, abandon/1, load/1, poll/1, rows/0]).
 
 -import(holt_sim, [at/3, between/2, fetch/2]).
 
@@ -25,6 +25,9 @@ profile() ->
         map -> #profile{id = sim, store = sim, ms = 4000, places = unlimited, is_batching = false};
         _ -> #profile{id = sim, store = sim, ms = 4000, places = {1, 2}, is_batching = true}
     end.
+
+abandon(Node) ->
+    to_writer(Node, {abandon, profile()}).
 
 to_writer(Node, Event) ->
     at(0, Node, fun() -> step(Node, Event) end).
