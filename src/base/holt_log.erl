@@ -37,6 +37,7 @@
     conflicts
     | links
     | members
+    | member_events
     | refusals
     | messages
     | callbacks
@@ -94,7 +95,8 @@ count(Name, Topic, Now) ->
         Former ->
             true = ets:insert(?TABLE, {Key, Now, 1}),
             _ = [
-                ?LOG_NOTICE(
+                ?LOG(
+                    summary_level(Topic),
                     "holt: instance ~ts: suppressed ~b further messages about ~p",
                     [instance(Name), Lines - ?LINES_MAX, Topic],
                     meta(Name, #{})
@@ -103,6 +105,11 @@ count(Name, Topic, Now) ->
             ],
             true
     end.
+
+%% A log that hides all lines of a topic should hide their count too.
+-spec summary_level(topic()) -> info | notice.
+summary_level(member_events) -> info;
+summary_level(_Topic) -> notice.
 
 %% @doc The metadata of a line.
 -spec meta() -> logger:metadata().

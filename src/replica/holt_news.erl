@@ -11,7 +11,7 @@
 -spec tell(Name :: atom(), holt_nif:effect()) -> ok.
 tell(Name, {news, repaired, Member, Names, Changes, TookMs}) ->
     _ =
-        may_log(Name, Names) andalso
+        may_log(repaired, Name, Names) andalso
             ?LOG_INFO(
                 "holt: instance ~ts: resynchronized the entries of ~ts in ~b ms (~b changes)",
                 [holt_log:instance(Name), holt_log:member(Name, Member), TookMs, Changes],
@@ -21,14 +21,14 @@ tell(Name, {news, repaired, Member, Names, Changes, TookMs}) ->
     holt_bell:tell(Name, [holt, member, repaired], Measurements, of_member(Member));
 tell(Name, {news, What, Member, Names, _, _}) ->
     ok = note_change(What, Name),
-    _ = may_log(Name, Names) andalso say(What, Name, Member, Names),
+    _ = may_log(What, Name, Names) andalso say(What, Name, Member, Names),
     {Event, Metadata} = event(What),
     Measurements = #{count => 1, names => Names},
     holt_bell:tell(Name, Event, Measurements, maps:merge(of_member(Member), Metadata)).
 
 %% The default instance runs on every node, also in applications that never use it.
--spec may_log(atom(), Names :: non_neg_integer()) -> boolean().
-may_log(Name, Names) ->
+-spec may_log(holt_nif:news(), atom(), Names :: non_neg_integer()) -> boolean().
+may_log(What, Name, Names) ->
     IsSilent =
         case Name of
             holt_default -> {Names, holt_nif:count(Name)} =:= {0, 0};
@@ -37,7 +37,12 @@ may_log(Name, Names) ->
             'holt_default.processes' -> true;
             _ -> false
         end,
-    not IsSilent andalso holt_log:may_say(Name, members).
+    not IsSilent andalso holt_log:may_say(Name, topic(What)).
+
+%% The routine events are logged at level info, and must not crowd out the warnings about members.
+-spec topic(holt_nif:news()) -> members | member_events.
+topic(absent) -> members;
+topic(_Routine) -> member_events.
 
 %% A member that leaves in order has had no netsplit to act in.
 -spec note_change(holt_nif:news(), Name :: atom()) -> ok.

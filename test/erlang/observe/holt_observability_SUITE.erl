@@ -33,6 +33,7 @@ groups() ->
             settings_are_checked,
             log_is_seen,
             log_names_instances_as_written,
+            routine_member_events_stay_below_notice,
             log_of_others_is_left_alone,
             numbers_and_text_are_the_same,
             refusals_are_told_apart
@@ -417,6 +418,30 @@ log_names_instances_as_written(_Config) ->
     ?assertEqual("'own.groups'", Shown('own.groups')),
     ok = holt_crdt:stop('own.groups'),
     ok = holt_names:stop('Elixir.My.Names').
+
+routine_member_events_stay_below_notice(_Config) ->
+    Name = ?FUNCTION_NAME,
+    {ok, _} = holt_crdt:start_link(#{name => Name}),
+    Lines = ets:new(lines, [public, duplicate_bag]),
+    ok = logger:add_handler(Name, holt_ct_log, #{level => notice, config => Lines}),
+    ok = logger:set_module_level([holt_log, holt_news], notice),
+    Tell = fun(What) -> ok = holt_news:tell(Name, {news, What, {Name, peer@host}, 0, 0, 0}) end,
+    try
+        [Tell(What) || _ <- lists:seq(1, 10), What <- [up, repaired]],
+        Tell(absent),
+        %% The period ends.
+        Ago = erlang:monotonic_time(millisecond) - 60000,
+        Topics = ets:match(holt_log, {{Name, '$1'}, '_', '_'}),
+        [true = ets:update_element(holt_log, {Name, Topic}, {2, Ago}) || [Topic] <- Topics],
+        Tell(up),
+        Own = [L || {line, L} <- ets:tab2list(Lines), string:find(L, "routine_member") =/= nomatch],
+        ?assertMatch([_], Own),
+        ?assertNotEqual(nomatch, string:find(hd(Own), "is unreachable"))
+    after
+        ok = logger:unset_module_level([holt_log, holt_news]),
+        ok = logger:remove_handler(Name),
+        ok = holt_crdt:stop(Name)
+    end.
 
 refusals_are_told_apart(_Config) ->
     Info = fun(All, Peers) ->
