@@ -16,13 +16,15 @@
 -export([new_table/0, sweep/0, note/1, note_own/1, history/1, inherit/1]).
 -export([versions/1, pending/1, await/1, release_names/1, release_names/2, await_release/1]).
 -export([maps/0, is_ready/2, has_new_map/0, is_incomplete/1, catch_up/2, catch_up/3]).
--export([is_restoring/0, await_restored/0, flush/2]).
+-export([is_restoring/0, await_restored/0, flush/2, note_heir/1]).
 
 -export_type([versions/0]).
 
 -type versions() :: #{holt_nif:actor() => {Instance :: atom(), node(), holt_nif:seq()}}.
 
 -define(WAIT_MS, 5000).
+%% Enough for the peers that keep up, which then need no repair from the heir.
+-define(WITH_HEIR_MS, 250).
 -define(RESTORE_MS, 30000).
 %% How long a peer has to greet a new map, and to say what it has of a lost node.
 -define(GREET_MS, 3000).
@@ -319,8 +321,14 @@ showing(Names, Pid) ->
 %% The names of a registry end with it, so there is nothing to flush.
 -spec flush(Name :: atom(), stop | pause) -> ok.
 flush(Name, Why) ->
-    case holt_nif:fence(Name, Why =:= stop) =:= true andalso holt_replica:barrier(Name, ?WAIT_MS) of
-        {error, timeout} ->
+    HasHeir = holt_node_facts:get({?MODULE, heir, Name}) =:= element(1, holt_nif:version(Name)),
+    Ms =
+        case HasHeir of
+            true -> ?WITH_HEIR_MS;
+            false -> ?WAIT_MS
+        end,
+    case holt_nif:fence(Name, Why =:= stop) =:= true andalso holt_replica:barrier(Name, Ms) of
+        {error, timeout} when not HasHeir ->
             _ = [
                 ?LOG_WARNING(
                     "holt: instance ~ts stops, but only ~b of ~b peers acknowledged "
@@ -337,6 +345,13 @@ flush(Name, Why) ->
         _ ->
             ok
     end.
+
+%% @doc Notes that a member which stays has all entries of a map that is about to stop, and that the
+%% others can get them from there.  The note holds for this run of the map, whose writers must have
+%% stopped.  Its version may still grow, by the fences of peers.
+-spec note_heir(Map :: atom()) -> ok.
+note_heir(Map) ->
+    holt_node_facts:put({?MODULE, heir, Map}, element(1, holt_nif:version(Map))).
 
 -spec late(atom(), node()) -> ok.
 late(Name, Node) ->

@@ -119,7 +119,14 @@ await_names(Type, Sup, Node) ->
 -spec await_writes(Instance :: atom(), Supervisor :: atom(), node(), Ms :: pos_integer()) ->
     ok | late.
 await_writes(Instance, Sup, Node, Ms) ->
-    {Own, Seq} = holt_nif:version(Sup),
+    case holt_nif:version(Sup) of
+        {invalid, _Stopped} -> late;
+        Own -> await_writes(Instance, Sup, Own, Node, Ms)
+    end.
+
+-spec await_writes(atom(), atom(), {holt_nif:actor(), non_neg_integer()}, node(), pos_integer()) ->
+    ok | late.
+await_writes(Instance, Sup, {Own, Seq}, Node, Ms) ->
     _ = holt_remote:rpc(Node, holt_replica, wait, [Sup, {reached, node(), Own, Seq}, Ms], Ms),
     Version = holt_remote:rpc(Node, holt_nif, version, [Instance], Ms),
     Try = fun() ->

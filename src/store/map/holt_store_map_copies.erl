@@ -58,11 +58,23 @@ await_earlier_releases(#{name := Name} = Handle, Ms) ->
     await_copies(earlier, Seq, Handle, holt_deadline:new(Ms)).
 
 %% @doc Waits, before the map stops, until a node that stays has all that this one has.  A node whose
-%% supervisor still runs has yet to do the same.
+%% supervisor still runs has yet to do the same.  The map then need not wait for a peer that lags.
 -spec await_heir(Map :: atom(), Supervisor :: atom(), Ms :: pos_integer()) -> ok.
 await_heir(Map, Sup, Ms) ->
     Seq = fence(Map),
-    holt_deadline:poll(fun() -> find_heir(Map, Sup, Seq) end, holt_deadline:new(Ms), ok).
+    Found = holt_deadline:poll(fun() -> find_heir(Map, Sup, Seq) end, holt_deadline:new(Ms), none),
+    case Found =:= heir andalso do_all_ask(holt_nif:info(Map)) of
+        true -> holt_causal:note_heir(Map);
+        false -> ok
+    end.
+
+%% Neither a daemon nor a node of an earlier release asks the heir for a save that it lacks.
+-spec do_all_ask(Info :: map() | holt_nif:invalid()) -> boolean().
+do_all_ask(Info) ->
+    Actors = [Actor || #{actor := Actor} <- holt_store_map_peers:others(Info)],
+    Protocols = [P || #{peers := Peers} <- [Info], #{up := true, protocol := P} <- Peers],
+    not lists:any(fun holt_actor:is_daemon/1, Actors) andalso
+        lists:all(fun(Protocol) -> Protocol >= ?ASKING_PROTOCOL end, Protocols).
 
 %% @doc Returns a change of this member that a peer acknowledges only when it has all that this one
 %% has now, also of other writers.
@@ -73,19 +85,23 @@ fence(Map) ->
         _EmptyOrStopped -> 0
     end.
 
-%% A peer that is slow to say whether it stays is neither taken for the heir nor given up.
--spec find_heir(Map :: atom(), Supervisor :: atom(), Seq :: non_neg_integer()) -> ok | again.
+%% A peer that is slow to say whether it stays is neither taken for the heir nor given up.  The
+%% result is `none' if no peer lags, or if all that could be the heir stop too.
+-spec find_heir(Map :: atom(), Supervisor :: atom(), Seq :: non_neg_integer()) ->
+    heir | none | again.
 find_heir(Map, Sup, Seq) ->
     Behind = behind(holt_nif:info(Map), Seq),
     {Reachable, _Unreachable} = holt_store_map_peers:by_reach(Map),
     IsBehind = fun({_Actor, Member}) -> is_map_key(Member, Behind) end,
     {Lagging, Ahead} = lists:partition(IsBehind, Reachable),
-    case Lagging =:= [] orelse lists:member(true, ask_who_stays(Ahead, Sup)) of
+    case Lagging =/= [] andalso lists:member(true, ask_who_stays(Ahead, Sup)) of
         true ->
-            ok;
+            heir;
+        false when Lagging =:= [] ->
+            none;
         false ->
             case lists:usort(ask_who_stays(Lagging, Sup)) of
-                [false] -> ok;
+                [false] -> none;
                 _OneMayStay -> again
             end
     end.

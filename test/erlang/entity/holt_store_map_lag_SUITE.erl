@@ -24,7 +24,9 @@ all() ->
         passivation_loses_nothing_with_local_placement,
         first_save_that_timed_out_replaces_no_later_state,
         save_that_timed_out_undoes_no_delete,
-        daemon_is_no_second_copy_beside_a_node
+        daemon_is_no_second_copy_beside_a_node,
+        stop_leaves_a_lagging_node_to_the_heir,
+        stopped_type_sends_its_peers_no_invalid_version
     ] ++
         holt_ct:extended([
             saves_of_a_node_that_has_left_are_awaited,
@@ -153,6 +155,35 @@ daemon_is_no_second_copy_beside_a_node(_Config) ->
     ?assertEqual({1, 1}, call(A, holt_nif, acks, [?MAP, Last])),
     ok = holt_test_daemon:close(Daemon).
 
+stop_leaves_a_lagging_node_to_the_heir(_Config) ->
+    [A, B, C] = cluster(3, #{}),
+    [Id] = ids([A, C], 1, B),
+    ok = holt_ct_log:record(A),
+    lag(C),
+    1 = add(B, Id),
+    stop_type(A),
+    ?assertEqual([], holt_ct_log:lines(A, "acknowledged its last writes")),
+    Waiting = async(fun() -> add(B, Id) end),
+    resume(C),
+    ?assertEqual(2, result(Waiting)).
+
+%% The process that settles outlives its type.  The trace yields the function that it waits with.
+stopped_type_sends_its_peers_no_invalid_version(_Config) ->
+    [A, B] = cluster(2, #{}),
+    ok = holt_ct_log:record(B),
+    AwaitNames = call(A, fun() ->
+        Config = holt_entity_config:find(?E),
+        1 = erlang:trace_pattern({holt_entity_settling, start, 2}, true, [global]),
+        _ = erlang:trace(self(), true, [call, set_on_spawn]),
+        Sync = spawn(holt_entity_sync, run, [Config, [], false]),
+        receive
+            {trace, Sync, call, {_, start, [_, Fun]}} -> Fun
+        end
+    end),
+    stop_type(A),
+    ?assertEqual(late, call(A, fun() -> catch AwaitNames(B, 500) end)),
+    ?assertEqual([], holt_ct_log:lines(B, "ignored an unexpected message")).
+
 %% The replica that has the save no longer lists its writer.
 saves_of_a_node_that_has_left_are_awaited(_Config) ->
     [A, B, C] = cluster(3, #{}),
@@ -206,6 +237,9 @@ start_daemon([Node | _] = Nodes) ->
             ["--sname" || not lists:member($., Host)] ++
             lists:append([["--peer", atom_to_list(Peer)] || Peer <- Nodes]),
     holt_test_daemon:start(Arguments, #{env => [{"RELEASE_COOKIE", Cookie}]}).
+
+stop_type(Node) ->
+    ok = call(Node, supervisor, terminate_child, [holt_test_app, ?E]).
 
 lag(Node) ->
     ok = holt_test:await_in_sync(?MAP, ?WAIT_MS),
