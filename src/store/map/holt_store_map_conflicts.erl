@@ -130,8 +130,10 @@ terminate(Reason, #data{type = Type, map = Map} = Data) ->
     ok = holt_deadline:poll(fun() -> has_met_peers(Map) end, holt_deadline:new(?LEAVE_MS), ok),
     _ = read_log(Data),
     case Reason of
-        shutdown -> holt_store_map_copies:await_heir(Map, holt_parts:name(Type, processes), ?HEIR_MS);
-        _Crash -> ok
+        shutdown ->
+            holt_store_map_copies:await_heir(Map, holt_parts:name(Type, processes), ?HEIR_MS);
+        _Crash ->
+            ok
     end.
 
 -spec has_met_peers(Map :: atom()) -> ok | again.

@@ -57,8 +57,9 @@ await_earlier_releases(#{name := Name} = Handle, Ms) ->
     {_Actor, Seq} = holt_nif:version(Name),
     await_copies(earlier, Seq, Handle, holt_deadline:new(Ms)).
 
-%% @doc Waits, before the map stops, until a node that stays has all that this one has.  A node whose
-%% supervisor still runs has yet to do the same.  The map then need not wait for a peer that lags.
+%% @doc Waits, before the map stops, until a node that stays has all that this one has.  A node
+%% whose supervisor still runs has yet to do the same.  The map then need not wait for a peer that
+%% lags.
 -spec await_heir(Map :: atom(), Supervisor :: atom(), Ms :: pos_integer()) -> ok.
 await_heir(Map, Sup, Ms) ->
     Seq = fence(Map),

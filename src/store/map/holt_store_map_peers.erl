@@ -19,9 +19,10 @@ present(Map) ->
 %% @doc Returns the present peers to which this node has a working connection, and the others.
 -spec by_reach(Map :: atom()) -> {Reachable :: [peer()], Unreachable :: [peer()]}.
 by_reach(Map) ->
+    Others = others(holt_nif:info(Map)),
     Peers = [
         {{Actor, Member}, Sight =:= connected andalso holt_remote:is_linked(Node)}
-     || #{actor := Actor, member := {_, Node} = Member, sight := Sight} <- others(holt_nif:info(Map)),
+     || #{actor := Actor, member := {_, Node} = Member, sight := Sight} <- Others,
         not holt_actor:is_daemon(Actor)
     ],
     {[Peer || {Peer, true} <- Peers], [Peer || {Peer, false} <- Peers]}.
