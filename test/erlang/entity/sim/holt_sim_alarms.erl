@@ -87,7 +87,10 @@ is_of_store(Why) -> Why =:= timeout orelse Why =:= fenced.
 excuse(Entity) ->
     put({excused_ms, Entity}, holt_sim:now() + 5000).
 
+%% One node's outage is that of all while the only other one stops.
 is_timely(Entity, Now) ->
+    Peers = holt_sim:nodes() -- [get(leaving)],
+    lists:all(fun(Node) -> holt_sim_sql:outage(Node) =/= none end, Peers) andalso excuse(Entity),
     case holt_sim_states:stored(Entity) of
         #state{alarm = {At, Id}} when At =< Now ->
             holt_sim:update({due_ms, Id}, holt_sim:now(), fun(First) -> First end),

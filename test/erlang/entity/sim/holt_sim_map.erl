@@ -18,7 +18,7 @@
 -define(LOAD_MS, 3600).
 
 %% A delete has no row, and its token is that of the state which it removes.
--record(write, {id, key, token, row, origin, holders, finish}).
+-record(write, {id, key, token, row, origin, holders, was_copied = false, finish}).
 
 %%--------------------------------------------------------------------
 %% Replicas
@@ -122,12 +122,11 @@ write({Copy, _} = Job, #write{key = Key, origin = Node, row = Row} = Given) ->
     replace(Write),
     [send(Write, Node, Peer) || Peer <- holt_sim:nodes() -- [Node]].
 
-%% The writer reports a success to a copy.
+%% The writer reports a success to a copy.  The second node may have crashed since it got the write.
 acknowledged(Copy) ->
     case erase({last_write, Copy}) of
         {Key, Id} ->
-            #write{holders = Holders} = lists:keyfind(Id, #write.id, writes(Key)),
-            IsSafe = length(Holders) >= min(2, length(holt_sim:nodes())),
+            #write{was_copied = IsSafe} = lists:keyfind(Id, #write.id, writes(Key)),
             ?ENSURE(IsSafe orelse get({unstored, Id}) =:= undefined, {saved_on_one_node, Copy}),
             store(Id);
         undefined ->
@@ -210,7 +209,10 @@ replace(#write{key = Key, id = Id, origin = Origin, holders = Holders} = Write) 
     Nodes = holt_sim:nodes(),
     Copies = {length(Nodes -- [Origin]), length(Holders -- [Origin])},
     IsSaved = holt_store_map_quorum:is_saved(Copies, {0, 0}),
-    Next = Write#write{finish = hd([done || IsSaved] ++ [Write#write.finish])},
+    Next = Write#write{
+        was_copied = Write#write.was_copied orelse length(Holders) >= min(2, length(Nodes)),
+        finish = hd([done || IsSaved] ++ [Write#write.finish])
+    },
     put({writes, Key}, lists:keyreplace(Id, #write.id, writes(Key), Next)),
     IsSaved andalso Write#write.finish =/= done andalso (Write#write.finish)(),
     IsLast = fun(Node) -> last(Node, Key) =:= Id end,

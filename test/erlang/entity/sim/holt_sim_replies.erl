@@ -136,10 +136,12 @@ succeeds({call, {Id, _}}, Reply, #request{from = {_, Ref}, confirm = Confirm}, C
             holt_sim_states:was_current(entity_of(Copy), State#state.value, Id),
     ?ENSURE(not Confirm orelse (IsCurrent andalso is_confirmed(Ref, Copy)), {not_confirmed, Id});
 %% An earlier attempt of a repeated batch may still reach another copy, and has to find its count.
-%% A delete that shares the write removes that.
+%% A delete that shares the write removes that.  A count may also have expired by then, and the row
+%% then refuses its ticket.
 succeeds({casts, Messages}, Count, #request{from = {_, Ref}, ticket = Ticket} = Request, Copy) ->
     {ClearedAt, _} = fetch({cleared, entity_of(Copy)}, {0, none}),
-    IsSafe = get({has_receipt, Ticket}) =:= true orelse ClearedAt > Ref,
+    HasExpired = element(1, Ticket) =< fetch({horizon, entity_of(Copy)}, 0),
+    IsSafe = get({has_receipt, Ticket}) =:= true orelse ClearedAt > Ref orelse HasExpired,
     ?ENSURE(IsSafe orelse not Request#request.confirm, {count_not_stored, Ticket}),
     [
         ?ENSURE(is_handled(Id), {acknowledged_but_not_stored, Id})

@@ -186,6 +186,7 @@ written({Copy, Number}, Data, Due) ->
     put({written, Copy}, stored(Entity)),
     put({outbox, Entity}, map_get(outbox, Row)),
     [put({has_receipt, Ticket}, true) || Ticket <- maps:keys(map_get(receipts, Row))],
+    put({horizon, Entity}, map_get(horizon, Row)),
     get({is_restored, Copy}) =:= true andalso in_store(Copy, Row),
     ?ENSURE(has_state(Row, stored(Entity)), {wrong_state, Entity}),
     ?ENSURE(Data =:= none orelse Due =< latest_due(Row, stored(Entity)), {due_late, Entity}).

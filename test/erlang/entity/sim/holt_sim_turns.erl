@@ -34,7 +34,9 @@
     %% The number of the last check, until the store has answered it, and when a request may stop
     %% waiting for that.
     check = none :: integer() | failed | none,
-    patience_ms = 0
+    patience_ms = 0,
+    %% The start of the latest statement whose success the copy has been told of.
+    answered_ms = 0
 }).
 
 change(Id, Fun) ->
@@ -84,11 +86,23 @@ event({request, #request{operation = {repair, retry, {alarm, _}}}}, Id) ->
 event({request, #request{operation = {stream, _}}}, Id) ->
     change(Id, fun(Copy) -> Copy#copy{used_ms = holt_sim:now()} end);
 event({Stored, Number, Result}, Id) when Stored =:= stored; Stored =:= stored_early ->
-    change(Id, fun(Copy) -> Copy#copy{check = check(Number, Result, Copy#copy.check)} end);
+    change(Id, fun(Copy) -> answered(Number, Result, Copy) end);
 event(timer, Id) ->
     change(Id, fun(Copy) -> Copy#copy{timer_ms = none} end);
 event(_Other, _Id) ->
     ok.
+
+%% An answer that is older than one which the copy has had says nothing new about the store.
+answered(Number, Result, #copy{check = Check, answered_ms = Latest} = Copy) ->
+    case statement_ms(Result) of
+        none -> Copy#copy{check = check(Number, Result, Check)};
+        Ms when Ms < Latest -> Copy;
+        Ms -> Copy#copy{check = check(Number, Result, Check), answered_ms = Ms}
+    end.
+
+statement_ms({confirmed, Ms}) -> Ms;
+statement_ms({_LoadedOrSaved, _, Ms}) -> Ms;
+statement_ms(_Other) -> none.
 
 check(_Number, unconfirmed, _Check) -> failed;
 check(_Number, {error, _}, Check) -> Check;
@@ -139,7 +153,9 @@ runs(Id, Message, #run{callback = Callback, value = Value} = Run) ->
     IsStored = holt_sim_states:is_stored(State#state.key),
     ?ENSURE(MayRunAhead orelse IsStored, {ahead_of_save, Message}),
     ?ENSURE(Callback =:= handle_continue orelse is_fresh(Copy), {token_not_checked, Message}),
-    put({is_by_id, Message}, is_by_id(Callback, Copy#copy.request)),
+    %% After a refused `fire_alarm', the alarm may run again in the same turn because it is due.
+    IsFirst = not lists:member(Callback, Handlers),
+    put({is_by_id, Message}, IsFirst andalso is_by_id(Callback, Copy#copy.request)),
     Next = Copy#copy{continues = [], handlers = [Callback | Handlers]},
     put({turns, Id}, runs(Run, Message, State, unix_ms(Id), Next)).
 
