@@ -188,7 +188,7 @@ terminate(Reason, #data{config = #{name := Name}, id = Id} = Data) ->
     Closed = [{?MODULE, store_closed} || holt_entity_sandbox:is_closed(Id)],
     Stopped = lists:foldl(fun serve/2, Data, Closed ++ [{?MODULE, {terminate, Reason}}]),
     #data{config = #{store := Store}, is_in_doubt = IsInDoubt} = Stopped,
-    _ = IsInDoubt andalso holt_entity_store:await_late_write(Store),
+    _ = IsInDoubt andalso holt_entity_store:await_late_writes(Store, infinity),
     ok = holt_entity_store:release(Store),
     ok = holt_sandbox_work:forget(Id, {entity, self()}),
     _ = process_flag(trap_exit, false),

@@ -14,7 +14,7 @@
 -export([open/2, with_concurrency/2, with_owner/2, child_specs/1]).
 -export([load/1, queued/3, row_bytes_max/2, offers/2, is_postgres/1, is_of_row/2]).
 -export([map/1, is_complete/1]).
--export([call/3, call_repeatedly/3, check/3, claim/1, await_late_write/1, release/1]).
+-export([call/3, call_repeatedly/3, check/3, claim/1, await_late_writes/2, release/1]).
 -export([explain/1]).
 %% For the processes that the types of a store share
 -export([profile/1, writer/1, poller/1, monitor/1, leases/1, timeout/1, most_patient/1, perform/3]).
@@ -250,10 +250,10 @@ unclassified(Success) -> Success.
 %% @doc Waits until the next load on any node finds a write that has timed out.  A database fences
 %% such a write.  The map cannot: it would arrive later, and undo the successor's delete.  So the
 %% entity keeps its name until a second node has the write, or no other node is left.
--spec await_late_write(store()) -> ok.
-await_late_write(#store{module = Module, handle = Handle}) when ?IS_MAP(Module) ->
-    holt_store_map_copies:await_second_node(Handle);
-await_late_write(_Store) ->
+-spec await_late_writes(store(), timeout()) -> ok | {error, timeout}.
+await_late_writes(#store{module = Module, handle = Handle}, Ms) when ?IS_MAP(Module) ->
+    holt_store_map_copies:await_second_node(Handle, holt_deadline:timeout_ms(Ms));
+await_late_writes(_Store, _Ms) ->
     ok.
 
 -spec release(store()) -> ok.

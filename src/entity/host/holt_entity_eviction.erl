@@ -16,6 +16,8 @@
 %% The least time for deferred replies, and the time to stop after that.
 -define(REPLIES_MS_MIN, 5000).
 -define(SHUTDOWN_MS, 5000).
+%% At each tick, the host waits so long for a peer to get this node's writes.
+-define(LATE_WRITES_MS, 250).
 
 -record(eviction, {
     config :: holt_entity_config:config(),
@@ -167,13 +169,16 @@ watch(Now, #eviction{slow = Slow} = Eviction) ->
     case queue:out(Slow) of
         {{value, {At, Pid, Patience}}, Others} when At =< Now ->
             Length = process_info(Pid, message_queue_len),
-            watch(Now, judge(Length, {Pid, Patience}, Now, Eviction#eviction{slow = Others}));
+            case judge(Length, {Pid, Patience}, Now, Eviction#eviction{slow = Others}) of
+                not_yet -> Eviction;
+                Judged -> watch(Now, Judged)
+            end;
         _EmptyOrEarly ->
             Eviction
     end.
 
 -spec judge({message_queue_len, non_neg_integer()} | undefined, Entity, integer(), eviction()) ->
-    eviction()
+    eviction() | not_yet
 when
     Entity :: {pid(), holt_patience:patience()}.
 judge(undefined, _Exited, _Now, Eviction) ->
@@ -183,7 +188,18 @@ judge({message_queue_len, Length}, {Pid, Patience}, Now, #eviction{slow = Slow} 
         {Ms, Next} ->
             Eviction#eviction{slow = queue:in({Now + Ms, Pid, Next}, Slow)};
         timeout ->
-            ok = holt_entity_log:killed(Eviction#eviction.config, Pid, Length),
+            kill(Pid, Length, Eviction)
+    end.
+
+%% Once its name is free, an entity's late write could undo what its successor has acknowledged.  So
+%% no entity is killed while this node's writes reach no peer.
+-spec kill(pid(), Messages :: non_neg_integer(), eviction()) -> eviction() | not_yet.
+kill(Pid, Messages, #eviction{config = #{store := Store} = Config} = Eviction) ->
+    case holt_entity_store:await_late_writes(Store, ?LATE_WRITES_MS) of
+        ok ->
+            ok = holt_entity_log:killed(Config, Pid, Messages),
             true = exit(Pid, kill),
-            Eviction
+            Eviction;
+        {error, timeout} ->
+            not_yet
     end.

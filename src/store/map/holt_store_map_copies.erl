@@ -3,7 +3,7 @@
 %% @doc Waits until the peers of the map store have copies of this node's writes.
 -module(holt_store_map_copies).
 
--export([await_save/2, await_second_node/1, await_earlier_releases/2, await_heir/3, fence/1]).
+-export([await_save/2, await_second_node/2, await_earlier_releases/2, await_heir/3, fence/1]).
 
 -define(SLICE_MS, 100).
 -define(ASK_MS, 1000).
@@ -33,12 +33,12 @@ await_save(#{name := Name} = Handle, Ms) ->
         end,
     Result.
 
-%% @doc Like {@link await_save/2}, without a time limit.  It returns if the map stops.
--spec await_second_node(handle()) -> ok.
-await_second_node(#{name := Name} = Handle) ->
+%% @doc Like {@link await_save/2}, but a map that has stopped has nothing to wait for.
+-spec await_second_node(handle(), Ms :: non_neg_integer()) -> ok | {error, timeout}.
+await_second_node(#{name := Name} = Handle, Ms) ->
     try
         {_Actor, Seq} = holt_nif:version(Name),
-        ok = await_copies(one, Seq, Handle, holt_deadline:new(holt_deadline:timeout_ms(infinity)))
+        await_copies(one, Seq, Handle, holt_deadline:new(Ms))
     catch
         error:_MapHasStopped -> ok
     end.

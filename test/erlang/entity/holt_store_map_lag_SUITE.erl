@@ -30,6 +30,7 @@ all() ->
     ] ++
         holt_ct:extended([
             saves_of_a_node_that_has_left_are_awaited,
+            drain_kills_no_entity_whose_save_is_late,
             last_node_gets_all_before_the_others_stop
         ]).
 
@@ -183,6 +184,25 @@ stopped_type_sends_its_peers_no_invalid_version(_Config) ->
     stop_type(A),
     ?assertEqual(late, call(A, fun() -> catch AwaitNames(B, 500) end)),
     ?assertEqual([], holt_ct_log:lines(B, "ignored an unexpected message")).
+
+%% The lag outlasts the 10 s after which a drain kills an entity that hangs.
+drain_kills_no_entity_whose_save_is_late(_Config) ->
+    [A, B] = cluster(2, #{distribution => local, store_ms => 300}),
+    1 = add(A, late),
+    Pid = call(A, holt_entity, whereis, [?E, late]),
+    lag(A),
+    {'EXIT', _} = call(A, fun() -> catch holt_entity:call(?E, late, {add, n}, ?WAIT_MS) end),
+    ok = call(A, holt_cluster, attributes, [?E, #{weight => 0}]),
+    AwaitExit = fun() ->
+        Monitor = monitor(process, Pid),
+        receive
+            {'DOWN', Monitor, process, _, Reason} -> Reason
+        after 13000 -> running
+        end
+    end,
+    ?assertEqual(running, call(A, AwaitExit)),
+    resume(A),
+    ?assertEqual(3, add(B, late)).
 
 %% The replica that has the save no longer lists its writer.
 saves_of_a_node_that_has_left_are_awaited(_Config) ->

@@ -219,9 +219,9 @@ replace(#write{key = Key, id = Id, origin = Origin, holders = Holders} = Write) 
     Nodes -- Holders =:= [] andalso lists:all(IsLast, Nodes) andalso store(Id).
 
 %% Returns the node on which the next copy has to start, or `none'.  An entity whose save has timed
-%% out keeps its name until a second node has that save (holt_entity_store:await_late_write/1).  The
-%% model lets the next copy start earlier on the same node, as after a kill.  It may start anywhere
-%% in runs in which a late save can do no harm, which are those without deletes and fast clocks.
+%% out keeps its name until a second node has that save (holt_entity_store:await_late_writes/2).
+%% The model lets the next copy start earlier on the same node, as after a kill.  It may start
+%% anywhere in runs without deletes and fast clocks, in which a late save can do no harm.
 pinned_node(Key) ->
     #{expire_ms := Ms} = holt_sim:setting(config),
     MayUndo =
