@@ -8,6 +8,7 @@ defmodule Holt.StoreTableTest do
 
   @types for number <- 1..8, do: Module.concat(__MODULE__, "Type#{number}")
   @cart hd(@types)
+  @bits_of_one_page 14
 
   for type <- @types do
     defmodule type do
@@ -107,14 +108,24 @@ defmodule Holt.StoreTableTest do
   end
 
   test "a poll notices that the table has grown, and the statements change their text", %{db: db} do
+    {test, kind} = {self(), Atom.to_string(@cart)}
+
+    # The text also depends on the number of searches.  A poll can lack one of the type's two, or
+    # be the repeat of one for the types of an earlier test.
+    report = fn sql, parameters, run ->
+      if match?([_now, 1, ^kind, _, _, 2, ^kind, _, _, _page], parameters) do
+        [_, bits] = Regex.run(~r"/\* size (\d+) \*/$", sql)
+        send(test, {:poll, sql, String.to_integer(bits)})
+      end
+
+      run.()
+    end
+
+    :holt_ct_postgres.fault({:through, report})
     start([@cart], poll_ms: 10)
-    report_statements()
-    assert_receive {:statement, small, _}
+    assert_receive {:poll, small, bits} when bits == @bits_of_one_page
     sql(db, "INSERT INTO holt_store SELECT 'other', int4send(generate_series(1, 1000))")
-
-    assert_receive {:statement, large, _}
-                   when large != small and byte_size(large) == byte_size(small)
-
+    assert_receive {:poll, large, bits} when bits > @bits_of_one_page
     assert :holt_postgres_facts.without_size(large) == :holt_postgres_facts.without_size(small)
   end
 
