@@ -294,6 +294,11 @@ take({[[alias | Alias] | Tag], Reply}, #data{alias = Alias} = Data) ->
 take({holt_writer, Number, Result, Unsent}, Data) ->
     ok = acknowledged(Result, Unsent, Data),
     step({stored, Number, Result}, Data);
+take({holt_writer, failure_follows}, Data) ->
+    receive
+        {holt_writer, _, _, _} = Failure -> take(Failure, Data);
+        {holt_writer, _, process, _, _} = Down -> take(Down, Data)
+    end;
 take({holt_writer, _, process, _, _}, _Data) ->
     kill();
 take({timeout, _, ?MODULE}, Data) ->

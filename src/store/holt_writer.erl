@@ -33,7 +33,8 @@
 }).
 
 %% @doc Hands over a job of the calling entity.  It gets `{holt_writer, Number, Result, Unsent}',
-%% and has to send the replies in `Unsent'.
+%% and has to send the replies in `Unsent'.  After `{holt_writer, failure_follows}' it must take no
+%% other message until it has that result.
 -spec submit(Writer :: pid(), #profile{}, Key :: binary(), #job{}) -> ok.
 submit(Writer, Profile, Key, Job) ->
     gen_server:cast(Writer, {submit, self(), Profile, Key, Job}).
@@ -164,6 +165,7 @@ execute({start, Id, _Entities, {Store, Operation, Calls}}, #data{statements = Al
     Pid = spawn_link(?MODULE, perform, [Store, Operation, Calls]),
     Data#data{statements = All#{Pid => Statement}, pids = maps:put(Id, Pid, Data#data.pids)};
 execute({acknowledge, Entity, {Number, Result, Replies}}, Data) ->
+    ok = announce_failure(Entity, Result, Replies),
     ok = notify(Entity, Number, Result, [Reply || Reply <- Replies, send(Reply) =:= nosuspend]),
     end_flush(Entity, Number, Result, Data);
 execute({monitor, Entity}, Data) ->
@@ -181,6 +183,15 @@ execute({publish, Store, Load}, #data{table = Table} = Data) when map_size(Load)
 execute({publish, Store, Load}, #data{table = Table} = Data) ->
     true = ets:insert(Table, {Store, Load}),
     Data.
+
+%% The entity gets a failure only after the callers, who may call again at once.  This message is
+%% ahead of such a call, which therefore goes to the next activation and not to the failed copy.
+-spec announce_failure(pid(), holt_writer_copy:result(), Replies :: list()) -> ok.
+announce_failure(Entity, {error, _}, [_ | _]) ->
+    Entity ! {holt_writer, failure_follows},
+    ok;
+announce_failure(_Entity, _Result, _Replies) ->
+    ok.
 
 %% A busy connection must not block the writer, so the entity sends the replies that are left.
 -spec notify(pid(), non_neg_integer(), holt_writer_copy:result(), Unsent :: list()) -> ok.

@@ -28,6 +28,7 @@ all() ->
         reply_waits_for_its_save_and_for_no_handler,
         plain_messages_follow_the_save,
         failed_save_takes_only_its_own_calls_with_it,
+        call_after_a_failure_reaches_a_new_activation,
         full_queue_refuses_changes_and_answers_reads,
         full_queue_refuses_loads,
         excess_of_a_herd_is_refused,
@@ -144,6 +145,32 @@ failed_save_takes_only_its_own_calls_with_it(Config) ->
     ?assertEqual([Unknown, NotStored, NotStored, NotStored], results(Calls)),
     ?assertMatch({shutdown, {outcome_unknown, _}}, receive {terminated, Why} -> Why end),
     ?assertEqual({none, #{n => 1}}, {held(0), stored(Config, a)}).
+
+%% The first callers call again while the writer still copies the large error to the others.
+call_after_a_failure_reaches_a_new_activation(_Config) ->
+    start(#{}),
+    1 = call(a, {add, n}),
+    hold(),
+    First = handled(a, {add, n}),
+    Statement = held(),
+    Me = self(),
+    Read = fun(_From, State) -> Me ! handled, {reply, State, State} end,
+    Twice = fun() ->
+        ?assertExit({{store_error, _}, _}, call(a, Read)),
+        call(a, get)
+    end,
+    Calls = [
+        begin
+            Call = spawn_call(Twice),
+            receive handled -> Call end
+        end
+     || _ <- lists:seq(1, 100)
+    ],
+    _ = sys:get_state(holt_entity:whereis(?E, a)),
+    ok = holt_ct_postgres:fault(none),
+    Statement ! {answer, {error, [{code, <<"58030">>}, {detail, lists:seq(1, 50000)}]}},
+    ?assertMatch([{failed, {outcome_unknown, _}}], results([First])),
+    ?assertEqual([#{n => 1}], lists:usort(results(Calls))).
 
 full_queue_refuses_changes_and_answers_reads(Config) ->
     start(#{store_concurrency => 1, store_queue_max => 3}),
