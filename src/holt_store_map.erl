@@ -237,5 +237,5 @@ classify(_Handle, _Reason) -> unknown.
 %% @private
 %% The entity's successor waits for its last save, unless it runs an earlier release.
 -spec release(handle()) -> ok | {error, term()}.
-release(#{timeout := Ms} = Handle) ->
-    holt_store_map_copies:await_earlier_releases(Handle, Ms).
+release(Handle) ->
+    holt_store_map_copies:await_earlier_releases(Handle).

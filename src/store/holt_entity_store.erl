@@ -252,7 +252,7 @@ unclassified(Success) -> Success.
 %% entity keeps its name until a second node has the write, or no other node is left.
 -spec await_late_writes(store(), timeout()) -> ok | {error, timeout}.
 await_late_writes(#store{module = Module, handle = Handle}, Ms) when ?IS_MAP(Module) ->
-    holt_store_map_copies:await_second_node(Handle, holt_deadline:timeout_ms(Ms));
+    holt_store_map_copies:await_findable(Handle, holt_deadline:timeout_ms(Ms));
 await_late_writes(_Store, _Ms) ->
     ok.
 

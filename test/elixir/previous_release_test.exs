@@ -143,14 +143,14 @@ defmodule Holt.PreviousReleaseTest do
   if @release == "0.5.0" do
     test "an entity in the map keeps its last save on a lagging node of either release" do
       {type, replica} = {:holt_ct_entity, :"holt.holt_ct_entity.state"}
-      children = [:holt_entity.child_spec(type, %{distribution: :local, store_ms: 30_000})]
+      children = [:holt_entity.child_spec(type, %{distribution: :local, store_ms: 2000})]
       %{nodes: [old, other]} = cluster = Lab.cluster(2, children: children, args: @old)
       new = Test.add_node(cluster, args: [])
       nodes = Lab.ready([old, other, new], [type])
       add = &Test.call(&1, :holt_entity, :call, [type, &2, {:add, :n}, 60_000])
       for node <- nodes, do: 1 = add.(node, node)
 
-      # The earlier release gives up its wait for the lagging node after a second.
+      # The lag outlasts `store_ms`, and the second for which the earlier release waits.
       for {from, to} <- [{old, new}, {new, old}] do
         :ok = Test.await_in_sync(:"holt_ct_entity.state", 30_000)
         :ok = Test.call(to, :sys, :suspend, [replica])
@@ -158,7 +158,7 @@ defmodule Holt.PreviousReleaseTest do
         stop = fn -> Test.call(to, :holt_entity, :stop, [type, from]) end
         Lab.await(fn -> is_pid(Test.call(to, :holt_entity, :whereis, [type, from])) end)
         moved = Task.async(fn -> with :ok <- stop.(), do: add.(to, from) end)
-        assert Task.yield(moved, 1300) == nil
+        assert Task.yield(moved, 2500) == nil
         :ok = Test.call(to, :sys, :resume, [replica])
         assert Task.await(moved, 60_000) == 3
       end

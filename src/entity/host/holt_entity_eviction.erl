@@ -192,7 +192,7 @@ judge({message_queue_len, Length}, {Pid, Patience}, Now, #eviction{slow = Slow} 
     end.
 
 %% Once its name is free, an entity's late write could undo what its successor has acknowledged.  So
-%% no entity is killed while this node's writes reach no peer.
+%% no entity is killed while a successor might not find this node's writes.
 -spec kill(pid(), Messages :: non_neg_integer(), eviction()) -> eviction() | not_yet.
 kill(Pid, Messages, #eviction{config = #{store := Store} = Config} = Eviction) ->
     case holt_entity_store:await_late_writes(Store, ?LATE_WRITES_MS) of

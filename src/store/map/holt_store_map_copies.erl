@@ -3,7 +3,7 @@
 %% @doc Waits until the peers of the map store have copies of this node's writes.
 -module(holt_store_map_copies).
 
--export([await_save/2, await_second_node/2, await_earlier_releases/2, await_heir/3, fence/1]).
+-export([await_save/2, await_findable/2, await_earlier_releases/1, await_heir/3, fence/1]).
 
 -define(SLICE_MS, 100).
 -define(ASK_MS, 1000).
@@ -33,12 +33,17 @@ await_save(#{name := Name} = Handle, Ms) ->
         end,
     Result.
 
-%% @doc Like {@link await_save/2}, but a map that has stopped has nothing to wait for.
--spec await_second_node(handle(), Ms :: non_neg_integer()) -> ok | {error, timeout}.
-await_second_node(#{name := Name} = Handle, Ms) ->
+%% @doc Waits until a load on any node finds this node's writes: a second node has them, and so has
+%% each node of an earlier release.  A map that has stopped has nothing to wait for.
+-spec await_findable(handle(), Ms :: non_neg_integer()) -> ok | {error, timeout}.
+await_findable(#{name := Name} = Handle, Ms) ->
+    Deadline = holt_deadline:new(Ms),
     try
         {_Actor, Seq} = holt_nif:version(Name),
-        await_copies(one, Seq, Handle, holt_deadline:new(Ms))
+        case await_copies(one, Seq, Handle, Deadline) of
+            ok -> await_copies(earlier, Seq, Handle, Deadline);
+            {error, timeout} -> {error, timeout}
+        end
     catch
         error:_MapHasStopped -> ok
     end.
@@ -51,11 +56,12 @@ has_earlier_taker(#{supervisor := Sup}) ->
     Members = holt_nif:children_members(Sup),
     is_list(Members) andalso lists:any(IsEarlier, Members).
 
-%% @doc Waits until the nodes of release 0.5.0 or earlier have this node's writes.
--spec await_earlier_releases(handle(), Ms :: pos_integer()) -> ok | {error, timeout}.
-await_earlier_releases(#{name := Name} = Handle, Ms) ->
+%% @doc Waits until the nodes of release 0.5.0 or earlier have this node's writes, or are gone.
+%% After a time limit, such a node would load an old state and overwrite acknowledged changes.
+-spec await_earlier_releases(handle()) -> ok | {error, timeout}.
+await_earlier_releases(#{name := Name} = Handle) ->
     {_Actor, Seq} = holt_nif:version(Name),
-    await_copies(earlier, Seq, Handle, holt_deadline:new(Ms)).
+    await_copies(earlier, Seq, Handle, holt_deadline:new(holt_deadline:timeout_ms(infinity))).
 
 %% @doc Waits, before the map stops, until a node that stays has all that this one has.  A node
 %% whose supervisor still runs has yet to do the same.  The map then need not wait for a peer that

@@ -91,7 +91,7 @@ rebalance_and_strays_lose_nothing(_Config) ->
     ?assertEqual([3, 2], lists:map(fun result/1, Waiting)).
 
 passivation_loses_nothing_with_local_placement(_Config) ->
-    [A, B, C] = cluster(3, #{distribution => local, idle_ms => 50, store_ms => 300}),
+    [A, B, C] = cluster(3, #{distribution => local, idle_ms => 50, store_ms => 1000}),
     lag(C),
     [1 = add(A, Id) || Id <- [lagging, healthy]],
     wait_until(fun() -> [call(N, holt_nif, count, [?E]) || N <- [A, B, C]] =:= [0, 0, 0] end),
@@ -99,13 +99,13 @@ passivation_loses_nothing_with_local_placement(_Config) ->
 
     %% The call outlasts the time limit of a load.
     Waiting = add_behind(C, lagging, C),
-    ?assertMatch({'EXIT', _}, call(C, fun() -> catch holt_entity:call(?E, lagging, get, 400) end)),
+    ?assertMatch({'EXIT', _}, call(C, fun() -> catch holt_entity:call(?E, lagging, get, 1200) end)),
     resume(C),
     ?assertEqual(2, result(Waiting)).
 
 %% A's replica sends nothing, so its save stays there alone.
 first_save_that_timed_out_replaces_no_later_state(_Config) ->
-    [A, C] = cluster(2, #{distribution => local, store_ms => 300}),
+    [A, C] = cluster(2, #{distribution => local, store_ms => 1000}),
     lag(A),
     Unknown = call(A, fun() -> catch holt_entity:call(?E, new, {add, other}, ?WAIT_MS) end),
     ?assertMatch({'EXIT', {{outcome_unknown, _}, _}}, Unknown),
@@ -118,7 +118,7 @@ first_save_that_timed_out_replaces_no_later_state(_Config) ->
 
 %% The entity keeps its name until a load on another node is sure to find that save.
 save_that_timed_out_undoes_no_delete(_Config) ->
-    [A, B] = cluster(2, #{distribution => local, store_ms => 300}),
+    [A, B] = cluster(2, #{distribution => local, store_ms => 1000}),
     1 = add(A, doomed),
     Pid = call(A, holt_entity, whereis, [?E, doomed]),
     lag(A),
@@ -187,7 +187,7 @@ stopped_type_sends_its_peers_no_invalid_version(_Config) ->
 
 %% The lag outlasts the 10 s after which a drain kills an entity that hangs.
 drain_kills_no_entity_whose_save_is_late(_Config) ->
-    [A, B] = cluster(2, #{distribution => local, store_ms => 300}),
+    [A, B] = cluster(2, #{distribution => local, store_ms => 1000}),
     1 = add(A, late),
     Pid = call(A, holt_entity, whereis, [?E, late]),
     lag(A),
