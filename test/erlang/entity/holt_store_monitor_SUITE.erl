@@ -87,7 +87,7 @@ query_as_reader(Port, Sql, Parameters) ->
 
 %% The lock is that of a `CREATE INDEX'.  The calls would wait for it longer than the test does.
 locked_table_delays_a_start_and_no_stop(Config) ->
-    Options = #{store_ms => 500, handoff_ms => 10 * ?WAIT_MS},
+    Options = #{store_ms => 1500, handoff_ms => 10 * ?WAIT_MS},
     #{nodes := [A], cluster := Cluster} = cluster(1, children(Config, Options)),
     Ids = lists:seq(1, 20),
     ?assertEqual([1], add(A, Ids)),
@@ -101,7 +101,7 @@ locked_table_delays_a_start_and_no_stop(Config) ->
     ok = call(A, ?MODULE, cancel_statements, []),
     [call(A, erlang, spawn, [holt_entity, call, [?E, Id, {add, n}, 60000]]) || Id <- Ids],
     wait_until(fun() -> statements(A) =/= [] end, ?WAIT_MS),
-    _ = call(A, erlang, spawn, [gen_server, stop, [?TREE, shutdown, infinity]]),
+    _ = call(A, erlang, spawn, [supervisor, terminate_child, [holt_test_app, ?E]]),
     wait_until(fun() -> call(A, erlang, whereis, [?TREE]) =:= undefined end, ?WAIT_MS),
     ok = pgsql:terminate(Locker),
     wait_until(fun() -> is_ready(New) end, ?WAIT_MS),
