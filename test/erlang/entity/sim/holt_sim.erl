@@ -21,7 +21,7 @@
 -define(FAULTS, [kill, stop, clock, messages, passivation, members, crash]).
 %% The map may lose changes if a node freezes or two copies run.
 -define(SQL_FAULTS, [freeze, store, slow, outage, second_copy]).
--define(FOCUSES, [batches, batches, streams, streams, outage, backlog, herd]).
+-define(FOCUSES, [batches, batches, streams, streams, outage, backlog, senders, parting, herd]).
 
 %% Returns `ok', or a seed that fails and why.
 search(First, Count) ->
@@ -103,7 +103,7 @@ draw_settings() ->
         sandbox => chance(10),
         is_postgres => Store =:= postgres
     },
-    focus(hd([one_of(?FOCUSES) || Store =/= map, chance(42)] ++ [none]), #{
+    focus(hd([one_of(?FOCUSES) || Store =/= map, chance(48)] ++ [none]), #{
         config => Config,
         store => Store,
         load => [call, call, retry, retry, confirm, confirm, casts, casts, info, other],
@@ -121,6 +121,7 @@ draw_settings() ->
         drops => 75,
         outages => [1000, 10000, 10000, 70000],
         slow_ms => one_of([30, 200, 700, 1500]),
+        callback_ms => [0, 0, 0, 0, 0, 1, 5, 30, 300],
         %% How far messages lead to further ones, and the percentages of some things that they do.
         depth => one_of([1, 2, 3]),
         changes => one_of([30, 80, 80]),
@@ -128,7 +129,8 @@ draw_settings() ->
         defers => one_of([8, 8, 40]),
         deletes => chance(50),
         %% Some stored casts and alarms always crash, and an operator repairs what fails.
-        operator => one_of([none, none, none, none, none, none, prompt, patient])
+        operator => one_of([none, none, none, none, none, none, prompt, patient]),
+        poison => 15
     }).
 
 faults(map) -> ?FAULTS;
@@ -187,13 +189,38 @@ focus(backlog, #{config := Config} = Settings) ->
         depth := 2,
         operator := prompt
     };
-%% More calls than a slow store can serve.
+%% Casts of several senders that keep coming while their entity has no room for some.
+focus(senders, Settings) ->
+    (focus(backlog, Settings))#{
+        load := [casts],
+        entities := 1,
+        depth := 1,
+        load_ms := 1000,
+        faults_ms := 1100,
+        faults := [],
+        deletes := false,
+        callback_ms := [1, 30, 30],
+        poison := 40
+    };
+%% Passivations that meet deferred replies.
+focus(parting, Settings) ->
+    Settings#{
+        load := [call, retry],
+        acts := between(3, 8),
+        depth := 0,
+        defers := 80,
+        load_ms := 300,
+        faults_ms := 400,
+        faults := [passivation]
+    };
+%% More calls than a slow store or a slow handler can serve.
 focus(herd, #{faults := Faults} = Settings) ->
     Settings#{
         load := [call, call, call, retry, confirm, casts, info],
         acts := between(30, 80),
         entities := one_of([2, 8, 20]),
         depth := 0,
+        callback_ms := one_of([map_get(callback_ms, Settings), [300]]),
         faults := [slow | Faults],
         faults_ms := map_get(load_ms, Settings) + 10000
     };

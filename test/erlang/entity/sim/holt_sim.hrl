@@ -6,6 +6,9 @@
 %% Ends the run unless the condition holds.
 -define(ENSURE(Condition, Violation), ((Condition) orelse error({violation, Violation}))).
 
+%% No row of the simulator reaches a limit of this size.
+-define(LARGE_BYTES, 1000000).
+
 %% What a callback has done.  One that changes the value returns its `key' as the new one.
 -record(result, {
     key,
@@ -15,6 +18,7 @@
     value,
     alarm = keep :: keep | cancel | {at | in, Ms :: integer(), Id :: integer()},
     deletes = false,
+    stops = false,
     casts = [] :: [{Id :: integer(), Receiver :: integer()}],
     continues = [] :: [Id :: integer()],
     %% The calls that it has answered, and the tag of its own if it has deferred that.

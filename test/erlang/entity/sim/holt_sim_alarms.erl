@@ -60,8 +60,12 @@ failed(Cause, Node, Entity, Due) ->
     erase({postponed, Node, Entity, Due}),
     Before = backoff(Node, Entity, Due),
     case holt_alarm_backoff:failed(Cause, unix_ms(Node), {?POLL_MS, holt_sim:id()}, Before) of
-        {pause, _Ms, Backoff} -> put({backoff, Node, Entity, Due}, Backoff);
-        duplicate -> ok
+        {pause, Ms, Backoff} ->
+            Cause =:= entity andalso
+                holt_sim_pauses:alarm_paused({Node, Entity, Due}, Ms, ?POLL_MS),
+            put({backoff, Node, Entity, Due}, Backoff);
+        duplicate ->
+            ok
     end.
 
 failed_alarm(Node, Entity) ->

@@ -2,8 +2,10 @@
 %% @doc Shows each step of a machine to the rules, and says what has yet to happen after the faults.
 %%
 %% The rules see only events, effects and rows.  holt_sim_states has those about what is stored,
-%% holt_sim_turns about when a callback runs, holt_sim_replies about replies, holt_sim_casts
-%% about casts, holt_sim_overload about refusals, and holt_sim_alarms about late alarms.
+%% holt_sim_turns about when a callback runs, holt_sim_stops about when an entity stops,
+%% holt_sim_replies about replies, holt_sim_casts about casts, holt_sim_overload about refusals,
+%% holt_sim_alarms about late alarms, holt_sim_pauses about the pauses after failures, and
+%% holt_sim_jobs about the writer's repeats.
 -module(holt_sim_check).
 
 -export([runs/3, ran/2, stepped/3, rests/1, unfinished/0, is_full/0]).
@@ -11,14 +13,20 @@
 -include("holt_sim.hrl").
 
 -define(RULES, [
-    holt_sim_states, holt_sim_turns, holt_sim_overload, holt_sim_replies, holt_sim_casts
+    holt_sim_states,
+    holt_sim_turns,
+    holt_sim_stops,
+    holt_sim_overload,
+    holt_sim_replies,
+    holt_sim_casts
 ]).
 
 %% The handler of a message begins.
 runs(Copy, Id, Run) ->
     put({running, Copy}, #result{id = Id, callback = Run#run.callback}),
     holt_sim_turns:runs(Copy, Id, Run),
-    holt_sim_overload:runs(Copy, Run),
+    holt_sim_stops:runs(Copy, Run),
+    holt_sim_overload:runs(Copy, Id, Run),
     holt_sim_casts:runs(Copy, Id, Run).
 
 ran(Copy, Result) ->
@@ -30,6 +38,7 @@ stepped(Copy, Event, Effects) ->
         {{returned, _}, _} -> concluded(erase({running, Copy}), Copy, Effects);
         _ -> event(Event, Copy)
     end,
+    [holt_sim_overload:arrives(Request, Effects, Copy) || {request, Request} <- [Event]],
     lists:foreach(fun(Effect) -> effect(Effect, Copy) end, Effects).
 
 event(Event, Copy) ->
@@ -52,6 +61,7 @@ concluded(#result{id = Id} = Result, Copy, Effects) ->
         [] ->
             HasChanged = holt_sim_states:accepted(Result, Copy, Effects),
             holt_sim_turns:accepted(Result, Copy),
+            holt_sim_stops:accepted(Result, Copy),
             holt_sim_overload:accepted(Result, Copy, Effects),
             holt_sim_replies:accepted(Result, Copy, Effects),
             holt_sim_casts:accepted(Result, HasChanged, Copy)
@@ -64,6 +74,7 @@ is_failure(_Notice) -> false.
 %% The copy waits for a message, and has none.
 rests(Copy) ->
     holt_sim_turns:rests(Copy),
+    holt_sim_stops:rests(Copy),
     holt_sim_replies:rests(Copy).
 
 unfinished() ->

@@ -25,10 +25,8 @@ act() ->
     at(0, Node, fun() -> act(Kind, Node, Entity) end).
 
 act(casts, Node, Entity) ->
-    [
-        holt_sim_queue:cast(Node, {user, Node}, Entity, holt_sim_handler:new_message())
-     || _ <- lists:seq(1, between(1, 4))
-    ];
+    Senders = [{user, Node, between(1, 3)} || _ <- lists:seq(1, between(1, 4))],
+    [holt_sim_queue:cast(Node, From, Entity, holt_sim_handler:new_message()) || From <- Senders];
 act(info, _Node, Entity) ->
     Request = #request{operation = {info, holt_sim_handler:new_message()}},
     holt_sim_entity:post(holt_sim_entity:place(Entity), {request, Request});
@@ -53,6 +51,7 @@ act(Kind, Node, Entity) ->
         ticket = fetch({ticket, Id}, none),
         confirm = Kind =:= confirm
     },
+    IsRetried andalso put({retried_until_ms, Id}, holt_sim:now() + ?CALL_MS),
     call(Node, Entity, Request, fun(Result) -> holt_sim_replies:returned(Id, Result) end).
 
 ignore(_Result) ->

@@ -50,6 +50,7 @@ drain(Id) ->
             Timer = holt_sim:id(),
             put({courier, Id}, Process#process{timer = Timer}),
             Ms = holt_entity_courier:wait_ms(holt_sim:now(), Courier),
+            holt_sim_pauses:courier_waits(Id, Ms),
             TimeOut = fun() -> time_out(Id, Timer, get({courier, Id})) end,
             Ms =:= infinity orelse at(Ms, Node, TimeOut);
         _BusyOrGone ->
@@ -71,6 +72,7 @@ time_out(_Id, _Timer, _Process) -> ok.
 step(Id, Event, #process{courier = Courier} = Process) ->
     {Next, Effects} = holt_entity_courier:step(Event, holt_sim:now(), Courier),
     holt_sim:trace("courier ~p: ~0P ~0P", [Id, Event, 12, Effects, 12]),
+    holt_sim_pauses:courier_stepped(Id, Event, Effects),
     put({courier, Id}, Process#process{courier = Next, timer = none, is_busy = false}),
     lists:foreach(fun(Effect) -> execute(Effect, Id, get({courier, Id})) end, Effects),
     drain(Id).

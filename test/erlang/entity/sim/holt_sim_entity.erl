@@ -151,6 +151,7 @@ drain(Id) ->
             What =:= room andalso holt_sim_alarms:excuse(Copy#copy.entity),
             case lists:splitwith(fun(Event) -> not is_taken(Event, What) end, Mailbox) of
                 {_, []} ->
+                    What =:= store andalso holt_sim_turns:awaits_check(Id),
                     What =:= nothing andalso holt_sim_check:rests(Id);
                 {Before, [{Stop, _} = Signal | After]} when
                     What =:= room, ?IS_STOP(Stop)
@@ -224,7 +225,7 @@ execute(Effects, Id) ->
 effect({run, Run}, #copy{id = Id, node = Node} = Copy) ->
     put({copy, Id}, Copy#copy{is_busy = callback}),
     Result = holt_sim_handler:run(Run, Id),
-    at(one_of([0, 0, 0, 0, 0, 1, 5, 30, 300]), Node, fun() -> return(Id, {returned, Result}) end);
+    at(one_of(holt_sim:setting(callback_ms)), Node, fun() -> return(Id, {returned, Result}) end);
 effect({flush, #job{number = Number} = Job}, #copy{id = Id, node = Node, entity = Entity} = Copy) ->
     put({copy, Id}, Copy#copy{is_busy = {flush, Number}}),
     holt_sim_store:submit(Node, Id, Entity, Job);

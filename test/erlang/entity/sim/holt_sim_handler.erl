@@ -29,7 +29,7 @@ script(Depth) ->
         infos => Next(8),
         alarm => hd(Alarms ++ [cancel || chance(4)] ++ [keep]),
         deletes => setting(deletes) andalso chance(20),
-        is_poison => setting(operator) =/= none andalso chance(15),
+        is_poison => setting(operator) =/= none andalso chance(setting(poison)),
         defers => chance(setting(defers)),
         answers => chance(30),
         then => one_of([stop, hibernate, grow | lists:duplicate(17, none)])
@@ -105,6 +105,7 @@ play(Id, #{deletes := Deletes} = Script, #run{callback = Callback} = Run, Copy) 
         value = Value,
         alarm = Alarm,
         deletes = Deletes,
+        stops = element(1, Returned) =:= stop,
         casts = [{Cast, To} || {To, {Cast, _}} <- Casts],
         continues = [Next || {Next, _} <- Continued],
         answers = [Id || Reply =/= noreply] ++ [Call || {Call, _Tag} <- Answered],

@@ -179,15 +179,27 @@ is_handled(Id) ->
 %%--------------------------------------------------------------------
 %% At the caller
 
-%% Without a fault, only a deferred call can end with an unknown outcome.
 returned(_Id, {ok, _}) ->
     ok;
 returned(_Id, {exit, timeout}) ->
     ok;
-returned(Id, {exit, {outcome_unknown, _} = Why}) ->
-    #{defers := Defers} = get({script, Id}),
-    ?ENSURE(Defers orelse not holt_sim:is_graceful(), {call_failed, Id, Why});
 returned(Id, {exit, Why}) ->
+    HasTime = holt_sim:now() < fetch({retried_until_ms, Id}, 0),
+    ?ENSURE(not HasTime orelse ends_retries(Why), {not_retried, Id, Why}),
+    failed(Id, Why).
+
+ends_retries({outcome_unknown, Why}) -> ends_retries(Why);
+ends_retries({store_error, _}) -> false;
+ends_retries(Why) -> not lists:member(Why, [fenced, nodedown, killed, stopped]).
+
+%% Without a fault, only a deferred call can end with an unknown outcome.  Only such a call, or one
+%% to an entity with a small row, can lose its reply.
+failed(Id, {outcome_unknown, Cause} = Why) ->
+    #{defers := Defers} = get({script, Id}),
+    IsSmall = map_get(state_bytes_max, holt_sim:setting(config)) < ?LARGE_BYTES,
+    ?ENSURE(Cause =/= reply_lost orelse Defers orelse IsSmall, {reply_lost, Id}),
+    ?ENSURE(Defers orelse not holt_sim:is_graceful(), {call_failed, Id, Why});
+failed(Id, Why) ->
     IsOwn = Why =:= overloaded orelse get({has_failed, Id}) =:= true,
     ?ENSURE(IsOwn orelse not holt_sim:is_graceful(), {call_failed, Id, Why}),
     update(refused, [], fun(Ids) -> [Id | Ids] end).

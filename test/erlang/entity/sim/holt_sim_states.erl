@@ -14,6 +14,9 @@
 
 -include("holt_sim.hrl").
 
+%% The casts that a lost node has left in a row are delivered after this time.
+-define(RESUME_MS, 3000).
+
 %% Returns the latest state of a copy, which may not be stored yet.
 of_copy(Copy) ->
     fetch({state, Copy}, #state{}).
@@ -106,9 +109,11 @@ is_write(Operation) -> Operation =:= delete.
 
 effect({store, #job{number = Number, operation = delete}, _}, Copy) ->
     writes(Number, row(none), Copy);
-effect({store, #job{number = Number, operation = {save, Data, _}}, _}, Copy) ->
+effect({store, #job{number = Number, operation = {save, Data, Due}}, _}, Copy) ->
     #{row_bytes_max := Max} = holt_sim:setting(config),
-    #{receipts := Receipts} = Row = row(Data),
+    #{receipts := Receipts, outbox := Outbox} = Row = row(Data),
+    IsResumed = Due =< unix_ms(Copy) + ?RESUME_MS,
+    ?ENSURE(IsResumed orelse holt_entity_outbox:is_empty(Outbox), {due_late, entity_of(Copy)}),
     %% Tickets may take a row a little beyond its limit.
     ?ENSURE(byte_size(Data) =< Max orelse map_size(Receipts) > 0, {row_too_large, Copy}),
     writes(Number, Row, Copy);

@@ -33,6 +33,7 @@ to_writer(Node, Event) ->
     at(0, Node, fun() -> step(Node, Event) end).
 
 step(Node, Event) ->
+    holt_sim_jobs:event(Event),
     {Writer, Effects} = holt_writer_core:step(Event, holt_sim:now(), get({writer, Node})),
     put({writer, Node}, Writer),
     lists:foreach(fun(Effect) -> execute(Effect, Node) end, Effects).
@@ -41,7 +42,7 @@ execute({start, Id, Copies, {_Store, Operation, Calls}}, Node) ->
     Jobs = [{{Copy, get({last_job, Copy})}, Call} || {Copy, Call} <- lists:zip(Copies, Calls)],
     Keys = [Key || [Key | _] <- Calls],
     ?ENSURE(length(lists:usort(Keys)) =:= length(Keys), {key_twice_in_statement, Keys}),
-    lists:foreach(fun starts/1, Jobs),
+    [holt_sim_jobs:starts(Copy, Call) || {{Copy, _}, Call} <- Jobs],
     Finish = fun(Results) -> step(Node, {finished, Id, Results, 0}) end,
     case holt_sim:setting(store) of
         map ->
@@ -51,9 +52,7 @@ execute({start, Id, Copies, {_Store, Operation, Calls}}, Node) ->
             holt_sim_sql:statement(Operation, Jobs, {Node, Id}, Finish)
     end;
 execute({acknowledge, Copy, {Number, Result, Replies}}, _Node) ->
-    WasStarted = Result =/= ok andalso erase({is_started, Copy}) =:= true,
-    IsRefused = Result =:= overloaded orelse Result =:= {error, overloaded},
-    ?ENSURE(not (IsRefused andalso WasStarted), {repeated_job_refused, Copy}),
+    holt_sim_jobs:acknowledged(Copy, Number, Result),
     case Result of
         {error, Why} -> holt_sim_states:failed(Copy, Number, Why);
         _ -> is_tuple(Result) andalso holt_sim_map:acknowledged(Copy)
@@ -68,11 +67,6 @@ execute({publish, _Store, Load}, Node) ->
     put({load, Node}, Load);
 execute({monitor, _Copy}, _Node) ->
     ok.
-
-%% A write that is in doubt is repeated with its token, which the store accepts only once.
-starts({{Copy, _}, [_Key, Token | _]}) ->
-    put({is_started, Copy}, true),
-    ?ENSURE(lists:member(erase({in_doubt, Copy}), [undefined, Token]), {token_changed, Copy}).
 
 reply({courier, Courier}, Event) -> holt_sim_courier:post(Courier, Event);
 reply(From, Reply) -> holt_sim_client:reply(From, Reply).

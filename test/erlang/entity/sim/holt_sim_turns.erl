@@ -1,11 +1,11 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc The rules about when a callback runs, what it sees, and when its entity stops.
+%% @doc The rules about when a callback runs, and what it sees.
 %%
 %% A turn lasts from a message that a copy takes while it waits for nothing until the next one.
 -module(holt_sim_turns).
 
--export([started/2, begins/2, request/1, operation/1, confirmed/1]).
--export([event/2, effect/2, restores/2, runs/3, accepted/2, terminates/2, rests/1]).
+-export([started/2, begins/2, request/1, operation/1, confirmed/1, is_armed/2]).
+-export([event/2, effect/2, restores/2, runs/3, accepted/2, terminates/2, awaits_check/1, rests/1]).
 
 -import(holt_sim_entity, [unix_ms/1]).
 
@@ -27,14 +27,15 @@
     has_failed = false,
     failed_alarm,
     timer_ms = none,
-    used_ms = 0,
     %% When the store has last found the token good, and when the members have last changed.
     confirmed_ms = none,
     changed_ms = 0,
     %% The number of the last check, until the store has answered it, and when a request may stop
     %% waiting for that.
-    check = none :: integer() | failed | none,
+    check = none :: integer() | none,
     patience_ms = 0,
+    %% The latest answer is a failure, which may be that of a courier's check.
+    is_unconfirmed = false,
     %% The start of the latest statement whose success the copy has been told of.
     answered_ms = 0
 }).
@@ -74,6 +75,10 @@ operation(Id) ->
         none -> none
     end.
 
+%% Returns whether the timer of a copy fires by this time, or now if that has passed.
+is_armed(Ms, Id) ->
+    (get({turns, Id}))#copy.timer_ms =< max(Ms, holt_sim:now()).
+
 %% The store finds the token of a copy good.
 confirmed(Id) ->
     put({confirmed_at, Id}, holt_sim:id()),
@@ -83,8 +88,6 @@ event({members_changed, Ms}, Id) ->
     change(Id, fun(Copy) -> Copy#copy{changed_ms = Ms} end);
 event({request, #request{operation = {repair, retry, {alarm, _}}}}, Id) ->
     change(Id, fun(Copy) -> Copy#copy{failed_alarm = retried} end);
-event({request, #request{operation = {stream, _}}}, Id) ->
-    change(Id, fun(Copy) -> Copy#copy{used_ms = holt_sim:now()} end);
 event({Stored, Number, Result}, Id) when Stored =:= stored; Stored =:= stored_early ->
     change(Id, fun(Copy) -> answered(Number, Result, Copy) end);
 event(timer, Id) ->
@@ -93,28 +96,23 @@ event(_Other, _Id) ->
     ok.
 
 %% An answer that is older than one which the copy has had says nothing new about the store.
-answered(Number, Result, #copy{check = Check, answered_ms = Latest} = Copy) ->
+answered(Number, unconfirmed, Copy) ->
+    end_check(Number, Copy#copy{is_unconfirmed = true});
+answered(Number, Result, #copy{answered_ms = Latest} = Copy) ->
     case statement_ms(Result) of
-        none -> Copy#copy{check = check(Number, Result, Check)};
-        Ms when Ms < Latest -> Copy;
-        Ms -> Copy#copy{check = check(Number, Result, Check), answered_ms = Ms}
+        Ms when Ms =:= none; Ms < Latest -> Copy;
+        Ms -> end_check(Number, Copy#copy{is_unconfirmed = false, answered_ms = Ms})
     end.
 
 statement_ms({confirmed, Ms}) -> Ms;
 statement_ms({_LoadedOrSaved, _, Ms}) -> Ms;
 statement_ms(_Other) -> none.
 
-check(_Number, unconfirmed, _Check) -> failed;
-check(_Number, {error, _}, Check) -> Check;
-check(_Number, Other, Check) when is_atom(Other) -> Check;
-check(Number, _Confirmed, Check) when Check =:= failed; Check =< Number -> none;
-check(_Earlier, _Confirmed, Check) -> Check.
+end_check(Number, #copy{check = Check} = Copy) when Check =< Number -> Copy#copy{check = none};
+end_check(_Earlier, Copy) -> Copy.
 
 effect({store, #job{operation = renew, number = Number}, _}, Id) ->
-    change(Id, fun
-        (#copy{check = failed} = Copy) -> Copy#copy{check = Number, patience_ms = 0};
-        (Copy) -> Copy#copy{check = Number}
-    end);
+    change(Id, fun(Copy) -> Copy#copy{check = Number} end);
 %% An outdated copy would tell the poller that nothing is due.
 effect({reply, _, {ok, {later, _}, _}}, Id) ->
     #copy{began_ms = BeganMs} = Copy = get({turns, Id}),
@@ -123,13 +121,9 @@ effect({timer, Ms}, Id) ->
     change(Id, fun(Copy) -> Copy#copy{timer_ms = holt_sim:now() + Ms} end);
 effect({emit, {failed, _}}, Id) ->
     change(Id, fun(Copy) -> Copy#copy{has_failed = true} end);
-effect({exit, Reason}, Id) ->
-    #copy{continues = Continues, has_failed = HasFailed} = Copy = get({turns, Id}),
-    #{idle_ms := IdleMs} = holt_sim:setting(config),
-    ?ENSURE(Reason =:= shutdown orelse element(1, Reason) =:= shutdown, {exit_reason, Reason}),
-    ?ENSURE(Continues =:= [] orelse HasFailed, {continuation_lost, Continues}),
-    IsIdle = Copy#copy.value =:= none orelse Copy#copy.used_ms + IdleMs =< holt_sim:now(),
-    ?ENSURE(Reason =/= {shutdown, idle} orelse IsIdle, {passivated_early, Id});
+effect({exit, _Reason}, Id) ->
+    #copy{continues = Continues, has_failed = HasFailed} = get({turns, Id}),
+    ?ENSURE(Continues =:= [] orelse HasFailed, {continuation_lost, Continues});
 effect(_Other, _Id) ->
     ok.
 
@@ -175,13 +169,11 @@ runs(#run{callback = Callback, outbox = Outbox}, Message, State, Now, Copy) ->
     case {Callback, Copy#copy.request} of
         {handle_call, #request{origin = call, deadline = Deadline}} ->
             ?ENSURE(holt_sim:now() =< Deadline, {handled_after_timeout, Message}),
-            ?ENSURE(length([x || handle_alarm <- Handlers]) < 2, {behind_two_alarms, Message}),
-            Copy#copy{used_ms = Copy#copy.began_ms};
-        {handle_cast, #request{origin = cast}} ->
-            Copy#copy{used_ms = max(Copy#copy.used_ms, Copy#copy.began_ms)};
+            ?ENSURE(length([x || handle_alarm <- Handlers]) < 2, {behind_two_alarms, Message});
         _ ->
-            Copy
-    end.
+            ok
+    end,
+    Copy.
 
 is_by_id(handle_call, #request{origin = Origin}) -> Origin =:= call;
 is_by_id(handle_alarm, #request{operation = Operation}) -> Operation =:= fire_alarm;
@@ -194,7 +186,7 @@ is_due(#state{alarm = {At, _}}, Copy, Now) -> due_ms(At, Copy) =< Now.
 due_ms(At, #copy{failed_alarm = {At, NotBefore}}) -> max(At, NotBefore);
 due_ms(At, _Copy) -> At.
 
-is_fresh(#copy{check = failed}) ->
+is_fresh(#copy{is_unconfirmed = true}) ->
     true;
 is_fresh(#copy{began_ms = BeganMs, confirmed_ms = Ms, changed_ms = ChangedMs} = Copy) ->
     IsUnanswered = Copy#copy.check =/= none andalso holt_sim:now() >= Copy#copy.patience_ms,
@@ -208,13 +200,23 @@ terminates(Id, Value) ->
     IsStored = Value =:= Restored orelse holt_sim_states:is_stored(Value),
     ?ENSURE(IsStored andalso (HasFailed orelse Value =:= Latest), {wrong_value_at_terminate, Id}).
 
+%% A call waits for a check of the token for at most half of its time.
+awaits_check(Id) ->
+    Now = holt_sim:now(),
+    case get({turns, Id}) of
+        #copy{began_ms = Now, handlers = [], request = #request{origin = call} = Request} ->
+            ?ENSURE(is_armed(patience_ms(Request#request{load = #{}}), Id), {check_too_long, Id});
+        _ ->
+            ok
+    end.
+
 %% An entity that has its value needs no poll for its alarm.
 rests(Id) ->
-    #copy{value = Value, timer_ms = TimerMs, failed_alarm = Failed} = Copy = get({turns, Id}),
+    #copy{value = Value, failed_alarm = Failed} = Copy = get({turns, Id}),
     ?ENSURE(Copy#copy.continues =:= [], {continuation_lost, Id}),
     case holt_sim_states:of_copy(Id) of
         #state{alarm = {At, _}} when Value =/= none, Failed =/= retried ->
-            IsArmed = TimerMs =< holt_sim:now() + max(0, due_ms(At, Copy) - unix_ms(Id)),
+            IsArmed = is_armed(holt_sim:now() + due_ms(At, Copy) - unix_ms(Id), Id),
             ?ENSURE(IsArmed orelse lists:member(clock, holt_sim:setting(faults)), {no_timer, Id});
         _ ->
             ok
