@@ -29,6 +29,12 @@ defmodule Holt.StoreTableTest do
     sql(db, "TRUNCATE holt_store")
     start_supervised!(:holt_ct_postgres.pool(db))
     on_exit(fn -> :holt_ct_postgres.fault(:none) end)
+
+    # A writer would repeat the last poll of this test during the next one.
+    on_exit(fn ->
+      for {_, pid, _, _} <- Supervisor.which_children(:holt_writer_sup),
+          do: :ok = :supervisor.terminate_child(:holt_writer_sup, pid)
+    end)
   end
 
   test "all types share one poll, and each gets its own alarms" do
@@ -110,8 +116,7 @@ defmodule Holt.StoreTableTest do
   test "a poll notices that the table has grown, and the statements change their text", %{db: db} do
     {test, kind} = {self(), Atom.to_string(@cart)}
 
-    # The text also depends on the number of searches.  A poll can lack one of the type's two, or
-    # be the repeat of one for the types of an earlier test.
+    # The text also depends on the number of searches, and a poll can lack one of the type's two.
     report = fn sql, parameters, run ->
       if match?([_now, 1, ^kind, _, _, 2, ^kind, _, _, _page], parameters) do
         [_, bits] = Regex.run(~r"/\* size (\d+) \*/$", sql)
