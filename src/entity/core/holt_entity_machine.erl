@@ -346,7 +346,7 @@ expired(idle, #machine{used_ms = UsedMs, state = State, now = #now{ms = Now}} = 
     Ms = idle_ms(Machine),
     case {holt_entity_state:is_restored(State) andalso UsedMs + Ms > Now, is_busy(Machine)} of
         {true, _} -> holt_entity_effects:set_timer(idle, UsedMs + Ms - Now, Machine);
-        {false, true} -> holt_entity_effects:set_timer(idle, max(Ms, ?BUSY_MS), Machine);
+        {false, true} -> holt_entity_effects:set_timer(idle, busy_ms(Machine), Machine);
         {false, false} -> holt_entity_stop:stop({shutdown, idle}, Machine)
     end.
 
@@ -356,6 +356,13 @@ idle_ms(#machine{config = #{idle_ms := Ms}, state = State}) ->
         true -> Ms;
         false -> ?UNUSED_MS
     end.
+
+%% A wait for the store may be that of a plain message, which must not keep the entity active.  A
+%% load, a deferred reply and stored casts can take long.
+-spec busy_ms(machine()) -> timeout().
+busy_ms(#machine{waits = {flush, _}}) -> ?BUSY_MS;
+busy_ms(#machine{waits = {check, _, _}}) -> ?BUSY_MS;
+busy_ms(Machine) -> max(idle_ms(Machine), ?BUSY_MS).
 
 -spec arm_idle(machine()) -> machine().
 arm_idle(Machine) ->

@@ -20,9 +20,13 @@ event({request, #request{class = Class, origin = Origin}}, Copy) when
 ->
     put({arrived_ms, Copy}, holt_sim:now()),
     keep(Copy);
-%% A copy that is busy when its time is up gets that time again.
+%% A copy that is busy when its time is up gets that time again, but not for a plain message.
 event(timer, Copy) ->
-    (get({is_waiting, Copy}) =:= true orelse has_deferred(Copy)) andalso keep(Copy);
+    case {has_deferred(Copy), get({is_waiting, Copy}), holt_sim_turns:operation(Copy)} of
+        {false, undefined, _} -> ok;
+        {false, true, {info, _}} -> keep(?BUSY_MS, Copy);
+        _Busy -> keep(Copy)
+    end;
 event({part, Ms}, Copy) ->
     ask(shutdown, Ms, Copy);
 event({move, Ms}, Copy) ->
@@ -36,7 +40,10 @@ event(_Other, _Copy) ->
 
 %% The copy may stay active for `idle_ms' from now.
 keep(Copy) ->
-    put({kept_ms, Copy}, holt_sim:now() + max(?BUSY_MS, idle_ms())).
+    keep(max(?BUSY_MS, idle_ms()), Copy).
+
+keep(Ms, Copy) ->
+    update({kept_ms, Copy}, 0, fun(Before) -> max(Before, holt_sim:now() + Ms) end).
 
 %% The copy has to stop for this reason, and its deferred replies get this time.
 ask(Reason, Ms, Copy) ->
