@@ -18,7 +18,11 @@ event({request, #request{origin = call}}, Copy) ->
     erase({has_waited, Copy});
 event(leaving, Copy) ->
     put({stall_ms, Copy}, 0);
+event({Parting, Ms}, Copy) when Parting =:= part; Parting =:= move ->
+    put({stall_ms, Copy}, min(get({stall_ms, Copy}), holt_sim:now() + Ms));
+%% The casts to a failing receiver leave the backlog, and count again when it has recovered.
 event({report, {{_, Receiver}, _, _, Condition}}, Copy) ->
+    lists:member(Condition, [failing, crashing]) andalso erase({is_backlog_full, Copy}),
     put({was, Condition, Copy, Receiver}, true);
 event(_Other, _Copy) ->
     ok.
@@ -54,22 +58,23 @@ arrives(_Request, _Effects, _Copy) ->
 runs(Copy, Id, #run{outbox = Outbox, has_deferred = HasDeferred, callback = Callback}) ->
     put({before, Copy}, {Outbox, HasDeferred}),
     MustWait =
-        erase({is_backlog_full, Copy}) =:= true andalso can_wait(Id, Callback) andalso
+        erase({is_backlog_full, Copy}) =:= true andalso can_wait(Copy, Id, Callback) andalso
             holt_sim:now() < get({stall_ms, Copy}),
     Bytes = holt_entity_outbox:moving_bytes({sim, holt_sim_entity:entity_of(Copy)}, Outbox),
     #{state_bytes_max := Max} = holt_sim:setting(config),
     ?ENSURE(not MustWait orelse 2 * Bytes =< Max, {backlog_unbounded, Id}).
 
 %% An alarm may have run ahead of a request, and is then not held up.
-can_wait(Id, Callback) ->
-    not (get({is_by_id, Id}) orelse holt_sim_casts:is_stored(Id) orelse Callback =:= handle_alarm).
+can_wait(Copy, Id, Callback) ->
+    IsById = get({is_by_id, Copy, Id}),
+    not (IsById orelse holt_sim_casts:is_stored(Id) orelse Callback =:= handle_alarm).
 
 refused(#result{id = Id, callback = Callback, casts = Casts}, Copy) ->
     Was = fun(Condition) -> [To || {_, To} <- Casts, get({was, Condition, Copy, To}) =:= true] end,
     IsFailing = Was(failing) ++ Was(crashing) =/= [],
     IsSmall = map_get(row_bytes_max, holt_sim:setting(config)) < ?LARGE_BYTES,
     HasCause =
-        case {get({is_by_id, Id}), Callback, holt_sim_casts:is_stored(Id)} of
+        case {get({is_by_id, Copy, Id}), Callback, holt_sim_casts:is_stored(Id)} of
             {true, _, _} -> IsFailing orelse IsSmall orelse is_busy(Casts, Copy);
             {_, handle_cast, false} -> IsFailing orelse IsSmall;
             {_, handle_cast, true} -> Was(crashing) =/= [] andalso IsSmall;
@@ -88,7 +93,7 @@ is_busy(Casts, Copy) ->
 accepted(#result{id = Id, callback = Callback} = Result, Copy, Effects) ->
     {Outbox, HasDeferred} = get({before, Copy}),
     Saves = [{Data, Releases} || {store, #job{operation = {save, Data, _}}, Releases} <- Effects],
-    case {get({is_by_id, Id}) andalso not HasDeferred, can_wait(Id, Callback), Saves} of
+    case {get({is_by_id, Copy, Id}) andalso not HasDeferred, can_wait(Copy, Id, Callback), Saves} of
         {true, _, [{Data, Releases} | _]} -> has_room(Result, Data, Releases, Outbox, Copy);
         {_, true, [{Data, Releases} | _]} -> note_backlog(Data, Releases, Outbox, Copy);
         _ -> ok

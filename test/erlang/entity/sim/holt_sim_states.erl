@@ -58,11 +58,12 @@ event(_Other, _Copy) ->
 failed(Copy, Number, Why) ->
     Lost = [Cause || {N, {Cause, _, _}} <- fetch({carried, Copy}, []), N =< Number],
     IsRefused = put({store_failed, Copy}, true) =/= true andalso Why =:= overloaded,
-    ?ENSURE(not IsRefused orelse lists:all(fun is_refusable/1, Lost), {result_dropped, Copy}).
+    IsRefusable = fun(Cause) -> is_refusable(Cause, Copy) end,
+    ?ENSURE(not IsRefused orelse lists:all(IsRefusable, Lost), {result_dropped, Copy}).
 
 %% A call may have found its entity expired.
-is_refusable(#result{id = Id}) -> get({is_by_id, Id}) =:= true;
-is_refusable(Cause) -> Cause =:= clear.
+is_refusable(#result{id = Id}, Copy) -> get({is_by_id, Copy, Id}) =:= true;
+is_refusable(Cause, _Copy) -> Cause =:= clear.
 
 %% Takes a result, and returns whether it has changed the state.  The results of stored casts may
 %% share a later write, whose inbox shows them.

@@ -14,6 +14,7 @@
 -define(FRESH_MS, 3000).
 
 -record(copy, {
+    id,
     %% The turn, and the handlers that have run in it.  `has_yielded': its request has let an alarm
     %% or a restore go first.
     began_ms = 0,
@@ -44,7 +45,7 @@ change(Id, Fun) ->
     put({turns, Id}, Fun(get({turns, Id}))).
 
 started(Id, FailedAlarm) ->
-    put({turns, Id}, #copy{failed_alarm = FailedAlarm}).
+    put({turns, Id}, #copy{id = Id, failed_alarm = FailedAlarm}).
 
 begins(Id, Event) ->
     Request = hd([Request || {request, Request} <- [Event]] ++ [none]),
@@ -149,14 +150,14 @@ runs(Id, Message, #run{callback = Callback, value = Value} = Run) ->
     ?ENSURE(Callback =:= handle_continue orelse is_fresh(Copy), {token_not_checked, Message}),
     %% After a refused `fire_alarm', the alarm may run again in the same turn because it is due.
     IsFirst = not lists:member(Callback, Handlers),
-    put({is_by_id, Message}, IsFirst andalso is_by_id(Callback, Copy#copy.request)),
+    put({is_by_id, Id, Message}, IsFirst andalso is_by_id(Callback, Copy#copy.request)),
     Next = Copy#copy{continues = [], handlers = [Callback | Handlers]},
     put({turns, Id}, runs(Run, Message, State, unix_ms(Id), Next)).
 
 runs(#run{callback = handle_continue}, _Message, _State, _Now, Copy) ->
     Copy;
 runs(#run{callback = handle_alarm}, Message, #state{alarm = {At, _}} = State, Now, Copy) ->
-    IsFired = get({is_by_id, Message}),
+    IsFired = get({is_by_id, Copy#copy.id, Message}),
     IsRetried = Copy#copy.failed_alarm =:= retried andalso At =< Now,
     ?ENSURE(IsFired orelse IsRetried orelse is_due(State, Copy, Now), {alarm_early, Message}),
     Copy#copy{has_yielded = true};
