@@ -112,7 +112,7 @@ set_alarm([], #request{operation = Operation}, State, _Machine) when Operation =
 set_alarm(Actions, #request{operation = Operation}, State, Machine) ->
     #machine{seed = Seed, counter = Counter, now = #now{unix_ms = Now}} = Machine,
     Times = [none || Operation =:= alarm] ++ [time(When, Now) || {alarm, When} <- Actions],
-    Set = fun(At, Next) -> holt_entity_state:set_alarm(At, {Seed, Counter}, Now, Next) end,
+    Set = fun(At, Next) -> holt_entity_state:set_alarm(At, {Seed, Counter}, Next) end,
     lists:foldl(Set, State, Times).
 
 -spec time(cancel | {at, integer()} | non_neg_integer(), UnixMs :: integer()) -> holt_store:due().
@@ -125,6 +125,9 @@ time(Ms, Now) -> Now + Ms.
 %% they rest on is stored, and they overtake none.
 -spec must_store(#outcome{}, #request{}, #machine{}) -> boolean().
 must_store(_Outcome, #request{operation = {stream, _}}, _Machine) ->
+    true;
+%% An alarm that has been set to the same time again has a new mark.
+must_store(_Outcome, #request{operation = alarm}, _Machine) ->
     true;
 must_store(_Outcome, #request{operation = {reply, _, _}, ticket = Ticket}, Machine) ->
     holt_entity_state:receipt(Ticket, Machine#machine.state) =/= new;

@@ -333,8 +333,9 @@ expired(stall, Machine) ->
     holt_entity_streams:stalled(Machine);
 expired(wait, Machine) ->
     Machine;
+%% A continuation may be waiting for a save or for room, and still has to run.
 expired(part, #machine{parting = Reason} = Machine) ->
-    holt_entity_stop:stop(Reason, Machine);
+    append({stop, Reason}, holt_entity_streams:unthrottle(Machine));
 expired(deferred, #machine{deferred = Deferred} = Machine) when map_size(Deferred) =:= 0 ->
     Machine;
 expired(deferred, #machine{deferred = Deferred, now = #now{ms = Now}} = Machine) ->

@@ -59,8 +59,8 @@ discard({cast, Stream, Number}, {cast, Receiver, _} = Found, Request, Machine) -
     {true, Outbox} = holt_entity_outbox:report(Report, holt_entity_state:outbox(State)),
     Next = Machine#machine{state = holt_entity_state:set_outbox(Outbox, State)},
     save(Found, [{Stream, {skip, Number}}], Request, Next);
-discard({alarm, _Due}, alarm, Request, #machine{state = State, now = Now} = Machine) ->
-    Next = Machine#machine{state = holt_entity_state:set_alarm(none, none, Now#now.unix_ms, State)},
+discard({alarm, _Due}, alarm, Request, #machine{state = State} = Machine) ->
+    Next = Machine#machine{state = holt_entity_state:set_alarm(none, none, State)},
     save(alarm, [], Request, holt_entity_effects:cancel_timer(alarm, Next)).
 
 -spec save(holt_entity_machine:discarded(), [holt_entity_effects:release()], #request{}, Machine) ->

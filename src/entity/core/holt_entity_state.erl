@@ -7,7 +7,7 @@
 -module(holt_entity_state).
 
 -export([open/2, restore/4, is_restored/1, is_stored/1, is_untidy/1, is_needless/2, row/1]).
--export([value/1, set_value/2, alarm/1, set_alarm/4, change/3, clear/1, fill/3]).
+-export([value/1, set_value/2, alarm/1, set_alarm/3, change/3, clear/1, fill/3]).
 -export([reserved/1, removed/1, encode/5, encode_again/5, stored_due/1, mark_untidy/1]).
 -export([surely_fits/2]).
 -export([receipt/2, remember/3, forget/3, outbox/1, set_outbox/2, inbox/1, set_inbox/2]).
@@ -87,18 +87,15 @@ set_value(Value, State) ->
 -spec alarm(state()) -> holt_store:due().
 alarm(#state{row = #{alarm := Alarm}}) -> Alarm.
 
-%% @doc Sets the alarm.  Only a time that has come can be that of an alarm which has fired, and is
-%% told from that by a mark.
--spec set_alarm(holt_store:due(), Unique :: term(), UnixMs :: integer(), state()) -> state().
-set_alarm(Alarm, _Unique, _Now, #state{row = #{alarm := Alarm}} = State) ->
+%% @doc Sets the alarm.  Its mark tells it from one with the same time that has fired, maybe early.
+-spec set_alarm(holt_store:due(), Unique :: term(), state()) -> state().
+set_alarm(Alarm, _Unique, #state{row = #{alarm := Alarm}} = State) ->
     State;
-set_alarm(Alarm, Unique, Now, #state{row = #{marks := Marks} = Row} = State) ->
-    Next =
-        case is_integer(Alarm) andalso Alarm =< Now of
-            true -> Marks#{alarm => binary:part(erlang:md5(term_to_binary(Unique)), 0, 8)};
-            false -> maps:remove(alarm, Marks)
-        end,
-    State#state{row = Row#{alarm := Alarm, marks := Next}}.
+set_alarm(none, _Unique, #state{row = #{marks := Marks} = Row} = State) ->
+    State#state{row = Row#{alarm := none, marks := maps:remove(alarm, Marks)}};
+set_alarm(Alarm, Unique, #state{row = #{marks := Marks} = Row} = State) ->
+    Mark = binary:part(erlang:md5(term_to_binary(Unique)), 0, 8),
+    State#state{row = Row#{alarm := Alarm, marks := Marks#{alarm => Mark}}}.
 
 %% @doc Takes the stored form of a value, and says whether it or the alarm has changed.
 -spec change({dumped, term()} | same, AlarmBefore :: holt_store:due(), state()) ->

@@ -48,6 +48,7 @@ all() ->
         oversized_casts_are_still_sent,
         many_senders_share_a_small_inbox,
         request_id_is_kept_for_a_repeat,
+        alarm_that_was_fired_early_shares_no_request_id,
         ordinary_cast_keeps_its_request_id,
         casts_outlast_a_long_outage,
         late_delivery_finds_no_row_and_is_not_applied,
@@ -55,6 +56,7 @@ all() ->
         long_backlog_is_encoded_once_per_batch,
         continuations_and_messages_wait_for_room,
         stop_lets_a_waiting_continuation_finish,
+        end_of_the_time_for_replies_drops_no_continuation,
         stopping_receiver_forgets_its_streams,
         full_inbox_asks_its_senders,
         casts_reach_a_renamed_receiver
@@ -540,6 +542,19 @@ request_id_is_kept_for_a_repeat(_Config) ->
     ?assertEqual(6, length(lists:usort([OfCall, OfCast, OfAlarm, OfNextAlarm, One, Other]))),
     ?assertError(badarg, holt_entity:request_id()).
 
+alarm_that_was_fired_early_shares_no_request_id(_Config) ->
+    start(#{}),
+    Me = self(),
+    Later = {alarm, {at, os:system_time(millisecond) + timer:hours(1)}},
+    Again = fun(State) -> Me ! {id, holt_entity:request_id()}, {noreply, State, Later} end,
+    ok = call(a, {set, on_alarm, Again}),
+    ok = call(a, Later),
+    ok = holt_entity:fire_alarm(?E, a),
+    ok = holt_entity:stop(?E, a),
+    ok = holt_entity:fire_alarm(?E, a),
+    [First, Second] = [receive {id, Id} -> Id end || _ <- [1, 2]],
+    ?assertNotEqual(First, Second).
+
 %% The first cast of a batch is stored, and the second only under the next ticket.
 ordinary_cast_keeps_its_request_id(Config) ->
     start(#{}),
@@ -648,6 +663,18 @@ stop_lets_a_waiting_continuation_finish(_Config) ->
     Monitor = monitor(process, Sender),
     exit(Sender, shutdown),
     ?assertEqual(shutdown, receive {'DOWN', Monitor, _, _, Reason} -> Reason end),
+    true = erlang:resume_process(Mailer),
+    await_equal(#{letters => 200}, fun() -> call(b, get) end).
+
+end_of_the_time_for_replies_drops_no_continuation(_Config) ->
+    start(#{state_bytes_max => 20000, poll_ms => 50}),
+    Mailer = suspended(b),
+    Deferred = holt_ct_writer:handled(a, fun(_From, State) -> {noreply, State} end),
+    Sender = suspended(a),
+    ok = holt_entity_server:part(Sender, move, 0),
+    Sender ! campaign(b, 20),
+    true = erlang:resume_process(Sender),
+    ?assertEqual([{failed, {outcome_unknown, stopped}}], results([Deferred])),
     true = erlang:resume_process(Mailer),
     await_equal(#{letters => 200}, fun() -> call(b, get) end).
 
