@@ -224,9 +224,11 @@ conflicts_follow_the_rule(Config) ->
             Own = [{registry, Reg} | Config],
             Daemon = holt_ct_program:start_daemon(Own, path(Config), [], ["--option=keys=unique"]),
             {C, Pid} = attach(path(Config)),
+            %% Two registrations in one millisecond would be a tie.
             ProgramFirst andalso run(C, register, Reg, key),
             timer:sleep(5),
             Rival = call(A, holt_ct, register, [Reg, key, undefined, []]),
+            timer:sleep(5),
             ProgramFirst orelse run(C, register, Reg, key),
             ?OK = run(C, register, Reg, uncontested),
             true = call(A, net_kernel, connect_node, [holt_test_daemon:node_of(Daemon)]),
