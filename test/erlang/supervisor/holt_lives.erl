@@ -160,10 +160,13 @@ later_kills(Time, Node, #facts{killed = Killed}) ->
 
 is_together(Node, Node, _Time, _Facts) ->
     true;
-is_together(Node, Other, Time, #facts{killed = Killed, cuts = Cuts}) ->
+is_together(Node, Other, Time, #facts{killed = Killed} = Facts) ->
+    [] =:= [At || {Begin, _, At} <- Killed, lists:member(At, [Node, Other]), Begin =< Time] andalso
+        not is_cut(Node, Other, Time, Facts).
+
+is_cut(Node, Other, Time, #facts{cuts = Cuts}) ->
     Both = lists:sort([Node, Other]),
-    [] =:= [At || {Begin, _, At} <- Killed, lists:member(At, Both), Begin =< Time] andalso
-        [] =:= [Cut || {Cut, A, B} <- Cuts, lists:sort([A, B]) =:= Both, Cut =< Time].
+    [] =/= [Cut || {Cut, A, B} <- Cuts, lists:sort([A, B]) =:= Both, Cut =< Time].
 
 %% A cut stands, and it is about to be stopped.
 yields_in_cut(Pid, Time, #facts{cuts = Cuts, healed = Healed, yielded = Yielded}) ->
@@ -171,6 +174,16 @@ yields_in_cut(Pid, Time, #facts{cuts = Cuts, healed = Healed, yielded = Yielded}
         Cut =< Time andalso [H || H <- Healed, Cut < H, H < Time] =:= []
     end,
     lists:any(Stands, Cuts) andalso maps:get(Pid, Yielded, never) < Time + ?HEARD_NS.
+
+%% A netsplit has left two copies.  The winner may move before the loser's turn to stop has come,
+%% and its successor then runs beside that loser.
+loses_to_predecessor(Id, Loser, Time, #facts{lives = Lives, began = Began} = Facts) ->
+    IsPredecessor = fun({Pid, Died}) ->
+        Died =< Time andalso is_recent(Died, Time) andalso maps:get(Loser, Began, 0) < Died andalso
+            is_cut(node(Pid), node(Loser), Died, Facts)
+    end,
+    lists:any(IsPredecessor, maps:to_list(maps:get(Id, Lives))) andalso
+        maps:get(Loser, Facts#facts.yielded, never) < Time + ?HEARD_NS.
 
 %% It was being asked for, and somebody has been lost.
 is_asked_again(Id, Time, #facts{started = Started, killed = Killed, cuts = Cuts}) ->
@@ -197,7 +210,10 @@ judge({born, Time, Id, Pid, Others}, Facts, Before) ->
                 maps:get(Id, Facts#facts.ended, [])
             ),
     Beside = [Other || Other <- Others, is_together(Node, node(Other), Time, Facts)],
-    Wrong = [One || One <- Beside, node(One) =:= Node orelse not yields_in_cut(One, Time, Facts)],
+    IsLoser = fun(One) ->
+        yields_in_cut(One, Time, Facts) orelse loses_to_predecessor(Id, One, Time, Facts)
+    end,
+    Wrong = [One || One <- Beside, node(One) =:= Node orelse not IsLoser(One)],
     [{twice, Id, Pid, Other} || Other <- Wrong, not is_asked_again(Id, Time, Facts)] ++
         [{risen, Id, Pid} || IsRisen] ++
         moved(Time, Id, Pid, Facts);

@@ -57,6 +57,25 @@ one_may_yield_late_only_while_a_cut_stands_test() ->
     ?assertMatch([{twice, old, _, _}], Check([Beside(21)])),
     ?assertMatch([{twice, old, _, _}], Check([Beside(25), {healed, 24 * ?S}])).
 
+winner_of_a_netsplit_may_move_before_its_rival_stops_test() ->
+    Check = fun(From, YieldsAt) ->
+        Events = [
+            {born, 1 * ?S, old, pid(From, 1), []},
+            {cut, 2 * ?S, c, a},
+            {cut, 2 * ?S, d, e},
+            {born, 3 * ?S, old, pid(a, 2), []},
+            {healed, 4 * ?S},
+            {died, 5 * ?S, old, pid(From, 1), shutdown},
+            {born, 6 * ?S, old, pid(b, 3), [pid(a, 2)]},
+            {died, YieldsAt * ?S, old, pid(a, 2), {shutdown, process_redistribution}},
+            {rest, 100 * ?S, [{old, pid(b, 3)}]}
+        ],
+        element(1, holt_lives:check(Events, #{old => runs}))
+    end,
+    ?assertEqual([], Check(c, 7)),
+    ?assertMatch([{twice, old, _, _}], Check(c, 9)),
+    ?assertMatch([{twice, old, _, _}], Check(d, 7)).
+
 planted_violations_are_found_test_() ->
     [
         {atom_to_list(Name), fun() ->
