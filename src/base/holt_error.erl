@@ -14,7 +14,7 @@
 %% '''
 -module(holt_error).
 
--export([info/1, format_error/2, show/2, name/1, is_orderly/1]).
+-export([info/1, format_error/2, show/2, name/1]).
 
 -export_type([cause/0]).
 
@@ -536,10 +536,3 @@ instance([Term | _]) ->
     show(Term);
 instance(_) ->
     "this".
-
-%% @doc Is this how a process ends that has done its work, or was told to end?
--spec is_orderly(Reason :: term()) -> boolean().
-is_orderly(normal) -> true;
-is_orderly(shutdown) -> true;
-is_orderly({shutdown, _}) -> true;
-is_orderly(_) -> false.

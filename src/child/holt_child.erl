@@ -11,7 +11,7 @@
 %% most children a process and a function with its arguments.
 -module(holt_child).
 
--export([new/2, parse/2, encode/2, decode/1, is_restarted/2, is_proper/1]).
+-export([new/2, parse/2, encode/2, decode/1, is_proper/1]).
 -export([is_entity/1, is_patient/1, to_spec/1]).
 -export([pack/1, unpack/1, is_packed/1, token/1, token/2]).
 -export([read/2, write/5, fold/3, seen/2, is_owner/3, is_presumed_dead/2]).
@@ -543,9 +543,3 @@ mentions([Head | Tail], Test) -> mentions(Head, Test) orelse mentions(Tail, Test
 mentions(Term, Test) when is_tuple(Term) -> Test(Term) orelse mentions(tuple_to_list(Term), Test);
 mentions(Map, Test) when is_map(Map) -> mentions(maps:values(Map), Test);
 mentions(Term, Test) -> Test(Term).
-
-%% @doc Is a child with this restart type to be started again after it has ended so?
--spec is_restarted(restart(), Reason :: term()) -> boolean().
-is_restarted(permanent, _) -> true;
-is_restarted(temporary, _) -> false;
-is_restarted(transient, Reason) -> not holt_error:is_orderly(Reason).

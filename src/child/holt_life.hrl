@@ -34,6 +34,7 @@
     restart :: holt_child:restart(),
     shutdown :: holt_child:shutdown(),
     restarts = holt_restarts:new() :: holt_restarts:restarts(),
+    seed :: holt_restarts:seed(),
     %% Why it has no process.
     status = waiting ::
         waiting | restarting | quarantined | {blocked | ignored, LastPauseMs :: pos_integer()},

@@ -27,9 +27,9 @@
 -spec exited(Reason :: term(), holt_lifecycle:exit(), life(), config()) -> step().
 exited(Reason, #{now := Now} = Exit, #life{phase = Phase, goal = Goal} = Before, Config) ->
     Life = Before#life{pid = none, excuse = none, unanswered = none},
-    IsCrash = not holt_error:is_orderly(Reason),
+    IsCrash = not holt_exit_reason:is_orderly(Reason),
     Cause = cause(Reason, IsCrash, Exit, Before),
-    IsFinal = Cause =:= own andalso not holt_child:is_restarted(Life#life.restart, Reason),
+    IsFinal = Cause =:= own andalso not holt_exit_reason:is_restarted(Life#life.restart, Reason),
     case Goal of
         #goal{released = true} when Phase =:= placing ->
             %% The process has supplied its state and exited before its target was chosen.
@@ -163,17 +163,17 @@ blocked({_, _, Holder} = Refusal, #life{status = Status} = Life) ->
 
 -spec crashed(Reason :: term(), Now :: integer(), LeastMs :: non_neg_integer(), life(), config()) ->
     step().
-crashed(Reason, Now, LeastMs, #life{restarts = Restarts} = Life, Config) ->
+crashed(Reason, Now, LeastMs, #life{restarts = Restarts, seed = Seed} = Life, Config) ->
     Answer = {error, Reason},
     Down = Life#life{status = restarting, reason = Reason},
-    case holt_restarts:next(Now, Config, Restarts) of
+    case holt_restarts:next(Now, Seed, Config, Restarts) of
         {again, 0, Next} when LeastMs =:= 0 ->
             retry(0, Answer, Down#life{restarts = Next});
         {again, Ms, Next} ->
             Retried = retry(max(Ms, LeastMs), Answer, Down#life{restarts = Next}),
             also([{record, restarting}], Retried);
         too_often ->
-            Ms = holt_restarts:quarantine_ms(map_get(quarantine_ms, Config), Now),
+            Ms = holt_restarts:quarantine_ms(map_get(quarantine_ms, Config), Now, Seed),
             Actions = [{report, quarantined}, {record, quarantined}],
             also(Actions, retry(Ms, Answer, Down#life{status = quarantined}))
     end.

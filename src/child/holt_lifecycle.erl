@@ -21,7 +21,7 @@
 
 -include("holt_life.hrl").
 
--export([new/3, step/3, phase/1, pid/1, takes_state/1, info/1, unaware/0, is_forced/1]).
+-export([new/4, step/3, phase/1, pid/1, takes_state/1, info/1, unaware/0, is_forced/1]).
 
 -export_type([life/0, step/0, phase/0, why/0, event/0, action/0, failure/0, answer/0, exit/0]).
 
@@ -154,11 +154,20 @@
 -type step() :: {life(), [action()]}.
 -type config() :: holt_children:config().
 
--spec new(pid() | waiting | quarantined, holt_child:restart(), holt_child:shutdown()) -> life().
-new(Pid, Restart, Shutdown) when is_pid(Pid) ->
-    #life{phase = running, pid = Pid, restart = Restart, shutdown = Shutdown};
-new(Status, Restart, Shutdown) ->
-    #life{phase = down, pid = none, status = Status, restart = Restart, shutdown = Shutdown}.
+-spec new(
+    pid() | waiting | quarantined, holt_child:restart(), holt_child:shutdown(), holt_restarts:seed()
+) -> life().
+new(Pid, Restart, Shutdown, Seed) when is_pid(Pid) ->
+    #life{phase = running, pid = Pid, restart = Restart, shutdown = Shutdown, seed = Seed};
+new(Status, Restart, Shutdown, Seed) ->
+    #life{
+        phase = down,
+        pid = none,
+        status = Status,
+        restart = Restart,
+        shutdown = Shutdown,
+        seed = Seed
+    }.
 
 -spec phase(life()) -> phase().
 phase(#life{phase = Phase}) -> Phase.

@@ -183,7 +183,7 @@ next(#data{then = Then}) -> Then.
 -spec terminate(Reason :: term(), server()) -> no_return().
 terminate(Reason, #data{config = #{name := Name}, id = Id} = Data) ->
     _ =
-        holt_error:is_orderly(Reason) orelse
+        holt_exit_reason:is_orderly(Reason) orelse
             holt_entity_log:failed(Name, Id, redacted({crashed, Reason}, Data)),
     Closed = [{?MODULE, store_closed} || holt_entity_sandbox:is_closed(Id)],
     Stopped = lists:foldl(fun serve/2, Data, Closed ++ [{?MODULE, {terminate, Reason}}]),

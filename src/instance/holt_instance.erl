@@ -316,7 +316,7 @@ handle_info(_Message, Data) ->
 -spec terminate(term(), #data{}) -> ok.
 terminate(Reason, #data{config = #{name := Name}, ids = Ids, ending = Ending} = Data) ->
     End =
-        case Ending orelse holt_error:is_orderly(Reason) of
+        case Ending orelse holt_exit_reason:is_orderly(Reason) of
             true -> shutdown;
             false -> Reason
         end,
@@ -424,7 +424,7 @@ start_child(Id, #data{config = #{name := Name} = Config, children = Children} = 
     Started =
         case Id of
             replica -> holt_replica:start_link(kind(Config), Config);
-            children -> holt_scheduler:start_link(Config);
+            children -> holt_scheduler:start_link(Config, fun holt_outbox:flush/1);
             meta -> start_nested(holt_options:of_meta(holt_meta:name(Name), Config));
             _ when Id =:= groups; Id =:= processes -> start_nested(part(Id, Config));
             _ -> (module_of(Id)):start_link(Config)

@@ -33,11 +33,14 @@ adopt(Name, Id) ->
 
 -spec adopt(Name :: atom(), Id :: term(), holt_child:state(), holt_child:child()) -> #data{}.
 adopt(Name, Id, Said, #{restart := Restart, shutdown := Shutdown}) ->
-    Data = #data{name = Name, id = Id, life = holt_lifecycle:new(waiting, Restart, Shutdown)},
+    Life = holt_lifecycle:new(waiting, Restart, Shutdown, self()),
+    Data = #data{name = Name, id = Id, life = Life},
     case {Said, holt_children:config(Name)} of
         {quarantined, #{quarantine_ms := infinity}} ->
             %% No start will claim the record, so the review does.
-            Quarantined = Data#data{life = holt_lifecycle:new(quarantined, Restart, Shutdown)},
+            Quarantined = Data#data{
+                life = holt_lifecycle:new(quarantined, Restart, Shutdown, self())
+            },
             _ = review(run, Quarantined),
             Quarantined;
         {Former, _} when is_pid(Former) ->

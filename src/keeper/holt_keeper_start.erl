@@ -40,7 +40,7 @@ first_try(Name, Id, From, #{restart := Restart, shutdown := Shutdown} = Child) -
             gen_server:reply(From, {started, Started, Seq}),
             ok = holt_keeper_record:announce_static(Name, Id, Child),
             ok = balance_if_displaced(Id, Child, holt_children:config(Name)),
-            Life = holt_lifecycle:new(element(2, Started), Restart, Shutdown),
+            Life = holt_lifecycle:new(element(2, Started), Restart, Shutdown, self()),
             holt_keeper_record:with_backup(Restart, #data{name = Name, id = Id, life = Life});
         {failed, Refused, Dispute} ->
             case holt_keepers:has(Name, Id) andalso holt_dispute:await_stale(Dispute) of

@@ -221,7 +221,7 @@ unbind(Id, #links{peers = Peers, monitors = Monitors} = Links) ->
 down(Monitor, Reason, #links{name = Name, monitors = Monitors} = Links) ->
     case Monitors of
         #{Monitor := Id} ->
-            case Reason =:= noconnection orelse holt_error:is_orderly(Reason) of
+            case Reason =:= noconnection orelse holt_exit_reason:is_orderly(Reason) of
                 true ->
                     part_id(Id, Links);
                 false ->

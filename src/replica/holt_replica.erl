@@ -433,7 +433,7 @@ handle_message(Message, #data{kind = Kind, kind_state = State} = Data) ->
 %% crash they wait for its successor.
 -spec terminate(term(), #data{}) -> ok.
 terminate(Reason, #data{name = Name} = Data) ->
-    case holt_error:is_orderly(Reason) of
+    case holt_exit_reason:is_orderly(Reason) of
         true ->
             _ = holt_nif:goodbye(Name, ended),
             Perform = fun(Effect) -> perform(Effect, Data) end,

@@ -202,7 +202,7 @@ ended(ignore, #data{tries = Tries} = Data) ->
     %% Nodes that woke each other would use up their tries at once.
     stand_by([], ?TAKEOVER_MS, Data#data{tries = Tries - 1});
 ended({exited, Why}, #data{config = #{child := #{restart := Restart}}} = Data) ->
-    case holt_child:is_restarted(Restart, Why) of
+    case holt_exit_reason:is_restarted(Restart, Why) of
         true ->
             failed(Why, Data);
         false ->
@@ -426,7 +426,7 @@ note(Why, #data{config = #{id := Id}} = Data) ->
 
 -spec log_exit(Reason :: term(), #data{}) -> ok.
 log_exit(Reason, #data{config = #{id := Id}}) ->
-    case holt_error:is_orderly(Reason) of
+    case holt_exit_reason:is_orderly(Reason) of
         true ->
             ok;
         false ->

@@ -185,7 +185,7 @@ exited(Reason, #data{config = #{id := Id}, outcome = {Restarts, _}} = Data) ->
 -spec is_final(Reason :: term(), #data{}) -> boolean().
 is_final(_Reason, #data{config = #{child := #{restart := permanent}}}) -> false;
 is_final(shutdown, _Data) -> element(1, init:get_status()) =/= stopping;
-is_final(Reason, _Data) -> holt_error:is_orderly(Reason).
+is_final(Reason, _Data) -> holt_exit_reason:is_orderly(Reason).
 
 %% The copy keeps no large binary alive of which the reason has a part.
 -spec bounded(Reason :: term()) -> term().
@@ -195,7 +195,7 @@ bounded({shutdown, Detail} = Reason) ->
         false -> {shutdown, {truncated, text(Detail)}}
     end;
 bounded(Reason) ->
-    case holt_error:is_orderly(Reason) of
+    case holt_exit_reason:is_orderly(Reason) of
         true -> Reason;
         false -> crashed
     end.

@@ -13,7 +13,7 @@
 
 -behaviour(gen_server).
 
--export([start_link/1, hand_over/2]).
+-export([start_link/2, hand_over/2]).
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export([code_change/3, format_status/2]).
 
@@ -37,6 +37,7 @@
     holt_deadline,
     holt_dispute,
     holt_exit_cause,
+    holt_exit_reason,
     holt_handoff,
     holt_hangs,
     holt_health,
@@ -75,6 +76,7 @@
 -record(data, {
     name :: atom(),
     jobs :: holt_jobs:jobs(),
+    after_stop :: fun((atom()) -> ok),
     %% Why this member gives its children away, and the callers that wait for that.
     mode = none :: holt_jobs:mode(),
     waiters = [] :: [gen_server:from()],
@@ -92,15 +94,17 @@
 }).
 
 %% @doc Starts the scheduler, in the root process of the instance, which owns the tables.
--spec start_link(holt_options:config()) -> {ok, pid()} | {error, term()}.
-start_link(#{name := Name, children := Options}) ->
+%% `AfterStop' runs in the scheduler once the last child has left.
+-spec start_link(holt_options:config(), AfterStop :: fun((Name :: atom()) -> ok)) ->
+    {ok, pid()} | {error, term()}.
+start_link(#{name := Name, children := Options}, AfterStop) ->
     Process = holt_children:process_name(Name),
     Courier = holt_courier:process_name(Name),
     Counters = holt_reports:new_counters(),
     Names = #{name => Name, process => Process, courier => Courier, counters => Counters},
     Config = maps:merge(maps:merge(Options, Names), (holt_keepers:new(Name))#{root => self()}),
     ok = holt_children:set_config(Config),
-    case gen_server:start_link({local, Process}, ?MODULE, Config, []) of
+    case gen_server:start_link({local, Process}, ?MODULE, {Config, AfterStop}, []) of
         {ok, Pid} ->
             ok = holt_keepers:bequeath(Name, Pid),
             {ok, Pid};
@@ -127,8 +131,9 @@ hand_over(Name, Why) ->
 %% gen_server callbacks
 
 %% @private
--spec init(holt_children:config()) -> {ok, #data{}, {continue, resume}}.
-init(#{name := Name, attributes := Attributes, distribution := Distribution} = Config) ->
+-spec init({holt_children:config(), fun((atom()) -> ok)}) -> {ok, #data{}, {continue, resume}}.
+init({Config, AfterStop}) ->
+    #{name := Name, attributes := Attributes, distribution := Distribution} = Config,
     _ = process_flag(trap_exit, true),
     _ = process_flag(message_queue_data, off_heap),
     _ = code:ensure_modules_loaded(?MODULES),
@@ -141,7 +146,7 @@ init(#{name := Name, attributes := Attributes, distribution := Distribution} = C
         {#{redistribution := active}, false} -> ok = holt_nif:children_tune(Name, balance, 1);
         _ -> ok
     end,
-    {ok, #data{name = Name, jobs = holt_jobs:new(Name)}, {continue, resume}}.
+    {ok, #data{name = Name, jobs = holt_jobs:new(Name), after_stop = AfterStop}, {continue, resume}}.
 
 %% @private
 -spec handle_continue(resume, #data{}) -> {noreply, #data{}}.
@@ -579,7 +584,7 @@ end_hand_over(#data{waiters = Waiters, mode = Mode} = Data) ->
     end.
 
 -spec stop(stop | abandon, #data{}) -> ok.
-stop(Mode, #data{name = Name} = Data) ->
+stop(Mode, #data{name = Name, after_stop = AfterStop} = Data) ->
     ok = holt_keepers:close(Name),
     case holt_children:config(Name) of
         #{shutdown := Ms} when is_integer(Ms) ->
@@ -592,7 +597,7 @@ stop(Mode, #data{name = Name} = Data) ->
     Empty = wind_down(proceed(give_up(Mode, Data))),
     %% The held states end with this member.
     _ = Mode =:= stop andalso wind_down(proceed(sweep_states(last, Empty))),
-    holt_outbox:flush(Name).
+    AfterStop(Name).
 
 %% Serves messages as usual, until the last child has left.
 -spec wind_down(#data{}) -> #data{}.

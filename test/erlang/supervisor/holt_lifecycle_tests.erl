@@ -47,7 +47,7 @@ exit_by_a_link_is_neither_final_nor_a_crash_test() ->
 
 slow_failure_tries_another_member_at_once_test() ->
     Start = [{admitted, start, start}, {placed, here, holt_lifecycle:unaware()}, prepared],
-    Down = holt_lifecycle:new(waiting, permanent, 5000),
+    Down = holt_lifecycle:new(waiting, permanent, 5000, seed),
     {_, Quick} = play(Start ++ [{failed, {error, no, 0}}], Down),
     {_, Slow} = play(Start ++ [{failed, {slow_error, no, 0}}], Down),
     ?assertEqual([{enqueue, start, retry, 0}], [Job || {enqueue, _, _, _} = Job <- Quick]),
@@ -62,7 +62,7 @@ ignore_is_repeated_for_five_seconds_or_while_the_former_node_is_silent_test() ->
         {Next, Actions} = play(Start ++ [{failed, {ignored, IsSilent}}], Life),
         {lists:last(Actions), Next}
     end,
-    Down = holt_lifecycle:new(waiting, permanent, 5000),
+    Down = holt_lifecycle:new(waiting, permanent, 5000, seed),
     {Lasts, _} = lists:mapfoldl(Attempt, Down, lists:duplicate(10, false)),
     ?assertEqual(5110, lists:sum([Ms || {enqueue, start, retry, Ms} <- Lasts])),
     ?assertEqual({finish, []}, lists:last(Lasts)),
@@ -70,7 +70,7 @@ ignore_is_repeated_for_five_seconds_or_while_the_former_node_is_silent_test() ->
     ?assertEqual(down, holt_lifecycle:phase(Waiting)).
 
 running(Shutdown) ->
-    holt_lifecycle:new(self(), transient, Shutdown).
+    holt_lifecycle:new(self(), transient, Shutdown, seed).
 
 begin_move(Why) ->
     Profile = #{otp => true, ask => 5000, die => true, stays => false, bytes_max => 100},

@@ -19,7 +19,7 @@ delays(UptimeMs, MaxRestarts) ->
     Backoff = #{initial => 100, factor => 2, max => 30000},
     Limits = #{max_restarts => MaxRestarts, max_seconds => 1, backoff => Backoff},
     Exit = fun(_, {Now, Restarts}) ->
-        {again, Ms, Next} = holt_restarts:next(Now, Limits, Restarts),
+        {again, Ms, Next} = holt_restarts:next(Now, seed, Limits, Restarts),
         {Ms, {Now + Ms + UptimeMs, Next}}
     end,
     element(1, lists:mapfoldl(Exit, {0, holt_restarts:new()}, lists:seq(1, 100))).

@@ -42,7 +42,10 @@ prop_every_order_of_events_keeps_the_invariants() ->
 
 live() ->
     Life = holt_lifecycle:new(
-        pick([self(), waiting]), pick([permanent, transient, temporary]), pick([brutal_kill, 5000])
+        pick([self(), waiting]),
+        pick([permanent, transient, temporary]),
+        pick([brutal_kill, 5000]),
+        seed
     ),
     IsAlive = is_pid(holt_lifecycle:pid(Life)),
     World = #world{life = Life, is_alive = IsAlive, jobs = [{start, start} || not IsAlive]},
