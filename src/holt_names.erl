@@ -23,7 +23,7 @@
 -compile({parse_transform, holt_doc}).
 
 -include("holt_badarg.hrl").
--include("child/holt_lineage.hrl").
+-include("supervisor/child/holt_lineage.hrl").
 
 -export([start_link/1, child_spec/1, stop/1]).
 -export([register_name/5, register_name/6, register_name/3, register/4, register/5]).

@@ -41,7 +41,7 @@
 -compile({parse_transform, holt_doc}).
 
 -include("holt_badarg.hrl").
--include("child/holt_lineage.hrl").
+-include("supervisor/child/holt_lineage.hrl").
 
 %% Instances
 -export([start_link/1, start_link/3, child_spec/1, stop/1, stop/2, stop/3]).

@@ -8,7 +8,7 @@
 -import(holt_sim, [at/3, fetch/2, update/3]).
 
 -include("holt_sim.hrl").
--include("requests/holt_outbox.hrl").
+-include("calls/core/holt_outbox.hrl").
 
 -define(BATCH_BYTES, 65536).
 -define(TICKET_MS, 60000).

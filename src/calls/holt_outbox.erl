@@ -35,7 +35,7 @@
 %% A courier that is recalled is interrupted after this time.
 -define(RECALL_MS, 1000).
 
--include("holt_outbox.hrl").
+-include("core/holt_outbox.hrl").
 
 -record(queue, {
     instance :: atom(),

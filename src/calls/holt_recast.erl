@@ -8,7 +8,7 @@
 
 -export_type([queue/0, queues/0]).
 
--include("holt_outbox.hrl").
+-include("core/holt_outbox.hrl").
 
 -type queue() :: {holt_target:target(), Bytes :: non_neg_integer(), Casts :: [term()]}.
 -type queues() :: [queue()].
