@@ -72,6 +72,7 @@
     | discovering
     | {refused, node()}
     | {no_answer, node()}
+    | {release_too_old, node()}
     | {restarting, Instance :: atom()}
     | {not_synchronized, Instance :: atom(), [node()]}
     | {admitting_voter, Instance :: atom()}
@@ -530,6 +531,7 @@ readiness() ->
 %% <li>`discovering': discovery has yet to answer, or to try a node that it has found.</li>
 %% <li>`{refused, Node}': a discovered node refuses the handshake.</li>
 %% <li>`{no_answer, Node}': a connected or discovered node runs, but does not answer.</li>
+%% <li>`{release_too_old, Node}': the node's release allows no rolling upgrade to this one.</li>
 %% <li>`{restarting, Instance}': the instance is starting, or has crashed.</li>
 %% <li>`{not_synchronized, Instance, Nodes}': the data of these nodes has yet to arrive.</li>
 %% <li>`{admitting_voter, Instance}': a new member has yet to get its vote.</li>

@@ -294,6 +294,7 @@ defmodule Holt.Cluster do
     * `:discovering` - discovery has yet to answer, or to try a node that it has found.
     * `{:refused, node}` - a discovered node refuses the handshake.
     * `{:no_answer, node}` - a connected or discovered node runs, but does not answer.
+    * `{:release_too_old, node}` - the node's release allows no rolling upgrade to this one.
     * `{:restarting, instance}` - the instance is starting, or has crashed.
     * `{:not_synchronized, instance, nodes}` - the data of these nodes has yet to arrive.
     * `{:admitting_voter, instance}` - a new member has yet to get its vote.

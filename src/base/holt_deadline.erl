@@ -3,7 +3,7 @@
 %% @doc Waiting with a deadline.
 -module(holt_deadline).
 
--export([timeout_ms/1, new/1, left/1, poll/3, within/2]).
+-export([timeout_ms/1, now_ms/0, new/1, left/1, poll/3, within/2]).
 
 -export_type([deadline/0]).
 
@@ -20,6 +20,11 @@
 timeout_ms(infinity) -> ?INFINITY_MS;
 timeout_ms(Ms) when is_integer(Ms), Ms >= 0, Ms =< ?INFINITY_MS -> Ms;
 timeout_ms(_) -> error.
+
+%% @doc Returns the time on the clock of the deadlines.
+-spec now_ms() -> integer().
+now_ms() ->
+    erlang:monotonic_time(millisecond).
 
 %% @doc Returns the deadline so many milliseconds from now.
 -spec new(non_neg_integer()) -> deadline().

@@ -77,11 +77,11 @@ prove(Instances, New, #{members := Count} = Options) ->
     %% Discovery is read first, so a node that it has connected is among those that are asked.
     Discovery = discovery(),
     Nodes = [Node || Node <- nodes(), holt_heartbeat:state(Node) =/= silent],
-    Answers = maps:from_list(holt_parallel:map(fun ask/1, Nodes, ?ASK_MS)),
+    Answers = ask(Nodes),
     Reasons =
         of_discovery(Discovery, Answers, Options) ++
             [{no_answer, Node} || New =/= [], {Node, {error, _}} <- maps:to_list(Answers)] ++
-            lists:flatmap(fun(Instance) -> of_instance(Instance, Answers) end, New) ++
+            lists:uniq(lists:flatmap(fun(Instance) -> of_instance(Instance, Answers) end, New)) ++
             too_few(Count, Instances, Answers),
     case Reasons of
         [] -> remember(Count, Instances);
@@ -117,10 +117,10 @@ has_been_ready() ->
 read(Name) ->
     Replica = whereis(holt_remote:process_name(Name)),
     case {holt_nif:info(Name), holt_nif:voters(Name), holt_members:load(Name)} of
-        {#{actor := Own, actors := All}, {_, _, IsAdmitting}, {ok, Members}} when is_pid(Replica) ->
-            Others = [A || #{sight := Sight} = A <- All, Sight =/= self, Sight =/= absent],
+        {#{actor := Own} = Info, {_, _, IsAdmitting}, {ok, Members}} when is_pid(Replica) ->
+            Others = holt_view:present(Info),
             {Old, IsImported} = holt_legacy:status(Name),
-            Present = [{M, S andalso C} || #{member := M, shown := S, caught_up := C} <- Others],
+            Present = [{M, holt_view:is_synchronized(A)} || #{member := M} = A <- Others],
             #instance{
                 name = Name,
                 actor = Own,
@@ -141,10 +141,12 @@ read(Name) ->
 %% A deploy stops the next node once this one is ready, so this one needs its vote by then.
 -spec of_instance(#instance{}, answers()) -> [reason()].
 of_instance(#instance{name = Name, is_admitting = IsAdmitting} = Instance, Answers) ->
-    case {unsynchronized(Instance, Answers), IsAdmitting} of
-        {[], false} -> [];
-        {[], true} -> [{admitting_voter, Name}];
-        {Nodes, _} -> [{not_synchronized, Name, Nodes}]
+    Nodes = unsynchronized(Instance, Answers),
+    case {lists:filter(fun holt_release:is_too_old/1, Nodes), Nodes, IsAdmitting} of
+        {[], [], false} -> [];
+        {[], [], true} -> [{admitting_voter, Name}];
+        {[], _, _} -> [{not_synchronized, Name, Nodes}];
+        {TooOld, _, _} -> [{release_too_old, Node} || Node <- TooOld]
     end.
 
 -spec unsynchronized(#instance{}, answers()) -> [node()].
@@ -243,26 +245,38 @@ is_out(Name) ->
         error -> false
     end.
 
--spec ask(node()) -> description() | no_holt.
-ask(Node) ->
-    try erpc:call(Node, ?MODULE, describe, []) of
-        #{instances := Names, is_ready := _} = Description when length(Names) >= 0 -> Description;
-        _ -> no_holt
-    catch
-        error:{exception, undef, _} -> ask_older(Node);
-        error:{erpc, notsup} -> no_holt
-    end.
+-spec ask([node()]) -> answers().
+ask(Nodes) ->
+    Deadline = holt_deadline:new(?ASK_MS),
+    Answers = holt_remote:multicall(Nodes, ?MODULE, describe, [], ?ASK_MS),
+    Older = [Node || {Node, {error, {failed, {exception, undef, _}}}} <- Answers],
+    Described = maps:from_list([{Node, description(Answer)} || {Node, Answer} <- Answers]),
+    maps:merge(Described, ask_older(Older, Deadline)).
 
-%% A node of an earlier release is not part of this node's deploy, so it counts as ready.
--spec ask_older(node()) -> description() | no_holt.
-ask_older(Node) ->
-    case erpc:call(Node, erlang, whereis, [holt_sup]) of
-        undefined ->
-            no_holt;
-        _ ->
-            Names = [Name || {Name, _OrphanMs} <- erpc:call(Node, holt_nif, instances, [])],
-            #{instances => Names, is_ready => true}
-    end.
+-spec description(holt_remote:answer()) -> description() | no_holt | {error, term()}.
+description({ok, #{instances := Names, is_ready := _} = Description}) when length(Names) >= 0 ->
+    Description;
+description({ok, _}) ->
+    no_holt;
+description({error, {failed, {erpc, notsup}}}) ->
+    no_holt;
+description({error, Reason}) ->
+    {error, Reason}.
+
+%% These nodes run release 0.1.0, one that is too old, or no holt.  They are not part of this node's
+%% deploy, so they count as ready.
+-spec ask_older([node()], holt_deadline:deadline()) -> answers().
+ask_older(Nodes, Deadline) ->
+    Sups = holt_remote:multicall(Nodes, erlang, whereis, [holt_sup], holt_deadline:left(Deadline)),
+    Running = [Node || {Node, {ok, Sup}} <- Sups, is_pid(Sup)],
+    Lists = holt_remote:multicall(Running, holt_nif, instances, [], holt_deadline:left(Deadline)),
+    maps:from_list([{Node, older_description(Answer)} || {Node, Answer} <- Sups ++ Lists]).
+
+-spec older_description(holt_remote:answer()) -> description() | no_holt | {error, term()}.
+older_description({ok, Instances}) when is_list(Instances) ->
+    #{instances => [Name || {Name, _OrphanMs} <- Instances], is_ready => true};
+older_description(Answer) ->
+    description(Answer).
 
 %%--------------------------------------------------------------------
 %% Logging
@@ -293,6 +307,7 @@ topic(Reason) -> Reason.
 level(Reasons) ->
     IsFault = fun
         ({refused, _}) -> true;
+        ({release_too_old, _}) -> true;
         ({no_store, _, Why}) -> Why =/= not_synchronized andalso Why =/= not_checked;
         (_) -> false
     end,
@@ -318,6 +333,8 @@ explain({refused, Node}) ->
     );
 explain({no_answer, Node}) ->
     io_lib:format("~ts runs, but does not answer in time", [Node]);
+explain({release_too_old, Node}) ->
+    holt_release:advice(Node);
 explain({restarting, Name}) ->
     [holt_log:instance(Name), " is restarting"];
 explain({admitting_voter, Name}) ->

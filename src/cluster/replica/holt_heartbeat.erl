@@ -204,6 +204,7 @@ handle_info({nodedown, Node, _Info}, #data{contacts = Contacts} = Data) ->
     Row = ets:take(?TABLE, Node),
     ok = publish_suspects(suspects() -- [Node]),
     ok = holt_peer_clock:forget(Node),
+    ok = holt_release:forget(Node),
     ok = holt_wait:wake(?MODULE, Node),
     %% The node may have reconnected while the replica processes still took it for silent.
     _ = [notify(Node, alive) || {_, silent, _} <- Row],

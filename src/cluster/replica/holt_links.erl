@@ -22,7 +22,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([new/1, meet/2, hello/4, refuse/3, down/3, part/2, alone/1]).
+-export([new/1, meet/2, hello/4, refuse/3, refuse_release/3, down/3, part/2, alone/1]).
 -export([node_silent/3, node_back/2]).
 -export([send/3, is_lost/2, received/2, reload_loss/1]).
 -export([carry/2, put/3, take/2, brought/3, silent/2, is_carried/2]).
@@ -95,6 +95,14 @@ hello(Member, Pid, Bytes, #links{name = Name} = Links) ->
 refuse_version(Member, #links{name = Name} = Links) ->
     ok = holt_legacy:found(Name, Member),
     refuse(version, "; upgrade the older side (docs/guides/upgrading.md)", Member, Links).
+
+%% @doc Refuses a member whose release is too old.  It may have accepted a hello of this one
+%% already, so it is told that this one has left.
+-spec refuse_release(member(), pid(), links()) -> links().
+refuse_release({_, Node} = Member, Pid, Links) ->
+    _ = send(Pid, {holt_leave, self()}, Links),
+    ok = holt_release:warn(Node),
+    part(Member, Links).
 
 -spec know(holt_nif:peer() | {refused | invalid, atom()}, member(), links()) -> links().
 know(Id, Member, #links{ids = Ids} = Links) when is_integer(Id) ->

@@ -11,12 +11,12 @@
 %% For holt_heartbeat
 -export([send/1, received/2, resumed/1, forget/1]).
 %% For requests
--export([convert/2, has_crossed_silence/2]).
+-export([convert/2, convert_deadline/2, has_crossed_silence/2]).
 
 %% An offset loses this much with each heartbeat, since the peer's clock may be the slower one.
 -define(DRIFT_MS, 10).
 
-%% @doc Sends this node's time to a peer.  Release 0.3.0 ignores it, and sends none.
+%% @doc Sends this node's time to a peer.
 -spec send(node()) -> ok.
 send(Node) ->
     Clock = {clock, node(), holt_deadline:new(0)},
@@ -50,6 +50,25 @@ convert(Node, Ms) ->
     case holt_node_facts:get({offset, Node}) of
         none -> none;
         Offset -> Ms + Offset
+    end.
+
+%% @doc Converts a deadline.  Asks a node that has just connected for its time, which blocks, and
+%% returns `none' only if it does not answer before the deadline.
+%%
+%% The answer is not stored, because it could be that of a connection that has ended since.
+-spec convert_deadline(node(), holt_deadline:deadline()) -> integer() | none.
+convert_deadline(Node, Deadline) ->
+    case convert(Node, Deadline) of
+        none -> ask(Node, Deadline);
+        Converted -> Converted
+    end.
+
+-spec ask(node(), holt_deadline:deadline()) -> integer() | none.
+ask(Node, Deadline) ->
+    Ms = holt_deadline:left(Deadline),
+    case holt_remote:multicall([Node], erlang, monotonic_time, [millisecond], Ms) of
+        [{_, {ok, PeerMs}}] -> Deadline + PeerMs - holt_deadline:now_ms();
+        [{_, {error, _}}] -> none
     end.
 
 %% @doc Returns whether a node has been silent since it sent a message, at this time of our clock.

@@ -16,11 +16,11 @@
 
 %% Asking
 -export([call/4, call_member/4, relay/4, process_name/1, wake/1, is_linked/1, vouchers/2]).
--export([server_call/3, rpc/5, call_and_exit/3, rpc_and_exit/5]).
+-export([server_call/3, rpc/5, multicall/5, multicall/2, call_and_exit/3, rpc_and_exit/5]).
 %% Answering
 -export([serve/2, pass_on/3, reply/2, aside/2, with_version/2]).
 
--export_type([failure/0, timeout_ms/0, request/0]).
+-export_type([failure/0, timeout_ms/0, request/0, answer/0]).
 
 %% How often a waiting caller checks whether the node has gone silent.
 -define(CHECK_MS, 200).
@@ -35,6 +35,8 @@
 -type failure() :: {error, {no_instance | unreachable, node()}}.
 %% Understood by the replica process or by its kind.
 -type request() :: atom() | tuple().
+%% The reason is `timeout', `{nodedown, Node}', or `{failed, Reason}' with an error of `erpc'.
+-type answer() :: {ok, Result :: term()} | {error, Reason :: term()}.
 
 %%--------------------------------------------------------------------
 %% Asking
@@ -115,6 +117,37 @@ rpc(Node, Module, Function, Arguments, Ms) ->
         Reason -> exit(Reason)
     end.
 
+%% @doc Calls a function on several nodes at once, as {@link rpc/5} does on one.  Returns within
+%% `Ms', with the answers in the order of the nodes.  It opens no connection.
+-spec multicall([node()], module(), atom(), [term()], timeout_ms()) -> [{node(), answer()}].
+multicall(Nodes, Module, Function, Arguments, Ms) ->
+    Calls = [{Node, Module, Function, Arguments} || Node <- Nodes],
+    lists:zip(Nodes, multicall(Calls, Ms)).
+
+%% @doc Does the same for calls that differ, and returns an answer for each.
+-spec multicall([{node(), module(), atom(), [term()]}], timeout_ms()) -> [answer()].
+multicall(Calls, Ms) ->
+    Deadline = holt_deadline:new(Ms),
+    Started = [{element(1, Call), start_rpc(Call, Ms)} || Call <- Calls],
+    [await_answer(Node, Task, Deadline) || {Node, Task} <- Started].
+
+-spec start_rpc({node(), module(), atom(), [term()]}, timeout_ms()) -> {pid(), reference()} | none.
+start_rpc({Node, Module, Function, Arguments}, Ms) ->
+    case is_linked(Node) of
+        true -> spawn_monitor(?MODULE, rpc_and_exit, [Node, Module, Function, Arguments, Ms]);
+        false -> none
+    end.
+
+-spec await_answer(node(), {pid(), reference()} | none, holt_deadline:deadline()) -> answer().
+await_answer(Node, none, _Deadline) ->
+    {error, {nodedown, Node}};
+await_answer(Node, {Pid, Monitor}, Deadline) ->
+    case await_exit(Pid, Monitor, Node, Deadline) of
+        {answer, Result} -> {ok, Result};
+        {failed, {erpc, timeout}} -> {error, timeout};
+        Reason -> {error, Reason}
+    end.
+
 -spec rpc_and_exit(node(), module(), atom(), [term()], non_neg_integer()) -> no_return().
 rpc_and_exit(Node, Module, Function, Arguments, Ms) ->
     exit(
@@ -149,14 +182,8 @@ ask({Peer, Node}, Request, TimeoutMs) ->
 %% @doc Who vouches for a member that we have no link to: one, or nobody.
 -spec vouchers(Name :: atom(), holt_nif:member()) -> [holt_nif:member()].
 vouchers(Name, Member) ->
-    [Voucher || #{member := Of, voucher := {_, _} = Voucher} <- actors(Name), Of =:= Member].
-
--spec actors(atom()) -> [map()].
-actors(Name) ->
-    case holt_nif:info(Name) of
-        #{actors := Actors} -> Actors;
-        {invalid, _} -> []
-    end.
+    Actors = holt_view:all(Name),
+    [Voucher || #{member := Of, voucher := {_, _} = Voucher} <- Actors, Of =:= Member].
 
 %% Nearly always the only one there, by our own name.
 -spec member_on(atom(), node(), term()) -> holt_nif:member().
@@ -179,7 +206,7 @@ holders(Name, Key, Members) ->
         {_Pid, _Value, Actor, _Birth, _Seq} ->
             [
                 Member
-             || #{member := Member, actor := Of} <- actors(Name),
+             || #{member := Member, actor := Of} <- holt_view:all(Name),
                 Of =:= Actor,
                 lists:member(Member, Members)
             ];

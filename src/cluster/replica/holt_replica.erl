@@ -74,6 +74,8 @@
     roll :: holt_roll:roll(),
     settings :: holt_settings:settings(),
     waiters = holt_waiters:new() :: holt_waiters:waiters(),
+    %% The last hello of each member whose node is being asked for its release.
+    unjudged = #{} :: #{holt_nif:member() => {pid(), binary()}},
     %% Those that deltas have made.
     atoms = 0 :: non_neg_integer(),
     %% When somebody was met last, and after how long that is long ago, in milliseconds.
@@ -359,17 +361,22 @@ handle_message({holt_data, Header, Body}, #data{name = Name} = Data) when
 handle_message({Tag, _}, Data) when Tag =:= holt_nodes; Tag =:= holt_settings ->
     %% Meant for holtd, and sent to all hidden nodes.
     {noreply, Data};
-handle_message({holt_hello, Pid, Name, Bytes, _Nodes}, Data) when
+handle_message({holt_hello, Pid, Name, Bytes, Published}, Data) when
     is_pid(Pid), is_atom(Name), is_binary(Bytes)
 ->
-    {noreply, work(hello({Name, Pid}, Bytes, Data))};
-handle_message({holt_hello, Pid, Name, Bytes, _Nodes, Theirs} = Message, Data) when
+    {noreply, work(hello({Name, Pid}, Bytes, Published, Data))};
+handle_message({holt_hello, Pid, Name, Bytes, Published, Theirs} = Message, Data) when
     is_pid(Pid), is_atom(Name), is_binary(Bytes)
 ->
     case holt_members:is_export(Theirs) of
-        true -> {noreply, work(hello({Name, Pid}, Bytes, told(Pid, Theirs, Data)))};
+        true -> {noreply, work(hello({Name, Pid}, Bytes, Published, told(Pid, Theirs, Data)))};
         false -> {noreply, drop(Message, Data)}
     end;
+handle_message({holt_probed, Member}, #data{unjudged = Unjudged} = Data) when
+    is_map_key(Member, Unjudged)
+->
+    {{Pid, Bytes}, Rest} = maps:take(Member, Unjudged),
+    {noreply, work(hello({element(1, Member), Pid}, Bytes, [], Data#data{unjudged = Rest}))};
 handle_message({holt_members, Pid, Theirs} = Message, Data) when is_pid(Pid) ->
     case holt_members:is_export(Theirs) of
         true -> {noreply, work(told(Pid, Theirs, Data))};
@@ -511,8 +518,8 @@ meet(Node, #data{links = Links, roll = Roll} = Data) ->
     ],
     Data#data{links = lists:foldl(fun holt_links:meet/2, Links, Members)}.
 
--spec hello({Name :: atom(), pid()}, binary(), #data{}) -> #data{}.
-hello({Name, Pid}, Bytes, #data{links = Links, roll = Roll} = Data) ->
+-spec hello({Name :: atom(), pid()}, binary(), Published :: term(), #data{}) -> #data{}.
+hello({Name, Pid}, Bytes, Published, #data{links = Links, roll = Roll} = Data) ->
     {_, Node} = Member = {Name, node(Pid)},
     IsMember = holt_members:is_member(Member, holt_roll:members(Roll)),
     case {holt_remote:is_linked(Node), IsMember} of
@@ -520,16 +527,35 @@ hello({Name, Pid}, Bytes, #data{links = Links, roll = Roll} = Data) ->
             %% To monitor a process of a node that is gone would call the node.
             Data;
         {true, true} ->
-            case holt_links:hello(Member, Pid, Bytes, Links) of
-                {true, Met} ->
-                    Now = erlang:monotonic_time(millisecond),
-                    notify({met, Pid, Met}, Data#data{links = Met, met_at = Now});
-                {false, Same} ->
-                    Data#data{links = Same}
+            case holt_release:judge(Pid, Published) of
+                accepted -> accept(Member, Pid, Bytes, Data);
+                too_old -> Data#data{links = holt_links:refuse_release(Member, Pid, Links)};
+                unknown -> probe(Member, Pid, Bytes, Data)
             end;
         {true, false} ->
             Data#data{links = holt_roll:refused(Member, Pid, Links, Roll)}
     end.
+
+-spec accept(holt_nif:member(), pid(), Hello :: binary(), #data{}) -> #data{}.
+accept(Member, Pid, Bytes, #data{links = Links} = Data) ->
+    case holt_links:hello(Member, Pid, Bytes, Links) of
+        {true, Met} ->
+            Now = erlang:monotonic_time(millisecond),
+            notify({met, Pid, Met}, Data#data{links = Met, met_at = Now});
+        {false, Same} ->
+            Data#data{links = Same}
+    end.
+
+%% The hello is handled anew after the probe, which is repeated for as long as the node is linked.
+-spec probe(holt_nif:member(), pid(), Hello :: binary(), #data{}) -> #data{}.
+probe(Member, Pid, Bytes, #data{unjudged = Unjudged} = Data) ->
+    Replica = self(),
+    Probe = fun() ->
+        ok = holt_release:probe(Pid, Bytes),
+        Replica ! {holt_probed, Member}
+    end,
+    _ = is_map_key(Member, Unjudged) orelse spawn(Probe),
+    Data#data{unjudged = Unjudged#{Member => {Pid, Bytes}}}.
 
 %% By whom and for whom a delta is, it says itself.
 -spec brought(binary(), #data{}) -> {ok | {error, atom()}, #data{}}.
@@ -725,7 +751,7 @@ perform({hello, Id, Bytes}, #data{links = Links} = Data) ->
         {_, {PeerName, Node} = Member} ->
             Next = notify({greeting, Member, Links}, Data),
             ok = holt_settings:send([Member], Data#data.settings, Data#data.roll, Links),
-            send(Id, {process_name(PeerName), Node}, greeting(Bytes, Next), Next);
+            send(Id, {process_name(PeerName), Node}, greeting(Node, Bytes, Next), Next);
         {_, undefined} ->
             Data
     end;
@@ -741,10 +767,16 @@ tell_batch(Changes, Targets, Body, #data{name = Name}) ->
     },
     holt_bell:tell(Name, [holt, batch, sent], Measurements, #{}).
 
--spec greeting(binary(), #data{}) -> tuple().
-greeting(Bytes, #data{name = Name, links = Links, roll = Roll}) ->
-    Nodes = lists:sublist(holt_links:nodes(Links), ?NODES_MAX),
-    Hello = [holt_hello, self(), Name, Bytes, Nodes],
+%% A hidden node may be holtd, which accepts only the names of nodes in the last field.  A BEAM node
+%% has no use for those.
+-spec greeting(To :: node(), binary(), #data{}) -> tuple().
+greeting(To, Bytes, #data{name = Name, links = Links, roll = Roll}) ->
+    Published =
+        case lists:member(To, nodes()) of
+            true -> holt_release:published();
+            false -> lists:sublist(holt_links:nodes(Links), ?NODES_MAX)
+        end,
+    Hello = [holt_hello, self(), Name, Bytes, Published],
     %% With who may take part, if anybody has said so since the start.
     list_to_tuple(Hello ++ holt_roll:greeting(Roll)).
 

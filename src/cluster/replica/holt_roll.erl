@@ -245,12 +245,7 @@ adopt(Members, Links, #roll{name = Name} = Roll) ->
 %% All others that the native code has heard of.
 -spec known(atom()) -> [member()].
 known(Name) ->
-    case holt_nif:info(Name) of
-        #{actors := Actors} ->
-            [Member || #{member := Member, sight := Sight} <- Actors, Sight =/= self];
-        {invalid, _} ->
-            []
-    end.
+    holt_view:members(holt_view:others(Name)).
 
 %% @doc Another one has said who may take part, or has answered that it knows.
 -spec told(pid(), holt_members:export(), holt_links:links(), roll()) ->

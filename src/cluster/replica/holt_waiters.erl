@@ -22,6 +22,8 @@
     %% The same for an actor that need not be a peer: an unknown one is waited for only while a
     %% first greeting may be on its way.
     | {reached, node(), holt_nif:actor(), Seq :: non_neg_integer()}
+    %% What a lost actor wrote up to this change is here, or the node that has it is lost too.
+    | {copied, node(), holt_nif:actor(), Seq :: non_neg_integer()}
     %% What we wrote up to this change is held by all members that are present, or, we
     %% included, by the majority of those that there are.
     %% One: by somebody else, if there is anybody.
@@ -74,7 +76,8 @@
 }).
 
 %% The waiters for changes of one actor, for acknowledgements, or with the same condition.
--type line() :: {seen | reached, node(), holt_nif:actor()} | all | quorum | one | condition().
+-type line() ::
+    {seen | reached | copied, node(), holt_nif:actor()} | all | quorum | one | condition().
 
 -record(waiters, {
     lines = #{} :: #{line() => gb_sets:set({Position :: integer(), #waiter{}})}
@@ -89,7 +92,7 @@ new() ->
 
 %% @doc Can one wait for this?  Who asks may be anything.
 -spec is_condition(term()) -> boolean().
-is_condition({Kind, Node, Actor, Seq}) when Kind =:= seen; Kind =:= reached ->
+is_condition({Kind, Node, Actor, Seq}) when Kind =:= seen; Kind =:= reached; Kind =:= copied ->
     is_atom(Node) andalso is_uint64(Actor) andalso is_uint64(Seq);
 is_condition({acked, Seq, Whom}) ->
     is_uint64(Seq) andalso lists:member(Whom, [all, quorum, one]);
@@ -216,6 +219,8 @@ is_met({reached, Node, Actor, Seq}, Now, #{name := Name} = Surroundings) ->
         absent -> ConnectedAt + SettleMs =< Now orelse not may_greet(Node, Surroundings);
         Reached -> Reached =/= false
     end;
+is_met({copied, Node, Actor, Seq}, _Now, #{name := Name}) ->
+    holt_nif:reached(Name, Actor, Seq) =:= true orelse not holt_remote:is_linked(Node);
 is_met({acked, Seq, all}, _Now, #{name := Name}) ->
     case holt_nif:acks(Name, Seq) of
         {Members, Acked} when is_integer(Members) -> Acked >= Members;
@@ -257,7 +262,7 @@ is_met({ready, Ready}, Now, #{name := Name} = Surroundings) ->
         {#{actors := All}, {_, _, false}} ->
             {Old, IsImported} = holt_legacy:status(Name),
             Actors =
-                [A#{shown := S andalso C} || #{shown := S, caught_up := C} = A <- All] ++
+                [Actor#{shown := holt_view:is_synchronized(Actor)} || Actor <- All] ++
                     [#{member => M, sight => present, shown => IsImported} || M <- Old],
             maps:fold(
                 fun(What, Value, IsMet) ->

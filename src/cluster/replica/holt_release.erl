@@ -1,0 +1,141 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc The release of holt that each connected node runs, and whether it may be a member.
+%%
+%% A rolling upgrade works from the previous release.  Each hello carries the number of its sender's
+%% release.  A hello without one waits for {@link probe/2}, so the release of every connected member
+%% is known.
+%%
+%% Code that serves the previous release asks {@link is_previous/1}, and goes with the next release.
+-module(holt_release).
+
+-include_lib("kernel/include/logger.hrl").
+
+-export([is_previous/1, is_too_old/1, advice/1]).
+%% For the replica process and the failure detector
+-export([published/0, judge/2, probe/2, warn/1, forget/1]).
+
+%% Release 0.N.0 has the number N.
+-define(CURRENT, 6).
+-define(PREVIOUS, (?CURRENT - 1)).
+%% This release is not refused, because holt_import takes over its data.
+-define(IMPORTED, 1).
+
+-define(PROBE_MS, 60000).
+%% The pause after a probe without an answer.
+-define(RETRY_MS, 500).
+
+%% `none': the node is `holtd', with which only the wire protocol matters.
+-type release() :: pos_integer() | none.
+
+%% @doc Returns whether a node has to be addressed as one of the previous release.  That is also the
+%% answer for a node that has not greeted, because every release that is accepted understands it.
+-spec is_previous(node()) -> boolean().
+is_previous(Node) when Node =:= node() ->
+    false;
+is_previous(Node) ->
+    case holt_node_facts:get({?MODULE, Node}) of
+        {_Creation, Number} when is_integer(Number) -> Number < ?CURRENT;
+        _ -> true
+    end.
+
+%% @doc Returns whether a node has greeted, and was refused for its release.
+-spec is_too_old(node()) -> boolean().
+is_too_old(Node) ->
+    case holt_node_facts:get({?MODULE, Node}) of
+        {_Creation, Release} -> verdict(Release) =:= too_old;
+        none -> false
+    end.
+
+%% @doc Returns a sentence that names the release of such a node, and the step to take.
+-spec advice(node()) -> io_lib:chars().
+advice(Node) ->
+    Runs =
+        case holt_node_facts:get({?MODULE, Node}) of
+            {_Creation, Number} when is_integer(Number) -> name(Number);
+            _Disconnected -> "before " ++ name(?PREVIOUS)
+        end,
+    io_lib:format(
+        "~ts runs holt ~s, which is too old for a rolling upgrade to ~s; "
+        "upgrade all nodes to ~s first (docs/guides/upgrading.md)",
+        [Node, Runs, name(?CURRENT), name(?PREVIOUS)]
+    ).
+
+-spec name(pos_integer()) -> string().
+name(Number) ->
+    "0." ++ integer_to_list(Number) ++ ".0".
+
+%% @doc Logs the refusal of a node, once for all instances.
+-spec warn(node()) -> ok.
+warn(Node) ->
+    case holt_node_facts:put_new({?MODULE, warned, Node}, true) of
+        true -> ?LOG_WARNING("holt: refuses a member: ~ts", [advice(Node)], holt_log:meta());
+        false -> ok
+    end.
+
+%% @doc Returns what a hello to a BEAM node carries.
+-spec published() -> [{release, pos_integer()}].
+published() ->
+    [{release, ?CURRENT}].
+
+%% @doc Notes the release that a hello names, and returns the verdict on its sender.
+-spec judge(Sender :: pid(), Published :: term()) -> accepted | too_old | unknown.
+judge(Sender, _Published) when node(Sender) =:= node() ->
+    accepted;
+judge(Sender, [{release, Number} | _]) when is_integer(Number), Number > 0 ->
+    ok = note(Sender, Number),
+    verdict(Number);
+judge(Sender, _NoNumber) ->
+    Creation = creation(Sender),
+    case holt_node_facts:get({?MODULE, node(Sender)}) of
+        {Creation, Release} -> verdict(Release);
+        _NoneOrOfAnEarlierStart -> unknown
+    end.
+
+-spec verdict(release()) -> accepted | too_old.
+verdict(Number) when is_integer(Number), Number > ?IMPORTED, Number < ?PREVIOUS -> too_old;
+verdict(_Release) -> accepted.
+
+%% @doc Asks the sender of a hello for its release, and notes the answer if there is one.  Blocks.
+%% Up to 0.5.0 a hello has no number, and neither has one from or to a hidden node.
+-spec probe(Sender :: pid(), Hello :: binary()) -> ok.
+probe(Sender, Hello) ->
+    try holt_remote:rpc(node(Sender), application, get_key, [holt, vsn], ?PROBE_MS) of
+        Version -> note(Sender, number(Version, Hello))
+    catch
+        exit:{failed, {erpc, notsup}} -> note(Sender, none);
+        exit:_NoAnswer -> timer:sleep(?RETRY_MS)
+    end.
+
+%% Release 0.2.0 reports its version as 0.1.0.  The third byte of a hello is the newest wire
+%% protocol of its sender.
+-spec number(Version :: term(), Hello :: binary()) -> release().
+number({ok, "0.1.0"}, <<_, _, 2, _/binary>>) ->
+    2;
+number({ok, "0." ++ Minor}, _Hello) ->
+    case string:to_integer(Minor) of
+        {Number, _Patch} when is_integer(Number), Number > 0 -> Number;
+        _ -> none
+    end;
+number(_Version, _Hello) ->
+    none.
+
+-spec note(pid(), release()) -> ok.
+note(Sender, Release) ->
+    holt_node_facts:put({?MODULE, node(Sender)}, {creation(Sender), Release}).
+
+%% Tells the starts of a node apart.  It is the last field of an encoded pid.
+-spec creation(pid()) -> binary().
+creation(Pid) ->
+    Bytes = term_to_binary(Pid),
+    binary:copy(binary:part(Bytes, byte_size(Bytes), -4)).
+
+%% @doc Forgets a node that has disconnected.  It may have connected and greeted again since.
+-spec forget(node()) -> ok.
+forget(Node) ->
+    ok = holt_node_facts:forget({?MODULE, warned, Node}, true),
+    Known = holt_node_facts:get({?MODULE, Node}),
+    case lists:member(Node, nodes(connected)) of
+        true -> ok;
+        false -> holt_node_facts:forget({?MODULE, Node}, Known)
+    end.
