@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.CompatTest do
-  # Holds docs/compat.md against what there is, and shows what it says of two odd rows.
+  # Checks the functions and tests that the manual names, and two rows of
+  # docs/internals/horde-coverage.md.
   use ExUnit.Case, async: true
 
   import ExUnit.CaptureLog
@@ -45,7 +46,8 @@ defmodule Holt.CompatTest do
   end
 
   test "every row is there once" do
-    rows = for [_, row] <- Regex.scan(~r/^\| (\d+) \|/m, page("compat.md")), do: row
+    coverage = page("internals/horde-coverage.md")
+    rows = for [_, row] <- Regex.scan(~r/^(\d+)\. /m, coverage), do: row
     expected = Enum.to_list(1..129)
     assert Enum.map(rows, &String.to_integer/1) == expected
   end

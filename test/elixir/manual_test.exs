@@ -58,7 +58,10 @@ defmodule Holt.ManualTest do
   test "the reference lists every application setting" do
     settings = captures(~r/get_env\(holt, ([a-z_]+)/, sources("src/**/*.erl"))
     assert "show_log" in settings
-    assert settings -- row_names(section(@options, "Application settings")) == []
+    # The common and the advanced options say in their second column what they are for.
+    elsewhere = captures(~r/^(\|[^|]*\|) application \|/m, read(@options))
+    rows = Enum.join([section(@options, "Application settings") | elsewhere], "\n")
+    assert settings -- row_names(rows) == []
     assert Enum.sort(settings) == Enum.map(:holt_unknown_settings.known(), &to_string/1)
   end
 
