@@ -490,7 +490,8 @@ send_as(#{metadata := [_ | _] = Keys} = Config, Module, Id, {call, _} = Call, Op
     send_as(Config, Module, Id, Call, Options#{metadata => Keys});
 send_as(#{sandbox := true} = Config, Module, Id, Operation, Options) ->
     Scoped = holt_entity_sandbox:scope(Config, Id),
-    holt_sandbox_work:around(Module, Scoped, fun() -> send(Module, Scoped, Operation, Options) end);
+    Send = fun() -> send(Module, Scoped, Operation, Options) end,
+    holt_sandbox_waits:around(Module, Scoped, Send);
 send_as(_Config, Module, Id, Operation, Options) ->
     send(Module, Id, Operation, Options).
 
@@ -533,13 +534,13 @@ find_stuck(_Config, {ok, Options}) when map_size(Options) > 1 ->
 find_stuck(_Config, {ok, #{limit := Limit}}) when not is_integer(Limit); Limit < 1 ->
     {invalid, {bad_option, limit, Limit, "an integer from 1 on"}};
 find_stuck(Config, {ok, #{limit := Limit}}) ->
-    holt_entity_stuck:list(Config, Limit).
+    holt_entity_stuck_cluster:list(Config, Limit).
 
 -spec repair(module(), retry | discard, stuck_ref()) -> holt_target:result().
 repair(Module, Action, Ref) ->
     case running(Module) of
         {invalid, Cause} -> {invalid, Cause};
-        _ -> holt_entity_stuck:repair(Module, Action, Ref)
+        _ -> holt_entity_stuck_cluster:repair(Module, Action, Ref)
     end.
 
 -spec casts_applied(holt_entity_config:config() | holt_nif:invalid(), non_neg_integer() | error) ->
@@ -551,7 +552,7 @@ casts_applied(#{sandbox := false}, _Ms) ->
 casts_applied(_Config, error) ->
     {invalid, not_a_timeout};
 casts_applied(Config, Ms) ->
-    holt_sandbox_work:await_casts(holt_entity_sandbox:owner_of_caller(Config), Ms).
+    holt_sandbox_waits:await_casts(holt_entity_sandbox:owner_of_caller(Config), Ms).
 
 -spec read(module(), Callbacks :: [{list, 3} | {peek, 2}], Read) -> holt_target:result() when
     Read :: fun((holt_entity_config:config()) -> holt_target:result()).

@@ -6,7 +6,9 @@
 %% has started, so no function of another version gets it, and no result of one is stored.
 -module(holt_entity_callback).
 
--export([run/5, migrate/2, code_change/4, is_defined/3]).
+-export([run/5, migrate/2, code_change/4]).
+
+-import(holt_entity_code, [is_defined/3]).
 
 -export_type([result/0]).
 
@@ -202,14 +204,6 @@ convert(Module, Function, State) ->
         true -> call(Module, Function, [State]);
         false -> {ok, State}
     end.
-
-%% @doc Returns whether an optional callback is to be called.  A recompile unloads the module.  If
-%% it cannot be loaded, the call has to fail, since the callback must not be skipped.
--spec is_defined(module(), atom(), arity()) -> boolean().
-is_defined(Module, Function, Arity) ->
-    erlang:function_exported(Module, Function, Arity) orelse
-        code:ensure_loaded(Module) =/= {module, Module} orelse
-        erlang:function_exported(Module, Function, Arity).
 
 %% A thrown value is the function's result, as in gen_server.
 -spec call(module(), atom(), [term()]) -> {ok, term()} | failure().

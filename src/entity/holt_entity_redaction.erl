@@ -66,7 +66,7 @@
 %% @doc Returns a failure as it may be logged.  The caller gets the same, since it may log its exit.
 -spec failure(holt_entity:failure() | term(), module(), subjects()) -> term().
 failure(Why, Module, Subjects) when ?HAS_DATA(Why) ->
-    case holt_entity_callback:is_defined(Module, format_status, 1) of
+    case holt_entity_code:is_defined(Module, format_status, 1) of
         true -> redact(Why, Module, Subjects);
         false -> Why
     end;
@@ -83,7 +83,7 @@ status(Status, Module) ->
 
 -spec format(Status :: map(), module()) -> {ok, Shown :: map()} | {error, Reason :: term()}.
 format(Status, Module) ->
-    IsDefined = holt_entity_callback:is_defined(Module, format_status, 1),
+    IsDefined = holt_entity_code:is_defined(Module, format_status, 1),
     try IsDefined andalso Module:format_status(maps:merge(#{log => []}, Status)) of
         false when not IsDefined -> {ok, Status};
         #{} = Shown -> {ok, Shown};

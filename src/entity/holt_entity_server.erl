@@ -322,7 +322,7 @@ take({'EXIT', _, normal}, Data) ->
 take({'EXIT', _, Reason}, Data) ->
     step({stop, stop_reason(Reason, Data)}, Data);
 take(Message, #data{config = #{name := Module}} = Data) ->
-    case holt_entity_callback:is_defined(Module, handle_info, 2) of
+    case holt_entity_code:is_defined(Module, handle_info, 2) of
         true -> begin_work({request, #request{operation = {info, Message}}}, Data);
         false -> Data#data{debug = holt_entity_trace:ignored(Message, Data#data.debug)}
     end.

@@ -1,24 +1,23 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Lists the stored casts and alarms that keep failing, and has them retried or discarded.
+%% @doc Records the stored casts and alarms that keep failing.
 %%
 %% Each node has a table of the failures that it has seen.  An entry outlasts its courier, because a
 %% failing cast to the sender itself stops both.  It is removed when this node sees the work
 %% succeed.  If that happens on another node, it expires some time after its next attempt.
 -module(holt_entity_stuck).
 
-%% For holt_entity and the metrics
--export([list/2, repair/3, count/2]).
+%% For the metrics
+-export([count/2]).
 %% For entities, couriers and pollers
 -export([new_table/0, note/3, failure/1, forget/1, forget_stream/1, clear/1, purge/0]).
-%% For other nodes
--export([local/3]).
+%% For holt_entity_stuck_cluster, on any node
+-export([local/3, key/1]).
 
 -export_type([ref/0]).
 
 %% The poller may leave a passive sender alone for a minute.
 -define(KEEP_MS, 70000).
--define(ASK_MS, 5000).
 %% A larger reason is kept without its data.
 -define(REASON_BYTES_MAX, 4096).
 
@@ -43,50 +42,6 @@
     expires_ms :: integer() | '_' | '$3',
     failure :: failure() | '_'
 }).
-
-%%--------------------------------------------------------------------
-%% The cluster
-
-%% @doc Asks every member.  One that does not answer, or runs an earlier release, is left out.
--spec list(holt_entity_config:config(), Limit :: pos_integer()) -> [holt_entity:stuck()].
-list(#{name := Type} = Config, Limit) ->
-    Owner = holt_entity_sandbox:owner_of_caller(Config),
-    Nodes = holt_entity_names:linked_nodes(Type),
-    Answers = erpc:multicall(Nodes, ?MODULE, local, [Type, Owner, Limit], ?ASK_MS),
-    %% Two nodes may have seen one failure.  The later attempt comes last, and stays.
-    ByTime = lists:sort([{At, S} || {ok, All} <- Answers, #{next_attempt := At} = S <- All]),
-    Latest = maps:from_list([{key(Ref), Stuck} || {_, #{ref := Ref} = Stuck} <- ByTime]),
-    Ranked = lists:sort([{-Count, Stuck} || #{attempts := Count} = Stuck <- maps:values(Latest)]),
-    [Stuck || {_, Stuck} <- lists:sublist(Ranked, Limit)].
-
--spec repair(module(), retry | discard, ref() | term()) -> holt_target:result().
-repair(Type, Action, {{Sender, _}, {cast, Stream, Number}} = Ref) when
-    is_atom(Sender), is_binary(Stream), is_integer(Number)
-->
-    ask_sender(Type, Action, Ref);
-repair(Type, Action, {{Sender, _}, {alarm, Due}} = Ref) when is_atom(Sender), is_integer(Due) ->
-    ask_sender(Type, Action, Ref);
-repair(_Type, _Action, _Other) ->
-    {invalid, not_stuck_ref}.
-
--spec ask_sender(module(), retry | discard, ref()) -> holt_target:result().
-ask_sender(Type, Action, {Sender, Item} = Ref) ->
-    Nodes = holt_entity_names:linked_nodes(Type),
-    case holt_target_entity:deliver(Sender, holt_entity_protocol:repair(Action, Item), ?ASK_MS) of
-        {ok, {Pid, done}} when Action =:= retry -> forget_on(Nodes -- [node(Pid)], Ref, ok);
-        {ok, {_Pid, done}} -> forget_on(Nodes, Ref, ok);
-        {ok, {_Pid, not_found}} -> forget_on(Nodes, Ref, {error, not_found});
-        {ok, {Pid, _OfEarlierRelease}} -> {exit, {older_release, node(Pid)}};
-        Failure -> Failure
-    end.
-
--spec forget_on([node()], ref(), Reply) -> {ok, Reply}.
-forget_on(Nodes, Ref, Reply) ->
-    _ = erpc:multicall(Nodes, ?MODULE, forget, [Ref], ?ASK_MS),
-    {ok, Reply}.
-
-%%--------------------------------------------------------------------
-%% This node
 
 -spec new_table() -> ok.
 new_table() ->
@@ -142,6 +97,7 @@ covers({_, {cast, _, Last}}, {_, {cast, _, Number}}) -> Number =< Last;
 covers({_, alarm}, _Alarm) -> true;
 covers(Alarm, Its) -> Alarm =:= Its.
 
+%% @doc Returns what an entry is stored under: a stream, or the alarm of an entity.
 -spec key(ref() | {address(), alarm}) -> key().
 key({_Sender, {cast, Stream, _Number}}) -> {cast, Stream};
 key({Entity, _Alarm}) -> {alarm, Entity}.

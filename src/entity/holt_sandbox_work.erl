@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc The work that a test's entities do in the background, and the waits for it.  A statement
-%% that still runs when Ecto's sandbox takes the connection back is logged as an error.
+%% @doc The work that a test's entities do in the background.  A statement that still runs when
+%% Ecto's sandbox takes the connection back is logged as an error.
 %%
 %% The table is on the test's node.  A process notes the work that it causes before it replies, so a
 %% waiter that has seen one piece end finds the next.
@@ -10,11 +10,12 @@
 %% For entities and couriers
 -export([new_table/0, note/2, forget/2]).
 %% For the test
--export([around/3, await_casts/2, await_exits/1]).
+-export([stamp/0, noted_since/2, done/2, is_of_entity/1, await_exits/1, await_exit/2]).
 %% For other nodes
--export([insert/2, delete/2, since/2, await_queue/3]).
+-export([insert/2, delete/2, since/2]).
 
--define(CALL_MS, 1000).
+-export_type([noted/0]).
+
 -define(EXIT_MS, 5000).
 
 -type address() :: holt_entity_outbox:address().
@@ -23,8 +24,6 @@
     {entity | courier, pid()}
     | {queued, {Sender :: pid(), Receiver :: address()}}
     | {alarm, address()}.
-%% `tried': a stored cast that has failed counts as done.
--type goal() :: tried | applied.
 -type noted() :: {work(), Stamp :: pos_integer()}.
 
 -spec new_table() -> ok.
@@ -40,6 +39,16 @@ note(Id, Work) ->
 -spec forget(Id :: term(), work()) -> ok.
 forget(Id, Work) ->
     update(holt_entity_sandbox:owner(Id), delete, Work).
+
+%% @doc Forgets work that has ended, unless it has been noted again.
+-spec done(Owner :: pid(), noted()) -> ok.
+done(Owner, Noted) ->
+    update(Owner, delete, Noted).
+
+%% @doc Returns the casts and alarms that were noted after a stamp, and the stamp to ask with next.
+-spec noted_since(Owner :: pid(), Stamp) -> {[noted()], Stamp} when Stamp :: non_neg_integer().
+noted_since(Owner, Stamp) ->
+    on_node_of(Owner, since, [Owner, Stamp], {[], Stamp}).
 
 -spec update(Owner :: pid() | none, insert | delete, work() | noted()) -> ok.
 update(none, _Function, _Work) -> ok;
@@ -71,7 +80,6 @@ delete(Owner, Work) ->
     ok.
 
 %% @private
-%% Returns the casts and alarms that were noted after a stamp, and the stamp to ask with next.
 -spec since(Owner :: pid(), Stamp :: non_neg_integer()) -> {[noted()], Next :: pos_integer()}.
 since(Owner, Stamp) ->
     Next = stamp(),
@@ -83,94 +91,11 @@ since(Owner, Stamp) ->
 stamp() ->
     erlang:unique_integer([positive, monotonic]).
 
-%%--------------------------------------------------------------------
-%% Waiting
-
-%% @doc Makes a request, and then waits for the continuations, due alarms and casts that it has
-%% caused.  An entity does not wait, and nor does its task, since they may be handling one of those.
--spec around(module(), Id :: term(), fun(() -> holt_target:result())) -> holt_target:result().
-around(Type, Id, Request) ->
-    Owner = holt_entity_sandbox:owner(Id),
-    case is_pid(Owner) andalso node(Owner) =:= node() andalso not is_of_entity(Owner) of
-        true ->
-            Stamp = stamp(),
-            Result = Request(),
-            _ = element(1, Result) =:= ok andalso await_effects({Type, Id}, Owner, Stamp),
-            Result;
-        false ->
-            Request()
-    end.
-
+%% @doc Returns whether the caller is one of a local test's entities, or works for one.
 -spec is_of_entity(Owner :: pid()) -> boolean().
 is_of_entity(Owner) ->
     IsEntity = fun(Pid) -> ets:member(?MODULE, {Owner, {entity, Pid}}) end,
     lists:any(IsEntity, holt_entity_sandbox:callers()).
-
--spec await_effects(address(), Owner :: pid(), Stamp :: pos_integer()) -> ok | {error, timeout}.
-await_effects(Entity, Owner, Stamp) ->
-    Deadline = holt_deadline:new(?CALL_MS),
-    ok = await_idle(Entity, Deadline),
-    await(Owner, Stamp, tried, Deadline).
-
-%% @doc Waits until all casts of a test, and those that they lead to, are applied.
--spec await_casts(Owner :: pid(), Ms :: non_neg_integer()) -> ok | {error, timeout}.
-await_casts(Owner, Ms) ->
-    await(Owner, 0, applied, holt_deadline:new(Ms)).
-
--spec await(Owner :: pid(), Stamp :: non_neg_integer(), goal(), holt_deadline:deadline()) ->
-    ok | {error, timeout}.
-await(Owner, Stamp, Goal, Deadline) ->
-    case {on_node_of(Owner, since, [Owner, Stamp], {[], Stamp}), holt_deadline:left(Deadline)} of
-        {{[], _}, _} ->
-            ok;
-        {_, 0} ->
-            {error, timeout};
-        {{Noted, Next}, _} ->
-            case lists:all(fun(One) -> await_one(One, Owner, Goal, Deadline) end, Noted) of
-                true -> await(Owner, Next, Goal, Deadline);
-                false -> {error, timeout}
-            end
-    end.
-
-%% A courier exits when its stream is closed, which is after the last statement for it.
--spec await_one(noted(), Owner :: pid(), goal(), holt_deadline:deadline()) -> boolean().
-await_one({{courier, Pid}, _}, _Owner, tried, Deadline) ->
-    holt_entity_delivery:await(Pid, infinity, holt_deadline:left(Deadline)) =:= ok;
-await_one({{courier, Pid}, _}, _Owner, applied, Deadline) ->
-    await_exit(Pid, Deadline);
-await_one({{alarm, {Type, Id} = Entity}, _} = Noted, Owner, _Goal, Deadline) ->
-    Options = #{timeout => holt_deadline:left(Deadline), retry => false, confirm => false},
-    case holt_target_entity:request(Type, Id, wake, Options) of
-        {exit, timeout} ->
-            false;
-        _RunOrFailed ->
-            ok = update(Owner, delete, Noted),
-            await_idle(Entity, Deadline) =:= ok
-    end;
-await_one({{queued, {Sender, Receiver}}, _} = Noted, Owner, _Goal, Deadline) ->
-    case on_node_of(Sender, await_queue, [Sender, Receiver, holt_deadline:left(Deadline)], ok) of
-        ok ->
-            ok = update(Owner, delete, Noted),
-            await_idle(Receiver, Deadline) =:= ok;
-        timeout ->
-            false
-    end.
-
-%% @private
--spec await_queue(Sender :: pid(), Receiver :: address(), Ms :: non_neg_integer()) -> ok | timeout.
-await_queue(Sender, Receiver, Ms) ->
-    holt_entity_delivery:await_unsaved(Sender, Receiver, Ms).
-
-%% An entity takes a system message only when it has no continuation left.  Unlike a request, that
-%% does not cancel its timeout.
--spec await_idle(address(), holt_deadline:deadline()) -> ok.
-await_idle({Type, Id}, Deadline) ->
-    Pid = holt_nif:whereis(Type, Id),
-    try is_pid(Pid) andalso sys:statistics(Pid, get, holt_deadline:left(Deadline)) of
-        _ -> ok
-    catch
-        exit:_StoppedOrBusy -> ok
-    end.
 
 %% @doc Waits for the entities of a test that has ended, and forgets its work.
 -spec await_exits(Owner :: pid()) -> ok.

@@ -1,10 +1,9 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Loads the code that an activation runs.  Where code is loaded at its first call, each
-%% process of a herd would otherwise ask the code server for each of these modules.
+%% @doc Loads the code that an entity runs: holt's own, and that of its module.
 -module(holt_entity_code).
 
--export([load/0]).
+-export([load/0, is_defined/3]).
 
 -define(MODULES, [
     holt_call,
@@ -54,7 +53,17 @@
     holt_writer_outage
 ]).
 
+%% @doc Loads the modules of an activation.  Where code is loaded at its first call, each process of
+%% a herd would otherwise ask the code server for each of them.
 -spec load() -> ok.
 load() ->
     _ = code:ensure_modules_loaded(?MODULES),
     ok.
+
+%% @doc Returns whether an optional callback is to be called.  A recompile unloads the module.  If
+%% it cannot be loaded, the call has to fail, since the callback must not be skipped.
+-spec is_defined(module(), atom(), arity()) -> boolean().
+is_defined(Module, Function, Arity) ->
+    erlang:function_exported(Module, Function, Arity) orelse
+        code:ensure_loaded(Module) =/= {module, Module} orelse
+        erlang:function_exported(Module, Function, Arity).

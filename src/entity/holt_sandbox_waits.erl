@@ -1,0 +1,99 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Makes a test wait for the background work of its entities ({@link holt_sandbox_work}).
+-module(holt_sandbox_waits).
+
+-export([around/3, await_casts/2]).
+
+-define(CALL_MS, 1000).
+
+-type address() :: holt_entity_outbox:address().
+-type noted() :: holt_sandbox_work:noted().
+%% `tried': a stored cast that has failed counts as done.
+-type goal() :: tried | applied.
+
+%% @doc Makes a request, and then waits for the continuations, due alarms and casts that it has
+%% caused.  An entity does not wait, and nor does its task, since they may be handling one of those.
+-spec around(module(), Id :: term(), fun(() -> holt_target:result())) -> holt_target:result().
+around(Type, Id, Request) ->
+    Owner = holt_entity_sandbox:owner(Id),
+    IsLocal = is_pid(Owner) andalso node(Owner) =:= node(),
+    case IsLocal andalso not holt_sandbox_work:is_of_entity(Owner) of
+        true ->
+            Stamp = holt_sandbox_work:stamp(),
+            Result = Request(),
+            _ = element(1, Result) =:= ok andalso await_effects({Type, Id}, Owner, Stamp),
+            Result;
+        false ->
+            Request()
+    end.
+
+-spec await_effects(address(), Owner :: pid(), Stamp :: pos_integer()) -> ok | {error, timeout}.
+await_effects(Entity, Owner, Stamp) ->
+    Deadline = holt_deadline:new(?CALL_MS),
+    ok = await_idle(Entity, Deadline),
+    await(Owner, Stamp, tried, Deadline).
+
+%% @doc Waits until all casts of a test, and those that they lead to, are applied.
+-spec await_casts(Owner :: pid(), Ms :: non_neg_integer()) -> ok | {error, timeout}.
+await_casts(Owner, Ms) ->
+    await(Owner, 0, applied, holt_deadline:new(Ms)).
+
+-spec await(Owner :: pid(), Stamp :: non_neg_integer(), goal(), holt_deadline:deadline()) ->
+    ok | {error, timeout}.
+await(Owner, Stamp, Goal, Deadline) ->
+    case {holt_sandbox_work:noted_since(Owner, Stamp), holt_deadline:left(Deadline)} of
+        {{[], _}, _} ->
+            ok;
+        {_, 0} ->
+            {error, timeout};
+        {{Noted, Next}, _} ->
+            case lists:all(fun(One) -> await_one(One, Owner, Goal, Deadline) end, Noted) of
+                true -> await(Owner, Next, Goal, Deadline);
+                false -> {error, timeout}
+            end
+    end.
+
+%% A courier exits when its stream is closed, which is after the last statement for it.
+-spec await_one(noted(), Owner :: pid(), goal(), holt_deadline:deadline()) -> boolean().
+await_one({{courier, Pid}, _}, _Owner, tried, Deadline) ->
+    holt_entity_delivery:await(Pid, infinity, holt_deadline:left(Deadline)) =:= ok;
+await_one({{courier, Pid}, _}, _Owner, applied, Deadline) ->
+    holt_sandbox_work:await_exit(Pid, Deadline);
+await_one({{alarm, {Type, Id} = Entity}, _} = Noted, Owner, _Goal, Deadline) ->
+    Options = #{timeout => holt_deadline:left(Deadline), retry => false, confirm => false},
+    case holt_target_entity:request(Type, Id, wake, Options) of
+        {exit, timeout} ->
+            false;
+        _RunOrFailed ->
+            ok = holt_sandbox_work:done(Owner, Noted),
+            await_idle(Entity, Deadline) =:= ok
+    end;
+await_one({{queued, {Sender, Receiver}}, _} = Noted, Owner, _Goal, Deadline) ->
+    case await_queue(Sender, Receiver, holt_deadline:left(Deadline)) of
+        ok ->
+            ok = holt_sandbox_work:done(Owner, Noted),
+            await_idle(Receiver, Deadline) =:= ok;
+        timeout ->
+            false
+    end.
+
+%% The sender's node may have stopped.
+-spec await_queue(Sender :: pid(), Receiver :: address(), Ms :: non_neg_integer()) -> ok | timeout.
+await_queue(Sender, Receiver, Ms) ->
+    try
+        erpc:call(node(Sender), holt_entity_delivery, await_unsaved, [Sender, Receiver, Ms])
+    catch
+        error:_ -> ok
+    end.
+
+%% An entity takes a system message only when it has no continuation left.  Unlike a request, that
+%% does not cancel its timeout.
+-spec await_idle(address(), holt_deadline:deadline()) -> ok.
+await_idle({Type, Id}, Deadline) ->
+    Pid = holt_nif:whereis(Type, Id),
+    try is_pid(Pid) andalso sys:statistics(Pid, get, holt_deadline:left(Deadline)) of
+        _ -> ok
+    catch
+        exit:_StoppedOrBusy -> ok
+    end.
