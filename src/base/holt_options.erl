@@ -71,7 +71,7 @@
     | {bad_option, atom(), term(), Expected :: string()}.
 
 %% Larger numbers fit neither a timer nor a sensible message.
--define(NUMBER_MAX, 16#ffffffff).
+-define(NUMBER, {integer, 1, 16#ffffffff}).
 
 %% HOLT_KEY_BYTES_LIMIT of include/holt/key.h.
 -define(KEY_BYTES_LIMIT, 65535).
@@ -97,26 +97,7 @@
 %% {@link holt_meta:name/1}.
 -define(NAME_CHARACTERS_MAX, 245).
 
-%% Options that only names have a use for, and those that only a map has.
--define(OF_NAMES, [
-    keys,
-    conflict,
-    conflict_exit,
-    conflict_grace_ms,
-    owner_only,
-    quorum,
-    voters,
-    listeners,
-    meta,
-    partitions,
-    compressed,
-    distribution_strategy,
-    delta_crdt_options
-]).
--define(OF_MAPS, [on_diffs, crdt, sync_interval, max_sync_size]).
-
-%% What only supervisors have; and what Horde's have, and no use here.
--define(OF_SUPERVISORS, [takeover_ms, proxy_message_ttl]).
+%% Options of a registry that Horde's supervisors take too.
 -define(OF_HORDE, [partitions, delta_crdt_options]).
 
 -define(CALLBACKS, [
@@ -130,44 +111,107 @@
     {on_group_process_updated, 6}
 ]).
 
+%% An integer without a default goes to the native code, which has the default.  An option that
+%% takes `any' value is ignored.
+-spec of_all() -> holt_validator:table().
+of_all() ->
+    [
+        {members, auto, fun is_members/1,
+            "auto or a list of nodes, local instance names or {Name, Node}"},
+        {node_allow, optional, fun holt_node_filter:is_patterns/1, holt_node_filter:expected()},
+        {node_deny, optional, fun holt_node_filter:is_patterns/1, holt_node_filter:expected()},
+        {settle_ms, 1000, ?NUMBER},
+        {orphan_ms, 10000, ?NUMBER},
+        {subscriber_messages_max, 500, ?NUMBER},
+        {vector_interval_ms, optional, ?NUMBER},
+        {replica_restart_ms, optional, ?NUMBER},
+        {probe_ms, optional, ?NUMBER},
+        {vouch_ms, optional, ?NUMBER},
+        {flap_ms_max, optional, ?NUMBER},
+        {forget_after_ms, optional, ?NUMBER},
+        {clock_bound_ms, optional, ?NUMBER},
+        {window_bytes, optional, ?NUMBER},
+        {message_bytes_max, optional, {integer, 1, ?MESSAGE_BYTES_LIMIT}},
+        {key_bytes_max, optional, {integer, 1, ?KEY_BYTES_LIMIT}},
+        {value_bytes_max, optional, {integer, 1, ?VALUE_BYTES_LIMIT}}
+    ].
+
+-spec of_registries() -> holt_validator:table().
+of_registries() ->
+    [
+        {keys, unique, {one_of, [unique, duplicate, group]}},
+        {conflict, keep_newest, fun is_conflict/1,
+            "keep_newest, keep_oldest or {Module, Function} of an exported function of 4 "
+            "arguments"},
+        {conflict_exit, wrapped, {one_of, [wrapped, bare, none]}},
+        {conflict_grace_ms, 5000, ?NUMBER},
+        {owner_only, false, boolean},
+        {quorum, none, fun check_quorum/1,
+            "none, majority or an integer from 1 to " ++ integer_to_list(?QUORUM_MAX)},
+        {voters, optional, not_available},
+        {listeners, [], {parse, fun listeners/1},
+            "a list of process names, or a module that exports a listener callback"},
+        {meta, [], {parse, fun pairs/1}, "a map or a list of {Key, Value}"},
+        {partitions, optional, any},
+        {compressed, optional, any},
+        {distribution_strategy, optional, any},
+        {delta_crdt_options, optional, any}
+    ].
+
+-spec of_maps() -> holt_validator:table().
+of_maps() ->
+    [
+        {on_diffs, none, fun is_on_diffs/1,
+            "a fun of one argument or {Module, Function, Arguments} of an exported function, which "
+            "takes the changes as its last argument"},
+        {crdt, optional, any},
+        {sync_interval, optional, any},
+        {max_sync_size, optional, any}
+    ].
+
+%% The others are in holt_child_options.
+-spec of_supervisors() -> holt_validator:table().
+of_supervisors() ->
+    [{takeover_ms, optional, ?NUMBER}, {proxy_message_ttl, optional, any}].
+
 %% @doc Check all options of a registry.
 -spec parse(term()) -> {ok, config()} | {error, cause()}.
 parse(Options) ->
-    parse(Options, ?OF_MAPS ++ ?OF_SUPERVISORS, defaults()).
+    parse(Options, holt_validator:names(of_maps() ++ of_supervisors()), #{}).
 
 %% @doc Check all options of a map.
 -spec parse_map(term()) -> {ok, config()} | {error, cause()}.
 parse_map(Options) ->
-    parse(Options, ?OF_NAMES ++ ?OF_SUPERVISORS, (defaults())#{keys := map}).
+    parse(Options, holt_validator:names(of_registries() ++ of_supervisors()), #{keys => map}).
 
 %% @doc Check what a supervisor has in common with the others; Own is the rest.
 -spec parse_children(options(), Own :: holt_child_options:options()) ->
     {ok, config()} | {error, cause()}.
 parse_children(Options, Own) ->
-    Unknown = (?OF_NAMES ++ ?OF_MAPS) -- ?OF_HORDE,
-    parse(Options, Unknown, (defaults())#{keys := children, children := Own}).
+    Unknown = holt_validator:names(of_registries() ++ of_maps()) -- ?OF_HORDE,
+    parse(Options, Unknown, #{keys => children, children => Own}).
 
--spec parse(term(), Unknown :: [atom()], Defaults :: #{atom() => term()}) ->
-    {ok, config()} | {error, cause()}.
-parse(Options, Unknown, Defaults) ->
+%% The configuration of every kind of instance has the defaults of all kinds.
+-spec parse(term(), Unknown :: [atom()], Fixed :: map()) -> {ok, config()} | {error, cause()}.
+parse(Options, Unknown, Fixed) ->
+    Table = of_all() ++ of_registries() ++ of_maps() ++ of_supervisors(),
     try
         Map = to_map(Options),
         Name = checked_name(Map),
         Given = maps:merge(holt_node_filter:settings(), maps:remove(name, Map)),
         _ = [refuse({unknown_option, Key}) || Key <- Unknown, is_map_key(Key, Given)],
-        maps:foreach(fun check/2, Given),
+        Valid = ok(holt_validator:validate(Given, Table)),
         ok = check_together(Given),
-        ok = say_useless(Given),
-        Native = maps:filter(fun(Key, _) -> kind(Key) =:= native end, Given),
-        Own = maps:filter(fun(Key, _) -> is_map_key(Key, Defaults) end, Given),
-        Config = maps:merge(Defaults, Own),
-        #{members := Members, listeners := Listeners, meta := Meta} = Config,
+        Ignored = maps:with([Key || {Key, _, any} <- Table], Given),
+        lists:foreach(fun log_ignored/1, maps:keys(Ignored)),
+        Native = maps:with([Key || {Key, optional, {integer, _, _}} <- Table], Valid),
+        Own = maps:with(maps:keys(holt_validator:defaults(Table)), Valid),
+        #{members := Members} = Config = maps:merge(Own#{children => none}, Fixed),
         {ok, Config#{
             name => Name,
             members := with_self(Members, Name),
             node_filter => holt_node_filter:new(Given),
-            listeners := listeners(Listeners),
-            meta := pairs(Meta),
+            meta_of => none,
             native => maps:merge(Native, rules(Config))
         }}
     catch
@@ -190,7 +234,7 @@ parse_scope(First, Second) ->
 %% @doc The options of the map Name that has the data of a registry with these.
 -spec of_meta(Name :: atom(), config()) -> config().
 of_meta(Name, #{name := Registry, native := Native} = Config) ->
-    OfMap = (maps:with(?OF_NAMES, defaults()))#{keys := map},
+    OfMap = (holt_validator:defaults(of_registries()))#{keys := map},
     maps:merge(maps:without([parts, compat], Config), (maps:remove(meta, OfMap))#{
         name => Name,
         meta_of => Registry,
@@ -245,26 +289,6 @@ members(_Name, _) ->
 %%--------------------------------------------------------------------
 %% Internal
 
--spec defaults() -> #{atom() => term()}.
-defaults() ->
-    #{
-        keys => unique,
-        conflict => keep_newest,
-        conflict_exit => wrapped,
-        conflict_grace_ms => 5000,
-        owner_only => false,
-        quorum => none,
-        members => auto,
-        listeners => [],
-        meta => [],
-        meta_of => none,
-        on_diffs => none,
-        children => none,
-        settle_ms => 1000,
-        orphan_ms => 10000,
-        subscriber_messages_max => 500
-    }.
-
 -spec to_map(term()) -> #{term() => term()}.
 to_map(Options) when is_map(Options) ->
     Options;
@@ -294,83 +318,34 @@ checked_name(#{name := Name}) when Name =/= undefined, Name =/= nil ->
 checked_name(_) ->
     refuse(no_name).
 
--spec check(term(), term()) -> true.
-check(Key, Value) ->
-    case kind(Key) of
-        unknown -> refuse({unknown_option, Key});
-        later -> refuse({option_not_available, Key});
-        useless -> true;
-        number -> number(Key, Value);
-        native -> number(Key, Value);
-        form -> is_good(Key, Value) orelse refuse({bad_option, Key, Value, expected(Key)})
-    end.
+-spec is_members(term()) -> boolean().
+is_members(Members) ->
+    Members =:= auto orelse members(name, Members) =/= error.
 
--spec is_good(atom(), term()) -> boolean().
-is_good(keys, Keys) ->
-    lists:member(Keys, [unique, duplicate, group]);
-is_good(conflict, {Module, Function}) when is_atom(Module), is_atom(Function) ->
+-spec is_conflict(term()) -> boolean().
+is_conflict({Module, Function}) when is_atom(Module), is_atom(Function) ->
     is_exported(Module, Function, 4);
-is_good(conflict, Rule) ->
-    lists:member(Rule, [keep_newest, keep_oldest]);
-is_good(conflict_exit, Form) ->
-    lists:member(Form, [wrapped, bare, none]);
-is_good(owner_only, Flag) ->
-    is_boolean(Flag);
-is_good(quorum, strict) ->
-    refuse({option_not_available, quorum, strict});
-is_good(quorum, Count) when is_integer(Count) ->
-    Count >= 1 andalso Count =< ?QUORUM_MAX;
-is_good(quorum, Quorum) ->
-    lists:member(Quorum, [none, majority]);
-is_good(members, auto) ->
-    true;
-is_good(members, List) ->
-    members(name, List) =/= error;
-is_good(Key, Patterns) when Key =:= node_allow; Key =:= node_deny ->
-    holt_node_filter:is_patterns(Patterns);
-is_good(meta, Meta) when is_map(Meta); Meta =:= nil ->
-    true;
-is_good(meta, List) ->
-    is_list(List) andalso length_of(List) =/= improper andalso
-        lists:all(fun(Pair) -> is_tuple(Pair) andalso tuple_size(Pair) =:= 2 end, List);
-is_good(on_diffs, {Module, Function, Arguments}) when is_atom(Module), is_atom(Function) ->
-    is_list(Arguments) andalso length_of(Arguments) =/= improper andalso
-        is_exported(Module, Function, length(Arguments) + 1);
-is_good(on_diffs, Fun) ->
-    is_function(Fun, 1);
-is_good(listeners, Module) when is_atom(Module) ->
-    is_listener({module, Module});
-is_good(listeners, List) ->
-    is_list(List) andalso length_of(List) =/= improper andalso lists:all(fun is_listener/1, List).
+is_conflict(Rule) ->
+    Rule =:= keep_newest orelse Rule =:= keep_oldest.
+
+-spec check_quorum(term()) -> boolean() | {error, cause()}.
+check_quorum(strict) -> {error, {option_not_available, quorum, strict}};
+check_quorum(Count) when is_integer(Count) -> Count >= 1 andalso Count =< ?QUORUM_MAX;
+check_quorum(Quorum) -> Quorum =:= none orelse Quorum =:= majority.
+
+-spec is_on_diffs(term()) -> boolean().
+is_on_diffs({Module, Function, Arguments}) when
+    is_atom(Module), is_atom(Function), length(Arguments) >= 0
+->
+    is_exported(Module, Function, length(Arguments) + 1);
+is_on_diffs(Fun) ->
+    is_function(Fun, 1).
 
 -spec is_listener(term()) -> boolean().
 is_listener({module, Module}) when is_atom(Module) ->
     lists:any(fun({Function, Arity}) -> is_exported(Module, Function, Arity) end, ?CALLBACKS);
 is_listener(Name) ->
     is_atom(Name).
-
--spec expected(atom()) -> string().
-expected(keys) ->
-    "unique, duplicate or group";
-expected(conflict) ->
-    "keep_newest, keep_oldest or {Module, Function} of an exported function of 4 arguments";
-expected(conflict_exit) ->
-    "wrapped, bare or none";
-expected(owner_only) ->
-    "true or false";
-expected(quorum) ->
-    lists:concat(["none, majority or an integer from 1 to ", ?QUORUM_MAX]);
-expected(members) ->
-    "auto or a list of nodes, local instance names or {Name, Node}";
-expected(Key) when Key =:= node_allow; Key =:= node_deny ->
-    holt_node_filter:expected();
-expected(meta) ->
-    "a map or a list of {Key, Value}";
-expected(on_diffs) ->
-    "a fun of one argument or {Module, Function, Arguments} of an exported function, which "
-    "takes the changes as its last argument";
-expected(listeners) ->
-    "a list of process names, or a module that exports a listener callback".
 
 %% Without conflicts there is nothing to say of them.
 -spec check_together(map()) -> ok.
@@ -434,14 +409,17 @@ member(_Name, _) ->
 is_node(Atom) ->
     lists:member($@, atom_to_list(Atom)).
 
--spec listeners(module() | [listener()]) -> [listener()].
-listeners(Module) when is_atom(Module) -> [{module, Module}];
-listeners(List) -> lists:uniq(List).
+-spec listeners(term()) -> [listener()].
+listeners(Module) when is_atom(Module) ->
+    listeners([{module, Module}]);
+listeners(List) ->
+    true = lists:all(fun is_listener/1, List),
+    lists:uniq(List).
 
--spec pairs(nil | map() | [{term(), term()}]) -> [{term(), term()}].
+-spec pairs(term()) -> [{term(), term()}].
 pairs(nil) -> [];
 pairs(Map) when is_map(Map) -> maps:to_list(Map);
-pairs(List) -> List.
+pairs(List) -> lists:map(fun({_, _} = Pair) -> Pair end, List).
 
 -spec is_exported(module(), atom(), arity()) -> boolean().
 is_exported(Module, Function, Arity) ->
@@ -449,73 +427,21 @@ is_exported(Module, Function, Arity) ->
     erlang:function_exported(Module, Function, Arity).
 
 %% Once for as long as the node runs, whoever gives it.
--spec say_useless(map()) -> ok.
-say_useless(Options) ->
-    lists:foreach(
-        fun(Key) ->
-            Said = {?MODULE, said, Key},
-            case kind(Key) =:= useless andalso not persistent_term:get(Said, false) of
-                true ->
-                    ok = persistent_term:put(Said, true),
-                    Text = "holt: the option ~p has no effect in holt and is ignored",
-                    ?LOG_NOTICE(Text, [Key], holt_log:meta());
-                false ->
-                    ok
-            end
-        end,
-        maps:keys(Options)
-    ).
+-spec log_ignored(atom()) -> ok.
+log_ignored(Key) ->
+    Said = {?MODULE, said, Key},
+    case persistent_term:get(Said, false) of
+        true ->
+            ok;
+        false ->
+            ok = persistent_term:put(Said, true),
+            Text = "holt: the option ~p has no effect in holt and is ignored",
+            ?LOG_NOTICE(Text, [Key], holt_log:meta())
+    end.
 
--spec number(atom(), term()) -> true.
-number(Key, Value) ->
-    Max = maximum(Key),
-    is_integer(Value) andalso Value >= 1 andalso Value =< Max orelse
-        refuse({bad_option, Key, Value, lists:concat(["an integer from 1 to ", Max])}).
-
--spec maximum(atom()) -> pos_integer().
-maximum(key_bytes_max) -> ?KEY_BYTES_LIMIT;
-maximum(message_bytes_max) -> ?MESSAGE_BYTES_LIMIT;
-maximum(value_bytes_max) -> ?VALUE_BYTES_LIMIT;
-maximum(_) -> ?NUMBER_MAX.
-
--spec kind(term()) -> form | number | native | later | useless | unknown.
-kind(keys) -> form;
-kind(members) -> form;
-kind(node_allow) -> form;
-kind(node_deny) -> form;
-kind(conflict) -> form;
-kind(conflict_exit) -> form;
-kind(owner_only) -> form;
-kind(quorum) -> form;
-kind(listeners) -> form;
-kind(meta) -> form;
-kind(on_diffs) -> form;
-kind(orphan_ms) -> number;
-kind(conflict_grace_ms) -> number;
-kind(settle_ms) -> number;
-kind(subscriber_messages_max) -> number;
-kind(vector_interval_ms) -> native;
-kind(replica_restart_ms) -> native;
-kind(probe_ms) -> native;
-kind(vouch_ms) -> native;
-kind(flap_ms_max) -> native;
-kind(forget_after_ms) -> native;
-kind(takeover_ms) -> native;
-kind(clock_bound_ms) -> native;
-kind(window_bytes) -> native;
-kind(message_bytes_max) -> native;
-kind(key_bytes_max) -> native;
-kind(value_bytes_max) -> native;
-kind(voters) -> later;
-kind(partitions) -> useless;
-kind(compressed) -> useless;
-kind(delta_crdt_options) -> useless;
-kind(distribution_strategy) -> useless;
-kind(crdt) -> useless;
-kind(sync_interval) -> useless;
-kind(max_sync_size) -> useless;
-kind(proxy_message_ttl) -> useless;
-kind(_) -> unknown.
+-spec ok({ok, Result} | {error, cause()}) -> Result.
+ok({ok, Result}) -> Result;
+ok({error, Cause}) -> refuse(Cause).
 
 -spec refuse(cause()) -> no_return().
 refuse(Cause) ->

@@ -4,7 +4,7 @@
 -module(holt_entity_config).
 
 -export([parse/2, publish/1, find/1, current/1, version/1, kind/1, renamed/2]).
--export([check/2, is_entity/1, has_deadlines/1]).
+-export([is_entity/1, has_deadlines/1]).
 
 -export_type([config/0]).
 
@@ -41,35 +41,42 @@
     atom() => term()
 }.
 
--define(DEFAULTS, #{
-    store => holt_store_map,
-    stored_as => default,
-    idle_ms => 120000,
-    expire_ms => infinity,
-    sandbox => false,
-    metadata => [],
-    version => 1,
-    max_active => infinity,
-    state_bytes_max => 1048576,
-    store_ms => 4000,
-    store_concurrency => 4,
-    store_queue_max => 50000,
-    poll_ms => 1000
-}).
-
 %% Options of supervisors that an entity type takes.  The map takes those about members too.
 -define(OF_MEMBERS, [members, node_allow, node_deny, settle_ms]).
 -define(OF_PLACEMENT, [distribution, attributes, redistribution, takeover_ms, handoff_ms]).
+
+-spec table() -> holt_validator:table().
+table() ->
+    [
+        %% holt_entity_store:open/2 checks it.
+        {store, holt_store_map, any},
+        {stored_as, default, fun is_stored_as/1, "a UTF-8 binary of 1 to 255 bytes"},
+        {idle_ms, 120000, {integer_or_infinity, 1, 16#ffffffff},
+            "milliseconds from 1 on or infinity"},
+        {expire_ms, infinity, {integer_or_infinity, 1, 1 bsl 48},
+            "milliseconds from 1 on or infinity"},
+        {sandbox, false, boolean},
+        {metadata, [], fun are_atoms/1, "a list of Logger metadata keys, such as [request_id]"},
+        {version, 1, {integer, 0, infinity},
+            "an integer from 0 on, or a fun Module:Name/0 that returns one"},
+        {max_active, infinity, {integer_or_infinity, 1, 1 bsl 32},
+            "an integer from 1 on or infinity"},
+        {state_bytes_max, 1048576, {integer, 1, 16000000}},
+        {store_ms, 4000, {integer, 1, 16#ffffffff}, "milliseconds from 1 on"},
+        {store_concurrency, 4, {integer, 1, 1 bsl 32}, "an integer from 1 on"},
+        {store_queue_max, 50000, {integer, 1, 1 bsl 32}, "an integer from 1 on"},
+        {poll_ms, 1000, {integer, 1, 16#ffffffff}, "milliseconds from 1 on"}
+    ].
 
 -spec parse(module() | term(), Options :: term()) -> {ok, config()} | {error, holt_error:cause()}.
 parse(Module, Options) ->
     try
         _ = is_entity(Module) orelse throw({?MODULE, not_an_entity}),
-        All = ok(holt_options:merge(Options, ?DEFAULTS)),
+        All = ok(holt_options:merge(Options, holt_validator:defaults(table()))),
         Names = (maps:with(?OF_MEMBERS ++ ?OF_PLACEMENT, All))#{name => Module},
         {Version, VersionFun} = version_option(map_get(version, All)),
-        Own = maps:without(?OF_MEMBERS ++ ?OF_PLACEMENT, All#{version := Version}),
-        maps:foreach(fun(Key, Value) -> ok(check(Key, Value)) end, Own),
+        Given = maps:without(?OF_MEMBERS ++ ?OF_PLACEMENT, All#{version := Version}),
+        Own = ok(holt_validator:validate(Given, table())),
         #{parts := #{processes := Processes}} = ok(holt_names_options:parse(Names)),
         #{name := Sup, children := #{distribution := Distribution} = Children} = Processes,
         Placement = placement(Distribution),
@@ -148,54 +155,15 @@ context(Module, #{stored_as := StoredAs, store_ms := Ms, state_bytes_max := Byte
         members => maps:with(?OF_MEMBERS, All)
     }.
 
--spec check(term(), term()) -> {ok, term()} | {error, holt_options:cause()}.
-check(Key, Value) ->
-    case rule(Key, Value) of
-        {true, _} -> {ok, Value};
-        {false, Expected} -> {error, {bad_option, Key, Value, Expected}};
-        unknown -> {error, {unknown_option, Key}}
-    end.
-
--spec rule(term(), term()) -> {boolean(), Expected :: string()} | unknown.
-rule(store, _Store) ->
-    {true, ""};
-rule(stored_as, Text) ->
-    IsText = is_binary(Text) andalso unicode:characters_to_binary(Text) =:= Text,
-    IsName = IsText andalso between(1, 255, byte_size(Text)) andalso not has_zero(Text),
-    {Text =:= default orelse IsName, "a UTF-8 binary of 1 to 255 bytes"};
-rule(idle_ms, Ms) ->
-    {Ms =:= infinity orelse between(1, 16#ffffffff, Ms), "milliseconds from 1 on or infinity"};
-rule(expire_ms, Ms) ->
-    {Ms =:= infinity orelse between(1, 1 bsl 48, Ms), "milliseconds from 1 on or infinity"};
-rule(metadata, Keys) ->
-    {are_atoms(Keys), "a list of Logger metadata keys, such as [request_id]"};
-rule(sandbox, Flag) ->
-    {is_boolean(Flag), "true or false"};
-rule(Key, Ms) when Key =:= store_ms; Key =:= poll_ms ->
-    {between(1, 16#ffffffff, Ms), "milliseconds from 1 on"};
-rule(Key, Count) when Key =:= store_concurrency; Key =:= store_queue_max ->
-    {between(1, 1 bsl 32, Count), "an integer from 1 on"};
-rule(version, Version) ->
-    Expected = "an integer from 0 on, or a fun Module:Name/0 that returns one",
-    {is_integer(Version) andalso Version >= 0, Expected};
-rule(max_active, Max) ->
-    {Max =:= infinity orelse between(1, 1 bsl 32, Max), "an integer from 1 on or infinity"};
-rule(state_bytes_max, Bytes) ->
-    {between(1, 16000000, Bytes), "an integer from 1 to 16000000"};
-rule(_Key, _Value) ->
-    unknown.
+-spec is_stored_as(term()) -> boolean().
+is_stored_as(Text) when is_binary(Text), byte_size(Text) >= 1, byte_size(Text) =< 255 ->
+    unicode:characters_to_binary(Text) =:= Text andalso binary:match(Text, <<0>>) =:= nomatch;
+is_stored_as(Other) ->
+    Other =:= default.
 
 -spec are_atoms(term()) -> boolean().
 are_atoms([Key | Keys]) -> is_atom(Key) andalso are_atoms(Keys);
 are_atoms(End) -> End =:= [].
-
--spec has_zero(binary()) -> boolean().
-has_zero(Text) ->
-    binary:match(Text, <<0>>) =/= nomatch.
-
--spec between(integer(), integer(), term()) -> boolean().
-between(Min, Max, Number) ->
-    is_integer(Number) andalso Number >= Min andalso Number =< Max.
 
 -spec publish(config()) -> ok.
 publish(#{name := Name, kind := Kind} = Config) ->

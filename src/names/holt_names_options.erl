@@ -8,8 +8,6 @@
 
 -export([parse/1, of_default/0]).
 
--define(OWN, #{restart => temporary, start_ms => 30000}).
-
 %% Other values would let a name and its child disagree.
 -define(FIXED, [keys, owner_only, ids, children, restart_temporary_on_node_down]).
 
@@ -18,14 +16,24 @@
     compressed, delta_crdt_options, value_bytes_max
 ]).
 
+-spec table() -> holt_validator:table().
+table() ->
+    [
+        {restart, temporary, {one_of, [temporary, transient, permanent]}},
+        {start_ms, 30000, {integer_or_infinity, 1, 16#ffffffff},
+            "milliseconds from 1 on or infinity"},
+        %% The registry refuses the other wrong values.
+        {conflict_exit, optional, fun(Exit) -> Exit =/= none end, "wrapped or bare"}
+    ].
+
 %% @doc Checks the options, and returns the configuration of the root.
 -spec parse(term()) -> {ok, holt_options:config()} | {error, holt_options:cause()}.
 parse(Options) ->
     try
-        Given = holt_node_filter:with_default_deny(checked(holt_options:merge(Options, ?OWN))),
-        maps:foreach(fun(Key, Value) -> checked(check(Key, Value)) end, Given),
-        Own = maps:with(maps:keys(?OWN), Given),
-        OfSupervisor = maps:filter(fun(Key, _) -> holt_child_options:is_own(Key) end, Given),
+        Given = holt_node_filter:with_default_deny(checked(holt_options:merge(Options, #{}))),
+        ToCheck = maps:with(?FIXED ++ holt_validator:names(table()), Given),
+        Own = maps:remove(conflict_exit, checked(holt_validator:validate(ToCheck, table()))),
+        OfSupervisor = maps:with(holt_child_options:names(), Given),
         OfRegistry = maps:without(maps:keys(Own) ++ maps:keys(OfSupervisor), Given),
         Registry = checked(holt_options:parse(OfRegistry)),
         Common = maps:without(?OF_REGISTRY, OfRegistry),
@@ -37,21 +45,6 @@ parse(Options) ->
 -spec checked({ok, Result} | {error, holt_options:cause()}) -> Result.
 checked({ok, Result}) -> Result;
 checked({error, Cause}) -> throw({?MODULE, Cause}).
-
--spec check(term(), term()) -> {ok, term()} | {error, holt_options:cause()}.
-check(restart, Type) when Type =/= temporary, Type =/= transient, Type =/= permanent ->
-    {error, {bad_option, restart, Type, "temporary, transient or permanent"}};
-check(start_ms, Ms) when
-    Ms =/= infinity, not (is_integer(Ms) andalso Ms > 0 andalso Ms < 1 bsl 32)
-->
-    {error, {bad_option, start_ms, Ms, "milliseconds from 1 on or infinity"}};
-check(conflict_exit, none) ->
-    {error, {bad_option, conflict_exit, none, "wrapped or bare"}};
-check(Key, Value) ->
-    case lists:member(Key, ?FIXED) of
-        true -> {error, {unknown_option, Key}};
-        false -> {ok, Value}
-    end.
 
 -spec with_parts(holt_options:config(), map(), map(), map()) -> holt_options:config().
 with_parts(#{name := Name, members := Members} = Registry, Common, OfSupervisor, Own) ->

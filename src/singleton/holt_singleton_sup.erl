@@ -33,6 +33,10 @@
 -define(OF_SUPERVISORS, [
     distribution, attributes, takeover_ms, max_restarts, max_seconds, backoff, quarantine_ms
 ]).
+-define(OF_LEASES, [
+    {poll_ms, 1000, {integer, 1, 16#ffffffff}, "milliseconds from 1 on"},
+    {lease_ms, 15000, {integer, 100, 16#7fffffff}, "milliseconds from 100 on"}
+]).
 
 -spec parse(ChildOrOptions :: term()) -> {ok, config()} | {error, holt_error:cause()}.
 parse(Given) ->
@@ -46,14 +50,12 @@ parse(Given) ->
         Key = holt_entity_key:encode(Id),
         _ = is_binary(Key) orelse refuse(element(2, Key)),
         Base = base_name(Id, Key),
-        Config = #{
+        Config = (holt_validator:defaults(?OF_LEASES))#{
             id => Id,
             key => Key,
             child => Child,
             lease => holt_atom:derive("holt.", Base, ".lease.holder"),
-            outcome => holt_atom:derive("holt.", Base, ".singleton.outcome"),
-            lease_ms => maps:get(lease_ms, Options, 15000),
-            poll_ms => maps:get(poll_ms, Options, 1000)
+            outcome => holt_atom:derive("holt.", Base, ".singleton.outcome")
         },
         {ok, maps:merge(Config, mode(maps:remove(child, Options), Base, Config))}
     catch
@@ -73,20 +75,21 @@ base_name(Id, _Key) when is_atom(Id) -> Id;
 base_name(_Id, Key) -> binary_to_atom(binary:encode_hex(erlang:md5(Key))).
 
 -spec mode(map(), atom(), map()) -> map().
-mode(#{store := Store} = Options, Base, #{lease_ms := Ms, poll_ms := PollMs}) ->
-    ok = only([store, lease_ms, poll_ms | ?OF_MEMBERS], Options),
-    _ = ok(holt_entity_config:check(poll_ms, PollMs)),
-    _ = is_integer(Ms) andalso Ms >= 100 andalso Ms < 1 bsl 31 orelse
-        refuse({bad_option, lease_ms, Ms, "milliseconds from 100 on"}),
+mode(#{store := Store} = Options, Base, Config) ->
+    _ = ok(holt_validator:only([store, lease_ms, poll_ms | ?OF_MEMBERS], Options)),
+    #{lease_ms := Ms, poll_ms := PollMs} = maps:merge(Config, Options),
+    _ = ok(holt_validator:check(poll_ms, PollMs, ?OF_LEASES)),
+    _ = ok(holt_validator:check(lease_ms, Ms, ?OF_LEASES)),
     Name = holt_atom:derive("", Base, ".lease"),
     Registry = (maps:with(?OF_MEMBERS, Options))#{name => Name, keys => duplicate},
     _ = ok(holt_options:parse(Registry)),
     Context = #{use => lease, name => Name, kind => <<"$singleton">>, timeout => Ms div 3},
-    #{name => Name, options => Registry, store => ok(holt_entity_store:open(Store, Context))};
+    Opened = ok(holt_entity_store:open(Store, Context)),
+    #{name => Name, options => Registry, store => Opened, lease_ms => Ms, poll_ms => PollMs};
 mode(Options, _Base, _Config) when is_map_key(lease_ms, Options); is_map_key(poll_ms, Options) ->
     refuse({bad_option, store, undefined, "given with lease_ms and poll_ms"});
 mode(Options, Base, #{id := Id, child := Child}) ->
-    ok = only(?OF_MEMBERS ++ ?OF_SUPERVISORS, Options),
+    _ = ok(holt_validator:only(?OF_MEMBERS ++ ?OF_SUPERVISORS, Options)),
     Name = holt_atom:derive("", Base, ".singleton"),
     %% Each node starts the child from its own specification, which may hold funs.
     Standard = holt_extra_keys:remove(holt_child:to_spec(Child)),
@@ -95,13 +98,6 @@ mode(Options, Base, #{id := Id, child := Child}) ->
     Supervisor = holt_node_filter:with_default_deny(Options#{name => Name, children => [Static]}),
     _ = ok(holt_child_options:parse(Supervisor)),
     #{name => Name, options => Supervisor, store => none}.
-
--spec only([atom()], map()) -> ok.
-only(Known, Options) ->
-    case maps:keys(Options) -- Known of
-        [] -> ok;
-        [Key | _] -> refuse({unknown_option, Key})
-    end.
 
 -spec ok({ok, Result} | {error, holt_error:cause()}) -> Result.
 ok({ok, Result}) -> Result;

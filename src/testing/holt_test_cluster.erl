@@ -184,14 +184,13 @@ sync_state(_Node, Control, Instance, _Links) ->
 
 %% @private
 -spec init({pos_integer(), holt_test:options()}) -> {ok, #data{}} | {stop, term()}.
-init({N, #{owner := Owner, instances := Instances} = Options}) ->
+init({N, #{owner := Owner, instances := Instances, clock_offset_ms := Clocks} = Options}) ->
     _ = process_flag(trap_exit, true),
     %% What nodes say outlives the test that has started them.
     true = group_leader(whereis(init), self()),
     Name = unique(),
     Nodes = [node_name(Name, "_", I) || I <- lists:seq(1, N)],
-    Daemons = [node_name(Name, "_d", I) || I <- lists:seq(1, maps:get(holtd, Options, 0))],
-    Clocks = maps:get(clock_offset_ms, Options, [0 || _ <- Nodes]),
+    Daemons = [node_name(Name, "_d", I) || I <- lists:seq(1, maps:get(holtd, Options))],
     Members =
         [{A, #member{name = A, clock_offset_ms = Ms}} || {A, Ms} <- lists:zip(Nodes, Clocks)] ++
             [{Daemon, #member{name = Daemon}} || Daemon <- Daemons],
@@ -211,7 +210,7 @@ init({N, #{owner := Owner, instances := Instances} = Options}) ->
         Booted = lists:foldl(fun begin_work/2, boot(Nodes, ?BOOTS_MAX, Data), Nodes),
         ok = distribute(Booted),
         All = start_daemons(Booted),
-        _ = maps:get(connect, Options, true) andalso connect_all(All),
+        _ = maps:get(connect, Options) andalso connect_all(All),
         lists:foreach(fun(Node) -> start_children(Node, All) end, Nodes),
         ok = publish(All),
         {ok, All}
@@ -456,9 +455,9 @@ await_exit(#member{control = Daemon} = Member, Data) ->
     ok = holt_test_daemon:close(Daemon),
     gone(Member, Data).
 
--spec option(atom(), term(), node(), #data{}) -> term().
-option(Key, Default, Name, #data{options = Options} = Data) ->
-    maps:get(Key, (member(Name, Data))#member.options, maps:get(Key, Options, Default)).
+-spec option(atom(), node(), #data{}) -> term().
+option(Key, Name, #data{options = Options} = Data) ->
+    maps:get(Key, (member(Name, Data))#member.options, maps:get(Key, Options)).
 
 -spec signal(string(), running | frozen, #member{}, #data{}) -> #data{}.
 signal(Signal, State, #member{os_pid = OsPid} = Member, Data) ->
@@ -512,7 +511,7 @@ boot(Names, Tries, Data) ->
 
 -spec boot_one(node(), #data{}) -> pid().
 boot_one(Name, #data{cookie = Cookie} = Data) ->
-    Prevent = option(prevent_overlapping_partitions, false, Name, Data),
+    Prevent = option(prevent_overlapping_partitions, Name, Data),
     [Short, Host] = string:split(atom_to_list(Name), "@"),
     Started = peer:start_link(#{
         name => Short,
@@ -526,7 +525,7 @@ boot_one(Name, #data{cookie = Cookie} = Data) ->
                 ["-kernel", "inet_dist_use_interface", "{127,0,0,1}"] ++
                 ["-kernel", "logger_level", logger_level()] ++
                 lists:append([["-pa", Path] || Path <- code_paths()]) ++
-                option(args, [], Name, Data)
+                option(args, Name, Data)
     }),
     case Started of
         {ok, Control} -> Control;
@@ -554,13 +553,13 @@ booted(Name, Control, Data) ->
 begin_work(Name, #data{instances = Instances, members = Members} = Data) ->
     %% The native code reads the environment when it is loaded.
     #member{clock_offset_ms = ClockMs} = member(Name, Data),
-    Env = option(env, [], Name, Data),
+    Env = option(env, Name, Data),
     ok = call_node(Name, application, set_env, [Env, [{persistent, true}]], Data),
     ok = call_node(Name, application, load, [holt], Data),
     ok = call_node(Name, application, set_env, [holt, clock_offset_ms, ClockMs], Data),
     ok = cut([{Name, Other} || Other <- maps:keys(Members), is_cut(Name, Other, Data)], Data),
     ok = push_loss(Name, Data),
-    Apps = elixir() ++ [holt | option(applications, [], Name, Data)],
+    Apps = elixir() ++ [holt | option(applications, Name, Data)],
     ok = call_node(Name, holt_test_node, begin_work, [Apps, Instances], Data),
     Data.
 
@@ -572,7 +571,7 @@ restart(Name, Data) ->
             false -> begin_work(Name, boot([Name], ?BOOTS_MAX, Data))
         end,
     ok = publish(Again),
-    _ = option(connect, true, Name, Again) andalso connect_all(Again),
+    _ = option(connect, Name, Again) andalso connect_all(Again),
     _ = is_daemon(Name, Again) orelse start_children(Name, Again),
     Again.
 
@@ -581,14 +580,14 @@ restart(Name, Data) ->
 join(Name, #data{nodes = Nodes, daemons = Daemons} = Data) ->
     ok = distribute(begin_work(Name, Data)),
     Others = linked(Name, running(Nodes ++ Daemons, Data), Data),
-    Ends = [End || option(connect, true, Name, Data), B <- Others, End <- ends(Name, B, Data)],
+    Ends = [End || option(connect, Name, Data), B <- Others, End <- ends(Name, B, Data)],
     ok = connect_pair(Ends, Data),
     ok = start_children(Name, Data),
     publish(Data).
 
 -spec start_children(node(), #data{}) -> ok.
 start_children(Name, Data) ->
-    case call_node(Name, holt_test_app, launch, [option(children, [], Name, Data)], Data) of
+    case call_node(Name, holt_test_app, launch, [option(children, Name, Data)], Data) of
         ok -> ok;
         {error, Reason} -> throw({failed, {children_not_started, Name, Reason}})
     end.
@@ -689,7 +688,7 @@ start_daemon(Name, Data) ->
 %% A daemon gets the nodes' `silence_ms'.
 -spec silence_args(holt_test:options()) -> [string()].
 silence_args(Options) ->
-    Settings = proplists:get_value(holt, maps:get(env, Options, []), []),
+    Settings = proplists:get_value(holt, maps:get(env, Options), []),
     lists:append([["--silence-ms", lists:concat([Ms])] || {silence_ms, Ms} <- Settings]).
 
 -spec instance_args(holt_options:options()) -> [string()].
@@ -764,7 +763,7 @@ cut(Ends, Data) ->
 %% that are still open, and so split the other side too. No message crosses a real netsplit.
 -spec without_global([node()], fun(() -> ok), #data{}) -> ok.
 without_global(Nodes, Fun, Data) ->
-    Preventing = [At || At <- Nodes, option(prevent_overlapping_partitions, false, At, Data)],
+    Preventing = [At || At <- Nodes, option(prevent_overlapping_partitions, At, Data)],
     _ = [ok = call_node(At, sys, suspend, [global_name_server], Data) || At <- Preventing],
     try
         Fun()
@@ -843,7 +842,7 @@ renew(At, Daemon, Data) ->
 push_loss(At, #data{losses = Losses, options = Options} = Data) ->
     All = maps:to_list(Losses),
     Rules = #{
-        seed => maps:get(seed, Options, 1),
+        seed => maps:get(seed, Options),
         to => maps:from_list([{To, Share} || {{From, To}, Share} <- All, From =:= At]),
         from => maps:from_list(
             [{From, Share} || {{From, To}, Share} <- All, To =:= At, is_daemon(From, Data)]

@@ -48,14 +48,14 @@
 -spec validate(map()) -> {ok, map()} | {error, holt_discovery:invalid()}.
 validate(Options) ->
     Default = maps:get(holt_discovery_attempt:family(), #{inet => a, inet6 => aaaa}),
-    ParseType = fun(Type) when Type =:= a; Type =:= aaaa; Type =:= srv -> Type end,
-    Basename = "the part of a node name before the @, or {prefix, Text}",
-    holt_discovery_options:validate(Options, #{
-        query => {required, fun queries/1, "a DNS name as a string, a list of them, or ignore"},
-        type => {{default, Default}, ParseType, "a, aaaa or srv"},
-        basename => {{default, own}, fun basename/1, Basename},
-        interval_ms => holt_discovery_options:integer(2000, 100, 3600000)
-    }).
+    holt_discovery_options:validate(Options, [
+        {query, required, {parse, fun queries/1},
+            "a DNS name as a string, a list of them, or ignore"},
+        {type, Default, {one_of, [a, aaaa, srv]}},
+        {basename, own, {parse, fun basename/1},
+            "the part of a node name before the @, or {prefix, Text}"},
+        {interval_ms, 2000, {integer, 100, 3600000}}
+    ]).
 
 -spec queries(term()) -> [{basename() | default, string()}].
 queries(ignore) -> [];

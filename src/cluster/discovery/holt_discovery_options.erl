@@ -3,13 +3,11 @@
 %% @doc Validates the settings `discovery' and `gossip', and the options of the built-in sources.
 -module(holt_discovery_options).
 
--export([sources/0, validate/2, integer/3, text/1]).
+-export([sources/0, validate/2, text/1]).
 
--export_type([source/0, option/0]).
+-export_type([source/0]).
 
 -type source() :: {module(), Options :: map()}.
-%% Parse returns the value to use, and raises an error if its argument is invalid.
--type option() :: {required | {default, term()}, Parse :: fun((term()) -> term()), string()}.
 -type error() :: {bad_setting, Path :: atom() | [term()], Value :: term(), Expected :: string()}.
 
 %% @doc Returns the configured sources with their validated options.
@@ -69,41 +67,18 @@ redact(Tuple) when is_tuple(Tuple) -> list_to_tuple(redact(tuple_to_list(Tuple))
 redact(Map) when is_map(Map) -> maps:from_list(redact(maps:to_list(Map)));
 redact(Other) -> Other.
 
-%% @doc Checks options against their descriptions and fills in the defaults.
--spec validate(map(), #{atom() => option()}) -> {ok, map()} | {error, holt_discovery:invalid()}.
-validate(Options, Schema) ->
-    Known = lists:sort(maps:keys(Schema)),
-    case maps:keys(Options) -- Known of
-        [] ->
-            try
-                {ok, maps:map(fun(Key, Option) -> value(Key, Option, Options) end, Schema)}
-            catch
-                throw:{_, _, _} = Invalid -> {error, Invalid}
-            end;
-        [Unknown | _] ->
-            {error, {Unknown, unknown_option, lists:concat(["one of " | lists:join(", ", Known)])}}
+%% @doc Validates the options of a source, and adds the defaults.  An unknown option comes first.
+-spec validate(map(), holt_validator:table()) -> {ok, map()} | {error, holt_discovery:invalid()}.
+validate(Options, Table) ->
+    Known = lists:sort(holt_validator:names(Table)),
+    case {holt_validator:only(Known, Options), holt_validator:validate(Options, Table)} of
+        {{error, {unknown_option, Key}}, _} ->
+            {error, {Key, unknown_option, lists:concat(["one of " | lists:join(", ", Known)])}};
+        {_, {error, {bad_option, Key, Value, Expected}}} ->
+            {error, {Key, Value, Expected}};
+        {_, {ok, Valid}} ->
+            {ok, Valid}
     end.
-
--spec value(atom(), option(), map()) -> term().
-value(Key, {Default, Parse, Expected}, Options) ->
-    case {Options, Default} of
-        {#{Key := Value}, _} ->
-            try
-                Parse(Value)
-            catch
-                error:_ -> throw({Key, Value, Expected})
-            end;
-        {#{}, {default, Value}} ->
-            Value;
-        {#{}, required} ->
-            throw({Key, missing, Expected})
-    end.
-
-%% @doc Describes an integer option.
--spec integer(Default :: integer(), Min :: integer(), Max :: integer()) -> option().
-integer(Default, Min, Max) ->
-    Parse = fun(Value) when is_integer(Value), Value >= Min, Value =< Max -> Value end,
-    {{default, Default}, Parse, lists:concat(["an integer from ", Min, " to ", Max])}.
 
 %% @doc Parses a non-empty string or binary of printable ASCII characters without spaces.
 -spec text(term()) -> string().

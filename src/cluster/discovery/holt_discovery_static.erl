@@ -15,9 +15,9 @@
 -spec validate(map()) -> {ok, map()} | {error, holt_discovery:invalid()}.
 validate(Options) ->
     Parse = fun(Names) -> lists:map(fun node_name/1, Names) end,
-    holt_discovery_options:validate(Options, #{
-        nodes => {required, Parse, "a list of node names of the form name@host"}
-    }).
+    holt_discovery_options:validate(Options, [
+        {nodes, required, {parse, Parse}, "a list of node names of the form name@host"}
+    ]).
 
 -spec node_name(term()) -> node().
 node_name(Node) when is_atom(Node) ->

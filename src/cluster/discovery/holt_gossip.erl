@@ -61,20 +61,18 @@ validate(Options) ->
             {error, {crypto, missing, "OTP's crypto in applications (Mix: extra_applications)"}}
     end.
 
--spec schema() -> #{atom() => holt_discovery_options:option()}.
+-spec schema() -> holt_validator:table().
 schema() ->
-    #{
-        addresses => {
-            {default, [{239, 255, 72, 76}]},
-            fun([_ | _] = List) -> lists:usort(lists:map(fun address/1, List)) end,
-            "a non-empty list of IP addresses, as strings or tuples"
-        },
-        port => holt_discovery_options:integer(24369, 1, 65535),
-        interface => {{default, default}, fun interface/1, "an interface's name or IP address"},
-        ttl => holt_discovery_options:integer(1, 0, 255),
-        interval_ms => holt_discovery_options:integer(1000, 100, 60000),
-        secret => {{default, fun cookie/0}, fun secret/1, "a non-empty string or binary"}
-    }.
+    Addresses = fun([_ | _] = List) -> lists:usort(lists:map(fun address/1, List)) end,
+    [
+        {addresses, [{239, 255, 72, 76}], {parse, Addresses},
+            "a non-empty list of IP addresses, as strings or tuples"},
+        {port, 24369, {integer, 1, 65535}},
+        {interface, default, {parse, fun interface/1}, "an interface's name or IP address"},
+        {ttl, 1, {integer, 0, 255}},
+        {interval_ms, 1000, {integer, 100, 60000}},
+        {secret, fun cookie/0, {parse, fun secret/1}, "a non-empty string or binary"}
+    ].
 
 -spec address(term()) -> inet:ip_address().
 address(Address) when is_tuple(Address) ->

@@ -3,7 +3,7 @@
 %% @doc What may be said to the start of a supervisor, beside what {@link holt_options} knows.
 -module(holt_child_options).
 
--export([parse/1, parse/2, is_own/1]).
+-export([parse/1, parse/2, names/0]).
 
 -export_type([options/0]).
 
@@ -46,6 +46,42 @@
 -define(SPEC_BYTES_LIMIT, 16777216).
 -define(STATE_BYTES_LIMIT, 1073741824).
 
+-spec table() -> holt_validator:table().
+table() ->
+    [
+        {strategy, optional, {one_of, [one_for_one]}},
+        {ids, unique, {one_of, [unique, generated]}},
+        {children, [], fun holt_child:is_proper/1, "a list of child specifications"},
+        {distribution, uniform, fun check_distribution/1,
+            "uniform, uniform_quorum, {static_quorum, Count}, uniform_random, local or a module "
+            "with choose/2 and has_quorum/1"},
+        {distribution_strategy, optional, fun is_strategy/1,
+            "a module with choose_node/2 and has_quorum?/1"},
+        {placement, optional, not_available},
+        {attributes, #{}, fun check_attributes/1, "a map of weight and labels"},
+        {redistribution, passive, {one_of, [active, passive]}},
+        {process_redistribution, optional, {one_of, [active, passive]}},
+        {max_restarts, 3, {integer, 0, infinity}},
+        {max_seconds, 5, {integer, 1, ?SECONDS_MAX}},
+        {quarantine_ms, 5000, {integer_or_infinity, 1, ?MS_MAX},
+            "milliseconds from 1 on or infinity"},
+        {backoff, backoff(#{}), {parse, fun backoff/1},
+            "a map of initial and max, in milliseconds, and factor, a number from 1 to " ++
+                integer_to_list(?FACTOR_MAX)},
+        {max_children, infinity, {integer_or_infinity, 0, infinity},
+            "an integer from 0 on or infinity"},
+        {extra_arguments, [], fun holt_child:is_proper/1, "a list of arguments"},
+        {shutdown, infinity, {integer_or_infinity, 0, ?MS_MAX}, "milliseconds or infinity"},
+        {handoff, false, boolean},
+        {handoff_tag, holt, fun is_atom/1, "holt, swarm, distable or a module"},
+        {handoff_ms, 5000, {integer, 1, ?MS_MAX}, "milliseconds from 1 on"},
+        {handoff_bytes_max, 67108864, {integer, 1, ?STATE_BYTES_LIMIT}},
+        {unlisted_children, keep, {one_of, [keep, stop]}},
+        {debug, application:get_env(holt, debug, false) =:= true, boolean},
+        {spec_bytes_max, 1048576, {integer, 1, ?SPEC_BYTES_LIMIT}},
+        {restart_temporary_on_node_down, false, boolean}
+    ].
+
 %% @doc Check all options of a supervisor.
 -spec parse(term()) -> {ok, holt_options:config()} | {error, holt_options:cause()}.
 parse(Options) ->
@@ -55,216 +91,76 @@ parse(Options) ->
 -spec parse(term(), term()) -> {ok, holt_options:config()} | {error, holt_options:cause()}.
 parse(First, Second) ->
     case holt_options:merge(First, Second) of
-        {ok, Options} ->
-            {Own, Common} = maps:fold(fun sort/3, {#{}, #{}}, Options),
-            Wrong = [Cause || {Key, Value} <- maps:to_list(Own), Cause <- wrong(Key, Value)],
-            case Wrong ++ excluded(Own) of
-                [] -> holt_options:parse_children(Common, whole(Own));
-                [Cause | _] -> {error, Cause}
-            end;
-        {error, Cause} ->
-            {error, Cause}
+        {ok, Options} -> validate(Options);
+        {error, Cause} -> {error, Cause}
     end.
 
-%% @doc Returns whether only a supervisor takes this option.
--spec is_own(term()) -> boolean().
-is_own(Key) ->
-    expected(Key) =/= unknown orelse Key =:= takeover_ms orelse Key =:= proxy_message_ttl.
+%% @doc Returns the names of the options that only a supervisor takes.
+-spec names() -> [atom()].
+names() ->
+    [takeover_ms, proxy_message_ttl | holt_validator:names(table())].
+
+-spec validate(map()) -> {ok, holt_options:config()} | {error, holt_options:cause()}.
+validate(Options) ->
+    Table = table(),
+    %% The table refuses value_bytes_max: spec_bytes_max takes its place.
+    Own = maps:with([value_bytes_max | holt_validator:names(Table)], Options),
+    Common = maps:without(maps:keys(Own), Options),
+    case {holt_validator:validate(Own, Table), excluded(Own)} of
+        {{ok, Valid}, []} -> holt_options:parse_children(with_limit(Own, Common), whole(Valid));
+        {{ok, _}, [Cause | _]} -> {error, Cause};
+        {{error, Cause}, _} -> {error, Cause}
+    end.
 
 %% A record is a value to the native code.
--spec sort(term(), term(), {map(), map()}) -> {map(), map()}.
-sort(value_bytes_max, Value, {Own, Common}) ->
-    {Own#{value_bytes_max => Value}, Common};
-sort(spec_bytes_max, Value, {Own, Common}) ->
-    {Own#{spec_bytes_max => Value}, Common#{value_bytes_max => Value}};
-sort(Key, Value, {Own, Common}) ->
-    case expected(Key) of
-        unknown -> {Own, Common#{Key => Value}};
-        _ -> {Own#{Key => Value}, Common}
-    end.
+-spec with_limit(Own :: map(), Common :: map()) -> map().
+with_limit(#{spec_bytes_max := Bytes}, Common) -> Common#{value_bytes_max => Bytes};
+with_limit(#{}, Common) -> Common.
 
 -spec whole(map()) -> options().
-whole(#{backoff := Backoff} = Own) ->
-    Defaults = defaults(),
-    whole(maps:remove(backoff, Own), Defaults#{
-        backoff := maps:merge(maps:get(backoff, Defaults), Backoff)
-    });
-whole(Own) ->
-    whole(Own, defaults()).
-
--spec whole(map(), options()) -> options().
-whole(Own, Defaults) ->
-    Ours = maps:fold(fun(Key, Value, Map) -> Map#{ours(Key) => Value} end, #{}, Own),
-    Whole = #{distribution := Distribution} =
-        maps:merge(Defaults, maps:with(maps:keys(Defaults), Ours)),
-    Whole#{distribution := holt_strategy:builtin(Distribution)}.
+whole(#{distribution_strategy := Module} = Valid) ->
+    whole(maps:remove(distribution_strategy, Valid#{distribution := Module}));
+whole(#{process_redistribution := When} = Valid) ->
+    whole(maps:remove(process_redistribution, Valid#{redistribution := When}));
+whole(#{distribution := Distribution} = Valid) ->
+    (maps:remove(strategy, Valid))#{
+        distribution := holt_strategy:builtin(Distribution), in_background => false, names => none
+    }.
 
 %% Where ids are generated nobody could tell whether a child is there already.
 -spec excluded(map()) -> [holt_options:cause()].
 excluded(#{children := [_ | _], ids := generated}) ->
     [{options_exclude, children, ids, generated}];
-excluded(Own) ->
-    [
-        {options_exclude, Key, ours(Key), map_get(ours(Key), Own)}
-     || Key <- [distribution_strategy, process_redistribution],
-        is_map_key(Key, Own),
-        is_map_key(ours(Key), Own)
-    ].
+excluded(#{distribution_strategy := _, distribution := Distribution}) ->
+    [{options_exclude, distribution_strategy, distribution, Distribution}];
+excluded(#{process_redistribution := _, redistribution := When}) ->
+    [{options_exclude, process_redistribution, redistribution, When}];
+excluded(#{}) ->
+    [].
 
-%% What Horde calls otherwise.
--spec ours(atom()) -> atom().
-ours(distribution_strategy) -> distribution;
-ours(process_redistribution) -> redistribution;
-ours(Key) -> Key.
+-spec check_distribution(term()) -> boolean() | {error, holt_options:cause()}.
+check_distribution(bounded_load) -> {error, {option_not_available, distribution, bounded_load}};
+check_distribution(Distribution) -> holt_distribution:is_distribution(Distribution).
 
--spec defaults() -> options().
-defaults() ->
-    #{
-        ids => unique,
-        children => [],
-        distribution => uniform,
-        attributes => #{},
-        redistribution => passive,
-        max_restarts => 3,
-        max_seconds => 5,
-        quarantine_ms => 5000,
-        backoff => #{initial => 100, max => 30000, factor => 2},
-        max_children => infinity,
-        extra_arguments => [],
-        shutdown => infinity,
-        handoff => false,
-        handoff_tag => holt,
-        handoff_ms => 5000,
-        handoff_bytes_max => 67108864,
-        unlisted_children => keep,
-        debug => application:get_env(holt, debug, false) =:= true,
-        spec_bytes_max => 1048576,
-        in_background => false,
-        names => none,
-        restart_temporary_on_node_down => false
-    }.
+-spec is_strategy(term()) -> boolean().
+is_strategy(Module) ->
+    is_atom(Module) andalso holt_strategy:is_strategy(Module).
 
-%% What is wrong with the value of an option, if anything.
--spec wrong(atom(), term()) -> [holt_options:cause()].
-wrong(value_bytes_max, _) ->
-    [{unknown_option, value_bytes_max}];
-wrong(distribution, bounded_load) ->
-    [{option_not_available, distribution, bounded_load}];
-wrong(attributes, Attributes) when is_map(Attributes); is_list(Attributes) ->
-    [Cause || {error, Cause} <- [holt_attributes:parse(Attributes)]];
-wrong(Key, Value) ->
-    case {expected(Key), is_good(Key, Value)} of
-        {later, _} -> [{option_not_available, Key}];
-        {_, true} -> [];
-        {Expected, false} -> [{bad_option, Key, Value, Expected}]
-    end.
-
--spec is_good(atom(), term()) -> boolean().
-is_good(strategy, Strategy) ->
-    Strategy =:= one_for_one;
-is_good(ids, Ids) ->
-    Ids =:= unique orelse Ids =:= generated;
-is_good(children, Specs) ->
-    holt_child:is_proper(Specs);
-is_good(distribution, Distribution) ->
-    holt_distribution:is_distribution(Distribution);
-is_good(distribution_strategy, Module) ->
-    is_atom(Module) andalso holt_strategy:is_strategy(Module);
-is_good(redistribution, When) ->
-    When =:= active orelse When =:= passive;
-is_good(process_redistribution, When) ->
-    is_good(redistribution, When);
-is_good(backoff, Backoff) when is_map(Backoff) ->
-    lists:all(fun is_good_backoff/1, maps:to_list(Backoff));
-is_good(extra_arguments, Arguments) ->
-    holt_child:is_proper(Arguments);
-is_good(handoff_tag, Tag) ->
-    is_atom(Tag);
-is_good(unlisted_children, Fate) ->
-    Fate =:= keep orelse Fate =:= stop;
-is_good(handoff_bytes_max, Bytes) ->
-    is_between(1, ?STATE_BYTES_LIMIT, Bytes);
-is_good(handoff_ms, Ms) ->
-    is_between(1, ?MS_MAX, Ms);
-is_good(Key, Flag) when Key =:= restart_temporary_on_node_down; Key =:= handoff; Key =:= debug ->
-    is_boolean(Flag);
-is_good(max_restarts, Count) ->
-    is_integer(Count) andalso Count >= 0;
-is_good(max_seconds, Seconds) ->
-    is_between(1, ?SECONDS_MAX, Seconds);
-is_good(quarantine_ms, Ms) ->
-    Ms =:= infinity orelse is_between(1, ?MS_MAX, Ms);
-is_good(max_children, Count) ->
-    Count =:= infinity orelse is_integer(Count) andalso Count >= 0;
-is_good(shutdown, Ms) ->
-    Ms =:= infinity orelse is_between(0, ?MS_MAX, Ms);
-is_good(spec_bytes_max, Bytes) ->
-    is_between(1, ?SPEC_BYTES_LIMIT, Bytes);
-is_good(_, _) ->
+-spec check_attributes(term()) -> boolean() | {error, holt_options:cause()}.
+check_attributes(Attributes) when is_map(Attributes); is_list(Attributes) ->
+    case holt_attributes:parse(Attributes) of
+        {ok, _} -> true;
+        {error, Cause} -> {error, Cause}
+    end;
+check_attributes(_Other) ->
     false.
 
--spec is_good_backoff({term(), term()}) -> boolean().
-is_good_backoff({initial, Ms}) -> is_between(1, ?MS_MAX, Ms);
-is_good_backoff({max, Ms}) -> is_between(1, ?MS_MAX, Ms);
-is_good_backoff({factor, Factor}) ->
-    is_number(Factor) andalso Factor >= 1 andalso Factor =< ?FACTOR_MAX;
-is_good_backoff(_) -> false.
-
--spec is_between(integer(), integer(), term()) -> boolean().
-is_between(Min, Max, Number) ->
-    is_integer(Number) andalso Number >= Min andalso Number =< Max.
-
--spec expected(term()) -> string() | later | unknown.
-expected(strategy) ->
-    "one_for_one";
-expected(ids) ->
-    "unique or generated";
-expected(children) ->
-    "a list of child specifications";
-expected(distribution_strategy) ->
-    "a module with choose_node/2 and has_quorum?/1";
-expected(distribution) ->
-    "uniform, uniform_quorum, {static_quorum, Count}, uniform_random, local or a module with "
-    "choose/2 and has_quorum/1";
-expected(attributes) ->
-    "a map of weight and labels";
-expected(redistribution) ->
-    "active or passive";
-expected(process_redistribution) ->
-    expected(redistribution);
-expected(backoff) ->
-    lists:concat([
-        "a map of initial and max, in milliseconds, and factor, a number from 1 to ", ?FACTOR_MAX
-    ]);
-expected(extra_arguments) ->
-    "a list of arguments";
-expected(restart_temporary_on_node_down) ->
-    "true or false";
-expected(max_restarts) ->
-    "an integer from 0 on";
-expected(max_seconds) ->
-    lists:concat(["an integer from 1 to ", ?SECONDS_MAX]);
-expected(quarantine_ms) ->
-    "milliseconds from 1 on or infinity";
-expected(max_children) ->
-    "an integer from 0 on or infinity";
-expected(shutdown) ->
-    "milliseconds or infinity";
-expected(spec_bytes_max) ->
-    lists:concat(["an integer from 1 to ", ?SPEC_BYTES_LIMIT]);
-expected(handoff) ->
-    "true or false";
-expected(debug) ->
-    "true or false";
-expected(handoff_tag) ->
-    "holt, swarm, distable or a module";
-expected(unlisted_children) ->
-    "keep or stop";
-expected(handoff_bytes_max) ->
-    lists:concat(["an integer from 1 to ", ?STATE_BYTES_LIMIT]);
-expected(handoff_ms) ->
-    "milliseconds from 1 on";
-expected(placement) ->
-    later;
-expected(_) ->
-    unknown.
+-spec backoff(term()) -> map().
+backoff(Given) ->
+    IsFactor = fun(N) -> is_number(N) andalso N >= 1 andalso N =< ?FACTOR_MAX end,
+    {ok, Backoff} = holt_validator:validate(Given, [
+        {initial, 100, {integer, 1, ?MS_MAX}},
+        {max, 30000, {integer, 1, ?MS_MAX}},
+        {factor, 2, IsFactor, "a factor"}
+    ]),
+    Backoff.
