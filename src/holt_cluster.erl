@@ -378,9 +378,9 @@ evict(Instance, Which) ->
         case {holt_nif:info(Instance), Which} of
             {{invalid, Cause}, _} -> ?BADARG(Cause, [Instance, Which]);
             {_, {Name, Node}} when is_atom(Name), is_atom(Node) -> [Which];
-            {#{actors := Actors}, absent} ->
-                Present = [M || #{member := M, sight := Sight} <- Actors, Sight =/= absent],
-                [absent | lists:usort([M || #{member := M} <- Actors]) -- Present];
+            {Info, absent} ->
+                Present = holt_view:members(holt_view:all(Info) -- holt_view:absent(Info)),
+                [absent | holt_view:members(holt_view:absent(Info)) -- Present];
             {#{actors := Actors}, Node} when is_atom(Node) ->
                 %% A voter that died before this member joined is not among the actors.
                 Known = [Member || #{member := {_, At} = Member} <- Actors, At =:= Node],

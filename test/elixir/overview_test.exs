@@ -7,7 +7,6 @@ defmodule Holt.OverviewTest do
 
   @moduletag timeout: 120_000
 
-  @previous Path.join([System.get_env("HOLT_RELEASES", "none"), "0.3.0/holt/ebin"])
   @options %{name: Lab.Unique, distribution: :local, max_restarts: 0, quarantine_ms: :infinity}
 
   test "each kind of instance has one table" do
@@ -127,27 +126,6 @@ defmodule Holt.OverviewTest do
 
     lines = await_lines(a, ["Lab.Unique (supervisor): running 0, down 10, NO QUORUM" | down])
     assert Enum.any?(lines, &(&1 =~ "#{b} | lost for "))
-  end
-
-  @tag skip: not File.dir?(@previous) && "git lacks 0.3.0; run git fetch --unshallow"
-  @tag :extended
-  test "a member of the previous release is shown as such" do
-    cluster = Test.start_cluster(1, cluster_options(%{}, []))
-    old = Test.add_node(cluster, args: [~c"-pa", to_charlist(@previous)])
-    # Otherwise it would load the modules that its release lacks from the current one.
-    current? = &File.exists?(Path.join(&1, "holt_overview.beam"))
-    path = Enum.reject(Test.call(old, :code, :get_path, []), current?)
-    true = Test.call(old, :code, :set_path, [path])
-    :ok = Test.call(old, :erl_prim_loader, :set_path, [path])
-    [a, _] = Lab.ready(cluster.nodes ++ [old], [Lab.Unique])
-    start = &Test.call(old, :holt_supervisor, :start_child, [Lab.Unique, Operator.spec(&1)])
-    [{:ok, pid}, {:ok, _}] = Enum.map(1..2, start)
-    crash(pid, :boom)
-
-    await_lines(a, [
-      "#{old} | up, earlier release | 1 | 1",
-      "1 | #{old} | quarantined: its member did not give the reason"
-    ])
   end
 
   test "a singleton with a lease shows the holder, or that there is none" do

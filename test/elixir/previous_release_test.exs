@@ -2,22 +2,15 @@
 Code.require_file("netsplit_helper.exs", __DIR__)
 
 defmodule Holt.PreviousReleaseTest do
-  @moduledoc """
-  Rolling deploys from an earlier release, which tools/build-released builds, and back.
-
-  The release is 0.5.0, or an earlier one with `FROM=0.4.0`, `FROM=0.3.0` or `FROM=0.2.0`.
-  """
+  @moduledoc "Rolling deploys from the previous release, which tools/build-released builds, and back."
   use ExUnit.Case, async: true
   alias Holt.Test
 
-  @release System.get_env("FROM", "0.5.0")
+  @release "0.5.0"
   @ebin Path.join([System.get_env("HOLT_RELEASES", "none"), @release, "holt/ebin"])
   @old [~c"-pa", to_charlist(@ebin)]
 
-  # Release 0.2.0 has no entities, and cannot call a supervisor's child in a move.
-  @called if @release == "0.2.0",
-            do: [named: 200, map: 10],
-            else: [named: 100, map: 10, child: 50, via: 50, entity: 50]
+  @called [named: 100, map: 10, child: 50, via: 50, entity: 50]
 
   @moduletag timeout: 300_000
   @moduletag skip: not File.dir?(@ebin) && "git lacks #{@release}; run git fetch --unshallow"
@@ -67,7 +60,7 @@ defmodule Holt.PreviousReleaseTest do
     end)
   end
 
-  for {from, to} <- [old: :new, new: :old], @release != "0.2.0" do
+  for {from, to} <- [old: :new, new: :old] do
     test "a stopping #{from} node passes its queued casts to a #{to} one" do
       args = %{old: @old, new: []}
       default = [distribution: :local]
@@ -89,11 +82,8 @@ defmodule Holt.PreviousReleaseTest do
     end
   end
 
-  # The writes are checked before the losers hand their states over, and after. A call by id on a
-  # node of release 0.4.0 follows the minority's record until the owner has restored its own.
-  for {majority, minority} <- [old: :new, new: :old], @release not in ["0.2.0", "0.3.0"] do
-    may_miss = if {majority, @release} == {:old, "0.4.0"}, do: [:child], else: []
-
+  # The writes are checked before the losers hand their states over, and after.
+  for {majority, minority} <- [old: :new, new: :old] do
     test "a netsplit between two #{majority} nodes and one #{minority} node loses nothing" do
       args = %{old: @old, new: []}
       {children, instances} = Enum.unzip(tree())
@@ -114,8 +104,7 @@ defmodule Holt.PreviousReleaseTest do
       :ok = Test.heal()
       Netsplit.await_replicated(nodes)
       early = Enum.flat_map(clients, &Lab.results/1)
-      missed = Enum.uniq(for {kind, _} <- Netsplit.lost(early, winners), do: kind)
-      assert missed -- unquote(may_miss) == []
+      assert Netsplit.lost(early, winners) == []
 
       clients = for node <- [a, b], do: Lab.client(node, targets, {Lab.Deploy, :add, []})
       Test.call(c, Process, :exit, [holder, :kill])
@@ -140,28 +129,26 @@ defmodule Holt.PreviousReleaseTest do
     Lab.await(fn -> Enum.map(members.(), &node/1) == [old, old] end)
   end
 
-  if @release == "0.5.0" do
-    test "an entity in the map keeps its last save on a lagging node of either release" do
-      {type, replica} = {:holt_ct_entity, :"holt.holt_ct_entity.state"}
-      children = [:holt_entity.child_spec(type, %{distribution: :local, store_ms: 2000})]
-      %{nodes: [old, other]} = cluster = Lab.cluster(2, children: children, args: @old)
-      new = Test.add_node(cluster, args: [])
-      nodes = Lab.ready([old, other, new], [type])
-      add = &Test.call(&1, :holt_entity, :call, [type, &2, {:add, :n}, 60_000])
-      for node <- nodes, do: 1 = add.(node, node)
+  test "an entity in the map keeps its last save on a lagging node of either release" do
+    {type, replica} = {:holt_ct_entity, :"holt.holt_ct_entity.state"}
+    children = [:holt_entity.child_spec(type, %{distribution: :local, store_ms: 2000})]
+    %{nodes: [old, other]} = cluster = Lab.cluster(2, children: children, args: @old)
+    new = Test.add_node(cluster, args: [])
+    nodes = Lab.ready([old, other, new], [type])
+    add = &Test.call(&1, :holt_entity, :call, [type, &2, {:add, :n}, 60_000])
+    for node <- nodes, do: 1 = add.(node, node)
 
-      # The lag outlasts `store_ms`, and the second for which the earlier release waits.
-      for {from, to} <- [{old, new}, {new, old}] do
-        :ok = Test.await_in_sync(:"holt_ct_entity.state", 30_000)
-        :ok = Test.call(to, :sys, :suspend, [replica])
-        2 = add.(from, from)
-        stop = fn -> Test.call(to, :holt_entity, :stop, [type, from]) end
-        Lab.await(fn -> is_pid(Test.call(to, :holt_entity, :whereis, [type, from])) end)
-        moved = Task.async(fn -> with :ok <- stop.(), do: add.(to, from) end)
-        assert Task.yield(moved, 2500) == nil
-        :ok = Test.call(to, :sys, :resume, [replica])
-        assert Task.await(moved, 60_000) == 3
-      end
+    # The lag outlasts `store_ms`, and the second for which the earlier release waits.
+    for {from, to} <- [{old, new}, {new, old}] do
+      :ok = Test.await_in_sync(:"holt_ct_entity.state", 30_000)
+      :ok = Test.call(to, :sys, :suspend, [replica])
+      2 = add.(from, from)
+      stop = fn -> Test.call(to, :holt_entity, :stop, [type, from]) end
+      Lab.await(fn -> is_pid(Test.call(to, :holt_entity, :whereis, [type, from])) end)
+      moved = Task.async(fn -> with :ok <- stop.(), do: add.(to, from) end)
+      assert Task.yield(moved, 2500) == nil
+      :ok = Test.call(to, :sys, :resume, [replica])
+      assert Task.await(moved, 60_000) == 3
     end
   end
 
@@ -190,8 +177,9 @@ defmodule Holt.PreviousReleaseTest do
       {:holt_crdt.child_spec(%{name: Lab.Saved}), Lab.Saved},
       {:holt_registry.child_spec(%{name: Lab.Names}), Lab.Names},
       {:holt_supervisor.child_spec(%{name: Lab.Unique, handoff: true}), Lab.Unique},
-      {:holt_supervisor.child_spec(dynamic), Lab.Dynamic}
-    ] ++ if @called[:entity], do: [{:holt_entity.child_spec(Lab.Tally, %{}), Lab.Tally}], else: []
+      {:holt_supervisor.child_spec(dynamic), Lab.Dynamic},
+      {:holt_entity.child_spec(Lab.Tally, %{}), Lab.Tally}
+    ]
   end
 
   # Starts the targets, idle children that have a state, and groups. Returns the workers' keys.
@@ -230,100 +218,88 @@ defmodule Holt.PreviousReleaseTest.Postgres do
   use ExUnit.Case, async: true
   alias Holt.Test
 
-  @release System.get_env("FROM", "0.5.0")
+  @release "0.5.0"
   @ebin Path.join([System.get_env("HOLT_RELEASES", "none"), @release, "holt/ebin"])
 
   @moduletag timeout: 300_000
   @moduletag skip: not File.dir?(@ebin) && "git lacks #{@release}; run git fetch --unshallow"
 
-  if @release != "0.2.0" do
-    @old [~c"-pa", to_charlist(@ebin)]
-    @account :holt_ct_account
+  @old [~c"-pa", to_charlist(@ebin)]
+  @account :holt_ct_account
+  @types Lab.Changes.types()
 
-    # Release 0.3.0 has no `expire_ms`, and its accounts acknowledge payments without making them.
-    @types if @release == "0.3.0", do: [], else: Lab.Changes.types()
+  # The last step is forward again, because a rollback may leave casts in their rows.
+  test "accounts pay each other by casts, forward, back and forward" do
+    db = :holt_ct_postgres.start()
+    on_exit(fn -> :holt_ct_postgres.stop(db) end)
+    type = :holt_entity.child_spec(@account, %{store: Lab.Changes.store()})
+    types = [type | Enum.map(@types, &Lab.Changes.child_spec/1)]
+    children = [:holt_ct_postgres.pool(db) | types] ++ [@account.tellers(:stored)]
+    cluster = Lab.cluster(2, children: children, args: @old)
+    for node <- Lab.ready(cluster.nodes, [@account | @types]), do: transfer(node)
 
-    # The last step is forward again, because a rollback may leave casts in their rows.
-    test "accounts pay each other by casts, forward, back and forward" do
-      db = :holt_ct_postgres.start()
-      on_exit(fn -> :holt_ct_postgres.stop(db) end)
-      type = :holt_entity.child_spec(@account, %{store: Lab.Changes.store()})
-      types = [type | Enum.map(@types, &Lab.Changes.child_spec/1)]
-      children = [:holt_ct_postgres.pool(db) | types] ++ [@account.tellers(:stored)]
-      cluster = Lab.cluster(2, children: children, args: @old)
-      for node <- Lab.ready(cluster.nodes, [@account | @types]), do: transfer(node)
-
-      {nodes, paid, changes} =
-        for {args, step} <- Enum.with_index([[], [], @old, @old, [], []], 1),
-            reduce: {cluster.nodes, 0, []} do
-          {[oldest, stays], paid, changes} ->
-            # One round ends before the join, so that each release has rounds to itself.
-            keys = Lab.Changes.keys(@types, step)
-            changes = Lab.Changes.add_all(stays, keys, "step #{step}") ++ changes
-            client = Lab.client(stays, keys, {Lab.Changes, :add, []})
-            new = Test.add_node(cluster, args: args)
-            Lab.ready([oldest, stays, new], [@account | @types])
-            transfer(new)
-            paid = paid + stop_paying(oldest)
-            :ok = Test.shutdown(oldest)
-            results = Task.async(Lab, :results, [client])
-            transfer(stays)
-            {[stays, new], paid, Task.await(results, :infinity) ++ changes}
-        end
-
-      paid = paid + Enum.sum(Enum.map(nodes, &stop_paying/1))
-      audit = fn -> Test.call(hd(nodes), @account, :audit, []) end
-      Lab.await(fn -> match?(%{total: 0, wrong: []}, audit.()) || audit.() end)
-
-      if Enum.any?(@types) do
-        assert audit.() == %{total: 0, wrong: [], disorder: 0, transfers: paid}
-        Lab.Changes.audit(hd(nodes), db, changes, [@release, "#{Application.spec(:holt, :vsn)}"])
-      end
-    end
-
-    test "an entity of the earlier release takes a call with metadata, and survives a repair" do
-      type = :holt_ct_entity
-      cluster = Lab.cluster(1, args: @old)
-      [old, new] = nodes = cluster.nodes ++ [Test.add_node(cluster, args: [])]
-
-      for {node, options} <- [{old, %{}}, {new, %{metadata: [:request_id]}}] do
-        spec = :holt_entity.child_spec(type, Map.put(options, :distribution, :local))
-        {:ok, _} = Test.call(node, :supervisor, :start_child, [:kernel_safe_sup, spec])
+    {nodes, paid, changes} =
+      for {args, step} <- Enum.with_index([[], [], @old, @old, [], []], 1),
+          reduce: {cluster.nodes, 0, []} do
+        {[oldest, stays], paid, changes} ->
+          # One round ends before the join, so that each release has rounds to itself.
+          keys = Lab.Changes.keys(@types, step)
+          changes = Lab.Changes.add_all(stays, keys, "step #{step}") ++ changes
+          client = Lab.client(stays, keys, {Lab.Changes, :add, []})
+          new = Test.add_node(cluster, args: args)
+          Lab.ready([oldest, stays, new], [@account | @types])
+          transfer(new)
+          paid = paid + stop_paying(oldest)
+          :ok = Test.shutdown(oldest)
+          results = Task.async(Lab, :results, [client])
+          transfer(stays)
+          {[stays, new], paid, Task.await(results, :infinity) ++ changes}
       end
 
-      Lab.ready(nodes, [type])
-      1 = Test.call(old, :holt_entity, :call, [type, 1, {:add, :n}])
-      Lab.await(fn -> is_pid(Test.call(new, :holt_entity, :whereis, [type, 1])) end)
-      pid = Test.call(new, :holt_entity, :whereis, [type, 1])
+    paid = paid + Enum.sum(Enum.map(nodes, &stop_paying/1))
+    audit = fn -> Test.call(hd(nodes), @account, :audit, []) end
+    Lab.await(fn -> match?(%{total: 0, wrong: []}, audit.()) || audit.() end)
+    assert audit.() == %{total: 0, wrong: [], disorder: 0, transfers: paid}
+    Lab.Changes.audit(hd(nodes), db, changes, [@release, "#{Application.spec(:holt, :vsn)}"])
+  end
 
-      code = """
-      :logger.set_process_metadata(%{request_id: "r1"})
-      count = :holt_entity.call(:holt_ct_entity, 1, {:add, :n})
-      ref = {{:holt_ct_entity, 1}, {:alarm, 5}}
-      {count, try(do: :holt_entity.discard_cast(:holt_ct_entity, ref), catch: (:exit, e -> e))}
-      """
+  test "an entity of the earlier release takes a call with metadata, and survives a repair" do
+    type = :holt_ct_entity
+    cluster = Lab.cluster(1, args: @old)
+    [old, new] = nodes = cluster.nodes ++ [Test.add_node(cluster, args: [])]
 
-      assert {{2, repair}, _} = Test.call(new, Code, :eval_string, [code])
-
-      if @release in ["0.3.0", "0.4.0"],
-        do: assert({{:older_release, ^old}, _} = repair),
-        else: assert(repair == {:error, :not_found})
-
-      assert Test.call(old, :holt_entity, :whereis, [type, 1]) == pid
-      assert Test.call(new, :holt_entity, :stuck, [type]) == []
+    for {node, options} <- [{old, %{}}, {new, %{metadata: [:request_id]}}] do
+      spec = :holt_entity.child_spec(type, Map.put(options, :distribution, :local))
+      {:ok, _} = Test.call(node, :supervisor, :start_child, [:kernel_safe_sup, spec])
     end
 
-    # Returns the number of payments that were acknowledged to the node's tellers.
-    defp stop_paying(node) do
-      :ok = Test.call(node, @account, :pause, [true])
-      Test.call(node, @account, :transfers, [])
-    end
+    Lab.ready(nodes, [type])
+    1 = Test.call(old, :holt_entity, :call, [type, 1, {:add, :n}])
+    Lab.await(fn -> is_pid(Test.call(new, :holt_entity, :whereis, [type, 1])) end)
+    pid = Test.call(new, :holt_entity, :whereis, [type, 1])
 
-    defp transfer(node) do
-      :ok = Test.call(node, @account, :pause, [false])
-      goal = Test.call(node, @account, :transfers, []) + 300
-      done? = fn -> Test.call(node, @account, :transfers, []) >= goal end
-      assert :holt_deadline.poll(fn -> done?.() || :again end, :holt_deadline.new(60_000), false)
-    end
+    code = """
+    :logger.set_process_metadata(%{request_id: "r1"})
+    count = :holt_entity.call(:holt_ct_entity, 1, {:add, :n})
+    ref = {{:holt_ct_entity, 1}, {:alarm, 5}}
+    {count, :holt_entity.discard_cast(:holt_ct_entity, ref)}
+    """
+
+    assert {{2, {:error, :not_found}}, _} = Test.call(new, Code, :eval_string, [code])
+    assert Test.call(old, :holt_entity, :whereis, [type, 1]) == pid
+    assert Test.call(new, :holt_entity, :stuck, [type]) == []
+  end
+
+  # Returns the number of payments that were acknowledged to the node's tellers.
+  defp stop_paying(node) do
+    :ok = Test.call(node, @account, :pause, [true])
+    Test.call(node, @account, :transfers, [])
+  end
+
+  defp transfer(node) do
+    :ok = Test.call(node, @account, :pause, [false])
+    goal = Test.call(node, @account, :transfers, []) + 300
+    done? = fn -> Test.call(node, @account, :transfers, []) >= goal end
+    assert :holt_deadline.poll(fn -> done?.() || :again end, :holt_deadline.new(60_000), false)
   end
 end

@@ -44,14 +44,15 @@ id(Name, Holder, Module, Via) ->
 
 -spec above(atom(), pid()) -> found().
 above(Name, Pid) ->
-    Ask = fun(Node) ->
-        #{supervisor := Sup, id := Id} = erpc:call(Node, holt_lineage, child_of, [Pid]),
-        {lists:member({Sup, Node}, holt_nif:members(Name)), Id}
-    end,
-    Connected = [node(Pid) || lists:member(node(Pid), nodes([this, visible]))],
-    case holt_parallel:map(Ask, Connected, ?ASK_MS) of
-        [{_Node, {true, Id}}] -> {ok, Id};
-        _ -> {error, not_found}
+    Node = node(Pid),
+    case holt_remote:multicall([Node], holt_lineage, child_of, [Pid], ?ASK_MS) of
+        [{_, {ok, #{supervisor := Sup, id := Id}}}] ->
+            case lists:member({Sup, Node}, holt_nif:members(Name)) of
+                true -> {ok, Id};
+                false -> {error, not_found}
+            end;
+        _ ->
+            {error, not_found}
     end.
 
 %% @doc Returns the child whose record lists the name, or that had it when its move began.

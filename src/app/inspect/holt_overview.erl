@@ -56,9 +56,14 @@ collect() ->
         fun({_, Question}) -> Question end,
         lists:flatmap(fun questions/1, Instances)
     ),
-    Ask = fun(Node) -> erpc:call(Node, holt_overview_probe, answer, [map_get(Node, Questions)]) end,
-    Answers = holt_parallel:map(Ask, maps:keys(Questions), ?ASK_MS),
-    #{instances => Instances, answers => maps:from_list(Answers)}.
+    Nodes = maps:keys(Questions),
+    Calls = [{Node, holt_overview_probe, answer, [map_get(Node, Questions)]} || Node <- Nodes],
+    Answers = lists:map(fun unwrap/1, holt_remote:multicall(Calls, ?ASK_MS)),
+    #{instances => Instances, answers => maps:from_list(lists:zip(Nodes, Answers))}.
+
+-spec unwrap(holt_remote:answer()) -> term().
+unwrap({ok, Facts}) -> Facts;
+unwrap({error, Reason}) -> {error, Reason}.
 
 %%--------------------------------------------------------------------
 %% Which instances there are

@@ -125,7 +125,8 @@ presence(#{actor := Actor}, Answer) ->
 -spec answered(Answer :: term()) -> text().
 answered(#{}) -> "up";
 answered(not_asked) -> "up";
-answered({error, {exception, undef, _}}) -> "up, earlier release";
+%% The member runs release 0.1.0.
+answered({error, {failed, {exception, undef, _}}}) -> "up, earlier release";
 answered({error, _}) -> "no answer".
 
 -spec fact(Key :: tuple(), node(), answers()) -> term().

@@ -91,13 +91,11 @@ leased(Registry, Id) ->
             end
     end.
 
-%% Every release that has singletons has the public function.
 -spec lease_holders([holt_nif:member()], Id :: term()) -> [holt_nif:member()].
 lease_holders(Members, Id) ->
-    Nodes = nodes([this, visible]),
-    Connected = [Member || {_, Node} = Member <- Members, lists:member(Node, Nodes)],
-    Ask = fun({_, Node}) -> erpc:call(Node, holt_singleton, token, [Id]) end,
-    [Member || {Member, {ok, _Token}} <- holt_parallel:map(Ask, Connected, ?ASK_MS)].
+    Calls = [{Node, holt_singleton, token, [Id]} || {_, Node} <- Members],
+    Answers = holt_remote:multicall(Calls, ?ASK_MS),
+    [Member || {Member, {ok, {ok, _Token}}} <- lists:zip(Members, Answers)].
 
 -spec waiting(Id :: term(), holt_nif:member() | undefined, Reason :: atom()) ->
     holt_singleton:explanation().

@@ -90,20 +90,17 @@ prep_stop(State) ->
 resume(Name) ->
     Members = holt_nif:children_members(Name),
     IsDrained = is_list(Members) andalso not holt_attributes:takes_children(Name),
-    Peers = [Peer || IsDrained, {{_, Node} = Peer, _} <- sights(Name), holt_remote:is_linked(Node)],
+    Known = holt_view:members(holt_view:others(Name)),
+    Peers = [Peer || IsDrained, {_, Node} = Peer <- Known, holt_remote:is_linked(Node)],
     ok = holt_replica:resume(Name),
     %% Until it has met its peers again, a supervisor takes them for lost.  With its weight it would
     %% start all their children.
     AreMet = fun() ->
-        Met = [Peer || {Peer, Sight} <- sights(Name), Sight =:= self orelse Sight =:= connected],
-        lists:usort(Peers) -- Met =:= [] orelse again
+        Met = [Peer || #{member := Peer, sight := connected} <- holt_view:others(Name)],
+        Peers -- Met =:= [] orelse again
     end,
     _ = holt_deadline:poll(AreMet, holt_deadline:new(?RESUME_MS), false),
     holt_attributes:restore(Name).
-
--spec sights(Name :: atom()) -> [{holt_nif:member(), Sight :: atom()}].
-sights(Name) ->
-    [{M, S} || #{actors := All} <- [holt_nif:info(Name)], #{member := M, sight := S} <- All].
 
 %% @private
 -spec stop(term()) -> ok.

@@ -45,7 +45,7 @@ loop(Name, Ids, Logged, Ms) ->
                 review(Name, Ids, Logged)
             catch
                 %% A member has not answered, or the supervisor is stopping.
-                error:_ -> {Ids, [again | [{unlisted, Id} || Id <- Logged]]}
+                _:_ -> {Ids, [again | [{unlisted, Id} || Id <- Logged]]}
             end,
         Unlisted = [Id || {unlisted, Id} <- Results],
         case lists:member(again, Results) of
@@ -126,7 +126,7 @@ unlisted(Name, Id, IsLogged) ->
             {unlisted, Id}
     end.
 
-%% Release 0.2.0 does not mark static children, so those that this member lists count too.
+%% A record that release 0.2.0 wrote has no flag, so the children that this member lists count too.
 -spec static_children(atom(), Ids :: [term()], [listed()]) ->
     [{term(), holt_nif:child_state(), holt_child:child()}].
 static_children(Name, Ids, Own) ->
@@ -146,9 +146,10 @@ marked(Name) ->
     Add = fun(Id, _, Value, Ids) -> [Id || binary:match(Value, Flag) =/= nomatch] ++ Ids end,
     [Id || [_ | _] = Ids <- [holt_child:fold(Name, Add, [])], Id <- Ids].
 
-%% Release 0.2.0 has both functions too.
 -spec listed(holt_nif:member()) -> [listed()].
 listed({Name, Node}) ->
-    #{children := Specs} = erpc:call(Node, holt_children, config, [Name], ?ASK_MS),
-    Parse = fun(Spec) -> erpc:call(Node, holt_child, new, [Spec, #{ids => unique}], ?ASK_MS) end,
+    #{children := Specs} = holt_remote:rpc(Node, holt_children, config, [Name], ?ASK_MS),
+    Parse = fun(Spec) ->
+        holt_remote:rpc(Node, holt_child, new, [Spec, #{ids => unique}], ?ASK_MS)
+    end,
     [{Id, Child} || Spec <- Specs, {ok, Id, Child} <- [Parse(Spec)]].

@@ -27,7 +27,7 @@ all() ->
         goodbye_does_not_wait_for_a_silent_node,
         children_do_not_wait_for_a_silent_target,
         wrong_setting_is_refused
-    ] ++ holt_ct:extended([previous_release_stays_a_member]).
+    ].
 
 end_per_testcase(_Case, _Config) ->
     holt_test:stop().
@@ -191,31 +191,6 @@ children_do_not_wait_for_a_silent_target(_Config) ->
     ok = holt_test:freeze(Frozen),
     ok = congest(Leaver, Frozen),
     ?assertEqual([ok], in_parallel(Leaver, [fun() -> holt_supervisor:stop(sup) end])).
-
-%% Release 0.2.0 sends no heartbeats. Without periodic vectors, only pings get an answer from it.
-previous_release_stays_a_member(_Config) ->
-    Ebin = filename:join([os:getenv("HOLT_PREVIOUS", ""), "holt", "ebin"]),
-    case filelib:is_dir(Ebin) of
-        true -> with_previous_release(Ebin);
-        false -> {skip, "release 0.2.0 has not been built"}
-    end.
-
-with_previous_release(Ebin) ->
-    Tuning = #{vector_interval_ms => 60000},
-    [A, B] = start(2, Tuning, #{env => [{holt, [{silence_ms, 2000}]}]}),
-    Old = holt_test:add_node(get(cluster), #{args => ["-pa", Ebin]}),
-    ?assertEqual(Ebin, filename:dirname(call(Old, code, which, [holt_nif]))),
-    [ok = ready(Node, 3) || Node <- [A, B, Old]],
-    Ids = fill(A),
-    Before = lives([A, B, Old]),
-    ?assertNotEqual([], running([Old])),
-    timer:sleep(5000),
-    ?assertEqual(Before, lives([A, B, Old])),
-    ok = holt_test:freeze(Old),
-    wait_until(fun() -> length(call(A, holt_cluster, members, [sup])) =:= 2 end),
-    ok = holt_test:thaw(Old),
-    [ok = ready(Node, 3) || Node <- [A, B, Old]],
-    wait_until(fun() -> running([A, B, Old]) =:= Ids end).
 
 wrong_setting_is_refused(_Config) ->
     #{nodes := [A]} = holt_test:start_cluster(1),

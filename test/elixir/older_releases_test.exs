@@ -1,0 +1,67 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.OlderReleasesTest do
+  @moduledoc "The releases from which there is no rolling upgrade, as tools/build-released builds them."
+  use ExUnit.Case, async: true
+  alias Holt.Test
+  alias Lab.Changes.Kept
+
+  @releases System.get_env("HOLT_RELEASES", "none")
+  @keys Enum.to_list(1..30)
+
+  @moduletag timeout: 300_000
+  @moduletag skip:
+               not File.dir?("#{@releases}/0.2.0/holt/ebin") &&
+                 "git lacks the releases; run git fetch --unshallow"
+
+  for release <- ~w(0.2.0 0.3.0 0.4.0) do
+    test "a cluster of #{release} is refused, and upgrades by way of 0.5.0" do
+      cluster = Lab.cluster(2, args: args(unquote(release)))
+      [a, b] = old = Lab.ready(cluster.nodes)
+      Lab.register(a, @keys)
+      pids = Lab.once(old, @keys)
+
+      early = Test.add_node(cluster, args: [])
+      reasons = Enum.sort(for node <- old, do: {:release_too_old, node})
+      readiness = fn -> Test.call(early, Holt.Cluster, :readiness, []) end
+      Lab.await(fn -> with {:error, found} <- readiness.(), do: Enum.sort(found) == reasons end)
+      assert members(early) == [early]
+      for node <- old, do: Lab.await(fn -> members(node) == Enum.sort(old) end)
+      assert Lab.once(old, @keys) == pids
+      :ok = Test.shutdown(early)
+
+      for args <- [args("0.5.0"), args("0.5.0"), [], []], reduce: [a, b] do
+        [oldest, stays] ->
+          new = Test.add_node(cluster, args: args)
+          Lab.ready([oldest, stays, new])
+          :ok = Test.shutdown(oldest)
+          Lab.once([stays, new], @keys)
+          [stays, new]
+      end
+    end
+  end
+
+  for release <- ~w(0.3.0 0.4.0) do
+    test "the entities that #{release} has stored open whole" do
+      db = :holt_ct_postgres.start()
+      on_exit(fn -> :holt_ct_postgres.stop(db) end)
+      type = :holt_entity.child_spec(Kept, %{store: Lab.Changes.store()})
+      children = [:holt_ct_postgres.pool(db), type]
+      keys = for id <- @keys, do: {Kept, id}
+      cluster = Lab.cluster(1, children: children, args: args(unquote(release)))
+      [old] = Lab.ready(cluster.nodes, [Kept])
+      Lab.Changes.add_all(old, keys, :before)
+      :ok = Test.shutdown(old)
+
+      [new] = Lab.ready([Test.add_node(cluster, args: [])], [Kept])
+      Lab.Changes.add_all(new, keys, :after)
+      state = [before: unquote(release), after: "#{Application.spec(:holt, :vsn)}"]
+      rows = Lab.all(new, {:holt_entity, :peek}, Enum.map(@keys, &[Kept, &1]))
+      assert rows == List.duplicate({:ok, state}, length(@keys))
+    end
+  end
+
+  defp args(release), do: [~c"-pa", ~c"#{@releases}/#{release}/holt/ebin"]
+
+  defp members(node),
+    do: Enum.sort(for {_, at} <- Test.call(node, :holt_nif, :members, [:holt_default]), do: at)
+end
