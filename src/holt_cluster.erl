@@ -470,7 +470,9 @@ await_ready(Instance, Options) ->
 %% specifications that connected nodes of holt 0.1.0 hold now, for all its instances.
 %%
 %% The import runs by itself.  Call this on an upgraded node before stopping the last old one: see
-%% docs/guides/upgrading.md.  Without old nodes it returns `ok'.  `refused' lists the keys that
+%% docs/guides/upgrading-from-0.1.md.
+%%
+%% Without old nodes it returns `ok'.  `refused' lists the keys that
 %% exceed the instance's size limits.
 -spec await_import(timeout()) -> ok | {error, timeout | {refused, atom(), Keys :: [term()]}}.
 await_import(Timeout) ->

@@ -446,7 +446,7 @@ defmodule Holt.Cluster do
 
   The numbers come from the local replicas. Each connected member's node is asked once, all in
   parallel, and one that has not answered after two seconds is shown as such. See the
-  [operations guide](docs/guides/operations.md).
+  [troubleshooting guide](docs/guides/troubleshooting.md).
   """
   @spec overview() :: :ok
   defdelegate overview(), to: :holt_cluster
