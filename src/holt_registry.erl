@@ -41,7 +41,7 @@
 -compile({parse_transform, holt_doc}).
 
 -include("holt_badarg.hrl").
--include("supervisor/child/holt_lineage.hrl").
+-include("registry/holt_registry_plugin.hrl").
 
 %% Instances
 -export([start_link/1, start_link/3, child_spec/1, stop/1, stop/2, stop/3]).
@@ -220,11 +220,11 @@ do_stop(Registry, Reason, Timeout) ->
 register_name(Name, Pid) when is_pid(Pid) ->
     case split(Name) of
         {Registry, Key, Value} ->
-            Register = fun() -> register_for(Registry, Key, encode(Value), Pid) end,
-            case in_turn(Registry, Key, Pid, Register) of
+            Register = fun(Rank) -> register_for(Registry, Key, encode(Value), Pid, Rank) end,
+            case holt_registry_plugin:register(Registry, Key, Pid, Register) of
                 ok -> yes;
                 {error, {too_large, _, _} = Cause} -> ?BADARG(Cause, [Name, Pid]);
-                {error, Reason} -> refused(Registry, Key, Reason, no);
+                {error, _Reason} -> no;
                 {invalid, Cause} -> ?BADARG(Cause, [Name, Pid])
             end;
         error ->
@@ -249,9 +249,9 @@ unregister_name(Name) ->
 -spec whereis_name(name()) -> pid() | undefined.
 whereis_name({Registry, Key} = Name) ->
     Holder = ?ANSWER(holt_nif:whereis(Registry, Key), [Name]),
-    case get(?STARTING) of
+    case get(?REPORT_LOOKUPS) of
         undefined -> ok;
-        _ -> ok = holt_lineage:found(Registry, Key, Holder)
+        _ -> ok = holt_registry_plugin:observe({looked_up, Registry, Key, Holder})
     end,
     Holder;
 whereis_name({Registry, Key, _Value}) ->
@@ -305,11 +305,11 @@ send(Name, Message) ->
 %% '''
 -spec register(registry(), key(), value()) -> {ok, Replica :: pid()} | {error, refusal()}.
 register(Registry, Key, Value) ->
-    Register = fun() -> register_local(Registry, Key, encode(Value), self()) end,
-    case in_turn(Registry, Key, self(), Register) of
+    Register = fun(Rank) -> register_local(Registry, Key, encode(Value), self(), Rank()) end,
+    case holt_registry_plugin:register(Registry, Key, self(), Register) of
         {ok, Replica} -> {ok, Replica};
         {error, not_alive} -> exit(kill);
-        {error, Reason} -> refused(Registry, Key, Reason, {error, Reason});
+        {error, Reason} -> {error, Reason};
         {invalid, Cause} -> ?BADARG(Cause, [Registry, Key, Value])
     end.
 
@@ -341,10 +341,12 @@ register(Registry, Key, Value) ->
 register(Registry, Key, Value, Options) ->
     case holt_write:options(Options) of
         {ok, #{pid := Pid} = Checked} ->
-            Register = fun() -> holt_write:register(Registry, Key, encode(Value), Checked) end,
-            case in_turn(Registry, Key, Pid, Register) of
+            Register = fun(Rank) ->
+                holt_write:register(Registry, Key, encode(Value), Checked, Rank)
+            end,
+            case holt_registry_plugin:register(Registry, Key, Pid, Register) of
                 ok -> {ok, replica(Registry)};
-                {error, Reason} -> refused(Registry, Key, Reason, {error, Reason});
+                {error, Reason} -> {error, Reason};
                 {invalid, Cause} -> ?BADARG(Cause, [Registry, Key, Value, Options])
             end;
         {invalid, Cause} ->
@@ -577,7 +579,7 @@ update_value(Registry, Key, Pid, Fun) ->
 -spec lookup(registry(), key()) -> [{pid(), value()}].
 lookup(Registry, Key) ->
     Entries = ?ANSWER(holt_read:lookup(Registry, Key), [Registry, Key]),
-    _ = get(?STARTING) =:= undefined orelse found(Registry, Key, Entries),
+    _ = get(?REPORT_LOOKUPS) =:= undefined orelse found(Registry, Key, Entries),
     Entries.
 
 %% @doc Returns `true' if any process is registered under `Key'.
@@ -827,7 +829,9 @@ count_select(Registry, Spec) ->
 %% '''
 -spec meta(registry(), key()) -> {ok, value()} | error.
 meta(Registry, Key) ->
-    _ = is_atom(Registry) andalso holt_map_reads:note_key(holt_meta:name(Registry), Key),
+    _ =
+        is_atom(Registry) andalso
+            holt_registry_plugin:observe({reading_meta, holt_meta:name(Registry), Key}),
     ?ANSWER(holt_meta:get(Registry, Key), [Registry, Key]).
 
 %% @doc Stores `Value' under `Key' in the registry's metadata, which is replicated to all members.
@@ -861,7 +865,7 @@ put_meta(Registry, Key, Value) ->
 -spec delete_meta(registry(), key()) -> ok.
 delete_meta(Registry, Key) ->
     ok = ?ANSWER(holt_meta:delete(Registry, Key), [Registry, Key]),
-    holt_map_reads:renew(holt_meta:name(Registry), Key).
+    holt_registry_plugin:observe({deleted_meta, holt_meta:name(Registry), Key}).
 
 %%--------------------------------------------------------------------
 %% Waiting and watching
@@ -993,10 +997,9 @@ decode(Binary) -> holt_value:decode(Binary).
 %%--------------------------------------------------------------------
 %% Internal
 
--spec register_local(registry(), key(), binary(), pid()) ->
+-spec register_local(registry(), key(), binary(), pid(), holt_nif:rank()) ->
     {ok, Replica :: pid()} | holt_nif:refusal() | holt_nif:invalid().
-register_local(Registry, Key, Value, Pid) ->
-    Rank = holt_name_rank:for_caller(Pid),
+register_local(Registry, Key, Value, Pid, Rank) ->
     case holt_nif:register(Registry, Key, Value, Pid, Rank) of
         {error, no_quorum} ->
             Again = fun() -> holt_nif:register(Registry, Key, Value, Pid, Rank) end,
@@ -1005,28 +1008,13 @@ register_local(Registry, Key, Value, Pid) ->
             Result
     end.
 
-%% A supervised child that is starting may have a state to receive, or a name to leave to another.
--spec in_turn(registry(), key(), pid(), Register :: fun(() -> Result)) ->
-    Result | {error, {already_registered, pid()}}.
-in_turn(Registry, Key, Pid, Register) ->
-    ok = holt_handoff:preload(),
-    case holt_succession:await_turn(Registry, Key, Pid) of
-        ok -> Register();
-        {taken, Holder} -> {error, {already_registered, Holder}}
-    end.
-
 -spec found(registry(), key(), [{pid(), value()}]) -> ok.
 found(Registry, Key, Entries) ->
     case {Entries, holt_nif:whereis(Registry, Key)} of
         {_, {invalid, _}} -> ok;
-        {[{Holder, _}], _} -> holt_lineage:found(Registry, Key, Holder);
-        _ -> holt_lineage:found(Registry, Key, undefined)
+        {[{Holder, _}], _} -> holt_registry_plugin:observe({looked_up, Registry, Key, Holder});
+        _ -> holt_registry_plugin:observe({looked_up, Registry, Key, undefined})
     end.
-
--spec refused(registry(), key(), Reason :: term(), Result) -> Result.
-refused(Registry, Key, Reason, Result) ->
-    ok = holt_lineage:refused(Registry, Key, Reason),
-    Result.
 
 -spec split(term()) -> {registry(), key(), value()} | error.
 split({Registry, Key}) -> {Registry, Key, undefined};
@@ -1037,15 +1025,15 @@ split(_) -> error.
 replica(Registry) ->
     whereis(holt_replica:process_name(Registry)).
 
--spec register_for(registry(), key(), binary(), pid()) ->
+-spec register_for(registry(), key(), binary(), pid(), holt_registry_plugin:rank()) ->
     ok | {error, term()} | {invalid, holt_error:cause()}.
-register_for(Registry, Key, Value, Pid) ->
-    case register_local(Registry, Key, Value, Pid) of
+register_for(Registry, Key, Value, Pid, Rank) ->
+    case register_local(Registry, Key, Value, Pid, Rank()) of
         {ok, _} ->
             ok;
         {invalid, remote_pid} ->
             {ok, Options} = holt_write:options(#{pid => Pid}),
-            holt_write:register(Registry, Key, Value, Options);
+            holt_write:register(Registry, Key, Value, Options, Rank);
         Refused ->
             Refused
     end.

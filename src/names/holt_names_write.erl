@@ -141,7 +141,8 @@ register(#{registry := Registry, supervisor := Sup}, Name, Pid) when is_pid(Pid)
             yes;
         {_, none} ->
             {ok, Options} = holt_write:options(#{pid => Pid}),
-            case holt_write:register(Registry, Name, <<>>, Options) of
+            Rank = fun() -> holt_name_rank:for_caller(holt_lineage:current_keeper(), Pid) end,
+            case holt_write:register(Registry, Name, <<>>, Options, Rank) of
                 ok ->
                     ok = holt_succession:note_name(Registry, Name, Pid),
                     ok = holt_causal:note_own(Sup),

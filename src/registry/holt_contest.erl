@@ -16,9 +16,9 @@
 %%   contest, again --> the verdict is told again
 %% '''
 %%
-%% Under either rule, two copies of one supervised child both keep their registration until their
-%% supervisor has stopped one of them ({@link holt_dispute}).  For that, the native code reports a
-%% registration that loses by rank (`outranked') instead of removing it.
+%% Under either rule, {@link holt_registry_plugin} may take a conflict over, as a supervisor does
+%% for two copies of one child.  For that, the native code can report a registration that loses by
+%% rank (`outranked') instead of removing it.
 %%
 %% A loser gets an exit signal, and is killed if it is there after the grace time.
 -module(holt_contest).
@@ -26,7 +26,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([new/2, outranked/3, conflict/3, grace/2, contest/3, down/3, lose/3, last/2, counts/1]).
--export([last_conflict/2, tidy/2]).
+-export([last_conflict/2, tidy/2, exit_reason/2]).
 %% For spawn_monitor/3
 -export([finish/1]).
 
@@ -37,7 +37,7 @@
 
 %% Functions that run at a time.  Further conflicts wait.
 -define(RUNNING_MAX, 1000).
-%% Rivals whose nodes are asked at a time whether they are copies of a local child.
+%% Rivals whose nodes are asked at a time whether the plugin resolves their conflict.
 -define(ASKING_MAX, 64).
 %% How long it takes to tell another member, in milliseconds.
 -define(TELL_MS, 5000).
@@ -115,22 +115,21 @@ counts(Name) ->
 %%--------------------------------------------------------------------
 %% Conflicts
 
-%% @doc Takes the name from a local process whose rival ranks higher, unless the two are copies of
-%% one child.  The native code reports them again every second.
+%% @doc Takes the name from a local process whose rival ranks higher, unless the plugin resolves
+%% the conflict.  The native code reports them again every second.
 -spec outranked(Own :: holt_nif:rival(), Winner :: holt_nif:rival(), contests()) -> contests().
-outranked(#{pid := Pid, key := Key, birth := Birth}, Winner, #contests{name = Name} = Contests) ->
-    #{pid := Rival, actor := Actor, birth := WinnerBirth} = Winner,
-    Child = holt_lineage:child_of(Pid),
-    Resolve = fun() ->
-        holt_dispute:are_copies(Child, Name, Key, Rival) orelse
-            holt_nif:lose(Name, Birth, Actor, WinnerBirth, exit)
-    end,
-    case Child =/= none andalso not holt_dispute:are_known_copies(Child, Name, Key, Winner) of
-        true ->
-            ask_rivals(Contests#contests{doubts = (Contests#contests.doubts)#{Birth => Resolve}});
-        false ->
-            _ = Child =:= none andalso Resolve(),
-            Contests
+outranked(#{birth := Birth} = Own, Winner, #contests{name = Name, doubts = Doubts} = Contests) ->
+    #{actor := Actor, birth := WinnerBirth} = Winner,
+    Lose = fun() -> holt_nif:lose(Name, Birth, Actor, WinnerBirth, exit) end,
+    case holt_registry_plugin:arbitration(Name, Own, Winner) of
+        registry ->
+            _ = Lose(),
+            Contests;
+        {plugin, _Confirm} ->
+            Contests;
+        {unknown, Confirm} ->
+            Resolve = fun() -> Confirm() orelse Lose() end,
+            ask_rivals(Contests#contests{doubts = Doubts#{Birth => Resolve}})
     end.
 
 -spec ask_rivals(contests()) -> contests().
@@ -147,18 +146,15 @@ ask_rivals(#contests{doubts = Doubts, asking = Asking} = Contests) ->
 -spec conflict(conflict(), Replaced :: boolean(), contests()) -> contests().
 conflict(_Conflict, true, Contests) ->
     Contests;
-conflict({Loser, Key, Binary, Winner}, false, #contests{} = Contests) ->
+conflict({Loser, Key, Binary, Winner} = Conflict, false, #contests{} = Contests) ->
     #contests{name = Name, exit = Exit, grace_ms = GraceMs} = Contests,
     Value = holt_value:decode(Binary),
-    Conflict = {name_conflict, {Key, Value}, Name, Winner},
     case Exit of
         none ->
             ok;
         _ ->
-            Reason = holt_conflict_exit:reason(Exit, Conflict),
-            ok = holt_marks:note_loss(Loser, Name, Key),
-            ok = holt_duplicate:note_loss(Loser, GraceMs),
-            ok = holt_lineage:lost(Loser, {Name, Key, Winner}, Reason, GraceMs),
+            Reason = exit_reason(Exit, {name_conflict, {Key, Value}, Name, Winner}),
+            ok = holt_registry_plugin:lost(Name, Conflict, Reason, GraceMs),
             %% Who watches hears of it first.
             ok = holt_events:exit_after(Name, Loser, Reason),
             _ = erlang:send_after(GraceMs, self(), {holt_grace, Loser}),
@@ -172,6 +168,11 @@ conflict({Loser, Key, Binary, Winner}, false, #contests{} = Contests) ->
     Text = "name conflict: ~p has lost the name ~ts to ~p on ~ts",
     ok = say(Text, [Loser, holt_error:show(Key, 12), Winner, node(Winner)], Metadata, Contests),
     remember(Key, Last, Contests).
+
+%% @doc Returns the exit reason for a value of the option `conflict_exit'.
+-spec exit_reason(wrapped | bare, Conflict :: tuple()) -> tuple().
+exit_reason(wrapped, Conflict) -> {shutdown, Conflict};
+exit_reason(bare, Conflict) -> Conflict.
 
 %% @doc The grace time of a loser is over.
 -spec grace(pid(), contests()) -> contests().
@@ -305,14 +306,20 @@ tidy_later() ->
 -spec decide(pair(), #contest{}, contests()) -> contests().
 decide(Pair, #contest{own = Own, other = Other} = Contest, #contests{} = Contests) ->
     #contests{name = Name, rule = Rule} = Contests,
-    {#{pid := Pid, key := Key}, #{pid := Rival}} = {Own, Other},
     Decide = fun() ->
-        case holt_dispute:are_copies(holt_lineage:child_of(Pid), Name, Key, Rival) of
+        case is_left_to_plugin(Name, Own, Other) of
             true -> undecided;
             false -> holt_resolver:judge(Rule, Name, Own, Other)
         end
     end,
     run(Pair, Contest, 2 * holt_resolver:limit_ms(), Decide, Contests).
+
+-spec is_left_to_plugin(atom(), Own :: holt_nif:rival(), Other :: holt_nif:rival()) -> boolean().
+is_left_to_plugin(Name, Own, Other) ->
+    case holt_registry_plugin:arbitration(Name, Own, Other) of
+        registry -> false;
+        {_PluginOrUnknown, Confirm} -> Confirm()
+    end.
 
 %% Do what the verdict says, as far as it is not done.
 -spec follow(pair(), #contest{}, contests()) -> contests().

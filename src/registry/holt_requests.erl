@@ -117,8 +117,6 @@ serve({update, Key, Pid, Fun}, From, Name) when node(Pid) =:= node(), is_functio
             Answer -> Answer
         end
     end);
-serve({describe, Pid}, From, _Name) when is_pid(Pid) ->
-    aside(From, fun() -> holt_dispute:describe(Pid) end);
 serve(_Request, _From, _Name) ->
     unknown.
 

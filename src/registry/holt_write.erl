@@ -17,7 +17,7 @@
     options/1,
     may/2,
     await_votes/2,
-    register/4,
+    register/5,
     join/4,
     each/4,
     unregister/2,
@@ -45,6 +45,7 @@
     | not_owner
     | no_quorum.
 -type invalid() :: {invalid, holt_error:cause()}.
+-type how() :: {new, holt_registry_plugin:rank()} | {replace, holt_nif:actor(), holt_nif:birth()}.
 -type claimed() ::
     {ok, holt_nif:actor(), holt_nif:seq()}
     | {error, refusal() | not_found | changed | unsupported | failure()}
@@ -62,7 +63,7 @@
 %%--------------------------------------------------------------------
 %% Registering
 
-%% @doc Check the options of register/4.
+%% @doc Check the options of holt_registry:register/4.
 -spec options(term()) -> {ok, options()} | invalid().
 options(Options) when is_map(Options) ->
     Defaults = #{pid => self(), sync => none, timeout => ?REMOTE_MS},
@@ -87,20 +88,20 @@ is_option(timeout, Timeout) -> timeout_ms(Timeout) =/= error;
 is_option(_, _) -> false.
 
 %% @doc Register a name for a process of any node.
--spec register(atom(), Key :: term(), Value :: binary(), options()) ->
+-spec register(atom(), Key :: term(), Value :: binary(), options(), holt_registry_plugin:rank()) ->
     ok | {error, refusal() | timeout | failure()} | invalid().
-register(Name, Key, Value, #{pid := Pid} = Options) ->
+register(Name, Key, Value, #{pid := Pid} = Options, Rank) ->
     case may(Name, Pid) of
-        true -> register_for(Name, Key, Value, Options);
+        true -> register_for(Name, Key, Value, Options, Rank);
         false -> {error, not_owner};
         Invalid -> Invalid
     end.
 
--spec register_for(atom(), term(), binary(), options()) ->
+-spec register_for(atom(), term(), binary(), options(), holt_registry_plugin:rank()) ->
     ok | {error, refusal() | timeout | failure()} | invalid().
-register_for(Name, Key, Value, #{pid := Pid, sync := Sync, timeout := TimeoutMs}) ->
+register_for(Name, Key, Value, #{pid := Pid, sync := Sync, timeout := TimeoutMs}, Rank) ->
     Deadline = holt_deadline:new(TimeoutMs),
-    case claim(Name, Key, Value, Pid, new, Deadline) of
+    case claim(Name, Key, Value, Pid, {new, Rank}, Deadline) of
         {ok, _Actor, _Seq} when Sync =:= none ->
             ok;
         {ok, _Actor, Seq} when node(Pid) =:= node() ->
@@ -120,7 +121,9 @@ register_for(Name, Key, Value, #{pid := Pid, sync := Sync, timeout := TimeoutMs}
 join(Name, Key, Value, Pid) ->
     case may(Name, Pid) of
         true ->
-            case claim(Name, Key, Value, Pid, new, holt_deadline:new(?REMOTE_MS)) of
+            %% A rank has no effect on duplicate keys.
+            How = {new, fun() -> new end},
+            case claim(Name, Key, Value, Pid, How, holt_deadline:new(?REMOTE_MS)) of
                 {ok, _Actor, _Seq} -> ok;
                 Refused -> Refused
             end;
@@ -270,17 +273,23 @@ may(Name, _Holder) ->
     end.
 
 %% Registered by the member of the process, and seen here.
--spec claim(atom(), term(), binary(), pid(), holt_nif:claimed(), integer()) -> claimed().
+-spec claim(atom(), term(), binary(), pid(), how(), integer()) -> claimed().
 claim(Name, Key, Value, Pid, How, Deadline) ->
     Claim = fun() -> claim_once(Name, Key, Value, Pid, How, Deadline) end,
     await_votes(Name, Claim, Deadline, ?VOTES_TRIES).
 
--spec claim_once(atom(), term(), binary(), pid(), holt_nif:claimed(), integer()) -> claimed().
-claim_once(Name, Key, Value, Pid, new, _Deadline) when node(Pid) =:= node() ->
-    refused(holt_nif:claim(Name, Key, Value, Pid, holt_name_rank:for_caller(Pid)));
-claim_once(Name, Key, Value, Pid, How, _Deadline) when node(Pid) =:= node() ->
-    refused(holt_nif:claim(Name, Key, Value, Pid, How));
-claim_once(Name, Key, Value, Pid, How, Deadline) ->
+-spec claim_once(atom(), term(), binary(), pid(), how(), integer()) -> claimed().
+claim_once(Name, Key, Value, Pid, {new, Rank}, _Deadline) when node(Pid) =:= node() ->
+    refused(holt_nif:claim(Name, Key, Value, Pid, Rank()));
+claim_once(Name, Key, Value, Pid, Replace, _Deadline) when node(Pid) =:= node() ->
+    refused(holt_nif:claim(Name, Key, Value, Pid, Replace));
+claim_once(Name, Key, Value, Pid, {new, _Rank}, Deadline) ->
+    claim_at(Name, Key, Value, Pid, new, Deadline);
+claim_once(Name, Key, Value, Pid, Replace, Deadline) ->
+    claim_at(Name, Key, Value, Pid, Replace, Deadline).
+
+-spec claim_at(atom(), term(), binary(), pid(), holt_nif:claimed(), integer()) -> claimed().
+claim_at(Name, Key, Value, Pid, How, Deadline) ->
     Node = node(Pid),
     %% What is wrong here is not asked for there.
     case wrong(Name, Key) of
@@ -312,22 +321,13 @@ refused(Refused) -> Refused.
 unregister(Name, Key) ->
     case unregister_here(Name, Key) of
         {remote, Node} ->
-            %% A copy that holt is stopping must not remove the name of the copy that goes on.
-            case holt_marks:has_lost(Name, Key) orelse is_losing_copy(Name, Key) of
-                true -> ok;
-                false -> unregister_at(Name, Node, Key, holt_deadline:new(?REMOTE_MS), ?HOPS_MAX)
+            case holt_registry_plugin:may_unregister(Name, Key) of
+                true -> unregister_at(Name, Node, Key, holt_deadline:new(?REMOTE_MS), ?HOPS_MAX);
+                false -> ok
             end;
         Answer ->
             Answer
     end.
-
--spec is_losing_copy(atom(), term()) -> boolean().
-is_losing_copy(Name, Key) ->
-    holt_marks:is_condemned(self()) andalso
-        (holt_nif:entries(Name, Key, self()) =/= [] orelse
-            holt_dispute:are_copies(
-                holt_lineage:child_of(self()), Name, Key, holt_nif:whereis(Name, Key)
-            )).
 
 %% A remote node may be our own: there the name is another member's.
 -spec unregister_here(atom(), term()) ->
@@ -512,7 +512,7 @@ barrier(Name, TimeoutMs) ->
 -spec await(atom(), node(), holt_nif:actor(), holt_nif:seq(), integer()) ->
     ok | {error, {unreachable, node()}} | invalid().
 await(Name, Node, Actor, Seq, Deadline) ->
-    ok = holt_causal:note(#{Actor => {Name, Node, Seq}}),
+    ok = holt_registry_plugin:observe({remote_write, Name, {Node, Actor, Seq}}),
     case waited(Name, holt_replica:await(Name, Node, Actor, Seq, left(Deadline))) of
         {error, timeout} -> {error, {unreachable, Node}};
         Answer -> Answer

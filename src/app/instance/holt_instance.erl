@@ -229,6 +229,7 @@ init(#{name := Name, orphan_ms := OrphanMs} = Config) ->
     ok = await_predecessor(whereis(holt_events:process_name(Name))),
     ok = await_predecessor(whereis(holt_telemetry:process_name(Name))),
     ok = await_children(whereis(holt_children:process_name(Name))),
+    ok = plug_in(Config),
     ok = holt_compat:publish(Config),
     ok = holt_parts:publish(Config),
     ok = holt_legacy:publish(Name, [], true),
@@ -355,6 +356,14 @@ change_child(Function, Name, Child) ->
     catch
         _:Reason:Stack -> {error, {Reason, Stack}}
     end.
+
+%% Instances outlive the application, and children their supervisor's root, so this is never undone.
+-spec plug_in(holt_options:config()) -> ok.
+plug_in(#{keys := children}) ->
+    ok = holt_registry_plugin:install(holt_supervised_names),
+    holt_registry_plugin:intercept_registrations(holt_supervised_names);
+plug_in(_Config) ->
+    holt_registry_plugin:install(holt_supervised_names).
 
 %% What an instance begins with.
 -spec ids(holt_options:config()) -> [id()].

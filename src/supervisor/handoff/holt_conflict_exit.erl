@@ -1,12 +1,12 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc The `name_conflict' exit, and its delivery to a duplicate child under `compat => horde'.
+%% @doc Delivers the `name_conflict' exit to a duplicate child under `compat => horde'.
 %%
 %% The signal must not come from the keeper.  An OTP process takes an exit of its parent as an order
 %% to stop, and would never pass it to `handle_info/2'.
 -module(holt_conflict_exit).
 
--export([reason/2, save_names/2, deliver/3, is_loser/3]).
+-export([save_names/2, deliver/3, is_loser/3]).
 
 %% How long the registry may be behind the supervisor in showing the winner.
 -define(WINNER_MS, 2000).
@@ -16,11 +16,6 @@
 
 -type registration() :: {Worker :: pid(), Registry :: atom(), Key :: term(), Value :: binary()}.
 -type signal() :: {Loser :: pid(), Reason :: tuple(), GraceMs :: pos_integer()}.
-
-%% @doc Returns the exit reason for a value of the option `conflict_exit'.
--spec reason(wrapped | bare, Conflict :: tuple()) -> tuple().
-reason(wrapped, Conflict) -> {shutdown, Conflict};
-reason(bare, Conflict) -> Conflict.
 
 %% @doc Saves the registrations of losing copies for {@link deliver/3}, before they are removed.
 -spec save_names(Supervisor :: atom(), [{Id :: term(), Loser :: pid()}]) -> ok.
@@ -146,7 +141,7 @@ signals({Loser, Registry, Key, Value}, Winner) ->
     case {holt_compat:conflict_rules(Registry), Holders} of
         {{Form, GraceMs}, [Holder | _]} when Form =/= none ->
             Conflict = {name_conflict, {Key, holt_value:decode(Value)}, Registry, Holder},
-            [{Loser, reason(Form, Conflict), GraceMs}];
+            [{Loser, holt_contest:exit_reason(Form, Conflict), GraceMs}];
         _ ->
             []
     end.

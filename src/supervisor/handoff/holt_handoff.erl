@@ -19,7 +19,7 @@
 %% For the keeper of the old process
 -export([barrier/1, ask/2, answer/2, die/2, signal/2]).
 %% For the keeper of the new process
--export([offer/2, preload/0, deliver/1, resolve/3, caused/2]).
+-export([offer/2, preload/1, deliver/1, resolve/3, caused/2]).
 
 -export_type([refusal/0, profile/0]).
 
@@ -135,22 +135,22 @@ unpack(Name, Packed) ->
 
 %% @doc Puts the offered state into the mailbox of a child that is about to register a name during
 %% its start.  Otherwise a request by that name could arrive before the state.
--spec preload() -> ok.
-preload() ->
+-spec preload(holt_lineage:keeper()) -> ok.
+preload({Keeper, #{handoff := IsOn, names := Names}}) when node(Keeper) =:= node() ->
     case get('$ancestors') of
-        [Keeper, Name] when node(Keeper) =:= node(), is_atom(Name) ->
+        [Keeper, _Supervisor] when IsOn; Names =/= none ->
             _ = [
                 {self() ! Message, Keeper ! {state_delivered, self()}}
-             || {ok, #{handoff := IsOn, names := Names}} <- [holt_children:find_config(Name)],
-                IsOn orelse Names =/= none,
-                put(?OFFER, asked) =:= undefined,
+             || put(?OFFER, asked) =:= undefined,
                 {dictionary, Entries} <- [process_info(Keeper, dictionary)],
                 {?OFFER, Message} <- Entries
             ],
             ok;
         _ ->
             ok
-    end.
+    end;
+preload(_RemoteKeeper) ->
+    ok.
 
 %% @doc Sends the offered state to the process that has started, unless it has it already.
 -spec deliver(pid()) -> ok.

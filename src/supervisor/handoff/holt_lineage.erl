@@ -8,14 +8,15 @@
 -module(holt_lineage).
 
 -include("../child/holt_lineage.hrl").
+-include("../../registry/holt_registry_plugin.hrl").
 
--export([child_of/1, is_below/1, current_start/0, current_child/0, current_keeper/0, names/1]).
+-export([child_of/1, is_below/1, current_start/0, current_keeper/0, names/1]).
 %% For keepers
 -export([begin_start/3, take_reports/0, end_start/0]).
 %% For registries
 -export([defer_conflicts/1, wanted/4, reserved/1, found/3, refused/3, lost/4]).
 
--export_type([child/0, refusal/0, reports/0]).
+-export_type([child/0, keeper/0, refusal/0, reports/0]).
 
 -type child() :: #{
     supervisor := atom(),
@@ -24,6 +25,7 @@
     %% The process is the child, is below it, or is part of a start that is still under way.
     role := child | descendant | starting
 }.
+-type keeper() :: {pid(), holt_children:config()}.
 %% A name that a starting child could not have.  There is no holder if the registry has no quorum.
 -type refusal() :: {Registry :: atom(), Key :: term(), Holder :: pid() | undefined}.
 %% What the registries have reported about a start.
@@ -105,28 +107,15 @@ current_start() ->
             none
     end.
 
-%% @doc Returns the child that the calling process belongs to by its `$ancestors'.
--spec current_child() -> {Supervisor :: atom(), Id :: term()} | none.
-current_child() ->
-    case current_keeper() of
-        {Keeper, #{name := Name} = Config} ->
-            case holt_keepers:id_of(Config, Keeper) of
-                {ok, Id} -> {Name, Id};
-                error -> none
-            end;
-        none ->
-            none
-    end.
-
 %% @doc Returns the keeper that is last but one among the `$ancestors' of the calling process.
--spec current_keeper() -> {pid(), holt_children:config()} | none.
+-spec current_keeper() -> keeper() | none.
 current_keeper() ->
     case get('$ancestors') of
         [Name] -> keeper_among([self(), Name]);
         Ancestors -> keeper_among(Ancestors)
     end.
 
--spec keeper_among(Ancestors :: term()) -> {pid(), holt_children:config()} | none.
+-spec keeper_among(Ancestors :: term()) -> keeper() | none.
 keeper_among([Keeper, Name]) when is_pid(Keeper), is_atom(Name) ->
     case holt_children:find_config(Name) of
         {ok, Config} -> {Keeper, Config};
@@ -163,6 +152,7 @@ begin_start(Name, Id, Caller) ->
     ok = defer_everywhere(),
     _ = put('$ancestors', [Name]),
     _ = put(?STARTING, {Name, Id, Caller}),
+    _ = put(?REPORT_LOOKUPS, true),
     ok.
 
 %% A registry that starts meanwhile sees the first fact, or is among the instances.

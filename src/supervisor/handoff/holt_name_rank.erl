@@ -6,17 +6,18 @@
 %% supervisor keeps.  `c_src/core/children/rank.c' has the rule.
 -module(holt_name_rank).
 
--export([for_caller/1, of_process/1, of_child/2]).
+-export([for_caller/2, of_process/1, of_child/2]).
 -export([align/3, promote/3, demote/3]).
 
-%% @doc Returns the rank for a name that the calling process registers for `Pid'.  Every
-%% registration calls this, so a caller outside any child only reads its process dictionary.
--spec for_caller(pid()) -> holt_nif:rank().
-for_caller(Pid) ->
-    case holt_lineage:current_child() of
-        none -> new;
-        {Sup, Id} when Pid =:= self() -> of_child(Sup, Id);
-        {_Sup, _Id} -> of_process(Pid)
+%% @doc Returns the rank for a name that the calling process, with this keeper, registers for `Pid'.
+-spec for_caller(holt_lineage:keeper() | none, pid()) -> holt_nif:rank().
+for_caller(none, _Pid) ->
+    new;
+for_caller({Keeper, #{name := Sup} = Config}, Pid) ->
+    case holt_keepers:id_of(Config, Keeper) of
+        {ok, Id} when Pid =:= self() -> of_child(Sup, Id);
+        {ok, _Id} -> of_process(Pid);
+        error -> new
     end.
 
 %% @doc Returns the rank for a name of any process.

@@ -22,6 +22,7 @@ all() ->
     [
         loser_is_told_wrapped,
         loser_is_told_bare,
+        netsplit_heals_without_a_plugin,
         loser_lives_on,
         oldest_is_kept,
         loser_that_stays_is_killed,
@@ -131,6 +132,21 @@ loser_is_told_bare(Config) ->
     {Older, Newer} = two_watched(Case, #{conflict_exit => bare}, []),
     ?assertEqual({name_conflict, {key, older}, Reg, pid(Newer)}, reason(A, Older)),
     await_name([A, B], Reg, key, pid(Newer)).
+
+%% The start of an instance installs the plugin again.
+netsplit_heals_without_a_plugin(Config) ->
+    {Reg, Options, [A, B, _]} = given(Config, #{}),
+    _ = [holt_ct:start_registry(Node, Options) || Node <- [A, B]],
+    await_agreement([A, B], Reg),
+    true = holt_ct:call(A, persistent_term, erase, [holt_registry_plugin]),
+    ok = holt_test:cut(A, B),
+    Older = watched(A, holt_ct:call(A, fun() -> holt_ct:register(Reg, key, older, []) end)),
+    Other = holt_ct:call(A, fun() -> holt_ct:register(Reg, other, 0, []) end),
+    tick(),
+    Newer = holt_ct:call(B, fun() -> holt_ct:register(Reg, key, newer, []) end),
+    ok = holt_test:heal(A, B),
+    ?assertEqual({shutdown, {name_conflict, {key, older}, Reg, Newer}}, reason(A, Older)),
+    await_name([A, B], Reg, other, Other).
 
 %% It only loses the name.
 loser_lives_on(Config) ->

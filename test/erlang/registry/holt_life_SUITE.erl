@@ -22,6 +22,7 @@
 
 all() ->
     [
+        plain_registry_calls_no_supervisor,
         hundred_processes_one_name,
         dying_processes_leave_nothing,
         terminating_process_may_do_anything,
@@ -41,6 +42,50 @@ end_per_suite(_Config) ->
 
 %%--------------------------------------------------------------------
 %% Processes
+
+%% The default instance has a supervisor.
+plain_registry_calls_no_supervisor(_Config) ->
+    Sources = filelib:wildcard(filename:join(code:lib_dir(holt), "src/supervisor/*/*.erl")),
+    Modules = [list_to_atom(filename:basename(Source, ".erl")) || Source <- Sources],
+    Node = holt_ct:start_unnamed(["-holt", "default", "false"]),
+    try
+        holt_ct:call(Node, fun() ->
+            ok = code:ensure_modules_loaded(Modules),
+            _ = [erlang:trace_pattern({Module, '_', '_'}, true, [local]) || Module <- Modules],
+            start(plain),
+            ?assertEqual([], traced_modules(fun() -> use_name(plain, first) end)),
+            {ok, _} = holt_supervisor:start_link(#{name => later}),
+            ?assertMatch([_ | _], traced_modules(fun() -> use_name(plain, second) end))
+        end)
+    after
+        holt_ct:stop_nodes([Node])
+    end.
+
+use_name(Reg, Key) ->
+    {ok, Pid} = gen_event:start({via, holt_registry, {Reg, Key}}),
+    Pid = holt_registry:whereis_name({Reg, Key}),
+    [{Pid, undefined}] = holt_registry:lookup(Reg, Key),
+    no = holt_registry:register_name({Reg, Key}, self()),
+    ok = holt_registry:unregister(Reg, Key),
+    {ok, _} = holt_registry:register(Reg, Key, value, #{pid => Pid}),
+    ok = gen_event:stop(Pid).
+
+%% Returns the traced modules that a function, or a process that it spawns, has called.
+traced_modules(Fun) ->
+    Tracer = self(),
+    {Pid, Monitor} = spawn_monitor(fun() ->
+        1 = erlang:trace(self(), true, [call, set_on_spawn, {tracer, Tracer}]),
+        Fun()
+    end),
+    receive
+        {'DOWN', Monitor, process, Pid, Reason} -> ?assertEqual(normal, Reason)
+    end,
+    Delivered = erlang:trace_delivered(all),
+    receive
+        {trace_delivered, all, Delivered} -> ok
+    end,
+    {messages, Messages} = process_info(self(), messages),
+    lists:usort([Module || {trace, _, call, {Module, _, _}} <- Messages]).
 
 %% One has it, 99 are told who, and nobody dies of it.
 hundred_processes_one_name(_Config) ->

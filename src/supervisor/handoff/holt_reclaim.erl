@@ -9,7 +9,7 @@
 -export([save/1, restore/1, rows/1]).
 
 -type row() :: {Key :: term(), pid(), Value :: binary()}.
--type conflict() :: {Loser :: pid(), Key :: term(), Value :: binary(), Winner :: pid()}.
+-type conflict() :: holt_contest:conflict().
 
 %% @doc Sets aside the rows of this node's children, and of the processes below them.
 -spec save(Instance :: atom()) -> ok.
