@@ -4,13 +4,8 @@
 %%
 %% It is a subscriber like others ({@link holt_events}), so that a function which takes its time
 %% holds up nobody.  It is told of each change in order, but one that is too slow has missed some;
-%% so this process has a copy of what the function was told, and finds out by comparing:
-%%
-%% ```
-%%   put, deleted  --> the copy, and a diff if that changes it
-%%   missed        --> the copy compared with the map; what has been read is ahead of the events
-%%                     that are still under way, so of their keys that counts which is there now
-%% '''
+%% so this process keeps a {@link holt_subscriber_copy}.  After `missed' the copy is ahead of the
+%% events that are still queued, so their keys are read again instead.
 -module(holt_diffs).
 
 -behaviour(gen_server).
@@ -31,8 +26,7 @@
 -record(data, {
     name :: atom(),
     on_diffs :: holt_options:on_diffs(),
-    %% {Key, Value}
-    copy :: ets:table(),
+    copy :: holt_subscriber_copy:copy(),
     ref = undefined :: undefined | reference(),
     %% The place in the log up to which the copy is ahead of the events.
     ahead = 0 :: holt_events_log:place()
@@ -52,7 +46,7 @@ init(#{name := Name, on_diffs := OnDiffs}) ->
     Data = #data{
         name = Name,
         on_diffs = OnDiffs,
-        copy = ets:new(?MODULE, [private])
+        copy = holt_subscriber_copy:new(Name, map)
     },
     {ok, Data, {continue, subscribe}}.
 
@@ -81,21 +75,37 @@ handle_cast(_Message, Data) ->
 
 %% @private
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
-handle_info({holt, Ref, _Token, [#{type := missed}]}, #data{ref = Ref} = Data) ->
-    {noreply, read_on(compare(Data))};
+handle_info({holt, Ref, _Token, [#{type := missed}] = Events}, #data{ref = Ref} = Data) ->
+    {noreply, read_on(report(Events, Data))};
 handle_info({holt, Ref, {_, Next}, Events}, #data{ref = Ref, ahead = Ahead} = Data) when
     Next - length(Events) < Ahead
 ->
     Keys = lists:uniq([Key || #{key := Key} <- Events]),
-    Diffs = lists:append([look(Key, Data) || Key <- Keys]),
-    {noreply, read_on(tell(Diffs, Data))};
+    {noreply, read_on(report(lists:append([look(Key, Data) || Key <- Keys]), Data))};
 handle_info({holt, Ref, _Token, Events}, #data{ref = Ref} = Data) ->
-    {noreply, tell(lists:append([take(Event, Data) || Event <- Events]), Data)};
+    {noreply, report(Events, Data)};
 handle_info(_Message, Data) ->
     {noreply, Data}.
 
 %%--------------------------------------------------------------------
 %% Internal
+
+-spec report([holt_events:event()], #data{}) -> #data{}.
+report(Events, #data{copy = Copy} = Data) ->
+    {_, Diffs, _} = holt_subscriber_copy:fold(fun batch/2, {0, [], Data}, Events, Copy),
+    tell(lists:reverse(Diffs), Data).
+
+-spec batch(holt_subscriber_copy:change(), Batch) -> Batch when
+    Batch :: {Count :: non_neg_integer(), Reversed :: [diff()], #data{}}.
+batch(Change, {?DIFFS_MAX, Diffs, Data}) ->
+    batch(Change, {0, [], tell(lists:reverse(Diffs), Data)});
+batch(Change, {Count, Diffs, Data}) ->
+    {Count + 1, [diff(Change) | Diffs], Data}.
+
+-spec diff(holt_subscriber_copy:change()) -> diff().
+diff({added, _Reason, Key, {_, Value}}) -> {put, Key, Value};
+diff({updated, _Reason, Key, _Former, {_, Value}}) -> {put, Key, Value};
+diff({removed, _Reason, Key, _Row}) -> {delete, Key}.
 
 -spec tell([diff()], #data{}) -> #data{}.
 tell([], Data) ->
@@ -107,32 +117,13 @@ tell(Diffs, #data{name = Name, on_diffs = Fun} = Data) ->
     ok = holt_callback:call(Fun, [Diffs], Name),
     Data.
 
--spec take(holt_events:event(), #data{}) -> [diff()].
-take(#{type := put, key := Key, value := Value}, Data) -> change(Key, {ok, Value}, Data);
-take(#{type := deleted, key := Key}, Data) -> change(Key, error, Data).
-
-%% What is there now.
--spec look(term(), #data{}) -> [diff()].
-look(Key, #data{name = Name} = Data) ->
+%% Returns a key's current state as an event.
+-spec look(term(), #data{}) -> [holt_events:event()].
+look(Key, #data{name = Name}) ->
     case holt_read:entry(Name, Key) of
-        {invalid, _} -> [];
-        Entry -> change(Key, Entry, Data)
-    end.
-
-%% Nobody is told what he knows.
--spec change(term(), {ok, term()} | error, #data{}) -> [diff()].
-change(Key, Entry, #data{copy = Copy}) ->
-    case {Entry, ets:lookup(Copy, Key)} of
-        {{ok, Value}, [{_, Value}]} ->
-            [];
-        {{ok, Value}, _} ->
-            true = ets:insert(Copy, {Key, Value}),
-            [{put, Key, Value}];
-        {error, []} ->
-            [];
-        {error, _} ->
-            true = ets:delete(Copy, Key),
-            [{delete, Key}]
+        {ok, Value} -> [#{type => put, key => Key, value => Value}];
+        error -> [#{type => deleted, key => Key, previous => undefined}];
+        {invalid, _} -> []
     end.
 
 %% All that the log has by now has been read.
@@ -141,34 +132,4 @@ read_on(#data{name = Name} = Data) ->
     case holt_events_log:head(Name) of
         {ok, Head} -> Data#data{ahead = Head};
         {error, no_instance} -> Data
-    end.
-
-%% What is gone, then what is there; told whenever that is enough for a call.
--spec compare(#data{}) -> #data{}.
-compare(#data{name = Name, copy = Copy} = Data) ->
-    Gone = ets:foldl(
-        fun({Key, _}, Keys) ->
-            case holt_read:entry(Name, Key) of
-                error -> [Key | Keys];
-                _ -> Keys
-            end
-        end,
-        [],
-        Copy
-    ),
-    Told = lists:foldl(fun(Key, Acc) -> compare(Key, error, Acc) end, {0, [], Data}, Gone),
-    Fold = fun({Key, Value}, Acc) -> compare(Key, {ok, Value}, Acc) end,
-    case holt_read:fold_pairs(Name, Fold, Told) of
-        {ok, {_, Diffs, Compared}} -> tell(lists:reverse(Diffs), Compared);
-        {invalid, _} -> Data
-    end.
-
--spec compare(term(), {ok, term()} | error, Acc) -> Acc when
-    Acc :: {Count :: non_neg_integer(), Reversed :: [diff()], #data{}}.
-compare(Key, Entry, {?DIFFS_MAX, Diffs, Data}) ->
-    compare(Key, Entry, {0, [], tell(lists:reverse(Diffs), Data)});
-compare(Key, Entry, {Count, Diffs, Data}) ->
-    case change(Key, Entry, Data) of
-        [] -> {Count, Diffs, Data};
-        [Diff] -> {Count + 1, [Diff | Diffs], Data}
     end.

@@ -30,7 +30,7 @@
     owner :: pid(),
     owner_down :: reference(),
     root_down :: reference(),
-    copy :: holt_group_copy:copy(),
+    copy :: holt_subscriber_copy:copy(),
     is_slow = false :: boolean()
 }).
 
@@ -81,8 +81,8 @@ init(Scope, Groups, Owner) ->
             _ = Owner ! {self(), {invalid, Cause}},
             ok;
         Ref ->
-            Copy = holt_group_copy:new(Scope, Groups, bare),
-            _ = Owner ! {self(), {Ref, holt_group_copy:fill(Copy)}},
+            Copy = holt_subscriber_copy:new(Scope, {group, Groups, bare}),
+            _ = Owner ! {self(), {Ref, lists:foldl(fun add/2, #{}, compare(Copy))}},
             loop(#data{
                 scope = Scope,
                 ref = Ref,
@@ -93,13 +93,21 @@ init(Scope, Groups, Owner) ->
             })
     end.
 
+-spec compare(holt_subscriber_copy:copy()) -> [holt_subscriber_copy:change()].
+compare(Copy) ->
+    holt_subscriber_copy:changes([holt_events_log:missed()], Copy).
+
+-spec add(holt_subscriber_copy:change(), Members) -> Members when Members :: #{term() => [pid()]}.
+add({added, _, Group, {Pid, _}}, Members) ->
+    Members#{Group => [Pid | maps:get(Group, Members, [])]}.
+
 -spec loop(#data{}) -> ok.
 loop(#data{ref = Ref, owner_down = OwnerDown, root_down = RootDown, copy = Copy} = Data) ->
     receive
         {holt, Ref, _Token, _Events} when Data#data.is_slow ->
             loop(Data);
         {holt, Ref, _Token, Events} ->
-            tell(holt_group_copy:changes(Events, Copy), Data),
+            tell(holt_subscriber_copy:changes(Events, Copy), Data),
             loop(look(Data));
         look ->
             loop(look(Data));
@@ -137,7 +145,7 @@ look(#data{owner = Owner, is_slow = WasSlow, copy = Copy} = Data) ->
         {false, false, _} ->
             Data;
         {true, _, true} ->
-            tell(holt_group_copy:compare(Copy), Data),
+            tell(compare(Copy), Data),
             Data#data{is_slow = false};
         _ ->
             _ = erlang:send_after(?SLOW_MS, self(), look),
@@ -145,7 +153,7 @@ look(#data{owner = Owner, is_slow = WasSlow, copy = Copy} = Data) ->
     end.
 
 %% Those of one group that join or leave one after the other in one message.
--spec tell([holt_group_copy:change()], #data{}) -> ok.
+-spec tell([holt_subscriber_copy:change()], #data{}) -> ok.
 tell([], _Data) ->
     ok;
 tell([{Type, _, Group, _} | _] = Changes, #data{owner = Owner, ref = Ref} = Data) ->
@@ -155,6 +163,6 @@ tell([{Type, _, Group, _} | _] = Changes, #data{owner = Owner, ref = Ref} = Data
     _ = Owner ! {Ref, pg_name(Type), Group, [Pid || {_, _, _, {Pid, _}} <- Same]},
     tell(Others, Data).
 
--spec pg_name(joined | left) -> join | leave.
-pg_name(joined) -> join;
-pg_name(left) -> leave.
+-spec pg_name(added | removed) -> join | leave.
+pg_name(added) -> join;
+pg_name(removed) -> leave.
