@@ -594,7 +594,7 @@ pass_history(Function, Name, Node) when Function =:= start_child; Function =:= r
     try
         erpc:call(Node, holt_causal, inherit, [holt_causal:history(Name)])
     catch
-        %% The node runs release 0.4.0 or an earlier one.
+        %% During an import, the node may run release 0.1.0.
         error:{exception, undef, _} -> ok
     end;
 pass_history(_Function, _Name, _Node) ->

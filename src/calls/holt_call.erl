@@ -87,18 +87,13 @@ look(#call{target = {Kind, Address} = Target, request = Request, sender = Sender
 send(Pid, _Ms, #call{sender = Pid}) ->
     {exit, calling_self};
 send(Pid, Ms, #call{target = {Kind, Address}, request = Request} = Call) ->
-    case exchange(Pid, Ms, Call) of
-        replaced ->
-            pause(Call);
-        Outcome ->
-            case Kind:judge(Outcome, Pid, Address, Request) of
-                {wait, Next} -> await_gate(Pid, Call#call{request = Next});
-                Step -> follow(Step, Call)
-            end
+    case Kind:judge(exchange(Pid, Ms, Call), Pid, Address, Request) of
+        {wait, Next} -> await_gate(Pid, Call#call{request = Next});
+        Step -> follow(Step, Call)
     end.
 
 %% The caller leaves the gate before it waits for anything, since a move waits for that gate.
--spec exchange(pid(), non_neg_integer(), #call{}) -> holt_target:outcome() | replaced.
+-spec exchange(pid(), non_neg_integer(), #call{}) -> holt_target:outcome().
 exchange(Pid, Ms, #call{target = {Kind, Address}, request = Request} = Call) ->
     Outcome =
         case holt_gate:enter(Pid) of

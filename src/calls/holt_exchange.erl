@@ -5,20 +5,17 @@
 
 -export([send/4]).
 
--dialyzer({no_improper_lists, [call/4, await_last/4, await_remote/3, await_reply/3, flush/1]}).
+-dialyzer({no_improper_lists, [call/4, await_last/4, await_remote/3]}).
 
 %% The interval at which a waiting caller looks for a silent node.
 -define(SILENT_MS, 500).
 
-%% @doc Returns `replaced' if a keeper has refused to forward the request.
 -spec send(pid(), holt_target:message(), Sender :: pid(), holt_remote:timeout_ms()) ->
-    holt_target:outcome() | replaced.
+    holt_target:outcome().
 send(Pid, {call, Request}, Sender, Ms) ->
     call(Pid, Request, Sender, Ms);
 send(Pid, {call, Request, OwnMs}, Sender, _Ms) ->
     call(Pid, Request, Sender, OwnMs);
-send(Pid, {call_through, Keeper, Request}, Sender, Ms) ->
-    through(Keeper, Pid, Request, Sender, holt_deadline:new(Ms));
 send(Pid, {messages, Messages}, _Sender, _Ms) ->
     {ok, send_all(Pid, Messages, 0)}.
 
@@ -82,47 +79,3 @@ replied(Alias, Reply) ->
 -spec exited(pid(), Reason :: term()) -> holt_target:outcome().
 exited(Pid, noconnection) -> {exit, {nodedown, node(Pid)}};
 exited(_Pid, Reason) -> {exit, Reason}.
-
-%%--------------------------------------------------------------------
-%% Release 0.2.0 has no gates.  A request goes through the keeper, which acknowledges and forwards
-%% it, and forwards nothing during a move.
-
-%% A keeper that exits before it has acknowledged has forwarded nothing, so the caller tries again.
-%% If the connection is lost instead, the request may have been forwarded.
--spec through(Keeper :: pid(), pid(), term(), Sender :: pid(), holt_deadline:deadline()) ->
-    holt_target:outcome() | replaced.
-through(Keeper, Pid, Request, Sender, Deadline) ->
-    Alias = alias(),
-    Monitors = [
-        monitor(process, Pid, [{tag, Alias}]), monitor(process, Keeper, [{tag, Alias}])
-    ],
-    Keeper ! {forward, Pid, {Sender, Alias}, Request},
-    Result =
-        receive
-            {Alias, forwarded} -> await_reply(Alias, Pid, Deadline);
-            {Alias, replaced} -> replaced;
-            {Alias, _, process, Keeper, noconnection} -> exited(Pid, noconnection);
-            {Alias, _, process, Keeper, _} -> replaced
-        after holt_deadline:left(Deadline) -> {exit, timeout}
-        end,
-    _ = unalias(Alias),
-    lists:foreach(fun erlang:demonitor/1, Monitors),
-    ok = flush(Alias),
-    Result.
-
--spec await_reply(reference(), pid(), holt_deadline:deadline()) -> holt_target:outcome().
-await_reply(Alias, Pid, Deadline) ->
-    receive
-        {[alias | Alias], Reply} -> {ok, Reply};
-        {Alias, _, process, Pid, Reason} -> exited(Pid, Reason)
-    after holt_deadline:left(Deadline) -> {exit, timeout}
-    end.
-
--spec flush(reference()) -> ok.
-flush(Alias) ->
-    receive
-        {Alias, _} -> flush(Alias);
-        {[alias | Alias], _} -> flush(Alias);
-        {Alias, _, process, _, _} -> flush(Alias)
-    after 0 -> ok
-    end.

@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Looks up the process of an address on other nodes, while its instance does not run on this
-%% one.  Those nodes may run an earlier release, so they are asked only for plain reads.
+%% one.  Those nodes may run the previous release, so they are asked only for plain reads.
 -module(holt_lookup_elsewhere).
 
 -export([supervisor/1, find/2, id_of/3]).
@@ -109,13 +109,7 @@ without_process(_Nodes, {via, _Sup, _Module, _Name}, false) ->
 if_claimed(_Nodes, _Sup, none) ->
     again;
 if_claimed(Nodes, Sup, {Registry, Key}) ->
-    Hash = holt_child:name_hash(Registry, Key),
-    Claims =
-        case ask(Nodes, holt_succession, claimants, [Sup, Registry, Key]) of
-            %% Release 0.4.0 knows only the names in the records.
-            [] -> ask(Nodes, holt_reservations, holders, [Sup, Hash]);
-            Answers -> Answers
-        end,
+    Claims = ask(Nodes, holt_succession, claimants, [Sup, Registry, Key]),
     Ids = lists:uniq(lists:append([holt_succession:claimants(Sup, Registry, Key) | Claims])),
     case lists:any(fun(Id) -> has_record(Nodes, Sup, Id) end, Ids) of
         true -> again;

@@ -148,11 +148,6 @@ handle_call({cast, Target, Message, Bytes, Sender}, _From, #data{next = Number} 
         true -> {reply, refused, Data};
         false -> add(Target, Cast, Data#data{next = Number + 1})
     end;
-handle_call({{named, _, _, _} = Address, Message, Bytes}, {Sender, _} = From, Data) ->
-    %% A stopping node of release 0.3.0 passes on a cast.
-    Request = {cast, {holt_target_process, Address}, Message, Bytes, Sender},
-    {reply, _, Next} = handle_call(Request, From, Data),
-    {reply, ok, Next};
 handle_call(_Request, _From, Data) ->
     {reply, {error, unsupported}, Data}.
 

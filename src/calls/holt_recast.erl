@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Passes the undelivered casts of a stopping node to another one.  A process there casts them
-%% anew through the public functions, so that node may run an earlier release.
+%% anew through the public functions, so that node may run the previous release.
 -module(holt_recast).
 
 -export([pass_on/1]).

@@ -24,10 +24,7 @@
 %% A call may have a timeout of its own.  Plain messages have the outcome `{ok, Count}': a busy
 %% connection may take only the first ones.
 -type message() ::
-    {call, term()}
-    | {call, term(), holt_remote:timeout_ms()}
-    | {call_through, Keeper :: pid(), term()}
-    | {messages, [term(), ...]}.
+    {call, term()} | {call, term(), holt_remote:timeout_ms()} | {messages, [term(), ...]}.
 
 %% Looks for the process on this node, without side effects.  `wait': one of the topics will change.
 %% Any other term goes to absent/4.

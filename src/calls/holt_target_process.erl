@@ -204,14 +204,6 @@ topics({via, Sup, Module, Name}) ->
 
 -spec message(pid(), term(), request(), holt_deadline:deadline(), non_neg_integer()) ->
     holt_target:message().
-message(Pid, {named, _, Registry, Name}, #request{message = {call, Request} = Call}, _, _Ms) when
-    node(Pid) =/= node()
-->
-    %% The value of a child's name is its keeper.  A name that was registered for a pid has none.
-    case holt_gate:has_gate(node(Pid)) orelse holt_read:lookup(Registry, Name) of
-        [{Pid, Keeper}] when is_pid(Keeper) -> {call_through, Keeper, Request};
-        _ -> Call
-    end;
 message(_Pid, _Address, #request{message = Message}, _Deadline, _Ms) ->
     Message.
 

@@ -193,7 +193,6 @@ defmodule Holt.ChildNamesTest do
 
   test "a join does not rewrite a record with large arguments, and survives a failover" do
     %{nodes: [a, b]} = Lab.cluster(2, default: [distribution: :local, redistribution: :passive])
-    Lab.await(fn -> Test.call(a, :holt_gate, :has_gate, [b]) end)
     %{1 => pid} = Lab.register(a, [1], {Lab.Worker, :start_link}, large: :binary.copy("x", 9000))
     version = fn -> Test.call(a, :holt_nif, :version, [:"holt_default.processes"]) end
     before = version.()

@@ -6,7 +6,7 @@
 %% has said, the weight too: a member that is drained weighs 0, and gets its own weight back.
 %%
 %% The bytes are the term `{Weight, Labels}'.  A member of an entity type has `{Weight, Status}' in
-%% the place of the weight, which releases up to 0.4.0 read only from their own bytes.
+%% the place of the weight.
 -module(holt_attributes).
 
 -export([parse/1, set/2, begin_with/2, restore/1, all/1, takes_children/1]).

@@ -33,11 +33,10 @@
     modules := [module()] | dynamic,
     %% Of a named process: see holt_named.  Of any other child: see holt_extra_keys.
     groups => [term()],
-    %% Flags.  A record lists them among the groups, which release 0.2.0 passes on unchanged.
+    %% Flags.  A record lists them among the groups.
     more_groups | static | handoff | shutdown_given => boolean(),
     %% The names that its start has taken, as hashes of 64 bits: see holt_succession.  A record
-    %% lists them as a group.  Releases before 0.4.0 pass that on.  In a names instance they also
-    %% join it, which is harmless, as nothing is published there.
+    %% lists them as a group.
     names => binary(),
     %% In a request: the member is to refuse if it is not ready for this.
     needs => holt_readiness:need() | none,
@@ -218,7 +217,8 @@ is_shutdown(Shutdown) -> Shutdown =:= brutal_kill orelse Shutdown =:= infinity.
 are_modules([Module | Rest]) when is_atom(Module), is_list(Rest) -> are_modules(Rest);
 are_modules(Modules) -> Modules =:= [] orelse Modules =:= dynamic.
 
-%% @doc Returns whether a child is an entity, which a move or a failover only passivates.
+%% @doc Returns whether a child is an entity.  A node of release 0.5.0 may ask to start one, and a
+%% snapshot may hold the record that one had up to release 0.4.0.
 -spec is_entity(child()) -> boolean().
 is_entity(#{start := {Module, _, _}}) ->
     Module =:= holt_entity_server.

@@ -3,8 +3,8 @@
 %% @doc The keys of a child specification that OTP does not define.  A placement module may read
 %% them.
 %%
-%% They are stored as one of the child's groups, because members of earlier releases pass those on
-%% unchanged.  They stay encoded, so that a member that cannot decode them can still run the child.
+%% They are stored as one of the child's groups.  They stay encoded, so that a member that cannot
+%% decode them can still run the child.
 -module(holt_extra_keys).
 
 -include_lib("kernel/include/logger.hrl").

@@ -261,7 +261,7 @@ twin(#{supervisor := Other, id := OtherId, runs := {Pid, Hash}} = Rival, How, Na
             true -> Name;
             false -> Other
         end,
-    {Actor, Seq} = maps:get(version, Rival, {0, 0}),
+    #{version := {Actor, Seq}} = Rival,
     case holt_child:read(Name, Id) of
         {_, _, Child} when {Sup, OtherId} =/= {Name, Id} ->
             case {How, map_get(role, Rival)} =:= {exclusive, child} orelse Hash =:= hash(Child) of
@@ -305,7 +305,6 @@ is_renewed(Name, {Peer, Node}, Id) ->
         _ ->
             false
     catch
-        %% A member of an earlier release cannot renew a child.
         exit:_ -> false
     end.
 
@@ -334,7 +333,7 @@ await_stale({{Registry, Key, Holder} = Refusal, _How}) when node(Holder) =/= nod
 await_stale(_Dispute) ->
     false.
 
-%% A member of an earlier release does not know the question.
+%% A registry of release 0.1.0 does not know the question.
 -spec ask({atom(), term(), pid()}) -> description() | unreachable.
 ask({_Registry, _Key, Pid}) when node(Pid) =:= node() ->
     describe(Pid);

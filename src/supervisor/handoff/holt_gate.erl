@@ -94,10 +94,10 @@ leave() ->
         error:badarg -> ok
     end.
 
-%% @doc Returns whether a node closes gates.  Release 0.2.0 does not.
+%% @doc Returns whether another node runs holt: its gate server has greeted this node's.
 -spec has_gate(node()) -> boolean().
 has_gate(Node) ->
-    Node =:= node() orelse has(Node).
+    has(Node).
 
 %% @doc Returns whether a process is moving, or has recently exited in a move.
 -spec is_closed(pid()) -> boolean().

@@ -21,7 +21,6 @@
 %% The gate of a process that has exited stays closed as long as its marks last.
 -define(SWEEP_MS, holt_marks:lifetime_ms()).
 
-%% Release 0.3.0 ignores `moving', `linked' and `waiting', and sends none of them.
 -type item() ::
     hello
     | seen

@@ -11,10 +11,7 @@
 -include("../child/holt_if.hrl").
 
 -export([start/3, attach/4, detach/3, groups/2]).
--export([change_groups/6, repair_groups/4, for_target/4, end_record/2]).
--export([has_earlier_member/1, for_members/3]).
-%% For other nodes
--export([has_started/1]).
+-export([change_groups/6, repair_groups/4, end_record/2]).
 
 -export_type([settings/0, change/0]).
 
@@ -29,11 +26,6 @@
 
 -define(GROUPS_IN_RECORD, 32).
 -define(LARGE_BYTES, 1024).
-
-%% @doc Answers a member that asks by this module's name, as release 0.2.0 does.
--spec has_started([atom()]) -> boolean().
-has_started(Applications) ->
-    holt_readiness:has_started(Applications).
 
 %% @doc Runs the start function of any child, and links to the process.  That of a named child runs
 %% only if the name is free, is interrupted after `start_ms', and may return a bare pid.
@@ -101,8 +93,8 @@ attach(Id, Pid, Child, #{names := #{registry := Registry, groups := Scope}} = Co
 %% The start writes the record anyway, so the first join need not.
 -spec with_more_if_large(Id :: term(), Child, holt_children:config()) -> Child when
     Child :: holt_child:child().
-with_more_if_large(Id, Child, #{names := #{registry := Registry}} = Config) ->
-    case is_too_large(Child, Config) of
+with_more_if_large(Id, Child, #{names := #{registry := Registry}}) ->
+    case is_too_large(Child) of
         true ->
             %% The peers then have their metadata maps by the time of the first join.
             ok = holt_meta:is_wanted(Registry),
@@ -120,21 +112,9 @@ with_more(Registry, Id, Child) ->
     Child#{more_groups => true}.
 
 %% Returns whether a record is too large to be sent again for a join.
--spec is_too_large(holt_child:child(), holt_children:config()) -> boolean().
-is_too_large(#{start := {_, _, Arguments}}, #{name := Name}) ->
-    erlang:external_size(Arguments) > ?LARGE_BYTES andalso not has_earlier_member(Name).
-
-%% @doc Returns whether a named child could fail over to a member of release 0.2.0, which knows
-%% only the groups in a record.
--spec has_earlier_member(Name :: atom()) -> boolean().
-has_earlier_member(Name) ->
-    IsEarlier = fun({{_, Node}, _Actor, Weight, _Labels}) ->
-        Weight > 0 andalso holt_remote:is_linked(Node) andalso not holt_gate:has_gate(Node)
-    end,
-    case {holt_children:config(Name), holt_nif:children_members(Name)} of
-        {#{names := #{}}, [_ | _] = Members} -> lists:any(IsEarlier, Members);
-        _ -> false
-    end.
+-spec is_too_large(holt_child:child()) -> boolean().
+is_too_large(#{start := {_, _, Arguments}}) ->
+    erlang:external_size(Arguments) > ?LARGE_BYTES.
 
 -spec refused(atom(), term(), Reason :: term()) -> {error, term()}.
 refused(Registry, Id, Reason) ->
@@ -192,7 +172,7 @@ with_group(Id, {Action, Group} = Change, Child, #{names := #{registry := Registr
             _ = holt_memberships:change(Registry, Id, Change),
             Child;
         {join, false, false} ->
-            case length(Groups) >= ?GROUPS_IN_RECORD orelse is_too_large(Child, Config) of
+            case length(Groups) >= ?GROUPS_IN_RECORD orelse is_too_large(Child) of
                 true -> with_group(Id, Change, with_more(Registry, Id, Child), Config);
                 false -> Child#{groups => [Group | Groups]}
             end;
@@ -215,33 +195,6 @@ repair_groups(Id, Pid, #{more_groups := _} = Child, #{names := Names}) when is_p
     ok;
 repair_groups(_Id, _Pid, _Child, _Config) ->
     ok.
-
-%% @doc Puts all groups into the record of a child that moves to a member of release 0.2.0.
--spec for_target(Id :: term(), To :: term(), Child, holt_children:config()) -> Child when
-    Child :: holt_child:child().
-for_target(Id, {_, _} = To, #{more_groups := _} = Child, #{name := Name} = Config) ->
-    case holt_readiness:is_current(Name, To) of
-        true -> Child;
-        false -> with_all_groups(Id, Child, Config)
-    end;
-for_target(_Id, _To, Child, _Config) ->
-    Child.
-
-%% @doc Does the same for a child with few groups, if it could fail over to such a member.
--spec for_members(Id :: term(), Child, holt_children:config()) -> Child when
-    Child :: holt_child:child().
-for_members(Id, #{more_groups := _} = Child, #{name := Name} = Config) ->
-    case has_earlier_member(Name) andalso with_all_groups(Id, Child, Config) of
-        #{groups := Groups} = Whole when length(Groups) =< ?GROUPS_IN_RECORD -> Whole;
-        _ -> Child
-    end;
-for_members(_Id, Child, _Config) ->
-    Child.
-
--spec with_all_groups(Id :: term(), Child, holt_children:config()) -> Child when
-    Child :: holt_child:child().
-with_all_groups(Id, Child, #{names := #{registry := Registry}}) ->
-    (maps:remove(more_groups, Child))#{groups => all_groups(Registry, Id, Child)}.
 
 %% @doc Ends the record of any child, with the groups that it stores elsewhere.
 -spec end_record(Name :: atom(), Id :: term()) -> {ok, holt_nif:seq()} | {error | invalid, term()}.

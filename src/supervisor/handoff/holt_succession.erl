@@ -125,30 +125,15 @@ phase(_Sup, _RestartingOrQuarantined, _Name) ->
 ask(Pid, {Registry, Key}) when node(Pid) =:= node() ->
     probe(Pid, Registry, Key);
 ask(Pid, {Registry, Key}) ->
-    case call(node(Pid), ?MODULE, probe, [Pid, Registry, Key]) of
-        {ok, Phase} when Phase =:= free; Phase =:= named -> Phase;
-        {error, {failed, {exception, undef, _}}} -> ask_earlier_release(Pid);
+    Node = node(Pid),
+    try
+        holt_remote:is_linked(Node) andalso
+            holt_remote:rpc(Node, ?MODULE, probe, [Pid, Registry, Key], ?ASK_MS)
+    of
+        Phase when Phase =:= free; Phase =:= named -> Phase;
         _ -> coming
-    end.
-
--spec ask_earlier_release(pid()) -> free | coming.
-ask_earlier_release(Pid) ->
-    case call(node(Pid), erlang, is_process_alive, [Pid]) of
-        {ok, true} -> free;
-        _ -> coming
-    end.
-
--spec call(node(), module(), atom(), [term()]) -> {ok, term()} | {error, term()}.
-call(Node, Module, Function, Arguments) ->
-    case holt_remote:is_linked(Node) of
-        true ->
-            try
-                {ok, holt_remote:rpc(Node, Module, Function, Arguments, ?ASK_MS)}
-            catch
-                exit:Reason -> {error, Reason}
-            end;
-        false ->
-            {error, noconnection}
+    catch
+        exit:_NoAnswer -> coming
     end.
 
 %% @doc Returns why a local child's name is not visible to the caller.  `free': the child goes on

@@ -4,8 +4,8 @@
 %%
 %% The source sends the state to the target's scheduler, and the record only names the members that
 %% hold it ({@link holt_held_states}).  A member that takes over from a lost target can therefore
-%% fetch it.  A state travels in the record if there is no target, or if the target runs release
-%% 0.2.0.  The source keeps a copy of that too, because a takeover may replace the record.
+%% fetch it.  A state travels in the record if there is no target, or no connection to it.  The
+%% source keeps a copy of that too, because a takeover may replace the record.
 -module(holt_transfer).
 
 -export([bytes_max/3, send/5, send_to_winner/3, stored/1, load/3, acknowledge/3]).
@@ -19,7 +19,7 @@
 -spec bytes_max(Name :: atom(), holt_nif:member() | line | here, holt_child:child()) -> integer().
 bytes_max(Name, To, Child) ->
     #{handoff_bytes_max := Max} = holt_children:config(Name),
-    case To =:= here orelse is_direct(Name, To) of
+    case To =:= here orelse is_direct(To) of
         true -> Max;
         false -> min(Max, room(Name, Child))
     end.
@@ -31,11 +31,9 @@ room(Name, Child) ->
     Record = holt_child:encode({moving, line}, holt_extra_keys:remove(Child)),
     Max - ?TARGET_BYTES - byte_size(Record).
 
--spec is_direct(atom(), holt_nif:member() | line | here) -> boolean().
-is_direct(Name, {_, Node} = Member) ->
-    holt_remote:is_linked(Node) andalso holt_readiness:is_current(Name, Member);
-is_direct(_Name, _NoMember) ->
-    false.
+-spec is_direct(holt_nif:member() | line | here) -> boolean().
+is_direct({_, Node}) -> holt_remote:is_linked(Node);
+is_direct(_NoMember) -> false.
 
 %% @doc Sends a move's state on its way, and returns what the record has to carry.
 -spec send(atom(), term(), holt_nif:member() | line | here, holt_child:child(), Move) -> Move when
@@ -59,7 +57,7 @@ send(Name, Id, To, Child, Move) ->
 when
     Child :: holt_child:child().
 carry(Name, {Id, Token}, State, To, Child) ->
-    case is_direct(Name, To) of
+    case is_direct(To) of
         true ->
             _ = post(To, {state, Id, Token, State}),
             #{held => {Token, [To, {Name, node()}]}};
@@ -70,15 +68,29 @@ carry(Name, {Id, Token}, State, To, Child) ->
             end
     end.
 
-%% A state that is passed on keeps its token.  A member of an earlier release would start a process
-%% with the state and send no receipt, so beside such a member the token says that none is due.
+%% A state that is passed on keeps its token.  A member of release 0.5.0 would start a process with
+%% the state and send no receipt, so beside such a member the token says that none is due.
 -spec label(Name :: atom(), holt_child:move()) -> {holt_custody:token(), holt_custody:history()}.
 label(Name, Move) ->
     History = maps:get(history, Move, []),
-    case {holt_custody:token(Move), holt_readiness:all_send_receipts(Name)} of
+    case {holt_custody:token(Move), all_send_receipts(Name)} of
         {Token, true} when is_integer(Token) -> {Token, History};
         {Former, true} -> {new_token(), holt_custody:remember(Former, History)};
         {Former, false} -> {{node(), new_token()}, holt_custody:remember(Former, History)}
+    end.
+
+%% The release of a member that is cut off is not known, and a netsplit is when receipts matter.  So
+%% only connected nodes count.  A daemon, which starts no process, is a hidden node.
+-spec all_send_receipts(Name :: atom()) -> boolean().
+all_send_receipts(Name) ->
+    Previous = lists:filter(fun holt_release:is_previous/1, nodes()),
+    not lists:any(fun({_, Node}) -> lists:member(Node, Previous) end, members(Name)).
+
+-spec members(Name :: atom()) -> [holt_nif:member()].
+members(Name) ->
+    case holt_nif:members(Name) of
+        {invalid, _} -> [];
+        Members -> Members
     end.
 
 %% A token has to differ from the others of its child, also from those of other nodes and of this
@@ -130,7 +142,7 @@ stored(Move) -> Move.
 %% is logged and the child goes on without the state.  A holder that returns merges it.
 -spec load(Name :: atom(), Id :: term(), Move) -> Move when Move :: holt_child:move().
 load(Name, Id, #{held := {Token, Holders}} = Move) when not is_map_key(state, Move) ->
-    Present = [Member || Members <- [holt_nif:members(Name)], is_list(Members), Member <- Members],
+    Present = members(Name),
     %% This member is asked too, as its own copy may still be in the scheduler's mailbox.
     Reachable = [
         Holder

@@ -317,6 +317,8 @@ answer(count_children, _Pid, _Data) ->
 answer(_Request, _Pid, _Data) ->
     {error, unsupported}.
 
+%% A node of release 0.5.0 calls a named process through its keeper until the gate servers of the
+%% two nodes have met.
 -dialyzer({no_improper_lists, forward/4}).
 -spec forward(pid(), IsOpen :: boolean(), {pid(), reference()}, Request :: term()) -> ok.
 forward(Pid, IsOpen, {Caller, Alias}, Request) ->

@@ -131,11 +131,11 @@ reassert(Said, Child, IsConfirmed, #data{name = Name, id = Id, life = Life} = Da
             none -> Said;
             _ -> Pid
         end,
-    case {State, holt_named:for_members(Id, Child, Config)} of
-        {Said, Child} when IsConfirmed ->
+    case State =:= Said andalso IsConfirmed of
+        true ->
             owner;
-        {_, Fitted} ->
-            case say(State, Fitted, false, Data) of
+        false ->
+            case say(State, Child, false, Data) of
                 exists -> outranked;
                 _ -> owner
             end
@@ -340,13 +340,12 @@ give(To, Said, Child, Move, #data{name = Name, id = Id, notes = Notes} = Data) -
 -spec write_move(target(), holt_child:child(), holt_child:move(), #data{}) -> ok.
 write_move(To, Child, Move, #data{name = Name, id = Id, notes = Notes} = Data) ->
     Versions = maps:merge(inherited(Move, Notes), holt_causal:versions(Name)),
-    Spec = holt_named:for_target(Id, To, Child, holt_children:config(Name)),
-    Sent = holt_transfer:send(Name, Id, To, Spec, maps:remove(failed, Move)),
-    case say(moving(To, Sent#{versions => Versions}), Spec, false, Data) of
+    Sent = holt_transfer:send(Name, Id, To, Child, maps:remove(failed, Move)),
+    case say(moving(To, Sent#{versions => Versions}), Child, false, Data) of
         {error, {too_large, _, _}} ->
             %% The record has no room for the versions, so the sender waits for them.
             _ = [holt_replica:barrier(Of, ?INHERIT_MS) || {Of, _, _} <- maps:values(Versions)],
-            _ = say(moving(To, maps:without([versions, history], Sent)), Spec, false, Data),
+            _ = say(moving(To, maps:without([versions, history], Sent)), Child, false, Data),
             ok;
         _ ->
             ok

@@ -9,7 +9,7 @@
 
 -export([starts_here/3, may_wait/3, place/6, has_untried/4, give/3, takers/1, can_decode/2]).
 %% For other nodes
--export([has_code/1, can_decode/1]).
+-export([can_decode/1]).
 
 -export_type([place/0]).
 
@@ -113,8 +113,8 @@ choose({request, {Name, Node}}, #{name := Name, child := Child}) when Node =:= n
         true -> here;
         false -> {error, {no_code, Node}}
     end;
-choose({request, {_, Node} = To}, #{name := Name, need := Need, child := Child} = Job) ->
-    HasCode = holt_readiness:ask(Name, To, Need) =/= no_code,
+choose({request, {_, Node} = To}, #{need := Need, child := Child} = Job) ->
+    HasCode = holt_readiness:ask_member(To, Need) =/= no_code,
     case HasCode andalso can_decode(Node, holt_child:pack(Child)) of
         true -> once_confirmed(to(To, ?ANY, Job), Job);
         false -> {error, {no_code, Node}}
@@ -257,8 +257,8 @@ best(Accepted, Unable, #{name := Name, id := Id, child := Child, need := Need} =
     end.
 
 -spec to(holt_nif:member(), accepted(), job()) -> place().
-to({_, Node} = Member, Accepted, #{name := Name, need := Need}) ->
-    case holt_remote:is_linked(Node) andalso holt_readiness:is_current(Name, Member) of
+to({_, Node} = Member, Accepted, #{need := Need}) ->
+    case holt_remote:is_linked(Node) of
         true -> {to, Member, {Need, Accepted}};
         false -> {to, Member, none}
     end.
@@ -272,8 +272,8 @@ next(Name, Id, Child, Unable) ->
         Answer -> Answer
     end.
 
-%% An entity of release 0.4.0 or earlier has a record, and its next request activates it by hash.  A
-%% member of that release has to get the record, to wait for the entity's last writes to the map.
+%% An entity of release 0.4.0 or earlier has a record, which a snapshot may still hold.  It is no
+%% part of a member's share, as its next request activates it by hash.
 -spec by_share(atom(), term(), holt_child:child(), Unable :: [holt_nif:member()]) ->
     {ok, holt_nif:member()} | {error, no_node_available}.
 by_share(Name, Id, Child, Unable) ->
@@ -325,11 +325,6 @@ give(Name, Id, To) ->
         {_, Actor, _, _} -> holt_nif:child_give(Name, Id, Actor);
         false -> holt_nif:child_give(Name, Id, 0)
     end.
-
-%% @doc Returns whether this node can load a module.  Members of release 0.2.0 ask this.
--spec has_code(module()) -> boolean().
-has_code(Module) ->
-    code:ensure_loaded(Module) =:= {module, Module}.
 
 %% @doc Return whether this VM can decode the arguments of the child.
 -spec can_decode(holt_child:child()) -> boolean().

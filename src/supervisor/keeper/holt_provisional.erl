@@ -13,18 +13,13 @@
 %% it has none.  Exits if a connection is lost or the time is over.
 -spec await_peer(Name :: atom(), holt_nif:member(), holt_deadline:deadline()) -> version() | none.
 await_peer(Name, {Peer, Node}, Deadline) ->
-    Members = holt_nif:children_members(Name),
-    Present = [Actor || is_list(Members), {_, Actor, _, _} <- Members],
-    try
-        Remote = holt_causal:maps() =/= [] andalso holt_route:find(Node, Deadline),
-        is_function(Remote) andalso
+    case holt_causal:maps() =/= [] andalso holt_route:find(Node, Deadline) of
+        false ->
+            none;
+        Remote ->
+            Members = holt_nif:children_members(Name),
+            Present = [Actor || is_list(Members), {_, Actor, _, _} <- Members],
             Remote(?MODULE, await, [Peer, Present, holt_deadline:left(Deadline)])
-    of
-        false -> none;
-        Version -> Version
-    catch
-        %% Up to release 0.4.0, a node does not know the question.
-        exit:{failed, Reason} when element(1, Reason) =:= exception -> none
     end.
 
 %% @doc Returns a version of this member at which it has settled.

@@ -49,7 +49,7 @@
     %% An answer that has yet to get its version.  It is never sent.
     | {result, reference(), Answer :: term()}
     | {sent, SystemMs :: integer()}
-    %% What the starts of this batch have to see.  Release 0.4.0 ignores it.
+    %% What the starts of this batch have to see.
     | {history, holt_causal:versions()}
     | {confirm | confirmed, reference(), Id :: term(), holt_orders:order()}
     %% What the sender had written to its other instances when it answered.

@@ -57,11 +57,11 @@ is_booting() ->
     end.
 
 %% @doc Returns the other nodes that run an instance.  Those that are stopping come last, and those
-%% of an earlier release before them.
+%% of the previous release before them.
 -spec nodes(Instance :: atom()) -> [node()].
 nodes(Instance) ->
     Ranked = [
-        {Phase =:= stopping, holt_peer_clock:convert(Node, 0) =:= none, Node}
+        {Phase =:= stopping, holt_release:is_previous(Node), Node}
      || {Node, {Phase, _}} <- ask(running(Instance), init, get_status, [])
     ],
     [Node || {_, _, Node} <- lists:sort(Ranked)].

@@ -31,7 +31,7 @@ run(Name, {Id, _Token} = Key, PauseMs) ->
 
 -spec attempt(Name :: atom(), Id :: term(), Review) -> keep | done | down | {failed, term()} when
     Review :: {holt_custody:verdict(), holt_custody:copy(), State :: binary()} | none.
-attempt(Name, Id, {merge, Copy, State}) -> deliver(may_ignore(Name, Id), Name, Id, Copy, State);
+attempt(Name, Id, {merge, Copy, State}) -> deliver(Name, Id, Copy, State);
 attempt(_Name, _Id, {wait, _, _}) -> down;
 attempt(_Name, _Id, {ended, #{kind := losing}, _}) -> {failed, {stops, no_winner}};
 attempt(_Name, _Id, {ended, _, _}) -> done;
@@ -39,26 +39,11 @@ attempt(_Name, _Id, {release, _, _}) -> done;
 attempt(_Name, _Id, {keep, _, _}) -> keep;
 attempt(_Name, _Id, none) -> keep.
 
-%% Release 0.2.0 never answers an order that it does not know.  A later release looks the same for a
-%% moment after it has connected, so this is no reason to give a state up.
--spec may_ignore(Name :: atom(), Id :: term()) -> boolean().
-may_ignore(Name, Id) ->
-    case holt_nif:child_get(Name, Id) of
-        {present, _, {_, Node}, _, _, _, _} ->
-            holt_remote:is_linked(Node) andalso not holt_gate:has_gate(Node);
-        _ ->
-            false
-    end.
-
-%% A keeper of release 0.5.0 or earlier has no history.  Its process cannot have the state of a
-%% loser, but it may have a moving one.
--spec deliver(MayIgnore :: boolean(), atom(), Id :: term(), holt_custody:copy(), binary()) ->
+%% A member of release 0.5.0 refuses the order with a label, as its keepers have no history.  Its
+%% process cannot have the state of a loser, but it may have a moving one.
+-spec deliver(Name :: atom(), Id :: term(), holt_custody:copy(), State :: binary()) ->
     done | down | {failed, Report :: term()}.
-deliver(true, Name, Id, #{kind := losing}, State) ->
-    outcome(holt_orders:give(Name, Id, {resolve, State}));
-deliver(true, _Name, _Id, _Moving, _State) ->
-    down;
-deliver(false, Name, Id, Copy, State) ->
+deliver(Name, Id, Copy, State) ->
     #{token := Token, history := History, origin := Origin, kind := Kind} = Copy,
     case holt_orders:give(Name, Id, {resolve, State, {Token, History, Origin}}) of
         {error, unsupported} when Kind =:= losing ->

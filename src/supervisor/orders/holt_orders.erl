@@ -523,7 +523,6 @@ send({_, Node} = Member, Name, Id, Order) ->
             Answer
     end.
 
-%% Earlier releases have this request too.
 -spec relay_history(holt_nif:member(), Name :: atom(), IsStart :: boolean()) -> ok.
 relay_history(_Member, _Name, false) ->
     ok;
@@ -581,7 +580,7 @@ obey(Name, Id, {start, #{needs := Need} = Child}) ->
         ready -> obey(Name, Id, {start, maps:remove(needs, Child)});
         _ -> {error, not_ready}
     end;
-%% An entity gets no keeper and no record.
+%% A node of release 0.5.0 may start an entity as a named process.  It gets no keeper and no record.
 obey(_Name, _Id, {start, #{start := {holt_entity_server = Module, _, _}} = Child}) ->
     #{start := {_, _, Arguments}} = holt_child:unpack(Child),
     case apply(Module, start, Arguments) of

@@ -48,8 +48,7 @@ leads_to_caller(Pid, _Left) when Pid =:= self() -> true;
 leads_to_caller(Pid, Left) when is_pid(Pid), Left > 0 -> leads_to_caller(awaited_by(Pid), Left - 1);
 leads_to_caller(_None, _Left) -> false.
 
-%% @doc Returns the process for whose termination this one waits.  Nodes of release 0.3.0 and
-%% earlier keep no notes.
+%% @doc Returns the process for whose termination this one waits.
 -spec awaited_by(pid()) -> pid() | none.
 awaited_by(Pid) when node(Pid) =:= node() ->
     case process_info(Pid, dictionary) of

@@ -36,12 +36,11 @@ watch(#{process := Scheduler} = Config, Id, Child, Move) ->
     Start = #{id => Id, keeper => self(), child => Child, tried => Tried, began_ms => now_ms()},
     {erlang:send_after(?DOUBTED_MS, Scheduler, {slow_start, Start}), Start}.
 
-%% The caller of a first start takes the child to the next member.  One that does not list the
-%% members that it has tried runs an earlier release, and could go round in circles.
+%% The caller of a first start takes the child to the next member, and lists those it has tried.
 -spec tried(holt_child:move() | first, holt_child:child(), config()) ->
     [holt_nif:member() | node()] | none.
 tried(first, _Child, #{distribution := local}) -> none;
-tried(first, Child, _Config) -> maps:get(tried, Child, none);
+tried(first, Child, _Config) -> maps:get(tried, Child, []);
 tried(Move, _Child, _Config) -> maps:get(tried, Move, []).
 
 %% @doc Ends the watch when the start function has returned.

@@ -6,10 +6,9 @@
 %% each second while jobs are parked or queued.
 -module(holt_readiness).
 
--export([function_name/2, need/2, own/2, verdict/3, is_current/2, has_started/1]).
--export([all_send_receipts/1, refused/4, silent/2, topic/1]).
+-export([function_name/2, need/2, own/2, verdict/3, ask_member/2, refused/4, silent/2, topic/1]).
 %% For the scheduler, and for other nodes
--export([check/1, has_questions/1, reset/2, ask/2, ask/3]).
+-export([check/1, has_questions/1, reset/2, ask/2]).
 
 -export_type([function_name/0, need/0, verdict/0]).
 
@@ -81,8 +80,8 @@ is_exported({Module, Function, Arity}) ->
 ready_if(true) -> ready;
 ready_if(false) -> stopped.
 
-%% @doc Returns whether this node has run its boot script and runs these applications.  The
-%% application controller does not answer while it stops one.
+%% Returns whether this node has run its boot script and runs these applications.  The application
+%% controller does not answer while it stops one.
 -spec has_started([atom()]) -> boolean().
 has_started(Applications) ->
     case init:get_status() of
@@ -155,23 +154,6 @@ verdict(Name, {_, Node} = Member, Need) ->
 topic(Name) ->
     {?MODULE, Name}.
 
-%% @doc Returns whether a member is known to take offers and states.  Release 0.2.0 does not.
--spec is_current(Name :: atom(), holt_nif:member()) -> boolean().
-is_current(Name, Member) ->
-    holt_keepers:fact(holt_children:config(Name), {current, Member}) =:= true.
-
-%% @doc Returns false if a member is known to start processes with states and send no receipts, as
-%% releases up to 0.5.0 do.  Peers recognise a later release by this export.
--spec all_send_receipts(Name :: atom()) -> boolean().
-all_send_receipts(Name) ->
-    case holt_nif:members(Name) of
-        {invalid, _} ->
-            true;
-        Members ->
-            Config = holt_children:config(Name),
-            lists:all(fun(M) -> holt_keepers:fact(Config, {receipts, M}) =/= false end, Members)
-    end.
-
 %% @doc Notes that a member has refused an offer.
 -spec refused(Name :: atom(), holt_nif:member(), need(), verdict()) -> ok.
 refused(Name, Member, Need, Verdict) ->
@@ -195,11 +177,7 @@ known(Name) ->
 %% @doc Forgets the verdicts after a change of members, and all about the members that have gone.
 -spec reset(Name :: atom(), Gone :: [holt_nif:member()]) -> ok.
 reset(Name, Gone) ->
-    OfGone = [
-        Pattern
-     || Member <- Gone, Pattern <- [{current, Member}, {receipts, Member}, {outage, Member, '_'}]
-    ],
-    Patterns = [{member, '_', '_'} | OfGone],
+    Patterns = [{member, '_', '_'} | [{outage, Member, '_'} || Member <- Gone]],
     lists:foreach(fun(P) -> holt_keepers:forget_facts(holt_children:config(Name), P) end, Patterns).
 
 -spec has_questions(Name :: atom()) -> boolean().
@@ -225,7 +203,7 @@ is_due(_Verdict, AgeMs) -> AgeMs > ?FRESH_MS div 2.
 
 -spec check(Name :: atom(), holt_nif:member(), need(), Before :: verdict() | unknown) -> ok.
 check(Name, Member, Need, Before) ->
-    Verdict = ask(Name, Member, Need),
+    Verdict = ask_member(Member, Need),
     ok = remember(holt_children:config(Name), Member, Need, Verdict),
     case Verdict of
         Before ->
@@ -242,45 +220,15 @@ await_task({_, Monitor}) ->
     end.
 
 %% @doc Asks one member now.
--spec ask(Name :: atom(), holt_nif:member(), need()) -> verdict().
-ask(Name, {_, Node} = Member, Need) ->
-    Config = holt_children:config(Name),
+-spec ask_member(holt_nif:member(), need()) -> verdict().
+ask_member({Peer, Node}, Need) ->
     case holt_remote:is_linked(Node) of
         true ->
             try
-                ask_linked(Config, Member, Need)
+                holt_remote:rpc(Node, ?MODULE, ask, [Peer, Need], ?ASK_MS)
             catch
-                _:_ -> silent
+                exit:_NoAnswer -> silent
             end;
         false ->
-            ok = holt_keepers:set_fact(Config, {current, Member}, false),
             unlinked
     end.
-
--spec ask_linked(holt_children:config(), holt_nif:member(), need()) -> verdict().
-ask_linked(Config, {Peer, Node} = Member, Need) ->
-    IsCurrent = call(Node, code, ensure_loaded, [?MODULE]) =:= {module, ?MODULE},
-    SendsReceipts = call(Node, erlang, function_exported, [?MODULE, all_send_receipts, 1]),
-    ok = holt_keepers:set_fact(Config, {receipts, Member}, SendsReceipts),
-    ok = holt_keepers:set_fact(Config, {current, Member}, IsCurrent),
-    case IsCurrent of
-        true -> call(Node, ?MODULE, ask, [Peer, Need]);
-        false -> ask_older(Config, Node, Need)
-    end.
-
-%% Release 0.2.0 lacks this module.
--spec ask_older(holt_children:config(), node(), need()) -> ready | stopped | no_code.
-ask_older(#{names := Names}, Node, {{Module, Function, Arity}, Apps}) ->
-    HasCode =
-        call(Node, holt_placement, has_code, [Module]) andalso
-            (Arity =:= none orelse
-                call(Node, erlang, function_exported, [Module, Function, Arity])),
-    case HasCode of
-        false -> no_code;
-        true when Names =:= none -> ready;
-        true -> ready_if(call(Node, holt_named, has_started, [Apps]))
-    end.
-
--spec call(node(), module(), atom(), [term()]) -> term().
-call(Node, Module, Function, Arguments) ->
-    holt_remote:rpc(Node, Module, Function, Arguments, ?ASK_MS).

@@ -1,8 +1,8 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Checks a member of release 0.5.0 or earlier after a netsplit, which cannot report that it
-%% has settled.  Waits until the supervisors have decided between the copies of children, and has
-%% that member remove the losers' names.
+%% @doc Checks a member of release 0.5.0 after a netsplit, which cannot report that it has settled.
+%% Waits until the supervisors have decided between the copies of children, and has that member
+%% remove the losers' names.
 -module(holt_healing).
 
 -export([clear/3]).
@@ -46,7 +46,7 @@ admitted(Registry) ->
         lists:member(Node, nodes())
     ].
 
-%% Up to release 0.4.0, a node does not know the question.
+%% A node of release 0.1.0 is a member of registries during an import, and lacks this module.
 -spec supervisors(remote()) -> [atom()].
 supervisors(Remote) ->
     try
@@ -103,25 +103,9 @@ resolve({Sup, Theirs}, {Peer, Node}, Remote, Deadline) ->
             ok = await_version(Sup, Remote(holt_nif, version, [Theirs]), Deadline),
             ok = exchange(Sup, Deadline),
             ok = exchange(Sup, Deadline),
-            await(fun() -> remove_names(Remote, Theirs, Peer) end, Deadline);
+            await(fun() -> Remote(holt_losers, remove_names, [Theirs, Peer]) end, Deadline);
         false ->
             ok
-    end.
-
--spec remove_names(remote(), Supervisor :: atom(), Registry :: atom()) -> IsDone :: boolean().
-remove_names(Remote, Sup, Registry) ->
-    case Remote(code, ensure_loaded, [holt_losers]) of
-        {module, _} -> Remote(holt_losers, remove_names, [Sup, Registry]);
-        {error, _} -> have_stopped(Remote, Sup)
-    end.
-
-%% Up to release 0.4.0, a loser keeps its names until it exits.  The losers are the keepers that a
-%% member has beyond the children that it owns.
--spec have_stopped(remote(), Supervisor :: atom()) -> boolean().
-have_stopped(Remote, Sup) ->
-    case Remote(holt_nif, children_count, [Sup]) of
-        {invalid, _} -> true;
-        {_, Owned} -> Remote(ets, info, [holt_children:process_name(Sup), size]) =< Owned
     end.
 
 %% A member goes on taking children over until it sees their owners.  Returns whether it is a peer.

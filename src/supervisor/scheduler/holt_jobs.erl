@@ -7,7 +7,7 @@
 %% owner says so, or exits for any reason.
 -module(holt_jobs).
 
--export([new/1, add/4, look/2, left/2, handle/3, admit/3, tick/1, notify_movers/2]).
+-export([new/1, add/4, look/2, left/2, handle/2, admit/3, tick/1, notify_movers/2]).
 -export([is_waiting/2, is_busy/2, counts/1, due/1]).
 
 -export_type([jobs/0, mode/0]).
@@ -19,7 +19,7 @@
 
 %% Why this member gives all its children away.
 -type mode() :: none | drain | sigterm | evacuate | stop | rush | abandon.
-%% The list has the verdicts that the source accepts, and remarks that older releases ignore.
+%% The list has the verdicts that the source accepts, and remarks on the move.
 -type offer() :: {
     holt_readiness:need(),
     [holt_readiness:verdict() | urgent | relaxed | {started, holt_pace:hint()}],
@@ -115,46 +115,46 @@ left(Id, #jobs{name = Name, lanes = Lanes} = Jobs) ->
             add({start, Id}, start, now, Jobs#jobs{lanes = holt_lanes:wake({offer, Id}, Dropped)})
     end.
 
-%% @doc Handles a message about a job, and ignores any other.  `Takers' are the members that stay.
--spec handle(term(), Takers :: [holt_nif:member()], jobs()) -> jobs().
-handle({enqueue, Key, Why, 0}, _Takers, Jobs) ->
+%% @doc Handles a message about a job, and ignores any other.
+-spec handle(term(), jobs()) -> jobs().
+handle({enqueue, Key, Why, 0}, Jobs) ->
     add(Key, Why, now, Jobs);
-handle({enqueue, Key, Why, Ms}, _Takers, Jobs) ->
+handle({enqueue, Key, Why, Ms}, Jobs) ->
     add(Key, Why, now_ms() + Ms, Jobs);
-handle({done, Key, Outcome}, _Takers, Jobs) ->
+handle({done, Key, Outcome}, Jobs) ->
     done(Key, Outcome, Jobs);
-handle({start_waits, Id}, _Takers, #jobs{lanes = Lanes} = Jobs) ->
+handle({start_waits, Id}, #jobs{lanes = Lanes} = Jobs) ->
     Jobs#jobs{lanes = holt_lanes:set_aside({start, Id}, Lanes)};
-handle({start_wanted, Id}, _Takers, #jobs{lanes = Lanes} = Jobs) ->
+handle({start_wanted, Id}, #jobs{lanes = Lanes} = Jobs) ->
     Jobs#jobs{lanes = holt_lanes:expedite({start, Id}, Lanes)};
-handle({hung, Id}, _Takers, #jobs{hung = Hung} = Jobs) ->
+handle({hung, Id}, #jobs{hung = Hung} = Jobs) ->
     Jobs#jobs{hung = Hung#{Id => []}};
-handle({evicted, Id}, _Takers, Jobs) ->
+handle({evicted, Id}, Jobs) ->
     %% The keeper lives on, but only to stop the process that it is still waiting for.
     Done = fun(Kind, Acc) -> done({Kind, Id}, ok, Acc) end,
     lists:foldl(Done, Jobs, [start, move, conflict]);
-handle({{slot, Key}, Monitor, process, _, Reason}, _Takers, #jobs{owners = Owners} = Jobs) ->
+handle({{slot, Key}, Monitor, process, _, Reason}, #jobs{owners = Owners} = Jobs) ->
     case Owners of
         #{Key := {_, Monitor}} -> owner_exited(Key, Reason, Jobs);
         #{} -> Jobs
     end;
-handle({merge, {_Id, _Token} = Held}, _Takers, Jobs) ->
+handle({merge, {_Id, _Token} = Held}, Jobs) ->
     queue({merge, Held}, {{merge, none}, urgent, 0}, now, Jobs);
-handle(wake, _Takers, #jobs{lanes = Lanes} = Jobs) ->
+handle(wake, #jobs{lanes = Lanes} = Jobs) ->
     Jobs#jobs{lanes = holt_lanes:wake(Lanes)};
-handle({offer, Id, {{{_, _, _}, Apps}, Terms}, {{_, _}, Keeper, _}} = Offer, Takers, Jobs) when
+handle({offer, Id, {{{_, _, _}, Apps}, Terms}, {{_, _}, Keeper, _}} = Offer, Jobs) when
     length(Apps) >= 0, length(Terms) >= 0, is_pid(Keeper)
 ->
     {offer, Id, {Need, Terms}, From} = Offer,
-    offered(Id, with_urgency({Need, Terms, From}, Takers), Jobs);
-handle({withdraw, Id, Ref}, _Takers, #jobs{lanes = Lanes} = Jobs) ->
+    offered(Id, {Need, Terms, From}, Jobs);
+handle({withdraw, Id, Ref}, #jobs{lanes = Lanes} = Jobs) ->
     case holt_lanes:find({offer, Id}, Lanes) of
         {_, {_, _, {_, _, Ref}}} -> release(Id, Jobs);
         _ -> Jobs
     end;
-handle({weigh, Id, Bytes}, _Takers, #jobs{lanes = Lanes} = Jobs) ->
+handle({weigh, Id, Bytes}, #jobs{lanes = Lanes} = Jobs) ->
     Jobs#jobs{lanes = holt_lanes:weigh(Id, Bytes, Lanes)};
-handle(_Message, _Takers, Jobs) ->
+handle(_Message, Jobs) ->
     Jobs.
 
 %% The record of a child that was given away arrives after the exit of its keeper.  It may never
@@ -258,14 +258,6 @@ why(move, Asked, Mode, Name) ->
 
 %%--------------------------------------------------------------------
 %% Offers of other members
-
-%% Release 0.3.0 does not say whether its child has to leave.
--spec with_urgency(offer(), Takers :: [holt_nif:member()]) -> offer().
-with_urgency({Need, Terms, {Source, _, _} = From} = Offer, Takers) ->
-    case lists:member(urgent, Terms) orelse lists:member(Source, Takers) of
-        true -> Offer;
-        false -> {Need, [urgent | Terms], From}
-    end.
 
 %% A source repeats its offer to learn whether this member still responds.
 -spec offered(Id :: term(), offer(), jobs()) -> jobs().

@@ -328,8 +328,8 @@ handle(Message, Data) ->
     handle_job(Message, Data).
 
 -spec handle_job(term(), #data{}) -> #data{}.
-handle_job(Message, #data{jobs = Jobs, takers = Takers} = Data) ->
-    Data#data{jobs = holt_jobs:handle(Message, Takers, Jobs)}.
+handle_job(Message, #data{jobs = Jobs} = Data) ->
+    Data#data{jobs = holt_jobs:handle(Message, Jobs)}.
 
 %% A start waits for the first copy of each map.  Until then an offer stays in the queue, and its
 %% child keeps running on the other member.
@@ -424,11 +424,6 @@ note_members(#data{name = Name, members = Before} = Data) ->
             ok = holt_children:notify_static(Name, members),
             ok = holt_children:notify_host(Name),
             ok = holt_wait:wake_all(Name),
-            %% A member of release 0.2.0 needs the groups in the records.
-            case holt_named:has_earlier_member(Name) of
-                true -> ok = broadcast({review, run}, Data);
-                false -> ok
-            end,
             Lost = [Member || {Member, _, _} <- Before, not lists:keymember(Member, 1, Members)],
             ok = holt_readiness:reset(Name, Lost),
             Takers = [Member || {Member, Weight, _} <- Members, Weight > 0],

@@ -95,13 +95,13 @@ expire(Name, Id, Keeper, Jobs) ->
 -spec free_if_evicted(Name :: atom(), Id :: term(), holt_jobs:jobs()) -> holt_jobs:jobs().
 free_if_evicted(Name, Id, Jobs) ->
     case holt_keepers:find(Name, Id) of
-        error -> holt_jobs:handle({evicted, Id}, [], Jobs);
+        error -> holt_jobs:handle({evicted, Id}, Jobs);
         {ok, _} -> Jobs
     end.
 
 -spec rescue(Record :: tuple() | none, atom(), Id :: term(), holt_jobs:jobs()) -> holt_jobs:jobs().
 rescue({here, State, Child}, Name, Id, Jobs) ->
     _ = holt_trials:failed(Name, Id, Child, holt_child:move(State)),
-    holt_jobs:handle({hung, Id}, [], Jobs);
+    holt_jobs:handle({hung, Id}, Jobs);
 rescue(_NotOurs, _Name, _Id, Jobs) ->
     Jobs.
