@@ -126,10 +126,6 @@ flush(Name) ->
 stall_time() ->
     holt_deadline:new(?STALL_MS).
 
--spec now_ms() -> integer().
-now_ms() ->
-    erlang:monotonic_time(millisecond).
-
 %%--------------------------------------------------------------------
 %% The server
 
@@ -206,7 +202,7 @@ is_stalled(Sender, #queue{casts = Casts, stalls_at = StallsAt}) ->
 has_held_too_long(Casts) ->
     case holt_cast_queue:held_since(Casts) of
         none -> false;
-        Ms -> now_ms() - Ms >= ?STALL_MS
+        Ms -> holt_deadline:now_ms() - Ms >= ?STALL_MS
     end.
 
 -spec add(holt_target:target(), #cast{}, #data{}) -> {reply, ok | full, #data{}}.
@@ -271,7 +267,8 @@ dispatch({Kind, _} = Target, #data{queues = Queues} = Data) ->
         #queue{bytes = 0} ->
             close(Target, Data);
         #queue{casts = Casts} = Queue ->
-            case holt_cast_queue:take(batch_bytes(Kind), make_ref(), now_ms(), Casts) of
+            Now = holt_deadline:now_ms(),
+            case holt_cast_queue:take(batch_bytes(Kind), make_ref(), Now, Casts) of
                 {{wait, Ms}, Rest} -> resume_later(Target, Ms, Queue#queue{casts = Rest}, Data);
                 {Batch, Rest} -> start_courier(Target, batch(Kind, Batch, Rest, Queue), Data)
             end
@@ -419,7 +416,7 @@ no_room(Target, #data{queues = Queues} = Data) ->
             failed(Target, queue_full, Data);
         false ->
             {[], Next} = end_batch(0, Queue#queue{stalls_at = stall_time()}),
-            Held = holt_cast_queue:hold(Sender, now_ms(), Next#queue.casts),
+            Held = holt_cast_queue:hold(Sender, holt_deadline:now_ms(), Next#queue.casts),
             Data#data{queues = Queues#{Target := Next#queue{casts = Held}}}
     end.
 

@@ -91,7 +91,7 @@ handle_call(_Request, _From, Data) ->
 %% @private
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
 handle_cast(released, #data{token = none, backoff = Backoff} = Data) ->
-    case holt_singleton_backoff:released(now_ms(), Backoff) of
+    case holt_singleton_backoff:released(holt_deadline:now_ms(), Backoff) of
         {compete, Next} -> {noreply, wake(Data#data{backoff = Next})};
         {wait, Next} -> {noreply, Data#data{backoff = Next}}
     end;
@@ -134,8 +134,9 @@ terminate(_Reason, #data{guard = Guard, config = #{child := Spec}} = Data) ->
     %% The requests that are under way come first, and later ones wait for the successor.
     ok = holt_singleton_guard:quiesce(Guard),
     Ms = quiet_ms(Data),
+    Now = holt_deadline:now_ms(),
     case holt_child:is_patient(Spec) of
-        true -> await_child(be_patient(holt_patience:new(Ms, now_ms(), now_ms()), Data));
+        true -> await_child(be_patient(holt_patience:new(Ms, Now, Now), Data));
         false -> await_child(start_timer(quiet, holt_deadline:new(Ms), Data))
     end.
 
@@ -149,7 +150,8 @@ be_patient(timeout, Data) ->
 check_backlog(#data{patience = none} = Data) ->
     stop_busy_child(Data);
 check_backlog(#data{patience = Patience, child = Pid} = Data) ->
-    be_patient(holt_patience:next(holt_patience:backlog(Pid), now_ms(), Patience), Data).
+    Now = holt_deadline:now_ms(),
+    be_patient(holt_patience:next(holt_patience:backlog(Pid), Now, Patience), Data).
 
 -spec quiet_ms(#data{}) -> pos_integer().
 quiet_ms(#data{config = #{child := #{shutdown := infinity}}}) -> ?QUIET_MS_MAX;
@@ -178,9 +180,10 @@ handle({'EXIT', Pid, {result, Result, SentMs}}, #data{task = {Pid, Request, _}} 
 handle({'EXIT', Pid, Reason}, #data{task = {Pid, Request, StartedMs}} = Data) ->
     answered(Request, {error, Reason}, StartedMs, Data#data{task = none});
 handle({started, Guard, Pid}, #data{guard = Guard, backoff = Backoff} = Data) ->
-    Data#data{child = Pid, backoff = holt_singleton_backoff:started(now_ms(), Backoff)};
+    Now = holt_deadline:now_ms(),
+    Data#data{child = Pid, backoff = holt_singleton_backoff:started(Now, Backoff)};
 handle({'EXIT', Guard, Reason}, #data{guard = Guard, backoff = Backoff} = Data) ->
-    Next = holt_singleton_backoff:ended(now_ms(), Backoff),
+    Next = holt_singleton_backoff:ended(holt_deadline:now_ms(), Backoff),
     ended(Reason, Data#data{guard = none, child = none, backoff = Next});
 handle(_Message, Data) ->
     Data.
@@ -223,7 +226,8 @@ release_if_restarted(#data{config = Config} = Data) ->
 
 -spec failed(Reason :: term(), #data{}) -> #data{}.
 failed(Reason, #data{config = #{poll_ms := PollMs}, backoff = Backoff} = Data) ->
-    {DelayMs, Report, Next} = holt_singleton_backoff:failed(now_ms(), PollMs, Backoff),
+    Now = holt_deadline:now_ms(),
+    {DelayMs, Report, Next} = holt_singleton_backoff:failed(Now, PollMs, Backoff),
     case Report of
         first -> log_exit(Reason, Data);
         {repeated, Count} -> log_failures(Count, DelayMs, Reason, Data);
@@ -258,14 +262,14 @@ compete(#data{config = #{key := Key, lease_ms := Ms}} = Data) ->
 -spec request(acquire | renew, [term()], #data{}) -> #data{}.
 request(Request, Arguments, #data{config = #{store := Store}} = Data) ->
     Pid = spawn_link(task(Store, Request, Arguments)),
-    Data#data{task = {Pid, Request, now_ms()}, is_woken = false}.
+    Data#data{task = {Pid, Request, holt_deadline:now_ms()}, is_woken = false}.
 
 -dialyzer({no_return, task/3}).
 -spec task(holt_entity_store:store(), acquire | renew, [term()]) -> fun(() -> no_return()).
 task(Store, Request, Arguments) ->
     fun() ->
         ok = await_turn(Request, Store),
-        SentMs = now_ms(),
+        SentMs = holt_deadline:now_ms(),
         exit({result, holt_entity_store:call(Store, Request, Arguments), SentMs})
     end.
 
@@ -400,10 +404,6 @@ announce(Announcements, #data{config = #{lease := Name}}) ->
      || Node <- nodes(), Message <- Announcements
     ],
     ok.
-
--spec now_ms() -> integer().
-now_ms() ->
-    erlang:monotonic_time(millisecond).
 
 -spec start_timer(atom(), holt_deadline:deadline(), #data{}) -> #data{}.
 start_timer(Kind, At, #data{timers = Timers} = Data) ->

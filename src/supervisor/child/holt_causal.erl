@@ -159,8 +159,10 @@ await(Actor, {Name, Node, Seq}, Deadline) ->
     %% The registry's root may be stopping, and waiting for the caller.
     Start = fun() -> lists:map(fun holt_meta:start_meta/1, registries_of_meta(Name)) end,
     _ = holt_nif:is_open(Name) orelse holt_deadline:within(Start, holt_deadline:left(Deadline)),
-    case holt_replica:wait(Name, {reached, Node, Actor, Seq}, holt_deadline:left(Deadline)) of
-        {error, timeout} -> late(Name, Node);
+    %% An instance that has crashed keeps its replica for a while, and must not hold up the others.
+    Runs = is_pid(whereis(holt_remote:process_name(Name))),
+    case Runs andalso holt_peer_writes:await(Name, {maybe_peer, Node}, {Actor, Seq}, Deadline) of
+        late -> late(Name, Node);
         _ -> ok
     end.
 
@@ -229,13 +231,9 @@ await_restored() ->
 %% supervisor has lost.  A node that has restarted under its name is both absent and present.
 -spec catch_up(Supervisor :: atom(), JustLost :: [node()]) -> ok.
 catch_up(Sup, JustLost) ->
-    Sights = [
-        {Node, Sight}
-     || #{actors := Actors} <- [holt_nif:info(Sup)],
-        #{member := {_, Node}, sight := Sight} <- Actors
-    ],
-    Present = [Node || {Node, Sight} <- Sights, Sight =/= absent],
-    Absent = lists:usort([Node || {Node, absent} <- Sights]) -- Present,
+    View = holt_nif:info(Sup),
+    Present = [node() | holt_view:nodes(holt_view:present(View))],
+    Absent = holt_view:nodes(holt_view:absent(View)) -- Present,
     {Behind, _Silent} = catch_up(maps(), lists:usort(JustLost ++ Absent), Present),
     lists:foreach(fun({Name, Node}) -> late(Name, Node) end, Behind).
 
@@ -245,39 +243,23 @@ catch_up(Sup, JustLost) ->
 -spec catch_up(Maps :: [atom()], Lost :: [node()], Returned :: [node()]) ->
     {Behind :: [{Map :: atom(), node()}], Silent :: [node()]}.
 catch_up(Maps, Lost, Returned) ->
-    Deadline = holt_deadline:new(?ASK_MS),
-    Has = fun(Name, Actor, Seq, Survivor) ->
-        fun() ->
-            Reached = holt_nif:reached(Name, Actor, Seq),
-            IsOver = is_tuple(Reached) orelse not holt_remote:is_linked(Survivor),
-            Reached =:= true orelse IsOver orelse again
-        end
-    end,
-    Requests = [
-        {Name, Node, erpc:send_request(Node, holt_nif, info, [Peer])}
+    Deadline = holt_deadline:new(?ASK_MS + ?RESTORE_MS),
+    Survivors = [
+        {Name, Member}
      || Name <- Maps,
-        #{actors := Peers} <- [holt_nif:info(Name)],
-        #{member := {Peer, Node}, sight := Sight} <- Peers,
+        #{member := {_, Node} = Member, sight := Sight} <- holt_view:others(Name),
         Sight =/= absent orelse lists:member(Node, Returned),
         lists:member(Node, nodes() -- Lost)
     ],
-    Answers = [{Name, Node, response(Request, Deadline)} || {Name, Node, Request} <- Requests],
+    Calls = [{Node, holt_nif, info, [Peer]} || {_, {Peer, Node}} <- Survivors],
+    Answers = lists:zip(Survivors, holt_remote:multicall(Calls, ?ASK_MS)),
     Behind = [
         {Name, Node}
-     || {Name, Node, #{actors := Actors}} <- Answers,
-        #{actor := Actor, member := {_, Of}, version := Seq} <- Actors,
-        Seq > 0 andalso lists:member(Of, Lost),
-        not holt_deadline:poll(Has(Name, Actor, Seq, Node), Deadline + ?RESTORE_MS, false)
+     || {{Name, {_, Node}}, {ok, View}} <- Answers,
+        Version <- holt_view:versions(View, Lost),
+        holt_peer_writes:await(Name, {holder, Node}, Version, Deadline) =:= late
     ],
-    {Behind, [Node || {_, Node, none} <- Answers]}.
-
--spec response(erpc:request_id(), holt_deadline:deadline()) -> term().
-response(Request, Deadline) ->
-    try
-        erpc:receive_response(Request, holt_deadline:left(Deadline))
-    catch
-        error:_ -> none
-    end.
+    {Behind, [Node || {{_, {_, Node}}, {error, _}} <- Answers]}.
 
 %% @doc Removes the names of a local process that has exited, so that {@link versions/1} covers
 %% their removal.  The replica processes would remove them a moment later.

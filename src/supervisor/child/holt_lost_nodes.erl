@@ -21,12 +21,8 @@
 add([], _Config) ->
     ok;
 add(Gone, #{name := Name} = Config) ->
-    Lost = [
-        Node
-     || #{actors := Actors} <- [holt_nif:info(Name)],
-        #{member := {_, Node} = Member, sight := absent} <- Actors,
-        lists:member(Member, Gone)
-    ],
+    Absent = holt_view:members(holt_view:absent(Name)),
+    Lost = [Node || {_, Node} = Member <- Absent, lists:member(Member, Gone)],
     Latest = lists:usort(Lost) ++ (lost(Config) -- Lost),
     holt_keepers:set_fact(Config, lost_nodes, lists:sublist(Latest, ?LOST_MAX)).
 

@@ -209,9 +209,9 @@ duplicate(Name, Id, Original) ->
 -spec has_ended(twin()) -> boolean().
 has_ended({Sup, Id, {Node, Actor, Seq}}) ->
     Deadline = holt_deadline:new(?ASK_MS),
-    _ = holt_replica:wait(Sup, {seen, Node, Actor, Seq}, ?ASK_MS),
+    Writes = holt_peer_writes:await(Sup, {writer, Node}, {Actor, Seq}, Deadline),
     ok = await_other_record(Sup, Id, holt_deadline:left(Deadline)),
-    holt_nif:reached(Sup, Actor, Seq) =:= true andalso holt_child:read(Sup, Id) =:= none.
+    Writes =:= ok andalso holt_child:read(Sup, Id) =:= none.
 
 -spec await_other_record(atom(), term(), non_neg_integer()) -> ok.
 await_other_record(Sup, Id, Ms) ->
@@ -263,7 +263,8 @@ twin(#{supervisor := Other, id := OtherId, runs := {Pid, Hash}} = Rival, How, Na
         end,
     #{version := {Actor, Seq}} = Rival,
     case holt_child:read(Name, Id) of
-        {_, _, Child} when {Sup, OtherId} =/= {Name, Id} ->
+        %% A supervisor that has just stopped has no version.
+        {_, _, Child} when {Sup, OtherId} =/= {Name, Id}, is_integer(Actor) ->
             case {How, map_get(role, Rival)} =:= {exclusive, child} orelse Hash =:= hash(Child) of
                 true -> {Sup, OtherId, {node(Pid), Actor, Seq}};
                 false -> none
@@ -299,9 +300,9 @@ is_settled(Name, Ready) ->
 -spec is_renewed(atom(), Owner :: holt_nif:member(), Id :: term()) -> boolean().
 is_renewed(Name, {Peer, Node}, Id) ->
     try holt_remote:rpc(Node, ?MODULE, renew, [Peer, Id], ?ASK_MS) of
-        {Actor, Seq} when is_integer(Actor), is_integer(Seq) ->
-            _ = holt_replica:wait(Name, {seen, Node, Actor, Seq}, ?ASK_MS),
-            holt_nif:reached(Name, Actor, Seq) =:= true;
+        {Actor, _Seq} = Version when is_integer(Actor) ->
+            Deadline = holt_deadline:new(?ASK_MS),
+            holt_peer_writes:await(Name, {writer, Node}, Version, Deadline) =:= ok;
         _ ->
             false
     catch

@@ -39,12 +39,7 @@ is_recorded(Name, {Id, Pid}) ->
 
 -spec versions(atom(), node()) -> versions().
 versions(Name, Node) ->
-    maps:from_list([
-        {Actor, Version}
-     || #{actors := Actors} <- [holt_nif:info(Name)],
-        #{actor := Actor, member := {_, Of}, version := Version} <- Actors,
-        Of =:= Node
-    ]).
+    maps:from_list(holt_view:versions(Name, [Node])).
 
 -spec start_link() -> gen_server:start_ret().
 start_link() ->

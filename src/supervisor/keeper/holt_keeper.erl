@@ -136,9 +136,9 @@ init(Name, Id, {appointed_by, _Scheduler}) ->
     loop(holt_keeper_record:adopt(Name, Id));
 init(Name, Id, {From, Child}) ->
     _ = process_flag(trap_exit, true),
-    Began = now_ms(),
+    Began = holt_deadline:now_ms(),
     Data = holt_keeper_start:first(Name, Id, From, Child),
-    rest(Data#data{start_ms = now_ms() - Began}).
+    rest(Data#data{start_ms = holt_deadline:now_ms() - Began}).
 
 %% There may be a million keepers, which nearly always wait.
 -spec rest(#data{}) -> no_return().
@@ -203,7 +203,7 @@ receive_message({name_lost, Loser, Refusal, Reason, GraceMs}, Pid, #data{} = Dat
         [#{type := supervisor}] when Loser =:= Pid -> true = exit(Pid, Reason);
         _ -> true
     end,
-    step({lost_name, now_ms() + GraceMs + ?LOST_MS}, note(lost, Refusal, Data));
+    step({lost_name, holt_deadline:now_ms() + GraceMs + ?LOST_MS}, note(lost, Refusal, Data));
 receive_message({twin, Twin}, _Pid, Data) ->
     note(twin, Twin, Data);
 receive_message({forward, Addressed, From, Request}, Pid, #data{notes = Notes} = Data) ->
@@ -261,7 +261,7 @@ request({resolve, State, Label}, From, Data) ->
     case holt_keeper_history:merge(State, Label, Data) of
         {merged, Merged} ->
             ok = reply(From, ok),
-            step({given_state, now_ms()}, Merged);
+            step({given_state, holt_deadline:now_ms()}, Merged);
         ignored ->
             ok = reply(From, ok),
             Data;
@@ -344,10 +344,6 @@ take_lost_names(Pid, Data) ->
         {name_lost, _, _, _, _} = Lost -> take_lost_names(Pid, receive_message(Lost, Pid, Data))
     after 0 -> Data
     end.
-
--spec now_ms() -> integer().
-now_ms() ->
-    erlang:monotonic_time(millisecond).
 
 %%--------------------------------------------------------------------
 %% For sys

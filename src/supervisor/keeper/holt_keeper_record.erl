@@ -162,16 +162,8 @@ is_rival(Said, #data{move = Move, life = Life}) ->
 is_renamed(Said, Pid, Name) ->
     [_, SaidNumber] = string:split(pid_to_list(Said), "."),
     [_, Number] = string:split(pid_to_list(Pid), "."),
-    SaidNumber =:= Number andalso not lists:member(node(Said), peer_nodes(Name)).
-
--spec peer_nodes(Name :: atom()) -> [node()].
-peer_nodes(Name) ->
-    [
-        Node
-     || #{actors := Actors} <- [holt_nif:info(Name)],
-        #{member := {_, Node}} <- Actors,
-        Node =/= node()
-    ].
+    SaidNumber =:= Number andalso
+        not lists:member(node(Said), holt_view:nodes(holt_view:all(Name)) -- [node()]).
 
 %% @doc Makes the process a duplicate for good, whatever the record says from now on.
 -spec dismiss(#data{}) -> #data{}.

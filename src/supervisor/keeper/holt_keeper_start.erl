@@ -160,10 +160,11 @@ is_stop(_Message) -> false.
 
 -spec again(holt_child:child(), #data{}) -> {[holt_lifecycle:event()], #data{}}.
 again(Child, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
-    Began = now_ms(),
+    Began = holt_deadline:now_ms(),
     Result = run(Name, Id, Child, Move, Notes),
     Undisputed = maps:remove(dispute, Notes),
-    Tried = Data#data{start_ms = now_ms() - Began, notes = maps:remove(former, Undisputed)},
+    Ms = holt_deadline:now_ms() - Began,
+    Tried = Data#data{start_ms = Ms, notes = maps:remove(former, Undisputed)},
     case Result of
         {started, Started, _Seq} ->
             restarted(Started, Child, Tried);
@@ -177,7 +178,7 @@ again(Child, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
                     Failure = ignored(Child, Data),
                     {[{failed, Failure}], Data#data{notes = Undisputed#{doubts_ignore => true}}};
                 {{error, Reason}, none, true} ->
-                    {[{failed, {error, Reason, now_ms()}}], Tried};
+                    {[{failed, {error, Reason, holt_deadline:now_ms()}}], Tried};
                 {{error, Reason}, none, false} ->
                     start_error(Reason, Child, Tried);
                 {{other, _}, none, _} ->
@@ -205,7 +206,7 @@ restarted(Started, #{restart := Restart} = Child, #data{name = Name, id = Id} = 
         notes = maps:without([doubts_ignore, lost, twin, ask, asked], Notes)
     }),
     case Move of
-        #{state := _} -> {[{given_state, now_ms()}, {started, Started, Ms}], Running};
+        #{state := _} -> {[{given_state, holt_deadline:now_ms()}, {started, Started, Ms}], Running};
         #{} -> {[{started, Started, Ms}], Running}
     end.
 
@@ -214,7 +215,7 @@ restarted(Started, #{restart := Restart} = Child, #data{name = Name, id = Id} = 
     {[holt_lifecycle:event()], #data{}}.
 start_error(Reason, Child, #data{name = Name, id = Id, start_ms = Ms, move = Move} = Data) ->
     #{failing_since := Since} = Noted = holt_trials:failed(Name, Id, Child, Move),
-    Now = now_ms(),
+    Now = holt_deadline:now_ms(),
     Kind =
         if
             Ms > ?SLOW_MS -> slow_error;
@@ -373,7 +374,3 @@ still_lost(#{lost := {Registry, Key, _}}) ->
     end;
 still_lost(_) ->
     [].
-
--spec now_ms() -> integer().
-now_ms() ->
-    erlang:monotonic_time(millisecond).

@@ -337,7 +337,7 @@ can_decode(Child) ->
 can_decode(Node, Child) ->
     try
         not holt_child:is_packed(Child) orelse not holt_remote:is_linked(Node) orelse
-            erpc:call(Node, ?MODULE, can_decode, [Child], ?DECODE_MS) =/= false
+            holt_remote:rpc(Node, ?MODULE, can_decode, [Child], ?DECODE_MS) =/= false
     catch
-        error:_ -> true
+        exit:_NoAnswer -> true
     end.

@@ -107,15 +107,5 @@ ask(Module, Function, Arguments) ->
 -spec ask([node()], module(), atom(), [term()]) -> [{node(), Result :: term()}].
 ask(Nodes, Module, Function, Arguments) ->
     Alive = [N || N <- erlang:nodes(), lists:member(N, Nodes), holt_heartbeat:state(N) =:= alive],
-    multicall(Alive, Module, Function, Arguments).
-
-%% Another process asks, because a full connection suspends the sender.
--spec multicall([node()], module(), atom(), [term()]) -> [{node(), Result :: term()}].
-multicall([], _Module, _Function, _Arguments) ->
-    [];
-multicall(Nodes, Module, Function, Arguments) ->
-    Ask = fun() -> erpc:multicall(Nodes, Module, Function, Arguments, ?ASK_MS) end,
-    case holt_deadline:within(Ask, 2 * ?ASK_MS) of
-        {ok, Answers} -> [{Node, Result} || {Node, {ok, Result}} <- lists:zip(Nodes, Answers)];
-        timeout -> []
-    end.
+    Answers = holt_remote:multicall(Alive, Module, Function, Arguments, ?ASK_MS),
+    [{Node, Result} || {Node, {ok, Result}} <- Answers].

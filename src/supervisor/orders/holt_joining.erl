@@ -53,10 +53,8 @@ replicas(Sup) ->
 -spec behind(Instance :: atom(), IsGreeting :: boolean()) -> [node()].
 behind(Name, IsGreeting) ->
     Met = [
-        {Node, IsShown andalso IsCaughtUp}
-     || #{actors := Actors} <- [holt_nif:info(Name)],
-        #{member := {_, Node}, sight := connected} = Actor <- Actors,
-        #{shown := IsShown, caught_up := IsCaughtUp} <- [Actor]
+        {Node, holt_view:is_synchronized(Actor)}
+     || #{member := {_, Node}, sight := connected} = Actor <- holt_view:all(Name)
     ],
     Greeted = [Node || IsGreeting, Node <- holt_elsewhere:candidates(Name)],
     [Node || {Node, false} <- Met] ++ (Greeted -- [Node || {Node, _} <- Met]).

@@ -482,13 +482,8 @@ ask({_, Node} = Member, Name, Id, Order) ->
 %% Over a direct connection, the courier has waited for the change already.
 -spec has_arrived(Name :: atom(), node(), holt_nif:actor(), holt_nif:seq() | 0) -> boolean().
 has_arrived(Name, Node, Actor, Seq) ->
-    case holt_nif:reached(Name, Actor, Seq) of
-        true ->
-            true;
-        _ ->
-            _ = holt_replica:await(Name, Node, Actor, Seq, ?FOREVER_MS),
-            holt_nif:reached(Name, Actor, Seq) =:= true
-    end.
+    Deadline = holt_deadline:new(?FOREVER_MS),
+    holt_peer_writes:await(Name, {writer, Node}, {Actor, Seq}, Deadline) =:= ok.
 
 %% A member that still had the record would start a new child of that id in vain.
 -spec note_end(order(), Name :: atom()) -> ok.

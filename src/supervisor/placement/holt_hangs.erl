@@ -33,7 +33,8 @@
 -spec watch(config(), Id :: term(), holt_child:child(), holt_child:move() | first) -> watch().
 watch(#{process := Scheduler} = Config, Id, Child, Move) ->
     Tried = tried(Move, Child, Config),
-    Start = #{id => Id, keeper => self(), child => Child, tried => Tried, began_ms => now_ms()},
+    Now = holt_deadline:now_ms(),
+    Start = #{id => Id, keeper => self(), child => Child, tried => Tried, began_ms => Now},
     {erlang:send_after(?DOUBTED_MS, Scheduler, {slow_start, Start}), Start}.
 
 %% The caller of a first start takes the child to the next member, and lists those it has tried.
@@ -47,7 +48,7 @@ tried(Move, _Child, _Config) -> maps:get(tried, Move, []).
 -spec unwatch(config(), watch(), Returned :: term()) -> ok.
 unwatch(#{name := Name} = Config, {Timer, #{child := Child, began_ms := Began}}, Returned) ->
     ok = erlang:cancel_timer(Timer, [{async, true}, {info, false}]),
-    case {now_ms() - Began, Returned} of
+    case {holt_deadline:now_ms() - Began, Returned} of
         {Ms, _} when Ms < ?DOUBTED_MS ->
             ok;
         {Ms, {Pid, _}} when is_pid(Pid) ->
@@ -84,13 +85,9 @@ is_overdue(Config, #{child := Child, tried := Tried, began_ms := Began}) ->
             {false, #{names := #{start_ms := Ms}}} when is_integer(Ms) -> infinity;
             {false, _} -> limit_ms(usual, length(Tried))
         end,
-    now_ms() - Began > max(LimitMs, 2 * slowest_ms(Config, Function)).
+    holt_deadline:now_ms() - Began > max(LimitMs, 2 * slowest_ms(Config, Function)).
 
 %% @doc Returns the time of a start that has been given up so many times before.
 -spec limit_ms(usual | doubted, Attempts :: non_neg_integer()) -> pos_integer().
 limit_ms(usual, Attempts) -> ?USUAL_MS bsl Attempts;
 limit_ms(doubted, Attempts) -> ?DOUBTED_MS bsl Attempts.
-
--spec now_ms() -> integer().
-now_ms() ->
-    erlang:monotonic_time(millisecond).

@@ -70,7 +70,7 @@ style_of(_Remote) ->
 %% @doc Notes that a start has failed.
 -spec failed(config(), function_name()) -> ok.
 failed(Config, Function) ->
-    write(Config, Function, (read(Config, Function))#health{failed_at = now_ms()}).
+    write(Config, Function, (read(Config, Function))#health{failed_at = holt_deadline:now_ms()}).
 
 %% @doc Notes that a child has failed or hangs here, which has not failed anywhere before.
 -spec doubt(config(), function_name(), Id :: term()) -> outage().
@@ -79,8 +79,11 @@ doubt(Config, Function, Id) ->
     Doubts = lists:sublist([Id | Before -- [Id]], ?DOUBTS),
     Doubted =
         case Style of
-            unknown -> convict_if(length(Doubts) >= ?DOUBTS, Health#health{doubted_at = now_ms()});
-            _ -> Health
+            unknown ->
+                Now = holt_deadline:now_ms(),
+                convict_if(length(Doubts) >= ?DOUBTS, Health#health{doubted_at = Now});
+            _ ->
+                Health
         end,
     ok = report(Config, Function, Health, Doubted),
     ok = write(Config, Function, Doubted#health{doubts = Doubts}),
@@ -116,7 +119,8 @@ convict_if(true, #health{failing_until = Until, relapses = Before} = Health) ->
             true -> min(Before + 1, ?RELAPSES_MAX);
             false -> Before
         end,
-    Health#health{failing_until = now_ms() + (?FAILING_MS bsl Relapses), relapses = Relapses}.
+    Now = holt_deadline:now_ms(),
+    Health#health{failing_until = Now + (?FAILING_MS bsl Relapses), relapses = Relapses}.
 
 %% @doc Returns whether this member is blamed, and whether its last start has just failed.
 -spec state(config(), function_name()) -> #{is_failing | has_just_failed := boolean()}.
@@ -148,11 +152,11 @@ style(Config, Function) ->
 
 -spec is_failing(#health{}) -> boolean().
 is_failing(#health{failing_until = none}) -> false;
-is_failing(#health{failing_until = Until}) -> now_ms() < Until.
+is_failing(#health{failing_until = Until}) -> holt_deadline:now_ms() < Until.
 
 -spec is_recent(integer() | none) -> boolean().
 is_recent(none) -> false;
-is_recent(At) -> now_ms() < At + ?RECENT_MS.
+is_recent(At) -> holt_deadline:now_ms() < At + ?RECENT_MS.
 
 -spec read(config(), function_name() | none) -> #health{}.
 read(Config, Function) ->
@@ -164,7 +168,3 @@ read(Config, Function) ->
 -spec write(config(), function_name(), #health{}) -> ok.
 write(Config, Function, Health) ->
     holt_keepers:set_fact(Config, {health, Function}, Health).
-
--spec now_ms() -> integer().
-now_ms() ->
-    erlang:monotonic_time(millisecond).

@@ -64,8 +64,7 @@ has_children(Name) ->
 pending(Name) ->
     [
         {Member, Actor, Ticket}
-     || #{actors := Actors} <- [holt_nif:info(Name)],
-        #{member := Member, actor := Actor} <- Actors,
+     || #{member := Member, actor := Actor} <- holt_view:all(Name),
         {Ticket, _CanReport} <- [holt_nif:admission(Name, Actor)],
         is_integer(Ticket)
     ].

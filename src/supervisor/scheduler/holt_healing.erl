@@ -39,12 +39,8 @@ clear(Registry, {Peer, Node} = Member, Deadline) ->
 %% Returns the nodes on this side of the netsplit.
 -spec admitted(Registry :: atom()) -> [node()].
 admitted(Registry) ->
-    [
-        Node
-     || #{actors := Actors} <- [holt_nif:info(Registry)],
-        #{member := {_, Node}, shown := true} <- Actors,
-        lists:member(Node, nodes())
-    ].
+    Shown = [Actor || #{shown := true} = Actor <- holt_view:others(Registry)],
+    [Node || Node <- holt_view:nodes(Shown), lists:member(Node, nodes())].
 
 %% A node of release 0.1.0 is a member of registries during an import, and lacks this module.
 -spec supervisors(remote()) -> [atom()].
@@ -100,12 +96,21 @@ resolve_all(Pairs, Member, Remote, Deadline) ->
 resolve({Sup, Theirs}, {Peer, Node}, Remote, Deadline) ->
     case await_greeting(Sup, {Theirs, Node}, Remote) of
         true ->
-            ok = await_version(Sup, Remote(holt_nif, version, [Theirs]), Deadline),
+            ok = await_writes(Sup, Node, Remote(holt_nif, version, [Theirs]), Deadline),
             ok = exchange(Sup, Deadline),
             ok = exchange(Sup, Deadline),
-            await(fun() -> Remote(holt_losers, remove_names, [Theirs, Peer]) end, Deadline);
+            remove_names(Remote, Theirs, Peer, Deadline);
         false ->
             ok
+    end.
+
+-spec remove_names(remote(), Supervisor :: atom(), Registry :: atom(), holt_deadline:deadline()) ->
+    ok.
+remove_names(Remote, Sup, Registry, Deadline) ->
+    Try = fun() -> Remote(holt_losers, remove_names, [Sup, Registry]) orelse again end,
+    case holt_deadline:poll(Try, Deadline, late) of
+        true -> ok;
+        late -> exit(timeout)
     end.
 
 %% A member goes on taking children over until it sees their owners.  Returns whether it is a peer.
@@ -125,12 +130,7 @@ await_greeting(Sup, {Theirs, _} = Member, Remote) ->
 %% A former peer that still lists this member is only slow, so the check has to be repeated.
 -spec is_peer(Sup :: atom(), holt_nif:member(), remote()) -> boolean().
 is_peer(Sup, {Theirs, _} = Member, Remote) ->
-    Sights = [
-        Sight
-     || #{actors := Actors} <- [holt_nif:info(Sup)],
-        #{member := Of, sight := Sight} <- Actors,
-        Of =:= Member
-    ],
+    Sights = [Sight || #{member := Of, sight := Sight} <- holt_view:all(Sup), Of =:= Member],
     case lists:usort(Sights) of
         [] -> false;
         [absent] -> is_listed({Sup, node()}, Theirs, Remote) andalso exit(timeout);
@@ -152,26 +152,21 @@ members(Members) -> Members.
 -spec exchange(Sup :: atom(), holt_deadline:deadline()) -> ok.
 exchange(Sup, Deadline) ->
     _ = holt_nif:fence(Sup, false),
-    case {holt_replica:barrier(Sup, holt_deadline:left(Deadline)), holt_nif:info(Sup)} of
-        {{error, timeout}, _} ->
+    case holt_replica:barrier(Sup, holt_deadline:left(Deadline)) of
+        {error, timeout} ->
             exit(timeout);
-        {_, #{actors := Actors}} ->
-            Versions = [{Actor, Seq} || #{actor := Actor, written := Seq} <- Actors],
-            lists:foreach(fun(Version) -> await_version(Sup, Version, Deadline) end, Versions);
-        {_, {invalid, _}} ->
-            ok
+        _ ->
+            Await = fun(#{actor := Actor, member := {_, Node}, written := Seq}) ->
+                await_writes(Sup, Node, {Actor, Seq}, Deadline)
+            end,
+            lists:foreach(Await, holt_view:others(Sup))
     end.
 
 %% The last writes of a member that is lost may never arrive.
--spec await_version(Sup :: atom(), Version :: tuple(), holt_deadline:deadline()) -> ok.
-await_version(Sup, {Actor, Seq}, Deadline) when is_integer(Seq), Seq > 0 ->
-    await(fun() -> holt_nif:reached(Sup, Actor, Seq) =/= false end, Deadline);
-await_version(_Sup, _EmptyOrStopped, _Deadline) ->
+-spec await_writes(Sup :: atom(), node(), holt_peer_writes:version(), holt_deadline:deadline()) ->
     ok.
-
--spec await(Condition :: fun(() -> boolean()), holt_deadline:deadline()) -> ok.
-await(Condition, Deadline) ->
-    case holt_deadline:poll(fun() -> Condition() orelse again end, Deadline, false) of
-        true -> ok;
-        false -> exit(timeout)
+await_writes(Sup, Node, Version, Deadline) ->
+    case holt_peer_writes:await(Sup, {maybe_peer, Node}, Version, Deadline) of
+        late -> exit(timeout);
+        _ArrivedOrGone -> ok
     end.

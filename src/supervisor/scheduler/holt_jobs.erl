@@ -50,7 +50,7 @@ new(Name) ->
 add({start, Id} = Key, _Why, _Due, #jobs{hung = Hung} = Jobs) when is_map_key(Id, Hung) ->
     %% The move is added only now, because the interruption may have killed the keeper.
     Moving = add({move, Id}, rescue, now, Jobs#jobs{hung = maps:remove(Id, Hung)}),
-    add(Key, retry, now_ms() + ?RESCUE_MS, Moving);
+    add(Key, retry, holt_deadline:now_ms() + ?RESCUE_MS, Moving);
 add({start, Id} = Key, Why, Due, #jobs{name = Name} = Jobs) ->
     case holt_child:read(Name, Id) of
         {here, State, Child} ->
@@ -120,7 +120,7 @@ left(Id, #jobs{name = Name, lanes = Lanes} = Jobs) ->
 handle({enqueue, Key, Why, 0}, Jobs) ->
     add(Key, Why, now, Jobs);
 handle({enqueue, Key, Why, Ms}, Jobs) ->
-    add(Key, Why, now_ms() + Ms, Jobs);
+    add(Key, Why, holt_deadline:now_ms() + Ms, Jobs);
 handle({done, Key, Outcome}, Jobs) ->
     done(Key, Outcome, Jobs);
 handle({start_waits, Id}, #jobs{lanes = Lanes} = Jobs) ->
@@ -163,7 +163,7 @@ handle(_Message, Jobs) ->
 owner_exited({offer, Id}, {shutdown, {left, Id}}, #jobs{arriving = Arriving} = Jobs) ->
     Jobs#jobs{arriving = Arriving#{Id => holt_deadline:new(?ARRIVAL_MS)}};
 owner_exited({merge, _} = Key, {later, Ms}, Jobs) ->
-    queue(Key, {{merge, none}, urgent, Ms}, now_ms() + Ms, done(Key, ok, Jobs));
+    queue(Key, {{merge, none}, urgent, Ms}, holt_deadline:now_ms() + Ms, done(Key, ok, Jobs));
 owner_exited(Key, _Reason, Jobs) ->
     done(Key, ok, Jobs).
 
@@ -182,7 +182,7 @@ done(Key, Outcome, #jobs{lanes = Lanes, owners = Owners} = Jobs) ->
         #{Key := {_, Monitor}} -> true = demonitor(Monitor);
         #{} -> true
     end,
-    Freed = holt_lanes:done(Key, Outcome, now_ms(), Lanes),
+    Freed = holt_lanes:done(Key, Outcome, holt_deadline:now_ms(), Lanes),
     Jobs#jobs{lanes = Freed, owners = maps:remove(Key, Owners)}.
 
 %%--------------------------------------------------------------------
@@ -197,7 +197,7 @@ admit(Mode, IsPaused, #jobs{name = Name, lanes = Lanes} = Jobs) ->
             false -> holt_health:condition(holt_children:config(Name), Function)
         end
     end,
-    case holt_lanes:admit(now_ms(), Condition, Lanes) of
+    case holt_lanes:admit(holt_deadline:now_ms(), Condition, Lanes) of
         {[], Next} ->
             Jobs#jobs{lanes = Next};
         {Admitted, Next} ->
@@ -339,7 +339,7 @@ post(To, Message) ->
 %% @doc To be called once a second while there are jobs.
 -spec tick(jobs()) -> jobs().
 tick(#jobs{name = Name, arriving = Arriving} = Before) ->
-    Now = now_ms(),
+    Now = holt_deadline:now_ms(),
     Void = [Id || {Id, Deadline} <- maps:to_list(Arriving), Deadline < Now],
     #jobs{lanes = Lanes} = Jobs = lists:foldl(fun release/2, Before, Void),
     Hanging = [Id || Id <- holt_lanes:overdue(Now, Lanes), is_starting(Name, Id)],
@@ -384,7 +384,3 @@ counts(#jobs{lanes = Lanes}) ->
 -spec due(jobs()) -> integer() | infinity.
 due(#jobs{lanes = Lanes}) ->
     holt_lanes:due(Lanes).
-
--spec now_ms() -> integer().
-now_ms() ->
-    erlang:monotonic_time(millisecond).

@@ -146,7 +146,8 @@ init({Config, AfterStop}) ->
         {#{redistribution := active}, false} -> ok = holt_nif:children_tune(Name, balance, 1);
         _ -> ok
     end,
-    {ok, #data{name = Name, jobs = holt_jobs:new(Name), after_stop = AfterStop}, {continue, resume}}.
+    Data = #data{name = Name, jobs = holt_jobs:new(Name), after_stop = AfterStop},
+    {ok, Data, {continue, resume}}.
 
 %% @private
 -spec handle_continue(resume, #data{}) -> {noreply, #data{}}.
@@ -247,7 +248,7 @@ format_status(_When, [_Dictionary, #data{jobs = Jobs, mode = Mode}]) ->
 
 -spec handle(term(), #data{}) -> #data{}.
 handle(holt_tasks, Data) ->
-    set_timer(tasks, now_ms() + ?PAUSE_MS, Data);
+    set_timer(tasks, holt_deadline:now_ms() + ?PAUSE_MS, Data);
 handle({timeout, Ref, Which}, #data{timers = Timers} = Data) ->
     case maps:take(Which, Timers) of
         {{Ref, _}, Rest} -> fire(Which, Data#data{timers = Rest});
@@ -285,7 +286,7 @@ handle({receipt, Id, Token}, #data{name = Name} = Data) ->
     ok = holt_held_states:note_receipt(Name, {Id, Token}),
     Data;
 handle(holding, Data) ->
-    set_timer(tick, now_ms() + ?TICK_MS, Data);
+    set_timer(tick, holt_deadline:now_ms() + ?TICK_MS, Data);
 handle(handoff_verdict, #data{jobs = Jobs} = Data) ->
     ok = holt_jobs:notify_movers(handoff_verdict, Jobs),
     handle(wake, Data);
@@ -361,7 +362,7 @@ take(#data{name = Name} = Before) ->
             case Next of
                 again -> set_timer(tasks, now, Data);
                 infinity -> Data;
-                Ms -> set_timer(tasks, now_ms() + Ms, Data)
+                Ms -> set_timer(tasks, holt_deadline:now_ms() + Ms, Data)
             end
     end.
 
@@ -453,7 +454,8 @@ note_losses(Before, Lost, Joined, #data{name = Name} = Data) ->
             %% The maps of a node that has been alone are as incomplete as new ones.
             _ = length(Before) =:= 1 andalso Joined =/= [] andalso holt_map_kind:note_start(),
             %% A member that arrives may hold writes of one that is still lost.
-            case Lost =/= [] orelse (Joined -- [{Name, node()}] =/= [] andalso has_absent(Name)) of
+            HasArrival = Joined -- [{Name, node()}] =/= [],
+            case Lost =/= [] orelse (HasArrival andalso holt_view:absent(Name) =/= []) of
                 true ->
                     Nodes = [Node || {_, Node} <- Lost],
                     run(catch_up, fun() -> holt_causal:catch_up(Name, Nodes) end, Data);
@@ -461,10 +463,6 @@ note_losses(Before, Lost, Joined, #data{name = Name} = Data) ->
                     Data
             end
     end.
-
--spec has_absent(Name :: atom()) -> boolean().
-has_absent(Name) ->
-    [] =/= [A || #{actors := All} <- [holt_nif:info(Name)], #{sight := absent} = A <- All].
 
 %%--------------------------------------------------------------------
 %% Progress
@@ -477,7 +475,7 @@ proceed(#data{name = Name, jobs = Before, mode = Mode} = Data) ->
     Timed = set_timer(due, holt_jobs:due(Jobs), answer_waiters(Data#data{jobs = Jobs})),
     case {holt_jobs:counts(Jobs), Timed#data.mode} of
         {#{lanes := 0, parked := 0}, none} -> Timed;
-        _ -> set_timer(tick, now_ms() + ?TICK_MS, Timed)
+        _ -> set_timer(tick, holt_deadline:now_ms() + ?TICK_MS, Timed)
     end.
 
 %% While a registry hides a member's names (holt_admission), callers would find neither the winners
@@ -544,7 +542,7 @@ give_up(abandon, Data) ->
     Abandoned;
 give_up(Mode, #data{name = Name} = Data) ->
     _ = holt_nif:children_tune(Name, weight, 0),
-    Begun = set_mode(Mode, Data#data{progress = {0, now_ms()}}),
+    Begun = set_mode(Mode, Data#data{progress = {0, holt_deadline:now_ms()}}),
     handle(balance, handle(wake, note_members(Begun))).
 
 %% Keepers read the fact to tell a child's own exit from one that a link has carried.
@@ -557,7 +555,7 @@ set_mode(Mode, #data{name = Name} = Data) ->
 answer_waiters(#data{waiters = []} = Data) ->
     Data;
 answer_waiters(#data{name = Name, progress = {Before, Since}} = Data) ->
-    Now = now_ms(),
+    Now = holt_deadline:now_ms(),
     case {is_busy(children, Data), holt_nif:children_count(Name)} of
         {false, _} ->
             end_hand_over(Data);
@@ -648,7 +646,7 @@ is_running(Which, #data{tasks = Tasks}) ->
 set_timer(Which, now, #data{timers = Timers} = Data) ->
     Ref = make_ref(),
     self() ! {timeout, Ref, Which},
-    Data#data{timers = Timers#{Which => {Ref, now_ms()}}};
+    Data#data{timers = Timers#{Which => {Ref, holt_deadline:now_ms()}}};
 set_timer(Which, At, #data{timers = Timers} = Data) ->
     case maps:get(Which, Timers, {none, infinity}) of
         {_, Later} when At < Later ->
@@ -657,7 +655,3 @@ set_timer(Which, At, #data{timers = Timers} = Data) ->
         _ ->
             Data
     end.
-
--spec now_ms() -> integer().
-now_ms() ->
-    erlang:monotonic_time(millisecond).
