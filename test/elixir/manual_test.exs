@@ -116,14 +116,8 @@ defmodule Holt.ManualTest do
   # The code spans in the first column of each table.
   defp row_names(text), do: captures(~r/`([^`]+)`/, Enum.join(captures(~r/^\|([^|]*)\|/m, text)))
 
-  # Every option is an atom in some module, so trying them all needs no second list of options.
-  defp atoms do
-    for module <- Application.spec(:holt, :modules),
-        {:ok, {_, atoms: atoms}} = :beam_lib.chunks(:code.which(module), [:atoms]),
-        {_, atom} <- atoms,
-        uniq: true,
-        do: atom
-  end
+  # Every option starts a row of some table, so trying all tuple tags needs no second list.
+  defp atoms, do: Enum.map(captures(~r/\{([a-z]\w*),/, sources("src/**/*.erl")), &String.to_atom/1)
 
   defp option?(node, key) do
     parsers = [
