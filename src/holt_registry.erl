@@ -872,8 +872,8 @@ delete_meta(Registry, Key) ->
 
 %% @doc Waits until a process is registered under `Key', and returns `{Pid, Value}'.
 %%
-%% Returns `{error, timeout}' after `Timeout' milliseconds, which may be `infinity'. It does not
-%% poll, and leaves no message in the caller's mailbox.
+%% Returns `{error, timeout}' after `Timeout' milliseconds, which may be `infinity'. The
+%% registration wakes the caller, and no message is left in its mailbox.
 %%
 %% ```
 %%   1> {ok, _} = holt_registry:start_link(#{name => doc_await}).
@@ -885,7 +885,7 @@ delete_meta(Registry, Key) ->
 %% '''
 -spec await(registry(), key(), timeout()) -> {pid(), value()} | {error, timeout}.
 await(Registry, Key, Timeout) ->
-    ?ANSWER(holt_events:await(Registry, Key, Timeout), [Registry, Key, Timeout]).
+    ?ANSWER(await_holder(Registry, Key, Timeout), [Registry, Key, Timeout]).
 
 %% @equiv subscribe(Registry, What, #{})
 -spec subscribe(registry(), all | {key, key()} | {prefix, binary()}) -> reference().
@@ -1006,6 +1006,36 @@ register_local(Registry, Key, Value, Pid, Rank) ->
             holt_write:await_votes(Registry, Again);
         Result ->
             Result
+    end.
+
+-spec await_holder(registry(), key(), Timeout :: term()) ->
+    {pid(), value()} | {error, timeout} | {invalid, holt_error:cause()}.
+await_holder(Registry, Key, Timeout) ->
+    case {first_holder(Registry, Key), holt_deadline:timeout_ms(Timeout)} of
+        {{invalid, Cause}, _} ->
+            {invalid, Cause};
+        {_, error} ->
+            {invalid, not_a_timeout};
+        {again, 0} ->
+            {error, timeout};
+        {again, Ms} ->
+            Topics = [holt_events:topic(Registry, Key)],
+            Try = fun() -> first_holder(Registry, Key) end,
+            case holt_wait:until(Topics, Try, holt_deadline:new(Ms), {error, timeout}) of
+                %% A deadline is at most 49 days away.
+                {error, timeout} when Timeout =:= infinity -> await_holder(Registry, Key, infinity);
+                Result -> Result
+            end;
+        {Holder, _} ->
+            Holder
+    end.
+
+-spec first_holder(registry(), key()) -> {pid(), value()} | again | {invalid, holt_error:cause()}.
+first_holder(Registry, Key) ->
+    case holt_read:lookup(Registry, Key) of
+        [Holder | _] -> Holder;
+        [] -> again;
+        {invalid, Cause} -> {invalid, Cause}
     end.
 
 -spec found(registry(), key(), [{pid(), value()}]) -> ok.

@@ -520,8 +520,8 @@ defmodule Holt.Registry do
   @doc """
   Waits until a process is registered under `key`, and returns `{pid, value}`.
 
-  Returns `{:error, :timeout}` after `timeout` milliseconds, which may be `:infinity`. It does not
-  poll, and leaves no message in the caller's mailbox.
+  Returns `{:error, :timeout}` after `timeout` milliseconds, which may be `:infinity`. The
+  registration wakes the caller, and no message is left in its mailbox.
 
   ## Examples
 

@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Who subscribes, or waits for a name, asks here; and the process that tells them, one for
-%% each instance.
+%% @doc Who subscribes asks here; and the process that tells them, one for each instance.  It also
+%% wakes the processes that wait for a key in {@link holt_wait}.
 %%
 %% ```
 %%   who registers --> native code: row, log --- holt_changes ---> this process
@@ -19,7 +19,6 @@
 %%     holt_subscribers       who is told what, how far, and who is slow
 %%       holt_routes          which change interests whom
 %%       holt_events_table    what is kept of that when the process crashes
-%%     holt_name_waiters      who waits for a name
 %%     holt_events_log        the native log and rows, as events
 %% '''
 -module(holt_events).
@@ -27,7 +26,7 @@
 -behaviour(gen_server).
 
 %% For holt_registry, holt_group and holt_crdt
--export([subscribe/4, unsubscribe/2, await/3, topic/2]).
+-export([subscribe/4, unsubscribe/2, topic/2]).
 %% For the instance
 -export([start_link/1, process_name/1, forget/1, exit_after/3]).
 %% For handlers of events
@@ -46,9 +45,6 @@
 
 %% How long who follows waits to be heard.
 -define(FOLLOW_MS, 1000).
-
-%% The longest wait that a timer takes.
--define(TIMEOUT_MAX, 16#ffffffff).
 
 %% Good for one life of the instance on this node: its actor, and a place in its log.
 -type token() :: {non_neg_integer(), non_neg_integer()}.
@@ -82,8 +78,7 @@
     | #{type := put, key := term(), value := term(), previous => term(), initial => true}
     | #{type := deleted, key := term(), previous := term()}
     | #{type := missed}.
--type cause() ::
-    not_a_filter | not_a_timeout | not_a_reference | holt_options:cause() | no_instance.
+-type cause() :: not_a_filter | not_a_reference | holt_options:cause() | no_instance.
 
 %%--------------------------------------------------------------------
 %% For holt_registry, holt_group and holt_crdt
@@ -97,7 +92,7 @@ subscribe(Name, Kind, Filter, Options) ->
     case {check_filter(Name, Kind, Filter), parse(Options)} of
         {ok, {ok, From, Initial}} ->
             Ref = make_ref(),
-            Deadline = now_ms() + ?ABSENT_MAX_MS,
+            Deadline = holt_deadline:new(?ABSENT_MAX_MS),
             case ask(Name, {subscribe, Ref, self(), Kind, Filter, From, Initial}, Deadline) of
                 {ok, ok} -> Ref;
                 {error, timeout} -> {invalid, no_instance};
@@ -113,39 +108,12 @@ subscribe(Name, Kind, Filter, Options) ->
 %% ended with its instance.
 -spec unsubscribe(Name :: atom(), term()) -> ok | {invalid, cause()}.
 unsubscribe(Name, Ref) when is_atom(Name), is_reference(Ref) ->
-    _ = ask(Name, {unsubscribe, Ref}, now_ms() + ?ABSENT_MAX_MS),
+    _ = ask(Name, {unsubscribe, Ref}, holt_deadline:new(?ABSENT_MAX_MS)),
     flush(Ref);
 unsubscribe(Name, _) when is_atom(Name) ->
     {invalid, not_a_reference};
 unsubscribe(_, _) ->
     {invalid, no_instance}.
-
-%% @doc Who has this name, as soon as anybody has it?
--spec await(Name :: atom(), Key :: term(), term()) ->
-    {pid(), Value :: term()} | {error, timeout} | {invalid, holt_error:cause() | cause()}.
-await(Name, Key, Timeout) ->
-    case {is_timeout(Timeout), holt_read:lookup(Name, Key)} of
-        {_, {invalid, Cause}} -> {invalid, Cause};
-        {false, _} -> {invalid, not_a_timeout};
-        {true, [Holder | _]} -> Holder;
-        {true, []} -> await_change(Name, Key, Timeout)
-    end.
-
--spec await_change(atom(), term(), timeout()) ->
-    {pid(), term()} | {error, timeout} | {invalid, holt_error:cause()}.
-await_change(_Name, _Key, 0) ->
-    {error, timeout};
-await_change(Name, Key, Timeout) ->
-    Deadline =
-        case Timeout of
-            infinity -> infinity;
-            Ms -> now_ms() + Ms
-        end,
-    case ask(Name, {await, Key, Deadline}, Deadline) of
-        {ok, Answer} -> Answer;
-        {error, timeout} -> {error, timeout};
-        {invalid, Cause} -> {invalid, Cause}
-    end.
 
 %% @doc Returns the topic of changes to a key, for {@link holt_wait}.
 -spec topic(Name :: atom(), Key :: term()) -> holt_wait:topic().
@@ -225,14 +193,12 @@ handle_continue(restore, Telling) ->
 
 %% @private
 -spec handle_call(term(), gen_server:from(), holt_telling:telling()) ->
-    {reply, term(), holt_telling:telling()} | {noreply, holt_telling:telling()}.
+    {reply, term(), holt_telling:telling()}.
 handle_call({subscribe, Id, Pid, Kind, Filter, From, Initial}, _From, Telling) ->
     Subscriber = holt_subscribers:subscriber(Pid, Kind, Filter),
     {reply, ok, holt_telling:add(Id, Subscriber, From, Initial, Telling)};
 handle_call({unsubscribe, Id}, _From, Telling) ->
     {reply, ok, holt_telling:remove(Id, Telling)};
-handle_call({await, Key, Deadline}, From, Telling) ->
-    {noreply, holt_telling:await(Key, Deadline, From, Telling)};
 handle_call(_Request, _From, Telling) ->
     {reply, {error, unsupported}, Telling}.
 
@@ -268,8 +234,6 @@ handle_info({tell_rows, Id}, Telling) ->
     {noreply, holt_telling:tell_rows(Id, Telling)};
 handle_info(look_again, Telling) ->
     {noreply, holt_telling:look_again(Telling)};
-handle_info({timeout, Timer, {await, Id}}, Telling) ->
-    {noreply, holt_telling:timeout(Id, Timer, Telling)};
 handle_info(_Message, Telling) ->
     {noreply, Telling}.
 
@@ -288,7 +252,7 @@ format_status(Status) ->
 %% Internal
 
 %% The process may be on its way: then its instance is there.
--spec ask(atom(), term(), infinity | integer()) ->
+-spec ask(atom(), term(), holt_deadline:deadline()) ->
     {ok, term()} | {error, timeout} | holt_nif:invalid().
 ask(Name, Request, Deadline) ->
     case holt_nif:is_open(Name) of
@@ -302,10 +266,10 @@ ask(Name, Request, Deadline) ->
             end
     end.
 
--spec ask_again(atom(), term(), infinity | integer()) ->
+-spec ask_again(atom(), term(), holt_deadline:deadline()) ->
     {ok, term()} | {error, timeout} | holt_nif:invalid().
 ask_again(Name, Request, Deadline) ->
-    case is_integer(Deadline) andalso now_ms() >= Deadline of
+    case holt_deadline:now_ms() >= Deadline of
         true ->
             {error, timeout};
         false ->
@@ -314,20 +278,12 @@ ask_again(Name, Request, Deadline) ->
             end
     end.
 
--spec now_ms() -> integer().
-now_ms() ->
-    erlang:monotonic_time(millisecond).
-
 -spec flush(reference()) -> ok.
 flush(Ref) ->
     receive
         {holt, Ref, _Token, _Events} -> flush(Ref)
     after 0 -> ok
     end.
-
--spec is_timeout(term()) -> boolean().
-is_timeout(infinity) -> true;
-is_timeout(Ms) -> is_integer(Ms) andalso Ms >= 0 andalso Ms =< ?TIMEOUT_MAX.
 
 -spec check_filter(term(), holt_subscribers:kind(), term()) ->
     ok | {invalid, holt_error:cause() | cause()}.

@@ -13,7 +13,7 @@
 %% So ten thousand subscriptions to other keys cost a change of K nothing.
 -module(holt_routes).
 
--export([new/0, add/3, remove/2, is_empty/1, ids/1, collect/3, select/3, is_for/2]).
+-export([new/0, add/3, remove/2, ids/1, collect/3, select/3, is_for/2]).
 
 -export_type([routes/0, id/0, filter/0]).
 
@@ -36,10 +36,6 @@
 -spec new() -> routes().
 new() ->
     #routes{}.
-
--spec is_empty(routes()) -> boolean().
-is_empty(#routes{filters = Filters}) ->
-    map_size(Filters) =:= 0.
 
 %% @doc All that have been added.
 -spec ids(routes()) -> [id()].

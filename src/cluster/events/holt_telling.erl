@@ -4,7 +4,7 @@
 %%
 %% ```
 %%   news, rested ---> a few batches ---.
-%%                                      +--> tell --> holt_subscribers, holt_name_waiters
+%%                                      +--> tell --> holt_subscribers, holt_wait
 %%   add, tell_rows, ---> all there is -'
 %%   look_again, ...
 %% '''
@@ -29,7 +29,7 @@
 
 -export([new/2, restore/1, describe/1]).
 %% Who is told
--export([add/5, remove/2, await/4, follow/1, timeout/3, tell_listeners/1]).
+-export([add/5, remove/2, follow/1, tell_listeners/1]).
 %% What is told
 -export([news/1, rested/1, tell_rows/2, look_again/1]).
 
@@ -51,7 +51,6 @@
     %% The node as it was when the log was opened.
     identity = undefined :: undefined | {node(), Creation :: non_neg_integer()},
     subscribers :: holt_subscribers:subscribers(),
-    waiters :: holt_name_waiters:waiters(),
     %% Until this time, changes are announced to the waiters of holt_wait.
     follows_until = holt_deadline:new(0) :: holt_deadline:deadline(),
     %% The log is read again in a moment, whether there is news or not.
@@ -63,18 +62,18 @@
 %% @doc Nobody is told of this instance; whoever is may have so many messages in its mailbox.
 -spec new(Name :: atom(), MessagesMax :: pos_integer()) -> telling().
 new(Name, MessagesMax) ->
-    #telling{
-        name = Name,
-        subscribers = holt_subscribers:new(Name, MessagesMax),
-        waiters = holt_name_waiters:new(Name)
-    }.
+    #telling{name = Name, subscribers = holt_subscribers:new(Name, MessagesMax)}.
 
 %% @doc Go on with what an earlier process has left.
 -spec restore(telling()) -> telling().
 restore(#telling{name = Name} = Telling) ->
     case holt_events_table:read(Name) of
-        {_, []} -> fall_asleep(Telling);
-        {Position, Subscriptions} -> restore(Position, Subscriptions, Telling)
+        {_, []} ->
+            %% The waiters have asked the earlier process to follow the log, and must ask again.
+            ok = holt_wait:wake_all(Name),
+            fall_asleep(Telling);
+        {Position, Subscriptions} ->
+            restore(Position, Subscriptions, Telling)
     end.
 
 -spec restore(
@@ -101,11 +100,10 @@ restore(Position, Subscriptions, #telling{subscribers = None} = Telling) ->
 
 %% @doc For who looks into the process.
 -spec describe(telling()) -> map().
-describe(#telling{name = Name, subscribers = Subscribers, waiters = Waiters}) ->
+describe(#telling{name = Name, subscribers = Subscribers}) ->
     (holt_subscribers:counts(Subscribers))#{
         name => Name,
-        token => holt_subscribers:position(Subscribers),
-        waiters => holt_name_waiters:count(Waiters)
+        token => holt_subscribers:position(Subscribers)
     }.
 
 %%--------------------------------------------------------------------
@@ -170,31 +168,15 @@ resume(Id, {Epoch, From}, Name, Subscribers) ->
             {missed, Subscribers}
     end.
 
-%% @doc A subscription has ended, or who had it or waited for a name.
+%% @doc A subscription has ended, or who had it.
 -spec remove(id(), telling()) -> telling().
-remove(Id, #telling{subscribers = Subscribers, waiters = Waiters} = Telling) ->
-    fall_asleep(Telling#telling{
-        subscribers = holt_subscribers:remove(Id, Subscribers),
-        waiters = holt_name_waiters:remove(Id, Waiters)
-    }).
-
-%% @doc Answer as soon as somebody has this name, until this time of the monotonic clock in
-%% milliseconds.
--spec await(Key :: term(), infinity | integer(), gen_server:from(), telling()) -> telling().
-await(Key, Deadline, From, Telling) ->
-    with_waiters(
-        fun(Waiters) -> holt_name_waiters:add(Key, Deadline, From, Waiters) end, wake_up(Telling)
-    ).
+remove(Id, #telling{subscribers = Subscribers} = Telling) ->
+    fall_asleep(Telling#telling{subscribers = holt_subscribers:remove(Id, Subscribers)}).
 
 %% @doc Announces changes to the waiters of {@link holt_wait} for a while.
 -spec follow(telling()) -> telling().
 follow(Telling) ->
     (wake_up(Telling))#telling{follows_until = holt_deadline:new(holt_wait:follow_ms())}.
-
-%% @doc The timer of one that waits for a name.
--spec timeout(id(), Timer :: reference(), telling()) -> telling().
-timeout(Id, Timer, Telling) ->
-    with_waiters(fun(Waiters) -> holt_name_waiters:timeout(Id, Timer, Waiters) end, Telling).
 
 %% @doc Tell all that there is, and to which listeners.
 -spec tell_listeners(telling()) -> {[pid()], telling()}.
@@ -217,9 +199,8 @@ fall_asleep(#telling{name = Name} = Telling) ->
     Telling.
 
 -spec is_asleep(telling()) -> boolean().
-is_asleep(#telling{subscribers = Subscribers, waiters = Waiters, follows_until = Until}) ->
-    holt_subscribers:is_empty(Subscribers) andalso holt_name_waiters:count(Waiters) =:= 0 andalso
-        holt_deadline:left(Until) =:= 0.
+is_asleep(#telling{subscribers = Subscribers, follows_until = Until}) ->
+    holt_subscribers:is_empty(Subscribers) andalso holt_deadline:left(Until) =:= 0.
 
 -spec begin_at_head(telling()) -> telling().
 begin_at_head(#telling{name = Name, subscribers = Subscribers} = Telling) ->
@@ -372,20 +353,14 @@ read_to(Head, #telling{name = Name} = Telling) ->
 tell({missed, To}, Telling) ->
     %% The log has been written to faster than it was read.
     tell_missed(with_subscribers(fun(All) -> holt_subscribers:advance(To, All) end, Telling));
-tell({Changes, To}, #telling{subscribers = Subscribers, waiters = Waiters} = Telling) ->
-    ok = holt_wait:wake_changed(Telling#telling.name, Changes),
-    Telling#telling{
-        subscribers = holt_subscribers:tell(Changes, To, Subscribers),
-        waiters = holt_name_waiters:told(Changes, Waiters)
-    }.
+tell({Changes, To}, #telling{name = Name, subscribers = Subscribers} = Telling) ->
+    ok = holt_wait:wake_changed(Name, Changes),
+    Telling#telling{subscribers = holt_subscribers:tell(Changes, To, Subscribers)}.
 
 -spec tell_missed(telling()) -> telling().
-tell_missed(#telling{subscribers = Subscribers, waiters = Waiters} = Telling) ->
-    ok = holt_wait:wake_all(Telling#telling.name),
-    Telling#telling{
-        subscribers = holt_subscribers:tell_missed(Subscribers),
-        waiters = holt_name_waiters:look_up_all(Waiters)
-    }.
+tell_missed(#telling{name = Name, subscribers = Subscribers} = Telling) ->
+    ok = holt_wait:wake_all(Name),
+    Telling#telling{subscribers = holt_subscribers:tell_missed(Subscribers)}.
 
 %% The names are those of a node with another name: another actor, with another log.
 -spec renamed(telling()) -> telling().
@@ -409,7 +384,7 @@ renamed(#telling{name = Name, identity = Identity} = Telling) ->
 position(#telling{subscribers = Subscribers}) ->
     holt_subscribers:position(Subscribers).
 
-%% Those that were told may have been the last that waited.
+%% The time for which waiters have asked may be over.
 -spec clean(telling()) -> telling().
 clean(Telling) ->
     fall_asleep(with_subscribers(fun holt_subscribers:clean/1, Telling)).
@@ -418,9 +393,3 @@ clean(Telling) ->
     Fun :: fun((holt_subscribers:subscribers()) -> holt_subscribers:subscribers()).
 with_subscribers(Fun, #telling{subscribers = Subscribers} = Telling) ->
     Telling#telling{subscribers = Fun(Subscribers)}.
-
-%% Who has been answered may have been the last.
--spec with_waiters(Fun, telling()) -> telling() when
-    Fun :: fun((holt_name_waiters:waiters()) -> holt_name_waiters:waiters()).
-with_waiters(Fun, #telling{waiters = Waiters} = Telling) ->
-    fall_asleep(Telling#telling{waiters = Fun(Waiters)}).

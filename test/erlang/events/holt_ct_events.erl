@@ -10,6 +10,8 @@
 -export([events/1, messages/1, replayed/1, token/1, ref/1, stall/1, go_on/1]).
 -export([await_events/2, await_replayed/2, strip/1, types/1]).
 -export([follow_renamed/1]).
+%% Waiters
+-export([await_waiters/2]).
 %% Callbacks of syn
 -export([on_process_registered/5, on_process_unregistered/5]).
 -export([on_registry_process_updated/5, on_registry_process_updated/6]).
@@ -211,3 +213,13 @@ replay(#{type := missed}, Reg, _Rows) ->
     maps:from_list([{Key, {Pid, Value}} || {Key, Pid, Value} <- holt_registry:to_list(Reg)]);
 replay(#{key := Key, pid := Pid, value := Value}, _Reg, Rows) ->
     Rows#{Key => {Pid, Value}}.
+
+%%--------------------------------------------------------------------
+%% Waiters
+
+%% @doc Waits until so many live processes of this node wait for names of a registry.
+await_waiters(Reg, Count) ->
+    holt_ct:await_equal(Count, fun() ->
+        ok = holt_wait:sweep(),
+        ets:select_count(holt_wait, [{{{Reg, '_', '_'}, '_'}, [], [true]}])
+    end).

@@ -9,7 +9,7 @@
 
 -import(holt_ct_events, [
     follow/3, follow/4, events/1, messages/1, strip/1, types/1, token/1, await_events/2,
-    await_replayed/2
+    await_replayed/2, await_waiters/2
 ]).
 
 %% More lines than the log keeps.
@@ -34,6 +34,7 @@ all() ->
         subscriber_dies,
         unsubscribe_leaves_no_message,
         name_is_awaited,
+        ten_thousand_waiters,
         await_leaves_no_message,
         await_survives_the_events_process,
         await_ends_with_the_instance,
@@ -498,9 +499,34 @@ name_is_awaited(Config) ->
     await_waiters(Reg, 1),
     exit(Dying, kill),
     await_waiters(Reg, 0),
-    ?assertEqual([], ets:tab2list(holt_subscriptions)),
+    %% The events process stops reading the log at a change that comes well after the last waiter.
+    holt_ct:await_equal([], fun() ->
+        {ok, _} = holt_registry:register(Reg, make_ref(), 0),
+        ets:tab2list(holt_subscriptions)
+    end),
     _ = [exit(P, kill) || P <- [Pid, Late]],
     ok.
+
+%% Half of them share one key.
+ten_thousand_waiters(Config) ->
+    Reg = registry(Config),
+    Self = self(),
+    Keys = [max(N, 5000) || N <- lists:seq(1, 10000)],
+    _ = [
+        spawn_link(fun() -> Self ! {answer, Key, holt_registry:await(Reg, Key, infinity)} end)
+     || Key <- Keys
+    ],
+    await_waiters(Reg, 10000),
+    {ok, _} = holt_registry:register(Reg, [{Key, -Key} || Key <- lists:usort(Keys)]),
+    Answers = [
+        receive
+            {answer, Key, Answer} -> {Key, Answer}
+        after 10000 -> error(no_answer)
+        end
+     || _ <- Keys
+    ],
+    ?assertEqual([{Key, {Self, -Key}} || Key <- Keys], lists:sort(Answers)),
+    await_waiters(Reg, 0).
 
 %% Whether it comes in time, too late, or just then.
 await_leaves_no_message(Config) ->
@@ -885,13 +911,14 @@ wrong_use_says_what_is_wrong(Config) ->
         )
      || Timeout <- [-1, 1.0, 16#100000000, never]
     ],
-    #{subscribers := 0, waiters := 0} = status(Reg).
+    #{subscribers := 0} = status(Reg),
+    await_waiters(Reg, 0).
 
 status_is_readable(Config) ->
     Reg = registry(Config),
     Follower = follow(node(), Reg, all),
     ?assertMatch(
-        #{name := Reg, token := {_, _}, subscribers := 1, waiters := 0, scans := 0, slow := 0},
+        #{name := Reg, token := {_, _}, subscribers := 1, scans := 0, slow := 0},
         status(Reg)
     ),
     Events = holt_events:process_name(Reg),
@@ -935,12 +962,6 @@ status(Reg) ->
 tell_now(Reg) ->
     Ref = holt_registry:subscribe(Reg, {key, none}, #{initial => false}),
     ok = holt_registry:unsubscribe(Reg, Ref).
-
-await_waiters(Reg, Count) ->
-    holt_ct:wait_until(fun() ->
-        #{waiters := Waiters} = status(Reg),
-        Waiters =:= Count orelse Waiters
-    end).
 
 listener(Reg) ->
     {listener, Pid, _, _} = lists:keyfind(listener, 1, supervisor:which_children(Reg)),

@@ -120,10 +120,7 @@ name_of_another_node_is_awaited(Config) ->
     spawn_link(fun() ->
         Self ! holt_ct:call(A, fun() -> holt_registry:await(Reg, key, 10000) end)
     end),
-    holt_ct:await(A, fun() ->
-        #{waiters := Count} = holt_telling:describe(sys:get_state(holt_events:process_name(Reg))),
-        Count =:= 1
-    end),
+    ok = holt_ct:call(A, holt_ct_events, await_waiters, [Reg, 1]),
     Pid = holt_ct:call(B, fun() -> holt_ct:register(Reg, key, 7, []) end),
     receive
         Answer -> ?assertEqual({Pid, 7}, Answer)

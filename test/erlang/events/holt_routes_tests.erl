@@ -24,7 +24,7 @@ routes(Filters) ->
 
 nobody_test() ->
     Routes = holt_routes:new(),
-    ?assert(holt_routes:is_empty(Routes)),
+    ?assertEqual([], holt_routes:ids(Routes)),
     Make = fun(_) -> error(nobody_asked) end,
     ?assertEqual({[], [], []}, holt_routes:collect([change(a), down()], Make, Routes)).
 
