@@ -384,7 +384,7 @@ stuck(Module) ->
 %% @doc Returns the cluster's failing stored casts from or to this type, and its failing alarms.
 %%
 %% Those with the most attempts come first. The option `limit' is the most to return, and defaults
-%% to 100. A member that does not answer within 5 s, or runs an earlier release, is left out.
+%% to 100. A member that does not answer within 5 s is left out.
 -spec stuck(module(), options()) -> [stuck()].
 stuck(Module, Options) ->
     ?ANSWER(find_stuck(running(Module), holt_options:merge(Options, ?STUCK)), [Module, Options]).
@@ -516,10 +516,8 @@ scope(Module, Id) ->
     holt_entity_sandbox:scope(holt_entity_config:find(Module), Id).
 
 -spec fired(holt_target:result()) -> holt_target:result().
-fired({ok, {_Pid, done}}) -> {ok, ok};
-fired({ok, {_Pid, {error, no_alarm}}}) -> {ok, {error, no_alarm}};
-fired({ok, {Pid, {old, _}}}) -> {exit, {older_release, node(Pid)}};
-fired(Failure) -> Failure.
+fired({ok, done}) -> {ok, ok};
+fired(Other) -> Other.
 
 -spec find_stuck(holt_entity_config:config() | holt_nif:invalid(), Options) ->
     [stuck()] | {invalid, holt_error:cause()}

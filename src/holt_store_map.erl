@@ -235,7 +235,7 @@ classify(_Handle, replica_behind) -> transient;
 classify(_Handle, _Reason) -> unknown.
 
 %% @private
-%% The entity's successor waits for its last save, unless it runs an earlier release.
+%% The entity's successor waits for its last save, unless it runs release 0.5.0.
 -spec release(handle()) -> ok | {error, term()}.
 release(Handle) ->
-    holt_store_map_copies:await_earlier_releases(Handle).
+    holt_store_map_copies:await_previous_release(Handle).

@@ -424,7 +424,7 @@ defmodule Holt.Entity do
   Returns the cluster's failing stored casts from or to this type, and its failing alarms.
 
   Those with the most attempts come first. The option `:limit` is the most to return, and defaults
-  to 100. A member that does not answer within 5 s, or runs an earlier release, is left out.
+  to 100. A member that does not answer within 5 s is left out.
   """
   @spec stuck(module(), options()) :: [stuck()]
   def stuck(module, options \\ []) do

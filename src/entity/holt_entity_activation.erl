@@ -67,7 +67,7 @@ activate(Config, Id, Avoided, #attempts{patient_until = Until} = Attempts, Deadl
     case choose(Config, Id, Skipped, Deadline) of
         {ok, Member} ->
             Check = check(IsPatient, Config, Skipped),
-            answered(start(Member, Config, Id, Check, Skipped, Deadline), Member, Attempts);
+            answered(start(Member, Config, Id, Check, Deadline), Member, Attempts);
         {error, no_node_available} when Skipped =/= Avoided ->
             {refused, Attempts#attempts{refusers = []}};
         {error, no_quorum} ->
@@ -127,32 +127,11 @@ check(true, #{placement := hash, supervisor := Sup}, Skipped) ->
 check(_IsPatient, _Config, _Skipped) ->
     any.
 
--spec start(holt_nif:member(), config(), term(), holt_entity_gate:check(), Skipped, integer()) ->
-    answer()
-when
-    Skipped :: [holt_nif:member()].
-start({_, Node}, #{name := Type}, Id, Check, _Skipped, Deadline) when Node =:= node() ->
-    spawn_on(Node, Type, Id, Check, Deadline);
-start({Sup, Node} = Member, #{name := Type}, Id, Check, Skipped, Deadline) ->
-    case holt_remote:is_linked(Node) andalso release(Sup, Member) of
-        false -> closed;
-        unknown -> pending;
-        earlier -> start_as_child(Type, Id, Skipped, Deadline);
-        current -> spawn_on(Node, Type, Id, Check, Deadline)
-    end.
-
-%% A member shows a moment before its status does.  That may arrive between the two reads.
--spec release(Supervisor :: atom(), holt_nif:member()) -> current | earlier | unknown.
-release(Sup, {_, Node} = Member) ->
-    case holt_attributes:status_of(Sup, Node) =:= none andalso holt_nif:info(Sup) of
-        false ->
-            current;
-        Info ->
-            Synced = [M || #{actors := All} <- [Info], #{member := M, caught_up := true} <- All],
-            case lists:member(Member, Synced) andalso holt_attributes:status_of(Sup, Node) of
-                none -> earlier;
-                _ -> unknown
-            end
+-spec start(holt_nif:member(), config(), term(), holt_entity_gate:check(), integer()) -> answer().
+start({_, Node}, #{name := Type}, Id, Check, Deadline) ->
+    case holt_remote:is_linked(Node) of
+        true -> spawn_on(Node, Type, Id, Check, Deadline);
+        false -> closed
     end.
 
 -spec spawn_on(node(), module(), term(), holt_entity_gate:check(), holt_deadline:deadline()) ->
@@ -216,22 +195,6 @@ on_this_node(Type, Id) ->
     end,
     holt_deadline:poll(Try, Deadline, {error, not_ready}).
 
-%% Up to release 0.4.0 an entity is a child of the type's supervisor.
--spec start_as_child(module(), Id :: term(), [holt_nif:member()], holt_deadline:deadline()) ->
-    again | failure().
-start_as_child(Type, Id, Skipped, Deadline) ->
-    #{start := Start} = child(Type, Id),
-    Options = #{timeout => holt_deadline:left(Deadline)},
-    case holt_parts:settings(Type) of
-        {invalid, Cause} -> {invalid, Cause};
-        Parts -> named(holt_names_write:start(Parts, Id, Start, Options, Skipped))
-    end.
-
--spec named({ok, pid()} | failure()) -> again | failure().
-named({ok, _Pid}) -> again;
-named({error, {already_registered, _Pid}}) -> again;
-named(Failure) -> Failure.
-
 %% @doc Waits until this node shows the name of an entity that has answered, so that the caller
 %% finds it with `whereis'.  The name has usually overtaken the answer.
 -spec await_name(module(), holt_entity_gate:holder(), holt_deadline:deadline()) -> ok.
@@ -253,7 +216,7 @@ elsewhere(Type, Id, Deadline) ->
         {_, error} -> {invalid, no_instance}
     end.
 
-%% Release 0.3.0 has this function too.
+%% Release 0.5.0 has this function too.  It ends in on_this_node/2, on the member that it chooses.
 -spec ask(node(), module(), Id :: term(), non_neg_integer()) -> {ok, pid()} | again | failure().
 ask(Node, Type, Id, Ms) ->
     Arguments = [Type, Id, holt_entity_server, start_link, [Type, Id], Ms],

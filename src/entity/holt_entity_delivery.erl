@@ -28,8 +28,7 @@
     receiver :: address(),
     kind :: holt_entity_outbox:kind(),
     stream :: stream(),
-    courier :: holt_entity_courier:courier(),
-    tickets = holt_entity_compat:no_tickets() :: holt_entity_compat:tickets()
+    courier :: holt_entity_courier:courier()
 }).
 
 %%--------------------------------------------------------------------
@@ -154,11 +153,10 @@ deliver(#data{entity = Entity} = Data) ->
     loop(Data).
 
 -spec loop(#data{}) -> no_return().
-loop(#data{entity = Entity, courier = Courier, tickets = Tickets} = Data) ->
+loop(#data{entity = Entity, courier = Courier} = Data) ->
     receive
-        {?MODULE, {parcel, #{base := Base}} = Event} ->
-            Returned = Data#data{tickets = holt_entity_compat:return_before(Base, Tickets)},
-            loop(resume_pause(step(Event, Returned)));
+        {?MODULE, {parcel, _} = Event} ->
+            loop(resume_pause(step(Event, Data)));
         {?MODULE, Event} ->
             loop(step(Event, Data));
         {'DOWN', _, process, Entity, Reason} ->
@@ -187,22 +185,15 @@ step(Event, #data{courier = Courier} = Data) ->
     lists:foldl(fun execute/2, Data#data{courier = Next}, Effects).
 
 -spec execute(holt_entity_courier:effect(), #data{}) -> #data{}.
-execute({deliver, {Stream, _, First, Messages} = Delivery}, #data{tickets = Tickets} = Data) ->
+execute({deliver, Delivery}, Data) ->
     %% An earlier callback may have cast without a change.
     _ = await_unsaved(Data#data.entity, Data#data.receiver, holt_deadline:timeout_ms(infinity)),
     case request(Data#data.receiver, Data#data.kind, {stream, Delivery}) of
-        {ok, {Pid, {old, Last}}} ->
-            Casts = lists:enumerate(First, Messages),
-            {Reply, More} = holt_entity_compat:deliver(Pid, Stream, Last, Casts, Tickets),
-            step({result, Reply}, Data#data{tickets = More});
-        {ok, {_Pid, Reply}} ->
-            step({result, Reply}, Data);
-        {_ExitOrInvalid, Why} ->
-            step({result, {error, Why}}, Data)
+        {ok, {_Pid, Reply}} -> step({result, Reply}, Data);
+        {_ExitOrInvalid, Why} -> step({result, {error, Why}}, Data)
     end;
-execute(close, #data{tickets = Tickets} = Data) ->
-    None = holt_entity_compat:return_before(all, Tickets),
-    step({result, close(Data)}, Data#data{tickets = None});
+execute(close, Data) ->
+    step({result, close(Data)}, Data);
 execute(exit, #data{sender = {_, Id}}) ->
     ok = holt_sandbox_work:forget(Id, {courier, self()}),
     exit(normal);
@@ -233,18 +224,10 @@ perform({failed, {Number, Cast}, Why, Figures}, #data{sender = Sender} = Data) -
     }),
     holt_entity_log:cast_failed(Sender, Receiver, Why, Figures).
 
-%% An earlier release forgets a stream for a message to its process.  A type that runs nowhere, or
-%% a test that has ended, is not worth another attempt.
+%% A type that runs nowhere, or a test that has ended, is not worth another attempt.
 -spec close(#data{}) -> closed | {error, Why :: term()}.
 close(#data{receiver = Receiver, kind = Kind, stream = Stream}) ->
     case request(Receiver, Kind, holt_entity_protocol:close(Stream)) of
-        {ok, {_Pid, forgotten}} ->
-            closed;
-        {ok, {Pid, _OfEarlierRelease}} ->
-            ok = holt_target_entity:return_ticket(Pid, {stream, Stream}),
-            closed;
-        {exit, Why} when Why =/= sandbox_closed ->
-            {error, Why};
-        _Gone ->
-            closed
+        {exit, Why} when Why =/= sandbox_closed -> {error, Why};
+        _ForgottenOrGone -> closed
     end.

@@ -1,9 +1,6 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Reads the active entities of a type from its registry.
-%%
-%% Up to release 0.4.0 an entity is a child of the type's supervisor, and its name has its keeper's
-%% pid as the value.  Those are left out, since the supervisor's records describe them.
 -module(holt_entity_names).
 
 -export([find/2, fold/3, count/1, count/2, linked_nodes/1]).
@@ -18,31 +15,26 @@ find(#{name := Type} = Config, Pid) when is_pid(Pid) ->
         _ -> error
     end;
 find(#{name := Type}, Id) ->
-    case holt_nif:lookup(Type, Id) of
-        [{Pid, <<>>}] -> {ok, Id, Pid};
+    case holt_nif:whereis(Type, Id) of
+        Pid when is_pid(Pid) -> {ok, Id, Pid};
         _ -> error
     end.
 
 -spec fold(config(), fun((Id :: term(), pid(), Acc) -> Acc), Acc) -> Acc.
 fold(#{name := Type}, Fun, Empty) ->
-    Add = fun
-        ({_Id, _Pid, Keeper}, Acc) when is_pid(Keeper) -> Acc;
-        ({Id, Pid, _None}, Acc) -> Fun(Id, Pid, Acc)
-    end,
+    Add = fun({Id, Pid, _Value}, Acc) -> Fun(Id, Pid, Acc) end,
     case holt_read:fold(Type, terms, Add, Empty) of
         {ok, Result} -> Result;
         {invalid, _Stopped} -> Empty
     end.
 
-%% @doc Counts what {@link fold/3} finds.  Without records, no name is of an earlier release.
 -spec count(config()) -> non_neg_integer().
-count(#{name := Type, supervisor := Sup} = Config) ->
-    case {holt_nif:children_count(Sup), holt_nif:count(Type)} of
-        {{0, _Local}, Count} when is_integer(Count) -> Count;
-        _ -> fold(Config, fun(_Id, _Pid, Count) -> Count + 1 end, 0)
+count(#{name := Type}) ->
+    case holt_nif:count(Type) of
+        {invalid, _Stopped} -> 0;
+        Count -> Count
     end.
 
-%% @doc Counts the entities of a node, of whichever release.
 -spec count(config(), node()) -> non_neg_integer().
 count(#{name := Type}, Node) ->
     case holt_nif:count_node(Type, Node) of

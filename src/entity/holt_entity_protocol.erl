@@ -8,10 +8,8 @@
 %%
 %% For casts, `Confirm' says that an earlier attempt with this ticket may still be under way.
 %%
-%% Release 0.4.0 crashes on an operation that it does not know.  So a close and an audit have the
-%% form of its audit, about a receiver that no entity has.  It answers both with `closed', which
-%% means nothing, and later releases with `forgotten', `open' or `confirmed'.  A repair has that
-%% form too.  The caller's Logger metadata ends the chain, as an entity that has given up long ago.
+%% The forms are those that release 0.5.0 knows: a close and a repair are variants of an audit, and
+%% the caller's Logger metadata ends the chain, as an entity that has given up long ago.
 -module(holt_entity_protocol).
 
 -export([close/1, audit/1, repair/2, with_metadata/2, parse/4, sent_ms/2]).
@@ -28,7 +26,7 @@
     {call | cast, term()}
     | {casts, [term(), ...]}
     | {stream, holt_entity_streams:delivery()}
-    | {audit, {close | any | holt_entity_outbox:address(), stream()}}
+    | {audit, {close | any, stream()}}
     | {audit, {repair, {retry | discard, holt_entity_repair:item()}}}
     | probe
     | fire_alarm
@@ -93,9 +91,17 @@ parse({holt_entity, _, _, _, _, _, _, _} = Message, From, Load, Now) ->
             }}
     end;
 parse({holt_entity, _, _, _, _} = Message, From, Load, Now) ->
-    parse(holt_entity_compat:widen(Message), From, Load, Now);
+    parse(widen(Message), From, Load, Now);
 parse(Message, From, Load, _Now) ->
     {ok, #request{operation = {call, Message}, class = call, from = From, load = Load}}.
+
+%% Release 0.5.0 sends this form to a node that has just connected, with one cast at a time.  Before
+%% stored casts, an audit or `fire_alarm' it sends a probe, to which the entity replies `current'.
+-spec widen(tuple()) -> tuple().
+widen({holt_entity, wake, {stream, _}, Confirm, Ms}) ->
+    {holt_entity, probe, none, Confirm, Ms, none, [], none};
+widen({holt_entity, Operation, Ticket, Confirm, Ms}) ->
+    {holt_entity, Operation, Ticket, Confirm, Ms, none, [], none}.
 
 -spec operation(operation()) ->
     {holt_entity_machine:operation(), holt_entity_admission:origin(), call | background}.
@@ -105,8 +111,7 @@ operation({casts, _} = Casts) -> {Casts, cast, background};
 operation({stream, _} = Delivery) -> {Delivery, stored_cast, background};
 operation({audit, {close, Stream}}) -> {{close, Stream}, other, background};
 operation({audit, {repair, {Action, Item}}}) -> {{repair, Action, Item}, other, call};
-operation({audit, {any, Stream}}) -> {{audit, Stream, confirmed}, other, background};
-operation({audit, {_Receiver, Stream}}) -> {{audit, Stream, closed}, other, background};
+operation({audit, {any, Stream}}) -> {{audit, Stream}, other, background};
 operation(wake) -> {wake, other, background};
 operation(fire_alarm) -> {fire_alarm, call, call};
 operation(Other) -> {Other, other, call}.

@@ -10,7 +10,7 @@
 -compile([inline, {inline_size, 40}]).
 
 -export([make_way/1, part/3]).
-%% For holt_entity_activation, also that of earlier releases
+%% For holt_entity_activation, also that of release 0.5.0
 -export([activate/4, start/2, start_link/2]).
 %% For proc_lib
 -export([become/5]).
@@ -130,13 +130,14 @@ refuse(Parent, Answer) ->
     Parent ! {self(), Answer},
     exit(shutdown).
 
-%% @doc Activates an entity for a caller that has asked the type's supervisor for a child.
+%% @doc Activates an entity for a caller that has asked the type's supervisor for a child.  A node
+%% without the type does that, and so does release 0.5.0 for a member that has no status yet.
 -spec start(module(), Id :: term()) -> {ok, pid()} | {error, not_ready}.
 start(Name, Id) ->
     holt_entity_activation:on_this_node(Name, Id).
 
-%% @doc The start function of that child.  It runs only when one of an earlier release moves or
-%% fails over to this node, and the entity then stays passive until its next request.
+%% @doc The start function of that child, which has to exist for a member to be chosen.  It runs
+%% only for a record from release 0.4.0 that a `holtd' has kept, and leaves that entity passive.
 -spec start_link(module(), Id :: term()) -> ignore.
 start_link(_Name, _Id) ->
     ignore.

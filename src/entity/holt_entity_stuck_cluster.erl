@@ -10,7 +10,7 @@
 
 -type ref() :: holt_entity_stuck:ref().
 
-%% @doc Asks every member.  One that does not answer, or runs an earlier release, is left out.
+%% @doc Asks every member.  One that does not answer is left out.
 -spec list(holt_entity_config:config(), Limit :: pos_integer()) -> [holt_entity:stuck()].
 list(#{name := Type} = Config, Limit) ->
     Owner = holt_entity_sandbox:owner_of_caller(Config),
@@ -39,7 +39,6 @@ ask_sender(Type, Action, {Sender, Item} = Ref) ->
         {ok, {Pid, done}} when Action =:= retry -> forget_on(Nodes -- [node(Pid)], Ref, ok);
         {ok, {_Pid, done}} -> forget_on(Nodes, Ref, ok);
         {ok, {_Pid, not_found}} -> forget_on(Nodes, Ref, {error, not_found});
-        {ok, {Pid, _OfEarlierRelease}} -> {exit, {older_release, node(Pid)}};
         Failure -> Failure
     end.
 

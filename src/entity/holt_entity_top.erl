@@ -11,7 +11,7 @@
 -define(SAMPLE_MS, 200).
 -define(ASK_MS, 5000).
 
-%% @doc Asks every member.  One that does not answer, or runs release 0.3.0, is left out.
+%% @doc Asks every member.  One that does not answer is left out.
 -spec top(module(), Count :: pos_integer()) -> [holt_entity:busy()].
 top(Type, Count) ->
     Linked = holt_entity_names:linked_nodes(Type),

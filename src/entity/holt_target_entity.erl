@@ -26,10 +26,7 @@
 
 -define(ARE_CASTS(Kind), (Kind =:= casts orelse Kind =:= stream)).
 %% The operations of deliver/3.
--define(IS_NEW(Operation),
-    (Operation =:= fire_alarm orelse element(1, Operation) =:= stream orelse
-        element(1, Operation) =:= audit)
-).
+-define(IS_INTERNAL(Kind), (Kind =:= stream orelse Kind =:= audit)).
 
 -record(request, {
     operation :: holt_entity_protocol:operation(),
@@ -43,8 +40,8 @@
     is_timed = true :: boolean(),
     %% The type does not run on this node, so no change here announces the entity's next process.
     is_elsewhere = false :: boolean(),
-    %% A process that has said that it knows this release's operations.
-    current = none :: pid() | none,
+    %% A process on a node that has just connected, and how far that node's clock is ahead.
+    clock = none :: {pid(), OffsetMs :: integer()} | none,
     %% A process that has exited without handling the request.
     gone = none :: pid() | none,
     attempts = holt_entity_activation:new() :: holt_entity_activation:attempts(),
@@ -55,7 +52,8 @@
     history = holt_entity_retry:new() :: holt_entity_retry:history()
 }).
 
--type resolved() :: pid() | wait | passive | no_quorum | elsewhere | too_old | holt_nif:invalid().
+-type resolved() ::
+    pid() | {no_clock, pid()} | wait | passive | elsewhere | too_old | holt_nif:invalid().
 
 %% @doc Delivers a request of the calling process.
 -spec request(module(), Id :: term(), holt_entity_protocol:operation(), options()) ->
@@ -97,8 +95,8 @@ after_casts(_Caller, Callee, Ms) ->
     ok = holt_entity_context:send_earlier(Callee, Ms),
     holt_deadline:left(Deadline).
 
-%% @doc Delivers one of holt's own requests that release 0.3.0 does not know.  The result has the
-%% entity's process, and its reply or `{old, Last}' ({@link holt_entity_compat}).
+%% @doc Delivers stored casts, a close, an audit or a repair.  The result has the entity's process
+%% and its reply.
 -spec deliver(address(), holt_entity_protocol:operation(), non_neg_integer()) ->
     holt_target:result().
 deliver(Entity, Operation, Ms) ->
@@ -113,15 +111,8 @@ proxy(_Program) -> self().
 -spec abandon(address(), Proxy :: pid()) -> ok.
 abandon({Type, Id}, Proxy) ->
     case holt_nif:whereis(Type, Id) of
-        Pid when is_pid(Pid) -> note_abandoned(node(Pid), Proxy);
+        Pid when is_pid(Pid) -> erpc:cast(node(Pid), holt_marks, note_abandoned, [Proxy]);
         _ -> ok
-    end.
-
--spec note_abandoned(node(), Proxy :: pid()) -> ok.
-note_abandoned(Node, Proxy) ->
-    case holt_peer_clock:convert(Node, 0) of
-        none -> ok;
-        _ThisRelease -> erpc:cast(Node, holt_marks, note_abandoned, [Proxy])
     end.
 
 -spec chain(Caller :: address() | undefined, address(), non_neg_integer()) ->
@@ -162,22 +153,24 @@ resolve(_Entity, #request{older = unknown}) ->
 resolve({Type, Id}, #request{gone = Gone}) ->
     case holt_nif:whereis(Type, Id) of
         Gone -> wait;
-        undefined -> without_name(holt_parts:supervisor(Type), Id);
+        undefined -> passive;
         {invalid, no_instance} -> elsewhere;
-        Found -> Found
+        {invalid, Cause} -> {invalid, Cause};
+        Pid -> with_clock(Pid)
     end.
 
-%% Up to release 0.4.0 an entity has a record.  Without a name it is starting or stopping, or its
-%% node was lost.  Below a quorum that can last.
--spec without_name(Supervisor :: atom(), Id :: term()) -> wait | passive | no_quorum.
-without_name(Sup, Id) ->
-    case {holt_child:read(Sup, Id), holt_nif:children_quorate(Sup)} of
-        {none, _} -> passive;
-        {_, false} -> no_quorum;
-        _ -> wait
+%% A node that has just connected has yet to send its time.  Asking for it blocks, which only
+%% absent/4 may do.
+-spec with_clock(pid()) -> pid() | {no_clock, pid()}.
+with_clock(Pid) ->
+    case holt_peer_clock:convert(node(Pid), 0) =:= none andalso holt_remote:is_linked(node(Pid)) of
+        true -> {no_clock, Pid};
+        false -> Pid
     end.
 
 -spec absent(resolved(), address(), #request{}, holt_deadline:deadline()) -> holt_target:step().
+absent({no_clock, Pid}, _Entity, Request, Deadline) ->
+    send(Pid, Request, Deadline);
 absent(passive, _Entity, #request{operation = stop}, _Deadline) ->
     {done, {ok, none}};
 absent(passive, {Type, Id}, #request{older = Older, attempts = Attempts} = Request, Deadline) ->
@@ -188,7 +181,7 @@ absent(passive, {Type, Id}, #request{older = Older, attempts = Attempts} = Reque
     end;
 absent(elsewhere, {Type, Id}, Request, Deadline) ->
     case holt_entity_activation:elsewhere(Type, Id, Deadline) of
-        {ok, Pid} -> {send, Pid, Request#request{is_elsewhere = true}};
+        {ok, Pid} -> send(Pid, Request#request{is_elsewhere = true}, Deadline);
         again -> {pause, Request};
         {invalid, no_instance} -> runs_nowhere(note(no_instance, Request));
         Failure -> not_activated(Failure, Request)
@@ -199,8 +192,6 @@ absent(too_old, {Type, _}, #request{history = History} = Request, Deadline) ->
         all -> {done, give_up(Request)};
         Older -> {pause, Request#request{older = Older}}
     end;
-absent(no_quorum, _Entity, Request, _Deadline) ->
-    {pause, note(no_node_available, Request)};
 absent({invalid, Cause}, _Entity, _Request, _Deadline) ->
     {done, {invalid, Cause}}.
 
@@ -210,7 +201,7 @@ activated({ok, {Gone, _, _}}, #request{gone = Gone} = Request, _Deadline) ->
     {pause, Request};
 activated({ok, {Pid, _, _} = Holder}, Request, Deadline) ->
     Fresh = holt_entity_activation:new(),
-    {send, Pid, Request#request{activated = {Holder, Deadline}, attempts = Fresh}};
+    send(Pid, Request#request{activated = {Holder, Deadline}, attempts = Fresh}, Deadline);
 activated(again, Request, _Deadline) ->
     {again, Request};
 activated({refused, Attempts}, #request{history = History} = Request, _Deadline) ->
@@ -247,10 +238,19 @@ runs_nowhere(#request{chain = Chain} = Request) ->
 
 -spec topics(address()) -> [holt_wait:topic()].
 topics({Type, Id}) ->
-    [holt_events:topic(Type, Id), holt_reservations:topic(holt_parts:supervisor(Type), Id)].
+    [holt_events:topic(Type, Id)].
 
 %%--------------------------------------------------------------------
 %% Sending
+
+%% Without an answer, either the deadline has passed and nothing is sent, or the node is out of
+%% reach and the attempt meets that as any other does.
+-spec send(pid(), #request{}, holt_deadline:deadline()) -> holt_target:step().
+send(Pid, Request, Deadline) ->
+    case holt_peer_clock:convert_deadline(node(Pid), Deadline) of
+        none -> {send, Pid, Request};
+        Converted -> {send, Pid, Request#request{clock = {Pid, Converted - Deadline}}}
+    end.
 
 %% A cast that is in a mailbox waits there as long as the entity lives, as with any process.  Its
 %% deadline limits only the search for a process.
@@ -263,22 +263,21 @@ message(Pid, _Entity, #request{operation = {Kind, _}} = Request, _, _) when ?ARE
 message(Pid, _Entity, Request, Deadline, Ms) ->
     {call, envelope(Pid, Request, Deadline, Ms)}.
 
-%% A node that has sent no time runs release 0.3.0, or has just connected.
 -spec envelope(pid(), #request{}, holt_deadline:deadline(), non_neg_integer()) -> tuple().
 envelope(Pid, Request, Deadline, Ms) ->
     #request{operation = Operation, ticket = Ticket, confirm = Confirm} = Request,
     #request{chain = Callers, metadata = Keys, proxy = Proxy} = Request,
     Chain = holt_entity_protocol:with_metadata(Keys, Callers),
-    Untimed = {holt_entity, Operation, Ticket, Confirm, Ms, none, Chain, Proxy},
-    case holt_peer_clock:convert(node(Pid), Deadline) of
-        none when ?IS_NEW(Operation), Request#request.current =/= Pid ->
-            holt_entity_compat:probe(Operation, Ms);
-        none ->
-            holt_entity_compat:narrow(Untimed);
-        Converted when Request#request.is_timed ->
-            {holt_entity, Operation, Ticket, Confirm, Ms, Converted, Chain, Proxy};
-        _Converted ->
-            Untimed
+    {holt_entity, Operation, Ticket, Confirm, Ms, convert(Pid, Request, Deadline), Chain, Proxy}.
+
+%% Returns the deadline on the clock of the process's node.
+-spec convert(pid(), #request{}, holt_deadline:deadline()) -> integer() | none.
+convert(_Pid, #request{is_timed = false}, _Deadline) ->
+    none;
+convert(Pid, #request{clock = Clock}, Deadline) ->
+    case {holt_peer_clock:convert(node(Pid), Deadline), Clock} of
+        {none, {Pid, OffsetMs}} -> Deadline + OffsetMs;
+        {Converted, _} -> Converted
     end.
 
 -spec judge(holt_target:outcome(), pid(), address(), #request{}) -> holt_target:step().
@@ -286,18 +285,15 @@ judge({ok, {ok, _, _}} = Answer, Pid, {Type, _} = Entity, #request{activated = {
     {Holder, Deadline} = Request#request.activated,
     ok = holt_entity_activation:await_name(Type, Holder, Deadline),
     judge(Answer, Pid, Entity, Request#request{activated = none});
-judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, #request{operation = {casts, _}} = Request) ->
+judge({ok, {ok, Count, Pid}}, _Pid, _Entity, #request{operation = {casts, _}} = Request) ->
     %% A courier that is interrupted has its casts repeated, for which the receipt must be there.
     _ = process_flag(trap_exit, true),
     ok = received(Pid, Request),
-    {done, {ok, holt_entity_compat:count(Reply)}};
-judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, #request{operation = New} = Request) when
-    ?IS_NEW(New)
+    {done, {ok, Count}};
+judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, #request{operation = {Kind, _}}) when
+    ?IS_INTERNAL(Kind)
 ->
-    case Reply of
-        current -> {send, Pid, Request#request{current = Pid}};
-        _ -> {done, {ok, {Pid, holt_entity_compat:probed(Reply)}}}
-    end;
+    {done, {ok, {Pid, Reply}}};
 judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, Request) ->
     ok = received(Pid, Request),
     {done, {ok, Reply}};

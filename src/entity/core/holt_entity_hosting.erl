@@ -182,7 +182,7 @@ status(Now, #hosting{lacks_since = Since} = Hosting) ->
         false -> unable
     end.
 
-%% A member of an earlier release has no status.
+%% A member shows a moment before its status does, and may well have the store.
 -spec has_able_peer(hosting()) -> boolean().
 has_able_peer(#hosting{view = #{peers := Peers}}) ->
     IsAble = fun(#{weight := Weight, status := Status}) ->

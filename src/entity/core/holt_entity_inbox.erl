@@ -53,7 +53,7 @@ from_entries(Entries) ->
 -spec from_entry(Key :: term(), Value :: term(), inbox()) -> inbox().
 from_entry({stream, Stream}, {reply, Last}, Inbox) when is_integer(Last) ->
     applied(Stream, Last, Inbox);
-%% A receipt that holt_entity_compat has had written.
+%% Release 0.3.0 has stored a receipt for each cast of a stream.
 from_entry({cast, {Stream, Number}}, _Receipt, Inbox) ->
     applied(Stream, Number, Inbox);
 from_entry(?GUARD, _Value, Inbox) ->

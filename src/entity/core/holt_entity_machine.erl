@@ -50,7 +50,7 @@
     | {casts, [term(), ...]}
     | {stream, holt_entity_streams:delivery()}
     | {close, holt_entity_outbox:stream()}
-    | {audit, holt_entity_outbox:stream(), IfClosed :: atom()}
+    | {audit, holt_entity_outbox:stream()}
     | {reply, Tag :: integer(), Reply :: term()}
     | {replace, Value :: term()}
     | holt_entity_repair:operation()
@@ -479,14 +479,15 @@ serve(#request{deadline = Deadline} = Request, #machine{now = #now{ms = Now}} = 
     refuse(expired, Request, Machine);
 serve(#request{operation = stop} = Request, #machine{self = Pid} = Machine) ->
     holt_entity_stop:stop({shutdown, stop}, holt_entity_effects:reply(Request, Pid, Machine));
+%% Only release 0.5.0 sends a probe (holt_entity_protocol).
 serve(#request{operation = probe} = Request, Machine) ->
     holt_entity_effects:reply(Request, current, Machine);
 serve(Request, #machine{state = none} = Machine) ->
     load(Request, Machine);
 serve(#request{operation = {close, Stream}} = Request, Machine) ->
     holt_entity_effects:reply(Request, forgotten, event({received, {stream, Stream}}, Machine));
-serve(#request{operation = {audit, Stream, IfClosed}} = Request, Machine) ->
-    holt_entity_streams:answer_audit(Stream, IfClosed, Request, Machine);
+serve(#request{operation = {audit, Stream}} = Request, Machine) ->
+    holt_entity_streams:answer_audit(Stream, Request, Machine);
 serve(#request{operation = {reply, Tag, Reply}}, Machine) ->
     answer_late(Tag, Reply, Machine);
 %% The value has been made from the current one, so no other callback may come first.

@@ -21,7 +21,7 @@
 -export([enqueue/2, begin_turn/1, has_turn/1, next_delivery/1, take_deliveries/1]).
 -export([admit/2, repeat/3, gather/2, write_gathered/2, audit/2, audited/1, is_busy/1]).
 %% The sender
--export([resume/1, report/2, tidy/4, save_again/4, answer_audit/4, moving_bytes/1]).
+-export([resume/1, report/2, tidy/4, save_again/4, answer_audit/3, moving_bytes/1]).
 -export([throttle/1, unthrottle/1, hold/1, stalled/1]).
 
 -export_type([streams/0, delivery/0, reply/0]).
@@ -298,14 +298,13 @@ save_again(Waiters, Releases, Request, #machine{config = Config, id = Id, now = 
     holt_entity_effects:save({Data, Due, State}, Job, Releases, Machine).
 
 %% @doc Tells a receiver whether a stream is closed.  Only the copy that has the token can know.
--spec answer_audit(holt_entity_outbox:stream(), IfClosed :: atom(), #request{}, #machine{}) ->
-    #machine{}.
-answer_audit(Stream, IfClosed, Request, #machine{state = State} = Machine) ->
+-spec answer_audit(holt_entity_outbox:stream(), #request{}, #machine{}) -> #machine{}.
+answer_audit(Stream, Request, #machine{state = State} = Machine) ->
     case holt_entity_outbox:is_open(Stream, holt_entity_state:outbox(State)) of
         true ->
             holt_entity_effects:reply(Request, open, Machine);
         false ->
-            Waiters = holt_entity_effects:waiter(Request, IfClosed, read, Machine),
+            Waiters = holt_entity_effects:waiter(Request, confirmed, read, Machine),
             when_safe(Waiters, [], Request#request{confirm = true}, Machine)
     end.
 

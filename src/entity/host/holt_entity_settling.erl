@@ -69,7 +69,7 @@ strays(#{name := Type, supervisor := Sup} = Config, Nodes, AwaitNames) ->
 
 -spec is_by_hash(config() | term()) -> boolean().
 is_by_hash(#{placement := hash}) -> true;
-is_by_hash(_OtherOrEarlierRelease) -> false.
+is_by_hash(_OtherOrStopped) -> false.
 
 -spec add(Supervisor :: atom(), Id :: term(), pid(), Keys) -> Keys when Keys :: [holt_store:key()].
 add(Sup, Id, Pid, Keys) ->

@@ -3,65 +3,43 @@
 %% @doc Waits until the peers of the map store have copies of this node's writes.
 -module(holt_store_map_copies).
 
--export([await_save/2, await_findable/2, await_earlier_releases/1, await_heir/3, fence/1]).
+-export([await_save/2, await_findable/2, await_previous_release/1, await_heir/3, fence/1]).
 
 -define(SLICE_MS, 100).
 -define(ASK_MS, 1000).
--define(EARLIER_RELEASE_MS, 250).
-%% With an earlier protocol, a node loads a state without asking its peers.
--define(ASKING_PROTOCOL, 4).
 
 -type handle() :: #{name := atom(), supervisor := atom(), atom() => term()}.
-%% The peers that a write waits for: any node, all members, or the nodes of earlier releases.
--type whom() :: one | all | earlier.
+%% The peers that a write waits for: any node, or all nodes of release 0.5.0.  That release loads a
+%% state without asking its peers.
+-type whom() :: one | previous.
 
 %% @doc Waits until a second node has this node's writes.
-%%
-%% If this node is lost, a member of release 0.4.0 or earlier activates its entities without asking
-%% the others for their last saves.  So such a member gets a moment to receive them too.
 -spec await_save(handle(), Ms :: pos_integer()) -> ok | {error, timeout}.
 await_save(#{name := Name} = Handle, Ms) ->
     {_Actor, Seq} = holt_nif:version(Name),
-    Result = await_copies(one, Seq, Handle, holt_deadline:new(Ms)),
-    _ =
-        case holt_nif:acks(Name, Seq) of
-            {Peers, Acked} when Acked > 0, Acked < Peers ->
-                Deadline = holt_deadline:new(min(Ms div 4, ?EARLIER_RELEASE_MS)),
-                has_earlier_taker(Handle) andalso await_copies(all, Seq, Handle, Deadline);
-            _AllOrNone ->
-                false
-        end,
-    Result.
+    await_copies(one, Seq, Handle, holt_deadline:new(Ms)).
 
 %% @doc Waits until a load on any node finds this node's writes: a second node has them, and so has
-%% each node of an earlier release.  A map that has stopped has nothing to wait for.
+%% each node of release 0.5.0.  A map that has stopped has nothing to wait for.
 -spec await_findable(handle(), Ms :: non_neg_integer()) -> ok | {error, timeout}.
 await_findable(#{name := Name} = Handle, Ms) ->
     Deadline = holt_deadline:new(Ms),
     try
         {_Actor, Seq} = holt_nif:version(Name),
         case await_copies(one, Seq, Handle, Deadline) of
-            ok -> await_copies(earlier, Seq, Handle, Deadline);
+            ok -> await_copies(previous, Seq, Handle, Deadline);
             {error, timeout} -> {error, timeout}
         end
     catch
         error:_MapHasStopped -> ok
     end.
 
--spec has_earlier_taker(handle()) -> boolean().
-has_earlier_taker(#{supervisor := Sup}) ->
-    IsEarlier = fun({_Member, _Actor, Weight, Said}) ->
-        Weight > 0 andalso holt_attributes:status(Said) =:= none
-    end,
-    Members = holt_nif:children_members(Sup),
-    is_list(Members) andalso lists:any(IsEarlier, Members).
-
-%% @doc Waits until the nodes of release 0.5.0 or earlier have this node's writes, or are gone.
+%% @doc Waits until the nodes of release 0.5.0 have this node's writes, or are gone.
 %% After a time limit, such a node would load an old state and overwrite acknowledged changes.
--spec await_earlier_releases(handle()) -> ok | {error, timeout}.
-await_earlier_releases(#{name := Name} = Handle) ->
+-spec await_previous_release(handle()) -> ok | {error, timeout}.
+await_previous_release(#{name := Name} = Handle) ->
     {_Actor, Seq} = holt_nif:version(Name),
-    await_copies(earlier, Seq, Handle, holt_deadline:new(holt_deadline:timeout_ms(infinity))).
+    await_copies(previous, Seq, Handle, holt_deadline:new(holt_deadline:timeout_ms(infinity))).
 
 %% @doc Waits, before the map stops, until a node that stays has all that this one has.  A node
 %% whose supervisor still runs has yet to do the same.  The map then need not wait for a peer that
@@ -75,13 +53,13 @@ await_heir(Map, Sup, Ms) ->
         false -> ok
     end.
 
-%% Neither a daemon nor a node of an earlier release asks the heir for a save that it lacks.
+%% Neither a daemon nor a node of release 0.5.0 asks the heir for a save that it lacks.
 -spec do_all_ask(Info :: map() | holt_nif:invalid()) -> boolean().
 do_all_ask(Info) ->
     Actors = [Actor || #{actor := Actor} <- holt_store_map_peers:others(Info)],
-    Protocols = [P || #{peers := Peers} <- [Info], #{up := true, protocol := P} <- Peers],
+    Nodes = [Node || #{peers := Peers} <- [Info], #{up := true, member := {_, Node}} <- Peers],
     not lists:any(fun holt_actor:is_daemon/1, Actors) andalso
-        lists:all(fun(Protocol) -> Protocol >= ?ASKING_PROTOCOL end, Protocols).
+        not lists:any(fun holt_release:is_previous/1, Nodes).
 
 %% @doc Returns a change of this member that a peer acknowledges only when it has all that this one
 %% has now, also of other writers.
@@ -99,7 +77,7 @@ fence(Map) ->
 find_heir(Map, Sup, Seq) ->
     Behind = behind(holt_nif:info(Map), Seq),
     {Reachable, _Unreachable} = holt_store_map_peers:by_reach(Map),
-    IsBehind = fun({_Actor, Member}) -> is_map_key(Member, Behind) end,
+    IsBehind = fun({_Actor, Member}) -> lists:member(Member, Behind) end,
     {Lagging, Ahead} = lists:partition(IsBehind, Reachable),
     case Lagging =/= [] andalso lists:member(true, ask_who_stays(Ahead, Sup)) of
         true ->
@@ -119,16 +97,15 @@ ask_who_stays(Peers, Sup) ->
     Ask = fun({_Actor, {_, Node}}) -> holt_remote:rpc(Node, holt_nif, is_open, [Sup], ?ASK_MS) end,
     [Answer || {_Peer, Answer} <- holt_parallel:map(Ask, Peers, ?ASK_MS)].
 
-%% Returns the connected members that have yet to acknowledge a write, with their protocols.
--spec behind(Info :: map() | holt_nif:invalid(), Seq :: non_neg_integer()) ->
-    #{holt_nif:member() => Protocol :: non_neg_integer()}.
+%% Returns the connected members that have yet to acknowledge a write.
+-spec behind(Info :: map() | holt_nif:invalid(), Seq :: non_neg_integer()) -> [holt_nif:member()].
 behind(Info, Seq) ->
-    maps:from_list([
-        {Member, Protocol}
+    [
+        Member
      || #{peers := Peers} <- [Info],
-        #{member := Member, up := true, acked := Acked, protocol := Protocol} <- Peers,
+        #{member := Member, up := true, acked := Acked} <- Peers,
         Acked < Seq
-    ]).
+    ].
 
 -spec await_copies(whom(), holt_nif:seq(), handle(), holt_deadline:deadline()) ->
     ok | {error, timeout}.
@@ -167,19 +144,18 @@ has_copies(one, {Peers, Acked}, Seq, #{name := Name} = Handle) when is_integer(P
         [] -> awaited(Members, Handle) =:= [];
         _MaybeDaemons -> is_saved(Peers, Acked, Seq, Handle)
     end;
-has_copies(all, {Peers, Acked}, _Seq, #{name := Name} = Handle) when is_integer(Peers) ->
-    Acked >= length(awaited(holt_nif:members(Name), Handle));
-has_copies(earlier, {Peers, _Acked}, Seq, #{name := Name} = Handle) when is_integer(Peers) ->
+has_copies(previous, {Peers, _Acked}, Seq, #{name := Name} = Handle) when is_integer(Peers) ->
     Info = holt_nif:info(Name),
     Others = holt_store_map_peers:others(Info),
     Behind = behind(Info, Seq),
-    Earlier = [
+    Previous = [
         Member
-     || #{actor := Actor, member := Member} <- Others,
+     || #{actor := Actor, member := {_, Node} = Member} <- Others,
         not holt_actor:is_daemon(Actor),
-        maps:get(Member, Behind, ?ASKING_PROTOCOL) < ?ASKING_PROTOCOL
+        lists:member(Member, Behind),
+        holt_release:is_previous(Node)
     ],
-    awaited(Earlier, Handle) =:= [].
+    awaited(Previous, Handle) =:= [].
 
 %% The acknowledgement of a member without a connection shows only in the count.  So every daemon
 %% that is not known to be behind is subtracted from that, unless the members have changed since.
@@ -190,7 +166,7 @@ is_saved(Peers, Acked, Seq, #{name := Name} = Handle) ->
     Behind = behind(Info, Seq),
     Members = [Member || #{member := Member} <- Others],
     Daemons = [M || #{actor := Actor, member := M} <- Others, holt_actor:is_daemon(Actor)],
-    OfDaemons = min(Acked, length([Daemon || Daemon <- Daemons, not is_map_key(Daemon, Behind)])),
+    OfDaemons = min(Acked, length([D || D <- Daemons, not lists:member(D, Behind)])),
     Nodes = {length(awaited(Members -- Daemons, Handle)), Acked - OfDaemons},
     length(Members) =:= Peers andalso
         holt_store_map_quorum:is_saved(Nodes, {length(Daemons), OfDaemons}).

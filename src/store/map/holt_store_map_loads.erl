@@ -195,21 +195,24 @@ start_request(Peer, Questions, #data{map = Map, ms = Ms, waiting = Waiting} = Da
     _ = spawn_opt(Request, [{monitor, [{tag, {asked, Peer}}]}]),
     Data#data{waiting = Waiting#{Peer => {0, []}}}.
 
-%% Up to release 0.5.0 a node cannot say what it has of a key.  But once this replica has all that
-%% such a node has, it is behind it in no key.
+%% A node of release 0.5.0 cannot say what it has of a key.  But once this replica has all that such
+%% a node has, it is behind it in no key.
 -spec request(Map :: atom(), peer(), [holt_store:key()], Ms :: pos_integer()) ->
     [version() | failed].
-request(Map, {_Actor, {Name, Node}} = Peer, Keys, Ms) ->
+request(Map, {_Actor, {_, Node} = Member} = Peer, Keys, Ms) ->
+    case holt_release:is_previous(Node) andalso holt_store_map_peers:catch_up(Map, Peer, Ms) of
+        false -> ask_versions(Member, Keys, Ms);
+        ok -> [{none, none} || _ <- Keys];
+        late -> [failed || _ <- Keys]
+    end.
+
+-spec ask_versions(holt_nif:member(), [holt_store:key()], Ms :: pos_integer()) ->
+    [version() | failed].
+ask_versions({Name, Node}, Keys, Ms) ->
     try
         holt_remote:rpc(Node, ?MODULE, versions, [Name, Keys], Ms)
     catch
-        exit:{failed, {exception, undef, _}} ->
-            case holt_store_map_peers:catch_up(Map, Peer, Ms) of
-                ok -> [{none, none} || _ <- Keys];
-                late -> [failed || _ <- Keys]
-            end;
-        exit:_NoAnswer ->
-            [failed || _ <- Keys]
+        exit:_NoAnswer -> [failed || _ <- Keys]
     end.
 
 -spec answer(peer(), [{question(), version() | failed}]) -> ok.

@@ -46,7 +46,8 @@ is_complete(#{name := Name, supervisor := Sup}) ->
 catch_up(Map, {_Actor, {Name, Node}}, Ms) ->
     Deadline = holt_deadline:new(Ms),
     try
-        ok = fence(Name, Node, Ms),
+        %% The fence makes the peer's version depend on all that it has.
+        _HasEntries = holt_remote:rpc(Node, holt_nif, fence, [Name, false], Ms),
         holt_remote:rpc(Node, holt_nif, version, [Name], Ms)
     of
         {invalid, _} -> late;
@@ -54,15 +55,6 @@ catch_up(Map, {_Actor, {Name, Node}}, Ms) ->
         Version -> holt_deadline:poll(fun() -> has_reached(Map, Version, Node) end, Deadline, late)
     catch
         exit:_NoAnswer -> late
-    end.
-
-%% Makes the peer's version depend on all that it has.  Release 0.3.0 cannot do that.
--spec fence(Name :: atom(), node(), Ms :: pos_integer()) -> ok.
-fence(Name, Node, Ms) ->
-    try holt_remote:rpc(Node, holt_nif, fence, [Name, false], Ms) of
-        _HasEntries -> ok
-    catch
-        exit:{failed, {exception, undef, _}} -> ok
     end.
 
 -spec has_reached(Map :: atom(), {holt_nif:actor(), holt_nif:seq()}, node()) -> ok | again | late.

@@ -18,10 +18,7 @@ init(_Id) ->
     {ok, #{balance => 0, sent => #{}, received => #{}, disorder => 0}}.
 
 handle_call({pay, To, Amount, How}, _From, State) ->
-    case erlang:function_exported(holt_entity, request_id, 0) of
-        true -> {reply, ok, pay(To, Amount, How, State)};
-        false -> {reply, ok, greet(To, State)}
-    end;
+    {reply, ok, pay(To, Amount, How, State)};
 handle_call(get, _From, State) ->
     {reply, State, State}.
 
@@ -30,17 +27,9 @@ pay(To, Amount, How, #{balance := Balance, sent := Sent} = State) ->
     ok = cast(How, To, {credit, holt_entity:id(), Number, Amount}),
     State#{balance := Balance - Amount, sent := Sent#{To => Number}}.
 
-%% Release 0.3.0 does not store its casts, and loses some when it stops.  So they carry no money,
-%% but still have both rows rewritten.
-greet(To, State) ->
-    ok = holt_entity:cast(?MODULE, To, greeting),
-    State#{greeted => make_ref()}.
-
 cast(stored, To, Credit) -> holt_entity:cast(?MODULE, To, Credit);
 cast(before_the_save, To, Credit) -> holt_outbox:send({holt_target_entity, {?MODULE, To}}, Credit).
 
-handle_cast(greeting, State) ->
-    {noreply, State#{greeted => make_ref()}};
 handle_cast({credit, From, Number, Amount}, #{balance := Balance, received := Received} = State) ->
     {Count, Sum} = maps:get(From, Received, {0, 0}),
     {noreply, State#{

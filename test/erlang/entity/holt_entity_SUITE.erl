@@ -15,7 +15,14 @@ suite() ->
     [{timetrap, {minutes, 3}}].
 
 all() ->
-    [{group, map}, {group, postgres}, ids_have_canonical_keys, wrong_use_names_the_argument].
+    [
+        {group, map},
+        {group, postgres},
+        short_requests_of_release_0_5_0_are_served,
+        cast_receipts_of_release_0_3_0_open,
+        ids_have_canonical_keys,
+        wrong_use_names_the_argument
+    ].
 
 groups() ->
     Both = [
@@ -346,6 +353,28 @@ old_receipts_expire_safely(Config) ->
     2 = call(a, {add, n}),
     ?assertMatch({ok, #{receipts := R}} when R =:= #{}, holt_entity_row:decode(hd(rows(Config)))),
     ?assertEqual({error, {outcome_unknown, clock_skew}}, gen_server:call(Pid, Request)).
+
+%% That release sends these to a node that has just connected.
+short_requests_of_release_0_5_0_are_served(Config) ->
+    start(Config, #{}),
+    1 = call(a, {add, n}),
+    Pid = holt_entity:whereis(?E, a),
+    Send = fun(Operation, Ticket) ->
+        {ok, Reply, Pid} = gen_server:call(Pid, {holt_entity, Operation, Ticket, false, 5000}),
+        Reply
+    end,
+    ?assertEqual(current, Send(wake, {stream, none})),
+    ?assertEqual({error, no_alarm}, Send(fire_alarm, none)),
+    ?assertEqual(1, Send({cast, {add, n}}, {os:system_time(millisecond) + 5000, make_ref()})),
+    ?assertEqual(3, Send({call, {add, n}}, none)).
+
+%% That release has stored a receipt for each stored cast that a later one sent to it.
+cast_receipts_of_release_0_3_0_open(_Config) ->
+    Receipts = maps:from_keys([{cast, {<<"stream">>, Number}} || Number <- [1, 2]], {reply, ok}),
+    Body = term_to_binary({1, #{n => 2}, none, Receipts, 0}),
+    {ok, Row} = holt_entity_row:decode(<<"holt", 1, (erlang:crc32(Body)):32, Body/binary>>),
+    ?assertEqual(#{n => 2}, map_get(state, Row)),
+    ?assertEqual({ok, 2}, holt_entity_inbox:admit(<<"stream">>, none, 1, map_get(inbox, Row))).
 
 ids_have_canonical_keys(_Config) ->
     ?assertEqual(<<104, 2, 119, 4, "user", 97, 7>>, holt_entity_key:encode({user, 7})),

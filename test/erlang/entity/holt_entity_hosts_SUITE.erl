@@ -22,6 +22,7 @@ all() ->
     [
         entity_is_a_process_and_a_name,
         first_call_loads_no_code_of_entities,
+        call_to_a_new_peer_keeps_its_deadline_chain_and_metadata,
         stop_waits_for_deferred_replies,
         joiner_serves_before_it_has_settled,
         node_without_the_database_takes_nothing,
@@ -80,6 +81,44 @@ first_call_loads_no_code_of_entities(_Config) ->
     ?assertEqual([1], add(A, [first])),
     Prefixes = ["holt_entity", "holt_store", "holt_target", "holt_writer"],
     ?assertEqual([], [M || M <- Loaded() -- Before, P <- Prefixes, lists:prefix(P, M)]).
+
+%% A node whose failure detector is suspended gets no time from its peer, as if they had just met.
+call_to_a_new_peer_keeps_its_deadline_chain_and_metadata(_Config) ->
+    Type = type(#{metadata => [request_id]}),
+    #{nodes := [A, B]} = cluster(2, [Type], [{silence_ms, infinity}]),
+    [OnA, OnB] = [id_on(Node) || Node <- [A, B]],
+    ok = call(A, sys, suspend, [holt_heartbeat]),
+    ok = call(A, holt_peer_clock, forget, [B]),
+
+    Show = fun(_From, State) -> {reply, logger:get_process_metadata(), State} end,
+    WithMetadata = fun() ->
+        ok = logger:set_process_metadata(#{request_id => 7}),
+        holt_entity:call(?E, OnB, Show, ?WAIT_MS)
+    end,
+    %% The first call activates the entity, and the second finds it.
+    [?assertMatch(#{request_id := 7}, call(A, WithMetadata)) || _ <- [1, 2]],
+
+    Forward = fun(To, Request) ->
+        fun(_From, State) -> {reply, catch holt_entity:call(?E, To, Request), State} end
+    end,
+    Cycle = call(A, holt_entity, call, [?E, OnA, Forward(OnB, Forward(OnA, get)), ?WAIT_MS]),
+    ?assertMatch({'EXIT', {{call_cycle, _}, _}}, Cycle),
+
+    Pid = call(B, holt_entity, whereis, [?E, OnB]),
+    ?assertEqual(B, node(Pid)),
+    ok = call(B, sys, suspend, [Pid]),
+    Late = call(A, fun() -> catch holt_entity:call(?E, OnB, {add, late}, 300) end),
+    ?assertMatch({'EXIT', {timeout, _}}, Late),
+    %% The entity compares whole milliseconds.
+    ok = timer:sleep(5),
+    ok = call(B, sys, resume, [Pid]),
+    ?assertEqual(#{}, call(A, holt_entity, call, [?E, OnB, get, ?WAIT_MS])),
+    ?assertEqual(none, call(A, holt_peer_clock, convert, [B, 0])),
+    ok = call(A, sys, resume, [holt_heartbeat]).
+
+id_on(Node) ->
+    IsFirst = fun(Id) -> holt_distribution:in_line(?SUP, Id, []) =:= {ok, {?SUP, Node}} end,
+    hd(call(Node, lists, filter, [IsFirst, lists:seq(1, 100)])).
 
 stop_waits_for_deferred_replies(_Config) ->
     #{nodes := [A, B]} = cluster(2, [type(#{distribution => local})]),
@@ -324,10 +363,13 @@ define(Types) ->
 %%--------------------------------------------------------------------
 
 cluster(Size, Children) ->
+    cluster(Size, Children, []).
+
+cluster(Size, Children, Env) ->
     #{nodes := Nodes} =
         Cluster = holt_test:start_cluster(Size, #{
             children => Children,
-            env => [{holt, [{default, false}]}],
+            env => [{holt, [{default, false} | Env]}],
             args => ["-kernel", "logger_level", "warning"]
         }),
     #{nodes => ready(Nodes), cluster => Cluster}.

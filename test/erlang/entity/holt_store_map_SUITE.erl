@@ -73,7 +73,8 @@ load_needs_every_save_and_delete_of_all_nodes_but_one(_Config) ->
     ?assertNot(Heard([a, b], [a, b], {First, none}, #{a => {none, Saved}})),
     ?assert(Heard([a, b], [a, b], {none, none}, #{a => {First, none}})).
 
-%% Without its conflicts process, and with these tokens, a node acts as one of release 0.3.0.
+%% A map may still hold states with the tokens of release 0.3.0.  Their node has no conflicts
+%% process here, so only their timestamps protect them.
 early_writes_cannot_hide_the_states_of_a_previous_release(_Config) ->
     #{nodes := [Old]} = Cluster = cluster(1),
     ok = call(Old, supervisor, terminate_child, [?SUP, holt_store_map_conflicts]),

@@ -114,7 +114,7 @@ audit(Copy, []) ->
     holt_sim_entity:post(Copy, audited);
 audit(Copy, [Stream | Streams]) ->
     {{_, Sender}, _Kind} = holt_entity_outbox:sender(Stream),
-    Request = #request{operation = {audit, Stream, confirmed}},
+    Request = #request{operation = {audit, Stream}},
     holt_sim_client:call(holt_sim_entity:node_of(Copy), Sender, Request, fun(Result) ->
         Result =:= {ok, confirmed} andalso holt_sim_entity:post(Copy, {received, {stream, Stream}}),
         audit(Copy, Streams)

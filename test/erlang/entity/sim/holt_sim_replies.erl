@@ -122,7 +122,7 @@ says(Reply, #request{from = {_, Ref}, operation = Operation} = Request, Copy) ->
     succeeds(Operation, term(Reply), Request, Copy).
 
 rests_on_state({repair, Action, _Item}) -> Action =:= discard;
-rests_on_state({audit, _, _}) -> false;
+rests_on_state({audit, _}) -> false;
 rests_on_state({close, _}) -> false;
 rests_on_state(Operation) -> not lists:member(Operation, [stop, wake, fire_alarm]).
 
@@ -154,7 +154,7 @@ succeeds({stream, {_, _, First, Messages}}, Reply, _Request, _Copy) ->
         ?ENSURE(holt_sim_casts:is_done(Id), {acknowledged_but_not_stored, Id})
      || {Id, _} <- lists:sublist(Messages, max(0, element(2, Reply) + 1 - First))
     ];
-succeeds({audit, Stream, IfClosed}, IfClosed, #request{from = {_, Ref}}, Copy) ->
+succeeds({audit, Stream}, confirmed, #request{from = {_, Ref}}, Copy) ->
     ?ENSURE(is_confirmed(Ref, Copy), {not_confirmed, Stream}),
     ?ENSURE(not holt_sim_casts:is_in_row(Stream), {open_stream_closed, Stream});
 succeeds({close, Stream}, _Reply, _Request, _Copy) ->
