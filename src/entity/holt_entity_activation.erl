@@ -198,11 +198,11 @@ on_this_node(Type, Id) ->
 %% @doc Waits until this node shows the name of an entity that has answered, so that the caller
 %% finds it with `whereis'.  The name has usually overtaken the answer.
 -spec await_name(module(), holt_entity_gate:holder(), holt_deadline:deadline()) -> ok.
+await_name(_Type, {Pid, _Actor, _Seq}, _Deadline) when node(Pid) =:= node() ->
+    ok;
 await_name(Type, {Pid, Actor, Seq}, Deadline) ->
-    Ms = min(?NAME_MS, holt_deadline:left(Deadline)),
-    _ =
-        node(Pid) =:= node() orelse holt_nif:reached(Type, Actor, Seq) =:= true orelse
-            holt_replica:wait(Type, {reached, node(Pid), Actor, Seq}, Ms),
+    Until = min(holt_deadline:new(?NAME_MS), Deadline),
+    _OkGoneOrLate = holt_peer_writes:await(Type, {maybe_peer, node(Pid)}, {Actor, Seq}, Until),
     ok.
 
 %% @doc Has another node find or start an entity, while the type does not run on this one.  Returns
@@ -234,9 +234,9 @@ ask(Node, Type, Id, Ms) ->
     [holt_nif:member()] | all.
 older_members(Type, Version, Deadline) ->
     Members = holt_placement:takers(holt_parts:supervisor(Type)),
-    Nodes = [Node || {_, Node} <- Members, holt_remote:is_linked(Node)],
+    Nodes = [Node || {_, Node} <- Members],
     Ms = min(?ASK_MS, holt_deadline:left(Deadline)),
-    Answers = lists:zip(Nodes, erpc:multicall(Nodes, holt_entity_config, find, [Type], Ms)),
+    Answers = holt_remote:multicall(Nodes, holt_entity_config, find, [Type], Ms),
     case [Node || {Node, {ok, #{version := Own}}} <- Answers, Own >= Version] of
         [] -> all;
         Able -> [Member || {_, Node} = Member <- Members, not lists:member(Node, Able)]

@@ -3,7 +3,7 @@
 %% @doc Reads the active entities of a type from its registry.
 -module(holt_entity_names).
 
--export([find/2, fold/3, count/1, count/2, linked_nodes/1]).
+-export([find/2, fold/3, count/1, count/2, member_nodes/1]).
 
 -type config() :: holt_entity_config:config().
 
@@ -42,8 +42,8 @@ count(#{name := Type}, Node) ->
         Count -> Count
     end.
 
-%% @doc Returns this node, and those of the type's members that it is connected to.
--spec linked_nodes(module()) -> [node(), ...].
-linked_nodes(Type) ->
+%% @doc Returns this node, and those of the type's members.
+-spec member_nodes(module()) -> [node(), ...].
+member_nodes(Type) ->
     Nodes = [Node || Members <- [holt_nif:members(Type)], is_list(Members), {_, Node} <- Members],
-    lists:usort([node() | lists:filter(fun holt_remote:is_linked/1, Nodes)]).
+    lists:usort([node() | Nodes]).

@@ -14,10 +14,10 @@
 -spec list(holt_entity_config:config(), Limit :: pos_integer()) -> [holt_entity:stuck()].
 list(#{name := Type} = Config, Limit) ->
     Owner = holt_entity_sandbox:owner_of_caller(Config),
-    Nodes = holt_entity_names:linked_nodes(Type),
-    Answers = erpc:multicall(Nodes, holt_entity_stuck, local, [Type, Owner, Limit], ?ASK_MS),
+    Nodes = holt_entity_names:member_nodes(Type),
+    Answers = holt_remote:multicall(Nodes, holt_entity_stuck, local, [Type, Owner, Limit], ?ASK_MS),
     %% Two nodes may have seen one failure.  The later attempt comes last, and stays.
-    ByTime = lists:sort([{At, S} || {ok, All} <- Answers, #{next_attempt := At} = S <- All]),
+    ByTime = lists:sort([{At, S} || {_, {ok, All}} <- Answers, #{next_attempt := At} = S <- All]),
     Latest = maps:from_list([{holt_entity_stuck:key(R), S} || {_, #{ref := R} = S} <- ByTime]),
     Ranked = lists:sort([{-Count, Stuck} || #{attempts := Count} = Stuck <- maps:values(Latest)]),
     [Stuck || {_, Stuck} <- lists:sublist(Ranked, Limit)].
@@ -34,7 +34,7 @@ repair(_Type, _Action, _Other) ->
 
 -spec ask_sender(module(), retry | discard, ref()) -> holt_target:result().
 ask_sender(Type, Action, {Sender, Item} = Ref) ->
-    Nodes = holt_entity_names:linked_nodes(Type),
+    Nodes = holt_entity_names:member_nodes(Type),
     case holt_target_entity:deliver(Sender, holt_entity_protocol:repair(Action, Item), ?ASK_MS) of
         {ok, {Pid, done}} when Action =:= retry -> forget_on(Nodes -- [node(Pid)], Ref, ok);
         {ok, {_Pid, done}} -> forget_on(Nodes, Ref, ok);
@@ -44,5 +44,5 @@ ask_sender(Type, Action, {Sender, Item} = Ref) ->
 
 -spec forget_on([node()], ref(), Reply) -> {ok, Reply}.
 forget_on(Nodes, Ref, Reply) ->
-    _ = erpc:multicall(Nodes, holt_entity_stuck, forget, [Ref], ?ASK_MS),
+    _ = holt_remote:multicall(Nodes, holt_entity_stuck, forget, [Ref], ?ASK_MS),
     {ok, Reply}.

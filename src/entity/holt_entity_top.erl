@@ -14,9 +14,9 @@
 %% @doc Asks every member.  One that does not answer is left out.
 -spec top(module(), Count :: pos_integer()) -> [holt_entity:busy()].
 top(Type, Count) ->
-    Linked = holt_entity_names:linked_nodes(Type),
-    Answers = erpc:multicall(Linked, ?MODULE, local, [Type, Count], ?ASK_MS),
-    busiest(lists:append([Entities || {ok, Entities} <- Answers]), Count).
+    Nodes = holt_entity_names:member_nodes(Type),
+    Answers = holt_remote:multicall(Nodes, ?MODULE, local, [Type, Count], ?ASK_MS),
+    busiest(lists:append([Entities || {_, {ok, Entities}} <- Answers]), Count).
 
 %% @private
 -spec local(module(), Count :: pos_integer()) -> [holt_entity:busy()].

@@ -103,7 +103,8 @@ start_link(Name) ->
 -spec init(Name :: atom()) -> {ok, #data{}}.
 init(Name) ->
     _ = process_flag(trap_exit, true),
-    {ok, #data{table = ets:new(Name, [named_table]), core = holt_writer_core:new(now_ms())}}.
+    Core = holt_writer_core:new(holt_deadline:now_ms()),
+    {ok, #data{table = ets:new(Name, [named_table]), core = Core}}.
 
 %% @private
 -spec handle_call(term(), gen_server:from(), #data{}) ->
@@ -155,7 +156,7 @@ note(#statement{store = Store, operation = Operation}, Results) ->
 
 -spec step(holt_writer_core:event(), #data{}) -> #data{}.
 step(Event, #data{core = Core} = Data) ->
-    {Next, Effects} = holt_writer_core:step(Event, now_ms(), Core),
+    {Next, Effects} = holt_writer_core:step(Event, holt_deadline:now_ms(), Core),
     lists:foldl(fun execute/2, Data#data{core = Next}, Effects).
 
 -spec execute(holt_writer_core:effect(), #data{}) -> #data{}.
@@ -221,7 +222,3 @@ send({{Pid, Tag}, Reply}) when is_pid(Pid) ->
     erlang:send(Pid, {Tag, Reply}, [noconnect, nosuspend]);
 send(_Unusual) ->
     nosuspend.
-
--spec now_ms() -> integer().
-now_ms() ->
-    erlang:monotonic_time(millisecond).

@@ -37,6 +37,7 @@
     holt_news,
     holt_orders,
     holt_peer_clock,
+    holt_peer_writes,
     holt_sandbox_work,
     holt_store_evidence,
     holt_store_map_copies,

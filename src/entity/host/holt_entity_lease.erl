@@ -272,11 +272,12 @@ perform(warn, #{name := Type}) ->
 -spec actors(Supervisor :: atom()) -> holt_entity_leasing:actors().
 actors(Sup) ->
     case {holt_nif:info(Sup), holt_nif:children_members(Sup)} of
-        {#{actor := Own, actors := All}, Members} when is_list(Members) ->
+        {#{actor := Own} = Info, Members} when is_list(Members) ->
             IsPeer = fun(Actor) -> Actor =/= Own andalso not holt_actor:is_daemon(Actor) end,
             Takers = [Actor || {_, Actor, Weight, _} <- Members, Weight > 0, IsPeer(Actor)],
             Former = [A || A <- [holt_node_facts:get({?MODULE, Sup})], is_integer(A)],
-            {Own, Takers, Former ++ [Actor || #{actor := Actor} <- All, IsPeer(Actor)]};
+            Peers = [Actor || #{actor := Actor} <- holt_view:all(Info), IsPeer(Actor)],
+            {Own, Takers, Former ++ Peers};
         _Stopped ->
             {0, [], []}
     end.

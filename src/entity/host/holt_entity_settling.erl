@@ -57,15 +57,20 @@ settle(#{supervisor := Sup} = Config, AwaitNames, Map, Epoch) ->
 
 %% A deploy may change the placement, so the peers are asked for theirs.
 -spec strays(config(), [node()], await_names()) -> [holt_store:key()] | unknown.
-strays(#{name := Type, supervisor := Sup} = Config, Nodes, AwaitNames) ->
-    Find = fun(Node) -> holt_remote:rpc(Node, holt_entity_config, find, [Type], ?STEP_MS) end,
-    case is_by_hash(Config) andalso lists:all(fun is_by_hash/1, lists:map(Find, Nodes)) of
+strays(#{supervisor := Sup} = Config, Nodes, AwaitNames) ->
+    case is_by_hash(Config) andalso lists:all(fun is_by_hash/1, peer_configs(Config, Nodes)) of
         true ->
             _ = [ok = AwaitNames(Node, ?STEP_MS) || Node <- Nodes],
             holt_entity_names:fold(Config, fun(Id, Pid, Keys) -> add(Sup, Id, Pid, Keys) end, []);
         false ->
             unknown
     end.
+
+%% Raises unless every peer answers.
+-spec peer_configs(config(), [node()]) -> [config() | holt_nif:invalid()].
+peer_configs(#{name := Type}, Nodes) ->
+    Answers = holt_remote:multicall(Nodes, holt_entity_config, find, [Type], ?STEP_MS),
+    lists:map(fun({_Node, {ok, Config}}) -> Config end, Answers).
 
 -spec is_by_hash(config() | term()) -> boolean().
 is_by_hash(#{placement := hash}) -> true;

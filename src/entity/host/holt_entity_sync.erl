@@ -128,21 +128,19 @@ await_writes(Instance, Sup, Node, Ms) ->
     ok | late.
 await_writes(Instance, Sup, {Own, Seq}, Node, Ms) ->
     _ = holt_remote:rpc(Node, holt_replica, wait, [Sup, {reached, node(), Own, Seq}, Ms], Ms),
+    %% A peer lacks the map if its type has another store.  It has then written nothing.
     Version = holt_remote:rpc(Node, holt_nif, version, [Instance], Ms),
+    Deadline = holt_deadline:new(Ms),
+    %% The instance may have yet to meet the peer, or be restarting on either node.  So the writes
+    %% are given up only when the supervisor has lost the peer, which changes the view.
     Try = fun() ->
-        case has_reached(Instance, Version) orelse not is_member(Sup, Node) of
+        Result = holt_peer_writes:await(Instance, {writer, Node}, Version, Deadline),
+        case Result =:= ok orelse not is_member(Sup, Node) of
             true -> ok;
             false -> again
         end
     end,
-    holt_deadline:poll(Try, holt_deadline:new(Ms), late).
-
-%% A peer lacks the map if its type has another store.
--spec has_reached(Instance :: atom(), Version) -> boolean() when
-    Version :: {holt_nif:actor(), non_neg_integer()} | holt_nif:invalid().
-has_reached(_Instance, {invalid, _}) -> true;
-has_reached(_Instance, {_Actor, 0}) -> true;
-has_reached(Instance, {Actor, Seq}) -> holt_nif:reached(Instance, Actor, Seq) =:= true.
+    holt_deadline:poll(Try, Deadline, late).
 
 -spec is_member(Supervisor :: atom(), node()) -> boolean().
 is_member(Sup, Node) ->

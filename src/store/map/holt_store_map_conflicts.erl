@@ -138,14 +138,9 @@ terminate(Reason, #data{type = Type, map = Map} = Data) ->
 
 -spec has_met_peers(Map :: atom()) -> ok | again.
 has_met_peers(Map) ->
-    case holt_nif:info(Map) of
-        #{actors := Actors} ->
-            case [New || #{sight := connected, caught_up := false} = New <- Actors] of
-                [] -> ok;
-                _ -> again
-            end;
-        {invalid, _} ->
-            ok
+    case [New || #{sight := connected, caught_up := false} = New <- holt_view:all(Map)] of
+        [] -> ok;
+        _ -> again
     end.
 
 %%--------------------------------------------------------------------

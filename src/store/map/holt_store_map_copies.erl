@@ -56,7 +56,7 @@ await_heir(Map, Sup, Ms) ->
 %% Neither a daemon nor a node of release 0.5.0 asks the heir for a save that it lacks.
 -spec do_all_ask(Info :: map() | holt_nif:invalid()) -> boolean().
 do_all_ask(Info) ->
-    Actors = [Actor || #{actor := Actor} <- holt_store_map_peers:others(Info)],
+    Actors = [Actor || #{actor := Actor} <- holt_view:present(Info)],
     Nodes = [Node || #{peers := Peers} <- [Info], #{up := true, member := {_, Node}} <- Peers],
     not lists:any(fun holt_actor:is_daemon/1, Actors) andalso
         not lists:any(fun holt_release:is_previous/1, Nodes).
@@ -79,23 +79,22 @@ find_heir(Map, Sup, Seq) ->
     {Reachable, _Unreachable} = holt_store_map_peers:by_reach(Map),
     IsBehind = fun({_Actor, Member}) -> lists:member(Member, Behind) end,
     {Lagging, Ahead} = lists:partition(IsBehind, Reachable),
-    case Lagging =/= [] andalso lists:member(true, ask_who_stays(Ahead, Sup)) of
+    case Lagging =/= [] andalso lists:member({ok, true}, ask_who_stays(Ahead, Sup)) of
         true ->
             heir;
         false when Lagging =:= [] ->
             none;
         false ->
             case lists:usort(ask_who_stays(Lagging, Sup)) of
-                [false] -> none;
+                [{ok, false}] -> none;
                 _OneMayStay -> again
             end
     end.
 
--spec ask_who_stays([holt_store_map_peers:peer()], Supervisor :: atom()) ->
-    [boolean() | {error, term()}].
+-spec ask_who_stays([holt_store_map_peers:peer()], Supervisor :: atom()) -> [holt_remote:answer()].
 ask_who_stays(Peers, Sup) ->
-    Ask = fun({_Actor, {_, Node}}) -> holt_remote:rpc(Node, holt_nif, is_open, [Sup], ?ASK_MS) end,
-    [Answer || {_Peer, Answer} <- holt_parallel:map(Ask, Peers, ?ASK_MS)].
+    Calls = [{Node, holt_nif, is_open, [Sup]} || {_Actor, {_, Node}} <- Peers],
+    holt_remote:multicall(Calls, ?ASK_MS).
 
 %% Returns the connected members that have yet to acknowledge a write.
 -spec behind(Info :: map() | holt_nif:invalid(), Seq :: non_neg_integer()) -> [holt_nif:member()].
@@ -146,7 +145,7 @@ has_copies(one, {Peers, Acked}, Seq, #{name := Name} = Handle) when is_integer(P
     end;
 has_copies(previous, {Peers, _Acked}, Seq, #{name := Name} = Handle) when is_integer(Peers) ->
     Info = holt_nif:info(Name),
-    Others = holt_store_map_peers:others(Info),
+    Others = holt_view:present(Info),
     Behind = behind(Info, Seq),
     Previous = [
         Member
@@ -162,7 +161,7 @@ has_copies(previous, {Peers, _Acked}, Seq, #{name := Name} = Handle) when is_int
 -spec is_saved(Peers :: integer(), Acked :: integer(), holt_nif:seq(), handle()) -> boolean().
 is_saved(Peers, Acked, Seq, #{name := Name} = Handle) ->
     Info = holt_nif:info(Name),
-    Others = holt_store_map_peers:others(Info),
+    Others = holt_view:present(Info),
     Behind = behind(Info, Seq),
     Members = [Member || #{member := Member} <- Others],
     Daemons = [M || #{actor := Actor, member := M} <- Others, holt_actor:is_daemon(Actor)],

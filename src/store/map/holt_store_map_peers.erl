@@ -3,7 +3,7 @@
 %% @doc The peers of the map store, and whether this node has their states.
 -module(holt_store_map_peers).
 
--export([present/1, by_reach/1, others/1, is_complete/1, catch_up/3]).
+-export([present/1, by_reach/1, is_complete/1, catch_up/3]).
 
 -export_type([peer/0]).
 
@@ -19,20 +19,13 @@ present(Map) ->
 %% @doc Returns the present peers to which this node has a working connection, and the others.
 -spec by_reach(Map :: atom()) -> {Reachable :: [peer()], Unreachable :: [peer()]}.
 by_reach(Map) ->
-    Others = others(holt_nif:info(Map)),
+    Others = holt_view:present(Map),
     Peers = [
         {{Actor, Member}, Sight =:= connected andalso holt_remote:is_linked(Node)}
      || #{actor := Actor, member := {_, Node} = Member, sight := Sight} <- Others,
         not holt_actor:is_daemon(Actor)
     ],
     {[Peer || {Peer, true} <- Peers], [Peer || {Peer, false} <- Peers]}.
-
-%% @doc Returns the other members that are present, daemons included.
--spec others(Info :: map() | holt_nif:invalid()) -> [Actor :: map()].
-others(#{actors := Actors}) ->
-    [Actor || #{sight := Sight} = Actor <- Actors, Sight =/= self, Sight =/= absent];
-others({invalid, _}) ->
-    [].
 
 %% @doc Returns whether this node's map has the states of the members that it has met.
 -spec is_complete(handle()) -> boolean().
@@ -43,24 +36,15 @@ is_complete(#{name := Name, supervisor := Sup}) ->
 
 %% @doc Waits until this node has all that a peer has now, also of members that have left.
 -spec catch_up(Map :: atom(), peer(), Ms :: pos_integer()) -> ok | late.
-catch_up(Map, {_Actor, {Name, Node}}, Ms) ->
+catch_up(Map, {_Actor, {Name, Node} = Member}, Ms) ->
     Deadline = holt_deadline:new(Ms),
     try
         %% The fence makes the peer's version depend on all that it has.
         _HasEntries = holt_remote:rpc(Node, holt_nif, fence, [Name, false], Ms),
-        holt_remote:rpc(Node, holt_nif, version, [Name], Ms)
+        holt_peer_writes:catch_up(Map, Member, Deadline)
     of
-        {invalid, _} -> late;
-        {_, 0} -> ok;
-        Version -> holt_deadline:poll(fun() -> has_reached(Map, Version, Node) end, Deadline, late)
+        ok -> ok;
+        _GoneOrLate -> late
     catch
         exit:_NoAnswer -> late
-    end.
-
--spec has_reached(Map :: atom(), {holt_nif:actor(), holt_nif:seq()}, node()) -> ok | again | late.
-has_reached(Map, {Actor, Seq}, Node) ->
-    case {holt_nif:reached(Map, Actor, Seq), holt_remote:is_linked(Node)} of
-        {true, _} -> ok;
-        {false, true} -> again;
-        _GoneOrStopped -> late
     end.

@@ -86,6 +86,6 @@ lags(Map, Seq) ->
 -spec has_absent_member(Map :: atom()) -> boolean().
 has_absent_member(Map) ->
     case holt_nif:info(Map) of
-        #{actors := Actors} -> lists:any(fun(#{sight := Sight}) -> Sight =:= absent end, Actors);
-        {invalid, _} -> true
+        {invalid, _} -> true;
+        Info -> holt_view:absent(Info) =/= []
     end.
