@@ -18,7 +18,8 @@ list(#{name := Type} = Config, Limit) ->
     Answers = holt_remote:multicall(Nodes, holt_entity_stuck, local, [Type, Owner, Limit], ?ASK_MS),
     %% Two nodes may have seen one failure.  The later attempt comes last, and stays.
     ByTime = lists:sort([{At, S} || {_, {ok, All}} <- Answers, #{next_attempt := At} = S <- All]),
-    Latest = maps:from_list([{holt_entity_stuck:key(R), S} || {_, #{ref := R} = S} <- ByTime]),
+    Keyed = [{holt_entity_stuck:key(Ref), Stuck} || {_, #{ref := Ref} = Stuck} <- ByTime],
+    Latest = maps:from_list(Keyed),
     Ranked = lists:sort([{-Count, Stuck} || #{attempts := Count} = Stuck <- maps:values(Latest)]),
     [Stuck || {_, Stuck} <- lists:sublist(Ranked, Limit)].
 

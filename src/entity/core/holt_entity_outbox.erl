@@ -34,12 +34,11 @@
 -type stream() :: binary().
 %% What a callback has cast, the latest first.
 -type casts() :: #{address() => {kind(), [term(), ...]}}.
-%% Casts in their order.  Those before `base' have left the row.
+%% Casts in their order.
 -type parcel() :: #{
     receiver := address(),
     kind := kind(),
     stream := stream(),
-    base := pos_integer(),
     first := pos_integer(),
     casts := [binary(), ...]
 }.
@@ -128,7 +127,6 @@ append({Type, _} = Receiver, Kind, Messages, {Stream, Last, Earlier}, Outbox) ->
         receiver => Receiver,
         kind => Kind,
         stream => Stream,
-        base => Last + 1 - length(Earlier),
         first => Last + 1,
         casts => lists:reverse(New)
     },
@@ -147,7 +145,6 @@ parcels(#outbox{unsent = Unsent, kinds = Kinds}) ->
             receiver => Receiver,
             kind => map_get(Type, Kinds),
             stream => Stream,
-            base => Last + 1 - length(Casts),
             first => Last + 1 - length(Casts),
             casts => lists:reverse(Casts)
         }
