@@ -472,8 +472,8 @@ await_ready(Instance, Options) ->
 %% The import runs by itself.  Call this on an upgraded node before stopping the last old one: see
 %% docs/guides/upgrading-from-0.1.md.
 %%
-%% Without old nodes it returns `ok'.  `refused' lists the keys that
-%% exceed the instance's size limits.
+%% Without old nodes it returns `ok'.  `refused' lists the keys that exceed the instance's size
+%% limits.
 -spec await_import(timeout()) -> ok | {error, timeout | {refused, atom(), Keys :: [term()]}}.
 await_import(Timeout) ->
     case holt_deadline:timeout_ms(Timeout) of

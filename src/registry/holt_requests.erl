@@ -29,7 +29,7 @@
     | holt_nif:invalid().
 
 %% @doc Register a name for a process of another node, or, `{replace, Actor, Birth}', give it
-%% a name in the place of that registration.  Actor and seq are for {@link holt_replica:await/5}.
+%% a name in the place of that registration.  Actor and seq are for {@link holt_peer_writes}.
 -spec register_at(
     Name :: atom(), node(), Key :: term(), Value :: binary(), pid(), holt_nif:claimed(),
     holt_remote:timeout_ms()

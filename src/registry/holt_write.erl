@@ -9,7 +9,7 @@
 %% ```
 %%   process of this node  --> holt_nif                               --> answer
 %%   process of another    --> its replica process: holt_nif there
-%%                         <-- actor, seq;  holt_replica:await        --> answer
+%%                         <-- actor, seq;  holt_peer_writes:await    --> answer
 %% '''
 -module(holt_write).
 
@@ -152,11 +152,12 @@ await_votes(Name, Register, Deadline, Tries) ->
 
 -spec reaches_most(atom()) -> boolean().
 reaches_most(Name) ->
-    case {holt_members:load(Name), holt_nif:info(Name)} of
-        {{ok, Members}, #{actors := Actors}} ->
-            Absent = [Actor || #{sight := absent} = Actor <- Actors],
-            holt_members:list(Members) =:= auto andalso 2 * length(Absent) < length(Actors);
-        _ ->
+    case holt_members:load(Name) of
+        {ok, Members} ->
+            Info = holt_nif:info(Name),
+            holt_members:list(Members) =:= auto andalso
+                2 * length(holt_view:absent(Info)) < length(holt_view:all(Info));
+        error ->
             false
     end.
 
@@ -513,9 +514,17 @@ barrier(Name, TimeoutMs) ->
     ok | {error, {unreachable, node()}} | invalid().
 await(Name, Node, Actor, Seq, Deadline) ->
     ok = holt_registry_plugin:observe({remote_write, Name, {Node, Actor, Seq}}),
-    case waited(Name, holt_replica:await(Name, Node, Actor, Seq, left(Deadline))) of
-        {error, timeout} -> {error, {unreachable, Node}};
-        Answer -> Answer
+    case holt_peer_writes:await(Name, {writer, Node}, {Actor, Seq}, Deadline) of
+        ok ->
+            ok;
+        late ->
+            {error, {unreachable, Node}};
+        gone ->
+            %% The names of a member that is gone are gone too.
+            case holt_nif:is_open(Name) of
+                true -> ok;
+                false -> {invalid, no_instance}
+            end
     end.
 
 %% Without its replica process nothing gets here or away.

@@ -59,12 +59,10 @@ found(Name, Member) ->
 sync(Name, Deadline) ->
     Try = fun() ->
         try gen_server:call(process_name(Name), sync, holt_deadline:left(Deadline)) of
-            {Node, {Actor, Seq}, Refused} ->
-                Left = holt_deadline:left(Deadline),
-                IsHere = Node =:= node() orelse Seq =:= 0,
-                case IsHere orelse holt_replica:wait(Name, {reached, Node, Actor, Seq}, Left) of
-                    {error, _} -> again;
-                    _ -> {ok, Refused}
+            {Node, Version, Refused} ->
+                case holt_peer_writes:await(Name, {maybe_peer, Node}, Version, Deadline) of
+                    late -> again;
+                    _ArrivedOrGone -> {ok, Refused}
                 end;
             _NotYet ->
                 again

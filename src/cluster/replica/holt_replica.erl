@@ -25,7 +25,7 @@
 %% API
 -export([start_link/2, ask/3, process_name/1, pause/1, resume/1, close/1]).
 %% Waiting
--export([await/5, await_acks/4, barrier/2, wait/3]).
+-export([await_acks/4, barrier/2, wait/3]).
 %% Members
 -export([change_members/2, offer/1, await_ready/3]).
 %% Members that distribution does not reach
@@ -139,15 +139,6 @@ close(Name) ->
 
 %%--------------------------------------------------------------------
 %% Waiting
-
-%% @doc Return when this node sees what the actor of `Node' wrote as its change `Seq',
-%% or when that actor is gone.
--spec await(
-    Name :: atom(), node(), Actor :: non_neg_integer(), Seq :: non_neg_integer(),
-    holt_remote:timeout_ms()
-) -> ok | {error, timeout | no_instance}.
-await(Name, Node, Actor, Seq, TimeoutMs) ->
-    wait(Name, {seen, Node, Actor, Seq}, TimeoutMs).
 
 %% @doc Return when what this member wrote up to its change `Seq' is held by all members that
 %% are present, by a majority of those there are, or by one of them.
