@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.OlderReleasesTest do
-  @moduledoc "The releases from which there is no rolling upgrade, as tools/build-released builds them."
+  @moduledoc "Releases without a rolling upgrade to this one, which tools/build-released builds."
   use ExUnit.Case, async: true
   alias Holt.Test
   alias Lab.Changes.Kept

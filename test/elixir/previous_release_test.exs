@@ -2,7 +2,7 @@
 Code.require_file("netsplit_helper.exs", __DIR__)
 
 defmodule Holt.PreviousReleaseTest do
-  @moduledoc "Rolling deploys from the previous release, which tools/build-released builds, and back."
+  @moduledoc "Rolling deploys from the previous release (see tools/build-released), and back."
   use ExUnit.Case, async: true
   alias Holt.Test
 
