@@ -25,6 +25,8 @@ defmodule Holt.OlderReleasesTest do
       readiness = fn -> Test.call(early, Holt.Cluster, :readiness, []) end
       Lab.await(fn -> with {:error, found} <- readiness.(), do: Enum.sort(found) == reasons end)
       assert members(early) == [early]
+      options = [:holt_default, [timeout: 2000]]
+      assert Test.call(early, :holt_cluster, :await_ready, options) == {:error, :timeout}
       for node <- old, do: Lab.await(fn -> members(node) == Enum.sort(old) end)
       assert Lab.once(old, @keys) == pids
       :ok = Test.shutdown(early)
@@ -38,6 +40,29 @@ defmodule Holt.OlderReleasesTest do
           [stays, new]
       end
     end
+  end
+
+  test "a refused node starts no singleton, and stays unready when a node of 0.5.0 joins" do
+    singleton = :holt_singleton.child_spec(%{child: Lab.Operator.spec(:job)})
+    cluster = Lab.cluster(2, children: [singleton], args: args("0.4.0"))
+    {:ok, job} = Test.call(hd(cluster.nodes), :holt_singleton, :await, [:job, 60_000])
+    early = Test.add_node(cluster, args: [])
+    assert Test.call(early, :holt_singleton, :await, [:job, 5000]) == {:error, :timeout}
+
+    Test.add_node(cluster, args: args("0.5.0"))
+    Lab.await(fn -> length(members(early)) == 4 end)
+    assert {:error, reasons} = Test.call(early, Holt.Cluster, :readiness, [])
+    assert {:release_too_old, node(job)} in reasons
+  end
+
+  test "a stray old node does not keep a new node from becoming ready" do
+    cluster = Lab.cluster(2)
+    stray = Test.add_node(cluster, args: args("0.4.0"))
+    new = Test.add_node(cluster, args: [])
+    Lab.await(fn -> Test.call(new, :holt_release, :is_too_old, [stray]) end)
+    Lab.ready(cluster.nodes ++ [new])
+    Lab.await(fn -> Test.call(new, Holt.Cluster, :ready?, [[members: 3]]) end)
+    refute Test.call(new, Holt.Cluster, :ready?, [[members: 4]])
   end
 
   for release <- ~w(0.3.0 0.4.0) do

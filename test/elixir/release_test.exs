@@ -16,6 +16,20 @@ defmodule Holt.ReleaseTest do
     Lab.await(fn -> Test.call(a, :holt_node_facts, :get, [{:holt_release, b}]) == :none end)
   end
 
+  test "an instance is not ready while a hello without a number waits for its probe" do
+    [a, b] = Lab.ready(Lab.cluster(2).nodes)
+    hello = {:holt_hello, Lab.book(b), :holt_default, <<>>, []}
+    ready = &Test.call(a, :holt_cluster, :await_ready, [:holt_default, [settle: 0, timeout: &1]])
+    :ok = Test.freeze(b)
+    :ok = Test.call(a, :holt_node_facts, :put, [{:holt_release, b}, :none])
+    Test.call(a, :erlang, :send, [:"holt.holt_default", hello])
+    assert ready.(200) == {:error, :timeout}
+
+    :ok = Test.thaw(b)
+    assert ready.(60_000) == :ok
+    refute Test.call(a, :holt_release, :is_previous, [b])
+  end
+
   test "a hello of a release that is too old is refused, with one warning that names the step" do
     [a, b] = Lab.ready(Lab.cluster(2).nodes)
     {book, sender} = {Lab.book(a), Lab.book(b)}
@@ -26,7 +40,7 @@ defmodule Holt.ReleaseTest do
     for _ <- 1..2, do: Test.call(b, :erlang, :send, [replica, hello])
 
     Lab.await(fn -> Lab.notes(sender) == [holt_leave: replica, holt_leave: replica] end)
-    assert Lab.logs(book, ~r/#{b} runs holt 0\.4\.0, .* upgrade all nodes to 0\.5\.0 first/) == [a]
+    assert Lab.logs(book, ~r/#{b} runs holt 0\.4\.0, .* the cluster to 0\.5\.0 first/) == [a]
     assert Test.call(a, :holt_release, :is_too_old, [b])
   end
 end

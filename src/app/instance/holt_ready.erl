@@ -76,7 +76,10 @@ reasons_of_running(#{members := Count} = Options) ->
 prove(Instances, New, #{members := Count} = Options) ->
     %% Discovery is read first, so a node that it has connected is among those that are asked.
     Discovery = discovery(),
-    Nodes = [Node || Node <- nodes(), holt_heartbeat:state(Node) =/= silent],
+    Nodes = [
+        Node
+     || Node <- nodes(), holt_heartbeat:state(Node) =/= silent, not holt_release:is_too_old(Node)
+    ],
     Answers = ask(Nodes),
     Reasons =
         of_discovery(Discovery, Answers, Options) ++
@@ -141,11 +144,10 @@ read(Name) ->
 %% A deploy stops the next node once this one is ready, so this one needs its vote by then.
 -spec of_instance(#instance{}, answers()) -> [reason()].
 of_instance(#instance{name = Name, is_admitting = IsAdmitting} = Instance, Answers) ->
-    Nodes = unsynchronized(Instance, Answers),
-    case {lists:filter(fun holt_release:is_too_old/1, Nodes), Nodes, IsAdmitting} of
+    case {holt_release:blockers(Name), unsynchronized(Instance, Answers), IsAdmitting} of
         {[], [], false} -> [];
         {[], [], true} -> [{admitting_voter, Name}];
-        {[], _, _} -> [{not_synchronized, Name, Nodes}];
+        {[], Nodes, _} -> [{not_synchronized, Name, Nodes}];
         {TooOld, _, _} -> [{release_too_old, Node} || Node <- TooOld]
     end.
 
@@ -263,8 +265,8 @@ description({error, {failed, {erpc, notsup}}}) ->
 description({error, Reason}) ->
     {error, Reason}.
 
-%% These nodes run release 0.1.0, one that is too old, or no holt.  They are not part of this node's
-%% deploy, so they count as ready.
+%% These nodes run no holt, or an early release.  They are not part of this node's deploy, so they
+%% count as ready.
 -spec ask_older([node()], holt_deadline:deadline()) -> answers().
 ask_older(Nodes, Deadline) ->
     Sups = holt_remote:multicall(Nodes, erlang, whereis, [holt_sup], holt_deadline:left(Deadline)),

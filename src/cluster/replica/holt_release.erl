@@ -11,7 +11,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([is_previous/1, is_too_old/1, advice/1]).
+-export([is_previous/1, is_too_old/1, blockers/1, advice/1]).
 %% For the replica process and the failure detector
 -export([published/0, judge/2, probe/2, warn/1, forget/1]).
 
@@ -47,6 +47,39 @@ is_too_old(Node) ->
         none -> false
     end.
 
+%% @doc Returns the refused nodes that keep an instance from becoming ready.
+%%
+%% If they are at least half of the nodes, they are the cluster.  This node would start its children
+%% and entities anew beside theirs, and a later merge could overwrite their data.  They are the
+%% cluster too if a member of the previous release relays them.  Otherwise they are strays, which
+%% must not hold up a deploy.
+-spec blockers(Instance :: atom()) -> [node()].
+blockers(Instance) ->
+    case refused(Instance) of
+        [] ->
+            [];
+        Refused ->
+            Present = holt_view:nodes(holt_view:present(Instance)),
+            %% A daemon is a hidden node.
+            Peers = [Node || Node <- nodes(), lists:member(Node, Present)],
+            IsRelayed = lists:any(fun(Node) -> lists:member(Node, Peers) end, Refused),
+            case IsRelayed orelse length(Refused) > length(Peers) of
+                true -> Refused;
+                false -> []
+            end
+    end.
+
+%% An instance whose member list excludes those nodes has nothing to do with them.
+-spec refused(Instance :: atom()) -> [node()].
+refused(Instance) ->
+    [
+        Node
+     || Node <- nodes(),
+        is_too_old(Node),
+        {ok, Members} <- [holt_members:load(Instance)],
+        holt_members:on_node(Node, Members) =/= []
+    ].
+
 %% @doc Returns a sentence that names the release of such a node, and the step to take.
 -spec advice(node()) -> io_lib:chars().
 advice(Node) ->
@@ -57,7 +90,8 @@ advice(Node) ->
         end,
     io_lib:format(
         "~ts runs holt ~s, which is too old for a rolling upgrade to ~s; "
-        "upgrade all nodes to ~s first (docs/guides/upgrading.md)",
+        "stop that node, or stop this one and upgrade the cluster to ~s first "
+        "(docs/guides/upgrading.md)",
         [Node, Runs, name(?CURRENT), name(?PREVIOUS)]
     ).
 

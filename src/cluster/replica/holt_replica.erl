@@ -505,6 +505,7 @@ meet(Node, #data{links = Links, roll = Roll} = Data) ->
     Members = [
         Member
      || holt_heartbeat:state(Node) =/= silent,
+        not holt_release:is_too_old(Node),
         Member <- holt_members:on_node(Node, holt_roll:members(Roll))
     ],
     Data#data{links = lists:foldl(fun holt_links:meet/2, Links, Members)}.
@@ -545,6 +546,7 @@ probe(Member, Pid, Bytes, #data{unjudged = Unjudged} = Data) ->
         ok = holt_release:probe(Pid, Bytes),
         Replica ! {holt_probed, Member}
     end,
+    ok = holt_heartbeat:watch(node(Pid)),
     _ = is_map_key(Member, Unjudged) orelse spawn(Probe),
     Data#data{unjudged = Unjudged#{Member => {Pid, Bytes}}}.
 
@@ -812,6 +814,7 @@ surroundings(#data{name = Name, links = Links, roll = Roll} = Data) ->
         kind => Data#data.kind,
         nodes => fun() -> [Node || {_, Node} <- holt_links:members(Links)] end,
         ungreeted => fun() -> holt_links:ungreeted(Links) end,
+        is_probing => map_size(Data#data.unjudged) > 0,
         declared => fun() -> holt_members:declared(holt_roll:members(Roll)) end,
         settle_ms => Data#data.settle_ms,
         connected_at => Data#data.connected_at,

@@ -58,6 +58,8 @@
     nodes := fun(() -> [node()]),
     %% The nodes of the peers whose greeting has yet to arrive.
     ungreeted := fun(() -> [node()]),
+    %% A peer has greeted, and is being asked for its release.
+    is_probing := boolean(),
     %% How many members were declared; 0 where nobody did.
     declared := fun(() -> non_neg_integer()),
     %% The default of `settle', in milliseconds.
@@ -256,6 +258,8 @@ is_met({acked, Seq, quorum}, _Now, #{name := Name, declared := Declared}) ->
         {Count, {Members, Acked}} when is_integer(Members) -> 2 * (Acked + 1) > Count;
         _ -> false
     end;
+is_met({ready, _Ready}, _Now, #{is_probing := true}) ->
+    false;
 is_met({ready, Ready}, Now, #{name := Name} = Surroundings) ->
     %% A deploy stops the next node once this one is ready, so it needs its vote by then.
     case {holt_nif:info(Name), holt_nif:voters(Name)} of
@@ -268,7 +272,7 @@ is_met({ready, Ready}, Now, #{name := Name} = Surroundings) ->
                 fun(What, Value, IsMet) ->
                     IsMet andalso is_ready(What, Value, Now, Actors, Surroundings)
                 end,
-                IsImported,
+                IsImported andalso holt_release:blockers(Name) =:= [],
                 Ready
             );
         _ ->
