@@ -141,10 +141,16 @@ db(Config) -> proplists:get_value(db, Config).
 sql(Config, Sql) -> holt_ct_postgres:sql(db(Config), Sql).
 stored(Config, Id) -> map_get(state, row(Config, Id)).
 
+%% The driver's time for a value grows with the square of its size, and it gives up after 5 s.  So
+%% one statement returns the row in pieces.
 row(Config, Id) ->
-    Select = <<"SELECT data FROM holt_store WHERE key = $1">>,
-    {ok, [[Data]]} = holt_ct_postgres:sql(db(Config), Select, [holt_entity_key:encode(Id)]),
-    {ok, Row} = holt_entity_row:decode(Data),
+    Select = <<
+        "SELECT substring(data FROM start FOR 131072) "
+        "FROM holt_store, generate_series(1, length(data), 131072) AS start "
+        "WHERE key = $1 ORDER BY start"
+    >>,
+    {ok, [_ | _] = Pieces} = holt_ct_postgres:sql(db(Config), Select, [holt_entity_key:encode(Id)]),
+    {ok, Row} = holt_entity_row:decode(iolist_to_binary(Pieces)),
     Row.
 
 %% The casts in an entity's row, by their receivers.
