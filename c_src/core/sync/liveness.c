@@ -81,6 +81,7 @@ come_back(struct holt_replica *replica, struct holt_actor *actor,
   struct holt_presence *const presence = holt_presence_of(actor);
   const uint64_t max_ms = replica->tuning.flap_ms_max;
   actor->ended = false;
+  presence->left = false;
   presence->paused = false;
   if (now_ms - presence->absent_since_ms >= max_ms) {
     presence->flaps = 0;

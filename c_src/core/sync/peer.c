@@ -234,6 +234,7 @@ holt__apply_bye(struct holt_replica *replica, const struct holt_bye *bye,
     return HOLT_ERR_STALE;
   }
   if (bye->goodbye == HOLT_GOODBYE_ENDED) {
+    holt_presence_of(actor)->left = true;
     holt__actor_end(replica, actor);
     holt__voter_goodbye(replica, actor);
     holt__peers_changed(replica, now_ms);

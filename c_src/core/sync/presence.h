@@ -70,6 +70,7 @@ struct holt_presence {
   enum holt_news said;         /* Of it, last: news.c. */
   struct holt_peer *link;      /* CONNECTED: through this one. */
   bool paused;                 /* It has said so. */
+  bool left;                   /* It has said that it has ended. */
   bool unreported;             /* It is back; its voter set is yet to come. */
   uint64_t decide_ms;          /* SUSPECT: whoever is silent then says no. */
   uint64_t absent_since_ms;    /* ABSENT: the least age that anybody tells. */

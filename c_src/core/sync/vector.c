@@ -228,7 +228,8 @@ diverged(struct holt_replica *replica, struct holt_peer *peer,
   }
 }
 
-/* Others know that a member of a map will not be back, or that it is there. */
+/* Others know that a member of a map will not be back, or that it is there.
+ * Its own goodbye outweighs a vector, which may have been sent before it. */
 static void
 item_ending(struct holt_replica *replica, const struct holt_vector_item *item,
             struct holt_actor *actor)
@@ -236,6 +237,7 @@ item_ending(struct holt_replica *replica, const struct holt_vector_item *item,
   if (item->ended && !actor->gone && !holt_present(actor)) {
     holt__actor_end(replica, actor);
   } else if (item->connected && !holt_is_member(actor) &&
+             !holt_presence_of(actor)->left &&
              !holt__has_successor(replica, &actor->member)) {
     actor->ended = false;
   }

@@ -64,6 +64,33 @@ departures_write_nothing(void)
   maps_deinit(&f);
 }
 
+static bool
+loses_goodbye_to_second(struct pair *pair, unsigned from, unsigned to,
+                        const struct holt_effect *effect)
+{
+  (void)pair;
+  (void)effect;
+  return to == 1 && from != 1;
+}
+
+/* End 1 has yet to hear that end 2 has left, and lists it as connected. */
+static void
+late_vector_undoes_no_goodbye(void)
+{
+  struct maps f;
+  maps_init(&f, 3);
+  f.pair.filter = loses_goodbye_to_second;
+  holt_replica_goodbye(f.pair.replica[2], HOLT_GOODBYE_ENDED);
+  pair_run(&f.pair);
+  const unsigned vectors = f.pair.sent[HOLT_PACKET_VECTOR];
+  pair_wait(&f.pair, 2 * f.pair.tuning.vector_interval_ms);
+  CU_ASSERT(f.pair.sent[HOLT_PACKET_VECTOR] > vectors);
+  CU_ASSERT(holt_connected(pair_copy(&f.pair, 1, 2)));
+  const struct holt_actor *const left = pair_copy(&f.pair, 0, 2);
+  CU_ASSERT(left == NULL || !holt_is_member(left));
+  maps_deinit(&f);
+}
+
 /* Of end 0's changes only two packets arrive, at end 1. */
 static bool
 loses_the_rest(struct pair *pair, unsigned from, unsigned to,
@@ -207,6 +234,7 @@ test_channel_suite(void)
   CU_pSuite suite = CU_add_suite("channel", NULL, NULL);
   CU_ADD_TEST(suite, entries_outlive_their_writer);
   CU_ADD_TEST(suite, departures_write_nothing);
+  CU_ADD_TEST(suite, late_vector_undoes_no_goodbye);
   CU_ADD_TEST(suite, survivors_agree_on_half_a_burst);
   CU_ADD_TEST(suite, evicted_member_restores_nothing);
   CU_ADD_TEST(suite, joiner_sees_nothing_deleted);
