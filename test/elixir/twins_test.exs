@@ -15,7 +15,7 @@ defmodule Holt.TwinsTest do
   setup_all do
     children = [
       Holt.Registry.child_spec(name: Lab.Names),
-      Holt.Supervisor.child_spec(name: Lab.Unique),
+      Holt.Supervisor.child_spec(name: Lab.Unique, backoff: %{initial: 1000}),
       Holt.DynamicSupervisor.child_spec(name: Lab.Dynamic)
     ]
 
@@ -72,6 +72,50 @@ defmodule Holt.TwinsTest do
     Netsplit.settle(nodes)
     assert Kinds.once(nodes, independent) == pids
     Kinds.once(nodes, Enum.filter(Map.keys(twins), &wanted?/1))
+  end
+
+  test "a retry that finds its own child returns it", %{nodes: [_, _, c] = nodes} do
+    {key, caller, first} = lose_answer(nodes)
+    assert Test.call(c, Lab.Twins, :resume, [caller]) == {:ok, first}
+    assert Kinds.once(nodes, [key]) == %{key => first}
+  end
+
+  test "a retry waits for its own child in a backoff", %{nodes: [a, _, c] = nodes} do
+    {key, caller, _first} = lose_answer(nodes)
+
+    Lab.await(fn ->
+      for {_, pid} <- alive([a], [key]), do: Test.call(a, Process, :exit, [pid, :kill])
+      Netsplit.await_replicated(nodes)
+      match?({_, :restarting, _}, Test.call(c, :holt_child, :read, [Lab.Unique, key]))
+    end)
+
+    assert {:ok, pid} = Test.call(c, Lab.Twins, :resume, [caller])
+    assert Kinds.once(nodes, [key]) == %{key => pid}
+  end
+
+  # A caller on `c` starts a child on `a`. It is suspended until `c` has the child's record.
+  defp lose_answer([a, b, c] = nodes) do
+    key = key_placed_on(a)
+    Lab.set(a, :hold, true)
+    caller = Test.call(c, Lab.Twins, :spawn_caller, [key])
+    Lab.await(fn -> is_map_key(alive([a], [key]), key) end)
+    %{^key => first} = alive([a], [key])
+    Lab.await(fn -> Test.call(a, Lab.Twins, :held?, [first]) end)
+    Lab.set(a, :hold, false)
+
+    holder = Test.call(c, Lab.Twins, :suspend, [caller])
+    Netsplit.split([[a, b], [c]])
+    Test.call(a, :erlang, :send, [first, :go])
+    Lab.await(fn -> Test.call(a, :holt_child, :read, [Lab.Unique, key]) != :none end)
+    heal(nodes)
+    Netsplit.settle(nodes)
+    {key, {caller, holder}, first}
+  end
+
+  defp key_placed_on(node) do
+    keys = Stream.repeatedly(fn -> {:child, {:own, System.unique_integer()}} end)
+    owner = &Test.call(node, :holt_nif, :child_line, [Lab.Unique, &1, 1])
+    Enum.find(keys, &(owner.(&1) == [{Lab.Unique, node}]))
   end
 
   defp wanted?({kind, {:started_again, _}}), do: kind != :generated

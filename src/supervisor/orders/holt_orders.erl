@@ -235,7 +235,7 @@ start_at(Member, Name, Id, Child, Tried, Try) ->
             %% It has just ended, or not quite begun.  Or it is cut off, and has started the child.
             Result = again(Name, Id, Child, Tried, Try),
             ok = note_retry(Name, Id, Request, Result),
-            Result;
+            recognize_own(Name, Id, Request, Result);
         {error, no_instance} when Try < ?TRIES_MAX ->
             %% The start has hung, or the member is stopping and this one has not learned it yet.
             case choose_other(Name, Id, Child, [Member | Tried]) of
@@ -278,6 +278,34 @@ note_retry(Name, Id, #{token := Token}, Result) ->
     holt_twins:retried(Name, Id, Token, fun ?MODULE:stop_twin/3, Result);
 note_retry(_Name, _Id, _Request, _Result) ->
     ok.
+
+%% A retry may find the child that the unanswered request has started.  That start has succeeded.
+-spec recognize_own(Name :: atom(), Id :: term(), Request :: holt_child:child(), Result) ->
+    {ok, pid()} | Result.
+recognize_own(Name, Id, #{token := Token}, {error, Reason} = Error) ->
+    case {holt_child:token(Name, Id), Reason} of
+        {Token, {already_started, Pid}} -> {ok, Pid};
+        {Token, already_present} -> await_own(Name, Id, holt_deadline:new(?ARRIVAL_MS), Error);
+        _OfAnotherCall -> Error
+    end;
+recognize_own(_Name, _Id, _Request, Result) ->
+    Result.
+
+%% The first process has exited, and its pid is not known.  The caller gets the next one, even if a
+%% backoff delays it.
+-spec await_own(atom(), term(), holt_deadline:deadline(), Error) -> {ok, pid()} | Error.
+await_own(Name, Id, Deadline, Error) ->
+    Record = holt_nif:child_get(Name, Id),
+    Ms = min(holt_deadline:left(Deadline), ?LOOK_MS),
+    case {await_process(Name, Id, Deadline), Ms > 0 andalso may_wait(Name, Id, down)} of
+        {{ok, Pid}, _} ->
+            {ok, Pid};
+        {down, true} ->
+            ok = holt_reservations:await_change(Name, Id, Record, Ms),
+            await_own(Name, Id, Deadline, Error);
+        _EndedOrLate ->
+            Error
+    end.
 
 %% @doc Stops the child of an unanswered request.  That child may end, and its id start anew, before
 %% the order arrives.  So the owner compares the token.

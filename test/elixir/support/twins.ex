@@ -7,5 +7,29 @@ defmodule Lab.Twins do
   def held?(pid),
     do: Process.info(pid, :current_function) == {:current_function, {__MODULE__, :await_go, 0}}
 
+  @doc "Spawns a process that starts a child, and exits with the result."
+  def spawn_caller(key),
+    do: spawn(fn -> exit({:result, Lab.Kinds.start(key, in_init: {__MODULE__, :hold, []})}) end)
+
+  @doc "Suspends a process for as long as the returned one lives."
+  def suspend(pid) do
+    parent = self()
+
+    holder =
+      spawn(fn ->
+        send(parent, {self(), :erlang.suspend_process(pid)})
+        await_go()
+      end)
+
+    receive(do: ({^holder, true} -> holder))
+  end
+
+  @doc "Resumes a caller, and returns its result."
+  def resume({caller, holder}) do
+    monitor = Process.monitor(caller)
+    send(holder, :go)
+    receive(do: ({:DOWN, ^monitor, _, _, {:result, result}} -> result))
+  end
+
   defp await_go, do: receive(do: (:go -> :ok))
 end
