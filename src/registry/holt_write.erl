@@ -517,7 +517,7 @@ await(Name, Node, Actor, Seq, Deadline) ->
     case holt_peer_writes:await(Name, {writer, Node}, {Actor, Seq}, Deadline) of
         ok ->
             ok;
-        late ->
+        Failed when Failed =:= late; Failed =:= orphaned ->
             {error, {unreachable, Node}};
         gone ->
             %% The names of a member that is gone are gone too.

@@ -61,7 +61,7 @@ sync(Name, Deadline) ->
         try gen_server:call(process_name(Name), sync, holt_deadline:left(Deadline)) of
             {Node, Version, Refused} ->
                 case holt_peer_writes:await(Name, {maybe_peer, Node}, Version, Deadline) of
-                    late -> again;
+                    Failed when Failed =:= late; Failed =:= orphaned -> again;
                     _ArrivedOrGone -> {ok, Refused}
                 end;
             _NotYet ->

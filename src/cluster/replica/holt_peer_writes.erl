@@ -16,7 +16,8 @@
 %% The result of `holt_nif:version/1'.  An instance that does not run has written nothing.
 -type version() :: {holt_nif:actor(), non_neg_integer()} | holt_nif:invalid().
 %% `gone': the writes can no longer come from that source, or the local instance has stopped.
--type result() :: ok | gone | late.
+%% `orphaned': the local instance has crashed, and receives nothing until it is started again.
+-type result() :: ok | gone | orphaned | late.
 
 %% @doc Waits until the replica has an actor's writes up to a version.
 -spec await(Name :: atom(), source(), version(), holt_deadline:deadline()) -> result().
@@ -39,9 +40,13 @@ wait(Name, {Role, Node}, Actor, Seq, Deadline) ->
         {{invalid, _}, _} -> gone;
         {_, ok} -> gone;
         {_, {error, timeout}} -> late;
-        %% The instance runs, and its replica process is restarting.
-        {_, {error, no_instance}} -> again
+        {_, {error, no_instance}} -> without_replica(whereis(Name))
     end.
+
+%% A root restarts its replica process at once.  An orphan may stay as it is for `orphan_ms'.
+-spec without_replica(Root :: pid() | undefined) -> again | orphaned.
+without_replica(undefined) -> orphaned;
+without_replica(_Root) -> again.
 
 -spec condition(writer | maybe_peer | holder) -> seen | reached | copied.
 condition(writer) -> seen;

@@ -159,9 +159,7 @@ await(Actor, {Name, Node, Seq}, Deadline) ->
     %% The registry's root may be stopping, and waiting for the caller.
     Start = fun() -> lists:map(fun holt_meta:start_meta/1, registries_of_meta(Name)) end,
     _ = holt_nif:is_open(Name) orelse holt_deadline:within(Start, holt_deadline:left(Deadline)),
-    %% An instance that has crashed keeps its replica for a while, and must not hold up the others.
-    Runs = is_pid(whereis(holt_remote:process_name(Name))),
-    case Runs andalso holt_peer_writes:await(Name, {maybe_peer, Node}, {Actor, Seq}, Deadline) of
+    case holt_peer_writes:await(Name, {maybe_peer, Node}, {Actor, Seq}, Deadline) of
         late -> late(Name, Node);
         _ -> ok
     end.

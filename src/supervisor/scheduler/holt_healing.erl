@@ -167,6 +167,6 @@ exchange(Sup, Deadline) ->
     ok.
 await_writes(Sup, Node, Version, Deadline) ->
     case holt_peer_writes:await(Sup, {maybe_peer, Node}, Version, Deadline) of
-        late -> exit(timeout);
+        Failed when Failed =:= late; Failed =:= orphaned -> exit(timeout);
         _ArrivedOrGone -> ok
     end.

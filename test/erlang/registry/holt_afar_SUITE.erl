@@ -32,6 +32,7 @@ all() ->
         only_the_owner_may_from_afar,
         quorum_is_needed,
         name_is_explained_from_afar,
+        orphan_waits_for_no_writes,
         instance_stops_while_it_is_asked
     ].
 
@@ -430,6 +431,19 @@ name_is_explained_from_afar(Config) ->
     at(B, fun() -> sys:resume(Replica) end).
 
 %% Whoever asks meanwhile gets an answer.
+orphan_waits_for_no_writes(Config) ->
+    {Reg, [A, B, _]} = start(Config, #{orphan_ms => 600000}),
+    {Actor, Seq} = at(B, fun() -> holt_nif:version(Reg) end),
+    Result = at(A, fun() ->
+        Replica = monitor(process, holt_replica:process_name(Reg)),
+        holt_ct:kill(whereis(Reg)),
+        receive
+            {'DOWN', Replica, process, _, _} -> ok
+        end,
+        holt_peer_writes:await(Reg, {writer, B}, {Actor, Seq + 1}, holt_deadline:new(20000))
+    end),
+    ?assertEqual(orphaned, Result).
+
 instance_stops_while_it_is_asked(Config) ->
     {Reg, [A, B, C]} = start(Config, #{}),
     OfB = holder(B),
