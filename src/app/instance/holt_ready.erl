@@ -18,8 +18,10 @@
 
 -export_type([options/0]).
 
-%% Less than the default timeout of a Kubernetes probe.
+%% A node that hangs uses up the first time.  The second is added for further questions to the nodes
+%% that have answered.  The sum is less than the default timeout of a Kubernetes probe.
 -define(ASK_MS, 800).
+-define(FOLLOW_UP_MS, 150).
 
 -type options() :: #{members := pos_integer(), ignore_refused := boolean()}.
 -type reason() :: holt_cluster:not_ready().
@@ -249,7 +251,7 @@ is_out(Name) ->
 
 -spec ask([node()]) -> answers().
 ask(Nodes) ->
-    Deadline = holt_deadline:new(?ASK_MS),
+    Deadline = holt_deadline:new(?ASK_MS + ?FOLLOW_UP_MS),
     Answers = holt_remote:multicall(Nodes, ?MODULE, describe, [], ?ASK_MS),
     Older = [Node || {Node, {error, {failed, {exception, undef, _}}}} <- Answers],
     Described = maps:from_list([{Node, description(Answer)} || {Node, Answer} <- Answers]),

@@ -13,6 +13,7 @@ all() ->
     [
         ready_covers_every_instance_that_a_peer_runs,
         refused_handshake_keeps_only_new_nodes_unready,
+        hanging_node_is_the_only_one_without_an_answer,
         singleton_stays_until_its_successor_can_start,
         singleton_neither_delays_nor_fails_the_boot,
         settings_and_signals,
@@ -77,6 +78,19 @@ refused_handshake_keeps_only_new_nodes_unready(_Config) ->
     ?assertEqual(ok, readiness(B, #{members => 2, ignore_refused => true})),
     ?assertEqual(ok, readiness(B, #{members => 2})),
     ?assertEqual(ok, readiness(A, #{members => 2})).
+
+hanging_node_is_the_only_one_without_an_answer(_Config) ->
+    Options = #{env => [{holt, [{silence_ms, 60000}]}]},
+    #{nodes := [New, Hanging, Plain]} = holt_test:start_cluster(3, Options),
+    ok = call(Plain, application, stop, [holt]),
+    true = call(Plain, fun() ->
+        _ = code:delete(holt_ready),
+        code:del_path(filename:dirname(code:which(holt_ready)))
+    end),
+    start(New, holt_crdt, #{name => added}),
+    ok = holt_test:freeze(Hanging),
+    await_equal({error, [{no_answer, Hanging}]}, fun() -> readiness(New, #{}) end),
+    ok = holt_test:thaw(Hanging).
 
 singleton_stays_until_its_successor_can_start(_Config) ->
     #{nodes := [Old, New]} = holt_test:start_cluster(2),
