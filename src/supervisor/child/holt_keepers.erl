@@ -173,7 +173,7 @@ has_any(Name) ->
 
 -spec all(Name :: atom()) -> [{Id :: term(), Keeper :: pid(), doing()}].
 all(Name) ->
-    [{Id, Keeper, Doing} || {Id, Keeper, Doing, _} <- ets:tab2list(table(Name))].
+    [{Id, Keeper, Doing} || {Id, Keeper, Doing, _} <- ?OR_ELSE(ets:tab2list(table(Name)), [])].
 
 %% @doc Returns the children whose start functions are running.
 -spec starting(Name :: atom()) -> [{Id :: term(), Keeper :: pid()}].
