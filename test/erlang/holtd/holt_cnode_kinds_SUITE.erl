@@ -116,10 +116,13 @@ children_are_those_of_the_nodes(Config) ->
         Told = lists:sort(list(A, Daemon, Sup, #{})),
         Told =:= Children orelse Told
     end),
-    [Explained] = ask(A, Daemon, {explain, Sup, 7}),
-    Theirs = call(A, holt_supervisor, explain, [Sup, 7]),
-    ?assertEqual(maps:with(maps:keys(Explained), Theirs), Explained),
-    ?assertEqual(7, map_size(Explained)),
+    %% The child is confirmed a moment after its start, and each member learns that on its own.
+    holt_ct:wait_until(fun() ->
+        [Explained] = ask(A, Daemon, {explain, Sup, 7}),
+        ?assertEqual(7, map_size(Explained)),
+        Theirs = call(A, holt_supervisor, explain, [Sup, 7]),
+        maps:with(maps:keys(Explained), Theirs) =:= Explained orelse {Explained, Theirs}
+    end),
     ?assertEqual([], ask(A, Daemon, {explain, Sup, nobody})),
     Name = atom_to_list(Sup),
     {0, Lines} = holt(Config, Daemon, ["list", Name]),
