@@ -80,6 +80,21 @@ defmodule Holt.NeighboursTest do
     assert Lab.metric(a, :child_stops) == 0
   end
 
+  test "a link that is made during a move does not end a transient child" do
+    %{nodes: [a, b] = nodes} = Lab.cluster(2)
+    keys = Enum.to_list(1..24)
+    pids = Lab.register(a, keys, @worker, restart: :transient, answer: {:deferred, 2000})
+    [moving, partner | _] = Enum.filter(keys, &(node(pids[&1]) == a))
+
+    move = Task.async(fn -> Test.call(a, Holt, :move, [moving, b]) end)
+    Lab.await(fn -> Test.call(a, :holt_gate, :is_closed, [pids[moving]]) end)
+    link(a, partner, pids[moving])
+    {:ok, _} = Task.await(move, 60_000)
+
+    Lab.await(fn -> {partner, pids[partner]} not in Lab.alive(nodes) end)
+    Lab.once(nodes, keys)
+  end
+
   test "a transient child ends with shutdown after its partner's move was called off" do
     %{nodes: [a, b] = nodes} = Lab.cluster(2, default: [handoff_ms: 200])
     pids = Lab.register(a, [1, 2], @worker, restart: :transient)

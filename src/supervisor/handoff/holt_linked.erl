@@ -4,7 +4,8 @@
 %%
 %% A link carries the exit reason `shutdown' like any other, and the keeper of the linked process
 %% cannot tell that from its child's own decision to end.  So every node marks such processes when
-%% the gate closes, which is before the exit ({@link holt_gate}).
+%% the gate closes, which is before the exit ({@link holt_gate}).  The child's own node looks again
+%% just before it stops the child.
 -module(holt_linked).
 
 -export([find/1, mark/2]).

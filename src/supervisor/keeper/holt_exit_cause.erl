@@ -27,8 +27,8 @@ node_phase(_Config) ->
     end.
 
 %% No link carries `normal', and only holt uses the reason `process_redistribution'.  The marks miss
-%% a link that is made after the gate has closed, and children that are stopped without a quorum
-%% close no gate.  So while all children leave, any `shutdown' counts.
+%% a link that is made at the last moment, and children that are stopped without a quorum close no
+%% gate.  So while all children leave, any `shutdown' counts.
 -spec is_by_link(Reason :: term(), pid(), holt_children:config()) -> boolean().
 is_by_link({shutdown, process_redistribution}, _Pid, _Config) ->
     true;

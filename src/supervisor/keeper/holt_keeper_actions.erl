@@ -102,6 +102,7 @@ perform({patient_timer, Ms}, _Pid, #data{notes = #{began := Began}} = Data) ->
     {FirstMs, Patience} = holt_patience:new(Ms, BeganMs, erlang:monotonic_time(millisecond)),
     start_timer(FirstMs, note(patience, Patience, Data));
 perform({signal, Reason}, Pid, Data) ->
+    ok = mark_new_links(Data),
     step({signalled, holt_handoff:signal(Pid, Reason)}, Data);
 perform({cancel, Reason}, Pid, #data{notes = Notes} = Data) ->
     ok = undo_all(?TRANSIENT, Data),
@@ -130,9 +131,11 @@ place(Why, Pid, Data) ->
     end.
 
 -spec effect(holt_lifecycle:action(), pid() | none, #data{}) -> term().
-effect(die, Pid, #data{name = Name}) ->
+effect(die, Pid, #data{name = Name} = Data) ->
+    ok = mark_new_links(Data),
     holt_handoff:die(Pid, holt_children:config(Name));
-effect(kill, Pid, _Data) ->
+effect(kill, Pid, Data) ->
+    ok = mark_new_links(Data),
     holt_handoff:signal(Pid, kill);
 effect(resign, _Pid, #data{name = Name}) ->
     holt_nif:children_tune(Name, weight, 0);
@@ -152,6 +155,14 @@ effect({done, Kind, Outcome}, _Pid, #data{name = Name, id = Id}) ->
     holt_children:notify(Name, {done, {Kind, Id}, Outcome});
 effect({enqueue, Kind, Why, Ms}, _Pid, #data{name = Name, id = Id}) ->
     holt_children:notify(Name, {enqueue, {Kind, Id}, Why, Ms}).
+
+%% The child may have got more links since its gate closed, which can be seconds ago.
+-spec mark_new_links(#data{}) -> ok.
+mark_new_links(#data{notes = #{gate := {Pid, _}}}) ->
+    _OfOtherNodes = holt_linked:mark(Pid, holt_linked:find(Pid)),
+    ok;
+mark_new_links(_NotMoving) ->
+    ok.
 
 %% A target that has started no such child yet sizes its credit from this.
 -spec start_time(holt_readiness:need(), #data{}) -> [{started, holt_pace:hint()}].
