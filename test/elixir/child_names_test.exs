@@ -194,7 +194,14 @@ defmodule Holt.ChildNamesTest do
   test "a join does not rewrite a record with large arguments, and survives a failover" do
     %{nodes: [a, b]} = Lab.cluster(2, default: [distribution: :local, redistribution: :passive])
     %{1 => pid} = Lab.register(a, [1], {Lab.Worker, :start_link}, large: :binary.copy("x", 9000))
-    version = fn -> Test.call(a, :holt_nif, :version, [:"holt_default.processes"]) end
+    supervisor = :"holt_default.processes"
+    version = fn -> Test.call(a, :holt_nif, :version, [supervisor]) end
+
+    # The confirmation of the first start writes the record too.
+    Lab.await(fn ->
+      match?({_, _, _, _, _, _, true}, Test.call(a, :holt_nif, :child_get, [supervisor, 1]))
+    end)
+
     before = version.()
     for group <- [:kept, :left], do: :ok = Test.call(a, Holt, :join, [group, pid])
     :ok = Test.call(a, Holt, :leave, [:left, pid])
