@@ -430,7 +430,6 @@ name_is_explained_from_afar(Config) ->
     ?assertMatch([_ | _], string:find(Text, "has not acknowledged 10 local changes"), Text),
     at(B, fun() -> sys:resume(Replica) end).
 
-%% Whoever asks meanwhile gets an answer.
 orphan_waits_for_no_writes(Config) ->
     {Reg, [A, B, _]} = start(Config, #{orphan_ms => 600000}),
     {Actor, Seq} = at(B, fun() -> holt_nif:version(Reg) end),
@@ -444,6 +443,7 @@ orphan_waits_for_no_writes(Config) ->
     end),
     ?assertEqual(orphaned, Result).
 
+%% Whoever asks meanwhile gets an answer.
 instance_stops_while_it_is_asked(Config) ->
     {Reg, [A, B, C]} = start(Config, #{}),
     OfB = holder(B),
