@@ -13,21 +13,14 @@ defmodule Lab.Twins do
 
   @doc "Suspends a process for as long as the returned one lives."
   def suspend(pid) do
-    parent = self()
-
-    holder =
-      spawn(fn ->
-        send(parent, {self(), :erlang.suspend_process(pid)})
-        await_go()
-      end)
-
-    receive(do: ({^holder, true} -> holder))
+    {:ok, holder} = Agent.start(fn -> :erlang.suspend_process(pid) end)
+    holder
   end
 
   @doc "Resumes a caller, and returns its result."
   def resume({caller, holder}) do
     monitor = Process.monitor(caller)
-    send(holder, :go)
+    :ok = Agent.stop(holder)
     receive(do: ({:DOWN, ^monitor, _, _, {:result, result}} -> result))
   end
 
