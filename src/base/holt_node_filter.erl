@@ -25,6 +25,9 @@
 
 -export_type([pattern/0, filter/0]).
 
+-define(SHELLS, <<"^remsh">>).
+-define(SCRIPTS, <<"^.+_(upgrader|maint)_.+$">>).
+
 -type pattern() :: node() | unicode:chardata() | (Compiled :: tuple()) | (ElixirRegex :: map()).
 
 %% Regular expressions are kept as source. From OTP 28 on a compiled one holds a reference, so it
@@ -35,7 +38,7 @@
 %% @doc Returns the patterns for remote shells and for the upgrade scripts of releases.
 -spec default_deny() -> [pattern()].
 default_deny() ->
-    [<<"^remsh">>, <<"^.+_(upgrader|maint)_.+$">>].
+    [?SHELLS, ?SCRIPTS].
 
 %% @private
 %% @doc Returns the application's `node_allow' and `node_deny', unchecked.
@@ -90,10 +93,25 @@ allows(Node, {Kind, Matchers}) ->
     lists:any(fun(Matcher) -> matches(Node, Matcher) end, Matchers) =:= (Kind =:= allow).
 
 -spec matches(node(), matcher()) -> boolean().
-matches(Node, {Regex, Options}) ->
-    re:run(atom_to_binary(Node), Regex, [{capture, none} | Options]) =:= match;
+matches(Node, {Regex, Options} = Matcher) ->
+    Name = atom_to_binary(Node),
+    may_match(Name, Matcher) andalso re:run(Name, Regex, [{capture, none} | Options]) =:= match;
 matches(Node, Name) ->
     Node =:= Name.
+
+%% Most instances have the default patterns, and a readiness check asks each about every node.  This
+%% spares compiling them for the usual names.
+-spec may_match(Name :: binary(), matcher()) -> boolean().
+may_match(Name, {?SHELLS, [unicode]}) ->
+    contains(Name, <<"remsh">>);
+may_match(Name, {?SCRIPTS, [unicode]}) ->
+    contains(Name, <<"_upgrader_">>) orelse contains(Name, <<"_maint_">>);
+may_match(_Name, _Matcher) ->
+    true.
+
+-spec contains(binary(), Part :: binary()) -> boolean().
+contains(Name, Part) ->
+    binary:match(Name, Part) =/= nomatch.
 
 -spec matcher(pattern()) -> matcher().
 matcher(Node) when is_atom(Node) ->
