@@ -158,6 +158,46 @@ nif_peer_watched(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return nif_atoms.ok;
 }
 
+/* linger(Name, Ms) -> ok | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_linger(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  unsigned linger_ms;
+  if (enif_get_uint(env, argv[1], &linger_ms) == 0) {
+    return enif_make_badarg(env);
+  }
+  struct nif_instance *const instance = get_locked(env, argv[0]);
+  if (instance == NULL) {
+    return nif_invalid(env, nif_atoms.no_instance);
+  }
+  holt_replica_linger(instance->replica, linger_ms);
+  put_locked(env, instance);
+  return nif_atoms.ok;
+}
+
+/* flush(Name[, Node]) -> ok | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_flush(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  struct nif_atom_bytes node;
+  if (argc > 1 && !nif_atom_bytes_of(env, argv[1], &node)) {
+    return enif_make_badarg(env);
+  }
+  struct nif_instance *const instance = get_locked(env, argv[0]);
+  if (instance == NULL) {
+    return nif_invalid(env, nif_atoms.no_instance);
+  }
+  if (argc > 1) {
+    holt_replica_flush(instance->replica, node.bytes, node.size);
+  } else {
+    holt_replica_flush(instance->replica, NULL, 0);
+  }
+  nif_unlock_wake(env, instance);
+  nif_instance_put(instance);
+  return nif_atoms.ok;
+}
+
 /* peer_busy(Name, PeerId) -> ok | {invalid, Reason}. */
 ERL_NIF_TERM
 nif_peer_busy(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])

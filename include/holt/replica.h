@@ -570,6 +570,16 @@ HOLT_API void holt_replica_peer_silent(struct holt_replica *replica,
 HOLT_API void holt_replica_peer_watched(struct holt_replica *replica,
                                         uint32_t peer);
 
+/* Has a registry send its own changes to each peer at most once in linger_ms,
+ * unless there are many.  0, the default, sends each change at once. */
+HOLT_API void holt_replica_linger(struct holt_replica *replica,
+                                  uint32_t linger_ms);
+
+/* Has the changes so far leave without lingering, for the peers on this node.
+ * NULL stands for all peers. */
+HOLT_API void holt_replica_flush(struct holt_replica *replica,
+                                 const uint8_t *node, size_t node_size);
+
 /* The last effect could not be sent to this peer; nothing is lost by that. */
 HOLT_API void holt_replica_peer_busy(struct holt_replica *replica,
                                      uint32_t peer,

@@ -103,6 +103,9 @@
     peer_down/3,
     peer_silent/3,
     peer_watched/2,
+    linger/2,
+    flush/1,
+    flush/2,
     peer_busy/2,
     hello/3,
     deliver/4,
@@ -743,6 +746,15 @@ peer_silent(_Name, _Peer, _LagMs) -> erlang:nif_error(not_loaded).
 
 -spec peer_watched(Name :: atom(), peer()) -> ok | invalid().
 peer_watched(_Name, _Peer) -> erlang:nif_error(not_loaded).
+
+-spec linger(Name :: atom(), Ms :: non_neg_integer()) -> ok | invalid().
+linger(_Name, _Ms) -> erlang:nif_error(not_loaded).
+
+-spec flush(Name :: atom()) -> ok | invalid().
+flush(_Name) -> erlang:nif_error(not_loaded).
+
+-spec flush(Name :: atom(), node()) -> ok | invalid().
+flush(_Name, _Node) -> erlang:nif_error(not_loaded).
 
 -spec detector(SilenceMs :: pos_integer()) -> Detector :: binary().
 detector(_SilenceMs) -> erlang:nif_error(not_loaded).

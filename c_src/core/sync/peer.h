@@ -183,6 +183,8 @@ struct holt_peer {
   bool unclean;    /* It has all of it, and does not know that it has. */
   uint64_t cursor; /* Sent so far. */
   uint64_t acked;
+  uint64_t linger_until_ms; /* See linger.c. */
+  uint64_t flush_to;        /* Changes up to this version do not linger. */
   struct holt_lag lag;
   struct holt_walk walk; /* The first row beyond the cursor, when active. */
   struct holt_window window;

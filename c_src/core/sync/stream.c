@@ -7,6 +7,7 @@
 #include "sync/admission.h"
 #include "sync/forward.h"
 #include "sync/kind.h"
+#include "sync/linger.h"
 #include "sync/liveness.h"
 #include "sync/repair.h"
 
@@ -290,7 +291,8 @@ takes_delta(const struct holt_replica *replica, const struct holt_peer *peer)
 {
   return peer->up && !peer->busy && !peer->lost &&
          (peer->cursor < replica->self->version || peer->unclean) &&
-         holt__window_has_room(replica, &peer->window);
+         holt__window_has_room(replica, &peer->window) &&
+         !holt__lingers(replica, peer);
 }
 
 /* And should be: see HOLT_HOLD_CHANGES. */
@@ -312,7 +314,9 @@ delta_sent(struct holt_replica *replica, struct holt_peer *peer, uint64_t to,
   peer->unclean = peer->unclean && !clean;
   holt__window_sent(&peer->window, to, bytes);
   holt_walk_stop(&replica->rows, &peer->walk);
-  if (!clean) {
+  if (clean) {
+    holt__linger_begin(replica, peer);
+  } else {
     holt_walk_start(&replica->rows, &peer->walk, row, HOLT_WALK_SEQ);
   }
 }
@@ -530,6 +534,8 @@ peer_timeout_ms(const struct holt_replica *replica,
       due = holt_earlier(due, holt_until(peer->vector_at_ms, now_ms));
       due = holt_earlier(due, holt_until(lost_at(replica, peer), now_ms));
       due = holt_earlier(due, holt_until(holt__forward_due_ms(peer), now_ms));
+      due = holt_earlier(
+        due, holt_until(holt__linger_due_ms(replica, peer), now_ms));
       if (peer->confirmed) {
         due = holt_earlier(due, holt_until(silent_at(replica, peer), now_ms));
       }

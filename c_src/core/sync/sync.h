@@ -150,6 +150,7 @@ struct holt_replica {
   struct holt_counters counters;
   struct holt_voting voting;
   struct holt_stillness stillness;
+  uint32_t linger_ms;
 };
 
 static inline uint64_t

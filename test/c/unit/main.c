@@ -50,6 +50,7 @@
   XX(vector)                                                                   \
   XX(detector)                                                                 \
   XX(rest)                                                                     \
+  XX(linger)                                                                   \
   XX(lag)                                                                      \
   XX(metrics)                                                                  \
   XX(news)                                                                     \

@@ -211,6 +211,8 @@ on_hello(struct sim *sim, unsigned at, const struct sim_message *message)
     node->peers[message->from] = peer;
     node->peer_incarnation[message->from] = message->incarnation;
     holt_replica_peer_watched(node->replica, peer);
+    /* Every other incarnation sends its changes in batches. */
+    holt_replica_linger(node->replica, node->incarnation % 2 == 0 ? 50 : 0);
     if (message->incarnation < node->alive_incarnation[message->from]) {
       replica_down(sim, at, message->from); /* It had died meanwhile. */
     }
