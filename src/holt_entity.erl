@@ -284,6 +284,9 @@ cast(Module, Id, Request) ->
     end.
 
 %% @doc Returns the pid of an active entity, or `undefined'. It starts nothing.
+%%
+%% A node that has called the entity learns of its start at once. Other nodes can take 50 ms longer
+%% to see a start or an exit.
 -spec whereis(module(), id()) -> pid() | undefined.
 whereis(Module, Id) ->
     ?ANSWER(holt_nif:whereis(Module, scope(Module, Id)), [Module, Id]).

@@ -79,6 +79,8 @@ init(Options, #{kind := Kind}) ->
                 resends => Resends,
                 facts => holt_postgres_facts:new(),
                 kind => Kind,
+                placeholder => holt_entity_row:placeholder(),
+                placeholder_due => fun holt_entity_due:of_placeholder/1,
                 table => Name,
                 sql => holt_postgres_sql:statements(Table)
             }}
@@ -138,8 +140,8 @@ text(Name) -> iolist_to_binary([Name || io_lib:latin1_char_list(Name)]).
     {ok, holt_store:token(), binary() | none} | {error, term()}.
 acquire(Handle, Key, none) ->
     hd(batch(Handle, acquire, [[Key, none]]));
-acquire(Handle, Key, LeaseMs) ->
-    Result = holt_postgres_query:with_growing_token(Handle, lease, [Key, LeaseMs]),
+acquire(#{kind := Kind} = Handle, Key, LeaseMs) ->
+    Result = holt_postgres_query:with_growing_token(Handle, lease, [Kind, Key, LeaseMs]),
     case token(holt_postgres_facts:take(Result, [Handle])) of
         {ok, Token} -> {ok, Token, none};
         {error, fenced} -> {error, held};
@@ -189,8 +191,7 @@ listed([Key, Due]) when is_integer(Due) -> {Key, Due}.
 
 %% @private
 -spec peek(handle(), holt_store:key()) -> {ok, binary() | none} | {error, term()}.
-peek(Handle, Key) ->
-    Placeholder = holt_entity_row:placeholder(),
+peek(#{placeholder := Placeholder} = Handle, Key) ->
     case query(Handle, peek, [Key]) of
         {ok, [[Placeholder]]} -> {ok, none};
         {ok, [[Data]]} when is_binary(Data) -> {ok, Data};
@@ -200,18 +201,8 @@ peek(Handle, Key) ->
 
 %% @private
 -spec batch(handle(), holt_store:operation(), [Arguments :: list()]) -> [Result :: term()].
-batch(Handle, acquire, Calls) ->
-    holt_postgres_batch:acquire(Handle, Calls, holt_entity_row:placeholder());
-batch(Handle, save, Calls) ->
-    holt_postgres_batch:save(Handle, Calls, placeholder());
-batch(Handle, renew, Calls) ->
-    holt_postgres_batch:renew(Handle, Calls);
-batch(Handle, delete, Calls) ->
-    holt_postgres_batch:delete(Handle, Calls).
-
--spec placeholder() -> {Data :: binary(), Due :: non_neg_integer()}.
-placeholder() ->
-    {holt_entity_row:placeholder(), holt_entity_due:of_placeholder(os:system_time(millisecond))}.
+batch(#{kind := Kind} = Handle, Operation, Calls) ->
+    holt_postgres_batch:run(Handle, Operation, [[{Kind, Key} | Rest] || [Key | Rest] <- Calls]).
 
 %% @private
 -spec classify(handle(), Reason :: term()) -> holt_store:error_class().

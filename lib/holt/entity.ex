@@ -341,7 +341,12 @@ defmodule Holt.Entity do
   @spec cast(module(), id(), term()) :: :ok
   defdelegate cast(module, id, request), to: :holt_entity
 
-  @doc "Returns the pid of an active entity, or `nil`. It starts nothing."
+  @doc """
+  Returns the pid of an active entity, or `nil`. It starts nothing.
+
+  A node that has called the entity learns of its start at once. Other nodes can take 50 ms longer
+  to see a start or an exit.
+  """
   @spec whereis(module(), id()) :: pid() | nil
   def whereis(module, id), do: with(:undefined <- :holt_entity.whereis(module, id), do: nil)
 

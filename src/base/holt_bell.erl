@@ -11,9 +11,10 @@
 %% while nobody takes the messages no more than so many are sent: those left out are counted.
 -module(holt_bell).
 
--export([new/2, want/2, taken/1, left_out/1, is_wanted/2, tell/4]).
+-export([new/2, forget/1, want/3, audience/2, is_current/2]).
+-export([taken/1, left_out/1, is_wanted/2, tell/4]).
 
--export_type([bell/0]).
+-export_type([bell/0, audience/0]).
 
 %% So many may be on their way: members come and go in crowds, of batches there is no end.
 -define(WAITING_MAX, 5000).
@@ -23,8 +24,11 @@
 -define(WAITING, 1).
 -define(LEFT_OUT, 2).
 -define(LAST_PLACE, 31).
+-define(AUDIENCE, (?LAST_PLACE + 1)).
 
 -opaque bell() :: atomics:atomics_ref().
+%% A hash of the wanted events and of the setting.
+-opaque audience() :: non_neg_integer().
 
 %% @doc The bell of an instance, from now on heard by this process.
 %%
@@ -38,7 +42,7 @@ new(Name, Process) ->
             {Known, Process} ->
                 Known;
             none ->
-                New = atomics:new(?LAST_PLACE, []),
+                New = atomics:new(?AUDIENCE, []),
                 ok = persistent_term:put(Key, {New, Process}),
                 New
         end,
@@ -46,9 +50,28 @@ new(Name, Process) ->
     ok = atomics:put(Bell, ?LEFT_OUT, 0),
     Bell.
 
+%% @doc Frees the bell of an instance that is not expected to start again.
+-spec forget(Name :: atom()) -> ok.
+forget(Name) ->
+    _ = persistent_term:erase({?MODULE, Name}),
+    ok.
+
+-spec audience([holt_handlers:event()], holt_handlers:setting()) -> audience().
+audience(Events, Setting) ->
+    erlang:phash2({Events, Setting}, 1 bsl 32).
+
+%% @doc Returns whether an instance serves this audience, and has no dropped events to report.
+-spec is_current(Name :: atom(), audience()) -> boolean().
+is_current(Name, Audience) ->
+    case persistent_term:get({?MODULE, Name}, none) of
+        {Bell, _} -> {atomics:get(Bell, ?AUDIENCE), atomics:get(Bell, ?LEFT_OUT)} =:= {Audience, 0};
+        none -> true
+    end.
+
 %% @doc Have these events told, and no others.
--spec want([holt_handlers:event()], bell()) -> ok.
-want(Events, Bell) ->
+-spec want([holt_handlers:event()], holt_handlers:setting(), bell()) -> ok.
+want(Events, Setting, Bell) ->
+    ok = atomics:put(Bell, ?AUDIENCE, audience(Events, Setting)),
     Wanted = lists:map(fun place/1, Events),
     Put = fun(Place) -> atomics:put(Bell, Place, length([1 || lists:member(Place, Wanted)])) end,
     lists:foreach(Put, lists:seq(?LEFT_OUT + 1, ?LAST_PLACE)).

@@ -6,7 +6,7 @@
 %% every scheduler.  While the application is stopped, nothing is known and nothing is stored.
 -module(holt_node_facts).
 
--export([new_table/0, get/1, put/2, put_new/2, forget/2]).
+-export([new_table/0, get/1, put/2, put_new/2, forget/2, forget_all_of/1]).
 
 %% @doc Creates the table for the calling process.
 -spec new_table() -> ok.
@@ -39,6 +39,16 @@ put_new(Key, Value) ->
         ets:insert_new(?MODULE, {Key, Value})
     catch
         error:badarg -> false
+    end.
+
+%% @doc Removes the facts whose key is a pair that ends in this instance.
+-spec forget_all_of(Instance :: atom()) -> ok.
+forget_all_of(Name) ->
+    Spec = [{{{'_', '$1'}, '_'}, [{'=:=', '$1', {const, Name}}], [true]}],
+    try ets:select_delete(?MODULE, Spec) of
+        _Count -> ok
+    catch
+        error:badarg -> ok
     end.
 
 %% @doc Removes a fact, unless it has another value by now.

@@ -5,7 +5,8 @@
 -module(holt_backlog).
 
 %% For senders and couriers
--export([note_use/0, standing/2, topic/2, is_full/1, room_topic/1, progress/1, empty_topic/1]).
+-export([note_use/0, is_unused/0, standing/2, topic/2]).
+-export([is_full/1, room_topic/1, progress/1, empty_topic/1]).
 %% For the server
 -export([new_table/0, queued/3, left/3, recall/2, set_full/2, count/3]).
 
@@ -23,6 +24,11 @@ new_table() ->
 note_use() ->
     _ = put(?USED, true),
     ok.
+
+%% @doc Returns true only if no cast of the calling process is queued.
+-spec is_unused() -> boolean().
+is_unused() ->
+    get(?USED) =:= undefined.
 
 %% @doc Returns `behind' while a cast of this sender waits for the target, and `recalled' if the
 %% sender is a courier that is to send nothing more.

@@ -13,7 +13,7 @@
 %% {@link holt_gate} is closed.  Nothing has been sent then.
 -module(holt_call).
 
--export([run/3, run/4, offer/3, try_once/3]).
+-export([run/3, run/4, resume/5, offer/3, try_once/3]).
 
 %% Pauses double up to the first time, and then grow by an eighth up to the second.
 -define(PAUSE_MS_QUICK, 200).
@@ -42,6 +42,15 @@ run(Target, Request, Ms) ->
 run(Target, Request, Ms, Sender) ->
     Deadline = holt_deadline:new(Ms),
     attempt(Ms, #call{target = Target, request = Request, sender = Sender, deadline = Deadline}).
+
+%% @doc Goes on after a first attempt that the calling process has made itself.
+-spec resume(Outcome, pid(), holt_target:target(), term(), holt_deadline:deadline()) ->
+    result()
+when
+    Outcome :: holt_target:outcome().
+resume(Outcome, Pid, Target, Request, Deadline) ->
+    Call = #call{target = Target, request = Request, sender = self(), deadline = Deadline},
+    judge(Outcome, Pid, Call).
 
 %% @doc Like {@link run/3}, but returns `no_room' as soon as the target has put the request off, if
 %% it is certain that no attempt has had an effect.
@@ -86,8 +95,12 @@ look(#call{target = {Kind, Address} = Target, request = Request, sender = Sender
 -spec send(pid(), Ms :: non_neg_integer(), #call{}) -> result().
 send(Pid, _Ms, #call{sender = Pid}) ->
     {exit, calling_self};
-send(Pid, Ms, #call{target = {Kind, Address}, request = Request} = Call) ->
-    case Kind:judge(exchange(Pid, Ms, Call), Pid, Address, Request) of
+send(Pid, Ms, Call) ->
+    judge(exchange(Pid, Ms, Call), Pid, Call).
+
+-spec judge(holt_target:outcome(), pid(), #call{}) -> result().
+judge(Outcome, Pid, #call{target = {Kind, Address}, request = Request} = Call) ->
+    case Kind:judge(Outcome, Pid, Address, Request) of
         {wait, Next} -> await_gate(Pid, Call#call{request = Next});
         Step -> follow(Step, Call)
     end.

@@ -3,7 +3,9 @@
 %% @doc Sends one attempt of a request to a process, and returns its outcome.
 -module(holt_exchange).
 
--export([send/4]).
+-compile({inline, [replied/2]}).
+
+-export([send/4, call/4]).
 
 -dialyzer({no_improper_lists, [call/4, await_last/4, await_remote/3]}).
 
@@ -29,7 +31,7 @@ send_all(Pid, [Message | Messages], Sent) ->
         nosuspend -> Sent
     end.
 
-%% This is the protocol of gen_server:call/3, which cannot name another process as the caller.
+%% @doc This is the protocol of gen_server:call/3, which cannot name another process as the caller.
 -spec call(pid(), term(), Sender :: pid(), holt_remote:timeout_ms()) -> holt_target:outcome().
 call(Pid, Request, Sender, Ms) ->
     Alias = monitor(process, Pid, [{alias, demonitor}]),

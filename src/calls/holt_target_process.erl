@@ -32,8 +32,31 @@
 
 %% @doc Calls a process, and waits for it while it moves or restarts.
 -spec call(address(), Request :: term(), holt_remote:timeout_ms()) -> holt_target:result().
+call({named, _Sup, Registry, Name} = Address, Request, Ms) ->
+    case holt_backlog:is_unused() andalso holt_nif:whereis(Registry, Name) of
+        Pid when node(Pid) =:= node(), Pid =/= self() -> call_found(Pid, Address, Request, Ms);
+        _ -> holt_call:run({?MODULE, Address}, call_request(Request), Ms)
+    end;
 call(Address, Request, Ms) ->
-    holt_call:run({?MODULE, Address}, #request{message = {call, Request}}, Ms).
+    holt_call:run({?MODULE, Address}, call_request(Request), Ms).
+
+%% The first attempt of the usual call.  Only `closed' and `noproc' lead to another, and both come
+%% at once.  So the time counts from there, and a call that is answered reads no clock.
+-spec call_found(pid(), address(), term(), holt_remote:timeout_ms()) -> holt_target:result().
+call_found(Pid, Address, Request, Ms) ->
+    Outcome =
+        case holt_gate:enter(Pid) of
+            true -> holt_exchange:call(Pid, Request, self(), Ms);
+            false -> closed
+        end,
+    ok = holt_gate:leave(),
+    case Outcome of
+        {ok, _Reply} ->
+            Outcome;
+        _ ->
+            Deadline = holt_deadline:new(Ms),
+            holt_call:resume(Outcome, Pid, {?MODULE, Address}, call_request(Request), Deadline)
+    end.
 
 -spec call_request(term()) -> request().
 call_request(Request) ->

@@ -44,9 +44,14 @@ here(Type, Id, Avoided, Attempts, Deadline) ->
         {_, {invalid, Cause}} ->
             {invalid, Cause};
         {_, #{supervisor := Sup}} ->
-            case holt_orders:is_ready(Sup) of
-                true -> activate(holt_entity_config:find(Type), Id, Avoided, Attempts, Deadline);
-                false -> await_peers(Sup, Deadline)
+            %% A type that is starting opens its registry before its supervisor.
+            case {holt_children:find_config(Sup), holt_orders:is_ready(Sup)} of
+                {error, _} ->
+                    {invalid, no_instance};
+                {_, true} ->
+                    activate(holt_entity_config:find(Type), Id, Avoided, Attempts, Deadline);
+                {_, false} ->
+                    await_peers(Sup, Deadline)
             end
     end.
 

@@ -77,7 +77,7 @@ init(Role, Config) ->
 -spec loop(all | recent, Last :: holt_poller:page(), Before :: ok | {error, term()}, config()) ->
     no_return().
 loop(Role, Last, Before, #{name := Name, store := Store, poll_ms := Ms} = Config) ->
-    Page = holt_poller:ask(Store, start_of(Role, Last), {map_get(began, Last), Ms}),
+    Page = holt_poller:ask(Store, start_of(Role, Last), {patience(Last), map_get(began, Last), Ms}),
     ok = drop_exits(),
     Result = poll(Role, Page, Config),
     case {Role, Before, Result} of
@@ -85,6 +85,11 @@ loop(Role, Last, Before, #{name := Name, store := Store, poll_ms := Ms} = Config
         _ -> ok
     end,
     loop(Role, Page, Result, Config).
+
+%% The first empty page ends what the last one has reported, such as overdue alarms or an error.
+-spec patience(Last :: holt_poller:page()) -> once | until_found.
+patience(#{result := {ok, []}}) -> until_found;
+patience(_Last) -> once.
 
 -spec start_of(all | recent, Last :: holt_poller:page()) -> holt_store:alarm().
 start_of(all, _Last) -> {-1, <<>>};

@@ -6,7 +6,9 @@
 %% has started, so no function of another version gets it, and no result of one is stored.
 -module(holt_entity_callback).
 
--export([run/5, migrate/2, code_change/4]).
+-compile([inline, {inline_size, 40}]).
+
+-export([run/5, run_call/5, migrate/2, code_change/4]).
 
 -import(holt_entity_code, [is_defined/3]).
 
@@ -14,7 +16,7 @@
 
 -include("core/holt_entity.hrl").
 
--dialyzer({no_improper_lists, [arguments/2, take_replies/1]}).
+-dialyzer({no_improper_lists, [run_call/5, arguments/2, take_replies/1]}).
 
 -type config() :: holt_entity_config:config().
 -type failure() :: {error, holt_entity:failure()}.
@@ -31,6 +33,29 @@ run(#run{callback = after_save, value = Value} = Run, Config, Id, Alias, Courier
 run(Run, Config, Id, Alias, Couriers) ->
     run_current(Run, Config, Id, Alias, Couriers).
 
+%% @doc Like {@link run/5} for a call that took {@link holt_entity_shortcut}.  Returns `read' if its
+%% handler has done nothing but reply.
+-spec run_call(#run{}, config(), Id :: term(), reference(), holt_entity_delivery:couriers()) ->
+    {read, Reply :: term()} | result().
+run_call(Run, #{name := Module} = Config, Id, Alias, Couriers) ->
+    #run{arguments = [Message], caller = {Caller, Tag}, value = Value} = Run,
+    case is_current(Config) of
+        true ->
+            ok = holt_entity_context:enter({Module, Id}, Run, Couriers),
+            Called = call(Module, handle_call, [Message, {Caller, [[alias | Alias] | Tag]}, Value]),
+            case {Called, leave(Module, Id)} of
+                {{ok, {reply, Reply, Value}}, {Casts, false}} when map_size(Casts) =:= 0 ->
+                    checked({read, Reply}, Run, Config);
+                {{ok, Result}, Held} ->
+                    Parsed = parse(handle_call, Result),
+                    checked(complete(Parsed, Held, Run, Module, Alias), Run, Config);
+                {Failure, _Held} ->
+                    checked(Failure, Run, Config)
+            end;
+        false ->
+            outdated
+    end.
+
 -spec run_current(#run{}, config(), term(), reference(), holt_entity_delivery:couriers()) ->
     result().
 run_current(Run, #{name := Module} = Config, Id, Alias, Couriers) ->
@@ -38,23 +63,27 @@ run_current(Run, #{name := Module} = Config, Id, Alias, Couriers) ->
         true ->
             ok = holt_entity_context:enter({Module, Id}, Run, Couriers),
             Applied = invoke(Run, Config, Id, Alias),
-            Held = holt_entity_context:leave({Module, Id}),
-            %% An exit signal between the save and the reply would have the request sent again.
-            _ = process_flag(trap_exit, true),
-            checked(complete(Applied, Held, Run, Module, Alias), Run, Config);
+            checked(complete(Applied, leave(Module, Id), Run, Module, Alias), Run, Config);
         false ->
             outdated
     end.
+
+%% An exit signal between the save and the reply would have the request sent again.
+-spec leave(module(), Id :: term()) -> {holt_entity_outbox:casts(), IsDeleted :: boolean()}.
+leave(Module, Id) ->
+    _ = process_flag(trap_exit, true),
+    holt_entity_context:leave({Module, Id}).
 
 -spec is_current(config()) -> boolean().
 is_current(#{version_fun := none}) -> true;
 is_current(#{version := Version} = Config) -> holt_entity_config:version(Config) =:= Version.
 
--spec checked({ok, #outcome{}} | failure(), #run{}, config()) -> {ok, #outcome{}} | failure().
+-spec checked(Success | failure(), #run{}, config()) -> Success | failure() when
+    Success :: {ok, #outcome{}} | {read, Reply :: term()}.
 checked(Result, Run, #{name := Module} = Config) ->
     case {is_current(Config), Result} of
-        {true, {ok, _}} -> Result;
         {true, {error, Why}} -> {error, holt_entity_redaction:failure(Why, Module, subjects(Run))};
+        {true, _Success} -> Result;
         {false, _} -> {error, {crashed, version_changed}}
     end.
 

@@ -1,9 +1,17 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Reads the active entities of a type from its registry.
+%% @doc Reads the active entities of a type from its registry, and paces their replication.
+%%
+%% Names travel in batches, or every node's work would grow with the activations of the whole
+%% cluster.  A node that lacks a name asks the entity's first choice of member, which has it.
 -module(holt_entity_names).
 
 -export([find/2, fold/3, count/1, count/2, member_nodes/1]).
+-export([send_in_batches/1, announce/3, ask_for_changes/2, ask_for_removal/2]).
+%% For other nodes
+-export([send_removal/2]).
+
+-define(BATCH_MS, 50).
 
 -type config() :: holt_entity_config:config().
 
@@ -41,6 +49,55 @@ count(#{name := Type}, Node) ->
         {invalid, _Stopped} -> 0;
         Count -> Count
     end.
+
+%% @doc With another placement, only the name keeps a node from starting a second copy.
+-spec send_in_batches(config()) -> ok.
+send_in_batches(#{name := Type, placement := hash}) ->
+    _ = holt_nif:linger(Type, ?BATCH_MS),
+    ok;
+send_in_batches(_Config) ->
+    ok.
+
+%% @doc Sends the name of an entity at once to its caller's node.  All nodes need that of an entity
+%% which they would not look for on this one.
+-spec announce(config(), holt_entity_gate:check(), Caller :: node()) -> ok.
+announce(#{name := Type}, Check, Caller) ->
+    _ =
+        case Check of
+            {first, []} -> Caller =:= node() orelse holt_nif:flush(Type, Caller);
+            _Elsewhere -> holt_nif:flush(Type)
+        end,
+    ok.
+
+%% @doc Has a node send this one the changes that it has gathered.
+-spec ask_for_changes(Instance :: atom(), node()) -> ok.
+ask_for_changes(Instance, Node) ->
+    case is_batching(Node) of
+        true -> erpc:cast(Node, holt_nif, flush, [Instance, node()]);
+        false -> ok
+    end.
+
+%% @doc Has the node of an entity that has exited send the removal of its name at once.
+-spec ask_for_removal(module(), pid()) -> ok.
+ask_for_removal(Type, Pid) when node(Pid) =:= node() ->
+    send_removal(Type, Pid);
+ask_for_removal(Type, Pid) ->
+    case is_batching(node(Pid)) of
+        true -> erpc:cast(node(Pid), ?MODULE, send_removal, [Type, Pid]);
+        false -> ok
+    end.
+
+-spec is_batching(node()) -> boolean().
+is_batching(Node) ->
+    holt_remote:is_linked(Node) andalso not holt_release:is_previous(Node).
+
+%% @private
+%% The member that is to start the entity's successor needs the removal too.
+-spec send_removal(module(), pid()) -> ok.
+send_removal(Type, Pid) ->
+    _ = is_process_alive(Pid) orelse holt_causal:release_names(Type, Pid),
+    _ = holt_nif:flush(Type),
+    ok.
 
 %% @doc Returns this node, and those of the type's members.
 -spec member_nodes(module()) -> [node(), ...].

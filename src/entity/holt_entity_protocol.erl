@@ -12,7 +12,7 @@
 %% the caller's Logger metadata ends the chain, as an entity that has given up long ago.
 -module(holt_entity_protocol).
 
--export([close/1, audit/1, repair/2, with_metadata/2, parse/4, sent_ms/2]).
+-export([close/1, audit/1, repair/2, with_metadata/2, parse/4, request/4, sent_ms/2]).
 
 -export_type([operation/0]).
 
@@ -69,31 +69,35 @@ metadata([_Entity | Chain]) -> metadata(Chain).
 -spec parse(Message :: term(), gen_server:from(), holt_writer_lanes:load(), NowMs :: integer()) ->
     {ok, #request{}} | {late, expired | delayed}.
 parse({holt_entity, _, _, _, _, _, _, _} = Message, From, Load, Now) ->
-    {holt_entity, Sent, Ticket, Confirm, Ms, Deadline, Chain, Proxy} = Message,
-    SentMs = sent_ms(Message, Now),
-    case Deadline =/= none andalso lateness(From, Proxy, SentMs) of
-        Late when Late =:= expired; Late =:= delayed ->
-            {late, Late};
-        _InTime ->
-            {Operation, Origin, Class} = operation(Sent),
-            {ok, #request{
-                operation = Operation,
-                origin = Origin,
-                class = Class,
-                from = From,
-                ticket = Ticket,
-                confirm = Confirm,
-                ms = Ms,
-                deadline = Deadline,
-                load = Load,
-                metadata = metadata(Chain),
-                chain = [{Entity, SentMs + Left} || {Entity, Left} <- Chain]
-            }}
+    {holt_entity, _, _, _, _, Deadline, _, Proxy} = Message,
+    case Deadline =/= none andalso lateness(From, Proxy, sent_ms(Message, Now)) of
+        Late when Late =:= expired; Late =:= delayed -> {late, Late};
+        _InTime -> {ok, request(Message, From, Load, Now)}
     end;
 parse({holt_entity, _, _, _, _} = Message, From, Load, Now) ->
     parse(widen(Message), From, Load, Now);
 parse(Message, From, Load, _Now) ->
     {ok, #request{operation = {call, Message}, class = call, from = From, load = Load}}.
+
+%% @doc Unpacks a message of the long form that has come in time.
+-spec request(tuple(), gen_server:from(), holt_writer_lanes:load(), NowMs :: integer()) ->
+    #request{}.
+request({holt_entity, Sent, Ticket, Confirm, Ms, Deadline, Chain, _} = Message, From, Load, Now) ->
+    SentMs = sent_ms(Message, Now),
+    {Operation, Origin, Class} = operation(Sent),
+    #request{
+        operation = Operation,
+        origin = Origin,
+        class = Class,
+        from = From,
+        ticket = Ticket,
+        confirm = Confirm,
+        ms = Ms,
+        deadline = Deadline,
+        load = Load,
+        metadata = metadata(Chain),
+        chain = [{Entity, SentMs + Left} || {Entity, Left} <- Chain]
+    }.
 
 %% Release 0.5.0 sends this form to a node that has just connected, with one cast at a time.  Before
 %% stored casts, an audit or `fire_alarm' it sends a probe, to which the entity replies `current'.

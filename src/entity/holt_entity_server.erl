@@ -45,7 +45,7 @@
     place = none :: holt_entity_lru:place(),
     %% What the process has last seen around it, and when.
     observed_ms = none :: integer() | none,
-    load = #{} :: holt_writer_lanes:load(),
+    load = unknown :: holt_writer_lanes:load() | unknown,
     members_changed_ms = none :: integer() | none,
     survey_at :: integer(),
     %% When the load or the restore began, in native units.
@@ -147,6 +147,7 @@ init(Name, Id) ->
     ok = holt_entity_context:assume(Name, Id),
     #{store := Shared} = Config = holt_entity_config:current(Name),
     Store = holt_entity_sandbox:store(Id, Shared),
+    ok = holt_entity_sync:settle(Config),
     Writer = holt_writer_sup:find(Store),
     _ = monitor(process, Writer, [{tag, holt_writer}]),
     Alias = alias(),
@@ -233,11 +234,43 @@ replace(Value, Data) ->
 -spec serve(Message :: term(), server()) -> server().
 serve(Message, #data{config = #{name := Name}, id = Id} = Data) ->
     try
-        settle(take(Message, Data))
+        take_first(Message, Data)
     catch
         _:Reason:Stack ->
             ok = holt_entity_log:failed(Name, Id, redacted({crashed, {Reason, Stack}}, Data)),
             kill()
+    end.
+
+%% The usual call, as holt_entity_protocol describes it, may take holt_entity_shortcut.  That of
+%% another node must not have waited out a silence.
+-spec take_first(Message :: term(), #data{}) -> #data{}.
+take_first(
+    {'$gen_call', {Caller, _}, {holt_entity, {call, Term}, none, false, Ms, At, [], none}} = Call,
+    #data{debug = []} = Before
+) when is_integer(At) ->
+    #now{ms = NowMs} = Now = read_clocks(),
+    Data = observe(Now, Before),
+    IsInTime =
+        NowMs =< At andalso
+            (node(Caller) =:= node() orelse
+                not holt_peer_clock:has_crossed_silence(node(Caller), At - Ms)),
+    case IsInTime andalso holt_entity_shortcut:begin_call(Term, Caller, Now, Data#data.machine) of
+        {Run, Machine} -> run_call(Run, Call, NowMs, Data#data{machine = Machine});
+        _LateOrBusy -> settle(take_call(Call, Now, Data))
+    end;
+take_first(Message, Data) ->
+    settle(take(Message, Data)).
+
+-spec run_call(#run{}, Message :: tuple(), BeganMs :: integer(), #data{}) -> #data{}.
+run_call(Run, {_, From, Call}, BeganMs, #data{config = Config, id = Id, alias = Alias} = Before) ->
+    case holt_entity_callback:run_call(Run, Config, Id, Alias, Before#data.couriers) of
+        {read, Reply} ->
+            ok = gen:reply(From, {ok, Reply, self()}),
+            Before;
+        Result ->
+            #data{load = Load} = Data = with_load(Before),
+            Request = holt_entity_protocol:request(Call, From, Load, BeganMs),
+            settle(step({ran, Request, Result}, Data))
     end.
 
 -spec settle(#data{}) -> #data{}.
@@ -276,16 +309,9 @@ await(What) ->
     end.
 
 -spec take(Message :: term(), #data{}) -> #data{}.
-take({'$gen_call', From, Message}, Before) ->
-    #now{ms = Ms} = Now = read_clocks(),
-    #data{load = Load} = Data = observe(Now, Before),
-    case holt_entity_protocol:parse(Message, From, Load, Ms) of
-        {ok, Request} ->
-            step({request, Request}, Now, Data);
-        {late, Why} ->
-            ok = gen_server:reply(From, {error, Why}),
-            Data
-    end;
+take({'$gen_call', _, _} = Message, Data) ->
+    Now = read_clocks(),
+    take_call(Message, Now, observe(Now, Data));
 take({'$gen_cast', {holt_entity, received, Ticket}}, Data) ->
     step({received, Ticket}, Data);
 take({'$gen_cast', Message}, Data) ->
@@ -328,6 +354,17 @@ take(Message, #data{config = #{name := Module}} = Data) ->
         false -> Data#data{debug = holt_entity_trace:ignored(Message, Data#data.debug)}
     end.
 
+-spec take_call(Message :: tuple(), #now{}, #data{}) -> #data{}.
+take_call({_, From, Message}, #now{ms = Ms} = Now, Before) ->
+    #data{load = Load} = Data = with_load(Before),
+    case holt_entity_protocol:parse(Message, From, Load, Ms) of
+        {ok, Request} ->
+            step({request, Request}, Now, Data);
+        {late, Why} ->
+            ok = gen_server:reply(From, {error, Why}),
+            Data
+    end.
+
 %% An entity that has lost its own name after a netsplit goes on as the winner, on another node.
 -spec stop_reason(ExitReason :: term(), #data{}) -> term().
 stop_reason({shutdown, {name_conflict, {Id, _}, Name, _}}, #data{config = Config, id = Id}) when
@@ -347,17 +384,29 @@ begin_work(Event, Data) ->
 observe(#now{ms = Ms}, #data{observed_ms = Ms} = Data) ->
     Data;
 observe(Now, #data{config = #{name := Name}, members_changed_ms = Known} = Before) ->
-    Load = holt_entity_store:load((Before#data.profile)#profile.store),
-    Data = Before#data{observed_ms = Now#now.ms, load = Load},
+    Data = Before#data{observed_ms = Now#now.ms, load = unknown},
     case holt_news:changed_ms(Name) of
         Ms when Ms =:= Known; Ms =:= none -> survey(Now, Data);
         Ms -> survey(Now, step({members_changed, Ms}, Now, Data#data{members_changed_ms = Ms}))
     end.
 
+-spec with_load(#data{}) -> #data{}.
+with_load(#data{load = unknown, profile = #profile{store = Store}} = Data) ->
+    Data#data{load = holt_entity_store:load(Store)};
+with_load(Data) ->
+    Data.
+
 -spec survey(#now{}, #data{}) -> #data{}.
 survey(#now{ms = Ms}, #data{survey_at = At} = Data) when Ms < At ->
     Data;
-survey(#now{ms = Ms} = Now, #data{machine = Machine} = Data) ->
+survey(Now, #data{machine = Machine} = Data) ->
+    case {process_info(self(), message_queue_len), holt_entity_machine:knows_of_queue(Machine)} of
+        {{_, 0}, false} -> Data;
+        _ -> survey_mailbox(Now, Data)
+    end.
+
+-spec survey_mailbox(#now{}, #data{}) -> #data{}.
+survey_mailbox(#now{ms = Ms} = Now, #data{machine = Machine} = Data) ->
     case holt_entity_machine:awaits(Machine) of
         nothing ->
             Step = fun(Event, Next) -> step(Event, Now, Next) end,

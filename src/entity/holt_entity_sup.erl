@@ -20,6 +20,7 @@ init(#{store := Store, names := Names} = Config) ->
     ok = holt_entity_config:publish(Config),
     ok = holt_fenced:add(map_get(name, Config)),
     ok = holt_fenced:add(map_get(supervisor, Config)),
+    ok = holt_child_instances:set_aside(instances(Config)),
     ok = holt_entity_lru:new(Config),
     ok = holt_alarm_table:new(Config),
     ok = holt_entity_stuck:clear(map_get(name, Config)),
@@ -29,6 +30,10 @@ init(#{store := Store, names := Names} = Config) ->
     Own = [names_spec(Names), Host, Drain | holt_entity_alarms:child_specs(Config)],
     Children = holt_entity_store:child_specs(Store) ++ Own,
     {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.
+
+-spec instances(holt_entity_config:config()) -> [atom()].
+instances(#{name := Type, supervisor := Sup, store := Store}) ->
+    lists:delete(none, [Type, Sup, holt_parts:name(Type, groups), holt_entity_store:map(Store)]).
 
 -spec names_spec(map()) -> supervisor:child_spec().
 names_spec(Options) ->

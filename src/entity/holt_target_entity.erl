@@ -58,8 +58,31 @@
 %% @doc Delivers a request of the calling process.
 -spec request(module(), Id :: term(), holt_entity_protocol:operation(), options()) ->
     holt_target:result().
+request(Type, Id, {call, _} = Call, #{retry := false, confirm := false} = Options) when
+    not is_map_key(metadata, Options)
+->
+    IsPlain = holt_entity_context:current() =:= undefined andalso holt_backlog:is_unused(),
+    case IsPlain andalso holt_nif:whereis(Type, Id) of
+        Pid when node(Pid) =:= node() ->
+            call_here(Pid, {Type, Id}, Call, map_get(timeout, Options));
+        _ ->
+            request(Type, Id, Call, Options, self())
+    end;
 request(Type, Id, Operation, Options) ->
     request(Type, Id, Operation, Options, self()).
+
+%% The first attempt of the usual call.  An entity has no keeper, so nothing closes its gate.
+-spec call_here(pid(), address(), {call, term()}, non_neg_integer()) -> holt_target:result().
+call_here(Pid, Entity, Call, Ms) ->
+    Deadline = holt_deadline:new(Ms),
+    Message = {holt_entity, Call, none, false, Ms, Deadline, [], none},
+    case holt_exchange:call(Pid, Message, self(), Ms) of
+        {ok, {ok, Reply, _Pid}} ->
+            {ok, Reply};
+        Outcome ->
+            Request = #request{operation = Call, ticket = none},
+            holt_call:resume(Outcome, Pid, {?MODULE, Entity}, Request, Deadline)
+    end.
 
 %% @doc Delivers a request on behalf of another process.
 -spec request(module(), term(), holt_entity_protocol:operation(), options(), Sender :: pid()) ->
@@ -133,7 +156,7 @@ await_exit(Type, Id, Pid, Ms) ->
     Deadline = holt_deadline:new(Ms),
     Monitor = monitor(process, Pid),
     receive
-        {'DOWN', Monitor, _, _, _} -> true
+        {'DOWN', Monitor, _, _, _} -> holt_entity_names:ask_for_removal(Type, Pid)
     after Ms -> demonitor(Monitor, [flush])
     end,
     Try = fun() ->
@@ -209,7 +232,7 @@ activated({refused, Attempts}, #request{history = History} = Request, _Deadline)
         timeout -> {pause, note(no_node_available, Request#request{attempts = Attempts})};
         _Earlier -> {pause, Request#request{attempts = Attempts}}
     end;
-%% The type has just stopped on this node, or its supervisor has.
+%% The type has just stopped on this node, or its supervisor is not running.
 activated({invalid, no_instance}, Request, _Deadline) ->
     {pause, Request};
 activated(Failure, Request, _Deadline) ->
@@ -297,8 +320,8 @@ judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, #request{operation = {Kind, _}}) wh
 judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, Request) ->
     ok = received(Pid, Request),
     {done, {ok, Reply}};
-judge({ok, {error, _} = Refusal}, Pid, _Entity, Request) ->
-    failed(Refusal, Pid, Request);
+judge({ok, {error, _} = Refusal}, Pid, Entity, Request) ->
+    failed(Refusal, Pid, Entity, Request);
 judge(closed, _Pid, _Entity, #request{is_elsewhere = true} = Request) ->
     {pause, Request};
 judge(closed, _Pid, {Type, _}, Request) ->
@@ -306,8 +329,8 @@ judge(closed, _Pid, {Type, _}, Request) ->
         false -> {pause, note(no_node_available, Request)};
         _ -> {wait, Request}
     end;
-judge({exit, _} = Exit, Pid, _Entity, Request) ->
-    failed(Exit, Pid, Request).
+judge({exit, _} = Exit, Pid, Entity, Request) ->
+    failed(Exit, Pid, Entity, Request).
 
 -spec received(pid(), #request{}) -> ok.
 received(_Pid, #request{ticket = none}) ->
@@ -323,17 +346,20 @@ received(Pid, #request{ticket = Ticket, history = History}) ->
 return_ticket(Pid, Ticket) ->
     gen_server:cast(Pid, {holt_entity, received, Ticket}).
 
--spec unhandled(pid(), #request{}) -> holt_target:step().
-unhandled(_Pid, #request{is_elsewhere = true} = Request) -> {pause, Request};
-unhandled(Pid, Request) -> {again, Request#request{gone = Pid}}.
+-spec unhandled(pid(), address(), #request{}) -> holt_target:step().
+unhandled(_Pid, _Entity, #request{is_elsewhere = true} = Request) ->
+    {pause, Request};
+unhandled(Pid, {Type, _Id}, Request) ->
+    ok = holt_entity_names:ask_for_removal(Type, Pid),
+    {again, Request#request{gone = Pid}}.
 
--spec failed({error | exit, term()}, pid(), #request{}) -> holt_target:step().
-failed(Failure, Pid, #request{operation = Operation, ticket = Ticket} = Request) ->
+-spec failed({error | exit, term()}, pid(), address(), #request{}) -> holt_target:step().
+failed(Failure, Pid, Entity, #request{operation = Operation, ticket = Ticket} = Request) ->
     case holt_entity_retry:judge(Failure, Operation, Ticket, Request#request.history) of
         {done, Result} -> {done, Result};
         {pause, History} -> {pause, Request#request{history = History}};
         {expired, History} -> {again, Request#request{history = History, is_timed = false}};
-        {unhandled, History} -> unhandled(Pid, Request#request{history = History});
+        {unhandled, History} -> unhandled(Pid, Entity, Request#request{history = History});
         {newer_version, History} -> {again, Request#request{history = History, older = unknown}}
     end.
 

@@ -272,6 +272,8 @@ change_groups(_Settings, _Action, _Group, _Pid) ->
 -spec change_scope(Scope :: atom(), join | leave, Group :: term(), pid()) ->
     ok | {error, term()} | {invalid, holt_error:cause()}.
 change_scope(Scope, join, Group, Pid) ->
+    %% The groups of an entity type are set aside until their first use.
+    ok = holt_child_instances:include(Scope, [written, naming]),
     holt_write:join(Scope, Group, <<>>, Pid);
 change_scope(Scope, leave, Group, Pid) ->
     case holt_write:leave(Scope, Group, Pid) of

@@ -8,7 +8,7 @@
 
 -behaviour(supervisor).
 
--export([parse/1, start_link/1, find/1, all/0, topics/1]).
+-export([parse/1, start_link/1, find/1, forget/1, all/0, topics/1]).
 -export([init/1, start_child/1, run/1]).
 
 -export_type([config/0]).
@@ -114,10 +114,15 @@ start_link(#{id := Id, name := Name} = Config) ->
     ok = holt_wait:wake(?MODULE, Id),
     Started.
 
-%% @doc Returns the configuration of a singleton that runs, or has run, on this node.
+%% @doc Returns the configuration of a singleton that runs on this node, or has just stopped.
 -spec find(Id :: term()) -> config() | none.
 find(Id) ->
     persistent_term:get({?MODULE, Id}, none).
+
+-spec forget(Id :: term()) -> ok.
+forget(Id) ->
+    _ = persistent_term:erase({?MODULE, Id}),
+    ok.
 
 %% @doc Returns the configurations of all such singletons.
 -spec all() -> [config()].
@@ -137,6 +142,8 @@ topics(Id) ->
 %% @private
 -spec init(config()) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
 init(#{id := Id, store := Store, options := Options, outcome := Outcome} = Config) ->
+    ok = holt_singleton_sweeper:watch(Id, map_get(name, Config)),
+    ok = holt_child_instances:set_aside([map_get(name, Config)]),
     ok = persistent_term:put({?MODULE, Id}, Config),
     Spec = fun(M, Arg) -> #{id => M, start => {M, start_link, [Arg]}, type => supervisor} end,
     Children =

@@ -3,11 +3,12 @@
 %% @doc Calls a {@link holt_store}.  A store that raises, hangs or returns nonsense yields an error,
 %% which no caller can take for a missing row.
 %%
-%% The PostgreSQL store wraps two kinds of reason, and users see only what is inside:
+%% The PostgreSQL store wraps three kinds of reason, and users see only what is inside:
 %%
 %% ```
 %%   {holt_disconnected, Reason}      the connection was lost; the operation may be repeated
 %%   {holt_in_doubt, Token, Reason}   a write with this token may have run, or may yet run
+%%   {holt_unshared, Reason}          a statement of several types has failed, maybe for only one
 %% '''
 -module(holt_entity_store).
 
@@ -17,9 +18,9 @@
 -export([call/3, call_repeatedly/3, check/3, claim/1, await_late_writes/2, release/1]).
 -export([explain/1]).
 %% For the processes that the types of a store share
--export([profile/1, writer/1, poller/1, monitor/1, leases/1, timeout/1, most_patient/1, perform/3]).
+-export([profile/1, writer/1, poller/1, monitor/1, leases/1, timeout/1, most_patient/1, perform/2]).
 
--export_type([store/0, id/0, read/0, result/0]).
+-export_type([store/0, id/0, table/0, call/0, read/0, failure/0, result/0]).
 
 -include("core/holt_writer.hrl").
 
@@ -37,6 +38,7 @@
     id :: reference(),
     %% The test for which the operations run.
     owner = none :: pid() | none,
+    kind :: binary(),
     module :: module(),
     handle :: holt_store:handle(),
     ms :: pos_integer(),
@@ -50,9 +52,17 @@
 
 -opaque store() :: #store{}.
 -type id() :: reference() | {reference(), Owner :: pid()}.
+-type table() :: {Monitor :: atom(), Ms :: pos_integer(), Resends :: boolean()}.
+%% The arguments of the store's callback, after the handle.
+-type call() :: {store(), Arguments :: [term(), ...]}.
 -type success() :: ok | {ok, term()} | {ok, holt_store:token(), binary() | none}.
--type failure() :: fenced | {holt_store:error_class(), Reason :: term()}.
--type result() :: success() | failure() | {in_doubt, holt_store:token(), failure()}.
+-type failure() :: fenced | {holt_store:error_class() | unshared, Reason :: term()}.
+%% A save's result has the size of its row.
+-type result() ::
+    success()
+    | {ok, holt_store:token(), Bytes :: non_neg_integer()}
+    | failure()
+    | {in_doubt, holt_store:token(), failure()}.
 %% `due' returns a page for each search.  Only PostgreSQL takes several, which share a table.
 -type read() ::
     {due, [{store(), After :: holt_store:alarm()}, ...], NowMs :: integer(), Max :: pos_integer()}
@@ -78,6 +88,7 @@ init(Module, Options, #{timeout := Ms} = Context) ->
             Table = {pool(Options), table(Module, Handle, Context)},
             {ok, #store{
                 id = make_ref(),
+                kind = map_get(kind, Context),
                 module = Module,
                 handle = Handle,
                 ms = Ms,
@@ -305,8 +316,25 @@ explain(Reason) ->
 
 -spec profile(store()) -> #profile{}.
 profile(#store{ms = Ms, is_batching = IsBatching} = Store) ->
-    Places = places(Store),
-    #profile{id = id(Store), store = Store, ms = Ms, places = Places, is_batching = IsBatching}.
+    #profile{
+        id = id(Store),
+        store = Store,
+        ms = Ms,
+        places = places(Store),
+        is_batching = IsBatching,
+        kind = Store#store.kind,
+        table = shared_table(Store)
+    }.
+
+%% The monitor's name stands for the connections and the table.  A user's store is called for one
+%% type at a time, even if it wraps this one.
+-spec shared_table(store()) -> table() | none.
+shared_table(#store{module = Module, owner = none, handle = Handle} = Store) when
+    ?IS_POSTGRES(Module)
+->
+    {Store#store.monitor, Store#store.ms, map_get(resends, Handle)};
+shared_table(_Store) ->
+    none.
 
 -spec id(store()) -> id().
 id(#store{id = Id, owner = none}) -> Id;
@@ -341,19 +369,41 @@ places(#store{module = Module}) when ?IS_MAP(Module) -> unlimited;
 places(#store{is_batching = true, concurrency = Max}) -> {(Max + 1) div 2, Max};
 places(#store{concurrency = Max}) -> {Max, 2 * Max}.
 
-%% @doc Runs calls of one operation in the calling process, and returns a result for each.
--spec perform(store(), holt_store:operation() | read, Calls :: [[term()], ...]) -> [result(), ...].
-perform(Store, read, [[Read]]) ->
+%% @doc Runs calls of one operation in the calling process, and returns a result for each.  Their
+%% stores are one, or have the same {@link table()}.
+-spec perform(holt_store:operation() | read, [call(), ...]) -> [result(), ...].
+perform(read, [{Store, [Read]}]) ->
     [read(Store, Read)];
-perform(#store{is_batching = false} = Store, Operation, [Arguments]) ->
+perform(save, Given) ->
+    Calls = [
+        {Store, [Key, Token, holt_writer_row:to_binary(Data), Due]}
+     || {Store, [Key, Token, Data, Due]} <- Given
+    ],
+    lists:zipwith(fun with_size/2, run_all(save, Calls), Calls);
+perform(Operation, Calls) ->
+    run_all(Operation, Calls).
+
+-spec with_size(result(), Save :: call()) -> result().
+with_size({ok, Token}, {_Store, [_Key, _Token, Data, _Due]}) -> {ok, Token, byte_size(Data)};
+with_size(Failure, _Call) -> Failure.
+
+-spec run_all(holt_store:operation(), [call(), ...]) -> [result(), ...].
+run_all(Operation, [{#store{is_batching = false} = Store, Arguments}]) ->
     [run(Store, Operation, Arguments)];
-perform(Store, Operation, Calls) ->
+run_all(Operation, [{Store, _} | _] = Calls) ->
     Results =
-        case invoke(Store, batch, [Operation, Calls]) of
+        case batch(Store, Operation, Calls) of
             Each when length(Each) =:= length(Calls) -> Each;
             Other -> lists:duplicate(length(Calls), checked(batch, Other))
         end,
     [classified(checked(Operation, Result), Store) || Result <- Results].
+
+-spec batch(store(), holt_store:operation(), [call(), ...]) -> Returned :: term().
+batch(#store{module = Module} = Store, Operation, Calls) when ?IS_POSTGRES(Module) ->
+    OfKinds = [[{Kind, Key} | Rest] || {#store{kind = Kind}, [Key | Rest]} <- Calls],
+    invoke(Store#store{module = holt_postgres_batch}, run, [Operation, OfKinds]);
+batch(Store, Operation, Calls) ->
+    invoke(Store, batch, [Operation, [Arguments || {_Store, Arguments} <- Calls]]).
 
 -spec read(store(), read()) -> result().
 read(Store, {list, After, Max}) ->
@@ -397,6 +447,8 @@ classified({error, fenced}, _Store) ->
     fenced;
 classified({error, {holt_disconnected, Reason}}, _Store) ->
     {transient, Reason};
+classified({error, {holt_unshared, Reason}}, _Store) ->
+    {unshared, Reason};
 classified({error, {holt_in_doubt, Token, Reason}}, Store) ->
     {in_doubt, Token, classified({error, Reason}, Store)};
 classified({error, Reason}, #store{module = Module} = Store) ->

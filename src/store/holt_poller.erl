@@ -5,6 +5,8 @@
 %% Polls of the same interval fall on the same moments, and the searches that are ready share one
 %% statement.  One statement runs at a time, in a place of the store's {@link holt_writer}.  Each
 %% caller waits for its result, so the queue holds at most two searches per type.
+%%
+%% An idle type would wake for each empty page, so the poller repeats such a search by itself.
 -module(holt_poller).
 
 -behaviour(gen_server).
@@ -18,9 +20,12 @@
 %% The size of the largest statement.
 -define(SEARCHES_MAX, 128).
 -define(NO_POLLER_MS, 100).
+%% The caller has some upkeep of its own to do.
+-define(REPEATS_MAX, 9).
 
-%% As soon as possible, or at the first poll of this interval after a monotonic time.
--type time() :: at_once | {Since :: integer(), IntervalMs :: pos_integer()}.
+%% As soon as possible, or at the first poll of this interval after a monotonic time.  With
+%% `until_found' also at the next few polls, while the page is empty.
+-type time() :: at_once | {once | until_found, Since :: integer(), IntervalMs :: pos_integer()}.
 %% The rows that were due at `now_ms' of the system clock.  That was `began' on the monotonic one.
 -type page() :: #{
     began := integer(),
@@ -32,7 +37,9 @@
     at :: holt_deadline:deadline(),
     from :: gen_server:from(),
     store :: holt_entity_store:store(),
-    start :: holt_store:alarm()
+    start :: holt_store:alarm(),
+    time :: time(),
+    repeats = 0 :: non_neg_integer()
 }).
 
 -record(data, {
@@ -81,7 +88,7 @@ init([]) ->
 %% @private
 -spec handle_call(tuple(), gen_server:from(), #data{}) -> {noreply, #data{}, timeout()}.
 handle_call({Store, After, When}, From, #data{searches = Searches} = Data) ->
-    Search = #search{at = time(When, Data), from = From, store = Store, start = After},
+    Search = #search{at = time(When, Data), from = From, store = Store, start = After, time = When},
     wait(Data#data{searches = lists:keymerge(#search.at, Searches, [Search])}).
 
 %% @private
@@ -94,14 +101,15 @@ handle_cast(_Message, Data) ->
 handle_info(timeout, #data{searches = Searches} = Data) ->
     Now = holt_deadline:new(0),
     {Ready, Later} = lists:splitwith(fun(#search{at = At}) -> At =< Now end, Searches),
-    wait(Data#data{searches = serve(lists:filter(fun is_awaited/1, Ready), Now) ++ Later});
+    Left = serve(lists:filter(fun is_awaited/1, Ready), Now, Data),
+    wait(Data#data{searches = lists:keysort(#search.at, Left ++ Later)});
 handle_info(_Message, Data) ->
     wait(Data).
 
 -spec time(time(), #data{}) -> integer().
 time(at_once, _Data) ->
     holt_deadline:new(0);
-time({Since, IntervalMs}, #data{started = Started}) ->
+time({_How, Since, IntervalMs}, #data{started = Started}) ->
     tick(Started, Since, IntervalMs).
 
 %% @doc Returns the first time after `Since' at which a whole number of intervals has passed.
@@ -119,11 +127,11 @@ wait(#data{searches = [#search{at = At} | _]} = Data) -> {noreply, Data, holt_de
 is_awaited(#search{from = {Pid, _}}) ->
     is_process_alive(Pid).
 
-%% Returns the searches that have not fitted into the statement.
--spec serve([#search{}], Began :: integer()) -> [#search{}].
-serve([], _Began) ->
+%% Returns the searches that have not fitted into the statement, and those that are to be repeated.
+-spec serve([#search{}], Began :: integer(), #data{}) -> [#search{}].
+serve([], _Began, _Data) ->
     [];
-serve([First | _] = Ready, Began) ->
+serve([First | _] = Ready, Began, Data) ->
     {Served, Others} = lists:split(min(length(Ready), searches_max(First)), Ready),
     Now = os:system_time(millisecond),
     Pages = [{Store, After} || #search{store = Store, start = After} <- Served],
@@ -133,11 +141,20 @@ serve([First | _] = Ready, Began) ->
             {ok, Answers} -> [{ok, Answer} || Answer <- Answers];
             {error, Reason} -> [{error, Reason} || _ <- Served]
         end,
-    Reply = fun({#search{from = From}, Result}) ->
-        gen_server:reply(From, #{began => Began, now_ms => Now, result => Result})
+    Answer = fun({Search, Result}) ->
+        answer(Search, #{began => Began, now_ms => Now, result => Result}, Data)
     end,
-    lists:foreach(Reply, lists:zip(Served, Results)),
-    Others.
+    Others ++ lists:flatmap(Answer, lists:zip(Served, Results)).
+
+-spec answer(#search{}, page(), #data{}) -> Repeated :: [#search{}].
+answer(#search{time = {until_found, _, Ms}} = Search, #{result := {ok, []}} = Page, Data) when
+    Search#search.repeats < ?REPEATS_MAX
+->
+    At = tick(Data#data.started, map_get(began, Page), Ms),
+    [Search#search{at = At, repeats = Search#search.repeats + 1}];
+answer(#search{from = From}, Page, _Data) ->
+    ok = gen_server:reply(From, Page),
+    [].
 
 -spec searches_max(#search{}) -> pos_integer().
 searches_max(#search{store = Store}) ->

@@ -12,12 +12,13 @@
 -export([submit/4, flush/4, confirm/3, cancel/1, abandon/1, read/3]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 %% For spawn
--export([perform/3, await_read/3]).
+-export([perform/2, await_read/3]).
 
 -include("core/holt_writer.hrl").
 
 -record(statement, {
     id :: holt_writer_core:statement_id(),
+    %% Of any of its types, which share a monitor.
     store :: holt_entity_store:store(),
     operation :: holt_store:operation() | read,
     began :: integer()
@@ -139,10 +140,9 @@ handle_info(_Message, Data) ->
     {noreply, Data}.
 
 %% @private
--spec perform(holt_entity_store:store(), holt_store:operation() | read, [list(), ...]) ->
-    no_return().
-perform(Store, Operation, Calls) ->
-    exit({results, holt_entity_store:perform(Store, Operation, Calls)}).
+-spec perform(holt_store:operation() | read, [holt_entity_store:call(), ...]) -> no_return().
+perform(Operation, Calls) ->
+    exit({results, holt_entity_store:perform(Operation, Calls)}).
 
 -spec results(ExitReason :: term()) -> [holt_entity_store:result()] | {crashed, term()}.
 results({results, Results}) -> Results;
@@ -160,10 +160,11 @@ step(Event, #data{core = Core} = Data) ->
     lists:foldl(fun execute/2, Data#data{core = Next}, Effects).
 
 -spec execute(holt_writer_core:effect(), #data{}) -> #data{}.
-execute({start, Id, _Entities, {Store, Operation, Calls}}, #data{statements = All} = Data) ->
+execute({start, Id, _Entities, {Operation, Calls}}, #data{statements = All} = Data) ->
+    [{Store, _Arguments} | _] = Calls,
     Began = erlang:monotonic_time(),
     Statement = #statement{id = Id, store = Store, operation = Operation, began = Began},
-    Pid = spawn_link(?MODULE, perform, [Store, Operation, Calls]),
+    Pid = spawn_link(?MODULE, perform, [Operation, Calls]),
     Data#data{statements = All#{Pid => Statement}, pids = maps:put(Id, Pid, Data#data.pids)};
 execute({acknowledge, Entity, {Number, Result, Replies}}, Data) ->
     ok = announce_failure(Entity, Result, Replies),

@@ -23,6 +23,8 @@ start_link(Sources) ->
     {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
 init(Sources) ->
     ok = holt_node_facts:new_table(),
+    ok = holt_child_instances:new_table(),
+    ok = holt_singleton_sweeper:new_table(),
     ok = holt_wait:new_table(),
     ok = holt_janitor:new_table(),
     ok = holt_members:new_table(),
@@ -41,6 +43,10 @@ init(Sources) ->
     Servers = [holt_gate_server, holt_outbox, holt_pid_index, holt_relay],
     Requests = [#{id => M, start => {M, start_link, []}, shutdown => 30000} || M <- Servers],
     Publishers = holt_publisher:child_specs(),
-    Base = [Janitor, Heartbeat, holt_writer_sup:child_spec() | Publishers],
+    Upkeep = [
+        #{id => M, start => {M, start_link, []}}
+     || M <- [holt_packer, holt_telemetry_timer, holt_singleton_sweeper]
+    ],
+    Base = [Janitor, Heartbeat, holt_writer_sup:child_spec() | Upkeep ++ Publishers],
     Children = Base ++ Requests ++ Discovery ++ Default,
     {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.

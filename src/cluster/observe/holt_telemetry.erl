@@ -22,7 +22,7 @@
 %%
 %%   replica process ------ if wanted: holt_bell ------> this process --> holt_handlers
 %%   events process ------- changes of names ---------->
-%%                              each second: who listens, and what was refused?
+%%   holt_telemetry_timer - look at handlers, refusals ->
 %%
 %% Changes of names are logged by the native code, and told by the events process, from when a
 %% first handler for them is seen: so nobody pays for them before.
@@ -40,9 +40,6 @@
 -export([code_change/3]).
 
 -export_type([event/0]).
-
-%% When to look again, in milliseconds.
--define(LOOK_MS, 1000).
 
 %% How long {@link refresh/0} waits for each instance.
 -define(REFRESH_MS, 5000).
@@ -179,8 +176,6 @@ emit_here(Name, Event, Measurements, Metadata) ->
 init(#{name := Name, keys := Keys}) ->
     %% The events in the mailbox are emitted before a shutdown.
     _ = process_flag(trap_exit, true),
-    _ = erlang:send_after(?LOOK_MS, self(), look),
-    _ = erlang:send_after(holt_stalls:interval_ms(), self(), check_stalls),
     Bell = holt_bell:new(Name, process_name(Name)),
     {ok, look(#data{name = Name, kind = kind(Keys), bell = Bell})}.
 
@@ -218,10 +213,8 @@ handle_info({holt, Ref, _Token, Changes}, #data{ref = Ref} = Data) ->
     ok = lists:foreach(fun(Change) -> tell_change(Change, Data) end, Changes),
     {noreply, Data};
 handle_info(look, Data) ->
-    _ = erlang:send_after(?LOOK_MS, self(), look),
     {noreply, look(Data)};
 handle_info(check_stalls, #data{name = Name, stalls = Stalls} = Data) ->
-    _ = erlang:send_after(holt_stalls:interval_ms(), self(), check_stalls),
     {noreply, Data#data{stalls = holt_stalls:check(Name, Stalls)}};
 handle_info(_Message, Data) ->
     {noreply, Data}.
@@ -233,7 +226,7 @@ handle_info(_Message, Data) ->
 look(#data{bell = Bell} = Data) ->
     Setting = holt_handlers:setting(),
     Wanted = holt_handlers:wanted(events(), Setting),
-    ok = holt_bell:want(Wanted, Bell),
+    ok = holt_bell:want(Wanted, Setting, Bell),
     Looked = Data#data{setting = Setting, wanted = Wanted},
     ok = tell_left_out(Looked),
     tell_refused(follow(Looked)).

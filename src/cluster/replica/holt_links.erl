@@ -24,7 +24,7 @@
 
 -export([new/1, meet/2, hello/4, refuse/3, refuse_release/3, down/3, part/2, alone/1]).
 -export([node_silent/3, node_back/2]).
--export([send/3, is_lost/2, received/2, reload_loss/1]).
+-export([send/3, pack/3, is_lost/2, received/2, reload_loss/1]).
 -export([carry/2, put/3, take/2, brought/3, silent/2, is_carried/2]).
 -export([member/2, pid/2, members/1, nodes/1, processes/1, ungreeted/1]).
 
@@ -299,6 +299,11 @@ alone(#links{peers = Peers} = Links) ->
 -spec send(pid() | {atom(), node()}, term(), links()) -> boolean().
 send(To, Message, Links) ->
     is_lost(To, Links) orelse erlang:send(To, Message, [noconnect, nosuspend]) =:= ok.
+
+%% @doc Offers a routine message to {@link holt_packer}.  One that a test may drop is not packed.
+-spec pack(pid(), {holt_data, binary(), binary()}, links()) -> boolean().
+pack(To, Message, #links{loss = Loss}) ->
+    Loss =:= none andalso holt_packer:take(To, Message).
 
 %% @doc Returns whether a test drops the next message to this process.
 -spec is_lost(pid() | {atom(), node()}, links()) -> boolean().

@@ -88,6 +88,8 @@
     timer = undefined :: undefined | {reference(), integer()},
     %% Whether `holt_work' is in the mailbox.
     is_due = false :: boolean(),
+    %% Whether a peer may be waiting for what the next poll answers, such as to its changes.
+    is_awaited = false :: boolean(),
     %% Messages nobody of this version sends.
     dropped = 0 :: non_neg_integer()
 }).
@@ -133,6 +135,7 @@ reload_loss(#data{links = Links} = Data) ->
 -spec close(Name :: atom()) -> ok.
 close(Name) ->
     _ = holt_nif:close(Name),
+    ok = holt_child_instances:closed(Name),
     ok = holt_members:delete(Name),
     true = holt_log:forget(Name),
     holt_janitor:sweep().
@@ -222,6 +225,7 @@ merge(Name, Delta) ->
 init({Kind, #{name := Name, settle_ms := SettleMs} = Config}) ->
     %% Else a stop would leave no time to close the instance.
     _ = process_flag(trap_exit, true),
+    ok = holt_child_instances:opening(Name, map_get(keys, Config)),
     case holt_nif:open(Name, holt_options:native(Config)) of
         Opened when Opened =:= ok; Opened =:= adopted ->
             case Kind:init(Opened, Config) of
@@ -339,9 +343,11 @@ handle_message({timeout, Timer, poll}, #data{timer = {Timer, _}} = Data) ->
     {noreply, work(Data#data{timer = undefined})};
 handle_message({timeout, _Earlier, poll}, Data) ->
     {noreply, Data};
-handle_message({holt_data, Header, Body}, #data{name = Name} = Data) when
+handle_message({holt_data, Header, Body}, #data{name = Name} = Before) when
     is_binary(Header), is_binary(Body)
 ->
+    IsAwaited = Before#data.is_awaited orelse not holt_packer:is_routine(Body),
+    Data = Before#data{is_awaited = IsAwaited},
     %% What was refused has been counted.
     _ = deliver(Name, Header, Body, 0),
     _ = not Data#data.is_due andalso is_delta(Body) andalso erlang:yield(),
@@ -685,7 +691,7 @@ work_soon(Data) ->
 
 -spec work(#data{}) -> #data{}.
 work(Data) ->
-    answer_waiters(poll(?POLLS_MAX, Data)).
+    answer_waiters((poll(?POLLS_MAX, Data))#data{is_awaited = false}).
 
 -spec poll(non_neg_integer(), #data{}) -> #data{}.
 poll(0, Data) ->
@@ -724,7 +730,7 @@ perform({send, Targets, Body, Changes}, Data) ->
         fun({Id, Header}, #data{links = Links} = Acc) ->
             case holt_links:pid(Id, Links) of
                 carried -> put(Id, {data, Header, Body}, Acc);
-                Pid -> send(Id, Pid, {holt_data, Header, Body}, Acc)
+                Pid -> pack_or_send(Id, Pid, {holt_data, Header, Body}, Acc)
             end
         end,
         Data,
@@ -772,6 +778,16 @@ greeting(To, Bytes, #data{name = Name, links = Links, roll = Roll}) ->
     Hello = [holt_hello, self(), Name, Bytes, Published],
     %% With who may take part, if anybody has said so since the start.
     list_to_tuple(Hello ++ holt_roll:greeting(Roll)).
+
+-spec pack_or_send(holt_nif:peer(), pid() | undefined, {holt_data, binary(), binary()}, #data{}) ->
+    #data{}.
+pack_or_send(Id, Pid, {_, _, Body} = Message, #data{is_awaited = false} = Data) when is_pid(Pid) ->
+    case holt_packer:is_routine(Body) andalso holt_links:pack(Pid, Message, Data#data.links) of
+        true -> Data;
+        false -> send(Id, Pid, Message, Data)
+    end;
+pack_or_send(Id, To, Message, Data) ->
+    send(Id, To, Message, Data).
 
 %% Whoever takes nothing now is told what it missed.
 -spec send(holt_nif:peer(), pid() | {atom(), node()} | undefined, term(), #data{}) -> #data{}.

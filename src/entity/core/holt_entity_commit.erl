@@ -235,9 +235,10 @@ write(#outcome{casts = Casts} = Outcome, Replies, State, Request, Machine) ->
     {Releases, Next} = append(Casts, State, Machine),
     case holt_entity_state:encode(receipts(Replies, Machine), Id, Now, Config, Next) of
         {ok, Data, Due, Encoded} ->
+            Bytes = holt_writer_row:bytes(Data),
             Full = [
                 holt_entity_admission:store([holt_writer_lanes:save(Data)], Request, Config),
-                holt_entity_admission:backlog(maps:keys(Casts), Earlier, byte_size(Data), Config)
+                holt_entity_admission:backlog(maps:keys(Casts), Earlier, Bytes, Config)
             ],
             Job = job(Replies, Request, Machine),
             Saved = holt_entity_effects:save({Data, Due, Encoded}, Job, Releases, Machine),

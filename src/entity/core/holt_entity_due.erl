@@ -6,7 +6,7 @@
 -module(holt_entity_due).
 
 -export([of_row/4, of_placeholder/1, stamp/3]).
--export([keep_for/3, is_expired/3, is_needless/2, may_be_blank/1]).
+-export([keep_for/3, is_expired/3, first_time/2, is_needless/2, may_be_blank/1]).
 
 %% An entity that lives has dealt with its casts by then.
 -define(CASTS_MS, 2000).
@@ -102,6 +102,13 @@ is_expired(#{alarm := none, marks := #{changed := ChangedMs}, outbox := Outbox},
     ChangedMs + ExpireMs =< Now andalso holt_entity_outbox:is_empty(Outbox);
 is_expired(_Row, _ExpireMs, _Now) ->
     false.
+
+%% @doc Returns a time before which the row's alarm is not due and its state has not expired.
+-spec first_time(row(), ExpireMs :: timeout()) -> holt_store:due().
+first_time(#{alarm := none, marks := #{changed := ChangedMs}}, Ms) when is_integer(Ms) ->
+    ChangedMs + Ms;
+first_time(#{alarm := Alarm}, _ExpireMs) ->
+    Alarm.
 
 %% @doc Returns whether a row holds nothing that is still needed.
 -spec is_needless(row(), Now :: integer()) -> boolean().

@@ -142,14 +142,15 @@ answer(Waiters, Releases, Request, #machine{saves = Saves} = Machine) ->
     end.
 
 %% @doc Writes a row, and then sends the job's replies and the releases.
--spec save({binary(), holt_store:due(), holt_entity_state:state()}, #job{}, [release()], Machine) ->
-    Machine
-when
-    Machine :: #machine{}.
+-spec save(Encoded, #job{}, [release()], #machine{}) -> #machine{} when
+    Encoded :: {holt_writer_row:row(), holt_store:due(), holt_entity_state:state()}.
 save({Data, Due, State}, Job, Releases, Machine) ->
     {Number, Sent} = submit(Job#job{operation = {save, Data, Due}, changes = 1}, Releases, Machine),
     AfterSave = holt_entity_after_save:writes(Number, State, Sent#machine.after_save),
-    Sent#machine{state = State, after_save = AfterSave}.
+    case holt_entity_saves:are_merging(Sent#machine.saves) of
+        true -> Sent#machine{state = State, after_save = AfterSave};
+        false -> Sent#machine{state = holt_entity_state:without_base(State), after_save = AfterSave}
+    end.
 
 %% @doc Removes the row, and closes its streams.  The token is of no use afterwards.
 -spec remove(holt_entity_state:state(), #job{}, #machine{}) -> #machine{}.

@@ -10,7 +10,8 @@
 %% While the store gives no answer, the copy keeps asking, but no request waits for that.
 -module(holt_entity_freshness).
 
--export([new/0, need/2, confirmed/2, members_changed/2, asked/2, overdue/2, failed/2]).
+-export([new/0, need/2, good_until/1]).
+-export([confirmed/2, members_changed/2, asked/2, overdue/2, failed/2]).
 
 -export_type([freshness/0]).
 
@@ -54,6 +55,15 @@ need(Now, #freshness{failed_ms = FailedMs}) ->
         Age when Age >= ?AGAIN_MS -> refresh;
         _ -> none
     end.
+
+%% @doc Returns a time before which {@link need/2} is `none', if the last check has succeeded.
+-spec good_until(freshness()) -> time().
+good_until(#freshness{failed_ms = none, confirmed_ms = Ms, changed_ms = ChangedMs}) when
+    is_integer(Ms), ChangedMs =:= none orelse ChangedMs < Ms
+->
+    Ms + ?REFRESH_MS;
+good_until(_Freshness) ->
+    none.
 
 %% @doc Notes that a statement which began at this time has found the token good.
 -spec confirmed(Ms :: integer(), freshness()) -> freshness().

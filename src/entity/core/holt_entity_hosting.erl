@@ -16,13 +16,17 @@
 %% members that are first for an id, each in its own view, therefore do not both start it: the later
 %% one has the name of the earlier one's entity.
 %%
+%% Which of two members comes first for an id depends on those two alone.  So the host leaves out a
+%% peer if neither has changed since their last synchronization, and the join of a third node causes
+%% no traffic between them.
+%%
 %% After a synchronization has failed, the map may lack saves.  The member then joins anew, so the
 %% others take its entities until it has caught up.
 -module(holt_entity_hosting).
 
 -export([new/1, step/3]).
 
--export_type([hosting/0, view/0, gate/0, eviction/0, job/0, event/0, effect/0]).
+-export_type([hosting/0, view/0, gate/0, eviction/0, job/0, sync/0, event/0, effect/0]).
 
 %% A member that lacks the store for less than this time keeps its weight, and its callers wait.
 -define(GRACE_MS, 300).
@@ -44,19 +48,24 @@
     %% The weight that the user has set, which a drain does not change.
     given_weight := non_neg_integer(),
     peers := [member()],
+    %% For this member and each peer's node, a term that changes whenever that member does.
+    marks := #{node() | own => term()},
     nodes := [node()]
 }.
 %% A caller waits for a gate that is `pending', and goes elsewhere if it is `closed'.
 -type gate() :: {open, ViewId :: term()} | pending | closed.
 -type eviction() :: stay | after_replies | at_once.
 -type job() :: warm_up | {synchronize, Number :: pos_integer()}.
+%% `lost': the nodes that have gone.  `is_new': the peers' saves may not have waited for this
+%% member.  `unchanged': the peers to leave out.
+-type sync() :: #{lost := [node()], is_new := boolean(), unchanged := [node()]}.
 -type event() :: {view, view()} | {has_database, boolean()} | {done | failed, job()} | drained.
 -type effect() ::
     {gate, gate()}
     | {status, holt_attributes:status()}
     | {weight, withhold | restore}
     | {warm_up, Lost :: [node()]}
-    | {synchronize, Number :: pos_integer(), Lost :: [node()], IsNew :: boolean()}
+    | {synchronize, Number :: pos_integer(), sync()}
     | {evict, eviction()}
     | evict_nameless
     | {look, Ms :: non_neg_integer()}.
@@ -81,6 +90,8 @@
     synchronizing = none :: {Number :: pos_integer(), Lost :: [node()]} | none,
     %% The number of the view for which one has last succeeded.
     synchronized = none :: pos_integer() | none,
+    %% The peers that have not changed, nor has this member, since a synchronization began.
+    unchanged = [] :: [node()],
     %% The nodes that have gone, and that no synchronization has waited for.
     lost = [] :: [node()],
     %% This member has lacked the store since then, so its peers' saves may not have waited for it.
@@ -118,7 +129,7 @@ event({failed, warm_up}, _Now, #hosting{join = warming_up} = Hosting) ->
 event({done, {synchronize, Number}}, _Now, #hosting{synchronizing = {Number, _}} = Hosting) ->
     Hosting#hosting{synchronizing = none, synchronized = Number};
 event({failed, {synchronize, Number}}, _Now, #hosting{synchronizing = {Number, _}} = Hosting) ->
-    join_anew(Hosting#hosting{synchronizing = none, lost = unawaited(Hosting)});
+    join_anew(Hosting#hosting{synchronizing = none, lost = unawaited(Hosting), unchanged = []});
 event({Outcome, _OutdatedJob}, _Now, Hosting) when Outcome =:= done; Outcome =:= failed ->
     Hosting;
 event(drained, _Now, Hosting) ->
@@ -135,9 +146,17 @@ unawaited(#hosting{synchronizing = none, lost = Lost}) -> Lost.
 -spec count_view(view(), hosting()) -> hosting().
 count_view(#{id := Id}, #hosting{view = #{id := Id}} = Hosting) ->
     Hosting;
-count_view(#{nodes := Nodes}, #hosting{view = Former, number = Number, lost = Lost} = Hosting) ->
+count_view(#{nodes := Nodes} = View, #hosting{view = Former, number = Number} = Hosting) ->
     Gone = [Node || #{nodes := Known} <- [Former], Node <- Known -- Nodes],
-    Hosting#hosting{number = Number + 1, lost = lists:usort(Gone ++ Lost)}.
+    Hosting#hosting{
+        number = Number + 1,
+        lost = lists:usort(Gone ++ Hosting#hosting.lost),
+        unchanged = [Node || Node <- Hosting#hosting.unchanged, is_same(Node, Former, View)]
+    }.
+
+-spec is_same(node(), Former :: view(), view()) -> boolean().
+is_same(Node, #{marks := Before}, #{marks := After}) ->
+    maps:with([own, Node], Before) =:= maps:with([own, Node], After).
 
 %%--------------------------------------------------------------------
 %% The status
@@ -243,9 +262,15 @@ set_gate(Gate, Hosting) -> {Hosting#hosting{gate = Gate}, [{gate, Gate}]}.
 synchronize([], #hosting{gate = pending, synchronizing = none, number = Number} = Hosting) when
     Hosting#hosting.synchronized =/= Number
 ->
-    #hosting{lost = Lost, is_new = IsNew} = Hosting,
-    Effect = {synchronize, Number, Lost, IsNew},
-    {Hosting#hosting{synchronizing = {Number, Lost}, lost = [], is_new = false}, [Effect]};
+    #hosting{lost = Lost, is_new = IsNew, view = #{marks := Marks}} = Hosting,
+    Unchanged = [Node || not IsNew, Node <- Hosting#hosting.unchanged],
+    Begun = Hosting#hosting{
+        synchronizing = {Number, Lost},
+        lost = [],
+        is_new = false,
+        unchanged = maps:keys(maps:remove(own, Marks))
+    },
+    {Begun, [{synchronize, Number, #{lost => Lost, is_new => IsNew, unchanged => Unchanged}}]};
 synchronize(_Changes, Hosting) ->
     {Hosting, []}.
 

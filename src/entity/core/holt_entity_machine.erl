@@ -20,7 +20,7 @@
 
 -compile([inline, {inline_size, 40}]).
 
--export([new/2, step/3, awaits/1, value/1]).
+-export([new/2, step/3, awaits/1, knows_of_queue/1, value/1]).
 
 -export_type([machine/0, event/0, effect/0, operation/0, task/0, wait/0, notice/0, discarded/0]).
 
@@ -64,10 +64,12 @@
     | probe.
 %% `outdated': the module has another version by now, and the callback has not run.
 -type returned() :: {ok, #outcome{}} | {error, holt_entity:failure()} | outdated.
+%% `ran' has the result of a call that took {@link holt_entity_shortcut}.
 %% `stored_early' comes ahead of the messages before it, and again as `stored'.
 -type event() ::
     {request, #request{}}
     | {returned, returned()}
+    | {ran, #request{}, returned()}
     | {stored | stored_early, Number :: non_neg_integer(), holt_writer_copy:result()}
     | {reply, Tag :: integer(), Reply :: term()}
     | {abandoned, Tags :: [integer()]}
@@ -156,36 +158,8 @@ new(#{config := #{idle_ms := IdleMs} = Config} = Identity, #now{ms = Ms} = Now) 
     take_effects(holt_entity_effects:set_timer(idle, max(IdleMs, ?UNUSED_MS), Machine)).
 
 -spec step(event(), #now{}, machine()) -> {machine(), [effect()]}.
-step({returned, {ok, #outcome{reply = {reply, Reply}} = Outcome}} = Event, Now, Machine) ->
-    case is_plain_read(Outcome, Machine) of
-        true -> answer_read(Reply, Now, Machine);
-        false -> full_step(Event, Now, Machine)
-    end;
 step(Event, Now, Machine) ->
-    full_step(Event, Now, Machine).
-
-%% The most frequent step, which has nothing to commit and nothing left to do.
--spec is_plain_read(#outcome{}, machine()) -> boolean().
-is_plain_read(
-    #outcome{dumped = same, actions = [], casts = Casts, is_deleted = false, replies = []},
-    #machine{waits = {callback, #request{confirm = false}}, agenda = [], phase = running} = Machine
-) ->
-    #machine{config = #{max_active := MaxActive}, saves = Saves, streams = Streams} = Machine,
-    map_size(Casts) =:= 0 andalso MaxActive =:= infinity andalso
-        not holt_entity_saves:is_writing(Saves) andalso
-        not holt_entity_streams:has_turn(Streams) andalso
-        not holt_entity_after_save:is_due(Machine#machine.after_save);
-is_plain_read(_Outcome, _Machine) ->
-    false.
-
--spec answer_read(Reply :: term(), #now{}, machine()) -> {machine(), [effect()]}.
-answer_read(Reply, Now, #machine{waits = {callback, Request}} = Machine) ->
-    [{From, Message, _Role}] = holt_entity_effects:waiter(Request, Reply, read, Machine),
-    {Machine#machine{waits = none, now = Now}, [{reply, From, Message}]}.
-
--spec full_step(event(), #now{}, machine()) -> {machine(), [effect()]}.
-full_step(Event, Now, Machine) ->
-    take_effects(advance(resume(event(Event, Machine#machine{now = Now})))).
+    take_effects(advance(resume(event(Event, Machine#machine{now = Now, shortcut = unknown})))).
 
 -spec take_effects(machine()) -> {machine(), [effect()]}.
 take_effects(#machine{effects = Effects} = Machine) ->
@@ -202,6 +176,11 @@ awaits(#machine{waits = Streams}) when Streams =:= casts; Streams =:= room -> St
 awaits(#machine{waits = exited}) -> exit;
 awaits(_Machine) -> store.
 
+%% @doc Returns whether the machine has to be told of an empty mailbox.
+-spec knows_of_queue(machine()) -> boolean().
+knows_of_queue(#machine{pace = Pace}) ->
+    not holt_entity_pace:is_idle(Pace).
+
 -spec value(machine()) -> {ok, term()} | error.
 value(#machine{state = State}) ->
     case holt_entity_state:is_restored(State) of
@@ -217,6 +196,8 @@ event({request, Request}, #machine{phase = Phase} = Machine) when is_atom(Phase)
     arrive(Request, Machine);
 event({returned, Result}, #machine{waits = {callback, For}} = Machine) ->
     returned(Result, For, Machine#machine{waits = none});
+event({ran, Request, Result}, Machine) ->
+    returned(Result, Request, Machine);
 event(_Event, #machine{waits = exited} = Machine) ->
     Machine;
 %% `after_save/1' takes its turn in the mailbox, so the calls before it share one run.
@@ -310,7 +291,14 @@ stored(Result, Number, #machine{saves = Saves, freshness = Freshness, now = Now}
     },
     case Machine#machine.waits of
         {load, Awaited} when Awaited =< Number -> loaded(Result, Next#machine{waits = none});
-        _ -> Next
+        _ -> free_base(Next)
+    end.
+
+-spec free_base(machine()) -> machine().
+free_base(#machine{state = State, saves = Saves} = Machine) ->
+    case State =:= none orelse holt_entity_saves:is_writing(Saves) of
+        true -> Machine;
+        false -> Machine#machine{state = holt_entity_state:without_base(State)}
     end.
 
 -spec freshness(holt_writer_copy:result(), NowMs :: integer(), Freshness) -> Freshness when

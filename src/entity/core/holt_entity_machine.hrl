@@ -5,6 +5,9 @@
 %% How often an entity that has deferred calls drops those that nobody waits for.
 -define(DEFERRED_MS, 1000).
 
+%% The monotonic and the Unix time before which a call needs no stage, and its callback.
+-type shortcut() :: {UntilMs :: integer(), holt_store:due(), #run{}} | none.
+
 %% The state of holt_entity_machine, which holt_entity_commit, holt_entity_effects and
 %% holt_entity_streams share.
 -record(machine, {
@@ -37,6 +40,8 @@
     %% An alarm that has failed on this node, and when it may run again, in Unix milliseconds.
     failed_alarm :: {Due :: integer(), NotBefore :: integer()} | none,
     used_ms :: integer(),
+    %% For holt_entity_shortcut.  It is `unknown' after each step.
+    shortcut = unknown :: shortcut() | unknown,
 
     timers = #{} :: #{holt_entity_effects:timer() => Ms :: integer()},
     %% When the process's one timer fires.

@@ -6,7 +6,7 @@
 %% would spend its time on calls that are about to time out.
 -module(holt_entity_pace).
 
--export([new/1, surveyed/4, waiting/1, is_full/4, served/1, refused/2]).
+-export([new/1, surveyed/4, waiting/1, is_idle/1, is_full/4, served/1, refused/2]).
 
 -export_type([pace/0]).
 
@@ -54,6 +54,11 @@ measure(_Now, Pace) ->
 -spec waiting(pace()) -> non_neg_integer().
 waiting(#pace{waiting = Waiting}) ->
     Waiting.
+
+%% @doc Returns whether the count of an empty mailbox would be no news.
+-spec is_idle(pace()) -> boolean().
+is_idle(#pace{waiting = Waiting, served = Served, paces = Paces}) ->
+    Waiting =:= 0 andalso Served =:= 0 andalso Paces =:= {0, 0}.
 
 %% @doc Returns whether too much waits behind the request that has just left the mailbox.
 %%

@@ -5,7 +5,8 @@
 -module(holt_entity_saves).
 
 -export([new/0, submit/3, restored/2, finished/2, failed/2]).
--export([is_done/2, is_writing/1, is_awaited/1, is_far_ahead/1, has_failed/1, stored_value/2]).
+-export([is_done/2, is_writing/1, is_awaited/1, is_far_ahead/1, are_merging/1]).
+-export([has_failed/1, stored_value/2]).
 
 -export_type([saves/0]).
 
@@ -13,6 +14,8 @@
 
 %% An entity waits for the store when it has handed over so many jobs.
 -define(AHEAD_MAX, 128).
+%% With so many under way, a statement that has to apply a patch costs less than their encodings.
+-define(MERGING_MIN, 8).
 
 -record(saves, {
     %% The numbers of the last job, and of the last one that the writer has finished.
@@ -23,6 +26,8 @@
     awaited = 0 :: non_neg_integer(),
     %% The writes that are under way, the latest first, each with the value from before its change.
     unsaved = [] :: [{pos_integer(), Value :: term()}],
+    %% The most writes that were under way at once.  Each acknowledgement halves it.
+    peak = 0 :: non_neg_integer(),
     has_failed = false :: boolean()
 }).
 
@@ -44,7 +49,9 @@ note(#job{operation = renew, waiters = [], checkers = []}, _Before, Saves) ->
 note(#job{operation = Operation}, Before, #saves{sent = Number, unsaved = Unsaved} = Saves) when
     Operation =:= delete; element(1, Operation) =:= save
 ->
-    Saves#saves{written = Number, awaited = Number, unsaved = [{Number, Before} | Unsaved]};
+    Writes = [{Number, Before} | Unsaved],
+    Peak = max(Saves#saves.peak, length(Writes)),
+    Saves#saves{written = Number, awaited = Number, unsaved = Writes, peak = Peak};
 note(_Job, _Before, #saves{sent = Number} = Saves) ->
     Saves#saves{awaited = Number}.
 
@@ -55,9 +62,12 @@ restored(Value, #saves{unsaved = Unsaved} = Saves) ->
     Saves#saves{unsaved = [{Number, Value} || {Number, _NoValue} <- Unsaved]}.
 
 -spec finished(Number :: non_neg_integer(), saves()) -> saves().
-finished(Number, #saves{done = Done, unsaved = Unsaved} = Saves) ->
+finished(Number, #saves{done = Done, unsaved = Unsaved, peak = Peak} = Saves) ->
     Later = lists:takewhile(fun({Its, _}) -> Its > Number end, Unsaved),
-    Saves#saves{done = max(Number, Done), unsaved = Later}.
+    case Number > Done of
+        true -> Saves#saves{done = Number, unsaved = Later, peak = Peak div 2};
+        false -> Saves#saves{unsaved = Later}
+    end.
 
 %% @doc Notes that a job has failed, and that no later write will be stored.
 -spec failed(Number :: non_neg_integer(), saves()) -> saves().
@@ -76,6 +86,10 @@ is_awaited(#saves{awaited = Number, done = Done}) -> Number > Done.
 
 -spec is_far_ahead(saves()) -> boolean().
 is_far_ahead(#saves{awaited = Number, done = Done}) -> Number - Done >= ?AHEAD_MAX.
+
+%% @doc Returns whether the writer has lately had many writes to merge ({@link holt_entity_patch}).
+-spec are_merging(saves()) -> boolean().
+are_merging(#saves{peak = Peak}) -> Peak >= ?MERGING_MIN.
 
 -spec has_failed(saves()) -> boolean().
 has_failed(#saves{has_failed = HasFailed}) -> HasFailed.

@@ -9,7 +9,7 @@
 -export([open/2, restore/4, is_restored/1, is_stored/1, is_untidy/1, is_needless/2, row/1]).
 -export([value/1, set_value/2, alarm/1, set_alarm/3, change/3, clear/1, fill/3]).
 -export([reserved/1, removed/1, encode/5, encode_again/5, stored_due/1, mark_untidy/1]).
--export([surely_fits/2]).
+-export([surely_fits/2, without_base/1]).
 -export([receipt/2, remember/3, forget/3, outbox/1, set_outbox/2, inbox/1, set_inbox/2]).
 
 -export_type([state/0]).
@@ -23,7 +23,8 @@
     row :: holt_entity_row:row(),
     stored :: no | loaded | {saved, holt_store:due()},
     %% The stored row has something that should not stay there.
-    is_untidy = false :: boolean()
+    is_untidy = false :: boolean(),
+    base = holt_entity_patch:no_base() :: holt_entity_patch:base()
 }).
 
 -opaque state() :: #state{}.
@@ -134,16 +135,42 @@ removed(State) ->
 %% @doc Returns the row to write, with these receipts.  Its casts may take it beyond
 %% `state_bytes_max', up to `row_bytes_max'.
 -spec encode(receipts(), Id :: term(), UnixMs :: integer(), config(), state()) ->
-    {ok, Data :: binary(), holt_store:due(), state()} | {error, too_large()}.
+    {ok, holt_writer_row:row(), holt_store:due(), state()} | {error, too_large()}.
 encode(Receipts, Id, Now, #{expire_ms := ExpireMs} = Config, State) ->
     Kept = holt_entity_due:keep_for(maps:keys(Receipts), Now, State#state.row),
     Row = holt_entity_due:stamp(ExpireMs, Now, holt_entity_receipts:add(Receipts, Now, Kept)),
-    case fit(Row, Receipts, Config) of
-        {ok, Data} ->
+    case patch_or_fit(Row, Receipts, Config, State#state.base) of
+        {ok, Data, Base} ->
             Due = holt_entity_due:of_row(Row, Id, Now, Config),
-            {ok, Data, Due, State#state{row = Row, stored = {saved, Due}, is_untidy = false}};
+            Saved = State#state{row = Row, stored = {saved, Due}, is_untidy = false, base = Base},
+            {ok, Data, Due, Saved};
         {error, Why} ->
             {error, Why}
+    end.
+
+%% @doc Has the next row encoded in full, and frees the last one.
+-spec without_base(state()) -> state().
+without_base(State) ->
+    State#state{base = holt_entity_patch:no_base()}.
+
+-spec patch_or_fit(holt_entity_row:row(), receipts(), config(), Base) ->
+    {ok, holt_writer_row:row(), Base} | {error, too_large()}
+when
+    Base :: holt_entity_patch:base().
+patch_or_fit(Row, Receipts, #{state_bytes_max := Max} = Config, Base) ->
+    Attempt =
+        case holt_entity_receipts:is_crowded(Row) of
+            true -> {encode, Base};
+            false -> holt_entity_patch:make(Row, Max, Base)
+        end,
+    case Attempt of
+        {ok, _Patch, _Used} ->
+            Attempt;
+        {encode, Unused} ->
+            case fit(Row, Receipts, Config) of
+                {ok, Data} -> {ok, Data, holt_entity_patch:encoded(Row, Data, Unused)};
+                {error, Why} -> {error, Why}
+            end
     end.
 
 -spec fit(holt_entity_row:row(), receipts(), config()) -> {ok, binary()} | {error, too_large()}.
@@ -173,7 +200,7 @@ surely_fits(#{state_bytes_max := Max, row_bytes_max := RowMax}, #state{row = Row
 %% @doc Returns the row to write when only these receipts have been added.  Its size is then no
 %% reason to fail: it may have been written under a larger `state_bytes_max'.
 -spec encode_again(receipts(), Id :: term(), UnixMs :: integer(), config(), state()) ->
-    {ok, Data :: binary(), holt_store:due(), state()}.
+    {ok, holt_writer_row:row(), holt_store:due(), state()}.
 encode_again(Receipts, Id, Now, Config, State) ->
     Unlimited = Config#{row_bytes_max := ?UNLIMITED},
     case encode(Receipts, Id, Now, Unlimited, State) of

@@ -21,8 +21,10 @@
     holt_entity_loop,
     holt_entity_machine,
     holt_entity_mailbox,
+    holt_entity_names,
     holt_entity_outbox,
     holt_entity_pace,
+    holt_entity_patch,
     holt_entity_protocol,
     holt_entity_receipts,
     holt_entity_result,
@@ -31,6 +33,7 @@
     holt_entity_saves,
     holt_entity_server,
     holt_entity_settling,
+    holt_entity_shortcut,
     holt_entity_span,
     holt_entity_state,
     holt_entity_streams,
@@ -51,7 +54,10 @@
     holt_writer_core,
     holt_writer_forecast,
     holt_writer_lanes,
-    holt_writer_outage
+    holt_writer_outage,
+    holt_writer_places,
+    holt_writer_row,
+    holt_writer_sharing
 ]).
 
 %% @doc Loads the modules of an activation.  Where code is loaded at its first call, each process of

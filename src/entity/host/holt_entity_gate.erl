@@ -47,11 +47,14 @@ view_id(#{name := Type, supervisor := Sup}) ->
 enter(#{host := Table} = Config, Id, Check, Caller) ->
     Try = fun() -> try_enter(if_met(Caller, read(Table)), Config, Id, Check) end,
     case holt_wait:until([{Table, gate}], Try, holt_deadline:new(?PENDING_MS), pending) of
-        {entered, _} = Entered when Check =/= {first, []} ->
-            ok = holt_entity_settling:note_start(Config, Id),
-            Entered;
-        Result ->
-            Result
+        {How, _Holder} = Result ->
+            _ =
+                How =:= entered andalso Check =/= {first, []} andalso
+                    holt_entity_settling:note_start(Config, Id),
+            ok = holt_entity_names:announce(Config, Check, Caller),
+            Result;
+        Refusal ->
+            Refusal
     end.
 
 -spec read(Table :: atom()) -> {holt_entity_hosting:gate(), Host :: pid(), Leader :: pid()} | none.

@@ -137,13 +137,30 @@ view(#{name := Type, supervisor := Sup, store := Store} = Config) ->
         id => Id,
         incarnation => element(1, holt_nif:version(Type)),
         has_quorum => HasQuorum =:= true,
-        is_restoring => holt_causal:is_restoring() orelse not holt_entity_store:is_complete(Store),
+        is_restoring => is_restoring(Store),
         own => maps:get({Sup, node()}, Members, #{weight => 0, status => none}),
         given_weight => holt_attributes:given_weight(Sup),
         peers => maps:values(maps:remove({Sup, node()}, Members)),
+        marks => marks(Id),
         %% A node counts as lost as soon as either instance has lost it.
         nodes => [Node || {_, Node} <- maps:keys(Members), lists:member(Node, Named)]
     }.
+
+-spec marks(ViewId :: term()) -> #{node() | own => term()}.
+marks({OfSupervisor, OfRegistry, HasQuorum}) when is_list(OfSupervisor), is_list(OfRegistry) ->
+    Mark = fun
+        ({{_, Node}, _, _, _} = Member) when Node =:= node() -> {own, {Member, HasQuorum}};
+        ({{_, Node}, _, _, _} = Member) -> {Node, {Member, lists:keymember(Node, 2, OfRegistry)}}
+    end,
+    maps:from_list(lists:map(Mark, OfSupervisor));
+marks(_OfClosedInstance) ->
+    #{}.
+
+%% The callbacks of entities may read the application's maps, but not those of other types.
+-spec is_restoring(holt_entity_store:store()) -> boolean().
+is_restoring(Store) ->
+    holt_causal:is_restoring() orelse holt_causal:is_restoring(holt_entity_store:map(Store)) orelse
+        not holt_entity_store:is_complete(Store).
 
 -spec step(holt_entity_hosting:event(), #data{}) -> #data{}.
 step(Event, #data{hosting = Hosting} = Data) ->
@@ -156,8 +173,11 @@ effect({gate, Gate}, #data{config = Config, balancer = Balancer} = Data) ->
     _ = Gate =:= pending orelse holt_entity_lease:review(Config),
     _ = Balancer =:= none orelse exit(Balancer, kill),
     case Gate of
-        {open, _} -> Data#data{balancer = holt_entity_balance:start(Config)};
-        _ -> Data#data{balancer = none}
+        {open, _} ->
+            ok = holt_entity_names:send_in_batches(Config),
+            Data#data{balancer = holt_entity_balance:start(Config)};
+        _ ->
+            Data#data{balancer = none}
     end;
 effect({status, Status}, #data{config = #{supervisor := Sup} = Config} = Data) ->
     _ = holt_attributes:set_status(Sup, Status) =:= ok andalso (self() ! members),
@@ -172,8 +192,8 @@ effect({weight, restore}, #data{config = #{supervisor := Sup}} = Data) ->
 effect({warm_up, Lost}, #data{config = Config} = Data) ->
     ok = start_job(warm_up, fun() -> holt_entity_sync:warm_up(Config, Lost) end),
     Data;
-effect({synchronize, Number, Lost, IsNew}, #data{config = Config} = Data) ->
-    ok = start_job({synchronize, Number}, fun() -> holt_entity_sync:run(Config, Lost, IsNew) end),
+effect({synchronize, Number, Sync}, #data{config = Config} = Data) ->
+    ok = start_job({synchronize, Number}, fun() -> holt_entity_sync:run(Config, Sync) end),
     Data;
 effect({evict, How}, #data{eviction = Eviction} = Data) ->
     Data#data{eviction = holt_entity_eviction:set_all(How, Eviction)};

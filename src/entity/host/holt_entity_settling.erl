@@ -4,7 +4,7 @@
 %% ({@link holt_store_map_trust}).  It only saves work, so no activation waits for it.
 -module(holt_entity_settling).
 
--export([start/2, note_start/2]).
+-export([reset/1, start/2, note_start/2]).
 
 -define(STEP_MS, 30000).
 -define(RETRY_MS, 500).
@@ -13,16 +13,24 @@
 %% Waits until a peer knows this member's weight, and this node has the peer's names since.
 -type await_names() :: fun((node(), Ms :: pos_integer()) -> ok | late).
 
-%% @doc Begins anew after a change of the members, before any entity starts.  The process that it
+%% @doc Ends all trust after a change of the members, before any entity starts.
+-spec reset(config()) -> ok.
+reset(#{store := Store}) ->
+    case holt_entity_store:map(Store) of
+        none -> ok;
+        Map -> holt_store_map_trust:reset(Map)
+    end.
+
+%% @doc Begins with the first activation since, so an idle type costs nothing.  The process that it
 %% spawns gives up after the next change.
 -spec start(config(), await_names()) -> ok.
 start(#{store := Store} = Config, AwaitNames) ->
-    case holt_entity_store:map(Store) of
-        none ->
-            ok;
-        Map ->
-            Epoch = holt_store_map_trust:reset(Map),
+    Map = holt_entity_store:map(Store),
+    case Map =/= none andalso holt_store_map_trust:claim(Map) of
+        {ok, Epoch} ->
             _ = spawn(fun() -> keep_trying(Config, AwaitNames, Map, Epoch) end),
+            ok;
+        _NoMapOrBegun ->
             ok
     end.
 

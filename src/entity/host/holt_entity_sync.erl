@@ -7,7 +7,7 @@
 %% behind, these functions exit with `{behind, Nodes}', and the host tries again.
 -module(holt_entity_sync).
 
--export([run/3, warm_up/2]).
+-export([run/2, settle/1, warm_up/2]).
 
 -define(NAMES_MS, 1000).
 -define(MAP_MS, 30000).
@@ -17,14 +17,20 @@
 
 %% @doc Runs in a process of its own.  The saves of the peers have waited for this member, unless it
 %% is new.
--spec run(config(), Lost :: [node()], IsNew :: boolean()) -> ok.
-run(#{name := Type, supervisor := Sup, store := Store} = Config, Lost, IsNew) ->
+-spec run(config(), holt_entity_hosting:sync()) -> ok.
+run(#{name := Type, supervisor := Sup, store := Store} = Config, Sync) ->
+    #{lost := Lost, is_new := IsNew, unchanged := Unchanged} = Sync,
     Map = holt_entity_store:map(Store),
     _ = IsNew andalso holt_causal:has_new_map() andalso holt_causal:await_restored(),
     ok = timer:sleep(minority_ms(Config, Lost)),
     ok = await_lost(Map, Lost),
-    _Late = each_peer(fun(Node) -> await_names(Type, Sup, Node) end, Sup, ?NAMES_MS),
+    _Late = each(fun(Node) -> await_names(Type, Sup, Node) end, peers(Sup) -- Unchanged, ?NAMES_MS),
     _ = IsNew andalso Map =/= none andalso await_map(Map, Sup),
+    holt_entity_settling:reset(Config).
+
+%% @doc Has the map settled in the background, if that has not begun since the last change.
+-spec settle(config()) -> ok.
+settle(#{name := Type, supervisor := Sup} = Config) ->
     holt_entity_settling:start(Config, fun(Node, Ms) -> await_writes(Type, Sup, Node, Ms) end).
 
 %% @doc Does most of a joiner's work with a large map, before callers can wait for it.
@@ -62,7 +68,8 @@ ask_survivors(Map, Lost, Deadline) ->
 
 -spec await_map(Map :: atom(), Supervisor :: atom()) -> ok.
 await_map(Map, Sup) ->
-    unless_behind(each_peer(fun(Node) -> await_writes(Map, Sup, Node, ?MAP_MS) end, Sup, ?MAP_MS)).
+    Await = fun(Node) -> await_writes(Map, Sup, Node, ?MAP_MS) end,
+    unless_behind(each(Await, peers(Sup), ?MAP_MS)).
 
 %% The loss of a peer changes the view, and the next synchronization waits for its writes.
 -spec unless_behind(Late :: [node()]) -> ok.
@@ -84,15 +91,13 @@ minority_ms(#{supervisor := Sup}, Lost) ->
     end.
 
 %% A member without the store starts no entities, and is slow to answer if it is receiving the map.
--spec each_peer(fun((node()) -> ok | late), Supervisor :: atom(), Ms :: pos_integer()) ->
-    Late :: [node()].
-each_peer(Await, Sup, Ms) ->
-    Peers = [
-        Node
-     || {Node, Status} <- maps:to_list(holt_attributes:statuses(Sup)),
-        Status =/= withheld,
-        is_connected(Node)
-    ],
+-spec peers(Supervisor :: atom()) -> [node()].
+peers(Sup) ->
+    Statuses = maps:to_list(holt_attributes:statuses(Sup)),
+    [Node || {Node, Status} <- Statuses, Status =/= withheld, is_connected(Node)].
+
+-spec each(fun((node()) -> ok | late), [node()], Ms :: pos_integer()) -> Late :: [node()].
+each(Await, Peers, Ms) ->
     [Node || {Node, Result} <- holt_parallel:map(Await, Peers, Ms), Result =/= ok].
 
 %% A daemon is a hidden node.
@@ -130,6 +135,7 @@ await_writes(Instance, Sup, {Own, Seq}, Node, Ms) ->
     _ = holt_remote:rpc(Node, holt_replica, wait, [Sup, {reached, node(), Own, Seq}, Ms], Ms),
     %% A peer lacks the map if its type has another store.  It has then written nothing.
     Version = holt_remote:rpc(Node, holt_nif, version, [Instance], Ms),
+    ok = holt_entity_names:ask_for_changes(Instance, Node),
     Deadline = holt_deadline:new(Ms),
     %% The instance may have yet to meet the peer, or be restarting on either node.  So the writes
     %% are given up only when the supervisor has lost the peer, which changes the view.

@@ -8,7 +8,7 @@
         | acquire
         | renew
         | delete
-        | {save, Data :: binary(), holt_store:due()}
+        | {save, holt_writer_row:row(), holt_store:due()}
         | {read, holt_entity_store:read()},
     %% The jobs of calls do not queue behind those of casts and alarms.
     class :: holt_writer_lanes:class(),
@@ -37,5 +37,8 @@
     ms :: pos_integer(),
     %% How many statements may run at once, without and with those that are slow.
     places :: {pos_integer(), pos_integer()} | unlimited,
-    is_batching :: boolean()
+    is_batching :: boolean(),
+    kind = <<>> :: binary(),
+    %% Is equal for the types whose rows may share a statement.
+    table = none :: holt_entity_store:table() | none
 }).

@@ -85,7 +85,7 @@ work(#job{operation = {read, _}}) -> read;
 work(#job{operation = Operation}) -> Operation.
 
 -spec bytes(copy()) -> non_neg_integer().
-bytes(#copy{waiting = #job{operation = {save, Data, _}}}) -> byte_size(Data);
+bytes(#copy{waiting = #job{operation = {save, Data, _}}}) -> holt_writer_row:bytes(Data);
 bytes(_Copy) -> 0.
 
 %% @doc Returns when the callers of the waiting job give up, if {@link shed/1} may refuse it.  A job
@@ -164,16 +164,17 @@ start(Now, #copy{waiting = Job, key = Key, token = Token} = Copy) ->
         end,
     {Arguments, Copy#copy{running = Job, began_ms = Now, waiting = none}}.
 
-%% @doc Applies the store's result, or returns the milliseconds after which to {@link resume/1}.
+%% @doc Applies the store's result.  The job may have to be repeated: `again' at once, or after a
+%% pause and {@link resume/1}.
 -spec finish(holt_entity_store:result(), Duration :: integer(), NowMs :: integer(), copy()) ->
-    {[ack()], copy()} | {pause, pos_integer(), copy()}.
+    {[ack()], copy()} | {pause, Ms :: pos_integer(), copy()} | {again, copy()}.
 finish(ok, _Duration, _Now, #copy{began_ms = Ms} = Copy) ->
     succeed({confirmed, Ms}, Copy);
-finish({ok, Token, Data}, _Duration, _Now, #copy{began_ms = Ms} = Copy) ->
-    succeed({loaded, Data, Ms}, Copy#copy{token = Token});
-finish({ok, Token}, Duration, _Now, #copy{running = #job{operation = {save, Data, _}}} = Copy) ->
+finish({ok, Token, Data}, _Duration, _Now, #copy{running = #job{operation = acquire}} = Copy) ->
+    succeed({loaded, Data, Copy#copy.began_ms}, Copy#copy{token = Token});
+finish({ok, Token, Bytes}, Duration, _, #copy{running = #job{operation = {save, _, _}}} = Copy) ->
     #copy{running = #job{changes = Changes}, began_ms = Ms} = Copy,
-    Measurements = #{duration => Duration, bytes => byte_size(Data), changes => Changes},
+    Measurements = #{duration => Duration, bytes => Bytes, changes => Changes},
     succeed({saved, Measurements, Ms}, Copy#copy{token = Token});
 finish({ok, Rows}, _Duration, _Now, #copy{running = #job{operation = {read, _}}} = Copy) ->
     succeed({read, Rows}, Copy);
@@ -181,12 +182,14 @@ finish({ok, Rows}, _Duration, _Now, #copy{running = #job{operation = {read, _}}}
 %% twice, if another copy has deleted the row meanwhile.
 finish({in_doubt, Token, Failure}, Duration, Now, #copy{running = Job} = Copy) ->
     finish(Failure, Duration, Now, Copy#copy{token = Token, running = doubt(Failure, Job)});
+%% The cause may be the row of another type, so even a late job gets a statement of its own type.
+finish({unshared, _Reason}, _Duration, _Now, Copy) ->
+    {again, repeat(Copy)};
 finish(fenced, _Duration, _Now, Copy) ->
     fail(fenced, Copy);
-finish({transient, Reason}, _Duration, Now, #copy{running = Running, waiting = Waiting} = Copy) ->
-    #job{attempts = Attempts, until = Until} = Job = merge(Running, Waiting),
+finish({transient, Reason}, _Duration, Now, #copy{running = #job{attempts = Attempts}} = Copy) ->
+    #copy{waiting = #job{until = Until}} = Again = repeat(Copy),
     Ms = holt_backoff:pause(Attempts, ?BACKOFF),
-    Again = Copy#copy{running = none, waiting = Job#job{attempts = Attempts + 1}},
     %% The callers are to learn of the failure, and not to time out.
     case Until - Now > 2 * Ms of
         true -> {pause, Ms, pause(Again)};
@@ -198,7 +201,12 @@ finish({Class, Reason} = Failure, _Duration, _Now, #copy{running = Job} = Copy) 
         false -> fail({store_error, Reason}, Copy)
     end.
 
--spec doubt(fenced | {holt_store:error_class(), Reason :: term()}, #job{}) -> #job{}.
+-spec repeat(copy()) -> copy().
+repeat(#copy{running = Running, waiting = Waiting} = Copy) ->
+    #job{attempts = Attempts} = Job = merge(Running, Waiting),
+    Copy#copy{running = none, waiting = Job#job{attempts = Attempts + 1}}.
+
+-spec doubt(holt_entity_store:failure(), #job{}) -> #job{}.
 doubt(fenced, #job{doubt = none} = Job) -> Job#job{doubt = fenced};
 doubt({_Class, Reason}, #job{doubt = none} = Job) -> Job#job{doubt = {store_error, Reason}};
 doubt(_Failure, Job) -> Job.

@@ -8,7 +8,8 @@
 %%      '-------- acknowledgement ---------'
 %% '''
 %%
-%% A batch needs no timer: it is what has queued up while the last statements ran.
+%% A batch needs no timer: it is what has queued up while the last statements ran, in the lanes of
+%% all types of one table.  {@link holt_writer_sharing} keeps a type with trouble out of it.
 -module(holt_writer_core).
 
 -export([new/1, step/3]).
@@ -17,8 +18,6 @@
 
 -include("holt_writer.hrl").
 
-%% A statement that takes longer lets another one start, since the cause may be its own.
--define(SLOW_MS, 500).
 %% How often the running statements are looked at.
 -define(TICK_MS, 50).
 %% A forecast reads all jobs that wait, so the next one follows a millisecond later for so many.
@@ -39,24 +38,25 @@
     | {timer, timer()}.
 -type effect() ::
     {monitor, entity()}
-    | {start, statement_id(), [entity()], {holt_entity_store:store(), Operation :: atom(), list()}}
+    | {start, statement_id(), [entity()], {Operation :: atom(), [holt_entity_store:call(), ...]}}
     | {kill, statement_id()}
     | {acknowledge, entity(), holt_writer_copy:ack()}
     | {timer, Ms :: non_neg_integer(), timer()}
     | {publish, holt_entity_store:id(), holt_writer_lanes:load()}.
 
 -record(statement, {
-    lane :: holt_writer_lanes:name(),
-    entities :: [entity(), ...],
+    %% They differ only in their types.
+    lanes :: [holt_writer_lanes:name(), ...],
+    entities :: [entity() | abandoned, ...],
     began_ms :: integer(),
-    limit_ms :: pos_integer(),
-    is_slow = false :: boolean()
+    limit_ms :: pos_integer()
 }).
 
 -record(batch, {
+    lanes = [] :: [holt_writer_lanes:name()],
     entities = [] :: [entity()],
-    calls = [] :: [[term()]],
-    keys = #{} :: #{binary() => []},
+    calls = [] :: [holt_entity_store:call()],
+    keys = #{} :: #{{Kind :: binary(), Key :: binary()} => []},
     bytes = 0 :: non_neg_integer()
 }).
 
@@ -64,9 +64,10 @@
     now :: integer(),
     copies = #{} :: #{entity() => holt_writer_copy:copy()},
     lanes = holt_writer_lanes:new() :: holt_writer_lanes:lanes(),
+    sharing = holt_writer_sharing:new() :: holt_writer_sharing:sharing(),
     statements = #{} :: #{statement_id() => #statement{}},
     next_id = 1 :: statement_id(),
-    slow = 0 :: non_neg_integer(),
+    places = holt_writer_places:new() :: holt_writer_places:places(),
     is_ticking = false :: boolean(),
     %% When the store has last answered.
     answered_ms :: integer(),
@@ -111,12 +112,14 @@ event({abandon, #profile{id = Store, ms = Ms}}, #writer{now = Now, outage = Outa
 event({finished, Id, Results, Duration}, #writer{statements = All} = Writer) when
     is_map_key(Id, All)
 ->
-    {Statement, Ended} = end_statement(Id, Writer),
+    Classes = [class(Result) || is_list(Results), Result <- Results],
+    {Statement, Ended} = end_statement(Id, Classes, Writer),
     finish(Statement, Results, Duration, note_answer(Statement, Ended));
 event({finished, _Killed, _Results, _Duration}, Writer) ->
     Writer;
-event({timer, tick}, #writer{statements = All} = Writer) ->
-    maps:fold(fun watch/3, shed(Writer#writer{is_ticking = false}), All);
+event({timer, tick}, #writer{statements = All, now = Now} = Writer) ->
+    Places = holt_writer_places:look(Now, Writer#writer.places),
+    maps:fold(fun watch/3, shed(Writer#writer{is_ticking = false, places = Places}), All);
 event({timer, {resume, Entities}}, Writer) ->
     Resume = fun(Copy) -> {[], holt_writer_copy:resume(Copy)} end,
     lists:foldl(fun(Entity, Next) -> update(Entity, Resume, Next) end, Writer, Entities).
@@ -164,28 +167,50 @@ add(Effect, #writer{effects = Effects} = Writer) ->
 %% Starting statements
 
 -spec dispatch(#writer{}) -> #writer{}.
-dispatch(#writer{lanes = Lanes} = Writer) ->
-    case holt_writer_lanes:next(Lanes) of
-        {Lane, Profile} ->
-            case has_place(Profile#profile.places, Writer) of
-                true -> dispatch(serve(Lane, Profile, Writer));
-                false -> Writer
+dispatch(Writer) ->
+    dispatch([], Writer).
+
+-spec dispatch(Skipped :: [holt_entity_store:id()], #writer{}) -> #writer{}.
+dispatch(Skipped, #writer{lanes = Lanes, places = Places} = Writer) ->
+    case holt_writer_lanes:next(Skipped, Lanes) of
+        {{Store, _, _} = Lane, Profile} ->
+            case holt_writer_places:check(Store, Profile#profile.places, Places) of
+                free -> dispatch(serve(Lane, Profile, Writer));
+                reserved -> dispatch([Store | Skipped], Writer);
+                full -> Writer
             end;
         none ->
             Writer
     end.
 
--spec has_place({pos_integer(), pos_integer()} | unlimited, #writer{}) -> boolean().
-has_place(unlimited, _Writer) ->
-    true;
-has_place({Max, MaxWithSlow}, #writer{statements = All, slow = Slow}) ->
-    map_size(All) - Slow < Max andalso map_size(All) < MaxWithSlow.
-
 -spec serve(holt_writer_lanes:name(), #profile{}, #writer{}) -> #writer{}.
 serve(Lane, Profile, #writer{lanes = Lanes} = Writer) ->
-    {Batch, Filled} = fill(Lane, holt_writer_lanes:size_max(Lane, Lanes), #batch{}, Writer),
+    Max = holt_writer_lanes:size_max(Lane, Lanes),
+    Companions = [
+        Other
+     || may_share(Lane, Writer),
+        Other <- holt_writer_lanes:companions(Lane, Lanes),
+        may_share(Other, Writer)
+    ],
+    {Own, Filled} = fill(Lane, Max, #batch{}, Writer),
     Rest = holt_writer_lanes:taken(Lane, Filled#writer.lanes),
-    start(Lane, Profile, Batch, Filled#writer{lanes = Rest}).
+    {Batch, Next} = fill_up(Companions, Max, Own, Filled#writer{lanes = Rest}),
+    start(Profile, Batch, Next).
+
+-spec may_share(holt_writer_lanes:name(), #writer{}) -> boolean().
+may_share(Lane, #writer{now = Now, sharing = Sharing}) ->
+    holt_writer_sharing:may_share(Lane, Now, Sharing).
+
+%% No lane adds more jobs than a statement of its own would have.
+-spec fill_up([holt_writer_lanes:name()], Max :: pos_integer(), #batch{}, #writer{}) ->
+    {#batch{}, #writer{}}.
+fill_up([Lane | Others], Max, #batch{keys = Keys} = Batch, Writer) when map_size(Keys) < Max ->
+    Share = holt_writer_lanes:size_max(Lane, Writer#writer.lanes),
+    {Larger, Filled} = fill(Lane, min(Max, map_size(Keys) + Share), Batch, Writer),
+    Rest = holt_writer_lanes:shortened(Lane, Filled#writer.lanes),
+    fill_up(Others, Max, Larger, Filled#writer{lanes = Rest});
+fill_up(_Lanes, _Max, Batch, Writer) ->
+    {Batch, Writer}.
 
 -spec fill(holt_writer_lanes:name(), Max :: pos_integer(), #batch{}, #writer{}) ->
     {#batch{}, #writer{}}.
@@ -212,7 +237,8 @@ waiting(Lane, Entity, #writer{copies = Copies}) ->
 include(_Entity, none, Batch, Writer) ->
     {Batch, Writer};
 include(Entity, Copy, #batch{keys = Keys} = Batch, #writer{copies = Copies, now = Now} = Writer) ->
-    Key = holt_writer_copy:key(Copy),
+    #profile{kind = Kind, store = Store} = holt_writer_copy:profile(Copy),
+    Key = {Kind, holt_writer_copy:key(Copy)},
     case is_map_key(Key, Keys) orelse holt_writer_copy:start(Now, Copy) of
         %% In one statement, two copies of an entity would get the same token.
         true ->
@@ -222,23 +248,41 @@ include(Entity, Copy, #batch{keys = Keys} = Batch, #writer{copies = Copies, now 
             {Batch, replace(Entity, Copy, holt_writer_copy:cancel(Copy), Writer)};
         {Arguments, Started} ->
             Larger = #batch{
+                lanes = with_lane(holt_writer_copy:lane(Copy), Batch#batch.lanes),
                 entities = [Entity | Batch#batch.entities],
-                calls = [Arguments | Batch#batch.calls],
+                calls = [{Store, Arguments} | Batch#batch.calls],
                 keys = Keys#{Key => []},
                 bytes = Batch#batch.bytes + holt_writer_copy:bytes(Copy)
             },
             {Larger, Writer#writer{copies = Copies#{Entity := Started}}}
     end.
 
--spec start(holt_writer_lanes:name(), #profile{}, #batch{}, #writer{}) -> #writer{}.
-start(_Lane, _Profile, #batch{entities = []}, Writer) ->
+-spec with_lane(Lane, [Lane]) -> [Lane, ...] when Lane :: holt_writer_lanes:name().
+with_lane(Lane, [Lane | _] = Lanes) -> Lanes;
+with_lane(Lane, Lanes) -> [Lane | Lanes].
+
+-spec start(#profile{}, #batch{}, #writer{}) -> #writer{}.
+start(_Profile, #batch{entities = []}, Writer) ->
     Writer;
-start(Lane, #profile{store = Store, ms = Ms}, Batch, #writer{next_id = Id, now = Now} = Writer) ->
+start(Profile, #batch{lanes = Lanes} = Batch, #writer{next_id = Id, now = Now} = Writer) ->
+    #profile{ms = Ms, table = Table} = Profile,
     Entities = lists:reverse(Batch#batch.entities),
-    Work = {Store, holt_writer_lanes:operation(Lane), lists:reverse(Batch#batch.calls)},
-    Statement = #statement{lane = Lane, entities = Entities, began_ms = Now, limit_ms = Ms},
+    Work = {holt_writer_lanes:operation(hd(Lanes)), lists:reverse(Batch#batch.calls)},
+    Statement = #statement{lanes = Lanes, entities = Entities, began_ms = Now, limit_ms = Ms},
     Statements = maps:put(Id, Statement, Writer#writer.statements),
-    add({start, Id, Entities, Work}, Writer#writer{statements = Statements, next_id = Id + 1}).
+    Sharing =
+        case Table of
+            none -> Writer#writer.sharing;
+            _ -> holt_writer_sharing:started(Id, Lanes, Now, Writer#writer.sharing)
+        end,
+    Types = [Store || is_commit(Statement), {Store, _, _} <- Lanes],
+    Started = Writer#writer{
+        statements = Statements,
+        next_id = Id + 1,
+        sharing = Sharing,
+        places = holt_writer_places:started(Id, Types, Now, Writer#writer.places)
+    },
+    add({start, Id, Entities, Work}, Started).
 
 %%--------------------------------------------------------------------
 %% Slow statements
@@ -254,24 +298,23 @@ watch(Id, #statement{began_ms = BeganMs} = Statement, #writer{now = Now} = Write
     Now - BeganMs >= Statement#statement.limit_ms
 ->
     refuse_if_silent(Statement, kill(Id, Writer));
-watch(Id, #statement{began_ms = BeganMs, is_slow = false} = Statement, Writer) when
-    Writer#writer.now - BeganMs >= ?SLOW_MS
-->
-    #writer{statements = All, slow = Slow} = Writer,
-    Writer#writer{statements = All#{Id := Statement#statement{is_slow = true}}, slow = Slow + 1};
 watch(_Id, _Statement, Writer) ->
     Writer.
 
 %% A store that has answered nothing in all this time would fail the waiting jobs one batch after
 %% another, each with an unknown outcome.
 -spec refuse_if_silent(#statement{}, #writer{}) -> #writer{}.
-refuse_if_silent(#statement{lane = {_, read, _}}, Writer) ->
+refuse_if_silent(#statement{lanes = [{_, read, _}]}, Writer) ->
     Writer;
 refuse_if_silent(#statement{began_ms = BeganMs}, #writer{answered_ms = AnsweredMs} = Writer) when
     AnsweredMs > BeganMs
 ->
     Writer;
-refuse_if_silent(#statement{lane = {Store, _, _}}, #writer{lanes = Lanes} = Writer) ->
+refuse_if_silent(#statement{lanes = Lanes}, Writer) ->
+    lists:foldl(fun refuse_waiting/2, Writer, [Store || {Store, _, _} <- Lanes]).
+
+-spec refuse_waiting(holt_entity_store:id(), #writer{}) -> #writer{}.
+refuse_waiting(Store, #writer{lanes = Lanes} = Writer) ->
     {Listed, Cleared} = holt_writer_lanes:clear(Store, Lanes),
     Refuse = fun({Lane, Entity}, Next) ->
         case waiting(Lane, Entity, Next) of
@@ -290,17 +333,39 @@ abandon(Store, #writer{copies = Copies, statements = All} = Writer) ->
             false -> Next
         end
     end,
-    Kill = fun
-        (Id, #statement{lane = {Its, Work, _}}, Next) when Its =:= Store, Work =/= read ->
-            kill(Id, Next);
-        (_Id, _OfOtherTypeOrShared, Next) ->
-            Next
-    end,
-    maps:fold(Kill, maps:fold(Refuse, Writer, Copies), All).
+    Leave = fun(Id, Statement, Next) -> leave(Store, Id, Statement, Next) end,
+    maps:fold(Leave, maps:fold(Refuse, Writer, Copies), All).
+
+%% A statement goes on for the other types that it serves, as a poll always does.
+-spec leave(holt_entity_store:id(), statement_id(), #statement{}, #writer{}) -> #writer{}.
+leave(Store, Id, #statement{lanes = Lanes, entities = Entities} = Statement, Writer) ->
+    case lists:keytake(Store, 1, Lanes) of
+        false ->
+            Writer;
+        {value, {_, read, _}, _} ->
+            Writer;
+        {value, _Own, []} ->
+            kill(Id, Writer);
+        {value, Own, Others} ->
+            Leaving = [Entity || Entity <- Entities, type(Entity, Writer) =:= Store],
+            Marks = maps:from_keys(Leaving, abandoned),
+            Left = [maps:get(Entity, Marks, Entity) || Entity <- Entities],
+            Smaller = Statement#statement{lanes = Others, entities = Left},
+            Next = Writer#writer{statements = maps:put(Id, Smaller, Writer#writer.statements)},
+            Part = Statement#statement{lanes = [Own], entities = Leaving},
+            finish(Part, {crashed, timeout}, 0, Next)
+    end.
+
+-spec type(entity() | abandoned, #writer{}) -> holt_entity_store:id() | none.
+type(Entity, #writer{copies = Copies}) ->
+    case Copies of
+        #{Entity := Copy} -> (holt_writer_copy:profile(Copy))#profile.id;
+        #{} -> none
+    end.
 
 -spec kill(statement_id(), #writer{}) -> #writer{}.
 kill(Id, Writer) ->
-    {Statement, Ended} = end_statement(Id, add({kill, Id}, Writer)),
+    {Statement, Ended} = end_statement(Id, [], add({kill, Id}, Writer)),
     finish(Statement, {crashed, timeout}, 0, Ended).
 
 %%--------------------------------------------------------------------
@@ -311,16 +376,24 @@ kill(Id, Writer) ->
 shed(#writer{now = Now, next_forecast_ms = Next} = Writer) when Now < Next ->
     Writer;
 shed(#writer{now = Now, statements = All, forecast = Before} = Writer) ->
-    Lanes = [
-        {Work, Max, jobs(Lane, Listed, Writer)}
-     || {{_, Work, _} = Lane, Max, Listed} <- holt_writer_lanes:of_calls(Writer#writer.lanes)
-    ],
+    Lanes = holt_writer_forecast:merge([
+        {group(Lane, Table, Writer), {Work, Max, jobs(Lane, Listed, Writer)}}
+     || {{_, Work, _} = Lane, Table, Max, Listed} <- holt_writer_lanes:of_calls(Writer#writer.lanes)
+    ]),
     {Late, Forecast} = holt_writer_forecast:late(Lanes, max(1, map_size(All)), Now, Before),
     Pause = lists:sum([length(Jobs) || {_, _, Jobs} <- Lanes]) div ?FORECAST_JOBS_PER_MS,
     Next = Writer#writer{forecast = Forecast, next_forecast_ms = Now + Pause},
     Shed = fun(Entity, Shorter) -> update(Entity, fun holt_writer_copy:shed/1, Shorter) end,
     %% An entity can be listed twice.
     lists:foldl(Shed, Next, lists:usort(Late)).
+
+%% Is equal for the lanes that fill statements together.
+-spec group(holt_writer_lanes:name(), holt_entity_store:table() | none, #writer{}) -> term().
+group({_, Work, _} = Lane, Table, Writer) ->
+    case Table =/= none andalso may_share(Lane, Writer) of
+        true -> {Table, Work};
+        false -> Lane
+    end.
 
 -spec jobs(holt_writer_lanes:name(), [{entity(), ArrivedMs :: integer()}], #writer{}) ->
     [holt_writer_forecast:job()].
@@ -333,28 +406,38 @@ jobs(Lane, Listed, Writer) ->
 %%--------------------------------------------------------------------
 %% Results
 
--spec end_statement(statement_id(), #writer{}) -> {#statement{}, #writer{}}.
-end_statement(Id, #writer{statements = All, slow = Slow} = Writer) ->
+-spec end_statement(statement_id(), [holt_writer_sharing:class()], #writer{}) ->
+    {#statement{}, #writer{}}.
+end_statement(Id, Classes, #writer{statements = All, now = Now} = Writer) ->
     {Statement, Others} = maps:take(Id, All),
-    case Statement#statement.is_slow of
-        true -> {Statement, Writer#writer{statements = Others, slow = Slow - 1}};
-        false -> {Statement, Writer#writer{statements = Others}}
-    end.
+    {Statement, Writer#writer{
+        statements = Others,
+        sharing = holt_writer_sharing:ended(Id, Classes, Now, Writer#writer.sharing),
+        places = holt_writer_places:ended(Id, Now, Writer#writer.places)
+    }}.
 
 %% A database can answer polls and checks of tokens while all its commits hang.
 -spec note_answer(#statement{}, #writer{}) -> #writer{}.
-note_answer(#statement{lane = {_, Work, _}}, Writer) when Work =:= read; Work =:= renew -> Writer;
-note_answer(_Statement, #writer{now = Now} = Writer) -> Writer#writer{answered_ms = Now}.
+note_answer(Statement, #writer{now = Now} = Writer) ->
+    case is_commit(Statement) of
+        true -> Writer#writer{answered_ms = Now};
+        false -> Writer
+    end.
+
+-spec is_commit(#statement{}) -> boolean().
+is_commit(#statement{lanes = [{_, Work, _} | _]}) ->
+    Work =/= read andalso Work =/= renew.
 
 -spec finish(#statement{}, results(), Duration :: integer(), #writer{}) -> #writer{}.
 finish(#statement{entities = Entities} = Statement, {crashed, Reason}, Duration, Writer) ->
     finish(Statement, [{unknown, Reason} || _ <- Entities], Duration, Writer);
-finish(#statement{lane = Lane, entities = Entities} = Statement, Results, Duration, Writer) ->
+finish(#statement{entities = Entities} = Statement, Results, Duration, Writer) ->
     #writer{now = Now, lanes = Lanes} = Writer,
     Measured = {length(Entities), Now - Statement#statement.began_ms},
-    IsServed = lists:any(fun is_served/1, Results),
+    IsServed = lists:any(fun(Result) -> class(Result) =:= served end, Results),
+    Note = fun(Lane, All) -> holt_writer_lanes:finished(Lane, Measured, IsServed, Now, All) end,
     Resized = Writer#writer{
-        lanes = holt_writer_lanes:finished(Lane, Measured, IsServed, Now, Lanes),
+        lanes = lists:foldl(Note, Lanes, Statement#statement.lanes),
         forecast = forecast(IsServed, Statement, Writer),
         outage = outage(Statement, Results, Writer)
     },
@@ -364,22 +447,24 @@ finish(#statement{lane = Lane, entities = Entities} = Statement, Results, Durati
 
 -spec forecast(IsServed :: boolean(), #statement{}, #writer{}) -> holt_writer_forecast:forecast().
 forecast(true, Statement, #writer{now = Now, forecast = Forecast}) ->
-    #statement{lane = Lane, entities = Entities, began_ms = BeganMs} = Statement,
+    #statement{lanes = [Lane | _], entities = Entities, began_ms = BeganMs} = Statement,
     holt_writer_forecast:served(Lane, length(Entities), BeganMs, Now, Forecast);
 forecast(false, _Statement, #writer{forecast = Forecast}) ->
     Forecast.
 
 %% Polls and checks of tokens go on while a table takes no writes.
 -spec outage(#statement{}, [holt_entity_store:result()], #writer{}) -> holt_writer_outage:outage().
-outage(#statement{lane = {_, Work, _}}, _Results, Writer) when Work =:= read; Work =:= renew ->
-    Writer#writer.outage;
-outage(#statement{began_ms = BeganMs}, Results, #writer{now = Now, outage = Outage}) ->
-    holt_writer_outage:note(Results, BeganMs, Now, Outage).
+outage(#statement{began_ms = BeganMs} = Statement, Results, #writer{outage = Outage} = Writer) ->
+    case is_commit(Statement) of
+        true -> holt_writer_outage:note(Results, BeganMs, Writer#writer.now, Outage);
+        false -> Outage
+    end.
 
--spec is_served(holt_entity_store:result()) -> boolean().
-is_served({in_doubt, _Token, Failure}) -> is_served(Failure);
-is_served({Class, _Reason}) -> Class =:= ok;
-is_served(_SuccessOrFenced) -> true.
+-spec class(holt_entity_store:result()) -> holt_writer_sharing:class().
+class({in_doubt, _Token, Failure}) -> class(Failure);
+class({unshared, row_trigger}) -> refused;
+class({Class, _Reason}) when Class =/= ok -> Class;
+class(_SuccessOrFenced) -> served.
 
 %% Collects the entities that pause, by the length of the pause.
 -spec apply_result({entity(), holt_entity_store:result()}, Duration :: integer(), Applied) ->
@@ -394,11 +479,19 @@ apply_result({Entity, Result}, Duration, {Paused, #writer{copies = Copies} = Wri
         {pause, Ms, Next} ->
             Together = [Entity | maps:get(Ms, Paused, [])],
             {Paused#{Ms => Together}, replace(Entity, Copy, {[], Next}, Writer)};
+        {again, Next} ->
+            {Paused, put_first(Entity, Next, Writer)};
         Finished ->
             {Paused, replace(Entity, Copy, Finished, Writer)}
     end;
-apply_result(_OfExitedEntity, _Duration, Applied) ->
+apply_result(_OfExitedOrAbandonedEntity, _Duration, Applied) ->
     Applied.
+
+-spec put_first(entity(), holt_writer_copy:copy(), #writer{}) -> #writer{}.
+put_first(Entity, Copy, #writer{copies = Copies, lanes = Lanes, now = Now} = Writer) ->
+    Profile = holt_writer_copy:profile(Copy),
+    Longer = holt_writer_lanes:put_first(holt_writer_copy:lane(Copy), Profile, Entity, Now, Lanes),
+    Writer#writer{copies = Copies#{Entity := Copy}, lanes = Longer}.
 
 %% The jitter separates two statements that have failed because of each other.
 -spec resume_later(Ms :: pos_integer(), [entity(), ...], #writer{}) -> #writer{}.

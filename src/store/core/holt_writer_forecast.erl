@@ -9,7 +9,7 @@
 %% that follow loads.  It is repeated, so a job that it spares wrongly is refused a little later.
 -module(holt_writer_forecast).
 
--export([new/0, queued/2, served/5, late/4]).
+-export([new/0, queued/2, served/5, merge/1, late/4]).
 
 -export_type([forecast/0, job/0]).
 
@@ -69,6 +69,19 @@ measure(Began, Now, #rounds{first_ended_ms = Ended, latest_ms = Ms}) when Began 
     #rounds{first_ended_ms = Now, latest_ms = Now - Began, earlier_ms = Ms};
 measure(Began, Now, #rounds{latest_ms = Ms} = Rounds) ->
     Rounds#rounds{latest_ms = min(Ms, Now - Began)}.
+
+%% @doc Makes one lane of those of each group, which fill statements together.  Its jobs are in
+%% about the order in which their lanes' turns would take them.
+-spec merge([{Group :: term(), lane()}]) -> [lane()].
+merge([]) ->
+    [];
+merge([{Group, {Work, Max, _}} | _] = Lanes) ->
+    {Alike, Others} = lists:partition(fun({Its, _}) -> Its =:= Group end, Lanes),
+    Numbered = [
+        {Index div Max, Job}
+     || {_, {_, _, Jobs}} <- Alike, {Index, Job} <- lists:enumerate(0, Jobs)
+    ],
+    [{Work, Max, [Job || {_Turn, Job} <- lists:keysort(1, Numbered)]} | merge(Others)].
 
 %% @doc Returns the owners of the late jobs, given the lanes of calls in the order of their turns,
 %% and the number of statements that run at once.

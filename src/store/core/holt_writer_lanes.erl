@@ -5,13 +5,16 @@
 %% delay calls and polls by one statement at a time.  The loads of calls take their turns as a class
 %% of their own, so a call that has been loaded does not wait behind the loads of all other types.
 %%
+%% The lane whose turn it is fills a statement, and the lanes of other types in the same table fill
+%% the room that it leaves.
+%%
 %% The writer publishes how long each lane is and how long a new job would wait in it.  Entities
 %% read that to refuse a call before it costs the store anything.
 -module(holt_writer_lanes).
 
 -export([save/1, operation/1]).
--export([new/0, add/5, next/1, size_max/2, out/3, taken/2, finished/5, clear/2, changed_loads/2]).
--export([of_calls/1]).
+-export([new/0, add/5, put_first/5, next/2, companions/2, size_max/2, out/3, taken/2, shortened/2]).
+-export([finished/5, clear/2, changed_loads/2, of_calls/1]).
 
 -export_type([lanes/0, name/0, work/0, class/0, load/0]).
 
@@ -57,9 +60,12 @@
 -opaque lanes() :: #lanes{}.
 
 %% @doc Returns the kind of work that it is to save a row.
--spec save(Row :: binary()) -> work().
-save(Row) when byte_size(Row) > ?LARGE_BYTES -> large_save;
-save(_Row) -> save.
+-spec save(holt_writer_row:row()) -> work().
+save(Row) ->
+    case holt_writer_row:bytes(Row) > ?LARGE_BYTES of
+        true -> large_save;
+        false -> save
+    end.
 
 -spec operation(name()) -> holt_store:operation() | read.
 operation({_, large_save, _}) -> save;
@@ -92,12 +98,43 @@ add(Name, Profile, Entity, Now, #lanes{all = All, turns = Turns} = Lanes) ->
 append(Entity, Now, #lane{entities = Entities, length = Length} = Lane) ->
     Lane#lane{entities = queue:in({Entity, Now, Length + 1}, Entities), length = Length + 1}.
 
-%% @doc Returns the lane whose turn it is.
--spec next(lanes()) -> {name(), #profile{}} | none.
-next(#lanes{turns = []}) ->
-    none;
-next(#lanes{turns = [{_, [Name | _]} | _], all = All}) ->
-    {Name, (map_get(Name, All))#lane.profile}.
+%% @doc Adds an entity that has had its turn in vain, ahead of the others.
+-spec put_first(name(), #profile{}, entity(), NowMs :: integer(), lanes()) -> lanes().
+put_first(Name, Profile, Entity, Now, Before) ->
+    #lanes{all = All} = Lanes = add(Name, Profile, Entity, Now, Before),
+    #lane{entities = Entities} = Lane = map_get(Name, All),
+    Reordered = queue:in_r({Entity, Now, 1}, queue:drop_r(Entities)),
+    Lanes#lanes{all = All#{Name := Lane#lane{entities = Reordered}}}.
+
+%% @doc Returns the lane whose turn it is, of a type other than these.
+-spec next(Skipped :: [holt_entity_store:id()], lanes()) -> {name(), #profile{}} | none.
+next([], #lanes{turns = [{_, [Name | _]} | _], all = All}) ->
+    {Name, (map_get(Name, All))#lane.profile};
+next(Skipped, #lanes{turns = Turns, all = All}) ->
+    Waiting = [Name || {_, Names} <- Turns, Name <- Names],
+    case [Name || {Store, _, _} = Name <- Waiting, not lists:member(Store, Skipped)] of
+        [First | _] -> {First, (map_get(First, All))#lane.profile};
+        [] -> none
+    end.
+
+%% @doc Returns the other lanes whose jobs fit into a statement of this one, in the order of their
+%% turns.
+-spec companions(name(), lanes()) -> [name()].
+companions({_, Work, Class} = Name, #lanes{turns = Turns, all = All}) ->
+    Table = table(Name, All),
+    [
+        Other
+     || Table =/= none,
+        {_, ItsWork, ItsClass} = Other <- proplists:get_value(turn_class(Name), Turns),
+        {ItsWork, ItsClass} =:= {Work, Class},
+        Other =/= Name,
+        table(Other, All) =:= Table
+    ].
+
+%% Large rows gain little from sharing, and would make the statement slow.
+-spec table(name(), #{name() => #lane{}}) -> holt_entity_store:table() | none.
+table({_, Work, _}, _All) when Work =:= read; Work =:= large_save -> none;
+table(Name, All) -> (map_get(Name, All))#lane.profile#profile.table.
 
 %% @doc Returns how many jobs of a lane may share a statement.
 -spec size_max(name(), lanes()) -> pos_integer().
@@ -110,22 +147,29 @@ size_max(Name, #lanes{all = All}) ->
     end.
 
 %% @doc Returns the lanes in which calls wait for a load or a write, in the order of their turns.
-%% Each comes with the size to which its statements can grow, and its entities with their arrivals.
--spec of_calls(lanes()) -> [{name(), pos_integer(), [{entity(), Ms :: integer()}]}].
+%% Each comes with the table whose statements it may share, the size to which those can grow, and
+%% its entities with their arrivals.
+-spec of_calls(lanes()) ->
+    [{name(), holt_entity_store:table() | none, pos_integer(), [{entity(), Ms :: integer()}]}].
 of_calls(#lanes{turns = Turns, all = All}) ->
     [
-        {Name, size_limit(Profile), [{Entity, Ms} || {Entity, Ms, _} <- queue:to_list(Entities)]}
+        {Name, table(Name, All), size_limit(Profile), arrivals(Entities)}
      || {_, Names} <- Turns,
         {_, Work, call} = Name <- Names,
         Work =/= renew,
         #lane{profile = Profile, entities = Entities} <- [map_get(Name, All)]
     ].
 
+-spec arrivals(queue:queue({entity(), Ms, pos_integer()})) -> [{entity(), Ms}] when Ms :: integer().
+arrivals(Entities) ->
+    [{Entity, Ms} || {Entity, Ms, _Position} <- queue:to_list(Entities)].
+
 -spec size_limit(#profile{}) -> pos_integer().
 size_limit(#profile{is_batching = true}) -> ?BATCH_MAX;
 size_limit(#profile{is_batching = false}) -> 1.
 
-%% @doc Removes the first entity of a lane.  {@link taken/2} must follow the last such call.
+%% @doc Removes the first entity of a lane.  {@link taken/2} or {@link shortened/2} must follow the
+%% last such call.
 -spec out(name(), NowMs :: integer(), lanes()) -> {entity(), lanes()} | empty.
 out(Name, Now, #lanes{all = All} = Lanes) ->
     #lane{entities = Entities, length = Length, since_ms = Since} = Lane = map_get(Name, All),
@@ -149,6 +193,14 @@ taken(Name, #lanes{all = All, turns = Turns} = Lanes) ->
     case map_get(Name, All) of
         #lane{length = 0} = Lane -> publish(Name, Lane, Lanes#lanes{turns = Others});
         Lane -> publish(Name, Lane, Lanes#lanes{turns = join(Name, Others)})
+    end.
+
+%% @doc Notes that a lane has filled the room in another's statement.  It keeps its own turn.
+-spec shortened(name(), lanes()) -> lanes().
+shortened(Name, #lanes{all = All} = Lanes) ->
+    case map_get(Name, All) of
+        #lane{length = 0} -> taken(Name, Lanes);
+        Lane -> publish(Name, Lane, Lanes)
     end.
 
 -spec join(name(), turns()) -> turns().
@@ -196,7 +248,7 @@ resize(Size, Ms, LatencyMs, #lane{profile = Profile, batch = Batch} = Lane) ->
     LimitMs = min(max(?STATEMENT_MS, 2 * LatencyMs), Profile#profile.ms div 2),
     case Ms > LimitMs of
         true -> Lane#lane{batch = max(?BATCH_MIN, Batch div 2)};
-        false when Size =:= Batch -> Lane#lane{batch = min(?BATCH_MAX, 2 * Batch)};
+        false when Size >= Batch -> Lane#lane{batch = min(?BATCH_MAX, 2 * Batch)};
         false -> Lane
     end.
 

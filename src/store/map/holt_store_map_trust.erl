@@ -9,7 +9,7 @@
 %% No key is trusted until then, or without the table.
 -module(holt_store_map_trust).
 
--export([table/1, new_table/1, reset/1, is_current/2, settle/4, add_stray/2]).
+-export([table/1, new_table/1, reset/1, claim/1, is_current/2, settle/4, add_stray/2]).
 -export([is_trusted/2, loaded/2, known_peers/1]).
 
 -export_type([epoch/0]).
@@ -26,21 +26,33 @@
 table(Map) ->
     holt_atom:derive("holt.", Map, ".loads").
 
-%% @doc The rows are `{view, Epoch, IsSettled, KnownPeers}', and `{Key}' for each stray.
+%% @doc The rows are `{view, Epoch, IsSettled, KnownPeers}', `{unclaimed, Epoch}' until a process
+%% begins to settle, and `{Key}' for each stray.
 -spec new_table(Table :: atom()) -> ok.
 new_table(Table) ->
     Table = ets:new(Table, [named_table, public, {read_concurrency, true}]),
     ok.
 
 %% @doc Ends all trust after a change of the members.
--spec reset(Map :: atom()) -> epoch().
+-spec reset(Map :: atom()) -> ok.
 reset(Map) ->
     Table = table(Map),
     Epoch = make_ref(),
     Peers = lists:usort(known_peers(Table) ++ holt_store_map_peers:present(Map)),
     true = ets:delete_all_objects(Table),
-    true = ets:insert(Table, {view, Epoch, false, Peers}),
-    Epoch.
+    true = ets:insert(Table, [{view, Epoch, false, Peers}, {unclaimed, Epoch}]),
+    ok.
+
+%% @doc Returns the epoch to the first caller since a reset.
+-spec claim(Map :: atom()) -> {ok, epoch()} | error.
+claim(Map) ->
+    Table = table(Map),
+    try ets:member(Table, unclaimed) andalso ets:take(Table, unclaimed) of
+        [{unclaimed, Epoch}] -> {ok, Epoch};
+        _Claimed -> error
+    catch
+        error:badarg -> error
+    end.
 
 -spec is_current(Map :: atom(), epoch()) -> boolean().
 is_current(Map, Epoch) ->

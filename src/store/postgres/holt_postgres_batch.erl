@@ -9,29 +9,37 @@
 %% bytes, and may be unable to read them.
 %%
 %% No row holds up another.  One that is locked is skipped, and gets `{error, locked}'.  If a row
-%% makes the statement fail, each half of the rows is tried alone.
+%% makes the statement fail, each half of the rows is tried alone.  Rows of several kinds go back to
+%% the writer instead, so that no kind waits for the search among the rows of another.
 -module(holt_postgres_batch).
 
--export([acquire/3, save/3, renew/2, delete/2]).
+-export([run/3]).
 
 %% The token of a key that has no row.  The sequence starts at 1.
 -define(NO_ROW, 0).
 
 -type handle() :: holt_postgres_query:handle().
-%% The arguments of the store's callback, after the handle.
+-type key() :: {Kind :: binary(), holt_store:key()}.
+%% The arguments of the store's callback after the handle, with such a key.
 -type call() :: [term(), ...].
 %% The parameters of a row begin with its key.
--type row() :: [integer() | binary(), ...].
+-type row() :: [key() | integer() | binary(), ...].
 %% The other columns that a statement has returned for a key.
 -type found() :: list() | missing | {error, term()}.
 -type token() :: {ok, holt_store:token()} | {error, term()}.
 -type acquired() :: {ok, holt_store:token(), binary() | none} | {error, term()}.
--type placeholder() :: {Data :: binary(), Due :: non_neg_integer()}.
+
+%% @doc Returns a result for each call.  Its kind need not be that of the handle.
+-spec run(handle(), holt_store:operation(), [call()]) -> [ok | token() | acquired()].
+run(Handle, acquire, Calls) -> acquire(Handle, Calls);
+run(Handle, save, Calls) -> save(Handle, Calls);
+run(Handle, renew, Calls) -> renew(Handle, Calls);
+run(Handle, delete, Calls) -> delete(Handle, Calls).
 
 %% A placeholder is removed, since an entity that has loaded nothing would leave it there for good.
 %% The copy that was about to fill it is fenced either way.
--spec acquire(handle(), [call()], Blank :: binary()) -> [acquired()].
-acquire(Handle, Calls, Blank) ->
+-spec acquire(handle(), [call()]) -> [acquired()].
+acquire(#{placeholder := Blank} = Handle, Calls) ->
     Found = find(Handle, acquire, [[Key] || [Key, none] <- Calls]),
     Placeholders = [[Key, Token] || {Key, [Token, Data]} <- maps:to_list(Found), Data =:= Blank],
     Removed = maps:map(fun(_Key, Row) -> removed(Row) end, find(Handle, delete, Placeholders)),
@@ -39,9 +47,9 @@ acquire(Handle, Calls, Blank) ->
     [acquired(map_get(Key, Results)) || [Key, none] <- Calls].
 
 %% A first save of the placeholder itself needs no update.
--spec save(handle(), [call()], placeholder()) -> [token()].
-save(Handle, Calls, {Blank, _Due} = Placeholder) ->
-    Reserved = reserve(Handle, [Key || [Key, ?NO_ROW | _] <- Calls], Placeholder),
+-spec save(handle(), [call()]) -> [token()].
+save(#{placeholder := Blank} = Handle, Calls) ->
+    Reserved = reserve(Handle, [Key || [Key, ?NO_ROW | _] <- Calls]),
     Rows = [
         [Key, Token, Data, due(Due)]
      || [Key, Given, Data, Due] <- Calls,
@@ -96,10 +104,11 @@ deleted(Result) -> Result.
 
 %% A placeholder that is in the way may be this insert's own, or a late one.  Taking it over with a
 %% new token fences any other copy that was about to fill it.
--spec reserve(handle(), [holt_store:key()], placeholder()) -> #{holt_store:key() => token()}.
-reserve(_Handle, [], _Placeholder) ->
+-spec reserve(handle(), [key()]) -> #{key() => token()}.
+reserve(_Handle, []) ->
     #{};
-reserve(Handle, Keys, {Data, Due}) ->
+reserve(#{placeholder := Data, placeholder_due := DueAfter} = Handle, Keys) ->
+    Due = DueAfter(os:system_time(millisecond)),
     Inserted = find(Handle, insert, [[Key, Data, Due] || Key <- Keys]),
     Taken = find(Handle, reclaim, [[Key, Data] || Key <- Keys, map_get(Key, Inserted) =:= missing]),
     maps:map(fun(_Key, Found) -> token(Found) end, maps:merge(Inserted, Taken)).
@@ -109,7 +118,7 @@ token([Token]) when is_integer(Token) -> {ok, Token};
 token(missing) -> {error, fenced};
 token(Other) -> holt_postgres_query:failure(Other).
 
--spec write(handle(), update | delete, [row()]) -> #{holt_store:key() => token()}.
+-spec write(handle(), update | delete, [row()]) -> #{key() => token()}.
 write(Handle, Name, Rows) ->
     Written = find(Handle, Name, Rows),
     Current = find(Handle, token, [[Key] || [Key | _] <- Rows, map_get(Key, Written) =:= missing]),
@@ -137,37 +146,78 @@ proven({error, {holt_disconnected, _} = Reason}, Token, _Handle) ->
     {error, {holt_in_doubt, Token, Reason}};
 proven({error, Reason}, Token, #{resends := true}) ->
     {error, {holt_in_doubt, Token, Reason}};
+proven({error, {holt_unshared, Cause} = Reason}, Token, _Handle) ->
+    case holt_postgres_error:classify(Cause) of
+        unknown -> {error, {holt_in_doubt, Token, Reason}};
+        _Undone -> {error, Reason}
+    end;
 proven(Result, _Token, _Handle) ->
     Result.
 
 %%--------------------------------------------------------------------
 %% Statements
 
--spec find(handle(), atom(), [row()]) -> #{holt_store:key() => found()}.
+-spec find(handle(), atom(), [row()]) -> #{key() => found()}.
 find(_Handle, _Name, []) ->
     #{};
 find(Handle, Name, Rows) ->
     Keys = [Key || [Key | _] <- Rows],
-    case query(Handle, Name, Rows) of
+    Parameters = [[Kind, Key | Columns] || [{Kind, Key} | Columns] <- Rows],
+    case query(Handle, form(Name, Keys), Parameters) of
         {ok, Returned} ->
-            Found = maps:from_list(lists:map(fun([Key | Columns]) -> {Key, Columns} end, Returned)),
+            Found = maps:from_list(lists:map(fun keyed/1, Returned)),
             maps:merge(maps:from_keys(Keys, missing), Found);
         {error, Reason} ->
-            case length(Rows) > 1 andalso holt_postgres_error:is_of_one_row(Reason) of
-                true ->
+            case narrowing(Keys, Reason) of
+                row_trigger ->
+                    maps:from_keys(Keys, {error, {holt_unshared, row_trigger}});
+                kinds ->
+                    maps:from_keys(Keys, {error, {holt_unshared, Reason}});
+                halves ->
                     {First, Second} = lists:split(length(Rows) div 2, Rows),
                     maps:merge(find(Handle, Name, First), find(Handle, Name, Second));
-                false ->
+                none ->
                     maps:from_keys(Keys, {error, Reason})
             end
     end.
 
--spec query(handle(), atom(), [row(), ...]) -> holt_postgres_query:result().
-query(Handle, insert, Rows) ->
+-spec keyed(Columns :: list()) -> {key(), Others :: list()}.
+keyed([Kind, Key | Columns]) ->
+    {{Kind, Key}, Columns}.
+
+-spec form(Name, [key(), ...]) -> Name | {shared, Name} when Name :: atom().
+form(token, _Keys) ->
+    token;
+form(Name, Keys) ->
+    case is_shared(Keys) of
+        true -> {shared, Name};
+        false -> Name
+    end.
+
+-spec is_shared([key(), ...]) -> boolean().
+is_shared([{Kind, _} | Others]) ->
+    lists:any(fun({Its, _}) -> Its =/= Kind end, Others).
+
+%% Returns into which parts to divide the rows of a statement that has failed.
+-spec narrowing([key(), ...], Reason :: term()) -> row_trigger | kinds | halves | none.
+narrowing([_Key], _Reason) ->
+    none;
+narrowing(Keys, Reason) ->
+    Cause = is_shared(Keys) andalso holt_postgres_error:cause_in_shared(Reason),
+    case {Cause, holt_postgres_error:is_of_one_row(Reason)} of
+        {row_trigger, _} -> row_trigger;
+        {one_kind, _} -> kinds;
+        {_, true} -> halves;
+        {_, false} -> none
+    end.
+
+-spec query(handle(), atom() | {shared, atom()}, [[integer() | binary()], ...]) ->
+    holt_postgres_query:result().
+query(Handle, Name, Rows) when Name =:= insert; Name =:= {shared, insert} ->
     {Size, Values} = holt_postgres_sql:padded(Rows),
-    holt_postgres_facts:take(holt_postgres_query:run(Handle, {insert, Size}, Values), [Handle]);
+    holt_postgres_facts:take(holt_postgres_query:send(Handle, {Name, Size}, Values), [Handle]);
 query(Handle, Name, [Row]) ->
     holt_postgres_query:with_growing_token(Handle, {Name, 1}, Row);
 query(Handle, Name, Rows) ->
     {Size, Values} = holt_postgres_sql:padded(Rows),
-    holt_postgres_query:run(Handle, {Name, Size}, Values).
+    holt_postgres_query:send(Handle, {Name, Size}, Values).

@@ -4,9 +4,15 @@
 %% come after the commit.
 -module(holt_postgres_error).
 
--export([classify/1, is_disconnect/1, is_of_one_row/1, is_missing_table/1, sqlstate/1]).
+-export([classify/1, is_disconnect/1, is_of_one_row/1, cause_in_shared/1]).
+-export([is_missing_table/1, sqlstate/1]).
+
+-define(READ_ONLY, <<"25006">>).
+-define(INVALID_TEXT, <<"22P02">>).
 
 -spec classify(Reason :: term()) -> holt_store:error_class().
+classify(row_trigger) ->
+    rejected;
 classify(locked) ->
     transient;
 classify({missing_table, _}) ->
@@ -25,8 +31,8 @@ classify(Reason) ->
 %% A serialization failure, a deadlock, `lock_timeout' and `statement_timeout'
 class(Code) when Code =:= <<"40001">>; Code =:= <<"40P01">> -> transient;
 class(Code) when Code =:= <<"55P03">>; Code =:= <<"57014">> -> transient;
-%% A read-only transaction, and a missing column or privilege
-class(<<"25006">>) -> rejected;
+class(?READ_ONLY) -> rejected;
+%% A missing column or privilege
 class(<<"42", _/binary>>) -> rejected;
 class(Code) ->
     case is_row_code(Code) of
@@ -53,6 +59,22 @@ is_disconnect(Code, _Reason) -> Code =:= none.
 -spec is_of_one_row(Reason :: term()) -> boolean().
 is_of_one_row(Reason) ->
     is_row_code(sqlstate(Reason)).
+
+%% @doc Returns why a statement for several kinds may have failed.  `row_trigger' is the refusal of
+%% {@link holt_postgres_sql}.  A row's error or a security policy may be of `one_kind' only.
+-spec cause_in_shared(Reason :: term()) -> row_trigger | one_kind | all_kinds.
+cause_in_shared(Reason) ->
+    case sqlstate(Reason) of
+        ?INVALID_TEXT ->
+            row_trigger;
+        Code when Code =:= none; Code =:= ?READ_ONLY ->
+            all_kinds;
+        Code ->
+            case class(Code) =:= transient orelse is_disconnect(Code, Reason) of
+                true -> all_kinds;
+                false -> one_kind
+            end
+    end.
 
 %% A bad value, a constraint, a limit, an exception in a trigger, or damaged data
 -spec is_row_code(SqlState :: binary() | none) -> boolean().

@@ -13,6 +13,8 @@
     resends := boolean(),
     facts := holt_postgres_facts:facts(),
     kind := binary(),
+    placeholder := binary(),
+    placeholder_due := fun((NowMs :: integer()) -> non_neg_integer()),
     table := binary(),
     sql := #{holt_postgres_sql:name() => binary()}
 }.
@@ -46,15 +48,15 @@ rows({ok, _Count, _Columns, Rows}) when is_list(Rows) -> rows({ok, Rows});
 rows({ok, 0}) -> {ok, []};
 rows(Other) -> failure(Other).
 
-%% @doc Runs a statement that draws a token for one key.  If the sequence is behind that key's
-%% token, it advances the sequence and runs the statement again.
+%% @doc Runs a statement that draws a token for one kind and key.  If the sequence is behind that
+%% key's token, it advances the sequence and runs the statement again.
 -spec with_growing_token(handle(), holt_postgres_sql:name(), [integer() | binary(), ...]) ->
     result().
-with_growing_token(#{table := Table} = Handle, Name, [Key | _] = Values) ->
-    Result = run(Handle, Name, Values),
-    case is_behind(Result) andalso run(Handle, advance, [Key]) of
+with_growing_token(#{table := Table} = Handle, Name, [Kind, Key | _] = Values) ->
+    Result = send(Handle, Name, Values),
+    case is_behind(Result) andalso send(Handle, advance, [Kind, Key]) of
         false -> Result;
-        {ok, _} -> run(Handle, Name, Values);
+        {ok, _} -> send(Handle, Name, Values);
         {error, {holt_disconnected, _}} = Disconnected -> Disconnected;
         {error, Reason} -> {error, {sequence_behind, Table, Reason}}
     end.

@@ -3,20 +3,26 @@
 %% @doc The SQL of {@link holt_store_postgres}.  The first parameter is the kind, except in `due'.
 %%
 %% A statement for many rows takes them as a `VALUES' list, since a user's query function may know
-%% no arrays.  The lists come in a few sizes, so that a driver can keep them all prepared.
+%% no arrays.  Each row has its own kind.  The lists come in a few sizes, so that a driver can keep
+%% them all prepared.
+%%
+%% A trigger for each row may take any time for one kind, and the rows of other kinds would wait for
+%% it.  So a write for several kinds has a `shared' form, which fails if the table has one.
 -module(holt_postgres_sql).
 
 -export([schema/1, statements/1, padded/1]).
 
 -export_type([name/0]).
 
--type name() :: atom() | {atom(), Rows :: pos_integer()}.
+-type name() :: atom() | {atom() | {shared, atom()}, Rows :: pos_integer()}.
+-type column() :: {Name :: string(), Type :: string()}.
 
 %% The largest is that of a batch of holt_writer.
 -define(SIZES, [1, 2, 4, 8, 16, 32, 64, 128]).
 
 -define(ROW, " WHERE kind = $1 AND key = $2").
--define(GIVEN_ROW, " WHERE kind = $1 AND key = given.key").
+-define(GIVEN_ROW, " WHERE kind = given.kind AND key = given.key").
+-define(LEASE_ROW, " WHERE kind = $1 AND key = given.key").
 -define(FROM_NOW(Parameter), "clock_timestamp() + " Parameter "::bigint * interval '1 ms'").
 
 -spec schema(Table :: binary()) -> [binary()].
@@ -34,12 +40,43 @@ schema(Table) ->
         <<"CREATE INDEX ON ", Table/binary, " (kind, due_ms, key) WHERE due_ms IS NOT NULL">>
     ].
 
+%% @doc Returns the statements of a table.  Building them is most of the work of starting a type, so
+%% they are kept until this module's code changes.
 -spec statements(Table :: binary()) -> #{name() => binary()}.
 statements(Table) ->
-    Names = [acquire, insert, reclaim, update, token, delete, due, pollers],
-    Many = [{{Name, Size}, for_many(Name, Size, Table)} || Name <- Names, Size <- ?SIZES],
-    All = maps:merge(for_one(Table), maps:from_list(Many)),
+    Code = ?MODULE:module_info(md5),
+    case persistent_term:get({?MODULE, Table}, none) of
+        {Code, Statements} ->
+            Statements;
+        _NoneOrOutdated ->
+            Statements = build(Table),
+            ok = persistent_term:put({?MODULE, Table}, {Code, Statements}),
+            Statements
+    end.
+
+-spec build(Table :: binary()) -> #{name() => binary()}.
+build(Table) ->
+    Writes = [acquire, insert, reclaim, update, delete],
+    Many = [
+        {{Name, Size}, for_many(Name, Size, Table)}
+     || Name <- [token, due, pollers | Writes], Size <- ?SIZES
+    ],
+    Shared = [
+        {{{shared, Name}, Size}, without_row_triggers(for_many(Name, Size, Table), Table)}
+     || Name <- Writes, Size <- tl(?SIZES)
+    ],
+    All = maps:merge(for_one(Table), maps:from_list(Many ++ Shared)),
     maps:map(fun(_Name, Parts) -> iolist_to_binary(Parts) end, All).
+
+%% The cast fails before any row is touched, and its text explains that in the server's log.
+-spec without_row_triggers(Statement :: iolist(), Table :: binary()) -> iodata().
+without_row_triggers([[Names, Values, End] | Rest], Table) ->
+    Guard = [
+        "(SELECT ('holt: entity types share no statement because of the trigger ' || tgname)::int",
+        [" FROM pg_trigger WHERE tgrelid = '", Table, "'::regclass"],
+        " AND tgtype & 1 = 1 AND tgenabled <> 'D' LIMIT 1) IS NULL"
+    ],
+    [Names, "SELECT * FROM (", Values, ") AS listed WHERE ", Guard, End | Rest].
 
 %% @doc Returns the size of the statement for these rows, and its parameters.  The rows that fill
 %% the list have the empty key and kind, which no entity has.
@@ -104,26 +141,29 @@ grown(New, Old) ->
 -spec for_many(atom(), pos_integer(), Table :: binary()) -> iodata().
 for_many(acquire, Size, Table) ->
     [
-        given([{"key", "bytea"}], Size),
-        [", taken AS (UPDATE ", Table, " AS stored SET token = DEFAULT FROM ", unlocked(Table, "")],
-        " RETURNING stored.key, stored.token, stored.data)",
-        [" SELECT key, coalesce(", grown("taken.token", "seen.token"), ", 0),"],
-        [" coalesce(taken.data, '') FROM (", tokens(Table), ") AS seen LEFT JOIN taken USING (key)"]
+        given_rows([], Size),
+        [", taken AS (UPDATE ", Table, " AS stored SET token = DEFAULT"],
+        [" FROM ", unlocked(Table, ?GIVEN_ROW)],
+        " RETURNING stored.kind, stored.key, stored.token, stored.data)",
+        [" SELECT kind, key, coalesce(", grown("taken.token", "seen.token"), ", 0),"],
+        [" coalesce(taken.data, '') FROM (", tokens(Table), ") AS seen"],
+        " LEFT JOIN taken USING (kind, key)"
     ];
 %% An insert waits for another one of the same key.  The order keeps two nodes from a deadlock.
 for_many(insert, Size, Table) ->
     [
-        given([{"key", "bytea"}, {"data", "bytea"}, {"due", "bigint"}], Size),
+        given_rows([{"data", "bytea"}, {"due", "bigint"}], Size),
         [" INSERT INTO ", Table, " (kind, key, data, due_ms)"],
-        " SELECT $1::text, key, data, due FROM given WHERE key <> '' ORDER BY key",
-        [" ON CONFLICT DO NOTHING RETURNING ", holt_postgres_facts:columns(Table), ", key, token"]
+        " SELECT kind, key, data, due FROM given WHERE key <> '' ORDER BY kind, key",
+        [" ON CONFLICT DO NOTHING RETURNING ", holt_postgres_facts:columns(Table)],
+        ", kind, key, token"
     ];
 for_many(reclaim, Size, Table) ->
     [
-        given([{"key", "bytea"}, {"data", "bytea"}], Size),
+        given_rows([{"data", "bytea"}], Size),
         [" UPDATE ", Table, " AS stored SET token = DEFAULT"],
-        [" FROM ", unlocked(Table, " AND data = given.data")],
-        " RETURNING stored.key, stored.token"
+        [" FROM ", unlocked(Table, ?GIVEN_ROW " AND data = given.data")],
+        " RETURNING stored.kind, stored.key, stored.token"
     ];
 %% One row needs no join, whose planning would slow down a lone save with a driver that prepares
 %% each statement anew.
@@ -131,30 +171,31 @@ for_many(update, 1, Table) ->
     [
         ["UPDATE ", Table, " SET data = $4, due_ms = NULLIF($5::bigint, -1), token = DEFAULT"],
         [" WHERE (tableoid, ctid) = (", lock(Table, ?ROW " AND token = $3"), ")"],
-        [" RETURNING key, ", grown("token", "$3")]
+        [" RETURNING kind, key, ", grown("token", "$3")]
     ];
 for_many(update, Size, Table) ->
     [
-        given([{"key", "bytea"}, {"token", "bigint"}, {"data", "bytea"}, {"due", "bigint"}], Size),
+        given_rows([{"token", "bigint"}, {"data", "bytea"}, {"due", "bigint"}], Size),
         [" UPDATE ", Table, " AS stored SET data = given.data, due_ms = NULLIF(given.due, -1)"],
-        [", token = DEFAULT FROM ", unlocked(Table, " AND token = given.token")],
-        [" RETURNING stored.key, ", grown("stored.token", "given.token")]
+        [", token = DEFAULT FROM ", unlocked(Table, ?GIVEN_ROW " AND token = given.token")],
+        [" RETURNING stored.kind, stored.key, ", grown("stored.token", "given.token")]
     ];
 for_many(token, Size, Table) ->
-    [given([{"key", "bytea"}], Size), " ", tokens(Table)];
+    [given_rows([], Size), " ", tokens(Table)];
 for_many(delete, Size, Table) ->
     [
-        given([{"key", "bytea"}, {"token", "bigint"}], Size),
-        [" DELETE FROM ", Table, " AS stored USING ", unlocked(Table, " AND token = given.token")],
-        " RETURNING stored.key, stored.token"
+        given_rows([{"token", "bigint"}], Size),
+        [" DELETE FROM ", Table, " AS stored"],
+        [" USING ", unlocked(Table, ?GIVEN_ROW " AND token = given.token")],
+        " RETURNING stored.kind, stored.key, stored.token"
     ];
 %% It returns the leases that are free or this cluster's, also if a peer is renewing one just now.
 for_many(pollers, Size, Table) ->
     Columns = [{"key", "bytea"}, {"members", "bytea"}, {"known", "bytea"}, {"ms", "bigint"}],
     [
-        given(Columns, Size),
+        given(2, Columns, Size),
         ", ours AS (SELECT given.*, held.data IS NULL AS is_new FROM given LEFT JOIN LATERAL",
-        [" (SELECT data, lease_until FROM ", Table, ?GIVEN_ROW " LIMIT 1) AS held ON true"],
+        [" (SELECT data, lease_until FROM ", Table, ?LEASE_ROW " LIMIT 1) AS held ON true"],
         " WHERE given.key <> '' AND (held.data IS NULL OR held.lease_until <= clock_timestamp()",
         " OR position(substring(given.known for 8) in held.data) > 0",
         " OR position(substring(held.data for 8) in given.known) > 0))",
@@ -162,7 +203,7 @@ for_many(pollers, Size, Table) ->
         " SELECT $1::text, key, members, " ?FROM_NOW("ms") " FROM ours WHERE is_new ORDER BY key",
         " ON CONFLICT DO NOTHING)",
         [", renewed AS (UPDATE ", Table, " AS stored SET lease_until = " ?FROM_NOW("given.ms")],
-        [", data = given.members FROM ours AS ", unlocked(Table, ""), ")"],
+        [", data = given.members FROM ours AS ", unlocked(Table, ?LEASE_ROW), ")"],
         " SELECT key FROM ours"
     ];
 %% The first parameter is the time, and the last the size of a page.  The row numbered 0 carries the
@@ -170,7 +211,7 @@ for_many(pollers, Size, Table) ->
 for_many(due, Size, Table) ->
     Columns = [{"search", "bigint"}, {"kind", "text"}, {"due", "bigint"}, {"key", "bytea"}],
     [
-        given(Columns, Size),
+        given(2, Columns, Size),
         [" SELECT ", holt_postgres_facts:columns(Table), ", pages.* FROM"],
         [" (SELECT search, page.* FROM given, LATERAL (SELECT due_ms, key FROM ", Table],
         " WHERE kind = given.kind AND due_ms <= $1 AND (due_ms, key) > (given.due, given.key)",
@@ -178,31 +219,35 @@ for_many(due, Size, Table) ->
         " WHERE search > 0 UNION ALL SELECT 0, 0, '') AS pages"
     ].
 
--spec given([{Column :: string(), Type :: string()}], pos_integer()) -> iodata().
-given(Columns, Size) ->
+-spec given_rows([column()], Size :: pos_integer()) -> iodata().
+given_rows(Columns, Size) ->
+    given(1, [{"kind", "text"}, {"key", "bytea"} | Columns], Size).
+
+-spec given(FirstParameter :: pos_integer(), [column()], Size :: pos_integer()) -> iodata().
+given(First, Columns, Size) ->
     Row = fun(Index) ->
-        Numbered = lists:enumerate(2 + Index * length(Columns), Columns),
+        Numbered = lists:enumerate(First + Index * length(Columns), Columns),
         Cells = [["$", integer_to_list(Number), "::", Type] || {Number, {_, Type}} <- Numbered],
         ["(", lists:join(", ", Cells), ")"]
     end,
     Names = lists:join(", ", [Name || {Name, _} <- Columns]),
     Rows = lists:map(Row, lists:seq(0, Size - 1)),
-    ["WITH given (", Names, ") AS (VALUES ", lists:join(", ", Rows), ")"].
+    [["WITH given (", Names, ") AS ("], ["VALUES " | lists:join(", ", Rows)], ")"].
 
 %% The `LIMIT' and the lock make the planner look each key up.  With a plain join it scans the whole
 %% kind, as long as its statistics take the table for small.
 -spec tokens(Table :: binary()) -> iodata().
 tokens(Table) ->
     [
-        "SELECT given.key, found.token FROM given,",
+        "SELECT given.kind, given.key, found.token FROM given,",
         [" LATERAL (SELECT token FROM ", Table, ?GIVEN_ROW " LIMIT 1) AS found"]
     ].
 
 %% Joins `stored' to the given rows that no other transaction holds, so the statement never waits.
--spec unlocked(Table :: binary(), Condition :: string()) -> iodata().
-unlocked(Table, Condition) ->
+-spec unlocked(Table :: binary(), Where :: string()) -> iodata().
+unlocked(Table, Where) ->
     [
-        ["given, LATERAL (", lock(Table, [?GIVEN_ROW, Condition]), ") AS free (part, place)"],
+        ["given, LATERAL (", lock(Table, Where), ") AS free (part, place)"],
         " WHERE stored.tableoid = free.part AND stored.ctid = free.place"
     ].
 

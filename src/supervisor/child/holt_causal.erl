@@ -7,6 +7,7 @@
 %% its other instances, and the receiver waits until its own replicas have reached them.
 %%
 %% A request to start a child carries versions too, so that the start sees what its caller wrote.
+%% Only the instances in {@link holt_child_instances} count.
 %%
 %% Every wait has a deadline.  A missed deadline is logged, and the caller goes on.
 -module(holt_causal).
@@ -16,7 +17,7 @@
 -export([new_table/0, sweep/0, note/1, note_own/1, history/1, inherit/1]).
 -export([versions/1, pending/1, await/1, release_names/1, release_names/2, await_release/1]).
 -export([maps/0, is_ready/2, has_new_map/0, is_incomplete/1, catch_up/2, catch_up/3]).
--export([is_restoring/0, await_restored/0, flush/2, note_heir/1]).
+-export([is_restoring/0, is_restoring/1, await_restored/0, flush/2, note_heir/1]).
 
 -export_type([versions/0]).
 
@@ -79,7 +80,7 @@ note(_Actor, _Malformed) ->
 %% @doc Returns what a start has to see that a caller on this node asks of this supervisor.
 -spec history(Supervisor :: atom()) -> versions().
 history(Name) ->
-    maps:merge(noted(), versions_of(instances() -- written_by_starts(Name))).
+    maps:merge(noted(), versions_of(written() -- written_by_starts(Name))).
 
 -spec noted() -> versions().
 noted() ->
@@ -111,7 +112,7 @@ inherit(Versions) ->
 %% @doc Returns what this node has written to all instances but `Except'.
 -spec versions(Except :: atom()) -> versions().
 versions(Except) ->
-    versions_of(lists:delete(Except, instances())).
+    versions_of(lists:delete(Except, written())).
 
 -spec versions_of(Instances :: [atom()]) -> versions().
 versions_of(Names) ->
@@ -167,16 +168,14 @@ await(Actor, {Name, Node, Seq}, Deadline) ->
 %% @doc Returns whether a successor of these processes has nothing to wait for.
 -spec is_ready(Formers :: [pid()], versions() | term()) -> boolean().
 is_ready(Formers, Versions) ->
-    Names = instances(),
-    IsLeft = fun(Pid) -> node(Pid) =:= node() orelse showing(Names, Pid) =/= [] end,
-    not (has_new_map() orelse lists:any(fun is_restoring/1, Names) orelse
-        lists:any(IsLeft, Formers)) andalso
+    IsLeft = fun(Pid) -> node(Pid) =:= node() orelse showing(Pid) =/= [] end,
+    not (has_new_map() orelse is_restoring() orelse lists:any(IsLeft, Formers)) andalso
         pending(Versions) =:= #{}.
 
 %% @doc Returns whether a local map is receiving its first copy, or the entries of a daemon.
 -spec is_restoring() -> boolean().
 is_restoring() ->
-    lists:any(fun is_restoring/1, instances()).
+    lists:any(fun is_restoring/1, written()).
 
 -spec is_restoring(Name :: atom()) -> boolean().
 is_restoring(Name) ->
@@ -185,7 +184,11 @@ is_restoring(Name) ->
 
 -spec maps() -> [atom()].
 maps() ->
-    [Name || Name <- instances(), is_integer(holt_nif:size(Name))].
+    maps(written()).
+
+-spec maps(Instances :: [atom()]) -> [atom()].
+maps(Names) ->
+    [Name || Name <- Names, is_integer(holt_nif:size(Name))].
 
 %% @doc Returns whether a map has started since the maps were last found complete.
 -spec has_new_map() -> boolean().
@@ -207,7 +210,7 @@ await_restored() ->
     _ = [
         holt_replica:wait(Name, greeted, holt_deadline:left(StartedMs + ?GREET_MS))
      || StartedMs =/= none andalso nodes(connected) =/= [],
-        Name <- maps(),
+        Name <- maps(instances()),
         holt_nif:members(Name) =:= [{Name, node()}]
     ],
     _ = [
@@ -263,7 +266,7 @@ catch_up(Maps, Lost, Returned) ->
 %% their removal.  The replica processes would remove them a moment later.
 -spec release_names(pid()) -> ok.
 release_names(Pid) when node(Pid) =:= node() ->
-    lists:foreach(fun(Name) -> release_names(Name, Pid) end, instances());
+    lists:foreach(fun(Name) -> release_names(Name, Pid) end, holt_child_instances:list(naming));
 release_names(_Remote) ->
     ok.
 
@@ -286,16 +289,16 @@ await_release(Former) ->
     Deadline = holt_deadline:new(?WAIT_MS),
     _ = [
         late(Name, node(Former))
-     || Name <- showing(instances(), Former),
+     || Name <- showing(Former),
         {error, timeout} <- [
             holt_replica:wait(Name, {released, Former}, holt_deadline:left(Deadline))
         ]
     ],
     ok.
 
--spec showing(Instances :: [atom()], pid()) -> [atom()].
-showing(Names, Pid) ->
-    [Name || Name <- Names, not holt_waiters:is_released(Name, Pid)].
+-spec showing(pid()) -> [atom()].
+showing(Pid) ->
+    [Name || Name <- holt_child_instances:list(naming), not holt_waiters:is_released(Name, Pid)].
 
 %% @doc Waits, before a map or a supervisor stops or pauses, until its peers have all its entries.
 %% The names of a registry end with it, so there is nothing to flush.
@@ -344,6 +347,10 @@ late(Name, Node) ->
                 holt_log:meta(Name, #{node => Node})
             ),
     ok.
+
+-spec written() -> [atom()].
+written() ->
+    holt_child_instances:list(written).
 
 -spec instances() -> [atom()].
 instances() ->

@@ -3,7 +3,7 @@
 %% @doc The configuration of a supervisor on this node, and the interface of its scheduler.
 -module(holt_children).
 
--export([process_name/1, set_config/1, config/1, find_config/1]).
+-export([process_name/1, set_config/1, forget/1, config/1, find_config/1]).
 %% For keepers and their callers
 -export([at/1, notify/2, static_name/1, notify_static/2, ask/2, offer/5, withdraw/3]).
 -export([notify_observer/2, host_name/1, notify_host/1]).
@@ -32,6 +32,11 @@ process_name(Name) ->
 -spec set_config(config()) -> ok.
 set_config(#{name := Name} = Config) ->
     persistent_term:put({?MODULE, Name}, Config).
+
+-spec forget(Name :: atom()) -> ok.
+forget(Name) ->
+    _ = persistent_term:erase({?MODULE, Name}),
+    ok.
 
 -spec config(Name :: atom()) -> config().
 config(Name) ->

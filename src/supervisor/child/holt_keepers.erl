@@ -264,6 +264,7 @@ appoint(Name, Id, Keeper) ->
 -spec insert(Name :: atom(), row()) -> boolean().
 insert(Name, {Id, Keeper, _, _} = Row) ->
     #{table := Table, keepers := Keepers} = holt_children:config(Name),
+    ok = holt_child_instances:include(Name, [keeping]),
     true = ets:insert(Keepers, {Keeper, Id}),
     case ets:insert_new(Table, Row) of
         true ->

@@ -46,7 +46,7 @@
 %% @doc Returns the child that a process of this node belongs to.  It never waits for a keeper.
 -spec child_of(pid()) -> child() | none.
 child_of(Pid) ->
-    case [Name || {Name, _} <- holt_nif:instances(), holt_keepers:has_any(Name)] of
+    case [Name || Name <- holt_child_instances:list(keeping), holt_keepers:has_any(Name)] of
         [] -> none;
         Supervisors -> climb(Pid, child, Supervisors, ?DEPTH_MAX)
     end.
@@ -137,7 +137,7 @@ is_below(Pid) ->
 names(Pid) ->
     [
         {Registry, Key}
-     || {Registry, _} <- holt_nif:instances(),
+     || Registry <- holt_child_instances:list(naming),
         [_ | _] = Keys <- [holt_nif:keys(Registry, Pid)],
         Key <- lists:sublist(Keys, ?NAMES_MAX),
         holt_nif:whereis(Registry, Key) =:= Pid

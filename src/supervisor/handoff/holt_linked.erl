@@ -19,8 +19,7 @@
 find(Pid) ->
     Tree = holt_keepers:tree(Pid),
     Own = [self() | Tree],
-    Linked = lists:usort(lists:flatmap(fun links/1, Tree)) -- Own,
-    follow(Linked, Own).
+    follow(lists:usort(lists:flatmap(fun links/1, Tree)) -- Own, Own).
 
 %% @doc Marks those of these processes that are local, and those that their exits would reach, as
 %% linked to a process that is about to move.  The list may come from a peer.  Returns the processes
@@ -35,6 +34,8 @@ mark(Moving, Linked) ->
 
 %% Returns these processes and those that their exits would reach, except the known ones.
 -spec follow([pid()], Known :: [pid()]) -> [pid()].
+follow([], _Known) ->
+    [];
 follow(Pids, Known) ->
     maps:keys(follow(Pids, maps:from_keys(Known, []), ?FOUND_MAX)) -- Known.
 

@@ -70,7 +70,7 @@ rerank_tree(Top, Rank) ->
         holt_nif:rerank(Registry, Key, Pid, Rank)
      || node(Top) =:= node(),
         Pid <- holt_keepers:tree(Top),
-        {Registry, _} <- holt_nif:instances(),
+        Registry <- holt_child_instances:list(naming),
         [_ | _] = Keys <- [holt_nif:claimed_keys(Registry, Pid)],
         Key <- Keys
     ],

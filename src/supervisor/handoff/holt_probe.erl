@@ -91,8 +91,8 @@ with_fact(Config, Kind, IsForced, Asked) ->
 %% the handoff messages.  An Agent and a Task have the user's function as their initial call.
 -spec inspect(pid(), NeedsCalls :: boolean()) -> {module(), boolean(), boolean()}.
 inspect(Pid, NeedsCalls) ->
-    case node(Pid) =:= node() andalso process_info(Pid, [dictionary, current_stacktrace]) of
-        [{_, Entries}, {_, Stack}] ->
+    case node(Pid) =:= node() andalso process_info(Pid, dictionary) of
+        {dictionary, Entries} ->
             {Module, Function, _} = proplists:get_value('$initial_call', Entries, {none, none, 0}),
             Has = fun(Callback, Arity) -> erlang:function_exported(Module, Callback, Arity) end,
             IsServer = Has(handle_call, 3) orelse Has(handle_info, 2) orelse Has(handle_cast, 2),
@@ -105,11 +105,18 @@ inspect(Pid, NeedsCalls) ->
                 Function =:= init, IsServer ->
                     {Module, true, Has(handle_call, 3) or not NeedsCalls};
                 true ->
-                    IsAgent = lists:keymember(gen_server, 1, Stack),
+                    IsAgent = is_in_gen_server(Pid),
                     {Module, IsAgent, not (IsAgent orelse lists:keymember('$callers', 1, Entries))}
             end;
         _ ->
             {none, false, true}
+    end.
+
+-spec is_in_gen_server(pid()) -> boolean().
+is_in_gen_server(Pid) ->
+    case process_info(Pid, current_stacktrace) of
+        {current_stacktrace, Stack} -> lists:keymember(gen_server, 1, Stack);
+        undefined -> false
     end.
 
 %% @doc Returns how the calling keeper is to treat its process, whose kind had no verdict when it

@@ -22,7 +22,7 @@ save(Registry) ->
 %% @doc Returns the rows of this node's children, and of the processes below them.
 -spec rows(Instance :: atom()) -> [{Supervisor :: atom(), row()}].
 rows(Registry) ->
-    HasChildren = lists:any(fun({Name, _}) -> holt_keepers:has_any(Name) end, holt_nif:instances()),
+    HasChildren = lists:any(fun holt_keepers:has_any/1, holt_child_instances:list(keeping)),
     case holt_nif:count_node(Registry, node()) of
         Count when is_integer(Count), Count > 0, HasChildren -> rows(Registry, 0);
         _ -> []

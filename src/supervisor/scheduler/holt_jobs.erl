@@ -52,8 +52,9 @@ add({start, Id} = Key, _Why, _Due, #jobs{hung = Hung} = Jobs) when is_map_key(Id
     Moving = add({move, Id}, rescue, now, Jobs#jobs{hung = maps:remove(Id, Hung)}),
     add(Key, retry, holt_deadline:now_ms() + ?RESCUE_MS, Moving);
 add({start, Id} = Key, Why, Due, #jobs{name = Name} = Jobs) ->
-    case holt_child:read(Name, Id) of
-        {here, State, Child} ->
+    case holt_nif:child_get(Name, Id) of
+        {here, Value, _, _, _, _, _} ->
+            {State, Child} = holt_child:decode(Value),
             Lane = {start_lane(Why, State), function_name(Name, Child)},
             queue(Key, {Lane, start, start}, Due, Jobs);
         _ ->

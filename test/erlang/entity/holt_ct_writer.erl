@@ -75,7 +75,7 @@ release_all() ->
     [release(Pid) || Pid <- processes(), is_statement(Pid)].
 
 is_statement(Pid) ->
-    process_info(Pid, initial_call) =:= {initial_call, {holt_writer, perform, 3}}.
+    process_info(Pid, initial_call) =:= {initial_call, {holt_writer, perform, 2}}.
 
 count_statements() ->
     Count = counters:new(1, []),

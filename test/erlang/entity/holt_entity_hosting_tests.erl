@@ -36,10 +36,26 @@ no_seed_breaks_a_rule_test_() ->
 
 entities_start_twice_without_the_synchronization_test() ->
     Skip = fun
-        ({synchronize, Number, Lost, _IsNew}) -> {skip_peers, Number, Lost};
+        ({synchronize, Number, #{lost := Lost}}) -> {skip_peers, Number, Lost};
         (Effect) -> Effect
     end,
     ?assertError({started_twice, _}, [play(Seed, Skip) || Seed <- lists:seq(1, ?SEEDS)]).
+
+only_a_peer_that_has_changed_is_awaited_test() ->
+    Able = #{weight => 1, status => able},
+    Step = fun(Members, Before) ->
+        {Next, Effects} = holt_entity_hosting:step({view, view(a, Members, 1)}, 0, Before),
+        [{Number, Nodes}] = [{N, Nodes} || {synchronize, N, #{unchanged := Nodes}} <- Effects],
+        {Nodes, element(1, holt_entity_hosting:step({done, {synchronize, Number}}, 0, Next))}
+    end,
+    Views = [
+        #{a => Able, b => Able},
+        #{a => Able, b => Able, c => Able},
+        #{a => Able, b => Able#{weight := 2}, c => Able},
+        #{a => Able#{weight := 2}, b => Able#{weight := 2}, c => Able}
+    ],
+    {Unchanged, _} = lists:mapfoldl(Step, holt_entity_hosting:new(false), Views),
+    ?assertEqual([[], [b], [c], []], Unchanged).
 
 outage_of_all_nodes_changes_nothing_test() ->
     rand:seed(exsss, 1),
@@ -259,6 +275,7 @@ view(Name, Members, GivenWeight) ->
         own => map_get(Name, Members),
         given_weight => GivenWeight,
         peers => maps:values(maps:remove(Name, Members)),
+        marks => maps:put(own, map_get(Name, Members), maps:remove(Name, Members)),
         nodes => maps:keys(Members)
     }.
 
@@ -279,8 +296,10 @@ effect({weight, withhold}, _Members, _Name, Node) ->
     publish(#{weight => 0}, Node#node{running = []});
 effect({weight, restore}, _Members, _Name, Node) ->
     publish(#{weight => Node#node.given_weight}, Node);
-effect({synchronize, Number, Lost, _IsNew}, Members, Name, #node{sync = none} = Node) ->
-    Peers = [Peer || {Peer, #{status := S}} <- maps:to_list(Members), S =/= withheld] -- [Name],
+effect({synchronize, Number, Sync}, Members, Name, #node{sync = none} = Node) ->
+    #{lost := Lost, unchanged := Unchanged} = Sync,
+    Others = maps:without([Name | Unchanged], Members),
+    Peers = [Peer || {Peer, #{status := Status}} <- maps:to_list(Others), Status =/= withheld],
     Node#node{sync = {Number, Lost, [{Peer, entry, length(Node#node.entries)} || Peer <- Peers]}};
 effect({warm_up, _Lost}, _Members, _Name, #node{is_warming_up = false} = Node) ->
     Node#node{is_warming_up = true};

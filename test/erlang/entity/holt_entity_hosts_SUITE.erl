@@ -49,6 +49,9 @@ end_per_testcase(_Case, _Config) ->
 entity_is_a_process_and_a_name(Config) ->
     Pool = holt_ct_postgres:pool(proplists:get_value(db, Config)),
     #{nodes := [A, B, C]} = cluster(3, [Pool, type(#{store => holt_ct_postgres:store(#{})})]),
+    %% A node that has yet to check its database would get none of the entities.
+    IsAble = fun() -> lists:usort(maps:values(holt_attributes:statuses(?SUP))) =:= [able] end,
+    wait_until(fun() -> call(C, IsAble) andalso takers(C) =:= [A, B, C] end, ?WAIT_MS),
     Ids = lists:seq(1, 1500),
     Records = fun() -> call(C, holt_nif, children_count, [?SUP]) end,
     Processes = fun() -> call(A, erlang, system_info, [process_count]) end,
@@ -69,7 +72,7 @@ entity_is_a_process_and_a_name(Config) ->
     call(A, fun() -> [Pid ! continue || Pid <- Slow] end),
     ?assertEqual([2], add(C, Ids)),
     ok = holt_test:kill(B),
-    wait_until(fun() -> hosts(C) -- [A] =:= [C] end, ?WAIT_MS),
+    wait_until(fun() -> hosts(C) -- [A] =:= [C] orelse hosts(C) end, ?WAIT_MS),
     ?assertEqual([3], add(C, Ids)),
     ?assertEqual({0, 0}, Records()).
 
@@ -337,7 +340,7 @@ skew_evens_out_unless_the_user_objects(_Config) ->
     Objections = [#{redistribution => passive}, #{idle_ms => infinity}, #{distribution => local}],
     Types = lists:zip([?E, passive_type, lasting_type, local_type], [#{} | Objections]),
     Specs = [holt_entity:child_spec(Type, Options#{settle_ms => 200}) || {Type, Options} <- Types],
-    Define = #{id => define, start => {?MODULE, define, [[Type || {Type, _} <- tl(Types)]]}},
+    Define = #{id => define, start => {holt_ct_types, define, [[Type || {Type, _} <- tl(Types)]]}},
     #{nodes := [A], cluster := Cluster} = cluster(1, [Define | Specs]),
     Ids = lists:seq(1, 200),
     Touch = fun() -> [holt_entity:call(Type, Id, get) || {Type, _} <- Types, Id <- Ids] end,
@@ -352,13 +355,6 @@ skew_evens_out_unless_the_user_objects(_Config) ->
     Kept = [call(A, holt_entity, whereis, [?E, Id]) || Id <- Waiting],
     ?assertEqual([A], lists:usort([node(Pid) || Pid <- Kept])),
     ?assertEqual([0, 0, 0], [OnNew(Type) || {Type, _} <- tl(Types)]).
-
-define(Types) ->
-    Source = "-module('@Type'). -export([init/1, handle_call/3]). "
-        "init(_) -> {ok, 0}. handle_call(get, _, 0) -> {reply, 0, 0}.",
-    Load = fun(Type) -> merl:compile_and_load(merl:qquote(Source, [{'Type', merl:term(Type)}])) end,
-    [{ok, _} = Load(Type) || Type <- Types],
-    ignore.
 
 %%--------------------------------------------------------------------
 

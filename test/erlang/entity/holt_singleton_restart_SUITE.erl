@@ -20,7 +20,9 @@ all() ->
         with_a_lease,
         a_node_that_missed_the_restart_does_not_undo_it,
         beside_release_0_5_0,
-        unknown_id_is_named
+        unknown_id_is_named,
+        removed_singleton_is_freed_and_stays_known,
+        many_ids_are_warned_of_once
     ].
 
 init_per_suite(Config) ->
@@ -46,6 +48,28 @@ with_a_lease(Config) ->
     Store = {holt_singleton_lease_SUITE, #{node => A}},
     Options = #{store => Store, lease_ms => ?HOUR_MS, poll_ms => ?HOUR_MS},
     finish_and_restart(leased, Options, lease_held, Nodes).
+
+removed_singleton_is_freed_and_stays_known(Config) ->
+    [A, B] = Nodes = holt_ct_cluster:nodes_of(Config),
+    Terms = fun() ->
+        Owners = [gone, 'gone.singleton'],
+        [Key || {{_, Of} = Key, _} <- persistent_term:get(), lists:member(Of, Owners)]
+    end,
+    _ = [start(Node, gone, #{}) || Node <- Nodes],
+    _ = await_child(gone, Nodes),
+    ?assertMatch([_, _, _], call(A, Terms)),
+    ok = call(A, gen_server, stop, ['holt.gone.singleton.sup', shutdown, infinity]),
+    holt_ct:wait_until(fun() -> call(A, Terms) =:= [] end, 30000),
+    Pid = await_child(gone, [B]),
+    ?assertEqual(ok, call(A, holt_singleton, cast, [gone, hello])),
+    _ = start(A, gone, #{}),
+    ?assertEqual(Pid, await_child(gone, Nodes)).
+
+many_ids_are_warned_of_once(Config) ->
+    [A | _] = holt_ct_cluster:nodes_of(Config),
+    Watch = fun(N) -> holt_singleton_sweeper:watch({id, N}, no_such_instance) end,
+    ok = call(A, lists, foreach, [Watch, lists:seq(1, 1100) ++ lists:seq(1, 1100)]),
+    ?assertMatch([_], holt_ct_log:lines(A, "different ids")).
 
 finish_and_restart(Id, Options, WaitReason, Nodes) ->
     _ = [start(Node, Id, Options) || Node <- Nodes],

@@ -67,11 +67,15 @@ drain_and_stop_lose_nothing(_Config) ->
 
 rebalance_and_strays_lose_nothing(_Config) ->
     [A, B, C] = cluster(3, #{redistribution => passive}),
-    [Misplaced, Stray, Own] = ids([C, A], 3, B),
+    [Misplaced, Stray, Own, First] = ids([C, A], 4, B),
     ok = call(C, holt_supervisor, drain, [?E, #{}]),
     wait_until(fun() -> length(call(B, holt_placement, takers, [?SUP])) =:= 2 end),
     1 = add(B, Misplaced),
     ok = call(C, holt_cluster, attributes, [?E, #{weight => 1}]),
+    %% The map settles with the first activation.
+    wait_until(fun() ->
+        count(C, First) =:= 0 andalso stop(C, First) andalso is_trusted(C, Own)
+    end),
     wait_until(fun() -> is_trusted(C, Own) andalso not is_trusted(C, Misplaced) end),
 
     %% While the members stay the same, the load of an entity at its first node asks no peer.
@@ -176,7 +180,7 @@ stopped_type_sends_its_peers_no_invalid_version(_Config) ->
         Config = holt_entity_config:find(?E),
         1 = erlang:trace_pattern({holt_entity_settling, start, 2}, true, [global]),
         _ = erlang:trace(self(), true, [call, set_on_spawn]),
-        Sync = spawn(holt_entity_sync, run, [Config, [], false]),
+        Sync = spawn(holt_entity_sync, settle, [Config]),
         receive
             {trace, Sync, call, {_, start, [_, Fun]}} -> Fun
         end
@@ -284,6 +288,9 @@ move(Caller, Id, To) ->
 runs_on(Asked, Id, Node) ->
     Pid = call(Asked, holt_entity, whereis, [?E, Id]),
     is_pid(Pid) andalso node(Pid) =:= Node.
+
+stop(Node, Id) ->
+    call(Node, holt_entity, stop, [?E, Id]) =:= ok.
 
 is_trusted(Node, Id) ->
     Table = holt_store_map_trust:table(?MAP),

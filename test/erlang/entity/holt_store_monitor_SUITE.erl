@@ -119,7 +119,7 @@ cancel_statements() ->
 %% The polls of a type without alarms measure the time.
 idle_node_sends_only_its_polls(Config) ->
     [Pool, Type] = children(Config, #{poll_ms => timer:hours(1)}),
-    Define = #{id => define, start => {holt_entity_hosts_SUITE, define, [[clock_type]]}},
+    Define = #{id => define, start => {holt_ct_types, define, [[clock_type]]}},
     Clock = holt_entity:child_spec(clock_type, #{store => holt_ct_postgres:store(#{})}),
     #{nodes := [A]} = cluster(1, [Pool, Define, Type, Clock]),
     wait_until(fun() -> is_ready(A) andalso leases(Config) =:= 1 end, ?WAIT_MS),

@@ -70,7 +70,7 @@ run([{Now, Event} | Events], Writer, Duration) ->
     Caused = lists:flatmap(fun(Effect) -> follow(Effect, Now, Duration) end, Effects),
     run(lists:keymerge(1, Events, lists:keysort(1, Caused)), Next, Duration).
 
-follow({start, Id, Entities, {_, Operation, _}}, Now, Duration) ->
+follow({start, Id, Entities, {Operation, _}}, Now, Duration) ->
     [{Now + Duration(Now), {finished, Id, [result(Operation) || _ <- Entities], 0}}];
 follow({timer, Ms, Timer}, Now, _Duration) ->
     [{Now + Ms, {timer, Timer}}];
@@ -88,7 +88,7 @@ follow(_MonitorOrPublish, _Now, _Duration) ->
     [].
 
 result(acquire) -> {ok, 1, none};
-result(save) -> {ok, 2}.
+result(save) -> {ok, 2, 3}.
 
 submit({N, Type, [Operation | _]} = Entity) ->
     {submit, Entity, profile(Type), integer_to_binary(N), job(Operation)}.

@@ -12,7 +12,7 @@ calls_and_polls_pass_the_alarms_of_many_types_test() ->
     ?assertEqual([First, Call, Poll, Second, Call | Others], served(Filled)).
 
 served(Lanes) ->
-    case holt_writer_lanes:next(Lanes) of
+    case holt_writer_lanes:next([], Lanes) of
         {Name, _Store} ->
             {_Entity, Rest} = holt_writer_lanes:out(Name, 0, Lanes),
             [Name | served(holt_writer_lanes:taken(Name, Rest))];

@@ -21,7 +21,9 @@
 -define(FAULTS, [kill, stop, clock, messages, passivation, members, crash]).
 %% The map may lose changes if a node freezes or two copies run.
 -define(SQL_FAULTS, [freeze, store, slow, outage, second_copy]).
--define(FOCUSES, [batches, batches, streams, streams, outage, backlog, senders, parting, herd]).
+-define(FOCUSES, [
+    batches, batches, streams, streams, outage, backlog, senders, parting, herd, hot
+]).
 
 %% Returns `ok', or a seed that fails and why.
 search(First, Count) ->
@@ -109,6 +111,9 @@ draw_settings() ->
         load => [call, call, retry, retry, confirm, confirm, casts, casts, info, other],
         acts => between(3, 25),
         entities => between(1, 5),
+        types => one_of([1, 3, 3]),
+        %% What the stored form of each value has besides it.
+        ballast => <<>>,
         %% The handlers of further entities leave the value as it is.
         stateful => infinity,
         load_ms => LoadMs,
@@ -223,6 +228,18 @@ focus(herd, #{faults := Faults} = Settings) ->
         callback_ms := one_of([map_get(callback_ms, Settings), [300]]),
         faults := [slow | Faults],
         faults_ms := map_get(load_ms, Settings) + 10000
+    };
+%% Many changes of a large state, which reach the writer as patches.
+focus(hot, #{config := Config} = Settings) ->
+    (focus(herd, Settings))#{
+        config := Config#{state_bytes_max := 1048576, row_bytes_max := 16000000},
+        acts := between(20, 40),
+        entities := 1,
+        ballast := binary:copy(<<0>>, 33000),
+        load_ms := 300,
+        faults_ms := 3000,
+        callback_ms := [0, 0, 1],
+        changes := 80
     };
 focus(none, Settings) ->
     Settings.

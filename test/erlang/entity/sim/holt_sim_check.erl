@@ -32,6 +32,8 @@ runs(Copy, Id, Run) ->
 ran(Copy, Result) ->
     put({running, Copy}, Result).
 
+stepped(Copy, {ran, _Request, Result}, Effects) ->
+    stepped(Copy, {returned, Result}, Effects);
 stepped(Copy, Event, Effects) ->
     case {Event, Effects} of
         {{returned, _}, [{run, #run{callback = fill}}]} -> ok;

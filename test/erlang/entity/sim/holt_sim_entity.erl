@@ -162,7 +162,7 @@ drain(Id) ->
                     put({copy, Id}, Copy#copy{mailbox = Before ++ After}),
                     Taken = with_load(Event, Copy),
                     What =:= nothing andalso begin_turn(Taken, Id, After),
-                    step(Id, Taken),
+                    take(Id, Taken),
                     drain(Id)
             end;
         _BusyOrGone ->
@@ -179,8 +179,8 @@ is_taken({request, #request{operation = {stream, _}}}, What) -> What =:= room;
 is_taken({Stop, _}, What) when ?IS_STOP(Stop) -> What =:= load orelse What =:= room;
 is_taken(_Event, _What) -> false.
 
-with_load({request, #request{from = {_, _}} = Request}, #copy{node = Node}) ->
-    {request, Request#request{load = holt_sim_store:load(Node)}};
+with_load({request, #request{from = {_, _}} = Request}, #copy{node = Node} = Copy) ->
+    {request, Request#request{load = holt_sim_store:load(Node, Copy#copy.entity)}};
 with_load(Event, _Copy) ->
     Event.
 
@@ -197,7 +197,12 @@ survey(Event, Id, Mailbox) when Event =:= timer; Event =:= turn; element(1, Even
     Ms = get(members_changed_ms),
     put({copy, Id}, Copy#copy{members_changed_ms = Ms}),
     Changed = [{members_changed, Ms} || Ms =/= Known],
-    [step(Id, Seen) || Seen <- Changed ++ [{mailbox, length(Calls), holt_sim:now()} | Early]];
+    [step(Id, Seen) || Seen <- Changed],
+    Count = {mailbox, length(Calls), holt_sim:now()},
+    case {Mailbox, holt_entity_machine:knows_of_queue((get({copy, Id}))#copy.machine)} of
+        {[], false} -> holt_sim_check:stepped(Id, Count, []);
+        _ -> [step(Id, Seen) || Seen <- [Count | Early]]
+    end;
 survey(_Event, _Id, _Mailbox) ->
     ok.
 
@@ -211,6 +216,43 @@ is_early(_Event) -> false.
 %%--------------------------------------------------------------------
 %% Effects
 
+%% As in holt_entity_server, the usual call tries holt_entity_shortcut.  The rules see the events
+%% and effects of the long way.
+take(
+    Id, {request, #request{operation = {call, Message}, from = {Caller, _}} = Request} = Event
+) when
+    Request#request.origin =:= call,
+    Request#request.ticket =:= none,
+    not Request#request.confirm,
+    is_integer(Request#request.deadline)
+->
+    #copy{node = Node, machine = Machine} = Copy = get({copy, Id}),
+    IsInTime = holt_sim:now() =< Request#request.deadline,
+    Now = holt_sim:clocks(Node),
+    case IsInTime andalso holt_entity_shortcut:begin_call(Message, Caller, Now, Machine) of
+        {Run, Next} ->
+            put({copy, Id}, Copy#copy{machine = Next, is_busy = callback}),
+            holt_sim_check:stepped(Id, Event, [{run, Run}]),
+            Result = holt_sim_handler:run(Run, Id),
+            Return = fun() -> return(Id, ran(Request, Result)) end,
+            at(one_of(holt_sim:setting(callback_ms)), Node, Return);
+        _LateOrBusy ->
+            step(Id, Event)
+    end;
+take(Id, Event) ->
+    step(Id, Event).
+
+ran(Request, {ok, #outcome{reply = {reply, Reply}, value = Value} = Outcome}) when
+    Outcome =:= #outcome{reply = {reply, Reply}, value = Value}
+->
+    {read, Request, Reply, {ok, Outcome}};
+ran(Request, Result) ->
+    {ran, Request, Result}.
+
+step(Id, {read, #request{from = From}, Reply, Result}) ->
+    Effects = [{reply, From, {ok, Reply, Id}}],
+    holt_sim_check:stepped(Id, {returned, Result}, Effects),
+    execute(Effects, Id);
 step(Id, Event) ->
     #copy{node = Node, entity = Entity, machine = Machine} = Copy = get({copy, Id}),
     {Next, Effects} = holt_entity_machine:step(Event, holt_sim:clocks(Node), Machine),

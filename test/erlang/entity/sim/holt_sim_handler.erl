@@ -3,7 +3,7 @@
 %% its handler does each time.  A value is 0, or the key of the result that has made it.
 -module(holt_sim_handler).
 
--export([new_message/0, run/2]).
+-export([new_message/0, run/2, load/1]).
 
 -import(holt_sim, [between/2, chance/1, one_of/1, setting/1]).
 
@@ -35,13 +35,22 @@ script(Depth) ->
         then => one_of([stop, hibernate, grow | lists:duplicate(17, none)])
     }.
 
-run(#run{callback = restore, arguments = [Row]}, Copy) ->
+dump(Value) ->
+    case setting(ballast) of
+        <<>> -> Value;
+        Ballast -> {Value, Ballast}
+    end.
+
+load({Value, _Ballast}) -> Value;
+load(Value) -> Value.
+
+run(#run{callback = restore, arguments = [#{state := Dumped} = Row]}, Copy) ->
     case holt_sim:is_troubled(crash) andalso chance(30) of
         true -> {error, {crashed, boom}};
-        false -> restore(Row, Copy)
+        false -> restore(Row#{state := load(Dumped)}, Copy)
     end;
 run(#run{callback = fill}, _Copy) ->
-    {ok, #outcome{value = 0, dumped = {dumped, 0}}};
+    {ok, #outcome{value = 0, dumped = {dumped, dump(0)}}};
 run(#run{callback = after_save, value = Value}, Copy) ->
     holt_sim_states:after_save(Copy, Value),
     case holt_sim:is_troubled(crash) of
@@ -63,13 +72,14 @@ restore(Row, Copy) ->
     holt_sim_turns:restores(Copy, Row),
     case Row of
         #{marks := #{blank := true}} -> init(Copy);
-        #{state := Value} -> {ok, #outcome{value = Value, dumped = {dumped, Value}}}
+        #{state := Value} -> {ok, #outcome{value = Value, dumped = {dumped, dump(Value)}}}
     end.
 
 init(Copy) ->
     Continued = [message((script(0))#{deletes := false, then := none}) || chance(5)],
     holt_sim_turns:accepted(#result{value = 0, continues = [Id || {Id, _} <- Continued]}, Copy),
-    {ok, #outcome{value = 0, dumped = {dumped, 0}, actions = [{continue, M} || M <- Continued]}}.
+    Actions = [{continue, Message} || Message <- Continued],
+    {ok, #outcome{value = 0, dumped = {dumped, dump(0)}, actions = Actions}}.
 
 handle(Id, Run, Copy) ->
     holt_sim_check:runs(Copy, Id, Run),
@@ -112,7 +122,7 @@ play(Id, #{deletes := Deletes} = Script, #run{callback = Callback} = Run, Copy) 
         defers = hd([Tag || Reply =:= noreply, {_, Tag} <- [Run#run.caller]] ++ [false])
     }),
     {ok, Outcome#outcome{
-        dumped = hd([same || Deletes orelse Value =:= Run#run.value] ++ [{dumped, Value}]),
+        dumped = hd([same || Deletes orelse Value =:= Run#run.value] ++ [{dumped, dump(Value)}]),
         casts = lists:foldl(fun add_cast/2, #{}, Casts),
         is_deleted = Deletes,
         replies = [{Tag, {Call, Key, Value}} || {Call, Tag} <- Answered]

@@ -42,5 +42,6 @@ acknowledged(Copy, Number, Result) ->
 %% An entity answers reads until a load or a write fails.  That is repeated after a passing failure.
 may_fail(Reason, Jobs, Copy) ->
     ?ENSURE(Jobs =/= [], {stopped_by_check, Copy}),
+    ?ENSURE(Reason =/= bad_row andalso Reason =/= strange_row, {failed_by_other_type, Copy}),
     HasTime = lists:any(fun({_, Until}) -> Until - holt_sim:now() > ?EARLY_MS end, Jobs),
     ?ENSURE(not (HasTime andalso lists:member(Reason, [busy, closed])), {not_repeated, Copy}).

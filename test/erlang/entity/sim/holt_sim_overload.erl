@@ -114,7 +114,7 @@ is_backlog_full(Data, Releases, Outbox) ->
     Receivers = [Receiver || {_, {parcel, #{receiver := Receiver}}} <- Releases],
     HasShare = fun(Receiver) -> 8 * holt_entity_outbox:bytes(Receiver, Outbox) > Max end,
     IsTooLarge =
-        byte_size(Data) > Max andalso Receivers =/= [] andalso
+        holt_writer_row:bytes(Data) > Max andalso Receivers =/= [] andalso
             not holt_entity_outbox:is_empty(Outbox) andalso
             holt_entity_outbox:failing_bytes(Outbox) =:= 0,
     IsTooLarge orelse lists:any(HasShare, Receivers).

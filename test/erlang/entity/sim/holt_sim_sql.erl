@@ -99,6 +99,7 @@ write(Write, Jobs, Process, Finish) ->
 written(_How, _Result, {done, Result}) -> Result;
 written(resent, fenced, Job) -> in_doubt(fenced, Job);
 written(closed, Failure, Job) -> in_doubt(Failure, Job);
+written(strange_row, Failure, Job) -> in_doubt(Failure, Job);
 written(_How, Result, _Job) -> Result.
 
 in_doubt(Failure, {{Copy, _}, [_Key, Token | _]}) ->
@@ -108,6 +109,8 @@ in_doubt(Failure, {{Copy, _}, [_Key, Token | _]}) ->
 failure(closed) -> {transient, closed};
 failure(read_only) -> {rejected, read_only};
 failure(busy) -> {transient, busy};
+failure(bad_row) -> {unshared, bad_row};
+failure(strange_row) -> {unshared, strange_row};
 failure(broken) -> {unknown, broken}.
 
 %% Calls `Then' with `{ok | resent, Result}' or a failure, unless the writer has given up.
@@ -137,7 +140,8 @@ send(Operation, Run, {Node, _} = Process, Then) ->
         holt_sim:is_troubled(freeze) andalso holt_sim:chance(20) andalso holt_sim:freeze(Node),
         at(between(0, 2), Node, fun() -> get({killed, Process}) =:= true orelse Then(Answer) end)
     end,
-    Faults = [twice, late, lost, hangs, busy, broken],
+    OfTypes = [Fault || get({is_shared, Process}), Fault <- [bad_row, bad_row, strange_row]],
+    Faults = [twice, late, lost, hangs, busy, broken | OfTypes],
     case holt_sim:is_troubled(store) andalso one_of(Faults) of
         false -> at(statement_ms(), world, fun() -> Return({ok, Run()}) end);
         twice -> at(1, world, Run), at(between(1, 20), world, fun() -> Return({resent, Run()}) end);
@@ -145,7 +149,8 @@ send(Operation, Run, {Node, _} = Process, Then) ->
         lost -> at(1, world, fun() -> Run(), Return(closed) end);
         hangs -> at(holt_sim:delay(), world, fun() -> Return({ok, Run()}) end);
         busy -> Return(busy);
-        broken -> at(1, world, fun() -> holt_sim:chance(50) andalso Run(), Return(broken) end)
+        bad_row -> Return(bad_row);
+        Unknown -> at(1, world, fun() -> holt_sim:chance(50) andalso Run(), Return(Unknown) end)
     end.
 
 %%--------------------------------------------------------------------

@@ -39,8 +39,8 @@ is_expired(#state{alarm = Alarm, changed_ms = ChangedMs}, Outbox, Now) ->
 row(none) ->
     holt_entity_row:blank(1);
 row(Data) ->
-    {ok, Row} = holt_entity_row:decode(Data),
-    Row.
+    {ok, #{state := Dumped} = Row} = holt_entity_row:decode(holt_writer_row:to_binary(Data)),
+    Row#{state := holt_sim_handler:load(Dumped)}.
 
 %%--------------------------------------------------------------------
 %% Copies
@@ -116,7 +116,9 @@ effect({store, #job{number = Number, operation = {save, Data, Due}}, _}, Copy) -
     IsResumed = Due =< unix_ms(Copy) + ?RESUME_MS,
     ?ENSURE(IsResumed orelse holt_entity_outbox:is_empty(Outbox), {due_late, entity_of(Copy)}),
     %% Tickets may take a row a little beyond its limit.
-    ?ENSURE(byte_size(Data) =< Max orelse map_size(Receipts) > 0, {row_too_large, Copy}),
+    Bytes = holt_writer_row:bytes(Data),
+    ?ENSURE(Bytes =< Max orelse map_size(Receipts) > 0, {row_too_large, Copy}),
+    ?ENSURE(byte_size(holt_writer_row:to_binary(Data)) =< Bytes, {size_underrated, Copy}),
     writes(Number, Row, Copy);
 effect({emit, {discarded, alarm}}, Copy) ->
     #state{alarm = {At, _}} = Before = of_copy(Copy),

@@ -2,7 +2,7 @@
 %% @doc The simulator's writers, whose statements go to holt_sim_sql or holt_sim_map.
 -module(holt_sim_store).
 
--export([start_writer/1, submit/4, to_writer/2, abandon/1, load/1, poll/1, rows/0]).
+-export([start_writer/1, submit/4, to_writer/2, abandon/1, load/2, poll/1, rows/0]).
 
 -import(holt_sim, [at/3, between/2, fetch/2]).
 
@@ -11,23 +11,29 @@
 start_writer(Node) ->
     put({writer, Node}, holt_writer_core:new(holt_sim:now())).
 
-load(Node) ->
-    fetch({load, Node}, #{}).
+load(Node, Entity) ->
+    fetch({load, Node, type(Entity)}, #{}).
 
 submit(Node, Copy, Entity, #job{number = Number} = Job) ->
     at(0, Node, fun() ->
         put({last_job, Copy}, Number),
-        step(Node, {submit, Copy, profile(), holt_entity_key:encode(Entity), Job})
+        step(Node, {submit, Copy, profile(type(Entity)), holt_entity_key:encode(Entity), Job})
     end).
 
-profile() ->
+%% To the writer, the entities are of several types.
+type(Entity) ->
+    Entity rem holt_sim:setting(types).
+
+profile(Type) ->
+    Profile = #profile{id = Type, store = Type, ms = 4000, places = {1, 2}, is_batching = true},
     case holt_sim:setting(store) of
-        map -> #profile{id = sim, store = sim, ms = 4000, places = unlimited, is_batching = false};
-        _ -> #profile{id = sim, store = sim, ms = 4000, places = {1, 2}, is_batching = true}
+        map -> Profile#profile{places = unlimited, is_batching = false};
+        custom -> Profile;
+        postgres -> Profile#profile{table = table}
     end.
 
 abandon(Node) ->
-    to_writer(Node, {abandon, profile()}).
+    [to_writer(Node, {abandon, profile(type(N))}) || N <- lists:seq(1, holt_sim:setting(types))].
 
 to_writer(Node, Event) ->
     at(0, Node, fun() -> step(Node, Event) end).
@@ -38,17 +44,23 @@ step(Node, Event) ->
     put({writer, Node}, Writer),
     lists:foreach(fun(Effect) -> execute(Effect, Node) end, Effects).
 
-execute({start, Id, Copies, {_Store, Operation, Calls}}, Node) ->
+execute({start, Id, Copies, {Operation, Given}}, Node) ->
+    Calls = [encoded(Operation, Call) || {_Type, Call} <- Given],
+    IsShared = length(lists:ukeysort(1, Given)) > 1,
     Jobs = [{{Copy, get({last_job, Copy})}, Call} || {Copy, Call} <- lists:zip(Copies, Calls)],
     Keys = [Key || [Key | _] <- Calls],
     ?ENSURE(length(lists:usort(Keys)) =:= length(Keys), {key_twice_in_statement, Keys}),
     [holt_sim_jobs:starts(Copy, Call) || {{Copy, _}, Call} <- Jobs],
-    Finish = fun(Results) -> step(Node, {finished, Id, Results, 0}) end,
+    ?ENSURE(not IsShared orelse holt_sim:setting(store) =:= postgres, {types_mixed, Keys}),
+    Finish = fun(Results) ->
+        step(Node, {finished, Id, lists:zipwith(fun with_size/2, Results, Calls), 0})
+    end,
     case holt_sim:setting(store) of
         map ->
             Return = fun(Result) -> at(between(0, 1), Node, fun() -> Finish([Result]) end) end,
             holt_sim_map:statement(Operation, hd(Jobs), Node, Return);
         _ ->
+            put({is_shared, {Node, Id}}, IsShared),
             holt_sim_sql:statement(Operation, Jobs, {Node, Id}, Finish)
     end;
 execute({acknowledge, Copy, {Number, Result, Replies}}, _Node) ->
@@ -63,10 +75,16 @@ execute({kill, Id}, Node) ->
     put({killed, {Node, Id}}, true);
 execute({timer, Ms, Timer}, Node) ->
     at(Ms, Node, fun() -> step(Node, {timer, Timer}) end);
-execute({publish, _Store, Load}, Node) ->
-    put({load, Node}, Load);
+execute({publish, Type, Load}, Node) ->
+    put({load, Node, Type}, Load);
 execute({monitor, _Copy}, _Node) ->
     ok.
+
+encoded(save, [Key, Token, Data, Due]) -> [Key, Token, holt_writer_row:to_binary(Data), Due];
+encoded(_Operation, Call) -> Call.
+
+with_size({ok, Token}, [_Key, _Token, Data, _Due]) -> {ok, Token, byte_size(Data)};
+with_size(Result, _Call) -> Result.
 
 reply({courier, Courier}, Event) -> holt_sim_courier:post(Courier, Event);
 reply(From, Reply) -> holt_sim_client:reply(From, Reply).

@@ -1,0 +1,37 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Further entity types that take the calls of holt_ct_entity, and counts of function calls.
+-module(holt_ct_types).
+
+-export([names/1, define/1, child_specs/2, count_calls/2]).
+
+names(Count) ->
+    [list_to_atom("ct_type_" ++ integer_to_list(N)) || N <- lists:seq(1, Count)].
+
+define(Types) ->
+    Source =
+        "-module('@Type'). -export([init/1, handle_call/3]). "
+        "init(Id) -> holt_ct_entity:init(Id). "
+        "handle_call(Request, From, State) -> holt_ct_entity:handle_call(Request, From, State).",
+    Load = fun(Type) -> merl:compile_and_load(merl:qquote(Source, [{'Type', merl:term(Type)}])) end,
+    [{ok, _} = Load(Type) || Type <- Types, not erlang:module_loaded(Type)],
+    ignore.
+
+child_specs(Types, Options) ->
+    Define = #{id => ?MODULE, start => {?MODULE, define, [Types]}},
+    [Define | [holt_entity:child_spec(Type, Options) || Type <- Types]].
+
+%% Returns how often this node calls a function, or with `_' all of a module, while `Fun' runs.
+count_calls({Module, Function, Arity} = Pattern, Fun) ->
+    {module, Module} = code:ensure_loaded(Module),
+    Functions = [
+        {Module, F, A}
+     || {F, A} <- Module:module_info(exports), Function =:= '_' orelse {F, A} =:= {Function, Arity}
+    ],
+    true = erlang:trace_pattern(Pattern, true, [call_count]) > 0,
+    try
+        _ = Fun(),
+        Counts = [erlang:trace_info(MFA, call_count) || MFA <- Functions],
+        lists:sum([N || {_, N} <- Counts, N =/= false])
+    after
+        erlang:trace_pattern(Pattern, false, [call_count])
+    end.
