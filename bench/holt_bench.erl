@@ -5,7 +5,7 @@
 -export([main/1]).
 
 %% All who can be compared with, as far as they are there.
--define(OTHERS, [elixir, syn, gproc, horde, swarm, tracker, group, delta_crdt, libring]).
+-define(OTHERS, [elixir, syn, gproc, horde, swarm, tracker, group, delta_crdt, libring, postgrex]).
 
 %% @doc `main([WorkFolder, EbinFolder, Commit, Rounds | Sections])'.
 -spec main([string()]) -> no_return().
@@ -67,6 +67,7 @@ section(moves, Setup, Rounds) -> bench_moves:section(Setup, Rounds);
 section(lifecycle, Setup, Rounds) -> bench_lifecycle:section(Setup, Rounds);
 section(casts, Setup, Rounds) -> bench_casts:section(Setup, Rounds);
 section(entities, Setup, Rounds) -> bench_entities:section(Setup, Rounds);
+section(application, Setup, Rounds) -> bench_application:section(Setup, Rounds);
 section(many_entities, Setup, Rounds) -> bench_many_entities:section(Setup, Rounds);
 section(crdt, Setup, Rounds) -> bench_crdt:section(Setup, Rounds);
 section(ring, Setup, Rounds) -> bench_ring:section(Setup, Rounds);

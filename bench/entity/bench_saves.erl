@@ -5,7 +5,7 @@
 %% On the conductor
 -export([section/2]).
 %% On a node
--export([open/1, open/2, run/1]).
+-export([open/2, run/1, timed/3]).
 
 -type work() :: {holt | bare, many | hot | viewed | herd | alone | transfers}.
 
@@ -23,10 +23,15 @@
 
 -spec section(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
 section(Setup, Rounds) ->
-    bench_rows:title("entities in PostgreSQL", "time per call; a pool of 10, fsync on"),
+    lists:foreach(fun(Driver) -> section(Setup, Driver, Rounds) end, bench_drivers:list()).
+
+-spec section(bench_nodes:setup(), bench_drivers:driver(), Rounds :: pos_integer()) -> ok.
+section(Setup, Driver, Rounds) ->
+    Title = "entities in PostgreSQL, with " ++ atom_to_list(Driver),
+    bench_rows:title(Title, "time per call; a pool of 10, fsync on"),
     #{port := Port} = Db = holt_ct_postgres:start("on"),
-    Node = bench_nodes:start(Setup, "saves", [holt], []),
-    ok = bench_nodes:call(Node, ?MODULE, open, [Port]),
+    Node = bench_nodes:start(Setup, atom_to_list(Driver), [holt], []),
+    ok = bench_nodes:call(Node, ?MODULE, open, [Driver, Port]),
     Row = fun(What, Load, Called, Goal) ->
         Measure = fun(Who) -> bench_nodes:call(Node, ?MODULE, run, [{Who, Load}]) end,
         Measured = bench_rows:rounds(Rounds, [holt, bare], Measure),
@@ -46,15 +51,10 @@ section(Setup, Rounds) ->
     bench_nodes:stop(Node),
     holt_ct_postgres:stop(Db).
 
--spec open(inet:port_number()) -> ok.
-open(Port) ->
-    {ok, Pool} = holt_ct_postgres:start_pool(Port),
-    true = unlink(Pool),
-    open(holt_ct_postgres:store(#{}), fun holt_ct_postgres:query/2).
-
-%% @doc Starts the entity type, and creates the rows.  `Query' uses the same pool as `Store'.
--spec open(Store :: term(), Query :: fun((binary(), list()) -> {ok, term()})) -> ok.
-open(Store, Query) ->
+%% @doc Starts the entity type, and creates the rows.
+-spec open(bench_drivers:driver(), inet:port_number()) -> ok.
+open(Driver, Port) ->
+    {Store, Query} = bench_drivers:open(Driver, Port),
     {ok, _} = application:ensure_all_started(holt),
     {ok, Type} = holt_entity:start_link(?TYPE, #{store => Store}),
     true = unlink(Type),
@@ -123,7 +123,10 @@ passivate() ->
     holt_test:wait_until(IsIdle, holt_deadline:new(?WAIT_MS)),
     ok.
 
-%% Each caller passes so many numbers to the function, and no number is passed twice.
+%% @doc Each caller passes so many numbers to the function, and no number is passed twice.  Returns
+%% the nanoseconds per number.
+-spec timed(Callers :: pos_integer(), Each :: pos_integer(), fun((pos_integer()) -> term())) ->
+    float().
 timed(Callers, Each, Fun) ->
     Start = bench_names:now_ns(),
     Work = fun(First) -> lists:foreach(Fun, lists:seq(First, Callers * Each, Callers)) end,

@@ -53,7 +53,7 @@ call_rows(Setup, Rounds) ->
             bench_rows:rounds(4 * Rounds, [holt, via], fun(How) -> on(Node, calls, [How, N]) end)
         )
      || {What, Node, N, Goal} <- [
-            {"holt:call, local", Home, 10000, 1.4}, {"holt:call, remote", Other, 500, 1.25}
+            {"holt:call, local", Home, 10000, 1.3}, {"holt:call, remote", Other, 500, 1.25}
         ]
     ],
     lists:foreach(fun bench_nodes:stop/1, Nodes).

@@ -71,6 +71,7 @@ title(horde) -> "Horde";
 title(swarm) -> "Swarm";
 title(tracker) -> "Phoenix.Tracker";
 title(group) -> "Group";
+title(postgrex) -> "Postgrex";
 title(delta_crdt) -> "DeltaCrdt";
 title(Contender) -> atom_to_list(Contender).
 
