@@ -87,4 +87,4 @@ patch({list, Kept, Dropped, Inserted}, Old) ->
 %% bytes are compact in the difference, and take twice the room among other elements.
 -spec growth(diff()) -> pos_integer().
 growth(Diff) ->
-    2 * erlang:external_size(Diff, [{minor_version, 2}]).
+    2 * byte_size(term_to_binary(Diff, [{minor_version, 2}])).
