@@ -14,9 +14,10 @@
 
 -export([new/1, step/3]).
 
--export_type([writer/0, event/0, effect/0, statement_id/0]).
+-export_type([writer/0, event/0, effect/0, entity/0, statement_id/0]).
 
 -include("holt_writer.hrl").
+-include("holt_writer_statement.hrl").
 
 %% How often the running statements are looked at.
 -define(TICK_MS, 50).
@@ -43,14 +44,6 @@
     | {acknowledge, entity(), holt_writer_copy:ack()}
     | {timer, Ms :: non_neg_integer(), timer()}
     | {publish, holt_entity_store:id(), holt_writer_lanes:load()}.
-
--record(statement, {
-    %% They differ only in their types.
-    lanes :: [holt_writer_lanes:name(), ...],
-    entities :: [entity() | abandoned, ...],
-    began_ms :: integer(),
-    limit_ms :: pos_integer()
-}).
 
 -record(batch, {
     lanes = [] :: [holt_writer_lanes:name()],
@@ -118,7 +111,7 @@ event({finished, Id, Results, Duration}, #writer{statements = All} = Writer) whe
 event({finished, _Killed, _Results, _Duration}, Writer) ->
     Writer;
 event({timer, tick}, #writer{statements = All, now = Now} = Writer) ->
-    Places = holt_writer_places:look(Now, Writer#writer.places),
+    Places = holt_writer_places:look(All, Now, Writer#writer.places),
     maps:fold(fun watch/3, shed(Writer#writer{is_ticking = false, places = Places}), All);
 event({timer, {resume, Entities}}, Writer) ->
     Resume = fun(Copy) -> {[], holt_writer_copy:resume(Copy)} end,
@@ -171,10 +164,10 @@ dispatch(Writer) ->
     dispatch([], Writer).
 
 -spec dispatch(Skipped :: [holt_entity_store:id()], #writer{}) -> #writer{}.
-dispatch(Skipped, #writer{lanes = Lanes, places = Places} = Writer) ->
+dispatch(Skipped, #writer{lanes = Lanes, statements = All, places = Places} = Writer) ->
     case holt_writer_lanes:next(Skipped, Lanes) of
         {{Store, _, _} = Lane, Profile} ->
-            case holt_writer_places:check(Store, Profile#profile.places, Places) of
+            case holt_writer_places:check(Store, Profile#profile.places, All, Places) of
                 free -> dispatch(serve(Lane, Profile, Writer));
                 reserved -> dispatch([Store | Skipped], Writer);
                 full -> Writer
@@ -184,22 +177,22 @@ dispatch(Skipped, #writer{lanes = Lanes, places = Places} = Writer) ->
     end.
 
 -spec serve(holt_writer_lanes:name(), #profile{}, #writer{}) -> #writer{}.
-serve(Lane, Profile, #writer{lanes = Lanes} = Writer) ->
+serve(Lane, #profile{table = Table} = Profile, #writer{lanes = Lanes} = Writer) ->
     Max = holt_writer_lanes:size_max(Lane, Lanes),
     Companions = [
         Other
-     || may_share(Lane, Writer),
+     || may_share(Lane, Table, Writer),
         Other <- holt_writer_lanes:companions(Lane, Lanes),
-        may_share(Other, Writer)
+        may_share(Other, Table, Writer)
     ],
     {Own, Filled} = fill(Lane, Max, #batch{}, Writer),
     Rest = holt_writer_lanes:taken(Lane, Filled#writer.lanes),
     {Batch, Next} = fill_up(Companions, Max, Own, Filled#writer{lanes = Rest}),
     start(Profile, Batch, Next).
 
--spec may_share(holt_writer_lanes:name(), #writer{}) -> boolean().
-may_share(Lane, #writer{now = Now, sharing = Sharing}) ->
-    holt_writer_sharing:may_share(Lane, Now, Sharing).
+-spec may_share(holt_writer_lanes:name(), holt_entity_store:table() | none, #writer{}) -> boolean().
+may_share(Lane, Table, #writer{now = Now, sharing = Sharing}) ->
+    holt_writer_sharing:may_share(Lane, Table, Now, Sharing).
 
 %% No lane adds more jobs than a statement of its own would have.
 -spec fill_up([holt_writer_lanes:name()], Max :: pos_integer(), #batch{}, #writer{}) ->
@@ -267,22 +260,23 @@ start(_Profile, #batch{entities = []}, Writer) ->
 start(Profile, #batch{lanes = Lanes} = Batch, #writer{next_id = Id, now = Now} = Writer) ->
     #profile{ms = Ms, table = Table} = Profile,
     Entities = lists:reverse(Batch#batch.entities),
-    Work = {holt_writer_lanes:operation(hd(Lanes)), lists:reverse(Batch#batch.calls)},
-    Statement = #statement{lanes = Lanes, entities = Entities, began_ms = Now, limit_ms = Ms},
-    Statements = maps:put(Id, Statement, Writer#writer.statements),
-    Sharing =
-        case Table of
-            none -> Writer#writer.sharing;
-            _ -> holt_writer_sharing:started(Id, Lanes, Now, Writer#writer.sharing)
-        end,
-    Types = [Store || is_commit(Statement), {Store, _, _} <- Lanes],
-    Started = Writer#writer{
-        statements = Statements,
-        next_id = Id + 1,
-        sharing = Sharing,
-        places = holt_writer_places:started(Id, Types, Now, Writer#writer.places)
+    {_, Work, _} = Lane = hd(Lanes),
+    Statement = #statement{
+        lanes = Lanes,
+        entities = Entities,
+        table = Table,
+        is_commit = Work =/= read andalso Work =/= renew,
+        is_apart = not may_share(Lane, Table, Writer),
+        began_ms = Now,
+        limit_ms = Ms
     },
-    add({start, Id, Entities, Work}, Started).
+    Started = Writer#writer{
+        statements = maps:put(Id, Statement, Writer#writer.statements),
+        next_id = Id + 1,
+        places = holt_writer_places:started(Id, Statement, Writer#writer.places)
+    },
+    Calls = lists:reverse(Batch#batch.calls),
+    add({start, Id, Entities, {holt_writer_lanes:operation(Lane), Calls}}, Started).
 
 %%--------------------------------------------------------------------
 %% Slow statements
@@ -390,7 +384,7 @@ shed(#writer{now = Now, statements = All, forecast = Before} = Writer) ->
 %% Is equal for the lanes that fill statements together.
 -spec group(holt_writer_lanes:name(), holt_entity_store:table() | none, #writer{}) -> term().
 group({_, Work, _} = Lane, Table, Writer) ->
-    case Table =/= none andalso may_share(Lane, Writer) of
+    case may_share(Lane, Table, Writer) of
         true -> {Table, Work};
         false -> Lane
     end.
@@ -412,21 +406,16 @@ end_statement(Id, Classes, #writer{statements = All, now = Now} = Writer) ->
     {Statement, Others} = maps:take(Id, All),
     {Statement, Writer#writer{
         statements = Others,
-        sharing = holt_writer_sharing:ended(Id, Classes, Now, Writer#writer.sharing),
-        places = holt_writer_places:ended(Id, Now, Writer#writer.places)
+        sharing = holt_writer_sharing:ended(Id, Classes, All, Now, Writer#writer.sharing),
+        places = holt_writer_places:ended(Id, Statement, Now, Writer#writer.places)
     }}.
 
 %% A database can answer polls and checks of tokens while all its commits hang.
 -spec note_answer(#statement{}, #writer{}) -> #writer{}.
-note_answer(Statement, #writer{now = Now} = Writer) ->
-    case is_commit(Statement) of
-        true -> Writer#writer{answered_ms = Now};
-        false -> Writer
-    end.
-
--spec is_commit(#statement{}) -> boolean().
-is_commit(#statement{lanes = [{_, Work, _} | _]}) ->
-    Work =/= read andalso Work =/= renew.
+note_answer(#statement{is_commit = true}, #writer{now = Now} = Writer) ->
+    Writer#writer{answered_ms = Now};
+note_answer(_Statement, Writer) ->
+    Writer.
 
 -spec finish(#statement{}, results(), Duration :: integer(), #writer{}) -> #writer{}.
 finish(#statement{entities = Entities} = Statement, {crashed, Reason}, Duration, Writer) ->
@@ -454,11 +443,10 @@ forecast(false, _Statement, #writer{forecast = Forecast}) ->
 
 %% Polls and checks of tokens go on while a table takes no writes.
 -spec outage(#statement{}, [holt_entity_store:result()], #writer{}) -> holt_writer_outage:outage().
-outage(#statement{began_ms = BeganMs} = Statement, Results, #writer{outage = Outage} = Writer) ->
-    case is_commit(Statement) of
-        true -> holt_writer_outage:note(Results, BeganMs, Writer#writer.now, Outage);
-        false -> Outage
-    end.
+outage(#statement{is_commit = true, began_ms = BeganMs}, Results, #writer{now = Now} = Writer) ->
+    holt_writer_outage:note(Results, BeganMs, Now, Writer#writer.outage);
+outage(_Statement, _Results, #writer{outage = Outage}) ->
+    Outage.
 
 -spec class(holt_entity_store:result()) -> holt_writer_sharing:class().
 class({in_doubt, _Token, Failure}) -> class(Failure);

@@ -11,12 +11,14 @@
 %% A statement has trouble if a row makes it fail, or if a later one overtakes it.  A database that
 %% is slow for all types is no trouble, since sharing helps most then.
 %%
-%% A table with a row trigger refuses shared statements.  Their lanes then stay apart for an hour.
+%% A table with a row trigger refuses shared writes.  All its types then write apart for an hour.
 -module(holt_writer_sharing).
 
--export([new/0, may_share/3, started/4, ended/4]).
+-export([new/0, may_share/4, ended/5]).
 
 -export_type([sharing/0, class/0]).
+
+-include("holt_writer_statement.hrl").
 
 -define(APART_MS, 60000).
 -define(REFUSED_MS, 3600000).
@@ -26,20 +28,16 @@
 
 -type lane() :: holt_writer_lanes:name().
 -type id() :: holt_writer_core:statement_id().
+-type running() :: #{id() => #statement{}}.
+-type table() :: holt_entity_store:table().
 %% How a row has fared.
 -type class() :: served | refused | unshared | holt_store:error_class().
 
--record(statement, {
-    lanes :: [lane(), ...],
-    began_ms :: integer(),
-    %% Its lane was not allowed to share it.
-    is_apart :: boolean()
-}).
-
 -record(sharing, {
     barred = #{} :: #{lane() => suspect | {apart, UntilMs :: integer()}},
-    %% The running statements that have had no trouble so far.
-    watched = #{} :: #{id() => #statement{}}
+    refusing = #{} :: #{table() => UntilMs :: integer()},
+    %% The running statements that have had trouble.  None is judged twice.
+    overtaken = #{} :: #{id() => []}
 }).
 
 -opaque sharing() :: #sharing{}.
@@ -48,30 +46,38 @@
 new() ->
     #sharing{}.
 
--spec may_share(lane(), NowMs :: integer(), sharing()) -> boolean().
-may_share(Lane, Now, #sharing{barred = Barred}) ->
+-spec may_share(lane(), table() | none, NowMs :: integer(), sharing()) -> boolean().
+may_share(_Lane, none, _Now, _Sharing) ->
+    false;
+%% A check of tokens fires no trigger.
+may_share({_, Work, _}, Table, Now, #sharing{refusing = Refusing}) when
+    Work =/= renew, map_get(Table, Refusing) > Now
+->
+    false;
+may_share(Lane, _Table, Now, Sharing) ->
+    not is_barred(Lane, Now, Sharing).
+
+-spec is_barred(lane(), NowMs :: integer(), sharing()) -> boolean().
+is_barred(Lane, Now, #sharing{barred = Barred}) ->
     case Barred of
-        #{Lane := suspect} -> false;
-        #{Lane := {apart, Until}} -> Until =< Now;
-        #{} -> true
+        #{Lane := suspect} -> true;
+        #{Lane := {apart, Until}} -> Until > Now;
+        #{} -> false
     end.
 
-%% @doc Notes a statement with jobs of these lanes, in a table that types can share.
--spec started(id(), [lane(), ...], NowMs :: integer(), sharing()) -> sharing().
-started(Id, [First | _] = Lanes, Now, #sharing{watched = Watched} = Sharing) ->
-    IsApart = not may_share(First, Now, Sharing),
-    Statement = #statement{lanes = Lanes, began_ms = Now, is_apart = IsApart},
-    Sharing#sharing{watched = Watched#{Id => Statement}}.
-
-%% @doc Takes the results of a statement.  One that was killed has none.
--spec ended(id(), [class()], NowMs :: integer(), sharing()) -> sharing().
-ended(Id, Classes, Now, #sharing{watched = Watched} = Sharing) ->
-    case maps:take(Id, Watched) of
-        {Statement, Others} ->
-            judge(outcome(Classes), Statement, Now, Sharing#sharing{watched = Others});
-        error ->
-            Sharing
+%% @doc Takes the results of one of the running statements.  One that was killed has none.
+-spec ended(id(), [class()], running(), NowMs :: integer(), sharing()) -> sharing().
+ended(Id, Classes, Running, Now, #sharing{overtaken = Overtaken} = Sharing) ->
+    Statement = map_get(Id, Running),
+    case is_watched(Id, Statement, Sharing) andalso outcome(Classes) of
+        false -> Sharing#sharing{overtaken = maps:remove(Id, Overtaken)};
+        served -> bar_overtaken(Statement, Running, Now, clear(Statement, Sharing));
+        Failure -> judge(Failure, Statement, Now, Sharing)
     end.
+
+-spec is_watched(id(), #statement{}, sharing()) -> boolean().
+is_watched(Id, #statement{table = Table}, #sharing{overtaken = Overtaken}) ->
+    Table =/= none andalso not is_map_key(Id, Overtaken).
 
 -spec outcome([class()]) -> class() | none.
 outcome(Classes) ->
@@ -81,21 +87,26 @@ outcome(Classes) ->
 %% A lane that only happens to be alone is not blamed for a failure, which may be that of a
 %% read-only database.
 -spec judge(class() | none, #statement{}, NowMs :: integer(), sharing()) -> sharing().
-judge(refused, #statement{lanes = Lanes}, Now, #sharing{barred = Barred} = Sharing) ->
-    Sharing#sharing{barred = maps:merge(Barred, maps:from_keys(Lanes, {apart, Now + ?REFUSED_MS}))};
+judge(refused, #statement{table = Table}, Now, #sharing{refusing = Refusing} = Sharing) ->
+    Sharing#sharing{refusing = Refusing#{Table => Now + ?REFUSED_MS}};
 judge(unshared, Statement, Now, Sharing) ->
     bar(Statement, Now, Sharing);
 judge(Failure, #statement{is_apart = true} = Statement, Now, Sharing) when
     Failure =:= rejected; Failure =:= unknown
 ->
     bar(Statement, Now, Sharing);
-judge(served, Statement, Now, #sharing{watched = Watched} = Sharing) ->
-    Overtaken = maps:filter(fun(_, Other) -> has_overtaken(Statement, Other, Now) end, Watched),
-    Others = Sharing#sharing{watched = maps:without(maps:keys(Overtaken), Watched)},
-    Bar = fun(_Id, Slow, Next) -> bar(Slow, Now, Next) end,
-    maps:fold(Bar, clear(Statement, Others), Overtaken);
 judge(_Other, _Statement, _Now, Sharing) ->
     Sharing.
+
+-spec bar_overtaken(Served :: #statement{}, running(), NowMs :: integer(), sharing()) -> sharing().
+bar_overtaken(Served, Running, Now, Sharing) ->
+    Bar = fun(Id, Other, #sharing{overtaken = Overtaken} = Next) ->
+        case is_watched(Id, Other, Next) andalso has_overtaken(Served, Other, Now) of
+            true -> bar(Other, Now, Next#sharing{overtaken = Overtaken#{Id => []}});
+            false -> Next
+        end
+    end,
+    maps:fold(Bar, Sharing, Running).
 
 -spec has_overtaken(Ended :: #statement{}, Running :: #statement{}, NowMs :: integer()) ->
     boolean().
@@ -109,12 +120,9 @@ work(#statement{lanes = [{_, Work, _} | _]}) ->
 
 -spec bar(#statement{}, NowMs :: integer(), sharing()) -> sharing().
 bar(#statement{lanes = [Lane]}, Now, #sharing{barred = Barred} = Sharing) ->
-    case Barred of
-        #{Lane := {apart, Until}} when Until > Now + ?APART_MS -> Sharing;
-        #{} -> Sharing#sharing{barred = Barred#{Lane => {apart, Now + ?APART_MS}}}
-    end;
+    Sharing#sharing{barred = Barred#{Lane => {apart, Now + ?APART_MS}}};
 bar(#statement{lanes = Lanes}, Now, #sharing{barred = Barred} = Sharing) ->
-    Suspects = [Lane || Lane <- Lanes, may_share(Lane, Now, Sharing)],
+    Suspects = [Lane || Lane <- Lanes, not is_barred(Lane, Now, Sharing)],
     Sharing#sharing{barred = maps:merge(Barred, maps:from_keys(Suspects, suspect))}.
 
 -spec clear(#statement{}, sharing()) -> sharing().

@@ -66,6 +66,17 @@ slow_rows_behind_a_trigger_leave_the_others_a_place_test_() ->
      || Seed <- lists:seq(1, ?SEEDS)
     ].
 
+%% The database logs each refusal as an error.
+one_refusal_keeps_all_types_of_the_table_apart_test_() ->
+    [
+        fun() ->
+            #{statements := Statements} = play(Seed, #{types => 20, fault => trigger}),
+            Shared = [Ms || {Ms, [_, _ | _]} <- Statements],
+            ?assert(lists:max(Shared) - lists:min(Shared) < 2 * ?ROUND_TRIP_MS, Shared)
+        end
+     || Seed <- lists:seq(1, ?SEEDS)
+    ].
+
 type_that_stops_in_an_outage_leaves_the_statement_to_the_others_test() ->
     Submit = fun(N) -> submit({N, N rem 2, 0}, 0, #{operation => ?SAVE, places => {1, 1}}) end,
     {Shared, _} = steps([Submit(N) || N <- [2, 3, 4]], 0, holt_writer_core:new(0)),
