@@ -16,6 +16,8 @@
 
 -type name() :: atom() | {atom() | {shared, atom()}, Rows :: pos_integer()}.
 -type column() :: {Name :: string(), Type :: string()}.
+%% The length of a list, and what has to hold before any of its rows is used.
+-type size() :: pos_integer() | {pos_integer(), Condition :: iodata()}.
 
 %% The largest is that of a batch of holt_writer.
 -define(SIZES, [1, 2, 4, 8, 16, 32, 64, 128]).
@@ -62,21 +64,20 @@ build(Table) ->
      || Name <- [token, due, pollers | Writes], Size <- ?SIZES
     ],
     Shared = [
-        {{{shared, Name}, Size}, without_row_triggers(for_many(Name, Size, Table), Table)}
+        {{{shared, Name}, Size}, for_many(Name, {Size, has_no_row_trigger(Table)}, Table)}
      || Name <- Writes, Size <- tl(?SIZES)
     ],
     All = maps:merge(for_one(Table), maps:from_list(Many ++ Shared)),
     maps:map(fun(_Name, Parts) -> iolist_to_binary(Parts) end, All).
 
 %% The cast fails before any row is touched, and its text explains that in the server's log.
--spec without_row_triggers(Statement :: iolist(), Table :: binary()) -> iodata().
-without_row_triggers([[Names, Values, End] | Rest], Table) ->
-    Guard = [
+-spec has_no_row_trigger(Table :: binary()) -> iodata().
+has_no_row_trigger(Table) ->
+    [
         "(SELECT ('holt: entity types share no statement because of the trigger ' || tgname)::int",
         [" FROM pg_trigger WHERE tgrelid = '", Table, "'::regclass"],
         " AND tgtype & 1 = 1 AND tgenabled <> 'D' LIMIT 1) IS NULL"
-    ],
-    [Names, "SELECT * FROM (", Values, ") AS listed WHERE ", Guard, End | Rest].
+    ].
 
 %% @doc Returns the size of the statement for these rows, and its parameters.  The rows that fill
 %% the list have the empty key and kind, which no entity has.
@@ -138,7 +139,7 @@ grown(New, Old) ->
     [New, " / (", New, " > ", Old, ")::int"].
 
 %% `acquire' leaves out the keys without a row, and returns the token 0 for a row that is locked.
--spec for_many(atom(), pos_integer(), Table :: binary()) -> iodata().
+-spec for_many(atom(), size(), Table :: binary()) -> iodata().
 for_many(acquire, Size, Table) ->
     [
         given_rows([], Size),
@@ -219,20 +220,25 @@ for_many(due, Size, Table) ->
         " WHERE search > 0 UNION ALL SELECT 0, 0, '') AS pages"
     ].
 
--spec given_rows([column()], Size :: pos_integer()) -> iodata().
+-spec given_rows([column()], size()) -> iodata().
 given_rows(Columns, Size) ->
     given(1, [{"kind", "text"}, {"key", "bytea"} | Columns], Size).
 
--spec given(FirstParameter :: pos_integer(), [column()], Size :: pos_integer()) -> iodata().
+-spec given(FirstParameter :: pos_integer(), [column()], size()) -> iodata().
 given(First, Columns, Size) ->
+    Names = lists:join(", ", [Name || {Name, _} <- Columns]),
+    ["WITH given (", Names, ") AS (", values(First, Columns, Size), ")"].
+
+-spec values(FirstParameter :: pos_integer(), [column()], size()) -> iodata().
+values(First, Columns, {Size, Condition}) ->
+    ["SELECT * FROM (", values(First, Columns, Size), ") AS listed WHERE ", Condition];
+values(First, Columns, Size) ->
     Row = fun(Index) ->
         Numbered = lists:enumerate(First + Index * length(Columns), Columns),
         Cells = [["$", integer_to_list(Number), "::", Type] || {Number, {_, Type}} <- Numbered],
         ["(", lists:join(", ", Cells), ")"]
     end,
-    Names = lists:join(", ", [Name || {Name, _} <- Columns]),
-    Rows = lists:map(Row, lists:seq(0, Size - 1)),
-    [["WITH given (", Names, ") AS ("], ["VALUES " | lists:join(", ", Rows)], ")"].
+    ["VALUES " | lists:join(", ", lists:map(Row, lists:seq(0, Size - 1)))].
 
 %% The `LIMIT' and the lock make the planner look each key up.  With a plain join it scans the whole
 %% kind, as long as its statistics take the table for small.
