@@ -45,13 +45,10 @@ here(Type, Id, Avoided, Attempts, Deadline) ->
             {invalid, Cause};
         {_, #{supervisor := Sup}} ->
             %% A type that is starting opens its registry before its supervisor.
-            case {holt_children:find_config(Sup), holt_orders:is_ready(Sup)} of
-                {error, _} ->
-                    {invalid, no_instance};
-                {_, true} ->
-                    activate(holt_entity_config:find(Type), Id, Avoided, Attempts, Deadline);
-                {_, false} ->
-                    await_peers(Sup, Deadline)
+            case holt_orders:readiness(Sup) of
+                not_running -> {invalid, no_instance};
+                joining -> await_peers(Sup, Deadline);
+                ready -> activate(holt_entity_config:find(Type), Id, Avoided, Attempts, Deadline)
             end
     end.
 

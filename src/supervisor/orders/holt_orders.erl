@@ -12,7 +12,7 @@
 %% held by this member and one more, if there is one.
 -module(holt_orders).
 
--export([start_or_await/3, is_interrupted/1, is_ready/1]).
+-export([start_or_await/3, is_interrupted/1, readiness/1]).
 -export([start/3, replace/3, give/3, give_pid/3, obey/3, is_order/1, is_start/1, await_ready/1]).
 %% For holt_twins
 -export([stop_twin/3]).
@@ -150,22 +150,27 @@ is_coming(_Name, _Id, _MovingOrLost, _Ms) ->
 %% since the last try.
 -spec await_ready(atom()) -> ok.
 await_ready(Name) ->
-    case is_ready(Name) of
-        true ->
-            ok;
-        false ->
+    case readiness(Name) of
+        joining ->
             Config = holt_children:config(Name),
             ok = holt_discovery:await_peers(),
             _ = holt_replica:await_ready(Name, #{settle => unless_complete}, ?FOREVER_MS),
-            holt_keepers:set_fact(Config, ready, true)
+            holt_keepers:set_fact(Config, ready, true);
+        _ReadyOrNotRunning ->
+            ok
     end.
 
-%% @doc Returns whether {@link await_ready/1} has nothing to wait for.
--spec is_ready(Name :: atom()) -> boolean().
-is_ready(Name) ->
+%% @doc Returns `joining' if {@link await_ready/1} has to wait.
+-spec readiness(Name :: atom()) -> ready | joining | not_running.
+readiness(Name) ->
     case holt_children:find_config(Name) of
-        {ok, Config} -> holt_keepers:fact(Config, ready) =:= true;
-        error -> true
+        {ok, Config} ->
+            case holt_keepers:fact(Config, ready) of
+                true -> ready;
+                _ -> joining
+            end;
+        error ->
+            not_running
     end.
 
 -spec start(atom(), term(), holt_child:child(), Tried :: [holt_nif:member()], pos_integer()) ->
