@@ -84,7 +84,8 @@ patch({list, Kept, Dropped, Inserted}, Old) ->
     Front ++ Inserted ++ lists:nthtail(Dropped, Rest).
 
 %% @doc Returns at least the bytes by which the new term is larger in the external format.  Inserted
-%% bytes are compact in the difference, and take twice the room among other elements.
+%% bytes are compact in the difference, and take twice the room among other elements.  On OTP 25
+%% the same holds for the accented letters of atoms.
 -spec growth(diff()) -> pos_integer().
 growth(Diff) ->
-    2 * byte_size(term_to_binary(Diff, [{minor_version, 2}])).
+    2 * erlang:external_size(Diff).

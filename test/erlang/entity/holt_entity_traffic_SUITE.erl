@@ -25,7 +25,7 @@ all() ->
 end_per_testcase(_Case, _Config) ->
     holt_test:stop().
 
-%% With a wait of an hour, a name arrives only if somebody has asked for it.
+%% With a wait of an hour, a name arrives only if a node has asked for it.
 only_those_who_wait_get_names_at_once(_Config) ->
     #{nodes := [Host, Caller, Other]} = cluster(3, [?E]),
     IsFirst = fun(Id) -> holt_distribution:in_line(?SUP, Id, []) =:= {ok, {?SUP, Host}} end,
