@@ -161,7 +161,8 @@ busy_entity_encodes_a_large_state_once_per_write(Config) ->
 
 patch_does_not_hide_a_state_that_is_too_large(Config) ->
     Items = items(),
-    start(#{state_bytes_max => erlang:external_size(Items) + 3000}),
+    Bytes = byte_size(term_to_binary(Items, [{minor_version, 2}])),
+    start(#{state_bytes_max => Bytes + 3000}),
     ok = call(a, {set, items, Items}),
     hold(),
     Calls = [handled(a, {add, n}) || _ <- lists:seq(1, 20)],
