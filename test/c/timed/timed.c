@@ -17,6 +17,7 @@
 
 #include <stdatomic.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <time.h>
 
 #include <erl_nif.h>
@@ -25,9 +26,9 @@
 #include "work.h"
 
 /* Functions, and two kinds of callbacks. */
-#define CALLS_MAX 112u
-#define OWNER_DOWN 110u
-#define DESTRUCTOR 111u
+#define CALLS_MAX 132u
+#define OWNER_DOWN 130u
+#define DESTRUCTOR 131u
 
 /* The names that the build has given them. */
 ErlNifEntry *timed_nif_init(void);
@@ -146,7 +147,9 @@ timed(unsigned i, ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   TEN(XX, 17)                                                                  \
   TEN(XX, 18)                                                                  \
   TEN(XX, 19)                                                                  \
-  TEN(XX, 20)
+  TEN(XX, 20)                                                                  \
+  TEN(XX, 21)                                                                  \
+  TEN(XX, 22)
 
 #define CALL(number)                                                           \
   static ERL_NIF_TERM call_##number(ErlNifEnv *env, int argc,                  \
@@ -255,6 +258,8 @@ nif_init(void)
   entry.funcs = funcs;
   const unsigned count = (unsigned)nif->num_of_funcs + 1;
   if (count > FUNCTIONS_MAX) {
+    (void)fprintf(stderr, "%s: room for %zu of %u functions; extend ALL\n",
+                  __FILE__, FUNCTIONS_MAX, count);
     return NULL;
   }
   const ErlNifFunc last = { .name = "planted", .arity = 2, .fptr = planted };
