@@ -34,6 +34,10 @@
 %% <li>`handle_alarm(State)' runs at least once when the alarm is due, and returns as
 %%     `handle_cast/2' does. Saving its result clears the alarm, unless it sets another. If it
 %%     fails, it runs again after a growing pause.</li>
+%% <li>`handle_alarm(Name, State)' does the same for a named alarm. Every alarm that is due runs
+%%     before the next request, the earliest first. One that fails delays no other.</li>
+%% <li>`index(State)' returns the fields that {@link list/2} can select by, if the type has the
+%%     option `index'. They are stored in the same write as the state.</li>
 %% <li>`after_save(State)' gets a state that is stored: after each write that changes it, and after
 %%     each load. Changes that share a write share one run, and their replies do not wait for it.
 %%     Its result is ignored. If it raises, holt logs that and the entity goes on.</li>
@@ -52,17 +56,17 @@
 -include("holt_badarg.hrl").
 
 -export([start_link/2, child_spec/2, await_ready/1, await_ready/2]).
--export([call/3, call/4, cast/3, whereis/2, stop/2, delete/2]).
+-export([call/3, call/4, cast/3, whereis/2, stop/2, delete/2, delete/3]).
 %% In callbacks
--export([id/0, request_id/0]).
+-export([id/0, request_id/0, alarms/0]).
 %% Looking inside
 -export([list/1, list/2, fold/3, peek/2, top/2]).
 %% Failing casts and alarms
 -export([stuck/1, stuck/2, retry_cast/2, discard_cast/2]).
 %% Tests
--export([allow/3, fire_alarm/2, await_casts/1, await_casts/2]).
+-export([allow/3, fire_alarm/2, fire_alarm/3, await_casts/1, await_casts/2]).
 
--export_type([id/0, options/0, action/0, actions/0, failure/0, cursor/0, busy/0]).
+-export_type([id/0, options/0, action/0, actions/0, alarm_time/0, failure/0, cursor/0, busy/0]).
 -export_type([stuck/0, stuck_ref/0]).
 
 -type id() :: term().
@@ -71,13 +75,18 @@
 -type options() :: #{atom() => term()} | [{atom(), term()} | atom()].
 %% A map or proplist.
 
+-type alarm_time() ::
+    (Ms :: integer()) | {at, (UnixMs :: integer()) | (DateTime :: map())} | cancel.
+%% When an alarm is due. A time in the past is due now, and `DateTime' is Elixir's.
+
 -type action() ::
-    {alarm, Ms :: integer() | {at, (UnixMs :: integer()) | (DateTime :: map())} | cancel}
+    {alarm, alarm_time()}
+    | {alarm, Name :: id(), alarm_time()}
     | timeout()
     | hibernate
     | {continue, term()}.
-%% Sets or clears the entity's one alarm, in the same write as the state. A time in the past is
-%% due now, and `DateTime' is Elixir's. The other actions are those of `gen_server'.
+%% Sets or clears the entity's unnamed alarm, or one of up to 1,000 named ones, in the same write as
+%% the state. The other actions are those of `gen_server'.
 
 -type actions() :: action() | [action()].
 %% The optional last element of a callback's result.
@@ -94,6 +103,10 @@
     | {undecodable_state, Why :: term()}
     | {newer_version | no_migration, Stored :: integer(), Own :: integer()}
     | {state_too_large | backlog_too_large, Bytes :: integer(), Max :: integer()}
+    | {too_many_alarms, Count :: integer(), Max :: integer()}
+    | {unindexable, Why :: term()}
+    | {not_discarded, Receiver :: {module(), id()}, Why :: term()}
+    | {older_release, node()}
     | no_node_available
     | sandbox_closed
     | calling_self
@@ -126,7 +139,7 @@
     ref := stuck_ref()
 }.
 %% A failing stored cast or alarm in {@link stuck/2}. `waiting' counts the casts behind it. For an
-%% alarm, its entity is both sender and receiver, and the message is `alarm'.
+%% alarm, its entity is both sender and receiver, and the message is `alarm' or `{alarm, Name}'.
 
 -type stuck_ref() :: term().
 %% Names a failing cast or alarm on any node, as long as it is stored.
@@ -147,6 +160,8 @@
 -callback handle_info(Message :: term(), State :: term()) -> noreply().
 -callback handle_continue(Continue :: term(), State :: term()) -> noreply().
 -callback handle_alarm(State :: term()) -> noreply().
+-callback handle_alarm(Name :: id(), State :: term()) -> noreply().
+-callback index(State :: term()) -> #{atom() | binary() => term()}.
 -callback after_save(State :: term()) -> term().
 -callback migrate(OldVersion :: non_neg_integer(), Stored :: term()) -> {ok, term()}.
 -callback dump(State :: term()) -> Stored :: term().
@@ -158,11 +173,15 @@
 
 -optional_callbacks([handle_call/3, handle_cast/2, handle_info/2, handle_continue/2]).
 -optional_callbacks([handle_alarm/1, migrate/2, dump/1, load/1, terminate/2, format_status/1]).
--optional_callbacks([after_save/1, code_change/3]).
+-optional_callbacks([handle_alarm/2, index/1, after_save/1, code_change/3]).
 
 %% How long `stop' and `delete' wait for the exit of an entity that has agreed to stop.
 -define(EXIT_MS, 5000).
 -define(CALL, #{timeout => 5000, retry => false, confirm => false}).
+-define(DELETE, [
+    {casts, keep, fun(Casts) -> Casts =:= keep orelse Casts =:= discard end, "keep or discard"},
+    {timeout, 5000, {integer_or_infinity, 0, 16#ffffffff}, "milliseconds or infinity"}
+]).
 -define(LIST, #{limit => 100, 'after' => none}).
 -define(STUCK, #{limit => 100}).
 -define(FOLD_PAGE, 1000).
@@ -196,6 +215,12 @@
 %%     Defaults to `false'.</li>
 %% <li>`metadata': the keys of a caller's Logger metadata that the handler of its call gets.
 %%     Defaults to `[]'.</li>
+%% <li>`context': the {@link holt_context} modules that carry a sender's context to the handlers of
+%%     its calls and casts, and of their continuations. Defaults to `[]'.</li>
+%% <li>`concurrency': how many handlers of casts by id and of alarms may run at once on a node. The
+%%     others wait their turn. Calls do not count or wait. Defaults to `infinity'.</li>
+%% <li>`index': if `true', the result of `index/1' is stored with the state. Defaults to
+%%     `false'.</li>
 %% <li>`stored_as': the type's name in a database, a binary. Defaults to the module's name.</li>
 %% </ul>
 %%
@@ -280,7 +305,7 @@ cast(Module, Id, Request) ->
     case {is_reachable(Module), holt_entity_key:encode(Scoped)} of
         {false, _} -> ?BADARG(no_instance, [Module, Id, Request]);
         {_, {invalid, Cause}} -> ?BADARG(Cause, [Module, Id, Request]);
-        {true, _} -> holt_entity_context:cast({Module, Scoped}, Request)
+        {true, _} -> holt_entity_context:cast({Module, Scoped}, with_context(Module, Request))
     end.
 
 %% @doc Returns the pid of an active entity, or `undefined'. It starts nothing.
@@ -291,25 +316,37 @@ cast(Module, Id, Request) ->
 whereis(Module, Id) ->
     ?ANSWER(holt_nif:whereis(Module, scope(Module, Id)), [Module, Id]).
 
-%% @doc Passivates the entity, if it is active, and returns `ok'. Its state and alarm stay stored.
+%% @doc Passivates the entity, if it is active, and returns `ok'. Its state and alarms stay stored.
 %%
 %% The caller exits on a failure, as in {@link call/4}.
 -spec stop(module(), id()) -> ok.
 stop(Module, Id) ->
-    ?RESULT(finish(Module, Id, stop), [Module, Id]).
+    ?RESULT(finish(Module, Id, request(Module, Id, stop, ?CALL)), [Module, Id]).
 
-%% @doc Removes the entity's state and alarm, passivates it and returns `ok'.
+%% @doc Removes the entity's state and alarms, passivates it and returns `ok'.
 %%
 %% It also removes a state that cannot be loaded. The caller exits on a failure, as in
 %% {@link call/4}. An entity may delete itself: that takes effect when its callback returns, in the
 %% same write as its casts.
 -spec delete(module(), id()) -> ok.
 delete(Module, Id) ->
-    IsSelf = holt_entity_context:current() =:= {Module, scope(Module, Id)},
-    case IsSelf andalso holt_entity_context:delete() of
-        ok -> ok;
-        _OtherOrOutside -> ?RESULT(finish(Module, Id, delete), [Module, Id])
-    end.
+    ?RESULT(remove(Module, Id, {ok, #{casts => keep, timeout => 5000}}), [Module, Id]).
+
+%% @doc Like {@link delete/2}, with options.
+%%
+%% == Options ==
+%%
+%% <ul>
+%% <li>`casts': with `keep', the default, the entity's stored casts are still delivered. With
+%%     `discard', none of them is applied once this function has returned, however late an attempt
+%%     is. If a receiver cannot confirm that, the caller exits with
+%%     `{not_discarded, Receiver, Why}'. The state is deleted then, and the call can be repeated. An
+%%     entity cannot discard its own casts.</li>
+%% <li>`timeout': milliseconds for all of that, or `infinity'. Defaults to 5,000.</li>
+%% </ul>
+-spec delete(module(), id(), options()) -> ok.
+delete(Module, Id, Options) ->
+    ?RESULT(remove(Module, Id, delete_options(Options)), [Module, Id, Options]).
 
 %% @doc Returns the id of the entity whose callback is running. Raises `badarg' in any other
 %% process.
@@ -329,6 +366,17 @@ request_id() ->
     case holt_entity_context:request_id() of
         outside_callback -> ?BADARG(outside_entity, []);
         RequestId -> RequestId
+    end.
+
+%% @doc Returns the times of the calling entity's named alarms, in Unix milliseconds.
+%%
+%% The alarm that is being handled is left out, and so are the actions that the running callback has
+%% yet to return. Raises `badarg' outside a callback.
+-spec alarms() -> #{Name :: id() => UnixMs :: integer()}.
+alarms() ->
+    case holt_entity_context:alarms() of
+        outside_callback -> ?BADARG(outside_entity, []);
+        Alarms -> Alarms
     end.
 
 %% @equiv list(Module, #{})
@@ -422,12 +470,18 @@ allow(Module, Owner, Pid) ->
         _ -> holt_entity_sandbox:allow(Owner, Pid)
     end.
 
-%% @doc Runs the entity's alarm now, and returns `ok' once its result is saved.
+%% @doc Runs the entity's unnamed alarm now, and returns `ok' once its result is saved.
 %%
 %% The caller exits on a failure, as in {@link call/4}.
 -spec fire_alarm(module(), id()) -> ok | {error, no_alarm}.
 fire_alarm(Module, Id) ->
     ?RESULT(fired(request(Module, Id, fire_alarm, ?CALL)), [Module, Id]).
+
+%% @doc Like {@link fire_alarm/2}, for a named alarm.
+-spec fire_alarm(module(), id(), Name :: id()) -> ok | {error, no_alarm}.
+fire_alarm(Module, Id, Name) ->
+    Result = request(Module, Id, holt_entity_protocol:fire_alarm(Name), ?CALL),
+    ?RESULT(fired(Result), [Module, Id, Name]).
 
 %% @equiv await_casts(Module, 5000)
 -spec await_casts(module()) -> ok | {error, timeout}.
@@ -493,21 +547,39 @@ send_as(#{metadata := [_ | _] = Keys} = Config, Module, Id, {call, _} = Call, Op
     send_as(Config, Module, Id, Call, Options#{metadata => Keys});
 send_as(#{sandbox := true} = Config, Module, Id, Operation, Options) ->
     Scoped = holt_entity_sandbox:scope(Config, Id),
-    Send = fun() -> send(Module, Scoped, Operation, Options) end,
+    Send = fun() -> send(Config, Module, Scoped, Operation, Options) end,
     holt_sandbox_waits:around(Module, Scoped, Send);
-send_as(_Config, Module, Id, Operation, Options) ->
-    send(Module, Id, Operation, Options).
+send_as(Config, Module, Id, Operation, Options) ->
+    send(Config, Module, Id, Operation, Options).
 
--spec send(module(), term(), holt_entity_protocol:operation(), holt_target_entity:options()) ->
-    holt_target:result().
-send(Module, Id, Operation, Options) ->
-    case {Operation, holt_entity_span:is_wanted(Module)} of
-        {{call, Request}, true} ->
-            Call = fun() -> holt_target_entity:request(Module, Id, Operation, Options) end,
-            holt_entity_span:around(Module, holt_entity_sandbox:id(Id), Request, Call);
-        _ ->
-            holt_target_entity:request(Module, Id, Operation, Options)
-    end.
+%% The context is captured inside the span, which a tracer may have made the current one.
+-spec send(Config, module(), term(), holt_entity_protocol:operation(), Options) ->
+    holt_target:result()
+when
+    Config :: holt_entity_config:config() | holt_nif:invalid(),
+    Options :: holt_target_entity:options().
+send(Config, Module, Id, {call, Request}, Options) ->
+    case holt_entity_span:wants_call(Module) of
+        true ->
+            Call = fun() -> send_call(Config, Module, Id, Request, Options) end,
+            holt_entity_span:call(Module, holt_entity_sandbox:id(Id), Request, Call);
+        false ->
+            send_call(Config, Module, Id, Request, Options)
+    end;
+send(_Config, Module, Id, Operation, Options) ->
+    holt_target_entity:request(Module, Id, Operation, Options).
+
+-spec send_call(Config, module(), term(), Request :: term(), holt_target_entity:options()) ->
+    holt_target:result()
+when
+    Config :: holt_entity_config:config() | holt_nif:invalid().
+send_call(Config, Module, Id, Request, Options) ->
+    Call = {call, holt_entity_carrier:wrap(Request, Config)},
+    holt_target_entity:request(Module, Id, Call, Options).
+
+-spec with_context(module(), Request :: term()) -> term().
+with_context(Module, Request) ->
+    holt_entity_carrier:wrap(Request, holt_entity_config:find(Module)).
 
 %% A caller that is an entity has its exit logged.
 -spec shown(holt_target:result(), module(), Request :: term()) -> term().
@@ -519,7 +591,10 @@ scope(Module, Id) ->
     holt_entity_sandbox:scope(holt_entity_config:find(Module), Id).
 
 -spec fired(holt_target:result()) -> holt_target:result().
+fired({ok, {Pid, Reply}}) when is_pid(Pid) -> fired({ok, Reply});
 fired({ok, done}) -> {ok, ok};
+%% Release 0.5.0 runs no entity that has named alarms.
+fired({ok, closed}) -> {ok, {error, no_alarm}};
 fired(Other) -> Other.
 
 -spec find_stuck(holt_entity_config:config() | holt_nif:invalid(), Options) ->
@@ -591,12 +666,40 @@ fold_pages(Module, Fun, Acc, After) ->
         Failure -> Failure
     end.
 
--spec finish(module(), id(), stop | delete) -> holt_target:result().
-finish(Module, Id, Operation) ->
-    case request(Module, Id, Operation, ?CALL) of
-        {ok, Pid} -> holt_target_entity:await_exit(Module, scope(Module, Id), Pid, ?EXIT_MS);
-        Failure -> Failure
+-spec delete_options(term()) -> {ok, map()} | {error, holt_error:cause()}.
+delete_options(Options) ->
+    case holt_options:merge(Options, holt_validator:defaults(?DELETE)) of
+        {ok, All} -> holt_validator:validate(All, ?DELETE);
+        {error, Cause} -> {error, Cause}
     end.
+
+-spec remove(module(), id(), {ok, Options :: map()} | {error, holt_error:cause()}) ->
+    holt_target:result().
+remove(_Module, _Id, {error, Cause}) ->
+    {invalid, Cause};
+remove(Module, Id, {ok, #{casts := Casts, timeout := Timeout}}) ->
+    Entity = {Module, scope(Module, Id)},
+    Ms = holt_deadline:timeout_ms(Timeout),
+    case {Casts, holt_entity_context:current() =:= Entity} of
+        {keep, IsSelf} ->
+            case IsSelf andalso holt_entity_context:delete() of
+                ok -> {ok, ok};
+                _ -> finish(Module, Id, request(Module, Id, delete, call_options(Ms)))
+            end;
+        {discard, true} ->
+            {invalid, {bad_option, casts, discard, "keep when an entity deletes itself"}};
+        {discard, false} ->
+            case is_known(Module) of
+                true -> finish(Module, Id, holt_entity_eraser:erase(Entity, Ms));
+                false -> {invalid, no_instance}
+            end
+    end.
+
+-spec finish(module(), id(), holt_target:result()) -> holt_target:result().
+finish(Module, Id, {ok, Pid}) ->
+    holt_target_entity:await_exit(Module, scope(Module, Id), Pid, ?EXIT_MS);
+finish(_Module, _Id, Failure) ->
+    Failure.
 
 -spec call_options(term()) -> holt_target_entity:options() | {invalid, holt_error:cause()}.
 call_options(Options) when is_list(Options); is_map(Options) ->

@@ -22,8 +22,8 @@ defmodule Holt.Entity do
       [:tea]
 
   `use Holt.Entity` takes the options of `start_link/2`. It defines `child_spec/1`, `start_link/1`,
-  `await_ready/1`, `call/3`, `cast/2`, `whereis/1`, `stop/1`, `delete/1`, `list/1`, `stream/0`,
-  `peek/1`, `top/1`, `stuck/1`, `retry_cast/1`, `discard_cast/1`, `allow/2`, `fire_alarm/1` and
+  `await_ready/1`, `call/3`, `cast/2`, `whereis/1`, `stop/1`, `delete/2`, `list/1`, `stream/0`,
+  `peek/1`, `top/1`, `stuck/1`, `retry_cast/1`, `discard_cast/1`, `allow/2`, `fire_alarm/2` and
   `await_casts/1`, which are this module's functions without their first argument. Start the type on
   every node that calls or runs its entities.
 
@@ -35,12 +35,16 @@ defmodule Holt.Entity do
   @type id :: :holt_entity.id()
   @type options :: :holt_entity.options()
 
+  @typedoc "When an alarm is due. A time in the past is due now."
+  @type alarm_time :: (ms :: integer()) | {:at, DateTime.t() | (unix_ms :: integer())} | :cancel
+
   @typedoc """
-  Sets or clears the entity's one alarm, in the same write as the state. A time in the past is due
-  now. The other actions are those of `GenServer`.
+  Sets or clears the entity's unnamed alarm, or one of up to 1,000 named ones, in the same write as
+  the state. The other actions are those of `GenServer`.
   """
   @type action ::
-          {:alarm, (ms :: integer()) | {:at, DateTime.t() | (unix_ms :: integer())} | :cancel}
+          {:alarm, alarm_time()}
+          | {:alarm, name :: id(), alarm_time()}
           | timeout()
           | :hibernate
           | {:continue, term()}
@@ -49,7 +53,7 @@ defmodule Holt.Entity do
 
   @typedoc """
   A failing stored cast or alarm. `:waiting` counts the casts behind it. For an alarm, its entity is
-  both sender and receiver, and the message is `:alarm`.
+  both sender and receiver, and the message is `:alarm` or `{:alarm, name}`.
   """
   @type stuck :: %{
           kind: :cast | :alarm,
@@ -89,6 +93,20 @@ defmodule Holt.Entity do
   @callback handle_alarm(state :: term()) :: noreply()
 
   @doc """
+  Handles a named alarm, as `c:handle_alarm/1` does the unnamed one.
+
+  Every alarm that is due runs before the next request, the earliest first. One that fails runs
+  again after a growing pause, and delays no other.
+  """
+  @callback handle_alarm(name :: id(), state :: term()) :: noreply()
+
+  @doc """
+  Returns the fields that `list/2` can select by, if the type has `index: true`. They are stored in
+  the same write as the state.
+  """
+  @callback index(state :: term()) :: map()
+
+  @doc """
   Gets a state that is stored: after each write that changes it, and after each load.
 
   Changes that share a write share one run, and their replies do not wait for it. Its result is
@@ -120,7 +138,10 @@ defmodule Holt.Entity do
 
   @optional_callbacks handle_call: 3, handle_cast: 2, handle_info: 2, handle_continue: 2
   @optional_callbacks handle_alarm: 1, migrate: 2, dump: 1, load: 1, terminate: 2, format_status: 1
-  @optional_callbacks after_save: 1, code_change: 3
+  @optional_callbacks handle_alarm: 2, index: 1, after_save: 1, code_change: 3
+
+  # The end of the year 9999, beyond which there is no DateTime.
+  @last_unix_ms 253_402_300_799_999
 
   defmacro __using__(defaults) do
     quote location: :keep do
@@ -183,8 +204,17 @@ defmodule Holt.Entity do
   @doc false
   defmacro __before_compile__(env) do
     imported = Enum.flat_map(env.functions ++ env.macros, fn {_module, names} -> names end)
-    taken = Keyword.keys(Module.definitions_in(env.module) ++ imported)
-    for {name, definition} <- conveniences(), name not in taken, do: definition
+    taken = Module.definitions_in(env.module) ++ imported
+    delete = if {:delete, 2} in taken, do: [], else: [delete_with_options()]
+    delete ++ for {name, code} <- conveniences(), not Keyword.has_key?(taken, name), do: code
+  end
+
+  # `delete/1` is always there, so only the arity can tell whether this one is taken.
+  defp delete_with_options do
+    quote do
+      @doc "Removes the state of the entity `id`. See `Holt.Entity.delete/3`."
+      def delete(id, options), do: Holt.Entity.delete(__MODULE__, id, options)
+    end
   end
 
   defp conveniences do
@@ -238,6 +268,9 @@ defmodule Holt.Entity do
         quote do
           @doc "Runs the alarm of the entity `id` now. See `Holt.Entity.fire_alarm/2`."
           def fire_alarm(id), do: Holt.Entity.fire_alarm(__MODULE__, id)
+
+          @doc "Runs a named alarm of the entity `id` now. See `Holt.Entity.fire_alarm/3`."
+          def fire_alarm(id, name), do: Holt.Entity.fire_alarm(__MODULE__, id, name)
         end
     ]
   end
@@ -283,6 +316,11 @@ defmodule Holt.Entity do
       to `false`.
     * `:metadata` - the keys of a caller's Logger metadata that the handler of its call gets.
       Defaults to `[]`.
+    * `:context` - the `Holt.Context` modules that carry a sender's context to the handlers of its
+      calls and casts, and of their continuations. Defaults to `[]`.
+    * `:concurrency` - how many handlers of casts by id and of alarms may run at once on a node. The
+      others wait their turn. Calls do not count or wait. Defaults to `:infinity`.
+    * `:index` - if `true`, the result of `c:index/1` is stored with the state. Defaults to `false`.
     * `:stored_as` - the type's name in a database, a string. Defaults to the module's full name,
       such as `"Elixir.Cart"`.
 
@@ -351,7 +389,7 @@ defmodule Holt.Entity do
   def whereis(module, id), do: with(:undefined <- :holt_entity.whereis(module, id), do: nil)
 
   @doc """
-  Passivates the entity, if it is active, and returns `:ok`. Its state and alarm stay stored.
+  Passivates the entity, if it is active, and returns `:ok`. Its state and alarms stay stored.
 
   The caller exits on a failure, as in `call/4`.
   """
@@ -359,7 +397,7 @@ defmodule Holt.Entity do
   defdelegate stop(module, id), to: :holt_entity
 
   @doc """
-  Removes the entity's state and alarm, passivates it and returns `:ok`.
+  Removes the entity's state and alarms, passivates it and returns `:ok`.
 
   It also removes a state that cannot be loaded. The caller exits on a failure, as in `call/4`. An
   entity may delete itself: that takes effect when its callback returns, in the same write as its
@@ -367,6 +405,34 @@ defmodule Holt.Entity do
   """
   @spec delete(module(), id()) :: :ok
   defdelegate delete(module, id), to: :holt_entity
+
+  @doc """
+  Like `delete/2`, with options.
+
+  ## Options
+
+    * `:casts` - with `:keep`, the default, the entity's stored casts are still delivered. With
+      `:discard`, none of them is applied once this function has returned, however late an attempt
+      is. If a receiver cannot confirm that, the caller exits with
+      `{:not_discarded, receiver, why}`. The state is deleted then, and the call can be repeated. An
+      entity cannot discard its own casts.
+    * `:timeout` - milliseconds for all of that, or `:infinity`. Defaults to 5,000.
+  """
+  @spec delete(module(), id(), options()) :: :ok
+  defdelegate delete(module, id, options), to: :holt_entity
+
+  @doc """
+  Returns the times of the calling entity's named alarms.
+
+  The alarm that is being handled is left out, and so are the actions that the running callback has
+  yet to return. Raises outside a callback.
+  """
+  @spec alarms() :: %{optional(name :: id()) => DateTime.t()}
+  def alarms do
+    Map.new(:holt_entity.alarms(), fn {name, unix_ms} ->
+      {name, DateTime.from_unix!(min(unix_ms, @last_unix_ms), :millisecond)}
+    end)
+  end
 
   @doc "Returns the id of the entity whose callback is running. Raises in any other process."
   @spec id() :: id()
@@ -465,12 +531,16 @@ defmodule Holt.Entity do
   defdelegate allow(module, owner, pid), to: :holt_entity
 
   @doc """
-  Runs the entity's alarm now, and returns `:ok` once its result is saved.
+  Runs the entity's unnamed alarm now, and returns `:ok` once its result is saved.
 
   The caller exits on a failure, as in `call/4`.
   """
   @spec fire_alarm(module(), id()) :: :ok | {:error, :no_alarm}
   defdelegate fire_alarm(module, id), to: :holt_entity
+
+  @doc "Like `fire_alarm/2`, for a named alarm."
+  @spec fire_alarm(module(), id(), name :: id()) :: :ok | {:error, :no_alarm}
+  defdelegate fire_alarm(module, id, name), to: :holt_entity
 
   @doc """
   Waits until the calling test's casts, and those that they lead to, are applied.

@@ -23,7 +23,7 @@
 %% Places in the atomics; behind them those of the events.
 -define(WAITING, 1).
 -define(LEFT_OUT, 2).
--define(LAST_PLACE, 31).
+-define(LAST_PLACE, 32).
 -define(AUDIENCE, (?LAST_PLACE + 1)).
 
 -opaque bell() :: atomics:atomics_ref().
@@ -106,6 +106,7 @@ place([holt, entity, alarm_failure]) -> 27;
 place([holt, entity, discard]) -> 28;
 place([holt, entity, cast_failure]) -> 29;
 place([holt, entity, call, _Step]) -> 30;
+place([holt, entity, handler, _Step]) -> 31;
 place([holt, entity, passivate]) -> ?LAST_PLACE;
 place(_Periodic) -> none.
 

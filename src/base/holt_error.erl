@@ -173,6 +173,7 @@ roles(holt_names, _, 4) -> [instance, key, request, choice];
 roles(holt_names, _, _) -> [instance, key, function, atom, arguments, choice];
 roles(holt_entity, start_link, _) -> [module, options];
 roles(holt_entity, list, _) -> [instance, options];
+roles(holt_entity, delete, _) -> [instance, key, options];
 roles(holt_entity, fold, _) -> [instance, function, accumulator];
 roles(holt_entity, allow, _) -> [instance, owner, pid];
 roles(holt_entity, top, _) -> [instance, choice];

@@ -8,8 +8,6 @@
 
 -export_type([queue/0, queues/0]).
 
--include("core/holt_outbox.hrl").
-
 -type queue() :: {holt_target:target(), Bytes :: non_neg_integer(), Casts :: [term()]}.
 -type queues() :: [queue()].
 
@@ -50,14 +48,10 @@ chunk(Queues, _Room, Chunk) ->
 
 -spec recast(node(), queues()) -> term().
 recast(Node, Chunk) ->
-    Calls = [call(Target, Cast) || {Target, _, Casts} <- Chunk, Cast <- Casts],
+    Calls = [Kind:recast(Address, Cast) || {{Kind, Address}, _, Casts} <- Chunk, Cast <- Casts],
     {Modules, Functions, Arguments} = lists:unzip3(Calls),
     Each = [fun erlang:apply/3, Modules, Functions, Arguments],
     holt_remote:rpc(Node, lists, zipwith3, Each, ?CHUNK_MS).
-
--spec call(holt_target:target(), Cast :: term()) -> {module(), atom(), [term()]}.
-call(Target, {?REPEAT, _, _} = Repeat) -> {holt_outbox, send, [Target, Repeat]};
-call({Kind, Address}, Message) -> Kind:recast(Address, Message).
 
 -spec drop(queues(), Why :: term()) -> ok.
 drop(Queues, Why) ->

@@ -5,7 +5,7 @@
 -module(holt_alarm_table).
 
 %% For entities
--export([failed_alarm/2, alarm_failed/4]).
+-export([failed_alarm/2, alarm_failed/4, alarm_paused/5]).
 %% For holt_entity_alarms
 -export([new/1, claim/4, postpone/4, is_attended/3, wake_failed/4, purge/1]).
 
@@ -34,6 +34,19 @@ alarm_failed(#{backoff := Table} = Config, Id, Due, Why) ->
     true = ets:insert(Table, {{alarm, Id}, Due, NotBefore, NotBefore}),
     note_stuck(Config, Id, Due, Why).
 
+%% @doc Reports the failure of an alarm whose pause is in its row ({@link holt_entity_schedule}).
+-spec alarm_paused(config(), Id :: term(), Alarm, Why :: term(), Figures :: map()) -> ok when
+    Alarm :: {holt_entity_schedule:key(), Due :: integer()}.
+alarm_paused(#{name := Name} = Config, Id, {Key, Due}, Why, Figures) ->
+    #{failures := Failures, backoff_ms := Ms} = Figures,
+    Item =
+        case Key of
+            unnamed -> {alarm, Due};
+            {named, Alarm} -> {alarm, {Due, Alarm}}
+        end,
+    ok = note_stuck(Config, Id, Item, Why, {Failures, os:system_time(millisecond) + Ms}),
+    holt_entity_log:alarm_paused(Name, Id, Key, Why, Figures).
+
 %% @doc Makes the poller pause after it has failed to wake an entity.  If the handler has failed on
 %% this node, the entity has listed that.  After a timeout the handler may still be running.
 -spec wake_failed(config(), Id :: term(), Due :: integer(), Why :: term()) -> ok.
@@ -48,12 +61,16 @@ wake_failed(#{name := Name} = Config, Id, Due, Why) ->
     end.
 
 -spec note_stuck(config(), Id :: term(), Due :: integer(), Why :: term()) -> ok.
-note_stuck(#{name := Name} = Config, Id, Due, Why) ->
+note_stuck(Config, Id, Due, Why) ->
     Backoff = backoff(Config, Id, Due),
-    NotBefore = holt_alarm_backoff:not_before(Backoff),
+    Pause = {holt_alarm_backoff:failures(Backoff), holt_alarm_backoff:not_before(Backoff)},
+    note_stuck(Config, Id, {alarm, Due}, Why, Pause).
+
+-spec note_stuck(config(), Id :: term(), holt_entity_repair:item(), Why :: term(), Pause) -> ok when
+    Pause :: {Failures :: pos_integer(), NotBefore :: integer()}.
+note_stuck(#{name := Name}, Id, Item, Why, {Failures, NotBefore}) ->
     Failure = #{receiver => {Name, Id}, waiting => 0, why => Why, next_attempt => NotBefore},
-    Failures = holt_alarm_backoff:failures(Backoff),
-    holt_entity_stuck:note({{Name, Id}, {alarm, Due}}, Failures, Failure).
+    holt_entity_stuck:note({{Name, Id}, Item}, Failures, Failure).
 
 %% @doc Returns whether the caller is to wake an entity, and keeps others from it for this time.
 -spec claim(config(), Id :: term(), Due :: integer(), Ms :: pos_integer()) -> boolean().

@@ -239,7 +239,8 @@ older_members(Type, Version, Deadline) ->
     Nodes = [Node || {_, Node} <- Members],
     Ms = min(?ASK_MS, holt_deadline:left(Deadline)),
     Answers = holt_remote:multicall(Nodes, holt_entity_config, find, [Type], Ms),
-    case [Node || {Node, {ok, #{version := Own}}} <- Answers, Own >= Version] of
+    CanOpen = fun(Own) -> holt_entity_row:can_open(Own, Version) end,
+    case [Node || {Node, {ok, #{version := Own}}} <- Answers, CanOpen(Own)] of
         [] -> all;
         Able -> [Member || {_, Node} = Member <- Members, not lists:member(Node, Able)]
     end.

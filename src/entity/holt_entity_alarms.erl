@@ -140,6 +140,7 @@ new_sweep(Now, Ms, Config) ->
 sweep(#{result := {ok, Found}}, #sweep{config = #{store := Store}, now = Now} = Sweep) ->
     Alarms = [Alarm || {Due, _} = Alarm <- Found, Due =< Now],
     Own = own(Alarms, Sweep),
+    _ = Own =:= [] orelse holt_entity_places:await_room(Sweep#sweep.config),
     Overdue = length([Alarm || Alarm <- Own, is_overdue(Alarm, Sweep)]),
     Counted = Sweep#sweep{overdue = Sweep#sweep.overdue + Overdue},
     case {wake_all(if_writable(Own, Store), Counted), holt_poller:is_full(Alarms)} of
@@ -236,7 +237,7 @@ wake(#{name := Name} = Config, Id, Due) ->
             OverdueMs = os:system_time(millisecond) - Due,
             Ms = lists:min([AlarmMs, max(0, OverdueMs div 2), ?LATER_MS_MAX]),
             true = holt_alarm_table:postpone(Config, Id, Due, Ms),
-            _ = AlarmMs =:= infinity andalso holt_entity_stuck:forget({{Name, Id}, alarm}),
+            _ = AlarmMs =:= infinity andalso holt_entity_stuck:forget_alarm({Name, Id}, unnamed),
             ok;
         {ok, _} ->
             holt_entity_stuck:forget({{Name, Id}, {alarm, Due}});

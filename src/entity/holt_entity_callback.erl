@@ -8,7 +8,7 @@
 
 -compile([inline, {inline_size, 40}]).
 
--export([run/5, run_call/5, migrate/2, code_change/4]).
+-export([run/5, run_call/5, migrate/2, fields/2, code_change/4]).
 
 -import(holt_entity_code, [is_defined/3]).
 
@@ -48,7 +48,7 @@ run_call(Run, #{name := Module} = Config, Id, Alias, Couriers) ->
                     checked({read, Reply}, Run, Config);
                 {{ok, Result}, Held} ->
                     Parsed = parse(handle_call, Result),
-                    checked(complete(Parsed, Held, Run, Module, Alias), Run, Config);
+                    checked(complete(Parsed, Held, Run, Config, Alias), Run, Config);
                 {Failure, _Held} ->
                     checked(Failure, Run, Config)
             end;
@@ -63,7 +63,7 @@ run_current(Run, #{name := Module} = Config, Id, Alias, Couriers) ->
         true ->
             ok = holt_entity_context:enter({Module, Id}, Run, Couriers),
             Applied = invoke(Run, Config, Id, Alias),
-            checked(complete(Applied, leave(Module, Id), Run, Module, Alias), Run, Config);
+            checked(complete(Applied, leave(Module, Id), Run, Config, Alias), Run, Config);
         false ->
             outdated
     end.
@@ -129,8 +129,8 @@ parse(Callback, Result) ->
 
 %% Rounds up, so that the handler does not find its deadline still ahead.
 -spec in_unix_ms(holt_entity_result:action()) -> holt_entity_result:action().
-in_unix_ms({alarm, {at, #{'__struct__' := Module} = DateTime}}) ->
-    {alarm, {at, max(0, (Module:to_unix(DateTime, microsecond) + 999) div 1000)}};
+in_unix_ms({alarm, Key, {at, #{'__struct__' := Module} = DateTime}}) ->
+    {alarm, Key, {at, max(0, (Module:to_unix(DateTime, microsecond) + 999) div 1000)}};
 in_unix_ms(Action) ->
     Action.
 
@@ -165,29 +165,66 @@ load(Module, Dumped) ->
     end.
 
 %% Adds what the callback has done besides returning, and the stored form of its value.
--spec complete({ok, #outcome{}} | failure(), Held, #run{}, module(), Alias :: reference()) ->
+-spec complete({ok, #outcome{}} | failure(), Held, #run{}, config(), Alias :: reference()) ->
     {ok, #outcome{}} | failure()
 when
     Held :: {holt_entity_outbox:casts(), IsDeleted :: boolean()}.
-complete({error, Why}, _Held, _Run, _Module, _Alias) ->
+complete({error, Why}, _Held, _Run, _Config, _Alias) ->
     {error, Why};
-complete({ok, Outcome}, _Held, #run{callback = Callback}, _Module, _Alias) when
+complete({ok, Outcome}, _Held, #run{callback = Callback}, _Config, _Alias) when
     Callback =:= fill; ?STORES_NOTHING(Callback)
 ->
     {ok, Outcome};
-complete({ok, Outcome}, {Casts, IsDeleted}, #run{value = Before} = Run, Module, Alias) ->
+complete({ok, Outcome}, {Casts, IsDeleted}, #run{value = Before} = Run, Config, Alias) ->
+    #{name := Module} = Config,
     #outcome{reply = Reply, value = Value, dumped = Dumped, actions = Actions} = Outcome,
     Replies =
         case Run#run.has_deferred orelse (Reply =:= noreply andalso Run#run.caller =/= none) of
             true -> take_replies(Alias);
             false -> []
         end,
-    Whole = Outcome#outcome{casts = Casts, is_deleted = IsDeleted, replies = Replies},
-    SetsAlarm = [When || {alarm, When} <- Actions, When =/= cancel] =/= [],
-    case SetsAlarm andalso not is_defined(Module, handle_alarm, 1) of
+    Whole = Outcome#outcome{
+        actions = [with_context(Action, Config) || Action <- Actions],
+        casts = Casts,
+        is_deleted = IsDeleted,
+        replies = Replies
+    },
+    case lists:any(fun(Action) -> lacks_handler(Action, Module) end, Actions) of
         true -> {error, {no_callback, handle_alarm}};
-        false when IsDeleted; Dumped =/= same; Value =:= Before -> {ok, Whole};
-        false -> dump(Module, Whole)
+        false when IsDeleted -> {ok, Whole};
+        false when Dumped =/= same -> index({ok, Whole}, Config);
+        false when Value =:= Before -> {ok, Whole};
+        false -> index(dump(Module, Whole), Config)
+    end.
+
+-spec with_context(Action, config()) -> Action when Action :: holt_entity_result:action().
+with_context({continue, Term}, Config) -> {continue, holt_entity_carrier:wrap(Term, Config)};
+with_context(Action, _Config) -> Action.
+
+-spec lacks_handler(holt_entity_result:action(), module()) -> boolean().
+lacks_handler({alarm, _Key, cancel}, _Module) -> false;
+lacks_handler({alarm, unnamed, _}, Module) -> not is_defined(Module, handle_alarm, 1);
+lacks_handler({alarm, {named, _}, _}, Module) -> not is_defined(Module, handle_alarm, 2);
+lacks_handler(_Action, _Module) -> false.
+
+%% The machine decides whether a failure matters: the result of `init/1' may never be stored.
+-spec index(Result, config()) -> Result when Result :: {ok, #outcome{}} | failure().
+index({ok, #outcome{value = Value} = Outcome}, #{index := true, name := Module}) ->
+    {ok, Outcome#outcome{fields = fields(Module, Value)}};
+index(Result, _Config) ->
+    Result.
+
+%% @doc Returns the fields of a value, from the module's `index/1'.
+-spec fields(module(), Value :: term()) -> {ok, holt_entity_index:fields()} | failure().
+fields(Module, Value) ->
+    case call(Module, index, [Value]) of
+        {ok, Result} ->
+            case holt_entity_index:encode(Result) of
+                {ok, Fields} -> {ok, Fields};
+                {error, Why} -> {error, {unindexable, Why}}
+            end;
+        {error, Why} ->
+            {error, holt_entity_redaction:failure(Why, Module, #{state => Value})}
     end.
 
 -spec take_replies(Alias :: reference()) -> [{Tag :: integer(), Reply :: term()}].

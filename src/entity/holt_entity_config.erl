@@ -15,6 +15,11 @@
     expire_ms := timeout(),
     sandbox := boolean(),
     metadata := [atom()],
+    context := holt_entity_carrier:modules(),
+    concurrency := pos_integer() | infinity,
+    index := boolean(),
+    %% Differs between nodes, and between the starts of the type on one.
+    incarnation := non_neg_integer(),
     counters := holt_entity_metrics:counters(),
     version := non_neg_integer(),
     %% Returns the version of the code that is loaded now.
@@ -38,6 +43,7 @@
     host := atom(),
     lru := atom(),
     backoff := atom(),
+    places := atom(),
     atom() => term()
 }.
 
@@ -57,6 +63,12 @@ table() ->
             "milliseconds from 1 on or infinity"},
         {sandbox, false, boolean},
         {metadata, [], fun are_atoms/1, "a list of Logger metadata keys, such as [request_id]"},
+        {context, [], fun holt_entity_carrier:are_modules/1,
+            "a list of holt_context modules or {Module, Options}, where that for Logger has a "
+            "list of keys"},
+        {concurrency, infinity, {integer_or_infinity, 1, 1 bsl 32},
+            "an integer from 1 on or infinity"},
+        {index, false, boolean},
         {version, 1, {integer, 0, infinity},
             "an integer from 0 on, or a fun Module:Name/0 that returns one"},
         {max_active, infinity, {integer_or_infinity, 1, 1 bsl 32},
@@ -86,6 +98,8 @@ parse(Module, Options) ->
             name => Module,
             names => Names,
             version_fun => VersionFun,
+            context := holt_entity_carrier:modules(map_get(context, Own)),
+            incarnation => erlang:phash2({node(), os:system_time()}, 1 bsl 32),
             kind => Kind,
             is_postgres => holt_entity_store:is_postgres(Store),
             row_bytes_max => holt_entity_store:row_bytes_max(Bytes, Store),
@@ -97,7 +111,8 @@ parse(Module, Options) ->
             supervisor => Sup,
             host => holt_children:host_name(Sup),
             lru => holt_atom:derive("holt.", Module, ".lru"),
-            backoff => holt_atom:derive("holt.", Module, ".backoff")
+            backoff => holt_atom:derive("holt.", Module, ".backoff"),
+            places => holt_atom:derive("holt.", Module, ".places")
         }}
     catch
         throw:{?MODULE, Cause} -> {error, Cause}
@@ -142,7 +157,8 @@ is_entity(Module) ->
 %% @doc Returns whether a type's entities can have alarms or expire.
 -spec has_deadlines(config()) -> boolean().
 has_deadlines(#{name := Module, expire_ms := Ms}) ->
-    Ms =/= infinity orelse erlang:function_exported(Module, handle_alarm, 1).
+    Ms =/= infinity orelse erlang:function_exported(Module, handle_alarm, 1) orelse
+        erlang:function_exported(Module, handle_alarm, 2).
 
 -spec context(module(), map()) -> holt_store:context().
 context(Module, #{stored_as := StoredAs, store_ms := Ms, state_bytes_max := Bytes} = All) ->
@@ -165,12 +181,20 @@ is_stored_as(Other) ->
 are_atoms([Key | Keys]) -> is_atom(Key) andalso are_atoms(Keys);
 are_atoms(End) -> End =:= [].
 
+%% @doc Publishes a configuration for {@link find/1}.  A caller of release 0.5.0 reads `version'
+%% there to find the members that can open a row, so that has to cover rows with named alarms.
 -spec publish(config()) -> ok.
-publish(#{name := Name, kind := Kind} = Config) ->
+publish(#{name := Name, kind := Kind, version := Version} = Config) ->
+    Stated =
+        case erlang:function_exported(Name, handle_alarm, 2) of
+            true -> holt_entity_row:with_named_alarms(Version);
+            false -> Version
+        end,
     ok = persistent_term:put({?MODULE, kind, Kind}, Name),
-    persistent_term:put({?MODULE, Name}, Config).
+    persistent_term:put({?MODULE, Name}, Config#{version := Stated, state_version => Version}).
 
-%% @doc Returns the configuration of a type that runs, or has run, on this node.
+%% @doc Returns the configuration of a type that runs, or has run, on this node.  For the version of
+%% its state, use {@link current/1}.
 -spec find(module() | term()) -> config() | {invalid, no_instance}.
 find(Name) ->
     persistent_term:get({?MODULE, Name}, {invalid, no_instance}).
@@ -178,7 +202,8 @@ find(Name) ->
 %% @doc Like {@link find/1}, but with the version that the type's code has now.
 -spec current(module()) -> config().
 current(Name) ->
-    #{version := Known} = Config = find(Name),
+    #{state_version := Known} = Published = find(Name),
+    Config = Published#{version := Known},
     case version(Config) of
         Known ->
             Config;

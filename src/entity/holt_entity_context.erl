@@ -10,7 +10,7 @@
 %% For the entity
 -export([assume/2, enter/3, leave/1, send_unsaved/1]).
 %% For the functions that a callback calls
--export([current/0, cast/2, send_earlier/2, delete/0, request_id/0, extend_chain/3]).
+-export([current/0, cast/2, send_earlier/2, delete/0, request_id/0, alarms/0, extend_chain/3]).
 
 -export_type([chain/0]).
 
@@ -155,6 +155,14 @@ request_id() ->
             string:lowercase(binary:encode_hex(Digest));
         _Outside ->
             outside_callback
+    end.
+
+%% @doc Returns the named alarms as the callback has found them, but for that which it handles.
+-spec alarms() -> #{Name :: term() => UnixMs :: integer()} | outside_callback.
+alarms() ->
+    case get(?KEY) of
+        #context{run = #run{alarm = Key, schedule = All}} -> holt_entity_schedule:named(Key, All);
+        _Outside -> outside_callback
     end.
 
 %% @doc Returns the chain of a call from one entity to another, or the cycle that it would close.

@@ -6,7 +6,10 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([event/5, notice/3, failed/3, dropped/4, no_alarms/2, cast_failed/4]).
+-export([alarm_paused/5, context_failed/4]).
 -export([status/2, not_synchronized/2, killed/3, shared_table/1]).
+
+-define(ALARM_TIMES, "whole milliseconds, {at, UnixMs}, {at, DateTime} or cancel").
 
 -spec event(module(), Id :: term(), Event :: atom(), Measurements :: map(), map()) -> ok.
 event(Name, Id, Event, Measurements, Metadata) ->
@@ -69,8 +72,36 @@ discarded(Name, Id, What) ->
 describe({cast, {Type, To}, Cast}) ->
     Message = holt_entity_redaction:message(binary_to_term(Cast), Type),
     ["its stored cast to ", subject(Type, To), ": ", holt_error:show(Message, 100)];
-describe(alarm) ->
-    "its alarm".
+describe({alarm, unnamed}) ->
+    "its alarm";
+describe({alarm, {named, Name}}) ->
+    ["its alarm ", holt_error:show(Name, 10)].
+
+-spec alarm_paused(module(), Id :: term(), holt_entity_schedule:key(), term(), Figures :: map()) ->
+    ok.
+alarm_paused(Name, Id, Key, Why, #{backoff_ms := Ms} = Figures) ->
+    Metadata = maps:from_list([{reason, Why} | [{alarm, Alarm} || {named, Alarm} <- [Key]]]),
+    ok = event(Name, Id, alarm_failure, Figures, Metadata),
+    _ =
+        may_say(Name, Id, states) andalso
+            ?LOG_ERROR(
+                "holt: entity ~ts keeps its state, and runs ~ts again in ~b ms: ~ts",
+                [subject(Name, Id), describe({alarm, Key}), Ms, explain(Why)],
+                meta(Name, Id, with_crash_reason(Why))
+            ),
+    ok.
+
+-spec context_failed(Type :: module(), module(), Function :: atom(), Why :: term()) -> ok.
+context_failed(Name, Module, Function, Why) ->
+    _ =
+        holt_log:may_say(Name, callbacks) andalso
+            ?LOG_WARNING(
+                "holt: entity type ~ts: a request goes on although ~p of the context module ~ts "
+                "has failed: ~ts",
+                [holt_error:name(Name), Function, holt_error:name(Module), explain(Why)],
+                holt_log:meta(Name, #{reason => Why})
+            ),
+    ok.
 
 -spec overloaded(module(), Id :: term()) -> ok.
 overloaded(Name, Id) ->
@@ -253,7 +284,15 @@ explain({bad_return, Callback, Value}) ->
     Shown = holt_error:show(Value, 20),
     io_lib:format("~p returned the invalid value ~ts~s", [Callback, Shown, alarm_hint(Value)]);
 explain({no_callback, handle_alarm}) ->
-    "it set an alarm; define handle_alarm/1";
+    "it set an alarm; define handle_alarm/1, or handle_alarm/2 for one with a name";
+explain({too_many_alarms, Count, Max}) ->
+    io_lib:format("it would have ~b named alarms, over the limit of ~b; ~s", [
+        Count, Max, "cancel some, or spread them over more entities"
+    ]);
+explain({unindexable, Why}) ->
+    ["its new state cannot be indexed: ", holt_entity_fields:explain(Why)];
+explain({context_too_large, Bytes, Max}) ->
+    io_lib:format("its term takes ~b bytes; capture at most ~b", [Bytes, Max]);
 explain({crashed, {calling_self, _}}) ->
     "it called itself; use a cast or a plain function";
 explain({crashed, {{call_cycle, Path}, _}}) when is_list(Path) ->
@@ -282,9 +321,15 @@ explain(Other) ->
 
 -spec alarm_hint(Result :: term()) -> string().
 alarm_hint(Result) when tuple_size(Result) > 0 ->
-    case element(tuple_size(Result), Result) of
-        {alarm, _} -> "; an alarm takes whole milliseconds, {at, UnixMs}, {at, DateTime} or cancel";
+    Last = element(tuple_size(Result), Result),
+    case lists:keyfind(alarm, 1, [Last | actions(Last)]) of
+        {alarm, _} -> "; an alarm takes " ?ALARM_TIMES;
+        {alarm, _, _} -> "; an alarm takes a name that is valid as an id, and " ?ALARM_TIMES;
         _ -> ""
     end;
 alarm_hint(_Result) ->
     "".
+
+-spec actions(term()) -> list().
+actions(Actions) when length(Actions) >= 0 -> Actions;
+actions(_Other) -> [].

@@ -8,16 +8,17 @@
 -export_type([counters/0]).
 
 -type counters() :: counters:counters_ref().
--type counted() :: entity_saves | entity_refusals | entity_alarms_overdue.
+-type counted() :: entity_saves | entity_refusals | entity_alarms_overdue | entity_handler_queue.
 
 -spec new() -> counters().
 new() ->
-    counters:new(3, []).
+    counters:new(4, []).
 
 -spec index(counted()) -> pos_integer().
 index(entity_saves) -> 1;
 index(entity_refusals) -> 2;
-index(entity_alarms_overdue) -> 3.
+index(entity_alarms_overdue) -> 3;
+index(entity_handler_queue) -> 4.
 
 -spec add(module() | holt_entity_config:config(), counted(), integer()) -> ok.
 add(#{counters := Counters}, Metric, Amount) ->
@@ -42,6 +43,7 @@ metrics() ->
         {entity_saves, counter, writes, <<"Writes of an entity's row">>},
         {entity_refusals, counter, calls, <<"Requests that entities refused as overloaded">>},
         {entity_store_queue, gauge, processes, <<"Entities that wait for the store">>},
+        {entity_handler_queue, gauge, processes, <<"Entities that wait for their concurrency">>},
         {entity_alarms_overdue, gauge, rows, <<"Rows of this node that are due for over a poll">>},
         {entity_casts_failing, gauge, receivers, <<"Receivers whose stored casts keep failing">>}
     ].
@@ -51,7 +53,7 @@ metrics() ->
 samples(Name) ->
     case holt_entity_config:find(Name) of
         #{counters := Counters, store := Store} = Config ->
-            Counted = [entity_saves, entity_refusals, entity_alarms_overdue],
+            Counted = [entity_saves, entity_refusals, entity_alarms_overdue, entity_handler_queue],
             [
                 {states_discarded, none, holt_store_map_conflicts:discarded(Name)},
                 {entities_active, none, holt_entity_names:count(Config, node())},

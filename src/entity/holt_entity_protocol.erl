@@ -8,17 +8,20 @@
 %%
 %% For casts, `Confirm' says that an earlier attempt with this ticket may still be under way.
 %%
-%% The forms are those that release 0.5.0 knows: a close and a repair are variants of an audit, and
-%% the caller's Logger metadata ends the chain, as an entity that has given up long ago.
+%% The forms are those that release 0.5.0 knows.  Newer operations are variants of an audit, and it
+%% answers those that it does not know with `closed'.  The contexts of the messages and the caller's
+%% Logger metadata end the chain, each as an entity that has given up long ago.
 -module(holt_entity_protocol).
 
--export([close/1, audit/1, repair/2, with_metadata/2, parse/4, request/4, sent_ms/2]).
+-export([close/1, audit/1, repair/2, fire_alarm/1, erase/0, skip/1, drop/1]).
+-export([with_contexts/2, with_metadata/2, parse/4, request/4, sent_ms/2]).
 
 -export_type([operation/0]).
 
 -include("core/holt_entity.hrl").
 
 -define(METADATA, '$logger_metadata').
+-define(CONTEXTS, '$contexts').
 -define(LONG_AGO_MS, -(1 bsl 32)).
 
 -type stream() :: holt_entity_outbox:stream().
@@ -28,6 +31,10 @@
     | {stream, holt_entity_streams:delivery()}
     | {audit, {close | any, stream()}}
     | {audit, {repair, {retry | discard, holt_entity_repair:item()}}}
+    | {audit, {fire_alarm, Name :: term()}}
+    | {audit, {erase, casts}}
+    | {audit, {skip, holt_entity_erasure:skip()}}
+    | {audit, {drop, holt_entity_erasure:drop()}}
     | probe
     | fire_alarm
     | wake
@@ -48,6 +55,38 @@ audit(Stream) ->
 -spec repair(retry | discard, holt_entity_repair:item()) -> operation().
 repair(Action, Item) ->
     {audit, {repair, {Action, Item}}}.
+
+%% @doc Returns the operation that runs a named alarm now.
+-spec fire_alarm(Name :: term()) -> operation().
+fire_alarm(Name) ->
+    {audit, {fire_alarm, Name}}.
+
+%% @doc Returns the first operation of {@link holt_entity_erasure}.  The next two are its others.
+-spec erase() -> operation().
+erase() ->
+    {audit, {erase, casts}}.
+
+-spec skip(holt_entity_erasure:skip()) -> operation().
+skip(Skip) ->
+    {audit, {skip, Skip}}.
+
+-spec drop(holt_entity_erasure:drop()) -> operation().
+drop(Drop) ->
+    {audit, {drop, Drop}}.
+
+%% @doc Moves the contexts of an operation's messages to its chain.
+-spec with_contexts(operation(), Chain) -> {operation(), Chain} when
+    Chain :: holt_entity_context:chain().
+with_contexts(Operation, Chain) ->
+    case holt_entity_envelope:split(Operation) of
+        {_, []} -> {Operation, Chain};
+        {Bare, Contexts} -> {Bare, Chain ++ [{{?CONTEXTS, Contexts}, ?LONG_AGO_MS}]}
+    end.
+
+-spec contexts(holt_entity_context:chain()) -> [holt_entity_envelope:context()].
+contexts([]) -> [];
+contexts([{{?CONTEXTS, Contexts}, _} | _]) -> Contexts;
+contexts([_Entity | Chain]) -> contexts(Chain).
 
 %% @doc Adds to a chain what the calling process's Logger metadata has of these keys.
 -spec with_metadata(Keys :: [atom()], holt_entity_context:chain()) -> holt_entity_context:chain().
@@ -84,7 +123,7 @@ parse(Message, From, Load, _Now) ->
     #request{}.
 request({holt_entity, Sent, Ticket, Confirm, Ms, Deadline, Chain, _} = Message, From, Load, Now) ->
     SentMs = sent_ms(Message, Now),
-    {Operation, Origin, Class} = operation(Sent),
+    {Operation, Origin, Class} = operation(holt_entity_envelope:join(Sent, contexts(Chain))),
     #request{
         operation = Operation,
         origin = Origin,
@@ -116,8 +155,11 @@ operation({stream, _} = Delivery) -> {Delivery, stored_cast, background};
 operation({audit, {close, Stream}}) -> {{close, Stream}, other, background};
 operation({audit, {repair, {Action, Item}}}) -> {{repair, Action, Item}, other, call};
 operation({audit, {any, Stream}}) -> {{audit, Stream}, other, background};
+operation({audit, {fire_alarm, Name}}) -> {{fire_alarm, {named, Name}}, call, call};
+operation({audit, {erase, casts}}) -> {erase, other, call};
+operation({audit, {Step, _} = Erasure}) when Step =:= skip; Step =:= drop -> {Erasure, other, call};
 operation(wake) -> {wake, other, background};
-operation(fire_alarm) -> {fire_alarm, call, call};
+operation(fire_alarm) -> {{fire_alarm, unnamed}, call, call};
 operation(Other) -> {Other, other, call}.
 
 %% `Proxy' is the process that makes the call for a C program, which may have cancelled it.

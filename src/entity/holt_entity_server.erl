@@ -50,8 +50,10 @@
     survey_at :: integer(),
     %% When the load or the restore began, in native units.
     began = none :: integer() | none,
-    %% The Logger keys of the call that is being handled, and the process's own values for them.
-    carried = none :: {Keys :: [atom()], Own :: logger:metadata()} | none,
+    %% For the Logger metadata of the call that is being handled.
+    carried = none :: holt_context_logger:restored() | none,
+    carrier = holt_entity_carrier:new() :: holt_entity_carrier:carrier(),
+    has_spans = false :: boolean(),
     debug = [] :: [sys:dbg_opt()],
     %% A write has failed, and may yet take effect.
     is_in_doubt = false :: boolean(),
@@ -150,6 +152,7 @@ init(Name, Id) ->
     ok = holt_entity_sync:settle(Config),
     Writer = holt_writer_sup:find(Store),
     _ = monitor(process, Writer, [{tag, holt_writer}]),
+    ok = holt_entity_places:watch(Config),
     Alias = alias(),
     #now{ms = Ms, unix_ms = UnixMs} = Now = read_clocks(),
     Identity = #{
@@ -250,11 +253,11 @@ take_first(
 ) when is_integer(At) ->
     #now{ms = NowMs} = Now = read_clocks(),
     Data = observe(Now, Before),
-    IsInTime =
-        NowMs =< At andalso
+    MayTakeIt =
+        NowMs =< At andalso not Data#data.has_spans andalso
             (node(Caller) =:= node() orelse
                 not holt_peer_clock:has_crossed_silence(node(Caller), At - Ms)),
-    case IsInTime andalso holt_entity_shortcut:begin_call(Term, Caller, Now, Data#data.machine) of
+    case MayTakeIt andalso holt_entity_shortcut:begin_call(Term, Caller, Now, Data#data.machine) of
         {Run, Machine} -> run_call(Run, Call, NowMs, Data#data{machine = Machine});
         _LateOrBusy -> settle(take_call(Call, Now, Data))
     end;
@@ -274,7 +277,8 @@ run_call(Run, {_, From, Call}, BeganMs, #data{config = Config, id = Id, alias = 
     end.
 
 -spec settle(#data{}) -> #data{}.
-settle(#data{machine = Machine} = Data) ->
+settle(#data{machine = Machine} = Before) ->
+    Data = end_context(Before),
     case holt_entity_machine:awaits(Machine) of
         Done when Done =:= nothing; Done =:= exit -> carry(none, Data);
         What -> settle(take(await(What), Data))
@@ -292,6 +296,7 @@ await(What) ->
         {holt_entity_delivery, _, process, _, _} = Message when HasCouriers -> Message;
         {holt_entity_sandbox, _, process, _, _} = Message when HasCouriers -> Message;
         {?MODULE, turn} = Message when What =:= room -> Message;
+        {holt_entity_places, granted} = Message when What =:= room -> Message;
         {'$gen_call', _, Request} = Message when
             What =:= room,
             element(1, Request) =:= holt_entity,
@@ -320,7 +325,9 @@ take({[[alias | Alias] | Tag], Reply}, #data{alias = Alias} = Data) ->
     step({reply, Tag, Reply}, Data);
 take({holt_writer, Number, Result, Unsent}, Data) ->
     ok = acknowledged(Result, Unsent, Data),
-    step({stored, Number, Result}, Data);
+    #data{id = Id, config = Config, carrier = Carrier} = Data,
+    Reported = Data#data{carrier = holt_entity_carrier:saved(Number, Result, Id, Config, Carrier)},
+    step({stored, Number, Result}, Reported);
 take({holt_writer, failure_follows}, Data) ->
     receive
         {holt_writer, _, _, _} = Failure -> take(Failure, Data);
@@ -338,6 +345,10 @@ take({holt_entity_delivery, Event}, Data) ->
     step(Event, Data);
 take({holt_entity_delivery, _, process, _, Reason}, Data) ->
     step({stop, {courier, Reason}}, Data);
+take({holt_entity_places, granted}, Data) ->
+    begin_work(granted, Data);
+take({holt_entity_places, _, process, _, _}, Data) ->
+    step({stop, shutdown}, Data);
 take({holt_entity_sandbox, _, process, _, _}, Data) ->
     step(store_closed, Data);
 take({holt_entity_lru, Place}, #data{place = Place} = Data) ->
@@ -384,7 +395,8 @@ begin_work(Event, Data) ->
 observe(#now{ms = Ms}, #data{observed_ms = Ms} = Data) ->
     Data;
 observe(Now, #data{config = #{name := Name}, members_changed_ms = Known} = Before) ->
-    Data = Before#data{observed_ms = Now#now.ms, load = unknown},
+    HasSpans = holt_entity_span:wants_handler(Before#data.config),
+    Data = Before#data{observed_ms = Now#now.ms, load = unknown, has_spans = HasSpans},
     case holt_news:changed_ms(Name) of
         Ms when Ms =:= Known; Ms =:= none -> survey(Now, Data);
         Ms -> survey(Now, step({members_changed, Ms}, Now, Data#data{members_changed_ms = Ms}))
@@ -447,13 +459,14 @@ execute([], Data) ->
 execute([{run, #run{callback = restore}}] = Effects, #data{began = none} = Data) ->
     execute(Effects, Data#data{began = erlang:monotonic_time()});
 execute([{run, Run}], #data{debug = []} = Before) ->
-    Data = carry(Run#run.metadata, Before),
+    Data = begin_context(Run, Before),
     step({returned, run(Run, Data)}, Data);
 execute([{run, Run}], Before) ->
-    Data = carry(Run#run.metadata, Before),
+    Data = begin_context(Run, Before),
     {Result, Debug} = holt_entity_trace:around(Run, fun() -> run(Run, Data) end, Data#data.debug),
     step({returned, Result}, Data#data{debug = Debug});
-execute([{flush, Job}], #data{writer = Writer, profile = Profile, key = Key} = Data) ->
+execute([{flush, Job}], #data{writer = Writer, profile = Profile, key = Key} = Before) ->
+    Data = end_context(Before),
     case holt_writer:flush(Writer, Profile, Key, Job) of
         no_writer -> kill();
         {Number, {error, _} = Failure} -> step({stored, Number, Failure}, take_acks(Data));
@@ -465,6 +478,8 @@ execute([Effect | Effects], Data) ->
     execute(Effects, effect(Effect, Data)).
 
 -spec run(#run{}, #data{}) -> holt_entity_callback:result().
+run(Run, #data{has_spans = true, config = #{name := Type}, id = Id} = Data) ->
+    holt_entity_span:handler(Type, Id, Run, fun() -> run(Run, Data#data{has_spans = false}) end);
 run(Run, #data{config = Config, id = Id, alias = Alias, couriers = Couriers}) ->
     holt_entity_callback:run(Run, Config, Id, Alias, Couriers).
 
@@ -479,9 +494,10 @@ effect({store, #job{waiters = Waiters} = Job, Releases}, Before) ->
     case Job#job.operation of
         acquire ->
             Data#data{began = erlang:monotonic_time()};
-        {save, _Row, Due} when Due =/= none ->
-            ok = holt_entity_lease:note_due_row(Data#data.config),
-            Data;
+        {save, _Row, Due} ->
+            #data{config = Config, carrier = Carrier} = Data,
+            _ = Due =:= none orelse holt_entity_lease:note_due_row(Config),
+            Data#data{carrier = holt_entity_carrier:note_save(Job#job.number, Config, Carrier)};
         _ ->
             Data
     end;
@@ -499,6 +515,9 @@ effect({used, false}, #data{config = Config, place = Place} = Data) ->
 effect({emit, {failed, {outcome_unknown, _}}} = Effect, Data) ->
     ok = perform(Effect, Data),
     Data#data{is_in_doubt = true};
+effect({emit, {failed, Why}} = Effect, #data{carrier = Carrier} = Data) ->
+    ok = perform(Effect, Data),
+    Data#data{carrier = holt_entity_carrier:note_result({error, Why}, Carrier)};
 effect(hibernate, Data) ->
     Data#data{then = hibernate};
 effect(Effect, Data) ->
@@ -515,6 +534,10 @@ perform({cast, Casts}, _Data) ->
     holt_entity_context:send_unsaved(Casts);
 perform({audit, Streams}, _Data) ->
     holt_entity_delivery:audit(Streams);
+perform({ask_for_place, Kind}, #data{config = Config}) ->
+    holt_entity_places:ask(Config, Kind);
+perform(leave_place, #data{config = Config}) ->
+    holt_entity_places:leave(Config);
 perform({refuse_waiting, Why}, _Data) ->
     holt_entity_mailbox:refuse_all(Why);
 perform({check_callers, Callers}, _Data) ->
@@ -526,8 +549,10 @@ perform({emit, {activated, IsStored}}, #data{config = #{name := Name}, id = Id, 
     holt_entity_log:event(Name, Id, activate, Measurements, #{stored => IsStored});
 perform({emit, {alarm_failed, Due, Why}}, #data{config = Config, id = Id}) ->
     holt_alarm_table:alarm_failed(Config, Id, Due, Why);
-perform({emit, alarm_ended}, #data{config = #{name := Name}, id = Id}) ->
-    holt_entity_stuck:forget({{Name, Id}, alarm});
+perform({emit, {alarm_paused, Key, Due, Why, Figures}}, #data{config = Config, id = Id}) ->
+    holt_alarm_table:alarm_paused(Config, Id, {Key, Due}, Why, Figures);
+perform({emit, {alarm_ended, Key}}, #data{config = #{name := Name}, id = Id}) ->
+    holt_entity_stuck:forget_alarm({Name, Id}, Key);
 perform({emit, {failed, Why}}, #data{config = #{name := Name}, id = Id} = Data) ->
     holt_entity_log:failed(Name, Id, redacted(Why, Data));
 perform({emit, {passivated, Reason}}, #data{config = Config, id = Id} = Data) ->
@@ -547,25 +572,30 @@ redacted(Why, #data{config = #{name := Module}} = Data) ->
         error -> holt_entity_redaction:failure(Why, Module, {stored, none})
     end.
 
+%% A sender's context lasts until the next callback or wait.  So it covers the log of a crash, and
+%% the save that the handler has caused.
+-spec begin_context(#run{}, #data{}) -> #data{}.
+begin_context(#run{metadata = none, context = []}, Data) ->
+    carry(none, end_context(Data));
+begin_context(Run, #data{config = Config, id = Id} = Before) ->
+    #data{carrier = Carrier} = Data = carry(Run#run.metadata, end_context(Before)),
+    Data#data{carrier = holt_entity_carrier:restore(Run, Id, Config, Carrier)}.
+
+-spec end_context(#data{}) -> #data{}.
+end_context(#data{config = #{context := []}} = Data) ->
+    Data;
+end_context(#data{config = Config, carrier = Carrier} = Data) ->
+    Data#data{carrier = holt_entity_carrier:reset(Config, Carrier)}.
+
 %% A caller's Logger metadata lasts until the next callback, so the log of a crash has it too.
 -spec carry(logger:metadata() | none, #data{}) -> #data{}.
 carry(none, #data{carried = none} = Data) ->
     Data;
 carry(Metadata, #data{carried = none} = Data) ->
-    Keys = maps:keys(Metadata),
-    Own = process_metadata(),
-    ok = logger:set_process_metadata(maps:merge(Own, Metadata)),
-    Data#data{carried = {Keys, maps:with(Keys, Own)}};
-carry(Metadata, #data{carried = {Keys, Own}} = Data) ->
-    ok = logger:set_process_metadata(maps:merge(maps:without(Keys, process_metadata()), Own)),
+    Data#data{carried = holt_context_logger:restore(Metadata, none, [])};
+carry(Metadata, #data{carried = Restored} = Data) ->
+    ok = holt_context_logger:reset(Restored, ok),
     carry(Metadata, Data#data{carried = none}).
-
--spec process_metadata() -> logger:metadata().
-process_metadata() ->
-    case logger:get_process_metadata() of
-        undefined -> #{};
-        Metadata -> Metadata
-    end.
 
 -spec address([holt_entity_effects:release()], #data{}) -> {[holt_writer_copy:waiter()], #data{}}.
 address([], Data) ->

@@ -10,7 +10,8 @@
 %% For the metrics
 -export([count/2]).
 %% For entities, couriers and pollers
--export([new_table/0, note/3, failure/1, forget/1, forget_stream/1, clear/1, purge/0]).
+-export([new_table/0, note/3, failure/1, forget/1, forget_stream/1, forget_alarm/2]).
+-export([clear/1, purge/0]).
 %% For holt_entity_stuck_cluster, on any node
 -export([local/3, key/1]).
 
@@ -23,7 +24,8 @@
 
 -type address() :: holt_entity_outbox:address().
 -type ref() :: {Sender :: address(), holt_entity_repair:item()}.
--type key() :: {cast, holt_entity_outbox:stream()} | {alarm, address()}.
+-type key() ::
+    {cast, holt_entity_outbox:stream()} | {alarm, {address(), holt_entity_schedule:key()}}.
 -type failure() :: #{
     receiver := address(),
     %% As an external term.
@@ -82,25 +84,34 @@ bounded(Why) ->
     end.
 
 %% @doc Removes the entry of a cast or of one before it, or that of an alarm.
--spec forget(ref() | {address(), alarm}) -> ok.
+-spec forget(ref()) -> ok.
 forget(Ref) ->
     Delete = fun(Entry) -> if_running(fun() -> ets:delete_object(?MODULE, Entry) end, true) end,
     lists:foreach(Delete, [Entry || Entry <- lookup(key(Ref)), covers(Ref, Entry#entry.ref)]).
 
 -spec forget_stream(holt_entity_outbox:stream()) -> ok.
 forget_stream(Stream) ->
-    true = if_running(fun() -> ets:delete(?MODULE, {cast, Stream}) end, true),
+    delete({cast, Stream}).
+
+%% @doc Removes the entry of an alarm, whatever its time.
+-spec forget_alarm(address(), holt_entity_schedule:key()) -> ok.
+forget_alarm(Entity, Key) ->
+    delete({alarm, {Entity, Key}}).
+
+-spec delete(key()) -> ok.
+delete(Key) ->
+    true = if_running(fun() -> ets:delete(?MODULE, Key) end, true),
     ok.
 
--spec covers(ref() | {address(), alarm}, ref()) -> boolean().
+-spec covers(ref(), ref()) -> boolean().
 covers({_, {cast, _, Last}}, {_, {cast, _, Number}}) -> Number =< Last;
-covers({_, alarm}, _Alarm) -> true;
 covers(Alarm, Its) -> Alarm =:= Its.
 
-%% @doc Returns what an entry is stored under: a stream, or the alarm of an entity.
--spec key(ref() | {address(), alarm}) -> key().
+%% @doc Returns what an entry is stored under: a stream, or an alarm of an entity.
+-spec key(ref()) -> key().
 key({_Sender, {cast, Stream, _Number}}) -> {cast, Stream};
-key({Entity, _Alarm}) -> {alarm, Entity}.
+key({Entity, {alarm, {_Due, Name}}}) -> {alarm, {Entity, {named, Name}}};
+key({Entity, {alarm, _Due}}) -> {alarm, {Entity, unnamed}}.
 
 %% @doc Removes the entries of a type that starts anew.
 -spec clear(module()) -> ok.
@@ -140,7 +151,7 @@ describe(#entry{key = {Kind, _}, ref = {Sender, _} = Ref, failure = Failure} = E
         kind => Kind,
         sender => shown(Sender),
         receiver => shown(map_get(receiver, Failure)),
-        message => message(Failure),
+        message => message(Ref, Failure),
         waiting => map_get(waiting, Failure),
         attempts => Entry#entry.attempts,
         last_error => map_get(why, Failure),
@@ -148,9 +159,10 @@ describe(#entry{key = {Kind, _}, ref = {Sender, _} = Ref, failure = Failure} = E
         ref => Ref
     }.
 
--spec message(failure()) -> term().
-message(#{cast := Cast}) -> binary_to_term(Cast);
-message(#{}) -> alarm.
+-spec message(ref(), failure()) -> term().
+message(_Ref, #{cast := Cast}) -> binary_to_term(Cast);
+message({_, {alarm, {_Due, Name}}}, _Failure) -> {alarm, Name};
+message(_Unnamed, _Failure) -> alarm.
 
 -spec shown(address()) -> address().
 shown({Type, Id}) ->

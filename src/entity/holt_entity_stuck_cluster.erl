@@ -30,6 +30,10 @@ repair(Type, Action, {{Sender, _}, {cast, Stream, Number}} = Ref) when
     ask_sender(Type, Action, Ref);
 repair(Type, Action, {{Sender, _}, {alarm, Due}} = Ref) when is_atom(Sender), is_integer(Due) ->
     ask_sender(Type, Action, Ref);
+repair(Type, Action, {{Sender, _}, {alarm, {Due, _Name}}} = Ref) when
+    is_atom(Sender), is_integer(Due)
+->
+    ask_sender(Type, Action, Ref);
 repair(_Type, _Action, _Other) ->
     {invalid, not_stuck_ref}.
 

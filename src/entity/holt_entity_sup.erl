@@ -28,7 +28,8 @@ init(#{store := Store, names := Names} = Config) ->
     Host = #{id => host, start => {holt_entity_host, start_link, [Config]}, shutdown => infinity},
     Drain = #{id => drain, start => {holt_entity_drain, start_link, [Config]}, shutdown => 30000},
     Own = [names_spec(Names), Host, Drain | holt_entity_alarms:child_specs(Config)],
-    Children = holt_entity_store:child_specs(Store) ++ Own,
+    Children =
+        holt_entity_store:child_specs(Store) ++ holt_entity_places:child_specs(Config) ++ Own,
     {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.
 
 -spec instances(holt_entity_config:config()) -> [atom()].

@@ -39,6 +39,8 @@ cause(#run{callback = handle_info, arguments = [Message]}) ->
     {in, Message};
 cause(#run{callback = handle_continue, arguments = [Term]}) ->
     {continue, Term};
+cause(#run{callback = handle_alarm, arguments = [Name]}) ->
+    {in, {alarm, Name}};
 cause(#run{callback = handle_alarm}) ->
     {in, alarm};
 cause(_Other) ->

@@ -15,6 +15,8 @@
 
 -export_type([options/0]).
 
+-include("../calls/core/holt_outbox.hrl").
+
 -type address() :: {Type :: module(), Id :: term()}.
 -type options() :: #{
     timeout := non_neg_integer(),
@@ -58,10 +60,12 @@
 %% @doc Delivers a request of the calling process.
 -spec request(module(), Id :: term(), holt_entity_protocol:operation(), options()) ->
     holt_target:result().
-request(Type, Id, {call, _} = Call, #{retry := false, confirm := false} = Options) when
+request(Type, Id, {call, Message} = Call, #{retry := false, confirm := false} = Options) when
     not is_map_key(metadata, Options)
 ->
-    IsPlain = holt_entity_context:current() =:= undefined andalso holt_backlog:is_unused(),
+    IsPlain =
+        holt_entity_context:current() =:= undefined andalso holt_backlog:is_unused() andalso
+            not holt_entity_envelope:has_context(Message),
     case IsPlain andalso holt_nif:whereis(Type, Id) of
         Pid when node(Pid) =:= node() ->
             call_here(Pid, {Type, Id}, Call, map_get(timeout, Options));
@@ -101,7 +105,9 @@ request(Type, Id, Operation, Options, Sender) ->
                 metadata = maps:get(metadata, Options, []),
                 proxy = proxy(Sender)
             },
-            holt_call:run({?MODULE, Entity}, Request, after_casts(Caller, Entity, Ms), Sender);
+            holt_entity_hurry:during(Entity, Caller, Sender, fun() ->
+                holt_call:run({?MODULE, Entity}, Request, after_casts(Caller, Entity, Ms), Sender)
+            end);
         {cycle, [Entity, Entity]} ->
             {exit, calling_self};
         {cycle, Path} ->
@@ -288,9 +294,10 @@ message(Pid, _Entity, Request, Deadline, Ms) ->
 
 -spec envelope(pid(), #request{}, holt_deadline:deadline(), non_neg_integer()) -> tuple().
 envelope(Pid, Request, Deadline, Ms) ->
-    #request{operation = Operation, ticket = Ticket, confirm = Confirm} = Request,
+    #request{operation = Wrapped, ticket = Ticket, confirm = Confirm} = Request,
     #request{chain = Callers, metadata = Keys, proxy = Proxy} = Request,
-    Chain = holt_entity_protocol:with_metadata(Keys, Callers),
+    {Operation, WithContexts} = holt_entity_protocol:with_contexts(Wrapped, Callers),
+    Chain = holt_entity_protocol:with_metadata(Keys, WithContexts),
     {holt_entity, Operation, Ticket, Confirm, Ms, convert(Pid, Request, Deadline), Chain, Proxy}.
 
 %% Returns the deadline on the clock of the process's node.
@@ -407,9 +414,13 @@ is_outage({Type, _Id}, Why) ->
 is_of_store(Reason, #{store := Store}) -> not holt_entity_store:is_of_row(Reason, Store);
 is_of_store(_Reason, {invalid, _}) -> false.
 
+%% The other node may run release 0.5.0, which would hand a context to the handler as its message.
 -spec recast(address(), term()) -> {module(), atom(), [term()]}.
+recast(Entity, {?REPEAT, Ticket, Messages}) ->
+    Bare = lists:map(fun holt_entity_envelope:bare/1, Messages),
+    {holt_outbox, send, [{?MODULE, Entity}, {?REPEAT, Ticket, Bare}]};
 recast({Type, Id}, Message) ->
-    {holt_entity, cast, [Type, Id, Message]}.
+    {holt_entity, cast, [Type, Id, holt_entity_envelope:bare(Message)]}.
 
 %% An entity logs its own crash.
 -spec dropped(address(), pos_integer(), term()) -> ok.

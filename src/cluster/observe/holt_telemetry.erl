@@ -10,10 +10,10 @@
 %% Without the library, set the application setting `telemetry' to a function of event, measurements
 %% and metadata.
 %%
-%% Handlers of `[holt, entity, call, _]' run in the caller, and a slow one delays the call. All
-%% others run in one process per instance. If that falls behind, events are dropped and
-%% `[holt, events, missed]' is emitted. The telemetry reference (docs/reference/observability.md)
-%% lists all events.
+%% Handlers of `[holt, entity, call, _]' run in the caller, and those of
+%% `[holt, entity, handler, _]' in the entity, so a slow one delays the request. All others run in
+%% one process per instance. If that falls behind, events are dropped and `[holt, events, missed]'
+%% is emitted. The telemetry reference (docs/reference/observability.md) lists all events.
 -module(holt_telemetry).
 
 -compile({parse_transform, holt_doc}).
@@ -116,6 +116,9 @@ events() ->
         [holt, entity, call, start],
         [holt, entity, call, stop],
         [holt, entity, call, exception],
+        [holt, entity, handler, start],
+        [holt, entity, handler, stop],
+        [holt, entity, handler, exception],
         [holt, batch, sent],
         [holt, input, refused],
         [holt, events, missed]

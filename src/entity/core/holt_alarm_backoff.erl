@@ -7,7 +7,7 @@
 %% minutes after the end of an outage.
 -module(holt_alarm_backoff).
 
--export([new/1, failed/4, failures/1, not_before/1, longest_ms/0]).
+-export([new/1, failed/4, pause_ms/2, failures/1, not_before/1, longest_ms/0]).
 
 -export_type([backoff/0, cause/0]).
 
@@ -40,12 +40,18 @@ failed(Cause, Now, _Poll, #backoff{cause = Current, not_before = NotBefore}) whe
     Now < NotBefore, (Current =:= entity orelse Current =:= Cause)
 ->
     duplicate;
-failed(entity, Now, {PollMs, Salt}, #backoff{own_failures = Earlier} = Backoff) ->
-    Ms = holt_backoff:jitter(holt_backoff:pause(Earlier, {PollMs, 4, ?PAUSE_MS_MAX}), Salt),
+failed(entity, Now, Poll, #backoff{own_failures = Earlier} = Backoff) ->
+    Ms = pause_ms(Earlier, Poll),
     pause(Ms, Now, Backoff#backoff{cause = entity, own_failures = Earlier + 1});
 failed(outage, Now, {PollMs, Salt}, Backoff) ->
     Ms = holt_backoff:jitter(min(PollMs, ?PAUSE_MS_MAX), Salt),
     pause(Ms, Now, Backoff#backoff{cause = outage}).
+
+%% @doc Returns the pause after a failure of the entity's own that has had so many predecessors.
+-spec pause_ms(Earlier :: non_neg_integer(), {PollMs :: pos_integer(), Salt :: term()}) ->
+    pos_integer().
+pause_ms(Earlier, {PollMs, Salt}) ->
+    holt_backoff:jitter(holt_backoff:pause(Earlier, {PollMs, 4, ?PAUSE_MS_MAX}), Salt).
 
 -spec pause(Ms, NowMs :: integer(), backoff()) -> {pause, Ms, backoff()} when Ms :: pos_integer().
 pause(Ms, Now, #backoff{failures = Failures} = Backoff) ->

@@ -36,8 +36,12 @@
     is_admitted = false :: boolean(),
     %% It has waited for the store to confirm the token.
     is_checked = false :: boolean(),
-    %% It has let an alarm or `init/1' go first.
-    has_yielded = false :: boolean(),
+    %% When it first let an alarm go ahead, and the alarms since.  `done' follows `init/1'.
+    yielded = none :: none | {UnixMs :: integer(), #{holt_entity_schedule:key() => []}} | done,
+    %% Which alarm it is to run.
+    alarm = next :: holt_entity_schedule:key() | next,
+    %% For holt_entity_parking.
+    place = none :: none | granted | exempt,
     batch = none :: #batch{} | none
 }).
 
@@ -58,6 +62,10 @@
     chain = [] :: holt_entity_context:chain(),
     %% What the caller's Logger metadata has of the type's keys.
     metadata = none :: logger:metadata() | none,
+    context = [] :: holt_entity_envelope:context(),
+    %% The alarm that it handles, and all that are set.
+    alarm = none :: holt_entity_schedule:key() | none,
+    schedule = holt_entity_schedule:new() :: holt_entity_schedule:schedule(),
     outbox :: holt_entity_outbox:outbox(),
     has_deferred = false :: boolean()
 }).
@@ -68,6 +76,8 @@
     value :: term(),
     %% The stored form of the value, if that may have changed.
     dumped = same :: {dumped, term()} | same,
+    %% What `index/1' has made of it then.
+    fields = unknown :: holt_entity_state:fields(),
     actions = [] :: [holt_entity_result:action()],
     casts = #{} :: holt_entity_outbox:casts(),
     is_deleted = false :: boolean(),

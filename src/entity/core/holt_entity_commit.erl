@@ -26,7 +26,7 @@
 -type state() :: holt_entity_state:state().
 
 -spec commit(#outcome{}, #request{}, #machine{}) -> result().
-commit(#outcome{value = Value, actions = Actions} = Outcome, Given, Before) ->
+commit(#outcome{value = Value} = Outcome, Given, Before) ->
     {Replies, Machine} = replies(Outcome, Given, Before),
     Request = protect(Replies, Given, Before),
     #machine{state = State} = Machine,
@@ -34,13 +34,33 @@ commit(#outcome{value = Value, actions = Actions} = Outcome, Given, Before) ->
     case Outcome of
         #outcome{is_deleted = true} ->
             delete(Outcome, Replies, holt_entity_state:clear(Noted), Request, Machine);
-        #outcome{dumped = Dumped} ->
-            Set = set_alarm(Actions, Request, Noted, Machine),
-            {Change, Next} = holt_entity_state:change(Dumped, holt_entity_state:alarm(State), Set),
-            case Change =:= changed orelse must_store(Outcome, Request, Machine) of
-                true -> store(Outcome, Replies, Next, Request, Machine);
-                false -> answer(Outcome, Replies, Request, Machine#machine{state = Next})
+        #outcome{is_deleted = false} ->
+            case change(Outcome, Request, Noted, Machine) of
+                {changed, Next} -> store(Outcome, Replies, Next, Request, Machine);
+                {unchanged, Next} -> unchanged(Outcome, Replies, Next, Request, Machine);
+                {error, Why} -> {error, Why}
             end
+    end.
+
+-spec change(#outcome{}, #request{}, state(), #machine{}) ->
+    {changed | unchanged, state()} | {error, holt_entity:failure()}.
+change(#outcome{dumped = Dumped, fields = Fields, actions = Actions}, Request, State, Machine) ->
+    case set_alarms(Actions, Request, State, Machine) of
+        {ok, Set} ->
+            {Change, Next} = holt_entity_state:change(Dumped, holt_entity_state:alarms(State), Set),
+            case holt_entity_state:index(Fields, State, Next) of
+                {ok, Indexed} -> {Change, Indexed};
+                {error, Why} -> {error, Why}
+            end;
+        {error, Why} ->
+            {error, Why}
+    end.
+
+-spec unchanged(#outcome{}, [reply()], state(), #request{}, #machine{}) -> result().
+unchanged(Outcome, Replies, State, Request, Machine) ->
+    case must_store(Outcome, Request, Machine) of
+        true -> store(Outcome, Replies, State, Request, Machine);
+        false -> answer(Outcome, Replies, Request, Machine#machine{state = State})
     end.
 
 %% The replies that a handler has sent to the `From' of a call go into the same write as its change.
@@ -105,17 +125,16 @@ note_progress(#request{batch = #batch{stream = Stream, number = Number}}, State,
     {_, Outbox} = holt_entity_outbox:report(Report, holt_entity_state:outbox(State)),
     holt_entity_state:set_outbox(Outbox, holt_entity_state:set_inbox(Inbox, State)).
 
-%% Saving the result of `handle_alarm/1' clears the alarm, unless that sets another.
--spec set_alarm([holt_entity_result:action()], #request{}, state(), #machine{}) -> state().
-set_alarm([], #request{operation = Operation}, State, _Machine) when Operation =/= alarm ->
-    State;
-set_alarm(Actions, #request{operation = Operation}, State, Machine) ->
+%% Saving the result of `handle_alarm' clears its alarm, unless it sets that again.
+-spec set_alarms([holt_entity_result:action()], #request{}, state(), #machine{}) ->
+    {ok, state()} | {error, holt_entity:failure()}.
+set_alarms(Actions, #request{operation = Operation, alarm = Handled}, State, Machine) ->
     #machine{seed = Seed, counter = Counter, now = #now{unix_ms = Now}} = Machine,
-    Times = [none || Operation =:= alarm] ++ [time(When, Now) || {alarm, When} <- Actions],
-    Set = fun(At, Next) -> holt_entity_state:set_alarm(At, {Seed, Counter}, Next) end,
-    lists:foldl(Set, State, Times).
+    Set = [{Key, time(When, Now)} || {alarm, Key, When} <- Actions],
+    Changes = [{Handled, none} || Operation =:= alarm] ++ Set,
+    holt_entity_state:set_alarms(Changes, {Seed, Counter}, State).
 
--spec time(cancel | {at, integer()} | non_neg_integer(), UnixMs :: integer()) -> holt_store:due().
+-spec time(holt_entity_result:time(), UnixMs :: integer()) -> holt_store:due().
 time(cancel, _Now) -> none;
 time({at, At}, _Now) -> At;
 time(Ms, Now) -> Now + Ms.

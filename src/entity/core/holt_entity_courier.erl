@@ -184,7 +184,7 @@ next(#courier{mode = Mode, casts = Casts, has_sender = HasSender} = Courier) ->
 -spec deliver(courier()) -> step().
 deliver(#courier{stream = Stream, proof = Proof, casts = Casts} = Courier) ->
     [{First, _} | _] = Batch = first(Casts, Courier#courier.batch_bytes),
-    Messages = [binary_to_term(Cast) || {_, Cast} <- Batch],
+    Messages = [holt_entity_envelope:from_binary(Cast) || {_, Cast} <- Batch],
     Delivering = Courier#courier{mode = delivering, sent = First + length(Batch) - 1},
     {Delivering, [{deliver, {Stream, Proof, First, Messages}}]}.
 
@@ -251,7 +251,8 @@ condition(Why) ->
 -spec is_of_receiver(Why :: term()) -> boolean().
 is_of_receiver(Why) when is_tuple(Why) ->
     Kinds = [crashed, bad_return, no_callback, init_stopped, no_migration, undecodable_state],
-    lists:member(element(1, Why), [state_too_large, backlog_too_large | Kinds]);
+    Limits = [state_too_large, backlog_too_large, too_many_alarms, unindexable],
+    lists:member(element(1, Why), Kinds ++ Limits);
 is_of_receiver(_Why) ->
     false.
 

@@ -31,15 +31,16 @@ of_row(#{marks := #{blank := true} = Marks} = Row, _Id, Now, _Config) ->
         true -> (Now + ?CASTS_MS) bor ?BLANK_BITS;
         false -> max(Now, maps:get(kept, Marks, 0)) bor ?BLANK_BITS
     end;
-of_row(#{alarm := Alarm, outbox := Outbox} = Row, Id, Now, Config) ->
-    case holt_entity_outbox:is_empty(Outbox) of
-        true -> of_state(Row, Id, Now, Config);
-        false -> earlier(Alarm, Now + ?CASTS_MS)
+of_row(#{outbox := Outbox} = Row, Id, Now, Config) ->
+    case {holt_entity_outbox:is_empty(Outbox), holt_entity_schedule:indexed(Row)} of
+        {true, none} -> of_state(Row, Id, Now, Config);
+        {true, Alarm} -> Alarm;
+        {false, Alarm} -> earlier(Alarm, Now + ?CASTS_MS)
     end.
 
 -spec of_state(row(), Id :: term(), Now :: integer(), holt_entity_config:config()) ->
     holt_store:due().
-of_state(#{alarm := none, marks := #{changed := ChangedMs}}, Id, Now, Config) when
+of_state(#{marks := #{changed := ChangedMs}}, Id, Now, Config) when
     is_integer(map_get(expire_ms, Config))
 ->
     #{expire_ms := Ms} = Config,
@@ -47,8 +48,8 @@ of_state(#{alarm := none, marks := #{changed := ChangedMs}}, Id, Now, Config) wh
         #{is_postgres := true} -> of_expiry(ChangedMs + Ms, max(1, Ms div ?EXPIRY_STEPS), Id, Now);
         #{is_postgres := false} -> ChangedMs + Ms
     end;
-of_state(#{alarm := Alarm}, _Id, _Now, _Config) ->
-    Alarm.
+of_state(_Row, _Id, _Now, _Config) ->
+    none.
 
 %% A save that changes an indexed column costs PostgreSQL several times as much.  So the time is
 %% rounded down, and the entity stores the exact one when it is woken early.  Each id has steps of
@@ -98,17 +99,19 @@ keep_for(_Tickets, _Now, Row) ->
 -spec is_expired(row(), ExpireMs :: timeout(), Now :: integer()) -> boolean().
 is_expired(_Row, infinity, _Now) ->
     false;
-is_expired(#{alarm := none, marks := #{changed := ChangedMs}, outbox := Outbox}, ExpireMs, Now) ->
-    ChangedMs + ExpireMs =< Now andalso holt_entity_outbox:is_empty(Outbox);
+is_expired(#{marks := #{changed := ChangedMs}, outbox := Outbox} = Row, ExpireMs, Now) ->
+    ChangedMs + ExpireMs =< Now andalso holt_entity_outbox:is_empty(Outbox) andalso
+        holt_entity_schedule:first(Row) =:= none;
 is_expired(_Row, _ExpireMs, _Now) ->
     false.
 
-%% @doc Returns a time before which the row's alarm is not due and its state has not expired.
+%% @doc Returns a time before which no alarm of the row is due and its state has not expired.
 -spec first_time(row(), ExpireMs :: timeout()) -> holt_store:due().
-first_time(#{alarm := none, marks := #{changed := ChangedMs}}, Ms) when is_integer(Ms) ->
-    ChangedMs + Ms;
-first_time(#{alarm := Alarm}, _ExpireMs) ->
-    Alarm.
+first_time(#{marks := Marks} = Row, ExpireMs) ->
+    case {holt_entity_schedule:first(Row), Marks} of
+        {none, #{changed := ChangedMs}} when is_integer(ExpireMs) -> ChangedMs + ExpireMs;
+        {Alarm, _} -> Alarm
+    end.
 
 %% @doc Returns whether a row holds nothing that is still needed.
 -spec is_needless(row(), Now :: integer()) -> boolean().

@@ -58,6 +58,7 @@ new_run(Callback, Arguments, #machine{state = State, deferred = Deferred}) ->
         callback = Callback,
         arguments = Arguments,
         value = holt_entity_state:value(State),
+        schedule = map_get(schedule, holt_entity_state:row(State)),
         outbox = holt_entity_state:outbox(State),
         has_deferred = map_size(Deferred) > 0
     }.
@@ -145,7 +146,12 @@ answer(Waiters, Releases, Request, #machine{saves = Saves} = Machine) ->
 -spec save(Encoded, #job{}, [release()], #machine{}) -> #machine{} when
     Encoded :: {holt_writer_row:row(), holt_store:due(), holt_entity_state:state()}.
 save({Data, Due, State}, Job, Releases, Machine) ->
-    {Number, Sent} = submit(Job#job{operation = {save, Data, Due}, changes = 1}, Releases, Machine),
+    Row =
+        case Machine#machine.config of
+            #{index := true} -> holt_entity_state:indexed(Data, State);
+            #{index := false} -> Data
+        end,
+    {Number, Sent} = submit(Job#job{operation = {save, Row, Due}, changes = 1}, Releases, Machine),
     AfterSave = holt_entity_after_save:writes(Number, State, Sent#machine.after_save),
     case holt_entity_saves:are_merging(Sent#machine.saves) of
         true -> Sent#machine{state = State, after_save = AfterSave};
@@ -204,13 +210,12 @@ take_timers(#machine{timers = Timers, now = #now{ms = Now}} = Machine) ->
 arm_alarm(Machine) ->
     set_timer(alarm, alarm_in(Machine), Machine).
 
-%% @doc Returns the time until the alarm is due, and past its backoff if it has failed before.
+%% @doc Returns the time until an alarm is due, and past its backoff if it has failed before.
 -spec alarm_in(#machine{}) -> timeout().
-alarm_in(#machine{state = State, failed_alarm = Failed, now = #now{unix_ms = Now}}) ->
-    case {holt_entity_state:alarm(State), Failed} of
-        {none, _} -> infinity;
-        {Due, {Due, NotBefore}} -> min(max(0, max(Due, NotBefore) - Now), ?ALARM_MS_MAX);
-        {Due, _} -> min(max(0, Due - Now), ?ALARM_MS_MAX)
+alarm_in(#machine{state = State, now = #now{unix_ms = Now}}) ->
+    case holt_entity_schedule:first(holt_entity_state:row(State)) of
+        none -> infinity;
+        At -> min(max(0, At - Now), ?ALARM_MS_MAX)
     end.
 
 %% @doc Notes a use for `max_active'.  An entity that has deferred a reply is not evicted.

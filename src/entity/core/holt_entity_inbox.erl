@@ -19,7 +19,7 @@
 -module(holt_entity_inbox).
 
 -export([new/0, from_entries/1, to_entries/1]).
--export([admit/4, challenge/4, applied/3, close/2, without_challenges/1]).
+-export([admit/4, challenge/4, challenge_of/2, applied/3, close/2, without_challenges/1]).
 -export([streams/1, count/1, is_expecting/2]).
 
 -export_type([inbox/0, proof/0]).
@@ -76,7 +76,7 @@ admit(Stream, Proof, Max, #inbox{streams = Streams, challenges = Challenges}) ->
         _ -> unknown
     end.
 
-%% @doc Notes a challenge, which must be new.  A sender whose challenge is dropped gets another.
+%% @doc Notes a challenge.  One that has been dropped must not come again: its sender gets another.
 -spec challenge(stream(), proof(), NowMs :: integer(), inbox()) -> inbox().
 challenge(Stream, Challenge, Now, #inbox{challenges = All} = Inbox) when
     map_size(All) >= ?CHALLENGES_MAX
@@ -84,6 +84,10 @@ challenge(Stream, Challenge, Now, #inbox{challenges = All} = Inbox) when
     challenge(Stream, Challenge, Now, without_challenges(Inbox));
 challenge(Stream, Challenge, Now, #inbox{challenges = All} = Inbox) ->
     Inbox#inbox{challenges = All#{Stream => Challenge}, challenged_ms = Now}.
+
+-spec challenge_of(stream(), inbox()) -> proof().
+challenge_of(Stream, #inbox{challenges = Challenges}) ->
+    maps:get(Stream, Challenges, none).
 
 -spec without_challenges(inbox()) -> inbox().
 without_challenges(Inbox) ->

@@ -13,6 +13,8 @@
 %% no stage relies on what was true before a wait.  Meanwhile the process passes on only what
 %% {@link awaits/1} names, and other messages stay in its mailbox.
 %%
+%% A cast or an alarm may also need a place ({@link holt_entity_parking}).  That is no such wait.
+%%
 %% Every request whose callback has begun is answered before the entity exits, if only with an
 %% error, and it always exits with `shutdown' or `{shutdown, _}'.  A caller that sees such an exit
 %% knows that its request was never handled, and sends it again.
@@ -44,6 +46,8 @@
         element(1, Operation) =:= close)
 ).
 
+-define(IS_DELETE(Operation), (Operation =:= delete orelse Operation =:= erase)).
+
 -type machine() :: #machine{}.
 -type operation() ::
     {call | info | continue, term()}
@@ -51,15 +55,18 @@
     | {stream, holt_entity_streams:delivery()}
     | {close, holt_entity_outbox:stream()}
     | {audit, holt_entity_outbox:stream()}
+    | {skip, holt_entity_erasure:skip()}
+    | {drop, holt_entity_erasure:drop()}
     | {reply, Tag :: integer(), Reply :: term()}
     | {replace, Value :: term()}
     | holt_entity_repair:operation()
     | restore
     | init
     | alarm
-    | fire_alarm
+    | {fire_alarm, holt_entity_schedule:key()}
     | wake
     | delete
+    | erase
     | stop
     | probe.
 %% `outdated': the module has another version by now, and the callback has not run.
@@ -77,6 +84,8 @@
     | {report, holt_entity_courier:report()}
     | {mailbox, Calls :: non_neg_integer(), LastSentMs :: integer()}
     | {members_changed, Ms :: integer()}
+    | {hurry, [holt_entity_parking:waiting()]}
+    | granted
     | audited
     | turn
     | timer
@@ -100,6 +109,8 @@
     | {check_callers, [{Tag :: integer(), pid()}]}
     | {timer, Ms :: non_neg_integer()}
     | {used, IsEvictable :: boolean()}
+    | {ask_for_place, holt_place_queue:kind()}
+    | leave_place
     | {emit, notice()}
     | yield
     | hibernate
@@ -109,13 +120,16 @@
     | {passivated, Reason :: term()}
     | {failed, holt_entity:failure()}
     | {alarm_failed, Due :: integer(), holt_entity:failure()}
+    | {alarm_paused, holt_entity_schedule:key(), Due :: integer(), holt_entity:failure(), map()}
     | alarm_due
-    | alarm_ended
+    | {alarm_ended, holt_entity_schedule:key()}
     | {after_save_failed, holt_entity:failure()}
     | {discarded, discarded()}
     | overloaded
     | casts_not_stored.
--type discarded() :: {cast, Receiver :: holt_entity_outbox:address(), Cast :: binary()} | alarm.
+-type discarded() ::
+    {cast, Receiver :: holt_entity_outbox:address(), Cast :: binary()}
+    | {alarm, holt_entity_schedule:key()}.
 -type task() ::
     #request{}
     | started
@@ -153,6 +167,7 @@ new(#{config := #{idle_ms := IdleMs} = Config} = Identity, #now{ms = Ms} = Now) 
         freshness = holt_entity_freshness:new(),
         pace = holt_entity_pace:new(Ms),
         streams = holt_entity_streams:new(),
+        parking = holt_entity_parking:new(),
         used_ms = Ms
     },
     take_effects(holt_entity_effects:set_timer(idle, max(IdleMs, ?UNUSED_MS), Machine)).
@@ -167,8 +182,8 @@ take_effects(#machine{effects = Effects} = Machine) ->
 
 %% @doc Returns what the entity waits for before it takes its next message.  It always takes the
 %% writer's answers and its timer.  For `casts' it also takes its couriers' reports, and for `room'
-%% deliveries and their turns as well.  An exit signal, `part' or `move' ends the waits for `load'
-%% and `room'.
+%% deliveries, their turns and their places as well.  An exit signal, `part' or `move' ends the
+%% waits for `load' and `room'.
 -spec awaits(machine()) -> nothing | store | load | casts | room | exit.
 awaits(#machine{waits = none}) -> nothing;
 awaits(#machine{waits = {load, _}}) -> load;
@@ -222,6 +237,10 @@ event(timer, Machine) ->
     lists:foldl(fun expired/2, Next, Due);
 event(turn, Machine) ->
     holt_entity_streams:begin_turn(Machine);
+event(granted, Machine) ->
+    holt_entity_parking:granted(Machine);
+event({hurry, Waiting}, Machine) ->
+    holt_entity_parking:hurry(Waiting, Machine);
 event({reply, Tag, Reply}, Machine) when is_map_key(Tag, Machine#machine.deferred) ->
     append(#request{operation = {reply, Tag, Reply}}, Machine);
 event({abandoned, Tags}, Machine) ->
@@ -360,7 +379,8 @@ arm_idle(Machine) ->
 -spec is_busy(machine()) -> boolean().
 is_busy(#machine{agenda = Agenda, deferred = Deferred, pace = Pace} = Machine) ->
     Agenda =/= [] orelse map_size(Deferred) > 0 orelse holt_entity_pace:waiting(Pace) > 0 orelse
-        Machine#machine.waits =/= none orelse holt_entity_streams:is_busy(Machine).
+        Machine#machine.waits =/= none orelse holt_entity_streams:is_busy(Machine) orelse
+        holt_entity_parking:is_busy(Machine#machine.parking).
 
 %% The caller may be frozen, and must not take the entity's exit for a sign that its call was never
 %% handled.  An entity that no longer owes a reply can be evicted again.
@@ -423,9 +443,16 @@ next_task(#machine{parting = Reason, deferred = Deferred} = Machine) when
 ->
     advance(holt_entity_stop:stop(Reason, Machine#machine{parting = none}));
 next_task(Machine) ->
-    case holt_entity_streams:next_delivery(Machine) of
+    case next_set_aside(Machine) of
         {none, Next} -> Next;
-        {Delivery, Next} -> advance(serve(Delivery, Next))
+        {Request, Next} -> advance(serve(Request, Next))
+    end.
+
+-spec next_set_aside(machine()) -> {#request{} | none, machine()}.
+next_set_aside(Machine) ->
+    case holt_entity_parking:next(Machine) of
+        {none, Next} -> holt_entity_streams:next_delivery(Next);
+        Placed -> Placed
     end.
 
 -spec work(task(), machine()) -> machine().
@@ -476,6 +503,10 @@ serve(#request{operation = {close, Stream}} = Request, Machine) ->
     holt_entity_effects:reply(Request, forgotten, event({received, {stream, Stream}}, Machine));
 serve(#request{operation = {audit, Stream}} = Request, Machine) ->
     holt_entity_streams:answer_audit(Stream, Request, Machine);
+serve(#request{operation = {skip, Skip}} = Request, Machine) ->
+    holt_entity_streams:skip(Skip, Request, Machine);
+serve(#request{operation = {drop, Drop}} = Request, Machine) ->
+    holt_entity_streams:drop(Drop, Request, Machine);
 serve(#request{operation = {reply, Tag, Reply}}, Machine) ->
     answer_late(Tag, Reply, Machine);
 %% The value has been made from the current one, so no other callback may come first.
@@ -537,9 +568,12 @@ loaded(cancelled, Machine) ->
 -spec open(binary() | none | unreadable, machine()) -> machine().
 open(Data, #machine{config = #{version := Version}, agenda = [Request | _]} = Machine) ->
     case holt_entity_state:open(Version, Data) of
-        {ok, State} -> arm_idle(holt_entity_streams:resume(Machine#machine{state = State}));
-        {error, _} when Request#request.operation =:= delete -> open(unreadable, Machine);
-        {error, Why} -> holt_entity_stop:not_loaded(Why, Machine)
+        {ok, State} ->
+            arm_idle(holt_entity_streams:resume(holt_entity_firing:adopt(State, Machine)));
+        {error, _} when ?IS_DELETE(Request#request.operation) ->
+            open(unreadable, Machine);
+        {error, Why} ->
+            holt_entity_stop:not_loaded(Why, Machine)
     end.
 
 %% The poller has seen an alarm that an outdated copy may not have.  Such a copy also leaves a
@@ -548,7 +582,7 @@ open(Data, #machine{config = #{version := Version}, agenda = [Request | _]} = Ma
 check(#request{is_checked = true} = Request, Machine) ->
     due_first(Request, Machine);
 check(#request{operation = Operation} = Request, Machine) when
-    Operation =:= wake; Operation =:= delete; element(1, Operation) =:= repair
+    Operation =:= wake; ?IS_DELETE(Operation); element(1, Operation) =:= repair
 ->
     await_check(Request, Machine);
 check(Request, #machine{freshness = Freshness, now = #now{ms = Now}} = Machine) ->
@@ -581,33 +615,43 @@ ask(Class, #machine{freshness = Freshness, now = #now{ms = Now}} = Machine) ->
 
 %% An expired state is deleted, and the request goes to the entity's successor.
 -spec due_first(#request{}, machine()) -> machine().
-due_first(#request{operation = delete} = Request, Machine) ->
+due_first(#request{operation = Operation} = Request, Machine) when ?IS_DELETE(Operation) ->
     delete(Request, Machine);
 due_first(#request{operation = wake} = Request, Machine) ->
     wake(Request, Machine);
 due_first(#request{operation = {repair, _, _}} = Request, Machine) ->
     holt_entity_repair:repair(Request, Machine);
-due_first(#request{operation = fire_alarm} = Request, #machine{state = State} = Machine) ->
-    case holt_entity_state:alarm(State) of
+due_first(#request{operation = {fire_alarm, Key}} = Request, #machine{state = State} = Machine) ->
+    case holt_entity_schedule:time(Key, holt_entity_state:row(State)) of
         none -> holt_entity_effects:reply(Request, {error, no_alarm}, Machine);
-        _Set -> restore(Request, Machine)
+        _Set -> restore(Request#request{alarm = Key}, Machine)
     end;
-due_first(#request{operation = alarm} = Request, Machine) ->
-    case holt_entity_effects:alarm_in(Machine) of
-        0 -> restore(Request, Machine);
-        _Later -> holt_entity_effects:reply(Request, done, holt_entity_effects:arm_alarm(Machine))
+%% The poller is to learn of a state that cannot be restored, so that comes before the place.
+due_first(#request{operation = alarm} = Request, #machine{state = State} = Machine) ->
+    IsParked =
+        holt_entity_state:is_restored(State) andalso
+            not holt_entity_parking:may_run(Request, Machine),
+    case holt_entity_firing:choose(Request, Machine) of
+        none -> holt_entity_effects:reply(Request, done, holt_entity_effects:arm_alarm(Machine));
+        _Key when IsParked -> holt_entity_parking:park(Request, Machine);
+        Key -> restore(Request#request{alarm = Key}, Machine)
     end;
-due_first(#request{has_yielded = true} = Request, Machine) ->
-    restore(Request, Machine);
 due_first(Request, Machine) ->
-    case {is_expired(Machine), holt_entity_effects:alarm_in(Machine)} of
-        {true, _} ->
-            expire(#request{operation = delete, class = Request#request.class}, Machine);
-        {false, 0} ->
-            Alarm = #request{operation = alarm, origin = due_alarm, is_checked = true},
-            prepend([Alarm, Request#request{has_yielded = true}], Machine);
-        {false, _Later} ->
-            restore(Request, Machine)
+    case holt_entity_parking:may_run(Request, Machine) of
+        true -> yield_to_due(Request, Machine);
+        false -> holt_entity_parking:park(Request, Machine)
+    end.
+
+-spec yield_to_due(#request{}, machine()) -> machine().
+yield_to_due(#request{yielded = Yielded, class = Class} = Request, Machine) ->
+    case Yielded =:= none andalso is_expired(Machine) of
+        true ->
+            expire(#request{operation = delete, class = Class}, Machine);
+        false ->
+            case holt_entity_firing:ahead_of(Request, Machine) of
+                [] -> restore(Request, Machine);
+                Tasks -> prepend(Tasks, Machine)
+            end
     end.
 
 -spec is_expired(machine()) -> boolean().
@@ -631,7 +675,7 @@ restore(Request, #machine{state = State} = Machine) ->
         true ->
             catch_up(Request, Machine);
         false ->
-            Starting = prepend([started, Request#request{has_yielded = true}], Machine),
+            Starting = prepend([started, Request#request{yielded = done}], Machine),
             Run = new_run(restore, [holt_entity_state:row(State)], Machine),
             run(Run, restore, Starting#machine{phase = starting})
     end.
@@ -639,9 +683,8 @@ restore(Request, #machine{state = State} = Machine) ->
 %% Only calls and casts by id, and calls by pid, run ahead of the store.  Any other callback may
 %% rely on the change that has caused it being stored.
 -spec catch_up(#request{}, machine()) -> machine().
-catch_up(#request{operation = Operation} = Request, #machine{saves = Saves} = Machine) ->
-    MayRunAhead =
-        Request#request.from =/= none andalso Operation =/= alarm andalso Operation =/= fire_alarm,
+catch_up(#request{from = From, alarm = Alarm} = Request, #machine{saves = Saves} = Machine) ->
+    MayRunAhead = From =/= none andalso Alarm =:= next,
     IsBehind =
         holt_entity_saves:is_writing(Saves) andalso
             (not MayRunAhead orelse holt_entity_saves:is_far_ahead(Saves) orelse
@@ -658,15 +701,16 @@ await_room(#request{origin = Origin} = Request, Machine) ->
         _RunOrRefuseLater -> perform(Request, Machine)
     end.
 
-%% Stored casts go on meanwhile, but nothing comes between a callback and its continuation.
+%% Stored casts go on meanwhile, but nothing comes between a callback and its continuation.  The
+%% receivers that are to make the room may need the entity's place.
 -spec postpone({run | wait, machine()}, #request{}) -> machine().
 postpone({run, Machine}, Request) ->
     perform(Request, Machine);
 postpone({wait, Machine}, #request{operation = {continue, _}} = Request) ->
-    wait(room, Request, Machine);
+    wait(room, Request, holt_entity_parking:release(Machine));
 postpone({wait, Machine}, Request) ->
     Again = Request#request{is_checked = false},
-    case holt_entity_streams:next_delivery(Machine) of
+    case next_set_aside(Machine) of
         {none, Next} -> wait(room, Again, Next);
         {Delivery, Next} -> prepend([Delivery, Again], Next)
     end.
@@ -677,17 +721,9 @@ perform(#request{operation = restore}, Machine) ->
 perform(#request{operation = {info, Message}} = Request, Machine) ->
     run(new_run(handle_info, [Message], Machine), Request, Machine);
 perform(#request{operation = {continue, Term}} = Request, Machine) ->
-    run(new_run(handle_continue, [Term], Machine), Request, Machine);
-perform(#request{operation = Alarm} = Request, #machine{config = Config} = Machine) when
-    Alarm =:= alarm; Alarm =:= fire_alarm
-->
-    #{alarm := Due, marks := Marks} = holt_entity_state:row(Machine#machine.state),
-    Key = holt_entity_key:encode(Machine#machine.id),
-    Run = (new_run(handle_alarm, [], Machine))#run{
-        source = {map_get(name, Config), Key, Due, maps:get(alarm, Marks, none)},
-        chain = Request#request.chain
-    },
-    run(Run, Request#request{operation = alarm}, Machine);
+    run(with_message(handle_continue, Term, Machine), Request, Machine);
+perform(#request{alarm = Key} = Request, Machine) when Key =/= next ->
+    holt_entity_firing:run(Request, Machine);
 perform(#request{ticket = Ticket} = Request, #machine{state = State} = Machine) ->
     case {deferred_tag(Ticket, Machine), holt_entity_state:receipt(Ticket, State)} of
         {none, new} -> handle(Request, Machine);
@@ -715,7 +751,7 @@ deferred_tag(Ticket, #machine{deferred = Deferred}) ->
 
 -spec handle(#request{}, machine()) -> machine().
 handle(#request{operation = {call, Message}, from = {Caller, _}} = Request, Machine) ->
-    Run = (new_run(handle_call, [Message], Machine))#run{
+    Run = (with_message(handle_call, Message, Machine))#run{
         source = Request#request.ticket,
         caller = {Caller, Machine#machine.counter + 1},
         chain = Request#request.chain,
@@ -723,8 +759,13 @@ handle(#request{operation = {call, Message}, from = {Caller, _}} = Request, Mach
     },
     run(Run, Request, Machine);
 handle(#request{batch = #batch{messages = [Message | _]}} = Request, Machine) ->
-    Run = (new_run(handle_cast, [Message], Machine))#run{source = source(Request)},
+    Run = (with_message(handle_cast, Message, Machine))#run{source = source(Request)},
     run(Run, Request, holt_entity_effects:cancel_timer(timeout, Machine)).
+
+-spec with_message(Callback :: atom(), Wrapped :: term(), machine()) -> #run{}.
+with_message(Callback, Wrapped, Machine) ->
+    {Message, Context} = holt_entity_envelope:unwrap(Wrapped),
+    (new_run(Callback, [Message], Machine))#run{context = Context}.
 
 -spec source(#request{}) -> term().
 source(#request{batch = #batch{stream = none}, ticket = none}) ->
@@ -747,7 +788,8 @@ returned({error, Why}, #request{} = Request, Machine) ->
 returned({ok, #outcome{value = Value, dumped = {dumped, Dumped}} = Outcome}, restore, Machine) ->
     #machine{config = #{version := Version}, state = Dormant, now = #now{ms = Now}} = Machine,
     #{marks := Marks} = holt_entity_state:row(Dormant),
-    State = holt_entity_state:restore(Value, Dumped, Version, Dormant),
+    Indexed = holt_entity_state:set_fields(Outcome#outcome.fields, Dormant),
+    State = holt_entity_state:restore(Value, Dumped, Version, Indexed),
     AfterSave = holt_entity_after_save:loaded(State, Machine#machine.after_save),
     Saves = holt_entity_saves:restored(Value, Machine#machine.saves),
     Loaded = Machine#machine{state = State, saves = Saves, after_save = AfterSave, used_ms = Now},
@@ -778,8 +820,8 @@ returned(outdated, _RestoreOrAfterSave, Machine) ->
 commit(Outcome, Request, Machine) ->
     case holt_entity_commit:commit(Outcome, Request, Machine) of
         {ok, Unsaved, Next} ->
-            Alarm = holt_entity_state:alarm(Machine#machine.state),
-            committed(Outcome, Unsaved, Request, note_alarm(Alarm, Request, Next));
+            Noted = holt_entity_firing:note_changes(Machine#machine.state, Request, Next),
+            committed(Outcome, Unsaved, Request, Noted);
         fill ->
             %% The counter is still the tag of the call, which its handler may have deferred.
             Filling = run(new_run(fill, [], Machine), {fill, Outcome, Request}, Machine),
@@ -788,16 +830,6 @@ commit(Outcome, Request, Machine) ->
             overloaded(Request, Machine);
         {error, Why} ->
             failed(Why, Request, Machine)
-    end.
-
-%% The alarm may be listed as failing.
--spec note_alarm(Before :: holt_store:due(), #request{}, machine()) -> machine().
-note_alarm(none, _Request, Machine) ->
-    Machine;
-note_alarm(Before, #request{operation = Operation}, #machine{state = State} = Machine) ->
-    case Operation =:= alarm orelse holt_entity_state:alarm(State) =/= Before of
-        true -> add({emit, alarm_ended}, Machine);
-        false -> Machine
     end.
 
 -spec committed(#outcome{}, Unsaved :: holt_entity_outbox:casts(), #request{}, machine()) ->
@@ -824,11 +856,6 @@ note_deletion(true, #machine{phase = running} = Machine) -> Machine#machine{phas
 note_deletion(_IsDeleted, Machine) -> holt_entity_effects:touch(Machine).
 
 -spec act(holt_entity_result:action(), machine()) -> machine().
-act({alarm, _}, Machine) ->
-    case holt_entity_effects:alarm_in(Machine) of
-        0 -> add({emit, alarm_due}, holt_entity_effects:arm_alarm(Machine));
-        _Later -> holt_entity_effects:arm_alarm(Machine)
-    end;
 act({timeout, Ms}, Machine) ->
     holt_entity_effects:set_timer(timeout, Ms, Machine);
 act(_Task, Machine) ->
@@ -891,9 +918,14 @@ answer_late(Tag, Reply, #machine{deferred = Deferred, state = State} = Machine) 
     end.
 
 -spec delete(#request{}, machine()) -> machine().
-delete(Request, #machine{state = State, self = Pid} = Machine) ->
+delete(#request{operation = Operation} = Request, #machine{state = State} = Machine) ->
+    Reply =
+        case Operation of
+            erase -> {unsent, holt_entity_outbox:unsent(holt_entity_state:outbox(State))};
+            _ -> Machine#machine.self
+        end,
     Value = holt_entity_state:value(State),
-    commit(#outcome{reply = {reply, Pid}, value = Value, is_deleted = true}, Request, Machine).
+    commit(#outcome{reply = {reply, Reply}, value = Value, is_deleted = true}, Request, Machine).
 
 %% The poller has found the row due.  If the entity has work with it, the reply says how long it can
 %% do without another such request.
@@ -903,7 +935,7 @@ wake(Request, #machine{state = State, now = #now{unix_ms = Now}} = Machine) ->
         holt_entity_state:is_needless(Now, State) andalso not holt_entity_streams:is_busy(Machine),
     case {holt_entity_effects:alarm_in(Machine), is_expired(Machine), IsNeedless} of
         {0, _, _} ->
-            restore(Request#request{operation = alarm}, Machine);
+            due_first(Request#request{operation = alarm}, Machine);
         {_, true, _} ->
             expire(Request, Machine);
         {_, _, true} ->
@@ -927,7 +959,8 @@ after_removal(State) ->
 %% rest on another `expire_ms'.
 -spec review(machine()) -> machine().
 review(#machine{config = Config, id = Id, state = State, now = #now{unix_ms = Now}} = Machine) ->
-    #{alarm := Alarm, marks := Marks, outbox := Outbox} = Row = holt_entity_state:row(State),
+    #{marks := Marks, outbox := Outbox} = Row = holt_entity_state:row(State),
+    Alarm = holt_entity_schedule:indexed(Row),
     IsAttended =
         not holt_entity_outbox:is_empty(Outbox) orelse (Alarm =/= none andalso Alarm =< Now),
     IsCurrent =
@@ -971,9 +1004,8 @@ put_off(Why, #request{batch = #batch{number = Number}} = Request, Machine) ->
 -spec failed(holt_entity:failure(), #request{}, machine()) -> machine().
 failed(Why, _Request, #machine{phase = starting} = Machine) ->
     holt_entity_stop:not_loaded(Why, Machine);
-failed(Why, #request{operation = alarm} = Request, #machine{state = State} = Machine) ->
-    Reported = add({emit, {alarm_failed, holt_entity_state:alarm(State), Why}}, Machine),
-    holt_entity_stop:fail(Why, holt_entity_effects:refuse(Request, Why, Reported));
+failed(Why, #request{operation = alarm} = Request, Machine) ->
+    holt_entity_firing:failed(Why, Request, Machine);
 failed(Why, #request{batch = none} = Request, Machine) ->
     holt_entity_stop:fail(Why, holt_entity_effects:refuse(Request, Why, Machine));
 failed(Why, #request{batch = #batch{stream = none}} = Request, Machine) ->

@@ -33,11 +33,12 @@
     freshness :: holt_entity_freshness:freshness(),
     pace :: holt_entity_pace:pace(),
     streams :: holt_entity_streams:streams(),
+    parking :: holt_entity_parking:parking(),
     %% The calls that await a reply, by their tags, with their deadlines.
     deferred = #{} :: #{integer() => {#request{}, Ms :: integer()}},
     %% The entity stops as soon as it has answered those, and takes no further call by id.
     parting = none :: none | shutdown | {shutdown, process_redistribution},
-    %% An alarm that has failed on this node, and when it may run again, in Unix milliseconds.
+    %% The unnamed alarm that has failed on this node, and when it may run again.  The row takes it.
     failed_alarm :: {Due :: integer(), NotBefore :: integer()} | none,
     used_ms :: integer(),
     %% For holt_entity_shortcut.  It is `unknown' after each step.

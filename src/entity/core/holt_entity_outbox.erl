@@ -13,14 +13,15 @@
 %%   {holt, kinds}   =>  #{Type => StoredName}
 %% '''
 %%
-%% The address in the id and each cast are external terms.  The latest cast comes first, and has
-%% the number `Last'.  A stored name is left out where it is the type's own.  It lets a cast find
-%% a receiver whose module has been renamed.
+%% The address in the id and each cast are external terms, and the cast's context may follow it
+%% ({@link holt_entity_envelope}).  The latest cast comes first, and has the number `Last'.  A
+%% stored name is left out where it is the type's own.  It lets a cast find a receiver whose module
+%% has been renamed.
 -module(holt_entity_outbox).
 
 -export([new/0, from_entries/1, to_entries/1, new_stream/4, opened_ms/1, sender/1]).
 -export([append/3, parcels/1, report/2, close/2]).
--export([is_empty/1, is_open/2, unsent/2, find/3, kinds/1]).
+-export([is_empty/1, is_open/2, unsent/1, unsent/2, holds/3, find/3, kinds/1]).
 -export([bytes/1, bytes/2, failure/2, failing_bytes/1, failing_size/1, moving_bytes/2]).
 
 -export_type([outbox/0, stream/0, address/0, kind/0, casts/0, parcel/0]).
@@ -122,7 +123,7 @@ open(Receiver, NewStream, #outbox{unsent = Unsent, drained = Drained}) ->
     {parcel(), outbox()}.
 append({Type, _} = Receiver, Kind, Messages, {Stream, Last, Earlier}, Outbox) ->
     #outbox{unsent = Unsent, kinds = Kinds, drained = Drained, bytes = Bytes} = Outbox,
-    New = [term_to_binary(Message, [{minor_version, 2}]) || Message <- Messages],
+    New = lists:map(fun holt_entity_envelope:to_binary/1, Messages),
     Parcel = #{
         receiver => Receiver,
         kind => Kind,
@@ -212,6 +213,14 @@ is_empty(#outbox{unsent = Unsent}) ->
 is_open(Stream, #outbox{unsent = Unsent, drained = Drained}) ->
     lists:keymember(Stream, 1, maps:values(Unsent) ++ maps:values(Drained)).
 
+%% @doc Returns the streams that have casts, each with the number of its last.
+-spec unsent(outbox()) -> [holt_entity_erasure:unsent()].
+unsent(#outbox{unsent = Unsent, kinds = Kinds}) ->
+    [
+        {Stream, Receiver, map_get(Type, Kinds), Last}
+     || {{Type, _} = Receiver, {Stream, Last, _}} <- maps:to_list(Unsent)
+    ].
+
 %% @doc Returns the last cast to a receiver, unless that is known to be applied.
 -spec unsent(address(), outbox()) -> {stream(), Last :: pos_integer()} | none.
 unsent(Receiver, #outbox{unsent = Unsent}) ->
@@ -219,6 +228,12 @@ unsent(Receiver, #outbox{unsent = Unsent}) ->
         #{Receiver := {Stream, Last, _}} -> {Stream, Last};
         #{} -> none
     end.
+
+%% @doc Returns whether any cast to a receiver, up to this number, is unsent.
+-spec holds(address(), Number :: pos_integer(), outbox()) -> boolean().
+holds(Receiver, Number, #outbox{unsent = Unsent}) ->
+    {_, Last, Casts} = map_get(Receiver, Unsent),
+    Last - length(Casts) < Number.
 
 %% @doc Returns a cast with its receiver, unless it has left the outbox.
 -spec find(stream(), Number :: integer(), outbox()) -> {ok, address(), Cast :: binary()} | error.

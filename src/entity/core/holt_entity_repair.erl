@@ -1,6 +1,6 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc How {@link holt_entity_machine} retries or discards one of its stored casts, or its alarm.
+%% @doc How {@link holt_entity_machine} retries or discards one of its stored casts, or an alarm.
 %%
 %% Neither runs a callback first, so both work on an entity whose state cannot be restored.  The
 %% reply is `done', or `not_found' if the cast or that alarm has left the row.
@@ -15,13 +15,14 @@
 -type operation() :: {repair, retry | discard, item()}.
 %% A cast is named only while it is the first of its stream, so all before it are applied.
 -type item() ::
-    {cast, holt_entity_outbox:stream(), Number :: pos_integer()} | {alarm, Due :: integer()}.
+    {cast, holt_entity_outbox:stream(), Number :: pos_integer()}
+    | {alarm, (Due :: integer()) | {Due :: integer(), Name :: term()}}.
 
 -spec repair(#request{}, #machine{}) -> #machine{}.
 repair(#request{operation = {repair, Action, Item}} = Request, #machine{state = State} = Machine) ->
     case {find(Item, State), Action} of
         {error, _} -> not_found(Request, Machine);
-        {{ok, _}, retry} -> retry(Item, holt_entity_effects:reply(Request, done, Machine));
+        {{ok, Found}, retry} -> retry(Item, Found, done(Request, Machine));
         {{ok, Found}, discard} -> discard(Item, Found, Request, Machine)
     end.
 
@@ -31,11 +32,23 @@ find({cast, Stream, Number}, State) ->
         {ok, Receiver, Cast} -> {ok, {cast, Receiver, Cast}};
         error -> error
     end;
+find({alarm, {Due, Name}}, State) ->
+    case holt_entity_schedule:time({named, Name}, holt_entity_state:row(State)) of
+        Due -> {ok, {alarm, {named, Name}}};
+        _OtherOrNone -> error
+    end;
+%% A poller that cannot wake an entity knows only when its row is due.
 find({alarm, Due}, State) ->
-    case holt_entity_state:alarm(State) of
-        Due -> {ok, alarm};
+    Row = holt_entity_state:row(State),
+    case {holt_entity_schedule:time(unnamed, Row), holt_entity_schedule:indexed(Row)} of
+        {Due, _} -> {ok, {alarm, unnamed}};
+        {_, Due} -> {ok, {alarm, holt_entity_schedule:next(Due, Due, #{}, Row)}};
         _OtherOrNone -> error
     end.
+
+-spec done(#request{}, #machine{}) -> #machine{}.
+done(Request, Machine) ->
+    holt_entity_effects:reply(Request, done, Machine).
 
 %% The write that removes the item may still be under way, and fail.
 -spec not_found(#request{}, #machine{}) -> #machine{}.
@@ -44,11 +57,13 @@ not_found(Request, Machine) ->
     holt_entity_effects:answer(Waiters, [], Request, Machine).
 
 %% The order must not overtake the casts of a row that has just been loaded.
--spec retry(item(), #machine{}) -> #machine{}.
-retry({cast, Stream, _Number}, Machine) ->
+-spec retry(item(), holt_entity_machine:discarded(), #machine{}) -> #machine{}.
+retry({cast, Stream, _Number}, _Found, Machine) ->
     holt_entity_effects:answer([], [{Stream, retry}], #request{operation = wake}, Machine);
-retry({alarm, _Due}, Machine) ->
-    holt_entity_effects:append(#request{operation = alarm}, Machine#machine{failed_alarm = none}).
+retry({alarm, _Due}, {alarm, Key}, #machine{state = State} = Machine) ->
+    Row = holt_entity_schedule:resume(Key, holt_entity_state:row(State)),
+    Resumed = Machine#machine{state = holt_entity_state:set_row(Row, State)},
+    holt_entity_effects:append(#request{operation = alarm, alarm = Key}, Resumed).
 
 %% The courier skips the cast only after the save.  Otherwise the cast could stay in the row, and
 %% yet be overtaken by the next.  The receiver accepts a gap in the numbers.
@@ -59,9 +74,9 @@ discard({cast, Stream, Number}, {cast, Receiver, _} = Found, Request, Machine) -
     {true, Outbox} = holt_entity_outbox:report(Report, holt_entity_state:outbox(State)),
     Next = Machine#machine{state = holt_entity_state:set_outbox(Outbox, State)},
     save(Found, [{Stream, {skip, Number}}], Request, Next);
-discard({alarm, _Due}, alarm, Request, #machine{state = State} = Machine) ->
-    Next = Machine#machine{state = holt_entity_state:set_alarm(none, none, State)},
-    save(alarm, [], Request, holt_entity_effects:cancel_timer(alarm, Next)).
+discard({alarm, _Due}, {alarm, Key} = Found, Request, #machine{state = State} = Machine) ->
+    {ok, Next} = holt_entity_state:set_alarms([{Key, none}], none, State),
+    save(Found, [], Request, holt_entity_effects:arm_alarm(Machine#machine{state = Next})).
 
 -spec save(holt_entity_machine:discarded(), [holt_entity_effects:release()], #request{}, Machine) ->
     Machine

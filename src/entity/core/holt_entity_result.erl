@@ -5,16 +5,17 @@
 
 -export([parse/2]).
 
--export_type([action/0]).
+-export_type([action/0, time/0]).
 
 -include("holt_entity.hrl").
 
 %% holt_entity_callback converts a `DateTime' before the machine gets it.
 -type action() ::
-    {alarm, cancel | {at, (UnixMs :: integer()) | map()} | (Ms :: non_neg_integer())}
+    {alarm, holt_entity_schedule:key(), time()}
     | {timeout, timeout()}
     | hibernate
     | {continue | stop, term()}.
+-type time() :: cancel | {at, (UnixMs :: integer()) | map()} | (Ms :: non_neg_integer()).
 
 %% An alarm's time fits a signed 64-bit column, also as the sum of two of these.
 -define(IS_TIME(Ms), (is_integer(Ms) andalso Ms < 1 bsl 62)).
@@ -49,11 +50,23 @@ actions(Actions) when length(Actions) >= 0 -> lists:map(fun action/1, Actions);
 actions(Action) -> [action(Action)].
 
 -spec action(term()) -> action().
-action({alarm, cancel} = Action) -> Action;
-action({alarm, {at, At}}) when ?IS_TIME(At) -> {alarm, {at, max(0, At)}};
-action({alarm, {at, #{'__struct__' := 'Elixir.DateTime'}}} = Action) -> Action;
-action({alarm, Ms}) when ?IS_TIME(Ms) -> {alarm, max(0, Ms)};
+action({alarm, When}) -> {alarm, unnamed, time(When)};
+action({alarm, Name, When}) -> {alarm, name(Name), time(When)};
 action(Ms) when Ms =:= infinity; is_integer(Ms), Ms >= 0, Ms < 1 bsl 32 -> {timeout, Ms};
 action(hibernate) -> hibernate;
 action({continue, _} = Action) -> Action;
 action(_Other) -> throw(invalid).
+
+-spec name(term()) -> holt_entity_schedule:key().
+name(Name) ->
+    case holt_entity_key:encode(Name) of
+        {invalid, _} -> throw(invalid);
+        _Key -> {named, Name}
+    end.
+
+-spec time(term()) -> time().
+time(cancel) -> cancel;
+time({at, At}) when ?IS_TIME(At) -> {at, max(0, At)};
+time({at, #{'__struct__' := 'Elixir.DateTime'}} = When) -> When;
+time(Ms) when ?IS_TIME(Ms) -> max(0, Ms);
+time(_Other) -> throw(invalid).

@@ -20,12 +20,23 @@
 %% request with an earlier deadline is refused, so a wrong clock cannot make a change happen twice.
 %% `deferred' is a receipt without its reply.
 %%
+%% A row with named alarms has this tuple instead:
+%%
+%% ```
+%%   {10^20 + Version, {'$holt_alarms', Alarm, Schedule, State}, FirstAlarm, Entries, Horizon}
+%% '''
+%%
+%% Release 0.5.0 refuses it for its version.  That release may still write the row for its casts,
+%% and then keeps the first three elements as they are.  `Schedule' is a binary
+%% (holt_entity_schedule).
+%%
 %% Release 0.3.0 takes every entry for a receipt.  When it changes a state, it drops the marks as
 %% expired, which is right because they describe the state from before.  It keeps the entries that
 %% begin with an atom, since an atom is greater than any time.
 -module(holt_entity_row).
 
 -export([blank/1, placeholder/0, encode/1, decode/1, without_casts/1]).
+-export([with_named_alarms/1, can_open/2]).
 
 -export_type([row/0, ticket/0, receipt/0, marks/0]).
 
@@ -39,6 +50,7 @@
     version := non_neg_integer(),
     state := term(),
     alarm := holt_store:due(),
+    schedule := holt_entity_schedule:schedule(),
     receipts := #{ticket() => receipt()},
     horizon := integer(),
     marks := marks(),
@@ -48,6 +60,8 @@
 
 -define(FORMAT, 1).
 -define(MARKS, {0, marks}).
+-define(ALARMS, '$holt_alarms').
+-define(ALARMS_VERSION, 100000000000000000000).
 
 %% @doc Returns the row of an entity of which nothing is stored.
 -spec blank(Version :: non_neg_integer()) -> row().
@@ -56,6 +70,7 @@ blank(Version) ->
         version => Version,
         state => undefined,
         alarm => none,
+        schedule => holt_entity_schedule:new(),
         receipts => #{},
         horizon => 0,
         marks => #{blank => true},
@@ -73,10 +88,47 @@ placeholder() ->
 without_casts(Row) ->
     Row#{outbox := holt_entity_outbox:new(), inbox := holt_entity_inbox:new()}.
 
+%% @doc Returns the version that release 0.5.0 sees in a row with named alarms.
+-spec with_named_alarms(Version :: non_neg_integer()) -> pos_integer().
+with_named_alarms(Version) ->
+    ?ALARMS_VERSION + Version.
+
+%% @doc Returns whether a node that states one version opens a row that was refused for another.
+-spec can_open(Own :: non_neg_integer(), Stored :: non_neg_integer()) -> boolean().
+can_open(Own, Stored) ->
+    Own >= Stored andalso Own rem ?ALARMS_VERSION >= Stored rem ?ALARMS_VERSION.
+
 -spec encode(row()) -> binary().
-encode(#{version := Version, state := State, alarm := Alarm, horizon := Horizon} = Row) ->
+encode(#{horizon := Horizon} = Row) ->
+    #{version := Version, state := State, alarm := Alarm} = pack(Row),
     Body = term_to_binary({Version, State, Alarm, entries(Row), Horizon}, [{minor_version, 2}]),
     iolist_to_binary([<<"holt", ?FORMAT, (erlang:crc32(Body)):32>>, Body]).
+
+-spec pack(row()) -> row().
+pack(#{version := Version, state := State, alarm := Alarm, schedule := Schedule} = Row) ->
+    case holt_entity_schedule:has_named(Row) of
+        true ->
+            Row#{
+                version := with_named_alarms(Version),
+                state := {?ALARMS, Alarm, holt_entity_schedule:to_binary(Schedule), State},
+                alarm := holt_entity_schedule:first(Row)
+            };
+        false ->
+            Row
+    end.
+
+-spec unpack(row()) -> row().
+unpack(#{version := Version, state := {?ALARMS, Alarm, Schedule, State}} = Row) when
+    Version >= ?ALARMS_VERSION
+->
+    Row#{
+        version := Version - ?ALARMS_VERSION,
+        state := State,
+        alarm := Alarm,
+        schedule := holt_entity_schedule:from_binary(Schedule)
+    };
+unpack(Row) ->
+    Row.
 
 -spec entries(row()) -> map().
 entries(#{receipts := Receipts, marks := Marks, outbox := Outbox, inbox := Inbox}) ->
@@ -90,16 +142,18 @@ entries(#{receipts := Receipts, marks := Marks, outbox := Outbox, inbox := Inbox
 decode(<<"holt", ?FORMAT, Crc:32, Body/binary>>) ->
     try erlang:crc32(Body) =:= Crc andalso binary_to_term(Body) of
         {Version, State, Alarm, #{} = Entries, Horizon} ->
-            {ok, #{
+            Row = #{
                 version => Version,
                 state => State,
                 alarm => Alarm,
+                schedule => holt_entity_schedule:new(),
                 receipts => maps:filter(fun is_receipt/2, Entries),
                 horizon => Horizon,
                 marks => maps:get(?MARKS, Entries, #{}),
                 outbox => holt_entity_outbox:from_entries(Entries),
                 inbox => holt_entity_inbox:from_entries(Entries)
-            }};
+            },
+            {ok, unpack(Row)};
         _ ->
             {error, corrupt}
     catch

@@ -7,12 +7,13 @@
 -module(holt_entity_state).
 
 -export([open/2, restore/4, is_restored/1, is_stored/1, is_untidy/1, is_needless/2, row/1]).
--export([value/1, set_value/2, alarm/1, set_alarm/3, change/3, clear/1, fill/3]).
+-export([value/1, set_value/2, set_row/2, alarms/1, set_alarms/3, change/3, clear/1, fill/3]).
+-export([set_fields/2, index/3, indexed/2]).
 -export([reserved/1, removed/1, encode/5, encode_again/5, stored_due/1, mark_untidy/1]).
 -export([surely_fits/2, without_base/1]).
 -export([receipt/2, remember/3, forget/3, outbox/1, set_outbox/2, inbox/1, set_inbox/2]).
 
--export_type([state/0]).
+-export_type([state/0, fields/0]).
 
 -define(UNLIMITED, (1 bsl 32)).
 
@@ -24,10 +25,14 @@
     stored :: no | loaded | {saved, holt_store:due()},
     %% The stored row has something that should not stay there.
     is_untidy = false :: boolean(),
+    fields = unknown :: fields(),
     base = holt_entity_patch:no_base() :: holt_entity_patch:base()
 }).
 
 -opaque state() :: #state{}.
+%% What `index/1' has returned for the value.  A dormant state does not know that.
+-type fields() :: {ok, holt_entity_index:fields()} | {error, holt_entity:failure()} | unknown.
+-type alarms() :: {holt_store:due(), holt_entity_schedule:schedule()}.
 -type config() :: holt_entity_config:config().
 -type receipts() :: holt_entity_receipts:receipts().
 -type too_large() :: {state_too_large | backlog_too_large, Bytes :: integer(), Max :: integer()}.
@@ -85,35 +90,71 @@ value(#state{value = Value}) -> Value.
 set_value(Value, State) ->
     State#state{value = Value}.
 
--spec alarm(state()) -> holt_store:due().
-alarm(#state{row = #{alarm := Alarm}}) -> Alarm.
+-spec set_row(holt_entity_row:row(), state()) -> state().
+set_row(Row, State) ->
+    State#state{row = Row}.
 
-%% @doc Sets the alarm.  Its mark tells it from one with the same time that has fired, maybe early.
--spec set_alarm(holt_store:due(), Unique :: term(), state()) -> state().
-set_alarm(Alarm, _Unique, #state{row = #{alarm := Alarm}} = State) ->
-    State;
-set_alarm(none, _Unique, #state{row = #{marks := Marks} = Row} = State) ->
-    State#state{row = Row#{alarm := none, marks := maps:remove(alarm, Marks)}};
-set_alarm(Alarm, Unique, #state{row = #{marks := Marks} = Row} = State) ->
-    Mark = binary:part(erlang:md5(term_to_binary(Unique)), 0, 8),
-    State#state{row = Row#{alarm := Alarm, marks := Marks#{alarm => Mark}}}.
+%% @doc Returns a term that changes when any alarm does.
+-spec alarms(state()) -> alarms().
+alarms(#state{row = #{alarm := Alarm, schedule := Schedule}}) ->
+    {Alarm, Schedule}.
 
-%% @doc Takes the stored form of a value, and says whether it or the alarm has changed.
--spec change({dumped, term()} | same, AlarmBefore :: holt_store:due(), state()) ->
+-spec set_alarms([{holt_entity_schedule:key(), holt_store:due()}], Unique :: term(), state()) ->
+    {ok, state()} | {error, holt_entity:failure()}.
+set_alarms([], _Unique, State) ->
+    {ok, State};
+set_alarms(Changes, Unique, #state{row = Row} = State) ->
+    case holt_entity_schedule:set(Changes, Unique, Row) of
+        {ok, Changed} -> {ok, State#state{row = Changed}};
+        {error, Why} -> {error, Why}
+    end.
+
+%% @doc Takes the stored form of a value, and says whether it or an alarm has changed.
+-spec change({dumped, term()} | same, Before :: alarms(), state()) ->
     {changed | unchanged, state()}.
-change(same, Alarm, #state{row = #{alarm := Alarm}} = State) ->
+change(same, {Alarm, Named}, #state{row = #{alarm := Alarm, schedule := Named}} = State) ->
     {unchanged, State};
-change(same, Alarm, #state{row = #{state := Dumped}} = State) ->
-    change({dumped, Dumped}, Alarm, State);
-change({dumped, Dumped}, Alarm, #state{row = #{state := Dumped, alarm := Alarm}} = State) ->
-    {unchanged, State};
-change({dumped, Dumped}, _Alarm, #state{row = #{marks := Marks} = Row} = State) ->
-    {changed, State#state{row = Row#{state := Dumped, marks := maps:with([alarm], Marks)}}}.
+change(same, Before, #state{row = #{state := Dumped}} = State) ->
+    change({dumped, Dumped}, Before, State);
+change({dumped, Dumped}, Before, #state{row = #{state := Stored, marks := Marks} = Row} = State) ->
+    Changed = Row#{state := Dumped, marks := maps:with([alarm], Marks)},
+    case Dumped =:= Stored andalso alarms(State) =:= Before of
+        true -> {unchanged, State};
+        false -> {changed, State#state{row = Changed}}
+    end.
 
-%% @doc Deletes the state and the alarm.
+-spec set_fields(fields(), state()) -> state().
+set_fields(Fields, State) ->
+    State#state{fields = Fields}.
+
+%% @doc Takes the fields of a changed state, if it has new ones.  A state that has none fails only
+%% if it is new to the store.  So one from before the index can still be read, and its alarms run.
+-spec index(fields(), Before :: state(), state()) -> {ok, state()} | {error, holt_entity:failure()}.
+index({ok, _} = Fields, _Before, State) ->
+    {ok, State#state{fields = Fields}};
+index(unknown, Before, #state{fields = {error, _} = Failure} = State) ->
+    index(Failure, Before, State);
+index(unknown, _Before, State) ->
+    {ok, State};
+index({error, Why}, #state{row = Before}, #state{row = After} = State) ->
+    case {Before, After} of
+        {_, #{marks := #{blank := true}}} -> {ok, State};
+        {#{marks := #{blank := true}}, _} -> {error, Why};
+        {#{state := Same}, #{state := Same}} -> {ok, State};
+        _Changed -> {error, Why}
+    end.
+
+%% @doc Adds the fields of a state to its encoded row, for a type with an index.
+-spec indexed(holt_writer_row:row(), state()) -> holt_writer_row:row().
+indexed(Data, #state{row = #{marks := #{blank := true}}}) -> holt_writer_row:indexed(Data, none);
+indexed(Data, #state{fields = {ok, Fields}}) -> holt_writer_row:indexed(Data, Fields);
+indexed(Data, _Unknown) -> Data.
+
+%% @doc Deletes the state and the alarms.
 -spec clear(state()) -> state().
 clear(#state{row = #{marks := Marks} = Row} = State) ->
-    State#state{row = Row#{alarm := none, marks := (maps:with([kept], Marks))#{blank => true}}}.
+    Blank = (maps:with([kept], Marks))#{blank => true},
+    State#state{row = Row#{alarm := none, schedule := holt_entity_schedule:new(), marks := Blank}}.
 
 %% @doc Puts a state into the row, which stays blank if it is.
 -spec fill(Dumped :: term(), Version :: non_neg_integer(), state()) -> state().

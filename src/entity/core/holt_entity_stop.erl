@@ -70,7 +70,7 @@ stop(_Reason, #machine{phase = {stopping, _}} = Machine) ->
 stop(Reason, #machine{waits = {load, _}} = Machine) ->
     stop(Reason, add(cancel_load, Machine#machine{waits = none}));
 stop(Reason, #machine{deferred = Deferred, phase = Phase, now = #now{ms = Now}} = Machine) ->
-    {Deliveries, Emptied} = holt_entity_streams:take_deliveries(Machine),
+    {Deliveries, Emptied} = holt_entity_streams:take_deliveries(holt_entity_parking:leave(Machine)),
     Calls = [Call || {Call, _} <- maps:values(Deferred)],
     Paused = refuse_all(Deliveries, receiver_restarts, Emptied),
     Last = [terminate || Phase =/= starting] ++ [exit],

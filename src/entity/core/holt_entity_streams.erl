@@ -19,10 +19,10 @@
 -export([new/0]).
 %% The receiver
 -export([enqueue/2, begin_turn/1, has_turn/1, next_delivery/1, take_deliveries/1]).
--export([admit/2, repeat/3, gather/2, write_gathered/2, audit/2, audited/1, is_busy/1]).
+-export([admit/2, skip/3, repeat/3, gather/2, write_gathered/2, audit/2, audited/1, is_busy/1]).
 %% The sender
 -export([resume/1, report/2, tidy/4, save_again/4, answer_audit/3, moving_bytes/1]).
--export([throttle/1, unthrottle/1, hold/1, stalled/1]).
+-export([drop/3, throttle/1, unthrottle/1, hold/1, stalled/1]).
 
 -export_type([streams/0, delivery/0, reply/0]).
 
@@ -122,14 +122,40 @@ take_deliveries(#machine{streams = Streams} = Machine) ->
 -spec admit(#request{}, #machine{}) ->
     {ok, Number :: pos_integer(), [term(), ...], #machine{}} | {answered, #machine{}}.
 admit(#request{operation = {stream, {Stream, Proof, First, Messages}}} = Request, Machine) ->
-    #machine{config = #{state_bytes_max := Bytes}, state = State} = Machine,
-    Max = max(1, Bytes div ?BYTES_PER_STREAM),
-    case holt_entity_inbox:admit(Stream, Proof, Max, holt_entity_state:inbox(State)) of
-        {ok, Last} when Last >= First + length(Messages) - 1 ->
-            {answered, repeat({applied, Last}, Request, Machine)};
+    case admit(Stream, Proof, First + length(Messages) - 1, Request, Machine) of
         {ok, Last} ->
             Number = max(First, Last + 1),
             {ok, Number, lists:nthtail(Number - First, Messages), Machine};
+        {answered, Next} ->
+            {answered, Next}
+    end.
+
+%% @doc Records the casts of a stream as applied, without handling them
+%% ({@link holt_entity_erasure}).
+-spec skip(holt_entity_erasure:skip(), #request{}, #machine{}) -> #machine{}.
+skip({Stream, Proof, Number}, Request, #machine{state = State} = Machine) ->
+    case admit(Stream, Proof, Number, Request, Machine) of
+        {ok, _Last} ->
+            Inbox = holt_entity_inbox:applied(Stream, Number, holt_entity_state:inbox(State)),
+            Next = Machine#machine{state = holt_entity_state:set_inbox(Inbox, State)},
+            Waiters = holt_entity_effects:waiter(Request, {applied, Number}, change, Next),
+            save_again(Waiters, [], Request, Next);
+        {answered, Next} ->
+            Next
+    end.
+
+%% Returns the last applied number, if the request may go beyond it.
+-spec admit(Stream, holt_entity_inbox:proof(), UpTo :: pos_integer(), #request{}, #machine{}) ->
+    {ok, Last :: non_neg_integer()} | {answered, #machine{}}
+when
+    Stream :: holt_entity_outbox:stream().
+admit(Stream, Proof, UpTo, Request, #machine{config = Config, state = State} = Machine) ->
+    Max = max(1, map_get(state_bytes_max, Config) div ?BYTES_PER_STREAM),
+    case holt_entity_inbox:admit(Stream, Proof, Max, holt_entity_state:inbox(State)) of
+        {ok, Last} when Last >= UpTo ->
+            {answered, repeat({applied, Last}, Request, Machine)};
+        {ok, Last} ->
+            {ok, Last};
         unknown ->
             {answered, challenge(Stream, Request, audit(usual, reserve(Request, Machine)))};
         full ->
@@ -149,10 +175,15 @@ reserve(Request, #machine{state = State, now = #now{unix_ms = Now}} = Machine) -
             holt_entity_effects:save(Row, holt_entity_effects:job(Request, Machine), [], Machine)
     end.
 
-%% The challenge leaves after the pending writes, so the entity has its token by then.
+%% The challenge leaves after the pending writes, so the entity has its token by then.  A courier
+%% and an erasure share one, or each would keep replacing that of the other.
 -spec challenge(holt_entity_outbox:stream(), #request{}, #machine{}) -> #machine{}.
 challenge(Stream, Request, #machine{state = State, seed = Seed, counter = Counter} = Machine) ->
-    Challenge = {Seed, Counter + 1},
+    Challenge =
+        case holt_entity_inbox:challenge_of(Stream, holt_entity_state:inbox(State)) of
+            none -> {Seed, Counter + 1};
+            Open -> Open
+        end,
     Now = (Machine#machine.now)#now.ms,
     Inbox = holt_entity_inbox:challenge(Stream, Challenge, Now, holt_entity_state:inbox(State)),
     Next =
@@ -306,6 +337,29 @@ answer_audit(Stream, Request, #machine{state = State} = Machine) ->
         false ->
             Waiters = holt_entity_effects:waiter(Request, confirmed, read, Machine),
             when_safe(Waiters, [], Request#request{confirm = true}, Machine)
+    end.
+
+%% @doc Drops the casts that their receivers have skipped, and says which of these streams still
+%% have any.  The reply waits for the store to confirm the token, so it also proves those open.
+-spec drop(holt_entity_erasure:drop(), #request{}, #machine{}) -> #machine{}.
+drop(Asked, Request, #machine{state = State} = Machine) ->
+    Before = holt_entity_state:outbox(State),
+    Receivers = maps:from_list([{S, To} || {S, To, _, _} <- holt_entity_outbox:unsent(Before)]),
+    Unsent = [
+        {Receiver, Stream, Last, IsSkipped}
+     || {Stream, Last, IsSkipped} <- Asked,
+        #{Stream := Receiver} <- [Receivers],
+        holt_entity_outbox:holds(Receiver, Last, Before)
+    ],
+    Reply = {unsent, [Stream || {_, Stream, _, false} <- Unsent]},
+    case [{Receiver, Stream, Last, moving} || {Receiver, Stream, Last, true} <- Unsent] of
+        [] ->
+            Waiters = holt_entity_effects:waiter(Request, Reply, read, Machine),
+            when_safe(Waiters, [], Request#request{confirm = true}, Machine);
+        Reports ->
+            Waiters = holt_entity_effects:waiter(Request, Reply, change, Machine),
+            Releases = [{Stream, {skip, Last}} || {_, Stream, Last, _} <- Reports],
+            save_again(Waiters, Releases, Request, lists:foldl(fun report/2, Machine, Reports))
     end.
 
 -spec moving_bytes(#machine{}) -> non_neg_integer().

@@ -168,7 +168,7 @@ peek_disturbs_nothing(Config) ->
     ?assertEqual({{ok, #{n => 1}}, error}, {holt_entity:peek(?E, a), holt_entity:peek(?E, b)}),
     ?assertEqual({2, Pid}, {call(a, {add, n}), holt_entity:whereis(?E, a)}),
     ok = holt_entity:stop(?E, a),
-    ok = holt_entity_config:publish((holt_entity_config:find(?E))#{version := 3}),
+    ok = holt_entity_config:publish((holt_entity_config:current(?E))#{version := 3}),
     ?assertEqual({ok, #{n => 2, migrated_from => 1}}, holt_entity:peek(?E, a)),
     ?assertEqual([], holt_names:registered(?E)).
 

@@ -103,6 +103,9 @@ draw_settings() ->
         store_queue_max => one_of([2, 50000, 50000]),
         store_ms => 4000,
         sandbox => chance(10),
+        poll_ms => 2000,
+        index => false,
+        concurrency => infinity,
         is_postgres => Store =:= postgres
     },
     focus(hd([one_of(?FOCUSES) || Store =/= map, chance(48)] ++ [none]), #{

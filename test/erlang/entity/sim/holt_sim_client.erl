@@ -37,7 +37,8 @@ act(by_pid, Node, Entity) ->
     Request = #request{operation = {call, Message}, class = call, from = {Node, holt_sim:id()}},
     holt_sim_entity:post(holt_sim_entity:place(Entity), {request, Request});
 act(fire_alarm, Node, Entity) ->
-    call(Node, Entity, #request{operation = fire_alarm, origin = call, class = call}, fun ignore/1);
+    Request = #request{operation = {fire_alarm, unnamed}, origin = call, class = call},
+    call(Node, Entity, Request, fun ignore/1);
 act(Operation, Node, Entity) when Operation =:= stop; Operation =:= delete ->
     call(Node, Entity, #request{operation = Operation, class = call}, fun ignore/1);
 act(Kind, Node, Entity) ->

@@ -75,7 +75,7 @@ start(Entity) ->
         end,
     Id = holt_sim:id(),
     Identity = #{
-        config => holt_sim:setting(config),
+        config => (holt_sim:setting(config))#{incarnation => Node},
         id => Entity,
         self => Id,
         seed => Id,

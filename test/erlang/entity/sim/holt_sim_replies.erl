@@ -122,9 +122,10 @@ says(Reply, #request{from = {_, Ref}, operation = Operation} = Request, Copy) ->
     succeeds(Operation, term(Reply), Request, Copy).
 
 rests_on_state({repair, Action, _Item}) -> Action =:= discard;
+rests_on_state({fire_alarm, _}) -> false;
 rests_on_state({audit, _}) -> false;
 rests_on_state({close, _}) -> false;
-rests_on_state(Operation) -> not lists:member(Operation, [stop, wake, fire_alarm]).
+rests_on_state(Operation) -> not lists:member(Operation, [stop, wake]).
 
 succeeds({call, {Id, _}}, Reply, #request{from = {_, Ref}, confirm = Confirm}, Copy) ->
     {Of, Key, Said} = Reply,
@@ -161,7 +162,7 @@ succeeds({close, Stream}, _Reply, _Request, _Copy) ->
     ?ENSURE(not holt_sim_casts:is_in_row(Stream), {open_stream_closed, Stream});
 succeeds(delete, _Pid, #request{from = {_, Ref}}, Copy) ->
     ?ENSURE(holt_sim_states:was_current(entity_of(Copy), 0, Ref), {not_deleted, Ref});
-succeeds(fire_alarm, done, #request{from = {_, Ref}}, _Copy) ->
+succeeds({fire_alarm, _}, done, #request{from = {_, Ref}}, _Copy) ->
     ?ENSURE(holt_sim_states:is_stored(get({rests_on, Ref})), {reply_before_save, Ref});
 succeeds({repair, discard, {cast, Stream, Number}}, done, _Request, _Copy) ->
     ?ENSURE(get({left_row, Stream, Number}) =:= true, {discard_not_stored, Number});

@@ -120,7 +120,7 @@ effect({store, #job{number = Number, operation = {save, Data, Due}}, _}, Copy) -
     ?ENSURE(Bytes =< Max orelse map_size(Receipts) > 0, {row_too_large, Copy}),
     ?ENSURE(byte_size(holt_writer_row:to_binary(Data)) =< Bytes, {size_underrated, Copy}),
     writes(Number, Row, Copy);
-effect({emit, {discarded, alarm}}, Copy) ->
+effect({emit, {discarded, {alarm, unnamed}}}, Copy) ->
     #state{alarm = {At, _}} = Before = of_copy(Copy),
     ?ENSURE(holt_sim_turns:operation(Copy) =:= {repair, discard, {alarm, At}}, {alarm_lost, Copy}),
     put({discarded, Copy}, {discard, Before, Before#state{key = holt_sim:id(), alarm = none}});

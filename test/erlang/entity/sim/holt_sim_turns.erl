@@ -177,7 +177,7 @@ runs(#run{callback = Callback, outbox = Outbox}, Message, State, Now, Copy) ->
     Copy.
 
 is_by_id(handle_call, #request{origin = Origin}) -> Origin =:= call;
-is_by_id(handle_alarm, #request{operation = Operation}) -> Operation =:= fire_alarm;
+is_by_id(handle_alarm, #request{operation = Operation}) -> Operation =:= {fire_alarm, unnamed};
 is_by_id(_Callback, _Request) -> false.
 
 is_due(#state{alarm = none}, _Copy, _Now) -> false;

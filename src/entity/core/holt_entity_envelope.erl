@@ -1,0 +1,79 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Keeps a message and its sender's context ({@link holt_context}) together.
+%%
+%% Release 0.5.0 must get the bare message.  So a request carries the contexts apart from its
+%% messages ({@link holt_entity_protocol}), and a stored cast has its context as a second external
+%% term, which `binary_to_term/1' ignores.
+-module(holt_entity_envelope).
+
+-export([wrap/2, unwrap/1, has_context/1, bare/1, to_binary/1, from_binary/1, split/1, join/2]).
+
+-export_type([context/0]).
+
+-define(TAG, '$holt_context').
+
+-type context() :: [{module(), Captured :: term()}].
+-type operation() :: holt_entity_protocol:operation().
+
+-spec wrap(Message :: term(), context()) -> term().
+wrap(Message, []) -> Message;
+wrap(Message, Context) -> {?TAG, Context, Message}.
+
+-spec unwrap(term()) -> {Message :: term(), context()}.
+unwrap({?TAG, Context, Message}) -> {Message, Context};
+unwrap(Message) -> {Message, []}.
+
+-spec has_context(term()) -> boolean().
+has_context({?TAG, _Context, _Message}) -> true;
+has_context(_Message) -> false.
+
+-spec bare(term()) -> Message :: term().
+bare(Wrapped) ->
+    element(1, unwrap(Wrapped)).
+
+-spec to_binary(term()) -> binary().
+to_binary({?TAG, Context, Message}) -> iolist_to_binary([encode(Message), encode(Context)]);
+to_binary(Message) -> encode(Message).
+
+-spec encode(term()) -> binary().
+encode(Term) ->
+    term_to_binary(Term, [{minor_version, 2}]).
+
+-spec from_binary(binary()) -> term().
+from_binary(Binary) ->
+    {Message, Bytes} = binary_to_term(Binary, [used]),
+    case Binary of
+        <<_:Bytes/binary>> -> Message;
+        <<_:Bytes/binary, Context/binary>> -> wrap(Message, binary_to_term(Context))
+    end.
+
+%% @doc Returns an operation with bare messages, and the context of each if any has one.
+-spec split(operation()) -> {operation(), [context()]}.
+split(Operation) ->
+    Wrapped = messages(Operation),
+    case lists:any(fun has_context/1, Wrapped) of
+        true ->
+            {Messages, Contexts} = lists:unzip(lists:map(fun unwrap/1, Wrapped)),
+            {with_messages(Messages, Operation), Contexts};
+        false ->
+            {Operation, []}
+    end.
+
+-spec join(operation(), [context()]) -> operation().
+join(Operation, []) ->
+    Operation;
+join(Operation, Contexts) ->
+    with_messages(lists:zipwith(fun wrap/2, messages(Operation), Contexts), Operation).
+
+-spec messages(operation()) -> [term()].
+messages({call, Message}) -> [Message];
+messages({casts, Messages}) -> Messages;
+messages({stream, {_, _, _, Messages}}) -> Messages;
+messages(_Other) -> [].
+
+-spec with_messages([term(), ...], operation()) -> operation().
+with_messages([Message], {call, _}) -> {call, Message};
+with_messages(Messages, {casts, _}) -> {casts, Messages};
+with_messages(Messages, {stream, {Stream, Proof, First, _}}) ->
+    {stream, {Stream, Proof, First, Messages}}.

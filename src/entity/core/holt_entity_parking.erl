@@ -1,0 +1,138 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Sets the casts and alarms of an entity aside until it has a place, if its type has the
+%% option `concurrency'.  {@link holt_entity_places} grants the places of a node.
+%%
+%% The entity serves its calls meanwhile.  A place is good for one request, with the alarms that go
+%% ahead of it and with its continuations.  Then the entity asks again, behind the others.
+%%
+%% A call cannot reach the entity before its caller's earlier casts.  So that caller has those run
+%% without a place ({@link holt_entity_hurry}).
+-module(holt_entity_parking).
+
+-export([new/0, may_run/2, park/2, next/1, granted/1, hurry/2, release/1, leave/1, is_busy/1]).
+
+-export_type([parking/0, waiting/0]).
+
+-include("holt_entity_machine.hrl").
+
+%% The poller may leave an entity alone for this time while its alarm waits for a place.
+-define(PARKED_MS, 10000).
+
+-record(parking, {
+    %% Each courier has at most one.
+    requests = queue:new() :: queue:queue(#request{}),
+    has_alarm = false :: boolean(),
+    place = none :: none | asked | granted | used
+}).
+
+-opaque parking() :: #parking{} | unused.
+%% The casts that a call waits for: the ordinary ones of a node, or the stored ones of an entity.
+-type waiting() :: {node, node()} | {entity, holt_entity_outbox:address()}.
+
+-spec new() -> parking().
+new() ->
+    unused.
+
+-spec may_run(#request{}, #machine{}) -> boolean().
+may_run(_Request, #machine{config = #{concurrency := infinity}}) -> true;
+may_run(#request{place = exempt}, _Machine) -> true;
+may_run(#request{place = granted}, #machine{parking = #parking{place = used}}) -> true;
+may_run(#request{origin = Origin}, _Machine) when Origin =:= cast; Origin =:= stored_cast -> false;
+may_run(#request{operation = alarm, origin = Origin}, _Machine) -> Origin =:= due_alarm;
+may_run(_Request, _Machine) -> true.
+
+%% @doc Sets a request aside.  One for an alarm stands for all, so the poller's is answered now.  A
+%% test waits for its alarm, though.
+-spec park(#request{}, #machine{}) -> #machine{}.
+park(Request, #machine{parking = unused} = Machine) ->
+    park(Request, Machine#machine{parking = #parking{}});
+park(#request{operation = alarm, from = none}, #machine{parking = Parking} = Machine) ->
+    Noted = Machine#machine{parking = Parking#parking{has_alarm = true}},
+    case Parking#parking.has_alarm of
+        true -> Machine;
+        false -> enqueue(#request{operation = alarm}, Noted)
+    end;
+park(#request{operation = alarm} = Request, #machine{config = #{sandbox := false}} = Machine) ->
+    Answered = holt_entity_effects:reply(Request, {later, ?PARKED_MS}, Machine),
+    park(#request{operation = alarm}, Answered);
+park(Request, Machine) ->
+    enqueue(Request, Machine).
+
+-spec enqueue(#request{}, #machine{}) -> #machine{}.
+enqueue(Request, #machine{parking = #parking{requests = Requests} = Parking} = Machine) ->
+    Unchecked = Request#request{is_checked = false, yielded = none},
+    Machine#machine{parking = Parking#parking{requests = queue:in(Unchecked, Requests)}}.
+
+%% @doc Returns the request that has a place now, when the entity is free for another.
+-spec next(#machine{}) -> {#request{} | none, #machine{}}.
+next(#machine{parking = unused} = Machine) ->
+    {none, Machine};
+next(#machine{parking = #parking{place = used}} = Machine) ->
+    next(release(Machine));
+next(#machine{parking = #parking{place = Place, requests = Requests} = Parking} = Machine) ->
+    case {Place, queue:out(Requests)} of
+        {asked, _} ->
+            {none, Machine};
+        {_, {empty, _}} ->
+            {none, (release(Machine))#machine{parking = unused}};
+        {none, {{value, Request}, _}} ->
+            Asking = Machine#machine{parking = Parking#parking{place = asked}},
+            {none, holt_entity_effects:add({ask_for_place, kind(Request)}, Asking)};
+        {granted, {{value, Request}, Rest}} ->
+            HasAlarm = Parking#parking.has_alarm andalso kind(Request) =/= alarm,
+            Using = #parking{requests = Rest, has_alarm = HasAlarm, place = used},
+            {Request#request{place = granted}, Machine#machine{parking = Using}}
+    end.
+
+-spec kind(#request{}) -> alarm | cast.
+kind(#request{operation = alarm}) -> alarm;
+kind(_Casts) -> cast.
+
+-spec granted(#machine{}) -> #machine{}.
+granted(#machine{parking = #parking{place = asked} = Parking} = Machine) ->
+    Machine#machine{parking = Parking#parking{place = granted}};
+granted(Machine) ->
+    Machine.
+
+%% @doc Runs the casts that a call waits for.  The entity stays in the queue for a place, so that no
+%% grant can be on its way for an earlier question.
+-spec hurry([waiting()], #machine{}) -> #machine{}.
+hurry(_Waiting, #machine{parking = unused} = Machine) ->
+    Machine;
+hurry(Waiting, #machine{parking = Parking, agenda = Agenda} = Machine) ->
+    IsAwaited = fun(Request) -> lists:member(source(Request), Waiting) end,
+    {Awaited, Others} = lists:partition(IsAwaited, queue:to_list(Parking#parking.requests)),
+    Machine#machine{
+        parking = Parking#parking{requests = queue:from_list(Others)},
+        agenda = Agenda ++ [Request#request{place = exempt} || Request <- Awaited]
+    }.
+
+-spec source(#request{}) -> waiting() | none.
+source(#request{operation = {stream, {Stream, _, _, _}}}) ->
+    {entity, element(1, holt_entity_outbox:sender(Stream))};
+source(#request{operation = {casts, _}, from = {Courier, _}}) when is_pid(Courier) ->
+    {node, node(Courier)};
+source(_Alarm) ->
+    none.
+
+%% @doc Gives a place back.
+-spec release(#machine{}) -> #machine{}.
+release(#machine{parking = #parking{place = Place} = Parking} = Machine) when
+    Place =:= granted; Place =:= used
+->
+    holt_entity_effects:add(leave_place, Machine#machine{parking = Parking#parking{place = none}});
+release(Machine) ->
+    Machine.
+
+%% @doc Gives up the place or the wait for one, when the entity stops.  Couriers send their casts
+%% again after its exit, and alarms stay in its row.
+-spec leave(#machine{}) -> #machine{}.
+leave(#machine{parking = unused} = Machine) ->
+    Machine;
+leave(Machine) ->
+    holt_entity_effects:add(leave_place, Machine#machine{parking = unused}).
+
+-spec is_busy(parking()) -> boolean().
+is_busy(unused) -> false;
+is_busy(#parking{requests = Requests}) -> not queue:is_empty(Requests).

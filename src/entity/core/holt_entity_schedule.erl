@@ -1,0 +1,266 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc The alarms of a row: its unnamed one, its named ones, and the pauses of those that have
+%% failed.  All times are Unix milliseconds.
+%%
+%% A row with named alarms stores its pauses, because its one indexed time has to be that of the
+%% next alarm which may run.  A row without them leaves that to {@link holt_alarm_table}.
+-module(holt_entity_schedule).
+
+-export([new/0, to_binary/1, from_binary/1, has_named/1, named/2, count_max/0]).
+-export([time/2, first/1, indexed/1, next/4, is_due/3, mark/2, paused/1]).
+-export([set/3, pause/4, resume/2, adopt/3]).
+
+-export_type([schedule/0, key/0]).
+
+-define(COUNT_MAX, 1000).
+%% Every save writes all alarms, so a longer list is compressed once, when it changes.
+-define(PLAIN_MAX, 32).
+
+-type key() :: unnamed | {named, Name :: term()}.
+-type row() :: holt_entity_row:row().
+-type alarm() :: {At :: integer(), Serial :: pos_integer(), Name :: term()}.
+
+-record(schedule, {
+    %% The earliest first.
+    named = [] :: [alarm()],
+    %% An alarm's serial and this salt tell it from one with the same name and time that has fired.
+    salt = <<>> :: binary(),
+    serial = 0 :: non_neg_integer(),
+    pauses = #{} :: #{key() => {NotBefore :: integer(), Failures :: pos_integer()}},
+    %% The start of the type, on some node, under which the pauses began.
+    incarnation = none :: term(),
+    %% These follow from the rest: when the first named alarm may run, and the stored form.
+    first = none :: holt_store:due(),
+    encoded = <<>> :: binary()
+}).
+
+-opaque schedule() :: #schedule{}.
+
+-spec new() -> schedule().
+new() ->
+    #schedule{}.
+
+-spec count_max() -> pos_integer().
+count_max() ->
+    ?COUNT_MAX.
+
+-spec has_named(row()) -> boolean().
+has_named(#{schedule := #schedule{named = Named}}) ->
+    Named =/= [].
+
+%% @doc Returns the times of the named alarms, but for that which is running.
+-spec named(Running :: key() | none, schedule()) -> #{Name :: term() => integer()}.
+named(Running, #schedule{named = Named}) ->
+    maps:from_list([{Name, At} || {At, _, Name} <- Named, {named, Name} =/= Running]).
+
+%%--------------------------------------------------------------------
+%% The stored form
+
+-spec to_binary(schedule()) -> binary().
+to_binary(#schedule{encoded = Encoded}) ->
+    Encoded.
+
+-spec from_binary(binary()) -> schedule().
+from_binary(Encoded) ->
+    {Named, Salt, Serial, Pauses, Incarnation} = binary_to_term(Encoded),
+    #schedule{
+        named = Named,
+        salt = Salt,
+        serial = Serial,
+        pauses = Pauses,
+        incarnation = Incarnation,
+        first = first_named(Named, Pauses),
+        encoded = Encoded
+    }.
+
+-spec derive(schedule()) -> schedule().
+derive(#schedule{named = [], pauses = Pauses}) when map_size(Pauses) =:= 0 ->
+    #schedule{};
+derive(#schedule{named = Named, salt = Salt, serial = Serial, pauses = Pauses} = Schedule) ->
+    Stored = {Named, Salt, Serial, Pauses, Schedule#schedule.incarnation},
+    Options = [{minor_version, 2} | [{compressed, 1} || length(Named) > ?PLAIN_MAX]],
+    Encoded = term_to_binary(Stored, Options),
+    Schedule#schedule{first = first_named(Named, Pauses), encoded = Encoded}.
+
+%% `none' is later than any time.
+-spec first_named([alarm()], Pauses :: map()) -> holt_store:due().
+first_named([], _Pauses) ->
+    none;
+first_named([{At, _, Name} | Later], Pauses) ->
+    case not_before({named, Name}, At, Pauses) of
+        At -> At;
+        NotBefore -> min(NotBefore, first_named(Later, Pauses))
+    end.
+
+-spec not_before(key(), holt_store:due(), Pauses :: map()) -> holt_store:due().
+not_before(Key, At, Pauses) ->
+    case Pauses of
+        #{Key := {NotBefore, _Failures}} -> max(At, NotBefore);
+        #{} -> At
+    end.
+
+%%--------------------------------------------------------------------
+%% Questions
+
+%% @doc Returns the time to which an alarm is set.
+-spec time(key(), row()) -> holt_store:due().
+time(unnamed, #{alarm := At}) ->
+    At;
+time({named, Name}, #{schedule := Schedule}) ->
+    case find(Name, Schedule) of
+        [{At, _, _}] -> At;
+        [] -> none
+    end.
+
+-spec find(Name :: term(), schedule()) -> [alarm()].
+find(Name, #schedule{named = Named}) ->
+    [Alarm || {_, _, Its} = Alarm <- Named, Its =:= Name].
+
+%% @doc Returns what no other setting of an alarm has.
+-spec mark(key(), row()) -> term().
+mark(unnamed, #{marks := Marks}) ->
+    maps:get(alarm, Marks, none);
+mark({named, Name}, #{schedule := #schedule{salt = Salt} = Schedule}) ->
+    [{_, Serial, _}] = find(Name, Schedule),
+    {Salt, Serial}.
+
+%% @doc Returns the earliest time at which an alarm may run.
+-spec first(row()) -> holt_store:due().
+first(#{alarm := At, schedule := #schedule{first = First, pauses = Pauses}}) ->
+    min(not_before(unnamed, At, Pauses), First).
+
+%% @doc Returns the time at which the store is to have the row due for its alarms.
+-spec indexed(row()) -> holt_store:due().
+indexed(#{alarm := At, schedule := #schedule{named = []}}) -> At;
+indexed(Row) -> first(Row).
+
+-spec is_due(key(), Now :: integer(), row()) -> boolean().
+is_due(Key, Now, #{schedule := #schedule{pauses = Pauses}} = Row) ->
+    not_before(Key, time(Key, Row), Pauses) =< Now.
+
+%% @doc Returns the earliest alarm that was set to a time up to `Until', and may run now.
+-spec next(Until :: integer(), Now :: integer(), Except :: #{key() => _}, row()) -> key() | none.
+next(Until, Now, Except, #{alarm := At, schedule := Schedule} = Row) ->
+    #schedule{named = Named, pauses = Pauses} = Schedule,
+    IsPassedOver = fun({Time, _, Key}) ->
+        is_map_key(Key, Except) orelse not_before(Key, Time, Pauses) > Now
+    end,
+    Unnamed = [{At, 0, unnamed} || At =< Until],
+    case first(Row) =< Now andalso lists:merge(Unnamed, due(Until, Named)) of
+        false -> none;
+        Due -> key_of_first(lists:dropwhile(IsPassedOver, Due))
+    end.
+
+-spec due(Until :: integer(), [alarm()]) -> [{At :: integer(), Serial :: integer(), key()}].
+due(Until, [{At, Serial, Name} | Later]) when At =< Until ->
+    [{At, Serial, {named, Name}} | due(Until, Later)];
+due(_Until, _Later) ->
+    [].
+
+-spec key_of_first([{integer(), integer(), key()}]) -> key() | none.
+key_of_first([{_, _, Key} | _]) -> Key;
+key_of_first([]) -> none.
+
+%% @doc Returns the alarms that have failed since they were set.
+-spec paused(row()) -> [key()].
+paused(#{schedule := #schedule{pauses = Pauses}}) ->
+    maps:keys(Pauses).
+
+%%--------------------------------------------------------------------
+%% Changes
+
+%% @doc Sets or removes alarms, in this order.  One that is set to the time it has stays as it is.
+-spec set([{key(), holt_store:due()}], Unique :: term(), row()) ->
+    {ok, row()} | {error, {too_many_alarms, Count :: pos_integer(), Max :: pos_integer()}}.
+set(Changes, Unique, Row) ->
+    Mark = binary:part(erlang:md5(term_to_binary(Unique)), 0, 8),
+    SetUnnamed = fun(At, Before) -> set_unnamed(At, Mark, Before) end,
+    #{schedule := Schedule} = Next = lists:foldl(SetUnnamed, Row, [At || {unnamed, At} <- Changes]),
+    case set_named([{Name, At} || {{named, Name}, At} <- Changes], Mark, Schedule) of
+        #schedule{named = Named} when length(Named) > ?COUNT_MAX ->
+            {error, {too_many_alarms, length(Named), ?COUNT_MAX}};
+        Changed ->
+            {ok, Next#{schedule := Changed}}
+    end.
+
+-spec set_unnamed(holt_store:due(), Mark :: binary(), row()) -> row().
+set_unnamed(At, _Mark, #{alarm := At} = Row) ->
+    Row;
+set_unnamed(none, _Mark, #{marks := Marks} = Row) ->
+    without_pause(unnamed, Row#{alarm := none, marks := maps:remove(alarm, Marks)});
+set_unnamed(At, Mark, #{marks := Marks} = Row) ->
+    without_pause(unnamed, Row#{alarm := At, marks := Marks#{alarm => Mark}}).
+
+-spec without_pause(key(), row()) -> row().
+without_pause(Key, #{schedule := #schedule{pauses = Pauses} = Schedule} = Row) ->
+    case maps:take(Key, Pauses) of
+        {_, Others} -> Row#{schedule := derive(Schedule#schedule{pauses = Others})};
+        error -> Row
+    end.
+
+-spec set_named([{Name :: term(), holt_store:due()}], Salt :: binary(), schedule()) -> schedule().
+set_named([], _Salt, Schedule) ->
+    Schedule;
+set_named(Changes, Salt, #schedule{named = Named} = Schedule) ->
+    Before = maps:from_list([{Name, Alarm} || {_, _, Name} = Alarm <- Named]),
+    case lists:foldl(fun set_one/2, {Before, Schedule}, Changes) of
+        {Before, _} -> Schedule;
+        {After, Next} when Named =:= [] -> with_named(After, Next#schedule{salt = Salt});
+        {After, Next} -> with_named(After, Next)
+    end.
+
+-spec set_one({Name :: term(), holt_store:due()}, Draft) -> Draft when
+    Draft :: {#{term() => alarm()}, schedule()}.
+set_one({Name, At}, {Alarms, #schedule{serial = Serial, pauses = Pauses} = Schedule} = Draft) ->
+    Unpaused = Schedule#schedule{pauses = maps:remove({named, Name}, Pauses)},
+    case Alarms of
+        #{Name := {At, _, _}} -> Draft;
+        _ when At =:= none -> {maps:remove(Name, Alarms), Unpaused};
+        _ -> {Alarms#{Name => {At, Serial + 1, Name}}, Unpaused#schedule{serial = Serial + 1}}
+    end.
+
+-spec with_named(#{term() => alarm()}, schedule()) -> schedule().
+with_named(Alarms, Schedule) ->
+    derive(Schedule#schedule{named = lists:sort(maps:values(Alarms))}).
+
+%% @doc Begins the pause of an alarm whose handler has failed.
+-spec pause(key(), Now :: integer(), {holt_entity_config:config(), Salt :: term()}, row()) ->
+    {Failures :: pos_integer(), Ms :: pos_integer(), row()}.
+pause(Key, Now, {#{poll_ms := PollMs, incarnation := Incarnation}, Salt}, Row) ->
+    #{schedule := #schedule{pauses = Pauses}} = Row,
+    {_, Earlier} = maps:get(Key, Pauses, {Now, 0}),
+    Ms = holt_alarm_backoff:pause_ms(Earlier, {PollMs, Salt}),
+    {Earlier + 1, Ms, with_pauses(Pauses#{Key => {Now + Ms, Earlier + 1}}, Incarnation, Row)}.
+
+%% @doc Lets an alarm that has failed run again at once.
+-spec resume(key(), row()) -> row().
+resume(Key, #{schedule := #schedule{pauses = Pauses, incarnation = Incarnation}} = Row) ->
+    case Pauses of
+        #{Key := {_, Failures}} -> with_pauses(Pauses#{Key := {0, Failures}}, Incarnation, Row);
+        #{} -> Row
+    end.
+
+%% @doc Takes over a row that has just been loaded.  Pauses that another node has begun are over,
+%% since this one may have newer code.  `Failed' is the unnamed alarm's last failure on this node.
+-spec adopt(Incarnation :: term(), Failed, row()) -> row() when
+    Failed :: {At :: integer(), NotBefore :: integer()} | none.
+adopt(Incarnation, Failed, #{alarm := At, schedule := Schedule} = Row) ->
+    #schedule{pauses = Stored} = Schedule,
+    Own =
+        case Schedule#schedule.incarnation of
+            Incarnation -> Stored;
+            _Another -> #{}
+        end,
+    case Failed of
+        {At, NotBefore} ->
+            with_pauses(maps:merge(#{unnamed => {NotBefore, 1}}, Own), Incarnation, Row);
+        _ when Own =:= Stored ->
+            Row;
+        _ ->
+            with_pauses(Own, Incarnation, Row)
+    end.
+
+-spec with_pauses(Pauses :: map(), Incarnation :: term(), row()) -> row().
+with_pauses(Pauses, Incarnation, #{schedule := Schedule} = Row) ->
+    Row#{schedule := derive(Schedule#schedule{pauses = Pauses, incarnation = Incarnation})}.

@@ -1,0 +1,71 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Grants a number of places to entities, in the order in which they have asked.  Each has at
+%% most one place, or one entry in the queue.
+-module(holt_place_queue).
+
+-export([new/1, ask/3, leave/2, waiting/2]).
+
+-export_type([queue/0, kind/0]).
+
+-type kind() :: alarm | cast.
+-type entry() :: {Number :: non_neg_integer(), Entity :: term(), kind()}.
+
+-record(queue, {
+    free :: non_neg_integer(),
+    entities = #{} :: #{term() => placed | entry()},
+    entries = gb_sets:new() :: gb_sets:set(entry()),
+    counts = #{alarm => 0, cast => 0} :: #{kind() => non_neg_integer()},
+    next = 0 :: non_neg_integer()
+}).
+
+-opaque queue() :: #queue{}.
+
+-spec new(Places :: pos_integer()) -> queue().
+new(Places) ->
+    #queue{free = Places}.
+
+%% @doc Adds an entity, and returns it if it gets a place at once.
+-spec ask(Entity, kind(), queue()) -> {Granted :: [Entity], queue()}.
+ask(Entity, _Kind, #queue{entities = Entities} = Queue) when is_map_key(Entity, Entities) ->
+    {[], Queue};
+ask(Entity, Kind, #queue{entities = Entities, entries = Entries, next = Number} = Queue) ->
+    Entry = {Number, Entity, Kind},
+    Longer = Queue#queue{
+        entities = Entities#{Entity => Entry},
+        entries = gb_sets:insert(Entry, Entries),
+        next = Number + 1
+    },
+    grant(count(Kind, 1, Longer)).
+
+%% @doc Removes an entity, and returns the one that gets its place.
+-spec leave(Entity, queue()) -> {Granted :: [Entity], queue()}.
+leave(Entity, #queue{entities = Entities, free = Free} = Queue) ->
+    case maps:take(Entity, Entities) of
+        {placed, Others} -> grant(Queue#queue{entities = Others, free = Free + 1});
+        {Entry, Others} -> {[], remove(Entry, Queue#queue{entities = Others})};
+        error -> {[], Queue}
+    end.
+
+-spec grant(queue()) -> {[term()], queue()}.
+grant(#queue{free = Free, entities = Entities, entries = Entries} = Queue) ->
+    case Free > 0 andalso not gb_sets:is_empty(Entries) of
+        true ->
+            {_, Entity, _} = First = gb_sets:smallest(Entries),
+            Placed = Queue#queue{free = Free - 1, entities = Entities#{Entity := placed}},
+            {[Entity], remove(First, Placed)};
+        false ->
+            {[], Queue}
+    end.
+
+-spec remove(entry(), queue()) -> queue().
+remove({_, _, Kind} = Entry, #queue{entries = Entries} = Queue) ->
+    count(Kind, -1, Queue#queue{entries = gb_sets:delete(Entry, Entries)}).
+
+-spec count(kind(), -1 | 1, queue()) -> queue().
+count(Kind, Change, #queue{counts = Counts} = Queue) ->
+    Queue#queue{counts = Counts#{Kind := map_get(Kind, Counts) + Change}}.
+
+-spec waiting(kind(), queue()) -> non_neg_integer().
+waiting(Kind, #queue{counts = Counts}) ->
+    map_get(Kind, Counts).

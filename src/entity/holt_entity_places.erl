@@ -1,0 +1,112 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Limits how many entities of a type run casts and alarms at once on this node.  An entity
+%% that has asked gets `{holt_entity_places, granted}' ({@link holt_entity_parking}).
+-module(holt_entity_places).
+
+-behaviour(gen_server).
+
+-export([child_specs/1, start_link/1]).
+%% For entities
+-export([watch/1, ask/2, leave/1]).
+%% For the poller
+-export([await_room/1]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+
+%% Further alarms wait in the store, where they take no process.
+-define(ALARMS_MAX, 10000).
+
+-type config() :: holt_entity_config:config().
+
+-record(data, {
+    config :: config(),
+    queue :: holt_place_queue:queue(),
+    monitors = #{} :: #{pid() => reference()},
+    pollers = [] :: [gen_server:from()]
+}).
+
+-spec child_specs(config()) -> [supervisor:child_spec()].
+child_specs(#{concurrency := infinity}) -> [];
+child_specs(Config) -> [#{id => places, start => {?MODULE, start_link, [Config]}}].
+
+-spec start_link(config()) -> gen_server:start_ret().
+start_link(#{places := Name} = Config) ->
+    gen_server:start_link({local, Name}, ?MODULE, Config, []).
+
+%% @doc Has the calling entity get `{holt_entity_places, _, process, _, _}' if its place or its turn
+%% is lost with this process.
+-spec watch(config()) -> ok.
+watch(#{concurrency := infinity}) ->
+    ok;
+watch(#{places := Name}) ->
+    _ = monitor(process, Name, [{tag, ?MODULE}]),
+    ok.
+
+-spec ask(config(), holt_place_queue:kind()) -> ok.
+ask(#{places := Name}, Kind) ->
+    gen_server:cast(Name, {ask, self(), Kind}).
+
+-spec leave(config()) -> ok.
+leave(#{places := Name}) ->
+    gen_server:cast(Name, {leave, self()}).
+
+%% @doc Waits until further entities may be woken for their alarms.
+-spec await_room(config()) -> ok.
+await_room(#{concurrency := infinity}) ->
+    ok;
+await_room(#{places := Name}) ->
+    gen_server:call(Name, await_room, infinity).
+
+%% @private
+-spec init(config()) -> {ok, #data{}}.
+init(#{concurrency := Places} = Config) ->
+    {ok, publish(#data{config = Config, queue = holt_place_queue:new(Places)})}.
+
+%% @private
+-spec handle_call(await_room, gen_server:from(), #data{}) -> {noreply, #data{}}.
+handle_call(await_room, From, #data{pollers = Pollers} = Data) ->
+    {noreply, publish(Data#data{pollers = [From | Pollers]})}.
+
+%% @private
+-spec handle_cast({ask, pid(), holt_place_queue:kind()} | {leave, pid()}, #data{}) ->
+    {noreply, #data{}}.
+handle_cast({ask, Pid, Kind}, #data{queue = Queue, monitors = Monitors} = Data) ->
+    Watching = Data#data{monitors = Monitors#{Pid => monitor(process, Pid)}},
+    {noreply, grant(holt_place_queue:ask(Pid, Kind, Queue), Watching)};
+handle_cast({leave, Pid}, Data) ->
+    {noreply, remove(Pid, Data)}.
+
+%% @private
+-spec handle_info(term(), #data{}) -> {noreply, #data{}}.
+handle_info({'DOWN', _, process, Pid, _}, Data) ->
+    {noreply, remove(Pid, Data)};
+handle_info(_Message, Data) ->
+    {noreply, Data}.
+
+-spec remove(pid(), #data{}) -> #data{}.
+remove(Pid, #data{queue = Queue, monitors = Monitors} = Data) ->
+    case maps:take(Pid, Monitors) of
+        {Monitor, Others} ->
+            true = demonitor(Monitor),
+            grant(holt_place_queue:leave(Pid, Queue), Data#data{monitors = Others});
+        error ->
+            Data
+    end.
+
+-spec grant({[pid()], holt_place_queue:queue()}, #data{}) -> #data{}.
+grant({Granted, Queue}, Data) ->
+    lists:foreach(fun(Pid) -> Pid ! {?MODULE, granted} end, Granted),
+    publish(Data#data{queue = Queue}).
+
+-spec publish(#data{}) -> #data{}.
+publish(#data{config = #{name := Type}, queue = Queue, pollers = Pollers} = Data) ->
+    Alarms = holt_place_queue:waiting(alarm, Queue),
+    Waiting = Alarms + holt_place_queue:waiting(cast, Queue),
+    ok = holt_entity_metrics:set(Type, entity_handler_queue, Waiting),
+    case Alarms < ?ALARMS_MAX of
+        true ->
+            lists:foreach(fun(From) -> gen_server:reply(From, ok) end, Pollers),
+            Data#data{pollers = []};
+        false ->
+            Data
+    end.
