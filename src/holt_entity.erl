@@ -37,7 +37,11 @@
 %% <li>`handle_alarm(Name, State)' does the same for a named alarm. Every alarm that is due runs
 %%     before the next request, the earliest first. One that fails delays no other.</li>
 %% <li>`index(State)' returns the fields that {@link list/2} can select by, if the type has the
-%%     option `index'. They are stored in the same write as the state.</li>
+%%     option `index'. They are stored in the same write as the state. The result is a map of up to
+%%     32 UTF-8 binaries (of at most 512 bytes, without NUL), numbers (below 1e40), booleans, atoms,
+%%     dates and times. Anything else fails the change with `{unindexable, Why}'. `undefined', `nil'
+%%     and `null' equal a missing field. A `calendar:datetime()' counts as UTC, and three integers
+%%     are a time if the first is below 24, and otherwise a date.</li>
 %% <li>`after_save(State)' gets a state that is stored: after each write that changes it, and after
 %%     each load. Changes that share a write share one run, and their replies do not wait for it.
 %%     Its result is ignored. If it raises, holt logs that and the entity goes on.</li>
@@ -60,14 +64,15 @@
 %% In callbacks
 -export([id/0, request_id/0, alarms/0]).
 %% Looking inside
--export([list/1, list/2, fold/3, peek/2, top/2]).
+-export([list/1, list/2, count/1, count/2, fold/3, fold/4, peek/2, top/2]).
+-export([reindex/1]).
 %% Failing casts and alarms
 -export([stuck/1, stuck/2, retry_cast/2, discard_cast/2]).
 %% Tests
 -export([allow/3, fire_alarm/2, fire_alarm/3, await_casts/1, await_casts/2]).
 
 -export_type([id/0, options/0, action/0, actions/0, alarm_time/0, failure/0, cursor/0, busy/0]).
--export_type([stuck/0, stuck_ref/0]).
+-export_type([listed/0, not_indexed/0, stuck/0, stuck_ref/0]).
 
 -type id() :: term().
 %% Any term without pids, ports, references or functions, of at most 2,048 bytes when encoded.
@@ -116,6 +121,12 @@
 
 -type cursor() :: binary().
 %% Where {@link list/2} goes on.
+
+-type listed() :: id() | {id(), State :: term()}.
+%% What {@link list/2} returns of an entity, without and with the option `states'.
+
+-type not_indexed() :: #{count := non_neg_integer(), first := [{id(), failure() | locked}]}.
+%% How many rows {@link reindex/1} has left as they were, and the first 100 with their reasons.
 
 -type busy() :: #{
     id := id(),
@@ -182,9 +193,7 @@
     {casts, keep, fun(Casts) -> Casts =:= keep orelse Casts =:= discard end, "keep or discard"},
     {timeout, 5000, {integer_or_infinity, 0, 16#ffffffff}, "milliseconds or infinity"}
 ]).
--define(LIST, #{limit => 100, 'after' => none}).
 -define(STUCK, #{limit => 100}).
--define(FOLD_PAGE, 1000).
 
 %% @doc Starts the entity type `Module' on this node and links it to the caller.
 %%
@@ -382,29 +391,64 @@ alarms() ->
 %% @equiv list(Module, #{})
 -spec list(module()) -> {[id()], cursor() | none}.
 list(Module) ->
-    ?RESULT(page(Module, {ok, ?LIST}), [Module]).
+    ?RESULT(query(list, Module, #{}), [Module]).
 
-%% @doc Returns ids that have a stored state, and a cursor, or `none' after the last id.
+%% @doc Returns a page of the ids that have a stored state, and a cursor, or `none' after the last.
 %%
-%% It starts no entity. The order is stable, but is not that of terms. The caller exits if the store
-%% fails, as in {@link call/4}.
+%% It starts no entity. Without `order_by' the order is stable, but is not that of terms. The caller
+%% exits if the store fails, as in {@link call/4}. See the guide (docs/guides/queries.md).
 %%
 %% == Options ==
 %%
 %% <ul>
-%% <li>`limit': the most ids to return. Defaults to 100.</li>
-%% <li>`after': the cursor of the previous page.</li>
+%% <li>`where': a map or list of fields of `index/1' with their tests, which must all hold. A test
+%%     is a value, `{in, Values}', or a pair of a comparison and a value, such as
+%%     <code>{'&gt;=', 100}</code>. A comparison matches only values of its own type.</li>
+%% <li>`order_by': a field, `[{asc, Field}]' or `[{desc, Field}]'. Booleans ascend before numbers,
+%%     strings and missing values. Strings sort by their bytes.</li>
+%% <li>`states': if `true', it returns `{Id, State}', with the state as in {@link peek/2}. A state
+%%     that cannot be decoded or migrated is logged and left out.</li>
+%% <li>`limit': the most entities to return. Defaults to 100.</li>
+%% <li>`after': the cursor of the previous page. With any of the first three options it is text that
+%%     is safe in a URL, and a damaged one, or that of another order, raises `badarg'.</li>
 %% </ul>
--spec list(module(), options()) -> {[id()], cursor() | none}.
+-spec list(module(), options()) -> {[listed()], cursor() | none}.
 list(Module, Options) ->
-    ?RESULT(page(Module, holt_options:merge(Options, ?LIST)), [Module, Options]).
+    ?RESULT(query(list, Module, Options), [Module, Options]).
 
-%% @doc Folds over the ids of {@link list/2}, a page at a time.
+%% @equiv count(Module, #{})
+-spec count(module()) -> non_neg_integer().
+count(Module) ->
+    ?RESULT(query(count, Module, #{}), [Module]).
+
+%% @doc Returns the number of ids in all pages of {@link list/2}. The only option is `where'.
+-spec count(module(), options()) -> non_neg_integer().
+count(Module, Options) ->
+    ?RESULT(query(count, Module, Options), [Module, Options]).
+
+%% @equiv fold(Module, Fun, Acc, #{})
 -spec fold(module(), fun((id(), Acc) -> Acc), Acc) -> Acc.
-fold(Module, Fun, Acc) when is_function(Fun, 2) ->
-    ?RESULT(fold_pages(Module, Fun, Acc, none), [Module, Fun, Acc]);
 fold(Module, Fun, Acc) ->
-    ?BADARG(not_a_fold, [Module, Fun, Acc]).
+    ?RESULT(fold_pages(Module, Fun, Acc, holt_entity_query:for_fold(#{})), [Module, Fun, Acc]).
+
+%% @doc Folds over all pages of {@link list/2}, and takes its options.
+%%
+%% `limit' is the length of a page. It defaults to 1,000, or to 100 with `states'.
+-spec fold(module(), fun((listed(), Acc) -> Acc), Acc, options()) -> Acc.
+fold(Module, Fun, Acc, Options) ->
+    Result = fold_pages(Module, Fun, Acc, holt_entity_query:for_fold(Options)),
+    ?RESULT(Result, [Module, Fun, Acc, Options]).
+
+%% @doc Computes the fields of every stored state again, and returns `ok' when it is done.
+%%
+%% Run it after a deploy that adds or changes `index/1'. It runs `migrate/2', `load/1' and `index/1'
+%% in a short-lived process for each row, and rests half of the time. It neither starts nor disturbs
+%% an entity, never overwrites a newer save, and can be repeated. A row that it cannot index keeps
+%% its fields, and is reported at the end. The caller exits if the store fails, as in
+%% {@link call/4}.
+-spec reindex(module()) -> ok | {error, not_indexed()}.
+reindex(Module) ->
+    ?RESULT(read(Module, [], fun holt_entity_reindex:run/1), [Module]).
 
 %% @doc Returns the stored state of an entity, or `error' if it has none.
 %%
@@ -630,40 +674,44 @@ casts_applied(_Config, error) ->
 casts_applied(Config, Ms) ->
     holt_sandbox_waits:await_casts(holt_entity_sandbox:owner_of_caller(Config), Ms).
 
--spec read(module(), Callbacks :: [{list, 3} | {peek, 2}], Read) -> holt_target:result() when
-    Read :: fun((holt_entity_config:config()) -> holt_target:result()).
+-spec read(module(), Callbacks :: [{atom(), arity()}], Read) -> holt_target:result() when
+    Read :: fun((holt_entity_pages:config()) -> holt_target:result()).
 read(Module, Callbacks, Read) ->
     case running(Module) of
-        #{store := Store} = Config ->
+        #{store := Store} ->
             case holt_entity_store:offers(Callbacks, Store) of
-                ok -> Read(Config);
+                ok -> holt_entity_pages:run(holt_entity_config:current(Module), Read);
                 Invalid -> Invalid
             end;
         Invalid ->
             Invalid
     end.
 
--spec page(module(), {ok, Options :: map()} | {error, holt_error:cause()}) -> holt_target:result().
-page(_Module, {error, Cause}) ->
-    {invalid, Cause};
-page(_Module, {ok, Options}) when map_size(Options) > 2 ->
-    {invalid, {unknown_option, hd(maps:keys(maps:without([limit, 'after'], Options)))}};
-page(_Module, {ok, #{limit := Limit}}) when not is_integer(Limit); Limit < 1 ->
-    {invalid, {bad_option, limit, Limit, "an integer from 1 on"}};
-page(Module, {ok, #{'after' := First} = Options}) when First =:= none; First =:= nil ->
-    page(Module, {ok, Options#{'after' := <<>>}});
-page(Module, {ok, #{limit := Limit, 'after' := Cursor}}) when is_binary(Cursor) ->
-    List = fun(Config) -> holt_entity_rows:list(Config, Cursor, Limit) end,
-    read(Module, [{list, 3}, {peek, 2}], List);
-page(_Module, {ok, #{'after' := Other}}) ->
-    {invalid, {bad_option, 'after', Other, "the cursor of the previous page"}}.
+-spec query(list | count, module(), Options :: term()) -> holt_target:result().
+query(Function, Module, Options) ->
+    Query = fun(Config) ->
+        case holt_entity_query:parse(Function, Options, Config) of
+            {ok, Request} when Function =:= list -> holt_entity_rows:list(Config, Request);
+            {ok, Request} when Function =:= count -> holt_entity_rows:count(Config, Request);
+            Invalid -> Invalid
+        end
+    end,
+    read(Module, [{list, 3}, {peek, 2}], Query).
 
--spec fold_pages(module(), fun((id(), Acc) -> Acc), Acc, cursor() | none) -> holt_target:result().
-fold_pages(Module, Fun, Acc, After) ->
-    case page(Module, {ok, #{limit => ?FOLD_PAGE, 'after' => After}}) of
-        {ok, {Ids, none}} -> {ok, lists:foldl(Fun, Acc, Ids)};
-        {ok, {Ids, Cursor}} -> fold_pages(Module, Fun, lists:foldl(Fun, Acc, Ids), Cursor);
-        Failure -> Failure
+-spec fold_pages(module(), Fun :: term(), Acc :: term(), PageOptions) -> holt_target:result() when
+    PageOptions :: {ok, map()} | {error, holt_error:cause()}.
+fold_pages(_Module, Fun, _Acc, _Options) when not is_function(Fun, 2) ->
+    {invalid, not_a_fold};
+fold_pages(_Module, _Fun, _Acc, {error, Cause}) ->
+    {invalid, Cause};
+fold_pages(Module, Fun, Acc, {ok, Options}) ->
+    case query(list, Module, Options) of
+        {ok, {Page, none}} ->
+            {ok, lists:foldl(Fun, Acc, Page)};
+        {ok, {Page, Cursor}} ->
+            fold_pages(Module, Fun, lists:foldl(Fun, Acc, Page), {ok, Options#{'after' => Cursor}});
+        Failure ->
+            Failure
     end.
 
 -spec delete_options(term()) -> {ok, map()} | {error, holt_error:cause()}.

@@ -43,12 +43,31 @@
 %% <li>`classify(Handle, Reason)', optional, returns the {@link error_class()} of an operation's
 %%     `{error, Reason}'. Without it every error is `unknown'.</li>
 %% </ul>
+%%
+%% == Callbacks for an index ==
+%%
+%% An entity type with the option `index' needs `list/3', `peek/2' and these three callbacks. A
+%% store that wraps {@link holt_store_postgres} passes them on, and converts the `data' of the rows.
+%%
+%% <ul>
+%% <li>`save(Handle, Key, Token, Data, Due, Index)' is `save/5' that stores the {@link index()} in
+%%     the same write. `save/5' must leave a stored index as it is. A `batch' may have calls of
+%%     both.</li>
+%% <li>`select(Handle, Query)' returns `{ok, Rows}'; see {@link query()} and {@link row()}.</li>
+%% <li>`reindex(Handle, Updates)' stores up to 128 indexes, each only if its row still has the
+%%     version that `select/2' has returned. It changes no token. It returns `{ok, Keys}' with the
+%%     rows to read again: those that have changed, unless they had these fields already.</li>
+%% </ul>
 -module(holt_store).
 
 -compile({parse_transform, holt_doc}).
 
+-export([rank/1]).
+
 -export_type([handle/0, context/0, key/0, token/0, due/0, alarm/0, refusal/0]).
 -export_type([operation/0, error_class/0]).
+-export_type([index/0, fields/0, value/0, rank/0]).
+-export_type([query/0, condition/0, order/0, position/0, row/0, update/0]).
 
 -type handle() :: term().
 %% The result of `init/2'.
@@ -87,10 +106,57 @@
 %% After `transient' and `rejected' the operation has certainly changed nothing. holt repeats it
 %% after `transient', until its callers give up.
 
+-type index() :: #{id := binary(), fields := fields() | none}.
+%% An entity's id as text, and its fields. A row without a state has `none'.
+
+-type fields() :: #{Name :: binary() => value()}.
+%% The result of an entity's `index/1'.
+
+-type value() :: nil | boolean() | number() | binary().
+%% The value of a field. Atoms, dates and times have become strings.
+
+-type rank() :: binary().
+%% What a query compares in place of a value; see {@link rank/1}.
+
+-type query() :: #{
+    where := [condition()],
+    order_by := order(),
+    'after' := position() | none,
+    limit := pos_integer(),
+    read := keys | data | versions
+}.
+%% Asks for the first `limit' rows that meet all conditions and come after a position. A query that
+%% names a field leaves out the rows without fields.
+
+-type condition() ::
+    {Name :: binary(), in, [rank()]} | {Name :: binary(), '<' | '<=' | '>' | '>=', rank()}.
+%% Compares the bytes of a field's rank. A missing field has the rank of `nil'.
+
+-type order() :: {asc | desc, Name :: binary()} | none.
+%% Sorts the rows by their {@link position()}. With `none' it ascends.
+
+-type position() :: {rank(), key()}.
+%% The rank of the field of `order_by', which is empty if there is none, and the key.
+
+-type row() :: #{
+    key := key(),
+    due := due(),
+    rank := rank(),
+    data => binary() | none,
+    version => term()
+}.
+%% A row with the rank of its position. It must have `data' unless the query reads only `keys', and
+%% a `version' if it reads `versions'. That is any term that changes with each save.
+
+-type update() :: {key(), Version :: term(), index()}.
+%% The index of a row, computed from the data of that version.
+
 -callback init(Options :: map(), context()) -> {ok, handle()} | {error, refusal()}.
 -callback acquire(handle(), key(), LeaseMs :: pos_integer() | none) ->
     {ok, token(), Data :: binary() | none} | {error, held | term()}.
 -callback save(handle(), key(), token(), Data :: binary(), due()) ->
+    {ok, token()} | {error, fenced | term()}.
+-callback save(handle(), key(), token(), Data :: binary(), due(), index()) ->
     {ok, token()} | {error, fenced | term()}.
 -callback renew(handle(), key(), token(), LeaseMs :: non_neg_integer() | none) ->
     ok | {error, fenced | term()}.
@@ -100,9 +166,24 @@
 -callback list(handle(), After :: key(), Max :: pos_integer()) ->
     {ok, [{key(), due()}]} | {error, term()}.
 -callback peek(handle(), key()) -> {ok, Data :: binary() | none} | {error, term()}.
+-callback select(handle(), query()) -> {ok, [row()]} | {error, term()}.
+-callback reindex(handle(), [update(), ...]) -> {ok, Changed :: [key()]} | {error, term()}.
 -callback child_specs(handle()) -> [supervisor:child_spec()].
 -callback release(handle()) -> ok | {error, term()}.
 -callback batch(handle(), operation(), Calls :: [[term()], ...]) -> Results :: [term()].
 -callback classify(handle(), Reason :: term()) -> error_class().
 
 -optional_callbacks([list/3, peek/2, child_specs/1, release/1, batch/3, classify/2]).
+-optional_callbacks([save/6, select/2, reindex/2]).
+
+%% @doc Returns the UTF-8 text by whose bytes a store compares and sorts a value.
+%%
+%% Booleans come first, then numbers, strings and `nil'.
+%%
+%% ```
+%%   1> holt_store:rank(9) < holt_store:rank(10.5).
+%%   true
+%% '''
+-spec rank(value()) -> rank().
+rank(Value) ->
+    holt_index_text:rank(Value).

@@ -11,6 +11,8 @@
 %% When nodes that were not connected have each created a state for one id, the state created first
 %% stays, unless it was deleted. The changes to the other are discarded, logged and counted.
 %%
+%% The map stores no index. A query by field runs `index/1' on every state, for each page.
+%%
 %% The map cannot grant a lease, so {@link holt_singleton} refuses it.
 -module(holt_store_map).
 
@@ -19,7 +21,7 @@
 -behaviour(holt_store).
 
 -export([init/2, child_specs/1, acquire/3, save/5, renew/4, delete/3, due/4, release/1]).
--export([list/3, peek/2, classify/2, start_link/1]).
+-export([list/3, peek/2, rows/3, classify/2, start_link/1]).
 
 %% An entry is `Key => {Token, Due, Data}'.  Each save issues a new token, so a copy is fenced as
 %% soon as another copy's write has reached its node.
@@ -217,6 +219,19 @@ list(#{conflicts := Conflicts} = Handle, After, Max) ->
     Read = fun(Index) -> holt_store_map_index:list(After, Max, Index) end,
     case await_complete(Handle) of
         ok -> {ok, holt_store_map_conflicts:read_index(Conflicts, Read)};
+        Error -> Error
+    end.
+
+%% @private
+%% Is {@link list/3} with the data.  A row that was deleted in between has none.
+-spec rows(handle(), holt_store:key(), pos_integer()) -> {ok, [holt_store:row()]} | {error, term()}.
+rows(Handle, After, Max) ->
+    Row = fun({Key, Due}) ->
+        {ok, _Token, Data} = read(Handle, Key),
+        #{key => Key, due => Due, rank => <<>>, data => Data}
+    end,
+    case list(Handle, After, Max) of
+        {ok, Keys} -> {ok, lists:map(Row, Keys)};
         Error -> Error
     end.
 

@@ -37,27 +37,95 @@
 
 -include("holt_badarg.hrl").
 
--export([schema/0, schema/1]).
+-export([schema/0, schema/1, index/1, index/2]).
 -export([init/2, acquire/3, save/5, renew/4, delete/3, due/4, batch/3, classify/2]).
--export([list/3, peek/2]).
+-export([list/3, peek/2, save/6, select/2, reindex/2]).
 
 -type handle() :: holt_postgres_query:handle().
 
--define(DEFAULTS, #{table => <<"holt_store">>}).
+-type table() :: atom() | binary() | string().
+
+-define(TABLE, <<"holt_store">>).
+%% The longest values of so many fields fit into an entry of an index.
+-define(INDEX_FIELDS_MAX, 4).
 
 %% @equiv schema(#{})
 -spec schema() -> [binary()].
 schema() ->
     schema(#{}).
 
-%% @doc Returns the SQL statements that create the table and its index, for your migration.
+%% @doc Returns the SQL statements that create or upgrade the table, for your migration.
 %%
-%% The only option is `table'. An invalid name raises `badarg'.
--spec schema(#{table => atom() | binary() | string()} | [{table, term()}]) -> [binary()].
+%% An invalid option raises `badarg'.
+%%
+%% == Options ==
+%%
+%% <ul>
+%% <li>`table': the table's name. Defaults to `holt_store'.</li>
+%% <li>`version': 1 or 2. Version 2 adds the columns `fields', `id' and `updated_at', which the
+%%     entity types with an `index' need and write. Defaults to 1.</li>
+%% <li>`from': 1, to upgrade an existing table to version 2. That rewrites no row.</li>
+%% </ul>
+-spec schema(#{table => table(), version => 1 | 2, from => 1} | [{atom(), term()}]) -> [binary()].
 schema(Options) ->
-    case table(holt_options:merge(Options, ?DEFAULTS)) of
-        {ok, _Name, Table} -> holt_postgres_sql:schema(Table);
-        {error, Cause} -> ?BADARG(Cause, [Options])
+    ?ANSWER(schema_sql(options(Options, #{version => 1, from => none})), [Options]).
+
+-spec schema_sql({ok, map(), Table :: binary()} | {error, holt_options:cause()}) ->
+    [binary()] | {invalid, holt_options:cause()}.
+schema_sql({error, Cause}) ->
+    {invalid, Cause};
+schema_sql({ok, #{version := Version}, _Table}) when Version =/= 1, Version =/= 2 ->
+    {invalid, {bad_option, version, Version, "1 or 2"}};
+schema_sql({ok, #{version := Version, from := none}, Table}) ->
+    holt_postgres_schema:create(Table, Version);
+schema_sql({ok, #{version := 2, from := 1}, Table}) ->
+    holt_postgres_schema:upgrade(Table);
+schema_sql({ok, #{from := From}, _Table}) ->
+    {invalid, {bad_option, from, From, "1, together with the version 2"}}.
+
+%% @equiv index(Fields, #{})
+-spec index([atom() | binary(), ...]) -> [binary()].
+index(Fields) ->
+    index(Fields, #{}).
+
+%% @doc Returns the SQL statements that create an expression index for {@link holt_entity:list/2}.
+%%
+%% Name up to four fields: first those that `where' tests for equality, then that of `order_by'. The
+%% index serves both directions and every entity type in the table. It is named after the table and
+%% the fields, such as `holt_store_status_price'. An invalid argument raises `badarg'.
+%%
+%% == Options ==
+%%
+%% <ul>
+%% <li>`table': the table's name. Defaults to `holt_store'.</li>
+%% <li>`concurrently': if `true', saves go on while the index is built, and the statements must run
+%%     outside a transaction. Defaults to `false'.</li>
+%% </ul>
+-spec index([atom() | binary(), ...], Options) -> [binary()] when
+    Options :: #{table => table(), concurrently => boolean()} | [{atom(), term()}].
+index(Fields, Options) ->
+    Sql = index_sql(field_names(Fields), options(Options, #{concurrently => false})),
+    ?ANSWER(Sql, [Fields, Options]).
+
+-spec field_names(term()) -> [{ok, binary()} | error, ...].
+field_names([_ | _] = Fields) when length(Fields) =< ?INDEX_FIELDS_MAX ->
+    lists:map(fun holt_entity_index:name/1, Fields);
+field_names(_Other) ->
+    [error].
+
+-spec index_sql([{ok, binary()} | error], {ok, map(), binary()} | {error, holt_options:cause()}) ->
+    [binary()] | {invalid, holt_error:cause()}.
+index_sql(_Names, {error, Cause}) ->
+    {invalid, Cause};
+index_sql(_Names, {ok, #{concurrently := Other}, _Table}) when not is_boolean(Other) ->
+    {invalid, {bad_option, concurrently, Other, "true or false"}};
+index_sql(Names, {ok, #{table := TableName, concurrently := Concurrently}, Table}) ->
+    Fields = [Field || {ok, Field} <- Names],
+    Unqualified = lists:last(binary:split(TableName, <<".">>)),
+    Name = iolist_to_binary(lists:join($_, [Unqualified | Fields])),
+    case lists:member(error, Names) of
+        true -> {invalid, not_field_names};
+        false -> holt_postgres_schema:index(Table, Name, Fields, Concurrently)
     end.
 
 %% @private
@@ -65,15 +133,14 @@ schema(Options) ->
 init(Options, #{kind := Kind}) ->
     Query = maps:get(query, Options, undefined),
     Resends = maps:get(resends, Options, Query =/= {pgo, query, []}),
-    Others = maps:merge(?DEFAULTS, maps:without([query, resends], Options)),
-    case {table({ok, Others}), check_query(Query)} of
+    case {options(Options, #{query => Query, resends => Resends}), check_query(Query)} of
         {{error, Cause}, _} ->
             {error, Cause};
         {_, {expected, Expected}} ->
             {error, {bad_option, query, Query, Expected}};
         _ when not is_boolean(Resends) ->
             {error, {bad_option, resends, Resends, "true or false"}};
-        {{ok, Name, Table}, ok} ->
+        {{ok, #{table := Name}, Table}, ok} ->
             {ok, #{
                 query => Query,
                 resends => Resends,
@@ -82,6 +149,7 @@ init(Options, #{kind := Kind}) ->
                 placeholder => holt_entity_row:placeholder(),
                 placeholder_due => fun holt_entity_due:of_placeholder/1,
                 table => Name,
+                quoted_table => Table,
                 sql => holt_postgres_sql:statements(Table)
             }}
     end.
@@ -113,22 +181,31 @@ is_query({Module, Function, Arguments}) when
 is_query(_Other) ->
     false.
 
+%% Checks that there are no options but `table' and those with a default.
+-spec options(Given :: term(), Defaults :: map()) ->
+    {ok, Options :: map(), QuotedTable :: binary()} | {error, holt_options:cause()}.
+options(Given, Defaults) ->
+    case holt_options:merge(Given, Defaults#{table => ?TABLE}) of
+        {ok, Options} when map_size(Options) =:= map_size(Defaults) + 1 ->
+            table(Options);
+        {ok, Options} ->
+            {error, {unknown_option, hd(maps:keys(Options) -- [table | maps:keys(Defaults)])}};
+        {error, Cause} ->
+            {error, Cause}
+    end.
+
 %% SQL has no parameters for names, so a name is restricted to plain identifiers, and quoted.
--spec table({ok, map()} | {error, holt_options:cause()}) ->
-    {ok, Name :: binary(), Quoted :: binary()} | {error, holt_options:cause()}.
-table({ok, #{table := Given} = Options}) when map_size(Options) =:= 1 ->
+-spec table(Options :: map()) -> {ok, map(), Quoted :: binary()} | {error, holt_options:cause()}.
+table(#{table := Given} = Options) ->
     Name = text(Given),
     case re:run(Name, "\\A([a-z_][a-z0-9_]{0,62}\\.)?[a-z_][a-z0-9_]{0,62}\\z") of
         {match, _} ->
-            {ok, Name, <<$", (binary:replace(Name, <<".">>, <<"\".\"">>))/binary, $">>};
+            Quoted = <<$", (binary:replace(Name, <<".">>, <<"\".\"">>))/binary, $">>,
+            {ok, Options#{table := Name}, Quoted};
         nomatch ->
             Expected = "a name or schema.name of lower-case letters, digits and underscores",
             {error, {bad_option, table, Given, Expected}}
-    end;
-table({ok, Options}) ->
-    {error, {unknown_option, hd(maps:keys(Options) -- [table])}};
-table({error, Cause}) ->
-    {error, Cause}.
+    end.
 
 -spec text(term()) -> binary().
 text(Name) when is_atom(Name), Name =/= nil, Name =/= undefined -> atom_to_binary(Name);
@@ -153,6 +230,14 @@ acquire(#{kind := Kind} = Handle, Key, LeaseMs) ->
     {ok, holt_store:token()} | {error, term()}.
 save(Handle, Key, Token, Data, Due) ->
     hd(batch(Handle, save, [[Key, Token, Data, Due]])).
+
+%% @private
+-spec save(
+    handle(), holt_store:key(), holt_store:token(), binary(), holt_store:due(), holt_store:index()
+) ->
+    {ok, holt_store:token()} | {error, term()}.
+save(Handle, Key, Token, Data, Due, Index) ->
+    hd(batch(Handle, save, [[Key, Token, Data, Due, Index]])).
 
 %% @private
 -spec renew(handle(), holt_store:key(), holt_store:token(), non_neg_integer() | none) ->
@@ -198,6 +283,16 @@ peek(#{placeholder := Placeholder} = Handle, Key) ->
         {ok, []} -> {ok, none};
         Other -> holt_postgres_query:failure(Other)
     end.
+
+%% @private
+-spec select(handle(), holt_store:query()) -> {ok, [holt_store:row()]} | {error, term()}.
+select(Handle, Query) ->
+    holt_postgres_select:select(Handle, Query).
+
+%% @private
+-spec reindex(handle(), [holt_store:update(), ...]) -> {ok, [holt_store:key()]} | {error, term()}.
+reindex(Handle, Updates) ->
+    holt_postgres_batch:reindex(Handle, Updates).
 
 %% @private
 -spec batch(handle(), holt_store:operation(), [Arguments :: list()]) -> [Result :: term()].

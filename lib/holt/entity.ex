@@ -22,10 +22,10 @@ defmodule Holt.Entity do
       [:tea]
 
   `use Holt.Entity` takes the options of `start_link/2`. It defines `child_spec/1`, `start_link/1`,
-  `await_ready/1`, `call/3`, `cast/2`, `whereis/1`, `stop/1`, `delete/2`, `list/1`, `stream/0`,
-  `peek/1`, `top/1`, `stuck/1`, `retry_cast/1`, `discard_cast/1`, `allow/2`, `fire_alarm/2` and
-  `await_casts/1`, which are this module's functions without their first argument. Start the type on
-  every node that calls or runs its entities.
+  `await_ready/1`, `call/3`, `cast/2`, `whereis/1`, `stop/1`, `delete/2`, `list/1`, `count/1`,
+  `stream/1`, `reindex/0`, `peek/1`, `top/1`, `stuck/1`, `retry_cast/1`, `discard_cast/1`,
+  `allow/2`, `fire_alarm/2` and `await_casts/1`, which are this module's functions without their
+  first argument. Start the type on every node that calls or runs its entities.
 
   The state is saved after each callback that changes it, except `c:terminate/2`. A result may end
   with an `t:action/0` or a list of them.
@@ -103,6 +103,10 @@ defmodule Holt.Entity do
   @doc """
   Returns the fields that `list/2` can select by, if the type has `index: true`. They are stored in
   the same write as the state.
+
+  The result is a map of up to 32 strings (of at most 512 bytes, without NUL), numbers (below 1e40),
+  booleans, atoms, dates and times. Anything else fails the change with `{:unindexable, why}`. `nil`
+  equals a missing field, and a `NaiveDateTime` counts as UTC.
   """
   @callback index(state :: term()) :: map()
 
@@ -226,8 +230,18 @@ defmodule Holt.Entity do
         end,
       stream:
         quote do
-          @doc "Returns all stored ids as a stream. See `Holt.Entity.stream/1`."
-          def stream, do: Holt.Entity.stream(__MODULE__)
+          @doc "Returns all pages of `list/1` as a stream. See `Holt.Entity.stream/2`."
+          def stream(options \\ []), do: Holt.Entity.stream(__MODULE__, options)
+        end,
+      count:
+        quote do
+          @doc "Counts stored entities. See `Holt.Entity.count/2`."
+          def count(options \\ []), do: Holt.Entity.count(__MODULE__, options)
+        end,
+      reindex:
+        quote do
+          @doc "Computes the fields of every stored state again. See `Holt.Entity.reindex/1`."
+          def reindex, do: Holt.Entity.reindex(__MODULE__)
         end,
       peek:
         quote do
@@ -448,29 +462,72 @@ defmodule Holt.Entity do
   defdelegate request_id, to: :holt_entity
 
   @doc """
-  Returns ids that have a stored state, and a cursor, or `nil` after the last id.
+  Returns a page of the ids that have a stored state, and a cursor, or `nil` after the last.
 
-  It starts no entity. The order is stable, but is not that of terms. The caller exits if the store
-  fails, as in `call/4`.
+  It starts no entity. Without `:order_by` the order is stable, but is not that of terms. The caller
+  exits if the store fails, as in `call/4`. See the [guide](docs/guides/queries.md).
 
   ## Options
 
-    * `:limit` - the most ids to return. Defaults to 100.
-    * `:after` - the cursor of the previous page.
+    * `:where` - a keyword list or map of fields of `c:index/1` with their tests, which must all
+      hold. A test is a value, `{:in, values}`, or a pair of `:<`, `:<=`, `:>` or `:>=` and a value.
+      A comparison matches only values of its own type.
+    * `:order_by` - a field, `[asc: field]` or `[desc: field]`. Booleans ascend before numbers,
+      strings and `nil`. Strings sort by their bytes.
+    * `:states` - if `true`, it returns `{id, state}`, with the state as in `peek/2`. A state that
+      cannot be decoded or migrated is logged and left out.
+    * `:limit` - the most entities to return. Defaults to 100.
+    * `:after` - the cursor of the previous page. With any of the first three options it is text
+      that is safe in a URL, and a damaged one, or that of another order, raises `ArgumentError`.
   """
-  @spec list(module(), options()) :: {[id()], :holt_entity.cursor() | nil}
+  @spec list(module(), options()) :: {[:holt_entity.listed()], :holt_entity.cursor() | nil}
   def list(module, options \\ []) do
-    with {ids, :none} <- :holt_entity.list(module, options), do: {ids, nil}
+    with {page, :none} <- :holt_entity.list(module, options), do: {page, nil}
   end
 
-  @doc "Returns the ids of `list/2` as a stream, which reads a page at a time."
-  @spec stream(module()) :: Enumerable.t()
-  def stream(module) do
-    Stream.resource(fn -> :none end, &next_page(module, &1), fn _cursor -> :ok end)
+  @doc "Returns the number of ids in all pages of `list/2`. The only option is `:where`."
+  @spec count(module(), options()) :: non_neg_integer()
+  defdelegate count(module, options \\ []), to: :holt_entity
+
+  @doc """
+  Returns all pages of `list/2` as a stream, and takes its options.
+
+  `:limit` is the length of a page. It defaults to 1,000, or to 100 with `:states`.
+  """
+  @spec stream(module(), options()) :: Enumerable.t()
+  def stream(module, options \\ []) do
+    # Invalid options are passed on, for list/2 to explain.
+    first =
+      case :holt_entity_query.for_fold(options) do
+        {:ok, paged} -> paged
+        {:error, _} -> options
+      end
+
+    Stream.resource(fn -> {:next, first} end, &next_page(module, &1), fn _last -> :ok end)
   end
 
-  defp next_page(_module, nil), do: {:halt, nil}
-  defp next_page(module, cursor), do: list(module, limit: 1000, after: cursor)
+  defp next_page(_module, :done), do: {:halt, :done}
+
+  defp next_page(module, {:next, options}) do
+    case list(module, options) do
+      {page, nil} -> {page, :done}
+      {page, cursor} -> {page, {:next, Map.put(options, :after, cursor)}}
+    end
+  end
+
+  @doc """
+  Computes the fields of every stored state again, and returns `:ok` when it is done.
+
+  Run it after a deploy that adds or changes `c:index/1`. It runs `c:migrate/2`, `c:load/1` and
+  `c:index/1` in a short-lived process for each row, and rests half of the time. It neither starts
+  nor disturbs an entity, never overwrites a newer save, and can be repeated. The caller exits if
+  the store fails, as in `call/4`.
+
+  A row that it cannot index keeps its fields. The result is then
+  `{:error, %{count: count, first: [{id, failure}]}}`, with the first 100 of those rows.
+  """
+  @spec reindex(module()) :: :ok | {:error, :holt_entity.not_indexed()}
+  defdelegate reindex(module), to: :holt_entity
 
   @doc """
   Returns the stored state of an entity, or `:error` if it has none.

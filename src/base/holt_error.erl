@@ -59,6 +59,10 @@
     | not_a_count
     | not_stuck_ref
     | {no_store_callback, module(), Name :: atom(), arity()}
+    | no_index
+    | no_index_callback
+    | not_field_names
+    | {bad_test, Field :: binary(), Test :: term(), Problem :: unicode:chardata()}
     | no_singleton
     | not_an_id
     | {id_too_large, Bytes :: integer(), Max :: integer()}
@@ -173,8 +177,9 @@ roles(holt_names, _, 4) -> [instance, key, request, choice];
 roles(holt_names, _, _) -> [instance, key, function, atom, arguments, choice];
 roles(holt_entity, start_link, _) -> [module, options];
 roles(holt_entity, list, _) -> [instance, options];
+roles(holt_entity, count, _) -> [instance, options];
 roles(holt_entity, delete, _) -> [instance, key, options];
-roles(holt_entity, fold, _) -> [instance, function, accumulator];
+roles(holt_entity, fold, _) -> [instance, function, accumulator, options];
 roles(holt_entity, allow, _) -> [instance, owner, pid];
 roles(holt_entity, top, _) -> [instance, choice];
 roles(holt_entity, stuck, _) -> [instance, options];
@@ -185,6 +190,7 @@ roles(holt_entity, _, _) -> [instance, key, request, options];
 roles(holt_singleton, await, _) -> [key, choice];
 roles(holt_singleton, Function, _) when Function =:= call; Function =:= cast ->
     [instance, request, choice];
+roles(holt_store_postgres, index, _) -> [choice, options];
 roles(holt_store_postgres, _, _) -> [options];
 roles(holt_singleton, _, _) -> [options];
 roles(holt_cluster, attributes, _) -> [instance, options];
@@ -267,6 +273,9 @@ role(not_an_entity) -> module;
 role(outside_entity) -> general;
 role(no_sandbox) -> instance;
 role({no_store_callback, _, _, _}) -> instance;
+role(no_index) -> instance;
+role(no_index_callback) -> module;
+role(not_field_names) -> choice;
 role(not_an_owner) -> owner;
 role(not_a_count) -> choice;
 role(not_stuck_ref) -> choice;
@@ -466,6 +475,14 @@ text(no_sandbox, _) ->
 text({no_store_callback, Store, Name, Arity}, _) ->
     Format = "its store ~ts lacks the callback ~p/~b; implement it",
     io_lib:format(Format, [name(Store), Name, Arity]);
+text(no_index, _) ->
+    "the entity type has no index; define index/1, and start it with the option index";
+text(no_index_callback, _) ->
+    "the option index needs the callback index/1; define it";
+text(not_field_names, _) ->
+    "not a list of one to four names of fields";
+text({bad_test, Field, Test, Problem}, _) ->
+    io_lib:format("the option where tests ~ts with ~ts, ~ts", [Field, show(Test), Problem]);
 text(not_an_id, _) ->
     "not an id that can be stored: it must hold no pid, port, reference or fun";
 text({id_too_large, Bytes, Max}, _) ->

@@ -94,6 +94,7 @@ parse(Module, Options) ->
         Placement = placement(Distribution),
         #{kind := Kind, bytes_max := Bytes} = Context = context(Module, All),
         Store = ok(holt_entity_store:open(map_get(store, Own), Context)),
+        _ = map_get(index, Own) andalso check_index(Module, Store),
         {ok, Own#{
             name => Module,
             names => Names,
@@ -116,6 +117,14 @@ parse(Module, Options) ->
         }}
     catch
         throw:{?MODULE, Cause} -> {error, Cause}
+    end.
+
+-spec check_index(module(), holt_entity_store:store()) -> ok.
+check_index(Module, Store) ->
+    case {erlang:function_exported(Module, index, 1), holt_entity_store:offers_index(Store)} of
+        {true, ok} -> ok;
+        {false, _} -> throw({?MODULE, no_index_callback});
+        {_, {invalid, Cause}} -> throw({?MODULE, Cause})
     end.
 
 -spec placement(holt_distribution:distribution()) -> hash | random | local | custom.

@@ -16,6 +16,7 @@
 -export([load/1, queued/3, row_bytes_max/2, offers/2, is_postgres/1, is_of_row/2]).
 -export([map/1, is_complete/1]).
 -export([call/3, call_repeatedly/3, check/3, claim/1, await_late_writes/2, release/1]).
+-export([offers_index/1, select/2, count/3, doubtful/3, index/3]).
 -export([explain/1]).
 %% For the processes that the types of a store share
 -export([profile/1, writer/1, poller/1, monitor/1, leases/1, timeout/1, most_patient/1, perform/2]).
@@ -154,13 +155,18 @@ row_bytes_max(_Promised, #store{module = Module}) when ?IS_OWN(Module) -> 160000
 row_bytes_max(Promised, _Store) -> Promised.
 
 %% @doc Returns `ok' if the store has the optional callbacks that read its rows.
--spec offers([{list, 3} | {peek, 2}], store()) -> ok | {invalid, holt_error:cause()}.
+-spec offers([{atom(), arity()}], store()) -> ok | {invalid, holt_error:cause()}.
 offers(Callbacks, #store{module = Module}) ->
     IsDefined = fun({Name, Arity}) -> erlang:function_exported(Module, Name, Arity) end,
     case lists:dropwhile(IsDefined, Callbacks) of
         [] -> ok;
         [{Name, Arity} | _] -> {invalid, {no_store_callback, Module, Name, Arity}}
     end.
+
+%% @doc Returns `ok' if a type with an index can use the store.  The map is scanned.
+-spec offers_index(store()) -> ok | {invalid, holt_error:cause()}.
+offers_index(#store{module = Module}) when ?IS_MAP(Module) -> ok;
+offers_index(Store) -> offers([{save, 6}, {select, 2}, {reindex, 2}, {list, 3}, {peek, 2}], Store).
 
 -spec is_postgres(store()) -> boolean().
 is_postgres(#store{module = Module}) ->
@@ -219,13 +225,55 @@ claim(Claims) ->
 
 -spec call_helper(module(), atom(), [term()], store()) -> success() | {error, term()}.
 call_helper(Module, Function, Arguments, #store{ms = Ms} = Store) ->
-    Run = fun() -> classified(invoke(Store#store{module = Module}, Function, Arguments), Store) end,
-    unclassified(within(Run, Ms)).
+    unclassified(within(helper(Module, Function, Arguments, Store), Ms)).
+
+-spec helper(module(), atom(), [term()], store()) -> fun(() -> result()).
+helper(Module, Function, Arguments, Store) ->
+    fun() -> classified(invoke(Store#store{module = Module}, Function, Arguments), Store) end.
 
 %% @doc Like {@link call/3}, but repeats the operation within that limit after a transient error.
--spec call_repeatedly(store(), renew | list | peek, [term()]) -> success() | {error, term()}.
+-spec call_repeatedly(store(), atom(), [term()]) -> success() | {error, term()}.
 call_repeatedly(#store{ms = Ms} = Store, Function, Arguments) ->
     repeat(fun(Left) -> attempt(Store, Function, Arguments, Left) end, holt_deadline:new(Ms), 0).
+
+%% @doc Returns the rows of a query.  For one that names no field, a store needs only `list/3', and
+%% the rows may then lack their data.
+-spec select(store(), holt_store:query()) -> {ok, [holt_store:row()]} | {error, term()}.
+select(#store{module = Module} = Store, #{'after' := After, limit := Max} = Query) ->
+    Arguments = [key_of(After), Max],
+    case {Query, erlang:function_exported(Module, select, 2)} of
+        {#{read := data}, _} when ?IS_MAP(Module) ->
+            call_helper_repeatedly(holt_store_map, rows, Arguments, Store);
+        {#{read := keys, where := [], order_by := none}, _} ->
+            as_rows(call_repeatedly(Store, list, Arguments));
+        {#{where := [], order_by := none}, false} ->
+            as_rows(call_repeatedly(Store, list, Arguments));
+        {_ByField, true} ->
+            call_repeatedly(Store, select, [Query])
+    end.
+
+-spec key_of(holt_store:position() | none) -> holt_store:key().
+key_of(none) -> <<>>;
+key_of({_Rank, Key}) -> Key.
+
+-spec as_rows(success() | {error, term()}) -> {ok, [holt_store:row()]} | {error, term()}.
+as_rows({ok, Keys}) -> {ok, [#{key => Key, due => Due, rank => <<>>} || {Key, Due} <- Keys]};
+as_rows({error, Reason}) -> {error, Reason}.
+
+%% @doc Runs {@link holt_postgres_select:count/3}.
+-spec count(store(), holt_store:query(), ExpiredMs :: integer()) -> success() | {error, term()}.
+count(#store{module = Module} = Store, Query, ExpiredMs) when ?IS_POSTGRES(Module) ->
+    call_helper_repeatedly(holt_postgres_select, count, [Query, ExpiredMs], Store).
+
+%% @doc Runs {@link holt_postgres_select:doubtful/3}.
+-spec doubtful(store(), holt_store:query(), ExpiredMs :: integer()) -> success() | {error, term()}.
+doubtful(#store{module = Module} = Store, Query, ExpiredMs) when ?IS_POSTGRES(Module) ->
+    call_helper_repeatedly(holt_postgres_select, doubtful, [Query, ExpiredMs], Store).
+
+-spec call_helper_repeatedly(module(), atom(), [term()], store()) -> success() | {error, term()}.
+call_helper_repeatedly(Module, Function, Arguments, #store{ms = Ms} = Store) ->
+    Run = helper(Module, Function, Arguments, Store),
+    repeat(fun(Left) -> within(Run, Left) end, holt_deadline:new(Ms), 0).
 
 -spec repeat(fun((timeout()) -> result()), holt_deadline:deadline(), non_neg_integer()) ->
     success() | {error, term()}.
@@ -279,6 +327,11 @@ release(#store{module = Module} = Store) ->
 -spec explain(term()) -> unicode:chardata().
 explain({missing_table, Table}) ->
     ["the table ", Table, " does not exist; run the SQL of holt_store_postgres:schema/1"];
+explain({table_needs_version_2, Table}) ->
+    [
+        ["the table ", Table, " lacks the columns of version 2, which an index needs; run the SQL"],
+        " of holt_store_postgres:schema(#{from => 1, version => 2})"
+    ];
 explain({sequence_behind, Table, Reason}) ->
     [
         ["the token sequence of ", Table, " is behind its rows, as after an import, and holt"],
@@ -375,16 +428,34 @@ places(#store{concurrency = Max}) -> {Max, 2 * Max}.
 perform(read, [{Store, [Read]}]) ->
     [read(Store, Read)];
 perform(save, Given) ->
-    Calls = [
-        {Store, [Key, Token, holt_writer_row:to_binary(Data), Due]}
-     || {Store, [Key, Token, Data, Due]} <- Given
-    ],
+    Calls = [{Store, save_arguments(Arguments, Store)} || {Store, Arguments} <- Given],
     lists:zipwith(fun with_size/2, run_all(save, Calls), Calls);
 perform(Operation, Calls) ->
     run_all(Operation, Calls).
 
+-spec save_arguments([term(), ...], store()) -> [term(), ...].
+save_arguments([Key, Token, Row, Due], #store{module = Module} = Store) ->
+    Fields = holt_writer_row:index(Row),
+    Index = [index(Key, Fields, Store) || Fields =/= keep, not ?IS_MAP(Module)],
+    [Key, Token, holt_writer_row:to_binary(Row), Due | Index].
+
+%% @doc Returns what the store gets of an entity's id and fields.
+-spec index(holt_store:key(), holt_entity_index:fields() | none, store()) -> holt_store:index().
+index(Key, none, Store) ->
+    #{id => holt_index_text:id(id_of(Key, Store)), fields => none};
+index(Key, Fields, Store) ->
+    (index(Key, none, Store))#{fields := holt_index_text:fields(Fields)}.
+
+%% A test's id is the last element of a tuple that also names the test.
+-spec id_of(holt_store:key(), store()) -> term().
+id_of(Key, #store{owner = Owner}) ->
+    case holt_entity_key:decode(Key) of
+        {ok, Id} when Owner =:= none -> Id;
+        {ok, Wrapped} -> element(tuple_size(Wrapped), Wrapped)
+    end.
+
 -spec with_size(result(), Save :: call()) -> result().
-with_size({ok, Token}, {_Store, [_Key, _Token, Data, _Due]}) -> {ok, Token, byte_size(Data)};
+with_size({ok, Token}, {_Store, [_Key, _Token, Data | _]}) -> {ok, Token, byte_size(Data)};
 with_size(Failure, _Call) -> Failure.
 
 -spec run_all(holt_store:operation(), [call(), ...]) -> [result(), ...].
@@ -437,6 +508,8 @@ checked(acquire, {ok, Token, Data} = Ok) when is_integer(Token), is_binary(Data)
 checked(acquire, {ok, Token, none} = Ok) when is_integer(Token) -> Ok;
 checked(save, {ok, Token} = Ok) when is_integer(Token) -> Ok;
 checked(due, {ok, Alarms} = Ok) when is_list(Alarms) -> Ok;
+checked(select, {ok, Rows} = Ok) when is_list(Rows) -> Ok;
+checked(reindex, {ok, Keys} = Ok) when is_list(Keys) -> Ok;
 checked(list, {ok, Rows} = Ok) when is_list(Rows) -> Ok;
 checked(peek, {ok, Data} = Ok) when is_binary(Data); Data =:= none -> Ok;
 checked(Function, ok) when Function =:= renew; Function =:= delete; Function =:= release -> ok;

@@ -30,16 +30,43 @@ defmodule Holt.Store.Postgres do
   @behaviour Holt.Store
 
   @doc ~S"""
-  Returns the SQL statements that create the table and its index, for your migration.
+  Returns the SQL statements that create or upgrade the table, for your migration.
 
-  The only option is `:table`. An invalid name raises `ArgumentError`.
+  An invalid option raises `ArgumentError`.
 
       iex> [table, _index] = Holt.Store.Postgres.schema(table: "carts")
       iex> String.starts_with?(table, ~s(CREATE TABLE "carts"))
       true
+
+  ## Options
+
+    * `:table` - the table's name. Defaults to `"holt_store"`.
+    * `:version` - 1 or 2. Version 2 adds the columns `fields`, `id` and `updated_at`, which the
+      entity types with `index: true` need and write. Defaults to 1.
+    * `:from` - 1, to upgrade an existing table to version 2. That rewrites no row.
   """
   @spec schema(keyword()) :: [String.t()]
   defdelegate schema(options \\ []), to: :holt_store_postgres
+
+  @doc ~S"""
+  Returns the SQL statements that create an expression index for `Holt.Entity.list/2`.
+
+  Name up to four fields: first those that `:where` tests for equality, then that of `:order_by`.
+  The index serves both directions and every entity type in the table. It is named after the table
+  and the fields. An invalid argument raises `ArgumentError`.
+
+      iex> [index, _analyze] = Holt.Store.Postgres.index([:status, :price])
+      iex> String.starts_with?(index, ~s(CREATE INDEX "holt_store_status_price" ON))
+      true
+
+  ## Options
+
+    * `:table` - the table's name. Defaults to `"holt_store"`.
+    * `:concurrently` - if `true`, saves go on while the index is built, and the statements must run
+      outside a transaction. Defaults to `false`.
+  """
+  @spec index([atom() | String.t(), ...], keyword()) :: [String.t()]
+  defdelegate index(fields, options \\ []), to: :holt_store_postgres
 
   @impl true
   def init(%{repo: _, query: query}, _context),
@@ -92,15 +119,21 @@ defmodule Holt.Store.Postgres do
   # again when its connection closes, and reports only the last attempt.
   @spec query_options(String.t(), timeout()) :: keyword()
   defp query_options(sql, timeout) do
-    hash = sql |> :holt_postgres_facts.without_size() |> :erlang.md5() |> Base.encode16()
-    [timeout: timeout, cache_statement: "holt_" <> hash, checkout_retries: 0]
+    [timeout: timeout, checkout_retries: 0] ++ cache(:holt_postgres_facts.without_size(sql))
   end
+
+  @spec cache(String.t() | :none) :: keyword()
+  defp cache(:none), do: []
+  defp cache(sql), do: [cache_statement: "holt_" <> Base.encode16(:erlang.md5(sql))]
 
   @impl true
   defdelegate acquire(handle, key, lease_ms), to: :holt_store_postgres
 
   @impl true
   defdelegate save(handle, key, token, data, due), to: :holt_store_postgres
+
+  @impl true
+  defdelegate save(handle, key, token, data, due, index), to: :holt_store_postgres
 
   @impl true
   defdelegate renew(handle, key, token, lease_ms), to: :holt_store_postgres
@@ -116,6 +149,12 @@ defmodule Holt.Store.Postgres do
 
   @impl true
   defdelegate peek(handle, key), to: :holt_store_postgres
+
+  @impl true
+  defdelegate select(handle, query), to: :holt_store_postgres
+
+  @impl true
+  defdelegate reindex(handle, updates), to: :holt_store_postgres
 
   @impl true
   defdelegate batch(handle, operation, calls), to: :holt_store_postgres

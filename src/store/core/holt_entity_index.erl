@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Checks and normalizes the fields that an entity's `index/1' returns, and the names and
-%% values in a query.  {@link holt_entity_fields} turns them into text.
+%% values in a query.  {@link holt_index_text} turns them into text.
 -module(holt_entity_index).
 
 -export([encode/1, name/1, value/1]).

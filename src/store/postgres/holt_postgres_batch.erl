@@ -13,7 +13,7 @@
 %% the writer instead, so that no kind waits for the search among the rows of another.
 -module(holt_postgres_batch).
 
--export([run/3]).
+-export([run/3, reindex/2]).
 
 %% The token of a key that has no row.  The sequence starts at 1.
 -define(NO_ROW, 0).
@@ -46,17 +46,20 @@ acquire(#{placeholder := Blank} = Handle, Calls) ->
     Results = maps:merge(Found, Removed),
     [acquired(map_get(Key, Results)) || [Key, none] <- Calls].
 
-%% A first save of the placeholder itself needs no update.
+%% A first save of the placeholder itself needs no update.  Rows without an index have a statement
+%% of their own, which also works on version 1 of the table.
 -spec save(handle(), [call()]) -> [token()].
 save(#{placeholder := Blank} = Handle, Calls) ->
     Reserved = reserve(Handle, [Key || [Key, ?NO_ROW | _] <- Calls]),
     Rows = [
-        [Key, Token, Data, due(Due)]
-     || [Key, Given, Data, Due] <- Calls,
+        [Key, Token, Data, due(Due) | lists:flatmap(fun index/1, Index)]
+     || [Key, Given, Data, Due | Index] <- Calls,
         {Given, Data} =/= {?NO_ROW, Blank},
         {ok, Token} <- [maps:get(Key, Reserved, {ok, Given})]
     ],
-    Results = maps:merge(Reserved, write(Handle, update, Rows)),
+    {Plain, Indexed} = lists:partition(fun(Row) -> length(Row) =:= 4 end, Rows),
+    Written = maps:merge(write(Handle, update, Plain), write(Handle, update_indexed, Indexed)),
+    Results = maps:merge(Reserved, Written),
     [map_get(Key, Results) || [Key | _] <- Calls].
 
 -spec renew(handle(), [call()]) -> [ok | {error, term()}].
@@ -70,6 +73,25 @@ delete(Handle, Calls) ->
     Checked = lists:zip([Key || [Key, _] <- Unstored], renew(Handle, Unstored)),
     Results = maps:merge(maps:from_list(Checked), write(Handle, delete, Stored)),
     [deleted(map_get(Key, Results)) || [Key, _] <- Calls].
+
+%% @doc Writes the fields that differ from the stored ones.  Returns the keys of the rows that are
+%% locked, or have changed since they were read.
+-spec reindex(handle(), [{holt_store:key(), {holt_store:token(), binary()}, holt_store:index()}]) ->
+    {ok, [holt_store:key()]} | {error, term()}.
+reindex(#{kind := Kind} = Handle, Updates) ->
+    Rows = [
+        [{Kind, Key}, Token, Id, Json]
+     || {Key, {Token, Stored}, Index} <- Updates, [Id, Json] <- [index(Index)], Json =/= Stored
+    ],
+    Found = maps:to_list(find(Handle, reindex, Rows)),
+    case [Error || {_, {error, _} = Error} <- Found] of
+        [] -> {ok, [Key || {{_, Key}, missing} <- Found]};
+        [Error | _] -> Error
+    end.
+
+-spec index(holt_store:index()) -> [binary(), ...].
+index(#{id := Id, fields := none}) -> [Id, <<>>];
+index(#{id := Id, fields := Fields}) -> [Id, holt_index_text:json(Fields)].
 
 -spec due(holt_store:due()) -> integer().
 due(none) -> -1;
@@ -118,7 +140,7 @@ token([Token]) when is_integer(Token) -> {ok, Token};
 token(missing) -> {error, fenced};
 token(Other) -> holt_postgres_query:failure(Other).
 
--spec write(handle(), update | delete, [row()]) -> #{key() => token()}.
+-spec write(handle(), update | update_indexed | delete, [row()]) -> #{key() => token()}.
 write(Handle, Name, Rows) ->
     Written = find(Handle, Name, Rows),
     Current = find(Handle, token, [[Key] || [Key | _] <- Rows, map_get(Key, Written) =:= missing]),

@@ -15,7 +15,7 @@ classify(row_trigger) ->
     rejected;
 classify(locked) ->
     transient;
-classify({missing_table, _}) ->
+classify({Why, _Table}) when Why =:= missing_table; Why =:= table_needs_version_2 ->
     rejected;
 classify({holt_in_doubt, _Token, _Reason}) ->
     unknown;

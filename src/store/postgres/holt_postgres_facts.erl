@@ -59,7 +59,11 @@ with_size(Sql, Facts) ->
     iolist_to_binary([Sql, ?COMMENT(($0 + Bits div 10), ($0 + Bits rem 10))]).
 
 %% @doc Returns the part of a statement that never changes.  A statement that is named after it
-%% replaces its earlier form on the connection.
--spec without_size(Sql :: binary()) -> binary().
+%% replaces its earlier form on the connection.  A query by field has no size, and is not to be kept
+%% prepared: it has any number of forms, and its best plan depends on its values.
+-spec without_size(Sql :: binary()) -> binary() | none.
 without_size(Sql) ->
-    binary:part(Sql, 0, byte_size(Sql) - byte_size(?COMMENT($0, $0))).
+    case split_binary(Sql, byte_size(Sql) - byte_size(?COMMENT($0, $0))) of
+        {Constant, ?COMMENT(_, _)} -> Constant;
+        _ -> none
+    end.

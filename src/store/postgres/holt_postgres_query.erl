@@ -3,7 +3,7 @@
 %% @doc Runs the statements of {@link holt_postgres_sql} through the user's query function.
 -module(holt_postgres_query).
 
--export([run/3, send/3, with_growing_token/3, failure/1]).
+-export([run/3, send/3, send_text/3, with_growing_token/3, failure/1]).
 
 -export_type([handle/0, result/0]).
 
@@ -16,11 +16,13 @@
     placeholder := binary(),
     placeholder_due := fun((NowMs :: integer()) -> non_neg_integer()),
     table := binary(),
+    quoted_table := binary(),
     sql := #{holt_postgres_sql:name() => binary()}
 }.
 -type result() :: {ok, Rows :: [list()]} | {error, term()}.
 
 -define(DIVISION_BY_ZERO, <<"22012">>).
+-define(UNDEFINED_COLUMN, <<"42703">>).
 
 %% @doc Runs a statement on the handle's kind.
 -spec run(handle(), holt_postgres_sql:name(), [integer() | binary()]) -> result().
@@ -28,13 +30,16 @@ run(#{kind := Kind} = Handle, Name, Values) ->
     send(Handle, Name, [Kind | Values]).
 
 -spec send(handle(), holt_postgres_sql:name(), Parameters :: [integer() | binary()]) -> result().
-send(#{query := {Module, Function, Arguments}, sql := Statements} = Handle, Name, Parameters) ->
-    Sql = holt_postgres_facts:with_size(map_get(Name, Statements), map_get(facts, Handle)),
+send(#{sql := Statements, facts := Facts} = Handle, Name, Parameters) ->
+    send_text(Handle, holt_postgres_facts:with_size(map_get(Name, Statements), Facts), Parameters).
+
+-spec send_text(handle(), Sql :: binary(), Parameters :: [integer() | binary()]) -> result().
+send_text(#{query := {Module, Function, Arguments}} = Handle, Sql, Parameters) ->
     try apply(Module, Function, Arguments ++ [Sql, Parameters]) of
-        {error, Reason} -> {error, explained(Reason, Handle)};
+        {error, Reason} -> {error, explained(Reason, Sql, Handle)};
         Result -> rows(Result)
     catch
-        _:Reason -> {error, explained(Reason, Handle)}
+        _:Reason -> {error, explained(Reason, Sql, Handle)}
     end.
 
 %% After the plain form come those of Postgrex, pgo and epgsql.
@@ -74,11 +79,17 @@ failure(Other) -> {error, {bad_return, query, Other}}.
 columns(Row) when is_tuple(Row) -> tuple_to_list(Row);
 columns(Row) -> Row.
 
--spec explained(Reason :: term(), handle()) -> term().
-explained(Reason, #{table := Table}) ->
+-spec explained(Reason :: term(), Sql :: binary(), handle()) -> term().
+explained(Reason, Sql, #{table := Table}) ->
     IsMissing = holt_postgres_error:is_missing_table(Reason),
-    case {IsMissing, holt_postgres_error:is_disconnect(Reason)} of
-        {true, _} -> {missing_table, Table};
-        {false, true} -> {holt_disconnected, Reason};
-        {false, false} -> Reason
+    case {IsMissing, lacks_fields(Reason, Sql), holt_postgres_error:is_disconnect(Reason)} of
+        {true, _, _} -> {missing_table, Table};
+        {_, true, _} -> {table_needs_version_2, Table};
+        {_, _, true} -> {holt_disconnected, Reason};
+        _ -> Reason
     end.
+
+-spec lacks_fields(Reason :: term(), Sql :: binary()) -> boolean().
+lacks_fields(Reason, Sql) ->
+    holt_postgres_error:sqlstate(Reason) =:= ?UNDEFINED_COLUMN andalso
+        binary:match(Sql, [<<" fields ">>, <<"(fields">>]) =/= nomatch.

@@ -10,7 +10,7 @@
 %% it.  So a write for several kinds has a `shared' form, which fails if the table has one.
 -module(holt_postgres_sql).
 
--export([schema/1, statements/1, padded/1]).
+-export([statements/1, padded/1]).
 
 -export_type([name/0]).
 
@@ -25,22 +25,8 @@
 -define(ROW, " WHERE kind = $1 AND key = $2").
 -define(GIVEN_ROW, " WHERE kind = given.kind AND key = given.key").
 -define(LEASE_ROW, " WHERE kind = $1 AND key = given.key").
+-define(INDEX, [{"id", "text"}, {"fields", "text"}]).
 -define(FROM_NOW(Parameter), "clock_timestamp() + " Parameter "::bigint * interval '1 ms'").
-
--spec schema(Table :: binary()) -> [binary()].
-schema(Table) ->
-    [
-        <<"CREATE TABLE ", Table/binary, " (\n"
-            "  kind text NOT NULL,\n"
-            "  key bytea NOT NULL,\n"
-            "  token bigint GENERATED ALWAYS AS IDENTITY,\n"
-            "  data bytea NOT NULL DEFAULT '',\n"
-            "  due_ms bigint,\n"
-            "  lease_until timestamptz,\n"
-            "  PRIMARY KEY (kind, key)\n"
-            ")">>,
-        <<"CREATE INDEX ON ", Table/binary, " (kind, due_ms, key) WHERE due_ms IS NOT NULL">>
-    ].
 
 %% @doc Returns the statements of a table.  Building them is most of the work of starting a type, so
 %% they are kept until this module's code changes.
@@ -58,10 +44,10 @@ statements(Table) ->
 
 -spec build(Table :: binary()) -> #{name() => binary()}.
 build(Table) ->
-    Writes = [acquire, insert, reclaim, update, delete],
+    Writes = [acquire, insert, reclaim, update, update_indexed, delete],
     Many = [
         {{Name, Size}, for_many(Name, Size, Table)}
-     || Name <- [token, due, pollers | Writes], Size <- ?SIZES
+     || Name <- [token, due, pollers, reindex | Writes], Size <- ?SIZES
     ],
     Shared = [
         {{{shared, Name}, Size}, for_many(Name, {Size, has_no_row_trigger(Table)}, Table)}
@@ -166,20 +152,20 @@ for_many(reclaim, Size, Table) ->
         [" FROM ", unlocked(Table, ?GIVEN_ROW " AND data = given.data")],
         " RETURNING stored.kind, stored.key, stored.token"
     ];
-%% One row needs no join, whose planning would slow down a lone save with a driver that prepares
-%% each statement anew.
-for_many(update, 1, Table) ->
-    [
-        ["UPDATE ", Table, " SET data = $4, due_ms = NULLIF($5::bigint, -1), token = DEFAULT"],
-        [" WHERE (tableoid, ctid) = (", lock(Table, ?ROW " AND token = $3"), ")"],
-        [" RETURNING kind, key, ", grown("token", "$3")]
-    ];
 for_many(update, Size, Table) ->
+    update([], [], Size, Table);
+for_many(update_indexed, 1, Table) ->
+    update([], [", ", set_index("$6", "$7::text"), ", updated_at = now()"], 1, Table);
+for_many(update_indexed, Size, Table) ->
+    Set = [", ", set_index("given.id", "given.fields"), ", updated_at = now()"],
+    update(?INDEX, Set, Size, Table);
+%% It leaves the token alone, and so fences no copy.
+for_many(reindex, Size, Table) ->
     [
-        given_rows([{"token", "bigint"}, {"data", "bytea"}, {"due", "bigint"}], Size),
-        [" UPDATE ", Table, " AS stored SET data = given.data, due_ms = NULLIF(given.due, -1)"],
-        [", token = DEFAULT FROM ", unlocked(Table, ?GIVEN_ROW " AND token = given.token")],
-        [" RETURNING stored.kind, stored.key, ", grown("stored.token", "given.token")]
+        given_rows([{"token", "bigint"} | ?INDEX], Size),
+        [" UPDATE ", Table, " AS stored SET ", set_index("given.id", "given.fields")],
+        [" FROM ", unlocked(Table, ?GIVEN_ROW " AND token = given.token")],
+        " RETURNING stored.kind, stored.key"
     ];
 for_many(token, Size, Table) ->
     [given_rows([], Size), " ", tokens(Table)];
@@ -218,6 +204,35 @@ for_many(due, Size, Table) ->
         " WHERE kind = given.kind AND due_ms <= $1 AND (due_ms, key) > (given.due, given.key)",
         [" ORDER BY due_ms, key LIMIT $", integer_to_list(2 + Size * length(Columns)), ") AS page"],
         " WHERE search > 0 UNION ALL SELECT 0, 0, '') AS pages"
+    ].
+
+%% One row needs no join, whose planning would slow down a lone save with a driver that prepares
+%% each statement anew.
+-spec update(More :: [column()], SetMore :: iodata(), size(), Table :: binary()) -> iodata().
+update(_More, SetMore, 1, Table) ->
+    [
+        ["UPDATE ", Table, " AS stored SET data = $4, due_ms = NULLIF($5::bigint, -1)"],
+        [SetMore, ", token = DEFAULT"],
+        [" WHERE (tableoid, ctid) = (", lock(Table, ?ROW " AND token = $3"), ")"],
+        [" RETURNING kind, key, ", grown("token", "$3")]
+    ];
+update(More, SetMore, Size, Table) ->
+    [
+        given_rows([{"token", "bigint"}, {"data", "bytea"}, {"due", "bigint"} | More], Size),
+        [" UPDATE ", Table, " AS stored SET data = given.data, due_ms = NULLIF(given.due, -1)"],
+        [SetMore, ", token = DEFAULT"],
+        [" FROM ", unlocked(Table, ?GIVEN_ROW " AND token = given.token")],
+        [" RETURNING stored.kind, stored.key, ", grown("stored.token", "given.token")]
+    ].
+
+%% PostgreSQL writes no index entry if the bytes of the indexed columns stay the same.  It may have
+%% compressed the stored fields, so equal ones must not be assigned again.
+-spec set_index(Id :: string(), Json :: string()) -> iodata().
+set_index(Id, Json) ->
+    New = ["NULLIF(", Json, ", '')::jsonb"],
+    [
+        ["id = ", Id, ", fields = CASE WHEN stored.fields = ", New],
+        [" THEN stored.fields ELSE ", New, " END"]
     ].
 
 -spec given_rows([column()], size()) -> iodata().

@@ -1,0 +1,111 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Reads the rows of a query a page at a time, and leaves out those without a state.  Runs in
+%% the caller.
+-module(holt_entity_pages).
+
+-export([run/2, fold/4, fold/5, row/2, answer/1, expired_ms/1]).
+
+-export_type([config/0, entry/0, stored/0]).
+
+%% The type as the calling process uses it: in a sandbox, its keys have a prefix.
+-type config() :: #{prefix := binary(), atom() => term()}.
+%% A damaged row counts as having a state, so that it can be found and deleted.
+-type stored() :: {ok, holt_entity_row:row()} | {error, Why :: term()}.
+-type entry() :: #{id := term(), position := holt_store:position(), stored := stored() | unread}.
+-type step(Acc) :: fun(([entry()], Acc) -> {more | enough, Acc}).
+-type select() :: fun((holt_store:query()) -> term()).
+
+-define(PAGE_MAX, 1000).
+%% A page after the first is at least this long, so that few are needed to skip any rows.
+-define(NEXT_PAGE_MIN, 100).
+
+%% @doc Runs a function that uses this module, and returns a failure of the store as its result.
+-spec run(holt_entity_config:config(), fun((config()) -> holt_target:result())) ->
+    holt_target:result().
+run(#{store := Store} = Config, Read) ->
+    Own = holt_entity_sandbox:store(holt_entity_sandbox:scope(Config, []), Store),
+    try
+        Read(Config#{store := Own, prefix => holt_entity_sandbox:key_prefix(Config)})
+    catch
+        throw:{?MODULE, Reason} -> {exit, {store_error, Reason}}
+    end.
+
+%% @doc Returns what the store has answered, or ends {@link run/2}.
+-spec answer(term()) -> term().
+answer({ok, Answer}) -> Answer;
+answer({error, Reason}) -> throw({?MODULE, Reason}).
+
+%% @doc Folds over the pages of a query.  Its limit is the length of a page.
+-spec fold(config(), holt_store:query(), step(Acc), Acc) -> Acc.
+fold(#{store := Store} = Config, Query, Step, Acc) ->
+    fold(fun(Page) -> holt_entity_store:select(Store, Page) end, Config, Query, Step, Acc).
+
+-spec fold(select(), config(), holt_store:query(), step(Acc), Acc) -> Acc.
+fold(Select, #{prefix := Prefix} = Config, Query, Step, Acc) ->
+    #{'after' := After, limit := Limit} = Query,
+    Max = min(Limit, ?PAGE_MAX),
+    Page = answer(Select(Query#{'after' := within(After, Prefix), limit := Max})),
+    Rows = [Row || #{key := Key} = Row <- Page, has_prefix(Key, Prefix)],
+    case Step(lists:flatmap(fun(Row) -> entry(Config, Query, Row) end, Rows), Acc) of
+        {more, Next} when length(Rows) >= Max ->
+            Rest = Query#{'after' := position(lists:last(Rows)), limit := max(Max, ?NEXT_PAGE_MIN)},
+            fold(Select, Config, Rest, Step, Next);
+        {_, Last} ->
+            Last
+    end.
+
+-spec within(After, Prefix :: binary()) -> After when After :: holt_store:position() | none.
+within(After, <<>>) -> After;
+within(none, Prefix) -> {<<>>, Prefix};
+within({Rank, Key}, Prefix) -> {Rank, max(Key, Prefix)}.
+
+-spec has_prefix(binary(), Prefix :: binary()) -> boolean().
+has_prefix(Key, Prefix) ->
+    binary:longest_common_prefix([Key, Prefix]) =:= byte_size(Prefix).
+
+-spec position(holt_store:row()) -> holt_store:position().
+position(#{rank := Rank, key := Key}) ->
+    {Rank, Key}.
+
+-spec entry(config(), holt_store:query(), holt_store:row()) -> [entry()].
+entry(Config, #{read := Read}, #{key := Key} = Row) ->
+    [
+        #{id => Id, position => position(Row), stored => Stored}
+     || Stored <- [stored(Config, Read, Row)],
+        Stored =/= none,
+        {ok, Id} <- [holt_entity_key:decode(Key)]
+    ].
+
+%% The fields of a row prove no state: a node without the index leaves them when it blanks the row.
+-spec stored(config(), Read :: atom(), holt_store:row()) -> stored() | unread | none.
+stored(Config, _Read, #{data := Data}) ->
+    decode(Config, Data);
+stored(Config, Read, #{key := Key, due := Due}) ->
+    MayHaveExpired = is_integer(Due) andalso Due =< expired_ms(Config),
+    case Read =/= keys orelse MayHaveExpired orelse holt_entity_due:may_be_blank(Due) of
+        true -> row(Config, Key);
+        false -> unread
+    end.
+
+%% @doc Returns the time up to which the state of a row that is due may have expired.
+-spec expired_ms(config()) -> integer().
+expired_ms(#{expire_ms := infinity}) -> -1;
+expired_ms(_Config) -> os:system_time(millisecond).
+
+-spec row(config(), holt_store:key()) -> stored() | none.
+row(#{store := Store} = Config, Key) ->
+    decode(Config, answer(holt_entity_store:call_repeatedly(Store, peek, [Key]))).
+
+-spec decode(config(), Data :: binary() | none) -> stored() | none.
+decode(#{expire_ms := Ms} = Config, Data) ->
+    case Data =/= none andalso holt_entity_row:decode(Data) of
+        false -> none;
+        {ok, #{marks := #{blank := true}}} -> none;
+        {ok, Row} -> unless_expired(Row, holt_entity_due:is_expired(Row, Ms, expired_ms(Config)));
+        {error, Why} -> {error, Why}
+    end.
+
+-spec unless_expired(Row, IsExpired :: boolean()) -> {ok, Row} | none.
+unless_expired(_Row, true) -> none;
+unless_expired(Row, false) -> {ok, Row}.

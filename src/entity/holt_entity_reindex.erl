@@ -1,0 +1,85 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Computes the fields of a type's rows again, a page at a time.  Runs in the caller.
+%%
+%% The store takes the fields only if the row is still the one that was read.  If it is not, the
+%% page is read again: the write in between may have been a load, or a save without fields.
+-module(holt_entity_reindex).
+
+-export([run/1]).
+
+-type config() :: holt_entity_pages:config().
+-type failed() :: {Id :: term(), holt_entity:failure() | locked}.
+-type outcome() :: {update, holt_store:update()} | {failed, failed()}.
+
+-define(PAGE, 100).
+-define(REPORTED_MAX, 100).
+-define(BACKOFF, {1, 2, 200}).
+
+-spec run(config()) -> holt_target:result().
+run(#{index := false}) ->
+    {invalid, no_index};
+run(Config) ->
+    First = holt_entity_query:all(versions, ?PAGE),
+    case holt_entity_scan:is_used(Config) orelse pages(Config, First, #{count => 0, first => []}) of
+        #{count := Count} = Report when Count > 0 -> {ok, {error, Report}};
+        _Done -> {ok, ok}
+    end.
+
+%% It rests as long as it has worked, so it slows down with the store.
+-spec pages(config(), holt_store:query(), Report) -> Report when
+    Report :: holt_entity:not_indexed().
+pages(#{store_ms := Ms} = Config, Query, #{count := Count, first := First}) ->
+    BeganMs = holt_deadline:now_ms(),
+    {Rows, Failed} = page(Config, Query, holt_deadline:new(Ms), 0),
+    Report = #{
+        count => Count + length(Failed), first => lists:sublist(First ++ Failed, ?REPORTED_MAX)
+    },
+    case length(Rows) < ?PAGE of
+        true ->
+            Report;
+        false ->
+            ok = timer:sleep(holt_deadline:now_ms() - BeganMs),
+            #{key := Last} = lists:last(Rows),
+            pages(Config, Query#{'after' := {<<>>, Last}}, Report)
+    end.
+
+-spec page(config(), holt_store:query(), holt_deadline:deadline(), Attempts :: non_neg_integer()) ->
+    {[holt_store:row()], [failed()]}.
+page(#{store := Store} = Config, Query, Deadline, Attempts) ->
+    Rows = holt_entity_pages:answer(holt_entity_store:select(Store, Query)),
+    Outcomes = [
+        outcome(Config, Id, Row)
+     || #{key := Key} = Row <- Rows, {ok, Id} <- [holt_entity_key:decode(Key)]
+    ],
+    Changed = write(Store, [Update || {update, Update} <- Outcomes]),
+    case Changed =/= [] andalso (Attempts =:= 0 orelse holt_deadline:left(Deadline) > 0) of
+        true ->
+            ok = timer:sleep(holt_backoff:pause(Attempts, ?BACKOFF)),
+            page(Config, Query, Deadline, Attempts + 1);
+        false ->
+            Locked = [{Id, locked} || Key <- Changed, {ok, Id} <- [holt_entity_key:decode(Key)]],
+            {Rows, [Failed || {failed, Failed} <- Outcomes] ++ Locked}
+    end.
+
+-spec outcome(config(), Id :: term(), holt_store:row()) -> outcome().
+outcome(#{store := Store} = Config, Id, #{key := Key, data := Data, version := Version}) ->
+    case fields(Config, Id, Data) of
+        {ok, Fields} -> {update, {Key, Version, holt_entity_store:index(Key, Fields, Store)}};
+        {error, Why} -> {failed, {Id, Why}}
+    end.
+
+-spec fields(config(), Id :: term(), Data :: binary() | none) ->
+    {ok, holt_entity_index:fields() | none} | {error, holt_entity:failure()}.
+fields(Config, Id, Data) ->
+    case Data =/= none andalso holt_entity_row:decode(Data) of
+        false -> {ok, none};
+        {ok, #{marks := #{blank := true}}} -> {ok, none};
+        Stored -> holt_entity_stored:fields(Config, Id, Stored)
+    end.
+
+-spec write(holt_entity_store:store(), [holt_store:update()]) -> Changed :: [holt_store:key()].
+write(_Store, []) ->
+    [];
+write(Store, Updates) ->
+    holt_entity_pages:answer(holt_entity_store:call_repeatedly(Store, reindex, [Updates])).
