@@ -13,6 +13,7 @@ defmodule Holt.GuideTest do
   @run_by_entity_test ~w(entity_module entity_calls postgres lease request_id metrics
                          after_save stuck)
   @run_by_driver_tests ~w(sandbox pgo epgsql_module epgsql)
+  @run_by_query_test ~w(query_migration query_module query_calls query_join)
   @run_by_tutorial_test ~w(tutorial)
   @run_here ~w(elixir start before after config)
 
@@ -33,7 +34,7 @@ defmodule Holt.GuideTest do
   test "every marked block has a test that runs it" do
     markers = for page <- pages(), block <- blocks(page), block.marker, do: block.marker
     run = @run_by_projects ++ @run_by_entity_test ++ @run_by_driver_tests ++ @run_here
-    assert MapSet.new(markers) == MapSet.new(run ++ @run_by_tutorial_test)
+    assert MapSet.new(markers) == MapSet.new(run ++ @run_by_query_test ++ @run_by_tutorial_test)
   end
 
   test "the README's cart keeps its item when its node is killed" do
