@@ -39,11 +39,7 @@ alarm_failed(#{backoff := Table} = Config, Id, Due, Why) ->
     Alarm :: {holt_entity_schedule:key(), Due :: integer()}.
 alarm_paused(#{name := Name} = Config, Id, {Key, Due}, Why, Figures) ->
     #{failures := Failures, backoff_ms := Ms} = Figures,
-    Item =
-        case Key of
-            unnamed -> {alarm, Due};
-            {named, Alarm} -> {alarm, {Due, Alarm}}
-        end,
+    Item = holt_entity_repair:item(Key, Due),
     ok = note_stuck(Config, Id, Item, Why, {Failures, os:system_time(millisecond) + Ms}),
     holt_entity_log:alarm_paused(Name, Id, Key, Why, Figures).
 

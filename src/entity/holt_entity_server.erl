@@ -339,6 +339,8 @@ take({timeout, _, ?MODULE}, Data) ->
     begin_work(timer, Data);
 take({?MODULE, turn}, Data) ->
     begin_work(turn, Data);
+take({?MODULE, {hurry, _} = Event}, Data) ->
+    begin_work(Event, Data);
 take({?MODULE, Event}, Data) ->
     step(Event, Data);
 take({holt_entity_delivery, Event}, Data) ->

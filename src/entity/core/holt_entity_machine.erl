@@ -443,14 +443,14 @@ next_task(#machine{parting = Reason, deferred = Deferred} = Machine) when
 ->
     advance(holt_entity_stop:stop(Reason, Machine#machine{parting = none}));
 next_task(Machine) ->
-    case next_set_aside(Machine) of
+    case next_set_aside(any, Machine) of
         {none, Next} -> Next;
         {Request, Next} -> advance(serve(Request, Next))
     end.
 
--spec next_set_aside(machine()) -> {#request{} | none, machine()}.
-next_set_aside(Machine) ->
-    case holt_entity_parking:next(Machine) of
+-spec next_set_aside(any | stored_cast, machine()) -> {#request{} | none, machine()}.
+next_set_aside(Which, Machine) ->
+    case holt_entity_parking:next(Which, Machine) of
         {none, Next} -> holt_entity_streams:next_delivery(Next);
         Placed -> Placed
     end.
@@ -710,7 +710,7 @@ postpone({wait, Machine}, #request{operation = {continue, _}} = Request) ->
     wait(room, Request, holt_entity_parking:release(Machine));
 postpone({wait, Machine}, Request) ->
     Again = Request#request{is_checked = false},
-    case next_set_aside(Machine) of
+    case next_set_aside(stored_cast, Machine) of
         {none, Next} -> wait(room, Again, Next);
         {Delivery, Next} -> prepend([Delivery, Again], Next)
     end.

@@ -10,7 +10,7 @@
 %% without a place ({@link holt_entity_hurry}).
 -module(holt_entity_parking).
 
--export([new/0, may_run/2, park/2, next/1, granted/1, hurry/2, release/1, leave/1, is_busy/1]).
+-export([new/0, may_run/2, park/2, next/2, granted/1, hurry/2, release/1, leave/1, is_busy/1]).
 
 -export_type([parking/0, waiting/0]).
 
@@ -64,7 +64,17 @@ enqueue(Request, #machine{parking = #parking{requests = Requests} = Parking} = M
     Unchecked = Request#request{is_checked = false, yielded = none},
     Machine#machine{parking = Parking#parking{requests = queue:in(Unchecked, Requests)}}.
 
-%% @doc Returns the request that has a place now, when the entity is free for another.
+%% @doc Returns the request that has a place now, when the entity is free for another.  While it
+%% waits for room only a stored cast can run, and nothing else is worth a place.
+-spec next(any | stored_cast, #machine{}) -> {#request{} | none, #machine{}}.
+next(stored_cast, #machine{parking = #parking{requests = Requests}} = Machine) ->
+    case lists:keymember(stored_cast, #request.origin, queue:to_list(Requests)) of
+        true -> next(Machine);
+        false -> {none, release(Machine)}
+    end;
+next(_Any, Machine) ->
+    next(Machine).
+
 -spec next(#machine{}) -> {#request{} | none, #machine{}}.
 next(#machine{parking = unused} = Machine) ->
     {none, Machine};

@@ -6,7 +6,7 @@
 %% reply is `done', or `not_found' if the cast or that alarm has left the row.
 -module(holt_entity_repair).
 
--export([repair/2]).
+-export([item/2, repair/2]).
 
 -export_type([operation/0, item/0]).
 
@@ -18,32 +18,41 @@
     {cast, holt_entity_outbox:stream(), Number :: pos_integer()}
     | {alarm, (Due :: integer()) | {Due :: integer(), Name :: term()}}.
 
+-spec item(holt_entity_schedule:key(), Due :: integer()) -> item().
+item(unnamed, Due) -> {alarm, Due};
+item({named, Name}, Due) -> {alarm, {Due, Name}}.
+
 -spec repair(#request{}, #machine{}) -> #machine{}.
 repair(#request{operation = {repair, Action, Item}} = Request, #machine{state = State} = Machine) ->
-    case {find(Item, State), Action} of
+    case {find(Action, Item, State), Action} of
         {error, _} -> not_found(Request, Machine);
         {{ok, Found}, retry} -> retry(Item, Found, done(Request, Machine));
         {{ok, Found}, discard} -> discard(Item, Found, Request, Machine)
     end.
 
--spec find(item(), holt_entity_state:state()) -> {ok, holt_entity_machine:discarded()} | error.
-find({cast, Stream, Number}, State) ->
+-spec find(retry | discard, item(), holt_entity_state:state()) ->
+    {ok, holt_entity_machine:discarded()} | error.
+find(_Action, {cast, Stream, Number}, State) ->
     case holt_entity_outbox:find(Stream, Number, holt_entity_state:outbox(State)) of
         {ok, Receiver, Cast} -> {ok, {cast, Receiver, Cast}};
         error -> error
     end;
-find({alarm, {Due, Name}}, State) ->
+find(_Action, {alarm, {Due, Name}}, State) ->
     case holt_entity_schedule:time({named, Name}, holt_entity_state:row(State)) of
         Due -> {ok, {alarm, {named, Name}}};
         _OtherOrNone -> error
     end;
-%% A poller that cannot wake an entity knows only when its row is due.
-find({alarm, Due}, State) ->
+%% A poller that cannot wake an entity knows only when its row is due.  That time must not discard a
+%% named alarm: it may be meant for an unnamed one that has gone.
+find(Action, {alarm, Due}, State) ->
     Row = holt_entity_state:row(State),
     case {holt_entity_schedule:time(unnamed, Row), holt_entity_schedule:indexed(Row)} of
-        {Due, _} -> {ok, {alarm, unnamed}};
-        {_, Due} -> {ok, {alarm, holt_entity_schedule:next(Due, Due, #{}, Row)}};
-        _OtherOrNone -> error
+        {Due, _} ->
+            {ok, {alarm, unnamed}};
+        {_, Due} when Action =:= retry ->
+            {ok, {alarm, holt_entity_schedule:next(Due, Due, #{}, Row)}};
+        _OtherOrNone ->
+            error
     end.
 
 -spec done(#request{}, #machine{}) -> #machine{}.

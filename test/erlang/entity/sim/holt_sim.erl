@@ -22,7 +22,7 @@
 %% The map may lose changes if a node freezes or two copies run.
 -define(SQL_FAULTS, [freeze, store, slow, outage, second_copy]).
 -define(FOCUSES, [
-    batches, batches, streams, streams, outage, backlog, senders, parting, herd, hot
+    batches, batches, streams, streams, outage, backlog, senders, parting, herd, hot, alarms, erasure
 ]).
 
 %% Returns `ok', or a seed that fails and why.
@@ -104,8 +104,8 @@ draw_settings() ->
         store_ms => 4000,
         sandbox => chance(10),
         poll_ms => 2000,
-        index => false,
-        concurrency => infinity,
+        index => chance(50),
+        concurrency => one_of([infinity, infinity, infinity, 1, 2]),
         is_postgres => Store =:= postgres
     },
     focus(hd([one_of(?FOCUSES) || Store =/= map, chance(48)] ++ [none]), #{
@@ -134,6 +134,7 @@ draw_settings() ->
         depth => one_of([1, 2, 3]),
         changes => one_of([30, 80, 80]),
         alarms => one_of([10, 10, 40]),
+        names => one_of([[], [], [a, b, c]]),
         defers => one_of([8, 8, 40]),
         deletes => chance(50),
         %% Some stored casts and alarms always crash, and an operator repairs what fails.
@@ -186,6 +187,27 @@ focus(outage, #{config := Config} = Settings) ->
         faults_ms := 3100,
         faults := [outage],
         outages := [70000]
+    };
+%% Several alarms of one entity, which come due together, and some of which fail.
+focus(alarms, #{config := Config} = Settings) ->
+    Settings#{
+        config := Config#{state_bytes_max := 1048576, row_bytes_max := 16000000},
+        acts := between(4, 10),
+        entities := 1,
+        depth := 1,
+        alarms := 60,
+        names := [a, b, c],
+        operator := one_of([none, prompt])
+    };
+%% Erasures that meet stored casts which are late or fail.
+focus(erasure, Settings) ->
+    (focus(streams, Settings))#{
+        load := [call, call, erase],
+        acts := between(6, 14),
+        stateful := one_of([1, infinity]),
+        load_ms := 300,
+        faults_ms := 3300,
+        operator := one_of([none, prompt])
     };
 %% Casts that fail, and others that add to their backlog in a small row.
 focus(backlog, #{config := Config} = Settings) ->
@@ -342,7 +364,10 @@ inject(freeze, Node) ->
 inject(clock, Node) ->
     put({skew, Node}, one_of([-1, 1]) * one_of([300, 8000, 90000]));
 inject(passivation, Node) ->
-    holt_sim_entity:shut_down(Node, [{stop, shutdown}, {part, 50}, {move, 5000}, make_way]);
+    holt_sim_entity:shut_down(Node, [{stop, shutdown}, {part, 50}, {move, 5000}, make_way]),
+    %% Calls of all entities seem to wait for their stored casts.
+    Senders = [{entity, {sim, Entity}} || Entity <- lists:seq(1, setting(entities))],
+    [holt_sim_entity:post(Copy, {hurry, Senders}) || Copy <- holt_sim_entity:on(one_of(nodes()))];
 inject(crash, Node) ->
     note_trouble(0),
     holt_sim_entity:kill([Copy || Copy <- holt_sim_entity:on(Node), chance(50)]);

@@ -16,7 +16,9 @@
     id,
     callback,
     value,
-    alarm = keep :: keep | cancel | {at | in, Ms :: integer(), Id :: integer()},
+    %% The alarm that it has handled, and those that it has set.
+    fired = none :: holt_entity_schedule:key() | none,
+    alarms = [] :: [{holt_entity_schedule:key(), cancel | {at | in, integer(), Id :: integer()}}],
     deletes = false,
     stops = false,
     casts = [] :: [{Id :: integer(), Receiver :: integer()}],
@@ -30,7 +32,7 @@
 -record(state, {
     key = 0,
     value = 0,
-    alarm = none :: {UnixMs :: integer(), Id :: integer()} | none,
+    alarms = #{} :: #{holt_entity_schedule:key() => {UnixMs :: integer(), Id :: integer()}},
     %% In Unix milliseconds.  `none': the entity has no state.
     changed_ms = none
 }).

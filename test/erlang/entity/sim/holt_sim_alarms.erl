@@ -78,6 +78,7 @@ alarm_failed(Node, Entity, Due) ->
     failed(entity, Node, Entity, Due),
     NotBefore = holt_alarm_backoff:not_before(backoff(Node, Entity, Due)),
     ?ENSURE(IsPaused orelse NotBefore >= unix_ms(Node) + ?POLL_MS * 3 div 4, {no_pause, Entity}),
+    holt_sim_schedule:failed(Node, Entity, {unnamed, Due}, NotBefore),
     put({failed_alarm, Node, Entity}, {Due, NotBefore}).
 
 %%--------------------------------------------------------------------
@@ -95,15 +96,19 @@ excuse(Entity) ->
 is_timely(Entity, Now) ->
     Peers = holt_sim:nodes() -- [get(leaving)],
     lists:all(fun(Node) -> holt_sim_sql:outage(Node) =/= none end, Peers) andalso excuse(Entity),
-    case holt_sim_states:stored(Entity) of
-        #state{alarm = {At, Id}} when At =< Now ->
-            holt_sim:update({due_ms, Id}, holt_sim:now(), fun(First) -> First end),
-            Since = [get({due_ms, Id}), get(trouble_ms), fetch({excused_ms, Entity}, 0)],
-            CalmMs = holt_sim:now() - lists:max(Since),
-            IsExcused =
-                get({has_failed_wake, Entity, At}) =:= true orelse
-                    lists:member(clock, holt_sim:setting(faults)),
-            ?ENSURE(CalmMs < ?SOON_MS orelse IsExcused, {alarm_late, Id});
-        _ ->
-            ok
-    end.
+    get({has_failed_wake, Entity, get({due, Entity})}) =:= true andalso excuse(Entity),
+    [
+        is_timely(Entity, At, {Id, NotBefore})
+     || {Key, {At, Id}} <- maps:to_list((holt_sim_states:stored(Entity))#state.alarms),
+        NotBefore <- [holt_sim_schedule:not_before(any, Entity, {Key, At})],
+        NotBefore =< Now
+    ].
+
+is_timely(Entity, At, Attempt) ->
+    holt_sim:update({due_ms, Attempt}, holt_sim:now(), fun(First) -> First end),
+    Since = [get({due_ms, Attempt}), get(trouble_ms), fetch({excused_ms, Entity}, 0)],
+    CalmMs = holt_sim:now() - lists:max(Since),
+    IsExcused =
+        get({has_failed_wake, Entity, At}) =:= true orelse
+            lists:member(clock, holt_sim:setting(faults)),
+    ?ENSURE(CalmMs < ?SOON_MS orelse IsExcused, {alarm_late, Attempt}).

@@ -4,6 +4,7 @@
 
 -export([queued/3, event/2, runs/3, accepted/3, effect/2, applied/1]).
 -export([is_stored/1, is_done/1, is_in_row/1, is_applied_in/2, unapplied/0, are_all_held/0]).
+-export([unapplied/1, give_up/2]).
 
 -import(holt_sim, [fetch/2, update/3]).
 
@@ -30,6 +31,20 @@ is_applied_in(Inbox, Id) ->
 
 unapplied() ->
     fetch(unapplied, []).
+
+unapplied(Sender) ->
+    [Id || Id <- unapplied(), element(1, get({pair, Id})) =:= Sender].
+
+%% Returns the casts of a stream up to a number.  They may be applied or not, but at most once.
+give_up(Stream, Last) ->
+    Ids = [Id || Position <- lists:seq(1, Last), Id <- fetch({cast_at, Stream, Position}, [])],
+    lists:foreach(fun give_up/1, Ids),
+    Ids.
+
+give_up(Id) ->
+    put({pair, Id}, discarded),
+    put({has_failed, Id}, true),
+    put(unapplied, unapplied() -- [Id]).
 
 %% Returns whether each stream waits for a cast that always crashes, or for an ordinary cast.
 are_all_held() ->
@@ -97,16 +112,22 @@ leaves(Id, IsTooLarge, Copy) ->
     ?ENSURE(holt_sim_states:is_stored(Key), {cast_before_its_save, Id}).
 
 %% A parcel may also have the casts of a row that the copy has loaded.
-release({_Stream, {parcel, #{receiver := {_, Receiver}, casts := Casts}}}, Number, Copy) ->
+release({Stream, {parcel, Parcel}}, Number, Copy) ->
+    #{receiver := {_, Receiver}, first := First, casts := Casts} = Parcel,
     Owed = fetch({owed, Copy}, #{}),
     Ids = [Id || Id <- lists:map(fun id/1, Casts), is_map_key(Id, Owed)],
     put({owed, Copy}, maps:without(Ids, Owed)),
+    [put({cast_at, Stream, At}, [id(Cast)]) || {At, Cast} <- lists:enumerate(First, Casts)],
     holt_sim_states:carry(Copy, Number, fun() -> [stored(Id, Copy, Receiver) || Id <- Ids] end);
 release({Stream, {skip, Position}}, Number, Copy) ->
-    Id = erase({discarded_cast, Copy}),
-    IsAsked = holt_sim_turns:operation(Copy) =:= {repair, discard, {cast, Stream, Position}},
-    ?ENSURE(IsAsked, {cast_lost, Id}),
-    holt_sim_states:carry(Copy, Number, fun() -> discarded(Id, Stream, Position) end);
+    case holt_sim_turns:operation(Copy) of
+        {drop, Asked} ->
+            ?ENSURE(lists:member({Stream, Position, true}, Asked), {cast_lost, Stream});
+        Operation ->
+            Id = erase({discarded_cast, Copy}),
+            ?ENSURE(Operation =:= {repair, discard, {cast, Stream, Position}}, {cast_lost, Id}),
+            holt_sim_states:carry(Copy, Number, fun() -> discarded(Id, Stream, Position) end)
+    end;
 release(_Close, _Number, _Copy) ->
     ok.
 
@@ -118,9 +139,7 @@ stored(Id, Copy, Receiver) ->
 %% An attempt that is under way may still apply the cast, but only once.
 discarded(Id, Stream, Position) ->
     put({left_row, Stream, Position}, true),
-    put({pair, Id}, discarded),
-    put({has_failed, Id}, true),
-    put(unapplied, unapplied() -- [Id]).
+    give_up(Id).
 
 %% A copy applies a stream of which its row has a record, or whose sender has returned a challenge
 %% that the copy has made since it last had no row.  Otherwise another copy may have applied the
@@ -130,6 +149,8 @@ event({stored, _, {loaded, Data, _}}, Copy) ->
     put({streams, Copy}, maps:from_keys(Streams, recorded));
 event({request, #request{operation = {stream, {_Stream, Proof, _, _}}}}, Copy) ->
     put({is_returned, Copy, Proof}, true);
+event({request, #request{operation = {skip, {_Stream, Proof, _}}}}, Copy) ->
+    put({is_returned, Copy, Proof}, true);
 event(_Other, _Copy) ->
     ok.
 
@@ -137,7 +158,8 @@ note_challenges(Effect, Copy) ->
     [
         update({streams, Copy}, #{}, fun(Streams) -> Streams#{Stream => Challenge} end)
      || {{_, Ref}, {ok, {challenge, Challenge}, _}} <- holt_sim_replies:replies(Effect),
-        {_, #request{operation = {stream, {Stream, _, _, _}}}} <- [get({request, Ref})]
+        {_, #request{operation = {_StreamOrSkip, About}}} <- [get({request, Ref})],
+        Stream <- [element(1, About)]
     ].
 
 is_known(Stream, Copy) ->
@@ -149,6 +171,7 @@ is_known(Stream, Copy) ->
 
 %% The result of a message is stored for the first time.
 applied(#result{id = Id, callback = Callback}) ->
+    holt_sim_erasure:applied(Id),
     IsNew = Callback =/= handle_alarm orelse put({is_fired, get({source, Id})}, true) =/= true,
     ?ENSURE(IsNew, {request_id_shared, Id}),
     case get({pair, Id}) of

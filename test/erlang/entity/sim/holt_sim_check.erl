@@ -4,11 +4,12 @@
 %% The rules see only events, effects and rows.  holt_sim_states has those about what is stored,
 %% holt_sim_turns about when a callback runs, holt_sim_stops about when an entity stops,
 %% holt_sim_replies about replies, holt_sim_casts about casts, holt_sim_overload about refusals,
-%% holt_sim_alarms about late alarms, holt_sim_pauses about the pauses after failures, and
-%% holt_sim_jobs about the writer's repeats.
+%% holt_sim_alarms about late alarms, holt_sim_schedule about their order, holt_sim_places about
+%% `concurrency', holt_sim_erasure about discarded casts, holt_sim_pauses about the pauses after
+%% failures, and holt_sim_jobs about the writer's repeats.
 -module(holt_sim_check).
 
--export([runs/3, ran/2, stepped/3, rests/1, unfinished/0, is_full/0]).
+-export([begins/2, runs/3, ran/2, stepped/3, rests/1, unfinished/0, is_full/0]).
 
 -include("holt_sim.hrl").
 
@@ -18,13 +19,23 @@
     holt_sim_stops,
     holt_sim_overload,
     holt_sim_replies,
-    holt_sim_casts
+    holt_sim_casts,
+    holt_sim_schedule,
+    holt_sim_places
 ]).
+
+%% A copy that waits for nothing takes a message.
+begins(Copy, Event) ->
+    holt_sim_turns:begins(Copy, Event),
+    holt_sim_schedule:begins(Copy),
+    holt_sim_places:begins(Copy, Event).
 
 %% The handler of a message begins.
 runs(Copy, Id, Run) ->
     put({running, Copy}, #result{id = Id, callback = Run#run.callback}),
     holt_sim_turns:runs(Copy, Id, Run),
+    holt_sim_schedule:runs(Copy, Id, Run),
+    holt_sim_places:runs(Copy, Id, Run),
     holt_sim_stops:runs(Copy, Run),
     holt_sim_overload:runs(Copy, Id, Run),
     holt_sim_casts:runs(Copy, Id, Run).
@@ -71,11 +82,14 @@ concluded(#result{id = Id} = Result, Copy, Effects) ->
 
 is_failure({failed, _}) -> true;
 is_failure({alarm_failed, _, _}) -> true;
+is_failure({alarm_paused, _, _, _, _}) -> true;
 is_failure(_Notice) -> false.
 
 %% The copy waits for a message, and has none.
 rests(Copy) ->
     holt_sim_turns:rests(Copy),
+    holt_sim_schedule:rests(Copy),
+    holt_sim_places:rests(Copy),
     holt_sim_stops:rests(Copy),
     holt_sim_replies:rests(Copy).
 
@@ -88,7 +102,7 @@ unfinished() ->
         [outbox || #{outbox := Outbox} <- Rows, not holt_entity_outbox:is_empty(Outbox)] ++
         [blank_row || #{marks := #{blank := true}} <- Rows] ++
         [expiry || ExpireMs =/= infinity, Rows =/= []] ++
-        [alarm || #{alarm := Alarm} <- Rows, Alarm =/= none].
+        [alarm || Row <- Rows, map_size(holt_sim_states:times(Row)) > 0].
 
 %% Casts may fail for good at the hard limit of a row, which is logged.
 is_full() ->

@@ -31,14 +31,17 @@ act(info, _Node, Entity) ->
     Request = #request{operation = {info, holt_sim_handler:new_message()}},
     holt_sim_entity:post(holt_sim_entity:place(Entity), {request, Request});
 act(other, Node, Entity) ->
-    act(one_of([stop, fire_alarm, by_pid | [delete || holt_sim:setting(deletes)]]), Node, Entity);
+    Deletes = [one_of([delete, erase]) || holt_sim:setting(deletes)],
+    act(one_of([stop, fire_alarm, by_pid | Deletes]), Node, Entity);
+act(erase, Node, Entity) ->
+    holt_sim_erasure:start(Node, Entity);
 act(by_pid, Node, Entity) ->
     Message = holt_sim_handler:new_message(),
     Request = #request{operation = {call, Message}, class = call, from = {Node, holt_sim:id()}},
     holt_sim_entity:post(holt_sim_entity:place(Entity), {request, Request});
 act(fire_alarm, Node, Entity) ->
-    Request = #request{operation = {fire_alarm, unnamed}, origin = call, class = call},
-    call(Node, Entity, Request, fun ignore/1);
+    Operation = {fire_alarm, one_of(holt_sim_handler:alarm_keys())},
+    call(Node, Entity, #request{operation = Operation, origin = call, class = call}, fun ignore/1);
 act(Operation, Node, Entity) when Operation =:= stop; Operation =:= delete ->
     call(Node, Entity, #request{operation = Operation, class = call}, fun ignore/1);
 act(Kind, Node, Entity) ->

@@ -109,6 +109,7 @@ remove(Id, Reason) ->
     update({copies, Entity}, [], fun(Copies) -> Copies -- [Id] end),
     holt_sim_store:to_writer(Node, {exited, Id}),
     holt_sim_courier:sender_exited(Id),
+    holt_sim_places:leave(Id),
     holt_sim_client:down(Id, Reason).
 
 %%--------------------------------------------------------------------
@@ -174,7 +175,7 @@ is_taken({stored, _, _}, _What) -> true;
 is_taken(timer, _What) -> true;
 is_taken({report, _}, What) -> What =:= casts orelse What =:= room;
 is_taken(audited, What) -> What =:= casts orelse What =:= room;
-is_taken(turn, What) -> What =:= room;
+is_taken(Turn, What) when Turn =:= turn; Turn =:= granted -> What =:= room;
 is_taken({request, #request{operation = {stream, _}}}, What) -> What =:= room;
 is_taken({Stop, _}, What) when ?IS_STOP(Stop) -> What =:= load orelse What =:= room;
 is_taken(_Event, _What) -> false.
@@ -186,10 +187,16 @@ with_load(Event, _Copy) ->
 
 begin_turn(Event, Id, Mailbox) ->
     survey(Event, Id, Mailbox),
-    holt_sim_turns:begins(Id, Event).
+    holt_sim_check:begins(Id, Event).
 
 %% As in holt_entity_mailbox, some events come ahead of their turn too.
-survey(Event, Id, Mailbox) when Event =:= timer; Event =:= turn; element(1, Event) =:= request ->
+survey(Event, Id, Mailbox) when
+    Event =:= timer;
+    Event =:= turn;
+    Event =:= granted;
+    element(1, Event) =:= hurry;
+    element(1, Event) =:= request
+->
     Calls = [x || {request, #request{origin = Origin}} <- Mailbox, Origin =:= call],
     IsEarly = holt_sim:chance(30),
     Early = [early(Later) || IsEarly, Later <- Mailbox, is_early(Later)],
@@ -305,6 +312,12 @@ effect(yield, #copy{id = Id}) ->
 effect({emit, {alarm_failed, Due, _Why}}, #copy{node = Node, entity = Entity}) ->
     holt_sim_alarms:alarm_failed(Node, Entity, Due),
     holt_sim_client:repair(Entity, {alarm, Due});
+effect({emit, {alarm_paused, Key, Due, _Why, _Figures}}, #copy{entity = Entity}) ->
+    holt_sim_client:repair(Entity, holt_entity_repair:item(Key, Due));
+effect({ask_for_place, Kind}, #copy{id = Id}) ->
+    holt_sim_places:ask(Id, Kind);
+effect(leave_place, #copy{id = Id}) ->
+    holt_sim_places:leave(Id);
 effect({exit, Reason}, #copy{id = Id}) ->
     remove(Id, Reason);
 effect(_Other, _Copy) ->

@@ -3,7 +3,7 @@
 %% its handler does each time.  A value is 0, or the key of the result that has made it.
 -module(holt_sim_handler).
 
--export([new_message/0, run/2, load/1]).
+-export([new_message/0, alarm_keys/0, run/2, load/1, fields/1]).
 
 -import(holt_sim, [between/2, chance/1, one_of/1, setting/1]).
 
@@ -20,20 +20,38 @@ message(Script) ->
 script(Depth) ->
     Next = fun(Percent) -> [script(Depth - 1) || Depth > 0, chance(Percent)] end,
     Count = hd([one_of([0, 1, 1, 1, 2, 4]) || Depth > 0] ++ [0]),
-    Alarms = [{one_of([at, in]), one_of([0, 10, 3000]), Later} || Later <- Next(setting(alarms))],
+    Alarm = fun(Key) ->
+        Set = [{one_of([at, in]), one_of([0, 10, 3000]), Later} || Later <- Next(setting(alarms))],
+        [{Key, Action} || Action <- lists:sublist(Set ++ [cancel || chance(4)], 1)]
+    end,
     #{
         bytes => one_of([0, 0, 40, 200]),
         changes => chance(setting(changes)),
         casts => [{between(1, setting(entities)), script(Depth - 1)} || _ <- lists:seq(1, Count)],
         continues => Next(20),
         infos => Next(8),
-        alarm => hd(Alarms ++ [cancel || chance(4)] ++ [keep]),
+        alarms => lists:flatmap(Alarm, alarm_keys()),
         deletes => setting(deletes) andalso chance(20),
         is_poison => setting(operator) =/= none andalso chance(setting(poison)),
         defers => chance(setting(defers)),
         answers => chance(30),
-        then => one_of([stop, hibernate, grow | lists:duplicate(17, none)])
+        then => one_of([stop, hibernate, grow, unindexable | lists:duplicate(17, none)])
     }.
+
+alarm_keys() ->
+    [unnamed | [{named, Name} || Name <- setting(names)]].
+
+%% A negative value cannot be indexed.
+fields(Value) ->
+    case setting(config) of
+        #{index := false} -> unknown;
+        _ when Value < 0 -> {error, {unindexable, negative}};
+        _ -> holt_entity_index:encode(#{value => erlang:phash2(Value)})
+    end.
+
+%% Returns an outcome whose value has a new stored form.
+changed(#outcome{value = Value} = Outcome) ->
+    Outcome#outcome{dumped = {dumped, dump(Value)}, fields = fields(Value)}.
 
 dump(Value) ->
     case setting(ballast) of
@@ -60,10 +78,11 @@ run(#run{callback = after_save, value = Value}, Copy) ->
 run(#run{callback = terminate, value = Value}, Copy) ->
     holt_sim_turns:terminates(Copy, Value),
     {ok, #outcome{value = Value}};
-run(#run{callback = handle_alarm} = Run, Copy) ->
-    #state{alarm = Alarm} = holt_sim_states:of_copy(Copy),
-    ?ENSURE(Alarm =/= none, {alarm_not_set, Copy}),
-    handle(element(2, Alarm), Run, Copy);
+run(#run{callback = handle_alarm, alarm = Key, arguments = Arguments} = Run, Copy) ->
+    #state{alarms = Alarms} = holt_sim_states:of_copy(Copy),
+    ?ENSURE(is_map_key(Key, Alarms), {alarm_not_set, Copy}),
+    ?ENSURE(Arguments =:= [Name || {named, Name} <- [Key]], {wrong_alarm_name, Copy}),
+    handle(element(2, map_get(Key, Alarms)), Run, Copy);
 run(#run{arguments = [{Id, _Padding}]} = Run, Copy) ->
     handle(Id, Run, Copy).
 
@@ -72,14 +91,14 @@ restore(Row, Copy) ->
     holt_sim_turns:restores(Copy, Row),
     case Row of
         #{marks := #{blank := true}} -> init(Copy);
-        #{state := Value} -> {ok, #outcome{value = Value, dumped = {dumped, dump(Value)}}}
+        #{state := Value} -> {ok, changed(#outcome{value = Value})}
     end.
 
 init(Copy) ->
     Continued = [message((script(0))#{deletes := false, then := none}) || chance(5)],
     holt_sim_turns:accepted(#result{value = 0, continues = [Id || {Id, _} <- Continued]}, Copy),
     Actions = [{continue, Message} || Message <- Continued],
-    {ok, #outcome{value = 0, dumped = {dumped, dump(0)}, actions = Actions}}.
+    {ok, changed(#outcome{value = 0, actions = Actions})}.
 
 handle(Id, Run, Copy) ->
     holt_sim_check:runs(Copy, Id, Run),
@@ -93,14 +112,15 @@ handle(Id, Run, Copy) ->
 play(Id, #{deletes := Deletes} = Script, #run{callback = Callback} = Run, Copy) ->
     Key = holt_sim:id(),
     Value = value(Key, Script, Run, Copy),
-    Alarm = alarm(map_get(alarm, Script), holt_sim_entity:unix_ms(Copy)),
+    Now = holt_sim_entity:unix_ms(Copy),
+    Alarms = [{Alarm, alarm(Action, Now)} || {Alarm, Action} <- map_get(alarms, Script)],
     Continued = [message(Later) || Later <- map_get(continues, Script)],
     Casts = [{To, message(Later)} || {To, Later} <- map_get(casts, Script)],
     Deferred = maps:to_list(holt_sim_replies:deferred(Copy)),
     Answered = [Call || map_get(answers, Script), Call <- Deferred],
     Actions =
         [{continue, Message} || Message <- Continued] ++
-            [{alarm, action(Alarm)} || Alarm =/= keep] ++
+            lists:map(fun action/1, Alarms) ++
             [hibernate || map_get(then, Script) =:= hibernate],
     [
         holt_sim_entity:post(Copy, {request, #request{operation = {info, message(Later)}}})
@@ -113,7 +133,8 @@ play(Id, #{deletes := Deletes} = Script, #run{callback = Callback} = Run, Copy) 
         id = Id,
         callback = Callback,
         value = Value,
-        alarm = Alarm,
+        fired = Run#run.alarm,
+        alarms = Alarms,
         deletes = Deletes,
         stops = element(1, Returned) =:= stop,
         casts = [{Cast, To} || {To, {Cast, _}} <- Casts],
@@ -121,8 +142,8 @@ play(Id, #{deletes := Deletes} = Script, #run{callback = Callback} = Run, Copy) 
         answers = [Id || Reply =/= noreply] ++ [Call || {Call, _Tag} <- Answered],
         defers = hd([Tag || Reply =:= noreply, {_, Tag} <- [Run#run.caller]] ++ [false])
     }),
-    {ok, Outcome#outcome{
-        dumped = hd([same || Deletes orelse Value =:= Run#run.value] ++ [{dumped, dump(Value)}]),
+    Dumped = hd([Outcome || Deletes orelse Value =:= Run#run.value] ++ [changed(Outcome)]),
+    {ok, Dumped#outcome{
         casts = lists:foldl(fun add_cast/2, #{}, Casts),
         is_deleted = Deletes,
         replies = [{Tag, {Call, Key, Value}} || {Call, Tag} <- Answered]
@@ -139,20 +160,25 @@ value(Key, Script, #run{callback = Callback, value = Before} = Run, Copy) ->
 value(Key, #{then := grow, deletes := false, defers := false}, #run{callback = handle_call}) ->
     #{state_bytes_max := Max} = setting(config),
     hd([binary:copy(<<"x">>, Max) || Max < 10000] ++ [Key]);
+value(Key, #{then := unindexable, deletes := false, defers := false}, #run{caller = {_, _}}) ->
+    hd([-Key || map_get(index, setting(config))] ++ [Key]);
 value(Key, #{changes := true}, _Run) ->
     Key;
-value(Key, #{alarm := {_, _, _}}, #run{callback = handle_alarm}) ->
+value(Key, #{alarms := [_ | _]}, #run{callback = handle_alarm}) ->
     Key;
 value(_Key, _Script, #run{value = Value}) ->
     Value.
 
 alarm({at, Ms, Script}, Now) -> {at, Now + Ms, element(1, message(Script))};
 alarm({in, Ms, Script}, _Now) -> {in, Ms, element(1, message(Script))};
-alarm(KeepOrCancel, _Now) -> KeepOrCancel.
+alarm(cancel, _Now) -> cancel.
 
-action({at, At, _Id}) -> {at, At};
-action({in, Ms, _Id}) -> Ms;
-action(cancel) -> cancel.
+action({unnamed, Action}) -> {alarm, time(Action)};
+action({{named, Name}, Action}) -> {alarm, Name, time(Action)}.
+
+time({at, At, _Id}) -> {at, At};
+time({in, Ms, _Id}) -> Ms;
+time(cancel) -> cancel.
 
 add_cast({To, Message}, Casts) ->
     {Kind, Earlier} = maps:get({sim, To}, Casts, {<<"sim">>, []}),

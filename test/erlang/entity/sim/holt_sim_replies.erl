@@ -89,7 +89,14 @@ may_give_up(_Passivation, Ms, Copy) -> Ms >= fetch({stop_ms, Copy}, never).
 rests(Copy) ->
     IsDone = fetch({done, Copy}, 0) >= fetch({jobs, Copy}, 0),
     Open = maps:without(maps:keys(deferred(Copy)), fetch({open, Copy}, #{})),
-    ?ENSURE(not IsDone orelse map_size(Open) =:= 0, {request_forgotten, Open}).
+    Forgotten = maps:filter(fun(_Subject, Ref) -> not is_parked(Ref, Copy) end, Open),
+    ?ENSURE(not IsDone orelse map_size(Forgotten) =:= 0, {request_forgotten, Forgotten}).
+
+%% No call waits for a place.
+is_parked(Ref, Copy) ->
+    {_, #request{origin = Origin, operation = Operation}} = get({request, Ref}),
+    holt_sim_places:is_waiting(Copy) andalso
+        (Origin =:= cast orelse Origin =:= stored_cast orelse Operation =:= wake).
 
 %%--------------------------------------------------------------------
 %% On the way
@@ -160,7 +167,9 @@ succeeds({audit, Stream}, confirmed, #request{from = {_, Ref}}, Copy) ->
     ?ENSURE(not holt_sim_casts:is_in_row(Stream), {open_stream_closed, Stream});
 succeeds({close, Stream}, _Reply, _Request, _Copy) ->
     ?ENSURE(not holt_sim_casts:is_in_row(Stream), {open_stream_closed, Stream});
-succeeds(delete, _Pid, #request{from = {_, Ref}}, Copy) ->
+succeeds({drop, _}, _Unsent, #request{from = {_, Ref}}, Copy) ->
+    ?ENSURE(is_confirmed(Ref, Copy), {not_confirmed, Ref});
+succeeds(Delete, _Reply, #request{from = {_, Ref}}, Copy) when Delete =:= delete; Delete =:= erase ->
     ?ENSURE(holt_sim_states:was_current(entity_of(Copy), 0, Ref), {not_deleted, Ref});
 succeeds({fire_alarm, _}, done, #request{from = {_, Ref}}, _Copy) ->
     ?ENSURE(holt_sim_states:is_stored(get({rests_on, Ref})), {reply_before_save, Ref});

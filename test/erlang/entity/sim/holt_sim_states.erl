@@ -5,7 +5,7 @@
 %% or a later one of the same copy.  Comparing the row with the model shows that this is true.
 -module(holt_sim_states).
 
--export([of_copy/1, stored/1, is_stored/1, was_current/3, is_expired/3, row/1]).
+-export([of_copy/1, stored/1, is_stored/1, was_current/3, is_expired/3, row/1, times/1]).
 -export([event/2, failed/3, accepted/3, effect/2, carry/3, carried_in/2, written/3]).
 -export([restores/2, after_save/2]).
 
@@ -31,16 +31,23 @@ is_stored(Key) ->
 was_current(Entity, Value, Id) ->
     fetch({replaced, Entity, Value}, Id) >= Id.
 
-is_expired(#state{alarm = Alarm, changed_ms = ChangedMs}, Outbox, Now) ->
+is_expired(#state{alarms = Alarms, changed_ms = ChangedMs}, Outbox, Now) ->
     #{expire_ms := Ms} = holt_sim:setting(config),
     Ms =/= infinity andalso ChangedMs =/= none andalso ChangedMs + Ms =< Now andalso
-        Alarm =:= none andalso holt_entity_outbox:is_empty(Outbox).
+        map_size(Alarms) =:= 0 andalso holt_entity_outbox:is_empty(Outbox).
 
 row(none) ->
     holt_entity_row:blank(1);
 row(Data) ->
     {ok, #{state := Dumped} = Row} = holt_entity_row:decode(holt_writer_row:to_binary(Data)),
     Row#{state := holt_sim_handler:load(Dumped)}.
+
+%% Returns the times of the alarms in a row or a state.
+times(#state{alarms = Alarms}) ->
+    maps:map(fun(_Key, {At, _Id}) -> At end, Alarms);
+times(#{alarm := Unnamed, schedule := Schedule}) ->
+    Named = maps:to_list(holt_entity_schedule:named(none, Schedule)),
+    maps:from_list([{unnamed, Unnamed} || Unnamed =/= none] ++ [{{named, N}, At} || {N, At} <- Named]).
 
 %%--------------------------------------------------------------------
 %% Copies
@@ -69,6 +76,7 @@ is_refusable(Cause, _Copy) -> Cause =:= clear.
 %% share a later write, whose inbox shows them.
 accepted(#result{id = Id, key = Key, value = Value} = Result, Copy, Effects) ->
     ?ENSURE(is_integer(Value), {state_too_large, Id}),
+    ?ENSURE(Value >= 0, {state_unindexable, Id}),
     Before = of_copy(Copy),
     Deletes = Result#result.deletes orelse get({is_deleted, Copy}) =:= true,
     Deletes andalso put({is_deleted, Copy}, true),
@@ -92,18 +100,18 @@ accepted(#result{id = Id, key = Key, value = Value} = Result, Copy, Effects) ->
 
 next(#result{deletes = true}, _Before, _Now) ->
     #state{};
-next(#result{callback = Callback, value = Value, alarm = Action}, Before, Now) ->
-    Kept = hd([none || Callback =:= handle_alarm] ++ [Before#state.alarm]),
-    case Before#state{value = Value, alarm = alarm(Action, Kept, Now)} of
+next(#result{fired = Fired, value = Value, alarms = Actions}, Before, Now) ->
+    Set = fun({Key, Action}, Alarms) -> alarm(Key, Action, Alarms, Now) end,
+    Alarms = lists:foldl(Set, maps:remove(Fired, Before#state.alarms), Actions),
+    case Before#state{value = Value, alarms = Alarms} of
         Before -> Before;
         Changed -> Changed#state{changed_ms = Now}
     end.
 
-alarm(keep, Alarm, _Now) -> Alarm;
-alarm(cancel, _Alarm, _Now) -> none;
-alarm({in, Ms, Id}, Alarm, Now) -> alarm({at, Now + Ms, Id}, Alarm, Now);
-alarm({at, At, _Id}, {At, _} = Same, _Now) -> Same;
-alarm({at, At, Id}, _Alarm, _Now) -> {At, Id}.
+alarm(Key, cancel, Alarms, _Now) -> maps:remove(Key, Alarms);
+alarm(Key, {in, Ms, Id}, Alarms, Now) -> alarm(Key, {at, Now + Ms, Id}, Alarms, Now);
+alarm(Key, {at, At, _Id}, Alarms, _Now) when element(1, map_get(Key, Alarms)) =:= At -> Alarms;
+alarm(Key, {at, At, Id}, Alarms, _Now) -> Alarms#{Key => {At, Id}}.
 
 is_write({save, _, _}) -> true;
 is_write(Operation) -> Operation =:= delete.
@@ -120,10 +128,12 @@ effect({store, #job{number = Number, operation = {save, Data, Due}}, _}, Copy) -
     ?ENSURE(Bytes =< Max orelse map_size(Receipts) > 0, {row_too_large, Copy}),
     ?ENSURE(byte_size(holt_writer_row:to_binary(Data)) =< Bytes, {size_underrated, Copy}),
     writes(Number, Row, Copy);
-effect({emit, {discarded, {alarm, unnamed}}}, Copy) ->
-    #state{alarm = {At, _}} = Before = of_copy(Copy),
-    ?ENSURE(holt_sim_turns:operation(Copy) =:= {repair, discard, {alarm, At}}, {alarm_lost, Copy}),
-    put({discarded, Copy}, {discard, Before, Before#state{key = holt_sim:id(), alarm = none}});
+effect({emit, {discarded, {alarm, Key}}}, Copy) ->
+    Before = of_copy(Copy),
+    {{At, _}, Others} = maps:take(Key, Before#state.alarms),
+    Discard = {repair, discard, holt_entity_repair:item(Key, At)},
+    ?ENSURE(holt_sim_turns:operation(Copy) =:= Discard, {alarm_lost, Copy}),
+    put({discarded, Copy}, {discard, Before, Before#state{key = holt_sim:id(), alarms = Others}});
 effect({exit, _}, Copy) ->
     HasShownAll = get({unshown, Copy}) =:= undefined orelse get({store_failed, Copy}) =:= true,
     ?ENSURE(HasShownAll, {stored_state_not_shown, Copy}),
@@ -162,7 +172,7 @@ stamp(Gathered, Copy) ->
 
 %% Only a delete or an expiry removes a state.
 clears(Number, Before, #{outbox := Outbox}, Copy) ->
-    IsDeleted = holt_sim_turns:operation(Copy) =:= delete,
+    IsDeleted = lists:member(holt_sim_turns:operation(Copy), [delete, erase]),
     ?ENSURE(IsDeleted orelse is_expired(Before, Outbox, unix_ms(Copy)), {state_removed, Copy}),
     After = #state{key = holt_sim:id()},
     put({state, Copy}, After),
@@ -197,28 +207,47 @@ written({Copy, Number}, Data, Due) ->
     put({horizon, Entity}, map_get(horizon, Row)),
     get({is_restored, Copy}) =:= true andalso in_store(Copy, Row),
     ?ENSURE(has_state(Row, stored(Entity)), {wrong_state, Entity}),
-    ?ENSURE(Data =:= none orelse Due =< latest_due(Row, stored(Entity)), {due_late, Entity}).
+    put({due, Entity}, Due),
+    ?ENSURE(Data =:= none orelse Due =< latest_due(Row, Entity), {due_late, Entity}),
+    indexed(erase({index, Copy, Number}), Row, Entity).
 
-has_state(#{marks := #{blank := true}, alarm := At}, #state{changed_ms = Ms}) ->
-    At =:= none andalso Ms =:= none;
-has_state(#{state := Value, alarm := At}, #state{changed_ms = Ms} = State) ->
-    Ms =/= none andalso Value =:= State#state.value andalso At =:= alarm_ms(State).
+%% The store's fields are those of its state after every write.  A removal takes them along.
+indexed(Index, Row, Entity) ->
+    Fields = hd([fetch({fields, Entity}, none) || Index =:= keep] ++ [Index]),
+    Expected =
+        case {Row, holt_sim_handler:fields(map_get(state, Row))} of
+            {#{marks := #{blank := true}}, _} -> none;
+            {_, {ok, Own}} -> Own;
+            {_, unknown} -> none
+        end,
+    ?ENSURE(lists:member(Fields, [Expected, undefined]), {wrong_fields, Entity}),
+    put({fields, Entity}, Expected).
 
-alarm_ms(#state{alarm = none}) -> none;
-alarm_ms(#state{alarm = {At, _Id}}) -> At.
+has_state(#{marks := #{blank := true}} = Row, #state{changed_ms = Ms}) ->
+    map_size(times(Row)) =:= 0 andalso Ms =:= none;
+has_state(#{state := Value} = Row, #state{changed_ms = Ms} = State) ->
+    Ms =/= none andalso Value =:= State#state.value andalso times(Row) =:= times(State).
 
 %% A blank row, and one with casts, is due at some time.  `none' is later than any.
-latest_due(#{outbox := Outbox}, #state{alarm = Alarm, changed_ms = ChangedMs} = State) ->
+latest_due(#{outbox := Outbox}, Entity) ->
     #{expire_ms := Ms} = holt_sim:setting(config),
+    #state{changed_ms = ChangedMs} = State = stored(Entity),
+    Alarm = first_alarm(maps:to_list(times(State)), Entity),
     case ChangedMs =/= none andalso holt_entity_outbox:is_empty(Outbox) of
-        false -> min(alarm_ms(State), 1 bsl 62);
+        false -> min(Alarm, 1 bsl 62);
         true when Alarm =:= none, Ms =/= infinity -> ChangedMs + Ms;
-        true -> alarm_ms(State)
+        true -> Alarm
     end.
 
+%% Only a row with named alarms keeps a pause.
+first_alarm([{unnamed, At}], _Entity) ->
+    At;
+first_alarm(Alarms, Entity) ->
+    lists:min([none | [holt_sim_schedule:not_before(any, Entity, Alarm) || Alarm <- Alarms]]).
+
 commit({Cause, Before, #state{key = Key, value = Value} = After}, Entity) ->
-    #state{value = Old, alarm = Alarm} = stored(Entity),
-    ?ENSURE({Old, Alarm} =:= {Before#state.value, Before#state.alarm}, {change_lost, Entity}),
+    #state{value = Old, alarms = Alarms} = stored(Entity),
+    ?ENSURE({Old, Alarms} =:= {Before#state.value, Before#state.alarms}, {change_lost, Entity}),
     put({replaced, Entity, Old}, holt_sim:id()),
     erase({replaced, Entity, Value}),
     put({stored, Entity}, After),

@@ -15,6 +15,8 @@
 event({request, #request{operation = {stream, _}}}, Copy) ->
     put({has_own_work, Copy}, true),
     put({used_ms, Copy}, holt_sim:now());
+event({request, #request{operation = {skip, _}}}, Copy) ->
+    put({has_own_work, Copy}, true);
 event({request, #request{class = Class, origin = Origin}}, Copy) when
     Class =:= call; Origin =:= cast
 ->
@@ -106,8 +108,8 @@ rests(Copy) ->
     erase({is_waiting, Copy}),
     case get({part_ms, Copy}) of
         undefined ->
-            #state{alarm = Alarm} = holt_sim_states:of_copy(Copy),
-            MayBeBusy = Alarm =/= none orelse get({has_own_work, Copy}) =:= true,
+            #state{alarms = Alarms} = holt_sim_states:of_copy(Copy),
+            MayBeBusy = map_size(Alarms) > 0 orelse get({has_own_work, Copy}) =:= true,
             IsIdle = get({is_active, Copy}) =:= true andalso not MayBeBusy,
             IsArmed = holt_sim_turns:is_armed(fetch({kept_ms, Copy}, 0), Copy),
             ?ENSURE(IsArmed orelse not IsIdle, {passivated_late, Copy});

@@ -48,6 +48,10 @@ execute({start, Id, Copies, {Operation, Given}}, Node) ->
     Calls = [encoded(Operation, Call) || {_Type, Call} <- Given],
     IsShared = length(lists:ukeysort(1, Given)) > 1,
     Jobs = [{{Copy, get({last_job, Copy})}, Call} || {Copy, Call} <- lists:zip(Copies, Calls)],
+    [
+        put({index, Copy, get({last_job, Copy})}, holt_writer_row:index(Row))
+     || {Copy, {_Type, [_, _, Row, _]}} <- lists:zip(Copies, Given), Operation =:= save
+    ],
     Keys = [Key || [Key | _] <- Calls],
     ?ENSURE(length(lists:usort(Keys)) =:= length(Keys), {key_twice_in_statement, Keys}),
     [holt_sim_jobs:starts(Copy, Call) || {{Copy, _}, Call} <- Jobs],

@@ -150,16 +150,15 @@ runs(Id, Message, #run{callback = Callback, value = Value} = Run) ->
     ?ENSURE(Callback =:= handle_continue orelse is_fresh(Copy), {token_not_checked, Message}),
     %% After a refused `fire_alarm', the alarm may run again in the same turn because it is due.
     IsFirst = not lists:member(Callback, Handlers),
-    put({is_by_id, Id, Message}, IsFirst andalso is_by_id(Callback, Copy#copy.request)),
+    put({is_by_id, Id, Message}, IsFirst andalso is_by_id(Run, Copy#copy.request)),
     Next = Copy#copy{continues = [], handlers = [Callback | Handlers]},
     put({turns, Id}, runs(Run, Message, State, unix_ms(Id), Next)).
 
 runs(#run{callback = handle_continue}, _Message, _State, _Now, Copy) ->
     Copy;
-runs(#run{callback = handle_alarm}, Message, #state{alarm = {At, _}} = State, Now, Copy) ->
-    IsFired = get({is_by_id, Copy#copy.id, Message}),
-    IsRetried = Copy#copy.failed_alarm =:= retried andalso At =< Now,
-    ?ENSURE(IsFired orelse IsRetried orelse is_due(State, Copy, Now), {alarm_early, Message}),
+runs(#run{callback = handle_alarm}, Message, State, Now, Copy) ->
+    IsAsked = get({is_by_id, Copy#copy.id, Message}) orelse Copy#copy.failed_alarm =:= retried,
+    ?ENSURE(IsAsked orelse has_names() orelse is_due(State, Copy, Now), {alarm_early, Message}),
     Copy#copy{has_yielded = true};
 runs(#run{callback = Callback, outbox = Outbox}, Message, State, Now, Copy) ->
     #copy{has_yielded = HasYielded, handlers = Handlers} = Copy,
@@ -170,19 +169,25 @@ runs(#run{callback = Callback, outbox = Outbox}, Message, State, Now, Copy) ->
     case {Callback, Copy#copy.request} of
         {handle_call, #request{origin = call, deadline = Deadline}} ->
             ?ENSURE(holt_sim:now() =< Deadline, {handled_after_timeout, Message}),
-            ?ENSURE(length([x || handle_alarm <- Handlers]) < 2, {behind_two_alarms, Message});
+            Alarms = length([x || handle_alarm <- Handlers]),
+            ?ENSURE(Alarms =< length(holt_sim_handler:alarm_keys()), {behind_two_alarms, Message});
         _ ->
             ok
     end,
     Copy.
 
-is_by_id(handle_call, #request{origin = Origin}) -> Origin =:= call;
-is_by_id(handle_alarm, #request{operation = Operation}) -> Operation =:= {fire_alarm, unnamed};
-is_by_id(_Callback, _Request) -> false.
+is_by_id(#run{callback = handle_call}, #request{origin = Origin}) -> Origin =:= call;
+is_by_id(#run{alarm = Key}, #request{operation = Operation}) -> Operation =:= {fire_alarm, Key};
+is_by_id(_Run, _Request) -> false.
 
-is_due(#state{alarm = none}, _Copy, _Now) -> false;
-is_due(_State, #copy{failed_alarm = retried}, _Now) -> false;
-is_due(#state{alarm = {At, _}}, Copy, Now) -> due_ms(At, Copy) =< Now.
+%% Beside named alarms a pause may come from the row, and holt_sim_schedule has the rules.
+has_names() ->
+    holt_sim:setting(names) =/= [].
+
+is_due(#state{alarms = #{unnamed := {At, _}}}, #copy{failed_alarm = Failed} = Copy, Now) ->
+    Failed =/= retried andalso not has_names() andalso due_ms(At, Copy) =< Now;
+is_due(_State, _Copy, _Now) ->
+    false.
 
 due_ms(At, #copy{failed_alarm = {At, NotBefore}}) -> max(At, NotBefore);
 due_ms(At, _Copy) -> At.
@@ -211,14 +216,5 @@ awaits_check(Id) ->
             ok
     end.
 
-%% An entity that has its value needs no poll for its alarm.
 rests(Id) ->
-    #copy{value = Value, failed_alarm = Failed} = Copy = get({turns, Id}),
-    ?ENSURE(Copy#copy.continues =:= [], {continuation_lost, Id}),
-    case holt_sim_states:of_copy(Id) of
-        #state{alarm = {At, _}} when Value =/= none, Failed =/= retried ->
-            IsArmed = is_armed(holt_sim:now() + due_ms(At, Copy) - unix_ms(Id), Id),
-            ?ENSURE(IsArmed orelse lists:member(clock, holt_sim:setting(faults)), {no_timer, Id});
-        _ ->
-            ok
-    end.
+    ?ENSURE((get({turns, Id}))#copy.continues =:= [], {continuation_lost, Id}).

@@ -1,0 +1,76 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc The rules about the order of an entity's alarms, and about those that fail beside named
+%% ones.  holt_sim_states sees to it that none is lost, and holt_sim_alarms that none is late.
+-module(holt_sim_schedule).
+
+-export([begins/1, event/2, effect/2, runs/3, rests/1, failed/4, not_before/3]).
+
+-import(holt_sim, [fetch/2, update/3]).
+-import(holt_sim_entity, [entity_of/1, node_of/1, unix_ms/1]).
+
+-include("holt_sim.hrl").
+
+%% A turn begins.
+begins(Copy) ->
+    put({turn, Copy}, {unix_ms(Copy), []}).
+
+event({request, #request{operation = {repair, retry, _}}}, Copy) ->
+    put({was_retried, Copy}, true);
+event(_Other, _Copy) ->
+    ok.
+
+effect({emit, {alarm_paused, Key, At, _Why, #{backoff_ms := Ms}}}, Copy) ->
+    #{Key := {At, Id}} = alarms(Copy),
+    #{poll_ms := PollMs} = holt_sim:setting(config),
+    ?ENSURE(4 * Ms >= 3 * PollMs, {no_pause, Id}),
+    put({pause, Copy, Id}, unix_ms(Copy) + Ms),
+    failed(node_of(Copy), entity_of(Copy), {Key, At}, unix_ms(Copy) + Ms);
+effect(_Other, _Copy) ->
+    ok.
+
+%% Any copy on this node may keep the pause.
+failed(Node, Entity, Alarm, NotBefore) ->
+    Extend = fun(Earlier) -> max(Earlier, NotBefore) end,
+    [update({not_before, Where, Entity, Alarm}, 0, Extend) || Where <- [Node, any]].
+
+%% Returns a time from which an alarm is certain not to be paused on a node, or on `any'.
+not_before(Node, Entity, {_Key, At} = Alarm) ->
+    max(At, fetch({not_before, Node, Entity, Alarm}, 0)).
+
+alarms(Copy) ->
+    (holt_sim_states:of_copy(Copy))#state.alarms.
+
+runs(_Copy, _Id, #run{callback = handle_continue}) ->
+    ok;
+runs(Copy, Id, #run{callback = handle_alarm, alarm = Key}) ->
+    #{Key := {At, Id}} = alarms(Copy),
+    IsFired = get({is_by_id, Copy, Id}),
+    IsAsked = IsFired orelse get({was_retried, Copy}) =:= true,
+    ?ENSURE(IsFired orelse At =< unix_ms(Copy), {alarm_early, Id}),
+    ?ENSURE(IsAsked orelse fetch({pause, Copy, Id}, 0) =< unix_ms(Copy), {pause_not_kept, Id}),
+    ?ENSURE(IsAsked orelse lists:min([At | waiting(Copy)]) =:= At, {alarm_overtaken, Id}),
+    update({turn, Copy}, none, fun({Began, Ran}) -> {Began, [Key | Ran]} end);
+runs(Copy, Id, _Request) ->
+    ?ENSURE(waiting(Copy) =:= [], {ahead_of_alarm, Id}).
+
+%% Returns the times of the alarms that could run when the turn began, and have not run in it.
+waiting(Copy) ->
+    {Began, Ran} = get({turn, Copy}),
+    [
+        At
+     || not lists:member(clock, holt_sim:setting(faults)),
+        {Key, {At, _}} <- maps:to_list(maps:without(Ran, alarms(Copy))),
+        not_before(node_of(Copy), entity_of(Copy), {Key, At}) =< Began
+    ].
+
+%% An entity that has its value needs no poll for any alarm, unless it is waiting for a place.
+rests(Copy) ->
+    IsExcused =
+        get({is_restored, Copy}) =/= true orelse holt_sim_places:is_waiting(Copy) orelse
+            lists:member(clock, holt_sim:setting(faults)),
+    [
+        ?ENSURE(holt_sim_turns:is_armed(holt_sim:now() + Ms, Copy), {no_timer, Id})
+     || not IsExcused,
+        {Key, {At, Id}} <- maps:to_list(alarms(Copy)),
+        Ms <- [not_before(node_of(Copy), entity_of(Copy), {Key, At}) - unix_ms(Copy)]
+    ].
