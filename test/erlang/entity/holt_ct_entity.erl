@@ -5,7 +5,7 @@
 -behaviour(holt_entity).
 
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, handle_continue/2, handle_alarm/1]).
--export([migrate/2, dump/1, load/1, terminate/2, after_save/1]).
+-export([handle_alarm/2, migrate/2, dump/1, load/1, terminate/2, after_save/1]).
 
 init(refused) -> {stop, no_such_account};
 init(alarmed) -> {ok, #{}, {alarm, 0}};
@@ -37,6 +37,14 @@ handle_continue(Term, State) -> {noreply, add(Term, State)}.
 handle_alarm(#{poison := _}) -> error(poison);
 handle_alarm(#{on_alarm := Fun} = State) -> Fun(State);
 handle_alarm(State) -> {noreply, add(alarm, State)}.
+
+%% The state lists the named alarms that have run, in their order.
+handle_alarm(Name, State) ->
+    Fired = State#{fired => maps:get(fired, State, []) ++ [Name]},
+    case State of
+        #{{on_alarm, Name} := Fun} -> Fun(Fired);
+        #{} -> {noreply, Fired}
+    end.
 
 after_save(#{viewer := Pid} = State) -> Pid ! {shown, maps:remove(viewer, State)};
 after_save(_State) -> ok.

@@ -1,0 +1,200 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Named alarms.
+-module(holt_entity_alarms_SUITE).
+
+-include_lib("stdlib/include/assert.hrl").
+
+-compile([export_all, nowarn_export_all]).
+
+-import(holt_ct, [wait_until/1, await_equal/2]).
+-import(holt_ct_writer, [start/1, call/2, db/1, sql/2]).
+
+-define(E, holt_ct_entity).
+-define(HOUR, 3600000).
+
+suite() ->
+    [{timetrap, {minutes, 2}}].
+
+all() ->
+    [
+        alarms_are_set_replaced_and_cancelled,
+        due_alarms_run_before_a_request_in_order,
+        handler_cannot_hold_a_request_up_for_ever,
+        failing_alarm_delays_no_other,
+        restart_ends_the_pauses,
+        failing_alarm_is_retried_and_discarded,
+        each_setting_has_its_own_request_id,
+        named_alarm_prevents_expiry,
+        limits_are_explained,
+        stored_row_keeps_its_format
+    ].
+
+init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
+end_per_suite(Config) -> holt_ct_postgres:stop(db(Config)).
+
+init_per_testcase(_Case, Config) -> holt_ct_writer:set_up([alarm_failure], Config).
+end_per_testcase(_Case, _Config) -> holt_ct_writer:tear_down().
+
+alarms_are_set_replaced_and_cancelled(_Config) ->
+    start(#{}),
+    At = now_ms() + ?HOUR,
+    ok = act(a, [{alarm, Name, {at, At}} || Name <- [1, 1.0, {x, <<"y">>}, gone]]),
+    ok = act(a, [{alarm, 1, {at, At + 1}}, {alarm, gone, cancel}, {alarm, ?HOUR}]),
+    ok = holt_entity:stop(?E, a),
+    ?assertEqual(#{1 => At + 1, 1.0 => At, {x, <<"y">>} => At}, alarms(a)),
+    ?assertEqual(ok, holt_entity:fire_alarm(?E, a, 1)),
+    ?assertEqual({error, no_alarm}, holt_entity:fire_alarm(?E, a, 1)),
+    ?assertEqual(ok, holt_entity:fire_alarm(?E, a)),
+    ?assertEqual({ok, #{fired => [1], alarm => 1}}, holt_entity:peek(?E, a)),
+    ?assertEqual([1.0, {x, <<"y">>}], lists:sort(maps:keys(alarms(a)))),
+    ok = holt_entity:delete(?E, a),
+    ?assertEqual(#{}, alarms(a)).
+
+%% The deadline is one that the reminder sets to a time which has passed.
+due_alarms_run_before_a_request_in_order(_Config) ->
+    start(#{poll_ms => ?HOUR}),
+    At = now_ms() + 300,
+    on_alarm(a, reminder, fun(State) -> {noreply, State, {alarm, deadline, {at, At + 3}}} end),
+    ok = call(a, {set, on_alarm, fun(State) -> ?E:handle_alarm(unnamed, State) end}),
+    ok = act(a, [
+        {alarm, last, {at, At + 4}},
+        {alarm, {at, At + 2}},
+        {alarm, reminder, {at, At}},
+        {alarm, later, ?HOUR}
+    ]),
+    ok = holt_entity:stop(?E, a),
+    wait_until(fun() -> now_ms() > At + 4 end),
+    ?assertMatch(#{fired := [reminder, unnamed, deadline, last]}, call(a, get)).
+
+handler_cannot_hold_a_request_up_for_ever(_Config) ->
+    start(#{}),
+    on_alarm(a, again, fun(State) -> {noreply, State, {alarm, again, {at, 0}}} end),
+    ok = act(a, [{alarm, again, 0}]),
+    ?assertMatch(#{fired := [again | _]}, call(a, get)).
+
+%% The entity is passive when the other alarm comes due, and the pause outlasts the test.
+failing_alarm_delays_no_other(Config) ->
+    start(#{poll_ms => 50}),
+    on_alarm(a, bad, fun(_State) -> error(mail_server_down) end),
+    ok = call(a, {set, poison, true}),
+    ok = act(a, [{alarm, bad, ?HOUR}, {alarm, ?HOUR}]),
+    Pid = holt_entity:whereis(?E, a),
+    [?assertExit({{crashed, _}, _}, holt_entity:fire_alarm(?E, a, bad)) || _ <- lists:seq(1, 2)],
+    ?assertEqual(Pid, holt_entity:whereis(?E, a)),
+    ok = act(a, [{alarm, bad, 0}, {alarm, 0}]),
+    [exhaust(a, Message) || Message <- [{alarm, bad}, alarm]],
+    ok = act(a, [{alarm, good, 200}]),
+    ok = holt_entity:stop(?E, a),
+    wait_until(fun() -> fired(a) =:= [good] end),
+    {ok, [[Due]]} = sql(Config, <<"SELECT due_ms FROM holt_store WHERE lease_until IS NULL">>),
+    ?assert(Due > now_ms() + 60000),
+    ?assertEqual([bad], maps:keys(alarms(a))).
+
+%% A deploy may have repaired the handler.
+restart_ends_the_pauses(_Config) ->
+    start(#{poll_ms => ?HOUR}),
+    on_alarm(a, bad, fun(State) -> true = is_pid(whereis(repaired)), {noreply, State} end),
+    ok = act(a, [{alarm, bad, 0}]),
+    #{attempts := 1} = stuck({alarm, bad}),
+    true = register(repaired, self()),
+    ok = holt_entity:stop(?E, a),
+    ?assertNot(is_map_key(fired, call(a, get))),
+    ok = gen_server:stop('holt.holt_ct_entity.entities'),
+    start(#{poll_ms => ?HOUR}),
+    ?assertMatch(#{fired := [bad]}, call(a, get)).
+
+failing_alarm_is_retried_and_discarded(_Config) ->
+    start(#{poll_ms => ?HOUR}),
+    [on_alarm(a, Name, fun(_State) -> error(Name) end) || Name <- [x, y]],
+    At = now_ms(),
+    ok = act(a, [{alarm, x, {at, At}}, {alarm, y, {at, At}}]),
+    #{ref := X, kind := alarm, last_error := {crashed, {x, _}}} = stuck({alarm, x}),
+    #{ref := Y} = stuck({alarm, y}),
+    receive
+        {event, alarm_failure, a, #{failures := 1}} -> ok
+    end,
+    ok = holt_entity:retry_cast(?E, X),
+    await_equal(2, fun() -> map_get(attempts, stuck({alarm, x})) end),
+    ?assertEqual({error, not_found}, holt_entity:discard_cast(?E, {{?E, a}, {alarm, At}})),
+    ok = holt_entity:discard_cast(?E, Y),
+    ?assertEqual({error, not_found}, holt_entity:discard_cast(?E, Y)),
+    ?assertMatch({#{x := At}, [#{ref := X}]}, {alarms(a), holt_entity:stuck(?E)}),
+    ok = act(a, [{alarm, x, cancel}]),
+    await_equal([], fun() -> holt_entity:stuck(?E) end).
+
+each_setting_has_its_own_request_id(_Config) ->
+    start(#{poll_ms => ?HOUR}),
+    Me = self(),
+    Report = fun() -> Me ! {handled, holt_entity:request_id(), holt_entity:alarms()} end,
+    on_alarm(a, good, fun(State) -> Report(), {noreply, State} end),
+    on_alarm(a, bad, fun(_State) -> exit(Report()) end),
+    At = now_ms() + ?HOUR,
+    Fire = fun(Name) ->
+        ok = act(a, [{alarm, Name, {at, At}}]),
+        _ = catch holt_entity:fire_alarm(?E, a, Name),
+        receive
+            {handled, RequestId, Others} -> ?assertNot(is_map_key(Name, Others)), RequestId
+        end
+    end,
+    ?assertNotEqual(Fire(good), Fire(good)),
+    ?assertEqual(Fire(bad), Fire(bad)),
+    ?assertNotEqual(Fire(good), Fire(good)).
+
+named_alarm_prevents_expiry(_Config) ->
+    start(#{expire_ms => 50, poll_ms => 20}),
+    ok = act(kept, [{alarm, x, ?HOUR}]),
+    1 = call(other, {add, n}),
+    await_equal({[kept], none}, fun() -> holt_entity:list(?E) end),
+    ?assertEqual([x], maps:keys(alarms(kept))).
+
+limits_are_explained(_Config) ->
+    start(#{}),
+    ok = act(a, [{alarm, Name, ?HOUR} || Name <- lists:seq(1, 1000)]),
+    ?assertExit({{too_many_alarms, 1001, 1000}, _}, act(a, [{alarm, more, ?HOUR}])),
+    ok = act(a, [{alarm, more, ?HOUR}, {alarm, 1, cancel}]),
+    ?assertExit({{bad_return, handle_call, _}, _}, act(a, [{alarm, self(), 0}])),
+    ?assertExit({{bad_return, handle_call, _}, _}, act(a, [{alarm, x, soon}])),
+    ?assertEqual(1000, map_size(alarms(a))),
+    ?assertError(badarg, holt_entity:alarms()).
+
+%% The first of these alarms has failed, and pauses until after the second.
+stored_row_keeps_its_format(_Config) ->
+    Schedule = term_to_binary(
+        {[{5, 1, a}, {7, 2, b}], <<"12345678">>, 2, #{{named, a} => {9, 1}}, 77}
+    ),
+    Body = term_to_binary({100000000000000000003, {'$holt_alarms', 8, Schedule, state}, 7, #{}, 0}),
+    {ok, Row} = holt_entity_row:decode(<<"holt", 1, (erlang:crc32(Body)):32, Body/binary>>),
+    ?assertMatch(#{version := 3, state := state, alarm := 8}, Row),
+    ?assertEqual(#{a => 5, b => 7}, holt_entity_schedule:named(none, map_get(schedule, Row))),
+    <<"holt", 1, _:32, Again/binary>> = holt_entity_row:encode(Row),
+    ?assertEqual(binary_to_term(Body), binary_to_term(Again)).
+
+%%--------------------------------------------------------------------
+%% Helpers
+
+now_ms() -> os:system_time(millisecond).
+
+act(Id, Actions) -> call(Id, fun(_From, State) -> {reply, ok, State, Actions} end).
+alarms(Id) -> call(Id, fun(_From, State) -> {reply, holt_entity:alarms(), State} end).
+on_alarm(Id, Name, Fun) -> ok = call(Id, {set, {on_alarm, Name}, Fun}).
+
+fired(Id) ->
+    {ok, State} = holt_entity:peek(?E, Id),
+    maps:get(fired, State, []).
+
+stuck(Message) ->
+    Find = fun() -> [Entry || #{message := Its} = Entry <- holt_entity:stuck(?E), Its =:= Message] end,
+    wait_until(fun() -> Find() =/= [] end),
+    hd(Find()).
+
+%% Retries an alarm until its pause is minutes long.
+exhaust(Id, Message) ->
+    #{ref := Ref, attempts := Attempts, next_attempt := Next} = stuck(Message),
+    case Next > now_ms() + 120000 of
+        true ->
+            ok;
+        false ->
+            ok = holt_entity:retry_cast(?E, Ref),
+            wait_until(fun() -> map_get(attempts, stuck(Message)) > Attempts end),
+            exhaust(Id, Message)
+    end.
