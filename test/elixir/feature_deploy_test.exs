@@ -1,0 +1,85 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.FeatureDeployTest do
+  @moduledoc "A deploy from the previous release that turns the newer features of entities on."
+  use ExUnit.Case, async: true
+  alias Holt.Test
+  alias Lab.Growing
+
+  @ebin Path.join([System.get_env("HOLT_RELEASES", "none"), "0.5.0/holt/ebin"])
+  @old [~c"-pa", to_charlist(@ebin)]
+  @hour :timer.hours(1)
+
+  @moduletag timeout: 300_000
+  @moduletag skip: not File.dir?(@ebin) && "git lacks 0.5.0; run git fetch --unshallow"
+
+  test "no state, cast or alarm is lost in the migration, the deploy and its rollback" do
+    db = :holt_ct_postgres.start()
+    on_exit(fn -> :holt_ct_postgres.stop(db) end)
+    children = [:holt_ct_postgres.pool(db), Growing.child_spec()]
+    cluster = Lab.cluster(2, children: children, args: @old)
+    [_, old] = nodes = Lab.ready(cluster.nodes, [Growing])
+    client = Lab.client(old, Enum.to_list(1..8), {Growing, :add, [300]})
+    [upgrade] = Holt.Store.Postgres.schema(from: 1, version: 2)
+    {:ok, []} = :holt_ct_postgres.sql(db, upgrade)
+
+    # An old node reaches the entities that have named alarms.
+    {[^old, new] = nodes, first} = replace(cluster, nodes, [])
+    Lab.await(fn -> Enum.any?(1..8, &refused?(old, &1)) end)
+    forward = Lab.results(client) ++ first
+    {[^new, _] = nodes, second} = replace(cluster, nodes, [])
+    assert for({_, _, reply} <- forward ++ second, reply != :ok, do: reply) == []
+
+    # This entity has a named alarm and a stored cast throughout the rollback.
+    :ok = Test.call(new, Growing, :add, [:held, 1, @hour])
+    {[_, old] = nodes, third} = replace(cluster, nodes, @old)
+    {nodes, fourth} = replace(cluster, nodes, @old)
+    assert {:exit, {:newer_version, _, 1}} = attempt(old, Growing, :add, [:held, 2, @hour])
+    for node <- nodes, do: Test.call(node, :persistent_term, :put, [Growing, true])
+    Lab.await(fn -> unsent(db, :held) == [] end)
+
+    {[_, new], fifth} = replace(cluster, nodes, [])
+    assert Test.call(new, :holt_entity, :fire_alarm, [Growing, :held, 1]) == :ok
+    results = Enum.concat([[{:held, 1, :ok}], forward, second, third, fourth, fifth])
+    assert Enum.all?(results, &(match?({_, _, :ok}, &1) or newer_version?(elem(&1, 2))))
+    audit(new, for({id, op, :ok} <- results, do: {id, op}))
+  end
+
+  # Replaces the older of two nodes, while the other one makes calls.
+  defp replace(cluster, [oldest, stays], args) do
+    client = Lab.client(stays, Enum.to_list(1..8), {Growing, :add, [300]})
+    new = Test.add_node(cluster, args: args)
+    Lab.ready([oldest, stays, new], [Growing])
+    :ok = Test.shutdown(oldest)
+    {[stays, new], Lab.results(client)}
+  end
+
+  defp audit(node, acknowledged) do
+    for {id, ops} <- Enum.group_by(acknowledged, &elem(&1, 0), &elem(&1, 1)) do
+      sorted = Enum.sort(ops)
+
+      Lab.await(fn ->
+        with {:ok, state} <- Test.call(node, :holt_entity, :peek, [Growing, id]),
+             {:ok, copy} <- Test.call(node, :holt_entity, :peek, [Growing, {:copy, id}]) do
+          Enum.sort(state.ops) == sorted and Enum.sort(state.fired) == sorted and
+            copy.ops == state.ops
+        end == true
+      end)
+    end
+
+    :ok = Test.call(node, :holt_entity, :reindex, [Growing])
+    {states, _} = Test.call(node, :holt_entity, :list, [Growing, [order_by: :count, states: true]])
+    counts = for {_id, state} <- states, do: length(state.ops)
+    assert {length(counts), counts} == {18, Enum.sort(counts)}
+  end
+
+  defp refused?(node, id), do: newer_version?(attempt(node, :holt_entity, :peek, [Growing, id]))
+  defp newer_version?(result), do: match?({:exit, {:newer_version, _, _}}, result)
+  defp attempt(node, m, f, a), do: Test.call(node, Lab, :attempt, [m, f, a])
+
+  defp unsent(db, id) do
+    sql = "SELECT data FROM holt_store WHERE key = $1"
+    {:ok, [[data]]} = :holt_ct_postgres.sql(db, sql, [:holt_entity_key.encode(id)])
+    {:ok, %{outbox: outbox}} = :holt_entity_row.decode(data)
+    :holt_entity_outbox.unsent(outbox)
+  end
+end
