@@ -45,7 +45,8 @@ defmodule Lab.Growing do
   end
 
   @impl true
-  def handle_alarm(state), do: {:noreply, %{state | pending: [], fired: state.pending ++ state.fired}}
+  def handle_alarm(state),
+    do: {:noreply, %{state | pending: [], fired: state.pending ++ state.fired}}
 
   @impl true
   def handle_alarm(op, state), do: {:noreply, %{state | fired: [op | state.fired]}}

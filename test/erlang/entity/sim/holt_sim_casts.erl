@@ -37,6 +37,7 @@ unapplied(Sender) ->
 
 %% Returns the casts of a stream up to a number.  They may be applied or not, but at most once.
 give_up(Stream, Last) ->
+    put({is_given_up, Stream}, true),
     Ids = [Id || Position <- lists:seq(1, Last), Id <- fetch({cast_at, Stream, Position}, [])],
     lists:foreach(fun give_up/1, Ids),
     Ids.

@@ -72,10 +72,11 @@ repair(Entity, Item) ->
         at(one_of([0, 5, 300, 10000]), world, Ask).
 
 %% A patient operator waits until nothing is left but the casts that a failing one holds up.  In a
-%% small row those may be any, and their streams may fill an inbox.
-is_repaired(patient, {cast, _, _}) ->
+%% small row those may be any, and their streams may fill an inbox.  The rules no longer wait for
+%% the casts of an erasure, which may have failed.
+is_repaired(patient, {cast, Stream, _}) ->
     #{row_bytes_max := RowMax, state_bytes_max := Max} = holt_sim:setting(config),
-    RowMax < 1000000 orelse Max < 2000 orelse
+    RowMax < 1000000 orelse Max < 2000 orelse get({is_given_up, Stream}) =:= true orelse
         (holt_sim_queue:are_all_held() andalso holt_sim_casts:are_all_held());
 is_repaired(Operator, _Item) ->
     Operator =/= none.
