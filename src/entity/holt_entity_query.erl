@@ -91,7 +91,7 @@ position(Cursor, Format) ->
     end.
 
 -spec order(term()) -> holt_store:order().
-order(None) when None =:= []; None =:= nil; None =:= undefined ->
+order(None) when None =:= []; None =:= nil; None =:= none ->
     none;
 order([One]) when not is_list(One) ->
     order(One);

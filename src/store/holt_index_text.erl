@@ -48,10 +48,9 @@ value({datetime, Microseconds}) ->
 value(Scalar) ->
     Scalar.
 
--spec digits(non_neg_integer(), Width :: pos_integer()) -> iodata().
-digits(Number, Width) ->
-    Digits = integer_to_binary(Number),
-    [binary:copy(<<"0">>, max(0, Width - byte_size(Digits))), Digits].
+-spec digits(non_neg_integer(), Width :: non_neg_integer()) -> iolist().
+digits(0, 0) -> [];
+digits(Number, Width) -> [digits(Number div 10, Width - 1), $0 + Number rem 10].
 
 %% @doc Returns the text that PostgreSQL prints for these fields as `jsonb'.
 -spec json(holt_store:fields()) -> binary().
@@ -64,9 +63,9 @@ json(Fields) ->
 json_value(nil) -> <<"null">>;
 json_value(Boolean) when is_boolean(Boolean) -> atom_to_binary(Boolean);
 json_value(Number) when is_number(Number) -> sum(Number, 0);
-json_value(Text) -> [$", <<<<(escaped(Byte))/binary>> || <<Byte>> <= Text>>, $"].
+json_value(Text) -> [$", [escaped(Byte) || <<Byte>> <= Text], $"].
 
--spec escaped(byte()) -> binary().
+-spec escaped(byte()) -> byte() | iodata().
 escaped($") -> <<"\\\"">>;
 escaped($\\) -> <<"\\\\">>;
 escaped($\b) -> <<"\\b">>;
@@ -74,8 +73,8 @@ escaped($\f) -> <<"\\f">>;
 escaped($\n) -> <<"\\n">>;
 escaped($\r) -> <<"\\r">>;
 escaped($\t) -> <<"\\t">>;
-escaped(Byte) when Byte < 32 -> iolist_to_binary(io_lib:format("\\u~4.16.0b", [Byte]));
-escaped(Byte) -> <<Byte>>.
+escaped(Byte) when Byte < 32 -> io_lib:format("\\u~4.16.0b", [Byte]);
+escaped(Byte) -> Byte.
 
 -spec rank(holt_store:value()) -> holt_store:rank().
 rank(nil) -> <<"z">>;

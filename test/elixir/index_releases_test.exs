@@ -19,9 +19,14 @@ defmodule Holt.IndexReleasesTest do
     put(start(hd(cluster.nodes), %{}), 3)
     Test.shutdown(hd(cluster.nodes))
     run(cluster, args("0.4.0"), %{}, &put(&1, 4))
+    run(cluster, args("0.5.0"), %{}, &put(&1, 5))
+
+    run(cluster, [], %{}, fn node ->
+      assert entity(node, :list, [[states: true]]) == {lots(3..5), :none}
+    end)
 
     run(cluster, args("0.5.0"), %{}, fn node ->
-      put(node, 5)
+      assert entity(node, :peek, [5]) == {:ok, %{price: 5}}
       [upgrade] = Holt.Store.Postgres.schema(from: 1, version: 2)
       {:ok, []} = :holt_ct_postgres.sql(db, upgrade)
       put(node, 6)
@@ -29,7 +34,7 @@ defmodule Holt.IndexReleasesTest do
 
     run(cluster, [], %{index: true}, fn node ->
       assert entity(node, :reindex, []) == :ok
-      assert by_price(node) == for(id <- 3..6, do: {id, %{price: id}})
+      assert by_price(node) == lots(3..6)
       for id <- 3..6, do: :ok = entity(node, :call, [id, :bid])
     end)
 
@@ -58,6 +63,7 @@ defmodule Holt.IndexReleasesTest do
     hd(Lab.ready([node], [@lot]))
   end
 
+  defp lots(ids), do: for(id <- ids, do: {id, %{price: id}})
   defp put(node, id), do: :ok = entity(node, :call, [id, {:put, %{price: id}}])
   defp by_price(node), do: elem(entity(node, :list, [[order_by: :price, states: true]]), 0)
   defp entity(node, name, arguments), do: Test.call(node, :holt_entity, name, [@lot | arguments])

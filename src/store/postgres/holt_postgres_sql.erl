@@ -229,10 +229,10 @@ update(More, SetMore, Size, Table) ->
 %% compressed the stored fields, so equal ones must not be assigned again.
 -spec set_index(Id :: string(), Json :: string()) -> iodata().
 set_index(Id, Json) ->
-    New = ["NULLIF(", Json, ", '')::jsonb"],
+    Changed = ["NULLIF(NULLIF(", Json, ", '')::jsonb, stored.fields)"],
     [
-        ["id = ", Id, ", fields = CASE WHEN stored.fields = ", New],
-        [" THEN stored.fields ELSE ", New, " END"]
+        ["id = ", Id, ", fields = CASE WHEN ", Json, " <> ''"],
+        [" THEN coalesce(", Changed, ", stored.fields) END"]
     ].
 
 -spec given_rows([column()], size()) -> iodata().

@@ -10,6 +10,7 @@ init(_Id) -> {ok, #{}}.
 
 handle_call({put, State}, _From, _State) -> {reply, ok, State};
 handle_call({alarm, When}, _From, State) -> {reply, ok, State, {alarm, When}};
+handle_call(close, _From, State) -> {reply, holt_entity:delete(?MODULE, holt_entity:id()), State};
 handle_call(bid, _From, #{price := Price} = State) -> {reply, ok, State#{price := Price + 1}}.
 
 handle_alarm(State) -> {noreply, State}.

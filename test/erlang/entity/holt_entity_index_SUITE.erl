@@ -24,6 +24,7 @@ all() ->
         longest_fields_fit_into_an_index,
         page_is_one_scan_of_the_index,
         order_ignores_the_collation,
+        blank_row_has_no_fields,
         blank_rows_are_left_out,
         unusable_states_are_left_out_and_reported,
         reindex_fills_and_repairs_the_fields,
@@ -153,6 +154,14 @@ order_ignores_the_collation(Config) ->
     {ok, Rows} = holt_store_postgres:select(Handle, Query),
     holt_ct:kill(Db),
     ?assertEqual(Titles, [Key || #{key := Key} <- Rows]).
+
+%% The row stays for the reply to a call that may be repeated.
+blank_row_has_no_fields(Config) ->
+    start(#{}),
+    ok = call(a, {put, #{status => open}}),
+    ok = holt_entity:call(?LOT, a, close, #{retry => true, timeout => 60000}),
+    Select = "SELECT id FROM holt_store WHERE kind = 'holt_ct_lot' AND fields IS NULL",
+    ?assertEqual([[<<"a">>]], sql(Config, Select)).
 
 %% A node without the index, such as one of release 0.5.0, writes only the data and the time.
 blank_rows_are_left_out(Config) ->
