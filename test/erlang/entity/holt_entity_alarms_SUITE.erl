@@ -183,7 +183,7 @@ fired(Id) ->
     maps:get(fired, State, []).
 
 stuck(Message) ->
-    Find = fun() -> [Entry || #{message := Its} = Entry <- holt_entity:stuck(?E), Its =:= Message] end,
+    Find = fun() -> [One || #{message := Its} = One <- holt_entity:stuck(?E), Its =:= Message] end,
     wait_until(fun() -> Find() =/= [] end),
     hd(Find()).
 

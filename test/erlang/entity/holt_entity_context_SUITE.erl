@@ -73,7 +73,7 @@ failing_module_fails_no_request(_Config) ->
     [
         begin
             put(?MODULE, Fault),
-            ok = call(a, fun(_From, State) -> Report(State), {reply, ok, State#{last => Fault}} end),
+            ok = call(a, fun(_From, State) -> Report(State), {reply, ok, State#{n => Fault}} end),
             ?assertEqual(#{request_id => first}, received(seen))
         end
      || Fault <- [capture, restore, reset, saved, bad_return, binary:copy(<<0>>, 2049)]
@@ -125,10 +125,8 @@ metadata_stays_with_calls(_Config) ->
     ?assertEqual(#{request_id => first}, received(seen)).
 
 bad_modules_are_refused(_Config) ->
-    [
-        ?assertError(badarg, holt_entity:start_link(?E, #{context => Bad}))
-     || Bad <- [?MODULE, [lists], [no_such_module], [holt_context_logger], [{holt_context_logger, x}]]
-    ].
+    Lists = [[lists], [no_such_module], [holt_context_logger], [{holt_context_logger, x}]],
+    [?assertError(badarg, holt_entity:start_link(?E, #{context => C})) || C <- [?MODULE | Lists]].
 
 %%--------------------------------------------------------------------
 %% Helpers

@@ -40,7 +40,7 @@ end_per_testcase(_Case, _Config) -> holt_ct_writer:tear_down().
 %% One of the receivers is the sender itself, and one has a record of the stream.
 failing_casts_are_never_applied(Config) ->
     start(Config, #{poll_ms => 50}),
-    Subscribe = fun(State) -> true = is_pid(whereis(repaired)), {noreply, State#{email => known}} end,
+    Subscribe = fun(State) -> true = is_pid(whereis(repaired)), {noreply, State#{email => x}} end,
     Receivers = [customer | lists:seq(1, 20)],
     ok = call(customer, fun(_From, State) ->
         cast(1, {add, n}),

@@ -22,7 +22,8 @@
 %% The map may lose changes if a node freezes or two copies run.
 -define(SQL_FAULTS, [freeze, store, slow, outage, second_copy]).
 -define(FOCUSES, [
-    batches, batches, streams, streams, outage, backlog, senders, parting, herd, hot, alarms, erasure
+    batches, batches, streams, streams, outage, backlog, senders, parting, herd, hot,
+    alarms, erasure
 ]).
 
 %% Returns `ok', or a seed that fails and why.

@@ -12,7 +12,8 @@ start(Node, Entity) ->
     ask(Node, Entity, erase, fun
         ({ok, {unsent, Unsent}}) ->
             Listed = [holt_sim_casts:give_up(Stream, Last) || {Stream, _, _, Last} <- Unsent],
-            discard(holt_entity_erasure:new(Unsent), {Node, Entity, lists:append([Stored | Listed])});
+            Ids = lists:append([Stored | Listed]),
+            discard(holt_entity_erasure:new(Unsent), {Node, Entity, Ids});
         ({exit, _Why}) ->
             ok
     end).

@@ -169,7 +169,9 @@ succeeds({close, Stream}, _Reply, _Request, _Copy) ->
     ?ENSURE(not holt_sim_casts:is_in_row(Stream), {open_stream_closed, Stream});
 succeeds({drop, _}, _Unsent, #request{from = {_, Ref}}, Copy) ->
     ?ENSURE(is_confirmed(Ref, Copy), {not_confirmed, Ref});
-succeeds(Delete, _Reply, #request{from = {_, Ref}}, Copy) when Delete =:= delete; Delete =:= erase ->
+succeeds(Delete, _Reply, #request{from = {_, Ref}}, Copy) when
+    Delete =:= delete; Delete =:= erase
+->
     ?ENSURE(holt_sim_states:was_current(entity_of(Copy), 0, Ref), {not_deleted, Ref});
 succeeds({fire_alarm, _}, done, #request{from = {_, Ref}}, _Copy) ->
     ?ENSURE(holt_sim_states:is_stored(get({rests_on, Ref})), {reply_before_save, Ref});

@@ -46,8 +46,9 @@ row(Data) ->
 times(#state{alarms = Alarms}) ->
     maps:map(fun(_Key, {At, _Id}) -> At end, Alarms);
 times(#{alarm := Unnamed, schedule := Schedule}) ->
-    Named = maps:to_list(holt_entity_schedule:named(none, Schedule)),
-    maps:from_list([{unnamed, Unnamed} || Unnamed =/= none] ++ [{{named, N}, At} || {N, At} <- Named]).
+    ByName = maps:to_list(holt_entity_schedule:named(none, Schedule)),
+    Named = [{{named, Name}, At} || {Name, At} <- ByName],
+    maps:from_list([{unnamed, Unnamed} || Unnamed =/= none] ++ Named).
 
 %%--------------------------------------------------------------------
 %% Copies
