@@ -218,7 +218,10 @@ alarm_in(#machine{state = State, now = #now{unix_ms = Now}}) ->
         At -> min(max(0, At - Now), ?ALARM_MS_MAX)
     end.
 
-%% @doc Notes a use for `max_active'.  An entity that has deferred a reply is not evicted.
+%% @doc Notes a use for `max_active'.  An entity that has deferred a reply is not evicted.  Nor is
+%% one that waits for a place, whose senders would activate it again at once.
 -spec touch(#machine{}) -> #machine{}.
-touch(#machine{config = #{max_active := infinity}} = Machine) -> Machine;
-touch(#machine{deferred = Deferred} = Machine) -> add({used, map_size(Deferred) =:= 0}, Machine).
+touch(#machine{config = #{max_active := infinity}} = Machine) ->
+    Machine;
+touch(#machine{deferred = Deferred, parking = Parking} = Machine) ->
+    add({used, map_size(Deferred) =:= 0 andalso Parking =:= unused}, Machine).

@@ -167,7 +167,6 @@ new(#{config := #{idle_ms := IdleMs} = Config} = Identity, #now{ms = Ms} = Now) 
         freshness = holt_entity_freshness:new(),
         pace = holt_entity_pace:new(Ms),
         streams = holt_entity_streams:new(),
-        parking = holt_entity_parking:new(),
         used_ms = Ms
     },
     take_effects(holt_entity_effects:set_timer(idle, max(IdleMs, ?UNUSED_MS), Machine)).
@@ -380,7 +379,7 @@ arm_idle(Machine) ->
 is_busy(#machine{agenda = Agenda, deferred = Deferred, pace = Pace} = Machine) ->
     Agenda =/= [] orelse map_size(Deferred) > 0 orelse holt_entity_pace:waiting(Pace) > 0 orelse
         Machine#machine.waits =/= none orelse holt_entity_streams:is_busy(Machine) orelse
-        holt_entity_parking:is_busy(Machine#machine.parking).
+        Machine#machine.parking =/= unused.
 
 %% The caller may be frozen, and must not take the entity's exit for a sign that its call was never
 %% handled.  An entity that no longer owes a reply can be evicted again.

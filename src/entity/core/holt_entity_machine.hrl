@@ -33,7 +33,7 @@
     freshness :: holt_entity_freshness:freshness(),
     pace :: holt_entity_pace:pace(),
     streams :: holt_entity_streams:streams(),
-    parking :: holt_entity_parking:parking(),
+    parking = unused :: holt_entity_parking:parking(),
     %% The calls that await a reply, by their tags, with their deadlines.
     deferred = #{} :: #{integer() => {#request{}, Ms :: integer()}},
     %% The entity stops as soon as it has answered those, and takes no further call by id.

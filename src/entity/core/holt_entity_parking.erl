@@ -10,7 +10,7 @@
 %% without a place ({@link holt_entity_hurry}).
 -module(holt_entity_parking).
 
--export([new/0, may_run/2, park/2, next/2, granted/1, hurry/2, release/1, leave/1, is_busy/1]).
+-export([may_run/2, park/2, next/2, granted/1, hurry/2, release/1, leave/1]).
 
 -export_type([parking/0, waiting/0]).
 
@@ -26,13 +26,10 @@
     place = none :: none | asked | granted | used
 }).
 
--opaque parking() :: #parking{} | unused.
+%% It is `unused' unless the entity has a place, or has asked for one or is about to.
+-type parking() :: #parking{} | unused.
 %% The casts that a call waits for: the ordinary ones of a node, or the stored ones of an entity.
 -type waiting() :: {node, node()} | {entity, holt_entity_outbox:address()}.
-
--spec new() -> parking().
-new() ->
-    unused.
 
 -spec may_run(#request{}, #machine{}) -> boolean().
 may_run(_Request, #machine{config = #{concurrency := infinity}}) -> true;
@@ -62,7 +59,20 @@ park(Request, Machine) ->
 -spec enqueue(#request{}, #machine{}) -> #machine{}.
 enqueue(Request, #machine{parking = #parking{requests = Requests} = Parking} = Machine) ->
     Unchecked = Request#request{is_checked = false, yielded = none},
-    Machine#machine{parking = Parking#parking{requests = queue:in(Unchecked, Requests)}}.
+    Longer = Machine#machine{parking = Parking#parking{requests = queue:in(Unchecked, Requests)}},
+    holt_entity_effects:touch(note_tickets(Request, Longer)).
+
+%% The ticket of a request that leaves the queue still counts, since alarms may go ahead of it.
+-spec note_tickets(#request{}, #machine{}) -> #machine{}.
+note_tickets(#request{ticket = none}, Machine) ->
+    Machine;
+note_tickets(Request, #machine{parking = #parking{requests = Requests}} = Machine) ->
+    Tickets = [Ticket || #request{ticket = {_, _} = Ticket} <- [Request | queue:to_list(Requests)]],
+    set_waiting(Tickets, Machine).
+
+-spec set_waiting([holt_entity_row:ticket()], #machine{}) -> #machine{}.
+set_waiting(Tickets, #machine{state = State} = Machine) ->
+    Machine#machine{state = holt_entity_state:set_waiting(Tickets, State)}.
 
 %% @doc Returns the request that has a place now, when the entity is free for another.  While it
 %% waits for room only a stored cast can run, and nothing else is worth a place.
@@ -85,14 +95,16 @@ next(#machine{parking = #parking{place = Place, requests = Requests} = Parking} 
         {asked, _} ->
             {none, Machine};
         {_, {empty, _}} ->
-            {none, (release(Machine))#machine{parking = unused}};
+            Unused = (release(Machine))#machine{parking = unused},
+            {none, holt_entity_effects:touch(set_waiting([], Unused))};
         {none, {{value, Request}, _}} ->
             Asking = Machine#machine{parking = Parking#parking{place = asked}},
             {none, holt_entity_effects:add({ask_for_place, kind(Request)}, Asking)};
         {granted, {{value, Request}, Rest}} ->
             HasAlarm = Parking#parking.has_alarm andalso kind(Request) =/= alarm,
             Using = #parking{requests = Rest, has_alarm = HasAlarm, place = used},
-            {Request#request{place = granted}, Machine#machine{parking = Using}}
+            Next = note_tickets(Request, Machine#machine{parking = Using}),
+            {Request#request{place = granted}, Next}
     end.
 
 -spec kind(#request{}) -> alarm | cast.
@@ -143,6 +155,3 @@ leave(#machine{parking = unused} = Machine) ->
 leave(Machine) ->
     holt_entity_effects:add(leave_place, Machine#machine{parking = unused}).
 
--spec is_busy(parking()) -> boolean().
-is_busy(unused) -> false;
-is_busy(#parking{requests = Requests}) -> not queue:is_empty(Requests).

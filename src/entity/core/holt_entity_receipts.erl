@@ -6,7 +6,7 @@
 %% is not returned expires.  A reply for which there is no room is left out, and its ticket stays.
 -module(holt_entity_receipts).
 
--export([find/2, add/3, encode/3, is_crowded/1, is_worth_a_write/3]).
+-export([find/2, add/4, encode/3, is_crowded/1, is_worth_a_write/3]).
 
 -export_type([receipts/0]).
 
@@ -30,10 +30,11 @@ find({Deadline, _} = Ticket, #{receipts := Receipts, horizon := Horizon}) ->
         #{} -> new
     end.
 
-%% @doc Adds receipts, and removes those that have expired.
--spec add(receipts(), UnixMs :: integer(), row()) -> row().
-add(New, Now, #{receipts := Old, horizon := Horizon} = Row) ->
-    Limit = Now - ?SKEW_MS,
+%% @doc Adds receipts, and removes those that have expired.  The horizon stays before the deadline
+%% of a ticket that is waiting, which would otherwise be refused when its turn comes.
+-spec add(receipts(), UnixMs :: integer(), Waiting :: integer() | none, row()) -> row().
+add(New, Now, Waiting, #{receipts := Old, horizon := Horizon} = Row) ->
+    Limit = min(Now - ?SKEW_MS, Waiting),
     Expired = [Ticket || {Deadline, _} = Ticket <- maps:keys(Old), Deadline < Limit],
     Row#{
         receipts := maps:merge(maps:without(Expired, Old), New),

@@ -8,7 +8,7 @@
 
 -export([open/2, restore/4, is_restored/1, is_stored/1, is_untidy/1, is_needless/2, row/1]).
 -export([value/1, set_value/2, set_row/2, alarms/1, set_alarms/3, change/3, clear/1, fill/3]).
--export([set_fields/2, index/3, indexed/2]).
+-export([set_waiting/2, set_fields/2, index/3, indexed/2]).
 -export([reserved/1, removed/1, encode/5, encode_again/5, stored_due/1, mark_untidy/1]).
 -export([surely_fits/2, without_base/1]).
 -export([receipt/2, remember/3, forget/3, outbox/1, set_outbox/2, inbox/1, set_inbox/2]).
@@ -26,6 +26,8 @@
     %% The stored row has something that should not stay there.
     is_untidy = false :: boolean(),
     fields = unknown :: fields(),
+    %% The earliest deadline among the tickets of casts that wait for a place.
+    waiting = none :: integer() | none,
     base = holt_entity_patch:no_base() :: holt_entity_patch:base()
 }).
 
@@ -179,7 +181,8 @@ removed(State) ->
     {ok, holt_writer_row:row(), holt_store:due(), state()} | {error, too_large()}.
 encode(Receipts, Id, Now, #{expire_ms := ExpireMs} = Config, State) ->
     Kept = holt_entity_due:keep_for(maps:keys(Receipts), Now, State#state.row),
-    Row = holt_entity_due:stamp(ExpireMs, Now, holt_entity_receipts:add(Receipts, Now, Kept)),
+    Added = holt_entity_receipts:add(Receipts, Now, State#state.waiting, Kept),
+    Row = holt_entity_due:stamp(ExpireMs, Now, Added),
     case patch_or_fit(Row, Receipts, Config, State#state.base) of
         {ok, Data, Base} ->
             Due = holt_entity_due:of_row(Row, Id, Now, Config),
@@ -260,6 +263,11 @@ encode_again(Receipts, Id, Now, Config, State) ->
     holt_entity_row:receipt() | new | expired.
 receipt(none, _State) -> new;
 receipt(Ticket, #state{row = Row}) -> holt_entity_receipts:find(Ticket, Row).
+
+%% @doc Keeps these tickets valid, however long they wait.
+-spec set_waiting([holt_entity_row:ticket()], state()) -> state().
+set_waiting(Tickets, State) ->
+    State#state{waiting = lists:min([none | [Deadline || {Deadline, _} <- Tickets]])}.
 
 %% @doc Notes how many casts of a ticket are handled, whether or not they lead to a write.
 -spec remember(holt_entity_row:ticket() | none, Count :: pos_integer(), state()) -> state().

@@ -22,7 +22,9 @@ all() ->
         continuation_keeps_the_place,
         call_waits_for_no_place,
         place_outlives_no_holder,
-        lost_queue_loses_no_cast
+        lost_queue_loses_no_cast,
+        waiting_entity_is_not_evicted,
+        ticket_outlasts_a_long_wait
     ].
 
 init_per_testcase(_Case, Config) -> holt_ct_local:set_up(Config).
@@ -105,6 +107,38 @@ lost_queue_loses_no_cast(_Config) ->
     exit(whereis('holt.holt_ct_entity.places'), kill),
     Holder ! go,
     await_equal({ok, #{n => 1}}, fun() -> holt_entity:peek(?E, y) end).
+
+waiting_entity_is_not_evicted(_Config) ->
+    start(#{concurrency => 1, max_active => 1}),
+    Holder = hold(x),
+    Ids = lists:seq(1, 5),
+    [cast(Id, {add, n}) || Id <- Ids],
+    await_waiting(5),
+    Pids = [holt_entity:whereis(?E, Id) || Id <- Ids],
+    [#{} = call(Id, get) || Id <- [a, b]],
+    await_equal(undefined, fun() -> holt_entity:whereis(?E, a) end),
+    ?assertEqual(Pids, [holt_entity:whereis(?E, Id) || Id <- Ids]),
+    Holder ! go,
+    await_waiting(0),
+    await_equal(1, fun() -> holt_entity_names:count(holt_entity_config:find(?E), node()) end),
+    ?assertEqual([#{n => 1} || _ <- Ids], [call(Id, get) || Id <- Ids]).
+
+%% The cast seems to have waited for minutes, and the receipt of a later call has expired meanwhile.
+ticket_outlasts_a_long_wait(_Config) ->
+    start(#{concurrency => 1}),
+    Holder = hold(x),
+    1 = call(a, {add, n}),
+    Send = fun(Operation, AgeMs) ->
+        Ticket = {os:system_time(millisecond) - AgeMs, make_ref()},
+        Message = {holt_entity, Operation, Ticket, false, 30000, none, [], none},
+        gen_server:send_request(holt_entity:whereis(?E, a), Message)
+    end,
+    Cast = Send({casts, [{add, cast}]}, 300000),
+    await_waiting(1),
+    {reply, {ok, 2, _}} = gen_server:receive_response(Send({call, {add, n}}, 200000), 30000),
+    3 = call(a, {add, n}),
+    Holder ! go,
+    ?assertMatch({reply, {ok, 1, _}}, gen_server:receive_response(Cast, 30000)).
 
 %%--------------------------------------------------------------------
 %% Helpers
