@@ -11,7 +11,7 @@
 -export([request/4, request/5, deliver/3, return_ticket/2, abandon/2, await_exit/4]).
 -export([resolve/2, absent/4, topics/1, message/5, judge/4, late/2]).
 -export([confirms_casts/0, cast_request/2, is_moving/1, instance/1]).
--export([is_outage/2, recast/2, dropped/3]).
+-export([is_outage/2, recast/3, dropped/3]).
 
 -export_type([options/0]).
 
@@ -414,13 +414,23 @@ is_outage({Type, _Id}, Why) ->
 is_of_store(Reason, #{store := Store}) -> not holt_entity_store:is_of_row(Reason, Store);
 is_of_store(_Reason, {invalid, _}) -> false.
 
-%% The other node may run release 0.5.0, which would hand a context to the handler as its message.
+%% Release 0.5.0 would give a handler the envelope of a context as its message.
+-spec recast(address(), term(), node()) -> {module(), atom(), [term()]}.
+recast(Entity, Cast, Node) ->
+    case holt_release:is_previous(Node) of
+        true -> recast(Entity, without_contexts(Cast));
+        false -> recast(Entity, Cast)
+    end.
+
 -spec recast(address(), term()) -> {module(), atom(), [term()]}.
-recast(Entity, {?REPEAT, Ticket, Messages}) ->
-    Bare = lists:map(fun holt_entity_envelope:bare/1, Messages),
-    {holt_outbox, send, [{?MODULE, Entity}, {?REPEAT, Ticket, Bare}]};
-recast({Type, Id}, Message) ->
-    {holt_entity, cast, [Type, Id, holt_entity_envelope:bare(Message)]}.
+recast(Entity, {?REPEAT, _, _} = Repeat) -> {holt_outbox, send, [{?MODULE, Entity}, Repeat]};
+recast({Type, Id}, Message) -> {holt_entity, cast, [Type, Id, Message]}.
+
+-spec without_contexts(Cast :: term()) -> term().
+without_contexts({?REPEAT, Ticket, Messages}) ->
+    {?REPEAT, Ticket, lists:map(fun holt_entity_envelope:bare/1, Messages)};
+without_contexts(Message) ->
+    holt_entity_envelope:bare(Message).
 
 %% An entity logs its own crash.
 -spec dropped(address(), pos_integer(), term()) -> ok.

@@ -15,7 +15,7 @@ defmodule Holt.FeatureDeployTest do
   test "no state, cast or alarm is lost in the migration, the deploy and its rollback" do
     db = :holt_ct_postgres.start()
     on_exit(fn -> :holt_ct_postgres.stop(db) end)
-    children = [:holt_ct_postgres.pool(db), Growing.child_spec()]
+    children = [:holt_ct_postgres.pool(db), Growing.child_spec(Lab.Changes.store())]
     cluster = Lab.cluster(2, children: children, args: @old)
     [_, old] = nodes = Lab.ready(cluster.nodes, [Growing])
     client = Lab.client(old, Enum.to_list(1..8), {Growing, :add, [300]})
@@ -42,6 +42,19 @@ defmodule Holt.FeatureDeployTest do
     results = Enum.concat([[{:held, 1, :ok}], forward, second, third, fourth, fifth])
     assert Enum.all?(results, &(match?({_, _, :ok}, &1) or newer_version?(elem(&1, 2))))
     audit(new, for({id, op, :ok} <- results, do: {id, op}))
+  end
+
+  test "a stopping node passes its casts on with their context, except to an old node" do
+    for {args, request_id} <- [{[], 7}, {@old, nil}] do
+      cluster = Lab.cluster(1, children: [Growing.child_spec(:holt_store_map)], args: args)
+      [stays, stops] = Lab.ready(cluster.nodes ++ [Test.add_node(cluster, args: [])], [Growing])
+      {id, pid} = Test.call(stays, Growing, :suspended_here, [])
+      :ok = Test.call(stops, Growing, :report_twice, [id])
+      :ok = Test.shutdown(stops)
+      :ok = Test.call(stays, :sys, :resume, [pid])
+      seen = fn -> Test.call(stays, :sys, :get_state, [pid]).ops end
+      Lab.await(fn -> seen.() == [request_id, request_id] || seen.() end)
+    end
   end
 
   # Replaces the older of two nodes, while the other one makes calls.

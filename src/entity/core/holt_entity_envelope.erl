@@ -16,8 +16,10 @@
 -type context() :: [{module(), Captured :: term()}].
 -type operation() :: holt_entity_protocol:operation().
 
+%% @doc Adds a context, unless the message has one: a stopping node may have passed it on.
 -spec wrap(Message :: term(), context()) -> term().
 wrap(Message, []) -> Message;
+wrap({?TAG, _Context, _Message} = Wrapped, _Later) -> Wrapped;
 wrap(Message, Context) -> {?TAG, Context, Message}.
 
 -spec unwrap(term()) -> {Message :: term(), context()}.

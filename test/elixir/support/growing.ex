@@ -6,11 +6,12 @@ defmodule Lab.Growing do
   """
   @behaviour :holt_entity
 
-  def child_spec, do: %{id: __MODULE__, start: {__MODULE__, :start_link, []}, type: :supervisor}
+  def child_spec(store),
+    do: %{id: __MODULE__, start: {__MODULE__, :start_link, [store]}, type: :supervisor}
 
-  def start_link do
+  def start_link(store) do
     features = [index: true, concurrency: 2, context: [{:holt_context_logger, [:request_id]}]]
-    options = [store: Lab.Changes.store(), poll_ms: 200]
+    options = [store: store, poll_ms: 200]
     :holt_entity.start_link(__MODULE__, if(new?(), do: features ++ options, else: options))
   end
 
@@ -19,6 +20,20 @@ defmodule Lab.Growing do
   def add(id, op, ms) do
     Logger.metadata(request_id: op)
     :holt_entity.call(__MODULE__, id, {:add, op, ms}, 60_000)
+  end
+
+  @doc "Returns the id and pid of an entity on this node that takes no message."
+  def suspended_here do
+    entities = Stream.map(1..100, &:holt_entity.call(__MODULE__, &1, :pid, 60_000))
+    {id, pid} = Enum.find(entities, fn {_id, pid} -> node(pid) == node() end)
+    :ok = :sys.suspend(pid)
+    {id, pid}
+  end
+
+  @doc "Queues two casts that note their request id. Only the first is sent at once."
+  def report_twice(id) do
+    Logger.metadata(request_id: 7)
+    Enum.each(1..2, fn _ -> :holt_entity.cast(__MODULE__, id, :report) end)
   end
 
   @impl true
@@ -37,12 +52,17 @@ defmodule Lab.Growing do
       else: {:reply, :ok, %{state | pending: [op | state.pending]}, {:alarm, ms}}
   end
 
+  def handle_call(:pid, _from, state), do: {:reply, {:holt_entity.id(), self()}, state}
+
   # The copy of `:held` takes no cast until the test lets it.
   @impl true
   def handle_cast({:add, op}, state) do
     true = :holt_entity.id() != {:copy, :held} or :persistent_term.get(__MODULE__, false)
     {:noreply, %{state | ops: [op | state.ops]}}
   end
+
+  def handle_cast(:report, state),
+    do: {:noreply, %{state | ops: [Logger.metadata()[:request_id] | state.ops]}}
 
   @impl true
   def handle_alarm(state),
