@@ -125,7 +125,7 @@
 -type listed() :: id() | {id(), State :: term()}.
 %% What {@link list/2} returns of an entity, without and with the option `states'.
 
--type not_indexed() :: #{count := non_neg_integer(), first := [{id(), failure() | locked}]}.
+-type not_indexed() :: #{count := non_neg_integer(), first := [{id(), failure()}]}.
 %% How many rows {@link reindex/1} has left as they were, and the first 100 with their reasons.
 
 -type busy() :: #{

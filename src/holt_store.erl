@@ -55,8 +55,8 @@
 %%     both.</li>
 %% <li>`select(Handle, Query)' returns `{ok, Rows}'; see {@link query()} and {@link row()}.</li>
 %% <li>`reindex(Handle, Updates)' stores up to 128 indexes, each only if its row still has the
-%%     version that `select/2' has returned. It changes no token. It returns `{ok, Keys}' with the
-%%     rows to read again: those that have changed, unless they had these fields already.</li>
+%%     version that `select/2' has returned. It changes no token. It returns `{ok, Skipped}';
+%%     see {@link skipped()}.</li>
 %% </ul>
 -module(holt_store).
 
@@ -67,7 +67,7 @@
 -export_type([handle/0, context/0, key/0, token/0, due/0, alarm/0, refusal/0]).
 -export_type([operation/0, error_class/0]).
 -export_type([index/0, fields/0, value/0, rank/0]).
--export_type([query/0, condition/0, order/0, position/0, row/0, update/0]).
+-export_type([query/0, condition/0, order/0, position/0, row/0, update/0, skipped/0]).
 
 -type handle() :: term().
 %% The result of `init/2'.
@@ -151,6 +151,10 @@
 -type update() :: {key(), Version :: term(), index()}.
 %% The index of a row, computed from the data of that version.
 
+-type skipped() :: {key(), changed | {error, Reason :: term()}}.
+%% A row that needed its new index and did not get it. holt reads it again if it has changed or is
+%% locked, and reports an error that concerns only this row.
+
 -callback init(Options :: map(), context()) -> {ok, handle()} | {error, refusal()}.
 -callback acquire(handle(), key(), LeaseMs :: pos_integer() | none) ->
     {ok, token(), Data :: binary() | none} | {error, held | term()}.
@@ -167,7 +171,7 @@
     {ok, [{key(), due()}]} | {error, term()}.
 -callback peek(handle(), key()) -> {ok, Data :: binary() | none} | {error, term()}.
 -callback select(handle(), query()) -> {ok, [row()]} | {error, term()}.
--callback reindex(handle(), [update(), ...]) -> {ok, Changed :: [key()]} | {error, term()}.
+-callback reindex(handle(), [update(), ...]) -> {ok, [skipped()]} | {error, term()}.
 -callback child_specs(handle()) -> [supervisor:child_spec()].
 -callback release(handle()) -> ok | {error, term()}.
 -callback batch(handle(), operation(), Calls :: [[term()], ...]) -> Results :: [term()].

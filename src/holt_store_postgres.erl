@@ -290,7 +290,8 @@ select(Handle, Query) ->
     holt_postgres_select:select(Handle, Query).
 
 %% @private
--spec reindex(handle(), [holt_store:update(), ...]) -> {ok, [holt_store:key()]} | {error, term()}.
+-spec reindex(handle(), [holt_store:update(), ...]) ->
+    {ok, [holt_store:skipped()]} | {error, term()}.
 reindex(Handle, Updates) ->
     holt_postgres_batch:reindex(Handle, Updates).
 

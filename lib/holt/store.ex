@@ -81,12 +81,10 @@ defmodule Holt.Store do
 
   @doc """
   Stores up to 128 indexes, each only if its row still has the version that `c:select/2` has
-  returned. It changes no token.
-
-  Returns the keys of the rows to read again: those that have changed, unless they had these fields
-  already.
+  returned. It changes no token, and returns the rows that it has skipped.
   """
-  @callback reindex(handle(), [:holt_store.update(), ...]) :: {:ok, [key()]} | {:error, term()}
+  @callback reindex(handle(), [:holt_store.update(), ...]) ::
+              {:ok, [:holt_store.skipped()]} | {:error, term()}
 
   @doc "Returns the processes that the store needs on each node."
   @callback child_specs(handle()) :: [:supervisor.child_spec()]

@@ -9,7 +9,7 @@
 -export([run/1]).
 
 -type config() :: holt_entity_pages:config().
--type failed() :: {Id :: term(), holt_entity:failure() | locked}.
+-type failed() :: {Id :: term(), holt_entity:failure()}.
 -type outcome() :: {update, holt_store:update()} | {failed, failed()}.
 
 -define(PAGE, 100).
@@ -52,15 +52,22 @@ page(#{store := Store} = Config, Query, Deadline, Attempts) ->
         outcome(Config, Id, Row)
      || #{key := Key} = Row <- Rows, {ok, Id} <- [holt_entity_key:decode(Key)]
     ],
-    Changed = write(Store, [Update || {update, Update} <- Outcomes]),
-    case Changed =/= [] andalso (Attempts =:= 0 orelse holt_deadline:left(Deadline) > 0) of
+    Skipped = write(Store, [Update || {update, Update} <- Outcomes]),
+    MayRepeat = Attempts =:= 0 orelse holt_deadline:left(Deadline) > 0,
+    case MayRepeat andalso lists:keymember(changed, 2, Skipped) of
         true ->
             ok = timer:sleep(holt_backoff:pause(Attempts, ?BACKOFF)),
             page(Config, Query, Deadline, Attempts + 1);
         false ->
-            Locked = [{Id, locked} || Key <- Changed, {ok, Id} <- [holt_entity_key:decode(Key)]],
-            {Rows, [Failed || {failed, Failed} <- Outcomes] ++ Locked}
+            {Rows, [Failed || {failed, Failed} <- Outcomes] ++ lists:map(fun failed/1, Skipped)}
     end.
+
+-spec failed(holt_store:skipped()) -> failed().
+failed({Key, changed}) ->
+    failed({Key, {error, locked}});
+failed({Key, {error, Reason}}) ->
+    {ok, Id} = holt_entity_key:decode(Key),
+    {Id, {store_error, Reason}}.
 
 -spec outcome(config(), Id :: term(), holt_store:row()) -> outcome().
 outcome(#{store := Store} = Config, Id, #{key := Key, data := Data, version := Version}) ->
@@ -78,7 +85,7 @@ fields(Config, Id, Data) ->
         Stored -> holt_entity_stored:fields(Config, Id, Stored)
     end.
 
--spec write(holt_entity_store:store(), [holt_store:update()]) -> Changed :: [holt_store:key()].
+-spec write(holt_entity_store:store(), [holt_store:update()]) -> [holt_store:skipped()].
 write(_Store, []) ->
     [];
 write(Store, Updates) ->

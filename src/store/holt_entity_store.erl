@@ -509,7 +509,7 @@ checked(acquire, {ok, Token, none} = Ok) when is_integer(Token) -> Ok;
 checked(save, {ok, Token} = Ok) when is_integer(Token) -> Ok;
 checked(due, {ok, Alarms} = Ok) when is_list(Alarms) -> Ok;
 checked(select, {ok, Rows} = Ok) when is_list(Rows) -> Ok;
-checked(reindex, {ok, Keys} = Ok) when is_list(Keys) -> Ok;
+checked(reindex, {ok, Skipped} = Ok) when is_list(Skipped) -> Ok;
 checked(list, {ok, Rows} = Ok) when is_list(Rows) -> Ok;
 checked(peek, {ok, Data} = Ok) when is_binary(Data); Data =:= none -> Ok;
 checked(Function, ok) when Function =:= renew; Function =:= delete; Function =:= release -> ok;

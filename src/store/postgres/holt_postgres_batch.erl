@@ -74,20 +74,23 @@ delete(Handle, Calls) ->
     Results = maps:merge(maps:from_list(Checked), write(Handle, delete, Stored)),
     [deleted(map_get(Key, Results)) || [Key, _] <- Calls].
 
-%% @doc Writes the fields that differ from the stored ones.  Returns the keys of the rows that are
-%% locked, or have changed since they were read.
--spec reindex(handle(), [{holt_store:key(), {holt_store:token(), binary()}, holt_store:index()}]) ->
-    {ok, [holt_store:key()]} | {error, term()}.
+%% @doc Writes the fields that differ from the stored ones.  The version of a row is its token and
+%% the text of those.
+-spec reindex(handle(), [holt_store:update()]) -> {ok, [holt_store:skipped()]} | {error, term()}.
 reindex(#{kind := Kind} = Handle, Updates) ->
     Rows = [
         [{Kind, Key}, Token, Id, Json]
      || {Key, {Token, Stored}, Index} <- Updates, [Id, Json] <- [index(Index)], Json =/= Stored
     ],
     Found = maps:to_list(find(Handle, reindex, Rows)),
-    case [Error || {_, {error, _} = Error} <- Found] of
-        [] -> {ok, [Key || {{_, Key}, missing} <- Found]};
-        [Error | _] -> Error
+    case [Reason || {_, {error, Reason}} <- Found, not holt_postgres_error:is_of_one_row(Reason)] of
+        [] -> {ok, [{Key, not_written(Result)} || {{_, Key}, Result} <- Found, Result =/= []]};
+        [Reason | _] -> {error, Reason}
     end.
+
+-spec not_written(missing | {error, term()}) -> changed | {error, term()}.
+not_written(missing) -> changed;
+not_written(Error) -> Error.
 
 -spec index(holt_store:index()) -> [binary(), ...].
 index(#{id := Id, fields := none}) -> [Id, <<>>];

@@ -16,21 +16,24 @@ suite() ->
 
 all() ->
     [
-        upgrade_rewrites_nothing,
         old_table_fails_only_the_index,
         types_share_a_statement_with_fields,
         columns_are_readable_in_sql,
         unchanged_fields_write_no_index_entry,
-        longest_fields_fit_into_an_index,
         page_is_one_scan_of_the_index,
-        order_ignores_the_collation,
         blank_row_has_no_fields,
         blank_rows_are_left_out,
         unusable_states_are_left_out_and_reported,
         reindex_fills_and_repairs_the_fields,
         reindex_runs_the_callbacks_apart,
         reindex_yields_to_saves_and_deletes,
-        reindex_reports_a_locked_row
+        refused_row_harms_no_other
+        | holt_ct:extended([
+            upgrade_rewrites_nothing,
+            longest_fields_fit_into_an_index,
+            order_ignores_the_collation,
+            reindex_reports_a_locked_row
+        ])
     ].
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
@@ -247,6 +250,17 @@ reindex_yields_to_saves_and_deletes(_Config) ->
     ?assertEqual({[active, loaded], [saved]}, {found(#{price => 1}), found(#{price => 2})}),
     ?assertEqual({ok, Active}, {call(active, bid), holt_entity:whereis(?LOT, active)}).
 
+refused_row_harms_no_other(Config) ->
+    start(#{index => false}),
+    put_all([{1, #{price => free}}, {2, #{price => 2}}]),
+    sql(Config, "CREATE INDEX ON holt_store (((fields->>'price')::int))"),
+    start(#{}),
+    ?assertMatch({error, #{first := [{1, {store_error, _}}]}}, holt_entity:reindex(?LOT)),
+    Put = fun({Id, Price}) -> spawn_call(fun() -> call(Id, {put, #{price => Price}}) end) end,
+    Results = results(lists:map(Put, [{3, 3}, {4, free}, {5, 5}])),
+    ?assertMatch([ok, {failed, {store_error, _}}, ok], Results),
+    ?assertEqual([2, 3, 5], listed(#{order_by => price})).
+
 reindex_reports_a_locked_row(Config) ->
     start(#{index => false}),
     put_all([{Id, #{price => 1}} || Id <- [free, locked]]),
@@ -256,7 +270,7 @@ reindex_reports_a_locked_row(Config) ->
     {ok, [_, _]} = pgsql:squery(Db, Lock),
     Result = holt_entity:reindex(?LOT),
     holt_ct:kill(Db),
-    ?assertEqual({error, #{count => 1, first => [{locked, locked}]}}, Result),
+    ?assertEqual({error, #{count => 1, first => [{locked, {store_error, locked}}]}}, Result),
     ?assertEqual([free], found(#{price => 1})).
 
 %%--------------------------------------------------------------------
