@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 Code.require_file("manual_helper.exs", __DIR__)
 
-# Stand-ins for the two modules that need Phoenix or Ecto.
+# A stand-in, so that the entities run without Phoenix.
 defmodule Phoenix.PubSub do
   def subscribe(pubsub, topic), do: Registry.register(pubsub, topic, nil)
 
@@ -11,13 +11,9 @@ defmodule Phoenix.PubSub do
   end
 end
 
-defmodule Auction.Listings do
-  def put(lot), do: Phoenix.PubSub.broadcast(Auction.PubSub, "listing:#{lot.id}", {:listed, lot})
-end
-
 # One at a time, the modules would warn about their calls to each other.
 {:ok, _modules, _warnings} =
-  ~w(gateway indexer lot payment)
+  ~w(gateway lot payment)
   |> Enum.map(&Holt.Manual.path("examples/auction/lib/auction/#{&1}.ex"))
   |> Kernel.ParallelCompiler.require(return_diagnostics: true)
 
@@ -25,14 +21,14 @@ defmodule Holt.TutorialTest do
   # Runs the entities of examples/auction, and compares the tutorial with the example's files.
   use ExUnit.Case
 
-  alias Auction.{Gateway, Indexer, Lot, Payment}
+  alias Auction.{Gateway, Lot, Payment}
 
   setup %{test: id} do
     Application.put_env(:auction, :charge_ms, 0)
     start_supervised!({Registry, keys: :duplicate, name: Auction.PubSub})
     options = [sandbox: true, settle_ms: 1]
-    for type <- [Indexer, Payment, Lot], do: start_supervised!({type, options})
-    for topic <- ["lot:#{id}", "listing:#{id}"], do: Phoenix.PubSub.subscribe(Auction.PubSub, topic)
+    for type <- [Payment, Lot], do: start_supervised!({type, options})
+    Phoenix.PubSub.subscribe(Auction.PubSub, "lot:#{id}")
     [id: id]
   end
 
@@ -73,19 +69,44 @@ defmodule Holt.TutorialTest do
     assert Lot.call(id, {:bid, "ann", 110}) == {:error, :closed}
   end
 
-  test "the winner is charged, and every revision is listed in order", %{id: id} do
+  test "the reminder comes 30 seconds before the deadline, and leaves the lot open", %{id: id} do
+    :ok = open(:later, ms: 40_000)
+    :ok = open(id, ms: 30_050)
+    assert_receive {:lot, %{status: :open, last_call: true}}
+    assert {_pid, %{last_call: false}} = Lot.call(:later, :read)
+    assert Lot.call(id, {:bid, "ann", 110}) == :ok
+  end
+
+  test "both alarms outlast the lot's process", %{id: id} do
+    :ok = open(id)
+
+    for name <- [:remind, :close] do
+      :ok = Lot.stop(id)
+      assert Lot.fire_alarm(id, name) == :ok
+    end
+
+    assert {:ok, %{status: :unsold, last_call: true}} = Lot.peek(id)
+  end
+
+  test "open lots are listed by deadline, with their stored prices", %{id: id} do
+    :ok = open(id)
+    :ok = open(:sooner, ms: 60_000)
+    :ok = Lot.call(id, {:bid, "ann", 110})
+    assert {_pid, %{status: :new}} = Lot.call(:unknown, :read)
+    assert listed("open") == [{:sooner, 100}, {id, 110}]
+    assert listed("new") == []
+  end
+
+  test "the winner is charged, and the lot is listed as sold", %{id: id} do
     close(id, 100)
     assert {_pid, %{status: :sold, bidder: "ann"}} = Lot.call(id, :read)
-
-    for expected <- [{1, :open, 100}, {2, :open, 110}, {3, :charging, 110}, {4, :sold, 110}] do
-      assert_received {:listed, lot}
-      assert {lot.revision, lot.status, lot.price} == expected
-    end
+    assert listed("sold") == [{id, 110}]
+    assert listed("open") == []
   end
 
   test "a declined payment leaves the lot unsold", %{id: id} do
     close(id, 1_000)
-    assert_received {:listed, %{status: :unsold, price: 1_010}}
+    assert listed("unsold") == [{id, 1_010}]
   end
 
   test "the lot answers during a charge, which is repeated with the same key", %{id: id} do
@@ -94,7 +115,7 @@ defmodule Holt.TutorialTest do
     Application.put_env(:auction, :charge_ms, :infinity)
     :ok = open(id)
     :ok = Lot.call(id, {:bid, "ann", 110})
-    closing = Task.async(fn -> Lot.fire_alarm(id) end)
+    closing = Task.async(fn -> Lot.fire_alarm(id, :close) end)
     assert_receive {:trace, worker, :call, {Gateway, :charge, ["ann", 110, key]}}
     assert {:ok, %{status: :charging}} = Lot.peek(id)
     assert Lot.call(id, {:bid, "bob", 120}) == {:error, :closed}
@@ -142,8 +163,13 @@ defmodule Holt.TutorialTest do
   defp close(id, price) do
     :ok = open(id, price: price)
     :ok = Lot.call(id, {:bid, "ann", price + 10})
-    :ok = Lot.fire_alarm(id)
+    :ok = Lot.fire_alarm(id, :close)
     :ok = Lot.await_casts()
+  end
+
+  defp listed(status) do
+    {lots, nil} = Lot.list(where: [status: status], order_by: :ends_at, states: true)
+    for {id, lot} <- lots, do: {id, lot.price}
   end
 
   # A block's first line is a comment with a path and, for a part of a file, the place in it.

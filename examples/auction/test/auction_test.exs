@@ -2,7 +2,7 @@
 defmodule AuctionTest do
   use AuctionWeb.ConnCase, async: true
   import Phoenix.LiveViewTest
-  alias Auction.{Listings, Lot}
+  alias Auction.Lot
 
   setup do
     id = Ecto.UUID.generate()
@@ -10,26 +10,30 @@ defmodule AuctionTest do
     [id: id]
   end
 
-  test "the second of two equal bids is refused", %{id: id} do
+  test "the second of two equal bids is refused", %{conn: conn, id: id} do
     assert Lot.call(id, {:bid, "ann", 110}) == :ok
     assert Lot.call(id, {:bid, "bob", 110}) == {:error, :outbid}
-    assert [%{price: 110}] = Listings.by_status("open")
+    assert conn |> get("/") |> html_response(200) =~ "Teapot</a> $110"
   end
 
   test "the winner pays after the deadline", %{id: id} do
     :ok = Lot.call(id, {:bid, "ann", 110})
-    :ok = Lot.fire_alarm(id)
+    :ok = Lot.fire_alarm(id, :close)
     :ok = Lot.await_casts()
     assert Lot.call(id, {:bid, "bob", 120}) == {:error, :closed}
-    assert [%{title: "Teapot", price: 110}] = Listings.by_status("sold")
+    assert Lot.list(where: [status: :sold]) == {[id], nil}
+    assert Lot.count(where: [status: :open]) == 0
   end
 
-  test "a page shows another page's bid", %{conn: conn, id: id} do
+  test "a page shows another page's bid, and the reminder", %{conn: conn, id: id} do
     {:ok, ann, _html} = live(conn, "/lots/#{id}?name=ann")
     {:ok, bob, _html} = live(conn, "/lots/#{id}?name=bob")
     ann |> element("button") |> render_click()
-    # The lot answers this call after it has broadcast the bid.
+    refute has_element?(bob, "#reminder")
+    :ok = Lot.fire_alarm(id, :remind)
+    # The lot answers this call after it has broadcast its changes.
     Lot.call(id, :read)
     assert has_element?(bob, "#price", "$110 by ann")
+    assert has_element?(bob, "#reminder")
   end
 end

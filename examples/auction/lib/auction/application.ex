@@ -11,7 +11,6 @@ defmodule Auction.Application do
     children = [
       Auction.Repo,
       {Phoenix.PubSub, name: Auction.PubSub},
-      {Auction.Indexer, entities},
       {Auction.Payment, entities},
       {Auction.Lot, entities},
       AuctionWeb.Endpoint

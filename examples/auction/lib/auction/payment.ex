@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Auction.Payment do
-  use Holt.Entity
+  use Holt.Entity, concurrency: 20
 
   @impl true
   def init(_lot_id), do: {:ok, nil}

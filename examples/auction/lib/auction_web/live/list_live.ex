@@ -4,7 +4,9 @@ defmodule AuctionWeb.ListLive do
 
   @impl true
   def mount(params, _session, socket) do
-    {:ok, assign(socket, lots: Auction.Listings.by_status(params["status"] || "open"))}
+    where = [status: params["status"] || "open"]
+    {lots, _cursor} = Auction.Lot.list(where: where, order_by: :ends_at, states: true)
+    {:ok, assign(socket, lots: lots)}
   end
 
   @impl true
@@ -24,7 +26,7 @@ defmodule AuctionWeb.ListLive do
       <button>Open</button>
     </form>
     <p><a href="/">Open lots</a> | <a href="/?status=sold">Sold lots</a></p>
-    <p :for={lot <- @lots}><a href={~p"/lots/#{lot.id}"}>{lot.title}</a> ${lot.price}</p>
+    <p :for={{id, lot} <- @lots}><a href={~p"/lots/#{id}"}>{lot.title}</a> ${lot.price}</p>
     """
   end
 end

@@ -45,6 +45,7 @@ defmodule AuctionWeb.LotLive do
     <h1>{@lot.title}</h1>
     <h2 id="price">${@lot.price} <span :if={@lot.bidder}>by {@lot.bidder}</span></h2>
     <p id="status">{@lot.status}, deadline {Calendar.strftime(@lot.ends_at, "%X")} UTC</p>
+    <p :if={@lot.status == :open and @lot.last_call} id="reminder">Last call!</p>
     <button :if={@lot.status == :open} phx-click="bid" phx-value-amount={@lot.price + 10}>
       Bid ${@lot.price + 10} as {@name}
     </button>
