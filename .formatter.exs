@@ -8,11 +8,7 @@
   ],
   # For Phoenix and Ecto in examples/auction.
   locals_without_parens: [
-    add: 3,
-    create: 1,
-    create: 2,
     embed_templates: 1,
-    from: 2,
     live: 2,
     pipe_through: 1,
     plug: :*,

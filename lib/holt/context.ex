@@ -34,8 +34,8 @@ defmodule Holt.Context do
   @callback reset(restored :: term(), result :: :ok | {:error, term()}) :: term()
 
   @doc """
-  Runs once the handler's change is stored. The term was captured while the handler's context was in
-  place.
+  Runs once the save of the handler's change has succeeded or failed. The term was captured while
+  the handler's context was in place.
   """
   @callback saved(captured :: term(), :holt_context.save()) :: term()
 

@@ -63,9 +63,8 @@ table() ->
             "milliseconds from 1 on or infinity"},
         {sandbox, false, boolean},
         {metadata, [], fun are_atoms/1, "a list of Logger metadata keys, such as [request_id]"},
-        {context, [], fun holt_entity_carrier:are_modules/1,
-            "a list of holt_context modules or {Module, Options}, where that for Logger has a "
-            "list of keys"},
+        %% holt_entity_carrier:parse/1 checks it.
+        {context, [], any},
         {concurrency, infinity, {integer_or_infinity, 1, 1 bsl 32},
             "an integer from 1 on or infinity"},
         {index, false, boolean},
@@ -99,7 +98,7 @@ parse(Module, Options) ->
             name => Module,
             names => Names,
             version_fun => VersionFun,
-            context := holt_entity_carrier:modules(map_get(context, Own)),
+            context := ok(holt_entity_carrier:parse(map_get(context, Own))),
             incarnation => erlang:phash2({node(), os:system_time()}, 1 bsl 32),
             kind => Kind,
             is_postgres => holt_entity_store:is_postgres(Store),

@@ -1,90 +1,111 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Sends the requests that {@link holt_entity_erasure} decides on.  Runs in the caller.
+%% @doc Sends the requests that {@link holt_entity_erasure} decides on.  Each receiver is asked by a
+%% process of its own, as it is by a courier.
 -module(holt_entity_eraser).
 
 -export([erase/2]).
+%% For spawn
+-export([skip/3]).
 
-%% So many receivers are asked at once.
--define(WIDTH, 200).
+%% A failed request is repeated after this time.
+-define(AGAIN_MS, 50).
+%% The erasure ends by itself at its deadline, and has this time to say why.
+-define(GRACE_MS, 1000).
 
 -type address() :: holt_entity_outbox:address().
 -type erasure() :: holt_entity_erasure:erasure().
+-type deadline() :: holt_deadline:deadline().
 -type failure() :: {exit, Why :: term()} | holt_nif:invalid().
 
 %% @doc Deletes an entity and discards its stored casts.  Returns its last process, which is about
 %% to exit.
 -spec erase(address(), Ms :: non_neg_integer()) -> {ok, pid() | none} | failure().
-erase({Type, Id} = Entity, Ms) ->
+erase(Entity, Ms) ->
     Deadline = holt_deadline:new(Ms),
-    case holt_target_entity:request(Type, Id, holt_entity_protocol:erase(), options(Deadline)) of
+    case request(Entity, holt_entity_protocol:erase(), Deadline) of
         {ok, {Pid, {unsent, []}}} -> {ok, Pid};
         {ok, {_Pid, {unsent, Casts}}} -> discard(holt_entity_erasure:new(Casts), Entity, Deadline);
         Other -> failure(Other)
     end.
 
--spec options(holt_deadline:deadline()) -> holt_target_entity:options().
-options(Deadline) ->
-    #{timeout => holt_deadline:left(Deadline), retry => false, confirm => false}.
+-spec request(address(), holt_entity_protocol:operation(), deadline()) -> holt_target:result().
+request({Type, Id}, Operation, Deadline) ->
+    Options = #{timeout => holt_deadline:left(Deadline), retry => false, confirm => false},
+    holt_target_entity:request(Type, Id, Operation, Options).
 
-%% The sender also drops what has been skipped if another receiver has failed.  Its stop removes its
-%% row.
--spec discard(erasure(), address(), holt_deadline:deadline()) -> {ok, pid() | none} | failure().
-discard(Erasure, {Type, Id} = Entity, Deadline) ->
-    case holt_entity_erasure:skips(Erasure) of
-        [] ->
-            holt_target_entity:request(Type, Id, stop, options(Deadline));
-        Skips ->
-            {Skipped, Failures} = skip_all(Skips, Deadline, {Erasure, []}),
-            Drop = holt_entity_protocol:drop(holt_entity_erasure:drop(Skipped)),
-            case {Failures, repeat(Entity, Drop, Deadline)} of
-                {[], {ok, {_Pid, {unsent, Streams}}}} ->
-                    discard(holt_entity_erasure:dropped(Streams, Skipped), Entity, Deadline);
-                {[], Other} ->
-                    failure(Other);
-                {[Failure | _], _} ->
-                    Failure
-            end
+%% The work has a process of its own, whose exit ends those that it has started.  The sender's stop
+%% removes its row.
+-spec discard(erasure(), address(), deadline()) -> {ok, pid() | none} | failure().
+discard(Erasure, Entity, Deadline) ->
+    Run = fun(_) -> advance(Erasure, Entity, Deadline) end,
+    Ms = min(holt_deadline:left(Deadline) + ?GRACE_MS, holt_deadline:timeout_ms(infinity)),
+    case holt_parallel:map(Run, [Entity], Ms) of
+        [{_, ok}] -> request(Entity, stop, Deadline);
+        [{_, Other}] -> failure(Other)
     end.
 
--spec skip_all([Skip], holt_deadline:deadline(), Progress) -> Progress when
-    Skip :: {address(), holt_entity_outbox:kind(), holt_entity_erasure:skip()},
-    Progress :: {erasure(), [failure()]}.
-skip_all([], _Deadline, Progress) ->
-    Progress;
-skip_all(Skips, Deadline, Progress) ->
-    {Now, Later} = lists:split(min(?WIDTH, length(Skips)), Skips),
-    Send = fun({{Type, Id}, Kind, Skip}) ->
-        Receiver = {holt_entity_config:renamed(Type, Kind), Id},
-        repeat(Receiver, holt_entity_protocol:skip(Skip), Deadline)
-    end,
-    Results = holt_parallel:map(Send, Now, holt_deadline:left(Deadline)),
-    skip_all(Later, Deadline, lists:foldl(fun note/2, Progress, Results)).
+-spec advance(erasure(), address(), deadline()) -> ok | failure().
+advance(Before, Entity, Deadline) ->
+    {Skips, Erasure} = holt_entity_erasure:take_skips(Before),
+    _ = [spawn_link(?MODULE, skip, [self(), Skip, Deadline]) || Skip <- Skips],
+    case holt_entity_erasure:receivers(Erasure) of
+        [] -> ok;
+        [_ | _] -> await(holt_deadline:left(Deadline), Erasure, Entity, Deadline)
+    end.
 
--spec note({{address(), binary(), holt_entity_erasure:skip()}, Result :: term()}, Progress) ->
-    Progress
-when
-    Progress :: {erasure(), [failure()]}.
-note({{_, _, {Stream, _, _}}, {ok, {_Pid, {_, _} = Reply}}}, {Erasure, Failures}) ->
-    {holt_entity_erasure:skipped(Stream, Reply, Erasure), Failures};
-note({{{Type, Id}, _, _}, Result}, {Erasure, Failures}) ->
-    {_, Why} = failure(Result),
-    {Erasure, [{exit, {not_discarded, {Type, holt_entity_sandbox:id(Id)}, Why}} | Failures]}.
+%% The replies that have arrived together share a drop.
+-spec await(Ms :: non_neg_integer(), erasure(), address(), deadline()) -> ok | failure().
+await(Ms, Erasure, Entity, Deadline) ->
+    receive
+        {?MODULE, _Receiver, Stream, {ok, {_Pid, {_, _} = Reply}}} ->
+            await(0, holt_entity_erasure:skipped(Stream, Reply, Erasure), Entity, Deadline);
+        {?MODULE, Receiver, _Stream, Other} ->
+            not_discarded(Receiver, element(2, failure(Other)))
+    after Ms ->
+        case holt_entity_erasure:take_drop(Erasure) of
+            {Drop, Next} -> drop(Drop, Next, Entity, Deadline);
+            none -> not_discarded(hd(holt_entity_erasure:receivers(Erasure)), timeout)
+        end
+    end.
 
-%% Both steps may come twice.  A receiver that a failing cast keeps stopping may refuse one.
--spec repeat(address(), holt_entity_protocol:operation(), holt_deadline:deadline()) ->
-    holt_target:result().
+-spec drop(holt_entity_erasure:drop(), erasure(), address(), deadline()) -> ok | failure().
+drop(Drop, Erasure, Entity, Deadline) ->
+    case repeat(Entity, holt_entity_protocol:drop(Drop), Deadline) of
+        {ok, {_Pid, {unsent, Streams}}} ->
+            advance(holt_entity_erasure:dropped(Streams, Erasure), Entity, Deadline);
+        Other ->
+            failure(Other)
+    end.
+
+-spec not_discarded(Receiver :: address(), Why :: term()) -> failure().
+not_discarded({Type, Id}, Why) ->
+    {exit, {not_discarded, {Type, holt_entity_sandbox:id(Id)}, Why}}.
+
+%% @private
+%% A failure is reported only at the deadline, so that the other receivers get all of the time.
+-spec skip(pid(), {address(), holt_entity_outbox:kind(), holt_entity_erasure:skip()}, deadline()) ->
+    ok.
+skip(Owner, {{Type, Id}, Kind, {Stream, _, _} = Skip}, Deadline) ->
+    Receiver = {holt_entity_config:renamed(Type, Kind), Id},
+    Result = repeat(Receiver, holt_entity_protocol:skip(Skip), Deadline),
+    Owner ! {?MODULE, Receiver, Stream, Result},
+    ok.
+
+%% Both steps may come twice.  A receiver that a failing cast keeps stopping may refuse one, and one
+%% of release 0.5.0 may yet move.
+-spec repeat(address(), holt_entity_protocol:operation(), deadline()) -> holt_target:result().
 repeat(Entity, Operation, Deadline) ->
-    case holt_target_entity:deliver(Entity, Operation, holt_deadline:left(Deadline)) of
-        {exit, Why} = Failure ->
-            case holt_deadline:left(Deadline) > 100 andalso Why =/= sandbox_closed of
-                true ->
-                    ok = timer:sleep(50),
-                    repeat(Entity, Operation, Deadline);
-                false ->
-                    Failure
-            end;
-        Result ->
+    Result = holt_target_entity:deliver(Entity, Operation, holt_deadline:left(Deadline)),
+    case {Result, holt_deadline:left(Deadline) > 2 * ?AGAIN_MS} of
+        {{ok, {_Pid, {_, _}}}, _} ->
+            Result;
+        {{Final, Why}, _} when Final =:= invalid; Why =:= sandbox_closed ->
+            Result;
+        {_Failure, true} ->
+            ok = timer:sleep(?AGAIN_MS),
+            repeat(Entity, Operation, Deadline);
+        {_Failure, false} ->
             Result
     end.
 

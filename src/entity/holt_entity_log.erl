@@ -9,7 +9,7 @@
 -export([alarm_paused/5, context_failed/4]).
 -export([status/2, not_synchronized/2, killed/3, shared_table/1]).
 
--define(ALARM_TIMES, "whole milliseconds, {at, UnixMs}, {at, DateTime} or cancel").
+-define(ALARM_TIMES, "whole milliseconds below 2^62, {at, UnixMs}, {at, DateTime} or cancel").
 
 -spec event(module(), Id :: term(), Event :: atom(), Measurements :: map(), map()) -> ok.
 event(Name, Id, Event, Measurements, Metadata) ->

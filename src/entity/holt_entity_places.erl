@@ -2,6 +2,9 @@
 %% @private
 %% @doc Limits how many entities of a type run casts and alarms at once on this node.  An entity
 %% that has asked gets `{holt_entity_places, granted}' ({@link holt_entity_parking}).
+%%
+%% While the store fails its checks, no place is granted: the handlers would have their effects, and
+%% then have to run again.
 -module(holt_entity_places).
 
 -behaviour(gen_server).
@@ -16,12 +19,15 @@
 %% Further alarms wait in the store, where they take no process.
 -define(ALARMS_MAX, 10000).
 
+-define(RECHECK_MS, 250).
+
 -type config() :: holt_entity_config:config().
 
 -record(data, {
     config :: config(),
     queue :: holt_place_queue:queue(),
     monitors = #{} :: #{pid() => reference()},
+    is_rechecking = false :: boolean(),
     pollers = [] :: [gen_server:from()]
 }).
 
@@ -70,18 +76,33 @@ handle_call(await_room, From, #data{pollers = Pollers} = Data) ->
 %% @private
 -spec handle_cast({ask, pid(), holt_place_queue:kind()} | {leave, pid()}, #data{}) ->
     {noreply, #data{}}.
-handle_cast({ask, Pid, Kind}, #data{queue = Queue, monitors = Monitors} = Data) ->
+handle_cast({ask, Pid, Kind}, Before) ->
+    #data{queue = Queue, monitors = Monitors} = Data = follow_store(Before),
     Watching = Data#data{monitors = Monitors#{Pid => monitor(process, Pid)}},
     {noreply, grant(holt_place_queue:ask(Pid, Kind, Queue), Watching)};
 handle_cast({leave, Pid}, Data) ->
-    {noreply, remove(Pid, Data)}.
+    {noreply, remove(Pid, follow_store(Data))}.
 
 %% @private
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
 handle_info({'DOWN', _, process, Pid, _}, Data) ->
-    {noreply, remove(Pid, Data)};
+    {noreply, remove(Pid, follow_store(Data))};
+handle_info(recheck, Data) ->
+    {noreply, follow_store(Data#data{is_rechecking = false})};
 handle_info(_Message, Data) ->
     {noreply, Data}.
+
+-spec follow_store(#data{}) -> #data{}.
+follow_store(#data{is_rechecking = true} = Data) ->
+    Data;
+follow_store(#data{config = #{store := Store}, queue = Queue} = Data) ->
+    case holt_store_evidence:last(Store) of
+        {error, _} ->
+            _ = erlang:send_after(?RECHECK_MS, self(), recheck),
+            grant(holt_place_queue:set_open(false, Queue), Data#data{is_rechecking = true});
+        _PassedOrUnchecked ->
+            grant(holt_place_queue:set_open(true, Queue), Data)
+    end.
 
 -spec remove(pid(), #data{}) -> #data{}.
 remove(Pid, #data{queue = Queue, monitors = Monitors} = Data) ->

@@ -10,7 +10,8 @@
 
 -type config() :: holt_entity_config:config().
 
-%% @doc Returns the types that were never able to write, or have lost that while others have not.
+%% @doc Returns the types that were never able to write, or have lost that while others have not,
+%% and those whose table lacks its migration.
 -spec reasons() -> [holt_cluster:not_ready()].
 reasons() ->
     Configs = [
@@ -26,7 +27,7 @@ reasons() ->
 reasons(#{name := Type, supervisor := Sup, store := Store} = Config, Deadline) ->
     Try = fun() ->
         case {holt_attributes:status_of(Sup, node()), holt_store_evidence:last(Store)} of
-            {able, _} -> [];
+            {able, _} -> holt_entity_table_check:reasons(Config, Deadline);
             {_, {error, Reason}} -> [{no_store, Type, Reason}];
             _AboutToChange -> again
         end

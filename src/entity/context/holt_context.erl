@@ -23,8 +23,8 @@
 %% <li>`restore(Term, Handler, Options)' runs in the entity before the handler, unless nothing was
 %%     captured. It returns what `reset/2' needs.</li>
 %% <li>`reset(Restored, Result)' runs after the handler, and after the log of its failure.</li>
-%% <li>`saved(Term, Save)' is optional, and runs once the handler's change is stored. The term was
-%%     captured while the handler's context was in place.</li>
+%% <li>`saved(Term, Save)' is optional, and runs once the save of the handler's change has succeeded
+%%     or failed. The term was captured while the handler's context was in place.</li>
 %% </ul>
 %%
 %% If a callback raises, or a term is too large, holt logs that and the request goes on without it.
@@ -37,8 +37,14 @@
 -type handler() :: #{name := module(), id := term(), callback := atom()}.
 %% The entity's type and id, and the callback that is about to run.
 
--type save() :: #{name := module(), id := term(), start_time := integer(), duration := integer()}.
-%% The statement that has stored a change. Its times are monotonic, in native units.
+-type save() :: #{
+    name := module(),
+    id := term(),
+    result := ok | {error, Why :: term()},
+    start_time := integer(),
+    duration := integer()
+}.
+%% The write of a change. Its times are monotonic, in native units.
 
 -callback capture(Options :: term()) -> {ok, Term :: term()} | none.
 -callback restore(Term :: term(), handler(), Options :: term()) -> Restored :: term().

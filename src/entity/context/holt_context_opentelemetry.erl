@@ -55,13 +55,18 @@ kind(handle_cast) -> consumer;
 kind(_Continuation) -> internal.
 
 %% @private
-%% The reason of a failure may hold the user's data, so the span gets only its kind.
 -spec reset(restored(), ok | {error, Why :: term()}) -> ok.
 reset({Span, Token, Logged}, Result) ->
-    _ = [otel(otel_span, set_status, [Span, error, summary(Why)]) || {error, Why} <- [Result]],
-    _ = otel(otel_span, end_span, [Span]),
+    ok = end_span(Span, Result, erlang:monotonic_time()),
     _ = otel(otel_ctx, detach, [Token]),
     holt_context_logger:reset(Logged, Result).
+
+%% The reason of a failure may hold the user's data, so the span gets only its kind.
+-spec end_span(Span :: term(), ok | {error, Why :: term()}, Native :: integer()) -> ok.
+end_span(Span, Result, Time) ->
+    _ = [otel(otel_span, set_status, [Span, error, summary(Why)]) || {error, Why} <- [Result]],
+    _ = otel(otel_span, end_span, [Span, Time]),
+    ok.
 
 -spec summary(holt_entity:failure()) -> binary().
 summary(Why) when is_tuple(Why) -> atom_to_binary(element(1, Why));
@@ -69,10 +74,9 @@ summary(Why) -> atom_to_binary(Why).
 
 %% @private
 -spec saved(headers(), holt_context:save()) -> ok.
-saved(Headers, #{start_time := Began, duration := Duration} = Save) ->
+saved(Headers, #{result := Result, start_time := Began, duration := Duration} = Save) ->
     Span = start_span(extract(Headers), save, Save, #{kind => client, start_time => Began}),
-    _ = otel(otel_span, end_span, [Span, Began + Duration]),
-    ok.
+    end_span(Span, Result, Began + Duration).
 
 -spec extract(headers()) -> Context :: term().
 extract(Headers) ->

@@ -4,7 +4,7 @@
 -module(holt_entity_carrier).
 
 %% For any sender
--export([are_modules/1, modules/1, wrap/2]).
+-export([parse/1, wrap/2]).
 %% For the entity
 -export([new/0, restore/4, note_result/2, reset/2, note_save/3, saved/5]).
 
@@ -21,33 +21,51 @@
     %% The latest first.
     restored = [] :: [{module(), Options :: term(), Restored :: term()}],
     result = ok :: ok | {error, term()},
-    %% The saves that are under way, the latest first.
-    saves = [] :: [{Number :: pos_integer(), holt_entity_envelope:context()}]
+    %% The saves that are under way, the latest first, and when each was handed over.
+    saves = [] :: [{Number :: pos_integer(), Native :: integer(), holt_entity_envelope:context()}]
 }).
 
 -opaque carrier() :: #carrier{}.
 
 %% @doc Checks the option `context'.
--spec are_modules(term()) -> boolean().
-are_modules(Given) when length(Given) >= 0 -> lists:all(fun is_module/1, modules(Given));
-are_modules(_Other) -> false.
+-spec parse(Given :: term()) -> {ok, modules()} | {error, holt_error:cause()}.
+parse(Given) when length(Given) >= 0 ->
+    Modules = lists:map(fun with_options/1, Given),
+    case [{Entry, Expected} || Entry <- Given, Expected <- check(with_options(Entry))] of
+        [] -> {ok, Modules};
+        [{Entry, Expected} | _] -> {error, {bad_option, context, Entry, Expected}}
+    end;
+parse(Other) ->
+    {error, {bad_option, context, Other, "a list of context modules"}}.
 
--spec is_module({term(), Options :: term()}) -> boolean().
-is_module({'Elixir.Holt.Context.Logger', Keys}) ->
-    is_module({holt_context_logger, Keys});
-is_module({holt_context_logger, Keys}) when length(Keys) > 0 ->
-    lists:all(fun is_atom/1, Keys);
-is_module({holt_context_logger, _NoKeys}) ->
-    false;
-is_module({Module, _Options}) ->
-    IsExported = fun({Name, Arity}) -> erlang:function_exported(Module, Name, Arity) end,
-    is_atom(Module) andalso code:ensure_loaded(Module) =:= {module, Module} andalso
-        lists:all(IsExported, [{capture, 1}, {restore, 3}, {reset, 2}]).
+-spec with_options(Entry :: term()) -> {Module :: term(), Options :: term()}.
+with_options({Module, Options}) -> {Module, Options};
+with_options(Module) -> {Module, []}.
 
--spec modules(Given :: list()) -> modules().
-modules([{Module, Options} | Others]) -> [{Module, Options} | modules(Others)];
-modules([Module | Others]) -> [{Module, []} | modules(Others)];
-modules([]) -> [].
+%% Returns what is expected of an entry, if it is something else.
+-spec check({Module :: term(), Options :: term()}) -> [string()].
+check({'Elixir.Holt.Context.Logger', Keys}) ->
+    check({holt_context_logger, Keys});
+check({holt_context_logger, Keys}) ->
+    [
+        "a list in which the module for Logger is paired with a list of its keys"
+     || not are_keys(Keys)
+    ];
+check({Module, _Options}) ->
+    case is_atom(Module) andalso code:ensure_loaded(Module) of
+        {module, Module} ->
+            [
+                lists:concat(["a list of modules that define ", Name, "/", Arity])
+             || {Name, Arity} <- [{capture, 1}, {restore, 3}, {reset, 2}],
+                not erlang:function_exported(Module, Name, Arity)
+            ];
+        _ ->
+            ["a list of modules that exist, each alone or paired with its options"]
+    end.
+
+-spec are_keys(term()) -> boolean().
+are_keys(Keys) when length(Keys) > 0 -> lists:all(fun is_atom/1, Keys);
+are_keys(_Other) -> false.
 
 %% @doc Adds the calling process's context to a message for a type.
 -spec wrap(Message :: term(), config() | holt_nif:invalid()) -> term().
@@ -115,7 +133,8 @@ note_save(_Number, _Config, #carrier{restored = []} = Carrier) ->
     Carrier;
 note_save(Number, Config, #carrier{restored = Restored, saves = Saves} = Carrier) ->
     Modules = [{M, Options} || {M, Options, _} <- Restored, erlang:function_exported(M, saved, 2)],
-    Carrier#carrier{saves = [{Number, capture(Modules, Config)} || Modules =/= []] ++ Saves}.
+    New = [{Number, erlang:monotonic_time(), capture(Modules, Config)} || Modules =/= []],
+    Carrier#carrier{saves = New ++ Saves}.
 
 %% @doc Takes the writer's acknowledgement, which covers all earlier jobs.
 -spec saved(Number :: non_neg_integer(), holt_writer_copy:result(), term(), config(), carrier()) ->
@@ -123,20 +142,24 @@ note_save(Number, Config, #carrier{restored = Restored, saves = Saves} = Carrier
 saved(_Number, _Result, _Id, _Config, #carrier{saves = []} = Carrier) ->
     Carrier;
 saved(Number, Result, Id, #{name := Type} = Config, #carrier{saves = Saves} = Carrier) ->
-    {Later, Done} = lists:splitwith(fun({Its, _}) -> Its > Number end, Saves),
+    {Later, Done} = lists:splitwith(fun({Its, _, _}) -> Its > Number end, Saves),
+    Entity = #{name => Type, id => holt_entity_sandbox:id(Id)},
     _ = [
-        call(Module, saved, [Term, save(Type, Id, Ms, Duration)], Config)
-     || {saved, #{duration := Duration}, Ms} <- [Result],
-        {_, Context} <- Done,
-        {Module, Term} <- Context
+        call(Module, saved, [Term, maps:merge(Entity, Save)], Config)
+     || {_, Handed, Context} <- Done, Save <- save(Result, Handed), {Module, Term} <- Context
     ],
     Carrier#carrier{saves = Later}.
 
--spec save(module(), Id :: term(), BeganMs :: integer(), Duration :: integer()) ->
-    holt_context:save().
-save(Type, Id, Ms, Duration) ->
-    Began = erlang:convert_time_unit(Ms, millisecond, native),
-    #{name => Type, id => holt_entity_sandbox:id(Id), start_time => Began, duration => Duration}.
+%% The writer's time is rounded down to a millisecond.  A failed save may have had many statements.
+-spec save(holt_writer_copy:result(), Handed :: integer()) -> [map()].
+save({saved, #{duration := Duration}, Ms}, Handed) ->
+    Began = max(Handed, erlang:convert_time_unit(Ms, millisecond, native)),
+    [#{result => ok, start_time => Began, duration => Duration}];
+save({error, Why}, Handed) ->
+    Duration = erlang:monotonic_time() - Handed,
+    [#{result => {error, Why}, start_time => Handed, duration => Duration}];
+save(_RemovedSince, _Handed) ->
+    [].
 
 -spec call(module(), Function :: atom(), Arguments :: [term()], config()) -> {ok, term()} | [].
 call(Module, Function, Arguments, Config) ->

@@ -4,7 +4,7 @@
 %% most one place, or one entry in the queue.
 -module(holt_place_queue).
 
--export([new/1, ask/3, leave/2, waiting/2]).
+-export([new/1, ask/3, leave/2, set_open/2, waiting/2]).
 
 -export_type([queue/0, kind/0]).
 
@@ -13,6 +13,7 @@
 
 -record(queue, {
     free :: non_neg_integer(),
+    is_open = true :: boolean(),
     entities = #{} :: #{term() => placed | entry()},
     entries = gb_sets:new() :: gb_sets:set(entry()),
     counts = #{alarm => 0, cast => 0} :: #{kind() => non_neg_integer()},
@@ -47,13 +48,19 @@ leave(Entity, #queue{entities = Entities, free = Free} = Queue) ->
         error -> {[], Queue}
     end.
 
+%% @doc Stops granting places, or goes on and returns the entities that get one.
+-spec set_open(boolean(), queue()) -> {Granted :: [term()], queue()}.
+set_open(IsOpen, Queue) ->
+    grant(Queue#queue{is_open = IsOpen}).
+
 -spec grant(queue()) -> {[term()], queue()}.
 grant(#queue{free = Free, entities = Entities, entries = Entries} = Queue) ->
-    case Free > 0 andalso not gb_sets:is_empty(Entries) of
+    case Queue#queue.is_open andalso Free > 0 andalso not gb_sets:is_empty(Entries) of
         true ->
             {_, Entity, _} = First = gb_sets:smallest(Entries),
             Placed = Queue#queue{free = Free - 1, entities = Entities#{Entity := placed}},
-            {[Entity], remove(First, Placed)};
+            {Others, Last} = grant(remove(First, Placed)),
+            {[Entity | Others], Last};
         false ->
             {[], Queue}
     end.

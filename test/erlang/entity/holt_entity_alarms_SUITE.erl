@@ -7,6 +7,7 @@
 -compile([export_all, nowarn_export_all]).
 
 -import(holt_ct, [wait_until/1, await_equal/2]).
+-import(holt_ct_local, [received/1]).
 -import(holt_ct_writer, [start/1, call/2, db/1, sql/2]).
 
 -define(E, holt_ct_entity).
@@ -25,6 +26,7 @@ all() ->
         failing_alarm_is_retried_and_discarded,
         each_setting_has_its_own_request_id,
         named_alarm_prevents_expiry,
+        no_turn_begins_while_the_store_fails,
         limits_are_explained,
         stored_row_keeps_its_format
     ].
@@ -146,6 +148,36 @@ named_alarm_prevents_expiry(_Config) ->
     1 = call(other, {add, n}),
     await_equal({[kept], none}, fun() -> holt_entity:list(?E) end),
     ?assertEqual([x], maps:keys(alarms(kept))).
+
+%% The first handler has the only place until the store's failure is known.
+no_turn_begins_while_the_store_fails(_Config) ->
+    start(#{concurrency => 1, context => [{holt_entity_context_SUITE, self()}]}),
+    Me = self(),
+    Handler = fun(State) ->
+        Me ! {running, {holt_entity:id(), self()}},
+        receive
+            go -> {noreply, State}
+        end
+    end,
+    [on_alarm(Id, x, Handler) || Id <- [first, second]],
+    ok = act(first, [{alarm, x, 0}]),
+    {first, First} = received(running),
+    ok = act(second, [{alarm, x, 0}]),
+    Type = holt_entity_config:find(?E),
+    await_equal(1, fun() -> holt_entity_metrics:get(Type, entity_handler_queue) end),
+    1 = call(a, {add, n}),
+    ok = holt_ct_postgres:read_only(true),
+    put(holt_entity_context_SUITE, change),
+    ?assertExit({{store_error, _}, _}, call(a, {add, n})),
+    ?assertMatch({change, #{result := {error, {store_error, _}}}}, received(saved)),
+    await_equal({error, read_only}, fun() -> holt_store_evidence:last(map_get(store, Type)) end),
+    First ! go,
+    wait_until(fun() -> not is_process_alive(First) end),
+    _ = sys:get_state(map_get(places, Type)),
+    ?assertEqual(1, holt_entity_metrics:get(Type, entity_handler_queue)),
+    ok = holt_ct_postgres:read_only(false),
+    [element(2, received(running)) ! go || _ <- [second, first]],
+    await_equal([[x], [x]], fun() -> [fired(first), fired(second)] end).
 
 limits_are_explained(_Config) ->
     start(#{}),

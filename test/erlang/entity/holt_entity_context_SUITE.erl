@@ -91,7 +91,7 @@ module_learns_of_failures_and_saves(_Config) ->
     put(?MODULE, change),
     1 = call(a, {add, n}),
     ?assertEqual({change, ok}, received(reset)),
-    ?assertMatch({change, #{name := ?E, id := a, start_time := _, duration := _}}, received(saved)),
+    ?assertMatch({change, #{name := ?E, id := a, result := ok, duration := _}}, received(saved)),
     ?assertExit({{crashed, boom}, _}, call(a, fun(_, _) -> exit(boom) end)),
     ?assertEqual({change, {error, {crashed, boom}}}, received(reset)),
     ?assertExit({{state_too_large, _, _}, _}, call(a, {set, x, binary:copy(<<0>>, 1000)})),
@@ -126,7 +126,10 @@ metadata_stays_with_calls(_Config) ->
 
 bad_modules_are_refused(_Config) ->
     Lists = [[lists], [no_such_module], [holt_context_logger], [{holt_context_logger, x}]],
-    [?assertError(badarg, holt_entity:start_link(?E, #{context => C})) || C <- [?MODULE | Lists]].
+    [?assertError(badarg, holt_entity:start_link(?E, #{context => C})) || C <- [?MODULE | Lists]],
+    {'EXIT', {badarg, Stack}} = catch holt_entity:start_link(?E, #{context => [?LOGGER, lists]}),
+    #{2 := Text} = holt_error:format_error(badarg, Stack),
+    ?assertMatch({match, _}, re:run(Text, "modules that define capture/1, not :?lists")).
 
 %%--------------------------------------------------------------------
 %% Helpers

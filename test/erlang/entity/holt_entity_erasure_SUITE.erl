@@ -8,7 +8,7 @@
 
 -import(holt_ct, [wait_until/1, await_equal/2]).
 -import(holt_ct_local, [cast/2, stored_cast/3, received/1]).
--import(holt_ct_writer, [call/2, db/1, rows/1]).
+-import(holt_ct_writer, [call/2, spawn_call/1, db/1, rows/1]).
 
 -define(E, holt_ct_entity).
 -define(DISCARD, #{casts => discard, timeout => 30000}).
@@ -69,17 +69,22 @@ attempt_that_waits_is_not_applied(Config) ->
     cast(newsletter, {add, later}),
     await_equal({ok, #{later => 1}}, fun() -> holt_entity:peek(?E, newsletter) end).
 
+%% The other receiver does not wait for the busy one.
 busy_receiver_fails_it_until_it_is_repeated(Config) ->
     start(Config, #{}),
     Holder = hold(newsletter),
-    stored_cast(customer, newsletter, fun(_State) -> error(down) end),
+    [stored_cast(customer, To, fun(_State) -> error(down) end) || To <- [newsletter, other]],
+    Failing = fun() -> [Id || #{receiver := {_, Id}} <- holt_entity:stuck(?E)] end,
+    await_equal([other], Failing),
+    {Eraser, _} = spawn_call(fun() -> holt_entity:delete(?E, customer, ?DISCARD) end),
+    await_equal([], Failing),
+    exit(Eraser, kill),
     ?assertExit(
         {{not_discarded, {?E, newsletter}, timeout}, _},
-        holt_entity:delete(?E, customer, #{casts => discard, timeout => 1000})
+        holt_entity:delete(?E, customer, #{casts => discard, timeout => 2000})
     ),
     ?assertEqual(error, holt_entity:peek(?E, customer)),
     Holder ! go,
-    wait_until(fun() -> holt_entity:stuck(?E) =/= [] end),
     ok = holt_entity:delete(?E, customer, ?DISCARD),
     await_equal({[], 0}, fun() -> {holt_entity:stuck(?E), rows(Config)} end).
 

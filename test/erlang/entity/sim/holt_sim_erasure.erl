@@ -13,7 +13,7 @@ start(Node, Entity) ->
         ({ok, {unsent, Unsent}}) ->
             Listed = [holt_sim_casts:give_up(Stream, Last) || {Stream, _, _, Last} <- Unsent],
             Ids = lists:append([Stored | Listed]),
-            discard(holt_entity_erasure:new(Unsent), {Node, Entity, Ids});
+            advance(holt_entity_erasure:new(Unsent), {holt_sim:id(), Node, Entity, Ids});
         ({exit, _Why}) ->
             ok
     end).
@@ -21,23 +21,31 @@ start(Node, Entity) ->
 ask(Node, Entity, Operation, Then) ->
     holt_sim_client:call(Node, Entity, #request{operation = Operation, class = call}, Then).
 
-discard(Erasure, {_Node, _Entity, Ids} = Caller) ->
-    case holt_entity_erasure:skips(Erasure) of
-        [] -> [put({is_erased, Id}, true) || Id <- Ids];
-        Skips -> skip(Skips, Erasure, Caller)
+%% A caller may give up at any step, and leaves the rest to the couriers.
+advance(Before, {Ref, Node, Entity, Ids} = Caller) ->
+    {Skips, Erasure} = holt_entity_erasure:take_skips(Before),
+    [
+        ask(Node, Receiver, {skip, Skip}, fun(Result) -> skipped(Stream, Result, Caller) end)
+     || {{_, Receiver}, _Kind, {Stream, _, _} = Skip} <- Skips
+    ],
+    [put({is_erased, Id}, true) || holt_entity_erasure:receivers(Erasure) =:= [], Id <- Ids],
+    case holt_entity_erasure:take_drop(Erasure) of
+        {Drop, Next} ->
+            put({erasure, Ref}, Next),
+            ask(Node, Entity, {drop, Drop}, fun(Result) -> dropped(Result, Caller) end);
+        none ->
+            put({erasure, Ref}, Erasure)
     end.
 
-%% A caller may give up at any step, and leaves the rest to the couriers.
-skip([{{_, Receiver}, _Kind, {Stream, _, _} = Skip} | Skips], Erasure, {Node, _, _} = Caller) ->
-    ask(Node, Receiver, {skip, Skip}, fun
-        ({ok, Reply}) -> skip(Skips, holt_entity_erasure:skipped(Stream, Reply, Erasure), Caller);
-        ({exit, _Why}) -> ok
-    end);
-skip([], Erasure, {Node, Entity, _} = Caller) ->
-    ask(Node, Entity, {drop, holt_entity_erasure:drop(Erasure)}, fun
-        ({ok, {unsent, Streams}}) -> discard(holt_entity_erasure:dropped(Streams, Erasure), Caller);
-        ({exit, _Why}) -> ok
-    end).
+skipped(Stream, {ok, Reply}, {Ref, _, _, _} = Caller) ->
+    advance(holt_entity_erasure:skipped(Stream, Reply, get({erasure, Ref})), Caller);
+skipped(_Stream, {exit, _Why}, _Caller) ->
+    ok.
+
+dropped({ok, {unsent, Streams}}, {Ref, _, _, _} = Caller) ->
+    advance(holt_entity_erasure:dropped(Streams, get({erasure, Ref})), Caller);
+dropped({exit, _Why}, _Caller) ->
+    ok.
 
 applied(Id) ->
     ?ENSURE(get({is_erased, Id}) =/= true, {applied_after_erasure, Id}).
