@@ -585,10 +585,10 @@ request(Module, Id, Operation, Options) ->
 when
     Config :: holt_entity_config:config() | holt_nif:invalid(),
     Options :: holt_target_entity:options().
-send_as(#{metadata := [_ | _] = Keys} = Config, Module, Id, {call, _} = Call, Options) when
-    not is_map_key(metadata, Options)
+send_as(#{metadata := Keys, context := Context} = Config, Type, Id, {call, _} = Call, Options) when
+    Keys =/= [] orelse Context =/= [], not is_map_key(metadata, Options)
 ->
-    send_as(Config, Module, Id, Call, Options#{metadata => Keys});
+    send_as(Config, Type, Id, Call, Options#{metadata => Keys});
 send_as(#{sandbox := true} = Config, Module, Id, Operation, Options) ->
     Scoped = holt_entity_sandbox:scope(Config, Id),
     Send = fun() -> send(Config, Module, Scoped, Operation, Options) end,
@@ -607,8 +607,10 @@ send(Config, Module, Id, {call, Request}, Options) ->
         true ->
             Call = fun() -> send_call(Config, Module, Id, Request, Options) end,
             holt_entity_span:call(Module, holt_entity_sandbox:id(Id), Request, Call);
+        false when is_map_key(metadata, Options) ->
+            send_call(Config, Module, Id, Request, Options);
         false ->
-            send_call(Config, Module, Id, Request, Options)
+            holt_target_entity:request(Module, Id, {call, Request}, Options)
     end;
 send(_Config, Module, Id, Operation, Options) ->
     holt_target_entity:request(Module, Id, Operation, Options).

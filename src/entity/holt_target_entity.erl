@@ -22,7 +22,8 @@
     timeout := non_neg_integer(),
     retry := boolean(),
     confirm := boolean(),
-    %% The keys of the caller's Logger metadata that the handler gets.
+    %% The keys of the caller's Logger metadata that the handler gets.  A call with a context has
+    %% this too, if only an empty list.
     metadata => [atom()]
 }.
 
@@ -60,12 +61,10 @@
 %% @doc Delivers a request of the calling process.
 -spec request(module(), Id :: term(), holt_entity_protocol:operation(), options()) ->
     holt_target:result().
-request(Type, Id, {call, Message} = Call, #{retry := false, confirm := false} = Options) when
+request(Type, Id, {call, _} = Call, #{retry := false, confirm := false} = Options) when
     not is_map_key(metadata, Options)
 ->
-    IsPlain =
-        holt_entity_context:current() =:= undefined andalso holt_backlog:is_unused() andalso
-            not holt_entity_envelope:has_context(Message),
+    IsPlain = holt_entity_context:current() =:= undefined andalso holt_backlog:is_unused(),
     case IsPlain andalso holt_nif:whereis(Type, Id) of
         Pid when node(Pid) =:= node() ->
             call_here(Pid, {Type, Id}, Call, map_get(timeout, Options));

@@ -7,7 +7,7 @@
 %% term, which `binary_to_term/1' ignores.
 -module(holt_entity_envelope).
 
--export([wrap/2, unwrap/1, has_context/1, bare/1, to_binary/1, from_binary/1, split/1, join/2]).
+-export([wrap/2, unwrap/1, bare/1, to_binary/1, from_binary/1, split/1, join/2]).
 
 -export_type([context/0]).
 

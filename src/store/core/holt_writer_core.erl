@@ -260,12 +260,11 @@ start(_Profile, #batch{entities = []}, Writer) ->
 start(Profile, #batch{lanes = Lanes} = Batch, #writer{next_id = Id, now = Now} = Writer) ->
     #profile{ms = Ms, table = Table} = Profile,
     Entities = lists:reverse(Batch#batch.entities),
-    {_, Work, _} = Lane = hd(Lanes),
+    Lane = hd(Lanes),
     Statement = #statement{
         lanes = Lanes,
         entities = Entities,
         table = Table,
-        is_commit = Work =/= read andalso Work =/= renew,
         is_apart = not may_share(Lane, Table, Writer),
         began_ms = Now,
         limit_ms = Ms
@@ -412,10 +411,11 @@ end_statement(Id, Classes, #writer{statements = All, now = Now} = Writer) ->
 
 %% A database can answer polls and checks of tokens while all its commits hang.
 -spec note_answer(#statement{}, #writer{}) -> #writer{}.
-note_answer(#statement{is_commit = true}, #writer{now = Now} = Writer) ->
-    Writer#writer{answered_ms = Now};
-note_answer(_Statement, Writer) ->
-    Writer.
+note_answer(#statement{lanes = [Lane | _]}, #writer{now = Now} = Writer) ->
+    case holt_writer_lanes:is_commit(Lane) of
+        true -> Writer#writer{answered_ms = Now};
+        false -> Writer
+    end.
 
 -spec finish(#statement{}, results(), Duration :: integer(), #writer{}) -> #writer{}.
 finish(#statement{entities = Entities} = Statement, {crashed, Reason}, Duration, Writer) ->
@@ -443,10 +443,11 @@ forecast(false, _Statement, #writer{forecast = Forecast}) ->
 
 %% Polls and checks of tokens go on while a table takes no writes.
 -spec outage(#statement{}, [holt_entity_store:result()], #writer{}) -> holt_writer_outage:outage().
-outage(#statement{is_commit = true, began_ms = BeganMs}, Results, #writer{now = Now} = Writer) ->
-    holt_writer_outage:note(Results, BeganMs, Now, Writer#writer.outage);
-outage(_Statement, _Results, #writer{outage = Outage}) ->
-    Outage.
+outage(#statement{lanes = [Lane | _], began_ms = BeganMs}, Results, #writer{now = Now} = Writer) ->
+    case holt_writer_lanes:is_commit(Lane) of
+        true -> holt_writer_outage:note(Results, BeganMs, Now, Writer#writer.outage);
+        false -> Writer#writer.outage
+    end.
 
 -spec class(holt_entity_store:result()) -> holt_writer_sharing:class().
 class({in_doubt, _Token, Failure}) -> class(Failure);

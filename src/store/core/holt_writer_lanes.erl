@@ -12,7 +12,7 @@
 %% read that to refuse a call before it costs the store anything.
 -module(holt_writer_lanes).
 
--export([save/1, operation/1]).
+-export([save/1, operation/1, is_commit/1]).
 -export([new/0, add/5, put_first/5, next/2, companions/2, size_max/2, out/3, taken/2, shortened/2]).
 -export([finished/5, clear/2, changed_loads/2, of_calls/1]).
 
@@ -70,6 +70,11 @@ save(Row) ->
 -spec operation(name()) -> holt_store:operation() | read.
 operation({_, large_save, _}) -> save;
 operation({_, Operation, _}) -> Operation.
+
+%% @doc Returns whether a lane's statements change rows, unlike polls and checks of tokens.
+-spec is_commit(name()) -> boolean().
+is_commit({_Type, Work, _Class}) ->
+    Work =/= read andalso Work =/= renew.
 
 -spec new() -> lanes().
 new() ->

@@ -16,7 +16,6 @@
 -define(SLOW_MS, 500).
 
 -type id() :: holt_writer_core:statement_id().
--type running() :: #{id() => #statement{}}.
 -type type() :: holt_entity_store:id().
 -type limits() :: {Max :: pos_integer(), MaxWithSlow :: pos_integer()} | unlimited.
 -type speed() :: quick | slow.
@@ -78,8 +77,8 @@ ended(Id, Statement, Now, #places{slow = Slow} = Places) ->
     note(speed(Statement, Now), writers(Statement), Places#places{slow = maps:remove(Id, Slow)}).
 
 -spec writers(#statement{}) -> [type()].
-writers(#statement{lanes = Lanes, is_commit = IsCommit}) ->
-    [Type || IsCommit, {Type, _, _} <- Lanes].
+writers(#statement{lanes = Lanes}) ->
+    [Type || {Type, _, _} = Lane <- Lanes, holt_writer_lanes:is_commit(Lane)].
 
 -spec speed(#statement{}, NowMs :: integer()) -> speed().
 speed(#statement{began_ms = BeganMs}, Now) when Now - BeganMs >= ?SLOW_MS -> slow;

@@ -28,7 +28,6 @@
 
 -type lane() :: holt_writer_lanes:name().
 -type id() :: holt_writer_core:statement_id().
--type running() :: #{id() => #statement{}}.
 -type table() :: holt_entity_store:table().
 %% How a row has fared.
 -type class() :: served | refused | unshared | holt_store:error_class().
@@ -50,12 +49,9 @@ new() ->
 may_share(_Lane, none, _Now, _Sharing) ->
     false;
 %% A check of tokens fires no trigger.
-may_share({_, Work, _}, Table, Now, #sharing{refusing = Refusing}) when
-    Work =/= renew, map_get(Table, Refusing) > Now
-->
-    false;
-may_share(Lane, _Table, Now, Sharing) ->
-    not is_barred(Lane, Now, Sharing).
+may_share(Lane, Table, Now, #sharing{refusing = Refusing} = Sharing) ->
+    IsRefused = maps:get(Table, Refusing, Now) > Now andalso holt_writer_lanes:is_commit(Lane),
+    not IsRefused andalso not is_barred(Lane, Now, Sharing).
 
 -spec is_barred(lane(), NowMs :: integer(), sharing()) -> boolean().
 is_barred(Lane, Now, #sharing{barred = Barred}) ->
