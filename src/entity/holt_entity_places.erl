@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Limits how many entities of a type run casts and alarms at once on this node.  An entity
-%% that has asked gets `{holt_entity_places, granted}' ({@link holt_entity_parking}).
+%% that has asked gets `{holt_entity_places, granted, Question}' ({@link holt_entity_parking}).
 %%
 %% While the store fails its checks, no place is granted: the handlers would have their effects, and
 %% then have to run again.
@@ -11,10 +11,12 @@
 
 -export([child_specs/1, start_link/1]).
 %% For entities
--export([watch/1, ask/2, leave/1]).
+-export([watch/1, ask/2, ask_again/2, leave/1]).
 %% For the poller
 -export([await_room/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+
+-export_type([question/0]).
 
 %% Further alarms wait in the store, where they take no process.
 -define(ALARMS_MAX, 10000).
@@ -22,11 +24,13 @@
 -define(RECHECK_MS, 250).
 
 -type config() :: holt_entity_config:config().
+%% It tells a grant from the repeat of an earlier one.
+-type question() :: reference().
 
 -record(data, {
     config :: config(),
     queue :: holt_place_queue:queue(),
-    monitors = #{} :: #{pid() => reference()},
+    entities = #{} :: #{pid() => {Monitor :: reference(), question()}},
     is_rechecking = false :: boolean(),
     pollers = [] :: [gen_server:from()]
 }).
@@ -48,9 +52,17 @@ watch(#{places := Name}) ->
     _ = monitor(process, Name, [{tag, ?MODULE}]),
     ok.
 
--spec ask(config(), holt_place_queue:kind()) -> ok.
+-spec ask(config(), holt_place_queue:kind()) -> question().
 ask(#{places := Name}, Kind) ->
-    gen_server:cast(Name, {ask, self(), Kind}).
+    Question = make_ref(),
+    ok = gen_server:cast(Name, {ask, self(), Kind, Question}),
+    Question.
+
+%% @doc Has the grant repeated, if there has been one.  The `receive' of a callback may have taken
+%% it, and the place would then be lost to all entities.
+-spec ask_again(config(), question() | none) -> ok.
+ask_again(_Config, none) -> ok;
+ask_again(#{places := Name}, _Question) -> gen_server:cast(Name, {ask_again, self()}).
 
 -spec leave(config()) -> ok.
 leave(#{places := Name}) ->
@@ -74,12 +86,14 @@ handle_call(await_room, From, #data{pollers = Pollers} = Data) ->
     {noreply, publish(Data#data{pollers = [From | Pollers]})}.
 
 %% @private
--spec handle_cast({ask, pid(), holt_place_queue:kind()} | {leave, pid()}, #data{}) ->
-    {noreply, #data{}}.
-handle_cast({ask, Pid, Kind}, Before) ->
-    #data{queue = Queue, monitors = Monitors} = Data = follow_store(Before),
-    Watching = Data#data{monitors = Monitors#{Pid => monitor(process, Pid)}},
+-spec handle_cast(Message, #data{}) -> {noreply, #data{}} when
+    Message :: {ask, pid(), holt_place_queue:kind(), question()} | {ask_again | leave, pid()}.
+handle_cast({ask, Pid, Kind, Question}, Before) ->
+    #data{queue = Queue, entities = Entities} = Data = follow_store(Before),
+    Watching = Data#data{entities = Entities#{Pid => {monitor(process, Pid), Question}}},
     {noreply, grant(holt_place_queue:ask(Pid, Kind, Queue), Watching)};
+handle_cast({ask_again, Pid}, #data{queue = Queue} = Data) ->
+    {noreply, grant({[Pid || holt_place_queue:is_placed(Pid, Queue)], Queue}, Data)};
 handle_cast({leave, Pid}, Data) ->
     {noreply, remove(Pid, follow_store(Data))}.
 
@@ -105,18 +119,18 @@ follow_store(#data{config = #{store := Store}, queue = Queue} = Data) ->
     end.
 
 -spec remove(pid(), #data{}) -> #data{}.
-remove(Pid, #data{queue = Queue, monitors = Monitors} = Data) ->
-    case maps:take(Pid, Monitors) of
-        {Monitor, Others} ->
+remove(Pid, #data{queue = Queue, entities = Entities} = Data) ->
+    case maps:take(Pid, Entities) of
+        {{Monitor, _Question}, Others} ->
             true = demonitor(Monitor),
-            grant(holt_place_queue:leave(Pid, Queue), Data#data{monitors = Others});
+            grant(holt_place_queue:leave(Pid, Queue), Data#data{entities = Others});
         error ->
             Data
     end.
 
 -spec grant({[pid()], holt_place_queue:queue()}, #data{}) -> #data{}.
-grant({Granted, Queue}, Data) ->
-    lists:foreach(fun(Pid) -> Pid ! {?MODULE, granted} end, Granted),
+grant({Granted, Queue}, #data{entities = Entities} = Data) ->
+    _ = [Pid ! {?MODULE, granted, element(2, map_get(Pid, Entities))} || Pid <- Granted],
     publish(Data#data{queue = Queue}).
 
 -spec publish(#data{}) -> #data{}.

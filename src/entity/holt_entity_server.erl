@@ -43,6 +43,8 @@
     couriers = #{} :: holt_entity_delivery:couriers(),
     timer = none :: reference() | none,
     place = none :: holt_entity_lru:place(),
+    %% While it waits for a place of `concurrency'.
+    question = none :: holt_entity_places:question() | none,
     %% What the process has last seen around it, and when.
     observed_ms = none :: integer() | none,
     load = unknown :: holt_writer_lanes:load() | unknown,
@@ -249,7 +251,7 @@ serve(Message, #data{config = #{name := Name}, id = Id} = Data) ->
 -spec take_first(Message :: term(), #data{}) -> #data{}.
 take_first(
     {'$gen_call', {Caller, _}, {holt_entity, {call, Term}, none, false, Ms, At, [], none}} = Call,
-    #data{debug = []} = Before
+    #data{debug = [], question = none} = Before
 ) when is_integer(At) ->
     #now{ms = NowMs} = Now = read_clocks(),
     Data = observe(Now, Before),
@@ -296,7 +298,7 @@ await(What) ->
         {holt_entity_delivery, _, process, _, _} = Message when HasCouriers -> Message;
         {holt_entity_sandbox, _, process, _, _} = Message when HasCouriers -> Message;
         {?MODULE, turn} = Message when What =:= room -> Message;
-        {holt_entity_places, granted} = Message when What =:= room -> Message;
+        {holt_entity_places, granted, _} = Message when What =:= room -> Message;
         {'$gen_call', _, Request} = Message when
             What =:= room,
             element(1, Request) =:= holt_entity,
@@ -347,8 +349,10 @@ take({holt_entity_delivery, Event}, Data) ->
     step(Event, Data);
 take({holt_entity_delivery, _, process, _, Reason}, Data) ->
     step({stop, {courier, Reason}}, Data);
-take({holt_entity_places, granted}, Data) ->
-    begin_work(granted, Data);
+take({holt_entity_places, granted, Question}, #data{question = Question} = Data) ->
+    begin_work(granted, Data#data{question = none});
+take({holt_entity_places, granted, _Repeated}, Data) ->
+    Data;
 take({holt_entity_places, _, process, _, _}, Data) ->
     step({stop, shutdown}, Data);
 take({holt_entity_sandbox, _, process, _, _}, Data) ->
@@ -482,8 +486,10 @@ execute([Effect | Effects], Data) ->
 -spec run(#run{}, #data{}) -> holt_entity_callback:result().
 run(Run, #data{has_spans = true, config = #{name := Type}, id = Id} = Data) ->
     holt_entity_span:handler(Type, Id, Run, fun() -> run(Run, Data#data{has_spans = false}) end);
-run(Run, #data{config = Config, id = Id, alias = Alias, couriers = Couriers}) ->
-    holt_entity_callback:run(Run, Config, Id, Alias, Couriers).
+run(Run, #data{config = Config, id = Id, alias = Alias, couriers = Couriers} = Data) ->
+    Result = holt_entity_callback:run(Run, Config, Id, Alias, Couriers),
+    ok = holt_entity_places:ask_again(Config, Data#data.question),
+    Result.
 
 -spec effect(holt_entity_machine:effect(), #data{}) -> #data{}.
 effect({reply, From, Reply}, Data) ->
@@ -520,6 +526,11 @@ effect({emit, {failed, {outcome_unknown, _}}} = Effect, Data) ->
 effect({emit, {failed, Why}} = Effect, #data{carrier = Carrier} = Data) ->
     ok = perform(Effect, Data),
     Data#data{carrier = holt_entity_carrier:note_result({error, Why}, Carrier)};
+effect({ask_for_place, Kind}, #data{config = Config} = Data) ->
+    Data#data{question = holt_entity_places:ask(Config, Kind)};
+effect(leave_place, #data{config = Config} = Data) ->
+    ok = holt_entity_places:leave(Config),
+    Data#data{question = none};
 effect(hibernate, Data) ->
     Data#data{then = hibernate};
 effect(Effect, Data) ->
@@ -536,10 +547,6 @@ perform({cast, Casts}, _Data) ->
     holt_entity_context:send_unsaved(Casts);
 perform({audit, Streams}, _Data) ->
     holt_entity_delivery:audit(Streams);
-perform({ask_for_place, Kind}, #data{config = Config}) ->
-    holt_entity_places:ask(Config, Kind);
-perform(leave_place, #data{config = Config}) ->
-    holt_entity_places:leave(Config);
 perform({refuse_waiting, Why}, _Data) ->
     holt_entity_mailbox:refuse_all(Why);
 perform({check_callers, Callers}, _Data) ->

@@ -4,7 +4,7 @@
 %% most one place, or one entry in the queue.
 -module(holt_place_queue).
 
--export([new/1, ask/3, leave/2, set_open/2, waiting/2]).
+-export([new/1, ask/3, leave/2, set_open/2, is_placed/2, waiting/2]).
 
 -export_type([queue/0, kind/0]).
 
@@ -72,6 +72,10 @@ remove({_, _, Kind} = Entry, #queue{entries = Entries} = Queue) ->
 -spec count(kind(), -1 | 1, queue()) -> queue().
 count(Kind, Change, #queue{counts = Counts} = Queue) ->
     Queue#queue{counts = Counts#{Kind := map_get(Kind, Counts) + Change}}.
+
+-spec is_placed(Entity :: term(), queue()) -> boolean().
+is_placed(Entity, #queue{entities = Entities}) ->
+    maps:get(Entity, Entities, none) =:= placed.
 
 -spec waiting(kind(), queue()) -> non_neg_integer().
 waiting(Kind, #queue{counts = Counts}) ->

@@ -22,6 +22,7 @@ all() ->
         continuation_keeps_the_place,
         call_waits_for_no_place,
         place_outlives_no_holder,
+        handler_that_empties_its_mailbox_loses_no_place,
         lost_queue_loses_no_cast,
         waiting_entity_is_not_evicted,
         ticket_outlasts_a_long_wait
@@ -98,6 +99,20 @@ place_outlives_no_holder(_Config) ->
     Stopped ! go,
     {x, Repeated} = received(running),
     Repeated ! go.
+
+handler_that_empties_its_mailbox_loses_no_place(_Config) ->
+    start(#{concurrency => 1}),
+    Holder = hold(x),
+    stored_cast(sender, a, {add, n}),
+    await_waiting(1),
+    ok = call(a, fun(_From, State) ->
+        Holder ! go,
+        receive
+            {holt_entity_places, _, _} -> {reply, ok, State}
+        end
+    end),
+    cast(b, {add, n}),
+    [await_equal({ok, #{n => 1}}, fun() -> holt_entity:peek(?E, Id) end) || Id <- [a, b]].
 
 lost_queue_loses_no_cast(_Config) ->
     start(#{concurrency => 1}),
