@@ -28,7 +28,7 @@
 %% A survey reads every message, so the next one follows after this multiple of its duration.
 -define(SURVEY_SPACING, 10).
 %% An activation would otherwise reach this size in several garbage collections.
--define(FIRST_HEAP_WORDS, 1598).
+-define(FIRST_HEAP_WORDS, 2586).
 -define(IS_PARTING(Kind), (Kind =:= part orelse Kind =:= move)).
 
 -record(data, {
