@@ -639,8 +639,6 @@ scope(Module, Id) ->
 -spec fired(holt_target:result()) -> holt_target:result().
 fired({ok, {Pid, Reply}}) when is_pid(Pid) -> fired({ok, Reply});
 fired({ok, done}) -> {ok, ok};
-%% Release 0.5.0 runs no entity that has named alarms.
-fired({ok, closed}) -> {ok, {error, no_alarm}};
 fired(Other) -> Other.
 
 -spec find_stuck(holt_entity_config:config() | holt_nif:invalid(), Options) ->

@@ -314,6 +314,12 @@ judge({ok, {ok, _, _}} = Answer, Pid, {Type, _} = Entity, #request{activated = {
     {Holder, Deadline} = Request#request.activated,
     ok = holt_entity_activation:await_name(Type, Holder, Deadline),
     judge(Answer, Pid, Entity, Request#request{activated = none});
+%% Release 0.5.0 has taken this for an audit.  It may have loaded a row with named alarms to do so.
+judge({ok, {ok, closed, _}}, Pid, Entity, #request{operation = {audit, Variant}} = Request) when
+    element(1, Variant) =:= fire_alarm
+->
+    ok = holt_entity_server:make_way(Pid),
+    failed({error, {newer_version, holt_entity_row:with_named_alarms(0), 0}}, Pid, Entity, Request);
 judge({ok, {ok, Count, Pid}}, _Pid, _Entity, #request{operation = {casts, _}} = Request) ->
     %% A courier that is interrupted has its casts repeated, for which the receipt must be there.
     _ = process_flag(trap_exit, true),

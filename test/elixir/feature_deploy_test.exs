@@ -7,6 +7,7 @@ defmodule Holt.FeatureDeployTest do
 
   @ebin Path.join([System.get_env("HOLT_RELEASES", "none"), "0.5.0/holt/ebin"])
   @old [~c"-pa", to_charlist(@ebin)]
+  @held [:held | Enum.to_list(11..29)]
   @hour :timer.hours(1)
 
   @moduletag timeout: 300_000
@@ -29,17 +30,22 @@ defmodule Holt.FeatureDeployTest do
     {[^new, _] = nodes, second} = replace(cluster, nodes, [])
     assert for({_, _, reply} <- forward ++ second, reply != :ok, do: reply) == []
 
-    # This entity has a named alarm and a stored cast throughout the rollback.
-    :ok = Test.call(new, Growing, :add, [:held, 1, @hour])
+    # These have a named alarm throughout the rollback, and the first also a stored cast.
+    for id <- @held, do: :ok = Test.call(new, Growing, :add, [id, 1, @hour])
     {[_, old] = nodes, third} = replace(cluster, nodes, @old)
     {nodes, fourth} = replace(cluster, nodes, @old)
     assert {:exit, {:newer_version, _, 1}} = attempt(old, Growing, :add, [:held, 2, @hour])
     for node <- nodes, do: Test.call(node, :persistent_term, :put, [Growing, true])
     Lab.await(fn -> unsent(db, :held) == [] end)
 
+    # Some of these entities begin on the old node.
     {[_, new], fifth} = replace(cluster, nodes, [])
-    assert Test.call(new, :holt_entity, :fire_alarm, [Growing, :held, 1]) == :ok
-    results = Enum.concat([[{:held, 1, :ok}], forward, second, third, fourth, fifth])
+    fired = Lab.all(new, {:holt_entity, :fire_alarm}, for(id <- @held, do: [Growing, id, 1]))
+    assert Enum.uniq(fired) == [:ok]
+
+    results =
+      Enum.concat([for(id <- @held, do: {id, 1, :ok}), forward, second, third, fourth, fifth])
+
     assert Enum.all?(results, &(match?({_, _, :ok}, &1) or newer_version?(elem(&1, 2))))
     audit(new, for({id, op, :ok} <- results, do: {id, op}))
   end
@@ -82,7 +88,7 @@ defmodule Holt.FeatureDeployTest do
     :ok = Test.call(node, :holt_entity, :reindex, [Growing])
     {states, _} = Test.call(node, :holt_entity, :list, [Growing, [order_by: :count, states: true]])
     counts = for {_id, state} <- states, do: length(state.ops)
-    assert {length(counts), counts} == {18, Enum.sort(counts)}
+    assert {length(counts), counts} == {2 * (8 + length(@held)), Enum.sort(counts)}
   end
 
   defp refused?(node, id), do: newer_version?(attempt(node, :holt_entity, :peek, [Growing, id]))

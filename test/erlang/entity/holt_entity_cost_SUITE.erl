@@ -65,7 +65,8 @@ types_share_their_statements(_Config) ->
     ?assertMatch({1, _}, together(renew, fun holt_entity:delete/2, Entities)),
     ?assertEqual([error], lists:usort([holt_entity:peek(Type, Id) || {Type, Id} <- Entities])).
 
-%% A constraint's error names a row, and a function's own code says nothing.
+%% A constraint's error names a row, and a function's own code says nothing.  The two never share a
+%% statement, whose error would depend on the order of its rows.
 bad_rows_fail_only_their_type(Config) ->
     start_types(#{}),
     Add = fun(Type, Id) -> holt_entity:call(Type, Id, {add, n}, 30000) end,
@@ -78,13 +79,16 @@ bad_rows_fail_only_their_type(Config) ->
         <<"ALTER TABLE holt_store ADD CHECK (kind <> 'ct_type_2' OR refuse()) NOT VALID">>
     ],
     [{ok, _} = sql(Config, Statement) || Statement <- Statements],
-    {Count, [A, B, C, D | Others]} = together(save, Add, Entities),
-    [?assertMatch({failed, {store_error, _}}, Result) || Result <- [A, B]],
-    [?assertMatch({failed, {outcome_unknown, _}}, Result) || Result <- [C, D]],
-    ?assertEqual([2], lists:usort(Others)),
+    {[A, B, C, D], Healthy} = lists:split(4, Entities),
+    Types = length(?TYPES) - 1,
+    {Count, Refused} = together(save, Add, [A, B | Healthy]),
+    ?assertMatch([{failed, {store_error, _}}, {failed, {store_error, _}} | _], Refused),
     %% The shared statement, one for each type, and the halves of the first.
-    ?assertEqual(1 + length(?TYPES) + 2, Count),
-    ?assertMatch({1, _}, together(save, Add, lists:nthtail(4, Entities))).
+    ?assertEqual({1 + Types + 2, [2]}, {Count, lists:usort(lists:nthtail(2, Refused))}),
+    {Again, Raised} = together(save, Add, [C, D | Healthy]),
+    ?assertMatch([{failed, {outcome_unknown, _}}, {failed, {outcome_unknown, _}} | _], Raised),
+    ?assertEqual({1 + Types, [3]}, {Again, lists:usort(lists:nthtail(2, Raised))}),
+    ?assertMatch({1, _}, together(save, Add, Healthy)).
 
 %% The trigger waits for a lock that the test holds.  It is new when the types write together.
 row_trigger_holds_up_only_its_type(Config) ->
