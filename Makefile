@@ -79,7 +79,7 @@ TEST_NIF_SRC := $(call sources,test/c/nif)
 RACES_SRC := test/c/races/races.c
 TIMED_SRC := $(call sources,test/c/timed)
 WATCH_SRC := test/c/watch/signals.c
-PROGRAM_SRC := test/c/program/puppet.c bench/program/bench_program.c examples/c_sensor/sensor.c
+PROGRAM_SRC := $(wildcard test/c/program/*.c bench/program/*.c examples/*/*.c)
 BENCH_SRC := $(call sources,bench/core)
 
 # What there is to fuzz: test/c/fuzz/fuzz_NAME.c.  The second line is of the
