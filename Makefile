@@ -6,7 +6,8 @@
 #
 #   V=1           show commands instead of one line per file
 #   JOBS          files compiled at a time; one for each processor
-#   CC, CFLAGS    the compiler, and options that come after ours
+#   CC, CFLAGS    the compiler, and options that come after ours; CFLAGS=-g shows a
+#                 debugger the variables too
 #   ERL_ROOT      where Erlang/OTP is installed; asked of erl otherwise
 #   ERTS_INCLUDE_DIR, ERL_EI_INCLUDE_DIR, ERL_EI_LIBDIR
 #                 for cross builds: the target's erl_nif.h, ei.h and libei.a
@@ -36,7 +37,9 @@ CLIENT := priv/holt
 # tools/build-tests overrides this and NIF to keep one NIF per OTP release.
 NIF_TREE := release
 
-CFLAGS ?= -g
+# Line tables are all that a backtrace, a profile or a sanitizer's report needs. With full debug
+# data, the same machine code takes a fifth longer to compile.
+CFLAGS ?= -g1
 REBAR3 ?= rebar3
 
 # What a make of ours tells its children is not for the makes that rebar3 and
@@ -96,7 +99,10 @@ ELIXIRC := $(shell command -v elixirc 2>/dev/null)
 # The daemon and its command line need libraries that the NIF does not.
 has_header = $(shell $(CC) $(CFLAGS) -E -include $1 -x c /dev/null >/dev/null 2>&1 && echo $1)
 NODE_HEADERS := uv.h md5.h confuse.h jansson.h microhttpd.h openssl/hmac.h
+# mix runs `make native` before each command, so that goal does not look for them.
+ifneq ($(MAKECMDGOALS),native)
 NODE_MISSING := $(filter-out $(foreach h,$(NODE_HEADERS),$(call has_header,$h)),$(NODE_HEADERS))
+endif
 VERSION := $(shell sed -n 's/.*{vsn, *"\([^"]*\)"}.*/\1/p' src/holt.app.src)
 
 #-----------------------------------------------------------------------------
@@ -211,7 +217,8 @@ record = mkdir -p $(@D) && now=$$($1) && { [ "$$now" = "$$(cat $@ 2>/dev/null)" 
 .PHONY: FORCE
 .PRECIOUS: $(NATIVE)/%/compiler.id
 $(NATIVE)/%/compiler.id: FORCE
-	@$(call record,echo $(call quote,$(CC) $(CFLAGS) $(LDFLAGS)) && $(CC) -dumpmachine)
+	@$(call record,echo $(call quote,$(CC) $(CFLAGS) $(LDFLAGS)) && $(CC) -dumpmachine && \
+	  $(CC) --version)
 
 $(NATIVE)/%/erts.id: FORCE
 	@test -f $(call quote,$(ERTS_INCLUDE_DIR))/erl_nif.h || { \
@@ -618,7 +625,7 @@ check-compilers:
 	  else echo "no $$cc: not checked with it"; fi; \
 	done
 
-## lint          Run clang-tidy, shellcheck and the Erlang linter (FILES="a.c b.erl")
+## lint          Run clang-tidy, shellcheck, actionlint and the Erlang linter (FILES="a.c b.erl")
 .PHONY: lint
 lint:
 	@tools/require check

@@ -16,16 +16,23 @@ defmodule Mix.Tasks.Compile.HoltMake do
     # A make further up speaks to its own children, not to ours.
     env = [{"MAKEFLAGS", nil}, {"MFLAGS", nil}, {"MAKELEVEL", nil}]
     options = [cd: __DIR__, env: env, stderr_to_stdout: true, into: IO.stream(:stdio, :line)]
+    build = Task.async(System, :cmd, [make, arguments, options])
 
-    case System.cmd(make, arguments, options) do
-      {_output, 0} ->
-        # priv may not have existed when mix looked for it.
-        Mix.Project.build_structure()
-        {:ok, []}
+    # The Erlang modules compile meanwhile, so that neither build leaves a processor idle. They
+    # do not load the NIF. Mix calls this function even if they fail.
+    Mix.Task.Compiler.after_compiler(:erlang, fn result ->
+      {_output, status} = Task.await(build, :infinity)
 
-      {_output, status} ->
+      if status != 0 do
         Mix.raise("holt: #{make} #{Enum.join(arguments, " ")} exited with #{status}")
-    end
+      end
+
+      # priv may not have existed when mix looked for it.
+      Mix.Project.build_structure()
+      result
+    end)
+
+    {:ok, []}
   end
 
   @impl true
@@ -57,9 +64,8 @@ defmodule Holt.MixProject do
       test_paths: ["test/elixir"],
       start_permanent: false,
       package: package(),
-      # ExDoc is not a dependency; CONTRIBUTING.md says how to run it.
       docs: fn -> elem(Code.eval_file("docs/ex_doc.exs", __DIR__), 0) end,
-      deps: []
+      deps: deps(Mix.env())
     ]
   end
 
@@ -71,6 +77,10 @@ defmodule Holt.MixProject do
       extra_applications: @properties[:applications] -- [:kernel, :stdlib]
     ]
   end
+
+  # `only: :docs` alone is not enough: Mix would ask for Hex in every environment.
+  defp deps(:docs), do: [{:ex_doc, "~> 0.40", only: :docs, runtime: false}]
+  defp deps(_env), do: []
 
   defp package do
     [
