@@ -29,6 +29,8 @@ unset REBAR_BASE_DIR REBAR_PROFILE MIX_ENV MIX_TARGET MIX_BUILD_PATH MIX_BUILD_R
 unset XDG_CONFIG_HOME XDG_CACHE_HOME MIX_XDG HEX_HOME MIX_HOME ERL_FLAGS ERL_AFLAGS ERL_ZFLAGS
 # Other stages run at the same time, so idle schedulers must not spin.
 export ERL_FLAGS='+sbwt none +sbwtdcpu none +sbwtdio none'
+# Elixir warns about other encodings.
+export LC_ALL=C.UTF-8
 mkdir -p "$HOME" "$holt"
 
 copy() {
@@ -63,6 +65,14 @@ check() {
   fi
 }
 
+# Runs a build, which fails if it prints a warning.
+without_warnings() { # command...
+  "$@" >"$work/output" 2>&1
+  status=$?
+  cat "$work/output"
+  [ $status -eq 0 ] && ! grep -qi 'warning' "$work/output"
+}
+
 finish() {
   echo "$passed passed, $failed failed"
   [ "$failed" -eq 0 ]
@@ -77,7 +87,20 @@ snippet() { # name [file]
     marked && /^[ ]*```/ { inside = 1; next }
     index($0, mark) { marked = 1; next }
     marked && !/^[ ]*$/ { marked = 0 }
-  ' "$holt/${2:-README.md}"
+  ' "$root/${2:-README.md}"
+}
+
+# Runs the README's Elixir example on two nodes, in a mix project.
+readme_in_elixir() { mix run "$root/test/projects/smoke.exs"; }
+
+# Runs the README's Erlang example.
+readme_in_erlang() { # ebin...
+  snippet erlang >snippet.script && cat snippet.script && [ -s snippet.script ] &&
+    erl -noshell -pa "$@" -eval '
+      case file:eval("snippet.script") of
+        ok -> halt();
+        Error -> io:format("~p~n", [Error]), halt(1)
+      end.'
 }
 
 # The README's dependency line, pointing at the copy.
