@@ -307,7 +307,7 @@ call(Module, Id, Request, Options) ->
 %%
 %% A cast from a callback that changes its entity's state is stored with that change, leaves after
 %% the save and is applied once. It is repeated until its handler succeeds. The entity reference
-%% (docs/reference/entities.md) lists the exceptions.
+%% lists the exceptions.
 -spec cast(module(), id(), Request :: term()) -> ok.
 cast(Module, Id, Request) ->
     Scoped = scope(Module, Id),

@@ -387,8 +387,8 @@ defmodule Holt.Entity do
   [full queue](docs/reference/consistency.md#calls-and-casts) makes the sender wait.
 
   A cast from a callback that changes its entity's state is
-  [stored](docs/reference/entities.md#stored-casts) with that change, leaves after the save and is
-  applied once. It is repeated until its handler succeeds.
+  [stored](docs/guides/entities.md#change-two-entities) with that change, leaves after the save and
+  is applied once. It is repeated until its handler succeeds.
   """
   @spec cast(module(), id(), term()) :: :ok
   defdelegate cast(module, id, request), to: :holt_entity

@@ -20,8 +20,35 @@ defmodule Holt.ManualTest do
     assert dead?(@options, "README.md")
   end
 
-  test "the README links to every page" do
-    assert files("docs/**/*.md") -- links("README.md") == []
+  test "the README's table links to every page" do
+    assert files("docs/**/*.md") -- listed_pages() == []
+  end
+
+  test "the site's sidebar follows the README" do
+    site = site()
+    assert Enum.map(site[:extras], &title/1) == Enum.map(["README.md" | listed_pages()], &title/1)
+    assert ["Guides", "Production" | _] = Enum.map(site[:groups_for_extras], &elem(&1, 0))
+    assert Enum.flat_map(site[:groups_for_extras], &elem(&1, 1)) == tl(site[:extras])
+  end
+
+  test "no anchor is dead on the site" do
+    pages = site()[:extras]
+    links = for page <- pages, link <- links(page), link =~ "#", do: {page, link}
+    assert Enum.any?(links, fn {_page, link} -> link == "entities.md#change-the-state-s-shape" end)
+    assert Enum.filter(links, fn {_page, link} -> dead_on_site?(pages, link) end) == []
+    assert dead_on_site?(pages, "entities.md#change-the-states-shape")
+  end
+
+  test "the API reference links to the right pages and anchors, on GitHub and on the site" do
+    pages = site()[:extras]
+    links = captures(~r/\b(docs\/[\w\/-]+\.md(?:#[\w-]+)?)/, public_sources())
+    assert "docs/guides/entities.md#failures" in links
+
+    for link <- links do
+      [file | _] = String.split(link, "#")
+      refute dead?("README.md", link) or dead_on_site?(pages, link), "#{link} is dead"
+      assert title(on_site(pages, file)) == title(file), "#{file} has another name on the site"
+    end
   end
 
   test "every page that a source file cites exists" do
@@ -108,6 +135,33 @@ defmodule Holt.ManualTest do
       heading |> String.downcase() |> String.replace(~r/[^\w -]/u, "") |> String.replace(" ", "-")
     end
   end
+
+  # The ExDoc configuration, whose `extras` are copies of the pages.
+  defp site, do: File.cd!(path("."), fn -> elem(Code.eval_file("docs/ex_doc.exs"), 0) end)
+
+  # ExDoc finds a page by its base name.
+  defp on_site(pages, file), do: Enum.find(pages, &(Path.basename(&1) == Path.basename(file)))
+
+  defp dead_on_site?(pages, link) do
+    [file | anchor] = String.split(link, "#")
+    page = on_site(pages, file)
+    page == nil or Enum.any?(anchor, &(&1 not in site_anchors(page)))
+  end
+
+  # ExDoc 0.40 gives anchors only to the headings of levels 2 and 3.
+  defp site_anchors(page) do
+    for heading <- captures(~r/^###? (.*)$/m, prose(page)) do
+      heading |> String.downcase() |> String.replace(~r/\W+/u, "-") |> String.trim("-")
+    end
+  end
+
+  defp public_sources do
+    erlang = for file <- files("src/**/*.erl"), read(file) =~ "transform, holt_doc}", do: file
+    Enum.map_join(files("lib/**/*.ex") ++ erlang, &read/1)
+  end
+
+  defp listed_pages, do: captures(~r/\]\(([^)#]+\.md)/, section("README.md", "Documentation"))
+  defp title(page), do: hd(captures(~r/^# (.*)$/m, read(page)))
 
   defp section(page, heading) do
     read(page) |> String.split("\n## ") |> Enum.find(&String.starts_with?(&1, heading))
