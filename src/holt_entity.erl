@@ -117,7 +117,7 @@
     | calling_self
     | {call_cycle, Path :: [{module(), id()}]}.
 %% Why a call has failed. After `timeout' and `outcome_unknown' its change may have been stored.
-%% After any other failure it was not.
+%% After `not_discarded' the state has been deleted. After any other failure nothing was stored.
 
 -type cursor() :: binary().
 %% Where {@link list/2} goes on.
