@@ -28,7 +28,8 @@ defmodule Holt.Entity do
   first argument. Start the type on every node that calls or runs its entities.
 
   The state is saved after each callback that changes it, except `c:terminate/2`. A result may end
-  with an `t:action/0` or a list of them.
+  with an `t:action/0` or a list of them. Two more callbacks are in behaviours of their own:
+  `c:Holt.Entity.NamedAlarms.handle_alarm/2` and `c:Holt.Entity.Index.index/1`.
   """
 
   @typedoc "Any term without pids, ports, references or functions, of at most 2,048 bytes encoded."
@@ -93,24 +94,6 @@ defmodule Holt.Entity do
   @callback handle_alarm(state :: term()) :: noreply()
 
   @doc """
-  Handles a named alarm, as `c:handle_alarm/1` does the unnamed one.
-
-  Every alarm that is due runs before the next request, the earliest first. One that fails runs
-  again after a growing pause, and delays no other.
-  """
-  @callback handle_alarm(name :: id(), state :: term()) :: noreply()
-
-  @doc """
-  Returns the fields that `list/2` can select by, if the type has `index: true`. They are stored in
-  the same write as the state.
-
-  The result is a map of up to 32 strings (of at most 512 bytes, without NUL), numbers (below 1e40),
-  booleans, atoms, dates and times. Anything else fails the change with `{:unindexable, why}`. `nil`
-  equals a missing field, and a `NaiveDateTime` counts as UTC.
-  """
-  @callback index(state :: term()) :: map()
-
-  @doc """
   Gets a state that is stored: after each write that changes it, and after each load.
 
   Changes that share a write share one run, and their replies do not wait for it. Its result is
@@ -142,7 +125,7 @@ defmodule Holt.Entity do
 
   @optional_callbacks handle_call: 3, handle_cast: 2, handle_info: 2, handle_continue: 2
   @optional_callbacks handle_alarm: 1, migrate: 2, dump: 1, load: 1, terminate: 2, format_status: 1
-  @optional_callbacks handle_alarm: 2, index: 1, after_save: 1, code_change: 3
+  @optional_callbacks after_save: 1, code_change: 3
 
   # The end of the year 9999, beyond which there is no DateTime.
   @last_unix_ms 253_402_300_799_999
@@ -151,6 +134,7 @@ defmodule Holt.Entity do
     quote location: :keep do
       @behaviour Holt.Entity
       @before_compile Holt.Entity
+      @on_definition Holt.Entity.OptIn
 
       @doc "Returns a specification to start this entity type under a supervisor."
       def child_spec(options),
@@ -334,7 +318,8 @@ defmodule Holt.Entity do
       calls and casts, and of their continuations. Defaults to `[]`.
     * `:concurrency` - how many handlers of casts by id and of alarms may run at once on a node. The
       others wait their turn. Calls do not count or wait. Defaults to `:infinity`.
-    * `:index` - if `true`, the result of `c:index/1` is stored with the state. Defaults to `false`.
+    * `:index` - if `true`, the result of `c:Holt.Entity.Index.index/1` is stored with the state.
+      Defaults to `false`.
     * `:stored_as` - the type's name in a database, a string. Defaults to the module's full name,
       such as `"Elixir.Cart"`.
 
@@ -469,7 +454,7 @@ defmodule Holt.Entity do
 
   ## Options
 
-    * `:where` - a keyword list or map of fields of `c:index/1` with their tests, which must all
+    * `:where` - a keyword list or map of fields of `index/1` with their tests, which must all
       hold. A test is a value, `{:in, values}`, or a pair of `:<`, `:<=`, `:>` or `:>=` and a value.
       A comparison matches only values of its own type.
     * `:order_by` - a field, `[asc: field]` or `[desc: field]`. Booleans ascend before numbers,
@@ -518,8 +503,8 @@ defmodule Holt.Entity do
   @doc """
   Computes the fields of every stored state again, and returns `:ok` when it is done.
 
-  Run it after a deploy that adds or changes `c:index/1`. It runs `c:migrate/2`, `c:load/1` and
-  `c:index/1` in a short-lived process for each row, and rests half of the time. It neither starts
+  Run it after a deploy that adds or changes `index/1`. It runs `c:migrate/2`, `c:load/1` and
+  `index/1` in a short-lived process for each row, and rests half of the time. It neither starts
   nor disturbs an entity, never overwrites a newer save, and can be repeated. The caller exits if
   the store fails, as in `call/4`.
 

@@ -12,9 +12,7 @@ defmodule Holt.Store do
   time limit. An exception counts as `{:error, reason}`. The entities of a node run only a few
   operations at once, as set by `:store_concurrency`.
 
-  An entity type with `index: true` needs the optional callbacks `c:save/6`, `c:select/2`,
-  `c:reindex/2`, `c:list/3` and `c:peek/2`. A store that wraps `Holt.Store.Postgres` passes them on,
-  and converts the `:data` of the rows.
+  An entity type with `index: true` also needs the callbacks of `Holt.Store.Index`.
   """
 
   @type handle :: term()
@@ -48,13 +46,6 @@ defmodule Holt.Store do
   @callback save(handle(), key(), token(), binary(), :holt_store.due()) ::
               {:ok, token()} | {:error, term()}
 
-  @doc """
-  Is `c:save/5` that stores an index in the same write. `c:save/5` must leave a stored index as it
-  is. A `c:batch/3` may have calls of both.
-  """
-  @callback save(handle(), key(), token(), binary(), :holt_store.due(), :holt_store.index()) ::
-              {:ok, token()} | {:error, term()}
-
   @doc "Extends a lease that has not expired; 0 releases it. With `:none` it only checks the token."
   @callback renew(handle(), key(), token(), lease_ms :: non_neg_integer() | :none) ::
               :ok | {:error, term()}
@@ -75,16 +66,6 @@ defmodule Holt.Store do
 
   @doc "Returns a row's data and leaves its token alone, for `Holt.Entity.peek/2`."
   @callback peek(handle(), key()) :: {:ok, binary() | :none} | {:error, term()}
-
-  @doc "Returns the rows of a `t::holt_store.query/0`."
-  @callback select(handle(), :holt_store.query()) :: {:ok, [:holt_store.row()]} | {:error, term()}
-
-  @doc """
-  Stores up to 128 indexes, each only if its row still has the version that `c:select/2` has
-  returned. It changes no token, and returns the rows that it has skipped.
-  """
-  @callback reindex(handle(), [:holt_store.update(), ...]) ::
-              {:ok, [:holt_store.skipped()]} | {:error, term()}
 
   @doc "Returns the processes that the store needs on each node."
   @callback child_specs(handle()) :: [:supervisor.child_spec()]
@@ -109,7 +90,6 @@ defmodule Holt.Store do
   @callback classify(handle(), reason :: term()) :: :holt_store.error_class()
 
   @optional_callbacks list: 3, peek: 2, child_specs: 1, release: 1, batch: 3, classify: 2
-  @optional_callbacks save: 6, select: 2, reindex: 2
 
   @doc "Returns the text by whose bytes a store compares and sorts the value of a field."
   @spec rank(:holt_store.value()) :: :holt_store.rank()

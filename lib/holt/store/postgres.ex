@@ -8,8 +8,8 @@ defmodule Holt.Store.Postgres do
   to an asynchronous replica can lose changes and rewind tokens, and so can a crash of the server
   with `synchronous_commit = off`.
 
-  Create the table with the statements of `schema/1`. Several entity types and singletons can share
-  it.
+  Create the table with `Holt.Migration`, or with the statements of `schema/1`. Several entity types
+  and singletons can share it.
 
   ## Options
 
@@ -28,6 +28,7 @@ defmodule Holt.Store.Postgres do
   """
 
   @behaviour Holt.Store
+  @behaviour Holt.Store.Index
 
   @doc ~S"""
   Returns the SQL statements that create or upgrade the table, for your migration.
