@@ -46,8 +46,9 @@
 -type table() :: atom() | binary() | string().
 
 -define(TABLE, <<"holt_store">>).
-%% The longest values of so many fields fit into an entry of an index.
--define(INDEX_FIELDS_MAX, 4).
+
+-type checked() ::
+    {ok, Options :: map(), holt_postgres_schema:table()} | {error, holt_options:cause()}.
 
 %% @equiv schema(#{})
 -spec schema() -> [binary()].
@@ -70,7 +71,7 @@ schema() ->
 schema(Options) ->
     ?ANSWER(schema_sql(options(Options, #{version => 1, from => none})), [Options]).
 
--spec schema_sql({ok, map(), Table :: binary()} | {error, holt_options:cause()}) ->
+-spec schema_sql(checked()) ->
     [binary()] | {invalid, holt_options:cause()}.
 schema_sql({error, Cause}) ->
     {invalid, Cause};
@@ -104,29 +105,19 @@ index(Fields) ->
 -spec index([atom() | binary(), ...], Options) -> [binary()] when
     Options :: #{table => table(), concurrently => boolean()} | [{atom(), term()}].
 index(Fields, Options) ->
-    Sql = index_sql(field_names(Fields), options(Options, #{concurrently => false})),
+    Checked = options(Options, #{concurrently => false}),
+    Sql = index_sql(holt_postgres_schema:fields(Fields), Checked),
     ?ANSWER(Sql, [Fields, Options]).
 
--spec field_names(term()) -> [{ok, binary()} | error, ...].
-field_names([_ | _] = Fields) when length(Fields) =< ?INDEX_FIELDS_MAX ->
-    lists:map(fun holt_entity_index:name/1, Fields);
-field_names(_Other) ->
-    [error].
-
--spec index_sql([{ok, binary()} | error], {ok, map(), binary()} | {error, holt_options:cause()}) ->
-    [binary()] | {invalid, holt_error:cause()}.
+-spec index_sql([binary()] | error, checked()) -> [binary()] | {invalid, holt_error:cause()}.
 index_sql(_Names, {error, Cause}) ->
     {invalid, Cause};
 index_sql(_Names, {ok, #{concurrently := Other}, _Table}) when not is_boolean(Other) ->
     {invalid, {bad_option, concurrently, Other, "true or false"}};
-index_sql(Names, {ok, #{table := TableName, concurrently := Concurrently}, Table}) ->
-    Fields = [Field || {ok, Field} <- Names],
-    Unqualified = lists:last(binary:split(TableName, <<".">>)),
-    Name = iolist_to_binary(lists:join($_, [Unqualified | Fields])),
-    case lists:member(error, Names) of
-        true -> {invalid, not_field_names};
-        false -> holt_postgres_schema:index(Table, Name, Fields, Concurrently)
-    end.
+index_sql(error, _Checked) ->
+    {invalid, not_field_names};
+index_sql(Names, {ok, #{concurrently := Concurrently}, Table}) ->
+    holt_postgres_schema:index(Table, Names, Concurrently).
 
 %% @private
 -spec init(map(), holt_store:context()) -> {ok, handle()} | {error, holt_store:refusal()}.
@@ -140,7 +131,8 @@ init(Options, #{kind := Kind}) ->
             {error, {bad_option, query, Query, Expected}};
         _ when not is_boolean(Resends) ->
             {error, {bad_option, resends, Resends, "true or false"}};
-        {{ok, #{table := Name}, Table}, ok} ->
+        {{ok, _, Table}, ok} ->
+            Quoted = holt_postgres_schema:quoted(Table),
             {ok, #{
                 query => Query,
                 resends => Resends,
@@ -148,9 +140,9 @@ init(Options, #{kind := Kind}) ->
                 kind => Kind,
                 placeholder => holt_entity_row:placeholder(),
                 placeholder_due => fun holt_entity_due:of_placeholder/1,
-                table => Name,
-                quoted_table => Table,
-                sql => holt_postgres_sql:statements(Table)
+                table => holt_postgres_schema:name(Table),
+                quoted_table => Quoted,
+                sql => holt_postgres_sql:statements(Quoted)
             }}
     end.
 
@@ -182,8 +174,7 @@ is_query(_Other) ->
     false.
 
 %% Checks that there are no options but `table' and those with a default.
--spec options(Given :: term(), Defaults :: map()) ->
-    {ok, Options :: map(), QuotedTable :: binary()} | {error, holt_options:cause()}.
+-spec options(Given :: term(), Defaults :: map()) -> checked().
 options(Given, Defaults) ->
     case holt_options:merge(Given, Defaults#{table => ?TABLE}) of
         {ok, Options} when map_size(Options) =:= map_size(Defaults) + 1 ->
@@ -194,23 +185,15 @@ options(Given, Defaults) ->
             {error, Cause}
     end.
 
-%% SQL has no parameters for names, so a name is restricted to plain identifiers, and quoted.
--spec table(Options :: map()) -> {ok, map(), Quoted :: binary()} | {error, holt_options:cause()}.
+-spec table(Options :: map()) -> checked().
 table(#{table := Given} = Options) ->
-    Name = text(Given),
-    case re:run(Name, "\\A([a-z_][a-z0-9_]{0,62}\\.)?[a-z_][a-z0-9_]{0,62}\\z") of
-        {match, _} ->
-            Quoted = <<$", (binary:replace(Name, <<".">>, <<"\".\"">>))/binary, $">>,
-            {ok, Options#{table := Name}, Quoted};
-        nomatch ->
+    case holt_postgres_schema:table(Given) of
+        {ok, Table} ->
+            {ok, Options, Table};
+        error ->
             Expected = "a name or schema.name of lower-case letters, digits and underscores",
             {error, {bad_option, table, Given, Expected}}
     end.
-
--spec text(term()) -> binary().
-text(Name) when is_atom(Name), Name =/= nil, Name =/= undefined -> atom_to_binary(Name);
-text(Name) when is_binary(Name) -> Name;
-text(Name) -> iolist_to_binary([Name || io_lib:latin1_char_list(Name)]).
 
 %% @private
 -spec acquire(handle(), holt_store:key(), pos_integer() | none) ->

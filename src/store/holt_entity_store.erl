@@ -326,10 +326,14 @@ release(#store{module = Module} = Store) ->
 %% @doc Describes a store's error for the log.
 -spec explain(term()) -> unicode:chardata().
 explain({missing_table, Table}) ->
-    ["the table ", Table, " does not exist; run the SQL of holt_store_postgres:schema/1"];
+    [
+        ["the table ", Table, " does not exist; call Holt.Migration.up/1 in an Ecto migration, or"],
+        " run the SQL of holt_store_postgres:schema/1"
+    ];
 explain({table_needs_version_2, Table}) ->
     [
-        ["the table ", Table, " lacks the columns of version 2, which an index needs; run the SQL"],
+        ["the table ", Table, " lacks the columns of version 2, which an index needs; call"],
+        " Holt.Migration.up(version: 2) in an Ecto migration, or run the SQL",
         " of holt_store_postgres:schema(#{from => 1, version => 2})"
     ];
 explain({sequence_behind, Table, Reason}) ->

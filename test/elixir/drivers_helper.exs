@@ -26,6 +26,15 @@ defmodule Holt.Drivers do
     )
   end
 
+  # Without Ecto, the statements of a migration go to its caller.
+  if not Code.ensure_loaded?(Ecto.Migration) do
+    Module.create(
+      Ecto.Migration,
+      quote(do: def(execute(sql), do: send(self(), {:execute, sql}))),
+      __ENV__
+    )
+  end
+
   def found, do: for({driver, module} <- @modules, Code.ensure_loaded?(module), do: driver)
   def resends?(driver), do: driver in [:p1_pgsql_resending, :postgrex_resending]
 
@@ -71,6 +80,34 @@ defmodule Holt.Drivers do
   def start_repo(port, options) do
     for app <- [:ecto_sql, :postgrex], do: {:ok, _} = Application.ensure_all_started(app)
     start_supervised!({__MODULE__.Repo, options ++ postgrex_options(port)})
+  end
+
+  @doc "Runs `:up` and `:down` of a migration with this body, in the given order."
+  def migrate(db, body, directions) do
+    version = System.unique_integer([:positive])
+    module = Module.concat(__MODULE__, "Migration#{version}")
+    ecto? = :ecto in found()
+    Code.eval_string("defmodule #{module} do\n#{if ecto?, do: "use Ecto.Migration"}\n#{body}\nend")
+    if ecto? and Process.whereis(__MODULE__.Repo) == nil, do: start_repo(db.port, [])
+
+    for direction <- directions do
+      if ecto? do
+        :ok = apply(Ecto.Migrator, direction, [__MODULE__.Repo, version, module, [log: false]])
+      else
+        apply(module, direction, [])
+        execute_received(db)
+      end
+    end
+  end
+
+  defp execute_received(db) do
+    receive do
+      {:execute, sql} ->
+        {:ok, _} = :holt_ct_postgres.sql(db, sql)
+        execute_received(db)
+    after
+      0 -> :ok
+    end
   end
 
   def resend(retries, sql, parameters) do

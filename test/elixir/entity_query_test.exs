@@ -101,10 +101,7 @@ defmodule Holt.EntityQueryTest do
 
   @tag driver: if(:ecto in Drivers.found(), do: :ecto, else: :p1_pgsql), table: 1
   test "the guide's code runs", %{db: db, store: store, driver: driver} do
-    execute = "def execute(sql), do: send(self(), {:execute, sql})"
-    Code.eval_string("defmodule MyApp.AddFields do\n#{execute}\n#{code("query_migration")}end")
-    apply(MyApp.AddFields, :up, [])
-    sql(db, executed())
+    Drivers.migrate(db, code("query_migration"), [:up])
 
     Code.eval_string(code("query_module"))
     start_supervised!({MyApp.Lot, store: store, settle_ms: 1})
@@ -119,14 +116,6 @@ defmodule Holt.EntityQueryTest do
   end
 
   defp code(marker), do: Enum.map_join(Holt.Manual.blocks(@guide, marker), & &1.code)
-
-  defp executed do
-    receive do
-      {:execute, sql} -> [sql | executed()]
-    after
-      0 -> []
-    end
-  end
 
   defp zoned(naive, utc_offset, std_offset) do
     utc = DateTime.from_naive!(naive, "Etc/UTC")

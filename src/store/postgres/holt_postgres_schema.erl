@@ -1,41 +1,164 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc The SQL that creates and upgrades the table of {@link holt_store_postgres}.
+%% @doc The SQL that creates, upgrades and drops the table of {@link holt_store_postgres}.
 -module(holt_postgres_schema).
 
--export([create/2, upgrade/1, index/4]).
+-export([table/1, name/1, quoted/1, fields/1]).
+-export([create/2, upgrade/1, index/3]).
+%% These statements are safe to repeat.
+-export([up/2, down/2, ensure_index/3, drop_index/3]).
+
+-export_type([table/0]).
 
 %% They are nullable and have no default, so adding them rewrites no row.
--define(OF_VERSION_2, ["fields jsonb", "id text", "updated_at timestamptz"]).
+-define(OF_VERSION_2, [{"fields", "jsonb"}, {"id", "text"}, {"updated_at", "timestamptz"}]).
+%% The longest values of so many fields fit into an entry of an index.
+-define(INDEX_FIELDS_MAX, 4).
+%% PostgreSQL cuts a longer name short.
+-define(NAME_BYTES_MAX, 63).
 
--spec create(Table :: binary(), Version :: 1 | 2) -> [binary()].
+-type table() :: {Schema :: binary() | none, Name :: binary()}.
+
+%%--------------------------------------------------------------------
+%% Names
+
+%% @doc Parses a table's name.  SQL has no parameters for names, so only plain identifiers pass.
+-spec table(term()) -> {ok, table()} | error.
+table(Given) ->
+    Pattern = "\\A(?:([a-z_][a-z0-9_]{0,62})\\.)?([a-z_][a-z0-9_]{0,62})\\z",
+    case re:run(text(Given), Pattern, [{capture, all_but_first, binary}]) of
+        {match, [<<>>, Name]} -> {ok, {none, Name}};
+        {match, [Schema, Name]} -> {ok, {Schema, Name}};
+        nomatch -> error
+    end.
+
+-spec text(term()) -> binary().
+text(Name) when is_atom(Name), Name =/= nil, Name =/= undefined -> atom_to_binary(Name);
+text(Name) when is_binary(Name) -> Name;
+text(Name) -> iolist_to_binary([Name || io_lib:latin1_char_list(Name)]).
+
+-spec name(table()) -> binary().
+name({none, Name}) -> Name;
+name({Schema, Name}) -> <<Schema/binary, ".", Name/binary>>.
+
+-spec quoted(table()) -> binary().
+quoted({none, Name}) -> <<$", Name/binary, $">>;
+quoted({Schema, Name}) -> <<$", Schema/binary, "\".\"", Name/binary, $">>.
+
+%% @doc Returns the names of the fields of an index.
+-spec fields(term()) -> [binary(), ...] | error.
+fields([_ | _] = Fields) when length(Fields) =< ?INDEX_FIELDS_MAX ->
+    Names = lists:map(fun holt_entity_index:name/1, Fields),
+    case lists:member(error, Names) of
+        true -> error;
+        false -> [Name || {ok, Name} <- Names]
+    end;
+fields(_Other) ->
+    error.
+
+%%--------------------------------------------------------------------
+%% The table
+
+-spec create(table(), Version :: 1 | 2) -> [binary()].
 create(Table, Version) ->
     Create = [
-        ["CREATE TABLE ", Table, " (\n"],
+        ["CREATE TABLE ", quoted(Table), " (\n"],
         "  kind text NOT NULL,\n",
         "  key bytea NOT NULL,\n",
         "  token bigint GENERATED ALWAYS AS IDENTITY,\n",
         "  data bytea NOT NULL DEFAULT '',\n",
         "  due_ms bigint,\n",
         "  lease_until timestamptz,\n",
-        [["  ", Column, ",\n"] || Version =:= 2, Column <- ?OF_VERSION_2],
+        [["  ", Column, " ", Type, ",\n"] || Version =:= 2, {Column, Type} <- ?OF_VERSION_2],
         "  PRIMARY KEY (kind, key)\n)"
     ],
-    Index = ["CREATE INDEX ON ", Table, " (kind, due_ms, key) WHERE due_ms IS NOT NULL"],
+    Index = ["CREATE INDEX ON ", quoted(Table), " (kind, due_ms, key) WHERE due_ms IS NOT NULL"],
     [iolist_to_binary(Create), iolist_to_binary(Index)].
 
--spec upgrade(Table :: binary()) -> [binary()].
+-spec upgrade(table()) -> [binary()].
 upgrade(Table) ->
-    Additions = [["ADD COLUMN IF NOT EXISTS ", Column] || Column <- ?OF_VERSION_2],
-    [iolist_to_binary(["ALTER TABLE ", Table, " ", lists:join(", ", Additions)])].
+    alter(Table, [["ADD COLUMN IF NOT EXISTS ", Name, " ", Type] || {Name, Type} <- ?OF_VERSION_2]).
 
-%% @doc The planner needs the statistics of the expressions, and ignores those of a partial index.
--spec index(Table :: binary(), Name :: binary(), Fields :: [binary()], Concurrently :: boolean()) ->
-    [binary()].
-index(Table, Name, Fields, Concurrently) ->
+-spec alter(table(), Changes :: [iodata()]) -> [binary()].
+alter(Table, Changes) ->
+    [iolist_to_binary(["ALTER TABLE ", quoted(Table), " ", lists:join(", ", Changes)])].
+
+%% @doc `IF NOT EXISTS' would not do: it needs the right to create what exists already, and in
+%% `ALTER TABLE' it takes a lock that holds up every save.
+-spec up(table(), Version :: 1 | 2) -> [binary()].
+up({Schema, _} = Table, 1) ->
+    Create = provided(["to_regclass('", quoted(Table), "') IS NULL"], create(Table, 1)),
+    case Schema of
+        none ->
+            [Create];
+        _ ->
+            Quoted = quoted({none, Schema}),
+            IsMissing = ["to_regnamespace('", Quoted, "') IS NULL"],
+            [provided(IsMissing, [["CREATE SCHEMA ", Quoted]]), Create]
+    end;
+up(Table, 2) ->
+    up(Table, 1) ++ [provided([columns_of_version_2(Table), " < 3"], upgrade(Table))].
+
+%% @doc Reverts a version and the later ones.
+-spec down(table(), Version :: 1 | 2) -> [binary()].
+down(Table, 1) ->
+    [<<"DROP TABLE IF EXISTS ", (quoted(Table))/binary>>];
+down(Table, 2) ->
+    Drop = alter(Table, [["DROP COLUMN IF EXISTS ", Name] || {Name, _Type} <- ?OF_VERSION_2]),
+    [provided([columns_of_version_2(Table), " > 0"], Drop)].
+
+-spec columns_of_version_2(table()) -> iodata().
+columns_of_version_2(Table) ->
+    Names = lists:join(", ", [[$', Name, $'] || {Name, _Type} <- ?OF_VERSION_2]),
+    [
+        ["(SELECT count(*) FROM pg_attribute WHERE attrelid = to_regclass('", quoted(Table), "')"],
+        [" AND attname IN (", Names, "))"]
+    ].
+
+-spec provided(Condition :: iodata(), Statements :: [iodata()]) -> binary().
+provided(Condition, Statements) ->
+    Body = [[Statement, ";\n"] || Statement <- Statements],
+    iolist_to_binary(["DO $$ BEGIN IF ", Condition, " THEN\n", Body, "END IF; END $$"]).
+
+%%--------------------------------------------------------------------
+%% Indexes on fields
+
+-spec index(table(), Fields :: [binary()], Concurrently :: boolean()) -> [binary()].
+index(Table, Fields, Concurrently) ->
+    create_index(Table, Fields, ["CONCURRENTLY " || Concurrently]).
+
+%% @doc A concurrent build that is interrupted leaves an index that no query uses.
+-spec ensure_index(table(), Fields :: [binary()], Concurrently :: boolean()) -> [binary()].
+ensure_index({Schema, _} = Table, Fields, Concurrently) ->
+    Index = quoted({Schema, index_name(Table, Fields)}),
+    Oid = ["to_regclass('", Index, "')"],
+    IsInvalid = ["(SELECT NOT indisvalid FROM pg_index WHERE indexrelid = ", Oid, ")"],
+    Create = create_index(Table, Fields, [["CONCURRENTLY " || Concurrently], "IF NOT EXISTS "]),
+    [provided(IsInvalid, drop_index(Table, Fields, false)) | Create].
+
+%% The planner needs the statistics of the expressions, and ignores those of a partial index.
+-spec create_index(table(), Fields :: [binary()], Modifiers :: iodata()) -> [binary()].
+create_index(Table, Fields, Modifiers) ->
     Create = [
-        ["CREATE INDEX ", ["CONCURRENTLY " || Concurrently], $", Name, "\" ON ", Table, " (kind"],
+        ["CREATE INDEX ", Modifiers, quoted({none, index_name(Table, Fields)})],
+        [" ON ", quoted(Table), " (kind"],
         [[", ", holt_postgres_select:rank(Field)] || Field <- Fields],
         ", key)"
     ],
-    [iolist_to_binary(Create), <<"ANALYZE ", Table/binary>>].
+    [iolist_to_binary(Create), <<"ANALYZE ", (quoted(Table))/binary>>].
+
+-spec drop_index(table(), Fields :: [binary()], Concurrently :: boolean()) -> [binary()].
+drop_index({Schema, _} = Table, Fields, Concurrently) ->
+    Index = quoted({Schema, index_name(Table, Fields)}),
+    [iolist_to_binary(["DROP INDEX ", ["CONCURRENTLY " || Concurrently], "IF EXISTS ", Index])].
+
+%% A long name ends in a hash, so that two indexes whose fields begin alike do not pass for one.
+-spec index_name(table(), Fields :: [binary()]) -> binary().
+index_name({_Schema, Table}, Fields) ->
+    case iolist_to_binary(lists:join($_, [Table | Fields])) of
+        Name when byte_size(Name) =< ?NAME_BYTES_MAX ->
+            Name;
+        Name ->
+            Hash = binary:encode_hex(<<(erlang:crc32(Name)):32>>),
+            <<Name:(?NAME_BYTES_MAX - 9)/binary, "_", (string:lowercase(Hash))/binary>>
+    end.
