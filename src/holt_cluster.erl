@@ -20,10 +20,12 @@
 -export([beam_members/1, attributes/1, attributes/2, await_import/1]).
 %% How it is
 -export([is_ready/0, is_ready/1, readiness/0, readiness/1]).
--export([peers/1, in_sync/1, info/0, info/1, overview/0]).
+-export([peers/1, in_sync/1, info/0, info/1, status/0, overview/0]).
 
 -export_type([member/0, member_info/0, peer_info/0, refused/0, named/0, ready_options/0]).
 -export_type([attributes/0, new_attributes/0, readiness_options/0, not_ready/0, instance/0]).
+-export_type([status/0, node_status/0, node_state/0, instance_status/0, kind/0, counts/0]).
+-export_type([member_status/0, note/0, down/0, down_state/0]).
 
 -type member() :: {Name :: atom(), node()}.
 %% One node's part of an instance: the instance's name there, and the node.
@@ -79,6 +81,78 @@
     | {no_store, EntityType :: module(), Reason :: term()}
     | {too_few_members, Found :: pos_integer(), Required :: pos_integer()}.
 %% A reason why this node is not ready; see {@link readiness/1}.
+
+-type status() :: #{node := node(), nodes := [node_status()], instances := [instance_status()]}.
+%% The cluster as `node' sees it; see {@link status/0}.
+
+-type node_status() :: #{
+    node := node(), state := node_state(), readiness := ok | {error, [not_ready(), ...]} | unknown
+}.
+%% `readiness' is what the node's last call of {@link readiness/1} would return now. It is `unknown'
+%% for a node that does not answer, runs an earlier release, or is a `holtd'.
+
+-type node_state() ::
+    up | no_answer | holtd | indirect | suspect | lost | never_seen | stopped | legacy.
+%% With `no_answer' the node is connected, but may be frozen. With `indirect' only other members
+%% reach it, with `stopped' its holt application is stopped, and with `legacy' it runs 0.1.0.
+
+-type instance_status() :: #{
+    name := term(),
+    kind := kind(),
+    state := running | restarting | no_quorum | {unreadable, Reason :: term()},
+    counts := counts(),
+    members := [member_status()],
+    down := [down()]
+}.
+%% `name' is an instance's name, an entity type's module or a singleton's id. `down' has at most ten
+%% children, those that crash first.
+
+-type kind() ::
+    entity | singleton | leased_singleton | supervisor | names | registry | groups | map.
+
+-type counts() :: #{
+    active | running | down | stuck_casts | stuck_alarms => non_neg_integer(),
+    names | groups | memberships | keys => non_neg_integer()
+}.
+%% Those numbers that apply to the kind of instance.
+
+-type member_status() :: #{
+    node := node(), state := node_state(), counts := counts(), notes := [note()]
+}.
+
+-type note() ::
+    catching_up
+    | drained
+    | holds_lease
+    | {starting, Children :: pos_integer()}
+    | {lag_ms | lost_ms, non_neg_integer()}
+    | {name, atom()}.
+%% What is unusual about a member. `lag_ms' is given from a second on, and `name' if the member has
+%% another name than this node's.
+
+-type down() :: #{
+    id := term(),
+    start => {module(), atom(), Arguments :: term()},
+    node := node() | undefined,
+    state := down_state(),
+    cause := {reason, term()} | start_not_returned | no_answer | none
+}.
+%% A child that is not running. It has `start' if its id is generated. If its module defines
+%% `format_status', the arguments are `hidden', and the reason is cut down to the kind of error.
+
+-type down_state() ::
+    quarantined
+    | restarting
+    | waiting
+    | moving
+    | failing_over
+    | just_started
+    | lost
+    | no_quorum
+    | not_started
+    | no_lease
+    | finished.
+%% With `lost' the child waits because its member is lost. The last three are those of a singleton.
 
 -type refused() :: #{Kind :: atom() => pos_integer()}.
 %% Counts of refused messages by kind, such as `malformed', `too_large' or `version'.
@@ -626,17 +700,32 @@ info(Instance) ->
         Info -> maps:merge(Info#{name => Instance}, holt_contest:counts(Instance))
     end.
 
-%% @doc Prints a table for each instance of this node, and returns `ok'.
+%% @doc Returns the nodes with their readiness, and each instance of this node with its members.
 %%
-%% A table shows the members, their state, and the names, children or active entities of each.
-%% Below it are up to ten children that are down, with the reason, and the number of the rest. The
-%% output goes to the caller's group leader. It is meant for people, and its form may change.
+%% An entity type or a singleton is one instance. The numbers come from the local replicas, so the
+%% time does not grow with the number of entities or names. The connected nodes are asked in
+%% parallel, and one that has not answered after two seconds has the state `no_answer'. Later
+%% releases may add keys and states.
 %%
-%% The numbers come from the local replicas. Each connected member's node is asked once, all in
-%% parallel, and one that has not answered after two seconds is shown as such.
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_status}).
+%%   2> #{instances := Instances} = holt_cluster:status().
+%%   3> [{Kind, Counts} || #{name := doc_status, kind := Kind, counts := Counts} <- Instances].
+%%   [{registry, #{names => 0}}]
+%% '''
+-spec status() -> status().
+status() ->
+    holt_overview_status:new(holt_overview:collect()).
+
+%% @doc Prints {@link status/0} as a table for each instance, and returns `ok'.
+%%
+%% The nodes that are not ready come first. A table shows the members, their state, and the names,
+%% children or active entities of each. Below it are up to ten children that are down, with the
+%% reason, and the number of the rest. The output goes to the caller's group leader. It is meant for
+%% people, and its form may change.
 -spec overview() -> ok.
 overview() ->
-    io:format("~ts", [holt_overview_text:format(holt_overview:collect())]).
+    io:format("~ts", [holt_overview_text:format(status())]).
 
 %%--------------------------------------------------------------------
 %% Internal

@@ -7,10 +7,10 @@ defmodule Holt.Cluster do
   By default, every connected node that runs an instance of the same name is a member. The
   `:members` option or `set_members/3` restricts the instance to a list.
 
-  Read functions return this node's view. Only these contact other nodes: `overview/0`, `ready?/1`
-  and `readiness/1` may ask the connected nodes, and `members/1` asks the instance's node if it is
-  given a remote member or pid. A function raises `ArgumentError` if an argument is invalid or the
-  instance is not running on this node.
+  Read functions return this node's view. Only these contact other nodes: `status/0`, `overview/0`,
+  `ready?/1` and `readiness/1` may ask the connected nodes, and `members/1` asks the instance's node
+  if it is given a remote member or pid. A function raises `ArgumentError` if an argument is invalid
+  or the instance is not running on this node.
 
   See the [clustering guide](docs/guides/clustering.md).
   """
@@ -438,15 +438,39 @@ defmodule Holt.Cluster do
   defdelegate info(instance), to: :holt_cluster
 
   @doc """
-  Prints a table for each instance of this node, and returns `:ok`.
+  Returns the nodes with their readiness, and each instance of this node with its members.
 
-  A table shows the members, their state, and the names, children or active entities of each. Below
-  it are up to ten children that are down, with the reason, and the number of the rest. The output
-  goes to the caller's group leader. It is meant for people, and its form may change.
+  The result is a `t::holt_cluster.status/0`:
 
-  The numbers come from the local replicas. Each connected member's node is asked once, all in
-  parallel, and one that has not answered after two seconds is shown as such. See the
-  [troubleshooting guide](docs/guides/troubleshooting.md).
+    * `:node` - this node.
+    * `:nodes` - a map for each node, with `:node`, `:state` and `:readiness`. The readiness is what
+      the node's last call of `readiness/1` would return now, or `:unknown`.
+    * `:instances` - a map for each entity type, singleton, supervisor, registry, group scope and
+      map, with `:name`, `:kind`, `:state`, `:counts`, `:members` and up to ten children that are
+      `:down`. If a child's module defines `format_status`, its exit reason is cut down to the kind
+      of error.
+
+  The numbers come from the local replicas, so the time does not grow with the number of entities or
+  names. The connected nodes are asked in parallel, and one that has not answered after two seconds
+  has the state `:no_answer`. Later releases may add keys and states.
+
+  ## Examples
+
+      iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Status)
+      iex> status = Enum.find(Holt.Cluster.status().instances, &(&1.name == Doc.Status))
+      iex> {status.kind, status.counts}
+      {:registry, %{names: 0}}
+  """
+  @spec status() :: :holt_cluster.status()
+  defdelegate status(), to: :holt_cluster
+
+  @doc """
+  Prints `status/0` as a table for each instance, and returns `:ok`.
+
+  The nodes that are not ready come first. A table shows the members, their state, and the names,
+  children or active entities of each. Below it are up to ten children that are down, with the
+  reason, and the number of the rest. The output goes to the caller's group leader. It is meant for
+  people, and its form may change. See the [troubleshooting guide](docs/guides/troubleshooting.md).
   """
   @spec overview() :: :ok
   defdelegate overview(), to: :holt_cluster

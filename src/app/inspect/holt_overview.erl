@@ -1,22 +1,27 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Collects the data of {@link holt_cluster:overview/0}.
+%% @doc Collects the data of {@link holt_cluster:status/0}.
 %%
 %% Members and children are read from the local replicas.  Then each member's node gets one call,
-%% for what only it knows: see {@link holt_overview_probe}.
+%% for what only it knows: see {@link holt_overview_probe}.  Its readiness takes a call of its own,
+%% because that check may wait for a third node.
 -module(holt_overview).
 
 -export([collect/0]).
 
--export_type([overview/0, instance/0, kind/0, member/0, down/0, answers/0]).
+-export_type([overview/0, instance/0, unreadable/0, member/0, down/0, answers/0]).
 
 -define(ASK_MS, 2000).
 %% How many of an instance's children that are down are listed.
 -define(DOWN_MAX, 10).
 
--type overview() :: #{instances := [instance() | unreadable()], answers := answers()}.
+-type overview() :: #{
+    instances := [instance() | unreadable()],
+    answers := answers(),
+    readiness := #{node() => holt_remote:answer()}
+}.
 -type answers() :: #{node() => holt_overview_probe:answer() | {error, term()}}.
--type kind() :: registry | groups | map | supervisor | names | entity | singleton | leased.
+-type kind() :: holt_cluster:kind().
 
 -type instance() :: #{
     %% The name or id that the user has given, and the instance whose members are listed.
@@ -29,7 +34,9 @@
     %% Only with children.
     has_quorum => boolean(),
     counts => counts(),
-    down => [down()]
+    down => [down()],
+    %% Of a singleton that is not to be restarted.
+    finished => #{reason := term(), has_secrets := boolean()}
 }.
 -type unreadable() :: #{title := term(), kind := kind(), error := term()}.
 
@@ -42,7 +49,8 @@
 -type counts() :: #{{holt_nif:member() | undefined, running | down} => pos_integer()}.
 -type down() :: #{
     id := term(),
-    label := term(),
+    start => {module(), atom(), term()},
+    has_secrets := boolean(),
     member := holt_nif:member() | undefined,
     state := state()
 }.
@@ -56,10 +64,22 @@ collect() ->
         fun({_, Question}) -> Question end,
         lists:flatmap(fun questions/1, Instances)
     ),
-    Nodes = maps:keys(Questions),
-    Calls = [{Node, holt_overview_probe, answer, [map_get(Node, Questions)]} || Node <- Nodes],
-    Answers = lists:map(fun unwrap/1, holt_remote:multicall(Calls, ?ASK_MS)),
-    #{instances => Instances, answers => maps:from_list(lists:zip(Nodes, Answers))}.
+    Members = maps:keys(Questions),
+    Nodes = lists:usort(Members ++ admitted_nodes()),
+    Calls =
+        [{Node, holt_overview_probe, answer, [map_get(Node, Questions)]} || Node <- Members] ++
+            [{Node, holt_ready, peek, []} || Node <- Nodes],
+    {Answers, Readiness} = lists:split(length(Members), holt_remote:multicall(Calls, ?ASK_MS)),
+    #{
+        instances => Instances,
+        answers => maps:from_list(lists:zip(Members, lists:map(fun unwrap/1, Answers))),
+        readiness => maps:from_list(lists:zip(Nodes, Readiness))
+    }.
+
+-spec admitted_nodes() -> [node()].
+admitted_nodes() ->
+    Filter = holt_node_filter:new(holt_node_filter:settings()),
+    [node() | [Node || Node <- nodes(), holt_node_filter:allows(Node, Filter)]].
 
 -spec unwrap(holt_remote:answer()) -> term().
 unwrap({ok, Facts}) -> Facts;
@@ -88,7 +108,7 @@ singletons() ->
 identify(Name, Singletons) ->
     case {Singletons, holt_parts:supervisor(Name), is_entity_type(Name)} of
         {#{Name := #{id := Id, store := none}}, _, _} -> {Id, Name, singleton};
-        {#{Name := #{id := Id}}, _, _} -> {Id, Name, leased};
+        {#{Name := #{id := Id}}, _, _} -> {Id, Name, leased_singleton};
         {_, Name, _} -> {Name, Name, simple_kind(Name)};
         {_, Sup, true} -> {Name, Sup, entity};
         {_, Sup, false} -> {Name, Sup, names}
@@ -114,9 +134,9 @@ simple_kind(Name) ->
 -spec try_read(Title :: term(), atom(), kind()) -> instance() | unreadable().
 try_read(Title, Name, Kind) ->
     try
-        read(Title, Name, Kind)
+        with_singleton(read(Title, Name, Kind))
     catch
-        error:Reason -> #{title => Title, kind => Kind, error => Reason}
+        _:Reason -> #{title => Title, kind => Kind, error => Reason}
     end.
 
 -spec read(Title :: term(), atom(), kind()) -> instance().
@@ -130,11 +150,27 @@ read(Title, Name, Kind) ->
         totals => [Total || {_, Count} = Total <- totals(Kind, Title), is_integer(Count)]
     },
     case holt_nif:children_quorate(Name) of
-        _ when Kind =:= leased -> Instance#{counts => leased(Name, Title)};
+        _ when Kind =:= leased_singleton -> Instance#{counts => leased(Name, Title)};
         {invalid, _} -> Instance;
         HasQuorum when Kind =:= entity -> with_entities(with_children(Instance, HasQuorum));
         HasQuorum -> with_children(Instance, HasQuorum)
     end.
+
+%% The record of a singleton names holt's start function instead of the user's.
+-spec with_singleton(instance()) -> instance().
+with_singleton(#{kind := Kind, title := Id} = Instance) when
+    Kind =:= singleton; Kind =:= leased_singleton
+->
+    #{child := Child} = Config = holt_singleton_sup:find(Id),
+    Secrets = #{has_secrets => has_secrets(Child)},
+    Down = [maps:merge(Own, Secrets) || Own <- maps:get(down, Instance, [])],
+    case holt_singleton_outcome:finish(Config) of
+        none -> Instance#{down => Down};
+        unknown -> Instance#{down => Down, finished => Secrets#{reason => unknown}};
+        {_TimeMs, Reason} -> Instance#{down => Down, finished => Secrets#{reason => Reason}}
+    end;
+with_singleton(Instance) ->
+    Instance.
 
 -spec with_children(instance(), HasQuorum :: boolean()) -> instance().
 with_children(#{name := Name} = Instance, HasQuorum) ->
@@ -189,7 +225,7 @@ children(Name, HasQuorum) ->
     Add = fun(Id, _Owner, _Value, Acc) -> add(Id, holt_nif:child_get(Name, Id), HasQuorum, Acc) end,
     {#{} = Counts, Down} = holt_child:fold(Name, Add, {#{}, []}),
     Listed = [
-        #{id => Id, label => label(Name, Id), member => Member, state => State}
+        (describe(Name, Id))#{id => Id, member => Member, state => State}
      || {_Rank, Id, Member, State} <- lists:sublist(lists:sort(Down), ?DOWN_MAX)
     ],
     #{counts => Counts, down => Listed}.
@@ -227,12 +263,37 @@ rank(restarting) -> 2;
 rank(_Other) -> 3.
 
 %% A generated id means nothing to the reader, so such a child is shown by its start function.
--spec label(Name :: atom(), Id :: term()) -> term().
-label(Name, Id) ->
-    case {holt_children:config(Name), holt_child:read(Name, Id)} of
-        {#{ids := generated}, {_, _, #{start := Start}}} -> Start;
-        _ -> Id
+-spec describe(Name :: atom(), Id :: term()) ->
+    #{start => {module(), atom(), term()}, has_secrets := boolean()}.
+describe(Name, Id) ->
+    case holt_child:read(Name, Id) of
+        {_, _, #{start := {Module, Function, _} = Start} = Child} ->
+            case {holt_children:config(Name), has_secrets(Child)} of
+                {#{ids := generated}, false} -> #{start => Start, has_secrets => false};
+                {#{ids := generated}, true} ->
+                    #{start => {Module, Function, hidden}, has_secrets => true};
+                {_, HasSecrets} -> #{has_secrets => HasSecrets}
+            end;
+        _Gone ->
+            #{has_secrets => true}
     end.
+
+%% Returns whether a child's module defines `format_status', or cannot be loaded here.
+-spec has_secrets(holt_child:child()) -> boolean().
+has_secrets(#{start := Start, modules := Modules}) ->
+    Defines = fun(Module) ->
+        holt_entity_code:is_defined(Module, format_status, 1) orelse
+            holt_entity_code:is_defined(Module, format_status, 2)
+    end,
+    lists:any(Defines, started_modules(Start) ++ [M || is_list(Modules), M <- Modules]).
+
+-spec started_modules({module(), atom(), term()}) -> [module()].
+started_modules({Generic, _, [Module | _]}) when
+    is_atom(Module), (Generic =:= gen_server orelse Generic =:= 'Elixir.GenServer')
+->
+    [Module];
+started_modules({Module, _Function, _Arguments}) ->
+    [Module].
 
 %%--------------------------------------------------------------------
 %% The other nodes
@@ -251,7 +312,7 @@ questions(_Unreadable) ->
     [].
 
 -spec question(holt_nif:member(), instance()) -> holt_overview_probe:question().
-question(_Member, #{kind := leased, title := Id}) ->
+question(_Member, #{kind := leased_singleton, title := Id}) ->
     {lease, Id};
 question({Name, _} = Member, #{down := Down}) ->
     {children, Name, [Id || #{id := Id, member := Owner} <- Down, Owner =:= Member]};

@@ -1,196 +1,155 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Formats the data of {@link holt_overview} as tables.
+%% @doc Formats the result of {@link holt_cluster:status/0} as tables.
 -module(holt_overview_text).
 
 -export([format/1]).
+%% For the dashboard
+-export([kind/1, summary/1, state/2, note/1, label/1, why/1, reason/1, show/2]).
 
 %% The most characters of a child's id and of its reason.
 -define(LABEL_MAX, 60).
 -define(REASON_MAX, 160).
-%% A shorter replication lag is normal.
--define(LAG_MS, 1000).
+%% Counts are printed in this order.
+-define(COUNTS, [names, memberships, groups, keys, active, running, down]).
 
 -type text() :: unicode:chardata().
--type instance() :: holt_overview:instance().
--type answers() :: holt_overview:answers().
+-type instance() :: holt_cluster:instance_status().
 
--spec format(holt_overview:overview()) -> text().
-format(#{instances := []}) ->
-    ["No holt instance is running on ", atom_to_list(node()), ".\n"];
-format(#{instances := Instances, answers := Answers}) ->
-    lists:join($\n, [instance(Instance, Answers) || Instance <- Instances]).
+-spec format(holt_cluster:status()) -> text().
+format(#{instances := [], node := Node}) ->
+    ["No holt instance is running on ", atom_to_list(Node), ".\n"];
+format(#{instances := Instances, nodes := Nodes}) ->
+    NotReady = [
+        [atom_to_list(Node), " is not ready: ", holt_ready_text:explain(Reasons), $\n]
+     || #{node := Node, readiness := {error, Reasons}} <- Nodes
+    ],
+    lists:join($\n, [NotReady || NotReady =/= []] ++ lists:map(fun instance/1, Instances)).
 
--spec instance(instance() | map(), answers()) -> text().
-instance(#{error := Reason} = Instance, _Answers) ->
-    [title(Instance), ": has stopped or cannot be read: ", show(Reason, ?REASON_MAX), $\n];
-instance(#{members := Members} = Instance, Answers) ->
-    Columns = columns(Instance),
+-spec instance(instance()) -> text().
+instance(#{state := {unreadable, _}} = Instance) ->
+    heading(Instance);
+instance(#{members := Members} = Instance) ->
+    Columns = columns([Counts || #{counts := Counts} <- Members]),
     Head = ["member", "state" | lists:map(fun atom_to_list/1, Columns)],
     Rows = [
-        [member(Member, Instance), state(Info, Instance, Answers)] ++
-            [number(Column, Info, Instance) || Column <- Columns]
-     || #{member := Member} = Info <- Members
+        [member(Node, Notes), state(State, Notes) | [number(Column, Counts) || Column <- Columns]]
+     || #{node := Node, state := State, notes := Notes, counts := Counts} <- Members
     ],
-    Heading = [title(Instance), ": ", lists:join(", ", summary(Instance)), $\n],
-    [Heading, table([Head | Rows]), down(Instance, Answers), stuck(Instance, Answers)].
+    [heading(Instance), table([Head | Rows]), down(Instance), stuck(Instance)].
 
 %%--------------------------------------------------------------------
 %% The heading
 
--spec title(map()) -> text().
-title(#{title := Title, kind := Kind}) ->
-    [show(Title, ?LABEL_MAX), " (", kind(Kind), ")"].
+-spec heading(instance()) -> text().
+heading(#{name := Name, kind := Kind} = Instance) ->
+    [show(Name, ?LABEL_MAX), " (", kind(Kind), "): ", summary(Instance), $\n].
 
--spec kind(holt_overview:kind()) -> string().
+-spec kind(holt_cluster:kind()) -> string().
 kind(groups) -> "group scope";
 kind(names) -> "named processes";
 kind(entity) -> "entity type";
-kind(leased) -> "singleton with a lease";
+kind(leased_singleton) -> "singleton with a lease";
 kind(Kind) -> atom_to_list(Kind).
 
--spec summary(instance()) -> [text()].
-summary(#{totals := Totals, is_restarting := IsRestarting} = Instance) ->
-    Children = [
-        {Column, total(Column, Instance)}
-     || is_map_key(counts, Instance), Column <- columns(Instance)
-    ],
-    [io_lib:format("~s ~b", [What, Count]) || {What, Count} <- Totals ++ Children] ++
-        ["NO QUORUM" || not maps:get(has_quorum, Instance, true)] ++
-        ["RESTARTING on this node" || IsRestarting].
+-spec summary(instance()) -> text().
+summary(#{state := {unreadable, Reason}}) ->
+    ["has stopped or cannot be read: ", show(Reason, ?REASON_MAX)];
+summary(#{state := State, counts := Counts}) ->
+    Totals = [[atom_to_list(Column), " ", number(Column, Counts)] || Column <- columns([Counts])],
+    Trouble =
+        ["NO QUORUM" || State =:= no_quorum] ++ ["RESTARTING on this node" || State =:= restarting],
+    lists:join(", ", Totals ++ Trouble).
 
--spec total(running | active | down, instance()) -> non_neg_integer().
-total(active, Instance) ->
-    total(running, Instance);
-total(State, #{counts := Counts}) ->
-    lists:sum([Count || {{_Member, Of}, Count} <- maps:to_list(Counts), Of =:= State]).
+-spec columns([holt_cluster:counts()]) -> [atom()].
+columns(AllCounts) ->
+    [Column || Column <- ?COUNTS, lists:any(fun(C) -> is_map_key(Column, C) end, AllCounts)].
+
+-spec number(Column :: atom(), holt_cluster:counts()) -> text().
+number(Column, Counts) ->
+    case Counts of
+        #{Column := Count} -> integer_to_list(Count);
+        #{} -> "?"
+    end.
 
 %%--------------------------------------------------------------------
 %% Members
 
--spec columns(instance()) -> [atom()].
-columns(#{kind := map}) -> [];
-columns(#{kind := registry}) -> [names];
-columns(#{kind := groups}) -> [memberships];
-columns(#{kind := leased}) -> [running];
-columns(#{kind := entity}) -> [active, down];
-columns(_Supervisor) -> [running, down].
+-spec member(node() | undefined, [holt_cluster:note()]) -> text().
+member(undefined, _Notes) ->
+    "none";
+member(Node, Notes) ->
+    [atom_to_list(Node) | [[" (", holt_error:name(Name), ")"] || {name, Name} <- Notes]].
 
--spec number(Column :: atom(), holt_overview:member(), instance()) -> text().
-number(_Column, #{state := legacy}, _Instance) ->
-    "?";
-number(active, Info, Instance) ->
-    number(running, Info, Instance);
-number(Column, #{member := Member}, #{counts := Counts}) ->
-    integer_to_list(maps:get({Member, Column}, Counts, 0));
-number(_Column, #{names := Count}, _Instance) ->
-    integer_to_list(Count).
+-spec state(holt_cluster:node_state(), [holt_cluster:note()]) -> text().
+state(lost, Notes) ->
+    ["lost" | [io_lib:format(" for ~b s", [Ms div 1000]) || {lost_ms, Ms} <- Notes]];
+state(State, Notes) ->
+    lists:join(", ", [state(State) | lists:flatmap(fun note/1, Notes)]).
 
--spec member(holt_nif:member() | undefined, instance()) -> text().
-member(undefined, _Instance) -> "none";
-member({Name, Node}, #{name := Name}) -> atom_to_list(Node);
-member({Other, Node}, _Instance) -> [atom_to_list(Node), " (", holt_error:name(Other), ")"].
+-spec state(holt_cluster:node_state()) -> string().
+state(up) -> "up";
+state(holtd) -> "up, holtd";
+state(legacy) -> "up, release 0.1.0";
+state(no_answer) -> "no answer";
+state(indirect) -> "reached only by other members";
+state(suspect) -> "suspect";
+state(stopped) -> "holt is stopped";
+state(never_seen) -> "never seen".
 
--spec state(holt_overview:member(), instance(), answers()) -> text().
-state(#{state := present, member := {Name, Node}} = Info, #{title := Title}, Answers) ->
-    #{lag_ms := LagMs, is_drained := IsDrained, shown := IsShown} = Info,
-    Starting = fact({starting, Name}, Node, Answers),
-    Notes =
-        ["catching up" || not IsShown] ++
-            [io_lib:format("~b s behind", [LagMs div 1000]) || LagMs >= ?LAG_MS] ++
-            ["takes no children" || IsDrained] ++
-            [io_lib:format("~b starting", [Starting]) || is_integer(Starting), Starting > 0] ++
-            ["holds the lease" || fact({lease, Title}, Node, Answers) =:= held],
-    lists:join(", ", [presence(Info, maps:get(Node, Answers, not_asked)) | Notes]);
-state(#{state := absent, actor := 0}, _Instance, _Answers) ->
-    "never seen";
-state(#{state := absent, absent_ms := Ms}, _Instance, _Answers) ->
-    io_lib:format("lost for ~b s", [Ms div 1000]);
-state(#{state := suspect}, _Instance, _Answers) ->
-    "suspect";
-state(#{state := paused}, _Instance, _Answers) ->
-    "holt is stopped";
-state(#{state := legacy}, _Instance, _Answers) ->
-    "up, release 0.1.0".
-
--spec presence(holt_overview:member(), Answer :: term()) -> text().
-presence(#{contact := vouched}, _Answer) ->
-    "reached only by other members";
-presence(#{actor := Actor}, Answer) ->
-    case holt_actor:is_daemon(Actor) of
-        true -> "up, holtd";
-        false -> answered(Answer)
-    end.
-
--spec answered(Answer :: term()) -> text().
-answered(#{}) -> "up";
-answered(not_asked) -> "up";
-%% The member runs release 0.1.0.
-answered({error, {failed, {exception, undef, _}}}) -> "up, earlier release";
-answered({error, _}) -> "no answer".
-
--spec fact(Key :: tuple(), node(), answers()) -> term().
-fact(Key, Node, Answers) ->
-    case Answers of
-        #{Node := #{Key := Value}} -> Value;
-        #{} -> unknown
-    end.
+%% @doc Returns no text for a note that is shown as part of the member or its state.
+-spec note(holt_cluster:note()) -> [text()].
+note(catching_up) -> ["catching up"];
+note({lag_ms, Ms}) -> [io_lib:format("~b s behind", [Ms div 1000])];
+note(drained) -> ["takes no children"];
+note({starting, Count}) -> [io_lib:format("~b starting", [Count])];
+note(holds_lease) -> ["holds the lease"];
+note({Key, _}) when Key =:= name; Key =:= lost_ms -> [].
 
 %%--------------------------------------------------------------------
 %% What is down
 
--spec down(instance(), answers()) -> text().
-down(#{kind := leased, counts := Counts, title := Id}, Answers) when map_size(Counts) =:= 0 ->
-    case [Node || Node <- maps:keys(Answers), fact({lease, Id}, Node, Answers) =:= held] of
-        [] -> "  down: no member that answers holds the lease; the store or the child may fail\n";
-        [_ | _] -> "  down: it is starting, or has exited and is not to be restarted\n"
-    end;
-down(#{kind := singleton, counts := Counts}, _Answers) when map_size(Counts) =:= 0 ->
-    "  down: it has yet to start, or has exited and is not to be restarted\n";
-down(#{down := [_ | _] = Down} = Instance, Answers) ->
-    Rows = [
-        [show(Label, ?LABEL_MAX), member(Member, Instance), why(Child, Answers)]
-     || #{label := Label, member := Member} = Child <- Down
-    ],
-    More = total(down, Instance) - length(Down),
+-spec down(instance()) -> text().
+down(#{down := []}) ->
+    [];
+down(#{down := [#{state := State} = Singleton]}) when
+    State =:= not_started; State =:= no_lease; State =:= finished
+->
+    ["  down: ", why(Singleton), $\n];
+down(#{down := Down, counts := #{down := Total}}) ->
+    Rows = [[label(Child), member(Node, []), why(Child)] || #{node := Node} = Child <- Down],
+    More = Total - length(Down),
     Rest = [io_lib:format("  ... and ~b more~n", [More]) || More > 0],
-    [$\n, table([["down", "member", "why"] | Rows]), Rest];
-down(_Instance, _Answers) ->
+    [$\n, table([["down", "member", "why"] | Rows]), Rest].
+
+-spec stuck(instance()) -> text().
+stuck(#{counts := #{stuck_casts := Casts, stuck_alarms := Alarms}}) when Casts + Alarms > 0 ->
+    io_lib:format("~n  stuck: stored casts ~b, alarms ~b~n", [Casts, Alarms]);
+stuck(_Instance) ->
     [].
 
--spec stuck(instance(), answers()) -> text().
-stuck(#{kind := entity, title := Type}, Answers) ->
-    Total = fun(Kind) ->
-        Counts = [fact({stuck, Type, Kind}, Node, Answers) || Node <- maps:keys(Answers)],
-        lists:sum(lists:filter(fun erlang:is_integer/1, Counts))
-    end,
-    case [Total(cast), Total(alarm)] of
-        [0, 0] -> [];
-        Totals -> io_lib:format("~n  stuck: stored casts ~b, alarms ~b~n", Totals)
-    end;
-stuck(_Instance, _Answers) ->
-    [].
+-spec label(holt_cluster:down()) -> text().
+label(#{start := Start}) -> show(Start, ?LABEL_MAX);
+label(#{id := Id}) -> show(Id, ?LABEL_MAX).
 
--spec why(holt_overview:down(), answers()) -> text().
-why(#{state := lost}, _Answers) ->
-    "waiting: its member is lost";
-why(#{state := no_quorum}, _Answers) ->
-    "waiting: no quorum";
-why(#{state := State, member := undefined}, _Answers) ->
-    child_state(State);
-why(#{state := State, member := {Name, Node}, id := Id}, Answers) ->
-    case {fact({child, Name, Id}, Node, Answers), Answers} of
-        {#{state := running}, _} -> "has just started";
-        {#{reason := none}, _} -> child_state(State);
-        {#{state := Own, reason := Reason}, _} -> [atom_to_list(Own), ": ", reason(Reason)];
-        {busy, _} -> [child_state(State), ": its start function has not returned"];
-        {_, #{Node := #{}}} -> child_state(State);
-        _ -> [child_state(State), ": its member did not give the reason"]
-    end.
+-spec why(holt_cluster:down()) -> text().
+why(#{state := State, cause := Cause}) ->
+    [child_state(State), cause(Cause)].
 
--spec child_state(atom()) -> string().
+-spec child_state(holt_cluster:down_state()) -> string().
+child_state(lost) -> "waiting: its member is lost";
+child_state(no_quorum) -> "waiting: no quorum";
 child_state(failing_over) -> "failing over";
+child_state(just_started) -> "has just started";
+child_state(not_started) -> "it has yet to start, or has exited and is not to be restarted";
+child_state(no_lease) -> "no member that answers holds the lease; the store or the child may fail";
 child_state(State) -> atom_to_list(State).
+
+-spec cause(none | start_not_returned | no_answer | {reason, term()}) -> text().
+cause(none) -> [];
+cause(start_not_returned) -> ": its start function has not returned";
+cause(no_answer) -> ": its member did not give the reason";
+cause({reason, Reason}) -> [": ", reason(Reason)].
 
 -spec reason(term()) -> text().
 reason({name_taken, {Registry, Key, Holder}}) when is_pid(Holder) ->

@@ -14,7 +14,7 @@
 
 -export([check/1]).
 %% For other nodes
--export([describe/0]).
+-export([describe/0, peek/0]).
 
 -export_type([options/0]).
 
@@ -23,7 +23,7 @@
 -define(ASK_MS, 800).
 -define(FOLLOW_UP_MS, 150).
 
--type options() :: #{members := pos_integer(), ignore_refused := boolean()}.
+-type options() :: #{members := pos_integer(), ignore_refused := boolean(), is_peek => true}.
 -type reason() :: holt_cluster:not_ready().
 -type description() :: #{instances := [atom()], is_ready := boolean()}.
 -type answers() :: #{node() => description() | no_holt | {error, term()}}.
@@ -42,12 +42,27 @@
 %% @doc Returns `ok', or the reasons, of which it logs those that are new.
 -spec check(options()) -> ok | {error, [reason(), ...]}.
 check(Options) ->
+    ok = holt_node_facts:put({?MODULE, options}, Options),
     case reasons(Options) of
         [] ->
             holt_node_facts:put({?MODULE, logged}, []);
         Reasons ->
             ok = log(Reasons),
             {error, Reasons}
+    end.
+
+%% @doc Returns what the last check would return now.  It logs nothing and proves nothing, so that
+%% looking at a node does not change the result of its probe.
+-spec peek() -> ok | {error, [reason(), ...]}.
+peek() ->
+    Options =
+        case holt_node_facts:get({?MODULE, options}) of
+            none -> #{members => 1, ignore_refused => false};
+            Last -> Last
+        end,
+    case reasons(Options#{is_peek => true}) of
+        [] -> ok;
+        Reasons -> {error, Reasons}
     end.
 
 -spec reasons(options()) -> [reason()].
@@ -89,7 +104,7 @@ prove(Instances, New, #{members := Count} = Options) ->
             lists:uniq(lists:flatmap(fun(Instance) -> of_instance(Instance, Answers) end, New)) ++
             too_few(Count, Instances, Answers),
     case Reasons of
-        [] -> remember(Count, Instances);
+        [] when not is_map_key(is_peek, Options) -> remember(Count, Instances);
         _ -> ok
     end,
     Reasons.
@@ -294,7 +309,7 @@ log(Reasons) ->
         end,
     case New =/= [] andalso holt_log:may_say(holt_cluster, members) of
         true ->
-            Text = lists:join("; ", lists:map(fun explain/1, New)),
+            Text = holt_ready_text:explain(New),
             ?LOG(level(New), "holt: this node is not ready: ~ts", [Text], holt_log:meta()),
             holt_node_facts:put({?MODULE, logged}, lists:map(fun topic/1, Reasons));
         false ->
@@ -319,34 +334,3 @@ level(Reasons) ->
         true -> warning;
         false -> notice
     end.
-
--spec explain(reason()) -> unicode:chardata().
-explain(holt_not_running) ->
-    "the holt application is not running";
-explain(starting) ->
-    "its applications are still starting";
-explain(stopping) ->
-    "it is stopping";
-explain(discovering) ->
-    "discovery has yet to find and try the other nodes";
-explain({refused, Node}) ->
-    io_lib:format(
-        "~ts refuses its handshake (check the cookie and TLS, or for a planned change give the "
-        "check the option ignore_refused)",
-        [Node]
-    );
-explain({no_answer, Node}) ->
-    io_lib:format("~ts runs, but does not answer in time", [Node]);
-explain({release_too_old, Node}) ->
-    holt_release:advice(Node);
-explain({restarting, Name}) ->
-    [holt_log:instance(Name), " is restarting"];
-explain({admitting_voter, Name}) ->
-    [holt_log:instance(Name), " is still giving a new member its vote"];
-explain({not_synchronized, Name, Nodes}) ->
-    Names = lists:join(", ", lists:map(fun atom_to_list/1, Nodes)),
-    [holt_log:instance(Name), " is not synchronized with ", Names];
-explain({no_store, Type, Reason}) ->
-    [holt_log:instance(Type), " cannot use its store: ", holt_entity_store:explain(Reason)];
-explain({too_few_members, Found, Count}) ->
-    io_lib:format("~b of the ~b required members are present and synchronized", [Found, Count]).

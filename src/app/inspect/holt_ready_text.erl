@@ -1,0 +1,43 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Says why a node is not ready, for the log, the overview and the dashboard.
+-module(holt_ready_text).
+
+-export([explain/1]).
+
+-spec explain([holt_cluster:not_ready()]) -> unicode:chardata().
+explain(Reasons) ->
+    lists:join("; ", lists:map(fun text/1, Reasons)).
+
+-spec text(holt_cluster:not_ready() | term()) -> unicode:chardata().
+text(holt_not_running) ->
+    "the holt application is not running";
+text(starting) ->
+    "its applications are still starting";
+text(stopping) ->
+    "it is stopping";
+text(discovering) ->
+    "discovery has yet to find and try the other nodes";
+text({refused, Node}) ->
+    io_lib:format(
+        "~ts refuses its handshake (check the cookie and TLS, or for a planned change give the "
+        "check the option ignore_refused)",
+        [Node]
+    );
+text({no_answer, Node}) ->
+    io_lib:format("~ts runs, but does not answer in time", [Node]);
+text({release_too_old, Node}) ->
+    holt_release:advice(Node);
+text({restarting, Name}) ->
+    [holt_log:instance(Name), " is restarting"];
+text({admitting_voter, Name}) ->
+    [holt_log:instance(Name), " is still giving a new member its vote"];
+text({not_synchronized, Name, Nodes}) ->
+    Names = lists:join(", ", lists:map(fun atom_to_list/1, Nodes)),
+    [holt_log:instance(Name), " is not synchronized with ", Names];
+text({no_store, Type, Reason}) ->
+    [holt_log:instance(Type), " cannot use its store: ", holt_entity_store:explain(Reason)];
+text({too_few_members, Found, Count}) ->
+    io_lib:format("~b of the ~b required members are present and synchronized", [Found, Count]);
+text(OfLaterRelease) ->
+    holt_error:show(OfLaterRelease, 12).
