@@ -10,6 +10,7 @@
   locals_without_parens: [
     embed_templates: 1,
     live: 2,
+    live_dashboard: 2,
     pipe_through: 1,
     plug: :*,
     socket: 3

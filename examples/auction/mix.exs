@@ -28,6 +28,7 @@ defmodule Auction.MixProject do
       {:jason, "~> 1.4"},
       {:lazy_html, "~> 0.1", only: :test},
       {:phoenix, "~> 1.8"},
+      {:phoenix_live_dashboard, "~> 0.8"},
       {:phoenix_live_view, "~> 1.2"},
       {:postgrex, "~> 0.22"}
     ]

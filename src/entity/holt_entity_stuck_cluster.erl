@@ -4,7 +4,7 @@
 %% and has them retried or discarded.
 -module(holt_entity_stuck_cluster).
 
--export([list/2, repair/3]).
+-export([list/2, merge/2, repair/3]).
 
 -define(ASK_MS, 5000).
 
@@ -16,8 +16,13 @@ list(#{name := Type} = Config, Limit) ->
     Owner = holt_entity_sandbox:owner_of_caller(Config),
     Nodes = holt_entity_names:member_nodes(Type),
     Answers = holt_remote:multicall(Nodes, holt_entity_stuck, local, [Type, Owner, Limit], ?ASK_MS),
+    merge(lists:append([Found || {_, {ok, Found}} <- Answers]), Limit).
+
+%% @doc Returns those with the most attempts, each once.
+-spec merge([holt_entity:stuck()], Limit :: pos_integer()) -> [holt_entity:stuck()].
+merge(Found, Limit) ->
     %% Two nodes may have seen one failure.  The later attempt comes last, and stays.
-    ByTime = lists:sort([{At, S} || {_, {ok, All}} <- Answers, #{next_attempt := At} = S <- All]),
+    ByTime = lists:sort([{At, Stuck} || #{next_attempt := At} = Stuck <- Found]),
     Keyed = [{holt_entity_stuck:key(Ref), Stuck} || {_, #{ref := Ref} = Stuck} <- ByTime],
     Latest = maps:from_list(Keyed),
     Ranked = lists:sort([{-Count, Stuck} || #{attempts := Count} = Stuck <- maps:values(Latest)]),

@@ -109,6 +109,17 @@ defmodule Holt.TutorialTest do
     assert listed("unsold") == [{id, 1_010}]
   end
 
+  @tag :capture_log
+  test "a charge that crashes is stuck until it is discarded", %{id: id} do
+    :ok = open(id)
+    :ok = Lot.call(id, {:bid, "broken", 110})
+    :ok = Lot.fire_alarm(id, :close)
+    Holt.Eventually.eventually(fn -> Lot.stuck() != [] end, 30_000)
+    assert [%{message: {:charge, "broken", 110}, ref: ref}] = Lot.stuck()
+    assert Lot.discard_cast(ref) == :ok
+    assert {:ok, %{status: :charging}} = Lot.peek(id)
+  end
+
   test "the lot answers during a charge, which is repeated with the same key", %{id: id} do
     :erlang.trace_pattern({Gateway, :charge, 3}, true, [])
     :erlang.trace(:new_processes, true, [:call])

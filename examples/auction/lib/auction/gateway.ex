@@ -6,6 +6,7 @@ defmodule Auction.Gateway do
   @spec charge(String.t(), pos_integer(), String.t()) :: :ok | :declined
   def charge(bidder, amount, idempotency_key) do
     Logger.info("charging #{bidder} #{amount} with key #{idempotency_key}")
+    if bidder == "broken", do: raise("the provider cannot find this account")
     Process.sleep(Application.get_env(:auction, :charge_ms, 5_000))
     if amount <= 1_000, do: :ok, else: :declined
   end

@@ -8,7 +8,7 @@ defmodule AuctionWeb.Endpoint do
 
   plug Plug.Static, at: "/js", from: :phoenix, only: ["phoenix.min.js"]
   plug Plug.Static, at: "/js", from: :phoenix_live_view, only: ["phoenix_live_view.min.js"]
-  plug AuctionWeb.Ready
+  plug Holt.Plug.Ready, members: 2
 
   plug Plug.Session, @session
   plug AuctionWeb.Router

@@ -15,4 +15,16 @@ defmodule AuctionWeb.Router do
     live "/", ListLive
     live "/lots/:id", LotLive
   end
+
+  if Application.compile_env(:auction, :dev_routes) do
+    import Phoenix.LiveDashboard.Router
+
+    scope "/dev" do
+      pipe_through :browser
+
+      live_dashboard "/dashboard",
+        additional_pages: [holt: AuctionWeb.HoltPage],
+        allow_destructive_actions: true
+    end
+  end
 end

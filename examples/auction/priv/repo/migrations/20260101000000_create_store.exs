@@ -3,7 +3,9 @@ defmodule Auction.Repo.Migrations.CreateStore do
   use Ecto.Migration
 
   def up do
-    Enum.each(Holt.Store.Postgres.schema(version: 2), &execute/1)
-    Enum.each(Holt.Store.Postgres.index([:status, :ends_at]), &execute/1)
+    Holt.Migration.up(version: 2)
+    Holt.Migration.create_index([:status, :ends_at])
   end
+
+  def down, do: Holt.Migration.down(version: 1)
 end

@@ -1,0 +1,140 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.LiveDashboard.Page do
+  @moduledoc false
+  # The state of an open dashboard page. Each read and each repair is a job in a process of its
+  # own, so the page never waits, and keeps its last data while a node is slow.
+
+  @stuck_max 100
+  @busiest_max 10
+  # The jobs have shorter limits of their own. This one is for a selected node that hangs.
+  @job_ms 20_000
+  # To measure a million entities takes a while, so that gets at most a tenth of the time.
+  @rest_factor 9
+
+  defstruct [:node, :may_repair?, :notice, :measure_at, results: %{}, jobs: %{}]
+
+  @type action :: :retry | :discard
+  @type job :: :status | :stuck | :busiest | {:repair, row :: String.t()}
+  @type result :: {:ok, term()} | {:error, term()}
+  @type t :: %__MODULE__{
+          node: node(),
+          may_repair?: boolean(),
+          notice: nil | {action(), result()},
+          measure_at: integer(),
+          results: %{job() => result()},
+          jobs: %{job() => {reference(), started_ms :: integer()}}
+        }
+
+  @spec new(node(), boolean()) :: t()
+  def new(node, may_repair?),
+    do: %__MODULE__{node: node, may_repair?: may_repair? == true, measure_at: now()}
+
+  @spec stuck_max() :: pos_integer()
+  def stuck_max, do: @stuck_max
+
+  @spec refresh(t()) :: t()
+  def refresh(page), do: start(page, :status, fn -> call(page, :holt_cluster, :status, []) end)
+
+  @doc "Returns what the browser calls a stuck cast, which then need not send a term back."
+  @spec row(:holt_entity.stuck()) :: String.t()
+  def row(%{ref: ref}),
+    do: "holt-" <> Base.encode16(:erlang.md5(:erlang.term_to_binary(ref, [:deterministic])))
+
+  @spec handle_event(t(), String.t(), map()) :: t()
+  def handle_event(%{may_repair?: true} = page, "retry", %{"row" => row}),
+    do: repair(page, :retry, :retry_cast, row)
+
+  def handle_event(%{may_repair?: true} = page, "discard", %{"row" => row}),
+    do: repair(page, :discard, :discard_cast, row)
+
+  def handle_event(page, _event, _params), do: page
+
+  @spec repair(t(), action(), atom(), term()) :: t()
+  defp repair(page, action, function, row) do
+    case Enum.find(stuck(page), fn {_type, stuck} -> row(stuck) == row end) do
+      {type, %{ref: ref}} ->
+        run = fn -> {action, call(page, :holt_entity, function, [type, ref])} end
+        start(%{page | notice: nil}, {:repair, row}, run)
+
+      nil ->
+        %{page | notice: {action, {:ok, {:error, :not_found}}}}
+    end
+  end
+
+  @spec stuck(t()) :: [{module(), :holt_entity.stuck()}]
+  defp stuck(%{results: %{stuck: {:ok, {stuck, _missing}}}}), do: stuck
+  defp stuck(_page), do: []
+
+  @spec handle_info(t(), term()) :: t()
+  def handle_info(page, {:DOWN, monitor, :process, _pid, exit}) do
+    case {Enum.find(page.jobs, &match?({_job, {^monitor, _}}, &1)), exit} do
+      {nil, _} ->
+        page
+
+      {{job, {_, started}}, {:finished, result}} ->
+        finish(%{page | jobs: Map.delete(page.jobs, job)}, job, result, now() - started)
+
+      {{job, _}, _killed} ->
+        %{page | jobs: Map.delete(page.jobs, job)}
+    end
+  end
+
+  def handle_info(page, _other), do: page
+
+  @spec finish(t(), job(), term(), elapsed_ms :: non_neg_integer()) :: t()
+  defp finish(page, :status, {:ok, _} = result, _ms),
+    do: page |> put(:status, result) |> read_stuck() |> measure()
+
+  defp finish(page, :busiest, result, ms),
+    do: put(%{page | measure_at: now() + @rest_factor * ms}, :busiest, result)
+
+  # A read that began before the repair would bring the row back.
+  defp finish(page, {:repair, _row}, notice, _ms),
+    do: read_stuck(%{page | notice: notice, jobs: Map.delete(page.jobs, :stuck)})
+
+  defp finish(page, job, result, _ms), do: put(page, job, result)
+
+  @spec put(t(), job(), result()) :: t()
+  defp put(page, job, result), do: %{page | results: Map.put(page.results, job, result)}
+
+  @spec read_stuck(t()) :: t()
+  defp read_stuck(page), do: ask_members(page, :stuck, @stuck_max)
+
+  @spec measure(t()) :: t()
+  defp measure(page),
+    do: if(now() >= page.measure_at, do: ask_members(page, :busiest, @busiest_max), else: page)
+
+  # Only the nodes that have just answered are asked, so one that hangs delays the page once.
+  @spec ask_members(t(), :stuck | :busiest, pos_integer()) :: t()
+  defp ask_members(%{results: %{status: {:ok, status}}} = page, job, limit) do
+    members =
+      for %{kind: :entity} = type <- status.instances,
+          %{state: :up, node: node} <- type.members,
+          do: {type.name, node}
+
+    start(page, job, fn -> call(page, :holt_dashboard, job, [members, limit]) end)
+  end
+
+  defp ask_members(page, _job, _limit), do: page
+
+  @spec start(t(), job(), (() -> term())) :: t()
+  defp start(page, job, _run) when is_map_key(page.jobs, job), do: page
+
+  defp start(page, job, run) do
+    {_pid, monitor} = spawn_monitor(fn -> exit({:finished, run.()}) end)
+    %{page | jobs: Map.put(page.jobs, job, {monitor, now()})}
+  end
+
+  @spec call(t(), module(), atom(), [term()]) :: result()
+  defp call(page, module, function, arguments) do
+    {:ok, :erpc.call(page.node, module, function, arguments, @job_ms)}
+  catch
+    :error, {:erpc, reason} -> {:error, reason}
+    :error, {:exception, reason, _stack} -> {:error, reason}
+    :exit, {:exception, {reason, {_module, _function, _arguments}}} -> {:error, reason}
+    _class, reason -> {:error, reason}
+  end
+
+  @spec now() :: integer()
+  defp now, do: System.monotonic_time(:millisecond)
+end

@@ -1,0 +1,125 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.DashboardTest do
+  @moduledoc "`Holt.Cluster.status/0` and the dashboard's page on real nodes, without Phoenix."
+  use ExUnit.Case
+
+  import Lab.Dashboard, only: [alerts: 1, lines: 2, table: 2]
+
+  alias Holt.Test
+  alias Lab.{Dashboard, Mailer, Operator}
+
+  @moduletag timeout: 120_000
+
+  @supervisor %{name: Lab.Unique, distribution: :local, max_restarts: 0, quarantine_ms: :infinity}
+
+  setup do
+    children = [
+      {Mailer, distribution: :local},
+      :holt_supervisor.child_spec(@supervisor),
+      :holt_supervisor.child_spec(Map.merge(@supervisor, %{name: Lab.Dynamic, ids: :generated})),
+      Holt.Singleton.child_spec(Map.put(Operator.spec(:report), :restart, :transient))
+    ]
+
+    %{nodes: nodes} = Test.start_cluster(2, children: children, env: [holt: [silence_ms: 600_000]])
+    %{nodes: Lab.ready(nodes, [Mailer, Lab.Unique, Lab.Dynamic])}
+  end
+
+  test "instances, children that are down, readiness and a missing node", %{nodes: [a, b]} do
+    for id <- 1..3, do: Test.call(a, Mailer, :call, [id, :sent])
+    Test.call(b, Mailer, :call, [4, :sent])
+    [pid, _] = Test.call(b, Operator, :start_children, [Lab.Unique, [1, 2]])
+    Test.call(b, Process, :exit, [pid, {:no_database, "<b>"}])
+    {:ok, vault} = Test.call(b, :holt_supervisor, :start_child, [Lab.Dynamic, vault("hunter2")])
+    Test.call(b, GenServer, :cast, [vault, :crash])
+    {:ok, report} = Test.call(a, Holt.Singleton, :await, [:report, 30_000])
+    refute Test.call(b, Holt.Cluster, :ready?, [[members: 3]])
+
+    await(a, "nodes", [
+      "#{a} | up | ready | 3 | #{if node(report) == a, do: 1, else: 0}",
+      "#{b} | up | not ready: 2 of the 3 required members are present and synchronized | 1 | " <>
+        "#{if node(report) == b, do: 2, else: 1}"
+    ])
+
+    await(a, "instances", [
+      "Lab.Mailer | entity type | active 4, down 0 | #{a}: 3 #{b}: 1",
+      ":report | singleton | running 1, down 0 | #{node(report)}: 1",
+      "Lab.Dynamic | supervisor | running 0, down 1 | ",
+      "Lab.Unique | supervisor | running 1, down 1 | #{b}: 1"
+    ])
+
+    assert Test.call(a, Operator, :overview, []) =~ "#{b} is not ready: 2 of the 3 required"
+    :ok = Test.call(a, GenServer, :stop, [report, {:shutdown, :done}])
+
+    page =
+      await(a, "down", [
+        "Lab.Dynamic | {Lab.Vault, :start_link, :hidden} | #{b} | quarantined: :leaked",
+        ~s(Lab.Unique | 1 | #{b} | quarantined: {:no_database, "<b>"}),
+        ":report | :report |  | finished: {:shutdown, :done}"
+      ])
+
+    assert alerts(page) == []
+    refute inspect(page, limit: :infinity) =~ "hunter2"
+
+    # Looking at a node must not count as a passed check.
+    assert %{is_ready: false} = Test.call(a, :holt_ready, :describe, [])
+
+    :ok = Test.freeze(b)
+    page = open(a)
+    :ok = Test.thaw(b)
+    assert ["No answer from " <> missing] = alerts(page)
+    assert String.starts_with?(missing, "#{b}. ")
+    assert List.last(lines(page, "nodes")) == "#{b} | no answer | unknown | 1 | 1"
+    assert page.results.stuck == {:ok, {[], []}}
+  end
+
+  test "stuck work is shown, retried and discarded, and a busy entity", %{nodes: [a, b]} do
+    Test.call(b, Mailer, :call, ["<i>", :sent])
+    :ok = Test.call(a, Mailer, :call, [1, {:forward, "<i>", {:password, "hunter2"}}])
+    :ok = Test.call(a, Mailer, :call, [2, {:forward, "<i>", {:hello, <<255>>}}])
+    :ok = Test.call(a, Mailer, :call, [3, {:remind, :soon}])
+
+    Lab.await(fn -> length(stuck(open(a))) == 3 end)
+
+    page = open(a)
+
+    assert [
+             ~s(Lab.Mailer "<i>" | Lab.Mailer 1 | :password | %RuntimeError{message: "(hidden\)"}) <>
+               _,
+             ~s(Lab.Mailer "<i>" | Lab.Mailer 2 | {:hello, <<255>>} | %RuntimeError{) <> _,
+             "Lab.Mailer 3 | its alarm | {:alarm, :soon} | %RuntimeError{" <> _
+           ] = lines(page, "stuck")
+
+    refute inspect(page, limit: :infinity) =~ "hunter2"
+    assert [password, hello, alarm] = stuck(page)
+
+    read_only = Test.call(a, Dashboard, :open, [a, false])
+    assert Enum.map(table(read_only, "stuck").rows, & &1.buttons) == [[], [], []]
+    assert click(a, read_only, "discard", password) == read_only
+
+    page = click(a, page, "discard", password)
+    assert {alerts(page), stuck(page)} == {["Discarded."], [hello, alarm]}
+    assert alerts(click(a, page, "discard", password)) == ["That is no longer stuck."]
+    page = click(a, page, "discard", alarm)
+
+    for node <- [a, b], do: Lab.set(node, :mail, :up)
+    # The cast's own next attempt may come first.
+    assert [notice] = alerts(click(a, page, "retry", hello))
+    assert notice in ["The next attempt has started.", "That is no longer stuck."]
+    await(a, "stuck", [])
+    assert Test.call(a, Mailer, :call, ["<i>", :sent]) == [{:hello, <<255>>}]
+
+    spinner = Lab.client(b, ["<i>"], {Mailer, :read, []})
+    Lab.await(fn -> match?([~s(Lab.Mailer "<i>" | ) <> _ | _], lines(open(a), "busiest")) end)
+    Lab.results(spinner)
+  end
+
+  defp vault(secret), do: %{id: Lab.Vault, start: {Lab.Vault, :start_link, [secret]}}
+  defp open(node), do: Test.call(node, Dashboard, :open, [node, true])
+  defp click(node, page, event, row), do: Test.call(node, Dashboard, :click, [page, event, row])
+  defp stuck(page), do: Enum.map(table(page, "stuck").rows, & &1.id)
+
+  defp await(node, id, expected) do
+    Lab.await(fn -> with lines <- lines(open(node), id), do: lines == expected || lines end, 20_000)
+    open(node)
+  end
+end
