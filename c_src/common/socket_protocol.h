@@ -10,6 +10,10 @@
 
 #define SOCKET_VERSION 1u
 
+/* A daemon of revision 1 serves the requests up to SOCKET_CLOSE, and closes the
+ * connection after any other. */
+#define SOCKET_REVISION 2u
+
 /* Of a request, without its length. */
 #define SOCKET_FRAME_BYTES_MAX ((size_t)16 << 20)
 
@@ -32,8 +36,24 @@ enum socket_op {
   SOCKET_MONITOR,
   SOCKET_CANCEL,
   SOCKET_REPLY,
-  SOCKET_CLOSE
+  SOCKET_CLOSE,
+  SOCKET_ENTITY,
+  SOCKET_GET,
+  SOCKET_ENTRIES,
+  SOCKET_MEMBERS,
+  SOCKET_WATCH_NAME,
+  SOCKET_WATCH_GROUP,
+  SOCKET_STANDBY
 };
+
+#define SOCKET_OP_MAX SOCKET_STANDBY
+
+/* The flags of SOCKET_ENTITY.  The first two are those of holt/client.h. */
+#define SOCKET_RETRY 1u
+#define SOCKET_CONFIRM 2u
+#define SOCKET_CAST 4u
+#define SOCKET_REPEAT 8u /* An earlier attempt may have reached the entity. */
+#define SOCKET_FLAGS 15u
 
 enum socket_event {
   SOCKET_RESULT = 1,
@@ -41,7 +61,13 @@ enum socket_event {
   SOCKET_DOWN,
   SOCKET_EXIT,
   SOCKET_CONFLICT,
-  SOCKET_BYE
+  SOCKET_BYE,
+  SOCKET_HOLDER,
+  SOCKET_JOINED,
+  SOCKET_LEFT,
+  SOCKET_RESYNC,
+  SOCKET_PROMOTED,
+  SOCKET_DEMOTED
 };
 
 /* The negated values are the error codes of holt/client.h. */
@@ -56,7 +82,9 @@ enum socket_status {
   SOCKET_NO_CONNECTION,
   SOCKET_BUSY,
   SOCKET_EXITED,
-  SOCKET_NO_MEMORY
+  SOCKET_NO_MEMORY,
+  SOCKET_TIMEOUT,
+  SOCKET_OUTCOME_UNKNOWN = 14
 };
 
 static inline uint32_t

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The functions of holt/client.h that make requests. */
+/* The functions of holt/client.h for the connection, names and messages. */
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -166,6 +166,15 @@ holt_register(holt_client *client, const char *registry, const ei_x_buff *key,
 }
 
 int
+holt_standby(holt_client *client, const char *registry, const ei_x_buff *key,
+             const ei_x_buff *value)
+{
+  const int rv =
+    holt__request_begin_revised(client, __func__, holt__client_timeout(client));
+  return rv != 0 ? rv : claim(client, SOCKET_STANDBY, registry, key, value);
+}
+
+int
 holt_unregister(holt_client *client, const char *registry, const ei_x_buff *key)
 {
   return run_with_key(client, SOCKET_UNREGISTER, registry, key, NULL);
@@ -269,18 +278,9 @@ int
 holt_monitor(holt_client *client, const char *registry, const ei_x_buff *to,
              uint32_t *monitor)
 {
-  int rv = begin_with_destination(client, registry, to);
-  rv = rv != 0
-         ? rv
-         : holt__request_run(client, SOCKET_MONITOR, client->timeout_ms, NULL);
-  if (rv == 0 && !holt__monitors_add(client, client->last_id)) {
-    holt__request_post_cancel(client, client->last_id);
-    rv = holt__client_fail(client, HOLT_CLIENT_NO_MEMORY, "out of memory");
-  }
-  if (rv == 0 && monitor != NULL) {
-    *monitor = client->last_id;
-  }
-  return rv;
+  const int rv = begin_with_destination(client, registry, to);
+  return rv != 0 ? rv
+                 : holt__request_run_watch(client, SOCKET_MONITOR, monitor);
 }
 
 int

@@ -24,9 +24,15 @@ holt__monitors_add(holt_client *client, uint32_t id)
 }
 
 bool
+holt__monitors_has(const holt_client *client, uint32_t id)
+{
+  return tfind(as_key(id), &client->monitors, compare) != NULL;
+}
+
+bool
 holt__monitors_take(holt_client *client, uint32_t id)
 {
-  const bool found = tfind(as_key(id), &client->monitors, compare) != NULL;
+  const bool found = holt__monitors_has(client, id);
   (void)tdelete(as_key(id), &client->monitors, compare);
   return found;
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The set of a client's monitors that have neither fired nor been ended.
+/* The set of a client's watches, and of its monitors that have not fired.
  *
- * holt_receive() discards the HOLT_DOWN of any other monitor, so
- * holt_demonitor() need not search the buffered messages. */
+ * holt_receive() discards the messages of any others, so holt_demonitor() and
+ * holt_unwatch() need not search the buffered messages. */
 #ifndef HOLT_LIBCLIENT_MONITORS_H
 #define HOLT_LIBCLIENT_MONITORS_H
 
@@ -10,6 +10,8 @@
 
 /* Returns false if memory runs out. */
 bool holt__monitors_add(holt_client *client, uint32_t id);
+
+bool holt__monitors_has(const holt_client *client, uint32_t id);
 
 /* Returns whether the monitor was in the set. */
 bool holt__monitors_take(holt_client *client, uint32_t id);

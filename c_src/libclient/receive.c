@@ -69,6 +69,23 @@ read_instance(struct holt_etf_reader *reader, holt_client_message *message)
   return true;
 }
 
+_Static_assert((int)HOLT_HOLDER == SOCKET_HOLDER &&
+                 (int)HOLT_DEMOTED == SOCKET_DEMOTED,
+               "the events of watchers have the numbers of their messages");
+
+/* Reads a pid, or the atom that stands for none. */
+static bool
+read_process(struct holt_etf_reader *reader, ei_x_buff *process)
+{
+  struct holt_etf_reader ahead = *reader;
+  struct holt_etf_token token;
+  if (holt_etf_next(&ahead, &token) == 0 && token.type == HOLT_ETF_ATOM) {
+    *reader = ahead;
+    return true;
+  }
+  return read_view(reader, process);
+}
+
 /* Returns false for a frame that is no message.  The last term is not parsed,
  * so that it may be of any type. */
 static bool
@@ -84,6 +101,10 @@ decode(const struct frame *frame, const struct buffer *terms,
   } else if (frame->type == SOCKET_DOWN || frame->type == SOCKET_EXIT) {
     message->type = frame->type == SOCKET_DOWN ? HOLT_DOWN : HOLT_EXIT;
     ok = read_view(&reader, &message->from);
+  } else if (frame->type >= SOCKET_HOLDER && frame->type <= SOCKET_DEMOTED) {
+    message->type = (enum holt_client_message_type)frame->type;
+    ok =
+      read_instance(&reader, message) && read_process(&reader, &message->from);
   } else {
     message->type = HOLT_CONFLICT;
     ok = frame->type == SOCKET_CONFLICT && read_instance(&reader, message) &&
@@ -108,6 +129,9 @@ report_progress(holt_client *client)
 static bool
 is_wanted(holt_client *client, const struct frame *frame)
 {
+  if (frame->type >= SOCKET_HOLDER && frame->type <= SOCKET_RESYNC) {
+    return holt__monitors_has(client, frame->id);
+  }
   return frame->type != SOCKET_DOWN || holt__monitors_take(client, frame->id);
 }
 

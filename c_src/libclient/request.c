@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "request.h"
 
+#include <limits.h>
 #include <poll.h>
 #include <string.h>
+
+#include "monitors.h"
 
 #define TERM_VERSION 131u
 #define TAG_BINARY 109u
@@ -11,7 +14,9 @@
 #define RETRY_MS_MAX 16
 
 _Static_assert(-HOLT_CLIENT_NO_MEMORY == SOCKET_NO_MEMORY &&
-                 -HOLT_CLIENT_NO_QUORUM == SOCKET_NO_QUORUM,
+                 -HOLT_CLIENT_NO_QUORUM == SOCKET_NO_QUORUM &&
+                 -HOLT_CLIENT_TIMEOUT == SOCKET_TIMEOUT &&
+                 -HOLT_CLIENT_OUTCOME_UNKNOWN == SOCKET_OUTCOME_UNKNOWN,
                "a status is a negated error code");
 
 /*--------------------------------------------------------------------
@@ -44,13 +49,14 @@ holt__request_begin(holt_client *client)
 }
 
 int
-holt__request_put_number(holt_client *client, uint32_t number)
+holt__request_put_number(holt_client *client, uint64_t number)
 {
-  uint8_t term[7] = { TAG_SMALL_BIG, 4, 0 };
-  for (unsigned i = 0; i < 4; i++) {
+  const uint8_t digits = number > UINT32_MAX ? 8 : 4;
+  uint8_t term[11] = { TAG_SMALL_BIG, digits, 0 };
+  for (unsigned i = 0; i < digits; i++) {
     term[3 + i] = (uint8_t)(number >> 8 * i);
   }
-  return holt__request_put_bytes(client, term, sizeof term);
+  return holt__request_put_bytes(client, term, 3u + digits);
 }
 
 int
@@ -161,9 +167,27 @@ explain_exit(holt_client *client, struct holt_etf_reader reason)
                            (const char *)atom.bytes);
 }
 
+/* A failure of an entity is an atom, or a tuple that begins with one. */
 static int
-read_result(holt_client *client, struct holt_etf_reader terms,
-            ei_x_buff *result)
+explain_failure(holt_client *client, int code, struct holt_etf_reader failure)
+{
+  struct holt_etf_token token;
+  int rv = holt_etf_next(&failure, &token);
+  if (rv == 0 && token.type == HOLT_ETF_TUPLE) {
+    rv = holt_etf_next(&failure, &token);
+  }
+  const bool has_name = rv == 0 && token.type == HOLT_ETF_ATOM;
+  return holt__client_fail(
+    client, code, "%s: %.*s",
+    code == HOLT_CLIENT_EXITED ? "the request has failed"
+                               : "the change may have been stored",
+    has_name ? (int)token.size : INT_MAX,
+    has_name ? (const char *)token.bytes : "see the reply buffer");
+}
+
+static int
+read_result(holt_client *client, enum socket_op op,
+            struct holt_etf_reader terms, ei_x_buff *result)
 {
   struct holt_etf_token status;
   struct holt_etf_token text;
@@ -171,7 +195,8 @@ read_result(holt_client *client, struct holt_etf_reader terms,
                           status.type == HOLT_ETF_INTEGER &&
                           status.integer >= 0 && status.integer <= UINT8_MAX;
   if (has_status &&
-      (status.integer == SOCKET_OK || status.integer == SOCKET_EXITED)) {
+      (status.integer == SOCKET_OK || status.integer == SOCKET_EXITED ||
+       status.integer == SOCKET_OUTCOME_UNKNOWN)) {
     if (result != NULL) {
       result->index = 0;
       if (ei_x_append_buf(result, (const char *)terms.at,
@@ -180,7 +205,12 @@ read_result(holt_client *client, struct holt_etf_reader terms,
                                  "out of memory");
       }
     }
-    return status.integer == SOCKET_OK ? 0 : explain_exit(client, terms);
+    if (status.integer == SOCKET_OK) {
+      return 0;
+    }
+    return op == SOCKET_ENTITY
+             ? explain_failure(client, -(int)status.integer, terms)
+             : explain_exit(client, terms);
   }
   if (!has_status || holt_etf_next(&terms, &text) != 0 ||
       text.type != HOLT_ETF_BINARY) {
@@ -192,41 +222,130 @@ read_result(holt_client *client, struct holt_etf_reader terms,
                            (const char *)text.bytes);
 }
 
-/* The daemon would keep a call or a monitor that the program has given up. */
+/* The daemon would keep a call, monitor or watch that was given up. */
 static int
 time_out(holt_client *client, enum socket_op op, int timeout_ms)
 {
-  if (op == SOCKET_CALL || op == SOCKET_MONITOR) {
+  const bool is_call = op == SOCKET_CALL || op == SOCKET_ENTITY;
+  if (is_call || op == SOCKET_MONITOR || op == SOCKET_WATCH_NAME ||
+      op == SOCKET_WATCH_GROUP) {
     holt__request_post_cancel(client, client->last_id);
   }
-  return holt__client_fail(
-    client, HOLT_CLIENT_TIMEOUT, "%s did not answer within %d ms",
-    op == SOCKET_CALL ? "the server" : "holtd", timeout_ms);
+  return holt__client_fail(client, HOLT_CLIENT_TIMEOUT,
+                           "%s did not answer within %d ms",
+                           is_call ? "the server" : "holtd", timeout_ms);
+}
+
+struct attempts
+holt__request_attempts(int timeout_ms)
+{
+  return (struct attempts){ .timeout_ms = timeout_ms,
+                            .deadline = holt__client_deadline(timeout_ms),
+                            .pause_ms = 1 };
+}
+
+int
+holt__request_attempt(holt_client *client, enum socket_op op,
+                      const struct attempts *attempts, ei_x_buff *result)
+{
+  struct frame frame;
+  client->last_id = client->last_id % UINT32_MAX + 1;
+  int rv = send_as(client, op, client->last_id, attempts->deadline);
+  if (rv != 0) {
+    return rv;
+  }
+  rv = await_result(client, attempts->deadline, &frame);
+  if (rv != 0) {
+    return rv == HOLT_CLIENT_TIMEOUT
+             ? time_out(client, op, attempts->timeout_ms)
+             : rv;
+  }
+  rv = read_result(client, op, frame.terms, result);
+  holt__client_remove(client, &frame);
+  return rv;
+}
+
+bool
+holt__request_pause(struct attempts *attempts)
+{
+  /* The last attempt needs time for its own result. */
+  if (holt__client_deadline(attempts->pause_ms + RETRY_MS_MAX) >
+      attempts->deadline) {
+    return false;
+  }
+  (void)poll(NULL, 0, attempts->pause_ms);
+  attempts->pause_ms *= attempts->pause_ms < RETRY_MS_MAX ? 2 : 1;
+  return true;
 }
 
 int
 holt__request_run(holt_client *client, enum socket_op op, int timeout_ms,
                   ei_x_buff *result)
 {
-  const int64_t deadline = holt__client_deadline(timeout_ms);
-  for (int pause_ms = 1;; pause_ms *= pause_ms < RETRY_MS_MAX ? 2 : 1) {
-    struct frame frame;
-    client->last_id = client->last_id % UINT32_MAX + 1;
-    int rv = send_as(client, op, client->last_id, deadline);
-    if (rv != 0) {
-      return rv;
-    }
-    rv = await_result(client, deadline, &frame);
-    if (rv != 0) {
-      return rv == HOLT_CLIENT_TIMEOUT ? time_out(client, op, timeout_ms) : rv;
-    }
-    rv = read_result(client, frame.terms, result);
-    holt__client_remove(client, &frame);
-    /* The last attempt needs time for its own result. */
-    if ((rv != HOLT_CLIENT_NOT_READY && rv != HOLT_CLIENT_BUSY) ||
-        holt__client_deadline(pause_ms + RETRY_MS_MAX) > deadline) {
-      return rv;
-    }
-    (void)poll(NULL, 0, pause_ms);
+  struct attempts attempts = holt__request_attempts(timeout_ms);
+  int rv = 0;
+  do {
+    rv = holt__request_attempt(client, op, &attempts, result);
+  } while ((rv == HOLT_CLIENT_NOT_READY || rv == HOLT_CLIENT_BUSY) &&
+           holt__request_pause(&attempts));
+  return rv;
+}
+
+int
+holt__request_run_watch(holt_client *client, enum socket_op op,
+                        uint32_t *number)
+{
+  int rv = holt__request_run(client, op, client->timeout_ms, NULL);
+  if (rv == 0 && !holt__monitors_add(client, client->last_id)) {
+    holt__request_post_cancel(client, client->last_id);
+    rv = holt__client_fail(client, HOLT_CLIENT_NO_MEMORY, "out of memory");
   }
+  if (rv == 0 && number != NULL) {
+    *number = client->last_id;
+  }
+  return rv;
+}
+
+/*--------------------------------------------------------------------
+ * Revisions */
+
+/* A daemon of revision 1 answers this cancel with []. */
+static int
+ask_for_revision(holt_client *client, int timeout_ms)
+{
+  ei_x_buff result;
+  int index = 0;
+  if (ei_x_new(&result) != 0) {
+    return holt__client_fail(client, HOLT_CLIENT_NO_MEMORY, "out of memory");
+  }
+  int rv = holt__request_begin(client);
+  rv = rv != 0 ? rv : holt__request_put_number(client, 0);
+  rv = rv != 0 ? rv
+               : holt__request_run(client, SOCKET_CANCEL, timeout_ms, &result);
+  if (rv == 0 && ei_decode_ulong(result.buff, &index, &client->revision) != 0) {
+    client->revision = 1;
+  }
+  (void)ei_x_free(&result);
+  return rv;
+}
+
+int
+holt__request_begin_revised(holt_client *client, const char *function,
+                            int timeout_ms)
+{
+  if (client == NULL) {
+    return HOLT_CLIENT_BADARG;
+  }
+  const int rv =
+    client->revision == 0 ? ask_for_revision(client, timeout_ms) : 0;
+  if (rv != 0) {
+    return rv;
+  }
+  if (client->revision < SOCKET_REVISION) {
+    return holt__client_fail(
+      client, HOLT_CLIENT_UNSUPPORTED,
+      "%s() needs holtd 0.6.0 or later, and this daemon is older; upgrade it",
+      function);
+  }
+  return holt__request_begin(client);
 }

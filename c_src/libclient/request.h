@@ -7,9 +7,15 @@
 
 /* The functions that build a request return 0 or an error. */
 int holt__request_begin(holt_client *client);
+
+/* The same for a request of revision 2, which would make an older daemon close
+ * the connection.  function is the caller's name, for errors. */
+int holt__request_begin_revised(holt_client *client, const char *function,
+                                int timeout_ms);
+
 int holt__request_put_bytes(holt_client *client, const void *bytes,
                             size_t size);
-int holt__request_put_number(holt_client *client, uint32_t number);
+int holt__request_put_number(holt_client *client, uint64_t number);
 
 /* Check an argument and append it.  name is the argument's name, for errors. */
 int holt__request_put_instance(holt_client *client, const char *name,
@@ -28,5 +34,25 @@ void holt__request_post_cancel(holt_client *client, uint32_t id);
  * is then client->last_id. */
 int holt__request_run(holt_client *client, enum socket_op op, int timeout_ms,
                       ei_x_buff *result);
+
+/* Runs a request that starts a monitor or a watch, and stores its number unless
+ * that is NULL. */
+int holt__request_run_watch(holt_client *client, enum socket_op op,
+                            uint32_t *number);
+
+/* The steps of holt__request_run(), for a request that changes between its
+ * attempts. */
+struct attempts {
+  int timeout_ms;
+  int64_t deadline;
+  int pause_ms;
+};
+
+struct attempts holt__request_attempts(int timeout_ms);
+int holt__request_attempt(holt_client *client, enum socket_op op,
+                          const struct attempts *attempts, ei_x_buff *result);
+
+/* Waits before the next attempt.  Returns false if there is no time for one. */
+bool holt__request_pause(struct attempts *attempts);
 
 #endif /* HOLT_LIBCLIENT_REQUEST_H */

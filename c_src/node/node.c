@@ -211,6 +211,15 @@ on_down(void *user, struct dist_peer *peer, const char *reason)
 }
 
 static void
+on_silent(void *user, struct dist_peer *peer)
+{
+  const struct node *const node = user;
+  if (node->server != NULL) {
+    server_peer_silent(node->server, peer);
+  }
+}
+
+static void
 on_dial_failed(void *user, const char *name, const char *reason)
 {
   struct node *const node = user;
@@ -257,6 +266,9 @@ on_typed(void *user, struct instance *instance)
   struct node *const node = user;
   list_instance(node, instance);
   watches_rebind(&node->commands.watches, instance);
+  if (node->server != NULL) {
+    server_replica_changed(node->server, instance);
+  }
 }
 
 static bool
@@ -432,6 +444,8 @@ start(struct node *node)
     .process = COMMANDS_PROCESS,
     .silence_ms = options->silence_ms,
     .ticktime_ms = options->ticktime_ms,
+    .silent = on_silent,
+    .user = node,
   };
   heartbeat_start(&node->heartbeat, &heartbeat);
   for (size_t i = 0; i < options->peers_count; i++) {

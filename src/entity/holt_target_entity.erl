@@ -13,7 +13,7 @@
 -export([confirms_casts/0, cast_request/2, is_moving/1, instance/1]).
 -export([is_outage/2, recast/3, dropped/3]).
 
--export_type([options/0]).
+-export_type([options/0, receipt/0]).
 
 -include("../calls/core/holt_outbox.hrl").
 
@@ -24,8 +24,13 @@
     confirm := boolean(),
     %% The keys of the caller's Logger metadata that the handler gets.  A call with a context has
     %% this too, if only an empty list.
-    metadata => [atom()]
+    metadata => [atom()],
+    %% The ticket of a sender that repeats the request itself, and whether it has used it before.
+    %% The result is then `{ok, {Reply, receipt()}}'.
+    attempt => {holt_entity_row:ticket() | none, IsRepeat :: boolean()}
 }.
+%% The arguments for return_ticket/2, once the sender has the reply.
+-type receipt() :: {pid(), holt_entity_row:ticket()} | none.
 
 -define(ARE_CASTS(Kind), (Kind =:= casts orelse Kind =:= stream)).
 %% The operations of deliver/3.
@@ -34,6 +39,8 @@
 -record(request, {
     operation :: holt_entity_protocol:operation(),
     ticket :: holt_entity_row:ticket() | none,
+    %% The ticket is the sender's, which returns it.
+    is_borrowed = false :: boolean(),
     confirm = false :: boolean(),
     chain = [] :: holt_entity_context:chain(),
     metadata = [] :: [atom()],
@@ -91,14 +98,12 @@ call_here(Pid, Entity, Call, Ms) ->
 -spec request(module(), term(), holt_entity_protocol:operation(), options(), Sender :: pid()) ->
     holt_target:result().
 request(Type, Id, Operation, Options, Sender) ->
-    #{timeout := Ms, retry := IsRetried, confirm := Confirm} = Options,
+    #{timeout := Ms, confirm := Confirm} = Options,
     Entity = {Type, Id},
     Caller = holt_entity_context:current(),
     case chain(Caller, Entity, Ms) of
         {ok, Chain} ->
-            Request = #request{
-                operation = Operation,
-                ticket = ticket(IsRetried, Ms),
+            Request = (new_request(Operation, Options))#request{
                 confirm = Confirm,
                 chain = Chain,
                 metadata = maps:get(metadata, Options, []),
@@ -148,9 +153,14 @@ abandon({Type, Id}, Proxy) ->
 chain(undefined, _Callee, _Ms) -> {ok, []};
 chain(Caller, Callee, Ms) -> holt_entity_context:extend_chain(Caller, Callee, Ms).
 
--spec ticket(IsRetried :: boolean(), non_neg_integer()) -> holt_entity_row:ticket() | none.
-ticket(true, Ms) -> {os:system_time(millisecond) + Ms, make_ref()};
-ticket(false, _Ms) -> none.
+-spec new_request(holt_entity_protocol:operation(), options()) -> #request{}.
+new_request(Operation, #{attempt := {Ticket, IsRepeat}}) ->
+    History = holt_entity_retry:new(IsRepeat),
+    #request{operation = Operation, ticket = Ticket, is_borrowed = true, history = History};
+new_request(Operation, #{retry := true, timeout := Ms}) ->
+    #request{operation = Operation, ticket = {os:system_time(millisecond) + Ms, make_ref()}};
+new_request(Operation, #{retry := false}) ->
+    #request{operation = Operation, ticket = none}.
 
 %% @doc Waits until this node no longer shows the process of an entity that has agreed to stop.
 -spec await_exit(module(), Id :: term(), pid() | none, Ms :: pos_integer()) ->
@@ -320,6 +330,8 @@ judge({ok, {ok, closed, _}}, Pid, Entity, #request{operation = {audit, Variant}}
 ->
     ok = holt_entity_server:make_way(Pid),
     failed({error, {newer_version, holt_entity_row:with_named_alarms(0), 0}}, Pid, Entity, Request);
+judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, #request{is_borrowed = true} = Request) ->
+    {done, {ok, {Reply, receipt(Pid, Request)}}};
 judge({ok, {ok, Count, Pid}}, _Pid, _Entity, #request{operation = {casts, _}} = Request) ->
     %% A courier that is interrupted has its casts repeated, for which the receipt must be there.
     _ = process_flag(trap_exit, true),
@@ -345,12 +357,17 @@ judge({exit, _} = Exit, Pid, Entity, Request) ->
     failed(Exit, Pid, Entity, Request).
 
 -spec received(pid(), #request{}) -> ok.
-received(_Pid, #request{ticket = none}) ->
-    ok;
-received(Pid, #request{ticket = Ticket, history = History}) ->
-    case holt_entity_retry:is_unsure(History) of
-        true -> ok;
-        false -> return_ticket(Pid, Ticket)
+received(Pid, Request) ->
+    case receipt(Pid, Request) of
+        {Pid, Ticket} -> return_ticket(Pid, Ticket);
+        none -> ok
+    end.
+
+-spec receipt(pid(), #request{}) -> receipt().
+receipt(Pid, #request{ticket = Ticket, history = History}) ->
+    case Ticket =:= none orelse holt_entity_retry:is_unsure(History) of
+        true -> none;
+        false -> {Pid, Ticket}
     end.
 
 %% @doc Tells an entity that it may forget a receipt or a stream.

@@ -12,6 +12,8 @@
  *          "Elixir.Names" for the module Names.  "Holt" is the default one.
  * Errors:  a function that returns int returns 0 or a negative HOLT_CLIENT_
  *          code.  holt_last_error() has the text.  A NULL client is BADARG.
+ * Release: the functions marked "0.6.0" return HOLT_CLIENT_UNSUPPORTED with an
+ *          older holtd, and the client stays usable.
  * Threads: one thread at a time may use a client.  Clients are independent.
  * Fork:    a child that does not exec calls holt_abandon() on each client.
  * Signals: the library raises no SIGPIPE, and resumes after a signal handler.
@@ -47,8 +49,10 @@ enum holt_client_code {
   HOLT_CLIENT_BUSY = -8,          /* The destination stayed congested. */
   HOLT_CLIENT_EXITED = -9,        /* The server exited during a call. */
   HOLT_CLIENT_NO_MEMORY = -10,
-  HOLT_CLIENT_TIMEOUT = -11,     /* A request may still take effect. */
-  HOLT_CLIENT_DISCONNECTED = -12 /* Close the client, and connect again. */
+  HOLT_CLIENT_TIMEOUT = -11,      /* A request may still take effect. */
+  HOLT_CLIENT_DISCONNECTED = -12, /* Close the client, and connect again. */
+  HOLT_CLIENT_UNSUPPORTED = -13,  /* The daemon is too old for the function. */
+  HOLT_CLIENT_OUTCOME_UNKNOWN = -14 /* An entity may have stored the change. */
 };
 
 typedef struct holt_client holt_client;
@@ -63,8 +67,16 @@ enum holt_client_message_type {
   HOLT_CAST,     /* term is the request of a GenServer.cast. */
   HOLT_INFO,     /* term is any other message, such as a published one. */
   HOLT_DOWN,     /* The monitored process from exited with the reason term. */
-  HOLT_EXIT,    /* The process from sent an exit signal with the reason term. */
-  HOLT_CONFLICT /* The key term in instance now belongs to the process from. */
+  HOLT_EXIT, /* The process from sent an exit signal with the reason term. */
+  HOLT_CONFLICT, /* The key term in instance now belongs to the process from. */
+
+  /* Only after holt_watch_name(), holt_watch_group() and holt_standby(). */
+  HOLT_HOLDER,   /* The process from holds the name, with the value term. */
+  HOLT_JOINED,   /* The process from is a member, with the metadata term. */
+  HOLT_LEFT,     /* The process from, which had the metadata term, has left. */
+  HOLT_RESYNC,   /* List the group term, which has changed in unknown ways. */
+  HOLT_PROMOTED, /* The program now holds the key term in instance. */
+  HOLT_DEMOTED   /* It no longer does; from is the new holder. */
 };
 
 /* The buffers belong to the client.  They are valid until the next
@@ -72,9 +84,9 @@ enum holt_client_message_type {
 typedef struct holt_client_message {
   enum holt_client_message_type type;
   ei_x_buff term;
-  ei_x_buff from;       /* Empty for HOLT_CAST and HOLT_INFO. */
-  uint32_t monitor;     /* Of HOLT_DOWN. */
-  const char *instance; /* Of HOLT_CONFLICT. */
+  ei_x_buff from;       /* Empty (index 0) if there is no such process. */
+  uint32_t monitor;     /* The number of the monitor or watch. */
+  const char *instance; /* Of HOLT_CONFLICT and the types after it. */
 } holt_client_message;
 
 /*--------------------------------------------------------------------
@@ -119,7 +131,15 @@ HOLT_CLIENT_API int holt_fd(const holt_client *client);
 HOLT_CLIENT_API int holt_register(holt_client *client, const char *registry,
                                   const ei_x_buff *key, const ei_x_buff *value);
 
-/* Releases one of the program's own names. */
+/* Makes the program a standby for key, in one line with those on BEAM nodes:
+ * the oldest standby holds a name that has no other holder.  HOLT_PROMOTED and
+ * HOLT_DEMOTED alternate as the program gets and loses the name.  It stays a
+ * standby until it or another process unregisters the name or gives it away.
+ * HOLT_CLIENT_TAKEN: it is the holder or a standby already.  0.6.0. */
+HOLT_CLIENT_API int holt_standby(holt_client *client, const char *registry,
+                                 const ei_x_buff *key, const ei_x_buff *value);
+
+/* Releases one of the program's own names, or withdraws it as a standby. */
 HOLT_CLIENT_API int holt_unregister(holt_client *client, const char *registry,
                                     const ei_x_buff *key);
 
@@ -140,6 +160,49 @@ HOLT_CLIENT_API int holt_leave(holt_client *client, const char *scope,
 HOLT_CLIENT_API int holt_publish(holt_client *client, const char *scope,
                                  const ei_x_buff *group,
                                  const ei_x_buff *message, size_t *count);
+
+/*--------------------------------------------------------------------
+ * Reading and watching; 0.6.0
+ *
+ * These use the daemon's replica, and wait while it is loading.
+ *
+ * A listing comes in pages of about 1,000 elements or 4 MiB, each a list that
+ * may be empty.  Set *cursor to 0 for the first page; it is 0 again after the
+ * last.  What exists throughout a listing appears in it exactly once. */
+
+/* Reads a key of a map, or returns HOLT_CLIENT_NOT_FOUND.  value may be
+ * NULL. */
+HOLT_CLIENT_API int holt_get(holt_client *client, const char *map,
+                             const ei_x_buff *key, ei_x_buff *value);
+
+/* Reads the next page of a map: [{Key, Value}]. */
+HOLT_CLIENT_API int holt_list_entries(holt_client *client, const char *map,
+                                      uint64_t *cursor, ei_x_buff *page);
+
+/* Reads the next page of a group: [{Pid, Meta}].  A cursor is good for one
+ * request, and HOLT_CLIENT_NOT_FOUND means that it has expired.  After any
+ * error, start again from 0. */
+HOLT_CLIENT_API int holt_list_members(holt_client *client, const char *scope,
+                                      const ei_x_buff *group, uint64_t *cursor,
+                                      ei_x_buff *page);
+
+/* Watches a name.  HOLT_HOLDER arrives at once, and after the holder or its
+ * value has changed; its from is empty while the name is free.  Quick changes
+ * may be merged into the last.  Each message has the number that is stored in
+ * *watch, which may be NULL. */
+HOLT_CLIENT_API int holt_watch_name(holt_client *client, const char *registry,
+                                    const ei_x_buff *key, uint32_t *watch);
+
+/* Watches a group.  HOLT_RESYNC arrives at once, and in place of the changes
+ * when a node comes or goes or the program falls behind.  To keep a copy,
+ * replace it with holt_list_members() then, and apply each HOLT_JOINED and
+ * HOLT_LEFT.  Those may repeat what the list showed.  New metadata arrives as
+ * HOLT_JOINED. */
+HOLT_CLIENT_API int holt_watch_group(holt_client *client, const char *scope,
+                                     const ei_x_buff *group, uint32_t *watch);
+
+/* Ends a watch, and discards its messages that have arrived. */
+HOLT_CLIENT_API int holt_unwatch(holt_client *client, uint32_t watch);
 
 /*--------------------------------------------------------------------
  * Other processes
@@ -168,6 +231,40 @@ HOLT_CLIENT_API int holt_monitor(holt_client *client, const char *registry,
 
 /* Ends a monitor, and discards its HOLT_DOWN if that has arrived. */
 HOLT_CLIENT_API int holt_demonitor(holt_client *client, uint32_t monitor);
+
+/*--------------------------------------------------------------------
+ * Entities; 0.6.0
+ *
+ * type is the instance of an entity type.  These functions need a BEAM node of
+ * 0.6.0 or later that runs it, wait for one, and else fail with
+ * HOLT_CLIENT_NOT_READY.
+ *
+ * The change may have been stored after HOLT_CLIENT_TIMEOUT, _OUTCOME_UNKNOWN,
+ * _DISCONNECTED and _NO_MEMORY.  After any other error it was not. */
+
+/* Repeats the call after the loss of a node or a failure of the store, until
+ * the timeout.  The handler may run again, but its change is stored once. */
+#define HOLT_RETRY 1u
+
+/* Has a call that changes nothing check with the store that no other copy of
+ * the entity has taken over. */
+#define HOLT_CONFIRM 2u
+
+/* Calls an entity, and starts it if necessary.  flags is 0 or a combination of
+ * the above.  After HOLT_CLIENT_EXITED, reply holds the entity's failure, such
+ * as overloaded or {crashed, Reason}.  reply may be NULL. */
+HOLT_CLIENT_API int holt_call_entity(holt_client *client, const char *type,
+                                     const ei_x_buff *id,
+                                     const ei_x_buff *request, ei_x_buff *reply,
+                                     int timeout_ms, unsigned flags);
+
+/* Casts to an entity, and waits until it has handled the cast and stored its
+ * change.  The cast is repeated and stored once, like a call with HOLT_RETRY.
+ * As with any cast, a handler that fails is logged, and is no error here. */
+HOLT_CLIENT_API int holt_cast_confirmed(holt_client *client, const char *type,
+                                        const ei_x_buff *id,
+                                        const ei_x_buff *request,
+                                        int timeout_ms);
 
 /*--------------------------------------------------------------------
  * Serving */

@@ -206,7 +206,7 @@ on_change(void *user, const struct holt_change *told)
 }
 
 int
-changes_init(struct changes *changes, const struct instance *instance,
+changes_init(struct changes *changes, struct instance *instance,
              struct holt_mem *mem, void (*news)(void *user), void *user)
 {
   *changes = (struct changes){ .mem = mem,
@@ -224,11 +224,11 @@ changes_init(struct changes *changes, const struct instance *instance,
 }
 
 void
-changes_bind(struct changes *changes, const struct instance *instance)
+changes_bind(struct changes *changes, struct instance *instance)
 {
   const bool map = instance_kind(instance) == INSTANCE_MAP;
   const bool groups = instance_is_group(instance);
-  changes->replica = instance_replica(instance);
+  changes->instance = instance;
   changes->words = map ? &of_maps : groups ? &of_groups : &of_names;
   if (instance_kind(instance) != INSTANCE_CHILDREN) {
     changes_resume(changes);
@@ -238,13 +238,14 @@ changes_bind(struct changes *changes, const struct instance *instance)
 void
 changes_pause(struct changes *changes)
 {
-  holt_replica_watch(changes->replica, NULL, NULL);
+  instance_subscribe(changes->instance, INSTANCE_SUBSCRIBER_API, NULL, NULL);
 }
 
 void
 changes_resume(struct changes *changes)
 {
-  holt_replica_watch(changes->replica, on_change, changes);
+  instance_subscribe(changes->instance, INSTANCE_SUBSCRIBER_API, on_change,
+                     changes);
 }
 
 bool

@@ -63,7 +63,7 @@ struct change_words;
 
 struct changes {
   struct holt_mem *mem;
-  struct holt_replica *replica;
+  struct instance *instance;
   const struct change_words *words;
   struct change **ring; /* CHANGES_MAX; by number modulo that. */
   uint64_t first;       /* The oldest that is there. */
@@ -75,12 +75,12 @@ struct changes {
 };
 
 /* Write down what changes from now on.  HOLT_ERR_NOMEM. */
-int changes_init(struct changes *changes, const struct instance *instance,
+int changes_init(struct changes *changes, struct instance *instance,
                  struct holt_mem *mem, void (*news)(void *user), void *user);
 void changes_deinit(struct changes *changes);
 
 /* Subscribes to the current replica of the instance. */
-void changes_bind(struct changes *changes, const struct instance *instance);
+void changes_bind(struct changes *changes, struct instance *instance);
 
 /* Write down nothing for now, what there is stays; and go on. */
 void changes_pause(struct changes *changes);

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "api/health.h"
+#include "api/programs.h"
 #include "instance/child.h"
-#include "socket/server.h"
 
 /* The next in line for a child that are told. */
 #define NEXT_MAX 3u

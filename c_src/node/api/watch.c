@@ -270,7 +270,7 @@ watches_rebind(struct watches *watches, const struct instance *instance)
 {
   struct feed *const feed = feed_find(watches, instance);
   if (feed != NULL) {
-    changes_bind(&feed->changes, instance);
+    changes_bind(&feed->changes, feed->instance);
   }
 }
 

@@ -88,6 +88,9 @@ report(const struct heartbeat *heartbeat, const struct watched *watched,
       instance_peer_silent(config->instances[i], watched->peer, lag_ms);
     }
   }
+  if (!was_silent) {
+    config->silent(config->user, watched->peer);
+  }
 }
 
 static void

@@ -21,6 +21,9 @@ struct heartbeat_config {
   uint32_t process;     /* Sends heartbeats, and ignores replies to pings. */
   uint32_t silence_ms;  /* 0: no detection. */
   uint32_t ticktime_ms; /* The cluster's net_ticktime. */
+  /* Called after the instances have learned that a node is silent. */
+  void (*silent)(void *user, struct dist_peer *peer);
+  void *user;
 };
 
 struct heartbeat {

@@ -57,6 +57,7 @@ replica_free(struct holt_replica *replica)
 }
 
 struct transfer {
+  const struct holt_replica *from;
   struct holt_replica *to;
   const struct holt_time *time;
   int error;
@@ -70,8 +71,11 @@ transfer_row(void *user, const struct holt_view *view)
                                          .key_size = view->key_size,
                                          .value = view->value,
                                          .value_size = view->value_size,
-                                         .id = view->id };
-  if (view->local && transfer->error == 0) {
+                                         .id = view->id,
+                                         .flags = view->standby
+                                                    ? HOLT_REGISTER_STANDBY
+                                                    : 0 };
+  if (transfer->error == 0) {
     (void)holt_replica_owner_add(transfer->to, view->id, 0, view->host);
     transfer->error =
       holt_replica_register(transfer->to, transfer->time, &row, NULL);
@@ -79,13 +83,23 @@ transfer_row(void *user, const struct holt_view *view)
   return true;
 }
 
+/* A scan shows only the holder of a key, and not its standbys. */
+static bool
+transfer_key(void *user, const struct holt_view *view)
+{
+  const struct transfer *const transfer = user;
+  (void)holt_replica_members(transfer->from, view->key, view->key_size, true,
+                             transfer_row, user);
+  return true;
+}
+
 /* Registers the names of this daemon's processes in another replica. */
 static int
-transfer_names(const struct holt_replica *from, struct transfer transfer)
+transfer_names(struct transfer transfer)
 {
   uint64_t cursor = 0;
   do {
-    cursor = holt_replica_scan_entries(from, cursor, transfer_row, &transfer);
+    cursor = holt_replica_scan(transfer.from, cursor, transfer_key, &transfer);
   } while (cursor != 0);
   return transfer.error;
 }
@@ -133,8 +147,8 @@ replica_make(struct instance *instance, uint64_t policy)
   if ((policy == HOLT_POLICY_CHILDREN &&
        holt_children_weigh(replica, &time, 0) != 0) ||
       (instance->replica != NULL &&
-       transfer_names(instance->replica,
-                      (struct transfer){ replica, &time, 0 }) != 0)) {
+       transfer_names(
+         (struct transfer){ instance->replica, replica, &time, 0 }) != 0)) {
     replica_free(replica);
     return HOLT_ERR_NOMEM;
   }

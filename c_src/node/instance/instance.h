@@ -95,6 +95,18 @@ void instance_monitor_down(struct instance *instance, struct dist_peer *peer,
 bool instance_message(struct instance *instance,
                       const struct dist_message *message);
 
+/* A replica has one subscriber to its changes, which these parts share. */
+enum instance_subscriber {
+  INSTANCE_SUBSCRIBER_API,
+  INSTANCE_SUBSCRIBER_SOCKET,
+  INSTANCE_SUBSCRIBERS
+};
+
+/* As holt_replica_watch(), on the current replica; NULL unsubscribes. */
+void instance_subscribe(struct instance *instance,
+                        enum instance_subscriber subscriber,
+                        holt_change_fn notify, void *user);
+
 /* To look inside.  Tours may be started on it, and have to be stopped before
  * instance_stop(). */
 struct holt_replica *instance_replica(const struct instance *instance);

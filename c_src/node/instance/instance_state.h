@@ -49,6 +49,10 @@ struct instance {
   struct holt_mem message_mem;
   struct holt_tuning tuning;
   struct holt_replica *replica;
+  struct {
+    holt_change_fn notify;
+    void *user;
+  } subscribers[INSTANCE_SUBSCRIBERS];
   struct inbox inbox;
   struct roll roll;
   struct link *links;

@@ -55,7 +55,7 @@ count_name_bytes(const struct program *program)
     struct holt_replica *const replica = instance_replica(config->instances[i]);
     struct holt_tour *tour = NULL;
     if (instance_kind(config->instances[i]) == INSTANCE_NAMES &&
-        holt_tour_start(replica, &process, &tour) == 0) {
+        holt_tour_start_claims(replica, &process, &tour) == 0) {
       while (holt_tour_next(replica, tour, SIZE_MAX, add_row_bytes, &bytes)) {
       }
       holt_tour_stop(replica, tour);
@@ -103,7 +103,8 @@ names_claim(struct program *program, struct instance *instance,
              : holt_replica_update(replica, view.birth, seq, row.value,
                                    row.value_size);
   }
-  if (row.flags == 0 && !instance_has_quorum(instance)) {
+  if ((row.flags & HOLT_REGISTER_REPLACES) == 0 &&
+      !instance_has_quorum(instance)) {
     return HOLT_ERR_BUSY;
   }
   row.id = program->id;
@@ -113,8 +114,56 @@ names_claim(struct program *program, struct instance *instance,
            : holt_replica_register(replica, &now, &row, seq);
 }
 
+struct row_search {
+  uint32_t id;
+  uint64_t birth;
+};
+
+static bool
+match_row(void *user, const struct holt_view *view)
+{
+  struct row_search *const search = user;
+  if (view->id == search->id) {
+    search->birth = view->birth;
+  }
+  return search->birth == 0;
+}
+
+/* Returns the birth of one of the program's rows under a unique key, or 0. */
+static uint64_t
+find_row(const struct program *program, const struct instance *instance,
+         struct term_slice key)
+{
+  struct row_search search = { .id = program->id };
+  (void)holt_replica_members(instance_replica(instance), key.bytes, key.size,
+                             true, match_row, &search);
+  return search.birth;
+}
+
 bool
-names_remove(const struct program *program, struct instance *instance,
+names_has_row(const struct program *program, const struct instance *instance,
+              struct term_slice key)
+{
+  return find_row(program, instance, key) != 0;
+}
+
+/* A standby that has been given the name has two rows. */
+static bool
+remove_unique(struct program *program, struct instance *instance,
+              struct term_slice key)
+{
+  struct holt_replica *const replica = instance_edit(instance);
+  uint64_t seq = 0;
+  uint64_t birth = find_row(program, instance, key);
+  while (birth != 0 && holt_replica_unregister(replica, birth, &seq) == 0) {
+    birth = find_row(program, instance, key);
+  }
+  watchers_review_standby(program, instance, key);
+  return seq != 0;
+}
+
+bool
+names_remove(struct program *program, struct instance *instance,
              const struct holt_key *key)
 {
   struct holt_replica *const replica = instance_edit(instance);
@@ -123,9 +172,7 @@ names_remove(const struct program *program, struct instance *instance,
   struct holt_view view;
   uint64_t seq = 0;
   if (instance_is_unique(instance)) {
-    return holt_replica_find(replica, bytes, size, &view) && view.local &&
-           view.id == program->id &&
-           holt_replica_unregister(replica, view.birth, &seq) == 0;
+    return remove_unique(program, instance, term_slice(bytes, size));
   }
   while (holt_replica_member(replica, bytes, size, program->id, 0, &view) &&
          holt_replica_unregister(replica, view.birth, &seq) == 0) {
@@ -174,6 +221,8 @@ server_name_lost(struct server *server, const struct instance *instance,
     program_drop(program, "the daemon has no memory for its messages");
   }
   term_writer_deinit(&terms);
+  watchers_review_standby(
+    program, instance, term_slice(effect->loser.key, effect->loser.key_size));
 }
 
 /*--------------------------------------------------------------------
@@ -182,7 +231,8 @@ server_name_lost(struct server *server, const struct instance *instance,
 static bool
 is_about_groups(enum socket_op op)
 {
-  return op == SOCKET_JOIN || op == SOCKET_LEAVE || op == SOCKET_PUBLISH;
+  return op == SOCKET_JOIN || op == SOCKET_LEAVE || op == SOCKET_PUBLISH ||
+         op == SOCKET_MEMBERS || op == SOCKET_WATCH_GROUP;
 }
 
 /* The groups of a names instance are in a part of it. */
@@ -206,14 +256,20 @@ type_needed(const struct instance *instance, enum socket_op op)
   if (is_about_groups(op)) {
     return has_names && !instance_is_unique(instance) ? NULL : "a group scope";
   }
+  if (op == SOCKET_GET || op == SOCKET_ENTRIES) {
+    return instance_kind(instance) == INSTANCE_MAP ? NULL : "a map";
+  }
+  if (op == SOCKET_ENTITY) {
+    return instance_is_unique(instance) ? NULL : "an entity type";
+  }
   if (op == SOCKET_REGISTER || op == SOCKET_UNREGISTER) {
     return has_names && !instance_is_group(instance) ? NULL : "a registry";
   }
   return instance_is_unique(instance) ? NULL : "a registry with unique keys";
 }
 
-static struct instance *
-find_instance(struct program *program, const struct request *request)
+struct instance *
+names_find(struct program *program, const struct request *request)
 {
   char given[PARTS_NAME_BYTES];
   char buffer[PARTS_NAME_BYTES];
@@ -261,7 +317,7 @@ struct instance *
 names_open(struct program *program, const struct request *request,
            struct holt_key *key)
 {
-  struct instance *const instance = find_instance(program, request);
+  struct instance *const instance = names_find(program, request);
   const int rv = instance != NULL ? names_key(key, instance, request->key) : 0;
   if (rv == 0) {
     return instance;
@@ -348,11 +404,33 @@ serve_claim(struct program *program, const struct request *request,
   const struct holt_registration row = { .key = holt_key_bytes(key),
                                          .key_size = holt_key_size(key),
                                          .value = value.data,
-                                         .value_size = value.size };
+                                         .value_size = value.size,
+                                         .flags = request->op == SOCKET_STANDBY
+                                                    ? HOLT_REGISTER_STANDBY
+                                                    : 0 };
   answer_claim(program, request->id, instance, &row,
                value.error != 0 ? value.error
                                 : names_claim(program, instance, row, &seq));
   term_writer_deinit(&value);
+}
+
+/* The review notifies a standby that has the name at once, and removes the
+ * watcher of one that was refused. */
+static void
+serve_standby(struct program *program, const struct request *request,
+              struct instance *instance, const struct holt_key *key)
+{
+  const struct term_slice name =
+    term_slice(holt_key_bytes(key), holt_key_size(key));
+  if (names_has_row(program, instance, name)) {
+    program_refuse(
+      program, request->id, SOCKET_TAKEN,
+      "this program already holds that key in %s, or is a standby for it",
+      instance_name(instance));
+  } else if (watchers_add_standby(program, request->id, instance, name)) {
+    serve_claim(program, request, instance, key);
+    watchers_review_standby(program, instance, name);
+  }
 }
 
 static void
@@ -380,6 +458,8 @@ names_request(struct program *program, const struct request *request)
   }
   if (request->op == SOCKET_REGISTER || request->op == SOCKET_JOIN) {
     serve_claim(program, request, instance, &key);
+  } else if (request->op == SOCKET_STANDBY) {
+    serve_standby(program, request, instance, &key);
   } else if (names_remove(program, instance, &key)) {
     program_ok(program, request->id);
   } else {

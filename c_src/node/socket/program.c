@@ -33,6 +33,7 @@ program_new(struct server *server)
   server->counters.accepted++;
   list_init(&program->bucket);
   list_init(&program->ties);
+  list_init(&program->watchers);
   list_add(&server->programs, &program->link);
   connection_init(&program->connection, &server->host, SOCKET_LENGTH_BYTES,
                   SOCKET_FRAME_BYTES_MAX);
@@ -66,8 +67,9 @@ program_by_pid(const struct server *server, struct term_slice pid)
  * Output */
 
 static void
-after_send(struct program *program, int rv)
+after_send(struct program *program, size_t size, int rv)
 {
+  program->sent_bytes += rv == 0 ? SOCKET_HEAD_BYTES + size : 0;
   if (rv == HOLT_ERR_NOMEM) {
     program_drop(program, "the daemon has no memory for its messages");
   } else {
@@ -87,7 +89,7 @@ program_send(struct program *program, enum socket_event event, uint32_t id,
   socket_write_head(head, event, id, size);
   const int rv = connection_send(&program->connection,
                                  term_slice(head, sizeof head), terms, count);
-  after_send(program, rv);
+  after_send(program, size, rv);
 }
 
 void
@@ -97,7 +99,8 @@ program_send_shared(struct program *program, struct term_slice head,
   uint8_t frame[SOCKET_HEAD_BYTES];
   const struct term_slice heads[] = { term_slice(frame, sizeof frame), head };
   socket_write_head(frame, SOCKET_MESSAGE, 0, head.size + shared->size);
-  after_send(program, connection_share(&program->connection, heads, 2, shared));
+  after_send(program, head.size + shared->size,
+             connection_share(&program->connection, heads, 2, shared));
 }
 
 void
@@ -225,6 +228,8 @@ program_on_closed(struct connection *connection)
   struct server *const server = program->server;
   names_release(program);
   ties_release(program);
+  watchers_release(program);
+  read_forget(server, program);
   list_remove(&program->link);
   server->counters.attached--;
   if (program->pins != NULL) {

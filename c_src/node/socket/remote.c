@@ -127,7 +127,7 @@ serve_unregister(struct call *call, const struct holt_key *key)
   if (!term_read_term(&call->reader, &caller)) {
     return false;
   }
-  const struct program *program = program_by_pid(call->server, caller);
+  struct program *program = program_by_pid(call->server, caller);
   if (instance_is_unique(call->instance) &&
       holt_replica_find(instance_edit(call->instance), holt_key_bytes(key),
                         holt_key_size(key), &holder)) {

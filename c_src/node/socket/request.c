@@ -10,16 +10,31 @@
 #define REREAD_FACTOR 8u
 #define REREAD_BYTES_FREE ((size_t)16 << 20)
 
-/* n: an integer; i: an instance name, as a binary; k and v: any term. */
+/* n: an integer; i: an instance name, as a binary; k and v: any term;
+ * e: the options of a request to an entity. */
 static const char *const forms[] = {
-  [SOCKET_HELLO] = "n",       [SOCKET_REGISTER] = "ikv",
-  [SOCKET_UNREGISTER] = "ik", [SOCKET_WHEREIS] = "ik",
-  [SOCKET_JOIN] = "ikv",      [SOCKET_LEAVE] = "ik",
-  [SOCKET_PUBLISH] = "ikv",   [SOCKET_SEND] = "ikv",
-  [SOCKET_CALL] = "ikv",      [SOCKET_MONITOR] = "ik",
-  [SOCKET_CANCEL] = "n",      [SOCKET_REPLY] = "kv",
-  [SOCKET_CLOSE] = "",
+  [SOCKET_HELLO] = "n",        [SOCKET_REGISTER] = "ikv",
+  [SOCKET_UNREGISTER] = "ik",  [SOCKET_WHEREIS] = "ik",
+  [SOCKET_JOIN] = "ikv",       [SOCKET_LEAVE] = "ik",
+  [SOCKET_PUBLISH] = "ikv",    [SOCKET_SEND] = "ikv",
+  [SOCKET_CALL] = "ikv",       [SOCKET_MONITOR] = "ik",
+  [SOCKET_CANCEL] = "n",       [SOCKET_REPLY] = "kv",
+  [SOCKET_CLOSE] = "",         [SOCKET_ENTITY] = "ikvne",
+  [SOCKET_GET] = "ik",         [SOCKET_ENTRIES] = "in",
+  [SOCKET_MEMBERS] = "ikn",    [SOCKET_WATCH_NAME] = "ik",
+  [SOCKET_WATCH_GROUP] = "ik", [SOCKET_STANDBY] = "ikv",
 };
+
+static bool
+read_entity_options(struct holt_etf_reader *reader,
+                    struct entity_options *options)
+{
+  return term_read_uint(reader, &options->deadline_ms) &&
+         term_read_uint(reader, &options->flags) &&
+         options->flags <= SOCKET_FLAGS &&
+         term_read_uint(reader, &options->timeout_ms) &&
+         options->timeout_ms <= UINT32_MAX;
+}
 
 static bool
 read_field(struct request *request, char letter, struct holt_etf_reader *reader)
@@ -32,6 +47,8 @@ read_field(struct request *request, char letter, struct holt_etf_reader *reader)
            holt_etf_is_atom_name(request->instance.bytes,
                                  request->instance.size) &&
            memchr(request->instance.bytes, 0, request->instance.size) == NULL;
+  case 'e':
+    return read_entity_options(reader, &request->entity);
   case 'k':
     return term_read_term(reader, &request->key);
   default:
@@ -46,7 +63,7 @@ request_read(struct request *request, struct term_slice frame)
   if (frame.size < head) {
     return "its frame is too short";
   }
-  if (frame.bytes[0] < SOCKET_HELLO || frame.bytes[0] > SOCKET_CLOSE) {
+  if (frame.bytes[0] < SOCKET_HELLO || frame.bytes[0] > SOCKET_OP_MAX) {
     return "its frame has an unknown type";
   }
   *request = (struct request){ .op = (enum socket_op)frame.bytes[0],

@@ -6,14 +6,22 @@
 #include "base/term.h"
 #include "socket_protocol.h"
 
+/* What a request to an entity has besides its message. */
+struct entity_options {
+  uint64_t flags;
+  uint64_t timeout_ms;  /* What is left of it. */
+  uint64_t deadline_ms; /* Unix time; the same in each attempt. */
+};
+
 /* The slices point into the frame.  What the operation lacks is empty. */
 struct request {
   enum socket_op op;
-  uint32_t id;                /* 0: the program wants no result. */
-  uint64_t number;            /* A version, or the id of an earlier request. */
+  uint32_t id;     /* 0: the program wants no result. */
+  uint64_t number; /* A version, a cursor, or what names an earlier request. */
   struct term_slice instance; /* A name, not a term. */
   struct term_slice key;      /* A key, group, destination or From. */
   struct term_slice value;    /* A value, metadata or message. */
+  struct entity_options entity;
 };
 
 /* Takes a frame without its length.  Returns NULL, or what is wrong with it. */

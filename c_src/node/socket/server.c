@@ -37,6 +37,23 @@ greet(struct program *program, const struct request *request)
                  term_writer_slice(&program->pid));
 }
 
+/* A cancel of the number 0 asks for the revision, because it is harmless to a
+ * daemon of revision 1, which answers []. */
+static void
+cancel(struct program *program, const struct request *request)
+{
+  static const uint8_t revision[] = { 97, SOCKET_REVISION };
+  const uint32_t id = (uint32_t)request->number;
+  if (id == 0) {
+    program_result(program, request->id, SOCKET_OK,
+                   term_slice(revision, sizeof revision));
+    return;
+  }
+  ties_cancel(program, id);
+  watchers_cancel(program, id);
+  program_ok(program, request->id);
+}
+
 static void
 serve(struct program *program, const struct request *request)
 {
@@ -53,8 +70,19 @@ serve(struct program *program, const struct request *request)
     route_request(program, request);
     break;
   case SOCKET_CANCEL:
-    ties_cancel(program, (uint32_t)request->number);
-    program_ok(program, request->id);
+    cancel(program, request);
+    break;
+  case SOCKET_ENTITY:
+    entity_request(program, request);
+    break;
+  case SOCKET_GET:
+  case SOCKET_ENTRIES:
+  case SOCKET_MEMBERS:
+    read_request(program, request);
+    break;
+  case SOCKET_WATCH_NAME:
+  case SOCKET_WATCH_GROUP:
+    watchers_request(program, request);
     break;
   case SOCKET_REPLY:
     route_reply(program, request);
@@ -78,6 +106,9 @@ on_frame(struct connection *connection, struct term_slice frame)
   if (wrong == NULL &&
       list_is_empty(&program->bucket) != (request.op == SOCKET_HELLO)) {
     wrong = "it must send exactly one hello, as its first frame";
+  }
+  if (wrong == NULL && request.id == 0 && request.op > SOCKET_CLOSE) {
+    wrong = "it sent a request that needs a result without an id";
   }
   if (wrong != NULL) {
     program_drop(program, wrong);
@@ -134,6 +165,18 @@ server_peer_down(struct server *server, const struct dist_peer *peer)
   ties_peer_down(server, peer);
   pending_forget(server, peer);
   relay_forget(server, peer);
+}
+
+void
+server_peer_silent(struct server *server, const struct dist_peer *peer)
+{
+  ties_peer_silent(server, peer);
+}
+
+void
+server_replica_changed(struct server *server, struct instance *instance)
+{
+  topics_rebind(&server->topics, instance);
 }
 
 /*--------------------------------------------------------------------
@@ -278,6 +321,9 @@ init(struct server *server, const struct server_config *config)
   list_init(&server->programs);
   list_init(&server->relays);
   list_init(&server->pending);
+  list_init(&server->listings);
+  topics_init(&server->topics, config->loop, config->turn, &server->mem,
+              watchers_notify);
   for (size_t i = 0; i < SERVER_PROGRAM_BUCKETS; i++) {
     list_init(&server->by_id[i]);
   }
@@ -343,6 +389,12 @@ server_stop(struct server *server)
   if (server != NULL) {
     server_close(server);
     server->stopped = true;
+    list_each(link, &server->programs)
+    {
+      watchers_release(list_thing(link, struct program, link));
+    }
+    topics_close(&server->topics);
+    read_forget(server, NULL);
     pending_forget(server, NULL);
     relay_forget(server, NULL);
     uv_close((uv_handle_t *)&server->timer, NULL);

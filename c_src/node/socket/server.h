@@ -8,8 +8,13 @@
  *     stall.c       dropping programs that have stopped reading
  *     route.c       sending, calling and replying
  *     relay.c       the same through a BEAM member, for processes that move
+ *     entity.c      requests to entities that outlast a relay
+ *     relays.c      finding and choosing that member
  *     ties.c        monitors and links
  *     names.c       registries and groups
+ *     read.c        reading maps, and listing groups
+ *     watchers.c    watches and standbys
+ *     topics.c      the changes of watched keys
  *     remote.c      what other members ask about the names of programs
  *     publish.c     publish and multi_call
  *     pending.c     answers to other members that have to wait
@@ -20,6 +25,7 @@
 #ifndef HOLT_NODE_SOCKET_SERVER_H
 #define HOLT_NODE_SOCKET_SERVER_H
 
+#include "api/programs.h"
 #include "dist/dist.h"
 #include "instance/instance.h"
 
@@ -34,12 +40,6 @@ struct server_config {
   size_t instances_count;
   const char *path;
   unsigned mode;
-};
-
-struct server_counters {
-  uint64_t attached; /* Now. */
-  uint64_t accepted;
-  uint64_t dropped; /* For breaking the protocol or a limit. */
 };
 
 /* Returns false after logging the cause.  Unless *out is NULL, server_stop()
@@ -63,6 +63,12 @@ void server_message(struct server *server, const struct dist_message *message);
 void server_signal(struct server *server, struct dist_peer *peer, uint32_t id,
                    const struct control *control);
 void server_peer_down(struct server *server, const struct dist_peer *peer);
+
+/* A node has stopped sending, but is still connected. */
+void server_peer_silent(struct server *server, const struct dist_peer *peer);
+
+/* instance_replica() has changed. */
+void server_replica_changed(struct server *server, struct instance *instance);
 
 /* Answers a member's call to an instance.  Returns false for other messages. */
 bool server_answer(struct server *server, struct instance *instance,

@@ -9,6 +9,7 @@
 #include "dist/control.h"
 #include "socket/request.h"
 #include "socket/server.h"
+#include "socket/topics.h"
 
 /* The process behind holt_publisher_N.  Programs have the ids above it. */
 #define SERVER_PUBLISHER 65535u
@@ -46,6 +47,10 @@ struct server {
   struct list pending;
   size_t pending_count;
   uint64_t pending_number;
+  struct list listings; /* The least recently read one is first. */
+  size_t listings_count;
+  uint64_t last_cursor;
+  struct topics topics;
   struct list by_id[SERVER_PROGRAM_BUCKETS];
   struct list ties[SERVER_TIE_BUCKETS];
 };
@@ -69,7 +74,10 @@ struct program {
   unsigned stalls; /* Checks of a long queue since it last made progress. */
   size_t pushed_bytes;
   size_t name_bytes; /* An upper bound. */
-  struct pin *pins;  /* One per instance, or NULL. */
+  struct list watchers;
+  size_t watcher_bytes;
+  uint64_t sent_bytes; /* All that has ever been queued for it. */
+  struct pin *pins;    /* One per instance, or NULL. */
 };
 
 /*--------------------------------------------------------------------
@@ -155,6 +163,9 @@ void relay_cancel(struct program *program, uint32_t id, struct dist_peer *peer,
 void relay_result(struct program *program, uint32_t id,
                   struct term_slice result);
 
+/*--------------------------------------------------------------------
+ * relays.c */
+
 /* Returns whether the message is the answer to a probe. */
 bool relay_take_answer(struct server *server,
                        const struct dist_message *message);
@@ -162,6 +173,17 @@ void relay_exited(struct server *server, const struct dist_peer *peer);
 
 /* Forgets the relay of a peer, or all for NULL. */
 void relay_forget(struct server *server, const struct dist_peer *peer);
+
+/*--------------------------------------------------------------------
+ * entity.c */
+
+void entity_request(struct program *program, const struct request *request);
+
+/* Answer the request of this id, which went to a relay on peer. */
+void entity_result(struct program *program, uint32_t id, struct dist_peer *peer,
+                   struct term_slice relay, struct term_slice result);
+void entity_relay_lost(struct program *program, uint32_t id,
+                       const struct dist_peer *peer);
 
 /*--------------------------------------------------------------------
  * ties.c */
@@ -187,6 +209,10 @@ void ties_signal(struct program *program, struct dist_peer *peer,
                  const struct control *control);
 void ties_peer_down(struct server *server, const struct dist_peer *peer);
 
+/* Gives up the requests to entities that a silent node relays.  Its connection
+ * may stay open for another minute. */
+void ties_peer_silent(struct server *server, const struct dist_peer *peer);
+
 /* Notifies the other side of each monitor and link of an exited program. */
 void ties_release(struct program *program);
 
@@ -200,6 +226,10 @@ struct instance *names_instance(const struct server *server,
 /* Makes a canonical key; holt_key_deinit() follows in any case. */
 int names_key(struct holt_key *key, struct instance *instance,
               struct term_slice term);
+
+/* Finds the instance of a request, or refuses the request and returns NULL. */
+struct instance *names_find(struct program *program,
+                            const struct request *request);
 
 /* Finds the instance and the key of a request.  After NULL, the request has
  * been refused.  Otherwise holt_key_deinit() has to follow. */
@@ -217,13 +247,49 @@ int names_claim(struct program *program, struct instance *instance,
                 struct holt_registration row, uint64_t *seq);
 
 /* Removes the program's rows under a key, and returns whether it had any. */
-bool names_remove(const struct program *program, struct instance *instance,
+bool names_remove(struct program *program, struct instance *instance,
                   const struct holt_key *key);
 
-/* Serves REGISTER, UNREGISTER, WHEREIS, JOIN and LEAVE. */
+/* Returns whether the program holds a unique key or is a standby for it. */
+bool names_has_row(const struct program *program,
+                   const struct instance *instance, struct term_slice key);
+
+/* Serves REGISTER, STANDBY, UNREGISTER, WHEREIS, JOIN and LEAVE. */
 void names_request(struct program *program, const struct request *request);
 
 void names_release(const struct program *program);
+
+/*--------------------------------------------------------------------
+ * read.c */
+
+/* Serves GET, ENTRIES and MEMBERS. */
+void read_request(struct program *program, const struct request *request);
+
+/* Ends the unfinished listings of a program, or all for NULL. */
+void read_forget(struct server *server, const struct program *program);
+
+/*--------------------------------------------------------------------
+ * watchers.c */
+
+/* Serves WATCH_NAME and WATCH_GROUP. */
+void watchers_request(struct program *program, const struct request *request);
+
+/* Has the program notified while it is a standby for a key.  After false, the
+ * request has been refused. */
+bool watchers_add_standby(struct program *program, uint32_t id,
+                          struct instance *instance, struct term_slice key);
+
+/* Call this when the program may have ceased to be a standby for a key. */
+void watchers_review_standby(struct program *program,
+                             const struct instance *instance,
+                             struct term_slice key);
+
+/* The notify function of server->topics. */
+bool watchers_notify(struct subscription *subscription);
+
+/* Ends the watch with this id, if there is one. */
+void watchers_cancel(struct program *program, uint32_t id);
+void watchers_release(struct program *program);
 
 /*--------------------------------------------------------------------
  * publish.c */

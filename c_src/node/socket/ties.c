@@ -29,6 +29,7 @@ struct tie {
   uint32_t id;
   bool is_call;
   bool is_relayed;
+  bool is_to_entity; /* A request of the type SOCKET_ENTITY. */
   struct term_slice key;
   struct term_slice other; /* A pid, or the atom of a registered name. */
   uint8_t bytes[];
@@ -177,6 +178,7 @@ ties_watch(struct program *program, const struct request *request,
                            .id = request->id,
                            .is_call = request->op != SOCKET_MONITOR,
                            .is_relayed = is_relayed,
+                           .is_to_entity = request->op == SOCKET_ENTITY,
                            .key = term_slice(&request->id, sizeof request->id),
                            .other = target };
   if (find_watching(program, request->id) != NULL) {
@@ -215,7 +217,9 @@ ties_take_reply(struct program *program, struct term_slice message)
   if (tie != NULL && tie->is_call) {
     const struct term_slice reply =
       term_slice(reader.at, (size_t)(reader.end - reader.at));
-    if (tie->is_relayed) {
+    if (tie->is_to_entity) {
+      entity_result(program, id, tie->peer, tie->other, reply);
+    } else if (tie->is_relayed) {
       relay_result(program, id, reply);
     } else {
       program_result(program, id, SOCKET_OK, reply);
@@ -237,7 +241,9 @@ other_exited(struct tie *tie, struct term_slice reason)
     return;
   }
   const struct term_slice terms[] = { tie->other, reason };
-  if (tie->is_relayed && term_is_atom(reason, "noproc")) {
+  if (tie->is_to_entity) {
+    entity_relay_lost(tie->program, tie->id, tie->peer);
+  } else if (tie->is_relayed && term_is_atom(reason, "noproc")) {
     program_refuse(tie->program, tie->id, SOCKET_NOT_READY,
                    "holt has stopped on %s", dist_peer_node(tie->peer));
   } else if (tie->is_call) {
@@ -293,6 +299,23 @@ ties_peer_down(struct server *server, const struct dist_peer *peer)
       struct tie *const tie = list_thing(link, struct tie, link);
       if (tie->peer == peer) {
         other_exited(tie, reason);
+      }
+    }
+  }
+}
+
+void
+ties_peer_silent(struct server *server, const struct dist_peer *peer)
+{
+  list_each(at, &server->programs)
+  {
+    struct program *const program = list_thing(at, struct program, link);
+    list_each(link, &program->ties)
+    {
+      const struct tie *const tie = list_thing(link, struct tie, link);
+      if (tie->peer == peer && tie->is_to_entity) {
+        entity_relay_lost(program, tie->id, peer);
+        ties_cancel(program, tie->id);
       }
     }
   }

@@ -10,7 +10,7 @@
 
 -export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, code_change/3]).
 %% For spawn
--export([proxy/1, caller/3]).
+-export([proxy/1, caller/3, entity_caller/5]).
 
 %% Less than the default timeout of a program.
 -define(CASTS_MS, 3000).
@@ -19,7 +19,15 @@
 
 -type proxies() :: #{Program :: pid() => Proxy :: pid()}.
 -type from() :: {Program :: pid(), Tag :: term()}.
--type result() :: {ok | exited, term()} | not_found | not_ready | no_groups | cancelled.
+-type caller() :: {caller | entity_caller, Arguments :: [term()]}.
+-type on_crash() :: fun((Reason :: term()) -> result()).
+-type result() ::
+    {ok | exited, term()}
+    | not_found
+    | not_ready
+    | no_groups
+    | cancelled
+    | holt_relay_entity:result().
 
 -spec start_link() -> gen_server:start_ret().
 start_link() ->
@@ -45,17 +53,16 @@ handle_cast(_Message, Proxies) ->
 handle_info({probe, Daemon}, Proxies) when is_pid(Daemon) ->
     _ = erlang:send(Daemon, {?MODULE, self()}, [noconnect]),
     {noreply, Proxies};
+handle_info({probe_entities, Daemon}, Proxies) when is_pid(Daemon) ->
+    _ = erlang:send(Daemon, holt_relay_entities, [noconnect]),
+    {noreply, Proxies};
 handle_info({request, Program, _, _, _, _, _, _} = Request, Proxies) when is_pid(Program) ->
-    Proxy =
-        case Proxies of
-            #{Program := Known} ->
-                Known;
-            #{} ->
-                _ = monitor(process, Program),
-                proc_lib:spawn_link(?MODULE, proxy, [Program])
-        end,
-    Proxy ! Request,
-    {noreply, Proxies#{Program => Proxy}};
+    {noreply, pass_on(Program, Request, Proxies)};
+handle_info({entity, Program, _, _, _, _, _} = Request, Proxies) when is_pid(Program) ->
+    {noreply, pass_on(Program, Request, Proxies)};
+handle_info({received, Receipt}, Proxies) ->
+    ok = holt_relay_entity:acknowledge(Receipt),
+    {noreply, Proxies};
 handle_info({cancel, Program, Tag}, Proxies) when is_map_key(Program, Proxies) ->
     map_get(Program, Proxies) ! {cancel, Tag},
     {noreply, Proxies};
@@ -70,6 +77,19 @@ handle_info(_Message, Proxies) ->
 code_change(_OldVersion, Proxies, _Extra) ->
     {ok, Proxies}.
 
+-spec pass_on(Program :: pid(), Request :: tuple(), proxies()) -> proxies().
+pass_on(Program, Request, Proxies) ->
+    Proxy =
+        case Proxies of
+            #{Program := Known} ->
+                Known;
+            #{} ->
+                _ = monitor(process, Program),
+                proc_lib:spawn_link(?MODULE, proxy, [Program])
+        end,
+    Proxy ! Request,
+    Proxies#{Program => Proxy}.
+
 %% @private
 -spec proxy(Program :: pid()) -> ok.
 proxy(Program) ->
@@ -81,15 +101,34 @@ proxy(Program) ->
                     not_found when IsKnown =:= true -> not_ready;
                     Other -> Other
                 end,
-            _ =
-                Result =:= cancelled orelse Tag =:= none orelse
-                    erlang:send(Program, {Tag, Result}, [noconnect]),
+            ok = answer({Program, Tag}, Result),
+            ?MODULE:proxy(Program);
+        {entity, Program, Tag, Type, Id, Operation, Options} ->
+            From = {Program, Tag},
+            ok = answer(From, serve_entity(Type, Id, Operation, Options, From)),
             ?MODULE:proxy(Program);
         stop ->
             ok;
         _Late ->
             ?MODULE:proxy(Program)
     after 1000 -> proc_lib:hibernate(?MODULE, proxy, [Program])
+    end.
+
+-spec answer(from(), result()) -> ok.
+answer({_Program, Tag}, Result) when Tag =:= none; Result =:= cancelled ->
+    ok;
+answer({Program, Tag}, Result) ->
+    _ = erlang:send(Program, {Tag, Result}, [noconnect]),
+    ok.
+
+%% A caller crashes if holt stops on this node, which says nothing about the entity.
+-spec serve_entity(atom(), term(), holt_relay_entity:operation(), Options, from()) -> result() when
+    Options :: holt_relay_entity:options().
+serve_entity(Type, Id, Operation, Options, {Program, _} = From) ->
+    Caller = {entity_caller, [Type, Id, Operation, Options, Program]},
+    case holt_relay_entity:check(Type, Id) of
+        ok -> call({holt_target_entity, {Type, Id}}, From, Caller, fun(_Reason) -> lost end);
+        Refusal -> Refusal
     end.
 
 -spec serve(Operation :: term(), Instance :: term(), term(), from(), term()) -> result().
@@ -102,7 +141,9 @@ serve(groups, Instance, _Name, _From, _Message) ->
 serve(Operation, Instance, Name, {Program, _} = From, Message) ->
     case {holt_parts:settings(Instance), Operation} of
         {#{supervisor := Sup}, call} ->
-            call(target(Sup, Instance, Name), From, Message);
+            Target = target(Sup, Instance, Name),
+            Caller = {caller, [Target, Program, Message]},
+            call(Target, From, Caller, fun(Reason) -> {exited, Reason} end);
         {#{supervisor := Sup}, _} ->
             send(target(Sup, Instance, Name), Program, Message);
         {{invalid, _}, _} ->
@@ -173,25 +214,25 @@ await_delivery(Target, Program) ->
     Topics = [holt_backlog:topic(Target, Program)],
     holt_wait:until(Topics, Try, holt_deadline:new(?CASTS_MS), ok).
 
-%% A call has no deadline here.  It runs in a process of its own, which a cancellation kills.
--spec call(holt_target:target() | none, from(), Request :: term()) -> result().
-call(none, _From, _Request) ->
+%% A call runs in a process of its own, which a cancellation kills.
+-spec call(holt_target:target() | none, from(), caller(), on_crash()) -> result().
+call(none, _From, _Caller, _OnCrash) ->
     not_found;
-call(Target, {Program, _} = From, Request) ->
+call(Target, {Program, Tag}, Caller, OnCrash) ->
     %% The call may have timed out long ago.  The program repeats it if it is still waiting.
     case holt_peer_clock:has_crossed_silence(node(Program), holt_deadline:new(0) - ?RESUME_MS) of
         true -> not_ready;
-        false -> await_call(Target, From, Request)
+        false -> await_call(Target, Tag, Caller, OnCrash)
     end.
 
--spec await_call(holt_target:target(), from(), Request :: term()) -> result().
-await_call(Target, {Program, Tag}, Request) ->
-    {Pid, Monitor} = spawn_opt(?MODULE, caller, [Target, Program, Request], [monitor]),
+-spec await_call(holt_target:target(), Tag :: term(), caller(), on_crash()) -> result().
+await_call(Target, Tag, {Function, Arguments}, OnCrash) ->
+    {Pid, Monitor} = spawn_opt(?MODULE, Function, Arguments, [monitor]),
     receive
         {'DOWN', Monitor, process, Pid, {result, Result}} ->
             Result;
         {'DOWN', Monitor, process, Pid, Reason} ->
-            {exited, Reason};
+            OnCrash(Reason);
         {cancel, Tag} ->
             cancel(Target, Pid, Monitor);
         stop ->
@@ -213,6 +254,15 @@ cancel(Target, Pid, Monitor) ->
     end.
 
 %% @private
+-spec entity_caller(atom(), term(), holt_relay_entity:operation(), Options, Program :: pid()) ->
+    no_return()
+when
+    Options :: holt_relay_entity:options().
+entity_caller(Type, Id, Operation, Options, Program) ->
+    exit({result, holt_relay_entity:request(Type, Id, Operation, Options, Program)}).
+
+%% @private
+%% @doc Makes a call without a deadline, since the program cancels it.
 -spec caller(holt_target:target(), Program :: pid(), Request :: term()) -> no_return().
 caller({holt_target_entity, {Type, Id}}, Program, Request) ->
     Options = #{timeout => holt_deadline:timeout_ms(infinity), retry => false, confirm => false},

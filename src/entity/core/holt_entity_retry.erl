@@ -6,7 +6,8 @@
 %% again only under a ticket, by which the entity recognises it.
 -module(holt_entity_retry).
 
--export([new/0, of_casts/2, judge/4, note/2, failure/1, is_unsure/1, give_up/1, is_outage/1]).
+-export([new/0, new/1, of_casts/2, judge/4, note/2, failure/1, is_unsure/1, give_up/1]).
+-export([is_outage/1]).
 
 -export_type([history/0, verdict/0]).
 
@@ -28,6 +29,11 @@
 -spec new() -> history().
 new() ->
     #history{}.
+
+%% @doc Returns the history of a request that another process may have attempted already.
+-spec new(IsRepeat :: boolean()) -> history().
+new(IsRepeat) ->
+    #history{is_unsure = IsRepeat}.
 
 %% @doc Returns the history of a batch of casts.  A ticket is used after its deadline only if an
 %% earlier courier has left its outcome unknown.

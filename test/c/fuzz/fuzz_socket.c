@@ -29,7 +29,9 @@ check_frame(struct term_slice frame, struct holt_mem *mem)
   if (request_read(&request, frame) != NULL) {
     return false;
   }
-  FUZZ_CHECK(request.op >= SOCKET_HELLO && request.op <= SOCKET_CLOSE);
+  FUZZ_CHECK(request.op >= SOCKET_HELLO && request.op <= SOCKET_OP_MAX);
+  FUZZ_CHECK(request.entity.flags <= SOCKET_FLAGS &&
+             request.entity.timeout_ms <= UINT32_MAX);
   FUZZ_CHECK(request.instance.size <= (size_t)HOLT_ETF_ATOM_BYTES_MAX);
   FUZZ_CHECK(request.value.size == 0 || request.key.size > 0);
   check_term(request.key, frame, mem);
@@ -100,6 +102,11 @@ fuzz_seeds(fuzz_seed seed)
     SEED("cancel", SOCKET_CANCEL, "a\7"),
     SEED("reply", SOCKET_REPLY, KEY MAP),
     SEED("close", SOCKET_CLOSE, ""),
+    SEED("entity", SOCKET_ENTITY, NAME KEY MAP "a\7n\6\0\1\2\3\4\5\1a\3a\77"),
+    SEED("entries", SOCKET_ENTRIES, NAME "a\0"),
+    SEED("members", SOCKET_MEMBERS, NAME KEY "a\1"),
+    SEED("watch", SOCKET_WATCH_GROUP, NAME KEY),
+    SEED("standby", SOCKET_STANDBY, NAME KEY KEY),
   };
   struct heap heap;
   heap_init(&heap);

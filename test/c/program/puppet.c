@@ -134,6 +134,109 @@ skip(holt_client *client, long count)
   return rv;
 }
 
+/* Repeats the request b, as a call or a confirmed cast, until there is a new
+ * command.  Stops at a reply that is not the number of calls so far. */
+static int
+count_up(struct puppet *puppet, const struct command *command, bool casts)
+{
+  struct pollfd input = { .fd = 0, .events = POLLIN };
+  const int timeout_ms = (int)command->number;
+  int rv = 0;
+  puppet->number = 0;
+  while (rv == 0 && poll(&input, 1, 0) == 0) {
+    unsigned long count = ++puppet->number;
+    int index = 0;
+    if (casts) {
+      rv = holt_cast_confirmed(puppet->client, command->instance, command->a,
+                               command->b, timeout_ms);
+    } else {
+      rv =
+        holt_call_entity(puppet->client, command->instance, command->a,
+                         command->b, &puppet->result, timeout_ms, HOLT_RETRY);
+      must(rv != 0 ||
+           ei_decode_ulong(puppet->result.buff, &index, &count) == 0);
+    }
+    if (count != puppet->number) {
+      break;
+    }
+  }
+  return rv;
+}
+
+/* The term b is the cursor, and the result is {Page, Cursor}. */
+static int
+list(struct puppet *puppet, const struct command *command)
+{
+  unsigned long long from = 0;
+  ei_x_buff page;
+  int index = 1;
+  must(ei_x_new(&page) == 0 &&
+       (command->b == NULL ||
+        ei_decode_ulonglong(command->b->buff, &index, &from) == 0));
+  uint64_t cursor = from;
+  uint64_t *const given = command->b != NULL ? &cursor : NULL;
+  const int rv =
+    is(command, "entries")
+      ? holt_list_entries(puppet->client, command->instance, given, &page)
+      : holt_list_members(puppet->client, command->instance, command->a, given,
+                          &page);
+  must(rv != 0 || (ei_x_encode_tuple_header(&puppet->result, 2) == 0 &&
+                   ei_x_append(&puppet->result, &page) == 0 &&
+                   ei_x_encode_ulonglong(&puppet->result, cursor) == 0));
+  (void)ei_x_free(&page);
+  return rv;
+}
+
+static int
+run_reads(struct puppet *puppet, const struct command *command)
+{
+  holt_client *const client = puppet->client;
+  const char *const instance = command->instance;
+  if (is(command, "get")) {
+    return holt_get(client, instance, command->a, &puppet->result);
+  }
+  if (is(command, "entries") || is(command, "members")) {
+    return list(puppet, command);
+  }
+  if (is(command, "unwatch")) {
+    return holt_unwatch(client, (uint32_t)command->number);
+  }
+  uint32_t watch = 0;
+  must(is(command, "watch_name") || is(command, "watch_group"));
+  const int rv = is(command, "watch_name")
+                   ? holt_watch_name(client, instance, command->a, &watch)
+                   : holt_watch_group(client, instance, command->a, &watch);
+  puppet->number = watch;
+  return rv;
+}
+
+static int
+run_entities(struct puppet *puppet, const struct command *command)
+{
+  static const struct {
+    const char *function;
+    unsigned flags;
+  } calls[] = { { "call_entity", 0 },
+                { "call_retry", HOLT_RETRY },
+                { "call_confirm", HOLT_CONFIRM },
+                { "call_bad_flag", 4 } };
+  const int timeout_ms = (int)command->number;
+  for (size_t i = 0; i < sizeof calls / sizeof calls[0]; i++) {
+    if (is(command, calls[i].function)) {
+      return holt_call_entity(puppet->client, command->instance, command->a,
+                              command->b, &puppet->result, timeout_ms,
+                              calls[i].flags);
+    }
+  }
+  if (is(command, "cast_confirmed")) {
+    return holt_cast_confirmed(puppet->client, command->instance, command->a,
+                               command->b, timeout_ms);
+  }
+  return is(command, "count_calls") || is(command, "count_casts")
+           ? count_up(puppet, command, is(command, "count_casts"))
+           : run_reads(puppet, command);
+}
+
 static int
 run_names(struct puppet *puppet, const struct command *command)
 {
@@ -141,6 +244,9 @@ run_names(struct puppet *puppet, const struct command *command)
   const char *const instance = command->instance;
   if (is(command, "register")) {
     return holt_register(client, instance, command->a, command->b);
+  }
+  if (is(command, "standby")) {
+    return holt_standby(client, instance, command->a, command->b);
   }
   if (is(command, "unregister")) {
     return holt_unregister(client, instance, command->a);
@@ -154,8 +260,10 @@ run_names(struct puppet *puppet, const struct command *command)
   if (is(command, "leave")) {
     return holt_leave(client, instance, command->a);
   }
+  if (!is(command, "publish")) {
+    return run_entities(puppet, command);
+  }
   size_t count = 0;
-  must(is(command, "publish"));
   const int rv = holt_publish(client, instance, command->a, command->b, &count);
   puppet->number = count;
   return rv;

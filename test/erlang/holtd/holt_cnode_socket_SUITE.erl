@@ -16,6 +16,8 @@
 -define(SEND, 8).
 -define(MONITOR, 10).
 -define(REPLY, 12).
+-define(ENTITY, 14).
+-define(STANDBY, 20).
 
 all() -> [socket_file, {group, shared}].
 
@@ -74,10 +76,12 @@ bad_frames(Config) ->
                 {"malformed term", [Hello, frame(?WHEREIS, 2, [Reg])]},
                 {"malformed term", [Hello, frame(?WHEREIS, 2, [<<0:9000/unit:8>>, key])]},
                 {"without an id", [Hello, frame(?MONITOR, 0, [Reg, key])]},
+                {"needs a result", [Hello, frame(?STANDBY, 0, [Reg, key, value])]},
+                {"malformed term", [Hello, frame(?ENTITY, 2, [Reg, id, get, 1, 1, 16, 1])]},
                 {"from must be", [Hello, frame(?REPLY, 0, [nobody, hello])]}
             ]
         ],
-        11
+        13
     end).
 
 floods(Config) ->

@@ -7,7 +7,7 @@
 
 -include_lib("stdlib/include/assert.hrl").
 
--export([socket_path/0, start_daemon/4, start/1, attach/1, stop/1, kill/1]).
+-export([socket_path/0, start_daemon/4, start/1, start/2, attach/1, stop/1, kill/1]).
 -export([run/2, run/4, run/5, run/6, post/6, result/1, next/1, via/2, expect/3]).
 
 -type program() :: port().
@@ -29,7 +29,10 @@ start_daemon(Config, Path, Peers, Flags) ->
 
 -spec start(string()) -> program().
 start(Path) ->
-    Program = os:getenv("PUPPET", holt_test_daemon:program("puppet")),
+    start(os:getenv("PUPPET", holt_test_daemon:program("puppet")), Path).
+
+-spec start(Executable :: string(), string()) -> program().
+start(Program, Path) ->
     open_port({spawn_executable, Program}, [{args, [Path]}, {packet, 4}, binary, exit_status]).
 
 %% @doc Starts a program and connects it.
@@ -87,14 +90,16 @@ encode(Term) -> term_to_binary(Term).
 result(Program) ->
     Errors = {
         badarg, no_instance, not_ready, not_found, taken, no_quorum, no_connection, busy, exited,
-        no_memory, timeout, disconnected
+        no_memory, timeout, disconnected, unsupported, outcome_unknown
     },
-    Types = {call, cast, info, down, exit, conflict},
+    Types = {call, cast, info, down, exit, conflict, holder, joined, left, resync},
     receive
         {Program, {data, Packet}} ->
             case binary_to_term(Packet) of
                 {0, _, 0, Term, _, Number, _} -> {ok, Term, Number};
                 {0, _, 6, Key, Winner, _, Name} -> {ok, {conflict, {Name, Key}, Winner}, 0};
+                {0, _, 11, Key, Self, _, Name} -> {ok, {promoted, {Name, Key}, Self}, 0};
+                {0, _, 12, Key, Holder, _, Name} -> {ok, {demoted, {Name, Key}, Holder}, 0};
                 {0, _, Type, Term, From, N, _} -> {ok, {element(Type, Types), Term, From}, N};
                 {Code, Text, _, Term, _, _, _} -> {element(-Code, Errors), Text, Term}
             end;

@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sends one attempt of a request to an entity through a relay.
+ *
+ * The library repeats the request if that relay is lost.  Every attempt has the
+ * same ticket, by which the entity recognises a change that it has stored. */
+#include "socket/relays.h"
+
+static void
+put_flag(struct term_writer *message, const struct request *request,
+         const char *name, unsigned flag)
+{
+  term_put_atom(message, name);
+  term_put_bool(message, (request->entity.flags & flag) != 0);
+}
+
+static void
+put_options(struct term_writer *message, const struct program *program,
+            const struct request *request)
+{
+  term_put_map(message, 5);
+  term_put_atom(message, "timeout");
+  term_put_uint(message, request->entity.timeout_ms);
+  put_flag(message, request, "retry", SOCKET_RETRY);
+  put_flag(message, request, "confirm", SOCKET_CONFIRM);
+  put_flag(message, request, "is_repeat", SOCKET_REPEAT);
+  term_put_atom(message, "ticket");
+  term_put_tuple(message, 2);
+  term_put_uint(message, request->entity.deadline_ms);
+  ties_put_ref(message, program, (uint32_t)request->number);
+}
+
+/* {entity, Program, Tag, Type, Id, {call | cast, Request}, Options} */
+static void
+forward(struct program *program, const struct request *request,
+        const struct choice *choice, struct term_slice id)
+{
+  struct term_writer message;
+  term_writer_init(&message, &program->server->mem, 0);
+  term_put_tuple(&message, 7);
+  term_put_atom(&message, "entity");
+  term_put_slice(&message, term_writer_slice(&program->pid));
+  ties_put_ref(&message, program, request->id);
+  term_put_atom_bytes(&message, choice->instance.bytes, choice->instance.size);
+  term_put_slice(&message, id);
+  term_put_tuple(&message, 2);
+  term_put_atom(&message,
+                (request->entity.flags & SOCKET_CAST) != 0 ? "cast" : "call");
+  term_put_slice(&message, request->value);
+  put_options(&message, program, request);
+  (void)relays_send(program, request, choice->relay, &message);
+  term_writer_deinit(&message);
+}
+
+/* Refuses the request unless the chosen relay can serve it. */
+static bool
+admit(struct program *program, const struct request *request,
+      const struct choice *choice, const struct instance *type)
+{
+  const struct relay *const relay = choice->relay;
+  if (relay == NULL) {
+    program_refuse(
+      program, request->id, SOCKET_NOT_READY,
+      "the daemon reaches no BEAM node that runs %s; see holt health",
+      instance_name(type));
+    return false;
+  }
+  if (relay->state == RELAY_PRESENT && !relay->serves_entities) {
+    program_refuse(program, request->id, SOCKET_NOT_READY,
+                   "%s%s runs holt 0.5.0 or older, which cannot relay this "
+                   "request; upgrade that node",
+                   dist_peer_node(relay->peer),
+                   relay->peer == choice->pinned
+                     ? ", which has taken this program's earlier casts,"
+                     : "");
+    return false;
+  }
+  return relays_admit(program, request, relay);
+}
+
+static void
+serve(struct program *program, const struct request *request,
+      const struct instance *type, struct term_slice id)
+{
+  const struct pin *const pin = relays_pin(program, type);
+  if (pin == NULL) {
+    program_refuse(program, request->id, SOCKET_NO_MEMORY,
+                   "the daemon is out of memory");
+    return;
+  }
+  struct choice choice = { .server = program->server,
+                           .pinned = pin->peer,
+                           .needs_entities = true };
+  struct holt_view view;
+  if (holt_replica_find(instance_replica(type), id.bytes, id.size, &view)) {
+    choice.holder = dist_peer_by_node(program->server->config.dist, view.node,
+                                      view.node_size);
+  }
+  relays_choose(&choice, type);
+  if (admit(program, request, &choice, type)) {
+    forward(program, request, &choice, id);
+  }
+}
+
+void
+entity_request(struct program *program, const struct request *request)
+{
+  struct holt_key key;
+  const struct instance *const type = names_open(program, request, &key);
+  if (type != NULL) {
+    serve(program, request, type,
+          term_slice(holt_key_bytes(&key), holt_key_size(&key)));
+    holt_key_deinit(&key);
+  }
+}
+
+/*--------------------------------------------------------------------
+ * Results */
+
+/* Lets the entity forget its receipt.  The relay must not do that when it
+ * answers: its node could die before the answer has left, and the next attempt
+ * would then be applied again. */
+static void
+acknowledge(struct program *program, struct dist_peer *peer,
+            struct term_slice relay, struct term_slice receipt)
+{
+  struct term_writer message;
+  term_writer_init(&message, &program->server->mem, 0);
+  term_put_tuple(&message, 2);
+  term_put_atom(&message, "received");
+  term_put_slice(&message, receipt);
+  const struct control control = { .op = CONTROL_SEND,
+                                   .from = term_writer_slice(&program->pid),
+                                   .to = relay,
+                                   .payload = term_writer_slice(&message) };
+  if (message.error == 0) { /* Otherwise the receipt expires. */
+    route_signal(program->server, peer, &control);
+  }
+  term_writer_deinit(&message);
+}
+
+void
+entity_relay_lost(struct program *program, uint32_t id,
+                  const struct dist_peer *peer)
+{
+  program_refuse(program, id, SOCKET_NO_CONNECTION,
+                 "the relay on %s was lost during the request",
+                 dist_peer_node(peer));
+}
+
+static void
+refuse(struct program *program, uint32_t id, const struct dist_peer *peer,
+       struct term_slice result)
+{
+  if (term_is_atom(result, "timeout")) {
+    program_refuse(program, id, SOCKET_TIMEOUT,
+                   "the entity did not answer within the timeout");
+  } else if (term_is_atom(result, "no_entity_type")) {
+    program_refuse(
+      program, id, SOCKET_BADARG,
+      "type is an instance without entities; use holt_call() or holt_cast()");
+  } else if (term_is_atom(result, "bad_id")) {
+    program_refuse(program, id, SOCKET_BADARG,
+                   "id is not a valid entity id; use a small term without "
+                   "pids, references or funs");
+  } else if (term_is_atom(result, "not_ready")) {
+    program_refuse(program, id, SOCKET_NOT_READY,
+                   "the entity type is not running on %s; see holt health",
+                   dist_peer_node(peer));
+  } else {
+    entity_relay_lost(program, id, peer);
+  }
+}
+
+void
+entity_result(struct program *program, uint32_t id, struct dist_peer *peer,
+              struct term_slice relay, struct term_slice result)
+{
+  struct holt_etf_reader reader = term_reader(result);
+  struct term_slice receipt;
+  struct term_slice status;
+  if (term_read_tuple(&reader, 3) && term_read_atom_is(&reader, "ok") &&
+      term_read_term(&reader, &receipt)) {
+    program_result(program, id, SOCKET_OK,
+                   term_slice(reader.at, (size_t)(reader.end - reader.at)));
+    if (!term_is_atom(receipt, "none")) {
+      acknowledge(program, peer, relay, receipt);
+    }
+  } else if (term_read_tuple(&reader, 2) && term_read_atom(&reader, &status)) {
+    program_result(program, id,
+                   term_slice_is(status, "exited") ? SOCKET_EXITED
+                                                   : SOCKET_OUTCOME_UNKNOWN,
+                   term_slice(reader.at, (size_t)(reader.end - reader.at)));
+  } else {
+    refuse(program, id, peer, result);
+  }
+}

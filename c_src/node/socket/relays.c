@@ -1,0 +1,279 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "socket/relays.h"
+
+#include <string.h>
+
+/* A node without a relay is probed again after this time. */
+#define PROBE_MS 1000u
+
+/*--------------------------------------------------------------------
+ * Which nodes have a relay */
+
+static struct relay *
+find(const struct server *server, const struct dist_peer *peer)
+{
+  list_each(link, &server->relays)
+  {
+    struct relay *const relay = list_thing(link, struct relay, link);
+    if (relay->peer == peer) {
+      return relay;
+    }
+  }
+  return NULL;
+}
+
+static const char name[] = "\x77\x0aholt_relay";
+
+/* A relay of release 0.5.0 ignores this question. */
+static void
+ask_for_entities(struct server *server, struct relay *relay)
+{
+  struct term_writer terms;
+  term_writer_init(&terms, &server->mem, 0);
+  term_put_tuple(&terms, 2);
+  term_put_atom(&terms, "probe_entities");
+  const size_t pid_at = terms.size;
+  dist_pid_encode(&terms, server->config.dist, SERVER_PUBLISHER, 0);
+  relay->probed_ms = uv_now(server->config.loop);
+  if (terms.error == 0) {
+    const struct control control = {
+      .op = CONTROL_REG_SEND,
+      .from = term_slice(terms.data + pid_at, terms.size - pid_at),
+      .to = term_slice(name, sizeof name - 1),
+      .payload = term_writer_slice(&terms),
+    };
+    route_signal(server, relay->peer, &control);
+  }
+  term_writer_deinit(&terms);
+}
+
+/* The node answers with the relay's pid, or else the monitor fires.  By then it
+ * has answered the question about entities, if it ever will. */
+static void
+probe(struct server *server, struct relay *relay)
+{
+  static const uint32_t words[] = { 0, 0, SERVER_PUBLISHER };
+  const struct dist *const dist = server->config.dist;
+  struct term_writer terms;
+  term_writer_init(&terms, &server->mem, 0);
+  term_put_tuple(&terms, 2);
+  term_put_atom(&terms, "probe");
+  const size_t pid_at = terms.size;
+  dist_pid_encode(&terms, dist, SERVER_PUBLISHER, 0);
+  const size_t ref_at = terms.size;
+  term_put_reference(&terms,
+                     term_slice(dist_name(dist), strlen(dist_name(dist))),
+                     dist_creation(dist), words, 3);
+  ask_for_entities(server, relay);
+  if (terms.error == 0) {
+    struct control control = {
+      .op = CONTROL_MONITOR,
+      .from = term_slice(terms.data + pid_at, ref_at - pid_at),
+      .to = term_slice(name, sizeof name - 1),
+      .ref = term_slice(terms.data + ref_at, terms.size - ref_at),
+    };
+    route_signal(server, relay->peer, &control);
+    control.op = CONTROL_REG_SEND;
+    control.payload = term_slice(terms.data, ref_at);
+    route_signal(server, relay->peer, &control);
+  } else {
+    relay->state = RELAY_ABSENT;
+  }
+  term_writer_deinit(&terms);
+}
+
+static bool
+is_probe_due(const struct server *server, const struct relay *relay)
+{
+  return uv_now(server->config.loop) - relay->probed_ms >= PROBE_MS;
+}
+
+/* Returns NULL if memory runs out. */
+static struct relay *
+relay_of(struct server *server, struct dist_peer *peer)
+{
+  struct relay *relay = find(server, peer);
+  if (relay == NULL) {
+    relay = holt_mem_zalloc(&server->mem, sizeof *relay);
+    if (relay != NULL) {
+      relay->peer = peer;
+      term_writer_init(&relay->pid, &server->mem, 0);
+      list_add(&server->relays, &relay->link);
+      probe(server, relay);
+    }
+  } else if (relay->state == RELAY_ABSENT && is_probe_due(server, relay)) {
+    probe(server, relay);
+  }
+  return relay;
+}
+
+bool
+relay_take_answer(struct server *server, const struct dist_message *message)
+{
+  struct holt_etf_reader reader = term_reader(message->payload);
+  struct term_slice pid;
+  struct term_pid parts;
+  struct relay *const relay = find(server, message->peer);
+  if (relay != NULL && term_is_atom(message->payload, "holt_relay_entities")) {
+    relay->serves_entities = true;
+    return true;
+  }
+  if (!term_read_tuple(&reader, 2) ||
+      !term_read_atom_is(&reader, "holt_relay") ||
+      !term_read_term(&reader, &pid) || !term_is_pid(pid, &parts)) {
+    return false;
+  }
+  if (relay != NULL && dist_peer_owns(message->peer, &parts)) {
+    term_writer_clear(&relay->pid);
+    term_put_slice(&relay->pid, pid);
+    relay->state = relay->pid.error == 0 ? RELAY_PRESENT : RELAY_ABSENT;
+  }
+  return true;
+}
+
+void
+relay_exited(struct server *server, const struct dist_peer *peer)
+{
+  struct relay *const relay = find(server, peer);
+  if (relay != NULL) {
+    relay->state = RELAY_ABSENT;
+    relay->serves_entities = false;
+  }
+}
+
+void
+relay_forget(struct server *server, const struct dist_peer *peer)
+{
+  list_each(link, &server->programs)
+  {
+    struct program *const program = list_thing(link, struct program, link);
+    for (size_t i = 0;
+         program->pins != NULL && i < server->config.instances_count; i++) {
+      if (program->pins[i].peer == peer) {
+        program->pins[i].peer = NULL;
+      }
+    }
+  }
+  list_each(link, &server->relays)
+  {
+    struct relay *const relay = list_thing(link, struct relay, link);
+    if (peer == NULL || relay->peer == peer) {
+      list_remove(&relay->link);
+      term_writer_deinit(&relay->pid);
+      holt_mem_free(&server->mem, relay, sizeof *relay);
+    }
+  }
+}
+
+/*--------------------------------------------------------------------
+ * Choosing one */
+
+/* The program's earlier casts went through the pinned node, and no request may
+ * overtake them, even if that relay cannot serve it.  The holder's node saves a
+ * hop, and its failure would fail the request anyway. */
+static unsigned
+rank_of(const struct choice *choice, const struct relay *relay)
+{
+  const bool is_present = relay->state == RELAY_PRESENT;
+  if (relay->peer == choice->pinned) {
+    return 5;
+  }
+  if (choice->needs_entities && is_present && !relay->serves_entities) {
+    return 1;
+  }
+  if (relay->peer == choice->holder) {
+    return 4;
+  }
+  return is_present ? 3 : 2;
+}
+
+static void
+consider(void *user, const struct holt_actor_info *actor)
+{
+  struct choice *const choice = user;
+  const struct holt_member *const member = &actor->member;
+  struct dist_peer *const peer =
+    !actor->self && !actor->paused && actor->sight == HOLT_SIGHT_CONNECTED
+      ? dist_peer_by_node(choice->server->config.dist, member->node,
+                          member->node_size)
+      : NULL;
+  struct relay *const relay = peer != NULL && dist_peer_is_beam(peer)
+                                ? relay_of(choice->server, peer)
+                                : NULL;
+  if (relay == NULL) {
+    return;
+  }
+  if (relay->state == RELAY_ABSENT) {
+    choice->is_holder_without |= peer == choice->holder;
+    return;
+  }
+  /* A release upgrade can replace the code of a running relay. */
+  if (choice->needs_entities && !relay->serves_entities &&
+      is_probe_due(choice->server, relay)) {
+    ask_for_entities(choice->server, relay);
+  }
+  const unsigned rank = rank_of(choice, relay);
+  if (rank > choice->rank) {
+    choice->rank = rank;
+    choice->relay = relay;
+    choice->instance = term_slice(member->name, member->name_size);
+  }
+}
+
+void
+relays_choose(struct choice *choice, const struct instance *instance)
+{
+  holt_replica_actors(instance_replica(instance), consider, choice);
+}
+
+struct pin *
+relays_pin(struct program *program, const struct instance *instance)
+{
+  const struct server_config *const config = &program->server->config;
+  size_t index = 0;
+  while (config->instances[index] != instance) {
+    index++;
+  }
+  if (program->pins == NULL) {
+    program->pins = holt_mem_zalloc(
+      &program->server->mem, config->instances_count * sizeof *program->pins);
+  }
+  return program->pins != NULL ? &program->pins[index] : NULL;
+}
+
+/*--------------------------------------------------------------------
+ * Sending to one */
+
+bool
+relays_admit(struct program *program, const struct request *request,
+             const struct relay *relay)
+{
+  if (relay->state != RELAY_PRESENT) {
+    program_refuse(program, request->id, SOCKET_NOT_READY,
+                   "%s has not answered the daemon; see holt health",
+                   dist_peer_node(relay->peer));
+    return false;
+  }
+  return route_admit(program, request, dist_peer_queued(relay->peer));
+}
+
+bool
+relays_send(struct program *program, const struct request *request,
+            const struct relay *relay, const struct term_writer *message)
+{
+  const struct control control = { .op = CONTROL_SEND,
+                                   .from = term_writer_slice(&program->pid),
+                                   .to = term_writer_slice(&relay->pid),
+                                   .payload = term_writer_slice(message) };
+  if (message->error != 0) {
+    program_refuse(program, request->id, SOCKET_NO_MEMORY,
+                   "the daemon is out of memory");
+    return false;
+  }
+  if (request->id != 0 &&
+      !ties_watch(program, request, relay->peer, control.to, true)) {
+    return false;
+  }
+  route_signal(program->server, relay->peer, &control);
+  return true;
+}
