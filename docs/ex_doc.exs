@@ -80,6 +80,7 @@ end
   skip_code_autolink_to: internal?,
   groups_for_modules: [
     Entities: ~r/^Holt\.(Entity|Store|Context)/,
+    "Phoenix and Ecto": [Holt.Migration, Holt.Plug.Ready, Holt.LiveDashboard],
     Processes: [Holt, Holt.Singleton, Holt.Names, Holt.Supervisor, Holt.DynamicSupervisor],
     "Replicated data": [Holt.Registry, Holt.Group, Holt.Crdt, Holt.Ring],
     "Placement strategies": ~r/^Holt.*(Distribution|\.Member$)/,
