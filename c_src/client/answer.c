@@ -125,6 +125,30 @@ answer_find(const struct holt_etf_reader *map, const char *key,
   return false;
 }
 
+struct holt_etf_reader
+answer_field(const struct client *client, const struct holt_etf_reader *map,
+             const char *key)
+{
+  struct holt_etf_reader value;
+  if (!answer_find(map, key, &value)) {
+    answer_unexpected(client);
+  }
+  return value;
+}
+
+void
+answer_text(const struct client *client, struct holt_etf_reader *reader,
+            struct text *text)
+{
+  struct holt_etf_token token;
+  if (holt_etf_next(reader, &token) != 0 ||
+      (token.type != HOLT_ETF_ATOM && token.type != HOLT_ETF_BINARY)) {
+    answer_unexpected(client);
+  }
+  text_puts(text, "");
+  syntax_show_name(token.bytes, token.size, text);
+}
+
 /*--------------------------------------------------------------------
  * Telling */
 

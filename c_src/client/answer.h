@@ -45,6 +45,15 @@ uint64_t answer_number(const struct client *client,
 bool answer_find(const struct holt_etf_reader *map, const char *key,
                  struct holt_etf_reader *value);
 
+/* Returns the value of a key that the map must have. */
+struct holt_etf_reader answer_field(const struct client *client,
+                                    const struct holt_etf_reader *map,
+                                    const char *key);
+
+/* Appends an atom's name or a binary, escaped for a terminal. */
+void answer_text(const struct client *client, struct holt_etf_reader *reader,
+                 struct text *text);
+
 __attribute__((noreturn)) void answer_unexpected(const struct client *client);
 
 /*--------------------------------------------------------------------

@@ -111,6 +111,15 @@ ask_begin(struct ask *ask)
          ei_x_encode_ref(&ask->request, &reference) == 0;
 }
 
+bool
+ask_begin_cast(struct ask *ask)
+{
+  ask->request.index = 0;
+  return ei_x_encode_version(&ask->request) == 0 &&
+         ei_x_encode_tuple_header(&ask->request, 2) == 0 &&
+         ei_x_encode_atom(&ask->request, "$gen_cast") == 0;
+}
+
 /* A term that has come. */
 static bool
 read_term(const ei_x_buff *received, struct holt_etf_reader *reader)
@@ -151,6 +160,14 @@ ask_send(struct ask *ask, const char **why)
                          ask->request.index, ask->timeout_ms) >= 0;
 }
 
+bool
+ask_send_to(struct ask *ask, erlang_pid *pid, const char **why)
+{
+  *why = lost;
+  return ei_send_tmo(ask->socket, pid, ask->request.buff, ask->request.index,
+                     ask->timeout_ms) >= 0;
+}
+
 enum ask_heard
 ask_next(struct ask *ask, uint64_t until_ms, struct holt_etf_reader *answer,
          const char **why)
@@ -178,12 +195,10 @@ ask_next(struct ask *ask, uint64_t until_ms, struct holt_etf_reader *answer,
 }
 
 bool
-ask_call(struct ask *ask, struct holt_etf_reader *answer, const char **why)
+ask_await(struct ask *ask, unsigned timeout_ms, struct holt_etf_reader *answer,
+          const char **why)
 {
-  const uint64_t until_ms = ask_now_ms() + ask->timeout_ms;
-  if (!ask_send(ask, why)) {
-    return false;
-  }
+  const uint64_t until_ms = ask_now_ms() + timeout_ms;
   enum ask_heard heard;
   do {
     heard = ask_next(ask, until_ms, answer, why);
@@ -192,6 +207,12 @@ ask_call(struct ask *ask, struct holt_etf_reader *answer, const char **why)
     *why = "it did not answer in time";
   }
   return heard == ASK_ANSWER;
+}
+
+bool
+ask_call(struct ask *ask, struct holt_etf_reader *answer, const char **why)
+{
+  return ask_send(ask, why) && ask_await(ask, ask->timeout_ms, answer, why);
 }
 
 bool

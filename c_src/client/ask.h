@@ -38,6 +38,9 @@ void ask_close(struct ask *ask);
 /* Begin a request: one term has to be appended to ask->request. */
 bool ask_begin(struct ask *ask);
 
+/* The same for a gen_server:cast. */
+bool ask_begin_cast(struct ask *ask);
+
 /* Send it, and read the answer, which is well-formed and lives until the next
  * request. */
 bool ask_call(struct ask *ask, struct holt_etf_reader *answer,
@@ -45,6 +48,13 @@ bool ask_call(struct ask *ask, struct holt_etf_reader *answer,
 
 /* The same in two steps, for who does other things meanwhile. */
 bool ask_send(struct ask *ask, const char **why);
+
+/* Sends the request to another process of the daemon. */
+bool ask_send_to(struct ask *ask, erlang_pid *pid, const char **why);
+
+/* Waits for the answer to what was sent. */
+bool ask_await(struct ask *ask, unsigned timeout_ms,
+               struct holt_etf_reader *answer, const char **why);
 
 enum ask_heard {
   ASK_NOTHING, /* Until then. */

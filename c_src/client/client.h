@@ -26,7 +26,8 @@ enum {
   EXIT_NOTHING = 1,
   EXIT_USAGE = 2,
   EXIT_UNREACHABLE = 3,
-  EXIT_REFUSED = 4
+  EXIT_REFUSED = 4,
+  EXIT_NO_REPLY = 5 /* A call or cast may have been handled. */
 };
 
 struct client {

@@ -18,33 +18,40 @@
 static const char usage[] =
   "usage: holt [options] COMMAND\n"
   "\n"
-  "Queries a running holtd. INST is an instance: my_registry, MyApp.Registry.\n"
+  "Queries a running holtd. INST is an instance, entity type or singleton,\n"
+  "such as my_registry or MyApp.Cart. A singleton takes no KEY.\n"
   "\n"
   "Commands:\n"
-  "  whereis INST KEY     print the pid registered under KEY\n"
+  "  whereis INST KEY     print the pid of a name, entity or singleton\n"
+  "  call INST KEY REQUEST\n"
+  "                       call a name, entity, child or singleton, and print\n"
+  "                       its reply; an entity is started if necessary\n"
+  "  cast INST KEY REQUEST\n"
+  "                       the same without a reply\n"
   "  lookup INST KEY      print the pids and values registered under KEY\n"
   "  get MAP KEY          print the value of KEY in a map\n"
   "  list INST            list registrations, map entries or children\n"
   "  groups INST [GROUP]  list groups and their sizes; with GROUP, list its\n"
   "                       processes, their nodes and metadata\n"
   "  explain INST KEY     list all registrations of KEY by rank, or show\n"
-  "                       where a supervisor's child runs\n"
+  "                       where an entity, child or singleton runs\n"
   "  watch INST           print changes until interrupted\n"
   "  count INST [NODE]    count all entries, or the registrations of NODE\n"
   "  members INST         list the members that are present\n"
   "  ring INST [KEY]      show each member's share of the keys; with KEY,\n"
-  "                       list its owner and fallback owners\n"
+  "                       or of a singleton, list the owner and its fallbacks\n"
   "  peers INST           show the replication state of each peer\n"
   "  in_sync INST         check whether all members hold the same data\n"
   "  health [INST]        check that a BEAM node runs each instance\n"
   "  evict INST NODE      forget a node that is gone for good, and its vote;\n"
   "                       with absent for NODE, all absent nodes\n"
-  "  status               print a summary of each instance\n"
+  "  status               print a line for each instance, type and singleton\n"
   "  top [INST]           show member activity live; press q to quit\n"
   "  metrics              print all metrics in Prometheus format\n"
   "  info [INST]          print statistics of the daemon or of one instance\n"
   "\n"
-  "KEY and GROUP are Erlang or Elixir terms: '{user, 7}', '%{id: 1}'.\n"
+  "KEY, GROUP and REQUEST are Erlang or Elixir terms: '{user, 7}', '%{id: "
+  "1}'.\n"
   "\n"
   "Options:\n"
   "  --node NODE          daemon to query (default: $HOLT_NODE, then holtd\n"
@@ -60,7 +67,8 @@ static const char usage[] =
   "  --json               print JSON\n"
   "  --elixir             read and print Elixir terms: \"text\" is a binary\n"
   "  --modules            list: add each child's module, also in a pipe\n"
-  "  --all                members: include absent members\n"
+  "  --all                members: include absent members;\n"
+  "                       status, top: show the parts of instances\n"
   "  --prefix TEXT        list, groups, watch: binary keys with this prefix\n"
   "  --key KEY            watch: only this key\n"
   "  --limit N            list, groups: print about N entries and a cursor;\n"
@@ -71,7 +79,8 @@ static const char usage[] =
   "  --version, --help\n"
   "\n"
   "Exit status: 0 success, 1 not found, not in sync or not ready,\n"
-  "2 usage error, 3 daemon unreachable, 4 request refused.\n";
+  "2 usage error, 3 daemon unreachable, 4 request refused,\n"
+  "5 no reply to a call or cast, which may have been handled.\n";
 
 /*--------------------------------------------------------------------
  * Command line */
@@ -86,9 +95,11 @@ struct command {
 };
 
 static const struct command commands[] = {
-  { "whereis", 2, 2, true, true, run_whereis },
+  { "whereis", 1, 2, true, true, run_whereis },
   { "lookup", 2, 2, true, true, run_lookup },
-  { "explain", 2, 2, true, true, run_explain },
+  { "explain", 1, 2, true, true, run_explain },
+  { "call", 2, 3, false, true, run_call },
+  { "cast", 2, 3, false, true, run_cast },
   { "get", 2, 2, true, true, run_get },
   { "list", 1, 1, false, true, run_list },
   { "groups", 1, 2, true, true, run_groups },
@@ -287,6 +298,9 @@ main(int argc, char **argv)
   }
   if (command->has_key && client.arguments_count > 1) {
     client_check_key(&client, client.arguments[1]);
+  }
+  if (command->run == run_call || command->run == run_cast) {
+    check_request(&client);
   }
   if (client.key != NULL) {
     client_check_key(&client, client.key);

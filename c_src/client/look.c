@@ -9,23 +9,11 @@
 /*--------------------------------------------------------------------
  * Reading */
 
-/* What has to be in a map. */
-static struct holt_etf_reader
-value_of(const struct client *client, const struct holt_etf_reader *map,
-         const char *key)
-{
-  struct holt_etf_reader value;
-  if (!answer_find(map, key, &value)) {
-    answer_unexpected(client);
-  }
-  return value;
-}
-
 static uint64_t
 number_of(const struct client *client, const struct holt_etf_reader *map,
           const char *key)
 {
-  struct holt_etf_reader value = value_of(client, map, key);
+  struct holt_etf_reader value = answer_field(client, map, key);
   return answer_number(client, &value);
 }
 
@@ -33,7 +21,7 @@ static bool
 has(const struct client *client, const struct holt_etf_reader *map,
     const char *key, const char *atom)
 {
-  struct holt_etf_reader value = value_of(client, map, key);
+  struct holt_etf_reader value = answer_field(client, map, key);
   return answer_is_atom(&value, atom);
 }
 
@@ -53,7 +41,7 @@ static void
 read_member(const struct client *client, const struct holt_etf_reader *map,
             struct text *name, struct text *node)
 {
-  struct holt_etf_reader member = value_of(client, map, "member");
+  struct holt_etf_reader member = answer_field(client, map, "member");
   answer_tuple(client, &member, 2);
   read_name(client, &member, name);
   read_name(client, &member, node);
@@ -96,8 +84,12 @@ read_actor(struct look *look, const struct client *client,
            const struct holt_etf_reader *actor)
 {
   struct look_row *const row = add(look);
-  struct holt_etf_reader name = value_of(client, info, "name");
+  struct holt_etf_reader name = answer_field(client, info, "name");
   read_name(client, &name, &row->instance);
+  if (answer_find(info, "declared", &name)) {
+    read_name(client, &name, &row->declared);
+    row->is_part = has(client, info, "kind", "part");
+  }
   read_member(client, actor, &row->name, &row->node);
   row->actor = number_of(client, actor, "actor");
   row->state = state_of(client, actor);
@@ -135,8 +127,8 @@ read_instance(struct look *look, const struct client *client,
               const struct holt_etf_reader *info)
 {
   const size_t first = look->count;
-  struct holt_etf_reader actors = value_of(client, info, "actors");
-  struct holt_etf_reader peers = value_of(client, info, "peers");
+  struct holt_etf_reader actors = answer_field(client, info, "actors");
+  struct holt_etf_reader peers = answer_field(client, info, "peers");
   for (uint32_t left = answer_list(client, &actors); left > 0; left--) {
     read_actor(look, client, info, &actors);
     (void)holt_etf_skip(&actors);
@@ -171,7 +163,7 @@ look_read(struct look *look, const struct client *client,
 {
   look->at_ms = at_ms;
   if (whole) {
-    struct holt_etf_reader infos = value_of(client, answer, "instances");
+    struct holt_etf_reader infos = answer_field(client, answer, "instances");
     for (uint32_t left = answer_map(client, &infos); left > 0; left--) {
       (void)holt_etf_skip(&infos);
       read_instance(look, client, &infos);
@@ -182,6 +174,68 @@ look_read(struct look *look, const struct client *client,
   }
   if (look->count > 0) {
     qsort(look->rows, look->count, sizeof look->rows[0], compare);
+  }
+}
+
+static void
+row_deinit(struct look_row *row)
+{
+  text_deinit(&row->instance);
+  text_deinit(&row->declared);
+  text_deinit(&row->name);
+  text_deinit(&row->node);
+}
+
+static void
+add_part(struct look *look, const struct look_row *part)
+{
+  for (size_t i = 0; i < look->count; i++) {
+    struct look_row *const row = &look->rows[i];
+    if (!row->is_part && text_compare(&row->instance, &part->declared) == 0 &&
+        text_compare(&row->node, &part->node) == 0) {
+      row->cursor += part->cursor;
+      row->lag += part->lag;
+      row->in_flight_bytes += part->in_flight_bytes;
+      row->memory_bytes += part->memory_bytes;
+      return;
+    }
+  }
+}
+
+static void
+rename_as_declared(struct look_row *row)
+{
+  if (text_compare(&row->name, &row->instance) == 0) {
+    row->name.size = 0;
+    text_put(&row->name, row->declared.bytes, row->declared.size);
+  }
+  row->instance.size = 0;
+  text_put(&row->instance, row->declared.bytes, row->declared.size);
+}
+
+void
+look_fold(struct look *look)
+{
+  for (size_t i = 0; i < look->count; i++) {
+    if (look->rows[i].is_part) {
+      add_part(look, &look->rows[i]);
+    }
+  }
+  size_t kept = 0;
+  for (size_t i = 0; i < look->count; i++) {
+    struct look_row *const row = &look->rows[i];
+    if (row->is_part) {
+      row_deinit(row);
+      continue;
+    }
+    if (row->declared.size > 0) {
+      rename_as_declared(row);
+    }
+    look->rows[kept++] = *row;
+  }
+  look->count = kept;
+  if (kept > 0) {
+    qsort(look->rows, kept, sizeof look->rows[0], compare);
   }
 }
 
@@ -207,9 +261,7 @@ void
 look_deinit(struct look *look)
 {
   for (size_t i = 0; i < look->count; i++) {
-    text_deinit(&look->rows[i].instance);
-    text_deinit(&look->rows[i].name);
-    text_deinit(&look->rows[i].node);
+    row_deinit(&look->rows[i]);
   }
   free(look->rows);
   *look = (struct look){ .rows = NULL };

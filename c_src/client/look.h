@@ -25,6 +25,8 @@
 
 struct look_row {
   struct text instance; /* Names as they are, in UTF-8. */
+  struct text declared; /* What it belongs to; empty from holtd 0.5.0. */
+  bool is_part;
   struct text name;
   struct text node;
   uint64_t actor;
@@ -51,6 +53,10 @@ struct look {
 void look_read(struct look *look, const struct client *client,
                const struct holt_etf_reader *answer, bool whole,
                uint64_t at_ms);
+
+/* Adds the numbers of each part to the row of the same node in the main
+ * instance, which gets the declared name. */
+void look_fold(struct look *look);
 
 /* Set the rates of those that are in both. */
 void look_compare(struct look *look, const struct look *before);

@@ -39,15 +39,6 @@ run_peers(struct client *client)
   return call_table(client);
 }
 
-int
-run_status(struct client *client)
-{
-  client_begin_atom(client, "status");
-  const int status = call_table(client);
-  warn_if_degraded(client);
-  return status;
-}
-
 /* The text comes as it is to be shown. */
 int
 run_metrics(struct client *client)

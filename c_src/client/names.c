@@ -6,12 +6,29 @@
 #include "json.h"
 #include "run.h"
 
+/* Asks about a key, or without one about a singleton. */
+static struct holt_etf_reader
+ask_about_process(struct client *client, const char *command)
+{
+  client_begin(client, command, client->arguments_count + 1);
+  if (client->arguments_count > 1) {
+    client_put_key(client, client->arguments[1]);
+  }
+  const struct holt_etf_reader answer = client_try(client);
+  if (answer_is_error(answer, "unknown_request")) {
+    client_fail(EXIT_USAGE,
+                "%s: an argument is missing; only a singleton needs no KEY, "
+                "with holtd 0.6.0 or later",
+                command);
+  }
+  client_check(client, &answer);
+  return answer;
+}
+
 int
 run_whereis(struct client *client)
 {
-  client_begin(client, "whereis", 3);
-  client_put_key(client, client->arguments[1]);
-  struct holt_etf_reader answer = client_call(client);
+  struct holt_etf_reader answer = ask_about_process(client, "whereis");
   const bool found = !answer_is_atom(&answer, "undefined");
   if (client->json) {
     json_t *const json = found ? json_object() : json_null();
@@ -68,9 +85,7 @@ run_get(struct client *client)
 int
 run_explain(struct client *client)
 {
-  client_begin(client, "explain", 3);
-  client_put_key(client, client->arguments[1]);
-  struct holt_etf_reader answer = client_call(client);
+  struct holt_etf_reader answer = ask_about_process(client, "explain");
   struct holt_etf_reader ahead = answer;
   const uint32_t count = answer_list(client, &ahead);
   if (!client->json) {
@@ -82,6 +97,9 @@ run_explain(struct client *client)
                   0);
     }
     tell_json(array);
+  }
+  if (count == 0 && !client->json) {
+    note_passive_entity(client);
   }
   return count > 0 ? EXIT_FOUND : EXIT_NOTHING;
 }

@@ -2,6 +2,7 @@
 /* The ring of an instance's members, as any of them would compute it. */
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <holt/key.h>
 #include <holt/member.h>
@@ -9,85 +10,147 @@
 
 #include "answer.h"
 #include "json.h"
+#include "parts.h"
 #include "run.h"
 #include "syntax.h"
+#include "text/report.h"
 
-/* The present BEAM members, each of weight 1.  Their names are canonical
- * bytes in the answer, and good until the next request. */
+/* The present BEAM members that own keys.  The readers and the members' names,
+ * which are canonical bytes, point into the answer, and are valid until the
+ * next request. */
 struct members {
   struct holt_ring_member *list;
   uint32_t count;
+  uint64_t total_weight;
+  bool is_placement; /* Then `answer' is that of {placement, Inst}. */
+  struct holt_etf_reader answer;
 };
 
-static struct holt_etf_reader
-field(const struct client *client, const struct holt_etf_reader *map,
-      const char *key)
+static bool
+placement_is(const struct members *members, const char *key, const char *atom)
 {
   struct holt_etf_reader value;
-  if (!answer_find(map, key, &value)) {
+  return members->is_placement && answer_find(&members->answer, key, &value) &&
+         answer_is_atom(&value, atom);
+}
+
+static void
+add_member(const struct client *client, struct members *members,
+           struct holt_etf_reader member, uint64_t weight)
+{
+  const uint8_t *const name = member.at;
+  if (holt_etf_skip(&member) != 0 || weight > UINT32_MAX ||
+      holt_key_check(name, (size_t)(member.at - name)) != 0) {
     answer_unexpected(client);
   }
-  return value;
+  members->total_weight += weight;
+  members->list[members->count++] = (struct holt_ring_member){
+    .name = name,
+    .name_size = (size_t)(member.at - name),
+    .weight = (uint32_t)weight,
+  };
+}
+
+static uint32_t
+reserve(const struct client *client, struct members *members,
+        struct holt_etf_reader *list)
+{
+  const uint32_t count = answer_list(client, list);
+  members->list = calloc((size_t)count + 1, sizeof *members->list);
+  client_must(members->list != NULL);
+  return count;
 }
 
 /* The queried daemon is recognised as `self`, even if it is release 0.1.0. */
 static bool
 owns_keys(const struct client *client, const struct holt_etf_reader *member)
 {
-  struct holt_etf_reader state = field(client, member, "state");
-  struct holt_etf_reader contact = field(client, member, "contact");
-  struct holt_etf_reader actor = field(client, member, "actor");
+  struct holt_etf_reader state = answer_field(client, member, "state");
+  struct holt_etf_reader contact = answer_field(client, member, "contact");
+  struct holt_etf_reader actor = answer_field(client, member, "actor");
   return (answer_is_atom(&state, "present") ||
           answer_is_atom(&state, "suspect")) &&
          !answer_is_atom(&contact, "self") &&
          !holt_actor_is_daemon(answer_number(client, &actor));
 }
 
+/* The ring of holt_ring:new(holt_cluster:beam_members(Inst)). */
 static struct members
 ask_members(struct client *client)
 {
+  struct members members = { .list = NULL };
   client_begin(client, "members", 3);
   client_must(ei_x_encode_atom(&client->ask.request, "all") == 0);
   struct holt_etf_reader answer = client_call(client);
-  const uint32_t count = answer_list(client, &answer);
-  struct members members = { .list = calloc(count + 1, sizeof *members.list) };
-  client_must(members.list != NULL);
-  for (uint32_t i = 0; i < count; i++) {
-    struct holt_etf_reader member = field(client, &answer, "member");
-    const bool wanted = owns_keys(client, &answer);
-    const uint8_t *const name = member.at;
-    if (holt_etf_skip(&answer) != 0 || holt_etf_skip(&member) != 0 ||
-        holt_key_check(name, (size_t)(member.at - name)) != 0) {
-      answer_unexpected(client);
+  for (uint32_t left = reserve(client, &members, &answer); left > 0; left--) {
+    if (owns_keys(client, &answer)) {
+      add_member(client, &members, answer_field(client, &answer, "member"), 1);
     }
-    if (wanted) {
-      members.list[members.count++] = (struct holt_ring_member){
-        .name = name,
-        .name_size = (size_t)(member.at - name),
-        .weight = 1,
-      };
-    }
+    (void)holt_etf_skip(&answer);
   }
   return members;
 }
 
-/* Name and node, and its share unless that is 0: a line, or an element. */
-static void
-tell_member(const struct client *client, const struct holt_ring_member *member,
-            double share, json_t *array)
+/* The ring by which the instance places processes.  Returns no list if it
+ * places none, or if the daemon is of release 0.5.0 or earlier. */
+static struct members
+ask_placement(struct client *client, bool *is_old)
+{
+  client_begin(client, "placement", 2);
+  struct members members = { .is_placement = true,
+                             .answer = client_try(client) };
+  *is_old = answer_is_error(members.answer, "unknown_request");
+  if (*is_old) {
+    return (struct members){ .list = NULL };
+  }
+  client_check(client, &members.answer);
+  if (placement_is(&members, "strategy", "none")) {
+    return (struct members){ .list = NULL };
+  }
+  struct holt_etf_reader list =
+    answer_field(client, &members.answer, "members");
+  for (uint32_t left = reserve(client, &members, &list); left > 0; left--) {
+    answer_tuple(client, &list, 2);
+    const struct holt_etf_reader member = list;
+    (void)holt_etf_skip(&list);
+    add_member(client, &members, member, answer_number(client, &list));
+  }
+  return members;
+}
+
+static struct holt_etf_reader
+node_of(const struct client *client, const struct holt_ring_member *member)
 {
   struct holt_etf_reader reader;
   holt_etf_init(&reader, member->name, member->name_size);
   answer_tuple(client, &reader, 2);
+  (void)holt_etf_skip(&reader);
+  return reader;
+}
+
+/* Name and node, and its share unless that is 0: a line, or an element. */
+static void
+tell_member(const struct client *client, const struct members *members,
+            uint32_t index, double share, json_t *array)
+{
+  const struct holt_ring_member *const member = &members->list[index];
+  struct holt_etf_reader reader = node_of(client, member);
+  struct holt_etf_reader instance;
+  if (members->is_placement) {
+    instance = answer_field(client, &members->answer, "name");
+  } else {
+    holt_etf_init(&instance, member->name, member->name_size);
+    answer_tuple(client, &instance, 2);
+  }
   if (array == NULL) {
-    tell_term(client, &reader, '\t');
+    tell_term(client, &instance, '\t');
     tell_term(client, &reader, share > 0 ? '\t' : '\n');
     if (share > 0) {
       printf("%.1f %%\n", 100 * share);
     }
     return;
   }
-  json_t *const name = json_of(&reader);
+  json_t *const name = json_of(&instance);
   json_t *const node = json_of(&reader);
   json_t *const object = json_pack("{s:o,s:o}", "name", name, "node", node);
   client_must(object != NULL &&
@@ -108,17 +171,35 @@ resize(void *user, void *block, size_t old_size, size_t new_size)
   return realloc(block, new_size);
 }
 
-/* Who stands in line for the key: so many, the owner first. */
-static uint32_t
-line_up(const struct client *client, const struct members *members,
-        struct holt_ring_claim *owners, uint32_t owners_max)
+static void
+write_key(const struct client *client, const struct members *members,
+          ei_x_buff *written)
 {
-  uint8_t *const slots = malloc((members->count + 1) * HOLT_RING_SLOT_BYTES);
-  ei_x_buff written;
   const char *at;
-  client_must(
-    slots != NULL && ei_x_new(&written) == 0 &&
-    syntax_read(client->arguments[1], client->syntax, &written, &at) == NULL);
+  client_must(ei_x_new(written) == 0);
+  if (client->arguments_count > 1) {
+    client_must(
+      syntax_read(client->arguments[1], client->syntax, written, &at) == NULL);
+    return;
+  }
+  struct holt_etf_reader id = answer_field(client, &members->answer, "id");
+  at = (const char *)id.at;
+  (void)holt_etf_skip(&id);
+  client_must(ei_x_append_buf(written, at, (int)((const char *)id.at - at)) ==
+              0);
+}
+
+/* Returns all members in the order of their claims to the key. */
+static struct holt_ring_claim *
+line_up(const struct client *client, const struct members *members)
+{
+  uint8_t *const slots =
+    malloc(((size_t)members->count + 1) * HOLT_RING_SLOT_BYTES);
+  struct holt_ring_claim *const owners =
+    calloc((size_t)members->count + 1, sizeof *owners);
+  client_must(slots != NULL && owners != NULL);
+  ei_x_buff written;
+  write_key(client, members, &written);
   struct holt_mem mem;
   struct holt_key key;
   holt_mem_init(&mem, resize, NULL, 0);
@@ -130,12 +211,31 @@ line_up(const struct client *client, const struct members *members,
   }
   holt_ring_build(members->list, members->count, slots);
   const struct holt_ring ring = { slots, members->count };
-  const uint32_t count = holt_ring_owners(
-    &ring, holt_key_bytes(&key), holt_key_size(&key), owners, owners_max);
+  (void)holt_ring_owners(&ring, holt_key_bytes(&key), holt_key_size(&key),
+                         owners, members->count);
   holt_key_deinit(&key);
   (void)ei_x_free(&written);
   free(slots);
-  return count;
+  return owners;
+}
+
+/* A singleton stays where it runs, so its node comes first. */
+static void
+promote_current_node(const struct client *client, const struct members *members,
+                     struct holt_ring_claim *owners)
+{
+  struct holt_etf_reader value = answer_field(client, &members->answer, "node");
+  struct text current = { .bytes = NULL };
+  answer_text(client, &value, &current);
+  for (uint32_t i = 0; i < members->count; i++) {
+    const struct holt_ring_claim claim = owners[i];
+    struct holt_etf_reader node = node_of(client, &members->list[claim.member]);
+    if (answer_is_atom(&node, current.bytes)) {
+      memmove(owners + 1, owners, i * sizeof *owners);
+      owners[0] = claim;
+    }
+  }
+  text_deinit(&current);
 }
 
 static void
@@ -145,30 +245,104 @@ tell_owners(const struct client *client, const struct members *members,
   const uint32_t max = client->limit > 0 && client->limit < members->count
                          ? (uint32_t)client->limit
                          : members->count;
-  struct holt_ring_claim *const owners = calloc(max + 1, sizeof *owners);
-  client_must(owners != NULL);
-  const uint32_t count = line_up(client, members, owners, max);
-  for (uint32_t i = 0; i < count; i++) {
-    tell_member(client, &members->list[owners[i].member], 0, array);
+  struct holt_ring_claim *const owners = line_up(client, members);
+  if (client->arguments_count == 1) {
+    promote_current_node(client, members, owners);
+  }
+  for (uint32_t i = 0; i < max; i++) {
+    tell_member(client, members, owners[i].member, 0, array);
   }
   free(owners);
+}
+
+static void
+warn_unless_hashed(const struct client *client, const struct members *members)
+{
+  static const char *const warnings[][2] = {
+    { "random", "starts processes on a random node" },
+    { "local", "starts processes on the caller's node" },
+    { "custom", "has a module that chooses the node" },
+    { "lease", "moves to whichever node takes its lease" },
+  };
+  for (size_t i = 0; i < sizeof warnings / sizeof warnings[0]; i++) {
+    if (placement_is(members, "strategy", warnings[i][0])) {
+      (void)fflush(stdout);
+      report("holt", "warning: %s %s, not by this ring", client->arguments[0],
+             warnings[i][1]);
+    }
+  }
+}
+
+/* An old daemon reports neither the ring of a supervisor nor its weights. */
+static void
+warn_if_old_ring_misleads(struct client *client)
+{
+  char part[PARTS_NAME_BYTES + sizeof PARTS_PROCESSES];
+  char *const instance = client->arguments[0];
+  (void)snprintf(part, sizeof part, "%s" PARTS_PROCESSES, instance);
+  if (strlen(part) > HOLT_ETF_ATOM_CHARS_MAX) {
+    return;
+  }
+  client->arguments[0] = part;
+  client_begin(client, "count", 2);
+  client->arguments[0] = instance;
+  if (!answer_is_error(client_try(client), "no_instance")) {
+    report("holt",
+           "warning: the processes of %s start by another ring; "
+           "upgrade holtd to see it",
+           instance);
+  }
 }
 
 int
 run_ring(struct client *client)
 {
-  const struct members members = ask_members(client);
+  bool is_old;
+  struct members members = ask_placement(client, &is_old);
+  if (is_old) {
+    warn_if_old_ring_misleads(client);
+  }
+  if (members.list == NULL) {
+    members = ask_members(client);
+  }
   json_t *const array = client->json ? json_array() : NULL;
-  if (client->arguments_count > 1) {
+  if (client->arguments_count > 1 ||
+      placement_is(&members, "kind", "singleton")) {
     tell_owners(client, &members, array);
   } else {
     for (uint32_t i = 0; i < members.count; i++) {
-      tell_member(client, &members.list[i], 1.0 / members.count, array);
+      tell_member(client, &members, i,
+                  members.list[i].weight / (double)members.total_weight, array);
     }
   }
   if (array != NULL) {
     tell_json(array);
   }
+  warn_unless_hashed(client, &members);
   free(members.list);
   return members.count > 0 ? EXIT_FOUND : EXIT_NOTHING;
+}
+
+void
+note_passive_entity(struct client *client)
+{
+  bool is_old;
+  const struct members members = ask_placement(client, &is_old);
+  if (placement_is(&members, "kind", "entity_type")) {
+    struct text where = { .bytes = NULL };
+    text_puts(&where, members.count > 0 ? "" : ", and no node can start it");
+    if (members.count > 0 && placement_is(&members, "strategy", "hash")) {
+      struct holt_ring_claim *const owners = line_up(client, &members);
+      struct holt_etf_reader node =
+        node_of(client, &members.list[owners[0].member]);
+      text_puts(&where, "; a request would start it on ");
+      answer_text(client, &node, &where);
+      free(owners);
+    }
+    report("holt", "%s %s is not active%s",
+           parts_short_name(client->arguments[0]), client->arguments[1],
+           where.bytes);
+    text_deinit(&where);
+  }
+  free(members.list);
 }

@@ -23,10 +23,19 @@ int run_count(struct client *client);
 int run_members(struct client *client);
 int run_peers(struct client *client);
 int run_in_sync(struct client *client);
-int run_status(struct client *client);
 int run_metrics(struct client *client);
 int run_evict(struct client *client);
 int run_info(struct client *client);
+
+/* status.c */
+int run_status(struct client *client);
+
+/* call.c */
+int run_call(struct client *client);
+int run_cast(struct client *client);
+
+/* Exits unless the key and the request are terms.  Needs no connection. */
+void check_request(const struct client *client);
 
 /* health.c */
 int run_health(struct client *client);
@@ -40,6 +49,10 @@ void warn_if_degraded(struct client *client);
 
 /* ring.c */
 int run_ring(struct client *client);
+
+/* If the instance is an entity type, says on standard error that the entity is
+ * not active, and where it would start. */
+void note_passive_entity(struct client *client);
 
 /* top.c */
 int run_top(struct client *client);

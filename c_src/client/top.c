@@ -22,6 +22,13 @@ asks_for_all(const struct client *client)
   return client->arguments_count == 0;
 }
 
+/* Scripts rely on a line for each part. */
+static bool
+is_plain(const struct client *client)
+{
+  return client->once || client->json || !screen_is_there();
+}
+
 /* The answer becomes the look, and what that was before is gone. */
 static void
 take_look(struct look *look, const struct client *client,
@@ -29,6 +36,9 @@ take_look(struct look *look, const struct client *client,
 {
   struct look now = { .rows = NULL };
   look_read(&now, client, answer, asks_for_all(client), ask_now_ms());
+  if (asks_for_all(client) && !client->all && !is_plain(client)) {
+    look_fold(&now);
+  }
   look_compare(&now, look);
   look_deinit(look);
   *look = now;
@@ -411,6 +421,5 @@ show_looks(struct client *client)
 int
 run_top(struct client *client)
 {
-  const bool plain = client->once || client->json || !screen_is_there();
-  return plain ? tell_looks(client) : show_looks(client);
+  return is_plain(client) ? tell_looks(client) : show_looks(client);
 }

@@ -5,7 +5,10 @@
 #include <string.h>
 
 const char *const parts_suffixes[PARTS_COUNT] = { PARTS_PROCESSES, PARTS_GROUPS,
-                                                  ".state", ".meta" };
+                                                  PARTS_STATE, PARTS_META };
+const char *const parts_singleton_suffixes[PARTS_OF_SINGLETONS] = {
+  PARTS_SINGLETON, PARTS_LEASE
+};
 
 static bool
 is_suffix(const char *text)
@@ -23,6 +26,15 @@ parts_is_part(const char *name)
 {
   const char *const dot = strrchr(name, '.');
   return dot != NULL && is_suffix(dot);
+}
+
+const char *
+parts_short_name(const char *name)
+{
+  if (strcmp(name, "holt_default") == 0) {
+    return "Holt";
+  }
+  return strncmp(name, "Elixir.", 7) == 0 ? name + 7 : name;
 }
 
 const char *

@@ -17,6 +17,7 @@
 #include "http/server.h"
 #include "instance/heartbeat.h"
 #include "instance/instance.h"
+#include "instance/singleton.h"
 #include "snapshot/snapshots.h"
 #include "socket/server.h"
 
@@ -26,6 +27,8 @@
 #define COMMANDS_NAME "holtd"
 #define COMMANDS_PROCESS 1u
 #define INSTANCES_PROCESS 2u /* The first one's; the others follow. */
+_Static_assert(INSTANCES_PROCESS + OPTIONS_HELD_MAX <= CALLS_FIRST_PROCESS,
+               "the processes of instances and of calls differ");
 
 struct node {
   uv_loop_t *loop;
@@ -91,7 +94,7 @@ on_knows_process(void *user, uint32_t id, uint32_t serial)
 {
   const struct node *const node = user;
   return serial == 0 &&
-         (id == COMMANDS_PROCESS ||
+         (id == COMMANDS_PROCESS || calls_own_process(id) ||
           (node->server != NULL && server_knows_process(node->server, id)) ||
           instance_by_process(user, id) != NULL);
 }
@@ -100,6 +103,10 @@ static void
 on_message(void *user, const struct dist_message *message)
 {
   struct node *const node = user;
+  if (message->name.size == 0 && calls_own_process(message->id)) {
+    calls_message(&node->commands.calls, message);
+    return;
+  }
   struct instance *const instance = message->name.size > 0
                                       ? instance_by_name(node, message->name)
                                       : instance_by_process(node, message->id);
@@ -231,7 +238,7 @@ on_monitor_down(void *user, struct dist_peer *peer, uint64_t monitor,
                 struct term_slice reason)
 {
   struct node *const node = user;
-  commands_monitor_down(&node->commands, peer, monitor);
+  commands_monitor_down(&node->commands, peer, monitor, reason);
   for (size_t i = 0; i < node->instances_count; i++) {
     instance_monitor_down(node->instances[i], peer, monitor, reason);
   }
@@ -249,11 +256,22 @@ on_failed(void *user, const char *reason)
   node_stop(node);
 }
 
+/* No node runs an instance under the name of a singleton, so the singleton's
+ * instance takes that place in the list.  If a node does after all, that
+ * instance is listed again once it has a type. */
 static void
 list_instance(struct node *node, struct instance *instance)
 {
+  const struct term_slice singleton = singleton_name(instance);
   for (size_t i = 0; i < node->commands.instances_count; i++) {
     if (node->listed[i] == instance) {
+      return;
+    }
+  }
+  for (size_t i = 0; i < node->commands.instances_count; i++) {
+    if (!instance_is_typed(node->listed[i]) &&
+        term_slice_is(singleton, instance_name(node->listed[i]))) {
+      node->listed[i] = instance;
       return;
     }
   }

@@ -7,12 +7,15 @@
 #include <holt/key.h>
 #include <holt/map.h>
 
+#include "api/declared.h"
 #include "api/describe.h"
 #include "api/evict.h"
 #include "api/health.h"
 #include "api/measure.h"
 #include "api/page.h"
+#include "api/placement.h"
 #include "base/log.h"
+#include "instance/singleton.h"
 #include "parts.h"
 #include "text/text.h"
 
@@ -25,8 +28,16 @@ static const char known[] =
   "Scope}, {group_count, Scope, Group}, {group_count, Scope, Group, Node}, "
   "{watch, Inst, all | {key, Key} | {prefix, Binary}}, {unwatch, Ref}, "
   "{members, Inst}, {members, Inst, all}, {peers, Inst}, {in_sync, Inst}, "
-  "{health, Inst}, {info, Inst}, {evict, Inst, Node | absent}, health, "
-  "metrics, metrics_text, status and info";
+  "{health, Inst}, {info, Inst}, {evict, Inst, Node | absent}, "
+  "{whereis, Singleton}, {explain, Singleton}, health, metrics, metrics_text, "
+  "status, declared and info";
+
+#define CALL_MS_MAX 3600000u
+
+static const char untyped[] =
+  "no node has announced that instance yet; see holt health";
+static const char singleton_has_no_keys[] =
+  "that is a singleton; leave out the key";
 
 /* A command, on its way to its answer. */
 struct call {
@@ -158,9 +169,13 @@ answer_explain(struct call *call)
 {
   struct holt_key key;
   if (read_key(call, &key)) {
-    const bool child = instance_kind(call->instance) == INSTANCE_CHILDREN;
-    (child ? describe_child : describe_key)(
-      call->writer, call->instance, holt_key_bytes(&key), holt_key_size(&key));
+    if (instance_kind(call->instance) == INSTANCE_CHILDREN) {
+      describe_child(call->writer, call->instance, holt_key_bytes(&key),
+                     holt_key_size(&key));
+    } else {
+      describe_key(call->writer, call->commands, call->instance,
+                   term_slice(holt_key_bytes(&key), holt_key_size(&key)));
+    }
     holt_key_deinit(&key);
   }
 }
@@ -198,6 +213,106 @@ answer_prefix(struct call *call)
 }
 
 /*--------------------------------------------------------------------
+ * Singletons, placement and requests to processes */
+
+static void
+answer_whereis_singleton(struct call *call)
+{
+  const struct term_pid pid = singleton_of(call->instance).pid;
+  if (pid.node.size > 0) {
+    term_put_pid(call->writer, &pid);
+  } else {
+    term_put_atom(call->writer, "undefined");
+  }
+}
+
+static void
+answer_explain_singleton(struct call *call)
+{
+  const struct declared declared = declared_of(call->commands, call->instance);
+  placement_explain_singleton(call->writer, &declared);
+}
+
+static void
+answer_placement(struct call *call)
+{
+  struct declared declared = declared_of(call->commands, call->instance);
+  if (declared.main != call->instance) {
+    declared.supervisor = NULL; /* A part has the plain ring of its members. */
+  }
+  placement_put(call->writer, call->commands, &declared);
+}
+
+/* The reader is at the request. */
+static void
+deliver(struct call *call, struct term_slice key, bool is_cast)
+{
+  const struct declared declared = declared_of(call->commands, call->instance);
+  struct calls_request request = { .dist = call->commands->dist,
+                                   .caller = call->message->peer,
+                                   .from = call->from,
+                                   .declared = &declared,
+                                   .key = key,
+                                   .is_cast = is_cast };
+  if (!term_read_term(&call->reader, &request.request) ||
+      !term_read_uint(&call->reader, &request.timeout_ms) ||
+      request.timeout_ms > CALL_MS_MAX) {
+    commands_put_error(call->writer, "bad_option",
+                       "the timeout must be 0 to 3600000 milliseconds");
+  } else if (declared.main != call->instance) {
+    commands_put_error(call->writer, "a_part",
+                       "that is a part of another instance; leave out the "
+                       "suffix");
+  } else {
+    call->later = calls_start(&call->commands->calls, &request, call->writer);
+  }
+}
+
+static void
+deliver_to_key(struct call *call, bool is_cast)
+{
+  struct holt_key key;
+  if (!instance_is_typed(call->instance)) {
+    commands_put_error(call->writer, "not_ready", untyped);
+  } else if (singleton_name(call->instance).size > 0) {
+    commands_put_error(call->writer, "a_singleton", singleton_has_no_keys);
+  } else if (instance_kind(call->instance) == INSTANCE_NAMES &&
+             !instance_is_unique(call->instance)) {
+    commands_put_error(call->writer, "not_unique",
+                       "keys of this instance are not unique, so a key names "
+                       "no single process");
+  } else if (read_key(call, &key)) {
+    deliver(call, term_slice(holt_key_bytes(&key), holt_key_size(&key)),
+            is_cast);
+    holt_key_deinit(&key);
+  }
+}
+
+static void
+answer_call(struct call *call)
+{
+  deliver_to_key(call, false);
+}
+
+static void
+answer_cast(struct call *call)
+{
+  deliver_to_key(call, true);
+}
+
+static void
+answer_call_singleton(struct call *call)
+{
+  deliver(call, term_slice(NULL, 0), false);
+}
+
+static void
+answer_cast_singleton(struct call *call)
+{
+  deliver(call, term_slice(NULL, 0), true);
+}
+
+/*--------------------------------------------------------------------
  * Lists, and groups: keys that any number of processes may have */
 
 static void
@@ -220,17 +335,6 @@ answer_list(struct call *call)
   answer_page(call, false);
 }
 
-static struct instance *
-instance_named(const struct commands *commands, struct term_slice name)
-{
-  for (size_t i = 0; i < commands->instances_count; i++) {
-    if (term_slice_is(name, instance_name(commands->instances[i]))) {
-      return commands->instances[i];
-    }
-  }
-  return NULL;
-}
-
 /* Turns from a names instance to the part that has its groups.  False: there
  * are none, and that is the answer. */
 static bool
@@ -240,7 +344,7 @@ has_groups(struct call *call)
   (void)snprintf(name, sizeof name, "%s" PARTS_GROUPS,
                  instance_name(call->instance));
   struct instance *const part =
-    instance_named(call->commands, term_slice(name, strlen(name)));
+    declared_find(call->commands, term_slice(name, strlen(name)));
   if (instance_is_unique(call->instance) && part != NULL &&
       instance_is_group(part)) {
     call->instance = part;
@@ -496,6 +600,7 @@ answer_instance_info(struct call *call)
 #define OF_NAMES INSTANCE_NAMES
 #define OF_MAPS INSTANCE_MAP
 #define OF_CHILDREN INSTANCE_CHILDREN
+#define OF_SINGLETONS 8u
 #define OF_ALL (OF_NAMES | OF_MAPS | OF_CHILDREN)
 
 struct command {
@@ -509,6 +614,13 @@ static const struct command commands_known[] = {
   { "whereis", 3, OF_NAMES, answer_whereis },
   { "lookup", 3, OF_NAMES, answer_lookup },
   { "explain", 3, OF_NAMES | OF_CHILDREN, answer_explain },
+  { "whereis", 2, OF_SINGLETONS, answer_whereis_singleton },
+  { "explain", 2, OF_SINGLETONS, answer_explain_singleton },
+  { "placement", 2, OF_ALL, answer_placement },
+  { "call", 5, OF_NAMES | OF_CHILDREN, answer_call },
+  { "cast", 5, OF_NAMES | OF_CHILDREN, answer_cast },
+  { "call", 4, OF_SINGLETONS, answer_call_singleton },
+  { "cast", 4, OF_SINGLETONS, answer_cast_singleton },
   { "get", 3, OF_MAPS, answer_get },
   { "prefix", 3, OF_NAMES, answer_prefix },
   { "list", 3, OF_ALL, answer_list },
@@ -541,9 +653,13 @@ put_no_instance(struct call *call, struct term_slice name)
     (name.size < 7 || memcmp(name.bytes, "Elixir.", 7) != 0);
   struct text text = { .bytes = NULL };
   text_puts(&text, "this node does not hold that instance, only ");
+  const size_t listed_at = text.size;
   for (size_t i = 0; i < commands->instances_count; i++) {
-    text_puts(&text, i > 0 ? ", " : "");
-    text_puts(&text, instance_name(commands->instances[i]));
+    const struct declared held = declared_of(commands, commands->instances[i]);
+    if (held.main == commands->instances[i]) {
+      text_puts(&text, text.size > listed_at ? ", " : "");
+      text_put(&text, (const char *)held.name.bytes, held.name.size);
+    }
   }
   text_puts(&text, "; start holtd with --instance ");
   text_puts(&text, is_alias ? "Elixir." : "");
@@ -559,11 +675,11 @@ answer_about_all(struct call *call, struct term_slice request)
   static const struct {
     const char *name;
     void (*put)(struct term_writer *writer, const struct commands *commands);
-  } of_all[] = { { "info", describe_node },
-                 { "status", describe_status },
-                 { "health", health_put_all },
-                 { "metrics", measure_put },
-                 { "metrics_text", measure_put_text } };
+  } of_all[] = {
+    { "info", describe_node },         { "status", describe_status },
+    { "declared", describe_declared }, { "health", health_put_all },
+    { "metrics", measure_put },        { "metrics_text", measure_put_text }
+  };
   for (size_t i = 0; i < sizeof of_all / sizeof of_all[0]; i++) {
     if (term_is_atom(request, of_all[i].name)) {
       of_all[i].put(call->writer, call->commands);
@@ -579,10 +695,18 @@ static bool
 is_for(struct call *call, const struct command *command)
 {
   const enum instance_kind kind = instance_kind(call->instance);
-  if ((command->of & kind) != 0) {
+  const bool is_singleton = singleton_name(call->instance).size > 0;
+  if ((command->of & (kind | (is_singleton ? OF_SINGLETONS : 0))) != 0) {
     return true;
   }
-  if (!instance_is_typed(call->instance)) {
+  if (command->of == OF_SINGLETONS && !instance_is_typed(call->instance)) {
+    commands_put_error(call->writer, "not_ready", untyped);
+  } else if (command->of == OF_SINGLETONS) {
+    /* Earlier releases gave this reason for a query without its key. */
+    commands_put_error(call->writer,
+                       command->arity == 2 ? "unknown_request" : "key_missing",
+                       "an argument is missing: only a singleton needs no key");
+  } else if (!instance_is_typed(call->instance)) {
     commands_put_error(call->writer, "not_a_map",
                        "no peer has announced the type of that instance yet; "
                        "wait, or give holtd --option keys=map");
@@ -593,8 +717,10 @@ is_for(struct call *call, const struct command *command)
     commands_put_error(call->writer, "a_map",
                        "that instance is a map; use get, list or watch");
   } else {
-    commands_put_error(call->writer, "a_supervisor",
-                       "that instance is a supervisor; use list or explain");
+    commands_put_error(
+      call->writer, "a_supervisor",
+      is_singleton ? singleton_has_no_keys
+                   : "that instance is a supervisor; use list or explain");
   }
   return false;
 }
@@ -627,7 +753,7 @@ answer(struct call *call, struct term_slice request)
     put_unknown(call);
     return;
   }
-  call->instance = instance_named(call->commands, name);
+  call->instance = declared_find(call->commands, name);
   if (call->instance == NULL) {
     put_no_instance(call, name);
     return;
@@ -682,6 +808,8 @@ commands_init(struct commands *commands)
                commands->mem, commands->process);
   watches_init(&commands->watches, commands->loop, commands->turn,
                commands->mem, commands->process);
+  calls_init(&commands->calls, commands->loop, commands->mem,
+             commands->process);
 }
 
 void
@@ -689,12 +817,14 @@ commands_peer_down(struct commands *commands, struct dist_peer *peer)
 {
   lookups_forget(&commands->lookups, peer);
   watches_forget(&commands->watches, peer);
+  calls_peer_down(&commands->calls, peer);
 }
 
 void
 commands_monitor_down(struct commands *commands, struct dist_peer *peer,
-                      uint64_t monitor)
+                      uint64_t monitor, struct term_slice reason)
 {
+  calls_monitor_down(&commands->calls, peer, monitor, reason);
   watches_monitor_down(&commands->watches, peer, monitor);
 }
 
@@ -703,4 +833,5 @@ commands_close(struct commands *commands)
 {
   lookups_close(&commands->lookups);
   watches_close(&commands->watches);
+  calls_close(&commands->calls);
 }

@@ -2,8 +2,14 @@
 /* Commands: what can be asked of {holtd, Node} by gen_server:call/2.
  *
  *     {whereis, Inst, Key}      pid() | undefined
+ *     {whereis, Singleton}      pid() | undefined
  *     {lookup, Inst, Key}       [{pid(), Value}]
  *     {explain, Inst, Key}      [map()], the rows of the key, in order of rank
+ *     {explain, Singleton}      [map()], see placement.h
+ *     {placement, Inst}         map(), likewise
+ *     {call | cast, Inst, Key, Request, Ms}
+ *     {call | cast, Singleton, Request, Ms}
+ *                               see calls.h
  *     {prefix, Inst, Binary}    [{Key, pid(), Value}]
  *     {list, Inst, Options}     {[{Key, pid(), Value}], Next | done}
  *     {count, Inst}             non_neg_integer()
@@ -26,6 +32,7 @@
  *     metrics                   [map()], as holt_metrics:collect/0
  *     metrics_text              binary(), as holt_metrics:text/0
  *     status                    [map()], each instance in short
+ *     declared                  [map()], the same with parts added up
  *     info                      map(), of the daemon
  *
  * What is all, {key, Key} or {prefix, Binary}.  A scope of groups is an
@@ -52,6 +59,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "api/calls.h"
 #include "api/lookup.h"
 #include "api/reply.h"
 #include "api/watch.h"
@@ -69,6 +77,7 @@ struct commands {
   const struct server_counters *programs; /* Likewise. */
   struct lookups lookups;
   struct watches watches;
+  struct calls calls;
   struct holt_mem *mem;
   struct instance **instances;
   size_t instances_count;
@@ -82,7 +91,7 @@ void commands_init(struct commands *commands);
 /* A peer is lost; a process of it that is watched has ended. */
 void commands_peer_down(struct commands *commands, struct dist_peer *peer);
 void commands_monitor_down(struct commands *commands, struct dist_peer *peer,
-                           uint64_t monitor);
+                           uint64_t monitor, struct term_slice reason);
 
 /* Before the instances are stopped: nobody is answered or told any more.  The
  * loop has to close a handle. */

@@ -3,7 +3,9 @@
 
 #include <string.h>
 
+#include "api/declared.h"
 #include "api/health.h"
+#include "api/placement.h"
 #include "api/programs.h"
 #include "instance/child.h"
 
@@ -233,8 +235,18 @@ describe_peers(struct term_writer *writer, struct instance *instance)
 /*--------------------------------------------------------------------
  * A key */
 
+static const char *
+state_of_entity(const struct holt_explained *row)
+{
+  if (row->winner) {
+    return "active";
+  }
+  return row->visible ? "duplicate" : "unreachable";
+}
+
 static void
-put_row(struct term_writer *writer, const struct holt_explained *row)
+put_row(struct term_writer *writer, const struct declared *declared,
+        const struct holt_explained *row)
 {
   const struct holt_view *const view = &row->view;
   struct shelf map = open_map(writer);
@@ -252,20 +264,28 @@ put_row(struct term_writer *writer, const struct holt_explained *row)
   put_bool(&map, "early", view->early);
   put_bool(&map, "visible", row->visible);
   put_bool(&map, "winner", row->winner);
+  if (declared->kind == DECLARED_ENTITY_TYPE) {
+    put_atom(&map, "state", state_of_entity(row));
+    put_key(&map, "next");
+    placement_put_next(writer, declared, term_slice(view->key, view->key_size),
+                       term_slice(row->member.node, row->member.node_size));
+  }
   close_map(&map);
 }
 
 void
-describe_key(struct term_writer *writer, struct instance *instance,
-             const uint8_t *key, size_t key_size)
+describe_key(struct term_writer *writer, const struct commands *commands,
+             struct instance *instance, struct term_slice key)
 {
+  const struct declared declared = declared_of(commands, instance);
   struct holt_explained rows[HOLT_EXPLAIN_ROWS_MAX];
   struct shelf list = open_list(writer);
-  const size_t count = holt_replica_explain(
-    instance_replica(instance), key, key_size, rows, HOLT_EXPLAIN_ROWS_MAX);
+  const size_t count =
+    holt_replica_explain(instance_replica(instance), key.bytes, key.size, rows,
+                         HOLT_EXPLAIN_ROWS_MAX);
   for (; list.count < count && list.count < HOLT_EXPLAIN_ROWS_MAX;
        list.count++) {
-    put_row(writer, &rows[list.count]);
+    put_row(writer, &declared, &rows[list.count]);
   }
   close_list(&list);
 }
@@ -419,6 +439,19 @@ put_map_info(struct shelf *map, const struct holt_replica *replica)
   put_number(map, "adopted", info.adopted);
 }
 
+/* What the instance is, or is a part of. */
+static void
+put_declaration(struct shelf *map, const struct commands *commands,
+                const struct instance *instance)
+{
+  const struct declared declared = declared_of(commands, instance);
+  put_atom(map, "kind",
+           declared.main == instance ? declared_words(&declared)->atom
+                                     : "part");
+  put_key(map, "declared");
+  term_put_atom_bytes(map->writer, declared.name.bytes, declared.name.size);
+}
+
 void
 describe_instance(struct term_writer *writer, const struct commands *commands,
                   struct instance *instance)
@@ -450,6 +483,7 @@ describe_instance(struct term_writer *writer, const struct commands *commands,
   }
   put_number(&map, "queued", instance_queued(instance));
   put_number(&map, "memory_bytes", instance_mem(instance)->bytes);
+  put_declaration(&map, commands, instance);
   close_map(&map);
 }
 
@@ -465,6 +499,8 @@ struct tally {
   uint64_t repairing;
   uint64_t peers; /* Up. */
   uint64_t lag;   /* The greatest. */
+  uint64_t refused;
+  bool in_sync;
 };
 
 static void
@@ -489,45 +525,96 @@ tally_peer(void *user, const struct holt_peer_info *peer)
   tally->lag = peer->up && lag > tally->lag ? lag : tally->lag;
 }
 
-static void
-put_status(struct term_writer *writer, const struct commands *commands,
-           struct instance *instance)
+static struct tally
+tally_of(const struct commands *commands, const struct instance *instance)
 {
   const struct holt_replica *const replica = instance_replica(instance);
   const struct holt_time now = instance_now(instance);
-  struct tally tally = { 0 };
+  struct tally tally = { .in_sync = health_of(commands, instance).in_sync };
   struct holt_counters counters;
   holt_replica_actors(replica, tally_actor, &tally);
   holt_replica_peers(replica, &now, tally_peer, &tally);
   holt_replica_counters(replica, &counters);
-  uint64_t refused = 0;
   for (int i = 1; i < HOLT_ERRORS_MAX; i++) {
-    refused += counters.refused[i];
+    tally.refused += counters.refused[i];
   }
-  struct shelf map = open_map(writer);
-  put_atom(&map, "instance", instance_name(instance));
-  put_atom(&map, "keys", instance_keys(instance));
-  put_bool(&map, "in_sync", health_of(commands, instance).in_sync);
-  put_number(&map, "names", instance_count(instance));
-  put_number(&map, "members", tally.members);
-  put_number(&map, "vouched", tally.vouched);
-  put_number(&map, "suspect", tally.suspect);
-  put_number(&map, "absent", tally.absent);
-  put_number(&map, "paused", tally.paused);
-  put_number(&map, "peers", tally.peers);
-  put_number(&map, "lag", tally.lag);
-  put_number(&map, "repairing", tally.repairing);
-  put_number(&map, "refused", refused);
-  close_map(&map);
+  return tally;
+}
+
+static void
+put_tally(struct shelf *map, const struct instance *instance,
+          const struct tally *tally)
+{
+  put_atom(map, "keys", instance_keys(instance));
+  put_bool(map, "in_sync", tally->in_sync);
+  put_number(map, "names", instance_count(instance));
+  put_number(map, "members", tally->members);
+  put_number(map, "vouched", tally->vouched);
+  put_number(map, "suspect", tally->suspect);
+  put_number(map, "absent", tally->absent);
+  put_number(map, "paused", tally->paused);
+  put_number(map, "peers", tally->peers);
+  put_number(map, "lag", tally->lag);
+  put_number(map, "repairing", tally->repairing);
+  put_number(map, "refused", tally->refused);
 }
 
 void
 describe_status(struct term_writer *writer, const struct commands *commands)
 {
   struct shelf list = open_list(writer);
+  for (; list.count < commands->instances_count; list.count++) {
+    const struct instance *const instance = commands->instances[list.count];
+    const struct tally tally = tally_of(commands, instance);
+    struct shelf map = open_map(writer);
+    put_atom(&map, "instance", instance_name(instance));
+    put_tally(&map, instance, &tally);
+    put_declaration(&map, commands, instance);
+    close_map(&map);
+  }
+  close_list(&list);
+}
+
+/* The members are those of the main instance; trouble in any part counts. */
+static void
+put_declared(struct term_writer *writer, const struct commands *commands,
+             const struct declared *declared)
+{
+  struct tally tally = tally_of(commands, declared->main);
+  for (size_t i = 1; i < declared->parts_count; i++) {
+    const struct tally part = tally_of(commands, declared->parts[i]);
+    tally.in_sync &= part.in_sync;
+    tally.lag = part.lag > tally.lag ? part.lag : tally.lag;
+    tally.repairing += part.repairing;
+    tally.refused += part.refused;
+  }
+  struct text summary = { .bytes = NULL };
+  declared_summarize(declared, &summary);
+  struct shelf map = open_map(writer);
+  put_key(&map, "instance");
+  term_put_atom_bytes(writer, declared->name.bytes, declared->name.size);
+  put_tally(&map, declared->main, &tally);
+  put_atom(&map, "kind", declared_words(declared)->atom);
+  put_atom(&map, "state",
+           health_of(commands, declared_worst_part(commands, declared)).state);
+  put_number(&map, "nodes", declared_nodes(commands, declared));
+  put_key(&map, "summary");
+  term_put_text(writer, summary.bytes);
+  close_map(&map);
+  text_deinit(&summary);
+}
+
+void
+describe_declared(struct term_writer *writer, const struct commands *commands)
+{
+  struct shelf list = open_list(writer);
   for (size_t i = 0; i < commands->instances_count; i++) {
-    put_status(writer, commands, commands->instances[i]);
-    list.count++;
+    const struct declared declared =
+      declared_of(commands, commands->instances[i]);
+    if (declared.main == commands->instances[i]) {
+      put_declared(writer, commands, &declared);
+      list.count++;
+    }
   }
   close_list(&list);
 }

@@ -20,9 +20,10 @@ void describe_all_members(struct term_writer *writer,
 void describe_peers(struct term_writer *writer, struct instance *instance);
 
 /* [map()]: the rows of a key in order of rank, those that are not seen, too; at
- * most HOLT_EXPLAIN_ROWS_MAX. */
-void describe_key(struct term_writer *writer, struct instance *instance,
-                  const uint8_t *key, size_t key_size);
+ * most HOLT_EXPLAIN_ROWS_MAX.  Those of an entity add its state and the next
+ * members. */
+void describe_key(struct term_writer *writer, const struct commands *commands,
+                  struct instance *instance, struct term_slice key);
 
 /* [map()]: what is known of a child, as holt_supervisor:explain/2, but for what
  * only its node knows; [] if nothing is. */
@@ -36,6 +37,10 @@ void describe_instance(struct term_writer *writer,
 /* [map()]: each instance in a few words and numbers. */
 void describe_status(struct term_writer *writer,
                      const struct commands *commands);
+
+/* The same for each declaration (declared.h), over all its parts. */
+void describe_declared(struct term_writer *writer,
+                       const struct commands *commands);
 
 void describe_node(struct term_writer *writer, const struct commands *commands);
 

@@ -469,6 +469,22 @@ add_instance(struct options *options, const char *value)
   return append_instance(options, name, instance) ? NULL : no_memory;
 }
 
+static bool
+add_parts(struct options *options, struct options_instance whole,
+          const char *const *suffixes, size_t count)
+{
+  const struct options_instance part = { .implied = true,
+                                         .tuning = whole.tuning };
+  bool ok = true;
+  for (size_t i = 0; i < count && ok; i++) {
+    char name[PARTS_NAME_BYTES];
+    (void)snprintf(name, sizeof name, "%s%s", whole.name, suffixes[i]);
+    ok = check_instance(name) != NULL || has_instance(options, name) ||
+         append_instance(options, name, part);
+  }
+  return ok;
+}
+
 bool
 option_add_parts(struct options *options)
 {
@@ -476,16 +492,16 @@ option_add_parts(struct options *options)
   bool ok = true;
   for (size_t i = 0; i < named && ok; i++) {
     const struct options_instance whole = options->instances[i];
-    const struct options_instance part = { .implied = true,
-                                           .tuning = whole.tuning };
-    const bool may_have_parts =
-      !parts_is_part(whole.name) &&
-      (policy_is_unique(whole.policy) || whole.policy == HOLT_POLICY_DUPLICATE);
-    for (size_t k = 0; k < PARTS_COUNT && may_have_parts && ok; k++) {
-      char name[PARTS_NAME_BYTES];
-      (void)snprintf(name, sizeof name, "%s%s", whole.name, parts_suffixes[k]);
-      ok = check_instance(name) != NULL || has_instance(options, name) ||
-           append_instance(options, name, part);
+    if (parts_is_part(whole.name)) {
+      continue;
+    }
+    if (policy_is_unique(whole.policy) ||
+        whole.policy == HOLT_POLICY_DUPLICATE) {
+      ok = add_parts(options, whole, parts_suffixes, PARTS_COUNT);
+    }
+    if (ok && !whole.policy_given) {
+      ok = add_parts(options, whole, parts_singleton_suffixes,
+                     PARTS_OF_SINGLETONS);
     }
   }
   return ok;

@@ -41,7 +41,8 @@
 /* The most instances that may be named, and that may be held with their
  * parts. */
 #define OPTIONS_INSTANCES_MAX 256u
-#define OPTIONS_HELD_MAX (OPTIONS_INSTANCES_MAX * (1u + PARTS_COUNT))
+#define OPTIONS_HELD_MAX                                                       \
+  (OPTIONS_INSTANCES_MAX * (1u + PARTS_COUNT + PARTS_OF_SINGLETONS))
 
 struct options_instance {
   char *name;

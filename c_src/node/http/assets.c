@@ -28,6 +28,15 @@ static const char style[] =
   "button { background: var(--accent); color: var(--card); border: 0 }\n"
   "section { margin: 1rem 0; background: var(--card); overflow-x: auto;\n"
   "  border: 1px solid var(--line); border-radius: 8px }\n"
+  "main section { margin: .5rem 0 }\n"
+  "summary { display: grid; gap: .75rem; align-items: center; cursor: "
+  "pointer;\n"
+  "  grid-template-columns: 0 3fr 8rem 7.5rem 6rem 4fr; min-width: 46rem;\n"
+  "  padding: .5rem 1rem; box-sizing: border-box }\n"
+  "summary::before { content: '\\203a'; margin-left: -.2rem }\n"
+  "details[open] > summary::before { rotate: 90deg; width: max-content }\n"
+  "summary .badge { justify-self: start }\n"
+  "summary > :last-child { text-align: right; overflow-wrap: anywhere }\n"
   "section header { padding: .75rem 1rem }\n"
   "section p { padding: 0 1rem .75rem }\n"
   "table { width: 100%; min-width: 42rem; border-collapse: collapse;\n"
@@ -49,12 +58,21 @@ static const char style[] =
   "  background: var(--bad); color: var(--card) }\n"
   "#offline:not([hidden]) ~ * { filter: grayscale(1); opacity: .6 }\n";
 
-/* Keeps the page current. Everything else works without scripts. */
+/* Keeps the page current, and cards as the user has opened or closed them.
+ * Everything else works without scripts. */
 static const char script[] =
+  "const chosen = new Map();\n"
+  "document.addEventListener('click', event => {\n"
+  "  const card = event.target.closest('summary')?.parentElement;\n"
+  "  if (card) chosen.set(card.dataset.name, !card.open);\n"
+  "});\n"
   "async function refresh() {\n"
   "  const signal = AbortSignal.timeout(5000);\n"
   "  const html = await (await fetch('./', { signal })).text();\n"
   "  const page = new DOMParser().parseFromString(html, 'text/html');\n"
+  "  for (const card of page.querySelectorAll('details')) {\n"
+  "    card.open = chosen.get(card.dataset.name) ?? card.open;\n"
+  "  }\n"
   "  for (const id of ['summary', 'instances']) {\n"
   "    const shown = document.getElementById(id);\n"
   "    const fresh = page.getElementById(id);\n"

@@ -62,10 +62,3 @@ html_put(struct term_writer *html, const char *markup, ...)
   }
   va_end(arguments);
 }
-
-const char *
-html_instance_name(const char *name)
-{
-  (void)skip_prefix(&name, "Elixir.");
-  return name;
-}

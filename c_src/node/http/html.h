@@ -10,7 +10,4 @@
 __attribute__((format(printf, 2, 3))) void html_put(struct term_writer *html,
                                                     const char *markup, ...);
 
-/* Returns an instance's name without the prefix "Elixir.". */
-const char *html_instance_name(const char *name);
-
 #endif /* HOLT_NODE_HTTP_HTML_H */

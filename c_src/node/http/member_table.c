@@ -49,11 +49,26 @@ add_row(void *user, const struct holt_actor_info *actor)
     .absent_s = (size_t)(actor->absent_ms / 1000),
     .lag = (size_t)actor->behind,
   };
-  if (instance_kind(table->instance) == INSTANCE_NAMES && actor->shown) {
+  if (instance_kind(table->declared.main) == INSTANCE_NAMES && actor->shown) {
     row->count = actor->rows;
   }
   (void)snprintf(row->node, sizeof row->node, "%.*s", actor->member.node_size,
                  (const char *)actor->member.node);
+}
+
+/* The parts have actors of their own. */
+static void
+add_lag(void *user, const struct holt_actor_info *actor)
+{
+  struct member_table *const table = user;
+  const struct term_slice node =
+    term_slice(actor->member.node, actor->member.node_size);
+  for (size_t i = 0; i < table->count; i++) {
+    if (actor->sight != HOLT_SIGHT_ABSENT &&
+        term_slice_is(node, table->rows[i].node)) {
+      table->rows[i].lag += (size_t)actor->behind;
+    }
+  }
 }
 
 static bool
@@ -62,7 +77,8 @@ count_child(void *user, const struct holt_view *view)
   struct member_table *const table = user;
   struct holt_child child;
   struct term_slice pid;
-  holt_child_of_view(instance_replica(table->instance), view, &child);
+  holt_child_of_view(instance_replica(table->declared.supervisor), view,
+                     &child);
   (void)child_state(&child, &pid);
   if (pid.size == 0) {
     table->not_running += child.ended ? 0 : 1;
@@ -76,26 +92,41 @@ count_child(void *user, const struct holt_view *view)
 
 bool
 member_table_step(struct member_table *table, const struct commands *commands,
-                  const struct instance *instance)
+                  const struct declared *declared)
 {
-  const struct holt_replica *const replica = instance_replica(instance);
   if (table->rows == NULL) {
+    const struct holt_replica *const replica = instance_replica(declared->main);
     size_t count = 0;
     holt_replica_actors(replica, count_actor, &count);
     table->commands = commands;
-    table->instance = instance;
+    table->declared = *declared;
     table->rows = calloc(count, sizeof *table->rows);
     if (table->rows == NULL) {
       return false;
     }
     holt_replica_actors(replica, add_row, table);
+    for (size_t i = 1; i < declared->parts_count; i++) {
+      holt_replica_actors(instance_replica(declared->parts[i]), add_lag, table);
+    }
   }
-  bool more = instance_kind(instance) == INSTANCE_CHILDREN;
+  const struct instance *const supervisor = table->declared.supervisor;
+  bool more = supervisor != NULL;
   for (unsigned i = 0; i < SCANS_PER_SLICE && more; i++) {
-    table->cursor = holt_map_scan(replica, table->cursor, count_child, table);
+    table->cursor = holt_map_scan(instance_replica(supervisor), table->cursor,
+                                  count_child, table);
     more = table->cursor != 0;
   }
   return more;
+}
+
+size_t
+member_table_absent(const struct member_table *table)
+{
+  size_t absent = 0;
+  for (size_t i = 0; i < table->count; i++) {
+    absent += table->rows[i].sight == HOLT_SIGHT_ABSENT ? 1 : 0;
+  }
+  return absent;
 }
 
 void
@@ -150,25 +181,24 @@ put_number(struct term_writer *html, bool applies, size_t number)
 }
 
 void
-member_table_put(struct member_table *table, const char *content,
-                 struct term_writer *html)
+member_table_put(struct member_table *table, struct term_writer *html)
 {
   if (table->rows == NULL) {
     html->error = HOLT_ERR_NOMEM;
     return;
   }
-  if (table->not_running > 0) {
+  if (table->not_running > 0 && table->declared.kind != DECLARED_SINGLETON) {
     html_put(html,
              "<p class=warn>Children waiting, restarting or quarantined: "
              "%zu</p>\n",
              table->not_running);
   }
   /* A map's entries belong to no node. */
-  const bool counted = instance_kind(table->instance) != INSTANCE_MAP;
+  const bool counted = table->declared.kind != DECLARED_MAP;
   html_put(html,
            "<table><thead><tr><th>Node<th>State<th class=number>%s"
            "<th class=number>Lag<tbody>",
-           counted ? content : "");
+           counted ? declared_words(&table->declared)->content : "");
   qsort(table->rows, table->count, sizeof *table->rows, compare_rows);
   for (size_t i = 0; i < table->count; i++) {
     const struct member_row *const row = &table->rows[i];

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The status page's table of one instance's members. */
+/* The status page's table of the members of one declaration. */
 #ifndef HOLT_NODE_HTTP_MEMBER_TABLE_H
 #define HOLT_NODE_HTTP_MEMBER_TABLE_H
 
-#include "api/commands.h"
+#include "api/declared.h"
 
 /* Start with a zeroed struct. */
 struct member_table {
   const struct commands *commands;
-  const struct instance *instance;
+  struct declared declared;
   struct member_row *rows;
   size_t count;
   uint64_t cursor;    /* Of the scan that counts children. */
@@ -18,11 +18,11 @@ struct member_table {
 /* Does one slice of counting. Returns false when the table can be written. */
 bool member_table_step(struct member_table *table,
                        const struct commands *commands,
-                       const struct instance *instance);
+                       const struct declared *declared);
 
-/* content is the heading of the column of counts. */
-void member_table_put(struct member_table *table, const char *content,
-                      struct term_writer *html);
+size_t member_table_absent(const struct member_table *table);
+
+void member_table_put(struct member_table *table, struct term_writer *html);
 
 /* Frees the rows and zeroes the struct. */
 void member_table_deinit(struct member_table *table);

@@ -75,8 +75,7 @@ put_location(struct term_writer *html, const struct instance *instance,
   } else if (instance_kind(instance) == INSTANCE_MAP) {
     html_put(html, "<td class=dim>map entry<td class=dim>&ndash;");
   } else if (instance_is_unique(instance)) {
-    const struct term_pid pid = { term_slice(view->node, view->node_size),
-                                  view->id, view->serial, view->creation };
+    const struct term_pid pid = view_pid(view);
     put_process(html, &pid);
   } else {
     html_put(html, "<td>");
@@ -137,12 +136,31 @@ try_spelling(struct search *search, const struct instance *instance,
     spell(key, view, elixir);
     html_put(&matches->rows, "<tr>");
     put_key(&matches->rows, key);
-    html_put(&matches->rows, "<td>%s",
-             html_instance_name(instance_name(instance)));
+    key->size = 0;
+    declared_show_name(&search->declared, key);
+    html_put(&matches->rows, "<td>%s", key->bytes);
     put_location(&matches->rows, instance, view);
     html_put(&matches->rows, "</tr>\n");
   }
   return true;
+}
+
+/* An entity's state is under an encoded key, and a running process of a names
+ * instance is found by its name. */
+static bool
+is_internal(const struct search *search, const struct instance *instance,
+            const struct holt_view *view)
+{
+  const struct declared *const declared = &search->declared;
+  struct holt_view name;
+  if (instance == declared->main) {
+    return false;
+  }
+  if (instance == declared->supervisor) {
+    return holt_replica_find(instance_replica(declared->main), view->key,
+                             view->key_size, &name);
+  }
+  return instance == declared->states;
 }
 
 static bool
@@ -156,9 +174,9 @@ visit_key(void *user, const struct holt_view *view)
     holt_child_of_view(instance_replica(instance), view, &child);
   }
   /* Prefer the language that the instance's name suggests. */
-  const char *const name = instance_name(instance);
-  const bool elixir = html_instance_name(name) != name;
-  if (!child.ended && !try_spelling(search, instance, view, elixir)) {
+  const bool elixir = strncmp(instance_name(instance), "Elixir.", 7) == 0;
+  if (!child.ended && !is_internal(search, instance, view) &&
+      !try_spelling(search, instance, view, elixir)) {
     (void)try_spelling(search, instance, view, !elixir);
   }
   return true;
@@ -174,6 +192,10 @@ search_step(struct search *search)
   const struct instance *const instance =
     search->commands->instances[search->instance];
   const struct holt_replica *const replica = instance_replica(instance);
+  if (search->scanned != instance) {
+    search->scanned = instance;
+    search->declared = declared_of(search->commands, instance);
+  }
   search->cursor =
     instance_kind(instance) == INSTANCE_NAMES
       ? holt_replica_scan(replica, search->cursor, visit_key, search)

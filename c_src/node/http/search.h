@@ -6,7 +6,7 @@
 #ifndef HOLT_NODE_HTTP_SEARCH_H
 #define HOLT_NODE_HTTP_SEARCH_H
 
-#include "api/commands.h"
+#include "api/declared.h"
 #include "text/syntax_show.h"
 
 struct search_matches {
@@ -18,7 +18,9 @@ struct search {
   const struct commands *commands;
   struct text query;
   struct text scratch;
-  size_t instance; /* An index. */
+  size_t instance;          /* An index. */
+  struct declared declared; /* Of that instance. */
+  const struct instance *scanned;
   uint64_t cursor;
   size_t found;
   /* Kept apart so that partial matches cannot displace exact ones. */

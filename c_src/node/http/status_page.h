@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Builds the status page in slices: search results, then each instance. */
+/* Builds the status page in slices: search results, then a card for each
+ * declaration. */
 #ifndef HOLT_NODE_HTTP_STATUS_PAGE_H
 #define HOLT_NODE_HTTP_STATUS_PAGE_H
 
@@ -11,6 +12,7 @@ struct status_page {
   struct term_writer html;
   bool searching;
   struct search search;
+  size_t cards;    /* Counted only until they are many. */
   size_t instance; /* The index of the next one to write. */
   struct member_table members;
 };

@@ -904,6 +904,12 @@ instance_is_loading(struct instance *instance)
   return !instance->is_typed || sources.arriving > 0;
 }
 
+const struct settings *
+instance_settings(const struct instance *instance)
+{
+  return &instance->settings;
+}
+
 bool
 instance_has_quorum(const struct instance *instance)
 {

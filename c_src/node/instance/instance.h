@@ -114,6 +114,7 @@ struct holt_replica *instance_replica(const struct instance *instance);
 struct holt_replica *instance_edit(struct instance *instance);
 /* Returns whether the type is unknown or the first copy is still arriving. */
 bool instance_is_loading(struct instance *instance);
+const struct settings *instance_settings(const struct instance *instance);
 /* By the options of the BEAM members; see settings.h. */
 bool instance_has_quorum(const struct instance *instance);
 /* Until its type is known, an instance is an empty registry without peers. */

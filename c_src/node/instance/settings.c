@@ -1,6 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "instance/settings.h"
 
+static const char *
+strategy_named(struct term_slice atom)
+{
+  static const char *const names[] = { "hash", "random", "local" };
+  for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    if (term_is_atom(atom, names[i])) {
+      return names[i];
+    }
+  }
+  return "custom";
+}
+
 static bool
 read_pair(struct settings *settings, struct holt_etf_reader *reader)
 {
@@ -14,6 +26,12 @@ read_pair(struct settings *settings, struct holt_etf_reader *reader)
     settings->majority = term_is_atom(value, "majority");
     return settings->majority || term_read_uint(&number, &settings->quorum);
   }
+  if (term_is_atom(key, "places")) {
+    settings->content =
+      term_is_atom(value, "entities") ? SETTINGS_ENTITIES : SETTINGS_CHILDREN;
+  } else if (term_is_atom(key, "strategy")) {
+    settings->strategy = strategy_named(value);
+  }
   return !term_is_atom(key, "listed") ||
          term_read_uint(&number, &settings->listed);
 }
@@ -21,7 +39,8 @@ read_pair(struct settings *settings, struct holt_etf_reader *reader)
 bool
 settings_read(struct settings *settings, struct holt_etf_reader *reader)
 {
-  struct settings found = { .majority = false };
+  struct settings found = { .content = settings->content,
+                            .strategy = settings->strategy };
   uint32_t pairs = 0;
   bool ok = term_read_map(reader, &pairs);
   for (uint32_t i = 0; i < pairs && ok; i++) {
@@ -31,6 +50,12 @@ settings_read(struct settings *settings, struct holt_etf_reader *reader)
     *settings = found;
   }
   return ok;
+}
+
+const char *
+settings_strategy(const struct settings *settings)
+{
+  return settings->strategy != NULL ? settings->strategy : "hash";
 }
 
 bool

@@ -1,13 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "instance/view.h"
 
+struct term_pid
+view_pid(const struct holt_view *view)
+{
+  return (struct term_pid){ .node = term_slice(view->node, view->node_size),
+                            .id = view->id,
+                            .serial = view->serial,
+                            .creation = view->creation };
+}
+
 void
 view_put_pid(struct term_writer *writer, const struct holt_view *view)
 {
-  const struct term_pid pid = { .node = term_slice(view->node, view->node_size),
-                                .id = view->id,
-                                .serial = view->serial,
-                                .creation = view->creation };
+  const struct term_pid pid = view_pid(view);
   term_put_pid(writer, &pid);
 }
 

@@ -7,6 +7,7 @@
 
 #include "base/term.h"
 
+struct term_pid view_pid(const struct holt_view *view);
 void view_put_pid(struct term_writer *writer, const struct holt_view *view);
 
 /* Explains an error of holt_key_finish() other than HOLT_ERR_TOO_LARGE. */

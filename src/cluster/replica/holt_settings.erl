@@ -2,19 +2,37 @@
 %% @private
 %% @doc Sends holtd the options of an instance that it has to respect.
 %%
-%% The daemon needs the quorum for its health report and for the names of C programs.
+%% The daemon needs the quorum for its health report and for the names of C programs.  Of a
+%% supervisor it shows what it places, and where.
 -module(holt_settings).
 
 -export([new/1, send/4]).
 
 -export_type([settings/0]).
 
--opaque settings() :: #{quorum := majority | non_neg_integer()}.
+-opaque settings() :: #{
+    quorum := majority | non_neg_integer(), places => entities | children, strategy => strategy()
+}.
+-type strategy() :: hash | random | local | custom.
 
 %% @doc Extracts the settings from an instance's options.
 -spec new(holt_options:config()) -> settings().
+new(#{name := Name, children := #{distribution := Distribution}} = Config) ->
+    Places =
+        case holt_fenced:is_fenced(Name) of
+            true -> entities;
+            false -> children
+        end,
+    #{quorum => quorum(Config), places => Places, strategy => strategy(Distribution)};
 new(Config) ->
     #{quorum => quorum(Config)}.
+
+-spec strategy(Distribution :: term()) -> strategy().
+strategy(Distribution) when Distribution =:= uniform; Distribution =:= uniform_quorum -> hash;
+strategy({static_quorum, _Count}) -> hash;
+strategy(uniform_random) -> random;
+strategy(local) -> local;
+strategy(_Module) -> custom.
 
 -spec quorum(map()) -> majority | non_neg_integer().
 quorum(#{children := #{distribution := uniform_quorum}}) -> majority;

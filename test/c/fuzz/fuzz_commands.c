@@ -168,7 +168,7 @@ on_monitor_down(void *user, struct dist_peer *peer, uint64_t monitor,
                 struct term_slice reason)
 {
   (void)user;
-  commands_monitor_down(&world->commands, peer, monitor);
+  commands_monitor_down(&world->commands, peer, monitor, reason);
   for (unsigned i = 0; i < INSTANCES; i++) {
     instance_monitor_down(world->instances[i], peer, monitor, reason);
   }
@@ -622,7 +622,8 @@ static const struct {
     ARGUMENT_PREFIX,
     ARGUMENT_REF,
     ARGUMENT_MEMBERS,
-    ARGUMENT_KEY_NODE
+    ARGUMENT_KEY_NODE,
+    ARGUMENT_REQUEST
   } argument;
 } known[] = {
   { "info", 0, ARGUMENT_NONE },
@@ -649,6 +650,10 @@ static const struct {
   { "group_count", 2, ARGUMENT_NONE },
   { "group_count", 3, ARGUMENT_TEXT },
   { "group_count", 4, ARGUMENT_KEY_NODE },
+  { "declared", 0, ARGUMENT_NONE },
+  { "placement", 2, ARGUMENT_NONE },
+  { "call", 5, ARGUMENT_REQUEST },
+  { "cast", 5, ARGUMENT_REQUEST },
 };
 
 enum {
@@ -697,6 +702,11 @@ put_argument(struct term_writer *writer, unsigned command)
   case ARGUMENT_KEY_NODE:
     term_put_text(writer, "k1");
     term_put_atom(writer, US);
+    break;
+  case ARGUMENT_REQUEST:
+    term_put_text(writer, "k1");
+    term_put_atom(writer, "get");
+    term_put_uint(writer, 1);
     break;
   case ARGUMENT_NONE:
   case ARGUMENT_REF:

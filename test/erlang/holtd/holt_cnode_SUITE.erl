@@ -434,7 +434,7 @@ daemon_tells_of_peers(Config) ->
     {0, "instance\tkeys\tin_sync\t" ++ _ = Status} = InSync(["status"]),
     ?assertMatch(
         {match, _},
-        re:run(Status, Name ++ "\tunique\ttrue\t20\t3\t0\t0\t0\t0\t2\t0\t0\t0\n")
+        re:run(Status, Name ++ "\tunique\ttrue\t20\t3\t0\t0\t0\t0\t2\t0\t0\t0\tregistry\t")
     ),
     {0, "[{\"instance\":\"" ++ _} = Holt(["--json", "status"]),
     {0, "[{\"member\":[\"" ++ _} = Holt(["--json", "peers", Name]),

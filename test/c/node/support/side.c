@@ -88,7 +88,7 @@ on_monitor_down(void *user, struct dist_peer *peer, uint64_t monitor,
                 struct term_slice reason)
 {
   struct side *const side = user;
-  commands_monitor_down(&side->commands, peer, monitor);
+  commands_monitor_down(&side->commands, peer, monitor, reason);
   instance_monitor_down(side->instance, peer, monitor, reason);
 }
 
