@@ -11,6 +11,8 @@
 -define(SAMPLE_MS, 200).
 -define(ASK_MS, 5000).
 
+-type load() :: {Mailbox :: non_neg_integer(), Reductions :: non_neg_integer(), pid()}.
+
 %% @doc Asks every member.  One that does not answer is left out.
 -spec top(module(), Count :: pos_integer()) -> [holt_entity:busy()].
 top(Type, Count) ->
@@ -21,40 +23,61 @@ top(Type, Count) ->
 %% @private
 -spec local(module(), Count :: pos_integer()) -> [holt_entity:busy()].
 local(Type, Count) ->
-    Before = [
-        {Id, Pid, Reductions}
-     || {Id, Pid} <- local_entities(Type),
-        {reductions, Reductions} <- [process_info(Pid, reductions)]
-    ],
-    ok = timer:sleep(?SAMPLE_MS),
-    busiest(lists:flatmap(fun measure/1, Before), Count).
-
--spec local_entities(module()) -> [{Id :: term(), pid()}].
-local_entities(Type) ->
-    Add = fun
-        (Id, Pid, Found) when node(Pid) =:= node() -> [{Id, Pid} | Found];
-        (_Id, _Remote, Found) -> Found
-    end,
     case holt_entity_config:find(Type) of
         {invalid, _} -> [];
-        Config -> holt_entity_names:fold(Config, Add, [])
+        Config -> measure(Config, Count)
     end.
 
--spec measure({Id :: term(), pid(), Reductions :: non_neg_integer()}) -> [holt_entity:busy()].
-measure({Id, Pid, Before}) ->
-    case process_info(Pid, [message_queue_len, reductions, memory]) of
-        [{_, Length}, {_, Reductions}, {_, Bytes}] ->
+%% There may be a million entities, so only those that are returned are looked at closely.
+-spec measure(holt_entity_config:config(), Count :: pos_integer()) -> [holt_entity:busy()].
+measure(Config, Count) ->
+    Before = holt_entity_names:fold(Config, fun add_local/3, []),
+    ok = timer:sleep(?SAMPLE_MS),
+    Rank = fun({Pid, Earlier}, Ranked) ->
+        case process_info(Pid, [message_queue_len, reductions]) of
+            [{_, Length}, {_, Now}] -> keep({Length, Now - Earlier, Pid}, Ranked, Count);
+            undefined -> Ranked
+        end
+    end,
+    Loads = gb_sets:to_list(lists:foldl(Rank, gb_sets:empty(), Before)),
+    lists:flatmap(fun(Load) -> describe(Config, Load) end, Loads).
+
+-spec add_local(Id :: term(), pid(), Found) -> Found when
+    Found :: [{pid(), Reductions :: non_neg_integer()}].
+add_local(_Id, Pid, Found) ->
+    case node(Pid) =:= node() andalso process_info(Pid, reductions) of
+        {reductions, Reductions} -> [{Pid, Reductions} | Found];
+        _RemoteOrGone -> Found
+    end.
+
+-spec keep(load(), gb_sets:set(load()), Count :: pos_integer()) -> gb_sets:set(load()).
+keep(Load, Ranked, Count) ->
+    case gb_sets:size(Ranked) < Count of
+        true -> gb_sets:add(Load, Ranked);
+        false -> replace_least(Load, gb_sets:smallest(Ranked), Ranked)
+    end.
+
+-spec replace_least(load(), Least :: load(), gb_sets:set(load())) -> gb_sets:set(load()).
+replace_least(Load, Least, Ranked) when Load > Least ->
+    gb_sets:add(Load, gb_sets:delete(Least, Ranked));
+replace_least(_Load, _Least, Ranked) ->
+    Ranked.
+
+-spec describe(holt_entity_config:config(), load()) -> [holt_entity:busy()].
+describe(Config, {Length, Reductions, Pid}) ->
+    case {holt_entity_names:find(Config, Pid), process_info(Pid, memory)} of
+        {{ok, Id, _}, {memory, Bytes}} ->
             [
                 #{
                     id => holt_entity_sandbox:id(Id),
                     pid => Pid,
                     node => node(),
                     message_queue_len => Length,
-                    reductions => Reductions - Before,
+                    reductions => Reductions,
                     memory => Bytes
                 }
             ];
-        undefined ->
+        _Gone ->
             []
     end.
 

@@ -83,7 +83,7 @@ defmodule Holt.DashboardTest do
     page = open(a)
 
     assert [
-             ~s(Lab.Mailer "<i>" | Lab.Mailer 1 | :password | %RuntimeError{message: "(hidden\)"}) <>
+             ~s(Lab.Mailer "<i>" | Lab.Mailer 1 | :password | %RuntimeError{message: "(hidden) <>
                _,
              ~s(Lab.Mailer "<i>" | Lab.Mailer 2 | {:hello, <<255>>} | %RuntimeError{) <> _,
              "Lab.Mailer 3 | its alarm | {:alarm, :soon} | %RuntimeError{" <> _

@@ -99,7 +99,7 @@ defmodule Holt.LiveDashboard.Tables do
 
     # Attempts change all the time, and a row must not move away from under the pointer.
     rows = for {_type, stuck} <- Enum.sort_by(found, &elem(&1, 1).ref), do: stuck_row(stuck, page)
-    columns = ["To", "From", "Message", "Last error", "Attempts", "Behind it"]
+    columns = ["To", "From", "Message", "Last error", "Attempts", "Waiting"]
     columns = if page.may_repair?, do: columns ++ [""], else: columns
 
     limit =
@@ -113,11 +113,11 @@ defmodule Holt.LiveDashboard.Tables do
   @spec stuck_row(:holt_entity.stuck(), Page.t()) :: row()
   defp stuck_row(stuck, page) do
     id = Page.row(stuck)
-    from = if stuck.kind == :alarm, do: text("its alarm"), else: code(entity(stuck.sender))
+    from = if stuck.kind == :alarm, do: text("its alarm"), else: entity(stuck.sender)
     seconds = max(0, div(stuck.next_attempt - System.os_time(:millisecond) + 999, 1000))
 
     cells = [
-      code(entity(stuck.receiver)),
+      entity(stuck.receiver),
       from,
       code(show(stuck.message, @term_max)),
       code(error(stuck.last_error)),
@@ -131,7 +131,8 @@ defmodule Holt.LiveDashboard.Tables do
 
   @spec buttons(:holt_entity.stuck(), boolean()) :: [map()]
   defp buttons(stuck, busy?) do
-    question = "Discard this #{stuck.kind} for #{entity(stuck.receiver)}? It cannot be undone."
+    receiver = Enum.map_join(entity(stuck.receiver), & &1.text)
+    question = "Discard this #{stuck.kind} for #{receiver}? It cannot be undone."
 
     for {event, style, confirm} <- [{"retry", "primary", nil}, {"discard", "danger", question}] do
       %{
@@ -148,8 +149,9 @@ defmodule Holt.LiveDashboard.Tables do
   defp error({:crashed, reason}), do: to_string(:holt_overview_text.reason(reason))
   defp error(failure), do: show(failure, @term_max)
 
-  @spec entity({module(), term()}) :: String.t()
-  defp entity({type, id}), do: "#{show(type, @id_max)} #{show(id, @id_max)}"
+  @spec entity({module(), term()}) :: [part()]
+  defp entity({type, id}),
+    do: text([show(type, @id_max), " "], "text-monospace") ++ code(show(id, @id_max))
 
   ## Children that are down
 
@@ -225,7 +227,7 @@ defmodule Holt.LiveDashboard.Tables do
     rows =
       for {type, busy} <- found do
         numbers = [busy.message_queue_len, busy.reductions, "#{div(busy.memory, 1000)} kB"]
-        row([code(entity({type, busy.id})), text(busy.node) | Enum.map(numbers, &text/1)])
+        row([entity({type, busy.id}), text(busy.node) | Enum.map(numbers, &text/1)])
       end
 
     columns = ["Entity", "Node", "Mailbox", "Reductions", "Memory"]

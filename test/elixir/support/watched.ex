@@ -54,6 +54,9 @@ defmodule Lab.Dashboard do
   @doc "Returns the rows of a table, with a bar between two cells."
   def lines(page, id) do
     for row <- table(page, id).rows,
-        do: Enum.map_join(row.cells, " | ", fn cell -> Enum.map_join(cell, " ", & &1.text) end)
+        do:
+          Enum.map_join(row.cells, " | ", fn cell ->
+            Enum.map_join(cell, " ", &String.trim(&1.text))
+          end)
   end
 end
