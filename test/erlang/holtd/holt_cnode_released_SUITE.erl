@@ -16,10 +16,10 @@
 
 suite() -> [{timetrap, {minutes, 15}}].
 
-all() -> holt_ct:extended([old_programs, an_old_daemon, old_relays]).
+all() -> [old_programs, an_old_daemon, old_relays].
 
 init_per_suite(Config) ->
-    case all() =/= [] andalso build() of
+    case holt_ct:extended(true, false) andalso build() of
         {ok, Old} -> holt_ct_daemon:init_suite([{old, Old} | holt_ct_daemon:init_case(?E, Config)]);
         _ -> {skip, "it is extended, or git lacks release 0.5.0"}
     end.
