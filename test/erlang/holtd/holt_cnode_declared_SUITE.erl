@@ -22,6 +22,7 @@ all() ->
             other_strategies_are_not_mistaken_for_a_ring,
             a_type_is_known_without_its_nodes,
             nodes_of_the_previous_release,
+            programs_of_the_previous_release,
             thirty_declarations_stay_readable
         ]).
 
@@ -89,7 +90,8 @@ one_line_and_one_card_each(Config) ->
 entities_start_by_the_ring(Config) ->
     [A, B, C] = Nodes = holt_ct_cluster:nodes_of(Config),
     {_, Daemon} = Site = holt_ct_declared:start_daemon(Config, Nodes, [?TYPE], []),
-    ?assertEqual(lists:sort(Nodes), check_ring(Site, Nodes, lists:seq(1, 60))),
+    Ids = holt_ct:extended(100, 30),
+    ?assertEqual(lists:sort(Nodes), check_ring(Site, Nodes, lists:seq(1, Ids))),
     ok = call(A, holt_cluster, attributes, [?TYPE, #{weight => 3}]),
     ok = call(B, holt_cluster, attributes, [?TYPE, #{weight => 0}]),
     await(Site, [ring, ?TYPE], [atom_to_list(A), "'?\t75.0 %"]),
@@ -99,7 +101,7 @@ entities_start_by_the_ring(Config) ->
             [W || Node <- Nodes, {{_, N}, #{weight := W}} <- maps:to_list(Weights), N =:= Node]
         end)
     end),
-    ?assertEqual(lists:sort([A, C]), check_ring(Site, Nodes, lists:seq(61, 120))),
+    ?assertEqual(lists:sort([A, C]), check_ring(Site, Nodes, lists:seq(Ids + 1, 2 * Ids))),
 
     [First, Second] = [atom_to_list(Node) || Node <- ring(Site, [?TYPE, fresh])],
     expect(Site, [explain, ?TYPE, fresh], 1, ["fresh is not active.* start it on ", First, "\n"]),
@@ -208,11 +210,10 @@ a_type_is_known_without_its_nodes(Config) ->
     end).
 
 nodes_of_the_previous_release(Config) ->
-    Ebin = filename:join([os:getenv("HOLT_RELEASES", "none"), "0.5.0", "holt", "ebin"]),
-    case filelib:is_dir(Ebin) of
-        true -> holt_ct_cluster:with_nodes(2, ["-pa", Ebin], fun(N) -> old(N, Ebin, Config) end);
-        false -> {skip, "0.5.0 is not built; run this suite with previous_release_test"}
-    end.
+    with_previous_release(fun(Old) ->
+        Ebin = filename:join(Old, "ebin"),
+        holt_ct_cluster:with_nodes(2, ["-pa", Ebin], fun(Nodes) -> old(Nodes, Ebin, Config) end)
+    end).
 
 old([A | _] = Nodes, Ebin, Config) ->
     ?assertEqual(Ebin, filename:dirname(call(A, code, which, [holt_settings]))),
@@ -226,6 +227,57 @@ old([A | _] = Nodes, Ebin, Config) ->
     ?assertEqual({0, ""}, holt(Site, [cast, ?BILLING, add])),
     await(Site, [call, ?BILLING, get], "^1\n"),
     holt_daemon:stop(Daemon).
+
+programs_of_the_previous_release(Config) ->
+    with_previous_release(fun(Old) ->
+        Make = "unset MAKEFLAGS; make -s priv/holtd priv/holt release_FLAGS=-O0 CFLAGS=-w",
+        ?assertEqual("built\n", os:cmd(["cd '", Old, "' && ", Make, " && echo built"])),
+        holt_ct_cluster:with_nodes(1, [], fun([A] = Nodes) ->
+            holt_ct_declared:start(Nodes, shop()),
+            #{} = call(A, holt_entity, call, [?TYPE, 7, get]),
+            old_command(filename:join(Old, "priv/holt"), Nodes, Config),
+            old_daemon(filename:join(Old, "priv/holtd"), A, Config)
+        end)
+    end).
+
+old_command(Holt, Nodes, Config) ->
+    {_, Daemon} = holt_ct_declared:start_daemon(Config, Nodes, [?TYPE, ?BILLING], []),
+    Flags = [
+        lists:concat(["--node=", holt_test_daemon:node_of(Daemon)]),
+        "--cookie-file=" ++ proplists:get_value(cookie_file, Config)
+    ],
+    Run = fun(Words) -> holt_daemon:command(Holt, Flags ++ string:lexemes(Words, " ")) end,
+    ?assertMatch({0, "instance\tkeys\tin_sync\tnames\t" ++ _}, Run("status")),
+    [
+        ?assertMatch({Words, {0, [_ | _]}}, {Words, Run(Words)})
+     || Words <- [
+            "whereis holt_ct_entity 7", "explain holt_ct_entity 7 --json", "members Shop.Billing",
+            "top --once --interval-ms 10", "health"
+        ]
+    ],
+    holt_daemon:stop(Daemon).
+
+old_daemon(Holtd, Node, Config) ->
+    Daemon = holt_ct_daemon:start_daemon(
+        holt_ct_daemon:daemon_name(),
+        [{registry, ?TYPE} | Config],
+        ["--peer", atom_to_list(Node)],
+        #{wrap => "shift; exec '" ++ Holtd ++ "' \"$@\""}
+    ),
+    Site = {Config, Daemon},
+    await(Site, [status], "\n'holt_ct_entity.processes'\tchildren\t"),
+    await(Site, [whereis, ?TYPE, 7], atom_to_list(Node)),
+    ?assertEqual({1, ""}, holt(Site, [explain, ?TYPE, 8])),
+    expect(Site, [ring, ?TYPE, 7], 0, "start by another ring; upgrade holtd"),
+    expect(Site, [call, ?TYPE, 7, get], 4, "cannot make calls; upgrade it"),
+    holt_daemon:stop(Daemon).
+
+with_previous_release(Fun) ->
+    Old = filename:join([os:getenv("HOLT_RELEASES", "none"), "0.5.0", "holt"]),
+    case filelib:is_dir(Old) of
+        true -> Fun(Old);
+        false -> {skip, "0.5.0 is not built; run this suite with previous_release_test"}
+    end.
 
 thirty_declarations_stay_readable(Config) ->
     Types = [list_to_atom(lists:concat(['Elixir.Shop.Type', N])) || N <- lists:seq(1, 20)],
