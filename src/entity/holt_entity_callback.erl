@@ -8,7 +8,7 @@
 
 -compile([inline, {inline_size, 40}]).
 
--export([run/5, run_call/5, migrate/2, fields/2, code_change/4]).
+-export([run/5, run_call/5, migrate/2, code_change/4]).
 
 -import(holt_entity_code, [is_defined/3]).
 
