@@ -87,7 +87,7 @@ health_of_replication(const struct commands *commands,
   holt_replica_peers(replica, &now, survey_peer, &survey);
   dist_peers(commands->dist, survey_node, &survey);
   const bool in_sync = survey.peer_up && holt_replica_in_sync(replica);
-  if (survey.copying) {
+  if (survey.copying || (survey.running && instance_awaits_members(instance))) {
     return (struct health){ false, in_sync, "syncing",
                             "a member's data is still being copied" };
   }

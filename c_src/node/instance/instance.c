@@ -171,6 +171,7 @@ instance_free(struct instance *instance)
     replica_free(instance->replica);
   }
   roll_deinit(&instance->roll);
+  awaited_deinit(&instance->awaited, &instance->mem);
   holt_mem_free(&instance->mem, instance->links,
                 instance->links_capacity * sizeof *instance->links);
   holt_mem_free(&instance->mem, instance->process_name,
@@ -523,6 +524,13 @@ link_bind(struct instance *instance, struct link *link, struct term_slice pid)
 /*--------------------------------------------------------------------
  * Messages */
 
+static void
+await_node(struct instance *instance, struct term_slice node)
+{
+  awaited_add(&instance->awaited, &instance->mem, node,
+              uv_now(instance->timer.loop));
+}
+
 /* A list of nodes that run this instance. */
 static bool
 read_nodes(struct instance *instance, struct holt_etf_reader *reader)
@@ -538,6 +546,7 @@ read_nodes(struct instance *instance, struct holt_etf_reader *reader)
     }
     if (i < NODES_MAX) {
       instance->node_seen(instance->user, node);
+      await_node(instance, node);
     }
   }
   return count == 0 || term_read_nil(reader);
@@ -718,6 +727,8 @@ take_hello(struct instance *instance, struct dist_peer *peer,
     send_roll(instance, peer, hello.pid); /* It may not know. */
     return true;
   }
+  const char *const node = dist_peer_node(peer);
+  await_node(instance, term_slice(node, strlen(node)));
   struct link *link = link_of(instance, peer);
   if (link == NULL) {
     link = link_add(instance, peer);
@@ -732,7 +743,7 @@ take_hello(struct instance *instance, struct dist_peer *peer,
     return true;
   }
   const struct holt_time time = instance_now(instance);
-  const struct holt_member member = member_of(instance, dist_peer_node(peer));
+  const struct holt_member member = member_of(instance, node);
   inbox_finish(&instance->inbox, &time);
   uint32_t id;
   const int rv =
@@ -877,31 +888,6 @@ instance_edit(struct instance *instance)
   inbox_finish(&instance->inbox, &time);
   touch(instance);
   return instance->replica;
-}
-
-struct sources {
-  size_t complete;
-  size_t arriving;
-};
-
-static void
-count_source(void *user, const struct holt_actor_info *actor)
-{
-  struct sources *const sources = user;
-  if (!actor->self && actor->sight == HOLT_SIGHT_CONNECTED) {
-    *(actor->caught_up ? &sources->complete : &sources->arriving) += 1;
-  }
-}
-
-bool
-instance_is_loading(struct instance *instance)
-{
-  struct sources sources = { .complete = 0 };
-  if (!instance->has_loaded) {
-    holt_replica_actors(instance->replica, count_source, &sources);
-    instance->has_loaded = sources.complete > 0 && sources.arriving == 0;
-  }
-  return !instance->is_typed || sources.arriving > 0;
 }
 
 const struct settings *

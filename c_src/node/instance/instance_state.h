@@ -3,6 +3,7 @@
 #ifndef HOLT_NODE_INSTANCE_STATE_H
 #define HOLT_NODE_INSTANCE_STATE_H
 
+#include "instance/awaited.h"
 #include "instance/inbox.h"
 #include "instance/instance.h"
 #include "instance/roll.h"
@@ -55,6 +56,7 @@ struct instance {
   } subscribers[INSTANCE_SUBSCRIBERS];
   struct inbox inbox;
   struct roll roll;
+  struct awaited awaited;
   struct link *links;
   size_t links_count;
   size_t links_capacity;

@@ -14,7 +14,10 @@
 all() -> [{group, shared}].
 
 groups() ->
-    Cases = [reads_a_map, lists_a_group, watches_a_name, watches_a_group, stands_by],
+    Cases = [
+        reads_a_map, lists_a_group, watches_a_name, watches_a_group, stands_by,
+        a_new_daemon_waits_for_every_member
+    ],
     Extended = [
         a_slow_watcher_catches_up, listings_and_watches_are_bounded, standbys_need_the_quorum,
         standbys_outlast_a_change_of_the_conflict_rule
@@ -126,6 +129,32 @@ watches_a_group(Config) ->
         ok = call(B, holt_group, stop, [Scope]),
         follow(C, Scope, Copy, Staying)
     end).
+
+%% The daemon has the names of its one peer long before those of the other member.
+a_new_daemon_waits_for_every_member(Config) ->
+    Reg = holt_ct_cluster:registry(Config),
+    [A, B] = Nodes = holt_ct_cluster:nodes_of(Config),
+    start_everywhere(holt_registry, #{}, Config),
+    _ = call(A, holt_ct, register, [Reg, first, 1, []]),
+    Holder = call(B, holt_ct, register, [Reg, leader, 2, []]),
+    holt_ct_cluster:await_name(Nodes, Reg, leader, Holder),
+    Replica = holt_remote:process_name(Reg),
+    ok = call(B, sys, suspend, [Replica]),
+
+    Started = erlang:monotonic_time(millisecond),
+    Daemon = holt_ct_program:start_daemon(Config, path(Config), [A], []),
+    {C, _} = attach(path(Config)),
+    holt_ct_program:post(C, register, Reg, leader, null, 0),
+    wait_until(fun() -> is_pid(holt_ct_daemon:ask(A, Daemon, {whereis, Reg, first})) end),
+    ok = call(B, sys, resume, [Replica]),
+    Result = holt_ct_program:result(C),
+    %% A request that was answered only after the daemon's wait proves nothing.
+    case Result of
+        {taken, _, _} -> ?assert(call(B, erlang, is_process_alive, [Holder]));
+        _ -> ?assert(erlang:monotonic_time(millisecond) - Started >= 3000, Result)
+    end,
+    holt_ct_program:stop(C),
+    holt_daemon:stop(Daemon).
 
 stands_by(Config) ->
     with_program(holt_registry, #{}, Config, fun(Reg, [A, B] = Nodes, First, Daemon) ->
@@ -265,14 +294,18 @@ standbys_outlast_a_change_of_the_conflict_rule(Config) ->
 %%--------------------------------------------------------------------
 %% Helpers
 
-with_program(Module, Options, Config, Fun) ->
+start_everywhere(Module, Options, Config) ->
     Name = holt_ct_cluster:registry(Config),
-    Nodes = holt_ct_cluster:nodes_of(Config),
-    holt_ct_cluster:everywhere(Nodes, fun() ->
+    holt_ct_cluster:everywhere(holt_ct_cluster:nodes_of(Config), fun() ->
         {ok, _} = application:ensure_all_started(holt),
         {ok, Root} = Module:start_link(Options#{name => Name}),
         unlink(Root)
-    end),
+    end).
+
+with_program(Module, Options, Config, Fun) ->
+    Name = holt_ct_cluster:registry(Config),
+    Nodes = holt_ct_cluster:nodes_of(Config),
+    start_everywhere(Module, Options, Config),
     Daemon = holt_ct_program:start_daemon(Config, path(Config), Nodes, []),
     _ = holt_ct_daemon:members(Nodes, Name, [Daemon]),
     {Program, _} = attach(path(Config)),
