@@ -67,7 +67,8 @@ one_line_and_one_card_each(Config) ->
         {"'holt_default.state'", "map", "0 entries"}
     ],
     holt_ct:await_equal(Expected, fun() -> summaries(Site) end),
-    expect(Site, [status, "--json"], 0, [
+    %% A save does not wait for the daemon's copy.
+    await(Site, [status, "--json"], [
         "{\"instance\":\"holt_ct_entity.state\",\"keys\":\"map\",\"in_sync\":\\w+,\"names\":3,",
         "\"members\":4,[^}]*\"refused\":0,\"kind\":\"part\",\"declared\":\"holt_ct_entity\"}"
     ]),
