@@ -11,8 +11,8 @@ defmodule Holt.Store.Map do
   When nodes that were not connected have each created a state for one id, the state created first
   stays, unless it was deleted. The changes to the other are discarded, logged and counted.
 
-  The map stores no index. A query by field runs `c:Holt.Entity.index/1` on every state, for each
-  page.
+  The map stores no index. A query by field runs `c:Holt.Entity.Index.index/1` on every state, for
+  each page.
 
   The map cannot grant a lease, so `Holt.Singleton` refuses it.
   """
