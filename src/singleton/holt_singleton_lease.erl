@@ -311,12 +311,13 @@ give_up_start(#data{guard = Guard, child = Child} = Data) when Guard =:= none; i
 give_up_start(#data{is_ending = true} = Data) ->
     kill_child(Data);
 give_up_start(#data{config = #{name := Registry, poll_ms := Ms}, hangs = Hangs} = Data) ->
-    case holt_nif:members(Registry) of
-        [_, _ | _] ->
+    %% A daemon may be a member, but cannot take the lease.
+    case [A || #{actor := A} <- holt_view:present(Registry), not holt_actor:is_daemon(A)] of
+        [_ | _] ->
             ok = announce([{hung, Hangs + 1}], Data),
             Hung = Data#data{hangs = Hangs + 1, has_hung = true},
             kill_child(lose("its start function has not returned", Hung));
-        _ ->
+        [] ->
             start_timer(start, holt_deadline:new(Ms), Data)
     end.
 

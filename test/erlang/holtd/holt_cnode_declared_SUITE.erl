@@ -19,6 +19,7 @@ all() ->
         holt_ct:extended([
             a_singleton_fails_over_by_its_ring,
             a_singleton_with_a_lease,
+            a_daemon_does_not_end_a_slow_start,
             other_strategies_are_not_mistaken_for_a_ring,
             a_type_is_known_without_its_nodes,
             nodes_of_the_previous_release,
@@ -67,10 +68,10 @@ one_line_and_one_card_each(Config) ->
         {"'holt_default.state'", "map", "0 entries"}
     ],
     holt_ct:await_equal(Expected, fun() -> summaries(Site) end),
-    %% A save does not wait for the daemon's copy.
+    %% A save does not wait for the daemon's copy, and a repeated hello counts as refused.
     await(Site, [status, "--json"], [
         "{\"instance\":\"holt_ct_entity.state\",\"keys\":\"map\",\"in_sync\":\\w+,\"names\":3,",
-        "\"members\":4,[^}]*\"refused\":0,\"kind\":\"part\",\"declared\":\"holt_ct_entity\"}"
+        "\"members\":4,[^}]*\"refused\":\\d+,\"kind\":\"part\",\"declared\":\"holt_ct_entity\"}"
     ]),
     Port = holt_ct_http:port(Daemon),
     Page = holt_ct_http:await(Port, "/", {200, ["Runs on <b>", Runs]}),
@@ -171,6 +172,30 @@ a_singleton_with_a_lease(Config) ->
         holt_daemon:stop(Daemon)
     end),
     holt_ct_postgres:stop(Db).
+
+%% With another node, a start that takes this long would be killed and tried there.
+a_daemon_does_not_end_a_slow_start(Config) ->
+    Db = holt_ct_postgres:start(),
+    holt_ct_cluster:with_nodes(1, [], fun([A] = Nodes) ->
+        #{start := {M, F, Args}} = holt_ct_postgres:pool(Db),
+        call(A, fun() -> unlink(element(2, apply(M, F, Args))) end),
+        Starts = call(A, erlang, spawn, [timer, sleep, [infinity]]),
+        Child = #{id => ?BILLING, start => {?MODULE, start_slowly, [Starts]}},
+        Options = #{child => Child, store => holt_ct_postgres:store(#{}), poll_ms => 50},
+        holt_ct_declared:start(Nodes, [{holt_singleton, [Options]}]),
+        {_, Daemon} = Site = holt_ct_declared:start_daemon(Config, Nodes, [?BILLING], []),
+        await(Site, [status], "singleton\tready"),
+        IsRunning = fun() -> is_pid(call(A, holt_singleton, whereis, [?BILLING])) end,
+        holt_test:wait_until(IsRunning, 120000),
+        ?assertEqual({messages, [started]}, call(A, erlang, process_info, [Starts, messages])),
+        holt_daemon:stop(Daemon)
+    end),
+    holt_ct_postgres:stop(Db).
+
+start_slowly(Starts) ->
+    Starts ! started,
+    timer:sleep(32000),
+    gen_server:start_link(holt_ct_declared, 0, []).
 
 other_strategies_are_not_mistaken_for_a_ring(Config) ->
     holt_ct_cluster:with_nodes(1, [], fun(Nodes) ->
