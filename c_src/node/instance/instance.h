@@ -112,7 +112,7 @@ void instance_subscribe(struct instance *instance,
 struct holt_replica *instance_replica(const struct instance *instance);
 /* Returns the replica for a change, which is then replicated. */
 struct holt_replica *instance_edit(struct instance *instance);
-/* Returns whether a member that the first peers have listed is still missing. */
+/* Returns whether a member that the first peers have listed is missing. */
 bool instance_awaits_members(const struct instance *instance);
 /* Returns whether the type is unknown or the first copy is still arriving. */
 bool instance_is_loading(struct instance *instance);

@@ -178,7 +178,7 @@ a_daemon_does_not_end_a_slow_start(Config) ->
     Db = holt_ct_postgres:start(),
     holt_ct_cluster:with_nodes(1, [], fun([A] = Nodes) ->
         #{start := {M, F, Args}} = holt_ct_postgres:pool(Db),
-        call(A, fun() -> unlink(element(2, apply(M, F, Args))) end),
+        holt_ct:call(A, fun() -> unlink(element(2, apply(M, F, Args))) end),
         Starts = call(A, erlang, spawn, [timer, sleep, [infinity]]),
         Child = #{id => ?BILLING, start => {?MODULE, start_slowly, [Starts]}},
         Options = #{child => Child, store => holt_ct_postgres:store(#{}), poll_ms => 50},
