@@ -93,7 +93,7 @@ index(Fields) ->
 %%
 %% Name up to four fields: first those that `where' tests for equality, then that of `order_by'. The
 %% index serves both directions and every entity type in the table. It is named after the table and
-%% the fields, such as `holt_store_status_price'. An invalid argument raises `badarg'.
+%% the fields, with a hash at the end. An invalid argument raises `badarg'.
 %%
 %% == Options ==
 %%

@@ -11,7 +11,8 @@ defmodule Holt.Migration do
       end
 
   Every function is safe to repeat, and also works on a table that was created with
-  `Holt.Store.Postgres.schema/1`. An invalid option raises `ArgumentError`.
+  `Holt.Store.Postgres.schema/1`. Call them from `up/0` and `down/0`, because Ecto cannot reverse
+  them in `change/0`. An invalid option raises `ArgumentError`.
 
   holt does not depend on Ecto; your application does. See the
   [Phoenix guide](docs/guides/phoenix.md#migrations).
@@ -37,7 +38,7 @@ defmodule Holt.Migration do
   """
   @spec up(keyword()) :: :ok
   def up(options \\ []) do
-    options = Keyword.validate!(options, [version: @latest] ++ @common)
+    options = with_defaults(options, version: @latest)
     execute(:holt_postgres_schema.up(table(options), version(options)))
   end
 
@@ -49,7 +50,7 @@ defmodule Holt.Migration do
   """
   @spec down(keyword()) :: :ok
   def down(options \\ []) do
-    options = Keyword.validate!(options, [version: 1] ++ @common)
+    options = with_defaults(options, version: 1)
     execute(:holt_postgres_schema.down(table(options), version(options)))
   end
 
@@ -63,7 +64,7 @@ defmodule Holt.Migration do
   """
   @spec create_index([atom() | String.t(), ...], keyword()) :: :ok
   def create_index(fields, options \\ []) do
-    options = Keyword.validate!(options, [concurrently: false] ++ @common)
+    options = with_defaults(options, concurrently: false)
     table = table(options)
     execute(:holt_postgres_schema.ensure_index(table, fields(fields), concurrently(options)))
   end
@@ -71,10 +72,17 @@ defmodule Holt.Migration do
   @doc "Drops an index of `create_index/2`, and takes the same options."
   @spec drop_index([atom() | String.t(), ...], keyword()) :: :ok
   def drop_index(fields, options \\ []) do
-    options = Keyword.validate!(options, [concurrently: false] ++ @common)
+    options = with_defaults(options, concurrently: false)
     table = table(options)
     execute(:holt_postgres_schema.drop_index(table, fields(fields), concurrently(options)))
   end
+
+  @spec with_defaults(term(), keyword()) :: keyword()
+  defp with_defaults(options, defaults) when is_list(options),
+    do: Keyword.validate!(options, defaults ++ @common)
+
+  defp with_defaults(other, _defaults),
+    do: raise(ArgumentError, "the options are #{inspect(other)}; pass a keyword list")
 
   @spec execute([String.t()]) :: :ok
   defp execute(statements), do: Enum.each(statements, &Ecto.Migration.execute/1)

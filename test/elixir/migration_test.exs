@@ -40,7 +40,7 @@ defmodule Holt.MigrationTest do
     assert {columns("holt_store"), length(indexes("holt_store"))} == {@version_2, 2}
 
     for _ <- 1..2, do: sql(:holt_postgres_schema.ensure_index(table, ["price"], false))
-    assert "holt_store_price" in indexes("holt_store")
+    assert [_, _, "holt_store_price_" <> _] = indexes("holt_store")
 
     for _ <- 1..2, do: sql(:holt_postgres_schema.down(table, 2))
     assert {columns("holt_store"), length(indexes("holt_store"))} == {@version_1, 2}
@@ -50,23 +50,36 @@ defmodule Holt.MigrationTest do
     assert columns("holt_store") == []
   end
 
-  test "an invalid index is built again, and long names stay apart" do
+  test "an invalid index is built again, and similar fields have indexes of their own" do
     table = {"private", "lots"}
     sql(:holt_postgres_schema.up(table, 2))
     sql(:holt_postgres_schema.ensure_index(table, ["price"], true))
-
-    index = "'private.lots_price'::regclass"
-    sql(["UPDATE pg_index SET indisvalid = false WHERE indexrelid = #{index}"])
-
-    refute "lots_price" in indexes("private.lots")
+    assert [_, _, index] = indexes("private.lots")
+    sql(["UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'private.#{index}'::regclass"])
+    refute index in indexes("private.lots")
     sql(:holt_postgres_schema.ensure_index(table, ["price"], true))
-    assert "lots_price" in indexes("private.lots")
+    assert index in indexes("private.lots")
 
     long = for last <- ["a", "b"], do: [String.duplicate("x", 60), last]
-    for fields <- long, do: sql(:holt_postgres_schema.ensure_index(table, fields, false))
-    assert length(indexes("private.lots")) == 5
-    for fields <- long ++ long, do: sql(:holt_postgres_schema.drop_index(table, fields, true))
+    alike = long ++ [["seller_id"], ["seller", "id"], ["pkey"]]
+    for fields <- alike, do: sql(:holt_postgres_schema.ensure_index(table, fields, false))
+    assert length(indexes("private.lots")) == 8
+    for fields <- alike ++ alike, do: sql(:holt_postgres_schema.drop_index(table, fields, true))
     assert length(indexes("private.lots")) == 3
+  end
+
+  test "a repeat takes no lock on the table, and an index needs version 2" do
+    table = {:none, "holt_store"}
+    sql(:holt_postgres_schema.up(table, 1))
+    [check | _] = index = :holt_postgres_schema.ensure_index(table, ["price"], false)
+    assert inspect(:holt_ct_postgres.query(check, [])) =~ "call Holt.Migration.up(version: 2)"
+
+    statements = :holt_postgres_schema.up(table, 2) ++ index
+    sql(statements)
+    locks = "SELECT 1 FROM pg_locks WHERE relation = 'holt_store'::regclass AND mode LIKE 'Share%'"
+    locks = locks <> " OR mode = 'AccessExclusiveLock' AND relation IS NOT NULL"
+    body = Enum.map_join(statements, &"EXECUTE $sql$#{&1}$sql$;")
+    sql(["DO $all$ BEGIN #{body} ASSERT NOT EXISTS (#{locks}); END $all$"])
   end
 
   test "a bad option is named with its value and the fix" do
@@ -76,6 +89,7 @@ defmodule Holt.MigrationTest do
           {fn -> Migration.up(table: "a'b") end, ~r/:table .* is "a'b"; pass a name of lower/},
           {fn -> Migration.up(prefix: "a.b") end, ~r/:prefix .* is "a.b"; pass a name of lower/},
           {fn -> Migration.up(prefix: "a", table: "b.c") end, ~r/:table .* is "b.c"/},
+          {fn -> Migration.up(2) end, ~r/options are 2; pass a keyword list/},
           {fn -> Migration.up(tabel: "a") end, ~r/unknown keys \[:tabel\]/},
           {fn -> Migration.create_index(["a'b"]) end, ~r/are \["a'b"\]; pass a list of one to/},
           {fn -> Migration.drop_index([:a], concurrently: 1) end, ~r/is 1; pass true or false/}
@@ -124,7 +138,7 @@ defmodule Holt.MigrationTest do
   defp indexes(table) do
     select(
       "relname::text FROM pg_index JOIN pg_class ON pg_class.oid = indexrelid " <>
-        "WHERE indrelid = to_regclass('#{table}') AND indisvalid"
+        "WHERE indrelid = to_regclass('#{table}') AND indisvalid ORDER BY indexrelid"
     )
   end
 end

@@ -57,7 +57,7 @@ defmodule Holt.Store.Postgres do
   and the fields. An invalid argument raises `ArgumentError`.
 
       iex> [index, _analyze] = Holt.Store.Postgres.index([:status, :price])
-      iex> String.starts_with?(index, ~s(CREATE INDEX "holt_store_status_price" ON))
+      iex> String.starts_with?(index, ~s(CREATE INDEX "holt_store_status_price_))
       true
 
   ## Options

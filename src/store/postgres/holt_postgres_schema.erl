@@ -133,8 +133,21 @@ ensure_index({Schema, _} = Table, Fields, Concurrently) ->
     Index = quoted({Schema, index_name(Table, Fields)}),
     Oid = ["to_regclass('", Index, "')"],
     IsInvalid = ["(SELECT NOT indisvalid FROM pg_index WHERE indexrelid = ", Oid, ")"],
-    Create = create_index(Table, Fields, [["CONCURRENTLY " || Concurrently], "IF NOT EXISTS "]),
-    [provided(IsInvalid, drop_index(Table, Fields, false)) | Create].
+    Refusal = [
+        ["RAISE EXCEPTION 'an index on fields needs version 2 of the table ", name(Table), ";"],
+        " call Holt.Migration.up(version: 2) first'"
+    ],
+    %% Only a concurrent build takes no lock that holds up saves, and it cannot run in a block.
+    Create =
+        case Concurrently of
+            true -> create_index(Table, Fields, "CONCURRENTLY IF NOT EXISTS ");
+            false -> [provided([Oid, " IS NULL"], create_index(Table, Fields, ""))]
+        end,
+    [
+        provided([columns_of_version_2(Table), " < 3"], [Refusal]),
+        provided(IsInvalid, drop_index(Table, Fields, false))
+        | Create
+    ].
 
 %% The planner needs the statistics of the expressions, and ignores those of a partial index.
 -spec create_index(table(), Fields :: [binary()], Modifiers :: iodata()) -> [binary()].
@@ -152,13 +165,10 @@ drop_index({Schema, _} = Table, Fields, Concurrently) ->
     Index = quoted({Schema, index_name(Table, Fields)}),
     [iolist_to_binary(["DROP INDEX ", ["CONCURRENTLY " || Concurrently], "IF EXISTS ", Index])].
 
-%% A long name ends in a hash, so that two indexes whose fields begin alike do not pass for one.
+%% The hash tells `[seller, id]' from `[seller_id]', and two names apart that are cut short.
 -spec index_name(table(), Fields :: [binary()]) -> binary().
 index_name({_Schema, Table}, Fields) ->
-    case iolist_to_binary(lists:join($_, [Table | Fields])) of
-        Name when byte_size(Name) =< ?NAME_BYTES_MAX ->
-            Name;
-        Name ->
-            Hash = binary:encode_hex(<<(erlang:crc32(Name)):32>>),
-            <<Name:(?NAME_BYTES_MAX - 9)/binary, "_", (string:lowercase(Hash))/binary>>
-    end.
+    Name = iolist_to_binary(lists:join($_, [Table | Fields])),
+    Hash = binary:encode_hex(<<(erlang:crc32(lists:join($\s, [Table | Fields]))):32>>),
+    Kept = binary:part(Name, 0, min(byte_size(Name), ?NAME_BYTES_MAX - 1 - byte_size(Hash))),
+    <<Kept/binary, "_", (string:lowercase(Hash))/binary>>.
