@@ -25,7 +25,7 @@
 -export_type([member/0, member_info/0, peer_info/0, refused/0, named/0, ready_options/0]).
 -export_type([attributes/0, new_attributes/0, readiness_options/0, not_ready/0, instance/0]).
 -export_type([status/0, node_status/0, node_state/0, instance_status/0, kind/0, counts/0]).
--export_type([member_status/0, note/0, down/0, down_state/0]).
+-export_type([member_status/0, note/0, down/0, down_state/0, node_readiness/0]).
 
 -type member() :: {Name :: atom(), node()}.
 %% One node's part of an instance: the instance's name there, and the node.
@@ -85,11 +85,12 @@
 -type status() :: #{node := node(), nodes := [node_status()], instances := [instance_status()]}.
 %% The cluster as `node' sees it; see {@link status/0}.
 
--type node_status() :: #{
-    node := node(), state := node_state(), readiness := ok | {error, [not_ready(), ...]} | unknown
-}.
-%% `readiness' is what the node's last call of {@link readiness/1} would return now. It is `unknown'
-%% for a node that does not answer, runs an earlier release, or is a `holtd'.
+-type node_status() :: #{node := node(), state := node_state(), readiness := node_readiness()}.
+
+-type node_readiness() :: ok | {error, [not_ready(), ...]} | not_checked | unknown.
+%% What the node's last call of {@link readiness/1} would return now. `not_checked' stands for `ok'
+%% if there has been no such call. It is `unknown' for a node that does not answer, runs an earlier
+%% release, or is a `holtd'.
 
 -type node_state() ::
     up | no_answer | holtd | indirect | suspect | lost | never_seen | stopped | legacy.

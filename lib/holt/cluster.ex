@@ -444,7 +444,8 @@ defmodule Holt.Cluster do
 
     * `:node` - this node.
     * `:nodes` - a map for each node, with `:node`, `:state` and `:readiness`. The readiness is what
-      the node's last call of `readiness/1` would return now, or `:unknown`.
+      the node's last call of `readiness/1` would return now. It is `:not_checked` in place of `:ok`
+      if there has been no such call, and `:unknown` without an answer.
     * `:instances` - a map for each entity type, singleton, supervisor, registry, group scope and
       map, with `:name`, `:kind`, `:state`, `:counts`, `:members` and up to ten children that are
       `:down`. If a child's module defines `format_status`, its exit reason is cut down to the kind

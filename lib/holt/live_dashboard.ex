@@ -60,13 +60,15 @@ defmodule Holt.LiveDashboard do
       def render(var!(assigns)) do
         ~H"""
         <div id="holt">
-          <div id="holt-alerts">
+          <div id="holt-alerts" class="sticky-top">
             <div :for={alert <- Holt.LiveDashboard.Tables.alerts(@holt)} class={alert.class}>
               <%= alert.text %>
             </div>
           </div>
           <div :for={table <- Holt.LiveDashboard.Tables.tables(@holt)} id={table.id} class="mb-4">
-            <h5 class="card-title"><%= table.title %></h5>
+            <h5 class="card-title">
+              <%= table.title %> <small class="text-muted ml-2"><%= table.time %></small>
+            </h5>
             <div :if={table.rows != []} class="card tabular-card mb-2 table-responsive">
               <table class="table table-sm table-hover mb-0 small">
                 <thead>

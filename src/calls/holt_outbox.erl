@@ -13,7 +13,7 @@
 
 -behaviour(gen_server).
 
--export([send/2, send/3, flush/1]).
+-export([send/2, send/3, flush/1, longest/2]).
 -export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export([code_change/3]).
 %% For spawn
@@ -122,6 +122,11 @@ flush(Name) ->
         _ -> ok
     end.
 
+%% @doc Returns the largest queues for one kind of target, with the number of their casts.
+-spec longest(Kind :: module(), Count :: pos_integer()) -> [{Key :: term(), Casts :: integer()}].
+longest(Kind, Count) ->
+    gen_server:call(?MODULE, {longest, Kind, Count}, infinity).
+
 -spec stall_time() -> holt_deadline:deadline().
 stall_time() ->
     holt_deadline:new(?STALL_MS).
@@ -144,6 +149,14 @@ handle_call({cast, Target, Message, Bytes, Sender}, _From, #data{next = Number} 
         true -> {reply, refused, Data};
         false -> add(Target, Cast, Data#data{next = Number + 1})
     end;
+handle_call({longest, Kind, Count}, _From, #data{queues = Queues} = Data) ->
+    Sizes = [{-B, Key} || {{Of, Key}, #queue{bytes = B}} <- maps:to_list(Queues), Of =:= Kind],
+    Longest = [
+        {Key, length(Batch) + length(holt_cast_queue:to_list(Casts))}
+     || {_, Key} <- lists:sublist(lists:sort(Sizes), Count),
+        #queue{batch = Batch, casts = Casts} <- [map_get({Kind, Key}, Queues)]
+    ],
+    {reply, Longest, Data};
 handle_call(_Request, _From, Data) ->
     {reply, {error, unsupported}, Data}.
 

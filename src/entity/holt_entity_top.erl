@@ -3,7 +3,7 @@
 %% @doc Finds the busiest active entities of a type.
 -module(holt_entity_top).
 
--export([top/2, busiest/2]).
+-export([top/2]).
 %% For other nodes
 -export([local/2]).
 

@@ -35,7 +35,7 @@ defmodule Holt.DashboardTest do
     refute Test.call(b, Holt.Cluster, :ready?, [[members: 3]])
 
     await(a, "nodes", [
-      "#{a} | up | ready | 3 | #{if node(report) == a, do: 1, else: 0}",
+      "#{a} | up | not probed yet | 3 | #{if node(report) == a, do: 1, else: 0}",
       "#{b} | up | not ready: 2 of the 3 required members are present and synchronized | 1 | " <>
         "#{if node(report) == b, do: 2, else: 1}"
     ])
@@ -70,6 +70,16 @@ defmodule Holt.DashboardTest do
     assert String.starts_with?(missing, "#{b}. ")
     assert List.last(lines(page, "nodes")) == "#{b} | no answer | unknown | 1 | 1"
     assert page.results.stuck == {:ok, {[], []}}
+
+    :ok = Test.kill(b)
+    Lab.await(fn -> List.last(lines(open(a), "nodes")) =~ "#{b} | lost for " end)
+    %{results: %{status: {:ok, status}}} = page = open(a)
+    assert ["No answer from " <> _] = alerts(page)
+
+    later =
+      put_in(status, [:instances, Access.all(), :members, Access.at(1), :notes], lost_ms: 400_000)
+
+    assert alerts(put_in(page.results.status, {:ok, later})) == []
   end
 
   test "stuck work is shown, retried and discarded, and a busy entity", %{nodes: [a, b]} do
@@ -96,20 +106,29 @@ defmodule Holt.DashboardTest do
     assert Enum.map(table(read_only, "stuck").rows, & &1.buttons) == [[], [], []]
     assert click(a, read_only, "discard", password) == read_only
 
-    page = click(a, page, "discard", password)
-    assert {alerts(page), stuck(page)} == {["Discarded."], [hello, alarm]}
-    assert alerts(click(a, page, "discard", password)) == ["That is no longer stuck."]
+    # The second click comes while the first is under way.
+    page = Test.call(a, Dashboard, :click, [page, ["retry", "discard"], password])
+    assert ~s(Discarded the cast for Lab.Mailer "<i>".) in alerts(page)
+    assert stuck(page) == [hello, alarm]
+    assert ["Nothing to discard: " <> _ | _] = alerts(click(a, page, "discard", password))
     page = click(a, page, "discard", alarm)
+    assert {hd(alerts(page)), stuck(page)} == {"Discarded the alarm for Lab.Mailer 3.", [hello]}
 
     for node <- [a, b], do: Lab.set(node, :mail, :up)
     # The cast's own next attempt may come first.
-    assert [notice] = alerts(click(a, page, "retry", hello))
-    assert notice in ["The next attempt has started.", "That is no longer stuck."]
+    assert hd(alerts(click(a, page, "retry", hello))) =~ ~r/^(Retrying|Nothing to retry:) the cast/
     await(a, "stuck", [])
     assert Test.call(a, Mailer, :call, ["<i>", :sent]) == [{:hello, <<255>>}]
 
     spinner = Lab.client(b, ["<i>"], {Mailer, :read, []})
     Lab.await(fn -> match?([~s(Lab.Mailer "<i>" | ) <> _ | _], lines(open(a), "busiest")) end)
+
+    # Casts wait on their sender's node while the entity handles the first.
+    pid = Test.call(a, Mailer, :whereis, [1])
+    :ok = Test.call(a, :sys, :suspend, [pid])
+    for mail <- 1..200, do: :ok = Test.call(b, Mailer, :cast, [1, mail])
+    assert hd(lines(open(a), "busiest")) =~ ~r/^Lab.Mailer 1 \| \S* \| \d* \| 200 \| /
+    :ok = Test.call(a, :sys, :resume, [pid])
     Lab.results(spinner)
   end
 

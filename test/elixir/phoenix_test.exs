@@ -78,9 +78,9 @@ defmodule Holt.PhoenixTest do
       Browser.visit(browser, address <> "/dashboard/holt")
       eventually(fn -> Browser.count(browser, "#holt-stuck button") == 4 end, 30_000)
       Browser.click(browser, "#holt-stuck [phx-click=retry]")
-      eventually(fn -> Browser.text(browser, "#holt-alerts") =~ "attempt has started" end, 30_000)
+      eventually(fn -> Browser.text(browser, "#holt-alerts") =~ "Retrying the cast" end, 30_000)
       Browser.click(browser, "#holt-stuck [phx-click=discard]")
-      assert Browser.accept_dialog(browser) =~ ~s(Discard this cast for Lab.Mailer "#{id}"?)
+      assert Browser.accept_dialog(browser) =~ ~s(Discard the cast for Lab.Mailer "#{id}"?)
       eventually(fn -> Browser.count(browser, "#holt-stuck tbody tr") == 1 end, 30_000)
       assert [%{receiver: {Lab.Mailer, 3}}] = Lab.Mailer.stuck()
     end

@@ -11,17 +11,22 @@ defmodule Holt.LiveDashboard.Page do
   # To measure a million entities takes a while, so that gets at most a tenth of the time.
   @rest_factor 9
 
-  defstruct [:node, :may_repair?, :notice, :measure_at, results: %{}, jobs: %{}]
+  @notice_ms 10_000
+  @notices_max 3
+
+  defstruct [:node, :may_repair?, :measure_at, notices: [], results: %{}, read_at: %{}, jobs: %{}]
 
   @type action :: :retry | :discard
-  @type job :: :status | :stuck | :busiest | {:repair, row :: String.t()}
+  @type job :: :status | :stuck | :busiest | {action(), row :: String.t()}
   @type result :: {:ok, term()} | {:error, term()}
+  @type notice :: {action(), :holt_entity.stuck() | nil, result()}
   @type t :: %__MODULE__{
           node: node(),
           may_repair?: boolean(),
-          notice: nil | {action(), result()},
+          notices: [{notice(), until_ms :: integer()}],
           measure_at: integer(),
           results: %{job() => result()},
+          read_at: %{job() => DateTime.t()},
           jobs: %{job() => {reference(), started_ms :: integer()}}
         }
 
@@ -33,7 +38,10 @@ defmodule Holt.LiveDashboard.Page do
   def stuck_max, do: @stuck_max
 
   @spec refresh(t()) :: t()
-  def refresh(page), do: start(page, :status, fn -> call(page, :holt_cluster, :status, []) end)
+  def refresh(page) do
+    notices = Enum.filter(page.notices, fn {_notice, until_ms} -> until_ms > now() end)
+    start(%{page | notices: notices}, :status, fn -> call(page, :holt_cluster, :status, []) end)
+  end
 
   @doc "Returns what the browser calls a stuck cast, which then need not send a term back."
   @spec row(:holt_entity.stuck()) :: String.t()
@@ -52,14 +60,18 @@ defmodule Holt.LiveDashboard.Page do
   @spec repair(t(), action(), atom(), term()) :: t()
   defp repair(page, action, function, row) do
     case Enum.find(stuck(page), fn {_type, stuck} -> row(stuck) == row end) do
-      {type, %{ref: ref}} ->
-        run = fn -> {action, call(page, :holt_entity, function, [type, ref])} end
-        start(%{page | notice: nil}, {:repair, row}, run)
+      {type, %{ref: ref} = stuck} ->
+        run = fn -> {action, stuck, call(page, :holt_entity, function, [type, ref])} end
+        start(page, {action, row}, run)
 
       nil ->
-        %{page | notice: {action, {:ok, {:error, :not_found}}}}
+        notify(page, {action, nil, {:ok, {:error, :not_found}}})
     end
   end
+
+  @spec notify(t(), notice()) :: t()
+  defp notify(page, notice),
+    do: %{page | notices: Enum.take([{notice, now() + @notice_ms} | page.notices], @notices_max)}
 
   @spec stuck(t()) :: [{module(), :holt_entity.stuck()}]
   defp stuck(%{results: %{stuck: {:ok, {stuck, _missing}}}}), do: stuck
@@ -89,13 +101,16 @@ defmodule Holt.LiveDashboard.Page do
     do: put(%{page | measure_at: now() + @rest_factor * ms}, :busiest, result)
 
   # A read that began before the repair would bring the row back.
-  defp finish(page, {:repair, _row}, notice, _ms),
-    do: read_stuck(%{page | notice: notice, jobs: Map.delete(page.jobs, :stuck)})
+  defp finish(page, {_action, _row}, notice, _ms),
+    do: %{page | jobs: Map.delete(page.jobs, :stuck)} |> notify(notice) |> read_stuck()
 
   defp finish(page, job, result, _ms), do: put(page, job, result)
 
   @spec put(t(), job(), result()) :: t()
-  defp put(page, job, result), do: %{page | results: Map.put(page.results, job, result)}
+  defp put(page, job, result) do
+    read_at = Map.put(page.read_at, job, DateTime.utc_now())
+    %{page | results: Map.put(page.results, job, result), read_at: read_at}
+  end
 
   @spec read_stuck(t()) :: t()
   defp read_stuck(page), do: ask_members(page, :stuck, @stuck_max)

@@ -10,6 +10,8 @@ defmodule Holt.LiveDashboard.Tables do
   @term_max 240
 
   @kinds [:entity, :singleton, :leased_singleton, :supervisor, :names, :registry, :groups, :map]
+  # The work of a node that is lost for longer has failed over, so the page lacks nothing.
+  @lost_alert_ms 300_000
   @missing [:no_answer, :suspect, :lost, :indirect, :never_seen]
 
   @type part :: %{text: String.t(), class: String.t() | nil}
@@ -17,13 +19,17 @@ defmodule Holt.LiveDashboard.Tables do
   @type table :: %{
           id: String.t(),
           title: String.t(),
+          time: String.t() | nil,
           columns: [String.t()],
           rows: [row()],
           notes: [String.t()]
         }
 
   @spec alerts(Page.t()) :: [part()]
-  def alerts(page), do: trouble(page.results[:status], page.node) ++ notice(page.notice)
+  def alerts(page) do
+    notices = for {notice, _until_ms} <- page.notices, do: notice(notice)
+    trouble(page.results[:status], page.node) ++ notices
+  end
 
   @spec trouble(Page.result() | nil, node()) :: [part()]
   defp trouble(nil, node), do: [alert("Asking #{node}...", "light")]
@@ -35,7 +41,13 @@ defmodule Holt.LiveDashboard.Tables do
     do: [alert("No answer from #{node}: #{show(reason, @term_max)}", "danger")]
 
   defp trouble({:ok, status}, _node) do
-    case for %{state: state, node: node} <- status.nodes, state in @missing, do: node do
+    missing =
+      for %{state: state, node: node} <- status.nodes,
+          state in @missing,
+          state != :lost or lost_ms(status, node) < @lost_alert_ms,
+          do: node
+
+    case missing do
       [] -> []
       nodes -> [alert(without(nodes, "stuck casts, exit reasons and busy entities"), "danger")]
     end
@@ -45,18 +57,45 @@ defmodule Holt.LiveDashboard.Tables do
   defp without(nodes, what),
     do: "No answer from #{Enum.join(nodes, ", ")}. The #{what} there are missing from this page."
 
-  @spec notice(nil | {Page.action(), Page.result()}) :: [part()]
-  defp notice(nil), do: []
-  defp notice({:retry, {:ok, :ok}}), do: [alert("The next attempt has started.", "success")]
-  defp notice({:discard, {:ok, :ok}}), do: [alert("Discarded.", "success")]
-  defp notice({_, {:ok, {:error, :not_found}}}), do: [alert("That is no longer stuck.", "info")]
+  @spec lost_ms(:holt_cluster.status(), node()) :: non_neg_integer()
+  defp lost_ms(status, node) do
+    members = Enum.flat_map(status.instances, & &1.members)
+    Enum.max([0 | for(%{node: ^node, notes: notes} <- members, {:lost_ms, ms} <- notes, do: ms)])
+  end
 
-  defp notice({action, {_, reason}}),
-    do: [alert("The #{action} was not confirmed: #{show(reason, @term_max)}", "danger")]
+  @spec notice(Page.notice()) :: part()
+  defp notice({:retry, stuck, {:ok, :ok}}), do: alert("Retrying #{subject(stuck)}.", "success")
+  defp notice({:discard, stuck, {:ok, :ok}}), do: alert("Discarded #{subject(stuck)}.", "success")
+
+  defp notice({action, stuck, {:ok, {:error, :not_found}}}),
+    do: alert("Nothing to #{action}: #{subject(stuck)} is no longer stuck.", "info")
+
+  defp notice({action, stuck, {_, reason}}) do
+    why = show(reason, @term_max)
+    alert("The #{action} of #{subject(stuck)} was not confirmed: #{why}", "danger")
+  end
+
+  @spec subject(:holt_entity.stuck() | nil) :: String.t()
+  defp subject(nil), do: "that cast or alarm"
+
+  defp subject(stuck),
+    do: "the #{stuck.kind} for #{Enum.map_join(entity(stuck.receiver), & &1.text)}"
 
   @spec tables(Page.t()) :: [table()]
-  def tables(%{results: %{status: {:ok, status}}} = page),
-    do: [nodes(status), stuck(page), down(status), instances(status), busiest(page)]
+  def tables(%{results: %{status: {:ok, status}}} = page) do
+    tables = [
+      status: nodes(status),
+      stuck: stuck(page),
+      status: down(status),
+      status: instances(status),
+      busiest: busiest(page)
+    ]
+
+    for {job, table} <- tables do
+      time = page.read_at[job]
+      %{table | time: time && "as of #{Calendar.strftime(time, "%X")} UTC"}
+    end
+  end
 
   def tables(_page), do: []
 
@@ -71,18 +110,17 @@ defmodule Holt.LiveDashboard.Tables do
       for %{node: node, state: state, readiness: readiness} <- status.nodes do
         sum = fn key -> counts |> Map.get(node, []) |> Enum.map(&(&1[key] || 0)) |> Enum.sum() end
         numbers = for key <- [:active, :running], do: text(sum.(key))
-        row([text(node), node_state(state), readiness(readiness) | numbers])
+        words = :holt_overview_text.state(state, lost_ms: lost_ms(status, node))
+        state = text(words, if(state in @missing, do: "text-danger"))
+        row([text(node), state, readiness(readiness) | numbers])
       end
 
     table("nodes", "Nodes", ["Node", "State", "Readiness", "Entities", "Children"], rows, [])
   end
 
-  @spec node_state(:holt_cluster.node_state()) :: [part()]
-  defp node_state(state),
-    do: text(:holt_overview_text.state(state, []), if(state in @missing, do: "text-danger"))
-
-  @spec readiness(:ok | {:error, [:holt_cluster.not_ready()]} | :unknown) :: [part()]
+  @spec readiness(:holt_cluster.node_readiness()) :: [part()]
   defp readiness(:ok), do: text("ready", "text-success")
+  defp readiness(:not_checked), do: text("not probed yet", "text-muted")
   defp readiness(:unknown), do: text("unknown", "text-muted")
 
   defp readiness({:error, reasons}) do
@@ -114,33 +152,31 @@ defmodule Holt.LiveDashboard.Tables do
   defp stuck_row(stuck, page) do
     id = Page.row(stuck)
     from = if stuck.kind == :alarm, do: text("its alarm"), else: entity(stuck.sender)
-    seconds = max(0, div(stuck.next_attempt - System.os_time(:millisecond) + 999, 1000))
+    next = stuck.next_attempt |> DateTime.from_unix!(:millisecond) |> Calendar.strftime("%X")
 
     cells = [
       entity(stuck.receiver),
       from,
       code(show(stuck.message, @term_max)),
       code(error(stuck.last_error)),
-      text("#{stuck.attempts}, next in #{seconds} s", "text-nowrap"),
+      text("#{stuck.attempts}, next at #{next}", "text-nowrap"),
       text(stuck.waiting)
     ]
 
-    busy? = is_map_key(page.jobs, {:repair, id})
-    %{id: id, cells: cells, buttons: if(page.may_repair?, do: buttons(stuck, busy?), else: [])}
+    %{id: id, cells: cells, buttons: if(page.may_repair?, do: buttons(stuck, page), else: [])}
   end
 
-  @spec buttons(:holt_entity.stuck(), boolean()) :: [map()]
-  defp buttons(stuck, busy?) do
-    receiver = Enum.map_join(entity(stuck.receiver), & &1.text)
-    question = "Discard this #{stuck.kind} for #{receiver}? It cannot be undone."
+  @spec buttons(:holt_entity.stuck(), Page.t()) :: [map()]
+  defp buttons(stuck, page) do
+    question = "Discard #{subject(stuck)}? It cannot be undone."
 
-    for {event, style, confirm} <- [{"retry", "primary", nil}, {"discard", "danger", question}] do
+    for {action, style, confirm} <- [{:retry, "primary", nil}, {:discard, "danger", question}] do
       %{
-        event: event,
-        text: String.capitalize(event),
+        event: Atom.to_string(action),
+        text: String.capitalize(Atom.to_string(action)),
         class: "btn btn-sm btn-outline-#{style} py-0 ml-1",
         confirm: confirm,
-        disabled?: busy?
+        disabled?: is_map_key(page.jobs, {action, Page.row(stuck)})
       }
     end
   end
@@ -225,12 +261,13 @@ defmodule Holt.LiveDashboard.Tables do
     {found, notes} = found(page.results[:busiest], "busy entities")
 
     rows =
-      for {type, busy} <- found do
-        numbers = [busy.message_queue_len, busy.reductions, "#{div(busy.memory, 1000)} kB"]
-        row([entity({type, busy.id}), text(busy.node) | Enum.map(numbers, &text/1)])
+      for busy <- found do
+        memory = busy[:memory] && "#{div(busy.memory, 1000)} kB"
+        figures = [busy[:node], busy[:message_queue_len], busy.casts, busy[:reductions], memory]
+        row([entity(busy.entity) | Enum.map(figures, &text/1)])
       end
 
-    columns = ["Entity", "Node", "Mailbox", "Reductions", "Memory"]
+    columns = ["Entity", "Node", "Mailbox", "Queued casts", "Reductions", "Memory"]
     table("busiest", "Busiest entities", columns, rows, notes)
   end
 
@@ -245,7 +282,7 @@ defmodule Holt.LiveDashboard.Tables do
 
   @spec table(String.t(), String.t(), [String.t()], [row()], [String.t()]) :: table()
   defp table(id, title, columns, rows, notes),
-    do: %{id: "holt-" <> id, title: title, columns: columns, rows: rows, notes: notes}
+    do: %{id: "holt-" <> id, title: title, time: nil, columns: columns, rows: rows, notes: notes}
 
   @spec row([[part()]]) :: row()
   defp row(cells), do: %{id: nil, cells: cells, buttons: []}

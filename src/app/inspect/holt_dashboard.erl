@@ -12,6 +12,9 @@
 
 %% The entity types and the nodes to ask about each.
 -type members() :: [{module(), node()}].
+-type entity() :: {module(), Id :: term()}.
+%% It has the keys of holt_entity:busy() too, unless only its casts make it busy.
+-type busy() :: #{entity := entity(), casts := non_neg_integer(), atom() => term()}.
 
 %% @doc Returns the failing casts and alarms, each with a type through which it can be repaired, and
 %% with its message as the receiver's `format_status/1' shows it.
@@ -29,15 +32,33 @@ redact(#{receiver := {Type, _Id}, message := Message} = Stuck) ->
     Stuck#{message := holt_entity_redaction:message(Message, Type)}.
 
 %% @doc Returns the busiest entities, and leaves out those that are idle.
--spec busiest(members(), Count :: pos_integer()) ->
-    {[{module(), holt_entity:busy()}], Missing :: [node()]}.
+%%
+%% An entity takes one batch of casts at a time.  The others wait on the nodes of their senders, so
+%% its mailbox does not show them.
+-spec busiest(members(), Count :: pos_integer()) -> {[busy()], Missing :: [node()]}.
 busiest(Members, Count) ->
     Calls = [{Node, holt_entity_top, local, [Type, Count]} || {Type, Node} <- Members],
     {Found, Missing} = ask(Members, Calls),
-    Types = maps:from_list([{Pid, Type} || {Type, #{pid := Pid}} <- Found]),
-    Busy = [E || {_, #{message_queue_len := Length, reductions := R} = E} <- Found, Length + R > 0],
-    Busiest = holt_entity_top:busiest(Busy, Count),
-    {[{map_get(Pid, Types), Entity} || #{pid := Pid} = Entity <- Busiest], Missing}.
+    Measured = maps:from_list([{{Type, Id}, Busy} || {Type, #{id := Id} = Busy} <- Found]),
+    Casts = queued_casts(lists:usort([Node || {_Type, Node} <- Members]) -- Missing, Count),
+    All = [
+        (maps:get(Entity, Measured, #{}))#{entity => Entity, casts => maps:get(Entity, Casts, 0)}
+     || Entity <- maps:keys(maps:merge(Measured, Casts))
+    ],
+    Ranked = lists:sort([{rank(Busy), Busy} || Busy <- All]),
+    {[Busy || {Rank, Busy} <- lists:sublist(Ranked, Count), Rank =/= {0, 0}], Missing}.
+
+-spec rank(busy()) -> {integer(), integer()}.
+rank(#{casts := Casts} = Busy) ->
+    {-Casts - maps:get(message_queue_len, Busy, 0), -maps:get(reductions, Busy, 0)}.
+
+%% A node of release 0.5.0 does not have the function.
+-spec queued_casts([node()], Count :: pos_integer()) -> #{entity() => non_neg_integer()}.
+queued_casts(Nodes, Count) ->
+    Calls = [{Node, holt_outbox, longest, [holt_target_entity, Count]} || Node <- Nodes],
+    Answers = holt_remote:multicall(Calls, ?ASK_MS),
+    Add = fun({Entity, Casts}, Sums) -> Sums#{Entity => maps:get(Entity, Sums, 0) + Casts} end,
+    lists:foldl(Add, #{}, lists:append([Queues || {ok, Queues} <- Answers])).
 
 -spec ask(members(), [{node(), module(), atom(), [term()]}]) ->
     {[{module(), map()}], Missing :: [node()]}.

@@ -47,8 +47,7 @@ state_of_other({ok, _Readiness}) -> [up];
 state_of_other({error, {failed, _}}) -> [];
 state_of_other({error, _}) -> [no_answer].
 
--spec readiness(holt_remote:answer() | not_asked) ->
-    ok | {error, [holt_cluster:not_ready(), ...]} | unknown.
+-spec readiness(holt_remote:answer() | not_asked) -> holt_cluster:node_readiness().
 readiness({ok, Readiness}) -> Readiness;
 readiness(_NoAnswer) -> unknown.
 

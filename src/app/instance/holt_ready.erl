@@ -53,15 +53,18 @@ check(Options) ->
 
 %% @doc Returns what the last check would return now.  It logs nothing and proves nothing, so that
 %% looking at a node does not change the result of its probe.
--spec peek() -> ok | {error, [reason(), ...]}.
+-spec peek() -> ok | {error, [reason(), ...]} | not_checked.
 peek() ->
-    Options =
-        case holt_node_facts:get({?MODULE, options}) of
-            none -> #{members => 1, ignore_refused => false};
-            Last -> Last
-        end,
+    case holt_node_facts:get({?MODULE, options}) of
+        none -> peek(#{members => 1, ignore_refused => false}, not_checked);
+        Last -> peek(Last, ok)
+    end.
+
+%% Without a check, the options are unknown, and so is whether the node has started all it needs.
+-spec peek(options(), Passed) -> Passed | {error, [reason(), ...]}.
+peek(Options, Passed) ->
     case reasons(Options#{is_peek => true}) of
-        [] -> ok;
+        [] -> Passed;
         Reasons -> {error, Reasons}
     end.
 

@@ -38,7 +38,9 @@ defmodule Lab.Dashboard do
 
   def open(node, may_repair?), do: node |> Page.new(may_repair?) |> refresh()
   def refresh(page), do: page |> Page.refresh() |> settle()
-  def click(page, event, row), do: page |> Page.handle_event(event, %{"row" => row}) |> settle()
+
+  def click(page, events, row),
+    do: settle(Enum.reduce(List.wrap(events), page, &Page.handle_event(&2, &1, %{"row" => row})))
 
   def settle(%{jobs: jobs} = page) when jobs == %{}, do: page
 
