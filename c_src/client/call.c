@@ -7,6 +7,7 @@
 #include "answer.h"
 #include "json.h"
 #include "run.h"
+#include "spelling.h"
 #include "syntax.h"
 #include "text/report.h"
 
@@ -43,37 +44,12 @@ void
 check_request(const struct client *client)
 {
   if (client->arguments_count > 2) {
-    client_check_key(client, client->arguments[1]);
+    client_check_term(client, "key", client->arguments[1]);
   }
-  ei_x_buff scratch;
-  const char *at;
-  client_must(ei_x_new(&scratch) == 0);
-  const char *const wrong =
-    syntax_read(request_of(client), client->syntax, &scratch, &at);
-  (void)ei_x_free(&scratch);
-  if (wrong != NULL) {
-    client_fail(EXIT_USAGE, "invalid request at \"%s\": %s", at, wrong);
-  }
+  client_check_term(client, "request", request_of(client));
   if (client->timeout_ms == 0) {
     client_fail(EXIT_USAGE, "--timeout-ms 0: a call or cast needs 1 or more");
   }
-}
-
-static bool
-is_ambiguous(const char *text)
-{
-  ei_x_buff erlang;
-  ei_x_buff elixir;
-  const char *at;
-  client_must(ei_x_new(&erlang) == 0 && ei_x_new(&elixir) == 0);
-  const bool differs =
-    syntax_read(text, SYNTAX_ERLANG, &erlang, &at) == NULL &&
-    syntax_read(text, SYNTAX_ELIXIR, &elixir, &at) == NULL &&
-    (erlang.index != elixir.index ||
-     memcmp(erlang.buff, elixir.buff, (size_t)erlang.index) != 0);
-  (void)ei_x_free(&erlang);
-  (void)ei_x_free(&elixir);
-  return differs;
 }
 
 /* "anna" is a charlist without --elixir.  A query for the wrong key finds
@@ -81,12 +57,8 @@ is_ambiguous(const char *text)
 static void
 refuse_ambiguous_terms(const struct client *client)
 {
-  if (client->syntax == SYNTAX_ELIXIR ||
-      strncmp(client->arguments[0], "Elixir.", strlen("Elixir.")) != 0) {
-    return;
-  }
   for (int i = 1; i < client->arguments_count; i++) {
-    if (is_ambiguous(client->arguments[i])) {
+    if (spelling_is_ambiguous(client, client->arguments[i])) {
       client_fail(EXIT_USAGE,
                   "%s means one term in Erlang and another in Elixir; add "
                   "--elixir and write it as in Elixir",
@@ -130,6 +102,20 @@ print_exit(const struct client *client, struct holt_etf_reader *reason)
 }
 
 static int
+print_failure(const struct client *client, struct holt_etf_reader *failure)
+{
+  struct text detail = { .bytes = NULL };
+  text_puts(&detail, "the request has failed with ");
+  if (!syntax_show(failure, client->syntax, &detail)) {
+    answer_unexpected(client);
+  }
+  text_puts(&detail, "; nothing was stored");
+  const int status = fail(client, EXIT_REFUSED, "failed", detail.bytes);
+  text_deinit(&detail);
+  return status;
+}
+
+static int
 status_of(const char *error)
 {
   static const struct {
@@ -140,6 +126,7 @@ status_of(const char *error)
     { "a_singleton", EXIT_USAGE },  { "bad_request", EXIT_USAGE },
     { "timeout", EXIT_NO_REPLY },   { "bad_reply", EXIT_NO_REPLY },
     { "too_large", EXIT_NO_REPLY }, { "nomem", EXIT_NO_REPLY },
+    { "finished", EXIT_NOTHING },
   };
   for (size_t i = 0; i < sizeof statuses / sizeof statuses[0]; i++) {
     if (strcmp(error, statuses[i].error) == 0) {
@@ -238,6 +225,9 @@ deliver(struct client *client, bool is_cast)
   if (answer_is_atom(&answer, "exited")) {
     return print_exit(client, &answer);
   }
+  if (answer_is_atom(&answer, "failed")) {
+    return print_failure(client, &answer);
+  }
   if (answer_is_atom(&answer, "local")) {
     return call_program(client, is_cast, answer);
   }
@@ -256,5 +246,11 @@ run_call(struct client *client)
 int
 run_cast(struct client *client)
 {
-  return deliver(client, true);
+  const bool is_down =
+    client->arguments_count == 2 && singleton_is_down(client);
+  const int status = deliver(client, true);
+  if (is_down && status == EXIT_FOUND) {
+    note_singleton_down(client, "; the cast is dropped if it stays down");
+  }
+  return status;
 }

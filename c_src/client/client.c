@@ -88,14 +88,17 @@ client_put_key(struct client *client, const char *text)
 }
 
 void
-client_check_key(const struct client *client, const char *text)
+client_check_term(const struct client *client, const char *what,
+                  const char *text)
 {
   ei_x_buff scratch;
   const char *at;
   client_must(ei_x_new(&scratch) == 0);
   const char *const wrong = syntax_read(text, client->syntax, &scratch, &at);
   if (wrong != NULL) {
-    client_fail(EXIT_USAGE, "invalid key at \"%s\": %s", at, wrong);
+    client_fail(EXIT_USAGE, "invalid %s at %s\"%s\": %s", what,
+                *at == '\0' ? "the end of " : "", *at == '\0' ? text : at,
+                wrong);
   }
   (void)ei_x_free(&scratch);
 }
@@ -131,9 +134,10 @@ client_check(const struct client *client, const struct holt_etf_reader *answer)
       text.type == HOLT_ETF_BINARY) {
     const char *const asked =
       client->arguments_count > 0 ? client->arguments[0] : client->node;
-    client_fail(EXIT_REFUSED, "%s: %.*s (%.*s)", asked, (int)text.size,
-                (const char *)text.bytes, (int)what.size,
-                (const char *)what.bytes);
+    client_fail(
+      answer_is_error(*answer, "a_singleton") ? EXIT_USAGE : EXIT_REFUSED,
+      "%s: %.*s (%.*s)", asked, (int)text.size, (const char *)text.bytes,
+      (int)what.size, (const char *)what.bytes);
   }
 }
 

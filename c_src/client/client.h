@@ -79,7 +79,8 @@ void client_begin_info(struct client *client);
 
 /* Append a key as it was written, which has been checked. */
 void client_put_key(struct client *client, const char *text);
-void client_check_key(const struct client *client, const char *text);
+void client_check_term(const struct client *client, const char *what,
+                       const char *text);
 
 /* Append a binary, an atom that is a node. */
 void client_put_text(struct client *client, const char *text);

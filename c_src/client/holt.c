@@ -297,13 +297,13 @@ main(int argc, char **argv)
                 command->name, client.arguments[command->arguments_max]);
   }
   if (command->has_key && client.arguments_count > 1) {
-    client_check_key(&client, client.arguments[1]);
+    client_check_term(&client, "key", client.arguments[1]);
   }
   if (command->run == run_call || command->run == run_cast) {
     check_request(&client);
   }
   if (client.key != NULL) {
-    client_check_key(&client, client.key);
+    client_check_term(&client, "key", client.key);
   }
   client_connect(&client);
   if (client.arguments_count > 0) {

@@ -1,10 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Names: who has one; and what stands under a key of a map. */
 #include <stdio.h>
+#include <string.h>
 
 #include "answer.h"
 #include "json.h"
+#include "parts.h"
 #include "run.h"
+#include "text/report.h"
+
+/* A daemon of release 0.5.0 has the same reason for a missing key, but it goes
+ * on to list the requests that it knows. */
+static bool
+is_from_old_daemon(const struct client *client, struct holt_etf_reader error)
+{
+  struct text text = { .bytes = NULL };
+  answer_tuple(client, &error, 2);
+  (void)holt_etf_skip(&error);
+  answer_tuple(client, &error, 2);
+  (void)holt_etf_skip(&error);
+  answer_text(client, &error, &text);
+  const bool is_old = strstr(text.bytes, "singleton") == NULL;
+  text_deinit(&text);
+  return is_old;
+}
 
 /* Asks about a key, or without one about a singleton. */
 static struct holt_etf_reader
@@ -16,13 +35,32 @@ ask_about_process(struct client *client, const char *command)
   }
   const struct holt_etf_reader answer = client_try(client);
   if (answer_is_error(answer, "unknown_request")) {
-    client_fail(EXIT_USAGE,
-                "%s: an argument is missing; only a singleton needs no KEY, "
-                "with holtd 0.6.0 or later",
-                command);
+    client_fail(
+      EXIT_USAGE, "%s: an argument is missing; only a singleton needs no KEY%s",
+      command,
+      is_from_old_daemon(client, answer) ? ", with holtd 0.6.0 or later" : "");
   }
   client_check(client, &answer);
   return answer;
+}
+
+bool
+singleton_is_down(struct client *client)
+{
+  client_begin(client, "whereis", 2);
+  struct holt_etf_reader answer = client_try(client);
+  return answer_is_atom(&answer, "undefined");
+}
+
+/* Only the BEAM nodes know whether a singleton has finished. */
+void
+note_singleton_down(const struct client *client, const char *consequence)
+{
+  (void)fflush(stdout);
+  report("holt",
+         "no process of %s runs%s. It may be starting or moving, or may have "
+         "finished; Holt.Singleton.explain/1 on a node tells which",
+         parts_short_name(client->arguments[0]), consequence);
 }
 
 int
@@ -100,6 +138,9 @@ run_explain(struct client *client)
   }
   if (count == 0 && !client->json) {
     note_passive_entity(client);
+  } else if (client->arguments_count == 1 && !client->json &&
+             singleton_is_down(client)) {
+    note_singleton_down(client, "");
   }
   return count > 0 ? EXIT_FOUND : EXIT_NOTHING;
 }

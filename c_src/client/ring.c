@@ -12,6 +12,7 @@
 #include "json.h"
 #include "parts.h"
 #include "run.h"
+#include "spelling.h"
 #include "syntax.h"
 #include "text/report.h"
 
@@ -273,6 +274,20 @@ warn_unless_hashed(const struct client *client, const struct members *members)
   }
 }
 
+/* Any key has an owner, so nothing else would reveal a charlist. */
+static void
+warn_if_ambiguous(const struct client *client)
+{
+  if (client->arguments_count > 1 &&
+      spelling_is_ambiguous(client, client->arguments[1])) {
+    (void)fflush(stdout);
+    report(
+      "holt",
+      "warning: %s was read as in Erlang; for the Elixir term, add --elixir",
+      client->arguments[1]);
+  }
+}
+
 /* An old daemon reports neither the ring of a supervisor nor its weights. */
 static void
 warn_if_old_ring_misleads(struct client *client)
@@ -319,6 +334,7 @@ run_ring(struct client *client)
     tell_json(array);
   }
   warn_unless_hashed(client, &members);
+  warn_if_ambiguous(client);
   free(members.list);
   return members.count > 0 ? EXIT_FOUND : EXIT_NOTHING;
 }

@@ -37,6 +37,12 @@ int run_cast(struct client *client);
 /* Exits unless the key and the request are terms.  Needs no connection. */
 void check_request(const struct client *client);
 
+/* Asks whether the first argument is a singleton without a process. */
+bool singleton_is_down(struct client *client);
+
+/* Says so on standard error, and how to find the reason. */
+void note_singleton_down(const struct client *client, const char *consequence);
+
 /* health.c */
 int run_health(struct client *client);
 

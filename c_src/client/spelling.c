@@ -40,6 +40,31 @@ spelling_resolve_instance(struct client *client)
   }
 }
 
+static bool
+is_ambiguous(const char *text)
+{
+  ei_x_buff erlang;
+  ei_x_buff elixir;
+  const char *at;
+  client_must(ei_x_new(&erlang) == 0 && ei_x_new(&elixir) == 0);
+  const bool differs =
+    syntax_read(text, SYNTAX_ERLANG, &erlang, &at) == NULL &&
+    syntax_read(text, SYNTAX_ELIXIR, &elixir, &at) == NULL &&
+    (erlang.index != elixir.index ||
+     memcmp(erlang.buff, elixir.buff, (size_t)erlang.index) != 0);
+  (void)ei_x_free(&erlang);
+  (void)ei_x_free(&elixir);
+  return differs;
+}
+
+bool
+spelling_is_ambiguous(const struct client *client, const char *text)
+{
+  return client->syntax != SYNTAX_ELIXIR &&
+         strncmp(client->arguments[0], "Elixir.", strlen("Elixir.")) == 0 &&
+         is_ambiguous(text);
+}
+
 /* Repeats the request with a key in Elixir syntax. */
 static bool
 exists(struct client *client, const char *request, const char *key)

@@ -9,6 +9,10 @@
  * with the atom's name, unless the daemon holds one named as written. */
 void spelling_resolve_instance(struct client *client);
 
+/* Returns whether the instance has an Elixir name, but the term is read as
+ * Erlang and would be another one in Elixir. */
+bool spelling_is_ambiguous(const struct client *client, const char *text);
+
 /* After a command has not found its key, prints a hint if the key exists with
  * binaries for strings, or with the quotes that a shell has removed. */
 void spelling_hint_key(struct client *client, const char *command);

@@ -43,10 +43,12 @@ enum socket_op {
   SOCKET_MEMBERS,
   SOCKET_WATCH_NAME,
   SOCKET_WATCH_GROUP,
-  SOCKET_STANDBY
+  SOCKET_STANDBY,
+  SOCKET_TIMED_CALL,
+  SOCKET_NEXT_HOLDER
 };
 
-#define SOCKET_OP_MAX SOCKET_STANDBY
+#define SOCKET_OP_MAX SOCKET_NEXT_HOLDER
 
 /* The flags of SOCKET_ENTITY.  The first two are those of holt/client.h. */
 #define SOCKET_RETRY 1u

@@ -60,7 +60,8 @@ holt_connect(const char *path, holt_client_error *error)
   }
   const bool ok =
     holt__client_open(client, path) == 0 &&
-    run_with_number(client, SOCKET_HELLO, SOCKET_VERSION, &client->self) == 0;
+    run_with_number(client, SOCKET_HELLO, SOCKET_VERSION, &client->self) == 0 &&
+    holt__request_ask_for_revision(client) == 0;
   *error = client->error;
   if (!ok) {
     release(client);
@@ -169,8 +170,7 @@ int
 holt_standby(holt_client *client, const char *registry, const ei_x_buff *key,
              const ei_x_buff *value)
 {
-  const int rv =
-    holt__request_begin_revised(client, __func__, holt__client_timeout(client));
+  const int rv = holt__request_begin_revised(client, __func__);
   return rv != 0 ? rv : claim(client, SOCKET_STANDBY, registry, key, value);
 }
 
@@ -270,8 +270,7 @@ holt_call(holt_client *client, const char *registry, const ei_x_buff *to,
 {
   int rv = begin_with_destination(client, registry, to);
   rv = rv != 0 ? rv : holt__request_put_term(client, "request", request);
-  return rv != 0 ? rv
-                 : holt__request_run(client, SOCKET_CALL, timeout_ms, reply);
+  return rv != 0 ? rv : holt__request_run_call(client, timeout_ms, reply);
 }
 
 int

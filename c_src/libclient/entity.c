@@ -15,21 +15,10 @@ _Static_assert(HOLT_RETRY == SOCKET_RETRY && HOLT_CONFIRM == SOCKET_CONFIRM,
 #define MARGIN_MS_MAX 50
 #define MARGIN_DIVISOR 16
 
-/* A BEAM node takes UINT32_MAX for no timeout. */
-static uint64_t
-time_left_ms(const struct attempts *attempts)
-{
-  if (attempts->deadline == NO_DEADLINE) {
-    return UINT32_MAX;
-  }
-  const int64_t left = attempts->deadline - holt__client_deadline(0);
-  return left > 0 ? (uint64_t)left : 0;
-}
-
 static uint64_t
 relay_timeout_ms(const struct attempts *attempts)
 {
-  const uint64_t left = time_left_ms(attempts);
+  const uint64_t left = holt__request_time_left(attempts);
   const uint64_t margin = left / MARGIN_DIVISOR;
   return left - (margin < MARGIN_MS_MAX ? margin : MARGIN_MS_MAX);
 }
@@ -43,9 +32,9 @@ put_identity(holt_client *client, const struct attempts *attempts)
   const uint64_t unix_ms =
     (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
   const int rv = holt__request_put_number(client, client->last_id);
-  return rv != 0
-           ? rv
-           : holt__request_put_number(client, unix_ms + time_left_ms(attempts));
+  return rv != 0 ? rv
+                 : holt__request_put_number(
+                     client, unix_ms + holt__request_time_left(attempts));
 }
 
 /* A refusal of the last attempt says nothing about one that was lost. */
@@ -117,7 +106,7 @@ holt_call_entity(holt_client *client, const char *type, const ei_x_buff *id,
                              flags);
   }
   struct attempts attempts = holt__request_attempts(timeout_ms);
-  int rv = holt__request_begin_revised(client, __func__, timeout_ms);
+  int rv = holt__request_begin_revised(client, __func__);
   rv = rv != 0 ? rv : put_request(client, type, id, request, &attempts);
   return rv != 0 ? rv : run(client, &attempts, flags, reply);
 }
@@ -127,7 +116,7 @@ holt_cast_confirmed(holt_client *client, const char *type, const ei_x_buff *id,
                     const ei_x_buff *request, int timeout_ms)
 {
   struct attempts attempts = holt__request_attempts(timeout_ms);
-  int rv = holt__request_begin_revised(client, __func__, timeout_ms);
+  int rv = holt__request_begin_revised(client, __func__);
   rv = rv != 0 ? rv : put_request(client, type, id, request, &attempts);
   return rv != 0 ? rv
                  : run(client, &attempts, SOCKET_CAST | SOCKET_RETRY, NULL);

@@ -135,6 +135,24 @@ is_wanted(holt_client *client, const struct frame *frame)
   return frame->type != SOCKET_DOWN || holt__monitors_take(client, frame->id);
 }
 
+/* The daemon sends no further event of the watch before this request.  If the
+ * daemon has gone, the events that have arrived are still delivered. */
+static int
+ask_for_next_holder(holt_client *client, uint32_t watch)
+{
+  const holt_client_error latest = client->error;
+  int rv = holt__request_begin(client);
+  rv = rv != 0 ? rv : holt__request_put_number(client, watch);
+  rv = rv != 0
+         ? rv
+         : holt__request_post(client, SOCKET_NEXT_HOLDER, client->timeout_ms);
+  if (rv == HOLT_CLIENT_DISCONNECTED) {
+    client->error = latest;
+    return 0;
+  }
+  return rv;
+}
+
 int
 holt_receive(holt_client *client, holt_client_message *message, int timeout_ms)
 {
@@ -147,7 +165,7 @@ holt_receive(holt_client *client, holt_client_message *message, int timeout_ms)
     return holt__client_fail(client, HOLT_CLIENT_BADARG, "message is NULL");
   }
   do {
-    const int rv = holt__client_await(client, 0, deadline, &frame);
+    int rv = holt__client_await(client, 0, deadline, &frame);
     if (rv != 0) {
       return rv == HOLT_CLIENT_TIMEOUT
                ? holt__client_fail(client, rv, "no message within %d ms",
@@ -159,6 +177,12 @@ holt_receive(holt_client *client, holt_client_message *message, int timeout_ms)
     if (!holt__client_append(&client->message, frame.terms.at,
                              frame.size - SOCKET_HEAD_BYTES)) {
       return holt__client_fail(client, HOLT_CLIENT_NO_MEMORY, "out of memory");
+    }
+    /* After a failure the frame stays, so that the request is made again. */
+    rv =
+      frame.type == SOCKET_HOLDER ? ask_for_next_holder(client, frame.id) : 0;
+    if (rv != 0) {
+      return rv;
     }
     holt__client_remove(client, &frame);
   } while (!is_wanted(client, &frame) ||

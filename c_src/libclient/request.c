@@ -10,6 +10,7 @@
 #define TERM_VERSION 131u
 #define TAG_BINARY 109u
 #define TAG_SMALL_BIG 110u
+#define NUMBER_BYTES_MAX 11u
 
 #define RETRY_MS_MAX 16
 
@@ -52,7 +53,7 @@ int
 holt__request_put_number(holt_client *client, uint64_t number)
 {
   const uint8_t digits = number > UINT32_MAX ? 8 : 4;
-  uint8_t term[11] = { TAG_SMALL_BIG, digits, 0 };
+  uint8_t term[NUMBER_BYTES_MAX] = { TAG_SMALL_BIG, digits, 0 };
   for (unsigned i = 0; i < digits; i++) {
     term[3 + i] = (uint8_t)(number >> 8 * i);
   }
@@ -226,7 +227,8 @@ read_result(holt_client *client, enum socket_op op,
 static int
 time_out(holt_client *client, enum socket_op op, int timeout_ms)
 {
-  const bool is_call = op == SOCKET_CALL || op == SOCKET_ENTITY;
+  const bool is_call =
+    op == SOCKET_CALL || op == SOCKET_TIMED_CALL || op == SOCKET_ENTITY;
   if (is_call || op == SOCKET_MONITOR || op == SOCKET_WATCH_NAME ||
       op == SOCKET_WATCH_GROUP) {
     holt__request_post_cancel(client, client->last_id);
@@ -242,6 +244,16 @@ holt__request_attempts(int timeout_ms)
   return (struct attempts){ .timeout_ms = timeout_ms,
                             .deadline = holt__client_deadline(timeout_ms),
                             .pause_ms = 1 };
+}
+
+uint64_t
+holt__request_time_left(const struct attempts *attempts)
+{
+  if (attempts->deadline == NO_DEADLINE) {
+    return UINT32_MAX;
+  }
+  const int64_t left = attempts->deadline - holt__client_deadline(0);
+  return left > 0 ? (uint64_t)left : 0;
 }
 
 int
@@ -278,6 +290,12 @@ holt__request_pause(struct attempts *attempts)
   return true;
 }
 
+static bool
+is_put_off(int rv)
+{
+  return rv == HOLT_CLIENT_NOT_READY || rv == HOLT_CLIENT_BUSY;
+}
+
 int
 holt__request_run(holt_client *client, enum socket_op op, int timeout_ms,
                   ei_x_buff *result)
@@ -286,8 +304,28 @@ holt__request_run(holt_client *client, enum socket_op op, int timeout_ms,
   int rv = 0;
   do {
     rv = holt__request_attempt(client, op, &attempts, result);
-  } while ((rv == HOLT_CLIENT_NOT_READY || rv == HOLT_CLIENT_BUSY) &&
-           holt__request_pause(&attempts));
+  } while (is_put_off(rv) && holt__request_pause(&attempts));
+  return rv;
+}
+
+/* The timeout ends the request, and is written anew for each attempt. */
+int
+holt__request_run_call(holt_client *client, int timeout_ms, ei_x_buff *reply)
+{
+  const size_t fixed_size = client->out.size;
+  if (client->revision < SOCKET_REVISION ||
+      fixed_size + NUMBER_BYTES_MAX > SOCKET_FRAME_BYTES_MAX) {
+    return holt__request_run(client, SOCKET_CALL, timeout_ms, reply);
+  }
+  struct attempts attempts = holt__request_attempts(timeout_ms);
+  int rv = 0;
+  do {
+    client->out.size = fixed_size;
+    rv = holt__request_put_number(client, holt__request_time_left(&attempts));
+    rv = rv != 0
+           ? rv
+           : holt__request_attempt(client, SOCKET_TIMED_CALL, &attempts, reply);
+  } while (is_put_off(rv) && holt__request_pause(&attempts));
   return rv;
 }
 
@@ -310,8 +348,8 @@ holt__request_run_watch(holt_client *client, enum socket_op op,
  * Revisions */
 
 /* A daemon of revision 1 answers this cancel with []. */
-static int
-ask_for_revision(holt_client *client, int timeout_ms)
+int
+holt__request_ask_for_revision(holt_client *client)
 {
   ei_x_buff result;
   int index = 0;
@@ -321,7 +359,8 @@ ask_for_revision(holt_client *client, int timeout_ms)
   int rv = holt__request_begin(client);
   rv = rv != 0 ? rv : holt__request_put_number(client, 0);
   rv = rv != 0 ? rv
-               : holt__request_run(client, SOCKET_CANCEL, timeout_ms, &result);
+               : holt__request_run(client, SOCKET_CANCEL, client->timeout_ms,
+                                   &result);
   if (rv == 0 && ei_decode_ulong(result.buff, &index, &client->revision) != 0) {
     client->revision = 1;
   }
@@ -330,16 +369,10 @@ ask_for_revision(holt_client *client, int timeout_ms)
 }
 
 int
-holt__request_begin_revised(holt_client *client, const char *function,
-                            int timeout_ms)
+holt__request_begin_revised(holt_client *client, const char *function)
 {
   if (client == NULL) {
     return HOLT_CLIENT_BADARG;
-  }
-  const int rv =
-    client->revision == 0 ? ask_for_revision(client, timeout_ms) : 0;
-  if (rv != 0) {
-    return rv;
   }
   if (client->revision < SOCKET_REVISION) {
     return holt__client_fail(

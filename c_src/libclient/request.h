@@ -10,8 +10,10 @@ int holt__request_begin(holt_client *client);
 
 /* The same for a request of revision 2, which would make an older daemon close
  * the connection.  function is the caller's name, for errors. */
-int holt__request_begin_revised(holt_client *client, const char *function,
-                                int timeout_ms);
+int holt__request_begin_revised(holt_client *client, const char *function);
+
+/* Sets client->revision. */
+int holt__request_ask_for_revision(holt_client *client);
 
 int holt__request_put_bytes(holt_client *client, const void *bytes,
                             size_t size);
@@ -35,6 +37,10 @@ void holt__request_post_cancel(holt_client *client, uint32_t id);
 int holt__request_run(holt_client *client, enum socket_op op, int timeout_ms,
                       ei_x_buff *result);
 
+/* Runs a call, and sends its timeout along if the daemon can take that. */
+int holt__request_run_call(holt_client *client, int timeout_ms,
+                           ei_x_buff *reply);
+
 /* Runs a request that starts a monitor or a watch, and stores its number unless
  * that is NULL. */
 int holt__request_run_watch(holt_client *client, enum socket_op op,
@@ -51,6 +57,9 @@ struct attempts {
 struct attempts holt__request_attempts(int timeout_ms);
 int holt__request_attempt(holt_client *client, enum socket_op op,
                           const struct attempts *attempts, ei_x_buff *result);
+
+/* In milliseconds, or UINT32_MAX, which a BEAM node takes for no timeout. */
+uint64_t holt__request_time_left(const struct attempts *attempts);
 
 /* Waits before the next attempt.  Returns false if there is no time for one. */
 bool holt__request_pause(struct attempts *attempts);

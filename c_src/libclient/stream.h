@@ -23,7 +23,7 @@ struct holt_client {
   bool disconnected; /* Only what is in the input buffer is left. */
   int timeout_ms;
   uint32_t last_id;
-  unsigned long revision; /* The daemon's; 0 until it has been asked. */
+  unsigned long revision; /* The daemon's. */
   ei_x_buff self;
   struct buffer out;
   struct buffer in;
@@ -36,13 +36,6 @@ struct holt_client {
   holt_client_error error;
   char farewell[512]; /* Why it is disconnected. */
 };
-
-/* Accepts NULL. */
-static inline int
-holt__client_timeout(const holt_client *client)
-{
-  return client != NULL ? client->timeout_ms : 0;
-}
 
 /* Points into the input buffer, until the next read. */
 struct frame {

@@ -139,8 +139,8 @@ deliver(Entity, Operation, Ms) ->
 proxy(Sender) when Sender =:= self() -> none;
 proxy(_Program) -> self().
 
-%% @doc Has an entity skip the call that a process has made on behalf of another.  A C program does
-%% not send its timeout, but cancels its call.
+%% @doc Has an entity skip the call that a process has made on behalf of another.  A C program may
+%% cancel its call, and one of release 0.5.0 sends no timeout.
 -spec abandon(address(), Proxy :: pid()) -> ok.
 abandon({Type, Id}, Proxy) ->
     case holt_nif:whereis(Type, Id) of

@@ -187,9 +187,9 @@ HOLT_CLIENT_API int holt_list_members(holt_client *client, const char *scope,
                                       ei_x_buff *page);
 
 /* Watches a name.  HOLT_HOLDER arrives at once, and after the holder or its
- * value has changed; its from is empty while the name is free.  Quick changes
- * may be merged into the last.  Each message has the number that is stored in
- * *watch, which may be NULL. */
+ * value has changed; its from is empty while the name is free.  All changes
+ * while a message is waiting for holt_receive() are merged into the next one.
+ * Each message has the number that is stored in *watch, which may be NULL. */
 HOLT_CLIENT_API int holt_watch_name(holt_client *client, const char *registry,
                                     const ei_x_buff *key, uint32_t *watch);
 

@@ -8,6 +8,7 @@
 
 #include "api/declared.h"
 #include "api/watch.h"
+#include "base/relay_hints.h"
 #include "dist/control.h"
 #include "instance/child.h"
 #include "instance/singleton.h"
@@ -15,6 +16,8 @@
 #define RELAY_NAME "holt_relay"
 /* The relay finds singletons under the free keys of this instance. */
 #define DEFAULT_INSTANCE "holt_default"
+/* A relay that has the timeout gets this long to report what became of it. */
+#define REPORT_MS 500u
 
 static const char relay_atom[] = "\x77\x0a" RELAY_NAME;
 
@@ -78,6 +81,11 @@ finish(struct calls *calls, struct pending_call *call,
   const struct caller caller = { .peer = call->caller,
                                  .process = calls->process,
                                  .from = term_writer_slice(&call->from) };
+  if (answer->error == HOLT_ERR_TOO_LARGE) {
+    term_writer_deinit(answer);
+    commands_put_error(answer, "too_large",
+                       "the reply exceeds the 32 MiB that holtd passes on");
+  }
   (void)commands_reply(&caller, answer);
   term_writer_deinit(answer);
   release(call);
@@ -245,7 +253,12 @@ send_to_relay(struct calls *calls, struct pending_call *call,
     term_put_atom(&message, instance_name(main));
     term_put_slice(&message, request->key);
   }
-  term_put_bool(&message, pid->node.size > 0);
+  /* These two do not depend on is_known, which an old relay would miss. */
+  const bool has_timeout =
+    !call->is_cast && (call->is_to_entity || call->singleton != NULL);
+  relay_hints_put(&message, pid->node.size > 0, has_timeout,
+                  request->timeout_ms);
+  call->deadline_ms += has_timeout ? REPORT_MS : 0;
   if (call->is_cast) {
     put_cast(&message, request->request);
   } else {
@@ -397,6 +410,7 @@ calls_start(struct calls *calls, const struct calls_request *request,
     .number = ++calls->last_number,
     .deadline_ms = uv_now(calls->timer.loop) + request->timeout_ms,
     .is_cast = request->is_cast,
+    .is_to_entity = request->declared->kind == DECLARED_ENTITY_TYPE,
     .caller = request->caller,
   };
   term_writer_init(&call->from, calls->mem, 0);
@@ -451,6 +465,31 @@ is_pair(struct term_slice term)
   return term_read_tuple(&reader, 2);
 }
 
+/* An entity fails with {exited, {shutdown, Failure}}, and has then stored
+ * nothing unless Failure is {outcome_unknown, Why}. */
+static bool
+read_failure(struct term_slice result, struct term_slice *failure)
+{
+  struct holt_etf_reader reader = term_reader(result);
+  if (!term_read_tuple(&reader, 2) || !term_read_atom_is(&reader, "exited") ||
+      !term_read_tuple(&reader, 2) || !term_read_atom_is(&reader, "shutdown") ||
+      !term_read_term(&reader, failure)) {
+    return false;
+  }
+  reader = term_reader(*failure);
+  return !term_read_tuple(&reader, 2) ||
+         !term_read_atom_is(&reader, "outcome_unknown");
+}
+
+static void
+put_timeout(struct term_writer *answer, const struct pending_call *call)
+{
+  char text[HOLT_ETF_ATOM_BYTES_MAX + 64];
+  (void)snprintf(text, sizeof text, "no answer from %s within --timeout-ms",
+                 dist_peer_node(call->peer));
+  commands_put_error(answer, "timeout", text);
+}
+
 void
 calls_message(struct calls *calls, const struct dist_message *message)
 {
@@ -459,6 +498,7 @@ calls_message(struct calls *calls, const struct dist_message *message)
   struct holt_etf_reader reader = term_reader(message->payload);
   struct term_slice tag;
   struct term_slice result;
+  struct term_slice failure;
   if (call->number == 0 || !term_read_tuple(&reader, 2) ||
       !term_read_term(&reader, &tag) ||
       watch_number(calls->dist, tag) != call->number) {
@@ -471,8 +511,16 @@ calls_message(struct calls *calls, const struct dist_message *message)
                        "the reply holds a term that holtd cannot read");
   } else if (!call->is_relayed) {
     put_result(&answer, "ok", result);
+  } else if (call->is_to_entity && read_failure(result, &failure)) {
+    put_result(&answer, "failed", failure);
   } else if (is_pair(result)) {
     term_put_slice(&answer, result);
+  } else if (term_is_atom(result, "timeout")) {
+    put_timeout(&answer, call);
+  } else if (term_is_atom(result, "finished")) {
+    commands_put_error(&answer, "finished",
+                       "no process runs, because the singleton has finished; "
+                       "Holt.Singleton.restart/1 starts it again");
   } else if (take_refusal(calls, call, result, &answer)) {
     return;
   }
@@ -525,12 +573,9 @@ on_timer(uv_timer_t *timer)
   for (size_t i = 0; i < CALLS_MAX; i++) {
     struct pending_call *const call = &calls->slots[i];
     if (call->number != 0 && call->deadline_ms <= uv_now(timer->loop)) {
-      char text[HOLT_ETF_ATOM_BYTES_MAX + 64];
       struct term_writer answer;
-      (void)snprintf(text, sizeof text, "no answer from %s within --timeout-ms",
-                     dist_peer_node(call->peer));
       term_writer_init(&answer, calls->mem, 0);
-      commands_put_error(&answer, "timeout", text);
+      put_timeout(&answer, call);
       cancel(calls, call);
       finish(calls, call, &answer);
     }

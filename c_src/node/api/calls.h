@@ -30,6 +30,7 @@ struct pending_call {
   uint64_t number; /* Of its tag; 0: the slot is free. */
   uint64_t deadline_ms;
   bool is_cast;
+  bool is_to_entity;
   struct dist_peer *caller;
   struct term_writer from;
   struct dist_peer *peer; /* Of the relay or the process. */
@@ -72,6 +73,7 @@ void calls_close(struct calls *calls);
  *
  *     {ok, Reply}            [] for a cast
  *     {exited, Reason}       of the process, or noconnection
+ *     {failed, Failure}      of an entity, which has stored nothing
  *     {local, Pid}           a C program of this daemon; nothing was sent
  *     {error, {What, Text}}  nothing was delivered, unless What is timeout,
  *                            bad_reply or too_large */

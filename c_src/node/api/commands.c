@@ -717,12 +717,17 @@ is_for(struct call *call, const struct command *command)
     commands_put_error(call->writer, "a_map",
                        "that instance is a map; use get, list or watch");
   } else {
-    commands_put_error(
-      call->writer, "a_supervisor",
-      is_singleton ? singleton_has_no_keys
-                   : "that instance is a supervisor; use list or explain");
+    commands_put_error(call->writer, "a_supervisor",
+                       "that instance is a supervisor; use list or explain");
   }
   return false;
+}
+
+static bool
+looks_up_key(const struct command *command)
+{
+  return command->answer == answer_whereis ||
+         command->answer == answer_lookup || command->answer == answer_explain;
 }
 
 static void
@@ -758,7 +763,11 @@ answer(struct call *call, struct term_slice request)
     put_no_instance(call, name);
     return;
   }
-  if (is_for(call, command)) {
+  /* A request that names the singleton's part is about a plain instance. */
+  if (looks_up_key(command) &&
+      term_slice_equal(name, singleton_name(call->instance))) {
+    commands_put_error(call->writer, "a_singleton", singleton_has_no_keys);
+  } else if (is_for(call, command)) {
     command->answer(call);
   }
 }

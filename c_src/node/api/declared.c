@@ -257,6 +257,9 @@ summarize_singleton(const struct instance *instance, struct text *summary)
   const struct singleton singleton = singleton_of(instance);
   if (singleton.node.size == 0) {
     text_puts(summary, "not running");
+    if (singleton.id.size == 0) {
+      text_puts(summary, "; may have finished, see holt explain");
+    }
     return;
   }
   text_puts(summary, singleton.state);

@@ -19,7 +19,7 @@ put_options(struct term_writer *message, const struct program *program,
 {
   term_put_map(message, 5);
   term_put_atom(message, "timeout");
-  term_put_uint(message, request->entity.timeout_ms);
+  term_put_uint(message, request->timeout_ms);
   put_flag(message, request, "retry", SOCKET_RETRY);
   put_flag(message, request, "confirm", SOCKET_CONFIRM);
   put_flag(message, request, "is_repeat", SOCKET_REPEAT);

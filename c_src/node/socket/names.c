@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "instance/singleton.h"
 #include "instance/view.h"
 #include "parts.h"
 #include "socket/state.h"
@@ -268,6 +269,33 @@ type_needed(const struct instance *instance, enum socket_op op)
   return instance_is_unique(instance) ? NULL : "a registry with unique keys";
 }
 
+/* The daemon holds an instance of a singleton's name that no node ever
+ * announces.  A registry of the same name has been announced by the time that
+ * the singleton's part is loaded. */
+static bool
+is_singleton(const struct server *server, const struct instance *instance)
+{
+  char name[PARTS_NAME_BYTES + sizeof PARTS_SINGLETON];
+  for (size_t i = 0; i < PARTS_OF_SINGLETONS && !instance_is_typed(instance);
+       i++) {
+    (void)snprintf(name, sizeof name, "%s%s", instance_name(instance),
+                   parts_singleton_suffixes[i]);
+    struct instance *const part =
+      names_instance(server, term_slice(name, strlen(name)));
+    if (part != NULL && singleton_name(part).size > 0 &&
+        !instance_is_loading(part)) {
+      return true;
+    }
+  }
+  return false;
+}
+
+static bool
+is_delivery(enum socket_op op)
+{
+  return op == SOCKET_CALL || op == SOCKET_SEND || op == SOCKET_ENTITY;
+}
+
 struct instance *
 names_find(struct program *program, const struct request *request)
 {
@@ -295,6 +323,13 @@ names_find(struct program *program, const struct request *request)
       return NULL;
     }
     instance = scope;
+  }
+  if (is_delivery(request->op) && is_singleton(program->server, instance)) {
+    program_refuse(program, request->id, SOCKET_BADARG,
+                   "%s is a singleton; use holt_call() or holt_cast() with the "
+                   "instance Holt, and the singleton's id as the key",
+                   instance_name(instance));
+    return NULL;
   }
   if (instance_is_loading(instance)) {
     program_refuse(program, request->id, SOCKET_NOT_READY,

@@ -34,6 +34,7 @@ program_new(struct server *server)
   list_init(&program->bucket);
   list_init(&program->ties);
   list_init(&program->watchers);
+  list_init(&program->unread);
   list_add(&server->programs, &program->link);
   connection_init(&program->connection, &server->host, SOCKET_LENGTH_BYTES,
                   SOCKET_FRAME_BYTES_MAX);

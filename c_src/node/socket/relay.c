@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/relay_hints.h"
 #include "parts.h"
 #include "socket/relays.h"
 
@@ -29,7 +30,9 @@ forward(struct program *program, const struct request *request,
   term_put_atom(&message, operation);
   term_put_atom_bytes(&message, choice->instance.bytes, choice->instance.size);
   term_put_slice(&message, key);
-  term_put_bool(&message, is_known);
+  relay_hints_put(&message, is_known,
+                  request->op == SOCKET_CALL && choice->relay->serves_entities,
+                  request->timeout_ms);
   if (request->value.size > 0) {
     term_put_slice(&message, request->value);
   } else {
@@ -154,6 +157,10 @@ relay_result(struct program *program, uint32_t id, struct term_slice result)
   } else if (term_is_atom(result, "not_found")) {
     program_refuse(program, id, SOCKET_NOT_FOUND,
                    "no process is registered under this key");
+  } else if (term_is_atom(result, "timeout") ||
+             term_is_atom(result, "finished")) {
+    program_refuse(program, id, SOCKET_TIMEOUT,
+                   "the server did not answer within the timeout");
   } else if (term_is_atom(result, "no_groups")) {
     program_refuse(program, id, SOCKET_BADARG,
                    "the instance is a registry without groups; expected a "

@@ -15,7 +15,7 @@ struct relay {
   struct list link; /* In server->relays. */
   struct dist_peer *peer;
   enum relay_state state;
-  bool serves_entities; /* It knows the requests of SOCKET_ENTITY. */
+  bool serves_entities; /* It knows entity requests and timeouts. */
   uint64_t probed_ms;
   struct term_writer pid; /* If it is present. */
 };

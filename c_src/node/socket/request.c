@@ -11,18 +11,19 @@
 #define REREAD_BYTES_FREE ((size_t)16 << 20)
 
 /* n: an integer; i: an instance name, as a binary; k and v: any term;
- * e: the options of a request to an entity. */
+ * e: the options of a request to an entity; t: a timeout. */
 static const char *const forms[] = {
-  [SOCKET_HELLO] = "n",        [SOCKET_REGISTER] = "ikv",
-  [SOCKET_UNREGISTER] = "ik",  [SOCKET_WHEREIS] = "ik",
-  [SOCKET_JOIN] = "ikv",       [SOCKET_LEAVE] = "ik",
-  [SOCKET_PUBLISH] = "ikv",    [SOCKET_SEND] = "ikv",
-  [SOCKET_CALL] = "ikv",       [SOCKET_MONITOR] = "ik",
-  [SOCKET_CANCEL] = "n",       [SOCKET_REPLY] = "kv",
-  [SOCKET_CLOSE] = "",         [SOCKET_ENTITY] = "ikvne",
-  [SOCKET_GET] = "ik",         [SOCKET_ENTRIES] = "in",
-  [SOCKET_MEMBERS] = "ikn",    [SOCKET_WATCH_NAME] = "ik",
-  [SOCKET_WATCH_GROUP] = "ik", [SOCKET_STANDBY] = "ikv",
+  [SOCKET_HELLO] = "n",         [SOCKET_REGISTER] = "ikv",
+  [SOCKET_UNREGISTER] = "ik",   [SOCKET_WHEREIS] = "ik",
+  [SOCKET_JOIN] = "ikv",        [SOCKET_LEAVE] = "ik",
+  [SOCKET_PUBLISH] = "ikv",     [SOCKET_SEND] = "ikv",
+  [SOCKET_CALL] = "ikv",        [SOCKET_MONITOR] = "ik",
+  [SOCKET_CANCEL] = "n",        [SOCKET_REPLY] = "kv",
+  [SOCKET_CLOSE] = "",          [SOCKET_ENTITY] = "ikvnet",
+  [SOCKET_GET] = "ik",          [SOCKET_ENTRIES] = "in",
+  [SOCKET_MEMBERS] = "ikn",     [SOCKET_WATCH_NAME] = "ik",
+  [SOCKET_WATCH_GROUP] = "ik",  [SOCKET_STANDBY] = "ikv",
+  [SOCKET_TIMED_CALL] = "ikvt", [SOCKET_NEXT_HOLDER] = "n",
 };
 
 static bool
@@ -31,9 +32,7 @@ read_entity_options(struct holt_etf_reader *reader,
 {
   return term_read_uint(reader, &options->deadline_ms) &&
          term_read_uint(reader, &options->flags) &&
-         options->flags <= SOCKET_FLAGS &&
-         term_read_uint(reader, &options->timeout_ms) &&
-         options->timeout_ms <= UINT32_MAX;
+         options->flags <= SOCKET_FLAGS;
 }
 
 static bool
@@ -49,6 +48,9 @@ read_field(struct request *request, char letter, struct holt_etf_reader *reader)
            memchr(request->instance.bytes, 0, request->instance.size) == NULL;
   case 'e':
     return read_entity_options(reader, &request->entity);
+  case 't':
+    return term_read_uint(reader, &request->timeout_ms) &&
+           request->timeout_ms <= UINT32_MAX;
   case 'k':
     return term_read_term(reader, &request->key);
   default:
@@ -67,13 +69,17 @@ request_read(struct request *request, struct term_slice frame)
     return "its frame has an unknown type";
   }
   *request = (struct request){ .op = (enum socket_op)frame.bytes[0],
-                               .id = socket_read_u32(frame.bytes + 1) };
+                               .id = socket_read_u32(frame.bytes + 1),
+                               .timeout_ms = UINT32_MAX };
   struct holt_etf_reader reader =
     term_reader(term_slice(frame.bytes + head, frame.size - head));
   for (const char *letter = forms[request->op]; *letter != '\0'; letter++) {
     if (!read_field(request, *letter, &reader)) {
       return "its frame has a malformed term";
     }
+  }
+  if (request->op == SOCKET_TIMED_CALL) {
+    request->op = SOCKET_CALL;
   }
   return term_read_end(&reader) ? NULL : "its frame has trailing bytes";
 }

@@ -9,7 +9,6 @@
 /* What a request to an entity has besides its message. */
 struct entity_options {
   uint64_t flags;
-  uint64_t timeout_ms;  /* What is left of it. */
   uint64_t deadline_ms; /* Unix time; the same in each attempt. */
 };
 
@@ -21,10 +20,12 @@ struct request {
   struct term_slice instance; /* A name, not a term. */
   struct term_slice key;      /* A key, group, destination or From. */
   struct term_slice value;    /* A value, metadata or message. */
+  uint64_t timeout_ms;        /* What is left of it; UINT32_MAX: none. */
   struct entity_options entity;
 };
 
-/* Takes a frame without its length.  Returns NULL, or what is wrong with it. */
+/* Takes a frame without its length.  Returns NULL, or what is wrong with it.  A
+ * SOCKET_TIMED_CALL is read as a SOCKET_CALL with a timeout. */
 const char *request_read(struct request *request, struct term_slice frame);
 
 /* Looks for what the syntax of a well-formed term does not show, but would make

@@ -84,6 +84,10 @@ serve(struct program *program, const struct request *request)
   case SOCKET_WATCH_GROUP:
     watchers_request(program, request);
     break;
+  case SOCKET_NEXT_HOLDER:
+    watchers_resume(program, (uint32_t)request->number);
+    program_ok(program, request->id);
+    break;
   case SOCKET_REPLY:
     route_reply(program, request);
     break;
@@ -107,7 +111,8 @@ on_frame(struct connection *connection, struct term_slice frame)
       list_is_empty(&program->bucket) != (request.op == SOCKET_HELLO)) {
     wrong = "it must send exactly one hello, as its first frame";
   }
-  if (wrong == NULL && request.id == 0 && request.op > SOCKET_CLOSE) {
+  if (wrong == NULL && request.id == 0 && request.op > SOCKET_CLOSE &&
+      request.op != SOCKET_NEXT_HOLDER) {
     wrong = "it sent a request that needs a result without an id";
   }
   if (wrong != NULL) {

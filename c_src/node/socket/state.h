@@ -75,6 +75,7 @@ struct program {
   size_t pushed_bytes;
   size_t name_bytes; /* An upper bound. */
   struct list watchers;
+  struct list unread; /* Watchers of names with an event on its way. */
   size_t watcher_bytes;
   uint64_t sent_bytes; /* All that has ever been queued for it. */
   struct pin *pins;    /* One per instance, or NULL. */
@@ -286,6 +287,9 @@ void watchers_review_standby(struct program *program,
 
 /* The notify function of server->topics. */
 bool watchers_notify(struct subscription *subscription);
+
+/* Serves NEXT_HOLDER: the program has taken the event of this watch. */
+void watchers_resume(struct program *program, uint32_t id);
 
 /* Ends the watch with this id, if there is one. */
 void watchers_cancel(struct program *program, uint32_t id);

@@ -2,8 +2,9 @@
 /* The watches of programs on names and groups, and their standbys.
  *
  * A watcher of a name compares the holder with the one that it has reported, so
- * it needs no queue.  A watcher of a group reads the topic's log, and reports a
- * gap in it as SOCKET_RESYNC. */
+ * it needs no queue.  It then waits until the program has taken that event, or
+ * the socket's buffers would become such a queue.  A watcher of a group reads
+ * the topic's log, and reports a gap in it as SOCKET_RESYNC. */
 #include "api/lookup.h"
 #include "instance/view.h"
 #include "socket/state.h"
@@ -30,7 +31,8 @@ struct version {
 
 struct watcher {
   struct subscription subscription;
-  struct list link; /* In program->watchers. */
+  struct list link;   /* In program->watchers. */
+  struct list unread; /* In program->unread, or in no list. */
   struct program *program;
   enum watcher_kind kind;
   uint32_t id;         /* 0 for a standby. */
@@ -107,15 +109,33 @@ notify_of_name(struct watcher *watcher)
 {
   const struct holt_view holder = find_holder(watcher->subscription.topic);
   struct term_writer terms;
-  if (watcher->sent_bytes != 0 && watcher->reported.actor == holder.actor &&
-      watcher->reported.seq == holder.seq) {
+  const bool is_reported = watcher->sent_bytes != 0 &&
+                           watcher->reported.actor == holder.actor &&
+                           watcher->reported.seq == holder.seq;
+  if (is_reported || !list_is_empty(&watcher->unread)) {
     return;
   }
+  list_add(&watcher->program->unread, &watcher->unread);
   watcher->reported = (struct version){ holder.actor, holder.seq };
   begin_event(&terms, watcher);
   put_holder(&terms, &holder);
   lookup_put_value(&terms, &holder);
   send_event(watcher, SOCKET_HOLDER, &terms);
+}
+
+/* Events are taken in their order, so the watcher is the first in the list. */
+void
+watchers_resume(struct program *program, uint32_t id)
+{
+  list_each(link, &program->unread)
+  {
+    struct watcher *const watcher = list_thing(link, struct watcher, unread);
+    if (watcher->id == id) {
+      list_remove(&watcher->unread);
+      notify_of_name(watcher);
+      return;
+    }
+  }
 }
 
 static void
@@ -229,6 +249,7 @@ watcher_new(struct program *program, uint32_t id, struct instance *instance,
     return NULL;
   }
   watcher->program = program;
+  list_init(&watcher->unread);
   list_add(&program->watchers, &watcher->link);
   program->watcher_bytes += WATCHER_BYTES + key.size;
   return watcher;
@@ -242,6 +263,7 @@ watcher_delete(struct watcher *watcher)
     WATCHER_BYTES + watcher->subscription.topic->key.size;
   topics_unsubscribe(&server->topics, &watcher->subscription);
   list_remove(&watcher->link);
+  list_remove(&watcher->unread);
   holt_mem_free(&server->mem, watcher, sizeof *watcher);
 }
 

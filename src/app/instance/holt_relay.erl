@@ -10,7 +10,7 @@
 
 -export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, code_change/3]).
 %% For spawn
--export([proxy/1, caller/3, entity_caller/5]).
+-export([proxy/1, caller/3, caller/4, entity_caller/5]).
 
 %% Less than the default timeout of a program.
 -define(CASTS_MS, 3000).
@@ -19,6 +19,9 @@
 
 -type proxies() :: #{Program :: pid() => Proxy :: pid()}.
 -type from() :: {Program :: pid(), Tag :: term()}.
+%% A daemon of release 0.5.0 sends only `is_known'.
+-type hints() :: boolean() | #{is_known := boolean(), timeout := non_neg_integer()}.
+-type operation() :: {call, holt_remote:timeout_ms()} | send | groups.
 -type caller() :: {caller | entity_caller, Arguments :: [term()]}.
 -type on_crash() :: fun((Reason :: term()) -> result()).
 -type result() ::
@@ -27,6 +30,7 @@
     | not_ready
     | no_groups
     | cancelled
+    | finished
     | holt_relay_entity:result().
 
 -spec start_link() -> gen_server:start_ret().
@@ -94,9 +98,10 @@ pass_on(Program, Request, Proxies) ->
 -spec proxy(Program :: pid()) -> ok.
 proxy(Program) ->
     receive
-        {request, Program, Tag, Operation, Instance, Name, IsKnown, Message} ->
+        {request, Program, Tag, Operation, Instance, Name, Hints, Message} ->
+            {IsKnown, Ms} = read_hints(Hints),
             Result =
-                case serve(Operation, Instance, Name, {Program, Tag}, Message) of
+                case serve(with_timeout(Operation, Ms), Instance, Name, {Program, Tag}, Message) of
                     %% The daemon's replica and this one are about to agree.
                     not_found when IsKnown =:= true -> not_ready;
                     Other -> Other
@@ -113,6 +118,14 @@ proxy(Program) ->
             ?MODULE:proxy(Program)
     after 1000 -> proc_lib:hibernate(?MODULE, proxy, [Program])
     end.
+
+-spec read_hints(hints()) -> {IsKnown :: boolean(), holt_remote:timeout_ms()}.
+read_hints(#{is_known := IsKnown, timeout := Ms}) -> {IsKnown, Ms};
+read_hints(IsKnown) -> {IsKnown, holt_deadline:timeout_ms(infinity)}.
+
+-spec with_timeout(call | send | groups, holt_remote:timeout_ms()) -> operation().
+with_timeout(call, Ms) -> {call, Ms};
+with_timeout(Operation, _Ms) -> Operation.
 
 -spec answer(from(), result()) -> ok.
 answer({_Program, Tag}, Result) when Tag =:= none; Result =:= cancelled ->
@@ -131,7 +144,7 @@ serve_entity(Type, Id, Operation, Options, {Program, _} = From) ->
         Refusal -> Refusal
     end.
 
--spec serve(Operation :: term(), Instance :: term(), term(), from(), term()) -> result().
+-spec serve(operation(), Instance :: term(), term(), from(), term()) -> result().
 serve(groups, Instance, _Name, _From, _Message) ->
     IsOpen = is_atom(Instance) andalso holt_nif:is_open(Instance),
     case IsOpen andalso holt_parts:supervisor(Instance) =:= Instance of
@@ -140,9 +153,9 @@ serve(groups, Instance, _Name, _From, _Message) ->
     end;
 serve(Operation, Instance, Name, {Program, _} = From, Message) ->
     case {holt_parts:settings(Instance), Operation} of
-        {#{supervisor := Sup}, call} ->
+        {#{supervisor := Sup}, {call, Ms}} ->
             Target = target(Sup, Instance, Name),
-            Caller = {caller, [Target, Program, Message]},
+            Caller = {caller, [Target, Program, Message, Ms]},
             call(Target, From, Caller, fun(Reason) -> {exited, Reason} end);
         {#{supervisor := Sup}, _} ->
             send(target(Sup, Instance, Name), Program, Message);
@@ -229,6 +242,9 @@ call(Target, {Program, Tag}, Caller, OnCrash) ->
 await_call(Target, Tag, {Function, Arguments}, OnCrash) ->
     {Pid, Monitor} = spawn_opt(?MODULE, Function, Arguments, [monitor]),
     receive
+        {'DOWN', Monitor, process, Pid, {result, timeout}} ->
+            ok = abandon(Target, Pid),
+            timeout;
         {'DOWN', Monitor, process, Pid, {result, Result}} ->
             Result;
         {'DOWN', Monitor, process, Pid, Reason} ->
@@ -245,13 +261,14 @@ await_call(Target, Tag, {Function, Arguments}, OnCrash) ->
 -spec cancel(holt_target:target(), pid(), reference()) -> cancelled.
 cancel(Target, Pid, Monitor) ->
     true = exit(Pid, kill),
-    case Target of
-        {holt_target_entity, Entity} -> ok = holt_target_entity:abandon(Entity, Pid);
-        _ -> ok
-    end,
+    ok = abandon(Target, Pid),
     receive
         {'DOWN', Monitor, process, Pid, _} -> cancelled
     end.
+
+-spec abandon(holt_target:target(), Caller :: pid()) -> ok.
+abandon({holt_target_entity, Entity}, Caller) -> holt_target_entity:abandon(Entity, Caller);
+abandon(_Target, _Caller) -> ok.
 
 %% @private
 -spec entity_caller(atom(), term(), holt_relay_entity:operation(), Options, Program :: pid()) ->
@@ -262,16 +279,54 @@ entity_caller(Type, Id, Operation, Options, Program) ->
     exit({result, holt_relay_entity:request(Type, Id, Operation, Options, Program)}).
 
 %% @private
-%% @doc Makes a call without a deadline, since the program cancels it.
+%% @doc Serves a proxy that still runs the code of release 0.5.0, after a release upgrade.
 -spec caller(holt_target:target(), Program :: pid(), Request :: term()) -> no_return().
-caller({holt_target_entity, {Type, Id}}, Program, Request) ->
-    Options = #{timeout => holt_deadline:timeout_ms(infinity), retry => false, confirm => false},
-    Result = holt_target_entity:request(Type, Id, {call, Request}, Options, Program),
-    exit({result, result(as_exit(Result))});
 caller(Target, Program, Request) ->
+    caller(Target, Program, Request, holt_deadline:timeout_ms(infinity)).
+
+%% @private
+%% @doc Makes a call.  The program cancels it at its timeout.  So only an entity needs that, to
+%% refuse a call that it cannot serve in time, and a finished singleton, to give the reason.
+-spec caller(holt_target:target(), Program :: pid(), Request :: term(), Ms) -> no_return() when
+    Ms :: holt_remote:timeout_ms().
+caller({holt_target_entity, {Type, Id}}, Program, Request, Ms) ->
+    Options = #{timeout => Ms, retry => false, confirm => false},
+    case holt_target_entity:request(Type, Id, {call, Request}, Options, Program) of
+        {exit, timeout} -> exit({result, timeout});
+        Result -> exit({result, result(as_exit(Result))})
+    end;
+caller(Target, Program, Request, Ms) ->
     Call = holt_target_process:call_request(Request),
-    Result = holt_call:run(Target, Call, holt_deadline:timeout_ms(infinity), Program),
-    exit({result, result(Result)}).
+    Run = fun(LimitMs) -> result(holt_call:run(Target, Call, LimitMs, Program)) end,
+    case finish(Target) of
+        none -> exit({result, Run(holt_deadline:timeout_ms(infinity))});
+        Finish -> exit({result, after_finish(Run(Ms), Finish, Target)})
+    end.
+
+%% A call waits for a finished singleton, which may be restarted.  If it was not, no process can
+%% have got the call.
+-spec after_finish(result(), holt_singleton_outcome:finish(), holt_target:target()) -> result().
+after_finish({exited, timeout}, Finish, Target) ->
+    case finish(Target) of
+        Finish -> finished;
+        _Restarted -> timeout
+    end;
+after_finish(Result, _Finish, _Target) ->
+    Result.
+
+-spec finish(holt_target:target()) -> holt_singleton_outcome:finish() | none.
+finish({holt_target_singleton, Id}) ->
+    try
+        case {holt_target_singleton:find(Id), holt_singleton_sup:find(Id)} of
+            {again, #{} = Config} -> holt_singleton_outcome:finish(Config);
+            _ -> none
+        end
+    catch
+        %% The configuration outlives the singleton's tree.
+        exit:{_, {gen_server, call, _}} -> none
+    end;
+finish(_Target) ->
+    none.
 
 %% A program gets the reason with which a failed entity exits.
 -spec as_exit(holt_target:result()) -> holt_target:result().

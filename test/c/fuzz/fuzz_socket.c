@@ -31,7 +31,7 @@ check_frame(struct term_slice frame, struct holt_mem *mem)
   }
   FUZZ_CHECK(request.op >= SOCKET_HELLO && request.op <= SOCKET_OP_MAX);
   FUZZ_CHECK(request.entity.flags <= SOCKET_FLAGS &&
-             request.entity.timeout_ms <= UINT32_MAX);
+             request.timeout_ms <= UINT32_MAX);
   FUZZ_CHECK(request.instance.size <= (size_t)HOLT_ETF_ATOM_BYTES_MAX);
   FUZZ_CHECK(request.value.size == 0 || request.key.size > 0);
   check_term(request.key, frame, mem);
@@ -107,6 +107,8 @@ fuzz_seeds(fuzz_seed seed)
     SEED("members", SOCKET_MEMBERS, NAME KEY "a\1"),
     SEED("watch", SOCKET_WATCH_GROUP, NAME KEY),
     SEED("standby", SOCKET_STANDBY, NAME KEY KEY),
+    SEED("timed_call", SOCKET_TIMED_CALL, NAME KEY KEY "a\77"),
+    SEED("next_holder", SOCKET_NEXT_HOLDER, "a\7"),
   };
   struct heap heap;
   heap_init(&heap);

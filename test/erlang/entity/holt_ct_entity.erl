@@ -18,6 +18,8 @@ handle_call({alarm, When}, _From, State) ->
     {reply, ok, State, {alarm, When}};
 handle_call({set, Key, Value}, _From, State) ->
     {reply, ok, State#{Key => Value}};
+handle_call({sleep, Ms}, _From, State) ->
+    {reply, timer:sleep(Ms), State};
 handle_call(get, _From, State) ->
     {reply, State, State};
 handle_call(Fun, From, State) when is_function(Fun) ->

@@ -17,8 +17,11 @@ suite() -> [{timetrap, {minutes, 3}}].
 all() -> [{group, shared}] ++ holt_ct:extended([without_the_default_instance, lost_nodes]).
 
 groups() ->
-    Extended = holt_ct:extended([mistakes, calls_are_bounded, c_programs]),
-    [{shared, [], [entities, singletons, names_and_children, abandoned_calls | Extended]}].
+    Extended = holt_ct:extended([mistakes, a_large_reply, calls_are_bounded, c_programs]),
+    Cases = [
+        entities, overload, singletons, a_finished_singleton, names_and_children, abandoned_calls
+    ],
+    [{shared, [], Cases ++ Extended}].
 
 init_per_suite(Config) -> holt_ct_daemon:init_suite(holt_ct_daemon:init_case(none, Config)).
 end_per_suite(_Config) -> ok.
@@ -28,6 +31,7 @@ init_per_group(shared, Config) ->
     holt_ct_declared:start(holt_ct_cluster:nodes_of(Shared), [
         {holt_entity, [?TYPE, #{}]},
         {holt_singleton, [holt_ct_declared:singleton(?BILLING)]},
+        {holt_singleton, [(holt_ct_declared:singleton(import))#{restart => transient}]},
         {holt_registry, [#{name => reg}]},
         {holt_supervisor, [#{name => sup}]},
         {holt_group, [#{name => scope}]},
@@ -50,12 +54,59 @@ entities(Config) ->
         holt_ct:await(A, fun() -> holt_entity:call(?TYPE, <<"new">>, get) =:= #{c => 1} end),
         ok = call(A, holt_entity, call, [?TYPE, closure, {set, f, fun() -> A end}]),
         expect(Site, [call, ?TYPE, closure, get], 0, "^#{f => #Fun"),
-        expect(Site, [call, ?TYPE, refused, get], 5, "exited with .*no_such_account"),
-        expect(Site, [call, ?TYPE, refused, get, "--json"], 5, "^{\"error\":\"exited\",\"detail\"")
+        Refused = "failed with {init_stopped,no_such_account}; nothing was stored \\(failed\\)",
+        expect(Site, [call, ?TYPE, refused, get], 4, Refused),
+        expect(Site, [call, ?TYPE, refused, get, "--json"], 4, "^{\"error\":\"failed\",\"detail\""),
+        expect(Site, [call, ?TYPE, 7, unknown], 4, "failed with {crashed,.*nothing was stored")
+    end).
+
+%% The calls would take 3 s, so the entity refuses some of them.
+overload(Config) ->
+    Path = holt_ct_program:socket_path(),
+    [A, _] = Nodes = holt_ct_cluster:nodes_of(Config),
+    {_, Daemon} = holt_ct_declared:start_daemon(Config, Nodes, [?TYPE], ["--socket", Path]),
+    Programs = [element(1, holt_ct_program:attach(Path)) || _ <- lists:seq(1, 30)],
+    {ok, _, _} = holt_ct_program:run(hd(Programs), call, ?TYPE, busy, get),
+    [holt_ct_program:post(C, call, ?TYPE, busy, {sleep, 100}, 2000) || C <- Programs],
+    Results = lists:map(fun holt_ct_program:result/1, Programs),
+    ?assertMatch([_ | _], [R || {exited, _, {shutdown, overloaded}} = R <- Results], Results),
+
+    %% These are the requests of 30 `holt call' commands that start at the same time.
+    Holtd = {holtd, holt_test_daemon:node_of(Daemon)},
+    Answers = call(A, fun() ->
+        Request = {call, ?TYPE, busy, {sleep, 100}, 2000},
+        Ids = [gen_server:send_request(Holtd, Request) || _ <- lists:seq(1, 30)],
+        [gen_server:receive_response(Id, 30000) || Id <- Ids]
+    end),
+    ?assert(lists:member({reply, {failed, overloaded}}, Answers), Answers),
+    lists:foreach(fun holt_ct_program:stop/1, Programs),
+    holt_daemon:stop(Daemon).
+
+%% As on a BEAM node, a call waits for a restart and a cast is accepted.
+a_finished_singleton(Config) ->
+    with_daemon(Config, [import], fun([A, _] = Nodes, Site) ->
+        await(Site, [call, import, get], "^0\n"),
+        expect(Site, [call, import, quit], 5, "exited with {shutdown,asked}"),
+        HasFinished = fun() -> is_map_key(finished, holt_singleton:explain(import)) end,
+        [holt_ct:await(Node, HasFinished) || Node <- Nodes],
+        await(Site, [status], "not running; may have finished"),
+        expect(Site, [explain, import], 0, "may have finished; Holt.Singleton.explain/1"),
+        Call = [call, import, get, "--timeout-ms=200"],
+        expect(Site, Call, 1, "no process runs, because the singleton has finished; [^;]*$"),
+        expect(Site, [cast, import, add], 0, "no process of import runs; the cast is dropped if"),
+        ok = call(A, holt_singleton, restart, [import]),
+        expect(Site, [call, import, get], 0, "^[01]\n")
+    end).
+
+a_large_reply(Config) ->
+    with_daemon(Config, [?BILLING], fun(_Nodes, Site) ->
+        Call = [call, ?BILLING, "{zeros, 40000000}", "--timeout-ms=30000"],
+        expect(Site, Call, 5, "the reply exceeds the 32 MiB that holtd passes on; the request may")
     end).
 
 singletons(Config) ->
     with_daemon(Config, [?BILLING, 'Holt'], fun(_Nodes, Site) ->
+        await(Site, [status], "running on"),
         ?assertEqual({0, ""}, holt(Site, [cast, 'Shop.Billing', add])),
         await(Site, [call, 'Shop.Billing', get], "^1\n"),
         ?assertEqual({0, "1\n"}, holt(Site, [call, 'Holt', 'Shop.Billing', get])),
@@ -90,7 +141,8 @@ mistakes(Config) ->
         expect(Site, [call, ?TYPE], 2, "an argument is missing"),
         expect(Site, [call, ?TYPE, get], 2, "only a singleton needs no key"),
         expect(Site, [call, ?BILLING, 7, get], 2, "a singleton; leave out the key"),
-        expect(Site, [call, ?TYPE, "{", get], 2, "invalid key"),
+        expect(Site, [call, ?TYPE, "{1,", get], 2, "invalid key at the end of \"{1,\": "),
+        expect(Site, [ring, ?BILLING, "\"anna\""], 0, "warning: \"anna\" was read as in Erlang"),
         expect(Site, [cast, ?TYPE, 7, "{add,"], 2, "invalid request"),
         expect(Site, [call, ?TYPE, 7, "#{a => 1, a => 2}"], 2, "the same key twice"),
         Large = lists:concat(["<<\"", lists:duplicate(70000, $a), "\">>"]),
@@ -176,7 +228,7 @@ without_the_default_instance(Config) ->
         holt_ct_declared:start(Nodes, [{holt_singleton, [holt_ct_declared:singleton(billing)]}]),
         ?assertNot(call(A, holt_nif, is_open, [holt_default])),
         with_daemon([{nodes, Nodes} | Config], [billing], fun(_, Site) ->
-            ?assertEqual({0, ""}, holt(Site, [cast, billing, add])),
+            ?assertMatch({0, _}, holt(Site, [cast, billing, add])),
             ?assertEqual({0, "1\n"}, holt(Site, [call, billing, get]))
         end)
     end).

@@ -114,7 +114,7 @@ entities_start_by_the_ring(Config) ->
     expect(Site, [explain, ?TYPE, fresh, "--json"], 0, [
         "\"winner\":true,\"state\":\"active\",\"next\":\\[\\[\"holt_ct_entity\",\"", Second
     ]),
-    expect(Site, [whereis, ?TYPE], 2, "an argument is missing"),
+    expect(Site, [whereis, ?TYPE], 2, "an argument is missing; .* needs no KEY\n"),
     holt_daemon:stop(Daemon).
 
 a_singleton_is_found(Config) ->
@@ -131,7 +131,8 @@ a_singleton_is_found(Config) ->
         holt_ct_daemon:ask(A, Daemon, {explain, ?BILLING})
     ),
     expect(Site, [explain, 'Shop.Billing'], 0, "^state\tpid\tmember\tnext\nrunning\t"),
-    expect(Site, [whereis, 'Shop.Billing', 7], 4, "a singleton; leave out the key"),
+    expect(Site, [whereis, 'Shop.Billing', 7], 2, "a singleton; leave out the key"),
+    expect(Site, [explain, 'Shop.Billing', 7], 2, "a singleton; leave out the key"),
     expect(Site, [whereis, 'Shop.Bill'], 4, "only Elixir.Shop.Billing; start holtd with"),
     holt_daemon:stop(Daemon).
 
@@ -250,6 +251,8 @@ old([A | _] = Nodes, Ebin, Config) ->
     ?assertEqual(["entity_type", "singleton", "names_instance"], Kinds),
     ?assertEqual(lists:sort(Nodes), check_ring(Site, Nodes, lists:seq(1, 40))),
     ?assertEqual({0, "1\n"}, holt(Site, [call, ?TYPE, new, "{add, c}"])),
+    expect(Site, [call, ?TYPE, refused, get], 4, "nothing was stored"),
+    await(Site, [status], "running on"),
     ?assertEqual({0, ""}, holt(Site, [cast, ?BILLING, add])),
     await(Site, [call, ?BILLING, get], "^1\n"),
     holt_daemon:stop(Daemon).
@@ -295,6 +298,7 @@ old_daemon(Holtd, Node, Config) ->
     await(Site, [whereis, ?TYPE, 7], atom_to_list(Node)),
     ?assertEqual({1, ""}, holt(Site, [explain, ?TYPE, 8])),
     expect(Site, [ring, ?TYPE, 7], 0, "start by another ring; upgrade holtd"),
+    expect(Site, [whereis, ?TYPE], 2, "needs no KEY, with holtd 0.6.0 or later"),
     expect(Site, [call, ?TYPE, 7, get], 4, "cannot make calls; upgrade it"),
     holt_daemon:stop(Daemon).
 

@@ -16,7 +16,8 @@ all() -> [{group, shared}].
 groups() ->
     Cases = [
         reads_a_map, lists_a_group, watches_a_name, watches_a_group, stands_by,
-        a_new_daemon_waits_for_every_member
+        a_new_daemon_waits_for_every_member, a_slow_watcher_skips_old_holders,
+        standbys_keep_the_order_of_their_results
     ],
     Extended = [
         a_slow_watcher_catches_up, listings_and_watches_are_bounded, standbys_need_the_quorum,
@@ -207,6 +208,39 @@ stands_by(Config) ->
         ?assertEqual({demoted, Name, none}, next(Third)),
         assert_idle(Gone),
         lists:foreach(fun holt_ct_program:stop/1, [Gone, Third])
+    end).
+
+%% All these changes would fit into the socket's buffer.
+a_slow_watcher_skips_old_holders(Config) ->
+    with_program(holt_registry, #{}, Config, fun(Reg, _Nodes, C, _Daemon) ->
+        {Writer, Pid} = attach(path(Config)),
+        ?OK = run(C, watch_name, Reg, key),
+        [
+            begin
+                ?OK = run(Writer, register, Reg, key, N),
+                ?OK = run(Writer, unregister, Reg, key)
+            end
+         || N <- lists:seq(1, 50)
+        ],
+        ?OK = run(Writer, register, Reg, key, last),
+        ?assertEqual({holder, undefined, none}, next(C)),
+        ?assertEqual({holder, last, Pid}, next(C)),
+        assert_idle(C),
+        holt_ct_program:stop(Writer)
+    end).
+
+%% The programs have attached in the opposite order, and several requests share a millisecond.
+standbys_keep_the_order_of_their_results(Config) ->
+    with_program(holt_registry, #{}, Config, fun(Reg, _Nodes, _C, _Daemon) ->
+        Line = lists:reverse([attach(path(Config)) || _ <- lists:seq(1, 6)]),
+        [?OK = run(C, standby, Reg, leader) || {C, _} <- Line],
+        lists:foreach(
+            fun({C, Pid}) ->
+                ?assertMatch({promoted, _, Pid}, next(C)),
+                holt_ct_program:stop(C)
+            end,
+            Line
+        )
     end).
 
 %% The changes have 60 MB, for which a program that got them all would be dropped.

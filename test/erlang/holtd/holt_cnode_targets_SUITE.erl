@@ -22,7 +22,7 @@ end_per_group(Group, Config) -> holt_ct_daemon:end_group(Group, Config).
 
 reaches_entities(Config) ->
     Start = fun() -> holt_entity:start_link(?TYPE, #{}) end,
-    with_program(?TYPE, ?TYPE, Start, Config, fun([A, _] = Nodes, C, Self) ->
+    with_program(?TYPE, [], ?TYPE, Start, Config, fun([A, _] = Nodes, C, Self) ->
         ?assertMatch({ok, 1, _}, run(C, call, ?TYPE, new, {add, c})),
         ok = call(A, holt_entity, stop, [?TYPE, new]),
         ?assertMatch({ok, 2, _}, run(C, call, ?TYPE, new, {add, c})),
@@ -80,7 +80,8 @@ append(Number, State) ->
 reaches_a_singleton(Config) ->
     Child = #{id => billing, start => {gen_server, start_link, [?MODULE, 0, []]}},
     Start = fun() -> holt_singleton:start_link(Child) end,
-    with_program('Holt', holt_default, Start, Config, fun(Nodes, C, _Self) ->
+    Flags = ["--instance=billing"],
+    with_program('Holt', Flags, holt_default, Start, Config, fun(Nodes, C, _Self) ->
         Count = fun(Casts) ->
             [{ok, _, _} = run(C, cast, 'Holt', billing, add) || _ <- lists:seq(1, Casts)],
             {ok, {Pid, Casts}, _} = run(C, call, 'Holt', billing, take),
@@ -89,6 +90,10 @@ reaches_a_singleton(Config) ->
         Ready = ['billing.singleton', #{members => 2, timeout => 60000}],
         [ok = call(Node, holt_cluster, await_ready, Ready) || Node <- Nodes],
         First = Count(0),
+        [
+            holt_ct_program:expect(badarg, "instance Holt", run(C, F, billing, billing, add))
+         || F <- [call, cast, call_entity, cast_confirmed]
+        ],
         ok = call(First, gen_server, stop, ['holt.billing.singleton.sup']),
         ?assertEqual(Nodes -- [First], [Count(20)]),
 
@@ -102,7 +107,7 @@ reaches_a_singleton(Config) ->
 
 %%--------------------------------------------------------------------
 
-with_program(Flag, Instance, Start, Config, Fun) ->
+with_program(Flag, Flags, Instance, Start, Config, Fun) ->
     Nodes = holt_ct_cluster:nodes_of(Config),
     holt_ct_cluster:everywhere(Nodes, fun() ->
         {ok, _} = application:ensure_all_started(holt),
@@ -110,7 +115,7 @@ with_program(Flag, Instance, Start, Config, Fun) ->
         unlink(Root)
     end),
     Path = holt_ct_program:socket_path(),
-    Daemon = holt_ct_program:start_daemon([{registry, Flag} | Config], Path, Nodes, []),
+    Daemon = holt_ct_program:start_daemon([{registry, Flag} | Config], Path, Nodes, Flags),
     _ = holt_ct_daemon:members(Nodes, Instance, [Daemon]),
     {Program, Pid} = holt_ct_program:attach(Path),
     Fun(Nodes, Program, Pid),

@@ -90,6 +90,7 @@ init(Count) -> {ok, Count}.
 
 handle_call(get, _From, Count) -> {reply, Count, Count};
 handle_call({echo, Term}, _From, Count) -> {reply, Term, Count};
+handle_call({zeros, Bytes}, _From, Count) -> {reply, <<0:Bytes/unit:8>>, Count};
 handle_call(quit, _From, Count) -> {stop, {shutdown, asked}, Count};
 handle_call({hold, Name}, From, Count) -> {noreply, hold(Name, From, Count)}.
 
