@@ -106,7 +106,10 @@ unchanged_fields_write_no_index_entry(Config) ->
     Lots = [{short, #{price => 1}}, {long, Long#{price => 1}}],
     put_all(Lots),
     sql(Config, "CREATE EXTENSION IF NOT EXISTS pageinspect"),
-    Entries = "SELECT count(*) FROM bt_page_items('holt_store_price', 1)",
+    Entries = [
+        "SELECT count(*) FROM bt_page_items(",
+        "(SELECT indexname::text FROM pg_indexes WHERE indexname LIKE 'holt_store_price_%'), 1)"
+    ],
     [[Before]] = sql(Config, Entries),
     [ok = call(Id, {put, Lot#{note => 1}}) || {Id, Lot} <- Lots],
     put_all([{Id, Lot#{note => 2}} || {Id, Lot} <- Lots]),
