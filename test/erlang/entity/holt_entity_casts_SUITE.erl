@@ -518,13 +518,13 @@ request_id_is_kept_for_a_repeat(_Config) ->
     Statement ! io_error,
     [ok] = results([Call]),
     [OfCall] = lists:usort([Id(), Id()]),
-    %% A stored cast and an alarm that crash once.
+    %% A stored cast and an alarm that crash once.  A counter would be freed while only a stored row
+    %% refers to it, but this table lasts as long as the test.
+    Runs = ets:new(runs, [public]),
     Once = fun(Key) ->
-        Count = counters:new(1, []),
         fun(State) ->
-            ok = counters:add(Count, 1, 1),
             State = Tell(State),
-            2 = counters:get(Count, 1),
+            2 = ets:update_counter(Runs, Key, 1, {Key, 0}),
             {noreply, State#{Key => done}}
         end
     end,
