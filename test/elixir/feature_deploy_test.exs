@@ -42,11 +42,11 @@ defmodule Holt.FeatureDeployTest do
     {[_, new], fifth} = replace(cluster, nodes, [])
     fired = Lab.all(new, {:holt_entity, :fire_alarm}, for(id <- @held, do: [Growing, id, 1]))
     assert Enum.uniq(fired) == [:ok]
+    assert Enum.map([third, fourth, fifth], &unexpected/1) == [[], [], []]
 
     results =
       Enum.concat([for(id <- @held, do: {id, 1, :ok}), forward, second, third, fourth, fifth])
 
-    assert Enum.all?(results, &(match?({_, _, :ok}, &1) or newer_version?(elem(&1, 2))))
     audit(new, for({id, op, :ok} <- results, do: {id, op}))
   end
 
@@ -90,6 +90,9 @@ defmodule Holt.FeatureDeployTest do
     counts = for {_id, state} <- states, do: length(state.ops)
     assert {length(counts), counts} == {2 * (8 + length(@held)), Enum.sort(counts)}
   end
+
+  defp unexpected(results),
+    do: for({id, _, reply} <- results, reply != :ok, not newer_version?(reply), do: {id, reply})
 
   defp refused?(node, id), do: newer_version?(attempt(node, :holt_entity, :peek, [Growing, id]))
   defp newer_version?(result), do: match?({:exit, {:newer_version, _, _}}, result)
