@@ -47,6 +47,8 @@
     casts = holt_cast_queue:new() :: holt_cast_queue:queue(),
     %% For the next turn of a held sender.
     timer = none :: reference() | none,
+    %% These include the batch.
+    length = 0 :: non_neg_integer(),
     bytes = 0 :: non_neg_integer(),
     stalls_at :: holt_deadline:deadline()
 }).
@@ -122,10 +124,11 @@ flush(Name) ->
         _ -> ok
     end.
 
-%% @doc Returns the largest queues for one kind of target, with the number of their casts.
+%% @doc Returns the longest queues for one kind of target, with the number of their casts.
 -spec longest(Kind :: module(), Count :: pos_integer()) -> [{Key :: term(), Casts :: integer()}].
 longest(Kind, Count) ->
-    gen_server:call(?MODULE, {longest, Kind, Count}, infinity).
+    Lengths = gen_server:call(?MODULE, {lengths, Kind}, infinity),
+    lists:sublist(lists:reverse(lists:keysort(2, Lengths)), Count).
 
 -spec stall_time() -> holt_deadline:deadline().
 stall_time() ->
@@ -149,14 +152,9 @@ handle_call({cast, Target, Message, Bytes, Sender}, _From, #data{next = Number} 
         true -> {reply, refused, Data};
         false -> add(Target, Cast, Data#data{next = Number + 1})
     end;
-handle_call({longest, Kind, Count}, _From, #data{queues = Queues} = Data) ->
-    Sizes = [{-B, Key} || {{Of, Key}, #queue{bytes = B}} <- maps:to_list(Queues), Of =:= Kind],
-    Longest = [
-        {Key, length(Batch) + length(holt_cast_queue:to_list(Casts))}
-     || {_, Key} <- lists:sublist(lists:sort(Sizes), Count),
-        #queue{batch = Batch, casts = Casts} <- [map_get({Kind, Key}, Queues)]
-    ],
-    {reply, Longest, Data};
+handle_call({lengths, Kind}, _From, #data{queues = Queues} = Data) ->
+    Lengths = [{Key, N} || {{Of, Key}, #queue{length = N}} <- maps:to_list(Queues), Of =:= Kind],
+    {reply, Lengths, Data};
 handle_call(_Request, _From, Data) ->
     {reply, {error, unsupported}, Data}.
 
@@ -222,8 +220,11 @@ has_held_too_long(Casts) ->
 add(Target, #cast{bytes = Bytes} = Cast, Data) ->
     #data{queues = #{Target := Queue} = Queues, bytes = Total} = Opened = open(Target, Data),
     ok = holt_backlog:queued(Target, Cast#cast.sender, Cast#cast.number),
-    #queue{casts = Casts, bytes = Before} = Queue,
-    Longer = Queue#queue{casts = holt_cast_queue:in(Cast, Casts), bytes = Before + Bytes},
+    Longer = Queue#queue{
+        casts = holt_cast_queue:in(Cast, Queue#queue.casts),
+        length = Queue#queue.length + 1,
+        bytes = Queue#queue.bytes + Bytes
+    },
     Added = Opened#data{queues = Queues#{Target := Longer}, bytes = Total + Bytes},
     case is_full(Longer, Added) of
         true ->
@@ -262,8 +263,8 @@ release(Target, Casts, #data{queues = Queues, bytes = Total} = Data) ->
     Bytes = lists:sum([Size || #cast{bytes = Size} <- Casts]),
     Last = maps:from_list([{Sender, Number} || #cast{sender = Sender, number = Number} <- Casts]),
     maps:foreach(fun(Sender, Number) -> holt_backlog:left(Target, Sender, Number) end, Last),
-    Queue = map_get(Target, Queues),
-    Shorter = Queue#queue{bytes = Queue#queue.bytes - Bytes},
+    #queue{length = Length, bytes = Before} = Queue = map_get(Target, Queues),
+    Shorter = Queue#queue{length = Length - length(Casts), bytes = Before - Bytes},
     Released = Data#data{queues = Queues#{Target := Shorter}, bytes = Total - Bytes},
     ok = holt_backlog:set_full(Target, is_full(Shorter, Released)),
     Released.
@@ -313,7 +314,9 @@ batch(Kind, [First | _] = Batch, Rest, Before) ->
     Queue = Before#queue{batch = Batch, casts = Rest},
     case {First, Kind:confirms_casts()} of
         {#cast{message = {?REPEAT, Ticket, _}}, true} ->
-            Queue#queue{batch = unpack(First), ticket = Ticket, is_repeat = true};
+            Unpacked = unpack(First),
+            Length = Queue#queue.length - 1 + length(Unpacked),
+            Queue#queue{batch = Unpacked, length = Length, ticket = Ticket, is_repeat = true};
         {_, true} ->
             Queue#queue{ticket = new_ticket(Batch), is_repeat = false};
         {_, false} ->
