@@ -9,6 +9,7 @@ defmodule Holt.EntityObserveTest do
     def init(_id), do: {:ok, [:tea]}
     def handle_call({:add, item}, _from, items), do: {:reply, :ok, [item | items]}
     def handle_call({:run, fun}, _from, items), do: {:reply, fun.(), items}
+    def handle_cast({:add, item}, items), do: {:noreply, [item | items]}
   end
 
   defmodule Vault do
@@ -100,6 +101,19 @@ defmodule Holt.EntityObserveTest do
     assert [%{id: 3, pid: ^pid}, %{message_queue_len: 0}] = Cart.top(2)
     send(pid, :go)
     assert Task.await_many([first | others]) == [:ok, :ok, :ok, :ok]
+  end
+
+  test "the dashboard counts the casts that wait for an entity" do
+    for id <- 1..3, do: :ok = Cart.call(id, {:add, :milk})
+    pids = Enum.map(1..3, &Cart.whereis/1)
+    Enum.each(pids, &:sys.suspend/1)
+    for {id, count} <- [{1, 20}, {2, 500}, {3, 5}], _ <- 1..count, do: Cart.cast(id, {:add, :jam})
+
+    assert {[%{entity: {Cart, 2}, casts: 500}, %{entity: {Cart, 1}, casts: 20}], []} =
+             :holt_dashboard.busiest([{Cart, node()}], 2)
+
+    Enum.each(pids, &:sys.resume/1)
+    :holt_test.wait_until(fn -> :holt_outbox.longest(:holt_target_entity, 3) == [] end, deadline())
   end
 
   defp metrics do
