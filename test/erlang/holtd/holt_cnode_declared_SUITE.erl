@@ -68,11 +68,16 @@ one_line_and_one_card_each(Config) ->
         {"'holt_default.state'", "map", "0 entries"}
     ],
     holt_ct:await_equal(Expected, fun() -> summaries(Site) end),
-    %% A save does not wait for the daemon's copy, and a repeated hello counts as refused.
+    %% A save does not wait for the daemon's copy.
     await(Site, [status, "--json"], [
         "{\"instance\":\"holt_ct_entity.state\",\"keys\":\"map\",\"in_sync\":\\w+,\"names\":3,",
         "\"members\":4,[^}]*\"refused\":\\d+,\"kind\":\"part\",\"declared\":\"holt_ct_entity\"}"
     ]),
+    %% A message of an earlier session may arrive after a repeated hello.  No other may be refused.
+    {0, Info} = holt(Site, [info, 'holt_ct_entity.state', "--json"]),
+    Refused = lists:usort(matches(Info, "\"refused\":{([^}]*)}")),
+    ?assertNotEqual([], Refused),
+    ?assertEqual([], [Kinds || [Kinds] <- Refused, matches(Kinds, "^(\"stale\":\\d+)?$") =:= []]),
     Port = holt_ct_http:port(Daemon),
     Page = holt_ct_http:await(Port, "/", {200, ["Runs on <b>", Runs]}),
     ?assertEqual(
