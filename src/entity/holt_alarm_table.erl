@@ -7,12 +7,13 @@
 %% For entities
 -export([failed_alarm/2, alarm_failed/4, alarm_paused/5]).
 %% For holt_entity_alarms
--export([new/1, claim/4, postpone/4, is_attended/3, wake_failed/4, purge/1]).
+-export([new/1, claim/4, postpone/4, is_attended/3, wake_failed/4, paused/1, purge/1]).
 
 -type config() :: holt_entity_config:config().
 
 %% A row is `{{failed | claimed | later, Id, Due}, Backoff | none, NotBefore, ForgetAt}', in Unix
-%% milliseconds, or `{{alarm, Id}, Due, NotBefore, ForgetAt}' for an entity's own failure.
+%% milliseconds, or `{{alarm, Id}, Due, NotBefore, ForgetAt}' for an entity's own failure, or
+%% `{{paused, Id, Key}, none, NotBefore, ForgetAt}' for a pause that the entity has stored.
 -spec new(config()) -> ok.
 new(#{backoff := Table}) ->
     Table = ets:new(Table, [named_table, public]),
@@ -37,11 +38,19 @@ alarm_failed(#{backoff := Table} = Config, Id, Due, Why) ->
 %% @doc Reports the failure of an alarm whose pause is in its row ({@link holt_entity_schedule}).
 -spec alarm_paused(config(), Id :: term(), Alarm, Why :: term(), Figures :: map()) -> ok when
     Alarm :: {holt_entity_schedule:key(), Due :: integer()}.
-alarm_paused(#{name := Name} = Config, Id, {Key, Due}, Why, Figures) ->
+alarm_paused(#{name := Name, backoff := Table} = Config, Id, {Key, Due}, Why, Figures) ->
     #{failures := Failures, backoff_ms := Ms} = Figures,
     Item = holt_entity_repair:item(Key, Due),
-    ok = note_stuck(Config, Id, Item, Why, {Failures, os:system_time(millisecond) + Ms}),
+    NotBefore = os:system_time(millisecond) + Ms,
+    true = ets:insert(Table, {{paused, Id, Key}, none, NotBefore, NotBefore}),
+    ok = note_stuck(Config, Id, Item, Why, {Failures, NotBefore}),
     holt_entity_log:alarm_paused(Name, Id, Key, Why, Figures).
+
+%% @doc Returns the entities that have stored a pause on this node, which may not be over.
+-spec paused(config()) -> [Id :: term()].
+paused(#{backoff := Table}) ->
+    Ids = ets:select(Table, [{{{paused, '$1', '_'}, '_', '_', '_'}, [], ['$1']}]),
+    maps:keys(maps:from_keys(Ids, [])).
 
 %% @doc Makes the poller pause after it has failed to wake an entity.  If the handler has failed on
 %% this node, the entity has listed that.  After a timeout the handler may still be running.

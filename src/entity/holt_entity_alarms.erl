@@ -9,10 +9,12 @@
 %%
 %% `all' begins with the oldest alarm.  `recent' takes only those that have become due since its
 %% last poll, so a backlog or failing alarms do not delay a new one.  `undated' finds the rows that
-%% were written without `expire_ms', which would never become due.
+%% were written without `expire_ms', which would never become due.  `inherited' wakes the entities
+%% whose alarms have failed on a node that has stopped, since their rows are not due until the end
+%% of a pause.
 -module(holt_entity_alarms).
 
--export([child_specs/1, start_link/2]).
+-export([child_specs/1, start_link/2, pass_on/1]).
 %% For spawn
 -export([init/2, wake/3]).
 
@@ -31,7 +33,7 @@
 -define(SCAN_MS, 86400000).
 
 -type config() :: holt_entity_config:config().
--type role() :: all | recent | undated.
+-type role() :: all | recent | undated | inherited.
 
 -record(sweep, {
     config :: config(),
@@ -48,14 +50,14 @@
 child_specs(Config) ->
     [
         #{id => {?MODULE, Role}, start => {?MODULE, start_link, [Role, Config]}}
-     || Role <- [all, recent, undated], is_needed(Role, Config)
+     || Role <- [all, recent, undated, inherited], is_needed(Role, Config)
     ].
 
 %% A poll would have no test's connection.
 -spec is_needed(role(), config()) -> boolean().
 is_needed(_Role, #{sandbox := true}) ->
     false;
-is_needed(all, _Config) ->
+is_needed(Role, _Config) when Role =:= all; Role =:= inherited ->
     true;
 is_needed(recent, Config) ->
     holt_entity_config:has_deadlines(Config);
@@ -64,12 +66,33 @@ is_needed(undated, #{expire_ms := Ms, store := Store}) ->
 
 -spec start_link(role(), config()) -> {ok, pid()}.
 start_link(Role, Config) ->
-    {ok, proc_lib:spawn_link(?MODULE, init, [Role, Config])}.
+    Pid = proc_lib:spawn_link(?MODULE, init, [Role, Config]),
+    _ = Role =:= inherited andalso register(inheritor(Config), Pid),
+    {ok, Pid}.
+
+-spec inheritor(config()) -> atom().
+inheritor(#{name := Name}) ->
+    holt_atom:derive("holt.", Name, ".alarms").
+
+%% @doc Has another member wake the entities that have stored a pause on this node, which runs none
+%% of them any more.  If that message is lost, their alarms run when the pauses end.
+-spec pass_on(config()) -> ok.
+pass_on(#{supervisor := Sup} = Config) ->
+    Ids = holt_alarm_table:paused(Config),
+    case Ids =/= [] andalso holt_elsewhere:nodes(Sup) of
+        [Node | _] ->
+            _ = erlang:send({inheritor(Config), Node}, {inherit, Ids}, [noconnect, nosuspend]),
+            ok;
+        _NoIdOrNoMember ->
+            ok
+    end.
 
 %% @private
 -spec init(role(), config()) -> no_return().
 init(undated, Config) ->
     scan_forever(Config);
+init(inherited, Config) ->
+    inherit_forever(Config);
 init(Role, Config) ->
     Now = os:system_time(millisecond),
     loop(Role, #{began => holt_deadline:new(0), now_ms => Now, result => {ok, []}}, ok, Config).
@@ -102,6 +125,19 @@ scan_forever(#{poll_ms := Ms} = Config) ->
     Now = os:system_time(millisecond),
     ok = scan(<<>>, ?SCAN_MS, new_sweep(Now, holt_deadline:timeout_ms(infinity), Config)),
     scan_forever(Config).
+
+-spec inherit_forever(config()) -> no_return().
+inherit_forever(#{store := Store} = Config) ->
+    receive
+        {inherit, Ids} ->
+            Now = os:system_time(millisecond),
+            Alarms = [{Id, Now} || holt_entity_lease:may_wake(Config), Id <- Ids],
+            Sweep = new_sweep(Now, holt_deadline:timeout_ms(infinity), Config),
+            {ok, _} = wake_all(if_writable(Alarms, Store), Sweep);
+        _ExitOfWorker ->
+            ok
+    end,
+    inherit_forever(Config).
 
 -spec drop_exits() -> ok.
 drop_exits() ->

@@ -28,6 +28,7 @@ all() ->
         node_without_the_database_takes_nothing,
         unconnected_node_leaves_the_alarms_to_the_cluster,
         table_that_refuses_the_lease_has_its_alarms,
+        failing_named_alarms_run_again_when_their_node_stops,
         joiner_is_not_awaited_until_it_has_the_map,
         save_waits_for_a_member_while_another_joins,
         activation_waits_for_the_writes_of_a_lost_node,
@@ -357,6 +358,35 @@ skew_evens_out_unless_the_user_objects(_Config) ->
     ?assertEqual([0, 0, 0], [OnNew(Type) || {Type, _} <- tl(Types)]).
 
 %%--------------------------------------------------------------------
+
+%% The first pause lasts five minutes, and no poll or request reaches the entities after it.  The
+%% handler works on the second node for even ids, as if a deploy had repaired it.
+failing_named_alarms_run_again_when_their_node_stops(Config) ->
+    Options = #{store => holt_ct_postgres:store(#{}), poll_ms => timer:hours(1)},
+    Children = [holt_ct_postgres:pool(proplists:get_value(db, Config)), type(Options)],
+    #{nodes := [A], cluster := Cluster} = cluster(1, Children),
+    Handler = fun(State) ->
+        {true, 0} = {node() =/= A, holt_entity:id() rem 2},
+        {noreply, State}
+    end,
+    Set = fun(_From, State) ->
+        {reply, ok, State#{{on_alarm, mail} => Handler}, {alarm, mail, 0}}
+    end,
+    Stuck = fun(Node) ->
+        lists:sort([Id || #{receiver := {_, Id}} <- call(Node, holt_entity, stuck, [?E])])
+    end,
+    Ids = lists:seq(1, 80),
+    [ok = call(A, holt_entity, call, [?E, Id, Set, ?WAIT_MS]) || Id <- Ids],
+    wait_until(fun() -> Stuck(A) =:= Ids orelse Stuck(A) end, ?WAIT_MS),
+    ok = call(A, lists, foreach, [fun(Id) -> ok = holt_entity:stop(?E, Id) end, Ids]),
+
+    B = holt_test:add_node(Cluster),
+    _ = ready([A, B]),
+    ok = holt_test:shutdown(A),
+    {Repaired, Failing} = lists:partition(fun(Id) -> Id rem 2 =:= 0 end, Ids),
+    wait_until(fun() -> Stuck(B) =:= Failing orelse Stuck(B) end, ?WAIT_MS),
+    HasFired = fun(Id) -> is_map_key(fired, element(2, holt_entity:peek(?E, Id))) end,
+    wait_until(fun() -> call(B, lists, filter, [HasFired, Ids]) =:= Repaired end, ?WAIT_MS).
 
 cluster(Size, Children) ->
     cluster(Size, Children, []).
