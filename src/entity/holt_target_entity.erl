@@ -254,8 +254,9 @@ activated(Failure, Request, _Deadline) ->
     not_activated(Failure, Request).
 
 -spec not_activated(holt_entity_activation:failure(), #request{}) -> holt_target:step().
+%% The last member with newer code may have left.  The others then refuse the state again.
 not_activated({error, no_node_available}, Request) ->
-    {pause, note(no_node_available, Request)};
+    {pause, note(no_node_available, Request#request{older = []})};
 not_activated({error, Reason}, Request) ->
     {pause, note({not_activated, Reason}, Request)};
 not_activated({exit, timeout}, Request) ->

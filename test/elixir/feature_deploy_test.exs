@@ -42,7 +42,10 @@ defmodule Holt.FeatureDeployTest do
     {[_, new], fifth} = replace(cluster, nodes, [])
     fired = Lab.all(new, {:holt_entity, :fire_alarm}, for(id <- @held, do: [Growing, id, 1]))
     assert Enum.uniq(fired) == [:ok]
-    assert Enum.map([third, fourth, fifth], &unexpected/1) == [[], [], []]
+    assert unexpected(third ++ fifth) == []
+
+    # A call of 0.5.0 that has chosen the last new node waits for another until its timeout.
+    assert unexpected(fourth) in [[], [{:exit, :no_node_available}]]
 
     results =
       Enum.concat([for(id <- @held, do: {id, 1, :ok}), forward, second, third, fourth, fifth])
@@ -92,7 +95,7 @@ defmodule Holt.FeatureDeployTest do
   end
 
   defp unexpected(results),
-    do: for({id, _, reply} <- results, reply != :ok, not newer_version?(reply), do: {id, reply})
+    do: for({_, _, reply} <- results, reply != :ok, not newer_version?(reply), do: reply)
 
   defp refused?(node, id), do: newer_version?(attempt(node, :holt_entity, :peek, [Growing, id]))
   defp newer_version?(result), do: match?({:exit, {:newer_version, _, _}}, result)

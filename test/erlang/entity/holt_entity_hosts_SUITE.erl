@@ -29,6 +29,7 @@ all() ->
         unconnected_node_leaves_the_alarms_to_the_cluster,
         table_that_refuses_the_lease_has_its_alarms,
         failing_named_alarms_run_again_when_their_node_stops,
+        call_ends_when_the_last_newer_node_stops,
         joiner_is_not_awaited_until_it_has_the_map,
         save_waits_for_a_member_while_another_joins,
         activation_waits_for_the_writes_of_a_lost_node,
@@ -387,6 +388,41 @@ failing_named_alarms_run_again_when_their_node_stops(Config) ->
     wait_until(fun() -> Stuck(B) =:= Failing orelse Stuck(B) end, ?WAIT_MS),
     HasFired = fun(Id) -> is_map_key(fired, element(2, holt_entity:peek(?E, Id))) end,
     wait_until(fun() -> call(B, lists, filter, [HasFired, Ids]) =:= Repaired end, ?WAIT_MS).
+
+%% The older node has refused the state, and the call is waiting for the newer one when that stops.
+call_ends_when_the_last_newer_node_stops(Config) ->
+    Children = fun(Version) ->
+        Type = type(#{store => holt_ct_postgres:store(#{}), version => Version}),
+        [holt_ct_postgres:pool(proplists:get_value(db, Config)), Type]
+    end,
+    #{nodes := [Newer], cluster := Cluster} = cluster(1, Children(2)),
+    Ids = lists:seq(1, 40),
+    ?assertEqual([1], add(Newer, Ids)),
+    ok = call(Newer, lists, foreach, [fun(Id) -> ok = holt_entity:stop(?E, Id) end, Ids]),
+    Older = holt_test:add_node(Cluster, #{children => Children(1)}),
+    Nodes = ready([Newer, Older]),
+    wait_until(fun() -> takers(Older) =:= Nodes andalso hosts(Older) =:= [] end, ?WAIT_MS),
+    Home = fun(Id) -> call(Older, holt_distribution, in_line, [?SUP, Id, []]) end,
+    [Id | _] = [Id || Id <- Ids, Home(Id) =:= {ok, {?SUP, Older}}],
+
+    ok = call(Newer, sys, suspend, [holt_children:host_name(?SUP)]),
+    ok = call(Newer, fun() -> holt_entity_gate:set(pending, holt_entity_config:find(?E)) end),
+    Call = fun() -> catch holt_entity:call(?E, Id, get, 4 * ?WAIT_MS) end,
+    Test = self(),
+    _ = spawn_link(fun() -> Test ! {result, call(Older, Call)} end),
+    IsActivating = fun(Pid) ->
+        case proc_lib:initial_call(Pid) of
+            {holt_entity_server, become, _} -> true;
+            _ -> false
+        end
+    end,
+    IsAsked = fun() -> lists:any(IsActivating, processes()) end,
+    wait_until(fun() -> call(Newer, IsAsked) end, ?WAIT_MS),
+    ok = holt_test:shutdown(Newer),
+    receive
+        {result, Result} -> ?assertMatch({'EXIT', {{newer_version, 2, 1}, _}}, Result)
+    after ?WAIT_MS -> ct:fail(call_still_waits)
+    end.
 
 cluster(Size, Children) ->
     cluster(Size, Children, []).
