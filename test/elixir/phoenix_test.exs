@@ -47,14 +47,14 @@ defmodule Holt.PhoenixTest do
   end
 
   if Code.ensure_loaded?(Phoenix.LiveDashboard) and Code.ensure_loaded?(Bandit) do
-    import Holt.Eventually
-
-    alias Holt.Browser
-
     Code.require_file("phoenix_helper.exs", __DIR__)
 
     @tag timeout: 180_000, capture_log: true
     test "a browser shows a stuck cast as text, and a click discards it" do
+      # Outside the test, Elixir 1.14 reports these as unused if the libraries are missing.
+      import Holt.Eventually
+      alias Holt.Browser
+
       start_supervised!(Lab.Mailer)
       id = "<img src=x onerror=alert(1)>"
       :ok = Lab.Mailer.call(1, {:forward, id, {:password, "hunter2"}})
