@@ -173,6 +173,8 @@ defmodule Holt.DeploysTest do
     for node <- nodes, do: Lab.set(node, :database, false)
     Lab.all(a, {Process, :exit}, for({_, pid} <- before, do: [pid, :kill]))
     Lab.await(fn -> length(Lab.notes(book)) > 90 * 12 end)
+    # A child would rightly leave a node on which it fails after another node has recovered.
+    for node <- nodes, do: Lab.set(node, :database, :recovering)
     for node <- nodes, do: Lab.set(node, :database, true)
     now = Lab.once(nodes, keys)
     assert Enum.reject(keys, &(node(now[&1]) == node(before[&1]))) == []

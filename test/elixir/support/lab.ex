@@ -203,6 +203,7 @@ defmodule Lab do
   @doc "For `in_init`: notes the node in a book, and fails unless the node has the setting."
   def needs(setting, book) do
     send(book, node())
+    await(fn -> Application.get_env(:lab, setting) != :recovering end)
     Application.get_env(:lab, setting) || exit({:shutdown, setting})
   end
 
