@@ -10,15 +10,15 @@ defmodule Holt.DeliveryTest do
   # An entity runs on the node that first calls it.
   @types [{Journal, distribution: :local}, {Total, distribution: :local}]
 
-  setup do
+  setup context do
     children = [
       DynamicSupervisor.child_spec(name: Lab.Local),
       Holt.Registry.child_spec(name: Lab.Names),
       Holt.DynamicSupervisor.child_spec(name: Lab.Dynamic, distribution: :local)
     ]
 
-    cluster = Lab.cluster(2, children: children, default: [distribution: :local])
-    [a, b] = Lab.ready(cluster.nodes, [Lab.Names, Lab.Dynamic])
+    nodes = Lab.Shared.start(context, children: children, default: [distribution: :local])
+    [a, b] = Lab.ready(nodes, [Lab.Names, Lab.Dynamic])
     %{a: a, b: b, book: Lab.book(b)}
   end
 
@@ -72,6 +72,7 @@ defmodule Holt.DeliveryTest do
     Lab.await(fn -> Test.call(a, Total, :call, [:total, :get]) == 400 end)
   end
 
+  @tag :own_nodes
   test "a herd of casts takes few connections, and locked rows do not hold it", %{a: a} do
     store = {Lab.SlowStore, table: :operations}
     Test.call(a, Delivery, :start_child, [{Total, store: store, store_ms: 60_000}])
@@ -84,6 +85,7 @@ defmodule Holt.DeliveryTest do
     :ok = Test.kill(a)
   end
 
+  @tag :own_nodes
   test "a stopping node passes on the casts that a slow entity has yet to take", context do
     %{a: a, b: b, book: book} = context
     start_types([a, b])
@@ -112,6 +114,7 @@ defmodule Holt.DeliveryTest do
     assert Lab.logs(book, "gave up") == []
   end
 
+  @tag :own_nodes
   test "the last node delivers casts that need a type which stops earlier", %{a: a, book: book} do
     :ok = Test.call(a, Lab.Boot, :start, [@types])
     request = {:apply, Lab, :note, [book, Total, :call, [1, :get]]}
@@ -211,6 +214,7 @@ defmodule Holt.DeliveryTest do
     Lab.await(fn -> Lab.logs(book, "messages still in its mailbox") == [a] end)
   end
 
+  @tag :own_nodes
   test "no call fails when a large tree of servers moves", %{a: a, b: b} do
     tree = %{id: 1, start: {Delivery, :start_tree, [300]}, type: :supervisor}
     {:ok, _} = Test.call(b, Holt.DynamicSupervisor, :start_child, [Lab.Dynamic, tree])
@@ -220,6 +224,7 @@ defmodule Holt.DeliveryTest do
     assert Enum.uniq(results) == [:ok]
   end
 
+  @tag :own_nodes
   test "only a stopping child fails at once for a name that no child will take", context do
     %{a: a, b: b, book: book} = context
     room = {:via, Holt.Registry, {Lab.Names, :room}}

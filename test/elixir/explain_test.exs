@@ -70,7 +70,7 @@ defmodule Holt.ExplainTest do
     id = {:report, :daily}
     name = {:via, Holt, :report}
     singleton = Holt.Singleton.child_spec([child: Operator.spec(id, name: name)] ++ @fragile)
-    %{nodes: [a, _] = nodes} = Lab.cluster(2, children: [singleton])
+    [a, _] = nodes = Lab.Shared.start(children: [singleton])
     Lab.await(fn -> match?([_], Lab.alive(nodes)) end)
     [{_, pid}] = Lab.alive(nodes)
 
@@ -93,7 +93,7 @@ defmodule Holt.ExplainTest do
   test "a singleton with a lease names the holder" do
     child = Map.put(Operator.spec(:job, name: {:via, Holt, :job}), :restart, :temporary)
     singleton = Holt.Singleton.child_spec(child: child, store: Lab.Lease, poll_ms: 50)
-    %{nodes: [a, b]} = Lab.cluster(2, children: [singleton])
+    [a, b] = Lab.Shared.start(children: [singleton])
     await(a, [:job], %{state: :waiting, member: :undefined, reason: :no_lease})
 
     Lab.set(b, :store, true)
@@ -135,7 +135,7 @@ defmodule Holt.ExplainTest do
       Lab.Own.child_spec([restart: :permanent] ++ @fragile)
     ]
 
-    %{nodes: nodes} = Lab.cluster(2, children: children)
+    nodes = Lab.Shared.start(children: children)
     Lab.ready(nodes, [Lab.Names, Lab.Unique, Lab.Dynamic, Lab.Own])
   end
 

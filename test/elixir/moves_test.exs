@@ -219,7 +219,7 @@ defmodule Holt.MovesTest do
 
   test "a worker that speaks another vocabulary is logged with the remedy" do
     own = [Lab.Own.child_spec(handoff: true, distribution: :local)]
-    %{nodes: [a, b] = nodes} = Lab.cluster(2, children: own)
+    [a, b] = nodes = Lab.Shared.start(children: own)
     Lab.ready(nodes, [Lab.Own])
     book = Lab.book(b)
     Lab.record_logs(a, book)
@@ -335,7 +335,7 @@ defmodule Holt.MovesTest do
   end
 
   test "terminate_child and call by pid follow a child that has just moved" do
-    %{nodes: [a | _] = nodes} = Lab.cluster(2, children: Lab.tree())
+    [a | _] = nodes = Lab.Shared.start(children: Lab.tree())
     Lab.ready(nodes, Lab.instances())
     on_a = &Test.call(a, Holt.DynamicSupervisor, &1, [Lab.Dynamic | &2])
     {:ok, pid} = on_a.(:start_child, [{Lab.Worker, []}])
@@ -373,7 +373,7 @@ defmodule Holt.MovesTest do
   end
 
   test "start_child returns the successor of a child that is moving" do
-    %{nodes: [a | _] = nodes} = Lab.cluster(2, children: Lab.tree())
+    [a | _] = nodes = Lab.Shared.start(children: Lab.tree())
     Lab.ready(nodes, Lab.instances())
     spec = %{id: 1, start: {Lab.Worker, :start_after, [2000, []]}}
     on_a = &Test.call(a, Holt.Supervisor, &1, [Lab.Unique | &2])
@@ -396,7 +396,7 @@ defmodule Holt.MovesTest do
   end
 
   test "a call from terminate/2 to a sibling that has stopped does not wait for its successor" do
-    %{nodes: [a | _] = nodes} = Lab.cluster(2, children: Lab.tree())
+    [a | _] = nodes = Lab.Shared.start(children: Lab.tree())
     Lab.ready(nodes, Lab.instances())
     book = Lab.book(a)
     back = [in_terminate: {Lab, :note, [book, Lab, :call_role, [:front, 1, :ops]]}]
@@ -408,7 +408,7 @@ defmodule Holt.MovesTest do
   end
 
   test "terminate_child stops a process that a lookup has found during its init" do
-    %{nodes: [a, b] = nodes} = Lab.cluster(2, children: Lab.tree())
+    [a, b] = nodes = Lab.Shared.start(children: Lab.tree())
     Lab.ready(nodes, Lab.instances())
     name = {:via, Holt.Registry, {Lab.Names, 1}}
     on_a = &Test.call(a, Holt.DynamicSupervisor, &1, [Lab.Dynamic | &2])
@@ -483,7 +483,7 @@ defmodule Holt.MovesTest do
 
   test "the event of a move that is called off has the reason" do
     options = [handoff_bytes_max: 100, distribution: :local, redistribution: :passive]
-    %{nodes: [a, b]} = Lab.cluster(2, default: options)
+    [a, b] = Lab.Shared.start(default: options)
     Lab.register(a, [1], {Lab.Worker, :start_link}, bytes: 999)
     Lab.record_events(a, book = Lab.book(a))
     assert {:error, {:too_large, _, 100} = reason} = Test.call(a, Holt, :move, [1, b])
@@ -503,7 +503,7 @@ defmodule Holt.MovesTest do
   end
 
   test "a state that the successor cannot read counts as lost" do
-    %{nodes: [a | _] = nodes} = Lab.cluster(2)
+    [a | _] = nodes = Lab.Shared.start()
     %{1 => pid} = Lab.register(a, [1])
     [target] = nodes -- [node(pid)]
     Lab.record_logs(target, book = Lab.book(a))

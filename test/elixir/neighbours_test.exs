@@ -9,7 +9,7 @@ defmodule Holt.NeighboursTest do
   @worker {Lab.Worker, :start_link}
 
   test "children that start nowhere count against no node" do
-    %{nodes: [a, b] = nodes} = Lab.cluster(2)
+    [a, b] = nodes = Lab.Shared.start()
     book = Lab.book(a)
     healthy = Enum.to_list(1..40)
     Lab.register(a, healthy)
@@ -49,7 +49,7 @@ defmodule Holt.NeighboursTest do
   end
 
   test "children leave a node that has broken, also if they never reach a quarantine" do
-    %{nodes: [a, b] = nodes} = Lab.cluster(2, default: [max_restarts: 1000])
+    [a, b] = nodes = Lab.Shared.start(default: [max_restarts: 1000])
     Lab.record_logs(b, logs = Lab.book(b))
     keys = Enum.to_list(1..30)
     options = [restart: :permanent, in_init: {Neighbours, :needs_row, [Lab.book(a)]}]
@@ -81,7 +81,7 @@ defmodule Holt.NeighboursTest do
   end
 
   test "a link that is made during a move does not end a transient child" do
-    %{nodes: [a, b] = nodes} = Lab.cluster(2)
+    [a, b] = nodes = Lab.Shared.start()
     keys = Enum.to_list(1..24)
     pids = Lab.register(a, keys, @worker, restart: :transient, answer: {:deferred, 2000})
     [moving, partner | _] = Enum.filter(keys, &(node(pids[&1]) == a))
@@ -96,7 +96,7 @@ defmodule Holt.NeighboursTest do
   end
 
   test "a transient child ends with shutdown after its partner's move was called off" do
-    %{nodes: [a, b] = nodes} = Lab.cluster(2, default: [handoff_ms: 200])
+    [a, b] = nodes = Lab.Shared.start(default: [handoff_ms: 200])
     pids = Lab.register(a, [1, 2], @worker, restart: :transient)
     link(a, 1, pids[2])
     Test.call(a, Neighbours, :call_later, [1, {:defer, 60_000}, Lab.book(a)])
@@ -191,7 +191,7 @@ defmodule Holt.NeighboursTest do
   end
 
   test "the gate of a process opens when its name is removed during a move" do
-    %{nodes: [a, b]} = Lab.cluster(2, default: [handoff_ms: 60_000])
+    [a, b] = Lab.Shared.start(default: [handoff_ms: 60_000])
     book = Lab.book(a)
     %{1 => pid} = Lab.register(a, [1])
     Test.call(a, Neighbours, :call_later, [1, {:apply, Neighbours, :pause, [book]}, book])

@@ -65,7 +65,7 @@ defmodule Holt.OverviewTest do
   end
 
   test "what is down is listed with its reason, and cut short" do
-    [a, b] = cluster(2)
+    [a, b] = shared()
     [first | rest] = Test.call(b, Operator, :start_children, [Lab.Unique, 1..25])
     crash(first, {:no_database, String.duplicate("x", 5000)})
     for pid <- rest, do: crash(pid, :boom)
@@ -86,7 +86,7 @@ defmodule Holt.OverviewTest do
   end
 
   test "a start function that hangs does not hold it up" do
-    [a, b] = cluster(2)
+    [a, b] = shared()
     [pid] = Test.call(b, Operator, :start_children, [Lab.Unique, [1]])
     crash(pid, :boom)
     await_lines(a, ["1 | #{b} | quarantined: :boom"])
@@ -130,7 +130,7 @@ defmodule Holt.OverviewTest do
 
   test "a singleton with a lease shows the holder, or that there is none" do
     singleton = Holt.Singleton.child_spec(child: Operator.spec(:job), store: Lab.Lease, poll_ms: 50)
-    %{nodes: [a, b]} = Lab.cluster(2, children: [singleton])
+    [a, b] = Lab.Shared.start(children: [singleton])
 
     await_lines(a, [
       ":job (singleton with a lease): running 0",
@@ -168,6 +168,11 @@ defmodule Holt.OverviewTest do
 
   defp cluster(count, options \\ %{}, env \\ []),
     do: Lab.ready(Test.start_cluster(count, cluster_options(options, env)).nodes, [Lab.Unique])
+
+  defp shared do
+    children = [:holt_supervisor.child_spec(@options)]
+    Lab.ready(Lab.Shared.start(children: children, default: false), [Lab.Unique])
+  end
 
   defp cluster_options(options, env) do
     supervisor = :holt_supervisor.child_spec(Map.merge(@options, options))

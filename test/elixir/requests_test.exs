@@ -7,9 +7,9 @@ defmodule Holt.RequestsTest do
 
   @moduletag timeout: 120_000
 
-  setup do
+  setup context do
     options = [name: Lab.Unique, distribution: :local]
-    %{nodes: nodes} = Lab.cluster(2, children: [Holt.Supervisor.child_spec(options)])
+    nodes = Lab.Shared.start(context, children: [Holt.Supervisor.child_spec(options)])
     [a, b] = Lab.ready(nodes, [Lab.Unique])
     for node <- nodes, do: Test.call(node, :logger, :set_primary_config, [:level, :none])
     %{a: a, b: b, book: Lab.book(a)}
@@ -70,6 +70,7 @@ defmodule Holt.RequestsTest do
     assert {:error, _} = Task.await(move, 60_000)
   end
 
+  @tag :own_nodes
   test "a process that has exited or was lost is not shown", %{a: a, b: b, book: book} do
     kill(start_held(b, :held, book))
     held(book, 2)
