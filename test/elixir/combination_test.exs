@@ -34,7 +34,7 @@ defmodule Holt.CombinationTest do
     case System.get_env("SEEDS", "") do
       "" ->
         first = String.to_integer(System.get_env("SEED", "1"))
-        count = String.to_integer(System.get_env("COMBINATIONS", "36"))
+        count = String.to_integer(System.get_env("COMBINATIONS", :holt_ct.extended("36", "12")))
         Enum.to_list(first..(first + count - 1))
 
       list ->

@@ -34,7 +34,8 @@ init_per_testcase(_Case, Config) ->
 
 each_transfer_arrives_once(Config) ->
     rand:seed(exsss, list_to_integer(os:getenv("SEED", "1"))),
-    Transfers = rounds([kill, freeze, deploy], postgres_cluster(stored, Config)),
+    Faults = holt_ct:extended([kill, freeze, deploy], [kill, freeze]),
+    Transfers = rounds(Faults, postgres_cluster(stored, Config)),
     io:format(user, "~b transfers arrived once and in order~n", [Transfers]).
 
 rounds(Faults, World) ->

@@ -52,7 +52,8 @@ count_through_faults(#{nodes := Nodes, path := Path} = World) ->
         await_progress(Joined -- [Node], Counters),
         Joined -- [Node]
     end,
-    Deployed = lists:foldl(fun(Node, Now) -> Replace(shutdown, Node, Now) end, Nodes, Nodes),
+    Old = holt_ct:extended(Nodes, [hd(Nodes)]),
+    Deployed = lists:foldl(fun(Node, Now) -> Replace(shutdown, Node, Now) end, Nodes, Old),
     %% The node of an entity is also the relay of the programs that follow it.
     #{pid := Pid, id := Id} = hd(Counters),
     Kill = fun(_, [Any | _] = Now) ->

@@ -14,7 +14,7 @@ suite() ->
 
 all() ->
     [
-        no_call_is_lost_in_200_moves,
+        no_call_is_lost_in_many_moves,
         each_vocabulary_carries_the_state,
         failed_move_leaves_the_process_running,
         uncooperative_processes_move,
@@ -38,9 +38,10 @@ end_per_testcase(_Case, _Config) ->
 
 %% Each increment returns the new count, so the replies must be exactly 2..100,001.  Each move runs
 %% beside 500 increments from ten callers on all nodes.
-no_call_is_lost_in_200_moves(_Config) ->
+no_call_is_lost_in_many_moves(_Config) ->
     #{nodes := [A | _] = Nodes} = cluster(3, #{}),
     First = start(A, counter),
+    Moves = holt_ct:extended(200, 20),
     {Counts, Pids} = call(A, fun() ->
         Round = fun(_, {Replies, [Pid | _] = Before}) ->
             Increment = fun() -> [holt:call(counter, increment, 30000) || _ <- names(50)] end,
@@ -50,10 +51,10 @@ no_call_is_lost_in_200_moves(_Config) ->
             Next = node(Moved),
             {lists:flatmap(fun erpc:receive_response/1, Callers) ++ Replies, [Moved | Before]}
         end,
-        lists:foldl(Round, {[], [First]}, lists:seq(1, 200))
+        lists:foldl(Round, {[], [First]}, lists:seq(1, Moves))
     end),
-    ?assertEqual(201, length(lists:usort(Pids))),
-    ?assert(lists:seq(2, 100001) =:= lists:sort(Counts)),
+    ?assertEqual(Moves + 1, length(lists:usort(Pids))),
+    ?assert(lists:seq(2, 500 * Moves + 1) =:= lists:sort(Counts)),
     at_rest(Nodes, [counter]).
 
 each_vocabulary_carries_the_state(_Config) ->

@@ -37,7 +37,8 @@ children_are_independent(_Config) ->
     #{nodes := Nodes} = holt_test:start_cluster(3),
     _ = [ok = holt_test:call(Node, logger, set_primary_config, [level, none]) || Node <- Nodes],
     First = number("SEED", 1),
-    play_seeds(lists:seq(First, First + number("SCENARIOS", 48) - 1), Nodes).
+    Count = number("SCENARIOS", holt_ct:extended(48, ?TOGETHER)),
+    play_seeds(lists:seq(First, First + Count - 1), Nodes).
 
 play_seeds([], _Nodes) ->
     ok;

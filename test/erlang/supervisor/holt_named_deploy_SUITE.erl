@@ -33,7 +33,7 @@ suite() ->
     [{timetrap, {minutes, 3}}].
 
 rolling_deploy(_Config) ->
-    roll(start(3, #{}), shutdown, 6).
+    roll(start(3, #{}), shutdown, holt_ct:extended(6, 3)).
 
 rolling_deploy_with_active_redistribution(_Config) ->
     roll(start(3, ?ACTIVE), shutdown, 4).
@@ -87,7 +87,7 @@ state_follows(Cluster) ->
         ?assertEqual(length(Keys), maps:get(Value, call_all(New, Keys, get))),
         New
     end,
-    lists:foldl(Step, Cluster, [1, 2, 3]).
+    lists:foldl(Step, Cluster, holt_ct:extended([1, 2, 3], [1])).
 
 shutdown_flushes_the_map(_Config) ->
     Writer = #{id => writer, start => {proc_lib, start_link, [?MODULE, write_at_shutdown, []]}},

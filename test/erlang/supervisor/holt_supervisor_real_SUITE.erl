@@ -17,13 +17,13 @@
 
 -define(SUP, holt_supervisor_real).
 -define(NODES, 5).
--define(CHILDREN, 2000).
+-define(CHILDREN, holt_ct:extended(2000, 300)).
 
 %% Each has its share of the children.
 -define(CLIENTS, 5).
 
 %% HOLT_SOAK adds rounds until its time is over.
--define(ROUNDS, 2).
+-define(ROUNDS, holt_ct:extended(2, 1)).
 
 %% By when each child has to run once after all is healed.
 -define(REST_MS, 30000).
