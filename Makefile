@@ -15,14 +15,15 @@
 # Objects are in _build/native, one tree per kind of build:
 #
 #   release    what ships: libholt.a, priv/holt_nif.so, priv/holtd and priv/holt
-#   verify     optimised, with the structural checks: the simulator
+#   verify     optimised, with the structural checks and warnings as errors: the
+#              simulator, the other tests in CI, and `make check`
 #   asan       AddressSanitizer, UBSan and the structural checks: the tests
 #   tsan       ThreadSanitizer: what has threads
 #   fault      the NIF with a fault planted, for the sanitizers to find
 #   fuzz       the same, by clang, and watched by libFuzzer
 #   cover      by clang, and counting which lines are run
 #   timed      the NIF that ships, counting the work of each call
-#   check/CC   nothing but warnings, as errors, one tree per compiler
+#   clang      nothing but clang's warnings, as errors
 
 .DEFAULT_GOAL := all
 .DELETE_ON_ERROR:
@@ -162,7 +163,7 @@ LIBCLIENT_SONAME := libholt-client.so.0
 
 release_FLAGS := -O2
 $(NIF_TREE)_FLAGS := $(release_FLAGS)
-verify_FLAGS  := -O2 -DHOLT_VERIFY
+verify_FLAGS  := -O2 -DHOLT_VERIFY -Werror
 asan_FLAGS    := -O1 -DHOLT_VERIFY -fno-omit-frame-pointer \
                  -fsanitize=address,undefined -fno-sanitize-recover=all
 tsan_FLAGS    := -O1 -fno-omit-frame-pointer -fsanitize=thread
@@ -187,7 +188,6 @@ else
 NIF_LDFLAGS := -shared -Wl,-z,nodelete
 endif
 
-CHECK := $(NATIVE)/check/$(notdir $(firstword $(CC)))
 objects = $(patsubst %.c,$(NATIVE)/$1/%.o,$2)
 
 #-----------------------------------------------------------------------------
@@ -351,7 +351,7 @@ $(NATIVE)/$1/fuzz_$2: $(call objects,$1,$(CORE_SRC) $(LIB_SRC) $(fuzz_$2_SRC) \
 	  $$(fuzz_$2_LIBS)
 endef
 FUZZ_TARGETS := $(FUZZ_CORE) $(if $(NODE_MISSING),,$(FUZZ_NODE))
-$(foreach kind,asan fuzz cover,$(foreach name,$(FUZZ_CORE) $(FUZZ_NODE),\
+$(foreach kind,verify asan fuzz cover,$(foreach name,$(FUZZ_CORE) $(FUZZ_NODE),\
   $(eval $(call fuzz_target,$(kind),$(name)))))
 
 ## node          Build the daemon priv/holtd and its command line priv/holt
@@ -470,6 +470,7 @@ test:
 	@$(CLEAN_ENV) JOBS=$(JOBS) tools/run-tests quick
 
 ## test-all      Run all tests; same options
+##                 RESUME=1 repeats only the stages that have failed or not run
 .PHONY: test-all
 test-all:
 	@tools/require test-all
@@ -487,25 +488,26 @@ flakes:
 	@tools/require test-all
 	@$(CLEAN_ENV) JOBS=$(JOBS) tools/flakes
 
-## release-check Run the checks that .ci/run leaves out (needs micromamba)
+## release-check Run the checks that .ci/run leaves out (needs micromamba; RESUME=1)
 .PHONY: release-check
 release-check:
 	@$(CLEAN_ENV) tools/release-check
 
 # What the driver runs, without running it.
+TEST_TREE := asan
 .PHONY: test-unit-native test-node-native test-sim-native test-corpus-native test-races-native
-.PHONY: test-program-native test-core-native
-test-core-native: $(NATIVE)/libholt.a $(call objects,asan,$(CORE_SRC)) test-sim-native
-	@:
+.PHONY: test-program-native test-nif-native
 test-program-native: $(if $(NODE_MISSING),,$(NATIVE)/release/puppet)
 	@:
 test-races-native: $(NATIVE)/races/test_races
 	@:
-test-corpus-native: $(addprefix $(NATIVE)/asan/fuzz_,$(FUZZ_TARGETS))
+test-corpus-native: $(addprefix $(NATIVE)/$(TEST_TREE)/fuzz_,$(FUZZ_TARGETS))
 	@:
-test-unit-native: $(if $(UNIT_SRC),$(NATIVE)/asan/test_unit)
+test-unit-native: $(if $(UNIT_SRC),$(NATIVE)/$(TEST_TREE)/test_unit)
 	@:
-test-node-native: $(if $(TEST_NODE_SRC),$(NATIVE)/asan/test_node)
+test-node-native: $(if $(TEST_NODE_SRC),$(NATIVE)/$(TEST_TREE)/test_node)
+	@:
+test-nif-native: $(NATIVE)/$(TEST_TREE)/test_nif
 	@:
 test-sim-native: $(if $(SIM_SRC),$(NATIVE)/verify/test_sim)
 	@:
@@ -606,24 +608,21 @@ stalls:
 # Checking it
 
 ## check         Run all static checks: gcc and clang warnings, Dialyzer, xref, EDoc, tidy, lint
+##                 SKIP=extended leaves out clang and EDoc, and lints only what is unreleased
 .PHONY: check
 check:
 	@tools/require check
 	@$(MAKE) --no-print-directory native
-	@$(MAKE) --no-print-directory check-edoc check-compilers
-	@$(MAKE) --no-print-directory tidy
+	@$(MAKE) --no-print-directory check-beam check-c tidy
+	@$(if $(filter extended,$(SKIP)),JOBS=$(JOBS) tools/lint --unreleased,\
+	  $(MAKE) --no-print-directory check-extended)
+
+.PHONY: check-extended check-edoc
+check-extended: check-edoc check-clang
 	@JOBS=$(JOBS) tools/lint
 
-# These two run side by side, because rebar3 uses one processor for most of its work.
-.PHONY: check-edoc check-compilers
-check-edoc: check-beam
+check-edoc: native
 	@$(CLEAN_ENV) $(REBAR3) as check edoc
-check-compilers:
-	@for cc in gcc clang; do \
-	  if command -v $$cc >/dev/null 2>&1; then \
-	    $(MAKE) --no-print-directory check-c CC=$$cc || exit 1; \
-	  else echo "no $$cc: not checked with it"; fi; \
-	done
 
 ## lint          Run clang-tidy, shellcheck, actionlint and the Erlang linter (FILES="a.c b.erl")
 .PHONY: lint
@@ -636,22 +635,29 @@ clang-tidy/%: FORCE
 	$(Q)clang-tidy --quiet $* -- -x c -std=c11 -Iinclude -DHOLT_VERIFY -fno-caret-diagnostics \
 	  $(call FOLDER_FLAGS,$*)
 
-.PHONY: check-c
-check-c: $(patsubst %.c,$(CHECK)/%.o,$(CORE_SRC) $(NIF_SRC) $(LIB_SRC) $(UNIT_SRC) $(SIM_SRC) \
+CHECKED_SRC := $(CORE_SRC) $(NIF_SRC) $(LIB_SRC) $(UNIT_SRC) $(SIM_SRC) \
   $(TEST_NIF_SRC) $(RACES_SRC) $(TIMED_SRC) $(WATCH_SRC) $(BENCH_SRC) $(FUZZ_CORE_SRC) \
   $(if $(NODE_MISSING),,$(NODE_SRC) $(CLIENT_SRC) $(TEST_NODE_SRC) $(FUZZ_NODE_SRC) \
-    $(LIBCLIENT_SRC) $(PROGRAM_SRC)))
+    $(LIBCLIENT_SRC) $(PROGRAM_SRC))
+CLANG := $(shell command -v clang 2>/dev/null)
 
-$(patsubst %.c,$(CHECK)/%.o,$(USES_OTP)): $(CHECK)/erts.id
+# Many of gcc's warnings come from its optimiser, so its check is the build that the tests use.
+.PHONY: check-c check-clang
+check-c: $(call objects,verify,$(CHECKED_SRC))
+	@:
 
-# Many of gcc's warnings come from its optimiser. clang's come from its front end.
-CHECK_LEVEL := $(if $(filter %/clang,$(CHECK)),-O0,-O2)
+check-clang: $(if $(CLANG),$(call objects,clang,$(CHECKED_SRC)))
+	@$(if $(CLANG),:,echo "no clang: not checked with it")
 
-$(CHECK)/%.o: %.c Makefile
-	$(say) CHECK "$< ($(notdir $(firstword $(CC))))"
+$(call objects,clang,$(USES_OTP)): $(NATIVE)/clang/erts.id
+
+# clang's warnings come from its front end, so these objects are empty.
+$(NATIVE)/clang/%.o: %.c Makefile
+	$(say) CHECK "$< (clang)"
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(BASE_FLAGS) $(CHECK_LEVEL) -Werror -DHOLT_VERIFY $(call FOLDER_FLAGS,$<) \
-	  $(CFLAGS) -g0 -MMD -MP -c -o $@ $<
+	$(Q)$(CLANG) $(BASE_FLAGS) -fsyntax-only -Werror -DHOLT_VERIFY $(call FOLDER_FLAGS,$<) \
+	  $(CFLAGS) -MMD -MP -MF $(@:.o=.d) -MT $@ $<
+	@touch $@
 
 .PHONY: check-beam
 check-beam: native
