@@ -250,7 +250,7 @@ classify(_Handle, replica_behind) -> transient;
 classify(_Handle, _Reason) -> unknown.
 
 %% @private
-%% The entity's successor waits for its last save, unless it runs release 0.5.0.
--spec release(handle()) -> ok | {error, term()}.
-release(Handle) ->
-    holt_store_map_copies:await_previous_release(Handle).
+%% The entity's successor waits for its last save.  A store that wraps this one may call this.
+-spec release(handle()) -> ok.
+release(_Handle) ->
+    ok.

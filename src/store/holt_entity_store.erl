@@ -316,8 +316,7 @@ await_late_writes(_Store, _Ms) ->
     ok.
 
 -spec release(store()) -> ok.
-release(#store{module = Module} = Store) when ?IS_MAP(Module) ->
-    _ = invoke(Store, release, []),
+release(#store{module = Module}) when ?IS_MAP(Module) ->
     ok;
 release(#store{module = Module} = Store) ->
     _ = erlang:function_exported(Module, release, 1) andalso call(Store, release, []),

@@ -3,43 +3,28 @@
 %% @doc Waits until the peers of the map store have copies of this node's writes.
 -module(holt_store_map_copies).
 
--export([await_save/2, await_findable/2, await_previous_release/1, await_heir/3, fence/1]).
+-export([await_save/2, await_findable/2, await_heir/3, fence/1]).
 
 -define(SLICE_MS, 100).
 -define(ASK_MS, 1000).
 
 -type handle() :: #{name := atom(), supervisor := atom(), atom() => term()}.
-%% The peers that a write waits for: any node, or all nodes of release 0.5.0.  That release loads a
-%% state without asking its peers.
--type whom() :: one | previous.
 
 %% @doc Waits until a second node has this node's writes.
--spec await_save(handle(), Ms :: pos_integer()) -> ok | {error, timeout}.
+-spec await_save(handle(), Ms :: non_neg_integer()) -> ok | {error, timeout}.
 await_save(#{name := Name} = Handle, Ms) ->
     {_Actor, Seq} = holt_nif:version(Name),
-    await_copies(one, Seq, Handle, holt_deadline:new(Ms)).
+    await_copy(Seq, Handle, holt_deadline:new(Ms), 2).
 
-%% @doc Waits until a load on any node finds this node's writes: a second node has them, and so has
-%% each node of release 0.5.0.  A map that has stopped has nothing to wait for.
+%% @doc Waits until a load on any node finds this node's writes, which it does once a second node
+%% has them.  A map that has stopped has nothing to wait for.
 -spec await_findable(handle(), Ms :: non_neg_integer()) -> ok | {error, timeout}.
-await_findable(#{name := Name} = Handle, Ms) ->
-    Deadline = holt_deadline:new(Ms),
+await_findable(Handle, Ms) ->
     try
-        {_Actor, Seq} = holt_nif:version(Name),
-        case await_copies(one, Seq, Handle, Deadline) of
-            ok -> await_copies(previous, Seq, Handle, Deadline);
-            {error, timeout} -> {error, timeout}
-        end
+        await_save(Handle, Ms)
     catch
         error:_MapHasStopped -> ok
     end.
-
-%% @doc Waits until the nodes of release 0.5.0 have this node's writes, or are gone.
-%% After a time limit, such a node would load an old state and overwrite acknowledged changes.
--spec await_previous_release(handle()) -> ok | {error, timeout}.
-await_previous_release(#{name := Name} = Handle) ->
-    {_Actor, Seq} = holt_nif:version(Name),
-    await_copies(previous, Seq, Handle, holt_deadline:new(holt_deadline:timeout_ms(infinity))).
 
 %% @doc Waits, before the map stops, until a node that stays has all that this one has.  A node
 %% whose supervisor still runs has yet to do the same.  The map then need not wait for a peer that
@@ -48,18 +33,16 @@ await_previous_release(#{name := Name} = Handle) ->
 await_heir(Map, Sup, Ms) ->
     Seq = fence(Map),
     Found = holt_deadline:poll(fun() -> find_heir(Map, Sup, Seq) end, holt_deadline:new(Ms), none),
-    case Found =:= heir andalso do_all_ask(holt_nif:info(Map)) of
+    case Found =:= heir andalso do_all_ask(Map) of
         true -> holt_causal:note_heir(Map);
         false -> ok
     end.
 
-%% Neither a daemon nor a node of release 0.5.0 asks the heir for a save that it lacks.
--spec do_all_ask(Info :: map() | holt_nif:invalid()) -> boolean().
-do_all_ask(Info) ->
-    Actors = [Actor || #{actor := Actor} <- holt_view:present(Info)],
-    Nodes = [Node || #{peers := Peers} <- [Info], #{up := true, member := {_, Node}} <- Peers],
-    not lists:any(fun holt_actor:is_daemon/1, Actors) andalso
-        not lists:any(fun holt_release:is_previous/1, Nodes).
+%% A daemon does not ask the heir for a save that it lacks.
+-spec do_all_ask(Map :: atom()) -> boolean().
+do_all_ask(Map) ->
+    Actors = [Actor || #{actor := Actor} <- holt_view:present(Map)],
+    not lists:any(fun holt_actor:is_daemon/1, Actors).
 
 %% @doc Returns a change of this member that a peer acknowledges only when it has all that this one
 %% has now, also of other writers.
@@ -106,35 +89,29 @@ behind(Info, Seq) ->
         Acked < Seq
     ].
 
--spec await_copies(whom(), holt_nif:seq(), handle(), holt_deadline:deadline()) ->
-    ok | {error, timeout}.
-await_copies(Whom, Seq, Handle, Deadline) ->
-    await_copies(Whom, Seq, Handle, Deadline, 2).
-
 %% The replica announces only the first acknowledgement and the last.  A peer may also turn out to
 %% be a joiner during the wait.  So the wait goes in slices.
--spec await_copies(whom(), holt_nif:seq(), handle(), holt_deadline:deadline(), pos_integer()) ->
+-spec await_copy(holt_nif:seq(), handle(), holt_deadline:deadline(), SliceMs :: pos_integer()) ->
     ok | {error, timeout}.
-await_copies(Whom, Seq, #{name := Name} = Handle, Deadline, SliceMs) ->
+await_copy(Seq, #{name := Name} = Handle, Deadline, SliceMs) ->
     Acks = holt_nif:acks(Name, Seq),
-    case {has_copies(Whom, Acks, Seq, Handle), holt_deadline:left(Deadline), Acks} of
+    case {has_copy(Acks, Seq, Handle), holt_deadline:left(Deadline), Acks} of
         {true, _, _} ->
             ok;
         {false, 0, _} ->
             {error, timeout};
         {false, Ms, {_Peers, 0}} ->
             _ = holt_replica:await_acks(Name, Seq, one, min(Ms, ?SLICE_MS)),
-            await_copies(Whom, Seq, Handle, Deadline, SliceMs);
+            await_copy(Seq, Handle, Deadline, SliceMs);
         {false, Ms, _} ->
             _ = holt_replica:await_acks(Name, Seq, all, min(Ms, SliceMs)),
-            await_copies(Whom, Seq, Handle, Deadline, min(2 * SliceMs, ?SLICE_MS))
+            await_copy(Seq, Handle, Deadline, min(2 * SliceMs, ?SLICE_MS))
     end.
 
--spec has_copies(whom(), {Peers :: integer(), Acked :: integer()}, holt_nif:seq(), handle()) ->
-    boolean().
-has_copies(_Whom, {Peers, Peers}, _Seq, _Handle) when is_integer(Peers) ->
+-spec has_copy({Peers :: integer(), Acked :: integer()}, holt_nif:seq(), handle()) -> boolean().
+has_copy({Peers, Peers}, _Seq, _Handle) when is_integer(Peers) ->
     true;
-has_copies(one, {Peers, Acked}, Seq, #{name := Name} = Handle) when is_integer(Peers) ->
+has_copy({Peers, Acked}, Seq, #{name := Name} = Handle) when is_integer(Peers) ->
     %% A daemon is a hidden node, so most saves need no more than the counts.  But one that has
     %% acknowledged may have just gone.
     Members = holt_nif:members(Name),
@@ -142,19 +119,7 @@ has_copies(one, {Peers, Acked}, Seq, #{name := Name} = Handle) when is_integer(P
         [] when Acked > 0 -> length(Members) =:= Peers + 1;
         [] -> awaited(Members, Handle) =:= [];
         _MaybeDaemons -> is_saved(Peers, Acked, Seq, Handle)
-    end;
-has_copies(previous, {Peers, _Acked}, Seq, #{name := Name} = Handle) when is_integer(Peers) ->
-    Info = holt_nif:info(Name),
-    Others = holt_view:present(Info),
-    Behind = behind(Info, Seq),
-    Previous = [
-        Member
-     || #{actor := Actor, member := {_, Node} = Member} <- Others,
-        not holt_actor:is_daemon(Actor),
-        lists:member(Member, Behind),
-        holt_release:is_previous(Node)
-    ],
-    awaited(Previous, Handle) =:= [].
+    end.
 
 %% The acknowledgement of a member without a connection shows only in the count.  So every daemon
 %% that is not known to be behind is subtracted from that, unless the members have changed since.

@@ -187,24 +187,13 @@ add(Peer, Question, #data{waiting = Waiting} = Data) ->
     end.
 
 -spec start_request(peer(), [question()], #data{}) -> #data{}.
-start_request(Peer, Questions, #data{map = Map, ms = Ms, waiting = Waiting} = Data) ->
+start_request({_Actor, Member} = Peer, Questions, #data{ms = Ms, waiting = Waiting} = Data) ->
     Request = fun() ->
         Keys = [Key || {_Alias, Key} <- Questions],
-        answer(Peer, lists:zip(Questions, request(Map, Peer, Keys, Ms)))
+        answer(Peer, lists:zip(Questions, ask_versions(Member, Keys, Ms)))
     end,
     _ = spawn_opt(Request, [{monitor, [{tag, {asked, Peer}}]}]),
     Data#data{waiting = Waiting#{Peer => {0, []}}}.
-
-%% A node of release 0.5.0 cannot say what it has of a key.  But once this replica has all that such
-%% a node has, it is behind it in no key.
--spec request(Map :: atom(), peer(), [holt_store:key()], Ms :: pos_integer()) ->
-    [version() | failed].
-request(Map, {_Actor, {_, Node} = Member} = Peer, Keys, Ms) ->
-    case holt_release:is_previous(Node) andalso holt_store_map_peers:catch_up(Map, Peer, Ms) of
-        false -> ask_versions(Member, Keys, Ms);
-        ok -> [{none, none} || _ <- Keys];
-        late -> [failed || _ <- Keys]
-    end.
 
 -spec ask_versions(holt_nif:member(), [holt_store:key()], Ms :: pos_integer()) ->
     [version() | failed].
