@@ -23,7 +23,8 @@
 -define(HISTORY_MAX, 16).
 -define(WAITING_MAX, 8).
 
-%% Releases up to 0.5.0 use the pair, and send no receipts.
+%% A pair says that no receipt is due.  A stored record may have one, and release 0.6.0 makes one
+%% while a connected member has yet to greet it.
 -type token() :: integer() | {node(), integer()}.
 %% The newest first.
 -type history() :: [token()].
@@ -44,8 +45,8 @@
 %% `keep': the record names it, or may be about to.  `wait': the child has no process to merge it
 %% into.  `ended': the child has been terminated.
 -type verdict() :: keep | wait | merge | release | ended.
-%% What a keeper is told about a state.  Releases up to 0.5.0 send no token.
--type label() :: {token() | none, history(), origin() | any}.
+%% What a keeper is told about a state.
+-type label() :: {token(), history(), origin() | any}.
 
 %% @doc Returns what to do with a copy.  With `settled' for the age, nothing more is waited for.
 -spec verdict(copy(), child_record(), AgeMs :: integer() | settled) -> verdict().

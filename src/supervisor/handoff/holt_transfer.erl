@@ -41,7 +41,7 @@ is_direct(_NoMember) -> false.
 send(Name, Id, To, Child, Move) ->
     case load(Name, Id, Move) of
         #{state := State} = Loaded ->
-            {Token, History} = label(Name, Loaded),
+            {Token, History} = label(Loaded),
             Carried = carry(Name, {Id, Token}, State, To, Child),
             %% The post may take long, and a copy waits only briefly for its record.
             ok = holt_held_states:keep(Name, {Id, Token}, State, History),
@@ -68,23 +68,14 @@ carry(Name, {Id, Token}, State, To, Child) ->
             end
     end.
 
-%% A state that is passed on keeps its token.  A member of release 0.5.0 would start a process with
-%% the state and send no receipt, so beside such a member the token says that none is due.
--spec label(Name :: atom(), holt_child:move()) -> {holt_custody:token(), holt_custody:history()}.
-label(Name, Move) ->
+%% A state that is passed on keeps its token, unless that is a pair, for which no receipt is sent.
+-spec label(holt_child:move()) -> {holt_custody:token(), holt_custody:history()}.
+label(Move) ->
     History = maps:get(history, Move, []),
-    case {holt_custody:token(Move), all_send_receipts(Name)} of
-        {Token, true} when is_integer(Token) -> {Token, History};
-        {Former, true} -> {new_token(), holt_custody:remember(Former, History)};
-        {Former, false} -> {{node(), new_token()}, holt_custody:remember(Former, History)}
+    case holt_custody:token(Move) of
+        Token when is_integer(Token) -> {Token, History};
+        Former -> {new_token(), holt_custody:remember(Former, History)}
     end.
-
-%% The release of a member that is cut off is not known, and a netsplit is when receipts matter.  So
-%% only connected nodes count.  A daemon, which starts no process, is a hidden node.
--spec all_send_receipts(Name :: atom()) -> boolean().
-all_send_receipts(Name) ->
-    Previous = lists:filter(fun holt_release:is_previous/1, nodes()),
-    not lists:any(fun({_, Node}) -> lists:member(Node, Previous) end, members(Name)).
 
 -spec members(Name :: atom()) -> [holt_nif:member()].
 members(Name) ->

@@ -16,8 +16,8 @@
 %% and {@link holt_reservations} passes it the changes of records.  A child that another call has
 %% started has another token or none, and is never stopped.
 %%
-%% The twin stays if the token or its first appearance is lost: a member of release 0.5.0 has
-%% written the record, the caller's member has restarted, or its change log has overflowed.
+%% The twin stays if the token or its first appearance is lost: the caller's member has restarted,
+%% or its change log has overflowed.
 -module(holt_twins).
 
 %% For callers

@@ -206,10 +206,6 @@ receive_message({name_lost, Loser, Refusal, Reason, GraceMs}, Pid, #data{} = Dat
     step({lost_name, holt_deadline:now_ms() + GraceMs + ?LOST_MS}, note(lost, Refusal, Data));
 receive_message({twin, Twin}, _Pid, Data) ->
     note(twin, Twin, Data);
-receive_message({forward, Addressed, From, Request}, Pid, #data{notes = Notes} = Data) ->
-    IsOpen = Addressed =:= Pid andalso not is_map_key(gate, Notes),
-    ok = forward(Addressed, IsOpen, From, Request),
-    Data;
 receive_message({'$gen_cast', Request}, _Pid, Data) ->
     request(Request, [], Data);
 receive_message({'$gen_call', From, Request}, _Pid, Data) ->
@@ -255,8 +251,6 @@ request(Order, From, Data) when
     Order =:= stop; Order =:= release; Order =:= restart; element(1, Order) =:= move
 ->
     step({request, From, Order}, Data);
-request({resolve, State}, From, Data) ->
-    request({resolve, State, {none, [], any}}, From, Data);
 request({resolve, State, Label}, From, Data) ->
     case holt_keeper_history:merge(State, Label, Data) of
         {merged, Merged} ->
@@ -316,21 +310,6 @@ answer(count_children, _Pid, _Data) ->
     [{specs, 1}, {active, 1}, {supervisors, 0}, {workers, 1}];
 answer(_Request, _Pid, _Data) ->
     {error, unsupported}.
-
-%% A node of release 0.5.0 calls a named process through its keeper until the gate servers of the
-%% two nodes have met.
--dialyzer({no_improper_lists, forward/4}).
--spec forward(pid(), IsOpen :: boolean(), {pid(), reference()}, Request :: term()) -> ok.
-forward(Pid, IsOpen, {Caller, Alias}, Request) ->
-    case IsOpen andalso is_process_alive(Pid) of
-        true ->
-            Alias ! {Alias, forwarded},
-            Pid ! {'$gen_call', {Caller, [alias | Alias]}, Request},
-            ok;
-        false ->
-            Alias ! {Alias, replaced},
-            ok
-    end.
 
 %% The gate of a process that has exited stays closed, so that callers wait for its successor.
 -spec forget_gate(#data{}) -> #data{}.

@@ -39,24 +39,12 @@ attempt(_Name, _Id, {release, _, _}) -> done;
 attempt(_Name, _Id, {keep, _, _}) -> keep;
 attempt(_Name, _Id, none) -> keep.
 
-%% A member of release 0.5.0 refuses the order with a label, as its keepers have no history.  Its
-%% process cannot have the state of a loser, but it may have a moving one.
--spec deliver(Name :: atom(), Id :: term(), holt_custody:copy(), State :: binary()) ->
-    done | down | {failed, Report :: term()}.
-deliver(Name, Id, Copy, State) ->
-    #{token := Token, history := History, origin := Origin, kind := Kind} = Copy,
+-spec deliver(Name :: atom(), Id :: term(), holt_custody:copy(), State :: binary()) -> done | down.
+deliver(Name, Id, #{token := Token, history := History, origin := Origin}, State) ->
     case holt_orders:give(Name, Id, {resolve, State, {Token, History, Origin}}) of
-        {error, unsupported} when Kind =:= losing ->
-            outcome(holt_orders:give(Name, Id, {resolve, State}));
-        {error, unsupported} ->
-            {failed, {unmerged, earlier_release}};
-        Answer ->
-            outcome(Answer)
+        ok -> done;
+        _AgainOrError -> down
     end.
-
--spec outcome(Answer :: term()) -> done | down.
-outcome(ok) -> done;
-outcome(_AgainOrError) -> down.
 
 -spec give_up(Name :: atom(), holt_held_states:key(), Report :: term()) -> ok.
 give_up(Name, {Id, _Token} = Key, Report) ->

@@ -22,7 +22,7 @@
 -type order() ::
     {start, holt_child:child()}
     | stop
-    %% Stop it if its record has this token.  Releases up to 0.5.0 do not know this.
+    %% Stop it if its record has this token.
     | {stop_twin, holt_twins:token()}
     | delete
     | restart
@@ -31,9 +31,8 @@
     | release
     | holt_moves:request()
     | {groups, holt_named:change()}
-    %% A state to merge into the process.  Releases up to 0.5.0 know only the second form.
+    %% A state to merge into the process.
     | {resolve, binary(), holt_custody:label()}
-    | {resolve, binary()}
     %% Another specification for the same child.
     | {replace, holt_child:child()}
     %% Which is it?
@@ -583,8 +582,6 @@ is_order({move, {Name, Node}, State}) ->
     is_atom(Name) andalso is_atom(Node) andalso (State =:= ask orelse is_binary(State));
 is_order({resolve, State, {_Token, History, _Origin}}) ->
     is_binary(State) andalso holt_child:is_proper(History);
-is_order({resolve, State}) ->
-    is_binary(State);
 is_order({stop_twin, Token}) ->
     is_binary(Token);
 is_order(Order) ->
@@ -608,7 +605,7 @@ obey(Name, Id, {start, #{needs := Need} = Child}) ->
         ready -> obey(Name, Id, {start, maps:remove(needs, Child)});
         _ -> {error, not_ready}
     end;
-%% A node of release 0.5.0 may start an entity as a named process.  It gets no keeper and no record.
+%% A node without the type has an entity started as a named process.  It gets no keeper or record.
 obey(_Name, _Id, {start, #{start := {holt_entity_server = Module, _, _}} = Child}) ->
     #{start := {_, _, Arguments}} = holt_child:unpack(Child),
     case apply(Module, start, Arguments) of

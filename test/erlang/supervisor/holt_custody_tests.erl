@@ -39,9 +39,6 @@ a_state_is_merged_once_and_so_are_those_that_it_contains_test() ->
     {merge, History} = holt_custody:accept({7, [6], ?ORIGIN}, ?ORIGIN, [1]),
     [?assertEqual(known, holt_custody:accept({T, [], any}, ?ORIGIN, History)) || T <- [1, 6, 7]].
 
-a_state_of_an_earlier_release_is_always_merged_test() ->
-    ?assertEqual({merge, [1]}, holt_custody:accept({none, [], any}, ?ORIGIN, [1])).
-
 memory_is_bounded_test() ->
     Tokens = lists:seq(1, 100),
     ?assertEqual(lists:seq(100, 85, -1), lists:foldl(fun holt_custody:remember/2, [], Tokens)),
