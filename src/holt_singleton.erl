@@ -228,9 +228,8 @@ explain(Id) ->
 %% `{shutdown, _}', and {@link explain/1} then has the key `finished'. It starts on any member, with
 %% a new lease if it has a store. {@link call/3} and {@link await/2} wait for it.
 %%
-%% Returns `{error, not_finished}' for any other singleton, such as one that is running. Returns
-%% `{error, {older_release, Node}}' while a member runs release 0.5.0; finish the deploy first. An
-%% id that is not in this node's tree raises `badarg'.
+%% Returns `{error, not_finished}' for any other singleton, such as one that is running. An id
+%% that is not in this node's tree raises `badarg'.
 %%
 %% ```
 %%   1> Child = #{id => doc_import, start => {gen_event, start_link, []}, restart => transient}.
@@ -238,15 +237,14 @@ explain(Id) ->
 %%   3> holt_singleton:restart(doc_import).
 %%   {error, not_finished}
 %% '''
--spec restart(Id :: term()) -> ok | {error, not_finished | {older_release, node()}}.
+-spec restart(Id :: term()) -> ok | {error, not_finished}.
 restart(Id) ->
     case do_restart(holt_singleton_sup:find(Id)) of
         no_singleton -> erlang:error(badarg, [Id], holt_explain_error:info(no_singleton));
         Result -> Result
     end.
 
--spec do_restart(holt_singleton_sup:config() | none) ->
-    ok | {error, not_finished | {older_release, node()}} | no_singleton.
+-spec do_restart(holt_singleton_sup:config() | none) -> ok | {error, not_finished} | no_singleton.
 do_restart(none) ->
     no_singleton;
 do_restart(Config) ->

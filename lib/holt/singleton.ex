@@ -135,16 +135,15 @@ defmodule Holt.Singleton do
   `{:shutdown, _}`, and `explain/1` then has the key `:finished`. It starts on any member, with a
   new lease if it has a store. `call/3` and `await/2` wait for it.
 
-  Returns `{:error, :not_finished}` for any other singleton, such as one that is running. Returns
-  `{:error, {:older_release, node}}` while a member runs release 0.5.0; finish the deploy first. An
-  id that is not in this node's tree raises `ArgumentError`.
+  Returns `{:error, :not_finished}` for any other singleton, such as one that is running. An id that
+  is not in this node's tree raises `ArgumentError`.
 
       iex> child = Supervisor.child_spec({Agent, fn -> 42 end}, id: Doc.Import, restart: :transient)
       iex> {:ok, _} = Holt.Singleton.start_link(child: child, settle_ms: 1)
       iex> Holt.Singleton.restart(Doc.Import)
       {:error, :not_finished}
   """
-  @spec restart(term()) :: :ok | {:error, :not_finished | {:older_release, node()}}
+  @spec restart(term()) :: :ok | {:error, :not_finished}
   defdelegate restart(id), to: :holt_singleton
 
   @doc false

@@ -7,9 +7,6 @@
 %% The servers send each other every change, and a start asks them all, as a change may still be on
 %% its way.  Each keeps the greatest outcome that it has seen, so a node that has missed a restart
 %% cannot undo it.
-%%
-%% Release 0.5.0 has only a flag, which it never clears.  It sends and understands
-%% `{finished, Node}', and answers the call `has_finished'.
 -module(holt_singleton_outcome).
 
 -behaviour(gen_server).
@@ -27,7 +24,8 @@
 %% The pause between two tries to start a restarted child.
 -define(PAUSE_MS, 1000).
 
-%% The time is in milliseconds since 1970.  It is `unknown' if release 0.5.0 has seen the exit.
+%% The time is in milliseconds since 1970.  It is `unknown' if only release 0.5.0 has seen the exit,
+%% which peers pass on through any number of deploys.
 -type finish() :: {TimeMs :: integer(), Reason :: term()} | unknown.
 %% Outcomes rank in term order: by restarts, then `none', `unknown' and a known exit, rising.
 -type outcome() :: {Restarts :: non_neg_integer(), none | finish()}.
@@ -36,9 +34,7 @@
     config :: holt_singleton_sup:config(),
     outcome = {0, none} :: outcome(),
     %% The last that was heard of the local child.
-    last = starting :: starting | {exited, Reason :: term()},
-    %% The connected nodes that have sent an outcome, and so run a release after 0.5.0.
-    senders = #{} :: #{node() => true}
+    last = starting :: starting | {exited, Reason :: term()}
 }).
 
 -spec start_link(holt_singleton_sup:config()) -> gen_server:start_ret().
@@ -49,7 +45,7 @@ start_link(#{outcome := Server} = Config) ->
 %% after the instance that knows the members.
 -spec greet(holt_singleton_sup:config()) -> ignore.
 greet(Config) ->
-    ok = send(nodes(), [{hello, node()}], Config),
+    ok = send(nodes(), {hello, node()}, Config),
     ignore.
 
 %% @doc Notes that the start function is about to run on this node.
@@ -67,7 +63,7 @@ finished(#{outcome := Server}, Reason) ->
 has_finished(#{child := #{restart := permanent}}) ->
     false;
 has_finished(Config) ->
-    _ = catch_up(Config),
+    ok = catch_up(Config),
     finish(Config) =/= none.
 
 %% @doc Returns how the singleton has finished, as far as this node knows.
@@ -79,24 +75,20 @@ finish(#{outcome := Server, child := #{restart := Restart}}) ->
     end.
 
 %% @doc Has a finished singleton started again, and does not wait for that.
--spec restart(holt_singleton_sup:config()) -> ok | {error, not_finished | {older_release, node()}}.
+-spec restart(holt_singleton_sup:config()) -> ok | {error, not_finished}.
 restart(#{outcome := Server} = Config) ->
-    Older = catch_up(Config),
-    case {finish(Config), Older} of
-        {none, _} -> {error, not_finished};
-        {_, [Node | _]} -> {error, {older_release, Node}};
-        {_, []} -> gen_server:call(Server, restart, infinity)
+    ok = catch_up(Config),
+    case finish(Config) of
+        none -> {error, not_finished};
+        _ -> gen_server:call(Server, restart, infinity)
     end.
 
-%% Hands the outcomes of the peers to the local server.  Returns the peers that run release 0.5.0.
--spec catch_up(holt_singleton_sup:config()) -> [node()].
+%% Hands the outcomes of the peers to the local server.
+-spec catch_up(holt_singleton_sup:config()) -> ok.
 catch_up(#{outcome := Server, name := Name}) ->
-    Ask = fun(Nodes, Request) -> holt_elsewhere:ask(Nodes, gen_server, call, [Server, Request]) end,
-    Answers = Ask(holt_elsewhere:candidates(Name), outcome),
-    _ = [gen_server:cast(Server, {merge, Outcome}) || {_, Outcome} <- Answers],
-    Older = [Node || {Node, {error, unsupported}} <- Answers],
-    _ = [gen_server:cast(Server, {finished, Node}) || {Node, true} <- Ask(Older, has_finished)],
-    Older.
+    Peers = holt_elsewhere:candidates(Name),
+    Answers = holt_elsewhere:ask(Peers, gen_server, call, [Server, outcome]),
+    lists:foreach(fun({_, Outcome}) -> gen_server:cast(Server, {merge, Outcome}) end, Answers).
 
 %% @private
 -spec init(holt_singleton_sup:config()) -> {ok, #data{}}.
@@ -110,8 +102,6 @@ init(Config) ->
 -spec handle_call(term(), gen_server:from(), #data{}) -> {reply, term(), #data{}}.
 handle_call(outcome, _From, #data{outcome = Outcome} = Data) ->
     {reply, Outcome, Data};
-handle_call(has_finished, _From, #data{outcome = {_, Finish}} = Data) ->
-    {reply, Finish =/= none, Data};
 handle_call({finished, Reason}, _From, Data) ->
     {reply, ok, exited(Reason, Data)};
 handle_call(restart, _From, #data{outcome = {_, none}} = Data) ->
@@ -140,14 +130,8 @@ handle_cast({hello, Node}, Data) ->
     {noreply, Data};
 handle_cast({merge, Outcome}, Data) ->
     {noreply, merge(Outcome, Data)};
-handle_cast({outcome, Node, Outcome}, #data{senders = Senders} = Data) ->
-    Connected = maps:with(nodes(), Senders#{Node => true}),
-    {noreply, merge_from(Node, Outcome, Data#data{senders = Connected})};
-handle_cast({finished, Node}, #data{senders = Senders} = Data) when is_map_key(Node, Senders) ->
-    %% This copy is meant for release 0.5.0.  It may be older than a restart.
-    {noreply, Data};
-handle_cast({finished, Node}, #data{outcome = {Restarts, _}} = Data) ->
-    {noreply, merge_from(Node, {Restarts, unknown}, Data)};
+handle_cast({outcome, Node, Outcome}, Data) ->
+    {noreply, merge_from(Node, Outcome, Data)};
 handle_cast(_Message, Data) ->
     {noreply, Data}.
 
@@ -155,9 +139,6 @@ handle_cast(_Message, Data) ->
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
 handle_info({nodeup, Node}, Data) ->
     handle_cast({hello, Node}, Data);
-handle_info({nodedown, Node}, #data{senders = Senders} = Data) ->
-    %% It may return with another release.
-    {noreply, Data#data{senders = maps:remove(Node, Senders)}};
 handle_info(_Message, Data) ->
     {noreply, Data}.
 
@@ -239,29 +220,19 @@ is_outcome(_Other) ->
 -spec announce([node()], #data{}) -> ok.
 announce(_Nodes, #data{outcome = {0, none}}) ->
     ok;
-announce(Nodes, #data{outcome = {_, none} = Outcome, config = Config}) ->
-    send(Nodes, [{outcome, node(), Outcome}], Config);
 announce(Nodes, #data{outcome = Outcome, config = Config}) ->
-    send(Nodes, [{outcome, node(), Outcome}, {finished, node()}], Config).
+    send(Nodes, {outcome, node(), Outcome}, Config).
 
--spec send([node()], Casts :: [term()], holt_singleton_sup:config()) -> ok.
-send(Nodes, Casts, #{outcome := Server}) ->
-    Messages = [{'$gen_cast', Cast} || Cast <- Casts],
-    lists:foreach(fun(Node) -> send_in_order({Server, Node}, Messages) end, Nodes).
+-spec send([node()], Cast :: term(), holt_singleton_sup:config()) -> ok.
+send(Nodes, Cast, #{outcome := Server}) ->
+    lists:foreach(fun(Node) -> post({Server, Node}, {'$gen_cast', Cast}) end, Nodes).
 
 %% A full connection suspends the sender, so another process then waits for it.
--spec send_in_order({atom(), node()}, Messages :: [term()]) -> ok.
-send_in_order(_To, []) ->
-    ok;
-send_in_order(To, [Message | Rest] = Messages) ->
+-spec post({atom(), node()}, Message :: term()) -> term().
+post(To, Message) ->
     case erlang:send(To, Message, [noconnect, nosuspend]) of
-        nosuspend ->
-            _ = spawn(fun() -> [erlang:send(To, Each, [noconnect]) || Each <- Messages] end),
-            ok;
-        ok ->
-            send_in_order(To, Rest);
-        noconnect ->
-            ok
+        nosuspend -> spawn(erlang, send, [To, Message, [noconnect]]);
+        _SentOrNoConnection -> ok
     end.
 
 %%--------------------------------------------------------------------

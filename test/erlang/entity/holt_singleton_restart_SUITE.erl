@@ -19,7 +19,7 @@ all() ->
         without_a_store,
         with_a_lease,
         a_node_that_missed_the_restart_does_not_undo_it,
-        beside_release_0_5_0,
+        an_unknown_exit_is_kept_until_more_is_known,
         unknown_id_is_named,
         removed_singleton_is_freed_and_stays_known,
         many_ids_are_warned_of_once
@@ -105,25 +105,23 @@ a_node_that_missed_the_restart_does_not_undo_it(Config) ->
     ok = holt_test:heal(A, B),
     ?assertEqual(Pid, await_child(split, Nodes)).
 
-%% A process on B speaks the protocol of that release.
-beside_release_0_5_0(Config) ->
+%% A peer may have this outcome from release 0.5.0.
+an_unknown_exit_is_kept_until_more_is_known(Config) ->
     [A, B] = holt_ct_cluster:nodes_of(Config),
     _ = start(A, mixed, #{}),
     Pid = await_child(mixed, [A]),
     #{outcome := Server} = call(A, holt_singleton_sup, find, [mixed]),
-    Old = call(B, fun() -> element(2, gen_server:start({local, Server}, ?MODULE, false, [])) end),
-    ok = call(B, gen_server, cast, [{Server, A}, {finished, B}]),
+    ok = call(B, gen_server, cast, [{Server, A}, {outcome, B, {0, unknown}}]),
     await_equal(#{reason => unknown, time => unknown}, fun() -> finished(A, mixed) end),
-    wait_until(fun() -> call(B, gen_server, call, [Old, has_finished]) end),
-    ?assert(call(B, gen_server, call, [{Server, A}, has_finished])),
 
     ok = call(A, gen_event, stop, [Pid]),
     wait_until(fun() -> map_get(reason, finished(A, mixed)) =:= normal end),
-    ?assertEqual({error, {older_release, B}}, call(A, holt_singleton, restart, [mixed])),
-    ok = call(B, gen_server, stop, [Old]),
     ?assertEqual(ok, call(A, holt_singleton, restart, [mixed])),
     await_child(mixed, [A]),
-    ?assertNot(call(B, gen_server, call, [{Server, A}, has_finished])).
+
+    %% Release 0.6.0 sends this after each outcome, so it may be older than the restart.
+    ok = call(B, gen_server, cast, [{Server, A}, {finished, B}]),
+    ?assertEqual({1, none}, call(B, gen_server, call, [{Server, A}, outcome])).
 
 unknown_id_is_named(Config) ->
     [A | _] = holt_ct_cluster:nodes_of(Config),
@@ -163,15 +161,3 @@ finish(Pid, Reason, Id, Nodes) ->
 
 finished(Node, Id) ->
     maps:get(finished, call(Node, holt_singleton, explain, [Id]), none).
-
-%%--------------------------------------------------------------------
-%% The server of release 0.5.0
-
-init(HasFinished) ->
-    {ok, HasFinished}.
-
-handle_call(has_finished, _From, HasFinished) -> {reply, HasFinished, HasFinished};
-handle_call(_Request, _From, HasFinished) -> {reply, {error, unsupported}, HasFinished}.
-
-handle_cast({finished, _Node}, _HasFinished) -> {noreply, true};
-handle_cast(_Message, HasFinished) -> {noreply, HasFinished}.
