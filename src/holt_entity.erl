@@ -111,7 +111,6 @@
     | {too_many_alarms, Count :: integer(), Max :: integer()}
     | {unindexable, Why :: term()}
     | {not_discarded, Receiver :: {module(), id()}, Why :: term()}
-    | {older_release, node()}
     | no_node_available
     | sandbox_closed
     | calling_self

@@ -48,7 +48,7 @@ chunk(Queues, _Room, Chunk) ->
 
 -spec recast(node(), queues()) -> term().
 recast(Node, Chunk) ->
-    Calls = [Kind:recast(To, Cast, Node) || {{Kind, To}, _, Casts} <- Chunk, Cast <- Casts],
+    Calls = [Kind:recast(To, Cast) || {{Kind, To}, _, Casts} <- Chunk, Cast <- Casts],
     {Modules, Functions, Arguments} = lists:unzip3(Calls),
     Each = [fun erlang:apply/3, Modules, Functions, Arguments],
     holt_remote:rpc(Node, lists, zipwith3, Each, ?CHUNK_MS).

@@ -57,7 +57,7 @@
 -callback instance(Address :: term()) -> atom().
 %% Returns a function call that makes the same cast on another node.  That node may run the last
 %% release.
--callback recast(Address :: term(), Cast :: term(), node()) -> {module(), atom(), [term()]}.
+-callback recast(Address :: term(), Cast :: term()) -> {module(), atom(), [term()]}.
 %% Logs that casts were given up.
 -callback dropped(Address :: term(), Count :: pos_integer(), Why :: term()) -> ok.
 

@@ -218,7 +218,7 @@ elsewhere(Type, Id, Deadline) ->
         {_, error} -> {invalid, no_instance}
     end.
 
-%% Release 0.5.0 has this function too.  It ends in on_this_node/2, on the member that it chooses.
+%% The call ends in on_this_node/2, on the member that it chooses.
 -spec ask(node(), module(), Id :: term(), non_neg_integer()) -> {ok, pid()} | again | failure().
 ask(Node, Type, Id, Ms) ->
     Arguments = [Type, Id, holt_entity_server, start_link, [Type, Id], Ms],

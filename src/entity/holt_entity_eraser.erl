@@ -92,8 +92,7 @@ skip(Owner, {{Type, Id}, Kind, {Stream, _, _} = Skip}, Deadline) ->
     Owner ! {?MODULE, Receiver, Stream, Result},
     ok.
 
-%% Both steps may come twice.  A receiver that a failing cast keeps stopping may refuse one, and one
-%% of release 0.5.0 may yet move.
+%% Both steps may come twice.  A receiver that a failing cast keeps stopping may refuse one.
 -spec repeat(address(), holt_entity_protocol:operation(), deadline()) -> holt_target:result().
 repeat(Entity, Operation, Deadline) ->
     Result = holt_target_entity:deliver(Entity, Operation, holt_deadline:left(Deadline)),
@@ -109,8 +108,6 @@ repeat(Entity, Operation, Deadline) ->
             Result
     end.
 
-%% Release 0.5.0 takes each of these requests for an audit, and answers it as one.
--spec failure(holt_target:result() | {error, term()}) -> failure().
-failure({ok, {Pid, _Closed}}) -> {exit, {older_release, node(Pid)}};
+-spec failure(failure() | {error, term()}) -> failure().
 failure({error, Why}) -> {exit, Why};
 failure(Failure) -> Failure.

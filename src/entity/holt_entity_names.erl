@@ -72,7 +72,7 @@ announce(#{name := Type}, Check, Caller) ->
 %% @doc Has a node send this one the changes that it has gathered.
 -spec ask_for_changes(Instance :: atom(), node()) -> ok.
 ask_for_changes(Instance, Node) ->
-    case is_batching(Node) of
+    case holt_remote:is_linked(Node) of
         true -> erpc:cast(Node, holt_nif, flush, [Instance, node()]);
         false -> ok
     end.
@@ -82,14 +82,10 @@ ask_for_changes(Instance, Node) ->
 ask_for_removal(Type, Pid) when node(Pid) =:= node() ->
     send_removal(Type, Pid);
 ask_for_removal(Type, Pid) ->
-    case is_batching(node(Pid)) of
+    case holt_remote:is_linked(node(Pid)) of
         true -> erpc:cast(node(Pid), ?MODULE, send_removal, [Type, Pid]);
         false -> ok
     end.
-
--spec is_batching(node()) -> boolean().
-is_batching(Node) ->
-    holt_remote:is_linked(Node) andalso not holt_release:is_previous(Node).
 
 %% @private
 %% The member that is to start the entity's successor needs the removal too.

@@ -8,9 +8,9 @@
 %%
 %% For casts, `Confirm' says that an earlier attempt with this ticket may still be under way.
 %%
-%% The forms are those that release 0.5.0 knows.  Newer operations are variants of an audit, and it
-%% answers those that it does not know with `closed'.  The contexts of the messages and the caller's
-%% Logger metadata end the chain, each as an entity that has given up long ago.
+%% The previous release has to understand every form.  Repairs, erasures and named alarms are
+%% variants of an audit.  The contexts of the messages and the caller's Logger metadata end the
+%% chain, each as an entity that has given up long ago.
 -module(holt_entity_protocol).
 
 -export([close/1, audit/1, repair/2, fire_alarm/1, erase/0, skip/1, drop/1]).
@@ -35,7 +35,6 @@
     | {audit, {erase, casts}}
     | {audit, {skip, holt_entity_erasure:skip()}}
     | {audit, {drop, holt_entity_erasure:drop()}}
-    | probe
     | fire_alarm
     | wake
     | stop
@@ -113,12 +112,10 @@ parse({holt_entity, _, _, _, _, _, _, _} = Message, From, Load, Now) ->
         Late when Late =:= expired; Late =:= delayed -> {late, Late};
         _InTime -> {ok, request(Message, From, Load, Now)}
     end;
-parse({holt_entity, _, _, _, _} = Message, From, Load, Now) ->
-    parse(widen(Message), From, Load, Now);
 parse(Message, From, Load, _Now) ->
     {ok, #request{operation = {call, Message}, class = call, from = From, load = Load}}.
 
-%% @doc Unpacks a message of the long form that has come in time.
+%% @doc Unpacks a request that has come in time.
 -spec request(tuple(), gen_server:from(), holt_writer_lanes:load(), NowMs :: integer()) ->
     #request{}.
 request({holt_entity, Sent, Ticket, Confirm, Ms, Deadline, Chain, _} = Message, From, Load, Now) ->
@@ -137,14 +134,6 @@ request({holt_entity, Sent, Ticket, Confirm, Ms, Deadline, Chain, _} = Message, 
         metadata = metadata(Chain),
         chain = [{Entity, SentMs + Left} || {Entity, Left} <- Chain]
     }.
-
-%% Release 0.5.0 sends this form to a node that has just connected, with one cast at a time.  Before
-%% stored casts, an audit or `fire_alarm' it sends a probe, to which the entity replies `current'.
--spec widen(tuple()) -> tuple().
-widen({holt_entity, wake, {stream, _}, Confirm, Ms}) ->
-    {holt_entity, probe, none, Confirm, Ms, none, [], none};
-widen({holt_entity, Operation, Ticket, Confirm, Ms}) ->
-    {holt_entity, Operation, Ticket, Confirm, Ms, none, [], none}.
 
 -spec operation(operation()) ->
     {holt_entity_machine:operation(), holt_entity_admission:origin(), call | background}.

@@ -10,7 +10,7 @@
 -compile([inline, {inline_size, 40}]).
 
 -export([make_way/1, part/3]).
-%% For holt_entity_activation, also that of release 0.5.0
+%% For holt_entity_activation
 -export([activate/4, start/2, start_link/2]).
 %% For proc_lib
 -export([become/5]).
@@ -135,7 +135,7 @@ refuse(Parent, Answer) ->
     exit(shutdown).
 
 %% @doc Activates an entity for a caller that has asked the type's supervisor for a child.  A node
-%% without the type does that, and so does release 0.5.0 for a member that has no status yet.
+%% without the type does that.
 -spec start(module(), Id :: term()) -> {ok, pid()} | {error, not_ready}.
 start(Name, Id) ->
     holt_entity_activation:on_this_node(Name, Id).

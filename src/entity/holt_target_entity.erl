@@ -11,7 +11,7 @@
 -export([request/4, request/5, deliver/3, return_ticket/2, abandon/2, await_exit/4]).
 -export([resolve/2, absent/4, topics/1, message/5, judge/4, late/2]).
 -export([confirms_casts/0, cast_request/2, is_moving/1, instance/1]).
--export([is_outage/2, recast/3, dropped/3]).
+-export([is_outage/2, recast/2, dropped/3]).
 
 -export_type([options/0, receipt/0]).
 
@@ -140,7 +140,7 @@ proxy(Sender) when Sender =:= self() -> none;
 proxy(_Program) -> self().
 
 %% @doc Has an entity skip the call that a process has made on behalf of another.  A C program may
-%% cancel its call, and one of release 0.5.0 sends no timeout.
+%% cancel its call, and one of release 0.5.0 or earlier sends no timeout.
 -spec abandon(address(), Proxy :: pid()) -> ok.
 abandon({Type, Id}, Proxy) ->
     case holt_nif:whereis(Type, Id) of
@@ -325,12 +325,6 @@ judge({ok, {ok, _, _}} = Answer, Pid, {Type, _} = Entity, #request{activated = {
     {Holder, Deadline} = Request#request.activated,
     ok = holt_entity_activation:await_name(Type, Holder, Deadline),
     judge(Answer, Pid, Entity, Request#request{activated = none});
-%% Release 0.5.0 has taken this for an audit.  It may have loaded a row with named alarms to do so.
-judge({ok, {ok, closed, _}}, Pid, Entity, #request{operation = {audit, Variant}} = Request) when
-    element(1, Variant) =:= fire_alarm
-->
-    ok = holt_entity_server:make_way(Pid),
-    failed({error, {newer_version, holt_entity_row:with_named_alarms(0), 0}}, Pid, Entity, Request);
 judge({ok, {ok, Reply, Pid}}, _Pid, _Entity, #request{is_borrowed = true} = Request) ->
     {done, {ok, {Reply, receipt(Pid, Request)}}};
 judge({ok, {ok, Count, Pid}}, _Pid, _Entity, #request{operation = {casts, _}} = Request) ->
@@ -437,23 +431,9 @@ is_outage({Type, _Id}, Why) ->
 is_of_store(Reason, #{store := Store}) -> not holt_entity_store:is_of_row(Reason, Store);
 is_of_store(_Reason, {invalid, _}) -> false.
 
-%% Release 0.5.0 would give a handler the envelope of a context as its message.
--spec recast(address(), term(), node()) -> {module(), atom(), [term()]}.
-recast(Entity, Cast, Node) ->
-    case holt_release:is_previous(Node) of
-        true -> recast(Entity, without_contexts(Cast));
-        false -> recast(Entity, Cast)
-    end.
-
 -spec recast(address(), term()) -> {module(), atom(), [term()]}.
 recast(Entity, {?REPEAT, _, _} = Repeat) -> {holt_outbox, send, [{?MODULE, Entity}, Repeat]};
 recast({Type, Id}, Message) -> {holt_entity, cast, [Type, Id, Message]}.
-
--spec without_contexts(Cast :: term()) -> term().
-without_contexts({?REPEAT, Ticket, Messages}) ->
-    {?REPEAT, Ticket, lists:map(fun holt_entity_envelope:bare/1, Messages)};
-without_contexts(Message) ->
-    holt_entity_envelope:bare(Message).
 
 %% An entity logs its own crash.
 -spec dropped(address(), pos_integer(), term()) -> ok.

@@ -52,7 +52,6 @@ busiest(Members, Count) ->
 rank(#{casts := Casts} = Busy) ->
     {-Casts - maps:get(message_queue_len, Busy, 0), -maps:get(reductions, Busy, 0)}.
 
-%% A node of release 0.5.0 does not have the function.
 -spec queued_casts([node()], Count :: pos_integer()) -> #{entity() => non_neg_integer()}.
 queued_casts(Nodes, Count) ->
     Calls = [{Node, holt_outbox, longest, [holt_target_entity, Count]} || Node <- Nodes],

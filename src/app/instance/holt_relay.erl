@@ -10,7 +10,7 @@
 
 -export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, code_change/3]).
 %% For spawn
--export([proxy/1, caller/3, caller/4, entity_caller/5]).
+-export([proxy/1, caller/4, entity_caller/5]).
 
 %% Less than the default timeout of a program.
 -define(CASTS_MS, 3000).
@@ -277,12 +277,6 @@ when
     Options :: holt_relay_entity:options().
 entity_caller(Type, Id, Operation, Options, Program) ->
     exit({result, holt_relay_entity:request(Type, Id, Operation, Options, Program)}).
-
-%% @private
-%% @doc Serves a proxy that still runs the code of release 0.5.0, after a release upgrade.
--spec caller(holt_target:target(), Program :: pid(), Request :: term()) -> no_return().
-caller(Target, Program, Request) ->
-    caller(Target, Program, Request, holt_deadline:timeout_ms(infinity)).
 
 %% @private
 %% @doc Makes a call.  The program cancels it at its timeout.  So only an entity needs that, to

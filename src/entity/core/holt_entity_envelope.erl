@@ -2,12 +2,12 @@
 %% @private
 %% @doc Keeps a message and its sender's context ({@link holt_context}) together.
 %%
-%% Release 0.5.0 must get the bare message.  So a request carries the contexts apart from its
-%% messages ({@link holt_entity_protocol}), and a stored cast has its context as a second external
-%% term, which `binary_to_term/1' ignores.
+%% A request carries the contexts apart from its messages ({@link holt_entity_protocol}).  A stored
+%% cast has its context as a second external term, which `binary_to_term/1' ignores, so a cast
+%% without a context has the form that every release has stored.
 -module(holt_entity_envelope).
 
--export([wrap/2, unwrap/1, bare/1, to_binary/1, from_binary/1, split/1, join/2]).
+-export([wrap/2, unwrap/1, to_binary/1, from_binary/1, split/1, join/2]).
 
 -export_type([context/0]).
 
@@ -29,10 +29,6 @@ unwrap(Message) -> {Message, []}.
 -spec has_context(term()) -> boolean().
 has_context({?TAG, _Context, _Message}) -> true;
 has_context(_Message) -> false.
-
--spec bare(term()) -> Message :: term().
-bare(Wrapped) ->
-    element(1, unwrap(Wrapped)).
 
 -spec to_binary(term()) -> binary().
 to_binary({?TAG, Context, Message}) -> iolist_to_binary([encode(Message), encode(Context)]);

@@ -67,8 +67,7 @@
     | wake
     | delete
     | erase
-    | stop
-    | probe.
+    | stop.
 %% `outdated': the module has another version by now, and the callback has not run.
 -type returned() :: {ok, #outcome{}} | {error, holt_entity:failure()} | outdated.
 %% `ran' has the result of a call that took {@link holt_entity_shortcut}.
@@ -493,9 +492,6 @@ serve(#request{deadline = Deadline} = Request, #machine{now = #now{ms = Now}} = 
     refuse(expired, Request, Machine);
 serve(#request{operation = stop} = Request, #machine{self = Pid} = Machine) ->
     holt_entity_stop:stop({shutdown, stop}, holt_entity_effects:reply(Request, Pid, Machine));
-%% Only release 0.5.0 sends a probe (holt_entity_protocol).
-serve(#request{operation = probe} = Request, Machine) ->
-    holt_entity_effects:reply(Request, current, Machine);
 serve(Request, #machine{state = none} = Machine) ->
     load(Request, Machine);
 serve(#request{operation = {close, Stream}} = Request, Machine) ->

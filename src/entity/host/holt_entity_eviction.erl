@@ -39,7 +39,6 @@
 -type how() :: at_once | moved | after_replies | before_stop.
 
 %% @doc Tells the host of an entity that the passivation which the caller asks for next is a move.
-%% A host of release 0.5.0 ignores this.
 -spec announce_move(holt_entity_config:config(), Entity :: pid()) -> ok.
 announce_move(#{host := Host}, Pid) ->
     {Host, node(Pid)} ! {?MODULE, moved, Pid},

@@ -120,7 +120,6 @@ await_names(Type, Sup, Node) ->
 
 %% Once the peer has this member's weight and status, it starts no entity that belongs here, and
 %% its saves wait for this member.  This member then needs what the peer has written until then.
-%% The peer may run release 0.5.0, which has these functions too.
 -spec await_writes(Instance :: atom(), Supervisor :: atom(), node(), Ms :: pos_integer()) ->
     ok | late.
 await_writes(Instance, Sup, Node, Ms) ->

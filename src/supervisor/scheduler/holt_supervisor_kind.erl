@@ -7,8 +7,8 @@
 
 -export([init/2, handle/2, members_changed/3, holds/2]).
 
-%% A member of an entity type has a status before it meets a peer, since a peer of release 0.5.0
-%% would otherwise start entities there as children.
+%% A member of an entity type has a status before it meets a peer, so that no peer chooses it
+%% before it can run entities.
 -spec init(ok | adopted, holt_options:config()) -> {ok, Name :: atom()}.
 init(Opened, #{name := Name, children := #{attributes := Attributes}}) ->
     case Opened =:= ok andalso holt_fenced:is_fenced(Name) of

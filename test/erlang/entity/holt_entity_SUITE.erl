@@ -18,7 +18,6 @@ all() ->
     [
         {group, map},
         {group, postgres},
-        short_requests_of_release_0_5_0_are_served,
         cast_receipts_of_release_0_3_0_open,
         ids_have_canonical_keys,
         wrong_use_names_the_argument
@@ -346,27 +345,13 @@ stale_copy_is_fenced(Config) ->
 
 old_receipts_expire_safely(Config) ->
     start(Config, #{}),
-    Request = {holt_entity, {call, {add, n}}, {1000, make_ref()}, false, 5000},
+    Request = {holt_entity, {call, {add, n}}, {1000, make_ref()}, false, 5000, none, [], none},
     call(a, get),
     Pid = holt_entity:whereis(?E, a),
     ?assertEqual({ok, 1, Pid}, gen_server:call(Pid, Request)),
     2 = call(a, {add, n}),
     ?assertMatch({ok, #{receipts := R}} when R =:= #{}, holt_entity_row:decode(hd(rows(Config)))),
     ?assertEqual({error, {outcome_unknown, clock_skew}}, gen_server:call(Pid, Request)).
-
-%% That release sends these to a node that has just connected.
-short_requests_of_release_0_5_0_are_served(Config) ->
-    start(Config, #{}),
-    1 = call(a, {add, n}),
-    Pid = holt_entity:whereis(?E, a),
-    Send = fun(Operation, Ticket) ->
-        {ok, Reply, Pid} = gen_server:call(Pid, {holt_entity, Operation, Ticket, false, 5000}),
-        Reply
-    end,
-    ?assertEqual(current, Send(wake, {stream, none})),
-    ?assertEqual({error, no_alarm}, Send(fire_alarm, none)),
-    ?assertEqual(1, Send({cast, {add, n}}, {os:system_time(millisecond) + 5000, make_ref()})),
-    ?assertEqual(3, Send({call, {add, n}}, none)).
 
 %% That release has stored a receipt for each stored cast that a later one sent to it.
 cast_receipts_of_release_0_3_0_open(_Config) ->
