@@ -35,8 +35,7 @@
     members :: holt_members:members(),
     %% The other members that are present, and whether their data has arrived.
     present :: #{holt_nif:member() => boolean()},
-    daemons :: [node()],
-    is_admitting :: boolean()
+    daemons :: [node()]
 }).
 
 %% @doc Returns `ok', or the reasons, of which it logs those that are new.
@@ -139,37 +138,33 @@ has_been_ready() ->
 -spec read(Name :: atom()) -> #instance{} | {restarting, atom()} | ended.
 read(Name) ->
     Replica = whereis(holt_remote:process_name(Name)),
-    case {holt_nif:info(Name), holt_nif:voters(Name), holt_members:load(Name)} of
-        {#{actor := Own} = Info, {_, _, IsAdmitting}, {ok, Members}} when is_pid(Replica) ->
+    case {holt_nif:info(Name), holt_members:load(Name)} of
+        {#{actor := Own} = Info, {ok, Members}} when is_pid(Replica) ->
             Others = holt_view:present(Info),
-            {Old, IsImported} = holt_legacy:status(Name),
-            Present = [{M, holt_view:is_synchronized(A)} || #{member := M} = A <- Others],
+            Present = [
+                {Member, IsSynchronized}
+             || #{member := Member, is_synchronized := IsSynchronized} <-
+                    holt_replica_readiness:members(Name, Others)
+            ],
             #instance{
                 name = Name,
                 actor = Own,
                 members = Members,
-                present = maps:from_list(Present ++ [{Member, IsImported} || Member <- Old]),
+                present = maps:from_list(Present),
                 daemons = [
                     Node
                  || #{member := {_, Node}, actor := Actor} <- Others, holt_actor:is_daemon(Actor)
-                ],
-                is_admitting = IsAdmitting
+                ]
             };
-        {{invalid, _}, _, _} ->
+        {{invalid, _}, _} ->
             ended;
         _ ->
             {restarting, Name}
     end.
 
-%% A deploy stops the next node once this one is ready, so this one needs its vote by then.
 -spec of_instance(#instance{}, answers()) -> [reason()].
-of_instance(#instance{name = Name, is_admitting = IsAdmitting} = Instance, Answers) ->
-    case {holt_release:blockers(Name), unsynchronized(Instance, Answers), IsAdmitting} of
-        {[], [], false} -> [];
-        {[], [], true} -> [{admitting_voter, Name}];
-        {[], Nodes, _} -> [{not_synchronized, Name, Nodes}];
-        {TooOld, _, _} -> [{release_too_old, Node} || Node <- TooOld]
-    end.
+of_instance(#instance{name = Name} = Instance, Answers) ->
+    holt_replica_readiness:reasons(Name, unsynchronized(Instance, Answers)).
 
 -spec unsynchronized(#instance{}, answers()) -> [node()].
 unsynchronized(#instance{name = Name, members = Members, present = Present}, Answers) ->

@@ -261,21 +261,12 @@ is_met({acked, Seq, quorum}, _Now, #{name := Name, declared := Declared}) ->
 is_met({ready, _Ready}, _Now, #{is_probing := true}) ->
     false;
 is_met({ready, Ready}, Now, #{name := Name} = Surroundings) ->
-    %% A deploy stops the next node once this one is ready, so it needs its vote by then.
-    case {holt_nif:info(Name), holt_nif:voters(Name)} of
-        {#{actors := All}, {_, _, false}} ->
-            {Old, IsImported} = holt_legacy:status(Name),
-            Actors =
-                [Actor#{shown := holt_view:is_synchronized(Actor)} || Actor <- All] ++
-                    [#{member => M, sight => present, shown => IsImported} || M <- Old],
-            maps:fold(
-                fun(What, Value, IsMet) ->
-                    IsMet andalso is_ready(What, Value, Now, Actors, Surroundings)
-                end,
-                IsImported andalso holt_release:blockers(Name) =:= [],
-                Ready
-            );
-        _ ->
+    case holt_replica_readiness:reasons(Name, []) of
+        [] ->
+            Members = holt_replica_readiness:members(Name, holt_view:all(Name)),
+            Holds = fun({What, Value}) -> is_ready(What, Value, Now, Members, Surroundings) end,
+            lists:all(Holds, maps:to_list(Ready));
+        [_ | _] ->
             false
     end.
 
@@ -289,22 +280,23 @@ is_met({ready, Ready}, Now, #{name := Name} = Surroundings) ->
 may_greet(Node, #{ungreeted := Ungreeted}) ->
     lists:member(Node, Ungreeted()).
 
--spec is_ready(atom(), term(), integer(), [map()], surroundings()) -> boolean().
-is_ready(members, Count, _Now, Actors, _) ->
-    shown(Actors) >= Count;
-is_ready(quorum, majority, _Now, Actors, #{name := Name, declared := Declared}) ->
+-spec is_ready(atom(), term(), integer(), [holt_replica_readiness:member()], surroundings()) ->
+    boolean().
+is_ready(members, Count, _Now, Members, _) ->
+    shown(Members) >= Count;
+is_ready(quorum, majority, _Now, Members, #{name := Name, declared := Declared}) ->
     case {Declared(), holt_nif:voters(Name)} of
         {0, {Count, Voters, _}} ->
-            2 * shown([A || #{member := M} = A <- Actors, lists:member(M, Voters)]) > Count;
+            2 * shown([A || #{member := M} = A <- Members, lists:member(M, Voters)]) > Count;
         {Count, _} ->
-            2 * shown(Actors) > Count
+            2 * shown(Members) > Count
     end;
-is_ready(settle, unless_complete, Now, Actors, #{declared := Declared} = Surroundings) ->
+is_ready(settle, unless_complete, Now, Members, #{declared := Declared} = Surroundings) ->
     Listed = Declared(),
-    (Listed > 0 andalso shown(Actors) >= Listed) orelse
-        is_ready(settle, default, Now, Actors, Surroundings);
-is_ready(settle, Settle, Now, Actors, #{met_at := MetAt} = Surroundings) ->
-    Hidden = [Actor || #{sight := Sight, shown := false} = Actor <- Actors, Sight =/= absent],
+    (Listed > 0 andalso shown(Members) >= Listed) orelse
+        is_ready(settle, default, Now, Members, Surroundings);
+is_ready(settle, Settle, Now, Members, #{met_at := MetAt} = Surroundings) ->
+    Hidden = [M || #{sight := Sight, is_synchronized := false} = M <- Members, Sight =/= absent],
     MetAt + settle_ms(Settle, Surroundings) =< Now andalso Hidden =:= [].
 
 -spec settle_ms(atom() | non_neg_integer(), surroundings()) -> non_neg_integer().
@@ -322,6 +314,6 @@ may_have_peers(#{declared := Declared, nodes := Nodes}) ->
     is_alive() orelse Declared() > 1 orelse Nodes() =/= [].
 
 %% Members whose names are seen here.
--spec shown([map()]) -> non_neg_integer().
-shown(Actors) ->
-    length(lists:usort([Member || #{member := Member, shown := true} <- Actors])).
+-spec shown([holt_replica_readiness:member()]) -> non_neg_integer().
+shown(Members) ->
+    length(lists:usort([Member || #{member := Member, is_synchronized := true} <- Members])).

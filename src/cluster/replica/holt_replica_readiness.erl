@@ -1,0 +1,50 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Decides whether an instance is ready, for the node's readiness check ({@link holt_ready})
+%% and for the callers that wait for one instance ({@link holt_waiters}).
+-module(holt_replica_readiness).
+
+-export([reasons/2, members/2]).
+
+-export_type([member/0]).
+
+-type reason() ::
+    {release_too_old, node()}
+    | {not_synchronized, Instance :: atom(), [node()]}
+    | {admitting_voter | restarting, Instance :: atom()}.
+-type member() :: #{member := holt_nif:member(), sight := atom(), is_synchronized := boolean()}.
+
+%% @doc Returns what keeps an instance from being ready.  `Behind' has the nodes whose data the
+%% caller requires and this node lacks.  The data of release 0.1.0 is always required.
+-spec reasons(Instance :: atom(), Behind :: [node()]) -> [reason()].
+reasons(Name, Behind) ->
+    Importing = [Node || #{member := {_, Node}, is_synchronized := false} <- imported(Name)],
+    case {holt_release:blockers(Name), lists:usort(Behind ++ Importing)} of
+        {[], []} -> of_vote(Name);
+        {[], Nodes} -> [{not_synchronized, Name, Nodes}];
+        {TooOld, _} -> [{release_too_old, Node} || Node <- TooOld]
+    end.
+
+%% A deploy stops the next node once this one is ready, so this one needs its vote by then.
+-spec of_vote(Instance :: atom()) -> [reason()].
+of_vote(Name) ->
+    case holt_nif:voters(Name) of
+        {_, _, false} -> [];
+        {_, _, true} -> [{admitting_voter, Name}];
+        {invalid, _} -> [{restarting, Name}]
+    end.
+
+%% @doc Returns the members of these actors and those of release 0.1.0, and whether this node has
+%% the data of each.
+-spec members(Instance :: atom(), [holt_view:actor()]) -> [member()].
+members(Name, Actors) ->
+    Replicated = [
+        #{member => Member, sight => Sight, is_synchronized => holt_view:is_synchronized(Actor)}
+     || #{member := Member, sight := Sight} = Actor <- Actors
+    ],
+    Replicated ++ imported(Name).
+
+-spec imported(Instance :: atom()) -> [member()].
+imported(Name) ->
+    {Old, IsImported} = holt_legacy:status(Name),
+    [#{member => Member, sight => connected, is_synchronized => IsImported} || Member <- Old].
