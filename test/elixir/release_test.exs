@@ -5,13 +5,13 @@ defmodule Holt.ReleaseTest do
   alias Holt.Test
 
   test "the published number is that of the application's version" do
-    [{:release, number}] = :holt_release.published()
-    assert "#{Application.spec(:holt, :vsn)}" =~ ~r/^0\.#{number}\./
+    assert "#{Application.spec(:holt, :vsn)}" =~ ~r/^0\.#{number()}\./
   end
 
   test "the release of a member is known, and is forgotten with its connection" do
     [a, b] = Lab.ready(Lab.cluster(2).nodes)
-    refute Test.call(a, :holt_release, :is_previous, [b])
+    refute Test.call(a, :holt_release, :is_before, [b, number()])
+    assert Test.call(a, :holt_release, :is_before, [b, number() + 1])
     :ok = Test.kill(b)
     Lab.await(fn -> Test.call(a, :holt_node_facts, :get, [{:holt_release, b}]) == :none end)
   end
@@ -27,7 +27,7 @@ defmodule Holt.ReleaseTest do
 
     :ok = Test.thaw(b)
     assert ready.(60_000) == :ok
-    refute Test.call(a, :holt_release, :is_previous, [b])
+    refute Test.call(a, :holt_release, :is_before, [b, number()])
   end
 
   test "a hello of a release that is too old is refused, with one warning that names the step" do
@@ -36,11 +36,13 @@ defmodule Holt.ReleaseTest do
     Lab.record_logs(a, book)
     replica = Test.call(a, Process, :whereis, [:"holt.holt_default"])
     :ok = Test.call(b, :sys, :suspend, [:"holt.holt_default"])
-    hello = {:holt_hello, sender, :holt_default, <<>>, [release: 4]}
+    hello = {:holt_hello, sender, :holt_default, <<>>, [release: 5]}
     for _ <- 1..2, do: Test.call(b, :erlang, :send, [replica, hello])
 
     Lab.await(fn -> Lab.notes(sender) == [holt_leave: replica, holt_leave: replica] end)
-    assert Lab.logs(book, ~r/#{b} runs holt 0\.4\.0, .* the cluster to 0\.5\.0 first/) == [a]
+    assert Lab.logs(book, ~r/#{b} runs holt 0\.5\.0, .* the cluster to 0\.6\.0 first/) == [a]
     assert Test.call(a, :holt_release, :is_too_old, [b])
   end
+
+  defp number, do: Keyword.fetch!(:holt_release.published(), :release)
 end

@@ -50,13 +50,13 @@ is_routine(_Body) ->
     false.
 
 %% @doc Offers a routine message.  After `false' the caller has to send it.  A daemon and a node of
-%% the previous release have no packer.
+%% release 0.1.0 have no packer.
 -spec take(Replica :: pid(), {holt_data, Header :: binary(), Body :: binary()}) -> boolean().
 take(Replica, _Message) when node(Replica) =:= node() ->
     false;
 take(Replica, Message) ->
     Node = node(Replica),
-    HasPacker = not holt_release:is_previous(Node),
+    HasPacker = not holt_release:is_before(Node, 6),
     try HasPacker andalso ets:update_counter(?MODULE, Node, 1, {Node, 0}) of
         1 ->
             ok = gen_server:cast(?MODULE, {open, Node}),

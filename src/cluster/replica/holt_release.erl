@@ -6,17 +6,18 @@
 %% release.  A hello without one waits for {@link probe/2}, so the release of every connected member
 %% is known.
 %%
-%% Code that serves the previous release asks {@link is_previous/1}, and goes with the next release.
+%% Code that serves an earlier release asks {@link is_before/2} with a literal number, so that its
+%% meaning stays when the current number rises.
 -module(holt_release).
 
 -include_lib("kernel/include/logger.hrl").
 
--export([is_previous/1, is_too_old/1, blockers/1, advice/1]).
+-export([is_before/2, is_too_old/1, blockers/1, advice/1]).
 %% For the replica process and the failure detector
 -export([published/0, judge/2, probe/2, warn/1, forget/1]).
 
 %% Release 0.N.0 has the number N.
--define(CURRENT, 6).
+-define(CURRENT, 7).
 -define(PREVIOUS, (?CURRENT - 1)).
 %% This release is not refused, because holt_import takes over its data.
 -define(IMPORTED, 1).
@@ -28,14 +29,14 @@
 %% `none': the node is `holtd', with which only the wire protocol matters.
 -type release() :: pos_integer() | none.
 
-%% @doc Returns whether a node has to be addressed as one of the previous release.  That is also the
-%% answer for a node that has not greeted, because every release that is accepted understands it.
--spec is_previous(node()) -> boolean().
-is_previous(Node) when Node =:= node() ->
+%% @doc Returns whether a node may lack what a release has introduced.  A daemon may, and so may a
+%% node that has not greeted.
+-spec is_before(node(), Release :: pos_integer()) -> boolean().
+is_before(Node, _Release) when Node =:= node() ->
     false;
-is_previous(Node) ->
+is_before(Node, Release) ->
     case holt_node_facts:get({?MODULE, Node}) of
-        {_Creation, Number} when is_integer(Number) -> Number < ?CURRENT;
+        {_Creation, Number} when is_integer(Number) -> Number < Release;
         _ -> true
     end.
 

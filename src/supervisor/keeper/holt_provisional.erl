@@ -1,10 +1,11 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Settles a supervisor's claims with a member of release 0.5.0, which has no packet for that.
+%% @doc Settles a supervisor's claims by a remote call, if the member's report cannot arrive: a
+%% `holtd' before 0.6.0 does not relay it.
 -module(holt_provisional).
 
 -export([await_peer/3]).
-%% For nodes of release 0.5.0
+%% For other nodes
 -export([await/3]).
 
 -type version() :: {holt_nif:actor(), non_neg_integer()} | holt_nif:invalid().

@@ -57,12 +57,13 @@ is_booting() ->
     end.
 
 %% @doc Returns the other nodes that run an instance.  Those that are stopping come last, and those
-%% of the previous release before them.
+%% that may run release 0.1.0 before them.  A refused node would not understand the requests.
 -spec nodes(Instance :: atom()) -> [node()].
 nodes(Instance) ->
     Ranked = [
-        {Phase =:= stopping, holt_release:is_previous(Node), Node}
-     || {Node, {Phase, _}} <- ask(running(Instance), init, get_status, [])
+        {Phase =:= stopping, holt_release:is_before(Node, 2), Node}
+     || {Node, {Phase, _}} <- ask(running(Instance), init, get_status, []),
+        not holt_release:is_too_old(Node)
     ],
     [Node || {_, _, Node} <- lists:sort(Ranked)].
 

@@ -5,7 +5,7 @@
 %% Such a member may run stale copies of children.  A registry hides its names, and a supervisor
 %% holds back calls to its unconfirmed children, until it reports that it has settled.  The core
 %% does that by itself (`c_src/core/sync/admission.h').  This module pauses the moves meanwhile,
-%% logs a member that never settles, and checks one that is too old to report.
+%% logs a member that never settles, and checks one that cannot report.
 -module(holt_admission).
 
 -include_lib("kernel/include/logger.hrl").
@@ -19,7 +19,7 @@
 %% The core's own limit is for a watcher that has crashed.  One that runs has to log first.
 -define(CORE_LIMIT_MS, 35000).
 
-%% Checks a member of an earlier release by remote calls, and returns a version without losers.
+%% Checks a member that cannot report by remote calls, and returns a version without losers.
 %% Exits if a connection is lost or the time is over.
 -type check() :: fun((Instance :: atom(), holt_nif:member(), holt_deadline:deadline()) -> term()).
 

@@ -1,12 +1,12 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Checks a member of release 0.5.0 after a netsplit, which cannot report that it has settled.
-%% Waits until the supervisors have decided between the copies of children, and has that member
-%% remove the losers' names.
+%% @doc Checks a member after a netsplit if it cannot report that it has settled, as when a `holtd'
+%% before 0.6.0 relays it.  Waits until the supervisors have decided between the copies of children,
+%% and has that member remove the losers' names.
 -module(holt_healing).
 
 -export([clear/3]).
-%% For nodes of release 0.5.0
+%% For other nodes
 -export([clear_here/3, supervisors/0]).
 
 %% Two supervisors may not list each other, although the registries of their nodes do.

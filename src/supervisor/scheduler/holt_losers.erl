@@ -8,7 +8,7 @@
 -module(holt_losers).
 
 -export([report/2]).
-%% For nodes of release 0.5.0
+%% For other nodes
 -export([remove_names/2]).
 
 %% The peers have given up by then, and have logged that.
