@@ -189,17 +189,11 @@ is_stored_as(Other) ->
 are_atoms([Key | Keys]) -> is_atom(Key) andalso are_atoms(Keys);
 are_atoms(End) -> End =:= [].
 
-%% @doc Publishes a configuration for {@link find/1}.  A caller of release 0.5.0 reads `version'
-%% there to find the members that can open a row, so that has to cover rows with named alarms.
+%% @doc Publishes a configuration for {@link find/1}.
 -spec publish(config()) -> ok.
-publish(#{name := Name, kind := Kind, version := Version} = Config) ->
-    Stated =
-        case erlang:function_exported(Name, handle_alarm, 2) of
-            true -> holt_entity_row:with_named_alarms(Version);
-            false -> Version
-        end,
+publish(#{name := Name, kind := Kind} = Config) ->
     ok = persistent_term:put({?MODULE, kind, Kind}, Name),
-    persistent_term:put({?MODULE, Name}, Config#{version := Stated, state_version => Version}).
+    persistent_term:put({?MODULE, Name}, Config).
 
 %% @doc Returns the configuration of a type that runs, or has run, on this node.  For the version of
 %% its state, use {@link current/1}.
@@ -210,8 +204,7 @@ find(Name) ->
 %% @doc Like {@link find/1}, but with the version that the type's code has now.
 -spec current(module()) -> config().
 current(Name) ->
-    #{state_version := Known} = Published = find(Name),
-    Config = Published#{version := Known},
+    #{version := Known} = Config = find(Name),
     case version(Config) of
         Known ->
             Config;

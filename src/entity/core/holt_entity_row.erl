@@ -36,7 +36,7 @@
 -module(holt_entity_row).
 
 -export([blank/1, placeholder/0, encode/1, decode/1, without_casts/1]).
--export([with_named_alarms/1, can_open/2]).
+-export([can_open/2]).
 
 -export_type([row/0, ticket/0, receipt/0, marks/0]).
 
@@ -88,15 +88,11 @@ placeholder() ->
 without_casts(Row) ->
     Row#{outbox := holt_entity_outbox:new(), inbox := holt_entity_inbox:new()}.
 
-%% @doc Returns the version that release 0.5.0 sees in a row with named alarms.
--spec with_named_alarms(Version :: non_neg_integer()) -> pos_integer().
-with_named_alarms(Version) ->
-    ?ALARMS_VERSION + Version.
-
 %% @doc Returns whether a node that states one version opens a row that was refused for another.
+%% Release 0.6.0 adds 10^20 to the version that it states for a type with named alarms.
 -spec can_open(Own :: non_neg_integer(), Stored :: non_neg_integer()) -> boolean().
 can_open(Own, Stored) ->
-    Own >= Stored andalso Own rem ?ALARMS_VERSION >= Stored rem ?ALARMS_VERSION.
+    Own rem ?ALARMS_VERSION >= Stored.
 
 -spec encode(row()) -> binary().
 encode(#{horizon := Horizon} = Row) ->
@@ -109,7 +105,7 @@ pack(#{version := Version, state := State, alarm := Alarm, schedule := Schedule}
     case holt_entity_schedule:has_named(Row) of
         true ->
             Row#{
-                version := with_named_alarms(Version),
+                version := ?ALARMS_VERSION + Version,
                 state := {?ALARMS, Alarm, holt_entity_schedule:to_binary(Schedule), State},
                 alarm := holt_entity_schedule:first(Row)
             };
