@@ -5,18 +5,19 @@ defmodule Holt.FeatureDeployTest do
   alias Holt.Test
   alias Lab.Growing
 
-  @ebin Path.join([System.get_env("HOLT_RELEASES", "none"), "0.5.0/holt/ebin"])
+  @release "0.6.0"
+  @ebin Path.join([System.get_env("HOLT_RELEASES", "none"), @release, "holt/ebin"])
   @old [~c"-pa", to_charlist(@ebin)]
   @held [:held | Enum.to_list(11..29)]
   @hour :timer.hours(1)
 
   @moduletag timeout: 300_000
-  @moduletag skip: not File.dir?(@ebin) && "git lacks 0.5.0; run git fetch --unshallow"
+  @moduletag skip: not File.dir?(@ebin) && "git lacks #{@release}; run git fetch --unshallow"
 
   test "no state, cast or alarm is lost in the migration, the deploy and its rollback" do
     db = :holt_ct_postgres.start()
     on_exit(fn -> :holt_ct_postgres.stop(db) end)
-    children = [:holt_ct_postgres.pool(db), Growing.child_spec(Lab.Changes.store())]
+    children = [:holt_ct_postgres.pool(db), Growing.child_spec(Lab.Changes.store(), version([]))]
     cluster = Lab.cluster(2, children: children, args: @old)
     [_, old] = nodes = Lab.ready(cluster.nodes, [Growing])
     client = Lab.client(old, Enum.to_list(1..8), {Growing, :add, [300]})
@@ -25,16 +26,15 @@ defmodule Holt.FeatureDeployTest do
 
     # An old node reaches the entities that have named alarms.
     {[^old, new] = nodes, first} = replace(cluster, nodes, [])
-    Lab.await(fn -> Enum.any?(1..8, &refused?(old, &1)) end)
     forward = Lab.results(client) ++ first
     {[^new, _] = nodes, second} = replace(cluster, nodes, [])
-    assert for({_, _, reply} <- forward ++ second, reply != :ok, do: reply) == []
+    assert failures(forward ++ second) == []
 
     # These have a named alarm throughout the rollback, and the first also a stored cast.
     for id <- @held, do: :ok = Test.call(new, Growing, :add, [id, 1, @hour])
     {[_, old] = nodes, third} = replace(cluster, nodes, @old)
     {nodes, fourth} = replace(cluster, nodes, @old)
-    assert {:exit, {:newer_version, _, 1}} = attempt(old, Growing, :add, [:held, 2, @hour])
+    assert Test.call(old, Growing, :add, [:held, 2, 300]) == :ok
     for node <- nodes, do: Test.call(node, :persistent_term, :put, [Growing, true])
     Lab.await(fn -> unsent(db, :held) == [] end)
 
@@ -42,38 +42,46 @@ defmodule Holt.FeatureDeployTest do
     {[_, new], fifth} = replace(cluster, nodes, [])
     fired = Lab.all(new, {:holt_entity, :fire_alarm}, for(id <- @held, do: [Growing, id, 1]))
     assert Enum.uniq(fired) == [:ok]
-    assert unexpected(third ++ fifth) == []
+    assert failures(third ++ fourth ++ fifth) == []
 
-    # A call of 0.5.0 that has chosen the last new node waits for another until its timeout.
-    assert unexpected(fourth) in [[], [{:exit, :no_node_available}]]
-
-    results =
-      Enum.concat([for(id <- @held, do: {id, 1, :ok}), forward, second, third, fourth, fifth])
-
+    held = [{:held, 2, :ok} | for(id <- @held, do: {id, 1, :ok})]
+    results = Enum.concat([held, forward, second, third, fourth, fifth])
     audit(new, for({id, op, :ok} <- results, do: {id, op}))
   end
 
-  test "a stopping node passes its casts on with their context, except to an old node" do
-    for {args, request_id} <- [{[], 7}, {@old, nil}] do
-      cluster = Lab.cluster(1, children: [Growing.child_spec(:holt_store_map)], args: args)
-      [stays, stops] = Lab.ready(cluster.nodes ++ [Test.add_node(cluster, args: [])], [Growing])
+  for {from, to} <- [new: :new, new: :old, old: :new] do
+    test "a stopping #{from} node passes its casts to a #{to} one with their context" do
+      args = %{old: @old, new: []}
+      children = [Growing.child_spec(:holt_store_map, @release)]
+      cluster = Lab.cluster(1, children: children, args: args[unquote(to)])
+      nodes = cluster.nodes ++ [add_node(cluster, args[unquote(from)])]
+      [stays, stops] = Lab.ready(nodes, [Growing])
       {id, pid} = Test.call(stays, Growing, :suspended_here, [])
       :ok = Test.call(stops, Growing, :report_twice, [id])
       :ok = Test.shutdown(stops)
       :ok = Test.call(stays, :sys, :resume, [pid])
       seen = fn -> Test.call(stays, :sys, :get_state, [pid]).ops end
-      Lab.await(fn -> seen.() == [request_id, request_id] || seen.() end)
+      Lab.await(fn -> seen.() == [7, 7] || seen.() end)
     end
   end
 
   # Replaces the older of two nodes, while the other one makes calls.
   defp replace(cluster, [oldest, stays], args) do
     client = Lab.client(stays, Enum.to_list(1..8), {Growing, :add, [300]})
-    new = Test.add_node(cluster, args: args)
+    new = add_node(cluster, args)
     Lab.ready([oldest, stays, new], [Growing])
     :ok = Test.shutdown(oldest)
     {[stays, new], Lab.results(client)}
   end
+
+  defp add_node(cluster, args) do
+    node = Test.add_node(cluster, args: args)
+    assert Test.call(node, Application, :spec, [:holt, :vsn]) == ~c"#{version(args)}"
+    node
+  end
+
+  defp version(@old), do: @release
+  defp version([]), do: "#{Application.spec(:holt, :vsn)}"
 
   defp audit(node, acknowledged) do
     for {id, ops} <- Enum.group_by(acknowledged, &elem(&1, 0), &elem(&1, 1)) do
@@ -94,12 +102,7 @@ defmodule Holt.FeatureDeployTest do
     assert {length(counts), counts} == {2 * (8 + length(@held)), Enum.sort(counts)}
   end
 
-  defp unexpected(results),
-    do: for({_, _, reply} <- results, reply != :ok, not newer_version?(reply), do: reply)
-
-  defp refused?(node, id), do: newer_version?(attempt(node, :holt_entity, :peek, [Growing, id]))
-  defp newer_version?(result), do: match?({:exit, {:newer_version, _, _}}, result)
-  defp attempt(node, m, f, a), do: Test.call(node, Lab, :attempt, [m, f, a])
+  defp failures(results), do: for({_, _, reply} <- results, reply != :ok, do: reply)
 
   defp unsent(db, id) do
     sql = "SELECT data FROM holt_store WHERE key = $1"

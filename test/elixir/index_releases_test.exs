@@ -3,6 +3,7 @@ defmodule Holt.IndexReleasesTest do
   @moduledoc "The rows of the releases that tools/build-released builds, in both tables."
   use ExUnit.Case, async: true
   alias Holt.Test
+  alias Lab.Growing
 
   @releases System.get_env("HOLT_RELEASES", "none")
   @lot :holt_ct_lot
@@ -20,9 +21,10 @@ defmodule Holt.IndexReleasesTest do
     Test.shutdown(hd(cluster.nodes))
     run(cluster, args("0.4.0"), %{}, &put(&1, 4))
     run(cluster, args("0.5.0"), %{}, &put(&1, 5))
+    run(cluster, args("0.6.0"), %{}, &put(&1, 2))
 
     run(cluster, [], %{}, fn node ->
-      assert entity(node, :list, [[states: true]]) == {lots(3..5), :none}
+      assert entity(node, :list, [[states: true]]) == {lots(2..5), :none}
     end)
 
     run(cluster, args("0.5.0"), %{}, fn node ->
@@ -34,8 +36,18 @@ defmodule Holt.IndexReleasesTest do
 
     run(cluster, [], %{index: true}, fn node ->
       assert entity(node, :reindex, []) == :ok
-      assert by_price(node) == lots(3..6)
+      assert by_price(node) == lots(2..6)
       for id <- 3..6, do: :ok = entity(node, :call, [id, :bid])
+    end)
+
+    run(cluster, args("0.6.0"), %{index: true}, fn node ->
+      assert Enum.map(by_price(node), &elem(&1, 0)) == [2, 3, 4, 5, 6]
+      :ok = entity(node, :call, [2, {:put, %{price: 8}}])
+    end)
+
+    run(cluster, [], %{index: true}, fn node ->
+      assert List.last(by_price(node)) == {2, %{price: 8}}
+      :ok = entity(node, :delete, [2])
     end)
 
     run(cluster, args("0.5.0"), %{}, fn node ->
@@ -49,6 +61,27 @@ defmodule Holt.IndexReleasesTest do
       assert entity(node, :reindex, []) == :ok
       assert Enum.map(by_price(node), &elem(&1, 0)) == [4, 5, 3]
     end)
+  end
+
+  test "a named alarm that 0.6.0 has set is refused by 0.5.0, and runs on this release" do
+    db = :holt_ct_postgres.start()
+    on_exit(fn -> :holt_ct_postgres.stop(db) end)
+    [upgrade] = Holt.Store.Postgres.schema(from: 1, version: 2)
+    {:ok, []} = :holt_ct_postgres.sql(db, upgrade)
+    children = [:holt_ct_postgres.pool(db), Growing.child_spec(Lab.Changes.store(), "0.6.0")]
+    cluster = Lab.cluster(1, children: children, args: args("0.6.0"))
+    [setter] = Lab.ready(cluster.nodes, [Growing])
+    :ok = Test.call(setter, Growing, :add, [1, :op, :timer.hours(1)])
+    :ok = Test.shutdown(setter)
+
+    [old] = Lab.ready([Test.add_node(cluster, args: args("0.5.0"))], [Growing])
+    refusal = Test.call(old, Lab, :attempt, [Growing, :add, [1, :refused, 300]])
+    assert {:exit, {:newer_version, _, 1}} = refusal
+    :ok = Test.shutdown(old)
+
+    [new] = Lab.ready([Test.add_node(cluster, args: [])], [Growing])
+    assert Test.call(new, :holt_entity, :fire_alarm, [Growing, 1, :op]) == :ok
+    assert {:ok, %{ops: [:op], fired: [:op]}} = Test.call(new, :holt_entity, :peek, [Growing, 1])
   end
 
   defp run(cluster, args, options, fun) do

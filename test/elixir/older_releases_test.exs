@@ -13,8 +13,10 @@ defmodule Holt.OlderReleasesTest do
                not File.dir?("#{@releases}/0.2.0/holt/ebin") &&
                  "git lacks the releases; run git fetch --unshallow"
 
-  for release <- ~w(0.2.0 0.3.0 0.4.0) do
-    test "a cluster of #{release} is refused, and upgrades by way of 0.5.0" do
+  for release <- ~w(0.2.0 0.3.0 0.4.0 0.5.0) do
+    steps = ~w(0.5.0 0.6.0) -- [release]
+
+    test "a cluster of #{release} is refused, and upgrades by way of #{Enum.join(steps, ", ")}" do
       cluster = Lab.cluster(2, args: args(unquote(release)))
       [a, b] = old = Lab.ready(cluster.nodes)
       Lab.register(a, @keys)
@@ -31,7 +33,7 @@ defmodule Holt.OlderReleasesTest do
       assert Lab.once(old, @keys) == pids
       :ok = Test.shutdown(early)
 
-      for args <- [args("0.5.0"), args("0.5.0"), [], []], reduce: [a, b] do
+      for args <- Enum.map(unquote(steps), &args/1) ++ [[]], _node <- old, reduce: [a, b] do
         [oldest, stays] ->
           new = Test.add_node(cluster, args: args)
           Lab.ready([oldest, stays, new])
@@ -42,14 +44,14 @@ defmodule Holt.OlderReleasesTest do
     end
   end
 
-  test "a refused node starts no singleton, and stays unready when a node of 0.5.0 joins" do
+  test "a refused node starts no singleton, and stays unready when a node of 0.6.0 joins" do
     singleton = :holt_singleton.child_spec(%{child: Lab.Operator.spec(:job)})
-    cluster = Lab.cluster(2, children: [singleton], args: args("0.4.0"))
+    cluster = Lab.cluster(2, children: [singleton], args: args("0.5.0"))
     {:ok, job} = Test.call(hd(cluster.nodes), :holt_singleton, :await, [:job, 60_000])
     early = Test.add_node(cluster, args: [])
     assert Test.call(early, :holt_singleton, :await, [:job, 5000]) == {:error, :timeout}
 
-    Test.add_node(cluster, args: args("0.5.0"))
+    Test.add_node(cluster, args: args("0.6.0"))
     Lab.await(fn -> length(members(early)) == 4 end)
     assert {:error, reasons} = Test.call(early, Holt.Cluster, :readiness, [])
     assert {:release_too_old, node(job)} in reasons
@@ -57,7 +59,7 @@ defmodule Holt.OlderReleasesTest do
 
   test "a stray old node does not keep a new node from becoming ready" do
     cluster = Lab.cluster(2)
-    stray = Test.add_node(cluster, args: args("0.4.0"))
+    stray = Test.add_node(cluster, args: args("0.5.0"))
     new = Test.add_node(cluster, args: [])
     Lab.await(fn -> Test.call(new, :holt_release, :is_too_old, [stray]) end)
     Lab.ready(cluster.nodes ++ [new])
@@ -65,7 +67,7 @@ defmodule Holt.OlderReleasesTest do
     refute Test.call(new, Holt.Cluster, :ready?, [[members: 4]])
   end
 
-  for release <- ~w(0.3.0 0.4.0) do
+  for release <- ~w(0.3.0 0.4.0 0.5.0 0.6.0) do
     test "the entities that #{release} has stored open whole" do
       db = :holt_ct_postgres.start()
       on_exit(fn -> :holt_ct_postgres.stop(db) end)

@@ -6,20 +6,21 @@ defmodule Holt.PreviousReleaseTest do
   use ExUnit.Case, async: true
   alias Holt.Test
 
-  @release "0.5.0"
+  @release "0.6.0"
   @ebin Path.join([System.get_env("HOLT_RELEASES", "none"), @release, "holt/ebin"])
   @old [~c"-pa", to_charlist(@ebin)]
 
-  @called [named: 100, map: 10, child: 50, via: 50, entity: 50]
+  @called [named: 100, map: 10, child: 50, via: 50, entity: 50, singleton: 1]
 
   @moduletag timeout: 300_000
   @moduletag skip: not File.dir?(@ebin) && "git lacks #{@release}; run git fetch --unshallow"
 
   test "nothing is lost under requests, forward and back" do
     {children, instances} = Enum.unzip(tree())
-    instances = [:holt_default | instances]
+    {children, instances} = {children ++ [Lab.Deploy.singleton(1)], [:holt_default | instances]}
     cluster = Lab.cluster(3, children: children, args: @old)
     [front | _] = nodes = Lab.ready(cluster.nodes, instances)
+    for node <- nodes, do: assert_release(node, @old)
     targets = for {kind, count} <- @called, key <- 1..count, do: {kind, key}
     workers = populate(front, targets)
 
@@ -28,14 +29,9 @@ defmodule Holt.PreviousReleaseTest do
     Enum.reduce(steps, {nodes, []}, fn {args, step}, {[oldest, caller | rest] = nodes, earlier} ->
       client = Lab.client(caller, targets, {Lab.Deploy, :add, []})
       new = Test.add_node(cluster, args: args)
-
-      assert List.starts_with?(Test.call(new, :code, :which, [:holt_nif]), ~c"#{@ebin}") ==
-               (args == @old)
-
+      assert_release(new, args)
       Lab.ready(nodes ++ [new], instances)
-
-      if args != @old,
-        do: Lab.await(fn -> Test.call(new, Holt.Cluster, :ready?, [[members: 4]]) end)
+      Lab.await(fn -> Test.call(new, :holt_cluster, :is_ready, [[members: 4]]) end)
 
       book = Lab.book(caller)
       Lab.record_logs(oldest, book)
@@ -44,7 +40,7 @@ defmodule Holt.PreviousReleaseTest do
       assert Lab.logs(book, "within handoff_ms") == []
       left = [caller | rest] ++ [new]
       results = Lab.results(client) ++ earlier
-      :ok = Test.call(caller, :holt_replica, :barrier, [Lab.Saved, 60_000])
+      for node <- left, do: :ok = Test.call(node, :holt_replica, :barrier, [Lab.Saved, 60_000])
 
       states =
         Map.new(Enum.zip(targets, Lab.all(new, {Lab.Deploy, :ops}, Enum.map(targets, &[&1]))))
@@ -82,8 +78,40 @@ defmodule Holt.PreviousReleaseTest do
     end
   end
 
+  test "both releases send receipts for handoffs, and flush names on request" do
+    supervisor = :holt_supervisor.child_spec(%{name: Lab.Unique, handoff: true})
+    type = :holt_entity.child_spec(Lab.Tally, %{distribution: :local})
+    cluster = Lab.cluster(1, children: [supervisor, type], args: @old)
+    nodes = cluster.nodes ++ [Test.add_node(cluster, args: [])]
+    [old, new] = Lab.ready(nodes, [Lab.Unique, Lab.Tally])
+    assert_release(old, @old)
+    id = {:child, 1}
+    [pid] = start(old, [id])
+    {first, second} = {node(pid), hd(nodes -- [node(pid)])}
+
+    for {from, to} <- [{first, second}, {second, first}] do
+      {book, name} = {Lab.book(from), :holt_children.process_name(Lab.Unique)}
+      scheduler = Test.call(from, Process, :whereis, [name])
+      Test.call(from, :erlang, :trace, [scheduler, true, [:receive, tracer: book]])
+      assert {:ok, _} = Test.call(from, :holt_supervisor, :move, [Lab.Unique, id, to])
+      receipt? = &match?({:trace, _, :receive, {:receipt, ^id, _token}}, &1)
+      Lab.await(fn -> Enum.any?(Lab.notes(book), receipt?) end)
+    end
+
+    for {host, caller} <- [{old, new}, {new, old}] do
+      flush = {:holt_entity_names, :send_removal, 2}
+      :ok = Test.call(host, Lab.Deploy, :add, [{:entity, host}, 1])
+      Lab.await(fn -> is_pid(Test.call(caller, :holt_entity, :whereis, [Lab.Tally, host])) end)
+      1 = Test.call(host, :erlang, :trace_pattern, [flush, true, [:call_count]])
+      :ok = Test.call(caller, :holt_entity, :stop, [Lab.Tally, host])
+      calls = fn -> Test.call(host, :erlang, :trace_info, [flush, :call_count]) end
+      Lab.await(fn -> calls.() != {:call_count, 0} end)
+    end
+  end
+
   # The writes are checked before the losers hand their states over, and after.
   for {majority, minority} <- [old: :new, new: :old] do
+    @tag :extended
     test "a netsplit between two #{majority} nodes and one #{minority} node loses nothing" do
       args = %{old: @old, new: []}
       {children, instances} = Enum.unzip(tree())
@@ -129,6 +157,7 @@ defmodule Holt.PreviousReleaseTest do
     Lab.await(fn -> Enum.map(members.(), &node/1) == [old, old] end)
   end
 
+  @tag :extended
   test "an entity in the map keeps its last save on a lagging node of either release" do
     {type, replica} = {:holt_ct_entity, :"holt.holt_ct_entity.state"}
     children = [:holt_entity.child_spec(type, %{distribution: :local, store_ms: 2000})]
@@ -138,7 +167,7 @@ defmodule Holt.PreviousReleaseTest do
     add = &Test.call(&1, :holt_entity, :call, [type, &2, {:add, :n}, 60_000])
     for node <- nodes, do: 1 = add.(node, node)
 
-    # The lag outlasts `store_ms`, and the second for which the earlier release waits.
+    # The lag outlasts `store_ms`.
     for {from, to} <- [{old, new}, {new, old}] do
       :ok = Test.await_in_sync(:"holt_ct_entity.state", 30_000)
       :ok = Test.call(to, :sys, :suspend, [replica])
@@ -162,6 +191,15 @@ defmodule Holt.PreviousReleaseTest do
     expected = if same?, do: {:module, :holt_nif}, else: {:error, :on_load_failure}
     assert Test.call(node, :code, :load_file, [:holt_nif]) == expected
     assert [Test.call(node, :holt, :whereis_name, [1])] == pids
+  end
+
+  # The modules and the NIF of an old node come from that release's build.
+  defp assert_release(node, args) do
+    version = if args == @old, do: ~c"#{@release}", else: Application.spec(:holt, :vsn)
+    assert Test.call(node, Application, :spec, [:holt, :vsn]) == version
+
+    assert List.starts_with?(Test.call(node, :code, :which, [:holt_nif]), ~c"#{@ebin}") ==
+             (args == @old)
   end
 
   defp nif_sources(root) do
@@ -218,7 +256,7 @@ defmodule Holt.PreviousReleaseTest.Postgres do
   use ExUnit.Case, async: true
   alias Holt.Test
 
-  @release "0.5.0"
+  @release "0.6.0"
   @ebin Path.join([System.get_env("HOLT_RELEASES", "none"), @release, "holt/ebin"])
 
   @moduletag timeout: 300_000
@@ -229,6 +267,7 @@ defmodule Holt.PreviousReleaseTest.Postgres do
   @types Lab.Changes.types()
 
   # The last step is forward again, because a rollback may leave casts in their rows.
+  @tag :extended
   test "accounts pay each other by casts, forward, back and forward" do
     db = :holt_ct_postgres.start()
     on_exit(fn -> :holt_ct_postgres.stop(db) end)

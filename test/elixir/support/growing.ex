@@ -1,21 +1,23 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Lab.Growing do
   @moduledoc """
-  An entity that uses named alarms, an index, a context and `concurrency` where holt has them. Each
-  of its changes sets an alarm, and casts to a copy.
+  An entity that uses named alarms, an index, a context and `concurrency` from a given release of
+  holt on. Each of its changes sets an alarm, and casts to a copy.
   """
   @behaviour :holt_entity
 
-  def child_spec(store),
-    do: %{id: __MODULE__, start: {__MODULE__, :start_link, [store]}, type: :supervisor}
+  def child_spec(store, since),
+    do: %{id: __MODULE__, start: {__MODULE__, :start_link, [store, since]}, type: :supervisor}
 
-  def start_link(store) do
+  def start_link(store, since) do
+    new? = Version.compare("#{Application.spec(:holt, :vsn)}", since) != :lt
+    :persistent_term.put({__MODULE__, :new?}, new?)
     features = [index: true, concurrency: 2, context: [{:holt_context_logger, [:request_id]}]]
     options = [store: store, poll_ms: 200]
-    :holt_entity.start_link(__MODULE__, if(new?(), do: features ++ options, else: options))
+    :holt_entity.start_link(__MODULE__, if(new?, do: features ++ options, else: options))
   end
 
-  defp new?, do: Code.ensure_loaded?(:holt_entity) and function_exported?(:holt_entity, :alarms, 0)
+  defp new?, do: :persistent_term.get({__MODULE__, :new?})
 
   def add(id, op, ms) do
     Logger.metadata(request_id: op)

@@ -48,10 +48,21 @@ defmodule Lab.Deploy do
     :holt_supervisor.start_child(Lab.Dynamic, spec)
   end
 
+  def start({:singleton, _} = id), do: :holt_singleton.await(id, 60_000)
   def start(id), do: :holt_supervisor.start_child(Lab.Unique, %{id: id, start: worker(key: id)})
 
+  def singleton(key) do
+    id = {:singleton, key}
+    :holt_singleton.child_spec(%{child: %{id: id, start: worker(key: id)}})
+  end
+
   def add({:map, key}, op), do: :holt_crdt.put(Lab.Saved, {key, op}, 1)
+
+  # A singleton hands no state over, so it keeps its operations in the map.
+  def add({:singleton, _} = id, op), do: call(id, {:apply, __MODULE__, :add, [{:map, id}, op]})
   def add(target, op), do: call(target, {:add, op})
+
+  def ops({:singleton, _} = id), do: ops({:map, id})
 
   def ops({:map, key}),
     do: for({{^key, op}, n} <- :holt_crdt.to_list(Lab.Saved), into: %{}, do: {op, n})
@@ -65,5 +76,6 @@ defmodule Lab.Deploy do
   defp call({:named, key}, request), do: :holt.call(key, request, 60_000)
   defp call({:child, _} = id, request), do: :holt_supervisor.call(Lab.Unique, id, request, 60_000)
   defp call({:via, key}, request), do: :holt_supervisor.call(Lab.Dynamic, via(key), request, 60_000)
+  defp call({:singleton, _} = id, request), do: :holt_singleton.call(id, request, 60_000)
   defp call({:entity, key}, request), do: :holt_entity.call(Lab.Tally, key, request, 60_000)
 end

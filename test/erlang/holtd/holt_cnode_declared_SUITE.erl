@@ -22,8 +22,8 @@ all() ->
             a_daemon_does_not_end_a_slow_start,
             other_strategies_are_not_mistaken_for_a_ring,
             a_type_is_known_without_its_nodes,
-            nodes_of_the_previous_release,
-            programs_of_the_previous_release,
+            nodes_of_release_0_5_0,
+            programs_of_release_0_5_0,
             thirty_declarations_stay_readable
         ]).
 
@@ -241,8 +241,8 @@ a_type_is_known_without_its_nodes(Config) ->
         holt_daemon:stop(Daemon)
     end).
 
-nodes_of_the_previous_release(Config) ->
-    with_previous_release(fun(Old) ->
+nodes_of_release_0_5_0(Config) ->
+    with_release_0_5_0(fun(Old) ->
         Ebin = filename:join(Old, "ebin"),
         holt_ct_cluster:with_nodes(2, ["-pa", Ebin], fun(Nodes) -> old(Nodes, Ebin, Config) end)
     end).
@@ -262,8 +262,8 @@ old([A | _] = Nodes, Ebin, Config) ->
     await(Site, [call, ?BILLING, get], "^1\n"),
     holt_daemon:stop(Daemon).
 
-programs_of_the_previous_release(Config) ->
-    with_previous_release(fun(Old) ->
+programs_of_release_0_5_0(Config) ->
+    with_release_0_5_0(fun(Old) ->
         Make = "unset MAKEFLAGS; make -s priv/holtd priv/holt release_FLAGS=-O0 CFLAGS=-w",
         ?assertEqual("built\n", os:cmd(["cd '", Old, "' && ", Make, " && echo built"])),
         holt_ct_cluster:with_nodes(1, [], fun([A] = Nodes) ->
@@ -307,11 +307,11 @@ old_daemon(Holtd, Node, Config) ->
     expect(Site, [call, ?TYPE, 7, get], 4, "cannot make calls; upgrade it"),
     holt_daemon:stop(Daemon).
 
-with_previous_release(Fun) ->
+with_release_0_5_0(Fun) ->
     Old = filename:join([os:getenv("HOLT_RELEASES", "none"), "0.5.0", "holt"]),
     case filelib:is_dir(Old) of
         true -> Fun(Old);
-        false -> {skip, "0.5.0 is not built; run this suite with previous_release_test"}
+        false -> {skip, "0.5.0 is not built; tools/run-tests builds it if git has it"}
     end.
 
 thirty_declarations_stay_readable(Config) ->

@@ -57,7 +57,15 @@ an_old_daemon(Config) ->
     holt_daemon:stop(Daemon),
     holt_test:stop().
 
+%% A node of this release refuses one of 0.5.0, so the nodes are upgraded to 0.6.0.
 old_relays(Config) ->
+    Ebin = filename:join([os:getenv("HOLT_RELEASES", "none"), "0.6.0", "holt", "ebin"]),
+    case filelib:is_dir(Ebin) of
+        true -> upgrade_relays(#{args => ["-pa", Ebin]}, Config);
+        false -> {skip, "0.6.0 is not built; tools/run-tests builds it if git has it"}
+    end.
+
+upgrade_relays(Upgraded, Config) ->
     #{nodes := [Old, Other] = Nodes} = Cluster = start_cluster(["-pa", old("ebin", Config)]),
     ?assertEqual({ok, "0.5.0"}, call(Old, application, get_key, [holt, vsn])),
     Path = holt_ct_program:socket_path(),
@@ -72,7 +80,7 @@ old_relays(Config) ->
 
     %% A waiting call goes through the first new node, to an entity on an old one.
     post(C, call_retry, ?E, 1, {add, n}, ?WAIT_MS),
-    New = holt_test:add_node(Cluster, #{args => []}),
+    New = holt_test:add_node(Cluster, Upgraded),
     ?assertMatch({ok, 2, _}, result(C)),
     {ok, _, _} = run(C, cast_confirmed, ?E, 1, {add, n}),
     ?assertMatch({ok, #{n := 3}, _}, run(C, call_confirm, ?E, 1, get)),
@@ -83,7 +91,7 @@ old_relays(Config) ->
     await_ready([New | Nodes]),
     ok = holt_test:kill(Old),
     ?assertMatch({ok, _, _}, run(element(1, attach(Path)), call_retry, ?E, 3, get)),
-    await_ready([New, Other, holt_test:add_node(Cluster, #{args => []})]),
+    await_ready([New, Other, holt_test:add_node(Cluster, Upgraded)]),
     ok = holt_test:shutdown(Other),
     ?assertMatch({ok, 2, _}, run(Caster, call_retry, ?E, 2, {add, n})),
     post(C, call_retry, ?E, 3, get, ?WAIT_MS),
