@@ -202,7 +202,7 @@ totals(_Kind, _Title) -> [].
 
 -spec members(Name :: atom()) -> [member()].
 members(Name) ->
-    {Legacy, _IsImported} = holt_legacy:status(Name),
+    {Legacy, _IsImported} = holt_legacy_status:read(Name),
     {Absent, Others} = lists:partition(
         fun(#{state := State}) -> State =:= absent end, holt_status:members(Name)
     ),

@@ -232,7 +232,7 @@ init(#{name := Name, orphan_ms := OrphanMs} = Config) ->
     ok = plug_in(Config),
     ok = holt_compat:publish(Config),
     ok = holt_parts:publish(Config),
-    ok = holt_legacy:publish(Name, [], true),
+    ok = holt_legacy_status:publish(Name, [], true),
     ok = holt_joining:note(Config, starting),
     Ids = ids(Config),
     start_children(Ids, #data{config = Config, ids = Ids}).

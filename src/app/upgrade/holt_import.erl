@@ -314,7 +314,7 @@ share(Patch, {_, Seen} = View, #data{name = Name, base = Base, followers = Follo
 publish(#data{old = Old, leader = {_, _}} = Data) when Old =:= #{} ->
     Data;
 publish(#data{name = Name, old = Old, view = {_, Seen}} = Data) ->
-    ok = holt_legacy:publish(Name, lists:sort(maps:values(Old)), Seen =/= []),
+    ok = holt_legacy_status:publish(Name, lists:sort(maps:values(Old)), Seen =/= []),
     Data.
 
 -spec send(pid(), term()) -> ok.

@@ -110,7 +110,7 @@ gather(Name, Function, Local) ->
 
 -spec is_upgrading(atom()) -> boolean().
 is_upgrading(Name) ->
-    element(1, holt_legacy:status(Name)) =/= [] andalso
+    element(1, holt_legacy_status:read(Name)) =/= [] andalso
         is_boolean(holt_nif:children_quorate(Name)).
 
 %% Once this returns, the change survives the loss of the last old member.
@@ -124,7 +124,7 @@ change(Name, Function, Arguments) ->
 -spec ask(atom(), atom(), [term()]) -> {ok, term()} | false | timeout.
 ask(Name, Function, Arguments) ->
     Try = fun() ->
-        case holt_legacy:status(Name) of
+        case holt_legacy_status:read(Name) of
             {[], _} ->
                 false;
             {[{Old, Node} | _], _} ->

@@ -1,10 +1,10 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Detects members that run release 0.1.0, with which maps and supervisors cannot replicate.
-%% {@link holt_import} imports their data, and publishes its progress here.
+%% {@link holt_import} imports their data.
 -module(holt_legacy).
 
--export([handle/3, found/2, is_old/1, publish/3, status/1]).
+-export([handle/3, found/2, is_old/1]).
 
 -define(ASK_MS, 5000).
 
@@ -39,20 +39,3 @@ is_old({_, Node} = Member) ->
 -spec replica(holt_nif:member()) -> {atom(), node()}.
 replica({Name, Node}) ->
     {holt_remote:process_name(Name), Node}.
-
-%% @doc Sets what {@link status/1} returns.
--spec publish(Name :: atom(), [holt_nif:member()], IsImported :: boolean()) -> ok.
-publish(Name, Members, IsImported) ->
-    Before = status(Name),
-    _ =
-        case Members of
-            [] -> persistent_term:erase({?MODULE, Name});
-            _ -> persistent_term:put({?MODULE, Name}, {Members, IsImported})
-        end,
-    _ = status(Name) =/= Before andalso (replica({Name, node()}) ! holt_wake),
-    ok.
-
-%% @doc Returns the old members of an instance, and whether their data has arrived.
--spec status(Name :: atom()) -> {[holt_nif:member()], IsImported :: boolean()}.
-status(Name) ->
-    persistent_term:get({?MODULE, Name}, {[], true}).

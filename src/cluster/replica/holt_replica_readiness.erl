@@ -46,5 +46,5 @@ members(Name, Actors) ->
 
 -spec imported(Instance :: atom()) -> [member()].
 imported(Name) ->
-    {Old, IsImported} = holt_legacy:status(Name),
+    {Old, IsImported} = holt_legacy_status:read(Name),
     [#{member => Member, sight => connected, is_synchronized => IsImported} || Member <- Old].
