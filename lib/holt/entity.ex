@@ -25,7 +25,8 @@ defmodule Holt.Entity do
   `await_ready/1`, `call/3`, `cast/2`, `whereis/1`, `stop/1`, `delete/2`, `list/1`, `count/1`,
   `stream/1`, `reindex/0`, `peek/1`, `top/1`, `stuck/1`, `retry_cast/1`, `discard_cast/1`,
   `allow/2`, `fire_alarm/2` and `await_casts/1`, which are this module's functions without their
-  first argument. Start the type on every node that calls or runs its entities.
+  first argument. Your module's own and imported functions take precedence. Start the type on every
+  node that calls or runs its entities.
 
   The state is saved after each callback that changes it, except `c:terminate/2`. A result may end
   with an `t:action/0` or a list of them. Two more callbacks are in behaviours of their own:
@@ -134,6 +135,8 @@ defmodule Holt.Entity do
     quote location: :keep do
       @behaviour Holt.Entity
       @before_compile Holt.Entity
+      @before_compile Holt.Entity.Fallbacks
+      @on_definition Holt.Entity.Fallbacks
       @on_definition Holt.Entity.OptIn
 
       @doc "Returns a specification to start this entity type under a supervisor."
@@ -193,18 +196,11 @@ defmodule Holt.Entity do
   defmacro __before_compile__(env) do
     imported = Enum.flat_map(env.functions ++ env.macros, fn {_module, names} -> names end)
     taken = Module.definitions_in(env.module) ++ imported
-    delete = if {:delete, 2} in taken, do: [], else: [delete_with_options()]
-    delete ++ for {name, code} <- conveniences(), not Keyword.has_key?(taken, name), do: code
+    Holt.Entity.Fallbacks.select(env.module, taken)
+    for {name, code} <- conveniences(), not Keyword.has_key?(taken, name), do: code
   end
 
-  # `delete/1` is always there, so only the arity can tell whether this one is taken.
-  defp delete_with_options do
-    quote do
-      @doc "Removes the state of the entity `id`. See `Holt.Entity.delete/3`."
-      def delete(id, options), do: Holt.Entity.delete(__MODULE__, id, options)
-    end
-  end
-
+  # A new function belongs in `Holt.Entity.Fallbacks`. Here it could break a module that compiles.
   defp conveniences do
     [
       list:
@@ -215,17 +211,7 @@ defmodule Holt.Entity do
       stream:
         quote do
           @doc "Returns all pages of `list/1` as a stream. See `Holt.Entity.stream/2`."
-          def stream(options \\ []), do: Holt.Entity.stream(__MODULE__, options)
-        end,
-      count:
-        quote do
-          @doc "Counts stored entities. See `Holt.Entity.count/2`."
-          def count(options \\ []), do: Holt.Entity.count(__MODULE__, options)
-        end,
-      reindex:
-        quote do
-          @doc "Computes the fields of every stored state again. See `Holt.Entity.reindex/1`."
-          def reindex, do: Holt.Entity.reindex(__MODULE__)
+          def stream, do: Holt.Entity.stream(__MODULE__)
         end,
       peek:
         quote do
@@ -266,9 +252,6 @@ defmodule Holt.Entity do
         quote do
           @doc "Runs the alarm of the entity `id` now. See `Holt.Entity.fire_alarm/2`."
           def fire_alarm(id), do: Holt.Entity.fire_alarm(__MODULE__, id)
-
-          @doc "Runs a named alarm of the entity `id` now. See `Holt.Entity.fire_alarm/3`."
-          def fire_alarm(id, name), do: Holt.Entity.fire_alarm(__MODULE__, id, name)
         end
     ]
   end
