@@ -17,7 +17,7 @@
 %%     the store. The context's `kind' is the namespace of the keys.</li>
 %% <li>`acquire(Handle, Key, none)' takes over an entity's row and returns `{ok, Token, Data}'. If
 %%     there is no row, `Data' is `none', `Token' is one that no row has, such as 0, and no row is
-%%     created. holt checks that a node can write by acquiring the id `$holt_check'.</li>
+%%     created. See below for the id `$holt_check'.</li>
 %% <li>`acquire(Handle, Key, LeaseMs)' takes a lease and returns `{ok, Token, none}', or
 %%     `{error, held}' until the previous lease has expired by the store's clock. The tokens of a
 %%     key must grow.</li>
@@ -43,6 +43,12 @@
 %% <li>`classify(Handle, Reason)', optional, returns the {@link error_class()} of an operation's
 %%     `{error, Reason}'. Without it every error is `unknown'.</li>
 %% </ul>
+%%
+%% == Health checks ==
+%%
+%% holt checks that a node can write by acquiring the id `$holt_check', which has no row. A store
+%% that answers `due/4' may refuse that id, with an exception or an error that is not `transient'.
+%% The node is then ready, and is judged by `due/4' and by the writes of its entities.
 %%
 %% == Callbacks for an index ==
 %%

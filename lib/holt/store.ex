@@ -34,7 +34,9 @@ defmodule Holt.Store do
   refused with `{:error, :held}` until the previous one has expired by the store's clock, and its
   tokens must grow.
 
-  holt checks that a node can write by acquiring the id `:"$holt_check"`, which has no row.
+  holt checks that a node can write by acquiring the id `:"$holt_check"`, which has no row. A store
+  that answers `c:due/4` may refuse that id, with an exception or an error that is not `:transient`.
+  The node is then ready, and is judged by `c:due/4` and by the writes of its entities.
   """
   @callback acquire(handle(), key(), lease_ms :: pos_integer() | :none) ::
               {:ok, token(), binary() | :none} | {:error, term()}

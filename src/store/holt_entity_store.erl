@@ -95,7 +95,7 @@ init(Module, Options, #{timeout := Ms} = Context) ->
                 ms = Ms,
                 writer = name(Module, ".writer.", pool(Options)),
                 poller = name(Module, ".poller.", Table),
-                monitor = name(Module, ".monitor.", maps:remove(resends, Options)),
+                monitor = name(Module, ".monitor.", Table),
                 leases = name(Module, ".leases.", Table),
                 is_batching = erlang:function_exported(Module, batch, 3)
             }};
@@ -108,7 +108,8 @@ init(Module, Options, #{timeout := Ms} = Context) ->
 pool(Options) ->
     maps:without([table, resends], Options).
 
-%% Other stores can search only one type at a time, so each type counts as a table.
+%% Other stores can search only one type at a time, and may take the id of a check for only some.
+%% So each type counts as a table.
 -spec table(module(), holt_store:handle(), holt_store:context()) -> binary().
 table(Module, #{table := Table}, _Context) when ?IS_POSTGRES(Module) -> Table;
 table(_Module, _Handle, #{kind := Kind}) -> Kind.
@@ -204,16 +205,56 @@ call(#store{ms = Ms} = Store, Function, Arguments) ->
 
 %% @doc Finds out whether this node may write to the store, without changing anything.  A user's
 %% store has no callback for that, so it takes over a row that does not exist.
--spec check(store(), first | usual, MaxMs :: timeout()) -> ok | {error, term()}.
-check(#store{ms = Ms} = Store, Kind, MaxMs) when MaxMs < Ms ->
-    check(Store#store{ms = MaxMs}, Kind, MaxMs);
-check(#store{module = Module} = Store, Kind, _MaxMs) when ?IS_POSTGRES(Module) ->
-    call_helper(holt_postgres_check, run, [Kind], Store);
-check(Store, _Kind, _MaxMs) ->
-    case call(Store, acquire, [holt_entity_key:encode(?CHECK_ID), none]) of
-        {error, Reason} -> {error, Reason};
-        _Acquired -> ok
+%%
+%% The read comes before the id, which may crash a process of the store that the read needs.  An
+%% outage that begins between the two looks like a refusal; the store is then judged by its writes.
+-spec check(store(), holt_store_health:question(), MaxMs :: timeout()) ->
+    ok | readable | {error, term()}.
+check(#store{ms = Ms} = Store, Question, MaxMs) when MaxMs < Ms ->
+    check(Store#store{ms = MaxMs}, Question, MaxMs);
+check(#store{module = Module} = Store, Question, _MaxMs) when ?IS_POSTGRES(Module) ->
+    call_helper(holt_postgres_check, run, [Question], Store);
+check(Store, read, _MaxMs) ->
+    with_success(readable, call(Store, due, [0, {-1, <<>>}, 1]));
+check(Store, usual, _MaxMs) ->
+    with_success(ok, call(Store, acquire, [holt_entity_key:encode(?CHECK_ID), none]));
+check(Store, _FirstOrUndecided, MaxMs) ->
+    case check(Store, read, MaxMs) of
+        readable -> check_id(Store);
+        {error, _} -> check(Store, usual, MaxMs)
     end.
+
+-spec with_success(Success, success() | {error, term()}) -> Success | {error, term()}.
+with_success(_Success, {error, Reason}) -> {error, Reason};
+with_success(Success, _Result) -> Success.
+
+-spec check_id(store()) -> ok | readable | {error, term()}.
+check_id(#store{ms = Ms} = Store) ->
+    case within(fun() -> acquire_check_id(Store) end, Ms) of
+        {ok, _Token, _Data} ->
+            ok;
+        {Class, Reason} ->
+            case Class =:= transient orelse is_of_any_id(Reason) of
+                true -> {error, Reason};
+                false -> readable
+            end;
+        _FencedOrInDoubt ->
+            readable
+    end.
+
+%% An exception is a refusal, whatever class the store would give it.
+-spec acquire_check_id(store()) -> result().
+acquire_check_id(#store{module = Module, handle = Handle} = Store) ->
+    try Module:acquire(Handle, holt_entity_key:encode(?CHECK_ID), none) of
+        Returned -> classified(checked(acquire, Returned), Store)
+    catch
+        _:Raised -> {rejected, Raised}
+    end.
+
+%% Many stores pass on the errors of PostgreSQL.
+-spec is_of_any_id(Reason :: term()) -> boolean().
+is_of_any_id(Reason) ->
+    Reason =:= timeout orelse holt_postgres_error:denies_writes(Reason).
 
 %% @doc Sends claims for the leases of one table, at once and only once.  Returns for each whether
 %% it was granted.
@@ -352,6 +393,8 @@ explain(read_only) ->
     "this node's connections are read-only; connect it to the primary";
 explain({no_privilege, Table}) ->
     ["this node's role may not select, insert and update the rows of ", Table];
+explain(writes_failed) ->
+    "the writes of this node's entities have failed; it will try them again after a pause";
 explain(replica_behind) ->
     "this node's map has yet to receive the entity's last save";
 explain(not_checked) ->

@@ -19,13 +19,20 @@
 -spec note(store(), holt_store:operation() | read, [holt_entity_store:result()]) -> ok.
 note(Store, Operation, Results) ->
     case holt_node_facts:get({?MODULE, holt_entity_store:monitor(Store)}) of
-        {Monitor, ok, _Finding} when Operation =:= acquire; Operation =:= save ->
-            send_if(lists:any(fun is_success/1, Results), Monitor, ok);
-        {Monitor, error, _Finding} ->
-            send_if(lists:all(fun is_failure/1, Results), Monitor, error);
+        {Monitor, any, _Finding} ->
+            ok = send_if(shows(ok, Operation, Results), Monitor, ok),
+            send_if(shows(error, Operation, Results), Monitor, error);
+        {Monitor, Awaited, _Finding} when Awaited =/= nothing ->
+            send_if(shows(Awaited, Operation, Results), Monitor, Awaited);
         _NotAwaited ->
             ok
     end.
+
+-spec shows(ok | error, holt_store:operation() | read, [holt_entity_store:result()]) -> boolean().
+shows(ok, Operation, Results) ->
+    (Operation =:= acquire orelse Operation =:= save) andalso lists:any(fun is_success/1, Results);
+shows(error, _Operation, Results) ->
+    lists:all(fun is_failure/1, Results).
 
 -spec send_if(boolean(), Monitor :: pid(), ok | error) -> ok.
 send_if(true, Monitor, Result) -> gen_server:cast(Monitor, {observed, Result});
@@ -47,7 +54,7 @@ last(Store) ->
         none -> none
     end.
 
--spec publish(Name :: atom(), Awaited :: ok | error | nothing, finding()) -> ok.
+-spec publish(Name :: atom(), holt_store_health:awaited(), finding()) -> ok.
 publish(Name, Awaited, Finding) ->
     holt_node_facts:put({?MODULE, Name}, {self(), Awaited, Finding}).
 

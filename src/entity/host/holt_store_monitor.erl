@@ -92,6 +92,8 @@ handle_info({timeout, Timer, ?MODULE}, #data{timer = Timer} = Data) ->
     {noreply, step(timeout, Data)};
 handle_info({{check, Id}, _Monitor, process, _Pid, ok}, Data) ->
     {noreply, step({checked, Id, ok}, Data)};
+handle_info({{check, Id}, _Monitor, process, _Pid, readable}, Data) ->
+    {noreply, step({checked, Id, readable}, Data#data{finding = ok})};
 handle_info({{check, Id}, _Monitor, process, _Pid, {error, _} = Error}, Data) ->
     {noreply, step({checked, Id, error}, Data#data{finding = Error})};
 handle_info({{check, Id}, _Monitor, process, _Pid, Reason}, Data) ->
@@ -115,21 +117,27 @@ step(Event, #data{health = Before, hosts = Hosts} = Data) ->
     Now = holt_deadline:new(0),
     {Health, Effects} = holt_store_health:step(Event, Now, Before),
     Verdict = holt_store_health:verdict(Health),
+    Question = holt_store_health:question(Health),
     Awaited = holt_store_health:awaits(Health),
-    Finding = finding(Verdict, Awaited, Data#data.finding),
+    Finding = finding(Health, Data#data.finding),
     ok = holt_store_evidence:publish(Data#data.name, Awaited, Finding),
     _ = Verdict =:= holt_store_health:verdict(Before) orelse
         maps:foreach(fun(Host, _Config) -> notify(Host, Verdict) end, Hosts),
-    lists:foreach(fun(Effect) -> perform(Effect, Verdict, maps:values(Hosts)) end, Effects),
+    lists:foreach(fun(Effect) -> perform(Effect, Question, maps:values(Hosts)) end, Effects),
     Timer = set_timer(holt_store_health:timeout(Now, Health), Data#data.timer),
     Data#data{health = Health, finding = Finding, timer = Timer}.
 
-%% A node can be lost before any of its checks has ended.
--spec finding(holt_store_health:verdict(), Awaited :: ok | error | nothing, Finding) -> Finding when
+%% A node can be lost although its checks can read, or before any of them has ended.
+-spec finding(holt_store_health:health(), Finding) -> Finding when
     Finding :: holt_store_evidence:finding().
-finding(able, error, _Last) -> ok;
-finding(lost, _Awaited, ok) -> {error, timeout};
-finding(_Verdict, _Awaited, Last) -> Last.
+finding(Health, Last) ->
+    IsInDoubt = holt_store_health:is_in_doubt(Health),
+    case {holt_store_health:verdict(Health), holt_store_health:question(Health), Last} of
+        {able, _, _} when not IsInDoubt -> ok;
+        {lost, read, ok} -> {error, writes_failed};
+        {lost, _, ok} -> {error, timeout};
+        _ -> Last
+    end.
 
 -spec notify(Host :: pid(), holt_store_health:verdict()) -> ok.
 notify(_Host, unproven) -> ok;
@@ -144,27 +152,26 @@ set_timer(infinity, none) ->
 set_timer(Ms, none) ->
     erlang:start_timer(Ms, self(), ?MODULE).
 
--spec perform(holt_store_health:effect(), holt_store_health:verdict(), [config(), ...]) -> ok.
-perform({check, Id, LimitMs}, Verdict, Configs) ->
+-spec perform(holt_store_health:effect(), holt_store_health:question(), [config(), ...]) -> ok.
+perform({check, Id, LimitMs}, Question, Configs) ->
     Store = holt_entity_store:most_patient([Store || #{store := Store} <- Configs]),
-    _ = spawn_opt(?MODULE, check, [Store, Verdict, LimitMs], [{monitor, [{tag, {check, Id}}]}]),
+    _ = spawn_opt(?MODULE, check, [Store, Question, LimitMs], [{monitor, [{tag, {check, Id}}]}]),
     ok;
-perform({ask, DoubtId}, _Verdict, Configs) ->
+perform({ask, DoubtId}, _Question, Configs) ->
     Peers = maps:from_list([
         {Node, Host}
      || #{supervisor := Sup, host := Host} <- Configs, Node <- able_takers(Sup)
     ]),
     Ask = {ask_store_monitor, {ask, self(), DoubtId}},
     maps:foreach(fun(Node, Host) -> send({Host, Node}, Ask) end, maps:remove(node(), Peers));
-perform({report, Peer, DoubtId, Counts}, _Verdict, _Configs) ->
+perform({report, Peer, DoubtId, Counts}, _Question, _Configs) ->
     send(Peer, {report, self(), DoubtId, Counts}).
 
 %% @private
-%% A node that is unproven reports to no peer, so its question may be stricter than theirs.
--spec check(holt_entity_store:store(), holt_store_health:verdict(), LimitMs :: timeout()) ->
+-spec check(holt_entity_store:store(), holt_store_health:question(), LimitMs :: timeout()) ->
     no_return().
-check(Store, unproven, LimitMs) -> exit(holt_entity_store:check(Store, first, LimitMs));
-check(Store, _Verdict, LimitMs) -> exit(holt_entity_store:check(Store, usual, LimitMs)).
+check(Store, Question, LimitMs) ->
+    exit(holt_entity_store:check(Store, Question, LimitMs)).
 
 -spec able_takers(Supervisor :: atom()) -> [node()].
 able_takers(Sup) ->

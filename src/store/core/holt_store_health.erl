@@ -23,11 +23,19 @@
 %%
 %% A peer's last report comes after the asker's first failed check, and before its own.  So the node
 %% that was the last to begin failing has no such report, and stays able however late messages are.
+%%
+%% A user's store is checked with an id of holt's own.  One that can be read but <em>refuses</em>
+%% that id, and has never taken it, is judged <em>by its writes</em>.  Its checks then only read.
+%% One that fails counts as usual.  One that succeeds has the result of the entities' latest
+%% statement since the check before, and does not count if there was none.  A node that is unproven
+%% or lost gets no entities, so there the read is enough.  But a node whose writes have failed first
+%% waits, longer each time, since it may well fail again.
 -module(holt_store_health).
 
--export([new/1, step/3, verdict/1, awaits/1, timeout/2]).
+-export([new/1, step/3, verdict/1, is_in_doubt/1, question/1, awaits/1, timeout/2]).
 
 -export_type([health/0, verdict/0, event/0, effect/0, check_id/0, doubt_id/0, counts/0]).
+-export_type([question/0, awaited/0]).
 
 %% From the start of one check to that of the next.
 -define(AFTER_SUCCESS_MS, 200).
@@ -44,7 +52,18 @@
 -define(PEER_SUCCESSES, 24).
 -define(SUCCESSES_TO_RETURN, 12).
 
+%% For a store that is judged by its writes: how long a doubt outlasts the last failed one, and how
+%% long a lost node waits after it.
+-define(DOUBT_MS, 30000).
+-define(RETURN_BACKOFF, {10000, 2, 120000}).
+
 -type verdict() :: unproven | able | lost.
+%% What a check asks.  With `first' and `undecided' the store may yet refuse the id.  A node that is
+%% unproven reports to no peer, so `first' may be stricter than the others.
+-type question() :: first | undecided | usual | read.
+%% `readable': the store has answered a read, and has refused the id or was not asked for it.
+-type result() :: ok | error | readable.
+-type awaited() :: ok | error | any | nothing.
 -type check_id() :: pos_integer().
 -type doubt_id() :: pos_integer().
 %% One run of a peer's monitor.
@@ -54,7 +73,7 @@
 %% `observed': the result of another statement than a check.  `ok' is only for a write.
 -type event() ::
     timeout
-    | {checked, check_id(), ok | error}
+    | {checked, check_id(), result()}
     | {observed, ok | error}
     | {ask, peer(), doubt_id()}
     | {report, peer(), doubt_id(), counts()}.
@@ -71,8 +90,20 @@
     periods = #{} :: #{peer() => {counts(), Failures :: non_neg_integer()}}
 }).
 
+%% What the entities' statements have shown.
+-record(writes, {
+    %% The latest result that no check has used.
+    unused = none :: ok | error | none,
+    %% Since the last success: when a check has last used a failure, and how often the node has
+    %% returned after that.
+    failed_at = none :: integer() | none,
+    returns = 0 :: non_neg_integer()
+}).
+
 -record(health, {
     verdict :: verdict(),
+    method = undecided :: undecided | by_checks | by_writes,
+    writes = #writes{} :: #writes{},
     doubt = none :: #doubt{} | none,
     %% The checks that have passed in a row since this node was lost.
     streak = 0 :: non_neg_integer(),
@@ -95,8 +126,21 @@ new(Now) ->
 verdict(#health{verdict = Verdict}) ->
     Verdict.
 
-%% @doc Returns the only result of other statements that would change anything.
--spec awaits(health()) -> ok | error | nothing.
+-spec is_in_doubt(health()) -> boolean().
+is_in_doubt(#health{doubt = Doubt}) ->
+    Doubt =/= none.
+
+-spec question(health()) -> question().
+question(#health{verdict = unproven}) -> first;
+question(#health{method = undecided}) -> undecided;
+question(#health{method = by_checks}) -> usual;
+question(#health{method = by_writes}) -> read.
+
+%% @doc Returns the results of other statements that would change anything.
+-spec awaits(health()) -> awaited().
+awaits(#health{method = by_writes, writes = #writes{unused = none}}) -> any;
+awaits(#health{method = by_writes, writes = #writes{unused = ok}}) -> error;
+awaits(#health{method = by_writes, writes = #writes{unused = error}}) -> ok;
 awaits(#health{verdict = able, doubt = none}) -> error;
 awaits(#health{verdict = lost}) -> nothing;
 awaits(_UnprovenOrInDoubt) -> ok.
@@ -122,16 +166,17 @@ event(timeout, Now, #health{turn = {awaiting, _Id, Began}} = Health) when Now - 
     count_failure(Health#health{turn = {resting, Now}});
 event(timeout, _Now, Health) ->
     {Health, []};
-event({checked, Id, Result}, _Now, #health{patient = Id} = Health) ->
-    checked(Id, Result, note_result(Result, Health#health{patient = none}));
-event({checked, Id, Result}, _Now, Health) ->
-    checked(Id, Result, note_result(Result, Health));
+event({checked, Id, _Result} = Event, Now, #health{patient = Id} = Health) ->
+    event(Event, Now, Health#health{patient = none});
+event({checked, Id, Result}, Now, Health) ->
+    {Outcome, Judged} = judge(Result, Now, Health),
+    checked(Id, Outcome, note_result(Outcome, Judged));
 event({observed, ok}, _Now, #health{verdict = lost} = Health) ->
-    {Health, []};
+    {Health#health{writes = #writes{unused = ok}}, []};
 event({observed, ok}, _Now, Health) ->
-    {note_result(ok, Health), []};
-event({observed, error}, _Now, Health) ->
-    {begin_doubt(Health), []};
+    {note_result(ok, Health#health{writes = #writes{unused = ok}}), []};
+event({observed, error}, _Now, #health{writes = Writes} = Health) ->
+    {begin_doubt(Health#health{writes = Writes#writes{unused = error}}), []};
 event({ask, Peer, DoubtId}, Now, #health{verdict = able, counts = Counts} = Health) ->
     {Health#health{asked_until = Now + ?ASKED_MS}, [{report, Peer, DoubtId, Counts}]};
 event({ask, _Peer, _DoubtId}, _Now, Health) ->
@@ -160,16 +205,18 @@ check(_Now, Health) ->
     {Health, []}.
 
 %% A late check has been counted already.
--spec checked(check_id(), ok | error, health()) -> {health(), [effect()]}.
+-spec checked(check_id(), ok | error | none, health()) -> {health(), [effect()]}.
 checked(Id, ok, #health{turn = {awaiting, Id, Began}, counts = {Failed, Passed}} = Health) ->
     {Health#health{turn = {resting, Began + ?AFTER_SUCCESS_MS}, counts = {Failed, Passed + 1}}, []};
 checked(Id, error, #health{turn = {awaiting, Id, Began}} = Health) ->
     count_failure(Health#health{turn = {resting, Began + ?AFTER_FAILURE_MS}});
+checked(Id, none, #health{turn = {awaiting, Id, Began}} = Health) ->
+    {Health#health{turn = {resting, Began + ?AFTER_SUCCESS_MS}}, []};
 checked(_Late, _Result, Health) ->
     {Health, []}.
 
 %% A success counts even if it is late, so that a node with a slow link has its store.
--spec note_result(ok | error, health()) -> health().
+-spec note_result(ok | error | none, health()) -> health().
 note_result(ok, #health{verdict = lost, streak = Streak} = Health) when
     Streak + 1 < ?SUCCESSES_TO_RETURN
 ->
@@ -177,7 +224,9 @@ note_result(ok, #health{verdict = lost, streak = Streak} = Health) when
 note_result(ok, Health) ->
     Health#health{verdict = able, doubt = none, streak = 0};
 note_result(error, Health) ->
-    Health#health{streak = 0}.
+    Health#health{streak = 0};
+note_result(none, Health) ->
+    Health.
 
 -spec count_failure(health()) -> {health(), [effect()]}.
 count_failure(#health{counts = {Failed, Passed}} = Health) ->
@@ -193,6 +242,42 @@ begin_doubt(#health{verdict = able, doubt = none, next_id = Id} = Health) ->
     Health#health{doubt = #doubt{id = Id}, next_id = Id + 1};
 begin_doubt(Health) ->
     Health.
+
+%%--------------------------------------------------------------------
+%% A store that refuses the id
+
+%% Returns what a check counts as.  Checks overlap, so a refusal may arrive after a success.
+-spec judge(result(), NowMs :: integer(), health()) -> {ok | error | none, health()}.
+judge(ok, _Now, Health) ->
+    {ok, Health#health{method = by_checks}};
+judge(readable, Now, #health{writes = Writes} = Health) when Health#health.method =/= by_checks ->
+    Used = Health#health{method = by_writes, writes = Writes#writes{unused = none}},
+    by_writes(Writes#writes.unused, Now, Used);
+judge(_Failure, _Now, Health) ->
+    {error, Health}.
+
+-spec by_writes(Latest :: Outcome, NowMs :: integer(), health()) -> {Outcome, health()} when
+    Outcome :: ok | error | none.
+by_writes(_Latest, _Now, #health{verdict = unproven} = Health) ->
+    {ok, Health};
+by_writes(_Latest, _Now, #health{verdict = lost, writes = #writes{failed_at = none}} = Health) ->
+    {ok, Health};
+by_writes(_Latest, Now, #health{verdict = lost, writes = Writes} = Health) ->
+    #writes{failed_at = At, returns = Returns} = Writes,
+    case Now - At >= holt_backoff:pause(Returns, ?RETURN_BACKOFF) of
+        true -> {ok, Health#health{writes = #writes{returns = Returns + 1}}};
+        false -> {none, Health}
+    end;
+by_writes(ok, _Now, Health) ->
+    {ok, Health};
+by_writes(error, Now, #health{writes = Writes} = Health) ->
+    {error, Health#health{writes = Writes#writes{failed_at = Now}}};
+by_writes(none, Now, #health{writes = #writes{failed_at = At}} = Health) when
+    At =:= none; Now - At >= ?DOUBT_MS
+->
+    {none, Health#health{doubt = none}};
+by_writes(none, _Now, Health) ->
+    {none, Health}.
 
 %%--------------------------------------------------------------------
 %% The peers' reports

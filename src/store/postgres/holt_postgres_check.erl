@@ -9,14 +9,14 @@
 
 -export([run/2]).
 
--spec run(holt_postgres_query:handle(), first | usual) -> ok | {error, term()}.
-run(Handle, usual) ->
-    ask(Handle, check);
+-spec run(holt_postgres_query:handle(), holt_store_health:question()) -> ok | {error, term()}.
 run(Handle, first) ->
     case ask(Handle, check) of
         ok -> ask(Handle, write_check);
         Error -> Error
-    end.
+    end;
+run(Handle, _Question) ->
+    ask(Handle, check).
 
 -spec ask(holt_postgres_query:handle(), check | write_check) -> ok | {error, term()}.
 ask(#{table := Table} = Handle, Statement) ->

@@ -5,9 +5,10 @@
 -module(holt_postgres_error).
 
 -export([classify/1, is_disconnect/1, is_of_one_row/1, cause_in_shared/1]).
--export([is_missing_table/1, sqlstate/1]).
+-export([is_missing_table/1, denies_writes/1, sqlstate/1]).
 
 -define(READ_ONLY, <<"25006">>).
+-define(NO_PRIVILEGE, <<"42501">>).
 -define(INVALID_TEXT, <<"22P02">>).
 
 -spec classify(Reason :: term()) -> holt_store:error_class().
@@ -59,6 +60,11 @@ is_disconnect(Code, _Reason) -> Code =:= none.
 -spec is_of_one_row(Reason :: term()) -> boolean().
 is_of_one_row(Reason) ->
     is_row_code(sqlstate(Reason)).
+
+%% @doc Returns whether the connection is read-only, or its role lacks a privilege.
+-spec denies_writes(Reason :: term()) -> boolean().
+denies_writes(Reason) ->
+    lists:member(sqlstate(Reason), [?READ_ONLY, ?NO_PRIVILEGE]).
 
 %% @doc Returns why a statement for several kinds may have failed.  `row_trigger' is the refusal of
 %% {@link holt_postgres_sql}.  A row's error or a security policy may be of `one_kind' only.

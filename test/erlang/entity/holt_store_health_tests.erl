@@ -11,6 +11,8 @@
 -define(FAULTS_FROM, 3000).
 -define(FAULTS_UNTIL, 63000).
 -define(END, 110000).
+%% A store that refuses the id of the checks may wait two minutes to return.
+-define(END_IF_REFUSED, 200000).
 
 -record(node, {
     health = holt_store_health:new(0),
@@ -18,6 +20,7 @@
     %% The time between two statements of its entities, or `none'.
     traffic_ms,
     store_ms,
+    takes_id = true,
     timer = none,
     running = 0,
     succeeded_at = none,
@@ -28,7 +31,7 @@
     verdicts = []
 }).
 
--record(world, {seed, now = 0, nodes, events = gb_trees:empty(), count = 0, link}).
+-record(world, {seed, until, now = 0, nodes, events = gb_trees:empty(), count = 0, link}).
 
 %% The faults reach the nodes up to 2 s apart.  Only some nodes have traffic.
 equal_nodes_never_give_up_test_() ->
@@ -69,6 +72,66 @@ new_node_is_not_able_until_it_can_write_test_() ->
         ?assertMatch([At] when At >= ?FAULTS_UNTIL, times(able, Node), Seed)
     end).
 
+equal_nodes_that_refuse_the_id_never_give_up_test_() ->
+    for_seeds(fun(Seed) ->
+        Common = weather(),
+        Nodes = [refusing(lists:map(fun shift/1, Common), pick([none, 300, 5000])) || _ <- names()],
+        World = play_nodes(Seed, Nodes, pick([good, bad]), ?END_IF_REFUSED),
+        ?assertEqual([], lists:append([times(lost, Node) || Node <- all(World)]), Seed)
+    end).
+
+node_that_refuses_the_id_is_able_once_it_can_read_test_() ->
+    for_seeds(fun(Seed) ->
+        Late = [{0, pick([hangs, {refuses, 1}])}, {?FAULTS_UNTIL, well()}],
+        Nodes = [refusing([{0, well()}], none), refusing(Late, none)],
+        [Well, Down] = all(play_nodes(Seed, Nodes, good, ?END)),
+        ?assertMatch([At] when At =< 5, times(able, Well), Seed),
+        ?assertMatch([At] when At >= ?FAULTS_UNTIL, times(able, Down), Seed)
+    end).
+
+%% A lost node has no traffic.  One that can read returns on trial, after 10 s and then after 20 s.
+node_that_refuses_the_id_gives_up_and_returns_test_() ->
+    for_seeds(fun(Seed) ->
+        Broken = pick([read_only, hangs, {refuses, 1}]),
+        Failing = [{0, well()}, {?FAULTS_FROM, Broken}, {?FAULTS_UNTIL, well()}],
+        Nodes = [refusing(Failing, 300), refusing([{0, well()}], 300)],
+        [Node, Peer] = all(play_nodes(Seed, Nodes, good, ?END_IF_REFUSED)),
+        ?assertEqual([], times(lost, Peer), Seed),
+        [First | _] = Losses = times(lost, Node),
+        ?assert(First - Node#node.failed_since =< 15000, Seed),
+        Pauses = lists:zipwith(fun erlang:'-'/2, tl(times(able, Node)), Losses),
+        case Broken of
+            read_only ->
+                ?assertMatch([A, B | _] when A > 10000 andalso B > 20000, Pauses, Seed);
+            _Down ->
+                ?assertMatch([Ms] when First + Ms < ?FAULTS_UNTIL + 7000, Pauses, Seed)
+        end
+    end).
+
+%% Such a failure may lie in one row.
+one_failed_write_is_one_failed_check_test() ->
+    Events = [timeout, {checked, 1, readable}, {observed, error}, timeout, {checked, 3, readable}],
+    {Health, Effects} = steps(Events ++ [timeout, {checked, 4, readable}]),
+    ?assertEqual([{ask, 2}], [Ask || {ask, _} = Ask <- Effects]),
+    ?assertEqual(read, holt_store_health:question(Health)).
+
+store_that_has_taken_the_id_cannot_refuse_it_test() ->
+    Events = [timeout, {checked, 1, ok}, {observed, error}, {checked, 3, readable}],
+    {Health, _Effects} = steps(Events),
+    ?assertEqual(usual, holt_store_health:question(Health)),
+    ?assert(holt_store_health:is_in_doubt(Health)).
+
+%% The events are half a second apart.
+steps(Events) ->
+    Step = fun({Number, Event}, {Before, Effects}) ->
+        {Health, More} = holt_store_health:step(Event, 500 * Number, Before),
+        {Health, Effects ++ More}
+    end,
+    lists:foldl(Step, {holt_store_health:new(0), []}, lists:enumerate(Events)).
+
+refusing(Weather, TrafficMs) ->
+    #node{weather = Weather, traffic_ms = TrafficMs, store_ms = 4000, takes_id = false}.
+
 for_seeds(Test) ->
     Runs = list_to_integer(os:getenv("HEALTH_RUNS", "150")),
     First = list_to_integer(os:getenv("SEED", "1")),
@@ -100,6 +163,11 @@ shift({0, Condition}) -> {0, Condition};
 shift({From, Condition}) -> {From + rand:uniform(2000) - 1, Condition}.
 
 %% Returns the result of a statement and its duration.
+outcome(check, Now, #node{takes_id = false} = Node) ->
+    case outcome(poll, Now, Node) of
+        {ok, Ms} -> {readable, Ms};
+        Failure -> Failure
+    end;
 outcome(Statement, Now, #node{weather = Weather, store_ms = Limit}) ->
     {_From, Condition} = lists:last([Spell || {From, _} = Spell <- Weather, From =< Now]),
     case {Condition, Statement} of
@@ -124,7 +192,10 @@ play(Seed, Weathers, Link) ->
     New = fun(Weather) ->
         #node{weather = Weather, traffic_ms = pick([none, 300, 5000]), store_ms = StoreMs}
     end,
-    Nodes = maps:from_list(lists:enumerate(lists:map(New, Weathers))),
+    play_nodes(Seed, lists:map(New, Weathers), Link, ?END).
+
+play_nodes(Seed, InOrder, Link, Until) ->
+    Nodes = maps:from_list(lists:enumerate(InOrder)),
     Start = fun(Name, #node{traffic_ms = TrafficMs}, World) ->
         Polling = later(rand:uniform(1000), Name, {send, poll, 1000}, step(timeout, Name, World)),
         case TrafficMs of
@@ -132,16 +203,17 @@ play(Seed, Weathers, Link) ->
             Ms -> later(rand:uniform(Ms), Name, {send, write, Ms}, Polling)
         end
     end,
-    World = run(maps:fold(Start, #world{seed = Seed, nodes = Nodes, link = Link}, Nodes)),
+    Empty = #world{seed = Seed, until = Until, nodes = Nodes, link = Link},
+    World = run(maps:fold(Start, Empty, Nodes)),
 
     %% After the faults every node is able, and none sends a statement of its own.
-    AtRest = [{verdict(Node), hd(Node#node.began) < ?END - 5000} || Node <- all(World)],
+    AtRest = [{verdict(Node), hd(Node#node.began) < Until - 5000} || Node <- all(World)],
     ?assertEqual([{able, true}], lists:usort(AtRest), Seed),
     World.
 
-run(#world{events = Events} = World) ->
+run(#world{events = Events, until = Until} = World) ->
     case gb_trees:take_smallest(Events) of
-        {{At, _}, _, _} when At > ?END ->
+        {{At, _}, _, _} when At > Until ->
             World;
         {{At, _}, {Name, Event}, Later} ->
             run(handle(Event, Name, World#world{now = At, events = Later}))
@@ -152,8 +224,12 @@ later(Ms, Name, Event, #world{now = Now, events = Events, count = Count} = World
     World#world{events = More, count = Count + 1}.
 
 handle({send, Statement, EveryMs} = Again, Name, #world{now = Now} = World) ->
-    {Result, Ms} = outcome(Statement, Now, node_of(Name, World)),
-    later(EveryMs, Name, Again, later(Ms, Name, {ended, Statement, Result}, World));
+    Node = node_of(Name, World),
+    {Result, Ms} = outcome(Statement, Now, Node),
+    case {Statement, Node#node.takes_id, verdict(Node)} of
+        {write, false, Verdict} when Verdict =/= able -> later(EveryMs, Name, Again, World);
+        _ -> later(EveryMs, Name, Again, later(Ms, Name, {ended, Statement, Result}, World))
+    end;
 handle({ended, poll, ok}, _Name, World) ->
     World;
 handle({ended, {check, Id, Ms}, Result}, Name, World) ->
@@ -161,6 +237,7 @@ handle({ended, {check, Id, Ms}, Result}, Name, World) ->
     Outcome =
         case Result of
             error when Ms >= 1250 -> late_error;
+            readable -> ok;
             _ -> Result
         end,
     Ended = Node#node{running = Running - 1, results = [{World#world.now, Outcome} | Results]},
@@ -169,7 +246,7 @@ handle({ended, _Statement, Result}, Name, Before) ->
     #node{health = Health} = Node = note(Result, node_of(Name, Before), Before),
     World = replace(Name, Node, Before),
     case holt_store_health:awaits(Health) of
-        Result -> step({observed, Result}, Name, World);
+        Awaited when Awaited =:= Result; Awaited =:= any -> step({observed, Result}, Name, World);
         _Other -> World
     end;
 handle({timer, Timer}, Name, World) ->
@@ -181,6 +258,8 @@ handle({message, Event}, Name, World) ->
     step(Event, Name, World).
 
 note(ok, Node, #world{now = Now}) -> Node#node{succeeded_at = Now};
+note(readable, #node{verdicts = []} = Node, World) -> note(ok, Node, World);
+note(readable, Node, _World) -> Node;
 note(error, #node{failed_since = none} = Node, #world{now = Now}) -> Node#node{failed_since = Now};
 note(error, Node, _World) -> Node.
 

@@ -1,5 +1,6 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc A database that answers but takes no writes, and what an idle node sends to a healthy one.
+%% Also a user's store that refuses the id of the checks.
 -module(holt_store_monitor_SUITE).
 
 -include_lib("stdlib/include/assert.hrl").
@@ -11,6 +12,7 @@
 -import(holt_entity_hosts_SUITE, [cluster/2, type/1, is_ready/1, hosts/1, add/2]).
 
 -define(E, holt_ct_entity).
+-define(TENANTS, holt_ct_tenant_store).
 -define(TREE, 'holt.holt_ct_entity.entities').
 -define(WAIT_MS, 30000).
 
@@ -24,7 +26,9 @@ all() ->
         locked_table_delays_a_start_and_no_stop,
         idle_node_sends_only_its_polls,
         drained_cluster_leaves_the_alarms_to_another,
-        store_errors_do_not_lengthen_the_pause_of_an_alarm
+        store_errors_do_not_lengthen_the_pause_of_an_alarm,
+        store_may_refuse_the_id_of_the_checks,
+        store_that_refuses_the_id_is_judged_by_its_writes
     ].
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
@@ -166,6 +170,66 @@ reject_loads() ->
         end
     end,
     holt_ct_postgres:fault({through, Reject}).
+
+%% Each type's store has another answer.  The last two are no refusal of that one id.
+store_may_refuse_the_id_of_the_checks(_Config) ->
+    Answers = [
+        {raising_type, fun() -> error(busy) end},
+        {refusing_type, fun() -> {error, unknown_tenant} end},
+        {babbling_type, fun() -> nil end},
+        {busy_type, fun() -> {error, busy} end},
+        {standby_type, fun() -> {error, #{code => <<"25006">>}} end}
+    ],
+    Types = [Type || {Type, _} <- Answers],
+    Define = #{id => define, start => {holt_ct_types, define, [Types]}},
+    #{nodes := [A]} = holt_test:start_cluster(1, #{children => [Define]}),
+    ok = call(A, ?TENANTS, set, [down]),
+    [
+        {ok, _} = call(A, supervisor, start_child, [holt_test_app, tenant_type(Type, Answer)])
+     || {Type, Answer} <- Answers
+    ],
+    Failing = fun() ->
+        Reasons = call(A, holt_entity_readiness, reasons, []),
+        lists:sort([Type || {no_store, Type, Why} <- Reasons, Why =/= not_checked])
+    end,
+    holt_ct:await_equal(lists:sort(Types), Failing),
+
+    ok = call(A, ?TENANTS, set, [well]),
+    holt_ct:await_equal([busy_type, standby_type], Failing),
+    ?assertEqual(1, call(A, holt_entity, call, [raising_type, {acme, 1}, {add, n}, ?WAIT_MS])).
+
+store_that_refuses_the_id_is_judged_by_its_writes(_Config) ->
+    #{nodes := [A, B]} = cluster(2, [tenant_type(?E, fun() -> error(badarg) end)]),
+    wait_until(fun() -> is_ready(A) andalso is_ready(B) end, ?WAIT_MS),
+    Ids = [{acme, Number} || Number <- lists:seq(1, 40)],
+
+    ok = call(B, ?TENANTS, set, [read_only]),
+    HasGivenUp = fun() ->
+        ok = call(A, ?MODULE, try_to_add, [Ids]),
+        readiness(B) =:= {error, [{no_store, ?E, writes_failed}]}
+    end,
+    wait_until(HasGivenUp, ?WAIT_MS),
+    wait_until(fun() -> holt_entity_hosts_SUITE:takers(A) =:= [A] end, ?WAIT_MS),
+    ?assertMatch([_ | _], add(B, Ids)),
+    ?assert(is_ready(A)),
+
+    %% No write tells it that the store is back.
+    ok = call(B, ?TENANTS, set, [well]),
+    wait_until(fun() -> is_ready(B) end, ?WAIT_MS),
+    ?assertEqual([1, 1], [call(Node, ?TENANTS, refusals, []) || Node <- [A, B]]).
+
+tenant_type(Type, Refusal) ->
+    holt_entity:child_spec(Type, #{store => {?TENANTS, #{refusal => Refusal}}, settle_ms => 200}).
+
+try_to_add(Ids) ->
+    Add = fun(Id) ->
+        try
+            holt_entity:call(?E, Id, {add, n}, 1000)
+        catch
+            exit:Failure -> Failure
+        end
+    end,
+    lists:foreach(Add, Ids).
 
 %%--------------------------------------------------------------------
 
