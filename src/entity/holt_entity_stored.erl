@@ -5,11 +5,11 @@
 -module(holt_entity_stored).
 
 -export([state/3, fields/3, or_logged/3]).
-%% For spawn
--export([convert/4]).
 
 -include_lib("kernel/include/logger.hrl").
 -include("core/holt_entity.hrl").
+
+-dialyzer({no_return, apart/4}).
 
 -type config() :: holt_entity_config:config().
 -type failure() :: {error, holt_entity:failure()}.
@@ -46,18 +46,15 @@ fields(Config, Id, Stored) ->
 apart(_Config, _Id, {error, Why}, _Convert) ->
     {error, {undecodable_state, Why}};
 apart(#{name := Type, store_ms := Ms}, Id, {ok, Row}, Convert) ->
-    {Pid, Monitor} = spawn_monitor(?MODULE, convert, [Type, Id, Row, Convert]),
-    receive
-        {'DOWN', Monitor, process, Pid, {shutdown, {?MODULE, Result}}} -> Result;
-        {'DOWN', Monitor, process, Pid, Reason} -> {error, {crashed, Reason}}
-    after Ms ->
-        true = demonitor(Monitor, [flush]),
-        true = exit(Pid, kill),
-        {error, timeout}
+    try holt_deadline:within(fun() -> convert(Type, Id, Row, Convert) end, Ms) of
+        timeout -> {error, timeout}
+    catch
+        exit:{shutdown, {?MODULE, Result}} -> Result;
+        exit:Reason -> {error, {crashed, Reason}}
     end.
 
-%% @private
-%% The exit also stops the processes that `load/1' has linked to.
+%% The result is in the exit reason, since a normal exit would not stop the processes that `load/1'
+%% has linked to.
 -spec convert(module(), term(), holt_entity_row:row(), fun((#run{}) -> term())) -> no_return().
 convert(Type, Id, Row, Convert) ->
     ok = holt_entity_context:assume(Type, Id),
