@@ -62,7 +62,8 @@ table() ->
         {expire_ms, infinity, {integer_or_infinity, 1, 1 bsl 48},
             "milliseconds from 1 on or infinity"},
         {sandbox, false, boolean},
-        {metadata, [], fun are_atoms/1, "a list of Logger metadata keys, such as [request_id]"},
+        {metadata, [], fun holt_entity_carrier:are_keys/1,
+            "a list of Logger metadata keys, such as [request_id]"},
         %% holt_entity_carrier:parse/1 checks it.
         {context, [], any},
         {concurrency, infinity, {integer_or_infinity, 1, 1 bsl 32},
@@ -184,10 +185,6 @@ is_stored_as(Text) when is_binary(Text), byte_size(Text) >= 1, byte_size(Text) =
     unicode:characters_to_binary(Text) =:= Text andalso binary:match(Text, <<0>>) =:= nomatch;
 is_stored_as(Other) ->
     Other =:= default.
-
--spec are_atoms(term()) -> boolean().
-are_atoms([Key | Keys]) -> is_atom(Key) andalso are_atoms(Keys);
-are_atoms(End) -> End =:= [].
 
 %% @doc Publishes a configuration for {@link find/1}.
 -spec publish(config()) -> ok.

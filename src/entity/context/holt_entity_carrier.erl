@@ -3,8 +3,10 @@
 %% @doc Calls the {@link holt_context} modules of an entity type.  None of them can fail a request.
 -module(holt_entity_carrier).
 
+%% For the configuration
+-export([parse/1, are_keys/1]).
 %% For any sender
--export([parse/1, wrap/2]).
+-export([wrap/2]).
 %% For the entity
 -export([new/0, restore/4, note_result/2, reset/2, note_save/3, saved/5]).
 
@@ -49,7 +51,7 @@ check({'Elixir.Holt.Context.Logger', Keys}) ->
 check({holt_context_logger, Keys}) ->
     [
         "a list in which the module for Logger is paired with a list of its keys"
-     || not are_keys(Keys)
+     || Keys =:= [] orelse not are_keys(Keys)
     ];
 check({Module, _Options}) ->
     case is_atom(Module) andalso code:ensure_loaded(Module) of
@@ -63,8 +65,9 @@ check({Module, _Options}) ->
             ["a list of modules that exist, each alone or paired with its options"]
     end.
 
+%% @doc Checks for a list of Logger metadata keys.
 -spec are_keys(term()) -> boolean().
-are_keys(Keys) when length(Keys) > 0 -> lists:all(fun is_atom/1, Keys);
+are_keys(Keys) when length(Keys) >= 0 -> lists:all(fun is_atom/1, Keys);
 are_keys(_Other) -> false.
 
 %% @doc Adds the calling process's context to a message for a type.
