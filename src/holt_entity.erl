@@ -338,7 +338,7 @@ stop(Module, Id) ->
 %% same write as its casts.
 -spec delete(module(), id()) -> ok.
 delete(Module, Id) ->
-    ?RESULT(remove(Module, Id, {ok, #{casts => keep, timeout => 5000}}), [Module, Id]).
+    ?RESULT(remove(Module, Id, delete_options(#{})), [Module, Id]).
 
 %% @doc Like {@link delete/2}, with options.
 %%
