@@ -26,10 +26,9 @@
 new(Places) ->
     #queue{free = Places}.
 
-%% @doc Adds an entity, and returns it if it gets a place at once.
+%% @doc Adds an entity that has neither a place nor an entry, and returns it if it gets a place at
+%% once.
 -spec ask(Entity, kind(), queue()) -> {Granted :: [Entity], queue()}.
-ask(Entity, _Kind, #queue{entities = Entities} = Queue) when is_map_key(Entity, Entities) ->
-    {[], Queue};
 ask(Entity, Kind, #queue{entities = Entities, entries = Entries, next = Number} = Queue) ->
     Entry = {Number, Entity, Kind},
     Longer = Queue#queue{
