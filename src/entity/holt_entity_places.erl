@@ -88,50 +88,52 @@ handle_call(await_room, From, #data{pollers = Pollers} = Data) ->
 %% @private
 -spec handle_cast(Message, #data{}) -> {noreply, #data{}} when
     Message :: {ask, pid(), holt_place_queue:kind(), question()} | {ask_again | leave, pid()}.
-handle_cast({ask, Pid, Kind, Question}, Before) ->
-    #data{queue = Queue, entities = Entities} = Data = follow_store(Before),
+handle_cast({ask, Pid, Kind, Question}, #data{queue = Queue, entities = Entities} = Data) ->
     Watching = Data#data{entities = Entities#{Pid => {monitor(process, Pid), Question}}},
-    {noreply, grant(holt_place_queue:ask(Pid, Kind, Queue), Watching)};
+    {noreply, grant(Watching#data{queue = holt_place_queue:ask(Pid, Kind, Queue)})};
 handle_cast({ask_again, Pid}, #data{queue = Queue} = Data) ->
-    {noreply, grant({[Pid || holt_place_queue:is_placed(Pid, Queue)], Queue}, Data)};
+    ok = notify([Pid || holt_place_queue:is_placed(Pid, Queue)], Data),
+    {noreply, Data};
 handle_cast({leave, Pid}, Data) ->
-    {noreply, remove(Pid, follow_store(Data))}.
+    {noreply, grant(remove(Pid, Data))}.
 
 %% @private
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
 handle_info({'DOWN', _, process, Pid, _}, Data) ->
-    {noreply, remove(Pid, follow_store(Data))};
+    {noreply, grant(remove(Pid, Data))};
 handle_info(recheck, Data) ->
-    {noreply, follow_store(Data#data{is_rechecking = false})};
+    {noreply, grant(Data#data{is_rechecking = false})};
 handle_info(_Message, Data) ->
     {noreply, Data}.
-
--spec follow_store(#data{}) -> #data{}.
-follow_store(#data{is_rechecking = true} = Data) ->
-    Data;
-follow_store(#data{config = #{store := Store}, queue = Queue} = Data) ->
-    case holt_store_evidence:last(Store) of
-        {error, _} ->
-            _ = erlang:send_after(?RECHECK_MS, self(), recheck),
-            grant(holt_place_queue:set_open(false, Queue), Data#data{is_rechecking = true});
-        _PassedOrUnchecked ->
-            grant(holt_place_queue:set_open(true, Queue), Data)
-    end.
 
 -spec remove(pid(), #data{}) -> #data{}.
 remove(Pid, #data{queue = Queue, entities = Entities} = Data) ->
     case maps:take(Pid, Entities) of
         {{Monitor, _Question}, Others} ->
             true = demonitor(Monitor),
-            grant(holt_place_queue:leave(Pid, Queue), Data#data{entities = Others});
+            Data#data{queue = holt_place_queue:leave(Pid, Queue), entities = Others};
         error ->
             Data
     end.
 
--spec grant({[pid()], holt_place_queue:queue()}, #data{}) -> #data{}.
-grant({Granted, Queue}, #data{entities = Entities} = Data) ->
+-spec grant(#data{}) -> #data{}.
+grant(#data{is_rechecking = true} = Data) ->
+    publish(Data);
+grant(#data{config = #{store := Store}, queue = Queue} = Data) ->
+    case holt_store_evidence:last(Store) of
+        {error, _} ->
+            _ = erlang:send_after(?RECHECK_MS, self(), recheck),
+            publish(Data#data{is_rechecking = true});
+        _PassedOrUnchecked ->
+            {Granted, Rest} = holt_place_queue:grant(Queue),
+            ok = notify(Granted, Data),
+            publish(Data#data{queue = Rest})
+    end.
+
+-spec notify(Granted :: [pid()], #data{}) -> ok.
+notify(Granted, #data{entities = Entities}) ->
     _ = [Pid ! {?MODULE, granted, element(2, map_get(Pid, Entities))} || Pid <- Granted],
-    publish(Data#data{queue = Queue}).
+    ok.
 
 -spec publish(#data{}) -> #data{}.
 publish(#data{config = #{name := Type}, queue = Queue, pollers = Pollers} = Data) ->

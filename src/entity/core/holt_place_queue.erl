@@ -4,7 +4,7 @@
 %% most one place, or one entry in the queue.
 -module(holt_place_queue).
 
--export([new/1, ask/3, leave/2, set_open/2, is_placed/2, waiting/2]).
+-export([new/1, ask/3, leave/2, grant/1, is_placed/2, waiting/2]).
 
 -export_type([queue/0, kind/0]).
 
@@ -13,7 +13,6 @@
 
 -record(queue, {
     free :: non_neg_integer(),
-    is_open = true :: boolean(),
     entities = #{} :: #{term() => placed | entry()},
     entries = gb_sets:new() :: gb_sets:set(entry()),
     counts = #{alarm => 0, cast => 0} :: #{kind() => non_neg_integer()},
@@ -26,9 +25,8 @@
 new(Places) ->
     #queue{free = Places}.
 
-%% @doc Adds an entity that has neither a place nor an entry, and returns it if it gets a place at
-%% once.
--spec ask(Entity, kind(), queue()) -> {Granted :: [Entity], queue()}.
+%% @doc Adds an entity that has neither a place nor an entry.
+-spec ask(Entity :: term(), kind(), queue()) -> queue().
 ask(Entity, Kind, #queue{entities = Entities, entries = Entries, next = Number} = Queue) ->
     Entry = {Number, Entity, Kind},
     Longer = Queue#queue{
@@ -36,25 +34,21 @@ ask(Entity, Kind, #queue{entities = Entities, entries = Entries, next = Number} 
         entries = gb_sets:insert(Entry, Entries),
         next = Number + 1
     },
-    grant(count(Kind, 1, Longer)).
+    count(Kind, 1, Longer).
 
-%% @doc Removes an entity, and returns the one that gets its place.
--spec leave(Entity, queue()) -> {Granted :: [Entity], queue()}.
+%% @doc Removes an entity, and frees its place if it has one.
+-spec leave(Entity :: term(), queue()) -> queue().
 leave(Entity, #queue{entities = Entities, free = Free} = Queue) ->
     case maps:take(Entity, Entities) of
-        {placed, Others} -> grant(Queue#queue{entities = Others, free = Free + 1});
-        {Entry, Others} -> {[], remove(Entry, Queue#queue{entities = Others})};
-        error -> {[], Queue}
+        {placed, Others} -> Queue#queue{entities = Others, free = Free + 1};
+        {Entry, Others} -> remove(Entry, Queue#queue{entities = Others});
+        error -> Queue
     end.
 
-%% @doc Stops granting places, or goes on and returns the entities that get one.
--spec set_open(boolean(), queue()) -> {Granted :: [term()], queue()}.
-set_open(IsOpen, Queue) ->
-    grant(Queue#queue{is_open = IsOpen}).
-
--spec grant(queue()) -> {[term()], queue()}.
+%% @doc Gives the free places to the first entities in the queue, and returns those.
+-spec grant(queue()) -> {Granted :: [term()], queue()}.
 grant(#queue{free = Free, entities = Entities, entries = Entries} = Queue) ->
-    case Queue#queue.is_open andalso Free > 0 andalso not gb_sets:is_empty(Entries) of
+    case Free > 0 andalso not gb_sets:is_empty(Entries) of
         true ->
             {_, Entity, _} = First = gb_sets:smallest(Entries),
             Placed = Queue#queue{free = Free - 1, entities = Entities#{Entity := placed}},

@@ -20,7 +20,8 @@ leave(Copy) ->
 
 change(Copy, Fun) ->
     Node = holt_sim_entity:node_of(Copy),
-    {Granted, Queue} = Fun(fetch({places, Node}, holt_place_queue:new(limit()))),
+    Before = fetch({places, Node}, holt_place_queue:new(limit())),
+    {Granted, Queue} = holt_place_queue:grant(Fun(Before)),
     put({places, Node}, Queue),
     [holt_sim_entity:post(Other, granted) || Other <- Granted].
 
