@@ -16,20 +16,7 @@ begin(ErlNifEnv *env, ERL_NIF_TERM name, ERL_NIF_TERM *answer)
   if (instance == NULL) {
     instance = nif_instance_of(env, name, NIF_NAMES, answer);
   }
-  if (instance != NULL && !nif_lock(instance)) {
-    nif_instance_put(instance);
-    *answer = nif_invalid(env, nif_atoms.no_instance);
-    return NULL;
-  }
-  return instance;
-}
-
-static ERL_NIF_TERM
-finish(ErlNifEnv *env, struct nif_instance *instance)
-{
-  nif_unlock_wake(env, instance);
-  nif_instance_put(instance);
-  return nif_atoms.ok;
+  return nif_write_begin(env, instance, answer);
 }
 
 /* require_admission(Name, LimitMs) -> ok | {invalid, Reason}. */
@@ -53,7 +40,8 @@ nif_require_admission(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   } else {
     holt_replica_defer_settled(instance->replica);
   }
-  return finish(env, instance);
+  nif_write_end(env, instance);
+  return nif_atoms.ok;
 }
 
 /* admission(Name, Actor) -> {Ticket, CanReport} | none | {invalid, Reason}. */
@@ -98,7 +86,8 @@ nif_admit(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   }
   const struct holt_time now = nif_now(env);
   holt_replica_admit(instance->replica, &now, actor, ticket, seq);
-  return finish(env, instance);
+  nif_write_end(env, instance);
+  return nif_atoms.ok;
 }
 
 /* settled(Name, Number) -> ok | {invalid, Reason}.
@@ -122,5 +111,6 @@ nif_settled(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   } else {
     holt_replica_settled(instance->replica, number);
   }
-  return finish(env, instance);
+  nif_write_end(env, instance);
+  return nif_atoms.ok;
 }

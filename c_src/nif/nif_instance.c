@@ -370,6 +370,25 @@ nif_unlock_wake(ErlNifEnv *env, struct nif_instance *instance)
   }
 }
 
+struct nif_instance *
+nif_write_begin(ErlNifEnv *env, struct nif_instance *instance,
+                ERL_NIF_TERM *answer)
+{
+  if (instance != NULL && !nif_lock(instance)) {
+    nif_instance_put(instance);
+    *answer = nif_invalid(env, nif_atoms.no_instance);
+    return NULL;
+  }
+  return instance;
+}
+
+void
+nif_write_end(ErlNifEnv *env, struct nif_instance *instance)
+{
+  nif_unlock_wake(env, instance);
+  nif_instance_put(instance);
+}
+
 /*--------------------------------------------------------------------
  * Open */
 

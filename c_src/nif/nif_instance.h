@@ -150,6 +150,14 @@ void nif_lock_anyway(struct nif_instance *instance);
 /* Unlock after a change, and wake the replica process if there is work. */
 void nif_unlock_wake(ErlNifEnv *env, struct nif_instance *instance);
 
+/* Lock an instance alone and return it, for nif_write_end(), which takes over
+ * the caller's reference.  One that is closed is put at once, and gives NULL
+ * and the answer.  NULL gives NULL. */
+struct nif_instance *nif_write_begin(ErlNifEnv *env,
+                                     struct nif_instance *instance,
+                                     ERL_NIF_TERM *answer);
+void nif_write_end(ErlNifEnv *env, struct nif_instance *instance);
+
 /* Lock if the instance is open and the caller is its replica process. */
 bool nif_lock_as_process(ErlNifEnv *env, struct nif_instance *instance);
 

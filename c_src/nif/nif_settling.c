@@ -12,28 +12,6 @@ term_of_bool(bool value)
   return value ? nif_atoms.is_true : nif_atoms.is_false;
 }
 
-/* Returns the instance, locked; or NULL and the answer. */
-static struct nif_instance *
-write_begin(ErlNifEnv *env, ERL_NIF_TERM name, enum nif_kind kind,
-            ERL_NIF_TERM *answer)
-{
-  struct nif_instance *const instance =
-    nif_instance_of(env, name, kind, answer);
-  if (instance != NULL && !nif_lock(instance)) {
-    nif_instance_put(instance);
-    *answer = nif_invalid(env, nif_atoms.no_instance);
-    return NULL;
-  }
-  return instance;
-}
-
-static void
-write_end(ErlNifEnv *env, struct nif_instance *instance)
-{
-  nif_unlock_wake(env, instance);
-  nif_instance_put(instance);
-}
-
 /* A function of an instance and a key, which only reads. */
 struct keyed {
   const char *name;
@@ -71,13 +49,13 @@ nif_children_settle(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
   (void)argc;
   ERL_NIF_TERM answer;
-  struct nif_instance *const instance =
-    write_begin(env, argv[0], NIF_CHILDREN, &answer);
+  struct nif_instance *const instance = nif_write_begin(
+    env, nif_instance_of(env, argv[0], NIF_CHILDREN, &answer), &answer);
   if (instance == NULL) {
     return answer;
   }
   const uint64_t round = holt_children_settle(instance->replica);
-  write_end(env, instance);
+  nif_write_end(env, instance);
   return enif_make_uint64(env, round);
 }
 
@@ -157,15 +135,15 @@ nif_catch_up(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
   (void)argc;
   ERL_NIF_TERM answer;
-  struct nif_instance *const instance =
-    write_begin(env, argv[0], NIF_MAP, &answer);
+  struct nif_instance *const instance = nif_write_begin(
+    env, nif_instance_of(env, argv[0], NIF_MAP, &answer), &answer);
   if (instance == NULL) {
     return answer;
   }
   const struct holt_time now = nif_now(env);
   uint64_t seq;
   const int rv = holt_map_catch_up(instance->replica, &now, &seq);
-  write_end(env, instance);
+  nif_write_end(env, instance);
   return rv == 0 ? enif_make_uint64(env, seq)
                  : nif_invalid(env, nif_atoms.no_memory);
 }
