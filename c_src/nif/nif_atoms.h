@@ -5,6 +5,8 @@
 #ifndef HOLT_NIF_ATOMS_H
 #define HOLT_NIF_ATOMS_H
 
+#include <stdbool.h>
+
 #include <erl_nif.h>
 
 #define NIF_ATOM_MAP(XX)                                                       \
@@ -176,5 +178,11 @@ struct nif_atoms {
 extern struct nif_atoms nif_atoms;
 
 void nif_atoms_init(ErlNifEnv *env);
+
+static inline ERL_NIF_TERM
+nif_boolean(bool value)
+{
+  return value ? nif_atoms.is_true : nif_atoms.is_false;
+}
 
 #endif /* HOLT_NIF_ATOMS_H */

@@ -21,12 +21,6 @@ struct_of(ErlNifEnv *env, ERL_NIF_TERM term, void *out, size_t size)
   return true;
 }
 
-static ERL_NIF_TERM
-boolean(bool value)
-{
-  return value ? nif_atoms.is_true : nif_atoms.is_false;
-}
-
 /* The first two arguments of the functions on contacts. */
 struct pair {
   struct holt_detector detector;
@@ -65,7 +59,7 @@ nif_detector_tick(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   }
   const bool beat = holt_detector_tick(&detector, nif_now(env).mono_ms);
   return enif_make_tuple2(
-    env, boolean(beat),
+    env, nif_boolean(beat),
     nif_binary(env, (const uint8_t *)&detector, sizeof detector));
 }
 
@@ -112,9 +106,9 @@ nif_contact_overdue(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
   (void)argc;
   struct pair pair;
-  return pair_of(env, argv, &pair)
-           ? boolean(holt_detector_is_overdue(&pair.detector, &pair.contact))
-           : enif_make_badarg(env);
+  return pair_of(env, argv, &pair) ? nif_boolean(holt_detector_is_overdue(
+                                       &pair.detector, &pair.contact))
+                                   : enif_make_badarg(env);
 }
 
 /* contact_traffic(Detector, Contact, Traffic) ->
@@ -137,7 +131,7 @@ nif_contact_traffic(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
     holt_detector_traffic(&pair.detector, &pair.contact, traffic);
   return enif_make_tuple3(
     env, enif_make_atom(env, states[holt_contact_state(&pair.contact)]),
-    boolean(ping),
+    nif_boolean(ping),
     nif_binary(env, (const uint8_t *)&pair.contact, sizeof pair.contact));
 }
 

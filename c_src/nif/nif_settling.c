@@ -6,12 +6,6 @@
 #include "nif_atoms.h"
 #include "nif_call.h"
 
-static ERL_NIF_TERM
-term_of_bool(bool value)
-{
-  return value ? nif_atoms.is_true : nif_atoms.is_false;
-}
-
 /* A function of an instance and a key, which only reads. */
 struct keyed {
   const char *name;
@@ -76,8 +70,8 @@ nif_children_settlement(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   nif_read_end(instance);
   return enif_make_tuple4(env, enif_make_uint64(env, settlement.settled),
                           enif_make_uint64(env, settlement.check),
-                          term_of_bool(settlement.away),
-                          term_of_bool(settlement.reunited));
+                          nif_boolean(settlement.away),
+                          nif_boolean(settlement.reunited));
 }
 
 static ERL_NIF_TERM
@@ -112,9 +106,9 @@ read_unsettled(const struct nif_call *call, uint64_t unused)
   (void)unused;
   const struct holt_replica *const replica = call->instance->replica;
   struct holt_child child;
-  return term_of_bool(holt_child_get(replica, holt_key_bytes(&call->key),
-                                     holt_key_size(&call->key), &child) &&
-                      holt_child_is_unsettled(replica, &child));
+  return nif_boolean(holt_child_get(replica, holt_key_bytes(&call->key),
+                                    holt_key_size(&call->key), &child) &&
+                     holt_child_is_unsettled(replica, &child));
 }
 
 /* child_is_unsettled(Name, Id) -> boolean() | {invalid, Reason}. */
@@ -163,7 +157,7 @@ nif_caught_up(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   if (instance == NULL) {
     return answer;
   }
-  answer = term_of_bool(holt_map_caught_up(instance->replica, seq));
+  answer = nif_boolean(holt_map_caught_up(instance->replica, seq));
   nif_read_end(instance);
   return answer;
 }
@@ -205,9 +199,9 @@ nif_key_mark(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 static ERL_NIF_TERM
 read_missed(const struct nif_call *call, uint64_t mark)
 {
-  return term_of_bool(holt_map_has_missed(call->instance->replica,
-                                          holt_key_bytes(&call->key),
-                                          holt_key_size(&call->key), mark));
+  return nif_boolean(holt_map_has_missed(call->instance->replica,
+                                         holt_key_bytes(&call->key),
+                                         holt_key_size(&call->key), mark));
 }
 
 /* has_missed(Name, Key, Mark) -> boolean() | {invalid, Reason}. */
