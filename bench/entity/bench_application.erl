@@ -11,6 +11,8 @@
 -export([prepare/2, boot/1, await_members/2, saves/1]).
 -export([init/1]).
 
+-import(holt_ct_types, [names/2]).
+
 -define(TYPES, 20).
 -define(NODES, 8).
 -define(ROUNDS_MAX, 3).
@@ -101,17 +103,9 @@ prepare(Driver, Port) ->
     ok = application:load(holt),
     {ok, Modules} = application:get_key(holt, modules),
     _ = code:ensure_modules_loaded(Modules),
-    lists:foreach(fun define/1, names(bench_type, ?TYPES)),
+    ignore = holt_ct_types:define(names(bench_type, ?TYPES), bench_entities),
     {Store, _Query} = bench_drivers:open(Driver, Port),
     persistent_term:put(?MODULE, Store).
-
--spec define(module()) -> ok.
-define(Type) ->
-    Source =
-        "-module('@Type'). -export([init/1, handle_call/3]). init(_) -> {ok, 0}. "
-        "handle_call(Request, From, Count) -> bench_entities:handle_call(Request, From, Count).",
-    {ok, _Binary} = merl:compile_and_load(merl:qquote(Source, [{'Type', merl:term(Type)}])),
-    ok.
 
 -spec boot(size()) -> ok.
 boot(Size) ->
@@ -143,10 +137,6 @@ parts(Types, Singletons, Registries, Supervisors) ->
         registries => names(bench_registry, Registries),
         supervisors => names(bench_supervisor, Supervisors)
     }.
-
--spec names(atom(), non_neg_integer()) -> [atom()].
-names(Prefix, Count) ->
-    [list_to_atom(lists:concat([Prefix, "_", N])) || N <- lists:seq(1, Count)].
 
 %% @doc Waits until this node sees each singleton, and its readiness probe passes.  The probe comes
 %% last, since a failing one costs far more than these waits.

@@ -2,17 +2,27 @@
 %% @doc Further entity types that take the calls of holt_ct_entity, and counts of function calls.
 -module(holt_ct_types).
 
--export([names/1, define/1, child_specs/2, count_calls/2]).
+-export([names/1, names/2, define/1, define/2, child_specs/2, count_calls/2]).
 
 names(Count) ->
-    [list_to_atom("ct_type_" ++ integer_to_list(N)) || N <- lists:seq(1, Count)].
+    names(ct_type, Count).
+
+names(Prefix, Count) ->
+    [list_to_atom(lists:concat([Prefix, "_", N])) || N <- lists:seq(1, Count)].
 
 define(Types) ->
+    define(Types, holt_ct_entity).
+
+%% Loads types that take the calls of another module.  The benchmarks use this too.
+define(Types, Module) ->
     Source =
         "-module('@Type'). -export([init/1, handle_call/3]). "
-        "init(Id) -> holt_ct_entity:init(Id). "
-        "handle_call(Request, From, State) -> holt_ct_entity:handle_call(Request, From, State).",
-    Load = fun(Type) -> merl:compile_and_load(merl:qquote(Source, [{'Type', merl:term(Type)}])) end,
+        "init(Id) -> '@Module':init(Id). "
+        "handle_call(Request, From, State) -> '@Module':handle_call(Request, From, State).",
+    Load = fun(Type) ->
+        Variables = [{'Type', merl:term(Type)}, {'Module', merl:term(Module)}],
+        merl:compile_and_load(merl:qquote(Source, Variables))
+    end,
     [{ok, _} = Load(Type) || Type <- Types, not erlang:module_loaded(Type)],
     ignore.
 
