@@ -2,7 +2,7 @@
 %% @doc Further entity types that take the calls of holt_ct_entity, and counts of function calls.
 -module(holt_ct_types).
 
--export([names/1, names/2, define/1, define/2, child_specs/2, count_calls/2]).
+-export([names/1, names/2, define/1, define/2, child_specs/2, are_able/2, count_calls/2]).
 
 names(Count) ->
     names(ct_type, Count).
@@ -29,6 +29,12 @@ define(Types, Module) ->
 child_specs(Types, Options) ->
     Define = #{id => ?MODULE, start => {?MODULE, define, [Types]}},
     [Define | [holt_entity:child_spec(Type, Options) || Type <- Types]].
+
+%% Returns whether this node sees exactly these members of a type, and all as able.  A node that has
+%% yet to check its database would get none of the entities.
+are_able(Type, Nodes) ->
+    #{supervisor := Sup} = holt_entity_config:find(Type),
+    holt_attributes:statuses(Sup) =:= maps:from_keys(Nodes, able).
 
 %% Returns how often this node calls a function, or with `_' all of a module, while `Fun' runs.
 count_calls({Module, Function, Arity} = Pattern, Fun) ->

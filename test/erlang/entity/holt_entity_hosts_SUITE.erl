@@ -51,9 +51,8 @@ end_per_testcase(_Case, _Config) ->
 entity_is_a_process_and_a_name(Config) ->
     Pool = holt_ct_postgres:pool(proplists:get_value(db, Config)),
     #{nodes := [A, B, C]} = cluster(3, [Pool, type(#{store => holt_ct_postgres:store(#{})})]),
-    %% A node that has yet to check its database would get none of the entities.
-    IsAble = fun() -> lists:usort(maps:values(holt_attributes:statuses(?SUP))) =:= [able] end,
-    wait_until(fun() -> call(C, IsAble) andalso takers(C) =:= [A, B, C] end, ?WAIT_MS),
+    AreAble = fun() -> call(C, holt_ct_types, are_able, [?E, [A, B, C]]) end,
+    wait_until(fun() -> AreAble() andalso takers(C) =:= [A, B, C] end, ?WAIT_MS),
     Ids = lists:seq(1, 1500),
     Records = fun() -> call(C, holt_nif, children_count, [?SUP]) end,
     Processes = fun() -> call(A, erlang, system_info, [process_count]) end,

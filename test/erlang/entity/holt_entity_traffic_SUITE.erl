@@ -96,8 +96,8 @@ ready(Nodes, Types) ->
     Options = #{members => length(Nodes), timeout => ?WAIT_MS},
     [ok = call(Node, holt_entity, await_ready, [Type, Options]) || Node <- Nodes, Type <- Types],
     IsSettled = fun(Type) ->
-        #{supervisor := Sup} = Config = holt_entity_config:find(Type),
-        lists:usort(maps:values(holt_attributes:statuses(Sup))) =:= [able] andalso
+        Config = holt_entity_config:find(Type),
+        holt_ct_types:are_able(Type, Nodes) andalso
             ets:lookup_element(host(Type), gate, 2) =:= {open, holt_entity_gate:view_id(Config)}
     end,
     [wait_until(fun() -> call(N, lists, all, [IsSettled, Types]) end, ?WAIT_MS) || N <- Nodes].

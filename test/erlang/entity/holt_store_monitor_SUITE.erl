@@ -43,9 +43,7 @@ end_per_testcase(_Case, _Config) ->
 
 only_a_node_that_is_worse_off_gives_up(Config) ->
     #{nodes := [A, B], cluster := Cluster} = cluster(2, children(Config, #{poll_ms => 100})),
-    %% A node that has yet to check its database would get none of the entities.
-    Statuses = fun() -> call(A, holt_attributes, statuses, ['holt_ct_entity.processes']) end,
-    wait_until(fun() -> maps:values(Statuses()) =:= [able, able] end, ?WAIT_MS),
+    wait_until(fun() -> call(A, holt_ct_types, are_able, [?E, [A, B]]) end, ?WAIT_MS),
     Ids = lists:seq(1, 40),
     ?assertEqual([1], add(A, Ids)),
     Active = fun() -> lists:sort(call(A, holt_names, registered, [?E])) end,
