@@ -120,10 +120,6 @@ call_to_a_new_peer_keeps_its_deadline_chain_and_metadata(_Config) ->
     ?assertEqual(none, call(A, holt_peer_clock, convert, [B, 0])),
     ok = call(A, sys, resume, [holt_heartbeat]).
 
-id_on(Node) ->
-    IsFirst = fun(Id) -> holt_distribution:in_line(?SUP, Id, []) =:= {ok, {?SUP, Node}} end,
-    hd(call(Node, lists, filter, [IsFirst, lists:seq(1, 100)])).
-
 stop_waits_for_deferred_replies(_Config) ->
     #{nodes := [A, B]} = cluster(2, [type(#{distribution => local})]),
     Defer = fun(From, State) -> {noreply, State#{cache => From}} end,
@@ -357,8 +353,6 @@ skew_evens_out_unless_the_user_objects(_Config) ->
     ?assertEqual([A], lists:usort([node(Pid) || Pid <- Kept])),
     ?assertEqual([0, 0, 0], [OnNew(Type) || {Type, _} <- tl(Types)]).
 
-%%--------------------------------------------------------------------
-
 %% The first pause lasts five minutes, and no poll or request reaches the entities after it.  The
 %% handler works on the second node for even ids, as if a deploy had repaired it.
 failing_named_alarms_run_again_when_their_node_stops(Config) ->
@@ -401,8 +395,8 @@ call_ends_when_the_last_newer_node_stops(Config) ->
     Older = holt_test:add_node(Cluster, #{children => Children(1)}),
     Nodes = ready([Newer, Older]),
     wait_until(fun() -> takers(Older) =:= Nodes andalso hosts(Older) =:= [] end, ?WAIT_MS),
-    Home = fun(Id) -> call(Older, holt_distribution, in_line, [?SUP, Id, []]) end,
-    [Id | _] = [Id || Id <- Ids, Home(Id) =:= {ok, {?SUP, Older}}],
+    Id = id_on(Older),
+    ?assert(lists:member(Id, Ids)),
 
     ok = call(Newer, sys, suspend, [holt_children:host_name(?SUP)]),
     ok = call(Newer, fun() -> holt_entity_gate:set(pending, holt_entity_config:find(?E)) end),
@@ -422,6 +416,8 @@ call_ends_when_the_last_newer_node_stops(Config) ->
         {result, Result} -> ?assertMatch({'EXIT', {{newer_version, 2, 1}, _}}, Result)
     after ?WAIT_MS -> ct:fail(call_still_waits)
     end.
+
+%%--------------------------------------------------------------------
 
 cluster(Size, Children) ->
     cluster(Size, Children, []).
@@ -446,6 +442,10 @@ ready(Nodes) ->
     Options = #{members => length(Nodes), timeout => ?WAIT_MS},
     [ok = call(Node, holt_entity, await_ready, [?E, Options]) || Node <- Nodes],
     lists:sort(Nodes).
+
+id_on(Node) ->
+    IsFirst = fun(Id) -> holt_distribution:in_line(?SUP, Id, []) =:= {ok, {?SUP, Node}} end,
+    hd(call(Node, lists, filter, [IsFirst, lists:seq(1, 100)])).
 
 is_ready(Node) ->
     call(Node, holt_cluster, is_ready, []).
