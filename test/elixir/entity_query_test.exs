@@ -26,11 +26,7 @@ defmodule Holt.EntityQueryTest do
     def stream, do: :own
   end
 
-  setup_all do
-    db = :holt_ct_postgres.start()
-    on_exit(fn -> :holt_ct_postgres.stop(db) end)
-    %{db: db}
-  end
+  setup_all do: %{db: Holt.TestDatabase.start()}
 
   setup %{db: db} = context do
     sql(db, ["DROP TABLE holt_store" | Holt.Store.Postgres.schema(version: context[:table] || 2)])

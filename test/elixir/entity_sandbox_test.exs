@@ -88,8 +88,7 @@ defmodule Holt.EntitySandboxTest do
   end
 
   setup_all do
-    db = :holt_ct_postgres.start()
-    on_exit(fn -> :holt_ct_postgres.stop(db) end)
+    db = Holt.TestDatabase.start()
     :persistent_term.put(Repo, db)
   end
 

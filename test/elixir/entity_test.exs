@@ -104,8 +104,7 @@ defmodule Holt.EntityTest do
   end
 
   test "the guide's cart and singleton run on PostgreSQL" do
-    db = :holt_ct_postgres.start()
-    on_exit(fn -> :holt_ct_postgres.stop(db) end)
+    db = Holt.TestDatabase.start()
     :persistent_term.put(MyApp.Repo, db)
 
     for %{code: "defmodule " <> name = code} <- blocks(@guide, nil) ++ blocks(@singletons, nil),
@@ -185,8 +184,7 @@ defmodule Holt.EntityTest do
   end
 
   test "the guide's insert happens once for a cast that is handled twice" do
-    db = :holt_ct_postgres.start()
-    on_exit(fn -> :holt_ct_postgres.stop(db) end)
+    db = Holt.TestDatabase.start()
     :persistent_term.put(MyApp.Repo, db)
     start_supervised!(MyApp.Repo)
 

@@ -10,11 +10,7 @@ defmodule Kinds do
   def keys(count, kinds \\ all()), do: for(kind <- kinds, n <- 1..count, do: {kind, n})
 
   @doc "For `setup_all`: starts the database of the leases."
-  def database do
-    db = :holt_ct_postgres.start()
-    ExUnit.Callbacks.on_exit(fn -> :holt_ct_postgres.stop(db) end)
-    [db: db]
-  end
+  def database, do: [db: Holt.TestDatabase.start()]
 
   @doc """
   Starts nodes, and a process for each key.

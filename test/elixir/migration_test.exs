@@ -19,8 +19,7 @@ defmodule Holt.MigrationTest do
   end
 
   setup_all do
-    db = :holt_ct_postgres.start()
-    on_exit(fn -> :holt_ct_postgres.stop(db) end)
+    db = Holt.TestDatabase.start()
     # p1_pgsql closes its connection after a notice.
     {:ok, _} = :holt_ct_postgres.sql(db, "ALTER ROLE postgres SET client_min_messages = warning")
     %{db: db}

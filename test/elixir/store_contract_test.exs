@@ -49,11 +49,7 @@ defmodule Holt.StoreContractTest do
     defp unpack(result), do: result
   end
 
-  setup_all do
-    db = :holt_ct_postgres.start()
-    on_exit(fn -> :holt_ct_postgres.stop(db) end)
-    %{db: db}
-  end
+  setup_all do: %{db: Holt.TestDatabase.start()}
 
   setup %{db: db, driver: driver} do
     for statement <- ["DROP TABLE holt_store" | Holt.Store.Postgres.schema()],

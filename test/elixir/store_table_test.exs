@@ -19,11 +19,7 @@ defmodule Holt.StoreTableTest do
     end
   end
 
-  setup_all do
-    db = :holt_ct_postgres.start()
-    on_exit(fn -> :holt_ct_postgres.stop(db) end)
-    %{db: db}
-  end
+  setup_all do: %{db: Holt.TestDatabase.start()}
 
   setup %{db: db} do
     sql(db, "TRUNCATE holt_store")

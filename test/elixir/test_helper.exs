@@ -24,6 +24,15 @@ end
 
 :ok = :holt_ct_rest.install(&Holt.AtRest.watch/1)
 
+defmodule Holt.TestDatabase do
+  @doc "Starts PostgreSQL until the calling test ends, or from `setup_all` its module."
+  def start do
+    db = :holt_ct_postgres.start()
+    ExUnit.Callbacks.on_exit(fn -> :holt_ct_postgres.stop(db) end)
+    db
+  end
+end
+
 defmodule Holt.Eventually do
   @doc "Wait until the function says true; after so many milliseconds the test fails."
   def eventually(fun, wait_ms) do
