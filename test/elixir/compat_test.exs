@@ -1,16 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.CompatTest do
-  # Checks the functions and tests that the manual names, and two rows of
-  # docs/internals/horde-coverage.md.
+  # Checks the functions and tests that the manual and the lists in test/*.md name, and two rows of
+  # test/horde-coverage.md.
   use ExUnit.Case, async: true
 
   import ExUnit.CaptureLog
 
   @root Path.expand("../..", __DIR__)
-  @docs Path.join(@root, "docs")
-  @pages for path <- Path.wildcard("#{@docs}/**/*.md"), do: Path.relative_to(path, @docs)
+  @lists ["test/guarantees.md", "test/horde-coverage.md"]
+  @manual for path <- Path.wildcard("#{@root}/docs/**/*.md"), do: Path.relative_to(path, @root)
+  @pages @lists ++ @manual
 
-  defp page(name), do: File.read!(Path.join(@docs, name))
+  defp page(name), do: File.read!(Path.join(@root, name))
 
   test "every function that is named there is exported" do
     modules = "holt\\w*|Holt\\.(?:\\w+)"
@@ -46,7 +47,7 @@ defmodule Holt.CompatTest do
   end
 
   test "every row is there once" do
-    coverage = page("internals/horde-coverage.md")
+    coverage = page("test/horde-coverage.md")
     rows = for [_, row] <- Regex.scan(~r/^(\d+)\. /m, coverage), do: row
     expected = Enum.to_list(1..129)
     assert Enum.map(rows, &String.to_integer/1) == expected

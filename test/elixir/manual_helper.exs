@@ -10,7 +10,7 @@ defmodule Holt.Manual do
   def files(glob), do: for(file <- Path.wildcard(path(glob)), do: Path.relative_to(file, @root))
 
   def pages do
-    Enum.flat_map(~w(*.md docs/**/*.md {bench,examples}/*.md examples/*/*.md), &files/1)
+    Enum.flat_map(~w(*.md docs/**/*.md {bench,examples,test}/*.md examples/*/*.md), &files/1)
   end
 
   @doc "Returns a page without its fenced blocks."
