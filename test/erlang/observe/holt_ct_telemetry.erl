@@ -127,17 +127,50 @@ page() ->
     {ok, Page} = file:read_file(filename:join([Root, "docs", "reference", "observability.md"])),
     unicode:characters_to_list(Page).
 
-%% @doc The rows of the table whose first column is called so.
+%% @doc Returns the rows of all tables with this first column, as lists of cells.  A row that lists
+%% several events or metrics becomes one row for each, and an event gets all its metadata.
+table("event", Page) ->
+    {Events, _Last} = lists:mapfoldl(fun event_rows/2, "", rows("event", Page)),
+    lists:append(Events);
+table("metric", Page) ->
+    lists:flatmap(fun metric_rows/1, rows("metric", Page));
 table(First, Page) ->
-    Lines = string:split(Page, "\n", all),
-    IsHead = fun(Line) -> lists:prefix("| " ++ First ++ " |", Line) end,
-    [_, _ | Rest] = lists:dropwhile(fun(Line) -> not IsHead(Line) end, Lines),
+    rows(First, Page).
+
+event_rows([Events, Measurements, "as above" ++ More, When], Above) ->
+    event_rows([Events, Measurements, Above ++ More, When], Above);
+event_rows([Events, Measurements, Metadata, When], _Above) ->
+    {[[Event, Measurements, "`name` " ++ Metadata, When] || Event <- spans(Events)], Metadata}.
+
+metric_rows([Cell, Kinds, Units, Meaning]) ->
+    Names = spans(Cell),
+    Metrics = lists:zip3(Names, for_each(Names, Kinds), for_each(Names, Units)),
+    [[Name, Kind, Unit, Meaning] || {Name, Kind, Unit} <- Metrics].
+
+%% A cell has one value for all names, or one for each.
+for_each(Names, Cell) ->
+    case string:lexemes(Cell, ", ") of
+        [Value] -> [Value || _ <- Names];
+        Values -> Values
+    end.
+
+rows(First, Page) ->
+    Tables = [
+        Rows
+     || Paragraph <- string:split(Page, "\n\n", all),
+        [Head, _Rule | Rows] <- [string:lexemes(Paragraph, "\n")],
+        lists:prefix("| " ++ First ++ " |", Head)
+    ],
+    ?assertNotEqual([], Tables),
     [
         [string:trim(Cell) || Cell <- string:split(string:trim(Row, both, "|"), "|", all)]
-     || Row <- lists:takewhile(fun(Line) -> lists:prefix("|", Line) end, Rest)
+     || Row <- lists:append(Tables)
     ].
 
 %% @doc The words of a cell that are code, as atoms.
 words(Cell) ->
-    {match, Words} = re:run(Cell, "`([^`]+)`", [global, {capture, all_but_first, list}]),
-    [list_to_atom(Word) || [Word] <- Words].
+    [list_to_atom(string:trim(Span, both, "`")) || Span <- spans(Cell)].
+
+spans(Cell) ->
+    {match, Spans} = re:run(Cell, "`[^`]+`", [global, {capture, first, list}]),
+    lists:append(Spans).
