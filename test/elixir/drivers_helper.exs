@@ -71,7 +71,7 @@ defmodule Holt.Drivers do
   end
 
   def start(:epgsql, port) do
-    :erlang.module_loaded(:my_db) || load("epgsql_module")
+    :erlang.module_loaded(:my_db) || load("examples/epgsql/my_db.erl")
     store = evaluate("epgsql", Map.put(login(port), :username, ~c"postgres"))
     stop_after_test(Process.whereis(:my_db))
     store
@@ -142,7 +142,11 @@ defmodule Holt.Drivers do
     store
   end
 
-  defp load(marker), do: {:ok, _} = :merl.compile_and_load(:merl.quote(recipe(marker)))
+  defp load(file) do
+    path = String.to_charlist(Holt.Manual.path(file))
+    {:ok, module, binary} = :compile.file(path, [:binary, :report])
+    {:module, _} = :code.load_binary(module, path, binary)
+  end
 
   defp recipe(marker) do
     [%{code: code}] = Holt.Manual.blocks("docs/reference/entities.md", marker)
