@@ -9,6 +9,50 @@ defmodule Holt.ManualTest do
 
   @options "docs/reference/options.md"
 
+  # Parts of the log messages that give their own cause or remedy, and so need no row in the
+  # troubleshooting guide.
+  @self_explanatory [
+    # Membership and replication
+    "prevent_overlapping_partitions is on",
+    "excludes this node",
+    "is stalled",
+    "cannot decode a value",
+    "these options are ignored, as in Horde",
+    "has no effect in holt and is ignored",
+    "the application holt is not running",
+    "acknowledged its last writes",
+    "ignored an unexpected message",
+    # Names and children
+    "does not handle begin_handoff",
+    "exceed spec_bytes_max",
+    "no member can run",
+    "messages still in its mailbox",
+    "no member lists",
+    "is dropped as a duplicate",
+    # Entities and singletons
+    "two clusters share the table",
+    "has not stopped in time",
+    "are sent without being stored",
+    "has finished with the reason",
+    "crashed or failed to start",
+    "keeps failing on this node",
+    # Discovery and holtd
+    "because of --no-vote",
+    "runs no node with the base name",
+    "is unknown and ignored",
+    "names an Erlang atom",
+    "type mismatch with",
+    "DNS lookup of",
+    "is set twice",
+    "too few members are present",
+    "cannot start",
+    "out of memory",
+    "cannot reload the TLS files",
+    "the previous snapshot is kept",
+    "closing the connection to",
+    "lost a name conflict"
+  ]
+
   test "no link or anchor is dead" do
     assert [] == for(page <- pages(), link <- links(page), dead?(page, link), do: {page, link})
   end
@@ -107,7 +151,7 @@ defmodule Holt.ManualTest do
     source = String.replace(sources("{src,c_src}/**/*.{erl,c}"), ~r/"\s+"/, "")
     messages = row_names(section("docs/guides/troubleshooting.md", "Log messages"))
     assert messages != []
-    assert Enum.reject(messages, &String.contains?(source, &1)) == []
+    assert Enum.reject(messages ++ @self_explanatory, &String.contains?(source, &1)) == []
   end
 
   test "the troubleshooting guide covers every warning and error that is logged" do
@@ -115,7 +159,8 @@ defmodule Holt.ManualTest do
     calls = ~r/(?:\?LOG_(?:WARNING|ERROR)\(|\w\((?:warning|error),[\w\s,]+)\s*"([^"]+)",/
     daemon = String.replace(sources("c_src/node/**/*.c"), ~r/"\s+"/, "")
     logged = captures(calls, source) ++ captures(~r/log_(?:warning|error)\(\s*"([^"]+)"/, daemon)
-    known = row_names(section("docs/guides/troubleshooting.md", "Log messages"))
+    listed = row_names(section("docs/guides/troubleshooting.md", "Log messages"))
+    known = listed ++ @self_explanatory
     assert length(logged) > 10
     assert Enum.reject(logged -- ["%s"], &String.contains?(&1, known)) == []
   end
