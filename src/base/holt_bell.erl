@@ -1,6 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Events on their way from a replica process to the process that tells them.
+%% @doc Events on their way from a replica process to the process that tells them.  A bell is this
+%% bounded channel for telemetry.
 %%
 %% ```
 %%   replica process --- tell: wanted? room? ---> {told, Event, Measurements, Metadata}

@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc The roll of a replica process: who may take part, what others are told of that, and
-%% what becomes of those who may not.
+%% what becomes of those who may not.  The roll is the instance's member list.
 %%
 %% ```
 %%   set_members, join, leave; {holt_members, ...} of another member

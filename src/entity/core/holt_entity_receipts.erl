@@ -2,6 +2,8 @@
 %% @private
 %% @doc Keeps the receipts in an entity's row ({@link holt_entity_row}) few and small.
 %%
+%% A ticket is the id and deadline of a request that may be repeated, and a receipt is its record.
+%%
 %% A caller returns its ticket when it has the reply, and the receipt then leaves the row.  One that
 %% is not returned expires.  A reply for which there is no room is left out, and its ticket stays.
 -module(holt_entity_receipts).
