@@ -13,6 +13,11 @@ defmodule Holt.ManualTest do
   # troubleshooting guide.
   @self_explanatory [
     # Membership and replication
+    "refuses a member",
+    "is too old for a rolling upgrade",
+    "imports from",
+    "cannot read from",
+    "cannot import",
     "prevent_overlapping_partitions is on",
     "excludes this node",
     "is stalled",
@@ -23,6 +28,14 @@ defmodule Holt.ManualTest do
     "acknowledged its last writes",
     "ignored an unexpected message",
     # Names and children
+    "the conflict function",
+    "the distribution module failed",
+    "the quorum callback of",
+    "the callback",
+    "the telemetry handler for",
+    "has crashed on the state that it was given",
+    "fail or hang on this node",
+    "could not be started",
     "does not handle begin_handoff",
     "exceed spec_bytes_max",
     "no member can run",
@@ -30,6 +43,9 @@ defmodule Holt.ManualTest do
     "no member lists",
     "is dropped as a duplicate",
     # Entities and singletons
+    "keeps its state, and runs",
+    "although its after_save/1 has failed",
+    "different ids",
     "two clusters share the table",
     "has not stopped in time",
     "are sent without being stored",
@@ -37,6 +53,8 @@ defmodule Holt.ManualTest do
     "crashed or failed to start",
     "keeps failing on this node",
     # Discovery and holtd
+    "discovery by",
+    "move it away to start without it",
     "because of --no-vote",
     "runs no node with the base name",
     "is unknown and ignored",
