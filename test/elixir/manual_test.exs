@@ -43,6 +43,7 @@ defmodule Holt.ManualTest do
     "no member lists",
     "is dropped as a duplicate",
     # Entities and singletons
+    "synchronous_commit is off",
     "keeps its state, and runs",
     "although its after_save/1 has failed",
     "different ids",
@@ -53,6 +54,7 @@ defmodule Holt.ManualTest do
     "crashed or failed to start",
     "keeps failing on this node",
     # Discovery and holtd
+    "cannot connect to",
     "discovery by",
     "move it away to start without it",
     "because of --no-vote",

@@ -5,7 +5,7 @@
 %% A node that has missed a delete and the next creation sees one state replace the other. It would
 %% put the older one back, unless the new one has its lineage, which the tombstone passes on.
 %% A load on a node that has missed only the delete learns of it from a peer's tombstone.
-%% A tombstone is therefore kept for one to two minutes, and while a member is absent or lags.
+%% Tombstones are therefore kept while a member is absent or lags.
 -module(holt_store_map_tombstones).
 
 -export([add/3, token/2, is_deleted/3]).
