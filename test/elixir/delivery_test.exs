@@ -182,6 +182,7 @@ defmodule Holt.DeliveryTest do
     Lab.await(fn -> results(book) == [[]] || results(book) end)
   end
 
+  @tag :own_nodes
   test "an entity calls a type that has yet to start on its node, or has stopped", context do
     %{a: a, b: b} = context
     start_types([b])

@@ -3,8 +3,8 @@ defmodule Lab.Shared do
   @moduledoc """
   Two nodes that the tests of a file use in turn, since booting a VM costs more than most tests.
 
-  Each test gets newly started applications. A test that stops, freezes, disconnects or adds a node
-  needs `Lab.cluster/2` instead.
+  Each test gets newly started applications. A test needs `Lab.cluster/2` instead if it stops,
+  freezes, disconnects or adds a node, or if it needs a node on which nothing has run.
   """
   import ExUnit.Assertions
   alias Holt.Test
