@@ -48,6 +48,7 @@ defmodule Holt.AdmissionTest do
     assert finish(context, nodes) == winners
   end
 
+  @tag :extended
   test "winners crash during the heal", %{nodes: [a, b, _] = nodes} = context do
     Netsplit.writing([a, b], @keys, fn ->
       :ok = Test.heal()
@@ -59,6 +60,7 @@ defmodule Holt.AdmissionTest do
     finish(context, nodes)
   end
 
+  @tag :extended
   test "a node without the supervisor hides the losers too", %{nodes: [a, b, c]} = context do
     keys = Kinds.keys(12, [:generated])
 
@@ -79,6 +81,7 @@ defmodule Holt.AdmissionTest do
     finish(context, [a, b, c])
   end
 
+  @tag :extended
   test "the names stay hidden while a supervisor is late to greet", %{nodes: nodes} = context do
     [a, _, c] = nodes
     Test.call(c, Lab.Heal, :control, [:suspend, :holt_replica])
@@ -94,6 +97,7 @@ defmodule Holt.AdmissionTest do
     finish(context, nodes)
   end
 
+  @tag :extended
   test "moves wait for the check of a member", %{nodes: [a, b, c]} = context do
     keys = for {{:child, _} = key, _} <- Lab.alive([b]), do: key
     winners = Kinds.once([b], keys)
@@ -111,6 +115,7 @@ defmodule Holt.AdmissionTest do
     finish(context, [a, b, c])
   end
 
+  @tag :extended
   test "the heal begins while children move", %{nodes: [a, b, c] = nodes} = context do
     [_ | _] = moving = for {key, _} <- Lab.alive([b]), do: key
     Lab.set(a, :init_ms, 1000)
@@ -127,6 +132,7 @@ defmodule Holt.AdmissionTest do
     finish(context, [a, c])
   end
 
+  @tag :extended
   test "a loser without its names restarts if the winner is lost", %{nodes: nodes} = context do
     [a, b, c] = nodes
     :ok = Test.heal()
@@ -141,6 +147,7 @@ defmodule Holt.AdmissionTest do
     finish(context, [c])
   end
 
+  @tag :extended
   test "a child that the majority starts keeps its name", %{nodes: [a, _, c] = nodes} = context do
     keys = for kind <- Kinds.dynamic(), do: {kind, :new}
     for node <- [a, c], result <- Kinds.start(node, keys, []), do: {:ok, _} = result

@@ -6,6 +6,7 @@ defmodule Holt.ChildNamesTest do
 
   @moduletag timeout: 240_000
 
+  @tag :extended
   test "the first children of a node write no persistent term" do
     %{nodes: [a]} = Lab.cluster(1, children: [Holt.Crdt.child_spec(name: Lab.Saved) | tree()])
     Lab.await(fn -> not Test.call(a, :holt_causal, :is_incomplete, [Lab.Saved]) end)
@@ -39,6 +40,7 @@ defmodule Holt.ChildNamesTest do
     await_children(nodes, 0)
   end
 
+  @tag :extended
   test "a child keeps its names from new children of its supervisor while it is down" do
     options = [distribution: :local, backoff: %{initial: 1, max: 1}, quarantine_ms: :infinity]
     %{nodes: [a, b] = nodes} = cluster(2, options)
@@ -89,6 +91,7 @@ defmodule Holt.ChildNamesTest do
     assert {:ok, _} = Test.call(b, Holt.Registry, :register, [Lab.Names, :bad, nil])
   end
 
+  @tag :extended
   test "a start that waits for a lost child gets the name when that is terminated" do
     %{nodes: [a, b]} = cluster(2, distribution: :local)
     spec = &%{id: 1, start: {Lab.Named, &1, [1]}}
@@ -105,6 +108,7 @@ defmodule Holt.ChildNamesTest do
     assert whereis(b, 1) == pid
   end
 
+  @tag :extended
   test "a termination that arrives just before a restart does not wait for that restart" do
     %{nodes: [a]} = cluster(1, distribution: :local)
     {:ok, pid} = on(a, :start_child, [%{id: 1, start: {Lab.Named, :start_via, [1]}}])
@@ -169,6 +173,7 @@ defmodule Holt.ChildNamesTest do
     await_children(nodes, 0)
   end
 
+  @tag :extended
   test "a child does not give way to a duplicate that was dropped during a netsplit" do
     %{nodes: [a, b] = nodes} = cluster(2, distribution: :local)
     {:ok, rival} = on(b, :start_child, [named(1)])
@@ -191,6 +196,7 @@ defmodule Holt.ChildNamesTest do
     await_children(nodes, 1)
   end
 
+  @tag :extended
   test "a join does not rewrite a record with large arguments, and survives a failover" do
     %{nodes: [a, b]} = Lab.cluster(2, default: [distribution: :local, redistribution: :passive])
     %{1 => pid} = Lab.register(a, [1], {Lab.Worker, :start_link}, large: :binary.copy("x", 9000))

@@ -73,6 +73,7 @@ defmodule Holt.DeliveryTest do
   end
 
   @tag :own_nodes
+  @tag :extended
   test "a herd of casts takes few connections, and locked rows do not hold it", %{a: a} do
     store = {Lab.SlowStore, table: :operations}
     Test.call(a, Delivery, :start_child, [{Total, store: store, store_ms: 60_000}])
@@ -115,6 +116,7 @@ defmodule Holt.DeliveryTest do
   end
 
   @tag :own_nodes
+  @tag :extended
   test "the last node delivers casts that need a type which stops earlier", %{a: a, book: book} do
     :ok = Test.call(a, Lab.Boot, :start, [@types])
     request = {:apply, Lab, :note, [book, Total, :call, [1, :get]]}
@@ -216,6 +218,7 @@ defmodule Holt.DeliveryTest do
   end
 
   @tag :own_nodes
+  @tag :extended
   test "no call fails when a large tree of servers moves", %{a: a, b: b} do
     tree = %{id: 1, start: {Delivery, :start_tree, [300]}, type: :supervisor}
     {:ok, _} = Test.call(b, Holt.DynamicSupervisor, :start_child, [Lab.Dynamic, tree])
@@ -226,6 +229,7 @@ defmodule Holt.DeliveryTest do
   end
 
   @tag :own_nodes
+  @tag :extended
   test "only a stopping child fails at once for a name that no child will take", context do
     %{a: a, b: b, book: book} = context
     room = {:via, Holt.Registry, {Lab.Names, :room}}

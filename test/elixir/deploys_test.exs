@@ -32,6 +32,7 @@ defmodule Holt.DeploysTest do
     assert alone.() == {:error, :no_peers}
   end
 
+  @tag :extended
   test "a first start and a retried one wait for a map that has just started" do
     map = Holt.Crdt.child_spec(name: Lab.Saved)
 
@@ -53,6 +54,7 @@ defmodule Holt.DeploysTest do
     assert Lab.notes(book) == [2, 2, 2]
   end
 
+  @tag :extended
   test "a start on a node that has run alone waits for the map's entries" do
     map = Holt.Crdt.child_spec(name: Lab.Saved)
     %{nodes: [a]} = cluster = Lab.cluster(1, children: [map], default: [distribution: :local])
@@ -72,6 +74,7 @@ defmodule Holt.DeploysTest do
     assert Lab.notes(book) == [2]
   end
 
+  @tag :extended
   test "SIGTERM hands over workers before their application stops" do
     %{nodes: [a, b]} = Lab.cluster(2)
     keys = Enum.to_list(1..60)
@@ -84,6 +87,7 @@ defmodule Holt.DeploysTest do
     assert Lab.tally(a, keys, :ops) == %{%{before: 1} => 60}
   end
 
+  @tag :extended
   test "no child stops for a node that lacks its start function, until that node has it" do
     %{nodes: [a]} = cluster = Lab.cluster(1)
     Lab.define(a, :session, :start_for_tenant)
@@ -99,6 +103,7 @@ defmodule Holt.DeploysTest do
     Lab.balanced(a)
   end
 
+  @tag :extended
   test "no child stops for a new node that its own node has yet to connect to" do
     args = ~w(-connect_all false -kernel prevent_overlapping_partitions false)
     %{nodes: [a, b]} = cluster = Lab.cluster(2, args: Enum.map(args, &to_charlist/1))
@@ -114,6 +119,7 @@ defmodule Holt.DeploysTest do
     Lab.balanced(a)
   end
 
+  @tag :extended
   test "a node whose starts hang gets one child, which returns with its state" do
     %{nodes: [a]} = cluster = Lab.cluster(1, default: [start_ms: 4000])
     keys = Enum.to_list(1..90)
@@ -129,6 +135,7 @@ defmodule Holt.DeploysTest do
     assert Lab.tally(a, keys, :ops) == %{%{before: 1} => 90}
   end
 
+  @tag :extended
   test "one child finds out that a node lacks a setting, and returns with its state" do
     %{nodes: [a]} = cluster = Lab.cluster(1)
     Lab.set(a, :secret, true)
@@ -145,6 +152,7 @@ defmodule Holt.DeploysTest do
     assert Enum.count(Lab.once([a, b], keys), fn {key, pid} -> before[key] != pid end) == 1
   end
 
+  @tag :extended
   test "a good node that joins a broken one gets its share without waiting for the quarantine" do
     %{nodes: [a]} = cluster = Lab.cluster(1, args: @quiet, default: [quarantine_ms: 600_000])
     Lab.set(a, :secret, true)
@@ -163,6 +171,7 @@ defmodule Holt.DeploysTest do
     Lab.once([a, b], share)
   end
 
+  @tag :extended
   test "an outage on all nodes moves no child, and is logged in a few lines" do
     %{nodes: [a | _] = nodes} = Lab.cluster(3, default: [quarantine_ms: 300])
     {book, logs} = {Lab.book(a), Lab.book(a)}
@@ -181,6 +190,7 @@ defmodule Holt.DeploysTest do
     assert length(Lab.logs(logs, ~r/start_error|quarantined/)) < 100
   end
 
+  @tag :extended
   test "children pass over a node whose application has not started" do
     %{nodes: [a, b, web] = nodes} = Lab.cluster(3, children: [])
     local = [DynamicSupervisor.child_spec(name: Lab.Local)]
@@ -218,6 +228,7 @@ defmodule Holt.DeploysTest do
              Test.call(new, Holt.Supervisor, :count_children, [:holt_default])
   end
 
+  @tag :extended
   test "static children follow the release, forward and back" do
     v1 = statics([billing: :old, importer: :old], :stop)
     %{nodes: [a, b]} = cluster = Lab.cluster(2, children: v1)

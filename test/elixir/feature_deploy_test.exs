@@ -50,6 +50,7 @@ defmodule Holt.FeatureDeployTest do
   end
 
   for {from, to} <- [new: :new, new: :old, old: :new] do
+    @tag :extended
     test "a stopping #{from} node passes its casts to a #{to} one with their context" do
       args = %{old: @old, new: []}
       children = [Growing.child_spec(:holt_store_map, @release)]

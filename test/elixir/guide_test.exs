@@ -31,6 +31,7 @@ defmodule Holt.GuideTest do
     end
   end
 
+  @tag :extended
   test "every marked block has a test that runs it" do
     markers = for page <- pages(), block <- blocks(page), block.marker, do: block.marker
     run = @run_by_projects ++ @run_by_entity_test ++ @run_by_driver_tests ++ @run_here
@@ -46,6 +47,7 @@ defmodule Holt.GuideTest do
     await_shown_result(b, session("after", nodes))
   end
 
+  @tag :extended
   test "the names guide's counter keeps its state when it moves" do
     %{nodes: [a, _] = nodes} = start_shells([])
     [counter, use | _] = blocks("docs/guides/names.md")
@@ -58,6 +60,7 @@ defmodule Holt.GuideTest do
     assert Holt.Test.call(a, Holt, :call, [:visits, :increment]) == 3
   end
 
+  @tag :extended
   test "the supervisor guide's cart keeps its items when its node is killed" do
     %{nodes: [a, _] = nodes} = start_shells([])
     [tree, cart, use | _] = blocks("docs/guides/supervisor.md")
@@ -72,6 +75,7 @@ defmodule Holt.GuideTest do
   end
 
   # Validated but not started: discovery would send packets off this machine.
+  @tag :extended
   test "the configuration examples are valid" do
     %{nodes: [node]} = Holt.Test.start_cluster(1)
     System.put_env("GOSSIP_SECRET", "only for this test")

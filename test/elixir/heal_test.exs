@@ -40,6 +40,7 @@ defmodule Holt.HealTest do
     end
   end
 
+  @tag :extended
   test "a winner moves back only when the loser there has stopped", %{db: db} do
     # Redistribution moves neither a singleton nor a tree that cannot hand its state over.
     keys = Kinds.keys(12, [:child, :generated, :named])
@@ -62,6 +63,7 @@ defmodule Holt.HealTest do
     Lab.await(fn -> Enum.all?(Kinds.once(nodes, own), fn {_, pid} -> node(pid) == c end) end)
   end
 
+  @tag :extended
   test "a takeover wins if a majority confirms it later", %{db: db} do
     %{nodes: [a, b, c]} = cluster = cluster(3, db, :keep_newest)
     split(cluster, [[a], [b], [c]])
@@ -73,6 +75,7 @@ defmodule Holt.HealTest do
     assert_winners(cluster, [a, b], [c], @keys, fn -> :ok = Test.heal() end)
   end
 
+  @tag :extended
   test "a name gets its rank even if its rival's name has arrived first", %{db: db} do
     %{nodes: [a, b, c] = nodes} = cluster = cluster(3, db, :keep_newest)
     keys = copied(for {key, _} <- Lab.alive([c]), do: key)
@@ -93,6 +96,7 @@ defmodule Holt.HealTest do
     assert Kinds.once(nodes, keys) == winners
   end
 
+  @tag :extended
   test "of two nodes the owner wins after a netsplit, but not after a pause", %{db: db} do
     %{nodes: [a, b] = nodes} = cluster = cluster(2, db, :keep_newest, silence_ms: 2000)
     keys = for {key, _} <- Lab.alive([a]), do: key

@@ -44,6 +44,7 @@ defmodule Holt.LostWinnerTest do
     assert_saved([a, c], keys, fn -> :ok = Test.heal(a, c) end)
   end
 
+  @tag :extended
   test "the stale copies have moved to a node that joined the minority", context do
     %{cluster: cluster, nodes: [a, b, c], keys: keys} = context
     d = Test.add_node(cluster, connect: false)
@@ -64,6 +65,7 @@ defmodule Holt.LostWinnerTest do
     assert_saved([a, c, d], keys, fn -> :ok = Test.heal() end)
   end
 
+  @tag :extended
   test "a keeper reviews its record just before it is told that its copy is stale", context do
     %{nodes: [a, b, c], keys: keys} = context
     Test.call(a, Lab.Heal, :control, [:suspend, :holt_children])
@@ -87,6 +89,7 @@ defmodule Holt.LostWinnerTest do
     assert Enum.reject(keys, &List.keymember?(Lab.alive([a]), &1, 0)) == []
   end
 
+  @tag :extended
   test "it is cut off before it has restored its claims", %{nodes: [a, b, c], keys: keys} do
     children = Test.call(b, Lab.Heal, :children, [])
     Test.call(b, Lab.Heal, :control, [:suspend, :holt_replica])
@@ -97,6 +100,7 @@ defmodule Holt.LostWinnerTest do
     assert_saved([a, c], keys, fn -> release(holder, a) end)
   end
 
+  @tag :extended
   test "it is cut off after the decision", %{nodes: [a, b, c], keys: keys} do
     children = Test.call(b, Lab.Heal, :children, [])
     # No peer has the losers dismissed, so only their keepers can tell that they have lost.
@@ -114,6 +118,7 @@ defmodule Holt.LostWinnerTest do
     assert_saved([a, c], keys, fn -> :ok end)
   end
 
+  @tag :extended
   test "losers that are cut off again know that they are duplicates", %{nodes: [a, b, c] = nodes} do
     children = Test.call(c, Lab.Heal, :children, [])
     holder = Test.call(c, Lab.Heal, :hold_keepers, [])
@@ -130,6 +135,7 @@ defmodule Holt.LostWinnerTest do
     assert Test.call(c, Holt.Crdt, :to_map, [Lab.Saved]) == saved
   end
 
+  @tag :extended
   test "a copy stays if it has missed no write", %{nodes: [a, b, c] = nodes} do
     :ok = Test.heal()
     Kinds.once(nodes, @keys)

@@ -39,6 +39,7 @@ defmodule Holt.MovesTest do
     Lab.once(nodes, keys)
   end
 
+  @tag :extended
   test "each of many winners gets the state of its loser, with few extra processes" do
     %{nodes: [a, b, c] = nodes} = Lab.cluster(3)
     keys = Enum.to_list(1..6000)
@@ -59,6 +60,7 @@ defmodule Holt.MovesTest do
     Lab.await(fn -> with ^merged <- Lab.tally(a, keys, :ops), do: true end)
   end
 
+  @tag :extended
   test "workers stop no faster than a local supervisor starts them, also in a failover" do
     %{nodes: [a]} = cluster = Lab.cluster(1)
     keys = Enum.to_list(1..120)
@@ -113,6 +115,7 @@ defmodule Holt.MovesTest do
     assert Lab.logs(book, ~r/huge stops without handing over its state.*too_large/) == [c]
   end
 
+  @tag :extended
   test "no call fails in a deploy without handoff, also if its reply is deferred" do
     %{nodes: [a | old] = nodes} = Lab.cluster(3, children: [Lab.Own.child_spec([])])
     Lab.ready(nodes, [Lab.Own])
@@ -126,6 +129,7 @@ defmodule Holt.MovesTest do
     assert Enum.uniq(for c <- clients, {_, _, result} <- Lab.results(c), do: result) == [:ok]
   end
 
+  @tag :extended
   test "casts arrive once in a deploy, and before a later call of their sender" do
     %{nodes: [a | old]} = cluster = Lab.cluster(3)
     keys = Enum.to_list(1..200)
@@ -158,6 +162,7 @@ defmodule Holt.MovesTest do
     assert Lab.tally(a, keys, :ops) == %{%{before: 1, after: 1} => 48}
   end
 
+  @tag :extended
   test "all workers move although the first one that is asked answers late" do
     %{nodes: [a]} = cluster = Lab.cluster(1, default: [handoff_ms: 200])
     keys = Enum.to_list(1..40)
@@ -169,6 +174,7 @@ defmodule Holt.MovesTest do
     assert Lab.tally(a, keys, :ops) == %{%{before: 1} => 40}
   end
 
+  @tag :extended
   test "unaware processes stay on a join, at most one suffers, and one line names the fix" do
     %{nodes: [a]} = cluster = Lab.cluster(1, default: [handoff_ms: 300])
     book = Lab.book(a)
@@ -205,6 +211,7 @@ defmodule Holt.MovesTest do
     assert Enum.sort(for {:asked, f} <- Lab.notes(book), do: f) == [:crash, :ignore]
   end
 
+  @tag :extended
   test "a drain does not wait for the first process that was asked, if that hangs" do
     {a, b, book} = with_slow_module(handoff_ms: 200)
     options = [book: book, ms: :infinity, shutdown: :infinity]
@@ -228,6 +235,7 @@ defmodule Holt.MovesTest do
     assert Lab.logs(book, ~r/supervisor (Lab|'Elixir.Lab).Own'?: .*set handoff_tag/) == [a]
   end
 
+  @tag :extended
   test "a job that finishes while its node stops runs once, and cleanup gets its shutdown time" do
     %{nodes: [a, b]} = Lab.cluster(2)
     book = Lab.book(a)
@@ -243,6 +251,7 @@ defmodule Holt.MovesTest do
     assert Enum.sort(done) == for(k <- 1..100, do: {:done, k})
   end
 
+  @tag :extended
   test "a child's groups cost the same for each join, and follow it in a move and a failover" do
     %{nodes: [a, b, c]} = Lab.cluster(3, default: [distribution: :local, redistribution: :passive])
     %{feed: pid} = Lab.register(a, [:feed])
@@ -266,6 +275,7 @@ defmodule Holt.MovesTest do
     Lab.await(fn -> Test.call(c, Holt.Crdt, :count, [:"holt_default.meta"]) == 0 end)
   end
 
+  @tag :extended
   test "a deferred reply that needs another call to its worker does not block a stop" do
     %{nodes: [a, b]} = Lab.cluster(2)
     keys = Enum.to_list(1..12)
@@ -300,6 +310,7 @@ defmodule Holt.MovesTest do
     Lab.await(fn -> Test.call(a, Holt, :call, [:down, :ops, 60_000]) == ops end)
   end
 
+  @tag :extended
   test "no call waits for a silent node, and requests to a suspect one reach the successor" do
     %{nodes: [a, b]} = Lab.cluster(2, env: [holt: [silence_ms: 6000]])
     pids = Lab.register(a, Enum.to_list(1..40), {Lab.Worker, :start_link}, restart: :permanent)
@@ -313,6 +324,7 @@ defmodule Holt.MovesTest do
     Lab.await(fn -> Lab.tally(a, keys, :ops) == %{%{cast: 1, call: 1} => length(keys)} end)
   end
 
+  @tag :extended
   test "terminate_child by pid reaches a child whose node is stopping or frozen" do
     options = [children: Lab.tree(), env: [holt: [silence_ms: 3000]]]
     [a, stopping, frozen] = Lab.ready(Lab.cluster(3, options).nodes, Lab.instances())
@@ -346,6 +358,7 @@ defmodule Holt.MovesTest do
     assert on_a.(:terminate_child, [pid]) == {:error, :not_found}
   end
 
+  @tag :extended
   test "a slow first start on a node that stops runs elsewhere, and does not hold up the stop" do
     children = [Holt.DynamicSupervisor.child_spec(name: Lab.Dynamic)]
     %{nodes: [a, b] = nodes} = Lab.cluster(2, children: children)
@@ -359,6 +372,7 @@ defmodule Holt.MovesTest do
     assert for({:ok, pid} <- Task.await(task, 60_000), do: node(pid)) == List.duplicate(a, 20)
   end
 
+  @tag :extended
   test "an interrupted start of a supervisor runs elsewhere after its processes have exited" do
     quiet = [~c"-kernel", ~c"logger_level", ~c"critical"]
     %{nodes: [a, b] = nodes} = Lab.cluster(2, children: Lab.tree(), args: quiet)
@@ -445,6 +459,7 @@ defmodule Holt.MovesTest do
     :ok = Test.kill(b)
   end
 
+  @tag :extended
   test "a child starts another one while its node stops" do
     children = [Holt.DynamicSupervisor.child_spec(name: Lab.Dynamic)]
     %{nodes: [a | _] = nodes} = Lab.cluster(2, children: children)
@@ -457,6 +472,7 @@ defmodule Holt.MovesTest do
     Lab.await(fn -> keys.() == [:first, :second] end)
   end
 
+  @tag :extended
   test "on the last member, a call from terminate/2 does not wait for a successor" do
     %{nodes: [a]} = Lab.cluster(1, children: [Lab.Own.child_spec([])])
     book = Lab.book(a)
@@ -493,6 +509,7 @@ defmodule Holt.MovesTest do
              List.keyfind(Lab.notes(book), [:child, :move, :exception], 0)
   end
 
+  @tag :extended
   test "a crash report does not show a generated id" do
     %{nodes: [a]} = Lab.cluster(1, children: [Holt.DynamicSupervisor.child_spec(name: Lab.Dynamic)])
     Lab.record_logs(a, book = Lab.book(a))
@@ -513,6 +530,7 @@ defmodule Holt.MovesTest do
     assert Lab.metric(target, :child_states_lost) == 1
   end
 
+  @tag :extended
   test "telemetry and metrics follow a child through its life" do
     options = [distribution: {:static_quorum, 2}, redistribution: :passive, max_restarts: 0]
     %{nodes: [a | _] = nodes} = Lab.cluster(3, default: options)

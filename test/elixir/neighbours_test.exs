@@ -28,6 +28,7 @@ defmodule Holt.NeighboursTest do
   end
 
   for {how, setting, value} <- [{"fail", :rows_deleted, true}, {"hang", :init_ms, :infinity}] do
+    @tag :extended
     test "a new node whose starts #{how} passes on the children that a stop has given it" do
       %{nodes: [a, b]} =
         cluster = Lab.cluster(2, default: [redistribution: :passive, start_ms: :infinity])
@@ -63,6 +64,7 @@ defmodule Holt.NeighboursTest do
     assert Lab.logs(logs, "fail or hang on this node") != []
   end
 
+  @tag :extended
   test "a link does not end a transient child when its partner moves" do
     %{nodes: [a, b] = nodes} = Lab.cluster(2)
     keys = Enum.to_list(1..24)
@@ -111,6 +113,7 @@ defmodule Holt.NeighboursTest do
     Lab.await(fn -> Test.call(a, Holt.Supervisor, :which_children, [:holt_default]) == [] end)
   end
 
+  @tag :extended
   test "all children are in terminate/2 at once beside a node that has started none" do
     %{nodes: [a]} = cluster = Lab.cluster(1, default: [redistribution: :passive, handoff: false])
     keys = Enum.to_list(1..1500)
@@ -128,6 +131,7 @@ defmodule Holt.NeighboursTest do
     :ok = Test.kill(b)
   end
 
+  @tag :extended
   test "starts that are under way when their node stops go elsewhere" do
     %{nodes: [a, b]} = Lab.cluster(2)
     book = Lab.book(a)
@@ -141,6 +145,7 @@ defmodule Holt.NeighboursTest do
     assert Task.await(starts, 60_000) == Lab.once([a], keys)
   end
 
+  @tag :extended
   test "a long call gets its child's shutdown time, and holds up no other child" do
     %{nodes: [a, b]} = Lab.cluster(2, default: [handoff_ms: 300])
     book = Lab.book(a)
@@ -162,6 +167,7 @@ defmodule Holt.NeighboursTest do
     assert Lab.tally(a, keys, :ops) == %{%{kept: 1} => 20}
   end
 
+  @tag :extended
   test "a long poll postpones a move, and the other callers are answered" do
     %{nodes: [a]} = cluster = Lab.cluster(1, default: [handoff_ms: 600_000])
     book = Lab.book(a)
@@ -205,6 +211,7 @@ defmodule Holt.NeighboursTest do
     assert Lab.tally(a, [2], {:add, 1}) == %{ok: 1}
   end
 
+  @tag :extended
   test "only the copies that lose after a netsplit know themselves as duplicates" do
     %{nodes: [a, b] = nodes} = Lab.cluster(2, children: Lab.tree())
     Lab.ready(nodes, Lab.instances())
@@ -237,6 +244,7 @@ defmodule Holt.NeighboursTest do
     assert Enum.filter(later, fn {key, node, _} -> {key, node} in survivors end) == []
   end
 
+  @tag :extended
   test "a state waits for a winner that is down, and holds no slot meanwhile" do
     %{nodes: [a, b] = nodes} = Lab.cluster(2, default: [quarantine_ms: 200])
     Enum.each(nodes, &Lab.record_logs(&1, Lab.book(&1)))

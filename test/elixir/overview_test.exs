@@ -9,6 +9,7 @@ defmodule Holt.OverviewTest do
 
   @options %{name: Lab.Unique, distribution: :local, max_restarts: 0, quarantine_ms: :infinity}
 
+  @tag :extended
   test "each kind of instance has one table" do
     children = [
       Holt.Registry.child_spec(name: Lab.Names, meta: [version: 1]),
@@ -64,6 +65,7 @@ defmodule Holt.OverviewTest do
     Lab.await(fn -> with lines <- lines(a), do: lines == split(expected) || lines end, 10_000)
   end
 
+  @tag :extended
   test "what is down is listed with its reason, and cut short" do
     [a, b] = shared()
     [first | rest] = Test.call(b, Operator, :start_children, [Lab.Unique, 1..25])
@@ -77,6 +79,7 @@ defmodule Holt.OverviewTest do
     assert List.last(lines) == "... and 15 more"
   end
 
+  @tag :extended
   test "a child with a generated id is shown by its start function" do
     [a] = cluster(1, %{ids: :generated})
     spec = Operator.spec(nil, key: 7)
@@ -99,6 +102,7 @@ defmodule Holt.OverviewTest do
     ])
   end
 
+  @tag :extended
   test "frozen members cost one timeout together" do
     [a, b, c, d] = cluster(4, %{}, silence_ms: 600_000)
     [pid] = Test.call(b, Operator, :start_children, [Lab.Unique, [1]])
@@ -113,6 +117,7 @@ defmodule Holt.OverviewTest do
     assert "1 | #{b} | quarantined: its member did not give the reason" in lines
   end
 
+  @tag :extended
   test "a lost member and a lost quorum are shown" do
     [a, b] = cluster(2, %{distribution: {:static_quorum, 2}})
     pids = Test.call(a, Operator, :start_children, [Lab.Unique, 1..10])
@@ -159,6 +164,7 @@ defmodule Holt.OverviewTest do
     :ok = Test.kill(a)
   end
 
+  @tag :extended
   test "a node without instances says so" do
     %{nodes: [a]} = Test.start_cluster(1, env: [holt: [default: false]])
     assert lines(a) == ["No holt instance is running on #{a}."]

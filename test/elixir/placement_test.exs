@@ -9,6 +9,7 @@ defmodule Holt.PlacementTest do
   @moduletag timeout: 180_000
   setup_all do: Kinds.database()
 
+  @tag :extended
   test "ignore after a move or a failover is repeated, and a removal is logged", %{db: db} do
     keys = Kinds.keys(1)
     worker = [restart: :permanent, in_init: {Lab.Starts, :ignore, []}]
@@ -31,6 +32,7 @@ defmodule Holt.PlacementTest do
         do: Lab.await(fn -> Test.call(d, Holt.Supervisor, :which_children, [name]) == [] end)
   end
 
+  @tag :extended
   test "a member that has stopped is no reason to repeat an ignored start for longer" do
     %{nodes: [a, stopped, crashed] = nodes} = Lab.cluster(3)
     spec = Map.put(Holt.Supervisor.child_spec(name: Lab.Unique), :restart, :temporary)
@@ -52,12 +54,14 @@ defmodule Holt.PlacementTest do
     assert may_hold_names?.(crashed)
   end
 
+  @tag :extended
   test "a first start that overruns start_ms is tried on another member" do
     %{nodes: [a, b]} = Lab.cluster(2, default: [start_ms: 1000, redistribution: :passive])
     Lab.set(b, :init_ms, :infinity)
     assert Lab.register(a, 1..20) == Lab.once([a], 1..20)
   end
 
+  @tag :extended
   test "children wait while their strategy refuses every member", %{db: db} do
     keys = Kinds.keys(1, Kinds.all() -- [:leased])
     options = [supervisor: [distribution: Lab.Starts], default: [redistribution: :passive]]
@@ -100,6 +104,7 @@ defmodule Holt.PlacementTest do
     assert Lab.metric(b, :child_start_failures) == 0
   end
 
+  @tag :extended
   test "a stop gives its children to the member that has the fewest", %{db: db} do
     %{nodes: [a, b]} = cluster = Kinds.cluster(2, db, [], default: [redistribution: :passive])
     keys = Kinds.keys(400, Kinds.dynamic())

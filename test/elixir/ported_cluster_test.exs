@@ -4,6 +4,7 @@ defmodule Holt.PortedClusterTest do
   use ExUnit.Case
   alias Holt.Test
 
+  @tag :extended
   test "a joining node's partial member list removes no member, but a deliberate one does" do
     options = [children: [supervisor(members: [], distribution: :local)], connect: false]
     %{nodes: [a, b, new] = nodes} = Test.start_cluster(3, options)
@@ -47,6 +48,7 @@ defmodule Holt.PortedClusterTest do
     Lab.await(fn -> members(a) == [a, new] and Lab.alive([b]) == [] end)
   end
 
+  @tag :extended
   test "a later list does not bring back a member whose removal waits" do
     options = [children: [supervisor(members: [])]]
     %{nodes: [a, b] = nodes} = Test.start_cluster(2, options)
@@ -58,6 +60,7 @@ defmodule Holt.PortedClusterTest do
     Lab.await(fn -> members(a) == nodes end, 30_000)
   end
 
+  @tag :extended
   test "extra keys change neither the size limit nor the choice of UniformDistribution" do
     tree = [supervisor(distribution_strategy: Lab.Ported, spec_bytes_max: 1000)]
     %{nodes: [node]} = Test.start_cluster(1, children: tree)
@@ -128,6 +131,7 @@ defmodule Holt.PortedClusterTest do
         do: assert(Test.call(a, :sys, :get_state, [survivors[key]]) == nodes)
   end
 
+  @tag :extended
   test "a slow loser hides no other name, and gets its exit after its names are gone" do
     tree = [{Holt.Registry, name: Lab.Names, members: :auto}, supervisor(members: :auto)]
     options = [children: tree, env: [holt: [compat: :horde]]]
@@ -162,6 +166,7 @@ defmodule Holt.PortedClusterTest do
         do: assert(Test.call(a, :sys, :get_state, [pid]) == Enum.sort([node(pid), c]))
   end
 
+  @tag :extended
   test "a conflict waits for the winner's record, and not for the registry's next check" do
     tree = [{Holt.Registry, name: Lab.Names}, supervisor([])]
     options = [children: tree, env: [holt: [compat: :horde]]]
@@ -181,6 +186,7 @@ defmodule Holt.PortedClusterTest do
     Lab.await(fn -> Lab.alive(nodes) == [stops: winner] end)
   end
 
+  @tag :extended
   test "as in Horde, an instance without members is alone and waits for no peer" do
     tree = [{Holt.DynamicSupervisor, name: Lab.Dynamic, compat: :horde, settle_ms: 3_600_000}]
 
@@ -190,6 +196,7 @@ defmodule Holt.PortedClusterTest do
     end
   end
 
+  @tag :extended
   test "a start on a node that denies itself logs the remedy" do
     %{nodes: [node]} = Test.start_cluster(1, env: [holt: [node_deny: ["."]]])
     book = Lab.book(node)
@@ -199,6 +206,7 @@ defmodule Holt.PortedClusterTest do
     assert Lab.logs(book, "weight: 0") == [node]
   end
 
+  @tag :extended
   test "without distribution or a running application, a ported supervisor works at once" do
     paths = for app <- [:holt, :elixir], do: :filename.join(:code.lib_dir(app), ~c"ebin")
     args = [~c"-kernel", ~c"logger_level", ~c"none", ~c"-pa" | paths]

@@ -57,6 +57,7 @@ defmodule Holt.PreviousReleaseTest do
   end
 
   for {from, to} <- [old: :new, new: :old] do
+    @tag :extended
     test "a stopping #{from} node passes its queued casts to a #{to} one" do
       args = %{old: @old, new: []}
       default = [distribution: :local]
@@ -78,6 +79,7 @@ defmodule Holt.PreviousReleaseTest do
     end
   end
 
+  @tag :extended
   test "both releases send receipts for handoffs, and flush names on request" do
     supervisor = :holt_supervisor.child_spec(%{name: Lab.Unique, handoff: true})
     type = :holt_entity.child_spec(Lab.Tally, %{distribution: :local})
@@ -145,6 +147,7 @@ defmodule Holt.PreviousReleaseTest do
     end
   end
 
+  @tag :extended
   test "a child with large arguments keeps its groups in a failover to the earlier release" do
     %{nodes: [a]} = cluster = Lab.cluster(1, default: [redistribution: :passive])
     %{1 => pid} = Lab.register(a, [1], {Lab.Worker, :start_link}, large: :binary.copy("x", 9000))
@@ -181,6 +184,7 @@ defmodule Holt.PreviousReleaseTest do
     end
   end
 
+  @tag :extended
   test "a hot upgrade of the NIF is refused unless its sources are the same" do
     %{nodes: [node]} = Lab.cluster(1, args: @old)
     pids = start(node, [{:named, 1}])
@@ -302,6 +306,7 @@ defmodule Holt.PreviousReleaseTest.Postgres do
     Lab.Changes.audit(hd(nodes), db, changes, [@release, "#{Application.spec(:holt, :vsn)}"])
   end
 
+  @tag :extended
   test "an entity of the earlier release takes a call with metadata, and survives a repair" do
     type = :holt_ct_entity
     cluster = Lab.cluster(1, args: @old)

@@ -78,6 +78,7 @@ defmodule Holt.ReachTest do
     assert Kinds.call(third, [inner], :ops) == %{inner => {:exit, :noproc}}
   end
 
+  @tag :extended
   test "a start sees what its caller has written, on whichever node", %{db: db} do
     %{nodes: [a, slow, c] = nodes} = cluster(3, db, Kinds.tree(db, [], @options))
     Kinds.ready(nodes)
@@ -120,6 +121,7 @@ defmodule Holt.ReachTest do
     end
   end
 
+  @tag :extended
   test "singletons of any restart type fail over, unless they have finished", %{db: db} do
     types = [:temporary, :transient]
     running = for kind <- [:singleton, :leased], type <- types, do: {kind, {type, :running}}
@@ -152,6 +154,7 @@ defmodule Holt.ReachTest do
     Kinds.once([last], running ++ done)
   end
 
+  @tag :extended
   test "an ignored singleton starts on any node that has switched it on", %{db: db} do
     keys = Kinds.keys(6, [:singleton]) ++ [{:leased, 1}]
     %{nodes: [off]} = cluster = cluster(1, db, [])

@@ -8,6 +8,7 @@ defmodule Holt.ReleaseTest do
     assert "#{Application.spec(:holt, :vsn)}" =~ ~r/^0\.#{number()}\./
   end
 
+  @tag :extended
   test "the release of a member is known, and is forgotten with its connection" do
     [a, b] = Lab.ready(Lab.cluster(2).nodes)
     refute Test.call(a, :holt_release, :is_before, [b, number()])
@@ -16,6 +17,7 @@ defmodule Holt.ReleaseTest do
     Lab.await(fn -> Test.call(a, :holt_node_facts, :get, [{:holt_release, b}]) == :none end)
   end
 
+  @tag :extended
   test "an instance is not ready while a hello without a number waits for its probe" do
     [a, b] = Lab.ready(Lab.cluster(2).nodes)
     hello = {:holt_hello, Lab.book(b), :holt_default, <<>>, []}
@@ -30,6 +32,7 @@ defmodule Holt.ReleaseTest do
     refute Test.call(a, :holt_release, :is_before, [b, number()])
   end
 
+  @tag :extended
   test "a hello of a release that is too old is refused, with one warning that names the step" do
     [a, b] = Lab.ready(Lab.cluster(2).nodes)
     {book, sender} = {Lab.book(a), Lab.book(b)}

@@ -71,6 +71,7 @@ defmodule Holt.RequestsTest do
   end
 
   @tag :own_nodes
+  @tag :extended
   test "a process that has exited or was lost is not shown", %{a: a, b: b, book: book} do
     kill(start_held(b, :held, book))
     held(book, 2)

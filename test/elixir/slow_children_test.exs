@@ -9,6 +9,7 @@ defmodule Holt.HangingStartsTest do
   @moduletag timeout: 180_000
   setup_all do: Kinds.database()
 
+  @tag :extended
   test "a start that hangs is tried on another member", %{db: db} do
     keys = Kinds.keys(1)
     %{nodes: [old]} = cluster = Kinds.cluster(1, db, keys)
@@ -45,6 +46,7 @@ defmodule Holt.InterruptedStartsTest do
   setup_all do: Kinds.database()
 
   for place <- [:local, :remote] do
+    @tag :extended
     test "the names of a #{place} start that was interrupted are free for the next", %{db: db} do
       %{nodes: [broken, other] = nodes} = cluster = Kinds.cluster(2, db, [])
       Kinds.empty(other, [])
@@ -77,6 +79,7 @@ defmodule Holt.InterruptedStartsTest do
     end
   end
 
+  @tag :extended
   test "a drain interrupts a first start before that counts as slow", %{db: db} do
     %{nodes: [drained, other] = nodes} = Kinds.cluster(2, db, [])
     keys = Kinds.keys(12, Kinds.dynamic())
@@ -112,6 +115,7 @@ defmodule Holt.SlowStartsTest do
     assert Enum.sort(Lab.notes(book)) == Enum.sort(keys)
   end
 
+  @tag :extended
   test "a start that hangs does not hold a stop", %{db: db} do
     keys = Kinds.keys(1)
     worker = [shutdown: :infinity, restart: :permanent]
@@ -135,6 +139,7 @@ defmodule Holt.BacklogTest do
   @moduletag timeout: 180_000
   setup_all do: Kinds.database()
 
+  @tag :extended
   test "a stop waits while a mailbox shrinks", %{db: db} do
     %{node: node, finished: finished, logs: logs} = stop_behind(db, 8, [])
     assert Enum.sort(finished) == Enum.sort(Kinds.keys(1))
@@ -142,6 +147,7 @@ defmodule Holt.BacklogTest do
     assert Enum.uniq(Map.values(Kinds.call(node, [child: 1, named: 1], :ops))) == [%{last: 1}]
   end
 
+  @tag :extended
   test "a stop does not wait beyond a shutdown that was given", %{db: db} do
     %{finished: finished, logs: logs} = stop_behind(db, 24, shutdown: 5000)
     assert finished == []

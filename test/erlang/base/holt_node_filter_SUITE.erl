@@ -19,10 +19,12 @@ all() ->
         patterns_match,
         allow_list_decides_alone,
         default_deny_adds_to_the_users_list,
-        invalid_patterns_are_refused,
-        excluded_node_has_no_peers_and_no_children,
-        members_refuse_a_node_without_the_filter
-    ].
+        invalid_patterns_are_refused
+    ] ++
+        holt_ct:extended([
+            excluded_node_has_no_peers_and_no_children,
+            members_refuse_a_node_without_the_filter
+        ]).
 
 end_per_testcase(_Case, _Config) ->
     holt_test:stop().

@@ -22,17 +22,16 @@
 -import(holt_test, [call/2, call/4]).
 
 all() ->
-    [
-        discovery_is_off_by_default,
-        wrong_setting_names_itself,
-        only_gossip_needs_crypto,
-        static_list_reconnects_and_reports,
-        excluded_nodes_are_not_connected,
-        unlisted_node_stays_connected,
-        faulty_source_does_not_stop_the_application,
-        booting_node_meets_its_peers_before_it_starts_children,
-        silent_source_does_not_block_the_boot
-    ].
+    [discovery_is_off_by_default, faulty_source_does_not_stop_the_application] ++
+        holt_ct:extended([
+            wrong_setting_names_itself,
+            only_gossip_needs_crypto,
+            static_list_reconnects_and_reports,
+            excluded_nodes_are_not_connected,
+            unlisted_node_stays_connected,
+            booting_node_meets_its_peers_before_it_starts_children,
+            silent_source_does_not_block_the_boot
+        ]).
 
 end_per_testcase(_Case, _Config) ->
     holt_test:stop().

@@ -34,21 +34,23 @@ suite() ->
     [{timetrap, {minutes, 10 + increments() div 10000}}].
 
 all() ->
-    [postgres_loses_and_doubles_nothing, overload_loses_and_doubles_nothing] ++
-        [
-            Case
-         || increments() =:= 0,
-            Case <- [
-                stale_copy_checks_its_token_after_a_heal,
-                netsplit_loses_changes_without_the_token_check,
-                map_survives_a_kill_and_a_deploy,
-                late_joiner_does_not_take_its_empty_map_for_the_state,
-                minority_runs_no_entities_with_a_quorum,
-                upgraded_entities_avoid_older_nodes,
-                retried_calls_leave_a_frozen_node
-                | holt_ct:extended([overload_does_not_lower_the_rate_of_success])
-            ]
-        ].
+    Counting = [postgres_loses_and_doubles_nothing] ++
+        holt_ct:extended([overload_loses_and_doubles_nothing]),
+    case increments() of
+        0 -> Counting ++ scenarios();
+        _ -> Counting
+    end.
+
+scenarios() ->
+    [stale_copy_checks_its_token_after_a_heal, map_survives_a_kill_and_a_deploy] ++
+        holt_ct:extended([
+            netsplit_loses_changes_without_the_token_check,
+            late_joiner_does_not_take_its_empty_map_for_the_state,
+            minority_runs_no_entities_with_a_quorum,
+            upgraded_entities_avoid_older_nodes,
+            retried_calls_leave_a_frozen_node,
+            overload_does_not_lower_the_rate_of_success
+        ]).
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(proplists:get_value(db, Config)).

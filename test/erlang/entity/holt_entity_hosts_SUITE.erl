@@ -20,22 +20,24 @@ suite() ->
 
 all() ->
     [
-        entity_is_a_process_and_a_name,
-        first_call_loads_no_code_of_entities,
-        call_to_a_new_peer_keeps_its_deadline_chain_and_metadata,
-        stop_waits_for_deferred_replies,
-        joiner_serves_before_it_has_settled,
-        node_without_the_database_takes_nothing,
-        unconnected_node_leaves_the_alarms_to_the_cluster,
-        table_that_refuses_the_lease_has_its_alarms,
         failing_named_alarms_run_again_when_their_node_stops,
-        call_ends_when_the_last_newer_node_stops,
-        joiner_is_not_awaited_until_it_has_the_map,
-        save_waits_for_a_member_while_another_joins,
         activation_waits_for_the_writes_of_a_lost_node,
-        node_that_cannot_catch_up_leaves_its_entities_to_the_others,
-        skew_evens_out_unless_the_user_objects
-    ].
+        node_that_cannot_catch_up_leaves_its_entities_to_the_others
+    ] ++
+        holt_ct:extended([
+            entity_is_a_process_and_a_name,
+            first_call_loads_no_code_of_entities,
+            call_to_a_new_peer_keeps_its_deadline_chain_and_metadata,
+            stop_waits_for_deferred_replies,
+            joiner_serves_before_it_has_settled,
+            node_without_the_database_takes_nothing,
+            unconnected_node_leaves_the_alarms_to_the_cluster,
+            table_that_refuses_the_lease_has_its_alarms,
+            call_ends_when_the_last_newer_node_stops,
+            joiner_is_not_awaited_until_it_has_the_map,
+            save_waits_for_a_member_while_another_joins,
+            skew_evens_out_unless_the_user_objects
+        ]).
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(proplists:get_value(db, Config)).

@@ -20,10 +20,8 @@ suite() ->
     [{timetrap, {minutes, 10 + goal() div 10000}}].
 
 all() ->
-    [
-        each_transfer_arrives_once,
-        casts_before_the_save_are_found_out
-    ] ++ holt_ct:extended([map_survives_a_kill_and_a_deploy]).
+    [each_transfer_arrives_once] ++
+        holt_ct:extended([casts_before_the_save_are_found_out, map_survives_a_kill_and_a_deploy]).
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(proplists:get_value(db, Config)).

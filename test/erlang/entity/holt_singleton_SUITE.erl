@@ -17,12 +17,8 @@ suite() ->
     [{timetrap, {minutes, 5}}].
 
 all() ->
-    [
-        without_a_store_it_converges,
-        lease_fences_through_faults,
-        sigterm_hands_the_lease_over_at_once,
-        wrong_use_names_the_option
-    ].
+    [lease_fences_through_faults, sigterm_hands_the_lease_over_at_once] ++
+        holt_ct:extended([without_a_store_it_converges, wrong_use_names_the_option]).
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(proplists:get_value(db, Config)).

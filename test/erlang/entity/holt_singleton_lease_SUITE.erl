@@ -17,7 +17,8 @@ suite() ->
     [{timetrap, {minutes, 2}}].
 
 all() ->
-    [failing_nodes_back_off, the_tree_is_dead_at_the_release, attempts_take_turns].
+    [failing_nodes_back_off, the_tree_is_dead_at_the_release] ++
+        holt_ct:extended([attempts_take_turns]).
 
 failing_nodes_back_off(_Config) ->
     [A, B] = Nodes = cluster(2),

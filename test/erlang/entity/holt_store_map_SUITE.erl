@@ -20,11 +20,13 @@ suite() ->
 
 all() ->
     [
-        tokens_rank_states,
-        load_needs_every_save_and_delete_of_all_nodes_but_one,
         early_writes_cannot_hide_the_states_of_a_previous_release,
         first_state_stays_after_a_netsplit
-    ].
+    ] ++
+        holt_ct:extended([
+            tokens_rank_states,
+            load_needs_every_save_and_delete_of_all_nodes_but_one
+        ]).
 
 tokens_rank_states(_Config) ->
     Previous = 1000,

@@ -22,14 +22,16 @@ suite() ->
 all() ->
     [
         only_a_node_that_is_worse_off_gives_up,
-        role_without_a_privilege_is_not_ready,
         locked_table_delays_a_start_and_no_stop,
-        idle_node_sends_only_its_polls,
-        drained_cluster_leaves_the_alarms_to_another,
-        store_errors_do_not_lengthen_the_pause_of_an_alarm,
-        store_may_refuse_the_id_of_the_checks,
         store_that_refuses_the_id_is_judged_by_its_writes
-    ].
+    ] ++
+        holt_ct:extended([
+            role_without_a_privilege_is_not_ready,
+            idle_node_sends_only_its_polls,
+            drained_cluster_leaves_the_alarms_to_another,
+            store_errors_do_not_lengthen_the_pause_of_an_alarm,
+            store_may_refuse_the_id_of_the_checks
+        ]).
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(proplists:get_value(db, Config)).

@@ -14,21 +14,23 @@
 
 all() ->
     [
-        members_are_seen_on_all_nodes,
         processes_join_from_afar,
         processes_that_cannot_join_from_afar,
         joining_from_all_nodes_is_joining_once,
         one_message_goes_to_each_node,
         messages_arrive_in_order,
         members_of_all_nodes_are_asked,
-        members_are_asked_while_nodes_fail,
-        busy_link_holds_up_nobody_else,
         cut_is_bridged_by_who_reaches_both,
         process_in_many_groups_dies,
         lost_node_is_one_message,
-        scope_is_held_by_a_daemon,
         strangers_are_not_heard
-    ].
+    ] ++
+        holt_ct:extended([
+            members_are_seen_on_all_nodes,
+            members_are_asked_while_nodes_fail,
+            busy_link_holds_up_nobody_else,
+            scope_is_held_by_a_daemon
+        ]).
 
 init_per_suite(Config) ->
     [{nodes, holt_ct:start_nodes(3, holt_ct_cluster:no_overlap())} | Config].

@@ -10,15 +10,15 @@
 -import(holt_test, [call/2, call/4]).
 
 all() ->
-    [
-        ready_covers_every_instance_that_a_peer_runs,
-        refused_handshake_keeps_only_new_nodes_unready,
-        hanging_node_is_the_only_one_without_an_answer,
-        singleton_stays_until_its_successor_can_start,
-        singleton_neither_delays_nor_fails_the_boot,
-        settings_and_signals,
-        wrong_option_names_itself
-    ].
+    [refused_handshake_keeps_only_new_nodes_unready] ++
+        holt_ct:extended([
+            ready_covers_every_instance_that_a_peer_runs,
+            hanging_node_is_the_only_one_without_an_answer,
+            singleton_stays_until_its_successor_can_start,
+            singleton_neither_delays_nor_fails_the_boot,
+            settings_and_signals,
+            wrong_option_names_itself
+        ]).
 
 end_per_testcase(_Case, _Config) ->
     holt_test:stop().

@@ -9,15 +9,15 @@
 -import(holt_test, [call/2, call/4]).
 
 all() ->
-    [
-        nothing_returns_after_a_deploy,
-        nothing_returns_after_an_eviction,
-        nothing_returns_after_forgetting,
-        a_joiner_sees_no_deleted_entry,
-        finished_children_leave_no_memory,
-        a_reader_hands_over_what_it_holds,
-        a_key_outlives_many_restarts
-    ].
+    [nothing_returns_after_a_deploy] ++
+        holt_ct:extended([
+            nothing_returns_after_an_eviction,
+            nothing_returns_after_forgetting,
+            a_joiner_sees_no_deleted_entry,
+            finished_children_leave_no_memory,
+            a_reader_hands_over_what_it_holds,
+            a_key_outlives_many_restarts
+        ]).
 
 end_per_testcase(_Case, _Config) ->
     holt_test:stop().

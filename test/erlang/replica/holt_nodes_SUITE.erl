@@ -17,17 +17,19 @@ all() ->
     [
         node_is_killed_and_its_names_vanish,
         node_comes_back_under_its_name,
-        node_stops_in_order,
-        default_instance_logs_only_when_used,
         two_holders_meet,
-        link_is_cut_and_heals,
-        distribution_starts_after_the_instance,
-        distribution_starts_and_stops_again,
-        distribution_starts_under_an_orphan,
-        hidden_node_takes_part,
-        chaos_ends_in_agreement,
-        overlapping_partitions_are_warned_of_once
-    ].
+        chaos_ends_in_agreement
+    ] ++
+        holt_ct:extended([
+            node_stops_in_order,
+            default_instance_logs_only_when_used,
+            link_is_cut_and_heals,
+            distribution_starts_after_the_instance,
+            distribution_starts_and_stops_again,
+            distribution_starts_under_an_orphan,
+            hidden_node_takes_part,
+            overlapping_partitions_are_warned_of_once
+        ]).
 
 init_per_testcase(Case, Config) ->
     [{registry, Case} | Config].

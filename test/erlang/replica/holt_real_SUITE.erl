@@ -29,12 +29,10 @@
 -define(SLOW_PROBES, #{probe_ms => 4000, vouch_ms => 16000}).
 
 all() ->
-    [
-        partial_cuts_split_no_names,
-        halves_meet_again,
-        roots_are_killed
-    ] ++
+    [partial_cuts_split_no_names] ++
         holt_ct:extended([
+            halves_meet_again,
+            roots_are_killed,
             daemon_sees_both_halves,
             node_is_killed_and_restarted,
             replicas_are_killed_under_load,

@@ -13,21 +13,20 @@
 -define(CHILDREN, 30).
 
 all() ->
-    [
-        children_leave_a_frozen_node,
-        new_work_avoids_a_suspect,
-        no_call_waits_for_the_only_peer,
-        abandoned_start_is_not_carried_out_later,
-        no_call_waits_for_a_frozen_daemon,
-        daemon_drops_a_frozen_node,
-        infinity_leaves_it_to_the_connection,
-        idle_instances_send_nothing,
-        goodbye_passes_a_busy_connection,
-        goodbye_waits_for_a_suspect,
-        goodbye_does_not_wait_for_a_silent_node,
-        children_do_not_wait_for_a_silent_target,
-        wrong_setting_is_refused
-    ].
+    [children_leave_a_frozen_node, abandoned_start_is_not_carried_out_later] ++
+        holt_ct:extended([
+            new_work_avoids_a_suspect,
+            no_call_waits_for_the_only_peer,
+            no_call_waits_for_a_frozen_daemon,
+            daemon_drops_a_frozen_node,
+            infinity_leaves_it_to_the_connection,
+            idle_instances_send_nothing,
+            goodbye_passes_a_busy_connection,
+            goodbye_waits_for_a_suspect,
+            goodbye_does_not_wait_for_a_silent_node,
+            children_do_not_wait_for_a_silent_target,
+            wrong_setting_is_refused
+        ]).
 
 end_per_testcase(_Case, _Config) ->
     holt_test:stop().

@@ -15,20 +15,22 @@ suite() ->
 all() ->
     [
         no_call_is_lost_in_many_moves,
-        each_vocabulary_carries_the_state,
         failed_move_leaves_the_process_running,
         uncooperative_processes_move,
         deploy_keeps_state_and_groups,
-        processes_under_a_local_supervisor_survive_sigterm,
-        local_supervisor_may_start_slowly_and_by_via_name,
-        state_outlives_a_target_that_cannot_start,
-        processes_wait_for_the_application_of_a_new_node,
-        rebalance_plans_and_runs_at_a_rate,
-        supervised_child_has_its_state_before_a_via_call,
-        heal_gives_the_winner_the_state_of_the_loser,
-        static_quorum_stops_and_restarts_processes,
-        membership_changes_apply_to_all_parts
-    ].
+        processes_under_a_local_supervisor_survive_sigterm
+    ] ++
+        holt_ct:extended([
+            each_vocabulary_carries_the_state,
+            local_supervisor_may_start_slowly_and_by_via_name,
+            state_outlives_a_target_that_cannot_start,
+            processes_wait_for_the_application_of_a_new_node,
+            rebalance_plans_and_runs_at_a_rate,
+            supervised_child_has_its_state_before_a_via_call,
+            heal_gives_the_winner_the_state_of_the_loser,
+            static_quorum_stops_and_restarts_processes,
+            membership_changes_apply_to_all_parts
+        ]).
 
 init_per_testcase(_Case, Config) ->
     Config.

@@ -15,14 +15,11 @@
 -define(WRITES, 3000).
 
 all() ->
-    [
-        rolling_deploy,
-        rolling_kill_keeps_the_quorum,
-        saved_state_follows_a_move,
-        shutdown_flushes_the_map,
-        last_node_beside_holtd_stops
-    ] ++
+    [rolling_deploy, shutdown_flushes_the_map] ++
         holt_ct:extended([
+            rolling_kill_keeps_the_quorum,
+            saved_state_follows_a_move,
+            last_node_beside_holtd_stops,
             rolling_deploy_with_active_redistribution,
             rolling_deploy_keeps_the_quorum,
             scale_to_one,

@@ -10,14 +10,14 @@
 -import(holt_ct_deploy, [on_each/2, await_once/2, settle/2]).
 
 all() ->
-    [
-        caller_sees_the_name_come_and_go,
-        concurrent_starts,
-        concurrent_starts_with_active_redistribution,
-        concurrent_starts_with_a_fun_argument,
-        quarantine_expires,
-        new_node_retries_quarantined_children
-    ].
+    [caller_sees_the_name_come_and_go] ++
+        holt_ct:extended([
+            concurrent_starts,
+            concurrent_starts_with_active_redistribution,
+            concurrent_starts_with_a_fun_argument,
+            quarantine_expires,
+            new_node_retries_quarantined_children
+        ]).
 
 suite() ->
     [{timetrap, {minutes, 3}}].
