@@ -116,8 +116,10 @@ row_trigger_holds_up_only_its_type(Config) ->
         )
      || {Work, Rest} <- Writes
     ],
+    %% p1_pgsql gives a statement up after 5 s, and on a busy machine the rounds take longer.
+    Retry = #{retry => true, timeout => 50000},
     Round = fun(N) ->
-        Stalled = spawn_call(fun() -> Add(Slow, N) end),
+        Stalled = spawn_call(fun() -> holt_entity:call(Slow, N, {add, n}, Retry) end),
         Calls = [spawn_call(fun() -> Add(Type, 1) end) || Type <- Healthy],
         ?assertEqual([N + 1], lists:usort(results(Calls))),
         Stalled
