@@ -52,6 +52,23 @@ defmodule Holt.SettlingTest do
              [[:saved]]
   end
 
+  test "a process restarts if the map heals after the supervisor", %{nodes: [a, b, c] = nodes} do
+    split(nodes)
+    keys = keys(:late_map)
+    stale = start(c, keys, :plain)
+    save(a, keys)
+
+    replica = :holt_replica.process_name(Lab.Saved)
+    :ok = Test.call(c, :sys, :suspend, [replica])
+    :ok = Test.heal()
+    Lab.await(fn -> Test.call(c, Settling, :awaiting_maps, []) > 0 end)
+    :ok = Test.call(c, :sys, :resume, [replica])
+
+    Netsplit.await_replicated(nodes)
+    assert without_item(b, keys) == []
+    assert for({key, pid} <- Kinds.once(nodes, keys), stale[key] == pid, do: key) == []
+  end
+
   test "a process runs on if it has missed nothing", %{nodes: [a, b, c] = nodes} do
     save(a, keys(:take))
     Netsplit.await_replicated(nodes)

@@ -11,6 +11,16 @@ defmodule Holt.StoppingWritesTest do
     assert :holt_nif.child_give(Stopping.Sup, :id, 0) == {:invalid, :no_instance}
   end
 
+  test "a map refuses writes after its flush for a stop, but not after one for a pause" do
+    start_supervised!({Holt.Crdt, name: Stopping.Map})
+    :ok = :holt_causal.flush(Stopping.Map, :pause)
+    Holt.Crdt.put(Stopping.Map, :key, 1)
+    :ok = :holt_causal.flush(Stopping.Map, :stop)
+    assert_raise ArgumentError, fn -> Holt.Crdt.put(Stopping.Map, :key, 2) end
+    assert_raise ArgumentError, fn -> Holt.Crdt.delete(Stopping.Map, :key) end
+    assert Holt.Crdt.get(Stopping.Map, :key) == 1
+  end
+
   test "a registry refuses to delete metadata once the map that holds it is stopping" do
     meta = :holt_meta.name(Stopping.Names)
     start_supervised!({Holt.Registry, name: Stopping.Names, meta: [key: 1]})

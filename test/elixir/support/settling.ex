@@ -36,6 +36,14 @@ defmodule Lab.Settling do
 
   defp get(key), do: Holt.Crdt.get(Lab.Saved, key, [])
 
+  @doc "Counts the checks after a netsplit that are waiting for a map to catch up."
+  def awaiting_maps do
+    Enum.count(Process.list(), fn pid ->
+      {_, stack} = Process.info(pid, :current_stacktrace) || {:current_stacktrace, []}
+      Enum.any?(stack, &match?({:holt_settling, :catch_up, _, _}, &1))
+    end)
+  end
+
   @doc "Starts a named process through a local supervisor, so that no keeper is its ancestor."
   def register_local(key),
     do: Holt.register(key, {Lab.Worker, :start_local, [[key: key] ++ Lab.Saving.options()]}, [])

@@ -17,7 +17,7 @@ suite() ->
     [{timetrap, {minutes, 2}}].
 
 all() ->
-    [failing_nodes_back_off, the_tree_is_dead_at_the_release] ++
+    [failing_nodes_back_off, the_tree_is_dead_at_the_release, failed_renewal_is_repeated] ++
         holt_ct:extended([attempts_take_turns]).
 
 failing_nodes_back_off(_Config) ->
@@ -62,6 +62,18 @@ the_tree_is_dead_at_the_release(_Config) ->
     ?assertEqual({slow, [], []}, call(Node, ?MODULE, play, [slow])),
     ?assertMatch([_ | _], call(Node, ets, lookup, [seen, terminated])),
     ?assertEqual([], call(Node, ?MODULE, exit_normally, [])).
+
+failed_renewal_is_repeated(_Config) ->
+    [Node] = cluster(1),
+    ok = call(Node, ?MODULE, fail_one_renewal, []).
+
+fail_one_renewal() ->
+    ok = refuse(once),
+    _ = start(#{id => job, start => {gen_event, start_link, []}}, #{lease_ms => 9000}, node()),
+    {ok, Pid} = holt_singleton:await(job, 10000),
+    holt_ct:wait_until(fun() -> seen(renewed) =/= [] end, 30000),
+    ?assertEqual({[], []}, {ets:lookup(store, refusal), seen(alive_at_release)}),
+    ?assertEqual(Pid, holt_singleton:whereis(job)).
 
 attempts_take_turns(_Config) ->
     [Node] = cluster(1),
@@ -242,8 +254,13 @@ renew(0) ->
     ok;
 renew(_Ms) ->
     case ets:lookup(store, refusal) of
-        [{refusal, Why}] -> {error, Why};
-        [] -> ok
+        [{refusal, once}] ->
+            true = ets:delete(store, refusal),
+            {error, down};
+        [{refusal, Why}] ->
+            {error, Why};
+        [] ->
+            see(renewed, true)
     end.
 
 %%--------------------------------------------------------------------

@@ -475,15 +475,24 @@ monitor_that_is_slow_misses_nobody(Config) ->
     end),
     {messages, Queued} = process_info(self(), messages),
     ?assert(length([Change || {R, _, _, _} = Change <- Queued, R =:= Ref]) < 1000),
+    %% This process counts as slow by now, so it can hear of this join only as a difference.
+    Late = holt_ct:start(),
+    {Monitor, monitor} = holt_events_table:find(Scope, Ref),
+    Events = fun() -> [M || {holt, _, _, _} = M <- element(2, process_info(Monitor, messages))] end,
+    true = erlang:suspend_process(Monitor),
+    ok = holt_group:join(Scope, room, Late),
+    holt_ct:wait_until(fun() -> Events() =/= [] end),
+    true = erlang:resume_process(Monitor),
+    holt_ct:await_equal([], Events),
     [
         receive
             {noise, N} -> ok
         end
      || N <- lists:seq(1, 1000)
     ],
-    ok = await_members(Ref, lists:sort(Pids), []),
+    ok = await_members(Ref, lists:sort([Late | Pids]), []),
     ok = holt_group:demonitor(Scope, Ref),
-    ok = stop(Pids).
+    ok = stop([Late | Pids]).
 
 await_members(_Ref, Expected, Expected) ->
     ok;
