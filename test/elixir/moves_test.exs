@@ -562,6 +562,24 @@ defmodule Holt.MovesTest do
     assert Enum.map(metrics, &Lab.metric(home, &1)) == [3, 1, 1, 1, 1, 0]
   end
 
+  test "a third member starts with the state if the target of a move is lost" do
+    %{nodes: [a, b, c]} = Lab.cluster(3, default: [distribution: :local, redistribution: :passive])
+    Lab.register(a, [1], {Lab.Worker, :start_link}, restart: :permanent)
+    Lab.tally(a, [1], {:add, :before})
+    Lab.set(b, :init_ms, :infinity)
+    Test.call(a, :erlang, :spawn, [Holt, :move, [1, b]])
+    Lab.await(fn -> Lab.alive([b]) != [] end)
+
+    Test.call(a, :erlang, :spawn, [Holt, :drain, []])
+    weights = fn -> Test.call(c, Holt.Cluster, :attributes, [:holt_default]) end
+    Lab.await(fn -> weights.()[{:holt_default, a}].weight == 0 end)
+    :ok = Test.kill(b)
+
+    assert node(Lab.once([a, c], [1])[1]) == c
+    assert Lab.tally(c, [1], :ops) == %{%{before: 1} => 1}
+    assert Lab.metric(c, :child_states_lost) == 0
+  end
+
   # Returns a node whose logs go to the book, and one that is not connected yet.
   defp with_slow_module(options) do
     %{nodes: [a]} = cluster = Lab.cluster(1, default: options)

@@ -18,13 +18,12 @@ suite() ->
     [{timetrap, {minutes, 3}}].
 
 all() ->
-    [drain_and_stop_lose_nothing] ++
+    [drain_and_stop_lose_nothing, daemon_is_no_second_copy_beside_a_node] ++
         holt_ct:extended([
             rebalance_and_strays_lose_nothing,
             passivation_loses_nothing_with_local_placement,
             first_save_that_timed_out_replaces_no_later_state,
             save_that_timed_out_undoes_no_delete,
-            daemon_is_no_second_copy_beside_a_node,
             stop_leaves_a_lagging_node_to_the_heir,
             stopped_type_sends_its_peers_no_invalid_version,
             saves_of_a_node_that_has_left_are_awaited,
