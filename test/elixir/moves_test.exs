@@ -571,8 +571,9 @@ defmodule Holt.MovesTest do
     Lab.await(fn -> Lab.alive([b]) != [] end)
 
     Test.call(a, :erlang, :spawn, [Holt, :drain, []])
-    weights = fn -> Test.call(c, Holt.Cluster, :attributes, [:holt_default]) end
-    Lab.await(fn -> weights.()[{:holt_default, a}].weight == 0 end)
+    supervisor = Test.call(c, :holt_names, :supervisor, [:holt_default])
+    weights = fn -> Test.call(c, Holt.Cluster, :attributes, [supervisor]) end
+    Lab.await(fn -> weights.()[{supervisor, a}].weight == 0 end)
     :ok = Test.kill(b)
 
     assert node(Lab.once([a, c], [1])[1]) == c
