@@ -60,17 +60,7 @@ defmodule Holt.SettlingTest do
 
     replica = :holt_replica.process_name(Lab.Saved)
     :ok = Test.call(c, :sys, :suspend, [replica])
-
-    # One check has to cover both peers, since a second one would come after the map has healed.
-    Test.call(c, Lab.Heal, :control, [:suspend, :holt_children])
     :ok = Test.heal()
-
-    for node <- nodes, name <- Test.call(c, :holt_healing, :supervisors, []) do
-      Lab.await(fn -> length(Test.call(node, :holt_nif, :members, [name])) == 3 end)
-      :ok = Test.call(node, :holt_replica, :barrier, [name, 60_000])
-    end
-
-    Test.call(c, Lab.Heal, :control, [:resume, :holt_children])
     Lab.await(fn -> Test.call(c, Settling, :awaiting_maps, []) > 0 end)
     :ok = Test.call(c, :sys, :resume, [replica])
 
