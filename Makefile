@@ -488,7 +488,7 @@ flakes:
 	@tools/require test-all
 	@$(CLEAN_ENV) JOBS=$(JOBS) tools/flakes
 
-## release-check Run the checks that .ci/run leaves out (needs micromamba; RESUME=1)
+## release-check Run all tests on each toolchain, and the sanitizers (needs micromamba; RESUME=1)
 .PHONY: release-check
 release-check:
 	@$(CLEAN_ENV) tools/release-check
