@@ -127,7 +127,7 @@ holt_replica_new(struct holt_replica **out, const struct holt_config *config,
   replica->self->rule = (enum holt_rule)(config->policy >> 8 & 0xffu);
   holt_presence_of(replica->self)->sight = HOLT_SIGHT_CONNECTED;
   holt_rows_show(&replica->rows, replica->self, true);
-  holt__reconfig_init(replica);
+  holt__reconfig_init(replica, holt_has_children(replica) ? now->wall_ms : 0);
   *out = replica;
   return 0;
 }
@@ -181,7 +181,7 @@ holt_replica_rename(struct holt_replica *replica, uint64_t actor,
   holt_rows_show(&replica->rows, replica->self, true);
   if (rv == 0) {
     holt__peers_drop(replica, now->mono_ms);
-    holt__reconfig_init(replica);
+    holt__reconfig_init(replica, replica->voting.started_ms);
     holt__map_renamed(replica);
     holt__children_renamed(replica);
   }
@@ -273,6 +273,11 @@ holt_replica_poll(struct holt_replica *replica, const struct holt_time *now,
   holt__sync_expire(replica, now);
   if (replica->news && holt__news_tell(replica, effect)) {
     return; /* Before those who have gone are freed. */
+  }
+  if (holt_is_restating(replica)) {
+    size_t budget = HOLT_SLICE_ROWS;
+    holt__restate_some(replica, &budget);
+    return; /* The host polls again at once. */
   }
   const bool more = background(replica, now);
   /* A row may give way while contests are looked at. */

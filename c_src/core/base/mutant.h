@@ -123,10 +123,22 @@
   XX(105, SETTLED_UNHEARD, "a member settles before it has the claims")        \
   XX(106, MAP_BEHIND, "reads are checked before the map has caught up")        \
   XX(107, ENDED_SAVES, "a copy that the majority has ended is no duplicate")   \
-  XX(108, SILENCE_MISSED, "an unnoticed netsplit causes no check")
+  XX(108, SILENCE_MISSED, "an unnoticed netsplit causes no check")             \
+  XX(109, MEETING_HEALS, "a first meeting counts as the end of a netsplit")    \
+  XX(110, WOKEN_WRITES, "a replaced child writes after a pause")               \
+  XX(111, TAKEOVER_SWAPS, "a takeover beats the owner's unconfirmed claim")    \
+  XX(112, EQUAL_MISSED, "a write of an equal value counts as a change")
 
 /* True in the build of that mutant only. */
 #define holt_mutant(name) (HOLT_MUTANT == HOLT_MUTANT_##name)
+
+/* A fault that release 0.6.0 has.  The simulator plants all of those in single
+ * replicas, to mix members of that release with current ones. */
+#ifdef HOLT_VERIFY
+#define holt_lacks_fix(replica, name) (holt_mutant(name) || (replica)->is_0_6_0)
+#else
+#define holt_lacks_fix(replica, name) ((void)(replica), holt_mutant(name))
+#endif
 
 #define HOLT_MUTANT_NUMBER(number, name, text) HOLT_MUTANT_##name = number,
 enum holt_mutant_number {

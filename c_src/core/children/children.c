@@ -37,6 +37,7 @@ holt__children_renamed(struct holt_replica *replica)
   children->settling.checking = false;
   children->original = 0;
   children->returned = 0;
+  children->unsent_to = 0;
   holt__notices_release(replica, UINT64_MAX, 0);
   holt__standing_anew(replica);
   holt__vacancy_found(replica, 0);
@@ -287,16 +288,6 @@ holt__child_reclaim(struct holt_replica *replica,
   return put(replica, siblings, &child, claim, entry->stamp);
 }
 
-/* A waking member must not outrank a takeover that is on its way. */
-static struct holt_claim
-restated(const struct holt_replica *replica, struct holt_claim claim)
-{
-  if (holt__is_waking(replica) && holt_claim_is_confirmed(&claim)) {
-    claim.basis--;
-  }
-  return claim;
-}
-
 /* The host says that it runs here. */
 static int
 run(struct holt_replica *replica, const struct holt_time *now,
@@ -319,7 +310,7 @@ run(struct holt_replica *replica, const struct holt_time *now,
   }
   struct holt_claim claim = holt_claim_of(record);
   if (is_ours(replica, &claim)) {
-    claim = restated(replica, claim);
+    claim = holt__restated(replica, claim);
     return put(replica, &siblings, child, &claim, record->stamp);
   }
   return holt__is_there(replica, claim.owner)
@@ -367,7 +358,8 @@ holt_child_renew(struct holt_replica *replica, const uint8_t *id,
                                         .key_size = id_size,
                                         .value = child.value,
                                         .value_size = child.value_size };
-  const struct holt_claim claim = restated(replica, holt_claim_of(record));
+  const struct holt_claim claim =
+    holt__restated(replica, holt_claim_of(record));
   uint8_t bytes[HOLT_CLAIM_BYTES];
   holt_claim_write(bytes, &claim);
   const int rv = holt__map_renew(replica, &siblings, &payload, bytes);
@@ -441,8 +433,26 @@ outranks(const struct holt_replica *replica, const struct holt_map_entry *left,
            : holt__map_is_newer(replica, left, right);
 }
 
+/* Whether the rival is a takeover that ranks higher only by its epoch.  Without
+ * a majority both claims stay unconfirmed, so each side of a netsplit would lose
+ * all its processes to the other's new copies.  Only the older claim answers,
+ * and keeps its timestamp, so two owners cannot take turns. */
+static bool
+is_later_takeover(const struct holt_replica *replica,
+                  const struct holt_map_entry *entry,
+                  const struct holt_map_entry *rival)
+{
+  const struct holt_claim own = holt_claim_of(entry);
+  const struct holt_claim other = holt_claim_of(rival);
+  return !holt_claim_is_confirmed(&own) && other.former != 0 &&
+         other.basis == own.basis && other.epoch >= own.epoch &&
+         holt_claim_leads(&other) == holt_claim_leads(&own) &&
+         rival->stamp > entry->stamp &&
+         !holt_lacks_fix(replica, TAKEOVER_SWAPS);
+}
+
 /* An owner clears away the claims that it has beaten, and restores its own if a
- * lower one has replaced it while the owner was running. */
+ * lower one or a later takeover has replaced it while the owner was running. */
 static bool
 reasserts(const struct holt_replica *replica,
           const struct holt_map_entry *entry,
@@ -452,19 +462,19 @@ reasserts(const struct holt_replica *replica,
   const struct holt_claim other = holt_claim_of(winner);
   return is_ours(replica, &own) && is_by_owner(replica, entry) &&
          (entry == winner ||
-          (holt_claim_outranks(&own, &other) &&
+          ((holt_claim_outranks(&own, &other) ||
+            is_later_takeover(replica, entry, winner)) &&
            !holt__slept_through(replica, winner) && !holt_mutant(EVICTED)));
 }
 
 /* The owner of a beaten claim counts as displaced.  If the winning copy turns
  * out to be stale, that member gets the child, and its copy runs on. */
 static void
-note_rival(const struct holt_replica *replica, struct holt_map_entry *entry,
+note_rival(const struct holt_replica *replica, struct holt_claim *claim,
            const struct holt_siblings *siblings)
 {
-  struct holt_claim claim = holt_claim_of(entry);
-  if (!holt_children_of(replica)->settling.away || !is_ours(replica, &claim) ||
-      holt_claim_is_confirmed(&claim)) {
+  if (!holt_children_of(replica)->settling.away || !is_ours(replica, claim) ||
+      holt_claim_is_confirmed(claim)) {
     return;
   }
   for (size_t i = 0; i < siblings->count; i++) {
@@ -472,11 +482,25 @@ note_rival(const struct holt_replica *replica, struct holt_map_entry *entry,
       holt_entry_at(holt_entries_of(replica), siblings->visible[i]);
     const uint64_t owner =
       sibling->type == HOLT_ENTRY_CLAIM ? holt_claim_of(sibling).owner : 0;
-    if (owner != claim.owner && holt__is_there(replica, owner) &&
-        !holt__is_there(replica, claim.former)) {
-      claim.former = owner;
+    if (owner != claim->owner && holt__is_there(replica, owner) &&
+        !holt__is_there(replica, claim->former)) {
+      claim->former = owner;
     }
   }
+}
+
+/* A restored claim has to win on every member, by the rule of every release. */
+static void
+amend(const struct holt_replica *replica, struct holt_map_entry *entry,
+      const struct holt_siblings *siblings)
+{
+  const struct holt_map_entry *const winner =
+    holt__map_winner(replica, siblings);
+  struct holt_claim claim = holt_claim_of(entry);
+  if (is_later_takeover(replica, entry, winner)) {
+    claim.epoch = holt_claim_of(winner).epoch;
+  }
+  note_rival(replica, &claim, siblings);
   holt_claim_write(entry->bytes + entry->key_size + HOLT_ANCHOR_BYTES, &claim);
 }
 
@@ -520,6 +544,7 @@ on_event(struct holt_replica *replica, enum holt_sync_event event,
       holt__settling_was_cut_off(replica);
     }
   } else if (event == HOLT_PEER_DROPPED) {
+    holt__exposure_met(replica, peer);
     for (actor = replica->rows.actor_list; actor != NULL; actor = actor->next) {
       holt_links_remove(&holt_children_actor(actor)->told, peer);
     }
@@ -564,7 +589,7 @@ static const struct holt_map_hooks map_hooks = {
   .reserve = holt__notice_reserve,
   .changed = child_changed,
   .reasserts = reasserts,
-  .amend = note_rival,
+  .amend = amend,
 };
 
 const struct holt_kind_ops holt__children_kind = {

@@ -8,6 +8,7 @@
  *     hearing.c    what was taken over waits until the others have been heard
  *     standing.c   claims that most members agree to are confirmed
  *     settling.c   a member settles its own claims after a netsplit
+ *     exposure.c   which unconfirmed claims may have missed another side
  *     rank.c       the names of a child rank as its claim does
  *     waking.c     a member that was paused gives way to its successors
  *
@@ -18,8 +19,9 @@
  *
  * A member in a minority overwrites claims whose owners still run the child.
  * When the netsplit heals, such an owner sees its confirmed claim replaced by
- * one of lower rank, and writes its own again.  An owner that was paused does
- * not (waking.c).
+ * one of lower rank, and writes its own again.  If its claim is unconfirmed, it
+ * writes it with the takeover's epoch, and wins by age.  An owner that was
+ * paused does neither (waking.c).
  *
  * All that is to be done follows from the records and from who is there.  A
  * change of a record puts its id into a queue; a change of who is there has all
@@ -92,6 +94,7 @@ struct holt_children_actor {
   struct holt_vacancy vacancy; /* Since it is not there. */
   struct holt_peer_set told;   /* Peers that have lost it too. */
   uint64_t vector;             /* The last vector that listed it. */
+  uint64_t shared_stamp; /* It has the local claims up to this timestamp. */
 };
 
 /* A status follows each vector.  These are numbers of such statuses, for
@@ -107,6 +110,7 @@ struct holt_settling {
   bool away;     /* It has lacked a majority, and not settled with one since. */
   bool outvoted; /* Another side may have had a majority meanwhile. */
   bool reunited; /* It has met the other side, and has yet to settle with it. */
+  bool woken;    /* It was paused, and has not settled since. */
   uint64_t arrival;  /* Rounds up to this one began before that meeting. */
   uint64_t wanted;   /* The last round that was asked for, */
   uint64_t settled;  /* and the last that has ended. */
@@ -117,6 +121,13 @@ struct holt_settling {
   uint64_t requests; /* It answers the peers' requests up to this number. */
   bool checking;     /* It has heard the others, and waits for the host. */
   bool had_majority; /* Among those. */
+};
+
+/* exposure.c.  Local claims up to either timestamp need no check. */
+struct holt_exposure {
+  bool has_met;
+  uint64_t alone_stamp;  /* No peer can have run a child before this. */
+  uint64_t shared_stamp; /* All members of the reunion knew those before. */
 };
 
 struct holt_children {
@@ -170,11 +181,15 @@ struct holt_children {
   bool started_alone; /* Before it met a peer; no majority has agreed yet. */
 
   struct holt_settling settling;
+  struct holt_exposure exposure;
   uint64_t poll_ms; /* The last poll asked for another by then. */
 
   /* waking.c */
   uint64_t paused_wall_ms; /* The host's last pause began then, */
   uint64_t woke_wall_ms;   /* and ended then. */
+  uint64_t woke_ms;        /* The same by the monotonic clock. */
+  uint64_t unsent_from;    /* Local claims after this seq, */
+  uint64_t unsent_to;      /* up to this one or 0, have yet to be restated. */
   uint64_t waking_ms; /* Until then, news of takeovers may be on its way. */
 };
 
@@ -365,7 +380,35 @@ void holt__settling_poll(struct holt_replica *replica,
 uint64_t holt__settling_due_ms(const struct holt_replica *replica);
 
 /*--------------------------------------------------------------------
+ * exposure.c */
+
+/* Notes the peers that have come, and what they know. */
+void holt__exposure_look(struct holt_replica *replica);
+
+/* Decides whether the meeting with this peer, if it is a stranger, needs a check.  Before the peer's first status it always does. */
+void holt__exposure_met(struct holt_replica *replica, struct holt_peer *peer);
+
+/* Whether an unconfirmed local claim with this timestamp has to be checked. */
+bool holt__is_exposed(const struct holt_replica *replica, uint64_t stamp);
+
+/*--------------------------------------------------------------------
  * waking.c */
+
+/* Returns a local claim as it is to be written again. */
+struct holt_claim holt__restated(const struct holt_replica *replica,
+                                 struct holt_claim claim);
+
+/* Restates some of the claims that a peer may not have got before the pause.  The replica sends nothing until that is done. */
+void holt__restate_some(struct holt_replica *replica, size_t *budget);
+
+static inline bool
+holt_is_restating(const struct holt_replica *replica)
+{
+  return holt_children_of(replica)->unsent_to != 0;
+}
+
+/* Whether a member whose connection closed in the pause may yet reconnect. */
+bool holt__awaits_return(const struct holt_replica *replica);
 
 /* Whether the host has woken from a pause only just now. */
 bool holt__is_waking(const struct holt_replica *replica);

@@ -63,7 +63,9 @@ void
 holt__settling_woke(struct holt_replica *replica)
 {
   holt__settling_was_cut_off(replica);
-  settling_of(replica)->outvoted = settling_of(replica)->away;
+  settling_of(replica)->outvoted = is_required(replica);
+  settling_of(replica)->woken =
+    is_required(replica) && !holt_lacks_fix(replica, WOKEN_WRITES);
 }
 
 void
@@ -77,12 +79,8 @@ holt__settling_look(struct holt_replica *replica)
   if (replica->voting.met_other_side) {
     holt__settling_returned(replica);
   }
-  /* A member that has started children before it joined was on its own side. */
-  if (replica->voting.joined_older && holt_children_of(replica)->here > 0) {
-    holt__settling_was_cut_off(replica);
-  }
   replica->voting.met_other_side = false;
-  replica->voting.joined_older = false;
+  holt__exposure_look(replica);
   if (holt_children_of(replica)->minority) {
     struct holt_census votes;
     holt_replica_votes(replica, &votes);
@@ -127,6 +125,7 @@ end_round(struct holt_replica *replica)
   }
   if (settling->round > settling->arrival) {
     settling->reunited = false;
+    settling->woken = false;
     settling->away = settling->away && !settling->had_majority;
     settling->outvoted = settling->outvoted && settling->away;
   }
@@ -152,7 +151,8 @@ holt__settling_poll(struct holt_replica *replica, const struct holt_time *now)
   if (wants_round(replica) && now->mono_ms >= settling->retry_ms) {
     begin_round(replica, now);
   }
-  if (settling->round == 0 || settling->checking || !has_heard(replica)) {
+  if (settling->round == 0 || settling->checking || !has_heard(replica) ||
+      holt__awaits_return(replica)) {
     return;
   }
   settling->had_majority = holt__majority_answered(replica, settling->seq);
@@ -169,7 +169,11 @@ holt__settling_poll(struct holt_replica *replica, const struct holt_time *now)
 uint64_t
 holt__settling_due_ms(const struct holt_replica *replica)
 {
-  return wants_round(replica) ? settling_of(replica)->retry_ms : UINT64_MAX;
+  if (wants_round(replica)) {
+    return settling_of(replica)->retry_ms;
+  }
+  return holt__awaits_return(replica) ? holt_children_of(replica)->waking_ms
+                                      : UINT64_MAX;
 }
 
 void
@@ -197,11 +201,12 @@ holt_children_checked(struct holt_replica *replica, uint64_t round)
 
 static enum holt_verdict
 verdict_on_own(const struct holt_replica *replica,
-               const struct holt_child *child)
+               const struct holt_child *child, uint64_t stamp)
 {
   const bool is_spared =
     child->epoch == 1 ? holt_mutant(STALE_START) : holt_mutant(STALE_TAKEOVER);
-  return child->confirmed || !settling_of(replica)->reunited || is_spared
+  return child->confirmed || !settling_of(replica)->reunited || is_spared ||
+             !holt__is_exposed(replica, stamp)
            ? HOLT_VERDICT_STAYS
            : HOLT_VERDICT_SUSPECT;
 }
@@ -210,14 +215,16 @@ enum holt_verdict
 holt_child_verdict(const struct holt_replica *replica, const uint8_t *id,
                    size_t id_size)
 {
-  struct holt_child child;
-  if (!holt_child_get(replica, id, id_size, &child)) {
+  struct holt_view view;
+  if (!holt_map_get(replica, id, id_size, &view)) {
     return settling_of(replica)->outvoted && !holt_mutant(ENDED_SAVES)
              ? HOLT_VERDICT_SUPERSEDED
              : HOLT_VERDICT_UNRECORDED;
   }
+  struct holt_child child;
+  holt_child_of_view(replica, &view, &child);
   if (child.here) {
-    return verdict_on_own(replica, &child);
+    return verdict_on_own(replica, &child, view.stamp);
   }
   return holt_child_is_unsettled(replica, &child) ? HOLT_VERDICT_UNDECIDED
                                                   : HOLT_VERDICT_LOST;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The public functions that read and write a map. */
+#include "base/mutant.h"
 #include "map/map_state.h"
 
 /* Empty buckets that one call of a scan passes over. */
@@ -181,11 +182,16 @@ holt_map_scan(const struct holt_replica *replica, uint64_t cursor,
   return cursor < HOLT_INDEX_SCAN_END ? cursor : 0;
 }
 
-/* The dot of a key's value, as a nonzero number that is small for a host. */
+/* A hash of a key's value, or else of its dot, as a nonzero number that is small for a host. */
 static uint64_t
-mark_of(const struct holt_view *view)
+mark_of(const struct holt_replica *replica, const struct holt_view *view)
 {
-  return holt__hash_mix(view->actor + holt__hash_mix(view->seq)) >> 6 | 1;
+  static const struct holt_hash_seed seed = { .k0 = 1, .k1 = 0 };
+  if (view->value_size > HOLT_COMPARED_BYTES_MAX ||
+      holt_lacks_fix(replica, EQUAL_MISSED)) {
+    return holt_hash_mix2(&seed, view->actor, view->seq) >> 6 | 1;
+  }
+  return holt_hash_bytes(&seed, view->value, view->value_size) >> 6 | 1;
 }
 
 uint64_t
@@ -196,7 +202,8 @@ holt_map_mark(const struct holt_replica *replica, const uint8_t *key,
   if (key == NULL) {
     return holt_map_of(replica)->peer_changes;
   }
-  return holt_map_get(replica, key, key_size, &view) ? mark_of(&view) : 0;
+  return holt_map_get(replica, key, key_size, &view) ? mark_of(replica, &view)
+                                                     : 0;
 }
 
 bool

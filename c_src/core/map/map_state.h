@@ -140,6 +140,7 @@ struct holt_map_peer {
   /* status.c */
   bool status_due;
   bool diverged;
+  bool came_empty; /* It knew of no write at its first status. */
   uint64_t digest;
   uint64_t reports; /* Statuses received in this session. */
   struct holt_report oldest;
@@ -182,7 +183,7 @@ struct holt_map {
   unsigned open_snapshots;
   struct holt_snapshot *saving;
   struct holt_buf saved;
-  uint64_t peer_changes; /* Keys whose winners a peer has changed, ever. */
+  uint64_t peer_changes; /* Keys whose values a peer has changed, ever. */
   uint64_t catch_up_ms;  /* The limit of the last catch-up; 0: none yet. */
   uint32_t drained;      /* Origins that holt__map_drain() has emptied. */
 };
@@ -212,6 +213,9 @@ struct holt_map_hooks {
                 struct holt_map_entry *entry,
                 const struct holt_siblings *siblings);
 };
+
+/* Larger values are not compared or hashed, which would take too long.  Each write of one counts as a change. */
+#define HOLT_COMPARED_BYTES_MAX 65536u
 
 static inline bool
 holt_is_map(const struct holt_replica *replica)

@@ -172,6 +172,9 @@ holt__status_apply(struct holt_replica *replica, struct holt_peer *peer,
     state->received = status->offset;
     state->status_due = true;
   }
+  if (state->reports == 0) {
+    state->came_empty = status->digest == 0;
+  }
   state->digest = status->digest;
   const bool same =
     status->digest == map->entries.context.digest && !holt_map_is_merging(map);

@@ -111,8 +111,7 @@ notify(struct holt_replica *replica, const struct holt_map_entry *before,
   replica->watch(replica->watch_user, &change);
 }
 
-/* Returns whether the key's winner has changed. */
-static bool
+static void
 update_commit(struct holt_replica *replica, const struct update *update)
 {
   struct holt_map *const map = holt_map_of(replica);
@@ -127,8 +126,7 @@ update_commit(struct holt_replica *replica, const struct update *update)
     holt__map_winner(replica, update->before);
   const struct holt_map_entry *const now =
     holt__map_winner(replica, &update->after);
-  const bool changed = before != now;
-  if (changed) {
+  if (before != now) {
     notify(replica, before, now);
   }
   for (size_t i = 0; i < update->before->count; i++) {
@@ -136,7 +134,6 @@ update_commit(struct holt_replica *replica, const struct update *update)
       holt__map_remove(map, update->before->visible[i]);
     }
   }
-  return changed;
 }
 
 static int
@@ -212,7 +209,7 @@ publish(struct holt_replica *replica, struct update *update,
   holt__map_advance(map, map->self, seq);
   holt__frontier_clear(map);
   holt__frontier_add(map, map->self, seq);
-  (void)update_commit(replica, update);
+  update_commit(replica, update);
 }
 
 static bool
@@ -458,13 +455,31 @@ remote_prepare(struct holt_replica *replica, struct update *update,
   return again != NULL && *reply == 0 ? HOLT_ERR_NOMEM : 0;
 }
 
+static bool
+changes_value(const struct holt_replica *replica, const struct update *update)
+{
+  const struct holt_map_entry *const before =
+    holt__map_winner(replica, update->before);
+  const struct holt_map_entry *const now =
+    holt__map_winner(replica, &update->after);
+  if (before == now || before == NULL || now == NULL ||
+      holt_lacks_fix(replica, EQUAL_MISSED)) {
+    return before != now;
+  }
+  return before->value_size != now->value_size ||
+         now->value_size > HOLT_COMPARED_BYTES_MAX ||
+         memcmp(before->bytes + before->key_size, now->bytes + now->key_size,
+                now->value_size) != 0;
+}
+
 static void
 remote_commit(struct holt_replica *replica, const struct update *update,
               uint32_t reply)
 {
-  if (update_commit(replica, update)) {
+  if (changes_value(replica, update)) {
     holt_map_of(replica)->peer_changes++;
   }
+  update_commit(replica, update);
   if (reply != 0) {
     holt_map_hooks(replica)->amend(
       replica, holt_entry_at(holt_entries_of(replica), reply), &update->after);

@@ -104,6 +104,13 @@ struct holt_refusal {
   uint64_t token;
 };
 
+/* A peer with which this replica shares no history of voters. */
+enum holt_stranger {
+  HOLT_STRANGER_NONE,
+  HOLT_STRANGER_ALONE, /* Neither has a voter set yet. */
+  HOLT_STRANGER_OLDER  /* The set of its cluster has been adopted. */
+};
+
 struct holt_peer {
   struct holt_peer *next;
   uint32_t id;
@@ -173,6 +180,8 @@ struct holt_peer {
   bool voters_ask;        /* The next message asks for a reply. */
   uint64_t voters_digest; /* Of its last reported state; 0: none yet. */
   uint64_t voters_view;
+  uint64_t founded_ms;         /* Of its last reported state. */
+  enum holt_stranger stranger; /* For the kind, which resets it. */
 
   /* Messages about admissions that are to be sent: settled.c. */
   struct holt_queue admissions;

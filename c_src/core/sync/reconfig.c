@@ -181,9 +181,14 @@ holt__reconfig_changed(struct holt_replica *replica)
 }
 
 void
-holt__reconfig_init(struct holt_replica *replica)
+holt__reconfig_init(struct holt_replica *replica, uint64_t started_ms)
 {
-  replica->voting = (struct holt_voting){ .digest = 0 };
+  replica->voting = (struct holt_voting){ .started_ms = started_ms };
+  /* Members without a vote found no cluster, and their links rest only while their states are equal. */
+  if (holt_actor_may_vote(replica->self->id) &&
+      !holt_lacks_fix(replica, MEETING_HEALS)) {
+    replica->voting.term.founded_ms = started_ms;
+  }
   holt__reconfig_changed(replica);
 }
 
@@ -315,6 +320,15 @@ propose(struct holt_replica *replica)
   return true;
 }
 
+/* Release 0.6.0 reports no start, and so is left to found the cluster.  If it
+ * adopted the set of its successor, it would take that for a healed netsplit. */
+static bool
+founds_first(const struct holt_replica *replica, const struct holt_peer *peer)
+{
+  return holt_actor_may_vote(peer->actor) &&
+         peer->founded_ms < replica->voting.term.founded_ms;
+}
+
 /* Founds a cluster once the peers have reported that they know of none. */
 static bool
 found(struct holt_replica *replica, const struct holt_time *now)
@@ -323,7 +337,8 @@ found(struct holt_replica *replica, const struct holt_time *now)
   bool any = false;
   for (const struct holt_peer *peer = replica->peers; peer != NULL;
        peer = peer->next) {
-    if (peer->up && takes_part(peer) && peer->voters_digest == 0) {
+    if (peer->up && takes_part(peer) &&
+        (peer->voters_digest == 0 || founds_first(replica, peer))) {
       return false;
     }
     any = any || peer->up;
@@ -577,6 +592,11 @@ holt__reconfig_apply(struct holt_replica *replica,
   struct holt_voter_set current = { .count = head->current_count };
   struct holt_voter_set next = { .count = head->next_count };
   holt_message_voters(message, current.voters, next.voters);
+  if (peer->voters_digest == 0 && head->term.epoch == 0 &&
+      voting->term.epoch == 0) {
+    peer->stranger = HOLT_STRANGER_ALONE;
+  }
+  peer->founded_ms = head->term.founded_ms;
   peer->voters_digest = state_digest(&head->term, &current, &next);
   peer->voters_view = head->view;
   peer->voters_due = peer->voters_due || head->ask;
@@ -600,7 +620,9 @@ holt__reconfig_apply(struct holt_replica *replica,
   apply_goodbyes(replica, &current);
   apply_goodbyes(replica, &next);
   const bool joins = is_older_cluster(&head->term, &voting->term);
-  voting->joined_older = voting->joined_older || joins;
+  if (joins) {
+    peer->stranger = HOLT_STRANGER_OLDER;
+  }
   if (joins || merge(voting, &head->term, &current, &next)) {
     voting->term = head->term;
     voting->current = current;

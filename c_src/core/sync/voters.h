@@ -38,9 +38,11 @@ struct holt_voting {
   uint64_t goodbyes[HOLT_GOODBYES_KEPT]; /* Actor ids, a ring. */
   size_t goodbye_count;
 
-  /* For the kind, which resets them. */
+  /* When a supervisor started, by the wall clock; 0 for other kinds.  A voter reports it as term.founded_ms until it has a voter set. */
+  uint64_t started_ms;
+
+  /* For the kind, which resets it. */
   bool met_other_side; /* A peer has come from the rest of this cluster. */
-  bool joined_older;   /* The set of an older cluster has been adopted. */
 
   uint64_t view;       /* Digest of the present members, */
   uint64_t view_ms;    /* unchanged since this time. */
@@ -112,7 +114,7 @@ void holt__seating_next(const struct holt_replica *replica,
 uint64_t holt__seating_stable_ms(const struct holt_replica *replica);
 
 /* reconfig.c */
-void holt__reconfig_init(struct holt_replica *replica);
+void holt__reconfig_init(struct holt_replica *replica, uint64_t started_ms);
 
 /* Call after changing the term or a set: schedules sending them to peers. */
 void holt__reconfig_changed(struct holt_replica *replica);
