@@ -162,6 +162,10 @@ set_neighbours(Map, Neighbours) ->
 %%
 %% The write is visible on this node at once, and on other members shortly after.
 %%
+%% After a freeze of this node, a write by a supervised child first waits for the peers. If they
+%% have replaced that child, it exits with `{shutdown, process_redistribution}' as a duplicate. The
+%% same holds for {@link delete/2} and {@link await_replication/2}.
+%%
 %% ```
 %%   1> {ok, _} = holt_crdt:start_link(#{name => doc_put}).
 %%   2> holt_crdt:put(doc_put, hello, world).
@@ -169,7 +173,7 @@ set_neighbours(Map, Neighbours) ->
 %% '''
 -spec put(map_name(), key(), value()) -> ok.
 put(Map, Key, Value) ->
-    case holt_nif:put(name(Map), Key, holt_value:encode(Value)) of
+    case write(name(Map), Key, holt_value:encode(Value)) of
         ok -> ok;
         {_, Cause} -> ?BADARG(Cause, [Map, Key, Value])
     end.
@@ -215,6 +219,7 @@ get(Map, Key, Default) ->
 -spec delete(map_name(), key()) -> ok.
 delete(Map, Key) ->
     Name = name(Map),
+    ok = holt_waking:guard_write(),
     case holt_nif:delete(Name, Key) of
         {invalid, Cause} -> ?BADARG(Cause, [Map, Key]);
         ok -> holt_map_reads:renew(Name, Key);
@@ -243,6 +248,8 @@ await_replication(Map, Timeout) ->
         {_, Ms} ->
             {_, Seq} = holt_nif:version(Name),
             _ = holt_replica:await_acks(Name, Seq, one, Ms),
+            %% A write that leaves this node only after a pause is too late for a successor.
+            ok = holt_waking:guard_write(),
             case holt_nif:acks(Name, Seq) of
                 {_, Acked} when is_integer(Acked), Acked > 0 -> ok;
                 {Peers, 0} when Peers > 0 -> {error, timeout};
@@ -409,6 +416,16 @@ name(Pid) when is_pid(Pid), node(Pid) =:= node() ->
     end;
 name(Map) ->
     Map.
+
+-spec write(term(), key(), Value :: binary()) -> ok | {error, term()} | holt_nif:invalid().
+write(Name, Key, Value) ->
+    case holt_nif:put_if_awake(Name, Key, Value) of
+        paused ->
+            ok = holt_waking:guard_write(),
+            holt_nif:put(Name, Key, Value);
+        Result ->
+            Result
+    end.
 
 %% Returns the name of a map that the calling process is about to read as a whole.
 -spec read_all(term()) -> term().

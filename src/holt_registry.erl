@@ -851,6 +851,7 @@ meta(Registry, Key) ->
 %% '''
 -spec put_meta(registry(), key(), value()) -> ok | {error, {not_started, holt}}.
 put_meta(Registry, Key, Value) ->
+    ok = holt_registry_plugin:observe(writing_meta),
     ?ANSWER(holt_meta:put(Registry, Key, Value), [Registry, Key, Value]).
 
 %% @doc Deletes `Key' from the registry's metadata on all members, and returns `ok'.
@@ -864,6 +865,7 @@ put_meta(Registry, Key, Value) ->
 %% '''
 -spec delete_meta(registry(), key()) -> ok.
 delete_meta(Registry, Key) ->
+    ok = holt_registry_plugin:observe(writing_meta),
     ok = ?ANSWER(holt_meta:delete(Registry, Key), [Registry, Key]),
     holt_registry_plugin:observe({deleted_meta, holt_meta:name(Registry), Key}).
 

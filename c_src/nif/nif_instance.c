@@ -29,7 +29,8 @@ struct nif_library {
   ErlNifResourceType *type;
   ErlNifRWLock *lock;
   ErlNifTime start_ns;
-  struct nif_guard *guard; /* Of all that is read without a lock. */
+  _Atomic(uint64_t) awake_ms; /* See nif_is_awake_at(). */
+  struct nif_guard *guard;    /* Of all that is read without a lock. */
   _Atomic(struct nif_instance *) table[TABLE_SIZE];
   struct nif_instance *closed;
 };
@@ -139,6 +140,18 @@ nif_now(ErlNifEnv *env)
     .mono_ms = (uint64_t)((mono - library_of(env)->start_ns) / 1000000),
     .wall_ms = wall > 0 ? (uint64_t)wall : 0
   };
+}
+
+void
+nif_set_awake(ErlNifEnv *env, uint64_t until_ms)
+{
+  atomic_store(&library_of(env)->awake_ms, until_ms);
+}
+
+bool
+nif_is_awake_at(ErlNifEnv *env, uint64_t mono_ms)
+{
+  return mono_ms < atomic_load(&library_of(env)->awake_ms);
 }
 
 ERL_NIF_TERM

@@ -41,24 +41,23 @@ term_of_put(const struct nif_call *call, size_t value_size, int rv)
   }
 }
 
-/* put(Name, Key, ValueBin), put(Name, Key, ValueBin, AgeMs) ->
- *     ok | {error, {too_large, Bytes, Max}} | {invalid, Reason}. */
-ERL_NIF_TERM
-nif_put(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+/* `again` is the NIF that repeats the call on a dirty scheduler. */
+static ERL_NIF_TERM
+put_at(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[],
+       struct holt_time now,
+       ERL_NIF_TERM (*again)(ErlNifEnv *env, int argc,
+                             const ERL_NIF_TERM argv[]))
 {
   ErlNifBinary value;
-  struct holt_time now;
-  if (enif_inspect_binary(env, argv[2], &value) == 0 ||
-      !time_of_put(env, argc, argv, &now)) {
+  if (enif_inspect_binary(env, argv[2], &value) == 0) {
     return enif_make_badarg(env);
   }
   if (nif_too_heavy(value.size)) {
-    return nif_go_dirty(env, "put", nif_put, argc, argv);
+    return nif_go_dirty(env, "put", again, argc, argv);
   }
   struct nif_call call;
   ERL_NIF_TERM answer;
-  if (!nif_call_begin(&call, env, NIF_MAP, argc, argv, "put", nif_put,
-                      &answer)) {
+  if (!nif_call_begin(&call, env, NIF_MAP, argc, argv, "put", again, &answer)) {
     return answer;
   }
   if (!nif_lock_for_write(env, call.instance)) {
@@ -71,6 +70,29 @@ nif_put(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   answer = term_of_put(&call, value.size, rv);
   nif_call_end(&call);
   return answer;
+}
+
+/* put(Name, Key, ValueBin), put(Name, Key, ValueBin, AgeMs) ->
+ *     ok | {error, {too_large, Bytes, Max}} | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_put(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  struct holt_time now;
+  return time_of_put(env, argc, argv, &now)
+           ? put_at(env, argc, argv, now, nif_put)
+           : enif_make_badarg(env);
+}
+
+/* put_if_awake(Name, Key, ValueBin) -> paused, or as put/3.
+ *
+ * One reading of the clock serves the check and the timestamp.  A put that a pause interrupts is therefore dated before it. */
+ERL_NIF_TERM
+nif_put_if_awake(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  const struct holt_time now = nif_now(env);
+  return nif_is_awake_at(env, now.mono_ms)
+           ? put_at(env, argc, argv, now, nif_put_if_awake)
+           : nif_atoms.paused;
 }
 
 /* delete(Name, Key) -> ok | none | {invalid, Reason}. */

@@ -7,6 +7,8 @@
 
 ERL_NIF_TERM nif_put(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_get(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_put_if_awake(ErlNifEnv *env, int argc,
+                              const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_delete(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_size(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_restoring(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);

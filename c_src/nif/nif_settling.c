@@ -216,3 +216,49 @@ nif_has_missed(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
                                read_missed, mark };
   return read_key(env, argc, argv, &keyed);
 }
+
+/*--------------------------------------------------------------------
+ * Pauses */
+
+/* stay_awake(UntilMs) -> ok.  The time is Erlang's monotonic one. */
+ERL_NIF_TERM
+nif_stay_awake(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  ErlNifSInt64 until_ms;
+  if (enif_get_int64(env, argv[0], &until_ms) == 0) {
+    return enif_make_badarg(env);
+  }
+  /* In this order, a pause between the two readings shortens the time. */
+  const uint64_t now_ms = nif_now(env).mono_ms;
+  const ErlNifTime erlang_ms = enif_monotonic_time(ERL_NIF_MSEC);
+  nif_set_awake(env, until_ms > erlang_ms
+                       ? now_ms + ((uint64_t)until_ms - (uint64_t)erlang_ms)
+                       : 0);
+  return nif_atoms.ok;
+}
+
+/* is_awake() -> boolean(). */
+ERL_NIF_TERM
+nif_is_awake(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  (void)argv;
+  return nif_boolean(nif_is_awake_at(env, nif_now(env).mono_ms));
+}
+
+/* children_hold_writes(Name) -> boolean() | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_children_hold_writes(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  ERL_NIF_TERM answer;
+  struct nif_instance *const instance =
+    nif_read_begin_of(env, argv[0], NIF_CHILDREN, &answer);
+  if (instance == NULL) {
+    return answer;
+  }
+  answer = nif_boolean(holt_children_hold_writes(instance->replica));
+  nif_read_end(instance);
+  return answer;
+}

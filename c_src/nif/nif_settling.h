@@ -20,5 +20,10 @@ ERL_NIF_TERM nif_map_mark(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_key_mark(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_has_missed(ErlNifEnv *env, int argc,
                             const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_stay_awake(ErlNifEnv *env, int argc,
+                            const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_is_awake(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_children_hold_writes(ErlNifEnv *env, int argc,
+                                      const ERL_NIF_TERM argv[]);
 
 #endif /* HOLT_NIF_SETTLING_H */

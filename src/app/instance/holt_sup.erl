@@ -36,7 +36,10 @@ init(Sources) ->
     ok = holt_entity_stuck:new_table(),
     ok = holt_sandbox_work:new_table(),
     ok = holt_heartbeat:new_table(),
-    Heartbeat = #{id => holt_heartbeat, start => {holt_heartbeat, start_link, []}},
+    Heartbeat = #{
+        id => holt_heartbeat,
+        start => {holt_heartbeat, start_link, [fun holt_waking:await_end/0]}
+    },
     Janitor = #{id => holt_janitor, start => {holt_janitor, start_link, [holt_instance]}},
     Discovery = holt_discovery_sup:child_specs(Sources),
     Default = [holt_names:child_spec(All) || {ok, All} <- [holt_names_options:of_default()]],

@@ -8,15 +8,16 @@
 %%
 %% It also notices when this node itself was paused, and notifies the supervisors and registries.
 %%
-%% The process never waits for a connection, and never opens or closes one.
+%% The process never waits for a connection, and never closes one. It opens only those that were
+%% lost in a pause.
 -module(holt_heartbeat).
 
 -behaviour(gen_server).
 
 -include_lib("kernel/include/logger.hrl").
 
--export([start_link/0, new_table/0, setting_errors/0, watch/1]).
--export([state/1, lag_ms/1, suspects/0, late_ms/0, waking_ms/0]).
+-export([start_link/1, new_table/0, setting_errors/0, watch/1]).
+-export([state/1, lag_ms/1, suspects/0, late_ms/0, waking_ms/0, is_waking/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -export_type([state/0]).
@@ -39,13 +40,16 @@
     detector :: binary() | none,
     contacts = #{} :: #{node() => {state(), Contact :: binary()}},
     pinging = #{} :: #{node() => []},
+    await_end :: fun(() -> ok),
+    %% The monitor of the process that runs that function, after a pause.
+    waking = none :: reference() | none,
     ticked_ms = erlang:monotonic_time(millisecond) :: integer()
 }).
 
-%% @doc Starts the detector.
--spec start_link() -> gen_server:start_ret().
-start_link() ->
-    gen_server:start_link({local, ?MODULE}, ?MODULE, [], [{spawn_opt, [{priority, high}]}]).
+%% @doc Starts the detector. After a pause, the node counts as waking until `AwaitEnd' has returned.
+-spec start_link(AwaitEnd :: fun(() -> ok)) -> gen_server:start_ret().
+start_link(AwaitEnd) ->
+    gen_server:start_link({local, ?MODULE}, ?MODULE, AwaitEnd, [{spawn_opt, [{priority, high}]}]).
 
 %% @doc Creates the table of watched nodes, which belongs to the caller.
 -spec new_table() -> ok.
@@ -104,6 +108,15 @@ waking_ms() ->
         error:badarg -> 0
     end.
 
+%% @doc Returns whether this node is waking from a pause. If so, the supervisors know of that pause.
+-spec is_waking() -> boolean().
+is_waking() ->
+    try
+        gen_server:call(?MODULE, is_waking, infinity)
+    catch
+        exit:_ApplicationIsStopped -> false
+    end.
+
 -spec woke_at(NowMs :: integer()) -> integer() | none.
 woke_at(Now) ->
     case ets:lookup(?TABLE, ?CLOCK) of
@@ -119,7 +132,11 @@ woke_at(Now) ->
 %% Whether the peers may have taken over after this time without a tick.
 -spec is_long_pause(Ms :: integer()) -> boolean().
 is_long_pause(Ms) ->
-    Ms > 3 * late_ms().
+    Ms > long_pause_ms().
+
+-spec long_pause_ms() -> pos_integer().
+long_pause_ms() ->
+    3 * late_ms().
 
 -spec row(node()) -> {node(), state(), non_neg_integer() | none}.
 row(Node) ->
@@ -139,18 +156,18 @@ silence_ms() ->
 %% gen_server callbacks
 
 %% @private
--spec init([]) -> {ok, #data{}}.
-init([]) ->
+-spec init(AwaitEnd :: fun(() -> ok)) -> {ok, #data{}}.
+init(AwaitEnd) ->
     ok = publish_suspects([]),
     true = ets:delete(?TABLE, ?CLOCK),
     self() ! tick,
-    ok = net_kernel:monitor_nodes(true, [{node_type, all}]),
+    ok = net_kernel:monitor_nodes(true, [{node_type, all}, nodedown_reason]),
     case silence_ms() of
         Ms when ?IS_SILENCE(Ms) ->
-            Data = #data{silence_ms = Ms, detector = holt_nif:detector(Ms)},
+            Data = #data{silence_ms = Ms, detector = holt_nif:detector(Ms), await_end = AwaitEnd},
             {ok, lists:foldl(fun adopt/2, Data, ets:match_object(?TABLE, {'_', '_', '_'}))};
         _ ->
-            {ok, #data{silence_ms = infinity, detector = none}}
+            {ok, #data{silence_ms = infinity, detector = none, await_end = AwaitEnd}}
     end.
 
 %% A restarted detector has lost its clock, so every node starts as alive.
@@ -161,7 +178,11 @@ adopt({Node, State, _}, Data) ->
     add(Node, Data).
 
 %% @private
--spec handle_call(term(), gen_server:from(), #data{}) -> {reply, {error, unsupported}, #data{}}.
+-spec handle_call(term(), gen_server:from(), #data{}) ->
+    {reply, boolean() | {error, unsupported}, #data{}}.
+handle_call(is_waking, _From, Data) ->
+    #data{waking = Waking} = Reported = report_pause(Data),
+    {reply, Waking =/= none, Reported};
 handle_call(_Request, _From, Data) ->
     {reply, {error, unsupported}, Data}.
 
@@ -200,7 +221,11 @@ handle_info(tick, Data) ->
     {noreply, tick(report_pause(Data))};
 handle_info({{pinged, Node}, _Monitor, process, _Pid, _Reason}, #data{pinging = Pinging} = Data) ->
     {noreply, Data#data{pinging = maps:remove(Node, Pinging)}};
-handle_info({nodedown, Node, _Info}, #data{contacts = Contacts} = Data) ->
+handle_info({awake, Monitor, process, _Pid, _Reason}, #data{waking = Monitor} = Data) ->
+    {noreply, report_pause(Data#data{waking = none})};
+handle_info({nodedown, Node, Info}, #data{contacts = Contacts} = Before) ->
+    Data = report_pause(Before),
+    ok = reconnect(Node, maps:from_list(Info)),
     Row = ets:take(?TABLE, Node),
     ok = publish_suspects(suspects() -- [Node]),
     ok = holt_peer_clock:forget(Node),
@@ -232,27 +257,42 @@ add(Node, #data{detector = Detector, contacts = Contacts} = Data) ->
 %% The supervisors must know of a pause before they receive the takeovers. A peer sends those only
 %% after it has heard from this node again, and this process has a high priority.
 -spec report_pause(#data{}) -> #data{}.
-report_pause(#data{ticked_ms = TickedMs} = Data) ->
+report_pause(#data{ticked_ms = TickedMs, waking = Waking} = Data) ->
     Now = erlang:monotonic_time(millisecond),
+    true = ets:insert(?TABLE, {?CLOCK, {Now, woke_at(Now)}}),
     case is_long_pause(Now - TickedMs) of
         true ->
-            ok = notify(node(), woke),
-            PausedMs = min(Now - TickedMs, 1 bsl 31),
-            %% The other kinds of instance refuse the call.
-            Report = fun({Name, _}) ->
-                ok = holt_news:note_change(Name),
-                holt_nif:children_tune(Name, paused, PausedMs)
-            end,
-            lists:foreach(Report, holt_nif:instances());
+            wake(min(Now - TickedMs, 1 bsl 31), Data#data{ticked_ms = Now});
+        false when Waking =:= none ->
+            ok = holt_nif:stay_awake(Now + long_pause_ms()),
+            Data#data{ticked_ms = Now};
         false ->
-            ok
+            Data#data{ticked_ms = Now}
+    end.
+
+-spec wake(PausedMs :: pos_integer(), #data{}) -> #data{}.
+wake(PausedMs, #data{await_end = AwaitEnd} = Data) ->
+    ok = notify(node(), woke),
+    %% The other kinds of instance refuse the call.
+    Report = fun({Name, _}) ->
+        ok = holt_news:note_change(Name),
+        holt_nif:children_tune(Name, paused, PausedMs)
     end,
-    Data#data{ticked_ms = Now}.
+    lists:foreach(Report, holt_nif:instances()),
+    {_, Monitor} = spawn_opt(AwaitEnd, [{monitor, [{tag, awake}]}]),
+    Data#data{waking = Monitor}.
+
+%% A peer closes the connection after `net_ticktime' of a pause. Without it, this node could not
+%% learn which children were replaced. Any message reconnects, unless `dist_auto_connect' forbids it.
+-spec reconnect(node(), Info :: map()) -> ok.
+reconnect(Node, #{node_type := visible, nodedown_reason := Reason}) when Reason =/= disconnect ->
+    _ = waking_ms() > 0 andalso erlang:send({?MODULE, Node}, reconnect, [nosuspend]),
+    ok;
+reconnect(_Node, _Info) ->
+    ok.
 
 -spec tick(#data{}) -> #data{}.
 tick(#data{contacts = Contacts} = Data) ->
-    Now = holt_deadline:new(0),
-    true = ets:insert(?TABLE, {?CLOCK, {Now, woke_at(Now)}}),
     {IsBeatDue, Detector} = holt_nif:detector_tick(Data#data.detector),
     _ = IsBeatDue andalso maps:foreach(fun(Node, _) -> beat(Node, Data) end, Contacts),
     Overdue = [

@@ -54,6 +54,8 @@ observe({looked_up, Registry, Key, Holder}) ->
     holt_lineage:found(Registry, Key, Holder);
 observe({reading_meta, Map, Key}) ->
     holt_map_reads:note_key(Map, Key);
+observe(writing_meta) ->
+    holt_waking:guard_write();
 observe({deleted_meta, Map, Key}) ->
     holt_map_reads:renew(Map, Key);
 observe({remote_write, Registry, {Node, Actor, Seq}}) ->

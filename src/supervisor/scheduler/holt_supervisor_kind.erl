@@ -44,9 +44,10 @@ members_changed(Name, Before, Members) ->
     end.
 
 %% `quorate': enough members are present.  `drained': this member owns no child.  `checked': it
-%% has no check to come after a netsplit.
+%% has no check to come after a netsplit.  `awake': it has settled after a pause.
 -spec holds(Name :: atom(), atom()) -> boolean().
 holds(Name, quorate) -> holt_nif:children_quorate(Name) =:= true;
 holds(Name, drained) -> element(2, holt_nif:children_count(Name)) =:= 0;
 holds(Name, checked) -> holt_settling:state(Name) =:= settled;
+holds(Name, awake) -> holt_nif:children_hold_writes(Name) =/= true;
 holds(_Name, _Unknown) -> false.
