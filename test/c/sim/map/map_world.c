@@ -421,7 +421,9 @@ map_world_init(struct map_world *world, uint64_t seed,
     for (unsigned j = 0; j < options->nodes; j++) {
       world->wires[i][j].end = &world->wires[i][j].first;
     }
-    (void)map_start(world, i);
+    if ((options->absent >> i & 1) == 0) {
+      (void)map_start(world, i);
+    }
   }
   map_heal_all(world);
 }

@@ -157,6 +157,9 @@ struct split_options {
   bool admits; /* The registry hides a member until it has settled. */
   bool keeps_oldest;
   bool saves_on_stop;
+  bool has_daemon;      /* The last node runs no children, as holtd. */
+  unsigned old_percent; /* Of the nodes behave as release 0.6.0. */
+  unsigned settings;    /* A node writes one of so many values at its boot. */
   uint64_t host_max_ms; /* So long a host may take for a step of settling. */
 };
 
@@ -165,6 +168,7 @@ struct map_options {
   struct child_options children;
   struct split_options split;
   unsigned nodes;
+  uint32_t absent; /* Those of them that are down at first. */
   unsigned keys;
   bool fresh_names; /* A node that starts again has a new name. */
   uint64_t delay_max_ms;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "netsplit/split_world.h"
+#include "sim_core.h"
 
 /* A binary of 8 bytes, as a term. */
 #define VALUE_BYTES 14u
@@ -132,23 +133,37 @@ split_saved(struct map_world *world, unsigned at, unsigned id)
            : 0;
 }
 
+static uint64_t
+mark_of(struct map_world *world, unsigned at, unsigned id)
+{
+  uint8_t key[MAP_KEY_BYTES];
+  return holt_map_mark(split_replica(world, at, SPLIT_MAP), key,
+                       map_key(id, key));
+}
+
 static void
-save(struct map_world *world, unsigned at, unsigned id,
-     const struct split_call *call)
+put(struct map_world *world, unsigned at, unsigned id, uint64_t number)
 {
   const struct holt_time now = map_time(world, at);
-  const struct split_process *const process = process_of(world, at, id);
   uint8_t key[MAP_KEY_BYTES];
   uint8_t value[VALUE_BYTES];
-  map_trace(world, "n%u: process %u saves %" PRIx64, at, process->number,
-            process->items);
-  split_check_put(world, at, id, call);
-  encode(process->items, value);
+  encode(number, value);
   if (holt_map_put(split_replica(world, at, SPLIT_MAP), &now, key,
                    map_key(id, key), value, sizeof value) != 0) {
     abort();
   }
   touch(world, at);
+}
+
+static void
+save(struct map_world *world, unsigned at, unsigned id,
+     const struct split_call *call)
+{
+  const struct split_process *const process = process_of(world, at, id);
+  map_trace(world, "n%u: process %u saves %" PRIx64, at, process->number,
+            process->items);
+  split_check_put(world, at, id, call);
+  put(world, at, id, process->items);
 }
 
 /*--------------------------------------------------------------------
@@ -182,9 +197,8 @@ start(struct map_world *world, unsigned at, unsigned id, bool is_first)
     return;
   }
   if (split_uses_map(id)) {
-    uint8_t key[MAP_KEY_BYTES];
-    process->mark =
-      holt_map_mark(split_replica(world, at, SPLIT_MAP), key, map_key(id, key));
+    process->mark = mark_of(world, at, id);
+    process->setting_mark = mark_of(world, at, SPLIT_SETTING);
     process->items = split_saved(world, at, id);
   }
   split_of(world)->total.started++;
@@ -282,6 +296,9 @@ stopped(struct map_world *world, unsigned at, unsigned id)
     process->is_duplicate ||
     (split_record(world, at, id, &record) &&
      (!record.here || split_number(&record) != process->number));
+  if (has_lost && (split_of(world)->faultless >> at & 1) != 0) {
+    map_fail(world, "child %u stops as a duplicate without a fault", id);
+  }
   if (split_uses_map(id) && !has_lost && world->options.split.saves_on_stop) {
     save(world, at, id, NULL);
   }
@@ -312,6 +329,25 @@ restart(struct map_world *world, unsigned at, unsigned id)
   }
 }
 
+static void
+add_item(struct map_world *world, unsigned at, const struct split_call *call)
+{
+  struct split_process *const process = process_of(world, at, call->id);
+  process->is_held = holt_children_hold_writes(world->nodes[at].replica);
+  if (process->is_held || split_new_item(world) == 0) {
+    return;
+  }
+  if (split_is_replaced(world, at, call->id)) {
+    split_of(world)->total.refused++;
+    process->is_duplicate = true;
+    split_stop(world, at, call->id, SPLIT_THEN_LEAVE);
+    return;
+  }
+  process->items |= split_new_item(world);
+  save(world, at, call->id, call);
+  split_written(world, at, call->id);
+}
+
 /* Returns when the process has something to do by itself. */
 static uint64_t
 advance(struct map_world *world, unsigned at, unsigned id)
@@ -320,7 +356,12 @@ advance(struct map_world *world, unsigned at, unsigned id)
   if (process->stage == SPLIT_RUNNING && process->is_outranked) {
     split_judge(world, at, id);
   }
-  if (process->stage == SPLIT_NONE || process->stage == SPLIT_RUNNING) {
+  if (process->is_held) {
+    const struct split_call call = { .id = id };
+    add_item(world, at, &call);
+  }
+  if (process->stage == SPLIT_NONE || process->stage == SPLIT_RUNNING ||
+      process->is_held) {
     return MAP_NEVER;
   }
   if (world->now_ms < process->due_ms) {
@@ -408,8 +449,8 @@ start_here(struct map_world *world, unsigned at, unsigned id)
 {
   struct holt_child record;
   if (process_of(world, at, id)->stage == SPLIT_NONE &&
-      split_host(world, at)->is_restored && !is_reunited(world, at) &&
-      !split_record(world, at, id, &record)) {
+      !split_is_daemon(world, at) && split_host(world, at)->is_restored &&
+      !is_reunited(world, at) && !split_record(world, at, id, &record)) {
     start(world, at, id, true);
   }
 }
@@ -417,15 +458,13 @@ start_here(struct map_world *world, unsigned at, unsigned id)
 static void
 serve(struct map_world *world, unsigned at, const struct split_call *call)
 {
-  struct split_process *const process = process_of(world, at, call->id);
+  const struct split_process *const process = process_of(world, at, call->id);
   const bool serves =
     process->stage == SPLIT_RUNNING ||
     (process->stage == SPLIT_STOPPING && process->is_duplicate);
   if (serves && process->number == call->number && call->writes &&
-      split_uses_map(call->id) && split_new_item(world) != 0) {
-    process->items |= split_new_item(world);
-    save(world, at, call->id, call);
-    split_written(world, at, call->id);
+      split_uses_map(call->id)) {
+    add_item(world, at, call);
   }
 }
 
@@ -563,13 +602,39 @@ begin(struct map_world *world, unsigned at)
 {
   struct holt_replica *const supervisor = world->nodes[at].replica;
   world->nodes[at].wall_base_ms = UINT64_C(1700000006000);
+  holt__reconfig_init(supervisor, map_time(world, at).wall_ms);
   *split_host(world, at) = (struct split_host){ .tasks_ms = MAP_NEVER };
   holt_children_balance(supervisor, world->options.children.balance);
-  holt_children_require_settling(supervisor);
   holt_replica_await_settled(supervisor, SPLIT_ADMISSION_MS);
   split_sides_begin(world, at);
+  if (map_percent(world, world->options.split.old_percent)) {
+    map_trace(world, "n%u behaves as 0.6.0", at);
+    sim_core_downgrade(supervisor);
+    sim_core_downgrade(split_replica(world, at, SPLIT_MAP));
+  }
+  if (split_is_daemon(world, at)) {
+    const struct holt_time now = map_time(world, at);
+    (void)holt_children_weigh(supervisor, &now, 0);
+  } else {
+    holt_children_require_settling(supervisor);
+    if (world->options.split.settings > 0) {
+      put(world, at, SPLIT_SETTING,
+          map_below(world, world->options.split.settings));
+    }
+  }
   split_of(world)->trouble_ms = world->now_ms;
   world->nodes[at].work_ms = world->now_ms;
+}
+
+static void
+leave(struct map_world *world, unsigned at)
+{
+  for (unsigned i = 0; i < SPLIT_INSTANCES; i++) {
+    struct split_side *const side = &split_host(world, at)->sides[i];
+    holt_replica_goodbye(side->replica, HOLT_GOODBYE_ENDED);
+    side->poll_ms = world->now_ms;
+  }
+  (void)split_sides_work(world, at);
 }
 
 static void
@@ -652,6 +717,7 @@ work(struct map_world *world, unsigned at)
   if (holt_replica_wake(node->replica)) {
     node->poll_ms = world->now_ms;
   }
+  split_watch_waking(world, at);
   split_look(world, at);
 }
 
@@ -676,6 +742,7 @@ ignore(struct map_world *world, unsigned at)
 const struct map_use split_use = { .policy = HOLT_POLICY_CHILDREN,
                                    .begin = begin,
                                    .end = end,
+                                   .leave = leave,
                                    .look = ignore,
                                    .polled = polled,
                                    .work = work,

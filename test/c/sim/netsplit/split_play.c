@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Random runs of netsplits, for main.c. */
+#include "netsplit/split_play.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "map/map_play.h"
-#include "netsplit/split_world.h"
 #include "sim_core.h"
 #include "sim_runs.h"
 
@@ -50,36 +50,34 @@ play_crash(struct map_world *world, const struct map_step *step)
   split_crash(world, step->at, step->key);
 }
 
-/* Long enough for a start and a call. */
-static uint64_t
-round_ms(const struct map_world *world)
+uint64_t
+split_round_ms(const struct map_world *world)
 {
   return world->options.children.begin_max_ms +
          8 * (world->options.delay_max_ms + HOLT_VECTOR_SOON_MS);
 }
 
-/* Each child is called from one node, and started if need be. */
-static void
-call_all(struct map_world *world, unsigned at, bool writes)
+void
+split_call_all(struct map_world *world, unsigned at, bool writes)
 {
   for (unsigned round = 0; round < 2; round++) {
     for (unsigned id = 0; id < world->options.keys; id++) {
       split_call(world, at, id, true, writes);
     }
-    map_run(world, round_ms(world));
+    map_run(world, split_round_ms(world));
   }
 }
 
 static void
 play_write_all(struct map_world *world, const struct map_step *step)
 {
-  call_all(world, step->at, true);
+  split_call_all(world, step->at, true);
 }
 
 static void
 play_read_all(struct map_world *world, const struct map_step *step)
 {
-  call_all(world, step->at, false);
+  split_call_all(world, step->at, false);
 }
 
 /*--------------------------------------------------------------------
@@ -91,26 +89,26 @@ are_apart(uint64_t side, unsigned left, unsigned right)
   return (side >> left & 1) != (side >> right & 1);
 }
 
-static uint64_t
-failover_ms(const struct map_world *world)
+uint64_t
+split_failover_ms(const struct map_world *world)
 {
   const struct holt_tuning *const tuning = &world->options.tuning;
   return tuning->probe_ms + 2 * tuning->takeover_ms +
-         2 * tuning->vector_interval_ms + round_ms(world);
+         2 * tuning->vector_interval_ms + split_round_ms(world);
 }
 
 static void
 play_split(struct map_world *world, const struct map_step *step)
 {
   (void)map_partition(world, step->number);
-  map_run(world, step->number / 64 % 2 * failover_ms(world));
+  map_run(world, step->number / 64 % 2 * split_failover_ms(world));
 }
 
 static void
 play_isolate(struct map_world *world, const struct map_step *step)
 {
   (void)map_partition(world, UINT64_C(1) << step->at);
-  map_run(world, step->number % 2 * failover_ms(world));
+  map_run(world, step->number % 2 * split_failover_ms(world));
 }
 
 /* The links deliver nothing for a while.  Each side may notice that, or not. */
@@ -119,7 +117,7 @@ play_silence(struct map_world *world, const struct map_step *step)
 {
   const uint64_t side = UINT64_C(1) << step->at | step->number % 2
                                                     << step->other;
-  const uint64_t ms = 2 + map_below(world, 4 * failover_ms(world));
+  const uint64_t ms = 2 + map_below(world, 4 * split_failover_ms(world));
   const uint64_t notice_ms[2] = { 1 + map_below(world, 2 * ms),
                                   1 + map_below(world, 2 * ms) };
   split_of(world)->total.silences++;
@@ -171,10 +169,10 @@ play_flap(struct map_world *world, const struct map_step *step)
 {
   for (unsigned i = 0; i < 3 && !world->failed; i++) {
     (void)map_partition(world, UINT64_C(1) << step->at);
-    map_run(world, map_below(world, failover_ms(world)));
+    map_run(world, map_below(world, split_failover_ms(world)));
     map_heal_all(world);
     split_call(world, step->other, step->key, true, true);
-    map_run(world, map_below(world, round_ms(world)));
+    map_run(world, map_below(world, split_round_ms(world)));
   }
 }
 
@@ -221,8 +219,8 @@ calm(struct map_world *world)
   map_run(world, until_ms - world->now_ms);
 }
 
-static void
-rest(struct map_world *world)
+void
+split_rest(struct map_world *world)
 {
   calm(world);
   map_rest_well(world);
@@ -272,7 +270,7 @@ split_cleanly(struct map_world *world, const struct map_step *step)
     world->options.nodes * world->options.tuning.takeover_ms;
   (void)map_partition(world, UINT64_C(1) << step->at);
   map_run(world, wait_ms);
-  call_all(world, step->at, false);
+  split_call_all(world, step->at, false);
   for (unsigned id = 0; id < world->options.keys; id++) {
     if ((step->number >> id & 1) != 0) {
       split_start(world, step->other, id, false);
@@ -288,9 +286,9 @@ play_watched(struct map_world *world, const struct map_step *step)
   const uint32_t minority = UINT32_C(1) << step->at;
   const unsigned loss_percent = world->options.loss_percent;
   uint32_t staying[SPLIT_IDS_MAX] = { 0 };
-  rest(world);
+  split_rest(world);
   if (world->failed || world->options.children.balance ||
-      !are_all_voters(world)) {
+      world->options.split.has_daemon || !are_all_voters(world)) {
     return;
   }
   world->options.loss_percent = 0;
@@ -301,7 +299,7 @@ play_watched(struct map_world *world, const struct map_step *step)
                                           : running_on(world, minority, id);
   }
   split->majority = ~minority;
-  rest(world);
+  split_rest(world);
   split->majority = 0;
   split->total.watched++;
   world->options.loss_percent = loss_percent;
@@ -374,8 +372,8 @@ begin(uint64_t seed, const struct map_options *options, bool tracing)
   return &world.map;
 }
 
-static void
-end(struct map_world *world, void *total)
+void
+split_end(struct map_world *world, void *total)
 {
   struct split_world *const split = split_of(world);
   map_world_deinit(world);
@@ -386,16 +384,16 @@ end(struct map_world *world, void *total)
   }
 }
 
-static const struct map_game game = { .use = &split_use,
-                                      .deeds = deeds,
-                                      .deed_count =
-                                        sizeof deeds / sizeof deeds[0],
-                                      .has_own_troubles = true,
-                                      .steps = STEPS,
-                                      .draw = draw,
-                                      .begin = begin,
-                                      .calm = calm,
-                                      .end = end };
+const struct map_game split_game = { .use = &split_use,
+                                     .deeds = deeds,
+                                     .deed_count =
+                                       sizeof deeds / sizeof deeds[0],
+                                     .has_own_troubles = true,
+                                     .steps = STEPS,
+                                     .draw = draw,
+                                     .begin = begin,
+                                     .calm = calm,
+                                     .end = split_end };
 
 /*--------------------------------------------------------------------
  * For main.c */
@@ -403,13 +401,13 @@ static const struct map_game game = { .use = &split_use,
 static bool
 play_seed(uint64_t seed, bool tracing, void *total, char *failure)
 {
-  return map_seed_play(&game, seed, tracing, total, failure);
+  return map_seed_play(&split_game, seed, tracing, total, failure);
 }
 
 static void
 shrink_seed(uint64_t seed, unsigned seconds_max)
 {
-  map_seed_shrink(&game, seed, seconds_max);
+  map_seed_shrink(&split_game, seed, seconds_max);
 }
 
 static void

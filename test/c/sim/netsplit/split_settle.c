@@ -68,19 +68,26 @@ withdraw(struct map_world *world, unsigned at, unsigned id)
   }
 }
 
+static bool
+has_missed(struct map_world *world, unsigned at, unsigned id, uint64_t mark)
+{
+  uint8_t key[MAP_KEY_BYTES];
+  return holt_map_has_missed(split_replica(world, at, SPLIT_MAP), key,
+                             map_key(id, key), mark);
+}
+
 static void
 check_process(struct map_world *world, unsigned at, unsigned id)
 {
   const struct split_process *const process =
     &split_host(world, at)->processes[id];
   const enum holt_verdict verdict = split_verdict(world, at, id);
-  uint8_t key[MAP_KEY_BYTES];
   const bool is_first = process->stage == SPLIT_STARTING && process->is_first;
   if (process->stage >= SPLIT_STARTING && split_uses_map(id) &&
       (verdict == HOLT_VERDICT_SUSPECT || verdict == HOLT_VERDICT_UNDECIDED ||
        is_first) &&
-      holt_map_has_missed(split_replica(world, at, SPLIT_MAP), key,
-                          map_key(id, key), process->mark)) {
+      (has_missed(world, at, id, process->mark) ||
+       has_missed(world, at, SPLIT_SETTING, process->setting_mark))) {
     withdraw(world, at, id);
   }
 }

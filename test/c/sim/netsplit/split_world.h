@@ -7,13 +7,15 @@
  *
  * Children start on demand and have a name.  Those with an even id keep a set
  * of items in the map: they load it when they start, and save it after each
- * write and when they stop.  The others use no map.
+ * write and when they stop.  They also read a setting, if nodes write one.  The others use no map.
  *
  *     split_sides.c   the registry and the map on the wires
  *     split_host.c    processes, their tasks and their callers
  *     split_settle.c  the host's part in settling (holt/children.h)
  *     split_check.c   which writes must survive, and which children must not
- *     split_play.c    random runs */
+ *     split_waking.c  pauses, and the writes that follow them
+ *     split_play.c    random runs
+ *     split_small.c   random runs of one to three nodes */
 #ifndef HOLT_TEST_SPLIT_WORLD_H
 #define HOLT_TEST_SPLIT_WORLD_H
 
@@ -22,7 +24,8 @@
 #include "map/map_world.h"
 
 #define SPLIT_IDS_MAX 6u
-#define SPLIT_WRITES_MAX 64u /* One bit each. */
+#define SPLIT_SETTING SPLIT_IDS_MAX /* Its key in the map. */
+#define SPLIT_WRITES_MAX 64u        /* One bit each. */
 #define SPLIT_ENDS_MAX 256u
 
 /* Longer than any wait in a run. */
@@ -94,6 +97,8 @@ struct split_process {
   struct split_catch_up catch_up;
   uint64_t items;
   uint64_t mark;
+  uint64_t setting_mark;
+  bool is_held;      /* Its write waits after a pause. */
   bool is_first;     /* A caller has asked for it. */
   bool is_duplicate; /* It serves until it has stopped, but saves no more. */
   bool is_outranked; /* It waits for the verdict. */
@@ -113,6 +118,10 @@ struct split_host {
   uint64_t tasks_ms;
   struct split_catch_up restore; /* No first start comes before this. */
   bool is_restored;
+
+  /* split_waking.c */
+  uint64_t paused_ms;
+  bool is_waking;
 
   /* split_settle.c */
   uint64_t check; /* The supervisor's round that is being checked, or 0. */
@@ -169,6 +178,7 @@ struct split_total {
   uint64_t ended;
   uint64_t silences;
   uint64_t watched;
+  uint64_t refused; /* Writes of replaced children. */
 };
 
 struct split_world {
@@ -186,6 +196,7 @@ struct split_world {
   /* While a clean netsplit heals: the majority's processes, or 0. */
   uint32_t winners[SPLIT_IDS_MAX];
   uint32_t majority;
+  uint32_t faultless; /* No process of these nodes may be a duplicate. */
   struct split_total total;
 };
 
@@ -212,6 +223,12 @@ static inline bool
 split_uses_map(unsigned id)
 {
   return id % 2 == 0;
+}
+
+static inline bool
+split_is_daemon(const struct map_world *world, unsigned at)
+{
+  return world->options.split.has_daemon && at == world->options.nodes - 1;
 }
 
 /* split_sides.c */
@@ -272,6 +289,17 @@ void split_judge(struct map_world *world, unsigned at, unsigned id);
 
 /* Advances the check and the report.  Returns when to call again. */
 uint64_t split_settle(struct map_world *world, unsigned at);
+
+/* split_waking.c */
+
+void split_freeze(struct map_world *world, unsigned at);
+void split_thaw(struct map_world *world, unsigned at);
+
+/* Whether this process has to exit instead of writing. */
+bool split_is_replaced(struct map_world *world, unsigned at, unsigned id);
+
+/* Ends the waking once the replaced processes are gone. */
+void split_watch_waking(struct map_world *world, unsigned at);
 
 /* split_check.c */
 
