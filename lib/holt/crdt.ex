@@ -130,6 +130,10 @@ defmodule Holt.Crdt do
 
   The write is visible on this node at once, and on other members shortly after.
 
+  After a freeze of this node, a write by a supervised child first waits for the peers. If they have
+  replaced that child, it exits with `{:shutdown, :process_redistribution}` as a duplicate. The same
+  holds for `delete/2` and `await_replication/2`.
+
   ## Examples
 
       iex> {:ok, _} = Holt.Crdt.start_link(name: Doc.Put)

@@ -28,7 +28,7 @@ has_known_start(const struct holt_replica *replica,
                 const struct holt_peer *peer)
 {
   return peer->stranger == HOLT_STRANGER_ALONE ||
-         (holt_map_peer(peer)->came_empty &&
+         (holt_map_peer(peer)->brought_nothing &&
           peer->founded_ms >= replica->voting.started_ms);
 }
 
@@ -37,19 +37,16 @@ static bool
 is_new(const struct holt_replica *replica, const struct holt_peer *peer)
 {
   const struct holt_voting *const voting = &replica->voting;
-  return holt_map_peer(peer)->came_empty &&
+  return holt_map_peer(peer)->brought_nothing &&
          (peer->stranger == HOLT_STRANGER_ALONE ||
           (voting->term.epoch == 1 && voting->term.founder == peer->actor &&
            holt__has_vote(&voting->current, replica->self->name_hash)));
 }
 
-void
-holt__exposure_met(struct holt_replica *replica, struct holt_peer *peer)
+static void
+meet_first(struct holt_replica *replica, const struct holt_peer *peer)
 {
   struct holt_exposure *const exposure = exposure_of(replica);
-  if (peer->stranger == HOLT_STRANGER_NONE) {
-    return;
-  }
   uint64_t stamp = 0;
   bool needs_check = true;
   if (holt_lacks_fix(replica, MEETING_HEALS)) {
@@ -60,13 +57,25 @@ holt__exposure_met(struct holt_replica *replica, struct holt_peer *peer)
   } else if (has_known_start(replica, peer)) {
     stamp = holt_clock_stamp_at(peer->founded_ms);
   }
-  peer->stranger = HOLT_STRANGER_NONE;
   exposure->alone_stamp =
     exposure->has_met ? holt_earlier(exposure->alone_stamp, stamp) : stamp;
   exposure->has_met = true;
   if (needs_check && holt_children_of(replica)->here > 0) {
     holt__settling_was_cut_off(replica);
   }
+}
+
+void
+holt__exposure_met(struct holt_replica *replica, struct holt_peer *peer)
+{
+  if (peer->stranger == HOLT_STRANGER_RESTARTED) {
+    if (!holt_map_peer(peer)->brought_nothing) {
+      holt__settling_returned(replica);
+    }
+  } else if (peer->stranger != HOLT_STRANGER_NONE) {
+    meet_first(replica, peer);
+  }
+  peer->stranger = HOLT_STRANGER_NONE;
 }
 
 /* A member's stamp stands still during a reunion, in which it acknowledges the

@@ -140,7 +140,7 @@ struct holt_map_peer {
   /* status.c */
   bool status_due;
   bool diverged;
-  bool came_empty; /* It knew of no write at its first status. */
+  bool brought_nothing; /* Its first status showed no unknown record. */
   uint64_t digest;
   uint64_t reports; /* Statuses received in this session. */
   struct holt_report oldest;

@@ -154,6 +154,27 @@ report_add(struct holt_replica *replica, struct holt_map_peer *state,
   return 0;
 }
 
+static bool
+has_all(const struct holt_replica *replica, struct holt_reader frontier)
+{
+  while (holt_read_left(&frontier) > 0) {
+    if (!holt_context_has(&holt_entries_of(replica)->context,
+                          holt_dot_read(&frontier))) {
+      return false;
+    }
+  }
+  return true;
+}
+
+/* Whether the peer knows only its own empty writes, which it makes to catch up.  A child that has come and gone would have taken three. */
+static bool
+is_blank(const struct holt_peer *peer, const struct holt_map_packet *status)
+{
+  const struct holt_dot last = { peer->actor, status->written };
+  return status->fingerprint == 0 && status->written < 3 &&
+         status->digest == holt_dot_hash(last);
+}
+
 int
 holt__status_apply(struct holt_replica *replica, struct holt_peer *peer,
                    const struct holt_message *message)
@@ -171,9 +192,6 @@ holt__status_apply(struct holt_replica *replica, struct holt_peer *peer,
   if (status->offset > state->received) {
     state->received = status->offset;
     state->status_due = true;
-  }
-  if (state->reports == 0) {
-    state->came_empty = status->digest == 0;
   }
   state->digest = status->digest;
   const bool same =
@@ -195,6 +213,9 @@ holt__status_apply(struct holt_replica *replica, struct holt_peer *peer,
     } else {
       relay_receipt(peer, &receipt);
     }
+  }
+  if (state->reports == 0) {
+    state->brought_nothing = has_all(replica, reader) || is_blank(peer, status);
   }
   holt__lag_look(replica, peer, replica->mono_ms);
   return report_add(replica, state, status, &reader);

@@ -104,11 +104,12 @@ struct holt_refusal {
   uint64_t token;
 };
 
-/* A peer with which this replica shares no history of voters. */
+/* A peer that may have a history which this replica does not share. */
 enum holt_stranger {
   HOLT_STRANGER_NONE,
-  HOLT_STRANGER_ALONE, /* Neither has a voter set yet. */
-  HOLT_STRANGER_OLDER  /* The set of its cluster has been adopted. */
+  HOLT_STRANGER_ALONE,     /* Neither has a voter set yet. */
+  HOLT_STRANGER_RESTARTED, /* It has the name of a voter that has crashed. */
+  HOLT_STRANGER_OLDER      /* The set of its cluster has been adopted. */
 };
 
 struct holt_peer {
@@ -180,7 +181,7 @@ struct holt_peer {
   bool voters_ask;        /* The next message asks for a reply. */
   uint64_t voters_digest; /* Of its last reported state; 0: none yet. */
   uint64_t voters_view;
-  uint64_t founded_ms;         /* Of its last reported state. */
+  uint64_t founded_ms;         /* Of a stranger, or of its cluster. */
   enum holt_stranger stranger; /* For the kind, which resets it. */
 
   /* Messages about admissions that are to be sent: settled.c. */

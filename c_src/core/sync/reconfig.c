@@ -565,16 +565,29 @@ merge(struct holt_voting *voting, const struct holt_term *term,
 }
 
 /* A member that arrives with this cluster's voter set has met the cluster
- * before.  A newcomer on this side would have no vote and no later set. */
-static bool
-comes_from_other_side(const struct holt_voting *voting,
-                      const struct holt_actor *actor,
-                      const struct holt_voters *head)
+ * before.  A newcomer on this side would have no vote and no later set.  But one
+ * that has restarted under a voter's name may have got the set just now. */
+static void
+note_arrival(struct holt_replica *replica, struct holt_peer *peer,
+             const struct holt_actor *actor, const struct holt_term *term)
 {
-  return holt_presence_of(actor)->unreported &&
-         head->term.founder == voting->term.founder &&
-         (head->term.epoch > voting->term.epoch ||
-          holt__has_vote(&voting->current, actor->name_hash));
+  struct holt_voting *const voting = &replica->voting;
+  const struct holt_voter_set *const set = &voting->current;
+  if (!holt_presence_of(actor)->unreported ||
+      term->founder != voting->term.founder) {
+    return;
+  }
+  if (term->epoch > voting->term.epoch) {
+    voting->met_other_side = true;
+  } else if (holt__has_vote(set, actor->name_hash)) {
+    if (set->voters[holt__voter_find(set, actor->name_hash)].actor ==
+          actor->id ||
+        holt_lacks_fix(replica, MEETING_HEALS)) {
+      voting->met_other_side = true;
+    } else {
+      peer->stranger = HOLT_STRANGER_RESTARTED;
+    }
+  }
 }
 
 int
@@ -595,8 +608,8 @@ holt__reconfig_apply(struct holt_replica *replica,
   if (peer->voters_digest == 0 && head->term.epoch == 0 &&
       voting->term.epoch == 0) {
     peer->stranger = HOLT_STRANGER_ALONE;
+    peer->founded_ms = head->term.founded_ms;
   }
-  peer->founded_ms = head->term.founded_ms;
   peer->voters_digest = state_digest(&head->term, &current, &next);
   peer->voters_view = head->view;
   peer->voters_due = peer->voters_due || head->ask;
@@ -606,8 +619,7 @@ holt__reconfig_apply(struct holt_replica *replica,
   voting->due_ms = 0;
   struct holt_actor *const actor = holt_rows_actor(&replica->rows, peer->actor);
   if (actor != NULL) {
-    voting->met_other_side =
-      voting->met_other_side || comes_from_other_side(voting, actor, head);
+    note_arrival(replica, peer, actor, &head->term);
     holt_presence_of(actor)->unreported = false;
   }
   if (peer->voters_digest == voting->digest ||
@@ -622,6 +634,7 @@ holt__reconfig_apply(struct holt_replica *replica,
   const bool joins = is_older_cluster(&head->term, &voting->term);
   if (joins) {
     peer->stranger = HOLT_STRANGER_OLDER;
+    peer->founded_ms = head->term.founded_ms;
   }
   if (joins || merge(voting, &head->term, &current, &next)) {
     voting->term = head->term;

@@ -112,7 +112,7 @@ waking_ms() ->
 -spec is_waking() -> boolean().
 is_waking() ->
     try
-        gen_server:call(?MODULE, is_waking, infinity)
+        gen_server:call(?MODULE, report_pause, infinity)
     catch
         exit:_ApplicationIsStopped -> false
     end.
@@ -180,7 +180,7 @@ adopt({Node, State, _}, Data) ->
 %% @private
 -spec handle_call(term(), gen_server:from(), #data{}) ->
     {reply, boolean() | {error, unsupported}, #data{}}.
-handle_call(is_waking, _From, Data) ->
+handle_call(report_pause, _From, Data) ->
     #data{waking = Waking} = Reported = report_pause(Data),
     {reply, Waking =/= none, Reported};
 handle_call(_Request, _From, Data) ->
@@ -283,7 +283,7 @@ wake(PausedMs, #data{await_end = AwaitEnd} = Data) ->
     Data#data{waking = Monitor}.
 
 %% A peer closes the connection after `net_ticktime' of a pause. Without it, this node could not
-%% learn which children were replaced. Any message reconnects, unless `dist_auto_connect' forbids it.
+%% learn which children were replaced. Any message reconnects, if `dist_auto_connect' allows it.
 -spec reconnect(node(), Info :: map()) -> ok.
 reconnect(Node, #{node_type := visible, nodedown_reason := Reason}) when Reason =/= disconnect ->
     _ = waking_ms() > 0 andalso erlang:send({?MODULE, Node}, reconnect, [nosuspend]),

@@ -87,6 +87,7 @@
   XX(hearing)                                                                  \
   XX(attributes)                                                               \
   XX(standing)                                                                 \
+  XX(exposure)                                                                 \
   XX(settling)                                                                 \
   XX(rank)                                                                     \
   XX(waking)                                                                   \

@@ -171,7 +171,8 @@ join(struct map_world *world, const struct map_step *step)
     return false;
   }
   boot(world, at, step);
-  if (world->nodes[at].replica->is_0_6_0) {
+  if (world->nodes[at].replica->is_0_6_0 ||
+      !holt__has_majority(world->nodes[caller].replica)) {
     covered &= ~members(world, true);
   }
   const struct expected before = running_on(world, covered);
@@ -477,6 +478,7 @@ print(const void *of, double seconds)
 const struct sim_runs sim_small = { .name = "small",
                                     .share = 0.25,
                                     .runs = 2000,
+                                    .finders = { 51, 2216, 6143, 6508 },
                                     .play = play_seed,
                                     .print = print,
                                     .total_size = sizeof(struct split_total),

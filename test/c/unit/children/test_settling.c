@@ -59,14 +59,6 @@ pass_checks(struct hosts *f, unsigned at)
   }
 }
 
-static enum holt_verdict
-verdict_at(const struct hosts *f, unsigned at, unsigned child)
-{
-  uint8_t id[64];
-  const size_t size = hosts_id(child, id);
-  return holt_child_verdict(f->pair.replica[at], id, size);
-}
-
 static struct holt_child
 child_at(const struct hosts *f, unsigned at, unsigned child)
 {
@@ -161,7 +153,7 @@ host_that_opts_in_to_nothing_is_always_settled(void)
   CU_ASSERT(is_settled(&f, 0));
   CU_ASSERT_EQUAL(holt_children_settle(f.pair.replica[0]), 0);
   CU_ASSERT(child_at(&f, 1, FIRST).confirmed);
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, UNKNOWN), HOLT_VERDICT_UNRECORDED);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, UNKNOWN), HOLT_VERDICT_UNRECORDED);
   CU_ASSERT_EQUAL(f.pair.sent[HOLT_PACKET_ADMISSION], 0);
   hosts_deinit(&f);
 }
@@ -192,7 +184,7 @@ first_start_of_a_minority_is_suspect_until_it_is_checked(void)
   CU_ASSERT_EQUAL(hosts_start(&f, 0, FIRST), 0);
   hosts_wait(&f, 100);
   CU_ASSERT(settlement_at(&f, 0).away && !settlement_at(&f, 0).reunited);
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, FIRST), HOLT_VERDICT_STAYS);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, FIRST), HOLT_VERDICT_STAYS);
   heal(&f);
   CU_ASSERT(is_settled(&f, 1));
   const uint64_t round = settlement_at(&f, 0).check;
@@ -201,17 +193,17 @@ first_start_of_a_minority_is_suspect_until_it_is_checked(void)
   holt_children_checked(f.pair.replica[0], round - 1);
   hosts_wait(&f, 3000);
   CU_ASSERT_EQUAL(settlement_at(&f, 0).check, round);
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, FIRST), HOLT_VERDICT_SUSPECT);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, FIRST), HOLT_VERDICT_SUSPECT);
   CU_ASSERT_FALSE(child_at(&f, 0, FIRST).confirmed);
   CU_ASSERT(is_unsettled(&f, 1, FIRST));
-  CU_ASSERT_EQUAL(verdict_at(&f, 1, FIRST), HOLT_VERDICT_UNDECIDED);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 1, FIRST), HOLT_VERDICT_UNDECIDED);
 
   pass_checks(&f, 0);
   CU_ASSERT(is_settled(&f, 0));
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, FIRST), HOLT_VERDICT_STAYS);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, FIRST), HOLT_VERDICT_STAYS);
   CU_ASSERT(child_at(&f, 1, FIRST).confirmed);
   CU_ASSERT_EQUAL(holt_replica_admission(f.pair.replica[1], 10), 0);
-  CU_ASSERT_EQUAL(verdict_at(&f, 1, FIRST), HOLT_VERDICT_LOST);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 1, FIRST), HOLT_VERDICT_LOST);
 
   const uint64_t written = holt_map_written(f.pair.replica[0]);
   hosts_wait(&f, 5000);
@@ -231,11 +223,11 @@ check_waits_for_the_claims_of_the_other_side(void)
   heal(&f);
   CU_ASSERT(settlement_at(&f, 0).reunited);
   CU_ASSERT_EQUAL(settlement_at(&f, 0).check, 0);
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, OWN), HOLT_VERDICT_STAYS);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, OWN), HOLT_VERDICT_STAYS);
   f.pair.filter = NULL;
   hosts_wait(&f, 8000);
   CU_ASSERT_NOT_EQUAL(settlement_at(&f, 0).check, 0);
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, OWN), HOLT_VERDICT_LOST);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, OWN), HOLT_VERDICT_LOST);
   hosts_deinit(&f);
 }
 
@@ -252,7 +244,7 @@ member_that_returns_during_a_check_causes_another(void)
   holt_children_checked(f.pair.replica[0], round);
   hosts_wait(&f, 100);
   CU_ASSERT(settlement_at(&f, 0).check > round);
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, FIRST), HOLT_VERDICT_SUSPECT);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, FIRST), HOLT_VERDICT_SUSPECT);
   CU_ASSERT(is_unsettled(&f, 1, FIRST));
   pass_checks(&f, 0);
   CU_ASSERT(is_settled(&f, 0) && !is_unsettled(&f, 1, FIRST));
@@ -333,9 +325,9 @@ takeover_of_a_minority_is_suspect(void)
   CU_ASSERT_EQUAL(pair_connect(&f.pair, 0, 2), 0);
   hosts_wait(&f, 2000);
   CU_ASSERT_EQUAL(child_at(&f, 0, TAKEN).epoch, 2);
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, TAKEN), HOLT_VERDICT_SUSPECT);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, TAKEN), HOLT_VERDICT_SUSPECT);
   pass_checks(&f, 0);
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, TAKEN), HOLT_VERDICT_STAYS);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, TAKEN), HOLT_VERDICT_STAYS);
   hosts_deinit(&f);
 }
 
@@ -349,10 +341,10 @@ copy_that_the_majority_has_ended_is_superseded(void)
   cut_off(&f);
   CU_ASSERT_EQUAL(hosts_end(&f, f.runs[1][OWN] ? 1 : 2, OWN), 0);
   heal(&f);
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, OWN), HOLT_VERDICT_SUPERSEDED);
-  CU_ASSERT_EQUAL(verdict_at(&f, 1, OWN), HOLT_VERDICT_UNRECORDED);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, OWN), HOLT_VERDICT_SUPERSEDED);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 1, OWN), HOLT_VERDICT_UNRECORDED);
   pass_checks(&f, 0);
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, OWN), HOLT_VERDICT_UNRECORDED);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, OWN), HOLT_VERDICT_UNRECORDED);
   hosts_deinit(&f);
 }
 
@@ -369,8 +361,8 @@ halves_both_check_and_the_loser_is_undecided(void)
     hosts_wait(&f, 100);
   }
   heal(&f);
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, UNKNOWN), HOLT_VERDICT_UNRECORDED);
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, FIRST), HOLT_VERDICT_SUSPECT);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, UNKNOWN), HOLT_VERDICT_UNRECORDED);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, FIRST), HOLT_VERDICT_SUSPECT);
   const struct holt_child child = child_at(&f, 0, FIRST);
   const struct holt_member *const rival =
     holt_child_displaced(f.pair.replica[0], &child);
@@ -378,9 +370,9 @@ halves_both_check_and_the_loser_is_undecided(void)
             holt_member_equal(rival, &f.pair.replica[1]->self->member));
   pass_checks(&f, 1);
   CU_ASSERT(is_settled(&f, 1));
-  CU_ASSERT_EQUAL(verdict_at(&f, 1, FIRST), HOLT_VERDICT_UNDECIDED);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 1, FIRST), HOLT_VERDICT_UNDECIDED);
   pass_checks(&f, 0);
-  CU_ASSERT_EQUAL(verdict_at(&f, 1, FIRST), HOLT_VERDICT_LOST);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 1, FIRST), HOLT_VERDICT_LOST);
   hosts_deinit(&f);
 }
 
@@ -440,9 +432,9 @@ pause_causes_a_check(void)
   holt_children_woke(f.pair.replica[0], &f.pair.now, 11000);
   hosts_wait(&f, 100);
   CU_ASSERT_NOT_EQUAL(settlement_at(&f, 0).check, 0);
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, OWN), HOLT_VERDICT_STAYS);
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, FIRST), HOLT_VERDICT_SUSPECT);
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, UNKNOWN), HOLT_VERDICT_SUPERSEDED);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, OWN), HOLT_VERDICT_STAYS);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, FIRST), HOLT_VERDICT_SUSPECT);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, UNKNOWN), HOLT_VERDICT_SUPERSEDED);
   pass_checks(&f, 0);
   CU_ASSERT(is_settled(&f, 0));
   hosts_deinit(&f);
@@ -462,7 +454,7 @@ check_silence(uint64_t silence_ms, bool is_late)
   hosts_wait(&f, 5000);
   CU_ASSERT_FALSE(holt_children_actor(pair_copy(&f.pair, 0, 1))->was_absent);
   CU_ASSERT_EQUAL(child_at(&f, 0, FIRST).confirmed, !is_late);
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, FIRST),
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, FIRST),
                   is_late ? HOLT_VERDICT_SUSPECT : HOLT_VERDICT_STAYS);
   pass_checks(&f, 0);
   CU_ASSERT(is_settled(&f, 0) && child_at(&f, 0, FIRST).confirmed);
@@ -508,8 +500,8 @@ new_member_makes_no_child_of_a_survivor_suspect(void)
     reunited = reunited || settlement_at(&f, 0).reunited;
   }
   CU_ASSERT_FALSE(reunited);
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, TAKEN), HOLT_VERDICT_STAYS);
-  CU_ASSERT_EQUAL(verdict_at(&f, 0, FIRST), HOLT_VERDICT_STAYS);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, TAKEN), HOLT_VERDICT_STAYS);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 0, FIRST), HOLT_VERDICT_STAYS);
   CU_ASSERT_FALSE(is_unsettled(&f, 3, TAKEN));
   hosts_deinit(&f);
 }
@@ -524,7 +516,7 @@ child_that_was_started_before_joining_is_suspect(void)
   CU_ASSERT_EQUAL(pair_connect(&f.pair, 2, 0), 0);
   CU_ASSERT_EQUAL(pair_connect(&f.pair, 2, 1), 0);
   hosts_wait(&f, 2000);
-  CU_ASSERT_EQUAL(verdict_at(&f, 2, FIRST), HOLT_VERDICT_SUSPECT);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 2, FIRST), HOLT_VERDICT_SUSPECT);
   CU_ASSERT(is_unsettled(&f, 0, FIRST));
   pass_checks(&f, 2);
   CU_ASSERT(is_settled(&f, 2) && !is_unsettled(&f, 0, FIRST));

@@ -320,6 +320,21 @@ own_write_and_a_heal_alone_are_no_missed_write(void)
   maps_deinit(&f);
 }
 
+static void
+write_of_an_equal_value_is_no_missed_write(void)
+{
+  struct maps f;
+  maps_init(&f, 2);
+  CU_ASSERT_EQUAL(maps_put(&f, 0, "k", "same"), 0);
+  pair_wait(&f.pair, 100);
+  const uint64_t key = mark_of(&f, "k");
+  const uint64_t whole = mark_of(&f, NULL);
+  CU_ASSERT_EQUAL(maps_put(&f, 1, "k", "same"), 0);
+  CU_ASSERT(step_until_caught_up(&f, catch_up(&f), 3000));
+  CU_ASSERT_FALSE(has_missed(&f, "k", key) || has_missed(&f, NULL, whole));
+  maps_deinit(&f);
+}
+
 void test_catch_up_suite(void);
 
 void
@@ -337,5 +352,6 @@ test_catch_up_suite(void)
   CU_ADD_TEST(suite, only_a_minority_waits_for_a_greeting);
   CU_ADD_TEST(suite, catch_up_survives_each_failed_allocation);
   CU_ADD_TEST(suite, change_by_a_peer_is_a_missed_write);
+  CU_ADD_TEST(suite, write_of_an_equal_value_is_no_missed_write);
   CU_ADD_TEST(suite, own_write_and_a_heal_alone_are_no_missed_write);
 }

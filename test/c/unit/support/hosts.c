@@ -221,3 +221,11 @@ hosts_kill(struct hosts *hosts, unsigned at)
   memset(pair->peer[at], 0, sizeof pair->peer[at]);
   memset(hosts->runs[at], 0, sizeof hosts->runs[at]);
 }
+
+enum holt_verdict
+hosts_verdict(const struct hosts *hosts, unsigned at, unsigned child)
+{
+  uint8_t id[64];
+  const size_t size = hosts_id(child, id);
+  return holt_child_verdict(hosts->pair.replica[at], id, size);
+}

@@ -44,6 +44,8 @@ int hosts_say(struct hosts *hosts, unsigned at, unsigned child, bool anew);
 /* What one end knows of it. */
 bool hosts_get(const struct hosts *hosts, unsigned at, unsigned child,
                struct holt_child *known);
+enum holt_verdict hosts_verdict(const struct hosts *hosts, unsigned at,
+                                unsigned child);
 
 /* All do what is to be done now; for so long. */
 void hosts_run(struct hosts *hosts);
