@@ -119,8 +119,8 @@ choose({request, {_, Node} = To}, #{need := Need, child := Child} = Job) ->
         true -> once_confirmed(to(To, ?ANY, Job), Job);
         false -> {error, {no_code, Node}}
     end;
-choose(rush, #{name := Name, id := Id, child := Child}) ->
-    case next(Name, Id, Child, []) of
+choose(rush, Job) ->
+    case next([], Job) of
         {ok, To} -> {to, To, none};
         {error, _} -> {to, line, none}
     end;
@@ -234,8 +234,8 @@ best([Accepted | Lower], Job) ->
     end.
 
 -spec best(accepted(), Unable :: [holt_nif:member()], job()) -> place().
-best(Accepted, Unable, #{name := Name, id := Id, child := Child, need := Need} = Job) ->
-    case next(Name, Id, Child, Unable) of
+best(Accepted, Unable, #{name := Name, child := Child, need := Need} = Job) ->
+    case next(Unable, Job) of
         {ok, {_, Node} = Member} ->
             %% A member that cannot be asked gets a child only if that has to go somewhere.
             Verdict =
@@ -261,6 +261,15 @@ to({_, Node} = Member, Accepted, #{need := Need}) ->
     case holt_remote:is_linked(Node) of
         true -> {to, Member, {Need, Accepted}};
         false -> {to, Member, none}
+    end.
+
+%% Where a child belongs does not depend on this node's connections.  Where it can leave for does.
+-spec next(Unable :: [holt_nif:member()], job()) -> {ok, holt_nif:member()} | {error, term()}.
+next(Unable, #{name := Name, id := Id, child := Child, why := Why}) ->
+    Choose = fun(Skipped) -> next(Name, Id, Child, Skipped) end,
+    case Why =:= balance orelse Why =:= start of
+        true -> Choose(Unable);
+        false -> holt_reach:for_move(Name, Choose, Unable)
     end.
 
 -spec next(atom(), term(), holt_child:child(), Unable :: [holt_nif:member()]) ->

@@ -65,7 +65,8 @@ hand_off(Name, Id, State) ->
         (Pid, Child) when is_pid(Pid) ->
             Sources = [M || {_, Node} = M <- holt_placement:takers(Name), Node =:= node(Pid)],
             #{handoff_bytes_max := Max} = holt_children:config(Name),
-            case {term_to_binary(State), home(Name, Id, Child, Sources)} of
+            Home = fun(Skipped) -> home(Name, Id, Child, Skipped) end,
+            case {term_to_binary(State), holt_reach:for_move(Name, Home, Sources)} of
                 {Bytes, _} when byte_size(Bytes) > Max ->
                     {error, {too_large, byte_size(Bytes), Max}};
                 {Bytes, {ok, Member}} ->

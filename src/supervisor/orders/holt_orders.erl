@@ -190,10 +190,22 @@ start(Name, Id, Child, Tried, Try) ->
         {_, Value, _, _, _, _, _} ->
             existing(holt_child:decode(Value), Name, Id, Child);
         _ ->
-            case holt_distribution:choose(Name, Id, Child, Tried) of
-                {ok, Member} -> start_at(Member, Name, Id, Child, Tried, Try);
+            case choose(Name, Id, Child, Tried, Try) of
+                {ok, Member} -> start_if_new(Member, Name, Id, Child, Tried, Try);
                 {error, Reason} -> {error, Reason}
             end
+    end.
+
+%% Starts of one child exclude each other only on the same member.  A repeated request may have
+%% arrived there already, and all members start a static child at once.  So these go through a relay
+%% if it can pass them on.
+-spec choose(atom(), term(), holt_child:child(), [holt_nif:member()], Try :: pos_integer()) ->
+    {ok, holt_nif:member()} | {error, term()}.
+choose(Name, Id, Child, Tried, Try) ->
+    Choose = fun(Skipped) -> holt_distribution:choose(Name, Id, Child, Skipped) end,
+    case Try > 1 orelse is_map_key(static, Child) of
+        true -> holt_reach:for_start(Name, Choose, Tried, daemon);
+        false -> holt_reach:for_start(Name, Choose, Tried, any)
     end.
 
 %% The caller's start function replaces one that no member can run.
@@ -242,14 +254,14 @@ start_at(Member, Name, Id, Child, Tried, Try) ->
             recognize_own(Name, Id, Request, Result);
         {error, no_instance} when Try < ?TRIES_MAX ->
             %% The start has hung, or the member is stopping and this one has not learned it yet.
-            case choose_other(Name, Id, Child, [Member | Tried]) of
-                {ok, Other} -> start_instead(Other, Name, Id, Child, [Member | Tried], Try);
+            case choose_other(Name, Id, Child, [Member | Tried], Try) of
+                {ok, Other} -> start_if_new(Other, Name, Id, Child, [Member | Tried], Try);
                 {error, _} -> again(Name, Id, Child, Tried, Try)
             end;
         {error, killed} when length(Tried) < ?TIMEOUTS_MAX - 1 ->
             Skip = [Member | Tried],
-            case has_expired(Name, Began) andalso holt_distribution:choose(Name, Id, Child, Skip) of
-                {ok, Other} -> start_instead(Other, Name, Id, Child, Skip, Try);
+            case has_expired(Name, Began) andalso choose(Name, Id, Child, Skip, Try) of
+                {ok, Other} -> start_if_new(Other, Name, Id, Child, Skip, Try);
                 _ -> {error, killed}
             end;
         exists when Try < ?TRIES_MAX ->
@@ -259,9 +271,9 @@ start_at(Member, Name, Id, Child, Tried, Try) ->
             {error, already_present};
         Answer ->
             Skip = [Member | Tried],
-            case is_unable(Name, Answer) andalso holt_distribution:choose(Name, Id, Child, Skip) of
+            case is_unable(Name, Answer) andalso choose(Name, Id, Child, Skip, Try) of
                 {ok, Other} ->
-                    start_at(Other, Name, Id, Child#{displaced => true}, Skip, Try);
+                    start_if_new(Other, Name, Id, Child#{displaced => true}, Skip, Try);
                 _ when Answer =:= {error, not_ready} ->
                     start(Name, Id, Child#{needs => none}, [], Try);
                 _ ->
@@ -325,19 +337,20 @@ has_expired(Name, Began) ->
     end.
 
 %% `local' has no second choice of its own.
--spec choose_other(atom(), term(), holt_child:child(), Stopping :: [holt_nif:member()]) ->
+-spec choose_other(atom(), term(), holt_child:child(), [holt_nif:member()], Try :: pos_integer()) ->
     {ok, holt_nif:member()} | {error, term()}.
-choose_other(Name, Id, Child, Stopping) ->
+choose_other(Name, Id, Child, Stopping, Try) ->
+    InLine = fun(Skipped) -> holt_distribution:in_line(Name, Id, Skipped) end,
     case holt_children:config(Name) of
-        #{distribution := local} -> holt_distribution:in_line(Name, Id, Stopping);
-        #{} -> holt_distribution:choose(Name, Id, Child, Stopping)
+        #{distribution := local} -> holt_reach:for_start(Name, InLine, Stopping, any);
+        #{} -> choose(Name, Id, Child, Stopping, Try)
     end.
 
-%% Another caller may have started the child while the stopping member kept this one waiting.
--spec start_instead(
+%% Another caller may have started the child while this one waited for a member.
+-spec start_if_new(
     holt_nif:member(), atom(), term(), holt_child:child(), [holt_nif:member()], pos_integer()
 ) -> started() | ignore | {error, term()} | holt_nif:invalid().
-start_instead(Member, Name, Id, Child, Tried, Try) ->
+start_if_new(Member, Name, Id, Child, Tried, Try) ->
     case holt_nif:child_get(Name, Id) of
         none -> start_at(Member, Name, Id, Child, Tried, Try);
         _ -> start(Name, Id, Child, Tried, Try + 1)
