@@ -133,6 +133,8 @@
 %%     Defaults to `infinity'.</li>
 %% <li>`restart_temporary_on_node_down': if `true', temporary children fail over too. Defaults to
 %%     `false'.</li>
+%% <li>`replace_failing': if `true', {@link start_child/2} may replace a child whose start keeps
+%%     failing. Defaults to `false', and to `true' with `compat => horde'.</li>
 %% <li>`handoff': if `true', a moving child is asked for its state; see {@link move/3}. Defaults to
 %%     `false'.</li>
 %% <li>`handoff_tag': the format of the handoff messages: `holt' (default), `swarm', `distable' or a
@@ -225,6 +227,11 @@ stop(Sup, Reason, Timeout) ->
 %% over, and then finds the name taken. If that child is in backoff or quarantine, the name is
 %% refused at once, and a start that fails for it returns `{error, already_present}'. For lookups
 %% and other processes the name is free.
+%%
+%% With `replace_failing => true', a different specification replaces a child that holds its id or
+%% name while that child's start function keeps failing. The old child is removed only if the new
+%% start returns a pid, and the new child gets any state that was waiting. A start that was refused
+%% a name is repeated for this. See docs/reference/supervision.md.
 %%
 %% If the start function returns the process of another child of this supervisor, that result is
 %% returned and no child is added.

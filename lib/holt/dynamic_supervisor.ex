@@ -144,6 +144,8 @@ defmodule Holt.DynamicSupervisor do
       Defaults to `:infinity`.
     * `:restart_temporary_on_node_down` - if `true`, temporary children fail over too. Defaults to
       `false`.
+    * `:replace_failing` - if `true`, `start_child/2` may replace a child whose start keeps failing.
+      Defaults to `false`, and to `true` with `compat: :horde`.
     * `:handoff` - if `true`, a moving child is asked for its state; see `move/3`. Defaults to
       `false`.
     * `:handoff_tag` - the format of the handoff messages: `:holt` (default), `:swarm`, `:distable`
@@ -223,6 +225,11 @@ defmodule Holt.DynamicSupervisor do
   name waits up to 30 seconds for the successor of a child that is restarting, moving or failing
   over, and then finds the name taken. If that child is in backoff or quarantine, the name is
   refused at once. For lookups and other processes the name is free.
+
+  With `replace_failing: true`, a different specification
+  [replaces](docs/reference/supervision.md#replacing-a-child-that-cannot-start) a child that holds
+  its name while that child's start function keeps failing. The old child is removed only if the new
+  start returns a pid, and the new child gets any state that was waiting.
 
   If the start function returns the process of another child of this supervisor, that result is
   returned and no child is added.

@@ -152,6 +152,9 @@ defmodule Holt.Supervisor do
   or restarting without a backoff is waited for, for up to 30 seconds. The other results are those
   of `Holt.DynamicSupervisor.start_child/2`.
 
+  With `replace_failing: true`, a different specification that starts replaces a child of that id
+  whose start function keeps failing.
+
   ## Examples
 
       iex> {:ok, _} = Holt.Supervisor.start_link(name: Doc.StartOne, settle_ms: 1)

@@ -45,7 +45,8 @@ default_mode(supervisor, _Options) -> none.
 -spec defaults(kind(), Options :: map()) -> map().
 defaults(registry, #{keys := Keys}) when Keys =/= unique -> #{members => []};
 defaults(registry, _Options) -> #{members => [], conflict_exit => bare};
-defaults(supervisor, _Options) -> #{members => [], restart_temporary_on_node_down => true}.
+defaults(supervisor, _Options) ->
+    #{members => [], restart_temporary_on_node_down => true, replace_failing => true}.
 
 %% The options that holt knows, but that have no effect in Horde.
 -spec is_ignored(kind(), Key :: term(), Options :: map()) -> boolean().

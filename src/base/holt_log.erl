@@ -35,6 +35,7 @@
 %% Of these there are few, whatever comes in.
 -type topic() ::
     conflicts
+    | blocked_starts
     | links
     | members
     | member_events

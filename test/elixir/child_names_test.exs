@@ -17,6 +17,26 @@ defmodule Holt.ChildNamesTest do
     assert for({key, _} <- terms.() -- before, inspect(key) =~ "holt", do: key) == []
   end
 
+  test "replace_failing lets a start take the name of a child that cannot start" do
+    start_supervised!({Holt.Registry, name: Lab.Names, members: []})
+    options = [name: Lab.Dynamic, members: [], replace_failing: true, backoff: %{initial: 30_000}]
+    start_supervised!({Holt.DynamicSupervisor, options})
+    start = &Holt.DynamicSupervisor.start_child(Lab.Dynamic, {Lab.Worker, [name: via(1)] ++ &1})
+    table = :ets.new(:release, [])
+    stale = [in_init: {:ets, :first, [table]}]
+    {:ok, old} = start.(stale)
+
+    :ets.delete(table)
+    Process.exit(old, :kill)
+    children = fn -> Holt.DynamicSupervisor.which_children(Lab.Dynamic) end
+    Lab.await(fn -> match?([{_, :restarting, _, _}], children.()) end)
+
+    # This worker answers a taken name with `:ignore`.
+    assert start.(stale) == :ignore
+    assert {:ok, new} = start.([])
+    assert [{_, ^new, _, _}] = children.()
+  end
+
   test "a start function that returns another child's process adds no child" do
     %{nodes: [a, b] = nodes} = cluster(2, distribution: :local)
     spec = %{id: 1, start: {Lab.Named, :start_or_share, [1]}}

@@ -44,6 +44,10 @@
     avoid => [holt_nif:member()],
     %% In a request: the members that could not start it.
     tried => [holt_nif:member()],
+    %% In a repeated start: the holders of its names that holt_replacement has asked, and those that
+    %% have yielded.
+    asked => [Id :: term()],
+    replaces => [{Id :: term(), move()}],
     %% In a request from another member: see holt_twins.
     token => holt_twins:token(),
     %% In a request: the member that it belongs on was not.
@@ -73,6 +77,8 @@
     failing_since => integer(),
     %% It moves on request, and active redistribution is not to bring it back.
     pinned => true,
+    %% Its start keeps failing, and another specification is to be tried on the target.
+    makes_way => true,
     %% The target has tried to start it.
     failed => true
 }.

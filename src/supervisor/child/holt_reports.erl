@@ -73,6 +73,11 @@ line({name_taken, {Registry, Key, Holder}}, _) ->
     ]};
 line({duplicate, Other}, _) ->
     {notice, conflicts, "is dropped as a duplicate of ~ts, which has taken its name", [Other]};
+line(blocks_starts, _) ->
+    Format =
+        "cannot start, and keeps its id and names. To let a start with other arguments replace it, "
+        "set the option replace_failing to true",
+    {warning, blocked_starts, Format, []};
 line(ignored, _) ->
     {warning, removals, "is removed, because its start returns ignore on this node", []};
 line({stays, Why}, _) when Why =/= ignored ->

@@ -108,6 +108,8 @@ failed({ignored, MayHaveCopy}, Life, _Config) ->
     ignored(MayHaveCopy, Life);
 failed(killed, Life, _Config) ->
     retry(0, {error, killed}, Life#life{status = restarting, reason = killed});
+failed(skipped, Life, _Config) ->
+    also([{record, restarting}], retry(?RETRY_MS, again, Life#life{status = restarting}));
 failed({taken, Refusal}, Life, _Config) ->
     blocked(Refusal, Life);
 failed({Kind, Reason, Now}, Life, #{quarantine_ms := QuarantineMs} = Config) ->
@@ -183,7 +185,7 @@ crashed(Reason, Now, LeastMs, #life{restarts = Restarts, seed = Seed} = Life, Co
 -spec retry(timeout(), Answer :: term(), life()) -> step().
 retry(Ms, Answer, #life{phase = starting, goal = #goal{why = start}} = Life) ->
     enqueue(retry, Ms, holt_life_goal:settle(failed, Answer, Life));
-retry(Ms, Answer, #life{goal = #goal{why = start}} = Life) ->
+retry(Ms, Answer, #life{goal = #goal{why = Why}} = Life) when Why =:= start; Why =:= trial ->
     enqueue(retry, Ms, holt_life_goal:settle(ok, Answer, Life));
 retry(Ms, _Answer, Life) ->
     enqueue(start, Ms, holt_life_goal:settle({retry, 0}, again, Life)).

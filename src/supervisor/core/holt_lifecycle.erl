@@ -15,6 +15,9 @@
 %% until a `done' action or the end.  Up to `asking' a move can be called off, and the process
 %% notices nothing.
 %%
+%% A child that is down may try another specification, from `preparing' on, or be `yielding' while a
+%% new child tries its names.  Neither takes a slot, and its own next start stays queued.
+%%
 %% This module begins the work and chooses the place.  {@link holt_life_move} stops the process,
 %% {@link holt_life_exit} handles exits and failed starts, and {@link holt_life_goal} ends the work.
 -module(holt_lifecycle).
@@ -24,6 +27,7 @@
 -export([new/4, step/3, phase/1, pid/1, takes_state/1, info/1, unaware/0, is_forced/1]).
 
 -export_type([life/0, step/0, phase/0, why/0, event/0, action/0, failure/0, answer/0, exit/0]).
+-export_type([request/0]).
 
 %% A crash so soon after a process was given a state is blamed on that state.
 -define(STATE_MS, 1000).
@@ -32,6 +36,7 @@
 
 -type phase() ::
     down
+    | yielding
     | placing
     | preparing
     | starting
@@ -46,9 +51,11 @@
     | gone.
 %% `rescue': it keeps failing here.  `sigterm' drains, but with the exit reason of `stop'.
 %% `evacuate' and `stop' do not leave it here if no member can run it, and `rush' waits for no
-%% target.  `conflict': another copy has won.  `abandon': it may not run here any more.
+%% target.  `conflict': another copy has won.  `abandon': it may not run here any more.  `trial': a
+%% start that may replace it is under way.
 -type why() ::
     start
+    | trial
     | rescue
     | balance
     | {request, holt_nif:member()}
@@ -62,13 +69,21 @@
     | abandon
     | finish.
 -type from() :: gen_server:from().
--type request() :: stop | release | restart | replace | holt_moves:request().
+-type request() ::
+    stop
+    | release
+    | restart
+    | replace
+    | {try_spec, holt_child:child()}
+    | {yield, Asker :: pid()}
+    | holt_moves:request().
 %% `lasting_error': the child has been failing here for long.  `slow_error': this start took long.
 %% `ignored': the result was `ignore', but that may be due to a move, a failover or a netsplit.
 -type failure() ::
     ignore
     | {ignored, MayHaveCopy :: boolean()}
     | killed
+    | skipped
     | exists
     | duplicate
     | {taken, term()}
@@ -86,6 +101,10 @@
     | prepared
     | {started, holt_keeper:started(), Ms :: integer()}
     | {failed, failure()}
+    %% Another specification has started, or has not; the process that it yielded to has exited.
+    | {replaced, holt_child:restart(), holt_child:shutdown()}
+    | {rejected, Result :: term()}
+    | resumed
     | {exited, Reason :: term(), exit()}
     %% The target's answers to an offer.
     | accepted
@@ -116,6 +135,9 @@
     {place, why()}
     | prepare
     | start
+    %% Has the next start use this specification, or hands out the state and waits for an exit.
+    | {candidate, holt_child:child()}
+    | {yield, Asker :: pid(), [from()]}
     %% Lets the process live on without supervision.
     | {detach, pid()}
     %% Makes this member take no children, or keeps this child until the members change.
@@ -232,7 +254,9 @@ step(drained, #life{phase = Phase, goal = #goal{why = balance}} = Life, _Config)
     holt_life_goal:settle({retry, 0}, again, Life);
 step(expired, Life, _Config) ->
     expire(holt_life_goal:redirect(stop, Life));
-step(requeue, #life{phase = down} = Life, _Config) ->
+step(requeue, #life{phase = Phase, goal = Goal} = Life, _Config) when
+    Phase =:= down; Goal#goal.why =:= trial
+->
     {Life, [{enqueue, start, start, 0}]};
 step(Event, #life{phase = Phase, goal = #goal{}} = Life, Config) ->
     advance(Phase, Event, Life, Config);
@@ -276,6 +300,9 @@ admitted_again(#goal{why = Why, slot = Slot} = New, #life{goal = Goal} = Life, _
         {true, #life{phase = asking, goal = #goal{slot = none, waiters = []}}} ->
             %% The process is overdue with its answer, and is waited for no longer.
             holt_life_move:dismiss(Life#life{goal = Goal#goal{why = Why, slot = Slot}});
+        {true, #life{phase = yielding}} ->
+            %% The other start may hang.  If it succeeds, this child is stopped wherever it is.
+            holt_life_goal:also([{cancel, Why}], holt_life_goal:place(New, Life));
         {false, #life{pid = Pid}} when is_pid(Pid) ->
             {Life, holt_life_goal:done(New, ok)};
         _ ->
@@ -302,6 +329,11 @@ request(restart, From, #life{pid = Pid} = Life) when is_pid(Pid) ->
     {Life, [{reply, From, {error, running}}]};
 request(replace, From, #life{phase = Phase} = Life) when ?IS_SETTLED(Phase) ->
     holt_life_goal:place(#goal{why = replace, waiters = From}, Life);
+request({try_spec, Child}, From, #life{phase = down} = Life) ->
+    Goal = #goal{why = trial, waiters = From},
+    {Life#life{phase = preparing, goal = Goal}, [{candidate, Child}, prepare]};
+request({yield, Asker}, From, #life{phase = down} = Life) ->
+    {Life#life{phase = yielding, goal = #goal{why = trial}}, [{yield, Asker, From}]};
 request({move, To, ask}, From, #life{phase = Phase} = Life) when ?IS_SETTLED(Phase) ->
     holt_life_goal:place(#goal{why = {request, To}, waiters = From}, Life);
 request({move, To, State}, From, #life{phase = Phase} = Life) when ?IS_SETTLED(Phase) ->
@@ -333,6 +365,12 @@ advance(preparing, prepared, Life, _Config) ->
 advance(starting, {started, Started, Ms}, Life, _Config) ->
     Running = Life#life{pid = element(2, Started), reason = none},
     holt_life_goal:settle({started, Ms}, Started, Running);
+advance(starting, {replaced, Restart, Shutdown}, Life, _Config) ->
+    {Life#life{restart = Restart, shutdown = Shutdown, restarts = holt_restarts:new()}, []};
+advance(starting, {rejected, _} = Rejected, Life, _Config) ->
+    holt_life_goal:settle(ok, Rejected, Life);
+advance(yielding, resumed, Life, _Config) ->
+    holt_life_goal:settle(ok, again, Life);
 advance(Phase, {failed, Why}, Life, Config) when Phase =:= preparing; Phase =:= starting ->
     holt_life_exit:failed(Why, Life, Config);
 advance(Phase, Event, Life, Config) ->

@@ -10,12 +10,15 @@
 
 -behaviour(gen_server).
 
--export([holders/2, topic/2, await_change/4, expect_twin/3]).
+-export([holders/2, waive/1, topic/2, await_change/4, expect_twin/3]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2, code_change/3]).
 
 -define(PAUSE_MS, 1000).
 -define(TWIN_PAUSE_MS, 10).
 -define(BATCH, 256).
+
+%% In the dictionary of a keeper, during a start.
+-define(WAIVED, '$holt_waived').
 
 -record(data, {
     name :: atom(),
@@ -29,15 +32,33 @@
     twins = holt_twins:new() :: holt_twins:twins()
 }).
 
-%% @doc Returns the children whose records list a name.
+%% @doc Returns the children whose records list a name, except those waived for the caller.
 -spec holders(Name :: atom(), holt_child:name_hash()) -> [Id :: term()].
 holders(Name, Hash) ->
-    try
-        gen_server:call(process_name(Name), {holders, Hash}, infinity)
+    try gen_server:call(process_name(Name), {holders, Hash}, infinity) of
+        [] -> [];
+        Ids -> Ids -- waived(Name, holt_lineage:current_start())
     catch
         %% The supervisor is stopping.
         exit:_ -> []
     end.
+
+%% @doc Lets the start that the calling keeper is about to run take the names of these children.
+-spec waive(Ids :: [term()]) -> ok.
+waive([]) ->
+    ok;
+waive(Ids) ->
+    _ = put(?WAIVED, Ids),
+    ok.
+
+-spec waived(Name :: atom(), Start :: {atom(), term(), Keeper :: pid()} | none) -> [Id :: term()].
+waived(Name, {Name, _Id, Keeper}) ->
+    case process_info(Keeper, dictionary) of
+        {dictionary, Entries} -> proplists:get_value(?WAIVED, Entries, []);
+        undefined -> []
+    end;
+waived(_Name, _OtherOrNone) ->
+    [].
 
 %% @doc Returns the topic of changes to a child's record, for {@link holt_wait}.
 -spec topic(Name :: atom(), Id :: term()) -> holt_wait:topic().

@@ -28,9 +28,15 @@
 -define(HEAP, {min_heap_size, 987}).
 
 -type started() :: {ok, pid()} | {ok, pid(), Info :: term()}.
-%% `busy': another keeper has it.  `exists': another member runs it.
+%% `busy': another keeper has it.  `exists': another member runs it.  `held_by': it wants the names
+%% of these children, which it may be able to replace.
 -type answer() ::
-    {started, started(), holt_nif:seq() | 0} | ignore | {busy, pid()} | exists | {error, term()}.
+    {started, started(), holt_nif:seq() | 0}
+    | ignore
+    | {busy, pid()}
+    | exists
+    | {held_by, Ids :: [term(), ...]}
+    | {error, term()}.
 -type info() :: #{
     state := running | restarting | waiting | quarantined,
     restarts := non_neg_integer(),
@@ -47,6 +53,8 @@
     probe | asked => term(),
     began | arrived_ms => integer(),
     replacement => holt_child:child(),
+    %% A specification that becomes the child's only if it starts.
+    candidate => holt_child:child(),
     %% A hash of the members when the child was moved on request, or refused to move.
     pinned => non_neg_integer(),
     %% The process that the record named when the child was taken over.
@@ -248,6 +256,16 @@ request({replace, Child}, From, #data{life = Life} = Data) ->
             Data
     end;
 request(Order, From, Data) when
+    element(1, Order) =:= try_spec; element(1, Order) =:= make_way; element(1, Order) =:= yield
+->
+    case holt_failing:verdict(holt_child:unpack(element(2, Order)), Data) of
+        replaceable ->
+            give_way(Order, From, Data);
+        AgainOrKept ->
+            ok = reply(From, AgainOrKept),
+            Data
+    end;
+request(Order, From, Data) when
     Order =:= stop; Order =:= release; Order =:= restart; element(1, Order) =:= move
 ->
     step({request, From, Order}, Data);
@@ -266,6 +284,14 @@ request({resolve, State, Label}, From, Data) ->
 request(Question, From, #data{life = Life} = Data) ->
     ok = reply(From, answer(Question, holt_lifecycle:pid(Life), Data)),
     Data.
+
+-spec give_way(holt_orders:order(), [gen_server:from()], #data{}) -> #data{}.
+give_way({try_spec, Child}, From, Data) ->
+    step({request, From, {try_spec, holt_child:unpack(Child)}}, Data);
+give_way({make_way, _Child, To}, From, #data{move = Move} = Data) ->
+    step({request, From, {move, To, ask}}, Data#data{move = Move#{makes_way => true}});
+give_way({yield, _Child, Asker}, From, Data) ->
+    step({request, From, {yield, Asker}}, Data).
 
 -spec review(run | stop | ended, #data{}) -> #data{}.
 review(Task, Data) ->

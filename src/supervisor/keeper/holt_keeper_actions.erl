@@ -10,7 +10,9 @@
 -export([task/1]).
 
 %% The notes of a start or a move, which `cancel' removes.
--define(TRANSIENT, [timer, patience, task, offer, gate, below, barrier, probe, replacement, began]).
+-define(TRANSIENT, [
+    timer, patience, task, offer, gate, below, barrier, probe, replacement, candidate, began
+]).
 
 %% A task returns an event, and the move with what it has added.
 -type task() :: fun(() -> {holt_lifecycle:event(), holt_child:move()}).
@@ -51,6 +53,17 @@ perform(prepare, _Pid, Data) ->
         prepared -> step(prepared, Data);
         Prepare -> run(Prepare, Data)
     end;
+perform({candidate, Child}, _Pid, Data) ->
+    note(candidate, Child, Data);
+perform({yield, Asker, From}, _Pid, #data{move = Move} = Data) ->
+    Await = fun() ->
+        Monitor = monitor(process, Asker),
+        receive
+            {'DOWN', Monitor, process, Asker, _} -> {resumed, Move}
+        end
+    end,
+    ok = reply(From, {yielded, Move}),
+    run(Await, Data);
 perform(start, _Pid, Data) ->
     {Events, Next} = holt_keeper_start:again(Data),
     lists:foldl(fun step/2, Next, Events);

@@ -257,10 +257,13 @@ pin(#data{name = Name, notes = Notes} = Data) ->
 
 %% @doc Writes that the child has no process.  A state that was handed over stays in the record.
 -spec pause(waiting | restarting | quarantined, #data{}) -> #data{}.
-pause(Status, #data{move = Move} = Data) ->
+pause(Status, #data{name = Name, move = Move} = Data) ->
+    #{replace_failing := MayReplace} = holt_children:config(Name),
+    IsReplaceable = MayReplace andalso holt_failing:lacks_code(Data),
     Stored = holt_transfer:stored(Move),
     State =
         case {Status, maps:with([state, held], Stored) =:= #{}} of
+            {waiting, _} when IsReplaceable -> holt_child:moving(line, Stored#{failed => true});
             {waiting, _} -> holt_child:moving(line, Stored);
             {_, true} -> Status;
             {_, false} -> holt_child:moving(line, Stored#{failed => true})
@@ -320,8 +323,9 @@ next_spec(Child, _Notes) ->
 -spec give(target(), holt_child:state(), holt_child:child(), holt_child:move(), #data{}) ->
     changed().
 give(To, Said, Child, Move, #data{name = Name, id = Id, notes = Notes} = Data) ->
+    IsReplaced = is_map_key(replacement, Notes) orelse is_map_key(makes_way, Move),
     case {Said, holt_children:config(Name)} of
-        {quarantined, #{quarantine_ms := infinity}} when not is_map_key(replacement, Notes) -> ok;
+        {quarantined, #{quarantine_ms := infinity}} when not IsReplaced -> ok;
         _ -> ok = write_move(To, Child, Move, Data)
     end,
     case To of

@@ -14,7 +14,8 @@
 -define(LASTING_MS, 3000).
 
 %% `other': the start function has returned the process of another child.
--type refused() :: ignore | exists | {other, holt_keeper:started()} | {error, term()}.
+-type refused() ::
+    ignore | exists | {other, holt_keeper:started()} | {held_by, [term(), ...]} | {error, term()}.
 -type failed() :: {failed, refused(), holt_dispute:dispute() | none}.
 
 %% @doc Starts a new child and answers the caller.  If that fails, only a singleton keeps a record.
@@ -35,19 +36,48 @@ first_try(Name, Id, From, #{restart := Restart, shutdown := Shutdown} = Child) -
         false -> ok
     end,
     ok = holt_settling:await_maps(Name),
-    case run(Name, Id, Child, #{}, From) of
+    {Move, Further} = inherited_moves(Child),
+    case run(Name, Id, Child, Move, From) of
         {started, Started, Seq} ->
+            ok = merge_states(Further, element(2, Started), Name, Id),
             gen_server:reply(From, {started, Started, Seq}),
             ok = holt_keeper_record:announce_static(Name, Id, Child),
             ok = balance_if_displaced(Id, Child, holt_children:config(Name)),
             Life = holt_lifecycle:new(element(2, Started), Restart, Shutdown, self()),
-            holt_keeper_record:with_backup(Restart, #data{name = Name, id = Id, life = Life});
+            Data = #data{name = Name, id = Id, life = note_state(Move, Life, Name)},
+            holt_keeper_record:with_backup(Restart, Data);
         {failed, Refused, Dispute} ->
             case holt_keepers:has(Name, Id) andalso holt_dispute:await_stale(Dispute) of
                 true -> first_try(Name, Id, From, Child);
                 false -> refuse(Name, Id, From, Child, Refused)
             end
     end.
+
+%% Returns the move that a new child starts with, and those of further children that it replaces.
+-spec inherited_moves(holt_child:child()) -> {holt_child:move(), [holt_child:move()]}.
+inherited_moves(Child) ->
+    case [Move || {_Old, #{state := _} = Move} <- maps:get(replaces, Child, [])] of
+        [] -> {#{}, []};
+        [First | Further] -> {First, Further}
+    end.
+
+-spec merge_states([holt_child:move()], pid(), Name :: atom(), Id :: term()) -> ok.
+merge_states(Moves, Pid, Name, Id) ->
+    Merge = fun(#{state := State}) ->
+        case holt_handoff:resolve(Pid, State, holt_children:config(Name)) of
+            ok -> ok;
+            unsupported -> holt_reports:child(Name, Id, {unmerged, handoff_tag}, #{})
+        end
+    end,
+    lists:foreach(Merge, Moves).
+
+-spec note_state(holt_child:move(), Life, atom()) -> Life when Life :: holt_lifecycle:life().
+note_state(#{state := _}, Life, Name) ->
+    Given = {given_state, holt_deadline:now_ms()},
+    {Next, []} = holt_lifecycle:step(Given, Life, holt_children:config(Name)),
+    Next;
+note_state(_Move, Life, _Name) ->
+    Life.
 
 %% The member that the child belongs on was not ready, so the child goes there later.
 -spec balance_if_displaced(Id :: term(), holt_child:child(), holt_children:config()) -> ok.
@@ -159,6 +189,15 @@ is_stop({'$gen_cast', {review, stop}}) -> true;
 is_stop(_Message) -> false.
 
 -spec again(holt_child:child(), #data{}) -> {[holt_lifecycle:event()], #data{}}.
+again(Old, #data{name = Name, notes = #{candidate := New}} = Data) ->
+    case holt_children:config(Name) of
+        #{names := none} -> try_spec(New, Data);
+        #{} -> try_spec(maps:merge(maps:with([groups, more_groups], Old), New), Data)
+    end;
+again(_Child, #data{move = #{makes_way := _} = Move} = Data) ->
+    %% An attempt would only take the name for a moment, and fail the calls that wait for it.
+    Failing = Move#{failing_since => holt_deadline:now_ms()},
+    {[{failed, skipped}], Data#data{move = maps:remove(makes_way, Failing)}};
 again(Child, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
     Began = holt_deadline:now_ms(),
     Result = run(Name, Id, Child, Move, Notes),
@@ -188,6 +227,29 @@ again(Child, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
             end
     end.
 
+%% A failure leaves the old child as it was.  A success says nothing about the members on which the
+%% old specification has failed.
+-spec try_spec(holt_child:child(), #data{}) -> {[holt_lifecycle:event()], #data{}}.
+try_spec(#{restart := Restart, shutdown := Shutdown} = New, #data{name = Name, id = Id} = Data) ->
+    #data{move = Move, notes = Notes} = Data,
+    Began = holt_deadline:now_ms(),
+    case run(Name, Id, New, Move, Notes) of
+        {started, Started, _Seq} ->
+            {Events, Running} = restarted(Started, New, Data#data{
+                start_ms = holt_deadline:now_ms() - Began,
+                move = maps:remove(tried, Move),
+                notes = maps:without([backup, dispute, former], Notes)
+            }),
+            {[{replaced, Restart, Shutdown} | Events], Running};
+        {failed, Refused, _Dispute} ->
+            _ = holt_keepers:start_failed(Name, Id),
+            case Refused of
+                exists -> {[{failed, exists}], Data};
+                {other, Started} -> {[{rejected, Started}], Data};
+                _ -> {[{rejected, Refused}], Data}
+            end
+    end.
+
 -spec ignored(holt_child:child(), #data{}) -> holt_lifecycle:failure().
 ignored(Child, #data{name = Name, notes = Notes}) ->
     MayHaveCopy = holt_lost_nodes:may_hold_names(holt_children:config(Name)),
@@ -214,6 +276,7 @@ restarted(Started, #{restart := Restart} = Child, #data{name = Name, id = Id} = 
 -spec start_error(Reason :: term(), holt_child:child(), #data{}) ->
     {[holt_lifecycle:event()], #data{}}.
 start_error(Reason, Child, #data{name = Name, id = Id, start_ms = Ms, move = Move} = Data) ->
+    ok = holt_failing:suggest_option(Child, Data),
     #{failing_since := Since} = Noted = holt_trials:failed(Name, Id, Child, Move),
     Now = holt_deadline:now_ms(),
     Kind =
@@ -234,6 +297,7 @@ run(Name, Id, Child, Move, From) ->
     Config = holt_children:config(Name),
     Span = holt_reports:starting(Config, Id),
     ok = holt_lineage:begin_start(Name, Id, From),
+    ok = holt_reservations:waive([Old || {Old, _} <- maps:get(replaces, Child, [])]),
     ok = holt_handoff:offer(Move, Config),
     ok = holt_map_reads:reset(Config, inherited_reads(Move)),
     LastCheck = holt_settling:last_check(Config),
@@ -245,8 +309,9 @@ run(Name, Id, Child, Move, From) ->
     Returned = holt_named:start(Id, Child, Config),
     ok = holt_hangs:unwatch(Config, Watch, Returned),
     #{names := Names, refusals := Taken} = Reports = holt_lineage:take_reports(),
+    Checked = check(Returned, Id, Reports, Config),
     Result =
-        case check(Returned, Id, Reports, Config) of
+        case unless_held(Checked, Child, Reports, From, Config) of
             {own, Started} ->
                 Named = holt_child:with_names(Names, Child),
                 install(Id, Started, Named, {is_tuple(From), LastCheck}, Config);
@@ -298,7 +363,29 @@ check({Pid, Started}, _Id, _Reports, _Config) when is_pid(Pid) ->
 check(NotStarted, _Id, _Reports, _Config) ->
     NotStarted.
 
+%% A new child may have started without a name that it was refused.  It then starts again, too.
+-spec unless_held(Checked, holt_child:child(), holt_lineage:reports(), From, Config) -> Checked when
+    Checked :: {own, holt_keeper:started()} | refused(),
+    From :: gen_server:from() | holt_keeper:notes(),
+    Config :: holt_children:config().
+unless_held(Checked, _Child, _Reports, #{} = _NotesOfRestart, _Config) ->
+    Checked;
+unless_held({own, _} = Own, _Child, #{reserved := []}, _From, _Config) ->
+    Own;
+unless_held(Checked, #{shutdown := Shutdown} = Child, #{refusals := Refusals}, _From, Config) ->
+    case {holt_failing:name_holders(Refusals, Child, Config), Checked} of
+        {[], _} ->
+            Checked;
+        {Ids, {own, Started}} ->
+            ok = discard(element(2, Started), Shutdown),
+            ok = holt_causal:release_names(element(2, Started)),
+            {held_by, Ids};
+        {Ids, _Refused} ->
+            {held_by, Ids}
+    end.
+
 -spec reason(refused()) -> ignore | exists | {error, term()}.
+reason({held_by, _}) -> {error, already_present};
 reason({other, Started}) -> {error, {already_started, element(2, Started)}};
 reason(Refused) -> Refused.
 

@@ -16,6 +16,8 @@
 -export([start/3, replace/3, give/3, give_pid/3, obey/3, is_order/1, is_start/1, await_ready/1]).
 %% For holt_twins
 -export([stop_twin/3]).
+%% For holt_replacement
+-export([with_version/2]).
 
 -export_type([order/0]).
 
@@ -35,6 +37,10 @@
     | {resolve, binary(), holt_custody:label()}
     %% Another specification for the same child.
     | {replace, holt_child:child()}
+    %% Only if its start keeps failing, and differs from this one; see holt_replacement.
+    | {try_spec, holt_child:child()}
+    | {make_way, holt_child:child(), To :: holt_nif:member()}
+    | {yield, holt_child:child(), Asker :: pid()}
     %% Which is it?
     | id
     %% The same of the child that is this process of the member.
@@ -208,15 +214,35 @@ choose(Name, Id, Child, Tried, Try) ->
         false -> holt_reach:for_start(Name, Choose, Tried, any)
     end.
 
-%% The caller's start function replaces one that no member can run.
 -spec existing({holt_child:state(), holt_child:child()}, atom(), term(), holt_child:child()) ->
-    started() | {error, term()}.
+    started() | ignore | {error, term()} | holt_nif:invalid().
 existing({Pid, _}, _Name, _Id, _Child) when is_pid(Pid) ->
     {error, {already_started, Pid}};
-existing({_, #{start := Start}}, _Name, _Id, #{start := Start}) ->
+existing({_, Old}, Name, Id, Child) ->
+    IsCandidate = holt_failing:is_candidate(Id, Child, holt_children:config(Name)),
+    case holt_keepers:is_own_start(Name, Id) of
+        true -> {error, already_present};
+        false when IsCandidate -> replace_failing(Name, Id, Child);
+        false -> replace_unplaced(Old, Name, Id, Child)
+    end.
+
+-spec replace_failing(atom(), term(), holt_child:child()) ->
+    started() | ignore | {error, term()} | holt_nif:invalid().
+replace_failing(Name, Id, Child) ->
+    Result = holt_replacement:by_id(Name, Id, Child),
+    case Result =:= kept andalso holt_child:read(Name, Id) of
+        false -> Result;
+        none -> start(Name, Id, Child);
+        {_, _, Old} -> replace_unplaced(Old, Name, Id, Child)
+    end.
+
+%% The caller's start function replaces one that no member can run.
+-spec replace_unplaced(Old :: holt_child:child(), atom(), term(), holt_child:child()) ->
+    {ok, pid()} | {error, already_present}.
+replace_unplaced(#{start := Start}, _Name, _Id, #{start := Start}) ->
     {error, already_present};
-existing(_Other, Name, Id, Child) ->
-    case not holt_keepers:is_own_start(Name, Id) andalso give(Name, Id, info) of
+replace_unplaced(_Old, Name, Id, Child) ->
+    case give(Name, Id, info) of
         #{reason := no_node_available, replaceable := true} ->
             case replace(Name, Id, Child) of
                 {ok, Pid} -> {ok, Pid};
@@ -588,7 +614,11 @@ await_ack(Name, Seq) ->
 %% @doc Is this an order?  Who gives it may be anybody.
 -spec is_order(term()) -> boolean().
 is_order({Do, #{start := {_, _, _}, restart := _, shutdown := _, type := _, modules := _}}) ->
-    Do =:= start orelse Do =:= replace;
+    Do =:= start orelse Do =:= replace orelse Do =:= try_spec;
+is_order({make_way, Child, To}) ->
+    is_order({start, Child}) andalso is_order({move, To, ask});
+is_order({yield, Child, Asker}) ->
+    is_order({start, Child}) andalso is_pid(Asker);
 is_order({process, Pid, Order}) ->
     is_pid(Pid) andalso (is_atom(Order) orelse is_change(Order)) andalso is_order(Order);
 is_order({move, {Name, Node}, State}) ->
@@ -604,6 +634,7 @@ is_order(Order) ->
 -spec is_start(order() | term()) -> boolean().
 is_start({start, _Child}) -> true;
 is_start({replace, _Child}) -> true;
+is_start({try_spec, _Child}) -> true;
 is_start(Order) -> Order =:= restart.
 
 -spec is_change(term()) -> boolean().
@@ -629,6 +660,7 @@ obey(Name, Id, {start, Child}) ->
     case holt_keeper:start(Name, Id, holt_child:unpack(Child)) of
         {started, Started, Seq} -> {done, Started, Seq};
         {error, Reason} -> start_error(Name, Reason);
+        {held_by, Ids} -> holt_replacement:by_name(Name, Id, Child, Ids);
         {busy, Keeper} -> obey(Name, Id, {start, Child}, holt_keeper:call(Keeper, whereis), Keeper);
         Answer -> Answer
     end;
@@ -734,6 +766,14 @@ obey_kept(Name, Id, restart, Keeper) ->
         true -> {error, running};
         false -> restarted(holt_keeper:call(Keeper, restart), Name)
     end;
+obey_kept(Name, _Id, {try_spec, _} = Order, Keeper) ->
+    case holt_keeper:call(Keeper, Order) of
+        %% The child has had to leave first.
+        {ok, Seq} when is_integer(Seq) -> again;
+        %% Another caller may have replaced it, and this one is to see that.
+        kept -> with_version(kept, Name);
+        Answer -> restarted(Answer, Name)
+    end;
 obey_kept(_Name, _Id, Order, Keeper) ->
     case holt_keeper:call(Keeper, Order) of
         {ok, Seq} when is_integer(Seq) -> {done, ok, Seq};
@@ -743,12 +783,17 @@ obey_kept(_Name, _Id, Order, Keeper) ->
 %% The caller is to find the new process in its own replica.
 -spec restarted(Answer :: term(), Name :: atom()) -> term().
 restarted(Started, Name) when element(1, Started) =:= ok ->
-    case holt_nif:version(Name) of
-        {invalid, _} -> Started;
-        {_Actor, Seq} -> {done, Started, Seq}
-    end;
+    with_version(Started, Name);
 restarted(Answer, _Name) ->
     Answer.
+
+%% @doc Makes an answer wait until its receiver has all that this member has written.
+-spec with_version(Answer, Name :: atom()) -> {done, Answer, holt_nif:seq() | 0} | Answer.
+with_version(Answer, Name) ->
+    case holt_nif:version(Name) of
+        {invalid, _} -> Answer;
+        {_Actor, Seq} -> {done, Answer, Seq}
+    end.
 
 %% A keeper confirms a stop when its child has exited.  So a child that traps exits cannot wait for
 %% its own stop, and neither can a process below a child that is stopping.

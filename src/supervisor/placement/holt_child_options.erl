@@ -27,6 +27,7 @@
     handoff_ms := pos_integer(),
     handoff_bytes_max := pos_integer(),
     unlisted_children := keep | stop,
+    replace_failing := boolean(),
     debug := boolean(),
     spec_bytes_max := pos_integer(),
     %% Set for a singleton: no caller waits for the static children or learns of a failed start.
@@ -77,6 +78,7 @@ table() ->
         {handoff_ms, 5000, {integer, 1, ?MS_MAX}, "milliseconds from 1 on"},
         {handoff_bytes_max, 67108864, {integer, 1, ?STATE_BYTES_LIMIT}},
         {unlisted_children, keep, {one_of, [keep, stop]}},
+        {replace_failing, false, boolean},
         {debug, application:get_env(holt, debug, false) =:= true, boolean},
         {spec_bytes_max, 1048576, {integer, 1, ?SPEC_BYTES_LIMIT}},
         {restart_temporary_on_node_down, false, boolean}

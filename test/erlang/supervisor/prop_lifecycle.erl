@@ -26,6 +26,7 @@
     jobs = [],
     waiters = [],
     is_closed = false,
+    has_candidate = false,
     is_terminated = false,
     %% The node is stopping, and its scheduler will move every child that is left.
     has_resigned = false,
@@ -89,6 +90,7 @@ outside(#world{slots = Slots, jobs = Jobs, is_alive = IsAlive}) ->
     Rare = [
         {request, From,
             pick([stop, release, restart, replace, {move, ?MEMBER, pick([ask, <<1>>])}])},
+        {request, From, pick([{try_spec, #{}}, {yield, self()}])},
         pick([drained, handoff_verdict]),
         pick([outranked, {abandon, profile()}, expired, {admitted, none, rush}, {lost_name, 1}])
     ],
@@ -130,10 +132,18 @@ observe(_Event, World) ->
     World.
 
 %% A second process is never started, and none after a termination.
+perform(start, #world{is_alive = false, is_terminated = false, has_candidate = true} = World) ->
+    case pick([rejected, started]) of
+        rejected ->
+            step({rejected, ignore}, World);
+        started ->
+            Running = World#world{is_alive = true, is_closed = false, state = none},
+            step({started, {ok, self()}, 1}, step({replaced, transient, 5000}, Running))
+    end;
 perform(start, #world{is_alive = false, is_terminated = false} = World) ->
     Error = {pick([error, lasting_error, slow_error]), no, 0},
     Ignored = pick([ignore, {ignored, true}, {ignored, false}]),
-    Failed = {failed, pick([Ignored, killed, exists, {taken, {r, k, self()}}, Error])},
+    Failed = {failed, pick([Ignored, killed, skipped, exists, {taken, {r, k, self()}}, Error])},
     case pick([{started, {ok, self()}, 1}, {started, {ok, self()}, 1}, Failed]) of
         Failed -> step(Failed, World);
         Started -> step(Started, World#world{is_alive = true, is_closed = false, state = none})
@@ -168,6 +178,10 @@ perform({place, Why}, World) ->
     Places = [{to, ?MEMBER, terms}, {to, ?MEMBER, terms}, {to, ?MEMBER, none}, pick(Stays)],
     Errors = [{error, no_code} || is_tuple(Why)],
     owe(task, [{placed, Place, profile()} || Place <- Places ++ Errors], World);
+perform({candidate, _}, World) ->
+    World#world{has_candidate = true};
+perform({yield, _, From}, #world{is_alive = false} = World) ->
+    owe(task, [resumed], perform({reply, From, yielded}, World));
 perform(prepare, World) ->
     owe(task, [prepared, prepared, {failed, duplicate}, {failed, {taken, {r, k, self()}}}], World);
 perform({offer, _, _, _}, World) ->
@@ -196,7 +210,7 @@ perform(Stop, #world{is_alive = true} = World) when Stop =:= die; Stop =:= kill 
 perform({detach, _}, World) ->
     World#world{is_alive = false};
 perform({cancel, _}, #world{owed = Owed} = World) ->
-    World#world{is_closed = false, owed = maps:with([answer, exit], Owed)};
+    World#world{is_closed = false, has_candidate = false, owed = maps:with([answer, exit], Owed)};
 perform(resign, World) ->
     World#world{has_resigned = true};
 perform(pin, World) ->
