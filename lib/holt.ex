@@ -104,6 +104,7 @@ defmodule Holt do
   start function. The errors are:
 
     * `{:already_registered, pid}` - the name is taken.
+    * `:no_hosting_node` - every member's node has the setting `hosting: false`.
     * `:no_node_available` - no member can take the process, or there is no quorum.
     * `:not_running` - the name belongs to a process that has stayed down for ten seconds.
     * `:start_timeout` - the function did not return within `:start_ms` on up to three nodes.

@@ -123,6 +123,7 @@
 
 -type note() ::
     catching_up
+    | call_only
     | drained
     | holds_lease
     | {starting, Children :: pos_integer()}
@@ -281,7 +282,8 @@ members(Instance, all) ->
 members(Instance, Which) ->
     ?BADARG(not_all, [Instance, Which]).
 
-%% @doc Returns the present members that can run processes, which leaves out `holtd'.
+%% @doc Returns the present members that can run processes, which leaves out `holtd' and the nodes
+%% with `hosting: false'.
 %%
 %% `holt_ring:new(holt_cluster:beam_members(Instance))' is the ring that `holt ring' shows.
 -spec beam_members(Instance :: atom()) -> [member()].
@@ -294,7 +296,7 @@ beam_members(Instance) ->
                 Member
              || #{member := Member, actor := Actor, sight := Sight} <- Actors,
                 Sight =/= absent,
-                not holt_actor:is_daemon(Actor)
+                holt_actor:can_host(Actor)
             ])
     end.
 
@@ -515,7 +517,7 @@ attributes(Supervisor, Attributes) ->
 %%
 %% <ul>
 %% <li>`members': the number of members, including this one, that must be present and
-%%     synchronized.</li>
+%%     synchronized. Other nodes with `hosting: false' do not count.</li>
 %% <li>`quorum': `majority' to wait for a majority of the member list or, without a list, of the
 %%     voters.</li>
 %% <li>`settle': milliseconds during which no member has joined, with all present members
@@ -583,7 +585,7 @@ is_ready() ->
 %%
 %% <ul>
 %% <li>`members': the number of synchronized nodes that must run holt, including this one and not
-%%     counting `holtd'. Defaults to 1.</li>
+%%     counting `holtd' or other nodes with `hosting: false'. Defaults to 1.</li>
 %% <li>`ignore_refused': if `true', a refused handshake is no reason, as for a planned change of the
 %%     cookie. Defaults to `false'.</li>
 %% </ul>

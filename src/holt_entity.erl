@@ -112,6 +112,7 @@
     | {unindexable, Why :: term()}
     | {not_discarded, Receiver :: {module(), id()}, Why :: term()}
     | no_node_available
+    | no_hosting_node
     | sandbox_closed
     | calling_self
     | {call_cycle, Path :: [{module(), id()}]}.
@@ -447,7 +448,7 @@ fold(Module, Fun, Acc, Options) ->
 %% {@link call/4}.
 -spec reindex(module()) -> ok | {error, not_indexed()}.
 reindex(Module) ->
-    ?RESULT(read(Module, [], fun holt_entity_reindex:run/1), [Module]).
+    ?RESULT(read(Module, {reindex, []}, [], fun holt_entity_reindex:run/1), [Module]).
 
 %% @doc Returns the stored state of an entity, or `error' if it has none.
 %%
@@ -456,7 +457,7 @@ reindex(Module) ->
 -spec peek(module(), id()) -> {ok, term()} | error.
 peek(Module, Id) ->
     Peek = fun(Config) -> holt_entity_rows:peek(Config, holt_entity_sandbox:scope(Config, Id)) end,
-    ?RESULT(read(Module, [{peek, 2}], Peek), [Module, Id]).
+    ?RESULT(read(Module, {peek, [Id]}, [{peek, 2}], Peek), [Module, Id]).
 
 %% @doc Returns the `Count' busiest active entities of the cluster.
 %%
@@ -673,14 +674,17 @@ casts_applied(_Config, error) ->
 casts_applied(Config, Ms) ->
     holt_sandbox_waits:await_casts(holt_entity_sandbox:owner_of_caller(Config), Ms).
 
--spec read(module(), Callbacks :: [{atom(), arity()}], Read) -> holt_target:result() when
+%% `Call' is the public function that does the same, with its arguments after the type.
+-spec read(module(), Call, Callbacks :: [{atom(), arity()}], Read) -> holt_target:result() when
+    Call :: {Function :: atom(), Arguments :: [term()]},
     Read :: fun((holt_entity_pages:config()) -> holt_target:result()).
-read(Module, Callbacks, Read) ->
+read(Module, {Function, Arguments}, Callbacks, Read) ->
     case running(Module) of
-        #{store := Store} ->
-            case holt_entity_store:offers(Callbacks, Store) of
-                ok -> holt_entity_pages:run(holt_entity_config:current(Module), Read);
-                Invalid -> Invalid
+        #{store := Store} = Config ->
+            case {holt_entity_store:offers(Callbacks, Store), holt_hosting:is_call_only(Module)} of
+                {ok, false} -> holt_entity_pages:run(holt_entity_config:current(Module), Read);
+                {ok, true} -> holt_entity_remote:read(Config, Function, Arguments);
+                {Invalid, _} -> Invalid
             end;
         Invalid ->
             Invalid
@@ -695,7 +699,7 @@ query(Function, Module, Options) ->
             Invalid -> Invalid
         end
     end,
-    read(Module, [{list, 3}, {peek, 2}], Query).
+    read(Module, {Function, [Options]}, [{list, 3}, {peek, 2}], Query).
 
 -spec fold_pages(module(), Fun :: term(), Acc :: term(), PageOptions) -> holt_target:result() when
     PageOptions :: {ok, map()} | {error, holt_error:cause()}.

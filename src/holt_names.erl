@@ -110,6 +110,7 @@ stop(Instance) ->
 %%
 %% <ul>
 %% <li>`{already_registered, Pid}': the name is taken.</li>
+%% <li>`no_hosting_node': every member's node has the setting `hosting: false'.</li>
 %% <li>`no_node_available': no member can take the process, or there is no quorum.</li>
 %% <li>`not_running': the name belongs to a process that has stayed down for ten seconds.</li>
 %% <li>`start_timeout': the function did not return within `start_ms' on up to three nodes.</li>

@@ -53,6 +53,9 @@
 
 %% @doc Makes this node a candidate for running the child, and links to the caller.
 %%
+%% A node with the setting `hosting: false' is no candidate and does not use the store, but can call
+%% the child.
+%%
 %% Returns `{ok, Pid}' without waiting for the child. An invalid option raises `badarg'. The child
 %% restarts according to its restart type, and a start that fails is repeated. Neither reaches the
 %% caller.

@@ -154,6 +154,7 @@ static ErlNifFunc functions[] = {
   { "count_node", 2, nif_count_node, 0 },
   { "explain", 2, nif_explain, 0 },
   { "acks", 2, nif_acks, 0 },
+  { "all_acked", 2, nif_all_acked, 0 },
   { "majority_acked", 2, nif_majority_acked, 0 },
   { "voters", 1, nif_voters, 0 },
   { "census", 1, nif_census, 0 },

@@ -27,6 +27,7 @@
   XX(bare)                                                                     \
   XX(birth)                                                                    \
   XX(busy)                                                                     \
+  XX(call_only)                                                                \
   XX(changed)                                                                  \
   XX(clock_bound_ms)                                                           \
   XX(clock_ms)                                                                 \

@@ -448,7 +448,8 @@ tune(struct nif_instance *instance, ERL_NIF_TERM what, unsigned number,
   struct holt_replica *const replica = instance->replica;
   int rv = 0;
   if (what == nif_atoms.weight) {
-    rv = holt_children_weigh(replica, &now, number);
+    const bool call_only = holt_actor_is_call_only(instance->actor);
+    rv = holt_children_weigh(replica, &now, call_only ? 0 : number);
   } else if (what == nif_atoms.labels) {
     rv = holt_children_label(replica, &now, labels->data, labels->size);
   } else if (what == nif_atoms.quorum) {

@@ -300,7 +300,7 @@ nif_acks(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
     return nif_invalid(env, nif_atoms.no_instance);
   }
   struct holt_acks acks;
-  holt_replica_acks(instance->replica, seq, &acks);
+  holt_replica_copies(instance->replica, seq, &acks);
   const ERL_NIF_TERM answer =
     enif_make_tuple2(env, enif_make_uint64(env, acks.members),
                      enif_make_uint64(env, acks.acked));
@@ -308,11 +308,10 @@ nif_acks(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return answer;
 }
 
-/* majority_acked(Name, Seq) -> boolean() | {invalid, no_instance}. */
-ERL_NIF_TERM
-nif_majority_acked(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+static ERL_NIF_TERM
+answer_acked(ErlNifEnv *env, const ERL_NIF_TERM argv[],
+             bool (*is_acked)(const struct holt_replica *replica, uint64_t seq))
 {
-  (void)argc;
   ErlNifUInt64 seq;
   if (enif_get_uint64(env, argv[1], &seq) == 0) {
     return enif_make_badarg(env);
@@ -321,9 +320,33 @@ nif_majority_acked(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   if (instance == NULL) {
     return nif_invalid(env, nif_atoms.no_instance);
   }
-  const bool acked = holt_replica_majority_acked(instance->replica, seq);
+  const bool acked = is_acked(instance->replica, seq);
   nif_read_end(instance);
   return acked ? nif_atoms.is_true : nif_atoms.is_false;
+}
+
+/* majority_acked(Name, Seq) -> boolean() | {invalid, no_instance}. */
+ERL_NIF_TERM
+nif_majority_acked(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  return answer_acked(env, argv, holt_replica_majority_acked);
+}
+
+static bool
+have_all_acked(const struct holt_replica *replica, uint64_t seq)
+{
+  struct holt_acks acks;
+  holt_replica_acks(replica, seq, &acks);
+  return acks.acked == acks.members;
+}
+
+/* all_acked(Name, Seq) -> boolean() | {invalid, no_instance}. */
+ERL_NIF_TERM
+nif_all_acked(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  return answer_acked(env, argv, have_all_acked);
 }
 
 static void

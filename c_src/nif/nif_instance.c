@@ -449,6 +449,7 @@ struct options {
   uint64_t hash;
   uint64_t policy;
   uint64_t owner_only;
+  uint64_t call_only;
   uint64_t quorum;
 };
 
@@ -484,6 +485,7 @@ options_of(ErlNifEnv *env, ERL_NIF_TERM options, struct options *out)
   out->hash = 0;
   out->policy = HOLT_POLICY_UNIQUE_KEEP_NEWEST;
   out->owner_only = 0;
+  out->call_only = 0;
   out->quorum = 0;
   uint64_t window = tuning->window_bytes;
   uint64_t message = tuning->message_bytes_max;
@@ -513,6 +515,8 @@ options_of(ErlNifEnv *env, ERL_NIF_TERM options, struct options *out)
     policy_is_known(out->policy) &&
     option_count(env, options, nif_atoms.owner_only, &out->owner_only) &&
     out->owner_only <= 1 &&
+    option_count(env, options, nif_atoms.call_only, &out->call_only) &&
+    out->call_only <= 1 &&
     option_count(env, options, nif_atoms.quorum, &out->quorum);
   tuning->window_bytes = (size_t)window;
   tuning->message_bytes_max = (size_t)message;
@@ -556,8 +560,17 @@ index_make(ErlNifEnv *env, struct nif_instance *instance)
   return true;
 }
 
+/* See holt/member.h. */
+static uint64_t
+actor_id(bool call_only, uint64_t random)
+{
+  const uint64_t no_vote =
+    (random & ~HOLT_ACTOR_NO_VOTE_MASK) | HOLT_ACTOR_NO_VOTE;
+  return call_only ? no_vote | HOLT_ACTOR_CALL_ONLY_MARK : random | 1u;
+}
+
 static bool
-replica_make(ErlNifEnv *env, struct nif_instance *instance)
+replica_make(ErlNifEnv *env, struct nif_instance *instance, bool call_only)
 {
   struct nif_atom_bytes name;
   struct nif_process process;
@@ -569,7 +582,7 @@ replica_make(ErlNifEnv *env, struct nif_instance *instance)
     return false;
   }
   config.mem = &instance->mem;
-  config.actor = random[0] | 1u;
+  config.actor = actor_id(call_only, random[0]);
   config.creation = process.process.creation;
   instance->actor = config.actor;
   instance->creation = config.creation;
@@ -634,7 +647,7 @@ instance_make(ErlNifEnv *env, ERL_NIF_TERM name, const ErlNifPid *self,
   instance->writers = enif_mutex_create("holt_writers");
   instance->lock = enif_rwlock_create("holt_instance");
   if (instance->writers == NULL || instance->lock == NULL ||
-      !replica_make(env, instance)) {
+      !replica_make(env, instance, options->call_only != 0)) {
     enif_release_resource(instance);
     return NULL;
   }
@@ -792,10 +805,11 @@ nif_renode(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
       member_of(env, argv[0], &self, &name, &process, &member) &&
       nif_lock(instance)) {
     const struct holt_time now = nif_now(env);
-    const int rv = holt_replica_rename(instance->replica, actor | 1u, &member,
+    actor = actor_id(holt_actor_is_call_only(instance->actor), actor);
+    const int rv = holt_replica_rename(instance->replica, actor, &member,
                                        process.process.creation, &now);
     if (rv == 0) {
-      instance->actor = actor | 1u;
+      instance->actor = actor;
       nif_watch_forget(&instance->watch);
       instance->creation = process.process.creation;
       if (instance->index != NULL) {

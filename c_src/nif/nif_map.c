@@ -166,15 +166,18 @@ static void
 count_source(void *user, const struct holt_actor_info *actor)
 {
   struct sources *const sources = user;
+  const bool call_only = holt_actor_is_call_only(actor->actor);
   if (!actor->self && actor->caught_up) {
-    sources->synced++;
+    sources->synced += call_only ? 0 : 1;
   } else if (!actor->self && actor->sight == HOLT_SIGHT_CONNECTED) {
     sources->pending++;
-    sources->pending_daemons += holt_actor_is_daemon(actor->actor) ? 1 : 0;
+    sources->pending_daemons +=
+      holt_actor_is_daemon(actor->actor) && !call_only ? 1 : 0;
   }
 }
 
-/* A joiner needs its first copy from any member; a daemon may have more. */
+/* A joiner needs its first copy from any member; a daemon may have more.  A
+ * call-only member may be as new as the joiner, so its copy is not enough. */
 static size_t
 count_restoring(const struct holt_replica *replica)
 {

@@ -27,8 +27,8 @@ struct holt_member {
   uint16_t node_size;
 };
 
-/* Returns whether an actor belongs to holtd, which runs no children.  holtd
- * picks even actor ids and BEAM nodes pick odd ones. */
+/* Returns whether an actor runs no children: it belongs to holtd, or is
+ * call-only.  These pick even actor ids, and other BEAM nodes pick odd ones. */
 static inline bool
 holt_actor_is_daemon(uint64_t actor)
 {
@@ -44,6 +44,18 @@ static inline bool
 holt_actor_may_vote(uint64_t actor)
 {
   return (actor & HOLT_ACTOR_NO_VOTE_MASK) != HOLT_ACTOR_NO_VOTE;
+}
+
+/* A BEAM node with the setting `hosting: false` is call-only.  Its ids are
+ * those of a daemon without a vote, for which release 0.6.0 takes it, and have
+ * the ten highest bits set. */
+#define HOLT_ACTOR_CALL_ONLY_MARK UINT64_C(0xffc0000000000000)
+
+static inline bool
+holt_actor_is_call_only(uint64_t actor)
+{
+  return !holt_actor_may_vote(actor) &&
+         (actor & HOLT_ACTOR_CALL_ONLY_MARK) == HOLT_ACTOR_CALL_ONLY_MARK;
 }
 
 #ifdef __cplusplus

@@ -865,6 +865,10 @@ struct holt_acks {
 HOLT_API void holt_replica_acks(const struct holt_replica *replica,
                                 uint64_t seq, struct holt_acks *acks);
 
+/* The same without the call-only members, which are no safe place for data. */
+HOLT_API void holt_replica_copies(const struct holt_replica *replica,
+                                  uint64_t seq, struct holt_acks *acks);
+
 /* Forget a member that is absent now, and not only when it has been for
  * forget_after_ms.  HOLT_ERR_EXISTS: it is present.  HOLT_ERR_NOT_FOUND: nobody
  * knows it. */

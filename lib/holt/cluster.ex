@@ -119,7 +119,8 @@ defmodule Holt.Cluster do
   defdelegate members(instance, all), to: :holt_cluster
 
   @doc """
-  Returns the present members that can run processes, which leaves out `holtd`.
+  Returns the present members that can run processes, which leaves out `holtd` and the nodes with
+  `hosting: false`.
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Beams)
       iex> ring = Holt.Ring.new(Holt.Cluster.beam_members(Doc.Beams))
@@ -240,6 +241,7 @@ defmodule Holt.Cluster do
   ## Options
 
     * `:members` - the number of members, including this one, that must be present and synchronized.
+      Other nodes with `hosting: false` do not count.
     * `:quorum` - `:majority` to wait for a majority of the member list or, without a list, of the
       voters.
     * `:settle` - milliseconds during which no member has joined, with all present members
@@ -275,7 +277,7 @@ defmodule Holt.Cluster do
   ## Options
 
     * `:members` - the number of synchronized nodes that must run holt, including this one and not
-      counting `holtd`. Defaults to 1.
+      counting `holtd` or other nodes with `hosting: false`. Defaults to 1.
     * `:ignore_refused` - if `true`, a refused handshake is no reason, as for a planned change of
       the cookie. Defaults to `false`.
 
@@ -343,7 +345,7 @@ defmodule Holt.Cluster do
   @doc """
   Returns a map from each present member of a supervisor to its attributes; see `attributes/2`.
 
-  A drained member and a `holtd` have weight 0.
+  A drained member, a `holtd` and a node with `hosting: false` have weight 0.
   """
   @spec attributes(supervisor :: atom()) :: %{member() => :holt_cluster.attributes()}
   defdelegate attributes(supervisor), to: :holt_cluster

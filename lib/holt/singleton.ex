@@ -27,6 +27,9 @@ defmodule Holt.Singleton do
   @doc """
   Makes this node a candidate for running the child, and links to the caller.
 
+  A node with the setting `hosting: false` is no candidate and does not use the store, but can call
+  the child.
+
   Returns `{:ok, pid}` without waiting for the child. An invalid option raises `ArgumentError`. The
   child restarts according to its restart type, and a start that fails is repeated. Neither reaches
   the caller.

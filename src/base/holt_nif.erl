@@ -44,6 +44,7 @@
     members/1,
     reached/3,
     acks/2,
+    all_acked/2,
     majority_acked/2,
     voters/1,
     census/1,
@@ -432,10 +433,14 @@ reached(_Name, _Actor, _Seq) -> erlang:nif_error(not_loaded).
 version(_Name) -> erlang:nif_error(not_loaded).
 
 %% @doc How many other members are present, and how many of them are known to hold what was
-%% written here at this seq.
+%% written here at this seq.  Call-only members do not count.
 -spec acks(Name :: atom(), seq()) ->
     {Members :: non_neg_integer(), Acked :: non_neg_integer()} | invalid().
 acks(_Name, _Seq) -> erlang:nif_error(not_loaded).
+
+%% @doc Returns whether every present member, call-only or not, holds this member's write.
+-spec all_acked(Name :: atom(), Seq :: non_neg_integer()) -> boolean() | invalid().
+all_acked(_Name, _Seq) -> erlang:nif_error(not_loaded).
 
 %% @doc Returns whether a majority of the voters holds what this member wrote up to `Seq'.
 -spec majority_acked(Name :: atom(), Seq :: non_neg_integer()) -> boolean() | invalid().
@@ -727,7 +732,7 @@ head(_Name) -> erlang:nif_error(not_loaded).
 %% outside decides), 2 (duplicate keys), 16#0102 (those, and a process has a key once) or 3 (a
 %% map). `owner_only': 1 where nobody but the owner may unregister. `quorum': present members
 %% without which nothing new is registered; 0 for none, 16#ffffffff for the majority of those
-%% known. Others: see holt_options.
+%% known. `call_only': 1 for a member that hosts nothing. Others: see holt_options.
 -spec open(Name :: atom(), Options :: #{atom() => non_neg_integer()}) ->
     ok | adopted | {error, in_use} | invalid().
 open(_Name, _Options) -> erlang:nif_error(not_loaded).

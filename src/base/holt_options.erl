@@ -11,6 +11,7 @@
 
 -export([parse/1, parse_scope/1, parse_scope/2, parse_map/1, parse_children/2]).
 -export([of_meta/2, native/1, name/1, merge/2, members/2]).
+-export([is_hosting/0]).
 
 -export_type([options/0, config/0, cause/0, keys/0, conflict/0, conflict_exit/0, listener/0]).
 -export_type([on_diffs/0]).
@@ -248,7 +249,16 @@ of_meta(Name, #{name := Registry, native := Native} = Config) ->
 native(#{native := Native, orphan_ms := OrphanMs} = Config) ->
     Free = [native, members, node_filter, listeners, on_diffs, meta, children, parts, compat],
     Hash = erlang:phash2(maps:without(Free, Config)),
-    Native#{orphan_ms => OrphanMs, options_hash => Hash + 1}.
+    All = Native#{orphan_ms => OrphanMs, options_hash => Hash + 1},
+    case is_hosting() of
+        true -> All;
+        false -> All#{call_only => 1}
+    end.
+
+%% @doc Returns the application setting `hosting'.  An instance reads it when it starts.
+-spec is_hosting() -> boolean().
+is_hosting() ->
+    application:get_env(holt, hosting, true) =/= false.
 
 %% @doc The name among options that need not be right otherwise.
 -spec name(term()) -> {ok, term()} | error.

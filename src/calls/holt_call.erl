@@ -120,6 +120,8 @@ exchange(Pid, Ms, #call{target = {Kind, Address}, request = Request} = Call) ->
     Outcome.
 
 -spec follow(holt_target:step(), #call{}) -> result().
+follow({done, {exit, noproc}}, Call) ->
+    undelivered({exit, noproc}, Call);
 follow({done, Result}, _Call) ->
     Result;
 follow({again, Request}, Call) ->
@@ -144,8 +146,20 @@ again(#call{deadline = Deadline} = Call) ->
     end.
 
 -spec late(#call{}) -> result().
-late(#call{target = {Kind, Address}, request = Request}) ->
-    Kind:late(Address, Request).
+late(#call{target = {Kind, Address}, request = Request} = Call) ->
+    undelivered(Kind:late(Address, Request), Call).
+
+%% Names the cause if a request has found no process because every member only calls.
+-spec undelivered(holt_target:result(), #call{}) -> holt_target:result().
+undelivered({exit, Why}, #call{target = {Kind, Address}}) when
+    Why =:= noproc; Why =:= timeout; Why =:= no_node_available
+->
+    case holt_hosting:lacks_hosts(Kind:instance(Address)) of
+        true -> {exit, no_hosting_node};
+        false -> {exit, Why}
+    end;
+undelivered(Result, _Call) ->
+    Result.
 
 %%--------------------------------------------------------------------
 %% Waiting

@@ -1,7 +1,8 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc The supervision tree of an entity type.  The store's processes stop after the entities, and
-%% queued casts are delivered before the entities stop.
+%% queued casts are delivered before the entities stop.  A call-only node has neither a store nor a
+%% host, so its gate never opens.
 -module(holt_entity_sup).
 
 -behaviour(supervisor).
@@ -15,7 +16,7 @@ start_link(#{name := Name} = Config) ->
 %% @private
 -spec init(holt_entity_config:config()) ->
     {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
-init(#{store := Store, names := Names} = Config) ->
+init(Config) ->
     ok = holt_entity_sandbox:prepare(Config),
     ok = holt_entity_config:publish(Config),
     ok = holt_fenced:add(map_get(name, Config)),
@@ -25,12 +26,20 @@ init(#{store := Store, names := Names} = Config) ->
     ok = holt_alarm_table:new(Config),
     ok = holt_entity_stuck:clear(map_get(name, Config)),
     ok = holt_entity_gate:new_table(Config),
-    Host = #{id => host, start => {holt_entity_host, start_link, [Config]}, shutdown => infinity},
-    Drain = #{id => drain, start => {holt_entity_drain, start_link, [Config]}, shutdown => 30000},
-    Own = [names_spec(Names), Host, Drain | holt_entity_alarms:child_specs(Config)],
-    Children =
-        holt_entity_store:child_specs(Store) ++ holt_entity_places:child_specs(Config) ++ Own,
+    Children = children(holt_options:is_hosting(), Config),
     {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.
+
+-spec children(IsHosting :: boolean(), holt_entity_config:config()) -> [supervisor:child_spec()].
+children(false, #{names := Names} = Config) ->
+    [names_spec(Names), drain_spec(Config)];
+children(true, #{store := Store, names := Names} = Config) ->
+    Host = #{id => host, start => {holt_entity_host, start_link, [Config]}, shutdown => infinity},
+    Own = [names_spec(Names), Host, drain_spec(Config) | holt_entity_alarms:child_specs(Config)],
+    holt_entity_store:child_specs(Store) ++ holt_entity_places:child_specs(Config) ++ Own.
+
+-spec drain_spec(holt_entity_config:config()) -> supervisor:child_spec().
+drain_spec(Config) ->
+    #{id => drain, start => {holt_entity_drain, start_link, [Config]}, shutdown => 30000}.
 
 -spec instances(holt_entity_config:config()) -> [atom()].
 instances(#{name := Type, supervisor := Sup, store := Store}) ->

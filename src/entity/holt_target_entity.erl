@@ -255,12 +255,13 @@ activated(Failure, Request, _Deadline) ->
 
 -spec not_activated(holt_entity_activation:failure(), #request{}) -> holt_target:step().
 %% The last member with newer code may have left.  The others then refuse the state again.
-not_activated({error, no_node_available}, Request) ->
+not_activated({error, Why}, Request) when Why =:= no_node_available; Why =:= no_hosting_node ->
     {pause, note(no_node_available, Request#request{older = []})};
 not_activated({error, Reason}, Request) ->
     {pause, note({not_activated, Reason}, Request)};
+%% The deadline has passed, so the request ends in late/2.
 not_activated({exit, timeout}, Request) ->
-    {done, give_up(Request)};
+    {again, Request};
 not_activated({invalid, Cause}, _Request) ->
     {done, {invalid, Cause}}.
 

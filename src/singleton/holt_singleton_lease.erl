@@ -253,11 +253,14 @@ tick(#data{task = none, token = Token, config = #{key := Key, lease_ms := Ms}} =
 tick(Data) ->
     Data.
 
+%% No other node could find the child on a node that the filter excludes.
 -spec compete(#data{}) -> #data{}.
-compete(#data{tries = 0, config = #{poll_ms := Ms}} = Data) ->
-    start_timer(tick, holt_deadline:new(Ms), Data);
-compete(#data{config = #{key := Key, lease_ms := Ms}} = Data) ->
-    request(acquire, [Key, Ms], Data).
+compete(#data{tries = Tries, config = Config} = Data) ->
+    #{name := Registry, key := Key, lease_ms := LeaseMs, poll_ms := PollMs} = Config,
+    case Tries =:= 0 orelse holt_roll:is_excluded(Registry) of
+        true -> start_timer(tick, holt_deadline:new(PollMs), Data);
+        false -> request(acquire, [Key, LeaseMs], Data)
+    end.
 
 -spec request(acquire | renew, [term()], #data{}) -> #data{}.
 request(Request, Arguments, #data{config = #{store := Store}} = Data) ->
@@ -311,8 +314,7 @@ give_up_start(#data{guard = Guard, child = Child} = Data) when Guard =:= none; i
 give_up_start(#data{is_ending = true} = Data) ->
     kill_child(Data);
 give_up_start(#data{config = #{name := Registry, poll_ms := Ms}, hangs = Hangs} = Data) ->
-    %% A daemon may be a member, but cannot take the lease.
-    case [A || #{actor := A} <- holt_view:present(Registry), not holt_actor:is_daemon(A)] of
+    case [A || #{actor := A} <- holt_view:present(Registry), holt_actor:can_host(A)] of
         [_ | _] ->
             ok = announce([{hung, Hangs + 1}], Data),
             Hung = Data#data{hangs = Hangs + 1, has_hung = true},

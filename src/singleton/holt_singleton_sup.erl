@@ -147,11 +147,13 @@ init(#{id := Id, store := Store, options := Options, outcome := Outcome} = Confi
     ok = persistent_term:put({?MODULE, Id}, Config),
     Spec = fun(M, Arg) -> #{id => M, start => {M, start_link, [Arg]}, type => supervisor} end,
     Children =
-        case Store of
-            none ->
+        case {Store, holt_options:is_hosting()} of
+            {none, _} ->
                 Start = {holt_supervisor, start_for_singleton, [Options, Outcome]},
                 [#{id => holt_supervisor, start => Start, type => supervisor}];
-            _ ->
+            {_, false} ->
+                [Spec(holt_registry, Options)];
+            {_, true} ->
                 holt_entity_store:child_specs(Store) ++
                     [Spec(holt_registry, Options), Spec(holt_singleton_lease, Config)]
         end,

@@ -115,19 +115,34 @@ has_acked(const struct holt_replica *replica, const struct holt_actor *actor,
                               acked_by(actor) >= replica->self->version);
 }
 
-void
-holt_replica_acks(const struct holt_replica *replica, uint64_t seq,
-                  struct holt_acks *acks)
+static void
+count_acks(const struct holt_replica *replica, uint64_t seq,
+           bool with_call_only, struct holt_acks *acks)
 {
   *acks = (struct holt_acks){ .members = 0 };
   for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
     if (actor != replica->self && holt_is_member(actor) &&
-        holt_present(actor)) {
+        holt_present(actor) &&
+        (with_call_only || !holt_actor_is_call_only(actor->id))) {
       acks->members++;
       acks->acked += has_acked(replica, actor, seq) ? 1 : 0;
     }
   }
+}
+
+void
+holt_replica_acks(const struct holt_replica *replica, uint64_t seq,
+                  struct holt_acks *acks)
+{
+  count_acks(replica, seq, true, acks);
+}
+
+void
+holt_replica_copies(const struct holt_replica *replica, uint64_t seq,
+                    struct holt_acks *acks)
+{
+  count_acks(replica, seq, false, acks);
 }
 
 bool

@@ -44,7 +44,8 @@ add_row(void *user, const struct holt_actor_info *actor)
     .actor = actor->actor,
     .sight = actor->sight,
     .self = actor->self,
-    .daemon = health_is_daemon(table->commands, actor),
+    .daemon = health_is_daemon(table->commands, actor) &&
+              !holt_actor_is_call_only(actor->actor),
     .paused = actor->paused,
     .absent_s = (size_t)(actor->absent_ms / 1000),
     .lag = (size_t)actor->behind,

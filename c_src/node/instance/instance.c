@@ -104,12 +104,12 @@ transfer_names(struct transfer transfer)
   return transfer.error;
 }
 
-/* See holt/member.h. */
+/* See holt/member.h.  Without its highest bit, an id is never call-only. */
 static uint64_t
 actor_id(const struct instance *instance, uint64_t random)
 {
   return instance->no_vote
-           ? (random & ~HOLT_ACTOR_NO_VOTE_MASK) | HOLT_ACTOR_NO_VOTE
+           ? (random >> 1 & ~HOLT_ACTOR_NO_VOTE_MASK) | HOLT_ACTOR_NO_VOTE
            : (random | 1u) << 1;
 }
 

@@ -154,10 +154,12 @@ member_counts(_Info, _Map) ->
 -spec notes(holt_overview:member(), instance(), answers()) -> [holt_cluster:note()].
 notes(#{state := present, member := {Name, Node}} = Info, #{title := Title}, Answers) ->
     #{lag_ms := LagMs, is_drained := IsDrained, shown := IsShown} = Info,
+    IsCallOnly = holt_actor:is_call_only(map_get(actor, Info)),
     Starting = fact({starting, Name}, Node, Answers, 0),
     [catching_up || not IsShown] ++
         [{lag_ms, LagMs} || LagMs >= 1000] ++
-        [drained || IsDrained] ++
+        [call_only || IsCallOnly] ++
+        [drained || IsDrained, not IsCallOnly] ++
         [{starting, Starting} || Starting > 0] ++
         [holds_lease || holds_lease(Title, Node, Answers)];
 notes(#{state := absent, actor := Actor, absent_ms := Ms}, _Instance, _Answers) when Actor =/= 0 ->

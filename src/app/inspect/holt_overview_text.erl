@@ -101,6 +101,7 @@ state(never_seen) -> "never seen".
 -spec note(holt_cluster:note()) -> [text()].
 note(catching_up) -> ["catching up"];
 note({lag_ms, Ms}) -> [io_lib:format("~b s behind", [Ms div 1000])];
+note(call_only) -> ["only calls"];
 note(drained) -> ["takes no children"];
 note({starting, Count}) -> [io_lib:format("~b starting", [Count])];
 note(holds_lease) -> ["holds the lease"];

@@ -20,7 +20,8 @@ start(_Type, _Arguments) ->
     _ = [logger:allow(info, Module) || Module <- [holt_reports, holt_entity_log]],
     Wrong =
         [{bad_setting, Key, Value} || {Key, Value, false} <- settings()] ++
-            holt_heartbeat:setting_errors() ++ filter_errors() ++ default_errors(),
+            holt_heartbeat:setting_errors() ++ filter_errors() ++ default_errors() ++
+            hosting_errors(),
     case {Wrong, holt_discovery_options:sources()} of
         {[], {ok, Sources}} -> start_sup(Sources);
         {[], {error, Reason}} -> {error, Reason};
@@ -33,6 +34,11 @@ default_errors() ->
         {bad_setting, default, application:get_env(holt, default, true), Cause}
      || {error, Cause} <- [holt_names_options:of_default()]
     ].
+
+-spec hosting_errors() -> [{bad_setting, hosting, term(), Expected :: string()}].
+hosting_errors() ->
+    Value = application:get_env(holt, hosting, true),
+    [{bad_setting, hosting, Value, "true or false"} || not is_boolean(Value)].
 
 -spec filter_errors() -> [{bad_setting, atom(), term(), Expected :: string()}].
 filter_errors() ->

@@ -16,13 +16,21 @@
 %% Between two times that no member may run a child though there is a quorum.
 -define(PAUSE_MS, 1000).
 
-%% @doc Start them, and give the root back; one that fails ends it.
+%% @doc Start them, and give the root back; one that fails ends it.  A call-only member leaves them
+%% to the hosts, whose release may list others.
 -spec start(Root :: pid(), holt_options:config()) ->
     {ok, Root :: pid()} | {error, {shutdown, {failed_to_start_child, Id :: term(), term()}}}.
-start(Root, #{name := Name, children := #{children := Specs, in_background := true}}) ->
+start(Root, #{name := Name} = Config) ->
+    case holt_hosting:is_call_only(Name) of
+        true -> {ok, Root};
+        false -> start_all(Root, Config)
+    end.
+
+-spec start_all(Root :: pid(), holt_options:config()) -> {ok, Root :: pid()} | {error, term()}.
+start_all(Root, #{name := Name, children := #{children := Specs, in_background := true}}) ->
     ok = holt_static:start(Root, Name),
     start_later(Root, Name, Specs);
-start(Root, #{name := Name, children := #{children := Specs, ids := unique, names := none}}) ->
+start_all(Root, #{name := Name, children := #{children := Specs, ids := unique, names := none}}) ->
     ok = holt_static:start(Root, Name),
     case start_each(Name, Specs) of
         ok ->
@@ -35,7 +43,7 @@ start(Root, #{name := Name, children := #{children := Specs, ids := unique, name
             ok = holt_instance:stop(Name, shutdown, infinity),
             {error, {shutdown, {failed_to_start_child, id(Spec), Reason}}}
     end;
-start(Root, _Config) ->
+start_all(Root, _Config) ->
     {ok, Root}.
 
 -spec start_later(Root :: pid(), atom(), [holt_supervisor:child_spec()]) -> {ok, Root :: pid()}.

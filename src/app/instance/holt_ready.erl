@@ -35,7 +35,8 @@
     members :: holt_members:members(),
     %% The other members that are present, and whether their data has arrived.
     present :: #{holt_nif:member() => boolean()},
-    daemons :: [node()]
+    daemons :: [node()],
+    call_only :: [node()]
 }).
 
 %% @doc Returns `ok', or the reasons, of which it logs those that are new.
@@ -95,9 +96,12 @@ reasons_of_running(#{members := Count} = Options) ->
 prove(Instances, New, #{members := Count} = Options) ->
     %% Discovery is read first, so a node that it has connected is among those that are asked.
     Discovery = discovery(),
+    CallOnly = lists:append([Of || #instance{call_only = Of} <- Instances]),
     Nodes = [
         Node
-     || Node <- nodes(), holt_heartbeat:state(Node) =/= silent, not holt_release:is_too_old(Node)
+     || Node <- nodes() -- CallOnly,
+        holt_heartbeat:state(Node) =/= silent,
+        not holt_release:is_too_old(Node)
     ],
     Answers = ask(Nodes),
     Reasons =
@@ -151,6 +155,7 @@ read(Name) ->
                 actor = Own,
                 members = Members,
                 present = maps:from_list(Present),
+                call_only = holt_hosting:call_only_nodes(Info),
                 daemons = [
                     Node
                  || #{member := {_, Node}, actor := Actor} <- Others, holt_actor:is_daemon(Actor)
@@ -244,13 +249,14 @@ of_discovery(Reasons, Answers, #{ignore_refused := IsIgnored}) ->
 %%--------------------------------------------------------------------
 %% Other nodes
 
-%% @doc Returns the instances in which this node takes part, and whether it has been ready.
+%% @doc Returns the instances in which this node takes part, and whether it has been ready.  A
+%% call-only node answers like one without holt, which no release counts or waits for.
 -spec describe() -> description() | no_holt.
 describe() ->
-    case whereis(holt_sup) of
-        undefined ->
+    case whereis(holt_sup) =/= undefined andalso holt_options:is_hosting() of
+        false ->
             no_holt;
-        _ ->
+        true ->
             Names = [Name || {Name, _OrphanMs} <- holt_nif:instances(), not is_out(Name)],
             #{instances => Names, is_ready => has_been_ready()}
     end.

@@ -64,11 +64,10 @@ review(Name, Ids, Logged) ->
             {[], []};
         Children ->
             ok = holt_orders:await_ready(Name),
-            %% A daemon has an even actor, and lists nothing.
             Peers = [
                 Member
              || {Member, Actor, _, _} <- holt_nif:children_members(Name),
-                not holt_actor:is_daemon(Actor)
+                holt_actor:can_host(Actor)
             ],
             Listed = Own ++ lists:flatmap(fun listed/1, lists:sort(Peers) -- [{Name, node()}]),
             Results = [review(Name, Child, Listed, Logged) || Child <- Children],

@@ -19,6 +19,7 @@ known() ->
         discovery,
         drain_on_sigterm,
         gossip,
+        hosting,
         message_loss,
         node_allow,
         node_deny,

@@ -25,6 +25,8 @@
 -export([list/1, declared/1, is_member/2, on_node/2, has_left/1, is_out/1, export/1]).
 %% The node filter
 -export([with_filter/2, admits/2]).
+%% Call-only members
+-export([call_only/1, with_call_only/2, without_call_only/2]).
 %% Of others
 -export([is_export/1, is_list/1]).
 %% The table
@@ -57,7 +59,9 @@
     %% When this member left an instance without a list.
     left = undefined :: undefined | stamp(),
     %% Local to this member: it is applied when the list is read, and never exported.
-    filter = holt_node_filter:new(#{}) :: holt_node_filter:filter()
+    filter = holt_node_filter:new(#{}) :: holt_node_filter:filter(),
+    %% Local too: the nodes that this member knows to be call-only.
+    call_only = [] :: [node()]
 }).
 
 -opaque members() :: #members{}.
@@ -242,12 +246,24 @@ with_filter(Filter, Members) ->
 admits(Node, #members{self = {_, Own}, filter = Filter}) ->
     lists:all(fun(Each) -> holt_node_filter:allows(Each, Filter) end, lists:usort([Node, Own])).
 
-%% @doc How many may take part; 0: nobody has said.
+-spec call_only(members()) -> [node()].
+call_only(#members{call_only = Nodes}) ->
+    Nodes.
+
+-spec with_call_only([node()], members()) -> members().
+with_call_only(Nodes, Members) ->
+    Members#members{call_only = Nodes}.
+
+-spec without_call_only([member()], members()) -> [member()].
+without_call_only(List, #members{call_only = Nodes}) ->
+    [Member || {_, Node} = Member <- List, not lists:member(Node, Nodes)].
+
+%% @doc Returns the number of listed members of which a quorum is a majority, or 0 without a list.
 -spec declared(members()) -> non_neg_integer().
 declared(Members) ->
     case list(Members) of
         auto -> 0;
-        List -> length(List)
+        List -> max(1, length(without_call_only(List, Members)))
     end.
 
 %% @doc May this one take part?  Not, of course, this member itself, which does.

@@ -742,7 +742,7 @@ perform({send, Targets, Body, Changes}, Data) ->
     Sent;
 perform({news, _, _, _, _, _} = News, #data{name = Name} = Data) ->
     ok = holt_news:tell(Name, News),
-    notify({effect, News}, Data);
+    notify({effect, News}, note_call_only(Data));
 perform({hello, Id, Bytes}, #data{links = Links} = Data) ->
     case {holt_links:pid(Id, Links), holt_links:member(Id, Links)} of
         {carried, _} ->
@@ -756,6 +756,16 @@ perform({hello, Id, Bytes}, #data{links = Links} = Data) ->
     end;
 perform(Effect, Data) ->
     notify({effect, Effect}, Data).
+
+-spec note_call_only(#data{}) -> #data{}.
+note_call_only(#data{links = Links, settings = Settings} = Data) ->
+    case holt_roll:note_call_only(Data#data.roll) of
+        {changed, Roll} ->
+            ok = holt_settings:send(holt_links:members(Links), Settings, Roll, Links),
+            Data#data{roll = Roll};
+        same ->
+            Data
+    end.
 
 -spec tell_batch(non_neg_integer(), [term()], binary(), #data{}) -> ok.
 tell_batch(0, _Targets, _Body, _Data) ->

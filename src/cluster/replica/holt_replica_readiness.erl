@@ -35,12 +35,13 @@ of_vote(Name) ->
     end.
 
 %% @doc Returns the members of these actors and those of release 0.1.0, and whether this node has
-%% the data of each.
+%% the data of each.  A call-only peer neither counts nor is waited for, so it is left out.
 -spec members(Instance :: atom(), [holt_view:actor()]) -> [member()].
 members(Name, Actors) ->
     Replicated = [
         #{member => Member, sight => Sight, is_synchronized => holt_view:is_synchronized(Actor)}
-     || #{member := Member, sight := Sight} = Actor <- Actors
+     || #{member := Member, sight := Sight, actor := Id} = Actor <- Actors,
+        Sight =:= self orelse not holt_actor:is_call_only(Id)
     ],
     Replicated ++ imported(Name).
 

@@ -17,7 +17,8 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([new/3, change/3, told/4, left/3, tick/2, refused/4, renamed/2, follow/2]).
--export([members/1, present/1, greeting/1, connected/2, log_exclusion/2]).
+-export([members/1, present/1, greeting/1, connected/2, note_call_only/1]).
+-export([is_excluded/1, log_exclusion/2]).
 
 -export_type([roll/0, change/0]).
 
@@ -80,11 +81,34 @@ new(Kind, _Opened, #{name := Name}, {M, F, A} = Follows) ->
 
 %% For whoever asks, for the next replica process, and for the map that has the same members.
 -spec keep(holt_members:members(), roll()) -> roll().
-keep(Members, #roll{name = Name, kind = Kind, members = Before} = Roll) ->
+keep(Listed, #roll{name = Name, kind = Kind, members = Before} = Roll) ->
+    Members = holt_members:with_call_only(call_only(Listed, Roll), Listed),
     _ = holt_nif:declare(Name, holt_members:declared(Members)),
     ok = holt_members:store(Name, Members),
     ok = holt_kind:optional(Kind, members_changed, [Name, Before, Members], ok),
     Roll#roll{members = Members}.
+
+%% @doc Updates the call-only nodes, and with them the size of a quorum, after a membership event.
+-spec note_call_only(roll()) -> {changed, roll()} | same.
+note_call_only(#roll{members = Members} = Roll) ->
+    case call_only(Members, Roll) =:= holt_members:call_only(Members) of
+        true -> same;
+        false -> {changed, keep(Members, Roll)}
+    end.
+
+%% A listed node stays call-only after it has gone, until it returns as a host.  One that this
+%% member has never met counts as a voter, which can only make its majority larger than the others'.
+-spec call_only(holt_members:members(), roll()) -> [node()].
+call_only(Members, #roll{name = Name, members = Before}) ->
+    View = holt_nif:info(Name),
+    Present = [node() | holt_view:nodes(holt_view:present(View))],
+    Gone = [
+        Node
+     || Node <- holt_members:call_only(Before) ++ holt_members:call_only(Members),
+        lists:keymember(Node, 2, holt_members:listed(Members)),
+        not lists:member(Node, Present)
+    ],
+    lists:usort(holt_hosting:call_only_nodes(View) ++ Gone).
 
 %% @doc The list.
 -spec members(roll()) -> holt_members:members().
@@ -130,8 +154,9 @@ log_exclusion(Level, Name) ->
             ?LOG(
                 Level,
                 "holt: instance ~ts: node_allow or node_deny excludes this node (~ts); "
-                "it has no peers and can start no children. For a member that only hosts none, "
-                "remove it from the filter and set the option attributes to weight: 0",
+                "it has no peers and can start no children. For a node that only calls, "
+                "remove it from the filter and give it the application setting hosting: false, "
+                "or set the option attributes to weight: 0 if it is to keep its vote",
                 [holt_log:instance(Name), node()],
                 holt_log:meta(Name, #{})
             );
@@ -139,6 +164,7 @@ log_exclusion(Level, Name) ->
             ok
     end.
 
+%% @doc Returns whether an instance's node filter excludes this node.
 -spec is_excluded(Name :: atom()) -> boolean().
 is_excluded(Name) ->
     case holt_members:load(Name) of
@@ -224,7 +250,8 @@ changed(leave, Members, _Roll) ->
 follow(Links, #roll{follows = none} = Roll) ->
     {Links, Roll};
 follow(Links, #roll{follows = {M, F, A}} = Roll) ->
-    adopt(apply(M, F, A), Links, Roll).
+    Followed = apply(M, F, A),
+    adopt(holt_members:with_call_only(call_only(Followed, Roll), Followed), Links, Roll).
 
 %% All are told, also those who are out now; then they are strangers.
 -spec adopt(holt_members:members(), holt_links:links(), roll()) -> {holt_links:links(), roll()}.

@@ -224,10 +224,7 @@ is_met({reached, Node, Actor, Seq}, Now, #{name := Name} = Surroundings) ->
 is_met({copied, Node, Actor, Seq}, _Now, #{name := Name}) ->
     holt_nif:reached(Name, Actor, Seq) =:= true orelse not holt_remote:is_linked(Node);
 is_met({acked, Seq, all}, _Now, #{name := Name}) ->
-    case holt_nif:acks(Name, Seq) of
-        {Members, Acked} when is_integer(Members) -> Acked >= Members;
-        _ -> false
-    end;
+    holt_nif:all_acked(Name, Seq) =:= true;
 is_met({acked, Seq, one}, _Now, #{name := Name}) ->
     case holt_nif:acks(Name, Seq) of
         {Members, Acked} when is_integer(Members) -> Acked >= min(1, Members);
@@ -255,7 +252,7 @@ is_met({kind, Condition}, _Now, #{name := Name, kind := Kind}) ->
 is_met({acked, Seq, quorum}, _Now, #{name := Name, declared := Declared}) ->
     case {Declared(), holt_nif:acks(Name, Seq)} of
         {0, _} -> holt_nif:majority_acked(Name, Seq) =:= true;
-        {Count, {Members, Acked}} when is_integer(Members) -> 2 * (Acked + 1) > Count;
+        {Count, {Members, Acked}} when is_integer(Members) -> 2 * votes(Acked + 1, Name) > Count;
         _ -> false
     end;
 is_met({ready, _Ready}, _Now, #{is_probing := true}) ->
@@ -289,11 +286,11 @@ is_ready(quorum, majority, _Now, Members, #{name := Name, declared := Declared})
         {0, {Count, Voters, _}} ->
             2 * shown([A || #{member := M} = A <- Members, lists:member(M, Voters)]) > Count;
         {Count, _} ->
-            2 * shown(Members) > Count
+            2 * votes(shown(Members), Name) > Count
     end;
 is_ready(settle, unless_complete, Now, Members, #{declared := Declared} = Surroundings) ->
     Listed = Declared(),
-    (Listed > 0 andalso shown(Members) >= Listed) orelse
+    (Listed > 0 andalso votes(shown(Members), map_get(name, Surroundings)) >= Listed) orelse
         is_ready(settle, default, Now, Members, Surroundings);
 is_ready(settle, Settle, Now, Members, #{met_at := MetAt} = Surroundings) ->
     Hidden = [M || #{sight := Sight, is_synchronized := false} = M <- Members, Sight =/= absent],
@@ -312,6 +309,14 @@ settle_ms(Ms, _) ->
 -spec may_have_peers(surroundings()) -> boolean().
 may_have_peers(#{declared := Declared, nodes := Nodes}) ->
     is_alive() orelse Declared() > 1 orelse Nodes() =/= [].
+
+%% Turns a number of members that includes this one into a number of votes.
+-spec votes(Count :: non_neg_integer(), Name :: atom()) -> integer().
+votes(Count, Name) ->
+    case holt_hosting:is_call_only(Name) of
+        true -> Count - 1;
+        false -> Count
+    end.
 
 %% Members whose names are seen here.
 -spec shown([holt_replica_readiness:member()]) -> non_neg_integer().

@@ -113,7 +113,8 @@ give_up(#history{failure = Why}) -> {exit, Why}.
 %% @doc Returns whether casts stay queued after this result, or the store's reason if that decides.
 %% They stay if the store is down or another copy has the row, or if the entity has no room for what
 %% they do.  They may also have spent their time behind another request that waited for the store.
+%% A call-only node keeps them until it has a host again.
 -spec is_outage(Why :: term()) -> boolean() | {store_error, Reason :: term()}.
 is_outage({outcome_unknown, Why}) -> is_outage(Why);
 is_outage({store_error, _} = Why) -> Why;
-is_outage(Why) -> lists:member(Why, [fenced, overloaded, timeout]).
+is_outage(Why) -> lists:member(Why, [fenced, overloaded, timeout, no_hosting_node]).

@@ -143,8 +143,15 @@ view(#{name := Type, supervisor := Sup, store := Store} = Config) ->
         given_weight => holt_attributes:given_weight(Sup),
         peers => maps:values(maps:remove({Sup, node()}, Members)),
         marks => marks(Id),
-        %% A node counts as lost as soon as either instance has lost it.
-        nodes => [Node || {_, Node} <- maps:keys(Members), lists:member(Node, Named)]
+        %% A node counts as lost as soon as either instance has lost it.  A call-only one leaves
+        %% no entities or saves to wait for.
+        nodes => [
+            Node
+         || is_list(OfSupervisor),
+            {{_, Node}, Actor, _Weight, _Said} <- OfSupervisor,
+            lists:member(Node, Named),
+            not holt_actor:is_call_only(Actor)
+        ]
     }.
 
 -spec marks(ViewId :: term()) -> #{node() | own => term()}.

@@ -273,7 +273,7 @@ perform(warn, #{name := Type}) ->
 actors(Sup) ->
     case {holt_nif:info(Sup), holt_nif:children_members(Sup)} of
         {#{actor := Own} = Info, Members} when is_list(Members) ->
-            IsPeer = fun(Actor) -> Actor =/= Own andalso not holt_actor:is_daemon(Actor) end,
+            IsPeer = fun(Actor) -> Actor =/= Own andalso holt_actor:can_host(Actor) end,
             Takers = [Actor || {_, Actor, Weight, _} <- Members, Weight > 0, IsPeer(Actor)],
             Former = [A || A <- [holt_node_facts:get({?MODULE, Sup})], is_integer(A)],
             Peers = [Actor || #{actor := Actor} <- holt_view:all(Info), IsPeer(Actor)],

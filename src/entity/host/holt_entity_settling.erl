@@ -53,7 +53,7 @@ settle(#{supervisor := Sup} = Config, AwaitNames, Map, Epoch) ->
         Node
      || {{_, Node}, Actor, _Weight, _Said} <- holt_nif:children_members(Sup),
         Node =/= node(),
-        not holt_actor:is_daemon(Actor)
+        holt_actor:can_host(Actor)
     ],
     %% The map may have yet to meet a member.  It also outlives the supervisor of a node that stops,
     %% and its loss changes no view.

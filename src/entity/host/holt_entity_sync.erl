@@ -69,7 +69,7 @@ ask_survivors(Map, Lost, Deadline) ->
 -spec await_map(Map :: atom(), Supervisor :: atom()) -> ok.
 await_map(Map, Sup) ->
     Await = fun(Node) -> await_writes(Map, Sup, Node, ?MAP_MS) end,
-    unless_behind(each(Await, peers(Sup), ?MAP_MS)).
+    unless_behind(each(Await, peers(Sup) -- holt_hosting:call_only_nodes(Sup), ?MAP_MS)).
 
 %% The loss of a peer changes the view, and the next synchronization waits for its writes.
 -spec unless_behind(Late :: [node()]) -> ok.

@@ -23,7 +23,7 @@ by_reach(Map) ->
     Peers = [
         {{Actor, Member}, Sight =:= connected andalso holt_remote:is_linked(Node)}
      || #{actor := Actor, member := {_, Node} = Member, sight := Sight} <- Others,
-        not holt_actor:is_daemon(Actor)
+        holt_actor:can_host(Actor)
     ],
     {[Peer || {Peer, true} <- Peers], [Peer || {Peer, false} <- Peers]}.
 

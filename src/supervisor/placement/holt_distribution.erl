@@ -9,7 +9,7 @@
 %%     stops its children and starts none.</li>
 %% <li>`{static_quorum, N}': the same, while at least `N' members are present.</li>
 %% <li>`uniform_random': a random member.</li>
-%% <li>`local': the caller's member.</li>
+%% <li>`local': the caller's member, or as `uniform' on a node with `hosting: false'.</li>
 %% <li>A module with this behaviour, or with Elixir's `Holt.DistributionStrategy'.</li>
 %% </ul>
 %%
@@ -64,7 +64,7 @@
     weight := non_neg_integer(),
     labels := map()
 }.
-%% A member, as passed to the callbacks.
+%% A member, as passed to the callbacks. Those on nodes with `hosting: false' are left out.
 %%
 %% <ul>
 %% <li>`state': `present', `absent', or `leaving' if it is present but cannot take this child.</li>
@@ -160,6 +160,14 @@ quorum(Distribution, Members) ->
     Name :: atom(), Id :: term(), holt_child:child(), Tried :: [holt_nif:member()]
 ) -> {ok, holt_nif:member()} | {error, term()}.
 choose(Name, Id, Child, Tried) ->
+    case holt_hosting:lacks_hosts(Name) of
+        true -> {error, no_hosting_node};
+        false -> choose_responsive(Name, Id, Child, Tried)
+    end.
+
+-spec choose_responsive(atom(), term(), holt_child:child(), Tried :: [holt_nif:member()]) ->
+    {ok, holt_nif:member()} | {error, term()}.
+choose_responsive(Name, Id, Child, Tried) ->
     Nodes = holt_heartbeat:suspects(),
     Suspects = [
         Member
@@ -182,7 +190,10 @@ choose_among(Name, Id, Child, Tried) ->
         {false, _} ->
             {error, no_quorum};
         {true, local} ->
-            first([{Name, node()}] -- Tried);
+            case holt_hosting:is_call_only(Name) of
+                true -> place(Config, Id, Child, Tried);
+                false -> first([{Name, node()}] -- Tried)
+            end;
         {true, uniform_random} ->
             %% The line of what nobody has drawn before: any member, by its weight.
             in_line(Name, erlang:phash2(make_ref()), Tried);
@@ -305,9 +316,9 @@ voters_and_others(Name, Present, Listed, {Count, Incarnations, _IsAdmitting}) ->
         auto ->
             Named = lists:usort(Incarnations),
             Unnamed = lists:duplicate(max(0, Count - length(Named)), {Name, undefined}),
-            {Named ++ Unnamed, Present -- Named};
+            {Named ++ Unnamed, holt_members:without_call_only(Present -- Named, Listed)};
         List ->
-            {lists:usort(List), []}
+            {holt_members:without_call_only(lists:usort(List), Listed), []}
     end.
 
 -spec info(Member, #{Member => holt_cluster:attributes()}, Tried :: [Member]) -> map() when

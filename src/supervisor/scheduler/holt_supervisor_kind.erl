@@ -8,9 +8,10 @@
 -export([init/2, handle/2, members_changed/3, holds/2]).
 
 %% A member of an entity type has a status before it meets a peer, so that no peer chooses it
-%% before it can run entities.
+%% before it can run entities.  For the same reason a call-only member has its weight by then.
 -spec init(ok | adopted, holt_options:config()) -> {ok, Name :: atom()}.
 init(Opened, #{name := Name, children := #{attributes := Attributes}}) ->
+    _ = holt_hosting:is_call_only(Name) andalso holt_nif:children_tune(Name, weight, 0),
     case Opened =:= ok andalso holt_fenced:is_fenced(Name) of
         true ->
             ok = holt_attributes:begin_with(Name, Attributes),

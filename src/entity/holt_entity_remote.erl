@@ -1,0 +1,49 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Has a hosting node read a type's store for a call-only node, which has neither the map of
+%% states nor a database.  It calls the public function there, so that node may run release 0.6.0.
+-module(holt_entity_remote).
+
+-export([read/3]).
+
+%% @doc Applies a function of {@link holt_entity} to the type and these arguments.  The function
+%% has to be safe to repeat: if a node stops meanwhile, the next one is asked.
+-spec read(holt_entity_config:config(), Function :: atom(), [term()]) -> holt_target:result().
+read(#{name := Type, supervisor := Sup}, Function, Arguments) ->
+    ok = holt_orders:await_ready(Sup),
+    ask(hosts(Sup), Function, [Type | Arguments]).
+
+%% The members that have their store come first, and among them those that are not leaving.
+-spec hosts(Supervisor :: atom()) -> [node()].
+hosts(Sup) ->
+    Members = holt_nif:children_members(Sup),
+    Ranked = [
+        {holt_attributes:status(Said) =/= able, Weight =:= 0, Node}
+     || is_list(Members),
+        {{_, Node}, Actor, Weight, Said} <- Members,
+        holt_actor:can_host(Actor),
+        holt_remote:is_linked(Node)
+    ],
+    [Node || {_, _, Node} <- lists:sort(Ranked)].
+
+%% The store's own time limits apply on the other node.
+-spec ask([node()], Function :: atom(), [term(), ...]) -> holt_target:result().
+ask([], _Function, _Arguments) ->
+    {exit, no_hosting_node};
+ask([Node | Others], Function, [Type | _] = Arguments) ->
+    Call = {Node, holt_entity, Function, Arguments},
+    case holt_remote:multicall([Call], holt_deadline:timeout_ms(infinity)) of
+        [{ok, Result}] ->
+            {ok, Result};
+        [{error, Failure}] ->
+            case lists:member(Node, holt_elsewhere:running(Type)) of
+                true -> failed(Failure);
+                false -> ask(Others, Function, Arguments)
+            end
+    end.
+
+%% The stack trace of a `badarg' has the description of the wrong argument.
+-spec failed(Failure :: term()) -> holt_target:result().
+failed({failed, {exception, {Why, {holt_entity, _, _}}}}) -> {exit, Why};
+failed({failed, {exception, Reason, Stack}}) -> erlang:raise(error, Reason, Stack);
+failed(Failure) -> {exit, {store_error, Failure}}.
