@@ -82,7 +82,7 @@ defmodule Holt.GuideTest do
 
     for page <- pages(), %{code: code} <- blocks(page, "config") do
       assert [holt: settings] = Config.Reader.eval!(page, "import Config\n" <> code)
-      known = [:compat, :gossip, :discovery, :default, :node_deny, :silence_ms]
+      known = [:compat, :gossip, :discovery, :default, :hosting, :node_deny, :silence_ms]
       assert Keyword.keys(settings) -- known == []
       :ok = Holt.Test.call(node, :application, :set_env, [[holt: settings]])
       assert Holt.Test.call(node, :holt_heartbeat, :setting_errors, []) == []
