@@ -242,6 +242,7 @@ stop(Sup, Reason, Timeout) ->
 %% <li>`{already_started, Pid}', `already_present': a child with this id runs on some node, or
 %%     exists but is not running. A child that is moving, failing over or restarting
 %%     without a backoff is waited for, for up to 30 seconds.</li>
+%% <li>`no_hosting_node': every member's node has the setting `hosting: false'.</li>
 %% <li>`no_node_available': no member can take the child.</li>
 %% <li>`no_quorum': the supervisor lacks its quorum.</li>
 %% <li>`max_children': the chosen member is full.</li>

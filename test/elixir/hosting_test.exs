@@ -111,6 +111,8 @@ defmodule Holt.HostingTest do
     add(caller, [{:entity, entity}], 1)
 
     assert_waits(b, Lab.Unique, fn -> {:ok, _} = call(a, Lab.Deploy, :start, [child]) end)
+    remote = first_at(a, Lab.Unique, 101..200)
+    assert_waits(b, Lab.Unique, fn -> {:ok, _} = call(caller, Lab.Deploy, :start, [remote]) end)
     assert_waits(b, :"#{Lab.Tally}.state", fn -> add(caller, [{:entity, entity}], 2) end)
 
     assert_waits(b, Lab.Saved, fn ->
@@ -237,10 +239,10 @@ defmodule Holt.HostingTest do
 
   @tag :extended
   test "it passes its queued casts to a host when it stops" do
-    %{nodes: [host]} =
-      cluster = Test.start_cluster(1, children: [:holt_entity.child_spec(@counter, %{})])
-
-    [other, caller] = for _ <- 1..2, do: Test.add_node(cluster, env: @call_only)
+    children = [:holt_entity.child_spec(@counter, %{})]
+    # The other call-only node has the lowest name, which would make it the heir.
+    %{nodes: [other, caller]} = cluster = Test.start_cluster(2, children: children, env: @call_only)
+    host = Test.add_node(cluster, env: [])
     await_hosts(caller, [host], [@counter])
     assert call(caller, Holt.Entity, :call, [@counter, 1, {:add, :n}]) == 1
     entity = call(host, Holt.Entity, :whereis, [@counter, 1])

@@ -67,10 +67,16 @@ nodes(Instance) ->
     ],
     [Node || {_, _, Node} <- lists:sort(Ranked)].
 
-%% @doc Returns the same nodes in any order.
+%% @doc Returns the same nodes in any order.  A call-only node is not among them: no process will
+%% start there, and it must not inherit the casts and alarms of a stopping node.
 -spec running(Instance :: atom()) -> [node()].
 running(Instance) ->
-    [Node || {Node, true} <- ask(holt_nif, is_open, [Instance])].
+    [
+        Node
+     || {Node, {Actor, _Seq}} <- ask(holt_nif, version, [Instance]),
+        is_integer(Actor),
+        not holt_actor:is_call_only(Actor)
+    ].
 
 %% @doc Returns the connected nodes that an instance of this node would accept as members.
 -spec candidates(Instance :: atom()) -> [node()].

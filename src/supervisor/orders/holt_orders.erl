@@ -531,7 +531,7 @@ ask({Name, Node}, Name, Id, Order) when Node =:= node() ->
 ask({_, Node} = Member, Name, Id, Order) ->
     case send(Member, Name, Id, Order) of
         {ok, {{done, Answer, Seq}, Actor, _}} ->
-            case has_arrived(Name, Node, Actor, Seq) of
+            case has_arrived(Name, Node, Actor, Seq) andalso has_copy(Name, Member, Seq) of
                 true when ?IS_END(Order) ->
                     ok = holt_causal:note(#{Actor => {Name, Node, Seq}}),
                     Answer;
@@ -555,6 +555,13 @@ ask({_, Node} = Member, Name, Id, Order) ->
 has_arrived(Name, Node, Actor, Seq) ->
     Deadline = holt_deadline:new(?FOREVER_MS),
     holt_peer_writes:await(Name, {writer, Node}, {Actor, Seq}, Deadline) =:= ok.
+
+%% This member is the second copy of the owner's change, unless it is call-only.
+-spec has_copy(Name :: atom(), Owner :: holt_nif:member(), holt_nif:seq() | 0) -> boolean().
+has_copy(Name, Owner, Seq) ->
+    Request = {await, {acked, Seq, one}, ?FOREVER_MS},
+    Seq =:= 0 orelse not holt_hosting:is_call_only(Name) orelse
+        holt_remote:call_member(Name, Owner, Request, ?FOREVER_MS) =:= {ok, ok}.
 
 %% A member that still had the record would start a new child of that id in vain.
 -spec note_end(order(), Name :: atom()) -> ok.
