@@ -174,7 +174,8 @@ void nif_clock_init(ErlNifEnv *env, ERL_NIF_TERM offset_ms);
 /* Milliseconds since the library was loaded, and since 1970. */
 struct holt_time nif_now(ErlNifEnv *env);
 
-/* A deadline that the heartbeat process keeps extending.  Once it has passed, the VM may have been paused for long enough to lose its children. */
+/* A deadline that the heartbeat process keeps extending.  Once it has passed,
+ * the VM may have been paused for long enough to lose its children. */
 void nif_set_awake(ErlNifEnv *env, uint64_t until_ms);
 bool nif_is_awake_at(ErlNifEnv *env, uint64_t mono_ms);
 

@@ -85,7 +85,8 @@ nif_put(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 
 /* put_if_awake(Name, Key, ValueBin) -> paused, or as put/3.
  *
- * One reading of the clock serves the check and the timestamp.  A put that a pause interrupts is therefore dated before it. */
+ * One reading of the clock serves the check and the timestamp.  A put that a
+ * pause interrupts is therefore dated before it. */
 ERL_NIF_TERM
 nif_put_if_awake(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {

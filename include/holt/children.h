@@ -279,7 +279,9 @@ HOLT_API void holt_children_woke(struct holt_replica *replica,
                                  const struct holt_time *now,
                                  uint64_t paused_ms);
 
-/* Whether this member has yet to settle after a pause.  Meanwhile the host holds back its children's writes to maps.  Afterwards a child that is a duplicate, LOST or UNDECIDED exits instead of writing. */
+/* Whether this member has yet to settle after a pause.  Meanwhile the host
+ * holds back its children's writes to maps.  Afterwards a child that is a
+ * duplicate, LOST or UNDECIDED exits instead of writing. */
 HOLT_API bool holt_children_hold_writes(const struct holt_replica *replica);
 
 /* The host has begun anew, and runs nothing: have everything said again. */

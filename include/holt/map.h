@@ -83,8 +83,8 @@ HOLT_API bool holt_map_caught_up(const struct holt_replica *replica,
 
 /* Returns a mark of a key's value, or of the whole map if key is NULL.  A
  * reader takes it before it reads.  holt_map_has_missed() then says whether the
- * key has since been deleted or has another value from a peer; or whether a peer has
- * changed any key. */
+ * key has since been deleted or has another value from a peer; or whether a
+ * peer has changed any key. */
 HOLT_API uint64_t holt_map_mark(const struct holt_replica *replica,
                                 const uint8_t *key, size_t key_size);
 HOLT_API bool holt_map_has_missed(const struct holt_replica *replica,

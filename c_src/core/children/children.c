@@ -434,9 +434,9 @@ outranks(const struct holt_replica *replica, const struct holt_map_entry *left,
 }
 
 /* Whether the rival is a takeover that ranks higher only by its epoch.  Without
- * a majority both claims stay unconfirmed, so each side of a netsplit would lose
- * all its processes to the other's new copies.  Only the older claim answers,
- * and keeps its timestamp, so two owners cannot take turns. */
+ * a majority both claims stay unconfirmed, so each side of a netsplit would
+ * lose all its processes to the other's new copies.  Only the older claim
+ * answers, and keeps its timestamp, so two owners cannot take turns. */
 static bool
 is_later_takeover(const struct holt_replica *replica,
                   const struct holt_map_entry *entry,

@@ -385,7 +385,8 @@ uint64_t holt__settling_due_ms(const struct holt_replica *replica);
 /* Notes the peers that have come, and what they know. */
 void holt__exposure_look(struct holt_replica *replica);
 
-/* Decides whether the meeting with this peer, if it is a stranger, needs a check.  Before the peer's first status it always does. */
+/* Decides whether the meeting with this peer, if it is a stranger, needs a
+ * check.  Before the peer's first status it always does. */
 void holt__exposure_met(struct holt_replica *replica, struct holt_peer *peer);
 
 /* Whether an unconfirmed local claim with this timestamp has to be checked. */
@@ -398,7 +399,8 @@ bool holt__is_exposed(const struct holt_replica *replica, uint64_t stamp);
 struct holt_claim holt__restated(const struct holt_replica *replica,
                                  struct holt_claim claim);
 
-/* Restates some of the claims that a peer may not have got before the pause.  The replica sends nothing until that is done. */
+/* Restates some of the claims that a peer may not have got before the pause.
+ * The replica sends nothing until that is done. */
 void holt__restate_some(struct holt_replica *replica, size_t *budget);
 
 static inline bool

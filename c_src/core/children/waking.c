@@ -115,7 +115,8 @@ holt__restate_some(struct holt_replica *replica, size_t *budget)
   }
 }
 
-/* A peer closes the connection to a host that is silent for long.  It then looks dead, although it runs the successors. */
+/* A peer closes the connection to a host that is silent for long.  It then
+ * looks dead, although it runs the successors. */
 bool
 holt__awaits_return(const struct holt_replica *replica)
 {

@@ -182,7 +182,8 @@ holt_map_scan(const struct holt_replica *replica, uint64_t cursor,
   return cursor < HOLT_INDEX_SCAN_END ? cursor : 0;
 }
 
-/* A hash of a key's value, or else of its dot, as a nonzero number that is small for a host. */
+/* A hash of a key's value, or else of its dot, as a nonzero number that is
+ * small for a host. */
 static uint64_t
 mark_of(const struct holt_replica *replica, const struct holt_view *view)
 {

@@ -214,7 +214,8 @@ struct holt_map_hooks {
                 const struct holt_siblings *siblings);
 };
 
-/* Larger values are not compared or hashed, which would take too long.  Each write of one counts as a change. */
+/* Larger values are not compared or hashed, which would take too long.  Each
+ * write of one counts as a change. */
 #define HOLT_COMPARED_BYTES_MAX 65536u
 
 static inline bool

@@ -166,7 +166,8 @@ has_all(const struct holt_replica *replica, struct holt_reader frontier)
   return true;
 }
 
-/* Whether the peer knows only its own empty writes, which it makes to catch up.  A child that has come and gone would have taken three. */
+/* Whether the peer knows only its own empty writes, which it makes to catch up.
+ * A child that has come and gone would have taken three. */
 static bool
 is_blank(const struct holt_peer *peer, const struct holt_map_packet *status)
 {

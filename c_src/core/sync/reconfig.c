@@ -184,7 +184,8 @@ void
 holt__reconfig_init(struct holt_replica *replica, uint64_t started_ms)
 {
   replica->voting = (struct holt_voting){ .started_ms = started_ms };
-  /* Members without a vote found no cluster, and their links rest only while their states are equal. */
+  /* Members without a vote found no cluster, and their links rest only while
+   * their states are equal. */
   if (holt_actor_may_vote(replica->self->id) &&
       !holt_lacks_fix(replica, MEETING_HEALS)) {
     replica->voting.term.founded_ms = started_ms;
@@ -321,7 +322,8 @@ propose(struct holt_replica *replica)
 }
 
 /* Release 0.6.0 reports no start, and so is left to found the cluster.  If it
- * adopted the set of its successor, it would take that for a healed netsplit. */
+ * adopted the set of its successor, it would take that for a healed
+ * netsplit. */
 static bool
 founds_first(const struct holt_replica *replica, const struct holt_peer *peer)
 {
@@ -565,8 +567,8 @@ merge(struct holt_voting *voting, const struct holt_term *term,
 }
 
 /* A member that arrives with this cluster's voter set has met the cluster
- * before.  A newcomer on this side would have no vote and no later set.  But one
- * that has restarted under a voter's name may have got the set just now. */
+ * before.  A newcomer on this side would have no vote and no later set.  But
+ * one that has restarted under a voter's name may have got the set just now. */
 static void
 note_arrival(struct holt_replica *replica, struct holt_peer *peer,
              const struct holt_actor *actor, const struct holt_term *term)

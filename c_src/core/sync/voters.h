@@ -38,7 +38,8 @@ struct holt_voting {
   uint64_t goodbyes[HOLT_GOODBYES_KEPT]; /* Actor ids, a ring. */
   size_t goodbye_count;
 
-  /* When a supervisor started, by the wall clock; 0 for other kinds.  A voter reports it as term.founded_ms until it has a voter set. */
+  /* When a supervisor started, by the wall clock; 0 for other kinds.  A voter
+   * reports it as term.founded_ms until it has a voter set. */
   uint64_t started_ms;
 
   /* For the kind, which resets it. */

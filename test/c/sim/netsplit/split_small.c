@@ -145,7 +145,8 @@ play_work(struct map_world *world, const struct map_step *step)
   split_rest(world);
 }
 
-/* A node that is slow to find its peers may start a child first.  One of 0.6.0 reports no age, and would then count as having run alone for long. */
+/* A node that is slow to find its peers may start a child first.  One of 0.6.0
+ * reports no age, and would then count as having run alone for long. */
 static void
 boot(struct map_world *world, unsigned at, const struct map_step *step)
 {

@@ -7,7 +7,8 @@
  *
  * Children start on demand and have a name.  Those with an even id keep a set
  * of items in the map: they load it when they start, and save it after each
- * write and when they stop.  They also read a setting, if nodes write one.  The others use no map.
+ * write and when they stop.  They also read a setting, if nodes write one.  The
+ * others use no map.
  *
  *     split_sides.c   the registry and the map on the wires
  *     split_host.c    processes, their tasks and their callers
