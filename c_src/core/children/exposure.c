@@ -55,7 +55,7 @@ meet_first(struct holt_replica *replica, const struct holt_peer *peer)
     stamp = replica->clock.last;
     needs_check = false;
   } else if (has_known_start(replica, peer)) {
-    stamp = holt_clock_stamp_at(peer->founded_ms);
+    stamp = holt_clock_stamp_at(peer->founded_ms - (uint64_t)peer->clock_ms);
   }
   exposure->alone_stamp =
     exposure->has_met ? holt_earlier(exposure->alone_stamp, stamp) : stamp;
@@ -104,6 +104,9 @@ holt__exposure_look(struct holt_replica *replica)
       holt__exposure_met(replica, peer);
     }
   }
+  /* A clock that has run ahead alone falls back at the first meeting. */
+  exposure_of(replica)->alone_stamp =
+    holt_earlier(exposure_of(replica)->alone_stamp, replica->clock.last);
   if (!children->minority || holt_lacks_fix(replica, TAKEOVER_SWAPS)) {
     exposure_of(replica)->shared_stamp = 0;
     return;
