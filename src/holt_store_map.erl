@@ -121,7 +121,7 @@ await(IsSynchronized, #{timeout := Ms}) ->
 -spec read(handle(), holt_store:key()) ->
     {ok, holt_store:token(), binary() | none} | {error, term()}.
 read(#{name := Name}, Key) ->
-    %% After a pause, requests from before it must not overwrite what a successor has saved since.
+    %% After a pause, a peer that has closed its connection gets time to bring a successor's saves.
     _ = [timer:sleep(Ms) || Ms <- [holt_heartbeat:waking_ms()], Ms > 0],
     case holt_crdt:get(Name, Key) of
         {ok, {Token, _Due, Data}} -> {ok, Token, Data};
@@ -149,10 +149,13 @@ next_token(_Name, _Key, Token) ->
     holt_store_map_token:next(Token, os:system_time(nanosecond)).
 
 %% @private
-%% While this node joins, the state that fences the token may be on its way.
+%% While this node joins or wakes, the state that fences the token may be on its way.
 -spec renew(handle(), holt_store:key(), holt_store:token(), none) -> ok | {error, term()}.
-renew(#{name := Name} = Handle, Key, Token, none) ->
-    case await(fun() -> not is_joining(Name) end, Handle) of
+renew(#{name := Name, timeout := Ms} = Handle, Key, Token, none) ->
+    IsCurrent = fun() ->
+        not is_joining(Name) andalso holt_waking:await_map(Name, Ms * 9 div 10) =:= ok
+    end,
+    case await(IsCurrent, Handle) of
         ok -> check_token(Handle, Key, Token);
         Error -> Error
     end.

@@ -238,6 +238,7 @@ defmodule Holt.DynamicSupervisor do
 
     * `:already_present` - the start failed for the name of a child in backoff or quarantine.
     * `:no_alive_nodes` - no member can take the child.
+    * `:no_hosting_node` - every member's node has the setting `hosting: false`.
     * `:quorum_not_met` - the supervisor lacks its quorum.
     * `:max_children` - the chosen member is full.
     * `{:too_large, bytes, max}` - the specification exceeds `:spec_bytes_max`.

@@ -8,7 +8,7 @@
 %% deadline stays in the past until {@link await_end/0} has returned.
 -module(holt_waking).
 
--export([guard_write/0, await_end/0]).
+-export([guard_write/0, await_map/2, await_end/0]).
 
 -define(WAIT_MS, 5000).
 %% How often to look whether the replica process is back, and whether the replaced copies are gone.
@@ -58,9 +58,26 @@ await_settled(Name) ->
 is_lost(Name, Id) ->
     lists:member(holt_nif:child_verdict(Name, Id), [lost, undecided]).
 
-%% @doc Returns when all supervisors have settled after a pause, and their replaced copies are gone.
+%% @doc Waits, after a pause, until a map has what the peers have written meanwhile.
+-spec await_map(Map :: atom(), Ms :: non_neg_integer()) -> ok | {error, timeout | no_instance}.
+await_map(Map, Ms) ->
+    case not holt_nif:is_awake() andalso holt_heartbeat:is_waking() of
+        true -> catch_up(Map, Ms);
+        false -> ok
+    end.
+
+-spec catch_up(Instance :: atom(), Ms :: non_neg_integer()) -> ok | {error, timeout | no_instance}.
+catch_up(Name, Ms) ->
+    case holt_nif:catch_up(Name) of
+        {invalid, _NoMap} -> ok;
+        Seq -> holt_replica:wait(Name, {caught_up, Seq}, Ms)
+    end.
+
+%% @doc Returns when all maps have caught up after a pause, all supervisors have settled, and their
+%% replaced copies are gone.
 -spec await_end() -> ok.
 await_end() ->
+    _ = [catch_up(Name, holt_deadline:timeout_ms(infinity)) || {Name, _} <- holt_nif:instances()],
     Names = holt_child_instances:list(keeping),
     lists:foreach(fun await_settled/1, Names),
     await_exits([

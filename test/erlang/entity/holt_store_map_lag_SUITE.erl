@@ -20,6 +20,7 @@ suite() ->
 all() ->
     [drain_and_stop_lose_nothing, daemon_is_no_second_copy_beside_a_node] ++
         holt_ct:extended([
+            woken_copy_overwrites_no_save,
             rebalance_and_strays_lose_nothing,
             passivation_loses_nothing_with_local_placement,
             first_save_that_timed_out_replaces_no_later_state,
@@ -33,6 +34,25 @@ all() ->
 
 end_per_testcase(_Case, _Config) ->
     holt_test:stop().
+
+woken_copy_overwrites_no_save(_Config) ->
+    [A, B] = cluster(2, #{}),
+    [Id] = ids([A, B], 1, B),
+    1 = add(B, Id),
+    lag(A),
+    ok = call(A, sys, suspend, [holt_replica:process_name(?E)]),
+    ok = holt_test:freeze(A),
+    wait_until(fun() -> call(B, holt_entity, whereis, [?E, Id]) =:= undefined end),
+    [2, 3] = [add(B, Id), add(B, Id)],
+    ok = holt_test:thaw(A),
+    Entries = call(A, holt_nif, pairs, [?MAP, 0, all]),
+    Adding = async(fun() -> add(A, Id) end),
+    wait_until(fun() -> call(A, holt_heartbeat, waking_ms, []) =:= 0 end),
+    timer:sleep(200),
+    ?assertEqual(Entries, call(A, holt_nif, pairs, [?MAP, 0, all])),
+    resume(A),
+    ok = call(A, sys, resume, [holt_replica:process_name(?E)]),
+    ?assertEqual([4, 4], [result(Adding), count(B, Id)]).
 
 drain_and_stop_lose_nothing(_Config) ->
     [A, B, C] = cluster(3, #{}),
