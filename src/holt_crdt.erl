@@ -247,14 +247,21 @@ await_replication(Map, Timeout) ->
             ?BADARG(not_a_timeout, [Map, Timeout]);
         {_, Ms} ->
             {_, Seq} = holt_nif:version(Name),
-            _ = holt_replica:await_acks(Name, Seq, one, Ms),
-            %% A write that leaves this node only after a pause is too late for a successor.
-            ok = holt_waking:guard_write(),
-            case holt_nif:acks(Name, Seq) of
-                {_, Acked} when is_integer(Acked), Acked > 0 -> ok;
-                {Peers, 0} when Peers > 0 -> {error, timeout};
-                _ -> {error, no_peers}
-            end
+            await_copy(Name, Seq, holt_deadline:new(Ms))
+    end.
+
+-spec await_copy(atom(), Seq :: non_neg_integer(), holt_deadline:deadline()) ->
+    ok | {error, no_peers | timeout}.
+await_copy(Name, Seq, Deadline) ->
+    Waited = holt_replica:await_acks(Name, Seq, one, holt_deadline:left(Deadline)),
+    %% A write that leaves this node only after a pause is too late for a successor.
+    ok = holt_waking:guard_write(),
+    case holt_nif:acks(Name, Seq) of
+        {_, Acked} when is_integer(Acked), Acked > 0 -> ok;
+        %% The wait has ended for lack of peers, and one has returned since.
+        {Peers, 0} when Peers > 0, Waited =:= ok -> await_copy(Name, Seq, Deadline);
+        {Peers, 0} when Peers > 0 -> {error, timeout};
+        _ -> {error, no_peers}
     end.
 
 %% @doc Returns the number of keys.

@@ -63,6 +63,22 @@ defmodule Holt.SmallClustersTest do
     assert running([a, c]) == before
   end
 
+  @tag :extended
+  test "a worker of a losing copy that is still starting knows that it is a duplicate" do
+    children = [Holt.Supervisor.child_spec(name: Lab.Unique, distribution: :local)]
+    %{nodes: [a, b] = nodes} = Test.start_cluster(2, children: children)
+    Lab.ready(nodes, [Lab.Unique])
+    book = Lab.book(b)
+    spec = %{id: :tree, start: {Notebook, :start_tree, [a, book]}, type: :supervisor}
+    {:ok, _} = Test.call(a, Holt.Supervisor, :start_child, [Lab.Unique, spec])
+
+    :ok = Test.partition([a], [b])
+    Lab.await(fn -> length(Lab.alive([b])) == 2 end)
+    :ok = Test.heal()
+    Lab.await(fn -> Lab.notes(book) != [] end)
+    assert Lab.notes(book) == [result: true]
+  end
+
   defp cluster(count) do
     env = [holt: [silence_ms: @silence_ms]]
     %{nodes: nodes} = cluster = Test.start_cluster(count, children: Notebook.tree(:first), env: env)

@@ -25,7 +25,8 @@
 %% For keepers
 -export([enter/2, enter/4, appoint/3, runs/3, says/3, has/2, leave/2]).
 %% Starts that take too long, and keepers that were killed
--export([hurry/3, expire/3, interrupt/3, is_delegated/2, start_failed/2, start_phase/2, bury/3]).
+-export([hurry/3, hurry/4, expire/3, interrupt/3]).
+-export([is_delegated/2, start_failed/2, start_phase/2, bury/3]).
 
 %% How long a start function may go on once the processes that it has linked to are killed.
 -define(INTERRUPT_MS, 1000).
@@ -356,9 +357,14 @@ start_phase(Name, Id) ->
 %% named child, which may be starting under a local supervisor, has its `start_ms'.
 -spec hurry(Name :: atom(), Id :: term(), Keeper :: pid()) -> boolean().
 hurry(Name, Id, Keeper) ->
+    hurry(Name, Id, Keeper, fun(_Pid) -> ok end).
+
+%% @doc Does the same, and calls `Mark' with each process before it is killed.
+-spec hurry(Name :: atom(), Id :: term(), Keeper :: pid(), Mark :: fun((pid()) -> ok)) -> boolean().
+hurry(Name, Id, Keeper, Mark) ->
     case holt_children:config(Name) of
         #{names := #{start_ms := Ms}} when Ms =/= infinity -> false;
-        _ -> interrupt(Name, Id, Keeper)
+        _ -> interrupt(Name, Id, Keeper, Mark)
     end.
 
 %% @doc Returns whether the start of a named child waits for a server, such as a local supervisor.
@@ -396,13 +402,19 @@ expire(Name, Id, Keeper) ->
 %% @doc Kills the processes that the start function has linked to, or else the keeper.
 -spec interrupt(Name :: atom(), Id :: term(), Keeper :: pid()) -> boolean().
 interrupt(Name, Id, Keeper) ->
+    interrupt(Name, Id, Keeper, fun(_Pid) -> ok end).
+
+-spec interrupt(atom(), Id :: term(), Keeper :: pid(), Mark :: fun((pid()) -> ok)) -> boolean().
+interrupt(Name, Id, Keeper, Mark) ->
     case rows(Name, Id) of
         [{_, Keeper, Doing, _}] when Doing =:= starting; Doing =:= hurried ->
             _ = ?OR_ELSE(ets:update_element(table(Name), Id, {3, hurried}), false),
             Scheduler = whereis(holt_children:process_name(Name)),
             Links = [Pid || {links, All} <- [process_info(Keeper, links)], Pid <- All, is_pid(Pid)],
             Begun = Links -- [Scheduler],
-            Keeper ! {orphans, [Pid || Top <- Begun, node(Top) =:= node(), Pid <- tree(Top)]},
+            Orphans = [Pid || Top <- Begun, node(Top) =:= node(), Pid <- tree(Top)],
+            lists:foreach(Mark, Orphans),
+            Keeper ! {orphans, Orphans},
             _ = [exit(Pid, kill) || Pid <- Begun ++ [Keeper || Begun =:= []]],
             _ = spawn(fun() ->
                 timer:sleep(?INTERRUPT_MS),

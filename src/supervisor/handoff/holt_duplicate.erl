@@ -6,7 +6,7 @@
 %% stops the process: the conflict itself, or a stop of the node that comes before it.
 -module(holt_duplicate).
 
--export([is_duplicate/0, note_loss/2, note_copy/1]).
+-export([is_duplicate/0, is_lost/2, note_loss/2, note_copy/1, note_if_beaten/3]).
 
 %% A supervisor whose child cannot get its name back gives up within the grace time and this margin.
 -define(ESCALATION_MS, 1000).
@@ -15,6 +15,11 @@
 is_duplicate() ->
     Child = holt_lineage:child_of(self()),
     lists:any(fun holt_marks:is_loser/1, lineage()) orelse is_outranked(Child).
+
+%% @doc Returns whether another member has the better claim to a child.
+-spec is_lost(Supervisor :: atom(), Id :: term()) -> boolean().
+is_lost(Name, Id) ->
+    lists:member(holt_nif:child_verdict(Name, Id), [lost, undecided]).
 
 %% @doc Notes that a process is about to be stopped because it has lost a name.  If it is below a
 %% child, the rest of that tree may follow it.
@@ -34,6 +39,15 @@ note_loss(Loser, GraceMs) ->
 note_copy(Pid) ->
     holt_marks:note_loser(Pid, holt_marks:lifetime_ms()).
 
+%% @doc Does the same for a process of a start that is interrupted because another copy has won.
+%% Once the top of its tree is killed, it can no longer find its child's record.
+-spec note_if_beaten(Supervisor :: atom(), Id :: term(), pid()) -> ok.
+note_if_beaten(Name, Id, Pid) ->
+    case lists:member(holt_nif:child_verdict(Name, Id), [lost, undecided, superseded]) of
+        true -> note_copy(Pid);
+        false -> ok
+    end.
+
 %% The calling process and those above it.  An ancestor with a local name is listed by that name.
 -spec lineage() -> [pid()].
 lineage() ->
@@ -49,12 +63,14 @@ resolve(Other) -> Other.
 %% which was moved here or lost.  Just after a start it does not name it either, but no gate is
 %% closed then.
 -spec is_outranked(holt_lineage:child() | none) -> boolean().
-is_outranked(#{role := Role, supervisor := Name, id := Id}) when Role =/= starting ->
+is_outranked(#{role := starting, supervisor := Name, id := Id}) ->
+    is_lost(Name, Id);
+is_outranked(#{supervisor := Name, id := Id}) ->
     case {holt_child:read(Name, Id), holt_keepers:process(Name, Id)} of
         {none, _} -> false;
         {{here, Said, _}, [Pid]} when Said =/= Pid -> holt_gate:is_closed(Pid);
         {{here, _, _}, _} -> false;
         {{_Elsewhere, _, _}, _} -> true
     end;
-is_outranked(_Child) ->
+is_outranked(none) ->
     false.

@@ -6,7 +6,7 @@
 
 -include("holt_keeper.hrl").
 
--export([is_candidate/3, name_holders/3]).
+-export([is_candidate/3, name_holders/3, is_overtaken/2]).
 %% For the keeper of the old child
 -export([verdict/2, lacks_code/1, suggest_option/2]).
 
@@ -43,6 +43,16 @@ name_holders(Refusals, New, #{name := Name, names := none, replace_failing := tr
     [Id || Id <- Ids, is_candidate(Id, New, Config)];
 name_holders(_Refusals, _New, _Config) ->
     [].
+
+%% @doc Returns whether the reserved names that a start was refused have a process now.  Another
+%% start has then replaced their child, and a repeat gets that process.
+-spec is_overtaken(holt_lineage:reports(), holt_children:config()) -> boolean().
+is_overtaken(#{refusals := Refusals, reserved := Reserved}, #{replace_failing := MayReplace}) ->
+    Holders = [
+        holt_nif:whereis(Registry, Key)
+     || MayReplace, {Registry, Key, Pid} <- Refusals, lists:member(Pid, Reserved)
+    ],
+    Holders =/= [] andalso lists:all(fun erlang:is_pid/1, Holders).
 
 %% @doc `again': the child has yet to be tried on this member.
 -spec verdict(New :: holt_child:child(), #data{}) -> replaceable | again | kept.

@@ -35,7 +35,7 @@
     | ignore
     | {busy, pid()}
     | exists
-    | {held_by, Ids :: [term(), ...]}
+    | {held_by, Ids :: [term()]}
     | {error, term()}.
 -type info() :: #{
     state := running | restarting | waiting | quarantined,

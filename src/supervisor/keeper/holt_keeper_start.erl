@@ -15,7 +15,7 @@
 
 %% `other': the start function has returned the process of another child.
 -type refused() ::
-    ignore | exists | {other, holt_keeper:started()} | {held_by, [term(), ...]} | {error, term()}.
+    ignore | exists | {other, holt_keeper:started()} | {held_by, [term()]} | {error, term()}.
 -type failed() :: {failed, refused(), holt_dispute:dispute() | none}.
 
 %% @doc Starts a new child and answers the caller.  If that fails, only a singleton keeps a record.
@@ -372,8 +372,13 @@ unless_held(Checked, _Child, _Reports, #{} = _NotesOfRestart, _Config) ->
     Checked;
 unless_held({own, _} = Own, _Child, #{reserved := []}, _From, _Config) ->
     Own;
-unless_held(Checked, #{shutdown := Shutdown} = Child, #{refusals := Refusals}, _From, Config) ->
-    case {holt_failing:name_holders(Refusals, Child, Config), Checked} of
+unless_held(Checked, #{shutdown := Shutdown} = Child, Reports, _From, Config) ->
+    case {holt_failing:name_holders(map_get(refusals, Reports), Child, Config), Checked} of
+        {[], {error, already_present}} ->
+            case holt_failing:is_overtaken(Reports, Config) of
+                true -> {held_by, []};
+                false -> Checked
+            end;
         {[], _} ->
             Checked;
         {Ids, {own, Started}} ->

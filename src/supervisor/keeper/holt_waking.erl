@@ -18,11 +18,11 @@
 -spec guard_write() -> ok.
 guard_write() ->
     case holt_nif:is_awake() orelse holt_lineage:child_of(self()) of
-        #{supervisor := Name, id := Id} = Child ->
+        #{supervisor := Name} = Child ->
             case holt_heartbeat:is_waking() of
                 true ->
                     ok = await_settled(Name),
-                    exit_if(is_lost(Name, Id) orelse holt_duplicate:is_duplicate(), Child);
+                    exit_if(holt_duplicate:is_duplicate(), Child);
                 false ->
                     ok
             end;
@@ -53,10 +53,6 @@ await_settled(Name) ->
         _SettledOrStopped ->
             ok
     end.
-
--spec is_lost(Supervisor :: atom(), Id :: term()) -> boolean().
-is_lost(Name, Id) ->
-    lists:member(holt_nif:child_verdict(Name, Id), [lost, undecided]).
 
 %% @doc Waits, after a pause, until a map has what the peers have written meanwhile.
 -spec await_map(Map :: atom(), Ms :: non_neg_integer()) -> ok | {error, timeout | no_instance}.
@@ -99,5 +95,5 @@ await_exits(Children) ->
 -spec runs_replaced({Supervisor :: atom(), Id :: term()}) -> boolean().
 runs_replaced({Name, Id}) ->
     holt_keepers:find(Name, Id) =/= error andalso
-        (is_lost(Name, Id) orelse
+        (holt_duplicate:is_lost(Name, Id) orelse
             lists:any(fun holt_marks:is_loser/1, holt_keepers:process(Name, Id))).

@@ -379,7 +379,8 @@ perform({stop, Id}, Name, Jobs) ->
     case holt_keepers:find(Name, Id) of
         {ok, Keeper} ->
             ok = holt_keeper:notify(Keeper, {review, stop}),
-            _ = holt_keepers:hurry(Name, Id, Keeper),
+            Mark = fun(Pid) -> holt_duplicate:note_if_beaten(Name, Id, Pid) end,
+            _ = holt_keepers:hurry(Name, Id, Keeper, Mark),
             Jobs;
         error ->
             Jobs

@@ -22,6 +22,17 @@ defmodule Lab.Notebook do
     {:ok, _} = Holt.Supervisor.start_child(Lab.Unique, %{id: key, start: start})
   end
 
+  @doc "Starts two workers. The second hangs in its start on any node but `home`."
+  def start_tree(home, book) do
+    note = {Lab, :note, [book, Holt, :duplicate?, []]}
+    options = [[key: :first, in_terminate: note], [key: :second, init_ms: init_ms(home)]]
+    specs = for each <- options, do: %{id: each[:key], start: {Lab.Worker, :start_link, [each]}}
+    Supervisor.start_link(specs, strategy: :one_for_one)
+  end
+
+  defp init_ms(home) when home == node(), do: 0
+  defp init_ms(_home), do: :infinity
+
   def call(key, request), do: Holt.Supervisor.call(Lab.Unique, key, request, 60_000)
 
   @doc "What the map and the registry's metadata hold for a child."
