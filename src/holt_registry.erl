@@ -249,11 +249,19 @@ unregister_name(Name) ->
 -spec whereis_name(name()) -> pid() | undefined.
 whereis_name({Registry, Key} = Name) ->
     Holder = ?ANSWER(holt_nif:whereis(Registry, Key), [Name]),
-    case get(?REPORT_LOOKUPS) of
-        undefined -> ok;
-        _ -> ok = holt_registry_plugin:observe({looked_up, Registry, Key, Holder})
-    end,
-    Holder;
+    case {get(?REPORT_LOOKUPS), get('$initial_call')} of
+        {undefined, {supervisor, _, _}} when is_pid(Holder) ->
+            ok = holt_registry_plugin:observe({found_by_supervisor, Registry, Key}),
+            case holt_nif:whereis(Registry, Key) of
+                {invalid, Stopped} -> ?BADARG(Stopped, [Name]);
+                Current -> Current
+            end;
+        {undefined, _} ->
+            Holder;
+        _ ->
+            ok = holt_registry_plugin:observe({looked_up, Registry, Key, Holder}),
+            Holder
+    end;
 whereis_name({Registry, Key, _Value}) ->
     whereis_name({Registry, Key});
 whereis_name(Name) ->

@@ -8,7 +8,7 @@
 %%
 %% The two hot paths bypass the plugin unless it has asked for them: registrations until
 %% {@link intercept_registrations/1}, and the lookups of any process without the key of
-%% `holt_registry_plugin.hrl' in its dictionary.
+%% `holt_registry_plugin.hrl' in its dictionary, unless it is an OTP supervisor.
 -module(holt_registry_plugin).
 
 -export([install/1, intercept_registrations/1]).
@@ -23,6 +23,8 @@
 -type rank() :: fun(() -> holt_nif:rank()).
 -type observation() ::
     {looked_up, Registry :: atom(), Key :: term(), Holder :: pid() | undefined}
+    %% The caller, an OTP supervisor, has found a via name taken.  It looks again afterwards.
+    | {found_by_supervisor, Registry :: atom(), Key :: term()}
     %% The caller is about to read, or has deleted, a key in the map of a registry's metadata.
     | {reading_meta | deleted_meta, Map :: atom(), Key :: term()}
     %% The caller is about to change metadata.  The plugin may delay it, or make it exit.

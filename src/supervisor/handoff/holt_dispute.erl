@@ -9,7 +9,7 @@
 %% only if the holder is another child that goes on running ({@link judge/3}).
 -module(holt_dispute).
 
--export([are_known_copies/4, are_copies/4, blame/2, judge/3, await_stale/1]).
+-export([are_known_copies/4, are_copies/4, is_deferred/4, blame/2, judge/3, await_stale/1]).
 -export([is_other_child/4, winning_record/2]).
 %% For other members
 -export([describe/1, renew/2]).
@@ -27,6 +27,7 @@
         supervisor := atom(),
         id := term(),
         role := child | descendant | starting,
+        fate => holt_fate:fate(),
         %% Present if the child runs and its member owns it: its process, and a hash of its start.
         runs => {pid(), non_neg_integer()},
         version => {holt_nif:actor(), holt_nif:seq()}
@@ -84,8 +85,26 @@ are_known_copies(#{supervisor := Name, id := Id}, Registry, Key, #{pid := Pid, v
     boolean().
 are_copies(none, _Registry, _Key, _Rival) ->
     false;
-are_copies(#{supervisor := Name, id := Id, keeper := Keeper}, Registry, Key, Rival) ->
-    case ask({Registry, Key, Rival}) of
+are_copies(Child, Registry, Key, Rival) ->
+    is_copy(Child, Rival, ask({Registry, Key, Rival})).
+
+%% @doc Returns whether the registry has to leave the conflict of a child's process open: the two
+%% are copies, or the rival holds the name only until its tree has stopped.
+-spec is_deferred(holt_lineage:child(), Registry :: atom(), holt_nif:rival(), Rival :: pid()) ->
+    boolean().
+is_deferred(Child, Registry, #{pid := Pid, key := Key}, Rival) ->
+    Beaten = holt_fate:beaten(holt_lineage:above(Pid)),
+    Answer = ask({Registry, Key, Rival}),
+    case {Answer, holt_nif:whereis(Registry, Key)} of
+        {#{fate := Fate}, Rival} ->
+            holt_fate:is_leaving(Fate, Beaten) orelse is_copy(Child, Rival, Answer);
+        _ ->
+            is_copy(Child, Rival, Answer)
+    end.
+
+-spec is_copy(holt_lineage:child(), Rival :: pid(), description() | unreachable) -> boolean().
+is_copy(#{supervisor := Name, id := Id, keeper := Keeper}, Rival, Answer) ->
+    case Answer of
         #{supervisor := Other, id := Id} ->
             is_peer(Name, {Other, node(Rival)});
         Description when is_map(Description) ->
@@ -192,13 +211,30 @@ judge(Name, Id, Notes) ->
         {retry, #{twin := {_, Original, _} = Twin}} ->
             case has_ended(Twin) of
                 true -> duplicate(Name, Id, Original);
-                false -> retry
+                false -> retry_unless_moving(Twin, Notes)
             end;
         {{duplicate, Holder}, _} ->
             duplicate(Name, Id, Holder);
         {Verdict, _} ->
             Verdict
     end.
+
+%% The names are free while the original moves.  A duplicate that took them would have the original
+%% dropped, with the state that it carries.
+-spec retry_unless_moving(twin(), holt_keeper:notes()) -> retry | {taken, holt_lineage:refusal()}.
+retry_unless_moving({Sup, Id, _Change}, Notes) ->
+    case {is_moving(holt_child:read(Sup, Id)), Notes} of
+        {true, #{dispute := {Refusal, _How}}} -> {taken, Refusal};
+        {true, #{lost := Refusal}} -> {taken, Refusal};
+        _ -> retry
+    end.
+
+%% A child that waits for a name has no target, so two duplicates never wait for each other.
+-spec is_moving(Record :: tuple() | none) -> boolean().
+is_moving({Owner, State, _Child}) when Owner =/= absent ->
+    maps:get(to, holt_child:move(State), line) =/= line;
+is_moving(_AbsentOrEnded) ->
+    false.
 
 -spec duplicate(atom(), term(), Original :: term()) -> duplicate.
 duplicate(Name, Id, Original) ->
@@ -357,7 +393,7 @@ describe(Pid) ->
         none ->
             unsupervised;
         #{supervisor := Name, id := Id} = Found ->
-            Description = maps:remove(keeper, Found),
+            Description = maps:remove(keeper, Found#{fate => holt_fate:of_process(Pid)}),
             case holt_child:read(Name, Id) of
                 {here, Runs, Spec} when is_pid(Runs) ->
                     Description#{runs => {Runs, hash(Spec)}, version => holt_nif:version(Name)};

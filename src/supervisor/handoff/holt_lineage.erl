@@ -11,6 +11,7 @@
 -include("../../registry/holt_registry_plugin.hrl").
 
 -export([child_of/1, is_below/1, current_start/0, current_keeper/0, names/1]).
+-export([above/1, descends_from_keeper/1]).
 %% For keepers
 -export([begin_start/3, take_reports/0, end_start/0]).
 %% For registries
@@ -91,8 +92,12 @@ starting(Keeper) ->
 
 -spec start_of(Keeper :: pid()) -> {atom(), Id :: term(), Caller :: term()} | undefined.
 start_of(Keeper) ->
-    Dictionary = [Entries || {dictionary, Entries} <- [process_info(Keeper, dictionary)]],
-    proplists:get_value(?STARTING, lists:append(Dictionary)).
+    dictionary_value(Keeper, ?STARTING).
+
+-spec dictionary_value(pid(), Key :: atom()) -> term().
+dictionary_value(Pid, Key) ->
+    Dictionary = [Entries || {dictionary, Entries} <- [process_info(Pid, dictionary)]],
+    proplists:get_value(Key, lists:append(Dictionary)).
 
 %% @doc Returns the child whose start the calling process is part of.
 -spec current_start() -> {Supervisor :: atom(), Id :: term(), Keeper :: pid()} | none.
@@ -125,6 +130,46 @@ keeper_among([_ | [_, _ | _] = Ancestors]) ->
     keeper_among(Ancestors);
 keeper_among(_Ancestors) ->
     none.
+
+%% @doc Returns whether a local process was spawned inside a child, which may have exited since.
+-spec descends_from_keeper(pid()) -> boolean().
+descends_from_keeper(Pid) ->
+    keeper_among(dictionary_value(Pid, '$ancestors')) =/= none.
+
+%% @doc Returns the processes whose exit would stop a local one: its parent if the two are linked,
+%% that one's parent, and so on up to the child.
+-spec above(pid()) -> [pid()].
+above(Pid) ->
+    above(Pid, ?DEPTH_MAX).
+
+-spec above(pid(), Depth :: non_neg_integer()) -> [pid()].
+above(Pid, Depth) ->
+    case process_info(Pid, parent) of
+        {parent, Parent} when node(Parent) =:= node(), Depth > 0 ->
+            case is_in_tree(Parent) andalso is_linked(Pid, Parent) of
+                true -> [Parent | above(Parent, Depth - 1)];
+                false -> []
+            end;
+        _ ->
+            []
+    end.
+
+-spec is_in_tree(pid()) -> boolean().
+is_in_tree(Pid) ->
+    case process_info(Pid, initial_call) of
+        {initial_call, Call} -> Call =/= {holt_keeper, init, 3};
+        undefined -> false
+    end.
+
+%% A supervisor is linked to its parent and its children, and may have too many links to list.
+-spec is_linked(pid(), Parent :: pid()) -> boolean().
+is_linked(Pid, Parent) ->
+    is_supervisor(Pid) orelse is_supervisor(Parent) orelse
+        lists:member(Pid, holt_keepers:spawned(Parent)).
+
+-spec is_supervisor(pid()) -> boolean().
+is_supervisor(Pid) ->
+    element(1, proc_lib:translate_initial_call(Pid)) =:= supervisor.
 
 %% @doc Returns whether this process has spawned the calling one, or is among its ancestors.
 -spec is_below(pid()) -> boolean().
@@ -210,11 +255,11 @@ take_reports(Names, Refusals, Reserved) ->
         #{names => Hashes, refusals => Refusals, reserved => Reserved}
     end.
 
-%% A process may crash right after its `init', before the keeper looks at its names.
+%% A process may crash or be outranked right after its `init', before the keeper looks at its names.
 -spec held(atom(), term(), pid()) -> [holt_child:name_hash()].
 held(Registry, Key, Pid) ->
     Holder = holt_nif:whereis(Registry, Key),
-    case Holder =:= Pid orelse (Holder =:= undefined andalso not is_process_alive(Pid)) of
+    case is_pid(Holder) orelse (Holder =:= undefined andalso not is_process_alive(Pid)) of
         true -> [holt_child:name_hash(Registry, Key)];
         false -> []
     end.

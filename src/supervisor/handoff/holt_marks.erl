@@ -5,8 +5,8 @@
 
 -export([new_table/0, sweep/0, lifetime_ms/0]).
 -export([note_exit/2, has_exited_with_noproc/1, condemn/1, is_condemned/1]).
--export([note_loss/3, has_lost/2, note_loser/2, is_loser/1, note_link/2, linked_to/1]).
--export([note_registrations/2, registrations/1]).
+-export([note_loss/3, has_lost/2, has_lost_any/1, note_loser/2, is_loser/1]).
+-export([note_link/2, linked_to/1, note_registrations/2, registrations/1]).
 -export([note_abandoned/1, is_abandoned/1, note_hang/1, has_hung/1]).
 -export([moving/2, note_move/2, above/1, moved_child/1, moved_holder/2]).
 
@@ -81,7 +81,13 @@ is_condemned(Pid) ->
 %% @doc Notes that a process has lost a name, and is about to be stopped for that.
 -spec note_loss(Loser :: pid(), Registry :: atom(), Key :: term()) -> ok.
 note_loss(Loser, Registry, Key) ->
+    ok = mark({lost, Loser}, true),
     mark({lost, Loser, Registry, Key}, true).
+
+%% @doc Returns whether a process itself has lost a name, and not only one below it.
+-spec has_lost_any(pid()) -> boolean().
+has_lost_any(Pid) ->
+    has({lost, Pid}).
 
 %% @doc Returns whether the calling process has lost this name.
 -spec has_lost(Registry :: atom(), Key :: term()) -> boolean().

@@ -53,7 +53,7 @@ note_name(Registry, Key, Pid) ->
 -spec claimants(Supervisor :: atom(), Registry :: atom(), Key :: term()) -> [Id :: term()].
 claimants(Sup, Registry, Key) ->
     Moved = lists:flatmap(fun holt_marks:moved_child/1, holt_marks:moved_holder(Registry, Key)),
-    lists:uniq(holt_reservations:holders(Sup, holt_child:name_hash(Registry, Key)) ++ Moved).
+    lists:uniq(holders(Sup, {Registry, Key}) ++ Moved).
 
 %% @doc Returns false if a claimant has ended, or runs without the name.  It may ask that node.
 -spec is_expected(Supervisor :: atom(), Id :: term(), name()) -> boolean().
@@ -63,7 +63,7 @@ is_expected(Sup, Id, Name) ->
 -spec await_others(atom(), Keeper :: pid(), name(), holt_deadline:deadline()) ->
     ok | {taken, pid()}.
 await_others(Sup, Keeper, {Registry, Key} = Name, Deadline) ->
-    Others = holt_reservations:holders(Sup, holt_child:name_hash(Registry, Key)),
+    Others = without_blocked(Sup, holders(Sup, Name)),
     case {Others, holt_nif:whereis(Registry, Key), holt_deadline:left(Deadline)} of
         {[], _, _} ->
             ok;
@@ -83,6 +83,19 @@ await_others(Sup, Keeper, {Registry, Key} = Name, Deadline) ->
         _ ->
             ok
     end.
+
+-spec holders(Supervisor :: atom(), name()) -> [Id :: term()].
+holders(Sup, {Registry, Key}) ->
+    holt_reservations:holders(Sup, holt_child:name_hash(Registry, Key)).
+
+%% A child that needs the name of a process above the caller cannot come back.  It would wait for
+%% the caller's start to finish, and the caller for it.
+-spec without_blocked(Supervisor :: atom(), Ids) -> Ids when Ids :: [term()].
+without_blocked(_Sup, []) ->
+    [];
+without_blocked(Sup, Ids) ->
+    Held = lists:flatmap(fun holt_lineage:names/1, holt_lineage:above(self())),
+    Ids -- [Id || Name <- Held, Id <- holders(Sup, Name)].
 
 -spec rank(standing()) -> {0..2, standing()}.
 rank(free) -> {0, free};

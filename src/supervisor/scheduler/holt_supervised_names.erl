@@ -23,6 +23,7 @@ register(Registry, Key, Pid, Register) ->
                 Register(fun() -> new end);
             Keeper ->
                 ok = holt_handoff:preload(Keeper),
+                ok = await_leaving_holder(Registry, Key),
                 case holt_succession:await_turn(Registry, Key, Pid) of
                     ok -> Register(fun() -> holt_name_rank:for_caller(Keeper, Pid) end);
                     {taken, Holder} -> {error, {already_registered, Holder}}
@@ -34,6 +35,15 @@ register(Registry, Key, Pid, Register) ->
         _ -> ok
     end,
     Result.
+
+%% The keeper repeats the start of the child itself, but not that of a process below it.
+-spec await_leaving_holder(Registry :: term(), Key :: term()) -> ok.
+await_leaving_holder(Registry, Key) ->
+    IsTaken = is_pid(holt_nif:whereis(Registry, Key)),
+    case IsTaken andalso holt_lineage:current_start() =/= none andalso holt_lineage:above(self()) of
+        [_ | _] -> holt_fate:await_free(Registry, Key);
+        _ -> ok
+    end.
 
 %% @doc A copy that holt is stopping must not remove the name of the copy that goes on.
 -spec may_unregister(Registry :: atom(), Key :: term()) -> boolean().
@@ -52,6 +62,9 @@ is_losing_copy(Registry, Key) ->
 observe({looked_up, Registry, Key, Holder}) ->
     %% This must stay a tail call: found/3 looks for its caller in a stack trace of 8 frames.
     holt_lineage:found(Registry, Key, Holder);
+observe({found_by_supervisor, Registry, Key}) ->
+    %% Likewise.
+    holt_fate:before_start(Registry, Key);
 observe({reading_meta, Map, Key}) ->
     holt_map_reads:note_key(Map, Key);
 observe(writing_meta) ->
@@ -64,12 +77,12 @@ observe({remote_write, Registry, {Node, Actor, Seq}}) ->
 %% @doc Two copies of one child are the supervisor's conflict.
 -spec arbitration(Registry :: atom(), Own :: holt_nif:rival(), Other :: holt_nif:rival()) ->
     holt_registry_plugin:arbitration().
-arbitration(Registry, #{pid := Pid, key := Key}, #{pid := Rival} = Other) ->
+arbitration(Registry, #{pid := Pid, key := Key} = Own, #{pid := Rival} = Other) ->
     case holt_lineage:child_of(Pid) of
         none ->
             registry;
         Child ->
-            Confirm = fun() -> holt_dispute:are_copies(Child, Registry, Key, Rival) end,
+            Confirm = fun() -> holt_dispute:is_deferred(Child, Registry, Own, Rival) end,
             case holt_dispute:are_known_copies(Child, Registry, Key, Other) of
                 true -> {plugin, Confirm};
                 false -> {unknown, Confirm}
@@ -98,6 +111,9 @@ handle(Registry, {effect, {settle, Number}}) ->
     {ok, []};
 handle(_Registry, {call, {describe, Pid}, From}) when is_pid(Pid) ->
     ok = holt_remote:aside(From, fun() -> holt_dispute:describe(Pid) end),
+    {ok, []};
+handle(_Registry, {call, {fate, Pid}, From}) when is_pid(Pid) ->
+    ok = holt_remote:aside(From, fun() -> holt_fate:of_process(Pid) end),
     {ok, []};
 handle(Registry, woke) ->
     %% The replica process answers no hello meanwhile, so a peer that has hidden the names shows
