@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 Code.require_file("netsplit_helper.exs", __DIR__)
+Code.require_file("rollout_helper.exs", __DIR__)
 
 defmodule Holt.PreviousReleaseTest do
   @moduledoc "Rolling deploys from the previous release (see tools/build-released), and back."
@@ -54,6 +55,15 @@ defmodule Holt.PreviousReleaseTest do
       assert_whole(left, new, workers)
       {left, results}
     end)
+  end
+
+  test "children that save when they stop lose nothing on one node, forward and back" do
+    Rollout.run(1, [@old, [], @old], &assert_release/2)
+  end
+
+  @tag :extended
+  test "children that save when they stop lose nothing on two nodes, forward and back" do
+    Rollout.run(2, [@old, [], @old], &assert_release/2)
   end
 
   for {from, to} <- [old: :new, new: :old] do

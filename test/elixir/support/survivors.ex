@@ -71,11 +71,11 @@ defmodule Lab.Deploy do
 
   def via(key), do: {:via, :holt_registry, {Lab.Names, key}}
 
-  defp worker(options), do: {Lab.Worker, :start_link, [options]}
+  def call({:named, key}, request), do: :holt.call(key, request, 60_000)
+  def call({:child, _} = id, request), do: :holt_supervisor.call(Lab.Unique, id, request, 60_000)
+  def call({:via, key}, request), do: :holt_supervisor.call(Lab.Dynamic, via(key), request, 60_000)
+  def call({:singleton, _} = id, request), do: :holt_singleton.call(id, request, 60_000)
+  def call({:entity, key}, request), do: :holt_entity.call(Lab.Tally, key, request, 60_000)
 
-  defp call({:named, key}, request), do: :holt.call(key, request, 60_000)
-  defp call({:child, _} = id, request), do: :holt_supervisor.call(Lab.Unique, id, request, 60_000)
-  defp call({:via, key}, request), do: :holt_supervisor.call(Lab.Dynamic, via(key), request, 60_000)
-  defp call({:singleton, _} = id, request), do: :holt_singleton.call(id, request, 60_000)
-  defp call({:entity, key}, request), do: :holt_entity.call(Lab.Tally, key, request, 60_000)
+  defp worker(options), do: {Lab.Worker, :start_link, [options]}
 end
